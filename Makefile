@@ -138,7 +138,7 @@ soak prove: export DEBVISOR_COMMIT = $(shell git describe --tags --always 2>/dev
 soak: setup build guest $(REPORT) ## run the long tests, SOAKTIME (1h) of them; what was counted adds up over runs, in docs/proof
 	DEBVISOR_SOAK=$(SOAKTIME) DEBVISOR_SOAK_HOURS=$(SOAKHOURS) DEBVISOR_SOAK_TALLY=$(CURDIR)/docs/proof/simulated.json \
 	DEBVISOR_BOUNDARIES=all DEBVISOR_VIRTUAL_SEEDS=200 DEBVISOR_VIRTUAL_TALLY=$(CURDIR)/docs/proof/virtual.json \
-	DEBVISOR_PLUGS=200 DEBVISOR_REAL_PLUGS=200 DEBVISOR_REAL_LEADERS=1000 DEBVISOR_OFFS=100 DEBVISOR_KILLS=1000 DEBVISOR_PAUSES=1000 DEBVISOR_TALLY=$(CURDIR)/docs/proof/soak.json $(REPORT) -page docs/proof/soak.md \
+	DEBVISOR_PLUGS=200 DEBVISOR_REAL_PLUGS=200 DEBVISOR_REAL_OTHERS=200 DEBVISOR_REAL_LEADERS=1000 DEBVISOR_OFFS=100 DEBVISOR_KILLS=1000 DEBVISOR_PAUSES=1000 DEBVISOR_TALLY=$(CURDIR)/docs/proof/soak.json $(REPORT) -page docs/proof/soak.md \
 	  -test 'simulation: -count=1 -timeout 0 -run NoVMRunsTwice ./ha/hatest' \
 	  -test 'virtual: -count=1 -timeout 0 -run ^TestVirtualNodes ./cluster' \
 	  -test 'power: -count=1 -timeout 0 -run ^TestPowerLossAtAnyWrite ./cluster' \
@@ -148,7 +148,7 @@ soak: setup build guest $(REPORT) ## run the long tests, SOAKTIME (1h) of them; 
 	  -test 'hosts: -count=1 -timeout 0 -run ^TestRealGuestsFailOver$$ ./e2e/cluster'
 
 prove: setup build guest $(REPORT) ## prove the promise of failover, and write docs/proof/failover.md
-	DEBVISOR_SOAK_HOURS=400 DEBVISOR_PLUGS=10 DEBVISOR_REAL_PLUGS=10 DEBVISOR_REAL_LEADERS=30 DEBVISOR_OFFS=5 DEBVISOR_KILLS=30 DEBVISOR_PAUSES=30 $(REPORT) -page docs/proof/failover.md \
+	DEBVISOR_SOAK_HOURS=400 DEBVISOR_PLUGS=10 DEBVISOR_REAL_PLUGS=10 DEBVISOR_REAL_OTHERS=10 DEBVISOR_REAL_LEADERS=30 DEBVISOR_OFFS=5 DEBVISOR_KILLS=30 DEBVISOR_PAUSES=30 $(REPORT) -page docs/proof/failover.md \
 	  -test 'simulation: -count=1 -timeout 30m -run ^TestNoVMRunsTwice$$ ./ha/hatest' \
 	  -test 'scenarios: -count=1 -timeout 30m -skip ^TestNoVMRunsTwice$$ ./ha/hatest' \
 	  -test 'virtual: -count=1 $(VIRTUAL)' \

@@ -284,9 +284,14 @@ func TestRealGuestsFailOver(t *testing.T) {
 		s.cutForLong(y, 0)
 		s.withoutPower(y)
 		began, lasting := time.Now(), soakTime(t)
-		for want := wanted(t, "DEBVISOR_REAL_PLUGS", 0, len(y.Real.Plugs)); len(y.Real.Plugs) < want && (lasting == 0 || time.Since(began) < lasting); {
-			s.withoutPower(y)
-			s.another(y)
+		plugs, others := wanted(t, "DEBVISOR_REAL_PLUGS", 0, len(y.Real.Plugs)), wanted(t, "DEBVISOR_REAL_OTHERS", 0, y.Real.others())
+		for (len(y.Real.Plugs) < plugs || y.Real.others() < others) && (lasting == 0 || time.Since(began) < lasting) {
+			if len(y.Real.Plugs) < plugs {
+				s.withoutPower(y)
+			}
+			if y.Real.others() < others {
+				s.another(y)
+			}
 		}
 		s.counts()
 		s.watch.tell(t)

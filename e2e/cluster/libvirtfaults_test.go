@@ -30,6 +30,11 @@ type realFigures struct {
 	Late   int       `json:"late"`   // the same, and the guest was started again, there or elsewhere
 }
 
+// others is how many hosts were harmed by anything but a loss of power.
+func (r *realFigures) others() int {
+	return len(r.Frozen) + len(r.Cuts) + len(r.Hung) + r.Calm + r.Late
+}
+
 // tell says how the figures stand to what is promised. That a guest boots in time is not:
 // here it does so in software emulation.
 func (r *realFigures) tell(t *testing.T, y *figures) {
@@ -61,7 +66,7 @@ func (r *realFigures) tell(t *testing.T, y *figures) {
 // another does to the guest's host what comes next of all that is no loss of power.
 func (s *realHosts) another(y *figures) {
 	s.t.Helper()
-	switch len(y.Real.Plugs) % 4 {
+	switch y.Real.others() % 4 {
 	case 0:
 		s.standsStill(y)
 	case 1:
