@@ -84,9 +84,10 @@ func (s *realHosts) losesLeaders(y *figures) {
 	s.t.Helper()
 	load := harness.StartLoad(s.t, s.Cluster, 2)
 	load.Grow(20, time.Minute)
+	lasts := func() { load.Rest(s.lasts) }
 	for want := wanted(s.t, "DEBVISOR_REAL_LEADERS", 1, len(y.Real.Kills)); len(y.Real.Kills) < want; {
-		s.spares(y, &y.Real.Kills, load, s.lasts, killed)
-		s.spares(y, &y.Real.Pauses, load, s.lasts, pausedAWhile)
+		s.spares(y, &y.Real.Kills, load, lasts, killed)
+		s.spares(y, &y.Real.Pauses, load, lasts, pausedAWhile)
 	}
 	acked := load.Stop()
 	s.counts()

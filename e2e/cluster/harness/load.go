@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -24,9 +25,10 @@ const (
 // Load writes tenants, which nobody else does, until it is stopped, and
 // remembers which writes were acknowledged.
 type Load struct {
-	t      testing.TB
-	cancel context.CancelFunc
-	done   sync.WaitGroup
+	t       testing.TB
+	cancel  context.CancelFunc
+	done    sync.WaitGroup
+	resting atomic.Bool
 
 	mu      sync.Mutex        // guards what follows
 	count   int               // of acknowledgements
@@ -84,11 +86,27 @@ func (l *Load) write(ctx context.Context, dial func() (*client.Client, error), w
 			conn.Close()
 			conn = nil
 		}
+		l.await(ctx, pace.C)
+	}
+}
+
+// await blocks until the next write is due, or ctx ends.
+func (l *Load) await(ctx context.Context, pace <-chan time.Time) {
+	for due := false; !due; due = !l.resting.Load() {
 		select {
 		case <-ctx.Done():
-		case <-pace.C:
+			return
+		case <-pace:
 		}
 	}
+}
+
+// Rest leaves the processors to something else while that lasts. The next Grow counts it
+// as a time without writes.
+func (l *Load) Rest(during func()) {
+	l.resting.Store(true)
+	defer l.resting.Store(false)
+	during()
 }
 
 // revision is that of the last write of a name; 0: it was not acknowledged, or there is none.
