@@ -63,9 +63,7 @@ func (r *renewals) to(leader cluster.Peer) *renewalRoute {
 		if r.route != nil {
 			r.route.close()
 		}
-		r.leader, r.route = leader.ID, newRenewalRoute(func(ctx context.Context) (net.Conn, error) {
-			return r.node.tunnels.dial(ctx, leader.Name, tunnelRenew, nil)
-		})
+		r.leader, r.route = leader.ID, newRenewalRoute(r.node.server.DialNode, leader.ID)
 	}
 	return r.route
 }
@@ -126,8 +124,19 @@ type renewalRoute struct {
 	changed chan struct{} // closed with the next one, or when conn ends
 }
 
-func newRenewalRoute(dial func(ctx context.Context) (net.Conn, error)) *renewalRoute {
-	r := &renewalRoute{dial: dial}
+// newRenewalRoute leads to the node of that ID. It asks the replica for nothing: after a start
+// that may not have the node yet.
+func newRenewalRoute(dial func(ctx context.Context, id, proto string) (net.Conn, error), id string) *renewalRoute {
+	r := &renewalRoute{dial: func(ctx context.Context) (net.Conn, error) {
+		conn, err := dial(ctx, id, cluster.ProtocolTunnel)
+		if err != nil {
+			return nil, err
+		}
+		if err := beginTunnel(ctx, conn, tunnelRenew, nil); err != nil {
+			return nil, errors.Join(err, conn.Close())
+		}
+		return conn, nil
+	}}
 	r.open, r.end = context.WithCancel(context.Background())
 	return r
 }
@@ -339,16 +348,7 @@ func (n *node) holdLease(ctx context.Context, o cluster.Opening) {
 	defer cancel()
 	routes := make([]*renewalRoute, 0, len(o.Voters))
 	for _, id := range o.Voters {
-		route := newRenewalRoute(func(ctx context.Context) (net.Conn, error) {
-			conn, err := o.Dial(ctx, id, cluster.ProtocolTunnel)
-			if err != nil {
-				return nil, err
-			}
-			if err := beginTunnel(ctx, conn, tunnelRenew, nil); err != nil {
-				return nil, errors.Join(err, conn.Close())
-			}
-			return conn, nil
-		})
+		route := newRenewalRoute(o.Dial, id)
 		defer route.close()
 		routes = append(routes, route)
 	}

@@ -249,22 +249,22 @@ func (s *supervised) spares(y *figures, all *[]float64, load *harness.Load, exec
 	s.t.Helper()
 	c := s.Client(10 * time.Second)
 	was := waitRunning(s.t, c, "web", time.Minute)
+	const freezes, kills = "freezing a guest", "killing a guest"
+	frozen, killed, lost := s.logged(freezes, was), s.logged(kills, was), 0
+	defer y.count(s.t, func() { // also of a trial that ends the test, and what the last one has brought about late
+		lost = max(lost, min(1, s.logged(kills, was)-killed))
+		y.Watched, y.Frozen, y.Lost = y.Watched+1, y.Frozen+s.logged(freezes, was)-frozen, y.Lost+lost
+	})
 	executes()
 	leader := s.Leader()
-	const freezes, kills = "freezing a guest", "killing a guest"
-	frozen, killed := s.logged(freezes, was), s.logged(kills, was)
 	load.Grow(5, time.Minute)
 	y.trial(s.t, all, func() time.Duration {
 		harm(leader)
 		return load.Grow(20, time.Minute)
 	})
 	leader.Ready(time.Minute)
-	is := waitRunning(s.t, c, "web", time.Minute)
-	frozen = s.logged(freezes, was) - frozen
-	lost := 0
-	if is.Gen != was.Gen || !is.StartedAt.Equal(was.StartedAt) || s.logged(kills, was) > killed {
+	if is := waitRunning(s.t, c, "web", time.Minute); is.Gen != was.Gen || !is.StartedAt.Equal(was.StartedAt) {
 		s.t.Logf("%s: the VM was taken from %s: %+v", leader.Name, was.Owner, api.Instance{Gen: is.Gen, Owner: is.Owner, Reason: is.Reason})
 		lost = 1
 	}
-	y.count(s.t, func() { y.Watched, y.Frozen, y.Lost = y.Watched+1, y.Frozen+frozen, y.Lost+lost })
 }
