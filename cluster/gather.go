@@ -29,6 +29,16 @@ type gathered struct {
 	ahead    []byte // read and not yet asked for; of the reader, as below
 	buffer   []byte
 	carrying bool // set before anybody reads beyond the handshake
+
+	meter     func(bytes int) // the same; nil: nobody counts
+	unmetered int             // bytes that were read before there was one
+}
+
+// Meter has read hear of all bytes that arrive, those of the handshake included: by that the
+// API bounds what strangers take. Nobody reads during the call.
+func (g *gathered) Meter(read func(bytes int)) {
+	g.meter = read
+	read(g.unmetered)
 }
 
 // Write implements net.Conn.
@@ -76,9 +86,19 @@ func (g *gathered) release() error {
 	return err
 }
 
-// Read implements net.Conn. Once a tunnel fills what TLS asks for, more than
-// that is read at once.
+// Read implements net.Conn.
 func (g *gathered) Read(p []byte) (int, error) {
+	n, err := g.readAhead(p)
+	if g.meter == nil {
+		g.unmetered += n
+	} else {
+		g.meter(n)
+	}
+	return n, err
+}
+
+// readAhead reads more at once than TLS asks for, once a tunnel fills that.
+func (g *gathered) readAhead(p []byte) (int, error) {
 	if len(g.ahead) == 0 {
 		if g.buffer == nil || len(p) >= len(g.buffer) {
 			n, err := g.Conn.Read(p)

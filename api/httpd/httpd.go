@@ -34,6 +34,8 @@ import (
 const (
 	HeaderBytesMax      = 32 << 10         // request line and headers
 	HeaderTimeout       = 10 * time.Second // until the headers have arrived
+	StrangersBytesMax   = 64 << 20         // what all connections take over which no good credential has come yet
+	FrameBytesMax       = 16 << 10         // of HTTP/2, for which room is made as soon as one is announced
 	BodyTimeout         = 30 * time.Second // until a JSON body has arrived
 	LeftoverTimeout     = time.Second      // for the rest of a body that nobody reads, before the answer leaves
 	UploadIdleMax       = time.Minute      // between two reads of an upload
@@ -307,8 +309,12 @@ func NewServer(h http.Handler, log hclog.Logger) *http.Server {
 	if log == nil {
 		log = hclog.NewNullLogger()
 	}
+	strangers := newLobby()
 	return &http.Server{
-		Handler:           h,
+		Handler:           charged(h),
+		ConnContext:       strangers.enter,
+		ConnState:         strangers.follow,
+		HTTP2:             &http.HTTP2Config{MaxReadFrameSize: FrameBytesMax},
 		ReadHeaderTimeout: HeaderTimeout,
 		IdleTimeout:       2 * time.Minute,
 		MaxHeaderBytes:    HeaderBytesMax,

@@ -157,8 +157,9 @@ func (x *exchange) class() string {
 	return classRead
 }
 
-// heed counts a request of somebody who is known.
+// heed counts a request of somebody who is known, whose connection is no stranger's then.
 func (x *exchange) heed() error {
+	vouch(x.r.Context())
 	class, s := x.class(), x.settings()
 	limit, caller, field := s.key, "key", "key_rate"
 	if strings.HasPrefix(x.who.by, fsm.UserPrincipal("")) {

@@ -117,6 +117,7 @@ var numbers = []told{
 	{"docs/guide/secrets.md", "| a question, signing in included | 20 s |", "plugins/vault/vault.go", "Timeout = 20 * time.Second"},
 
 	{"docs/guide/snapshots.md", "A frozen guest thaws after 20 seconds at the latest", "agent/snapshot.go", "freezeLimit = 20 * time.Second"},
+	{"docs/guide/access.md", "take at most 64 MiB of a node together", "api/httpd/httpd.go", "StrangersBytesMax = 64 << 20"},
 	{"docs/guide/snapshots.md", "64 snapshots for each VM. A schedule keeps at most 60", "api/snapshot.go", "SnapshotsPerVMMax = 64"},
 	{"docs/guide/guests.md", "Eight of them stay until the VM is deleted", "plugins/libvirt/kept.go", "keptTimesMax = 8"},
 	{"docs/guide/snapshots.md", "sixteen at a time", "api/httpd/prune.go", "PrunedMax = 16"},
