@@ -2,6 +2,7 @@ package cluster_test
 
 import (
 	"bytes"
+	"crypto/rand"
 	"encoding/base64"
 	"encoding/hex"
 	"encoding/json"
@@ -51,7 +52,7 @@ func TestTheValuesOfSecretsAreNowhereButInTheSeed(t *testing.T) {
 			return !slices.ContainsFunc(words, func(w string) bool { return !strings.Contains(out, w) }), out
 		})
 	}
-	opens := whatOpens(t, c, write)
+	opens := plantedEverywhere(t, c, write, do)
 	follower := c.Others(c.Leader())[0]
 	do(0, "--addr", follower.Address, "secret", "put", "db/root", "--file", write("hash", hash))
 	do(0, "secret", "put", "db/tls", "--file", write("key", key), "--plan")
@@ -94,22 +95,52 @@ func TestTheValuesOfSecretsAreNowhereButInTheSeed(t *testing.T) {
 	nowhereButInTheSeed(t, c, backup, said.String(), spelled(append(opens, hash, key, next, lost)...))
 }
 
+// plantedEverywhere plants random values through each node: those that let somebody in, and
+// some that are refused, or kept as a secret.
+func plantedEverywhere(t *testing.T, c *harness.Cluster, write func(name, text string) string, do func(int, ...string) string) (all []string) {
+	t.Helper()
+	const canariesMin = 32
+	plant := func() string {
+		all = append(all, strings.ToLower(rand.Text()+rand.Text()))
+		return all[len(all)-1]
+	}
+	for _, n := range c.Nodes {
+		all = append(all, whatOpens(t, c, n, write)...)
+		do(0, "--addr", n.Address, "secret", "put", "of/"+n.Name, "--file", write("value", plant()))
+		do(3, "--addr", n.Address, "user", "password", "nobody", "--password-file", write("value", plant()))
+		for credential, args := range map[string][]string{
+			"":                       {"login", "ada-" + n.Name, "--password-file", write("value", plant())},
+			"dvk_planted_" + plant(): {"vm", "list"},
+			"dvs_planted_" + plant(): {"vm", "list"},
+		} {
+			r := harness.Run(t, []string{"DEBVISOR_ADDR=" + n.Address, "DEBVISOR_CACERT=" + c.CAFile(), "XDG_CONFIG_HOME=" + t.TempDir(), "DEBVISOR_KEY=" + credential}, args...)
+			if r.Status != 5 || found([]byte(r.Stdout+r.Stderr), spelled(all...)) >= 0 {
+				t.Errorf("%s with a wrong credential ends with %d, want 5 and none of it said", args[0], r.Status)
+			}
+		}
+	}
+	if len(all) < canariesMin {
+		t.Fatalf("%d values were planted, want %d", len(all), canariesMin)
+	}
+	return all
+}
+
 // whatOpens plants what lets somebody in: a password, an API key, a join token, a
 // session and the secret of a second factor. Those who made them have seen them.
-func whatOpens(t *testing.T, c *harness.Cluster, write func(name, text string) string) []string {
+func whatOpens(t *testing.T, c *harness.Cluster, n *harness.Node, write func(name, text string) string) []string {
 	t.Helper()
-	first, own := "canary tramway olive quartz", "canary violin harbour mosaic"
-	c.Must("user", "create", "ada", "--role", "viewer")
-	c.Must("user", "password", "ada", "--password-file", write("first", first))
+	user, first, own := "ada-"+n.Name, "canary "+rand.Text(), "canary "+rand.Text()
+	c.Must("user", "create", user, "--role", "viewer")
+	c.Must("--addr", n.Address, "user", "password", user, "--password-file", write("first", first))
 	home := t.TempDir()
 	as := func(args ...string) string {
-		r := harness.Run(t, []string{"DEBVISOR_ADDR=" + c.Nodes[0].Address, "DEBVISOR_CACERT=" + c.CAFile(), "XDG_CONFIG_HOME=" + home}, args...)
+		r := harness.Run(t, []string{"DEBVISOR_ADDR=" + n.Address, "DEBVISOR_CACERT=" + c.CAFile(), "XDG_CONFIG_HOME=" + home}, args...)
 		if r.Status != 0 {
 			t.Fatalf("%v: %v", args, r)
 		}
 		return r.Stdout
 	}
-	as("login", "ada", "--password-file", write("first", first))
+	as("login", user, "--password-file", write("first", first))
 	as("password", "--current-file", write("first", first), "--password-file", write("own", own))
 	var factor api.FactorSecret
 	if err := json.Unmarshal([]byte(as("factor", "enable", "--password-file", write("own", own), "-o", "json")), &factor); err != nil {
@@ -120,7 +151,7 @@ func whatOpens(t *testing.T, c *harness.Cluster, write func(name, text string) s
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no session is kept: %v", err)
 	}
-	texts := c.Must("key", "create", "planted", "--role", "viewer").Stdout + "\n" + c.Must("node", "token").Stdout
+	texts := c.Must("--addr", n.Address, "key", "create", "planted-"+n.Name, "--role", "viewer").Stdout + "\n" + c.Must("--addr", n.Address, "node", "token").Stdout
 	for _, file := range files {
 		texts += "\n" + string(contentOf(t, file))
 	}
@@ -219,7 +250,7 @@ func filesOf(t *testing.T, c *harness.Cluster) map[string][]byte {
 			if info, e := os.Stat(path); err != nil || !d.Type().IsRegular() || e != nil || info.Size() > fileMax {
 				return nil //nolint:nilerr // what goes away while we look holds nothing any more
 			}
-			out[path] = contentOf(t, path)
+			out[path] = bytes.TrimRight(contentOf(t, path), "\x00") // logs are laid out in advance
 			return nil
 		})
 		if err != nil {
