@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"hash"
 	"io"
+	"syscall"
 	"time"
 
 	"filippo.io/age"
@@ -276,6 +277,9 @@ func readBackup(r io.Reader, passphrase string, sink backupSink) error {
 	if err := in.parts(sink); err != nil {
 		if _, ok := errors.AsType[*api.Error](err); ok {
 			return err
+		}
+		if _, ok := errors.AsType[syscall.Errno](err); ok {
+			return api.Errorf(api.CodeUnavailable, "%v", err).Do("see whether that disk is full or fails, and try again")
 		}
 		return badBackup("%v", err)
 	}

@@ -547,11 +547,11 @@ func (s *Server) Unready() []string {
 }
 
 // WaitReady blocks until this node knows a leader and has the cluster's first
-// entry, or ctx ends.
+// entry, that of a restore included, or ctx ends.
 func (s *Server) WaitReady(ctx context.Context) error {
 	for {
 		advanced := s.state.Advanced()
-		if _, ok := s.Leader(); ok && fsm.Configs.Get(s.state.Read(), api.ConfigName) != nil {
+		if _, ok := s.Leader(); ok && !s.founding.Load() && fsm.Configs.Get(s.state.Read(), api.ConfigName) != nil {
 			return nil
 		}
 		select {

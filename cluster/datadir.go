@@ -22,20 +22,22 @@ import (
 
 // The files of a data directory.
 const (
-	fileLock     = "lock"
-	fileIdentity = "identity.json" // who this node is; written last by init and join
-	fileCA       = "ca.pem"        // the cluster's CA certificate
-	fileCert     = "node.pem"
-	fileKey      = "node-key.pem"
-	fileSeals    = "seal-keys.json" // keys that open the sealed secrets; voters only
-	filePending  = "pending.json"   // the first entry of a new or restored cluster, until it is committed
-	fileJoining  = "joining.json"   // a join that was begun; gone when it is done
-	fileGossip   = "gossip.json"    // the last known keys of the gossip packets
-	fileStable   = "raft-stable.db" // votes and terms
-	fileLogBolt  = "raft-log.db"
-	dirLogWAL    = "raft-wal"
-	dirSnapshots = "snapshots"
-	fileJournal  = "journal.db"
+	fileLock      = "lock"
+	fileIdentity  = "identity.json" // who this node is; written last by init and join
+	fileCA        = "ca.pem"        // the cluster's CA certificate
+	fileCert      = "node.pem"
+	fileKey       = "node-key.pem"
+	fileSeals     = "seal-keys.json"  // keys that open the sealed secrets; voters only
+	filePending   = "pending.json"    // the first entry of a new or restored cluster, until it is committed
+	fileJoining   = "joining.json"    // a join that was begun; gone when it is done
+	fileRestoring = "restoring"       // a restore that was begun; gone when it is done
+	fileSpool     = "restoring.state" // the state of its backup, until that is verified
+	fileGossip    = "gossip.json"     // the last known keys of the gossip packets
+	fileStable    = "raft-stable.db"  // votes and terms
+	fileLogBolt   = "raft-log.db"
+	dirLogWAL     = "raft-wal"
+	dirSnapshots  = "snapshots"
+	fileJournal   = "journal.db"
 
 	privateMode = 0o600
 	dirMode     = 0o700

@@ -97,7 +97,10 @@ func prepareDir(cfg Config) (*dataDir, string, error) {
 	if err != nil {
 		return nil, "", err
 	}
-	if err := d.vacant(); err != nil {
+	if err = d.undoRestore(); err == nil {
+		err = d.vacant()
+	}
+	if err != nil {
 		d.close()
 		return nil, "", err
 	}

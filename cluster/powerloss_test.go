@@ -52,12 +52,12 @@ type promise struct {
 func TestPowerLossAtAnyWriteLosesNothing(t *testing.T) {
 	t.Parallel()
 	if dir := os.Getenv(recordedEnv); dir != "" {
-		(&recorded{testCluster: &testCluster{t: t}, dir: dir}).run()
+		newRecorded(t, dir).run()
 		return
 	}
 	harness.Isolated(t, func(t *testing.T) {
 		for _, form := range []string{cluster.LogStoreWAL, cluster.LogStoreBolt} {
-			record := recordOf(t, form)
+			record := recordOf(t, form, nil)
 			for _, steps := range drawn(t, len(record)) {
 				for _, loss := range []faultfs.Loss{faultfs.LossNone, faultfs.LossAll, faultfs.LossSome} {
 					t.Run(fmt.Sprintf("%s after step %d %s", form, steps, loss), func(t *testing.T) {
@@ -71,7 +71,7 @@ func TestPowerLossAtAnyWriteLosesNothing(t *testing.T) {
 						if err := record.Image(l.dir, steps, loss, 1); err != nil {
 							t.Fatal(err)
 						}
-						l.holds()
+						l.holds(initCluster)
 						l.otherHolds()
 					})
 				}
@@ -81,13 +81,16 @@ func TestPowerLossAtAnyWriteLosesNothing(t *testing.T) {
 }
 
 // recordOf is what nodes with one form of the log do to their disk. They are another
-// process: who answers for a file system must not map its files.
-func recordOf(t *testing.T, form string) faultfs.Record {
+// process: who answers for a file system must not map its files. fault may be nil.
+func recordOf(t *testing.T, form string, fault func(*faultfs.Disk), env ...string) faultfs.Record {
 	t.Helper()
 	disk := faultfs.Mount(t, filepath.Join(t.TempDir(), form)) // by which the process knows it
 	disk.Record()
+	if fault != nil {
+		fault(disk)
+	}
 	cmd := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$", "-test.timeout=10m")
-	cmd.Env = append(os.Environ(), recordedEnv+"="+disk.Dir())
+	cmd.Env = append(slices.Concat(os.Environ(), env), recordedEnv+"="+disk.Dir())
 	began := time.Now()
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("the nodes that are recorded: %v\n%s", err, out)
@@ -137,6 +140,26 @@ type recorded struct {
 	count int
 }
 
+func newRecorded(t *testing.T, dir string) *recorded {
+	t.Helper()
+	file, err := os.Create(filepath.Join(dir, promisesFile))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = file.Close() })
+	return &recorded{testCluster: &testCluster{t: t}, dir: dir, file: file}
+}
+
+// founded starts the first node, and has it take some writes.
+func (r *recorded) founded(n *node) {
+	r.t.Helper()
+	r.promises(promise{Founded: true})
+	n.open()
+	r.nodes = []*node{n}
+	r.ready(n)
+	r.writes(n)
+}
+
 func (r *recorded) promises(p promise) {
 	r.t.Helper()
 	raw, err := json.Marshal(p)
@@ -161,25 +184,16 @@ func (r *recorded) writes(n *node) {
 
 // run makes a cluster, writes, takes snapshots, starts again, and gives a vote to another node.
 func (r *recorded) run() {
-	var err error
-	if r.file, err = os.Create(filepath.Join(r.dir, promisesFile)); err != nil {
-		r.t.Fatal(err)
-	}
-	defer r.file.Close()
 	member := func(name string) *node {
 		return newNode(r.t, name, func(cfg *cluster.Config) {
 			cfg.DataDir, cfg.TrailingEntries, cfg.LogStore = filepath.Join(r.dir, name), 1, filepath.Base(r.dir)
 		})
 	}
 	n := member("node1")
-	if _, err := cluster.Init(n.cfg, initOptions()); err != nil {
+	if err := initCluster(n.cfg); err != nil {
 		r.t.Fatal(err)
 	}
-	r.promises(promise{Founded: true})
-	n.open()
-	r.nodes = []*node{n}
-	r.ready(n)
-	r.writes(n)
+	r.founded(n)
 	r.snapshot(n)
 	r.writes(n)
 	n.restart()
@@ -197,8 +211,9 @@ func (r *recorded) run() {
 	r.writes(n)
 }
 
-func initOptions() cluster.InitOptions {
-	return cluster.InitOptions{Name: "node1", Region: "here", Key: adminKey()}
+func initCluster(cfg cluster.Config) error {
+	_, err := cluster.Init(cfg, cluster.InitOptions{Name: "node1", Region: "here", Key: adminKey()})
+	return err
 }
 
 func (r *recorded) snapshot(n *node) {
@@ -229,8 +244,9 @@ type powerLoss struct {
 	promises []promise
 }
 
-// holds opens the directory, and looks for all that was promised.
-func (l *powerLoss) holds() {
+// holds opens the directory, and looks for all that was promised. found makes the cluster
+// again where that was interrupted.
+func (l *powerLoss) holds(found func(cluster.Config) error) {
 	l.t.Helper()
 	founded, two := false, false
 	for _, p := range l.promises {
@@ -241,7 +257,7 @@ func (l *powerLoss) holds() {
 	s, err := cluster.Open(n.cfg)
 	n.cfg.Listener = nil
 	if !founded && api.CodeOf(err) == api.CodeNotFound {
-		if _, err = cluster.Init(n.cfg, initOptions()); err != nil {
+		if err = found(n.cfg); err != nil {
 			l.t.Fatalf("a cluster whose making was interrupted cannot be made again: %v", err)
 		}
 		s, err = cluster.Open(n.cfg)

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 
 	"github.com/google/uuid"
 	"github.com/hashicorp/go-hclog"
@@ -35,7 +34,7 @@ type RestoreOptions struct {
 // cluster keeps its identity and CA, so clients go on trusting it.
 //
 // Nothing in the directory counts as a node until the whole backup was read
-// and verified.
+// and verified. What an interrupted call has left goes with the next one, or with Init or Join.
 func RestoreBackup(ctx context.Context, cfg Config, r io.Reader, passphrase string, o RestoreOptions) (BackupInfo, error) {
 	if err := apiError(api.CheckName("name", o.Name)); err != nil {
 		return BackupInfo{}, err
@@ -48,6 +47,9 @@ func RestoreBackup(ctx context.Context, cfg Config, r io.Reader, passphrase stri
 		return BackupInfo{}, err
 	}
 	defer d.close()
+	if err := d.write(fileRestoring, nil); err != nil {
+		return BackupInfo{}, unusable(err)
+	}
 	m := &restoring{ctx: ctx, cfg: cfg, dir: d, nodeID: uuid.NewString()}
 	err = m.read(r, passphrase)
 	if err == nil {
@@ -56,7 +58,7 @@ func RestoreBackup(ctx context.Context, cfg Config, r io.Reader, passphrase stri
 	if err != nil {
 		return BackupInfo{}, errors.Join(err, m.undo())
 	}
-	return m.info, nil
+	return m.info, d.remove(fileRestoring)
 }
 
 // restoring is one backup being read into a data directory.
@@ -129,12 +131,16 @@ func (m *restoring) snapshot(r io.Reader) error {
 		return fmt.Errorf("store snapshot: %w", err)
 	}
 	state := fsm.New()
-	spool, err := os.CreateTemp(m.dir.path, "restore-*")
+	spool, err := os.OpenFile(m.dir.file(fileSpool), os.O_CREATE|os.O_TRUNC|os.O_RDWR, privateMode)
 	if err != nil {
 		return fmt.Errorf("store snapshot: %w", err)
 	}
 	defer func() { _ = errors.Join(spool.Close(), os.Remove(spool.Name())) }() // a temporary copy
-	if err := state.Restore(io.TeeReader(r, spool)); err != nil {
+	size, err := io.Copy(spool, r)                                             // first, so that a disk that fails is not taken for a damaged state
+	if err != nil {
+		return fmt.Errorf("store snapshot: %w", err)
+	}
+	if err := state.Restore(io.NewSectionReader(spool, 0, size)); err != nil {
 		return err
 	}
 	view := state.Read()
@@ -191,12 +197,26 @@ func (m *restoring) finish(form string, o RestoreOptions) error {
 
 // undo empties the directory of what an unusable backup left there.
 func (m *restoring) undo() error {
-	var errs []error
+	var err error
 	if m.book != nil {
-		errs = append(errs, m.book.Close())
+		err = m.book.Close()
 	}
-	for _, name := range []string{dirSnapshots, fileJournal, fileSeals, filePending} {
-		errs = append(errs, os.RemoveAll(filepath.Join(m.dir.path, name)))
+	return errors.Join(err, m.dir.undoRestore())
+}
+
+// undoRestore removes what a restore has left that did not get as far as a node. The mark of
+// it goes last. A node that has ever run is not touched, even if its identity was lost.
+func (d *dataDir) undoRestore() error {
+	if !d.exists(fileRestoring) || d.exists(fileIdentity) || d.exists(fileStable) {
+		return nil
 	}
-	return errors.Join(errs...)
+	for _, name := range []string{dirSnapshots, fileJournal, fileSpool, fileSeals, filePending} {
+		if err := os.RemoveAll(d.file(name)); err != nil {
+			return unusable(err)
+		}
+	}
+	if err := d.sync(); err != nil {
+		return unusable(err)
+	}
+	return d.remove(fileRestoring)
 }
