@@ -10,6 +10,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -215,12 +216,26 @@ func (t *transport) AppendEntries(id raft.ServerID, listed raft.ServerAddress, i
 
 // RequestVote implements raft.Transport.
 func (t *transport) RequestVote(id raft.ServerID, listed raft.ServerAddress, in *raft.RequestVoteRequest, out *raft.RequestVoteResponse) error {
-	return t.NetworkTransport.RequestVote(id, t.whereTo(id, listed), in, out)
+	return pastDead(func() error { return t.NetworkTransport.RequestVote(id, t.whereTo(id, listed), in, out) })
 }
 
 // RequestPreVote implements raft.WithPreVote.
 func (t *transport) RequestPreVote(id raft.ServerID, listed raft.ServerAddress, in *raft.RequestPreVoteRequest, out *raft.RequestPreVoteResponse) error {
-	return t.NetworkTransport.RequestPreVote(id, t.whereTo(id, listed), in, out)
+	return pastDead(func() error { return t.NetworkTransport.RequestPreVote(id, t.whereTo(id, listed), in, out) })
+}
+
+// pastDead repeats a request for a vote for each connection of the pool that the other end has
+// closed since the last election. Raft counts one that fails as refused, and loses the round;
+// a voter that is asked twice answers the same.
+func pastDead(ask func() error) error {
+	err := ask()
+	for range raftPool {
+		if !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) && !errors.Is(err, syscall.EPIPE) {
+			break
+		}
+		err = ask()
+	}
+	return err
 }
 
 // InstallSnapshot implements raft.Transport.

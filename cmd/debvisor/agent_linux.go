@@ -132,8 +132,9 @@ type node struct {
 	streams  []*audit.Stream              // of the journal to elsewhere
 	desk     atomic.Pointer[signin.Desk]  // nil while the node starts
 	oidc     plugins.OIDC
-	caughtUp atomic.Bool   // once since the start the state was the leader's
-	stopping chan struct{} // closed when streams and waits must end
+	hold     func(context.Context) // renews the lease of a former process; nil: there is none
+	caughtUp atomic.Bool           // once since the start the state was the leader's
+	stopping chan struct{}         // closed when streams and waits must end
 	fatal    chan cluster.Fatal
 }
 
@@ -227,6 +228,7 @@ func (n *node) assemble() error {
 	if err := n.openMachine(); err != nil {
 		return err
 	}
+	defer n.holdLeaseAgain()()
 	if n.audit, err = audit.New(audit.Config{Cluster: n.server, Node: n.server.Self().Name, Dir: filepath.Join(n.config.DataDir, auditDir), Logger: n.logger.Named("audit")}); err != nil {
 		return err
 	}

@@ -340,6 +340,22 @@ func (n *node) holdLease(ctx context.Context, o cluster.Opening) {
 		return // openMachine says what is wrong
 	}
 	defer func() { _ = claim.Close() }()
+	n.hold = func(ctx context.Context) { n.renewAtVoters(ctx, o, times.Renew) }
+	n.hold(ctx)
+}
+
+// holdLeaseAgain goes on with what holdLease did, if anything, until end is called: on a busy
+// machine it takes a second to put the API together. The machine is claimed by then.
+func (n *node) holdLeaseAgain() (end func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var held sync.WaitGroup
+	if n.hold != nil {
+		held.Go(func() { n.hold(ctx) })
+	}
+	return func() { cancel(); held.Wait() }
+}
+
+func (n *node) renewAtVoters(ctx context.Context, o cluster.Opening, every time.Duration) {
 	ctx, cancel := context.WithCancel(ctx)
 	supervisor := supervise.NewClient(filepath.Join(n.config.RunDir, supervise.SocketName))
 	var connected sync.WaitGroup
@@ -352,7 +368,7 @@ func (n *node) holdLease(ctx context.Context, o cluster.Opening) {
 		defer route.close()
 		routes = append(routes, route)
 	}
-	agent.HoldLease(ctx, agent.Hold{Name: o.Self.Name, Supervisor: supervisor, Every: times.Renew, Elapsed: supervise.Boottime,
+	agent.HoldLease(ctx, agent.Hold{Name: o.Self.Name, Supervisor: supervisor, Every: every, Elapsed: supervise.Boottime,
 		Renew: func(ctx context.Context, in fsm.Renewal) error { return renewAtAny(ctx, routes, in) }})
 }
 
