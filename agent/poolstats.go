@@ -10,7 +10,7 @@ import (
 )
 
 // spaces are the courses of this node's pools. They are made of the readings that watch
-// free space in any case, so that no storage is asked more often for them. In memory only.
+// free space in any case: a storage is asked more often only while somebody looks. In memory only.
 type spaces struct {
 	mu sync.Mutex // guards of
 	of map[string]*space
@@ -50,9 +50,10 @@ func (s *spaces) take(at time.Time, pool *api.Pool, status api.PoolStatus) {
 
 // PoolStats is the space of this node's pools by name, with the points of the query's
 // window. pool names the only one that is wanted; empty: all. One that was not measured yet
-// is not there.
+// is not there. A reading that has grown old is taken anew for the next call.
 func (a *Agent) PoolStats(pool string, q api.StatsQuery) map[string]api.PoolUsage {
 	view, now := a.view(), a.config.Clock()
+	ageMax := a.config.Timings.Sample * 3 / 4 // who asks as often as guests are read finds a new one each time
 	a.spaces.mu.Lock()
 	defer a.spaces.mu.Unlock()
 	out := map[string]api.PoolUsage{}
@@ -60,6 +61,9 @@ func (a *Agent) PoolStats(pool string, q api.StatsQuery) map[string]api.PoolUsag
 		row := fsm.Pools.Get(view, name)
 		if pool != "" && pool != name || row == nil || row.Created != one.made || !row.On(a.config.Name) {
 			continue
+		}
+		if now.Sub(one.at) > ageMax {
+			a.remeasure()
 		}
 		u := api.PoolUsage{Node: a.config.Name, At: one.at.UTC().Truncate(time.Second), TotalBytes: one.status.TotalBytes, FreeBytes: one.status.FreeBytes,
 			UsedBytes: max(0, one.status.TotalBytes-one.status.FreeBytes), Reason: one.status.Reason}

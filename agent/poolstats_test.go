@@ -68,3 +68,13 @@ func TestPoolOfAnOldNameHasNoPast(t *testing.T) {
 		}
 	}
 }
+
+func TestPoolsAreReadAsOftenAsGuestsWhileSomebodyLooks(t *testing.T) {
+	t.Parallel()
+	var used atomic.Int64
+	h := one(t, filling(&used), func(h *host) { h.timings.Measure, h.timings.Sample = time.Hour, 20*time.Millisecond })
+	for gib := range int64(5) {
+		used.Store(gib)
+		await(t, "a new reading", func() bool { return h.agent.PoolStats("", api.StatsQuery{})["local"].UsedBytes == gib*api.GiB })
+	}
+}
