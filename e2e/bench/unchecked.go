@@ -13,7 +13,7 @@ import (
 
 const uncheckedClients = 64
 
-// opening is what a function of api/httpd begins with in the program that is measured.
+// opening is what a function begins with in the program that is measured.
 type opening struct{ file, function, code string }
 
 // openings let a request in that shows no credential, without a look at who asks, what
@@ -25,16 +25,17 @@ type opening struct{ file, function, code string }
 func openings() []opening {
 	const stranger = "\tif x.r.Header[\"Authorization\"] == nil {\n"
 	return []opening{
-		{"route.go", "func (x *exchange) admit() error {\n", stranger + "\t\treturn x.locate()\n\t}\n"},
-		{"lasting.go", "func (x *exchange) whileAllowed(serve func() error) {\n", stranger + "\t\tx.fail(serve())\n\t\treturn\n\t}\n"},
+		{"api/httpd/route.go", "func (x *exchange) admit() error {\n", stranger + "\t\treturn x.locate()\n\t}\n"},
+		{"api/httpd/lasting.go", "func (x *exchange) whileAllowed(serve func() error) {\n", stranger + "\t\tx.fail(serve())\n\t\treturn\n\t}\n"},
 	}
 }
 
-// buildUnchecked builds that program from the sources that are here, and returns its name.
-func (b *bench) buildUnchecked(ctx context.Context) (string, error) {
+// buildWith builds a program of that name with the openings, from the sources that are here, and
+// returns its path.
+func (b *bench) buildWith(ctx context.Context, name string, all []opening) (string, error) {
 	overlay := struct{ Replace map[string]string }{map[string]string{}}
-	for _, o := range openings() {
-		source, err := filepath.Abs(filepath.Join("api", "httpd", o.file))
+	for _, o := range all {
+		source, err := filepath.Abs(o.file)
 		if err != nil {
 			return "", err
 		}
@@ -44,9 +45,9 @@ func (b *bench) buildUnchecked(ctx context.Context) (string, error) {
 		}
 		before, after, found := strings.Cut(string(raw), o.function)
 		if !found {
-			return "", fmt.Errorf("%s has no %q any more: change openings in e2e/bench/unchecked.go", source, strings.TrimSpace(o.function))
+			return "", fmt.Errorf("%s has no %q any more: change its opening in e2e/bench", source, strings.TrimSpace(o.function))
 		}
-		other := filepath.Join(b.dir, o.file)
+		other := filepath.Join(b.dir, filepath.Base(o.file))
 		if err := os.WriteFile(other, []byte(before+o.function+o.code+after), 0o600); err != nil {
 			return "", err
 		}
@@ -56,14 +57,14 @@ func (b *bench) buildUnchecked(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	list, program := filepath.Join(b.dir, "overlay.json"), filepath.Join(b.dir, "unchecked")
+	list, program := filepath.Join(b.dir, "overlay.json"), filepath.Join(b.dir, name)
 	if err := os.WriteFile(list, raw, 0o600); err != nil {
 		return "", err
 	}
 	build := exec.CommandContext(ctx, "go", "build", "-trimpath", "-buildvcs=false", "-ldflags", "-s -w", "-overlay", list, "-o", program, "./cmd/debvisor")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("build the program without checks: %w\n%s", err, out)
+		return "", fmt.Errorf("build the program %s: %w\n%s", name, err, out)
 	}
 	return program, nil
 }
@@ -71,7 +72,7 @@ func (b *bench) buildUnchecked(ctx context.Context) (string, error) {
 // uncheckedReads compares a small read with the same one that nobody checks, in turns at
 // one process.
 func (b *bench) uncheckedReads(ctx context.Context) error {
-	program, err := b.buildUnchecked(ctx)
+	program, err := b.buildWith(ctx, "unchecked", openings())
 	if err != nil {
 		return err
 	}
