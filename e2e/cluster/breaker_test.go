@@ -59,6 +59,10 @@ var faults = []fault{
 	{"gossip is cut", true, (*breaker).cutGossip},
 	{"a node stands still", false, (*breaker).standStill},
 	{"a node is killed", false, (*breaker).kill},
+	{"a majority is killed", false, func(b *breaker) { b.killSome(len(b.Nodes)/2 + 1) }},
+	{"all are killed", false, func(b *breaker) { b.killSome(len(b.Nodes)) }},
+	{"a node is killed in a loop", false, (*breaker).killInALoop},
+	{"connections are left half open", false, (*breaker).halfOpen},
 }
 
 // newBreaker draws from the seed that DEBVISOR_SEED names, or from any.
@@ -159,6 +163,39 @@ func (b *breaker) kill() {
 	n.Kill()
 	harness.Pause(b.upTo(2 * time.Second))
 	n.Start()
+}
+
+func (b *breaker) killSome(count int) {
+	some := b.random.Perm(len(b.Nodes))[:count]
+	for _, i := range some {
+		b.Nodes[i].Kill()
+	}
+	for _, i := range some {
+		b.Nodes[i].Start()
+	}
+}
+
+// killInALoop meets a node at any point of its start.
+func (b *breaker) killInALoop() {
+	n := b.victim()
+	for range 5 {
+		n.Kill()
+		n.Start()
+		harness.Pause(b.upTo(400 * time.Millisecond))
+	}
+}
+
+// halfOpen starts a node anew while nothing gets through that would end a connection: the others
+// go on with theirs, and hear nothing.
+func (b *breaker) halfOpen() {
+	n := b.victim()
+	b.lose("tcp flags & (fin | rst) != 0", between([]int{b.index(n)}, b.all())...)
+	n.Kill()
+	n.Start()
+	b.hold()
+	if b.count(); b.frames == 0 {
+		b.t.Error("no connection was left half open")
+	}
 }
 
 // between are both directions of every link between two sets of machines.

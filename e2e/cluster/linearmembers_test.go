@@ -33,8 +33,7 @@ func TestHTTPIsLinearizableWhileMembersChange(t *testing.T) {
 // members is a site whose nodes come and go.
 type members struct {
 	*breaker
-	process map[*harness.Node]*harness.Process
-	here    []*harness.Node
+	here []*harness.Node
 }
 
 // changingMembers returns how many operations were checked.
@@ -48,13 +47,14 @@ func changingMembers(t *testing.T) (operations int, met map[string]int) {
 		}
 		s.make(i, key, nodeAddress(i))
 	}
-	m := &members{breaker: newBreaker(s, time.Second), process: map[*harness.Node]*harness.Process{}}
+	m := &members{breaker: newBreaker(s, time.Second)}
 	m.begin(0)
 	operations = linearizable(t, s.Cluster, func() []*harness.Node {
 		m.join(1, 2)
 		m.vote(3)
 		m.promoteWithoutOne()
 		m.setBack()
+		m.everything() // while the node that came again catches up, and waits for its vote
 		m.removeTwo()
 		m.vote(3)
 		return m.here
@@ -67,7 +67,7 @@ func changingMembers(t *testing.T) (operations int, met map[string]int) {
 func (m *members) begin(i int) {
 	m.t.Helper()
 	n := m.Nodes[i]
-	m.process[n] = n.Start()
+	n.Start()
 	n.Ready(time.Minute)
 	m.here = append(m.here, n)
 }
@@ -221,7 +221,7 @@ func (m *members) removeTwo() {
 	other := m.follower()
 	m.leave(other, removedFor)
 	for _, n := range []*harness.Node{leader, other} {
-		p := m.process[n]
+		p := n.Process()
 		if status := p.Exit(m.t, time.Minute); status != 78 {
 			m.t.Errorf("%s was removed and ended with status %d, want 78\n%s", n.Name, status, p.Log())
 		}

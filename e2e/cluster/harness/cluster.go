@@ -127,7 +127,7 @@ func (c *Cluster) Shutdown() {
 	c.t.Helper()
 	for _, n := range c.Nodes {
 		n.Continue()
-		if p := n.started(); p != nil {
+		if p := n.Process(); p != nil {
 			p.Stop(c.t, StopTimeout)
 		}
 	}

@@ -100,8 +100,8 @@ func (n *Node) Behind(wrap ...string) { n.wrap = wrap }
 // before and after another one comes from two processes.
 func (n *Node) Starts() int64 { return n.starts.Load() }
 
-// started is the process that the harness started; nil: dev did.
-func (n *Node) started() *Process {
+// Process is the one that the harness started last; nil: dev did.
+func (n *Node) Process() *Process {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.process
@@ -109,7 +109,7 @@ func (n *Node) started() *Process {
 
 // pid is the ID of the node's process, which may have ended.
 func (n *Node) pid() (int, error) {
-	if p := n.started(); p != nil {
+	if p := n.Process(); p != nil {
 		return p.PID(), nil
 	}
 	raw, err := os.ReadFile(filepath.Join(n.Dir, "pid"))
@@ -177,7 +177,7 @@ func (n *Node) Continue() {
 func (n *Node) Ready(timeout time.Duration) time.Duration {
 	n.c.t.Helper()
 	return Until(n.c.t, timeout, n.Name+" is ready", func() (bool, string) {
-		if p := n.started(); p != nil {
+		if p := n.Process(); p != nil {
 			select {
 			case <-p.Ended():
 				n.c.t.Fatalf("%s ended with status %d", n.Name, p.cmd.ProcessState.ExitCode())
