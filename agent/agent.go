@@ -82,6 +82,7 @@ type Config struct {
 	Disks      plugins.Disks                // nil: disks of running guests stay as they are
 	Stagers    map[string]plugins.Stager    // of the same drivers
 	Templates  map[string]plugins.Templates // of the same drivers
+	Transfers  map[string]plugins.Transfers // of those of them whose pools are one node's
 	Network    plugins.Network
 	Foreign    plugins.Foreign           // nil: guests of others are not listed
 	Adopter    plugins.Adopter           // nil: guests of others are not adopted
@@ -93,6 +94,7 @@ type Config struct {
 	Logs       plugins.Logs              // nil: the hypervisor keeps no console logs
 	Meter      plugins.Meter             // nil: no statistics
 	Migrator   plugins.Migrator          // nil: guests of this node do not move while they run
+	HostStates plugins.HostStates        // needed with a Migrator
 
 	// Peer opens a stream to the agent of another node, which takes it with
 	// Arrive. It is needed with a Migrator.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -145,7 +146,11 @@ func (a *Agent) receive(ctx context.Context, s MigrationStream, conn net.Conn) {
 	}
 	defer a.queue.touch(keyInstance + s.VM) // whatever is left of it
 	defer a.arrivals.end(s.VM)
-	if row := fsm.Instances.Get(a.view(), s.VM); row != nil && underLease(row.Migration) {
+	row := fsm.Instances.Get(a.view(), s.VM)
+	if row == nil || row.Migration == nil {
+		return
+	}
+	if underLease(row.Migration) {
 		a.underway.begin(s.VM, s.Gen+1) // until the listing shows what has arrived
 		defer a.underway.end(s.VM)
 	}
@@ -155,7 +160,7 @@ func (a *Agent) receive(ctx context.Context, s MigrationStream, conn net.Conn) {
 	defer watch.Wait()
 	defer cancel()
 	watch.Go(func() { a.untilDecided(within, s, cancel) })
-	if err := a.takeIn(within, s, conn); err != nil {
+	if err := a.takeIn(within, s, row.Migration, conn); err != nil {
 		a.log.Warn("a guest did not arrive", "id", s.VM, "error", err)
 		if ctx.Err() == nil {
 			a.giveArrivalUp(ctx, s, printable(err.Error()))
@@ -179,7 +184,7 @@ func (a *Agent) receive(ctx context.Context, s MigrationStream, conn net.Conn) {
 			a.giveArrivalUp(ctx, s, "the source ended before it had handed the guest on")
 		}
 	}
-	if ctx.Err() == nil {
+	if ctx.Err() == nil && !row.Migration.Off {
 		a.goOn(ctx, s)
 	}
 	// The VM's job is let in once the listing shows the guest: without it the
@@ -259,7 +264,7 @@ func (a *Agent) mayContinue(vm *api.VM) bool {
 }
 
 // takeIn prepares what the guest needs here, and receives it.
-func (a *Agent) takeIn(ctx context.Context, s MigrationStream, conn net.Conn) error {
+func (a *Agent) takeIn(ctx context.Context, s MigrationStream, m *api.Migration, conn net.Conn) error {
 	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })
 	defer stop()
 	_ = conn.SetDeadline(time.Now().Add(offerTimeout))
@@ -267,9 +272,26 @@ func (a *Agent) takeIn(ctx context.Context, s MigrationStream, conn net.Conn) er
 	if err := readLine(conn, &o); err != nil {
 		return fmt.Errorf("read what the guest needs: %w", err)
 	}
+	if o.Off != m.Off || slices.ContainsFunc(o.Transfers, func(id string) bool { return !slices.Contains(m.Volumes, id) }) {
+		return a.answer(ctx, s, conn, api.Errorf(api.CodeForbidden, "something else is offered than the migration was begun for").On(api.KindInstance, s.VM))
+	}
 	in, err := a.prepareArrival(ctx, s, &o)
 	if err == nil && in.Guarded {
 		err = a.guardArrival(ctx, s, &o, in)
+	}
+	if err = a.answer(ctx, s, conn, err); err == nil && o.transfers() {
+		err = a.answer(ctx, s, conn, a.receiveAll(ctx, &o, in, transferStream{conn}))
+	}
+	if err != nil || o.Off {
+		return err
+	}
+	return a.config.Migrator.Receive(ctx, in, conn)
+}
+
+// answer tells the source what became of a step. It returns why the migration cannot go on.
+func (a *Agent) answer(ctx context.Context, s MigrationStream, conn net.Conn, err error) error {
+	if err != nil && ctx.Err() != nil {
+		err = api.Errorf(api.CodeUnavailable, "is not waited for on node %s any more", a.config.Name).On(api.KindInstance, s.VM)
 	}
 	if err != nil && a.life.Err() != nil {
 		// Whatever was cut short says nothing about the guest: it may come once the agent is back.
@@ -287,10 +309,7 @@ func (a *Agent) takeIn(ctx context.Context, s MigrationStream, conn net.Conn) er
 		return err
 	}
 	_ = conn.SetDeadline(time.Time{})
-	if ctx.Err() != nil {
-		return ctx.Err()
-	}
-	return a.config.Migrator.Receive(ctx, in, conn)
+	return ctx.Err()
 }
 
 // prepareArrival finds or makes everything that the guest needs on this
@@ -309,7 +328,7 @@ func (a *Agent) prepareArrival(ctx context.Context, s MigrationStream, o *offer)
 		in.ClusterID = c.ClusterID
 	}
 	var secrets map[string]uint64
-	if vm.CloudInit != nil {
+	if vm.CloudInit != nil && !o.Off {
 		seed, versions, err := a.seedOf(ctx, vm)
 		if err != nil {
 			return in, err
@@ -317,6 +336,9 @@ func (a *Agent) prepareArrival(ctx context.Context, s MigrationStream, o *offer)
 		in.Seed, secrets = seed, versions
 	}
 	next := record{Gen: s.Gen + 1, Moving: true, Secrets: secrets, Reads: readOnly(view, vm)}
+	if o.Off {
+		next.Volumes = volumeIDs(view, vm) // as if it had run here: those that all nodes see are not offered
+	}
 	for _, f := range o.Files {
 		source, err := a.arrivingFile(ctx, view, s, f)
 		if err != nil {
@@ -330,7 +352,7 @@ func (a *Agent) prepareArrival(ctx context.Context, s MigrationStream, o *offer)
 			next.Volumes = union(next.Volumes, []string{f.ID})
 		}
 	}
-	if row := fsm.Instances.Get(view, s.VM); row != nil && vm.HA == api.HAStorage {
+	if row := fsm.Instances.Get(view, s.VM); row != nil && vm.HA == api.HAStorage && !o.Off {
 		before, err := a.heldBefore(ctx, view, row, next.Volumes)
 		if err != nil {
 			return in, err
@@ -379,6 +401,9 @@ func (a *Agent) arrivingFile(ctx context.Context, view *fsm.View, s MigrationStr
 
 // arrivingNetworks makes what the guest's interfaces plug into.
 func (a *Agent) arrivingNetworks(ctx context.Context, view *fsm.View, vm *api.VM, o *offer, next *record) error {
+	if o.Off {
+		return nil // its start does
+	}
 	for _, n := range vm.NICs {
 		if _, err := a.ensureNetwork(ctx, view, api.Key(vm.Tenant, n.Network)); err != nil {
 			return err

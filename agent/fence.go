@@ -108,7 +108,7 @@ func (a *Agent) open(ctx context.Context, row *api.Instance) error {
 	one, _ := a.records.find(row.Name)
 	// Not a disk that was added since it started.
 	wanted := slices.DeleteFunc(volumeIDs(view, vm), func(id string) bool { return !slices.Contains(one.Volumes, id) })
-	held, err := a.holders(ctx, view, union(wanted, leftOpen(row)))
+	held, err := a.holders(ctx, view, byPool(view, union(wanted, leftOpen(row))))
 	if err != nil {
 		return err
 	}
@@ -143,14 +143,14 @@ func (a *Agent) open(ctx context.Context, row *api.Instance) error {
 func (a *Agent) heldBefore(ctx context.Context, view *fsm.View, row *api.Instance, volumes []string) ([]api.StorageHolder, error) {
 	ctx, cancel := context.WithTimeout(ctx, openWithin)
 	defer cancel()
-	held, err := a.holders(ctx, view, union(volumes, leftOpen(row)))
+	held, err := a.holders(ctx, view, byPool(view, union(volumes, leftOpen(row))))
 	return slices.Concat(slices.Collect(maps.Values(held))...), err
 }
 
 // holders is who has volumes open, by their IDs: of all whose storage can shut somebody out.
-func (a *Agent) holders(ctx context.Context, view *fsm.View, volumes []string) (map[string][]api.StorageHolder, error) {
+func (a *Agent) holders(ctx context.Context, view *fsm.View, inPools map[string][]string) (map[string][]api.StorageHolder, error) {
 	out := map[string][]api.StorageHolder{}
-	for pool, ids := range byPool(view, volumes) {
+	for pool, ids := range inPools {
 		fencing := a.fencing(view, pool)
 		if fencing == nil {
 			continue // then nothing guards the guest, and Apply says so

@@ -124,4 +124,4 @@ func (a *Agent) continueGuarded(ctx context.Context, row *api.Instance) error {
 }
 
 // underLease reports whether what arrives is to run under this node's lease.
-func underLease(m *api.Migration) bool { return m != nil && m.Guard == api.HALease }
+func underLease(m *api.Migration) bool { return m != nil && !m.Off && m.Guard == api.HALease }

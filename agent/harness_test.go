@@ -202,7 +202,7 @@ func (h *host) launch() {
 		Storage: map[string]plugins.Storage{api.PoolDir: h.storage, api.PoolRBD: h.storage, api.PoolLVMThin: h.storage},
 		Volumes: map[string]plugins.Volumes{api.PoolDir: h.storage, api.PoolRBD: h.storage, api.PoolLVMThin: h.storage}, Disks: h.hv, Snapshots: h.hv, Guests: h.hv,
 		Screens: h.hv, Logs: h.hv, Meter: h.hv, Foreign: h.hv, Adopter: h.hv, Linkers: map[string]plugins.Linker{api.PoolDir: h.storage},
-		Fetch: h.fetchImage, Migrator: h.hv, Peer: h.peer,
+		Fetch: h.fetchImage, Migrator: h.hv, HostStates: h.hv, Peer: h.peer, Transfers: map[string]plugins.Transfers{api.PoolDir: h.storage},
 		Stagers: map[string]plugins.Stager{api.PoolDir: h.storage}, Templates: map[string]plugins.Templates{api.PoolDir: h.storage},
 		Renew: func(ctx context.Context, r fsm.Renewal) error {
 			_, err := h.log.Propose(ctx, fsm.RenewNodes.Entry(fsm.Renewals{Renewals: []fsm.Renewal{r}}))

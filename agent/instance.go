@@ -34,6 +34,7 @@ type sight struct {
 	ask    *ask // what was asked here while nobody led, and vm says already; nil: nothing
 
 	secrets map[string]uint64 // version of each that the seed was made with
+	loads   string            // the task that starts the guest from its memory; empty: it boots
 }
 
 func (s *sight) executing() bool { return s.here && executing(s.domain) }
@@ -90,6 +91,11 @@ func (a *Agent) reconcileInstance(ctx context.Context, j job, id string) verdict
 	if a.leftMove(s) {
 		if err := a.endLeftMove(ctx, s); err != nil && (s.vm.On() || errors.Is(err, errAgain)) {
 			return verdict{err: err} // nothing keeps a guest from being stopped
+		}
+	}
+	if one, _ := a.records.find(id); one.Held && one.Move == nil { // by a former process
+		if err := a.releaseGuarded(ctx, s); err != nil && s.vm.On() {
+			return verdict{err: err}
 		}
 	}
 	if ended, err := a.endStray(ctx, s); ended || err != nil {
@@ -398,6 +404,7 @@ func (a *Agent) runGuest(ctx context.Context, j job, s *sight) verdict {
 	now := a.config.Clock()
 	if s.executing() {
 		s.guest.runs(s.vm, s.domain.StartedAt, now)
+		a.tellLocks(s)
 		if v, busy := a.updateGuest(ctx, s); busy {
 			return v
 		}

@@ -159,7 +159,7 @@ func (a *Agent) beyond(s *sight, start bool) string {
 	case !start && (s.executing() && s.domain.Gen == s.row.Gen || s.ask != nil): // or was stopped here since
 		return underFailover(s.vm.HA)
 	}
-	return mayBeElsewhere(s.view, s.vm)
+	return a.mayHaveLeft(s)
 }
 
 // asked is the VM with the power that was asked for on this machine, if it was and the

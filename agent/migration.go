@@ -14,7 +14,6 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/ha/lease"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -28,8 +27,11 @@ const (
 
 // offer is the first line of a control stream: what the guest uses.
 type offer struct {
-	Files []offeredFile     `json:"files"`
-	NICs  []plugins.NICSpec `json:"nics,omitzero"`
+	Files     []offeredFile     `json:"files"`
+	NICs      []plugins.NICSpec `json:"nics,omitzero"`
+	Off       bool              `json:"off,omitzero"`        // no guest follows
+	HostState bool              `json:"host_state,omitzero"` // what it has beside its disks follows
+	Transfers []string          `json:"transfers,omitzero"`  // IDs of the volumes that follow, in their order
 }
 
 // offeredFile is a volume or an image, by its path at the source.
@@ -58,10 +60,17 @@ type move struct {
 	copies  []string // IDs of the volumes that are copied along
 }
 
+// guarded reports whether a guest moves that runs under the lease.
+func (m *move) guarded() bool { return guardedRow(m.o.row) && !m.offer.Off }
+
+func (m *move) givenUp() error {
+	return api.Errorf(api.CodeUnavailable, "the migration was given up by node %s", m.to).On(api.KindVM, m.o.row.VM)
+}
+
 // migrate carries out a vm.migrate task. Each try begins a migration anew: one
 // that was begun and is not under way any more has been given up before.
 func (a *Agent) migrate(ctx context.Context, o *operation) error {
-	if !o.vm.On() {
+	if !o.vm.On() && fsm.YieldObstacle(o.view, o.vm) == nil {
 		return a.moveStopped(ctx, o)
 	}
 	m, err := a.planMove(ctx, o)
@@ -72,7 +81,7 @@ func (a *Agent) migrate(ctx context.Context, o *operation) error {
 		return err
 	}
 	carryOver := a.carryOver
-	if guardedRow(o.row) {
+	if m.guarded() {
 		carryOver = a.carryGuardedOver
 	}
 	a.log.Info("migrating guest", "vm", o.row.VM, "id", o.id, "to", m.to, "volumes", len(m.copies))
@@ -108,14 +117,23 @@ func (a *Agent) planMove(ctx context.Context, o *operation) (*move, error) {
 		return nil, err
 	}
 	m.to, m.toEpoch = to.Name, to.Epoch
-	l, err := a.departing(ctx, o.view, o.vm)
+	look := a.departing
+	if !o.vm.On() {
+		look = a.departingOff
+	}
+	l, err := look(ctx, o.view, o.vm)
 	if err != nil {
 		return nil, err
 	}
 	m.offer = l.offer
+	m.offer.HostState = m.offer.Off || fsm.SnapshotsBesideDisks(o.view, o.vm)
 	for _, file := range l.offer.Files {
-		if file.Copy {
-			m.copies = append(m.copies, file.ID)
+		if !file.Copy {
+			continue
+		}
+		m.copies = append(m.copies, file.ID)
+		if v := volumeByID(o.view, file.ID); m.offer.Off || v != nil && fsm.HoldsSnapshots(o.view, v) {
+			m.offer.Transfers = append(m.offer.Transfers, file.ID)
 		}
 	}
 	if len(m.copies) > 0 && !m.args.CopyStorage {
@@ -150,7 +168,7 @@ func (a *Agent) beginMove(ctx context.Context, m *move) error {
 	if err := a.records.put(o.id, one); err != nil {
 		return err
 	}
-	if guardedRow(o.row) {
+	if m.guarded() {
 		if err := a.letLeave(ctx, o.row); err != nil {
 			return err
 		}
@@ -160,7 +178,7 @@ func (a *Agent) beginMove(ctx context.Context, m *move) error {
 	var err error
 	a.apart(func() {
 		out, err = a.propose(ctx, fsm.BeginMigration.Entry(fsm.MigrationBegin{VM: o.id, Gen: o.row.Gen, Node: a.config.Name, Epoch: m.epoch,
-			To: m.to, ToEpoch: m.toEpoch, Task: o.task.Name, Volumes: m.copies}))
+			To: m.to, ToEpoch: m.toEpoch, Task: o.task.Name, Volumes: m.copies, Off: m.offer.Off}))
 	})
 	if code := api.CodeOf(err); code == api.CodeConflict || code == api.CodeNotFound {
 		// The leader looks at it again: it says what else is in the way.
@@ -173,18 +191,29 @@ func (a *Agent) beginMove(ctx context.Context, m *move) error {
 // carryOver moves the guest. It returns nil once the guest is the
 // destination's.
 func (a *Agent) carryOver(ctx context.Context, m *move) (err error) {
-	a.apart(func() {
-		if err = a.awaitCopies(ctx, m); err != nil {
-			return
-		}
-		var control net.Conn
-		if control, err = a.openControl(ctx, m); err != nil {
-			return
-		}
-		defer func() { _ = control.Close() }()
-		err = a.config.Migrator.Send(ctx, a.departure(m, control))
-	})
+	a.apart(func() { err = a.cross(ctx, m) })
 	return err
+}
+
+// cross is the work of carryOver, beside the workers.
+func (a *Agent) cross(ctx context.Context, m *move) error {
+	if err := a.awaitCopies(ctx, m); err != nil {
+		return err
+	}
+	control, err := a.openControl(ctx, m)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = control.Close() }()
+	if m.offer.transfers() {
+		if err := a.transfer(ctx, m, control); err != nil {
+			return err
+		}
+	}
+	if m.offer.Off {
+		return a.commitMove(ctx, m, func() time.Duration { return 0 })
+	}
+	return a.config.Migrator.Send(ctx, a.departure(m, control))
 }
 
 func (a *Agent) departure(m *move, control net.Conn) plugins.Departure {
@@ -199,15 +228,18 @@ func (a *Agent) departure(m *move, control net.Conn) plugins.Departure {
 			d.Copy = append(d.Copy, f.Path)
 		}
 	}
-	d.Tell = func(p plugins.Progress) {
-		percent := 1
-		if p.TotalBytes > 0 {
-			percent = min(99, max(1, int(100*(p.TotalBytes-p.LeftBytes)/p.TotalBytes)))
-		}
-		a.tellProgress(o, percent, fmt.Sprintf("%s: %s left of %s", api.MigrationPhaseCopying, api.FormatSize(p.LeftBytes), api.FormatSize(p.TotalBytes)))
-	}
+	d.Tell = func(p plugins.Progress) { a.tellProgress(o, percentOf(p), stepOf(api.MigrationPhaseCopying, p)) }
 	d.Commit = func(ctx context.Context, downtime func() time.Duration) error { return a.commitMove(ctx, m, downtime) }
 	return d
+}
+
+// percentOf is 1 to 99: it has begun, and is not done.
+func percentOf(p plugins.Progress) int {
+	return min(99, max(1, int(100*(p.TotalBytes-p.LeftBytes)/max(1, p.TotalBytes))))
+}
+
+func stepOf(phase string, p plugins.Progress) string {
+	return fmt.Sprintf("%s: %s left of %s", phase, api.FormatSize(p.LeftBytes), api.FormatSize(p.TotalBytes))
 }
 
 func orDefault(n, otherwise int64) int64 {
@@ -255,7 +287,7 @@ func (a *Agent) awaitCopies(ctx context.Context, m *move) error {
 			}
 		}
 		if row := fsm.Instances.Get(view, m.o.id); row == nil || row.Migration == nil || row.Gen != m.o.row.Gen {
-			return api.Errorf(api.CodeUnavailable, "the migration was given up by node %s", m.to).On(api.KindVM, m.o.row.VM)
+			return m.givenUp()
 		}
 		if ready == len(m.copies) {
 			// The destination knows of them once it has what this replica has: it may
@@ -332,7 +364,7 @@ func (a *Agent) commitMove(ctx context.Context, m *move, downtime func() time.Du
 		case row == nil || row.Gen != o.row.Gen:
 			return nil // it was handed on, and on from there: it is nobody's here any more
 		case row.Migration == nil:
-			return api.Errorf(api.CodeUnavailable, "the migration was given up by node %s", m.to).On(api.KindVM, o.row.VM)
+			return m.givenUp()
 		}
 		if !wait(within, commitAgain) {
 			return fmt.Errorf("%w: %w", plugins.ErrUndecided, err)
@@ -382,149 +414,6 @@ func (a *Agent) abortMigration(ctx context.Context, id string, gen uint64, reaso
 		return nil
 	}
 	return err
-}
-
-// partOf is what this node knows of a VM that may be migrating, and its row.
-func (a *Agent) partOf(id string) (lease.Move, *api.Instance) {
-	p := lease.Move{Me: a.config.Name, Epoch: a.epoch()} // before the rows
-	view := a.view()
-	row := fsm.Instances.Get(view, id)
-	if row == nil {
-		return p, nil
-	}
-	p.Owner, p.Gen = row.Owner, row.Gen
-	if m := row.Migration; m != nil {
-		p.To, p.ToEpoch, p.FromEpoch, p.FromOff = m.To, m.ToEpoch, m.FromEpoch, m.FromOff
-	}
-	if n := fsm.Nodes.Get(view, row.Owner); n != nil {
-		p.Source = lease.Row{Epoch: n.Epoch, Live: n.Lease == api.NodeLive}
-	}
-	return p, row
-}
-
-// settleMigration does what this node has to do about a migration that nobody
-// in this process carries out. done is false when there is nothing.
-func (a *Agent) settleMigration(ctx context.Context, s *sight, lost error) (v verdict, done bool) {
-	p, row := a.partOf(s.id)
-	_, p.Busy = a.arrivals.find(s.id)
-	one, _ := a.records.find(s.id)
-	p.Moving, p.Here, p.HereGen = one.Moving, s.executing(), s.domain.Gen
-	switch step := p.Step(); {
-	case row == nil || step == lease.MoveNone:
-		return verdict{}, false
-	case step == lease.MoveWait:
-		return verdict{}, true
-	case step == lease.MoveAbort:
-		var err error
-		a.apart(func() {
-			err = a.abortMigration(ctx, s.id, row.Gen, "the agent of "+a.config.Name+" was interrupted")
-		})
-		if err == nil {
-			err = errAgain
-		}
-		return verdict{err: err}, true
-	case lost != nil:
-		return verdict{}, false
-	case step == lease.MoveDrop:
-		return verdict{err: a.dropArrival(ctx, s, row)}, true
-	case step == lease.MoveContinue:
-		return a.letGo(ctx, s, row), true
-	}
-	return verdict{err: a.forgetMove(ctx, s)}, true
-}
-
-// forgetMove notes that nothing of a migration is left, once a new listing has
-// shown that the guest does not execute.
-func (a *Agent) forgetMove(ctx context.Context, s *sight) error {
-	if err := a.fresh(ctx); err != nil {
-		return err
-	}
-	if d, here, err := a.domains.find(s.id); err != nil || here != s.here || here && !sameDomain(d, s.domain) {
-		return errors.Join(err, errAgain)
-	}
-	return a.doneMoving(s.id)
-}
-
-// doneMoving writes down that nothing is left to do about a migration, and looks again.
-func (a *Agent) doneMoving(id string) error {
-	one, _ := a.records.find(id)
-	one.Moving = false
-	if err := a.records.put(id, one); err != nil {
-		return err
-	}
-	return errAgain
-}
-
-// dropArrival ends what arrived of a guest whose migration can no longer be
-// committed, and then says that nothing of it is here.
-func (a *Agent) dropArrival(ctx context.Context, s *sight, row *api.Instance) error {
-	if !a.isSynced() {
-		return nil
-	}
-	left := s.here && a.keepsState(s) // by the VM itself, which was here before
-	if left && s.executing() {
-		return a.leaveState(ctx, s)
-	}
-	if s.here && !left {
-		a.log.Warn("ending a guest that was arriving", "vm", row.VM, "id", s.id)
-		return a.removeDomain(ctx, s)
-	}
-	if err := a.fresh(ctx); err != nil {
-		return err
-	}
-	if d, here, err := a.domains.find(s.id); err != nil || here != left || here && !sameDomain(d, s.domain) {
-		return errors.Join(err, errAgain)
-	}
-	var err error
-	a.apart(func() {
-		err = a.abortMigration(ctx, s.id, row.Gen, "it can no longer be completed; nothing of the guest is on "+a.config.Name)
-	})
-	if err != nil {
-		return err
-	}
-	return errAgain
-}
-
-// letGo lets a guest of this node go on that a migration had stopped.
-func (a *Agent) letGo(ctx context.Context, s *sight, row *api.Instance) verdict {
-	if !a.isSynced() {
-		return verdict{after: guardAgain} // this replica may be older than the entry that gave the guest away
-	}
-	if s.vm == nil {
-		return verdict{err: a.doneMoving(s.id)} // it was deleted meanwhile: endGuest ends the guest as it stands
-	}
-	if !a.mayContinue(s.vm) {
-		return verdict{err: a.report(ctx, row, reportOf(row, api.InstanceStarting, "waits until this node's lease is renewed"))}
-	}
-	err := a.continueHere(ctx, row)
-	switch {
-	case isWaiting(err), guardedRow(row) && api.CodeOf(err) == api.CodeUnavailable:
-		return verdict{after: guardAgain}
-	case err != nil && api.CodeOf(err) != api.CodeConflict: // it ended meanwhile
-		return verdict{err: fmt.Errorf("let guest %s go on: %w", s.id, err)}
-	}
-	if err := a.doneMoving(s.id); !errors.Is(err, errAgain) {
-		return verdict{err: err}
-	}
-	return verdict{err: a.settle(ctx)}
-}
-
-// continueHere lets a guest go on that the log gives to this node.
-func (a *Agent) continueHere(ctx context.Context, row *api.Instance) error {
-	if guardedRow(row) {
-		return a.continueGuarded(ctx, row)
-	}
-	within, cancel := context.WithTimeout(ctx, actTimeout)
-	defer cancel()
-	if row.Guard == api.HAStorage {
-		a.opening.begin(row.Name, row.Gen)
-		defer a.opening.end(row.Name)
-		if a.isLeaving() {
-			return &waitingError{errLeaving.Message}
-		}
-		return a.continueOpened(within, row)
-	}
-	return a.config.Migrator.Continue(within, row.Name, row.Gen)
 }
 
 // writeLine writes v as one line of JSON.

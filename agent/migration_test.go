@@ -96,7 +96,7 @@ func (h *host) leadMoves(v *fsm.View, task string) {
 	switch {
 	case t.State == api.TaskRunning && owner != nil && (owner.Name != t.Node || owner.Epoch != t.Epoch):
 		_, _ = h.log.apply(fsm.ReleaseTask.Entry(fsm.TaskReport{Name: t.Name, Node: t.Node, Epoch: t.Epoch, Attempt: t.Attempt}))
-	case t.State == api.TaskPending && owner != nil && owner.Lease == api.NodeLive && i.Migration == nil && i.State == api.InstanceRunning && i.Owner != h.name &&
+	case t.State == api.TaskPending && owner != nil && owner.Lease == api.NodeLive && i.Migration == nil && (i.State == api.InstanceRunning || !vm.On()) && i.Owner != h.name &&
 		!time.Now().Before(t.NotBefore):
 		_, _ = h.log.apply(fsm.DispatchTask.Entry(fsm.TaskDispatch{Name: t.Name, Node: owner.Name, Epoch: owner.Epoch, Attempt: t.Attempt,
 			Decision: &api.Decision{Node: h.name, Summary: "as was asked for"}}))
@@ -315,11 +315,7 @@ func TestDeathAtAnyPointOfAMigrationLeavesOneRunner(t *testing.T) {
 				dies := from.peers[side]
 				id := from.run(vm("web"))
 				started := from.instance(id).StartedAt
-				dies.end()
-				dies.wireMoves(int64(n))
-				before := dies.epoch()
-				dies.launch()
-				from.until("the node is registered, or dead", func(*fsm.View) bool { return dies.dead() || dies.epoch() > before })
+				dies.relaunchFused(int64(n))
 				watch := &runners{hosts: []*host{to, from}, id: id}
 				to.ask("t1", "web", api.MigrateArgs{CopyStorage: true})
 				from.until("the agent is dead, or the guest has arrived", func(v *fsm.View) bool {
@@ -345,6 +341,16 @@ func TestDeathAtAnyPointOfAMigrationLeavesOneRunner(t *testing.T) {
 	}
 }
 
+// relaunchFused starts the agent anew, to die at that contact.
+func (h *host) relaunchFused(n int64) {
+	h.t.Helper()
+	h.end()
+	h.wireMoves(n)
+	before := h.epoch()
+	h.launch()
+	h.until("the node is registered, or dead", func(*fsm.View) bool { return h.dead() || h.epoch() > before })
+}
+
 // wireMoves is wire with the contacts of migrations.
 func (h *host) wireMoves(n int64) {
 	h.wire(n)
@@ -352,7 +358,8 @@ func (h *host) wireMoves(n int64) {
 	h.change = func(c *agent.Config) {
 		wired(c)
 		f := c.Cluster.(fusedCluster).fuse
-		c.Migrator = fusedMigrator{c.Migrator, f}
+		c.Migrator, c.HostStates = fusedMigrator{c.Migrator, f}, fusedHostStates{c.HostStates, f}
+		c.Transfers[api.PoolDir] = hookedTransfers{h.storage, func(_ context.Context, call func() error) error { return try(f, call) }}
 		open := c.Peer
 		c.Peer = func(ctx context.Context, node string, s agent.MigrationStream) (net.Conn, error) {
 			return around(f, func() (net.Conn, error) { return open(ctx, node, s) })

@@ -120,9 +120,6 @@ func (a *Agent) moveVolume(ctx context.Context, o *operation) error {
 	case m.volume.Pool != m.args.From:
 		return api.Errorf(api.CodeConflict, "lies in pool %s by now", m.volume.Pool)
 	}
-	if o.sight != nil && o.row.Guard != "" && o.executing() { // the copy would write while the guest is frozen, or by a name that nobody knows
-		return api.Errorf(api.CodeConflict, "moving a disk %s", notWhileGuarded).On(api.KindVM, o.row.VM).Do("stop the VM first")
-	}
 	release, err := m.turn(ctx)
 	if err != nil {
 		return err

@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
@@ -169,6 +170,9 @@ func (e *moveEnd) hold(ctx context.Context) error {
 	}
 	within, cancel := context.WithTimeout(context.WithoutCancel(ctx), actTimeout)
 	defer cancel()
+	if err := e.a.holdGuarded(within, e.s); err != nil {
+		return err
+	}
 	return e.again(e.a.config.Disks.HoldDisk(within, e.s.id, e.from, e.to))
 }
 
@@ -230,6 +234,9 @@ func (e *moveEnd) leave(ctx context.Context, pool string) error {
 	if err := e.a.config.Disks.LetGo(within, e.s.id); err != nil {
 		return fmt.Errorf("let guest %s go on: %w", e.s.id, err)
 	}
+	if err := e.a.releaseGuarded(ctx, e.s); err != nil {
+		return err
+	}
 	return e.a.dropCopy(ctx, e.s, pool)
 }
 
@@ -242,6 +249,14 @@ func (e *moveEnd) moved(ctx context.Context, moved fsm.VolumeMoved) (fsm.VolumeM
 	stored, err := e.a.findIn(ctx, e.view, e.volume, moved.To)
 	moved.Volume, moved.ID, moved.VM, moved.Gen, moved.Seen = e.move.Volume, e.move.ID, e.s.id, e.s.row.Gen, made.Created
 	moved.SizeBytes, moved.UsedBytes = stored.SizeBytes, stored.UsedBytes
+	if err != nil || e.s.row.Guard != api.HAStorage || e.state == nil {
+		return moved, err
+	}
+	within, cancel := context.WithTimeout(ctx, openWithin)
+	defer cancel()
+	held, err := e.a.holders(within, e.view, map[string][]string{moved.To: {moved.ID}})
+	one, _ := e.a.records.find(e.s.id)
+	moved.Holders = slices.DeleteFunc(held[moved.ID], func(h api.StorageHolder) bool { return slices.Contains(one.Before, h) })
 	return moved, err
 }
 

@@ -42,6 +42,10 @@ type record struct {
 	Restart     string    `json:"restart,omitzero"`
 	RestartFrom time.Time `json:"restart_from,omitzero"`
 
+	Held bool `json:"held,omitzero"` // see holdGuarded
+
+	Loaded string `json:"loaded,omitzero"` // the task that started the guest from the memory of a snapshot, or was about to
+
 	Left bool `json:"left,omitzero"` // the guest was ended because this node was stopped
 
 	// Move is a copy of one of the guest's disks in another pool: it goes on by

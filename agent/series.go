@@ -83,10 +83,10 @@ func trafficOf(disks []plugins.DiskCounters, nics []plugins.NICCounters) (t traf
 	return t
 }
 
-// rate is how fast a counter grows. One that fell began anew, and how far it
+// perSecond is how fast a counter grows. One that fell began anew, and how far it
 // had come is unknown: that stretch shows nothing, which is better than a peak
 // that never was.
-func rate[N int64 | time.Duration](now, before N, seconds float64) float64 {
+func perSecond[N int64 | time.Duration](now, before N, seconds float64) float64 {
 	if now <= before || seconds <= 0 {
 		return 0
 	}
@@ -104,22 +104,22 @@ func latency(time, timeBefore time.Duration, count, countBefore int64) float64 {
 // fill sets what disks and interfaces did between two readings.
 func (p *point) fill(now, before traffic, seconds float64) {
 	set := func(i int, v float64) { p.values[i] = float32(v) }
-	set(valueDiskRead, rate(now.disk.ReadBytes, before.disk.ReadBytes, seconds))
-	set(valueDiskWrite, rate(now.disk.WriteBytes, before.disk.WriteBytes, seconds))
-	set(valueReads, rate(now.disk.Reads, before.disk.Reads, seconds))
-	set(valueWrites, rate(now.disk.Writes, before.disk.Writes, seconds))
+	set(valueDiskRead, perSecond(now.disk.ReadBytes, before.disk.ReadBytes, seconds))
+	set(valueDiskWrite, perSecond(now.disk.WriteBytes, before.disk.WriteBytes, seconds))
+	set(valueReads, perSecond(now.disk.Reads, before.disk.Reads, seconds))
+	set(valueWrites, perSecond(now.disk.Writes, before.disk.Writes, seconds))
 	set(valueReadLatency, latency(now.disk.ReadTime, before.disk.ReadTime, now.disk.Reads, before.disk.Reads))
 	set(valueWriteLatency, latency(now.disk.WriteTime, before.disk.WriteTime, now.disk.Writes, before.disk.Writes))
-	set(valueReceive, rate(now.nic.ReceivedBytes, before.nic.ReceivedBytes, seconds))
-	set(valueSend, rate(now.nic.SentBytes, before.nic.SentBytes, seconds))
+	set(valueReceive, perSecond(now.nic.ReceivedBytes, before.nic.ReceivedBytes, seconds))
+	set(valueSend, perSecond(now.nic.SentBytes, before.nic.SentBytes, seconds))
 	drops := func(n plugins.NICCounters) int64 { return n.ReceivedDropped + n.SentDropped }
-	set(valueDrops, rate(drops(now.nic), drops(before.nic), seconds))
+	set(valueDrops, perSecond(drops(now.nic), drops(before.nic), seconds))
 }
 
 // domainPoint is what a guest did between two readings.
 func domainPoint(at time.Time, now, before plugins.DomainCounters, seconds float64) point {
 	p := point{at: uint32(at.Unix())}
-	p.values[valueCPU] = float32(rate(now.CPUTime, before.CPUTime, seconds) / float64(time.Second) * 100)
+	p.values[valueCPU] = float32(perSecond(now.CPUTime, before.CPUTime, seconds) / float64(time.Second) * 100)
 	p.values[valueMemory], p.values[valueRSS] = float32(now.MemoryBytes), float32(now.MemoryRSSBytes)
 	p.fill(trafficOf(now.Disks, now.NICs), trafficOf(before.Disks, before.NICs), seconds)
 	return p
@@ -183,15 +183,15 @@ func (p point) node() api.NodeUsage {
 func devices(now, before plugins.DomainCounters, seconds float64) (disks []api.DiskUsage, nics []api.NICUsage) {
 	for _, d := range now.Disks {
 		b := named(before.Disks, d, func(k plugins.DiskCounters) string { return k.Name })
-		disks = append(disks, api.DiskUsage{Name: d.Name, ReadRate: rate(d.ReadBytes, b.ReadBytes, seconds), WriteRate: rate(d.WriteBytes, b.WriteBytes, seconds),
-			ReadsRate: rate(d.Reads, b.Reads, seconds), WritesRate: rate(d.Writes, b.Writes, seconds),
+		disks = append(disks, api.DiskUsage{Name: d.Name, ReadRate: perSecond(d.ReadBytes, b.ReadBytes, seconds), WriteRate: perSecond(d.WriteBytes, b.WriteBytes, seconds),
+			ReadsRate: perSecond(d.Reads, b.Reads, seconds), WritesRate: perSecond(d.Writes, b.Writes, seconds),
 			ReadLatency: latency(d.ReadTime, b.ReadTime, d.Reads, b.Reads), WriteLatency: latency(d.WriteTime, b.WriteTime, d.Writes, b.Writes)})
 	}
 	for _, n := range now.NICs {
 		b := named(before.NICs, n, func(k plugins.NICCounters) string { return k.Name })
-		nics = append(nics, api.NICUsage{Name: n.Name, ReceiveRate: rate(n.ReceivedBytes, b.ReceivedBytes, seconds), SendRate: rate(n.SentBytes, b.SentBytes, seconds),
-			ReceivePacketsRate: rate(n.ReceivedPackets, b.ReceivedPackets, seconds), SendPacketsRate: rate(n.SentPackets, b.SentPackets, seconds),
-			DropsRate: rate(n.ReceivedDropped+n.SentDropped, b.ReceivedDropped+b.SentDropped, seconds)})
+		nics = append(nics, api.NICUsage{Name: n.Name, ReceiveRate: perSecond(n.ReceivedBytes, b.ReceivedBytes, seconds), SendRate: perSecond(n.SentBytes, b.SentBytes, seconds),
+			ReceivePacketsRate: perSecond(n.ReceivedPackets, b.ReceivedPackets, seconds), SendPacketsRate: perSecond(n.SentPackets, b.SentPackets, seconds),
+			DropsRate: perSecond(n.ReceivedDropped+n.SentDropped, b.ReceivedDropped+b.SentDropped, seconds)})
 	}
 	return disks, nics
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
@@ -107,9 +108,9 @@ func (a *Agent) keepState(ctx context.Context, o *operation, row *api.Snapshot) 
 	}
 	o.step(ctx, 10, "taking the snapshot")
 	if report.Quiesced {
-		err = a.quiesced(ctx, spec, &report, lenient)
+		err = a.quiesced(ctx, o, spec, &report, lenient)
 	} else {
-		err = a.snapshot(ctx, spec, &report)
+		err = a.snapshot(ctx, o, spec, &report)
 	}
 	if err != nil {
 		return a.dropState(ctx, o, row, spec, err)
@@ -130,14 +131,19 @@ func (a *Agent) proposeSnapshot(ctx context.Context, e fsm.Entry) error {
 
 // snapshot lets the hypervisor take it. Writing memory takes long, and needs no
 // worker.
-func (a *Agent) snapshot(ctx context.Context, spec plugins.SnapshotSpec, report *fsm.SnapshotReport) error {
+func (a *Agent) snapshot(ctx context.Context, o *operation, spec plugins.SnapshotSpec, report *fsm.SnapshotReport) (err error) {
+	if slices.ContainsFunc(spec.Disks, func(d plugins.DiskSpec) bool { return !d.Source.File() }) {
+		defer func() { err = errors.Join(err, a.releaseGuarded(ctx, o.sight)) }()
+		if err := a.holdGuarded(ctx, o.sight); err != nil {
+			return err
+		}
+	}
 	limit := actTimeout
 	if spec.Memory {
 		limit = memoryTimeout
 	}
 	within, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	var err error
 	a.apart(func() {
 		var taken plugins.SnapshotTaken
 		taken, err = a.config.Snapshots.Snapshot(within, spec)
@@ -148,7 +154,7 @@ func (a *Agent) snapshot(ctx context.Context, spec plugins.SnapshotSpec, report 
 
 // quiesced takes the snapshot while the guest's file systems are frozen. A
 // lenient one is taken all the same where they cannot be.
-func (a *Agent) quiesced(ctx context.Context, spec plugins.SnapshotSpec, report *fsm.SnapshotReport, lenient bool) error {
+func (a *Agent) quiesced(ctx context.Context, o *operation, spec plugins.SnapshotSpec, report *fsm.SnapshotReport, lenient bool) error {
 	if a.config.Guests == nil {
 		return api.Errorf(api.CodeConflict, "this node cannot ask guests' agents")
 	}
@@ -158,9 +164,9 @@ func (a *Agent) quiesced(ctx context.Context, spec plugins.SnapshotSpec, report 
 	}
 	if err != nil {
 		report.Quiesced, report.Reason = false, printable("not quiesced: "+err.Error())
-		return a.snapshot(ctx, spec, report)
+		return a.snapshot(ctx, o, spec, report)
 	}
-	err = a.snapshot(ctx, spec, report)
+	err = a.snapshot(ctx, o, spec, report)
 	// Whatever became of the snapshot, the guest goes on.
 	within, cancel := context.WithTimeout(context.WithoutCancel(ctx), freezeLimit)
 	defer cancel()
@@ -269,9 +275,6 @@ func (a *Agent) revertSnapshot(ctx context.Context, o *operation) error {
 	if row == nil {
 		return api.Errorf(api.CodeNotFound, "the snapshot %s was deleted meanwhile", args.Name)
 	}
-	if row.Memory && o.row.Guard != "" {
-		return api.Errorf(api.CodeConflict, "going on from the memory %s", notWhileGuarded).On(api.KindVM, o.row.VM).Do("revert to a snapshot without memory")
-	}
 	spec, err := a.snapshotSpec(ctx, o, row, false)
 	if err != nil {
 		return err
@@ -335,6 +338,12 @@ func (a *Agent) putBack(ctx context.Context, o *operation, row *api.Snapshot, sp
 
 // continueGuest starts the guest where it was.
 func (a *Agent) continueGuest(ctx context.Context, o *operation, spec plugins.SnapshotSpec) error {
+	if o.executing() && o.row.Guard != "" { // its guard may have let it go on before it had its memory
+		if _, err := a.stop(ctx, o.id, 0); err != nil {
+			return err
+		}
+		return a.settle(ctx)
+	}
 	if o.executing() && o.domain.State == api.InstanceRunning && o.domain.Gen == o.row.Gen && o.domain.SpecRevision == o.vm.Modified {
 		return nil
 	}
@@ -344,7 +353,15 @@ func (a *Agent) continueGuest(ctx context.Context, o *operation, spec plugins.Sn
 	o.step(ctx, 80, "restoring the guest's memory")
 	within, cancel := context.WithTimeout(ctx, memoryTimeout)
 	defer cancel()
-	err := a.tryStart(within, o.sight, func(_ context.Context, domain plugins.DomainSpec) (err error) {
+	var err error
+	if one, _ := a.records.find(o.id); !o.executing() && (one.Loaded == o.task.Name || o.task.Attempt > 1) {
+		// It may have gone on once, and written what its memory knows nothing of.
+		if a.apart(func() { err = a.config.Snapshots.RevertSnapshot(within, spec) }); err != nil {
+			return err
+		}
+	}
+	o.loads = o.task.Name
+	err = a.tryStart(within, o.sight, func(_ context.Context, domain plugins.DomainSpec) (err error) {
 		a.apart(func() { err = a.config.Snapshots.StartSnapshot(within, domain, spec) })
 		return err
 	})

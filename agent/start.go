@@ -87,7 +87,7 @@ func (a *Agent) tryStart(ctx context.Context, s *sight, start func(context.Conte
 	}
 	defer release()
 	one, _ := a.records.find(s.id)
-	next := record{Gen: s.row.Gen, Volumes: union(one.Volumes, volumes), Reads: readOnly(s.view, s.vm), Move: one.Move, Secrets: s.secrets, Opening: opens(s)}
+	next := record{Gen: s.row.Gen, Volumes: union(one.Volumes, volumes), Reads: readOnly(s.view, s.vm), Move: one.Move, Secrets: s.secrets, Opening: opens(s), Loaded: s.loads}
 	if next.Opening {
 		if next.Before, err = a.heldBefore(ctx, s.view, s.row, volumes); err != nil {
 			return err
@@ -110,7 +110,7 @@ func (a *Agent) tryStart(ctx context.Context, s *sight, start func(context.Conte
 		return err
 	}
 	a.log.Info("starting guest", "vm", s.row.VM, "id", s.id, "gen", s.row.Gen)
-	within, cancel := context.WithTimeout(ctx, actTimeout)
+	within, cancel := context.WithTimeout(ctx, s.startTimeout())
 	defer cancel()
 	switch {
 	case guardedRow(s.row):
@@ -140,6 +140,13 @@ func (a *Agent) tryStart(ctx context.Context, s *sight, start func(context.Conte
 	return nil
 }
 
+func (s *sight) startTimeout() time.Duration {
+	if s.loads != "" {
+		return memoryTimeout
+	}
+	return actTimeout
+}
+
 // mayStart refuses what could make a guest run twice.
 func (a *Agent) mayStart(ctx context.Context, s *sight) error {
 	if guardedRow(s.row) {
@@ -166,10 +173,22 @@ func (a *Agent) mayStart(ctx context.Context, s *sight) error {
 		return nil
 	}
 	// Nobody says that this node was not given up meanwhile: then the VM may run elsewhere.
-	if why := mayBeElsewhere(s.view, s.vm); why != "" {
+	if why := a.mayHaveLeft(s); why != "" {
 		return &leaselessError{waitingError{"waits until this node's lease is renewed: " + why}}
 	}
 	return nil
+}
+
+// mayHaveLeft is mayBeElsewhere for a replica that may be older than this machine: disks that a
+// migration has copied still lie here for a while, also after the guest's record is gone.
+func (a *Agent) mayHaveLeft(s *sight) string {
+	if why := mayBeElsewhere(s.view, s.vm); why != "" {
+		return why
+	}
+	if one, known := a.records.find(s.id); !a.isSynced() && (one.Moving || !known && !s.executing()) {
+		return "this machine has no record that it ran here last, and another one may have it by now"
+	}
+	return ""
 }
 
 // mayBeElsewhere says why another node may run a VM that was this one's when it last heard

@@ -53,7 +53,29 @@ func (a *Agent) ended(ctx context.Context, id string) error {
 	return nil
 }
 
-// moveStopped hands a VM that is off to another node. The entry that does so ends the task.
+// atRest is ended for a task, which is tried again: a guest that is being stopped has its turn then.
+func (a *Agent) atRest(ctx context.Context, vm *api.VM) error {
+	err := a.ended(ctx, vm.ID)
+	if errors.Is(err, errAgain) {
+		return api.Errorf(api.CodeUnavailable, "its guest has not ended yet").On(api.KindVM, api.Key(vm.Tenant, vm.Name))
+	}
+	return err
+}
+
+// departingOff is departing for a VM that is off.
+func (a *Agent) departingOff(ctx context.Context, view *fsm.View, vm *api.VM) (departing, error) {
+	if a.config.Migrator == nil {
+		return a.departing(ctx, view, vm) // which says so
+	}
+	l := departing{offer: offer{Off: true}}
+	for _, v := range fsm.LocalVolumes(view, vm) {
+		l.offer.Files = append(l.offer.Files, offeredFile{Kind: api.KindVolume, ID: v.ID, Copy: true})
+	}
+	return l, a.atRest(ctx, vm)
+}
+
+// moveStopped hands a VM that is off, and of which nothing has to be copied, to another node.
+// The entry that does so ends the task.
 func (a *Agent) moveStopped(ctx context.Context, o *operation) error {
 	if why := fsm.StoppedObstacle(o.view, o.vm); why != nil {
 		return why
@@ -63,9 +85,7 @@ func (a *Agent) moveStopped(ctx context.Context, o *operation) error {
 	if err != nil {
 		return err
 	}
-	if err := a.ended(ctx, o.id); errors.Is(err, errAgain) { // it is being stopped, which has its turn then
-		return api.Errorf(api.CodeUnavailable, "its guest has not ended yet").On(api.KindVM, o.row.VM)
-	} else if err != nil {
+	if err := a.atRest(ctx, o.vm); err != nil {
 		return err
 	}
 	a.apart(func() {

@@ -38,8 +38,7 @@ const (
 
 // What an instance says of a guest under the lease.
 const (
-	reasonFrozen    = "frozen: this node could not renew its lease; it goes on here if it can in time"
-	notWhileGuarded = "of a guest that can start elsewhere by itself is not there yet"
+	reasonFrozen = "frozen: this node could not renew its lease; it goes on here if it can in time"
 )
 
 // underway is the guests under the lease that are being started: from before the

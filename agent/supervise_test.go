@@ -106,7 +106,7 @@ func supervised(t *testing.T, h *host, beats string) *supervisedHost {
 		_ = s.hv.Close()
 		s.hv = hv
 		c.Hypervisor, c.Updater, c.Disks, c.Snapshots, c.Guests, c.Screens, c.Logs, c.Meter = hv, hv, hv, hv, hv, hv, hv, hv
-		c.Migrator, c.Foreign, c.Adopter = hv, hv, hv
+		c.Migrator, c.HostStates, c.Foreign, c.Adopter = hv, hv, hv, hv
 		client := supervise.NewClient(filepath.Join(memory, supervise.SocketName))
 		s.beside = func(ctx context.Context) { _ = client.Run(ctx) } // a second one would take its place
 		c.Supervisor, c.Guarding, c.Elapsed = client, hv, supervise.Boottime
@@ -407,29 +407,5 @@ func TestANodeWaitsForItsSupervisor(t *testing.T) {
 	s.until("it registers", func(v *fsm.View) bool { return s.epoch() == 1 })
 	if n := fsm.Nodes.Get(s.log.f.Read(), "node1"); n.Class() != api.HostClassB {
 		t.Fatalf("got class %s (%s), want B", n.Class(), n.HostClassText)
-	}
-}
-
-func TestWhatWouldEscapeTheSupervisorIsRefused(t *testing.T) {
-	t.Parallel()
-	s := supervisedOne(t)
-	s.start()
-	s.addPool("other")
-	id := s.run(leased("web"))
-	s.writes(id)
-	row := s.instance(id)
-	refused := func(task string, lead func(v *fsm.View)) {
-		t.Helper()
-		s.until("the task fails", func(v *fsm.View) bool {
-			lead(v)
-			task := fsm.Tasks.Get(v, task)
-			return task.State == api.TaskFailed && strings.Contains(fmt.Sprint(task.Error), "can start elsewhere by itself")
-		})
-	}
-	s.move("aside", "web-root", "other")
-	s.dispatch("aside")
-	refused("aside", func(*fsm.View) {})
-	if after := s.instance(id); after.Gen != row.Gen || !after.StartedAt.Equal(row.StartedAt) {
-		t.Fatalf("got %+v, want the guest of %+v", after, row)
 	}
 }

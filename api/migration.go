@@ -4,15 +4,17 @@ import "time"
 
 // Limits of a migration.
 const (
-	DowntimeLimitMSMax     = 60_000
-	MigrationBandwidthMin  = 1 * MiB // a second
-	MigrationBandwidthMax  = 1 * TiB // a second
-	MigrationVolumesMax    = DisksMax
-	MigrationDeadline      = 6 * time.Hour          // of a vm.migrate task that names none
-	DowntimeLimitMSDefault = 300                    // when the arguments name none
-	MigrationPhaseCopying  = "copying the guest"    // steps of the task, for people
-	MigrationPhasePrepare  = "preparing the disks"  //
-	MigrationPhaseCommit   = "handing the guest on" //
+	DowntimeLimitMSMax      = 60_000
+	MigrationBandwidthMin   = 1 * MiB // a second
+	MigrationBandwidthMax   = 1 * TiB // a second
+	MigrationVolumesMax     = DisksMax
+	MigrationDeadline       = 6 * time.Hour              // of a vm.migrate task that names none
+	DowntimeLimitMSDefault  = 300                        // when the arguments name none
+	MigrationPhaseCopying   = "copying the guest"        // steps of the task, for people
+	MigrationPhasePrepare   = "preparing the disks"      //
+	MigrationPhaseVolume    = "copying volume"           // its name follows
+	MigrationPhaseSnapshots = "copying the snapshots in" // the same
+	MigrationPhaseCommit    = "handing the guest on"     //
 )
 
 // MigrateArgs are the arguments of a vm.migrate task.
@@ -39,7 +41,7 @@ func (a *MigrateArgs) Validate() error {
 	return p.err()
 }
 
-// Migration is the move of an executing guest to another node while it lasts:
+// Migration is the move of a VM to another node while it lasts:
 // the instance's owner is the source. It ends with the entry that makes To the
 // owner, or with one that leaves the guest where it was.
 type Migration struct {
@@ -49,6 +51,8 @@ type Migration struct {
 	Task      string    `json:"task"`             // that carries it out
 	Volumes   []string  `json:"volumes,omitzero"` // IDs of the volumes that are copied along
 	Decision  *Decision `json:"decision,omitzero"`
+	// Off says that the VM was off when it began: no guest moves, only what its node keeps of it.
+	Off bool `json:"off,omitzero"`
 	// Guard is that of the instance once it is there; see Instance.
 	Guard string `json:"guard,omitzero"`
 	// FromOff says that nothing runs at the source any more: its machine was

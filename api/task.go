@@ -19,8 +19,8 @@ const (
 	TaskRestart = "vm.restart" // stop and start the guest; args: {"force": bool}
 	TaskStop    = "vm.stop"    // force the guest off now; the VM's power is set to off in the same entry
 	TaskApply   = "apply"      // the rest of a large apply
-	TaskMigrate = "vm.migrate" // move the executing guest to another node; args: MigrateArgs
-	TaskDrain   = "node.drain" // live-migrate every running VM away; args: DrainArgs. The node takes no new VMs from the same entry on
+	TaskMigrate = "vm.migrate" // move the VM to another node; args: MigrateArgs
+	TaskDrain   = "node.drain" // migrate every VM away; args: DrainArgs. The node takes no new VMs from the same entry on
 	TaskBalance = "balance"    // carry out proposed moves; args: BalanceArgs
 
 	TaskSnapshot       = "vm.snapshot"        // args: SnapshotArgs

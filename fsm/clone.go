@@ -14,6 +14,9 @@ func settleClone(tx *Tx, v *api.Volume) *api.Error {
 	if source == nil {
 		return missing("source", api.KindVolume, v.Source)
 	}
+	if err := notMigrating(tx, source); err != nil {
+		return err.At("source")
+	}
 	if v.Snapshot != "" {
 		if err := checkMoment(tx, source, v.Snapshot); err != nil {
 			return err
@@ -121,8 +124,8 @@ func copiedFrom(tx *Tx, s *api.Snapshot) string {
 }
 
 // snapshotWithin is a snapshot that lies within the volume; nil: there is none.
-func snapshotWithin(tx *Tx, v *api.Volume) *api.Snapshot {
-	for s := range Snapshots.Prefix(tx, api.Key(v.Tenant, "")) {
+func snapshotWithin(r Reader, v *api.Volume) *api.Snapshot {
+	for s := range Snapshots.Prefix(r, api.Key(v.Tenant, "")) {
 		for _, d := range s.Disks {
 			if d.VolumeID == v.ID {
 				return s

@@ -105,6 +105,34 @@ func heldBy(r Reader, vm *api.VM, holders []api.StorageHolder) bool {
 	})
 }
 
+// addHolders notes who a guest is to the pool that its disk has moved to, in the entry that moves
+// it: there is no moment at which the disk has a writer whom nobody would shut out. If nobody can
+// be shut out there, its storage guards the guest no longer.
+func addHolders(tx *Tx, vmID string, holders []api.StorageHolder) *api.Error {
+	have := Instances.Get(tx, vmID)
+	if have == nil || !guardedByStorage(have) {
+		return nil
+	}
+	i := *have
+	i.Holders = slices.Clone(i.Holders)
+	for _, h := range holders {
+		if !slices.Contains(i.Holders, h) {
+			i.Holders = append(i.Holders, h)
+		}
+	}
+	if vm := first(VMs.By(tx, "id_of", vmID)); vm != nil {
+		dropHolders(tx, vm, &i)
+		if len(holders) == 0 || UnfencedDisk(tx, Nodes.Get(tx, i.Owner), vm) != nil {
+			i.Guard = ""
+		}
+	}
+	if err := i.Validate(); err != nil {
+		return api.AsError(err).OnMissing(api.KindInstance, vmID)
+	}
+	Instances.put(tx, i)
+	return nil
+}
+
 // dropHolders forgets who a guest is to pools in which neither its VM has a disk nor it has
 // left one open: such a pool may be gone when the host is lost, and nobody could be shut out
 // of it. A guest without a disk is guarded by no storage.

@@ -249,3 +249,24 @@ func TestAVMWithoutADiskStaysWithItsHost(t *testing.T) {
 		t.Errorf("got %v, want why", err)
 	}
 }
+
+// TestADiskMovesWithWhoItsGuestIsThere, or the guest loses its guard in the same entry.
+func TestADiskMovesWithWhoItsGuestIsThere(t *testing.T) {
+	t.Parallel()
+	there := []api.StorageHolder{{Pool: "other", Name: "10.0.0.1:0/2"}}
+	for name, c := range map[string]struct {
+		fences  bool
+		holders []api.StorageHolder
+		guard   string
+	}{"known": {true, there, api.HAStorage}, "unknown": {true, nil, ""}, "where nobody is shut out": {false, there, ""}} {
+		m := newMovingStored(t)
+		epoch, gen := m.epochs["node1"], m.row().Gen
+		m.do(fsm.AbortMigration.Entry(fsm.MigrationAbort{VM: m.id, Gen: gen, Node: "node1", Epoch: epoch}))
+		put(m.cluster, fsm.Pools.Put, api.Pool{Meta: api.Meta{Name: "other"}, Driver: api.PoolDir})
+		m.do(fsm.ReportNode.Entry(fsm.NodeReport{Node: "node1", Epoch: epoch, Pools: []api.PoolStatus{{Pool: fsm.DefaultPool, Fences: true}, {Pool: "other", Fences: c.fences}}}))
+		m.do(fsm.MoveVolume.Entry(fsm.VolumeMoved{Volume: "default/web-root", ID: m.volume, From: fsm.DefaultPool, To: "other", Node: "node1", Epoch: epoch, VM: m.id, Gen: gen, Holders: c.holders}))
+		if i := m.row(); i.Guard != c.guard || len(i.Holders) != len(c.holders) {
+			t.Errorf("%s: got guard %q with %v, want %q", name, i.Guard, i.Holders, c.guard)
+		}
+	}
+}

@@ -12,14 +12,14 @@ import (
 // should go; nothing when it may. Placement tells the rest.
 func MigrationObstacles(r Reader, vm *api.VM) []*api.Error {
 	if !vm.On() {
-		if why := StoppedObstacle(r, vm); why != nil {
+		if why := notAtRest(r, vm); why != nil {
 			return []*api.Error{why}
 		}
-		return nil
+		return append(boundSnapshots(r, vm), boundVolumes(r, vm)...)
 	}
 	var out []*api.Error
 	add := func(format string, args ...any) *api.Error {
-		e := api.Errorf(api.CodeConflict, format, args...).On(api.KindVM, api.Key(vm.Tenant, vm.Name))
+		e := vmConflict(vm, format, args...)
 		out = append(out, e)
 		return e
 	}
@@ -37,23 +37,61 @@ func MigrationObstacles(r Reader, vm *api.VM) []*api.Error {
 	if i.Adopting || i.AsAdopted {
 		add("was adopted and runs as others started it: its disks have names that no other node has").Do(restartAdopted, vm.Name)
 	}
-	out = append(out, boundSnapshots(r, vm)...)
-	for _, d := range vm.Disks {
-		v := Volumes.Get(r, api.Key(vm.Tenant, d.Volume))
-		if v == nil {
-			continue
-		}
-		if pool := Pools.Get(r, v.Pool); pool == nil || pool.SeenByAll() {
-			continue
-		}
-		if other := dependent(r, v); other != nil {
-			add("volume %s has the linked clone %s, which lies with it", v.Name, other.Name).Do("delete the clone, or clone it in full")
-		}
-	}
+	out = slices.Concat(out, boundSnapshots(r, vm), boundVolumes(r, vm))
 	if n := Nodes.Get(r, i.Owner); n == nil || n.Lease != api.NodeLive {
 		add("its node %s is not live", i.Owner).Do("wait until the node is back; a VM of a lost node cannot be moved while it may run there")
 	}
 	return out
+}
+
+// LocalVolumes lists the volumes of a VM that only its node sees, in the order of its disks.
+func LocalVolumes(r Reader, vm *api.VM) []*api.Volume {
+	var out []*api.Volume
+	for _, d := range vm.Disks {
+		if v := Volumes.Get(r, api.Key(vm.Tenant, d.Volume)); localVolume(r, v) {
+			out = append(out, v)
+		}
+	}
+	return out
+}
+
+func localVolume(r Reader, v *api.Volume) bool {
+	if v == nil {
+		return false
+	}
+	pool := Pools.Get(r, v.Pool)
+	return pool != nil && !pool.SeenByAll()
+}
+
+// boundVolumes tells which local volumes of the VM others need where they are, or cannot be read.
+func boundVolumes(r Reader, vm *api.VM) []*api.Error {
+	var out []*api.Error
+	for _, v := range LocalVolumes(r, vm) {
+		if other := dependent(r, v); other != nil {
+			out = append(out, vmConflict(vm, "volume %s has the linked clone %s, which lies with it", v.Name, other.Name).Do("delete the clone, or clone it in full"))
+		}
+		for stored := range Replicas.By(r, "of_id", v.ID) {
+			if stored.From == "" && !stored.Delete && (stored.State == api.ReplicaLost || stored.State == api.ReplicaFailed) {
+				out = append(out, vmConflict(vm, "volume %s is %s", v.Name, stored.State).Do("take the disk off the VM"))
+			}
+		}
+	}
+	return out
+}
+
+// notMigrating refuses a new use of a volume that a migration copies: what lies here goes with the
+// commit, and with it all that was written or based on it meanwhile.
+func notMigrating(r Reader, v *api.Volume) *api.Error {
+	for stored := range Replicas.By(r, "of_id", v.ID) {
+		if stored.From != "" && !stored.Delete {
+			return api.Errorf(api.CodeConflict, "%s is being copied to node %s by a migration", v.Name, stored.Node).Do("wait for it, or cancel it")
+		}
+	}
+	return nil
+}
+
+func vmConflict(vm *api.VM, format string, args ...any) *api.Error {
+	return api.Errorf(api.CodeConflict, format, args...).On(api.KindVM, api.Key(vm.Tenant, vm.Name))
 }
 
 // OneError makes one refusal of several reasons.
@@ -157,7 +195,7 @@ type MigrationBegin struct {
 	ToEpoch uint64   `json:"to_epoch"`
 	Task    string   `json:"task"`
 	Volumes []string `json:"volumes,omitzero"` // IDs of those to be copied
-	Off     bool     `json:"off,omitzero"`     // the VM is off, and nothing of it executes: the destination has it at once
+	Off     bool     `json:"off,omitzero"`     // the VM is off, and nothing of it executes: the destination has it at once, unless its node keeps something of it
 }
 
 // BeginMigration says that the guest is about to move. The owner stays the
@@ -190,7 +228,7 @@ func beginMigration(tx *Tx, in MigrationBegin) (*api.Instance, *api.Error) {
 	if err != nil {
 		return nil, err
 	}
-	if in.Off {
+	if in.Off && YieldObstacle(tx, vm) == nil {
 		return moveStopped(tx, in, have, vm, task)
 	}
 	if err := checkMovedVolumes(tx, in, vm); err != nil {
@@ -204,7 +242,7 @@ func beginMigration(tx *Tx, in MigrationBegin) (*api.Instance, *api.Error) {
 	i := *have
 	i.MigrationNote = ""
 	i.Migration = &api.Migration{To: in.To, ToEpoch: in.ToEpoch, FromEpoch: in.Epoch, Task: in.Task, Volumes: slices.Clone(in.Volumes),
-		Decision: task.Decision, StartedAt: tx.Time, Guard: GuardOn(tx, to, vm), Begun: tx.Index}
+		Decision: task.Decision, StartedAt: tx.Time, Guard: GuardOn(tx, to, vm), Begun: tx.Index, Off: in.Off}
 	return Instances.put(tx, i), nil
 }
 
@@ -268,7 +306,8 @@ func leftBehind(tx *Tx, from, to string, moved []string, vm *api.VM) *api.Error 
 }
 
 // MigrationCommit is the body of instance.migrate.commit, which the source
-// proposes once its guest is paused and has arrived at the destination, paused.
+// proposes once its guest is paused and has arrived at the destination, paused; of a
+// VM that is off, once the destination has stored all of it.
 type MigrationCommit struct {
 	VM      string `json:"vm"` // the VM's ID
 	Gen     uint64 `json:"gen"`
@@ -316,6 +355,9 @@ func commitMigration(tx *Tx, in MigrationCommit) (*api.Instance, *api.Error) {
 	i := *have
 	i.Gen, i.Owner, i.OwnerEpoch, i.AssignedAt = have.Gen+1, in.To, in.ToEpoch, tx.Time
 	i.Migration, i.MigrationNote, i.Guard = nil, "", m.Guard
+	if m.Off {
+		i.Holders, i.LeftOpen = nil, nil // no storage is to shut the source out for a guest that has ended
+	}
 	if m.Decision != nil {
 		i.Decision = m.Decision
 	}

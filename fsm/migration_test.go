@@ -396,3 +396,36 @@ func TestAVMThatArrivesWhileItsNodeIsShutDownGoesOn(t *testing.T) {
 		t.Errorf("after the commit: %+v, %+v", i, i.Recovery)
 	}
 }
+
+// TestAVolumeThatMigratesGetsNoOtherUse: what another guest wrote to it at the source would be lost.
+func TestAVolumeThatMigratesGetsNoOtherUse(t *testing.T) {
+	t.Parallel()
+	m := newMoving(t)
+	setDisks := func(v api.VM, disks ...api.Disk) *api.Error {
+		v.Disks = disks
+		return put(m.cluster, fsm.VMs.Put, v).Err
+	}
+	web := func() api.VM { return *fsm.VMs.Get(m.f.Read(), "default/web") }
+	root, disk := web().Disks[0], api.Disk{Name: "data", Volume: "data"}
+	put(m.cluster, fsm.Volumes.Put, api.Volume{Meta: api.Meta{Name: "data", Tenant: "default"}, Pool: fsm.DefaultPool, SizeBytes: api.GiB})
+	if err := setDisks(web(), root, disk); err != nil {
+		t.Fatal(err)
+	}
+	both := []string{m.volume, fsm.Volumes.Get(m.f.Read(), "default/data").ID}
+	m.volume = both[1]
+	m.copied("node1")
+	m.do(fsm.BeginMigration.Entry(fsm.MigrationBegin{VM: m.id, Gen: m.row().Gen, Node: "node1", Epoch: m.epochs["node1"], To: "node2", ToEpoch: 1, Task: "t1", Volumes: both}))
+	if err := setDisks(web(), root); err != nil {
+		t.Fatal(err)
+	}
+	put(m.cluster, fsm.Pools.Put, api.Pool{Meta: api.Meta{Name: "other"}, Driver: api.PoolDir})
+	for use, err := range map[string]*api.Error{
+		"attached": setDisks(vm("db"), disk),
+		"cloned":   put(m.cluster, fsm.Volumes.Put, api.Volume{Meta: api.Meta{Name: "copy", Tenant: "default"}, Pool: fsm.DefaultPool, Source: "data", Clone: api.CloneFull}).Err,
+		"moved":    m.propose(fsm.SubmitTask.Entry(fsm.TaskSubmit{Name: "t2", Verb: api.TaskMoveVolume, Kind: api.KindVolume, Object: "default/data", Args: []byte(`{"pool":"other"}`)})).Err,
+	} {
+		if err == nil || !strings.Contains(err.Message, "by a migration") {
+			t.Errorf("%s: got %v", use, err)
+		}
+	}
+}

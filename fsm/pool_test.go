@@ -174,7 +174,7 @@ func TestDisksInCephAreSnapshotAndBecomeImages(t *testing.T) {
 			t.Errorf("the snapshot is %+v", s)
 		}
 	}
-	if now := fmt.Sprint(fsm.MigrationObstacles(c.f.Read(), fsm.VMs.Get(c.f.Read(), "default/web"))); !strings.Contains(now, "has snapshot with, whose memory") || strings.Contains(now, "copied") {
+	if now := fmt.Sprint(fsm.MigrationObstacles(c.f.Read(), fsm.VMs.Get(c.f.Read(), "default/web"))); strings.Contains(now, "snapshot") || !fsm.SnapshotsBesideDisks(c.f.Read(), fsm.VMs.Get(c.f.Read(), "default/web")) {
 		t.Errorf("what keeps the VM where it is: %s", now)
 	}
 	v = *fsm.VMs.Get(c.f.Read(), "default/web")

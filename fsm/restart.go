@@ -41,7 +41,7 @@ func YieldObstacle(r Reader, vm *api.VM) *api.Error {
 	}
 	if kept := vm.HostState(); kept != "" {
 		return api.Errorf(api.CodeConflict, "it would start without %s, which its node keeps", kept).
-			Do("migrate it while it runs, and they go along: debvisor vm migrate %s", vm.Name)
+			Do("migrate it, and they go along: debvisor vm migrate %s", vm.Name)
 	}
 	return nil
 }

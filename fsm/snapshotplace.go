@@ -1,10 +1,14 @@
 package fsm
 
-import "github.com/debvisor/debvisor/api"
+import (
+	"slices"
 
-// A snapshot is where the disks of its VM are, and so goes with disks that other
-// nodes see. The memory lies in the first disk that is a file, if all are: else it
-// is with the hypervisor of the node that took the snapshot.
+	"github.com/debvisor/debvisor/api"
+)
+
+// A snapshot is where the disks of its VM are, and goes with them.
+// The memory lies in the first disk that is a file, if all are: else it
+// is with the hypervisor of the VM's node, and migrates with the VM.
 
 // memoryApart reports whether the memory of a snapshot is not within its disks.
 func memoryApart(r Reader, s *api.Snapshot) bool {
@@ -25,33 +29,26 @@ func memoryApart(r Reader, s *api.Snapshot) bool {
 
 // boundSnapshots tells what the VM's snapshots hold that would not move with it.
 func boundSnapshots(r Reader, vm *api.VM) []*api.Error {
-	all := snapshotsOf(r, vm.ID)
-	if len(all) == 0 {
-		return nil
-	}
-	refuse := func(format string, args ...any) *api.Error {
-		return api.Errorf(api.CodeConflict, format, args...).On(api.KindVM, api.Key(vm.Tenant, vm.Name))
-	}
 	var out []*api.Error
-	for _, d := range vm.Disks {
-		v := Volumes.Get(r, api.Key(vm.Tenant, d.Volume))
-		if v == nil || d.ReadOnly {
-			continue
-		}
-		if pool := Pools.Get(r, v.Pool); pool != nil && !pool.SeenByAll() {
-			out = append(out, refuse("has snapshots (%d), which do not move with disk %s, since that is copied", len(all), d.Name).
-				Do("delete them first: debvisor vm snapshot list %s; disks in a shared pool keep them", vm.Name))
-			break
-		}
-	}
-	for _, s := range all {
-		if memoryApart(r, s) {
-			out = append(out, refuse("has snapshot %s, whose memory lies with the hypervisor of its node", s.OwnName()).
-				Do("delete it first: debvisor vm snapshot delete %s %s", vm.Name, s.OwnName()))
+	for _, s := range snapshotsOf(r, vm.ID) {
+		for _, d := range s.Disks {
+			if v := first(Volumes.By(r, "id_of", d.VolumeID)); localVolume(r, v) && !hasDisk(r, vm, v.ID) {
+				out = append(out, vmConflict(vm, "has snapshot %s, which holds volume %s: that was detached since, and stays on its node", s.OwnName(), v.Name).
+					Do("delete it first: debvisor vm snapshot delete %s %s", vm.Name, s.OwnName()))
+			}
 		}
 	}
 	return out
 }
+
+// SnapshotsBesideDisks reports whether the VM's node keeps something of its snapshots that is in
+// no disk: memory, or the variables of a firmware.
+func SnapshotsBesideDisks(r Reader, vm *api.VM) bool {
+	return slices.ContainsFunc(snapshotsOf(r, vm.ID), func(s *api.Snapshot) bool { return vm.Firmware == "uefi" || memoryApart(r, s) })
+}
+
+// HoldsSnapshots reports whether a snapshot lies within the volume.
+func HoldsSnapshots(r Reader, v *api.Volume) bool { return snapshotWithin(r, v) != nil }
 
 // loseMemory says of the VM's snapshots that what the node held of them is gone
 // with it. Their disks can still be gone back to.

@@ -2,21 +2,32 @@ package fsm
 
 import "github.com/debvisor/debvisor/api"
 
-// StoppedObstacle says why a VM that is off cannot leave its node; nil: it can, at
-// once, since nothing has to be copied.
+// StoppedObstacle says why a VM that is off cannot leave its node at once; nil: it can,
+// since nothing has to be copied.
 func StoppedObstacle(r Reader, vm *api.VM) *api.Error {
+	if why := notAtRest(r, vm); why != nil {
+		return why
+	}
+	if why := YieldObstacle(r, vm); why != nil {
+		return vmConflict(vm, "is off, and %s", why.Message).Do("%s", why.Next)
+	}
+	return nil
+}
+
+// notAtRest says why nobody can send what there is of a VM that is off; nil: its node can.
+func notAtRest(r Reader, vm *api.VM) *api.Error {
 	key, i := api.Key(vm.Tenant, vm.Name), Instances.Get(r, vm.ID)
 	if i == nil || i.Owner == "" {
 		return api.Errorf(api.CodeConflict, "is off, and on no node").On(api.KindVM, key).Do("start it: it gets a node then")
+	}
+	if m := i.Migration; m != nil && m.Off {
+		return vmConflict(vm, "migrates from %s to %s already", i.Owner, m.To).Do("wait for task %s, or cancel it", m.Task)
 	}
 	if i.State != api.InstanceStopped || i.Migration != nil {
 		return api.Errorf(api.CodeConflict, "is off, and its guest on %s has not ended yet", i.Owner).On(api.KindVM, key).Do("wait until it is stopped")
 	}
 	if n := Nodes.Get(r, i.Owner); n == nil || n.Lease != api.NodeLive {
 		return api.Errorf(api.CodeConflict, "is off, and its node %s is not live", i.Owner).On(api.KindVM, key).Do("wait until the node is back")
-	}
-	if why := YieldObstacle(r, vm); why != nil {
-		return api.Errorf(api.CodeConflict, "is off, and %s", why.Message).On(api.KindVM, key).Do("%s", why.Next)
 	}
 	return nil
 }
@@ -49,8 +60,8 @@ func ownsStopped(tx *Tx, n *api.Node, i *api.Instance) *api.Error {
 	if vm == nil || vm.On() || n.Lease != api.NodeLive {
 		return nil
 	}
-	if why := YieldObstacle(tx, vm); why != nil {
-		return api.Errorf(api.CodeConflict, "owns vm %s, which is off: %s", i.VM, why.Message).On(api.KindNode, n.Name).Do("%s", why.Next)
+	if why := MigrationObstacles(tx, vm); len(why) > 0 {
+		return api.Errorf(api.CodeConflict, "owns vm %s, which cannot leave: %s", i.VM, why[0].Message).On(api.KindNode, n.Name).Do("%s", why[0].Next)
 	}
 	return api.Errorf(api.CodeConflict, "owns vm %s, which is off", i.VM).On(api.KindNode, n.Name).Do("drain it first, and such VMs leave it: debvisor node drain %s", n.Name)
 }

@@ -77,16 +77,25 @@ func TestAVMThatIsOffIsLetGoOf(t *testing.T) {
 	}
 }
 
-// TestWhatKeepsAVMThatIsOffIsSaidWithTheNextStep, whoever asks.
-func TestWhatKeepsAVMThatIsOffIsSaidWithTheNextStep(t *testing.T) {
+// TestAVMThatIsOffStaysItsNodesUntilItWasCopied, if that keeps something of it.
+func TestAVMThatIsOffStaysItsNodesUntilItWasCopied(t *testing.T) {
 	t.Parallel()
 	g := newStopped(t, func(v *api.VM) { v.TPM = true })
-	for _, e := range []fsm.Entry{
-		fsm.SubmitTask.Entry(fsm.TaskSubmit{Name: "t1", Verb: api.TaskMigrate, Kind: api.KindVM, Object: "default/web"}),
-		fsm.RemoveNode.Entry(fsm.NodeRemove{Node: "node1"}),
-	} {
-		if err := g.propose(e).Err; err == nil || !strings.Contains(err.Message, "TPM") || !strings.Contains(err.Next, "migrate it while it runs") {
-			t.Errorf("%s: got %v", e.Op, err)
+	gen := g.row().Gen
+	g.do(fsm.SubmitTask.Entry(fsm.TaskSubmit{Name: "t1", Verb: api.TaskMigrate, Kind: api.KindVM, Object: "default/web"}))
+	g.do(fsm.DispatchTask.Entry(fsm.TaskDispatch{Name: "t1", Node: "node1", Epoch: 1}))
+	begin := fsm.BeginMigration.Entry(fsm.MigrationBegin{VM: g.id, Gen: gen, Node: "node1", Epoch: 1, To: "node2", ToEpoch: 1, Task: "t1", Off: true})
+	g.do(begin)
+	if i := g.row(); i.Owner != "node1" || i.Migration == nil || !i.Migration.Off {
+		t.Fatalf("after the beginning: %+v", i)
+	}
+	for _, e := range []fsm.Entry{begin, fsm.RemoveNode.Entry(fsm.NodeRemove{Node: "node1"})} {
+		if err := g.propose(e).Err; err == nil || !strings.Contains(err.Message, "migrates from") {
+			t.Errorf("%s meanwhile: got %v", e.Op, err)
 		}
+	}
+	g.do(fsm.CommitMigration.Entry(fsm.MigrationCommit{VM: g.id, Gen: gen, Node: "node1", Epoch: 1, To: "node2", ToEpoch: 1}))
+	if i := g.row(); i.Owner != "node2" || i.Gen != gen+1 || i.State != api.InstanceStopped || i.Migration != nil {
+		t.Errorf("after the commit: %+v", i)
 	}
 }

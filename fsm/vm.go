@@ -291,6 +291,9 @@ func settleDisks(tx *Tx, before, vm *api.VM) *api.Error {
 		if t := movedBy(tx, key); t != nil && !hasVolume(before, d.Volume) { // the guest that had it may still write to both copies
 			return at(api.Errorf(api.CodeConflict, "%s is being moved, by task %s", d.Volume, t.Name).Do("wait for it, or cancel it").At("volume"))
 		}
+		if err := notMigrating(tx, Volumes.Get(tx, key)); err != nil && !hasVolume(before, d.Volume) {
+			return at(err.At("volume"))
+		}
 		if used[d.Volume] {
 			return at(api.Invalid("volume", "%q is attached twice", d.Volume))
 		}

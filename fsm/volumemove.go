@@ -27,6 +27,9 @@ func submitMove(tx *Tx, t *api.Task) *api.Error {
 	if other := movedBy(tx, t.Object); other != nil {
 		return api.Errorf(api.CodeConflict, "is being moved by task %s", other.Name).Do("wait for it, or cancel it")
 	}
+	if err := notMigrating(tx, v); err != nil {
+		return err
+	}
 	if clone := dependent(tx, v); clone != nil {
 		return api.Errorf(api.CodeConflict, "volume %s/%s is a clone that needs it where it is", clone.Tenant, clone.Name).Do("move or delete that volume first")
 	}
@@ -102,6 +105,8 @@ type VolumeMoved struct {
 	// name the copy that arrives later finds another replica.
 	Back  bool `json:"back,omitzero"`
 	Whole bool `json:"whole,omitzero"` // of one that goes back: what Volume.Whole was
+
+	Holders []api.StorageHolder `json:"holders,omitzero"` // who a guest that its storage guards is to pool To
 }
 
 // MoveVolume makes a complete copy in another pool the volume. The former one is
@@ -147,7 +152,8 @@ var MoveVolume = transition("volume.moved", Volumes, func(tx *Tx, in VolumeMoved
 	}
 	replaceReplicas(tx, v.ID, api.Replica{Meta: api.Meta{Name: api.ReplicaName(v.ID, in.Node)}, Kind: api.KindVolume, Of: in.Volume, OfID: v.ID, Node: in.Node,
 		Pool: in.To, State: api.ReplicaReady, SizeBytes: max(0, in.SizeBytes), UsedBytes: max(0, in.UsedBytes)})
-	return Volumes.put(tx, moved), nil
+	v = Volumes.put(tx, moved)
+	return v, addHolders(tx, in.VM, in.Holders)
 }).forAgents()
 
 // replaceReplicas makes a new replica the only one of a volume.

@@ -11,7 +11,8 @@ type Snapshotter interface {
 	// or not, or none of them: a failure leaves nothing behind. One that exists
 	// whole already is found; what an interrupted call left is done anew. Memory
 	// of a guest that does not execute is CodeConflict. The guest stands still
-	// while its memory is written.
+	// while its memory is written, and for disks that are no files; with such disks a
+	// guarded one may be left standing, for its supervisor to let it go on.
 	Snapshot(ctx context.Context, spec SnapshotSpec) (SnapshotTaken, error)
 
 	// RevertSnapshot puts the disks of a guest that does not execute (else
@@ -28,7 +29,8 @@ type Snapshotter interface {
 	// disks that RevertSnapshot put back. domain gives what may have changed
 	// since: name, gen, revision; what the guest sees is as it was, from
 	// spec.Machine. A guest of that gen and revision that goes on already is left
-	// alone. After a failure the guest does not execute.
+	// alone. One that is Paused or Guarded stands still, as after Hypervisor.Start.
+	// After a failure the guest does not execute.
 	StartSnapshot(ctx context.Context, domain DomainSpec, spec SnapshotSpec) error
 
 	// DeleteSnapshot removes it from the disks, whether the guest executes or

@@ -54,7 +54,7 @@ type Disks interface {
 	// safe in both then, whatever becomes of its machine. It stands until LetGo, also
 	// when this process ends, and is listed as running; one that stands already is no
 	// error. A copy that is not complete is CodeConflict; the guest may stand all the
-	// same.
+	// same. A guarded guest is listed as paused, and goes on by its supervisor alone.
 	HoldDisk(ctx context.Context, id string, from, to Source) error
 
 	// LetGo ends what HoldDisk did. A guest that does not stand for it, or does not

@@ -28,7 +28,7 @@ const (
 	Start   Verb = "start"   // power
 	Stop    Verb = "stop"    // power
 	Restart Verb = "restart" // power
-	Migrate Verb = "migrate" // move a running VM to another node
+	Migrate Verb = "migrate" // move a VM to another node
 	Drain   Verb = "drain"   // move every VM off a node
 	Balance Verb = "balance" // carry out proposed moves
 	Console Verb = "console" // talk to the guest

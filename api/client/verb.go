@@ -203,7 +203,7 @@ func (c *Client) ScheduleNode(ctx context.Context, name string, unschedulable bo
 	return result[api.Node](ctx, c, &call{method: http.MethodPost, path: "/v1/nodes/" + url.PathEscape(name) + "/schedule", in: in}, options)
 }
 
-// DrainNode moves every running VM off a node, by the task in the answer; the
+// DrainNode moves every VM off a node, by the task in the answer; the
 // node takes no new VMs from now on.
 func (c *Client) DrainNode(ctx context.Context, name string, args api.DrainArgs, options ...Option) (*api.Action, error) {
 	return result[api.Action](ctx, c, &call{method: http.MethodPost, path: "/v1/nodes/" + url.PathEscape(name) + "/drain", in: args}, options)

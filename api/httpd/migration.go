@@ -14,8 +14,8 @@ import (
 
 func (s *Server) registerMigration() error {
 	return handle(s, route{method: http.MethodPost, path: "/v1/vms/{name}/migrate", right: authz.Right{Verb: authz.Migrate, Kind: api.KindVM, Scope: authz.ScopeTenant},
-		change: true, body: api.MigrateArgs{}, bytes: VerbBytesMax, answer: api.Action{}, summary: "Migrate a running VM to another node",
-		about: "The guest goes on executing while it is copied. Everything that keeps it from moving is answered at once, before anything moves."},
+		change: true, body: api.MigrateArgs{}, bytes: VerbBytesMax, answer: api.Action{}, summary: "Migrate a VM to another node",
+		about: "A guest that runs goes on executing while it is copied. Everything that keeps it from moving is answered at once, before anything moves."},
 		(*exchange).migrate)
 }
 

@@ -23,7 +23,7 @@ func (s *Server) registerMoves() error {
 	node := authz.Right{Verb: authz.Drain, Kind: api.KindNode, Scope: authz.ScopeCluster}
 	return errors.Join(
 		handle(s, route{method: http.MethodPost, path: "/v1/nodes/{name}/drain", right: node, change: true, body: api.DrainArgs{}, bytes: VerbBytesMax,
-			answer: api.Action{}, summary: "Move every running VM off a node",
+			answer: api.Action{}, summary: "Move every VM off a node",
 			about: "The node takes no new VMs from the same log entry on, until it is opened again with schedule."},
 			func(x *exchange, in *namedInput) error {
 				var args api.DrainArgs

@@ -15,7 +15,8 @@ import (
 // drain carries out a task of verb TaskDrain: every running VM of the node is
 // migrated away with its local disks, the most important first. It ends when none is left; when all
 // that are left have failed to leave it fails and names them. VMs that are off
-// are let go of by the node, unless only it has something of them.
+// are let go of by the node or, if only it has something of them, migrated last. Those that
+// cannot be are counted, and fail nothing: the machine can be switched off with them.
 func (c *Control) drain(ctx context.Context, task *api.Task, report func(percent int, step string)) error {
 	var args api.DrainArgs
 	if len(task.Args) > 0 {
@@ -79,34 +80,36 @@ func (d *drain) step(ctx context.Context, view *fsm.View, report func(int, strin
 	case !node.Unschedulable:
 		return false, api.Errorf(api.CodeConflict, "was opened for new VMs meanwhile").On(api.KindNode, d.node).Do("drain it again")
 	}
-	running, leaving, off := guestsOf(view, d.node)
-	d.most = max(d.most, len(running))
-	flying, busy := 0, busyMoves(view)[d.node]
+	moving, leaving, off := guestsOf(view, d.node)
+	d.most = max(d.most, len(moving))
+	left, flying, busy := len(moving), 0, busyMoves(view)[d.node]
 	var stay []*api.Error
-	for _, vm := range running {
+	for _, vm := range moving {
 		s := d.state(view, vm)
+		if !s.flying && !s.given && busy < d.parallel {
+			if err := d.begin(ctx, view, vm, "", s.try+1); err != nil {
+				s.given, s.reason = true, api.AsError(err)
+			} else {
+				s.flying = true
+				busy++
+			}
+		}
 		switch {
+		case ctx.Err() != nil:
+			return false, ctx.Err()
 		case s.flying:
 			flying++
+		case s.given && !vm.On():
+			left, off = left-1, off+1
 		case s.given:
 			stay = append(stay, stuck(api.Key(vm.Tenant, vm.Name), s.reason))
-		case busy < d.parallel:
-			if err := d.begin(ctx, view, vm, "", s.try+1); err != nil {
-				if ctx.Err() != nil {
-					return false, ctx.Err()
-				}
-				stay = append(stay, stuck(api.Key(vm.Tenant, vm.Name), api.AsError(err)))
-				continue
-			}
-			flying++
-			busy++
 		}
 	}
-	d.tell(report, len(running), flying, len(stay), off)
+	d.tell(report, left, flying, len(stay), off)
 	switch {
-	case len(running) == 0:
-		return leaving == 0 || d.waited(), nil
-	case flying == 0 && len(stay) == len(running):
+	case left == 0: // unless a migration was asked for, of which nobody knows yet what became
+		return !d.refused && (leaving == 0 || d.waited()), nil
+	case flying == 0 && len(stay) == left:
 		return false, naming(api.Errorf(api.CodeConflict, "%d of its VMs cannot leave", len(stay)).On(api.KindNode, d.node).
 			Do("mend what is named, or stop these VMs, and drain it again"), stay)
 	}
@@ -145,23 +148,29 @@ func drainText(left, flying, stuck, off int) string {
 	}
 }
 
-// guestsOf lists the VMs of a node that are to run, the most important first,
-// and counts those that are off: which are leaving, and which stay.
-func guestsOf(view *fsm.View, node string) (running []*api.VM, leaving, off int) {
+// guestsOf lists the VMs of a node that have to be migrated: those that are to run, then those
+// that are off, the most important first. It counts the others that are off: which are leaving
+// by themselves, and which stay.
+func guestsOf(view *fsm.View, node string) (moving []*api.VM, leaving, off int) {
+	var running, resting []*api.VM
 	for i := range fsm.Instances.By(view, "owner", node) {
 		for vm := range fsm.VMs.By(view, "id_of", i.Name) {
 			switch {
-			case vm.On() && i.State != api.InstanceStopped:
+			case vm.On() && i.State != api.InstanceStopped, i.Migration != nil:
 				running = append(running, vm)
 			case !vm.On() && (fsm.StoppedObstacle(view, vm) == nil || i.State == api.InstanceRunning || i.State == api.InstancePaused):
 				leaving++ // or its guest has not ended yet
+			case !vm.On() && vm.Placement.Node != node:
+				resting = append(resting, vm)
 			default:
 				off++
 			}
 		}
 	}
-	slices.SortFunc(running, func(a, b *api.VM) int {
+	important := func(a, b *api.VM) int {
 		return cmp.Or(cmp.Compare(b.Priority, a.Priority), cmp.Compare(a.Created, b.Created), cmp.Compare(a.ID, b.ID))
-	})
-	return running, leaving, off
+	}
+	slices.SortFunc(running, important)
+	slices.SortFunc(resting, important)
+	return append(running, resting...), leaving, off
 }

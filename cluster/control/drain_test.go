@@ -60,7 +60,7 @@ func (m *movers) step() {
 			m.c.do(fsm.FinishTask.Entry(at))
 		case i.Migration == nil:
 			to := m.destination(view, t, i.Owner)
-			m.c.do(fsm.BeginMigration.Entry(fsm.MigrationBegin{VM: i.Name, Gen: i.Gen, Node: i.Owner, Epoch: i.OwnerEpoch, To: to.Name, ToEpoch: to.Epoch, Task: t.Name}))
+			m.c.do(fsm.BeginMigration.Entry(fsm.MigrationBegin{VM: i.Name, Gen: i.Gen, Node: i.Owner, Epoch: i.OwnerEpoch, To: to.Name, ToEpoch: to.Epoch, Task: t.Name, Off: !m.c.vm(name).On()}))
 			m.begun[t.Name] = time.Now()
 			m.order = append(m.order, name)
 			busy[i.Owner]++
@@ -143,13 +143,14 @@ func TestADrainMovesTheImportantFirstAndFewAtATime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := threeNodes(t)
 		c.runningOn(2, "a", "b", "c", "d", "e", "f")
-		for _, name := range []string{"off", "sealed"} { // whose TPM is on its node only
-			c.create(name, func(v *api.VM) { v.Power, v.TPM = api.PowerOff, name == "sealed" })
+		for _, name := range []string{"off", "sealed", "stuck"} { // a TPM is on its node only
+			c.create(name, func(v *api.VM) { v.Power, v.TPM, v.Priority = api.PowerOff, name != "off", 50 })
 			off, node := c.vm(name), c.node(2)
 			c.do(fsm.AssignInstance.Entry(fsm.Assignment{VM: off.ID, Node: node.Name, Epoch: node.Epoch}))
 			c.do(fsm.ReportInstance.Entry(fsm.InstanceReport{VM: off.ID, Gen: c.instance(name).Gen, Node: node.Name, Epoch: node.Epoch, State: api.InstanceStopped}))
 		}
 		m := newMovers(c)
+		m.refuses["stuck"] = true
 		l := lead(t, c, newControl(t, c, nil), 2)
 		defer l.stop()
 		submitDrain(c, "drain", "node2", `{"parallel":2}`)
@@ -165,7 +166,7 @@ func TestADrainMovesTheImportantFirstAndFewAtATime(t *testing.T) {
 		if want := []string{"e", "f"}; !slices.Equal(first, want) {
 			t.Errorf("the moves were %v, want the most important first", m.order)
 		}
-		if left := owned(c.f.Read(), "node2"); left != 1 || c.owner("off") != "" || c.owner("sealed") != "node2" {
+		if left := owned(c.f.Read(), "node2"); left != 1 || c.owner("off") != "" || c.owner("sealed") == "" || c.owner("stuck") != "node2" {
 			t.Errorf("%d VMs are left", left)
 		}
 		if n := c.node(2); !n.Unschedulable || n.Maintenance == "" {

@@ -16,7 +16,7 @@ func (t *tasks) routeMigration(s *survey, task *api.Task) route {
 	}
 	vm := fsm.VMs.Get(s.view, task.Object)
 	i := fsm.Instances.Get(s.view, vm.ID)
-	if vm.On() && (i.Migration != nil || i.State != api.InstanceRunning && i.State != api.InstanceStopped && i.State != api.InstanceFailed) {
+	if i.Migration != nil || vm.On() && i.State != api.InstanceRunning && i.State != api.InstanceStopped && i.State != api.InstanceFailed {
 		return route{wait: true} // a former try is being given up, or the guest starts
 	}
 	var args api.MigrateArgs

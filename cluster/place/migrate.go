@@ -109,9 +109,12 @@ func (r *request) moveReasons(from, h *host, m Move) []string {
 		}
 	}
 	differs("hypervisor", a.Driver, b.Driver)
-	differs("acceleration", a.Acceleration, b.Acceleration)
+	if r.vm.On() {
+		differs("acceleration", a.Acceleration, b.Acceleration)
+	}
 	differs("architecture", a.Architecture, b.Architecture)
 	switch {
+	case !r.vm.On(): // its next start takes the CPU that it finds
 	case m.CPUModel == api.CPUHost || m.CPUModel == "" && r.cpu == "":
 		if a.Acceleration == "kvm" && a.CPUModel != "" && b.CPUModel != "" { // the guest sees the machine's own CPU; nodes of older versions do not tell it
 			differs("CPU model", a.CPUModel, b.CPUModel)

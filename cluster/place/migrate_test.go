@@ -118,5 +118,9 @@ func TestAGuestMovesWithTheCPUThatItRunsWith(t *testing.T) {
 		if all := strings.Join(d.Candidates[0].Reasons, "\n"); (d.Node == "") != (c.refusal != "") || !strings.Contains(all, c.refusal) {
 			t.Errorf("%s: got node %q and %s", name, d.Node, all)
 		}
+		vm.Power = api.PowerOff
+		if d := New(in).DecideMove(vm, Move{From: "a", To: "b", CopyStorage: true, CPUModel: c.runs}, time.Now()); d.Node == "" {
+			t.Errorf("%s, and off: got %v", name, d.Candidates)
+		}
 	}
 }

@@ -41,7 +41,7 @@ const (
 type machine struct {
 	hypervisor plugins.Hypervisor
 	updater    plugins.Updater
-	migrator   plugins.Migrator // nil: guests do not move while they run
+	migrator   migrator         // nil: guests do not move while they run
 	stores     map[string]store // by the driver of pools
 	network    plugins.Network
 	disks      plugins.Disks
@@ -52,6 +52,12 @@ type machine struct {
 	guests     plugins.GuestAgent  // nil: guests' agents are not asked
 	supervisor *supervision        // nil: no guest runs under the lease
 	guarding   plugins.Guarding
+}
+
+// migrator is what moves guests, whether they execute or not.
+type migrator interface {
+	plugins.Migrator
+	plugins.HostStates
 }
 
 // store is what keeps the volumes of a driver of pools.
@@ -91,7 +97,7 @@ func (n *node) openMachine() error {
 		n.machine = m
 		config.Hypervisor, config.Updater, config.Network = m.hypervisor, m.updater, m.network
 		if m.migrator != nil {
-			config.Migrator, config.Peer = m.migrator, n.openMigration
+			config.Migrator, config.HostStates, config.Peer = m.migrator, m.migrator, n.openMigration
 		}
 		config.Screens, config.Logs, config.Meter = m.screens, m.logs, m.meter
 		config.Snapshots, config.Guests = m.snapshots, m.guests
@@ -100,11 +106,14 @@ func (n *node) openMachine() error {
 			config.Cell, config.Lock = m.supervisor.claim.Cell, m.supervisor.claim.Lock
 		}
 		config.Storage, config.Volumes, config.Disks = map[string]plugins.Storage{}, map[string]plugins.Volumes{}, m.disks
-		config.Fencing = map[string]plugins.Fencing{}
+		config.Fencing, config.Transfers = map[string]plugins.Fencing{}, map[string]plugins.Transfers{}
 		for driver, s := range m.stores {
 			config.Storage[driver], config.Volumes[driver] = s, s
 			if fencing, ok := s.(plugins.Fencing); ok {
 				config.Fencing[driver] = fencing
+			}
+			if transfers, ok := s.(plugins.Transfers); ok {
+				config.Transfers[driver] = transfers
 			}
 		}
 		if files, ok := m.stores[api.PoolDir].(scsi.Volumes); ok {

@@ -22,8 +22,8 @@ func migrateCommand(a *app) *cobra.Command {
 		Long: `Moves a running VM to another node. The guest goes on executing while its memory
 is copied, stands still for a moment, and goes on at the destination. Whatever
 keeps it from moving is told before anything has moved. A VM that is off moves
-at once, if all nodes see its disks. Ctrl-C ends the waiting, not the migration:
-cancel that with "debvisor task cancel".`,
+too. Snapshots go along with their disks. Ctrl-C ends the waiting, not the
+migration: cancel that with "debvisor task cancel".`,
 		Example: "  debvisor vm migrate web\n  debvisor vm migrate web --to node2 --plan\n  debvisor vm migrate db --to node3 --copy-storage --bandwidth-limit 100MiB",
 		Args:    exactly("NAME"), ValidArgsFunction: a.completeArgs(vms()),
 		RunE: a.with(func(ctx context.Context, c *client.Client, names []string) error {

@@ -20,12 +20,11 @@ func drainCommand(a *app) *cobra.Command {
 	var ch change
 	w := waiting{}
 	cmd := &cobra.Command{
-		Use: "drain NAME", Short: "Move every running VM off a node, and keep new ones away",
+		Use: "drain NAME", Short: "Move every VM off a node, and keep new ones away",
 		Long: `Moves every running VM off a node by live migration, the most important first,
 and keeps new ones away until "debvisor node undrain". VMs that are off leave
-it as well, and get a node when they are started, unless only this one has their
-disks, snapshots, TPM or UEFI variables. Cancel it as any task: what has moved
-stays where it is.`,
+it last, with what only this node has of them; one that cannot is counted, and
+stays. Cancel it as any task: what has moved stays where it is.`,
 		Example: "  debvisor node drain node2 --reason 'new memory'\n  debvisor node drain node2 --plan",
 		Args:    exactly("NAME"), ValidArgsFunction: a.completeArgs(nodes()),
 		RunE: a.with(func(ctx context.Context, c *client.Client, names []string) error {

@@ -143,7 +143,7 @@ func TestRealGuestLivesOnCeph(t *testing.T) {
 	g.writesOn(t)
 	other := g.Others(g.Node(to))[0].Name
 	g.remembers(t, other)
-	g.imported(t, exported, other)
+	g.imported(t, exported, to)
 	g.expect(fmt.Sprintf(compareCeph, g.last), "DISK-WHOLE")
 
 	for _, row := range [][]string{{"vm", "web"}, {"vm", "copy"}, {"image", "tiny"}, {"image", "web-root"}} {
@@ -155,16 +155,13 @@ func TestRealGuestLivesOnCeph(t *testing.T) {
 	})
 }
 
-// remembers lets the guest go on from its memory, which does not go to the other
+// remembers lets the guest go on from its memory, which it has taken along to the other
 // node.
 func (g *counting) remembers(t *testing.T, other string) {
 	t.Helper()
 	g.Must("vm", "snapshot", "create", "web", "s1", "--memory")
 	g.writesOn(t)
-	refused := g.Run("vm", "migrate", "web", "--to", other)
-	if refused.Status == 0 || !strings.Contains(refused.Stderr, "s1, whose memory") {
-		t.Errorf("a migration away from the memory of a snapshot: %s", refused)
-	}
+	g.Must("vm", "migrate", "web", "--to", other)
 	g.Must("vm", "snapshot", "revert", "web", "s1", "--yes")
 	g.writesOn(t) // one that was started anew would not count
 	g.Must("vm", "snapshot", "delete", "web", "s1", "--yes")

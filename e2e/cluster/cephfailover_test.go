@@ -29,8 +29,19 @@ pool "ceph" {
   }
 }
 
+pool "before" {
+  driver = "rbd"
+  rbd {
+    monitors  = [%[1]q]
+    ceph_pool = %[2]q
+    namespace = "before"
+    user      = %[3]q
+    keyring   = %[4]q
+  }
+}
+
 volume "count" {
-  pool = "ceph"
+  pool = "before"
   size = "16MiB"
 }
 
@@ -80,12 +91,16 @@ func makeCephHosts(t *testing.T) (*realHosts, *lab.Lab, *lab.Ceph) {
 }
 
 // TestStorageShutsARealGuestOut cuts the host of a guest off from the cluster, and not from
-// Ceph: it writes on until it is shut out, runs elsewhere then, and never writes again.
+// Ceph: it writes on until it is shut out, runs elsewhere then, and never writes again. It
+// has gone on from a snapshot before, and its disk has moved under it: each made it another one to Ceph.
 func TestStorageShutsARealGuestOut(t *testing.T) {
 	lab.Require(t)
 	guest := lab.TinyGuestFor(t)
 	harness.Isolated(t, func(t *testing.T) {
 		s, l, ceph := makeCephHosts(t)
+		if out, err := exec.Command("rbd", "--conf", ceph.Config, "namespace", "create", ceph.Pool+"/before").CombinedOutput(); err != nil {
+			t.Fatalf("make a namespace: %v: %s", err, out)
+		}
 		file := filepath.Join(s.Dir, "guarded.hcl")
 		if err := os.WriteFile(file, fmt.Appendf(nil, guardedByCeph, ceph.Monitor, ceph.Pool, ceph.User, ceph.Keyring), 0o600); err != nil {
 			t.Fatal(err)
@@ -98,6 +113,7 @@ func TestStorageShutsARealGuestOut(t *testing.T) {
 				return strings.Contains(r.Stdout, "class C"), r.String()
 			})
 		}
+		s.keptAndMoved("web", "count", "ceph", api.HAStorage)
 		var volume api.Volume
 		decode(t, s.Must("volume", "show", "count", "-o", "json"), &volume)
 		s.disk = filepath.Join(s.Dir, "count.raw")

@@ -15,6 +15,7 @@ import (
 
 // drainedTogether empties a node of four guests, two at a time. Their disks are there alone, and
 // so are copied. All but one have nothing to boot, which takes long here, and a disk full of numbers.
+// One of these is off, and that and another one have a snapshot with memory, which they go back to afterwards.
 func (g *counting) drainedTogether(t *testing.T) {
 	const parallel, numbers = 2, 20000
 	from, to := g.vm.Owner, g.away()
@@ -31,6 +32,10 @@ func (g *counting) drainedTogether(t *testing.T) {
 	for name := range was {
 		was[name] = waitRunning(t, g.conn, name, time.Minute)
 	}
+	for _, name := range []string{"mate2", "mate3"} {
+		g.Must("vm", "snapshot", "create", name, "before", "--memory")
+	}
+	g.Must("vm", "stop", "mate3", "--force")
 	g.Must("node", "undrain", to)
 	began := time.Now()
 	r := g.Must("node", "drain", from, "--parallel", fmt.Sprint(parallel))
@@ -40,10 +45,15 @@ func (g *counting) drainedTogether(t *testing.T) {
 	}
 	g.arrived(t, to)
 	for name, before := range was {
-		is := waitRunning(t, g.conn, name, time.Minute)
-		if before.Owner != from || is.Owner != to || !is.StartedAt.Equal(before.StartedAt) || is.Restarts != 0 {
+		is := instanceOf(t, g.conn, name)
+		if before.Owner != from || is == nil || is.Owner != to || is.StartedAt.Equal(before.StartedAt) == (name == "mate3") || is.Restarts != 0 {
 			t.Errorf("%s was %+v and is %+v, want it moved from %s to %s", name, before, is, from, to)
 		}
+		g.diskIsAt(t, name+"-root", to, numbers)
+	}
+	for _, name := range []string{"mate2", "mate3"} {
+		g.Must("vm", "snapshot", "revert", name, "before", "--yes")
+		waitRunning(t, g.conn, name, time.Minute)
 		g.diskIsAt(t, name+"-root", to, numbers)
 	}
 	t.Logf("%d guests were moved within %v, the first of them silent for %v at most", moves, r.Took.Round(time.Millisecond), g.silence(t))

@@ -277,6 +277,9 @@ func TestRealGuestsFailOver(t *testing.T) {
 		s.makeSurvivor(guest)
 		defer y.tellSpared(t)
 		defer y.Real.tell(t, y)
+		s.Must("vm", "create", "side", "--memory", "32MiB", "--disk", "16MiB", "--ha", api.HALease) // while the other one boots
+		s.keptAndMoved("side", "side-root", "everywhere", api.HALease)
+		s.Must("vm", "delete", "side", "--yes")
 		s.drained()
 		s.watch = startWatch(t, s.runs(0).Name)
 		s.losesLeaders(y)
@@ -329,6 +332,21 @@ func (s *realHosts) makeSurvivor(guest lab.Guest) {
 		s.t.Fatalf("volume %s is at %v", volume.ID, found)
 	}
 	s.disk = found[0]
+}
+
+// keptAndMoved has a guest go on from its memory, and moves a disk under it. It keeps its guard.
+func (s *realHosts) keptAndMoved(vm, volume, pool, guard string) {
+	s.t.Helper()
+	c := s.Client(10 * time.Second)
+	waitRunning(s.t, c, vm, time.Minute)
+	s.Must("vm", "snapshot", "create", vm, "kept", "--memory")
+	s.Must("vm", "snapshot", "revert", vm, "kept", "--yes")
+	s.Must("vm", "snapshot", "delete", vm, "kept", "--yes")
+	was := waitRunning(s.t, c, vm, time.Minute)
+	s.Must("volume", "move", volume, "--pool", pool)
+	if is := waitRunning(s.t, c, vm, time.Minute); is.Guard != guard || !is.StartedAt.Equal(was.StartedAt) || is.Restarts != 0 {
+		s.t.Fatalf("it was %+v and is %+v", was, is)
+	}
 }
 
 // drained moves the guest away while it runs: it writes on elsewhere.

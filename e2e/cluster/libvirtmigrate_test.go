@@ -112,6 +112,8 @@ func TestRealGuestMigrates(t *testing.T) {
 		{"LibvirtKilledAtTheDestinationAtTheCommit", g.killedAtTheCommit("libvirt at the destination")},
 		{"NodeAndLeaderKilledWhileTheDiskChangesOver", func(t *testing.T) { g.diskMoves(t, "node and leader", 99, "local") }},
 		{"KilledWhileItIsKeptAndCopied", g.kept},
+		{"ItsAddressIsFoundByARP", g.foundByARP},
+		{"WithItsSnapshotAndTheDestinationKilled", g.killed("destination", api.MigrationPhaseSnapshots)},
 	} {
 		if !t.Run(step.name, step.run) {
 			return // what follows is about a guest in another state
@@ -123,6 +125,26 @@ func TestRealGuestMigrates(t *testing.T) {
 	t.Logf("%d numbers are on the disk, %d were sent; the runner was looked at %d times", g.last, g.lan.reached(), g.runner.looks.Load())
 	t.Run("KilledWhileItIsPutBack", g.putBack) // last: it sends numbers again
 	g.runner.check(t)
+}
+
+// foundByARP has the guest talk to its node. Its agent is ended, it has no lease, and it gives
+// itself an address that nobody has heard of.
+func (g *counting) foundByARP(t *testing.T) {
+	const node, guest = "10.98.0.1", "10.98.0.2"
+	ip := func(verb string) {
+		if r := harness.RunProgram(t, nil, "nsenter", "--net="+g.lab.Nodes()[g.owner()].NetNS(), "ip", "address", verb, node+"/24", "dev", lanBridge); r.Status != 0 {
+			t.Fatal(r)
+		}
+	}
+	ip("add")
+	defer ip("delete")
+	g.say("kill -9 $(cat /run/qemu-ga.pid);ip addr add " + guest + "/24 dev eth0;ping -c 1 " + node)
+	g.Must("vm", "create", "news", "--memory", "32MiB", "--node", g.vm.Owner) // which has the node look at its guests
+	harness.Until(t, time.Minute, "its address is shown", func() (bool, string) {
+		r := g.Run("vm", "show", "web")
+		return strings.Contains(r.Stdout, guest), r.String()
+	})
+	g.Must("vm", "delete", "news", "--yes")
 }
 
 // arrived checks that the guest is at a node, and nowhere else, and counts on

@@ -29,9 +29,8 @@ func (g *Generator) beginMigration() fsm.Entry {
 			in.Task, in.Epoch = t.Name, t.Epoch
 		}
 	}
-	if vm := fsm.VMs.Get(g.view, i.VM); vm != nil && !vm.On() {
-		in.Off = !g.chance(8)
-	} else if vm != nil {
+	if vm := fsm.VMs.Get(g.view, i.VM); vm != nil {
+		in.Off = !vm.On() && !g.chance(8)
 		for _, d := range vm.Disks {
 			v := fsm.Volumes.Get(g.view, api.Key(vm.Tenant, d.Volume))
 			if v != nil && fsm.Replicas.Get(g.view, api.ReplicaName(v.ID, i.Owner)) != nil && !g.chance(20) {

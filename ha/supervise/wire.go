@@ -46,6 +46,7 @@ const (
 	kindGuard   = "guard"
 	kindStarted = "started"
 	kindUnpause = "unpause"
+	kindLocks   = "locks"
 	kindRelease = "release"
 	kindLeave   = "leave"
 	kindStay    = "stay"
@@ -66,6 +67,8 @@ func encode(e supervisor.Event) (message, bool) {
 		return message{Kind: kindStarted, Guest: run(e.VM, e.Gen)}, true
 	case supervisor.Unpause:
 		return message{Kind: kindUnpause, Guest: run(e.VM, e.Gen)}, true
+	case supervisor.Locks:
+		return message{Kind: kindLocks, Guest: run(e.VM, e.Gen)}, true
 	case supervisor.Release:
 		return message{Kind: kindRelease, Guest: run(e.VM, e.Gen)}, true
 	case supervisor.Leave:
@@ -105,6 +108,8 @@ func decode(line []byte) (in input, err error) {
 			in.event = supervisor.Started{VM: g.VM, Gen: g.Gen}
 		case kindUnpause:
 			in.event = supervisor.Unpause{VM: g.VM, Gen: g.Gen}
+		case kindLocks:
+			in.event = supervisor.Locks{VM: g.VM, Gen: g.Gen}
 		case kindRelease:
 			in.event = supervisor.Release{VM: g.VM, Gen: g.Gen}
 		case kindLeave:

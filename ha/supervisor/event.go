@@ -33,6 +33,12 @@ type Started struct {
 	Gen uint64
 }
 
+// Locks says that a guest is FileLocked from now on: it was given a disk that is a file.
+type Locks struct {
+	VM  string
+	Gen uint64
+}
+
 // Unpause says that a guest stopped by itself because its disk was full, and that
 // there is space now.
 type Unpause struct {
@@ -94,6 +100,7 @@ func (Lease) event()   {}
 func (Fenced) event()  {}
 func (Guard) event()   {}
 func (Started) event() {}
+func (Locks) event()   {}
 func (Unpause) event() {}
 func (Release) event() {}
 func (Leave) event()   {}

@@ -173,6 +173,10 @@ func (s *Supervisor) take(now time.Duration, e Event) []Effect {
 		if g := s.find(e.VM, e.Gen); g != nil {
 			g.job = e.Running
 		}
+	case Locks:
+		if g := s.find(e.VM, e.Gen); g != nil {
+			g.FileLocked = true
+		}
 	case Frozen:
 		if g := s.find(e.VM, e.Gen); g != nil && g.state == freezing && g.try == e.Try {
 			g.state = frozen

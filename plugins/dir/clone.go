@@ -166,7 +166,7 @@ func (s *Storage) freeze(ctx context.Context, p *pool, volume plugins.Stored) (b
 // layer makes an empty volume on a base, and lets done give it its name.
 func (s *Storage) layer(ctx context.Context, p *pool, base string, sizeBytes int64, done func(name string) error) error {
 	return p.temporary(api.KindVolume, api.FormatQCOW2, func(name string) error {
-		err := s.run(ctx, "create", "-q", "-f", api.FormatQCOW2, "-b", filepath.Join("..", base), "-F", api.FormatQCOW2,
+		err := s.run(ctx, "create", "-q", "-f", api.FormatQCOW2, "-b", filepath.Join("..", base), "-F", formatOf(base),
 			filepath.Join(p.Path, name), strconv.FormatInt(sizeBytes, 10))
 		if err != nil {
 			return err

@@ -247,14 +247,11 @@ func (p *pool) describe(kind, name string) (plugins.Stored, error) {
 		return plugins.Stored{}, fmt.Errorf("look at %s %s: %w", kind, id, err)
 	}
 	stored := plugins.Stored{
-		Kind: kind, ID: id, SizeBytes: info.Size(), UsedBytes: info.Size(),
+		Kind: kind, ID: id, SizeBytes: info.Size(), UsedBytes: usedBytes(info),
 		Source: plugins.Source{Path: filepath.Join(p.Path, path), Format: format},
 	}
 	if kind == api.KindImage {
 		stored.FileBytes = info.Size()
-	}
-	if stat, ok := info.Sys().(*syscall.Stat_t); ok {
-		stored.UsedBytes = stat.Blocks * blockBytes
 	}
 	if format == api.FormatQCOW2 {
 		head, err := readHead(f)
@@ -265,6 +262,14 @@ func (p *pool) describe(kind, name string) (plugins.Stored, error) {
 		stored.SizeBytes = head.sizeBytes
 	}
 	return stored, nil
+}
+
+// usedBytes is what a file takes of its file system.
+func usedBytes(info fs.FileInfo) int64 {
+	if stat, ok := info.Sys().(*syscall.Stat_t); ok {
+		return stat.Blocks * blockBytes
+	}
+	return info.Size()
 }
 
 // store keeps what fill writes to a temporary file, whose name below the pool it

@@ -134,6 +134,8 @@ type head struct {
 	snapshots uint32
 	l1Entries uint32
 	l1Offset  int64
+
+	refcountOffset, refcountBytes int64 // of the table that leads to the counts of references
 }
 
 // under is the file below the one of that name, named as that is; empty: none.
@@ -163,6 +165,8 @@ func readHead(r io.ReaderAt) (head, error) {
 	}
 	h := head{sizeBytes: int64(binary.BigEndian.Uint64(fixed[24:])), snapshots: binary.BigEndian.Uint32(fixed[60:]),
 		l1Entries: binary.BigEndian.Uint32(fixed[36:]), l1Offset: int64(binary.BigEndian.Uint64(fixed[40:]))}
+	h.refcountOffset = int64(binary.BigEndian.Uint64(fixed[48:]))
+	h.refcountBytes = int64(binary.BigEndian.Uint32(fixed[56:])) << binary.BigEndian.Uint32(fixed[20:])
 	if at, n := binary.BigEndian.Uint64(fixed[8:]), binary.BigEndian.Uint32(fixed[16:]); at > 0 && n <= nameMax {
 		name := make([]byte, n)
 		if _, err := r.ReadAt(name, int64(at)); err != nil {

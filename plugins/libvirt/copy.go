@@ -94,9 +94,6 @@ func (h *Hypervisor) CopyDisk(ctx context.Context, id string, from, to plugins.S
 		if err != nil {
 			return fmt.Errorf("encode disk: %w", err)
 		}
-		if err := refuseGuarded(f, "copying a disk"); err != nil {
-			return err // it would write while the guest is frozen
-		}
 		return c.call(ctx, func(l *libvirt.Libvirt) error {
 			return l.DomainBlockCopy(f.handle, d.Target.Dev, string(text), nil,
 				libvirt.DomainBlockCopyReuseExt|libvirt.DomainBlockCopyTransientJob|libvirt.DomainBlockCopySynchronousWrites)
@@ -144,11 +141,13 @@ func (d *diskXML) copied(vm string, to plugins.Source) error {
 // has open, the copy too.
 func (h *Hypervisor) HoldDisk(ctx context.Context, id string, from, to plugins.Source) error {
 	err := h.withDisk(ctx, id, func(ctx context.Context, _ *conn, f *found, d *diskXML) error {
-		if err := refuseGuarded(f, "moving a disk"); err != nil {
+		switch err := d.copied(id, to); {
+		case err != nil:
 			return err
-		}
-		if err := d.copied(id, to); err != nil || f.state != libvirt.DomainRunning { // or others know why it stands
-			return err
+		case f.mark.Guarded:
+			return h.stopGuarded(ctx, f)
+		case f.state != libvirt.DomainRunning:
+			return nil // others know why it stands
 		}
 		return h.suspend(ctx, f, h.heldPath(id))
 	}, from)
@@ -287,8 +286,8 @@ func (h *Hypervisor) Unpause(ctx context.Context, id string) error {
 		if f == nil || !f.executing() {
 			return plugins.MissingDisk(id)
 		}
-		if err := refuseGuarded(f, "letting go on"); err != nil {
-			return err
+		if f.mark.Guarded {
+			return api.Errorf(api.CodeConflict, "runs under its node's lease, and goes on by its supervisor alone").On(api.KindVM, f.xml.Name)
 		}
 		if f.state != libvirt.DomainPaused || f.reason != int32(libvirt.DomainPausedIoerror) {
 			return nil

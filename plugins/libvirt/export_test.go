@@ -147,3 +147,6 @@ func StampLog(path string, now time.Time) error { return stampLog(path, now) }
 // Confined is why AppArmor of a machine whose files are below root would keep QEMU
 // from making a monitor in dir.
 func Confined(root, dir string) string { return confined(root, dir) }
+
+// ReadHostState reads what another machine sends of a guest that is off.
+var ReadHostState = readHostState

@@ -184,13 +184,16 @@ func (h *Hypervisor) destroy(ctx context.Context, c *conn, f *found) error {
 	return c.call(context.WithoutCancel(ctx), func(l *libvirt.Libvirt) error { return l.DomainDestroyFlags(f.handle, 0) })
 }
 
-// refuseGuarded refuses what would let a guest go on that a supervisor has frozen.
-func refuseGuarded(f *found, what string) error {
-	if f == nil || !f.mark.Guarded {
-		return nil
+// stopGuarded stops a guarded guest, and leaves no note by which anything here would let it go
+// on: that is its supervisor's alone. QEMU is told directly, since libvirt may not have heard yet
+// that the supervisor has let the guest go on, and would do nothing then.
+func (h *Hypervisor) stopGuarded(ctx context.Context, f *found) error {
+	m, err := h.monitor(ctx, f)
+	if err != nil {
+		return err
 	}
-	return api.Errorf(api.CodeConflict, "%s of a guest that runs under its node's lease is not there yet", what).On(api.KindVM, f.xml.Name).
-		Do("stop the VM first")
+	defer m.close()
+	return m.ask(ctx, "stop", nil, nil)
 }
 
 // forgetCells removes what is left of guests that ended a while ago.

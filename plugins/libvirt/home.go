@@ -3,12 +3,14 @@ package libvirt
 import (
 	"path/filepath"
 	"strings"
+
+	"github.com/debvisor/debvisor/plugins"
 )
 
-// broughtHome is the description of a guest whose own files lay in the
-// directory of another machine when it was made, with those of this one: a
-// snapshot with memory may be gone back to where the guest has moved since.
-func broughtHome(machine, id, dir string) (string, error) {
+// broughtHome is the description of a guest with its files where they are on this
+// machine: a snapshot with memory may be gone back to where the guest has moved since.
+// dir is that of its own files.
+func broughtHome(machine string, domain plugins.DomainSpec, dir string) (string, error) {
 	d, err := parseElement(machine)
 	if err != nil {
 		return "", err
@@ -16,14 +18,32 @@ func broughtHome(machine, id, dir string) (string, error) {
 	theirs := ""
 	d.walk(func(e *element) {
 		for _, a := range e.Attrs {
-			if home, ok := strings.CutSuffix(a.Value, "/"+consoleFile); ok && filepath.Base(home) == id {
+			if home, ok := strings.CutSuffix(a.Value, "/"+consoleFile); ok && filepath.Base(home) == domain.ID {
 				theirs = home
 			}
 		}
 	})
-	if theirs == "" || theirs == dir {
-		return machine, nil
+	if theirs != "" {
+		d.walk(here{theirDir: theirs, dir: dir}.moveOwn)
 	}
-	d.walk(here{theirDir: theirs, dir: dir}.moveOwn)
+	paths := localPaths(domain)
+	turn := func(path *string) { // a file is named after its volume or image on every machine
+		for _, now := range paths {
+			if path != nil && filepath.Base(*path) == filepath.Base(now) {
+				*path = now
+			}
+		}
+	}
+	for _, disk := range disksOf(d) {
+		disk.drop("backingStore") // the file says what it lies on now
+		if source := disk.child("source"); source != nil {
+			turn(source.attr("file"))
+		}
+	}
+	for _, name := range []string{"kernel", "initrd"} {
+		if e := d.child("os", name); e != nil {
+			turn(&e.Text)
+		}
+	}
 	return d.encode()
 }

@@ -167,9 +167,9 @@ func (h *Hypervisor) machine(ctx context.Context, c *conn, spec plugins.DomainSp
 	return m, nil
 }
 
-// checkFiles says early and in words what QEMU would say late.
-func checkFiles(spec plugins.DomainSpec) error {
-	paths := []string{}
+// localPaths lists the files and devices of a guest's volumes and images.
+func localPaths(spec plugins.DomainSpec) []string {
+	var paths []string
 	for _, s := range sourcesOf(spec) {
 		if s.Local() {
 			paths = append(paths, s.Path)
@@ -181,7 +181,12 @@ func checkFiles(spec plugins.DomainSpec) error {
 			paths = append(paths, spec.Boot.Initrd)
 		}
 	}
-	for _, path := range paths {
+	return paths
+}
+
+// checkFiles says early and in words what QEMU would say late.
+func checkFiles(spec plugins.DomainSpec) error {
+	for _, path := range localPaths(spec) {
 		if _, err := os.Stat(path); errors.Is(err, os.ErrNotExist) {
 			return api.Errorf(api.CodeNotFound, "a file of the guest is missing: %s", path).On(api.KindVM, spec.Name)
 		} else if err != nil {

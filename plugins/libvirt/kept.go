@@ -25,8 +25,8 @@ const tpmDir = "/var/lib/libvirt/swtpm"
 const (
 	keptDir      = "set-aside"
 	keptAt       = "2006-01-02T15-04-05.000Z"
-	keptFilesMax = 64 // of one guest; swtpm has one or two
-	keptTimesMax = 8  // of one guest: the first, and the last ones
+	keptFilesMax = 2 * api.SnapshotsPerVMMax // of one guest; swtpm has one or two, the firmware one for each snapshot
+	keptTimesMax = 8                         // of one guest: the first, and the last ones
 )
 
 // stored is what a guest has stored beside its disks: files by their names, and when the

@@ -52,15 +52,16 @@ func TestAMachineOfASnapshotComesHome(t *testing.T) {
 	const id = "11111111-1111-4111-8111-111111111111"
 	machine := strings.Replace(oldMachine, "</devices>", `<serial type='pty'><log file='/there/`+id+`/console.log' append='on'/></serial>
 <disk type='file' device='cdrom'><source file='/there/`+id+`/seed.iso'/></disk></devices>`, 1)
-	moved, err := broughtHome(machine, id, "/here/"+id)
+	moved, err := broughtHome(machine, plugins.DomainSpec{ID: id}, "/here/"+id)
 	if err != nil || strings.Contains(moved, "/there/") || !strings.Contains(moved, "/here/"+id+"/seed.iso") || !strings.Contains(moved, "/a &amp; b") {
 		t.Errorf("it becomes %v: %s", err, moved)
 	}
 	if d, err := decodeDomain(moved); err != nil || d.markOf("c") == nil || d.UUID != id {
 		t.Errorf("it reads as %+v, %v", d, err)
 	}
-	if same, err := broughtHome(machine, id, "/there/"+id); err != nil || same != machine {
-		t.Errorf("at home it becomes %v: %s", err, same)
+	spec := plugins.DomainSpec{ID: id, Disks: []plugins.DiskSpec{{Source: plugins.Source{Path: "/pool/a & b"}}}}
+	if moved, err := broughtHome(machine, spec, "/there/"+id); err != nil || !strings.Contains(moved, "/there/"+id+"/seed.iso") || !strings.Contains(moved, "/pool/a &amp; b") {
+		t.Errorf("with its disk in another place it becomes %v: %s", err, moved)
 	}
 }
 
@@ -70,7 +71,7 @@ func FuzzMachineOfASnapshot(f *testing.F) {
 	f.Add("<domain><metadata>")
 	f.Fuzz(func(t *testing.T, machine string) {
 		spec := plugins.DomainSpec{ID: "11111111-1111-4111-8111-111111111111", Name: "default.new", ClusterID: "c", Gen: 7, SpecRevision: 9}
-		_, _ = broughtHome(machine, spec.ID, "/here")
+		_, _ = broughtHome(machine, spec, "/here")
 		text, err := remade(machine, spec, time.Unix(0, 0))
 		if err != nil {
 			return

@@ -5,9 +5,13 @@ import (
 	"encoding/xml"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"syscall"
 
 	"github.com/digitalocean/go-libvirt"
@@ -18,14 +22,16 @@ import (
 
 // Where all disks of a guest are files its memory lies within the first of them,
 // and goes where they go. With a disk in another store it is a file beside the
-// guest's other files, on this machine alone, which libvirt writes and reads: it
+// guest's other files, which a migration takes along, and which libvirt writes and reads: it
 // lets QEMU have no file by name that is not part of the guest.
+
+const memoryPrefix = "memory-" // of its file; the ID of the snapshot follows
 
 // memorySpare is what stays free where a guest's memory is written, in bytes.
 const memorySpare = api.GiB / 4
 
 func (h *Hypervisor) memoryPath(id, snapshot string) string {
-	return filepath.Join(h.config.StateDir, id, "memory-"+snapshot)
+	return filepath.Join(h.config.StateDir, id, memoryPrefix+snapshot)
 }
 
 // memorySize is what was written for the memory of a guest at a snapshot; 0: it
@@ -148,12 +154,74 @@ func (h *Hypervisor) restore(ctx context.Context, c *conn, domain plugins.Domain
 	}
 	defer m.close()
 	m.patience = jobPatience
+	flags := libvirt.DomainSaveRunning
+	if domain.Guarded || domain.Paused {
+		flags = libvirt.DomainSavePaused
+	}
 	err = m.call(context.WithoutCancel(ctx), func(l *libvirt.Libvirt) error {
-		return l.DomainRestoreFlags(h.memoryPath(domain.ID, snapshot), libvirt.OptString{text}, uint32(libvirt.DomainSaveRunning))
+		return l.DomainRestoreFlags(h.memoryPath(domain.ID, snapshot), libvirt.OptString{text}, uint32(flags))
 	})
+	if err == nil && domain.Guarded {
+		err = h.enclose(domain.ID, domain.Gen) // else the next listing ends it
+	}
 	if err != nil {
 		return fmt.Errorf("restore the guest's memory: %w", err)
 	}
 	h.config.Logger.Info("guest goes on from a snapshot", "id", domain.ID, "name", domain.Name, "snapshot", snapshot)
 	return nil
+}
+
+// memories is the lengths of all that are kept of a guest, by the IDs of their snapshots.
+func (h *Hypervisor) memories(id string) (map[string]int64, error) {
+	entries, err := os.ReadDir(h.guestDir(id))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("look for the memory of snapshots: %w", err)
+	}
+	out := map[string]int64{}
+	for _, e := range entries {
+		if snapshot, ok := strings.CutPrefix(e.Name(), memoryPrefix); ok && plugins.CheckID(snapshot) == nil {
+			if out[snapshot], err = h.memorySize(id, snapshot); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return out, nil
+}
+
+func (h *Hypervisor) sendMemories(ctx context.Context, id string, lengths map[string]int64, w io.Writer) error {
+	for _, snapshot := range slices.Sorted(maps.Keys(lengths)) {
+		f, err := os.Open(h.memoryPath(id, snapshot))
+		if err != nil {
+			return err
+		}
+		if err := errors.Join(plugins.WriteExtents(ctx, w, f, nil, lengths[snapshot], func(int64) {}), f.Close()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// receiveMemories stores what sendMemories wrote. Each has its name once it is whole.
+func (h *Hypervisor) receiveMemories(ctx context.Context, id string, lengths map[string]int64, r io.Reader) error {
+	for _, snapshot := range slices.Sorted(maps.Keys(lengths)) {
+		n := lengths[snapshot]
+		if plugins.CheckID(snapshot) != nil || n < 0 || n > 2*api.MemoryMax || len(lengths) > keptFilesMax {
+			return api.Invalid("memories", "have %.64q, of %d bytes", snapshot, n).Allow("at most %d, by the IDs of snapshots", keptFilesMax)
+		}
+		if err := errors.Join(h.dropMemory(id, snapshot), roomFor(h.guestDir(id), n)); err != nil {
+			return err
+		}
+		path := h.memoryPath(id, snapshot)
+		f, err := os.OpenFile(path+".part", os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+		if err != nil {
+			return err
+		}
+		if err := errors.Join(plugins.ReadExtents(ctx, r, f, n), f.Truncate(n), f.Sync(), f.Close()); err != nil {
+			return err
+		}
+		if err := os.Rename(path+".part", path); err != nil {
+			return err
+		}
+	}
+	return syncFolders(h.guestDir(id))
 }

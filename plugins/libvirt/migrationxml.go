@@ -321,20 +321,38 @@ func (h here) finish(d *element, m *mark) (string, error) {
 	if err := xml.Unmarshal(raw, &marked); err != nil {
 		return "", fmt.Errorf("decode mark: %w", err)
 	}
-	d.drop("commandline") // of another machine
-	if h.monitor != "" {
-		raw, err := xml.Marshal(monitorArguments(h.monitor))
-		if err != nil {
-			return "", fmt.Errorf("encode arguments: %w", err)
-		}
-		var arguments element
-		if err := xml.Unmarshal(raw, &arguments); err != nil {
-			return "", fmt.Errorf("decode arguments: %w", err)
-		}
-		d.Children = append(d.Children, &arguments)
+	if err := d.setMonitor(h.monitor); err != nil {
+		return "", err
 	}
 	d.drop("metadata")
 	d.Children = append(d.Children, &element{XMLName: xml.Name{Local: "metadata"}, Children: []*element{&marked}})
+	return d.encode()
+}
+
+// setMonitor makes the monitor for a supervisor QEMU's only argument of our own; an empty path: it has none.
+func (e *element) setMonitor(path string) error {
+	e.drop("commandline")
+	if path == "" {
+		return nil
+	}
+	raw, err := xml.Marshal(monitorArguments(path))
+	if err != nil {
+		return fmt.Errorf("encode arguments: %w", err)
+	}
+	arguments, err := parseElement(string(raw))
+	e.Children = append(e.Children, arguments)
+	return err
+}
+
+// withMonitor is setMonitor for the text of a definition.
+func withMonitor(text, path string) (string, error) {
+	d, err := parseElement(text)
+	if err != nil {
+		return "", err
+	}
+	if err := d.setMonitor(path); err != nil {
+		return "", err
+	}
 	return d.encode()
 }
 

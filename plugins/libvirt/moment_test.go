@@ -8,9 +8,11 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/ha/cgroup"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/dir"
 	"github.com/debvisor/debvisor/plugins/libvirt"
+	"github.com/debvisor/debvisor/plugins/plugintest"
 )
 
 // TestDisksAreCopiedAtASnapshotWhileTheGuestWrites: both disks as they were at
@@ -26,10 +28,11 @@ func TestDisksAreCopiedAtASnapshotWhileTheGuestWrites(t *testing.T) {
 	oneInstant(t, m, h, spec, store)
 }
 
-// TestDisksInFilesAndInCephAreTakenAtOneInstant while the guest writes to both.
+// TestDisksInFilesAndInCephAreTakenAtOneInstant while the guest writes to both, and of a guarded
+// one without letting it go on.
 func TestDisksInFilesAndInCephAreTakenAtOneInstant(t *testing.T) {
 	t.Parallel()
-	m := newMachine(t)
+	m := newMachine(t).guarded(t)
 	store, ceph, files := cephPoolRead(t, m.node)
 	m.config.Snapshots = plugins.SnapshotKinds{plugins.SourceRBD: store}
 	h := m.open(t).(*libvirt.Hypervisor)
@@ -39,6 +42,7 @@ func TestDisksInFilesAndInCephAreTakenAtOneInstant(t *testing.T) {
 	data := mustCreate(t, store, ceph, plugins.VolumeSpec{Format: api.FormatRaw, SizeBytes: 8 * api.MiB})
 	spec.Disks = append(spec.Disks, plugins.DiskSpec{Name: "data", Source: data.Source, Bus: "virtio"})
 	oneInstant(t, m, h, spec, files)
+	plugintest.GuardedSnapshots(t, h, plugintest.GuardedGuests{Cells: cgroup.Cells{}, Done: counted(m)}, spec)
 }
 
 // oneInstant takes a snapshot of a guest with two disks that writes to both by

@@ -40,15 +40,7 @@ func (h *Hypervisor) onSnapshot(ctx context.Context, spec plugins.SnapshotSpec, 
 			return api.Invalid("disks", "%s is %s, which cannot hold snapshots", d.Name, d.Source.Format).Allow(api.FormatQCOW2)
 		}
 	}
-	return h.exclusive(ctx, spec.DomainID, func(ctx context.Context) error {
-		c, err := h.connect(ctx)
-		if err != nil {
-			return err
-		}
-		f, err := h.look(ctx, c, spec.DomainID)
-		if err != nil {
-			return err
-		}
+	return h.onGuest(ctx, spec.DomainID, func(ctx context.Context, c *conn, f *found) (err error) {
 		if f, err = h.awake(ctx, c, f); err != nil {
 			return err
 		}
@@ -284,9 +276,6 @@ func (h *Hypervisor) StartSnapshot(ctx context.Context, domain plugins.DomainSpe
 	if err := checkSpec(domain, h.config.ClusterID); err != nil {
 		return err
 	}
-	if domain.Guarded {
-		return api.Errorf(api.CodeConflict, "going on from the memory of a guest that runs under its node's lease is not there yet").On(api.KindVM, domain.Name)
-	}
 	return h.onSnapshot(ctx, spec, func(ctx context.Context, f *found) error {
 		c, err := h.connect(ctx)
 		if err != nil {
@@ -307,9 +296,12 @@ func (h *Hypervisor) StartSnapshot(ctx context.Context, domain plugins.DomainSpe
 		if _, err := h.prepare(ctx, c, domain); err != nil { // the files beside the disks
 			return err
 		}
-		text, err := broughtHome(spec.Machine, domain.ID, h.guestDir(domain.ID))
+		text, err := broughtHome(spec.Machine, domain, h.guestDir(domain.ID))
 		if err == nil {
 			text, err = remade(text, domain, time.Now())
+		}
+		if err == nil && domain.Guarded {
+			text, err = withMonitor(text, h.Reach(domain.ID, domain.Gen).Monitor)
 		}
 		if err != nil {
 			return err
@@ -339,7 +331,13 @@ func (h *Hypervisor) resume(ctx context.Context, c *conn, domain plugins.DomainS
 	if err != nil {
 		return err
 	}
-	if err = h.load(ctx, f, spec); err == nil {
+	if domain.Guarded { // before it writes to its disks
+		err = h.enclose(domain.ID, domain.Gen)
+	}
+	if err == nil {
+		err = h.load(ctx, f, spec)
+	}
+	if err == nil && !domain.Guarded && !domain.Paused {
 		err = c.call(context.WithoutCancel(ctx), func(l *libvirt.Libvirt) error { return l.DomainResume(f.handle) })
 	}
 	if err == nil {
@@ -382,7 +380,7 @@ func remade(machine string, domain plugins.DomainSpec, now time.Time) (string, e
 	}
 	w := d.essentials()
 	body := markBody{Cluster: domain.ClusterID, ID: domain.ID, Gen: domain.Gen, Revision: domain.SpecRevision,
-		Started: now.UTC().Format(time.RFC3339Nano), Hash: w.hash(), Wanted: w, Fixed: fixedOf(domain)}
+		Started: now.UTC().Format(time.RFC3339Nano), Hash: w.hash(), Wanted: w, Fixed: fixedOf(domain), Guarded: domain.Guarded}
 	if d.Metadata != nil && d.Metadata.Mark != nil { // the guest is still the one that was started then
 		body.Fixed, body.Pending = d.Metadata.Mark.Fixed, d.Metadata.Mark.Pending
 	}

@@ -36,10 +36,8 @@ func (h *Hypervisor) heldPath(id string) string {
 // standStill lets a running guest stand still until release. Should this process
 // die before, whoever lists the guests next lets it go on.
 func (h *Hypervisor) standStill(ctx context.Context, f *found) (release func() error, err error) {
-	if f.executing() {
-		if err := refuseGuarded(f, "a snapshot of disks that are no files"); err != nil {
-			return nil, err // to let it go on is its supervisor's alone, at any moment
-		}
+	if f.mark.Guarded {
+		return func() error { return nil }, h.stopGuarded(ctx, f)
 	}
 	if f.state != libvirt.DomainRunning {
 		return func() error { return nil }, nil // it stands still, and others know why

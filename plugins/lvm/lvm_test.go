@@ -164,6 +164,7 @@ func TestThinPoolsKeepTheContracts(t *testing.T) {
 		"Moments": func(t *testing.T) {
 			plugintest.Moments(t, kind(), func(t testing.TB) plugintest.MomentStore { return open(t) }, write, read)
 		},
+		"Transfers":                      transfers,
 		"APutBackThatDiedIsFinished":     torn,
 		"AVolumeIsTaggedWithItsImage":    tagged,
 		"WhatWasLeftHalfMadeIsTakenAway": leftHalfMade,

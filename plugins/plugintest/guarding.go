@@ -2,11 +2,14 @@ package plugintest
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
 	"net"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/google/uuid"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/plugins"
@@ -236,4 +239,38 @@ func (m *guestMonitor) tell(command string) string {
 	}
 	m.t.Fatalf("%s: the monitor has closed: %v", command, m.in.Err())
 	return ""
+}
+
+// GuardedSnapshotter is a hypervisor that keeps snapshots of guarded guests.
+type GuardedSnapshotter interface {
+	GuardingHypervisor
+	plugins.Snapshotter
+}
+
+// GuardedSnapshots checks that only its supervisor lets a guest go on after a snapshot, and from
+// one. A disk of spec is no file.
+func GuardedSnapshots(t *testing.T, h GuardedSnapshotter, m GuardedGuests, spec plugins.DomainSpec) {
+	s := &guardingSuite{GuardedGuests: m}
+	letGo := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+		reach := h.Reach(spec.ID, spec.Gen)
+		if empty, _, err := m.Cells.Empty(reach.Cell); err != nil || empty {
+			t.Fatalf("its supervisor could not kill it: %v", err)
+		}
+		s.still(t, h, spec.ID)
+		t.Run("ItsSupervisorLetsItGoOn", func(t *testing.T) { dialMonitor(t, reach.Monitor).tell("cont") })
+		s.stands(t, h, spec.ID, api.InstanceRunning)
+	}
+	spec.Guarded = true
+	defer func() { _, _ = h.Stop(t.Context(), spec.ID, 0) }()
+	letGo(h.Start(t.Context(), spec))
+	snapshot := plugins.SnapshotSpec{ID: uuid.NewString(), DomainID: spec.ID, Disks: spec.Disks, Memory: true}
+	taken, err := h.Snapshot(t.Context(), snapshot)
+	letGo(err)
+	snapshot.Machine = taken.Machine
+	_, err = h.Stop(t.Context(), spec.ID, 0)
+	letGo(errors.Join(err, h.RevertSnapshot(t.Context(), snapshot), h.StartSnapshot(t.Context(), spec, snapshot)))
 }

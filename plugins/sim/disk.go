@@ -121,6 +121,9 @@ func (h *Hypervisor) HoldDisk(ctx context.Context, id string, from, to plugins.S
 	if i < 0 || !h.progress(r.Copies[i]).Complete {
 		return api.Errorf(api.CodeConflict, "the copy of the disk is not complete").On(api.KindVM, id)
 	}
+	if err := h.stopGuarded(&r); err != nil {
+		return err
+	}
 	r.Still = true
 	if err := h.save(d, &r, "held"); err != nil {
 		return err

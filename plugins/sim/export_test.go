@@ -4,3 +4,6 @@ import "time"
 
 // Wave is the course of what a guest uses.
 func Wave(age time.Duration, phase float64) float64 { return wave(age, phase) }
+
+// DataAt is what a simulated volume held at a snapshot, or holds now.
+var DataAt = dataAt

@@ -71,6 +71,14 @@ func (h *Hypervisor) asIs(r *record) *record {
 	return r.with(api.InstancePaused, "frozen")
 }
 
+// stopGuarded has a guarded guest that executes stand still, until its supervisor lets it go on.
+func (h *Hypervisor) stopGuarded(r *record) error {
+	if r = h.asIs(r); r == nil || !r.Spec.Guarded || !r.executing() {
+		return nil
+	}
+	return h.tell(r.Spec.ID, r.Spec.Gen, "stop")
+}
+
 // spawn starts the process of a guarded guest, and waits until it stands still.
 func (h *Hypervisor) spawn(ctx context.Context, spec plugins.DomainSpec) error {
 	if h.config.HostDir == "" || len(h.config.GuestProgram) == 0 {

@@ -304,31 +304,36 @@ func (h *Hypervisor) arrive(ctx context.Context, in plugins.Arrival, guest *reco
 	if err != nil {
 		return err
 	}
+	return h.house(ctx, r)
+}
+
+// house stores a guest that comes from another machine, in the place of what was left of it here.
+func (h *Hypervisor) house(ctx context.Context, r *record) error {
 	if err := h.check(r.Spec); err != nil {
 		return err
 	}
-	d := h.acquire(in.ID, true)
+	d := h.acquire(r.Spec.ID, true)
 	defer h.release(d)
 	old := h.asIs(d.record.Load())
 	if old != nil && old.executing() {
-		return api.Errorf(api.CodeConflict, "the machine executes a guest of this ID already").On(api.KindVM, in.Name)
+		return api.Errorf(api.CodeConflict, "the machine executes a guest of this ID already").On(api.KindVM, r.Spec.Name)
 	}
 	if old != nil && old.stores() {
-		if err := h.kept.put(in.ID, old); err != nil {
+		if err := h.kept.put(r.Spec.ID, old); err != nil {
 			return err
 		}
 	}
-	if err := h.takeName(r.Spec.Name, in.ID); err != nil {
+	if err := h.takeName(r.Spec.Name, r.Spec.ID); err != nil {
 		return err
 	}
-	if in.Guarded {
+	if r.Spec.Guarded {
 		if err := h.spawn(ctx, r.Spec); err != nil {
 			return err
 		}
 	}
 	if err := h.save(d, r, "arrived"); err != nil {
-		if in.Guarded {
-			err = errors.Join(err, endProcess(ctx, h.cell(in.ID, in.Gen)+process.Suffix))
+		if r.Spec.Guarded {
+			err = errors.Join(err, endProcess(ctx, h.cell(r.Spec.ID, r.Spec.Gen)+process.Suffix))
 		}
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/google/uuid"
@@ -162,7 +163,7 @@ func (h *Hypervisor) withDomain(ctx context.Context, spec plugins.SnapshotSpec, 
 	}
 	d := h.acquire(spec.DomainID, true)
 	defer h.release(d)
-	return do(d, d.record.Load())
+	return do(d, h.asIs(d.record.Load()))
 }
 
 // Snapshot implements plugins.Snapshotter.
@@ -177,6 +178,11 @@ func (h *Hypervisor) Snapshot(ctx context.Context, spec plugins.SnapshotSpec) (t
 				return fmt.Errorf("encode guest: %w", err)
 			}
 			taken = plugins.SnapshotTaken{MemoryBytes: r.Spec.MemoryBytes, Machine: string(raw)}
+		}
+		if slices.ContainsFunc(spec.Disks, func(d plugins.DiskSpec) bool { return !d.Source.File() }) {
+			if err := h.stopGuarded(r); err != nil {
+				return err
+			}
 		}
 		return plugins.SnapshotDisks(ctx, diskFiles{}, spec.Disks, spec.ID)
 	})
@@ -216,9 +222,6 @@ func (h *Hypervisor) StartSnapshot(ctx context.Context, spec plugins.DomainSpec,
 	if err := h.check(spec); err != nil {
 		return err
 	}
-	if spec.Guarded {
-		return api.Errorf(api.CodeConflict, "a guarded guest does not go on from its memory").On(api.KindVM, spec.Name)
-	}
 	var state machineState
 	if err := json.Unmarshal([]byte(snapshot.Machine), &state); err != nil {
 		return api.Invalid("machine", "is no guest of this simulator: %v", err)
@@ -238,6 +241,15 @@ func (h *Hypervisor) StartSnapshot(ctx context.Context, spec plugins.DomainSpec,
 		}
 		now := &record{Spec: state.Spec, State: api.InstanceRunning, Reason: "from snapshot", StartedAt: time.Now().UTC(), Memory: state.Memory}
 		now.Spec.ID, now.Spec.Name, now.Spec.Gen, now.Spec.SpecRevision = spec.ID, spec.Name, spec.Gen, spec.SpecRevision
+		now.Spec.Disks, now.Spec.CDROMs, now.Spec.Boot = spec.Disks, spec.CDROMs, spec.Boot // it may have been taken on another machine
+		if now.Spec.Guarded = spec.Guarded; spec.Guarded {
+			if err := h.spawn(ctx, spec); err != nil {
+				return err
+			}
+		}
+		if spec.Paused {
+			now.State = api.InstancePaused
+		}
 		if err := h.save(d, now, "restored"); err != nil {
 			return err
 		}

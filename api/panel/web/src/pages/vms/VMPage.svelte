@@ -59,7 +59,7 @@
       <Button icon="stop" reason={reason('stop')} onclick={() => stopVMs([guest.vm])}>{t.stop}</Button>
       <Button icon="restart" reason={reason('restart')} onclick={() => restartVMs([guest.vm])}>{t.restart}</Button>
     {/if}
-    <Button icon="move" reason={stateOf(guest) === 'running' ? reason('migrate') : one.migrateOff} onclick={() => migrateVM(guest.vm, others)}>{one.migrate}</Button>
+    <Button icon="move" reason={['running', 'stopped'].includes(stateOf(guest)) ? reason('migrate') : one.migrateOff} onclick={() => migrateVM(guest.vm, others)}>{one.migrate}</Button>
     <Button icon="edit" href="{base}/edit" reason={reason('update')}>{one.edit}</Button>
     <Menu label={t.more} icon="more" look="plain" end>
       {#snippet children(close)}

@@ -41,7 +41,7 @@ export default {
   reasonHint: 'Shown with the node, and kept in the journal',
   drain: 'Empty',
   drainTitle: (name: string) => `Empty ${name}`,
-  drainAbout: 'Every VM that runs there moves to another node without stopping, and no new ones come, until you open the node again. VMs that are off leave it too, unless only this node has their disks.',
+  drainAbout: 'Every VM that runs there moves to another node without stopping, and no new ones come, until you open the node again. VMs that are off leave it too, with their disks.',
   drained: 'The node is empty.',
   open: 'Open again',
   openTitle: (name: string) => `Let ${name} take VMs again`,
