@@ -342,6 +342,7 @@ func (s *Server) openRaft() error {
 		}
 		return damaged(s.dir, fmt.Errorf("start raft: %w", err))
 	}
+	s.trans.yield(last - min(last, s.raft.AppliedIndex()))
 	s.trans.inbound.judge(s.mayLead)
 	return nil
 }

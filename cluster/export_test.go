@@ -139,3 +139,6 @@ func (s *Server) CertifyAt(ctx context.Context, at time.Time) error {
 		return a.sign(ctx, request, nodeName{clusterID: s.identity.ClusterID, nodeID: s.identity.NodeID, name: s.identity.Name, addresses: hostsOf(s.self)}, at, s.cfg.CertificateLife)
 	})
 }
+
+// Yield has the node act as one that has started with so many entries to apply.
+func (s *Server) Yield(unapplied uint64) { s.trans.yield(unapplied) }

@@ -10,6 +10,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -207,6 +208,22 @@ type transport struct {
 	*raft.NetworkTransport
 	inbound *inbound
 	whereTo func(id raft.ServerID, listed raft.ServerAddress) raft.ServerAddress
+	stands  atomic.Pointer[time.Time] // for election, from then on; see yield
+}
+
+const (
+	replayEach = 100 * time.Microsecond // to apply an entry again after a start, on a busy machine
+	yieldMax   = 2 * time.Second        // others have elected one of them by then, if they can
+)
+
+var errYields = errors.New("this node has just started, and lets those stand first that have applied the log")
+
+// yield keeps a node that has started from standing for election for as long as it would take to
+// apply so many entries. A leader that is restarted at once has the longest log, wins, and would
+// answer nobody until it has.
+func (t *transport) yield(unapplied uint64) {
+	from := time.Now().Add(time.Duration(min(unapplied, uint64(yieldMax/replayEach))) * replayEach)
+	t.stands.Store(&from)
 }
 
 // AppendEntries implements raft.Transport.
@@ -221,6 +238,9 @@ func (t *transport) RequestVote(id raft.ServerID, listed raft.ServerAddress, in 
 
 // RequestPreVote implements raft.WithPreVote.
 func (t *transport) RequestPreVote(id raft.ServerID, listed raft.ServerAddress, in *raft.RequestPreVoteRequest, out *raft.RequestPreVoteResponse) error {
+	if from := t.stands.Load(); from != nil && time.Now().Before(*from) {
+		return errYields
+	}
 	return pastDead(func() error { return t.NetworkTransport.RequestPreVote(id, t.whereTo(id, listed), in, out) })
 }
 

@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/debvisor/debvisor/cluster"
 )
 
 // TestAVoterThatWasRestartedIsReachedAtOnce: followers talk in elections only, so the connection
@@ -18,9 +20,7 @@ func TestAVoterThatWasRestartedIsReachedAtOnce(t *testing.T) {
 		}
 		ask := func(when string) {
 			t.Helper()
-			in := raft.RequestPreVoteRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(asks.Self().ID)}}
-			err := asks.Transport().(raft.WithPreVote).RequestPreVote(raft.ServerID(voter.Self().ID), raft.ServerAddress(voter.Self().Address), &in, &raft.RequestPreVoteResponse{})
-			if err != nil {
+			if err := preVote(asks.Server, voter.Server); err != nil {
 				t.Errorf("%s its restart: %v", when, err)
 			}
 		}
@@ -29,4 +29,20 @@ func TestAVoterThatWasRestartedIsReachedAtOnce(t *testing.T) {
 		c.ready(voter)
 		ask("after")
 	}
+}
+
+func TestANodeWithMuchToApplyStandsForElectionLater(t *testing.T) {
+	t.Parallel()
+	c := start(t, 3, nil)
+	asks, voter := c.follower().Server, c.leader().Server
+	c.eventually("it lets others go first", func() bool {
+		asks.Yield(1 << 60)
+		return preVote(asks, voter) != nil
+	})
+	c.eventually("it stands, however long its log", func() bool { return preVote(asks, voter) == nil })
+}
+
+func preVote(asks, voter *cluster.Server) error {
+	in := raft.RequestPreVoteRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(asks.Self().ID)}}
+	return asks.Transport().(raft.WithPreVote).RequestPreVote(raft.ServerID(voter.Self().ID), raft.ServerAddress(voter.Self().Address), &in, &raft.RequestPreVoteResponse{})
 }
