@@ -33,8 +33,7 @@ pool "before" {
   driver = "rbd"
   rbd {
     monitors  = [%[1]q]
-    ceph_pool = %[2]q
-    namespace = "before"
+    ceph_pool = "before"
     user      = %[3]q
     keyring   = %[4]q
   }
@@ -90,6 +89,21 @@ func makeCephHosts(t *testing.T) (*realHosts, *lab.Lab, *lab.Ceph) {
 	return s, l, ceph
 }
 
+// addCephPool makes a second pool for the same user.
+func addCephPool(t *testing.T, ceph *lab.Ceph, name string) {
+	t.Helper()
+	both := "profile rbd pool=" + ceph.Pool + ", profile rbd pool=" + name
+	for _, words := range [][]string{
+		{"ceph", "osd", "pool", "create", name, "1", "1"},
+		{"ceph", "auth", "caps", "client." + ceph.User, "mon", "profile rbd", "osd", both, "mgr", both},
+		{"rbd", "pool", "init", name},
+	} {
+		if out, err := exec.Command(words[0], append(words[1:], "--conf", ceph.Config)...).CombinedOutput(); err != nil {
+			t.Fatalf("%q: %v: %s", words, err, out)
+		}
+	}
+}
+
 // TestStorageShutsARealGuestOut cuts the host of a guest off from the cluster, and not from
 // Ceph: it writes on until it is shut out, runs elsewhere then, and never writes again. It
 // has gone on from a snapshot before, and its disk has moved under it: each made it another one to Ceph.
@@ -98,9 +112,7 @@ func TestStorageShutsARealGuestOut(t *testing.T) {
 	guest := lab.TinyGuestFor(t)
 	harness.Isolated(t, func(t *testing.T) {
 		s, l, ceph := makeCephHosts(t)
-		if out, err := exec.Command("rbd", "--conf", ceph.Config, "namespace", "create", ceph.Pool+"/before").CombinedOutput(); err != nil {
-			t.Fatalf("make a namespace: %v: %s", err, out)
-		}
+		addCephPool(t, ceph, "before")
 		file := filepath.Join(s.Dir, "guarded.hcl")
 		if err := os.WriteFile(file, fmt.Appendf(nil, guardedByCeph, ceph.Monitor, ceph.Pool, ceph.User, ceph.Keyring), 0o600); err != nil {
 			t.Fatal(err)

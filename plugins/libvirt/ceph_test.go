@@ -286,3 +286,15 @@ func move(t testing.TB, from, to *libvirt.Hypervisor, d plugins.Departure, a plu
 	sent = from.Send(t.Context(), d)
 	return sent, <-done
 }
+
+func TestANamespaceThatLibvirtDoesNotKnowIsSaid(t *testing.T) {
+	t.Parallel()
+	m := newMachine(t)
+	h := m.open(t)
+	defer func() { _ = h.Close() }()
+	spec := m.still(t, "web", "root")
+	spec.Disks[0].Source = plugins.Source{Kind: plugins.SourceRBD, Path: plugins.RBDPath("vms", "prod", "disk"), Format: api.FormatRaw, Ceph: plugins.CephAccess{Monitors: "127.0.0.1:1"}}
+	if err := h.Start(t.Context(), spec); api.CodeOf(err) != api.CodeConflict || !strings.Contains(err.Error(), "namespace prod") {
+		t.Errorf("got %v, want to be told of the namespace", err)
+	}
+}

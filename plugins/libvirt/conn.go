@@ -24,6 +24,7 @@ const (
 
 // conn is one connection to the daemon. It is never reused once it broke.
 type conn struct {
+	netns func() (string, error) // NetNS, asked once
 	api   *libvirt.Libvirt
 	raw   *watchedConn
 	calls chan struct{} // one token per running call
@@ -69,7 +70,7 @@ func dialWith(ctx context.Context, socket string, wrap func(net.Conn) net.Conn) 
 		return nil, unreachable(socket, err)
 	}
 	raw := &watchedConn{Conn: wrap(plain), dead: make(chan struct{})}
-	c := &conn{api: libvirt.NewWithDialer(raw), raw: raw, calls: make(chan struct{}, callsMax)}
+	c := &conn{netns: sync.OnceValues(func() (string, error) { return NetNS(socket) }), api: libvirt.NewWithDialer(raw), raw: raw, calls: make(chan struct{}, callsMax)}
 	// The library knows no context: closing the connection ends its wait.
 	stop := context.AfterFunc(ctx, func() { _ = raw.Close() })
 	err = c.api.Connect()

@@ -43,12 +43,12 @@ func (h *Hypervisor) Domains(ctx context.Context) ([]plugins.Domain, error) {
 	}
 	inTime, cancel := context.WithTimeout(ctx, addressTimeout)
 	defer cancel()
-	all := make([]*plugins.Domain, len(handles))
+	all, search := make([]*plugins.Domain, len(handles)), h.newAddressing(inTime, c)
 	group, within := errgroup.WithContext(ctx)
 	group.SetLimit(readersMax)
 	for i, handle := range handles {
 		group.Go(func() (err error) {
-			all[i], err = h.describe(within, inTime, c, handle)
+			all[i], err = h.describe(within, search, c, handle)
 			return err
 		})
 	}
@@ -67,7 +67,7 @@ func (h *Hypervisor) Domains(ctx context.Context) ([]plugins.Domain, error) {
 }
 
 // describe returns nil for a domain that is not ours or that went away.
-func (h *Hypervisor) describe(ctx, inTime context.Context, c *conn, handle libvirt.Domain) (*plugins.Domain, error) {
+func (h *Hypervisor) describe(ctx context.Context, search addressing, c *conn, handle libvirt.Domain) (*plugins.Domain, error) {
 	f := &found{handle: handle}
 	if err := h.read(ctx, c, f); err != nil {
 		if api.CodeOf(err) == api.CodeNotFound {
@@ -100,7 +100,9 @@ func (h *Hypervisor) describe(ctx, inTime context.Context, c *conn, handle libvi
 	}
 	d.Drift = append(d.Drift, h.definitionDrift(ctx, c, f)...)
 	d.Pending, d.Unsettled, d.Holding = f.xml.pending(f.mark)
-	d.Addresses = h.addresses(inTime, c, f)
+	if d.Addresses = h.addresses(search.inTime, c, f); len(d.Addresses) == 0 {
+		d.Addresses = search.byARP(f)
+	}
 	log := filepath.Join(h.config.StateDir, d.ID, consoleFile)
 	if err := errors.Join(trimLog(log), stampLog(log, time.Now())); err != nil {
 		h.config.Logger.Warn("console log not looked after", "id", d.ID, "error", err)
@@ -187,7 +189,7 @@ func (h *Hypervisor) addresses(ctx context.Context, c *conn, f *found) []string 
 	if len(f.xml.Devices.Interfaces) == 0 {
 		return nil
 	}
-	sources := []libvirt.DomainInterfaceAddressesSource{libvirt.DomainInterfaceAddressesSrcLease, libvirt.DomainInterfaceAddressesSrcArp}
+	sources := []libvirt.DomainInterfaceAddressesSource{libvirt.DomainInterfaceAddressesSrcLease}
 	if f.xml.agentConnected() && h.agentAnswers(f.xml.UUID) {
 		sources = slices.Insert(sources, 0, libvirt.DomainInterfaceAddressesSrcAgent)
 	}

@@ -104,6 +104,9 @@ func secretID(a plugins.CephAccess) string {
 func (h *Hypervisor) lendKeys(ctx context.Context, c *conn, sources ...plugins.Source) error {
 	lent := map[string]bool{}
 	for _, s := range sources {
+		if err := reachable(ctx, c, s); err != nil {
+			return err
+		}
 		if s.Kind != plugins.SourceRBD || s.Ceph.User == "" || lent[secretID(s.Ceph)] {
 			continue
 		}
@@ -205,4 +208,24 @@ func sourcesOf(spec plugins.DomainSpec) []plugins.Source {
 		}
 	}
 	return out
+}
+
+// namespacesSince is the version of libvirt that tells QEMU the namespace of an image of Ceph. Older
+// ones take it for a part of the name, and QEMU finds no such image.
+const namespacesSince = 11_006_000
+
+// reachable says early and in words that a guest cannot open a source.
+func reachable(ctx context.Context, c *conn, s plugins.Source) error {
+	_, namespace, _ := s.RBDImage()
+	if s.Kind != plugins.SourceRBD || namespace == "" {
+		return nil
+	}
+	return c.call(ctx, func(l *libvirt.Libvirt) error {
+		version, err := l.ConnectGetLibVersion()
+		if err == nil && version < namespacesSince {
+			return api.Errorf(api.CodeConflict, "a disk lies in the namespace %s of Ceph, and this node's libvirt knows no namespaces", namespace).
+				Do("move the volume to a pool without one, or install libvirt 11.6 or newer")
+		}
+		return err
+	})
 }
