@@ -276,13 +276,16 @@ func (a *Agent) takeIn(ctx context.Context, s MigrationStream, m *api.Migration,
 		return a.answer(ctx, s, conn, api.Errorf(api.CodeForbidden, "something else is offered than the migration was begun for").On(api.KindInstance, s.VM))
 	}
 	in, err := a.prepareArrival(ctx, s, &o)
-	if err == nil && in.Guarded {
+	if err == nil && o.transfers() {
+		if err := a.answer(ctx, s, conn, nil); err != nil {
+			return err
+		}
+		err = a.receiveAll(ctx, &o, in, transferStream{conn})
+	}
+	if err == nil && in.Guarded { // last: a guard without a guest that could be killed resets the host when the lease ends
 		err = a.guardArrival(ctx, s, &o, in)
 	}
-	if err = a.answer(ctx, s, conn, err); err == nil && o.transfers() {
-		err = a.answer(ctx, s, conn, a.receiveAll(ctx, &o, in, transferStream{conn}))
-	}
-	if err != nil || o.Off {
+	if err := a.answer(ctx, s, conn, err); err != nil || o.Off {
 		return err
 	}
 	return a.config.Migrator.Receive(ctx, in, conn)

@@ -224,6 +224,16 @@ func (s leasedSnapshots) RevertSnapshot(ctx context.Context, spec plugins.Snapsh
 	return s.on(ctx, spec.DomainID, func(ctx context.Context) error { return s.Snapshotter.RevertSnapshot(ctx, spec) })
 }
 
+// StartSnapshot of a guest that its storage guards opens the disks before the cluster knows by
+// which clients. Any other is under its guard by then.
+func (s leasedSnapshots) StartSnapshot(ctx context.Context, domain plugins.DomainSpec, spec plugins.SnapshotSpec) error {
+	start := func(ctx context.Context) error { return s.Snapshotter.StartSnapshot(ctx, domain, spec) }
+	if !domain.Paused {
+		return start(ctx)
+	}
+	return s.a.onDisks(ctx, start)
+}
+
 func (s leasedSnapshots) AbortRevert(ctx context.Context, spec plugins.SnapshotSpec) error {
 	return s.on(ctx, spec.DomainID, func(ctx context.Context) error { return s.Snapshotter.AbortRevert(ctx, spec) })
 }

@@ -2,11 +2,13 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/ha/supervisor"
+	"github.com/debvisor/debvisor/plugins"
 )
 
 // A guest stands still for a snapshot of disks that are no files, and while a disk changes over to
@@ -34,7 +36,11 @@ func (a *Agent) releaseGuarded(ctx context.Context, s *sight) error {
 	if !one.Held {
 		return nil
 	}
-	if err := a.stays(context.WithoutCancel(ctx), s.id, s.row.Gen); err != nil && api.CodeOf(err) != api.CodeConflict { // it has ended
+	err := a.stays(context.WithoutCancel(ctx), s.id, s.row.Gen)
+	if err == nil && !a.awaitLeaving(ctx, s.row, false) {
+		err = api.Errorf(api.CodeUnavailable, "waits for the supervisor of node %s to let it go on", a.config.Name).On(api.KindVM, s.row.VM)
+	}
+	if err != nil && api.CodeOf(err) != api.CodeConflict { // it has ended
 		return err
 	}
 	one.Held = false
@@ -50,6 +56,25 @@ func (a *Agent) releaseGuarded(ctx context.Context, s *sight) error {
 		}
 	}
 	return nil
+}
+
+// followGuarded is follow under the lease. The copy is given up while there is time for the guest
+// to be frozen: with one under way it would be killed.
+func (m *moving) followGuarded(ctx context.Context, from, to plugins.Source) error {
+	a := m.a
+	if to.File() {
+		a.config.Supervisor.Tell(supervisor.Locks{VM: m.o.id, Gen: m.o.row.Gen})
+	}
+	held, end := context.WithCancelCause(ctx)
+	defer end(nil)
+	go a.untilLeaseEnds(held, a.epoch(), end)
+	err := m.follow(held, from, to)
+	if ctx.Err() != nil || !errors.Is(context.Cause(held), errLeaseEnds) {
+		return err
+	}
+	within, cancel := context.WithTimeout(ctx, actTimeout)
+	defer cancel()
+	return errors.Join(errLeaseEnds, a.config.Disks.CancelCopy(within, m.o.id, from, to))
 }
 
 // tellLocks has the supervisor know of a disk that is a file, if the guest was started without

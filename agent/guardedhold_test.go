@@ -2,9 +2,11 @@ package agent_test
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/debvisor/debvisor/agent"
 	"github.com/debvisor/debvisor/api"
@@ -105,6 +107,14 @@ func TestAGuestUnderTheLeaseGoesOnFromItsMemory(t *testing.T) {
 	t.Parallel()
 	s := supervisedOne(t)
 	id, guard := s.onDevice(func() {})
+	var ends atomic.Int64
+	unheard := func(e fsm.Entry) (bool, error) { // it has gone on when the end of the revert is lost, and is not put back again
+		if e.Op != fsm.FinishTask.Op() || ends.Add(1) != 2 {
+			return true, nil
+		}
+		return false, errors.Join(noLeader(), s.hv.Remember(id, s.hv.Memory(id)+" and since"))
+	}
+	s.log.twist.Store(&unheard)
 	for _, step := range [][3]string{{"then", api.TaskSnapshot, `{"name":"one","memory":true}`}, {"now", api.TaskSnapshotRevert, `{"name":"one"}`}} {
 		if err := s.hv.Remember(id, step[0]); err != nil {
 			t.Fatal(err)
@@ -115,7 +125,7 @@ func TestAGuestUnderTheLeaseGoesOnFromItsMemory(t *testing.T) {
 		}
 	}
 	s.writes(id)
-	if got := s.hv.Memory(id); got != "then" || guard().VM != id {
+	if got := s.hv.Memory(id); got != "then and since" || guard().VM != id {
 		t.Errorf("it remembers %q, and is guarded as %+v", got, guard())
 	}
 }
@@ -136,4 +146,24 @@ func TestAVMUnderTheLeaseMigratesWhileItIsOff(t *testing.T) {
 	if d, _ := to.domain(id); !d.Guarded {
 		t.Errorf("it runs as %+v", d)
 	}
+}
+
+func TestACopyIsGivenUpBeforeTheLeaseEnds(t *testing.T) {
+	t.Parallel()
+	s := supervisedOne(t)
+	s.copyTime = time.Hour
+	s.start()
+	s.addPool("other")
+	id := s.run(leased("web"))
+	s.move("t1", "web-root", "other")
+	s.dispatch("t1")
+	copies := func(want bool) func(*fsm.View) bool {
+		return func(*fsm.View) bool {
+			c, err := s.hv.DiskCopy(t.Context(), id, s.diskIn(fsm.DefaultPool), s.diskIn("other"))
+			return err == nil && c.Active == want
+		}
+	}
+	s.until("the disk is being copied", copies(true))
+	s.mute(true)
+	s.until("the guest is there without the copy", copies(false))
 }

@@ -26,19 +26,27 @@ const (
 // letLeave has the supervisor let go of a guest that is about to move. Until stays it is
 // neither frozen nor let go on by it, and killed when the lease ends.
 func (a *Agent) letLeave(ctx context.Context, row *api.Instance) error {
+	a.config.Supervisor.Tell(supervisor.Leave{VM: row.Name, Gen: row.Gen})
+	if !a.awaitLeaving(ctx, row, true) {
+		return api.Errorf(api.CodeUnavailable, "the supervisor of node %s does not let it leave: the lease may be about to end", a.config.Name).On(api.KindVM, row.VM)
+	}
+	return nil
+}
+
+// awaitLeaving reports whether the supervisor says in time that it has let go of a guest, or has not.
+func (a *Agent) awaitLeaving(ctx context.Context, row *api.Instance, leaving bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, guardTimeout)
 	defer cancel()
-	a.config.Supervisor.Tell(supervisor.Leave{VM: row.Name, Gen: row.Gen})
 	for {
 		changed := a.config.Supervisor.Changed()
-		status, _ := a.config.Supervisor.Status()
-		if slices.ContainsFunc(status.Guests, func(g supervisor.Leftover) bool { return g.VM == row.Name && g.Gen == row.Gen && g.Leaving }) {
-			return nil
+		status, known := a.config.Supervisor.Status()
+		if known && leaving == slices.ContainsFunc(status.Guests, func(g supervisor.Leftover) bool { return g.VM == row.Name && g.Gen == row.Gen && g.Leaving }) {
+			return true
 		}
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return api.Errorf(api.CodeUnavailable, "the supervisor of node %s does not let it leave: the lease may be about to end", a.config.Name).On(api.KindVM, row.VM)
+			return false
 		}
 	}
 }

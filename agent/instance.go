@@ -93,7 +93,7 @@ func (a *Agent) reconcileInstance(ctx context.Context, j job, id string) verdict
 			return verdict{err: err} // nothing keeps a guest from being stopped
 		}
 	}
-	if one, _ := a.records.find(id); one.Held && one.Move == nil { // by a former process
+	if one, _ := a.records.find(id); one.Held && (one.Move == nil || one.Move.Drop != "") { // and nobody needs it to be
 		if err := a.releaseGuarded(ctx, s); err != nil && s.vm.On() {
 			return verdict{err: err}
 		}

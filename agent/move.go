@@ -266,8 +266,12 @@ func (a *Agent) commitVolume(ctx context.Context, moved fsm.VolumeMoved) error {
 func (m *moving) online(ctx context.Context) error {
 	a, o := m.a, m.o
 	from, to, err := m.begin(ctx)
+	follow := m.follow
+	if o.domain.Guarded {
+		follow = m.followGuarded
+	}
 	if err == nil {
-		a.apart(func() { err = m.follow(ctx, from, to) })
+		a.apart(func() { err = follow(ctx, from, to) })
 	}
 	if err != nil {
 		if ctx.Err() == nil || !a.wanted(o) {

@@ -249,13 +249,13 @@ func (e *moveEnd) moved(ctx context.Context, moved fsm.VolumeMoved) (fsm.VolumeM
 	stored, err := e.a.findIn(ctx, e.view, e.volume, moved.To)
 	moved.Volume, moved.ID, moved.VM, moved.Gen, moved.Seen = e.move.Volume, e.move.ID, e.s.id, e.s.row.Gen, made.Created
 	moved.SizeBytes, moved.UsedBytes = stored.SizeBytes, stored.UsedBytes
-	if err != nil || e.s.row.Guard != api.HAStorage || e.state == nil {
+	one, _ := e.a.records.find(e.s.id)
+	if err != nil || !one.Opened || e.state == nil {
 		return moved, err
 	}
 	within, cancel := context.WithTimeout(ctx, openWithin)
 	defer cancel()
 	held, err := e.a.holders(within, e.view, map[string][]string{moved.To: {moved.ID}})
-	one, _ := e.a.records.find(e.s.id)
 	moved.Holders = slices.DeleteFunc(held[moved.ID], func(h api.StorageHolder) bool { return slices.Contains(one.Before, h) })
 	return moved, err
 }

@@ -44,7 +44,8 @@ type record struct {
 
 	Held bool `json:"held,omitzero"` // see holdGuarded
 
-	Loaded string `json:"loaded,omitzero"` // the task that started the guest from the memory of a snapshot, or was about to
+	Loads  string `json:"loads,omitzero"`  // the task that starts the guest from the memory of a snapshot
+	Loaded bool   `json:"loaded,omitzero"` // it has all of that memory
 
 	Left bool `json:"left,omitzero"` // the guest was ended because this node was stopped
 

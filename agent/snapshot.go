@@ -338,6 +338,11 @@ func (a *Agent) putBack(ctx context.Context, o *operation, row *api.Snapshot, sp
 
 // continueGuest starts the guest where it was.
 func (a *Agent) continueGuest(ctx context.Context, o *operation, spec plugins.SnapshotSpec) error {
+	one, _ := a.records.find(o.id)
+	tried := one.Loads == o.task.Name
+	if o.executing() && tried && one.Loaded {
+		return nil
+	}
 	if o.executing() && o.row.Guard != "" { // its guard may have let it go on before it had its memory
 		if _, err := a.stop(ctx, o.id, 0); err != nil {
 			return err
@@ -354,7 +359,7 @@ func (a *Agent) continueGuest(ctx context.Context, o *operation, spec plugins.Sn
 	within, cancel := context.WithTimeout(ctx, memoryTimeout)
 	defer cancel()
 	var err error
-	if one, _ := a.records.find(o.id); !o.executing() && (one.Loaded == o.task.Name || o.task.Attempt > 1) {
+	if !o.executing() && (tried || o.task.Attempt > 1) {
 		// It may have gone on once, and written what its memory knows nothing of.
 		if a.apart(func() { err = a.config.Snapshots.RevertSnapshot(within, spec) }); err != nil {
 			return err
@@ -362,8 +367,12 @@ func (a *Agent) continueGuest(ctx context.Context, o *operation, spec plugins.Sn
 	}
 	o.loads = o.task.Name
 	err = a.tryStart(within, o.sight, func(_ context.Context, domain plugins.DomainSpec) (err error) {
-		a.apart(func() { err = a.config.Snapshots.StartSnapshot(within, domain, spec) })
-		return err
+		if a.apart(func() { err = a.config.Snapshots.StartSnapshot(within, domain, spec) }); err != nil {
+			return err
+		}
+		now, _ := a.records.find(o.id)
+		now.Loaded = true // before its guard lets it go on
+		return a.records.put(o.id, now)
 	})
 	if err != nil {
 		return err

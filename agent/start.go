@@ -87,7 +87,7 @@ func (a *Agent) tryStart(ctx context.Context, s *sight, start func(context.Conte
 	}
 	defer release()
 	one, _ := a.records.find(s.id)
-	next := record{Gen: s.row.Gen, Volumes: union(one.Volumes, volumes), Reads: readOnly(s.view, s.vm), Move: one.Move, Secrets: s.secrets, Opening: opens(s), Loaded: s.loads}
+	next := record{Gen: s.row.Gen, Volumes: union(one.Volumes, volumes), Reads: readOnly(s.view, s.vm), Move: one.Move, Secrets: s.secrets, Opening: opens(s), Loads: s.loads}
 	if next.Opening {
 		if next.Before, err = a.heldBefore(ctx, s.view, s.row, volumes); err != nil {
 			return err
@@ -128,7 +128,7 @@ func (a *Agent) tryStart(ctx context.Context, s *sight, start func(context.Conte
 	}
 	// Volumes of an earlier start are free once the new guest runs without them.
 	opened := next.Opening
-	next.Volumes, next.Opening, next.Opened = volumes, false, opened
+	next.Volumes, next.Opening, next.Opened, next.Loaded = volumes, false, opened, s.loads != ""
 	if opened || len(one.Volumes) > 0 && !slices.Equal(one.Volumes, volumes) {
 		if err := a.records.put(s.id, next); err != nil {
 			return err

@@ -98,7 +98,7 @@ func supervised(t *testing.T, h *host, beats string) *supervisedHost {
 	s.supervise()
 	s.host.change = func(c *agent.Config) {
 		config := sim.Config{Dir: filepath.Join(s.dir, "sim"), ClusterID: clusterID, CPUs: 64, MemoryBytes: 256 * api.GiB,
-			HostDir: memory, GuestProgram: []string{os.Args[0], "sim-guest"}, Beats: s.beats}
+			HostDir: memory, GuestProgram: []string{os.Args[0], "sim-guest"}, Beats: s.beats, CopyTime: s.copyTime}
 		hv, err := sim.OpenHypervisor(config)
 		if err != nil {
 			t.Fatal(err)

@@ -110,7 +110,7 @@ func heldBy(r Reader, vm *api.VM, holders []api.StorageHolder) bool {
 // be shut out there, its storage guards the guest no longer.
 func addHolders(tx *Tx, vmID string, holders []api.StorageHolder) *api.Error {
 	have := Instances.Get(tx, vmID)
-	if have == nil || !guardedByStorage(have) {
+	if have == nil || have.Guard == api.HALease || len(have.Holders)+len(holders) == 0 {
 		return nil
 	}
 	i := *have

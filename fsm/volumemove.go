@@ -153,6 +153,9 @@ var MoveVolume = transition("volume.moved", Volumes, func(tx *Tx, in VolumeMoved
 	replaceReplicas(tx, v.ID, api.Replica{Meta: api.Meta{Name: api.ReplicaName(v.ID, in.Node)}, Kind: api.KindVolume, Of: in.Volume, OfID: v.ID, Node: in.Node,
 		Pool: in.To, State: api.ReplicaReady, SizeBytes: max(0, in.SizeBytes), UsedBytes: max(0, in.UsedBytes)})
 	v = Volumes.put(tx, moved)
+	if stays {
+		return v, nil
+	}
 	return v, addHolders(tx, in.VM, in.Holders)
 }).forAgents()
 

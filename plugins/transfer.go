@@ -40,7 +40,7 @@ type HostStates interface {
 	// ReceiveHostState stores durably what SendHostState wrote, and reads nothing beyond
 	// that. Unless it is nothing, there is a stopped domain of spec afterwards, which has no
 	// devices: Hypervisor.Start and Remove treat it as any other, and Remove also takes
-	// what an error has left. What a former domain has stored is set aside first: see
-	// Migrator.Kept. One that executes is CodeConflict.
+	// what an error has left. A former domain stays if only snapshots come; else what it has
+	// stored is set aside first: see Migrator.Kept. One that executes is CodeConflict.
 	ReceiveHostState(ctx context.Context, spec DomainSpec, r io.Reader) error
 }

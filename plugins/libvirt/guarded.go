@@ -28,7 +28,8 @@ import (
 const (
 	monitorName    = "monitor"
 	monitorTimeout = 5 * time.Second
-	cellsKept      = time.Hour // for a supervisor that still asks whether the guest is gone
+	encloseAgain   = 100 * time.Millisecond // between two looks for a guest that is being started
+	cellsKept      = time.Hour              // for a supervisor that still asks whether the guest is gone
 )
 
 var _ plugins.Guarding = (*Hypervisor)(nil)
@@ -102,6 +103,24 @@ func (h *Hypervisor) enclose(id string, gen uint64) error {
 		return err
 	}
 	return os.Chown(filepath.Dir(reach.Monitor), os.Geteuid(), os.Getegid())
+}
+
+// encloseSoon encloses a guest as soon as there is a process of it, while a start goes on that
+// takes long. What it returns is called when that has ended, and tries a last time.
+func (h *Hypervisor) encloseSoon(id string, gen uint64) (outcome func() error) {
+	started, done := make(chan struct{}), make(chan error, 1)
+	go func() {
+		for h.enclose(id, gen) != nil {
+			select {
+			case <-started:
+				done <- h.enclose(id, gen)
+				return
+			case <-time.After(encloseAgain):
+			}
+		}
+		done <- nil
+	}()
+	return func() error { close(started); return <-done }
 }
 
 // listener is the process that listens at a socket.
@@ -193,7 +212,7 @@ func (h *Hypervisor) stopGuarded(ctx context.Context, f *found) error {
 		return err
 	}
 	defer m.close()
-	return m.ask(ctx, "stop", nil, nil)
+	return m.ask(context.WithoutCancel(ctx), "stop", nil, nil) // left alone, it could come after the supervisor's word
 }
 
 // forgetCells removes what is left of guests that ended a while ago.

@@ -140,6 +140,9 @@ func (h *Hypervisor) ReceiveHostState(ctx context.Context, spec plugins.DomainSp
 		if err := idle(f); err != nil {
 			return err
 		}
+		if f != nil && !spec.TPM && files[nvramFile] == nil {
+			return h.writeHostState(spec, files) // nothing takes the place of what that domain keeps
+		}
 		text, err := h.prepare(ctx, c, spec)
 		if err != nil {
 			return err

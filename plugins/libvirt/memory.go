@@ -1,6 +1,7 @@
 package libvirt
 
 import (
+	"cmp"
 	"context"
 	"encoding/xml"
 	"errors"
@@ -158,13 +159,14 @@ func (h *Hypervisor) restore(ctx context.Context, c *conn, domain plugins.Domain
 	if domain.Guarded || domain.Paused {
 		flags = libvirt.DomainSavePaused
 	}
+	enclosed := func() error { return nil }
+	if domain.Guarded {
+		enclosed = h.encloseSoon(domain.ID, domain.Gen)
+	}
 	err = m.call(context.WithoutCancel(ctx), func(l *libvirt.Libvirt) error {
 		return l.DomainRestoreFlags(h.memoryPath(domain.ID, snapshot), libvirt.OptString{text}, uint32(flags))
 	})
-	if err == nil && domain.Guarded {
-		err = h.enclose(domain.ID, domain.Gen) // else the next listing ends it
-	}
-	if err != nil {
+	if err = cmp.Or(err, enclosed()); err != nil { // the next listing ends one that is not enclosed
 		return fmt.Errorf("restore the guest's memory: %w", err)
 	}
 	h.config.Logger.Info("guest goes on from a snapshot", "id", domain.ID, "name", domain.Name, "snapshot", snapshot)
