@@ -189,7 +189,7 @@ func (b *book) learn(t *testing.T, journal entries) {
 		op.Output = answer{code: e.code, value: e.made}
 		for _, later := range known {
 			if later.index >= e.index {
-				op.Return = min(op.Return, later.at)
+				op.Return = max(op.Call, min(op.Return, later.at)) // the entry of a repeated request is older than its call
 			}
 		}
 	}
