@@ -241,7 +241,7 @@ func (u *user) mine() int {
 // status of their own, and say why.
 func refusedPlans() map[string]int {
 	return map[string]int{
-		"cluster activate": statusConflict, "image fetch": statusConflict, "node remove": statusConflict, "task cancel": statusConflict, "vm migrate": statusConflict,
+		"cluster activate": statusConflict, "image fetch": statusConflict, "node remove": statusConflict, "task cancel": statusConflict,
 	}
 }
 

@@ -125,6 +125,8 @@ func TestStorageShutsARealGuestOut(t *testing.T) {
 				return strings.Contains(r.Stdout, "class C"), r.String()
 			})
 		}
+		waitRunning(t, s.asked(), "web", time.Minute)
+		s.enter(s.asked(), "\n", func() {}) // it has booted
 		s.keptAndMoved("web", "count", "ceph", api.HAStorage)
 		var volume api.Volume
 		decode(t, s.Must("volume", "show", "count", "-o", "json"), &volume)

@@ -231,16 +231,16 @@ func (s *realHosts) runs(after uint64) *api.Instance {
 	if s.starts = append(s.starts, is.StartedAt); len(s.starts) > startsMax {
 		s.t.Fatalf("the VM was started more than %d times", startsMax)
 	}
-	s.enter(c, fmt.Sprintf(countUnder, (len(s.starts)-1)*startPlace/sector))
-	s.counts()
+	s.enter(c, fmt.Sprintf(countUnder, (len(s.starts)-1)*startPlace/sector), s.counts)
 	return is
 }
 
 // asked is a client of the nodes that answer.
 func (s *realHosts) asked() *client.Client { return s.Client(10*time.Second, s.Others(s.lost)...) }
 
-// enter types a line on the guest's console, once it has booted.
-func (s *realHosts) enter(c *client.Client, line string) {
+// enter types a line on the guest's console, once it has booted, and keeps that open until took has
+// returned: a serial line that is hung up at once delivers nothing.
+func (s *realHosts) enter(c *client.Client, line string, took func()) {
 	s.t.Helper()
 	ctx, cancel := context.WithTimeout(s.t.Context(), 2*consolePatience)
 	defer cancel()
@@ -262,6 +262,7 @@ func (s *realHosts) enter(c *client.Client, line string) {
 	if _, err := io.WriteString(console, line); err != nil {
 		s.t.Fatal(err)
 	}
+	took()
 }
 
 // TestRealGuestsFailOver has a guest of QEMU on hosts that are drained, lead and are killed, cut
