@@ -16,8 +16,8 @@ import (
 // What a connection takes of memory, as far as can be told from outside of net/http.
 const (
 	connectionBytes = 16 << 10            // before anything was read
-	readFactor      = 16                  // for each byte that was read: what the shortest headers become
-	readWeightMax   = 20 * HeaderBytesMax // of all of those: no longer headers are kept
+	readFactor      = 22                  // for each byte that was read: what the shortest headers become, with room to spare
+	readWeightMax   = 28 * HeaderBytesMax // of all of those: no longer headers are kept
 	requestBytes    = 32 << 10            // for each request under way, of which HTTP/2 has many
 	headerBytes     = 128                 // for each of its headers, beside its text: HTTP/2 repeats one in a byte
 )
