@@ -78,7 +78,12 @@ func TestMemoryIsPluggedIntoARunningGuest(t *testing.T) {
 	readUntil(t, h, spec.ID, "GUEST-READY")
 	kept := 256 - memoryOf(t, h, spec.ID) // by the guest's kernel
 	for _, mib := range []int{384, 300, 450, 640} {
+		before := spec.MemoryBytes
 		spec.MemoryBytes = int64(mib) * api.MiB
+		if spec.MemoryBytes < before { // it gives back at its own pace
+			given(t, h, &spec)
+			awaitMemory(t, h, spec.ID, mib-kept)
+		}
 		if d := given(t, h, &spec); len(d.Pending) > 0 || len(d.Drift) > 0 {
 			t.Errorf("%d MiB: got pending %q, drift %q, want neither", mib, d.Pending, d.Drift)
 		}
