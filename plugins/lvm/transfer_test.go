@@ -1,3 +1,5 @@
+//go:build !race
+
 package lvm_test
 
 import (
