@@ -219,7 +219,6 @@ func (k *console) Close() error {
 // as the next one takes the console over.
 type serialLine struct {
 	conn    *conn
-	abandon func() // ends it without the daemon's answer
 	input   *io.PipeWriter
 	settled chan struct{} // closed settleTime after the stream was opened
 	done    chan struct{} // closed when the stream ended
@@ -232,7 +231,7 @@ type serialLine struct {
 // end has the stream ended, as soon as it is open. done tells when it is.
 func (l *serialLine) end() {
 	_ = l.input.Close() // the library then says so
-	hung := time.AfterFunc(farewellTimeout, l.abandon)
+	hung := time.AfterFunc(farewellTimeout, l.conn.close)
 	go func() {
 		<-l.done
 		hung.Stop()
@@ -253,14 +252,13 @@ func (h *Hypervisor) takeLine(ctx context.Context, f *found) (*serialLine, error
 	if err != nil {
 		return nil, err
 	}
-	own, err := dial(ctx, h.config.Socket)
+	own, err := dialWith(ctx, h.config.Socket, forOneStream)
 	if err != nil {
 		_ = output.Close()
 		return nil, err
 	}
 	in, input := io.Pipe()
-	ended := make(chan error, 2) // by the library, and by abandon
-	l = &serialLine{conn: own, abandon: sync.OnceFunc(func() { ended <- os.ErrDeadlineExceeded }), input: input, settled: make(chan struct{}), done: make(chan struct{}), users: 1}
+	l = &serialLine{conn: own, input: input, settled: make(chan struct{}), done: make(chan struct{}), users: 1}
 	time.AfterFunc(settleTime, func() { close(l.settled) })
 	h.mu.Lock()
 	if h.closed {
@@ -272,15 +270,11 @@ func (h *Hypervisor) takeLine(ctx context.Context, f *found) (*serialLine, error
 	h.lines[f.xml.UUID] = l
 	h.mu.Unlock()
 	go func() {
-		// Forced: a viewer that another program left behind must not lock us out. The call may never
-		// return, even without its connection: the library locks up over a packet that follows a stream's end.
-		ended <- own.api.DomainOpenConsoleBidirectional(f.handle, nil, in, output, uint32(libvirt.DomainConsoleForce))
-	}()
-	go func() {
 		defer close(l.done)
-		err := <-ended
+		// Forced: a viewer that another program left behind must not lock us out.
+		err := own.api.DomainOpenConsoleBidirectional(f.handle, nil, in, output, uint32(libvirt.DomainConsoleForce))
 		_ = in.CloseWithError(io.ErrClosedPipe)
-		l.conn.close()
+		own.close()
 		_ = output.Close()
 		h.lineEnded(f.xml.UUID, l, err)
 	}()

@@ -1,6 +1,7 @@
 package libvirt_test
 
 import (
+	"bytes"
 	"encoding/binary"
 	"io"
 	"net"
@@ -9,6 +10,9 @@ import (
 	"testing"
 
 	"github.com/google/uuid"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/plugins/libvirt"
 )
 
 // fakeDaemon answers what an adapter asks of libvirtd, in its protocol
@@ -17,6 +21,7 @@ type fakeDaemon struct {
 	socket  string
 	replies map[uint32][]byte // by procedure; an unknown one ends the connection
 	refuses map[uint32][]byte // by procedure; see xdrError
+	babbles int               // packets that follow the end of each stream
 
 	mu       sync.Mutex // guards calls and pictures
 	calls    map[uint32]int
@@ -29,6 +34,7 @@ const (
 	procDomainXML    = 14
 	procDomainLookup = 24
 	procAuthList     = 66
+	procOpenConsole  = 201
 	procScreenshot   = 211
 	procDomainState  = 212
 	procDomainsStats = 344
@@ -65,6 +71,28 @@ func newFakeDaemon(t testing.TB) *fakeDaemon {
 	return d
 }
 
+// withGuest lets the daemon have a guest that runs, with a display, and returns an adapter for it.
+func (d *fakeDaemon) withGuest(t *testing.T, stateDir string) (h *libvirt.Hypervisor, id string) {
+	t.Helper()
+	spec := fullSpec()
+	spec.Graphics, spec.Video = api.GraphicsVNC, api.VideoVirtio
+	text, err := libvirt.Render(spec, "qemu")
+	if err != nil {
+		t.Fatal(err)
+	}
+	parsed := uuid.MustParse(spec.ID)
+	d.replies[procDomainLookup] = append(append(xdrString(nil, "guest"), parsed[:]...), xdrInts(1)...)
+	d.replies[procDomainState] = xdrInts(1, 1) // running, booted
+	d.replies[procDomainXML] = xdrString(nil, text)
+	d.replies[procScreenshot] = append(xdrInts(1), xdrString(nil, "image/x-portable-pixmap")...)
+	d.replies[procOpenConsole] = nil
+	if h, err = libvirt.Open(libvirt.Config{Socket: d.socket, ClusterID: spec.ClusterID, StateDir: stateDir}); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = h.Close() })
+	return h, spec.ID
+}
+
 func (d *fakeDaemon) serve(conn net.Conn) {
 	defer func() { _ = conn.Close() }()
 	for head := make([]byte, packetHeadLen); ; {
@@ -98,7 +126,10 @@ func (d *fakeDaemon) serve(conn net.Conn) {
 			if picture := d.nextPicture(); len(picture) > 0 {
 				out = append(out, packet(head, packetStream, packetGoesOn, picture)...)
 			}
+		}
+		if procedure == procScreenshot || procedure == procOpenConsole {
 			out = append(out, packet(head, packetStream, packetGoesOn, nil)...)
+			out = append(out, bytes.Repeat(packet(head, packetStream, packetOK, nil), d.babbles)...)
 		}
 		if _, err := conn.Write(out); err != nil {
 			return

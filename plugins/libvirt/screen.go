@@ -229,7 +229,7 @@ func (h *Hypervisor) Screenshot(ctx context.Context, id string) ([]byte, error) 
 // empty: the daemon now and then ends the stream before its first byte.
 func (h *Hypervisor) picture(ctx context.Context, domain libvirt.Domain) ([]byte, error) {
 	// On a connection of its own, as consoles are: a stream holds up all else.
-	c, err := dial(ctx, h.config.Socket)
+	c, err := dialWith(ctx, h.config.Socket, forOneStream)
 	if err != nil {
 		return nil, err
 	}
@@ -247,20 +247,18 @@ func (h *Hypervisor) picture(ctx context.Context, domain libvirt.Domain) ([]byte
 	return picture.take(), nil
 }
 
-// boundedBuffer keeps what is written to it up to a limit.
+// boundedBuffer keeps what is written to it up to a limit, and drops the rest: a picture that
+// was cut short is refused later.
 type boundedBuffer struct {
 	mu    sync.Mutex // guards bytes
 	bytes []byte
 }
 
-// Write implements io.Writer.
+// Write implements io.Writer. It never fails: see oneStream.
 func (b *boundedBuffer) Write(p []byte) (int, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if len(b.bytes)+len(p) > pictureBytesMax {
-		return 0, fmt.Errorf("a picture of more than %d bytes", pictureBytesMax)
-	}
-	b.bytes = append(b.bytes, p...)
+	b.bytes = append(b.bytes, p[:min(len(p), pictureBytesMax-len(b.bytes))]...)
 	return len(p), nil
 }
 

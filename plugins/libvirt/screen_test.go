@@ -6,8 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/google/uuid"
-
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/libvirt"
@@ -38,24 +36,9 @@ func TestAnEmptyPictureIsAskedForAgain(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			d := newFakeDaemon(t)
-			spec := fullSpec()
-			spec.Graphics, spec.Video = api.GraphicsVNC, api.VideoVirtio
-			text, err := libvirt.Render(spec, "qemu")
-			if err != nil {
-				t.Fatal(err)
-			}
-			id := uuid.MustParse(spec.ID)
 			d.pictures = test.pictures
-			d.replies[procDomainLookup] = append(append(xdrString(nil, "guest"), id[:]...), xdrInts(1)...)
-			d.replies[procDomainState] = xdrInts(1, 1) // running, booted
-			d.replies[procDomainXML] = xdrString(nil, text)
-			d.replies[procScreenshot] = append(xdrInts(1), xdrString(nil, "image/x-portable-pixmap")...)
-			h, err := libvirt.Open(libvirt.Config{Socket: d.socket, ClusterID: spec.ClusterID, StateDir: t.TempDir()})
-			if err != nil {
-				t.Fatal(err)
-			}
-			t.Cleanup(func() { _ = h.Close() })
-			picture, err := h.Screenshot(t.Context(), spec.ID)
+			h, id := d.withGuest(t, t.TempDir())
+			picture, err := h.Screenshot(t.Context(), id)
 			if test.code != "" {
 				if api.CodeOf(err) != test.code || !strings.Contains(err.Error(), "empty") {
 					t.Errorf("a display that never has a picture: %v", err)
