@@ -123,9 +123,14 @@ type Config struct {
 	// what it is for. It is called on the leader. nil: nobody can.
 	Prove func(ctx context.Context, in *rpc.Proving) (*rpc.Proven, error)
 
-	// Opening is called while the state is read from disk, on a node that has peers.
-	// Its ctx ends when that is done, and Open waits for it. nil: nothing is.
+	// Opening is called while the state is read from disk, on a node that knows other voters.
+	// Its ctx ends when that is done, and Open waits for it. It is called once more, afterwards, when
+	// VotersFile was wrong or the stores took over 10 s to open. nil: nothing is.
 	Opening func(ctx context.Context, o Opening)
+
+	// VotersFile is a file in memory in which the node leaves to its next process who votes: Opening
+	// is then called before journal and log are opened, and not after. Empty: none.
+	VotersFile string
 
 	// OnFatal is called once, in a goroutine of its own, when this process must
 	// end: a disk that fails or hangs, an entry that cannot be understood, a
@@ -271,12 +276,14 @@ func (s *Server) open() error {
 	if err := s.openPort(); err != nil {
 		return err
 	}
+	opening := s.beginOpening()
+	defer opening.end()
 	s.journal, err = journal.Open(journal.Config{Path: s.dir.file(fileJournal), Logger: s.logger.Named("journal"), Failing: s.cfg.FailJournal})
 	if err != nil {
 		return err
 	}
 	s.machine = &machine{state: s.state, journal: s.journal, clusterID: s.identity.ClusterID, fatal: s.end}
-	if err := s.openRaft(); err != nil {
+	if err := s.openRaft(opening.storesAreOpen); err != nil {
 		return err
 	}
 	s.serve()
@@ -307,8 +314,8 @@ func (s *Server) openPort() error {
 	return nil
 }
 
-// openRaft opens the stores and starts Raft on them.
-func (s *Server) openRaft() error {
+// openRaft opens the stores, says so, and starts Raft on them.
+func (s *Server) openRaft(storesAreOpen func()) error {
 	var err error
 	logger := s.logger.Named("raft")
 	if s.snaps, err = openSnapshots(s.dir, logger, s.end); err != nil {
@@ -321,7 +328,7 @@ func (s *Server) openRaft() error {
 	if err := s.stores.claim(s.dir, s.identity); err != nil {
 		return err
 	}
-	defer s.whileOpening()()
+	storesAreOpen()
 	last, err := s.logReachesJournal()
 	if err != nil {
 		return damaged(s.dir, err)
@@ -410,6 +417,7 @@ func (s *Server) serve() {
 func (s *Server) background() {
 	for _, loop := range []func(context.Context){
 		s.followLeadership, s.renewCertificate, s.recordCertificate, s.watchRemoval, s.fillJournal, s.compact, s.watchSeals, s.compareStates, s.trimJournal, s.signJournal,
+		s.keepVoters,
 	} {
 		s.wait.Go(func() { loop(s.ctx) })
 	}

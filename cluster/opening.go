@@ -2,51 +2,139 @@ package cluster
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"net"
+	"os"
 	"slices"
+	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
 
+const (
+	// storesPatience is for how long Config.Opening goes on while journal and log are not open. A disk
+	// that takes longer hangs, and its host is not to pass for healthy.
+	storesPatience = 10 * time.Second
+	votersEvery    = 5 * time.Second // between two looks whether Config.VotersFile is still right
+)
+
 // Opening is what a node has while it still reads its state from disk, which takes
-// seconds where that is large: who it is, and the way to the others.
+// seconds where that is large or the disk is busy: who it is, and the way to the others.
 type Opening struct {
 	Self   Peer
-	Voters []string // IDs of the others, by the newest configuration on this disk
+	Voters []string // IDs of the others, by Config.VotersFile or the newest configuration on this disk
 
 	// Dial connects to one of them, with both certificates verified.
 	Dial func(ctx context.Context, id, proto string) (net.Conn, error)
 }
 
-// whileOpening begins what Config.Opening does, and returns how it is ended and waited for.
-func (s *Server) whileOpening() (end func()) {
-	members := s.membersOnDisk()
-	if s.cfg.Opening == nil || len(members) < 2 {
-		return func() {}
+// opener runs Config.Opening, one call at a time.
+type opener struct {
+	server   *Server
+	patience *time.Timer // ends the first call, unless the stores are open by then
+
+	voters []Peer // that the call was told of
+	cancel context.CancelFunc
+	call   sync.WaitGroup
+}
+
+// beginOpening calls Config.Opening with the voters that the former process has left, if any.
+func (s *Server) beginOpening() *opener {
+	o := &opener{server: s}
+	o.begin(takeVoters(s.cfg.VotersFile))
+	o.patience = time.AfterFunc(storesPatience, o.cancel)
+	return o
+}
+
+// storesAreOpen lets the call go on if the log names the same voters, and begins another one otherwise.
+func (o *opener) storesAreOpen() {
+	voters := o.server.otherVoters(o.server.membersOnDisk())
+	if o.patience.Stop() && slices.Equal(voters, o.voters) {
+		return
 	}
-	o := Opening{Self: s.Self(), Dial: func(ctx context.Context, id, proto string) (net.Conn, error) {
-		at := slices.IndexFunc(members, func(m raft.Server) bool { return string(m.ID) == id })
+	o.end()
+	o.begin(voters)
+}
+
+// end ends the call, and waits for it.
+func (o *opener) end() {
+	o.patience.Stop()
+	o.cancel()
+	o.call.Wait()
+}
+
+func (o *opener) begin(voters []Peer) {
+	s := o.server
+	ctx, cancel := context.WithCancel(s.ctx)
+	o.voters, o.cancel = voters, cancel
+	if s.cfg.Opening == nil || len(voters) == 0 {
+		return
+	}
+	opening := Opening{Self: s.Self(), Dial: func(ctx context.Context, id, proto string) (net.Conn, error) {
+		at := slices.IndexFunc(voters, func(p Peer) bool { return p.ID == id })
 		if at < 0 {
-			return nil, fmt.Errorf("node %s is no member", id)
+			return nil, fmt.Errorf("node %s is no voter", id)
 		}
-		return s.dialer.dial(ctx, id, plainAddress(string(members[at].Address)), proto)
+		return s.dialer.dial(ctx, id, voters[at].Address, proto)
 	}}
+	for _, p := range voters {
+		opening.Voters = append(opening.Voters, p.ID)
+	}
+	o.call.Go(func() { s.cfg.Opening(ctx, opening) })
+}
+
+// keepVoters has Config.VotersFile name those who vote, until ctx ends.
+func (s *Server) keepVoters(ctx context.Context) {
+	if s.cfg.VotersFile == "" {
+		return
+	}
+	ticker := time.NewTicker(votersEvery)
+	defer ticker.Stop()
+	for kept := []Peer(nil); ; {
+		if voters := s.otherVoters(s.raft.GetConfiguration().Configuration().Servers); !slices.Equal(voters, kept) {
+			if err := leaveVoters(s.cfg.VotersFile, voters); err != nil {
+				s.logger.Debug("the voters are not written down", "error", err) // the next process goes by the log
+			} else {
+				kept = voters
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticker.C:
+		}
+	}
+}
+
+func leaveVoters(file string, voters []Peer) error {
+	raw, err := json.Marshal(voters)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(file, raw, 0o600)
+}
+
+// takeVoters reads the file and removes it, so that a node which fails at each start has it
+// once. One that is missing, or was written by half, names nobody.
+func takeVoters(file string) (voters []Peer) {
+	raw, err := os.ReadFile(file)
+	if err != nil || errors.Join(os.Remove(file), json.Unmarshal(raw, &voters)) != nil {
+		return nil
+	}
+	return voters
+}
+
+// otherVoters are the members that vote, but for this node. They have no names.
+func (s *Server) otherVoters(members []raft.Server) (voters []Peer) {
 	for _, m := range members {
 		if m.Suffrage == raft.Voter && string(m.ID) != s.identity.NodeID {
-			o.Voters = append(o.Voters, string(m.ID))
+			voters = append(voters, Peer{ID: string(m.ID), Address: plainAddress(string(m.Address))})
 		}
 	}
-	ctx, cancel := context.WithCancel(s.ctx)
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		s.cfg.Opening(ctx, o)
-	}()
-	return func() {
-		cancel()
-		<-done
-	}
+	return voters
 }
 
 // membersOnDisk is the newest configuration that this node's disk has; nil: none.

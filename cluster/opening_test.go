@@ -2,8 +2,14 @@ package cluster_test
 
 import (
 	"context"
+	"encoding/json"
+	"os"
+	"path/filepath"
 	"slices"
 	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
 
 	"github.com/debvisor/debvisor/cluster"
 )
@@ -41,4 +47,109 @@ func TestANodeReachesItsPeersWhileItReadsItsState(t *testing.T) {
 		t.Error("the node is open, and what was to end goes on")
 	}
 	c.ready(n)
+}
+
+// keepsVoters restarts a node with a file for the voters, and returns that once it is there.
+func (c *testCluster) keepsVoters(n *node) string {
+	c.t.Helper()
+	n.cfg.VotersFile = filepath.Join(n.cfg.DataDir, "..", n.name+"-voters")
+	n.restart()
+	c.eventually("the voters are written down", func() bool {
+		raw, _ := os.ReadFile(n.cfg.VotersFile)
+		return json.Valid(raw)
+	})
+	return n.cfg.VotersFile
+}
+
+// awaited fails the test unless something happens in time.
+func awaited(t *testing.T, what string, happened <-chan struct{}) {
+	t.Helper()
+	select {
+	case <-happened:
+	case <-time.After(time.Minute):
+		t.Errorf("waited in vain until %s", what)
+	}
+}
+
+// TestANodeReachesItsPeersBeforeItsLogIsOpen: on a busy disk that takes longer than a lease lasts.
+// One that hangs must not keep the lease for ever, or nobody would take over the host's VMs.
+func TestANodeReachesItsPeersBeforeItsLogIsOpen(t *testing.T) {
+	t.Parallel()
+	c := start(t, 3, nil)
+	n := c.nodes[2]
+	c.keepsVoters(n)
+	calls, reached, givenUp := 0, make(chan struct{}), make(chan struct{})
+	n.cfg.Opening = func(ctx context.Context, o cluster.Opening) {
+		if calls++; calls > 1 {
+			return
+		}
+		for _, id := range o.Voters {
+			if conn, err := o.Dial(t.Context(), id, cluster.ProtocolTunnel); err == nil {
+				_ = conn.Close()
+				close(reached)
+				break
+			}
+		}
+		<-ctx.Done()
+		close(givenUp)
+	}
+	n.cfg.WrapLog = func(log raft.LogStore) raft.LogStore {
+		awaited(t, "a voter is reached", reached)
+		awaited(t, "a disk that hangs is given up", givenUp)
+		return log
+	}
+	n.restart()
+	if calls != 2 {
+		t.Errorf("got %d calls, want one more once the log was open", calls)
+	}
+	c.ready(n)
+}
+
+// TestVotersThatWereWrittenDownYieldToThoseOfTheLog: the file may be some seconds old.
+func TestVotersThatWereWrittenDownYieldToThoseOfTheLog(t *testing.T) {
+	t.Parallel()
+	c := start(t, 3, nil)
+	n := c.nodes[2]
+	file := c.keepsVoters(n)
+	for _, test := range []struct {
+		text string // empty: as the node wrote it
+		want []int  // how many voters each call is told of
+	}{{"", []int{2}}, {`[{"id":"gone","address":"127.0.0.1:1"}]`, []int{1, 2}}, {`[{"id":`, []int{2}}} {
+		n.kill()
+		if test.text != "" {
+			if err := os.WriteFile(file, []byte(test.text), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		var got []int
+		n.cfg.Opening = func(_ context.Context, o cluster.Opening) { got = append(got, len(o.Voters)) }
+		n.open()
+		if !slices.Equal(got, test.want) {
+			t.Errorf("with %q: got calls with %v voters, want %v", test.text, got, test.want)
+		}
+	}
+}
+
+// TestANodeThatCannotOpenItsStoresReachesItsPeersOnce: it is started again and again, and would keep
+// the lease of a host that nobody manages.
+func TestANodeThatCannotOpenItsStoresReachesItsPeersOnce(t *testing.T) {
+	t.Parallel()
+	c := start(t, 3, nil)
+	n := c.nodes[2]
+	c.keepsVoters(n)
+	n.kill()
+	if err := os.WriteFile(filepath.Join(n.cfg.DataDir, "journal.db"), []byte("damaged"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	calls, cfg := 0, n.cfg
+	cfg.Listener, cfg.Listen, cfg.Opening = nil, "127.0.0.1:0", func(context.Context, cluster.Opening) { calls++ }
+	for range 3 {
+		if s, err := cluster.Open(cfg); err == nil {
+			_ = s.Shutdown(t.Context())
+			t.Fatal("a damaged journal was opened")
+		}
+	}
+	if calls != 1 {
+		t.Errorf("got %d calls in three starts, want 1", calls)
+	}
 }

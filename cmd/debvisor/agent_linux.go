@@ -193,7 +193,7 @@ func openNode(a *app, config nodeConfig) (*node, error) {
 		Issuer:  issuer,
 		DataDir: config.DataDir, Listen: config.Listen, Advertise: config.Advertise, LogStore: config.LogStore, Timing: config.raftTiming(),
 		Version: version, Logger: n.logger, OnFatal: func(f cluster.Fatal) { n.fatal <- f },
-		Opening: n.holdLease, SignIn: n.letIn, Prove: n.proves, SecretGiven: n.noteSecret, Federate: n.letFederatedIn, OwnCert: config.TLSCert, OwnKey: config.TLSKey,
+		Opening: n.holdLease, VotersFile: config.votersFile(), SignIn: n.letIn, Prove: n.proves, SecretGiven: n.noteSecret, Federate: n.letFederatedIn, OwnCert: config.TLSCert, OwnKey: config.TLSKey,
 		Safe: safe, LeaveSafe: config.Seal != nil && config.Seal.Off,
 	})
 	if err != nil {

@@ -325,6 +325,15 @@ func (n *node) takeRenewal(peerID string, in fsm.Renewal) error {
 	return n.control.Renew(in)
 }
 
+// votersFile is where a process of this node tells the next one at whom to renew its lease;
+// empty: the node has no supervisor, and no guest waits for that.
+func (c *nodeConfig) votersFile() string {
+	if !c.supervised() {
+		return ""
+	}
+	return filepath.Join(c.RunDir, "voters.json")
+}
+
 // holdLease renews the lease of a former process of this node while the state is read from
 // disk. Who leads is not known yet: all voters are asked.
 func (n *node) holdLease(ctx context.Context, o cluster.Opening) {
