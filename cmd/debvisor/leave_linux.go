@@ -31,7 +31,7 @@ type stopped struct {
 
 // leave gives the guests of this node to others, if it is not only started again.
 func (n *node) leave(ctx context.Context) {
-	why := n.whyStopped(ctx)
+	why := n.whyStopped(ctx).overruled(n.config.OnStop)
 	if !why.leave || ctx.Err() != nil {
 		return
 	}
@@ -43,13 +43,19 @@ func (n *node) leave(ctx context.Context) {
 	}
 }
 
-func (n *node) whyStopped(ctx context.Context) stopped {
-	switch n.config.OnStop {
+// overruled is what on_stop makes of it.
+func (why stopped) overruled(onStop string) stopped {
+	switch onStop {
 	case onStopLeave:
-		return stopped{leave: true}
+		return stopped{leave: true, all: why.all}
 	case onStopStay:
 		return stopped{}
 	}
+	return why
+}
+
+// whyStopped asks systemd.
+func (n *node) whyStopped(ctx context.Context) stopped {
 	if n.app.env("NOTIFY_SOCKET") == "" {
 		return stopped{} // somebody ended the process, and nobody knows what comes next
 	}
@@ -59,7 +65,7 @@ func (n *node) whyStopped(ctx context.Context) stopped {
 	}
 	jobs, err := plugins.RunProgram(ctx, systemdTimeout, nil, "systemctl", "list-jobs", "--plain", "--no-legend", "--no-pager")
 	if err != nil {
-		n.logger.Warn("systemd does not say why it stops this node: its guests stay", "error", err)
+		n.logger.Warn("systemd does not say why it stops this node: its guests stay, unless on_stop says leave", "error", err)
 		return stopped{}
 	}
 	return whyByJobs(unitOf(string(raw)), string(jobs))

@@ -3,6 +3,7 @@ package main
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -35,6 +36,22 @@ func TestGuestsLeaveUnlessTheAgentIsStartedAgain(t *testing.T) {
 	}
 }
 
+// TestOnStopLeavesNoGuestToAMachineThatEnds: who asks for more than the default must not get less.
+func TestOnStopLeavesNoGuestToAMachineThatEnds(t *testing.T) {
+	t.Parallel()
+	restart, stop, reboot := stopped{}, stopped{leave: true}, stopped{leave: true, all: true}
+	for _, c := range []struct {
+		onStop    string
+		why, want stopped
+	}{
+		{onStopLeave, restart, stop}, {onStopLeave, reboot, reboot}, {onStopStay, reboot, restart}, {onStopAuto, stop, stop},
+	} {
+		if got := c.why.overruled(c.onStop); got != c.want {
+			t.Errorf("%+v with on_stop = %q: got %+v, want %+v", c.why, c.onStop, got, c.want)
+		}
+	}
+}
+
 // TestTheUnitsLetTheNodeDoItsWork: what systemd takes from the agent or the supervisor,
 // guests need, and one that is stopped has the time to shut them down.
 func TestTheUnitsLetTheNodeDoItsWork(t *testing.T) {
@@ -47,11 +64,21 @@ func TestTheUnitsLetTheNodeDoItsWork(t *testing.T) {
 		set := map[string]string{}
 		for line := range strings.Lines(string(raw)) {
 			if key, value, ok := strings.Cut(strings.TrimSpace(line), "="); ok && !strings.HasPrefix(key, "#") {
-				set[key] = value
+				set[key] = strings.TrimSpace(set[key] + " " + value) // lists add up
 			}
 		}
 		if got := set["ProtectControlGroups"]; got != "" && got != "no" {
 			t.Errorf("%s has ProtectControlGroups=%s: no guest could be ended through its control group", name, got)
+		}
+		for key, units := range map[string][]string{
+			"Wants": {"virt-guest-shutdown.target"},
+			"After": {"virt-guest-shutdown.target", "libvirt-guests.service", "libvirtd.service", "remote-fs.target"},
+		} {
+			for _, unit := range units {
+				if name == "debvisor.service" && !slices.Contains(strings.Fields(set[key]), unit) {
+					t.Errorf("%s lacks %s=%s: when the machine ends, guests or their disks would go before the agent has shut them down", name, key, unit)
+				}
+			}
 		}
 		if seconds, err := strconv.Atoi(set["TimeoutStopSec"]); name == "debvisor.service" && (err != nil || time.Duration(seconds)*time.Second < leaveTimeout+2*drainTimeout) {
 			t.Errorf("%s kills an agent after %q seconds that shuts guests down for %v and drains for %v, twice", name, set["TimeoutStopSec"], leaveTimeout, drainTimeout)
