@@ -284,7 +284,7 @@ func TestRealGuestsFailOver(t *testing.T) {
 		s.drained()
 		s.watch = startWatch(t, s.runs(0).Name)
 		s.losesLeaders(y)
-		s.cutForAMoment(y, 3)
+		s.cutForAMoment(y)
 		s.cutForLong(y, 0)
 		s.withoutPower(y)
 		began, lasting := time.Now(), soakTime(t)

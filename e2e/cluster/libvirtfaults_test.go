@@ -39,27 +39,27 @@ func (r *realFigures) others() int {
 // here it does so in software emulation.
 func (r *realFigures) tell(t *testing.T, y *figures) {
 	t.Helper()
+	const started, written = ", until the VM was started elsewhere", " while a real guest ran, until the next write"
 	for _, one := range []struct {
-		what string
-		took []float64
+		promise tally.Promise
+		what    string
+		took    []float64
 	}{
-		{"real hosts that lost their power", r.Plugs}, {"real hosts that stood still", r.Frozen},
-		{"real hosts that were cut off", r.Cuts}, {"real hosts that were cut off from their storage as well", r.Hung},
+		{plugsPromise, "real hosts that lost their power" + started, r.Plugs},
+		{plugsPromise, "real hosts that stood still" + started, r.Frozen},
+		{plugsPromise, "real hosts that were cut off" + started, r.Cuts},
+		{plugsPromise, "real hosts that were cut off from their storage as well" + started, r.Hung},
+		{killsPromise, "leaders killed" + written, r.Kills},
+		{pausesPromise, "leaders paused for 0.1 to 2 s" + written, r.Pauses},
+		{tally.Promise{}, "real hosts that were lost, until the VM wrote elsewhere, which boots in software emulation", r.Writes},
 	} {
-		promise := plugsPromise
-		promise.What = one.what + ", until the VM was started elsewhere"
-		said, missed := promise.Judge(one.took)
+		one.promise.What = one.what
+		said, missed := one.promise.Judge(one.took)
 		t.Logf("%s%s", lab.Note, said)
 		if missed {
 			t.Errorf("too slow: %s", said)
 		}
 	}
-	for what, took := range map[string][]float64{"killed": r.Kills, "paused for 0.1 to 2 s": r.Pauses} {
-		said, _ := tally.Promise{What: "leaders " + what + " while a real guest ran, until the next write"}.Judge(took)
-		t.Logf("%s%s", lab.Note, said)
-	}
-	said, _ := tally.Promise{What: "of these, until the VM wrote elsewhere, which boots in software emulation"}.Judge(r.Writes)
-	t.Logf("%s%s", lab.Note, said)
 	t.Logf("%sof %d guests whose hosts were cut off for %v, %d went on there, and %d were started again; %s", lab.Note, r.Calm+r.Late, shortCut, r.Calm, r.Late, y)
 }
 
@@ -70,7 +70,7 @@ func (s *realHosts) another(y *figures) {
 	case 0:
 		s.standsStill(y)
 	case 1:
-		s.cutForAMoment(y, 1)
+		s.cutForAMoment(y)
 	case 2:
 		s.withoutDisk(y)
 	case 3:
@@ -100,9 +100,10 @@ const shortCut = 7 * time.Second
 // cutForAMoment takes the guest's host off the network for seven seconds: the guest
 // stands still, and goes on. A machine that is too busy to let the host renew in the
 // two seconds that are left gives it up, or has its guest killed and started again there, and
-// may be given another chance.
-func (s *realHosts) cutForAMoment(y *figures, chances int) {
+// gets another chance.
+func (s *realHosts) cutForAMoment(y *figures) {
 	s.t.Helper()
+	const chances = 3
 	for range chances {
 		was := s.runs(0)
 		s.lasts()
@@ -131,6 +132,7 @@ func (s *realHosts) cutForAMoment(y *figures, chances int) {
 		s.t.Logf("%safter %v a guest was given up whose host was cut off for %v: this machine is busy", lab.Note, time.Since(began).Round(10*time.Millisecond), shortCut)
 		y.count(s.t, func() { y.Real.Late++ })
 	}
+	s.t.Errorf("the guest went on after none of %d cuts of %v", chances, shortCut)
 }
 
 // started waits until the VM runs on another host, and returns how long that took.
