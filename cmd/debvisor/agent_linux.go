@@ -189,13 +189,17 @@ func openNode(a *app, config nodeConfig) (*node, error) {
 	if err != nil {
 		return nil, err
 	}
-	server, err := cluster.Open(cluster.Config{
+	settings := cluster.Config{
 		Issuer:  issuer,
 		DataDir: config.DataDir, Listen: config.Listen, Advertise: config.Advertise, LogStore: config.LogStore, Timing: config.raftTiming(),
 		Version: version, Logger: n.logger, OnFatal: func(f cluster.Fatal) { n.fatal <- f },
 		Opening: n.holdLease, VotersFile: config.votersFile(), SignIn: n.letIn, Prove: n.proves, SecretGiven: n.noteSecret, Federate: n.letFederatedIn, OwnCert: config.TLSCert, OwnKey: config.TLSKey,
 		Safe: safe, LeaveSafe: config.Seal != nil && config.Seal.Off,
-	})
+	}
+	if err := config.Raft.into(&settings); err != nil {
+		return nil, err
+	}
+	server, err := cluster.Open(settings)
 	if err != nil {
 		return nil, err
 	}

@@ -68,6 +68,7 @@ type nodeConfig struct {
 	RunDir        string        `hcl:"run_dir,optional"`        // in memory: what this machine has forgotten once it was reset
 	Sim           *simMachine   `hcl:"sim,block"`
 
+	Raft     *raftConfig     `hcl:"raft,block"`     // how long the log gets; none: the defaults
 	Failover *failoverConfig `hcl:"failover,block"` // how soon this host is given up; none: after the times of the default profile
 	Watchdog *watchdogConfig `hcl:"watchdog,block"` // with it and a supervisor, VMs of this node fail over; none: an operator moves them
 }
@@ -183,7 +184,7 @@ func (c *nodeConfig) validate() error {
 			return api.Invalid(f.field, "is %q%s", f.value, didYouMean(f.value, f.allowed)).Allow("%s", strings.Join(f.allowed, ", "))
 		}
 	}
-	if err := errors.Join(c.settleRunDir(), c.Watchdog.validate(), c.Seal.validate(), c.PKI.validate(), c.checkTimes()); err != nil {
+	if err := errors.Join(c.settleRunDir(), c.Watchdog.validate(), c.Seal.validate(), c.PKI.validate(), c.Raft.into(&cluster.Config{}), c.checkTimes()); err != nil {
 		return err
 	}
 	if c.Watchdog != nil && c.Hypervisor == hypervisorSim {

@@ -16,6 +16,14 @@ log_format = "text"              # or json
 # and for links between cities.
 # timing = "fast"
 
+# How long this node's log gets. Fewer entries make its start quicker, and cost more snapshots;
+# a node that lags by more than trailing_logs is sent the whole state.
+# raft {
+#   snapshot_threshold = 16384 # entries between two snapshots
+#   snapshot_interval  = "30s" # how often it looks whether one is due
+#   trailing_logs      = 10240 # entries that are kept behind a snapshot
+# }
+
 # A certificate that browsers know, for those who ask for a host in it (see the guide, certificates):
 # tls_cert = "/etc/debvisor/panel.pem"
 # tls_key  = "/etc/debvisor/panel-key.pem"
