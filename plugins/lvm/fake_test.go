@@ -239,10 +239,10 @@ func (f *fake) list(args []string) (string, error) {
 		return "", fmt.Errorf("Volume group %q not found", strings.Join(a.rest, " "))
 	}
 	rows := []map[string]string{{"lv_name": fakeThin, "lv_size": strconv.Itoa(fakeTotal), "lv_time": "1", "lv_active": "active", "pool_lv": "",
-		"origin": "", "data_percent": "1.00", "metadata_percent": "1.00", "lv_tags": ""}}
+		"origin": "", "data_percent": "1.00", "metadata_percent": "1.00", "zero": "zero", "lv_tags": ""}}
 	for _, v := range f.Volumes {
 		row := map[string]string{"lv_name": v.Name, "lv_size": strconv.FormatInt(v.Bytes, 10), "lv_time": strconv.FormatInt(v.Made, 10), "lv_active": "",
-			"pool_lv": fakeThin, "origin": f.origin(v), "data_percent": "0.00", "metadata_percent": "", "lv_tags": strings.Join(v.Tags, ",")}
+			"pool_lv": fakeThin, "origin": f.origin(v), "data_percent": "0.00", "metadata_percent": "", "zero": "zero", "lv_tags": strings.Join(v.Tags, ",")}
 		if v.Active {
 			row["lv_active"] = "active"
 		}

@@ -110,6 +110,7 @@ func (s *Storage) open(ctx context.Context, spec plugins.PoolSpec) (*pool, error
 // content is what the volume group holds of the pool.
 type content struct {
 	total, free int64
+	zeroes      bool               // a chunk is wiped before a volume gets it
 	volumes     map[string]logical // by name
 }
 
@@ -142,7 +143,7 @@ func (p *pool) look(ctx context.Context) (content, error) {
 
 func (p *pool) list(ctx context.Context) (content, error) {
 	out, err := p.read(ctx, "lvs", "--reportformat", "json", "--units", "b", "--nosuffix", "--config", `report/time_format="%s"`,
-		"-o", "lv_name,lv_size,lv_time,lv_active,pool_lv,origin,lv_tags,data_percent,metadata_percent", p.group)
+		"-o", "lv_name,lv_size,lv_time,lv_active,pool_lv,origin,lv_tags,data_percent,metadata_percent,zero", p.group)
 	if err != nil {
 		return content{}, err
 	}
@@ -168,6 +169,7 @@ func readContent(raw []byte, thin string) (content, error) {
 				Tags     string `json:"lv_tags"`
 				Data     string `json:"data_percent"`
 				Metadata string `json:"metadata_percent"`
+				Zero     string `json:"zero"`
 			} `json:"lv"`
 		} `json:"report"`
 	}
@@ -187,7 +189,7 @@ func readContent(raw []byte, thin string) (content, error) {
 			seconds, _ := strconv.ParseInt(lv.Time, 10, 64) // without one it is as old as can be, and only leftovers are judged by it
 			switch {
 			case lv.Name == thin && lv.Pool == "":
-				found = true
+				found, c.zeroes = true, lv.Zero == "zero"
 				c.total, c.free = size, size/10000*(10000-hundredths(lv.Data))
 				// A pool whose metadata is full takes no more either: its last fifth
 				// counts as all of the space.
@@ -364,6 +366,10 @@ func missing(err error) bool { return err != nil && api.CodeOf(err) == api.CodeN
 // its own. A failure leaves nothing. What a killed one left has the same name and
 // goes first: the caller holds the lock of the ID, and has seen c since.
 func (p *pool) make(ctx context.Context, c content, kind, id string, fill func(ctx context.Context, name string) error) error {
+	if !c.zeroes { // copies leave zeros out, and guests of several tenants share the pool
+		return api.Errorf(api.CodeUnavailable, "thin pool %s does not zero new chunks: a volume would show what deleted ones held", p.at(p.thin)).
+			On(api.KindPool, p.Name).Do("switch that on: lvchange --zero y %s", p.at(p.thin))
+	}
 	err := p.dropLeftovers(ctx, c, id)
 	if err != nil {
 		return err

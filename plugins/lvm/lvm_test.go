@@ -175,12 +175,13 @@ func TestThinPoolsKeepTheContracts(t *testing.T) {
 			}
 			plugintest.TemplateOf(t, kind(), files, open(t), write, read)
 		},
-		"SizesAreWholeExtents":      extents,
-		"WhatIsNotActiveIsMadeSo":   inactive,
-		"WhatOthersMadeStays":       foreign,
-		"AFullPoolIsSaid":           full,
-		"WhatIsMissingIsSaid":       absent,
-		"FilesBecomeVolumesAndBack": between,
+		"SizesAreWholeExtents":             extents,
+		"WhatIsNotActiveIsMadeSo":          inactive,
+		"WhatOthersMadeStays":              foreign,
+		"AFullPoolIsSaid":                  full,
+		"APoolThatDoesNotZeroGetsNoVolume": unzeroed,
+		"WhatIsMissingIsSaid":              absent,
+		"FilesBecomeVolumesAndBack":        between,
 	} {
 		t.Run(name, func(t *testing.T) { t.Parallel(); run(t) })
 	}
@@ -267,6 +268,22 @@ func full(t *testing.T) {
 	if api.CodeOf(err) != api.CodeLimit {
 		t.Errorf("a volume in a pool that is full: %v", err)
 	}
+}
+
+// unzeroed: what a copy leaves out would read as whatever lay there. Volumes that are there go on.
+func unzeroed(t *testing.T) {
+	s, pool := open(t), thinPool(t)
+	made(t, s, pool, api.MiB)
+	at := group + "/" + pool.LVM.ThinPool
+	must(t, "lvchange", "-qq", "--zero", "n", at)
+	_, err := s.CreateVolume(t.Context(), pool, plugins.VolumeSpec{ID: uuid.NewString(), Format: api.FormatRaw, SizeBytes: api.MiB})
+	if api.CodeOf(err) != api.CodeUnavailable || !strings.Contains(api.AsError(err).Next, "lvchange --zero y "+at) {
+		t.Errorf("got %v, want CodeUnavailable with the next step", err)
+	}
+	if all, err := s.List(t.Context(), pool); err != nil || len(all) != 1 {
+		t.Errorf("got %+v, %v, want the volume that was there", all, err)
+	}
+	must(t, "lvchange", "-qq", "--zero", "y", at)
 }
 
 func absent(t *testing.T) {
