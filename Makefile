@@ -28,11 +28,12 @@ PLAIN := ./plugins/bridge ./plugins/lvm ./plugins/rbd ./plugins/scsi
 # Raft does then what the race detector does not like.
 VIRTUAL := -tags planted -timeout 20m -run ^Test(Virtual|PlantedBugs|PowerLoss|AllVotersMayMove|AMachineJoinsWhereANodeWas) ./cluster
 
-# How long each fuzz target and the soak run, as Go writes durations, and how many
-# hours the simulation of failover lasts.
+# How long each fuzz target runs, and each of the three parts of the soak that have real processes, as
+# Go writes durations; how many hours the simulation of failover lasts; how many seeds run in virtual time.
 FUZZTIME ?= 1m
 SOAKTIME ?= 1h
 SOAKHOURS ?= 1000
+SOAKSEEDS ?= 200
 
 # Failed tests are asked again, alone, before they fail the run; `make test AGAIN=`
 # does without (docs/adr/0014-failed-tests-are-asked-again.md).
@@ -135,9 +136,9 @@ fuzz: check-go ## run every fuzz target for FUZZTIME (1m)
 # What a proof is of: the commit, and whether anything but the proofs themselves was changed since.
 soak prove: export DEBVISOR_COMMIT = $(shell git describe --tags --always 2>/dev/null || echo unknown)$(shell git diff --quiet HEAD -- . ':!docs/proof' 2>/dev/null || echo -dirty)
 
-soak: setup build guest $(REPORT) ## run the long tests, SOAKTIME (1h) of them; what was counted adds up over runs, in docs/proof
+soak: setup build guest $(REPORT) ## run the long tests, SOAKTIME (1h) for each part; what was counted adds up over runs, in docs/proof
 	DEBVISOR_SOAK=$(SOAKTIME) DEBVISOR_SOAK_HOURS=$(SOAKHOURS) DEBVISOR_SOAK_TALLY=$(CURDIR)/docs/proof/simulated.json \
-	DEBVISOR_BOUNDARIES=all DEBVISOR_VIRTUAL_SEEDS=200 DEBVISOR_VIRTUAL_TALLY=$(CURDIR)/docs/proof/virtual.json \
+	DEBVISOR_BOUNDARIES=all DEBVISOR_VIRTUAL_SEEDS=$(SOAKSEEDS) DEBVISOR_VIRTUAL_TALLY=$(CURDIR)/docs/proof/virtual.json \
 	DEBVISOR_PLUGS=200 DEBVISOR_REAL_PLUGS=200 DEBVISOR_REAL_OTHERS=200 DEBVISOR_REAL_LEADERS=1000 DEBVISOR_OFFS=100 DEBVISOR_KILLS=1000 DEBVISOR_PAUSES=1000 DEBVISOR_TALLY=$(CURDIR)/docs/proof/soak.json $(REPORT) -page docs/proof/soak.md \
 	  -test 'simulation: -count=1 -timeout 0 -run NoVMRunsTwice ./ha/hatest' \
 	  -test 'virtual: -count=1 -timeout 0 -run ^TestVirtualNodes ./cluster' \

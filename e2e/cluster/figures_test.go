@@ -115,6 +115,34 @@ func wanted(t *testing.T, name string, few, counted int) int {
 	return max(n, counted+(n+19)/20)
 }
 
+// trials are those of one kind.
+type trials struct {
+	counted func() int // by this run and all others
+	want    int
+	try     func()
+}
+
+// trialsOf are those whose times are kept in all. Their number is as wanted says.
+func trialsOf(t *testing.T, name string, few int, all *[]float64, try func()) trials {
+	t.Helper()
+	return trials{counted: func() int { return len(*all) }, want: wanted(t, name, few, len(*all)), try: try}
+}
+
+// inTurns tries one of each kind after the other until there are enough of all, or half the time
+// of a long run is over: a test has two such parts, and the next run goes on.
+func inTurns(t *testing.T, kinds ...trials) {
+	t.Helper()
+	for began, lasting, more := time.Now(), soakTime(t)/2, true; more; {
+		more = false
+		for _, kind := range kinds {
+			if kind.counted() < kind.want {
+				kind.try()
+				more = lasting == 0 || time.Since(began) < lasting
+			}
+		}
+	}
+}
+
 // soakTime is how long a long test may last, as the environment says; 0: it says nothing.
 func soakTime(t *testing.T) time.Duration {
 	t.Helper()
@@ -140,21 +168,15 @@ func TestFailoverInFigures(t *testing.T) {
 		s.Must("vm", "create", "web", "--cpus", "1", "--memory", "64MiB", "--ha", "lease")
 		id := waitRunning(t, s.Client(10*time.Second), "web", 2*time.Minute).Name
 		s.writes(id, 1, "")
-		for want := wanted(t, "DEBVISOR_PLUGS", 1, len(y.Plugs)); len(y.Plugs) < want; {
-			s.plug(y, id)
-		}
-		for want := wanted(t, "DEBVISOR_OFFS", 1, len(y.Offs)); len(y.Offs) < want; {
-			s.confirmOff(y, id)
-		}
+		inTurns(t,
+			trialsOf(t, "DEBVISOR_PLUGS", 1, &y.Plugs, func() { s.plug(y, id) }),
+			trialsOf(t, "DEBVISOR_OFFS", 1, &y.Offs, func() { s.confirmOff(y, id) }))
 		load := harness.StartLoad(t, s.Cluster, 4)
 		load.Grow(20, time.Minute)
 		executes := func() { s.executes(id) }
-		for want := wanted(t, "DEBVISOR_KILLS", 2, len(y.Kills)); len(y.Kills) < want; {
-			s.spares(y, &y.Kills, load, executes, killed)
-		}
-		for want := wanted(t, "DEBVISOR_PAUSES", 2, len(y.Pauses)); len(y.Pauses) < want; {
-			s.spares(y, &y.Pauses, load, executes, pausedAWhile)
-		}
+		inTurns(t,
+			trialsOf(t, "DEBVISOR_KILLS", 2, &y.Kills, func() { s.spares(y, &y.Kills, load, executes, killed) }),
+			trialsOf(t, "DEBVISOR_PAUSES", 2, &y.Pauses, func() { s.spares(y, &y.Pauses, load, executes, pausedAWhile) }))
 		acked := load.Stop()
 		s.Converge(time.Minute)
 		s.Holds(s.Client(20*time.Second), acked)

@@ -287,16 +287,9 @@ func TestRealGuestsFailOver(t *testing.T) {
 		s.cutForAMoment(y)
 		s.cutForLong(y, 0)
 		s.withoutPower(y)
-		began, lasting := time.Now(), soakTime(t)
-		plugs, others := wanted(t, "DEBVISOR_REAL_PLUGS", 0, len(y.Real.Plugs)), wanted(t, "DEBVISOR_REAL_OTHERS", 0, y.Real.others())
-		for (len(y.Real.Plugs) < plugs || y.Real.others() < others) && (lasting == 0 || time.Since(began) < lasting) {
-			if len(y.Real.Plugs) < plugs {
-				s.withoutPower(y)
-			}
-			if y.Real.others() < others {
-				s.another(y)
-			}
-		}
+		inTurns(t,
+			trialsOf(t, "DEBVISOR_REAL_PLUGS", 0, &y.Real.Plugs, func() { s.withoutPower(y) }),
+			trials{counted: y.Real.others, want: wanted(t, "DEBVISOR_REAL_OTHERS", 0, y.Real.others()), try: func() { s.another(y) }})
 		s.counts()
 		s.watch.tell(t)
 	})

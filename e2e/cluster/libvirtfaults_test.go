@@ -85,10 +85,9 @@ func (s *realHosts) losesLeaders(y *figures) {
 	load := harness.StartLoad(s.t, s.Cluster, 2)
 	load.Grow(20, time.Minute)
 	lasts := func() { load.Rest(s.lasts) }
-	for want := wanted(s.t, "DEBVISOR_REAL_LEADERS", 1, len(y.Real.Kills)); len(y.Real.Kills) < want; {
-		s.spares(y, &y.Real.Kills, load, lasts, killed)
-		s.spares(y, &y.Real.Pauses, load, lasts, pausedAWhile)
-	}
+	inTurns(s.t,
+		trialsOf(s.t, "DEBVISOR_REAL_LEADERS", 1, &y.Real.Kills, func() { s.spares(y, &y.Real.Kills, load, lasts, killed) }),
+		trialsOf(s.t, "DEBVISOR_REAL_LEADERS", 1, &y.Real.Pauses, func() { s.spares(y, &y.Real.Pauses, load, lasts, pausedAWhile) }))
 	acked := load.Stop()
 	s.counts()
 	s.Holds(s.Client(20*time.Second), acked)
