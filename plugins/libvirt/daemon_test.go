@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"path/filepath"
+	"slices"
 	"sync"
 	"testing"
 
@@ -21,6 +22,7 @@ type fakeDaemon struct {
 	socket  string
 	replies map[uint32][]byte // by procedure; an unknown one ends the connection
 	refuses map[uint32][]byte // by procedure; see xdrError
+	hasty   int               // packets of each stream that overtake its reply
 	babbles int               // packets that follow the end of each stream
 
 	mu       sync.Mutex // guards calls and pictures
@@ -120,21 +122,30 @@ func (d *fakeDaemon) serve(conn net.Conn) {
 		if !known {
 			return
 		}
-		out := packet(head, packetReply, packetOK, reply)
-		if procedure == procScreenshot {
-			// A stream: what there is, and its end as libvirtd says it.
-			if picture := d.nextPicture(); len(picture) > 0 {
-				out = append(out, packet(head, packetStream, packetGoesOn, picture)...)
-			}
-		}
-		if procedure == procScreenshot || procedure == procOpenConsole {
-			out = append(out, packet(head, packetStream, packetGoesOn, nil)...)
-			out = append(out, bytes.Repeat(packet(head, packetStream, packetOK, nil), d.babbles)...)
-		}
+		stream := d.stream(head, procedure)
+		out := bytes.Join(slices.Insert(stream, min(d.hasty, len(stream)), packet(head, packetReply, packetOK, reply)), nil)
 		if _, err := conn.Write(out); err != nil {
 			return
 		}
 	}
+}
+
+// stream is what a call gets beside its reply: what there is, and the end as libvirtd says it.
+func (d *fakeDaemon) stream(head []byte, procedure uint32) (packets [][]byte) {
+	var content []byte
+	switch procedure {
+	case procScreenshot:
+		content = d.nextPicture()
+	case procOpenConsole:
+		content = []byte("login: ")
+	default:
+		return nil
+	}
+	for part := range slices.Chunk(content, 4) {
+		packets = append(packets, packet(head, packetStream, packetGoesOn, part))
+	}
+	packets = append(packets, packet(head, packetStream, packetGoesOn, nil))
+	return append(packets, slices.Repeat([][]byte{packet(head, packetStream, packetOK, nil)}, d.babbles)...)
 }
 
 // packet answers the call that came with head.

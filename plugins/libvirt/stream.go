@@ -1,7 +1,7 @@
 package libvirt
 
 import (
-	"bufio"
+	"bytes"
 	"encoding/binary"
 	"fmt"
 	"io"
@@ -14,58 +14,81 @@ import (
 const (
 	headBytes    = 28
 	headTypeAt   = 16
+	headSerialAt = 20
 	headStatusAt = 24
 )
 
-// oneStream is a connection whose last call has a stream. It keeps from the library what the daemon
-// sends after that stream's end, as it does when both sides end it at once.
+// streamHeldMax bounds one packet and those that are held back, in bytes. It is libvirt's own
+// limit of a packet, and more.
+const streamHeldMax = 64 << 20
+
+// oneStream is a connection whose last call has a stream. The library gets the call's reply, then the
+// stream, and nothing after its end. The daemon keeps to none of that: it begins to send before it has
+// replied, and goes on when both sides end the stream at once.
 //
-// go-libvirt hands a packet to its call while it holds a lock, and a call that has stopped listening
-// needs that lock to leave: neither goes on, even when the connection is closed. For the same reason the
-// writer that such a call is given must never fail.
+// go-libvirt takes the first packet of a call for its reply. And it hands each one over while it holds a
+// lock, which a call that has stopped listening needs to leave: neither goes on, even when the connection
+// is closed. For the same reason the writer that such a call is given must never fail.
 type oneStream struct {
 	net.Conn
-	in    *bufio.Reader
-	left  int  // bytes of the packet that is being passed on
-	ended bool // that packet, or one before it, ends the stream
+	ready    bytes.Buffer // whole packets for the library
+	held     bytes.Buffer // those of the stream, until its reply is there
+	answered uint32       // the serial number of the last reply
+	complete bool         // the stream's end was read, or a call has failed
 }
 
 // forOneStream is for dialWith.
-func forOneStream(plain net.Conn) net.Conn {
-	return &oneStream{Conn: plain, in: bufio.NewReader(plain)}
-}
+func forOneStream(plain net.Conn) net.Conn { return &oneStream{Conn: plain} }
 
 // Read implements io.Reader, for one caller at a time. After the stream it blocks until the
 // connection ends.
 func (s *oneStream) Read(p []byte) (int, error) {
-	if s.left == 0 {
-		if err := s.next(); err != nil {
+	for s.ready.Len() == 0 {
+		packet, err := readPacket(s.Conn, streamHeldMax-s.held.Len())
+		if err != nil {
 			return 0, err
 		}
+		s.sort(packet)
 	}
-	n, err := s.in.Read(p[:min(len(p), s.left)])
-	s.left -= n
-	return n, err
+	return s.ready.Read(p)
 }
 
-// next looks at the packet that comes next, and leaves it to be read.
-func (s *oneStream) next() error {
-	if s.ended {
-		if _, err := io.Copy(io.Discard, s.in); err != nil {
-			return err
+// sort passes a packet on, holds it back, or drops it.
+func (s *oneStream) sort(packet []byte) {
+	kind, serial := binary.BigEndian.Uint32(packet[headTypeAt:]), binary.BigEndian.Uint32(packet[headSerialAt:])
+	status := binary.BigEndian.Uint32(packet[headStatusAt:])
+	switch {
+	case kind == socket.Reply && serial != s.answered:
+		s.answered = serial
+		s.ready.Write(packet)
+		if status == socket.StatusOK {
+			s.ready.Write(s.held.Bytes())
+		} else {
+			s.complete = true
 		}
-		return io.EOF
+		s.held = bytes.Buffer{}
+	case (kind == socket.Stream || kind == socket.Reply) && !s.complete:
+		// A second reply ends the stream as well, and so does a packet that goes on and holds nothing.
+		s.complete = status != socket.StatusContinue || len(packet) == headBytes
+		if serial == s.answered {
+			s.ready.Write(packet)
+		} else {
+			s.held.Write(packet)
+		}
 	}
-	head, err := s.in.Peek(headBytes)
-	if err != nil {
-		return err
+}
+
+// readPacket reads one whole packet of at most so many bytes.
+func readPacket(r io.Reader, bytesMax int) ([]byte, error) {
+	packet := make([]byte, headBytes)
+	if _, err := io.ReadFull(r, packet); err != nil {
+		return nil, err
 	}
-	length := int(binary.BigEndian.Uint32(head))
-	if length < headBytes {
-		return fmt.Errorf("libvirt sent a packet of %d bytes", length)
+	length := int(binary.BigEndian.Uint32(packet))
+	if length < headBytes || length > bytesMax {
+		return nil, fmt.Errorf("libvirt sent a packet of %d bytes, where %d to %d are taken", length, headBytes, bytesMax)
 	}
-	kind, status := binary.BigEndian.Uint32(head[headTypeAt:]), binary.BigEndian.Uint32(head[headStatusAt:])
-	// libvirtd also ends a stream with a packet that goes on and holds nothing.
-	s.left, s.ended = length, kind == socket.Stream && (status != socket.StatusContinue || length == headBytes)
-	return nil
+	packet = append(packet, make([]byte, length-headBytes)...)
+	_, err := io.ReadFull(r, packet[headBytes:])
+	return packet, err
 }
