@@ -142,7 +142,7 @@ func (p *pool) look(ctx context.Context) (content, error) {
 }
 
 func (p *pool) list(ctx context.Context) (content, error) {
-	out, err := p.read(ctx, "lvs", "--reportformat", "json", "--units", "b", "--nosuffix", "--config", `report/time_format="%s"`,
+	out, err := p.read(ctx, "lvs", "--reportformat", "json", "--units", "b", "--nosuffix", "--config", `report/time_format="%s" report/binary_values_as_numeric=0`,
 		"-o", "lv_name,lv_size,lv_time,lv_active,pool_lv,origin,lv_tags,data_percent,metadata_percent,zero", p.group)
 	if err != nil {
 		return content{}, err
