@@ -32,7 +32,7 @@ type realFigures struct {
 
 // others is how many hosts were harmed by anything but a loss of power.
 func (r *realFigures) others() int {
-	return len(r.Frozen) + len(r.Cuts) + len(r.Hung) + r.Calm + r.Late
+	return len(r.Frozen) + len(r.Cuts) + len(r.Hung) + r.Calm // a late cut is repeated
 }
 
 // tell says how the figures stand to what is promised. That a guest boots in time is not:

@@ -38,8 +38,8 @@ func badNetwork(t *testing.T, machines int, longest time.Duration) (operations i
 	s := makeSiteWith(t, machines, nil, func(s *site, i int) { s.Nodes[i].Append(shortLog) })
 	b := newBreaker(s, longest)
 	operations = linearizable(t, s.Cluster, func() []*harness.Node {
-		b.everything()
 		b.lagsBehind()
+		b.everything()
 		return s.Nodes
 	}, movedVM)
 	metSnapshots(t, s.Cluster)
