@@ -17,7 +17,8 @@ log_format = "text"              # or json
 # timing = "fast"
 
 # How long this node's log gets. Fewer entries make its start quicker, and cost more snapshots;
-# a node that lags by more than trailing_logs is sent the whole state.
+# a node that lags by more than trailing_logs is sent the whole state. A log that takes more than 10 s
+# to read at a start costs the guests under the lease a pause, or their place.
 # raft {
 #   snapshot_threshold = 16384 # entries between two snapshots
 #   snapshot_interval  = "30s" # how often it looks whether one is due

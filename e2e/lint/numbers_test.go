@@ -15,6 +15,10 @@ var numbers = []told{
 	{"README.md", "it fetches 1.26 by itself", "go.mod", "go 1.26"},
 	{"README.md", "A node listens on port 7443", "cluster/join.go", `DefaultPort = "7443"`},
 
+	{"docs/failover.md", "when these two take more than 10 s", "cluster/opening.go", "storesPatience = 10 * time.Second"},
+	{"docs/deployment/agent.hcl", "snapshot_threshold = 16384", "cluster/cluster.go", "c.SnapshotEntries = 16384"},
+	{"docs/deployment/agent.hcl", "trailing_logs = 10240", "cluster/cluster.go", "c.TrailingEntries = 10240"},
+
 	{"docs/api.md", "under the same key within 10 minutes", "fsm/command.go", "RequestMemory = 10 * time.Minute"},
 	{"docs/api.md", "refused when the node has not heard from the leader for 5 s", "api/httpd/httpd.go", "StaleLimit = 5 * time.Second"},
 	{"docs/api.md", "or the time (10 m at most) is over", "api/httpd/httpd.go", "WaitMax = 10 * time.Minute"},
