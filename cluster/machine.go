@@ -134,6 +134,7 @@ type persisting struct {
 // on disk through the snapshot's index: Raft then drops the entries from which
 // the records could be made again.
 func (p *persisting) Persist(sink raft.SnapshotSink) error {
+	markOwn(sink)
 	err := p.write(sink)
 	if err != nil {
 		_ = sink.Cancel() // the first error counts

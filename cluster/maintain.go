@@ -39,7 +39,7 @@ func (s *Server) compact(ctx context.Context) {
 // snapshot is on disk; there being nothing new is no error.
 func (s *Server) Snapshot(ctx context.Context) error {
 	if latest := s.snaps.latest(); latest > 0 && latest >= s.state.Index() {
-		return nil // Raft would take the same once more, which counts as an install that repeats
+		return nil // Raft would take the same once more
 	}
 	err := s.await(ctx, s.raft.Snapshot())
 	if err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) {

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -17,6 +18,7 @@ const (
 	snapshotsKept    = 2
 	sameInstallsMax  = 3 // of one snapshot in a row, before the process ends
 	snapshotBytesMax = 64 << 20
+	unfinishedSuffix = ".tmp" // of the directory of a snapshot that is being written
 )
 
 // snapshots is the file snapshot store. It notices when the leader installs
@@ -27,7 +29,7 @@ type snapshots struct {
 	fatal func(Fatal)
 
 	mu          sync.Mutex // guards what follows
-	index, term uint64     // of the last finished snapshot
+	index, term uint64     // of the last snapshot that was installed
 	repeats     int
 }
 
@@ -40,7 +42,21 @@ func openSnapshots(d *dataDir, logger hclog.Logger, fatal func(Fatal)) (*snapsho
 	if err := s.verify(d.file(dirSnapshots)); err != nil {
 		return nil, damaged(d, err)
 	}
+	if err := removeUnfinished(d.file(dirSnapshots)); err != nil {
+		logger.Warn("half a snapshot stays", "error", err)
+	}
 	return s, nil
+}
+
+// removeUnfinished removes the snapshots that former processes died over. The store never does.
+func removeUnfinished(dir string) error {
+	entries, err := os.ReadDir(dir)
+	for _, e := range entries {
+		if strings.HasSuffix(e.Name(), unfinishedSuffix) {
+			err = errors.Join(err, os.RemoveAll(filepath.Join(dir, e.Name())))
+		}
+	}
+	return err
 }
 
 // verify reads the newest snapshot whole and the description of all: the store
@@ -52,7 +68,7 @@ func (s *snapshots) verify(dir string) error {
 		return fmt.Errorf("read snapshots: %w", err)
 	}
 	for _, e := range entries {
-		if !e.IsDir() || strings.HasSuffix(e.Name(), ".tmp") {
+		if !e.IsDir() || strings.HasSuffix(e.Name(), unfinishedSuffix) {
 			continue
 		}
 		text, err := os.ReadFile(filepath.Join(dir, e.Name(), "meta.json"))
@@ -93,8 +109,7 @@ func (s *snapshots) Create(version raft.SnapshotVersion, index, term uint64, con
 	return &countedSink{SnapshotSink: sink, done: func() { s.finished(index, term) }}, nil
 }
 
-// finished counts finished snapshots of one position. A snapshot of the
-// node's own is never taken twice at the same place, so repeats are installs.
+// finished counts the installs of one position in a row.
 func (s *snapshots) finished(index, term uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -110,12 +125,21 @@ func (s *snapshots) finished(index, term uint64) {
 type countedSink struct {
 	raft.SnapshotSink
 	done func()
+	own  bool // this node takes it, and it is no install
+}
+
+// markOwn keeps a snapshot that this node takes from being counted. Raft takes the same one again and
+// again while its log is empty, as it is after an install.
+func markOwn(sink raft.SnapshotSink) {
+	if c, ok := sink.(*countedSink); ok {
+		c.own = true
+	}
 }
 
 // Close implements io.Closer.
 func (c *countedSink) Close() error {
 	err := c.SnapshotSink.Close()
-	if err == nil {
+	if err == nil && !c.own {
 		c.done()
 	}
 	return err
