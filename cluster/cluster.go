@@ -336,6 +336,9 @@ func (s *Server) openRaft(storesAreOpen func()) error {
 	if err := s.refuseOldCopy(last); err != nil {
 		return err
 	}
+	if err := s.finishInstall(); err != nil {
+		return damaged(s.dir, err)
+	}
 	out := &streams{dialer: s.dialer, self: s.self, done: make(chan struct{})}
 	s.trans = newTransport(s.mux.listen(ProtocolRaft), out, s.whereTo, logger)
 	config := s.raftConfig(logger)

@@ -145,6 +145,31 @@ func (c *countedSink) Close() error {
 	return err
 }
 
+// finishInstall empties a log that ends before the newest snapshot. Raft puts one that it is sent on
+// disk first and empties the log afterwards; a node that died in between would get the entries after
+// the snapshot, which leave a gap that no log takes.
+func (s *Server) finishInstall() error {
+	list, err := s.snaps.List()
+	if err != nil || len(list) == 0 {
+		return err
+	}
+	first, errFirst := s.stores.log.FirstIndex()
+	last, errLast := s.stores.log.LastIndex()
+	if err := errors.Join(errFirst, errLast); err != nil || last == 0 || last >= list[0].Index {
+		return err
+	}
+	_, content, err := s.snaps.Open(list[0].ID)
+	if err != nil {
+		return fmt.Errorf("snapshot %s: %w", list[0].ID, err)
+	}
+	// No log is given up for a file that somebody has put there by mistake.
+	if err := errors.Join(checkSnapshotHead(content, s.identity.ClusterID), content.Close()); err != nil {
+		return err
+	}
+	s.logger.Info("the log is emptied: a snapshot was being installed", "log_ends", last, "snapshot", list[0].Index)
+	return s.stores.log.DeleteRange(first, last)
+}
+
 // snapshotHead begins every snapshot, so that one of another cluster is
 // recognized before a row of it is read.
 func snapshotHead(clusterID string) string { return "debvisor cluster " + clusterID + "\n" }

@@ -1,9 +1,12 @@
 package cluster_test
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/debvisor/debvisor/cluster"
 )
 
 // TestOwnSnapshotsAreNoInstalls: an install empties the log, and until an entry comes Raft takes the same
@@ -39,5 +42,35 @@ func TestHalfASnapshotIsRemovedAtTheNextStart(t *testing.T) {
 	n.restart()
 	if _, err := os.Stat(half); !os.IsNotExist(err) {
 		t.Errorf("it is still there: %v", err)
+	}
+}
+
+// TestANodeThatDiedOverAnInstallGoesOn: the snapshot is on its disk before the old log is gone, and
+// what the leader sends next does not follow on that log.
+func TestANodeThatDiedOverAnInstallGoesOn(t *testing.T) {
+	t.Parallel()
+	for _, form := range []string{cluster.LogStoreWAL, cluster.LogStoreBolt} {
+		t.Run(form, func(t *testing.T) {
+			t.Parallel()
+			c := start(t, 3, func(_ string, cfg *cluster.Config) { cfg.LogStore = form })
+			lag := c.follower()
+			lag.kill()
+			leader := c.waitLeader()
+			for i := range 10 {
+				c.must(leader, tenant(fmt.Sprint("t", i)))
+			}
+			if err := leader.Snapshot(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			if err := os.CopyFS(filepath.Join(lag.cfg.DataDir, "snapshots"), os.DirFS(filepath.Join(leader.cfg.DataDir, "snapshots"))); err != nil {
+				t.Fatal(err)
+			}
+			leader.restart()   // it would go on where the old log ends
+			for i := range 2 { // the second start reads what the first has made of the log
+				lag.restart()
+				c.must(c.waitLeader(), tenant(fmt.Sprint("after", i)))
+				c.converged(c.nodes...)
+			}
+		})
 	}
 }
