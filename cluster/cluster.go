@@ -187,6 +187,8 @@ type Server struct {
 	seen   sightings
 	clocks clocks
 
+	declined declined
+
 	notify    chan bool
 	leading   leadership
 	ending    sync.Once
@@ -353,7 +355,7 @@ func (s *Server) openRaft(storesAreOpen func()) error {
 		return damaged(s.dir, fmt.Errorf("start raft: %w", err))
 	}
 	s.trans.yield(last - min(last, s.raft.AppliedIndex()))
-	s.trans.inbound.judge(s.mayLead)
+	s.trans.inbound.judge(s.mayLead, s.declineSnapshot)
 	return nil
 }
 

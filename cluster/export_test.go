@@ -52,9 +52,6 @@ func RepeatedInstalls(indexes ...uint64) (ended Fatal) {
 	return ended
 }
 
-// SnapshotAgain has Raft take a snapshot, whether there is anything new or not.
-func (s *Server) SnapshotAgain() error { return s.raft.Snapshot().Error() }
-
 // CompareState compares the state with the other voters' now.
 func (s *Server) CompareState(ctx context.Context) { s.compareState(ctx) }
 

@@ -29,6 +29,7 @@ type inbound struct {
 
 	asked   chan struct{}        // closed once follows is set
 	follows func(id string) bool // whether this node may follow another one
+	answers func(raft.RPC) bool  // in Raft's place, if it says so; set with follows
 
 	mu    sync.Mutex // guards peers
 	peers map[string]*peerStreams
@@ -93,9 +94,9 @@ func (in *inbound) newPeer(id string) *peerStreams {
 	return p
 }
 
-// judge says who may be followed. Until then nobody is heard.
-func (in *inbound) judge(follows func(id string) bool) {
-	in.follows = follows
+// judge says who may be followed, and what is not to reach Raft. Until then nobody is heard.
+func (in *inbound) judge(follows func(id string) bool, answers func(raft.RPC) bool) {
+	in.follows, in.answers = follows, answers
 	close(in.asked)
 }
 
@@ -122,7 +123,7 @@ func (in *inbound) pump(p *peerStreams) {
 			call.Respond(nil, errNoVoter)
 			continue
 		}
-		if in.tookFastPath(call) {
+		if in.tookFastPath(call) || in.answers(call) {
 			continue
 		}
 		select {
@@ -130,6 +131,15 @@ func (in *inbound) pump(p *peerStreams) {
 		case <-p.done:
 			return
 		}
+	}
+}
+
+// settle blocks until Raft is done with what it was passed so far, or the transport is closed: it takes
+// one call at a time, and refuses an empty one without a word.
+func (in *inbound) settle() {
+	select {
+	case in.consume <- raft.RPC{RespChan: make(chan raft.RPCResponse, 1)}:
+	case <-in.done:
 	}
 }
 

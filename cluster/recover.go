@@ -77,6 +77,9 @@ func lastEntry(cfg Config, d *dataDir, id Identity) (index, term uint64, err err
 	if err != nil || last <= index {
 		return index, term, err
 	}
+	if at, err := positionOf(s.log, index, term); err != nil || at == beyondLog {
+		return index, term, err // the next start empties that log
+	}
 	var entry raft.Log
 	if err := s.log.GetLog(last, &entry); err != nil {
 		return 0, 0, fmt.Errorf("read the end of the log: %w", err)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
@@ -18,6 +19,7 @@ const (
 	snapshotsKept    = 2
 	sameInstallsMax  = 3 // of one snapshot in a row, before the process ends
 	snapshotBytesMax = 64 << 20
+	snapshotMeta     = "meta.json"
 	unfinishedSuffix = ".tmp" // of the directory of a snapshot that is being written
 )
 
@@ -39,39 +41,45 @@ func openSnapshots(d *dataDir, logger hclog.Logger, fatal func(Fatal)) (*snapsho
 		return nil, fmt.Errorf("open snapshots: %w", err)
 	}
 	s := &snapshots{FileSnapshotStore: files, fatal: fatal}
-	if err := s.verify(d.file(dirSnapshots)); err != nil {
+	if err := s.verify(d.file(dirSnapshots), logger); err != nil {
 		return nil, damaged(d, err)
-	}
-	if err := removeUnfinished(d.file(dirSnapshots)); err != nil {
-		logger.Warn("half a snapshot stays", "error", err)
 	}
 	return s, nil
 }
 
-// removeUnfinished removes the snapshots that former processes died over. The store never does.
-func removeUnfinished(dir string) error {
-	entries, err := os.ReadDir(dir)
-	for _, e := range entries {
-		if strings.HasSuffix(e.Name(), unfinishedSuffix) {
-			err = errors.Join(err, os.RemoveAll(filepath.Join(dir, e.Name())))
-		}
+// leftOver reports whether a directory is what a process died over: a snapshot that it was writing, or an
+// older one that it was removing. The store clears neither away.
+func (s *snapshots) leftOver(dir, name string) bool {
+	if strings.HasSuffix(name, unfinishedSuffix) {
+		return true
 	}
-	return err
+	if _, err := os.Stat(filepath.Join(dir, name, snapshotMeta)); !errors.Is(err, fs.ErrNotExist) {
+		return false
+	}
+	var term, index uint64
+	_, err := fmt.Sscanf(name, "%d-%d-", &term, &index)
+	return err == nil && index > 0 && index <= s.latest()
 }
 
 // verify reads the newest snapshot whole and the description of all: the store
 // itself passes over what it cannot read, and falling back to an older one
-// would lose what the log no longer holds.
-func (s *snapshots) verify(dir string) error {
+// would lose what the log no longer holds. What is left over is removed.
+func (s *snapshots) verify(dir string, logger hclog.Logger) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return fmt.Errorf("read snapshots: %w", err)
 	}
 	for _, e := range entries {
-		if !e.IsDir() || strings.HasSuffix(e.Name(), unfinishedSuffix) {
+		if !e.IsDir() {
 			continue
 		}
-		text, err := os.ReadFile(filepath.Join(dir, e.Name(), "meta.json"))
+		if s.leftOver(dir, e.Name()) {
+			if err := os.RemoveAll(filepath.Join(dir, e.Name())); err != nil {
+				logger.Warn("half a snapshot stays", "error", err)
+			}
+			continue
+		}
+		text, err := os.ReadFile(filepath.Join(dir, e.Name(), snapshotMeta))
 		if err != nil {
 			return fmt.Errorf("snapshot %s: %w", e.Name(), err)
 		}
@@ -143,31 +151,6 @@ func (c *countedSink) Close() error {
 		c.done()
 	}
 	return err
-}
-
-// finishInstall empties a log that ends before the newest snapshot. Raft puts one that it is sent on
-// disk first and empties the log afterwards; a node that died in between would get the entries after
-// the snapshot, which leave a gap that no log takes.
-func (s *Server) finishInstall() error {
-	list, err := s.snaps.List()
-	if err != nil || len(list) == 0 {
-		return err
-	}
-	first, errFirst := s.stores.log.FirstIndex()
-	last, errLast := s.stores.log.LastIndex()
-	if err := errors.Join(errFirst, errLast); err != nil || last == 0 || last >= list[0].Index {
-		return err
-	}
-	_, content, err := s.snaps.Open(list[0].ID)
-	if err != nil {
-		return fmt.Errorf("snapshot %s: %w", list[0].ID, err)
-	}
-	// No log is given up for a file that somebody has put there by mistake.
-	if err := errors.Join(checkSnapshotHead(content, s.identity.ClusterID), content.Close()); err != nil {
-		return err
-	}
-	s.logger.Info("the log is emptied: a snapshot was being installed", "log_ends", last, "snapshot", list[0].Index)
-	return s.stores.log.DeleteRange(first, last)
 }
 
 // snapshotHead begins every snapshot, so that one of another cluster is
