@@ -138,8 +138,12 @@ func (b *breaker) upTo(d time.Duration) time.Duration {
 	return time.Duration(b.random.Int64N(int64(d)))
 }
 
-// hold lets a fault of the network last.
-func (b *breaker) hold() { harness.Pause(b.longest/3 + b.upTo(b.longest*2/3)) }
+// hold lets a fault of the network last, and until it has cost a frame: two followers may have nothing
+// to say to each other for seconds.
+func (b *breaker) hold() {
+	harness.Pause(b.longest/3 + b.upTo(b.longest*2/3))
+	harness.Until(b.t, time.Minute, "a frame is lost", func() (bool, string) { return b.dropped() > 0, "none was" })
+}
 
 // victim is the leader, or any node.
 func (b *breaker) victim() *harness.Node {
@@ -193,9 +197,6 @@ func (b *breaker) halfOpen() {
 	n.Kill()
 	n.Start()
 	b.hold()
-	if b.count(); b.frames == 0 {
-		b.t.Error("no connection was left half open")
-	}
 }
 
 // between are both directions of every link between two sets of machines.
@@ -308,7 +309,7 @@ var droppedFrames = regexp.MustCompile(`counter packets (\d+)`)
 // lose has the bridge drop what matches on these ways, instead of what it dropped before.
 func (b *breaker) lose(what string, ways ...way) {
 	b.t.Helper()
-	b.count()
+	b.frames += b.dropped()
 	var script strings.Builder
 	script.WriteString("table bridge faults\ndelete table bridge faults\n")
 	if len(ways) > 0 {
@@ -324,15 +325,16 @@ func (b *breaker) lose(what string, ways ...way) {
 // heal ends what lose began.
 func (b *breaker) heal() { b.lose("") }
 
-// count adds what was dropped so far.
-func (b *breaker) count() {
+// dropped is how many frames were since lose was called.
+func (b *breaker) dropped() (frames int) {
 	for _, found := range droppedFrames.FindAllStringSubmatch(nft(b.t, "", "list", "ruleset"), -1) {
 		n, err := strconv.Atoi(found[1])
 		if err != nil {
 			b.t.Fatal(err)
 		}
-		b.frames += n
+		frames += n
 	}
+	return frames
 }
 
 func nft(t *testing.T, script string, args ...string) string {
