@@ -217,15 +217,23 @@ func (c *Client) send(ctx context.Context, address string, call *call, body []by
 		reader = bytes.NewReader(body)
 	}
 	call.reached.Store(false)
-	ctx, cancel := context.WithCancel(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { call.reached.Store(true) }}))
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	limit := attemptMax + call.wait
+	limit, connect := attemptMax+call.wait, attemptMax+call.wait
 	if call.hurry {
-		limit = attemptFirst + call.wait
+		limit, connect = attemptFirst+call.wait, connectFirst
 	}
-	patience := time.AfterFunc(limit, cancel)
-	resp, err := c.open(ctx, address, call, reader)
-	if !patience.Stop() && err != nil {
+	var silent atomic.Bool
+	patience, silence := time.AfterFunc(limit, cancel), time.AfterFunc(connect, func() { silent.Store(true); cancel() })
+	defer silence.Stop()
+	resp, err := c.open(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+		GotConn:           func(httptrace.GotConnInfo) { silence.Stop(); call.reached.Store(true) },
+		TLSHandshakeStart: func() { silence.Stop() },
+	}), address, call, reader)
+	if silent.Load() {
+		limit = connect
+	}
+	if (!patience.Stop() || silent.Load()) && err != nil {
 		return Answer{}, &failure{fmt.Errorf("did not answer within %v", limit), address}
 	}
 	if err != nil {

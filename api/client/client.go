@@ -34,10 +34,12 @@ const (
 	backoffMin      = 50 * time.Millisecond
 	backoffMax      = time.Second
 	dialTimeout     = 5 * time.Second
-	attemptFirst    = 3 * time.Second  // until one node's answer begins, the first time round; then the next is tried
-	attemptMax      = 10 * time.Second // the same from then on, and where only one address is known
-	onceWait        = 20 * time.Second // on top of these, for what happens once: what is shown with it is used up, or its answer cannot be had again
-	pingAfter       = 10 * time.Second // of silence on a connection
+	connectFirst    = 500 * time.Millisecond // until a node's machine takes the connection, the first time round: one without power says nothing
+	attemptFirst    = 3 * time.Second        // until one node's answer begins, the first time round; then the next is tried
+	attemptMax      = 10 * time.Second       // the same from then on, and where only one address is known
+	onceWait        = 20 * time.Second       // on top of these, for what happens once: what is shown with it is used up, or its answer cannot be had again
+	offWait         = 5 * time.Second        // on top of these, while a node listens whether one that is said to be off still renews
+	pingAfter       = 10 * time.Second       // of silence on a connection
 	pingTimeout     = 5 * time.Second
 	hopelessMax     = 10 * time.Second // while at every address nobody listens, or says that nobody leads
 	deleteTriesMax  = 3                // of a deletion of whatever revision is there

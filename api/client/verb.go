@@ -239,7 +239,7 @@ func (c *Client) Balance(ctx context.Context, args api.BalanceArgs, options ...O
 // elsewhere. epoch is the node's, as the operator saw it.
 func (c *Client) ConfirmOffNode(ctx context.Context, name string, epoch uint64, reason string, options ...Option) (*api.Node, error) {
 	return result[api.Node](ctx, c, &call{method: http.MethodPost, path: "/v1/nodes/" + url.PathEscape(name) + "/confirm-off",
-		in: map[string]any{"epoch": epoch, "reason": reason}}, options)
+		in: map[string]any{"epoch": epoch, "reason": reason}, wait: offWait}, options)
 }
 
 // RemoveNode ends a node's membership for good.
