@@ -91,8 +91,6 @@ func (s *Server) keepVoters(ctx context.Context) {
 	if s.cfg.VotersFile == "" {
 		return
 	}
-	ticker := time.NewTicker(votersEvery)
-	defer ticker.Stop()
 	for kept := []Peer(nil); ; {
 		if voters := s.otherVoters(s.raft.GetConfiguration().Configuration().Servers); !slices.Equal(voters, kept) {
 			if err := leaveVoters(s.cfg.VotersFile, voters); err != nil {
@@ -101,10 +99,8 @@ func (s *Server) keepVoters(ctx context.Context) {
 				kept = voters
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if !waitFor(ctx, votersEvery) {
 			return
-		case <-ticker.C:
 		}
 	}
 }
