@@ -217,24 +217,24 @@ func (c *Client) send(ctx context.Context, address string, call *call, body []by
 		reader = bytes.NewReader(body)
 	}
 	call.reached.Store(false)
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	giveUp := func(after time.Duration) *time.Timer {
+		return time.AfterFunc(after, func() { cancel(&failure{fmt.Errorf("did not answer within %v", after), address}) })
+	}
 	limit, connect := attemptMax+call.wait, attemptMax+call.wait
 	if call.hurry {
 		limit, connect = attemptFirst+call.wait, connectFirst
 	}
-	var silent atomic.Bool
-	patience, silence := time.AfterFunc(limit, cancel), time.AfterFunc(connect, func() { silent.Store(true); cancel() })
-	defer silence.Stop()
+	patience, silence := giveUp(limit), giveUp(connect)
 	resp, err := c.open(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 		GotConn:           func(httptrace.GotConnInfo) { silence.Stop(); call.reached.Store(true) },
 		TLSHandshakeStart: func() { silence.Stop() },
 	}), address, call, reader)
-	if silent.Load() {
-		limit = connect
-	}
-	if (!patience.Stop() || silent.Load()) && err != nil {
-		return Answer{}, &failure{fmt.Errorf("did not answer within %v", limit), address}
+	patience.Stop()
+	silence.Stop()
+	if givenUp, ok := errors.AsType[*failure](context.Cause(ctx)); ok && err != nil {
+		return Answer{}, givenUp
 	}
 	if err != nil {
 		return Answer{}, err
