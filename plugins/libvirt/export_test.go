@@ -69,6 +69,9 @@ func Usable(addresses ...string) []string {
 	return usable([]libvirt.DomainInterface{i})
 }
 
+// ForOneStream is what the library reads of a connection with a stream.
+var ForOneStream = forOneStream
+
 // ToPNG converts a picture of the daemon.
 func ToPNG(raw []byte) ([]byte, error) { return toPNG(raw) }
 

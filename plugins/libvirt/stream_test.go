@@ -1,12 +1,17 @@
 package libvirt_test
 
 import (
+	"bytes"
+	"encoding/binary"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/debvisor/debvisor/plugins/libvirt"
 )
 
 // withUnrulyDaemons runs a test with daemons that go on after the end of each stream, and send nothing,
@@ -59,6 +64,35 @@ func TestAPictureArrivesInWhateverOrderItsStreamComes(t *testing.T) {
 			if _, err := h.Screenshot(t.Context(), id); err != nil {
 				t.Fatalf("picture %d: %v", n, err)
 			}
+		}
+	})
+}
+
+// recorded is a connection over which so much has come.
+type recorded struct {
+	net.Conn
+	sent io.Reader
+}
+
+func (r recorded) Read(p []byte) (int, error) { return r.sent.Read(p) }
+
+// FuzzStreamsOfTheDaemon: whatever comes, the library gets whole packets, and no more than were sent.
+func FuzzStreamsOfTheDaemon(f *testing.F) {
+	head := xdrInts(0, 0, 0, procOpenConsole, 0, 1, 0)
+	reply, part := packet(head, packetReply, packetOK, nil), packet(head, packetStream, packetGoesOn, []byte("login: "))
+	f.Add(bytes.Join([][]byte{part, reply, part, packet(head, packetStream, packetOK, nil), part}, nil))
+	f.Add(append(reply, part[:packetHeadLen+1]...))
+	f.Add(xdrInts(1<<31, 0, 0, 0, 0, 0, 0))
+	f.Fuzz(func(t *testing.T, sent []byte) {
+		got, _ := io.ReadAll(libvirt.ForOneStream(recorded{sent: bytes.NewReader(sent)}))
+		if len(got) > len(sent) {
+			t.Fatalf("got %d bytes of %d", len(got), len(sent))
+		}
+		for len(got) > 0 {
+			if len(got) < packetHeadLen || int(binary.BigEndian.Uint32(got)) > len(got) || binary.BigEndian.Uint32(got) < packetHeadLen {
+				t.Fatalf("got %x, which is no whole packet", got)
+			}
+			got = got[binary.BigEndian.Uint32(got):]
 		}
 	})
 }
