@@ -354,6 +354,7 @@ func (s *Server) openRaft(storesAreOpen func()) error {
 		}
 		return damaged(s.dir, fmt.Errorf("start raft: %w", err))
 	}
+	s.trans.absent.raft.Store(s.raft)
 	s.trans.yield(last - min(last, s.raft.AppliedIndex()))
 	s.trans.inbound.judge(s.mayLead, s.declineSnapshot)
 	return nil

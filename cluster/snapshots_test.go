@@ -61,12 +61,18 @@ func TestHalfASnapshotIsRemovedAtTheNextStart(t *testing.T) {
 	refusesToStart(t, n, "a damaged snapshot")
 }
 
-// TestALateSnapshotTakesNoEntryAway: the leader has given it up and sent it again, and the node has
-// acknowledged entries since.
-func TestALateSnapshotTakesNoEntryAway(t *testing.T) {
-	t.Parallel()
+// lateSnapshot is one of the leader's that is on its way to a follower, which has got entries since.
+type lateSnapshot struct {
+	*testCluster
+	from, to *node
+	meta     *raft.SnapshotMeta
+	content  []byte
+}
+
+func sendLate(t *testing.T) lateSnapshot {
+	t.Helper()
 	c := start(t, 3, func(_ string, cfg *cluster.Config) { cfg.Timing, cfg.TrailingEntries = calmTiming(), 1 })
-	leader, n := c.waitLeader(), c.follower()
+	leader := c.waitLeader()
 	c.must(leader, tenant("before"))
 	taken := leader.Raft().Snapshot()
 	if err := taken.Error(); err != nil {
@@ -84,23 +90,67 @@ func TestALateSnapshotTakesNoEntryAway(t *testing.T) {
 		c.must(leader, tenant(fmt.Sprint("after", i)))
 	}
 	c.converged(c.nodes...)
+	return lateSnapshot{c, leader, c.follower(), meta, raw}
+}
+
+// arrives offers the snapshot, and reports whether the follower has emptied its log for it.
+func (s lateSnapshot) arrives(t *testing.T) (installed bool) {
+	t.Helper()
+	had, _ := s.to.Log().LastIndex()
+	var answer raft.InstallSnapshotResponse
+	err := raftFrom(t, s.from, s.to).InstallSnapshot(raft.ServerID(s.to.Self().ID), raft.ServerAddress(s.to.Self().Address), &raft.InstallSnapshotRequest{
+		RPCHeader:       raft.RPCHeader{ProtocolVersion: 3, ID: []byte(s.from.Self().ID), Addr: []byte(s.from.Self().Address)},
+		SnapshotVersion: s.meta.Version, Term: s.to.Stats().Term, LastLogIndex: s.meta.Index, LastLogTerm: s.meta.Term, Size: s.meta.Size,
+		Configuration: raft.EncodeConfiguration(s.meta.Configuration), ConfigurationIndex: s.meta.ConfigurationIndex,
+	}, &answer, bytes.NewReader(s.content))
+	if err != nil || !answer.Success {
+		t.Fatalf("the answer is %+v, %v", answer, err)
+	}
+	has, _ := s.to.Log().LastIndex()
+	return has < had
+}
+
+// TestALateSnapshotTakesNoEntryAway: the leader has given it up and sent it again, and the node has
+// acknowledged entries since.
+func TestALateSnapshotTakesNoEntryAway(t *testing.T) {
+	t.Parallel()
+	s := sendLate(t)
 	for _, when := range []string{"its log has the snapshot's last entry", "its log begins later"} {
-		had, _ := n.Log().LastIndex()
-		var answer raft.InstallSnapshotResponse
-		err := raftFrom(t, leader, n).InstallSnapshot(raft.ServerID(n.Self().ID), raft.ServerAddress(n.Self().Address), &raft.InstallSnapshotRequest{
-			RPCHeader:       raft.RPCHeader{ProtocolVersion: 3, ID: []byte(leader.Self().ID), Addr: []byte(leader.Self().Address)},
-			SnapshotVersion: meta.Version, Term: n.Stats().Term, LastLogIndex: meta.Index, LastLogTerm: meta.Term, Size: meta.Size,
-			Configuration: raft.EncodeConfiguration(meta.Configuration), ConfigurationIndex: meta.ConfigurationIndex,
-		}, &answer, bytes.NewReader(raw))
-		if has, _ := n.Log().LastIndex(); err != nil || !answer.Success || has < had {
-			t.Fatalf("%s: the log ended at %d and ends at %d; the answer is %+v, %v", when, had, has, answer, err)
+		if s.arrives(t) {
+			t.Fatalf("%s, and was emptied", when)
 		}
-		if err := n.Snapshot(t.Context()); err != nil {
+		if err := s.to.Snapshot(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 	}
-	c.must(leader, tenant("last"))
-	c.converged(c.nodes...)
+	s.must(s.from, tenant("last"))
+	s.converged(s.nodes...)
+}
+
+// TestALeaderThatInsistsOnAnOlderSnapshotHasItsWay: it has found nothing in the follower's log to go on
+// from, and would offer the same for ever.
+func TestALeaderThatInsistsOnAnOlderSnapshotHasItsWay(t *testing.T) {
+	t.Parallel()
+	s := sendLate(t)
+	if err := s.to.Snapshot(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	s.from.kill() // nothing else comes from it
+	for _, n := range s.nodes {
+		if n != s.from && n != s.to {
+			n.kill()
+		}
+	}
+	for offer := 1; offer <= 4; offer++ {
+		if installed := s.arrives(t); installed != (offer == 4) {
+			t.Fatalf("offer %d: installed is %v", offer, installed)
+		}
+	}
+	for _, n := range s.nodes {
+		n.restart()
+	}
+	s.must(s.waitLeader(), tenant("last"))
+	s.converged(s.nodes...)
 }
 
 // TestANodeThatDiedOverAnInstallGoesOn: the snapshot is on its disk before the old log is gone, and

@@ -209,6 +209,7 @@ type transport struct {
 	inbound *inbound
 	whereTo func(id raft.ServerID, listed raft.ServerAddress) raft.ServerAddress
 	stands  atomic.Pointer[time.Time] // for election, from then on; see yield
+	absent  absentees
 }
 
 const (
@@ -228,7 +229,12 @@ func (t *transport) yield(unapplied uint64) {
 
 // AppendEntries implements raft.Transport.
 func (t *transport) AppendEntries(id raft.ServerID, listed raft.ServerAddress, in *raft.AppendEntriesRequest, out *raft.AppendEntriesResponse) error {
-	return t.NetworkTransport.AppendEntries(id, t.whereTo(id, listed), in, out)
+	err := t.NetworkTransport.AppendEntries(id, t.whereTo(id, listed), in, out)
+	if isHeartbeat(in) {
+		t.absent.note(id, err)
+		return err
+	}
+	return t.absent.withhold(id, in.Term, err)
 }
 
 // RequestVote implements raft.Transport.
@@ -260,7 +266,7 @@ func pastDead(ask func() error) error {
 
 // InstallSnapshot implements raft.Transport.
 func (t *transport) InstallSnapshot(id raft.ServerID, listed raft.ServerAddress, in *raft.InstallSnapshotRequest, out *raft.InstallSnapshotResponse, data io.Reader) error {
-	return t.NetworkTransport.InstallSnapshot(id, t.whereTo(id, listed), in, out, data)
+	return t.absent.withhold(id, in.Term, t.NetworkTransport.InstallSnapshot(id, t.whereTo(id, listed), in, out, data))
 }
 
 // TimeoutNow implements raft.Transport.

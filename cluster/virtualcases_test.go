@@ -247,6 +247,22 @@ func TestVirtualRow06AnInterruptedTransferStopsNobodyForLong(t *testing.T) {
 	})
 }
 
+// Row 24: Raft pauses the longer the more often a follower has not answered, up to ten
+// seconds. One that is back has what it missed at once, however long it was away.
+func TestVirtualRow24ANodeThatIsBackCatchesUpAtOnce(t *testing.T) {
+	t.Parallel()
+	inBubble(t, 3, 1, nil, func(v *virtual) {
+		_, others := v.leadFirst()
+		for i := range 4 { // at different moments of such a pause
+			v.crash(others[0])
+			v.writesWithin(time.Minute, fmt.Sprint("missed", i))
+			<-time.After(time.Minute + time.Duration(i)*3*time.Second)
+			v.boot(others[0])
+			v.followsWithin(time.Second, others[0])
+		}
+	})
+}
+
 // writesWithin demands that a write gets through, while nodes that end themselves
 // are started again.
 func (v *virtual) writesWithin(limit time.Duration, name string) {

@@ -43,6 +43,10 @@ func TestWhatHappensOnceIsAskedForOnce(t *testing.T) {
 			_, err := c.CreateJoinToken(t.Context(), false)
 			return err
 		},
+		"confirm that a host is off": func(t *testing.T, c *client.Client) error {
+			_, err := c.ConfirmOffNode(t.Context(), "node3", 1, "")
+			return err
+		},
 		"certificate": func(t *testing.T, c *client.Client) error {
 			_, err := c.CreateCertificate(t.Context(), "ada", client.CertificateRequest{})
 			return err

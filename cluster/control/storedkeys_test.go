@@ -114,9 +114,9 @@ func (o *outside) Put(_ context.Context, key string, version uint64) (uint64, er
 	return next, err
 }
 
-// propose dies with entries about keys as well.
+// propose dies with entries about keys as well. To ask for a new one is no step of a leader.
 func (o *outside) propose(e fsm.Entry) (lose bool, err error) {
-	if !strings.HasPrefix(e.Op, "api_key.") {
+	if !strings.HasPrefix(e.Op, "api_key.") || e.Op == fsm.RenewKey.Op() {
 		return false, nil
 	}
 	done := false
@@ -197,9 +197,7 @@ func dieAt(t *testing.T, step int, how string, late int) {
 	o.mu.Lock()
 	o.step, o.how = step, how
 	o.mu.Unlock()
-	c.setIntercept(nil)
 	c.do(fsm.RenewKey.Entry(fsm.KeyRenew{Name: "ci", Overlap: int64(api.KeyOverlap)}))
-	c.setIntercept(o.propose)
 	pass(2 * time.Minute)
 	stop()
 	o.mu.Lock()

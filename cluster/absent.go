@@ -1,0 +1,56 @@
+package cluster
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// absentPoll is how often a leader looks whether it has heard from an absent follower again.
+const absentPoll = 50 * time.Millisecond
+
+// absentees are the followers that have not answered their last heartbeat.
+//
+// Raft doubles its pause after every failure to send entries, up to ten seconds, and heartbeats that
+// are answered again do not end it. A node that is back would wait so long for what it missed: it could
+// answer no read, and no write would commit that needs its vote. So the failure is kept from Raft until
+// the follower is back, and counts once. Heartbeats fail at once, as ever: the leader's lease and what
+// it says of its followers rest on them.
+type absentees struct {
+	raft atomic.Pointer[raft.Raft] // nil until it has started
+	ids  sync.Map                  // of raft.ServerID
+}
+
+// isHeartbeat tells Raft's heartbeats from its other appends, which say where in the log they belong.
+func isHeartbeat(in *raft.AppendEntriesRequest) bool {
+	return in.PrevLogEntry == 0 && in.LeaderCommitIndex == 0 && len(in.Entries) == 0
+}
+
+// note takes the outcome of a heartbeat.
+func (a *absentees) note(id raft.ServerID, failure error) {
+	if failure != nil {
+		a.ids.Store(id, struct{}{})
+	} else {
+		a.ids.Delete(id)
+	}
+}
+
+// withhold returns a failure to send to a follower in a term, but blocks for as long as that one is
+// absent and a member, and this node leads in the term.
+func (a *absentees) withhold(id raft.ServerID, term uint64, failure error) error {
+	for failure != nil && a.awaited(id, term) {
+		time.Sleep(absentPoll)
+	}
+	return failure
+}
+
+func (a *absentees) awaited(id raft.ServerID, term uint64) bool {
+	r := a.raft.Load()
+	if _, absent := a.ids.Load(id); !absent || r == nil || r.State() != raft.Leader || r.CurrentTerm() != term {
+		return false
+	}
+	return slices.ContainsFunc(r.GetConfiguration().Configuration().Servers, func(m raft.Server) bool { return m.ID == id })
+}
