@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -21,12 +22,7 @@ const absentPoll = 50 * time.Millisecond
 // it says of its followers rest on them.
 type absentees struct {
 	raft atomic.Pointer[raft.Raft] // nil until it has started
-	ids  sync.Map                  // of raft.ServerID
-}
-
-// isHeartbeat tells Raft's heartbeats from its other appends, which say where in the log they belong.
-func isHeartbeat(in *raft.AppendEntriesRequest) bool {
-	return in.PrevLogEntry == 0 && in.LeaderCommitIndex == 0 && len(in.Entries) == 0
+	ids  sync.Map                  // of raft.ServerID; a member that is removed while absent stays until the process ends
 }
 
 // note takes the outcome of a heartbeat.
@@ -41,10 +37,14 @@ func (a *absentees) note(id raft.ServerID, failure error) {
 // withhold returns a failure to send to a follower in a term, but blocks for as long as that one is
 // absent and a member, and this node leads in the term.
 func (a *absentees) withhold(id raft.ServerID, term uint64, failure error) error {
-	for failure != nil && a.awaited(id, term) {
+	if failure == nil || !a.awaited(id, term) {
+		return failure
+	}
+	since := time.Now()
+	for a.awaited(id, term) {
 		time.Sleep(absentPoll)
 	}
-	return failure
+	return fmt.Errorf("%v ago, when it went away: %w", time.Since(since).Round(time.Millisecond), failure)
 }
 
 func (a *absentees) awaited(id raft.ServerID, term uint64) bool {
@@ -53,4 +53,9 @@ func (a *absentees) awaited(id raft.ServerID, term uint64) bool {
 		return false
 	}
 	return slices.ContainsFunc(r.GetConfiguration().Configuration().Servers, func(m raft.Server) bool { return m.ID == id })
+}
+
+// isHeartbeat tells Raft's heartbeats from its other appends, which say where in the log they belong.
+func isHeartbeat(in *raft.AppendEntriesRequest) bool {
+	return in.PrevLogEntry == 0 && in.LeaderCommitIndex == 0 && len(in.Entries) == 0
 }

@@ -65,7 +65,7 @@ func (s *Server) tellAll(commit, term uint64, busy map[string]*atomic.Bool) {
 			s.wait.Go(func() {
 				defer flag.Store(false)
 				var answer raft.AppendEntriesResponse
-				_ = s.trans.AppendEntries(m.ID, m.Address, request, &answer) // Raft's own polling tells again
+				_ = s.trans.send(m.ID, m.Address, request, &answer) // Raft's own polling tells again
 			})
 		}
 	}

@@ -227,14 +227,19 @@ func (t *transport) yield(unapplied uint64) {
 	t.stands.Store(&from)
 }
 
-// AppendEntries implements raft.Transport.
+// AppendEntries implements raft.Transport. But for heartbeats, it blocks while the follower is absent.
 func (t *transport) AppendEntries(id raft.ServerID, listed raft.ServerAddress, in *raft.AppendEntriesRequest, out *raft.AppendEntriesResponse) error {
-	err := t.NetworkTransport.AppendEntries(id, t.whereTo(id, listed), in, out)
+	err := t.send(id, listed, in, out)
 	if isHeartbeat(in) {
 		t.absent.note(id, err)
 		return err
 	}
 	return t.absent.withhold(id, in.Term, err)
+}
+
+// send is one try, of at most raftTimeout once it is connected.
+func (t *transport) send(id raft.ServerID, listed raft.ServerAddress, in *raft.AppendEntriesRequest, out *raft.AppendEntriesResponse) error {
+	return t.NetworkTransport.AppendEntries(id, t.whereTo(id, listed), in, out)
 }
 
 // RequestVote implements raft.Transport.
@@ -264,7 +269,7 @@ func pastDead(ask func() error) error {
 	return err
 }
 
-// InstallSnapshot implements raft.Transport.
+// InstallSnapshot implements raft.Transport. It blocks while the follower is absent, with the snapshot open.
 func (t *transport) InstallSnapshot(id raft.ServerID, listed raft.ServerAddress, in *raft.InstallSnapshotRequest, out *raft.InstallSnapshotResponse, data io.Reader) error {
 	return t.absent.withhold(id, in.Term, t.NetworkTransport.InstallSnapshot(id, t.whereTo(id, listed), in, out, data))
 }

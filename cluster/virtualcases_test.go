@@ -263,6 +263,43 @@ func TestVirtualRow24ANodeThatIsBackCatchesUpAtOnce(t *testing.T) {
 	})
 }
 
+// Row 24: nothing waits for a follower that is away once it is no member, or its leader no leader.
+func TestVirtualRow24NobodyWaitsForANodeInVain(t *testing.T) {
+	t.Parallel()
+	for name, end := range map[string]func(v *virtual, leader, away, other *node){
+		"it is removed": func(v *virtual, leader, away, _ *node) {
+			if err := leader.Raft().RemoveServer(raft.ServerID(away.Self().ID), 0, 0).Error(); err != nil {
+				v.t.Error(err)
+			}
+		},
+		"its leader is left alone": func(v *virtual, _, _, other *node) { v.crash(other) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			inBubble(t, 3, 1, nil, func(v *virtual) {
+				leader, others := v.leadFirst()
+				away := others[0].Self()
+				v.crash(others[0])
+				<-time.After(time.Minute)
+				ended := make(chan error, 1)
+				go func() {
+					in := raft.AppendEntriesRequest{Term: leader.Stats().Term, PrevLogEntry: 1}
+					ended <- leader.Transport().AppendEntries(raft.ServerID(away.ID), raft.ServerAddress(away.Address), &in, &raft.AppendEntriesResponse{})
+				}()
+				<-time.After(time.Minute)
+				if len(ended) > 0 {
+					t.Error("Raft hears of the failure while the follower is away")
+				}
+				end(v, leader, others[0], others[1])
+				<-time.After(5 * time.Second)
+				if len(ended) == 0 {
+					t.Error("the follower is still waited for")
+				}
+			})
+		})
+	}
+}
+
 // writesWithin demands that a write gets through, while nodes that end themselves
 // are started again.
 func (v *virtual) writesWithin(limit time.Duration, name string) {
