@@ -138,7 +138,7 @@ func (g *counting) foundByARP(t *testing.T) {
 	}
 	ip("add")
 	defer ip("delete")
-	g.say("kill -9 $(cat /run/qemu-ga.pid);ip addr add " + guest + "/24 dev eth0;ping -c 1 " + node)
+	g.expect("kill -9 $(cat /run/qemu-ga.pid);ip addr add "+guest+"/24 dev eth0;until ping -c 1 "+node+";do :;done", "1 packets received")
 	g.Must("vm", "create", "news", "--memory", "32MiB", "--node", g.vm.Owner) // which has the node look at its guests
 	harness.Until(t, time.Minute, "its address is shown", func() (bool, string) {
 		r := g.Run("vm", "show", "web")
@@ -166,10 +166,11 @@ func (g *counting) arrived(t *testing.T, to string) {
 	g.counts(t)
 }
 
-// say types a line on the guest's console.
+// say types a line on the guest's console, and waits until the guest has all of it: what it has not
+// read when the console is closed is lost. A prompt would not tell, as it may be of the line before.
 func (g *counting) say(line string) {
 	g.t.Helper()
-	g.expect(line, "# ")
+	g.expect("echo LINE''-READ;"+line, "LINE-READ")
 }
 
 // expect types a line on the guest's console and waits for an answer.
