@@ -13,7 +13,7 @@ import (
 // absentPoll is how often a leader looks whether it has heard from an absent follower again.
 const absentPoll = 50 * time.Millisecond
 
-// absentees are the followers that have not answered their last heartbeat.
+// absentees are the followers that have answered nothing since a heartbeat failed.
 //
 // Raft doubles its pause after every failure to send entries, up to ten seconds, and heartbeats that
 // are answered again do not end it. A node that is back would wait so long for what it missed: it could
@@ -21,16 +21,17 @@ const absentPoll = 50 * time.Millisecond
 // the follower is back, and counts once. Heartbeats fail at once, as ever: the leader's lease and what
 // it says of its followers rest on them.
 type absentees struct {
+	back func(id string)           // hears of each that answers again; set before Raft starts
 	raft atomic.Pointer[raft.Raft] // nil until it has started
 	ids  sync.Map                  // of raft.ServerID; a member that is removed while absent stays until the process ends
 }
 
-// note takes the outcome of a heartbeat.
+// note takes any answer of a follower, or the failure of a heartbeat.
 func (a *absentees) note(id raft.ServerID, failure error) {
 	if failure != nil {
 		a.ids.Store(id, struct{}{})
-	} else {
-		a.ids.Delete(id)
+	} else if _, was := a.ids.LoadAndDelete(id); was {
+		a.back(string(id))
 	}
 }
 

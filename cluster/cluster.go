@@ -343,6 +343,7 @@ func (s *Server) openRaft(storesAreOpen func()) error {
 	}
 	out := &streams{dialer: s.dialer, self: s.self, done: make(chan struct{})}
 	s.trans = newTransport(s.mux.listen(ProtocolRaft), out, s.whereTo, logger)
+	s.trans.absent.back = s.peers.renew
 	config := s.raftConfig(logger)
 	if err := s.bootstrap(config); err != nil {
 		return err

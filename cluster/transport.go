@@ -230,7 +230,7 @@ func (t *transport) yield(unapplied uint64) {
 // AppendEntries implements raft.Transport. But for heartbeats, it blocks while the follower is absent.
 func (t *transport) AppendEntries(id raft.ServerID, listed raft.ServerAddress, in *raft.AppendEntriesRequest, out *raft.AppendEntriesResponse) error {
 	err := t.send(id, listed, in, out)
-	if isHeartbeat(in) {
+	if err == nil || isHeartbeat(in) {
 		t.absent.note(id, err)
 		return err
 	}
@@ -307,6 +307,7 @@ type clients struct {
 
 	mu     sync.Mutex // guards what follows
 	byID   map[string]*grpc.ClientConn
+	former map[string]*grpc.ClientConn // what renew has replaced, for the calls that are still on it
 	closed bool
 }
 
@@ -331,11 +332,32 @@ func (c *clients) to(id string) (*rpc.NodeClient, error) {
 	return rpc.NewNodeClient(conn), nil
 }
 
+// renew has calls to a node take a new connection from now on. That of a host which was without power
+// is silent until TCP repeats itself or a ping fails, which may be seconds after the host is back.
+func (c *clients) renew(id string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	conn := c.byID[id]
+	if conn == nil {
+		return
+	}
+	if older := c.former[id]; older != nil {
+		_ = older.Close()
+	}
+	if c.former == nil {
+		c.former = map[string]*grpc.ClientConn{}
+	}
+	c.former[id] = conn
+	delete(c.byID, id)
+}
+
 // dropAll closes every connection. The caller holds mu.
 func (c *clients) dropAll() {
-	for id, conn := range c.byID {
-		_ = conn.Close()
-		delete(c.byID, id)
+	for _, conns := range []map[string]*grpc.ClientConn{c.byID, c.former} {
+		for _, conn := range conns {
+			_ = conn.Close()
+		}
+		clear(conns)
 	}
 }
 

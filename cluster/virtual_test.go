@@ -6,9 +6,11 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
 	"math/rand/v2"
 	"net"
 	"os"
+	"slices"
 	"sync"
 	"time"
 )
@@ -126,6 +128,19 @@ func (n *virtualNet) set(from, to string, cut bool) {
 	n.changed = make(chan struct{})
 }
 
+// forget lets the connections of a host carry nothing any more, and tells nobody, as after a
+// loss of power. New ones work.
+func (n *virtualNet) forget(host string) {
+	n.mu.Lock()
+	conns := slices.Collect(maps.Keys(n.conns))
+	n.mu.Unlock()
+	for _, c := range conns {
+		c.out.mu.Lock()
+		c.out.lost = c.out.lost || c.local == host || c.remote == host
+		c.out.mu.Unlock()
+	}
+}
+
 // reset ends the connections of a host, as its kernel does when a process ends.
 func (n *virtualNet) reset(host string) {
 	n.mu.Lock()
@@ -160,6 +175,7 @@ type flow struct {
 	mu      sync.Mutex // guards what follows
 	packets []packet
 	closed  bool
+	lost    bool          // is whatever is written
 	changed chan struct{} // closed and replaced at each change
 }
 
@@ -191,6 +207,9 @@ func (f *flow) write(b []byte) (int, error) {
 	defer f.mu.Unlock()
 	if f.closed {
 		return 0, io.ErrClosedPipe
+	}
+	if f.lost {
+		return len(b), nil
 	}
 	at := time.Now().Add(late)
 	if k := len(f.packets); k > 0 && f.packets[k-1].arrive.After(at) {

@@ -263,6 +263,25 @@ func TestVirtualRow24ANodeThatIsBackCatchesUpAtOnce(t *testing.T) {
 	})
 }
 
+// Row 24: what a leader asked a follower while that was away may keep their connection silent for
+// long. Once the follower answers heartbeats again, it confirms reads as well.
+func TestVirtualRow24ANodeThatIsBackConfirmsReadsAtOnce(t *testing.T) {
+	t.Parallel()
+	inBubble(t, 3, 1, nil, func(v *virtual) {
+		leader, others := v.leadFirst()
+		<-time.After(time.Minute) // it has asked everybody something
+		v.net.forget(others[0].cfg.Advertise)
+		<-time.After(11 * time.Second) // Raft has given up all its connections, and no ping has failed yet
+		v.crash(others[1])
+		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+		defer cancel()
+		if _, err := leader.ReadIndex(ctx); err != nil {
+			t.Error(err)
+		}
+		v.boot(others[1])
+	})
+}
+
 // Row 24: nothing waits for a follower that is away once it is no member, or its leader no leader.
 func TestVirtualRow24NobodyWaitsForANodeInVain(t *testing.T) {
 	t.Parallel()
