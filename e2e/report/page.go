@@ -39,9 +39,12 @@ type proven struct {
 // spoken is a line that a test logged: "    file_test.go:12: text".
 var spoken = regexp.MustCompile(`^\s+\w+_test\.go:\d+: (.*\S)\s*$`)
 
-// hear keeps a line that a test logged. One that only leads to further lines says nothing.
+// ofANode is a line of a node's log, which tests pass on for the day when they fail.
+var ofANode = regexp.MustCompile(`^\d{4}-\d\d-\d\dT\S+ \[[A-Z]+\] `)
+
+// hear keeps a line that a test logged. One that only leads to further lines says nothing, nor does a node's log.
 func (t *test) hear(line string) {
-	if m := spoken.FindStringSubmatch(line); m != nil && !strings.HasSuffix(m[1], ":") {
+	if m := spoken.FindStringSubmatch(line); m != nil && !strings.HasSuffix(m[1], ":") && !ofANode.MatchString(m[1]) {
 		t.said = append(t.said, m[1])
 	}
 }

@@ -204,7 +204,7 @@ func TestAPageKeepsWhatTestsFound(t *testing.T) {
 		"planted/planted_test.go": testFile(`
 func TestTime(t *testing.T) { t.Log("it took 11 s") }
 func TestBoard(t *testing.T) { t.Skip("requires a management board") }
-func TestQuiet(t *testing.T) {}
+func TestQuiet(t *testing.T) { t.Log("2026-12-25T22:35:07.313Z [INFO]  node1: this node leads") }
 func TestSeeds(t *testing.T) {
 	t.Run("seed_1", func(t *testing.T) {})
 	t.Run("seed_2", func(t *testing.T) { t.Log("a part speaks") })
