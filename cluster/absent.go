@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"fmt"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,20 +17,22 @@ const absentPoll = 50 * time.Millisecond
 // Raft doubles its pause after every failure to send entries, up to ten seconds, and heartbeats that
 // are answered again do not end it. A node that is back would wait so long for what it missed: it could
 // answer no read, and no write would commit that needs its vote. So the failure is kept from Raft until
-// the follower is back, and counts once. Heartbeats fail at once, as ever: the leader's lease and what
-// it says of its followers rest on them.
+// the follower is back, and counts once. Heartbeats fail at once, as ever: they find out when it is.
 type absentees struct {
-	back func(id string)           // hears of each that answers again; set before Raft starts
-	raft atomic.Pointer[raft.Raft] // nil until it has started
-	ids  sync.Map                  // of raft.ServerID; a member that is removed while absent stays until the process ends
+	server atomic.Pointer[Server] // nil until its Raft has started
+	ids    sync.Map               // of raft.ServerID; a member that is removed while absent stays until the process ends
 }
 
 // note takes any answer of a follower, or the failure of a heartbeat.
 func (a *absentees) note(id raft.ServerID, failure error) {
+	s := a.server.Load()
+	if s == nil {
+		return
+	}
 	if failure != nil {
 		a.ids.Store(id, struct{}{})
 	} else if _, was := a.ids.LoadAndDelete(id); was {
-		a.back(string(id))
+		s.peers.renew(string(id))
 	}
 }
 
@@ -49,11 +50,12 @@ func (a *absentees) withhold(id raft.ServerID, term uint64, failure error) error
 }
 
 func (a *absentees) awaited(id raft.ServerID, term uint64) bool {
-	r := a.raft.Load()
-	if _, absent := a.ids.Load(id); !absent || r == nil || r.State() != raft.Leader || r.CurrentTerm() != term {
+	if _, absent := a.ids.Load(id); !absent {
 		return false
 	}
-	return slices.ContainsFunc(r.GetConfiguration().Configuration().Servers, func(m raft.Server) bool { return m.ID == id })
+	s := a.server.Load() // nobody is absent without one
+	_, member := s.votes(string(id))
+	return member && s.leadsIn(term)
 }
 
 // isHeartbeat tells Raft's heartbeats from its other appends, which say where in the log they belong.

@@ -343,7 +343,6 @@ func (s *Server) openRaft(storesAreOpen func()) error {
 	}
 	out := &streams{dialer: s.dialer, self: s.self, done: make(chan struct{})}
 	s.trans = newTransport(s.mux.listen(ProtocolRaft), out, s.whereTo, logger)
-	s.trans.absent.back = s.peers.renew
 	config := s.raftConfig(logger)
 	if err := s.bootstrap(config); err != nil {
 		return err
@@ -355,7 +354,7 @@ func (s *Server) openRaft(storesAreOpen func()) error {
 		}
 		return damaged(s.dir, fmt.Errorf("start raft: %w", err))
 	}
-	s.trans.absent.raft.Store(s.raft)
+	s.trans.absent.server.Store(s)
 	s.trans.yield(last - min(last, s.raft.AppliedIndex()))
 	s.trans.inbound.judge(s.mayLead, s.declineSnapshot)
 	return nil
