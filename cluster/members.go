@@ -18,6 +18,12 @@ const (
 	memberTimeout = 10 * time.Second // one change of the membership
 	peersPoll     = 2 * time.Second  // how often the leader asks the others how they are
 	peersAnswer   = time.Second
+
+	// A new leader with fewer than formedVoters voters polls every formingPoll for formingTime,
+	// so that nodes which join a new cluster can be promoted without delay.
+	formedVoters = 3
+	formingPoll  = 50 * time.Millisecond
+	formingTime  = 5 * time.Second
 )
 
 // Membership is one member of the Raft configuration.
@@ -227,17 +233,25 @@ func (s *Server) watchPeers(ctx context.Context) {
 	s.health.mu.Lock()
 	s.health.byID = map[string]PeerHealth{}
 	s.health.mu.Unlock()
-	for {
+	for began := time.Now(); ; {
 		var asks sync.WaitGroup
 		for _, p := range s.others() {
 			asks.Go(func() { s.askPeer(ctx, p) })
 		}
 		asks.Wait()
 		s.yieldUnhealthy()
-		if !waitFor(ctx, peersPoll) {
+		if !waitFor(ctx, s.peersPause(time.Since(began))) {
 			return
 		}
 	}
+}
+
+// peersPause is the time between two polls of a leader that has led for the given time.
+func (s *Server) peersPause(led time.Duration) time.Duration {
+	if led < formingTime && len(s.voters()) < formedVoters {
+		return formingPoll
+	}
+	return peersPoll
 }
 
 func (s *Server) askPeer(ctx context.Context, p Peer) {

@@ -3,6 +3,7 @@ package control
 import (
 	"cmp"
 	"context"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -36,6 +37,10 @@ const (
 	membershipPause   = time.Second
 	membershipTimeout = 10 * time.Second // of one change
 	unheardAfter      = time.Second      // of silence beyond contactMax: a new leader has yet to hear the others
+
+	// A new leader with fewer than votersSafe voters runs the loop every formingPause for formingTime.
+	formingPause = 50 * time.Millisecond
+	formingTime  = 5 * time.Second
 )
 
 // health is since when a member has been as it is.
@@ -51,18 +56,23 @@ type aside struct {
 
 // membership is the memory of the loop.
 type membership struct {
-	c     *Control
-	known map[string]health // by server ID
-	aside map[string]aside  // the same
+	c      *Control
+	known  map[string]health // by server ID
+	aside  map[string]aside  // the same
+	voters int               // before the last step
 }
 
 func (c *Control) runMembership(ctx context.Context) error {
 	m := &membership{c: c, known: map[string]health{}, aside: map[string]aside{}}
-	for {
+	for began := c.clock.Elapsed(); ; {
 		if err := m.step(ctx); err != nil && ctx.Err() == nil {
 			c.log.Warn("membership unchanged", "error", err)
 		}
-		if !wait(ctx, membershipPause, nil) {
+		pause := membershipPause
+		if m.voters < votersSafe && c.clock.Elapsed()-began < formingTime {
+			pause = formingPause
+		}
+		if !wait(ctx, pause, nil) {
 			return nil
 		}
 	}
@@ -77,6 +87,7 @@ func (m *membership) step(ctx context.Context) error {
 	}
 	view := m.c.cluster.State().Read()
 	members := m.members(view, servers)
+	m.voters = countVoters(members)
 	chosen := Voters(members, fsm.Settings(view).Voters)
 	next := NextStep(members, chosen)
 	if err := m.tellVoters(ctx, view, members, next); err != nil {
@@ -134,7 +145,7 @@ func (m *membership) members(view *fsm.View, servers []Server) []Member {
 	for n := range fsm.Nodes.All(view) {
 		at[n.ID] = len(members)
 		members = append(members, Member{ID: n.ID, Zone: n.Zone, Row: true, Live: n.Lease == api.NodeLive, Witness: n.Witness,
-			Joined: n.Created})
+			Joined: n.Created, Local: isLoopback(n.Address)})
 	}
 	for _, s := range servers {
 		i, ok := at[s.ID]
@@ -165,6 +176,11 @@ func (m *membership) members(view *fsm.View, servers []Server) []Member {
 	m.known = known
 	slices.SortFunc(members, func(a, b Member) int { return cmp.Or(cmp.Compare(a.Joined, b.Joined), cmp.Compare(a.ID, b.ID)) })
 	return members
+}
+
+func isLoopback(address string) bool {
+	parsed, err := netip.ParseAddrPort(address)
+	return err == nil && parsed.Addr().IsLoopback()
 }
 
 // carryOut makes one change.

@@ -37,6 +37,7 @@ type Member struct {
 	Leader  bool // it is this leader
 	Live    bool // its lease holds
 	Witness bool
+	Local   bool          // its address is a loopback address, as under debvisor dev
 	Healthy bool          // in contact and caught up
 	For     time.Duration // it has been healthy, or not, for so long
 	Joined  uint64        // log index of its row; breaks ties
@@ -73,7 +74,7 @@ type Step struct {
 func Voters(members []Member, wanted int) map[string]bool {
 	var ready, dead, staying []Member
 	prospects := 0
-	settled := settleTime(members)
+	voters := countVoters(members)
 	for _, m := range members {
 		switch {
 		case !m.Row || !m.Server:
@@ -81,7 +82,7 @@ func Voters(members []Member, wanted int) map[string]bool {
 			ready, staying = append(ready, m), append(staying, m)
 		case m.Voter:
 			dead = append(dead, m)
-		case m.Healthy && m.For >= settled && !m.Aside:
+		case m.Healthy && m.For >= m.settleTime(voters) && !m.Aside:
 			ready = append(ready, m)
 		case !m.dead():
 			prospects++
@@ -96,18 +97,25 @@ func Voters(members []Member, wanted int) map[string]bool {
 	return c.ids
 }
 
-// settleTime is how long a member must have been healthy before it may vote.
-func settleTime(members []Member) time.Duration {
-	voters := 0
+// settleTime is how long a member must have been healthy before it may vote, given the number of
+// voters. The wait exposes an unstable link, and a member on the leader's own machine has no link.
+func (m *Member) settleTime(voters int) time.Duration {
+	switch {
+	case voters >= votersSafe:
+		return promotionAfter
+	case m.Local && m.Live: // once it has registered, its replica knows the leader
+		return 0
+	}
+	return promotionSoon
+}
+
+func countVoters(members []Member) (voters int) {
 	for _, m := range members {
 		if m.Voter {
 			voters++
 		}
 	}
-	if voters < votersSafe {
-		return promotionSoon
-	}
-	return promotionAfter
+	return voters
 }
 
 // odd is n, or the number below when n is even: an even number of voters

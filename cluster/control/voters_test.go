@@ -22,7 +22,7 @@ const long = time.Hour
 
 // member reads "id zone flags": L leader, v voter, d dead, n new (healthy for a
 // second only), u unwell for a second, w witness, f fenced, - no row, s no server,
-// r removed three seconds ago, m moved, a aside.
+// r removed three seconds ago, m moved, a aside, l local.
 func member(s string) control.Member {
 	f := strings.Fields(s + " . .")
 	m := control.Member{ID: f[0], Zone: f[1], Row: true, Server: true, Live: true, Healthy: true, For: long, Joined: uint64(f[0][0])}
@@ -50,6 +50,8 @@ func member(s string) control.Member {
 			m.Moved = true
 		case 'a':
 			m.Aside = true
+		case 'l':
+			m.Local = true
 		case 'r':
 			m.Row, m.Removed, m.For = false, true, 3*time.Second
 		}
@@ -88,6 +90,10 @@ func TestVotersAreChosenAcrossZones(t *testing.T) {
 		{"not before a minute", members("a . L", "b . vu", "c . v", "d"), 3, "abc"},
 		{"a dead voter stays when nobody can replace it", members("a . L", "b . vd", "c . v", "d . d"), 3, "abc"},
 		{"a new node waits", members("a . L", "b", "c . n"), 3, "a"},
+		{"new local nodes form a cluster at once", members("a . Ll", "b . nl", "c . nl"), 3, "abc"},
+		{"but only healthy ones", members("a . Ll", "b . nl", "c . ul"), 3, "a"},
+		{"that have registered", members("a . Ll", "b . nl", "c . nlf"), 3, "a"},
+		{"and they wait to enter a formed one", members("a . Ll", "b . vl", "c . vl", "d . nl", "e . nl"), 5, "abc"},
 		{"nobody leaves while another may come", members("a . L", "b . v", "c . n"), 3, "ab"},
 		{"but when it never comes", members("a . L", "b . v", "c . d"), 3, "a"},
 		{"whose change failed waits", members("a . L", "b . a", "c", "d"), 3, "acd"},
