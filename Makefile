@@ -5,28 +5,22 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 MAKEFLAGS += --no-print-directory
 
+# Builds, linters and tests share these settings, so that the dependencies are compiled once.
+# VCS stamping is off: git refuses to answer in a checkout that belongs to another user.
+export CGO_ENABLED := 0
+export GOFLAGS := $(sort $(GOFLAGS) -trimpath -buildvcs=false)
+
 VERSION := $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
-# The version is passed on and VCS stamping is off: git refuses to answer in a
-# checkout that belongs to another user, and the build would fail with it.
-BUILD := CGO_ENABLED=0 go build -trimpath -buildvcs=false -ldflags '-s -w -X main.version=$(VERSION)'
-STATICCHECK := go tool -modfile=e2e/tools/go.mod staticcheck
-REPORT := build/report
+BUILD := go build -ldflags '-s -w -X main.version=$(VERSION)'
+
+# errcheck and the line limit apply only to lines that are newer than this release.
+LINT_SINCE := 5d6e580
+
+# Runs tiers of tests (docs/testing.md). RUN=pattern and PKG=path select some of them.
+TIER = build/tier -run '$(value RUN)' -pkg '$(PKG)' -gotestsum "$$(go tool -modfile=e2e/tools/go.mod -n gotestsum)"
 
 # The HashiCorp Vault that tests ask, where the machine has none of its own.
 VAULT := 1.21.4
-
-# Packages whose tests run under the race detector, because goroutines meet in
-# them. Once is enough: without it they would prove nothing more, but for those of
-# PLAIN, which leave out there what starts many processes or a machine of its own.
-# ./ha/... is left out: under the detector it was not done after eight minutes on two
-# busy processors.
-RACE := ./fsm ./cluster/... ./agent/... ./api/... ./plugins/...
-PLAIN := ./plugins/bridge ./plugins/lvm ./plugins/rbd ./plugins/scsi
-
-# Whole nodes in virtual time, in a build that bugs can be planted in. The race detector
-# would make a minute of them last for minutes. Nodes that get other addresses come along:
-# Raft does then what the race detector does not like.
-VIRTUAL := -tags planted -timeout 20m -run ^Test(Virtual|PlantedBugs|PowerLoss|AllVotersMayMove|AMachineJoinsWhereANodeWas) ./cluster
 
 # How long each fuzz target runs, and each of the three parts of the soak that have real processes, as
 # Go writes durations; how many hours the simulation of failover lasts; how many seeds run in virtual time.
@@ -35,17 +29,14 @@ SOAKTIME ?= 1h
 SOAKHOURS ?= 1000
 SOAKSEEDS ?= 200
 
-# Failed tests are asked again, alone, before they fail the run; `make test AGAIN=`
-# does without (docs/adr/0014-failed-tests-are-asked-again.md).
-AGAIN ?= -again
-
 # As root on Linux the tests that boot real guests can run, so skipping them
 # is a failure there.
 ifeq ($(shell uname -s)-$(shell id -u),Linux-0)
 export DEBVISOR_REQUIRE_LIBVIRT ?= 1
 endif
 
-.PHONY: help panel build build-clients demo test race lint gosec holes fmt bench fuzz soak prove e2e generate guest setup setup-race setup-shell setup-browser setup-vault setup-bench check-go clean $(REPORT)
+.PHONY: help panel build build-clients demo test test-all race e2e lab lint lint-go gosec holes fmt bench fuzz soak prove
+.PHONY: generate guest setup setup-test setup-race setup-e2e setup-lab setup-browser setup-vault setup-bench check-go clean build/tier
 
 help: ## list the targets
 	@grep -E '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z0-9-]+):.*## (.*)/  make \1\t\2/' | expand -t 24
@@ -76,38 +67,39 @@ demo: setup build guest ## start three nodes here and boot a real guest from an 
 	go build -o build/demo ./e2e/demo
 	build/demo
 
-# "go vet" is a check of its own, so no test repeats it. Tests of whole clusters wait most of
-# the time: three at a time leave two processors room.
-test: setup setup-race setup-shell setup-browser setup-vault build guest $(REPORT) ## install what the tests need, then run all of them
-	$(REPORT) $(AGAIN) \
-	  -check 'make build-clients' \
-	  -check 'go vet ./...' \
-	  -check '$(STATICCHECK) ./...' \
-	  -check 'make scripts' \
-	  -check 'make check-panel' \
-	  -test 'unit: -vet=off -timeout 30m ./... !./e2e/... $(addprefix !,$(RACE))' \
-	  -test 'plain: -vet=off -timeout 30m $(PLAIN)' \
-	  -test 'virtual: $(VIRTUAL)' \
-	  -test 'race: -vet=off -race -timeout 40m $(RACE)' \
-	  -test 'e2e: -vet=off -count=1 -p 1 -parallel 3 -timeout 40m ./e2e/...'
+# The gate has to give the same answer every time, so its property tests use one seed.
+test test-all: export RAPID_SEED ?= 1
 
-race: setup-race $(REPORT) ## run the tests of the packages that share memory under the race detector
-	$(REPORT) -test 'race: -race -timeout 40m $(RACE)'
+test: build ## run the gate: linters, quick tests and one real guest; RUN=pattern and PKG=path select tests
+	@$(MAKE) -j2 guest build/tier $(if $(value RUN)$(PKG),,lint)
+	@$(TIER) test
 
-lint: check-go ## check house rules, layers, gofmt, vet, staticcheck and the scripts
-	go test -count=1 ./e2e/lint
-	go vet ./...
-	$(STATICCHECK) ./...
-	@$(MAKE) scripts
+race: setup-race setup-e2e setup-vault build/tier $(if $(value RUN)$(PKG),,build-clients) ## run tests under the race detector
+	@$(TIER) race
+
+e2e: setup-e2e setup-browser setup-vault build build/tier ## run slow tests, real processes, the browser and Vault
+	@$(TIER) e2e
+
+lab: setup-lab setup-race setup-browser build guest build/tier ## run tests on real libvirt, QEMU, Ceph, LVM and NFS
+	@$(TIER) lab
+
+test-all: setup-lab setup-race setup-browser setup-vault build guest build/tier $(if $(value RUN)$(PKG),,lint build-clients) ## run test, race, e2e and lab
+	@$(TIER) test race e2e lab
+
+lint: lint-go check-panel scripts ## run golangci-lint, the panel's type check and shellcheck
+
+lint-go: check-go
+	@mkdir -p build
+	go tool -modfile=e2e/tools/lint/go.mod golangci-lint run --issues-exit-code=0 --show-stats=false --output.json.path=build/lint.json
+	go run ./e2e/newcode $(LINT_SINCE) build/lint.json
 
 .PHONY: check-panel
 check-panel: $(WEB)/node_modules/.package-lock.json # types, and the tests of what needs no browser
 	cd $(WEB) && $(CURDIR)/e2e/setup/node.sh npm run --silent check
-	cd $(WEB) && $(CURDIR)/e2e/setup/node.sh npm run --silent test
+	cd $(WEB) && $(CURDIR)/e2e/setup/node.sh npm run --silent test -- --reporter=dot
 
 .PHONY: scripts
-scripts: # bash reads every script; shellcheck too, where it is installed
-	for script in .ci/run e2e/setup/*.sh; do bash -n "$$script"; done
+scripts: setup-test
 	if command -v shellcheck >/dev/null; then shellcheck .ci/run e2e/setup/*.sh; fi
 
 # Left out, since each names dozens of places that are right, see docs/security/scanners.md:
@@ -133,35 +125,14 @@ bench: setup setup-bench setup-browser build guest ## measure, side by side with
 fuzz: check-go ## run every fuzz target for FUZZTIME (1m)
 	e2e/setup/fuzz.sh $(FUZZTIME)
 
-# What a proof is of: the commit, and whether anything but the proofs themselves was changed since.
-soak prove: export DEBVISOR_COMMIT = $(shell git describe --tags --always 2>/dev/null || echo unknown)$(shell git diff --quiet HEAD -- . ':!docs/proof' 2>/dev/null || echo -dirty)
+soak: setup-lab build guest build/tier ## run the long fault tests, SOAKTIME (1h) for each part
+	DEBVISOR_SOAK=$(SOAKTIME) DEBVISOR_SOAK_HOURS=$(SOAKHOURS) DEBVISOR_BOUNDARIES=all DEBVISOR_VIRTUAL_SEEDS=$(SOAKSEEDS) \
+	DEBVISOR_PLUGS=200 DEBVISOR_REAL_PLUGS=200 DEBVISOR_REAL_OTHERS=200 DEBVISOR_REAL_LEADERS=1000 \
+	DEBVISOR_OFFS=100 DEBVISOR_KILLS=1000 DEBVISOR_PAUSES=1000 $(TIER) soak
 
-soak: setup build guest $(REPORT) ## run the long tests, SOAKTIME (1h) for each part; what was counted adds up over runs, in docs/proof
-	DEBVISOR_SOAK=$(SOAKTIME) DEBVISOR_SOAK_HOURS=$(SOAKHOURS) DEBVISOR_SOAK_TALLY=$(CURDIR)/docs/proof/simulated.json \
-	DEBVISOR_BOUNDARIES=all DEBVISOR_VIRTUAL_SEEDS=$(SOAKSEEDS) DEBVISOR_VIRTUAL_TALLY=$(CURDIR)/docs/proof/virtual.json \
-	DEBVISOR_PLUGS=200 DEBVISOR_REAL_PLUGS=200 DEBVISOR_REAL_OTHERS=200 DEBVISOR_REAL_LEADERS=1000 DEBVISOR_OFFS=100 DEBVISOR_KILLS=1000 DEBVISOR_PAUSES=1000 DEBVISOR_TALLY=$(CURDIR)/docs/proof/soak.json $(REPORT) -page docs/proof/soak.md \
-	  -test 'simulation: -count=1 -timeout 0 -run NoVMRunsTwice ./ha/hatest' \
-	  -test 'virtual: -count=1 -timeout 0 -run ^TestVirtualNodes ./cluster' \
-	  -test 'power: -count=1 -timeout 0 -run ^TestPowerLossAtAnyWrite ./cluster' \
-	  -test 'disks: -count=1 -timeout 20m -run ^TestBadDisksLoseNothing$$ ./e2e/cluster' \
-	  -test 'history: -tags soak -count=1 -p 1 -timeout 0 -run ^TestSoak ./e2e/cluster' \
-	  -test 'figures: -count=1 -timeout 0 -run ^TestFailoverInFigures$$ ./e2e/cluster' \
-	  -test 'hosts: -count=1 -timeout 0 -run ^TestRealGuestsFailOver$$ ./e2e/cluster'
-
-prove: setup build guest $(REPORT) ## prove the promise of failover, and write docs/proof/failover.md
-	DEBVISOR_SOAK_HOURS=400 DEBVISOR_PLUGS=10 DEBVISOR_REAL_PLUGS=10 DEBVISOR_REAL_OTHERS=10 DEBVISOR_REAL_LEADERS=30 DEBVISOR_OFFS=5 DEBVISOR_KILLS=30 DEBVISOR_PAUSES=30 $(REPORT) -page docs/proof/failover.md \
-	  -test 'simulation: -count=1 -timeout 30m -run ^TestNoVMRunsTwice$$ ./ha/hatest' \
-	  -test 'scenarios: -count=1 -timeout 30m -skip ^TestNoVMRunsTwice$$ ./ha/hatest' \
-	  -test 'virtual: -count=1 $(VIRTUAL)' \
-	  -test 'disks: -count=1 -timeout 20m -run ^TestBadDisksLoseNothing$$ ./e2e/cluster' \
-	  -test 'figures: -count=1 -timeout 60m -run ^TestFailoverInFigures$$ ./e2e/cluster' \
-	  -test 'history: -count=1 -timeout 20m -run ^(TestHTTPIsLinearizable|TestWallClocksThatJump) ./e2e/cluster' \
-	  -test 'majority: -count=1 -timeout 20m -run ^(TestVMsAreManagedWithoutAMajority|TestAClusterThatLostItsMajorityIsRecovered)$$ ./e2e/cluster' \
-	  -test 'rules: -count=1 -timeout 10m ./ha/... ./fsm ./fsm/fsmtest !./ha/hatest' \
-	  -test 'hosts: -count=1 -p 1 -timeout 40m -run ^(TestHostsAreSupervised|TestGossipDecidesNothing|TestBoardsBringVMsBack|TestRealGuestsFailOver|TestStorageShutsARealGuestOut|TestGuestsUnderTheLeaseMove|TestRealGuestMigrates)$$ ./e2e/cluster'
-
-e2e: setup build guest $(REPORT) ## run the tests with real processes and real guests
-	$(REPORT) -test 'e2e: -count=1 -p 1 -timeout 40m ./e2e/...'
+prove: setup-lab build guest build/tier ## run the failover trials and print their figures
+	DEBVISOR_SOAK_HOURS=400 DEBVISOR_PLUGS=10 DEBVISOR_REAL_PLUGS=10 DEBVISOR_REAL_OTHERS=10 DEBVISOR_REAL_LEADERS=30 \
+	DEBVISOR_OFFS=5 DEBVISOR_KILLS=30 DEBVISOR_PAUSES=30 $(TIER) prove
 
 generate: check-go $(WEB)/node_modules/.package-lock.json ## write docs/objects.md from the comments in api, Go from the .proto files, and the types of the panel
 	go run ./e2e/gen
@@ -177,14 +148,20 @@ guest: bin/guest/tiny.qcow2 ## make the tiny guest of the demo and the tests in 
 bin/guest/tiny.qcow2: $(wildcard e2e/lab/*.go e2e/lab/*.sh e2e/lab/cmd/guest/*.go) | setup
 	go run ./e2e/lab/cmd/guest -out bin/guest
 
-setup: check-go ## install the Debian packages that the tests and the demo need
-	e2e/setup/install.sh e2e/lab/packages.txt
+setup: check-go ## install the Debian packages that run a real guest
+	e2e/setup/install.sh e2e/setup/guest-packages.txt
+
+setup-test: check-go
+	e2e/setup/install.sh e2e/setup/test-packages.txt
 
 setup-race: check-go
 	e2e/setup/install.sh e2e/setup/race-packages.txt
 
-setup-shell: check-go
-	e2e/setup/install.sh e2e/setup/shell-packages.txt
+setup-e2e: check-go
+	e2e/setup/install.sh e2e/setup/e2e-packages.txt
+
+setup-lab: setup setup-e2e
+	e2e/setup/install.sh e2e/lab/packages.txt
 
 setup-browser: check-go
 	e2e/setup/install.sh e2e/setup/browser-packages.txt
@@ -203,5 +180,5 @@ check-go:
 	@[[ "$$(go env GOVERSION)" =~ ^go1\.(2[1-9]|[3-9][0-9]) || "$$(go env GOVERSION)" == devel* ]] || \
 	  { echo "make: $$(go env GOVERSION) is too old; install Go 1.26, or any from 1.21 on, which fetches 1.26 by itself"; exit 1; }
 
-$(REPORT): check-go
-	@go build -o $(REPORT) ./e2e/report
+build/tier: check-go
+	@go build -o $@ ./e2e/tier

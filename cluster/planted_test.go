@@ -1,4 +1,4 @@
-//go:build planted && !race
+//go:build e2e && planted && !race
 
 package cluster_test
 

@@ -6,15 +6,11 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"os"
-	"strconv"
 	"sync"
 	"sync/atomic"
-	"testing"
 	"time"
 
 	"github.com/debvisor/debvisor/cluster"
-	"github.com/debvisor/debvisor/e2e/tally"
 )
 
 const (
@@ -22,19 +18,7 @@ const (
 	virtualChaos = 90 * time.Second // of the clock of the nodes, for each seed
 
 	virtualFirst = "DEBVISOR_VIRTUAL_FIRST" // the first seed; with it nodes log, when tests say all
-	// virtualTally names a file in which it is kept how many seeds all long runs have played:
-	// each goes on with the one behind the last one's.
-	virtualTally = "DEBVISOR_VIRTUAL_TALLY"
 )
-
-// played is how far all long runs have come.
-type played struct {
-	tally.Span
-	Next   uint64 `json:"next_seed"`
-	Seeds  int    `json:"seeds"`
-	Writes int    `json:"writes"`
-	Reads  int    `json:"reads"`
-}
 
 // virtualFaults are what a run may meet, each until the next one.
 var virtualFaults = []struct {
@@ -153,62 +137,6 @@ func (v *virtual) chaos(seed uint64, length time.Duration) *virtualRun {
 	v.holds()
 	run.writes, run.terms = len(v.acked), len(v.leaders)
 	return run
-}
-
-// Whole nodes with the real Raft, on a simulated network and clock: whatever is cut
-// off, slow, or without power, and when, equal indexes mean equal states, a term has
-// one leader, no read is stale, and nothing is lost or done twice.
-func TestVirtualNodesLoseNothing(t *testing.T) {
-	t.Parallel()
-	first, seeds := uint64(1), uint64(virtualSeeds)
-	if text := os.Getenv(virtualFirst); text != "" { // plays one again, or goes on
-		first, _ = strconv.ParseUint(text, 10, 64)
-	}
-	if text := os.Getenv("DEBVISOR_VIRTUAL_SEEDS"); text != "" {
-		seeds, _ = strconv.ParseUint(text, 10, 64)
-	}
-	var all played
-	kept := os.Getenv(virtualTally)
-	tally.Read(t, kept, &all)
-	first = max(first, all.Next)
-	met := map[string]int{}
-	var writes, reads, terms int
-	var slowest time.Duration
-	for seed := first; seed < first+seeds; seed++ {
-		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
-			size := 3 + 2*int(seed%4/3) // one in four has five nodes
-			inBubble(t, size, seed, settingsOf(seed), func(v *virtual) {
-				run := v.chaos(seed, virtualChaos)
-				writes, reads, terms, slowest = writes+run.writes, reads+int(run.reads.Load()), terms+run.terms, max(slowest, run.healed)
-				for name, times := range run.faults {
-					met[name] += times
-				}
-				if most := healedWithin(seed); run.healed > most {
-					t.Errorf("no write for %v after all faults had ended, want one within %v", run.healed, most)
-				}
-				all.Writes, all.Reads = all.Writes+run.writes, all.Reads+int(run.reads.Load())
-			})
-		})
-		if t.Failed() {
-			break // the next run begins with this seed
-		}
-		all.Next, all.Seeds = seed+1, all.Seeds+1
-		tally.Keep(t, kept, &all)
-	}
-	t.Logf("%d seeds from %d, %v of each: %d writes, %d reads, %d terms with a leader, writes again %v after all faults at most",
-		seeds, first, virtualChaos, writes, reads, terms, slowest.Round(time.Millisecond))
-	t.Logf("faults that were met: %s", tally.List(met, ""))
-	if kept != "" {
-		t.Logf("NOTE: %d seeds were played in all runs, with %d writes and %d reads, and nothing was lost; %s", all.Seeds, all.Writes, all.Reads, &all)
-	}
-	for _, fault := range virtualFaults {
-		if met[fault.name] == 0 && seeds >= virtualSeeds && !t.Failed() {
-			t.Errorf("no run met this: %s", fault.name)
-		}
-	}
-	if !t.Failed() && (writes == 0 || reads == 0 || terms < int(seeds)) {
-		t.Error("the runs were blind")
-	}
 }
 
 // healedWithin is how soon the cluster writes again after all faults. In every other run one

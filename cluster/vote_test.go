@@ -31,17 +31,6 @@ func TestAVoterThatWasRestartedIsReachedAtOnce(t *testing.T) {
 	}
 }
 
-func TestANodeWithMuchToApplyStandsForElectionLater(t *testing.T) {
-	t.Parallel()
-	c := start(t, 3, nil)
-	asks, voter := c.follower().Server, c.leader().Server
-	c.eventually("it lets others go first", func() bool {
-		asks.Yield(1 << 60)
-		return preVote(asks, voter) != nil
-	})
-	c.eventually("it stands, however long its log", func() bool { return preVote(asks, voter) == nil })
-}
-
 func preVote(asks, voter *cluster.Server) error {
 	in := raft.RequestPreVoteRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(asks.Self().ID)}}
 	return asks.Transport().(raft.WithPreVote).RequestPreVote(raft.ServerID(voter.Self().ID), raft.ServerAddress(voter.Self().Address), &in, &raft.RequestPreVoteResponse{})

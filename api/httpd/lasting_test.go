@@ -427,8 +427,21 @@ func breakAllOff(t *testing.T, s *server, source bottomless, notes *notebook, tr
 	}
 }
 
-// took takes a refusal for lack of a good key out of the notebook.
+// took waits for a refusal and removes it: the server notes it after the client has seen the end.
 func (n *notebook) took(what string) bool {
+	poll, deadline := time.Tick(time.Millisecond), time.After(patience)
+	for !n.take(what) {
+		select {
+		case <-poll:
+		case <-deadline:
+			return false
+		}
+	}
+	return true
+}
+
+// take takes a refusal for lack of a good key out of the notebook.
+func (n *notebook) take(what string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	i := slices.IndexFunc(n.accesses, func(a api.Access) bool {
@@ -468,46 +481,6 @@ func (*muteReader) Close() error { return nil }
 // OpenImage implements httpd.Images.
 func (m mute) OpenImage(ctx context.Context, _ *api.Image, _ int64) (io.ReadCloser, int64, error) {
 	return &muteReader{strings.NewReader(strings.Repeat("x", 1<<20)), ctx, m.gone}, 1 << 40, nil
-}
-
-// TestADownloadEndsWithinASecond: whatever takes the right away, and though the image
-// comes through this node from another one, which says nothing more.
-func TestADownloadEndsWithinASecond(t *testing.T) {
-	t.Parallel()
-	m := mute{gone: make(chan struct{}, 100)}
-	s, _ := newBottomless(t, func(c *httpd.Config) { c.Images = m })
-	for what, take := range map[string]func(name string){
-		"key": func(name string) { s.do(fsm.DeleteKey.Entry(fsm.KeyDelete{Name: name})) },
-		"role": func(name string) {
-			s.want(200, "PUT", "/v1/roles/"+name, `{"rules":[{"verbs":["read"],"kinds":["vm"]}]}`, "If-Match", tagOfRole(s, name))
-		},
-		"owner": func(name string) { s.account(name, `"roles":["admin"],"disabled":true`) },
-	} {
-		tries := 0
-		soon(t, "the end of a download without its "+what, func() time.Duration {
-			tries++
-			name := what + u(uint64(tries))
-			s.want(201, "PUT", "/v1/roles/"+name, `{"rules":[{"verbs":["read"],"kinds":["image"]}]}`)
-			s.account(name, `"roles":["admin"]`)
-			var key api.ShownSecret
-			s.want(201, "POST", "/v1/api_keys", `{"name":"`+name+`","role":"`+name+`","owner":"`+name+`"}`).into(t, &key)
-			resp, err := http.DefaultTransport.RoundTrip(s.request("GET", "/v1/images/web/content", "", "Authorization", "Bearer "+key.Key))
-			if err != nil || resp.StatusCode != http.StatusOK {
-				t.Fatalf("got %+v, %v", resp, err)
-			}
-			defer func() { _ = resp.Body.Close() }()
-			if _, err := io.ReadFull(resp.Body, make([]byte, 1<<20)); err != nil {
-				t.Fatal(err)
-			}
-			take(name)
-			began := time.Now()
-			if _, err := io.ReadFull(resp.Body, make([]byte, 1)); err == nil {
-				t.Fatal("more came than there was")
-			}
-			<-m.gone
-			return time.Since(began)
-		})
-	}
 }
 
 // TestWhoIsCutOffTakesNobodyAlong: a proxy sends the requests of many over one connection.

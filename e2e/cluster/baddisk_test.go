@@ -1,3 +1,5 @@
+//go:build e2e
+
 package cluster_test
 
 import (
@@ -13,7 +15,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/e2e/cluster/harness"
 	"github.com/debvisor/debvisor/e2e/faultfs"
-	"github.com/debvisor/debvisor/e2e/tally"
+	"github.com/debvisor/debvisor/e2e/measure"
 )
 
 // hungWithin is when a leader whose disk hangs is replaced, on a machine that is not
@@ -162,7 +164,8 @@ func (b *badDisks) hangs() {
 	leader := b.Leader()
 	b.disks[leader].Hang()
 	took := b.writes(50, leader)
-	b.t.Logf("NOTE: the leader's disk hung: no write was acknowledged for %v (promised: %v, %s)", took, hungWithin, tally.Verdict(took <= hungWithin))
+	b.t.Logf("NOTE: the leader's disk hung: no write was acknowledged for %v (promised: %v, %s)",
+		took, hungWithin, measure.Verdict(took <= hungWithin))
 	if now := b.Leader(b.Others(leader)...); now == leader || took > time.Minute {
 		b.t.Errorf("%s leads on with a disk that hangs; writes stood still for %v", leader.Name, took)
 	}

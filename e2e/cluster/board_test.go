@@ -1,3 +1,5 @@
+//go:build e2e
+
 package cluster_test
 
 import (
@@ -14,7 +16,7 @@ import (
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/e2e/cluster/harness"
 	"github.com/debvisor/debvisor/e2e/fakeboard"
-	"github.com/debvisor/debvisor/e2e/tally"
+	"github.com/debvisor/debvisor/e2e/measure"
 )
 
 // offWithin is when a VM runs elsewhere at the latest, once its host is confirmed to be off,
@@ -107,7 +109,7 @@ func (s *boarded) elsewhere(was *api.Instance, name string, lost time.Time) {
 	took := time.Since(lost)
 	since := time.Since(s.confirmedOff(c, was.Owner))
 	s.t.Logf("NOTE: %s runs elsewhere %v after its host was lost, %v after its board said that it is off (promised: %v, %s)",
-		name, took.Round(10*time.Millisecond), since.Round(10*time.Millisecond), offWithin, tally.Verdict(since <= offWithin))
+		name, took.Round(10*time.Millisecond), since.Round(10*time.Millisecond), offWithin, measure.Verdict(since <= offWithin))
 }
 
 // confirmedOff is when the board of a node has said last that its machine is off.

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package cluster_test
 
 import (
@@ -14,7 +16,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/e2e/cluster/harness"
-	"github.com/debvisor/debvisor/e2e/tally"
+	"github.com/debvisor/debvisor/e2e/measure"
 )
 
 // What is promised once a fault is over. It is told, and fails no test: a machine that does
@@ -99,13 +101,14 @@ func (b *breaker) everything() {
 			b.t.Errorf("%s: it was not met: no packet was lost or late", f.name)
 		}
 	}
-	b.t.Logf("NOTE: faults that were met: %s", tally.List(b.met, ""))
+	b.t.Logf("NOTE: faults that were met: %s", measure.List(b.met, ""))
 	for i, promise := range []struct {
 		what string
 		most time.Duration
 	}{{"somebody leads", healedLeads}, {"a write gets through", healedWrites}, {"every node serves", healedServes}} {
 		took := b.slow[i]
-		b.t.Logf("NOTE: %s after a fault within %v at most (promised: %v, %s)", promise.what, took.Round(time.Millisecond), promise.most, tally.Verdict(took <= promise.most))
+		b.t.Logf("NOTE: %s after a fault within %v at most (promised: %v, %s)",
+			promise.what, took.Round(time.Millisecond), promise.most, measure.Verdict(took <= promise.most))
 	}
 }
 

@@ -1,3 +1,5 @@
+//go:build lab
+
 package cluster_test
 
 import (

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package cluster_test
 
 import (
@@ -11,60 +13,42 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/e2e/cluster/harness"
-	"github.com/debvisor/debvisor/e2e/tally"
+	"github.com/debvisor/debvisor/e2e/measure"
 )
 
 // What is promised of failover, and from how many trials on a missed promise fails a test.
 var (
-	plugsPromise  = tally.Promise{What: "plugs pulled, until the VM writes elsewhere", Half: 12 * time.Second, Most: failoverWithin, Tells: 200}
-	offsPromise   = tally.Promise{What: "lost hosts confirmed to be off, from the command until the VM writes elsewhere", Half: offWithin, Most: offWithin, Tells: 100}
-	killsPromise  = tally.Promise{What: "leaders killed, until the next write", Half: 1200 * time.Millisecond, Most: 2500 * time.Millisecond, Tells: 1000}
-	pausesPromise = tally.Promise{What: "leaders paused for 0.1 to 2 s, until the next write"}
+	plugsPromise = measure.Promise{What: "plugs pulled, until the VM writes elsewhere",
+		Half: 12 * time.Second, Most: failoverWithin, Tells: 200}
+	offsPromise = measure.Promise{What: "lost hosts confirmed to be off, from the command until the VM writes elsewhere",
+		Half: offWithin, Most: offWithin, Tells: 100}
+	killsPromise = measure.Promise{What: "leaders killed, until the next write",
+		Half: 1200 * time.Millisecond, Most: 2500 * time.Millisecond, Tells: 1000}
+	pausesPromise = measure.Promise{What: "leaders paused for 0.1 to 2 s, until the next write"}
 )
 
 // frozenTells is how many lost leaders tell whether at most one in 1,000 freezes a guest.
 const frozenTells = 1000
 
-// figures is what trials took, in seconds. The file that DEBVISOR_TALLY names keeps them:
-// a later run goes on from there.
+// figures is what the trials of a test took, in seconds.
 type figures struct {
-	tally.Span
-	file string // empty: they are not kept
+	Plugs   []float64 // from the loss of a host to its VM writing elsewhere
+	Offs    []float64 // from the word of an operator that it is off
+	Kills   []float64 // without a write, after a leader was killed
+	Pauses  []float64 // the same, after one stood still
+	Lost    int       // guests that a kill or a pause has cost
+	Watched int       // kills and pauses of which it is known how many guests they froze
+	Frozen  int       // guests that these froze
 
-	Plugs      []float64 `json:"plugs"`      // from the loss of a host to its VM writing elsewhere
-	Offs       []float64 `json:"offs"`       // from the word of an operator that it is off
-	Kills      []float64 `json:"kills"`      // without a write, after a leader was killed
-	Pauses     []float64 `json:"pauses"`     // the same, after one stood still
-	Lost       int       `json:"lost"`       // guests that a kill or a pause has cost
-	Watched    int       `json:"watched"`    // kills and pauses of which it is known how many guests they froze
-	Frozen     int       `json:"frozen"`     // guests that these froze
-	Operations int       `json:"operations"` // whose history was checked
-	Faults     int       `json:"faults"`     // that were met while these went on
-
-	Real realFigures `json:"real"`
-}
-
-func readFigures(t *testing.T) *figures {
-	t.Helper()
-	y := &figures{file: os.Getenv("DEBVISOR_TALLY")}
-	tally.Read(t, y.file, y)
-	return y
-}
-
-// count lets one more thing be counted, beside whoever else counts in the file.
-func (y *figures) count(t *testing.T, one func()) {
-	t.Helper()
-	tally.Count(t, y.file, y, one)
+	Real realFigures
 }
 
 // trial adds what one took. One that ends the test counts as well, as over every limit: the
 // worst cases would be missing otherwise.
 func (y *figures) trial(t *testing.T, all *[]float64, try func() time.Duration) {
 	t.Helper()
-	took := tally.Failed
-	defer func() {
-		y.count(t, func() { *all = append(*all, took) })
-	}()
+	took := measure.Failed
+	defer func() { *all = append(*all, took) }()
 	took = try().Seconds()
 }
 
@@ -73,7 +57,7 @@ func (y *figures) trial(t *testing.T, all *[]float64, try func() time.Duration) 
 func (y *figures) tell(t *testing.T) {
 	t.Helper()
 	for _, one := range []struct {
-		promise tally.Promise
+		promise measure.Promise
 		took    []float64
 	}{{plugsPromise, y.Plugs}, {offsPromise, y.Offs}, {killsPromise, y.Kills}, {pausesPromise, y.Pauses}} {
 		said, missed := one.promise.Judge(one.took)
@@ -89,8 +73,9 @@ func (y *figures) tell(t *testing.T) {
 func (y *figures) tellSpared(t *testing.T) {
 	t.Helper()
 	frozen := y.Frozen*1000 <= y.Watched || y.Frozen == 0
-	t.Logf("NOTE: %d guests were killed because a leader was killed or paused (promised: 0, %s), and %d of %d such losses froze one (promised: 1 in 1,000, %s); %s",
-		y.Lost, tally.Verdict(y.Lost == 0), y.Frozen, y.Watched, tally.Verdict(frozen), y)
+	t.Logf("NOTE: %d guests were killed because a leader was killed or paused (promised: 0, %s), "+
+		"and %d of %d such losses froze one (promised: 1 in 1,000, %s)",
+		y.Lost, measure.Verdict(y.Lost == 0), y.Frozen, y.Watched, measure.Verdict(frozen))
 	if y.Lost > 0 {
 		t.Errorf("%d guests were killed because a leader was", y.Lost)
 	}
@@ -99,9 +84,8 @@ func (y *figures) tellSpared(t *testing.T) {
 	}
 }
 
-// wanted is how many trials of a kind there have to be in the end, where so many were
-// counted before: a few in every run, more where the environment says so. Each run adds
-// some, however many there are already.
+// wanted is the number of trials of a kind to reach: few more than the test has counted, or the
+// number that the named environment variable gives.
 func wanted(t *testing.T, name string, few, counted int) int {
 	t.Helper()
 	text := os.Getenv(name)
@@ -112,12 +96,12 @@ func wanted(t *testing.T, name string, few, counted int) int {
 	if err != nil {
 		t.Fatalf("%s: %v", name, err)
 	}
-	return max(n, counted+(n+19)/20)
+	return n
 }
 
 // trials are those of one kind.
 type trials struct {
-	counted func() int // by this run and all others
+	counted func() int
 	want    int
 	try     func()
 }
@@ -129,7 +113,7 @@ func trialsOf(t *testing.T, name string, few int, all *[]float64, try func()) tr
 }
 
 // inTurns tries one of each kind after the other until there are enough of all, or half the time
-// of a long run is over: a test has two such parts, and the next run goes on.
+// of a long run is over: a test has two such parts.
 func inTurns(t *testing.T, kinds ...trials) {
 	t.Helper()
 	for began, lasting, more := time.Now(), soakTime(t)/2, true; more; {
@@ -163,7 +147,7 @@ func soakTime(t *testing.T) time.Duration {
 func TestFailoverInFigures(t *testing.T) {
 	t.Parallel()
 	harness.Isolated(t, func(t *testing.T) {
-		s, y := makeSupervised(t, nobody), readFigures(t)
+		s, y := makeSupervised(t, nobody), &figures{}
 		defer y.tell(t)
 		s.Must("vm", "create", "web", "--cpus", "1", "--memory", "64MiB", "--ha", "lease")
 		id := waitRunning(t, s.Client(10*time.Second), "web", 2*time.Minute).Name
@@ -273,10 +257,10 @@ func (s *supervised) spares(y *figures, all *[]float64, load *harness.Load, exec
 	was := waitRunning(s.t, c, "web", time.Minute)
 	const freezes, kills = "freezing a guest", "killing a guest"
 	frozen, killed, lost := s.logged(freezes, was), s.logged(kills, was), 0
-	defer y.count(s.t, func() { // also of a trial that ends the test, and what the last one has brought about late
+	defer func() { // also of a trial that ends the test, and what the last one has brought about late
 		lost = max(lost, min(1, s.logged(kills, was)-killed))
 		y.Watched, y.Frozen, y.Lost = y.Watched+1, y.Frozen+s.logged(freezes, was)-frozen, y.Lost+lost
-	})
+	}()
 	executes()
 	leader := s.Leader()
 	load.Grow(5, time.Minute)

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package cluster_test
 
 import (
@@ -12,22 +14,22 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/e2e/cluster/harness"
 	"github.com/debvisor/debvisor/e2e/lab"
-	"github.com/debvisor/debvisor/e2e/tally"
+	"github.com/debvisor/debvisor/e2e/measure"
 	"github.com/debvisor/debvisor/ha/cgroup"
 )
 
 // realFigures is what real guests took whose hosts were lost: seconds until they were started
 // elsewhere.
 type realFigures struct {
-	Plugs  []float64 `json:"plugs"`  // their hosts lost their power
-	Frozen []float64 `json:"frozen"` // stood still, and were reset
-	Cuts   []float64 `json:"cuts"`   // were cut off
-	Hung   []float64 `json:"hung"`   // were cut off from their storage as well
-	Writes []float64 `json:"writes"` // until the first write elsewhere, after all of these
-	Kills  []float64 `json:"kills"`  // without a write, after a leader was killed
-	Pauses []float64 `json:"pauses"` // the same, after one stood still
-	Calm   int       `json:"calm"`   // cuts for a moment after which the guest went on
-	Late   int       `json:"late"`   // the same, and the guest was started again, there or elsewhere
+	Plugs  []float64 // their hosts lost their power
+	Frozen []float64 // stood still, and were reset
+	Cuts   []float64 // were cut off
+	Hung   []float64 // were cut off from their storage as well
+	Writes []float64 // until the first write elsewhere, after all of these
+	Kills  []float64 // without a write, after a leader was killed
+	Pauses []float64 // the same, after one stood still
+	Calm   int       // cuts for a moment after which the guest went on
+	Late   int       // the same, and the guest was started again, there or elsewhere
 }
 
 // others is how many hosts were harmed by anything but a loss of power.
@@ -37,11 +39,11 @@ func (r *realFigures) others() int {
 
 // tell says how the figures stand to what is promised. That a guest boots in time is not:
 // here it does so in software emulation.
-func (r *realFigures) tell(t *testing.T, y *figures) {
+func (r *realFigures) tell(t *testing.T) {
 	t.Helper()
 	const started, written = ", until the VM was started elsewhere", " while a real guest ran, until the next write"
 	for _, one := range []struct {
-		promise tally.Promise
+		promise measure.Promise
 		what    string
 		took    []float64
 	}{
@@ -51,7 +53,7 @@ func (r *realFigures) tell(t *testing.T, y *figures) {
 		{plugsPromise, "real hosts that were cut off from their storage as well" + started, r.Hung},
 		{killsPromise, "leaders killed" + written, r.Kills},
 		{pausesPromise, "leaders paused for 0.1 to 2 s" + written, r.Pauses},
-		{tally.Promise{}, "real hosts that were lost, until the VM wrote elsewhere, which boots in software emulation", r.Writes},
+		{measure.Promise{}, "real hosts that were lost, until the VM wrote elsewhere, which boots in software emulation", r.Writes},
 	} {
 		one.promise.What = one.what
 		said, missed := one.promise.Judge(one.took)
@@ -60,7 +62,8 @@ func (r *realFigures) tell(t *testing.T, y *figures) {
 			t.Errorf("too slow: %s", said)
 		}
 	}
-	t.Logf("%sof %d guests whose hosts were cut off for %v, %d went on there, and %d were started again; %s", lab.Note, r.Calm+r.Late, shortCut, r.Calm, r.Late, y)
+	t.Logf("%sof %d guests whose hosts were cut off for %v, %d went on there, and %d were started again",
+		lab.Note, r.Calm+r.Late, shortCut, r.Calm, r.Late)
 }
 
 // another does to the guest's host what comes next of all that is no loss of power.
@@ -125,11 +128,11 @@ func (s *realHosts) cutForAMoment(y *figures) {
 		})
 		if wentOn {
 			s.t.Logf("%scut off for %v, a real guest stood still, and wrote on after %v", lab.Note, shortCut, time.Since(began).Round(10*time.Millisecond))
-			y.count(s.t, func() { y.Real.Calm++ })
+			y.Real.Calm++
 			return
 		}
 		s.t.Logf("%safter %v a guest was given up whose host was cut off for %v: this machine is busy", lab.Note, time.Since(began).Round(10*time.Millisecond), shortCut)
-		y.count(s.t, func() { y.Real.Late++ })
+		y.Real.Late++
 	}
 	s.t.Errorf("the guest went on after none of %d cuts of %v", chances, shortCut)
 }
@@ -151,7 +154,8 @@ func (s *realHosts) elsewhere(was *api.Instance, why string, began time.Time, to
 	s.t.Helper()
 	is := s.runs(was.Gen)
 	s.t.Logf("%s%s: its VM, a real guest, runs elsewhere after %v (promised: %v, %s), and writes after %v in software emulation",
-		lab.Note, why, took.Round(10*time.Millisecond), failoverWithin, tally.Verdict(took <= failoverWithin), time.Since(began).Round(10*time.Millisecond))
+		lab.Note, why, took.Round(10*time.Millisecond), failoverWithin, measure.Verdict(took <= failoverWithin),
+		time.Since(began).Round(10*time.Millisecond))
 	if is.Owner == was.Owner {
 		s.t.Fatalf("it runs on %s, which is lost", is.Owner)
 	}
@@ -175,7 +179,7 @@ func (s *realHosts) loses(y *figures, all *[]float64, why string, harm func(i in
 	})
 	s.elsewhere(was, why, began, took)
 	wrote := time.Since(began).Seconds()
-	y.count(s.t, func() { y.Real.Writes = append(y.Real.Writes, wrote) })
+	y.Real.Writes = append(y.Real.Writes, wrote)
 	return i, epoch
 }
 

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package cluster_test
 
 import (
@@ -15,7 +17,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/e2e/cluster/harness"
-	"github.com/debvisor/debvisor/e2e/tally"
+	"github.com/debvisor/debvisor/e2e/measure"
 )
 
 // deed is one operation of a model that is kept in a book.
@@ -212,7 +214,7 @@ func (b *book) check(t *testing.T) int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	result := porcupine.CheckOperationsTimeout(b.model(), b.ops, linearCheck)
-	t.Logf("%s: %d operations (%s), %d unknown, %d dropped; %v", b.name, len(b.ops), tally.List(counts, ""), b.unknown, b.dropped, result)
+	t.Logf("%s: %d operations (%s), %d unknown, %d dropped; %v", b.name, len(b.ops), measure.List(counts, ""), b.unknown, b.dropped, result)
 	if result != porcupine.Ok {
 		explain(t, b.model(), b.ops)
 		t.Errorf("%s: the history is %v", b.name, result)

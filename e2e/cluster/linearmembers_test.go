@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/e2e/cluster/harness"
-	"github.com/debvisor/debvisor/e2e/tally"
+	"github.com/debvisor/debvisor/e2e/measure"
 )
 
 const (
@@ -59,7 +59,7 @@ func changingMembers(t *testing.T) (operations int, met map[string]int) {
 		m.vote(3)
 		return m.here
 	})
-	t.Logf("NOTE: changes of membership: %s", tally.List(m.met, ""))
+	t.Logf("NOTE: changes of membership: %s", measure.List(m.met, ""))
 	return operations, m.met
 }
 

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package cluster_test
 
 import (
@@ -15,7 +17,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/e2e/cluster/harness"
-	"github.com/debvisor/debvisor/e2e/tally"
+	"github.com/debvisor/debvisor/e2e/measure"
 )
 
 const (
@@ -95,7 +97,8 @@ func tasksEnd(t *testing.T, conn *client.Client) {
 		}
 		return len(list.Items) > 0, "there is none"
 	})
-	t.Logf("every task had ended %v after the clients had stopped (wanted: %v, %s)", took.Round(time.Millisecond), taskEnds, tally.Verdict(took <= taskEnds))
+	t.Logf("every task had ended %v after the clients had stopped (wanted: %v, %s)",
+		took.Round(time.Millisecond), taskEnds, measure.Verdict(took <= taskEnds))
 }
 
 // tasksEndOnce follows a journal: what has ended stays as it ended.

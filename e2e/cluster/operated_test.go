@@ -1,3 +1,5 @@
+//go:build e2e
+
 package cluster_test
 
 import (
@@ -13,7 +15,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/e2e/cluster/harness"
-	"github.com/debvisor/debvisor/e2e/tally"
+	"github.com/debvisor/debvisor/e2e/measure"
 	"github.com/debvisor/debvisor/ha/recovery"
 )
 
@@ -130,7 +132,8 @@ func (s *supervised) hostIsLost() {
 	}
 	const first = 2 * recovery.StartsPerNodeMax // that two hosts start at once
 	s.t.Logf("NOTE: a host with %d VMs was lost: the %d most important ones ran elsewhere after %v (promised: %v, %s), and the last one after %v",
-		crowd, first, took[first-1].Round(10*time.Millisecond), failoverWithin, tally.Verdict(took[first-1] <= failoverWithin), took[crowd-1].Round(10*time.Millisecond))
+		crowd, first, took[first-1].Round(10*time.Millisecond), failoverWithin, measure.Verdict(took[first-1] <= failoverWithin),
+		took[crowd-1].Round(10*time.Millisecond))
 	s.cameInOrder(s.running(names))
 	s.tells(names[0], "placed on "+victim.Name, "taken from "+victim.Name, "its host "+victim.Name+" was lost")
 	s.restore(i)

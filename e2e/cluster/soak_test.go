@@ -9,18 +9,11 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/e2e/cluster/harness"
-	"github.com/debvisor/debvisor/e2e/tally"
 )
 
 // soakFault is how long a fault of the network lasts at most: longer than every timeout
 // between nodes.
 const soakFault = 15 * time.Second
-
-// What the histories of a night are to hold.
-const (
-	operationsWanted = 500_000
-	faultsWanted     = 300
-)
 
 // soakRounds are repeated in turn. Each returns how many operations were checked, and how often
 // which fault was met while they went on.
@@ -37,18 +30,15 @@ var soakRounds = []struct {
 
 // TestSoakHTTPStaysLinearizable repeats the linearizability tests, each round on
 // a cluster of its own with a history of its own, until DEBVISOR_SOAK (a
-// duration) has passed. The operations of all runs add up.
+// duration) has passed.
 func TestSoakHTTPStaysLinearizable(t *testing.T) {
 	harness.Isolated(t, func(t *testing.T) {
 		lasting, err := time.ParseDuration(os.Getenv("DEBVISOR_SOAK"))
 		if err != nil {
 			t.Fatalf("DEBVISOR_SOAK is no duration: %v; run it with: make soak SOAKTIME=1h", err)
 		}
-		y := readFigures(t)
-		defer func() {
-			t.Logf("NOTE: %d operations were checked in all runs (%s) while %d faults were met (%s), and each history is linearizable; %s",
-				y.Operations, tally.Progress(y.Operations, operationsWanted), y.Faults, tally.Progress(y.Faults, faultsWanted), y)
-		}()
+		allOperations, allFaults := 0, 0
+		defer func() { t.Logf("NOTE: %d operations under %d faults are linearizable", allOperations, allFaults) }()
 		for began, i := time.Now(), 0; i < len(soakRounds) || time.Since(began) < lasting; i++ {
 			round := soakRounds[i%len(soakRounds)]
 			operations, faults := 0, 0
@@ -62,7 +52,7 @@ func TestSoakHTTPStaysLinearizable(t *testing.T) {
 			}) {
 				return
 			}
-			y.count(t, func() { y.Operations, y.Faults = y.Operations+operations, y.Faults+faults })
+			allOperations, allFaults = allOperations+operations, allFaults+faults
 		}
 	})
 }

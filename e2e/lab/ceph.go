@@ -84,7 +84,7 @@ func cephUnavailable() error {
 	}
 	for _, program := range []string{"ceph-mon", "ceph-osd", "ceph-mgr", "ceph", "rbd", "qemu-img", "bash"} {
 		if _, err := exec.LookPath(program); err != nil {
-			return fmt.Errorf("a Ceph cluster needs %s: install the packages of e2e/lab/packages.txt", program)
+			return fmt.Errorf("a Ceph cluster needs %s: run make setup-lab", program)
 		}
 	}
 	return nil

@@ -86,7 +86,7 @@ func (a *archive) program(name, from string) error {
 func (a *archive) copies(pattern string) error {
 	found, err := filepath.Glob(pattern)
 	if err != nil || len(found) == 0 {
-		return fmt.Errorf("nothing is at %s: install the packages of e2e/lab/packages.txt (%v)", pattern, err)
+		return fmt.Errorf("nothing is at %s: run make setup-lab (%v)", pattern, err)
 	}
 	for _, root := range found {
 		err := filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
@@ -140,7 +140,7 @@ func (h Host) fill(a *archive, b base, program string, args []string) error {
 	for _, name := range h.Programs {
 		path, err := exec.LookPath(name)
 		if err != nil {
-			return fmt.Errorf("%w: install the packages of e2e/lab/packages.txt", err)
+			return fmt.Errorf("%w: run make setup-lab", err)
 		}
 		if err := a.program(path, path); err != nil {
 			return err

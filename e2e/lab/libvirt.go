@@ -1,7 +1,7 @@
 // Package lab sets up real counterparts on one machine: isolated libvirt
 // daemons, each of which believes to be alone on a host, and a tiny Linux
 // guest for them. Tests and the demo use it. It needs root and the Debian
-// packages of packages.txt.
+// packages that make setup installs.
 package lab
 
 import (
@@ -75,7 +75,7 @@ func Unavailable() error {
 	}
 	for _, program := range []string{"libvirtd", "qemu-system-x86_64", "qemu-img", "bash", "ip"} {
 		if _, err := exec.LookPath(program); err != nil {
-			return fmt.Errorf("a libvirt lab needs %s: install the packages of e2e/lab/packages.txt", program)
+			return fmt.Errorf("a libvirt lab needs %s: run make setup", program)
 		}
 	}
 	return nil

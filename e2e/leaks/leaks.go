@@ -1,7 +1,7 @@
 // Package leaks finds secrets where none may be. Values that tests use as secrets
 // have the word "canary" in them; keys, sessions, tickets and join tokens, which debvisor
 // makes itself, are known by their form, and so are private keys where they are printed.
-// The report of `make test` looks through all
+// The test runner (e2e/tier) looks through all
 // that is printed, and the harness of the clusters through what their nodes leave.
 package leaks
 

@@ -59,14 +59,14 @@ func TestMakeListsItsTargets(t *testing.T) {
 	if err != nil {
 		t.Fatalf("make: %v\n%s", err, out)
 	}
-	for _, target := range []string{"build", "demo", "test", "race", "lint", "fmt", "bench", "fuzz", "soak", "e2e"} {
+	for _, target := range []string{"build", "demo", "test", "race", "lint", "fmt", "bench", "fuzz", "soak", "e2e", "lab", "test-all"} {
 		if !regexp.MustCompile(`(?m)^  make ` + target + ` +\S.*$`).Match(out) {
 			t.Errorf("make does not say what make %s does:\n%s", target, out)
 		}
 	}
 }
 
-// What every change passes builds the client commands for macOS and Windows too.
+// CI runs the gate, and the gate runs the linters.
 func TestEveryChangePassesAllChecks(t *testing.T) {
 	t.Parallel()
 	root := repositoryRoot(t)
@@ -77,31 +77,33 @@ func TestEveryChangePassesAllChecks(t *testing.T) {
 	if !bytes.Contains(ci, []byte("exec make test\n")) {
 		t.Error(".ci/run does not end in make test")
 	}
-	raw, err := os.ReadFile(filepath.Join(root, "Makefile"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	recipes := map[string]string{}
-	target := ""
-	for line := range strings.Lines(string(raw)) {
-		if name, _, ok := strings.Cut(line, ":"); ok && line[0] != '\t' && line[0] != ' ' {
-			target = name
-		} else if line[0] == '\t' {
-			recipes[target] += line
-		}
-	}
-	for target, parts := range map[string][]string{
-		"test":          {"make build-clients", "go vet ./...", "$(STATICCHECK) ./...", "-race", "./... !./e2e/...", "./e2e/..."},
-		"lint":          {"./e2e/lint", "go vet ./...", "$(STATICCHECK) ./..."},
-		"build-clients": {"GOOS=darwin", "GOOS=windows"},
+	for target, c := range map[string]struct {
+		runs  []string
+		omits string
+	}{
+		"test": {[]string{"golangci-lint run", "./e2e/newcode", "npm run --silent check", "shellcheck", "build/tier -run"}, heavySetup},
+		"demo": {[]string{"guest-packages.txt"}, heavySetup},
+		"race": {[]string{"GOOS=darwin", "GOOS=windows"}, `lab/packages|browser`},
 	} {
-		for _, part := range parts {
-			if !strings.Contains(recipes[target], part) {
-				t.Errorf("make %s does not run %q:\n%s", target, part, recipes[target])
+		cmd := exec.CommandContext(t.Context(), "make", "--dry-run", "--always-make", target)
+		cmd.Dir, cmd.Env = root, []string{"PATH=" + os.Getenv("PATH")}
+		out, err := cmd.CombinedOutput()
+		if err != nil {
+			t.Fatalf("make --dry-run %s: %v\n%s", target, err, out)
+		}
+		for _, part := range c.runs {
+			if !bytes.Contains(out, []byte(part)) {
+				t.Errorf("make %s does not run %q:\n%s", target, part, out)
 			}
+		}
+		if found := regexp.MustCompile(c.omits).Find(out); found != nil {
+			t.Errorf("make %s installs more than it needs: %s", target, found)
 		}
 	}
 }
+
+// heavySetup matches the steps that install Ceph, LVM, IPMI, a browser or Vault.
+const heavySetup = `lab/packages|e2e-packages|browser-packages|vault\.sh`
 
 // A newcomer finds every package on the map.
 func TestArchitectureMapNamesEveryPackage(t *testing.T) {

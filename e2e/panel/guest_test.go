@@ -1,3 +1,5 @@
+//go:build lab
+
 package panel_test
 
 import (

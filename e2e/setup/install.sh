@@ -107,6 +107,9 @@ main() {
     say "this machine has no apt-get; the tests that need Debian packages say so and are skipped"
     return
   fi
+  # make -j may run this script twice at once, and apt-get update does not wait for its lock.
+  exec 9<"$0"
+  flock 9
   list=$(missing "$@")
   if [ -z "$list" ]; then
     say "all packages of $* are installed"

@@ -8,14 +8,13 @@ import (
 	"runtime"
 	"runtime/debug"
 	"strconv"
-	"strings"
 	"sync"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/e2e/tally"
+	"github.com/debvisor/debvisor/e2e/measure"
 	"github.com/debvisor/debvisor/ha/hatest"
 	"github.com/debvisor/debvisor/ha/timing"
 )
@@ -26,10 +25,6 @@ const (
 	// soakHours names the simulated hours that a long run takes; unset: the quick one.
 	soakHours = "DEBVISOR_SOAK_HOURS"
 	soakFirst = "DEBVISOR_SOAK_FIRST" // its first seed
-	// soakTally names a file in which it is kept how far all long runs have come together: each
-	// goes on with the seed behind the last one's.
-	soakTally = "DEBVISOR_SOAK_TALLY"
-	soakKept  = 100 // runs, after which that is written down
 )
 
 // TestMain lets more garbage pile up: a run keeps little and throws much away, and spent a
@@ -81,13 +76,6 @@ func play(first, n uint64, take func(seed uint64, r hatest.Result) bool) {
 	}
 }
 
-// simulated is how far all long runs have come.
-type simulated struct {
-	tally.Span
-	Next  uint64  `json:"next_seed"`
-	Hours float64 `json:"hours"`
-}
-
 // seesAll is how many runs must have had each fault meet each state of a host.
 const seesAll = 1000
 
@@ -122,10 +110,7 @@ func processorTime() time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-const (
-	hoursWanted = 10_000 // for so long no VM may run twice before that is called proven
-	speedWanted = 10_000 // times real time, on one core
-)
+const speedWanted = 10_000 // times real time, on one core
 
 // TestNoVMRunsTwice plays random troubles, ends them all, and demands that
 // everything comes right again. What is never met proves nothing: so a run that
@@ -134,22 +119,13 @@ func TestNoVMRunsTwice(t *testing.T) {
 	t.Parallel()
 	first, n := runs(t)
 	counts, begun, before := map[string]int{}, time.Now(), processorTime()
-	var all simulated
-	kept := os.Getenv(soakTally)
-	tally.Read(t, kept, &all)
-	first = max(first, all.Next)
 	play(first, n, func(seed uint64, r hatest.Result) bool {
 		for what, times := range r.Counts {
 			counts[what] += times
 		}
 		if !r.Failed() {
-			all.Next, all.Hours = seed+1, all.Hours+runLength.Hours()
-			if done := seed + 1 - first; done%soakKept == 0 || done == n {
-				tally.Keep(t, kept, &all)
-			}
 			return true
 		}
-		tally.Keep(t, kept, &all)
 		p := hatest.Shrink(hatest.Draw(seed, runLength))
 		r = hatest.Run(p)
 		t.Errorf("%s%s\n%s", r.Violation, r.Stuck, p)
@@ -187,14 +163,13 @@ func TestNoVMRunsTwice(t *testing.T) {
 	if os.Getenv(soakHours) != "" { // else other tests of this process take most of it
 		spent := processorTime() - before
 		times := length.Seconds() / spent.Seconds()
-		speed = fmt.Sprintf(" and %s of processor time, which is %.0f times real time on one core (promised: 10,000, %s),", spent.Round(time.Second), times, tally.Verdict(times >= speedWanted))
+		speed = fmt.Sprintf(" and %s of processor time, which is %.0f times real time on one core (promised: 10,000, %s),",
+			spent.Round(time.Second), times, measure.Verdict(times >= speedWanted))
 	}
-	t.Logf("%.0f hours simulated in %s%s with the seeds %d to %d: no VM ran twice", length.Hours(), took.Round(time.Second), speed, first, first+n-1)
-	t.Logf("faults that were met: %s", tally.List(counts, "fault "))
-	t.Logf("entries that were committed: %s; and refused: %s", tally.List(counts, "committed "), tally.List(counts, "refused "))
-	if kept != "" {
-		t.Logf("NOTE: %.0f hours were simulated in all runs, and no VM ran twice (%s); %s", all.Hours, tally.Progress(int(math.Round(all.Hours)), hoursWanted), &all)
-	}
+	t.Logf("NOTE: %.0f hours simulated in %s%s with the seeds %d to %d: no VM ran twice",
+		length.Hours(), took.Round(time.Second), speed, first, first+n-1)
+	t.Logf("faults that were met: %s", measure.List(counts, "fault "))
+	t.Logf("entries that were committed: %s; and refused: %s", measure.List(counts, "committed "), measure.List(counts, "refused "))
 }
 
 // TestLostLeadersFreezePracticallyNoGuest kills leaders, and has them stand still for up to
@@ -228,7 +203,7 @@ func TestLostLeadersFreezePracticallyNoGuest(t *testing.T) {
 		elections += got.Counts["election"]
 	}
 	t.Logf("NOTE: %d leaders killed or paused for up to 2 s in simulation, with the seeds 0 to %d, %d elections: of %d guests each time, %d were frozen in all (promised: 1 in 1,000, %s)",
-		lost, seeds-1, elections, vms, frozen, tally.Verdict(frozen*1000 <= lost))
+		lost, seeds-1, elections, vms, frozen, measure.Verdict(frozen*1000 <= lost))
 	if frozen*1000 > lost || elections < lost/2 {
 		t.Errorf("%d losses of leaders and %d elections froze %d guests, want at most one by 1,000", lost, elections, frozen)
 	}
@@ -331,33 +306,6 @@ func TestTheSamePlanGivesTheSameTrace(t *testing.T) {
 // triesMax is how many runs a mutant survives at most. One in so many runs breaks
 // a promise even for the rarest.
 const triesMax = 1500
-
-// TestConditionsThatAreDroppedAreMissed drops one condition at a time: every one
-// of them is needed, and a run that lacks it shows that.
-func TestConditionsThatAreDroppedAreMissed(t *testing.T) {
-	t.Parallel()
-	var missed []string
-	for _, mutant := range hatest.Mutants() {
-		caught := uint64(0)
-		for try := range uint64(triesMax) {
-			p, aimed := hatest.Aim(mutant, try)
-			p.Mutant = mutant
-			if r := hatest.Run(p); r.Violation != "" {
-				caught = try + 1
-				p.Mutant = ""
-				if sound := hatest.Run(p); aimed && sound.Violation != "" {
-					t.Errorf("%s: breaks a promise as it is: %s\n%s", mutant, sound.Violation, p)
-				}
-				missed = append(missed, fmt.Sprintf("%s (run %d)", mutant, caught))
-				break
-			}
-		}
-		if caught == 0 {
-			t.Errorf("%s: not missed in %d runs", mutant, triesMax)
-		}
-	}
-	t.Logf("%d of %d conditions are missed when they are dropped, with the run that broke a promise: %s", len(missed), len(hatest.Mutants()), strings.Join(missed, "; "))
-}
 
 func TestAFailingRunIsMadeSmall(t *testing.T) {
 	t.Parallel()

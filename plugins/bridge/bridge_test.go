@@ -15,7 +15,6 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/bridge"
-	"github.com/debvisor/debvisor/plugins/plugintest"
 )
 
 // world is a network namespace that lives as long as the test.
@@ -114,15 +113,6 @@ func (w *world) join(t testing.TB, port, bridgeName string) {
 func ensure(n plugins.Network, name string) error {
 	_, err := n.Ensure(context.Background(), plugins.NetworkSpec{Bridge: name}, true)
 	return err
-}
-
-func TestNetworkKeepsItsContract(t *testing.T) {
-	t.Parallel()
-	w := newWorld(t)
-	w.add(t, &netlink.Bridge{LinkAttrs: attrs("br0")})
-	w.add(t, &netlink.Veth{LinkAttrs: attrs("eth0"), PeerName: "eth1"})
-	w.join(t, "eth1", "br0")
-	plugintest.Network(t, plugintest.Networks{Open: w.open, Plug: w.plug, Bridge: "br0", Card: "eth0", VLANs: w.hasVLANs(t), Private: needPrograms})
 }
 
 // needPrograms skips a test where those are missing that serve addresses and

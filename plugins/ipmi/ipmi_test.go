@@ -11,21 +11,10 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/e2e/fakeboard"
 	"github.com/debvisor/debvisor/plugins/ipmi"
-	"github.com/debvisor/debvisor/plugins/plugintest"
 )
 
 func way(at netip.AddrPort, password, program string) *ipmi.Board {
 	return ipmi.New(ipmi.Config{At: at, User: fakeboard.User, Program: program, Password: func(context.Context) ([]byte, error) { return []byte(password), nil }})
-}
-
-// TestIPMI runs the suite of the contract.
-func TestIPMI(t *testing.T) {
-	t.Parallel()
-	plugintest.Board(t, func(t *testing.T) plugintest.BoardHarness {
-		b := fakeboard.StartIPMI(t)
-		return plugintest.BoardHarness{Board: way(b.At, fakeboard.Password, ""), Stranger: way(b.At, "canary-wrong", ""), Password: "canary-wrong",
-			Away: way(netip.MustParseAddrPort("127.0.0.1:1"), fakeboard.Password, ""), UUID: fakeboard.UUID, Set: func(t *testing.T, on bool) { b.Set(t, on) }}
-	})
 }
 
 // TestThePasswordIsNoArgument: other users of the machine see the arguments of programs,

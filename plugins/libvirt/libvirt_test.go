@@ -19,7 +19,6 @@ import (
 	"github.com/debvisor/debvisor/e2e/lab"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/libvirt"
-	"github.com/debvisor/debvisor/plugins/plugintest"
 )
 
 const guestMemory = 128 * api.MiB
@@ -147,24 +146,4 @@ func (m *machine) takenUp(t testing.TB, id string) {
 			t.Fatalf("the daemon does not take up guest %s: control state %d, %v", id, state, err)
 		}
 	}
-}
-
-func TestHypervisorKeepsItsContract(t *testing.T) {
-	t.Parallel()
-	m := newMachine(t)
-	plugintest.Hypervisor(t, plugintest.Hypervisors{
-		Open: m.open, Spec: m.spec, Ready: "GUEST-READY", Line: "echo answer-$((6*7))", Answer: "answer-42",
-		Kill: m.kill, Tamper: m.tamper,
-		Break: func(t testing.TB) {
-			if err := m.node.Kill(); err != nil {
-				t.Fatal(err)
-			}
-		},
-		Heal: func(t testing.TB) {
-			if err := m.node.Restart(t.Context()); err != nil {
-				t.Fatal(err)
-			}
-		},
-		TakenUp: m.takenUp,
-	})
 }

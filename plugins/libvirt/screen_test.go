@@ -7,19 +7,8 @@ import (
 	"testing"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/libvirt"
-	"github.com/debvisor/debvisor/plugins/plugintest"
 )
-
-func TestScreensKeepTheirContract(t *testing.T) {
-	t.Parallel()
-	m := newMachine(t)
-	plugintest.Screens(t, plugintest.Displays{Spec: m.spec, Open: func(t testing.TB) (plugins.Hypervisor, plugins.Screens) {
-		h := m.open(t).(*libvirt.Hypervisor)
-		return h, h
-	}})
-}
 
 // TestAnEmptyPictureIsAskedForAgain has a daemon that ends the stream of a
 // picture before its first byte, as libvirtd does now and then.
@@ -94,13 +83,4 @@ func FuzzPicturesOfTheDaemon(f *testing.F) {
 			t.Errorf("%q became something that is no PNG: %v", raw, err)
 		}
 	})
-}
-
-func TestLogsKeepTheirContract(t *testing.T) {
-	t.Parallel()
-	m := newMachine(t)
-	plugintest.Logs(t, plugintest.Transcripts{Spec: m.spec, Ready: "GUEST-READY", Open: func(t testing.TB) (plugins.Hypervisor, plugins.Logs) {
-		h := m.open(t).(*libvirt.Hypervisor)
-		return h, h
-	}})
 }

@@ -14,17 +14,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/libvirt"
-	"github.com/debvisor/debvisor/plugins/plugintest"
 )
-
-func TestMeterKeepsItsContract(t *testing.T) {
-	t.Parallel()
-	m := newMachine(t)
-	plugintest.Meter(t, plugintest.Meters{Spec: m.spec, Open: func(t testing.TB) (plugins.Hypervisor, plugins.Meter) {
-		h := m.open(t).(*libvirt.Hypervisor)
-		return h, h
-	}})
-}
 
 // manyGuests is a daemon that runs so many guests, each with two disks, the
 // seed and an interface.

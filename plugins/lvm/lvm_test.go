@@ -17,7 +17,6 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/e2e/lab"
 	"github.com/debvisor/debvisor/plugins"
-	"github.com/debvisor/debvisor/plugins/dir"
 	"github.com/debvisor/debvisor/plugins/lvm"
 	"github.com/debvisor/debvisor/plugins/plugintest"
 )
@@ -142,49 +141,6 @@ func read(t testing.TB, at plugins.Source) string {
 		t.Fatal(err)
 	}
 	return string(head)
-}
-
-// TestThinPoolsKeepTheContracts runs on Debian's kernel, in a machine of its
-// own, and there against the real device-mapper.
-func TestThinPoolsKeepTheContracts(t *testing.T) {
-	t.Parallel()
-	if !lab.OnHost() {
-		host().Retest(t, "^TestThinPoolsKeepTheContracts$")
-		return
-	}
-	must(t, "pvcreate", "-qq", "/dev/vda")
-	must(t, "vgcreate", "-qq", group, "/dev/vda")
-	for name, run := range map[string]func(*testing.T){
-		"Storage": func(t *testing.T) {
-			plugintest.Storage(t, kind(), func(t testing.TB) plugins.Storage { return open(t) })
-		},
-		"Volumes": func(t *testing.T) {
-			plugintest.Volumes(t, kind(), func(t testing.TB) plugintest.VolumeStore { return open(t) }, write, read)
-		},
-		"Moments": func(t *testing.T) {
-			plugintest.Moments(t, kind(), func(t testing.TB) plugintest.MomentStore { return open(t) }, write, read)
-		},
-		"Transfers":                      transfers,
-		"APutBackThatDiedIsFinished":     torn,
-		"AVolumeIsTaggedWithItsImage":    tagged,
-		"WhatWasLeftHalfMadeIsTakenAway": leftHalfMade,
-		"ImagesAreMadeOfVolumes": func(t *testing.T) {
-			files, err := dir.Open(dir.Config{})
-			if err != nil {
-				t.Fatal(err)
-			}
-			plugintest.TemplateOf(t, kind(), files, open(t), write, read)
-		},
-		"SizesAreWholeExtents":             extents,
-		"WhatIsNotActiveIsMadeSo":          inactive,
-		"WhatOthersMadeStays":              foreign,
-		"AFullPoolIsSaid":                  full,
-		"APoolThatDoesNotZeroGetsNoVolume": unzeroed,
-		"WhatIsMissingIsSaid":              absent,
-		"FilesBecomeVolumesAndBack":        between,
-	} {
-		t.Run(name, func(t *testing.T) { t.Parallel(); run(t) })
-	}
 }
 
 func made(t testing.TB, s *lvm.Storage, pool plugins.PoolSpec, bytes int64) plugins.Stored {

@@ -1,7 +1,6 @@
 package sim_test
 
 import (
-	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -48,24 +47,6 @@ func (m *machine) spec(t testing.TB) plugins.DomainSpec {
 		Disks: []plugins.DiskSpec{{Name: "root", Source: plugins.Source{Path: disk, Format: api.FormatQCOW2}}},
 		NICs:  []plugins.NICSpec{{Bridge: "br-test", MAC: "52:54:00:12:34:56"}},
 	}
-}
-
-func TestHypervisorKeepsItsContract(t *testing.T) {
-	t.Parallel()
-	m := newMachine(t)
-	check := func(t testing.TB, err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	plugintest.Hypervisor(t, plugintest.Hypervisors{
-		Open: m.open, Spec: m.spec, Ready: "GUEST-READY", Line: "hello", Answer: "simulated guest read: hello",
-		Kill:   func(t testing.TB, id string) { check(t, m.last.Crash(id)) },
-		Tamper: func(t testing.TB, id string) { check(t, m.last.Tamper(id, 512*api.MiB)) },
-		Break:  func(testing.TB) { m.last.Break(errors.New("test")) },
-		Heal:   func(testing.TB) { m.last.Heal() },
-	})
 }
 
 func TestSlowBootDelaysAddressesAndObedience(t *testing.T) {

@@ -1,0 +1,21 @@
+# Run this with `make lint`: it counts errcheck and lll only on new lines (see e2e/newcode).
+version: "2"
+run:
+  build-tags: [e2e, lab, soak, planted] # every tier has to compile
+  relative-path-mode: gomod
+  allow-serial-runners: true
+linters:
+  default: none
+  enable: [govet, staticcheck, unused, errcheck, lll]
+  settings:
+    staticcheck:
+      # The defaults of the staticcheck command.
+      checks: [all, -QF*, -ST1000, -ST1003, -ST1016, -ST1020, -ST1021, -ST1022, -ST1023]
+    errcheck:
+      exclude-functions: [fmt.Fprint, fmt.Fprintf, fmt.Fprintln]
+    lll:
+      line-length: 140
+issues:
+  max-issues-per-linter: 0
+  max-same-issues: 0
+  uniq-by-line: false

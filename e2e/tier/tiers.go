@@ -1,0 +1,79 @@
+package main
+
+import (
+	"regexp"
+	"slices"
+)
+
+// step is one run of go test.
+type step struct {
+	name     string
+	tags     []string       // build tags
+	requires string         // run only the files that this tag adds; empty: all files that build
+	packages []string       // patterns such as ./api/...; empty: all packages
+	except   []string       // patterns of packages to omit
+	only     *regexp.Regexp // names of tests; nil: all
+	flags    []string       // for go test
+}
+
+// A tier also builds the files of the tiers below it, so that it can use their helpers.
+var (
+	e2eTags  = []string{"e2e", "planted"}
+	labTags  = []string{"e2e", "lab"}
+	soakTags = []string{"e2e", "lab", "soak"}
+)
+
+var (
+	// smokePackages start real processes in the gate.
+	smokePackages = []string{"./e2e/cluster", "./e2e/demo"}
+	// racePackages share memory between goroutines. ./ha/... is omitted: under the race detector it
+	// needs more than eight minutes on two cores.
+	racePackages = []string{"./fsm", "./cluster/...", "./agent/...", "./api/...", "./plugins/..."}
+	// libvirtPackages need the lab and share memory, so the lab runs them under the race detector.
+	libvirtPackages = []string{"./plugins/libvirt"}
+
+	serial = []string{"-p=1", "-parallel=1"}
+)
+
+// tiers are named after their make targets.
+var tiers = map[string][]step{
+	"test": {
+		{name: "unit", except: smokePackages, flags: []string{"-p=3", "-parallel=4", "-timeout=15m"}},
+		{name: "smoke", packages: smokePackages, flags: append([]string{"-timeout=15m"}, serial...)},
+	},
+	"race": {
+		{name: "race", tags: []string{"e2e", "race"}, packages: racePackages, flags: []string{"-race", "-timeout=40m"}},
+	},
+	"e2e": {
+		{name: "packages", tags: e2eTags, requires: "e2e", except: []string{"./e2e/..."}, flags: []string{"-timeout=30m"}},
+		// Tests of whole clusters mostly wait, so three fit on two cores.
+		{name: "clusters", tags: []string{"e2e"}, requires: "e2e", packages: []string{"./e2e/..."},
+			flags: []string{"-p=1", "-parallel=3", "-timeout=40m"}},
+	},
+	"lab": {
+		{name: "libvirt", tags: append([]string{"race"}, labTags...), requires: "lab", packages: libvirtPackages,
+			flags: append([]string{"-race", "-timeout=40m"}, serial...)},
+		{name: "hosts", tags: labTags, requires: "lab", except: libvirtPackages, flags: append([]string{"-timeout=60m"}, serial...)},
+	},
+	"soak": {
+		long("simulation", "./ha/hatest", "NoVMRunsTwice"),
+		long("virtual", "./cluster", "VirtualNodes|PowerLossAtAnyWrite"),
+		long("hosts", "./e2e/cluster", "BadDisksLoseNothing|FailoverInFigures|RealGuestsFailOver"),
+		{name: "history", tags: soakTags, requires: "soak", flags: append([]string{"-timeout=0"}, serial...)},
+	},
+	"prove": {
+		{name: "rules", tags: labTags, packages: []string{"./ha/...", "./fsm/..."}, flags: []string{"-timeout=0"}},
+		long("virtual", "./cluster", "Virtual|PlantedBugs|PowerLoss|AllVotersMayMove|AMachineJoinsWhereANodeWas"),
+		long("hosts", "./e2e/cluster", "BadDisksLoseNothing|FailoverInFigures|HTTPIsLinearizable|WallClocksThatJump|"+
+			"VMsAreManagedWithoutAMajority|AClusterThatLostItsMajorityIsRecovered|HostsAreSupervised|GossipDecidesNothing|"+
+			"BoardsBringVMsBack|RealGuestsFailOver|StorageShutsARealGuestOut|GuestsUnderTheLeaseMove|RealGuestMigrates"),
+	},
+}
+
+// long is a step that runs tests of other tiers without a timeout; the Makefile raises their trial counts.
+func long(name, pkg, prefixes string) step {
+	return step{
+		name: name, tags: slices.Concat(labTags, []string{"planted"}), packages: []string{pkg},
+		only: regexp.MustCompile("^Test(" + prefixes + ")"), flags: append([]string{"-timeout=0"}, serial...),
+	}
+}

@@ -1,0 +1,43 @@
+//go:build e2e
+
+package fsmtest_test
+
+import (
+	"testing"
+
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/fsm/fsmtest"
+)
+
+// TestRandomLogsKeepEveryPromise is a few long logs; together they must have
+// met every operation both carried out and refused.
+func TestRandomLogsKeepEveryPromise(t *testing.T) {
+	t.Parallel()
+	const logs, long = 24, 1000
+	accepted, refused := map[string]int{}, map[string]int{}
+	for seed := range uint64(logs) {
+		grow(t, newGenerator(t, seeded(seed)), long, func(m *fsmtest.Machine, before *fsm.View, e fsm.Entry, out fsm.Outcome, y *fsm.Yield) {
+			if out.Err == nil {
+				accepted[e.Op]++
+			} else {
+				refused[e.Op]++
+			}
+			if err := check(m, before, e, out, y); err != nil {
+				t.Fatalf("seed %d, entry %d, %s %s: %v", seed, m.FSM.Index(), e.Op, e.Body, err)
+			}
+		})
+	}
+	never := map[string]bool{ // by their nature
+		"accepted " + fsm.ActivateVersion.Op():       true, // there is one version only
+		"accepted " + fsm.Configs.Kind() + ".delete": true,
+		"refused " + fsm.RenewNodes.Op():             true, // what does not hold is passed over
+	}
+	for _, op := range fsm.Ops() {
+		if accepted[op] == 0 && !never["accepted "+op] {
+			t.Errorf("%s was never accepted (refused %d times): the log is blind for it", op, refused[op])
+		}
+		if refused[op] == 0 && !never["refused "+op] {
+			t.Errorf("%s was never refused (accepted %d times): the log is blind for it", op, accepted[op])
+		}
+	}
+}

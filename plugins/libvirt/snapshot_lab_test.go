@@ -1,0 +1,91 @@
+//go:build lab
+
+package libvirt_test
+
+import (
+	"testing"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/plugins"
+	"github.com/debvisor/debvisor/plugins/libvirt"
+	"github.com/debvisor/debvisor/plugins/plugintest"
+)
+
+func TestSnapshotterKeepsItsContract(t *testing.T) {
+	t.Parallel()
+	plugintest.Snapshotter(t, snapshotters(newMachine(t)))
+}
+
+// TestSnapshotsOfDisksInFilesAndInCeph: one disk is a file, the other an image in
+// Ceph, which are taken while the guest stands still.
+func TestSnapshotsOfDisksInFilesAndInCeph(t *testing.T) {
+	t.Parallel()
+	m := newMachine(t)
+	store, pool := cephPool(t, m.node)
+	m.config.Snapshots = plugins.SnapshotKinds{plugins.SourceRBD: store}
+	s := snapshotters(m)
+	s.Spec = func(t testing.TB) plugins.DomainSpec {
+		spec := m.spec(t)
+		m.blankDisks(t, &spec, "root")
+		data := mustCreate(t, store, pool, plugins.VolumeSpec{Format: api.FormatRaw, SizeBytes: 8 * api.MiB})
+		spec.Disks = append(spec.Disks, plugins.DiskSpec{Name: "data", Source: data.Source, Bus: "virtio"})
+		return spec
+	}
+	inFile := s.Names
+	s.Names = func(t testing.TB, disk plugins.DiskSpec) []string {
+		if disk.Source.File() {
+			return inFile(t, disk)
+		}
+		names, err := store.SnapshotNames(t.Context(), disk)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return names
+	}
+	plugintest.Snapshotter(t, s)
+}
+
+// TestAGuestThatWasLeftStandingGoesOn: a process that dies between the halt of a
+// guest and its going on leaves a note, and the next one that looks heeds it. A
+// guest that somebody else has paused stays so.
+func TestAGuestThatWasLeftStandingGoesOn(t *testing.T) {
+	t.Parallel()
+	m := newMachine(t)
+	h := m.open(t).(*libvirt.Hypervisor)
+	defer func() { _ = h.Close() }()
+	spec := m.spec(t)
+	leaveStill(t, m, spec.ID)
+	if err := h.Start(t.Context(), spec); err != nil {
+		t.Fatal(err)
+	}
+	c := m.client(t)
+	pause := func() {
+		if err := c.DomainSuspend(m.domain(t, c, spec.ID)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	state := func() string {
+		all, err := h.Domains(t.Context())
+		if err != nil || len(all) != 1 {
+			t.Fatalf("%+v, %v", all, err)
+		}
+		return all[0].State
+	}
+	pause()
+	if got := state(); got != api.InstancePaused {
+		t.Errorf("a guest that was paused by others is %s", got)
+	}
+	leaveStill(t, m, spec.ID)
+	for range 2 {
+		if got := state(); got != api.InstanceRunning {
+			t.Errorf("a guest that was left standing is %s", got)
+		}
+	}
+	if now, _, err := c.DomainGetState(m.domain(t, c, spec.ID), 0); err != nil || now != 1 {
+		t.Errorf("libvirt says %d, %v; want running", now, err)
+	}
+	pause()
+	if got := state(); got != api.InstancePaused {
+		t.Errorf("a guest that was paused by others again is %s", got)
+	}
+}
