@@ -16,7 +16,10 @@ BUILD := go build -ldflags '-s -w -X main.version=$(VERSION)'
 # errcheck and the line limit apply only to lines that are newer than this release.
 LINT_SINCE := 5d6e580
 
-# Runs tiers of tests (docs/testing.md). RUN=pattern and PKG=path select some of them.
+# Runs tiers of tests (docs/testing.md). RUN=pattern and PKG=path select some of them. They count
+# only on the command line, so that a variable in the environment cannot narrow the gate.
+RUN :=
+PKG :=
 TIER = build/tier -run '$(value RUN)' -pkg '$(PKG)' -gotestsum "$$(go tool -modfile=e2e/tools/go.mod -n gotestsum)"
 
 # The HashiCorp Vault that tests ask, where the machine has none of its own.
@@ -83,7 +86,8 @@ e2e: setup-e2e setup-browser setup-vault build build/tier ## run slow tests, rea
 lab: setup-lab setup-race setup-browser build guest build/tier ## run tests on real libvirt, QEMU, Ceph, LVM and NFS
 	@$(TIER) lab
 
-test-all: setup-lab setup-race setup-browser setup-vault build guest build/tier $(if $(value RUN)$(PKG),,lint build-clients) ## run test, race, e2e and lab
+test-all: setup-lab setup-race setup-browser setup-vault build ## run test, race, e2e and lab
+	@$(MAKE) guest build/tier $(if $(value RUN)$(PKG),,lint build-clients)
 	@$(TIER) test race e2e lab
 
 lint: lint-go check-panel scripts ## run golangci-lint, the panel's type check and shellcheck
@@ -126,7 +130,8 @@ fuzz: check-go ## run every fuzz target for FUZZTIME (1m)
 	e2e/setup/fuzz.sh $(FUZZTIME)
 
 soak: setup-lab build guest build/tier ## run the long fault tests, SOAKTIME (1h) for each part
-	DEBVISOR_SOAK=$(SOAKTIME) DEBVISOR_SOAK_HOURS=$(SOAKHOURS) DEBVISOR_BOUNDARIES=all DEBVISOR_VIRTUAL_SEEDS=$(SOAKSEEDS) \
+	DEBVISOR_SOAK=$(SOAKTIME) DEBVISOR_SOAK_HOURS=$(SOAKHOURS) DEBVISOR_SOAK_FIRST=$${DEBVISOR_SOAK_FIRST:-$$(date +%s)} \
+	DEBVISOR_BOUNDARIES=all DEBVISOR_VIRTUAL_SEEDS=$(SOAKSEEDS) \
 	DEBVISOR_PLUGS=200 DEBVISOR_REAL_PLUGS=200 DEBVISOR_REAL_OTHERS=200 DEBVISOR_REAL_LEADERS=1000 \
 	DEBVISOR_OFFS=100 DEBVISOR_KILLS=1000 DEBVISOR_PAUSES=1000 $(TIER) soak
 

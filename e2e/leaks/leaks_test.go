@@ -12,7 +12,7 @@ import (
 )
 
 // bird is the word that secrets of tests have in them. It is never printed whole:
-// the report would take it for a leak.
+// the test runner would take it for a leak.
 var bird = strings.Join([]string{"can", "ary"}, "")
 
 // privateKey is how one looks in PEM.

@@ -85,7 +85,8 @@ func TestEveryChangePassesAllChecks(t *testing.T) {
 		"demo": {[]string{"guest-packages.txt"}, heavySetup},
 		"race": {[]string{"GOOS=darwin", "GOOS=windows"}, `lab/packages|browser`},
 	} {
-		cmd := exec.CommandContext(t.Context(), "make", "--dry-run", "--always-make", target)
+		// Even a dry run executes the recipe of the panel, which may install Node.
+		cmd := exec.CommandContext(t.Context(), "make", "--dry-run", "--always-make", "--old-file=panel", target)
 		cmd.Dir, cmd.Env = root, []string{"PATH=" + os.Getenv("PATH")}
 		out, err := cmd.CombinedOutput()
 		if err != nil {

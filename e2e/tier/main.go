@@ -52,7 +52,7 @@ func runTiers(ctx context.Context, gotestsum string, names []string, f filter) e
 	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(logDir, 0o755); err != nil {
+	if err := errors.Join(f.check(files), os.MkdirAll(logDir, 0o755)); err != nil {
 		return err
 	}
 	sum := &summary{}

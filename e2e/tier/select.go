@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"go/ast"
 	"go/build"
@@ -87,6 +88,21 @@ func without(tags []string, tag string) []string {
 type filter struct {
 	run      string
 	packages []string
+}
+
+var parenthesized = regexp.MustCompile(`\([^()]*\)`)
+
+// check refuses a filter that would omit tests that the user asked for.
+func (f filter) check(files []testFile) error {
+	if strings.Contains(f.run, "/") && strings.Contains(parenthesized.ReplaceAllString(f.run, ""), "|") {
+		return errors.New("RUN names subtests, so its alternatives need parentheses, e.g. (A|B)/(x|y)")
+	}
+	for _, pattern := range f.packages {
+		if !slices.ContainsFunc(files, func(file testFile) bool { return file.in([]string{pattern}) }) {
+			return fmt.Errorf("PKG names %s, which has no tests", pattern)
+		}
+	}
+	return nil
 }
 
 // arguments returns the arguments of go test for the step, or nil if the filter leaves it no test.

@@ -117,6 +117,12 @@ func TestRunAndPkgNarrowAStep(t *testing.T) {
 			t.Errorf("%+v: got %q (%v), want %q", c.filter, got, err, c.want)
 		}
 	}
+	if (filter{run: "A/x|B"}).check(files) == nil || (filter{packages: []string{"./api", "./typo"}}).check(files) == nil {
+		t.Error("a filter that omits requested tests was accepted")
+	}
+	if err := (filter{run: "(A|B)/x", packages: []string{"./api"}}).check(files); err != nil {
+		t.Error(err)
+	}
 	if _, err := e2e.arguments(files, filter{run: "("}); err == nil {
 		t.Error("an invalid pattern was accepted")
 	}

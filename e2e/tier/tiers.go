@@ -62,7 +62,8 @@ var tiers = map[string][]step{
 		{name: "history", tags: soakTags, requires: "soak", flags: append([]string{"-timeout=0"}, serial...)},
 	},
 	"prove": {
-		{name: "rules", tags: labTags, packages: []string{"./ha/...", "./fsm/..."}, flags: []string{"-timeout=0"}},
+		long("simulation", "./ha/hatest", "NoVMRunsTwice"), // alone, because it measures the CPU time of its process
+		{name: "rules", tags: labTags, packages: []string{"./ha/...", "./fsm/..."}, flags: []string{"-timeout=0", "-skip=NoVMRunsTwice"}},
 		long("virtual", "./cluster", "Virtual|PlantedBugs|PowerLoss|AllVotersMayMove|AMachineJoinsWhereANodeWas"),
 		long("hosts", "./e2e/cluster", "BadDisksLoseNothing|FailoverInFigures|HTTPIsLinearizable|WallClocksThatJump|"+
 			"VMsAreManagedWithoutAMajority|AClusterThatLostItsMajorityIsRecovered|HostsAreSupervised|GossipDecidesNothing|"+

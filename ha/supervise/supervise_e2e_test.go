@@ -3,10 +3,17 @@
 package supervise_test
 
 import (
+	"bufio"
 	"fmt"
+	"net"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/debvisor/debvisor/ha/supervise"
+	"github.com/debvisor/debvisor/ha/supervisor"
 )
 
 func TestAGuestIsFrozenBeforeTheLeaseEndsAndGoesOn(t *testing.T) {
@@ -76,4 +83,163 @@ func TestAGuestThatDoesNotStandStillIsKilled(t *testing.T) {
 		g.mu.Unlock()
 	}
 	r.until("all are gone", func() bool { return r.count() == 0 })
+}
+
+func TestAGuestOfAFencedEpochIsKilled(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	g := r.run("a", 7)
+	r.client.Tell(supervisor.Fenced{Epoch: 7})
+	r.until("it is gone", func() bool { return !r.exists(g) && r.count() == 0 })
+	if status, _ := r.client.Status(); status.Epoch != 0 {
+		t.Errorf("got epoch %d after it was fenced", status.Epoch)
+	}
+}
+
+func TestAGuardIsRefusedWithTheReason(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	if err := r.guard("a", 7); err == nil || !strings.Contains(err.Error(), "epoch") {
+		t.Errorf("got %v without a lease", err)
+	}
+	r.lease(7, 500*time.Millisecond)
+	if err := r.guard("b", 7); err == nil || !strings.Contains(err.Error(), "about to end") {
+		t.Errorf("got %v with a lease that ends", err)
+	}
+}
+
+func TestANewSupervisorKillsWhatAFormerOneGuarded(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	g := r.run("a", 7)
+	r.crash(7)
+	if !r.exists(g) {
+		t.Fatal("the end of a supervisor ended its guest")
+	}
+	r.start()
+	r.until("it is gone", func() bool { return !r.exists(g) && r.count() == 0 })
+	if got := g.heard(); strings.Count(got, "cont") != 1 {
+		t.Errorf("it was told %q, and is to be killed only", got)
+	}
+}
+
+// TestTheEndOfAnEarlierRunIsNoProof: a guest is started again under the same gen, and
+// has yet to come into being.
+func TestTheEndOfAnEarlierRunIsNoProof(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	g := r.run("a", 7)
+	if err := r.guard("a", 7); err == nil || !strings.Contains(err.Error(), "not gone yet") {
+		t.Errorf("beside a run that is there: %v", err)
+	}
+	r.client.Tell(supervisor.Release{VM: "a", Gen: 1})
+	r.until("it is gone", func() bool { return !r.exists(g) && r.count() == 0 })
+	r.until("it is guarded again", func() bool {
+		r.lease(7, 5*time.Second)
+		return r.guard("a", 7) == nil
+	})
+	kills := func() int { r.mu.Lock(); defer r.mu.Unlock(); return r.kills }
+	before := kills()
+	r.client.Tell(supervisor.Fenced{Epoch: 7})
+	r.until("it was killed twice", func() bool { return kills() > before+1 })
+	if got := r.count(); got != 1 {
+		t.Fatalf("%d guests are guarded, want the one that may come yet", got)
+	}
+	r.client.Tell(supervisor.Release{VM: "a", Gen: 1})
+	r.until("it is given back", func() bool { return r.count() == 0 })
+}
+
+// TestAGuestThatEndedIsGuardedAgain: its next run is asked for before anybody has
+// told that the one before has ended.
+func TestAGuestThatEndedIsGuardedAgain(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	g := r.run("a", 7)
+	r.mu.Lock()
+	g.exists = false
+	r.mu.Unlock()
+	if err := r.guard("a", 7); err == nil {
+		t.Fatal("two runs of a VM are guarded")
+	}
+	r.client.Tell(supervisor.Release{VM: "a", Gen: 1})
+	r.until("the run that ended is forgotten", func() bool { return r.count() == 0 })
+	r.until("the next one is guarded", func() bool {
+		r.lease(7, 5*time.Second)
+		return r.guard("a", 7) == nil
+	})
+	r.client.Tell(supervisor.Release{VM: "a", Gen: 1})
+	r.until("it is given back", func() bool { return r.count() == 0 })
+}
+
+func TestAnUnbornGuestIsRememberedUntilItIsSettled(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.guarded("a", 7)
+	r.crash(7)
+	r.start()
+	status, ok := r.client.Status()
+	if !ok || len(status.Guests) != 1 || !status.Guests[0].Unborn || status.Epoch != 0 {
+		t.Fatalf("got %+v, %t; want the guard that nothing came of", status, ok)
+	}
+	r.client.Tell(supervisor.Release{VM: "a", Gen: 1})
+	r.until("it is given back", func() bool { return r.count() == 0 })
+}
+
+func TestAStatusIsNotOlderThanWhatWasTold(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	for epoch := uint64(1); epoch < 200; epoch++ {
+		r.lease(epoch, time.Second)
+		r.until("the supervisor answers", func() bool { _, ok := r.client.Status(); return ok })
+		if status, _ := r.client.Status(); status.Epoch != epoch || status.Length != lengthOf(epoch) {
+			t.Fatalf("got epoch %d with leases of %s, after it was told %d with %s", status.Epoch, status.Length, epoch, lengthOf(epoch))
+		}
+	}
+}
+
+func TestTheLastAgentCounts(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	former, err := net.Dial("unix", filepath.Join(r.dir, supervise.SocketName))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = former.Close() }()
+	lines := bufio.NewScanner(former)
+	if !lines.Scan() {
+		t.Fatal("it says nothing")
+	}
+	_ = former.SetReadDeadline(time.Now().Add(patience))
+	for lines.Scan() { // until the client, which begins anew, has taken its place
+	}
+	if err := lines.Err(); err != nil && os.IsTimeout(err) {
+		t.Fatal("the former connection stays")
+	}
+	r.until("the client is heard", func() bool {
+		status, ok := r.client.Status()
+		if ok && status.Epoch != 3 {
+			r.lease(3, time.Second) // what was told to the connection before is lost
+		}
+		return ok && status.Epoch == 3
+	})
+}
+
+func TestWhatIsNotUnderstoodEndsTheConnection(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	for _, line := range []string{"x", "{}", `{"kind":"guard","guest":{"vm":"a","gen":1}}`, `{"kind":"tick"}`, `{"kind":"lease","guest":{"vm":"a","gen":1}}`} {
+		conn, err := net.Dial("unix", filepath.Join(r.dir, supervise.SocketName))
+		if err != nil {
+			t.Fatal(err)
+		}
+		fmt.Fprintln(conn, line)
+		_ = conn.SetReadDeadline(time.Now().Add(patience))
+		in := bufio.NewScanner(conn)
+		for in.Scan() {
+		}
+		if err := in.Err(); err != nil && os.IsTimeout(err) {
+			t.Errorf("%s: the connection stays", line)
+		}
+		_ = conn.Close()
+	}
 }
