@@ -29,11 +29,10 @@ type userData struct {
 
 type seedUser struct {
 	Name       string   `yaml:"name"`
-	Shell      string   `yaml:"shell"`
 	SSHKeys    []string `yaml:"ssh_authorized_keys,omitempty"`
 	Sudo       string   `yaml:"sudo,omitempty"`
 	LockPasswd bool     `yaml:"lock_passwd"`
-	Passwd     string   `yaml:"passwd,omitempty"`
+	Passwd     string   `yaml:"hashed_passwd,omitempty"` // cloud-init ignores "passwd" for an existing account
 }
 
 type seedWrite struct {
@@ -81,9 +80,9 @@ func seedFiles(seed *api.CloudInit, instanceID, vm string) ([]seedDocument, erro
 			hostname = vm
 		}
 	}
-	user := userData{Hostname: hostname, Packages: seed.Packages, RunCmd: seed.Commands}
+	user := userData{Hostname: hostname, Packages: seed.Packages, RunCmd: append(shellCommands(seed.Users), seed.Commands...)}
 	for _, u := range seed.Users {
-		item := seedUser{Name: u.Name, Shell: "/bin/bash", SSHKeys: u.SSHKeys, LockPasswd: u.PasswordHash == "", Passwd: u.PasswordHash}
+		item := seedUser{Name: u.Name, SSHKeys: u.SSHKeys, LockPasswd: u.PasswordHash == "", Passwd: u.PasswordHash}
 		if u.Sudo {
 			item.Sudo = "ALL=(ALL) NOPASSWD:ALL"
 		}
@@ -116,6 +115,26 @@ func seedFiles(seed *api.CloudInit, instanceID, vm string) ([]seedDocument, erro
 		out = append(out, seedDocument{"network-config", network})
 	}
 	return out, nil
+}
+
+// preferBash is a script that changes the login shell of the accounts in its arguments from /bin/sh,
+// the default of Debian's useradd, to bash. The "shell" key of cloud-init cannot do this: it would
+// lock users out of an image without /bin/bash.
+const preferBash = `[ -x /bin/bash ] || exit 0; ` +
+	`for name; do case $(getent passwd "$name") in *:/bin/sh) usermod -s /bin/bash "$name";; esac; done`
+
+// shellCommands returns the runcmd entries that run preferBash for all users except root.
+func shellCommands(users []api.CloudInitUser) [][]string {
+	var names []string
+	for _, u := range users {
+		if u.Name != "root" {
+			names = append(names, u.Name)
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return [][]string{append([]string{"/bin/sh", "-c", preferBash, "sh"}, names...)}
 }
 
 // networkConfig reads the user's document and writes it anew, so that what the
