@@ -372,6 +372,12 @@ func openTail(path string, replay bool) (*tail, error) {
 		t.close()
 		return nil, fmt.Errorf("watch console log: %w", err)
 	}
+	if replay {
+		// At the end of the rotated file, follow switches to the current one.
+		if t.file, err = os.Open(path + rotatedSuffix); err == nil {
+			return t, nil
+		}
+	}
 	if t.file, err = os.Open(path); err != nil {
 		t.close()
 		if errors.Is(err, os.ErrNotExist) {

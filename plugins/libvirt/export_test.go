@@ -1,6 +1,7 @@
 package libvirt
 
 import (
+	"io"
 	"testing"
 	"time"
 
@@ -153,3 +154,13 @@ func Confined(root, dir string) string { return confined(root, dir) }
 
 // ReadHostState reads what another machine sends of a guest that is off.
 var ReadHostState = readHostState
+
+// Replay reads a console log as a viewer that asked for past output does.
+func Replay(path string) (io.Reader, func(), error) {
+	t, err := openTail(path, true)
+	return tailReader{t}, t.close, err
+}
+
+type tailReader struct{ *tail }
+
+func (t tailReader) Read(p []byte) (int, error) { return t.read(p) }

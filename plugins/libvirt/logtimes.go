@@ -44,8 +44,12 @@ func readTimes(log string, size int64) ([]logTime, error) {
 		return nil, fmt.Errorf("read times of console log: %w", err)
 	}
 	var out []logTime
+	rotated := rotatedAt(log)
 	for ; len(raw) >= logTimeBytes && len(out) < 2*logTimesMax; raw = raw[logTimeBytes:] {
 		t := decodeTime(raw)
+		if !t.at.After(rotated) {
+			continue
+		}
 		if t.offset <= 0 || t.offset > size || len(out) > 0 && (t.offset < out[len(out)-1].offset || t.at.Before(out[len(out)-1].at)) {
 			continue
 		}
@@ -91,7 +95,7 @@ func stampLog(log string, now time.Time) error {
 		return fmt.Errorf("note time of console log: %w", err)
 	}
 	note, last := logTime{stat.Size(), now}, make([]byte, logTimeBytes)
-	if _, err := f.ReadAt(last, length-logTimeBytes); err == nil {
+	if _, err := f.ReadAt(last, length-logTimeBytes); err == nil && decodeTime(last).at.After(rotatedAt(log)) {
 		was := decodeTime(last)
 		switch since := now.Sub(was.at); {
 		case was.offset == note.offset || since >= 0 && since < logTimeEvery:
