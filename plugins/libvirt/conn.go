@@ -19,7 +19,7 @@ import (
 const (
 	dialTimeout = 15 * time.Second // to connect and open; a fresh daemon probes QEMU first
 	callTimeout = 60 * time.Second // of one call; a daemon that takes longer hangs and is dropped
-	callsMax    = 64               // at once
+	callsMax    = 5                // at once; libvirtd's default max_client_requests
 )
 
 // conn is one connection to the daemon. It is never reused once it broke.
@@ -30,6 +30,14 @@ type conn struct {
 	calls chan struct{} // one token per running call
 
 	patience time.Duration // with a call; 0: callTimeout
+}
+
+// sharedConn is a connection that many callers use and that is dialed again when it breaks.
+// Hypervisor.mu guards it.
+type sharedConn struct {
+	conn    *conn
+	dialed  chan struct{} // closed when a dial that is under way ends; nil: none is
+	timeout time.Duration // of one call; 0: callTimeout
 }
 
 // watchedConn tells when its connection is gone. The library learns it too,

@@ -196,10 +196,16 @@ func (h *Hypervisor) addresses(ctx context.Context, c *conn, f *found) []string 
 	for _, source := range sources {
 		var interfaces []libvirt.DomainInterface
 		limited, cancel := context.WithTimeout(ctx, agentTimeout)
-		err := c.call(limited, func(l *libvirt.Libvirt) (err error) {
+		list := func(l *libvirt.Libvirt) (err error) {
 			interfaces, err = l.DomainInterfaceAddresses(f.handle, uint32(source), 0)
 			return err
-		})
+		}
+		var err error
+		if source == libvirt.DomainInterfaceAddressesSrcAgent {
+			err = h.callAgent(limited, f, agentResponseTimeout, list)
+		} else {
+			err = c.call(limited, list)
+		}
 		cancel()
 		if err != nil && source == libvirt.DomainInterfaceAddressesSrcAgent {
 			h.muteAgent(f.xml.UUID)

@@ -164,3 +164,12 @@ func Replay(path string) (io.Reader, func(), error) {
 type tailReader struct{ *tail }
 
 func (t tailReader) Read(p []byte) (int, error) { return t.read(p) }
+
+// AgentBusy reports whether a call to the guest's agent would have to wait for another one.
+func (h *Hypervisor) AgentBusy(id string) bool {
+	release := h.agentLocks.try(id)
+	if release != nil {
+		release()
+	}
+	return release == nil
+}

@@ -2,6 +2,7 @@ package libvirt
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -57,7 +58,7 @@ func (h *Hypervisor) onAgent(ctx context.Context, id string, ask func(c *conn, f
 func (h *Hypervisor) GuestInfo(ctx context.Context, id string) (info api.GuestInfo, err error) {
 	err = h.onAgent(ctx, id, func(c *conn, f *found) error {
 		var params []libvirt.TypedParam
-		err := c.call(ctx, func(l *libvirt.Libvirt) (err error) {
+		err := h.callAgent(ctx, f, agentResponseTimeout, func(l *libvirt.Libvirt) (err error) {
 			params, err = l.DomainGetGuestInfo(f.handle, 0, 0)
 			return err
 		})
@@ -67,7 +68,7 @@ func (h *Hypervisor) GuestInfo(ctx context.Context, id string) (info api.GuestIn
 		info = guestInfo(params)
 		info.Addresses = h.addresses(ctx, c, f)
 		info.Frozen = h.guards.has(id)
-		return c.call(ctx, func(l *libvirt.Libvirt) error {
+		return h.callAgent(ctx, f, agentResponseTimeout, func(l *libvirt.Libvirt) error {
 			seconds, nanos, err := l.DomainGetTime(f.handle, 0)
 			if err == nil {
 				info.Time = time.Unix(seconds, int64(nanos)).UTC()
@@ -111,29 +112,31 @@ func (h *Hypervisor) FreezeGuest(ctx context.Context, id string, limit time.Dura
 	if len(h.config.Guard) == 0 {
 		return 0, api.Errorf(api.CodeConflict, "this node has no guard to thaw guests")
 	}
-	err = h.onAgent(ctx, id, func(c *conn, f *found) error {
-		g, err := h.guards.add(id, func() (*guard, error) { return h.startGuard(ctx, id, limit) })
-		if err != nil {
-			return err
-		}
-		err = c.call(context.WithoutCancel(ctx), func(l *libvirt.Libvirt) error {
+	err = h.onAgent(ctx, id, func(_ *conn, f *found) error {
+		var guardErr error
+		err := h.callAgent(context.WithoutCancel(ctx), f, freezeResponseTimeout, func(l *libvirt.Libvirt) error {
+			// The guard starts only now, so that its limit cannot expire while the freeze waits for its turn.
+			var g *guard
+			if g, guardErr = h.guards.add(id, func() (*guard, error) { return h.startGuard(ctx, id, limit) }); guardErr != nil {
+				return guardErr
+			}
 			n, err := l.DomainFsfreeze(f.handle, nil, 0)
 			frozen = int(n)
+			if err != nil {
+				_ = g.input.Close() // it thaws what may be frozen all the same
+				h.guards.drop(id, g)
+			}
 			return err
 		})
-		if err != nil {
-			_ = g.input.Close() // it thaws what may be frozen all the same
-			h.guards.drop(id, g)
-		}
-		return err
+		return cmp.Or(guardErr, err)
 	})
 	return frozen, err
 }
 
 // ThawGuest implements plugins.GuestAgent.
 func (h *Hypervisor) ThawGuest(ctx context.Context, id string) (thawed int, err error) {
-	err = h.onAgent(ctx, id, func(c *conn, f *found) error {
-		err := c.call(ctx, func(l *libvirt.Libvirt) error {
+	err = h.onAgent(ctx, id, func(_ *conn, f *found) error {
+		err := h.callAgent(ctx, f, freezeResponseTimeout, func(l *libvirt.Libvirt) error {
 			n, err := l.DomainFsthaw(f.handle, nil, 0)
 			thawed = int(n)
 			return err
@@ -151,8 +154,8 @@ func (h *Hypervisor) SetGuestPassword(ctx context.Context, id string, set api.Gu
 	if err := set.Validate(); err != nil {
 		return err
 	}
-	return h.onAgent(ctx, id, func(c *conn, f *found) error {
-		err := c.call(ctx, func(l *libvirt.Libvirt) error {
+	return h.onAgent(ctx, id, func(_ *conn, f *found) error {
+		err := h.callAgent(ctx, f, agentResponseTimeout, func(l *libvirt.Libvirt) error {
 			return l.DomainSetUserPassword(f.handle, libvirt.OptString{set.Account}, libvirt.OptString{set.Password}, 0)
 		})
 		if err == nil || ctx.Err() != nil {
@@ -165,8 +168,8 @@ func (h *Hypervisor) SetGuestPassword(ctx context.Context, id string, set api.Gu
 
 // SetGuestTime implements plugins.GuestAgent.
 func (h *Hypervisor) SetGuestTime(ctx context.Context, id string) error {
-	return h.onAgent(ctx, id, func(c *conn, f *found) error {
-		return c.call(ctx, func(l *libvirt.Libvirt) error {
+	return h.onAgent(ctx, id, func(_ *conn, f *found) error {
+		return h.callAgent(ctx, f, agentResponseTimeout, func(l *libvirt.Libvirt) error {
 			now := time.Now()
 			return l.DomainSetTime(f.handle, now.Unix(), uint32(now.Nanosecond()), 0)
 		})

@@ -58,9 +58,14 @@ type Hypervisor struct {
 
 	locks locks // per domain: Start, Stop's end and Remove exclude each other
 
-	mu       sync.Mutex // guards below
-	conn     *conn
-	dialed   chan struct{} // closed when a dial that is under way ends; nil: none is
+	agentLocks locks // per domain: held during a call to its guest agent
+
+	mu sync.Mutex // guards below
+
+	mainConn     sharedConn
+	agentConn    sharedConn // for calls that wait for a guest agent
+	shutdownConn sharedConn // for shutdowns through a guest agent, which last until the guest is off
+
 	closed   bool
 	arriving map[string]arriving // guests that Receive waits for
 	accel    *acceleration
@@ -111,6 +116,8 @@ func Open(config Config) (*Hypervisor, error) {
 	return &Hypervisor{
 		still: map[string]struct{}{}, disks: disks, config: config, locks: locks{held: map[string]*lock{}},
 		ours: map[string]struct{}{}, mute: map[string]muted{}, lines: map[string]*serialLine{}, linesEnded: map[string]time.Time{},
+		agentLocks: locks{held: map[string]*lock{}},
+		agentConn:  sharedConn{timeout: agentCallTimeout}, shutdownConn: sharedConn{timeout: agentCallTimeout},
 	}, nil
 }
 
@@ -118,8 +125,10 @@ func Open(config Config) (*Hypervisor, error) {
 func (h *Hypervisor) Close() error {
 	h.mu.Lock()
 	h.closed = true
-	if h.conn != nil {
-		h.conn.close()
+	for _, c := range []*conn{h.mainConn.conn, h.agentConn.conn, h.shutdownConn.conn} {
+		if c != nil {
+			c.close()
+		}
 	}
 	open, trial := slices.Collect(maps.Values(h.lines)), h.trial
 	h.mu.Unlock()
@@ -142,6 +151,11 @@ func errClosed() error {
 // connect returns the living connection, or dials. One caller dials, the
 // others wait for it.
 func (h *Hypervisor) connect(ctx context.Context) (*conn, error) {
+	return h.connectShared(ctx, &h.mainConn)
+}
+
+// connectShared is connect for any of the shared connections.
+func (h *Hypervisor) connectShared(ctx context.Context, s *sharedConn) (*conn, error) {
 	for {
 		if err := ctx.Err(); err != nil {
 			return nil, err
@@ -151,16 +165,16 @@ func (h *Hypervisor) connect(ctx context.Context) (*conn, error) {
 		case h.closed:
 			h.mu.Unlock()
 			return nil, errClosed()
-		case h.conn != nil && h.conn.alive():
-			c := h.conn
+		case s.conn != nil && s.conn.alive():
+			c := s.conn
 			h.mu.Unlock()
 			return c, nil
-		case h.dialed == nil:
-			h.dialed = make(chan struct{})
+		case s.dialed == nil:
+			s.dialed = make(chan struct{})
 			h.mu.Unlock()
-			return h.dial(ctx)
+			return h.dial(ctx, s)
 		}
-		wait := h.dialed
+		wait := s.dialed
 		h.mu.Unlock()
 		select {
 		case <-wait:
@@ -170,12 +184,12 @@ func (h *Hypervisor) connect(ctx context.Context) (*conn, error) {
 	}
 }
 
-func (h *Hypervisor) dial(ctx context.Context) (*conn, error) {
+func (h *Hypervisor) dial(ctx context.Context, s *sharedConn) (*conn, error) {
 	c, err := dial(ctx, h.config.Socket)
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	close(h.dialed)
-	h.dialed = nil
+	close(s.dialed)
+	s.dialed = nil
 	if err != nil {
 		return nil, err
 	}
@@ -184,7 +198,7 @@ func (h *Hypervisor) dial(ctx context.Context) (*conn, error) {
 		return nil, errClosed()
 	}
 	h.config.Logger.Info("connected to libvirt", "socket", h.config.Socket)
-	h.conn = c
+	c.patience, s.conn = s.timeout, c
 	return c, nil
 }
 

@@ -153,7 +153,11 @@ func (r *request) run(ctx context.Context) (ended bool, err error) {
 // askAgent returns when the guest has ended, or when its agent does not answer,
 // or refuses, as it does while file systems are frozen.
 func (r *request) askAgent(ctx context.Context) error {
-	err := r.c.call(ctx, func(l *libvirt.Libvirt) error {
+	c, err := r.h.connectShared(ctx, &r.h.shutdownConn)
+	if err != nil {
+		return err
+	}
+	err = c.call(ctx, func(l *libvirt.Libvirt) error {
 		return l.DomainShutdownFlags(r.f.handle, libvirt.DomainShutdownGuestAgent)
 	})
 	if err != nil && ctx.Err() == nil {
