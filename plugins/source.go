@@ -24,6 +24,10 @@ type Source struct {
 	Path   string // absolute, of a file or device; of an RBD image rbd:POOL/[NAMESPACE/]IMAGE
 	Format string // qcow2 or raw; always explicit, and raw for all but files
 	Ceph   CephAccess
+
+	// SharedDir is the directory of the pool if other machines open the same file; otherwise it is
+	// empty. The backing files of the source are in that directory too.
+	SharedDir string
 }
 
 // CephAccess is how this machine reaches a Ceph cluster. It holds no secret.

@@ -250,6 +250,9 @@ func (p *pool) describe(kind, name string) (plugins.Stored, error) {
 		Kind: kind, ID: id, SizeBytes: info.Size(), UsedBytes: usedBytes(info),
 		Source: plugins.Source{Path: filepath.Join(p.Path, path), Format: format},
 	}
+	if p.Shared {
+		stored.Source.SharedDir = p.Path
+	}
 	if kind == api.KindImage {
 		stored.FileBytes = info.Size()
 	}

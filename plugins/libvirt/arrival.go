@@ -199,6 +199,9 @@ func (h *Hypervisor) accept(ctx context.Context, c *conn, in plugins.Arrival, o 
 	if err := h.lendKeys(ctx, c, slices.Collect(maps.Values(in.Files))...); err != nil {
 		return nil, err
 	}
+	if err := h.grantAccess(ctx, c, slices.Collect(maps.Values(in.Files))...); err != nil {
+		return nil, err
+	}
 	turn := here{in: in, theirDir: filepath.Clean(o.Dir), dir: h.guestDir(in.ID), emulator: accel.emulator, virtType: accel.virtType, firmwareDir: h.config.FirmwareDir}
 	if in.Guarded {
 		if err := h.makeReach(ctx, c, plugins.DomainSpec{ID: in.ID, Name: in.Name, Gen: in.Gen}); err != nil {

@@ -85,6 +85,9 @@ func (h *Hypervisor) CopyDisk(ctx context.Context, id string, from, to plugins.S
 		if err := h.lendKeys(ctx, c, to); err != nil {
 			return err
 		}
+		if err := h.grantAccess(ctx, c, to); err != nil {
+			return err
+		}
 		kind, source := sourceXML(to)
 		target := diskXML{Type: kind, Device: "disk", Driver: &diskDriverXML{Name: "qemu", Type: to.Format, Discard: "unmap"}, Source: source, Target: d.Target}
 		text, err := xml.Marshal(struct {

@@ -173,3 +173,9 @@ func (h *Hypervisor) AgentBusy(id string) bool {
 	}
 	return release == nil
 }
+
+// BroughtHome adapts the definition in a snapshot to this node.
+var BroughtHome = broughtHome
+
+// ChownChain sets the owner of a shared disk and its backing files.
+var ChownChain = chownChain

@@ -2,6 +2,7 @@ package libvirt
 
 import (
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/debvisor/debvisor/plugins"
@@ -26,7 +27,7 @@ func broughtHome(machine string, domain plugins.DomainSpec, dir string) (string,
 	if theirs != "" {
 		d.walk(here{theirDir: theirs, dir: dir}.moveOwn)
 	}
-	paths := localPaths(domain)
+	paths, sources := localPaths(domain), sourcesOf(domain)
 	turn := func(path *string) { // a file is named after its volume or image on every machine
 		for _, now := range paths {
 			if path != nil && filepath.Base(*path) == filepath.Base(now) {
@@ -38,6 +39,9 @@ func broughtHome(machine string, domain plugins.DomainSpec, dir string) (string,
 		disk.drop("backingStore") // the file says what it lies on now
 		if source := disk.child("source"); source != nil {
 			turn(source.attr("file"))
+			if i := slices.IndexFunc(sources, func(s plugins.Source) bool { return s.Path == pathOf(disk) }); i >= 0 {
+				setLabels(source, sources[i])
+			}
 		}
 	}
 	for _, name := range []string{"kernel", "initrd"} {

@@ -103,6 +103,9 @@ func (h *Hypervisor) Start(ctx context.Context, spec plugins.DomainSpec) error {
 		if err != nil {
 			return err
 		}
+		if err := h.grantAccess(ctx, c, sourcesOf(spec)...); err != nil {
+			return err
+		}
 		return h.define(ctx, c, spec, old, text)
 	})
 }

@@ -204,6 +204,7 @@ func setSource(disk *element, source plugins.Source) error {
 	disk.drop("auth")
 	old.Children = slices.DeleteFunc(old.Children, func(c *element) bool { return c.XMLName.Local == "host" || c.XMLName.Local == "auth" })
 	old.Children = append(made.Children, old.Children...)
+	setLabels(old, source)
 	for _, a := range made.Attrs {
 		if have := old.attr(a.Name.Local); have != nil {
 			*have = a.Value

@@ -97,6 +97,7 @@ func (h *Hypervisor) snapshotRunning(ctx context.Context, f *found, spec plugins
 		taken.Machine, err = l.DomainGetXMLDesc(f.handle, libvirt.DomainXMLMigratable)
 		return err
 	})
+	taken.Machine = withoutLabels(taken.Machine)
 	if err == nil && f.mark.Guarded { // what it is started with again has no supervisor's monitor
 		taken.Machine, err = replaceChildren(taken.Machine, map[string]string{"commandline": " "})
 	}
@@ -294,6 +295,9 @@ func (h *Hypervisor) StartSnapshot(ctx context.Context, domain plugins.DomainSpe
 			}
 		}
 		if _, err := h.prepare(ctx, c, domain); err != nil { // the files beside the disks
+			return err
+		}
+		if err := h.grantAccess(ctx, c, sourcesOf(domain)...); err != nil {
 			return err
 		}
 		text, err := broughtHome(spec.Machine, domain, h.guestDir(domain.ID))

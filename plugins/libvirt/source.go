@@ -27,6 +27,8 @@ type diskSourceXML struct {
 	Name     string          `xml:"name,attr,omitempty"`
 	Hosts    []sourceHostXML `xml:"host"`
 	Auth     *sourceAuthXML  `xml:"auth"`
+
+	Labels []sourceLabelXML `xml:"seclabel"`
 }
 
 type sourceHostXML struct {
@@ -70,7 +72,7 @@ func sourceXML(s plugins.Source) (diskType string, source *diskSourceXML) {
 		}
 		return "network", x
 	}
-	return "file", &diskSourceXML{File: s.Path}
+	return "file", &diskSourceXML{File: s.Path, Labels: labelsOf(s)}
 }
 
 // path is the plugins.Source.Path of a source; empty: no disc, or something that

@@ -50,6 +50,10 @@ func (h *Hypervisor) Update(ctx context.Context, spec plugins.DomainSpec) error 
 		if err := h.lendKeys(ctx, c, sourcesOf(spec)...); err != nil {
 			return err
 		}
+		// An adopted guest may have its disks open as another user.
+		if err := h.grantAccess(ctx, c, slices.DeleteFunc(sourcesOf(spec), f.xml.uses)...); err != nil {
+			return err
+		}
 		spec.Name = f.xml.Name // a new name waits for the next start
 		m, err := h.machine(ctx, c, spec)
 		if err != nil {
