@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/signal"
 	"path/filepath"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -14,6 +16,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/ha/guardian"
 	"github.com/debvisor/debvisor/ha/supervise"
+	"github.com/debvisor/debvisor/ha/watchdog"
 	"github.com/debvisor/debvisor/plugins/libvirt"
 	"github.com/debvisor/debvisor/plugins/sim"
 )
@@ -29,6 +32,7 @@ const dirLease = "guests"
 
 func supervisorCommand(a *app) *cobra.Command {
 	var file string
+	var checkStop bool
 	flags := defaultNodeConfig()
 	cmd := &cobra.Command{
 		Use: "supervisor", Short: "End the guests of this machine when its lease ends",
@@ -46,6 +50,9 @@ hardware.`,
 		Args:    exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			config, err := agentConfig(cmd, file, &flags)
+			if err == nil && checkStop {
+				return checkSupervisorStop(config.RunDir, watchdog.CheckDisarm)
+			}
 			if err == nil {
 				err = config.checkSupervised()
 			}
@@ -57,9 +64,29 @@ hardware.`,
 	}
 	cmd.Flags().StringVar(&file, "config", "", "configuration file of the agent (default "+configDefault+", if it exists)")
 	cmd.Flags().StringVar(&flags.DataDir, "data-dir", flags.DataDir, "directory of the node")
+	cmd.Flags().BoolVar(&checkStop, "check-stop", false, "Fail if stopping the supervisor would kill guests or reset the host")
+	cmd.Flags().Lookup("check-stop").Hidden = true
 	_ = cmd.MarkFlagFilename("config", "hcl")
 	_ = cmd.MarkFlagDirname("data-dir")
 	return cmd
+}
+
+// checkSupervisorStop returns an error if stopping the supervisor in dir would kill guests or reset the host. Package
+// scripts depend on it. checkDisarm is watchdog.CheckDisarm.
+func checkSupervisorStop(dir string, checkDisarm func() error) error {
+	guests, ran, err := supervise.Guarded(dir)
+	if err != nil || !ran {
+		return err
+	}
+	if len(guests) > 0 {
+		return fmt.Errorf("stopping the supervisor would kill the guests and disk operations under this host's lease (%d); "+
+			"first run: debvisor node drain NODE", len(guests))
+	}
+	if err := checkDisarm(); err != nil {
+		return fmt.Errorf("stopping the supervisor would reset this host: %w; "+
+			"first remove the watchdog block from the configuration, run systemctl disable debvisor-supervisor, and reboot", err)
+	}
+	return nil
 }
 
 // checkSupervised refuses a node that has nothing to supervise.
@@ -84,8 +111,15 @@ func (a *app) runSupervisor(ctx context.Context, config nodeConfig) error {
 	if err != nil {
 		return err
 	}
-	err = becomeSupervisor(s, os.Environ())
-	fmt.Fprintln(a.errOut, "warning: the whole program is locked in memory:", err)
+	// A signal that is caught now would be lost in the exec. systemd would then follow up with SIGKILL, which leaves the
+	// watchdog armed.
+	signal.Reset(os.Interrupt, syscall.SIGTERM)
+	if ctx.Err() == nil {
+		err = becomeSupervisor(s, os.Environ())
+		fmt.Fprintln(a.errOut, "warning: the whole program is locked in memory:", err)
+	}
+	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
+	defer stop()
 	return guardian.Run(ctx, s, a.errOut)
 }
 

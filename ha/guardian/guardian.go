@@ -32,6 +32,9 @@ const supervisorName = "supervisor"
 // garbagePercent keeps the heap small: what is locked in memory is nobody else's.
 const garbagePercent = 25
 
+// The supervisor finds Disarm by a type assertion, so check it at compile time.
+var _ supervise.Disarmer = (*watchdog.Device)(nil)
+
 // Settings are what the configuration says.
 type Settings struct {
 	Dir       string        `json:"dir"` // in memory

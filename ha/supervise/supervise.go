@@ -284,6 +284,9 @@ func (p *Process) endGuests(ctx context.Context) error {
 
 // rest gives a host without guests the time to shut down.
 func (p *Process) rest() error {
+	if w, ok := p.watchdog.(Disarmer); ok {
+		return w.Disarm()
+	}
 	if w, ok := p.watchdog.(Resting); ok {
 		return w.Rest()
 	}

@@ -11,6 +11,7 @@ type Driver struct {
 	Mute     error // it does not say what it is
 	Pings    int
 	Closed   bool
+	Disarmed bool // it received the magic character before it was closed
 }
 
 func (d *Driver) info() (uint32, string, error) { return d.Options, d.Identity, d.Mute }
@@ -28,6 +29,11 @@ func (d *Driver) setTimeout(seconds int) error {
 
 func (d *Driver) timeout() (int, error) { return d.Seconds, nil }
 func (d *Driver) ping() error           { d.Pings++; return nil }
+
+func (d *Driver) magicClose() error { d.Disarmed = true; return d.Close() }
+
+// CheckDisarmAt is CheckDisarm on a machine whose watchdogs are shown in sys.
+func CheckDisarmAt(sys string) error { return places{sys: sys, dev: "/dev"}.checkDisarm() }
 
 // Close implements io.Closer.
 func (d *Driver) Close() error { d.Closed = true; return nil }

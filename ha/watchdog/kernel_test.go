@@ -3,6 +3,7 @@
 package watchdog_test
 
 import (
+	"errors"
 	"os"
 	"strings"
 	"testing"
@@ -35,7 +36,7 @@ func TestWatchdogsOfDebiansKernelAreOpened(t *testing.T) {
 	if w.Name() != "/dev/watchdog0 (soft)" || w.Timeout() != config.Timeout {
 		t.Errorf("got %s, which bites after %v", w.Name(), w.Timeout())
 	}
-	for name, want := range map[string]string{"nowayout": "1", "state": "active", "timeout": "30"} {
+	for name, want := range map[string]string{"nowayout": "0", "state": "active", "timeout": "30"} {
 		raw, err := os.ReadFile("/sys/class/watchdog/watchdog0/" + name)
 		if got := strings.TrimSpace(string(raw)); err != nil || got != want {
 			t.Errorf("%s is %q, %v; want %q", name, got, err, want)
@@ -52,5 +53,28 @@ func TestWatchdogsOfDebiansKernelAreOpened(t *testing.T) {
 	}
 	if raw, _ := os.ReadFile("/sys/class/watchdog/watchdog0/timeout"); strings.TrimSpace(string(raw)) != "600" {
 		t.Errorf("at rest it bites after %s s", raw)
+	}
+	disarmKernelWatchdog(t, w, config)
+}
+
+// disarmKernelWatchdog disarms the open watchdog, and then fails to do so with nowayout set.
+func disarmKernelWatchdog(t *testing.T, w *watchdog.Device, config watchdog.Config) {
+	t.Helper()
+	const sys = "/sys/class/watchdog/watchdog0/"
+	if err := errors.Join(watchdog.CheckDisarm(), w.Disarm()); err != nil {
+		t.Fatal(err)
+	}
+	if raw, err := os.ReadFile(sys + "state"); err != nil || string(raw) != "inactive\n" {
+		t.Errorf("after disarming, the state is %q, %v", raw, err)
+	}
+	if err := os.WriteFile(sys+"nowayout", []byte("1"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	w, err := watchdog.Open(config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if watchdog.CheckDisarm() == nil || w.Disarm() == nil {
+		t.Error("a watchdog with nowayout is reported as disarmed")
 	}
 }

@@ -1,6 +1,6 @@
 // Package watchdog opens the device that resets this host unless it is petted
-// (https://docs.kernel.org/watchdog/watchdog-api.html). Once it is open there is no
-// way back: a process that ends, in whatever way, does not stop it.
+// (https://docs.kernel.org/watchdog/watchdog-api.html). Once it is open, only Disarm
+// stops it: a process that ends, in whatever way, does not.
 package watchdog
 
 import (
@@ -39,6 +39,7 @@ type driver interface {
 	setTimeout(seconds int) error
 	timeout() (seconds int, err error)
 	ping() error
+	magicClose() error
 	io.Closer
 }
 
@@ -52,6 +53,7 @@ type places struct {
 type Device struct {
 	driver  driver
 	name    string
+	sys     string // its directory in sysfs
 	timeout time.Duration
 }
 
@@ -69,11 +71,6 @@ func open(at places, c Config) (*Device, error) {
 		return nil, err
 	}
 	sys := filepath.Join(at.sys, filepath.Base(path))
-	// Since Linux 5.5 it can be switched on, and never off again.
-	if f, err := os.OpenFile(filepath.Join(sys, "nowayout"), os.O_WRONLY, 0); err == nil {
-		_, _ = f.WriteString("1") // what came of it is read below
-		_ = f.Close()
-	}
 	d, err := at.open(path)
 	if errors.Is(err, unix.EBUSY) {
 		return nil, fmt.Errorf("%s is used by another program: set RuntimeWatchdogSec=off for systemd, or end the one that pets it", path)
@@ -81,12 +78,13 @@ func open(at places, c Config) (*Device, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open %s: %w", path, err)
 	}
-	w := &Device{driver: d, name: path}
+	w := &Device{driver: d, name: path, sys: sys}
 	options, identity, err := d.info()
 	if err != nil {
 		return w, fmt.Errorf("ask %s what it is: %w", path, err)
 	}
-	if attribute(sys, "nowayout") != "1" && options&unix.WDIOF_MAGICCLOSE == 0 {
+	// A driver with magic close survives a crash without nowayout, and can still be disarmed.
+	if options&unix.WDIOF_MAGICCLOSE == 0 && !setNowayout(sys) {
 		return nil, errors.Join(fmt.Errorf("%s stops when its program ends: load its module with nowayout=1", path), d.Close())
 	}
 	if identity == softName {
@@ -176,8 +174,7 @@ func (w *Device) Rest() error {
 	return w.Pet()
 }
 
-// file is a watchdog's device file. It is never closed politely: that takes the
-// letter V, which nothing here writes.
+// file is a watchdog's device file. Only magicClose writes the letter V that stops it.
 type file struct{ *os.File }
 
 func openDevice(path string) (driver, error) {

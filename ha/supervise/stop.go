@@ -1,0 +1,38 @@
+package supervise
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/debvisor/debvisor/ha/supervisor"
+)
+
+// Disarmer is a Watchdog that can be stopped. A supervisor that stops in order prefers this to Resting.
+type Disarmer interface {
+	// Disarm stops the watchdog. An error means that it stays armed and will reset the host.
+	Disarm() error
+}
+
+// Guarded lists the guests and disk operations under the lease, and reports whether a supervisor has used dir since the
+// host booted. It reads only files, because a connection to the supervisor's socket would displace the agent.
+func Guarded(dir string) (guests []supervisor.Leftover, ran bool, err error) {
+	if _, err := os.Stat(filepath.Join(dir, lockName)); errors.Is(err, fs.ErrNotExist) {
+		return nil, false, nil
+	}
+	path := filepath.Join(dir, leftoversName)
+	raw, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, true, nil
+	}
+	if err == nil {
+		err = json.Unmarshal(raw, &guests)
+	}
+	if err != nil {
+		return nil, true, fmt.Errorf("read the supervisor's guests from %s: %w", path, err)
+	}
+	return guests, true, nil
+}
