@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -12,6 +13,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/ha/guardian"
 	"github.com/debvisor/debvisor/ha/simdog"
+	"github.com/debvisor/debvisor/ha/timing"
 	"github.com/debvisor/debvisor/ha/watchdog"
 	"github.com/debvisor/debvisor/plugins/libvirt"
 )
@@ -134,6 +136,25 @@ func checkFailover(c *nodeConfig, find func(watchdog.Config) (string, error)) ch
 		times.Expiry, profileText(profile), name)
 	if why := times.Warning(); why != "" {
 		out.State, out.Next = checkWarning, why
+	}
+	if w.Simulated != "" {
+		return out
+	}
+	return checkWatchdogDevice(out, name, watchdog.Inspect(name, times.Watchdog), times)
+}
+
+// checkWatchdogDevice turns the failover check into a warning if the device resets the host too late for these times, or
+// cannot be disarmed.
+func checkWatchdogDevice(out check, name string, device watchdog.Properties, times timing.Times) check {
+	switch {
+	case device.Reset > times.WatchdogMax():
+		out.State, out.Next = checkWarning, timing.Advice(device.Reset)
+		out.Detail = fmt.Sprintf("VMs do not fail over: %s needs up to %s to reset this host, and the failover settings allow %s",
+			name, device.Reset, times.Watchdog)
+	case device.Nowayout:
+		out.State = checkWarning
+		out.Detail += "; stopping debvisor-supervisor resets this host, because the watchdog has nowayout set"
+		out.Next = cmp.Or(out.Next, "remove any nowayout=1 option from the watchdog's kernel module, then reboot")
 	}
 	return out
 }

@@ -4,7 +4,9 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/debvisor/debvisor/ha/timing"
 	"github.com/debvisor/debvisor/ha/watchdog"
 )
 
@@ -34,6 +36,26 @@ func TestAWatchdogThatNobodyUsesIsOffered(t *testing.T) {
 			if !strings.Contains(got.Next, want) {
 				t.Errorf("%s: %q does not say %q", c.name, got.Next, want)
 			}
+		}
+	}
+}
+
+func TestDoctorWarnsOfALateOrUnstoppableWatchdog(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		times  timing.Times
+		device watchdog.Properties
+		want   string // part of the advice; empty: the check passes
+	}{
+		"in time":           {timing.Default, watchdog.Properties{Reset: 3 * time.Second}, ""},
+		"iTCO, default":     {timing.Default, watchdog.Properties{Reset: 6 * time.Second}, `profile = "slow"`},
+		"iTCO, watchdog-5s": {timing.Watchful, watchdog.Properties{Reset: 6 * time.Second}, `profile = "slow"`},
+		"iTCO, slow":        {timing.Slow, watchdog.Properties{Reset: 10 * time.Second}, ""},
+		"nowayout":          {timing.Default, watchdog.Properties{Reset: 3 * time.Second, Nowayout: true}, "nowayout"},
+	} {
+		got := checkWatchdogDevice(check{State: checkOK}, "/dev/watchdog0", c.device, c.times)
+		if (got.State == checkOK) != (c.want == "") || !strings.Contains(got.Next, c.want) {
+			t.Errorf("%s: got %+v, want %q", name, got, c.want)
 		}
 	}
 }

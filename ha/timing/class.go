@@ -32,10 +32,25 @@ func (t Times) Class(h Host) (class, why string) {
 		}
 	case found.Check() != nil:
 		why = fmt.Sprintf("its watchdog bites after %s, which is too late: %v", h.Watchdog, found.Check())
+		if h.Watchdog > t.WatchdogMax() {
+			why += "; " + Advice(h.Watchdog)
+		}
 	default:
 		return "B", h.watched()
 	}
 	return "D", why
+}
+
+// Advice names the configuration for a watchdog that resets its host this long after the last pet.
+func Advice(reset time.Duration) string {
+	setting := fmt.Sprintf("watchdog = %q", reset)
+	for _, name := range Profiles() {
+		if t, ok := Profile(name); ok && t.Watchdog >= reset {
+			setting = fmt.Sprintf("profile = %q", name)
+			break
+		}
+	}
+	return "set failover { " + setting + " } in the agent's configuration, drain the node, and restart debvisor-supervisor and debvisor"
 }
 
 // watched names the watchdog that the class rests on.

@@ -32,6 +32,18 @@ func TestAHostsClassFollowsFromWhatIsFound(t *testing.T) {
 	}
 }
 
+func TestALateWatchdogNamesTheProfileToUse(t *testing.T) {
+	t.Parallel()
+	for reset, want := range map[time.Duration]string{
+		4 * time.Second: `profile = "watchdog-5s"`, 6 * time.Second: `profile = "slow"`, time.Minute: `watchdog = "1m0s"`,
+	} {
+		class, why := timing.Default.Class(timing.Host{Supervised: true, Watchdog: reset})
+		if class != "D" || !strings.Contains(why, want) {
+			t.Errorf("reset after %s: got %s, %q; want D and %s", reset, class, why, want)
+		}
+	}
+}
+
 func TestAnUnsafeTimeNeedsAClassThatRestsOnIt(t *testing.T) {
 	t.Parallel()
 	late := timing.Default

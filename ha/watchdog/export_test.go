@@ -1,5 +1,7 @@
 package watchdog
 
+import "time"
+
 // Driver is a watchdog's driver that a test plays.
 type Driver struct {
 	Options  uint32
@@ -7,6 +9,7 @@ type Driver struct {
 	Seconds  int   // the timeout that it has
 	Least    int   // that it can have
 	Most     int   // that it can have
+	Shortest int   // timeout that it accepts; it refuses shorter ones instead of rounding up
 	Fixed    error // the timeout cannot be set
 	Mute     error // it does not say what it is
 	Pings    int
@@ -20,7 +23,7 @@ func (d *Driver) setTimeout(seconds int) error {
 	if d.Fixed != nil {
 		return d.Fixed
 	}
-	if seconds > d.Most {
+	if seconds > d.Most || seconds < d.Shortest {
 		return errTooLong
 	}
 	d.Seconds = max(seconds, d.Least)
@@ -34,6 +37,11 @@ func (d *Driver) magicClose() error { d.Disarmed = true; return d.Close() }
 
 // CheckDisarmAt is CheckDisarm on a machine whose watchdogs are shown in sys.
 func CheckDisarmAt(sys string) error { return places{sys: sys, dev: "/dev"}.checkDisarm() }
+
+// InspectAt is Inspect on a machine whose watchdogs are shown in sys.
+func InspectAt(sys, device string, timeout time.Duration) Properties {
+	return places{sys: sys}.inspect(device, timeout)
+}
 
 // Close implements io.Closer.
 func (d *Driver) Close() error { d.Closed = true; return nil }

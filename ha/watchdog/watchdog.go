@@ -90,7 +90,7 @@ func open(at places, c Config) (*Device, error) {
 	if identity == softName {
 		w.name += " (soft)"
 	}
-	return w, w.set(c.Timeout)
+	return w, w.set(c.Timeout, timerOf(identity, sys))
 }
 
 // choose finds the device. One that the kernel imitates is taken last.
@@ -136,16 +136,14 @@ func attribute(dir, name string) string {
 }
 
 // set sets the timeout, and reads back what it became.
-func (w *Device) set(timeout time.Duration) error {
-	const most = 1 << 16 // seconds
-	seconds := int(min(max(timeout/time.Second, 1), most))
+func (w *Device) set(timeout time.Duration, t timer) error {
 	// One that cannot be set may have a good one by itself.
-	setErr := w.driver.setTimeout(seconds)
+	setErr := w.driver.setTimeout(t.seconds(timeout))
 	now, err := w.driver.timeout()
 	if err != nil || now <= 0 {
 		return fmt.Errorf("%s does not tell when it bites: %w", w.name, cmp.Or(err, setErr, errors.New("it says "+strconv.Itoa(now))))
 	}
-	w.timeout = time.Duration(now) * time.Second
+	w.timeout = t.reset(now)
 	return w.Pet()
 }
 
@@ -153,6 +151,7 @@ func (w *Device) set(timeout time.Duration) error {
 func (w *Device) Name() string { return w.name }
 
 // Timeout is how long after the last pet the host is reset, as it was read back.
+// For a timer that resets at its second expiry, it is twice the driver's timeout.
 func (w *Device) Timeout() time.Duration { return w.timeout }
 
 // Pet puts the reset off.

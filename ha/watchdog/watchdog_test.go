@@ -31,7 +31,7 @@ func shown(t *testing.T, nowayout string, identities ...string) string {
 }
 
 const (
-	hard = "iTCO_wdt"
+	hard = "SP5100 TCO timer"
 	soft = "Software Watchdog"
 )
 
