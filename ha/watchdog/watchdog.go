@@ -112,7 +112,8 @@ func (at places) choose(c Config) (string, error) {
 	name := filepath.Base(c.Device)
 	switch {
 	case len(all) == 0:
-		return "", errors.New("this machine has no watchdog device: switch it on in the firmware, or load its module, as iTCO_wdt, sp5100_tco or ipmi_watchdog")
+		return "", errors.New("this machine has no watchdog device: enable it in the firmware, or load its module, " +
+			"e.g. iTCO_wdt or sp5100_tco; ipmi_watchdog is not supported")
 	case c.Device == "":
 		name = all[0]
 	case name == "watchdog": // the old name of the first

@@ -44,6 +44,7 @@ func TestAWatchdogIsChosenOrSaysWhyNot(t *testing.T) {
 		want    string // the name of the device, or a part of the error
 	}{
 		"none":                       {nil, watchdog.Config{}, nil, "has no watchdog device"},
+		"none but the BMC's":         {nil, watchdog.Config{}, nil, "ipmi_watchdog is not supported"},
 		"the first":                  {[]string{hard, hard}, watchdog.Config{}, nil, "/dev/watchdog0"},
 		"hardware before the kernel": {[]string{soft, hard}, watchdog.Config{Soft: true}, nil, "/dev/watchdog1"},
 		"the one that is named":      {[]string{hard, hard}, watchdog.Config{Device: "/dev/watchdog1"}, nil, "/dev/watchdog1"},
