@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -223,7 +224,12 @@ func (p *pool) block(ctx context.Context, clients []string) error {
 		return err
 	}
 	for _, address := range clients {
-		if end := ends[address]; time.Until(end) < shutOutMin {
+		end, listed := ends[address]
+		if !listed {
+			return api.Errorf(api.CodeUnavailable, "client %s is not on the Ceph blocklist although it was just added", address).
+				On(api.KindPool, p.Name).Do("check the output of: ceph osd blocklist ls")
+		}
+		if time.Until(end) < shutOutMin {
 			return api.Errorf(api.CodeUnavailable, "Ceph shuts client %s out until %s only: somebody else did it before", address, end.Format(time.RFC3339)).
 				On(api.KindPool, p.Name).Do("take that back, and it is shut out for good: ceph osd blocklist rm %s", address)
 		}
@@ -233,8 +239,8 @@ func (p *pool) block(ctx context.Context, clients []string) error {
 
 // readBlocklist reads until when which client is shut out. A list of networks may follow.
 func readBlocklist(raw []byte) (map[string]time.Time, error) {
-	var entries []struct{ Addr, Until string }
-	if err := json.NewDecoder(bytes.NewReader(raw)).Decode(&entries); err != nil {
+	entries, err := blocklistEntries(raw)
+	if err != nil {
 		return nil, fmt.Errorf("read the blocklist of Ceph: %w", err)
 	}
 	out := map[string]time.Time{}
@@ -246,4 +252,24 @@ func readBlocklist(raw []byte) (map[string]time.Time, error) {
 		out[e.Addr] = until
 	}
 	return out, nil
+}
+
+type blocklistEntry struct{ Addr, Until string }
+
+// blocklistEntries decodes the client entries of "ceph osd blocklist ls". Older monitors print two JSON arrays, clients
+// and then address ranges; newer ones print one object that contains both. Ranges are skipped: they belong to someone
+// else, who may remove them at any time, so they do not count as a fence.
+func blocklistEntries(raw []byte) ([]blocklistEntry, error) {
+	var answer struct{ Blocklist []blocklistEntry }
+	var into any = &answer
+	if bytes.HasPrefix(bytes.TrimSpace(raw), []byte("[")) {
+		into = &answer.Blocklist
+	}
+	if err := json.NewDecoder(bytes.NewReader(raw)).Decode(into); err != nil {
+		return nil, err
+	}
+	if answer.Blocklist == nil || slices.ContainsFunc(answer.Blocklist, func(e blocklistEntry) bool { return e.Addr == "" }) {
+		return nil, errors.New("unknown output format")
+	}
+	return answer.Blocklist, nil
 }
