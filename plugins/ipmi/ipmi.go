@@ -137,7 +137,7 @@ func (b *Board) ask(ctx context.Context, command []string) ([]byte, error) {
 		args := append([]string{"-I", "lanplus", "-H", b.config.At.Addr().String(), "-p", strconv.Itoa(int(b.config.At.Port())), "-U", b.config.User,
 			"-C", ciphers[i], "-L", "OPERATOR", "-N", "1", "-R", "2", "-v", "-f", "/dev/stdin", "raw"}, command...)
 		out, err := plugins.FeedProgram(ctx, plugins.BoardCallMax, text+"\n", program, args...)
-		if err != nil && i+1 < len(ciphers) && strings.Contains(plugins.Complaint(err), "invalid authentication algorithm") {
+		if err != nil && i+1 < len(ciphers) && sessionRefused(plugins.Complaint(err)) {
 			continue
 		}
 		if err != nil {
@@ -146,6 +146,18 @@ func (b *Board) ask(ctx context.Context, command []string) ([]byte, error) {
 		b.cipher.Store(int32(i)) // #nosec G115 -- one of two
 		return readAnswer(out)
 	}
+}
+
+// sessionRefused reports whether the BMC answered but opened no session, so that the command was not sent and another
+// cipher suite may work. BMCs reject a suite with many different status codes, so only the failures that no suite can fix
+// are excluded: retrying a wrong password would reach the BMC's lockout sooner, and retrying a silent BMC would delay failover.
+func sessionRefused(complaint string) bool {
+	return strings.Contains(complaint, "Unable to establish IPMI v2 / RMCP+ session") && !loginRejected(complaint) &&
+		!strings.Contains(complaint, "Get Channel Authentication Capabilities")
+}
+
+func loginRejected(complaint string) bool {
+	return strings.Contains(complaint, "RAKP 2 HMAC is invalid") || strings.Contains(complaint, "unauthorized name")
 }
 
 // readAnswer reads the bytes that ipmitool prints: two digits each, with blanks between them.
@@ -171,13 +183,16 @@ func explain(err error) error {
 		return err
 	}
 	switch said := plugins.Complaint(err); {
-	case strings.Contains(said, "RAKP 2 HMAC is invalid"), strings.Contains(said, "unauthorized name"), strings.Contains(said, "nsufficient privilege"):
+	case loginRejected(said), strings.Contains(said, "nsufficient privilege"):
 		return api.Errorf(api.CodeForbidden, "the board refuses the name or the password").
 			Do("look at user and secret of the board; the user needs the privilege OPERATOR on the LAN channel")
 	case strings.Contains(said, "Unable to send RAW command") && strings.Contains(said, "Invalid command"):
 		return api.Errorf(api.CodeInvalid, "the board does not know the command")
 	case strings.Contains(said, "Unable to send RAW command"):
 		return api.Errorf(api.CodeUnavailable, "the board refuses it at the moment").Do("look at the log of the board")
+	case sessionRefused(said):
+		return api.Errorf(api.CodeUnavailable, "the BMC refuses to open a session with cipher suite 17 or 3").
+			Do("enable one of them for the OPERATOR privilege on the BMC, and check that it has a free session")
 	}
 	return api.Errorf(api.CodeUnavailable, "the board does not answer").Do("see whether IPMI over LAN is switched on there, and whether this node reaches its address (UDP)")
 }
