@@ -222,9 +222,33 @@ func explain(err error) error {
 	if errors.Is(err, context.Canceled) {
 		return err
 	}
+	if handshake := explainHandshake(err.Error()); handshake != nil {
+		return handshake
+	}
 	if strings.Contains(err.Error(), "x509:") || strings.Contains(err.Error(), "tls: failed to verify") {
 		return api.Errorf(api.CodeForbidden, "the certificate of the board is not trusted").
 			Do("register its fingerprint; it is printed by: openssl s_client -connect IP:443 </dev/null | openssl x509 -noout -fingerprint -sha256")
 	}
 	return api.Errorf(api.CodeUnavailable, "the board does not answer").Do("see whether this node reaches its address, and restart the board")
+}
+
+// explainHandshake describes the TLS failures that neither a fingerprint nor a restart of the BMC fixes, and returns nil
+// for all others. It matches text because crypto/tls has no exported error types for them.
+func explainHandshake(text string) error {
+	const (
+		newCertificate = "regenerate or replace the certificate on the BMC, then update fingerprint or ca"
+		newFirmware    = `update its firmware, or set driver = "ipmi"`
+	)
+	switch {
+	case strings.Contains(text, "x509: negative serial number"):
+		return api.Errorf(api.CodeUnavailable, "the BMC's TLS certificate has a negative serial number, which is invalid").Do(newCertificate)
+	case strings.Contains(text, "tls: failed to parse certificate"):
+		return api.Errorf(api.CodeUnavailable, "the BMC's TLS certificate is malformed").Do(newCertificate)
+	case strings.Contains(text, "tls: handshake failure"), strings.Contains(text, "tls: insufficient security"):
+		return api.Errorf(api.CodeUnavailable, "the BMC rejected the TLS handshake: it probably offers only RSA key exchange or DHE").
+			Do("enable ECDHE cipher suites on the BMC, %s", newFirmware)
+	case strings.Contains(text, "tls: protocol version not supported"), strings.Contains(text, "unsupported protocol version"):
+		return api.Errorf(api.CodeUnavailable, "the BMC does not support TLS 1.2 or later").Do("enable TLS 1.2 on the BMC, %s", newFirmware)
+	}
+	return nil
 }
