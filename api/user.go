@@ -147,6 +147,7 @@ type SignedIn struct {
 	Enrol   bool      `json:"enrol,omitzero"` // the user has to turn a second factor on before anything else
 
 	SecondFactor bool `json:"second_factor,omitzero"` // a code was shown as well as the password
+	SlowDown     bool `json:"slow_down,omitzero"`     // a device sign-in is pending: add 5 seconds to the polling interval
 }
 
 // Identity tells a caller who it is.

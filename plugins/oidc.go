@@ -2,6 +2,7 @@ package plugins
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/debvisor/debvisor/api"
 )
@@ -41,3 +42,6 @@ type OIDCPerson struct {
 
 // ErrOIDCPending says that the person has not signed in yet.
 var ErrOIDCPending error = api.Errorf(api.CodeUnavailable, "the sign-in is not finished yet")
+
+// ErrOIDCSlowDown is an ErrOIDCPending for which the provider also asks the client to poll less often (RFC 8628, section 3.5).
+var ErrOIDCSlowDown = fmt.Errorf("poll less often: %w", ErrOIDCPending)

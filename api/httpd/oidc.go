@@ -54,6 +54,8 @@ type NewFederated struct {
 	Pending bool // the person has not finished; all else is empty
 	User    string
 	Session NewSession
+
+	SlowDown bool // with Pending: the provider asks for a longer polling interval
 }
 
 type deviceBody struct {
@@ -230,7 +232,7 @@ func (x *exchange) oidcDeviceSession(in *oidcInput) error {
 		return err
 	}
 	if made.Pending {
-		return x.answer(http.StatusAccepted, api.SignedIn{})
+		return x.answer(http.StatusAccepted, api.SignedIn{SlowDown: made.SlowDown})
 	}
 	return x.answer(http.StatusCreated, api.SignedIn{User: made.User, Session: made.Session.Name, Expires: made.Session.Expires,
 		Token: FormatSession(made.Session.Name, made.Session.Secret)})

@@ -2,6 +2,7 @@ package httpd_test
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"strings"
 	"testing"
@@ -39,6 +40,9 @@ func (p *provider) FinishDevice(ctx context.Context, row *api.OIDCProvider, code
 	if code == "early" {
 		return nil, plugins.ErrOIDCPending
 	}
+	if code == "hasty" {
+		return nil, plugins.ErrOIDCSlowDown
+	}
 	return p.Finish(ctx, row, code, plugins.OIDCBegun{})
 }
 
@@ -60,8 +64,8 @@ func (f front) Begin(ctx context.Context, row *api.OIDCProvider) (*httpd.OIDCBeg
 func (f front) Federate(ctx context.Context, in httpd.Federated) (*httpd.NewFederated, error) {
 	s, user, err := f.desk.Federate(ctx, signin.Federated{Provider: in.Provider, Code: in.Code, DeviceCode: in.DeviceCode, From: in.From, Agent: in.Agent,
 		Begun: plugins.OIDCBegun{Nonce: in.Nonce, Verifier: in.Verifier}})
-	if err == plugins.ErrOIDCPending { //nolint:errorlint // it is this one
-		return &httpd.NewFederated{Pending: true}, nil
+	if errors.Is(err, plugins.ErrOIDCPending) {
+		return &httpd.NewFederated{Pending: true, SlowDown: errors.Is(err, plugins.ErrOIDCSlowDown)}, nil
 	}
 	if err != nil {
 		return nil, err
@@ -234,4 +238,17 @@ func TestWhatAProviderSaysCountsAtEachSignIn(t *testing.T) {
 	s.want(204, "DELETE", "/v1/oidc_providers/corp", "", "If-Match", "*")
 	s.want(401, "GET", "/v1/nodes", "", "Authorization", last)
 	enter(404)
+}
+
+func TestPendingDeviceSignInPassesOnSlowDown(t *testing.T) {
+	t.Parallel()
+	s, _ := withProvider(t)
+	for code, want := range map[string]bool{"early": false, "hasty": true} {
+		var in api.SignedIn
+		a := s.want(202, "POST", "/v1/oidc/corp/device/session", `{"device_code":"`+code+`"}`, "Authorization", "")
+		a.into(t, &in)
+		if in.SlowDown != want || in.Token != "" {
+			t.Errorf("%s: slow_down is %v; want %v and no token", code, in.SlowDown, want)
+		}
+	}
 }

@@ -108,6 +108,8 @@ type Federated struct {
 	Session string    `json:"session,omitzero"`
 	Secret  string    `json:"secret,omitzero"`
 	Expires time.Time `json:"expires,omitzero"`
+
+	SlowDown bool `json:"slow_down,omitzero"` // with Pending: the provider asks for a longer polling interval
 }
 
 // Signed is a certificate.

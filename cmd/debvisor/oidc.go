@@ -11,7 +11,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/api/client"
 )
 
 func providers() *noun[api.OIDCProvider] {
@@ -65,20 +64,30 @@ func (a *app) loginWithDevice(ctx context.Context, provider string) error {
 	return a.signedIn(ctx, in)
 }
 
+// slowDownStep is added to the polling interval each time the provider asks for it (RFC 8628, section 3.5).
+const slowDownStep = 5 * time.Second
+
+// devicePoller is the part of the API client that awaitDevice uses.
+type devicePoller interface {
+	FinishDevice(ctx context.Context, in *api.DeviceSignIn) (*api.SignedIn, error)
+}
+
 // awaitDevice asks until the person has signed in, as often as the provider
 // allows.
-func (a *app) awaitDevice(ctx context.Context, c *client.Client, device *api.DeviceSignIn) (*api.SignedIn, error) {
-	pause := time.NewTicker(time.Duration(max(1, device.IntervalSeconds)) * time.Second)
-	defer pause.Stop()
+func (a *app) awaitDevice(ctx context.Context, c devicePoller, device *api.DeviceSignIn) (*api.SignedIn, error) {
+	interval := time.Duration(max(1, device.IntervalSeconds)) * time.Second
 	for {
 		select {
 		case <-ctx.Done():
 			return nil, fmt.Errorf("sign in at %s: nobody entered the code in time: %w", device.Provider, ctx.Err())
-		case <-pause.C:
+		case <-time.After(interval):
 		}
 		in, err := c.FinishDevice(ctx, device)
 		if err != nil || in.Token != "" {
 			return in, err
+		}
+		if in.SlowDown {
+			interval += slowDownStep
 		}
 	}
 }

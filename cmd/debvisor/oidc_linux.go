@@ -70,7 +70,8 @@ func (s singleSignOn) Federate(ctx context.Context, in httpd.Federated) (*httpd.
 	if err != nil {
 		return nil, err
 	}
-	return &httpd.NewFederated{Pending: out.Pending, User: out.User, Session: httpd.NewSession{Name: out.Session, Secret: out.Secret, Expires: out.Expires}}, nil
+	return &httpd.NewFederated{Pending: out.Pending, SlowDown: out.SlowDown, User: out.User,
+		Session: httpd.NewSession{Name: out.Session, Secret: out.Secret, Expires: out.Expires}}, nil
 }
 
 // letFederatedIn is what the leader does when it is asked.
@@ -82,7 +83,7 @@ func (n *node) letFederatedIn(ctx context.Context, in *rpc.Federating) (*rpc.Fed
 	s, user, err := desk.Federate(ctx, signin.Federated{Provider: in.Provider, Code: in.Code, DeviceCode: in.DeviceCode, From: from, Agent: in.Agent, RequestID: in.RequestID,
 		Begun: plugins.OIDCBegun{Nonce: in.Nonce, Verifier: in.Verifier}})
 	if errors.Is(err, plugins.ErrOIDCPending) {
-		return &rpc.Federated{Pending: true}, nil
+		return &rpc.Federated{Pending: true, SlowDown: errors.Is(err, plugins.ErrOIDCSlowDown)}, nil
 	}
 	if err != nil {
 		return nil, err

@@ -32,6 +32,7 @@ type liar struct {
 	row     api.OIDCProvider
 	token   func() string // the ID token
 	answer  http.HandlerFunc
+	device  http.HandlerFunc // the device authorization endpoint
 }
 
 func startLiar(t testing.TB) *liar {
@@ -51,11 +52,13 @@ func startLiar(t testing.TB) *liar {
 	}
 	mux.HandleFunc("/.well-known/openid-configuration", func(w http.ResponseWriter, _ *http.Request) {
 		reply(w, map[string]any{"issuer": l.issuer, "authorization_endpoint": l.issuer + "/auth", "token_endpoint": l.issuer + "/token", "jwks_uri": l.issuer + "/keys",
+			"device_authorization_endpoint":         l.issuer + "/device",
 			"id_token_signing_alg_values_supported": []string{"none", "HS256", "RS256"}})
 	})
 	mux.HandleFunc("/keys", func(w http.ResponseWriter, _ *http.Request) {
 		reply(w, jose.JSONWebKeySet{Keys: []jose.JSONWebKey{{Key: &key.PublicKey, KeyID: "k", Algorithm: "RS256", Use: "sig"}}})
 	})
+	mux.HandleFunc("/device", func(w http.ResponseWriter, r *http.Request) { l.device(w, r) })
 	mux.HandleFunc("/token", func(w http.ResponseWriter, r *http.Request) {
 		if l.answer != nil {
 			l.answer(w, r)

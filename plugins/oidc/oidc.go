@@ -210,12 +210,15 @@ func (r *Relying) BeginDevice(ctx context.Context, p *api.OIDCProvider) (*api.De
 	if settings.ClientSecret != "" { // DeviceAuth does not send it by itself
 		proof = append(proof, oauth2.SetAuthURLParam("client_secret", settings.ClientSecret))
 	}
-	device, err := settings.DeviceAuth(ctx, proof...)
+	device, err := authorizeDevice(ctx, settings, proof)
 	if err != nil {
 		return nil, refusal(p, err)
 	}
+	if device.Interval <= 0 {
+		device.Interval = defaultIntervalSeconds
+	}
 	out := &api.DeviceSignIn{Provider: p.Name, URL: device.VerificationURI, URLWithCode: device.VerificationURIComplete, Code: device.UserCode, DeviceCode: device.DeviceCode,
-		IntervalSeconds: max(1, int(device.Interval)), ExpiresSeconds: int(device.Expiry.Sub(r.now()) / time.Second)}
+		IntervalSeconds: int(device.Interval), ExpiresSeconds: int(device.Expiry.Sub(r.now()) / time.Second)}
 	for _, text := range []string{out.URL, out.URLWithCode} {
 		if u, err := url.Parse(text); err != nil || text != "" && (u.Scheme != "https" || u.Host == "") {
 			return nil, unavailable(p, "sends people to an address that is not https", nil)
@@ -250,8 +253,8 @@ func (r *Relying) FinishDevice(ctx context.Context, p *api.OIDCProvider, deviceC
 
 // askOnce is DeviceAccessToken without its waiting, which is the caller's.
 func askOnce(ctx context.Context, c *oauth2.Config, deviceCode string) (*oauth2.Token, error) {
-	return c.Exchange(ctx, "", oauth2.SetAuthURLParam("grant_type", "urn:ietf:params:oauth:grant-type:device_code"),
-		oauth2.SetAuthURLParam("device_code", deviceCode))
+	grant := oauth2.SetAuthURLParam("grant_type", "urn:ietf:params:oauth:grant-type:device_code")
+	return c.Exchange(ctx, "", append(deviceCodeParams(deviceCode), grant)...)
 }
 
 // person reads the ID token, once it holds.
@@ -342,8 +345,10 @@ func groupsIn(claim any) (out []string) {
 func refusal(p *api.OIDCProvider, err error) error {
 	if e, ok := errors.AsType[*oauth2.RetrieveError](err); ok {
 		switch e.ErrorCode {
-		case "authorization_pending", "slow_down":
+		case "authorization_pending":
 			return plugins.ErrOIDCPending
+		case "slow_down":
+			return plugins.ErrOIDCSlowDown
 		case "invalid_grant", "access_denied", "expired_token":
 			return api.Errorf(api.CodeUnauthenticated, "refused the sign-in: %s", e.ErrorCode).On(api.KindOIDC, p.Name).Do("begin again")
 		case "invalid_client", "unauthorized_client", "unsupported_grant_type", "invalid_scope", "invalid_request":

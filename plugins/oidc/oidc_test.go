@@ -2,6 +2,7 @@ package oidc_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/url"
 	"slices"
@@ -102,7 +103,7 @@ func TestATerminalSignsInWithAnotherDevicesBrowser(t *testing.T) {
 	if device.Code == "" || !strings.HasPrefix(device.URL, p.URL) || device.ExpiresSeconds < 30 {
 		t.Fatalf("got %+v", device)
 	}
-	if _, err := p.relying.FinishDevice(t.Context(), &p.row, device.DeviceCode); err != plugins.ErrOIDCPending { //nolint:errorlint // it is this one
+	if _, err := p.relying.FinishDevice(t.Context(), &p.row, device.DeviceCode); !errors.Is(err, plugins.ErrOIDCPending) {
 		t.Fatalf("before anybody signed in: %v", err)
 	}
 	p.EnterCode(t, device.Code)
@@ -115,7 +116,7 @@ func TestATerminalSignsInWithAnotherDevicesBrowser(t *testing.T) {
 			}
 			break
 		}
-		if err != plugins.ErrOIDCPending || time.Now().After(deadline) { //nolint:errorlint // it is this one
+		if !errors.Is(err, plugins.ErrOIDCPending) || time.Now().After(deadline) {
 			t.Fatal(err)
 		}
 		<-time.After(time.Second) // the provider wants it slow

@@ -5205,6 +5205,7 @@ export interface components {
             first?: boolean;
             second_factor?: boolean;
             session: string;
+            slow_down?: boolean;
             token?: string;
             user: string;
         };
