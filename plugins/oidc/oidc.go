@@ -300,7 +300,9 @@ func (r *Relying) person(ctx context.Context, p *api.OIDCProvider, provider *goo
 		out.FullName = api.CleanText(name, api.TextLengthMax)
 	}
 	out.Username, _ = claims[p.UsernameFrom()].(string)
-	out.Groups = groupsIn(claims[p.GroupsFrom()])
+	if out.Groups, err = groupsOf(p, claims); err != nil {
+		return nil, err
+	}
 	return out, nil
 }
 
