@@ -23,6 +23,7 @@ import (
 	"github.com/debvisor/debvisor/cluster/control"
 	"github.com/debvisor/debvisor/cluster/signin"
 	"github.com/debvisor/debvisor/plugins"
+	"github.com/debvisor/debvisor/plugins/vault"
 )
 
 const (
@@ -136,6 +137,8 @@ type node struct {
 	caughtUp atomic.Bool           // once since the start the state was the leader's
 	stopping chan struct{}         // closed when streams and waits must end
 	fatal    chan cluster.Fatal
+
+	vaults map[string]vault.Renewer // clients of the seal and pki blocks, by the name of the block
 }
 
 // auditDir is where in a data directory waits what was refused or shown.
@@ -189,6 +192,7 @@ func openNode(a *app, config nodeConfig) (*node, error) {
 	if err != nil {
 		return nil, err
 	}
+	n.vaults = nodeVaults(config, safe, issuer)
 	settings := cluster.Config{
 		Issuer:  issuer,
 		DataDir: config.DataDir, Listen: config.Listen, Advertise: config.Advertise, LogStore: config.LogStore, Timing: config.raftTiming(),
@@ -263,6 +267,7 @@ func (n *node) run(ctx context.Context) (*cluster.Fatal, error) {
 	loops, endLoops := context.WithCancel(loops)
 	defer endLoops()
 	group.Go(n.serveAPI)
+	group.Go(func() error { return n.renewVaultTokens(loops) })
 	for _, loop := range []func(context.Context) error{n.tunnels.accept, n.gossip.run, n.stamps.Run, n.audit.Run, n.lead, n.runGuests, n.serveLocal} {
 		group.Go(func() error { return loop(loops) })
 	}
