@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 	"time"
 
@@ -122,15 +123,27 @@ func (a *Agent) OpenImageAt(ctx context.Context, imageID string, offset int64) (
 // CodeNotFound when there is none. The caller closes it.
 func (a *Agent) OpenImage(ctx context.Context, imageID string) (io.ReadCloser, error) {
 	view := a.view()
-	missing := api.Errorf(api.CodeNotFound, "is not on node %s", a.config.Name).On(api.KindImage, imageID)
+	var missing error = api.Errorf(api.CodeNotFound, "is not on node %s", a.config.Name).On(api.KindImage, imageID)
+	known := ""
+	if r := fsm.Replicas.Get(view, api.ReplicaName(imageID, a.config.Name)); r != nil && r.State == api.ReplicaReady {
+		known = r.Pool
+	}
+	// A broken pool may be slow to fail, so the likely pools come first. Its error counts only if it holds the image.
+	pools := []string{known, fsm.DefaultPool}
 	for p := range fsm.Pools.All(view) {
-		storage, spec, err := a.pool(view, p.Name)
-		if err != nil {
+		pools = append(pools, p.Name)
+	}
+	for i, name := range pools {
+		storage, spec, err := a.pool(view, name)
+		if err != nil || slices.Contains(pools[:i], name) {
 			continue
 		}
 		r, err := storage.OpenImage(ctx, spec, imageID)
-		if err == nil || api.CodeOf(err) != api.CodeNotFound {
+		if err == nil || ctx.Err() != nil {
 			return r, err
+		}
+		if name == known && api.CodeOf(err) != api.CodeNotFound {
+			missing = err
 		}
 	}
 	return nil, missing

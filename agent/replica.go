@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -184,19 +185,18 @@ func (a *Agent) deleteVolume(ctx context.Context, view *fsm.View, r *api.Replica
 
 // deleteImage removes the copies in every pool: one row stands for all.
 func (a *Agent) deleteImage(ctx context.Context, view *fsm.View, r *api.Replica) error {
+	var failed error // a broken pool does not keep the others full
 	for p := range fsm.Pools.All(view) {
 		if !p.On(a.config.Name) {
 			continue
 		}
 		storage, pool, err := a.pool(view, p.Name)
-		if err != nil {
-			return err
+		if err == nil {
+			err = storage.DeleteImage(ctx, pool, r.OfID)
 		}
-		if err := storage.DeleteImage(ctx, pool, r.OfID); err != nil {
-			return err
-		}
+		failed = cmp.Or(failed, err)
 	}
-	return nil
+	return failed
 }
 
 // addDeletedImages looks again at images that may have waited for the removal
