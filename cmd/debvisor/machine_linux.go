@@ -255,7 +255,11 @@ func (n *node) openLibvirt() (*machine, error) {
 // keep the snapshots of their volumes.
 func (n *node) openStores() (map[string]store, plugins.SnapshotKinds, error) {
 	logger := n.logger.Named("storage")
-	files, err := dir.Open(dir.Config{Logger: logger})
+	config := dir.Config{Logger: logger}
+	if n.app.env("NOTIFY_SOCKET") != "" { // a system service; a development cluster may well be temporary
+		config.Temporary = []string{"/tmp", "/var/tmp"}
+	}
+	files, err := dir.Open(config)
 	if err != nil {
 		return nil, nil, err
 	}

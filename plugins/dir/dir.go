@@ -48,6 +48,9 @@ const (
 type Config struct {
 	QemuImg string       // path of qemu-img; empty: found in PATH
 	Logger  hclog.Logger // nil: silent
+
+	// Temporary lists directories that the system cleans. No new pool is created in them.
+	Temporary []string
 }
 
 // Storage keeps volumes and images in directories. It is safe for use from
@@ -57,6 +60,8 @@ type Storage struct {
 	logger hclog.Logger
 	makes  plugins.Locks
 	asked  singleflight.Group // whether a file system answers, by the path of its pool
+
+	temporary []string
 }
 
 var _ plugins.Storage = (*Storage)(nil)
@@ -68,7 +73,7 @@ func Open(config Config) (*Storage, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Storage{img: img, logger: config.Logger}
+	s := &Storage{img: img, logger: config.Logger, temporary: config.Temporary}
 	if s.logger == nil {
 		s.logger = hclog.NewNullLogger()
 	}
@@ -84,8 +89,7 @@ func (s *Storage) Status(ctx context.Context, pool plugins.PoolSpec) (api.PoolSt
 	}
 	defer p.close()
 	if err := unix.Access(pool.Path, unix.W_OK); errors.Is(err, unix.EROFS) {
-		return status, api.Errorf(api.CodeUnavailable, "its file system can only be read").On(api.KindPool, pool.Name).
-			Do("see why it was mounted so, or the kernel made it so; what is there can be copied away")
+		return status, readOnly(pool)
 	}
 	for _, dir := range []string{imagesDir, volumesDir} {
 		p.removeLeftovers(dir, s.logger)
@@ -141,6 +145,9 @@ func (s *Storage) openPool(ctx context.Context, spec plugins.PoolSpec) (*pool, e
 	if err := s.answers(ctx, spec); err != nil {
 		return nil, err
 	}
+	if err := s.checkTemporary(spec); err != nil {
+		return nil, err
+	}
 	if spec.Shared {
 		if err := checkShared(spec); err != nil {
 			return nil, err
@@ -152,6 +159,9 @@ func (s *Storage) openPool(ctx context.Context, spec plugins.PoolSpec) (*pool, e
 		}
 	}
 	root, err := os.OpenRoot(spec.Path)
+	if errors.Is(err, fs.ErrNotExist) { // ensureFolder accepts a read-only file system
+		return nil, readOnly(spec)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("open pool %s: %w", spec.Name, err)
 	}

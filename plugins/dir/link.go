@@ -57,6 +57,9 @@ func (p *pool) openLinkable(file plugins.Source) (*os.File, plugins.LinkableVolu
 		if is.Dev != pool.Dev {
 			return refuse("is on another file system than pool %s", p.Name)
 		}
+		if !sameMount(fmt.Sprintf("/proc/self/fd/%d", f.Fd()), filepath.Join(p.Path, volumesDir)) {
+			return refuse("is on another mount than pool %s, and a hard link cannot cross mounts", p.Name)
+		}
 		found.SizeBytes, found.UsedBytes = is.Size, is.Blocks*blockBytes
 		found.Inside = strings.HasPrefix(file.Path, p.Path+"/")
 		if virtual, err := plugins.InspectHead(f, is.Size, file.Format); err != nil {
