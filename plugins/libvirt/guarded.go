@@ -72,7 +72,11 @@ func (h *Hypervisor) makeReach(ctx context.Context, c *conn, spec plugins.Domain
 	}
 	h.forgetCells()
 	dir := filepath.Dir(path)
-	if err := errors.Join(os.MkdirAll(h.config.LeaseDir, 0o711), os.RemoveAll(dir), os.Mkdir(dir, 0o700)); err != nil { // #nosec G301 -- QEMU, as another user, passes through
+	err := os.MkdirAll(h.config.LeaseDir, 0o711) // #nosec G301 -- QEMU, as another user, passes through
+	if err == nil {
+		dir, err = linkSocketDir(dir, profilePrefix+filepath.Base(dir))
+	}
+	if err != nil {
 		return fmt.Errorf("make a place for the guest's monitor: %w", err)
 	}
 	if uid, gid, ok := qemuUser(ctx, c); ok {
@@ -228,7 +232,8 @@ func (h *Hypervisor) forgetCells() {
 		if err == nil && isCell {
 			err = h.forgetCell(path, base, info)
 		} else if err == nil && time.Since(info.ModTime()) > cellsKept {
-			if _, missing := os.Stat(path + cgroup.CellSuffix); errors.Is(missing, fs.ErrNotExist) {
+			cell := filepath.Join(h.config.LeaseDir, strings.TrimPrefix(e.Name(), profilePrefix)) + cgroup.CellSuffix
+			if _, missing := os.Stat(cell); errors.Is(missing, fs.ErrNotExist) {
 				err = os.RemoveAll(path) // of a guest that did not start
 			}
 		}
@@ -256,12 +261,6 @@ func (h *Hypervisor) forgetCell(cell, base string, info fs.FileInfo) error {
 	return errors.Join((cgroup.Cells{}).Clear(cell), os.RemoveAll(base))
 }
 
-// apparmorFiles are where a rule for all guests can stand, by the packages of Debian
-// and its successors.
-func apparmorFiles() []string {
-	return []string{"abstractions/libvirt-qemu", "abstractions/libvirt-qemu.d/*", "local/abstractions/libvirt-qemu", "libvirt/TEMPLATE.qemu"}
-}
-
 // Unguarded implements plugins.Guarding.
 func (h *Hypervisor) Unguarded() string { return Unguarded(h.config.LeaseDir) }
 
@@ -272,24 +271,4 @@ func Unguarded(dir string) string {
 		return err.Error()
 	}
 	return confined(hostRoot, dir)
-}
-
-// confined is why AppArmor would keep QEMU from making its monitor in dir.
-func confined(root, dir string) string {
-	enabled, err := os.ReadFile(filepath.Join(root, "sys/module/apparmor/parameters/enabled"))
-	if err != nil || !bytes.HasPrefix(enabled, []byte("Y")) {
-		return ""
-	}
-	if _, err := os.Stat(filepath.Join(root, "etc/apparmor.d/libvirt")); err != nil {
-		return "" // libvirt confines nobody
-	}
-	for _, pattern := range apparmorFiles() {
-		found, _ := filepath.Glob(filepath.Join(root, "etc/apparmor.d", pattern))
-		for _, file := range found {
-			if raw, err := os.ReadFile(file); err == nil && bytes.Contains(raw, []byte(dir+"/")) {
-				return ""
-			}
-		}
-	}
-	return fmt.Sprintf("AppArmor keeps QEMU from making a monitor for the supervisor; add this line to /etc/apparmor.d/abstractions/libvirt-qemu: owner %s/*/%s rw,", dir, monitorName)
 }

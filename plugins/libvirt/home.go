@@ -16,6 +16,7 @@ func broughtHome(machine string, domain plugins.DomainSpec, dir string) (string,
 	if err != nil {
 		return "", err
 	}
+	dropDynamicLabels(d)
 	theirs := ""
 	d.walk(func(e *element) {
 		for _, a := range e.Attrs {

@@ -69,6 +69,9 @@ func (h *Hypervisor) Admit(ctx context.Context, use plugins.GuestUse) error {
 	if err != nil {
 		return err
 	}
+	if err := h.admitSockets(ctx, c); err != nil {
+		return err
+	}
 	accel, err := h.acceleration(ctx, c)
 	if err != nil {
 		return err
@@ -351,7 +354,7 @@ func (s *departure) cutShort(ctx context.Context, err error) error {
 // sockets are the private sockets of one migration, which the daemon and QEMU
 // of this machine connect to.
 type sockets struct {
-	dir           string
+	link, dir     string
 	memory, disks string
 	listeners     []net.Listener
 	end           context.CancelFunc
@@ -359,21 +362,19 @@ type sockets struct {
 
 // socketDir makes a directory that only root and QEMU's user get into.
 func (h *Hypervisor) socketDir(ctx context.Context, c *conn, id string) (*sockets, error) {
-	s := &sockets{dir: filepath.Join(h.config.StateDir, "m-"+id[:8])}
-	s.memory, s.disks = filepath.Join(s.dir, channelMemory), filepath.Join(s.dir, channelDisks)
+	s := &sockets{link: filepath.Join(h.config.StateDir, "m-"+id[:8])}
+	s.memory, s.disks = filepath.Join(s.link, channelMemory), filepath.Join(s.link, channelDisks)
 	if len(s.memory) > socketPathMax {
 		return nil, api.Errorf(api.CodeLimit, "the path of a socket would have %d bytes", len(s.memory)).Allow("at most %d", socketPathMax).
 			Do("give the node a data directory with a shorter path")
 	}
-	if err := os.RemoveAll(s.dir); err != nil {
-		return nil, fmt.Errorf("clear the sockets' directory: %w", err)
-	}
-	if err := os.Mkdir(s.dir, 0o700); err != nil {
+	var err error
+	if s.dir, err = linkSocketDir(s.link, "m-"+profilePrefix+id); err != nil {
 		return nil, fmt.Errorf("make the sockets' directory: %w", err)
 	}
 	if uid, gid, ok := qemuUser(ctx, c); ok {
 		if err := os.Chown(s.dir, uid, gid); err != nil {
-			return nil, errors.Join(fmt.Errorf("give the sockets' directory to QEMU: %w", err), os.RemoveAll(s.dir))
+			return nil, errors.Join(fmt.Errorf("give the sockets' directory to QEMU: %w", err), os.RemoveAll(s.dir), os.Remove(s.link))
 		}
 	}
 	return s, nil
@@ -432,6 +433,7 @@ func (s *sockets) close() {
 	if s.end != nil {
 		s.end()
 	}
+	_ = os.Remove(s.link)
 	_ = os.RemoveAll(s.dir) // a leftover is removed by the next migration of the guest
 }
 

@@ -282,6 +282,7 @@ func (h here) rewrite(text string) (string, error) {
 		}
 	}
 	d.walk(h.moveOwn)
+	dropDynamicLabels(d)
 	m := *old
 	m.Gen, m.Guarded, m.Wanted.Disks = h.in.Gen, h.in.Guarded, slices.Clone(old.Wanted.Disks)
 	for i := range m.Wanted.Disks {

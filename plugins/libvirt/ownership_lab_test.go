@@ -30,7 +30,7 @@ func noError(t *testing.T, err error) {
 func (m *machine) useDebianOwnership(t *testing.T) {
 	t.Helper()
 	if os.Geteuid() != 0 {
-		t.Skip("changing owners needs root")
+		t.Skip("requires root, to change owners")
 	}
 	path := filepath.Join(m.node.Dir, "etc", "qemu.conf")
 	config, err := os.ReadFile(path)

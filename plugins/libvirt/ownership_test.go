@@ -32,6 +32,8 @@ func TestOnlySharedDisksAreExemptFromRelabelling(t *testing.T) {
 		started, err := libvirt.Render(spec, "qemu")
 		check("start", started, err)
 
+		// The label that libvirt generates must not travel: the destination may have no AppArmor.
+		started = strings.Replace(started, "</domain>", "<seclabel type='dynamic' model='apparmor' relabel='yes'/></domain>", 1)
 		spec.Disks[0].Source.SharedDir = dirs[1]
 		in := plugins.Arrival{ID: spec.ID, ClusterID: spec.ClusterID, Name: spec.Name, Files: map[string]plugins.Source{}}
 		for _, disk := range spec.Disks {
@@ -53,7 +55,7 @@ func TestSharedDisksAndTheirBackingFilesGoToQEMU(t *testing.T) {
 	outer := t.TempDir()
 	pool := filepath.Join(outer, "pool")
 	if err := errors.Join(os.Mkdir(pool, 0o700), os.Chown(pool, qemu, qemu)); err != nil {
-		t.Skipf("cannot change owners: %v", err)
+		t.Skipf("requires root, to change owners: %v", err)
 	}
 	layers := []struct {
 		name, backing string

@@ -35,7 +35,7 @@ func TestSeedPrefersBashWithoutForcingIt(t *testing.T) {
 		t.Fatalf("runcmd is %q, want one command", config.RunCmd)
 	}
 	if _, err := os.Stat("/bin/bash"); err != nil {
-		t.Skip("the rest needs /bin/bash")
+		t.Skip("requires /bin/bash")
 	}
 	// Shell functions stand in for the guest's programs, and PATH hides the real ones.
 	const stubs = `getent() { case $2 in bob) echo "$2:x:1:1::/:/bin/zsh";; *) echo "$2:x:1:1::/:/bin/sh";; esac; }; ` +
