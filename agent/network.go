@@ -229,15 +229,30 @@ func (a *Agent) nodeNetwork(ctx context.Context, view *fsm.View) api.NodeNetwork
 	found.Reason = printable(found.Reason)
 	a.networks.mu.Lock()
 	defer a.networks.mu.Unlock()
-	for _, key := range slices.Sorted(maps.Keys(a.networks.problems)) {
+	problems := a.failingServers(view)
+	maps.Copy(problems, a.networks.problems)
+	for _, key := range slices.Sorted(maps.Keys(problems)) {
 		switch {
 		case fsm.Networks.Get(view, key) == nil:
 			delete(a.networks.problems, key)
 		case len(found.Problems) < api.NodeProblemsMax:
-			found.Problems = append(found.Problems, api.NetworkProblem{Network: key, Reason: a.networks.problems[key]})
+			found.Problems = append(found.Problems, api.NetworkProblem{Network: key, Reason: problems[key]})
 		}
 	}
 	return found
+}
+
+// failingServers returns, by network, why its DHCP server on this node keeps exiting.
+func (a *Agent) failingServers(view *fsm.View) map[string]string {
+	problems := map[string]string{}
+	if monitor, ok := a.config.Network.(plugins.ServerMonitor); ok {
+		for bridge, reason := range monitor.FailingServers() {
+			for n := range fsm.Networks.By(view, "device", bridge) {
+				problems[api.Key(n.Tenant, n.Name)] = printable(reason)
+			}
+		}
+	}
+	return problems
 }
 
 // filtered reports whether rules or an address server know of the VM.

@@ -14,6 +14,7 @@ import (
 	"github.com/debvisor/debvisor/agent"
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/plugins"
 )
 
 // natNetwork puts a network whose guests reach out, and returns a VM on it.
@@ -132,5 +133,36 @@ func TestATrialEndsInTimeWhateverHangs(t *testing.T) {
 		if latest := cluster.asked[i].Add(h.timings.Trial - h.timings.TrialHold); end.IsZero() || end.After(latest) {
 			t.Errorf("the leader would have been waited for until %s after the trial", end.Sub(latest))
 		}
+	}
+}
+
+// dyingServers is a network whose DHCP servers keep exiting while failing is set.
+type dyingServers struct {
+	plugins.Network
+	failing *atomic.Bool
+}
+
+func (d dyingServers) FailingServers() map[string]string {
+	failing := map[string]string{}
+	bridges, _ := d.Owned(context.Background())
+	for _, bridge := range bridges {
+		if d.failing.Load() {
+			failing[bridge] = "dnsmasq keeps exiting"
+		}
+	}
+	return failing
+}
+
+func TestADyingDHCPServerShowsOnItsNode(t *testing.T) {
+	t.Parallel()
+	var failing atomic.Bool
+	h := one(t, func(h *host) {
+		h.timings.Measure = 50 * time.Millisecond
+		h.change = func(c *agent.Config) { c.Network = dyingServers{c.Network, &failing} }
+	})
+	h.run(natNetwork(t, h))
+	for _, want := range [][]api.NetworkProblem{{{Network: "default/inside", Reason: "dnsmasq keeps exiting"}}, nil} {
+		failing.Store(want != nil)
+		h.until("the node reports it", func(v *fsm.View) bool { return slices.Equal(fsm.Nodes.Get(v, h.name).Network.Problems, want) })
 	}
 }

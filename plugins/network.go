@@ -53,6 +53,12 @@ type Network interface {
 	Close()
 }
 
+// ServerMonitor is implemented by a Network that runs DHCP servers.
+type ServerMonitor interface {
+	// FailingServers returns, by bridge, why a server keeps exiting. It does not block.
+	FailingServers() map[string]string
+}
+
 // Verdict is how a trial ends.
 type Verdict string
 

@@ -12,18 +12,74 @@ import (
 	"github.com/debvisor/debvisor/api/client"
 )
 
-func networks() *noun[api.Network] {
-	n := nounOf[api.Network](api.KindNetwork, "networks")
-	n.columns = slices.Concat([]column[api.Network]{nameColumn(n.head),
-		{title: "DRIVER", value: func(_ *app, v *api.Network) string { return v.Driver }},
-		{title: "BRIDGE", value: func(_ *app, v *api.Network) string { return bridgeText(v) }},
-		{title: "SUBNETS", value: func(_ *app, v *api.Network) string { return dash(strings.Join(v.Subnets, ",")) }},
-		{title: "RANGES", wide: true, value: func(_ *app, v *api.Network) string { return dash(strings.Join(v.Ranges, ",")) }},
-		{title: "ANTI_SPOOF", wide: true, value: func(_ *app, v *api.Network) string { return onOff(v.AntiSpoofing(&api.NIC{})) }},
-		{title: "DEVICE", wide: true, value: func(_ *app, v *api.Network) string { return v.Device() }},
-		{title: "DESCRIPTION", value: func(_ *app, v *api.Network) string { return dash(v.Description) }},
-	}, metaColumns(n.head))
+// networkRow is a network with the problems that nodes report for it.
+type networkRow struct {
+	api.Network
+	Problems []string `json:"problems,omitzero"` // each as "NODE: reason"
+}
+
+func networks() *noun[networkRow] {
+	kind, _ := api.LookupKind(api.KindNetwork)
+	n := &noun[networkRow]{kind: kind, word: kind.Name, many: "networks", list: listNetworks, get: getNetwork}
+	n.watches = []string{api.KindNetwork, api.KindNode}
+	n.head = func(row *networkRow) *api.Meta { return &row.Meta }
+	n.remove = nounOf[api.Network](api.KindNetwork, n.many).remove
+	n.columns = slices.Concat([]column[networkRow]{nameColumn(n.head),
+		{title: "DRIVER", value: func(_ *app, v *networkRow) string { return v.Driver }},
+		{title: "BRIDGE", value: func(_ *app, v *networkRow) string { return bridgeText(&v.Network) }},
+		{title: "SUBNETS", value: func(_ *app, v *networkRow) string { return dash(strings.Join(v.Subnets, ",")) }},
+		{title: "RANGES", wide: true, value: func(_ *app, v *networkRow) string { return dash(strings.Join(v.Ranges, ",")) }},
+		{title: "ANTI_SPOOF", wide: true, value: func(_ *app, v *networkRow) string { return onOff(v.AntiSpoofing(&api.NIC{})) }},
+		{title: "DEVICE", wide: true, value: func(_ *app, v *networkRow) string { return v.Device() }},
+		{title: "DESCRIPTION", value: func(_ *app, v *networkRow) string { return dash(v.Description) }},
+	}, metaColumns(n.head), []column[networkRow]{
+		{title: "PROBLEMS", value: func(_ *app, v *networkRow) string { return dash(strings.Join(v.Problems, "; ")) }},
+	})
 	return n
+}
+
+func listNetworks(ctx context.Context, c *client.Client, o client.ListOptions) (*client.List[networkRow], error) {
+	list, err := client.Resource[api.Network](c, api.KindNetwork).All(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	rows, err := networkRows(ctx, c, o.ReadOptions, list.Items...)
+	return &client.List[networkRow]{Index: list.Index, Items: rows}, err
+}
+
+func getNetwork(ctx context.Context, c *client.Client, tenant, name string, o client.ReadOptions) (*networkRow, error) {
+	network, _, err := client.Resource[api.Network](c, api.KindNetwork).Get(ctx, tenant, name, o)
+	if err != nil {
+		return nil, err
+	}
+	rows, err := networkRows(ctx, c, o, *network)
+	if err != nil {
+		return nil, err
+	}
+	return &rows[0], nil
+}
+
+// networkRows adds the nodes' problems to the networks. A user who may not list nodes sees none.
+func networkRows(ctx context.Context, c *client.Client, o client.ReadOptions, list ...api.Network) ([]networkRow, error) {
+	read := client.ListOptions{ReadOptions: client.ReadOptions{At: o.At, Stale: o.Stale}}
+	nodes, err := client.Resource[api.Node](c, api.KindNode).All(ctx, read)
+	if api.CodeOf(err) == api.CodeForbidden {
+		nodes, err = &client.List[api.Node]{}, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	problems := map[string][]string{}
+	for _, node := range nodes.Items {
+		for _, p := range node.Network.Problems {
+			problems[p.Network] = append(problems[p.Network], node.Name+": "+p.Reason)
+		}
+	}
+	var rows []networkRow
+	for _, network := range list {
+		rows = append(rows, networkRow{network, problems[api.Key(network.Tenant, network.Name)]})
+	}
+	return rows, nil
 }
 
 // bridgeText is the bridge as its network names it, and the VLAN on it.

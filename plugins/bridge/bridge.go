@@ -48,6 +48,8 @@ type Network struct {
 	rules   rules
 	closing sync.Once
 
+	failures sync.Map // *server by bridge, of those that have exited; read without waiting for a change
+
 	mu      sync.Mutex // one change at a time; guards below
 	memory  memory
 	servers map[string]*server // by bridge

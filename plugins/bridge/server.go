@@ -46,6 +46,10 @@ type server struct {
 	ended   chan struct{} // closes when process has ended
 	closed  bool          // it is not started again
 	pause   time.Duration
+
+	running   bool
+	exits     int // in a row, each soon after its start
+	lastError string
 }
 
 func (s *server) path(suffix string) string {
@@ -71,6 +75,7 @@ func (s *server) startLocked() error {
 	}
 	ended := make(chan struct{})
 	s.process, s.ended, s.began, s.unwatch = cmd.Process, ended, time.Now(), nil
+	s.running = true
 	go func() {
 		defer close(ended)
 		err := cmd.Wait()
@@ -104,6 +109,7 @@ func (s *server) again(err error, said string) {
 	if s.closed {
 		return
 	}
+	s.noteExitLocked(err, said)
 	if time.Since(s.began) > serverSteady || s.pause == 0 {
 		s.pause = serverPauseMin
 	} else {
@@ -121,6 +127,7 @@ func (s *server) retryLocked() {
 			return
 		}
 		if err := s.startLocked(); err != nil {
+			s.noteExitLocked(err, "")
 			s.pause = min(2*s.pause, serverPauseMax)
 			s.network.logger.Error("an address server cannot be started", "bridge", s.bridge, "error", err, "again_in", s.pause)
 			s.retryLocked()
@@ -142,6 +149,7 @@ func (s *server) letGo() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.closed = true
+	s.network.failures.CompareAndDelete(s.bridge, s)
 	if s.timer != nil {
 		s.timer.Stop()
 	}
