@@ -22,13 +22,15 @@ import (
 
 const (
 	devPort          = "7443"
+	devSparePort     = "17443" // for a host whose own agent listens on all addresses
 	devNetworkTries  = 32
 	devSimulatedBoot = "1s"
 )
 
 // devState is what a development cluster keeps for the next run.
 type devState struct {
-	Network    string   `json:"network"` // the first three bytes of the nodes' addresses: "127.83.12"
+	Network    string   `json:"network"`       // the first three bytes of the nodes' addresses: "127.83.12"
+	Port       string   `json:"port,omitzero"` // empty: devPort
 	Nodes      int      `json:"nodes"`
 	Hypervisor string   `json:"hypervisor"`
 	Sockets    []string `json:"sockets,omitzero"`
@@ -99,7 +101,8 @@ func (d *dev) prepare() error {
 	}
 	for i := range d.state.Nodes {
 		name := fmt.Sprintf("node%d", i+1)
-		n := &devNode{name: name, dir: d.file(name), address: net.JoinHostPort(fmt.Sprintf("%s.%d", d.state.Network, i+1), devPort)}
+		address := net.JoinHostPort(fmt.Sprintf("%s.%d", d.state.Network, i+1), cmp.Or(d.state.Port, devPort))
+		n := &devNode{name: name, dir: d.file(name), address: address}
 		if len(d.state.Sockets) > 0 {
 			n.socket = d.state.Sockets[i%len(d.state.Sockets)]
 		}
@@ -116,7 +119,11 @@ func (d *dev) loadState() error {
 	raw, err := os.ReadFile(name)
 	switch {
 	case absent(err):
-		if d.state.Network, err = freeNetwork(d.options.nodes); err != nil {
+		if d.state.Network, err = freeNetwork(d.options.nodes, devPort); err != nil {
+			d.state.Port = devSparePort
+			d.state.Network, err = freeNetwork(d.options.nodes, devSparePort)
+		}
+		if err != nil {
 			return err
 		}
 	case err != nil:
@@ -192,21 +199,21 @@ func libvirtAnswers(socket string) bool {
 
 // freeNetwork chooses addresses that no other program listens on. They are
 // random, so that several clusters on one machine do not meet.
-func freeNetwork(nodes int) (string, error) {
+func freeNetwork(nodes int, port string) (string, error) {
 	for range devNetworkTries {
 		var b [2]byte
 		_, _ = rand.Read(b[:]) // never fails
 		network := fmt.Sprintf("127.%d.%d", 16+int(b[0])%224, b[1])
-		if networkFree(network, nodes) {
+		if networkFree(network, port, nodes) {
 			return network, nil
 		}
 	}
 	return "", api.Errorf(api.CodeUnavailable, "no free loopback addresses were found in %d tries", devNetworkTries).Do("look for what listens with: ss -tln")
 }
 
-func networkFree(network string, nodes int) bool {
+func networkFree(network, port string, nodes int) bool {
 	for i := range nodes {
-		l, err := net.Listen("tcp4", net.JoinHostPort(network+"."+strconv.Itoa(i+1), devPort))
+		l, err := net.Listen("tcp4", net.JoinHostPort(network+"."+strconv.Itoa(i+1), port))
 		if err != nil {
 			return false
 		}

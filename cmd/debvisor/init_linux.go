@@ -249,7 +249,7 @@ cluster can answer in its place. Then start debvisor agent.`,
 			if start {
 				return a.startNode(cmd.Context(), p)
 			}
-			a.notef("next:\n  systemctl start debvisor    or: debvisor agent")
+			a.notef("next:\n  systemctl enable --now debvisor    # or: debvisor agent")
 			return nil
 		},
 	}
@@ -308,7 +308,8 @@ run. Others join with debvisor node token. --verify only reads the file.`,
 			if start {
 				return a.startNode(cmd.Context(), p)
 			}
-			a.notef("next:\n  systemctl start debvisor    or: debvisor agent\n  debvisor node token         for every other machine")
+			a.notef("next:\n  systemctl enable --now debvisor    # or: debvisor agent\n" +
+				"  debvisor node token                # for every other machine")
 			return nil
 		},
 	}
