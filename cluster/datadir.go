@@ -13,6 +13,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -84,6 +85,16 @@ func openDir(path string) (*dataDir, error) {
 		return nil, api.Errorf(api.CodeConflict, "the data directory %s is in use by another process", path).Do("stop that process first")
 	}
 	return &dataDir{path: path, lock: f}, nil
+}
+
+// InUse reports whether a process has the data directory open. It takes no lock, so it cannot disturb a node that starts.
+func InUse(dir string) bool {
+	var lock unix.Stat_t
+	if err := unix.Stat(filepath.Join(dir, fileLock), &lock); err != nil {
+		return false
+	}
+	locks, err := os.ReadFile("/proc/locks") // each line has MAJOR:MINOR:INODE
+	return err == nil && strings.Contains(string(locks), fmt.Sprintf(":%d 0 EOF", lock.Ino))
 }
 
 func unusable(err error) *api.Error {

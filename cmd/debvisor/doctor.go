@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -121,7 +122,7 @@ func (a *app) checkCluster(ctx context.Context) []check {
 	for _, address := range a.addresses() {
 		checks = append(checks, a.checkNode(ctx, address))
 	}
-	return append(append(checks, a.checkStatus(ctx)), a.checkBoards(ctx)...)
+	return slices.Concat(checks, []check{a.checkStatus(ctx)}, a.checkBoards(ctx), a.checkReports(ctx))
 }
 
 // checkNode opens a connection to one node and judges its certificate.

@@ -36,6 +36,7 @@ const (
 // data directory, which it removes.
 func checkHost(ctx context.Context, e examination) []check {
 	c, checks := e.settle()
+	checks = append(checks, checkBuild())
 	switch {
 	case c.Witness:
 		checks = append(checks, check{Name: "guests", State: checkSkipped, Detail: "a witness runs none: neither QEMU nor libvirtd is needed"})
@@ -88,7 +89,7 @@ func checkGuests(ctx context.Context, c *nodeConfig) []check {
 	} {
 		checks = append(checks, checkModule(m.name, m.module, m.use))
 	}
-	return checks
+	return append(checks, checkHostSettings(ctx, c)...)
 }
 
 func checkProgram(name, debianPackage string) check {

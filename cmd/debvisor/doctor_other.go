@@ -8,3 +8,6 @@ import "context"
 func checkHost(context.Context, examination) []check {
 	return []check{{Name: "host", State: checkSkipped, Detail: "nodes run on Linux only"}}
 }
+
+// missingParts is empty: the client commands need nothing embedded.
+func missingParts() []string { return nil }

@@ -41,7 +41,7 @@ func checkSelf(ctx context.Context, c *nodeConfig) []check {
 	}
 	checks := []check{node, checkService()}
 	agent := checkAgent(ctx, c)
-	if agent.State == checkFailed {
+	if agent.State == checkFailed && !cluster.InUse(c.DataDir) { // a running agent has the port itself
 		checks = append(checks, checkPort(ctx, c.Listen))
 	}
 	return append(checks, agent)
@@ -55,7 +55,7 @@ func checkService() check {
 		c.State, c.Detail = checkSkipped, "systemd does not run here"
 	case !fileExists(unitWanted):
 		c.State, c.Detail = checkWarning, "debvisor.service does not start with the machine"
-		c.Next = "install the unit (docs/guide/install.md), then: systemctl enable --now debvisor"
+		c.Next = "systemctl enable --now debvisor"
 	}
 	return c
 }

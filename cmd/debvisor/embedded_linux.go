@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/debvisor/debvisor/api/panel"
 	"github.com/debvisor/debvisor/ha/guardian"
 )
 
@@ -27,6 +28,17 @@ const (
 
 // errNotEmbedded says that this binary was built without the supervisor's program.
 var errNotEmbedded = errors.New("this binary was built without make, and has no small program for it")
+
+// missingParts names what make build embeds and a plain go build or go install does not.
+func missingParts() (missing []string) {
+	if pages, err := panel.New(); err != nil || pages == nil {
+		missing = append(missing, "the web panel")
+	}
+	if _, err := fs.Stat(embedded, embeddedSupervisor); err != nil {
+		missing = append(missing, "the small supervisor (failover works, but locks more memory)")
+	}
+	return missing
+}
 
 // becomeSupervisor puts the supervisor's own program in the place of this one, under the
 // same number. The program lies in memory, so that no disk can hold it up. It returns only

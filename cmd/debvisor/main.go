@@ -15,9 +15,11 @@ import (
 )
 
 // version is set by the linker: go build -ldflags "-X main.version=v1.2.3".
-var version = "dev"
+// Without that it is the module's version, which go install records.
+var version = devVersion
 
 func main() {
+	version = moduleVersion(version)
 	// The first signal asks the command to end in order; a second one, after
 	// stop, has its usual effect and ends the process at once.
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)

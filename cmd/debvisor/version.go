@@ -2,17 +2,33 @@ package main
 
 import (
 	"runtime"
+	"runtime/debug"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/debvisor/debvisor/api"
 )
 
+const (
+	devVersion          = "dev"
+	completeBuildAdvice = "install the Debian package, or build with make build"
+)
+
+// moduleVersion replaces the default version with the one that the Go toolchain recorded, if there is one.
+func moduleVersion(linked string) string {
+	if info, ok := debug.ReadBuildInfo(); ok && linked == devVersion && strings.HasPrefix(info.Main.Version, "v") {
+		return info.Main.Version
+	}
+	return linked
+}
+
 // versions is what version prints.
 type versions struct {
 	Version  string       `json:"version"`
 	Go       string       `json:"go"`
 	Platform string       `json:"platform"`
+	Missing  []string     `json:"missing,omitzero"` // parts that this binary was built without
 	Server   *api.Version `json:"server,omitzero"`
 }
 
@@ -22,7 +38,7 @@ func versionCommand(a *app) *cobra.Command {
 		Use: "version", Short: "Show the version of this program", Example: "  debvisor version\n  debvisor version --server",
 		Args: exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			v := versions{Version: version, Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
+			v := versions{Version: version, Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH, Missing: missingParts()}
 			if server {
 				c, err := a.client()
 				if err != nil {
@@ -36,6 +52,9 @@ func versionCommand(a *app) *cobra.Command {
 				return a.emit(v)
 			}
 			a.printf("debvisor %s (%s, %s)\n", v.Version, v.Go, v.Platform)
+			if len(v.Missing) > 0 {
+				a.notef("built without %s; %s", strings.Join(v.Missing, " and "), completeBuildAdvice)
+			}
 			if v.Server != nil {
 				a.printf("node %s: debvisor %s, cluster version %d\n", clean(v.Server.Node), clean(v.Server.Version), v.Server.ClusterVersion)
 			}

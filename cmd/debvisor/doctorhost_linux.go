@@ -1,0 +1,142 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/plugins"
+	"github.com/debvisor/debvisor/plugins/bridge"
+	"github.com/debvisor/debvisor/plugins/libvirt"
+)
+
+// checkHostSettings looks for settings of the host that break networks, pools or migration.
+func checkHostSettings(ctx context.Context, c *nodeConfig) []check {
+	checks := []check{checkDHCP(c.DataDir), checkAppArmor(c.DataDir), checkForwarding(ctx), checkUnit(ctx)}
+	if _, err := exec.LookPath("lvm"); err == nil {
+		checks = append(checks, checkLVMModules())
+	}
+	return checks
+}
+
+func checkBuild() check {
+	if missing := missingParts(); len(missing) > 0 {
+		return check{Name: "build", State: checkWarning, Detail: "built without " + strings.Join(missing, " and "), Next: completeBuildAdvice}
+	}
+	return check{Name: "build", State: checkOK, Detail: "debvisor " + version}
+}
+
+func checkDHCP(dataDir string) check {
+	c := checkOptional("dnsmasq", "dnsmasq-base", "nat and isolated networks cannot assign addresses without it: ")
+	switch stopped, configured := bridge.StoppedServers(filepath.Join(dataDir, dirNetworks)); {
+	case c.State != checkOK:
+	case len(stopped) > 0:
+		c.State, c.Detail = checkWarning, "is not running on "+strings.Join(stopped, ", ")
+		c.Next = "guests on these bridges get no addresses; debvisor network list -o wide shows why"
+	case configured > 0:
+		c.Detail = "is running for every network"
+	}
+	return c
+}
+
+func checkAppArmor(dataDir string) check {
+	switch active, err := libvirt.CheckAppArmor(filepath.Join(dataDir, dirDomains)); {
+	case err != nil:
+		return check{Name: "apparmor", State: checkWarning, Detail: api.AsError(err).Message, Next: api.AsError(err).Next}
+	case active:
+		return check{Name: "apparmor", State: checkOK, Detail: "is enabled and allows live migration"}
+	}
+	return check{Name: "apparmor", State: checkSkipped, Detail: "does not confine guests here"}
+}
+
+// checkLVMModules wants the modules loaded: the agent's unit does not let LVM load them.
+func checkLVMModules() check {
+	missing := slices.DeleteFunc([]string{"dm_snapshot", "dm_thin_pool"}, func(name string) bool { return fileExists("/sys/module/" + name) })
+	if len(missing) > 0 {
+		return check{Name: "lvm modules", State: checkWarning, Detail: "not loaded: " + strings.Join(missing, ", "),
+			Next: "lvm-thin pools need them: modprobe -a " + strings.Join(missing, " ")}
+	}
+	return check{Name: "lvm modules", State: checkOK, Detail: "are loaded"}
+}
+
+func checkForwarding(ctx context.Context) check {
+	ruleset, err := plugins.RunProgram(ctx, probeTimeout, nil, "nft", "--terse", "list", "ruleset")
+	if err != nil {
+		return check{Name: "forwarding", State: checkSkipped, Detail: "the firewall rules cannot be read; this needs root and nft"}
+	}
+	return judgeForwarding(string(ruleset))
+}
+
+var (
+	nftTable    = regexp.MustCompile(`(?ms)^table ((?:ip|ip6|inet) \S+) \{$.*?^\}$`)
+	forwardDrop = regexp.MustCompile(`hook forward .*policy drop;`)
+	bridgeRule  = regexp.MustCompile(`iifname "dv\*".* accept`)
+)
+
+// judgeForwarding looks for a table that drops forwarded packets by default and has no rule for debvisor's bridges.
+func judgeForwarding(ruleset string) check {
+	for _, table := range nftTable.FindAllStringSubmatch(ruleset, -1) {
+		if !forwardDrop.MatchString(table[0]) || bridgeRule.MatchString(table[0]) {
+			continue
+		}
+		next := `add these rules to its forward chain: iifname "dv*" accept; oifname "dv*" accept`
+		if strings.Contains(table[0], "chain DOCKER-USER") {
+			program := "iptables"
+			if strings.HasPrefix(table[1], "ip6 ") {
+				program = "ip6tables"
+			}
+			next = fmt.Sprintf("Docker sets this policy: %[1]s -I DOCKER-USER -i dv+ -j ACCEPT; %[1]s -I DOCKER-USER -o dv+ -j ACCEPT", program)
+		}
+		return check{Name: "forwarding", State: checkWarning, Next: next,
+			Detail: "table " + table[1] + " drops forwarded packets, so guests on nat networks cannot reach out"}
+	}
+	return check{Name: "forwarding", State: checkOK, Detail: "no other firewall drops guests' packets by default"}
+}
+
+// checkUnit looks at the unit that systemd uses, which may be an older copy in /etc that hides the package's.
+func checkUnit(ctx context.Context) check {
+	out, err := plugins.RunProgram(ctx, systemdTimeout, nil, "systemctl", "show", "debvisor.service")
+	if err != nil {
+		return check{Name: "unit", State: checkSkipped, Detail: "systemd does not answer"}
+	}
+	return judgeUnit(string(out))
+}
+
+// judgeUnit reads the output of systemctl show.
+func judgeUnit(shown string) check {
+	unit := map[string]string{}
+	for line := range strings.Lines(shown) {
+		key, value, _ := strings.Cut(strings.TrimSpace(line), "=")
+		unit[key] = value
+	}
+	if unit["LoadState"] != "loaded" {
+		return check{Name: "unit", State: checkSkipped, Detail: "debvisor.service is not installed"}
+	}
+	var faults []string
+	capabilities := strings.Fields(unit["CapabilityBoundingSet"])
+	if slices.ContainsFunc([]string{"cap_setuid", "cap_setgid", "cap_net_raw"}, func(c string) bool { return !slices.Contains(capabilities, c) }) {
+		faults = append(faults, "dnsmasq cannot start (CapabilityBoundingSet)")
+	}
+	if slices.Contains([]string{"full", "strict"}, unit["ProtectSystem"]) && !strings.Contains(unit["ReadWritePaths"], "/etc/lvm") {
+		faults = append(faults, "LVM pools cannot be changed (ReadWritePaths)")
+	}
+	if unit["ProtectHome"] != "no" {
+		faults = append(faults, "pools in /home fail (ProtectHome)")
+	}
+	if unit["StateDirectory"] != "" {
+		faults = append(faults, "VMs cannot be adopted (StateDirectory)")
+	}
+	if !strings.Contains(unit["After"], "virtlogd.service") {
+		faults = append(faults, "virtlogd stops before the guests (After)")
+	}
+	if len(faults) == 0 {
+		return check{Name: "unit", State: checkOK, Detail: unit["FragmentPath"]}
+	}
+	return check{Name: "unit", State: checkWarning, Detail: "with " + unit["FragmentPath"] + ", " + strings.Join(faults, ", "),
+		Next: "use the package's unit: systemctl revert debvisor && systemctl reenable debvisor && systemctl restart debvisor"}
+}

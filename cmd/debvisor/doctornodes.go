@@ -1,0 +1,44 @@
+package main
+
+import (
+	"context"
+	"strings"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/client"
+)
+
+// checkReports lists the networks and pools that nodes cannot provide, and pools whose files the system may delete.
+// It returns nothing if they cannot be read; the check of the cluster reports that.
+func (a *app) checkReports(ctx context.Context) (checks []check) {
+	ctx, cancel := context.WithTimeout(ctx, clusterRoundsWait)
+	defer cancel()
+	conn, err := a.clientWith(clusterRoundsWait)
+	if err != nil {
+		return nil
+	}
+	warn := func(name, detail, next string) {
+		checks = append(checks, check{Name: name, State: checkWarning, Detail: detail, Next: next})
+	}
+	if nodes, err := client.Resource[api.Node](conn, api.KindNode).All(ctx, client.ListOptions{}); err == nil {
+		for _, n := range nodes.Items {
+			next := "run debvisor doctor on " + n.Name + ", and read its log: journalctl -u debvisor"
+			for _, p := range n.Network.Problems {
+				warn("network "+p.Network, n.Name+": "+p.Reason, next)
+			}
+			for _, p := range n.Pools {
+				if p.Reason != "" {
+					warn("pool "+p.Pool, n.Name+": "+p.Reason, next)
+				}
+			}
+		}
+	}
+	if pools, err := client.Resource[api.Pool](conn, api.KindPool).All(ctx, client.ListOptions{}); err == nil {
+		for _, p := range pools.Items {
+			if strings.HasPrefix(p.Path+"/", "/tmp/") || strings.HasPrefix(p.Path+"/", "/var/tmp/") {
+				warn("pool "+p.Name, p.Path+" is in a temporary directory", "systemd deletes old files there; move the volumes to another pool")
+			}
+		}
+	}
+	return checks
+}
