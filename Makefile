@@ -38,7 +38,7 @@ ifeq ($(shell uname -s)-$(shell id -u),Linux-0)
 export DEBVISOR_REQUIRE_LIBVIRT ?= 1
 endif
 
-.PHONY: help panel build build-clients demo test test-all race e2e lab lint lint-go gosec holes fmt bench fuzz soak prove
+.PHONY: help panel build build-clients deb demo test test-all race e2e lab lint lint-go gosec holes fmt bench fuzz soak prove
 .PHONY: generate guest setup setup-test setup-race setup-e2e setup-lab setup-browser setup-vault setup-bench check-go clean build/tier
 
 help: ## list the targets
@@ -65,6 +65,12 @@ $(WEB)/node_modules/.package-lock.json: $(WEB)/package.json $(WEB)/package-lock.
 build-clients: check-go ## check that the client commands build for macOS and Windows
 	GOOS=darwin GOARCH=arm64 $(BUILD) -o build/darwin/debvisor ./cmd/debvisor
 	GOOS=windows GOARCH=amd64 $(BUILD) -o build/windows/debvisor.exe ./cmd/debvisor
+
+DEB_ARCH := amd64 arm64
+DEB_VERSION = $(shell packaging/version.sh)
+deb: build ## build the Debian packages in build/; DEB_ARCH=amd64 builds only that one
+	rm -f $(DEB_ARCH:%=build/debvisor_*_%.deb)
+	packaging/build.sh build '$(DEB_VERSION)' $(DEB_ARCH)
 
 demo: setup build guest ## start three nodes here and boot a real guest from an HCL file
 	go build -o build/demo ./e2e/demo
@@ -104,7 +110,7 @@ check-panel: $(WEB)/node_modules/.package-lock.json # types, and the tests of wh
 
 .PHONY: scripts
 scripts: setup-test
-	if command -v shellcheck >/dev/null; then shellcheck .ci/run e2e/setup/*.sh; fi
+	if command -v shellcheck >/dev/null; then shellcheck .ci/run e2e/setup/*.sh e2e/lab/stock-*.sh packaging/{*.sh,postinst,prerm,postrm}; fi
 
 # Left out, since each names dozens of places that are right, see docs/security/scanners.md:
 # G115, whole numbers that may not fit: they are bounded before.

@@ -22,6 +22,10 @@ type LocalVM struct {
 	Power  string    `json:"power"`          // that is wanted: on or off
 	Asked  time.Time `json:"asked,omitzero"` // on this machine; the cluster has yet to hear of it
 	Note   string    `json:"note,omitzero"`  // why a start has failed so far, or why the VM cannot be managed here
+
+	// Failover is set if the cluster would stop the running guest when this agent stays down: it is guarded
+	// by the lease or its storage, or the node's BMC would switch the host off.
+	Failover bool `json:"failover,omitzero"`
 }
 
 // LocalVMs lists the VMs that this node owns by its replica, by tenant and name. It fails
@@ -39,6 +43,8 @@ func (a *Agent) LocalVMs() ([]LocalVM, error) {
 		one := LocalVM{Tenant: s.vm.Tenant, Name: s.vm.Name, State: api.InstanceStopped, Power: cmp.Or(s.vm.Power, api.PowerOn), Note: a.asks.note(s.id)}
 		if s.here {
 			one.State = s.domain.State
+			board := fsm.Boards.Get(a.view(), a.config.Name)
+			one.Failover = executing(s.domain) && (row.Guard != "" || board != nil && !board.Manual)
 		}
 		if s.ask != nil {
 			one.Asked = s.ask.At

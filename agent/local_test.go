@@ -310,3 +310,21 @@ func TestAGuestThatWasGivenUpStartsWithoutALeader(t *testing.T) {
 	h.log.broken.Store(false)
 	h.untilState(id, api.InstanceRunning)
 }
+
+// The package's scripts ask this before they stop or restart the agent.
+func TestTheLocalListShowsWhichGuestsWouldFailOver(t *testing.T) {
+	t.Parallel()
+	h := one(t, func(h *host) { fenced(h) })
+	h.untilClass(api.HostClassC)
+	h.run(stored("guarded"))
+	h.run(vm("plain"))
+	if !h.local("guarded").Failover || h.local("plain").Failover {
+		t.Errorf("without a BMC: %+v, %+v", h.local("guarded"), h.local("plain"))
+	}
+	secret := fsm.SecretStore{Tenant: api.DefaultTenant, Name: "bmc", SizeBytes: 1, Ciphertext: []byte("c"), DataKey: []byte("d"), KeyID: "k"}
+	h.log.must(t, fsm.StoreSecret.Entry(secret))
+	put(h, fsm.Boards.Put, api.Board{Meta: api.Meta{Name: h.name}, Driver: api.BoardRedfish, Address: "10.9.0.2", User: "ops", Secret: "bmc"})
+	if !h.local("plain").Failover {
+		t.Errorf("with a BMC that switches the host off: %+v", h.local("plain"))
+	}
+}

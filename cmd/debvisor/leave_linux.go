@@ -23,10 +23,6 @@ const (
 	systemdTimeout = 5 * time.Second // for its answer
 )
 
-// keepGuestsFile exists while a package script stops or restarts the agent. The path is fixed so that the script need not
-// read the configuration.
-const keepGuestsFile = "/run/debvisor.keep-guests"
-
 // stopped is why this process was told to end.
 type stopped struct {
 	leave bool // it does not come back at once
@@ -35,7 +31,7 @@ type stopped struct {
 
 // leave gives the guests of this node to others, if it is not only started again.
 func (n *node) leave(ctx context.Context) {
-	why := n.whyStopped(ctx).overruled(n.config.OnStop).keepingGuests(fileExists(keepGuestsFile))
+	why := n.whyStopped(ctx).overruled(n.config.OnStop)
 	if !why.leave || ctx.Err() != nil {
 		return
 	}
@@ -53,14 +49,6 @@ func (why stopped) overruled(onStop string) stopped {
 	case onStopLeave:
 		return stopped{leave: true, all: why.all}
 	case onStopStay:
-		return stopped{}
-	}
-	return why
-}
-
-// keepingGuests leaves all guests running if keep is set, unless the host itself is shutting down.
-func (why stopped) keepingGuests(keep bool) stopped {
-	if keep && !why.all {
 		return stopped{}
 	}
 	return why

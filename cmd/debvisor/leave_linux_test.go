@@ -85,18 +85,3 @@ func TestTheUnitsLetTheNodeDoItsWork(t *testing.T) {
 		}
 	}
 }
-
-func TestKeepGuestsOverridesOnStopUnlessTheHostShutsDown(t *testing.T) {
-	t.Parallel()
-	restart, stop, reboot := stopped{}, stopped{leave: true}, stopped{leave: true, all: true}
-	for why, want := range map[stopped]stopped{restart: restart, stop: restart, reboot: reboot} {
-		for _, onStop := range []string{onStopAuto, onStopLeave} {
-			if got := why.overruled(onStop).keepingGuests(true); got != want {
-				t.Errorf("%+v with on_stop = %q: got %+v, want %+v", why, onStop, got, want)
-			}
-		}
-		if got := why.keepingGuests(false); got != why {
-			t.Errorf("%+v without the file: got %+v", why, got)
-		}
-	}
-}

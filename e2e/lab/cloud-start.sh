@@ -17,6 +17,8 @@ ifup -a                         # networking.service
 cloud-init init                 # cloud-init.service
 cloud-init modules --mode=config
 cloud-init modules --mode=final
+mkdir -p /etc/dropbear
+dropbear -R -s # keys only; its host key is created at the first connection
 echo "CLOUD-READY $(hostname) after $(cut -d' ' -f1 /proc/uptime) s"
 while true; do
   agetty --noclear --keep-baud 115200 ttyS0 vt100

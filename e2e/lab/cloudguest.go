@@ -54,6 +54,7 @@ func cloudFiles(root string) (map[string]string, error) {
 		"sbin/start":             cloudStart,
 		"sbin/apt-get":           "#!/bin/sh\necho \"$*\" >>/run/apt-get\n", // notes what it is asked for
 		"etc/hosts":              "127.0.0.1 localhost\n",
+		"etc/shells":             "/bin/sh\n/bin/bash\n",
 		"etc/fstab":              "",
 		"etc/network/interfaces": "source /etc/network/interfaces.d/*\nauto lo\niface lo inet loopback\n",
 	}
@@ -153,6 +154,7 @@ func fillCloudRoot(ctx context.Context, root string) error {
 // cloud-init calls.
 func cloudPackages(ctx context.Context) ([]string, error) {
 	called := []string{"cloud-init", "qemu-guest-agent", "passwd", "login", "libpam-modules", "libpam-runtime", "ifupdown", "bash", "coreutils", "dash", "e2fsprogs", "grep", "hostname", "mount", "sed"}
+	called = append(called, "dropbear-bin") // an SSH server that needs no setup
 	out, err := exec.CommandContext(ctx, "apt-cache", append([]string{"depends", "--recurse", "--no-recommends", "--no-suggests", "--no-conflicts",
 		"--no-breaks", "--no-replaces", "--no-enhances"}, called...)...).Output()
 	if err != nil {

@@ -27,6 +27,7 @@ func repositoryRoot(t *testing.T) string {
 func TestTopLevelHoldsTheProjectOnly(t *testing.T) {
 	t.Parallel()
 	belongs := []string{"LICENSE", "Makefile", "README.md", "agent", "api", "cluster", "cmd", "docs", "e2e", "fsm", "go.mod", "go.sum", "ha", "plugins"}
+	belongs = append(belongs, "packaging")
 	built := []string{"bin", "build"}
 	entries, err := os.ReadDir(repositoryRoot(t))
 	if err != nil {
@@ -59,7 +60,7 @@ func TestMakeListsItsTargets(t *testing.T) {
 	if err != nil {
 		t.Fatalf("make: %v\n%s", err, out)
 	}
-	for _, target := range []string{"build", "demo", "test", "race", "lint", "fmt", "bench", "fuzz", "soak", "e2e", "lab", "test-all"} {
+	for _, target := range []string{"build", "deb", "demo", "test", "race", "lint", "fmt", "bench", "fuzz", "soak", "e2e", "lab", "test-all"} {
 		if !regexp.MustCompile(`(?m)^  make ` + target + ` +\S.*$`).Match(out) {
 			t.Errorf("make does not say what make %s does:\n%s", target, out)
 		}

@@ -1,0 +1,152 @@
+package lab
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	_ "embed"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+const stockLogBytes = 6000 // of a host's console, shown when a test fails
+
+var (
+	//go:embed stock-root.sh
+	stockRoot string
+	//go:embed stock-boot.sh
+	stockBoot string
+)
+
+// StockHost is a Debian 13 machine with systemd as process 1 and Debian's own settings.
+type StockHost struct {
+	Name    string
+	Address string
+
+	network string // path of the network namespace that reaches it
+	key     string
+	control string // SSH's control socket
+}
+
+// StartStockHosts boots two hosts on a private network and ends them with the test. It does not wait for them.
+//
+// The first is a container: it is fast, and can install the packages that relations names (as in a Depends field)
+// without a network. The second is an emulated machine with Debian's kernel, so it has AppArmor, the device mapper
+// and a watchdog. It has those packages installed, and an empty disk /dev/vdb.
+func StartStockHosts(t testing.TB, relations string) (container, machine *StockHost) {
+	t.Helper()
+	Require(t)
+	sum := sha256.Sum256([]byte(stockRoot + relations))
+	roots, err := unpackedOnce(t.Context(), fmt.Sprintf("stock-%x", sum[:6]), func(ctx context.Context, work string) (string, error) {
+		out := filepath.Join(work, "roots")
+		return out, run(ctx, work, "bash", "-c", stockRoot, "stock-root", out, relations)
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	work := t.TempDir()
+	pid := bootStockHosts(t, roots, work)
+	host := func(n int) *StockHost {
+		return &StockHost{
+			Name: fmt.Sprint("host", n), Address: fmt.Sprint("10.0.0.", n),
+			network: fmt.Sprintf("/proc/%d/ns/net", pid), key: filepath.Join(roots, "key"), control: filepath.Join(work, fmt.Sprint(n)),
+		}
+	}
+	return host(1), host(2)
+}
+
+// bootStockHosts returns the ID of the process that holds the hosts' namespaces.
+func bootStockHosts(t testing.TB, roots, work string) int {
+	t.Helper()
+	group, err := stockCgroup()
+	if err != nil {
+		t.Fatalf("create a cgroup for the hosts: %v", err)
+	}
+	t.Cleanup(func() {
+		if err := errors.Join(group.Close(), removeCgroup(group.Name())); err != nil {
+			t.Errorf("remove the hosts' cgroup: %v", err)
+		}
+	})
+	var output bytes.Buffer
+	cmd := exec.Command("unshare", "--cgroup", "bash", "-c", stockBoot, "stock-boot", roots, work)
+	cmd.Stdout, cmd.Stderr = &output, &output
+	cmd.SysProcAttr = &syscall.SysProcAttr{
+		Cloneflags: syscall.CLONE_NEWPID | syscall.CLONE_NEWNS | syscall.CLONE_NEWNET, UseCgroupFD: true, CgroupFD: int(group.Fd()),
+	}
+	input, err := cmd.StdinPipe()
+	if err == nil {
+		err = cmd.Start()
+	}
+	if err != nil {
+		t.Fatalf("boot the hosts: %v", err)
+	}
+	t.Cleanup(func() {
+		if err := errors.Join(input.Close(), cmd.Wait()); err != nil {
+			t.Errorf("the hosts ended with %v: %s", err, &output)
+		}
+		for _, name := range []string{"host1.log", "host2.log"} {
+			if raw, err := os.ReadFile(filepath.Join(work, name)); err == nil && t.Failed() {
+				t.Logf("%s ends with:\n%s", name, raw[max(0, len(raw)-stockLogBytes):])
+			}
+		}
+	})
+	return cmd.Process.Pid
+}
+
+// stockCgroup creates a cgroup of version 2 below that of this process.
+func stockCgroup() (*os.File, error) {
+	mounts, err := exec.Command("findmnt", "--types=cgroup2", "--first-only", "--noheadings", "--output=TARGET").Output()
+	if err != nil {
+		return nil, fmt.Errorf("find the cgroup2 file system: %w", err)
+	}
+	groups, err := os.ReadFile("/proc/self/cgroup")
+	if err != nil {
+		return nil, err
+	}
+	_, own, _ := strings.Cut("\n"+string(groups), "\n0::")
+	own, _, _ = strings.Cut(own, "\n")
+	dir, err := os.MkdirTemp(filepath.Join(strings.TrimSpace(string(mounts)), own), "debvisor-stock-")
+	if err != nil {
+		return nil, err
+	}
+	return os.Open(dir)
+}
+
+func removeCgroup(top string) error {
+	var dirs []string
+	err := filepath.WalkDir(top, func(path string, entry fs.DirEntry, err error) error {
+		if err == nil && entry.IsDir() {
+			dirs = append(dirs, path)
+		}
+		return err
+	})
+	for _, dir := range slices.Backward(dirs) {
+		err = errors.Join(err, os.Remove(dir))
+	}
+	return err
+}
+
+// Run runs a shell script as root, in root's home directory, and returns its combined output. input may be nil.
+func (h *StockHost) Run(ctx context.Context, script string, input io.Reader) (string, error) {
+	cmd := exec.CommandContext(ctx, "nsenter", "--net="+h.network, "ssh", "-F", "none", "-i", h.key)
+	for _, option := range []string{
+		"BatchMode=yes", "IdentitiesOnly=yes", "IdentityAgent=none", "StrictHostKeyChecking=no", "UserKnownHostsFile=/dev/null",
+		"LogLevel=error", "KexAlgorithms=curve25519-sha256", "ServerAliveInterval=30",
+		"ControlMaster=auto", "ControlPersist=60", "ControlPath=" + h.control,
+	} {
+		cmd.Args = append(cmd.Args, "-o", option)
+	}
+	cmd.Args = append(cmd.Args, "root@"+h.Address, script)
+	cmd.Stdin = input
+	out, err := cmd.CombinedOutput()
+	return string(out), err
+}

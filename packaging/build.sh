@@ -1,0 +1,38 @@
+#!/usr/bin/env bash
+# build.sh DIR VERSION ARCH...: builds DIR/debvisor_VERSION_ARCH.deb. make deb runs it after make build.
+set -euo pipefail
+umask 022
+out=$1
+export DEB_VERSION=$2 DEB_ARCH
+SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || date +%s)}
+export SOURCE_DATE_EPOCH
+
+stage=build/package
+share=$stage/usr/share
+rm -rf "$stage"
+trap 'rm -rf "$stage"' EXIT
+mkdir -p "$stage/usr/bin" "$share"/{man/man1,doc/debvisor,bash-completion/completions,zsh/vendor-completions,fish/vendor_completions.d}
+
+bin/debvisor completion bash >"$share/bash-completion/completions/debvisor"
+bin/debvisor completion zsh >"$share/zsh/vendor-completions/_debvisor"
+bin/debvisor completion fish >"$share/fish/vendor_completions.d/debvisor.fish"
+bin/debvisor manual "$share/man/man1"
+cat >"$share/doc/debvisor/changelog" <<CHANGELOG
+debvisor ($DEB_VERSION) stable; urgency=medium
+
+  * The changes are listed in the git history of the project.
+
+ -- $(sed -n 's/^maintainer: //p' packaging/nfpm.yaml)  $(date --rfc-email --utc --date="@$SOURCE_DATE_EPOCH")
+CHANGELOG
+gzip -9n "$share"/man/man1/* "$share/doc/debvisor/changelog"
+
+# Each architecture embeds its own supervisor. An overlay leaves the one in the source tree as it is.
+printf '{"Replace": {"cmd/debvisor/embedded/supervisor.gz": "%s"}}\n' "$stage/supervisor.gz" >"$stage/overlay.json"
+for DEB_ARCH in "${@:3}"; do
+  build=(env GOOS=linux "GOARCH=$DEB_ARCH" go build -ldflags "-s -w -X main.version=$DEB_VERSION")
+  "${build[@]}" -o "$stage/supervisor" ./cmd/supervisor
+  gzip -9nf "$stage/supervisor"
+  "${build[@]}" -overlay "$stage/overlay.json" -o "$stage/usr/bin/debvisor" ./cmd/debvisor
+  go tool -modfile=packaging/go.mod nfpm package --packager deb --config packaging/nfpm.yaml \
+    --target "$out/debvisor_${DEB_VERSION}_$DEB_ARCH.deb"
+done

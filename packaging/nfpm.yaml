@@ -1,0 +1,51 @@
+# The Debian package. build.sh sets the variables and prepares the files in build/package.
+name: debvisor
+arch: ${DEB_ARCH}
+version: ${DEB_VERSION}
+version_schema: none
+section: admin
+priority: optional
+maintainer: debvisor maintainers <debvisor@users.noreply.github.com>
+homepage: https://github.com/debvisor/debvisor
+description: |-
+  hypervisor cluster for Debian hosts
+  debvisor joins Debian machines into one cloud. It runs virtual machines
+  through libvirt and QEMU, migrates them live, and restarts them on another
+  host when theirs fails. It is managed through a command line, HCL files,
+  an HTTP and gRPC API and a web panel.
+depends:
+  - libvirt-daemon-system
+  - qemu-system-x86
+  - qemu-utils
+  - nftables
+  - dnsmasq-base
+recommends:
+  - lvm2
+  - thin-provisioning-tools
+  - ovmf
+  - swtpm
+  - swtpm-tools
+  - systemd-timesyncd | time-daemon
+suggests:
+  - ceph-common
+  - ipmitool
+  - nfs-common
+  - qemu-block-extra
+umask: 0o022
+contents:
+  - { src: build/package/usr, dst: /usr, type: tree }
+  - { src: docs/deployment/debvisor.service, dst: /usr/lib/systemd/system/debvisor.service }
+  - { src: docs/deployment/debvisor-supervisor.service, dst: /usr/lib/systemd/system/debvisor-supervisor.service }
+  - { src: docs/deployment/modules.conf, dst: /usr/lib/modules-load.d/debvisor.conf }
+  - { src: docs/deployment/tmpfiles.conf, dst: /usr/lib/tmpfiles.d/debvisor.conf }
+  - { src: docs/deployment/apparmor, dst: /etc/apparmor.d/abstractions/libvirt-qemu.d/debvisor, type: config }
+  - { src: docs/deployment/needrestart.conf, dst: /etc/needrestart/conf.d/debvisor.conf, type: config }
+  # The configuration is optional and the administrator's own, so dpkg never replaces it or asks about it.
+  - { dst: /etc/debvisor, type: dir }
+  - { src: docs/deployment/agent.hcl, dst: /usr/share/doc/debvisor/examples/agent.hcl }
+  - { src: packaging/copyright, dst: /usr/share/doc/debvisor/copyright }
+  - { src: packaging/lintian-overrides, dst: /usr/share/lintian/overrides/debvisor }
+scripts:
+  postinstall: packaging/postinst
+  preremove: packaging/prerm
+  postremove: packaging/postrm
