@@ -110,7 +110,7 @@ check-panel: $(WEB)/node_modules/.package-lock.json # types, and the tests of wh
 
 .PHONY: scripts
 scripts: setup-test
-	if command -v shellcheck >/dev/null; then shellcheck .ci/run e2e/setup/*.sh e2e/lab/stock-*.sh packaging/{*.sh,postinst,prerm,postrm}; fi
+	if command -v shellcheck >/dev/null; then shellcheck .ci/run e2e/setup/*.sh e2e/lab/stock-*.sh packaging/{*.sh,postinst,prerm,postrm,guests-*}; fi
 
 # Left out, since each names dozens of places that are right, see docs/security/scanners.md:
 # G115, whole numbers that may not fit: they are bounded before.

@@ -23,9 +23,10 @@ type LocalVM struct {
 	Asked  time.Time `json:"asked,omitzero"` // on this machine; the cluster has yet to hear of it
 	Note   string    `json:"note,omitzero"`  // why a start has failed so far, or why the VM cannot be managed here
 
-	// Failover is set if the cluster would stop the running guest when this agent stays down: it is guarded
-	// by the lease or its storage, or the node's BMC would switch the host off.
-	Failover bool `json:"failover,omitzero"`
+	// OutlivesAgent is false if the cluster would stop the guest when this agent stays down: it is guarded by the
+	// lease or its storage, or the node's BMC would switch the host off. An older agent does not send it, which
+	// reads as false. The package's scripts depend on it.
+	OutlivesAgent bool `json:"outlives_agent"`
 }
 
 // LocalVMs lists the VMs that this node owns by its replica, by tenant and name. It fails
@@ -43,9 +44,9 @@ func (a *Agent) LocalVMs() ([]LocalVM, error) {
 		one := LocalVM{Tenant: s.vm.Tenant, Name: s.vm.Name, State: api.InstanceStopped, Power: cmp.Or(s.vm.Power, api.PowerOn), Note: a.asks.note(s.id)}
 		if s.here {
 			one.State = s.domain.State
-			board := fsm.Boards.Get(a.view(), a.config.Name)
-			one.Failover = executing(s.domain) && (row.Guard != "" || board != nil && !board.Manual)
 		}
+		board := fsm.Boards.Get(a.view(), a.config.Name)
+		one.OutlivesAgent = !s.executing() || row.Guard == "" && (board == nil || board.Manual)
 		if s.ask != nil {
 			one.Asked = s.ask.At
 		}

@@ -318,13 +318,13 @@ func TestTheLocalListShowsWhichGuestsWouldFailOver(t *testing.T) {
 	h.untilClass(api.HostClassC)
 	h.run(stored("guarded"))
 	h.run(vm("plain"))
-	if !h.local("guarded").Failover || h.local("plain").Failover {
+	if h.local("guarded").OutlivesAgent || !h.local("plain").OutlivesAgent {
 		t.Errorf("without a BMC: %+v, %+v", h.local("guarded"), h.local("plain"))
 	}
 	secret := fsm.SecretStore{Tenant: api.DefaultTenant, Name: "bmc", SizeBytes: 1, Ciphertext: []byte("c"), DataKey: []byte("d"), KeyID: "k"}
 	h.log.must(t, fsm.StoreSecret.Entry(secret))
 	put(h, fsm.Boards.Put, api.Board{Meta: api.Meta{Name: h.name}, Driver: api.BoardRedfish, Address: "10.9.0.2", User: "ops", Secret: "bmc"})
-	if !h.local("plain").Failover {
+	if h.local("plain").OutlivesAgent {
 		t.Errorf("with a BMC that switches the host off: %+v", h.local("plain"))
 	}
 }

@@ -137,6 +137,9 @@ func judgeUnit(shown string) check {
 	if len(faults) == 0 {
 		return check{Name: "unit", State: checkOK, Detail: unit["FragmentPath"]}
 	}
-	return check{Name: "unit", State: checkWarning, Detail: "with " + unit["FragmentPath"] + ", " + strings.Join(faults, ", "),
-		Next: "use the package's unit: systemctl revert debvisor && systemctl reenable debvisor && systemctl restart debvisor"}
+	path, next := unit["FragmentPath"], "correct the drop-ins that systemctl cat debvisor shows"
+	if strings.HasPrefix(path, "/etc/") {
+		next = "install the package and remove " + path + ", then: systemctl reenable debvisor && systemctl restart debvisor"
+	}
+	return check{Name: "unit", State: checkWarning, Detail: "with " + path + ", " + strings.Join(faults, ", "), Next: next}
 }

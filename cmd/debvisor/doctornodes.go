@@ -36,7 +36,8 @@ func (a *app) checkReports(ctx context.Context) (checks []check) {
 	if pools, err := client.Resource[api.Pool](conn, api.KindPool).All(ctx, client.ListOptions{}); err == nil {
 		for _, p := range pools.Items {
 			if strings.HasPrefix(p.Path+"/", "/tmp/") || strings.HasPrefix(p.Path+"/", "/var/tmp/") {
-				warn("pool "+p.Name, p.Path+" is in a temporary directory", "systemd deletes old files there; move the volumes to another pool")
+				warn("pool "+p.Name, p.Path+" is in a temporary directory",
+					"move its volumes to another pool now: systemd deletes them, at the latest when the agent's service restarts")
 			}
 		}
 	}

@@ -149,7 +149,7 @@ func checkWatchdogDevice(out check, name string, device watchdog.Properties, tim
 	switch {
 	case device.Reset > times.WatchdogMax():
 		out.State, out.Next = checkWarning, timing.Advice(device.Reset)
-		out.Detail = fmt.Sprintf("VMs do not fail over: %s needs up to %s to reset this host, and the failover settings allow %s",
+		out.Detail = fmt.Sprintf("failover is disabled or unsafe: %s needs up to %s to reset this host, and the settings allow %s",
 			name, device.Reset, times.Watchdog)
 	case device.Nowayout:
 		out.State = checkWarning

@@ -13,8 +13,8 @@ import (
 	"github.com/debvisor/debvisor/plugins"
 )
 
-// checkTemporary refuses a new pool in a directory that the system cleans. A pool that exists there stays usable,
-// and so does one on a file system that is mounted below such a directory.
+// checkTemporary refuses a new pool in a directory that the system cleans. It accepts a pool that already exists there,
+// and one on a file system that is mounted below such a directory.
 func (s *Storage) checkTemporary(spec plugins.PoolSpec) error {
 	if len(s.temporary) == 0 {
 		return nil

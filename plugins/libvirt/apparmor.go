@@ -84,7 +84,8 @@ func CheckAppArmor(stateDir string) (active bool, err error) {
 func checkAppArmor(root, stateDir string) (active bool, err error) {
 	rules, active := apparmorRules(root)
 	// An administrator's own rule for the data directory counts too.
-	if !active || strings.Contains(rules, migrationRule) || strings.Contains(rules, filepath.Dir(stateDir)+"/") {
+	own := strings.Contains(rules, stateDir+"/") || strings.Contains(rules, filepath.Dir(stateDir)+"/*")
+	if !active || own || strings.Contains(rules, migrationRule) {
 		return active, nil
 	}
 	next := "install the debvisor package, or copy docs/deployment/apparmor to /etc/apparmor.d/" + dropInDir + "/debvisor"

@@ -28,6 +28,7 @@ func TestMissingAppArmorRulesAreFound(t *testing.T) {
 		"Debian 12 without include": {map[string]string{dropIn: string(shipped)}, "include if exists", false},
 		"Debian 12 with include":    {map[string]string{local: include, dropIn: string(shipped)}, "", true},
 		"an administrator's rule":   {map[string]string{local: "/var/lib/debvisor/domains/m-*/* rw,\n"}, "", false},
+		"a rule for a pool":         {map[string]string{local: "/var/lib/debvisor/pools/** rwk,\n"}, "install", false},
 		"a rule in a comment":       {map[string]string{local: "# /var/lib/debvisor/** rw,\n"}, "install", false},
 	} {
 		root := t.TempDir()

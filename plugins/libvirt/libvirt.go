@@ -62,9 +62,8 @@ type Hypervisor struct {
 
 	mu sync.Mutex // guards below
 
-	mainConn     sharedConn
-	agentConn    sharedConn // for calls that wait for a guest agent
-	shutdownConn sharedConn // for shutdowns through a guest agent, which last until the guest is off
+	mainConn  sharedConn
+	agentConn sharedConn // for calls that wait for a guest agent
 
 	closed   bool
 	arriving map[string]arriving // guests that Receive waits for
@@ -117,7 +116,7 @@ func Open(config Config) (*Hypervisor, error) {
 		still: map[string]struct{}{}, disks: disks, config: config, locks: locks{held: map[string]*lock{}},
 		ours: map[string]struct{}{}, mute: map[string]muted{}, lines: map[string]*serialLine{}, linesEnded: map[string]time.Time{},
 		agentLocks: locks{held: map[string]*lock{}},
-		agentConn:  sharedConn{timeout: agentCallTimeout}, shutdownConn: sharedConn{timeout: agentCallTimeout},
+		agentConn:  sharedConn{timeout: agentCallTimeout},
 	}, nil
 }
 
@@ -125,7 +124,7 @@ func Open(config Config) (*Hypervisor, error) {
 func (h *Hypervisor) Close() error {
 	h.mu.Lock()
 	h.closed = true
-	for _, c := range []*conn{h.mainConn.conn, h.agentConn.conn, h.shutdownConn.conn} {
+	for _, c := range []*conn{h.mainConn.conn, h.agentConn.conn} {
 		if c != nil {
 			c.close()
 		}

@@ -153,10 +153,11 @@ func (r *request) run(ctx context.Context) (ended bool, err error) {
 // askAgent returns when the guest has ended, or when its agent does not answer,
 // or refuses, as it does while file systems are frozen.
 func (r *request) askAgent(ctx context.Context) error {
-	c, err := r.h.connectShared(ctx, &r.h.shutdownConn)
+	c, err := dial(ctx, r.h.config.Socket) // the call lasts until the guest is off, so it would block a shared connection
 	if err != nil {
 		return err
 	}
+	defer c.close()
 	err = c.call(ctx, func(l *libvirt.Libvirt) error {
 		return l.DomainShutdownFlags(r.f.handle, libvirt.DomainShutdownGuestAgent)
 	})
