@@ -119,7 +119,8 @@ func judgeUnit(shown string) check {
 	}
 	var faults []string
 	capabilities := strings.Fields(unit["CapabilityBoundingSet"])
-	if slices.ContainsFunc([]string{"cap_setuid", "cap_setgid", "cap_net_raw"}, func(c string) bool { return !slices.Contains(capabilities, c) }) {
+	lacks := func(name string) bool { return !slices.Contains(capabilities, name) }
+	if lacks("cap_setuid") || lacks("cap_setgid") || lacks("cap_net_raw") {
 		faults = append(faults, "dnsmasq cannot start (CapabilityBoundingSet)")
 	}
 	if slices.Contains([]string{"full", "strict"}, unit["ProtectSystem"]) && !strings.Contains(unit["ReadWritePaths"], "/etc/lvm") {

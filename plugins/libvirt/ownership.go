@@ -100,7 +100,7 @@ func chownChain(s plugins.Source, uid, gid int) error {
 	if err != nil {
 		return err
 	}
-	defer root.Close()
+	defer func() { _ = root.Close() }()
 	name, err := filepath.Rel(s.SharedDir, s.Path)
 	if err != nil {
 		return err
