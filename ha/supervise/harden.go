@@ -7,6 +7,8 @@ import (
 	"runtime"
 	"strconv"
 	"strings"
+	"syscall"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -68,6 +70,15 @@ func lockMemory() error {
 // spin until another one has done something, and by SCHED_FIFO that one would never
 // have its turn on the same processor.
 func realtime() error {
+	// The runtime applies this to every thread, including one that is being created, which a listing would miss.
+	attr := unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_RR, Priority: priority}
+	_, _, errno := syscall.AllThreadsSyscall(unix.SYS_SCHED_SETATTR, 0, uintptr(unsafe.Pointer(&attr)), 0) // #nosec G103 -- a system call
+	if errno == 0 {
+		return nil
+	}
+	if errno != unix.ENOTSUP { // which it is in a binary with cgo
+		return errno
+	}
 	tasks, err := os.ReadDir("/proc/self/task")
 	if err != nil {
 		return err
@@ -77,7 +88,6 @@ func realtime() error {
 		if err != nil {
 			return err
 		}
-		attr := unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_RR, Priority: priority}
 		if err := unix.SchedSetAttr(tid, &attr, 0); err != nil && !errors.Is(err, unix.ESRCH) {
 			return err
 		}
