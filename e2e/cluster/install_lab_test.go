@@ -70,6 +70,8 @@ func (in *installation) createCluster(deb string) {
 		h.must(`echo 'APT::Get::Assume-Yes "true";' >/etc/apt/apt.conf.d/answer`)
 		h.must(in.block("On every host", "sh", 0))
 	}
+	// Under emulation a guest's profile takes 15 seconds to compile. This makes that faster, and the rules stay the same.
+	in.second.must("echo Optimize=no-expr-simplify >>/etc/apparmor/parser.conf")
 	in.first.must("man debvisor-vm-create | grep -q -e --memory && test -d /var/log/debvisor")
 	join := regexp.MustCompile(`debvisor join (\S+)`).FindStringSubmatch(in.first.must(in.block("The first host", "sh", 0)))
 	if join == nil {

@@ -67,6 +67,10 @@ type migrationFinish struct {
 const (
 	messageMax = 8 << 20 // bytes of all lines of one control stream in one direction
 	finishWait = callTimeout
+
+	// prepareTimeout replaces callTimeout while a guest arrives. Starting its QEMU includes compiling its AppArmor
+	// profile several times, which is slow on an overloaded host. No other call shares that connection.
+	prepareTimeout = 5 * time.Minute
 )
 
 // talk is the control stream as messages.
@@ -144,6 +148,7 @@ func (h *Hypervisor) Receive(ctx context.Context, in plugins.Arrival, control ne
 		return err
 	}
 	defer own.close()
+	own.patience = prepareTimeout
 	offer, err := t.hear()
 	if err != nil {
 		return cutShort(ctx, err)
