@@ -165,7 +165,7 @@ func (in *installation) reportDyingServer() {
 	h.must(`mv /usr/sbin/dnsmasq . && printf '#!/bin/sh\necho out of order >&2\nexit 1\n' | install /dev/stdin /usr/sbin/dnsmasq`)
 	h.must("kill $(cat /var/lib/debvisor/networks/*.pid)")
 	h.until("debvisor network show inside -o json | grep 'host1: .*keeps exiting.*out of order'")
-	hasText(in.t, h.must("debvisor doctor -o json"), "is not running on dv", "out of order")
+	hasText(in.t, h.must("debvisor doctor -o json || true"), "is not running on dv", "out of order")
 	h.must("mv dnsmasq /usr/sbin")
 	h.until("debvisor network show inside -o json >network && ! grep -q exiting network")
 }

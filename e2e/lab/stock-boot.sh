@@ -18,7 +18,8 @@ ip tuntap add host2 mode tap
 ip link set host2 master switch up
 
 mkdir "$work"/{changes,overlay,root} /sys/fs/cgroup/host1
-mount -t overlay overlay -o "lowerdir=$roots/tree,upperdir=$work/changes,workdir=$work/overlay" "$work/root"
+# volatile skips fsync, so that a busy disk does not make the node report itself unready.
+mount -t overlay overlay -o "volatile,lowerdir=$roots/tree,upperdir=$work/changes,workdir=$work/overlay" "$work/root"
 (
   echo 0 >/sys/fs/cgroup/host1/cgroup.procs
   export SYSTEMD_NSPAWN_UNIFIED_HIERARCHY=1 SYSTEMD_NSPAWN_API_VFS_WRITABLE=network
