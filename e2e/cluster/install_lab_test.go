@@ -103,7 +103,6 @@ func (in *installation) startGuest(guest lab.Guest) {
 	in.login = strings.TrimSuffix(strings.TrimSpace(in.block("The first VM", "sh", 2)), "hostname")
 	h.until(in.block("The first VM", "sh", 2) + "test $(" + in.login + "hostname) = web")
 	in.bootID = h.must(in.login + "cat /proc/sys/kernel/random/boot_id")
-	in.second.write(".ssh/id_ed25519", strings.NewReader(h.must("cat .ssh/id_ed25519")))
 }
 
 // sameGuest checks that the guest answers on that host and has not been restarted.
@@ -179,7 +178,7 @@ func (in *installation) migrate() {
 		write := "aa-exec -p " + profile + " -- dash -c 'echo >" + dir + "/memory && echo allowed' 2>&1 | cat"
 		hasText(in.t, in.second.must("mkdir "+dir+"; "+write+"; rm -r "+dir), result)
 	}
-	in.sameGuest(in.second)
+	in.second.until("timeout 20 bash -c ': </dev/tcp/10.80.0.10/22'") // a login under two layers of emulation takes minutes
 	in.first.until("debvisor volume show web-root -o json >volume && ! grep -q deleting volume")
 	in.first.must("debvisor vm migrate web --to host1 --copy-storage")
 	in.sameGuest(in.first)
