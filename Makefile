@@ -46,7 +46,7 @@ help: ## list the targets
 
 build: check-go panel ## build bin/debvisor with the panel in it, static and stripped
 	$(BUILD) -o build/supervisor ./cmd/supervisor
-	gzip -9nc build/supervisor >cmd/debvisor/embedded/supervisor.gz
+	gzip -9nc build/supervisor >cmd/debvisor/internal/cli/embedded/supervisor.gz
 	$(BUILD) -o bin/debvisor ./cmd/debvisor
 
 # The panel is built where its sources are newer than what the binary would take in.

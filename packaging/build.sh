@@ -27,7 +27,7 @@ CHANGELOG
 gzip -9n "$share"/man/man1/* "$share/doc/debvisor/changelog"
 
 # Each architecture embeds its own supervisor. An overlay leaves the one in the source tree as it is.
-printf '{"Replace": {"cmd/debvisor/embedded/supervisor.gz": "%s"}}\n' "$stage/supervisor.gz" >"$stage/overlay.json"
+printf '{"Replace": {"cmd/debvisor/internal/cli/embedded/supervisor.gz": "%s"}}\n' "$stage/supervisor.gz" >"$stage/overlay.json"
 for DEB_ARCH in "${@:3}"; do
   build=(env GOOS=linux "GOARCH=$DEB_ARCH" go build -ldflags "-s -w -X main.version=$DEB_VERSION")
   "${build[@]}" -o "$stage/supervisor" ./cmd/supervisor

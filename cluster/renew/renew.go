@@ -1,31 +1,59 @@
-package main
+// Package renew carries the lease renewals of a node to the leader, and tells the node which of them were committed.
+// Failover depends on that answer: see docs/failover.md.
+package renew
 
 import (
 	"context"
 	"encoding/json"
 	"errors"
 	"net"
-	"path/filepath"
 	"sync"
 	"time"
 
-	"github.com/debvisor/debvisor/agent"
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cluster"
+	"github.com/debvisor/debvisor/cluster/tunnel"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/ha/supervise"
 )
+
+// Service is the name of the tunnel service for leases: a line with a renewal each way, many times.
+const Service = "renew"
 
 const renewWait = 2 * time.Second // for the leader's answer to a renewal
 
-// renewals carries this node's lease renewals to whoever leads, over one
+// Cluster is what renewals need from this node's cluster.Server.
+type Cluster interface {
+	State() *fsm.FSM
+	Self() cluster.Peer
+	Leader() (leader cluster.Peer, ok bool)
+	DialNode(ctx context.Context, id, proto string) (net.Conn, error)
+}
+
+// Control takes renewals while this node leads. Renew does not wait until they are committed.
+type Control interface {
+	Renew(in fsm.Renewal) error
+}
+
+// Config holds the dependencies of Renewals.
+type Config struct {
+	Cluster Cluster
+	Control Control
+}
+
+// Renewals carries this node's lease renewals to whoever leads, over one
 // connection for as long as the leader stays.
-type renewals struct {
-	node *node
+type Renewals struct {
+	server  Cluster
+	control Control
 
 	mu     sync.Mutex // guards what follows
 	leader string
-	route  *renewalRoute
+	route  *Route
+}
+
+// New returns Renewals that connect at the first renewal. Register Serve as the tunnel service named Service.
+func New(c Config) *Renewals {
+	return &Renewals{server: c.Cluster, control: c.Control}
 }
 
 // renewAnswer is a line of the leader: which renewal of the node was committed last, or
@@ -39,49 +67,49 @@ type renewAnswer struct {
 // Renew hands a renewal to the leader and waits until it is committed. This node's
 // replica need not show it yet: after a start that can take seconds. It blocks for 2
 // seconds at most.
-func (r *renewals) Renew(ctx context.Context, in fsm.Renewal) error {
-	leader, ok := r.node.server.Leader()
+func (r *Renewals) Renew(ctx context.Context, in fsm.Renewal) error {
+	leader, ok := r.server.Leader()
 	if !ok {
 		return api.Errorf(api.CodeNoLeader, "nobody leads")
 	}
 	ctx, cancel := context.WithTimeout(ctx, renewWait)
 	defer cancel()
-	if leader.ID != r.node.server.Self().ID {
+	if leader.ID != r.server.Self().ID {
 		return r.to(leader).Renew(ctx, in)
 	}
-	if err := r.node.control.Renew(in); err != nil {
+	if err := r.control.Renew(in); err != nil {
 		return err
 	}
-	return r.node.awaitStored(ctx, in)
+	return r.awaitStored(ctx, in)
 }
 
 // to is the way to that leader. The one to a former leader ends, and with it what waits there.
-func (r *renewals) to(leader cluster.Peer) *renewalRoute {
+func (r *Renewals) to(leader cluster.Peer) *Route {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.route == nil || r.leader != leader.ID {
 		if r.route != nil {
-			r.route.close()
+			r.route.Close()
 		}
-		r.leader, r.route = leader.ID, newRenewalRoute(r.node.server.DialNode, leader.ID)
+		r.leader, r.route = leader.ID, NewRoute(r.server.DialNode, leader.ID)
 	}
 	return r.route
 }
 
-// close lets go of the connection.
-func (r *renewals) close() {
+// Close lets go of the connection.
+func (r *Renewals) Close() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.route != nil {
-		r.route.close()
+		r.route.Close()
 		r.route = nil
 	}
 }
 
 // awaitStored waits until this node's replica has the renewal, or can no longer get it.
-func (n *node) awaitStored(ctx context.Context, in fsm.Renewal) error {
+func (r *Renewals) awaitStored(ctx context.Context, in fsm.Renewal) error {
 	for {
-		view := n.server.State().Read()
+		view := r.server.State().Read()
 		lease := fsm.Leases.Get(view, in.Node)
 		if lease == nil {
 			return api.Errorf(api.CodeNotFound, "is not a member").On(api.KindNode, in.Node)
@@ -109,9 +137,9 @@ func errNotStored(in fsm.Renewal) error {
 	return api.Errorf(api.CodeUnknown, "the renewal was handed over and is not stored yet").On(api.KindNode, in.Node)
 }
 
-// renewalRoute is the way to one node that may lead. A connection there is made when
+// Route is the way to one node that may lead. A connection there is made when
 // it is needed, and again when it breaks.
-type renewalRoute struct {
+type Route struct {
 	dial    func(ctx context.Context) (net.Conn, error)
 	open    context.Context // ends with close
 	end     context.CancelFunc
@@ -124,15 +152,15 @@ type renewalRoute struct {
 	changed chan struct{} // closed with the next one, or when conn ends
 }
 
-// newRenewalRoute leads to the node of that ID. It asks the replica for nothing: after a start
+// NewRoute leads to the node of that ID. It asks the replica for nothing: after a start
 // that may not have the node yet.
-func newRenewalRoute(dial func(ctx context.Context, id, proto string) (net.Conn, error), id string) *renewalRoute {
-	r := &renewalRoute{dial: func(ctx context.Context) (net.Conn, error) {
+func NewRoute(dial func(ctx context.Context, id, proto string) (net.Conn, error), id string) *Route {
+	r := &Route{dial: func(ctx context.Context) (net.Conn, error) {
 		conn, err := dial(ctx, id, cluster.ProtocolTunnel)
 		if err != nil {
 			return nil, err
 		}
-		if err := beginTunnel(ctx, conn, tunnelRenew, nil); err != nil {
+		if err := tunnel.Begin(ctx, conn, Service, nil); err != nil {
 			return nil, errors.Join(err, conn.Close())
 		}
 		return conn, nil
@@ -142,7 +170,7 @@ func newRenewalRoute(dial func(ctx context.Context, id, proto string) (net.Conn,
 }
 
 // Renew hands a renewal over and waits until that node has said that it is committed.
-func (r *renewalRoute) Renew(ctx context.Context, in fsm.Renewal) error {
+func (r *Route) Renew(ctx context.Context, in fsm.Renewal) error {
 	conn, lines, err := r.write(ctx, in)
 	if err != nil {
 		return err
@@ -173,7 +201,7 @@ func (r *renewalRoute) Renew(ctx context.Context, in fsm.Renewal) error {
 
 // giveUp ends a connection over which nothing came since there were so many lines: nobody may be
 // there any more. A leader whose disk is slow answers late, and others still wait for that.
-func (r *renewalRoute) giveUp(conn net.Conn, lines int) {
+func (r *Route) giveUp(conn net.Conn, lines int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.conn == conn && r.lines == lines {
@@ -183,7 +211,7 @@ func (r *renewalRoute) giveUp(conn net.Conn, lines int) {
 
 // write sends a renewal, over a new connection if there is none, and tells how many lines
 // had come before.
-func (r *renewalRoute) write(ctx context.Context, in fsm.Renewal) (conn net.Conn, lines int, err error) {
+func (r *Route) write(ctx context.Context, in fsm.Renewal) (conn net.Conn, lines int, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(r.open, cancel)()
@@ -201,7 +229,7 @@ func (r *renewalRoute) write(ctx context.Context, in fsm.Renewal) (conn net.Conn
 		r.reading.Go(func() { r.read(conn) })
 	}
 	_ = r.conn.SetWriteDeadline(time.Now().Add(renewWait))
-	if err := writeJSONLine(r.conn, in); err != nil {
+	if err := tunnel.WriteJSONLine(r.conn, in); err != nil {
 		r.drop()
 		return nil, 0, api.Errorf(api.CodeUnavailable, "the leader did not take the renewal: %v", err)
 	}
@@ -209,10 +237,10 @@ func (r *renewalRoute) write(ctx context.Context, in fsm.Renewal) (conn net.Conn
 }
 
 // read takes in what the other node says, until the connection ends.
-func (r *renewalRoute) read(conn net.Conn) {
+func (r *Route) read(conn net.Conn) {
 	for {
 		var answer renewAnswer
-		err := readJSONLine(conn, &answer)
+		err := tunnel.ReadJSONLine(conn, &answer)
 		r.mu.Lock()
 		if r.conn != conn {
 			r.mu.Unlock()
@@ -234,15 +262,15 @@ func (r *renewalRoute) read(conn net.Conn) {
 }
 
 // drop ends the connection, and whoever waits for an answer there. The caller holds r.mu.
-func (r *renewalRoute) drop() {
+func (r *Route) drop() {
 	_ = r.conn.Close()
 	r.conn = nil
 	close(r.changed)
 	r.changed = make(chan struct{})
 }
 
-// close ends the connection, and waits until nobody reads from it.
-func (r *renewalRoute) close() {
+// Close ends the connection, and waits until nobody reads from it.
+func (r *Route) Close() {
 	r.end()
 	r.mu.Lock()
 	if r.conn != nil {
@@ -252,11 +280,11 @@ func (r *renewalRoute) close() {
 	r.reading.Wait()
 }
 
-// serveRenewals is the tunnel service that takes renewals, and tells which were
+// Serve is the tunnel service that takes renewals, and tells which were
 // committed. A node renews its own lease only.
-func (n *node) serveRenewals(_ context.Context, peerID string, _ json.RawMessage) (func(context.Context, net.Conn), error) {
+func (r *Renewals) Serve(_ context.Context, peerID string, _ json.RawMessage) (func(context.Context, net.Conn), error) {
 	name := ""
-	for row := range fsm.Nodes.By(n.server.State().Read(), "id_of", peerID) {
+	for row := range fsm.Nodes.By(r.server.State().Read(), "id_of", peerID) {
 		name = row.Name
 	}
 	if name == "" {
@@ -270,20 +298,20 @@ func (n *node) serveRenewals(_ context.Context, peerID string, _ json.RawMessage
 			defer cancel()
 			for {
 				var in fsm.Renewal
-				if readJSONLine(conn, &in) != nil {
+				if tunnel.ReadJSONLine(conn, &in) != nil {
 					return
 				}
-				if err := n.takeRenewal(peerID, in); err != nil {
+				if err := r.takeRenewal(peerID, in); err != nil {
 					refused <- err
 					return
 				}
 			}
 		})
-		n.tellStored(ctx, conn, name, peerID)
+		r.tellStored(ctx, conn, name, peerID)
 		select {
 		case err := <-refused:
 			_ = conn.SetWriteDeadline(time.Now().Add(renewWait))
-			_ = writeJSONLine(conn, renewAnswer{Error: api.AsError(err)})
+			_ = tunnel.WriteJSONLine(conn, renewAnswer{Error: api.AsError(err)})
 		default:
 		}
 		_ = conn.Close() // ends the reader
@@ -294,16 +322,16 @@ func (n *node) serveRenewals(_ context.Context, peerID string, _ json.RawMessage
 
 // tellStored tells a node which of its renewals was committed last, each time that there is a
 // later one, until ctx ends or the connection does.
-func (n *node) tellStored(ctx context.Context, conn net.Conn, name, id string) {
+func (r *Renewals) tellStored(ctx context.Context, conn net.Conn, name, id string) {
 	for told := (renewAnswer{}); ; {
-		view := n.server.State().Read()
+		view := r.server.State().Read()
 		if row := fsm.Nodes.Get(view, name); row == nil || row.ID != id {
 			return // it was removed, and another one may have its name
 		}
 		if lease := fsm.Leases.Get(view, name); lease != nil {
 			if now := (renewAnswer{Epoch: lease.Epoch, Seq: lease.Seq}); now != told {
 				_ = conn.SetWriteDeadline(time.Now().Add(renewWait))
-				if writeJSONLine(conn, now) != nil {
+				if tunnel.WriteJSONLine(conn, now) != nil {
 					return
 				}
 				told = now
@@ -317,72 +345,16 @@ func (n *node) tellStored(ctx context.Context, conn net.Conn, name, id string) {
 	}
 }
 
-func (n *node) takeRenewal(peerID string, in fsm.Renewal) error {
-	row := fsm.Nodes.Get(n.server.State().Read(), in.Node)
+func (r *Renewals) takeRenewal(peerID string, in fsm.Renewal) error {
+	row := fsm.Nodes.Get(r.server.State().Read(), in.Node)
 	if row == nil || row.ID != peerID {
 		return api.Errorf(api.CodeForbidden, "node %s renewed the lease of %s", peerID, in.Node).Do("each node renews its own lease")
 	}
-	return n.control.Renew(in)
+	return r.control.Renew(in)
 }
 
-// votersFile is where a process of this node tells the next one at whom to renew its lease;
-// empty: the node has no supervisor, and no guest waits for that.
-func (c *nodeConfig) votersFile() string {
-	if !c.supervised() {
-		return ""
-	}
-	return filepath.Join(c.RunDir, "voters.json")
-}
-
-// holdLease renews the lease of a former process of this node while the state is read from
-// disk. Who leads is not known yet: all voters are asked.
-func (n *node) holdLease(ctx context.Context, o cluster.Opening) {
-	times, _, err := n.config.times()
-	if err != nil || !n.config.supervised() {
-		return // openMachine says what is wrong
-	}
-	if supervise.ClaimedBy(n.config.RunDir) != o.Self.ID {
-		return // no process of this node has run since the host was started
-	}
-	claim, err := supervise.Claim(n.config.RunDir, o.Self.ID)
-	if err != nil {
-		return // openMachine says what is wrong
-	}
-	defer func() { _ = claim.Close() }()
-	n.hold = func(ctx context.Context) { n.renewAtVoters(ctx, o, times.Renew) }
-	n.hold(ctx)
-}
-
-// holdLeaseAgain goes on with what holdLease did, if anything, until end is called: on a busy
-// machine it takes a second to put the API together. The machine is claimed by then.
-func (n *node) holdLeaseAgain() (end func()) {
-	ctx, cancel := context.WithCancel(context.Background())
-	var held sync.WaitGroup
-	if n.hold != nil {
-		held.Go(func() { n.hold(ctx) })
-	}
-	return func() { cancel(); held.Wait() }
-}
-
-func (n *node) renewAtVoters(ctx context.Context, o cluster.Opening, every time.Duration) {
-	ctx, cancel := context.WithCancel(ctx)
-	supervisor := supervise.NewClient(filepath.Join(n.config.RunDir, supervise.SocketName))
-	var connected sync.WaitGroup
-	connected.Go(func() { _ = supervisor.Run(ctx) })
-	defer connected.Wait()
-	defer cancel()
-	routes := make([]*renewalRoute, 0, len(o.Voters))
-	for _, id := range o.Voters {
-		route := newRenewalRoute(o.Dial, id)
-		defer route.close()
-		routes = append(routes, route)
-	}
-	agent.HoldLease(ctx, agent.Hold{Name: o.Self.Name, Supervisor: supervisor, Every: every, Elapsed: supervise.Boottime,
-		Renew: func(ctx context.Context, in fsm.Renewal) error { return renewAtAny(ctx, routes, in) }})
-}
-
-// renewAtAny hands a renewal to all of them, and returns once one has said that it is committed.
-func renewAtAny(ctx context.Context, routes []*renewalRoute, in fsm.Renewal) error {
+// AtAny hands a renewal to all of them, and returns once one has said that it is committed.
+func AtAny(ctx context.Context, routes []*Route, in fsm.Renewal) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var asked sync.WaitGroup
 	defer asked.Wait()

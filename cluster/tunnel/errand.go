@@ -1,4 +1,4 @@
-package main
+package tunnel
 
 import (
 	"cmp"
@@ -6,67 +6,60 @@ import (
 	"encoding/json"
 	"math/rand/v2"
 	"net"
+	"net/netip"
 	"slices"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/api/httpd"
 	"github.com/debvisor/debvisor/cluster"
 	"github.com/debvisor/debvisor/fsm"
 )
 
-// whom says whom a service is for: the errand that its argument is, or nil where it is for
+// Errand is what a node wants of a VM that runs on another one, in the name of a user. It converts to httpd.Errand.
+type Errand struct {
+	Path string // of the route that gives users the same: a GET, as it was registered
+	VM   string // ID
+}
+
+// Caller is the user behind an errand, with their credentials. It is sent to voters only, and converts to httpd.Caller.
+type Caller struct {
+	Key     string     `json:"key,omitzero"`     // name of the API key
+	Session string     `json:"session,omitzero"` // of the user, instead
+	Secret  fsm.Shown  `json:"secret,omitzero"`  // of either
+	Ticket  string     `json:"ticket,omitzero"`  // instead of the secret
+	From    netip.Addr `json:"from,omitzero"`    // where they are, as that node says
+	Request string     `json:"request,omitzero"` // ID of what they asked it for
+}
+
+// Whom says whom a service is for: the errand that its argument is, or nil where it is for
 // nodes.
 //
 // An errand is in the name of a user. Nodes that vote are believed that there is one. Any
 // other node sends its errands to one that votes, with what the user showed it; that one asks
 // the rules, and goes where the VM runs.
-type whom func(argument json.RawMessage) (*httpd.Errand, error)
+type Whom func(argument json.RawMessage) (*Errand, error)
 
-// betweenNodes is for every member: it is about the nodes themselves, or the argument and the
+// BetweenNodes is for every member: it is about the nodes themselves, or the argument and the
 // replicated state say whether it may be asked for.
-func betweenNodes(json.RawMessage) (*httpd.Errand, error) { return nil, nil } //nolint:nilnil // see whom
+func BetweenNodes(json.RawMessage) (*Errand, error) { return nil, nil } //nolint:nilnil // see whom
 
-// usersOf is for whoever may have what a route of the API gives of the VM.
-func usersOf(path string) whom {
-	return func(argument json.RawMessage) (*httpd.Errand, error) {
+// UsersOf is for whoever may have what a route of the API gives of the VM.
+func UsersOf(path string) Whom {
+	return func(argument json.RawMessage) (*Errand, error) {
 		var in struct {
 			VM string `json:"vm"`
 		}
 		if json.Unmarshal(argument, &in.VM) != nil && json.Unmarshal(argument, &in) != nil || in.VM == "" {
 			return nil, api.Invalid("argument", "names no VM")
 		}
-		return &httpd.Errand{Path: path, VM: in.VM}, nil
+		return &Errand{Path: path, VM: in.VM}, nil
 	}
 }
 
-// usersOfConsole is usersOf for either kind of console.
-func usersOfConsole(argument json.RawMessage) (*httpd.Errand, error) {
-	var in consoleRequest
-	if err := json.Unmarshal(argument, &in); err != nil {
-		return nil, api.Invalid("argument", "is no console request")
-	}
-	if in.Kind == api.ConsoleVNC {
-		return usersOf("/v1/vms/{name}/vnc")(argument)
-	}
-	return usersOf("/v1/vms/{name}/console")(argument)
-}
-
-// admission is httpd.Server.Admit.
-type admission func(ctx context.Context, node string, c *httpd.Caller, e httpd.Errand) (while func(serve func(context.Context)), err error)
-
-// admit is an admission. Tunnels are there before the API is.
-func (n *node) admit(ctx context.Context, node string, c *httpd.Caller, e httpd.Errand) (func(func(context.Context)), error) {
-	return n.api.Admit(ctx, node, c, e)
-}
-
-// votes reports whether the node of that name does.
-func (n *node) votes(name string) bool {
-	row := fsm.Nodes.Get(n.server.State().Read(), name)
-	return row != nil && n.server.Member(row.ID).Voter
-}
+// Admission is httpd.Server.Admit.
+type Admission func(ctx context.Context, node string, c *Caller, e Errand) (while func(serve func(context.Context)), err error)
 
 // openErrand opens what a node without a vote wants for a user, for as long as they may have it.
-func (t *tunnels) openErrand(ctx context.Context, from cluster.Peer, in tunnelRequest, e httpd.Errand) (func(context.Context, net.Conn), error) {
+func (t *Tunnels) openErrand(ctx context.Context, from cluster.Peer, in Request, e Errand) (func(context.Context, net.Conn), error) {
 	self := t.server.Self()
 	if !t.server.Member(self.ID).Voter {
 		in.For = nil // it should not have come here, and nobody would believe this node
@@ -98,18 +91,18 @@ func (t *tunnels) openErrand(ctx context.Context, from cluster.Peer, in tunnelRe
 }
 
 // passOn opens a service on another node, for a third one.
-func (t *tunnels) passOn(ctx context.Context, node string, in tunnelRequest) (func(context.Context, net.Conn), error) {
-	there, err := t.dial(ctx, node, in.Service, in.Argument)
+func (t *Tunnels) passOn(ctx context.Context, node string, in Request) (func(context.Context, net.Conn), error) {
+	there, err := t.Dial(ctx, node, in.Service, in.Argument)
 	if err != nil {
 		return nil, err
 	}
 	context.AfterFunc(ctx, func() { _ = there.Close() }) // also where the third one has gone
-	return func(_ context.Context, conn net.Conn) { copyBoth(conn, there) }, nil
+	return func(_ context.Context, conn net.Conn) { CopyBoth(conn, there) }, nil
 }
 
 // voters are the nodes that may open an errand of this one, in the order in which they are
 // tried: where the VM runs, if that one votes, and then those that live, witnesses last.
-func (t *tunnels) voters(owner string) []string {
+func (t *Tunnels) voters(owner string) []string {
 	view, rank, out := t.server.State().Read(), map[string]int{}, []string{}
 	for _, m := range t.server.Configuration() {
 		if !m.Voter {

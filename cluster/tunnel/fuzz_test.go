@@ -1,4 +1,4 @@
-package main
+package tunnel
 
 import (
 	"bytes"
@@ -34,15 +34,16 @@ func (h *monologue) RemoteAddr() net.Addr            { return &net.TCPAddr{} }
 func FuzzRequestsOfTunnels(f *testing.F) {
 	for _, seed := range []string{
 		"{\"service\":\"image\",\"argument\":{\"id\":\"x\"}}\nGET", "{\"service\":\"image\"}{\"service\":\"console\"}\n", "{\"service\":1}\n", "null\n", "\n\n", "", "{",
-		"{\"service\":\"" + strings.Repeat("x", tunnelHeaderMax) + "\"}\n", strings.Repeat("[", tunnelHeaderMax-1) + "\n", "{\"SERVICE\":\"status\",\"argument\":null}\n\x00",
+		"{\"service\":\"" + strings.Repeat("x", HeaderMax) + "\"}\n", strings.Repeat("[", HeaderMax-1) + "\n",
+		"{\"SERVICE\":\"status\",\"argument\":null}\n\x00",
 	} {
 		f.Add([]byte(seed))
 	}
 	f.Fuzz(func(t *testing.T, said []byte) {
 		conn := &monologue{in: bytes.NewReader(said)}
 		line, rest, whole := bytes.Cut(said, []byte("\n"))
-		serveTunnel(t.Context(), conn, hclog.NewNullLogger(), func(_ context.Context, _ net.Conn, in tunnelRequest) (func(context.Context, net.Conn), error) {
-			if !whole || len(line) > tunnelHeaderMax || !json.Valid(line) || len(in.Argument) > len(line) {
+		open := func(_ context.Context, _ net.Conn, in Request) (func(context.Context, net.Conn), error) {
+			if !whole || len(line) > HeaderMax || !json.Valid(line) || len(in.Argument) > len(line) {
 				t.Fatalf("%q opened %+v", said, in)
 			}
 			return func(_ context.Context, c net.Conn) {
@@ -50,7 +51,8 @@ func FuzzRequestsOfTunnels(f *testing.F) {
 					t.Fatalf("%q: the service heard %q, %v", said, got, err)
 				}
 			}, nil
-		})
+		}
+		serveTunnel(t.Context(), conn, hclog.NewNullLogger(), open)
 	})
 }
 

@@ -1,4 +1,8 @@
-package main
+// Package tunnel carries byte streams between two nodes, each for one named service.
+//
+// A tunnel begins with one JSON line each way: a Request, and an answer that may refuse it. The bytes of the service
+// follow. Nodes of different releases talk to each other, so these lines and the names of services never change.
+package tunnel
 
 import (
 	"context"
@@ -14,7 +18,6 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/api/httpd"
 	"github.com/debvisor/debvisor/api/rpc"
 	"github.com/debvisor/debvisor/cluster"
 	"github.com/debvisor/debvisor/fsm"
@@ -23,33 +26,17 @@ import (
 // Limits of tunnels: byte streams between two nodes, each for one service.
 const (
 	tunnelsMax       = 4096 // accepted at a time
-	tunnelHeaderMax  = 4096 // bytes of the line that opens one, and of its answer
+	HeaderMax        = 4096 // bytes of the line that opens one, and of its answer
 	tunnelHeaderWait = 5 * time.Second
-	tunnelOpenWait   = 20 * time.Second // for the other node to open what was asked for
+	OpenWait         = 20 * time.Second // for the other node to open what was asked for
+	askWait          = 30 * time.Second // for the whole answer to Ask
 )
 
-// The services that nodes offer one another over tunnels.
-const (
-	tunnelConsole  = "console"        // argument: consoleRequest
-	tunnelScreen   = "screenshot"     // argument: ID of a VM; the answer is in pieces
-	tunnelLog      = "console-log"    // argument: logRequest
-	tunnelStats    = "stats"          // argument: statsRequest
-	tunnelTicket   = "console-ticket" // argument: httpd.TicketClaim
-	tunnelForeign  = "foreign"        // the node's guests that debvisor does not manage
-	tunnelAdoption = "adoption"       // argument: api.AdoptArgs
-	tunnelImage    = "image"          // argument: imageRequest
-	tunnelRenew    = "renew"          // leases: a line with a renewal each way, many times
-	tunnelMigrate  = "migrate"        // argument: agent.MigrationStream
-	tunnelMoveFrom = "move-from"      // argument: ID of a VM whose guest is to leave
-	tunnelMoveTo   = "move-to"        // argument: agent.MoveTo
-	tunnelStatus   = "status"         // the cluster as the leader sees it
-)
-
-// tunnelRequest is the first line of a tunnel.
-type tunnelRequest struct {
+// Request is the first line of a tunnel.
+type Request struct {
 	Service  string          `json:"service"`
 	Argument json.RawMessage `json:"argument,omitzero"`
-	For      *httpd.Caller   `json:"for,omitzero"` // from a node without a vote, to one with: who wants it
+	For      *Caller         `json:"for,omitzero"` // from a node without a vote, to one with: who wants it
 }
 
 // tunnelAnswer is the line that answers it. The bytes of the service follow
@@ -58,56 +45,68 @@ type tunnelAnswer struct {
 	Error *api.Error `json:"error,omitzero"`
 }
 
-// tunnelService is one of the services, and whom it serves. Its values are written without
-// the names of the fields, so that none can be left out.
+// tunnelService is a registered service.
 type tunnelService struct {
-	whom  whom
-	serve tunnelServer
+	whom  Whom
+	serve Handler
 }
 
-// tunnelServer opens what the argument asks for, on behalf of the node of
+// Handler opens what the argument asks for, on behalf of the node of
 // that ID, and returns how it is served on the connection.
-type tunnelServer func(ctx context.Context, peerID string, argument json.RawMessage) (serve func(ctx context.Context, conn net.Conn), err error)
+type Handler func(ctx context.Context, peerID string, argument json.RawMessage) (serve func(ctx context.Context, conn net.Conn), err error)
 
-// tunnelServices are all that this node offers.
-func (n *node) tunnelServices() map[string]tunnelService {
-	return map[string]tunnelService{
-		tunnelConsole:  {usersOfConsole, n.serveConsole},
-		tunnelScreen:   {usersOf("/v1/vms/{name}/screenshot"), n.serveScreenshot},
-		tunnelLog:      {usersOf("/v1/vms/{name}/log"), n.serveLog},
-		tunnelGuest:    {usersOf("/v1/vms/{name}/guest"), n.serveGuest},
-		tunnelTicket:   {betweenNodes, n.serveTicket},
-		tunnelStats:    {betweenNodes, n.serveStats},
-		tunnelStatus:   {betweenNodes, n.serveStatus},
-		tunnelForeign:  {betweenNodes, n.serveForeign},
-		tunnelAdoption: {betweenNodes, n.serveAdoption},
-		tunnelImage:    {betweenNodes, n.serveImage},
-		tunnelRenew:    {betweenNodes, n.serveRenewals},
-		tunnelMigrate:  {betweenNodes, n.serveMigration},
-		tunnelMoveFrom: {betweenNodes, n.serveMoveFrom},
-		tunnelMoveTo:   {betweenNodes, n.serveMoveTo},
-	}
+// Cluster is what tunnels need from this node's cluster.Server.
+type Cluster interface {
+	State() *fsm.FSM
+	Self() cluster.Peer
+	Member(id string) cluster.Membership
+	Configuration() []cluster.Membership
+	Tunnel() net.Listener
+	DialNode(ctx context.Context, id, proto string) (net.Conn, error)
 }
 
-// tunnels accepts and opens tunnels.
-type tunnels struct {
-	server   *cluster.Server
+// Config holds the dependencies of Tunnels. Admit and CallerOf are needed only if a service has errands.
+type Config struct {
+	Cluster  Cluster
+	Admit    Admission                                  // authorizes the errands of non-voters
+	CallerOf func(ctx context.Context) (*Caller, error) // finds the user behind a Dial on a non-voter
+	Logger   hclog.Logger
+}
+
+// Tunnels accepts and opens tunnels.
+type Tunnels struct {
+	server   Cluster
 	services map[string]tunnelService
-	admit    admission // of errands
+	admit    Admission // of errands
+	callerOf func(ctx context.Context) (*Caller, error)
 	logger   hclog.Logger
 }
 
-// tunnelOpener opens what the first line of a connection asks for.
-type tunnelOpener func(ctx context.Context, conn net.Conn, in tunnelRequest) (serve func(ctx context.Context, conn net.Conn), err error)
-
-// accept is acceptTunnels for other nodes.
-func (t *tunnels) accept(ctx context.Context) error {
-	return acceptTunnels(ctx, t.server.Tunnel(), t.logger, t.open)
+// New returns Tunnels without services. It starts nothing.
+func New(c Config) *Tunnels {
+	return &Tunnels{server: c.Cluster, services: map[string]tunnelService{}, admit: c.Admit, callerOf: c.CallerOf, logger: c.Logger}
 }
 
-// acceptTunnels serves tunnels until the listener closes or ctx ends, and waits for
+// Handle registers a service. Both ends must register it, because Dial also asks whom it is for. Call Handle before
+// Accept and Dial. It panics if the name is taken or an argument is nil.
+func (t *Tunnels) Handle(name string, whom Whom, serve Handler) {
+	if _, taken := t.services[name]; taken || whom == nil || serve == nil {
+		panic(fmt.Sprintf("tunnel: service %q is registered twice, or with a nil function", name))
+	}
+	t.services[name] = tunnelService{whom, serve}
+}
+
+// Opener opens what the first line of a connection asks for.
+type Opener func(ctx context.Context, conn net.Conn, in Request) (serve func(ctx context.Context, conn net.Conn), err error)
+
+// Accept is Serve for other nodes.
+func (t *Tunnels) Accept(ctx context.Context) error {
+	return Serve(ctx, t.server.Tunnel(), t.logger, t.open)
+}
+
+// Serve serves tunnels until the listener closes or ctx ends, and waits for
 // the last one.
-func acceptTunnels(ctx context.Context, listener net.Listener, logger hclog.Logger, open tunnelOpener) error {
+func Serve(ctx context.Context, listener net.Listener, logger hclog.Logger, open Opener) error {
 	stop := context.AfterFunc(ctx, func() { _ = listener.Close() }) // only ends Accept
 	defer stop()
 	slots := make(chan struct{}, tunnelsMax)
@@ -133,15 +132,15 @@ func acceptTunnels(ctx context.Context, listener net.Listener, logger hclog.Logg
 	}
 }
 
-func serveTunnel(ctx context.Context, conn net.Conn, logger hclog.Logger, open tunnelOpener) {
+func serveTunnel(ctx context.Context, conn net.Conn, logger hclog.Logger, open Opener) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer conn.Close()
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	defer stop()
 	_ = conn.SetDeadline(time.Now().Add(tunnelHeaderWait))
-	var in tunnelRequest
-	if err := readJSONLine(conn, &in); err != nil {
+	var in Request
+	if err := ReadJSONLine(conn, &in); err != nil {
 		logger.Debug("tunnel without a request", "remote", conn.RemoteAddr(), "error", err)
 		return
 	}
@@ -152,12 +151,12 @@ func serveTunnel(ctx context.Context, conn net.Conn, logger hclog.Logger, open t
 		logger.Debug("tunnel refused", "service", in.Service, "remote", conn.RemoteAddr(), "error", err)
 		answer.Error = api.AsError(err)
 	}
-	if writeJSONLine(conn, answer) == nil && err == nil {
+	if WriteJSONLine(conn, answer) == nil && err == nil {
 		serve(ctx, conn)
 	}
 }
 
-func (t *tunnels) open(ctx context.Context, conn net.Conn, in tunnelRequest) (func(context.Context, net.Conn), error) {
+func (t *Tunnels) open(ctx context.Context, conn net.Conn, in Request) (func(context.Context, net.Conn), error) {
 	peer, ok := conn.(rpc.NodeConn)
 	if !ok {
 		return nil, api.Errorf(api.CodeUnauthenticated, "the caller is no node")
@@ -176,14 +175,17 @@ func (t *tunnels) open(ctx context.Context, conn net.Conn, in tunnelRequest) (fu
 	return service.serve(ctx, peer.NodeID(), in.Argument)
 }
 
-// dial opens a service on the node of that name. The connection ends with
+// Dial opens a service on the node of that name. The connection ends with
 // Close, not with ctx.
-func (t *tunnels) dial(ctx context.Context, node, service string, argument any) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, tunnelOpenWait)
+func (t *Tunnels) Dial(ctx context.Context, node, service string, argument any) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, OpenWait)
 	defer cancel()
 	row := fsm.Nodes.Get(t.server.State().Read(), node)
 	if row == nil {
 		return nil, api.Errorf(api.CodeNotFound, "is not a member").On(api.KindNode, node)
+	}
+	if _, known := t.services[service]; !known {
+		return nil, fmt.Errorf("open tunnel: service %q is not registered", service)
 	}
 	in, err := newTunnelRequest(service, argument)
 	if err != nil {
@@ -193,7 +195,7 @@ func (t *tunnels) dial(ctx context.Context, node, service string, argument any) 
 	if errand, err := t.services[service].whom(in.Argument); err != nil {
 		return nil, err
 	} else if errand != nil && !t.server.Member(t.server.Self().ID).Voter {
-		if in.For, err = httpd.CallerOf(ctx); err != nil {
+		if in.For, err = t.callerOf(ctx); err != nil {
 			return nil, err
 		}
 		to = t.voters(row.ID)
@@ -212,8 +214,25 @@ func (t *tunnels) dial(ctx context.Context, node, service string, argument any) 
 	return conn, nil
 }
 
+// Ask opens a service whose whole answer is one JSON value.
+func (t *Tunnels) Ask(ctx context.Context, node, service string, argument any, bytesMax int64, answer any) error {
+	ctx, cancel := context.WithTimeout(ctx, askWait)
+	defer cancel()
+	conn, err := t.Dial(ctx, node, service, argument)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
+	defer stop()
+	if err := json.NewDecoder(io.LimitReader(conn, bytesMax)).Decode(answer); err != nil {
+		return api.Errorf(api.CodeUnavailable, "node %s did not send its answer: %v", node, err).Do("try again")
+	}
+	return nil
+}
+
 // reach connects to the first of some nodes that can be reached.
-func (t *tunnels) reach(ctx context.Context, ids []string) (conn net.Conn, err error) {
+func (t *Tunnels) reach(ctx context.Context, ids []string) (conn net.Conn, err error) {
 	err = errors.New("no node that votes is known")
 	for _, id := range ids {
 		if conn, err = t.server.DialNode(ctx, id, cluster.ProtocolTunnel); err == nil {
@@ -223,16 +242,16 @@ func (t *tunnels) reach(ctx context.Context, ids []string) (conn net.Conn, err e
 	return nil, err
 }
 
-func newTunnelRequest(service string, argument any) (tunnelRequest, error) {
+func newTunnelRequest(service string, argument any) (Request, error) {
 	raw, err := json.Marshal(argument)
 	if err != nil {
-		return tunnelRequest{}, fmt.Errorf("encode tunnel request: %w", err)
+		return Request{}, fmt.Errorf("encode tunnel request: %w", err)
 	}
-	return tunnelRequest{Service: service, Argument: raw}, nil
+	return Request{Service: service, Argument: raw}, nil
 }
 
-// beginTunnel asks for a service on a connection: see begin.
-func beginTunnel(ctx context.Context, conn net.Conn, service string, argument any) error {
+// Begin asks for a service on a connection: see begin.
+func Begin(ctx context.Context, conn net.Conn, service string, argument any) error {
 	in, err := newTunnelRequest(service, argument)
 	if err != nil {
 		return err
@@ -242,12 +261,12 @@ func beginTunnel(ctx context.Context, conn net.Conn, service string, argument an
 
 // begin asks for what it says on a connection. A refusal is an *api.Error, and the only one
 // that is.
-func (in tunnelRequest) begin(ctx context.Context, conn net.Conn) error {
+func (in Request) begin(ctx context.Context, conn net.Conn) error {
 	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })
-	err := writeJSONLine(conn, in)
+	err := WriteJSONLine(conn, in)
 	var answer tunnelAnswer
 	if err == nil {
-		err = readJSONLine(conn, &answer)
+		err = ReadJSONLine(conn, &answer)
 	}
 	if !stop() && err == nil {
 		err = ctx.Err()
@@ -258,7 +277,8 @@ func (in tunnelRequest) begin(ctx context.Context, conn net.Conn) error {
 	return err
 }
 
-func writeJSONLine(w io.Writer, v any) error {
+// WriteJSONLine writes v and a newline in one write.
+func WriteJSONLine(w io.Writer, v any) error {
 	raw, err := json.Marshal(v)
 	if err != nil {
 		return fmt.Errorf("encode line: %w", err)
@@ -267,8 +287,8 @@ func writeJSONLine(w io.Writer, v any) error {
 	return err
 }
 
-// readJSONLine reads one line, and not a byte beyond it.
-func readJSONLine(r io.Reader, v any) error {
+// ReadJSONLine reads one line, and not a byte beyond it.
+func ReadJSONLine(r io.Reader, v any) error {
 	line := make([]byte, 0, 128)
 	for one := make([]byte, 1); ; {
 		if _, err := io.ReadFull(r, one); err != nil {
@@ -277,8 +297,8 @@ func readJSONLine(r io.Reader, v any) error {
 		if one[0] == '\n' {
 			break
 		}
-		if line = append(line, one[0]); len(line) > tunnelHeaderMax {
-			return fmt.Errorf("a line of more than %d bytes", tunnelHeaderMax)
+		if line = append(line, one[0]); len(line) > HeaderMax {
+			return fmt.Errorf("a line of more than %d bytes", HeaderMax)
 		}
 	}
 	return json.Unmarshal(line, v)
@@ -289,9 +309,9 @@ const (
 	pieceIdleMax  = time.Minute // without progress of a transfer
 )
 
-// sendPieces sends r in pieces, each after its length in four bytes. A piece
+// SendPieces sends r in pieces, each after its length in four bytes. A piece
 // of length 0 says that all was sent: the end of a connection does not.
-func sendPieces(conn net.Conn, r io.Reader) error {
+func SendPieces(conn net.Conn, r io.Reader) error {
 	buffer := make([]byte, 4+pieceBytesMax)
 	for {
 		n, err := io.ReadFull(r, buffer[4:])
@@ -306,7 +326,13 @@ func sendPieces(conn net.Conn, r io.Reader) error {
 	}
 }
 
-// pieceReader reads what sendPieces sends.
+// ReadPieces reads what SendPieces sends. The connection is closed when ctx ends or the reader is closed.
+func ReadPieces(ctx context.Context, conn net.Conn) io.ReadCloser {
+	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
+	return &pieceReader{conn: conn, stop: stop}
+}
+
+// pieceReader reads what SendPieces sends.
 type pieceReader struct {
 	conn net.Conn
 	stop func() bool
@@ -353,8 +379,8 @@ func (p *pieceReader) Close() error {
 	return p.conn.Close()
 }
 
-// copyBoth joins two connections until either ends, and closes both.
-func copyBoth(a, b io.ReadWriteCloser) {
+// CopyBoth joins two connections until either ends, and closes both.
+func CopyBoth(a, b io.ReadWriteCloser) {
 	var wait sync.WaitGroup
 	for _, way := range [][2]io.ReadWriteCloser{{a, b}, {b, a}} {
 		wait.Go(func() {

@@ -25,7 +25,7 @@ type Rule struct {
 }
 
 // FloorOfTests is above every other floor: nothing may import it.
-const FloorOfTests = 6
+const FloorOfTests = 8
 
 var nothing = []string{}
 
@@ -33,7 +33,10 @@ var nothing = []string{}
 func Rules() []Rule {
 	return []Rule{
 		{"e2e", FloorOfTests, []string{"*"}, nil, "harnesses see everything; nothing that ships may depend on them"},
-		{"cmd/debvisor", 5, []string{"*"}, nil, "main wires everything together and is imported by nobody"},
+		{"cmd/debvisor", 7, []string{"*"}, nil, "main wires everything together and is imported by nobody"},
+		{"cmd/debvisor/internal/cli", 6, []string{"*"}, nil, "commands start the daemon, and only main imports them"},
+		{"cmd/debvisor/internal/node", 5, []string{"*"}, nil, "the daemon wires the parts of a node and knows nothing of the command line"},
+		{"cmd/debvisor/internal/vnc", 5, []string{"api"}, nothing, "the VNC client is given a connection and needs no cluster"},
 
 		{"cmd/supervisor", 5, []string{"ha/guardian"}, nothing, "all of it is locked in memory, so it has nothing that it does not need"},
 
@@ -43,6 +46,10 @@ func Rules() []Rule {
 		{"api/client", 4, []string{"api"}, nil, "the SDK is what users import; it brings no server with it"},
 		{"api/client/grpcpool", 4, []string{"api", "api/rpc/debvisor/v1"}, nil, "the client of the gRPC services is what programs import; it brings no server with it"},
 		{"api/spec", 4, []string{"api"}, nil, "files are turned into objects by whoever holds the file, without a cluster"},
+
+		{"cluster/renew", 4, []string{"fsm", "api", "cluster", "cluster/tunnel"}, nothing,
+			"lease renewal only carries messages; the agent and the leader decide what they mean"},
+		{"cluster/tunnel", 3, []string{"fsm", "api", "api/rpc", "cluster"}, nil, "tunnels carry bytes for services that register themselves"},
 
 		{"cluster/control", 3, []string{"fsm", "api", "ha/timing", "ha/watch", "ha/recovery"}, nil, "a controller reads state and proposes; it never touches a machine"},
 		{"agent", 3, []string{"fsm", "api", "plugins", "ha/lease", "ha/supervisor", "ha/timing"}, nil, "an agent knows contracts, not adapters; it never decides placement"},
@@ -80,6 +87,7 @@ func Rules() []Rule {
 		{"api/authn", 1, []string{"api"}, nil, "passwords and guessing are judged without a cluster"},
 		{"api/authz", 1, []string{"api"}, nil, "a decision depends on policies and request only"},
 
+		{"cmd/debvisor/internal/phrase", 0, []string{}, nothing, "the command line and the daemon share it, so it depends on neither"},
 		{"ha/timing", 0, []string{}, nothing, "which times are safe is a function of them, so that configuration, state machine and simulation agree"},
 		{"plugins", 0, []string{"api"}, nothing, "contracts bring no library with them"},
 		{"api", 0, []string{}, nothing, "the domain imports the standard library only, so that everything may import it"},

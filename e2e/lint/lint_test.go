@@ -100,6 +100,8 @@ func TestLayersCatchesWhatIsPlanted(t *testing.T) {
 		{"part of an adapter", "plugins/libvirt", m + "plugins/libvirt/domain", ""},
 		{"harness", "e2e/lab", m + "plugins/libvirt", ""},
 		{"main", "cmd/debvisor", m + "agent", ""},
+		{"commands start the daemon", "cmd/debvisor/internal/cli", m + "cmd/debvisor/internal/node", ""},
+		{"commands in the daemon", "cmd/debvisor/internal/node", m + "cmd/debvisor/internal/cli", "knows nothing of the command line"},
 		{"standard library", "api", "net/http", ""},
 		{"memdb", "fsm", "github.com/hashicorp/go-memdb", ""},
 		{"up", "fsm", m + "cluster", "imports cluster"},

@@ -140,7 +140,7 @@ func TestArchitectureMapNamesEveryPackage(t *testing.T) {
 	if checked < 20 {
 		t.Errorf("%d packages were looked for; the check is blind", checked)
 	}
-	for _, row := range regexp.MustCompile("(?m)^\\| [0-5] \\| `([^`]+)`").FindAllStringSubmatch(plan, -1) {
+	for _, row := range regexp.MustCompile("(?m)^\\| [0-7] \\| `([^`]+)`").FindAllStringSubmatch(plan, -1) {
 		if _, err := os.Stat(filepath.Join(root, row[1])); err != nil {
 			t.Errorf("the map in docs/architecture.md names %s, which is not there", row[1])
 		}

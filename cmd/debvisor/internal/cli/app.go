@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"context"
@@ -13,6 +13,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/cmd/debvisor/internal/node"
 )
 
 // Widths of output, in columns.
@@ -32,7 +33,7 @@ const (
 // What a command takes where neither a flag nor the environment says.
 const (
 	addressDefault = "127.0.0.1:7443"
-	dataDirDefault = "/var/lib/debvisor"
+	dataDirDefault = node.DataDirDefault
 )
 
 // app is what all commands share: the streams, the environment, and the flags

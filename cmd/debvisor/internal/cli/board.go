@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"cmp"
@@ -10,6 +10,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/cmd/debvisor/internal/phrase"
 )
 
 func boards() *noun[api.Board] {
@@ -113,7 +114,8 @@ func (a *app) checkBoards(ctx context.Context) (out []check) {
 		if n.Board.At.IsZero() {
 			continue
 		}
-		c := check{Name: "board of " + n.Name, State: checkOK, Detail: boardText(&n.Board) + "; asked " + duration(a.now().Sub(n.Board.At)) + " ago"}
+		c := check{Name: "board of " + n.Name, State: checkOK, Detail: boardText(&n.Board) + "; asked " +
+			phrase.Duration(a.now().Sub(n.Board.At)) + " ago"}
 		if n.Board.Reason != "" || n.Board.Warning != "" {
 			c.State, c.Next = checkWarning, "mend it, then ask it again: debvisor node power "+n.Name
 		}

@@ -1,10 +1,9 @@
 //go:build linux
 
-package main
+package cli
 
 import (
 	"bytes"
-	"fmt"
 	"io"
 	"net"
 	"os"
@@ -12,10 +11,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
-	"github.com/debvisor/debvisor/cluster"
-	"github.com/debvisor/debvisor/ha/timing"
+	"github.com/debvisor/debvisor/cmd/debvisor/internal/node"
 )
 
 func writeFile(t *testing.T, text string) string {
@@ -67,7 +64,7 @@ func TestMistakesInTheConfigurationAreNamed(t *testing.T) {
 		{"pki without TLS", "pki {\n  address = \"http://vault:8200\"\n  auth = \"token\"\n  file = \"t\"\n}\n", "address: is"},
 		{"roles of a pki", "pki {\n  address = \"https://vault:8200\"\n  roles = \"../x\"\n  auth = \"token\"\n  file = \"t\"\n}\n", `pki.roles: "../x" is not`},
 		{"seal without a proof", "seal {\n  address = \"https://vault:8200\"\n  key = \"k\"\n  auth = \"token\"\n}\n", `The argument "file" is required`},
-		{"too long", strings.Repeat("# x\n", configSizeMax/4+1), "at most"},
+		{"too long", strings.Repeat("# x\n", node.ConfigSizeMax/4+1), "at most"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -83,7 +80,7 @@ func TestMistakesInTheConfigurationAreNamed(t *testing.T) {
 func TestFlagsWinOverTheConfiguration(t *testing.T) {
 	t.Parallel()
 	file := writeFile(t, "data_dir = \"/from/file\"\nlisten = \"127.0.0.1:1\"\nlog_level = \"debug\"\nsim {\n  cpus = 3\n  memory = \"2GiB\"\n  boot_time = \"2s\"\n}\n")
-	flags := defaultNodeConfig()
+	flags := node.DefaultConfig()
 	cmd := agentCommand(newApp(strings.NewReader(""), io.Discard, io.Discard, func(string) string { return "" }))
 	if err := cmd.ParseFlags([]string{"--listen", "127.0.0.1:2"}); err != nil {
 		t.Fatal(err)
@@ -93,11 +90,11 @@ func TestFlagsWinOverTheConfiguration(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if c.DataDir != "/from/file" || c.Listen != "127.0.0.1:2" || c.LogLevel != "debug" || c.Hypervisor != hypervisorAuto {
+	if c.DataDir != "/from/file" || c.Listen != "127.0.0.1:2" || c.LogLevel != "debug" || c.Hypervisor != node.HypervisorAuto {
 		t.Errorf("got %+v", c)
 	}
-	if m, err := c.machine(); err != nil || m.cpus != 3 || m.memoryBytes != 2<<30 || m.bootTime.Seconds() != 2 {
-		t.Errorf("simulated machine %+v, %v", m, err)
+	if c.Sim == nil || c.Sim.CPUs != 3 || c.Sim.Memory != "2GiB" || c.Sim.BootTime != "2s" {
+		t.Errorf("simulated machine %+v", c.Sim)
 	}
 }
 
@@ -107,21 +104,22 @@ func TestDevWritesAConfigurationThatTheAgentReads(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), `a "quoted" ${name} %{x}`)
 	a := newApp(strings.NewReader(""), io.Discard, io.Discard, func(string) string { return "" })
-	d, err := openDev(a, devOptions{dir: dir, nodes: 2, hypervisor: hypervisorSim, logLevel: "info"})
+	d, err := openDev(a, devOptions{dir: dir, nodes: 2, hypervisor: node.HypervisorSim, logLevel: "info"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer d.close()
 	for i, n := range d.nodes {
-		c, err := loadNodeConfig(n.configFile())
+		c, err := node.LoadConfig(n.configFile())
 		if err != nil {
 			t.Fatal(err)
 		}
-		if c.DataDir != n.dataDir() || c.Listen != n.address || c.Hypervisor != hypervisorSim {
+		if c.DataDir != n.dataDir() || c.Listen != n.address || c.Hypervisor != node.HypervisorSim {
 			t.Errorf("node %d: %+v", i+1, c)
 		}
 	}
-	if _, err := openDev(a, devOptions{dir: dir, nodes: 2, hypervisor: hypervisorSim, logLevel: "info"}); err == nil || !strings.Contains(err.Error(), "another debvisor dev runs in") {
+	_, err = openDev(a, devOptions{dir: dir, nodes: 2, hypervisor: node.HypervisorSim, logLevel: "info"})
+	if err == nil || !strings.Contains(err.Error(), "another debvisor dev runs in") {
 		t.Errorf("a second dev on the same directory: %v", err)
 	}
 }
@@ -153,18 +151,18 @@ func TestDevKeepsItsAddressesAndHypervisor(t *testing.T) {
 		}
 		return d, err
 	}
-	first, err := open(devOptions{nodes: 3, hypervisor: hypervisorSim})
+	first, err := open(devOptions{nodes: 3, hypervisor: node.HypervisorSim})
 	if err != nil {
 		t.Fatal(err)
 	}
-	again, err := open(devOptions{nodes: 1, hypervisor: hypervisorAuto})
+	again, err := open(devOptions{nodes: 1, hypervisor: node.HypervisorAuto})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(again.nodes) != 3 || again.nodes[2].address != first.nodes[2].address || again.state.Hypervisor != hypervisorSim {
+	if len(again.nodes) != 3 || again.nodes[2].address != first.nodes[2].address || again.state.Hypervisor != node.HypervisorSim {
 		t.Errorf("the second run has %d nodes at %v on %s, want those of the first", len(again.nodes), again.addresses(), again.state.Hypervisor)
 	}
-	if _, err := open(devOptions{nodes: 3, hypervisor: hypervisorLibvirt}); err == nil || !strings.Contains(err.Error(), "runs on sim") {
+	if _, err := open(devOptions{nodes: 3, hypervisor: node.HypervisorLibvirt}); err == nil || !strings.Contains(err.Error(), "runs on sim") {
 		t.Errorf("another hypervisor on the same directory: %v", err)
 	}
 	if _, err := open(devOptions{nodes: 3, hypervisor: "xen"}); err == nil {
@@ -188,11 +186,12 @@ func TestDevTakesLibvirtWhereItAnswers(t *testing.T) {
 		options devOptions
 		want    string // hypervisor; empty: refused
 	}{
-		{"auto, answered", devOptions{nodes: 2, hypervisor: hypervisorAuto, sockets: []string{socket}}, hypervisorLibvirt},
-		{"auto, silent", devOptions{nodes: 2, hypervisor: hypervisorAuto, sockets: []string{silent}}, hypervisorSim},
-		{"libvirt, one per node", devOptions{nodes: 2, hypervisor: hypervisorLibvirt, sockets: []string{socket, socket}}, hypervisorLibvirt},
-		{"libvirt, silent", devOptions{nodes: 2, hypervisor: hypervisorLibvirt, sockets: []string{silent}}, ""},
-		{"two sockets for three nodes", devOptions{nodes: 3, hypervisor: hypervisorLibvirt, sockets: []string{socket, socket}}, ""},
+		{"auto, answered", devOptions{nodes: 2, hypervisor: node.HypervisorAuto, sockets: []string{socket}}, node.HypervisorLibvirt},
+		{"auto, silent", devOptions{nodes: 2, hypervisor: node.HypervisorAuto, sockets: []string{silent}}, node.HypervisorSim},
+		{"libvirt, one per node", devOptions{nodes: 2, hypervisor: node.HypervisorLibvirt, sockets: []string{socket, socket}},
+			node.HypervisorLibvirt},
+		{"libvirt, silent", devOptions{nodes: 2, hypervisor: node.HypervisorLibvirt, sockets: []string{silent}}, ""},
+		{"two sockets for three nodes", devOptions{nodes: 3, hypervisor: node.HypervisorLibvirt, sockets: []string{socket, socket}}, ""},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
@@ -215,10 +214,10 @@ func TestDevTakesLibvirtWhereItAnswers(t *testing.T) {
 			if d.state.Hypervisor != tt.want {
 				t.Errorf("runs on %s, want %s", d.state.Hypervisor, tt.want)
 			}
-			if o.hypervisor == hypervisorAuto && !strings.Contains(said.String(), "hypervisor: "+tt.want) {
+			if o.hypervisor == node.HypervisorAuto && !strings.Contains(said.String(), "hypervisor: "+tt.want) {
 				t.Errorf("which one it is is not said: %q", said.String())
 			}
-			if tt.want == hypervisorLibvirt && len(d.state.Sockets) != len(o.sockets) {
+			if tt.want == node.HypervisorLibvirt && len(d.state.Sockets) != len(o.sockets) {
 				t.Errorf("keeps the sockets %q of %q", d.state.Sockets, o.sockets)
 			}
 		})
@@ -234,35 +233,26 @@ func TestAgentLivesWhereItsNodeWasMade(t *testing.T) {
 		t.Fatal(err)
 	}
 	tests := []struct {
-		given, want nodeConfig
+		given, want node.Config
 	}{
-		{nodeConfig{}, nodeConfig{Listen: "0.0.0.0:7443", Advertise: "10.0.0.1:7443"}},
-		{nodeConfig{Listen: "0.0.0.0:8443"}, nodeConfig{Listen: "0.0.0.0:8443", Advertise: "10.0.0.1:8443"}},
-		{nodeConfig{Listen: "10.0.0.2:7443"}, nodeConfig{Listen: "10.0.0.2:7443", Advertise: "10.0.0.2:7443"}},
-		{nodeConfig{Advertise: "node1:443"}, nodeConfig{Listen: "0.0.0.0:7443", Advertise: "node1:443"}},
+		{node.Config{}, node.Config{Listen: "0.0.0.0:7443", Advertise: "10.0.0.1:7443"}},
+		{node.Config{Listen: "0.0.0.0:8443"}, node.Config{Listen: "0.0.0.0:8443", Advertise: "10.0.0.1:8443"}},
+		{node.Config{Listen: "10.0.0.2:7443"}, node.Config{Listen: "10.0.0.2:7443", Advertise: "10.0.0.2:7443"}},
+		{node.Config{Advertise: "node1:443"}, node.Config{Listen: "0.0.0.0:7443", Advertise: "node1:443"}},
 	}
 	for _, tt := range tests {
 		got := tt.given
 		got.DataDir = dir
-		if err := got.settlePlace(); err != nil || got.Listen != tt.want.Listen || got.Advertise != tt.want.Advertise || !got.Witness {
+		if err := got.SettlePlace(); err != nil || got.Listen != tt.want.Listen || got.Advertise != tt.want.Advertise || !got.Witness {
 			t.Errorf("given %q, %q: listens on %q as %q, witness %v, %v; want %q as %q", tt.given.Listen, tt.given.Advertise,
 				got.Listen, got.Advertise, got.Witness, err, tt.want.Listen, tt.want.Advertise)
 		}
 	}
-	if err := os.WriteFile(filepath.Join(dir, filePlace), []byte("{"), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, node.FilePlace), []byte("{"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := (&nodeConfig{DataDir: dir}).settlePlace(); err == nil || !strings.Contains(err.Error(), "is damaged") {
+	if err := (&node.Config{DataDir: dir}).SettlePlace(); err == nil || !strings.Contains(err.Error(), "is damaged") {
 		t.Errorf("a damaged file: %v", err)
-	}
-}
-
-func TestTheTimingOfRaftIsChosenInTheConfiguration(t *testing.T) {
-	t.Parallel()
-	for text, want := range map[string]cluster.Timing{"": cluster.FastTiming(), "timing = \"fast\"\n": cluster.FastTiming(), "timing = \"slow\"\n": cluster.SlowTiming()} {
-		if c, err := loadNodeConfig(writeFile(t, text)); err != nil || c.raftTiming() != want {
-			t.Errorf("%q: got %+v, %v", text, c.raftTiming(), err)
-		}
 	}
 }
 
@@ -271,86 +261,6 @@ func TestShellQuoteMakesOneWord(t *testing.T) {
 	for in, want := range map[string]string{"/a/b.pem": "/a/b.pem", "": "''", "a b": "'a b'", "it's": `'it'\''s'`, "$(x)": "'$(x)'"} {
 		if got := shellQuote(in); got != want {
 			t.Errorf("shellQuote(%q) = %s, want %s", in, got, want)
-		}
-	}
-}
-
-// TestExampleConfigurationIsRead also reads the lines that are commented out.
-func TestExampleConfigurationIsRead(t *testing.T) {
-	t.Parallel()
-	const name = "../../docs/deployment/agent.hcl"
-	if _, err := loadNodeConfig(name); err != nil {
-		t.Fatal(err)
-	}
-	raw, err := os.ReadFile(name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var all []string
-	for line := range strings.Lines(string(raw)) {
-		if text := strings.TrimPrefix(line, "# "); strings.ContainsAny(text, "={}") && !strings.Contains(text, ":\n") {
-			line = text
-		}
-		all = append(all, line)
-	}
-	c, err := loadNodeConfig(writeFile(t, strings.Join(all, "")))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !c.Witness || c.Share != 3 || c.Sim == nil || c.Advertise != "10.0.0.1:7443" {
-		t.Errorf("read %+v", c)
-	}
-}
-
-// TestTimesOfFailover: a profile by its name, or times of the node's own with the least
-// expiry that is safe.
-func TestTimesOfFailover(t *testing.T) {
-	t.Parallel()
-	for text, want := range map[string]struct {
-		profile, warning string
-		lease, expiry    time.Duration
-	}{
-		"":                                      {"default", "", 5 * time.Second, 9 * time.Second},
-		"failover {\n  profile = \"slow\"\n}\n": {"slow", "", 8 * time.Second, 20 * time.Second},
-		"failover {\n  profile = \"fast\"\n}\n": {"fast", "freezes guests for a moment", 4 * time.Second, 7 * time.Second},
-		"failover {\n  lease = \"6s\"\n}\n":     {"", "", 6 * time.Second, 9690 * time.Millisecond},
-		"failover {\n  lease = \"6s\"\n  expiry = \"12s\"\n}\n":              {"", "", 6 * time.Second, 12 * time.Second},
-		"timing = \"slow\"\nwatchdog {}\nfailover {\n  lease = \"12s\"\n}\n": {"", "", 12 * time.Second, 15810 * time.Millisecond},
-	} {
-		c, err := loadNodeConfig(writeFile(t, text))
-		if err != nil {
-			t.Errorf("%q: %v", text, err)
-			continue
-		}
-		times, profile, err := c.times()
-		if err != nil || profile != want.profile || times.Lease != want.lease || times.Expiry != want.expiry || (want.warning == "") != (times.Warning() == "") || !strings.Contains(times.Warning(), want.warning) {
-			t.Errorf("%q: got %q, %+v, %q, %v; want %+v", text, profile, times, times.Warning(), err, want)
-		}
-	}
-}
-
-// TestTheGuidesTimesOfFailoverAreRead reads what people copy.
-func TestTheGuidesTimesOfFailoverAreRead(t *testing.T) {
-	t.Parallel()
-	raw, err := os.ReadFile("../../docs/guide/failover.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	blocks := strings.Split(string(raw), "```hcl\n")[1:]
-	for _, block := range blocks {
-		text, _, _ := strings.Cut(block, "```")
-		if c, err := loadNodeConfig(writeFile(t, text)); err != nil || c.Failover == nil {
-			t.Errorf("%s: got %+v, %v", text, c.Failover, err)
-		}
-	}
-	if len(blocks) != 2 {
-		t.Errorf("the guide has %d examples, want 2", len(blocks))
-	}
-	for _, name := range timing.Profiles() {
-		times, _ := timing.Profile(name)
-		row := fmt.Sprintf("| `%s` | %.0f s | %.0f s | %.0f s |", name, (times.Lease - timing.FreezeBefore).Seconds(), times.Watchdog.Seconds(), times.Expiry.Seconds())
-		if !strings.Contains(string(raw), row) {
-			t.Errorf("the guide lacks %s", row)
 		}
 	}
 }

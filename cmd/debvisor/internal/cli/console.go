@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"bytes"
@@ -14,10 +14,10 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/cmd/debvisor/internal/vnc"
 )
 
 const (
-	consoleEscape  = 0x1d     // Ctrl-]
 	consoleHistory = 64 << 10 // bytes of output in which --until is looked for
 )
 
@@ -191,7 +191,7 @@ func typeInto(conn io.Writer, in io.Reader, interactive bool) error {
 		typed := buffer[:n]
 		at := -1
 		if interactive {
-			at = bytes.IndexByte(typed, consoleEscape)
+			at = bytes.IndexByte(typed, vnc.Escape)
 		}
 		if at >= 0 {
 			typed = typed[:at]

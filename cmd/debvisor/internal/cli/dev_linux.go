@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"context"
@@ -15,6 +15,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/cmd/debvisor/internal/node"
 )
 
 // Limits of a development cluster.
@@ -74,13 +75,14 @@ machines of the simulated hypervisor are made up.`,
 	f := cmd.Flags()
 	f.StringVar(&o.dir, "dir", "", "directory of the cluster; made if need be")
 	f.IntVar(&o.nodes, "nodes", 3, "how many nodes")
-	f.StringVar(&o.hypervisor, "hypervisor", hypervisorAuto, "auto, libvirt or sim")
+	f.StringVar(&o.hypervisor, "hypervisor", node.HypervisorAuto, "auto, libvirt or sim")
 	f.StringArrayVar(&o.sockets, "libvirt-socket", nil, "socket of a libvirtd: one for all nodes, or one per node; may be repeated")
 	f.StringArrayVar(&o.images, "image", nil, "image to upload when it is absent, as NAME=FILE; may be repeated")
 	f.StringVar(&o.logLevel, "log-level", "info", "trace, debug, info, warn or error")
 	f.BoolVar(&o.respawn, "respawn", false, "start a node that died again")
 	_ = cmd.MarkFlagRequired("dir")
-	_ = cmd.RegisterFlagCompletionFunc("hypervisor", cobra.FixedCompletions([]string{hypervisorAuto, hypervisorLibvirt, hypervisorSim}, cobra.ShellCompDirectiveNoFileComp))
+	_ = cmd.RegisterFlagCompletionFunc("hypervisor", cobra.FixedCompletions(
+		[]string{node.HypervisorAuto, node.HypervisorLibvirt, node.HypervisorSim}, cobra.ShellCompDirectiveNoFileComp))
 	return cmd
 }
 

@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"bytes"
@@ -13,6 +13,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/cmd/debvisor/internal/node"
 )
 
 const (
@@ -59,7 +60,7 @@ func (d *dev) wantedImages() ([]*devImage, error) {
 	if len(out) > 0 {
 		return out, nil
 	}
-	if d.state.Hypervisor == hypervisorSim {
+	if d.state.Hypervisor == node.HypervisorSim {
 		return []*devImage{simulatedImage()}, nil
 	}
 	file := filepath.Join(filepath.Dir(d.program), filepath.FromSlash(tinyFile))

@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"cmp"
@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/cmd/debvisor/internal/node"
 	"github.com/debvisor/debvisor/plugins/libvirt"
 )
 
@@ -151,30 +152,30 @@ func (d *dev) loadState() error {
 // hypervisor are unknown to the other.
 func (d *dev) chooseHypervisor() error {
 	wanted, sockets := d.options.hypervisor, d.options.sockets
-	if !slices.Contains([]string{hypervisorAuto, hypervisorLibvirt, hypervisorSim}, wanted) {
+	if !slices.Contains([]string{node.HypervisorAuto, node.HypervisorLibvirt, node.HypervisorSim}, wanted) {
 		return api.Invalid("hypervisor", "is %q", wanted).Allow("auto, libvirt, sim")
 	}
 	if len(sockets) > 1 && len(sockets) != d.state.Nodes {
 		return api.Invalid("libvirt-socket", "is given %d times", len(sockets)).Allow("one for all nodes, or %d: one per node", d.state.Nodes)
 	}
-	if d.state.Hypervisor != "" && wanted != hypervisorAuto && wanted != d.state.Hypervisor {
+	if d.state.Hypervisor != "" && wanted != node.HypervisorAuto && wanted != d.state.Hypervisor {
 		return api.Errorf(api.CodeConflict, "this cluster runs on %s", d.state.Hypervisor).Do("choose another --dir for %s", wanted)
 	}
 	if d.state.Hypervisor == "" {
 		d.state.Hypervisor = wanted
-		if wanted == hypervisorAuto {
-			d.state.Hypervisor = hypervisorSim
-			if libvirtAnswers(cmp.Or(first(sockets), libvirt.DefaultSocket)) {
-				d.state.Hypervisor = hypervisorLibvirt
+		if wanted == node.HypervisorAuto {
+			d.state.Hypervisor = node.HypervisorSim
+			if node.LibvirtAnswers(cmp.Or(first(sockets), libvirt.DefaultSocket)) {
+				d.state.Hypervisor = node.HypervisorLibvirt
 			}
 			d.a.notef("hypervisor: %s", d.state.Hypervisor)
 		}
 	}
-	if d.state.Hypervisor == hypervisorLibvirt && len(sockets) > 0 {
+	if d.state.Hypervisor == node.HypervisorLibvirt && len(sockets) > 0 {
 		d.state.Sockets = sockets
 	}
 	for _, s := range d.state.Sockets {
-		if !libvirtAnswers(s) {
+		if !node.LibvirtAnswers(s) {
 			return api.Errorf(api.CodeUnavailable, "no libvirtd answers at %s", s).Do("start it, or name its socket with --libvirt-socket")
 		}
 	}
@@ -186,15 +187,6 @@ func first(list []string) string {
 		return ""
 	}
 	return list[0]
-}
-
-func libvirtAnswers(socket string) bool {
-	conn, err := net.DialTimeout("unix", socket, dialTimeout)
-	if err != nil {
-		return false
-	}
-	_ = conn.Close()
-	return true
 }
 
 // freeNetwork chooses addresses that no other program listens on. They are
@@ -233,7 +225,7 @@ func (d *dev) writeConfig(n *devNode) error {
 	if n.socket != "" {
 		fmt.Fprintf(&b, "libvirt_socket = %s\n", hclString(n.socket))
 	}
-	if d.state.Hypervisor == hypervisorSim {
+	if d.state.Hypervisor == node.HypervisorSim {
 		fmt.Fprintf(&b, "sim {\n  boot_time = %q\n}\n", devSimulatedBoot)
 	} else {
 		fmt.Fprintf(&b, "share = %d\n", d.state.Nodes)

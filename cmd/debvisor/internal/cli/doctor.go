@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"context"
@@ -14,8 +14,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/debvisor/debvisor/api"
-
 	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/cmd/debvisor/internal/phrase"
 )
 
 // The states of a check.
@@ -154,13 +154,13 @@ func (a *app) checkNode(ctx context.Context, address string) check {
 	defer conn.Close()
 	state := conn.(*tls.Conn).ConnectionState()
 	left := state.PeerCertificates[0].NotAfter.Sub(a.now())
-	c.State, c.Detail = checkOK, fmt.Sprintf("answers; its certificate ends in %s", duration(left))
+	c.State, c.Detail = checkOK, fmt.Sprintf("answers; its certificate ends in %s", phrase.Duration(left))
 	if left < certificateLeft {
 		c.State, c.Next = checkWarning, "nodes renew their certificates by themselves: see why in the log of this node"
 	}
 	known := state.VerifiedChains[0][len(state.VerifiedChains[0])-1]
 	if left = known.NotAfter.Sub(a.now()); roots != nil && left < authorityLeft {
-		c.State, c.Detail = checkWarning, fmt.Sprintf("answers; the CA certificate in %s ends in %s", a.caFile(), duration(left))
+		c.State, c.Detail = checkWarning, fmt.Sprintf("answers; the CA certificate in %s ends in %s", a.caFile(), phrase.Duration(left))
 		c.Next = "the cluster has a newer one: copy ca.pem again from the data directory of a node"
 	}
 	return c

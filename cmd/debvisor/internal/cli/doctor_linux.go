@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"bytes"
@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/cmd/debvisor/internal/node"
 	"github.com/debvisor/debvisor/ha/watchdog"
 	"github.com/debvisor/debvisor/plugins/libvirt"
 )
@@ -40,7 +41,7 @@ func checkHost(ctx context.Context, e examination) []check {
 	switch {
 	case c.Witness:
 		checks = append(checks, check{Name: "guests", State: checkSkipped, Detail: "a witness runs none: neither QEMU nor libvirtd is needed"})
-	case c.Hypervisor == hypervisorSim:
+	case c.Hypervisor == node.HypervisorSim:
 		checks = append(checks, check{Name: "guests", State: checkWarning, Detail: simulatedRow, Next: `for real ones set hypervisor = "libvirt" in the agent's configuration`})
 	default:
 		checks = append(checks, checkGuests(ctx, &c)...)
@@ -51,14 +52,14 @@ func checkHost(ctx context.Context, e examination) []check {
 
 // settle is the configuration with which the agent of this host would start.
 // A file that it cannot read is a check that failed.
-func (e *examination) settle() (nodeConfig, []check) {
+func (e *examination) settle() (node.Config, []check) {
 	file := e.config
 	if file == "" && fileExists(configDefault) {
 		file = configDefault
 	}
-	c, checks := defaultNodeConfig(), []check(nil)
+	c, checks := node.DefaultConfig(), []check(nil)
 	if file != "" {
-		read, err := loadNodeConfig(file)
+		read, err := node.LoadConfig(file)
 		checks = append(checks, check{Name: "configuration", State: checkOK, Detail: file})
 		if err != nil {
 			checks[0] = check{Name: "configuration", State: checkFailed, Detail: err.Error(), Next: "mend the file; docs/deployment/agent.hcl has every setting"}
@@ -70,14 +71,14 @@ func (e *examination) settle() (nodeConfig, []check) {
 	c.LibvirtSocket = cmp.Or(e.socket, c.LibvirtSocket, libvirt.DefaultSocket)
 	c.Listen = cmp.Or(e.listen, c.Listen)
 	c.Witness = c.Witness || e.witness
-	if err := c.settlePlace(); err != nil {
+	if err := c.SettlePlace(); err != nil {
 		checks = append(checks, check{Name: "place", State: checkFailed, Detail: err.Error(), Next: "mend what is named"})
 	}
 	return c, checks
 }
 
 // checkGuests looks at what running guests needs.
-func checkGuests(ctx context.Context, c *nodeConfig) []check {
+func checkGuests(ctx context.Context, c *node.Config) []check {
 	checks := []check{
 		checkProgram("qemu-system-x86_64", "qemu-system-x86"), checkProgram("qemu-img", "qemu-utils"), checkLibvirt(ctx, c.LibvirtSocket), checkKVM(),
 		checkProgram("nft", "nftables"),

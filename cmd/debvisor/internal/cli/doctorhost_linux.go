@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"context"
@@ -10,13 +10,14 @@ import (
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/cmd/debvisor/internal/node"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/bridge"
 	"github.com/debvisor/debvisor/plugins/libvirt"
 )
 
 // checkHostSettings looks for settings of the host that break networks, pools or migration.
-func checkHostSettings(ctx context.Context, c *nodeConfig) []check {
+func checkHostSettings(ctx context.Context, c *node.Config) []check {
 	checks := []check{checkDHCP(c.DataDir), checkAppArmor(c.DataDir), checkForwarding(ctx), checkUnit(ctx)}
 	if _, err := exec.LookPath("lvm"); err == nil {
 		checks = append(checks, checkLVMModules())
@@ -33,7 +34,7 @@ func checkBuild() check {
 
 func checkDHCP(dataDir string) check {
 	c := checkOptional("dnsmasq", "dnsmasq-base", "nat and isolated networks cannot assign addresses without it: ")
-	switch stopped, configured := bridge.StoppedServers(filepath.Join(dataDir, dirNetworks)); {
+	switch stopped, configured := bridge.StoppedServers(filepath.Join(dataDir, node.DirNetworks)); {
 	case c.State != checkOK:
 	case len(stopped) > 0:
 		c.State, c.Detail = checkWarning, "is not running on "+strings.Join(stopped, ", ")
@@ -45,7 +46,7 @@ func checkDHCP(dataDir string) check {
 }
 
 func checkAppArmor(dataDir string) check {
-	switch active, err := libvirt.CheckAppArmor(filepath.Join(dataDir, dirDomains)); {
+	switch active, err := libvirt.CheckAppArmor(filepath.Join(dataDir, node.DirDomains)); {
 	case err != nil:
 		return check{Name: "apparmor", State: checkWarning, Detail: api.AsError(err).Message, Next: api.AsError(err).Next}
 	case active:
@@ -100,7 +101,7 @@ func judgeForwarding(ruleset string) check {
 
 // checkUnit looks at the unit that systemd uses, which may be an older copy in /etc that hides the package's.
 func checkUnit(ctx context.Context) check {
-	out, err := plugins.RunProgram(ctx, systemdTimeout, nil, "systemctl", "show", "debvisor.service")
+	out, err := plugins.RunProgram(ctx, node.SystemdTimeout, nil, "systemctl", "show", "debvisor.service")
 	if err != nil {
 		return check{Name: "unit", State: checkSkipped, Detail: "systemd does not answer"}
 	}

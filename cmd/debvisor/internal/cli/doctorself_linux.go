@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"cmp"
@@ -12,6 +12,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/cluster"
+	"github.com/debvisor/debvisor/cmd/debvisor/internal/node"
 )
 
 // Where the unit is, and where systemd notes that it starts with the machine.
@@ -22,7 +23,7 @@ const (
 )
 
 // checkSelf looks at the node that this machine is, or at the place for one.
-func checkSelf(ctx context.Context, c *nodeConfig) []check {
+func checkSelf(ctx context.Context, c *node.Config) []check {
 	self, err := cluster.ReadIdentity(c.DataDir)
 	switch {
 	case api.CodeOf(err) == api.CodeNotFound:
@@ -62,7 +63,7 @@ func checkService() check {
 
 // checkAgent asks the agent of this machine whether it serves, which needs no
 // key. That it does means that it reaches the leader.
-func checkAgent(ctx context.Context, c *nodeConfig) check {
+func checkAgent(ctx context.Context, c *node.Config) check {
 	ctx, cancel := context.WithTimeout(ctx, agentPatience)
 	defer cancel()
 	out := check{Name: "agent", State: checkFailed}

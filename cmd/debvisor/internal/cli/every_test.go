@@ -1,6 +1,6 @@
 //go:build linux
 
-package main
+package cli
 
 import (
 	"bytes"
@@ -25,7 +25,7 @@ func reading() map[string]string {
 		"audit list": "--limit 20", "audit show": "FIRST", "audit verify": "", "why-denied": "denied-once", "policy test": "CASES", "can-i": "restart vm/web", "cluster status": "", "diff": "vm/web --from 2h",
 		"balance": "", "board list": "", "board show": "node2", "certificate list": "", "certificate show": "CERTIFICATE", "doctor": "--client", "events": "--after 1 --limit 1", "factor list": "", "factor show": "eve", "firewall list": "", "firewall show": "fw", "history": "vm/web", "image list": "",
 		"image show": "tiny", "key list": "", "key show": "admin", "network list": "", "oidc list": "", "oidc show": "corp", "network show": "lan", "notifications list": "", "node domains": "node1", "node list": "",
-		"node show": "node1", "node stats": "node1", "plan": "-f ../../docs/examples/first-vm.hcl", "pool list": "", "pool show": "local",
+		"node show": "node1", "node stats": "node1", "plan": "-f ../../../../docs/examples/first-vm.hcl", "pool list": "", "pool show": "local",
 		"pool stats": "local", "preferences show": "", "secret list": "", "secret show": "db/root", "secret get": "db/root", "secret-store list": "", "secret-hook list": "", "secret-hook show": "told", "secret-store show": "vault", "role list": "", "role show": "night", "session list": "", "session show": "SESSION", "simulate": "--kill node1", "drill": "", "task list": "", "task show": "TASK", "task wait": "TASK", "tenant list": "",
 		"tenant show": "default", "tenant usage": "default", "top": "", "user list": "", "user show": "ada", "whoami": "", "version": "--server", "vm disk list": "web", "vm nic list": "web", "vm guest info": "web",
 		"vm list": "-A", "vm log": "web", "vm show": "web", "vm snapshot list": "web", "vm snapshot show": "web one", "vm stats": "web",
@@ -36,7 +36,9 @@ func reading() map[string]string {
 // changing are command lines of every command that changes something.
 func changing() map[string]string {
 	return map[string]string{
-		"apply": "-f FILE", "balance": "--run", "certificate create": "ada --out CERTFILE", "certificate revoke": "CERTIFICATE", "cluster activate": "--to 2", "cluster arm": "", "cluster disarm": "maintenance", "destroy": "-f ../../docs/examples/first-vm.hcl", "factor reset": "eve", "firewall create": "other",
+		"apply": "-f FILE", "balance": "--run", "certificate create": "ada --out CERTFILE", "certificate revoke": "CERTIFICATE",
+		"cluster activate": "--to 2", "cluster arm": "", "cluster disarm": "maintenance",
+		"destroy": "-f ../../../../docs/examples/first-vm.hcl", "factor reset": "eve", "firewall create": "other",
 		"firewall delete": "fw", "image create": "new --file PICTURE --format raw", "image delete": "spare", "image fetch": "far", "key create": "new --role viewer",
 		"key delete": "ci", "key rotate": "ci", "key set": "ci --role viewer --tenant-only default", "network create": "dmz --bridge br7", "network delete": "spare", "notifications read": "", "oidc delete": "corp", "node confirm-off": "node1",
 		"node cordon": "node1", "node drain": "node1", "node renew": "node1", "node power": "node2 off", "board delete": "node2", "node label": "node1 rack=a", "node remove": "node2", "node token": "",
@@ -159,7 +161,8 @@ func (u *user) furnish() {
 		"user create ada --role viewer", "user password ada --password-file " + password, "login ada --password-file " + password,
 		"image create other --file " + picture + " --format raw", "image create spare --file " + picture + " --format raw",
 		"image create far --url https://mirror.invalid/far.qcow2 --sha256 " + strings.Repeat("ab", 32) + " --no-wait",
-		"apply -f " + role, "apply -f " + provider, "apply -f " + store, "apply -f " + hook, "apply -f ../../docs/examples/first-vm.hcl", "vm nic attach web lan", "vm cdrom insert web other",
+		"apply -f " + role, "apply -f " + provider, "apply -f " + store, "apply -f " + hook, "apply -f ../../../../docs/examples/first-vm.hcl",
+		"vm nic attach web lan", "vm cdrom insert web other",
 		"secret put db/root --file " + password, "secret put boards/ops --file " + password, "apply -f " + board,
 		"volume create data --size 16MiB", "vm create idle --memory 64MiB --image tiny", "vm disk attach idle data --volume data",
 		"vm snapshot create web one", "vm stop idle", "vm disk detach idle data", "vm snapshot create idle one",

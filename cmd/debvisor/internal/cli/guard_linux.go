@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"context"
@@ -9,19 +9,16 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/debvisor/debvisor/cmd/debvisor/internal/node"
 	"github.com/debvisor/debvisor/plugins/libvirt"
 )
-
-// guardWord is the command by which an agent starts the guard of a frozen
-// guest.
-const guardWord = "thaw-guard"
 
 // guardCommand thaws a guest when its agent has died or its time is over. It is
 // for the agent alone.
 func guardCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: guardWord + " SOCKET ID LIMIT", Hidden: true, Short: "Thaw a frozen guest when its time is over",
-		Example: "  debvisor " + guardWord + " /run/libvirt/libvirt-sock ID 30s",
+		Use: node.GuardWord + " SOCKET ID LIMIT", Hidden: true, Short: "Thaw a frozen guest when its time is over",
+		Example: "  debvisor " + node.GuardWord + " /run/libvirt/libvirt-sock ID 30s",
 		Args:    exactly("SOCKET", "ID", "LIMIT"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			limit, err := time.ParseDuration(args[2])

@@ -1,6 +1,6 @@
 //go:build linux
 
-package main
+package cli
 
 import (
 	"errors"
@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/hcl/v2/hclparse"
 
 	"github.com/debvisor/debvisor/api/spec"
+	"github.com/debvisor/debvisor/cmd/debvisor/internal/node"
 )
 
 // blocksOf are the examples in HCL of a page.
@@ -36,7 +37,7 @@ func blocksOf(t *testing.T, page string) []string {
 
 func guides(t *testing.T) []string {
 	t.Helper()
-	pages, err := filepath.Glob("../../docs/guide/*.md")
+	pages, err := filepath.Glob("../../../../docs/guide/*.md")
 	if err != nil || len(pages) < 10 {
 		t.Fatalf("the guide has the pages %v, %v", pages, err)
 	}
@@ -81,17 +82,17 @@ func TestEveryExampleOfTheGuideIsRead(t *testing.T) {
 	read := map[string]int{}
 	for _, page := range guides(t) {
 		for _, block := range blocksOf(t, page) {
-			_, node := loadNodeConfig(writeFile(t, block))
+			_, config := node.LoadConfig(writeFile(t, block))
 			objects, policy := objectsIn(block), vaultPolicy(block)
 			switch {
 			case objects == nil:
 				read["objects"]++
-			case node == nil:
+			case config == nil:
 				read["node"]++
 			case policy == nil:
 				read["policy"]++
 			default:
-				t.Errorf("%s:\n%s\nis not read as objects: %v\nnor by a node: %v\nnor by a Vault: %v", page, block, objects, node, policy)
+				t.Errorf("%s:\n%s\nis not read as objects: %v\nnor by a node: %v\nnor by a Vault: %v", page, block, objects, config, policy)
 			}
 		}
 	}
@@ -141,7 +142,7 @@ func (u *user) plansExamples(t *testing.T) {
 		u.must("secret put " + secret + " --tenant " + tenant + " --file " + value)
 	}
 	planned := 0
-	for _, page := range append(guides(t), "../../docs/hcl.md") {
+	for _, page := range append(guides(t), "../../../../docs/hcl.md") {
 		for _, block := range blocksOf(t, page) {
 			if objectsIn(block) != nil {
 				continue

@@ -1,12 +1,14 @@
-package main
+package cli
 
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
 	"os"
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -16,6 +18,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/httpd"
 	"github.com/debvisor/debvisor/cluster"
+	"github.com/debvisor/debvisor/cmd/debvisor/internal/node"
 	"github.com/debvisor/debvisor/fsm"
 )
 
@@ -40,7 +43,7 @@ func (p *placeFlags) flags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringVar(&p.dataDir, "data-dir", dataDirDefault, "directory of the node; made if need be")
 	f.StringVar(&p.name, "name", "", "name of the node (default: the first label of the host name)")
-	f.StringVar(&p.listen, "listen", listenDefault, "host:port where the agent will listen")
+	f.StringVar(&p.listen, "listen", node.ListenDefault, "host:port where the agent will listen")
 	f.StringVar(&p.advertise, "advertise", "", "host:port where other nodes reach it (default: the address of the default route)")
 	f.StringVar(&p.zone, "zone", "", "failure zone, as rack1: voters are spread over zones")
 	f.StringVar(&p.logStore, "log-store", "", "form of the Raft log: wal (default) or boltdb; it cannot change later")
@@ -88,9 +91,10 @@ func outgoingAddress() (string, error) {
 
 // config is what package cluster needs to make a node there.
 func (p *placeFlags) config(a *app) cluster.Config {
-	c := defaultNodeConfig()
+	c := node.DefaultConfig()
 	c.LogLevel = "warn"
-	return cluster.Config{DataDir: p.dataDir, Listen: p.listen, Advertise: p.advertise, LogStore: p.logStore, Version: version, Logger: c.logger(a), Issuer: p.issuer}
+	return cluster.Config{DataDir: p.dataDir, Listen: p.listen, Advertise: p.advertise, LogStore: p.logStore, Version: version,
+		Logger: c.Logger(a.process()), Issuer: p.issuer}
 }
 
 func initCommand(a *app) *cobra.Command {
@@ -186,7 +190,7 @@ func (p *placeFlags) firstToken(ctx context.Context, a *app) (_ string, err erro
 		return "", err
 	}
 	entry.By = "node:" + p.name
-	_, err = replica{server}.Propose(ctx, entry)
+	_, err = node.Propose(ctx, server, entry)
 	return token, err
 }
 
@@ -330,4 +334,34 @@ func (a *app) showBackup(i cluster.BackupInfo) error {
 	}{i, i.Index, i.Records}
 	return a.result(shown, "a whole backup of cluster %s, made %s by %s: state at index %d, %d journal records",
 		i.ClusterID, i.Created.Local().Format(timeLayout), clean(i.Node), i.Index, i.Records)
+}
+
+// keep writes the place into the data directory.
+func (p *placeFlags) keep() error {
+	raw, err := json.MarshalIndent(node.KeptPlace{Listen: p.listen, Advertise: p.advertise, Witness: p.witness}, "", "  ")
+	if err != nil {
+		return fmt.Errorf("encode place: %w", err)
+	}
+	return writeSecret(filepath.Join(p.dataDir, node.FilePlace), string(raw))
+}
+
+// pkiFlag lets the file of a node name what signs before there is an agent.
+func (p *placeFlags) pkiFlag(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&p.pki, "pki", "", "agent.hcl of this node, whose block pki names the Vault that signs the cluster's certificates (default: the cluster has a CA of its own)")
+}
+
+// settleIssuer reads that file.
+func (p *placeFlags) settleIssuer() error {
+	if p.pki == "" {
+		return nil
+	}
+	c, err := node.LoadConfig(p.pki)
+	if err != nil {
+		return err
+	}
+	if c.PKI == nil {
+		return api.Invalid("pki", "%s has no block pki", p.pki).Allow("a file that names a Vault in it: see the guide on certificates")
+	}
+	p.issuer, err = c.Issuer()
+	return err
 }

@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"context"
@@ -14,6 +14,8 @@ import (
 
 	"github.com/debvisor/debvisor/agent"
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/cluster/tunnel"
+	"github.com/debvisor/debvisor/cmd/debvisor/internal/node"
 )
 
 const localLook = 250 * time.Millisecond // between two looks whether a guest is as it was asked for
@@ -22,11 +24,11 @@ const localLook = 250 * time.Millisecond // between two looks whether a guest is
 type local struct {
 	*app
 	file  string
-	flags nodeConfig
+	flags node.Config
 }
 
 func localCommand(a *app) *cobra.Command {
-	l := &local{app: a, flags: defaultNodeConfig()}
+	l := &local{app: a, flags: node.DefaultConfig()}
 	vm := &cobra.Command{Use: "vm", Short: "VMs of this node", Example: "  debvisor local vm list"}
 	vm.AddCommand(l.listCommand(), l.powerCommand(api.PowerOn), l.powerCommand(api.PowerOff), l.consoleCommand())
 	cmd := &cobra.Command{
@@ -91,7 +93,7 @@ func (l *local) powerCommand(power string) *cobra.Command {
 		Use: verb + " NAME...", Short: short, Example: "  debvisor local vm " + verb + " web", Args: atLeastOne("NAME"), ValidArgsFunction: l.complete,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return l.forEach(args, func(name string) error {
-				conn, err := l.dial(cmd, localPower, localRequest{Tenant: l.tenantName(), Name: name, Power: power, Force: force})
+				conn, err := l.dial(cmd, node.LocalPower, node.LocalRequest{Tenant: l.tenantName(), Name: name, Power: power, Force: force})
 				if err != nil {
 					return err
 				}
@@ -152,7 +154,7 @@ its output here, until either ends.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, cancel := o.within(cmd.Context())
 			defer cancel()
-			conn, err := l.dial(cmd, localConsole, localRequest{Tenant: l.tenantName(), Name: args[0], Replay: o.replay})
+			conn, err := l.dial(cmd, node.LocalConsole, node.LocalRequest{Tenant: l.tenantName(), Name: args[0], Replay: o.replay})
 			if err != nil {
 				return err
 			}
@@ -179,13 +181,13 @@ func (l *local) complete(cmd *cobra.Command, _ []string, _ string) ([]cobra.Comp
 }
 
 func (l *local) list(cmd *cobra.Command) ([]agent.LocalVM, error) {
-	conn, err := l.dial(cmd, localList, nil)
+	conn, err := l.dial(cmd, node.LocalList, nil)
 	if err != nil {
 		return nil, err
 	}
 	defer conn.Close()
 	vms := []agent.LocalVM{}
-	if err := json.NewDecoder(io.LimitReader(conn, logAnswerBytes)).Decode(&vms); err != nil {
+	if err := json.NewDecoder(io.LimitReader(conn, node.LogAnswerBytes)).Decode(&vms); err != nil {
 		return nil, fmt.Errorf("read the agent's list of VMs: %w", err)
 	}
 	return vms, nil
@@ -210,7 +212,7 @@ func (l *local) dial(cmd *cobra.Command, service string, argument any) (net.Conn
 	if err != nil {
 		return nil, &usageError{err: err}
 	}
-	address, folder, err := socketIn(config.DataDir)
+	address, folder, err := node.SocketIn(config.DataDir)
 	var conn *net.UnixConn
 	if err == nil {
 		conn, err = net.DialUnix("unix", nil, address)
@@ -222,9 +224,9 @@ func (l *local) dial(cmd *cobra.Command, service string, argument any) (net.Conn
 	case err != nil:
 		return nil, api.Errorf(api.CodeUnavailable, "no agent with VMs answers in %s", config.DataDir).Do("see whether it runs: debvisor doctor")
 	}
-	ctx, cancel := context.WithTimeout(cmd.Context(), tunnelOpenWait)
+	ctx, cancel := context.WithTimeout(cmd.Context(), tunnel.OpenWait)
 	defer cancel()
-	if err := beginTunnel(ctx, conn, service, argument); err != nil {
+	if err := tunnel.Begin(ctx, conn, service, argument); err != nil {
 		_ = conn.Close()
 		if _, refused := errors.AsType[*api.Error](err); !refused {
 			err = api.Errorf(api.CodeUnavailable, "the agent of this machine does not answer: %v", err).Do("try again")

@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"bytes"
@@ -10,6 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"go.yaml.in/yaml/v3"
+
+	"github.com/debvisor/debvisor/cmd/debvisor/internal/phrase"
 )
 
 // The values of -o.
@@ -29,7 +31,7 @@ func (a *app) checkFormat(cmd *cobra.Command) error {
 			return nil
 		}
 	}
-	return usage(cmd, "output %q is unknown (allowed: %s)%s", a.format, strings.Join(formats(), ", "), didYouMean(a.format, formats()))
+	return usage(cmd, "output %q is unknown (allowed: %s)%s", a.format, strings.Join(formats(), ", "), phrase.DidYouMean(a.format, formats()))
 }
 
 // structured reports whether the output is for programs.

@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"cmp"
@@ -18,6 +18,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/cmd/debvisor/internal/phrase"
 )
 
 const (
@@ -207,7 +208,7 @@ func (p *policyTest) run(ctx context.Context, cases []policyCase) error {
 func (p *policyTest) try(ctx context.Context, c *policyCase) (caseResult, error) {
 	r := caseResult{Case: c.Name, Expect: c.Expect}
 	if c.Expect != string(authz.Allow) && c.Expect != string(authz.Deny) {
-		return r, api.Invalid("expect", "is %q%s", c.Expect, didYouMean(c.Expect, []string{"allow", "deny"})).Allow("allow, deny")
+		return r, api.Invalid("expect", "is %q%s", c.Expect, phrase.DidYouMean(c.Expect, []string{"allow", "deny"})).Allow("allow, deny")
 	}
 	q, err := p.question(c)
 	if err != nil {
@@ -252,7 +253,7 @@ func (p *policyTest) question(c *policyCase) (authz.Request, error) {
 		for _, v := range authz.Verbs() {
 			verbs = append(verbs, string(v))
 		}
-		return q, api.Invalid("verb", "is %q%s", c.Verb, didYouMean(c.Verb, verbs)).Allow("%s", strings.Join(verbs, ", "))
+		return q, api.Invalid("verb", "is %q%s", c.Verb, phrase.DidYouMean(c.Verb, verbs)).Allow("%s", strings.Join(verbs, ", "))
 	}
 	kind, known := api.LookupKind(c.Kind)
 	if known {
@@ -262,7 +263,8 @@ func (p *policyTest) question(c *policyCase) (authz.Request, error) {
 		q.Tenant = cmp.Or(c.Tenant, api.DefaultTenant)
 	}
 	if err := (authz.Right{Verb: q.Verb, Kind: q.Kind, Scope: authz.ScopeTenant}).Check(); err != nil {
-		return q, api.Invalid("kind", "is %q%s", c.Kind, didYouMean(c.Kind, kindNames())).Allow("a kind of object, or one of the API's description")
+		return q, api.Invalid("kind", "is %q%s", c.Kind, phrase.DidYouMean(c.Kind, kindNames())).
+			Allow("a kind of object, or one of the API's description")
 	}
 	var err error
 	if c.From != "" {
@@ -297,7 +299,7 @@ func (p *policyTest) actor(ctx context.Context, c *policyCase, q *authz.Request)
 	case len(c.Roles) > 0:
 		for _, r := range c.Roles {
 			if !slices.Contains(p.known, r) {
-				return false, "", api.Errorf(api.CodeNotFound, "does not exist%s", didYouMean(r, p.known)).On(api.KindRole, r)
+				return false, "", api.Errorf(api.CodeNotFound, "does not exist%s", phrase.DidYouMean(r, p.known)).On(api.KindRole, r)
 			}
 		}
 	case p.client == nil:

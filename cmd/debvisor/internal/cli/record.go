@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/cmd/debvisor/internal/phrase"
 )
 
 const timeLayout = "2006-01-02 15:04:05"
@@ -27,7 +28,7 @@ func (a *app) reference(cmd *cobra.Command, text string) (reference, error) {
 	}
 	kind, ok := api.LookupKind(kindName)
 	if !ok {
-		return reference{}, usage(cmd, "kind %q is unknown%s", kindName, didYouMean(kindName, kindNames()))
+		return reference{}, usage(cmd, "kind %q is unknown%s", kindName, phrase.DidYouMean(kindName, kindNames()))
 	}
 	r := reference{kind: kind, tenant: a.scope(kind), name: rest}
 	if tenant, name := api.SplitKey(rest); tenant != "" && kind.TenantScope {
@@ -106,7 +107,7 @@ index first; output that was cut off goes on where it ended with it.`,
 			}
 			for _, k := range o.Kinds {
 				if _, ok := api.LookupKind(k); !ok {
-					return usage(cmd, "kind %q is unknown%s", k, didYouMean(k, kindNames()))
+					return usage(cmd, "kind %q is unknown%s", k, phrase.DidYouMean(k, kindNames()))
 				}
 			}
 			o.Tenant = a.tenant

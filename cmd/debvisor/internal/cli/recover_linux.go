@@ -1,15 +1,16 @@
-package main
+package cli
 
 import (
 	"github.com/spf13/cobra"
 
 	"github.com/debvisor/debvisor/cluster"
+	"github.com/debvisor/debvisor/cmd/debvisor/internal/node"
 )
 
 func recoverCommand(a *app) *cobra.Command {
 	var file, reason string
 	var look, yes bool
-	flags := defaultNodeConfig()
+	flags := node.DefaultConfig()
 	cmd := &cobra.Command{
 		Use: "recover", Short: "Bring back a cluster that lost its majority for good",
 		Long: `Has the node of this machine go on as the only voter of its cluster, with all

@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"context"
@@ -9,16 +9,15 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/term"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/cmd/debvisor/internal/vnc"
 )
-
-const viewersMax = 8 // VNC viewers of one command at once
 
 func screenshotCommand(a *app) *cobra.Command {
 	var file string
@@ -114,16 +113,16 @@ func (a *app) serveDisplay(ctx context.Context, c *client.Client, name, listen s
 	if err != nil {
 		return err
 	}
-	proxy := &displayProxy{open: func() (io.ReadWriteCloser, error) { return c.Display(ctx, a.tenantName(), name) }, notef: a.notef}
+	proxy := &vnc.Proxy{Open: func() (io.ReadWriteCloser, error) { return c.Display(ctx, a.tenantName(), name) }, Notef: a.notef}
 	address := listener.Addr().String()
 	if listener.Addr().Network() == "tcp" {
-		proxy.password = newViewerPassword()
-		a.printf("%s\npassword: %s\n", "vnc://"+address, proxy.password)
+		proxy.Password = vnc.NewPassword()
+		a.printf("%s\npassword: %s\n", "vnc://"+address, proxy.Password)
 	} else {
 		a.printf("unix:%s\n", clean(address))
 	}
 	a.notef("display of vm %s; Ctrl-C ends it", clean(name))
-	return proxy.serve(ctx, listener)
+	return proxy.Serve(ctx, listener)
 }
 
 // listenForViewers listens where nobody outside this machine can connect to.
@@ -186,57 +185,34 @@ func (p *privateListener) Close() error {
 	return errors.Join(p.Listener.Close(), os.Remove(p.path))
 }
 
-// displayProxy joins viewers with a display.
-type displayProxy struct {
-	open     func() (io.ReadWriteCloser, error)
-	password string // that a viewer must know; empty: none is asked for
-	notef    func(string, ...any)
-
-	mu    sync.Mutex // guards wrong
-	wrong int        // passwords
-}
-
-// passwordTries ends the proxy: the password is short, because VNC's are.
-const passwordTries = 5
-
-var errPasswordTries = errors.New("too many wrong passwords: somebody else on this machine may be trying; start again with --listen unix:PATH")
-
-func (p *displayProxy) serve(ctx context.Context, listener net.Listener) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	stop := context.AfterFunc(ctx, func() { _ = listener.Close() })
-	defer stop()
-	slots := make(chan struct{}, viewersMax)
-	var viewers sync.WaitGroup
-	defer viewers.Wait()
-	for {
-		conn, err := listener.Accept()
-		if err != nil {
-			if errors.Is(context.Cause(ctx), errPasswordTries) {
-				return api.Errorf(api.CodeForbidden, "%v", errPasswordTries)
-			}
-			if ctx.Err() != nil {
-				return nil
-			}
-			return fmt.Errorf("wait for viewers: %w", err)
-		}
-		select {
-		case slots <- struct{}{}:
-		default:
-			_ = conn.Close()
-			continue
-		}
-		viewers.Go(func() {
-			defer func() { <-slots }()
-			if err := p.join(ctx, conn); errors.Is(err, errWrongPassword) {
-				p.mu.Lock()
-				defer p.mu.Unlock()
-				if p.wrong++; p.wrong >= passwordTries {
-					cancel(errPasswordTries)
-				}
-			} else if err != nil && ctx.Err() == nil {
-				p.notef("viewer: %v", err)
-			}
-		})
+// drawDisplay shows the display of a VM in the terminal, and types into it, until
+// Ctrl-].
+func (a *app) drawDisplay(ctx context.Context, c *client.Client, name string) error {
+	if !a.asking || !a.terminal {
+		return api.Invalid("--draw", "needs a terminal").Do("use --vnc without it, and a VNC viewer; or: debvisor vm screenshot %s -f FILE.png", clean(name))
 	}
+	display, err := c.Display(ctx, a.tenantName(), name)
+	if err != nil {
+		return err
+	}
+	defer display.Close()
+	terminal, ok := a.out.(*os.File)
+	if !ok {
+		return api.Invalid("--draw", "needs a terminal")
+	}
+	restore, err := rawTerminal(a.in.(*os.File))
+	if err != nil {
+		return err
+	}
+	defer restore()
+	_, _ = io.WriteString(a.out, "\x1b[?1049h\x1b[?25l") // another screen, without a cursor
+	defer func() { _, _ = io.WriteString(a.out, "\x1b[0m\x1b[?25h\x1b[?1049l") }()
+	v := vnc.View{Out: a.out, In: a.in, Words: fmt.Sprintf("vm %s: Ctrl-] leaves it", clean(name)), Size: func() (int, int) {
+		columns, rows, err := term.GetSize(int(terminal.Fd()))
+		if err != nil {
+			return 80, 24
+		}
+		return columns, rows
+	}}
+	return v.Run(ctx, display)
 }

@@ -1,6 +1,6 @@
 //go:build linux
 
-package main
+package cli
 
 import (
 	"bytes"
@@ -21,8 +21,7 @@ const asProgram = "DEBVISOR_TEST_AS_PROGRAM"
 
 func TestMain(m *testing.M) {
 	if os.Getenv(asProgram) != "" {
-		main()
-		return
+		os.Exit(Main(version))
 	}
 	os.Exit(m.Run())
 }
@@ -108,7 +107,7 @@ func TestAFileBecomesARunningVM(t *testing.T) {
 			t.Fatalf("debvisor %s: status %d, want %q in:\n%s%s", strings.Join(args, " "), status, want, out, errOut)
 		}
 	}
-	const file = "../../docs/examples/first-vm.hcl"
+	const file = "../../../../docs/examples/first-vm.hcl"
 	must("1 to create", "plan", "-f", file)
 	must("vm web is running on node1", "apply", "-f", file)
 	must("nothing to do", "apply", "-f", file)

@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"context"
@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/cmd/debvisor/internal/phrase"
 )
 
 // The exit statuses of every command.
@@ -173,7 +174,7 @@ func unknownCommand(cmd *cobra.Command, name string) error {
 			names = append(names, sub.Aliases...)
 		}
 	}
-	return usage(cmd, "unknown command %q for %q%s", name, cmd.CommandPath(), didYouMean(name, names))
+	return usage(cmd, "unknown command %q for %q%s", name, cmd.CommandPath(), phrase.DidYouMean(name, names))
 }
 
 // flagError adds the nearest flag to the error about an unknown one.
@@ -185,56 +186,11 @@ func flagError(cmd *cobra.Command, err error) error {
 		}
 	})
 	if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok {
-		if near := nearest(unknown.GetSpecifiedName(), names); near != "" {
+		if near := phrase.Nearest(unknown.GetSpecifiedName(), names); near != "" {
 			return usage(cmd, "%w; did you mean --%s?", err, near)
 		}
 	}
 	return usage(cmd, "%w", err)
-}
-
-func didYouMean(word string, known []string) string {
-	if near := nearest(word, known); near != "" {
-		return fmt.Sprintf("; did you mean %q?", near)
-	}
-	return ""
-}
-
-// nearest is the known word that looks most like word, or "" when none is
-// close.
-func nearest(word string, known []string) string {
-	best, distance := "", max(2, len(word)/3)+1
-	for _, k := range known {
-		d := editDistance(strings.ToLower(word), k)
-		if len(word) > 2 && strings.HasPrefix(k, strings.ToLower(word)) {
-			d = 1
-		}
-		if d < distance {
-			best, distance = k, d
-		}
-	}
-	return best
-}
-
-// editDistance counts the insertions, deletions and replacements between two
-// words (Levenshtein).
-func editDistance(a, b string) int {
-	row := make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
-	}
-	for i := range len(a) {
-		diagonal := row[0]
-		row[0] = i + 1
-		for j := range len(b) {
-			cost := diagonal
-			if a[i] != b[j] {
-				cost++
-			}
-			diagonal = row[j+1]
-			row[j+1] = min(cost, row[j]+1, row[j+1]+1)
-		}
-	}
-	return row[len(b)]
 }
 
 // requestNote names the request that failed, for the node's log.

@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"context"
@@ -247,15 +247,5 @@ func TestCompletionKnowsTheClustersNames(t *testing.T) {
 	}
 	if got := f.command(t, "__complete", "vm", "show", "w"); strings.Contains(got.out, "a-name") {
 		t.Errorf("completion of w offers names that do not begin so: %s", got.out)
-	}
-}
-
-func TestNearestWord(t *testing.T) {
-	t.Parallel()
-	known := []string{"list", "show", "create", "delete", "restart"}
-	for word, want := range map[string]string{"lst": "list", "crate": "create", "remove": "", "del": "delete", "x": "", "RESTRAT": "restart"} {
-		if got := nearest(word, known); got != want {
-			t.Errorf("nearest(%q) = %q, want %q", word, got, want)
-		}
 	}
 }

@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"fmt"
@@ -8,6 +8,8 @@ import (
 	"unicode/utf8"
 
 	"golang.org/x/text/width"
+
+	"github.com/debvisor/debvisor/cmd/debvisor/internal/phrase"
 )
 
 // Bounds of a table's cells, in columns.
@@ -198,22 +200,7 @@ func age(now, t time.Time) string {
 	if t.IsZero() {
 		return "-"
 	}
-	return duration(now.Sub(t))
-}
-
-func duration(d time.Duration) string {
-	const day = 24 * time.Hour
-	switch {
-	case d < 0:
-		return "0s"
-	case d < 2*time.Minute:
-		return fmt.Sprintf("%ds", d/time.Second)
-	case d < 2*time.Hour:
-		return fmt.Sprintf("%dm", d/time.Minute)
-	case d < 2*day:
-		return fmt.Sprintf("%dh", d/time.Hour)
-	}
-	return fmt.Sprintf("%dd", d/day)
+	return phrase.Duration(now.Sub(t))
 }
 
 // until is how long it takes to t, or that it passed.
@@ -224,7 +211,7 @@ func until(now, t time.Time) string {
 	case !now.Before(t):
 		return "expired"
 	}
-	return "in " + duration(t.Sub(now))
+	return "in " + phrase.Duration(t.Sub(now))
 }
 
 func yesNo(b bool) string {

@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"runtime"
@@ -11,13 +11,13 @@ import (
 )
 
 const (
-	devVersion          = "dev"
+	DevVersion          = "dev" // the version of a build that the linker gave none
 	completeBuildAdvice = "install the Debian package, or build with make build"
 )
 
 // moduleVersion replaces the default version with the one that the Go toolchain recorded, if there is one.
 func moduleVersion(linked string) string {
-	if info, ok := debug.ReadBuildInfo(); ok && linked == devVersion && strings.HasPrefix(info.Main.Version, "v") {
+	if info, ok := debug.ReadBuildInfo(); ok && linked == DevVersion && strings.HasPrefix(info.Main.Version, "v") {
 		return info.Main.Version
 	}
 	return linked

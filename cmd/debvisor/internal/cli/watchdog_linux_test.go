@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"errors"
@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/debvisor/debvisor/cmd/debvisor/internal/node"
 	"github.com/debvisor/debvisor/ha/timing"
 	"github.com/debvisor/debvisor/ha/watchdog"
 )
@@ -22,7 +23,7 @@ func TestAWatchdogThatNobodyUsesIsOffered(t *testing.T) {
 		{"there is one", nil, []string{"/dev/watchdog0", "add watchdog {} to the configuration", "unproven on hardware"}},
 		{"there is none", errors.New("this machine has no watchdog device"), []string{"only if", "no watchdog device"}},
 	} {
-		config := defaultNodeConfig()
+		config := node.DefaultConfig()
 		got := checkFailover(&config, func(asked watchdog.Config) (string, error) {
 			if asked != (watchdog.Config{}) {
 				t.Errorf("%s: looked for %+v", c.name, asked)

@@ -1,4 +1,4 @@
-package main
+package node
 
 import (
 	"crypto/x509"
@@ -12,12 +12,13 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cluster/audit"
+	"github.com/debvisor/debvisor/cmd/debvisor/internal/phrase"
 	"github.com/debvisor/debvisor/plugins/outbound"
 )
 
 // auditSinks are where the configuration has the journal sent in the name of a
 // node, by their names. Without a node no file is read.
-func (c *nodeConfig) auditSinks(node string, log hclog.Logger, guarded outbound.Config) (map[string]audit.Sink, error) {
+func (c *Config) auditSinks(node string, log hclog.Logger, guarded outbound.Config) (map[string]audit.Sink, error) {
 	if n := len(c.AuditStreams); n > audit.StreamsMax {
 		return nil, api.Invalid("audit_stream", "there are %d", n).Allow("at most %d", audit.StreamsMax)
 	}
@@ -64,7 +65,8 @@ func (s *auditStream) sink(node string, log hclog.Logger, guarded outbound.Confi
 		}
 		return s.collector(node, outbound.New(guarded), log)
 	}
-	return nil, api.Invalid("audit_stream", "is a %q%s", s.Form, didYouMean(s.Form, []string{"file", "syslog", "otlp"})).Allow("file, syslog, otlp")
+	return nil, api.Invalid("audit_stream", "is a %q%s", s.Form, phrase.DidYouMean(s.Form, []string{"file", "syslog", "otlp"})).
+		Allow("file, syslog, otlp")
 }
 
 // roots are the CAs that the stream names; nil: the system's.

@@ -1,4 +1,4 @@
-package main
+package node
 
 import (
 	"context"
@@ -43,8 +43,8 @@ func (n *node) openBoard(row *api.Board) (plugins.Board, error) {
 }
 
 // machineUUID is what the firmware of this machine tells; empty: nothing.
-func (c *nodeConfig) machineUUID() string {
-	if c.Hypervisor == hypervisorSim {
+func (c *Config) machineUUID() string {
+	if c.Hypervisor == HypervisorSim {
 		if c.Sim == nil {
 			return ""
 		}

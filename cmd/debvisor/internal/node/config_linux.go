@@ -1,4 +1,4 @@
-package main
+package node
 
 import (
 	"cmp"
@@ -18,14 +18,15 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cluster"
+	"github.com/debvisor/debvisor/cmd/debvisor/internal/phrase"
 	"github.com/debvisor/debvisor/plugins/outbound"
 )
 
 // The hypervisors that an agent can drive.
 const (
-	hypervisorAuto    = "auto" // libvirt where it answers, else sim
-	hypervisorLibvirt = "libvirt"
-	hypervisorSim     = "sim"
+	HypervisorAuto    = "auto" // libvirt where it answers, else sim
+	HypervisorLibvirt = "libvirt"
+	HypervisorSim     = "sim"
 )
 
 // Profiles of consensus.
@@ -35,14 +36,14 @@ const (
 )
 
 const (
-	configSizeMax = 1 << 20 // bytes of a configuration file
+	ConfigSizeMax = 1 << 20 // bytes of a configuration file
 	shareMax      = 64      // nodes on one machine
 	runDirDefault = "/run/debvisor"
 )
 
-// nodeConfig is what the agent of one node is told: by its configuration file,
+// Config is what the agent of one node is told: by its configuration file,
 // and by flags, which win. Who the node is stands in its data directory.
-type nodeConfig struct {
+type Config struct {
 	DataDir       string        `hcl:"data_dir,optional"`
 	Listen        string        `hcl:"listen,optional"`    // host:port; TCP for everything, UDP for gossip; empty: as it was made
 	Advertise     string        `hcl:"advertise,optional"` // host:port where others reach this node; empty: as it was made
@@ -94,31 +95,32 @@ type simMachine struct {
 	UUID     string `hcl:"uuid,optional"`      // of the machine, as its firmware would tell it; empty: none
 }
 
-func defaultNodeConfig() nodeConfig {
-	return nodeConfig{
-		DataDir: dataDirDefault, Hypervisor: hypervisorAuto,
+// DefaultConfig is the configuration of a node without a file and flags.
+func DefaultConfig() Config {
+	return Config{
+		DataDir: DataDirDefault, Hypervisor: HypervisorAuto,
 		LogLevel: "info", LogFormat: "text", Timing: timingFast, OnStop: onStopAuto,
 	}
 }
 
 // raftTiming is how fast this node notices that the leader is gone.
-func (c *nodeConfig) raftTiming() cluster.Timing {
+func (c *Config) raftTiming() cluster.Timing {
 	if c.Timing == timingSlow {
 		return cluster.SlowTiming()
 	}
 	return cluster.FastTiming()
 }
 
-// loadNodeConfig reads a configuration file over the defaults. Every problem
+// LoadConfig reads a configuration file over the defaults. Every problem
 // comes with its file, line and column, and the nearest known word.
-func loadNodeConfig(name string) (nodeConfig, error) {
-	c := defaultNodeConfig()
+func LoadConfig(name string) (Config, error) {
+	c := DefaultConfig()
 	raw, err := os.ReadFile(name)
 	if err != nil {
 		return c, fmt.Errorf("read configuration: %w", err)
 	}
-	if len(raw) > configSizeMax {
-		return c, fmt.Errorf("read configuration: %s has %d bytes; at most %d are read", name, len(raw), configSizeMax)
+	if len(raw) > ConfigSizeMax {
+		return c, fmt.Errorf("read configuration: %s has %d bytes; at most %d are read", name, len(raw), ConfigSizeMax)
 	}
 	file, diagnostics := hclparse.NewParser().ParseHCL(raw, name)
 	if !diagnostics.HasErrors() {
@@ -127,7 +129,7 @@ func loadNodeConfig(name string) (nodeConfig, error) {
 	if diagnostics.HasErrors() {
 		return c, configProblem(diagnostics)
 	}
-	if err := c.validate(); err != nil {
+	if err := c.Validate(); err != nil {
 		return c, fmt.Errorf("%s: %w", name, err)
 	}
 	return c, nil
@@ -153,8 +155,8 @@ func lowerFirst(s string) string {
 	return strings.ToLower(s[:1]) + s[1:]
 }
 
-// validate checks what the file and the flags say together.
-func (c *nodeConfig) validate() error {
+// Validate checks what the file and the flags say together.
+func (c *Config) Validate() error {
 	if !filepath.IsAbs(c.DataDir) {
 		return api.Invalid("data_dir", "is %q", c.DataDir).Allow("an absolute directory")
 	}
@@ -173,7 +175,7 @@ func (c *nodeConfig) validate() error {
 		field, value string
 		allowed      []string
 	}{
-		{"hypervisor", c.Hypervisor, []string{hypervisorAuto, hypervisorLibvirt, hypervisorSim}},
+		{"hypervisor", c.Hypervisor, []string{HypervisorAuto, HypervisorLibvirt, HypervisorSim}},
 		{"log_level", c.LogLevel, []string{"trace", "debug", "info", "warn", "error"}},
 		{"log_format", c.LogFormat, []string{"text", "json"}},
 		{"on_stop", c.OnStop, []string{onStopAuto, onStopLeave, onStopStay}},
@@ -181,13 +183,13 @@ func (c *nodeConfig) validate() error {
 		{"timing", c.Timing, []string{timingFast, timingSlow}},
 	} {
 		if !slices.Contains(f.allowed, f.value) {
-			return api.Invalid(f.field, "is %q%s", f.value, didYouMean(f.value, f.allowed)).Allow("%s", strings.Join(f.allowed, ", "))
+			return api.Invalid(f.field, "is %q%s", f.value, phrase.DidYouMean(f.value, f.allowed)).Allow("%s", strings.Join(f.allowed, ", "))
 		}
 	}
 	if err := errors.Join(c.settleRunDir(), c.Watchdog.validate(), c.Seal.validate(), c.PKI.validate(), c.Raft.into(&cluster.Config{}), c.checkTimes()); err != nil {
 		return err
 	}
-	if c.Watchdog != nil && c.Hypervisor == hypervisorSim {
+	if c.Watchdog != nil && c.Hypervisor == HypervisorSim {
 		return api.Invalid("watchdog", "is for real guests").Allow(`watchdog = "3s" in the block sim`)
 	}
 	if (c.TLSCert == "") != (c.TLSKey == "") {
@@ -215,7 +217,7 @@ type simulated struct {
 	watchdog    time.Duration // 0: none
 }
 
-func (c *nodeConfig) machine() (simulated, error) {
+func (c *Config) machine() (simulated, error) {
 	if c.Sim == nil {
 		return simulated{}, nil
 	}
@@ -252,10 +254,10 @@ func size(field, s string) (int64, error) {
 	return n, nil
 }
 
-// logger writes to errOut what the configuration asks for.
-func (c *nodeConfig) logger(a *app) hclog.Logger {
+// Logger writes to p.Log what the configuration asks for.
+func (c *Config) Logger(p Process) hclog.Logger {
 	return hclog.New(&hclog.LoggerOptions{
-		Output: a.errOut, Level: hclog.LevelFromString(c.LogLevel), JSONFormat: c.LogFormat == "json",
-		TimeFn: func() time.Time { return a.now().UTC() },
+		Output: p.Log, Level: hclog.LevelFromString(c.LogLevel), JSONFormat: c.LogFormat == "json",
+		TimeFn: func() time.Time { return p.Now().UTC() },
 	})
 }

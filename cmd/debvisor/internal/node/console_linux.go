@@ -1,4 +1,4 @@
-package main
+package node
 
 import (
 	"bytes"
@@ -10,12 +10,13 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/httpd"
+	"github.com/debvisor/debvisor/cluster/tunnel"
 	"github.com/debvisor/debvisor/plugins"
 )
 
 const (
 	guestAnswerWait = 30 * time.Second // for a picture, or lines of a log, of another node
-	logAnswerBytes  = 8 << 20          // of such lines, encoded
+	LogAnswerBytes  = 8 << 20          // of such lines, encoded
 )
 
 // consoleRequest is the argument of the tunnel service "console".
@@ -41,7 +42,7 @@ func (c consoles) Open(ctx context.Context, vm *api.VM, instance *api.Instance, 
 	if instance.Owner == c.n.server.Self().Name {
 		return c.n.openConsole(ctx, in)
 	}
-	return c.n.tunnels.dial(ctx, instance.Owner, tunnelConsole, in)
+	return c.n.tunnels.Dial(ctx, instance.Owner, tunnelConsole, in)
 }
 
 // Screenshot implements httpd.Consoles.
@@ -49,12 +50,11 @@ func (c consoles) Screenshot(ctx context.Context, vm *api.VM, instance *api.Inst
 	if instance.Owner == c.n.server.Self().Name {
 		return c.n.agent.Screenshot(ctx, vm.ID)
 	}
-	conn, err := c.n.tunnels.dial(ctx, instance.Owner, tunnelScreen, vm.ID)
+	conn, err := c.n.tunnels.Dial(ctx, instance.Owner, tunnelScreen, vm.ID)
 	if err != nil {
 		return nil, err
 	}
-	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
-	pieces := &pieceReader{conn: conn, stop: stop}
+	pieces := tunnel.ReadPieces(ctx, conn)
 	defer pieces.Close()
 	picture, err := io.ReadAll(io.LimitReader(pieces, plugins.ScreenshotBytesMax+1))
 	if err == nil && len(picture) > plugins.ScreenshotBytesMax {
@@ -72,32 +72,15 @@ func (c consoles) Log(ctx context.Context, vm *api.VM, instance *api.Instance, q
 		return c.n.agent.ConsoleLog(ctx, vm.ID, q)
 	}
 	log := &api.ConsoleLog{}
-	err := c.n.tunnels.ask(ctx, instance.Owner, tunnelLog, logRequest{vm.ID, q}, logAnswerBytes, log)
+	err := c.n.tunnels.Ask(ctx, instance.Owner, tunnelLog, logRequest{vm.ID, q}, LogAnswerBytes, log)
 	return log, err
 }
 
-// ask opens a service whose whole answer is one JSON value.
-func (t *tunnels) ask(ctx context.Context, node, service string, argument any, bytesMax int64, answer any) error {
-	ctx, cancel := context.WithTimeout(ctx, guestAnswerWait)
-	defer cancel()
-	conn, err := t.dial(ctx, node, service, argument)
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
-	defer stop()
-	if err := json.NewDecoder(io.LimitReader(conn, bytesMax)).Decode(answer); err != nil {
-		return api.Errorf(api.CodeUnavailable, "node %s did not send its answer: %v", node, err).Do("try again")
-	}
-	return nil
-}
-
-// reply serves an answer of ask.
+// reply serves an answer of Tunnels.Ask.
 func (n *node) reply(answer any) func(context.Context, net.Conn) {
 	return func(_ context.Context, conn net.Conn) {
 		_ = conn.SetWriteDeadline(time.Now().Add(guestAnswerWait))
-		if err := writeJSONLine(conn, answer); err != nil {
+		if err := tunnel.WriteJSONLine(conn, answer); err != nil {
 			n.logger.Debug("an answer was not taken", "remote", conn.RemoteAddr(), "error", err)
 		}
 	}
@@ -123,7 +106,7 @@ func (n *node) serveConsole(ctx context.Context, _ string, argument json.RawMess
 	if err != nil {
 		return nil, err
 	}
-	return func(_ context.Context, conn net.Conn) { copyBoth(conn, console) }, nil
+	return func(_ context.Context, conn net.Conn) { tunnel.CopyBoth(conn, console) }, nil
 }
 
 // serveScreenshot is the tunnel service that sends a picture to another node.
@@ -137,7 +120,7 @@ func (n *node) serveScreenshot(ctx context.Context, _ string, argument json.RawM
 		return nil, err
 	}
 	return func(_ context.Context, conn net.Conn) {
-		if err := sendPieces(conn, bytes.NewReader(picture)); err != nil {
+		if err := tunnel.SendPieces(conn, bytes.NewReader(picture)); err != nil {
 			n.logger.Debug("a picture was not taken", "vm", id, "error", err)
 		}
 	}, nil
@@ -159,7 +142,7 @@ func (n *node) serveLog(ctx context.Context, _ string, argument json.RawMessage)
 // redeemTicket shows a ticket to the node that issued it.
 func (n *node) redeemTicket(ctx context.Context, node string, claim httpd.TicketClaim) (httpd.TicketGrant, error) {
 	var grant httpd.TicketGrant
-	err := n.tunnels.ask(ctx, node, tunnelTicket, claim, tunnelHeaderMax, &grant)
+	err := n.tunnels.Ask(ctx, node, tunnelTicket, claim, tunnel.HeaderMax, &grant)
 	return grant, err
 }
 

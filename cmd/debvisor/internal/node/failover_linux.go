@@ -1,4 +1,4 @@
-package main
+package node
 
 import (
 	"cmp"
@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/cmd/debvisor/internal/phrase"
 	"github.com/debvisor/debvisor/ha/timing"
 )
 
@@ -19,9 +20,9 @@ type failoverConfig struct {
 	Expiry   string `hcl:"expiry,optional"`   // of silence, until the host is given up; empty: the least that is safe
 }
 
-// times are those of failover that this node goes by, and the profile that they are of;
+// Times are those of failover that this node goes by, and the profile that they are of;
 // empty: they are its own.
-func (c *nodeConfig) times() (t timing.Times, profile string, err error) {
+func (c *Config) Times() (t timing.Times, profile string, err error) {
 	f := c.Failover
 	if f == nil {
 		f = &failoverConfig{}
@@ -29,7 +30,8 @@ func (c *nodeConfig) times() (t timing.Times, profile string, err error) {
 	profile = cmp.Or(f.Profile, timing.ProfileDefault)
 	t, ok := timing.Profile(profile)
 	if !ok {
-		return t, "", api.Invalid("failover.profile", "is %q%s", profile, didYouMean(profile, timing.Profiles())).Allow("%s", strings.Join(timing.Profiles(), ", "))
+		return t, "", api.Invalid("failover.profile", "is %q%s", profile, phrase.DidYouMean(profile, timing.Profiles())).
+			Allow("%s", strings.Join(timing.Profiles(), ", "))
 	}
 	t.LeaderChange = timing.LeaderChangeFast
 	if c.Timing == timingSlow {
@@ -60,8 +62,8 @@ func (c *nodeConfig) times() (t timing.Times, profile string, err error) {
 
 // checkTimes refuses times of failover that are not safe, and those with which VMs
 // would stand still whenever the leader changes, where that takes long.
-func (c *nodeConfig) checkTimes() error {
-	t, _, err := c.times()
+func (c *Config) checkTimes() error {
+	t, _, err := c.Times()
 	watched := c.Watchdog != nil || c.Sim != nil && c.Sim.Watchdog != ""
 	if err == nil && c.Timing == timingSlow && watched && t.Warning() != "" {
 		return api.Invalid("timing", "is slow, and VMs under a lease would stand still at each change of the leader").

@@ -1,4 +1,4 @@
-package main
+package node
 
 import (
 	"context"
@@ -29,7 +29,7 @@ func (n *node) ForeignDomains(ctx context.Context, name string) (api.ForeignDoma
 		return n.agent.ForeignDomains(ctx)
 	}
 	var out api.ForeignDomains
-	err := n.tunnels.ask(ctx, name, tunnelForeign, struct{}{}, foreignAnswerBytes, &out)
+	err := n.tunnels.Ask(ctx, name, tunnelForeign, struct{}{}, foreignAnswerBytes, &out)
 	return out, err
 }
 
@@ -56,7 +56,7 @@ func (n *node) Adoption(ctx context.Context, args api.AdoptArgs) (api.Adoption, 
 		return n.agent.Adoption(ctx, args)
 	}
 	var out adoptionAnswer
-	if err := n.tunnels.ask(ctx, args.Node, tunnelAdoption, args, foreignAnswerBytes, &out); err != nil {
+	if err := n.tunnels.Ask(ctx, args.Node, tunnelAdoption, args, foreignAnswerBytes, &out); err != nil {
 		return api.Adoption{}, err
 	}
 	if out.Error != nil {

@@ -1,4 +1,4 @@
-package main
+package node
 
 import (
 	"context"
@@ -23,9 +23,10 @@ const (
 // gossiper keeps this node in the gossip. What it hears is shown and nothing
 // depends on it.
 type gossiper struct {
-	server *cluster.Server
-	logger hclog.Logger
-	now    atomic.Pointer[gossip.Gossip]
+	server  *cluster.Server
+	logger  hclog.Logger
+	version string
+	now     atomic.Pointer[gossip.Gossip]
 }
 
 // run takes part until ctx ends. A node whose gossip does not start goes on
@@ -91,7 +92,7 @@ func (g *gossiper) start(ctx context.Context, keys [][]byte) (*gossip.Gossip, er
 		return nil, err
 	}
 	return gossip.Start(gossip.Config{
-		ID: self.ID, Meta: gossip.Meta{Name: self.Name, Version: version}, Advertise: address, Keys: keys,
+		ID: self.ID, Meta: gossip.Meta{Name: self.Name, Version: g.version}, Advertise: address, Keys: keys,
 		Streams: g.server.Gossip(),
 		Dial: func(ctx context.Context, address string) (net.Conn, error) {
 			return g.server.DialAddress(ctx, address, cluster.ProtocolGossip)

@@ -1,4 +1,4 @@
-package main
+package node
 
 import (
 	"bytes"
@@ -8,6 +8,7 @@ import (
 	"net"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/cluster/tunnel"
 )
 
 // tunnelGuest asks the agent inside a guest; argument: guestRequest. The answer
@@ -34,12 +35,11 @@ func (g guestAgents) Ask(ctx context.Context, vm *api.VM, instance *api.Instance
 		return g.n.agent.AskGuest(ctx, vm.ID, in)
 	}
 	var out api.GuestAnswer
-	conn, err := g.n.tunnels.dial(ctx, instance.Owner, tunnelGuest, guestRequest{vm.ID, in})
+	conn, err := g.n.tunnels.Dial(ctx, instance.Owner, tunnelGuest, guestRequest{vm.ID, in})
 	if err != nil {
 		return out, err
 	}
-	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
-	r := &pieceReader{conn: conn, stop: stop}
+	r := tunnel.ReadPieces(ctx, conn)
 	defer r.Close()
 	raw, err := io.ReadAll(io.LimitReader(r, guestAnswerMax))
 	if err == nil {
@@ -66,7 +66,7 @@ func (n *node) serveGuest(ctx context.Context, _ string, argument json.RawMessag
 		return nil, err
 	}
 	return func(_ context.Context, conn net.Conn) {
-		if err := sendPieces(conn, bytes.NewReader(raw)); err != nil {
+		if err := tunnel.SendPieces(conn, bytes.NewReader(raw)); err != nil {
 			n.logger.Debug("answer of a guest not sent", "error", err)
 		}
 	}, nil

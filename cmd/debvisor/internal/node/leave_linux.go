@@ -1,4 +1,4 @@
-package main
+package node
 
 import (
 	"context"
@@ -20,7 +20,7 @@ const (
 
 const (
 	leaveTimeout   = 2 * time.Minute // for guests to shut down and the cluster to know
-	systemdTimeout = 5 * time.Second // for its answer
+	SystemdTimeout = 5 * time.Second // for its answer
 )
 
 // stopped is why this process was told to end.
@@ -56,14 +56,14 @@ func (why stopped) overruled(onStop string) stopped {
 
 // whyStopped asks systemd.
 func (n *node) whyStopped(ctx context.Context) stopped {
-	if n.app.env("NOTIFY_SOCKET") == "" {
+	if n.process.Env("NOTIFY_SOCKET") == "" {
 		return stopped{} // somebody ended the process, and nobody knows what comes next
 	}
 	raw, err := os.ReadFile("/proc/self/cgroup")
 	if err != nil {
 		return stopped{}
 	}
-	jobs, err := plugins.RunProgram(ctx, systemdTimeout, nil, "systemctl", "list-jobs", "--plain", "--no-legend", "--no-pager")
+	jobs, err := plugins.RunProgram(ctx, SystemdTimeout, nil, "systemctl", "list-jobs", "--plain", "--no-legend", "--no-pager")
 	if err != nil {
 		n.logger.Warn("systemd does not say why it stops this node: its guests stay, unless on_stop says leave", "error", err)
 		return stopped{}

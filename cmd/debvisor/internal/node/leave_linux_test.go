@@ -1,4 +1,4 @@
-package main
+package node
 
 import (
 	"os"
@@ -57,7 +57,7 @@ func TestOnStopLeavesNoGuestToAMachineThatEnds(t *testing.T) {
 func TestTheUnitsLetTheNodeDoItsWork(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"debvisor.service", "debvisor-supervisor.service"} {
-		raw, err := os.ReadFile(filepath.Join("..", "..", "docs", "deployment", name))
+		raw, err := os.ReadFile(filepath.Join("..", "..", "..", "..", "docs", "deployment", name))
 		if err != nil {
 			t.Fatal(err)
 		}

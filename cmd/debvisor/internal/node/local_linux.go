@@ -1,4 +1,4 @@
-package main
+package node
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/cluster/tunnel"
 )
 
 // localSocket is where root of this machine reaches its agent, in the data directory.
@@ -19,14 +20,14 @@ const localSocket = "local.sock"
 
 // The services of localSocket.
 const (
-	localList    = "list"    // the answer is a list of agent.LocalVM
-	localPower   = "power"   // argument: localRequest
-	localConsole = "console" // argument: localRequest
-	localKey     = "key"     // argument: name of an admin key; the answer is an api.ShownSecret
+	LocalList    = "list"    // the answer is a list of agent.LocalVM
+	LocalPower   = "power"   // argument: LocalRequest
+	LocalConsole = "console" // argument: LocalRequest
+	LocalKey     = "key"     // argument: name of an admin key; the answer is an api.ShownSecret
 )
 
-// localRequest is about one VM.
-type localRequest struct {
+// LocalRequest is about one VM.
+type LocalRequest struct {
 	Tenant string `json:"tenant"`
 	Name   string `json:"name"`
 	Power  string `json:"power,omitzero"`
@@ -46,15 +47,15 @@ func (n *node) serveLocal(ctx context.Context) error {
 		return nil
 	}
 	defer os.Remove(filepath.Join(n.config.DataDir, localSocket))
-	return acceptTunnels(ctx, listener, n.logger.Named("local"), n.openLocal)
+	return tunnel.Serve(ctx, listener, n.logger.Named("local"), n.openLocal)
 }
 
-func (n *node) openLocal(ctx context.Context, _ net.Conn, in tunnelRequest) (func(context.Context, net.Conn), error) {
-	if in.Service == localList {
+func (n *node) openLocal(ctx context.Context, _ net.Conn, in tunnel.Request) (func(context.Context, net.Conn), error) {
+	if in.Service == LocalList {
 		vms, err := n.agent.LocalVMs()
 		return n.reply(vms), err
 	}
-	if in.Service == localKey {
+	if in.Service == LocalKey {
 		var name string
 		if err := json.Unmarshal(in.Argument, &name); err != nil {
 			return nil, api.Invalid("argument", "is not understood: %v", err)
@@ -65,23 +66,23 @@ func (n *node) openLocal(ctx context.Context, _ net.Conn, in tunnelRequest) (fun
 		}
 		return n.reply(made), err
 	}
-	var vm localRequest
+	var vm LocalRequest
 	if err := json.Unmarshal(in.Argument, &vm); err != nil {
 		return nil, api.Invalid("argument", "is not understood: %v", err)
 	}
 	switch in.Service {
-	case localPower:
+	case LocalPower:
 		return func(context.Context, net.Conn) {}, n.askPower(ctx, vm)
-	case localConsole:
+	case LocalConsole:
 		console, err := n.agent.LocalConsole(ctx, vm.Tenant, vm.Name, vm.Replay)
-		return func(_ context.Context, conn net.Conn) { copyBoth(conn, console) }, err
+		return func(_ context.Context, conn net.Conn) { tunnel.CopyBoth(conn, console) }, err
 	}
 	return nil, api.Errorf(api.CodeInvalid, "service %.64q is unknown", in.Service).Do("restart the agent: it is older than this command")
 }
 
 // askPower starts or stops a VM while nobody leads. Without a leader an agent that starts
 // again knows only what the last snapshot has: one is taken that has this VM.
-func (n *node) askPower(ctx context.Context, vm localRequest) error {
+func (n *node) askPower(ctx context.Context, vm LocalRequest) error {
 	if err := n.agent.AskPower(ctx, vm.Tenant, vm.Name, vm.Power, vm.Force); err != nil {
 		return err
 	}
@@ -97,7 +98,7 @@ func listenLocal(dir string) (net.Listener, error) {
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("make the agent's socket: %w", err)
 	}
-	address, folder, err := socketIn(dir)
+	address, folder, err := SocketIn(dir)
 	if err != nil {
 		return nil, fmt.Errorf("make the agent's socket: %w", err)
 	}
@@ -113,9 +114,9 @@ func listenLocal(dir string) (net.Listener, error) {
 	return listener, nil
 }
 
-// socketIn is an address of the socket that is good until the directory is closed: the
+// SocketIn is an address of the socket that is good until the directory is closed: the
 // kernel takes 107 bytes, and the path may be longer.
-func socketIn(dir string) (*net.UnixAddr, *os.File, error) {
+func SocketIn(dir string) (*net.UnixAddr, *os.File, error) {
 	folder, err := os.Open(dir)
 	if err != nil {
 		return nil, nil, err

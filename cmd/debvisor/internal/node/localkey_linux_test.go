@@ -1,4 +1,4 @@
-package main
+package node
 
 import (
 	"strings"
@@ -18,7 +18,8 @@ func TestRootOfTheLeaderGetsBackIn(t *testing.T) {
 		t.Fatal(err)
 	}
 	k := fsm.APIKeys.Get(server.State().Read(), "rescue")
-	if k == nil || !k.Admin() || k.Expires.IsZero() || k.Expires.Sub(server.Time()) > localKeyLife || k.By != "node:node1" || !strings.HasPrefix(made.Key, "dvk_") {
+	if k == nil || !k.Admin() || k.Expires.IsZero() || k.Expires.Sub(server.Time()) > LocalKeyLife || k.By != "node:node1" ||
+		!strings.HasPrefix(made.Key, "dvk_") {
 		t.Errorf("the key is %+v", k)
 	}
 	if _, err := makeAdminKey(t.Context(), server, "admin"); api.CodeOf(err) != api.CodeConflict {

@@ -1,4 +1,4 @@
-package main
+package node
 
 import (
 	"cmp"
@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
@@ -30,10 +31,10 @@ import (
 const (
 	fileHypervisor = "hypervisor" // holds the driver that guests of this node belong to
 	dirSimulator   = "sim"
-	dirNetworks    = "networks"
+	DirNetworks    = "networks"
 	dirCeph        = "ceph"    // how RBD pools are reached
 	dirThin        = "thin"    // images on their way into pools of LVM
-	dirDomains     = "domains" // seeds, firmware variables, console logs
+	DirDomains     = "domains" // seeds, firmware variables, console logs
 	dirDevices     = "devices" // by which keys this host is known to shared disks
 )
 
@@ -76,11 +77,12 @@ type imageMaker interface {
 func (n *node) openMachine() error {
 	self := n.server.Self()
 	config := agent.Config{
-		ID: self.ID, Name: self.Name, DataDir: n.config.DataDir, Address: self.Address, Version: version, Witness: n.config.Witness,
+		ID: self.ID, Name: self.Name, DataDir: n.config.DataDir, Address: self.Address, Version: n.process.Version,
+		Witness: n.config.Witness,
 		Cluster: replica{n.server}, Fetch: n.fetchImage, Renew: n.renewals.Renew, Elapsed: supervise.Boottime, Certificate: n.server.Renew, Logger: n.logger.Named("agent"),
 	}
 	var err error
-	if config.Times, config.Profile, err = n.config.times(); err != nil {
+	if config.Times, config.Profile, err = n.config.Times(); err != nil {
 		return err
 	}
 	if why := config.Times.Warning(); why != "" && n.config.supervised() {
@@ -142,17 +144,17 @@ func (n *node) openMachine() error {
 // must not turn the guests of this host into simulated ones.
 func (n *node) chooseMachine() (*machine, error) {
 	driver, kept := n.config.Hypervisor, filepath.Join(n.config.DataDir, fileHypervisor)
-	if driver == hypervisorAuto {
-		driver = hypervisorSim
-		if raw, err := os.ReadFile(kept); err == nil && string(raw) == hypervisorLibvirt || n.hasLibvirt() {
-			driver = hypervisorLibvirt
+	if driver == HypervisorAuto {
+		driver = HypervisorSim
+		if raw, err := os.ReadFile(kept); err == nil && string(raw) == HypervisorLibvirt || n.hasLibvirt() {
+			driver = HypervisorLibvirt
 		}
 	}
-	if driver == hypervisorSim {
+	if driver == HypervisorSim {
 		n.logger.Warn("the hypervisor is simulated: no real guest runs on this node")
 		return n.openSimulator()
 	}
-	if err := os.WriteFile(kept, []byte(hypervisorLibvirt), 0o600); err != nil {
+	if err := os.WriteFile(kept, []byte(HypervisorLibvirt), 0o600); err != nil {
 		return nil, fmt.Errorf("keep the hypervisor: %w", err)
 	}
 	return n.openLibvirt()
@@ -161,7 +163,7 @@ func (n *node) chooseMachine() (*machine, error) {
 // hasLibvirt reports whether this machine is meant to run guests with libvirt.
 func (n *node) hasLibvirt() bool {
 	_, err := exec.LookPath("libvirtd")
-	return err == nil || libvirtAnswers(cmp.Or(n.config.LibvirtSocket, libvirt.DefaultSocket))
+	return err == nil || LibvirtAnswers(cmp.Or(n.config.LibvirtSocket, libvirt.DefaultSocket))
 }
 
 func (n *node) openSimulator() (*machine, error) {
@@ -219,8 +221,9 @@ func (n *node) openLibvirt() (*machine, error) {
 	}
 	config := libvirt.Config{
 		Snapshots: kinds,
-		Socket:    socket, ClusterID: n.server.ClusterID(), StateDir: filepath.Join(n.config.DataDir, dirDomains), Logger: n.logger.Named("libvirt"),
-		Guard: libvirt.GuardProgram(guardWord),
+		Socket:    socket, ClusterID: n.server.ClusterID(), StateDir: filepath.Join(n.config.DataDir, DirDomains),
+		Logger: n.logger.Named("libvirt"),
+		Guard:  libvirt.GuardProgram(GuardWord),
 	}
 	supervisor, err := n.superviseReal(&config)
 	if err != nil {
@@ -230,7 +233,8 @@ func (n *node) openLibvirt() (*machine, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open libvirt: %w", err)
 	}
-	network, err := bridge.Open(bridge.Config{ClusterID: n.server.ClusterID(), Node: n.server.Self().Name, Dir: filepath.Join(n.config.DataDir, dirNetworks), NetNS: namespaceOf(socket), Logger: n.logger.Named("network")})
+	network, err := bridge.Open(bridge.Config{ClusterID: n.server.ClusterID(), Node: n.server.Self().Name,
+		Dir: filepath.Join(n.config.DataDir, DirNetworks), NetNS: namespaceOf(socket), Logger: n.logger.Named("network")})
 	if err != nil {
 		return nil, fmt.Errorf("open network: %w", err)
 	}
@@ -256,7 +260,7 @@ func (n *node) openLibvirt() (*machine, error) {
 func (n *node) openStores() (map[string]store, plugins.SnapshotKinds, error) {
 	logger := n.logger.Named("storage")
 	config := dir.Config{Logger: logger}
-	if n.app.env("NOTIFY_SOCKET") != "" { // a system service; a development cluster may well be temporary
+	if n.process.Env("NOTIFY_SOCKET") != "" { // a system service; a development cluster may well be temporary
 		config.Temporary = []string{"/tmp", "/var/tmp"}
 	}
 	files, err := dir.Open(config)
@@ -322,7 +326,7 @@ func namespaceOf(socket string) string {
 
 // runGuests works on the machine until ctx ends. Guests go on.
 func (n *node) runGuests(ctx context.Context) error {
-	defer n.renewals.close()
+	defer n.renewals.Close()
 	if n.machine == nil || n.machine.supervisor == nil {
 		return n.agent.Run(ctx)
 	}
@@ -339,4 +343,20 @@ func (m *machine) close() error {
 	}
 	m.network.Close()
 	return errors.Join(m.hypervisor.Close(), m.supervisor.close())
+}
+
+// GuardWord is the command by which an agent starts the guard of a frozen
+// guest.
+const GuardWord = "thaw-guard"
+
+const dialTimeout = 3 * time.Second // for the socket of libvirtd
+
+// LibvirtAnswers reports whether something listens on the socket.
+func LibvirtAnswers(socket string) bool {
+	conn, err := net.DialTimeout("unix", socket, dialTimeout)
+	if err != nil {
+		return false
+	}
+	_ = conn.Close()
+	return true
 }

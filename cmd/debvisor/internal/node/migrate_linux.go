@@ -1,4 +1,4 @@
-package main
+package node
 
 import (
 	"context"
@@ -14,7 +14,7 @@ import (
 
 // openMigration opens a stream of a migration to the agent of another node.
 func (n *node) openMigration(ctx context.Context, to string, s agent.MigrationStream) (net.Conn, error) {
-	return n.tunnels.dial(ctx, to, tunnelMigrate, s)
+	return n.tunnels.Dial(ctx, to, tunnelMigrate, s)
 }
 
 // serveMigration is the tunnel service that takes the streams of migrations to
@@ -96,7 +96,7 @@ func (n *node) moveFrom(ctx context.Context, node, vmID string) (out agent.MoveF
 	if node == n.server.Self().Name {
 		return n.agent.MoveFrom(ctx, vmID)
 	}
-	err = n.tunnels.ask(ctx, node, tunnelMoveFrom, vmID, moveEndsBytes, &out)
+	err = n.tunnels.Ask(ctx, node, tunnelMoveFrom, vmID, moveEndsBytes, &out)
 	return out, err
 }
 
@@ -117,7 +117,7 @@ func (n *node) moveTo(ctx context.Context, node string, in agent.MoveTo) (out []
 	if node == n.server.Self().Name {
 		return n.agent.MoveTo(ctx, in)
 	}
-	err = n.tunnels.ask(ctx, node, tunnelMoveTo, in, moveEndsBytes, &out)
+	err = n.tunnels.Ask(ctx, node, tunnelMoveTo, in, moveEndsBytes, &out)
 	return out, err
 }
 

@@ -1,6 +1,6 @@
 //go:build linux
 
-package main
+package node
 
 import (
 	"net"
@@ -21,7 +21,7 @@ func TestServiceManagerIsTold(t *testing.T) {
 	if err := notifySystemd(env, "READY=1"); err != nil {
 		t.Fatal(err)
 	}
-	if err := l.SetReadDeadline(time.Now().Add(smokeTimeout)); err != nil {
+	if err := l.SetReadDeadline(time.Now().Add(4 * time.Minute)); err != nil {
 		t.Fatal(err)
 	}
 	got := make([]byte, 64)

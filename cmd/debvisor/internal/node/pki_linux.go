@@ -1,9 +1,7 @@
-package main
+package node
 
 import (
 	"cmp"
-
-	"github.com/spf13/cobra"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cluster"
@@ -43,8 +41,8 @@ func (p *pkiConfig) validate() error {
 	return nil
 }
 
-// issuer is what signs the cluster's certificates; nil: the cluster itself does.
-func (c *nodeConfig) issuer() (cluster.Issuer, error) {
+// Issuer is what signs the cluster's certificates; nil: the cluster itself does.
+func (c *Config) Issuer() (cluster.Issuer, error) {
 	if c.PKI == nil {
 		return nil, nil
 	}
@@ -53,25 +51,4 @@ func (c *nodeConfig) issuer() (cluster.Issuer, error) {
 		return nil, err
 	}
 	return vault.NewPKI(config, cmp.Or(c.PKI.Mount, "pki"), func(unit string) string { return cmp.Or(c.PKI.Prefix, "debvisor") + "-" + unit })
-}
-
-// pkiFlag lets the file of a node name what signs before there is an agent.
-func (p *placeFlags) pkiFlag(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&p.pki, "pki", "", "agent.hcl of this node, whose block pki names the Vault that signs the cluster's certificates (default: the cluster has a CA of its own)")
-}
-
-// settleIssuer reads that file.
-func (p *placeFlags) settleIssuer() error {
-	if p.pki == "" {
-		return nil
-	}
-	c, err := loadNodeConfig(p.pki)
-	if err != nil {
-		return err
-	}
-	if c.PKI == nil {
-		return api.Invalid("pki", "%s has no block pki", p.pki).Allow("a file that names a Vault in it: see the guide on certificates")
-	}
-	p.issuer, err = c.issuer()
-	return err
 }

@@ -1,9 +1,11 @@
-package main
+package node
 
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io/fs"
 	"net"
 	"os"
 	"path/filepath"
@@ -12,36 +14,28 @@ import (
 	"github.com/debvisor/debvisor/cluster"
 )
 
-// filePlace is the file of the data directory that keeps what init, join or
+// FilePlace is the file of the data directory that keeps what init, join or
 // restore were told, so that the agent need not be told again.
-const filePlace = "place.json"
+const FilePlace = "place.json"
 
-const listenDefault = "0.0.0.0:" + cluster.DefaultPort
+// ListenDefault is where a node listens unless it is told otherwise.
+const ListenDefault = "0.0.0.0:" + cluster.DefaultPort
 
-// keptPlace is where a node was made to live.
-type keptPlace struct {
+// KeptPlace is where a node was made to live.
+type KeptPlace struct {
 	Listen    string `json:"listen"`
 	Advertise string `json:"advertise"`
 	Witness   bool   `json:"witness,omitzero"`
 }
 
-// keep writes the place into the data directory.
-func (p *placeFlags) keep() error {
-	raw, err := json.MarshalIndent(keptPlace{p.listen, p.advertise, p.witness}, "", "  ")
-	if err != nil {
-		return fmt.Errorf("encode place: %w", err)
-	}
-	return writeSecret(filepath.Join(p.dataDir, filePlace), string(raw))
-}
-
-// settlePlace fills in what neither the configuration nor a flag says, from
+// SettlePlace fills in what neither the configuration nor a flag says, from
 // what the node was made with.
-func (c *nodeConfig) settlePlace() error {
-	name := filepath.Join(c.DataDir, filePlace)
-	var made keptPlace
+func (c *Config) SettlePlace() error {
+	name := filepath.Join(c.DataDir, FilePlace)
+	var made KeptPlace
 	raw, err := os.ReadFile(name)
 	switch {
-	case absent(err):
+	case errors.Is(err, fs.ErrNotExist):
 	case err != nil:
 		return fmt.Errorf("read place: %w", err)
 	default:
@@ -50,7 +44,7 @@ func (c *nodeConfig) settlePlace() error {
 		}
 	}
 	moved := c.Listen != "" && c.Listen != made.Listen
-	c.Listen = cmp.Or(c.Listen, made.Listen, listenDefault)
+	c.Listen = cmp.Or(c.Listen, made.Listen, ListenDefault)
 	c.Witness = c.Witness || made.Witness
 	if c.Advertise != "" {
 		return nil

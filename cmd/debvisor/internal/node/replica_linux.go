@@ -1,4 +1,4 @@
-package main
+package node
 
 import (
 	"context"
@@ -27,4 +27,9 @@ func (r replica) Propose(ctx context.Context, e fsm.Entry) (fsm.Outcome, error) 
 			Do("repeat it with the same request ID, or read with min_index=%d", out.Index)
 	}
 	return out, nil
+}
+
+// Propose commits an entry as the API and the agent do, on a server that no running node owns.
+func Propose(ctx context.Context, server *cluster.Server, e fsm.Entry) (fsm.Outcome, error) {
+	return replica{server}.Propose(ctx, e)
 }

@@ -1,4 +1,4 @@
-package main
+package node
 
 import (
 	"cmp"
@@ -47,7 +47,7 @@ func (s *sealConfig) validate() error {
 }
 
 // safe is what locks the seal keys; nil: nothing does.
-func (c *nodeConfig) safe() (cluster.Safe, error) {
+func (c *Config) safe() (cluster.Safe, error) {
 	if c.Seal == nil {
 		return nil, nil
 	}
@@ -60,7 +60,7 @@ func (c *nodeConfig) safe() (cluster.Safe, error) {
 
 // vaultOfNode is how this node asks a Vault that its own file names, and that shows
 // a certificate of a file.
-func (c *nodeConfig) vaultOfNode(row *api.SecretStore, ca string) (vault.Config, error) {
+func (c *Config) vaultOfNode(row *api.SecretStore, ca string) (vault.Config, error) {
 	allow, err := outbound.ParseAllow(c.OutboundAllow)
 	if err != nil {
 		return vault.Config{}, err

@@ -1,4 +1,4 @@
-package main
+package node
 
 import (
 	"cmp"
@@ -20,6 +20,7 @@ import (
 	"github.com/debvisor/debvisor/api/spec"
 	"github.com/debvisor/debvisor/cluster"
 	"github.com/debvisor/debvisor/cluster/journal"
+	"github.com/debvisor/debvisor/cluster/tunnel"
 	"github.com/debvisor/debvisor/fsm"
 )
 
@@ -60,7 +61,7 @@ func (n *node) newAPI(registry *prometheus.Registry) (*httpd.Server, error) {
 		Registry:          registry,
 		LeaderContact:     n.leaderContact,
 		Node:              n.server.Self().Name,
-		Version:           version,
+		Version:           n.process.Version,
 		Shutdown:          n.stopping,
 		Logger:            n.logger.Named("http"),
 	}
@@ -175,12 +176,11 @@ func (n *node) fetchImage(ctx context.Context, from, imageID string) (io.ReadClo
 }
 
 func (n *node) fetchImageAt(ctx context.Context, from string, in imageRequest) (io.ReadCloser, error) {
-	conn, err := n.tunnels.dial(ctx, from, tunnelImage, in)
+	conn, err := n.tunnels.Dial(ctx, from, tunnelImage, in)
 	if err != nil {
 		return nil, err
 	}
-	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
-	return &pieceReader{conn: conn, stop: stop}, nil
+	return tunnel.ReadPieces(ctx, conn), nil
 }
 
 // serveImage is the tunnel service that sends an image to another node.
@@ -195,7 +195,7 @@ func (n *node) serveImage(ctx context.Context, _ string, argument json.RawMessag
 	}
 	return func(_ context.Context, conn net.Conn) {
 		defer image.Close()
-		if err := sendPieces(conn, image); err != nil {
+		if err := tunnel.SendPieces(conn, image); err != nil {
 			n.logger.Warn("an image was not sent to its end", "image", in.ID, "error", err)
 		}
 	}, nil

@@ -1,4 +1,4 @@
-package main
+package node
 
 import (
 	"context"
@@ -66,7 +66,7 @@ func (s nodeStatistics) Pools(ctx context.Context, node, pool string, q api.Stat
 func (s nodeStatistics) ask(ctx context.Context, node string, in statsRequest, out any) error {
 	ctx, cancel := context.WithTimeout(ctx, api.StatsNodeTimeout)
 	defer cancel()
-	err := s.n.tunnels.ask(ctx, node, tunnelStats, in, statsAnswerBytes, out)
+	err := s.n.tunnels.Ask(ctx, node, tunnelStats, in, statsAnswerBytes, out)
 	if err != nil && ctx.Err() != nil {
 		return api.StatsLate(node)
 	}

@@ -1,4 +1,4 @@
-package main
+package node
 
 import (
 	"context"
@@ -9,6 +9,8 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cluster"
+	"github.com/debvisor/debvisor/cluster/tunnel"
+	"github.com/debvisor/debvisor/cmd/debvisor/internal/phrase"
 	"github.com/debvisor/debvisor/fsm"
 )
 
@@ -32,7 +34,7 @@ func (n *node) clusterStatus(ctx context.Context) (*api.ClusterStatus, error) {
 func (n *node) askStatus(ctx context.Context, leader cluster.Peer) (*api.ClusterStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, askLeaderFor)
 	defer cancel()
-	conn, err := n.tunnels.dial(ctx, leader.Name, tunnelStatus, nil)
+	conn, err := n.tunnels.Dial(ctx, leader.Name, tunnelStatus, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -48,7 +50,7 @@ func (n *node) askStatus(ctx context.Context, leader cluster.Peer) (*api.Cluster
 // serveStatus is the tunnel service of askStatus.
 func (n *node) serveStatus(context.Context, string, json.RawMessage) (func(context.Context, net.Conn), error) {
 	return func(_ context.Context, conn net.Conn) {
-		if err := writeJSONLine(conn, n.localStatus()); err != nil {
+		if err := tunnel.WriteJSONLine(conn, n.localStatus()); err != nil {
 			n.logger.Debug("status was not taken", "error", err)
 		}
 	}, nil
@@ -102,7 +104,7 @@ func (n *node) memberReason(row *api.Node, h cluster.PeerHealth, member bool, st
 	case h.Reason != "":
 		return h.Reason
 	case leading && row.ID != stats.Self.ID && !h.LastContact.IsZero() && time.Since(h.LastContact) > contactLate:
-		return "it was not heard for " + duration(time.Since(h.LastContact))
+		return "it was not heard for " + phrase.Duration(time.Since(h.LastContact))
 	case h.Locked:
 		return "its seal keys are locked, and what opens them has not answered yet"
 	case h.Moved:

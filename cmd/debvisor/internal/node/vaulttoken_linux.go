@@ -1,4 +1,4 @@
-package main
+package node
 
 import (
 	"context"
@@ -105,7 +105,7 @@ func (r leaderRenewer) Renew(ctx context.Context) (time.Duration, error) {
 }
 
 // nodeVaults returns the Vault clients of the seal and pki blocks that are in use, by the name of the block.
-func nodeVaults(config nodeConfig, safe, issuer any) map[string]vault.Renewer {
+func nodeVaults(config Config, safe, issuer any) map[string]vault.Renewer {
 	clients := map[string]vault.Renewer{}
 	if client, ok := safe.(vault.Renewer); ok && !config.Seal.Off {
 		clients["seal"] = client

@@ -1,6 +1,6 @@
 //go:build linux
 
-package main
+package node
 
 import (
 	"context"
@@ -45,11 +45,11 @@ func TestNodeRenewsEveryConfiguredVaultToken(t *testing.T) {
 		}
 	}
 	ca := filepath.Join(dir, "ca")
-	config := nodeConfig{Credentials: dir, OutboundAllow: []string{"127.0.0.0/8"},
+	config := Config{Credentials: dir, OutboundAllow: []string{"127.0.0.0/8"},
 		Seal: &sealConfig{Address: f.URL, CA: ca, Key: "key", Auth: api.StoreAuthToken, File: "seal"},
 		PKI:  &pkiConfig{Address: f.URL, CA: ca, Auth: api.StoreAuthToken, File: "pki"}}
 	safe, safeErr := config.safe()
-	issuer, issuerErr := config.issuer()
+	issuer, issuerErr := config.Issuer()
 	if safeErr != nil || issuerErr != nil {
 		t.Fatal(safeErr, issuerErr)
 	}

@@ -1,4 +1,4 @@
-package main
+package vnc
 
 import (
 	"bytes"
@@ -6,13 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"time"
 
-	"golang.org/x/term"
-
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/api/client"
 )
 
 // Pace and bounds of a display in a terminal.
@@ -120,48 +116,16 @@ func (s *rfbScreen) mean(left, top, right, bottom int) colour {
 	return colour{uint8(red / count), uint8(green / count), uint8(blue / count)}
 }
 
-// drawDisplay shows the display of a VM in the terminal, and types into it, until
-// Ctrl-].
-func (a *app) drawDisplay(ctx context.Context, c *client.Client, name string) error {
-	if !a.asking || !a.terminal {
-		return api.Invalid("--draw", "needs a terminal").Do("use --vnc without it, and a VNC viewer; or: debvisor vm screenshot %s -f FILE.png", clean(name))
-	}
-	display, err := c.Display(ctx, a.tenantName(), name)
-	if err != nil {
-		return err
-	}
-	defer display.Close()
-	terminal, ok := a.out.(*os.File)
-	if !ok {
-		return api.Invalid("--draw", "needs a terminal")
-	}
-	restore, err := rawTerminal(a.in.(*os.File))
-	if err != nil {
-		return err
-	}
-	defer restore()
-	_, _ = io.WriteString(a.out, "\x1b[?1049h\x1b[?25l") // another screen, without a cursor
-	defer func() { _, _ = io.WriteString(a.out, "\x1b[0m\x1b[?25h\x1b[?1049l") }()
-	v := view{out: a.out, in: a.in, words: fmt.Sprintf("vm %s: Ctrl-] leaves it", clean(name)), size: func() (int, int) {
-		columns, rows, err := term.GetSize(int(terminal.Fd()))
-		if err != nil {
-			return 80, 24
-		}
-		return columns, rows
-	}}
-	return v.run(ctx, display)
+// View joins a display with a terminal.
+type View struct {
+	Out   io.Writer
+	In    io.Reader
+	Size  func() (columns, rows int)
+	Words string // below the picture
 }
 
-// view joins a display with a terminal.
-type view struct {
-	out   io.Writer
-	in    io.Reader
-	size  func() (columns, rows int)
-	words string // below the picture
-}
-
-// run shows the display until it ends, Ctrl-] is typed or ctx ends.
-func (v *view) run(ctx context.Context, display io.ReadWriteCloser) error {
+// Run shows the display until it ends, Ctrl-] is typed or ctx ends.
+func (v *View) Run(ctx context.Context, display io.ReadWriteCloser) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stop := context.AfterFunc(ctx, func() { _ = display.Close() })
@@ -191,7 +155,7 @@ func (v *view) run(ctx context.Context, display io.ReadWriteCloser) error {
 			}
 			return api.Errorf(api.CodeUnavailable, "the display ended: %v", err).Do("open it again")
 		case <-pace.C: // the terminal may have another size by now
-			c.fit(v.size())
+			c.fit(v.Size())
 			if !c.fresh {
 				select {
 				case <-s.changed:
@@ -199,7 +163,7 @@ func (v *view) run(ctx context.Context, display io.ReadWriteCloser) error {
 					continue
 				}
 			}
-			if _, err := v.out.Write(c.paint(s, v.words)); err != nil {
+			if _, err := v.Out.Write(c.paint(s, v.Words)); err != nil {
 				return fmt.Errorf("draw: %w", err)
 			}
 		}
@@ -207,10 +171,10 @@ func (v *view) run(ctx context.Context, display io.ReadWriteCloser) error {
 }
 
 // typeKeys sends keys until Ctrl-] or the end of the input.
-func (v *view) typeKeys(s *rfbScreen) error {
+func (v *View) typeKeys(s *rfbScreen) error {
 	sequences, buffer := escapeSequences(), make([]byte, 4096)
 	for {
-		n, err := v.in.Read(buffer)
+		n, err := v.In.Read(buffer)
 		keys, left := strokes(buffer[:n], sequences)
 		if perr := s.press(keys); perr != nil {
 			return perr

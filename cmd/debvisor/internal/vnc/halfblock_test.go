@@ -1,4 +1,4 @@
-package main
+package vnc
 
 import (
 	"bytes"
@@ -79,9 +79,9 @@ func TestTheDisplayIsDrawnInTheTerminal(t *testing.T) {
 	}
 	keys, typed := io.Pipe()
 	screen := &locked{}
-	v := view{out: screen, in: keys, words: "leave", size: func() (int, int) { return 40, 14 }}
+	v := View{Out: screen, In: keys, Words: "leave", Size: func() (int, int) { return 40, 14 }}
 	done := make(chan error, 1)
-	go func() { done <- v.run(t.Context(), display) }()
+	go func() { done <- v.Run(t.Context(), display) }()
 	eventually(t, "a red bar is drawn", func() bool { return strings.Contains(screen.String(), "38;2;255;0;0m") })
 	if got := strings.Count(screen.String(), "▀"); got < 40*12 {
 		t.Errorf("%d half blocks are drawn, want at least all of the picture's", got)
@@ -119,8 +119,8 @@ func TestAGuestThatEndsEndsItsDrawing(t *testing.T) {
 	done := make(chan error, 1)
 	screen := &locked{}
 	go func() {
-		v := view{out: screen, in: keys, size: func() (int, int) { return 20, 10 }}
-		done <- v.run(context.WithoutCancel(t.Context()), display)
+		v := View{Out: screen, In: keys, Size: func() (int, int) { return 20, 10 }}
+		done <- v.Run(context.WithoutCancel(t.Context()), display)
 	}()
 	eventually(t, "it is drawn", func() bool { return strings.Contains(screen.String(), "▀") })
 	if _, err := h.Stop(t.Context(), id, 0); err != nil {
@@ -250,8 +250,8 @@ func TestAClosedDisplayEndsTheHandshake(t *testing.T) {
 	t.Parallel()
 	near, far := net.Pipe()
 	far.Close()
-	v := view{out: io.Discard, in: strings.NewReader(""), size: func() (int, int) { return 1, 1 }}
-	if err := v.run(t.Context(), near); err == nil {
+	v := View{Out: io.Discard, In: strings.NewReader(""), Size: func() (int, int) { return 1, 1 }}
+	if err := v.Run(t.Context(), near); err == nil {
 		t.Error("a display that is closed was shown")
 	}
 }

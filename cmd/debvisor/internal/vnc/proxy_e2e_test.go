@@ -1,6 +1,6 @@
 //go:build e2e
 
-package main
+package vnc
 
 import (
 	"net"
@@ -12,13 +12,13 @@ import (
 
 func TestWrongPasswordsEndTheProxy(t *testing.T) {
 	t.Parallel()
-	listener, err := listenForViewers(t.Context(), "127.0.0.1:0")
+	listener, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &displayProxy{open: rfbDisplay(t), password: "secret78", notef: func(string, ...any) {}}
+	p := &Proxy{Open: rfbDisplay(t), Password: "secret78", Notef: func(string, ...any) {}}
 	ended := make(chan error, 1)
-	go func() { ended <- p.serve(t.Context(), listener) }()
+	go func() { ended <- p.Serve(t.Context(), listener) }()
 	for range passwordTries {
 		conn, err := net.Dial("tcp", listener.Addr().String())
 		if err != nil {

@@ -1,4 +1,4 @@
-package main
+package vnc
 
 import (
 	"bytes"
@@ -28,8 +28,8 @@ const (
 
 var errWrongPassword = errors.New("wrong password")
 
-// newViewerPassword is one that a person can type.
-func newViewerPassword() string {
+// NewPassword is one that a person can type.
+func NewPassword() string {
 	out := make([]byte, 0, viewerPassLength)
 	for one := make([]byte, 1); len(out) < viewerPassLength; {
 		_, _ = rand.Read(one) // never fails
@@ -42,15 +42,15 @@ func newViewerPassword() string {
 
 // join lets a viewer in, opens the display, and copies both ways until either
 // ends.
-func (p *displayProxy) join(ctx context.Context, viewer net.Conn) error {
+func (p *Proxy) join(ctx context.Context, viewer net.Conn) error {
 	defer viewer.Close()
 	stop := context.AfterFunc(ctx, func() { _ = viewer.Close() })
 	defer stop()
 	_ = viewer.SetDeadline(time.Now().Add(handshakeMax))
-	if err := welcome(viewer, p.password); err != nil {
+	if err := welcome(viewer, p.Password); err != nil {
 		return err
 	}
-	display, err := p.open()
+	display, err := p.Open()
 	if err != nil {
 		return err
 	}

@@ -1,9 +1,12 @@
-package main
+package vnc
 
 import (
 	"strings"
 	"unicode/utf8"
 )
+
+// Escape is the key that leaves a console or a display.
+const Escape = 0x1d // Ctrl-]
 
 // Keys as X names them (keysymdef.h), which RFB goes by.
 const (
@@ -54,7 +57,7 @@ const escapeMax = 4
 // among them; what follows it is dropped.
 func strokes(typed []byte, sequences map[string]uint32) (out []keystroke, left bool) {
 	for len(typed) > 0 {
-		if typed[0] == consoleEscape {
+		if typed[0] == Escape {
 			return out, true
 		}
 		k, n := oneStroke(typed, sequences)
@@ -75,7 +78,7 @@ func oneStroke(typed []byte, sequences map[string]uint32) (keystroke, int) {
 				return keystroke{key: key}, 1 + n
 			}
 		}
-		if len(typed) == 1 || typed[1] == 0x1b || typed[1] == consoleEscape {
+		if len(typed) == 1 || typed[1] == 0x1b || typed[1] == Escape {
 			return keystroke{key: keyEscape}, 1
 		}
 		k, n := oneStroke(typed[1:], sequences) // Alt sends ESC first

@@ -1,0 +1,40 @@
+// Package cli is the command line of debvisor.
+//
+// Each noun of the command line has a file of its own. Commands that manage a
+// cluster use nothing but the public HTTP API through api/client, and build for
+// every system; those that run a node build for Linux.
+package cli
+
+import (
+	"context"
+	"os"
+	"os/signal"
+	"strings"
+	"syscall"
+)
+
+// version is the release of this program. Main sets it.
+var version = DevVersion
+
+// Main runs the command line of this process and returns its exit status. linked is the version that the linker set,
+// or DevVersion.
+func Main(linked string) int {
+	version = moduleVersion(linked)
+	// The first signal asks the command to end in order; a second one, after
+	// stop, has its usual effect and ends the process at once.
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	context.AfterFunc(ctx, stop)
+	return run(ctx, newApp(os.Stdin, os.Stdout, os.Stderr, os.Getenv), os.Args[1:])
+}
+
+// run executes one command line and returns its exit status.
+func run(ctx context.Context, a *app, args []string) int {
+	a.ended = ctx.Done()
+	root := rootCommand(a)
+	root.SetArgs(args)
+	cmd, err := root.ExecuteContextC(ctx)
+	if err != nil && strings.HasPrefix(err.Error(), "required flag(s)") {
+		err = usage(cmd, "%w", err) // cobra gives this error no type
+	}
+	return a.finish(err)
+}

@@ -1,0 +1,108 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/signal"
+	"syscall"
+
+	"github.com/spf13/cobra"
+
+	"github.com/debvisor/debvisor/cmd/debvisor/internal/node"
+	"github.com/debvisor/debvisor/ha/guardian"
+	"github.com/debvisor/debvisor/ha/supervise"
+	"github.com/debvisor/debvisor/ha/watchdog"
+	"github.com/debvisor/debvisor/plugins/sim"
+)
+
+func supervisorCommand(a *app) *cobra.Command {
+	var file string
+	var checkStop bool
+	flags := node.DefaultConfig()
+	cmd := &cobra.Command{
+		Use: "supervisor", Short: "End the guests of this machine when its lease ends",
+		Long: `Runs beside the agent, as a service of its own: it freezes the guests that run
+under the lease of this node when the lease is about to end, kills those that
+cannot be frozen, and pets the watchdog of the machine only while no guest can
+run on that may run elsewhere. Start it before the agent; restarting the agent
+spares the guests. It needs a directory in memory, and root for real-time
+priority. The file is read where it is named, or at
+` + configDefault + ` if it exists.
+
+The node needs a block watchdog in its configuration, which is unproven on
+hardware.`,
+		Example: "  debvisor supervisor\n  debvisor supervisor --config /etc/debvisor/agent.hcl",
+		Args:    exactly(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			config, err := agentConfig(cmd, file, &flags)
+			if err == nil && checkStop {
+				return checkSupervisorStop(config.RunDir, watchdog.CheckDisarm)
+			}
+			if err == nil {
+				err = config.CheckSupervised()
+			}
+			if err != nil {
+				return &usageError{err: err}
+			}
+			return a.runSupervisor(cmd.Context(), config)
+		},
+	}
+	cmd.Flags().StringVar(&file, "config", "", "configuration file of the agent (default "+configDefault+", if it exists)")
+	cmd.Flags().StringVar(&flags.DataDir, "data-dir", flags.DataDir, "directory of the node")
+	cmd.Flags().BoolVar(&checkStop, "check-stop", false, "Fail if stopping the supervisor would kill guests or reset the host")
+	cmd.Flags().Lookup("check-stop").Hidden = true
+	_ = cmd.MarkFlagFilename("config", "hcl")
+	_ = cmd.MarkFlagDirname("data-dir")
+	return cmd
+}
+
+// checkSupervisorStop returns an error if stopping the supervisor in dir would kill guests or reset the host. Package
+// scripts depend on it. checkDisarm is watchdog.CheckDisarm.
+func checkSupervisorStop(dir string, checkDisarm func() error) error {
+	guests, ran, err := supervise.Guarded(dir)
+	if err != nil || !ran {
+		return err
+	}
+	if len(guests) > 0 {
+		return fmt.Errorf("stopping the supervisor would kill the guests and disk operations under this host's lease (%d); "+
+			"first run: debvisor node drain NODE", len(guests))
+	}
+	if err := checkDisarm(); err != nil {
+		return fmt.Errorf("stopping the supervisor would reset this host: %w; "+
+			"first remove the watchdog block from the configuration, run systemctl disable debvisor-supervisor, and reboot", err)
+	}
+	return nil
+}
+
+// runSupervisor becomes the supervisor. Where that is not possible the whole program does
+// its work, which is as safe and locks more memory.
+func (a *app) runSupervisor(ctx context.Context, config node.Config) error {
+	s, err := config.SupervisorSettings()
+	if err != nil {
+		return err
+	}
+	// A signal that is caught now would be lost in the exec. systemd would then follow up with SIGKILL, which leaves the
+	// watchdog armed.
+	signal.Reset(os.Interrupt, syscall.SIGTERM)
+	if ctx.Err() == nil {
+		err = becomeSupervisor(s, os.Environ())
+		fmt.Fprintln(a.errOut, "warning: the whole program is locked in memory:", err)
+	}
+	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	return guardian.Run(ctx, s, a.errOut)
+}
+
+// simGuestCommand is a guarded guest of the simulator. It is for the agent alone.
+func simGuestCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: node.SimGuestWord + " CELL BEATS GEN", Hidden: true, Short: "Be a simulated guest under a lease",
+		Example: "  debvisor " + node.SimGuestWord + ` /run/debvisor/guests/ID.7 "" 7`,
+		Args:    exactly("CELL", "BEATS", "GEN"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return sim.RunGuest(context.WithoutCancel(cmd.Context()), os.Stdout, args[0], args[1], args[2])
+		},
+	}
+	return cmd
+}

@@ -1,0 +1,35 @@
+package node
+
+import (
+	"context"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/httpd"
+	"github.com/debvisor/debvisor/cluster"
+	"github.com/debvisor/debvisor/fsm"
+)
+
+// LocalKeyLife is how long a key lives that root made on the leader: long enough to make
+// one that stays.
+const LocalKeyLife = 24 * time.Hour
+
+// makeAdminKey makes an admin key in the name of this node. Only a leader can: nobody
+// takes from another node what no user stands behind.
+func makeAdminKey(ctx context.Context, server *cluster.Server, name string) (*api.ShownSecret, error) {
+	if !server.IsLeader() {
+		leader, ok := server.Leader()
+		if !ok {
+			return nil, api.Errorf(api.CodeNoLeader, "nobody leads the cluster").Do("bring its voters back first")
+		}
+		return nil, api.Errorf(api.CodeConflict, "node %s leads, and only the leader makes such a key", leader.Name).Do("run the command there, as root")
+	}
+	secret, hash := httpd.NewSecret()
+	entry := fsm.CreateKey.Entry(fsm.KeyCreate{Name: name, Hash: hash, Role: api.RoleAdmin,
+		Expires: server.Time().Add(LocalKeyLife).UTC().Truncate(time.Second)})
+	entry.By = "node:" + server.Self().Name
+	if _, err := (replica{server}).Propose(ctx, entry); err != nil {
+		return nil, err
+	}
+	return &api.ShownSecret{Name: name, Key: httpd.FormatKey(name, secret)}, nil
+}
