@@ -119,9 +119,8 @@ type Config struct {
 	// SecretRead hears of each value that this node had, or was refused, from a
 	// store outside of the cluster. It must not block; nil: nobody does.
 	SecretRead func(a api.Access)
-	// Board is the way to the management board of another node; nil: tasks about boards
-	// fail.
-	Board func(row *api.Board) (plugins.Board, error)
+	// Services are the features beside the agent's own work.
+	Services []Service
 	// MachineUUID is what the firmware of this machine tells; empty: nothing.
 	MachineUUID string
 	// Supervisor ends the guests that run under this node's lease, and Guarding
@@ -224,6 +223,8 @@ type Agent struct {
 
 	networks networks
 
+	vmHandlers, nodeHandlers map[string]do // by task verb
+
 	imports  singleflight.Group
 	measures singleflight.Group // of pools, by the path that each has of its own
 	fetches  chan struct{}      // one token for each image being fetched
@@ -294,6 +295,9 @@ func New(config Config) (*Agent, error) {
 	a.node.kick = make(chan struct{}, 1)
 	a.node.measure = make(chan struct{}, 1)
 	a.stats.early = make(chan struct{}, 1)
+	if err := a.addHandlers(); err != nil {
+		return nil, err
+	}
 	if config.Witness {
 		return a, nil
 	}
@@ -320,6 +324,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	loops := []func(context.Context) error{a.keepLease}
 	if !a.config.Witness {
 		loops = append(loops, a.watchDomains, a.follow, a.resync, a.work, a.measureNode, a.meter, a.watchSecrets, a.handIn)
+		loops = append(loops, a.serviceLoops()...)
 	}
 	for _, loop := range loops {
 		group.Go(func() error {

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/debvisor/debvisor/agent"
+	boards "github.com/debvisor/debvisor/agent/board"
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/plugins"
@@ -59,7 +60,8 @@ func asking(t *testing.T, b *board, action string, twist func(fsm.Entry) (bool, 
 	t.Helper()
 	l, hosts := newLog(t, "node1", "node2")
 	h := hosts["node1"]
-	h.change = func(c *agent.Config) { c.Board = func(*api.Board) (plugins.Board, error) { return b, nil } }
+	open := func(*api.Task, *api.Board) (plugins.Board, error) { return b, nil }
+	h.change = func(c *agent.Config) { c.Services = []agent.Service{boards.New(boards.Config{Open: open})} }
 	h.start()
 	l.must(t, fsm.RegisterNode.Entry(fsm.NodeRegister{ID: hosts["node2"].id, Address: "127.0.0.1:1"}))
 	l.must(t, fsm.ReportNode.Entry(fsm.NodeReport{Node: "node2", Epoch: 1, Hypervisor: api.HypervisorInfo{MachineUUID: machineUUID}}))

@@ -47,7 +47,7 @@ func (a *Agent) vmOperations() map[string]do {
 
 // nodeOperations is what this node does by itself. Each task has its own job.
 func (a *Agent) nodeOperations() map[string]do {
-	return map[string]do{api.TaskFetch: a.fetchImage, api.TaskAdopt: a.adopt, api.TaskRenew: a.renewCertificate, api.TaskFence: a.fenceGuest, api.TaskPower: a.switchPower}
+	return map[string]do{api.TaskFetch: a.fetchImage, api.TaskAdopt: a.adopt, api.TaskRenew: a.renewCertificate, api.TaskFence: a.fenceGuest}
 }
 
 // nextOperation is the oldest task of this node about the VM that vmOperations
@@ -56,7 +56,7 @@ func (a *Agent) nextOperation(s *sight) (*operation, do) {
 	if len(a.tasksFor(s, api.TaskStop)) > 0 {
 		return nil, nil
 	}
-	all := a.vmOperations()
+	all := a.vmHandlers
 	var oldest *api.Task
 	about := []string{api.KindVM + "/" + api.Key(s.vm.Tenant, s.vm.Name)}
 	for _, d := range s.vm.Disks {

@@ -21,7 +21,7 @@ func (a *Agent) reconcileTask(ctx context.Context, name string) error {
 		return nil
 	}
 	verb, known := api.LookupTaskVerb(t.Verb)
-	if do := a.nodeOperations()[t.Verb]; do != nil && (verb.At == api.TaskAtNode || verb.At == api.TaskAtAny || verb.At == api.TaskAtOther) {
+	if do := a.nodeHandlers[t.Verb]; do != nil && (verb.At == api.TaskAtNode || verb.At == api.TaskAtAny || verb.At == api.TaskAtOther) {
 		return a.operate(ctx, keyTask+name, &operation{a: a, view: view, task: t}, do)
 	}
 	if known && verb.At == api.TaskAtVolume {
@@ -66,7 +66,8 @@ func (a *Agent) tasksFor(s *sight, verb string) []*api.Task {
 }
 
 func (a *Agent) taskReport(t *api.Task) fsm.TaskReport {
-	return fsm.TaskReport{Name: t.Name, Node: t.Node, Epoch: t.Epoch, Attempt: t.Attempt, Percent: t.Percent, Step: t.Step, Board: t.Board}
+	return fsm.TaskReport{Name: t.Name, Node: t.Node, Epoch: t.Epoch, Attempt: t.Attempt, Percent: t.Percent, Step: t.Step, Board: t.Board,
+		Result: t.Result}
 }
 
 // finish ends a task. One that is another's by now is not ours to end.

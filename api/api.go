@@ -36,8 +36,6 @@ const (
 	KindFactor      = "factor"
 	KindSecret      = "secret"
 	KindSecretStore = "secret_store"
-	KindSecretHook  = "secret_hook"
-	KindBoard       = "board"
 )
 
 // Kind describes one kind of object to code that treats kinds alike: routes,
@@ -47,49 +45,87 @@ type Kind struct {
 	Plural      string // as in the path "/v1/vms"
 	TenantScope bool   // keyed "tenant/name" rather than "name"
 	UserEdits   bool   // users may put and delete it; HCL may declare it
+
+	Access AccessClass // what the built-in roles may do; zero: admins alone
+	Since  uint32      // cluster version that brings it; zero: the first
+}
+
+// descriptor is all that a kind declares. It is apart from Kind, which programs compare with ==.
+type descriptor struct {
+	Kind
+	new   func() Object
+	verbs []TaskVerb
+}
+
+// describe declares the kind whose objects are of type T, and the task verbs that it brings.
+func describe[T any, P interface {
+	*T
+	Object
+}](k Kind, verbs ...TaskVerb) descriptor {
+	for i := range verbs {
+		verbs[i].Since = max(verbs[i].Since, k.Since)
+	}
+	return descriptor{k, func() Object { return P(new(T)) }, verbs}
+}
+
+// descriptors has every kind, in the order of Kinds: a kind comes after those that it refers to.
+var descriptors = []descriptor{
+	describe[Config](Kind{Name: KindConfig, Plural: "config", UserEdits: true, Access: AccessSetting}),
+	describe[Tenant](Kind{Name: KindTenant, Plural: "tenants", UserEdits: true, Access: AccessSetting}),
+	describe[Role](Kind{Name: KindRole, Plural: "roles", UserEdits: true, Access: AccessPublic &^ DevelopersRead}),
+	describe[User](Kind{Name: KindUser, Plural: "users", UserEdits: true, Access: AuditorsRead}),
+	describe[OIDCProvider](Kind{Name: KindOIDC, Plural: "oidc_providers", UserEdits: true, Access: AccessPublic &^ OperatorsRead}),
+	describe[SecretStore](Kind{Name: KindSecretStore, Plural: "secret_stores", UserEdits: true, Access: AccessPublic}),
+	describe[Region](Kind{Name: KindRegion, Plural: "regions", Access: AccessInfrastructure}),
+	describe[Node](Kind{Name: KindNode, Plural: "nodes", Access: AccessInfrastructure}),
+	boardKind,
+	describe[Pool](Kind{Name: KindPool, Plural: "pools", UserEdits: true, Access: AccessInfrastructure}),
+	describe[Network](Kind{Name: KindNetwork, Plural: "networks", UserEdits: true, TenantScope: true, Access: AccessWorkload}),
+	describe[Firewall](Kind{Name: KindFirewall, Plural: "firewalls", UserEdits: true, TenantScope: true, Access: AccessWorkload}),
+	describe[Image](Kind{Name: KindImage, Plural: "images", UserEdits: true, TenantScope: true, Access: AccessWorkload}),
+	describe[Volume](Kind{Name: KindVolume, Plural: "volumes", UserEdits: true, TenantScope: true, Access: AccessWorkload}),
+	describe[VM](Kind{Name: KindVM, Plural: "vms", UserEdits: true, TenantScope: true, Access: AccessWorkload}),
+	secretHookKind,
+	describe[Instance](Kind{Name: KindInstance, Plural: "instances", Access: AccessInfrastructure}),
+	describe[Replica](Kind{Name: KindReplica, Plural: "replicas", Access: AccessInfrastructure}),
+	describe[Task](Kind{Name: KindTask, Plural: "tasks", Access: AccessInfrastructure}),
+	describe[Snapshot](Kind{Name: KindSnapshot, Plural: "snapshots", TenantScope: true, Access: AccessWorkload}),
+	describe[Session](Kind{Name: KindSession, Plural: "sessions", Access: AccessCredential}),
+	describe[Certificate](Kind{Name: KindCertificate, Plural: "certificates", Access: AccessCredential}),
+	describe[APIKey](Kind{Name: KindAPIKey, Plural: "api_keys", Access: AccessCredential}),
+	describe[JoinToken](Kind{Name: KindToken, Plural: "join_tokens", Access: AccessCredential}),
+	describe[Factor](Kind{Name: KindFactor, Plural: "factors", Access: AuditorsRead}),
+	describe[Secret](Kind{Name: KindSecret, Plural: "secrets", TenantScope: true, Access: AccessWorkload}),
 }
 
 // Kinds lists every kind that the HTTP API shows, in the order in which a file
 // that declares several of them is applied.
 func Kinds() []Kind {
-	return []Kind{
-		{Name: KindConfig, Plural: "config", UserEdits: true},
-		{Name: KindTenant, Plural: "tenants", UserEdits: true},
-		{Name: KindRole, Plural: "roles", UserEdits: true},
-		{Name: KindUser, Plural: "users", UserEdits: true},
-		{Name: KindOIDC, Plural: "oidc_providers", UserEdits: true},
-		{Name: KindSecretStore, Plural: "secret_stores", UserEdits: true},
-		{Name: KindRegion, Plural: "regions"},
-		{Name: KindNode, Plural: "nodes"},
-		{Name: KindBoard, Plural: "boards", UserEdits: true},
-		{Name: KindPool, Plural: "pools", UserEdits: true},
-		{Name: KindNetwork, Plural: "networks", UserEdits: true, TenantScope: true},
-		{Name: KindFirewall, Plural: "firewalls", UserEdits: true, TenantScope: true},
-		{Name: KindImage, Plural: "images", UserEdits: true, TenantScope: true},
-		{Name: KindVolume, Plural: "volumes", UserEdits: true, TenantScope: true},
-		{Name: KindVM, Plural: "vms", UserEdits: true, TenantScope: true},
-		{Name: KindSecretHook, Plural: "secret_hooks", UserEdits: true, TenantScope: true},
-		{Name: KindInstance, Plural: "instances"},
-		{Name: KindReplica, Plural: "replicas"},
-		{Name: KindTask, Plural: "tasks"},
-		{Name: KindSnapshot, Plural: "snapshots", TenantScope: true},
-		{Name: KindSession, Plural: "sessions"},
-		{Name: KindCertificate, Plural: "certificates"},
-		{Name: KindAPIKey, Plural: "api_keys"},
-		{Name: KindToken, Plural: "join_tokens"},
-		{Name: KindFactor, Plural: "factors"},
-		{Name: KindSecret, Plural: "secrets", TenantScope: true},
+	out := make([]Kind, len(descriptors))
+	for i := range descriptors {
+		out[i] = descriptors[i].Kind
 	}
+	return out
 }
 
 // LookupKind finds a kind by its singular or plural name.
 func LookupKind(name string) (Kind, bool) {
-	for _, k := range Kinds() {
-		if k.Name == name || k.Plural == name {
-			return k, true
+	for i := range descriptors {
+		if k := &descriptors[i].Kind; k.Name == name || k.Plural == name {
+			return *k, true
 		}
 	}
 	return Kind{}, false
+}
+
+// New returns an empty object of the kind; nil if the kind is not one of Kinds.
+func (k Kind) New() Object {
+	for i := range descriptors {
+		if descriptors[i].Name == k.Name {
+			return descriptors[i].new()
+		}
+	}
+	return nil
 }
 
 // Key is the table key of an object of this kind: "tenant/name" for kinds that

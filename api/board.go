@@ -3,10 +3,21 @@ package api
 import (
 	"encoding/hex"
 	"net/netip"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
 )
+
+// KindBoard is the kind of Board.
+const KindBoard = "board"
+
+// TaskPower has the management board of a node look at the machine, or switch it; args: BoardArgs.
+const TaskPower = "node.power"
+
+var boardKind = describe[Board](Kind{Name: KindBoard, Plural: "boards", UserEdits: true, Access: OperatorsRead | AuditorsRead},
+	TaskVerb{Name: TaskPower, Text: "the request to the management board", Kind: KindNode, At: TaskAtOther, Deadline: BoardDeadline,
+		Args: reflect.TypeFor[BoardArgs](), SecretsOf: KindBoard})
 
 // How a management board is spoken to.
 const (
@@ -33,7 +44,7 @@ type Board struct {
 	Driver       string `json:"driver"`                 // "redfish" or "ipmi"
 	Address      string `json:"address"`                // IP address, with a port where it is not the usual one
 	User         string `json:"user"`                   // that the board knows
-	Secret       string `json:"secret"`                 // secret of the cluster with that user's password
+	Secret       string `json:"secret" hcl:"secret"`    // secret of the cluster with that user's password
 	SecretTenant string `json:"secret_tenant,omitzero"` // empty: default
 	Fingerprint  string `json:"fingerprint,omitzero"`   // SHA-256 of the certificate that a Redfish board has to show, hexadecimal
 	CA           string `json:"ca,omitzero"`            // certificates of which it has to show one, PEM; neither: those that the node trusts

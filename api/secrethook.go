@@ -1,9 +1,23 @@
 package api
 
 import (
+	"reflect"
 	"slices"
 	"strings"
+	"time"
 )
+
+// KindSecretHook is the kind of SecretHook.
+const KindSecretHook = "secret_hook"
+
+// TaskSecretHook tells the receiver of a hook that a secret got another value; args: HookArgs.
+const TaskSecretHook = "secret.hook"
+
+var secretHookKind = describe[SecretHook](
+	Kind{Name: KindSecretHook, Plural: "secret_hooks", UserEdits: true, TenantScope: true, Access: AccessWorkload},
+	TaskVerb{Name: TaskSecretHook, Text: "the call", Kind: KindSecretHook, At: TaskAtLeader, Deadline: time.Hour,
+		Pause: 5 * time.Second, // all attempts take some 40 minutes
+		Args:  reflect.TypeFor[HookArgs](), SecretsOf: KindSecretHook})
 
 // Bounds of hooks of secrets.
 const (
@@ -16,10 +30,10 @@ const (
 // it tells is the name and the version, never the value.
 type SecretHook struct {
 	Meta
-	Secrets     []string `json:"secrets"`              // names as they are referred to, db/root or vault/db/root#password, or the start of one followed by "*"
-	URL         string   `json:"url,omitzero"`         // https; is sent a POST
-	SignWith    string   `json:"sign_with,omitzero"`   // secret of the tenant with whose value calls are signed
-	RestartVMs  bool     `json:"restart_vms,omitzero"` // VMs that refer to the secret and are on are restarted: their seed has the new value then
+	Secrets     []string `json:"secrets"`                         // names as they are referred to, db/root or vault/db/root#password, or the start of one followed by "*"
+	URL         string   `json:"url,omitzero"`                    // https; is sent a POST
+	SignWith    string   `json:"sign_with,omitzero" hcl:"secret"` // secret of the tenant with whose value calls are signed
+	RestartVMs  bool     `json:"restart_vms,omitzero"`            // VMs that refer to the secret and are on are restarted: their seed has the new value then
 	Description string   `json:"description,omitzero"`
 }
 
@@ -51,6 +65,14 @@ func (h *SecretHook) Validate() error {
 	}
 	checkText(&p, "description", h.Description, TextLengthMax)
 	return p.err()
+}
+
+// RequiredPermissions implements Actor.
+func (h *SecretHook) RequiredPermissions() []RequiredPermission {
+	if !h.RestartVMs {
+		return nil
+	}
+	return []RequiredPermission{{Verb: "restart", Kind: KindVM, Tenant: h.Tenant}}
 }
 
 // Wants reports whether the hook is about a secret of its tenant, which is named as

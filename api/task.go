@@ -37,20 +37,17 @@ const (
 
 	TaskRenew = "node.renew" // give a node another certificate at once; args: RenewArgs
 
-	TaskPower = "node.power" // have the management board of a node look at the machine, or switch it; args: BoardArgs
-
-	TaskSecretHook = "secret.hook" // tell the receiver of a hook that a secret got another value; args: HookArgs
-
 	TaskMoveVolume = "volume.move" // copy it to another pool, under its guest if one runs; args: VolumeMove
 )
 
 // Limits of tasks.
 const (
-	TaskAttemptsMax     = 10
-	TaskDeadlineMax     = 24 * time.Hour
+	TaskAttemptsMax     = 10             // unless the verb has its own limit
+	TaskDeadlineMax     = 24 * time.Hour // likewise
 	TaskDefaultDeadline = 10 * time.Minute
 	TaskArgsMax         = 128 << 10
-	TasksActiveMax      = 10000 // that have not ended
+	TaskResultMax       = 16 << 10 // bytes
+	TasksActiveMax      = 10000    // that have not ended
 )
 
 // Task is something asked for once. It always reaches an end: the leader fails
@@ -78,6 +75,8 @@ type Task struct {
 	Reserves  *Usage          `json:"reserves,omitzero"` // what the end of a snapshot.revert will add to the tenant's usage, and counts already; nil: nothing
 	StartedAt time.Time       `json:"started_at,omitzero"`
 	EndedAt   time.Time       `json:"ended_at,omitzero"`
+
+	Result json.RawMessage `json:"result,omitzero" since:"2"` // what the task produced; its form depends on the verb
 }
 
 // Ended reports whether the task reached an end state.
@@ -100,4 +99,13 @@ func (t *Task) Validate() error {
 	}
 	checkText(&p, "step", t.Step, TextLengthMax)
 	return p.err()
+}
+
+// EncodeResult is the JSON of a task's result. It fails if that is longer than TaskResultMax.
+func EncodeResult(result any) (json.RawMessage, error) {
+	raw, err := json.Marshal(result)
+	if len(raw) > TaskResultMax {
+		return nil, Invalid("result", "has %d bytes", len(raw)).Allow("at most %d", TaskResultMax)
+	}
+	return raw, err
 }

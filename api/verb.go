@@ -1,6 +1,11 @@
 package api
 
-import "time"
+import (
+	"cmp"
+	"reflect"
+	"slices"
+	"time"
+)
 
 // Who carries out the tasks of a verb.
 const (
@@ -21,35 +26,57 @@ type TaskVerb struct {
 	At       string        // who carries it out
 	Deadline time.Duration // of tasks that name none; 0: TaskDefaultDeadline
 	Pause    time.Duration // before the second attempt, doubled with each further one; 0: a second, and never more than a minute
+
+	Since       uint32        // cluster version that brings it; zero: that of the kind which declares it
+	Attempts    int           // 0: TaskAttemptsMax
+	DeadlineMax time.Duration // 0: TaskDeadlineMax
+	Args        reflect.Type  // of the arguments, so that new fields in them wait for their cluster version
+	SecretsOf   string        // a kind: the task's node may read the secrets that the row with the task's key refers to
 }
 
+// AttemptLimit is how often a task of the verb is tried.
+func (v TaskVerb) AttemptLimit() int { return cmp.Or(v.Attempts, TaskAttemptsMax) }
+
+// DeadlineLimit is the longest time that a task of the verb may be given.
+func (v TaskVerb) DeadlineLimit() time.Duration { return cmp.Or(v.DeadlineMax, TaskDeadlineMax) }
+
 // TaskVerbs lists every verb of tasks.
-func TaskVerbs() []TaskVerb {
-	return []TaskVerb{
+func TaskVerbs() []TaskVerb { return slices.Clone(taskVerbs) }
+
+var taskVerbs = func() []TaskVerb {
+	verbs := []TaskVerb{
 		{Name: TaskRestart, Text: "the restart", Kind: KindVM, At: TaskAtOwner},
 		{Name: TaskStop, Text: "the stop", Kind: KindVM, At: TaskAtOwner},
 		{Name: TaskApply, Text: "the apply", At: TaskAtLeader},
-		{Name: TaskMigrate, Text: "the move", Kind: KindVM, At: TaskAtOwner, Deadline: MigrationDeadline},
-		{Name: TaskDrain, Text: "the drain", Kind: KindNode, At: TaskAtLeader, Deadline: 12 * time.Hour},
-		{Name: TaskMoveVolume, Text: "the move", Kind: KindVolume, At: TaskAtVolume, Deadline: 12 * time.Hour},
-		{Name: TaskBalance, Text: "the balancing", At: TaskAtLeader, Deadline: 12 * time.Hour},
-		{Name: TaskSnapshot, Text: "the snapshot", Kind: KindVM, At: TaskAtOwner, Deadline: time.Hour},
-		{Name: TaskSnapshotRevert, Text: "the return to a snapshot", Kind: KindVM, At: TaskAtOwner, Deadline: time.Hour},
-		{Name: TaskSnapshotDelete, Text: "the deletion of a snapshot", Kind: KindVM, At: TaskAtOwner, Deadline: time.Hour},
+		{Name: TaskMigrate, Text: "the move", Kind: KindVM, At: TaskAtOwner, Deadline: MigrationDeadline,
+			Args: reflect.TypeFor[MigrateArgs]()},
+		{Name: TaskDrain, Text: "the drain", Kind: KindNode, At: TaskAtLeader, Deadline: 12 * time.Hour, Args: reflect.TypeFor[DrainArgs]()},
+		{Name: TaskMoveVolume, Text: "the move", Kind: KindVolume, At: TaskAtVolume, Deadline: 12 * time.Hour,
+			Args: reflect.TypeFor[VolumeMove]()},
+		{Name: TaskBalance, Text: "the balancing", At: TaskAtLeader, Deadline: 12 * time.Hour, Args: reflect.TypeFor[BalanceArgs]()},
+		{Name: TaskSnapshot, Text: "the snapshot", Kind: KindVM, At: TaskAtOwner, Deadline: time.Hour,
+			Args: reflect.TypeFor[SnapshotArgs]()},
+		{Name: TaskSnapshotRevert, Text: "the return to a snapshot", Kind: KindVM, At: TaskAtOwner, Deadline: time.Hour,
+			Args: reflect.TypeFor[SnapshotRevertArgs]()},
+		{Name: TaskSnapshotDelete, Text: "the deletion of a snapshot", Kind: KindVM, At: TaskAtOwner, Deadline: time.Hour,
+			Args: reflect.TypeFor[SnapshotDeleteArgs]()},
 		{Name: TaskFetch, Text: "the download", Kind: KindImage, At: TaskAtAny, Deadline: 12 * time.Hour},
-		{Name: TaskTemplate, Text: "the making of an image", Kind: KindVM, At: TaskAtOwner, Deadline: 6 * time.Hour},
-		{Name: TaskDrill, Text: "the drill", Kind: KindVM, At: TaskAtOwner},
-		{Name: TaskFence, Text: "the fencing", Kind: KindVM, At: TaskAtAny},
-		{Name: TaskAdopt, Text: "the adoption of a guest", Kind: KindNode, At: TaskAtNode},
-		{Name: TaskRenew, Text: "the renewal of the certificate", Kind: KindNode, At: TaskAtNode},
-		{Name: TaskPower, Text: "the request to the management board", Kind: KindNode, At: TaskAtOther, Deadline: BoardDeadline},
-		{Name: TaskSecretHook, Text: "the call", Kind: KindSecretHook, At: TaskAtLeader, Deadline: time.Hour, Pause: 5 * time.Second}, // all attempts take some 40 minutes
+		{Name: TaskTemplate, Text: "the making of an image", Kind: KindVM, At: TaskAtOwner, Deadline: 6 * time.Hour,
+			Args: reflect.TypeFor[TemplateArgs]()},
+		{Name: TaskDrill, Text: "the drill", Kind: KindVM, At: TaskAtOwner, Args: reflect.TypeFor[DrillArgs]()},
+		{Name: TaskFence, Text: "the fencing", Kind: KindVM, At: TaskAtAny, Args: reflect.TypeFor[FenceArgs]()},
+		{Name: TaskAdopt, Text: "the adoption of a guest", Kind: KindNode, At: TaskAtNode, Args: reflect.TypeFor[AdoptArgs]()},
+		{Name: TaskRenew, Text: "the renewal of the certificate", Kind: KindNode, At: TaskAtNode, Args: reflect.TypeFor[RenewArgs]()},
 	}
-}
+	for _, d := range descriptors {
+		verbs = append(verbs, d.verbs...)
+	}
+	return verbs
+}()
 
 // LookupTaskVerb finds a verb by its name.
 func LookupTaskVerb(name string) (TaskVerb, bool) {
-	for _, v := range TaskVerbs() {
+	for _, v := range taskVerbs {
 		if v.Name == name {
 			return v, true
 		}

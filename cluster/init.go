@@ -70,7 +70,7 @@ func Init(cfg Config, o InitOptions) (Founded, error) {
 		return Founded{}, err
 	}
 	p := pending{RequestID: "init-" + f.ClusterID, Init: &fsm.ClusterInit{
-		ClusterID: f.ClusterID, Region: o.Region, Version: fsm.VersionMax, Key: o.Key, Seals: seals,
+		ClusterID: f.ClusterID, Region: o.Region, Version: fsm.VersionMax, Versioned: true, Key: o.Key, Seals: seals,
 		Node: fsm.NodeJoin{ID: f.NodeID, Name: o.Name, Zone: o.Zone, Witness: o.Witness},
 	}}
 	return f, found(cfg, d, a, p, Identity{ClusterID: f.ClusterID, NodeID: f.NodeID, Name: o.Name, LogStore: form})

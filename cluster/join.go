@@ -129,7 +129,7 @@ func Join(ctx context.Context, cfg Config, o JoinOptions) (Identity, error) {
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
 	in := &rpc.Joining{Token: t.name, Secret: hex.EncodeToString(t.secret), Name: o.Name,
-		Address: cfg.advertised(), Zone: o.Zone, Witness: o.Witness, Version: cfg.Version}
+		Address: cfg.advertised(), Zone: o.Zone, Witness: o.Witness, Version: cfg.Version, ClusterVersion: fsm.VersionMax}
 	key, err := d.attempt(t, in)
 	if err != nil {
 		return Identity{}, err
@@ -320,6 +320,10 @@ func (s *Server) admit(ctx context.Context, in *rpc.Joining) (*rpc.Joined, error
 	}
 	if err := s.knownToken(in, secret); err != nil {
 		return nil, err
+	}
+	if active := s.state.Read().ClusterVersion(); max(in.ClusterVersion, fsm.VersionMin) < active {
+		return nil, api.Errorf(api.CodeConflict, "this release does not support cluster version %d, which is active", active).
+			Do("upgrade debvisor on this host, then join with the same token")
 	}
 	a, err := s.issuing()
 	if err != nil {

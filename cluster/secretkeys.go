@@ -138,10 +138,13 @@ func (s *Server) StoreCredential(ctx context.Context, vm, store string) (*rpc.Se
 	return s.askVoters(ctx, &rpc.SecretWanted{VM: vm, Store: store})
 }
 
-// BoardPassword is that of the management board of a node, which a task of this node is
-// about.
-func (s *Server) BoardPassword(ctx context.Context, node string) (*rpc.SecretOpened, error) {
-	return s.askVoters(ctx, &rpc.SecretWanted{Board: node})
+// TaskSecret is the value of a secret that a running task of this node needs: see api.TaskVerb.SecretsOf.
+func (s *Server) TaskSecret(ctx context.Context, task *api.Task, key string) (*rpc.SecretOpened, error) {
+	in := &rpc.SecretWanted{Task: task.Name, Secret: key}
+	if task.Verb == api.TaskPower {
+		in.Board = task.Object // a voter of the first release goes by this
+	}
+	return s.askVoters(ctx, in)
 }
 
 func (s *Server) askVoters(ctx context.Context, in *rpc.SecretWanted) (*rpc.SecretOpened, error) {
@@ -183,6 +186,9 @@ func (v service) OpenSecret(ctx context.Context, in *rpc.SecretWanted) (*rpc.Sec
 
 func (s *Server) openFor(node string, in *rpc.SecretWanted) (*rpc.SecretOpened, error) {
 	view := s.state.Read()
+	if in.Task != "" {
+		return s.openForTask(view, node, fsm.Tasks.Get(view, in.Task), in.Secret)
+	}
 	if in.Board != "" {
 		return s.openForBoard(view, node, in.Board)
 	}
@@ -217,12 +223,40 @@ func (s *Server) give(node, key, reason string) (*rpc.SecretOpened, error) {
 	return out, err
 }
 
-// openForBoard gives the password of a board to the node that is to ask that board now.
+// openForTask gives a node a secret that the object of its running task refers to.
+func (s *Server) openForTask(view *fsm.View, node string, t *api.Task, key string) (*rpc.SecretOpened, error) {
+	if t != nil && s.runs(view, node, t) {
+		verb, _ := api.LookupTaskVerb(t.Verb)
+		if table := s.state.Table(verb.SecretsOf); table != nil && table.Object(view, t.Object) != nil {
+			for _, r := range table.References(table.Object(view, t.Object)) {
+				if r.Kind == api.KindSecret && r.Key == key {
+					return s.give(node, key, "for "+verb.SecretsOf+"/"+t.Object+", by task "+t.Name)
+				}
+			}
+		}
+	}
+	// Not forbidden: a voter that is behind may not know of the task yet.
+	return nil, api.Errorf(api.CodeUnavailable, "node %s has no running task that needs this secret", node).On(api.KindSecret, key)
+}
+
+// runs reports whether a node carries out the task now. The leader opens the secrets of its own tasks itself.
+func (s *Server) runs(view *fsm.View, node string, t *api.Task) bool {
+	if t.State != api.TaskRunning {
+		return false
+	}
+	if t.Node == "" {
+		return node == s.identity.Name && s.IsLeader()
+	}
+	n := fsm.Nodes.Get(view, node)
+	return n != nil && t.Node == node && t.Epoch == n.Epoch
+}
+
+// openForBoard answers a node of the first release, which names the board and not its task.
 func (s *Server) openForBoard(view *fsm.View, node, board string) (*rpc.SecretOpened, error) {
-	n, row := fsm.Nodes.Get(view, node), fsm.Boards.Get(view, board)
+	row := fsm.Boards.Get(view, board)
 	for t := range fsm.Tasks.By(view, "node", node) {
-		if row != nil && n != nil && t.Verb == api.TaskPower && t.State == api.TaskRunning && t.Object == board && t.Epoch == n.Epoch {
-			return s.give(node, row.Credential(), "for board/"+board+", by task "+t.Name)
+		if row != nil && t.Verb == api.TaskPower && t.Object == board && s.runs(view, node, t) {
+			return s.openForTask(view, node, t, row.Credential())
 		}
 	}
 	// A voter that is behind may not know of the task yet.

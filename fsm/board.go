@@ -8,6 +8,20 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
+// Boards is the table of api.Board.
+var Boards = table[api.Board](api.KindBoard,
+	refers("secret", api.KindSecret, func(b *api.Board) []string { return []string{b.Credential()} }),
+	inUseText[api.Board]("is the password of the board of node %s", always("change or delete the board first")),
+	indexed("machine", func(b *api.Board) []string { return []string{b.At().String() + " " + b.System} }))
+
+func boardService() service {
+	return service{
+		tables: []anyTable{Boards},
+		rules:  map[string]any{api.KindBoard: rule[api.Board](checkBoard)},
+		tasks:  map[string]taskHooks{api.TaskPower: {submit: checkPower, progress: checkPower, attempt: noteBoard}},
+	}
+}
+
 // checkBoard is the rule of management boards: each is of a node, and of one only.
 func checkBoard(tx *Tx, _, after *api.Board) *api.Error {
 	if after == nil {
@@ -145,9 +159,9 @@ func tiedTo(r Reader, vm *api.VM, node string) string {
 }
 
 // noteBoard keeps what a board has said, or why it has not, with the task and the node.
-func noteBoard(tx *Tx, t *api.Task, said *api.BoardAnswer) {
-	n := Nodes.Get(tx, t.Object)
-	if t.Verb != api.TaskPower || n == nil || said == nil && t.Error == nil {
+func noteBoard(tx *Tx, t *api.Task, in TaskReport) {
+	n, said := Nodes.Get(tx, t.Object), in.Board
+	if n == nil || said == nil && t.Error == nil {
 		return
 	}
 	answer := api.BoardAnswer{Node: t.Node, At: tx.Time}

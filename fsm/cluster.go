@@ -18,6 +18,10 @@ type ClusterInit struct {
 	Node      NodeJoin   `json:"node"`
 	Key       KeyCreate  `json:"key"`
 	Seals     []api.Seal `json:"seals,omitzero"`
+
+	// Versioned is set with every version but the first. The first release stops at a field that it does
+	// not know, whereas it would refuse an unknown version and go on with an empty state.
+	Versioned bool `json:"versioned,omitzero"`
 }
 
 // DefaultPool is the pool that a new cluster has: a directory below each
@@ -29,7 +33,7 @@ var InitCluster = effect("cluster.init", func(tx *Tx, in ClusterInit) *api.Error
 	if Configs.Get(tx, api.ConfigName) != nil {
 		return api.Errorf(api.CodeConflict, "the cluster exists already").Do("join it instead")
 	}
-	if in.Version < VersionMin || in.Version > VersionMax {
+	if in.Version < VersionMin { // at a version above VersionMax, ApplyBatch stops the node
 		return api.Invalid("version", "is %d", in.Version).Allow("%d to %d", VersionMin, VersionMax)
 	}
 	if err := api.CheckName("region", in.Region); err != nil {
@@ -178,7 +182,7 @@ func checkRevisions(tx *Tx, revisions map[string]uint64) *api.Error {
 	for _, ref := range slices.Sorted(maps.Keys(revisions)) {
 		kind, key, _ := strings.Cut(ref, "/")
 		table := tx.b.registry.byKind[kind]
-		if table == nil {
+		if table == nil || table.Since() > tx.ClusterVersion() {
 			return api.Invalid("revisions", "%q names no kind", ref).Allow("kind/key")
 		}
 		if have := table.revisionOf(tx, key); have != revisions[ref] {

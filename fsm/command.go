@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"iter"
+	"reflect"
 	"time"
 
 	"github.com/hashicorp/go-memdb"
@@ -128,6 +129,9 @@ func (t Table[T, P]) applyPut(tx *Tx, after T) (any, *api.Error) {
 	if err := t.check(tx, before, &after); err != nil {
 		return nil, err.OnMissing(t.kind, key)
 	}
+	if err := t.checkReferences(tx, &after); err != nil {
+		return nil, err.OnMissing(t.kind, key)
+	}
 	return result{t.kind, key, t.put(tx, after)}, nil
 }
 
@@ -153,14 +157,18 @@ func (t Table[T, P]) applyDelete(tx *Tx, in Deletion) (any, *api.Error) {
 	if err := t.check(tx, before, nil); err != nil {
 		return nil, err.OnMissing(t.kind, key)
 	}
+	if err := checkUnused(tx, t.kind, key); err != nil {
+		return nil, err.OnMissing(t.kind, key)
+	}
 	t.delete(tx, key)
 	return result{t.kind, key, nil}, nil
 }
 
 // anyTable is a table of any kind.
 type anyTable interface {
-	Kind() string
-	Watch(v *View) <-chan struct{}
+	AnyTable
+	rowType() reflect.Type
+	holds(r Reader, kind, key string) *api.Error
 	schema() *memdb.TableSchema
 	rowsOf(txn *memdb.Txn) iter.Seq2[string, anyRow]
 	decodeRow(raw []byte) (string, anyRow, error)
@@ -177,33 +185,42 @@ type anyCommand struct {
 	users  bool
 	agents bool
 	run    func(tx *Tx, body []byte) (any, *api.Error, error) // the last one: body not understood
-	check  func(body []byte) error                            // whether run would understand the body
+	check  func(body []byte, active uint32) *api.Error        // whether every node would understand the body
+	body   reflect.Type
 }
 
 type erasable interface{ erase() anyCommand }
 
 func (c Command[In]) erase() anyCommand {
 	bodies := &strict{}
-	check := func(body []byte) error {
+	check := func(body []byte, active uint32) *api.Error {
 		var in In
-		return bodies.decode(body, &in)
+		if err := bodies.decode(body, &in); err != nil {
+			return api.Invalid("body", "of %s is not understood: %v", c.op, err)
+		}
+		return checkBody(c.op, &in, body, active)
 	}
-	return anyCommand{op: c.op, since: c.since, quiet: c.quiet, users: c.users, agents: c.agents, check: check, run: func(tx *Tx, body []byte) (any, *api.Error, error) {
+	run := func(tx *Tx, body []byte) (any, *api.Error, error) {
 		var in In
 		if err := bodies.decode(body, &in); err != nil {
 			return nil, nil, fmt.Errorf("body of %s: %w (%w)", c.op, ErrUpgrade, err)
 		}
+		if refusal := checkBody(c.op, &in, body, tx.ClusterVersion()); refusal != nil {
+			return nil, refusal, nil
+		}
 		out, refusal := c.run(tx, in)
 		return out, refusal, tx.strange
-	}}
+	}
+	return anyCommand{op: c.op, since: c.since, quiet: c.quiet, users: c.users, agents: c.agents,
+		check: check, run: run, body: reflect.TypeFor[In]()}
 }
 
 func (t Table[T, P]) commands() []anyCommand {
 	if !t.edits {
 		return nil
 	}
-	put := Command[T]{op: t.kind + ".put", since: VersionMin, users: true, run: t.applyPut}
-	del := Command[Deletion]{op: t.kind + ".delete", since: VersionMin, users: true, run: t.applyDelete}
+	put := Command[T]{op: t.kind + ".put", users: true, run: t.applyPut}.from(t.since)
+	del := Command[Deletion]{op: t.kind + ".delete", users: true, run: t.applyDelete}.from(t.since)
 	return []anyCommand{put.erase(), del.erase()}
 }
 
@@ -213,20 +230,20 @@ type registry struct {
 	byKind   map[string]anyTable
 	commands map[string]*anyCommand
 	rules    map[string]any // rule[T] of a kind
+	tasks    map[string]taskHooks
 	schema   *memdb.DBSchema
 }
 
 func newRegistry() *registry {
-	r := &registry{byKind: map[string]anyTable{}, commands: map[string]*anyCommand{}, rules: rules(), schema: &memdb.DBSchema{Tables: map[string]*memdb.TableSchema{
-		systemTable: systemSchema(),
-	}}}
+	all := everything()
+	r := &registry{tables: all.tables, byKind: map[string]anyTable{}, commands: map[string]*anyCommand{}, rules: all.rules, tasks: all.tasks,
+		schema: &memdb.DBSchema{Tables: map[string]*memdb.TableSchema{systemTable: systemSchema()}}}
 	add := func(c anyCommand) {
 		if r.commands[c.op] != nil {
 			panic("op declared twice: " + c.op)
 		}
 		r.commands[c.op] = &c
 	}
-	r.tables = tables()
 	for _, t := range r.tables {
 		if r.byKind[t.Kind()] != nil {
 			panic("kind declared twice: " + t.Kind())
@@ -237,7 +254,7 @@ func newRegistry() *registry {
 			add(c)
 		}
 	}
-	for _, c := range transitions() {
+	for _, c := range all.transitions {
 		add(c.erase())
 	}
 	return r
@@ -293,6 +310,9 @@ func (cmd *anyCommand) within(tx *Tx, body []byte) (out any, refusal *api.Error,
 	if out, refusal, err = cmd.run(tx, body); err == nil && refusal == nil && cmd.users {
 		refusal = checkQuotas(tx)
 	}
+	if err == nil && refusal == nil {
+		refusal = checkChanges(tx)
+	}
 	return out, refusal, err
 }
 
@@ -317,11 +337,6 @@ func (b *batch) admit(cmd *anyCommand, e *Entry) (refusal *api.Error, passing bo
 		return checkAuth(b.tx, e), false
 	}
 	return nil, false
-}
-
-func tooNew(op string, since, active uint32) *api.Error {
-	return api.Errorf(api.CodeUnavailable, "%s needs cluster version %d, active is %d", op, since, active).
-		Do("upgrade every node, then activate the new version")
 }
 
 // checkAuth refuses what comes with a key that is no longer what it was when

@@ -25,11 +25,11 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
-// Versions of the log's meaning. A cluster starts at VersionMin; Propose
+// Versions of the log's meaning. A new cluster starts at VersionMax; Propose
 // refuses what the replicated cluster version does not allow yet.
 const (
 	VersionMin uint32 = 1
-	VersionMax uint32 = 1 // the highest that this binary understands
+	VersionMax uint32 = 2 // the highest that this binary understands
 )
 
 // ErrUpgrade is wrapped by what ApplyBatch returns for an entry that this

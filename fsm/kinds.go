@@ -5,21 +5,21 @@ import "github.com/debvisor/debvisor/api"
 // The tables of every kind. Rules that involve other rows stand in the file of
 // the kind.
 var (
-	Configs  = table[api.Config](api.KindConfig, edited[api.Config]())
-	Tenants  = table[api.Tenant](api.KindTenant, edited[api.Tenant](), indexed("parent", func(t *api.Tenant) []string { return []string{t.Parent} }))
+	Configs  = table[api.Config](api.KindConfig)
+	Tenants  = table[api.Tenant](api.KindTenant, refers("parent", api.KindTenant, func(t *api.Tenant) []string { return []string{t.Parent} }))
 	Regions  = table[api.Region](api.KindRegion)
 	Nodes    = table[api.Node](api.KindNode, indexed("id_of", func(n *api.Node) []string { return []string{n.ID} }))
-	Pools    = table[api.Pool](api.KindPool, edited[api.Pool]())
-	Networks = table[api.Network](api.KindNetwork, edited[api.Network](),
+	Pools    = table[api.Pool](api.KindPool)
+	Networks = table[api.Network](api.KindNetwork,
 		indexed("device", func(n *api.Network) []string { return []string{n.Device()} }))
-	Images  = table[api.Image](api.KindImage, edited[api.Image](), indexed("id_of", func(i *api.Image) []string { return []string{i.ID} }))
-	Volumes = table[api.Volume](api.KindVolume, edited[api.Volume](),
+	Images  = table[api.Image](api.KindImage, indexed("id_of", func(i *api.Image) []string { return []string{i.ID} }))
+	Volumes = table[api.Volume](api.KindVolume,
 		indexed("id_of", func(v *api.Volume) []string { return []string{v.ID} }),
 		indexed("pool", func(v *api.Volume) []string { return []string{v.Pool} }),
 		indexed("image", func(v *api.Volume) []string { return keyIn(v.Tenant, v.Image) }),
 		indexed("source", func(v *api.Volume) []string { return keyIn(v.Tenant, v.Source) }),
 		indexed("owner_vm", func(v *api.Volume) []string { return []string{v.OwnerVM} }))
-	VMs = table[api.VM](api.KindVM, edited[api.VM](),
+	VMs = table[api.VM](api.KindVM,
 		indexed("id_of", func(v *api.VM) []string { return []string{v.ID} }),
 		indexed("volume", volumesOf),
 		indexed("scheduled", scheduled),
@@ -29,7 +29,8 @@ var (
 		indexed("address", addressesOf),
 		indexed("firewall", firewallsOf),
 		indexed("image", imagesOf),
-		indexed("secret", secretsOf),
+		refers("secret", api.KindSecret, secretsOf),
+		inUseText[api.VM]("is used by vm %s", always("take it out of the VM first")),
 		indexed("secret_store", storesOf))
 	Instances = table[api.Instance](api.KindInstance,
 		indexed("owner", func(i *api.Instance) []string { return []string{i.Owner} }),
@@ -65,10 +66,12 @@ var (
 		indexed("hash", func(k *api.APIKey) []string { return []string{k.Hash, k.PreviousHash, k.NextHash} }),
 		indexed("role", func(k *api.APIKey) []string { return []string{k.Role} }),
 		indexed("owner", func(k *api.APIKey) []string { return nameOrNone(k.Owner) }),
-		indexed("tenant", func(k *api.APIKey) []string { return k.Tenants }),
-		indexed("into", func(k *api.APIKey) []string { return nameOrNone(k.Into) }))
-	Roles = table[api.Role](api.KindRole, edited[api.Role](), indexed("inherits", func(r *api.Role) []string { return r.Inherits }),
-		indexed("tenant", func(r *api.Role) []string { return r.Tenants }))
+		refers("tenant", api.KindTenant, func(k *api.APIKey) []string { return k.Tenants }),
+		refers("into", api.KindSecret, func(k *api.APIKey) []string { return nameOrNone(k.Into) }),
+		inUseText[api.APIKey]("holds API key %s, which is put there by itself",
+			func(name string) string { return "delete the key first: debvisor key delete " + name }))
+	Roles = table[api.Role](api.KindRole, indexed("inherits", func(r *api.Role) []string { return r.Inherits }),
+		refers("tenant", api.KindTenant, func(r *api.Role) []string { return r.Tenants }))
 	JoinTokens   = table[api.JoinToken](api.KindToken, indexed("hash", func(t *api.JoinToken) []string { return []string{t.Hash} }))
 	Seals        = table[api.Seal]("seal")
 	Certificates = table[api.Certificate](api.KindCertificate, indexed("not_after", func(c *api.Certificate) []string { return moment(c.NotAfter) }),
@@ -77,18 +80,19 @@ var (
 	Leases       = table[api.NodeLease]("node_lease")
 	Snapshots    = table[api.Snapshot](api.KindSnapshot,
 		indexed("vm_id", func(s *api.Snapshot) []string { return []string{s.VMID} }))
-	Users = table[api.User](api.KindUser, edited[api.User](),
+	Users = table[api.User](api.KindUser,
 		indexed("role", func(u *api.User) []string { return u.Roles }),
 		indexed("provider", func(u *api.User) []string { return nameOrNone(u.Provider) }),
-		indexed("tenant", func(u *api.User) []string { return u.Tenants }))
-	OIDCProviders = table[api.OIDCProvider](api.KindOIDC, edited[api.OIDCProvider](),
+		refers("tenant", api.KindTenant, func(u *api.User) []string { return u.Tenants }))
+	OIDCProviders = table[api.OIDCProvider](api.KindOIDC,
 		indexed("role", func(o *api.OIDCProvider) []string {
 			return granted(o, func(g *api.OIDCGrant) []string { return g.Roles })
 		}),
-		indexed("tenant", func(o *api.OIDCProvider) []string {
+		refers("tenant", api.KindTenant, func(o *api.OIDCProvider) []string {
 			return granted(o, func(g *api.OIDCGrant) []string { return g.Tenants })
 		}),
-		indexed("credential", func(o *api.OIDCProvider) []string { return nameOrNone(o.Credential()) }))
+		refers("credential", api.KindSecret, func(o *api.OIDCProvider) []string { return nameOrNone(o.Credential()) }),
+		inUseText[api.OIDCProvider]("is what the cluster proves itself with to provider %s", always("change or delete the provider first")))
 	Credentials = table[api.Credential]("credential")
 	Sessions    = table[api.Session](api.KindSession,
 		indexed("hash", func(s *api.Session) []string { return []string{s.Hash} }),
@@ -98,20 +102,24 @@ var (
 	Factors       = table[api.Factor](api.KindFactor)
 	Secrets       = table[api.Secret](api.KindSecret)
 	SealedSecrets = table[api.SealedSecret]("sealed_secret")
-	SecretStores  = table[api.SecretStore](api.KindSecretStore, edited[api.SecretStore](),
-		indexed("credential", func(s *api.SecretStore) []string { return nameOrNone(s.Auth.Credential()) }))
-	SecretHooks = table[api.SecretHook](api.KindSecretHook, edited[api.SecretHook](),
-		indexed("signer", func(h *api.SecretHook) []string { return keyIn(h.Tenant, h.SignWith) }))
-	Boards = table[api.Board](api.KindBoard, edited[api.Board](),
-		indexed("credential", func(b *api.Board) []string { return []string{b.Credential()} }),
-		indexed("machine", func(b *api.Board) []string { return []string{b.At().String() + " " + b.System} }))
+	SecretStores  = table[api.SecretStore](api.KindSecretStore,
+		refers("credential", api.KindSecret, func(s *api.SecretStore) []string { return nameOrNone(s.Auth.Credential()) }),
+		inUseText[api.SecretStore]("is what nodes prove themselves with to secret store %s", always("change or delete the store first")))
 
-	Firewalls   = table[api.Firewall](api.KindFirewall, edited[api.Firewall](), indexed("group", groupsOf))
+	Firewalls   = table[api.Firewall](api.KindFirewall, indexed("group", groupsOf))
 	Preferences = table[api.Preferences](api.KindPreferences)
 	KeyUses     = table[api.KeyUse]("key_use")
 )
 
-// tables is every table, in the order of the snapshot. New kinds come last.
+// services are the features beside the kernel. Their tables follow the kernel's in a snapshot, so a new one comes last.
+func services() []service {
+	return []service{
+		secretHookService(),
+		boardService(),
+	}
+}
+
+// tables is every table of the kernel, in the order of the snapshot.
 func tables() []anyTable {
 	return []anyTable{
 		Configs, Tenants, Regions, Nodes, Pools, Networks, Images, Volumes, VMs, Instances, Replicas, Tasks,
@@ -125,12 +133,10 @@ func tables() []anyTable {
 		SecretStores,
 		Preferences,
 		KeyUses,
-		SecretHooks,
-		Boards,
 	}
 }
 
-// transitions is every named command.
+// transitions is every named command of the kernel.
 func transitions() []erasable {
 	return []erasable{
 		InitCluster, RehomeCluster, RecoverCluster, ActivateVersion, ApplyMany, PutSeal, RecordCertificate, IssueCertificate, RevokeCertificate,
@@ -180,7 +186,5 @@ func rules() map[string]any {
 		api.KindImage:       rule[api.Image](checkImage),
 		api.KindVolume:      rule[api.Volume](checkVolume),
 		api.KindVM:          rule[api.VM](checkVM),
-		api.KindSecretHook:  rule[api.SecretHook](checkSecretHook),
-		api.KindBoard:       rule[api.Board](checkBoard),
 	}
 }

@@ -146,10 +146,7 @@ func (r *registry) understand(op string, body []byte, active uint32) *api.Error 
 	if cmd.since > active {
 		return tooNew(op, cmd.since, active)
 	}
-	if err := cmd.check(body); err != nil {
-		return api.Invalid("body", "of %s is not understood: %v", op, err)
-	}
-	return nil
+	return cmd.check(body, active)
 }
 
 // Quiet reports whether the outcomes of an op are not remembered by request

@@ -97,23 +97,8 @@ var DropSecret = effect("secret.drop", func(tx *Tx, in SecretDrop) *api.Error {
 	if in.Revision != 0 && have.Modified != in.Revision {
 		return api.Errorf(api.CodeConflict, "was changed meanwhile").On(api.KindSecret, key).Do("look at it again, then repeat")
 	}
-	if vm := first(VMs.By(tx, "secret", key)); vm != nil {
-		return api.Errorf(api.CodeConflict, "is used by vm %s", vm.Name).On(api.KindSecret, key).Do("take it out of the VM first")
-	}
-	if store := first(SecretStores.By(tx, "credential", key)); store != nil {
-		return api.Errorf(api.CodeConflict, "is what nodes prove themselves with to secret store %s", store.Name).On(api.KindSecret, key).Do("change or delete the store first")
-	}
-	if k := first(APIKeys.By(tx, "into", key)); k != nil {
-		return api.Errorf(api.CodeConflict, "holds API key %s, which is put there by itself", k.Name).On(api.KindSecret, key).Do("delete the key first: debvisor key delete %s", k.Name)
-	}
-	if hook := first(SecretHooks.By(tx, "signer", key)); hook != nil {
-		return api.Errorf(api.CodeConflict, "is what the calls of secret hook %s are signed with", hook.Name).On(api.KindSecret, key).Do("change or delete the hook first")
-	}
-	if provider := first(OIDCProviders.By(tx, "credential", key)); provider != nil {
-		return api.Errorf(api.CodeConflict, "is what the cluster proves itself with to provider %s", provider.Name).On(api.KindSecret, key).Do("change or delete the provider first")
-	}
-	if board := first(Boards.By(tx, "credential", key)); board != nil {
-		return api.Errorf(api.CodeConflict, "is the password of the board of node %s", board.Name).On(api.KindSecret, key).Do("change or delete the board first")
+	if err := checkUnused(tx, api.KindSecret, key); err != nil {
+		return err.On(api.KindSecret, key)
 	}
 	Secrets.delete(tx, key)
 	SealedSecrets.delete(tx, key)

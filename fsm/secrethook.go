@@ -9,6 +9,15 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
+// SecretHooks is the table of api.SecretHook.
+var SecretHooks = table[api.SecretHook](api.KindSecretHook,
+	refers("sign_with", api.KindSecret, func(h *api.SecretHook) []string { return keyIn(h.Tenant, h.SignWith) }),
+	inUseText[api.SecretHook]("is what the calls of secret hook %s are signed with", always("change or delete the hook first")))
+
+func secretHookService() service {
+	return service{tables: []anyTable{SecretHooks}, rules: map[string]any{api.KindSecretHook: rule[api.SecretHook](checkSecretHook)}}
+}
+
 // checkSecretHook is the rule of hooks: what signs their calls exists.
 func checkSecretHook(tx *Tx, before, after *api.SecretHook) *api.Error {
 	if after == nil {

@@ -61,6 +61,9 @@ func (s *Snapshot) WriteTo(w io.Writer) (int64, error) {
 		out.json(frameRequest, q)
 	}
 	for _, t := range s.tables {
+		if t.Since() > s.view.ClusterVersion() {
+			continue // it is empty, and older nodes would refuse its name
+		}
 		out.frame(frameTable, []byte(t.Kind()))
 		for _, row := range t.rowsOf(s.view.txn) {
 			out.frame(frameRow, row.encoded())

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"iter"
+	"reflect"
 	"strings"
 	"time"
 
@@ -55,6 +56,10 @@ type Table[T any, P object[T]] struct {
 	key     func(*T) string
 	indexes []index[T]
 	edits   bool
+
+	since       uint32
+	tenantScope bool
+	references  []reference[T]
 }
 
 // rule is what a user's put (after set) and delete (after nil) of a kind must
@@ -72,8 +77,10 @@ type option[T any] func(*declaration[T])
 
 type declaration[T any] struct {
 	indexes []index[T]
-	edits   bool
 	key     func(*T) string
+
+	since      uint32
+	references []reference[T]
 }
 
 // indexed adds a secondary index over any number of values of a row.
@@ -81,20 +88,22 @@ func indexed[T any](name string, values func(*T) []string) option[T] {
 	return func(d *declaration[T]) { d.indexes = append(d.indexes, index[T]{name, values}) }
 }
 
-// edited lets users put and delete rows of the kind.
-func edited[T any]() option[T] {
-	return func(d *declaration[T]) { d.edits = true }
+// since declares the cluster version of a table that the API does not show. The others take it from their api.Kind.
+func since[T any](version uint32) option[T] {
+	return func(d *declaration[T]) { d.since = version }
 }
 
 func table[T any, P object[T]](kind string, options ...option[T]) Table[T, P] {
-	d := declaration[T]{key: func(v *T) string { return P(v).Head().Name }}
-	if k, ok := api.LookupKind(kind); ok && k.TenantScope {
+	k, _ := api.LookupKind(kind)
+	d := declaration[T]{key: func(v *T) string { return P(v).Head().Name }, since: max(k.Since, VersionMin)}
+	if k.TenantScope {
 		d.key = func(v *T) string { return api.Key(P(v).Head().Tenant, P(v).Head().Name) }
 	}
 	for _, o := range options {
 		o(&d)
 	}
-	return Table[T, P]{kind: kind, key: d.key, indexes: d.indexes, edits: d.edits}
+	return Table[T, P]{kind: kind, key: d.key, indexes: d.indexes, edits: k.UserEdits,
+		since: d.since, tenantScope: k.TenantScope, references: d.references}
 }
 
 // Kind is the kind's name.
@@ -226,6 +235,8 @@ func rowHash(kind, key string, encoded []byte) api.Hash {
 	h.Write(encoded)
 	return api.Hash(h.Sum(nil))
 }
+
+func (t Table[T, P]) rowType() reflect.Type { return reflect.TypeFor[T]() }
 
 func (t Table[T, P]) schema() *memdb.TableSchema {
 	s := &memdb.TableSchema{Name: t.kind, Indexes: map[string]*memdb.IndexSchema{

@@ -31,11 +31,15 @@ func submitTask(tx *Tx, in TaskSubmit) (*api.Task, *api.Error) {
 	t := api.Task{Meta: api.Meta{Name: in.Name}, Verb: in.Verb, Kind: in.Kind, Object: in.Object, Args: in.Args, By: tx.By,
 		Deadline: in.Deadline, State: api.TaskPending}
 	verb, _ := api.LookupTaskVerb(in.Verb)
+	if verb.Since > tx.ClusterVersion() { // also for a task that a rule submits
+		return nil, tooNew("the task "+in.Verb, verb.Since, tx.ClusterVersion())
+	}
 	if t.Deadline.IsZero() {
 		t.Deadline = tx.Time.Add(cmp.Or(verb.Deadline, api.TaskDefaultDeadline))
 	}
-	if left := t.Deadline.Sub(tx.Time); left <= 0 || left > api.TaskDeadlineMax {
-		return nil, api.Invalid("deadline", "is %v away", left.Round(time.Second)).Allow("up to %v", api.TaskDeadlineMax).On(api.KindTask, in.Name)
+	if left := t.Deadline.Sub(tx.Time); left <= 0 || left > verb.DeadlineLimit() {
+		return nil, api.Invalid("deadline", "is %v away", left.Round(time.Second)).Allow("up to %v", verb.DeadlineLimit()).
+			On(api.KindTask, in.Name)
 	}
 	if err := t.Validate(); err != nil {
 		return nil, api.AsError(err).OnMissing(api.KindTask, in.Name)
@@ -46,7 +50,7 @@ func submitTask(tx *Tx, in TaskSubmit) (*api.Task, *api.Error) {
 	if err := checkTaskObject(tx, &t, verb); err != nil {
 		return nil, err
 	}
-	if check := taskRules()[t.Verb]; check != nil {
+	if check := tx.b.registry.tasks[t.Verb].submit; check != nil {
 		if err := check(tx, &t); err != nil {
 			return nil, err.OnMissing(t.Kind, t.Object)
 		}
@@ -90,7 +94,6 @@ func taskRules() map[string]func(tx *Tx, t *api.Task) *api.Error {
 		api.TaskDrill:    checkDrill,
 		api.TaskFence:    checkFence,
 		api.TaskRenew:    checkRenew,
-		api.TaskPower:    checkPower,
 		api.TaskStop: func(tx *Tx, t *api.Task) *api.Error {
 			vm := VMs.Get(tx, t.Object)
 			_, err := powerVM(tx, VMPower{Tenant: vm.Tenant, Name: vm.Name, Power: api.PowerOff})
@@ -167,6 +170,8 @@ type TaskReport struct {
 	Error     *api.Error `json:"error,omitzero"`
 
 	Board *api.BoardAnswer `json:"board,omitzero"` // finish, of a node.power
+
+	Result json.RawMessage `json:"result,omitzero" since:"2"` // release and finish; at most api.TaskResultMax bytes
 }
 
 func taskOf(tx *Tx, in TaskReport) (*api.Task, *api.Error) {
@@ -186,8 +191,8 @@ var ReportTask = transition("task.report", Tasks, func(tx *Tx, in TaskReport) (*
 	if err != nil {
 		return nil, err
 	}
-	if t.Verb == api.TaskPower { // whose node goes on to what cannot be undone
-		if err := checkPower(tx, t); err != nil {
+	if check := tx.b.registry.tasks[t.Verb].progress; check != nil {
+		if err := check(tx, t); err != nil {
 			return nil, err
 		}
 	}
@@ -206,18 +211,34 @@ var ReleaseTask = transition("task.release", Tasks, func(tx *Tx, in TaskReport) 
 	if err != nil {
 		return nil, err
 	}
-	t.Error = cleanError(in.Error)
-	noteBoard(tx, t, in.Board)
-	switch {
+	if err := endAttempt(tx, t, in); err != nil {
+		return nil, err
+	}
+	switch verb, _ := api.LookupTaskVerb(t.Verb); {
 	case t.Cancel:
 		endTask(tx, t, api.TaskCancelled)
-	case t.Attempt >= api.TaskAttemptsMax:
+	case t.Attempt >= verb.AttemptLimit():
 		endTask(tx, t, api.TaskFailed)
 	default:
 		t.State, t.Node, t.Epoch, t.NotBefore = api.TaskPending, "", 0, in.NotBefore
 	}
 	return Tasks.put(tx, *t), nil
 }).forAgents()
+
+// endAttempt keeps the error and the result of an attempt.
+func endAttempt(tx *Tx, t *api.Task, in TaskReport) *api.Error {
+	if len(in.Result) > api.TaskResultMax {
+		return api.Invalid("result", "has %d bytes", len(in.Result)).Allow("at most %d", api.TaskResultMax).On(api.KindTask, in.Name)
+	}
+	t.Error = cleanError(in.Error)
+	if len(in.Result) > 0 {
+		t.Result = in.Result
+	}
+	if note := tx.b.registry.tasks[t.Verb].attempt; note != nil {
+		note(tx, t, in)
+	}
+	return nil
+}
 
 // errorDetailsMax is how many details of a failed task's error are kept.
 const errorDetailsMax = 20
@@ -257,8 +278,9 @@ var FinishTask = transition("task.finish", Tasks, func(tx *Tx, in TaskReport) (*
 	if err != nil {
 		return nil, err
 	}
-	t.Error = cleanError(in.Error)
-	noteBoard(tx, t, in.Board)
+	if err := endAttempt(tx, t, in); err != nil {
+		return nil, err
+	}
 	endTask(tx, t, in.State)
 	if !t.Ended() {
 		return nil, api.Invalid("state", "is %q", in.State).Allow("done, failed, cancelled").On(api.KindTask, in.Name)

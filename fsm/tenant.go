@@ -9,45 +9,6 @@ func checkTenant(tx *Tx, before, after *api.Tenant) *api.Error {
 	if before.Name == api.DefaultTenant {
 		return api.Errorf(api.CodeForbidden, "the default tenant cannot be deleted")
 	}
-	inUse := func(kind, name string) *api.Error {
-		return api.Errorf(api.CodeConflict, "still has %s/%s", kind, name).Do("delete what belongs to the tenant first")
-	}
-	for child := range Tenants.By(tx, "parent", before.Name) {
-		return inUse(api.KindTenant, child.Name)
-	}
-	for k := range APIKeys.By(tx, "tenant", before.Name) {
-		return inUse(api.KindAPIKey, k.Name)
-	}
-	for u := range Users.By(tx, "tenant", before.Name) {
-		return inUse(api.KindUser, u.Name)
-	}
-	for o := range OIDCProviders.By(tx, "tenant", before.Name) {
-		return inUse(api.KindOIDC, o.Name)
-	}
-	for r := range Roles.By(tx, "tenant", before.Name) {
-		return inUse(api.KindRole, r.Name)
-	}
-	for v := range VMs.Prefix(tx, before.Name+"/") {
-		return inUse(api.KindVM, v.Name)
-	}
-	for v := range Volumes.Prefix(tx, before.Name+"/") {
-		return inUse(api.KindVolume, v.Name)
-	}
-	for i := range Images.Prefix(tx, before.Name+"/") {
-		return inUse(api.KindImage, i.Name)
-	}
-	for f := range Firewalls.Prefix(tx, before.Name+"/") {
-		return inUse(api.KindFirewall, f.Name)
-	}
-	for s := range Secrets.Prefix(tx, before.Name+"/") {
-		return inUse(api.KindSecret, s.Name)
-	}
-	for h := range SecretHooks.Prefix(tx, before.Name+"/") {
-		return inUse(api.KindSecretHook, h.Name)
-	}
-	for n := range Networks.Prefix(tx, before.Name+"/") {
-		return inUse(api.KindNetwork, n.Name)
-	}
 	return nil
 }
 

@@ -70,7 +70,7 @@ func TestVersionThatIsNotUnderstoodStopsTheNode(t *testing.T) {
 	if _, err := c.f.Snapshot().WriteTo(&buf); err != nil {
 		t.Fatal(err)
 	}
-	newer := resealed(t, buf.Bytes(), `"cluster_version":1`, `"cluster_version":2`)
+	newer := resealed(t, buf.Bytes(), `"cluster_version":1`, `"cluster_version":9`)
 	if err := fsm.New().Restore(bytes.NewReader(newer)); !errors.Is(err, fsm.ErrUpgrade) {
 		t.Fatalf("restore of a newer version: got %v, want ErrUpgrade", err)
 	}

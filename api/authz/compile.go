@@ -24,6 +24,7 @@ type Policies struct {
 	roles      dimension[string]
 	verbs      dimension[Verb]
 	kinds      dimension[string]
+	closed     map[string]set // by kind: what stands for kinds.any
 	tenants    dimension[string]
 	principals dimension[string]
 	names      dimension[string]
@@ -90,7 +91,9 @@ func Of(roles []*api.Role, further ...Rule) (*Policies, error) {
 
 // Compile checks the rules and makes them quick to ask. The error is an
 // *api.Error that names the rule and the field.
-func Compile(rules []Rule) (*Policies, error) {
+func Compile(rules []Rule) (*Policies, error) { return compile(rules, api.Kinds()) }
+
+func compile(rules []Rule, kinds []api.Kind) (*Policies, error) {
 	if len(rules) > RulesMax {
 		return nil, api.Errorf(api.CodeLimit, "%d rules", len(rules)).Allow("at most %d", RulesMax)
 	}
@@ -112,9 +115,26 @@ func Compile(rules []Rule) (*Policies, error) {
 	for i := range p.rules {
 		p.index(i)
 	}
+	p.close(kinds)
 	slices.Sort(p.lengths)
 	p.lengths = slices.Compact(p.lengths)
 	return p, nil
+}
+
+// close keeps the kinds that not even auditors read out of the rules that allow Any, except the admin's.
+func (p *Policies) close(kinds []api.Kind) {
+	reaching := make(set, p.words)
+	for i, r := range p.rules {
+		if slices.Contains(r.Kinds, Any) && (r.Effect == Deny || r.Name == adminRule) {
+			reaching.put(i)
+		}
+	}
+	p.closed = map[string]set{}
+	for _, k := range kinds {
+		if k.Access&api.AuditorsRead == 0 {
+			p.closed[k.Name] = reaching
+		}
+	}
 }
 
 func rank(e Effect) int {
@@ -252,10 +272,14 @@ func (p *Policies) allow(q *Request) Decision {
 			anyName = p.allowing
 		}
 	}
+	anyKind, closed := p.closed[q.Kind]
+	if !closed {
+		anyKind = p.kinds.any
+	}
 	ip := q.IP.Unmap()
 	for w := range p.words {
 		left := p.roles.any[w] | union(roles[:len(q.Roles)], w)
-		left &= (p.verbs.any[w] | verb.at(w)) & (p.kinds.any[w] | kind.at(w)) & (p.tenants.any[w] | tenant.at(w))
+		left &= (p.verbs.any[w] | verb.at(w)) & (anyKind[w] | kind.at(w)) & (p.tenants.any[w] | tenant.at(w))
 		left &= p.principals.any[w] | principal.at(w)
 		if left == 0 {
 			continue

@@ -8,61 +8,67 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
-// guarded are the kinds that say who may do what. Only admins change them.
-func guarded() []string {
-	return []string{api.KindRole, api.KindUser, api.KindOIDC, api.KindSession, api.KindCertificate, api.KindAPIKey, api.KindToken, api.KindTenant, api.KindFactor, api.KindSecretStore, api.KindBoard}
-}
-
 // AdminsOnly reports whether only an admin of everything may do that, whatever
 // the rules say: a role that could change roles would be admin.
 func AdminsOnly(verb Verb, kind string) bool {
-	switch kind {
-	case api.KindRole, api.KindUser, api.KindOIDC, api.KindFactor, api.KindSecretStore, api.KindBoard:
-		return verb == Create || verb == Update || verb == Delete
-	case api.KindCertificate:
+	if kind == api.KindCertificate {
 		return verb == Create // whoever has the certificate of an admin can be that admin
 	}
-	return false
+	k, known := api.LookupKind(kind)
+	return known && k.Access&api.CustomRolesWrite == 0 && (verb == Create || verb == Update || verb == Delete)
 }
 
 // looking are the verbs that change nothing.
 func looking() []Verb { return []Verb{Read, List, Watch, Plan, History} }
 
 // BuiltIn returns the rules of the built-in roles.
-func BuiltIn() []Rule {
+func BuiltIn() []Rule { return builtIn(api.Kinds()) }
+
+// adminRule is the only rule that allows a kind without an access class through Any.
+const adminRule = "admin"
+
+func builtIn(kinds []api.Kind) []Rule {
+	kinds = append(requestKinds(), kinds...)
 	rule := func(name, role string, verbs []Verb, kinds ...string) Rule {
 		return Rule{Name: name, Effect: Allow, Roles: []string{role}, Verbs: verbs, Kinds: kinds, Tenants: []string{Any}}
 	}
-	secret := []string{api.KindBoard, api.KindUser, api.KindSession, api.KindCertificate, api.KindAPIKey, api.KindToken, api.KindFactor, KindJournal}
+	with := func(class, without api.AccessClass) (names []string) {
+		for _, k := range kinds {
+			if k.Access&class != 0 && k.Access&without == 0 {
+				names = append(names, k.Name)
+			}
+		}
+		return names
+	}
 	return []Rule{
-		rule("admin", api.RoleAdmin, []Verb{Any}, Any),
-		rule("operator", api.RoleOperator, []Verb{Any}, kindsBut(append(guarded(), api.KindConfig, KindJournal)...)...),
-		rule("operator-looks", api.RoleOperator, looking(), api.KindConfig, api.KindTenant, api.KindRole, api.KindSecretStore, api.KindBoard),
-		rule("developer", api.RoleDeveloper, []Verb{Any}, tenantKinds()...),
-		rule("developer-looks", api.RoleDeveloper, append(looking(), Cancel), kindsBut(append(secret, api.KindRole, KindMetrics)...)...),
-		rule("viewer", api.RoleViewer, looking(), kindsBut(secret...)...),
+		rule(adminRule, api.RoleAdmin, []Verb{Any}, Any),
+		rule("operator", api.RoleOperator, []Verb{Any}, with(api.OperatorsWrite, 0)...),
+		rule("operator-looks", api.RoleOperator, looking(), with(api.OperatorsRead, api.OperatorsWrite)...),
+		rule("developer", api.RoleDeveloper, []Verb{Any}, with(api.DevelopersWrite, 0)...),
+		rule("developer-looks", api.RoleDeveloper, append(looking(), Cancel), with(api.DevelopersRead, 0)...),
+		rule("viewer", api.RoleViewer, looking(), with(api.ViewersRead, 0)...),
 		rule("auditor", api.RoleAuditor, append(looking(), Verify), Any),
 	}
 }
 
-// tenantKinds are the kinds of objects that belong to tenants.
-func tenantKinds() []string {
-	var out []string
-	for _, k := range api.Kinds() {
-		if k.TenantScope {
-			out = append(out, k.Name)
-		}
+// requestKinds are the kinds of request that are about no object.
+func requestKinds() []api.Kind {
+	return []api.Kind{
+		{Name: KindCluster, Access: api.AccessInfrastructure},
+		{Name: KindEvent, Access: api.AccessInfrastructure},
+		{Name: KindJournal, Access: api.AuditorsRead},
+		{Name: KindMetrics, Access: api.AccessInfrastructure &^ api.DevelopersRead},
+		{Name: KindSchema, Access: api.AccessInfrastructure},
+		{Name: KindHealth, Access: api.AccessInfrastructure},
 	}
-	return out
 }
 
-// kindsBut is every kind of request but those.
-func kindsBut(without ...string) []string {
-	all := []string{KindCluster, KindEvent, KindJournal, KindMetrics, KindSchema, KindHealth}
-	for _, k := range api.Kinds() {
-		all = append(all, k.Name)
+// kindNames is every kind of request.
+func kindNames() (names []string) {
+	for _, k := range append(requestKinds(), api.Kinds()...) {
+		names = append(names, k.Name)
 	}
-	return slices.DeleteFunc(all, func(k string) bool { return slices.Contains(without, k) })
+	return names
 }
 
 // rulesOf turns roles of one's own into rules. The rules of a role count for

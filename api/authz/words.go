@@ -17,7 +17,7 @@ func CheckWords(r *api.Role) error {
 	for _, v := range Verbs() {
 		verbs = append(verbs, string(v))
 	}
-	kinds := kindsBut()
+	kinds := kindNames()
 	for i := range r.Rules {
 		at := fmt.Sprintf("rules[%d].", i)
 		if err := checkWords(at+"verbs", r.Rules[i].Verbs, verbs); err != nil {

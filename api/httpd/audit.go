@@ -42,13 +42,13 @@ type requestInput struct {
 
 func (s *Server) registerAudit(journal authz.Right) error {
 	return errors.Join(
-		handle(s, route{method: http.MethodGet, path: "/v1/audit", right: journal, answer: page[api.TaggedRecord]{},
+		handle(s, route{method: http.MethodGet, path: "/v1/audit", right: journal, answer: pageOf{api.TaggedRecord{}},
 			summary: "List records of the journal, oldest first",
 			about:   "A page may be empty and have a next one: a request looks at so many records at most."}, (*exchange).audit),
 		handle(s, route{method: http.MethodGet, path: "/v1/audit/export", right: journal, class: classExport, noted: true, media: "application/x-ndjson",
 			summary: "Take records of the journal out, as a file that anybody can verify",
 			about:   "One JSON object a line. A file without its last line, which has end, is not whole."}, (*exchange).exportAudit),
-		handle(s, route{method: http.MethodGet, path: "/v1/audit/records/{id}", right: journal, class: classExport, answer: page[api.TaggedRecord]{},
+		handle(s, route{method: http.MethodGet, path: "/v1/audit/records/{id}", right: journal, class: classExport, answer: pageOf{api.TaggedRecord{}},
 			summary: "Show what the journal has of a request"}, (*exchange).auditRequest),
 		handle(s, route{method: http.MethodGet, path: "/v1/why-denied/{id}", right: authz.Right{Verb: authz.Read, Kind: api.KindRole, Scope: authz.ScopeSelf}, class: classExport, answer: api.Denial{},
 			summary: "Tell why a request was refused",

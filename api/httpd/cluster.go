@@ -48,6 +48,9 @@ func (s *Server) registerCluster() error {
 				if err := x.decode(&body); err != nil {
 					return err
 				}
+				if err := x.readyFor(body.Version); err != nil {
+					return err
+				}
 				return x.change(in.Plan, fsm.ActivateVersion.Entry(fsm.VersionActivate{Version: body.Version}), x.nothing)
 			}),
 		handle(s, route{method: http.MethodPost, path: "/v1/cluster/backup", right: right(authz.Backup), body: backupBody{}, bytes: VerbBytesMax,
@@ -65,6 +68,20 @@ func (s *Server) registerCluster() error {
 		handle(s, route{method: http.MethodGet, path: "/metrics", right: authz.Right{Verb: authz.Read, Kind: authz.KindMetrics, Scope: authz.ScopeCluster},
 			media: "text/plain", summary: "Metrics of this node, for Prometheus"},
 			func(x *exchange, _ *noInput) error { s.metricsHandler().ServeHTTP(x.w, x.r); return nil }))
+}
+
+// readyFor refuses to activate a version while a node is old or offline. Apply cannot refuse
+// for an offline node: the first release would accept that entry when it replays the log.
+func (x *exchange) readyFor(version uint32) error {
+	status, err := x.s.cfg.Status(x.ctx())
+	if err != nil || status.Leader == "" || version <= status.ClusterVersion {
+		return err
+	}
+	if blockers := status.UpgradeBlockers(version); len(blockers) > 0 {
+		return api.Errorf(api.CodeConflict, "cannot activate cluster version %d: %s", version, strings.Join(blockers, "; ")).
+			Do("upgrade, start or remove these nodes, then check: debvisor upgrade status")
+	}
+	return nil
 }
 
 // backup streams an encrypted backup. A failure after its first byte breaks

@@ -45,7 +45,7 @@ func (s *Server) registerHistory() error {
 	past := authz.Right{Verb: authz.History, Kind: authz.KindJournal, Scope: authz.ScopeTenant}
 	journal := authz.Right{Verb: authz.History, Kind: authz.KindJournal, Scope: authz.ScopeCluster}
 	return errors.Join(
-		handle(s, route{method: http.MethodGet, path: "/v1/history/{kind}/{name}", right: past, answer: page[api.HistoryItem]{},
+		handle(s, route{method: http.MethodGet, path: "/v1/history/{kind}/{name}", right: past, answer: pageOf{api.HistoryItem{}},
 			summary: "List the changes of an object, newest first"}, (*exchange).history),
 		handle(s, route{method: http.MethodGet, path: "/v1/why/{kind}/{name}", right: past, answer: api.Explanation{},
 			summary: "Explain why an object is as it is"}, (*exchange).why),

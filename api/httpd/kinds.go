@@ -18,7 +18,7 @@ func (s *Server) registerResources() error {
 			scope = authz.ScopeTenant
 		}
 		right := func(v authz.Verb) authz.Right { return authz.Right{Verb: v, Kind: k.Name, Scope: scope} }
-		list := route{method: http.MethodGet, path: "/v1/" + k.Plural, right: right(authz.List), answer: res.page(),
+		list := route{method: http.MethodGet, path: "/v1/" + k.Plural, right: right(authz.List), answer: pageOf{res.zero()},
 			summary: "List objects of kind " + k.Name, about: "With index, the answer waits until the kind changes."}
 		read := route{method: http.MethodGet, path: "/v1/" + k.Plural + "/{name}", right: right(authz.Read), answer: res.zero(),
 			summary: "Show one object of kind " + k.Name, about: "With index, the answer waits until the object changes."}

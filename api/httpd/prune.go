@@ -76,7 +76,7 @@ func (x *exchange) pruneSnapshots(in *vmInput) error {
 func (s *Server) registerReplicas() error {
 	return errors.Join(
 		handle(s, route{method: http.MethodGet, path: "/v1/volumes/{name}/replicas", right: authz.Right{Verb: authz.Read, Kind: api.KindVolume, Scope: authz.ScopeTenant},
-			answer: page[api.Replica]{}, summary: "List the copies of a volume, and how each is"}, (*exchange).replicas))
+			answer: pageOf{api.Replica{}}, summary: "List the copies of a volume, and how each is"}, (*exchange).replicas))
 }
 
 // replicas lists which nodes have a copy of a volume.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
@@ -61,28 +62,42 @@ func (x *exchange) mayReachBy(op string, body []byte) error {
 			return err
 		}
 		return x.mayPlugIn(&network)
-	case api.KindSecretHook + ".put":
-		var hook api.SecretHook
-		if err := json.Unmarshal(body, &hook); err != nil {
-			return err
-		}
-		return x.mayHook(&hook)
+	}
+	if kind, put := strings.CutSuffix(op, ".put"); put && x.s.resources[kind] != nil && !authz.AdminsOnly(authz.Update, kind) {
+		return x.mayUse(x.s.resources[kind], body)
 	}
 	return nil
 }
 
-// mayHook refuses a hook that would do what the caller may not: restart VMs, or
-// send what was made with a secret, by which a weak one could be guessed.
-func (x *exchange) mayHook(h *api.SecretHook) error {
-	if h.SignWith != "" {
-		if err := x.allowed(authz.Reveal, api.KindSecret, h.Tenant, h.SignWith); err != nil {
+// mayUse refuses an object that refers to something that the caller may not read, or that acts with
+// permissions that the caller lacks. A secret needs the right to reveal it, since its use could leak it.
+func (x *exchange) mayUse(res resourceOf, body []byte) error {
+	o, err := res.decode(body)
+	if err != nil {
+		return err
+	}
+	var needs []api.RequiredPermission
+	for _, r := range res.references(o) {
+		need := api.RequiredPermission{Verb: string(authz.Read), Kind: r.Kind, Name: r.Key}
+		if k, _ := api.LookupKind(r.Kind); k.TenantScope {
+			need.Tenant, need.Name = api.SplitKey(r.Key)
+		}
+		if r.Kind == api.KindSecret {
+			need.Verb = string(authz.Reveal)
+		}
+		if r.Kind != api.KindTenant { // the caller's own tenants bound those
+			needs = append(needs, need)
+		}
+	}
+	if actor, ok := o.(api.Actor); ok {
+		needs = append(needs, actor.RequiredPermissions()...)
+	}
+	for _, need := range needs {
+		if err := x.allowed(authz.Verb(need.Verb), need.Kind, need.Tenant, need.Name); err != nil {
 			return err
 		}
 	}
-	if !h.RestartVMs {
-		return nil
-	}
-	return x.allowed(authz.Restart, api.KindVM, h.Tenant, "")
+	return nil
 }
 
 // mayPlugIn refuses a network on a bridge of the hosts, where other tenants and the

@@ -4,23 +4,17 @@ import (
 	"bytes"
 	"encoding/json"
 	"iter"
+	"reflect"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
 )
 
-// object ties a struct to the methods of its pointer.
-type object[T any] interface {
-	*T
-	api.Object
-}
-
 // resourceOf is the access to the rows of one kind without its type.
 type resourceOf interface {
 	kind() api.Kind
 	zero() any // an object, for the document
-	page() any // a page of objects, for the document
 	row(view *fsm.View, key string) json.RawMessage
 	rows(view *fsm.View, after string) iter.Seq2[string, json.RawMessage]
 	head(view *fsm.View, key string) *api.Meta
@@ -32,6 +26,7 @@ type resourceOf interface {
 	watchKey(view *fsm.View, key string) <-chan struct{}
 	show(row json.RawMessage) json.RawMessage
 	showNow(view *fsm.View, row json.RawMessage) json.RawMessage // of what is there now
+	references(o api.Object) []fsm.Reference
 	decode(raw []byte) (api.Object, error)
 	put(raw []byte, settle func(*api.Meta) error) (fsm.Entry, string, error)
 	remove(tenant, name string, modified uint64) fsm.Entry
@@ -39,28 +34,28 @@ type resourceOf interface {
 }
 
 // resource is the access to the rows of one kind.
-type resource[T any, P object[T]] struct {
+type resource[T api.Object] struct {
 	k      api.Kind
-	table  fsm.Table[T, P]
-	hide   func(*T)                             // removes what clients must not see; nil: nothing
-	plain  func(row json.RawMessage) bool       // nothing to hide in this row; nil: look always
-	belong func(*T) string                      // tenant of a row whose key does not say it; nil: none
-	within func(*fsm.View, *T) []string         // tenants in which it acts, empty: everywhere; nil: the kind does not act
-	know   func(*fsm.View, *T)                  // fills in what is known of a row of now and stored apart; nil: nothing
-	revive func(*fsm.View, *T, uint64) []string // mends what a row as of an index refers to, and tells what that does not bring back; nil: nothing
-	words  func(*T) error                       // refuses what this version does not know and Apply lets pass; nil: nothing
+	table  fsm.AnyTable
+	hide   func(T)                             // removes what clients must not see; nil: nothing
+	plain  func(row json.RawMessage) bool      // nothing to hide in this row; nil: look always
+	belong func(T) string                      // tenant of a row whose key does not say it; nil: none
+	within func(*fsm.View, T) []string         // tenants in which it acts, empty: everywhere; nil: the kind does not act
+	know   func(*fsm.View, T)                  // fills in what is known of a row of now and stored apart; nil: nothing
+	revive func(*fsm.View, T, uint64) []string // mends what a row as of an index refers to, and tells what that does not bring back; nil: nothing
+	words  func(T) error                       // refuses what this version does not know and Apply lets pass; nil: nothing
 }
 
-func of[T any, P object[T]](table fsm.Table[T, P]) *resource[T, P] {
-	k, ok := api.LookupKind(table.Kind())
-	if !ok {
-		panic("the API does not know kind " + table.Kind())
-	}
-	return &resource[T, P]{k: k, table: table}
+// of is the resource of a table. T is the pointer to its rows, or api.Object.
+func of[T api.Object](table fsm.AnyTable) *resource[T] {
+	k, _ := api.LookupKind(table.Kind())
+	return &resource[T]{k: k, table: table}
 }
 
+// resources has one for every kind. Only those that differ from the default are named here.
 func resources() map[string]resourceOf {
-	users, roles, keys, tokens, sessions, factors := of(fsm.Users), of(fsm.Roles), of(fsm.APIKeys), of(fsm.JoinTokens), of(fsm.Sessions), of(fsm.Factors)
+	users, roles, keys := of[*api.User](fsm.Users), of[*api.Role](fsm.Roles), of[*api.APIKey](fsm.APIKeys)
+	tokens, sessions, factors := of[*api.JoinToken](fsm.JoinTokens), of[*api.Session](fsm.Sessions), of[*api.Factor](fsm.Factors)
 	roles.words = authz.CheckWords
 	roles.within = func(_ *fsm.View, r *api.Role) []string { return r.Tenants }
 	users.within = func(_ *fsm.View, u *api.User) []string { return u.Tenants }
@@ -76,18 +71,22 @@ func resources() map[string]resourceOf {
 		}
 	}
 	tokens.hide = func(t *api.JoinToken) { t.Hash = "" }
-	instances, replicas, tasks := of(fsm.Instances), of(fsm.Replicas), of(fsm.Tasks)
+	instances, replicas, tasks := of[*api.Instance](fsm.Instances), of[*api.Replica](fsm.Replicas), of[*api.Task](fsm.Tasks)
 	instances.belong = func(i *api.Instance) string { return tenantOfKey(i.VM) }
 	replicas.belong = func(r *api.Replica) string { return tenantOfKey(r.Of) }
 	tasks.belong = func(t *api.Task) string { return t.Tenant }
 	// The parts of a large apply hold whole objects, which have rows of their own.
 	tasks.hide = summarizePart
 	tasks.plain = func(row json.RawMessage) bool { return !bytes.Contains(row, []byte(`"`+api.TaskApply+`"`)) }
-	vms, volumes, images := of(fsm.VMs), of(fsm.Volumes), of(fsm.Images)
+	vms, volumes, images := of[*api.VM](fsm.VMs), of[*api.Volume](fsm.Volumes), of[*api.Image](fsm.Images)
 	vms.revive, volumes.revive, images.revive = reviveVM, reviveVolume, reviveImage
 	all := map[string]resourceOf{}
-	for _, r := range []resourceOf{of(fsm.Configs), of(fsm.Tenants), roles, users, of(fsm.OIDCProviders), of(fsm.SecretStores), of(fsm.SecretHooks), sessions, of(fsm.Certificates), of(fsm.Regions), of(fsm.Nodes), of(fsm.Boards), of(fsm.Pools), of(fsm.Networks), of(fsm.Firewalls),
-		images, volumes, vms, instances, replicas, tasks, keys, tokens, factors, of(fsm.Snapshots), of(fsm.Secrets)} {
+	for _, table := range fsm.Tables() {
+		if k, shown := api.LookupKind(table.Kind()); shown {
+			all[k.Name] = of[api.Object](table)
+		}
+	}
+	for _, r := range []resourceOf{roles, users, sessions, images, volumes, vms, instances, replicas, tasks, keys, tokens, factors} {
 		all[r.kind().Name] = r
 	}
 	return all
@@ -119,57 +118,57 @@ func tenantOfKey(key string) string {
 	return tenant
 }
 
-func (r *resource[T, P]) kind() api.Kind { return r.k }
+func (r *resource[T]) kind() api.Kind { return r.k }
 
-func (r *resource[T, P]) zero() any { return *new(T) }
+func (r *resource[T]) zero() any { return reflect.ValueOf(r.k.New()).Elem().Interface() }
 
-func (r *resource[T, P]) page() any { return page[T]{} }
+func (r *resource[T]) references(o api.Object) []fsm.Reference { return r.table.References(o) }
 
-func (r *resource[T, P]) row(view *fsm.View, key string) json.RawMessage {
+func (r *resource[T]) row(view *fsm.View, key string) json.RawMessage {
 	return r.table.JSON(view, key)
 }
 
-func (r *resource[T, P]) rows(view *fsm.View, after string) iter.Seq2[string, json.RawMessage] {
+func (r *resource[T]) rows(view *fsm.View, after string) iter.Seq2[string, json.RawMessage] {
 	return r.table.After(view, after)
 }
 
-func (r *resource[T, P]) head(view *fsm.View, key string) *api.Meta {
-	if v := r.table.Get(view, key); v != nil {
-		return P(v).Head()
+func (r *resource[T]) head(view *fsm.View, key string) *api.Meta {
+	if v := r.table.Object(view, key); v != nil {
+		return v.Head()
 	}
 	return nil
 }
 
-func (r *resource[T, P]) tenant(view *fsm.View, key string) string {
+func (r *resource[T]) tenant(view *fsm.View, key string) string {
 	if r.k.TenantScope {
 		return tenantOfKey(key)
 	}
-	if v := r.table.Get(view, key); v != nil && r.belong != nil {
+	if v, ok := r.table.Object(view, key).(T); ok && r.belong != nil {
 		return r.belong(v)
 	}
 	return ""
 }
 
-func (r *resource[T, P]) owned() bool { return r.k.TenantScope || r.belong != nil }
+func (r *resource[T]) owned() bool { return r.k.TenantScope || r.belong != nil }
 
-func (r *resource[T, P]) acts() bool { return r.within != nil }
+func (r *resource[T]) acts() bool { return r.within != nil }
 
 // reach is empty for what acts everywhere, and for what does not exist.
-func (r *resource[T, P]) reach(view *fsm.View, key string) []string {
-	if v := r.table.Get(view, key); v != nil && r.within != nil {
+func (r *resource[T]) reach(view *fsm.View, key string) []string {
+	if v, ok := r.table.Object(view, key).(T); ok && r.within != nil {
 		return r.within(view, v)
 	}
 	return nil
 }
 
-func (r *resource[T, P]) watch(view *fsm.View) <-chan struct{} { return r.table.Watch(view) }
+func (r *resource[T]) watch(view *fsm.View) <-chan struct{} { return r.table.Watch(view) }
 
-func (r *resource[T, P]) watchKey(view *fsm.View, key string) <-chan struct{} {
+func (r *resource[T]) watchKey(view *fsm.View, key string) <-chan struct{} {
 	return r.table.WatchKey(view, key)
 }
 
 // show is the row as clients may see it.
-func (r *resource[T, P]) show(row json.RawMessage) json.RawMessage {
+func (r *resource[T]) show(row json.RawMessage) json.RawMessage {
 	if r.hide == nil || len(row) == 0 || r.plain != nil && r.plain(row) {
 		return row
 	}
@@ -177,20 +176,20 @@ func (r *resource[T, P]) show(row json.RawMessage) json.RawMessage {
 }
 
 // showNow is show with what is stored apart.
-func (r *resource[T, P]) showNow(view *fsm.View, row json.RawMessage) json.RawMessage {
+func (r *resource[T]) showNow(view *fsm.View, row json.RawMessage) json.RawMessage {
 	if r.know == nil {
 		return r.show(row)
 	}
-	return r.changed(r.show(row), func(v *T) { r.know(view, v) })
+	return r.changed(r.show(row), func(v T) { r.know(view, v) })
 }
 
-func (r *resource[T, P]) changed(row json.RawMessage, change func(*T)) json.RawMessage {
-	var v T
-	if err := json.Unmarshal(row, &v); err != nil {
+func (r *resource[T]) changed(row json.RawMessage, change func(T)) json.RawMessage {
+	v := r.k.New().(T)
+	if err := json.Unmarshal(row, v); err != nil {
 		return json.RawMessage(`{}`) // rather nothing than a secret
 	}
-	change(&v)
-	out, err := json.Marshal(&v)
+	change(v)
+	out, err := json.Marshal(v)
 	if err != nil {
 		return json.RawMessage(`{}`)
 	}
@@ -198,40 +197,40 @@ func (r *resource[T, P]) changed(row json.RawMessage, change func(*T)) json.RawM
 }
 
 // decode reads an object strictly, and does not check it.
-func (r *resource[T, P]) decode(raw []byte) (api.Object, error) {
-	var v T
-	if err := decodeStrict(raw, &v); err != nil {
+func (r *resource[T]) decode(raw []byte) (api.Object, error) {
+	v := r.k.New().(T)
+	if err := decodeStrict(raw, v); err != nil {
 		return nil, err
 	}
-	return P(&v), nil
+	return v, nil
 }
 
 // put decodes an object strictly, lets settle complete its Meta, checks it, and
 // makes the entry that stores it.
-func (r *resource[T, P]) put(raw []byte, settle func(*api.Meta) error) (fsm.Entry, string, error) {
-	var v T
-	if err := decodeStrict(raw, &v); err != nil {
+func (r *resource[T]) put(raw []byte, settle func(*api.Meta) error) (fsm.Entry, string, error) {
+	v := r.k.New().(T)
+	if err := decodeStrict(raw, v); err != nil {
 		return fsm.Entry{}, "", err
 	}
-	m := P(&v).Head()
+	m := v.Head()
 	if err := settle(m); err != nil {
 		return fsm.Entry{}, "", err
 	}
 	key := r.k.Key(m.Tenant, m.Name)
-	if err := P(&v).Validate(); err != nil {
+	if err := v.Validate(); err != nil {
 		e := *api.AsError(err)
 		return fsm.Entry{}, "", e.OnMissing(r.k.Name, key)
 	}
 	if r.words != nil {
-		if err := r.words(&v); err != nil {
+		if err := r.words(v); err != nil {
 			return fsm.Entry{}, "", err
 		}
 	}
-	entry, err := r.table.Put(&v)
+	entry, err := r.table.PutObject(v)
 	return entry, key, err
 }
 
-func (r *resource[T, P]) remove(tenant, name string, modified uint64) fsm.Entry {
+func (r *resource[T]) remove(tenant, name string, modified uint64) fsm.Entry {
 	return r.table.Delete(tenant, name, modified)
 }
 

@@ -124,12 +124,12 @@ func revertAdoption(view *fsm.View, kind, key, id string) error {
 
 // restore makes the entry that puts a row of the past in the place of what is
 // there now, and tells what of the index to that does not bring back.
-func (r *resource[T, P]) restore(view *fsm.View, past json.RawMessage, to uint64) (entry fsm.Entry, lost []string, err error) {
-	var v T
-	if err := json.Unmarshal(past, &v); err != nil {
+func (r *resource[T]) restore(view *fsm.View, past json.RawMessage, to uint64) (entry fsm.Entry, lost []string, err error) {
+	v := r.k.New().(T)
+	if err := json.Unmarshal(past, v); err != nil {
 		return fsm.Entry{}, nil, err
 	}
-	m := P(&v).Head()
+	m := v.Head()
 	key := r.k.Key(m.Tenant, m.Name)
 	if now := r.head(view, key); now != nil {
 		m.ID, m.Modified = now.ID, now.Modified
@@ -140,9 +140,9 @@ func (r *resource[T, P]) restore(view *fsm.View, past json.RawMessage, to uint64
 		}
 	}
 	if r.revive != nil {
-		lost = r.revive(view, &v, to)
+		lost = r.revive(view, v, to)
 	}
-	entry, err = r.table.Put(&v)
+	entry, err = r.table.PutObject(v)
 	return entry, lost, err
 }
 

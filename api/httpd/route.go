@@ -193,7 +193,12 @@ func (s *Server) describe(r *route, op *huma.Operation) {
 		http.MethodGet: item.Get, http.MethodPut: item.Put, http.MethodPost: item.Post, http.MethodDelete: item.Delete,
 	}[r.method]
 	schemas := s.api.OpenAPI().Components.Schemas
-	schema := func(v any) *huma.Schema { return schemas.Schema(reflect.TypeOf(v), true, op.OperationID) }
+	schema := func(v any) *huma.Schema {
+		if p, ok := v.(pageOf); ok {
+			return p.schema(schemas)
+		}
+		return schemas.Schema(reflect.TypeOf(v), true, op.OperationID)
+	}
 	if r.body != nil {
 		media := "application/json"
 		if r.form {
@@ -218,6 +223,16 @@ func (s *Server) describe(r *route, op *huma.Operation) {
 	}
 	doc.Responses["default"] = &huma.Response{Description: "an error", Content: map[string]*huma.MediaType{
 		"application/problem+json": {Schema: schema(Problem{})}}}
+}
+
+// pageOf stands in the document for a page of objects like item.
+type pageOf struct{ item any }
+
+func (p pageOf) schema(schemas huma.Registry) *huma.Schema {
+	item := reflect.TypeOf(p.item)
+	fields := slices.Collect(reflect.TypeFor[page[any]]().Fields())
+	fields[0].Type = reflect.SliceOf(item)
+	return schemas.Schema(reflect.StructOf(fields), true, "Page"+item.Name())
 }
 
 // WriteOptions are the parameters of every change.

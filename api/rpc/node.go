@@ -162,6 +162,8 @@ type Joining struct {
 	Witness bool   `json:"witness,omitzero"`
 	Version string `json:"version,omitzero"`
 	Request []byte `json:"request"` // PKCS #10, DER
+
+	ClusterVersion uint32 `json:"cluster_version,omitzero"` // highest that the joiner supports; zero: the first
 }
 
 // Joined is what an admitted node needs to open its Raft.
@@ -242,7 +244,8 @@ type SecretWanted struct {
 	VM     string `json:"vm"` // ID
 	Secret string `json:"secret,omitzero"`
 	Store  string `json:"store,omitzero"`
-	Board  string `json:"board,omitzero"` // of this node, which a task of the caller is about; then nothing else is set
+	Board  string `json:"board,omitzero"` // of this node, which a task of the caller is about; for nodes of the first release
+	Task   string `json:"task,omitzero"`  // of the caller, whose verb declares that it needs the secret with the key Secret
 }
 
 // SecretOpened is a value.

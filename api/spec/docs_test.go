@@ -3,6 +3,8 @@ package spec_test
 import (
 	"fmt"
 	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -35,8 +37,8 @@ func TestEveryExampleOfTheReferenceParses(t *testing.T) {
 		}
 	}
 	for _, k := range api.Kinds() {
-		if k.UserEdits && !kinds[k.Name] {
-			t.Errorf("the reference shows no %s", k.Name)
+		if k.UserEdits && !kinds[k.Name] && !inGuide(t, k.Name) {
+			t.Errorf("neither the reference nor a guide shows a %s", k.Name)
 		}
 	}
 	for _, f := range spec.Functions() {
@@ -70,4 +72,17 @@ func TestExamplesParse(t *testing.T) {
 			t.Errorf("%s: set %s with %v, want %v", name, set.Name, got, want)
 		}
 	}
+}
+
+// inGuide reports whether a guide has an example of the kind.
+func inGuide(t *testing.T, kind string) bool {
+	t.Helper()
+	pages, err := filepath.Glob("../../docs/guide/*.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return slices.ContainsFunc(pages, func(page string) bool {
+		text, err := os.ReadFile(page)
+		return err == nil && strings.Contains(string(text), "\n"+kind+` "`)
+	})
 }

@@ -2,6 +2,7 @@ package spec
 
 import (
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -79,36 +80,11 @@ func mergeAddresses(named, have []string) []string {
 }
 
 func copyOf(o api.Object) api.Object {
-	var out api.Object
-	switch o := o.(type) {
-	case *api.Config:
-		c := *o
-		out = &c
-	case *api.Tenant:
-		c := *o
-		out = &c
-	case *api.Pool:
-		c := *o
-		out = &c
-	case *api.Network:
-		c := *o
-		out = &c
-	case *api.Firewall:
-		c := *o
-		c.Rules = slices.Clone(o.Rules)
-		out = &c
-	case *api.Image:
-		c := *o
-		out = &c
-	case *api.Volume:
-		c := *o
-		out = &c
-	case *api.VM:
-		c := *o
-		c.Disks, c.NICs = slices.Clone(o.Disks), slices.Clone(o.NICs)
-		out = &c
-	default:
-		return o // a kind that no file declares has nothing to merge
+	c := reflect.New(reflect.TypeOf(o).Elem())
+	c.Elem().Set(reflect.ValueOf(o).Elem())
+	out := c.Interface().(api.Object)
+	if vm, ok := out.(*api.VM); ok { // Merge writes into these
+		vm.Disks, vm.NICs = slices.Clone(vm.Disks), slices.Clone(vm.NICs)
 	}
 	out.Head().Labels = maps.Clone(out.Head().Labels)
 	return out

@@ -81,7 +81,7 @@ func (b *block) names() []string {
 }
 
 // kindBlocks describes every kind that a file may declare.
-var kindBlocks = map[string]*block{
+var kindBlocks = withDerived(map[string]*block{
 	api.KindConfig: kindBlock(api.KindConfig,
 		attribute{name: "cpu_overcommit", shape: float},
 		attribute{name: "memory_overcommit", shape: float},
@@ -144,25 +144,7 @@ var kindBlocks = map[string]*block{
 		attribute{name: "snapshot"},
 		attribute{name: "node"}),
 	api.KindVM: vmBlock(),
-	api.KindSecretHook: kindBlock(api.KindSecretHook,
-		attribute{name: "secrets", shape: texts},
-		attribute{name: "url"},
-		attribute{name: "sign_with", reference: "sign_with"},
-		attribute{name: "restart_vms", shape: boolean},
-		attribute{name: "description"}),
-	api.KindBoard: kindBlock(api.KindBoard,
-		attribute{name: "driver"},
-		attribute{name: "address"},
-		attribute{name: "user"},
-		attribute{name: "secret", reference: "secret"},
-		attribute{name: "secret_tenant"},
-		attribute{name: "fingerprint"},
-		attribute{name: "ca"},
-		attribute{name: "system"},
-		attribute{name: "uuid"},
-		attribute{name: "manual", shape: boolean},
-		attribute{name: "description"}),
-}
+})
 
 // kindBlock starts the description of a kind with what all objects have.
 func kindBlock(kind string, attrs ...attribute) *block {
@@ -272,35 +254,8 @@ func vmBlock() *block {
 // NewObject makes an empty object of a kind that a file may declare; nil for
 // any other kind.
 func NewObject(kind string) api.Object {
-	switch kind {
-	case api.KindConfig:
-		return &api.Config{}
-	case api.KindTenant:
-		return &api.Tenant{}
-	case api.KindRole:
-		return &api.Role{}
-	case api.KindUser:
-		return &api.User{}
-	case api.KindOIDC:
-		return &api.OIDCProvider{}
-	case api.KindSecretStore:
-		return &api.SecretStore{}
-	case api.KindPool:
-		return &api.Pool{}
-	case api.KindNetwork:
-		return &api.Network{}
-	case api.KindFirewall:
-		return &api.Firewall{}
-	case api.KindImage:
-		return &api.Image{}
-	case api.KindVolume:
-		return &api.Volume{}
-	case api.KindVM:
-		return &api.VM{}
-	case api.KindSecretHook:
-		return &api.SecretHook{}
-	case api.KindBoard:
-		return &api.Board{}
+	if k, _ := api.LookupKind(kind); k.UserEdits && k.Name == kind {
+		return k.New()
 	}
 	return nil
 }

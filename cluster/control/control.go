@@ -11,6 +11,7 @@ package control
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"sync"
 	"time"
@@ -50,6 +51,7 @@ type Config struct {
 	Clock      Clock           // nil: the system's
 	Logger     hclog.Logger    // nil: no log
 	Doers      map[string]Doer // verbs of tasks that the leader carries out besides its own
+	Services   []Service
 }
 
 // Control is the leader's work on one node. It exists on every node; Run is
@@ -68,6 +70,7 @@ type Control struct {
 	clock      Clock
 	log        hclog.Logger
 	doers      map[string]Doer
+	services   []Service
 
 	mu       sync.Mutex
 	term     uint64                 // of the running scope; 0: this node does not lead; guarded by mu
@@ -87,10 +90,18 @@ func New(c Config) (*Control, error) {
 	}
 	made := &Control{
 		cluster: c.Cluster, self: c.Self, id: c.ID, placer: c.Placer, membership: c.Membership, secrets: c.Secrets, renewer: c.Renewer, keyStores: c.KeyStores, moveEnds: c.MoveEnds, stamps: c.Stamps, clock: c.Clock,
-		log: c.Logger.Named("control"), doers: map[string]Doer{},
+		log: c.Logger.Named("control"), doers: map[string]Doer{}, services: c.Services,
 	}
 	maps.Copy(made.doers, c.Doers)
 	made.doers[api.TaskDrain], made.doers[api.TaskBalance] = made.drain, made.balance
+	for _, s := range c.Services {
+		for name, do := range s.Tasks {
+			if verb, _ := api.LookupTaskVerb(name); verb.At != api.TaskAtLeader || made.doers[name] != nil {
+				return nil, fmt.Errorf("control: the task %s is not the leader's, or is handled twice", name)
+			}
+			made.doers[name] = do
+		}
+	}
 	return made, nil
 }
 
@@ -108,7 +119,6 @@ func (c *Control) Run(ctx context.Context, term uint64) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return c.runPlacement(ctx) })
 	g.Go(func() error { return c.runLeases(ctx) })
-	g.Go(func() error { return c.runBoards(ctx) })
 	g.Go(func() error { return c.runClocks(ctx) })
 	g.Go(func() error { return c.runFences(ctx) })
 	g.Go(func() error { return c.runTasks(ctx, term) })
@@ -120,6 +130,11 @@ func (c *Control) Run(ctx context.Context, term uint64) error {
 	}
 	if c.secrets != nil {
 		g.Go(func() error { return c.runSecrets(ctx) })
+	}
+	for _, s := range c.services {
+		if s.Run != nil {
+			g.Go(func() error { return s.Run(ctx, Leader{c}) })
+		}
 	}
 	return g.Wait()
 }

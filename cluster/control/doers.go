@@ -76,8 +76,9 @@ func (d *doing) begin(task *api.Task) {
 
 func (d *doing) do(ctx context.Context, task *api.Task) {
 	at := fsm.TaskReport{Name: task.Name, Epoch: d.term, Attempt: task.Attempt}
-	err := d.c.doers[task.Verb](ctx, task, func(percent int, step string) {
-		progress := at
+	begun := at
+	err := d.c.doers[task.Verb](context.WithValue(ctx, resultKey{}, &at), task, func(percent int, step string) {
+		progress := begun
 		progress.Percent, progress.Step = min(max(percent, 0), 100), step
 		if _, err := d.c.propose(ctx, fsm.ReportTask.Entry(progress)); err != nil {
 			d.c.log.Debug("progress not recorded", "task", task.Name, "error", err)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cluster/control"
+	"github.com/debvisor/debvisor/cluster/control/board"
 	"github.com/debvisor/debvisor/fsm"
 )
 
@@ -371,7 +372,7 @@ func newControl(tb testing.TB, c *cluster, change func(*control.Config)) *contro
 	tb.Helper()
 	clock := virtual{time.Now().Add(-time.Hour)}
 	conf := control.Config{Cluster: c, Self: "node1", ID: nodeID(1), Placer: firstFit{}, Membership: newRaft(),
-		Stamps: control.NewStamps(c.f, clock), Clock: clock}
+		Stamps: control.NewStamps(c.f, clock), Clock: clock, Services: []control.Service{board.New()}}
 	if change != nil {
 		change(&conf)
 	}

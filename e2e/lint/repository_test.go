@@ -132,6 +132,9 @@ func TestArchitectureMapNamesEveryPackage(t *testing.T) {
 		if rest, below := strings.CutPrefix(name, "e2e/"); below {
 			name, _, _ = strings.Cut(rest, "/")
 		}
+		if parent := filepath.Dir(name); parent == "agent" || parent == "cluster/control" {
+			name = parent + "/NOUN"
+		}
 		checked++
 		if !strings.Contains(plan, "`"+name+"`") {
 			t.Errorf("the map in docs/architecture.md does not name %s", name)
@@ -141,7 +144,7 @@ func TestArchitectureMapNamesEveryPackage(t *testing.T) {
 		t.Errorf("%d packages were looked for; the check is blind", checked)
 	}
 	for _, row := range regexp.MustCompile("(?m)^\\| [0-7] \\| `([^`]+)`").FindAllStringSubmatch(plan, -1) {
-		if _, err := os.Stat(filepath.Join(root, row[1])); err != nil {
+		if _, err := os.Stat(filepath.Join(root, strings.TrimSuffix(row[1], "/NOUN"))); err != nil {
 			t.Errorf("the map in docs/architecture.md names %s, which is not there", row[1])
 		}
 	}

@@ -22,28 +22,17 @@ type Row struct {
 }
 
 // Rows is every row of the state, in the order of the snapshot.
-func Rows(view *fsm.View) []Row {
-	return slices.Concat(
-		rows(fsm.Configs, view), rows(fsm.Tenants, view), rows(fsm.Regions, view), rows(fsm.Nodes, view), rows(fsm.Pools, view),
-		rows(fsm.Networks, view), rows(fsm.Images, view), rows(fsm.Volumes, view), rows(fsm.VMs, view), rows(fsm.Instances, view),
-		rows(fsm.Replicas, view), rows(fsm.Tasks, view), rows(fsm.APIKeys, view), rows(fsm.JoinTokens, view), rows(fsm.Seals, view),
-		rows(fsm.Certificates, view), rows(fsm.RemovedNodes, view), rows(fsm.Leases, view), rows(fsm.Roles, view), rows(fsm.Snapshots, view), rows(fsm.Firewalls, view),
-		rows(fsm.Users, view), rows(fsm.Credentials, view), rows(fsm.Sessions, view), rows(fsm.OIDCProviders, view), rows(fsm.Checkpoints, view), rows(fsm.Factors, view), rows(fsm.Secrets, view), rows(fsm.SealedSecrets, view), rows(fsm.SecretStores, view), rows(fsm.Preferences, view), rows(fsm.KeyUses, view),
-		rows(fsm.SecretHooks, view), rows(fsm.Boards, view))
-}
-
-func rows[T any, P object[T]](t fsm.Table[T, P], view *fsm.View) (out []Row) {
-	kind, known := api.LookupKind(t.Kind())
-	for v := range t.All(view) {
-		m := P(v).Head()
-		key := m.Name
-		if known {
-			key = kind.Key(m.Tenant, m.Name)
+func Rows(view *fsm.View) (out []Row) {
+	for _, t := range tables {
+		for key, encoded := range t.After(view, "") {
+			o := t.Object(view, key)
+			out = append(out, Row{Kind: t.Kind(), Key: key, Meta: o.Head(), JSON: encoded, value: o})
 		}
-		out = append(out, Row{Kind: t.Kind(), Key: key, Meta: m, JSON: t.JSON(view, key), value: v})
 	}
 	return out
 }
+
+var tables = fsm.Tables()
 
 // CheckRows finds rows that were changed after they had been written: the value
 // no longer encodes to what it was encoded to. The state hash is computed anew
@@ -370,16 +359,16 @@ func checkMigration(view *fsm.View, i *api.Instance) error {
 
 func checkTasks(view *fsm.View) error {
 	for t := range fsm.Tasks.All(view) {
-		switch {
+		switch verb, _ := api.LookupTaskVerb(t.Verb); {
 		case t.Ended() == t.EndedAt.IsZero():
 			return fmt.Errorf("task %s is %s and ended at %v", t.Name, t.State, t.EndedAt)
 		case t.State == api.TaskRunning && (t.Attempt == 0 || t.StartedAt.IsZero()):
 			return fmt.Errorf("task %s runs at attempt %d since %v", t.Name, t.Attempt, t.StartedAt)
 		case t.State == api.TaskPending && t.Node != "":
 			return fmt.Errorf("task %s waits and belongs to %s", t.Name, t.Node)
-		case t.Attempt > api.TaskAttemptsMax:
+		case t.Attempt > verb.AttemptLimit():
 			return fmt.Errorf("task %s is at attempt %d", t.Name, t.Attempt)
-		case t.Deadline.Sub(t.CreatedAt) > api.TaskDeadlineMax+time.Second:
+		case t.Deadline.Sub(t.CreatedAt) > verb.DeadlineLimit()+time.Second:
 			return fmt.Errorf("task %s has its deadline %v after it was made", t.Name, t.Deadline.Sub(t.CreatedAt))
 		}
 	}

@@ -81,7 +81,7 @@ func weight(op string) int {
 // First is the entry that every log begins with.
 func (g *Generator) First() fsm.Entry {
 	e := fsm.InitCluster.Entry(fsm.ClusterInit{
-		ClusterID: g.uuid(1), Region: "here", Version: fsm.VersionMin,
+		ClusterID: g.uuid(1), Region: "here", Version: fsm.VersionMax,
 		Node:  fsm.NodeJoin{ID: g.uuid(100), Name: "n0", Address: "127.0.0.1:7443", Zone: "z0"},
 		Key:   fsm.KeyCreate{Name: "root", Hash: hash(0), Role: api.RoleAdmin},
 		Seals: []api.Seal{{Meta: api.Meta{Name: "ca"}, Ciphertext: []byte{1, 2, 3}}},

@@ -77,7 +77,7 @@ func TestGoldenLogsLeadToTheRecordedState(t *testing.T) {
 		}
 		if got := result(t, f); got != want {
 			t.Errorf("%s: got %+v, want %+v: a log means something else than when it was written. "+
-				"Before the first release, and only then, record it anew with -update", path, got, want)
+				"Only next.log may be recorded again, with -update", path, got, want)
 		}
 	}
 }

@@ -28,7 +28,7 @@ func TestRandomLogsKeepEveryPromise(t *testing.T) {
 		})
 	}
 	never := map[string]bool{ // by their nature
-		"accepted " + fsm.ActivateVersion.Op():       true, // there is one version only
+		"accepted " + fsm.ActivateVersion.Op():       true, // a new cluster has the newest version
 		"accepted " + fsm.Configs.Kind() + ".delete": true,
 		"refused " + fsm.RenewNodes.Op():             true, // what does not hold is passed over
 	}

@@ -487,6 +487,9 @@ func (g *Generator) taskReport() fsm.TaskReport {
 		in.Node, in.Epoch, in.Attempt = t.Node, g.revision(t.Epoch), t.Attempt
 	}
 	in.Board = g.boardSaid(in.Name)
+	if g.serial%3 == 0 {
+		in.Result = raw(map[string]int{"bytes": g.serial})
+	}
 	if g.chance(2) {
 		in.Error = api.Errorf(api.CodeUnavailable, "%s", g.text()).On(api.KindTask, in.Name)
 	}

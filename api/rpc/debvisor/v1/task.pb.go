@@ -67,7 +67,9 @@ type Task struct {
 	// What the management board said, of a node.power.
 	Board *BoardAnswer `protobuf:"bytes,28,opt,name=board,proto3" json:"board,omitempty"`
 	// What the end of a snapshot.revert will add to the tenant's usage, and counts already.
-	Reserves      *Usage `protobuf:"bytes,29,opt,name=reserves,proto3" json:"reserves,omitempty"`
+	Reserves *Usage `protobuf:"bytes,29,opt,name=reserves,proto3" json:"reserves,omitempty"`
+	// What the task produced; its form depends on the verb.
+	Result        *structpb.Value `protobuf:"bytes,30,opt,name=result,proto3" json:"result,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -301,6 +303,13 @@ func (x *Task) GetBoard() *BoardAnswer {
 func (x *Task) GetReserves() *Usage {
 	if x != nil {
 		return x.Reserves
+	}
+	return nil
+}
+
+func (x *Task) GetResult() *structpb.Value {
+	if x != nil {
+		return x.Result
 	}
 	return nil
 }
@@ -1483,7 +1492,7 @@ var File_debvisor_v1_task_proto protoreflect.FileDescriptor
 
 const file_debvisor_v1_task_proto_rawDesc = "" +
 	"\n" +
-	"\x16debvisor/v1/task.proto\x12\vdebvisor.v1\x1a\x17debvisor/v1/error.proto\x1a\x18debvisor/v1/method.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xcb\b\n" +
+	"\x16debvisor/v1/task.proto\x12\vdebvisor.v1\x1a\x17debvisor/v1/error.proto\x1a\x18debvisor/v1/method.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xfb\b\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -1518,7 +1527,8 @@ const file_debvisor_v1_task_proto_rawDesc = "" +
 	"\bended_at\x18\x1a \x01(\v2\x1a.google.protobuf.TimestampR\aendedAt\x12(\n" +
 	"\x05drill\x18\x1b \x01(\v2\x12.debvisor.v1.DrillR\x05drill\x12.\n" +
 	"\x05board\x18\x1c \x01(\v2\x18.debvisor.v1.BoardAnswerR\x05board\x12.\n" +
-	"\breserves\x18\x1d \x01(\v2\x12.debvisor.v1.UsageR\breserves\x1a9\n" +
+	"\breserves\x18\x1d \x01(\v2\x12.debvisor.v1.UsageR\breserves\x12.\n" +
+	"\x06result\x18\x1e \x01(\v2\x16.google.protobuf.ValueR\x06result\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd9\x01\n" +
@@ -1664,6 +1674,7 @@ var file_debvisor_v1_task_proto_goTypes = []any{
 	(*timestamppb.Timestamp)(nil), // 20: google.protobuf.Timestamp
 	(*structpb.Struct)(nil),       // 21: google.protobuf.Struct
 	(*Error)(nil),                 // 22: debvisor.v1.Error
+	(*structpb.Value)(nil),        // 23: google.protobuf.Value
 }
 var file_debvisor_v1_task_proto_depIdxs = []int32{
 	18, // 0: debvisor.v1.Task.labels:type_name -> debvisor.v1.Task.LabelsEntry
@@ -1679,35 +1690,36 @@ var file_debvisor_v1_task_proto_depIdxs = []int32{
 	3,  // 10: debvisor.v1.Task.drill:type_name -> debvisor.v1.Drill
 	2,  // 11: debvisor.v1.Task.board:type_name -> debvisor.v1.BoardAnswer
 	1,  // 12: debvisor.v1.Task.reserves:type_name -> debvisor.v1.Usage
-	20, // 13: debvisor.v1.BoardAnswer.at:type_name -> google.protobuf.Timestamp
-	20, // 14: debvisor.v1.Drill.since:type_name -> google.protobuf.Timestamp
-	5,  // 15: debvisor.v1.Decision.candidates:type_name -> debvisor.v1.Candidate
-	20, // 16: debvisor.v1.Decision.at:type_name -> google.protobuf.Timestamp
-	7,  // 17: debvisor.v1.Plan.changes:type_name -> debvisor.v1.Change
-	8,  // 18: debvisor.v1.Plan.placements:type_name -> debvisor.v1.PlannedPlacement
-	9,  // 19: debvisor.v1.Plan.effects:type_name -> debvisor.v1.PlannedEffect
-	19, // 20: debvisor.v1.Plan.revisions:type_name -> debvisor.v1.Plan.RevisionsEntry
-	21, // 21: debvisor.v1.Change.before:type_name -> google.protobuf.Struct
-	21, // 22: debvisor.v1.Change.after:type_name -> google.protobuf.Struct
-	4,  // 23: debvisor.v1.PlannedPlacement.decision:type_name -> debvisor.v1.Decision
-	0,  // 24: debvisor.v1.GetTaskResponse.task:type_name -> debvisor.v1.Task
-	0,  // 25: debvisor.v1.ListTasksResponse.items:type_name -> debvisor.v1.Task
-	0,  // 26: debvisor.v1.WatchTaskResponse.task:type_name -> debvisor.v1.Task
-	0,  // 27: debvisor.v1.CancelTaskResponse.task:type_name -> debvisor.v1.Task
-	6,  // 28: debvisor.v1.CancelTaskResponse.plan:type_name -> debvisor.v1.Plan
-	10, // 29: debvisor.v1.TaskService.GetTask:input_type -> debvisor.v1.GetTaskRequest
-	12, // 30: debvisor.v1.TaskService.ListTasks:input_type -> debvisor.v1.ListTasksRequest
-	14, // 31: debvisor.v1.TaskService.WatchTask:input_type -> debvisor.v1.WatchTaskRequest
-	16, // 32: debvisor.v1.TaskService.CancelTask:input_type -> debvisor.v1.CancelTaskRequest
-	11, // 33: debvisor.v1.TaskService.GetTask:output_type -> debvisor.v1.GetTaskResponse
-	13, // 34: debvisor.v1.TaskService.ListTasks:output_type -> debvisor.v1.ListTasksResponse
-	15, // 35: debvisor.v1.TaskService.WatchTask:output_type -> debvisor.v1.WatchTaskResponse
-	17, // 36: debvisor.v1.TaskService.CancelTask:output_type -> debvisor.v1.CancelTaskResponse
-	33, // [33:37] is the sub-list for method output_type
-	29, // [29:33] is the sub-list for method input_type
-	29, // [29:29] is the sub-list for extension type_name
-	29, // [29:29] is the sub-list for extension extendee
-	0,  // [0:29] is the sub-list for field type_name
+	23, // 13: debvisor.v1.Task.result:type_name -> google.protobuf.Value
+	20, // 14: debvisor.v1.BoardAnswer.at:type_name -> google.protobuf.Timestamp
+	20, // 15: debvisor.v1.Drill.since:type_name -> google.protobuf.Timestamp
+	5,  // 16: debvisor.v1.Decision.candidates:type_name -> debvisor.v1.Candidate
+	20, // 17: debvisor.v1.Decision.at:type_name -> google.protobuf.Timestamp
+	7,  // 18: debvisor.v1.Plan.changes:type_name -> debvisor.v1.Change
+	8,  // 19: debvisor.v1.Plan.placements:type_name -> debvisor.v1.PlannedPlacement
+	9,  // 20: debvisor.v1.Plan.effects:type_name -> debvisor.v1.PlannedEffect
+	19, // 21: debvisor.v1.Plan.revisions:type_name -> debvisor.v1.Plan.RevisionsEntry
+	21, // 22: debvisor.v1.Change.before:type_name -> google.protobuf.Struct
+	21, // 23: debvisor.v1.Change.after:type_name -> google.protobuf.Struct
+	4,  // 24: debvisor.v1.PlannedPlacement.decision:type_name -> debvisor.v1.Decision
+	0,  // 25: debvisor.v1.GetTaskResponse.task:type_name -> debvisor.v1.Task
+	0,  // 26: debvisor.v1.ListTasksResponse.items:type_name -> debvisor.v1.Task
+	0,  // 27: debvisor.v1.WatchTaskResponse.task:type_name -> debvisor.v1.Task
+	0,  // 28: debvisor.v1.CancelTaskResponse.task:type_name -> debvisor.v1.Task
+	6,  // 29: debvisor.v1.CancelTaskResponse.plan:type_name -> debvisor.v1.Plan
+	10, // 30: debvisor.v1.TaskService.GetTask:input_type -> debvisor.v1.GetTaskRequest
+	12, // 31: debvisor.v1.TaskService.ListTasks:input_type -> debvisor.v1.ListTasksRequest
+	14, // 32: debvisor.v1.TaskService.WatchTask:input_type -> debvisor.v1.WatchTaskRequest
+	16, // 33: debvisor.v1.TaskService.CancelTask:input_type -> debvisor.v1.CancelTaskRequest
+	11, // 34: debvisor.v1.TaskService.GetTask:output_type -> debvisor.v1.GetTaskResponse
+	13, // 35: debvisor.v1.TaskService.ListTasks:output_type -> debvisor.v1.ListTasksResponse
+	15, // 36: debvisor.v1.TaskService.WatchTask:output_type -> debvisor.v1.WatchTaskResponse
+	17, // 37: debvisor.v1.TaskService.CancelTask:output_type -> debvisor.v1.CancelTaskResponse
+	34, // [34:38] is the sub-list for method output_type
+	30, // [30:34] is the sub-list for method input_type
+	30, // [30:30] is the sub-list for extension type_name
+	30, // [30:30] is the sub-list for extension extendee
+	0,  // [0:30] is the sub-list for field type_name
 }
 
 func init() { file_debvisor_v1_task_proto_init() }

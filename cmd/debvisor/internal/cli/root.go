@@ -74,6 +74,7 @@ func rootCommand(a *app) *cobra.Command {
 	inGroup(root, groupCluster, clusterCommand(a), nodeCommand(a), balanceCommand(a), simulateCommand(a), drillCommand(a), topCommand(a), eventsCommand(a), whyCommand(a), historyCommand(a),
 		diffCommand(a), revertCommand(a), auditCommand(a), canCommand(a), whyDeniedCommand(a), policyCommand(a),
 		loginCommand(a), logoutCommand(a), whoAmICommand(a), passwordCommand(a), preferencesCommand(a), notificationsCommand(a))
+	inGroup(root, groupCluster, upgradeCommand(a))
 	root.AddCommand(guardCommand(), simGuestCommand(), simWatchdogCommand())
 	inGroup(root, groupNode, devCommand(a), initCommand(a), joinCommand(a), agentCommand(a), localCommand(a), recoverCommand(a), supervisorCommand(a), doctorCommand(a))
 	root.AddCommand(versionCommand(a), manualCommand())

@@ -140,14 +140,16 @@ func (n *node) assemble() error {
 		return err
 	}
 	n.desk.Store(desk)
-	if err := n.newControl(map[string]control.Doer{api.TaskApply: httpd.ApplyParts(replica{n.server}, history{n.server.Journal(), n.server}), api.TaskSecretHook: n.tellHook}); err != nil {
+	onLeader, onAgent := n.services()
+	applyParts := httpd.ApplyParts(replica{n.server}, history{n.server.Journal(), n.server})
+	if err := n.newControl(map[string]control.Doer{api.TaskApply: applyParts}, onLeader); err != nil {
 		return err
 	}
 	n.renewals = renew.New(renew.Config{Cluster: n.server, Control: n.control})
 	for name, service := range n.tunnelServices() {
 		n.tunnels.Handle(name, service.whom, service.serve)
 	}
-	if err := n.openMachine(); err != nil {
+	if err := n.openMachine(onAgent); err != nil {
 		return err
 	}
 	defer n.holdLeaseAgain()()

@@ -6,7 +6,9 @@ import (
 	"os"
 	"strings"
 
+	"github.com/debvisor/debvisor/agent/board"
 	"github.com/debvisor/debvisor/api"
+	watcher "github.com/debvisor/debvisor/cluster/control/board"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/ipmi"
 	"github.com/debvisor/debvisor/plugins/outbound"
@@ -16,20 +18,18 @@ import (
 // machineUUIDFile is where the kernel shows root what the firmware tells.
 const machineUUIDFile = "/sys/class/dmi/id/product_uuid"
 
+func (n *node) boardService() service {
+	return service{leader: watcher.New(), agent: board.New(board.Config{Open: n.openBoard})}
+}
+
 // openBoard is the way to the management board of another node. It reaches the address
 // that was registered, and no other; never a node of this cluster.
-func (n *node) openBoard(row *api.Board) (plugins.Board, error) {
+func (n *node) openBoard(task *api.Task, row *api.Board) (plugins.Board, error) {
 	config := outbound.Config{Only: row.At(), Own: n.isMember, Fingerprint: row.FingerprintBytes()}
 	if err := config.Check(row.At()); err != nil {
 		return nil, api.AsError(err).On(api.KindBoard, row.Name)
 	}
-	password := func(ctx context.Context) ([]byte, error) {
-		out, err := n.server.BoardPassword(ctx, row.Name)
-		if err != nil {
-			return nil, err
-		}
-		return out.Value, nil
-	}
+	password := func(ctx context.Context) ([]byte, error) { return n.taskSecret(ctx, task, row.Credential()) }
 	if row.Driver == api.BoardIPMI {
 		return ipmi.New(ipmi.Config{At: row.At(), User: row.User, Password: password}), nil
 	}

@@ -74,13 +74,13 @@ func (n *node) lead(ctx context.Context) error {
 }
 
 // newControl makes the leader's loops.
-func (n *node) newControl(doers map[string]control.Doer) error {
+func (n *node) newControl(doers map[string]control.Doer, services []control.Service) error {
 	n.stamps = control.NewStamps(n.server.State(), nil)
 	var err error
 	n.control, err = control.New(control.Config{
 		Renewer: n.renewKey, KeyStores: keyStores{n},
 		Cluster: n.server, Self: n.server.Self().Name, ID: n.server.Self().ID, Placer: placer{}, Membership: membership{n.server}, Secrets: n.server, MoveEnds: n.moveEnds,
-		Stamps: n.stamps, Logger: n.logger, Doers: doers,
+		Stamps: n.stamps, Logger: n.logger, Doers: doers, Services: services,
 	})
 	if err != nil {
 		return fmt.Errorf("prepare the leader's loops: %w", err)

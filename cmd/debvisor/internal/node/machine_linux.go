@@ -74,7 +74,7 @@ type imageMaker interface {
 }
 
 // openMachine opens the adapters and makes the agent on them.
-func (n *node) openMachine() error {
+func (n *node) openMachine(services []agent.Service) error {
 	self := n.server.Self()
 	config := agent.Config{
 		ID: self.ID, Name: self.Name, DataDir: n.config.DataDir, Address: self.Address, Version: n.process.Version,
@@ -89,7 +89,7 @@ func (n *node) openMachine() error {
 		n.logger.Warn("the times of failover are safe, and not calm", "reason", why)
 	}
 	config.Sealed, config.OpenStore, config.Credential, config.SecretRead = sealedStore{n.server}, n.openStore, n.storeCredential, n.noteSecret
-	config.Board = n.openBoard
+	config.Services = services
 	if !config.Witness {
 		config.MachineUUID = n.config.machineUUID()
 		m, err := n.chooseMachine()

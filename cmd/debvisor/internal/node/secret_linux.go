@@ -35,3 +35,12 @@ func (n *node) noteSecret(a api.Access) {
 		keeper.Note(a)
 	}
 }
+
+// taskSecret is the value of a secret that a running task of this node needs.
+func (n *node) taskSecret(ctx context.Context, task *api.Task, key string) ([]byte, error) {
+	out, err := n.server.TaskSecret(ctx, task, key)
+	if err != nil {
+		return nil, err
+	}
+	return out.Value, nil
+}

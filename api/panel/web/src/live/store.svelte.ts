@@ -1,51 +1,22 @@
-import { type Objects, Problem, credentials, problemOf, readProblem } from '../api/client'
+import { Problem, credentials, problemOf, readProblem } from '../api/client'
+import { type Kinds, kinds } from '../api/kinds'
 import { type Course, Feed, type Link, type Word, figuresMax, silenceMax } from './feed'
 import { type Row, Rows } from './rows'
 import type { Change, Message, Record_ } from './stream'
 import { Tabs } from './tabs'
 
-/** The kinds that the store can hold: the object of a kind, and where its list is. */
-export interface Kinds {
-  vm: Objects['VM']
-  instance: Objects['Instance']
-  node: Objects['Node']
-  board: Objects['Board']
-  task: Objects['Task']
-  pool: Objects['Pool']
-  network: Objects['Network']
-  firewall: Objects['Firewall']
-  image: Objects['Image']
-  volume: Objects['Volume']
-  replica: Objects['Replica']
-  snapshot: Objects['Snapshot']
-  tenant: Objects['Tenant']
-  user: Objects['User']
-  role: Objects['Role']
-  api_key: Objects['APIKey']
-  session: Objects['Session']
-  certificate: Objects['Certificate']
-  factor: Objects['Factor']
-  secret: Objects['Secret']
-  secret_store: Objects['SecretStore']
-  secret_hook: Objects['SecretHook']
-  oidc_provider: Objects['OIDCProvider']
-  join_token: Objects['JoinToken']
-  region: Objects['Region']
-  config: Objects['Config']
-}
+export type { Kinds }
 export type Kind = keyof Kinds
 
-/** Kinds whose names are unique within a tenant only. */
-const ofTenants = new Set<Kind>(['vm', 'network', 'firewall', 'image', 'volume', 'snapshot', 'secret', 'secret_hook'])
 /** Kinds without a tenant in their key whose lists take one all the same. */
 const owned = new Set<Kind>(['instance', 'replica', 'task'])
 
 export function keyOf(kind: Kind, row: Row): string {
-  return ofTenants.has(kind) ? `${row.tenant}/${row.name}` : row.name
+  return kinds[kind].tenantScope ? `${row.tenant}/${row.name}` : row.name
 }
 
 export function pathOf(kind: Kind): string {
-  return kind === 'config' ? '/v1/config' : `/v1/${kind}s`
+  return `/v1/${kinds[kind].plural}`
 }
 
 const pageSize = 5000
@@ -113,7 +84,7 @@ export class List<K extends Kind> {
       let first = 0
       do {
         const query = new URLSearchParams({ limit: String(pageSize), ...(after ? { after } : {}) })
-        if (ofTenants.has(this.kind) || owned.has(this.kind)) query.set('tenant', '*')
+        if (kinds[this.kind].tenantScope || owned.has(this.kind)) query.set('tenant', '*')
         const response = await fetch(`${pathOf(this.kind)}?${query}`)
         if (response.status === 401) credentials.lost()
         if (!response.ok) throw await readProblem(response)

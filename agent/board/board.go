@@ -1,9 +1,11 @@
-package agent
+// Package board carries out the tasks that ask the management board (BMC) of another node.
+package board
 
 import (
 	"context"
 	"time"
 
+	"github.com/debvisor/debvisor/agent"
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/ha/timing"
@@ -17,24 +19,35 @@ const (
 	boardWatch   = 10 * time.Second       // for which a silent node is watched by one task
 )
 
+// Config is what the service is made of.
+type Config struct {
+	// Open connects to a board for a task. Only that task entitles this node to the board's password.
+	Open func(task *api.Task, row *api.Board) (plugins.Board, error)
+}
+
+// New returns the service.
+func New(c Config) agent.Service {
+	return agent.Service{Tasks: map[string]agent.Handler{api.TaskPower: c.switchPower}}
+}
+
 // switchPower carries out a task of verb TaskPower: it has the management board of another
 // node look at the machine, or switch it, and reports what the board says. What follows
 // from it the leader proposes.
-func (a *Agent) switchPower(ctx context.Context, o *operation) error {
+func (c Config) switchPower(ctx context.Context, o agent.Task) error {
 	var args api.BoardArgs
-	if err := o.args(&args); err != nil {
+	if err := o.Args(&args); err != nil {
 		return err
 	}
-	row, n := fsm.Boards.Get(o.view, o.task.Object), fsm.Nodes.Get(o.view, o.task.Object)
-	if row == nil || n == nil || a.config.Board == nil {
-		return api.Errorf(api.CodeInvalid, "has no management board that this node can ask").On(api.KindNode, o.task.Object)
+	row, n := fsm.Boards.Get(o.View(), o.Row().Object), fsm.Nodes.Get(o.View(), o.Row().Object)
+	if row == nil || n == nil {
+		return api.Errorf(api.CodeInvalid, "has no management board that this node can ask").On(api.KindNode, o.Row().Object)
 	}
 	if args.Entry != 0 && args.Entry != row.Modified {
-		return api.Errorf(api.CodeConflict, "has another management board by now").On(api.KindNode, o.task.Object)
+		return api.Errorf(api.CodeConflict, "has another management board by now").On(api.KindNode, o.Row().Object)
 	}
-	ctx, cancel := context.WithTimeout(ctx, min(boardTimeout, o.task.Deadline.Sub(a.config.Clock())))
+	ctx, cancel := context.WithTimeout(ctx, min(boardTimeout, o.Row().Deadline.Sub(o.Now())))
 	defer cancel()
-	board, err := a.config.Board(row)
+	board, err := c.Open(o.Row(), row)
 	if err != nil {
 		return err
 	}
@@ -43,9 +56,9 @@ func (a *Agent) switchPower(ctx context.Context, o *operation) error {
 		return err
 	}
 	if args.OfLoss() {
-		err = a.findOff(ctx, o, board, args, &said)
+		err = findOff(ctx, o, board, args, &said)
 	} else {
-		err = a.operateBoard(ctx, o, board, args.Action, &said)
+		err = operateBoard(ctx, o, board, args.Action, &said)
 	}
 	if err != nil && ctx.Err() != nil {
 		err = api.Errorf(api.CodeUnavailable, "the board did not do it within %v", boardTimeout).On(api.KindBoard, row.Name)
@@ -53,9 +66,7 @@ func (a *Agent) switchPower(ctx context.Context, o *operation) error {
 	if err != nil {
 		return err
 	}
-	task := *o.task
-	task.Board, task.Step = &said, "the machine is "+said.Power
-	o.task = &task
+	o.Amend(func(task *api.Task) { task.Board, task.Step = &said, "the machine is "+said.Power })
 	return nil
 }
 
@@ -82,15 +93,15 @@ func rightMachine(ctx context.Context, board plugins.Board, row *api.Board, n *a
 
 // operateBoard does what somebody asked for. It may be called again when the end of the task
 // could not be recorded: what is so already is left alone, and a reset is asked for once.
-func (a *Agent) operateBoard(ctx context.Context, o *operation, board plugins.Board, action string, said *api.BoardAnswer) (err error) {
+func operateBoard(ctx context.Context, o agent.Task, board plugins.Board, action string, said *api.BoardAnswer) (err error) {
 	if action == api.BoardReset {
 		said.Power = api.PowerOn
-		return a.reset(ctx, o, board)
+		return reset(ctx, o, board)
 	}
 	if said.Power, err = board.Power(ctx); err != nil || action == api.BoardStatus || said.Power == action {
 		return err
 	}
-	if err := a.commitStep(ctx, o, 10, "asking the board"); err != nil {
+	if err := o.Commit(ctx, 10, "asking the board"); err != nil {
 		return err
 	}
 	if err := board.Switch(ctx, action); err != nil {
@@ -100,7 +111,7 @@ func (a *Agent) operateBoard(ctx context.Context, o *operation, board plugins.Bo
 		if said.Power, err = board.Power(ctx); err != nil || said.Power == action {
 			return err
 		}
-		if !wait(ctx, boardLook) {
+		if !o.Wait(ctx, boardLook) {
 			return ctx.Err()
 		}
 	}
@@ -111,37 +122,28 @@ func (a *Agent) operateBoard(ctx context.Context, o *operation, board plugins.Bo
 const resetAsked = 50
 
 // reset has the board reset the machine, at most once for a task.
-func (a *Agent) reset(ctx context.Context, o *operation, board plugins.Board) error {
+func reset(ctx context.Context, o agent.Task, board plugins.Board) error {
 	unsure := func(why string) error {
-		return api.Errorf(api.CodeConflict, "may have been reset: %s", why).On(api.KindNode, o.task.Object).
-			Do("look at the machine; if it was not, ask again: debvisor node power %s reset", o.task.Object)
+		return api.Errorf(api.CodeConflict, "may have been reset: %s", why).On(api.KindNode, o.Row().Object).
+			Do("look at the machine; if it was not, ask again: debvisor node power %s reset", o.Row().Object)
 	}
-	if o.task.Percent >= resetAsked {
+	if o.Row().Percent >= resetAsked {
 		return unsure("the board was asked to, and what became of it could not be recorded")
 	}
-	if err := a.commitStep(ctx, o, resetAsked, "asking the board for a reset"); err != nil {
+	if err := o.Commit(ctx, resetAsked, "asking the board for a reset"); err != nil {
 		return err
 	}
 	err := board.Switch(ctx, api.BoardReset)
-	if err != nil && (mayPass(err) || ctx.Err() != nil) {
+	if err != nil && (agent.MayPass(err) || ctx.Err() != nil) {
 		return unsure(printable(err.Error()))
 	}
-	return err
-}
-
-// commitStep has the log accept that the task goes on before something is done that cannot
-// be undone: a node that is cut off, or whose task was taken away, does nothing.
-func (a *Agent) commitStep(ctx context.Context, o *operation, percent int, step string) (err error) {
-	r := a.taskReport(o.task)
-	r.Percent, r.Step = percent, step
-	a.apart(func() { _, err = a.propose(ctx, fsm.ReportTask.Entry(r)) })
 	return err
 }
 
 // findOff looks whether a node that is not heard is off, and with api.BoardFence switches it
 // off. It is off only if the board says so twice, and what the machine had sent to disks
 // has landed between.
-func (a *Agent) findOff(ctx context.Context, o *operation, board plugins.Board, args api.BoardArgs, said *api.BoardAnswer) error {
+func findOff(ctx context.Context, o agent.Task, board plugins.Board, args api.BoardArgs, said *api.BoardAnswer) error {
 	begun := time.Now()
 	for offs := 0; ; {
 		power, err := board.Power(ctx)
@@ -161,14 +163,14 @@ func (a *Agent) findOff(ctx context.Context, o *operation, board plugins.Board, 
 		switch {
 		case power == api.PowerOff:
 		case args.Action == api.BoardFence && !said.Switched:
-			if err := a.fence(ctx, o, board); err != nil {
+			if err := fence(ctx, o, board); err != nil {
 				return err
 			}
 			said.Switched = true
-		case args.Action == api.BoardWatch && (a.heardOrLost(o.task.Object, args) || time.Since(begun) > boardWatch):
+		case args.Action == api.BoardWatch && (heardOrLost(o.State().Read(), o.Row().Object, args) || time.Since(begun) > boardWatch):
 			return nil
 		}
-		if !wait(ctx, pause) {
+		if !o.Wait(ctx, pause) {
 			return ctx.Err()
 		}
 	}
@@ -176,16 +178,17 @@ func (a *Agent) findOff(ctx context.Context, o *operation, board plugins.Board, 
 
 // fence switches a lost node off, if it is still lost: the log says so, since this node's
 // replica may be old.
-func (a *Agent) fence(ctx context.Context, o *operation, board plugins.Board) error {
-	if err := a.commitStep(ctx, o, 20, "the node is lost: its board is asked to switch it off"); err != nil {
+func fence(ctx context.Context, o agent.Task, board plugins.Board) error {
+	if err := o.Commit(ctx, 20, "the node is lost: its board is asked to switch it off"); err != nil {
 		return err
 	}
 	return board.Switch(ctx, api.BoardOff)
 }
 
 // heardOrLost reports whether a silent node has been heard again, or was given up.
-func (a *Agent) heardOrLost(node string, args api.BoardArgs) bool {
-	view := a.view()
+func heardOrLost(view *fsm.View, node string, args api.BoardArgs) bool {
 	n, l := fsm.Nodes.Get(view, node), fsm.Leases.Get(view, node)
 	return n == nil || l == nil || n.Epoch != args.Epoch || l.Seq != args.Seq || n.Lease != api.NodeLive
 }
+
+func printable(text string) string { return api.CleanText(text, api.TextLengthMax) }

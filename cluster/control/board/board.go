@@ -1,14 +1,15 @@
-package control
+// Package board is the leader's loop that has the management boards (BMCs) of silent nodes asked.
+package board
 
 import (
 	"context"
 	"crypto/rand"
 	"encoding/json"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/cluster/control"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/ha/watch"
 )
@@ -19,9 +20,9 @@ const (
 	// the machine is off. To ask harms nobody: it is switched off only once its lease has expired,
 	// so that a host that was cut off for a moment is not reset.
 	boardSuspicion = 2 * time.Second
-	boardListenMin = time.Second     // for which a new leader must have been able to hear renewals
-	boardPause     = renewalPause    // between two looks
-	boardIdle      = 2 * time.Second // between them while no node has a board
+	boardListenMin = time.Second            // for which a new leader must have been able to hear renewals
+	boardPause     = 250 * time.Millisecond // between two looks
+	boardIdle      = 2 * time.Second        // between them while no node has a board
 	// After an answer that did not help the board is asked again once the silence has
 	// grown by a quarter, within these bounds. So is one that has not answered yet.
 	boardAgainMin  = time.Second
@@ -31,21 +32,28 @@ const (
 	boardChecksMax = 4             // that are asked for at once
 )
 
+// New returns the service.
+func New() control.Service {
+	return control.Service{Run: func(ctx context.Context, l control.Leader) error { return loop{l}.runBoards(ctx) }}
+}
+
+type loop struct{ control.Leader }
+
 // runBoards has the boards of silent nodes asked. It holds up nobody: the leases expire
 // whatever boards say.
-func (c *Control) runBoards(ctx context.Context) error {
-	leader := watch.Lead(watch.Config{ListenMin: boardListenMin, Standstill: standstill}, c.clock.Elapsed())
+func (c loop) runBoards(ctx context.Context) error {
+	silent := c.Silence(boardListenMin, boardSuspicion)
 	for {
-		view := c.cluster.State().Read()
+		view := c.State().Read()
 		pause := boardIdle
 		if fsm.Boards.Len(view) > 0 {
 			pause = boardPause
 			if fsm.FailoverOff(view) == "" {
-				c.askSilent(ctx, view, leader)
+				c.askSilent(ctx, view, silent)
 			}
 			c.checkBoards(ctx, view)
 		}
-		if !wait(ctx, pause, nil) {
+		if !c.Wait(ctx, pause, nil) {
 			return nil
 		}
 	}
@@ -53,22 +61,20 @@ func (c *Control) runBoards(ctx context.Context) error {
 
 // askSilent asks the boards of nodes that are silent, or were given up for that, as long
 // as a VM waits for such a node.
-func (c *Control) askSilent(ctx context.Context, view *fsm.View, leader *watch.Leader) {
-	var live []watch.Lease
+func (c loop) askSilent(ctx context.Context, view *fsm.View, silent func([]*api.NodeLease) []watch.Lease) {
+	var live []*api.NodeLease
 	lost := map[string]bool{}
 	for b := range fsm.Boards.All(view) {
 		n, l := fsm.Nodes.Get(view, b.Name), fsm.Leases.Get(view, b.Name)
 		if n == nil || l == nil || l.Epoch != n.Epoch || b.Manual || !concernsVMs(view, b.Name) || fsm.BoardDoubt(view, b.Name) != nil {
 			continue
 		}
-		if n.Lease == api.NodeLive && !c.renewing(l) {
-			suspect := watched(l)
-			suspect.Expiry = boardSuspicion
-			live = append(live, suspect)
+		if n.Lease == api.NodeLive {
+			live = append(live, l)
 		}
 		lost[b.Name] = n.Lost
 	}
-	for _, l := range c.stamps.silent(leader, live) {
+	for _, l := range silent(live) {
 		c.askBoard(ctx, view, l.Node, api.BoardArgs{Action: api.BoardWatch, Epoch: l.Epoch, Seq: l.Seq, Entry: fsm.Boards.Get(view, l.Node).Modified})
 	}
 	for node, is := range lost {
@@ -97,22 +103,22 @@ func concernsVMs(view *fsm.View, node string) bool {
 
 // askBoard goes on from what the board said last of this silence: it confirms that the
 // machine is off, waits, or has the board asked.
-func (c *Control) askBoard(ctx context.Context, view *fsm.View, node string, args api.BoardArgs) {
+func (c loop) askBoard(ctx context.Context, view *fsm.View, node string, args api.BoardArgs) {
 	last, said := lastAsked(view, node)
 	if last != nil && !last.Ended() {
 		return
 	}
 	off := last != nil && last.Board != nil && last.Board.Power == api.PowerOff
-	if last != nil && said.Epoch == args.Epoch && said.Seq == args.Seq && said.Entry == args.Entry && !(off && fsm.StaleBoard(last, c.now(view))) {
+	if last != nil && said.Epoch == args.Epoch && said.Seq == args.Seq && said.Entry == args.Entry && !(off && fsm.StaleBoard(last, c.Now(view))) {
 		if off {
-			_, err := c.propose(ctx, fsm.ConfirmOffNode.Entry(fsm.NodeConfirmOff{Node: node, Epoch: args.Epoch, Seq: args.Seq, Task: last.Name}))
+			_, err := c.Propose(ctx, fsm.ConfirmOffNode.Entry(fsm.NodeConfirmOff{Node: node, Epoch: args.Epoch, Seq: args.Seq, Task: last.Name}))
 			if err == nil {
-				c.log.Warn("node is off, as its board says: its VMs are placed anew", "node", node, "epoch", args.Epoch, "task", last.Name)
+				c.Log().Warn("node is off, as its board says: its VMs are placed anew", "node", node, "epoch", args.Epoch, "task", last.Name)
 			}
 			return
 		}
-		again := min(max(c.stamps.Age(fsm.Leases.Get(view, node))/4, boardAgainMin), boardAgainMax)
-		if said.Action == args.Action && c.now(view).Sub(last.EndedAt) < again {
+		again := min(max(c.LeaseAge(fsm.Leases.Get(view, node))/4, boardAgainMin), boardAgainMax)
+		if said.Action == args.Action && c.Now(view).Sub(last.EndedAt) < again {
 			return
 		}
 	}
@@ -130,21 +136,21 @@ func lastAsked(view *fsm.View, node string) (last *api.Task, args api.BoardArgs)
 	return last, args
 }
 
-func (c *Control) submitBoard(ctx context.Context, view *fsm.View, node string, args api.BoardArgs) {
+func (c loop) submitBoard(ctx context.Context, view *fsm.View, node string, args api.BoardArgs) {
 	raw, err := json.Marshal(args)
 	if err != nil {
-		c.log.Error("arguments not encoded", "error", err)
+		c.Log().Error("arguments not encoded", "error", err)
 		return
 	}
 	e := fsm.SubmitTask.Entry(fsm.TaskSubmit{Name: "power-" + strings.ToLower(rand.Text()), Verb: api.TaskPower, Kind: api.KindNode, Object: node, Args: raw})
-	if out, err := c.propose(ctx, e); err != nil && !refused(out, err) {
-		c.log.Warn("management board not asked", "node", node, "error", err)
+	if out, err := c.Propose(ctx, e); err != nil && out.Err == nil {
+		c.Log().Warn("management board not asked", "node", node, "error", err)
 	}
 }
 
 // checkBoards has the boards asked now and then whether they answer, so that a broken one
 // is known before it is needed.
-func (c *Control) checkBoards(ctx context.Context, view *fsm.View) {
+func (c loop) checkBoards(ctx context.Context, view *fsm.View) {
 	asked := 0
 	for b := range fsm.Boards.All(view) {
 		if asked >= boardChecksMax || !c.checkDue(view, b) || beingAsked(view, b.Name) {
@@ -157,12 +163,12 @@ func (c *Control) checkBoards(ctx context.Context, view *fsm.View) {
 
 // checkDue reports whether it is time to ask the board of a node that is heard. Its word is
 // no help before it has been asked in this epoch of the node.
-func (c *Control) checkDue(view *fsm.View, b *api.Board) bool {
+func (c loop) checkDue(view *fsm.View, b *api.Board) bool {
 	n, l := fsm.Nodes.Get(view, b.Name), fsm.Leases.Get(view, b.Name)
-	if n == nil || l == nil || n.Lease != api.NodeLive || c.stamps.Age(l) >= boardSuspicion {
+	if n == nil || l == nil || n.Lease != api.NodeLive || c.LeaseAge(l) >= boardSuspicion {
 		return false
 	}
-	now, proof := c.now(view), l.Board
+	now, proof := c.Now(view), l.Board
 	switch {
 	case proof.Entry != b.Modified:
 		return true
@@ -185,31 +191,4 @@ func beingAsked(view *fsm.View, node string) bool {
 		}
 	}
 	return false
-}
-
-// routeToOther sends a task about a node to another node: this one first, and with each
-// attempt to the next. Where there is no other, the node itself may do what needs none.
-func (t *tasks) routeToOther(s *survey, task *api.Task) route {
-	var args api.BoardArgs
-	if err := json.Unmarshal(task.Args, &args); err != nil {
-		return route{end: api.TaskFailed, err: api.Invalid("args", "are not understood").On(api.KindTask, task.Name)}
-	}
-	var able []*api.Node
-	for n := range fsm.Nodes.All(s.view) {
-		if n.Lease == api.NodeLive && n.Name != task.Object && s.busy[n.Name] < s.limit {
-			able = append(able, n)
-		}
-	}
-	slices.SortFunc(able, func(a, b *api.Node) int { return strings.Compare(a.Name, b.Name) })
-	if i := slices.IndexFunc(able, func(n *api.Node) bool { return n.Name == t.c.self }); i > 0 {
-		able[0], able[i] = able[i], able[0]
-	}
-	if self := fsm.Nodes.Get(s.view, task.Object); len(able) == 0 && fsm.Nodes.Len(s.view) == 1 && self != nil && self.Lease == api.NodeLive && !args.OfLoss() {
-		able = append(able, self)
-	}
-	if len(able) == 0 {
-		return route{wait: true} // until one has time, or the deadline
-	}
-	n := able[task.Attempt%len(able)]
-	return route{node: n.Name, epoch: n.Epoch}
 }

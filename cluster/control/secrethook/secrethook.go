@@ -1,4 +1,5 @@
-package node
+// Package secrethook calls the webhooks that follow when a secret gets another value.
+package secrethook
 
 import (
 	"context"
@@ -6,9 +7,23 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/cluster/control"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/plugins/outbound"
 )
+
+// Config is what the service is made of.
+type Config struct {
+	State *fsm.FSM
+	// Secret is the value of a secret that a task needs.
+	Secret func(ctx context.Context, task *api.Task, key string) ([]byte, error)
+	// Send posts a body that is signed with key.
+	Send func(ctx context.Context, url string, body, key []byte) error
+}
+
+// New returns the service.
+func New(c Config) control.Service {
+	return control.Service{Tasks: map[string]control.Doer{api.TaskSecretHook: c.tellHook}}
+}
 
 // hookMessage is what the receiver of a hook is told.
 type hookMessage struct {
@@ -22,8 +37,8 @@ type hookMessage struct {
 }
 
 // tellHook carries out a task of verb TaskSecretHook on the leader.
-func (n *node) tellHook(ctx context.Context, task *api.Task, _ func(int, string)) error {
-	hook := fsm.SecretHooks.Get(n.server.State().Read(), task.Object)
+func (c Config) tellHook(ctx context.Context, task *api.Task, _ func(int, string)) error {
+	hook := fsm.SecretHooks.Get(c.State.Read(), task.Object)
 	if hook == nil || hook.URL == "" {
 		return nil // nobody wants to know any more
 	}
@@ -31,10 +46,7 @@ func (n *node) tellHook(ctx context.Context, task *api.Task, _ func(int, string)
 	if err := json.Unmarshal(task.Args, &args); err != nil {
 		return api.Invalid("args", "make no sense")
 	}
-	signer := api.Key(hook.Tenant, hook.SignWith)
-	key, _, err := secretDesk{n}.Open(signer)
-	n.noteSecret(api.Access{Time: time.Now().UTC(), By: "node:" + n.server.Self().Name, Verb: "reveal", Kind: api.KindSecret, Object: signer,
-		Reason: "for " + api.KindSecretHook + "/" + task.Object + ", which it signs", Code: api.CodeOf(err), Count: 1})
+	key, err := c.Secret(ctx, task, api.Key(hook.Tenant, hook.SignWith))
 	if err != nil {
 		return err
 	}
@@ -46,12 +58,5 @@ func (n *node) tellHook(ctx context.Context, task *api.Task, _ func(int, string)
 	if err != nil {
 		return err
 	}
-	config, err := n.outboundConfig()
-	if err != nil {
-		return err
-	}
-	config.AllowHTTP = false // whatever images may do
-	client := outbound.New(config)
-	defer client.CloseIdleConnections()
-	return outbound.Tell(ctx, client, hook.URL, body, key, time.Now())
+	return c.Send(ctx, hook.URL, body, key)
 }

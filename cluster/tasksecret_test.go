@@ -1,0 +1,39 @@
+package cluster_test
+
+import (
+	"testing"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+)
+
+func TestANodeGetsOnlyTheSecretsThatItsRunningTaskDeclares(t *testing.T) {
+	t.Parallel()
+	c := start(t, 1, nil)
+	l := c.waitLeader()
+	name := l.Self().Name
+	c.secret(l, "bmc", "r1")
+	c.secret(l, "other", "r2")
+	put, err := fsm.Boards.Put(&api.Board{Meta: api.Meta{Name: name}, Driver: api.BoardIPMI, Address: "10.9.0.2", User: "ops", Secret: "bmc"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.must(l, put)
+	c.must(l, fsm.RegisterNode.Entry(fsm.NodeRegister{ID: l.Self().ID, Nonce: "n", Address: "127.0.0.1:7443"}))
+	c.must(l, fsm.SubmitTask.Entry(fsm.TaskSubmit{Name: "look", Verb: api.TaskPower, Kind: api.KindNode, Object: name,
+		Args: []byte(`{"action":"status"}`)}))
+	task := fsm.Tasks.Get(l.State().Read(), "look")
+	want := func(when, key string, given bool) {
+		t.Helper()
+		out, err := l.TaskSecret(t.Context(), task, key)
+		if (err == nil) != given || given && string(out.Value) != secretText {
+			t.Errorf("%s, %s: given %t, error %v", when, key, err == nil, err)
+		}
+	}
+	want("pending", "default/bmc", false)
+	c.must(l, fsm.DispatchTask.Entry(fsm.TaskDispatch{Name: "look", Node: name, Epoch: 1}))
+	want("running", "default/bmc", true)
+	want("running", "default/other", false)
+	c.must(l, fsm.RegisterNode.Entry(fsm.NodeRegister{ID: l.Self().ID, PrevEpoch: 1, Nonce: "m", Address: "127.0.0.1:7443"}))
+	want("after a restart", "default/bmc", false)
+}

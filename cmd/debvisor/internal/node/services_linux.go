@@ -1,0 +1,23 @@
+package node
+
+import (
+	"github.com/debvisor/debvisor/agent"
+	"github.com/debvisor/debvisor/cluster/control"
+)
+
+// service is one feature's work on the leader and on every node. Either may be zero.
+type service struct {
+	leader control.Service
+	agent  agent.Service
+}
+
+// services lists the features of a node, and returns their work for the leader and for the agent.
+func (n *node) services() (leader []control.Service, agents []agent.Service) {
+	for _, s := range []service{
+		n.secretHookService(),
+		n.boardService(),
+	} {
+		leader, agents = append(leader, s.leader), append(agents, s.agent)
+	}
+	return leader, agents
+}

@@ -1,0 +1,90 @@
+package fsm
+
+import (
+	"fmt"
+	"os"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/debvisor/debvisor/api"
+)
+
+// storedAt lists the tables, commands, task verbs and fields that may be stored at a cluster version.
+func storedAt(version uint32) []string {
+	var out []string
+	seen := map[reflect.Type]bool{}
+	add := func(what, name string, since uint32, body reflect.Type) {
+		if since > version {
+			return
+		}
+		out = append(out, what+" "+name)
+		if body == nil {
+			return
+		}
+		walkFields(body, seen, func(owner reflect.Type, f field) bool {
+			if f.since <= version {
+				out = append(out, fmt.Sprintf("field %s.%s %s", owner, f.name, strings.ReplaceAll(f.typ.String(), "uint8", "byte")))
+			}
+			return f.since <= version
+		})
+	}
+	r := newRegistry()
+	for _, t := range r.tables {
+		add("table", t.Kind(), t.Since(), t.rowType())
+	}
+	for op, c := range r.commands {
+		add("command", op, c.since, c.body)
+	}
+	for _, v := range api.TaskVerbs() {
+		add("verb", v.Name, v.Since, v.Args)
+	}
+	add("format", "entry", VersionMin, reflect.TypeFor[Entry]())
+	add("format", "record", VersionMin, reflect.TypeFor[api.Record]())
+	add("format", "request", VersionMin, reflect.TypeFor[request]())
+	add("format", "system", VersionMin, reflect.TypeFor[system]())
+	slices.Sort(out)
+	return out
+}
+
+// TestEverythingNewDeclaresItsClusterVersion compares version 1 with the list that was frozen for it.
+func TestEverythingNewDeclaresItsClusterVersion(t *testing.T) {
+	t.Parallel()
+	raw, err := os.ReadFile("testdata/v1.schema")
+	if err != nil {
+		t.Fatal(err)
+	}
+	frozen, now := strings.Split(strings.TrimSpace(string(raw)), "\n"), storedAt(1)
+	for _, line := range frozen {
+		if !slices.Contains(now, line) {
+			t.Errorf("%s is gone, and version 1 stores it", line)
+		}
+	}
+	for _, line := range now {
+		// No cluster exists yet when cluster.init is checked.
+		if !slices.Contains(frozen, line) && line != "field fsm.ClusterInit.versioned bool" {
+			t.Errorf("%s is not part of version 1: declare its version (docs/checklists/new-kind.md)", line)
+		}
+	}
+}
+
+// TestNewFieldsAreOmittedWhenZero keeps them out of the entries and rows that older nodes read.
+func TestNewFieldsAreOmittedWhenZero(t *testing.T) {
+	t.Parallel()
+	r, seen := newRegistry(), map[reflect.Type]bool{}
+	visit := func(reflect.Type, field) bool { return true }
+	for _, table := range r.tables {
+		walkFields(table.rowType(), seen, visit)
+	}
+	for _, c := range r.commands {
+		walkFields(c.body, seen, visit)
+	}
+	for owner := range seen {
+		for f := range owner.Fields() {
+			if f.Tag.Get("since") != "" && !strings.HasSuffix(f.Tag.Get("json"), ",omitzero") {
+				t.Errorf("%s.%s has a since tag and lacks omitzero", owner, f.Name)
+			}
+		}
+	}
+}
