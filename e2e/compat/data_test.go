@@ -1,0 +1,167 @@
+package compat_test
+
+import (
+	"bytes"
+	"compress/gzip"
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"os/exec"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/cluster"
+	"github.com/debvisor/debvisor/fsm"
+)
+
+const passphrase = "frozen test passphrase"
+
+func TestVersion1SnapshotIsReadAndWrittenUnchanged(t *testing.T) {
+	t.Parallel()
+	packed, err := gzip.NewReader(open(t, "snapshot.gz"))
+	check(t, err)
+	raw, err := io.ReadAll(packed)
+	check(t, err)
+	state := fsm.New()
+	check(t, state.Restore(bytes.NewReader(raw)))
+	view := state.Read()
+	checkHashes(t, "snapshot.txt", view.Index(), view.StateHash(), view.Chain())
+	checkObjects(t, view)
+
+	var written bytes.Buffer
+	_, err = state.Snapshot().WriteTo(&written)
+	check(t, err)
+	if !bytes.Equal(written.Bytes(), raw) {
+		t.Error("the state of a version 1 cluster is written differently now; nodes of the old release may refuse it")
+	}
+}
+
+func TestVersion1DataDirectoryOpens(t *testing.T) {
+	t.Parallel()
+	atFixedDate(t, func(t *testing.T, cfg cluster.Config) {
+		unpack := exec.Command("tar", "--no-same-owner", "-xzf", frozen("data.tar.gz"), "-C", cfg.DataDir)
+		if out, err := unpack.CombinedOutput(); err != nil {
+			t.Fatalf("unpack the data directory: %v\n%s", err, out)
+		}
+		last, err := cluster.Recover(cfg, "", true) // only reports where the log ends
+		check(t, err)
+		s := checkNode(t, cfg, "second value")
+		state, _ := s.State().HashAt(last.Index)
+		chain, err := s.Journal().HashUpTo(last.Index)
+		check(t, err)
+		checkHashes(t, "data.txt", last.Index, state, chain)
+		if fsm.Boards.Get(s.State().Read(), "node1") == nil {
+			t.Error("the frozen board is missing")
+		}
+		if vm := fsm.VMs.Get(s.State().Read(), "default/web"); vm.CPUs != 2 || vm.On() {
+			t.Errorf("vm web has %d vCPUs and power %q; the log after the snapshot sets 2 and off", vm.CPUs, vm.Power)
+		}
+	})
+}
+
+func TestVersion1BackupIsRestored(t *testing.T) {
+	t.Parallel()
+	_, err := cluster.VerifyBackup(open(t, "cluster.backup"), passphrase)
+	check(t, err)
+	atFixedDate(t, func(t *testing.T, cfg cluster.Config) {
+		info, err := cluster.RestoreBackup(t.Context(), cfg, open(t, "cluster.backup"), passphrase, cluster.RestoreOptions{Name: "node1"})
+		check(t, err)
+		s := checkNode(t, cfg, "first value")
+		chain, err := s.Journal().HashUpTo(info.Index)
+		check(t, err)
+		checkHashes(t, "snapshot.txt", info.Index, info.StateHash, chain)
+	})
+}
+
+// atFixedDate runs a test in virtual time, so that it still passes after the frozen CA has expired. At this date the
+// certificate of the node has expired, and the node needs its stored keys to renew it.
+func atFixedDate(t *testing.T, test func(*testing.T, cluster.Config)) {
+	synctest.Test(t, func(t *testing.T) {
+		<-time.After(time.Until(time.Date(2030, time.January, 1, 0, 0, 0, 0, time.UTC)))
+		test(t, cluster.Config{DataDir: t.TempDir(), Advertise: "127.0.0.1:7443", // never bound or dialed
+			OnFatal: func(f cluster.Fatal) { t.Errorf("the node stopped: %v", f.Err) }})
+	})
+}
+
+// checkNode starts a node and checks its journal, its objects and a secret. The node stops when the test ends.
+func checkNode(t *testing.T, cfg cluster.Config, secret string) *cluster.Server {
+	t.Helper()
+	closed := make(chan struct{})
+	cfg.Listener = idleListener{closed, sync.OnceFunc(func() { close(closed) })}
+	s, err := cluster.Open(cfg)
+	check(t, err)
+	t.Cleanup(func() { check(t, s.Shutdown(context.Background())) })
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	check(t, s.WaitReady(ctx))
+	_, err = s.ReadIndex(ctx)
+	check(t, err)
+	_, err = s.VerifyJournal(ctx, nil) // also compares the stored chain with that of the replayed state
+	check(t, err)
+	checkObjects(t, s.State().Read())
+	opened, err := s.Secret("default/db.root")
+	check(t, err)
+	if string(opened.Value) != secret {
+		t.Error("secret db/root has another value than the one that was stored")
+	}
+	return s
+}
+
+func checkHashes(t *testing.T, name string, index uint64, state, chain api.Hash) {
+	t.Helper()
+	got := fmt.Sprintf("index %d\nstate %s\nchain %s\n", index, state, chain)
+	if want := expected(t, name, func() string { return got }); got != want {
+		t.Errorf("today's code computes\n%sbut the release computed\n%s", got, want)
+	}
+}
+
+func checkObjects(t *testing.T, v *fsm.View) {
+	t.Helper()
+	if v.ClusterVersion() != 1 {
+		t.Errorf("cluster version is %d; it must stay 1 until an administrator activates another", v.ClusterVersion())
+	}
+	if vm := fsm.VMs.Get(v, "default/web"); vm == nil || vm.Labels["tier"] != "gold" || vm.MemoryBytes != 64<<20 {
+		t.Fatalf("vm web is %+v", vm)
+	}
+	for kind, found := range map[string]bool{
+		api.KindTenant:     fsm.Tenants.Get(v, "shop") != nil,
+		api.KindRole:       fsm.Roles.Get(v, "night-shift") != nil,
+		api.KindUser:       fsm.Users.Get(v, "ada") != nil,
+		api.KindAPIKey:     fsm.APIKeys.Get(v, "deploy") != nil,
+		api.KindPool:       fsm.Pools.Get(v, "fast") != nil,
+		api.KindNetwork:    fsm.Networks.Get(v, "default/lan") != nil,
+		api.KindFirewall:   fsm.Firewalls.Get(v, "default/web") != nil,
+		api.KindImage:      fsm.Images.Get(v, "default/tiny") != nil,
+		api.KindVolume:     fsm.Volumes.Get(v, "default/scratch") != nil,
+		api.KindSecretHook: fsm.SecretHooks.Get(v, "default/database") != nil,
+		api.KindSnapshot:   len(slices.Collect(fsm.Snapshots.All(v))) > 0,
+		api.KindTask:       len(slices.Collect(fsm.Tasks.All(v))) > 0,
+	} {
+		if !found {
+			t.Errorf("the frozen %s is missing", kind)
+		}
+	}
+}
+
+func open(t *testing.T, name string) io.Reader {
+	t.Helper()
+	raw, err := os.ReadFile(frozen(name))
+	check(t, err)
+	return bytes.NewReader(raw)
+}
+
+// idleListener never gets a connection. A real socket would stop virtual time.
+type idleListener struct {
+	closed chan struct{}
+	close  func()
+}
+
+func (l idleListener) Accept() (net.Conn, error) { <-l.closed; return nil, net.ErrClosed }
+func (l idleListener) Close() error              { l.close(); return nil }
+func (l idleListener) Addr() net.Addr            { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)} }
