@@ -30,10 +30,14 @@ mount -t overlay overlay -o "volatile,lowerdir=$roots/tree,upperdir=$work/change
 # The second disk is empty, for LVM. The watchdog is the chipset's iTCO; a reset ends QEMU.
 truncate --size=2G "$work/spare.raw"
 slow='systemd.default_timeout_start_sec=900 systemd.default_device_timeout_sec=900'
-# One CPU: with two, QEMU before 8.1 can run stale code while the kernel patches itself, and the kernel panics.
-TMPDIR=$work qemu-system-x86_64 -nodefaults -display none -no-reboot -accel tcg -machine q35 -cpu qemu64,-svm -smp 1 -m 3072 \
-  -kernel "$roots/vmlinuz" -initrd "$roots/initrd.img" -append "root=/dev/vda rw console=ttyS0 net.ifnames=0 mitigations=off $slow" \
-  -drive "file=$roots/disk.raw,format=raw,if=virtio,snapshot=on" -drive "file=$work/spare.raw,format=raw,if=virtio,cache=unsafe" \
+# This is Debian 13's QEMU: before 8.1, one CPU can run stale code while the other patches the kernel, which then panics.
+mount --rbind /dev "$roots/full/dev"
+mount --bind "$roots" "$roots/full/mnt"
+mount --bind "$work" "$roots/full/var/tmp"
+TMPDIR=/var/tmp chroot "$roots/full" qemu-system-x86_64 -nodefaults -display none -no-reboot \
+  -accel tcg -machine q35 -cpu qemu64,-svm -smp 2 -m 3072 \
+  -kernel /mnt/vmlinuz -initrd /mnt/initrd.img -append "root=/dev/vda rw console=ttyS0 net.ifnames=0 mitigations=off $slow" \
+  -drive file=/mnt/disk.raw,format=raw,if=virtio,snapshot=on -drive file=/var/tmp/spare.raw,format=raw,if=virtio,cache=unsafe \
   -nic tap,ifname=host2,model=virtio-net-pci,script=no,downscript=no -device virtio-rng-pci \
   -serial stdio >"$work/host2.log" 2>&1 </dev/null &
 

@@ -3,7 +3,8 @@
 #
 #   OUT/tree      Debian 13 without libvirt. The packages that RELATIONS names are in apt's
 #                 cache, so apt can install them without a network.
-#   OUT/disk.raw  The same with these packages installed, which would take too long under emulation.
+#   OUT/full      The same with these packages installed, which would take too long under emulation.
+#   OUT/disk.raw  That as a disk.
 set -euo pipefail
 out=$1 relations=$2
 tree=$out/tree full=$out/full
@@ -56,4 +57,3 @@ identify "$tree" 1
 identify "$full" 2
 cp -L "$full/vmlinuz" "$full/initrd.img" "$out"
 mkfs.ext4 -q -d "$full" "$out/disk.raw" 20G
-rm -rf "$full"
