@@ -284,7 +284,7 @@ func (s *Server) open() error {
 	if err != nil {
 		return err
 	}
-	s.machine = &machine{state: s.state, journal: s.journal, clusterID: s.identity.ClusterID, fatal: s.end}
+	s.machine = &machine{state: s.state, journal: s.journal, clusterID: s.identity.ClusterID, fatal: s.end, activated: s.recordVersion}
 	if err := s.openRaft(opening.storesAreOpen); err != nil {
 		return err
 	}

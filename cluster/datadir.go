@@ -175,8 +175,8 @@ func (d *dataDir) readJSON(name string, v any) error {
 
 // identity reads who this node is. A directory without one is CodeNotFound.
 func (d *dataDir) identity() (Identity, error) {
-	var id Identity
-	err := d.readJSON(fileIdentity, &id)
+	file, err := d.readIdentity()
+	id := file.Identity
 	if errors.Is(err, fs.ErrNotExist) {
 		return id, api.Errorf(api.CodeNotFound, "the data directory %s belongs to no cluster", d.path).
 			Do("make a cluster with: debvisor init, or enter one with: debvisor join TOKEN@HOST")

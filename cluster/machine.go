@@ -24,6 +24,8 @@ type machine struct {
 	journal   *journal.Journal
 	clusterID string
 	fatal     func(Fatal)
+	activated func(version uint32) // may be nil
+	version   uint32               // that activated was told last
 
 	applying sync.Mutex // held until the journal was offered what the state has
 
@@ -60,6 +62,7 @@ func (m *machine) ApplyBatch(logs []*raft.Log) []any {
 		m.fatal(Fatal{ExitStatus: ExitError, Err: err})
 		return fill(answers, err)
 	}
+	m.noteVersion()
 	m.bytes.Add(int64(size))
 	m.keep(yields)
 	for i := range outcomes {
@@ -112,6 +115,7 @@ func (m *machine) restore(r io.Reader) error {
 	if err := m.state.Restore(r); err != nil {
 		return err
 	}
+	m.noteVersion()
 	m.bytes.Store(0)
 	v := m.state.Read()
 	ctx, cancel := context.WithTimeout(context.Background(), journalSyncWait)

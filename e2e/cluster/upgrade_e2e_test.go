@@ -5,9 +5,7 @@ package cluster_test
 import (
 	"bytes"
 	"crypto/sha256"
-	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"maps"
 	"os"
@@ -19,7 +17,6 @@ import (
 	"testing"
 	"time"
 
-	"go.etcd.io/bbolt"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/debvisor/debvisor/api"
@@ -83,18 +80,9 @@ func TestRollingUpgradeFromVersion1(t *testing.T) {
 	u.activationIsRefused(second, third)
 	u.start(third, false)
 	u.activate(third)
-	// A node keeps two snapshots. While one of them precedes the activation, the old binary starts from it and takes
-	// part in Raft until it applies the activation.
+	u.load.Grow(50, time.Minute)
 	third.Kill()
-	u.oldBinaryExits(third, "raft-wal/", "raft-stable.db", "journal.db")
-	for _, mayChange := range [][]string{{"raft-wal/", "raft-stable.db"}, nil} {
-		u.load.Grow(50, time.Minute)
-		if err := u.Client(time.Minute, third).Backup(t.Context(), backupPassphrase, io.Discard); err != nil {
-			t.Fatal(err)
-		}
-		u.stop(third)
-		u.oldBinaryExits(third, mayChange...)
-	}
+	u.oldBinaryExits(third)
 
 	u.compareStates()
 	acked := u.load.Stop()
@@ -229,9 +217,9 @@ func (u *upgrade) activate(n *harness.Node) {
 	})
 }
 
-// oldBinaryExits starts the first release on a stopped node of the activated cluster. It must exit and change nothing
-// except in files with the given prefixes. Then the node is started with the new binary again.
-func (u *upgrade) oldBinaryExits(n *harness.Node, mayChange ...string) {
+// oldBinaryExits starts the first release on a stopped node of the activated cluster. It must exit and change nothing.
+// Then the node is started with the new binary again.
+func (u *upgrade) oldBinaryExits(n *harness.Node) {
 	before, logged := checksums(u.t, n.DataDir()), len(fileBytes(u.t, n.LogFile()))
 	status := u.launch(n, true).Exit(u.t, time.Minute)
 	output := string(fileBytes(u.t, n.LogFile())[logged:])
@@ -243,18 +231,14 @@ func (u *upgrade) oldBinaryExits(n *harness.Node, mayChange ...string) {
 	names := maps.Clone(before)
 	maps.Copy(names, after)
 	for name := range names {
-		if before[name] == after[name] {
-			continue
-		}
-		u.t.Logf("the old binary changed %s", name)
-		if !slices.ContainsFunc(mayChange, func(prefix string) bool { return strings.HasPrefix(name, prefix) }) {
-			u.t.Errorf("the old binary must not change %s", name)
+		if before[name] != after[name] {
+			u.t.Errorf("the old binary changed %s", name)
 		}
 	}
 	u.start(n, false)
 }
 
-// checksums has an entry for each file. A database has one for each bucket instead, since opening it rewrites its header.
+// checksums has an entry for each file.
 func checksums(t *testing.T, dir string) map[string][sha256.Size]byte {
 	t.Helper()
 	sums := map[string][sha256.Size]byte{}
@@ -262,23 +246,8 @@ func checksums(t *testing.T, dir string) map[string][sha256.Size]byte {
 		if err != nil || !entry.Type().IsRegular() {
 			return err
 		}
-		if filepath.Ext(name) != ".db" {
-			sums[name] = sha256.Sum256(fileBytes(t, filepath.Join(dir, name)))
-			return nil
-		}
-		db, err := bbolt.Open(filepath.Join(dir, name), 0, &bbolt.Options{ReadOnly: true})
-		if err != nil {
-			return err
-		}
-		return errors.Join(db.View(func(tx *bbolt.Tx) error {
-			return tx.ForEach(func(bucket []byte, b *bbolt.Bucket) error {
-				at := name + " " + string(bucket)
-				return b.ForEach(func(key, value []byte) error {
-					sums[at] = sha256.Sum256(fmt.Appendf(nil, "%x %x %x", sums[at], key, value))
-					return nil
-				})
-			})
-		}), db.Close())
+		sums[name] = sha256.Sum256(fileBytes(t, filepath.Join(dir, name)))
+		return nil
 	})
 	if err != nil {
 		t.Fatal(err)
