@@ -19,7 +19,8 @@ func TestAKindWithoutAnAccessClassIsForAdminsAlone(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for roles, want := range map[string]bool{"admin": true, "named": true, "admin barred": false, "operator developer viewer auditor all": false} {
+	for roles, want := range map[string]bool{"admin": true, "named": true, "admin barred": false,
+		"operator developer viewer auditor all": false} {
 		for _, verb := range Verbs() {
 			q := Request{Principal: "p", Roles: strings.Fields(roles), Tenant: "default", Verb: verb, Kind: "widget", Name: "w"}
 			if d := p.Allow(&q); d.Allowed != want {

@@ -42,7 +42,7 @@ type resource[T api.Object] struct {
 	belong func(T) string                      // tenant of a row whose key does not say it; nil: none
 	within func(*fsm.View, T) []string         // tenants in which it acts, empty: everywhere; nil: the kind does not act
 	know   func(*fsm.View, T)                  // fills in what is known of a row of now and stored apart; nil: nothing
-	revive func(*fsm.View, T, uint64) []string // mends what a row as of an index refers to, and tells what that does not bring back; nil: nothing
+	revive func(*fsm.View, T, uint64) []string // repairs what a past row refers to, and lists what does not come back; nil: nothing
 	words  func(T) error                       // refuses what this version does not know and Apply lets pass; nil: nothing
 }
 

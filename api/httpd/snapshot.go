@@ -43,7 +43,8 @@ func (s *Server) registerSnapshots() error {
 		return authz.Right{Verb: v, Kind: api.KindVM, Scope: authz.ScopeTenant}
 	}
 	return errors.Join(
-		handle(s, route{method: http.MethodGet, path: path, right: right(authz.Read), answer: pageOf{api.Snapshot{}}, summary: "List the snapshots of a VM"}, (*exchange).snapshots),
+		handle(s, route{method: http.MethodGet, path: path, right: right(authz.Read), answer: pageOf{api.Snapshot{}},
+			summary: "List the snapshots of a VM"}, (*exchange).snapshots),
 		handle(s, route{method: http.MethodPost, path: path, right: right(authz.Snapshot), change: true, body: snapshotBody{}, bytes: VerbBytesMax,
 			answer: api.Action{}, summary: "Take a snapshot of a VM"}, (*exchange).takeSnapshot),
 		handle(s, route{method: http.MethodPost, path: path + "/{snapshot}/revert", right: right(authz.Revert), change: true, body: putBackBody{}, bytes: VerbBytesMax,

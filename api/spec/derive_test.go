@@ -32,7 +32,8 @@ func TestABlockFollowsFromItsStruct(t *testing.T) {
 			{name: "retries", field: "retries", shape: integer}, {name: "env", field: "env", shape: labels},
 			{name: "token", field: "token", reference: "token"},
 		},
-		blocks: []block{{name: "step", field: "steps", label: "name", many: true, attrs: []attribute{{name: "argv", field: "argv", shape: texts}}}},
+		blocks: []block{{name: "step", field: "steps", label: "name", many: true,
+			attrs: []attribute{{name: "argv", field: "argv", shape: texts}}}},
 	}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got  %+v\nwant %+v", got, want)

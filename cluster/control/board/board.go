@@ -109,7 +109,8 @@ func (c loop) askBoard(ctx context.Context, view *fsm.View, node string, args ap
 		return
 	}
 	off := last != nil && last.Board != nil && last.Board.Power == api.PowerOff
-	if last != nil && said.Epoch == args.Epoch && said.Seq == args.Seq && said.Entry == args.Entry && !(off && fsm.StaleBoard(last, c.Now(view))) {
+	if last != nil && said.Epoch == args.Epoch && said.Seq == args.Seq && said.Entry == args.Entry &&
+		!(off && fsm.StaleBoard(last, c.Now(view))) {
 		if off {
 			_, err := c.Propose(ctx, fsm.ConfirmOffNode.Entry(fsm.NodeConfirmOff{Node: node, Epoch: args.Epoch, Seq: args.Seq, Task: last.Name}))
 			if err == nil {
