@@ -73,7 +73,8 @@ func Init(cfg Config, o InitOptions) (Founded, error) {
 		ClusterID: f.ClusterID, Region: o.Region, Version: fsm.VersionMax, Versioned: true, Key: o.Key, Seals: seals,
 		Node: fsm.NodeJoin{ID: f.NodeID, Name: o.Name, Zone: o.Zone, Witness: o.Witness},
 	}}
-	return f, found(cfg, d, a, p, Identity{ClusterID: f.ClusterID, NodeID: f.NodeID, Name: o.Name, LogStore: form})
+	id := Identity{ClusterID: f.ClusterID, NodeID: f.NodeID, Name: o.Name, LogStore: form}
+	return f, found(cfg, d, a, p, newIdentityFile(id, fsm.VersionMax))
 }
 
 // apiError keeps a nil *api.Error from becoming an error that is not nil.
@@ -155,7 +156,7 @@ func newSecrets(d *dataDir, clusterID, nodeID string, a *authority, rings map[st
 }
 
 // found writes the files of a cluster's only node, the identity last.
-func found(cfg Config, d *dataDir, a *authority, p pending, id Identity) error {
+func found(cfg Config, d *dataDir, a *authority, p pending, id identityFile) error {
 	key, request, err := newRequest()
 	if err != nil {
 		return err

@@ -154,7 +154,7 @@ func Join(ctx context.Context, cfg Config, o JoinOptions) (Identity, error) {
 	if err := d.writeJSON(fileGossip, rpc.GossipKeys{Keys: joined.GossipKeys}); err != nil {
 		return Identity{}, err
 	}
-	if err := d.writeJSON(fileIdentity, id); err != nil {
+	if err := d.writeJSON(fileIdentity, newIdentityFile(id, joined.ClusterVersion)); err != nil {
 		return Identity{}, err
 	}
 	return id, d.remove(fileJoining)
@@ -403,6 +403,7 @@ func (s *Server) welcome(certificate []byte) (*rpc.Joined, error) {
 	for n := range fsm.Nodes.All(s.state.Read()) {
 		out.Members = append(out.Members, rpc.Member{ID: n.ID, Name: n.Name, Address: n.Address})
 	}
+	out.ClusterVersion = s.state.Read().ClusterVersion()
 	keys, err := s.gossipKeys()
 	out.GossipKeys = keys
 	return out, err

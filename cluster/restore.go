@@ -74,6 +74,8 @@ type restoring struct {
 	book  *journal.Journal
 	page  []journal.Raw
 
+	version uint32 // of the cluster
+
 	rings map[string][]byte // keys of second factors and of secrets, by the name of their seal
 }
 
@@ -145,6 +147,7 @@ func (m *restoring) snapshot(r io.Reader) error {
 	}
 	view := state.Read()
 	m.info.Index, m.info.StateHash, m.chain = view.Index(), view.StateHash(), view.Chain()
+	m.version = view.ClusterVersion()
 	if _, err := spool.Seek(0, io.SeekStart); err != nil {
 		return fmt.Errorf("store snapshot: %w", err)
 	}
@@ -192,7 +195,8 @@ func (m *restoring) finish(form string, o RestoreOptions) error {
 	}
 	p := pending{RequestID: "rehome-" + m.nodeID, Rehome: &fsm.ClusterRehome{Reason: o.Reason, Seals: seals,
 		Node: fsm.NodeJoin{ID: m.nodeID, Name: o.Name, Zone: o.Zone, Witness: o.Witness}}}
-	return found(m.cfg, m.dir, m.ca, p, Identity{ClusterID: m.info.ClusterID, NodeID: m.nodeID, Name: o.Name, LogStore: form, Restored: true})
+	id := Identity{ClusterID: m.info.ClusterID, NodeID: m.nodeID, Name: o.Name, LogStore: form, Restored: true}
+	return found(m.cfg, m.dir, m.ca, p, newIdentityFile(id, m.version))
 }
 
 // undo empties the directory of what an unusable backup left there.

@@ -141,6 +141,9 @@ func (s *Server) StoreCredential(ctx context.Context, vm, store string) (*rpc.Se
 // TaskSecret is the value of a secret that a running task of this node needs: see api.TaskVerb.SecretsOf.
 func (s *Server) TaskSecret(ctx context.Context, task *api.Task, key string) (*rpc.SecretOpened, error) {
 	in := &rpc.SecretWanted{Task: task.Name, Secret: key}
+	if task.Node == "" {
+		return s.openFor(s.identity.Name, in) // no other voter gives the secrets of the leader's tasks
+	}
 	if task.Verb == api.TaskPower {
 		in.Board = task.Object // a voter of the first release goes by this
 	}

@@ -14,6 +14,13 @@ type identityFile struct {
 	ClusterVersion uint32 `json:"NOT DAMAGED: keep this directory and upgrade this node. It needs a newer cluster version,omitzero"`
 }
 
+func newIdentityFile(id Identity, version uint32) identityFile {
+	if version == fsm.VersionMin {
+		version = 0
+	}
+	return identityFile{id, version}
+}
+
 // readIdentity refuses a directory whose cluster version this binary does not support.
 func (d *dataDir) readIdentity() (identityFile, error) {
 	var file identityFile

@@ -439,6 +439,9 @@ var RemoveNode = effect("node.remove", func(tx *Tx, in NodeRemove) *api.Error {
 			}
 		}
 	}
+	if err := checkUnused(tx, api.KindNode, in.Node); err != nil {
+		return err.On(api.KindNode, in.Node)
+	}
 	reason := in.Reason
 	if reason == "" {
 		reason = "removed by an operator"

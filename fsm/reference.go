@@ -53,6 +53,15 @@ func (t Table[T, P]) References(o api.Object) []Reference {
 	return out
 }
 
+// ReferenceFields lists the declared references, without keys.
+func (t Table[T, P]) ReferenceFields() []Reference {
+	var out []Reference
+	for _, r := range t.references {
+		out = append(out, Reference{Field: r.field, Kind: r.kind})
+	}
+	return out
+}
+
 // checkReferences refuses an object whose tenant, or another target, does not exist.
 func (t Table[T, P]) checkReferences(tx *Tx, o P) *api.Error {
 	if tx.ClusterVersion() == VersionMin {

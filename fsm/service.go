@@ -46,6 +46,7 @@ type AnyTable interface {
 	JSON(r Reader, key string) json.RawMessage
 	After(r Reader, key string) iter.Seq2[string, json.RawMessage]
 	References(o api.Object) []Reference
+	ReferenceFields() []Reference
 	Watch(v *View) <-chan struct{}
 	WatchKey(v *View, key string) <-chan struct{}
 	PutObject(o api.Object) (Entry, error)

@@ -222,11 +222,15 @@ func refOf(o api.Operation) string {
 // last one has been submitted; a request that is repeated under the same
 // idempotency key goes on where the first one stopped.
 func (x *exchange) applyParts(plan bool, parts []api.Apply) error {
-	if plan {
-		entries := make([]fsm.Entry, len(parts))
-		for i := range parts {
-			entries[i] = fsm.ApplyMany.Entry(operations(&parts[i]))
+	entries := make([]fsm.Entry, len(parts))
+	for i := range parts {
+		entries[i] = fsm.ApplyMany.Entry(operations(&parts[i]))
+		// The tasks would store a part that the active cluster version does not allow.
+		if err := x.s.cfg.Cluster.State().Check(&entries[i]); err != nil {
+			return err
 		}
+	}
+	if plan {
 		return x.plan(entries...)
 	}
 	set := x.derivedName("apply")

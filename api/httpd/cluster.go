@@ -74,8 +74,11 @@ func (s *Server) registerCluster() error {
 // for an offline node: the first release would accept that entry when it replays the log.
 func (x *exchange) readyFor(version uint32) error {
 	status, err := x.s.cfg.Status(x.ctx())
-	if err != nil || status.Leader == "" || version <= status.ClusterVersion {
+	if err != nil || version <= status.ClusterVersion {
 		return err
+	}
+	if status.Leader == "" { // only the leader knows which nodes are online
+		return api.Errorf(api.CodeNoLeader, "the cluster has no leader").Do("check the nodes: debvisor cluster status")
 	}
 	if blockers := status.UpgradeBlockers(version); len(blockers) > 0 {
 		return api.Errorf(api.CodeConflict, "cannot activate cluster version %d: %s", version, strings.Join(blockers, "; ")).

@@ -33,6 +33,11 @@ func (x *exchange) mayReach(entry *fsm.Entry) error {
 }
 
 func (x *exchange) mayReachBy(op string, body []byte) error {
+	if kind, put := strings.CutSuffix(op, ".put"); put && x.s.resources[kind] != nil {
+		if err := x.mayUse(x.s.resources[kind], body); err != nil {
+			return err
+		}
+	}
 	switch op {
 	case api.KindVM + ".put":
 		var vm api.VM
@@ -63,41 +68,53 @@ func (x *exchange) mayReachBy(op string, body []byte) error {
 		}
 		return x.mayPlugIn(&network)
 	}
-	if kind, put := strings.CutSuffix(op, ".put"); put && x.s.resources[kind] != nil && !authz.AdminsOnly(authz.Update, kind) {
-		return x.mayUse(x.s.resources[kind], body)
-	}
 	return nil
 }
 
-// mayUse refuses an object that refers to something that the caller may not read, or that acts with
-// permissions that the caller lacks. A secret needs the right to reveal it, since its use could leak it.
+// mayUse refuses an object that needs permissions which the caller lacks.
 func (x *exchange) mayUse(res resourceOf, body []byte) error {
-	o, err := res.decode(body)
-	if err != nil {
-		return err
-	}
-	var needs []api.RequiredPermission
-	for _, r := range res.references(o) {
-		need := api.RequiredPermission{Verb: string(authz.Read), Kind: r.Kind, Name: r.Key}
-		if k, _ := api.LookupKind(r.Kind); k.TenantScope {
-			need.Tenant, need.Name = api.SplitKey(r.Key)
-		}
-		if r.Kind == api.KindSecret {
-			need.Verb = string(authz.Reveal)
-		}
-		if r.Kind != api.KindTenant { // the caller's own tenants bound those
-			needs = append(needs, need)
-		}
-	}
-	if actor, ok := o.(api.Actor); ok {
-		needs = append(needs, actor.RequiredPermissions()...)
-	}
+	needs, err := res.needs(body)
 	for _, need := range needs {
 		if err := x.allowed(authz.Verb(need.Verb), need.Kind, need.Tenant, need.Name); err != nil {
 			return err
 		}
 	}
-	return nil
+	return err
+}
+
+// needs lists the permissions for saving an object: those that it acts with, and the right to read
+// what it refers to. A secret needs the right to reveal it, since its use could leak it.
+func (r *resource[T]) needs(body []byte) (needs []api.RequiredPermission, err error) {
+	o := r.k.New()
+	actor, acts := o.(api.Actor)
+	if authz.AdminsOnly(authz.Update, r.k.Name) || !acts && !slices.ContainsFunc(r.table.ReferenceFields(), r.guards) {
+		return nil, nil
+	}
+	if err := json.Unmarshal(body, o); err != nil {
+		return nil, err
+	}
+	for _, ref := range r.table.References(o) {
+		need := api.RequiredPermission{Verb: string(authz.Read), Kind: ref.Kind, Name: ref.Key}
+		if k, _ := api.LookupKind(ref.Kind); k.TenantScope {
+			need.Tenant, need.Name = api.SplitKey(ref.Key)
+		}
+		if ref.Kind == api.KindSecret {
+			need.Verb = string(authz.Reveal)
+		}
+		if r.guards(ref) {
+			needs = append(needs, need)
+		}
+	}
+	if acts {
+		needs = append(needs, actor.RequiredPermissions()...)
+	}
+	return needs, nil
+}
+
+// guards reports whether needs covers a reference. The caller's own tenants bound the
+// references to tenants, and mayRefer checks the secrets of a VM.
+func (r *resource[T]) guards(ref fsm.Reference) bool {
+	return ref.Kind != api.KindTenant && (r.k.Name != api.KindVM || ref.Field != "secret")
 }
 
 // mayPlugIn refuses a network on a bridge of the hosts, where other tenants and the

@@ -26,7 +26,7 @@ type resourceOf interface {
 	watchKey(view *fsm.View, key string) <-chan struct{}
 	show(row json.RawMessage) json.RawMessage
 	showNow(view *fsm.View, row json.RawMessage) json.RawMessage // of what is there now
-	references(o api.Object) []fsm.Reference
+	needs(body []byte) ([]api.RequiredPermission, error)
 	decode(raw []byte) (api.Object, error)
 	put(raw []byte, settle func(*api.Meta) error) (fsm.Entry, string, error)
 	remove(tenant, name string, modified uint64) fsm.Entry
@@ -121,8 +121,6 @@ func tenantOfKey(key string) string {
 func (r *resource[T]) kind() api.Kind { return r.k }
 
 func (r *resource[T]) zero() any { return reflect.ValueOf(r.k.New()).Elem().Interface() }
-
-func (r *resource[T]) references(o api.Object) []fsm.Reference { return r.table.References(o) }
 
 func (r *resource[T]) row(view *fsm.View, key string) json.RawMessage {
 	return r.table.JSON(view, key)

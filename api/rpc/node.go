@@ -174,6 +174,8 @@ type Joined struct {
 	Members     []Member  `json:"members"`
 	GossipKeys  [][]byte  `json:"gossip_keys,omitzero"`
 	Time        time.Time `json:"time"` // of the answering node, to show a wrong clock
+
+	ClusterVersion uint32 `json:"cluster_version,omitzero"` // active; zero: the first
 }
 
 // Member is one node and where it listens.

@@ -13,7 +13,7 @@ import (
 // attempt to the next. Where there is no other, the node itself may do what needs none.
 func (t *tasks) routeToOther(s *survey, task *api.Task) route {
 	var args api.BoardArgs
-	if err := json.Unmarshal(task.Args, &args); err != nil {
+	if task.Verb == api.TaskPower && json.Unmarshal(task.Args, &args) != nil {
 		return route{end: api.TaskFailed, err: api.Invalid("args", "are not understood").On(api.KindTask, task.Name)}
 	}
 	var able []*api.Node

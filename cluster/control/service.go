@@ -64,7 +64,8 @@ func (l Leader) Silence(listen, age time.Duration) func([]*api.NodeLease) []watc
 // resultKey is where the context of a Doer has the report that ends its attempt.
 type resultKey struct{}
 
-// SetResult sets the result of the task whose Doer was given ctx. It is stored as JSON when the Doer returns.
+// SetResult sets the result of the task whose Doer was given ctx. It is stored as JSON when the Doer returns,
+// from cluster version 2 on.
 func SetResult(ctx context.Context, result any) (err error) {
 	ctx.Value(resultKey{}).(*fsm.TaskReport).Result, err = api.EncodeResult(result)
 	return err
