@@ -192,7 +192,9 @@ func (in *installation) protectFailoverGuest(deb string) {
 	h.must("systemctl enable --now debvisor-supervisor && systemctl restart debvisor")
 	h.until("grep -x active /sys/class/watchdog/watchdog0/state")
 	in.first.must("debvisor pool create shared --path /srv/shared --shared --node host2")
-	in.first.must("debvisor vm create guarded --memory 64MiB --disk 16MiB --pool shared --ha lease --node host2")
+	// Under emulation libvirt can be busy with the AppArmor profile for so long that the first start fails.
+	in.first.must("debvisor vm create guarded --memory 64MiB --disk 16MiB --pool shared --ha lease --node host2 --no-wait")
+	in.first.until("debvisor vm list | grep '^guarded *running'")
 	processes := "systemctl show -p MainPID debvisor debvisor-supervisor; " + qemuPID
 	before := h.must(processes)
 	h.put(deb, "next.deb")
