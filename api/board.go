@@ -3,7 +3,6 @@ package api
 import (
 	"encoding/hex"
 	"net/netip"
-	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -17,7 +16,7 @@ const TaskPower = "node.power"
 
 var boardKind = describe[Board](Kind{Name: KindBoard, Plural: "boards", UserEdits: true, Access: OperatorsRead | AuditorsRead},
 	TaskVerb{Name: TaskPower, Text: "the request to the management board", Kind: KindNode, At: TaskAtOther, Deadline: BoardDeadline,
-		Args: reflect.TypeFor[BoardArgs](), SecretsOf: KindBoard})
+		Args: (*BoardArgs)(nil), SecretsOf: KindBoard})
 
 // How a management board is spoken to.
 const (

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -17,7 +16,7 @@ var secretHookKind = describe[SecretHook](
 	Kind{Name: KindSecretHook, Plural: "secret_hooks", UserEdits: true, TenantScope: true, Access: AccessWorkload},
 	TaskVerb{Name: TaskSecretHook, Text: "the call", Kind: KindSecretHook, At: TaskAtLeader, Deadline: time.Hour,
 		Pause: 5 * time.Second, // all attempts take some 40 minutes
-		Args:  reflect.TypeFor[HookArgs](), SecretsOf: KindSecretHook})
+		Args:  (*HookArgs)(nil), SecretsOf: KindSecretHook})
 
 // Bounds of hooks of secrets.
 const (

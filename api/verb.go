@@ -2,7 +2,6 @@ package api
 
 import (
 	"cmp"
-	"reflect"
 	"slices"
 	"time"
 )
@@ -30,7 +29,7 @@ type TaskVerb struct {
 	Since       uint32        // cluster version that brings it; zero: that of the kind which declares it
 	Attempts    int           // 0: TaskAttemptsMax
 	DeadlineMax time.Duration // 0: TaskDeadlineMax
-	Args        reflect.Type  // of the arguments, so that new fields in them wait for their cluster version
+	Args        any           // a nil pointer to the type of the arguments, so that new fields in them wait for their cluster version
 	SecretsOf   string        // a kind: the task's node may read the secrets that the row with the task's key refers to
 }
 
@@ -49,24 +48,24 @@ var taskVerbs = func() []TaskVerb {
 		{Name: TaskStop, Text: "the stop", Kind: KindVM, At: TaskAtOwner},
 		{Name: TaskApply, Text: "the apply", At: TaskAtLeader},
 		{Name: TaskMigrate, Text: "the move", Kind: KindVM, At: TaskAtOwner, Deadline: MigrationDeadline,
-			Args: reflect.TypeFor[MigrateArgs]()},
-		{Name: TaskDrain, Text: "the drain", Kind: KindNode, At: TaskAtLeader, Deadline: 12 * time.Hour, Args: reflect.TypeFor[DrainArgs]()},
+			Args: (*MigrateArgs)(nil)},
+		{Name: TaskDrain, Text: "the drain", Kind: KindNode, At: TaskAtLeader, Deadline: 12 * time.Hour, Args: (*DrainArgs)(nil)},
 		{Name: TaskMoveVolume, Text: "the move", Kind: KindVolume, At: TaskAtVolume, Deadline: 12 * time.Hour,
-			Args: reflect.TypeFor[VolumeMove]()},
-		{Name: TaskBalance, Text: "the balancing", At: TaskAtLeader, Deadline: 12 * time.Hour, Args: reflect.TypeFor[BalanceArgs]()},
+			Args: (*VolumeMove)(nil)},
+		{Name: TaskBalance, Text: "the balancing", At: TaskAtLeader, Deadline: 12 * time.Hour, Args: (*BalanceArgs)(nil)},
 		{Name: TaskSnapshot, Text: "the snapshot", Kind: KindVM, At: TaskAtOwner, Deadline: time.Hour,
-			Args: reflect.TypeFor[SnapshotArgs]()},
+			Args: (*SnapshotArgs)(nil)},
 		{Name: TaskSnapshotRevert, Text: "the return to a snapshot", Kind: KindVM, At: TaskAtOwner, Deadline: time.Hour,
-			Args: reflect.TypeFor[SnapshotRevertArgs]()},
+			Args: (*SnapshotRevertArgs)(nil)},
 		{Name: TaskSnapshotDelete, Text: "the deletion of a snapshot", Kind: KindVM, At: TaskAtOwner, Deadline: time.Hour,
-			Args: reflect.TypeFor[SnapshotDeleteArgs]()},
+			Args: (*SnapshotDeleteArgs)(nil)},
 		{Name: TaskFetch, Text: "the download", Kind: KindImage, At: TaskAtAny, Deadline: 12 * time.Hour},
 		{Name: TaskTemplate, Text: "the making of an image", Kind: KindVM, At: TaskAtOwner, Deadline: 6 * time.Hour,
-			Args: reflect.TypeFor[TemplateArgs]()},
-		{Name: TaskDrill, Text: "the drill", Kind: KindVM, At: TaskAtOwner, Args: reflect.TypeFor[DrillArgs]()},
-		{Name: TaskFence, Text: "the fencing", Kind: KindVM, At: TaskAtAny, Args: reflect.TypeFor[FenceArgs]()},
-		{Name: TaskAdopt, Text: "the adoption of a guest", Kind: KindNode, At: TaskAtNode, Args: reflect.TypeFor[AdoptArgs]()},
-		{Name: TaskRenew, Text: "the renewal of the certificate", Kind: KindNode, At: TaskAtNode, Args: reflect.TypeFor[RenewArgs]()},
+			Args: (*TemplateArgs)(nil)},
+		{Name: TaskDrill, Text: "the drill", Kind: KindVM, At: TaskAtOwner, Args: (*DrillArgs)(nil)},
+		{Name: TaskFence, Text: "the fencing", Kind: KindVM, At: TaskAtAny, Args: (*FenceArgs)(nil)},
+		{Name: TaskAdopt, Text: "the adoption of a guest", Kind: KindNode, At: TaskAtNode, Args: (*AdoptArgs)(nil)},
+		{Name: TaskRenew, Text: "the renewal of the certificate", Kind: KindNode, At: TaskAtNode, Args: (*RenewArgs)(nil)},
 	}
 	for _, d := range descriptors {
 		verbs = append(verbs, d.verbs...)

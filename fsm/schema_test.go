@@ -38,7 +38,7 @@ func storedAt(version uint32) []string {
 		add("command", op, c.since, c.body)
 	}
 	for _, v := range api.TaskVerbs() {
-		add("verb", v.Name, v.Since, v.Args)
+		add("verb", v.Name, v.Since, reflect.TypeOf(v.Args))
 	}
 	add("format", "entry", VersionMin, reflect.TypeFor[Entry]())
 	add("format", "record", VersionMin, reflect.TypeFor[api.Record]())

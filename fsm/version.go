@@ -48,7 +48,7 @@ func checkVerb(in *TaskSubmit, active uint32) *api.Error {
 	if verb.Args == nil {
 		return nil
 	}
-	return checkFields(in.Verb, verb.Args, in.Args, active)
+	return checkFields(in.Verb, reflect.TypeOf(verb.Args), in.Args, active)
 }
 
 // checkChanges refuses an entry that has written a table or field of a version that is not active.

@@ -260,7 +260,8 @@ func (c *fake) config() httpd.Config {
 	return httpd.Config{
 		Cluster: c, Journal: c, Consoles: c, Images: c, Stats: c.stats,
 		Status: func(context.Context) (*api.ClusterStatus, error) {
-			return &api.ClusterStatus{Leader: "node1", Index: c.f.Index(), Members: []api.Member{{Name: "node1", Reason: c.trouble, Silent: c.trouble != ""}}}, nil
+			return &api.ClusterStatus{Leader: "node1", Index: c.f.Index(), ClusterVersion: c.f.Read().ClusterVersion(),
+				Members: []api.Member{{Name: "node1", Reason: c.trouble, Silent: c.trouble != ""}}}, nil
 		},
 		Ready: func() []string { return c.notReady },
 		Fates: func(view *fsm.View, _ httpd.FateQuery) (out []api.Fate, _ error) {

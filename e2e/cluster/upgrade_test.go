@@ -1,6 +1,7 @@
 package cluster_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/debvisor/debvisor/e2e/cluster/harness"
@@ -14,5 +15,7 @@ func TestVersion1ExportIsImported(t *testing.T) {
 	}
 	c := harness.Start(t, harness.Options{Nodes: 1})
 	c.Must("vm", "import", dir)
-	contains(t, c.Must("vm", "start", "idle"), "running")
+	if r := c.Must("vm", "start", "idle"); !strings.Contains(r.Stdout+r.Stderr, "running") {
+		t.Errorf("the imported VM does not run: %v", r)
+	}
 }

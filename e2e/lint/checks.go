@@ -112,6 +112,9 @@ var reflecting = map[string]string{
 	"fsm":                          "the kernel",
 	"api/httpd":                    "the schema of an input is that of its Go type",
 	"e2e/gen":                      "it writes down the fields of the objects",
+	"e2e/openapi":                  "it names the type of each kind",
+	"api/spec/derive.go":           "the block of a kind follows from its Go type",
+	"api/spec/merge.go":            "it copies an object of any kind",
 	"api/spec/secret.go":           "the values of HCL take a type of Go for what is no text",
 	"plugins/libvirt/domainxml.go": "what was written is compared with what reads back, whatever fields it has",
 }

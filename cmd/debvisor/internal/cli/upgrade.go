@@ -71,8 +71,8 @@ func upgradeActivateCommand(a *app) *cobra.Command {
 	var ch change
 	cmd := &cobra.Command{
 		Use: "activate", Short: "Activate the newest cluster version",
-		Long: `Activates the newest cluster version. Every node must be online and run a release
-that supports it. Afterwards, older releases no longer start in this cluster.`,
+		Long: `Activates the newest cluster version. Every node must be online and run a
+release that supports it. Afterwards, older releases no longer start.`,
 		Example: "  debvisor upgrade activate --plan\n  debvisor upgrade activate --yes",
 		Args:    exactly(),
 		RunE: a.with(func(ctx context.Context, c *client.Client, _ []string) error {
