@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/e2e/cluster/harness"
 	"github.com/debvisor/debvisor/e2e/faultfs"
 	"github.com/debvisor/debvisor/e2e/measure"
@@ -383,7 +384,10 @@ func (b *badDisks) heardOf(n *harness.Node, index uint64) {
 	var had time.Time
 	harness.Until(b.t, time.Minute, "the leader knows what "+n.Name+" has", func() (bool, string) {
 		if had.IsZero() {
-			if status, err := n.Status(5 * time.Second); err != nil || status.Index < index {
+			// The status of n would show the leader's index, so this reads from the replica of n.
+			own := client.ListOptions{ReadOptions: client.ReadOptions{MinIndex: index}, Limit: 1}
+			tenants := client.Resource[api.Tenant](b.Client(5*time.Second, n), api.KindTenant)
+			if _, err := tenants.List(b.t.Context(), own); err != nil {
 				return false, fmt.Sprint("it has not enough: ", err)
 			}
 			had = time.Now()
