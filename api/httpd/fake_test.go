@@ -249,7 +249,7 @@ func newFakeAt(tb testing.TB, now time.Time) *fake {
 	tb.Helper()
 	c := &fake{tb: tb, f: fsm.New(), shutdown: make(chan struct{}), now: now}
 	c.do(fsm.InitCluster.Entry(fsm.ClusterInit{
-		ClusterID: "11111111-1111-4111-8111-111111111111", Region: "here", Version: fsm.VersionMin,
+		ClusterID: "11111111-1111-4111-8111-111111111111", Region: "here", Version: fsm.VersionMax,
 		Node: fsm.NodeJoin{ID: nodeID, Name: "node1", Address: "127.0.0.1:7443"},
 		Key:  fsm.KeyCreate{Name: "root", Hash: httpd.HashSecret(secret), Role: api.RoleAdmin},
 	}))

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
 )
 
@@ -48,6 +49,9 @@ func TestWhatIsHiddenAnswersAsWhatIsMissing(t *testing.T) {
 		kind, known := api.LookupKind(right.Kind)
 		if !known || !kind.TenantScope || !strings.HasPrefix(path, "/v1/"+kind.Plural+"/{name}") {
 			return
+		}
+		if authz.AdminsOnly(right.Verb, right.Kind) {
+			return // refused before the object is looked up
 		}
 		compared[kind.Name]++
 		s.sameAnswer(t, made.Key, method, path)

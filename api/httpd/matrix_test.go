@@ -62,6 +62,9 @@ func TestRoutesRolesAndTenants(t *testing.T) {
 				}
 				admins := authz.AdminsOnly(right.Verb, right.Kind) || path == "/v1/sessions/sign-out"
 				want := mayAsk(policies, path, right, role, reach) && (slices.Contains(api.BuiltInRoles(), role) || !admins)
+				if admins && right.Scope == authz.ScopeTenant && len(reach) > 0 {
+					want = false // the admin of a tenant is not enough
+				}
 				got := s.matrixAsk(t, key, method, strings.ReplaceAll(path, "{name}", absent), right, want)
 				switch {
 				case want && got != http.StatusForbidden:

@@ -204,7 +204,7 @@ func TestVerbsReachTheirObjects(t *testing.T) {
 		t.Fatalf("got %+v", i)
 	}
 	s.want(400, "POST", "/v1/cluster/activate", `{"version":1}`)
-	s.want(409, "POST", "/v1/cluster/activate", `{"version":2}`) // the node is not healthy
+	s.want(409, "POST", "/v1/cluster/activate", `{"version":99}`) // the node is not healthy
 	var status api.ClusterStatus
 	s.want(200, "GET", "/v1/cluster", "").into(t, &status)
 	if status.Leader != "node1" {
