@@ -566,6 +566,9 @@ func TestADefinitionThatIsRestoredLateHasWholeDisks(t *testing.T) {
 	h.change = func(c *agent.Config) { c.Snapshots = halfReverts{c.Snapshots, h, new(atomic.Int32), late} }
 	var held atomic.Bool
 	twist := func(e fsm.Entry) (bool, error) {
+		if e.Op == fsm.ReleaseTask.Op() && len(late) > 0 { // the late request is valid only in the first attempt
+			return false, noLeader()
+		}
 		if e.Op != fsm.RestoreSnapshot.Op() || !held.CompareAndSwap(false, true) {
 			return true, nil
 		}
