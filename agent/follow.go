@@ -87,6 +87,8 @@ func (a *Agent) addChanges(changes []api.Change) {
 			a.addReplica(c.Key)
 		case api.KindVolume:
 			a.addVolume(c.Key)
+		case api.KindTrash:
+			a.addPurged(c)
 		case api.KindTask:
 			a.queue.add(keyTask + c.Key)
 		case api.KindNode:
@@ -232,7 +234,7 @@ func (a *Agent) dropKept(ctx context.Context) {
 	}
 	kept, err := a.config.Migrator.Kept(ctx)
 	for _, id := range kept {
-		if err == nil && vmByID(a.view(), id) == nil {
+		if err == nil && vmByID(a.view(), id) == nil && !inTrash(a.view(), id) {
 			a.log.Info("removing what was set aside of a deleted VM", "id", id)
 			err = a.config.Migrator.DropKept(ctx, id)
 		}

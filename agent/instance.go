@@ -149,7 +149,10 @@ func (a *Agent) evict(ctx context.Context, s *sight) error {
 // keepsState reports whether a guest that is another node's now has left something here
 // that did not go along: it lies with the domain, and is used again if the VM comes back.
 func (a *Agent) keepsState(s *sight) bool {
-	if s.vm == nil || s.vm.HostState() == "" && !s.domain.Stores { // a VM that has no TPM for a while may have it again
+	if s.vm == nil {
+		return a.keptForTrash(s)
+	}
+	if s.vm.HostState() == "" && !s.domain.Stores { // a VM that has no TPM for a while may have it again
 		return false
 	}
 	if s.row == nil {
@@ -234,7 +237,7 @@ func (a *Agent) endGuest(ctx context.Context, j job, s *sight) error {
 			return err
 		}
 	}
-	if s.here {
+	if s.here && !a.keptForTrash(s) {
 		return a.removeDomain(ctx, s)
 	}
 	a.pruneVolumes(ctx, s)

@@ -38,8 +38,8 @@ func (a *Agent) settleMove(ctx context.Context, s *sight) error {
 		return a.dropCopy(ctx, s, one.Move.Drop)
 	}
 	e := &moveEnd{a: a, s: s, view: a.view(), move: one.Move}
-	e.volume = fsm.Volumes.Get(e.view, e.move.Volume)
-	if e.volume == nil || e.volume.ID != e.move.ID {
+	e.volume = volumeByID(e.view, e.move.ID)
+	if e.volume == nil {
 		return e.leave(ctx, e.orphan())
 	}
 	wins, err := e.copyWins(ctx)
@@ -247,7 +247,7 @@ func (e *moveEnd) moved(ctx context.Context, moved fsm.VolumeMoved) (fsm.VolumeM
 		return moved, api.Errorf(api.CodeUnavailable, "has no copy that is ready").On(api.KindVolume, e.move.Volume)
 	}
 	stored, err := e.a.findIn(ctx, e.view, e.volume, moved.To)
-	moved.Volume, moved.ID, moved.VM, moved.Gen, moved.Seen = e.move.Volume, e.move.ID, e.s.id, e.s.row.Gen, made.Created
+	moved.Volume, moved.ID, moved.VM, moved.Gen, moved.Seen = api.Key(e.volume.Tenant, e.volume.Name), e.move.ID, e.s.id, e.s.row.Gen, made.Created
 	moved.SizeBytes, moved.UsedBytes = stored.SizeBytes, stored.UsedBytes
 	one, _ := e.a.records.find(e.s.id)
 	if err != nil || !one.Opened || e.state == nil {

@@ -19,6 +19,11 @@ func (a *Agent) pool(view *fsm.View, name string) (plugins.Storage, plugins.Pool
 	if p == nil {
 		return nil, plugins.PoolSpec{}, api.Errorf(api.CodeNotFound, "does not exist").On(api.KindPool, name)
 	}
+	return a.openPool(p)
+}
+
+func (a *Agent) openPool(p *api.Pool) (plugins.Storage, plugins.PoolSpec, error) {
+	name := p.Name
 	if !p.On(a.config.Name) {
 		return nil, plugins.PoolSpec{}, api.Errorf(api.CodeConflict, "is not on node %s", a.config.Name).On(api.KindPool, name).
 			Do("add the node to the pool")

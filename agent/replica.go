@@ -19,6 +19,8 @@ func (a *Agent) reconcileReplica(ctx context.Context, name string) error {
 		return nil
 	case r.Delete:
 		return a.deleteReplica(ctx, view, r)
+	case r.Trashed:
+		return nil
 	case r.State == api.ReplicaReady:
 		return a.growReplica(ctx, view, r)
 	case r.State == api.ReplicaLost:
@@ -176,6 +178,9 @@ func (a *Agent) unrecorded(view *fsm.View) error {
 
 func (a *Agent) deleteVolume(ctx context.Context, view *fsm.View, r *api.Replica) error {
 	storage, pool, err := a.pool(view, r.Pool)
+	if r.DeletedPool != nil {
+		storage, pool, err = a.openPool(r.DeletedPool)
+	}
 	if err != nil {
 		return err
 	}

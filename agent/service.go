@@ -5,8 +5,11 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/plugins"
 )
 
 // Service is one feature's work on every node but witnesses. It lives in a package below this one.
@@ -41,6 +44,30 @@ func (n Node) Propose(ctx context.Context, e fsm.Entry) (fsm.Outcome, error) {
 
 // Wait blocks for d, and reports whether ctx goes on.
 func (n Node) Wait(ctx context.Context, d time.Duration) bool { return wait(ctx, d) }
+
+// Epoch is the number of this node's registration; 0: it has none.
+func (n Node) Epoch() uint64 { return n.a.epoch() }
+
+// Log is the log of the agent.
+func (n Node) Log() hclog.Logger { return n.a.log }
+
+// PoolStatus measures a pool on this node.
+func (n Node) PoolStatus(ctx context.Context, pool string) (api.PoolStatus, error) {
+	storage, spec, err := n.a.pool(n.a.view(), pool)
+	if err != nil {
+		return api.PoolStatus{}, err
+	}
+	return n.a.measurePool(ctx, storage, spec)
+}
+
+// ListPool lists the volumes and images that a pool has on this node.
+func (n Node) ListPool(ctx context.Context, pool string) ([]plugins.Stored, error) {
+	storage, spec, err := n.a.pool(n.a.view(), pool)
+	if err != nil {
+		return nil, err
+	}
+	return storage.List(ctx, spec)
+}
 
 // Task is one attempt at a task on this node.
 type Task struct {

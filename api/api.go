@@ -86,6 +86,7 @@ var descriptors = []descriptor{
 	describe[Volume](Kind{Name: KindVolume, Plural: "volumes", UserEdits: true, TenantScope: true, Access: AccessWorkload}),
 	describe[VM](Kind{Name: KindVM, Plural: "vms", UserEdits: true, TenantScope: true, Access: AccessWorkload}),
 	secretHookKind,
+	trashKind,
 	describe[Instance](Kind{Name: KindInstance, Plural: "instances", Access: AccessInfrastructure}),
 	describe[Replica](Kind{Name: KindReplica, Plural: "replicas", Access: AccessInfrastructure}),
 	describe[Task](Kind{Name: KindTask, Plural: "tasks", Access: AccessInfrastructure}),

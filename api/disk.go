@@ -2,8 +2,6 @@ package api
 
 import (
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
 )
 
@@ -97,29 +95,6 @@ func (v *VM) checkDisks(p *problems) {
 		checkVolumeSize(p, at("size_bytes"), d.SizeBytes, d.Image != "" || d.Source != "")
 		checkSource(p, at(""), d.Source, d.Clone, d.Snapshot, d.Image)
 	}
-}
-
-// CloneAs is another VM like this one: a new identity with new addresses of its
-// interfaces, whose disks are clones of this one's. It is off.
-func (v *VM) CloneAs(name, clone string) VM {
-	out := *v
-	out.Meta = Meta{Name: name, Tenant: v.Tenant, Labels: maps.Clone(v.Labels)}
-	out.Power = PowerOff
-	out.Disks, out.NICs = slices.Clone(v.Disks), slices.Clone(v.NICs)
-	for i := range out.Disks {
-		d := &out.Disks[i]
-		d.Source, d.Clone = d.Volume, clone
-		d.Volume, d.Pool, d.Image, d.SizeBytes = "", "", "", 0
-	}
-	for i := range out.NICs {
-		out.NICs[i].MAC = ""
-	}
-	if v.CloudInit != nil && v.CloudInit.Hostname == v.Name {
-		seed := *v.CloudInit
-		seed.Hostname = ""
-		out.CloudInit = &seed
-	}
-	return out
 }
 
 func (l *IOLimits) check(p *problems, at func(string) string) {

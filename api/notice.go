@@ -11,6 +11,7 @@ const (
 	NoticeNodeLost       = "node.lost"
 	NoticeNodeBack       = "node.back"
 	NoticePoolFilling    = "pool.filling"
+	NoticeTrashEvicted   = "trash.evicted"
 	NoticeKeyEnds        = "api_key.ends"
 	NoticeCertificateEnd = "certificate.ends"
 	NoticeRights         = "rights.changed"

@@ -230,6 +230,9 @@ func ChainHash(previous Hash, canonical []byte) Hash {
 	return Hash(h.Sum(nil))
 }
 
+// PlanWarning begins the notes of a plan that warn of something.
+const PlanWarning = "warning: "
+
 // Plan is what a change would do: the rows that it would write and where the
 // VMs among them would run.
 type Plan struct {
@@ -239,6 +242,8 @@ type Plan struct {
 	Effects    []PlannedEffect    `json:"effects,omitzero"`   // on guests that run
 	Notes      []string           `json:"notes,omitzero"`     // what the rows do not tell, in sentences
 	Revisions  map[string]uint64  `json:"revisions,omitzero"` // "kind/key" to the revision that the plan saw; 0: did not exist
+
+	Trashed []string `json:"trashed,omitzero"` // "kind/key" of the deleted VMs and volumes that go to the trash
 }
 
 // PlannedEffect is when an edit of a VM reaches its guest, which runs.

@@ -26,6 +26,9 @@ type Replica struct {
 	UsedBytes int64  `json:"used_bytes,omitzero"` // on disk
 	From      string `json:"from,omitzero"`       // node whose migrating guest fills it: no copy of the volume before that is done
 	FileBytes int64  `json:"file_bytes,omitzero"` // of an image: the length of its file
+
+	Trashed     bool  `json:"trashed,omitzero" since:"2"`      // its volume is in the trash, and of is the key of that item
+	DeletedPool *Pool `json:"deleted_pool,omitzero" since:"2"` // where its node still has to remove it, after the pool was deleted
 }
 
 // ReplicaName is the name of the replica of an object on a node.

@@ -114,6 +114,8 @@ type PoolUsage struct {
 	FreeBytes  int64       `json:"free_bytes"`
 	Reason     string      `json:"reason,omitzero"` // why it cannot be used there
 	Points     []PoolSpace `json:"points,omitzero"` // of the window that was asked for, oldest first; those of a shared pool are with the pool
+
+	TrashBytes int64 `json:"trash_bytes,omitzero"` // part of used_bytes that deleted volumes take
 }
 
 // PoolStats is the space of a pool. That of a shared one counts once, as it was
@@ -128,6 +130,8 @@ type PoolStats struct {
 	StepSeconds int           `json:"step_seconds,omitzero"`
 	Points      []PoolSpace   `json:"points,omitzero"`  // of a shared pool, of the window that was asked for, oldest first
 	Missing     []MissingNode `json:"missing,omitzero"` // nodes of the pool that gave no answer in time; of one pool only
+
+	TrashBytes int64 `json:"trash_bytes,omitzero"` // part of used_bytes that deleted volumes take
 }
 
 // ClusterStats is what nodes, VMs and pools do now. What the caller may not list is

@@ -63,6 +63,8 @@ type VM struct {
 	Restart      *Restart    `json:"restart,omitzero"`  // what follows when its guest ends by itself; nil: it is started again without end
 
 	Snapshots *SnapshotSchedule `json:"snapshots,omitzero"` // taken by themselves; nil: none
+
+	Protected bool `json:"protected,omitzero" since:"2"` // neither the VM nor its own volumes can be deleted
 }
 
 // DirectBoot starts a kernel without a boot loader.

@@ -34,6 +34,8 @@ type Volume struct {
 	Node      string `json:"node,omitzero"`       // wanted place in a pool that is not shared; empty: with its first VM
 	OwnerVM   string `json:"owner_vm,omitzero"`   // ID of the VM that it was made for and goes away with; set by the kernel
 	Whole     bool   `json:"whole,omitzero"`      // copied to another place since it was made: it needs neither its image nor its source; set by the kernel
+
+	Protected bool `json:"protected,omitzero" since:"2"` // the volume cannot be deleted
 }
 
 // VolumeMove is the argument of a task of verb TaskMoveVolume.

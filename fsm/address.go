@@ -19,17 +19,20 @@ const addressTries = 4096
 // settleAddresses checks the addresses of the interfaces, and chooses those
 // that the network has a subnet for and nobody named. The choice follows from
 // the VM's ID, so that it is the same wherever the VM runs.
-func settleAddresses(tx *Tx, before, vm *api.VM, nics []api.NIC) *api.Error {
+func settleAddresses(tx *Tx, before, vm *api.VM, nics, former []api.NIC) *api.Error {
 	for i := range nics {
 		network := Networks.Get(tx, api.Key(vm.Tenant, nics[i].Network))
 		if network == nil {
 			continue // refused already
 		}
 		var had []string
-		if before != nil && i < len(before.NICs) && before.NICs[i].Network == nics[i].Network {
-			had = before.NICs[i].Addresses
+		if former[i].Network == nics[i].Network {
+			had = former[i].Addresses
 		}
 		s := addressing{tx: tx, before: before, vm: vm, network: network, device: network.Device(), position: i, had: had, settled: nics[:i]}
+		if tx.ClusterVersion() > VersionMin {
+			s.later = slices.Concat(nics[i+1:], former[i+1:])
+		}
 		settled, err := s.settle(nics[i].Addresses)
 		if err != nil {
 			err.Field = fmt.Sprintf("nics[%d].addresses", i)
@@ -50,6 +53,7 @@ type addressing struct {
 	position int
 	had      []string
 	settled  []api.NIC // the interfaces before this one
+	later    []api.NIC // those after it, as they are wanted and as they were
 }
 
 // settle returns at most one address of each kind, IPv4 first.
@@ -151,7 +155,7 @@ func (s *addressing) choose(subnet netip.Prefix) string {
 			offset -= total
 		}
 		text := nth(spans, offset).String()
-		if checkAddress(s.network, text) == nil && s.holder(text) == "" {
+		if checkAddress(s.network, text) == nil && s.holder(text) == "" && s.count(s.vm.Tenant, s.later, text) == 0 {
 			return text
 		}
 	}

@@ -71,6 +71,8 @@ type Deletion struct {
 	Tenant   string `json:"tenant,omitzero"`
 	Name     string `json:"name"`
 	Modified uint64 `json:"modified"` // the revision to be deleted
+
+	Purge bool `json:"purge,omitzero" since:"2"` // bypass the trash
 }
 
 // Put makes the entry that creates v (Modified 0) or replaces the revision
@@ -113,8 +115,8 @@ func (t Table[T, P]) applyPut(tx *Tx, after T) (any, *api.Error) {
 	if err := P(&after).Validate(); err != nil {
 		return nil, api.AsError(err).OnMissing(t.kind, key)
 	}
-	if have, want := t.revision(tx, key), P(&after).Head().Modified; have != want {
-		return nil, t.conflict(key, have, want)
+	if want := P(&after).Head().Modified; !t.isAt(tx, key, want) {
+		return nil, t.conflict(key, t.revision(tx, key), want)
 	}
 	before := t.Get(tx, key)
 	if m := P(&after).Head(); before != nil && m.ID != "" && m.ID != P(before).Head().ID {
@@ -151,8 +153,12 @@ func (t Table[T, P]) applyDelete(tx *Tx, in Deletion) (any, *api.Error) {
 	if before == nil {
 		return nil, t.conflict(key, 0, in.Modified)
 	}
-	if have := P(before).Head().Modified; have != in.Modified {
-		return nil, t.conflict(key, have, in.Modified)
+	if !t.isAt(tx, key, in.Modified) {
+		return nil, t.conflict(key, P(before).Head().Modified, in.Modified)
+	}
+	if in.Purge {
+		tx.purging = true
+		defer func() { tx.purging = false }()
 	}
 	if err := t.check(tx, before, nil); err != nil {
 		return nil, err.OnMissing(t.kind, key)

@@ -48,7 +48,7 @@ func checkRoom(tx *Tx, pool, node string, bytes int64) *api.Error {
 		if s.Pool != pool || s.TotalBytes == 0 {
 			continue
 		}
-		if left := max(0, s.FreeBytes-p.ReserveBytes); bytes > left {
+		if left := max(0, s.FreeBytes+TrashBytes(tx, p, node)-p.ReserveBytes); bytes > left {
 			return api.Errorf(api.CodeLimit, "%s more are asked for, pool %s of node %s has %s above its reserve", api.FormatSize(bytes), pool, node,
 				api.FormatSize(left)).Allow("at most %s more", api.FormatSize(left)).Do("free space there, or move the volume to another pool").At("size_bytes")
 		}
@@ -68,7 +68,7 @@ func checkOvercommit(tx *Tx, p *api.Pool, n *api.Node, bytes int64) *api.Error {
 		}
 		var virtual int64
 		for r := range Replicas.By(tx, "pool", p.Name) {
-			if r.Kind == api.KindVolume && (p.SeenByAll() || r.Node == n.Name) && !r.Delete {
+			if r.Kind == api.KindVolume && (p.SeenByAll() || r.Node == n.Name) && !r.Delete && !r.Trashed {
 				virtual += r.SizeBytes
 			}
 		}

@@ -105,11 +105,15 @@ func markReplicas(tx *Tx, id string) {
 		marked = append(marked, *r)
 	}
 	for _, r := range marked {
-		if Nodes.Get(tx, r.Node) == nil {
-			Replicas.delete(tx, r.Name) // lost with its node
-			continue
-		}
-		r.Delete, r.State = true, api.ReplicaDeleting
-		Replicas.put(tx, r)
+		markReplica(tx, r)
 	}
+}
+
+func markReplica(tx *Tx, r api.Replica) {
+	if Nodes.Get(tx, r.Node) == nil {
+		Replicas.delete(tx, r.Name) // lost with its node
+		return
+	}
+	r.Delete, r.Trashed, r.State = true, false, api.ReplicaDeleting
+	Replicas.put(tx, r)
 }

@@ -116,6 +116,7 @@ func services() []service {
 	return []service{
 		secretHookService(),
 		boardService(),
+		trashService(),
 	}
 }
 

@@ -433,7 +433,7 @@ var RemoveNode = effect("node.remove", func(tx *Tx, in NodeRemove) *api.Error {
 			return api.Errorf(api.CodeConflict, "vm %s migrates to it", i.VM).On(api.KindNode, in.Node).Do("wait until the migration has ended, or cancel it")
 		}
 		for r := range Replicas.By(tx, "node", in.Node) {
-			if r.Kind == api.KindVolume && !r.Delete && heir(tx, r) == "" {
+			if r.Kind == api.KindVolume && !r.Delete && !r.Trashed && heir(tx, r) == "" {
 				return api.Errorf(api.CodeConflict, "holds volume %s", r.Of).On(api.KindNode, in.Node).
 					Do("delete or move its volumes first; if they are lost anyway, repeat with force")
 			}

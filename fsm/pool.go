@@ -7,6 +7,9 @@ func checkPool(tx *Tx, before, after *api.Pool) *api.Error {
 		for v := range Volumes.By(tx, "pool", before.Name) {
 			return api.Errorf(api.CodeConflict, "holds volume %s/%s", v.Tenant, v.Name).Do("delete its volumes first")
 		}
+		if tx.ClusterVersion() > VersionMin {
+			emptyPool(tx, before)
+		}
 		for r := range Replicas.By(tx, "pool", before.Name) {
 			if r.Kind == api.KindVolume {
 				return api.Errorf(api.CodeConflict, "a volume is still being removed on %s", r.Node).Do("wait until it is gone")
@@ -27,6 +30,9 @@ func checkPool(tx *Tx, before, after *api.Pool) *api.Error {
 		}
 	}
 	if err := checkPlace(tx, before, after); err != nil || before == nil {
+		return err
+	}
+	if err := keepsTrash(tx, before, after); err != nil {
 		return err
 	}
 	for r := range Replicas.By(tx, "pool", before.Name) {

@@ -1,6 +1,10 @@
 package fsm
 
-import "github.com/debvisor/debvisor/api"
+import (
+	"slices"
+
+	"github.com/debvisor/debvisor/api"
+)
 
 func checkTenant(tx *Tx, before, after *api.Tenant) *api.Error {
 	if after != nil {
@@ -9,6 +13,7 @@ func checkTenant(tx *Tx, before, after *api.Tenant) *api.Error {
 	if before.Name == api.DefaultTenant {
 		return api.Errorf(api.CodeForbidden, "the default tenant cannot be deleted")
 	}
+	purge(tx, slices.Collect(Trash.Prefix(tx, before.Name+"/"))...)
 	return nil
 }
 

@@ -33,6 +33,11 @@ type Tx struct {
 	dropping string // ID of the VM whose volumes are being dropped
 
 	restoring bool // a command puts a VM back to what it was at a snapshot
+
+	purging     bool              // deletions bypass the trash
+	reviving    bool              // a command puts a former definition of a VM that exists or is in the trash
+	trashedWith string            // item of the VM whose volumes are being dropped
+	renamed     map[string]uint64 // revisions from before a rename, by ID
 }
 
 type rowRef struct{ kind, key string }

@@ -11,9 +11,6 @@ import (
 
 func checkVM(tx *Tx, before, after *api.VM) *api.Error {
 	if after == nil {
-		if err := disksAwaited(tx, before); err != nil {
-			return err
-		}
 		return dropVM(tx, before)
 	}
 	if err := wantTenant(tx, after.Tenant); err != nil {
@@ -23,7 +20,7 @@ func checkVM(tx *Tx, before, after *api.VM) *api.Error {
 		if other := first(VMs.By(tx, "id_of", after.ID)); other != nil {
 			return api.Invalid("id", "is that of %s", nameFor(after, other)).Allow("leave it out")
 		}
-		if Instances.Get(tx, after.ID) != nil {
+		if Instances.Get(tx, after.ID) != nil && !tx.reviving {
 			return api.Invalid("id", "a guest with this ID is still being removed").Do("wait until it is gone")
 		}
 	}
@@ -155,16 +152,15 @@ func settleNICs(tx *Tx, before, vm *api.VM) *api.Error {
 	for _, n := range vm.NICs {
 		used[n.MAC] = true
 	}
+	former := formerNICs(tx, before, vm, used)
 	for i, n := range vm.NICs {
 		if Networks.Get(tx, api.Key(vm.Tenant, n.Network)) == nil {
 			return missing(fmt.Sprintf("nics[%d].network", i), api.KindNetwork, n.Network)
 		}
 		if n.MAC == "" {
-			had := ""
-			if before != nil && i < len(before.NICs) {
-				had = before.NICs[i].MAC
+			if n.MAC = former[i].MAC; tx.ClusterVersion() == VersionMin || !DrewMAC(vm.ID, n.MAC) {
+				n.MAC = chooseMAC(tx, vm.ID, i, former[i].MAC, used)
 			}
-			n.MAC = chooseMAC(tx, vm.ID, i, had, used)
 			used[n.MAC] = true
 		}
 		if other := otherWithMAC(tx, n.MAC, vm.ID); other != nil {
@@ -173,7 +169,7 @@ func settleNICs(tx *Tx, before, vm *api.VM) *api.Error {
 		}
 		nics[i] = n
 	}
-	if err := settleAddresses(tx, before, vm, nics); err != nil {
+	if err := settleAddresses(tx, before, vm, nics, former); err != nil {
 		return err
 	}
 	if err := wantFirewalls(tx, vm); err != nil {
@@ -183,6 +179,28 @@ func settleNICs(tx *Tx, before, vm *api.VM) *api.Error {
 		vm.NICs = nics
 	}
 	return nil
+}
+
+// formerNICs is, for each interface, what it was before the put; zero: it is new. In cluster version 1 that goes by
+// position. Later versions also add the former MACs to used, so that no other interface gets one.
+func formerNICs(tx *Tx, before, vm *api.VM, used map[string]bool) []api.NIC {
+	out := make([]api.NIC, len(vm.NICs))
+	if before == nil {
+		return out
+	}
+	if tx.ClusterVersion() == VersionMin {
+		copy(out, before.NICs)
+		return out
+	}
+	for i, at := range api.MatchNICs(vm.NICs, before.NICs) {
+		if at >= 0 {
+			out[i] = before.NICs[at]
+		}
+	}
+	for _, n := range before.NICs {
+		used[n.MAC] = true
+	}
+	return out
 }
 
 // nameFor names a VM to whoever changes another one. Names of other tenants' VMs are not
@@ -268,6 +286,9 @@ func settleDisks(tx *Tx, before, vm *api.VM) *api.Error {
 			}
 			return err
 		}
+		if err := keepOrigin(tx, before, vm, &d); err != nil {
+			return at(err)
+		}
 		if d.Volume == "" {
 			if err := makeDiskVolume(tx, before, vm, &d); err != nil {
 				return at(err)
@@ -306,7 +327,7 @@ func settleDisks(tx *Tx, before, vm *api.VM) *api.Error {
 	if before == nil {
 		return nil
 	}
-	return dropMadeVolumes(tx, before.ID, used)
+	return dropMadeVolumes(tx, before, used)
 }
 
 func hasVolume(vm *api.VM, name string) bool {
@@ -348,6 +369,33 @@ func makeDiskVolume(tx *Tx, before, vm *api.VM, d *api.Disk) *api.Error {
 	return nil
 }
 
+// keepOrigin refuses an edit of what the volume of a disk was created from, and names the edited field.
+func keepOrigin(tx *Tx, before, vm *api.VM, d *api.Disk) *api.Error {
+	if before == nil || tx.restoring || tx.reviving || tx.ClusterVersion() == VersionMin {
+		return nil
+	}
+	v := Volumes.Get(tx, api.Key(vm.Tenant, cmp.Or(d.Volume, vm.Name+"-"+d.Name)))
+	i := slices.IndexFunc(before.Disks, func(had api.Disk) bool { return v != nil && v.OwnerVM == vm.ID && had.Volume == v.Name })
+	if i < 0 {
+		return nil
+	}
+	had := before.Disks[i]
+	for _, f := range []struct{ field, was, wanted, is string }{
+		{"image", had.Image, d.Image, v.Image}, {"source", had.Source, d.Source, v.Source}, {"snapshot", had.Snapshot, d.Snapshot, v.Snapshot},
+		{"clone", had.Clone, d.Clone, cmp.Or(v.Clone, api.CloneFull)}, {"pool", had.Pool, d.Pool, v.Pool},
+	} {
+		if f.wanted == f.was || f.wanted == f.is || f.wanted == "" && (d.Volume != "" || f.field == "clone" || f.field == "pool") {
+			continue
+		}
+		err := api.Invalid(f.field, "is %q for disk %s, and cannot change to %q", f.is, d.Name, f.wanted)
+		if f.field == "pool" {
+			return err.Do("move the volume first: debvisor volume move %s --pool %s", v.Name, f.wanted)
+		}
+		return err.Do("give the disk another name to replace it; its data is then deleted")
+	}
+	return nil
+}
+
 // described reports whether the VM's last put described the disk's volume as
 // this one does.
 func described(before *api.VM, d *api.Disk) bool {
@@ -362,15 +410,18 @@ func described(before *api.VM, d *api.Disk) bool {
 	return false
 }
 
-func dropMadeVolumes(tx *Tx, vmID string, keep map[string]bool) *api.Error {
+func dropMadeVolumes(tx *Tx, vm *api.VM, keep map[string]bool) *api.Error {
 	var gone []api.Volume
-	for v := range Volumes.By(tx, "owner_vm", vmID) {
+	for v := range Volumes.By(tx, "owner_vm", vm.ID) {
 		if !keep[v.Name] {
 			gone = append(gone, *v)
 		}
 	}
+	if vm.Protected && len(gone) > 0 {
+		return protectedError(api.KindVM, &vm.Meta).At("disks")
+	}
 	slices.SortStableFunc(gone, func(a, b api.Volume) int { return cmp.Compare(b.Created, a.Created) }) // clones before their sources
-	tx.dropping = vmID
+	tx.dropping = vm.ID
 	defer func() { tx.dropping = "" }()
 	for _, v := range gone {
 		if _, err := Volumes.applyDelete(tx, Deletion{Tenant: v.Tenant, Name: v.Name, Modified: v.Modified}); err != nil {
@@ -382,17 +433,33 @@ func dropMadeVolumes(tx *Tx, vmID string, keep map[string]bool) *api.Error {
 
 // dropVM deletes the volumes that were made for the VM. The instance row stays
 // until the node that owns it reports that the guest is gone.
-func dropVM(tx *Tx, vm *api.VM) *api.Error {
+func dropVM(tx *Tx, vm *api.VM) (err *api.Error) {
+	if vm.Protected {
+		return protectedError(api.KindVM, &vm.Meta)
+	}
+	if err := disksAwaited(tx, vm); err != nil {
+		return err
+	}
+	shared := disksSeenByAll(tx, vm) // a trashed volume may be restored while the guest still writes to it
+	if trashing(tx) {
+		if tx.trashedWith, err = trashVM(tx, vm); err != nil {
+			return err
+		}
+		defer func() { tx.trashedWith = "" }()
+	}
 	if i := Instances.Get(tx, vm.ID); i != nil && i.Owner == "" {
 		Instances.delete(tx, vm.ID)
 	}
-	if err := dropMadeVolumes(tx, vm.ID, nil); err != nil { // with what is copied for the VM itself
+	if err := dropMadeVolumes(tx, vm, nil); err != nil { // with what is copied for the VM itself
 		return err
 	}
 	if err := dropSnapshots(tx, vm.ID); err != nil {
 		return err
 	}
-	return leaveOpen(tx, vm.ID, disksSeenByAll(tx, vm), nil)
+	if !trashing(tx) {
+		shared = disksSeenByAll(tx, vm)
+	}
+	return leaveOpen(tx, vm.ID, shared, nil)
 }
 
 // VMPower is the body of vm.power.

@@ -192,6 +192,7 @@ func Restored(vm *api.VM, s *api.Snapshot) api.VM {
 	after := *s.Definition
 	after.Meta = vm.Meta
 	after.Labels, after.Power, after.Snapshots = s.Definition.Labels, vm.Power, vm.Snapshots
+	after.Protected = vm.Protected
 	if s.Memory {
 		after.Power = api.PowerOn
 	}

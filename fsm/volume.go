@@ -56,7 +56,7 @@ func checkVolume(tx *Tx, before, after *api.Volume) *api.Error {
 // tenant's volume came its disk.
 func wantNewID(tx *Tx, id string) *api.Error {
 	taken := first(Volumes.By(tx, "id_of", id)) != nil || first(Images.By(tx, "id_of", id)) != nil
-	if taken || first(Replicas.By(tx, "of_id", id)) != nil {
+	if taken || first(Trash.By(tx, "of_id", id)) != nil || first(Replicas.By(tx, "of_id", id)) != nil {
 		return api.Invalid("id", "%s is taken", id).Allow("leave it out")
 	}
 	return nil
@@ -95,6 +95,9 @@ func keepVolume(tx *Tx, before, after *api.Volume) *api.Error {
 }
 
 func dropVolume(tx *Tx, volume *api.Volume) *api.Error {
+	if volume.Protected {
+		return protectedError(api.KindVolume, &volume.Meta)
+	}
 	if clone := dependent(tx, volume); clone != nil {
 		return api.Errorf(api.CodeConflict, "volume %s/%s is a clone that needs it", clone.Tenant, clone.Name).Do("delete that volume first")
 	}
@@ -102,6 +105,9 @@ func dropVolume(tx *Tx, volume *api.Volume) *api.Error {
 		if v.ID != tx.dropping {
 			return api.Errorf(api.CodeConflict, "vm %s/%s uses it", v.Tenant, v.Name).Do("take the disk off the VM first, or delete the VM")
 		}
+	}
+	if trashing(tx) {
+		return trashVolume(tx, volume)
 	}
 	markReplicas(tx, volume.ID)
 	return nil

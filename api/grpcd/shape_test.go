@@ -40,6 +40,9 @@ func sameFields(t *testing.T, d protoreflect.MessageDescriptor, object reflect.T
 			sameFields(t, d, field.Type)
 			continue
 		}
+		if name == "deleted_pool" { // the API hides it
+			continue
+		}
 		got := d.Fields().ByName(protoreflect.Name(name))
 		if got == nil {
 			t.Errorf("%s has no field %s", d.Name(), name)

@@ -76,10 +76,13 @@ func atOperation(i int, err error) error {
 // checkOperation decodes the body as strictly as its own route would, asks for
 // its right, and leaves it in the form in which it is stored.
 func (x *exchange) checkOperation(o *api.Operation) error {
+	if o.Op == fsm.RenameVM.Op() {
+		return x.checkRename(o)
+	}
 	kind, verb, _ := strings.Cut(o.Op, ".")
 	res, known := x.s.resources[kind]
 	if !known || !res.kind().UserEdits || verb != "put" && verb != "delete" {
-		return api.Invalid("op", "is %q", bounded(o.Op)).Allow("KIND.put or KIND.delete of a kind that users edit")
+		return api.Invalid("op", "is %q", bounded(o.Op)).Allow("KIND.put or KIND.delete of a kind that users edit, or vm.rename")
 	}
 	if verb == "delete" {
 		var d fsm.Deletion
@@ -95,7 +98,10 @@ func (x *exchange) checkOperation(o *api.Operation) error {
 		if _, err := x.hear(d.Modified); err != nil {
 			return err
 		}
-		entry := res.remove(d.Tenant, d.Name, d.Modified)
+		entry, err := x.deletion(res, d)
+		if err != nil {
+			return err
+		}
 		if o.Body = entry.Body; x.bounded() && res.acts() {
 			return x.mayChangeMember(authz.Delete, &entry, kind, d.Name, nil)
 		}
@@ -129,6 +135,15 @@ func (x *exchange) checkOperation(o *api.Operation) error {
 		return x.mayChangeMember(takes, &entry, kind, made.Name, d)
 	}
 	return x.allowedAs(takes, kind, made.Tenant, made.Name, d)
+}
+
+func (x *exchange) checkRename(o *api.Operation) error {
+	var in fsm.VMRename
+	if err := decodeStrict(orEmpty(o.Body), &in); err != nil {
+		return err
+	}
+	o.Body = fsm.RenameVM.Entry(in).Body
+	return x.mayRename(&in)
 }
 
 // checkRevisions keeps those of kinds that users edit: the others change by

@@ -34,6 +34,9 @@ func (x *exchange) about(verb authz.Verb, kind, tenant, name string, d *draft) a
 		if head := res.head(x.s.cfg.Cluster.State().Read(), res.kind().Key(tenant, name)); head != nil {
 			q.Labels = head.Labels
 		}
+		if vm := x.renamed[api.Key(tenant, name)]; vm != nil && kind == api.KindVM && verb == authz.Update {
+			q.Labels = vm.Labels
+		}
 	}
 	if d == nil {
 		return q

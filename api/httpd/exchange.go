@@ -49,6 +49,8 @@ type exchange struct {
 	abreast    bool     // this node knows all revisions that the request can name
 	reverts    bool     // what it writes was there before, as it is
 	lost       []string // of what was there before, what it does not bring back
+
+	renamed map[string]*api.VM // VMs that the request renames, by their new key
 }
 
 type exchangeKey struct{}

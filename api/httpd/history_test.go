@@ -198,7 +198,7 @@ func TestWhyTellsTheStory(t *testing.T) {
 		}
 	}
 	s.want(204, "DELETE", "/v1/vms/web", "", "If-Match", "*")
-	if e, all := why("vm/web"); !strings.Contains(e.Summary, "deleted by root") || !strings.Contains(all, "placed on node1") {
+	if e, all := why("vm/web"); !strings.Contains(e.Summary, "moved to the trash as web.vm.7 by root") || !strings.Contains(all, "placed on node1") {
 		t.Errorf("got %q\n%s", e.Summary, all)
 	}
 	if e, _ := why("node/node1"); !strings.Contains(e.Summary, "live at epoch 1") {
@@ -249,8 +249,8 @@ func TestARevertSaysWhatItDoesNotBringBack(t *testing.T) {
 	if got := revert("vm/web", "", at[0]) + revert("vm/web", "", at[2]) + revert("volume/spare", "", spare); got != "" {
 		t.Errorf("nothing was lost, and it says %q", got)
 	}
-	s.want(204, "DELETE", "/v1/vms/web", "", "If-Match", "*")
-	s.want(204, "DELETE", "/v1/volumes/spare", "", "If-Match", "*")
+	s.want(204, "DELETE", "/v1/vms/web?purge=true", "", "If-Match", "*")
+	s.want(204, "DELETE", "/v1/volumes/spare?purge=true", "", "If-Match", "*")
 	for _, c := range []struct{ object, query, want string }{
 		{"vm/web", "?plan=true", "is made anew"}, {"vm/web", "", "is made anew"}, {"vm/web", "", "was made anew after " + u(at[2])},
 		{"volume/spare", "?plan=true", "is made anew, blank"}, {"volume/spare", "", "is made anew, blank"}, {"volume/spare", "", "was made anew after " + u(at[2])},

@@ -54,10 +54,18 @@ func (s *Server) registerChanges(res resourceOf, right func(authz.Verb) authz.Ri
 	remove := route{method: http.MethodDelete, path: "/v1/" + k.Plural + "/{name}", right: right(authz.Delete), change: true,
 		status: http.StatusNoContent, summary: "Delete an object of kind " + k.Name, about: "If-Match names the revision, or * for any."}
 	if k.TenantScope {
+		var removed error
+		if k.Name == api.KindVM || k.Name == api.KindVolume {
+			removed = handle(s, remove, func(x *exchange, in *purgeInput) error {
+				return x.remove(res, &putInput{WriteOptions: in.WriteOptions, Name: in.Name, IfMatch: in.IfMatch}, in.Purge)
+			})
+		} else {
+			removed = handle(s, remove, func(x *exchange, in *putInput) error { return x.remove(res, in, false) })
+		}
 		return errors.Join(
 			handle(s, create, func(x *exchange, in *createInput) error { return x.create(res, in.WriteOptions) }),
 			handle(s, put, func(x *exchange, in *putInput) error { return x.put(res, in) }),
-			handle(s, remove, func(x *exchange, in *putInput) error { return x.remove(res, in) }))
+			removed)
 	}
 	plain := func(in *clusterPutInput) *putInput {
 		return &putInput{WriteOptions: in.WriteOptions, Name: in.Name, IfMatch: in.IfMatch, IfNoneMatch: in.IfNoneMatch}
@@ -65,5 +73,5 @@ func (s *Server) registerChanges(res resourceOf, right func(authz.Verb) authz.Ri
 	return errors.Join(
 		handle(s, create, func(x *exchange, in *clusterCreateInput) error { return x.create(res, in.WriteOptions) }),
 		handle(s, put, func(x *exchange, in *clusterPutInput) error { return x.put(res, plain(in)) }),
-		handle(s, remove, func(x *exchange, in *clusterPutInput) error { return x.remove(res, plain(in)) }))
+		handle(s, remove, func(x *exchange, in *clusterPutInput) error { return x.remove(res, plain(in), false) }))
 }

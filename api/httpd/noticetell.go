@@ -25,6 +25,10 @@ func tell(r *api.Record, view *fsm.View) (out []*told) {
 			out = append(out, tellOf(c, func(before, after *api.Node) []*told {
 				return slices.Concat(leaseOfNode(before, after), poolsOfNode(view, before, after))
 			})...)
+		case api.KindTrash:
+			if r.Op == fsm.EvictTrash.Op() {
+				out = append(out, tellOf(c, evicted)...)
+			}
 		case api.KindUser:
 			out = append(out, tellOf(c, rightsOfUser)...)
 		case api.KindRole:

@@ -155,6 +155,10 @@ func poolSpace(view *fsm.View, pool *api.Pool, answers []map[string]api.PoolUsag
 		}
 	}
 	slices.SortFunc(out.Nodes, func(a, b api.PoolUsage) int { return cmp.Compare(a.Node, b.Node) })
+	out.TrashBytes = fsm.TrashBytes(view, pool, "")
+	for i := 0; i < len(out.Nodes) && out.TrashBytes > 0; i++ {
+		out.Nodes[i].TrashBytes = fsm.TrashBytes(view, pool, out.Nodes[i].Node)
+	}
 	if out.Shared {
 		shareSpace(&out)
 		return out

@@ -55,6 +55,12 @@ func (x *exchange) mayReachBy(op string, body []byte) error {
 			return err
 		}
 		return x.mayPretend(before, &vm)
+	case fsm.RevertVM.Op():
+		var in fsm.VMRevert
+		if err := json.Unmarshal(body, &in); err != nil {
+			return err
+		}
+		return x.mayRevive(in)
 	case api.KindVolume + ".put":
 		var volume api.Volume
 		if err := json.Unmarshal(body, &volume); err != nil || volume.Modified != 0 { // what one was made of is fixed

@@ -33,6 +33,9 @@ func (x *exchange) replaced(vm *api.VM) (*api.VM, error) {
 	if vm.Modified == 0 {
 		return nil, nil
 	}
+	if renamed := x.renamed[api.Key(vm.Tenant, vm.Name)]; renamed != nil && renamed.Modified == vm.Modified {
+		return renamed, nil
+	}
 	view, err := x.hear(vm.Modified)
 	if err != nil || vm.Modified > view.Index() { // nobody can have seen it
 		return nil, err

@@ -80,13 +80,17 @@ func resources() map[string]resourceOf {
 	tasks.plain = func(row json.RawMessage) bool { return !bytes.Contains(row, []byte(`"`+api.TaskApply+`"`)) }
 	vms, volumes, images := of[*api.VM](fsm.VMs), of[*api.Volume](fsm.Volumes), of[*api.Image](fsm.Images)
 	vms.revive, volumes.revive, images.revive = reviveVM, reviveVolume, reviveImage
+	trash := of[*api.TrashItem](fsm.Trash)
+	trash.hide = hideTrashed
+	replicas.hide = func(r *api.Replica) { r.DeletedPool = nil }
+	replicas.plain = func(row json.RawMessage) bool { return !bytes.Contains(row, []byte(`"deleted_pool"`)) }
 	all := map[string]resourceOf{}
 	for _, table := range fsm.Tables() {
 		if k, shown := api.LookupKind(table.Kind()); shown {
 			all[k.Name] = of[api.Object](table)
 		}
 	}
-	for _, r := range []resourceOf{roles, users, sessions, images, volumes, vms, instances, replicas, tasks, keys, tokens, factors} {
+	for _, r := range []resourceOf{roles, users, sessions, images, volumes, vms, instances, replicas, tasks, keys, tokens, factors, trash} {
 		all[r.kind().Name] = r
 	}
 	return all

@@ -42,7 +42,7 @@ func (x *exchange) revert(in *revertInput) error {
 		if err := x.allowed(authz.Delete, k.Name, x.tenant, in.Name); err != nil {
 			return err
 		}
-		if err := revertAdoption(view, k.Name, key, head.ID); err != nil {
+		if err := revertCreation(view, k.Name, key, head, body.To); err != nil {
 			return err
 		}
 		entry = res.remove(x.tenant, in.Name, head.Modified)
@@ -61,7 +61,11 @@ func (x *exchange) revert(in *revertInput) error {
 		if entry, x.lost, err = res.restore(view, past, body.To); err != nil {
 			return err
 		}
-		if len(fields) == 0 && !in.Plan {
+		if withData, ok, err := x.revertData(view, k.Name, past, body.To); err != nil {
+			return err
+		} else if ok {
+			entry = withData
+		} else if len(fields) == 0 && !in.Plan {
 			return x.answer(http.StatusOK, api.Applied{Index: view.Index(), Lost: x.lost})
 		}
 		x.reverts = true
@@ -107,6 +111,14 @@ func (x *exchange) unchangedSince(ifMatch string, res resourceOf, key string, he
 	}
 	return api.Errorf(api.CodeConflict, "names the change of index %d, and there was another one since", revision).On(res.kind().Name, key).At("If-Match").
 		Allow("%s, that of its last change", etag(last)).Do("see its history; without If-Match all that came after is undone as well")
+}
+
+// revertCreation refuses to delete an object that did exist at the index, under another name or in the trash.
+func revertCreation(view *fsm.View, kind, key string, head *api.Meta, to uint64) error {
+	if head.Created <= to {
+		return api.Errorf(api.CodeConflict, "had another name at index %d, or was in the trash", to).On(kind, key).Do("rename it or delete it instead")
+	}
+	return revertAdoption(view, kind, key, head.ID)
 }
 
 // revertAdoption refuses to undo an adoption by deleting the VM while the guest

@@ -115,7 +115,7 @@ func (s *Server) register() error {
 	for _, part := range []func() error{
 		s.registerResources,
 		s.registerVMs, s.registerVolumes, s.registerReplicas,
-		s.registerMigration,
+		s.registerMigration, s.registerIdentity, s.registerTrash,
 		s.registerSnapshots, s.registerPruning,
 		s.registerGuests,
 		s.registerConsoles,
@@ -381,6 +381,8 @@ func (x *exchange) name() (string, error) {
 	parts := []string{name}
 	if x.kind.Name == api.KindReplica || x.kind.Name == api.KindSnapshot {
 		parts = strings.SplitN(name, ".", 2) // ID.node, VM.snapshot
+	} else if x.kind.Name == api.KindTrash {
+		parts = strings.SplitN(name, ".", 3) // NAME.KIND.INDEX
 	}
 	for _, p := range parts {
 		if err := api.CheckName("name", p); err != nil {

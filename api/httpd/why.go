@@ -185,9 +185,13 @@ func (s *story) change(r *api.Record, res resourceOf, c *api.Change) {
 	name := c.Kind + " " + c.Key
 	switch c.Action() {
 	case "create":
+		if _, is := sides[api.Meta](c); is.Created != 0 && is.Created < r.Index {
+			s.add(r, "%s got this name by a rename or a restore %s", name, byText(r))
+			return
+		}
 		s.add(r, "%s was created %s", name, byText(r))
 	case "delete":
-		s.add(r, "%s was deleted %s", name, byText(r))
+		s.add(r, "%s %s", name, deletionText(r, c))
 	default:
 		fields, err := Fields(res.show(c.Before), res.show(c.After))
 		if err != nil || len(fields) == 0 {
@@ -334,7 +338,7 @@ func (s *story) present(res resourceOf, key, id string, own []api.Record) (strin
 	kind := res.kind().Name
 	row := res.row(s.view, key)
 	if row == nil {
-		return fmt.Sprintf("%s %s does not exist: it was deleted %s at index %d", kind, key, byText(&own[0]), own[0].Index), nil
+		return fmt.Sprintf("%s %s does not exist: it %s at index %d", kind, key, deletionText(&own[0], changeOf(&own[0], kind, key)), own[0].Index), nil
 	}
 	switch kind {
 	case api.KindVM:

@@ -162,6 +162,8 @@ func (x *exchange) planWith(more *api.Plan, entries ...fsm.Entry) error {
 		plan.Notes = append(plan.Notes, "You may not carry this out: "+api.AsError(x.barred).Error())
 	}
 	plan.Effects = effects(x.s.cfg.Cluster.State().Read(), after, plan.Changes)
+	plan.Changes = byIdentity(plan.Changes)
+	explainTrash(plan, x.s.cfg.Cluster.State().Read(), after)
 	plan.Changes = x.s.showChanges(plan.Changes)
 	x.index(plan.Index)
 	return x.answer(http.StatusOK, plan)
@@ -355,7 +357,7 @@ func (x *exchange) stored(status int, res resourceOf, key string, out fsm.Outcom
 	return x.send(status, res.show(row))
 }
 
-func (x *exchange) remove(res resourceOf, in *putInput) error {
+func (x *exchange) remove(res resourceOf, in *putInput, purge bool) error {
 	k := res.kind()
 	key := k.Key(x.tenant, in.Name)
 	if in.IfMatch == "" {
@@ -384,7 +386,11 @@ func (x *exchange) remove(res resourceOf, in *putInput) error {
 	if err := x.mayDo(authz.Delete, in.Name, nil); err != nil { // as it is at that revision
 		return err
 	}
-	return x.change(in.Plan, res.remove(x.tenant, in.Name, revision), x.nothing)
+	entry, err := x.deletion(res, fsm.Deletion{Tenant: x.tenant, Name: in.Name, Modified: revision, Purge: purge})
+	if err != nil {
+		return err
+	}
+	return x.change(in.Plan, entry, x.nothing)
 }
 
 // nothing answers a change that leaves nothing to show.

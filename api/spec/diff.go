@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/debvisor/debvisor/api"
 )
@@ -16,18 +17,78 @@ const (
 	Create = "create"
 	Update = "update"
 	Delete = "delete"
+	Rename = "rename"
 	None   = "none"
 )
 
 // Difference is what has to happen to one object.
 type Difference struct {
-	Action string // Create, Update, Delete or None
+	Action string // Create, Update, Delete, Rename or None
 	Kind   string
 	Key    string
 	Before api.Object // nil for Create
 	After  api.Object // to be put, with what the kernel has written kept; nil for Delete
 	Fields []api.FieldChange
 	At     Position // of the block; zero for Delete
+	Note   string   // what becomes of its data
+}
+
+// WithNICs completes the fields of a VM's update with the interfaces that the cluster has planned for it.
+func (d *Difference) WithNICs(nics []api.NIC) {
+	planned := *d.After.(*api.VM)
+	planned.NICs = nics
+	if fields := updatedFields(d.Before, &planned); len(fields) > 0 {
+		d.Fields = fields
+	}
+}
+
+// updatedFields lists the fields that an update changes. The disks, drives and interfaces of a VM are compared by
+// identity: one that stays or is new has its new position in the path, one that is removed its old position.
+func updatedFields(before, after api.Object) []api.FieldChange {
+	was, is := treeOf(spellOut(before)), treeOf(spellOut(after))
+	var out []api.FieldChange
+	if vm, ok := after.(*api.VM); ok {
+		out = slices.Concat(listChanges(was, is, "disks", nil), listChanges(was, is, "cdroms", nil),
+			listChanges(was, is, "nics", api.MatchNICs(vm.NICs, before.(*api.VM).NICs)))
+	}
+	out = append(out, fieldChanges(was, is)...)
+	slices.SortStableFunc(out, func(a, b api.FieldChange) int {
+		itemA, _, _ := strings.Cut(a.Field, ".")
+		itemB, _, _ := strings.Cut(b.Field, ".")
+		return cmp.Compare(itemA, itemB)
+	})
+	return out
+}
+
+// listChanges takes a list out of both trees and compares its items. former has, for each item, its old position
+// or -1; nil: items are matched by name.
+func listChanges(before, after tree, field string, former []int) (out []api.FieldChange) {
+	was, _ := before[field].([]any)
+	is, _ := after[field].([]any)
+	delete(before, field)
+	delete(after, field)
+	for len(former) < len(is) {
+		name := is[len(former)].(tree)["name"]
+		former = append(former, slices.IndexFunc(was, func(item any) bool { return item.(tree)["name"] == name }))
+	}
+	at := func(i int, item any) tree { return tree{fmt.Sprintf("%s[%d]", field, i): item} }
+	for i, item := range was {
+		if !slices.Contains(former, i) {
+			out = append(out, fieldChanges(at(i, item), nil)...)
+		}
+	}
+	reordered := !slices.IsSorted(slices.DeleteFunc(slices.Clone(former), func(i int) bool { return i < 0 }))
+	for i, item := range is {
+		if former[i] < 0 {
+			out = append(out, fieldChanges(nil, at(i, item))...)
+			continue
+		}
+		if reordered && former[i] != i {
+			out = append(out, fieldChanges(at(i, tree{"position": former[i] + 1}), at(i, tree{"position": i + 1}))...)
+		}
+		out = append(out, fieldChanges(at(i, was[former[i]]), at(i, item))...)
+	}
+	return out
 }
 
 // Diff compares what files want with what is there, object by object, in the
@@ -47,7 +108,7 @@ func Diff(desired []Object, current func(kind, key string) api.Object) []Differe
 			continue
 		}
 		d.Action, d.After = None, Merge(o.Value, before)
-		if d.Fields = fieldChanges(treeOf(spellOut(before)), treeOf(spellOut(d.After))); len(d.Fields) > 0 {
+		if d.Fields = updatedFields(before, d.After); len(d.Fields) > 0 {
 			d.Action = Update
 		}
 		out = append(out, d)

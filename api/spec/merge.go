@@ -41,7 +41,8 @@ func mergeDisks(out, current *api.VM) {
 	for i := range out.Disks {
 		d := &out.Disks[i]
 		for _, have := range current.Disks {
-			same := have.Name == d.Name && have.Image == d.Image && have.SizeBytes == d.SizeBytes && poolOf(have.Pool) == poolOf(d.Pool)
+			same := have.Name == d.Name && have.Image == d.Image && have.SizeBytes == d.SizeBytes && poolOf(have.Pool) == poolOf(d.Pool) &&
+				have.Source == d.Source && have.Snapshot == d.Snapshot
 			if d.Volume == "" && same && have.Volume == current.Name+"-"+have.Name {
 				d.Volume = have.Volume
 			}
@@ -50,11 +51,11 @@ func mergeDisks(out, current *api.VM) {
 }
 
 func mergeNICs(out, current *api.VM) {
-	for i := range out.NICs {
-		if i >= len(current.NICs) {
-			break
+	for i, at := range api.MatchNICs(out.NICs, current.NICs) {
+		if at < 0 {
+			continue
 		}
-		n, have := &out.NICs[i], &current.NICs[i]
+		n, have := &out.NICs[i], &current.NICs[at]
 		if n.MAC == "" {
 			n.MAC = have.MAC
 		}
@@ -97,6 +98,8 @@ func spellOut(o api.Object) api.Object {
 	switch out := out.(type) {
 	case *api.Config:
 		*out = out.WithDefaults()
+		retention := out.TrashFor()
+		out.TrashRetention = &retention
 	case *api.Volume:
 		or(&out.Format, api.FormatQCOW2)
 	case *api.Firewall:

@@ -35,6 +35,9 @@ func RenderDiff(diffs []Difference, color bool) string {
 		}
 		sign, paint := signOf(d.Action)
 		line(&b, paint, color, fmt.Sprintf("%s %s %s", sign, d.Kind, clean(d.Key)))
+		if d.Note != "" {
+			line(&b, "", color, "    "+d.Note)
+		}
 		for _, f := range d.Fields {
 			name, s := inHCL(d.Kind, f.Field)
 			text := fmt.Sprintf("    %s = %s", clean(name), show(s, f.After))
@@ -43,15 +46,19 @@ func RenderDiff(diffs []Difference, color bool) string {
 				text = fmt.Sprintf("    + %s = %s", clean(name), show(s, f.After))
 			case d.Action == Update && f.After == nil:
 				text = fmt.Sprintf("    - %s = %s", clean(name), show(s, f.Before))
-			case d.Action == Update:
+			case d.Action == Update || d.Action == Rename:
 				text = fmt.Sprintf("    ~ %s = %s -> %s", clean(name), show(s, f.Before), show(s, f.After))
 			}
 			line(&b, "", color, text)
 		}
 		b.WriteByte('\n')
 	}
-	line(&b, "", color, fmt.Sprintf("%d to create, %d to update, %d to delete, %d unchanged.",
-		counts[Create], counts[Update], counts[Delete], counts[None]))
+	renames := ""
+	if counts[Rename] > 0 {
+		renames = fmt.Sprintf(" %d to rename,", counts[Rename])
+	}
+	line(&b, "", color, fmt.Sprintf("%d to create,%s %d to update, %d to delete, %d unchanged.",
+		counts[Create], renames, counts[Update], counts[Delete], counts[None]))
 	return b.String()
 }
 

@@ -89,6 +89,7 @@ var kindBlocks = withDerived(map[string]*block{
 		attribute{name: "placement_strategy"},
 		attribute{name: "task_retention", field: "task_retention_ns", shape: duration},
 		attribute{name: "journal_retention", field: "journal_retention_ns", shape: duration},
+		attribute{name: "trash_retention", field: "trash_retention_ns", shape: duration},
 		attribute{name: "tasks_per_node", shape: integer},
 		attribute{name: "copies_per_node", shape: integer},
 		attribute{name: "pool_warn_percent", shape: integer},
@@ -142,6 +143,7 @@ var kindBlocks = withDerived(map[string]*block{
 		attribute{name: "source"},
 		attribute{name: "clone"},
 		attribute{name: "snapshot"},
+		attribute{name: "protected", shape: boolean},
 		attribute{name: "node"}),
 	api.KindVM: vmBlock(),
 })
@@ -204,6 +206,7 @@ func vmBlock() *block {
 	b := kindBlock(api.KindVM,
 		attribute{name: "description"},
 		attribute{name: "power"},
+		attribute{name: "protected", shape: boolean},
 		attribute{name: "cpus", shape: integer},
 		attribute{name: "cpus_max", shape: integer},
 		attribute{name: "cpu_model"},

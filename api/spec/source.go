@@ -95,10 +95,14 @@ func (p *parser) sort(body *hclsyntax.Body) {
 			p.variables = append(p.variables, b)
 		case b.Type == "locals":
 			p.addLocals(b)
+		case b.Type == "moved":
+			if p.moved = append(p.moved, b); len(p.moved) == MovesMax+1 {
+				p.problems.limit(position(b.TypeRange), "more than %d moved blocks (MovesMax)", MovesMax)
+			}
 		case kindBlocks[b.Type] != nil:
 			p.blocks = append(p.blocks, b)
 		default:
-			known := []string{"variable", "locals"}
+			known := []string{"variable", "locals", "moved"}
 			for _, k := range api.Kinds() {
 				if k.UserEdits {
 					known = append(known, k.Name)

@@ -27,12 +27,13 @@ const (
 	ValueSizeMax     = 1 << 20  // bytes of one value
 	ExpressionWeight = 16 << 20 // bytes that evaluating one expression might come to
 	NumberBitsMax    = 1024     // binary exponent of a number
+	MovesMax         = 1000     // moved blocks
 	ProblemsMax      = 20       // problems that one error names
 )
 
 // ManagedLabel marks an object with the name of the set that it was applied
 // from. Prune goes by it.
-const ManagedLabel = "managed-by"
+const ManagedLabel = api.ManagedLabel
 
 // File is one HCL file.
 type File struct {
@@ -75,6 +76,7 @@ type Object struct {
 type Set struct {
 	Name    string   // value of ManagedLabel; empty: objects are not marked
 	Objects []Object // in the order in which they are applied: api.Kinds, then as written
+	Moves   []Move   // as written
 }
 
 // Parse reads files that belong together. It reports all problems that it
@@ -112,7 +114,11 @@ func Parse(files []File, o Options) (*Set, error) {
 	if err := p.problems.err(); err != nil {
 		return nil, err
 	}
-	return &Set{Name: p.set, Objects: sorted(p.objects)}, nil
+	set := &Set{Name: p.set, Objects: sorted(p.objects), Moves: p.moves()}
+	if err := p.problems.err(); err != nil {
+		return nil, err
+	}
+	return set, nil
 }
 
 // SetName makes the name of a set from that of a file or folder:
@@ -155,6 +161,7 @@ type parser struct {
 	scope     *scope
 	variables []*hclsyntax.Block
 	blocks    []*hclsyntax.Block // of objects
+	moved     []*hclsyntax.Block
 	set       string
 	setBy     *hclsyntax.Attribute
 	objects   []Object

@@ -32,6 +32,12 @@ func (c *Cluster) locate(replicas []*api.Replica) {
 		}
 		pool := c.pools[r.Pool]
 		shared := pool != nil && pool.SeenByAll()
+		if r.Trashed { // its space is freed when it is needed
+			if r.State == api.ReplicaReady {
+				c.reserve(c.byName[r.Node], r.Pool, shared, -r.UsedBytes)
+			}
+			continue
+		}
 		if r.From != "" { // filled by a migration: space, and no copy yet
 			c.reserve(c.byName[r.Node], r.Pool, shared, r.SizeBytes)
 			continue

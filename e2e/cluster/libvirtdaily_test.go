@@ -165,7 +165,7 @@ func (g *guests) cloned(t *testing.T) {
 	}
 	g.Must("vm", "disk", "attach", "copy", "more", "--image", "golden")
 	g.asksVM("copy", fmt.Sprintf(readWord, "vda"), "kept-42")
-	g.Must("vm", "delete", "copy", "--yes")
+	g.undeleted(t)
 	contains(t, g.Must("top"), "twin")
 	contains(t, g.Must("node", "stats", "node1"), "cpu", "memory")
 	contains(t, g.Must("pool", "stats", "local"), "node1", "node3")
@@ -311,7 +311,7 @@ func (g *guests) another(t *testing.T) {
 	g.Must("vm", "set", "odd", "--memory", "224MiB")
 	g.asksVM("odd", "usleep 200000; awk '/MemTotal/{print $2 > 180000 ? \"more\" : \"less\"}' /proc/meminfo", "more")
 	g.wanders(t)
-	g.Must("vm", "delete", "odd", "--yes")
+	g.keepsVariables(t)
 	g.Must("network", "delete", "island", "--yes")
 }
 

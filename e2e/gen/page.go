@@ -122,10 +122,10 @@ func (s *source) page() ([]byte, error) {
 	return b.Bytes(), nil
 }
 
-// typeOf finds the struct of a kind: api_key is APIKey.
+// typeOf finds the struct of a kind: api_key is APIKey, and trash is TrashItem.
 func (s *source) typeOf(kind api.Kind) (string, error) {
 	for name := range s.types {
-		if strings.EqualFold(name, strings.ReplaceAll(kind.Name, "_", "")) {
+		if strings.EqualFold(strings.TrimSuffix(name, "Item"), strings.ReplaceAll(kind.Name, "_", "")) {
 			return name, nil
 		}
 	}

@@ -73,6 +73,31 @@ async function deleteAndUndo() {
   await row('/vms/default/made-elsewhere').waitFor()
 }
 
+/** useTrash renames a VM, deletes it, and restores its disk from the trash. */
+async function useTrash() {
+  const submit = (verb) => page.getByRole('dialog').getByRole('button', { name: verb, exact: true }).click()
+  const disks = [{ name: 'root', size_bytes: 16 << 20 }]
+  await ask(page, 'POST', '/v1/vms', { name: 'notes', cpus: 1, memory_bytes: 64 << 20, power: 'off', disks })
+  await go('/vms/default/notes')
+  await button(page, 'More').click()
+  await page.locator('main').getByText('Rename', { exact: true }).click()
+  await page.getByLabel('New name').fill('diary')
+  await submit('Rename')
+  await page.waitForURL('**/vms/default/diary')
+  await button(page, 'More').click()
+  await page.locator('main').getByText('Delete', { exact: true }).click()
+  await page.getByText('volume default/diary-root stays in the trash until').waitFor()
+  await page.getByLabel('Type diary to confirm').fill('diary')
+  await submit('Delete')
+  await page.waitForURL('**/vms')
+  await go('/trash')
+  await page.locator('main tr', { hasText: 'diary-root' }).getByRole('button', { name: 'Restore' }).click()
+  await submit('Restore')
+  await page.locator('main tr', { hasText: 'diary-root' }).waitFor({ state: 'detached' })
+  await go('/storage/volumes')
+  await row('/volumes/default/diary-root').waitFor()
+}
+
 /** stopMany does the same to several VMs at once. */
 async function stopMany() {
   const names = ['made-here', 'web']
@@ -322,6 +347,7 @@ try {
   await step('went back to a snapshot', () => goBack(page, '/vms/default/made-here'))
   await step('saw what the API made', seeOthersWork)
   await step('deleted it, and took that back', deleteAndUndo)
+  await step('renamed a VM, and restored its disk from the trash', useTrash)
   await step('stopped and started two VMs at once', stopMany)
   await step('went back to what a VM was before', revertTo)
   await step('changed a network while others did', changeTogether)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -77,11 +78,11 @@ func CheckStep(before, after *fsm.View, refused bool) error {
 	}
 	for _, r := range Rows(after) {
 		was, ok := old[r.Kind+"/"+r.Key]
-		if err := checkMeta(was, r, ok, after); err != nil {
+		if err := checkMeta(was, r, ok, after); err != nil && !returned(before, old, r) {
 			return fmt.Errorf("%s/%s: %w", r.Kind, r.Key, err)
 		}
 	}
-	return checkGrowth(before, after)
+	return errors.Join(checkGrowth(before, after), checkProtected(before, after))
 }
 
 func checkMeta(was, r Row, existed bool, after *fsm.View) error {
@@ -133,7 +134,8 @@ func checkGrowth(before, after *fsm.View) error {
 
 // CheckState finds what must not be true of any state.
 func CheckState(view *fsm.View) error {
-	for _, check := range []func(*fsm.View) error{checkVMs, checkNetworks, checkPools, checkVolumes, checkInstances, checkLeftOpen, checkReplicas, checkTasks, checkKeys} {
+	for _, check := range []func(*fsm.View) error{checkVMs, checkNetworks, checkPools, checkVolumes, checkInstances, checkLeftOpen, checkReplicas, checkTasks, checkKeys,
+		checkTrash} {
 		if err := check(view); err != nil {
 			return err
 		}
@@ -300,7 +302,7 @@ func checkReplicas(view *fsm.View) error {
 		if r.Name != api.ReplicaName(r.OfID, r.Node) || fsm.Nodes.Get(view, r.Node) == nil && r.State != api.ReplicaLost {
 			return fmt.Errorf("replica %s lies on the missing node %q", r.Name, r.Node)
 		}
-		if fsm.Pools.Get(view, r.Pool) == nil {
+		if fsm.Pools.Get(view, r.Pool) == nil && r.DeletedPool == nil {
 			return fmt.Errorf("replica %s lies in the missing pool %q", r.Name, r.Pool)
 		}
 		if r.From != "" {
@@ -308,7 +310,7 @@ func checkReplicas(view *fsm.View) error {
 				return err
 			}
 		}
-		if r.Delete || r.From != "" {
+		if r.Delete || r.From != "" || r.Trashed {
 			continue
 		}
 		exists := false

@@ -55,6 +55,8 @@ func (h *Hypervisor) Update(ctx context.Context, spec plugins.DomainSpec) error 
 			return err
 		}
 		spec.Name = f.xml.Name // a new name waits for the next start
+		var renamed []string
+		spec.Disks, renamed = plugins.KeepDiskNames(spec.Disks, f.xml.diskNames())
 		m, err := h.machine(ctx, c, spec)
 		if err != nil {
 			return err
@@ -64,6 +66,9 @@ func (h *Hypervisor) Update(ctx context.Context, spec plugins.DomainSpec) error 
 			m.monitor = h.Reach(spec.ID, spec.Gen).Monitor
 		}
 		u := &update{h: h, c: c, f: f, spec: spec, want: buildDomain(spec, m), changed: map[string]bool{}}
+		for _, text := range renamed {
+			u.wait(pendingEdit{Text: text})
+		}
 		return u.run(ctx)
 	})
 }
@@ -153,11 +158,6 @@ func (u *update) newMark() (string, error) {
 	for _, disk := range u.want.Devices.Disks {
 		if at := live.byAlias(disk.alias()); at != nil && isDisk(&disk) && at.path() == disk.path() {
 			m.Wanted.Disks = append(m.Wanted.Disks, wantedDisk{Dev: at.Target.Dev, Path: at.path(), Format: disk.Driver.Type})
-		}
-	}
-	for i := range live.Devices.Disks {
-		if at := &live.Devices.Disks[i]; isDisk(at) && at.Driver != nil && u.keepsOpen(at) {
-			m.Wanted.Disks = append(m.Wanted.Disks, wantedDisk{Dev: at.Target.Dev, Path: at.path(), Format: at.Driver.Type})
 		}
 	}
 	for _, nic := range u.want.Devices.Interfaces {

@@ -73,9 +73,6 @@ func (u *update) removeDisks(ctx context.Context) error {
 		}
 		field := fieldOf(x)
 		switch {
-		case u.keepsOpen(x):
-			u.wait(pendingEdit{Text: field + ": the guest has its volume open and keeps it under this name; at the next start"})
-			continue
 		case x.alias() == boot:
 			u.wait(pendingEdit{Text: field + ": the guest has booted from it and keeps it; at the next start", Alias: x.alias()})
 			continue
@@ -107,7 +104,7 @@ func (u *update) removeDisks(ctx context.Context) error {
 	// libvirt waits some seconds for the guest; one that boots is deaf longer.
 	for i := range before.Devices.Disks {
 		x := &before.Devices.Disks[i]
-		if !isDisk(x) || u.f.xml.byAlias(x.alias()) == nil || u.holds(x.alias()) || u.keepsOpen(x) {
+		if !isDisk(x) || u.f.xml.byAlias(x.alias()) == nil || u.holds(x.alias()) {
 			continue
 		}
 		if want := u.want.byAlias(x.alias()); want == nil || want.path() != x.path() {
@@ -121,21 +118,15 @@ func (u *update) holds(alias string) bool {
 	return slices.ContainsFunc(u.pending, func(p pendingEdit) bool { return p.Alias == alias })
 }
 
-// keepsOpen reports whether the guest, which opens no disk, has one open that the spec wants
-// under another name.
-func (u *update) keepsOpen(x *diskXML) bool {
-	want := u.want.byPath(x.path())
-	return u.spec.OpensNoDisk && want != nil && want.alias() != x.alias()
-}
-
-// byPath is the disk of ours with that source, or nil.
-func (d *domainXML) byPath(path string) *diskXML {
+// diskNames has the names of our disks, by the path of their source.
+func (d *domainXML) diskNames() map[string]string {
+	names := map[string]string{}
 	for i := range d.Devices.Disks {
-		if x := &d.Devices.Disks[i]; isDisk(x) && x.path() == path {
-			return x
+		if x := &d.Devices.Disks[i]; isDisk(x) {
+			names[x.path()] = x.alias()[len(diskAlias("")):]
 		}
 	}
-	return nil
+	return names
 }
 
 // addDisks plugs in the disks that the guest lacks.
@@ -147,8 +138,6 @@ func (u *update) addDisks(ctx context.Context) error {
 		}
 		field := fieldOf(&x)
 		switch {
-		case u.spec.OpensNoDisk && u.f.xml.byPath(x.path()) != nil:
-			continue // under another name, which was said
 		case u.spec.OpensNoDisk:
 			u.waitStart(field, "its storage knows the guest by the disks that it has open")
 			continue

@@ -187,6 +187,9 @@ func (s *updateSuite) openDisks(t *testing.T) {
 	second := plugins.DiskSpec{Name: "second", Source: s.Source(t, "two")}
 	s.spec.Disks = append(root[:1:1], first, second)
 	s.settled(t, "two disks more")
+	s.spec.Disks = append(root[:1:1], plugins.DiskSpec{Name: "renamed", Source: first.Source}, second)
+	s.waits(t, "a renamed disk", "disks.first: ")
+	s.seen(t, 2, 0)
 	s.spec.OpensNoDisk = true
 	stays := func(what, prefix string, disks ...plugins.DiskSpec) {
 		t.Helper()

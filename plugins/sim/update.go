@@ -73,7 +73,14 @@ func (r *record) updated(spec plugins.DomainSpec, booted bool) *record {
 // it was plugged in with.
 func (r *record) keepDisks(now *plugins.DomainSpec, before *record, booted bool, wait func(string, ...any)) {
 	open := append(slices.Clone(before.Spec.Disks), before.Held...)
-	disks := slices.Clone(now.Disks)
+	names := map[string]string{}
+	for _, d := range open {
+		names[d.Source.Path] = d.Name
+	}
+	disks, renamed := plugins.KeepDiskNames(now.Disks, names)
+	for _, text := range renamed {
+		wait("%s", text)
+	}
 	if now.OpensNoDisk {
 		disks = keepOpen(disks, open, wait)
 	}
@@ -107,14 +114,9 @@ func (r *record) keepDisks(now *plugins.DomainSpec, before *record, booted bool,
 func keepOpen(wanted, open []plugins.DiskSpec, wait func(string, ...any)) []plugins.DiskSpec {
 	var out []plugins.DiskSpec
 	for _, w := range wanted {
-		i := slices.IndexFunc(open, func(d plugins.DiskSpec) bool { return d.Source == w.Source })
-		switch {
-		case i < 0:
+		if !slices.ContainsFunc(open, func(d plugins.DiskSpec) bool { return d.Source == w.Source }) {
 			wait("disks.%s: its storage knows the guest by the disks that it has open; at the next start", w.Name)
 			continue
-		case open[i].Name != w.Name:
-			wait("disks.%s: the guest has its volume open and keeps it under this name; at the next start", open[i].Name)
-			w = open[i]
 		}
 		out = append(out, w)
 	}

@@ -369,7 +369,9 @@ type Volume struct {
 	Node    string `protobuf:"bytes,16,opt,name=node,proto3" json:"node,omitempty"`
 	OwnerVm string `protobuf:"bytes,17,opt,name=owner_vm,json=ownerVm,proto3" json:"owner_vm,omitempty"`
 	// It was copied to another place, and needs neither its image nor its source.
-	Whole         bool `protobuf:"varint,18,opt,name=whole,proto3" json:"whole,omitempty"`
+	Whole bool `protobuf:"varint,18,opt,name=whole,proto3" json:"whole,omitempty"`
+	// The volume cannot be deleted.
+	Protected     bool `protobuf:"varint,19,opt,name=protected,proto3" json:"protected,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -530,6 +532,13 @@ func (x *Volume) GetWhole() bool {
 	return false
 }
 
+func (x *Volume) GetProtected() bool {
+	if x != nil {
+		return x.Protected
+	}
+	return false
+}
+
 // Replica is one copy of a volume, on one node.
 type Replica struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
@@ -548,12 +557,14 @@ type Replica struct {
 	Pool       string                 `protobuf:"bytes,13,opt,name=pool,proto3" json:"pool,omitempty"`
 	Delete     bool                   `protobuf:"varint,14,opt,name=delete,proto3" json:"delete,omitempty"`
 	// pending, ready, failed, lost or deleting.
-	State         string `protobuf:"bytes,15,opt,name=state,proto3" json:"state,omitempty"`
-	Reason        string `protobuf:"bytes,16,opt,name=reason,proto3" json:"reason,omitempty"`
-	SizeBytes     int64  `protobuf:"varint,17,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
-	UsedBytes     int64  `protobuf:"varint,18,opt,name=used_bytes,json=usedBytes,proto3" json:"used_bytes,omitempty"`
-	From          string `protobuf:"bytes,19,opt,name=from,proto3" json:"from,omitempty"`
-	FileBytes     int64  `protobuf:"varint,20,opt,name=file_bytes,json=fileBytes,proto3" json:"file_bytes,omitempty"`
+	State     string `protobuf:"bytes,15,opt,name=state,proto3" json:"state,omitempty"`
+	Reason    string `protobuf:"bytes,16,opt,name=reason,proto3" json:"reason,omitempty"`
+	SizeBytes int64  `protobuf:"varint,17,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
+	UsedBytes int64  `protobuf:"varint,18,opt,name=used_bytes,json=usedBytes,proto3" json:"used_bytes,omitempty"`
+	From      string `protobuf:"bytes,19,opt,name=from,proto3" json:"from,omitempty"`
+	FileBytes int64  `protobuf:"varint,20,opt,name=file_bytes,json=fileBytes,proto3" json:"file_bytes,omitempty"`
+	// Its volume is in the trash.
+	Trashed       bool `protobuf:"varint,21,opt,name=trashed,proto3" json:"trashed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -726,6 +737,13 @@ func (x *Replica) GetFileBytes() int64 {
 		return x.FileBytes
 	}
 	return 0
+}
+
+func (x *Replica) GetTrashed() bool {
+	if x != nil {
+		return x.Trashed
+	}
+	return false
 }
 
 // SnapshotSpec asks for a snapshot.
@@ -1939,8 +1957,10 @@ type DeleteVolumeRequest struct {
 	Name   string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Tenant string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	// modified of the volume that was read.
-	Revision      uint64 `protobuf:"varint,3,opt,name=revision,proto3" json:"revision,omitempty"`
-	Plan          bool   `protobuf:"varint,4,opt,name=plan,proto3" json:"plan,omitempty"`
+	Revision uint64 `protobuf:"varint,3,opt,name=revision,proto3" json:"revision,omitempty"`
+	Plan     bool   `protobuf:"varint,4,opt,name=plan,proto3" json:"plan,omitempty"`
+	// Delete the data at once instead of keeping it in the trash.
+	Purge         bool `protobuf:"varint,5,opt,name=purge,proto3" json:"purge,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1999,6 +2019,13 @@ func (x *DeleteVolumeRequest) GetRevision() uint64 {
 func (x *DeleteVolumeRequest) GetPlan() bool {
 	if x != nil {
 		return x.Plan
+	}
+	return false
+}
+
+func (x *DeleteVolumeRequest) GetPurge() bool {
+	if x != nil {
+		return x.Purge
 	}
 	return false
 }
@@ -2637,7 +2664,7 @@ const file_debvisor_v1_storage_proto_rawDesc = "" +
 	"\x06volume\x18\x02 \x01(\tR\x06volume\x12\x1b\n" +
 	"\tvolume_id\x18\x03 \x01(\tR\bvolumeId\x12\x1d\n" +
 	"\n" +
-	"size_bytes\x18\x04 \x01(\x03R\tsizeBytes\"\xd6\x04\n" +
+	"size_bytes\x18\x04 \x01(\x03R\tsizeBytes\"\xf4\x04\n" +
 	"\x06Volume\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -2660,10 +2687,11 @@ const file_debvisor_v1_storage_proto_rawDesc = "" +
 	"\bsnapshot\x18\x0f \x01(\tR\bsnapshot\x12\x12\n" +
 	"\x04node\x18\x10 \x01(\tR\x04node\x12\x19\n" +
 	"\bowner_vm\x18\x11 \x01(\tR\aownerVm\x12\x14\n" +
-	"\x05whole\x18\x12 \x01(\bR\x05whole\x1a9\n" +
+	"\x05whole\x18\x12 \x01(\bR\x05whole\x12\x1c\n" +
+	"\tprotected\x18\x13 \x01(\bR\tprotected\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x80\x05\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x9a\x05\n" +
 	"\aReplica\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -2690,7 +2718,8 @@ const file_debvisor_v1_storage_proto_rawDesc = "" +
 	"used_bytes\x18\x12 \x01(\x03R\tusedBytes\x12\x12\n" +
 	"\x04from\x18\x13 \x01(\tR\x04from\x12\x1d\n" +
 	"\n" +
-	"file_bytes\x18\x14 \x01(\x03R\tfileBytes\x1a9\n" +
+	"file_bytes\x18\x14 \x01(\x03R\tfileBytes\x12\x18\n" +
+	"\atrashed\x18\x15 \x01(\bR\atrashed\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"T\n" +
@@ -2775,12 +2804,13 @@ const file_debvisor_v1_storage_proto_rawDesc = "" +
 	"\x04plan\x18\x04 \x01(\bR\x04plan\"j\n" +
 	"\x14UpdateVolumeResponse\x12+\n" +
 	"\x06volume\x18\x01 \x01(\v2\x13.debvisor.v1.VolumeR\x06volume\x12%\n" +
-	"\x04plan\x18\x02 \x01(\v2\x11.debvisor.v1.PlanR\x04plan\"q\n" +
+	"\x04plan\x18\x02 \x01(\v2\x11.debvisor.v1.PlanR\x04plan\"\x87\x01\n" +
 	"\x13DeleteVolumeRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x1a\n" +
 	"\brevision\x18\x03 \x01(\x04R\brevision\x12\x12\n" +
-	"\x04plan\x18\x04 \x01(\bR\x04plan\"=\n" +
+	"\x04plan\x18\x04 \x01(\bR\x04plan\x12\x14\n" +
+	"\x05purge\x18\x05 \x01(\bR\x05purge\"=\n" +
 	"\x14DeleteVolumeResponse\x12%\n" +
 	"\x04plan\x18\x01 \x01(\v2\x11.debvisor.v1.PlanR\x04plan\"g\n" +
 	"\x11MoveVolumeRequest\x12\x12\n" +

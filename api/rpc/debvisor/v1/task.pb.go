@@ -754,7 +754,9 @@ type Plan struct {
 	// What the changes do not tell, in sentences.
 	Notes []string `protobuf:"bytes,5,rep,name=notes,proto3" json:"notes,omitempty"`
 	// "kind/key" to the revision that the plan saw; 0: did not exist.
-	Revisions     map[string]uint64 `protobuf:"bytes,6,rep,name=revisions,proto3" json:"revisions,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	Revisions map[string]uint64 `protobuf:"bytes,6,rep,name=revisions,proto3" json:"revisions,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// "kind/key" of the deleted VMs and volumes that go to the trash.
+	Trashed       []string `protobuf:"bytes,7,rep,name=trashed,proto3" json:"trashed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -827,6 +829,13 @@ func (x *Plan) GetNotes() []string {
 func (x *Plan) GetRevisions() map[string]uint64 {
 	if x != nil {
 		return x.Revisions
+	}
+	return nil
+}
+
+func (x *Plan) GetTrashed() []string {
+	if x != nil {
+		return x.Trashed
 	}
 	return nil
 }
@@ -1570,7 +1579,7 @@ const file_debvisor_v1_task_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
 	"\x04fits\x18\x02 \x01(\bR\x04fits\x12\x14\n" +
 	"\x05score\x18\x03 \x01(\x01R\x05score\x12\x18\n" +
-	"\areasons\x18\x04 \x03(\tR\areasons\"\xd4\x02\n" +
+	"\areasons\x18\x04 \x03(\tR\areasons\"\xee\x02\n" +
 	"\x04Plan\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12-\n" +
 	"\achanges\x18\x02 \x03(\v2\x13.debvisor.v1.ChangeR\achanges\x12=\n" +
@@ -1579,7 +1588,8 @@ const file_debvisor_v1_task_proto_rawDesc = "" +
 	"placements\x124\n" +
 	"\aeffects\x18\x04 \x03(\v2\x1a.debvisor.v1.PlannedEffectR\aeffects\x12\x14\n" +
 	"\x05notes\x18\x05 \x03(\tR\x05notes\x12>\n" +
-	"\trevisions\x18\x06 \x03(\v2 .debvisor.v1.Plan.RevisionsEntryR\trevisions\x1a<\n" +
+	"\trevisions\x18\x06 \x03(\v2 .debvisor.v1.Plan.RevisionsEntryR\trevisions\x12\x18\n" +
+	"\atrashed\x18\a \x03(\tR\atrashed\x1a<\n" +
 	"\x0eRevisionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\x8e\x01\n" +

@@ -24,6 +24,7 @@ type fileFlags struct {
 	vars  []string
 	set   string
 	prune bool
+	purge bool
 }
 
 func (f *fileFlags) flags(cmd *cobra.Command, prune bool) {
@@ -79,7 +80,8 @@ func applyCommand(a *app) *cobra.Command {
 		Long: `Makes the cluster what files say: shows the plan, asks on a terminal, applies
 exactly that plan, and waits until the VMs run. If something that the plan saw
 has changed in the meantime, nothing is done. Applied again, it does nothing.
-Without a terminal it does not ask.
+Without a terminal it does not ask. Deleted disks go to the trash; a cluster
+without a trash deletes the disk of a removed block only with --yes.
 
 ` + planLong,
 		Example: "  debvisor apply -f shop.hcl\n  debvisor apply -f shop.hcl --prune --yes",
@@ -105,6 +107,7 @@ func destroyCommand(a *app) *cobra.Command {
 		},
 	}
 	f.fileFlags.flags(cmd, false)
+	cmd.Flags().BoolVar(&f.purge, "purge", false, "delete the data at once instead of keeping it in the trash")
 	f.changeFlags(cmd)
 	return cmd
 }
@@ -122,9 +125,12 @@ type proposal struct {
 	Changes     []plannedChange        `json:"changes"`
 	Placements  []api.PlannedPlacement `json:"placements"`
 	Effects     []api.PlannedEffect    `json:"effects,omitzero"`
+	Warnings    []string               `json:"warnings,omitzero"`
 	apply       api.Apply
 	late        api.Apply // after it: pools whose volumes have to be gone before
 	desired     []spec.Object
+	renamed     []string     // "kind/key" of the rows that the renames change
+	lostDisks   []api.Change // volumes of VMs that stay, deleted without a trash
 }
 
 // plannedChange is a difference for programs.
@@ -133,6 +139,7 @@ type plannedChange struct {
 	Kind   string            `json:"kind"`
 	Key    string            `json:"key"`
 	Fields []api.FieldChange `json:"fields,omitzero"`
+	Note   string            `json:"note,omitzero"`
 }
 
 // plan reads the files, compares them with the cluster and lets the cluster
@@ -150,24 +157,39 @@ func (a *app) plan(cmd *cobra.Command, c *client.Client, f *fileFlags, destroy b
 	if destroy {
 		p.desired, p.Differences = nil, spec.Destroy(set.Objects, have.current)
 	} else {
-		p.Differences = spec.Diff(set.Objects, have.current)
+		if err := p.rename(cmd.Context(), c, set, have); err != nil {
+			return nil, err
+		}
+		p.Differences = append(p.Differences, spec.Diff(set.Objects, have.current)...)
 		if f.prune {
 			p.Differences = append(p.Differences, spec.Prune(set.Name, set.Objects, have.list)...)
 		}
 	}
-	if err := p.operations(); err != nil {
-		return nil, err
-	}
-	p.postpone()
-	if len(p.apply.Operations) == 0 {
-		return p, nil
+	if err := p.operations(f.purge); err != nil || len(p.apply.Operations) == 0 {
+		return p, err
 	}
 	var plan api.Plan
-	if _, err := c.Apply(cmd.Context(), &p.apply, client.AsPlan(&plan)); err != nil {
+	_, err = c.Apply(cmd.Context(), &p.apply, client.AsPlan(&plan))
+	if api.CodeOf(err) == api.CodeConflict && api.AsError(err).Kind == api.KindPool { // as in cluster version 1
+		p.postpone()
+		_, err = c.Apply(cmd.Context(), &p.apply, client.AsPlan(&plan))
+	}
+	if err != nil {
 		return nil, err
 	}
 	p.Placements, p.Effects = plan.Placements, plan.Effects
-	return p, nil
+	for _, note := range plan.Notes {
+		if strings.HasPrefix(note, api.PlanWarning) {
+			p.Warnings = append(p.Warnings, note)
+		}
+	}
+	err = p.complete(&plan)
+	for _, d := range p.Differences {
+		if d.Action != spec.None {
+			p.Changes = append(p.Changes, plannedChange{Action: d.Action, Kind: d.Kind, Key: d.Key, Fields: d.Fields, Note: d.Note})
+		}
+	}
+	return p, err
 }
 
 // readFiles parses the files that belong together.
@@ -280,14 +302,13 @@ func (e *inventory) add(k api.Kind, raw json.RawMessage) error {
 
 // operations turns the differences into what is sent: each change with the
 // revision that the plan saw.
-func (p *proposal) operations() error {
+func (p *proposal) operations(purge bool) error {
 	p.apply.Revisions = map[string]uint64{}
 	p.Changes, p.Placements = []plannedChange{}, []api.PlannedPlacement{}
 	for _, d := range p.Differences {
-		if d.Action == spec.None {
+		if d.Action == spec.None || d.Action == spec.Rename {
 			continue
 		}
-		p.Changes = append(p.Changes, plannedChange{Action: d.Action, Kind: d.Kind, Key: d.Key, Fields: d.Fields})
 		var body any = d.After
 		op, revision := d.Kind+".put", uint64(0)
 		if d.Before != nil {
@@ -295,14 +316,16 @@ func (p *proposal) operations() error {
 		}
 		if d.Action == spec.Delete {
 			head := d.Before.Head()
-			op, body = d.Kind+".delete", deletion{Tenant: head.Tenant, Name: head.Name, Modified: revision}
+			op, body = d.Kind+".delete", deletion{Tenant: head.Tenant, Name: head.Name, Modified: revision, Purge: purge}
 		}
 		raw, err := json.Marshal(body)
 		if err != nil {
 			return fmt.Errorf("encode %s %s: %w", d.Kind, d.Key, err)
 		}
 		p.apply.Operations = append(p.apply.Operations, api.Operation{Op: op, Body: raw})
-		p.apply.Revisions[d.Kind+"/"+d.Key] = revision
+		if ref := d.Kind + "/" + d.Key; !slices.Contains(p.renamed, ref) {
+			p.apply.Revisions[ref] = revision
+		}
 	}
 	return nil
 }
@@ -312,6 +335,7 @@ type deletion struct {
 	Tenant   string `json:"tenant,omitzero"`
 	Name     string `json:"name"`
 	Modified uint64 `json:"modified"`
+	Purge    bool   `json:"purge,omitzero"`
 }
 
 // showProposal writes the diff and the placements.
@@ -320,6 +344,9 @@ func (a *app) showProposal(p *proposal) error {
 		return a.emit(p)
 	}
 	a.printf("%s", spec.RenderDiff(p.Differences, a.color()))
+	for _, warning := range p.Warnings {
+		a.say(2, warning)
+	}
 	for i := range p.Effects {
 		a.showEffect(&p.Effects[i])
 	}
@@ -351,6 +378,9 @@ func (a *app) carryOut(cmd *cobra.Command, f *applyFlags, destroy bool) error {
 		if err := a.showProposal(p); err != nil || f.plan {
 			return err
 		}
+	}
+	if err := p.mayLoseDisks(a, f.yes); err != nil {
+		return err
 	}
 	if !f.yes {
 		if ok, err := a.confirm("do this?", true); err != nil || !ok {

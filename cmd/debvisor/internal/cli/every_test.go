@@ -30,6 +30,7 @@ func reading() map[string]string {
 		"tenant show": "default", "tenant usage": "default", "top": "", "user list": "", "user show": "ada", "whoami": "", "version": "--server", "vm disk list": "web", "vm nic list": "web", "vm guest info": "web",
 		"vm list": "-A", "vm log": "web", "vm show": "web", "vm snapshot list": "web", "vm snapshot show": "web one", "vm stats": "web",
 		"volume list": "", "volume show": "data", "why": "vm/web", "upgrade status": "", "upgrade activate": "",
+		"trash list": "", "trash show": "volume/gone",
 	}
 }
 
@@ -50,7 +51,9 @@ func changing() map[string]string {
 		"vm guest set-time": "web", "vm import": "EXPORT --name back", "vm migrate": "web --copy-storage", "vm nic attach": "web lan", "vm nic detach": "web lan", "vm nic set": "web lan --link down",
 		"vm restart": "web", "vm set": "web --memory 160MiB", "vm snapshot create": "web two", "vm snapshot delete": "web one", "vm snapshot prune": "web --keep 1", "vm snapshot revert": "idle one",
 		"vm start": "web idle", "vm stop": "web idle", "volume clone": "data twin", "volume create": "other --size 1MiB", "volume delete": "data",
-		"volume grow": "data --size 64MiB", "volume move": "data --pool slow",
+		"volume grow": "data --size 64MiB", "volume move": "data --pool slow", "volume protect": "data", "volume unprotect": "data",
+		"vm rename": "idle other", "vm disk rename": "idle root system", "vm protect": "web", "vm unprotect": "web",
+		"trash restore": "volume/gone", "trash purge": "volume/gone",
 	}
 }
 
@@ -167,6 +170,7 @@ func (u *user) furnish() {
 		"secret put db/root --file " + password, "secret put boards/ops --file " + password, "apply -f " + board,
 		"volume create data --size 16MiB", "vm create idle --memory 64MiB --image tiny", "vm disk attach idle data --volume data",
 		"vm snapshot create web one", "vm stop idle", "vm disk detach idle data", "vm snapshot create idle one",
+		"volume create gone --size 16MiB", "volume delete gone",
 		"vm export idle --to " + filepath.Join(dir, "export"),
 	} {
 		u.must(args)

@@ -301,9 +301,10 @@ func revertCommand(a *app) *cobra.Command {
 	var ch change
 	cmd := &cobra.Command{
 		Use: "revert KIND/NAME --to INDEX", Short: "Make an object what it was at an index",
-		Long: `Makes the definition of an object what it was at an index. What was on disks
-that were deleted since does not come back: they are made anew, and the plan
-says so. Snapshots bring contents back: debvisor vm snapshot revert.`,
+		Long: `Makes the definition of an object what it was at an index. Deleted disks come
+back with their data while they are in the trash. After that they are created
+again without it, and the plan says so. To roll back the contents of disks that
+still exist, use: debvisor vm snapshot revert.`,
 		Example: "  debvisor history vm/web\n  debvisor revert vm/web --to 1200 --plan\n  debvisor revert vm/web --to 1200",
 		Args:    exactly("KIND/NAME"), ValidArgsFunction: a.completeReferences(),
 		RunE: a.about(func(ctx context.Context, c *client.Client, r reference) error {

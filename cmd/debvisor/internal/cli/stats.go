@@ -236,7 +236,11 @@ func poolStatsText(s *api.PoolStats, limit int) string {
 			line(n.Node, n)
 		}
 	}
-	return fmt.Sprintf("pool %s: %s used, %s free\n%s\n\n%s%s", clean(s.Pool), usedOf(s.UsedBytes, s.TotalBytes), api.FormatSize(s.FreeBytes),
+	free := api.FormatSize(s.FreeBytes) + " free"
+	if s.TrashBytes > 0 {
+		free += ", " + api.FormatSize(s.TrashBytes) + " in the trash"
+	}
+	return fmt.Sprintf("pool %s: %s used, %s\n%s\n\n%s%s", clean(s.Pool), usedOf(s.UsedBytes, s.TotalBytes), free,
 		strings.TrimPrefix(spanText(longest, s.StepSeconds), "; "), t.render(limit), missingText(s.Missing))
 }
 

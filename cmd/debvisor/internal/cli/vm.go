@@ -92,6 +92,7 @@ func vms() *noun[vmRow] {
 			return r.Fate.Text()
 		}},
 		{title: "NOTE", value: func(_ *app, r *vmRow) string { return r.note() }},
+		{title: "PROTECTED", wide: true, value: func(_ *app, r *vmRow) string { return yesNo(r.Protected) }},
 		{title: "LAST SNAPSHOT", wide: true, value: func(a *app, r *vmRow) string { last, _ := snapshotTimes(r, a.now()); return last }},
 		{title: "NEXT SNAPSHOT", wide: true, value: func(a *app, r *vmRow) string { _, next := snapshotTimes(r, a.now()); return next }},
 		{title: "PENDING", wide: true, value: of(func(i *api.Instance) string { return strings.Join(i.Pending, "; ") })},
@@ -179,6 +180,7 @@ func fatesOf(ctx context.Context, c *client.Client, tenant string, rows []vmRow)
 
 func vmCommand(a *app) *cobra.Command {
 	n := vms()
+	protect := protectCommands(a, api.KindVM, n, func(v *api.VM) *bool { return &v.Protected })
 	return n.command(a, createVMCommand(a), setVMCommand(a), diskCommand(a), nicCommand(a), cdromCommand(a), cloneVMCommand(a),
 		exportVMCommand(a), importVMCommand(a), adoptVMCommand(a),
 		powerCommand(a, power{
@@ -199,7 +201,8 @@ func vmCommand(a *app) *cobra.Command {
 				return c.RestartVM(ctx, a.tenantName(), name, force, o...)
 			},
 		}),
-		migrateCommand(a), n.deleteCommand(a, " with their own disks and snapshots"), snapshotCommand(a), guestCommand(a), consoleCommand(a), logCommand(a), screenshotCommand(a), vmStatsCommand(a))
+		migrateCommand(a), trashingDelete(a, n, " with their own disks and snapshots"), renameVMCommand(a), protect[0], protect[1],
+		snapshotCommand(a), guestCommand(a), consoleCommand(a), logCommand(a), screenshotCommand(a), vmStatsCommand(a))
 }
 
 // power is one of the verbs that change whether a guest executes.

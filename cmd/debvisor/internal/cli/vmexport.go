@@ -138,6 +138,7 @@ func portable(vm *api.VM) api.VM {
 	out.Tenant, out.ID, out.Created, out.Modified, out.CreatedAt, out.ModifiedAt = "", "", 0, 0, time.Time{}, time.Time{}
 	out.Power, out.Placement.Node = api.PowerOff, ""
 	out.Disks = append([]api.Disk(nil), vm.Disks...)
+	out.Unmanage()
 	return out
 }
 

@@ -193,10 +193,8 @@ func (im *importing) settle() {
 	for i := range vm.Disks {
 		vm.Disks[i].Pool = im.pool
 	}
-	for i := range vm.NICs {
-		if im.newMACs {
-			vm.NICs[i].MAC = ""
-		}
+	if vm.Unmanage(); im.newMACs {
+		vm.ForgetIdentity()
 	}
 }
 

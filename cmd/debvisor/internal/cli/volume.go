@@ -82,6 +82,7 @@ func volumes() *noun[volumeRow] {
 			}
 			return dash(r.Node)
 		}},
+		{title: "PROTECTED", wide: true, value: func(_ *app, r *volumeRow) string { return yesNo(r.Protected) }},
 		{title: "OF VM", value: func(_ *app, r *volumeRow) string { return yesNo(r.OwnerVM != "") }},
 		{title: "NOTE", value: func(_ *app, r *volumeRow) string { return r.note() }},
 	}, metaColumns(n.head))
@@ -142,7 +143,10 @@ func getVolume(ctx context.Context, c *client.Client, tenant, name string, o cli
 
 func volumeCommand(a *app) *cobra.Command {
 	n := volumes()
-	return n.command(a, createVolumeCommand(a), growVolumeCommand(a), cloneVolumeCommand(a), moveVolumeCommand(a), n.deleteCommand(a, " and what is on them"))
+	cmd := n.command(a, createVolumeCommand(a), growVolumeCommand(a), cloneVolumeCommand(a), moveVolumeCommand(a),
+		trashingDelete(a, n, " and what is on them"))
+	cmd.AddCommand(protectCommands(a, api.KindVolume, n, func(v *api.Volume) *bool { return &v.Protected })...)
+	return cmd
 }
 
 func createVolumeCommand(a *app) *cobra.Command {

@@ -245,20 +245,16 @@ func (k *cloning) run(ctx context.Context, c *client.Client, args []string) erro
 		}
 	}
 	defer at.drop(ctx, a, c)
-	v := source.CloneAs(args[1], k.how.mode())
-	for i := range v.Disks {
-		v.Disks[i].Snapshot = at.name()
-	}
-	if k.start {
-		v.Power = api.PowerOn
-	}
 	var made *api.VM
 	planned, err := k.ch.do(a, func(o ...client.Option) (err error) {
-		made, err = all.Put(ctx, &v, o...)
+		made, err = c.CloneVM(ctx, source.Tenant, source.Name, api.CloneArgs{Name: args[1], Clone: k.how.mode(), Snapshot: at.snapshot, Start: k.start}, o...)
 		return err
 	})
 	if err != nil || planned {
 		return err
+	}
+	if made.CloudInit != nil && source.CloudInit != nil && made.CloudInit.Network != source.CloudInit.Network {
+		a.notef("the cloud-init network configuration was not copied: it names a MAC or a static address")
 	}
 	return a.afterClone(ctx, c, &k.w, made)
 }

@@ -2,7 +2,9 @@ package node
 
 import (
 	"github.com/debvisor/debvisor/agent"
+	"github.com/debvisor/debvisor/agent/trash"
 	"github.com/debvisor/debvisor/cluster/control"
+	expiry "github.com/debvisor/debvisor/cluster/control/trash"
 )
 
 // service is one feature's work on the leader and on every node. Either may be zero.
@@ -16,6 +18,7 @@ func (n *node) services() (leader []control.Service, agents []agent.Service) {
 	for _, s := range []service{
 		n.secretHookService(),
 		n.boardService(),
+		{leader: expiry.New(), agent: trash.New()},
 	} {
 		leader, agents = append(leader, s.leader), append(agents, s.agent)
 	}

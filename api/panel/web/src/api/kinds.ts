@@ -19,6 +19,7 @@ export interface Kinds {
   volume: Objects['Volume']
   vm: Objects['VM']
   secret_hook: Objects['SecretHook']
+  trash: Objects['TrashItem']
   instance: Objects['Instance']
   replica: Objects['Replica']
   task: Objects['Task']
@@ -48,6 +49,7 @@ export const kinds: Record<keyof Kinds, { plural: string; tenantScope: boolean }
   volume: { plural: 'volumes', tenantScope: true },
   vm: { plural: 'vms', tenantScope: true },
   secret_hook: { plural: 'secret_hooks', tenantScope: true },
+  trash: { plural: 'trash', tenantScope: true },
   instance: { plural: 'instances', tenantScope: false },
   replica: { plural: 'replicas', tenantScope: false },
   task: { plural: 'tasks', tenantScope: false },

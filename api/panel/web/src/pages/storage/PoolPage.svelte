@@ -12,6 +12,7 @@
   import { route } from '$/route.svelte'
   import { refusal } from '$/session/can.svelte'
   import t from '$/texts/en/storage'
+  import trashTexts from '$/texts/en/trash'
   import PoolGraph from './PoolGraph.svelte'
   import VolumeTable from './VolumeTable.svelte'
   import { spaceOf } from './space'
@@ -24,6 +25,8 @@
   const pool = $derived(pools.get(name))
   const space = $derived(pool && spaceOf(pool, nodes.items))
   const inside = $derived(volumes.items.filter((volume) => volume.pool === name))
+  const replicas = follow('replica')
+  const trashed = $derived(replicas.items.reduce((sum, one) => sum + (one.trashed && one.pool === name ? (one.used_bytes ?? 0) : 0), 0))
   const p = t.pool
 
   function remove(): void {
@@ -90,6 +93,7 @@
               { name: p.nodes, show: members },
               { name: p.shared, value: '✓', hidden: !pool.shared },
               { name: p.reserve, value: bytes(pool.reserve_bytes), hidden: !pool.reserve_bytes },
+              { name: trashTexts.title, value: bytes(trashed), hidden: !trashed },
               { name: p.overcommit, value: pool.overcommit, hidden: !pool.overcommit },
               { name: t.labels, value: Object.entries(pool.labels ?? {}).map((pair) => pair.join('=')).join(', '), hidden: !pool.labels },
             ]}

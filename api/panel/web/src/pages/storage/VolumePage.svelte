@@ -10,6 +10,8 @@
   import { route } from '$/route.svelte'
   import { refusal } from '$/session/can.svelte'
   import t from '$/texts/en/storage'
+  import trashTexts from '$/texts/en/trash'
+  import { toggleProtection } from '../trash/trash'
   import { Copies, attachVolume, cloneVolume, deleteVolumes, growVolume, moveVolume } from './volume'
 
   let { tenant, name, tab = '' }: { tenant: string; name: string; tab?: string } = $props()
@@ -35,7 +37,10 @@
     <Button icon="up" reason={may('update')} onclick={() => growVolume(volume, size ?? 0)}>{v.grow}</Button>
     <Button icon="copy" reason={places.length ? refusal('create', 'volume', tenant) : v.placeNone} onclick={() => cloneVolume(volume)}>{v.copy}</Button>
     <Button icon="move" reason={elsewhere.length ? may('update') : v.moveNone} onclick={() => moveVolume(volume, elsewhere)}>{v.move}</Button>
-    <Button icon="delete" reason={vm ? v.inUse(vm) : may('delete')} onclick={() => deleteVolumes([volume], () => route.go('/storage/volumes'))}>{t.delete}</Button>
+    <Button icon="secret" reason={may('update')} onclick={() => toggleProtection('volume', volume)}>
+      {volume.protected ? trashTexts.unprotect : trashTexts.protect}
+    </Button>
+    <Button icon="delete" reason={volume.protected ? trashTexts.protected : vm ? v.inUse(vm) : may('delete')} onclick={() => deleteVolumes([volume], () => route.go('/storage/volumes'))}>{t.delete}</Button>
   {/snippet}
   {#snippet children(volume)}
     {#snippet pool()}<Ref kind="pool" key={volume.pool} />{/snippet}

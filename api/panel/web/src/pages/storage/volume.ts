@@ -4,6 +4,7 @@ import { sizeOf } from '../../parts/form'
 import type { Objects } from '../../api/client'
 import { parseBytes } from '../../format'
 import t from '../../texts/en/storage'
+import { deleteQuery, purgeChoice } from '../trash/trash'
 
 type Volume = Objects['Volume']
 type VM = Objects['VM']
@@ -49,9 +50,19 @@ export function deleteVolumes(volumes: Volume[], then?: () => void): void {
     done: t.deleted,
     danger: true,
     confirm: names.length === 1 ? names[0] : String(names.length),
-    lost: [v.lost],
-    steps: volumes.map((volume) => ({ name: volume.name, change: { method: 'DELETE', path: `/v1/volumes/${volume.name}`, query: queryOf(volume), ifMatch: `"${volume.modified}"` } })),
-    command: () => ['volume', 'delete', ...volumes.filter((volume) => volume.tenant === tenant).map((volume) => volume.name), ...tenantFlag(tenant)],
+    choices: [purgeChoice],
+    steps: volumes.map(({ name, tenant, modified }) => ({
+      name,
+      change: (chosen) => ({ method: 'DELETE', path: `/v1/volumes/${name}`, query: deleteQuery(tenant, chosen), ifMatch: `"${modified}"` }),
+      undo: { kind: 'volume', name, tenant },
+    })),
+    command: (_, chosen) => [
+      'volume',
+      'delete',
+      ...volumes.filter((volume) => volume.tenant === tenant).map((volume) => volume.name),
+      ...(chosen.purge ? ['--purge'] : []),
+      ...tenantFlag(tenant),
+    ],
     then,
   })
 }

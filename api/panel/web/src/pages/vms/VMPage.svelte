@@ -13,7 +13,9 @@
   import VMNetworks from './VMNetworks.svelte'
   import VMOverview from './VMOverview.svelte'
   import VMSnapshots from './VMSnapshots.svelte'
-  import { cloneVM, deleteVMs, migrateVM, restartVMs, startVMs, stopVMs } from './actions'
+  import trashTexts from '$/texts/en/trash'
+  import { toggleProtection } from '../trash/trash'
+  import { cloneVM, deleteVMs, migrateVM, renameVM, restartVMs, startVMs, stopVMs } from './actions'
   import { stateOf, toneOf } from './guest'
 
   let { tenant, name, tab = '' }: { tenant: string; name: string; tab?: string } = $props()
@@ -69,6 +71,21 @@
             close()
             cloneVM(guest.vm)
           }}><Icon name="copy" />{one.clone}</button
+        >
+        <button
+          class="item"
+          onclick={() => {
+            close()
+            const home = `/vms/${guest.vm.tenant}`
+            renameVM(guest.vm, (to) => route.go(`${home}/${to}`))
+          }}><Icon name="edit" />{one.rename}</button
+        >
+        <button
+          class="item"
+          onclick={() => {
+            close()
+            toggleProtection('vm', guest.vm)
+          }}><Icon name="secret" />{guest.vm.protected ? trashTexts.unprotect : trashTexts.protect}</button
         >
         <button
           class="item danger"

@@ -1,7 +1,9 @@
 import { type Act, type Chosen, type Step, act } from '../../act/act.svelte'
+import { tenantFlag } from '../../act/flags'
 import type { Objects } from '../../api/client'
 import { live } from '../../live/store.svelte'
 import t, { one } from '../../texts/en/vms'
+import { deleteQuery, purgeChoice } from '../trash/trash'
 
 type VM = Objects['VM']
 
@@ -11,7 +13,7 @@ function steps(vms: VM[], change: (vm: VM) => Step['change']): Step[] {
 
 function command(verb: string, vms: VM[]): (step: Step, chosen: Chosen) => string[] {
   const tenant = vms[0]?.tenant
-  return (_, chosen) => ['vm', verb, ...vms.filter((vm) => vm.tenant === tenant).map((vm) => vm.name), ...(chosen.force ? ['--force'] : []), ...(tenant && tenant !== 'default' ? ['--tenant', tenant] : [])]
+  return (_, chosen) => ['vm', verb, ...vms.filter((vm) => vm.tenant === tenant).map((vm) => vm.name), ...['force', 'purge'].filter((flag) => chosen[flag]).map((flag) => `--${flag}`), ...(tenant && tenant !== 'default' ? ['--tenant', tenant] : [])]
 }
 
 const force = { name: 'force', label: t.force, hint: t.forceHint }
@@ -46,8 +48,8 @@ export function deleteVMs(vms: VM[], then?: () => void): void {
       done: t.deleted,
       danger: true,
       confirm,
-      lost: [t.deleteLost],
-      steps: steps(vms, (vm) => ({ method: 'DELETE', path: `/v1/vms/${vm.name}`, query: { tenant: vm.tenant ?? 'default' }, ifMatch: `"${vm.modified}"` })),
+      choices: [purgeChoice],
+      steps: steps(vms, (vm) => (chosen) => ({ method: 'DELETE', path: `/v1/vms/${vm.name}`, query: deleteQuery(vm.tenant, chosen), ifMatch: `"${vm.modified}"` })),
     },
     then,
   )
@@ -73,15 +75,15 @@ export function migrateVM(vm: VM, nodes: string[]): void {
   })
 }
 
-/** cloneOf is a VM like another one, with copies of its disks and addresses of its own. */
-export function cloneOf(vm: VM, name: string, linked: boolean): VM {
-  const { id, created, modified, created_at, modified_at, ...rest } = vm
-  return {
-    ...rest,
-    name,
-    disks: vm.disks?.map(({ volume, image, size_bytes, pool, ...disk }) => ({ ...disk, source: volume, clone: linked ? 'linked' : 'full' })),
-    nics: vm.nics?.map(({ mac, addresses, ...nic }) => nic),
-  }
+/** renameVM calls then with the new name. */
+export function renameVM(vm: VM, then: (name: string) => void): void {
+  open('rename', one.rename, [vm], {
+    done: one.renamed,
+    choices: [{ name: 'to', label: one.newName, value: vm.name }],
+    steps: [{ name: vm.name, change: ({ to }) => post(vm, 'rename', { to }) }],
+    command: (_, { to }) => ['vm', 'rename', vm.name, String(to), ...tenantFlag(vm.tenant)],
+    then: (_, { to }) => then(String(to)),
+  })
 }
 
 export function cloneVM(vm: VM): void {
@@ -92,7 +94,7 @@ export function cloneVM(vm: VM): void {
       { name: 'name', label: one.cloneName, value: `${vm.name}-copy` },
       { name: 'linked', label: one.linked, hint: one.linkedHint },
     ],
-    steps: [{ name: vm.name, change: (chosen) => ({ method: 'POST', path: '/v1/vms', query: { tenant: vm.tenant ?? 'default' }, body: { ...cloneOf(vm, String(chosen.name), !!chosen.linked), power: 'off' } }) }],
+    steps: [{ name: vm.name, change: (chosen) => post(vm, 'clone', { name: chosen.name, clone: chosen.linked ? 'linked' : 'full' }) }],
     command: (_, chosen) => ['vm', 'clone', vm.name, String(chosen.name), ...(chosen.linked ? ['--linked'] : []), ...tenant],
   })
 }

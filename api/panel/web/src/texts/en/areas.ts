@@ -6,6 +6,7 @@ export default {
   boards: { title: 'Management boards', create: 'New board' },
   tasks: { title: 'Tasks' },
   storage: { title: 'Storage', createVolume: 'New volume', createPool: 'New pool' },
+  trash: { title: 'Trash' },
   images: { title: 'Images', upload: 'Upload a file', fetch: 'Fetch from a URL' },
   networks: { title: 'Networks', createNetwork: 'New network', createFirewall: 'New firewall' },
   account: { title: 'My account' },

@@ -100,7 +100,6 @@ export default {
     to: 'To the pool',
     moveNone: 'There is no other pool',
     deleteTitle: (names: string[]) => (names.length === 1 ? `Delete the volume ${names[0]}` : `Delete ${names.length} volumes`),
-    lost: 'What is on it. Nothing can bring that back.',
     states: { pending: 'Being made', ready: 'Ready', failed: 'Failed', lost: 'Lost', deleting: 'Being deleted' } as Record<string, string>,
   },
 }

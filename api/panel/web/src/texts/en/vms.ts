@@ -39,7 +39,6 @@ export default {
   deleted: 'Deleted.',
   force: 'End the guest at once',
   forceHint: 'As if its power were cut. What it has not written is lost.',
-  deleteLost: 'The content of the disks that go with it. Undo brings back the VM, not its data.',
 }
 
 /** The page of one VM. */
@@ -54,6 +53,9 @@ export const one = {
   anywhere: 'The best node',
   copyStorage: 'Copy its disks along',
   copyStorageHint: 'Needed where they lie on this node alone.',
+  rename: 'Rename',
+  renamed: 'Renamed.',
+  newName: 'New name',
   clone: 'Clone',
   cloned: 'Cloned.',
   cloneName: 'Name of the new VM',
@@ -100,7 +102,7 @@ export const devices = {
   addDisk: 'Add a disk',
   removeDisk: 'Take away',
   removeTitle: (disk: string, vm: string) => `Take the disk ${disk} from ${vm}`,
-  diskLost: 'Everything on the disk: it was made with the VM, and does not outlive this. Undo brings back the disk, not its data.',
+  diskLost: 'The volume of the disk is deleted with it.',
   name: 'Name',
   volume: 'Volume',
   newVolume: 'A new one',

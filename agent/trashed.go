@@ -1,0 +1,47 @@
+package agent
+
+import (
+	"encoding/json"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+)
+
+// keptForTrash reports whether the domain of a deleted VM holds TPM state, UEFI variables or snapshot memory that
+// a restore from the trash needs.
+func (a *Agent) keptForTrash(s *sight) bool {
+	for item := range fsm.Trash.By(s.view, "of_id", s.id) {
+		if item.VM != nil && (item.Node == a.config.Name || s.domain.Stores) {
+			return true
+		}
+	}
+	return false
+}
+
+func inTrash(view *fsm.View, id string) bool {
+	for range fsm.Trash.By(view, "of_id", id) {
+		return true
+	}
+	return false
+}
+
+// addPurged looks at the domain of a VM that has left the trash.
+func (a *Agent) addPurged(c *api.Change) {
+	var item api.TrashItem
+	if len(c.After) == 0 && json.Unmarshal(c.Before, &item) == nil && item.VM != nil {
+		a.addInstance(item.OfID)
+	}
+}
+
+// domainName is the name of a VM's domain. A renamed or deleted VM keeps its domain's name while its guest runs,
+// so the VM that has that name now gets its ID appended.
+func (a *Agent) domainName(vm *api.VM) string {
+	name := vm.Tenant + "." + vm.Name
+	found, _ := a.domains.all() // without a listing, the start fails anyway
+	for _, d := range found {
+		if d.Name == name && d.ID != vm.ID && executing(d) {
+			return name + "~" + vm.ID
+		}
+	}
+	return name
+}

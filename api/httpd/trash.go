@@ -1,0 +1,305 @@
+package httpd
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/authz"
+	"github.com/debvisor/debvisor/fsm"
+)
+
+// trashInput are the parameters of a verb on an item of the trash.
+type trashInput struct {
+	WriteOptions
+	Name   string `path:"name" maxLength:"127" doc:"name of the item, as the list of the trash shows it"`
+	Tenant string `query:"tenant" maxLength:"63" doc:"of the item; default when left out"`
+}
+
+// purgeInput are the parameters of the deletion of a VM or volume.
+type purgeInput struct {
+	WriteOptions
+	Name        string `path:"name" maxLength:"63" doc:"name of the object"`
+	Tenant      string `query:"tenant" maxLength:"63" doc:"of the object; default when left out"`
+	IfMatch     string `header:"If-Match" maxLength:"32" doc:"ETag of the revision to be deleted; * for any"`
+	IfNoneMatch string `header:"If-None-Match" maxLength:"32" doc:"ignored"`
+	Purge       bool   `query:"purge" doc:"delete the data at once instead of keeping it in the trash"`
+}
+
+func (s *Server) registerTrash() error {
+	right := func(v authz.Verb) authz.Right {
+		return authz.Right{Verb: v, Kind: api.KindTrash, Scope: authz.ScopeTenant}
+	}
+	return errors.Join(
+		handle(s, route{method: http.MethodPost, path: "/v1/trash/{name}/restore", right: right(authz.Update), change: true,
+			body: api.RestoreArgs{}, bytes: VerbBytesMax, answer: api.Applied{}, summary: "Restore a deleted VM or volume with its data",
+			about: "Also needs the permissions to read and to create the VM or volume."}, (*exchange).restoreTrash),
+		handle(s, route{method: http.MethodDelete, path: "/v1/trash/{name}", right: right(authz.Delete), change: true,
+			status: http.StatusNoContent, summary: "Delete an item of the trash permanently",
+			about: "A VM takes its volumes along. Also needs the permission to delete the VM or volume."}, (*exchange).purgeTrash))
+}
+
+// trashItem finds an item, and checks the caller's permissions on the object that it holds.
+func (x *exchange) trashItem(name string, verbs ...authz.Verb) (*api.TrashItem, error) {
+	view, err := x.barrier(ReadOptions{})
+	if err != nil {
+		return nil, err
+	}
+	item := fsm.Trash.Get(view, api.Key(x.tenant, name))
+	if item == nil {
+		return nil, api.Errorf(api.CodeNotFound, "does not exist").On(api.KindTrash, api.Key(x.tenant, name)).Do("see: debvisor trash list")
+	}
+	return item, x.mayAs(item.Kind, item.Of, item.Labels, verbs...)
+}
+
+// mayAs checks permissions on an object of the request's tenant as if it had that name and those labels.
+func (x *exchange) mayAs(kind, name string, labels map[string]string, verbs ...authz.Verb) error {
+	own := x.decision
+	for _, verb := range verbs {
+		err := x.orPlan(verb, func(verb authz.Verb) error {
+			return x.allowedAs(verb, kind, x.tenant, name, &draft{makes: true, labels: labels})
+		})
+		if err != nil {
+			return err
+		}
+	}
+	x.decision = own
+	return nil
+}
+
+func (x *exchange) restoreTrash(in *trashInput) error {
+	var body api.RestoreArgs
+	if err := x.decodeOptional(&body); err != nil {
+		return err
+	}
+	item, err := x.trashItem(in.Name, authz.Read, authz.Create)
+	if err != nil {
+		return err
+	}
+	name := cmp.Or(body.Name, item.Of)
+	if err := api.CheckName("name", name); err != nil {
+		return err
+	}
+	if err := x.mayAs(item.Kind, name, item.Labels, authz.Create); err != nil {
+		return err
+	}
+	if item.VM != nil {
+		vm := *item.VM
+		vm.Name, vm.Modified, x.reverts = name, 0, true
+		if err := x.mayRevive(fsm.VMRevert{VM: vm, VolumeIDs: item.VolumeIDs}); err != nil {
+			return err
+		}
+	}
+	entry := fsm.RestoreTrash.Entry(fsm.TrashRestore{Tenant: x.tenant, Item: in.Name, Name: body.Name})
+	return x.change(in.Plan, entry, func(out fsm.Outcome) error {
+		return x.answer(http.StatusOK, api.Applied{Index: out.Index, Changed: 1, Lost: notRestored(x.s.cfg.Cluster.State().Read(), item)})
+	})
+}
+
+// notRestored lists what a VM that came out of the trash has lost.
+func notRestored(view *fsm.View, item *api.TrashItem) (lost []string) {
+	for vm := range fsm.VMs.By(view, "id_of", item.OfID) {
+		for i, was := range item.VM.NICs {
+			if i < len(vm.NICs) && (was.MAC != vm.NICs[i].MAC || !slices.Equal(was.Addresses, vm.NICs[i].Addresses)) {
+				lost = append(lost, fmt.Sprintf("the interface on network %s has %s now; it had %s", was.Network,
+					strings.Join(append([]string{vm.NICs[i].MAC}, vm.NICs[i].Addresses...), " "),
+					strings.Join(append([]string{was.MAC}, was.Addresses...), " ")))
+			}
+		}
+		for _, s := range item.Snapshots {
+			if fsm.Snapshots.Get(view, api.Key(vm.Tenant, api.SnapshotName(vm.Name, s.OwnName()))) == nil {
+				lost = append(lost, "snapshot "+s.OwnName()+" is not restored: it was incomplete, or included a volume that is not the VM's own")
+			}
+		}
+	}
+	return lost
+}
+
+// mayRevive is mayReach for a former definition of a VM. Its own volumes come back with the permission for the VM.
+func (x *exchange) mayRevive(in fsm.VMRevert) error {
+	view, vm := x.s.cfg.Cluster.State().Read(), in.VM
+	vm.Disks = nil
+	for _, d := range in.VM.Disks {
+		id := in.VolumeIDs[d.Volume]
+		if item := fsm.TrashOf(view, api.KindVolume, vm.Tenant, id); item != nil {
+			if item.Volume.OwnerVM != "" {
+				continue
+			}
+			if err := x.mayAs(api.KindVolume, item.Of, item.Labels, authz.Create, authz.Update); err != nil {
+				return err
+			}
+			continue
+		}
+		for v := range fsm.Volumes.By(view, "id_of", id) {
+			d.Volume = v.Name
+		}
+		vm.Disks = append(vm.Disks, d)
+	}
+	put, err := fsm.VMs.Put(&vm)
+	if err != nil {
+		return err
+	}
+	return x.mayReach(&put)
+}
+
+func (x *exchange) purgeTrash(in *trashInput) error {
+	if _, err := x.trashItem(in.Name, authz.Delete); err != nil {
+		return err
+	}
+	return x.change(in.Plan, fsm.PurgeTrash.Entry(fsm.TrashPurge{Items: []string{api.Key(x.tenant, in.Name)}}), x.nothing)
+}
+
+// deletion is the entry that deletes an object. Without a trash, every deletion purges.
+func (x *exchange) deletion(res resourceOf, d fsm.Deletion) (fsm.Entry, error) {
+	entry := res.remove(d.Tenant, d.Name, d.Modified)
+	if !d.Purge || x.s.cfg.Cluster.State().Read().ClusterVersion() == fsm.VersionMin {
+		return entry, nil
+	}
+	var err error
+	entry.Body, err = json.Marshal(d)
+	return entry, err
+}
+
+// revertData is the entry that reverts a VM or volume together with data from the trash, or with volumes that were
+// renamed since. ok is false if an ordinary put does all that can be done.
+func (x *exchange) revertData(view *fsm.View, kind string, past json.RawMessage, to uint64) (entry fsm.Entry, ok bool, err error) {
+	var vm api.VM // of a volume, only the head is used
+	if kind != api.KindVM && kind != api.KindVolume {
+		return entry, false, nil
+	}
+	if err := json.Unmarshal(past, &vm); err != nil {
+		return entry, false, err
+	}
+	key, item := api.Key(vm.Tenant, vm.Name), fsm.TrashOf(view, kind, vm.Tenant, vm.ID)
+	if kind == api.KindVolume {
+		if item == nil || fsm.Volumes.Get(view, key) != nil {
+			return entry, false, nil
+		}
+		x.lost = nil
+		return fsm.RestoreTrash.Entry(fsm.TrashRestore{Tenant: vm.Tenant, Item: item.Name, Name: vm.Name}), true, nil
+	}
+	if vm.Modified, ok = 0, item != nil; fsm.VMs.Get(view, key) != nil {
+		vm.ID, vm.Modified, ok = fsm.VMs.Get(view, key).ID, fsm.VMs.Get(view, key).Modified, false
+	}
+	ids, lost := map[string]string{}, []string(nil)
+	for i, d := range vm.Disks {
+		var then api.Meta
+		row, err := x.rowAt(x.s.resources[api.KindVolume], view, api.Key(vm.Tenant, d.Volume), to)
+		if err = cmp.Or(err, json.Unmarshal(orEmpty(row), &then)); err != nil {
+			return entry, false, err
+		}
+		live := slices.Collect(fsm.Volumes.By(view, "id_of", then.ID))
+		if len(live) > 0 || fsm.TrashOf(view, api.KindVolume, vm.Tenant, then.ID) != nil {
+			ids[d.Volume], ok = then.ID, ok || len(live) == 0 || live[0].Name != d.Volume
+			continue
+		}
+		one := api.VM{Meta: vm.Meta, Disks: []api.Disk{d}}
+		lost = append(lost, reviveVM(view, &one, to)...)
+		vm.Disks[i] = one.Disks[0]
+	}
+	if !ok {
+		return entry, false, nil
+	}
+	x.lost = lost
+	return fsm.RevertVM.Entry(fsm.VMRevert{VM: vm, VolumeIDs: ids}), true, nil
+}
+
+// hideTrashed removes what only the permission for the deleted VM should show.
+func hideTrashed(t *api.TrashItem) {
+	if t.VM != nil {
+		t.VM.CloudInit = nil
+	}
+	for i := range t.Snapshots {
+		t.Snapshots[i].Definition, t.Snapshots[i].Machine = nil, ""
+	}
+}
+
+// explainTrash replaces the bookkeeping rows of the trash in a plan with what becomes of the data.
+func explainTrash(plan *api.Plan, before, after *fsm.View) {
+	plan.Changes = slices.DeleteFunc(plan.Changes, func(c api.Change) bool {
+		switch c.Kind {
+		case api.KindReplica:
+			was, is := fsm.Replicas.Get(before, c.Key), fsm.Replicas.Get(after, c.Key)
+			return was != nil && is != nil && !is.Delete && was.Trashed != is.Trashed
+		case api.KindTrash:
+			was := fsm.Trash.Get(before, c.Key)
+			return c.Action() != "delete" || was != nil && exists(after, was.Kind, was.OfID)
+		}
+		return false
+	})
+	for _, c := range plan.Changes {
+		was, _ := sides[api.Meta](&c)
+		if c.Kind != api.KindVM && c.Kind != api.KindVolume || len(c.After) > 0 {
+			continue
+		}
+		if item := fsm.TrashOf(after, c.Kind, was.Tenant, was.ID); item != nil {
+			plan.Trashed = append(plan.Trashed, c.Kind+"/"+c.Key)
+			plan.Notes = append(plan.Notes, fmt.Sprintf("%s %s stays in the trash until %s", c.Kind, c.Key, item.Expires.Format(time.RFC3339)))
+			if warning := fullPool(after, item); warning != "" && !slices.Contains(plan.Notes, warning) {
+				plan.Notes = append(plan.Notes, warning)
+			}
+		} else if c.Kind == api.KindVolume {
+			plan.Notes = append(plan.Notes, fmt.Sprintf("the data of volume %s is deleted permanently", c.Key))
+		}
+	}
+}
+
+// fullPool warns of an item whose pool is so full that it is purged early; empty: there is space.
+func fullPool(view *fsm.View, item *api.TrashItem) string {
+	for r := range fsm.Replicas.By(view, "of_id", item.OfID) {
+		if n := fsm.Nodes.Get(view, r.Node); n != nil && slices.ContainsFunc(n.Pools, func(s api.PoolStatus) bool {
+			return s.Pool == r.Pool && s.UsedPercent() >= fsm.Settings(view).PoolFullPercent
+		}) {
+			return api.PlanWarning + "pool " + r.Pool + " is full, so its trash may be purged at once"
+		}
+	}
+	return ""
+}
+
+// exists reports whether there is a VM or volume with that ID, under any name.
+func exists(view *fsm.View, kind, id string) bool {
+	if kind == api.KindVM {
+		return len(slices.Collect(fsm.VMs.By(view, "id_of", id))) > 0
+	}
+	return len(slices.Collect(fsm.Volumes.By(view, "id_of", id))) > 0
+}
+
+// evicted notifies a tenant of a deleted volume that was purged early.
+func evicted(before, after *api.TrashItem) []*told {
+	if before == nil || after != nil || before.Volume == nil {
+		return nil
+	}
+	key := api.Key(before.Tenant, before.Of)
+	return []*told{{tenant: before.Tenant, Notice: api.Notice{Event: api.NoticeTrashEvicted, Level: api.NoticeWarning, Kind: api.KindVolume, Object: key,
+		Text: fmt.Sprintf("deleted volume %s was purged from the trash early, because pool %s is full", key, before.Volume.Pool),
+		Next: "see what fills it: debvisor pool stats " + before.Volume.Pool}}}
+}
+
+// deletionText says in a history what became of a deleted object.
+func deletionText(r *api.Record, c *api.Change) string {
+	was, _ := sides[api.Meta](c)
+	switch {
+	case c.Kind == api.KindTrash && r.Op == fsm.EvictTrash.Op():
+		return "was purged because its pool was full"
+	case c.Kind == api.KindTrash && r.Op == fsm.ExpireTrash.Op():
+		return "expired and was purged"
+	case c.Kind == api.KindTrash && (r.Op == fsm.RestoreTrash.Op() || r.Op == fsm.RevertVM.Op()):
+		return "was restored " + byText(r)
+	}
+	for i := range r.Changes {
+		other := &r.Changes[i]
+		switch _, is := sides[api.TrashItem](other); {
+		case other.Kind == c.Kind && is.ID == was.ID:
+			return "was renamed to " + is.Name + " " + byText(r)
+		case other.Kind == api.KindTrash && is.OfID == was.ID:
+			return "was moved to the trash as " + is.Name + " " + byText(r)
+		}
+	}
+	return "was deleted " + byText(r)
+}

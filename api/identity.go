@@ -1,0 +1,98 @@
+package api
+
+import (
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// ManagedLabel marks an object with the name of the set of HCL files that declares it.
+const ManagedLabel = "managed-by"
+
+// RenameArgs is the body of a VM's rename.
+type RenameArgs struct {
+	To    string            `json:"to,omitzero"`    // new name of the VM; empty: it keeps its name
+	Disks map[string]string `json:"disks,omitzero"` // new names of disks, by their current name
+}
+
+// CloneArgs is the body of a VM's clone.
+type CloneArgs struct {
+	Name     string `json:"name"`              // of the new VM
+	Clone    string `json:"clone,omitzero"`    // full (default) or linked
+	Snapshot string `json:"snapshot,omitzero"` // copy the disks as they were at this snapshot; required if the source is on
+	Start    bool   `json:"start,omitzero"`    // start the new VM
+}
+
+// CloneAs returns a stopped copy of the VM whose disks are clones of this one's. See ForgetIdentity.
+func (v *VM) CloneAs(name, clone string) VM {
+	out := *v
+	out.Meta = Meta{Name: name, Tenant: v.Tenant, Labels: v.Labels}
+	out.Power, out.Disks = PowerOff, slices.Clone(v.Disks)
+	for i := range out.Disks {
+		d := &out.Disks[i]
+		d.Source, d.Clone = d.Volume, clone
+		d.Volume, d.Pool, d.Image, d.Snapshot, d.SizeBytes = "", "", "", "", 0
+	}
+	out.Unmanage()
+	out.ForgetIdentity()
+	return out
+}
+
+// Unmanage removes what says how the original of a copy is kept: the set that declares it, and its protection.
+func (v *VM) Unmanage() {
+	v.Labels, v.Protected = maps.Clone(v.Labels), false
+	delete(v.Labels, ManagedLabel)
+}
+
+// staticNetwork finds a MAC or a static address in a cloud-init network configuration of version 1 or 2.
+var staticNetwork = regexp.MustCompile(`mac_?address|type["']?:\s*["']?static|addresses["']?:[\s\["'-]*[0-9a-fA-F:.]+/\d`)
+
+// ForgetIdentity removes what a copy must not share with its original on a network: MACs, addresses,
+// the host name, and a cloud-init network configuration that names a MAC or a static address.
+func (v *VM) ForgetIdentity() {
+	v.NICs = slices.Clone(v.NICs)
+	for i := range v.NICs {
+		v.NICs[i].MAC, v.NICs[i].Addresses = "", nil
+	}
+	if v.CloudInit == nil {
+		return
+	}
+	seed := *v.CloudInit
+	_, domain, qualified := strings.Cut(seed.Hostname, ".")
+	if seed.Hostname = ""; qualified {
+		seed.Hostname = v.Name + "." + domain
+	}
+	if staticNetwork.MatchString(seed.Network) {
+		seed.Network = ""
+	}
+	v.CloudInit = &seed
+}
+
+// MatchNICs finds, for each wanted interface, its position among those that a VM has; -1: it is new.
+// Interfaces have no names, so the strongest evidence counts first, and the position counts last.
+// The cluster's state machine uses the result: a change needs a new cluster version.
+func MatchNICs(wanted, have []NIC) []int {
+	settings := func(n NIC) NIC { n.MAC, n.Addresses = "", nil; return n }
+	sameAddress := func(w, h *NIC) bool {
+		return slices.ContainsFunc(w.Addresses, func(a string) bool { return slices.Contains(h.Addresses, a) })
+	}
+	out := slices.Repeat([]int{-1}, len(wanted))
+	for _, same := range []func(w, h *NIC, inPlace bool) bool{
+		func(w, h *NIC, _ bool) bool { return w.MAC != "" && w.MAC == h.MAC },
+		func(w, h *NIC, _ bool) bool { return w.Network == h.Network && sameAddress(w, h) },
+		func(w, h *NIC, _ bool) bool { return w.MAC == "" && sameJSON(settings(*w), settings(*h)) },
+		func(w, h *NIC, _ bool) bool { return w.MAC == "" && w.Network == h.Network },
+		func(w, h *NIC, _ bool) bool { return w.Network == h.Network },
+		func(_, _ *NIC, inPlace bool) bool { return inPlace },
+	} {
+		for i := range wanted {
+			for j := range have {
+				if out[i] < 0 && !slices.Contains(out, j) && same(&wanted[i], &have[j], i == j) {
+					out[i] = j
+				}
+			}
+		}
+	}
+	return out
+}

@@ -1,0 +1,12 @@
+import areas from '../../texts/en/areas'
+import type { Area } from '../area'
+
+export default {
+  section: 'resources',
+  order: 5,
+  title: areas.trash.title,
+  icon: 'delete',
+  href: '/trash',
+  kind: 'trash',
+  pages: [{ path: '/trash', load: () => import('./TrashList.svelte') }],
+} satisfies Area

@@ -1,0 +1,120 @@
+package cli
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/api/spec"
+)
+
+// rename plans the renames that moved blocks ask for, and changes the inventory to what it is after them.
+func (p *proposal) rename(ctx context.Context, c *client.Client, set *spec.Set, have *inventory) error {
+	renamings, err := set.Renamings(have.current)
+	if err != nil || len(renamings) == 0 {
+		return err
+	}
+	for _, r := range renamings {
+		body, err := json.Marshal(struct {
+			deletion
+			api.RenameArgs
+		}{deletion{Tenant: r.VM.Tenant, Name: r.VM.Name, Modified: r.VM.Modified}, r.RenameArgs})
+		if err != nil {
+			return err
+		}
+		p.apply.Operations = append(p.apply.Operations, api.Operation{Op: "vm.rename", Body: body})
+		p.Differences = append(p.Differences, renameDifference(r))
+	}
+	var plan api.Plan
+	if _, err := c.Apply(ctx, &p.apply, client.AsPlan(&plan)); err != nil {
+		return err
+	}
+	changes := slices.DeleteFunc(plan.Changes, func(c api.Change) bool { return c.Kind != api.KindVM && c.Kind != api.KindVolume })
+	for _, change := range changes {
+		key := api.Key(headOf(change.Before).Tenant, headOf(change.Before).Name)
+		p.renamed = append(p.renamed, change.Kind+"/"+key, change.Kind+"/"+change.Key)
+		delete(have.at, change.Kind+"/"+key)
+		have.list = slices.DeleteFunc(have.list, func(o spec.Object) bool { return o.Kind == change.Kind && o.Key == key })
+	}
+	for _, change := range changes {
+		k, _ := api.LookupKind(change.Kind)
+		if err := have.add(k, change.After); err != nil {
+			return err
+		}
+		have.current(change.Kind, change.Key).Head().Modified = headOf(change.Before).Modified // as an apply expects it
+	}
+	return nil
+}
+
+func renameDifference(r *spec.Renaming) spec.Difference {
+	d := spec.Difference{Action: spec.Rename, Kind: api.KindVM, Key: api.Key(r.VM.Tenant, r.VM.Name), Before: r.VM}
+	add := func(field, from, to string) {
+		if to != "" {
+			d.Fields = append(d.Fields, api.FieldChange{Field: field, Before: []byte(strconv.Quote(from)), After: []byte(strconv.Quote(to))})
+		}
+	}
+	add("name", r.VM.Name, r.To)
+	for i, disk := range r.VM.Disks {
+		add(fmt.Sprintf("disks[%d].name", i), disk.Name, r.Disks[disk.Name])
+	}
+	return d
+}
+
+// complete adds what only the cluster's plan knows: the data that is deleted along with a change, whether it
+// goes to the trash, and the MACs and addresses that the cluster chooses for existing VMs.
+func (p *proposal) complete(plan *api.Plan) error {
+	dropped := map[string]bool{} // IDs of the VMs that are deleted
+	for _, c := range plan.Changes {
+		at := slices.IndexFunc(p.Differences, func(d spec.Difference) bool {
+			return d.Kind == c.Kind && d.Key == c.Key && d.Action != spec.Rename
+		})
+		if c.Kind == api.KindVM && at >= 0 && p.Differences[at].Action == spec.Update && len(c.After) > 0 {
+			var vm api.VM
+			if err := json.Unmarshal(c.After, &vm); err != nil {
+				return fmt.Errorf("decode the plan of vm %s: %w", c.Key, err)
+			}
+			p.Differences[at].WithNICs(vm.NICs)
+		}
+		holdsData := c.Kind == api.KindVM || c.Kind == api.KindVolume || c.Kind == api.KindSnapshot || c.Kind == api.KindTrash
+		if !holdsData || len(c.After) > 0 {
+			continue
+		}
+		if at < 0 || p.Differences[at].Action != spec.Delete {
+			at, p.Differences = len(p.Differences), append(p.Differences, spec.Difference{Action: spec.Delete, Kind: c.Kind, Key: c.Key})
+		}
+		switch d := &p.Differences[at]; {
+		case slices.Contains(plan.Trashed, c.Kind+"/"+c.Key):
+			d.Note = "goes to the trash"
+		case c.Kind == api.KindVM:
+			dropped[headOf(c.Before).ID] = true
+		case c.Kind != api.KindSnapshot:
+			d.Note = "its data is deleted permanently"
+			if c.Kind == api.KindVolume && d.Before == nil {
+				p.lostDisks = append(p.lostDisks, c)
+			}
+		}
+	}
+	p.lostDisks = slices.DeleteFunc(p.lostDisks, func(c api.Change) bool {
+		var v api.Volume
+		return json.Unmarshal(c.Before, &v) == nil && dropped[v.OwnerVM]
+	})
+	return nil
+}
+
+func headOf(row json.RawMessage) (m api.Meta) {
+	_ = json.Unmarshal(row, &m) // the answer was decoded before
+	return m
+}
+
+// mayLoseDisks refuses to delete the disk of a VM that stays if there is no trash, nobody is asked, and --yes is missing.
+func (p *proposal) mayLoseDisks(a *app, yes bool) error {
+	if yes || a.asking || len(p.lostDisks) == 0 {
+		return nil
+	}
+	return api.Errorf(api.CodeConflict, "would be deleted permanently with its disk block, because the cluster has no trash").
+		On(api.KindVolume, p.lostDisks[0].Key).Do("restore the block, or repeat the command with --yes")
+}
