@@ -211,14 +211,22 @@ func (a *Agent) resync(ctx context.Context) error {
 	a.queue.add(keyPools)
 	ticker := time.NewTicker(a.config.Timings.Resync)
 	defer ticker.Stop()
+	local := time.NewTicker(max(time.Millisecond, a.config.Timings.Resync/localChecks))
+	defer local.Stop()
 	pools := a.config.Clock()
 	for {
 		a.addAll()
+		a.addVolumeChecks(true)
 		a.dropKept(ctx)
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-ticker.C:
+		for due := false; !due; {
+			select {
+			case <-ctx.Done():
+				return nil
+			case <-local.C:
+				a.addVolumeChecks(false)
+			case <-ticker.C:
+				due = true
+			}
 		}
 		if now := a.config.Clock(); now.Sub(pools) >= poolsEvery {
 			pools = now
@@ -292,6 +300,8 @@ func (a *Agent) handle(ctx context.Context, j job) verdict {
 		v = a.reconcileInstance(ctx, j, name)
 	case keyReplica:
 		v.err = a.reconcileReplica(ctx, name)
+	case keyVolumes:
+		v.err = a.checkVolumes(ctx, name)
 	case keyTask:
 		v.err = a.reconcileTask(ctx, name)
 	case keyNetworks + "/":

@@ -158,6 +158,9 @@ func (a *Agent) keepsState(s *sight) bool {
 	if s.row == nil {
 		return true
 	}
+	if r := s.row.Recovery; r != nil && r.From == a.config.Name {
+		return true // after a restore from a backup, the domain may be newer than the row
+	}
 	one, _ := a.records.find(s.id)
 	handedOn := one.Moving && one.Gen == s.domain.Gen && s.row.Gen == one.Gen+1 // by a migration: the destination has it, and newer
 	return !handedOn && s.domain.Gen <= s.row.Gen                               // a higher one was arriving, and never was this node's

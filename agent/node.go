@@ -113,8 +113,8 @@ func (a *Agent) newRegistration(ctx context.Context) (registration, error) {
 	last := a.node.last
 	a.node.mu.Unlock()
 	if last != 0 && row.Epoch > last {
-		return registration{}, fmt.Errorf("%w: epoch %d was ours, %d is registered; stop the other one, or empty its data directory and join it anew",
-			ErrIdentity, last, row.Epoch)
+		return registration{}, fmt.Errorf("%w: epoch %d was ours, %d is registered; stop the other one, or %s",
+			ErrIdentity, last, row.Epoch, api.AdviceRejoin)
 	}
 	status, err := a.awaitSupervisor(ctx)
 	if err != nil {
@@ -171,7 +171,7 @@ func (a *Agent) tryRegister(ctx context.Context, open *registration) (epoch uint
 func (a *Agent) removed(view *fsm.View) error {
 	if removed := fsm.RemovedNodes.Get(view, a.config.ID); removed != nil {
 		return fmt.Errorf("%w: %w", ErrRemoved, api.Errorf(api.CodeForbidden, "was removed from the cluster: %s", removed.Reason).
-			On(api.KindNode, removed.Node).Do("empty its data directory and join again"))
+			On(api.KindNode, removed.Node).Do(api.AdviceRejoin))
 	}
 	return nil
 }

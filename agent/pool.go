@@ -114,14 +114,14 @@ func (a *Agent) volumeSource(ctx context.Context, view *fsm.View, volume *api.Vo
 			}
 		case found.ID == volume.ID:
 			return plugins.Source{}, api.Errorf(api.CodeUnavailable, "its file %s is damaged: %s", found.Source.Path, found.Damage).
-				On(api.KindVolume, api.Key(volume.Tenant, volume.Name)).Do("bring the file back from a backup, or delete the volume")
+				On(api.KindVolume, api.Key(volume.Tenant, volume.Name)).Do("repair the file, or restore it from a backup")
 		}
 	}
 	if source, ok := a.stored.find(volume); ok {
 		return source, nil
 	}
 	return plugins.Source{}, api.Errorf(api.CodeNotFound, "its file is missing in pool %s of node %s", volume.Pool, a.config.Name).
-		On(api.KindVolume, api.Key(volume.Tenant, volume.Name)).Do("bring the file back, or delete the volume")
+		On(api.KindVolume, api.Key(volume.Tenant, volume.Name)).Do("check that the pool is mounted, or restore the file from a backup")
 }
 
 // leftovers are stored things that no row mentions; each is logged once.

@@ -373,7 +373,7 @@ func (a *Agent) diskSource(ctx context.Context, s *sight, d api.Disk) (plugins.S
 		return plugins.Source{}, "", &waitingError{fmt.Sprintf("volume %s could not be made: %s", key, here.Reason)}
 	case here.State == api.ReplicaLost:
 		return plugins.Source{}, "", api.Errorf(api.CodeNotFound, "is lost: %s", here.Reason).On(api.KindVolume, key).
-			Do("take the disk off the VM, or delete the VM")
+			Do("put its file back in the pool, or join the node that has it; the volume then becomes ready")
 	case here.State != api.ReplicaReady:
 		return plugins.Source{}, "", &waitingError{fmt.Sprintf("volume %s is being made", key)}
 	}

@@ -14,6 +14,8 @@ type ClusterStatus struct {
 	Warnings       []string   `json:"warnings,omitzero"` // what fills up, one sentence each
 	Survival       []Survival `json:"survival,omitzero"` // what the loss of any one node, and of any two, would do; empty: not computed yet
 
+	Protection *Protection `json:"protection,omitzero"` // VMs that high availability covers; nil: the leader runs an older release
+
 	Attention     []Attention `json:"attention,omitzero"`      // what somebody should look at, the most urgent first, as far as the caller may see it
 	AttentionMore int         `json:"attention_more,omitzero"` // how many others there are
 	Allocation    Allocation  `json:"allocation,omitzero"`     // what there is, and how much of it is given away
@@ -41,6 +43,7 @@ type Allocation struct {
 	StorageUsedBytes int64 `json:"storage_used_bytes"`
 	VMs              int   `json:"vms"`
 	VMsRunning       int   `json:"vms_running"`
+	VMsUnknown       int   `json:"vms_unknown,omitzero"` // on unreachable nodes; not counted as running
 }
 
 // Member is one node as seen by the node that was asked.

@@ -18,6 +18,8 @@ type Survival struct {
 	VMs      int      `json:"vms,omitzero"`   // that would stay down in the worst case
 	Worst    []string `json:"worst,omitzero"` // the nodes of the worst case
 	Down     []string `json:"down,omitzero"`  // keys of VMs that would stay down then, at most SurvivalDownMax
+
+	NoRoom int `json:"no_room,omitzero"` // most VMs that would stay down for lack of capacity alone; never those on local disks
 }
 
 // SurvivalText is one line for people: "survives the loss of: any 1 node yes,

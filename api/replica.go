@@ -5,7 +5,7 @@ const (
 	ReplicaPending  = "pending" // its node has to make it
 	ReplicaReady    = "ready"
 	ReplicaFailed   = "failed"   // its node tried and gave a reason; it tries again
-	ReplicaLost     = "lost"     // its node was removed with the only copy; nothing is made in its place
+	ReplicaLost     = "lost"     // its node was removed, or its file is missing or damaged; nothing is created in its place
 	ReplicaDeleting = "deleting" // its node has to remove it; the row goes when it has
 )
 
@@ -29,6 +29,8 @@ type Replica struct {
 
 	Trashed     bool  `json:"trashed,omitzero" since:"2"`      // its volume is in the trash, and of is the key of that item
 	DeletedPool *Pool `json:"deleted_pool,omitzero" since:"2"` // where its node still has to remove it, after the pool was deleted
+
+	Missing bool `json:"missing,omitzero" since:"2"` // it is lost because its node found no usable file
 }
 
 // ReplicaName is the name of the replica of an object on a node.

@@ -2,6 +2,8 @@ package api
 
 import (
 	"fmt"
+	"math"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -20,4 +22,15 @@ func TimeSpan(d time.Duration) string {
 		}
 	}
 	return text
+}
+
+// ParseTimeSpan reads what TimeSpan writes, and everything that time.ParseDuration reads.
+func ParseTimeSpan(text string) (time.Duration, error) {
+	const day = 24 * time.Hour
+	if days, ok := strings.CutSuffix(text, "d"); ok {
+		if n, err := strconv.ParseInt(days, 10, 64); err == nil && n >= 0 && n <= int64(math.MaxInt64/day) {
+			return time.Duration(n) * day, nil
+		}
+	}
+	return time.ParseDuration(text)
 }

@@ -413,6 +413,7 @@ func (s *Server) serve() {
 	rpc.RegisterNode(s.node, service{s})
 	s.join = rpc.NewServer(joinBytesMax, rpc.StrangerLimits()...)
 	rpc.RegisterJoin(s.join, joinService{s})
+	rpc.RegisterRecertify(s.join, joinService{s})
 	nodes, joins := s.mux.listen(ProtocolRPC), s.mux.listen(ProtocolJoin)
 	s.wait.Go(s.mux.serve)
 	s.wait.Go(func() { _ = s.node.Serve(nodes) }) // ends when the listener does

@@ -44,7 +44,7 @@ func (s *Server) compareState(ctx context.Context) {
 			s.logger.Error("the state differs from a quorum's", "index", index, "here", own, "there", hash, "voters", names)
 			s.end(Fatal{ExitStatus: ExitError, Err: &api.Error{Code: api.CodeInternal,
 				Message: fmt.Sprintf("the state of this node at index %d is not that of %s, which are a quorum", index, strings.Join(names, ", ")),
-				Next:    "start it once more; if it ends this way again, remove it from the cluster, empty its data directory and join it again"}})
+				Next:    "start it once more; if it ends this way again, " + api.AdviceReplace}})
 			return
 		}
 	}

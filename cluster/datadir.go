@@ -168,7 +168,7 @@ func (d *dataDir) readJSON(name string, v any) error {
 	decoder.DisallowUnknownFields()
 	if err := decoder.Decode(v); err != nil {
 		return &api.Error{Code: api.CodeUnavailable, Message: fmt.Sprintf("%s is damaged: %v", d.file(name), err),
-			Next: "restore the file, or empty the data directory and join again"}
+			Next: "restore the file; or " + api.AdviceReplace}
 	}
 	return nil
 }
@@ -189,7 +189,7 @@ func (d *dataDir) vacant() error {
 	for _, name := range []string{fileIdentity, fileStable, fileLogBolt, dirLogWAL, dirSnapshots, fileJournal} {
 		if d.exists(name) {
 			return api.Errorf(api.CodeConflict, "the data directory %s holds a node already (%s)", d.path, name).
-				Do("start it with: debvisor agent, or choose an empty directory")
+				Do("start it with: debvisor agent, or keep its volumes and set the node aside with: debvisor reset")
 		}
 	}
 	return nil
@@ -199,7 +199,7 @@ func (d *dataDir) vacant() error {
 func (d *dataDir) credentials() (*x509.Certificate, *tls.Certificate, error) {
 	fail := func(name string, err error) (*x509.Certificate, *tls.Certificate, error) {
 		return nil, nil, &api.Error{Code: api.CodeUnavailable, Message: fmt.Sprintf("%s: %v", d.file(name), err),
-			Next: "restore the file, or empty the data directory and join again"}
+			Next: "restore the file; or " + api.AdviceReplace}
 	}
 	text, err := os.ReadFile(d.file(fileCA))
 	if err != nil {

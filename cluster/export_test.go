@@ -3,11 +3,14 @@ package cluster
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"strconv"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"github.com/debvisor/debvisor/api/rpc"
 )
 
 // WithoutFastPath wraps a transport as nodes do, but receives on that one.
@@ -138,6 +141,45 @@ func (s *Server) CertifyAt(ctx context.Context, at time.Time) error {
 	return s.renewWith(func(request []byte) ([]byte, error) {
 		return a.sign(ctx, request, nodeName{clusterID: s.identity.ClusterID, nodeID: s.identity.NodeID, name: s.identity.Name, addresses: hostsOf(s.self)}, at, s.cfg.CertificateLife)
 	})
+}
+
+// Expire gives a node a certificate for its present key that ended an hour ago, signed by this voter.
+func (s *Server) Expire(node *Server) error {
+	a, err := s.issuing()
+	if err != nil {
+		return err
+	}
+	key, leaf, err := node.dir.keyPair()
+	if err != nil {
+		return err
+	}
+	leaf.NotBefore, leaf.NotAfter = time.Now().Add(-CertificateLife), time.Now().Add(-time.Hour)
+	der, err := x509.CreateCertificate(nil, leaf, a.cert, key.Public(), a.key)
+	if err != nil {
+		return err
+	}
+	return node.dir.writeKeyPair(key, der)
+}
+
+// ExpireCA gives a node a certificate of the CA that ended at that time, signed by this voter.
+func (s *Server) ExpireCA(node *Server, end time.Time) error {
+	a, err := s.issuing()
+	if err != nil {
+		return err
+	}
+	ca := *a.cert
+	ca.NotBefore, ca.NotAfter = end.Add(-caLife), end
+	der, err := x509.CreateCertificate(nil, &ca, &ca, a.key.Public(), a.key)
+	if err != nil {
+		return err
+	}
+	return node.dir.write(fileCA, encodeCertificate(der))
+}
+
+// Recertify asks this node, as the leader, to renew a certificate.
+func (s *Server) Recertify(ctx context.Context, certificate, request []byte) error {
+	_, err := joinService{s}.Recertify(ctx, &rpc.Recertify{Certificate: certificate, Request: request, Address: "127.0.0.1:1"})
+	return err
 }
 
 // Yield has the node act as one that has started with so many entries to apply.

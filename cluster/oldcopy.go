@@ -129,7 +129,7 @@ func (s *Server) refuseTwin(ctx context.Context, address string) error {
 	}
 	_ = conn.Close()
 	return api.Errorf(api.CodeConflict, "runs already, at %s: the data in %s is a copy", address, s.dir.path).On(api.KindNode, s.identity.Name).
-		Do("stop one of the two; to make a node of its own of this machine, empty the directory and join")
+		Do("stop one of the two; to use the copy as a separate node, " + api.AdviceRejoin)
 }
 
 // isHere reports whether an address is this process's own port: one of this machine. What
@@ -174,5 +174,5 @@ func (s *Server) askOldCopy(ctx context.Context, asked *clients, id string, last
 	}
 	return true, &api.Error{Code: api.CodeConflict, Message: fmt.Sprintf("the data in %s is an older copy: its log ends at %d, and %s has known this node to have %d",
 		s.dir.path, last, status.Name, status.CallerSeen),
-		Next: "put the newest data back; without it remove this node from the cluster, empty the directory and join again"}
+		Next: "put the newest data back; without it, " + api.AdviceReplace}
 }

@@ -277,6 +277,11 @@ func (t *trust) holderOf(chain []*x509.Certificate, role string) (string, error)
 	if _, err := leaf.Verify(x509.VerifyOptions{Roots: t.pool(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}); err != nil {
 		return "", fmt.Errorf("the peer's certificate is not of this cluster: %w", err)
 	}
+	return t.holderIn(leaf, role)
+}
+
+// holderIn reads the holder from a certificate whose signature the caller has checked.
+func (t *trust) holderIn(leaf *x509.Certificate, role string) (string, error) {
 	if len(leaf.URIs) != 1 || leaf.IsCA {
 		return "", fmt.Errorf("the peer's certificate names no %s", role)
 	}

@@ -25,6 +25,9 @@ type RestoreOptions struct {
 	Zone    string
 	Witness bool
 	Reason  string // shown where the former nodes are missing; may be empty
+
+	// Note, unless nil, is called with one sentence for each kind of object that the restore removes or changes.
+	Note func(text string)
 }
 
 // RestoreBackup makes an empty data directory the first node of a new cluster
@@ -74,7 +77,7 @@ type restoring struct {
 	book  *journal.Journal
 	page  []journal.Raw
 
-	version uint32 // of the cluster
+	state *fsm.FSM // of the backup
 
 	rings map[string][]byte // keys of second factors and of secrets, by the name of their seal
 }
@@ -147,7 +150,7 @@ func (m *restoring) snapshot(r io.Reader) error {
 	}
 	view := state.Read()
 	m.info.Index, m.info.StateHash, m.chain = view.Index(), view.StateHash(), view.Chain()
-	m.version = view.ClusterVersion()
+	m.state = state
 	if _, err := spool.Seek(0, io.SeekStart); err != nil {
 		return fmt.Errorf("store snapshot: %w", err)
 	}
@@ -196,7 +199,18 @@ func (m *restoring) finish(form string, o RestoreOptions) error {
 	p := pending{RequestID: "rehome-" + m.nodeID, Rehome: &fsm.ClusterRehome{Reason: o.Reason, Seals: seals,
 		Node: fsm.NodeJoin{ID: m.nodeID, Name: o.Name, Zone: o.Zone, Witness: o.Witness}}}
 	id := Identity{ClusterID: m.info.ClusterID, NodeID: m.nodeID, Name: o.Name, LogStore: form, Restored: true}
-	return found(m.cfg, m.dir, m.ca, p, newIdentityFile(id, m.version))
+	if o.Note != nil {
+		rehome := *p.Rehome
+		rehome.Node.Address = m.cfg.advertised()
+		notes, err := restoreNotes(m.state, rehome)
+		if err != nil {
+			return err
+		}
+		for _, text := range notes {
+			o.Note(text)
+		}
+	}
+	return found(m.cfg, m.dir, m.ca, p, newIdentityFile(id, m.state.Read().ClusterVersion()))
 }
 
 // undo empties the directory of what an unusable backup left there.

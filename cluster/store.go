@@ -316,7 +316,7 @@ func (s *stores) claim(d *dataDir, id Identity) error {
 		return nil
 	}
 	return api.Errorf(api.CodeConflict, "the raft log in %s belongs to another node (cluster/node %s, this is %s)", d.path, have, owner).
-		Do("put back the files that belong together; or remove this node from its cluster, empty the directory and join again")
+		Do("put back the files that belong together; or " + api.AdviceReplace)
 }
 
 func openLog(d *dataDir, form string, logger hclog.Logger) (raft.LogStore, io.Closer, error) {
@@ -404,7 +404,7 @@ func damaged(d *dataDir, err error) error {
 		return &api.Error{Code: api.CodeUnavailable, Message: fmt.Sprintf("the raft log in %s cannot be opened: %v", d.path, err), Next: next}
 	}
 	return &api.Error{Code: api.CodeUnavailable, Message: fmt.Sprintf("the raft log in %s is damaged: %v", d.path, err),
-		Next: "on a cluster with other nodes: remove this node there, empty the directory and join again; on the only node: restore a backup"}
+		Next: "on a cluster with other nodes: " + api.AdviceReplace + "; on the only node: run debvisor reset and restore a backup"}
 }
 
 func (s *stores) close() error {

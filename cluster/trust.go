@@ -43,28 +43,15 @@ func (s *Server) openTrust() error {
 		return api.Errorf(api.CodeUnavailable, "the clock of this machine shows %s, when the cluster did not exist yet", now.UTC().Format(time.RFC3339)).
 			Do("set the clock, then start the node again")
 	}
-	if now.After(cert.Leaf.NotAfter) || now.Before(cert.Leaf.NotBefore) { // the latter: it was made while a clock was ahead
-		authority, err := s.seals.authority(ca)
-		if err == nil {
-			authority.issuer = s.cfg.Issuer
-		}
-		if err != nil && s.seals.shut() {
-			return api.Errorf(api.CodeUnavailable, "the node's certificate is not valid now, and the keys with which it could sign another one are locked").
-				Do("have what the block seal of agent.hcl names answer, then start the node again")
-		}
-		if err != nil {
-			return api.Errorf(api.CodeUnavailable, "the node's certificate is valid from %s to %s, and the clock of this machine shows %s",
-				cert.Leaf.NotBefore.UTC().Format(time.RFC3339), cert.Leaf.NotAfter.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339)).
-				Do("set the clock if it is wrong; else remove the node from the cluster, empty its data directory and join again")
-		}
-		if err := s.renewCA(within, authority); err != nil {
-			return err
-		}
-		if err := s.renewWith(func(request []byte) ([]byte, error) { return s.signFor(within, authority, request, s.Self()) }); err != nil {
+	if !validAt(cert.Leaf, now) || now.After(ca.NotAfter) { // one that is not valid yet was made while a clock was ahead
+		if err := s.signAtStart(within, now); err != nil {
 			return err
 		}
 	}
-	id, err := s.trust.nodeOf([]*x509.Certificate{s.cert.Load().Leaf})
+	if now.After(s.trust.ca().NotAfter) {
+		return s.errCAExpired(now)
+	}
+	id, err := s.trust.holderIn(s.cert.Load().Leaf, roleNode) // credentials has checked the signature
 	if err == nil && id != s.identity.NodeID {
 		err = fmt.Errorf("it is the certificate of node %s", id)
 	}
@@ -73,6 +60,35 @@ func (s *Server) openTrust() error {
 			Next: "put back the files of this node; the data directory mixes two nodes or clusters"}
 	}
 	return nil
+}
+
+// signAtStart gives a voter a valid certificate. A node without the CA key starts with the one that it
+// has, and asks the leader for another: see recertify.
+func (s *Server) signAtStart(ctx context.Context, now time.Time) error {
+	ca := s.trust.ca()
+	if now.After(ca.NotAfter.Add(caLife)) { // not even the next CA certificate would be valid
+		return s.errCAExpired(now)
+	}
+	authority, err := s.seals.authority(ca)
+	if err != nil && s.seals.shut() {
+		return api.Errorf(api.CodeUnavailable,
+			"the node's certificate is not valid now, and the keys with which it could sign another one are locked").
+			Do("have what the block seal of agent.hcl names answer, then start the node again")
+	}
+	if err != nil {
+		leaf := s.cert.Load().Leaf
+		s.logger.Warn("the node's certificate is not valid now; check the clock if the leader does not renew it",
+			"from", leaf.NotBefore, "until", leaf.NotAfter, "clock", now.UTC())
+		return nil //nolint:nilerr // only voters hold the CA key
+	}
+	authority.issuer = s.cfg.Issuer
+	if err := s.renewCA(ctx, authority); err != nil {
+		return err
+	}
+	if now.After(s.trust.ca().NotAfter) {
+		return s.errCAExpired(now)
+	}
+	return s.renewWith(func(request []byte) ([]byte, error) { return s.signFor(ctx, authority, request, s.Self()) })
 }
 
 // signFor issues a certificate for a node of this cluster.
@@ -135,6 +151,9 @@ func (r *renewal) next(ctx context.Context) time.Duration {
 	}
 	pause := min(renewRetry, r.cfg.CertificateLife/20)
 	if err := r.renewNow(ctx); err != nil {
+		if !validAt(r.cert.Load().Leaf, r.now()) {
+			pause = min(pause, recertifyRetry)
+		}
 		r.logger.Warn("the node's certificate is not renewed yet", "until", r.cert.Load().Leaf.NotAfter, "error", err)
 		return pause
 	}
@@ -166,6 +185,9 @@ func (s *Server) renewAt() time.Time {
 // renewNow signs with the CA key if this node has it, and asks the leader
 // otherwise.
 func (s *Server) renewNow(ctx context.Context) error {
+	if _, err := s.issuing(); err != nil && !validAt(s.cert.Load().Leaf, s.now()) {
+		return s.recertify(ctx)
+	}
 	ctx, cancel := context.WithTimeout(ctx, renewTimeout)
 	defer cancel()
 	return s.renewWith(func(request []byte) ([]byte, error) {
@@ -224,7 +246,7 @@ func (s *Server) followCA(ca *x509.Certificate) error {
 func (s *Server) admitNode(nodeID string) error {
 	if r := fsm.RemovedNodes.Get(s.state.Read(), nodeID); r != nil {
 		return api.Errorf(api.CodeForbidden, "the node was removed from the cluster: %s", r.Reason).On(api.KindNode, r.Node).
-			Do("empty its data directory and join again")
+			Do(api.AdviceRejoin)
 	}
 	return nil
 }
@@ -246,7 +268,7 @@ func (s *Server) watchRemoval(ctx context.Context) {
 		}
 		if s.removedSayPeers(ctx) {
 			s.end(Fatal{ExitStatus: ExitError, Err: api.Errorf(api.CodeForbidden, "this node was removed from the cluster").
-				On(api.KindNode, s.identity.Name).Do("empty its data directory and join again")})
+				On(api.KindNode, s.identity.Name).Do(api.AdviceRejoin)})
 			return
 		}
 	}

@@ -36,6 +36,9 @@ func addCertificate(tx *Tx, c api.Certificate) (*api.Certificate, *api.Error) {
 		if !have.NotAfter.Before(tx.Time) || len(expired) == certificatesTrimMax {
 			break
 		}
+		if tx.ClusterVersion() >= 2 && have.Role == api.CertificateNode && newestOfNode(tx, have) {
+			continue // it tells which key may renew the certificate of a node that was off for long
+		}
 		expired = append(expired, have.Name)
 	}
 	for _, name := range expired {

@@ -72,8 +72,9 @@ var RehomeCluster = effect("cluster.rehome", func(tx *Tx, in ClusterRehome) *api
 	for n := range Nodes.All(tx) {
 		names = append(names, n.Name)
 	}
+	keepBoards := tx.ClusterVersion() >= VersionReclaim // the machines join again under their names
 	for _, name := range names {
-		if err := removeNode(tx, name, in.Reason); err != nil {
+		if err := removeNode(tx, name, in.Reason, keepBoards); err != nil {
 			return err
 		}
 	}

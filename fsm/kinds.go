@@ -147,7 +147,7 @@ func transitions() []erasable {
 		JoinNode, RegisterNode, ReportNode, RenewNodes, ExpireNode, ReleaseNode, DemoteNode, ConfirmOffNode, ScheduleNode, SetVoter, RemoveNode, RetireNode,
 		PowerVM, AssignInstance, OpenInstance, FenceInstance, HoldInstance, ReportInstance, ForgetInstance, YieldInstance, DrillInstance, PowerInstance,
 		BeginMigration, CommitMigration, AbortMigration,
-		ReportReplica, SizeReplica, MoveVolume, ForgetReplica,
+		ReportReplica, CheckReplica, SizeReplica, MoveVolume, ForgetReplica,
 		MakeImage, AdoptVM,
 		SubmitTask, DispatchTask, ReportTask, ReleaseTask, FinishTask, CancelTask, ExpireTask, TrimTasks,
 		ReportSnapshot, RestoreSnapshot, ForgetSnapshot, DueSnapshot, NoteGuestCall,

@@ -49,7 +49,7 @@ func addNode(tx *Tx, in NodeJoin) (*api.Node, *api.Error) {
 		return nil, api.Errorf(api.CodeConflict, "a node of this name is a member").On(api.KindNode, in.Name).Do("choose another name, or remove the old node first")
 	}
 	if first(Nodes.By(tx, "id_of", in.ID)) != nil || RemovedNodes.Get(tx, in.ID) != nil {
-		return nil, api.Errorf(api.CodeConflict, "its identity is or was a member").On(api.KindNode, in.Name).Do("empty its data directory and join again")
+		return nil, api.Errorf(api.CodeConflict, "its identity is or was a member").On(api.KindNode, in.Name).Do("%s", rejoinAdvice(tx))
 	}
 	if Nodes.Len(tx) >= api.NodesMax {
 		return nil, api.Errorf(api.CodeLimit, "the cluster has %d nodes", api.NodesMax).Allow("at most %d", api.NodesMax)
@@ -97,7 +97,7 @@ var RegisterNode = transition("node.register", Nodes, func(tx *Tx, in NodeRegist
 	}
 	if in.Witness && !have.Witness && have.Epoch > 0 {
 		return nil, api.Invalid("witness", "is true, and the node has been one that runs guests").On(api.KindNode, have.Name).
-			Do("start its agent without --witness; or remove the node, empty its data directory, and join it again with --witness")
+			Do("%s", witnessAdvice(tx))
 	}
 	class, err := hostClass(in)
 	if err != nil {
@@ -127,7 +127,7 @@ var RegisterNode = transition("node.register", Nodes, func(tx *Tx, in NodeRegist
 func nodeByID(tx *Tx, id string) (*api.Node, *api.Error) {
 	if removed := RemovedNodes.Get(tx, id); removed != nil {
 		return nil, api.Errorf(api.CodeForbidden, "was removed from the cluster: %s", removed.Reason).On(api.KindNode, removed.Node).
-			Do("empty its data directory and join again")
+			Do("%s", rejoinAdvice(tx))
 	}
 	if n := first(Nodes.By(tx, "id_of", id)); n != nil {
 		return n, nil
@@ -446,7 +446,7 @@ var RemoveNode = effect("node.remove", func(tx *Tx, in NodeRemove) *api.Error {
 	if reason == "" {
 		reason = "removed by an operator"
 	}
-	return removeNode(tx, in.Node, reason)
+	return removeNode(tx, in.Node, reason, false)
 }).forUsers()
 
 // canDecideWithout refuses to remove a node if those that are left could decide nothing any
@@ -498,7 +498,7 @@ var RetireNode = transition("node.retire", RemovedNodes, func(tx *Tx, in NodeRet
 	return RemovedNodes.put(tx, r), nil
 })
 
-func removeNode(tx *Tx, name, reason string) *api.Error {
+func removeNode(tx *Tx, name, reason string, keepBoard bool) *api.Error {
 	n := Nodes.Get(tx, name)
 	endArrivals(tx, name)
 	disown(tx, n, "its host "+name+" was removed", false)
@@ -514,7 +514,7 @@ func removeNode(tx *Tx, name, reason string) *api.Error {
 	RemovedNodes.put(tx, removed)
 	Nodes.delete(tx, name)
 	Leases.delete(tx, name)
-	if Boards.Get(tx, name) != nil {
+	if !keepBoard && Boards.Get(tx, name) != nil {
 		Boards.delete(tx, name)
 	}
 	return nil
@@ -557,11 +557,13 @@ func loseReplicas(tx *Tx, node string) {
 			}
 			continue
 		}
-		if r.Kind != api.KindVolume || r.Delete || r.State == api.ReplicaPending || r.From != "" || pool != nil && pool.SeenByAll() {
+		// Without its row, a shared volume is looked up by the next node that needs it, and created empty if it is not found.
+		forget := pool != nil && pool.SeenByAll() && (tx.ClusterVersion() < VersionReclaim || r.State == api.ReplicaFailed)
+		if r.Kind != api.KindVolume || r.Delete || r.State == api.ReplicaPending || r.From != "" || forget {
 			Replicas.delete(tx, r.Name)
 			continue
 		}
-		r.State, r.Reason = api.ReplicaLost, "its node "+node+" was removed; delete the volume, or restore it under another name"
+		r.State, r.Reason, r.Missing = api.ReplicaLost, lostReason(tx, node), false
 		Replicas.put(tx, r)
 	}
 }

@@ -163,7 +163,7 @@ func (x *exchange) point(view *fsm.View, field, text string) (uint64, error) {
 
 // ParsePoint reads a time in RFC 3339, or a duration before now.
 func ParsePoint(text string, now time.Time) (time.Time, error) {
-	if d, err := time.ParseDuration(text); err == nil {
+	if d, err := api.ParseTimeSpan(text); err == nil {
 		if d < 0 {
 			return time.Time{}, errors.New("is negative")
 		}

@@ -23,31 +23,35 @@ type overlook struct {
 	at         time.Time
 	attention  []api.Attention
 	allocation api.Allocation
-	running    map[string]int // VMs by node, as that has said last
+	guests     map[string]nodeGuests
 }
 
-func (o *overlook) of(view *fsm.View) ([]api.Attention, api.Allocation, map[string]int) {
+// nodeGuests counts the VMs of one node, by its last reports.
+type nodeGuests struct{ all, running int }
+
+func (o *overlook) of(view *fsm.View) ([]api.Attention, api.Allocation, map[string]nodeGuests) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.index != view.Index() && time.Since(o.at) > overlookPause {
-		o.allocation, o.running = allocationOf(view)
-		o.attention = slices.Concat(failoverOff(view), vmsInTrouble(view), poolsInTrouble(view), endingSoon(view))
+		o.allocation, o.guests = allocationOf(view)
+		o.attention = slices.Concat(failoverOff(view), vmsInTrouble(view), lostVolumes(view), poolsInTrouble(view), endingSoon(view))
 		o.index, o.at = view.Index(), time.Now()
 	}
-	return o.attention, o.allocation, o.running
+	return o.attention, o.allocation, o.guests
 }
 
 // overview adds what needs attention, as far as the caller may see it, and what
 // is given away. It comes from this node's own state: without a leader, too.
 func (x *exchange) overview(s *api.ClusterStatus) {
-	rows, allocation, running := x.s.overlook.of(x.s.cfg.Cluster.State().Read())
+	rows, allocation, guests := x.s.overlook.of(x.s.cfg.Cluster.State().Read())
 	s.Allocation = allocation
 	for i := range s.Members {
-		if m := &s.Members[i]; m.Silent {
-			s.Allocation.VMsRunning -= running[m.Name]
+		if m := &s.Members[i]; m.Unreachable() {
+			s.Allocation.VMsRunning -= guests[m.Name].running
+			s.Allocation.VMsUnknown += guests[m.Name].all
 		}
 	}
-	all := append(membersInTrouble(s, running), rows...)
+	all := append(membersInTrouble(s, guests), rows...)
 	all = slices.DeleteFunc(all, func(a api.Attention) bool {
 		return a.Kind != authz.KindCluster && !x.maySee(a.Kind, tenantOfKey(a.Object)) && x.allowed(authz.Read, a.Kind, tenantOfKey(a.Object), nameOfKey(a.Object)) != nil
 	})
@@ -56,21 +60,41 @@ func (x *exchange) overview(s *api.ClusterStatus) {
 	s.AttentionMore = len(all) - len(s.Attention)
 }
 
-func membersInTrouble(s *api.ClusterStatus, running map[string]int) (out []api.Attention) {
+func membersInTrouble(s *api.ClusterStatus, guests map[string]nodeGuests) (out []api.Attention) {
 	if s.Leader == "" {
 		out = append(out, api.Attention{Level: api.NoticeError, Kind: authz.KindCluster, Text: "nobody leads: nothing can be changed", Next: "start most of the voters, and see debvisor doctor"})
 	}
 	for _, m := range s.Members {
 		if !m.Healthy && m.Reason != "" {
 			text := "node " + m.Name + ": " + m.Reason
-			if n := running[m.Name]; n > 0 && m.Silent {
+			if n := guests[m.Name].running; n > 0 && m.Unreachable() {
 				text += fmt.Sprintf("; VMs that ran there: %d", n)
 			}
 			out = append(out, api.Attention{Level: api.NoticeError, Kind: api.KindNode, Object: m.Name, Text: text, Next: "see debvisor why node/" + m.Name})
 		}
 	}
-	if len(s.Members) > 1 && len(s.Survival) > 0 && s.Survival[0].Known && !s.Survival[0].Survives {
-		out = append(out, api.Attention{Level: api.NoticeWarning, Kind: authz.KindCluster, Text: api.SurvivalText(s.Survival), Next: "add a node, or free some room"})
+	if len(s.Members) < 2 || len(s.Survival) == 0 {
+		return out
+	}
+	warn := func(text, next string) {
+		out = append(out, api.Attention{Level: api.NoticeWarning, Kind: authz.KindCluster, Text: text, Next: next})
+	}
+	one := s.Survival[:1]
+	if !one[0].Quorum {
+		warn("quorum is "+api.QuorumText(one), "bring the missing voters back, or add nodes until three vote")
+	}
+	if one[0].NoRoom > 0 {
+		warn(api.CapacityText(one), "add a node, or stop some VMs")
+	}
+	return out
+}
+
+func lostVolumes(view *fsm.View) (out []api.Attention) {
+	for r := range fsm.Replicas.All(view) {
+		if r.Kind == api.KindVolume && r.State == api.ReplicaLost {
+			out = append(out, api.Attention{Level: api.NoticeError, Kind: api.KindVolume, Object: r.Of,
+				Text: "volume " + r.Of + " is lost: " + r.Reason})
+		}
 	}
 	return out
 }
@@ -130,8 +154,8 @@ func endingSoon(view *fsm.View) (out []api.Attention) {
 	return out
 }
 
-func allocationOf(view *fsm.View) (a api.Allocation, running map[string]int) {
-	once, running := map[string]api.PoolStatus{}, map[string]int{}
+func allocationOf(view *fsm.View) (a api.Allocation, guests map[string]nodeGuests) {
+	once, guests := map[string]api.PoolStatus{}, map[string]nodeGuests{}
 	store := func(p api.PoolStatus) {
 		a.StorageBytes += p.TotalBytes
 		a.StorageUsedBytes += max(0, p.TotalBytes-p.FreeBytes)
@@ -156,15 +180,20 @@ func allocationOf(view *fsm.View) (a api.Allocation, running map[string]int) {
 	a.VMs = fsm.VMs.Len(view)
 	for i := range fsm.Instances.All(view) {
 		vm := fsm.VMs.Get(view, i.VM)
-		if vm == nil || i.Owner == "" || !vm.On() {
+		if vm == nil || i.Owner == "" {
 			continue
 		}
-		a.CPUsGiven += vm.CPUs
-		a.MemoryGivenBytes += vm.MemoryBytes
-		if i.State == api.InstanceRunning {
-			a.VMsRunning++
-			running[i.Owner]++
+		there := guests[i.Owner]
+		there.all++
+		if vm.On() {
+			a.CPUsGiven += vm.CPUs
+			a.MemoryGivenBytes += vm.MemoryBytes
 		}
+		if vm.On() && i.State == api.InstanceRunning {
+			a.VMsRunning++
+			there.running++
+		}
+		guests[i.Owner] = there
 	}
-	return a, running
+	return a, guests
 }

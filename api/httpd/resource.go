@@ -201,7 +201,7 @@ func (r *resource[T]) changed(row json.RawMessage, change func(T)) json.RawMessa
 // decode reads an object strictly, and does not check it.
 func (r *resource[T]) decode(raw []byte) (api.Object, error) {
 	v := r.k.New().(T)
-	if err := decodeStrict(raw, v); err != nil {
+	if err := decodeStrict(withoutStatus(r.kind().Name, raw), v); err != nil {
 		return nil, err
 	}
 	return v, nil
@@ -211,7 +211,7 @@ func (r *resource[T]) decode(raw []byte) (api.Object, error) {
 // makes the entry that stores it.
 func (r *resource[T]) put(raw []byte, settle func(*api.Meta) error) (fsm.Entry, string, error) {
 	v := r.k.New().(T)
-	if err := decodeStrict(raw, v); err != nil {
+	if err := decodeStrict(withoutStatus(r.kind().Name, raw), v); err != nil {
 		return fsm.Entry{}, "", err
 	}
 	m := v.Head()

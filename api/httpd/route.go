@@ -126,7 +126,7 @@ func (s *Server) register() error {
 		s.registerUsage, s.registerErase,
 		s.registerSecrets, s.registerStoredSecrets,
 		s.registerTasks,
-		s.registerMoves, s.registerFates,
+		s.registerMoves, s.registerFates, s.registerUnreachable,
 		s.registerApply, s.registerHCL,
 		s.registerHistory,
 		s.registerEvents,

@@ -410,7 +410,7 @@ func (s *story) unheard(vm *api.VM, host string) string {
 		return ""
 	}
 	at := slices.IndexFunc(status.Members, func(m api.Member) bool { return m.Name == host })
-	if at < 0 || !status.Members[at].Silent {
+	if at < 0 || !status.Members[at].Unreachable() {
 		return ""
 	}
 	text := fmt.Sprintf("; that is the last word of %s, of which nothing is heard (%s)", host, status.Members[at].Reason)

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/debvisor/debvisor/api"
 )
@@ -21,11 +20,11 @@ const (
 	plain  = "\x1b[0m"
 )
 
-// RenderDiff writes differences for people: "+" what is created, "~" what is
+// RenderDiffUncut writes differences for people: "+" what is created, "~" what is
 // updated, "-" what is deleted, then how many of each. What does not change is
 // only counted. Characters that could steer a terminal are escaped, and
 // password hashes are not shown.
-func RenderDiff(diffs []Difference, color bool) string {
+func RenderDiffUncut(diffs []Difference, color bool) string {
 	var b strings.Builder
 	counts := map[string]int{}
 	for _, d := range diffs {
@@ -73,9 +72,6 @@ func signOf(action string) (sign, paint string) {
 }
 
 func line(b *strings.Builder, paint string, color bool, s string) {
-	if utf8.RuneCountInString(s) > RenderWidth {
-		s = string([]rune(s)[:RenderWidth-1]) + "…"
-	}
 	if color && paint != "" {
 		s = paint + s + plain
 	}

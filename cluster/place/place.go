@@ -60,6 +60,7 @@ type Cluster struct {
 	images   map[string]*api.Image
 	networks map[string]*api.Network
 	located  map[string][]string // volume key to the nodes that have a copy or were told to make one
+	lost     map[string]string   // volume key to why no node can use it
 	assumed  map[string]*claim   // volume key to the place that a VM placed here gives it
 	virtual  map[string]int64    // sizes of the volumes in each shared pool
 	shared   map[string]int64    // bytes promised in each shared pool and not yet measured
@@ -104,6 +105,7 @@ func New(in Input) *Cluster {
 		givenUp:  in.GivenUp,
 		drilled:  in.Drilled,
 		located:  map[string][]string{},
+		lost:     map[string]string{},
 		assumed:  map[string]*claim{},
 		virtual:  map[string]int64{},
 		shared:   map[string]int64{},

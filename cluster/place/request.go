@@ -81,6 +81,10 @@ func (r *request) addDisk(d *api.Disk) {
 		r.broken = fmt.Sprintf("pool %s does not exist", name)
 		return
 	}
+	if why, lost := c.lost[key]; lost && volume != nil {
+		r.broken = "volume " + d.Volume + " is lost: " + why
+		return
+	}
 	if volume != nil {
 		nodes, assumed := c.located[key], c.assumed[key]
 		switch {

@@ -89,12 +89,17 @@ func (c *Cluster) eachLoss(carriers []*host, lost int, judge func([]*host)) {
 // judge imagines the loss of the hosts, and notes it if it is the worst so far.
 func (c *Cluster) judge(s *api.Survival, hosts []*host) {
 	var down []string
+	noRoom := 0
 	anyone := func(*guest) bool { return true }
 	c.imagine(hosts, anyone, func(g *guest, to *host) {
 		if to == nil {
 			down = append(down, api.Key(g.vm.Tenant, g.vm.Name))
 		}
+		if to == nil && c.lacksRoom(g.vm) {
+			noRoom++
+		}
 	})
+	s.NoRoom = max(s.NoRoom, noRoom)
 	if len(down) > s.VMs {
 		s.VMs, s.Down, s.Worst = len(down), down[:min(len(down), api.SurvivalDownMax)], nil
 		for _, h := range hosts {

@@ -156,3 +156,28 @@ func TestBalanceMovesNothingThatIsBoundOrWorthNothing(t *testing.T) {
 		t.Fatalf("got %+v", b)
 	}
 }
+
+func TestProtectionAndCapacityAreSeparate(t *testing.T) {
+	t.Parallel()
+	in := input(node("n1", voter), node("n2", voter), node("n3", voter))
+	in.Volumes["default/data"] = &api.Volume{Meta: api.Meta{Name: "data", Tenant: "default"}, Pool: "local", SizeBytes: api.GiB}
+	in.Replicas = []*api.Replica{{Kind: api.KindVolume, Of: "default/data", Node: "n1", Pool: "local", State: api.ReplicaReady}}
+	guarded := vm("guarded", func(v *api.VM) { v.ID, v.HA = "guarded", api.HALease })
+	in.Guards = map[string]string{guarded.ID: api.HALease}
+	in.VMs = []place.Placed{
+		{VM: vm("local", disk(api.Disk{Volume: "data"})), Node: "n1"},
+		{VM: vm("pinned", func(v *api.VM) { v.Placement.Node = "n1" }), Node: "n1"},
+		{VM: vm("plain"), Node: "n2"},
+		{VM: guarded, Node: "n3"},
+	}
+	c := place.New(in)
+	if got, want := c.Protection(), (api.Protection{VMs: 4, Protected: 1, LocalDisks: 1, Restricted: 1}); got != want {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+	if s := c.Survives()[0]; s.VMs != 2 || s.NoRoom != 0 {
+		t.Errorf("VMs that cannot move are said to lack room: %+v", s)
+	}
+	if got := api.CapacityText(survivors(2, 2*api.GiB).Survives()); got != "enough if 1 node fails, no room for 2 VMs if 2 nodes fail" {
+		t.Errorf("full nodes: got %q", got)
+	}
+}

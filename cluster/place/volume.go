@@ -42,6 +42,9 @@ func (c *Cluster) locate(replicas []*api.Replica) {
 			c.reserve(c.byName[r.Node], r.Pool, shared, r.SizeBytes)
 			continue
 		}
+		if r.State == api.ReplicaLost {
+			c.lost[r.Of] = r.Reason
+		}
 		if r.State == api.ReplicaPending {
 			c.reserve(c.byName[r.Node], r.Pool, shared, c.replicaBytes(r))
 		}

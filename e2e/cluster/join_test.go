@@ -76,7 +76,7 @@ func TestJoinAndRemove(t *testing.T) {
 	c.Wants(3, "node", "show", "node4")
 	c.Must("tenant", "create", "after-removal")
 	rejoin := c.Run(append([]string{"join", token(t, c) + "@" + c.Nodes[0].Address}, place(n)...)...)
-	if rejoin.Status != 4 || !strings.Contains(rejoin.Stderr, "empty directory") {
+	if rejoin.Status != 4 || !strings.Contains(rejoin.Stderr, "debvisor reset") {
 		t.Errorf("the old data directory was not refused: %v", rejoin)
 	}
 }

@@ -381,7 +381,7 @@ func (g *guests) variablesOf(t *testing.T, i *api.Instance) []byte {
 
 // removed takes a node out for good.
 func (g *guests) removed(t *testing.T) {
-	contains(t, g.Must("cluster", "status"), "survives the loss of: any 1 node")
+	contains(t, g.Must("cluster", "status"), "quorum: ", "HA protection: ", "spare capacity: ")
 	g.Must("node", "drain", "node3")
 	harness.Until(t, time.Minute, "the node may go", func() (bool, string) {
 		r := g.Run("node", "remove", "node3", "--yes")

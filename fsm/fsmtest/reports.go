@@ -213,6 +213,7 @@ func workMakers() map[string]func(*Generator) fsm.Entry {
 		fsm.CommitMigration.Op(): (*Generator).commitMigration,
 		fsm.AbortMigration.Op():  (*Generator).abortMigration,
 		fsm.ReportReplica.Op():   (*Generator).reportReplica,
+		fsm.CheckReplica.Op():    (*Generator).checkReplica,
 		fsm.ForgetReplica.Op():   (*Generator).forgetReplica,
 		fsm.MakeImage.Op():       (*Generator).makeImage,
 		fsm.AdoptVM.Op():         (*Generator).adoptVM,
@@ -388,6 +389,21 @@ func (g *Generator) reportReplica() fsm.Entry {
 		}
 	}
 	return fsm.ReportReplica.Entry(in)
+}
+
+func (g *Generator) checkReplica() fsm.Entry {
+	name, epoch := g.liveNode()
+	in := fsm.ReplicaCheck{Node: name, Epoch: epoch, SizeBytes: api.GiB}
+	if r := row(g, list(fsm.Replicas, g.view)); r != nil {
+		in.Replica, in.Revision = r.Name, r.Modified
+		if n := fsm.Nodes.Get(g.view, r.Node); n != nil && !g.chance(4) {
+			in.Node, in.Epoch = n.Name, n.Epoch
+		}
+		if r.State != api.ReplicaLost || g.chance(4) {
+			in.Problem = g.text()
+		}
+	}
+	return fsm.CheckReplica.Entry(in)
 }
 
 func (g *Generator) forgetReplica() fsm.Entry {

@@ -46,6 +46,7 @@ type app struct {
 	now    func() time.Time
 
 	width    int  // of a line on out
+	fit      bool // lines are cut or wrapped at width; never in a pipe or file
 	terminal bool // out is a terminal: redraw, colour
 	asking   bool // in and out are terminals: a person can answer
 
@@ -61,7 +62,7 @@ type app struct {
 func newApp(in io.Reader, out, errOut io.Writer, env func(string) string) *app {
 	a := &app{in: in, out: out, errOut: errOut, env: env, now: time.Now, width: widthDefault}
 	if f, ok := out.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
-		a.terminal = true
+		a.terminal, a.fit = true, true
 		if w, _, err := term.GetSize(int(f.Fd())); err == nil {
 			a.width = max(w, widthMin)
 		}

@@ -103,11 +103,15 @@ func (f *fakeCluster) command(t *testing.T, args ...string) outputOf {
 	return runIn(t, env, args...)
 }
 
+// inPipe is set in the environment of runIn for output that is no terminal.
+const inPipe = "TEST_PIPE"
+
 func runIn(t *testing.T, env map[string]string, args ...string) outputOf {
 	t.Helper()
 	var out, errOut bytes.Buffer
 	a := newApp(strings.NewReader(""), &out, &errOut, func(name string) string { return env[name] })
 	a.now = func() time.Time { return time.Date(2026, 5, 1, 12, 0, 0, 0, time.UTC) }
+	a.fit = env[inPipe] == "" // as on a terminal of 80 columns
 	status := run(t.Context(), a, args)
 	return outputOf{status, out.String(), errOut.String()}
 }
@@ -170,7 +174,9 @@ func cannedCluster(t *testing.T) *fakeCluster {
 			Error: api.Errorf(api.CodeUnavailable, "libvirtd does not answer at /run/libvirt/libvirt-sock")}),
 		"GET /v1/cluster": api.ClusterStatus{ClusterID: "a167bffa-a376-4e84-b51a-d820af0c1e45", Region: "dev", Leader: "node1", Term: 2, Index: 13, ClusterVersion: 1,
 			Members: []api.Member{member("node1", true), member("node2", false)}, Summary: "1 of 2 nodes healthy, 2 vote",
-			Survival: []api.Survival{{Nodes: 1, Survives: true, Known: true, Quorum: true}, {Nodes: 2, Known: true, Quorum: true, VMs: 3}}},
+			Survival: []api.Survival{{Nodes: 1, Survives: true, Known: true, Quorum: true},
+				{Nodes: 2, Known: true, Quorum: true, VMs: 3, NoRoom: 1}},
+			Protection: &api.Protection{VMs: 5, Protected: 1, LocalDisks: 2}},
 		"GET /v1/history/vm/web": list(api.HistoryItem{Index: 9, Time: time.Date(2026, 5, 1, 9, 0, 0, 0, time.Local), Op: "vm.put", By: "key:admin", Action: "update",
 			Before: json.RawMessage(`{"name":"web","cpus":1,"modified":5}`), After: json.RawMessage(`{"name":"web","cpus":2,"memory_bytes":536870912,"modified":6}`)}),
 		"GET /v1/why/vm/web": api.Explanation{Kind: "vm", Key: "default/web", Summary: "it runs on node1", Facts: []api.Fact{{Text: "made by admin", By: "key:admin"}},

@@ -343,7 +343,11 @@ func (a *app) showProposal(p *proposal) error {
 	if a.structured() {
 		return a.emit(p)
 	}
-	a.printf("%s", spec.RenderDiff(p.Differences, a.color()))
+	render := spec.RenderDiff
+	if a.limit() == 0 {
+		render = spec.RenderDiffUncut
+	}
+	a.printf("%s", render(p.Differences, a.color()))
 	for _, warning := range p.Warnings {
 		a.say(2, warning)
 	}

@@ -1,9 +1,9 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"strconv"
 	"strings"
 	"time"
 
@@ -17,6 +17,7 @@ import (
 type auditFlags struct {
 	search client.AuditSearch
 	about  string
+	last   int
 	watch  bool
 }
 
@@ -26,10 +27,21 @@ func auditListCommand(a *app) *cobra.Command {
 		Use: "list", Aliases: []string{"ls"}, Short: "List the records of the journal",
 		Long: `Lists the records of the journal, oldest first: every change and what became of
 it, and requests that changed nothing and are kept all the same, because they
-were refused or showed what is sensitive.`,
-		Example: "  debvisor audit list --since 2h --actor ada\n  debvisor audit list --outcome refused --watch\n  debvisor audit list --object vm/web --verb console",
-		Args:    exactly(),
+were refused or showed what is sensitive. --last N lists the newest N records,
+in the same order.`,
+		Example: "  debvisor audit list --last 20\n  debvisor audit list --since 2h --actor ada\n" +
+			"  debvisor audit list --outcome refused --watch\n  debvisor audit list --object vm/web --verb console",
+		Args: exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			switch set := cmd.Flags().Changed; {
+			case set("last") && set("limit"):
+				return usage(cmd, "--last and --limit cannot be used together")
+			case set("last") && f.last < 1:
+				return usage(cmd, "--last must be at least 1")
+			case f.search.Limit < 0:
+				return usage(cmd, "--limit must not be negative")
+			}
+			f.search.Since = pointArg(f.search.Since)
 			if err := a.auditAbout(cmd, &f); err != nil {
 				return err
 			}
@@ -42,7 +54,8 @@ were refused or showed what is sensitive.`,
 	}
 	s := &f.search
 	cmd.Flags().Uint64Var(&s.From, "after", 0, "those after this index")
-	cmd.Flags().IntVar(&s.Limit, "limit", 0, "at most so many")
+	cmd.Flags().IntVar(&s.Limit, "limit", 0, fmt.Sprintf("show only the oldest N records (default %d)", recordsDefault))
+	cmd.Flags().IntVar(&f.last, "last", 0, "show only the newest N records")
 	cmd.Flags().StringVar(&s.Since, "since", "", `those since then: a time, or a duration before now as "2h"`)
 	cmd.Flags().StringVar(&s.Actor, "actor", "", "what this user or key did, as user:ada, key:ci or ada")
 	cmd.Flags().StringVar(&s.Verb, "verb", "", "this verb or operation, as console, put or vm.put")
@@ -72,36 +85,49 @@ func (a *app) auditAbout(cmd *cobra.Command, f *auditFlags) error {
 	return nil
 }
 
-// listAudit shows page after page until the limit or the end is reached, or
-// with watch for as long as it may.
-func (a *app) listAudit(ctx context.Context, c *client.Client, f auditFlags) error {
+// listAudit shows the oldest or the newest records of a search. With watch it shows all that follow, too.
+func (a *app) listAudit(ctx context.Context, c *client.Client, f auditFlags) (err error) {
 	footer := ""
 	if !a.structured() {
 		footer = a.simulated(ctx, c)
 	}
-	var all []api.TaggedRecord
-	for first := true; ; {
-		page, err := c.SearchAudit(ctx, f.search)
-		if err != nil {
-			return ignoreEnd(ctx, err)
-		}
-		all = append(all, page.Items...)
-		more := page.Next != ""
-		if f.search.From = page.Index; more {
-			if f.search.From, err = strconv.ParseUint(page.Next, 10, 64); err != nil {
-				return fmt.Errorf("the answer's next page is %q", page.Next)
-			}
-		}
-		if more && len(all) == 0 {
-			continue // the server has looked at as many records as it may at a time
-		}
-		if err := a.showAudit(all, first, f.watch, footer); err != nil || !f.watch {
+	var records []api.TaggedRecord
+	more := false
+	switch {
+	case f.last > 0:
+		records, f.search.From, err = lastAudit(ctx, c, f.search, f.last)
+	case f.watch:
+		f.search.From, err = auditPages(ctx, c, f.search, func(page []api.TaggedRecord) bool {
+			records = page
+			return len(page) == 0
+		})
+	default:
+		records, more, err = firstAudit(ctx, c, f.search, cmp.Or(f.search.Limit, recordsDefault))
+	}
+	if err == nil {
+		err = a.showAudit(records, true, f.watch, footer)
+	}
+	if err == nil && more {
+		a.notef("only the oldest %d records are shown; continue with --after %d, or see the newest with --last N",
+			len(records), records[len(records)-1].Index)
+	}
+	if err == nil && f.watch {
+		err = a.followAudit(ctx, c, f.search)
+	}
+	return ignoreEnd(ctx, err)
+}
+
+// followAudit shows the records of a search as they are written, until ctx ends.
+func (a *app) followAudit(ctx context.Context, c *client.Client, s client.AuditSearch) error {
+	s.Since = "" // what follows is newer
+	for {
+		var failed, err error
+		s.From, err = auditPages(ctx, c, s, func(page []api.TaggedRecord) bool {
+			failed = a.showAudit(page, false, true, "")
+			return failed == nil
+		})
+		if err = cmp.Or(err, failed); err != nil {
 			return err
-		}
-		first, all = false, nil
-		f.search.Since = "" // what follows is younger
-		if more {
-			continue
 		}
 		select {
 		case <-ctx.Done():

@@ -71,14 +71,19 @@ func (a *app) showStatus(ctx context.Context, c *client.Client, s *api.ClusterSt
 		return emit(s)
 	}
 	a.printf("%s\n", clean(s.Summary))
-	if len(s.Survival) > 0 {
-		a.say(2, api.SurvivalText(s.Survival))
+	a.say(2, "quorum: "+api.QuorumText(s.Survival))
+	if s.Protection != nil {
+		a.say(2, "HA protection: "+s.Protection.Text())
+		a.say(2, "spare capacity: "+api.CapacityText(s.Survival))
 	}
 	for _, n := range s.Attention {
 		a.say(2, n.Level+": "+withNext(n.Text, n.Next))
 	}
 	if s.AttentionMore > 0 {
 		a.printf("  and %d more\n", s.AttentionMore)
+	}
+	if n := s.Allocation.VMsUnknown; n > 0 {
+		a.printf("VMs in an unknown state, on unreachable nodes: %d\n", n)
 	}
 	if all := s.Allocation; all.CPUs > 0 {
 		a.say(2, fmt.Sprintf("%d of %d VMs run; given away: %d of %d CPUs, %s of %s memory; used: %s of %s storage", all.VMsRunning, all.VMs, all.CPUsGiven, all.CPUs,

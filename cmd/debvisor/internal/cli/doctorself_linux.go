@@ -34,7 +34,7 @@ func checkSelf(ctx context.Context, c *node.Config) []check {
 	case errors.Is(err, fs.ErrPermission):
 		return []check{{Name: "node", State: checkSkipped, Detail: "this user may not read " + c.DataDir, Next: "run as root"}}
 	case err != nil:
-		return []check{{Name: "node", State: checkFailed, Detail: err.Error(), Next: "restore the data directory, or empty it and join again"}}
+		return []check{{Name: "node", State: checkFailed, Detail: err.Error(), Next: "restore the file; or " + api.AdviceReplace}}
 	}
 	node := check{Name: "node", State: checkOK, Detail: fmt.Sprintf("%s of cluster %s, at %s", self.Name, self.ClusterID, c.Advertise)}
 	if c.Witness {

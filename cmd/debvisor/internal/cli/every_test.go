@@ -61,7 +61,7 @@ func changing() map[string]string {
 // that run for as long as they are let; each has tests of its own.
 func elsewhere() []string {
 	return []string{"agent", "factor codes", "factor confirm", "factor disable", "factor enable", "audit export", "certificate renew", "cluster backup", "cluster restore", "dev", "image export", "image upload", "init", "join", "local key create", "local vm console", "local vm list", "local vm start", "local vm stop", "login", "logout", "password", "recover", "supervisor",
-		"vm adopt", "vm console", "vm export", "vm screenshot"}
+		"reset", "vm adopt", "vm console", "vm export", "vm screenshot"}
 }
 
 // TestEveryCommandSpeaksEveryFormat runs every command against a real cluster:
@@ -132,7 +132,9 @@ type user struct {
 func (u *user) run(t *testing.T, args ...string) outputOf {
 	t.Helper()
 	var out, errOut bytes.Buffer
-	status := run(t.Context(), newApp(strings.NewReader(""), &out, &errOut, func(name string) string { return u.env[name] }), args)
+	a := newApp(strings.NewReader(""), &out, &errOut, func(name string) string { return u.env[name] })
+	a.fit = true // as on a terminal of 80 columns
+	status := run(t.Context(), a, args)
 	return outputOf{status, out.String(), errOut.String()}
 }
 

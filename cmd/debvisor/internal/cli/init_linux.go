@@ -278,7 +278,10 @@ func restoreCommand(a *app) *cobra.Command {
 		Use: "restore FILE", Short: "Make this machine the first node of a cluster from a backup",
 		Long: `Makes this machine the first node of a cluster restored from a backup: its
 state, CA and journal. The former nodes are no members any more and must not
-run. Others join with debvisor node token. --verify only reads the file.`,
+run. Others join with debvisor node token. --verify only reads the file.
+
+On a machine that was a node, run debvisor reset first. It keeps the volumes,
+and each node reclaims its own once it runs again.`,
 		Example: "  debvisor cluster restore monday.backup --passphrase-file passphrase\n  debvisor cluster restore monday.backup --verify",
 		Args:    exactly("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -302,6 +305,7 @@ run. Others join with debvisor node token. --verify only reads the file.`,
 				return err
 			}
 			o := cluster.RestoreOptions{Name: p.name, Zone: p.zone, Witness: p.witness, Reason: reason}
+			o.Note = func(text string) { a.notef("%s", clean(text)) }
 			info, err := cluster.RestoreBackup(cmd.Context(), p.config(a), f, secret, o)
 			if err != nil {
 				return err

@@ -31,7 +31,7 @@ func Main(linked string) int {
 func run(ctx context.Context, a *app, args []string) int {
 	a.ended = ctx.Done()
 	root := rootCommand(a)
-	root.SetArgs(args)
+	root.SetArgs(expandDays(root, args))
 	cmd, err := root.ExecuteContextC(ctx)
 	if err != nil && strings.HasPrefix(err.Error(), "required flag(s)") {
 		err = usage(cmd, "%w", err) // cobra gives this error no type

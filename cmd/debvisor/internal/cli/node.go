@@ -117,7 +117,9 @@ func poolText(pools []api.PoolStatus) string {
 }
 
 func nodeCommand(a *app) *cobra.Command {
-	return nodes().command(a, tokenCommand(a), removeNodeCommand(a), nodeDomainsCommand(a),
+	n := nodes()
+	showUnreachable(n)
+	return n.command(a, tokenCommand(a), removeNodeCommand(a), nodeDomainsCommand(a),
 		scheduleCommand(a, "cordon", nil, "Keep new VMs away from a node", true),
 		scheduleCommand(a, "uncordon", []string{"undrain"}, "Let new VMs onto a node again, and end its maintenance", false), drainCommand(a), renewNodeCommand(a),
 		labelNodeCommand(a), confirmOffCommand(a), powerNodeCommand(a), nodeStatsCommand(a))
@@ -164,7 +166,7 @@ func removeNodeCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "remove NAME", Aliases: []string{"delete"}, Short: "End the membership of a node for good",
 		Long: `Ends the membership of a node for good: its process stops, and its identity
-may not come back. To use the machine again, empty its data directory and join.`,
+may not come back. To use the machine again, run debvisor reset on it and join.`,
 		Example: "  debvisor node remove node3 --reason 'goes back to the vendor'",
 		Args:    exactly("NAME"), ValidArgsFunction: a.completeArgs(nodes()),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
@@ -182,7 +184,7 @@ may not come back. To use the machine again, empty its data directory and join.`
 	}
 	ch.flags(cmd)
 	cmd.Flags().StringVar(&reason, "reason", "", "why, for the journal and for the node itself")
-	cmd.Flags().BoolVar(&force, "force", false, "although the only copies of volumes are there: they are lost")
+	cmd.Flags().BoolVar(&force, "force", false, "remove it although it holds volumes; they are lost until it joins again")
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
 	return cmd
 }

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -34,9 +35,16 @@ func listNoticesCommand(a *app) *cobra.Command {
 				return usage(cmd, "--limit %d is out of range (allowed: 1 to %d)", limit, api.NoticesPerCaller)
 			}
 			return a.with(func(ctx context.Context, c *client.Client, _ []string) error {
-				got, err := c.Notices(ctx, client.ReadOptions{}, limit)
+				shown := cmp.Or(limit, api.NoticesShown)
+				got, err := c.Notices(ctx, client.ReadOptions{}, min(shown+1, api.NoticesPerCaller))
 				if err != nil {
 					return err
+				}
+				if len(got.Items) > shown {
+					got.Items = got.Items[:shown]
+					if !watch {
+						defer a.notef("only the newest %d notifications are shown; see more with --limit", shown)
+					}
 				}
 				if !watch {
 					return a.showNotices(got)

@@ -196,11 +196,15 @@ func (n *noun[R]) complete(ctx context.Context, a *app, c *client.Client, o clie
 	if n.more == nil || a.format == formatTable || o.At != 0 || o.Stale || len(rows) == 0 {
 		return nil
 	}
-	tenant := o.Tenant
+	return n.more(ctx, c, tenantOf(o), rows)
+}
+
+// tenantOf is the tenant of a list, or "*" for all.
+func tenantOf(o client.ListOptions) string {
 	if o.All {
-		tenant = "*"
+		return "*"
 	}
-	return n.more(ctx, c, tenant, rows)
+	return o.Tenant
 }
 
 // items makes the JSON of an empty list "[]" rather than "null".
@@ -302,7 +306,7 @@ func (n *noun[R]) watched() []string {
 
 // limit is how wide a line may be; 0 for any width.
 func (a *app) limit() int {
-	if a.format == formatWide {
+	if a.format == formatWide || !a.fit {
 		return 0
 	}
 	return a.width
@@ -338,13 +342,17 @@ func (n *noun[R]) showCommand(a *app) *cobra.Command {
 		Example: fmt.Sprintf("  debvisor %s show NAME\n  debvisor %s show NAME -o yaml", n.word, n.word),
 		Args:    exactly("NAME"), ValidArgsFunction: a.completeArgs(n),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
-			row, err := n.get(ctx, c, a.scope(n.kind), args[0], o)
+			tenant, name := a.scope(n.kind), args[0]
+			if of, rest := api.SplitKey(name); of != "" && n.kind.Name == api.KindVM { // as top and simulate print it
+				tenant, name = of, rest
+			}
+			row, err := n.get(ctx, c, tenant, name, o)
 			if err != nil {
 				return err
 			}
 			if n.more != nil && o.At == 0 && !o.Stale {
 				rows := []R{*row}
-				if err := n.more(ctx, c, a.scope(n.kind), rows); err != nil {
+				if err := n.more(ctx, c, tenant, rows); err != nil {
 					return err
 				}
 				row = &rows[0]

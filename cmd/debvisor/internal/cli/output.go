@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 	"unicode"
 
@@ -159,8 +160,14 @@ func encodeYAML(v any) ([]byte, error) {
 	return b.Bytes(), e.Close()
 }
 
+// ambiguousYAML matches strings that stay quoted because YAML 1.1 readers, such as Ansible, would take
+// them for a boolean ("off") or a base 60 number (some MAC addresses).
+var ambiguousYAML = regexp.MustCompile(`^(?i:y|n|yes|no|on|off|[-+]?[0-9][0-9_]*(:[0-5]?[0-9])+(\.[0-9_]*)?)$`)
+
 func blockStyle(n *yaml.Node) {
-	n.Style = 0
+	if n.Tag != "!!str" || !ambiguousYAML.MatchString(n.Value) {
+		n.Style = 0
+	}
 	for _, c := range n.Content {
 		blockStyle(c)
 	}

@@ -1,8 +1,10 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -161,13 +163,8 @@ func (a *app) showRecord(r *api.Record) error {
 	return nil
 }
 
-// widthOrMore is the width of a line; without bound for wide output.
-func (a *app) widthOrMore() int {
-	if a.format == formatWide {
-		return 1 << 20
-	}
-	return a.width
-}
+// widthOrMore is the width of a line; without bound for wide output and in a pipe.
+func (a *app) widthOrMore() int { return cmp.Or(a.limit(), math.MaxInt) }
 
 func whyCommand(a *app) *cobra.Command {
 	return &cobra.Command{
@@ -213,6 +210,9 @@ func (a *app) showDecision(d *api.Decision) {
 		t.rows = append(t.rows, []string{c.Node, yesNo(c.Fits), score, strings.Join(c.Reasons, "; ")})
 	}
 	a.printf("\nplacement looked at %d nodes:\n%s", d.Considered, t.render(a.limit()))
+	if rest := d.Considered - len(d.Candidates); rest > 0 {
+		a.printf("and %d more\n", rest)
+	}
 }
 
 func historyCommand(a *app) *cobra.Command {
@@ -226,6 +226,12 @@ func historyCommand(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if n := len(list); n > 0 && n >= cmp.Or(limit, recordsDefault) {
+				last := list[n-1].Index
+				if older, err := c.History(ctx, r.kind.Name, r.tenant, r.name, last, 1); err != nil || len(older) > 0 {
+					defer a.notef("only the newest %d changes are shown; see older ones with --before %d", n, last)
+				}
+			}
 			if a.structured() {
 				return a.emit(items(list))
 			}
@@ -237,7 +243,7 @@ func historyCommand(a *app) *cobra.Command {
 			return nil
 		}),
 	}
-	cmd.Flags().IntVar(&limit, "limit", 0, "at most so many")
+	cmd.Flags().IntVar(&limit, "limit", 0, fmt.Sprintf("show at most N changes (default %d)", recordsDefault))
 	cmd.Flags().Uint64Var(&before, "before", 0, "those before this index")
 	return cmd
 }
@@ -262,7 +268,7 @@ func diffCommand(a *app) *cobra.Command {
 		Example: "  debvisor diff vm/web --from 2h\n  debvisor diff vm/web --from 1200 --to 1300",
 		Args:    exactly("KIND/NAME"), ValidArgsFunction: a.completeReferences(),
 		RunE: a.about(func(ctx context.Context, c *client.Client, r reference) error {
-			diff, err := c.Diff(ctx, r.kind.Name, r.tenant, r.name, from, to)
+			diff, err := c.Diff(ctx, r.kind.Name, r.tenant, r.name, pointArg(from), pointArg(to))
 			if err != nil {
 				return err
 			}

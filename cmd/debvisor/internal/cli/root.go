@@ -76,7 +76,8 @@ func rootCommand(a *app) *cobra.Command {
 		loginCommand(a), logoutCommand(a), whoAmICommand(a), passwordCommand(a), preferencesCommand(a), notificationsCommand(a))
 	inGroup(root, groupCluster, upgradeCommand(a))
 	root.AddCommand(guardCommand(), simGuestCommand(), simWatchdogCommand())
-	inGroup(root, groupNode, devCommand(a), initCommand(a), joinCommand(a), agentCommand(a), localCommand(a), recoverCommand(a), supervisorCommand(a), doctorCommand(a))
+	inGroup(root, groupNode, devCommand(a), initCommand(a), joinCommand(a), agentCommand(a), localCommand(a),
+		recoverCommand(a), resetCommand(a), supervisorCommand(a), doctorCommand(a))
 	root.AddCommand(versionCommand(a), manualCommand())
 	root.InitDefaultHelpCmd()
 	root.InitDefaultCompletionCmd()

@@ -56,3 +56,6 @@ func restoreCommand(*app) *cobra.Command {
 func recoverCommand(*app) *cobra.Command {
 	return linuxOnly("recover", "Bring back a cluster that lost the majority of its voters")
 }
+func resetCommand(*app) *cobra.Command {
+	return linuxOnly("reset", "Prepare this machine to join again, and keep its volumes")
+}

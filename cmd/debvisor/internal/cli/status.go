@@ -107,7 +107,9 @@ func describe(err error) string {
 	for i, line := range lines {
 		lines[i] = clean(line)
 	}
-	text := strings.Join(lines, "\n")
+	// Cluster version 1 stores this advice with its refusals. Following it would delete volumes.
+	text := strings.NewReplacer("empty its data directory and join again", api.AdviceRejoin,
+		"empty its data directory, and join it again", api.AdviceRejoin).Replace(strings.Join(lines, "\n"))
 	// A node cannot know where a command takes its key from.
 	if e, ok := errors.AsType[*api.Error](err); ok && (e.Next == "" || e.Code == api.CodeUnauthenticated) {
 		if next := nextStep(e.Code); next != "" {

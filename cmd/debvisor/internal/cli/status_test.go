@@ -160,6 +160,7 @@ func unplanned() map[string]string {
 		"cluster backup":  "changes nothing in the cluster",
 		"cluster restore": "makes a cluster that is not there yet",
 		"recover":         "acts on a node that is stopped; --look only looks",
+		"reset":           "acts on a node that is stopped, and deletes nothing",
 		"vm export":       "writes files here",
 		"audit export":    "writes a file here",
 		"image export":    "writes files here",

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -15,17 +16,20 @@ import (
 
 func tasks() *noun[api.Task] {
 	n := nounOf[api.Task](api.KindTask, "tasks")
+	list := n.list
+	n.list = func(ctx context.Context, c *client.Client, o client.ListOptions) (*client.List[api.Task], error) {
+		rows, err := list(ctx, c, o)
+		if err == nil {
+			slices.SortStableFunc(rows.Items, func(a, b api.Task) int { return cmp.Compare(b.Created, a.Created) })
+		}
+		return rows, err
+	}
 	n.columns = slices.Concat([]column[api.Task]{nameColumn(n.head),
 		{title: "VERB", keep: true, value: func(_ *app, t *api.Task) string { return t.Verb }},
 		{title: "OBJECT", value: func(_ *app, t *api.Task) string { return dash(objectText(t.Kind, t.Object)) }},
 		{title: "STATE", keep: true, value: func(_ *app, t *api.Task) string { return taskState(t) }},
 		{title: "NODE", wide: true, value: func(_ *app, t *api.Task) string { return dash(t.Node) }},
-		{title: "NOTE", value: func(_ *app, t *api.Task) string {
-			if t.Error != nil {
-				return t.Error.Error()
-			}
-			return dash(t.Step)
-		}},
+		{title: "NOTE", value: func(_ *app, t *api.Task) string { return dash(taskNote(t)) }},
 		{title: "ATTEMPT", wide: true, value: func(_ *app, t *api.Task) string { return fmt.Sprint(t.Attempt) }},
 		{title: "BY", wide: true, value: func(_ *app, t *api.Task) string { return dash(t.By) }},
 		{title: "DEADLINE", wide: true, value: func(a *app, t *api.Task) string { return until(a.now(), t.Deadline) }},
@@ -44,10 +48,31 @@ func objectText(kind, key string) string {
 
 // taskState is the state of a task, and how far it is while it runs.
 func taskState(t *api.Task) string {
-	if t.State == api.TaskRunning {
+	switch {
+	case retries(t) && t.State == api.TaskRunning:
+		return fmt.Sprintf("retrying %d %%", t.Percent)
+	case retries(t):
+		return "retrying"
+	case t.State == api.TaskRunning:
 		return fmt.Sprintf("%s %d %%", t.State, t.Percent)
 	}
 	return t.State
+}
+
+// retries reports whether an attempt of the task has failed and the task goes on.
+func retries(t *api.Task) bool { return t.Error != nil && !t.Ended() }
+
+// taskNote is the error of the task or of its last failed attempt, or else its current step.
+func taskNote(t *api.Task) string {
+	switch {
+	case t.Error == nil:
+		return t.Step
+	case t.State == api.TaskRunning:
+		return fmt.Sprintf("attempt %d failed: %v", t.Attempt-1, t.Error)
+	case t.State == api.TaskPending:
+		return fmt.Sprintf("attempt %d failed: %v", t.Attempt, t.Error)
+	}
+	return t.Error.Error()
 }
 
 func taskCommand(a *app) *cobra.Command {

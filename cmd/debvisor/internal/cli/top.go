@@ -28,6 +28,21 @@ type topFlags struct {
 	all      bool
 }
 
+// topView is the statistics, and what they leave out.
+type topView struct {
+	*api.ClusterStats
+	Unknown      []topUnknown `json:"unknown,omitzero"`
+	VMsOmitted   int          `json:"vms_omitted,omitzero"` // by --rows
+	PoolsOmitted int          `json:"pools_omitted,omitzero"`
+}
+
+// topUnknown is a VM on an unreachable node.
+type topUnknown struct {
+	Tenant string `json:"tenant"`
+	Name   string `json:"name"`
+	Node   string `json:"node"`
+}
+
 // topOrders are by what VMs are ordered, the most first.
 func topOrders() map[string]func(api.VMUsage) float64 {
 	return map[string]func(api.VMUsage) float64{
@@ -109,7 +124,7 @@ func (a *app) top(ctx context.Context, c *client.Client, f topFlags, order func(
 	}
 }
 
-func (a *app) topState(ctx context.Context, c *client.Client, f topFlags, order func(api.VMUsage) float64) (*api.ClusterStats, error) {
+func (a *app) topState(ctx context.Context, c *client.Client, f topFlags, order func(api.VMUsage) float64) (*topView, error) {
 	tenant := a.tenantName()
 	if f.all {
 		tenant = "*"
@@ -120,10 +135,46 @@ func (a *app) topState(ctx context.Context, c *client.Client, f topFlags, order 
 	}
 	slices.SortStableFunc(s.VMs, func(a, b api.VMStats) int { return cmp.Compare(order(b.Now), order(a.Now)) })
 	slices.SortStableFunc(s.Pools, func(a, b api.PoolStats) int { return cmp.Compare(fullness(&b), fullness(&a)) })
-	if f.rows > 0 {
-		s.VMs, s.Pools = s.VMs[:min(f.rows, len(s.VMs))], s.Pools[:min(f.rows, len(s.Pools))]
+	v := &topView{ClusterStats: s}
+	if v.Unknown, err = unknownVMs(ctx, c, s, client.ListOptions{Tenant: a.tenantName(), All: f.all}); err != nil {
+		return nil, err
 	}
-	return s, nil
+	if f.rows > 0 {
+		v.VMsOmitted, v.PoolsOmitted = max(0, len(s.VMs)-f.rows)+max(0, len(v.Unknown)-f.rows), max(0, len(s.Pools)-f.rows)
+		s.VMs, s.Pools = s.VMs[:min(f.rows, len(s.VMs))], s.Pools[:min(f.rows, len(s.Pools))]
+		v.Unknown = v.Unknown[:min(f.rows, len(v.Unknown))]
+	}
+	return v, nil
+}
+
+// unknownVMs lists the VMs of nodes that are unreachable or have sent no statistics.
+func unknownVMs(ctx context.Context, c *client.Client, s *api.ClusterStats, o client.ListOptions) (out []topUnknown, err error) {
+	nodes, err := unreachableNodes(ctx, c, tenantOf(o), o.ReadOptions)
+	if err != nil {
+		return nil, err
+	}
+	for _, m := range s.Missing {
+		nodes[m.Node] = true
+	}
+	for _, vm := range s.VMs {
+		delete(nodes, vm.Node) // it has answered
+	}
+	if len(nodes) == 0 {
+		return nil, nil
+	}
+	rows, err := listVMs(ctx, c, o)
+	if slices.Contains([]api.Code{api.CodeForbidden, api.CodeNotFound, api.CodeNoLeader}, api.CodeOf(err)) {
+		return nil, nil // the missing nodes are still named
+	}
+	if err != nil {
+		return nil, err
+	}
+	for i := range rows.Items {
+		if r := &rows.Items[i]; nodes[r.node()] && r.On() {
+			out = append(out, topUnknown{Tenant: r.Tenant, Name: r.Name, Node: r.node()})
+		}
+	}
+	return out, nil
 }
 
 // fullness is the percentage of a pool that is used.
@@ -131,7 +182,7 @@ func fullness(p *api.PoolStats) float64 {
 	return 100 * float64(p.UsedBytes) / float64(max(1, p.TotalBytes))
 }
 
-func topText(a *app, s *api.ClusterStats, f topFlags) string {
+func topText(a *app, s *topView, f topFlags) string {
 	out := ""
 	t := table{titles: []string{"NODE", "VMS", "CPU", "LOAD", "MEMORY", "DISK", "NETWORK"}, keep: []bool{false, true, true, true, true, true, true}}
 	for _, n := range s.Nodes {
@@ -159,10 +210,20 @@ func topText(a *app, s *api.ClusterStats, f topFlags) string {
 		t.rows = append(t.rows, []string{name, v.Node, fmt.Sprintf("%.0f %%", u.CPUPercent), api.FormatSize(u.MemoryRSSBytes), perSecond(u.DiskReadRate + u.DiskWriteRate),
 			fmt.Sprintf("%.0f", u.DiskReadsRate+u.DiskWritesRate), perSecond(u.NetReceiveRate + u.NetSendRate)})
 	}
-	if len(s.VMs) == 0 {
-		out += "no VM executes\n"
-	} else {
+	for _, v := range s.Unknown {
+		if f.all {
+			v.Name = api.Key(v.Tenant, v.Name)
+		}
+		t.rows = append(t.rows, []string{v.Name, v.Node, api.StateUnknown, "-", "-", "-", "-"})
+	}
+	switch {
+	case len(t.rows) > 0:
 		out += t.render(a.limit())
+	case len(s.Missing) == 0:
+		out += "no VM executes\n"
+	}
+	if s.VMsOmitted+s.PoolsOmitted > 0 {
+		out += fmt.Sprintf("not shown: %d of the VMs and %d of the pools; see all with --rows 0\n", s.VMsOmitted, s.PoolsOmitted)
 	}
 	return out + missingText(s.Missing)
 }

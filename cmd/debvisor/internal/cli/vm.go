@@ -17,7 +17,8 @@ import (
 type vmRow struct {
 	api.VM
 	Instance *api.Instance `json:"instance,omitzero"`
-	Fate     *api.Fate     `json:"fate,omitzero"` // if its host were lost now
+	Fate     *api.Fate     `json:"fate,omitzero"`  // if its host were lost now
+	State    string        `json:"state,omitzero"` // as the table shows it; unknown while the node is unreachable
 }
 
 // stateMigrating is shown for a guest that runs and is being moved.
@@ -26,6 +27,8 @@ const stateMigrating = "migrating"
 // state is the instance's state, in a word.
 func (r *vmRow) state() string {
 	switch {
+	case r.State != "":
+		return r.State
 	case r.Instance == nil:
 		return api.InstancePending
 	case r.Instance.Migration != nil:
@@ -46,6 +49,8 @@ func (r *vmRow) reason() string {
 	switch {
 	case r.Instance == nil:
 		return "waits for a place"
+	case r.State == api.StateUnknown:
+		return "node unreachable; last reported: " + r.Instance.State
 	case r.Instance.State == api.InstancePending && r.Instance.Decision != nil && r.Instance.Decision.Node == "":
 		return r.Instance.Decision.Summary
 	}
@@ -54,7 +59,8 @@ func (r *vmRow) reason() string {
 
 func vms() *noun[vmRow] {
 	kind, _ := api.LookupKind(api.KindVM)
-	n := &noun[vmRow]{kind: kind, word: kind.Name, many: "virtual machines", watches: []string{api.KindVM, api.KindInstance}}
+	n := &noun[vmRow]{kind: kind, word: kind.Name, many: "virtual machines"}
+	n.watches = []string{api.KindVM, api.KindInstance, api.KindNode}
 	n.head = func(row *vmRow) *api.Meta { return &row.Meta }
 	n.list, n.get = listVMs, getVM
 	n.more = fatesOf
@@ -104,6 +110,8 @@ func vms() *noun[vmRow] {
 // note is what a person should know about the VM at a glance.
 func (r *vmRow) note() string {
 	switch {
+	case r.State == api.StateUnknown:
+		return r.reason()
 	case r.Instance != nil && r.Instance.Migration != nil:
 		return "migrates to " + r.Instance.Migration.To + ": debvisor task show " + r.Instance.Migration.Task
 	case r.Instance != nil && len(r.Instance.Drift) > 0:
@@ -139,7 +147,7 @@ func listVMs(ctx context.Context, c *client.Client, o client.ListOptions) (*clie
 	for _, vm := range list.Items {
 		out.Items = append(out.Items, vmRow{VM: vm, Instance: byID[vm.ID]})
 	}
-	return out, nil
+	return out, setStates(ctx, c, tenantOf(o), read, out.Items)
 }
 
 func getVM(ctx context.Context, c *client.Client, tenant, name string, o client.ReadOptions) (*vmRow, error) {
@@ -147,13 +155,12 @@ func getVM(ctx context.Context, c *client.Client, tenant, name string, o client.
 	if err != nil {
 		return nil, err
 	}
-	row := &vmRow{VM: *vm}
 	instance, _, err := client.Resource[api.Instance](c, api.KindInstance).Get(ctx, "", vm.ID, o)
 	if err != nil && api.CodeOf(err) != api.CodeNotFound {
 		return nil, err
 	}
-	row.Instance = instance
-	return row, nil
+	rows := []vmRow{{VM: *vm, Instance: instance}}
+	return &rows[0], setStates(ctx, c, tenant, o, rows)
 }
 
 // fatesOf adds to VMs what the loss of their hosts would do. In a cluster that is

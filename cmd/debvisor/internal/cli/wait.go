@@ -114,7 +114,7 @@ func patienceOf(row *vmRow) time.Duration {
 		return 0
 	case row.Instance.State == api.InstancePending && row.Instance.Decision != nil && row.Instance.Decision.Node == "":
 		return noPlaceWait
-	case row.Instance.State == api.InstanceFailed:
+	case row.Instance.State == api.InstanceFailed, row.State == api.StateUnknown && row.Instance.Guard == "":
 		return failedWait
 	}
 	return 0
@@ -134,12 +134,16 @@ func (a *app) waitTask(ctx context.Context, c *client.Client, name string) (*api
 	var last *api.Task
 	task, err := c.WaitTask(ctx, name, func(t *api.Task) {
 		last = t
-		p.step("%s", strings.TrimSpace(fmt.Sprintf("task %s: %s %d %% %s", t.Name, t.State, t.Percent, t.Step)))
+		text := strings.TrimSpace(fmt.Sprintf("task %s: %s %d %% %s", t.Name, t.State, t.Percent, t.Step))
+		if retries(t) {
+			text = fmt.Sprintf("task %s: %s: %s", t.Name, taskState(t), taskNote(t))
+		}
+		p.step("%s", text)
 	})
 	if err != nil {
 		if errors.Is(ctx.Err(), context.DeadlineExceeded) && last != nil {
-			return nil, api.Errorf(api.CodeUnavailable, "has not ended: %s", strings.TrimSpace(last.State+" "+last.Step)).On(api.KindTask, last.Name).
-				Do("it goes on; wait for it: debvisor task wait %s", last.Name)
+			return nil, api.Errorf(api.CodeUnavailable, "has not ended: %s", strings.TrimSpace(last.State+" "+taskNote(last))).
+				On(api.KindTask, last.Name).Do("it goes on; wait for it: debvisor task wait %s", last.Name)
 		}
 		return nil, err
 	}

@@ -1,9 +1,12 @@
 package node
 
 import (
+	"context"
+
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
+	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 )
 
@@ -13,6 +16,7 @@ type nodeMetrics struct {
 
 	leads, term, commit, applied, lastLog, snapshot, contact, fsync *prometheus.Desc
 	journal, certificate, ownCert, nodes, vms, instances, tasks     *prometheus.Desc
+	reachable                                                       *prometheus.Desc
 }
 
 func newRegistry(n *node) *prometheus.Registry {
@@ -35,7 +39,8 @@ func newRegistry(n *node) *prometheus.Registry {
 		ownCert:     d("own_certificate_end_timestamp_seconds", "End of the certificate that browsers get, where the configuration names one."),
 		nodes:       d("nodes", "Nodes of the cluster by the state of their lease.", "lease"),
 		vms:         d("vms", "Virtual machines that users want, by their power.", "power"),
-		instances:   d("instances", "Virtual machines by what became of them.", "state"),
+		instances:   d("instances", "Virtual machines by state; unknown while their node is unreachable.", "state"),
+		reachable:   d("node_reachable", "1 while the node answers and holds its lease.", "node"),
 		tasks:       d("tasks", "Tasks by state.", "state"),
 	})
 	registry.MustRegister(newVMMetrics(n), &auditMetrics{n: n}, newTrashMetrics(n))
@@ -45,7 +50,7 @@ func newRegistry(n *node) *prometheus.Registry {
 // Describe implements prometheus.Collector.
 func (m *nodeMetrics) Describe(out chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{m.leads, m.term, m.commit, m.applied, m.lastLog, m.snapshot, m.contact, m.fsync,
-		m.journal, m.certificate, m.ownCert, m.nodes, m.vms, m.instances, m.tasks} {
+		m.journal, m.certificate, m.ownCert, m.nodes, m.vms, m.instances, m.tasks, m.reachable} {
 		out <- d
 	}
 }
@@ -73,9 +78,18 @@ func (m *nodeMetrics) Collect(out chan<- prometheus.Metric) {
 	if own := m.n.server.OwnCertificate(); own != nil {
 		gauge(m.ownCert, float64(own.NotAfter.Unix()))
 	}
-	leases, power, states, tasks := map[string]int{}, map[string]int{"on": 0, "off": 0}, map[string]int{}, map[string]int{}
+	status, err := m.n.clusterStatus(context.Background()) // it has its own timeout
+	if err != nil {
+		status = m.n.localStatus()
+	}
+	unreachable, reachable := status.Unreachable(), map[string]int{}
+	leases, power, tasks := map[string]int{}, map[string]int{"on": 0, "off": 0}, map[string]int{}
+	states := map[string]int{api.InstanceRunning: 0, api.StateUnknown: 0}
 	for n := range fsm.Nodes.All(view) {
 		leases[n.Lease]++
+		if reachable[n.Name] = 1; unreachable[n.Name] {
+			reachable[n.Name] = 0
+		}
 	}
 	for v := range fsm.VMs.All(view) {
 		if v.On() {
@@ -85,12 +99,17 @@ func (m *nodeMetrics) Collect(out chan<- prometheus.Metric) {
 		}
 	}
 	for i := range fsm.Instances.All(view) {
-		states[i.State]++
+		if unreachable[i.Owner] {
+			states[api.StateUnknown]++
+		} else {
+			states[i.State]++
+		}
 	}
 	for t := range fsm.Tasks.All(view) {
 		tasks[t.State]++
 	}
-	for d, counts := range map[*prometheus.Desc]map[string]int{m.nodes: leases, m.vms: power, m.instances: states, m.tasks: tasks} {
+	all := map[*prometheus.Desc]map[string]int{m.nodes: leases, m.vms: power, m.instances: states, m.tasks: tasks, m.reachable: reachable}
+	for d, counts := range all {
 		for label, count := range counts {
 			gauge(d, float64(count), label)
 		}

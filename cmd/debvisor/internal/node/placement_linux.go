@@ -132,18 +132,20 @@ type survival struct {
 	mu     sync.Mutex // guards below
 	memo   memo
 	answer []api.Survival
+	ha     api.Protection
 }
 
 // of tells what the loss of nodes would do in the state of the view.
-func (s *survival) of(view *fsm.View) []api.Survival {
+func (s *survival) of(view *fsm.View) ([]api.Survival, api.Protection) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.memo.fresh() {
-		return s.answer
+		return s.answer, s.ha
 	}
 	s.memo.take(view)
-	s.answer = place.New(pictureOf(view)).Survives()
-	return s.answer
+	picture := place.New(pictureOf(view))
+	s.answer, s.ha = picture.Survives(), picture.Protection()
+	return s.answer, s.ha
 }
 
 // memo knows whether something that was computed of the picture still holds.

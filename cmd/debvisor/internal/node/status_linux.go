@@ -91,7 +91,8 @@ func (n *node) localStatus() *api.ClusterStatus {
 		}
 	}
 	summarise(status)
-	status.Survival = n.survival.of(view)
+	survival, protection := n.survival.of(view)
+	status.Survival, status.Protection = survival, &protection
 	return status
 }
 

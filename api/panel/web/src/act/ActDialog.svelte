@@ -152,7 +152,7 @@
       {#each tasks as task (task.name)}
         <div class="task">
           <span>{task.object?.split('/').pop()}</span>
-          <span class="soft">{task.state === 'failed' || task.state === 'cancelled' ? (task.error?.message ?? task.state) : (task.step ?? task.state)}</span>
+          <span class="soft">{task.error?.message ?? (task.state === 'failed' || task.state === 'cancelled' ? task.state : (task.step ?? task.state))}</span>
           <progress max="100" value={task.state === 'done' ? 100 : (task.percent ?? 0)} aria-label={task.object}></progress>
         </div>
       {/each}

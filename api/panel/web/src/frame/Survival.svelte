@@ -1,17 +1,17 @@
 <script lang="ts">
   import { live } from '$/live/store.svelte'
   import State from '$/parts/State.svelte'
-  import t from '$/texts/en/panel'
   import { health } from './health.svelte'
+  import { factsOf } from './resilience'
 
-  const cases = $derived(live.link === 'live' ? (health.status?.survival ?? []) : [])
+  const facts = $derived(live.link === 'live' ? factsOf(health.status) : [])
 </script>
 
-{#if cases.length}
-  <a class="survival" href="/" title={t.survivesHint}>
-    <span>{t.survives}</span>
-    {#each cases as one (one.nodes)}
-      <State tone={!one.known ? 'idle' : one.survives ? 'good' : 'warn'} text={t.survivesAny(one)} />
+{#if facts.length}
+  <a class="survival" href="/">
+    {#each facts as fact (fact.name)}
+      <span>{fact.name}</span>
+      <State tone={fact.tone} text={fact.text} title={fact.more} long />
     {/each}
   </a>
 {/if}

@@ -29,6 +29,7 @@
   </Card>
 {:else if fetch && (fetch.state === 'running' || fetch.state === 'pending')}
   <Card title={t.fetching}><Meter calm label={fetch.step ?? ''} used={fetch.percent ?? 0} whole={100} text="{fetch.percent ?? 0} %" /></Card>
+  {#if fetch.error}<ProblemView problem={new Problem(fetch.error)} />{/if}
 {:else}
   {#if fetch?.error && !running}<ProblemView problem={new Problem(fetch.error)} />{/if}
   {#if !image.url}

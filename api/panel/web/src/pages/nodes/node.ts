@@ -1,6 +1,7 @@
 import { act } from '../../act/act.svelte'
 import { commandOf } from '../../act/call'
 import type { Change, Objects } from '../../api/client'
+import { unreachable } from '../../frame/unreachable.svelte'
 import type { Tone } from '../../parts/tone'
 import { route } from '../../route.svelte'
 import t from '../../texts/en/nodes'
@@ -9,6 +10,7 @@ type Node = Objects['Node']
 
 export function stateOf(node: Node): { tone: Tone; text: string; title?: string } {
   if (node.lease !== 'live') return { tone: 'bad', text: t.states.fenced }
+  if (unreachable.nodes.has(node.name)) return { tone: 'bad', text: t.states.unreachable }
   if (node.hypervisor?.healthy === false) return { tone: 'bad', text: t.states.sick, title: node.hypervisor.reason }
   if (node.maintenance) return { tone: 'warn', text: t.states.maintenance, title: node.maintenance }
   if (node.unschedulable) return { tone: 'warn', text: t.states.closed }

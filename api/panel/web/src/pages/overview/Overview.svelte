@@ -2,6 +2,8 @@
   import { type Objects, api, data } from '$/api/client'
   import { bytes, number, percent } from '$/format'
   import { health } from '$/frame/health.svelte'
+  import { factsOf } from '$/frame/resilience'
+  import { unreachable } from '$/frame/unreachable.svelte'
   import { figures } from '$/live/figures.svelte'
   import { follow, live } from '$/live/store.svelte'
   import Button from '$/parts/Button.svelte'
@@ -14,6 +16,7 @@
   import { actorOf } from '$/parts/actor'
   import { hrefOf } from '$/pages/registry'
   import TaskLines from '$/pages/tasks/TaskLines.svelte'
+  import { ended } from '$/pages/tasks/task'
   import TenantUsage from '$/pages/tenants/TenantUsage.svelte'
   import { refusal } from '$/session/can.svelte'
   import { session } from '$/session/session.svelte'
@@ -32,8 +35,9 @@
   const status = $derived(health.status)
   const whole = $derived(capacity(nodes.items, pools.items, vms.items, instances.items))
   const worries = $derived(attention(status, nodes.items, instances.items, tasks.items))
-  const running = $derived(tasks.items.filter((task) => task.state === 'running' || task.state === 'pending'))
+  const running = $derived(tasks.items.filter((task) => !ended(task)).sort((a, b) => (b.created ?? 0) - (a.created ?? 0)))
 
+  const linesMax = 8
   const changesMax = 12
   let changes = $state.raw<Objects['TaggedRecord'][]>([])
 
@@ -59,10 +63,11 @@
   {#if worries.length}
     <Card title={t.attention}>
       <ul class="worries">
-        {#each worries as worry (worry.text)}
+        {#each worries.slice(0, linesMax) as worry (worry.text)}
           <li><State tone={worry.tone} text="" />{#if worry.kind && hrefOf(worry.kind, worry.name ?? '', worry.tenant)}<a href={hrefOf(worry.kind, worry.name ?? '', worry.tenant)}>{worry.text}</a>{:else}{worry.text}{/if}</li>
         {/each}
       </ul>
+      {#if worries.length > linesMax}<p class="soft">{t.more(worries.length - linesMax)}</p>{/if}
     </Card>
   {/if}
 
@@ -95,14 +100,8 @@
 
       <Card title={t.survives}>
         <ul class="survival">
-          {#each status?.survival ?? [] as case_ (case_.nodes)}
-            <li>
-              <State
-                tone={!case_.known ? 'idle' : case_.survives ? 'good' : 'warn'}
-                text={t.survivesAny(case_.nodes)}
-              />
-              <span class="soft">{!case_.known ? t.survivesUnknown : case_.survives ? t.survivesYes : !case_.quorum ? t.survivesQuorum : t.survivesVMs(case_.vms ?? 0)}</span>
-            </li>
+          {#each factsOf(status) as fact (fact.name)}
+            <li><State tone={fact.tone} text="{fact.name}: {fact.text}" long /><span class="soft">{fact.more}</span></li>
           {/each}
         </ul>
       </Card>
@@ -112,7 +111,7 @@
           <tbody>
             {#each whole.nodes as one (one.node.name)}
               <tr>
-                <th scope="row"><State tone={one.tone} text={one.node.name} /></th>
+                <th scope="row"><State tone={unreachable.nodes.has(one.node.name) ? 'bad' : one.tone} text={one.node.name} /></th>
                 <td class="number soft">{t.vms(one.vms)}</td>
                 <td class="number soft">{load?.nodes.has(one.node.name) ? percent(load.nodes.get(one.node.name)!, 100) : ''}</td>
                 <td class="number soft">{bytes(one.memoryUsed)} / {bytes(one.node.capacity?.memory_bytes)}</td>
@@ -124,7 +123,8 @@
     {/if}
 
     <Card title={t.tasks}>
-      <TaskLines tasks={running.slice(0, 8)} empty={t.tasksNone} />
+      <TaskLines tasks={running.slice(0, linesMax)} empty={t.tasksNone} />
+      {#if running.length > linesMax}<p><a href="/tasks">{t.more(running.length - linesMax)}</a></p>{/if}
     </Card>
 
     <Card title={t.changes}>

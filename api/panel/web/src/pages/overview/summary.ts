@@ -126,7 +126,6 @@ export interface Worry {
   tenant?: string
 }
 
-const shownMax = 8
 const recently = 24 * 3600_000 // ms for which a failed task is worth a look
 
 export function attention(status: Objects['ClusterStatus'] | undefined, nodes: readonly Node[], instances: readonly Instance[], tasks: readonly Task[], now = Date.now()): Worry[] {
@@ -135,6 +134,10 @@ export function attention(status: Objects['ClusterStatus'] | undefined, nodes: r
     if (!member.healthy) found.push({ tone: 'bad', text: `${member.name}: ${member.reason || t.silent}`, kind: 'node', name: member.name })
   }
   for (const warning of status?.warnings ?? []) found.push({ tone: 'warn', text: warning })
+  for (const { kind, object = '', text } of status?.attention ?? []) {
+    const [tenant, name] = object.split('/')
+    if (kind === 'volume') found.push({ tone: 'bad', text, kind, name, tenant })
+  }
   for (const node of nodes) {
     if (node.hypervisor?.healthy === false) found.push({ tone: 'bad', text: `${node.name}: ${node.hypervisor.reason || t.hypervisor}`, kind: 'node', name: node.name })
   }
@@ -153,5 +156,5 @@ export function attention(status: Objects['ClusterStatus'] | undefined, nodes: r
   // What fails again and again is said once, with the last time.
   const once = new Map<string, Worry>()
   for (const worry of found) if (!once.has(worry.text)) once.set(worry.text, worry)
-  return [...once.values()].sort((a, b) => rank[a.tone] - rank[b.tone]).slice(0, shownMax)
+  return [...once.values()].sort((a, b) => rank[a.tone] - rank[b.tone])
 }

@@ -13,7 +13,7 @@
   import { refusal } from '$/session/can.svelte'
   import { settings } from '$/settings.svelte'
   import t from '$/texts/en/tasks'
-  import { cancelTasks, ended, secondsOf, toneOf } from './task'
+  import { cancelTasks, ended, secondsOf, stateOf, toneOf } from './task'
 
   type Task = (typeof tasks.items)[number]
   const tasks = follow('task')
@@ -22,8 +22,8 @@
   const columns: Column<Task>[] = [
     { id: 'task', title: t.what, value: (task) => t.verbs[task.verb] ?? task.verb },
     { id: 'object', title: t.object, value: (task) => task.object?.split('/').pop(), cell: object, width: 160 },
-    { id: 'state', title: t.state, value: (task) => t.states[task.state] ?? task.state, cell: state, width: 130 },
-    { id: 'step', title: t.step, value: (task) => (ended(task) ? (task.error?.message ?? '') : task.step), cell: step, minor: true },
+    { id: 'state', title: t.state, value: stateOf, cell: state, width: 130 },
+    { id: 'step', title: t.step, value: (task) => task.error?.message ?? (ended(task) ? '' : task.step), cell: step, minor: true },
     { id: 'node', title: t.node, value: (task) => task.node, width: 100, minor: true },
     { id: 'by', title: t.by, value: (task) => actorOf(task.by), width: 110, minor: true },
     { id: 'took', title: t.took, value: (task) => secondsOf(task), cell: took, width: 90, end: true, minor: true },
@@ -34,7 +34,7 @@
 
 {#snippet object(task: Task)}{#if task.object}<Ref kind={task.kind ?? ''} key={task.object} />{/if}{/snippet}
 {#snippet state(task: Task)}
-  <State tone={toneOf(task)} text={task.state === 'running' && task.percent ? `${t.states.running} ${task.percent} %` : (t.states[task.state] ?? task.state)} />
+  <State tone={toneOf(task)} text={task.state === 'running' && task.percent ? `${stateOf(task)} ${task.percent} %` : stateOf(task)} />
 {/snippet}
 {#snippet step(task: Task)}<span class="soft" title={task.error?.message}>{task.error?.message ?? (ended(task) ? '' : task.step)}</span>{/snippet}
 {#snippet took(task: Task)}{@const seconds = secondsOf(task)}{seconds === undefined ? '' : duration(seconds)}{/snippet}

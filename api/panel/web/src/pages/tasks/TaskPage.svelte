@@ -15,7 +15,7 @@
   import { refusal } from '$/session/can.svelte'
   import t from '$/texts/en/tasks'
   import TaskLog from './TaskLog.svelte'
-  import { argsOf, cancelTasks, ended, secondsOf, toneOf } from './task'
+  import { argsOf, cancelTasks, ended, secondsOf, stateOf, toneOf } from './task'
 
   let { name, tab = '' }: { name: string; tab?: string } = $props()
 
@@ -32,7 +32,7 @@
 
 {#if task}
   <Page {title} above={{ title: t.title, href: '/tasks' }} base="/tasks/{name}" tabs={[{ id: '', title: t.tabs.overview }, { id: 'why', title: t.tabs.why }]}>
-    {#snippet state()}<State tone={toneOf(task)} text={t.states[task.state] ?? task.state} />{/snippet}
+    {#snippet state()}<State tone={toneOf(task)} text={stateOf(task)} />{/snippet}
     {#snippet actions()}{#if !ended(task)}<Button icon="close" {reason} onclick={() => cancelTasks([task])}>{t.cancel}</Button>{/if}{/snippet}
 
     {#if tab === 'why'}

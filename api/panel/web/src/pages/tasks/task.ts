@@ -11,7 +11,18 @@ export function ended(task: Task): boolean {
   return ['done', 'failed', 'cancelled'].includes(task.state)
 }
 
+/** retries tells whether an attempt has failed and the task goes on. */
+export function retries(task: Task): boolean {
+  return !!task.error && !ended(task)
+}
+
+/** stateOf is the state of a task in a word. */
+export function stateOf(task: Task): string {
+  return retries(task) ? t.retrying : (t.states[task.state] ?? task.state)
+}
+
 export function toneOf(task: Task): Tone {
+  if (retries(task)) return 'warn'
   const tones: Record<string, Tone> = { pending: 'idle', running: 'busy', done: 'good', failed: 'bad', cancelled: 'idle' }
   return tones[task.state] ?? 'idle'
 }

@@ -41,7 +41,7 @@
 
 {#snippet state(guest: Guest)}<State tone={toneOf(guest)} text={t.states[stateOf(guest)] ?? stateOf(guest)} title={guest.instance?.reason} />{/snippet}
 {#snippet memory({ vm }: Guest)}{bytes(vm.memory_bytes)}{/snippet}
-{#snippet since({ instance }: Guest)}{#if instance?.state === 'running'}<Time at={instance.started_at} />{/if}{/snippet}
+{#snippet since(guest: Guest)}{#if ['running', 'migrating'].includes(stateOf(guest))}<Time at={guest.instance?.started_at} />{/if}{/snippet}
 
 <Page title={t.title} fill>
   {#snippet actions()}<Button icon="plus" look="primary" href="/vms/new" reason={may.allowed ? undefined : may.reason}>{t.create}</Button>{/snippet}

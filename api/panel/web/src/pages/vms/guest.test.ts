@@ -18,5 +18,6 @@ it('keeps the rows of guests that did not change', () => {
 it('tells the state of a guest in one word', () => {
   expect(stateOf({ vm: vm('a', { power: 'off' }), instance: undefined })).toBe('stopped')
   expect(stateOf({ vm: vm('a'), instance: instance('running', { migration: {} }) as never })).toBe('migrating')
+  expect(stateOf({ vm: vm('a'), instance: instance('running', { owner: 'node2' }) }, new Set(['node2']))).toBe('unknown')
   expect(toneOf({ vm: vm('a'), instance: instance('failed') })).toBe('bad')
 })

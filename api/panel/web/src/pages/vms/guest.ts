@@ -1,4 +1,5 @@
 import type { Objects } from '../../api/client'
+import { unreachable } from '../../frame/unreachable.svelte'
 import type { Tone } from '../../parts/tone'
 
 type VM = Objects['VM']
@@ -29,12 +30,14 @@ export class Guests {
 }
 
 /** stateOf is the state of a guest in one word, as the filter takes it. */
-export function stateOf({ vm, instance }: Guest): string {
+export function stateOf({ vm, instance }: Guest, silent = unreachable.nodes): string {
+  if (silent.has(instance?.owner ?? '')) return 'unknown'
   if (instance?.migration) return 'migrating'
   return instance?.state ?? (vm.power === 'off' ? 'stopped' : 'pending')
 }
 
 export function toneOf(guest: Guest): Tone {
   const tones: Record<string, Tone> = { running: 'good', starting: 'busy', assigned: 'busy', migrating: 'busy', pending: 'warn', paused: 'warn', failed: 'bad' }
-  return tones[stateOf(guest)] ?? 'idle'
+  const state = stateOf(guest)
+  return state === 'unknown' ? 'warn' : (tones[state] ?? 'idle')
 }

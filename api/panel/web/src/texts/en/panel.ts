@@ -1,6 +1,3 @@
-import type { Objects } from '../../api/client'
-import { plural } from '../../format'
-
 /** What the frame of the panel says. */
 export default {
   name: 'debvisor',
@@ -47,9 +44,5 @@ export default {
   withWarnings: (summary: string, n: number) => `${summary} · ${n === 1 ? '1 warning' : `${n} warnings`}`,
   short: (healthy: boolean, warnings: number) => (warnings ? `${warnings} warning${warnings === 1 ? '' : 's'}` : healthy ? 'Healthy' : 'Not healthy'),
   unknownHealth: 'Asking how the cluster is',
-  survives: 'Survives the loss of',
-  survivesHint: 'Whether every VM finds a place on the nodes that are left, and these can still decide',
-  survivesAny: (of: Objects['Survival']) =>
-    `any ${plural(of.nodes, 'node')}: ${!of.known ? 'not known' : of.survives ? 'yes' : !of.quorum ? 'no majority' : `no, ${plural(of.vms ?? 0, 'VM')}`}`,
   runningTasks: (n: number) => (n === 1 ? '1 task runs' : `${n} tasks run`),
 }

@@ -30,6 +30,7 @@ export default {
   logNone: 'It has not begun yet.',
   args: 'What was asked for',
   tabs: { overview: 'Overview', why: 'Why' },
+  retrying: 'Retrying',
   states: { pending: 'Waits', running: 'At work', done: 'Done', failed: 'Failed', cancelled: 'Cancelled' } as Record<string, string>,
   verbs: {
     'vm.restart': 'Restart a VM',

@@ -24,6 +24,7 @@ export default {
     stopped: 'Stopped',
     failed: 'Failed',
     migrating: 'Moving',
+    unknown: 'Unknown',
   } as Record<string, string>,
   has: { none: 'Stays down', lease: 'Restarts elsewhere (unproven on hardware)', storage: 'Restarts elsewhere once its storage has shut the host out (unproven on hardware)' } as Record<string, string>,
   start: areas.vms.start,

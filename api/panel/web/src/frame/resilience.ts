@@ -1,0 +1,35 @@
+import type { Objects } from '../api/client'
+import type { Tone } from '../parts/tone'
+import t from '../texts/en/resilience'
+
+type Status = Objects['ClusterStatus']
+
+/** Fact is one of the three conditions for VMs to survive the failure of a node. */
+export interface Fact {
+  name: string
+  tone: Tone
+  text: string // if one node fails
+  more: string // details, or what happens if two fail
+}
+
+/** unreachableOf is the set of nodes that do not answer, or whose lease has ended. */
+export function unreachableOf(status: Status | undefined): ReadonlySet<string> {
+  return new Set((status?.members ?? []).filter(({ silent, lease }) => silent || lease === 'fenced').map(({ name }) => name))
+}
+
+/** factsOf reports quorum, HA protection and spare capacity separately: none of them implies another. */
+export function factsOf(status: Status | undefined): Fact[] {
+  if (!status) return []
+  const [one, two] = status.survival ?? []
+  const quorum = (of: Objects['Survival']): string => t.ifFail(of.quorum ? t.kept : t.lost, of.nodes)
+  const facts: Fact[] = [{ name: t.quorum, tone: one?.quorum ? 'good' : 'warn', text: one ? quorum(one) : t.alone, more: two ? quorum(two) : '' }]
+  const ha = status.protection
+  if (!ha) return facts
+  const room = (of: Objects['Survival']): string => t.ifFail(!of.known ? t.unknown : of.no_room ? t.noRoom(of.no_room) : t.enough, of.nodes)
+  const bound = [ha.local_disks && t.localDisks(ha.local_disks), ha.restricted && t.restricted(ha.restricted)].filter(Boolean).join(', ')
+  return [
+    ...facts,
+    { name: t.protection, tone: !ha.protected ? 'idle' : ha.protected < ha.vms ? 'warn' : 'good', text: t.protected(ha.protected, ha.vms), more: bound },
+    { name: t.capacity, tone: !one?.known ? 'idle' : one.no_room ? 'warn' : 'good', text: one ? room(one) : t.alone, more: two ? room(two) : '' },
+  ]
+}

@@ -1,0 +1,17 @@
+import { plural } from '../../format'
+
+export default {
+  quorum: 'Quorum',
+  protection: 'HA protection',
+  capacity: 'Spare capacity',
+  ifFail: (outcome: string, nodes: number) => `${outcome} if ${nodes === 1 ? '1 node fails' : `${nodes} nodes fail`}`,
+  kept: 'kept',
+  lost: 'lost',
+  alone: 'single node',
+  enough: 'enough',
+  unknown: 'unknown',
+  noRoom: (n: number) => `no room for ${plural(n, 'VM')}`,
+  protected: (n: number, all: number) => `${n} of ${plural(all, 'VM')}`,
+  localDisks: (n: number) => `${n} on local disks`,
+  restricted: (n: number) => `${n} with no other eligible node`,
+}

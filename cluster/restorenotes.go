@@ -1,0 +1,84 @@
+package cluster
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+)
+
+// restoreNotes names what the first entry of a restored cluster removes or changes, one sentence each.
+func restoreNotes(state *fsm.FSM, rehome fsm.ClusterRehome) ([]string, error) {
+	before := state.Read()
+	_, after, err := state.Plan([]fsm.Entry{fsm.RehomeCluster.Entry(rehome)})
+	if err != nil {
+		return nil, fmt.Errorf("plan the restore: %w", err)
+	}
+	var nodes, tokens, dropped, kept, lost, memory []string
+	for n := range fsm.Nodes.All(before) {
+		nodes = append(nodes, n.Name+nodeSettings(n))
+	}
+	for t := range fsm.JoinTokens.All(before) {
+		tokens = append(tokens, t.Name)
+	}
+	for b := range fsm.Boards.All(before) {
+		if fsm.Boards.Get(after, b.Name) != nil {
+			kept = append(kept, b.Name)
+		} else {
+			dropped = append(dropped, fmt.Sprintf("%s (%s at %s)", b.Name, b.Driver, b.Address))
+		}
+	}
+	for r := range fsm.Replicas.All(after) {
+		if r.State == api.ReplicaLost {
+			lost = append(lost, r.Of+" on "+r.Node)
+		}
+	}
+	for s := range fsm.Snapshots.All(before) {
+		key := api.Key(s.Tenant, s.Name)
+		if now := fsm.Snapshots.Get(after, key); s.Memory && now != nil && !now.Memory {
+			memory = append(memory, key)
+		}
+	}
+	var notes []string
+	note := func(text string, names []string) {
+		if len(names) > 0 {
+			slices.Sort(names)
+			notes = append(notes, fmt.Sprintf("%s (%d): %s", text, len(names), strings.Join(names, ", ")))
+		}
+	}
+	note("nodes removed, with the settings to apply again after they join", nodes)
+	note("join tokens revoked", tokens)
+	note("BMCs kept for the nodes that join under these names", kept)
+	note("BMCs removed, to be declared again after their nodes join", dropped)
+	note("snapshots that keep their disks but lose their saved memory", memory)
+	if before.ClusterVersion() < fsm.VersionReclaim {
+		note("volumes that stay lost until their nodes have joined and you run debvisor upgrade activate", lost)
+	} else {
+		note("volumes that become ready when a node that has their files runs", lost)
+	}
+	return notes, nil
+}
+
+// nodeSettings lists what an administrator has set on a node, in brackets; empty if nothing.
+func nodeSettings(n *api.Node) string {
+	var parts []string
+	if n.Zone != "" {
+		parts = append(parts, "zone "+n.Zone)
+	}
+	if n.Witness {
+		parts = append(parts, "witness")
+	}
+	if n.Unschedulable {
+		parts = append(parts, "cordoned")
+	}
+	for _, key := range slices.Sorted(maps.Keys(n.Labels)) {
+		parts = append(parts, "label "+key+"="+n.Labels[key])
+	}
+	if len(parts) == 0 {
+		return ""
+	}
+	return " [" + strings.Join(parts, "; ") + "]"
+}

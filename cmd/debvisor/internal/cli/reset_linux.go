@@ -1,0 +1,54 @@
+package cli
+
+import (
+	"errors"
+
+	"github.com/spf13/cobra"
+
+	"github.com/debvisor/debvisor/cmd/debvisor/internal/node"
+)
+
+func resetCommand(a *app) *cobra.Command {
+	var file string
+	var yes bool
+	flags := node.DefaultConfig()
+	cmd := &cobra.Command{
+		Use: "reset", Short: "Prepare this machine to join again, and keep its volumes",
+		Long: `Moves the identity, keys, Raft log and journal of this node into a subdirectory
+of its data directory, so that the machine can join a cluster or restore a
+backup. Nothing is deleted. Volumes, images, snapshots, and the UEFI and TPM
+state of VMs stay in place, and the node reclaims them after it has joined.
+
+Stop the agent first. If the node is still a member of a running cluster, remove
+it there with debvisor node remove.`,
+		Example: "  systemctl stop debvisor\n  debvisor reset\n  debvisor join TOKEN@HOST",
+		Args:    exactly(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			config, err := agentConfig(cmd, file, &flags)
+			if err != nil {
+				return &usageError{err: err}
+			}
+			if !yes {
+				ok, err := a.confirm("reset the node in "+clean(config.DataDir)+"?", false)
+				if err != nil {
+					return err
+				}
+				if !ok {
+					return &usageError{err: errors.New("not confirmed: repeat the command with --yes")}
+				}
+			}
+			aside, err := node.Reset(config.DataDir)
+			if err != nil {
+				return err
+			}
+			return a.result(map[string]string{"moved_to": aside},
+				"the node was reset and its volumes were kept; its former files are in %s", aside)
+		},
+	}
+	cmd.Flags().StringVar(&file, "config", "", "configuration file of the agent (default "+configDefault+", if it exists)")
+	cmd.Flags().StringVar(&flags.DataDir, "data-dir", flags.DataDir, "data directory of the node")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
+	_ = cmd.MarkFlagFilename("config", "hcl")
+	_ = cmd.MarkFlagDirname("data-dir")
+	return cmd
+}

@@ -1,0 +1,76 @@
+package cli
+
+import (
+	"context"
+	"slices"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/client"
+)
+
+// unreachableNodes is the set of nodes whose reports may be out of date. A caller who may not read the
+// cluster's status gets those that hold VMs of the tenant. It is empty for a read of the past.
+func unreachableNodes(ctx context.Context, c *client.Client, tenant string, o client.ReadOptions) (map[string]bool, error) {
+	out := map[string]bool{}
+	if o.At != 0 {
+		return out, nil
+	}
+	status, err := c.Status(ctx)
+	if err == nil {
+		return status.Unreachable(), nil
+	}
+	var names []string
+	if api.CodeOf(err) == api.CodeForbidden {
+		names, err = c.UnreachableNodes(ctx, tenant)
+	}
+	for _, name := range names {
+		out[name] = true
+	}
+	if slices.Contains([]api.Code{api.CodeForbidden, api.CodeNotFound}, api.CodeOf(err)) {
+		return out, nil // the caller may read single VMs only, or the node runs an older release
+	}
+	return out, err
+}
+
+// setStates fills in the state that each row shows.
+func setStates(ctx context.Context, c *client.Client, tenant string, o client.ReadOptions, rows []vmRow) error {
+	var unreachable map[string]bool
+	if slices.ContainsFunc(rows, func(r vmRow) bool { return r.node() != "" }) {
+		var err error
+		if unreachable, err = unreachableNodes(ctx, c, tenant, o); err != nil {
+			return err
+		}
+	}
+	for i := range rows {
+		if rows[i].State = rows[i].state(); unreachable[rows[i].node()] {
+			rows[i].State = api.StateUnknown
+		}
+	}
+	return nil
+}
+
+// showUnreachable makes the state column of nodes say "unreachable" while the lease of a silent node still holds.
+func showUnreachable(n *noun[api.Node]) {
+	var unreachable map[string]bool
+	list, get := n.list, n.get
+	n.list = func(ctx context.Context, c *client.Client, o client.ListOptions) (rows *client.List[api.Node], err error) {
+		if rows, err = list(ctx, c, o); err == nil {
+			unreachable, err = unreachableNodes(ctx, c, "*", o.ReadOptions)
+		}
+		return rows, err
+	}
+	n.get = func(ctx context.Context, c *client.Client, tenant, name string, o client.ReadOptions) (row *api.Node, err error) {
+		if row, err = get(ctx, c, tenant, name, o); err == nil {
+			unreachable, err = unreachableNodes(ctx, c, "*", o)
+		}
+		return row, err
+	}
+	state := slices.IndexFunc(n.columns, func(c column[api.Node]) bool { return c.title == "STATE" })
+	n.columns[state].value = func(_ *app, row *api.Node) string {
+		shown := *row
+		if shown.Lease == api.NodeLive && unreachable[shown.Name] {
+			shown.Lease = "unreachable"
+		}
+		return nodeState(&shown)
+	}
+}

@@ -1,0 +1,110 @@
+package fsm
+
+import "github.com/debvisor/debvisor/api"
+
+// VersionReclaim is the cluster version from which a volume's state follows its file: it is lost while
+// the file is missing, and ready again once a node has it.
+const VersionReclaim uint32 = 2
+
+// ReplicaCheck is the body of replica.check: what a node found when it looked for a volume in its pool.
+type ReplicaCheck struct {
+	Replica  string `json:"replica"`  // name of the row
+	Revision uint64 `json:"revision"` // of the row, read before the node looked
+	Node     string `json:"node"`
+	Epoch    uint64 `json:"epoch"`
+
+	Problem   string `json:"problem,omitzero"` // why the volume cannot be used; empty: the node has it
+	SizeBytes int64  `json:"size_bytes,omitzero"`
+	UsedBytes int64  `json:"used_bytes,omitzero"`
+}
+
+// CheckReplica marks a volume as lost when its file is missing or damaged, and makes a lost volume ready
+// on the node that has its file. It never asks a node to create or delete anything.
+var CheckReplica = transition("replica.check", Replicas, func(tx *Tx, in ReplicaCheck) (*api.Replica, *api.Error) {
+	if _, err := liveNode(tx, in.Node, in.Epoch); err != nil {
+		return nil, err
+	}
+	have := Replicas.Get(tx, in.Replica)
+	if have == nil || have.Modified != in.Revision {
+		return nil, api.Errorf(api.CodeConflict, "has changed since the node checked it").On(api.KindReplica, in.Replica)
+	}
+	r := *have
+	switch {
+	case in.Problem != "" && Checks(have, in.Node):
+		r.State, r.Missing, r.Reason = api.ReplicaLost, true, api.CleanText(in.Problem, api.TextLengthMax)
+	case in.Problem == "" && MayReclaim(tx, have, in.Node):
+		if r.Node != in.Node {
+			Replicas.delete(tx, r.Name)
+			r.Meta, r.Node = api.Meta{Name: api.ReplicaName(r.OfID, in.Node)}, in.Node
+		}
+		r.State, r.Missing, r.Reason = api.ReplicaReady, false, ""
+		r.SizeBytes, r.UsedBytes = max(0, in.SizeBytes), max(0, in.UsedBytes)
+	default:
+		return nil, api.Errorf(api.CodeConflict, "is %s on node %s", have.State, have.Node).On(api.KindReplica, in.Replica)
+	}
+	return Replicas.put(tx, r), nil
+}).forAgents().from(VersionReclaim)
+
+// Checks reports whether the node is the one that reports a missing file of this replica.
+func Checks(r *api.Replica, node string) bool {
+	return r.Kind == api.KindVolume && r.Node == node && !r.Delete && r.From == "" &&
+		(r.State == api.ReplicaReady || r.State == api.ReplicaLost)
+}
+
+// MayReclaim reports whether a file that the node finds under the ID of a lost volume is that volume.
+// A migration can leave a partial or outdated copy on another node, so the node that had the volume comes first.
+func MayReclaim(rd Reader, r *api.Replica, node string) bool {
+	pool := Pools.Get(rd, r.Pool)
+	switch {
+	case r.Kind != api.KindVolume || r.State != api.ReplicaLost || r.Delete || r.From != "" || pool == nil || !pool.On(node):
+		return false
+	case r.Node == node:
+		return true
+	case Replicas.Get(rd, api.ReplicaName(r.OfID, node)) != nil:
+		return false
+	case pool.SeenByAll():
+		return true
+	case Nodes.Get(rd, r.Node) != nil:
+		return r.Missing && !usedOn(rd, r) // the volume was migrated after the backup
+	}
+	for removed := range RemovedNodes.All(rd) {
+		if removed.Node == node {
+			return false
+		}
+	}
+	return true // the same disks under a new node name
+}
+
+// usedOn reports whether a VM on the node of the replica has its volume as a disk.
+func usedOn(rd Reader, r *api.Replica) bool {
+	for vm := range VMs.By(rd, "volume", r.Of) {
+		if i := Instances.Get(rd, vm.ID); i != nil && i.Owner == r.Node {
+			return true
+		}
+	}
+	return false
+}
+
+// lostReason is the note on a volume whose node was removed.
+func lostReason(tx *Tx, node string) string {
+	if tx.ClusterVersion() < VersionReclaim {
+		return "its node " + node + " was removed; delete the volume, or restore it under another name"
+	}
+	return "its node " + node + " was removed; the volume becomes ready when a node that has its file joins"
+}
+
+// rejoinAdvice is the next step for an identity that cannot be used. Refusals are stored, so version 1 keeps its text.
+func rejoinAdvice(tx *Tx) string {
+	if tx.ClusterVersion() < VersionReclaim {
+		return "empty its data directory and join again"
+	}
+	return api.AdviceRejoin
+}
+
+// witnessAdvice is the next step for a node that has run guests and is started as a witness.
+func witnessAdvice(tx *Tx) string {
+	if tx.ClusterVersion() < VersionReclaim {
+		return "start its agent without --witness; or remove the node, empty its data directory, and join it again with --witness"
+	}
+	return "start its agent without --witness; or " + api.AdviceReplace + " with --witness"
+}
