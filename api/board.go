@@ -106,7 +106,7 @@ func (b *Board) Validate() error {
 	if b.UUID != "" && machineID(b.UUID) == nil {
 		p.add("uuid", "is %q", CleanText(b.UUID, NameLengthMax)).Allow("a UUID")
 	}
-	checkText(&p, "description", b.Description, TextLengthMax)
+	checkDescription(&p, b.Description)
 	return p.err()
 }
 

@@ -8,23 +8,56 @@ import (
 
 const cloudInitListMax = 256
 
+// CloudInit is what cloud-init in the guest finds on its seed (NoCloud).
+type CloudInit struct {
+	Hostname string          `json:"hostname,omitzero"` // a host name or a fully qualified name; empty: the VM's name
+	Users    []CloudInitUser `json:"users,omitzero"`
+	Packages []string        `json:"packages,omitzero"`
+	Files    []CloudInitFile `json:"files,omitzero"`
+	Commands [][]string      `json:"commands,omitzero"` // run at first boot, each an argument vector
+	Network  string          `json:"network,omitzero"`  // network-config document, as text; empty: DHCP by the image's default
+
+	UserData       string `json:"user_data,omitzero" since:"2"`        // cloud-config, script, multipart file or Jinja template
+	UserDataSecret string `json:"user_data_secret,omitzero" since:"2"` // name of the secret that holds it, instead of user_data
+}
+
+// CloudInitUser is an account that cloud-init makes.
+type CloudInitUser struct {
+	Name         string   `json:"name"`
+	SSHKeys      []string `json:"ssh_keys,omitzero"`
+	Sudo         bool     `json:"sudo,omitzero"`          // without a password
+	PasswordHash string   `json:"password_hash,omitzero"` // crypt(5); never a password
+
+	PasswordHashSecret string `json:"password_hash_secret,omitzero"` // name of the secret that holds the hash, instead of password_hash
+}
+
+// CloudInitFile is a file that cloud-init writes.
+type CloudInitFile struct {
+	Path    string `json:"path"`
+	Content string `json:"content"`
+	Mode    string `json:"mode,omitzero"` // octal, as "0644"
+
+	ContentSecret string `json:"content_secret,omitzero"` // name of the secret that holds the content, instead of content
+}
+
 func (v *VM) checkCloudInit(p *problems) {
 	c := v.CloudInit
 	if c == nil {
 		return
 	}
 	if c.Hostname != "" {
-		p.addErr(CheckName("cloud_init.hostname", c.Hostname))
+		checkHostname(p, "cloud_init.hostname", c.Hostname)
 	}
-	total := len(c.Network)
-	if len(c.Users) > CloudInitUsersMax || len(c.Files) > CloudInitFilesMax || len(c.Packages) > cloudInitListMax || len(c.Commands) > cloudInitListMax {
+	checkSecretRef(p, "cloud_init.user_data", c.UserDataSecret, c.UserData)
+	total := len(c.Network) + len(c.UserData)
+	if c.tooManyParts() {
 		p.add("cloud_init", "has too many parts").Allow("at most %d users, %d files, %d packages, %d commands",
 			CloudInitUsersMax, CloudInitFilesMax, cloudInitListMax, cloudInitListMax)
 		return
 	}
 	for i, u := range c.Users {
 		at := fmt.Sprintf("cloud_init.users[%d].", i)
-		p.addErr(CheckName(at+"name", u.Name))
+		checkGuestUser(p, at+"name", u.Name)
 		checkText(p, at+"password_hash", u.PasswordHash, 255)
 		if u.PasswordHash != "" && !strings.HasPrefix(u.PasswordHash, "$") {
 			p.add(at+"password_hash", "is not a hash").Allow("crypt(5) form, as mkpasswd prints; never a password")
@@ -36,10 +69,7 @@ func (v *VM) checkCloudInit(p *problems) {
 		}
 	}
 	for i, name := range c.Packages {
-		const chars = "abcdefghijklmnopqrstuvwxyz0123456789+-.:"
-		if name == "" || len(name) > 255 || strings.Trim(name, chars) != "" || name[0] == '-' {
-			p.add(fmt.Sprintf("cloud_init.packages[%d]", i), "is %q", name).Allow("a Debian package name")
-		}
+		checkPackage(p, i, name, packageChars+letters+"_=~/@") // versions, releases, and the names of other distributions
 	}
 	for i, f := range c.Files {
 		at := fmt.Sprintf("cloud_init.files[%d].", i)
@@ -64,4 +94,9 @@ func (v *VM) checkCloudInit(p *problems) {
 	if total > CloudInitMax {
 		p.add("cloud_init", "has %d bytes", total).Allow("at most %d in all", CloudInitMax)
 	}
+}
+
+func (c *CloudInit) tooManyParts() bool {
+	return len(c.Users) > CloudInitUsersMax || len(c.Files) > CloudInitFilesMax ||
+		len(c.Packages) > cloudInitListMax || len(c.Commands) > cloudInitListMax
 }

@@ -57,7 +57,7 @@ type FirewallRule struct {
 func (f *Firewall) Validate() error {
 	var p problems
 	f.check(&p, true)
-	checkText(&p, "description", f.Description, TextLengthMax)
+	checkDescription(&p, f.Description)
 	if len(f.Rules) > FirewallRulesMax {
 		p.add("rules", "has %d", len(f.Rules)).Allow("at most %d", FirewallRulesMax).Do("use wider ranges, or several firewalls")
 		return p.err()

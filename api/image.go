@@ -37,7 +37,7 @@ func (i *Image) Validate() error {
 		p.add("size_bytes", "is %d", i.SizeBytes).Allow("1 to %d; with a url it may be left out", ImageSizeMax)
 	}
 	checkImageURL(&p, i.URL)
-	checkText(&p, "description", i.Description, TextLengthMax)
+	checkDescription(&p, i.Description)
 	return p.err()
 }
 

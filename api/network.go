@@ -176,7 +176,7 @@ func (n *Network) Validate() error {
 	}
 	checkOneOf(&p, "anti_spoof", n.AntiSpoof, "", SwitchOn, SwitchOff)
 	n.checkSubnets(&p)
-	checkText(&p, "description", n.Description, TextLengthMax)
+	checkDescription(&p, n.Description)
 	return p.err()
 }
 

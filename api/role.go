@@ -72,7 +72,7 @@ func (r *Role) Validate() error {
 			p.add("name", "is that of a built-in role").Allow("another name")
 		}
 	}
-	checkText(&p, "description", r.Description, TextLengthMax)
+	checkDescription(&p, r.Description)
 	checkReach(&p, r.Tenants, nil)
 	if said := r.said(); len(r.Tenants) > 0 && said > TenantRoleSayMax {
 		p.add("rules", "have %d entries in their lists", said).Allow("at most %d in a role of some tenants", TenantRoleSayMax)

@@ -31,7 +31,7 @@ func (s *Secret) Validate() error {
 	p.addErr(CheckName("tenant", s.Tenant))
 	p.addErr(CheckSecretName("name", s.Name))
 	checkLabels(&p, "labels", s.Labels)
-	checkText(&p, "description", s.Description, TextLengthMax)
+	checkDescription(&p, s.Description)
 	if s.SizeBytes < 1 || s.SizeBytes > SecretValueMax {
 		p.add("value", "has %d bytes", s.SizeBytes).Allow("1 to %d", SecretValueMax)
 	}

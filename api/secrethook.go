@@ -62,7 +62,7 @@ func (h *SecretHook) Validate() error {
 	case h.SignWith != "":
 		p.addErr(CheckSecretName("sign_with", h.SignWith))
 	}
-	checkText(&p, "description", h.Description, TextLengthMax)
+	checkDescription(&p, h.Description)
 	return p.err()
 }
 

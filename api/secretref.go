@@ -29,6 +29,9 @@ func (v *VM) SecretRefs() []SecretRef {
 			out = append(out, SecretRef{fmt.Sprintf("cloud_init.files[%d].content_secret", i), name})
 		}
 	}
+	if name := v.CloudInit.UserDataSecret; name != "" {
+		out = append(out, SecretRef{"cloud_init.user_data_secret", name})
+	}
 	return out
 }
 
@@ -77,6 +80,9 @@ func (c CloudInit) Resolved(value func(secret string) (string, error)) (CloudIni
 			return c, fmt.Errorf("cloud_init.files[%d].content: %w", i, err)
 		}
 		f.Content, f.ContentSecret = text, ""
+	}
+	if err := c.resolveUserData(value); err != nil {
+		return c, fmt.Errorf("cloud_init.user_data: %w", err)
 	}
 	return c, nil
 }

@@ -108,7 +108,7 @@ func (s *SecretStore) Validate() error {
 			p.addErr(checkStorePath(f.field, f.path))
 		}
 	}
-	checkText(&p, "description", s.Description, TextLengthMax)
+	checkDescription(&p, s.Description)
 	s.Auth.check(&p)
 	return p.err()
 }

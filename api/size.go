@@ -2,6 +2,7 @@ package api
 
 import (
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
 )
@@ -17,40 +18,57 @@ const (
 var sizeUnits = []struct {
 	name  string
 	bytes int64
-}{
-	{"TiB", TiB}, {"GiB", GiB}, {"MiB", MiB}, {"KiB", KiB},
-	{"TB", 1e12}, {"GB", 1e9}, {"MB", 1e6}, {"KB", 1e3}, {"kB", 1e3},
-	{"T", TiB}, {"G", GiB}, {"M", MiB}, {"K", KiB}, {"B", 1},
-}
+}{{"TiB", TiB}, {"GiB", GiB}, {"MiB", MiB}, {"KiB", KiB}}
 
-// ParseSize reads "512MiB", "2G" (binary), "1.5GiB", "10GB" (decimal) or a
-// plain number of bytes. The result is not negative.
+// ParseSize reads a number of bytes with an optional unit. "2G", "2Gi" and "2GiB" are binary, "10GB" is decimal.
+// Units may be in lower case, except that "10Gb" is refused because it may mean bits. The result is not negative.
 func ParseSize(s string) (int64, error) {
 	const allowed = "a number with KiB, MiB, GiB, TiB, or plain bytes"
-	text, unit := strings.TrimSpace(s), int64(1)
-	for _, u := range sizeUnits {
-		if rest, ok := strings.CutSuffix(text, u.name); ok {
-			text, unit = strings.TrimSpace(rest), u.bytes
-			break
-		}
+	text := strings.TrimSpace(s)
+	number := strings.TrimRight(text, letters)
+	name := text[len(number):]
+	if len(name) == 2 && strings.Contains("KMGTP", name[:1]) && name[1] == 'b' {
+		return 0, Invalid("", "%q could mean bits", s).Do("write %sB (decimal) or %[1]siB (binary)", name[:1])
 	}
-	if n, err := strconv.ParseInt(text, 10, 64); err == nil {
+	unit := sizeUnit(strings.ToLower(name))
+	if number = strings.TrimSpace(number); unit == 0 {
+		return 0, Invalid("", "%q is not a size", s).Allow(allowed)
+	}
+	if n, err := strconv.ParseInt(number, 10, 64); err == nil {
 		if n < 0 || n > (1<<62)/unit {
 			return 0, Invalid("", "size %q is out of range", s).Allow(allowed)
 		}
 		return n * unit, nil
 	}
-	f, err := strconv.ParseFloat(text, 64)
-	if err != nil || !(f >= 0 && f*float64(unit) < 1<<62) || strings.ContainsAny(text, "eExXpPnN_") {
+	f, err := strconv.ParseFloat(number, 64)
+	if err != nil || !(f >= 0 && f*float64(unit) < 1<<62) || strings.ContainsAny(number, "eExXpPnN_") {
 		return 0, Invalid("", "%q is not a size", s).Allow(allowed)
 	}
+	if unit == 1 && f != math.Trunc(f) {
+		return 0, Invalid("", "%q is a fraction of a byte", s).Do("add a unit, e.g. %sGiB", number)
+	}
 	return int64(f * float64(unit)), nil
+}
+
+// sizeUnit is the number of bytes in a unit that is written in lower case; 0 if it is none.
+func sizeUnit(name string) int64 {
+	if name == "" || name == "b" {
+		return 1
+	}
+	power := strings.IndexByte("kmgtp", name[0]) + 1
+	switch suffix := name[1:]; {
+	case power > 0 && suffix == "b":
+		return int64(math.Pow10(3 * power))
+	case power > 0 && (suffix == "" || suffix == "i" || suffix == "ib"):
+		return 1 << (10 * power)
+	}
+	return 0
 }
 
 // FormatSize writes bytes with the largest binary unit that keeps at least one
 // whole unit, with at most one decimal: "1.5 GiB".
 func FormatSize(bytes int64) string {
-	for _, u := range sizeUnits[:4] {
+	for _, u := range sizeUnits {
 		if bytes >= u.bytes {
 			if bytes%u.bytes == 0 {
 				return fmt.Sprintf("%d %s", bytes/u.bytes, u.name)

@@ -14,7 +14,7 @@ type Tenant struct {
 func (t *Tenant) Validate() error {
 	var p problems
 	t.check(&p, false)
-	checkText(&p, "description", t.Description, TextLengthMax)
+	checkDescription(&p, t.Description)
 	if t.Parent != "" {
 		p.addErr(CheckName("parent", t.Parent))
 		if t.Parent == t.Name {

@@ -74,35 +74,6 @@ type DirectBoot struct {
 	Args   string `json:"args,omitzero"`   // kernel command line
 }
 
-// CloudInit is what cloud-init in the guest finds on its seed (NoCloud).
-type CloudInit struct {
-	Hostname string          `json:"hostname,omitzero"` // empty: the VM's name
-	Users    []CloudInitUser `json:"users,omitzero"`
-	Packages []string        `json:"packages,omitzero"`
-	Files    []CloudInitFile `json:"files,omitzero"`
-	Commands [][]string      `json:"commands,omitzero"` // run at first boot, each an argument vector
-	Network  string          `json:"network,omitzero"`  // network-config document, as text; empty: DHCP by the image's default
-}
-
-// CloudInitUser is an account that cloud-init makes.
-type CloudInitUser struct {
-	Name         string   `json:"name"`
-	SSHKeys      []string `json:"ssh_keys,omitzero"`
-	Sudo         bool     `json:"sudo,omitzero"`          // without a password
-	PasswordHash string   `json:"password_hash,omitzero"` // crypt(5); never a password
-
-	PasswordHashSecret string `json:"password_hash_secret,omitzero"` // name of the secret that holds the hash, instead of password_hash
-}
-
-// CloudInitFile is a file that cloud-init writes.
-type CloudInitFile struct {
-	Path    string `json:"path"`
-	Content string `json:"content"`
-	Mode    string `json:"mode,omitzero"` // octal, as "0644"
-
-	ContentSecret string `json:"content_secret,omitzero"` // name of the secret that holds the content, instead of content
-}
-
 // Placement restricts and orders the nodes on which a VM may run.
 type Placement struct {
 	Strategy     string            `json:"strategy,omitzero"`      // spread or pack; empty: the cluster's
@@ -134,7 +105,7 @@ func (v *VM) HostState() string {
 func (v *VM) Validate() error {
 	var p problems
 	v.check(&p, true)
-	checkText(&p, "description", v.Description, TextLengthMax)
+	checkDescription(&p, v.Description)
 	checkOneOf(&p, "power", v.Power, "", PowerOn, PowerOff)
 	if v.CPUs < 1 || v.CPUs > CPUsMax {
 		p.add("cpus", "is %d", v.CPUs).Allow("1 to %d", CPUsMax)

@@ -263,7 +263,13 @@ func readBackup(r io.Reader, passphrase string, sink backupSink) error {
 		return api.Invalid("passphrase", "is missing")
 	}
 	identity.SetMaxWorkFactor(scryptWorkLimit)
-	plain, err := age.Decrypt(r, identity)
+	// Earlier releases took the byte order mark of a passphrase file as part of the passphrase.
+	marked, err := age.NewScryptIdentity(api.ByteOrderMark + passphrase)
+	if err != nil {
+		return err
+	}
+	marked.SetMaxWorkFactor(scryptWorkLimit)
+	plain, err := age.Decrypt(r, identity, marked)
 	if err != nil {
 		if _, ok := errors.AsType[*age.NoIdentityMatchError](err); ok {
 			return api.Invalid("passphrase", "does not open this backup").Do("use the passphrase that the backup was made with")

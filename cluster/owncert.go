@@ -3,8 +3,6 @@ package cluster
 import (
 	"crypto/tls"
 	"crypto/x509"
-	"fmt"
-	"io"
 	"os"
 	"slices"
 	"sync"
@@ -13,6 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/textfile"
 )
 
 const (
@@ -57,11 +56,11 @@ func openOwnCertificate(certFile, keyFile string, logger hclog.Logger) (*ownCert
 // so that it is complained about once.
 func (o *ownCertificate) load() error {
 	o.files = o.marks()
-	cert, err := readSome(o.certFile)
+	cert, err := textfile.Read(o.certFile, ownCertificateBytes)
 	if err != nil {
 		return api.Invalid("tls_cert", "cannot be read: %v", err).Allow("a file with a certificate in PEM, and those between it and its root")
 	}
-	key, err := readSome(o.keyFile)
+	key, err := textfile.Read(o.keyFile, ownCertificateBytes)
 	if err != nil {
 		return api.Invalid("tls_key", "cannot be read: %v", err).Allow("a file with the key of the certificate in PEM")
 	}
@@ -74,19 +73,6 @@ func (o *ownCertificate) load() error {
 	}
 	o.pair = &pair
 	return nil
-}
-
-func readSome(name string) ([]byte, error) {
-	f, err := os.Open(name)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = f.Close() }()
-	raw, err := io.ReadAll(io.LimitReader(f, ownCertificateBytes+1))
-	if err == nil && len(raw) > ownCertificateBytes {
-		err = fmt.Errorf("%s has more than %d bytes", name, ownCertificateBytes)
-	}
-	return raw, err
 }
 
 func (o *ownCertificate) marks() (out [2]fileMark) {

@@ -112,7 +112,7 @@ func (t Table[T, P]) revisionOf(r Reader, key string) uint64 { return t.revision
 
 func (t Table[T, P]) applyPut(tx *Tx, after T) (any, *api.Error) {
 	key := t.key(&after)
-	if err := P(&after).Validate(); err != nil {
+	if err := api.ValidateAt(P(&after), tx.ClusterVersion()); err != nil {
 		return nil, api.AsError(err).OnMissing(t.kind, key)
 	}
 	if want := P(&after).Head().Modified; !t.isAt(tx, key, want) {

@@ -46,7 +46,7 @@ func storeSecret(tx *Tx, in SecretStore) (*api.Secret, *api.Error) {
 			return nil, err
 		}
 	}
-	if err := s.Validate(); err != nil {
+	if err := api.ValidateAt(&s, tx.ClusterVersion()); err != nil {
 		return nil, api.AsError(err).OnMissing(api.KindSecret, key)
 	}
 	sealed := api.SealedSecret{Meta: api.Meta{Name: key}, Ciphertext: in.Ciphertext, DataKey: in.DataKey, KeyID: in.KeyID, Version: s.Version}

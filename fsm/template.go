@@ -24,7 +24,7 @@ func checkTemplate(tx *Tx, t *api.Task) *api.Error {
 	}
 	vm := VMs.Get(tx, t.Object)
 	probe := api.Image{Meta: api.Meta{Name: args.Image, Tenant: vm.Tenant, Labels: args.Labels}, Format: api.FormatQCOW2, SHA256: noChecksum, SizeBytes: 1, Description: args.Description}
-	if err := probe.Validate(); err != nil {
+	if err := api.ValidateAt(&probe, tx.ClusterVersion()); err != nil {
 		return api.AsError(err).OnMissing(api.KindImage, api.Key(vm.Tenant, args.Image))
 	}
 	if Images.Get(tx, api.Key(vm.Tenant, args.Image)) != nil {

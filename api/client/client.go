@@ -16,13 +16,13 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"os"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/textfile"
 )
 
 // Limits of a client.
@@ -148,7 +148,7 @@ func readRoots(cfg Config) (*x509.CertPool, error) {
 	pem := cfg.CACert
 	if len(pem) == 0 && cfg.CAFile != "" {
 		var err error
-		if pem, err = os.ReadFile(cfg.CAFile); err != nil {
+		if pem, err = textfile.Read(cfg.CAFile, textfile.PEMMax); err != nil {
 			return nil, api.Invalid("ca_file", "cannot be read: %v", err).Do("set --cacert or DEBVISOR_CACERT to the CA file that init wrote")
 		}
 	}
@@ -169,7 +169,11 @@ func clientCertificate(cfg Config) (func(*tls.CertificateRequestInfo) (*tls.Cert
 		return nil, nil
 	}
 	load := func() (*tls.Certificate, error) {
-		pair, err := tls.LoadX509KeyPair(cfg.CertFile, cfg.CertFile)
+		var pair tls.Certificate
+		pem, err := textfile.Read(cfg.CertFile, textfile.PEMMax)
+		if err == nil {
+			pair, err = tls.X509KeyPair(pem, pem)
+		}
 		if err != nil {
 			return nil, api.Invalid("cert_file", "is of no use: %v", err).Do("set DEBVISOR_CERT to the file that debvisor certificate create wrote")
 		}

@@ -116,7 +116,7 @@ func (x *exchange) checkOperation(o *api.Operation) error {
 	}
 	defer x.holdNoMoreThan(before) // it is decoded, checked, and written anew before the next one
 	var made *api.Meta
-	entry, _, err := res.put(orEmpty(o.Body), func(m *api.Meta) error {
+	entry, _, err := x.putEntry(res, orEmpty(o.Body), func(m *api.Meta) error {
 		made = m
 		return x.settle(res.kind(), m.Name, m.Tenant, func(*api.Meta) error { return nil })(m)
 	})

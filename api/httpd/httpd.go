@@ -311,7 +311,7 @@ func NewServer(h http.Handler, log hclog.Logger) *http.Server {
 	}
 	strangers := newLobby()
 	return &http.Server{
-		Handler:           charged(h),
+		Handler:           charged(closeAmbiguous(h)),
 		ConnContext:       strangers.enter,
 		ConnState:         strangers.follow,
 		HTTP2:             &http.HTTP2Config{MaxReadFrameSize: FrameBytesMax},

@@ -41,7 +41,7 @@ func (x *exchange) body() ([]byte, error) {
 	case err != nil:
 		return nil, withStatus(http.StatusRequestTimeout, api.Errorf(api.CodeInvalid, "the body did not arrive whole within %v", BodyTimeout))
 	}
-	if len(raw) == 0 {
+	if raw = bytes.TrimPrefix(raw, []byte(api.ByteOrderMark)); len(raw) == 0 { // RFC 8259, section 8.1
 		return nil, nil
 	}
 	if err := CheckJSON(raw); err != nil {

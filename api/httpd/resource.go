@@ -28,7 +28,8 @@ type resourceOf interface {
 	showNow(view *fsm.View, row json.RawMessage) json.RawMessage // of what is there now
 	needs(body []byte) ([]api.RequiredPermission, error)
 	decode(raw []byte) (api.Object, error)
-	put(raw []byte, settle func(*api.Meta) error) (fsm.Entry, string, error)
+	object(view *fsm.View, key string) api.Object
+	entry(o api.Object) (fsm.Entry, error)
 	remove(tenant, name string, modified uint64) fsm.Entry
 	restore(view *fsm.View, past json.RawMessage, to uint64) (entry fsm.Entry, lost []string, err error)
 }
@@ -205,31 +206,6 @@ func (r *resource[T]) decode(raw []byte) (api.Object, error) {
 		return nil, err
 	}
 	return v, nil
-}
-
-// put decodes an object strictly, lets settle complete its Meta, checks it, and
-// makes the entry that stores it.
-func (r *resource[T]) put(raw []byte, settle func(*api.Meta) error) (fsm.Entry, string, error) {
-	v := r.k.New().(T)
-	if err := decodeStrict(withoutStatus(r.kind().Name, raw), v); err != nil {
-		return fsm.Entry{}, "", err
-	}
-	m := v.Head()
-	if err := settle(m); err != nil {
-		return fsm.Entry{}, "", err
-	}
-	key := r.k.Key(m.Tenant, m.Name)
-	if err := v.Validate(); err != nil {
-		e := *api.AsError(err)
-		return fsm.Entry{}, "", e.OnMissing(r.k.Name, key)
-	}
-	if r.words != nil {
-		if err := r.words(v); err != nil {
-			return fsm.Entry{}, "", err
-		}
-	}
-	entry, err := r.table.PutObject(v)
-	return entry, key, err
 }
 
 func (r *resource[T]) remove(tenant, name string, modified uint64) fsm.Entry {

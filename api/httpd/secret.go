@@ -149,6 +149,9 @@ func (x *exchange) createKey(in *clusterCreateInput) error {
 	if err := x.grants(body.Role, body.Tenants); err != nil {
 		return err
 	}
+	if err := checkKeyNetworks(body.Addresses, nil); err != nil {
+		return err
+	}
 	owner, err := x.keyOwner(&body)
 	if err != nil {
 		return err
@@ -271,6 +274,11 @@ func (x *exchange) changeKey(in *keyReachInput) error {
 	}
 	if revision > have.Modified { // nobody can have seen it; what is allowed below is what Apply changes
 		return unchanged(api.KindAPIKey, &have.Meta, revision)
+	}
+	if body.Addresses != nil {
+		if err := checkKeyNetworks(*body.Addresses, have.Addresses); err != nil {
+			return err
+		}
 	}
 	change := fsm.KeyChange{Name: in.Name, Role: body.Role, Tenants: body.Tenants, Addresses: body.Addresses, Rate: body.Rate, Revision: revision}
 	next := change.Of(have)

@@ -41,6 +41,7 @@ func (x *exchange) putSecret(in *putInput) error {
 	if err := x.decode(&body); err != nil {
 		return err
 	}
+	body.Description = api.UnixLines(body.Description)
 	key := api.Key(x.tenant, in.Name)
 	revision, err := x.wanted(in, &api.Meta{})
 	if err != nil {

@@ -198,7 +198,7 @@ func (x *exchange) create(res resourceOf, o WriteOptions) error {
 		return err
 	}
 	var made *api.Meta
-	entry, key, err := res.put(orEmpty(raw), x.settle(res.kind(), "", x.tenant, func(m *api.Meta) error {
+	entry, key, err := x.putEntry(res, orEmpty(raw), x.settle(res.kind(), "", x.tenant, func(m *api.Meta) error {
 		if made = m; m.Modified != 0 {
 			return api.Invalid("modified", "is %d", m.Modified).Allow("nothing: POST creates").Do("use PUT to change an object")
 		}
@@ -290,7 +290,7 @@ func (x *exchange) put(res resourceOf, in *putInput) error {
 	}
 	view := x.s.cfg.Cluster.State().Read()
 	revision := uint64(0)
-	entry, key, err := res.put(orEmpty(raw), x.settle(res.kind(), in.Name, x.tenant, func(m *api.Meta) error {
+	entry, key, err := x.putEntry(res, orEmpty(raw), x.settle(res.kind(), in.Name, x.tenant, func(m *api.Meta) error {
 		want, err := x.wanted(in, m)
 		if err != nil {
 			return err

@@ -72,6 +72,8 @@ func (v *Verifier) Verify(ctx context.Context, r io.Reader) error {
 			return broken(line, 0, "cannot be read: %v", err)
 		}
 		switch {
+		case line == 1 && isResaved(text):
+			return broken(line, 0, "has a byte order mark, UTF-16 or CRLF line endings: an editor or a shell has converted the file")
 		case line == 1:
 			if err := v.begin(text); err != nil {
 				return err
@@ -99,6 +101,12 @@ func (v *Verifier) Verify(ctx context.Context, r io.Reader) error {
 			}
 		}
 	}
+}
+
+// isResaved reports whether the first line of an export shows that its encoding was changed.
+func isResaved(line []byte) bool {
+	text, err := api.DecodeText(line)
+	return err != nil || len(text) != len(line) || bytes.HasSuffix(line, []byte("\r"))
 }
 
 // readLine is the next line without its end. It is overwritten by the next one.

@@ -1,12 +1,15 @@
 package spec
 
 import (
-	"bytes"
+	"regexp"
 
 	"github.com/hashicorp/hcl/v2"
 
 	"github.com/debvisor/debvisor/api"
 )
+
+// hasCloudInitBlock tells HCL whose first comment looks like a header of user-data.
+var hasCloudInitBlock = regexp.MustCompile(`(?m)^\s*cloud_init\s*\{`)
 
 // ParseCloudInit reads a file that holds one block cloud_init, written as in a
 // vm, and nothing else. Whether its values are allowed is for Validate of the VM
@@ -14,8 +17,9 @@ import (
 func ParseCloudInit(file File) (*api.CloudInit, error) {
 	p := &parser{scope: newScope()}
 	p.scope.problems = &p.problems
-	if bytes.HasPrefix(file.Data, []byte("#cloud-config")) {
-		p.problems.addf(hcl.Range{Filename: file.Name, Start: hcl.InitialPos}, "is a document of cloud-init itself").Allow("a block cloud_init { ... }, as in the file of a vm")
+	if text, err := api.DecodeText(file.Data); err == nil && api.UserDataFormat(string(text)) != "" && !hasCloudInitBlock.Match(text) {
+		p.problems.addf(hcl.Range{Filename: file.Name, Start: hcl.InitialPos}, "is a document of cloud-init itself").
+			Allow("a block cloud_init { ... }, as in the file of a vm").Do("pass it with --user-data")
 		return nil, p.problems.err()
 	}
 	var vm api.VM

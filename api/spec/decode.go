@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/input"
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/zclconf/go-cty/cty"
@@ -113,6 +114,7 @@ func (p *parser) object(b *hclsyntax.Block, of *each) {
 	if d.failed || !d.into(t, value, b) {
 		return
 	}
+	input.Normalize(value)
 	head := value.Head()
 	key := kind.Key(head.Tenant, head.Name)
 	if !p.mark(head, d.at("labels", b)) {

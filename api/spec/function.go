@@ -1,6 +1,7 @@
 package spec
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -54,6 +55,9 @@ var safeFormat = function.New(&function.Spec{
 	Impl: func(args []cty.Value, _ cty.Type) (cty.Value, error) {
 		if bad := wideVerb.FindString(args[0].AsString()); bad != "" {
 			return cty.NilVal, function.NewArgErrorf(0, "%q: a width or precision has at most two digits", bad)
+		}
+		if formatsHugeNumber(args[0].AsString(), args[1:]) {
+			return cty.NilVal, errors.New(hugeNumber)
 		}
 		return stdlib.FormatFunc.Call(args)
 	},

@@ -64,3 +64,10 @@ func TestLimitsHaveNamesAndActQuickly(t *testing.T) {
 		})
 	}
 }
+
+func TestEvaluationEndsAtItsLimitOfSteps(t *testing.T) {
+	t.Parallel()
+	if _, err := parse(busy); api.CodeOf(err) != api.CodeLimit || !strings.Contains(err.Error(), "StepsMax") {
+		t.Errorf("got %v", err)
+	}
+}

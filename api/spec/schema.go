@@ -240,7 +240,8 @@ func vmBlock() *block {
 		{name: "cpu_topology", field: "cpu_topology", attrs: []attribute{
 			{name: "sockets", shape: integer}, {name: "cores", shape: integer}, {name: "threads", shape: integer}}},
 		{name: "cloud_init", field: "cloud_init",
-			attrs: []attribute{{name: "hostname"}, {name: "packages", shape: texts}, {name: "commands", shape: argvs}, {name: "network"}},
+			attrs: []attribute{{name: "hostname"}, {name: "packages", shape: texts}, {name: "commands", shape: argvs}, {name: "network"},
+				{name: "user_data", shape: secret, reference: "user_data_secret"}},
 			blocks: []block{
 				{name: "user", field: "users", label: "name", many: true, attrs: []attribute{
 					{name: "ssh_keys", shape: texts}, {name: "sudo", shape: boolean}, {name: "password_hash", shape: secret, reference: "password_hash_secret"}}},

@@ -19,7 +19,9 @@ import (
 // is used.
 type scope struct {
 	problems *problems
+	meter    meter
 	vars     map[string]cty.Value
+	varBytes map[string]int64
 	locals   map[string]*local
 	order    []string // of locals, as written
 	path     []string // locals being evaluated, outermost first
@@ -45,7 +47,7 @@ type each struct {
 }
 
 func newScope() *scope {
-	return &scope{vars: map[string]cty.Value{}, locals: map[string]*local{}}
+	return &scope{vars: map[string]cty.Value{}, varBytes: map[string]int64{}, locals: map[string]*local{}}
 }
 
 // setVariables reads the declarations and gives each its value.
@@ -68,7 +70,7 @@ func (s *scope) setVariables(blocks []*hclsyntax.Block, given map[string]string)
 		at[name] = b.LabelRanges[0]
 		s.vars[name] = cty.DynamicVal
 		if v, ok := s.variable(b, given); ok {
-			s.vars[name] = v
+			s.vars[name], s.varBytes[name] = v, bytesOf(v)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(given)) {
@@ -122,6 +124,11 @@ func (s *scope) variable(b *hclsyntax.Block, given map[string]string) (cty.Value
 		s.problems.addf(at, "variable %q has no default and was given no value", name).Do("give it one, as --var %s=VALUE", clean(name))
 		return cty.NilVal, false
 	}
+	// A set writes out its numbers to compare them.
+	if t := typeexpr.TypeString(want); strings.Contains(t, "set(") && strings.Contains(t, "number") && holdsHugeNumber(value) {
+		s.problems.limit(position(at), "%s", hugeNumber)
+		return cty.NilVal, false
+	}
 	out, err := convert.Convert(value, want)
 	if err != nil {
 		s.problems.addf(at, "variable %q: %v", name, err)
@@ -149,6 +156,9 @@ func fromText(raw string, want cty.Type) (cty.Value, error) {
 		return cty.NilVal, diags
 	}
 	inner.scope.problems = &inner.problems
+	if !inner.guard(expr) {
+		return cty.NilVal, inner.problems.err()
+	}
 	if v, ok := inner.scope.constant(expr); ok {
 		return v, nil
 	}
@@ -215,7 +225,11 @@ func (s *scope) eval(e hclsyntax.Expression, of *each) (cty.Value, bool) {
 		s.problems.limit(position(e.Range()), "the expression might grow beyond %d bytes (ExpressionWeight)", ExpressionWeight)
 		return cty.NilVal, false
 	}
-	v, diags := e.Value(ctx)
+	v, diags := (&guarded{ParenthesesExpr: &hclsyntax.ParenthesesExpr{Expression: e, SrcRange: e.Range()}, meter: &s.meter}).Value(ctx)
+	if stopped := s.meter.stopped; stopped != nil {
+		s.problems.limit(position(*stopped[0].Subject), "%s", stopped[0].Summary)
+		return cty.NilVal, false
+	}
 	if s.problems.diagnostics(diags) {
 		return cty.NilVal, false
 	}

@@ -1,10 +1,15 @@
 package spec
 
 import (
+	"regexp"
+
 	"github.com/debvisor/debvisor/api"
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 )
+
+// paddedHeredoc is the start of a heredoc with invisible spaces after it, for which HCL reports an unrelated error.
+var paddedHeredoc = regexp.MustCompile(`(?m)(= *<<-?\w+)[ \t]+$`)
 
 // read checks the size and nesting of a file and parses it. It returns nil
 // when the file cannot be used.
@@ -13,12 +18,21 @@ func (p *parser) read(f File) *hclsyntax.Body {
 		p.problems.limit(Position{File: f.Name}, "the file has %d bytes, more than %d (FileSizeMax)", len(f.Data), FileSizeMax)
 		return nil
 	}
+	decoded, err := api.DecodeText(f.Data)
+	if err != nil {
+		e := api.AsError(err)
+		e.Message = "the file " + e.Message
+		p.problems.add(Position{File: f.Name}, e)
+		return nil
+	}
+	f.Data = []byte(api.UnixLines(string(decoded))) // a heredoc would keep CRLF, and a comment does not end at CR
+	f.Data = paddedHeredoc.ReplaceAll(f.Data, []byte("$1"))
 	start := hcl.Pos{Line: 1, Column: 1}
 	if !p.scan(f, start) {
 		return nil
 	}
 	file, diags := hclsyntax.ParseConfig(f.Data, f.Name, start)
-	if p.problems.diagnostics(diags) {
+	if p.problems.diagnostics(diags) || !p.guard(file.Body.(*hclsyntax.Body)) {
 		return nil
 	}
 	return file.Body.(*hclsyntax.Body)

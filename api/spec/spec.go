@@ -82,11 +82,15 @@ type Set struct {
 // Parse reads files that belong together. It reports all problems that it
 // finds, at most ProblemsMax, in an *Error; api.CodeOf of it is CodeInvalid,
 // or CodeLimit when a limit was exceeded.
-func Parse(files []File, o Options) (*Set, error) {
+func Parse(files []File, o Options) (*Set, error) { return parse(files, o, nil) }
+
+// parse is Parse whose expressions fail once stop is closed.
+func parse(files []File, o Options, stop <-chan struct{}) (*Set, error) {
 	if o.Tenant == "" {
 		o.Tenant = api.DefaultTenant
 	}
 	p := &parser{options: o, scope: newScope(), set: o.Set, seen: map[string]Position{}}
+	p.scope.meter.stop = stop
 	if len(files) > FilesMax {
 		p.problems.limit(Position{File: files[FilesMax].Name}, "%d files are too many (FilesMax: %d)", len(files), FilesMax)
 		return nil, p.problems.err()

@@ -36,6 +36,8 @@ func (w *weigher) of(e hclsyntax.Expression) int64 {
 		return w.of(e.Source)
 	case *hclsyntax.ParenthesesExpr:
 		return w.of(e.Expression)
+	case *guarded:
+		return w.of(e.Expression)
 	case *hclsyntax.TemplateExpr:
 		return w.sum(e.Parts)
 	case *hclsyntax.TemplateWrapExpr:
@@ -159,6 +161,9 @@ func (w *weigher) reference(t hcl.Traversal) int64 {
 	if v, ok := w.value(t); ok {
 		if l := w.scope.locals[nameOf(t)]; root == "local" && l != nil && l.state == settled {
 			return max(1, l.bytes)
+		}
+		if root == "var" {
+			return max(1, w.scope.varBytes[nameOf(t)])
 		}
 		return bytesOf(v)
 	}

@@ -12,7 +12,7 @@ variable "web_memory" {
 
 variable "ssh_key" {
   type        = string
-  default     = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIExampleExampleExampleExampleExampleExample ops"
+  default     = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIExampleExampleExampleExampleExampleExample0 ops"
   description = "public key that may log in as ops"
 }
 

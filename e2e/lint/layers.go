@@ -40,12 +40,14 @@ func Rules() []Rule {
 
 		{"cmd/supervisor", 5, []string{"ha/guardian"}, nothing, "all of it is locked in memory, so it has nothing that it does not need"},
 
-		{"api/httpd", 4, []string{"fsm", "api", "api/authn", "api/authz", "api/rate"}, nil, "the HTTP API reaches the cluster through interfaces that it declares, so it can be tested without one"},
+		{"api/httpd", 4, []string{"fsm", "api", "api/authn", "api/authz", "api/input", "api/rate"}, nil,
+			"the HTTP API reaches the cluster through interfaces that it declares, so it can be tested without one"},
 		{"api/grpcd", 4, []string{"api", "api/rpc/debvisor/v1", "api/authz"}, nil, "the gRPC services reach the cluster through the HTTP API, as a handler, so that they have no path of their own to it"},
 		{"api/panel", 4, []string{}, nil, "the panel uses the public HTTP API only, so whatever it can do a script can do"},
-		{"api/client", 4, []string{"api"}, nil, "the SDK is what users import; it brings no server with it"},
-		{"api/client/grpcpool", 4, []string{"api", "api/rpc/debvisor/v1"}, nil, "the client of the gRPC services is what programs import; it brings no server with it"},
-		{"api/spec", 4, []string{"api"}, nil, "files are turned into objects by whoever holds the file, without a cluster"},
+		{"api/client", 4, []string{"api", "api/textfile"}, nil, "the SDK is what users import; it brings no server with it"},
+		{"api/client/grpcpool", 4, []string{"api", "api/rpc/debvisor/v1", "api/textfile"}, nil,
+			"the client of the gRPC services is what programs import; it brings no server with it"},
+		{"api/spec", 4, []string{"api", "api/input"}, nil, "files are turned into objects by whoever holds the file, without a cluster"},
 
 		{"cluster/renew", 4, []string{"fsm", "api", "cluster", "cluster/tunnel"}, nothing,
 			"lease renewal only carries messages; the agent and the leader decide what they mean"},
@@ -61,7 +63,8 @@ func Rules() []Rule {
 		{"cluster/audit", 3, []string{"fsm", "api"}, nil, "what a node refused or showed is told to the cluster as an agent reports: by proposing"},
 		{"cluster/signin", 3, []string{"fsm", "api", "api/authn", "plugins"}, nil, "letting people in reads state and proposes, as controllers do, and asks providers through a contract"},
 
-		{"cluster", 2, []string{"fsm", "api", "api/rpc", "api/ledger", "cluster/journal"}, nil, "Raft carries entries and records and does not know what they mean"},
+		{"cluster", 2, []string{"fsm", "api", "api/rpc", "api/ledger", "api/textfile", "cluster/journal"}, nil,
+			"Raft carries entries and records and does not know what they mean"},
 		{"cluster/gossip", 2, []string{"api"}, nil, "gossip is a hint; it cannot reach what decides"},
 
 		{"ha/guardian", 3, []string{"ha/cgroup", "ha/process", "ha/simdog", "ha/supervise", "ha/timing", "ha/watchdog"}, nothing, "what ends guests must not wait for a disk, a cluster or a hypervisor, so it can reach none"},
@@ -85,6 +88,8 @@ func Rules() []Rule {
 		{"api/ledger", 1, []string{"api"}, nothing, "whoever was given the journal as a file verifies it without a cluster"},
 		{"api/rate", 1, []string{}, nothing, "counting requests needs to know of whom, and nothing else"},
 		{"api/authn", 1, []string{"api"}, nil, "passwords and guessing are judged without a cluster"},
+		{"api/textfile", 1, []string{"api"}, nothing, "clients and nodes read files alike, and package api reads none"},
+		{"api/input", 1, []string{"api"}, nil, "spellings and checks of input change between releases, so Apply must not reach them"},
 		{"api/authz", 1, []string{"api"}, nil, "a decision depends on policies and request only"},
 
 		{"cmd/debvisor/internal/phrase", 0, []string{}, nothing, "the command line and the daemon share it, so it depends on neither"},

@@ -20,7 +20,7 @@ type metaData struct {
 }
 
 type userData struct {
-	Hostname   string      `yaml:"hostname"`
+	Hostname   string      `yaml:"hostname,omitempty"`
 	Users      []seedUser  `yaml:"users,omitempty"`
 	Packages   []string    `yaml:"packages,omitempty"`
 	WriteFiles []seedWrite `yaml:"write_files,omitempty"`
@@ -44,7 +44,7 @@ type seedWrite struct {
 // buildSeed renders a NoCloud seed (an ISO 9660 image with user-data, meta-data
 // and, if given, network-config). instanceID is what makes cloud-init run
 // again when it changes; vm names the guest where no host name is set. Every
-// value goes through a YAML encoder, so none can add a key.
+// generated value goes through a YAML encoder, so none can add a key.
 func buildSeed(seed *api.CloudInit, instanceID, vm string) ([]byte, error) {
 	files, err := seedFiles(seed, instanceID, vm)
 	if err != nil {
@@ -95,16 +95,19 @@ func seedFiles(seed *api.CloudInit, instanceID, vm string) ([]seedDocument, erro
 		}
 		user.WriteFiles = append(user.WriteFiles, seedWrite{Path: f.Path, Content: f.Content, Permissions: mode})
 	}
-	userText, err := yaml.Marshal(user)
+	userText, err := cloudConfig(user)
+	if seed.UserData != "" {
+		userText, err = combineUserData(seed, user)
+	}
 	if err != nil {
-		return nil, fmt.Errorf("encode user-data: %w", err)
+		return nil, err
 	}
 	metaText, err := yaml.Marshal(metaData{InstanceID: instanceID, LocalHostname: hostname})
 	if err != nil {
 		return nil, fmt.Errorf("encode meta-data: %w", err)
 	}
 	out := []seedDocument{
-		{"user-data", append([]byte("#cloud-config\n"), userText...)},
+		{"user-data", userText},
 		{"meta-data", metaText},
 	}
 	if seed.Network != "" {
@@ -135,18 +138,4 @@ func shellCommands(users []api.CloudInitUser) [][]string {
 		return nil
 	}
 	return [][]string{append([]string{"/bin/sh", "-c", preferBash, "sh"}, names...)}
-}
-
-// networkConfig reads the user's document and writes it anew, so that what the
-// guest gets is one well-formed YAML document.
-func networkConfig(text string) ([]byte, error) {
-	var document map[string]any
-	if err := yaml.Unmarshal([]byte(text), &document); err != nil {
-		return nil, api.Invalid("cloud_init.network", "is not YAML: %v", err).Allow("a cloud-init network-config document")
-	}
-	out, err := yaml.Marshal(document)
-	if err != nil {
-		return nil, fmt.Errorf("encode network-config: %w", err)
-	}
-	return out, nil
 }

@@ -16,7 +16,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -27,6 +26,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/textfile"
 )
 
 // Limits of a pool.
@@ -174,7 +174,7 @@ func tlsConfig(cfg *Config) (*tls.Config, error) {
 	}
 	pem := cfg.CACert
 	if len(pem) == 0 && cfg.CAFile != "" {
-		raw, err := os.ReadFile(cfg.CAFile)
+		raw, err := textfile.Read(cfg.CAFile, textfile.PEMMax)
 		if err != nil {
 			return nil, api.Invalid("ca_file", "cannot be read: %v", err)
 		}

@@ -8,6 +8,8 @@ describe('sizes', () => {
   })
   it('are read as people write them', () => {
     expect(['2 GiB', '512m', '1.5t', '1,5 GB', '100'].map(parseBytes)).toEqual([2 ** 31, 2 ** 29, 1.5 * 2 ** 40, 1.5 * 2 ** 30, 100])
+    expect(['2Gi', '10g', '0,125 GiB'].map(parseBytes)).toEqual([2 ** 31, 10 * 2 ** 30, 2 ** 27])
+    expect(['1,024 GiB', '1.5'].map(parseBytes)).toEqual([undefined, undefined])
     expect(['', 'GiB', '-1', '2 XB'].map(parseBytes)).toEqual([undefined, undefined, undefined, undefined])
   })
 })

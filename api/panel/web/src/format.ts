@@ -19,10 +19,11 @@ export function rate(n: number | undefined): string {
   return n === undefined ? '–' : `${bytes(n)}/s`
 }
 
-/** parseBytes reads what a person types, as 2 GiB, 512m or 1.5t; nothing when it is no size. */
+/** parseBytes reads what a person types, as 2 GiB, 2Gi, 512m or 1.5t; nothing when it is no size. */
 export function parseBytes(text: string): number | undefined {
-  const found = /^\s*(\d+(?:[.,]\d+)?)\s*([kmgtp]?)(i?b)?\s*$/i.exec(text)
-  if (!found) return undefined
+  const found = /^\s*(\d+(?:[.,]\d+)?)\s*(?:([kmgtp])i?)?b?\s*$/i.exec(text)
+  if (!found || /^[1-9]\d{0,2},\d{3}$/.test(found[1]!)) return undefined // in 1,024 the comma may group thousands
+  if (!found[2] && /[.,]/.test(found[1]!)) return undefined // a fraction of a byte: the unit is missing
   const power = ' kmgtp'.indexOf((found[2] || ' ').toLowerCase())
   return Math.round(Number(found[1]!.replace(',', '.')) * 1024 ** power)
 }

@@ -187,7 +187,11 @@ func (a *app) key() (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("read the file that DEBVISOR_KEY_FILE names: %w", err)
 	}
-	return strings.TrimSpace(string(raw)), nil
+	key, err := secretLine("API key", raw)
+	if key = strings.TrimSpace(key); err == nil && key == "" && a.env("DEBVISOR_CERT") == "" {
+		a.notef("the file that DEBVISOR_KEY_FILE names is empty")
+	}
+	return key, err
 }
 
 func fileExists(name string) bool {

@@ -213,7 +213,7 @@ func (a *app) readFiles(cmd *cobra.Command, f *fileFlags) (*spec.Set, error) {
 		}
 		files = append(files, more...)
 	}
-	return spec.Parse(files, o)
+	return a.parseFiles(cmd.Context(), files, o)
 }
 
 // readFile reads one file, the .hcl files of a directory, or the input.

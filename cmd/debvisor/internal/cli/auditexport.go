@@ -16,6 +16,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/api/ledger"
+	"github.com/debvisor/debvisor/api/textfile"
 )
 
 const auditExportTimeout = time.Hour
@@ -86,7 +87,7 @@ func (a *app) auditCA(file string) (*x509.Certificate, error) {
 	if file == "" {
 		return nil, nil
 	}
-	text, err := os.ReadFile(file)
+	text, err := textfile.Read(file, textfile.PEMMax)
 	if err != nil {
 		return nil, err
 	}

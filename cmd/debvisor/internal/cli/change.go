@@ -172,7 +172,7 @@ func (a *app) paint(color, line string) {
 }
 
 func fieldText(f api.FieldChange) string {
-	if strings.HasSuffix(f.Field, "."+hashField) {
+	if strings.HasSuffix(f.Field, "."+hashField) || strings.HasSuffix(f.Field, "."+userDataField) {
 		f.Before, f.After = withoutHash(f.Before), withoutHash(f.After)
 	}
 	switch {
@@ -187,6 +187,9 @@ func fieldText(f api.FieldChange) string {
 // hashField is the field of a VM's accounts that somebody could guess a password by.
 const hashField = "password_hash"
 
+// userDataField often holds passwords and tokens, so plans hide it as they hide hashes.
+const userDataField = "user_data"
+
 func withoutHash(value json.RawMessage) json.RawMessage {
 	if len(value) == 0 {
 		return value
@@ -196,7 +199,7 @@ func withoutHash(value json.RawMessage) json.RawMessage {
 
 // withoutHashes is a row without the hashes of passwords.
 func withoutHashes(row json.RawMessage) json.RawMessage {
-	if !bytes.Contains(row, []byte(`"`+hashField+`"`)) {
+	if !bytes.Contains(row, []byte(`"`+hashField+`"`)) && !bytes.Contains(row, []byte(`"`+userDataField+`"`)) {
 		return row
 	}
 	var fields map[string]json.RawMessage
@@ -208,7 +211,7 @@ func withoutHashes(row json.RawMessage) json.RawMessage {
 		return row // a text that holds the word
 	}
 	for name, value := range fields {
-		if fields[name] = withoutHashes(value); name == hashField {
+		if fields[name] = withoutHashes(value); name == hashField || name == userDataField {
 			fields[name] = withoutHash(value)
 		}
 	}

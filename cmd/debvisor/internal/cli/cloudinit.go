@@ -1,13 +1,9 @@
 package cli
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/base64"
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"slices"
 	"strings"
@@ -16,7 +12,9 @@ import (
 	"golang.org/x/crypto/bcrypt"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/input"
 	"github.com/debvisor/debvisor/api/spec"
+	"github.com/debvisor/debvisor/api/textfile"
 )
 
 // seedUser is the account that is made where none is named: the images that
@@ -26,6 +24,7 @@ const seedUser = "debian"
 // seedFlags are what cloud-init makes of a guest at its first start.
 type seedFlags struct {
 	file, user, passwordFile, hostname string
+	userData, network                  string
 	keys, packages                     []string
 	ask                                bool
 }
@@ -39,6 +38,9 @@ func (f *seedFlags) flags(cmd *cobra.Command) {
 	s.StringVar(&f.hostname, "hostname", "", "that cloud-init gives the guest (default: the VM's name)")
 	s.StringSliceVar(&f.packages, "package", nil, "Debian package that cloud-init installs; may be repeated")
 	s.StringVar(&f.file, "cloud-init", "", "file with a whole block cloud_init, to which the other flags add")
+	s.StringVar(&f.userData, "user-data", "",
+		`file with a cloud-config, script, multipart file or Jinja template; "-" for the standard input`)
+	s.StringVar(&f.network, "network-config", "", "file with a cloud-init network configuration (version 1 or 2)")
 	cmd.MarkFlagsMutuallyExclusive("ask-password", "password-file")
 	_ = cmd.MarkFlagFilename("cloud-init", "hcl")
 	_ = cmd.MarkFlagFilename("ssh-key", "pub")
@@ -47,7 +49,7 @@ func (f *seedFlags) flags(cmd *cobra.Command) {
 // build is the seed that the flags describe; nil where none was given.
 func (f *seedFlags) build(a *app) (*api.CloudInit, error) {
 	account := f.user != "" || len(f.keys) > 0 || f.ask || f.passwordFile != ""
-	if f.file == "" && f.hostname == "" && len(f.packages) == 0 && !account {
+	if cmp.Or(f.file, f.hostname, f.userData, f.network) == "" && len(f.packages) == 0 && !account {
 		return nil, nil
 	}
 	seed := &api.CloudInit{}
@@ -63,12 +65,34 @@ func (f *seedFlags) build(a *app) (*api.CloudInit, error) {
 			return nil, err
 		}
 	}
+	if err := f.documents(a, seed); err != nil {
+		return nil, err
+	}
 	seed.Hostname = cmp.Or(f.hostname, seed.Hostname)
 	seed.Packages = append(seed.Packages, f.packages...)
 	if !account {
 		return seed, nil
 	}
 	return seed, f.account(a, seed)
+}
+
+// documents reads the files that the guest gets as they are.
+func (f *seedFlags) documents(a *app, seed *api.CloudInit) (err error) {
+	if f.userData != "" {
+		if seed.UserData != "" || seed.UserDataSecret != "" {
+			return &usageError{err: fmt.Errorf("--user-data would replace user_data of %s: give only one", f.file)}
+		}
+		if seed.UserData, err = a.readDocument("--user-data", f.userData); err != nil {
+			return err
+		}
+	}
+	if f.network != "" {
+		if seed.Network != "" {
+			return &usageError{err: fmt.Errorf("--network-config would replace network of %s: give only one", f.file)}
+		}
+		seed.Network, err = a.readDocument("--network-config", f.network)
+	}
+	return err
 }
 
 // account adds to the account of the seed, or makes it.
@@ -119,58 +143,35 @@ func hashForGuest(password string) (string, error) {
 	return "$2y$" + strings.TrimPrefix(string(hash), "$2a$"), nil
 }
 
-// publicKeys are those of a flag: one key, or those of a file with one a line.
+// publicKeys are those of a flag: the keys in it, or those of the file that it names.
 func publicKeys(given string) ([]string, error) {
 	const sizeMax = 64 << 10
-	if isPublicKey(given) {
-		return []string{strings.TrimSpace(given)}, nil
-	}
-	file, err := os.Open(given)
-	if err != nil {
+	text, source := given, "--ssh-key"
+	if _, err := os.Stat(given); err == nil {
+		raw, err := textfile.Read(given, sizeMax)
+		if err != nil {
+			return nil, fmt.Errorf("--ssh-key: %s", err.Error())
+		}
+		if text, source = string(raw), "--ssh-key "+given; input.IsPrivateKey(text) {
+			return nil, fmt.Errorf("%s holds a private key, which stays with you: name the public one, %s.pub", source, given)
+		}
+	} else if !strings.ContainsAny(given, " \t\n") {
 		return nil, fmt.Errorf("--ssh-key is neither a public key, as \"ssh-ed25519 AAAA... ada\", nor a file: %w", err)
 	}
-	defer file.Close()
-	raw, err := io.ReadAll(io.LimitReader(file, sizeMax+1))
-	if err != nil {
-		return nil, fmt.Errorf("read the public key: %w", err)
-	}
-	if bytes.Contains(raw, []byte("PRIVATE KEY-----")) {
-		return nil, fmt.Errorf("--ssh-key %s holds a private key, which stays with you: name the public one, %s.pub", given, given)
-	}
-	if len(raw) > sizeMax {
-		return nil, fmt.Errorf("--ssh-key %s is larger than %s", given, api.FormatSize(sizeMax))
-	}
 	var keys []string
-	for i, line := range strings.Split(string(raw), "\n") {
-		line = strings.TrimSpace(line)
-		if line == "" || line[0] == '#' {
+	for i, line := range input.KeyLines(text) {
+		if line == "" {
 			continue
 		}
-		if !isPublicKey(line) {
-			return nil, fmt.Errorf("--ssh-key %s: line %d is no public key, as \"ssh-ed25519 AAAA... ada\"", given, i+1)
+		if err := input.CheckSSHKey("", line); err != nil && text == given {
+			return nil, fmt.Errorf("--ssh-key is neither a public key nor a file: it %s", err.Error())
+		} else if err != nil {
+			return nil, fmt.Errorf("%s: line %d %s", source, i+1, err.Error())
 		}
 		keys = append(keys, line)
 	}
 	if len(keys) == 0 {
-		return nil, fmt.Errorf("--ssh-key %s holds no public key", given)
+		return nil, fmt.Errorf("%s holds no public key", source)
 	}
 	return keys, nil
-}
-
-// isPublicKey reports whether a line lets somebody in: the name of an algorithm,
-// and a key that begins with the same name (RFC 4253, section 6.6). Options may
-// stand before it, and a remark after it.
-func isPublicKey(line string) bool {
-	if strings.ContainsAny(line, "\r\n") {
-		return false
-	}
-	fields := strings.Fields(line)
-	for i := 0; i+1 < len(fields); i++ {
-		algorithm, key := fields[i], fields[i+1]
-		blob, err := base64.StdEncoding.DecodeString(key)
-		if err == nil && bytes.HasPrefix(blob, append(binary.BigEndian.AppendUint32(nil, uint32(len(algorithm))), algorithm...)) {
-			return true
-		}
-	}
-	return false
 }

@@ -7,7 +7,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -205,7 +204,11 @@ func (a *app) passphrase(file string, twice bool) (string, error) {
 		if err != nil {
 			return "", fmt.Errorf("read passphrase: %w", err)
 		}
-		return checkPassphrase(strings.TrimRight(string(raw), "\r\n"))
+		text, err := secretLine("passphrase", raw)
+		if err != nil {
+			return "", err
+		}
+		return checkPassphrase(text)
 	}
 	stdin, ok := a.in.(*os.File)
 	if !a.asking || !ok {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/api/input"
 )
 
 // creation is how one kind is made on the command line.
@@ -40,6 +41,7 @@ func createCommand[T any, P object[T]](a *app, cr *creation[T, P]) *cobra.Comman
 			if head.Labels, err = parseLabels(cmd, labels); err != nil {
 				return err
 			}
+			input.Normalize(P(v))
 			if err := P(v).Validate(); err != nil {
 				return api.AsError(err).OnMissing(kind.Name, kind.Key(head.Tenant, head.Name))
 			}

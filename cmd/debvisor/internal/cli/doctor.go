@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"slices"
 	"time"
 
@@ -15,6 +14,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/api/textfile"
 	"github.com/debvisor/debvisor/cmd/debvisor/internal/phrase"
 )
 
@@ -179,7 +179,7 @@ func (a *app) roots() (*x509.CertPool, error) {
 	if name == "" {
 		return nil, nil // those of the system
 	}
-	raw, err := os.ReadFile(name)
+	raw, err := textfile.Read(name, textfile.PEMMax)
 	if err != nil {
 		return nil, err
 	}

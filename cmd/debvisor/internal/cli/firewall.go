@@ -60,7 +60,7 @@ func formatRule(r *api.FirewallRule) string {
 // parseRule reads PROTOCOL[/PORT,...][@OTHER,...].
 func parseRule(direction, text string) api.FirewallRule {
 	what, others, _ := strings.Cut(text, "@")
-	protocol, which, _ := strings.Cut(what, "/")
+	protocol, which, _ := strings.Cut(strings.ToLower(what), "/")
 	r := api.FirewallRule{Direction: direction, Protocol: protocol}
 	if which != "" {
 		if list := strings.Split(which, ","); protocol == api.ProtocolICMP || protocol == api.ProtocolICMPv6 {

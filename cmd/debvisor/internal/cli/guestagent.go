@@ -119,11 +119,11 @@ func (a *app) guestPassword(file string) (string, error) {
 		}
 		return first, err
 	}
-	raw, err := io.ReadAll(io.LimitReader(from, api.GuestPasswordMax+3))
+	raw, err := io.ReadAll(io.LimitReader(from, 2*(api.GuestPasswordMax+4))) // too long for a password, also in UTF-16
 	if err != nil {
 		return "", fmt.Errorf("read password: %w", err)
 	}
-	return strings.TrimRight(string(raw), "\r\n"), nil
+	return secretLine("password", raw)
 }
 
 // guestVerb is a command that asks the guest of one VM for something.

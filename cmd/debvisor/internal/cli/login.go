@@ -208,7 +208,7 @@ func (a *app) secret(what, file string, twice bool) (string, error) {
 		if err != nil {
 			return "", fmt.Errorf("read the %s: %w", what, err)
 		}
-		return strings.TrimRight(string(raw), "\r\n"), nil
+		return secretLine(what, raw)
 	}
 	stdin, ok := a.in.(*os.File)
 	if !a.asking || !ok {

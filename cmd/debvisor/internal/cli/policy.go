@@ -6,18 +6,18 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"os"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/hashicorp/hcl/v2/gohcl"
-	"github.com/hashicorp/hcl/v2/hclparse"
 	"github.com/spf13/cobra"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/api/spec"
+	"github.com/debvisor/debvisor/api/textfile"
 	"github.com/debvisor/debvisor/cmd/debvisor/internal/phrase"
 )
 
@@ -95,15 +95,12 @@ Ends with exit status 1 when a case fails.`,
 
 // readCases reads the cases of a file. Every problem comes with its place.
 func readCases(name string) ([]policyCase, error) {
-	raw, err := os.ReadFile(name)
+	raw, err := textfile.Read(name, casesBytesMax)
 	if err != nil {
 		return nil, fmt.Errorf("read cases: %w", err)
 	}
-	if len(raw) > casesBytesMax {
-		return nil, api.Invalid("file", "%s has %d bytes", name, len(raw)).Allow("at most %d", casesBytesMax)
-	}
 	var out policyFile
-	file, diagnostics := hclparse.NewParser().ParseHCL(raw, name)
+	file, diagnostics := spec.ParseSyntax(raw, name)
 	if !diagnostics.HasErrors() {
 		diagnostics = gohcl.DecodeBody(file.Body, nil, &out)
 	}

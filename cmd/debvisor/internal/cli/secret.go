@@ -110,6 +110,7 @@ func (a *app) secretValue(file string) ([]byte, error) {
 	case len(value) > api.SecretValueMax:
 		return nil, &usageError{err: fmt.Errorf("the value has more than %d bytes", api.SecretValueMax)}
 	}
+	a.noteEditorMarks(value)
 	return value, nil
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/api/input"
 )
 
 // userRow is a user with the second factor, if there is one to be seen.
@@ -146,6 +147,7 @@ func setUserCommand(a *app) *cobra.Command {
 					take()
 				}
 			}
+			input.Normalize(u)
 			if err := u.Validate(); err != nil {
 				return api.AsError(err).OnMissing(api.KindUser, u.Name)
 			}

@@ -121,7 +121,11 @@ func readExport(root *os.Root) (exported, error) {
 	if len(raw) > manifestBytesMax {
 		return in, api.Invalid(exportManifest, "has more than %d bytes", manifestBytesMax)
 	}
-	d := json.NewDecoder(strings.NewReader(string(raw)))
+	text, err := api.DecodeUTF8(raw)
+	if err != nil {
+		return in, api.AsError(err).At(exportManifest)
+	}
+	d := json.NewDecoder(strings.NewReader(text))
 	d.DisallowUnknownFields()
 	if err := d.Decode(&in); err != nil || d.More() {
 		return in, api.Invalid(exportManifest, "is not understood: %v", err).Do("export the VM again, or use a newer debvisor")

@@ -11,6 +11,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/api/input"
 )
 
 func nicCommand(a *app) *cobra.Command {
@@ -141,7 +142,7 @@ func nicAt(vm *api.VM, name string) (int, error) {
 	var have []string
 	for i, n := range vm.NICs {
 		have = append(have, n.MAC+" on "+n.Network)
-		if n.MAC == name || n.Network == name {
+		if n.MAC == input.MAC(name) || n.Network == name {
 			at = append(at, i)
 		}
 	}

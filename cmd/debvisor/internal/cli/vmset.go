@@ -11,6 +11,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/api/input"
 )
 
 // vmEdit is a command that changes a part of one VM and leaves the rest.
@@ -48,6 +49,7 @@ func (e *vmEdit) command(a *app) *cobra.Command {
 			if err := e.edit(ctx, cmd, c, vm, args); err != nil {
 				return err
 			}
+			input.Normalize(vm)
 			if err := vm.Validate(); err != nil {
 				return api.AsError(err).OnMissing(api.KindVM, api.Key(vm.Tenant, vm.Name))
 			}

@@ -3,7 +3,6 @@ package node
 import (
 	"crypto/x509"
 	"net/http"
-	"os"
 	"path/filepath"
 	"strings"
 
@@ -11,6 +10,7 @@ import (
 	"golang.org/x/net/http/httpguts"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/textfile"
 	"github.com/debvisor/debvisor/cluster/audit"
 	"github.com/debvisor/debvisor/cmd/debvisor/internal/phrase"
 	"github.com/debvisor/debvisor/plugins/outbound"
@@ -74,9 +74,12 @@ func (s *auditStream) roots(node string) (*x509.CertPool, error) {
 	if s.CA == "" || node == "" {
 		return nil, nil
 	}
-	text, err := os.ReadFile(s.CA)
+	text, err := textfile.Read(s.CA, textfile.PEMMax)
+	if err != nil {
+		return nil, api.Invalid("audit_stream.ca", "cannot be read: %v", err)
+	}
 	roots := x509.NewCertPool()
-	if err != nil || !roots.AppendCertsFromPEM(text) {
+	if !roots.AppendCertsFromPEM(text) {
 		return nil, api.Invalid("audit_stream.ca", "%s holds no certificate", s.CA).Allow("a file with certificates, PEM")
 	}
 	return roots, nil
@@ -90,9 +93,9 @@ const headersFileMax = 64 << 10
 func (s *auditStream) collector(node string, client *http.Client, log hclog.Logger) (audit.Sink, error) {
 	header := http.Header{}
 	if s.Headers != "" && node != "" {
-		text, err := os.ReadFile(s.Headers)
-		if err != nil || len(text) > headersFileMax {
-			return nil, api.Invalid("audit_stream.headers", "%s cannot be read, or has %d bytes", s.Headers, len(text)).Allow("a file of up to %d bytes", headersFileMax)
+		text, err := textfile.Read(s.Headers, headersFileMax)
+		if err != nil {
+			return nil, api.Invalid("audit_stream.headers", "cannot be read: %v", err)
 		}
 		for n, line := range strings.Split(strings.TrimSpace(string(text)), "\n") {
 			name, value, ok := strings.Cut(line, ":")

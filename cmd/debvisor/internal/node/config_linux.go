@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -14,9 +13,10 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/gohcl"
-	"github.com/hashicorp/hcl/v2/hclparse"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/spec"
+	"github.com/debvisor/debvisor/api/textfile"
 	"github.com/debvisor/debvisor/cluster"
 	"github.com/debvisor/debvisor/cmd/debvisor/internal/phrase"
 	"github.com/debvisor/debvisor/plugins/outbound"
@@ -115,14 +115,11 @@ func (c *Config) raftTiming() cluster.Timing {
 // comes with its file, line and column, and the nearest known word.
 func LoadConfig(name string) (Config, error) {
 	c := DefaultConfig()
-	raw, err := os.ReadFile(name)
+	raw, err := textfile.Read(name, ConfigSizeMax)
 	if err != nil {
 		return c, fmt.Errorf("read configuration: %w", err)
 	}
-	if len(raw) > ConfigSizeMax {
-		return c, fmt.Errorf("read configuration: %s has %d bytes; at most %d are read", name, len(raw), ConfigSizeMax)
-	}
-	file, diagnostics := hclparse.NewParser().ParseHCL(raw, name)
+	file, diagnostics := spec.ParseSyntax(raw, name)
 	if !diagnostics.HasErrors() {
 		diagnostics = gohcl.DecodeBody(file.Body, nil, &c)
 	}

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"net/http"
 	"net/netip"
-	"os"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/textfile"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/plugins/outbound"
 )
@@ -29,7 +29,7 @@ func (n *node) outboundConfig() (outbound.Config, error) {
 	}
 	config := outbound.Config{Allow: allow, AllowHTTP: n.config.OutboundHTTP, Own: n.isMember}
 	if n.config.OutboundCA != "" {
-		pem, err := os.ReadFile(n.config.OutboundCA)
+		pem, err := textfile.Read(n.config.OutboundCA, textfile.PEMMax)
 		if err != nil {
 			return config, fmt.Errorf("read outbound_ca: %w", err)
 		}

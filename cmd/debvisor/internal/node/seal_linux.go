@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"context"
 	"crypto/x509"
-	"os"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/textfile"
 	"github.com/debvisor/debvisor/cluster"
 	"github.com/debvisor/debvisor/plugins/outbound"
 	"github.com/debvisor/debvisor/plugins/vault"
@@ -67,9 +67,12 @@ func (c *Config) vaultOfNode(row *api.SecretStore, ca string) (vault.Config, err
 	}
 	guarded := outbound.Config{Allow: allow}
 	if ca != "" {
-		text, err := os.ReadFile(ca)
+		text, err := textfile.Read(ca, textfile.PEMMax)
+		if err != nil {
+			return vault.Config{}, api.Invalid(row.Name+".ca", "cannot be read: %v", err)
+		}
 		guarded.Roots = x509.NewCertPool()
-		if err != nil || !guarded.Roots.AppendCertsFromPEM(text) {
+		if !guarded.Roots.AppendCertsFromPEM(text) {
 			return vault.Config{}, api.Invalid(row.Name+".ca", "%s holds no certificate", ca).Allow("a file with certificates, PEM")
 		}
 	}

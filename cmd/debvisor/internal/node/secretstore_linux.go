@@ -154,5 +154,8 @@ func readCredential(dir string, row *api.SecretStore) ([]byte, error) {
 	if err != nil || len(raw) > credentialBytesMax {
 		return nil, problem(fmt.Sprintf("cannot be read, or has more than %d bytes", credentialBytesMax))
 	}
+	if raw, err = api.DecodeText(raw); err != nil {
+		return nil, problem(api.AsError(err).Message)
+	}
 	return raw, nil
 }

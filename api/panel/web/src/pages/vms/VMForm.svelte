@@ -110,7 +110,7 @@
   above={name ? { title: name, href: `/vms/${tenant}/${name}` } : { title: t.title, href: '/vms' }}
   {change}
   ready={!!draft.name && !memoryError && !sizeError && !userError}
-  fields={['name', 'cpus', 'memory_bytes', 'description', 'labels']}
+  fields={['name', 'cpus', 'memory_bytes', 'description', 'labels', ...(before ? [] : ['cloud_init.user_data'])]}
   verb={before ? f.save : f.create}
   {done}
 >
@@ -124,7 +124,9 @@
           </Field>
         {/if}
         <Field label={f.description} field="description" {problem}>
-          {#snippet children(attributes)}<input {...attributes} maxlength="1024" bind:value={draft.description} />{/snippet}
+          {#snippet children(attributes)}
+            <textarea {...attributes} rows="2" maxlength="1024" bind:value={draft.description}></textarea>
+          {/snippet}
         </Field>
         <Field label={f.cpus} field="cpus" {problem}>
           {#snippet children(attributes)}<input {...attributes} type="number" min="1" max="1024" required bind:value={draft.cpus} />{/snippet}
@@ -167,6 +169,11 @@
           </Field>
           <Field label={f.keys}>
             {#snippet children(attributes)}<textarea {...attributes} rows="2" spellcheck="false" bind:value={draft.keys}></textarea>{/snippet}
+          </Field>
+          <Field label={f.userData} hint={f.userDataHint} field="cloud_init.user_data" {problem}>
+            {#snippet children(attributes)}
+              <textarea {...attributes} rows="4" spellcheck="false" bind:value={draft.userData}></textarea>
+            {/snippet}
           </Field>
         </div>
       </Card>

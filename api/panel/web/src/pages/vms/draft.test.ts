@@ -32,3 +32,10 @@ it('says that keys need an account', () => {
   expect(lacksUser({ user: 'ops', keys: 'ssh-ed25519 AAAA ada' })).toBe(false)
   expect(lacksUser({ user: '', keys: ' \n' })).toBe(false)
 })
+
+it('passes user-data on unchanged, beside the account', () => {
+  const userData = '#!/bin/sh\n  echo hello \n'
+  const draft = { ...newDraft(), name: 'web', user: 'ada.l', keys: '# laptop\nssh-ed25519 AAAA ada\n', userData }
+  const users = [{ name: 'ada.l', ssh_keys: ['ssh-ed25519 AAAA ada'], sudo: true }]
+  expect(vmOf(draft).cloud_init).toEqual({ users, user_data: userData })
+})

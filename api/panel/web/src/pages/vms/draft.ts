@@ -16,6 +16,7 @@ export interface Draft {
   firewall: string
   user: string
   keys: string
+  userData: string
   labels: string
   node: string
   ha: string
@@ -29,7 +30,10 @@ export const emptyDisk = '*' // no image has this name
 const GiB = 2 ** 30
 
 export function newDraft(): Draft {
-  return { name: '', description: '', cpus: 2, memory: '2 GiB', image: noDisk, diskSize: '', pool: 'local', network: '', firewall: '', user: '', keys: '', labels: '', node: '', ha: 'none', firmware: 'bios', on: true }
+  return {
+    name: '', description: '', cpus: 2, memory: '2 GiB', image: noDisk, diskSize: '', pool: 'local', network: '', firewall: '',
+    user: '', keys: '', userData: '', labels: '', node: '', ha: 'none', firmware: 'bios', on: true,
+  }
 }
 
 /** draftOf is the draft of a VM that exists. Its disks, networks and accounts are changed elsewhere. */
@@ -55,6 +59,11 @@ function lines(text: string): string[] {
     .split('\n')
     .map((line) => line.trim())
     .filter(Boolean)
+}
+
+/** keysOf drops the comments of an authorized_keys file. A key that PuTTY saved has several lines, and the server converts it. */
+function keysOf(text: string): string[] {
+  return text.includes('---- BEGIN SSH2 PUBLIC KEY') ? [text] : lines(text).filter((line) => !line.startsWith('#'))
 }
 
 /** lacksUser tells keys that nobody could use: they belong to the first account. */
@@ -98,6 +107,7 @@ export function vmOf(draft: Draft, before?: VM): VM {
     vm.disks = [{ name: 'root', image: draft.image === emptyDisk ? undefined : draft.image, size_bytes: size, pool: draft.pool && draft.pool !== 'local' ? draft.pool : undefined }]
   }
   if (draft.network) vm.nics = [{ network: draft.network, firewalls: draft.firewall ? [draft.firewall] : undefined }]
-  if (draft.user) vm.cloud_init = { users: [{ name: draft.user, ssh_keys: lines(draft.keys), sudo: true }] }
+  if (draft.user) vm.cloud_init = { users: [{ name: draft.user.trim(), ssh_keys: keysOf(draft.keys), sudo: true }] }
+  if (draft.userData.trim()) vm.cloud_init = { ...vm.cloud_init, user_data: draft.userData }
   return vm
 }

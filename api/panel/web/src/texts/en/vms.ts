@@ -187,6 +187,8 @@ export const form = {
   userHint: 'Made by cloud-init, where the image has it',
   userMissing: 'The SSH keys need an account: name it.',
   keys: 'Its SSH keys, one a line',
+  userData: 'User-data',
+  userDataHint: 'A cloud-config, script, multipart file or Jinja template for cloud-init',
   description: 'Description',
   labels: 'Labels, one a line',
   labelsHint: 'As role=web',

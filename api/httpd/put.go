@@ -1,0 +1,70 @@
+package httpd
+
+import (
+	"slices"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/input"
+	"github.com/debvisor/debvisor/fsm"
+)
+
+// putEntry turns a request body into the entry that stores it, and returns the object's key. It decodes strictly,
+// normalizes spellings, lets settle complete the Meta, and checks the object. Every put passes through it,
+// whether it is planned, proposed alone, or part of an apply.
+func (x *exchange) putEntry(res resourceOf, raw []byte, settle func(*api.Meta) error) (fsm.Entry, string, error) {
+	o, err := res.decode(withoutStatus(res.kind().Name, raw))
+	if err != nil {
+		return fsm.Entry{}, "", err
+	}
+	input.Normalize(o)
+	if err := settle(o.Head()); err != nil {
+		return fsm.Entry{}, "", err
+	}
+	kind := res.kind()
+	key, view := kind.Key(o.Head().Tenant, o.Head().Name), x.s.cfg.Cluster.State().Read()
+	if err = o.Validate(); err == nil {
+		err = input.Check(o, input.Cluster{
+			Version: view.ClusterVersion(),
+			Stored: func() api.Object {
+				if vm := x.renamed[key]; vm != nil && kind.Name == api.KindVM {
+					return vm
+				}
+				if !x.sees(kind.Name, key) { // the answer would tell what the object holds
+					return nil
+				}
+				return res.object(view, key)
+			},
+			HasSecretStore: func(name string) bool { return fsm.SecretStores.Get(view, name) != nil },
+		})
+	}
+	if err != nil {
+		e := *api.AsError(err)
+		return fsm.Entry{}, "", e.OnMissing(kind.Name, key)
+	}
+	entry, err := res.entry(o)
+	return entry, key, err
+}
+
+// checkKeyNetworks normalizes and checks the networks from which a key may be used.
+func checkKeyNetworks(list, stored []string) error {
+	input.Networks(list)
+	for _, text := range list {
+		if err := input.CheckNetwork("addresses", text); err != nil && !slices.Contains(stored, text) {
+			return err
+		}
+	}
+	return nil
+}
+
+// object is the stored object; nil if there is none.
+func (r *resource[T]) object(view *fsm.View, key string) api.Object { return r.table.Object(view, key) }
+
+// entry makes the entry that stores a valid object.
+func (r *resource[T]) entry(o api.Object) (fsm.Entry, error) {
+	if r.words != nil {
+		if err := r.words(o.(T)); err != nil {
+			return fsm.Entry{}, err
+		}
+	}
+	return r.table.PutObject(o)
+}

@@ -1,0 +1,161 @@
+// Package input prepares an object that a user wrote for the log. Normalize rewrites ordinary spellings into the
+// stored form, and Check refuses values that are valid but cannot do what the user meant.
+//
+// Neither runs inside Apply, so both can change between releases without changing how a log replays.
+package input
+
+import (
+	"encoding/hex"
+	"net"
+	"net/netip"
+	"strings"
+
+	"github.com/debvisor/debvisor/api"
+)
+
+// Normalize rewrites an object in place. It only rewrites values that Validate refuses, and the line endings of
+// user-data, so a stored object passes through unchanged. What it does not recognize is left for Validate.
+func Normalize(o api.Object) {
+	if text := api.DescriptionOf(o); text != nil {
+		*text = api.UnixLines(*text)
+	}
+	switch o := o.(type) {
+	case *api.VM:
+		normalizeVM(o)
+	case *api.Volume:
+		lower(&o.Format, &o.Clone)
+	case *api.Pool:
+		lower(&o.Driver)
+	case *api.Network:
+		lower(&o.Driver, &o.AntiSpoof)
+		each(o.Subnets, canonicalPrefix)
+		each(o.Ranges, trimRange)
+	case *api.Firewall:
+		for i := range o.Rules {
+			r := &o.Rules[i]
+			lower(&r.Direction, &r.Protocol)
+			each(r.Ports, func(s string) string { return trimRange(strings.Replace(s, ":", "-", 1)) }) // as iptables and Proxmox
+			each(r.ICMPTypes, strings.ToLower)
+			Networks(r.CIDRs)
+			each(r.CIDRs, canonicalPrefix)
+		}
+	case *api.Role:
+		for i := range o.Rules {
+			r := &o.Rules[i]
+			lower(&r.Effect, &r.SecondFactor)
+			Networks(r.Addresses)
+		}
+	case *api.User:
+		Networks(o.Addresses)
+	case *api.Config:
+		lower(&o.PlacementStrategy)
+		Networks(o.TrustedProxies)
+		Networks(o.NATAllow)
+		each(o.Origins, func(s string) string { return strings.ToLower(strings.TrimSuffix(s, "/")) })
+	case *api.Board:
+		lower(&o.Driver)
+		o.CA = strings.TrimPrefix(o.CA, api.ByteOrderMark)
+	case *api.SecretStore:
+		o.CA = strings.TrimPrefix(o.CA, api.ByteOrderMark)
+	}
+}
+
+func normalizeVM(vm *api.VM) {
+	lower(&vm.Power, &vm.MemoryGrowth, &vm.Machine, &vm.Firmware, &vm.RNG, &vm.Graphics, &vm.Video, &vm.HA, &vm.Placement.Strategy)
+	if vm.Restart != nil {
+		lower(&vm.Restart.Then)
+	}
+	for i := range vm.Disks {
+		d := &vm.Disks[i]
+		lower(&d.Bus, &d.Cache, &d.Discard, &d.Clone)
+	}
+	for i := range vm.CDROMs {
+		lower(&vm.CDROMs[i].Bus)
+	}
+	for i := range vm.NICs {
+		n := &vm.NICs[i]
+		lower(&n.AntiSpoof, &n.Model, &n.Link)
+		n.MAC = MAC(n.MAC)
+		each(n.Addresses, canonicalAddress)
+	}
+	if vm.CloudInit != nil {
+		normalizeCloudInit(vm.CloudInit)
+	}
+}
+
+func normalizeCloudInit(c *api.CloudInit) {
+	if c.Hostname != "." {
+		c.Hostname = strings.ToLower(strings.TrimSuffix(c.Hostname, "."))
+	}
+	c.UserData = api.CleanUserData(c.UserData)
+	for i := range c.Users {
+		u := &c.Users[i]
+		if hash := strings.TrimRight(u.PasswordHash, "\r\n"); hash != "" {
+			u.PasswordHash = hash
+		}
+		u.SSHKeys = splitKeyFiles(u.SSHKeys)
+	}
+	for i := range c.Files {
+		f := &c.Files[i]
+		if mode := strings.TrimPrefix(f.Mode, "0o"); len(mode) == 3 && strings.Trim(mode, "01234567") == "" {
+			f.Mode = "0" + mode
+		}
+	}
+}
+
+// MAC returns a MAC address in lower case with colons. It reads capitals, hyphens (Windows), dots (Cisco) and
+// twelve plain digits (Hyper-V); any other text is returned as it is.
+func MAC(text string) string {
+	if raw, err := hex.DecodeString(text); err == nil && len(raw) == 6 {
+		return net.HardwareAddr(raw).String()
+	}
+	if hw, err := net.ParseMAC(text); err == nil && len(hw) == 6 {
+		return hw.String()
+	}
+	return text
+}
+
+// Networks rewrites each plain address in a list of networks as the network of that one address.
+func Networks(list []string) {
+	each(list, func(text string) string {
+		if ip, err := netip.ParseAddr(text); err == nil && ip.Zone() == "" {
+			ip = ip.Unmap()
+			return netip.PrefixFrom(ip, ip.BitLen()).String()
+		}
+		return text
+	})
+}
+
+func canonicalAddress(text string) string {
+	if ip, err := netip.ParseAddr(text); err == nil {
+		return ip.String()
+	}
+	return text
+}
+
+// canonicalPrefix keeps host bits: 10.0.0.5/24 may mean the host or its network, so Validate refuses it.
+func canonicalPrefix(text string) string {
+	if prefix, err := netip.ParsePrefix(text); err == nil {
+		return prefix.String()
+	}
+	return text
+}
+
+func trimRange(text string) string {
+	if first, last, ok := strings.Cut(text, "-"); ok {
+		return strings.TrimSpace(first) + "-" + strings.TrimSpace(last)
+	}
+	return strings.TrimSpace(text)
+}
+
+func lower(fields ...*string) {
+	for _, f := range fields {
+		*f = strings.ToLower(*f)
+	}
+}
+
+func each(list []string, rewrite func(string) string) {
+	for i, s := range list {
+		list[i] = rewrite(s)
+	}
+}
