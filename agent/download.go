@@ -84,10 +84,11 @@ func (a *Agent) download(ctx context.Context, image *api.Image, pool string, sho
 		err := d.try(ctx)
 		if err == nil {
 			a.log.Info("image fetched", "image", api.Key(image.Tenant, image.Name), "from", d.from(), "pool", pool, "bytes", stage.Offset())
-			return stage.Commit(ctx)
+			stored, err := stage.Commit(ctx)
+			return stored, byName(err, image)
 		}
 		if !mayPass(err) || ctx.Err() != nil {
-			return plugins.Stored{}, err
+			return plugins.Stored{}, byName(err, image)
 		}
 		if failures++; stage.Offset() >= before+downloadStepMin {
 			failures = 0
@@ -112,7 +113,11 @@ func (a *Agent) stageImage(ctx context.Context, image *api.Image, pool string) (
 	if stager == nil {
 		return nil, api.Errorf(api.CodeUnavailable, "takes no images in pieces").On(api.KindPool, pool)
 	}
-	return stager.StageImage(ctx, spec, imageSpec(image))
+	want, err := a.sourceSpec(ctx, image)
+	if err != nil {
+		return nil, err
+	}
+	return stager.StageImage(ctx, spec, want)
 }
 
 // download is one image on its way from its URL.
@@ -235,7 +240,7 @@ func (d *download) begin(resp *http.Response) (int64, error) {
 	case resp.StatusCode != http.StatusOK:
 		return 0, api.Invalid("url", "%s answers %d", d.from(), resp.StatusCode).Do("give the image a url that serves the file itself")
 	}
-	want := d.image.SizeBytes
+	want := d.image.SourceSize()
 	switch {
 	case total < 0 && want == 0:
 		return 0, api.Invalid("size_bytes", "is missing, and %s does not say how long the file is", d.from()).Do("create the image with its size")

@@ -68,14 +68,15 @@ func (a *Agent) receiveImage(ctx context.Context, image *api.Image, stage plugin
 			break
 		}
 		if err != nil {
-			return plugins.Stored{}, err
+			return plugins.Stored{}, byName(err, image)
 		}
 	}
-	if image.SizeBytes > 0 && stage.Offset() < image.SizeBytes {
-		return plugins.Stored{}, api.Invalid("size_bytes", "the file ended after %d of %d bytes", stage.Offset(), image.SizeBytes).On(api.KindImage, key).
+	if size := image.UploadSize(); stage.Offset() < size {
+		return plugins.Stored{}, api.Invalid("size_bytes", "the file ended after %d of %d bytes", stage.Offset(), size).On(api.KindImage, key).
 			Do("upload the file whose checksum you gave, in full")
 	}
-	return stage.Commit(ctx)
+	stored, err := stage.Commit(ctx)
+	return stored, byName(err, image)
 }
 
 // ArrivedImage tells how much of an image this node has, whole or in part.
@@ -202,7 +203,11 @@ func (a *Agent) importImage(ctx context.Context, image *api.Image, pool string) 
 	var failed error = none
 	want := imageSpec(image)
 	want.SizeBytes = cmp.Or(want.SizeBytes, a.fileBytes(image.ID))
-	for _, source := range a.imageSources(image.ID) {
+	var sources []imageSource
+	if image.Imported() { // before that, no node has a copy
+		sources = a.imageSources(image.ID)
+	}
+	for _, source := range sources {
 		lazy := &lazyReader{open: func() (io.ReadCloser, error) { return source.open(ctx) }}
 		stored, err := storage.ImportImage(ctx, spec, want, lazy)
 		lazy.close()
@@ -232,6 +237,9 @@ func (a *Agent) importThrough(ctx context.Context, image *api.Image, storage plu
 	file, err := a.importFromURL(ctx, image, fsm.DefaultPool)
 	if err != nil {
 		return file, err
+	}
+	for imported := range fsm.Images.By(a.view(), "id_of", image.ID) {
+		image = imported
 	}
 	want := imageSpec(image)
 	want.SizeBytes = cmp.Or(want.SizeBytes, file.FileBytes)

@@ -298,6 +298,7 @@ func (a *Agent) resolve(ctx context.Context, s *sight) (plugins.DomainSpec, []st
 		Firmware: orElse(vm.Firmware, "bios"), SeedID: vm.ID,
 	}
 	spec.Graphics, spec.Video = vm.Screen()
+	a.setHardwareVersion(&spec, s)
 	if c := fsm.Configs.Get(s.view, api.ConfigName); c != nil {
 		spec.ClusterID = c.ClusterID
 	}

@@ -5,6 +5,47 @@ import "slices"
 // CPUModelsMax is how many CPU models a node lists.
 const CPUModelsMax = 256
 
+// CPUFeaturesMax is how many CPU features a node lists.
+const CPUFeaturesMax = 64
+
+// GuestCPUsMax is how many vCPUs a guest can be started with. More need an IOMMU with interrupt remapping, which VMs
+// do not have. CPUsMax is the larger limit that stored VMs are validated with.
+const GuestCPUsMax = 255
+
+// HardwareVersionNew is the Instance.HardwareVersion of a VM that is first placed under cluster version 2.
+const HardwareVersionNew = 2
+
+// CheckCPUCount refuses more vCPUs than a guest can start with, unless the VM had as many before, which may be nil.
+func (v *VM) CheckCPUCount(before *VM) *Error {
+	most := v.MostCPUs()
+	if most <= GuestCPUsMax || before != nil && most <= before.MostCPUs() {
+		return nil
+	}
+	field := "cpus_max"
+	if v.CPUs > GuestCPUsMax {
+		field = "cpus"
+	}
+	return Invalid(field, "is %d, more vCPUs than a guest can start with", most).Allow("at most %d", GuestCPUsMax)
+}
+
+// SharedCPUFeatures returns the CPU features that the named node and every node with KVM can give to a guest.
+func SharedCPUFeatures(nodes []*Node, name string) []string {
+	at := slices.IndexFunc(nodes, func(n *Node) bool { return n.Name == name })
+	if at < 0 {
+		return nil
+	}
+	shared := slices.Clone(nodes[at].CPUFeatures)
+	for _, n := range nodes {
+		if !n.Witness && n.Hypervisor.Acceleration == "kvm" && len(n.CPUModels) > 0 {
+			shared = slices.DeleteFunc(shared, func(f string) bool { return !slices.Contains(n.CPUFeatures, f) })
+		}
+	}
+	if len(shared) == 0 {
+		return nil
+	}
+	return shared
+}
+
 // CPULevels are the levels of x86-64, lowest first.
 func CPULevels() []string { return []string{CPULevel1, CPULevel2, CPULevel3, CPULevel4} }
 

@@ -1,6 +1,7 @@
 package api_test
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/debvisor/debvisor/api"
@@ -36,6 +37,20 @@ func TestBaselineIsWhatEveryNodeWithKVMCanGive(t *testing.T) {
 	for model, want := range map[string]string{"": "base", api.CPUHost: "", "EPYC": "EPYC"} {
 		if got := (&api.VM{CPUModel: model}).GuestCPU("base"); got != want {
 			t.Errorf("cpu_model %q: got %q, want %q", model, got, want)
+		}
+	}
+}
+
+func TestSharedCPUFeaturesAreThoseOfEveryNodeWithKVM(t *testing.T) {
+	t.Parallel()
+	node := func(name, acceleration string, features ...string) *api.Node {
+		return &api.Node{Meta: api.Meta{Name: name}, Hypervisor: api.HypervisorInfo{Acceleration: acceleration},
+			CPUModels: api.CPULevels(), CPUFeatures: features}
+	}
+	nodes := []*api.Node{node("new", "kvm", "aes", "pcid", "ssbd"), node("old", "kvm", "aes", "pcid"), node("emulated", "tcg", "aes", "smap")}
+	for name, want := range map[string][]string{"new": {"aes", "pcid"}, "old": {"aes", "pcid"}, "emulated": {"aes"}, "absent": nil} {
+		if got := api.SharedCPUFeatures(nodes, name); !slices.Equal(got, want) {
+			t.Errorf("%s gives %q, want %q", name, got, want)
 		}
 	}
 }

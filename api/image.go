@@ -9,6 +9,7 @@ import (
 // Limits of an image.
 const (
 	ImageSizeMax      = 16 * TiB // bytes
+	ImageUnpackedMax  = 1 * TiB  // bytes that a compressed or converted file may grow to
 	ImageURLLengthMax = 2048
 )
 
@@ -23,22 +24,39 @@ type Image struct {
 	SizeBytes   int64  `json:"size_bytes,omitzero"` // of the file; 0 with a URL: whatever has the checksum
 	URL         string `json:"url,omitzero"`        // https, where a node fetches the file; may be changed when it moves
 	Description string `json:"description,omitzero"`
+
+	// SHA-256 or SHA-512 of the file as it is published, or the URL of a checksum file. The file is unpacked and converted
+	// unless format is raw. The import then fills in format, sha256 and size_bytes, which describe the stored file.
+	Checksum    string `json:"checksum,omitzero" since:"2"`
+	SourceBytes int64  `json:"source_bytes,omitzero" since:"2"` // length of the published file, with checksum; 0: any
 }
 
 // Validate implements Object.
 func (i *Image) Validate() error {
 	var p problems
 	i.check(&p, true)
-	checkFormat(&p, "format", i.Format, false)
+	switch {
+	case i.Checksum != "":
+		i.checkSource(&p)
+	case i.SourceBytes != 0:
+		p.add("source_bytes", "is set without checksum").Allow("size_bytes with sha256")
+	default:
+		i.checkFile(&p)
+	}
+	checkImageURL(&p, i.URL)
+	checkDescription(&p, i.Description)
+	return p.err()
+}
+
+// checkFile checks the fields that describe the stored file.
+func (i *Image) checkFile(p *problems) {
+	checkFormat(p, "format", i.Format, false)
 	if raw, err := hex.DecodeString(i.SHA256); err != nil || len(raw) != 32 || strings.ToLower(i.SHA256) != i.SHA256 {
 		p.add("sha256", "is %q", i.SHA256).Allow("64 lower-case hexadecimal digits, as sha256sum prints")
 	}
 	if i.SizeBytes < 0 || i.SizeBytes > ImageSizeMax || i.SizeBytes == 0 && i.URL == "" {
 		p.add("size_bytes", "is %d", i.SizeBytes).Allow("1 to %d; with a url it may be left out", ImageSizeMax)
 	}
-	checkImageURL(&p, i.URL)
-	checkDescription(&p, i.Description)
-	return p.err()
 }
 
 // checkImageURL refuses what could never be fetched. Where it leads is looked

@@ -48,6 +48,9 @@ type Instance struct {
 	Adopting      bool      `json:"adopting,omitzero"`       // the guest was another's, and its node has yet to mark it as ours
 	AsAdopted     bool      `json:"as_adopted,omitzero"`     // the guest was adopted and runs as others started it, until its next start
 
+	// 2: one socket and the nodes' shared CPU features by default; 0: an older or adopted VM
+	HardwareVersion int `json:"hardware_version,omitzero" since:"2"`
+
 	Guard    string          `json:"guard,omitzero"`     // what keeps it from running on at its owner once that is lost: lease, storage, or empty: nothing
 	Holders  []StorageHolder `json:"holders,omitzero"`   // who its guest is to storage that can shut it out
 	Recovery *Recovery       `json:"recovery,omitzero"`  // it lost its host and waits for another; nil: it did not

@@ -41,7 +41,7 @@ type VM struct {
 	CPUs         int         `json:"cpus"`                  // virtual CPUs
 	CPUsMax      int         `json:"cpus_max,omitzero"`     // up to which CPUs can be added while the guest runs; 0: no more than cpus
 	CPUModel     string      `json:"cpu_model,omitzero"`    // empty: the cluster's baseline; host: all that the node's CPU has; or a model by name
-	CPUTopology  CPUTopology `json:"cpu_topology,omitzero"` // as the guest sees its CPUs; zero: sockets of one core
+	CPUTopology  CPUTopology `json:"cpu_topology,omitzero"` // as the guest sees its CPUs; zero: as its instance's hardware_version says
 	MemoryBytes  int64       `json:"memory_bytes"`
 	MemoryMax    int64       `json:"memory_max_bytes,omitzero"` // up to which memory can be given while the guest runs; 0: no more than memory_bytes
 	MemoryGrowth string      `json:"memory_growth,omitzero"`    // how memory comes up to memory_max_bytes: balloon (default), for which its node keeps all of it, or hotplug

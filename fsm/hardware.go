@@ -8,6 +8,11 @@ import (
 
 // checkHardware is what other rows say about the devices of a VM.
 func checkHardware(tx *Tx, after *api.VM) *api.Error {
+	if tx.ClusterVersion() > VersionMin {
+		if err := after.CheckCPUCount(VMs.Get(tx, api.Key(after.Tenant, after.Name))); err != nil {
+			return err
+		}
+	}
 	for i, c := range after.CDROMs {
 		if c.Image == "" {
 			continue
@@ -17,7 +22,7 @@ func checkHardware(tx *Tx, after *api.VM) *api.Error {
 		if image == nil {
 			return missing(field, api.KindImage, c.Image)
 		}
-		if image.Format != api.FormatRaw {
+		if image.Format != api.FormatRaw && image.Format != "" { // ImportImage checks one whose format is not known yet
 			return api.Invalid(field, "%s has format %s", c.Image, image.Format).Allow("an image in format raw, as an ISO file is")
 		}
 	}

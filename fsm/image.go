@@ -15,6 +15,10 @@ func checkImage(tx *Tx, before, after *api.Image) *api.Error {
 		}
 		return fetchNewImage(tx, after)
 	}
+	after.KeepImported(before)
+	if err := keepImageSource(before, after); err != nil {
+		return err
+	}
 	if before.SHA256 != after.SHA256 || before.Format != after.Format || before.SizeBytes != after.SizeBytes {
 		return api.Invalid("sha256", "format, checksum and size of an image are fixed").Do("create the new content under a new name")
 	}

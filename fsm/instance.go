@@ -59,6 +59,9 @@ func assignInstance(tx *Tx, in Assignment) (*api.Instance, *api.Error) {
 	if i.Gen == 0 {
 		gen = tx.Index // higher than any gen of a deleted VM that had this ID
 	}
+	if i.Gen == 0 && tx.ClusterVersion() > VersionMin { // no guest of this VM has run yet
+		i.HardwareVersion = api.HardwareVersionNew
+	}
 	tried := i.GivenUp
 	if i.Recovery != nil {
 		tried = nil // its host was lost, and the others are as good as any
@@ -66,7 +69,7 @@ func assignInstance(tx *Tx, in Assignment) (*api.Instance, *api.Error) {
 	return Instances.put(tx, api.Instance{
 		Meta: api.Meta{Name: in.VM, ID: in.VM}, VM: api.Key(vm.Tenant, vm.Name), Gen: gen,
 		Owner: in.Node, OwnerEpoch: in.Epoch, Decision: &decision, AssignedAt: tx.Time,
-		Guard: GuardOn(tx, node, vm),
+		Guard: GuardOn(tx, node, vm), HardwareVersion: i.HardwareVersion,
 		State: api.InstanceAssigned, Restarts: i.Restarts, SnapshotSlot: i.SnapshotSlot, GivenUp: tried, Drill: i.Drill, StoredSecrets: i.StoredSecrets,
 	}), nil
 }

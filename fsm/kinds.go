@@ -148,7 +148,7 @@ func transitions() []erasable {
 		PowerVM, AssignInstance, OpenInstance, FenceInstance, HoldInstance, ReportInstance, ForgetInstance, YieldInstance, DrillInstance, PowerInstance,
 		BeginMigration, CommitMigration, AbortMigration,
 		ReportReplica, CheckReplica, SizeReplica, MoveVolume, ForgetReplica,
-		MakeImage, AdoptVM,
+		MakeImage, ImportImage, AdoptVM,
 		SubmitTask, DispatchTask, ReportTask, ReleaseTask, FinishTask, CancelTask, ExpireTask, TrimTasks,
 		ReportSnapshot, RestoreSnapshot, ForgetSnapshot, DueSnapshot, NoteGuestCall,
 		NoteAccess, RecordCheckpoint,

@@ -144,6 +144,8 @@ type NodeReport struct {
 	CPUModels  []string           `json:"cpu_models,omitzero"`
 	Pools      []api.PoolStatus   `json:"pools,omitzero"`
 	Network    api.NodeNetwork    `json:"network,omitzero"`
+
+	CPUFeatures []string `json:"cpu_features,omitzero" since:"2"`
 }
 
 // PoolsPerNodeMax bounds what a node reports of its pools.
@@ -166,6 +168,10 @@ var ReportNode = transition("node.report", Nodes, func(tx *Tx, in NodeReport) (*
 			return nil, err.On(api.KindNode, in.Node)
 		}
 	}
+	invalid := func(name string) bool { return api.CheckCPUModel("", name) != nil }
+	if len(in.CPUFeatures) > api.CPUFeaturesMax || slices.ContainsFunc(in.CPUFeatures, invalid) {
+		return nil, api.Invalid("cpu_features", "are not valid").Allow("at most %d names", api.CPUFeaturesMax).On(api.KindNode, in.Node)
+	}
 	if c := in.Capacity; c.CPUs < 0 || c.CPUs > NodeCPUsMax || c.MemoryBytes < 0 || c.MemoryBytes > NodeMemoryMax {
 		return nil, api.Invalid("capacity", "is %d CPUs and %d bytes", c.CPUs, c.MemoryBytes).
 			Allow("0 to %d CPUs and 0 to %d bytes", NodeCPUsMax, NodeMemoryMax).On(api.KindNode, in.Node)
@@ -177,6 +183,7 @@ var ReportNode = transition("node.report", Nodes, func(tx *Tx, in NodeReport) (*
 	h.MachineUUID = api.CleanText(h.MachineUUID, api.NameLengthMax)
 	h.Architecture, h.CPUModel = api.CleanText(h.Architecture, api.NameLengthMax), api.CleanText(h.CPUModel, api.NameLengthMax)
 	n.Hypervisor, n.Capacity, n.Pools, n.CPUModels = h, in.Capacity, slices.Clone(in.Pools), in.CPUModels
+	n.CPUFeatures = in.CPUFeatures
 	for i := range n.Pools {
 		p := &n.Pools[i]
 		p.Warning, p.FencesText = api.CleanText(p.Warning, api.TextLengthMax), api.CleanText(p.FencesText, api.TextLengthMax)

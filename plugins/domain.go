@@ -13,7 +13,8 @@ type DomainSpec struct {
 	CPUs           int
 	CPUsMax        int // up to which Update can add CPUs; 0: CPUs
 	CPU            CPUSpec
-	Topology       api.CPUTopology // zero: a socket for each CPU
+	Topology       api.CPUTopology // zero: as OneSocket says
+	OneSocket      bool            // without a Topology, the CPUs are cores of one socket instead of a socket each
 	MemoryBytes    int64
 	MemoryMaxBytes int64  // up to which Update can give memory; 0: MemoryBytes
 	MemoryHotplug  bool   // memory beyond MemoryBytes is plugged in by Update; else the guest is started with MemoryMaxBytes

@@ -26,7 +26,7 @@ func LastingOf(spec DomainSpec) []Lasting {
 	out := []Lasting{
 		{Field: "cpus_max", Value: fmt.Sprint(spec.MostCPUs())},
 		{Field: "cpu_model", Value: cpuText(spec.CPU), Sum: sumOf(spec.CPU)},
-		{Field: "cpu_topology", Value: topologyText(spec.Topology)},
+		{Field: "cpu_topology", Value: topologyText(spec.Topology, spec.OneSocket)},
 		{Field: "memory_max_bytes", Value: api.FormatSize(spec.MostMemory())},
 		{Field: "memory_growth", Value: map[bool]string{false: api.GrowthBalloon, true: api.GrowthHotplug}[spec.MemoryHotplug]},
 		{Field: "machine", Value: cmp.Or(spec.Machine, api.MachineQ35)},
@@ -73,7 +73,10 @@ func CPUText(c CPUSpec) string { return cpuText(c) }
 
 func cpuText(c CPUSpec) string { return cmp.Or(c.Model, api.CPUHost) }
 
-func topologyText(t api.CPUTopology) string {
+func topologyText(t api.CPUTopology, oneSocket bool) string {
+	if t == (api.CPUTopology{}) && oneSocket {
+		return "one socket"
+	}
 	if t == (api.CPUTopology{}) {
 		return "a socket for each CPU"
 	}

@@ -72,6 +72,8 @@ type Probe struct {
 	// CPUModels are those that guests can be given, in order: levels of x86-64, and
 	// models by the hypervisor's own names. At most api.CPUModelsMax.
 	CPUModels []string
+	// CPUFeatures are those that can be added to a level of x86-64, in order. At most api.CPUFeaturesMax.
+	CPUFeatures []string
 }
 
 // Domain is one guest as the hypervisor sees it now.
@@ -161,6 +163,7 @@ type ImageSpec struct {
 	Format    string
 	SHA256    string
 	SizeBytes int64
+	Source    *ImageSource // for Stager only; nil: the file that arrives is the image
 }
 
 // Stored is a volume or an image in a pool.

@@ -38,6 +38,9 @@ func CheckVolumeSize(id string, sizeBytes int64) error {
 // Check refuses, with CodeInvalid, an image that no pool can hold, and one of
 // less than sizeMin bytes: 0 where the size may be unknown.
 func (i ImageSpec) Check(sizeMin int64) error {
+	if i.Source != nil && i.Format == "" {
+		i.Format = api.FormatRaw // the import detects it
+	}
 	if err := errors.Join(CheckID(i.ID), CheckFormat(i.Format)); err != nil {
 		return err
 	}

@@ -28,6 +28,23 @@ type Stager interface {
 	StagedBytes(ctx context.Context, pool PoolSpec, id string) (int64, error)
 }
 
+// ImageSource describes an image that arrives as it was published: possibly compressed, or in a format that has to be
+// converted. The ImageSpec's SizeBytes is then the length of that source. Its Format may be empty; raw stores the
+// source unchanged, unless SHA256 says that an earlier import unpacked it.
+type ImageSource struct {
+	Digests     []api.Digest // the source must match one of them; empty: Accept alone decides
+	UnpackedMax int64        // bytes that it may grow to
+	// Accept is called with the result before it is stored. An error refuses it.
+	Accept func(ctx context.Context, file ImageFile) error
+}
+
+// ImageFile is the result of an import.
+type ImageFile struct {
+	Format    string
+	SHA256    string
+	SizeBytes int64
+}
+
 // Stage is an image that arrives. What has arrived stays after Close, for about
 // a day, until it was stored or found to be wrong.
 type Stage interface {
@@ -128,6 +145,12 @@ func (p *Part) Name() string { return p.name }
 // Offset is how much has arrived.
 func (p *Part) Offset() int64 { return p.offset }
 
+// SHA256 is the checksum of what has arrived, in hexadecimal digits.
+func (p *Part) SHA256() string { return hex.EncodeToString(p.sum.Sum(nil)) }
+
+// ReadAt implements io.ReaderAt. It may be called while another goroutine writes.
+func (p *Part) ReadAt(b []byte, offset int64) (int, error) { return p.file.ReadAt(b, offset) }
+
 // Note is what Reset was told last.
 func (p *Part) Note() string { return p.note }
 
@@ -172,7 +195,7 @@ func (p *Part) wrong(field, format string, args ...any) *api.Error {
 
 // Verify judges what has arrived. What is CodeInvalid was thrown away.
 func (p *Part) Verify() (virtualBytes int64, err error) {
-	got := hex.EncodeToString(p.sum.Sum(nil))
+	got := p.SHA256()
 	switch {
 	case p.image.SizeBytes > 0 && p.offset < p.image.SizeBytes:
 		return 0, api.Errorf(api.CodeUnavailable, "%d of %d bytes have arrived", p.offset, p.image.SizeBytes).On(api.KindImage, p.image.ID)

@@ -52,7 +52,9 @@ func (s *Server) registerImages() error {
 	return errors.Join(
 		handle(s, route{method: http.MethodPut, path: "/v1/images/{name}/content", right: right(authz.Upload),
 			binary: true, answer: api.Image{}, summary: "Upload the bytes of an image",
-			about: "The image must be in the catalogue; size and checksum are verified against it. The bytes land on the node that is asked; the others fetch them from there. " +
+			about: "The image must be in the catalogue; size and checksum are verified against it. " +
+				"Unless its format is raw, the file is unpacked and converted. " +
+				"The bytes land on the node that is asked; the others fetch them from there. " +
 				"What has arrived when an upload breaks off stays on that node for a day: ask it for the upload, and go on with a Content-Range."},
 			(*exchange).upload),
 		handle(s, route{method: http.MethodGet, path: "/v1/images/{name}/upload", right: right(authz.Upload),
@@ -88,16 +90,21 @@ func (x *exchange) upload(in *uploadInput) error {
 	if media, _, err := mime.ParseMediaType(x.r.Header.Get("Content-Type")); err != nil || media != "application/octet-stream" {
 		return withStatus(http.StatusUnsupportedMediaType, api.Invalid("Content-Type", "is %.100q", x.r.Header.Get("Content-Type")).Allow("application/octet-stream"))
 	}
-	offset, err := uploadOffset(in.ContentRange, image.SizeBytes)
+	size := image.UploadSize()
+	if _, total, ok := strings.Cut(in.ContentRange, "/"); ok && size == 0 && image.Checksum != "" {
+		size, _ = strconv.ParseInt(total, 10, 64) // uploadOffset refuses what is not a size
+	}
+	offset, err := uploadOffset(in.ContentRange, size)
 	if err != nil {
 		return err
 	}
-	most := image.SizeBytes
+	most := min(size, api.ImageSizeMax)
 	if most == 0 {
 		most = api.ImageSizeMax
 	}
-	if n := x.r.ContentLength; n >= 0 && image.SizeBytes > 0 && n != image.SizeBytes-offset {
-		return api.Invalid("size_bytes", "the body has %d bytes", n).On(api.KindImage, key).Allow("%d, as the catalogue says", image.SizeBytes-offset).Do("upload the right file, or create another image")
+	if n := x.r.ContentLength; n >= 0 && size > 0 && n != size-offset {
+		return api.Invalid("size_bytes", "the body has %d bytes", n).On(api.KindImage, key).
+			Allow("%d, as the catalogue says", size-offset).Do("upload the right file, or create another image")
 	}
 	x.leaveSlot()
 	leave, err := x.s.uploads.enter()
@@ -110,7 +117,11 @@ func (x *exchange) upload(in *uploadInput) error {
 	if err := x.s.cfg.Images.Import(x.ctx(), image, offset, body); err != nil {
 		return err
 	}
-	x.index(x.s.cfg.Cluster.State().Index())
+	view := x.s.cfg.Cluster.State().Read()
+	if imported := fsm.Images.Get(view, key); imported != nil && imported.ID == image.ID {
+		image = imported
+	}
+	x.index(view.Index())
 	return x.answer(http.StatusOK, image)
 }
 
@@ -139,7 +150,7 @@ func (x *exchange) arrived(in *imageInput) error {
 	if err != nil {
 		return err
 	}
-	return x.answer(http.StatusOK, api.Upload{Image: image.Name, Node: x.s.cfg.Node, OffsetBytes: n, SizeBytes: image.SizeBytes})
+	return x.answer(http.StatusOK, api.Upload{Image: image.Name, Node: x.s.cfg.Node, OffsetBytes: n, SizeBytes: image.UploadSize()})
 }
 
 // content sends an image, or a part of it.
@@ -267,6 +278,9 @@ type persistent struct {
 func (p *persistent) Read(b []byte) (int, error) {
 	_ = http.NewResponseController(p.x.w).SetReadDeadline(time.Now().Add(UploadIdleMax))
 	n, err := p.r.Read(b)
+	if errors.Is(err, io.EOF) { // converting the image may take longer than a client may be idle
+		_ = http.NewResponseController(p.x.w).SetReadDeadline(time.Time{})
+	}
 	if err != nil && err != io.EOF { //nolint:errorlint // io.Reader returns io.EOF itself
 		err = api.Errorf(api.CodeInvalid, "the upload broke off: %v", err).Do("repeat it")
 	}

@@ -24,6 +24,8 @@ func Normalize(o api.Object) {
 		normalizeVM(o)
 	case *api.Volume:
 		lower(&o.Format, &o.Clone)
+	case *api.Image:
+		o.Normalize()
 	case *api.Pool:
 		lower(&o.Driver)
 	case *api.Network:

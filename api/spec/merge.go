@@ -22,6 +22,10 @@ func Merge(desired, current api.Object) api.Object {
 		if current, ok := current.(*api.Config); ok {
 			out.Region, out.ClusterID = current.Region, current.ClusterID
 		}
+	case *api.Image:
+		if current, ok := current.(*api.Image); ok {
+			out.KeepImported(current)
+		}
 	case *api.Volume:
 		if current, ok := current.(*api.Volume); ok {
 			out.OwnerVM, out.Whole = current.OwnerVM, current.Whole

@@ -134,6 +134,8 @@ var kindBlocks = withDerived(map[string]*block{
 		attribute{name: "sha256"},
 		attribute{name: "size", field: "size_bytes", shape: size},
 		attribute{name: "url"},
+		attribute{name: "checksum"},
+		attribute{name: "source_size", field: "source_bytes", shape: size},
 		attribute{name: "description"}),
 	api.KindVolume: kindBlock(api.KindVolume,
 		attribute{name: "pool"},

@@ -41,6 +41,7 @@ func sections() []section {
 		{"idle", "memory and processor of an idle node, size of the binary", idle},
 		{"hundred", "the renewals of 100 idle nodes", hundred},
 		{"image", "a 1 GiB image next to cp and sha256sum, and a clone of it", imported},
+		{"unpack", "importing a zstd and a gzip image next to the unpacking program and sha256sum", unpacked},
 		{"panel", "the web panel in a browser", panelled},
 		{"watchers", "what 200 open panels cost a node at rest", watched},
 		{"statistics", "a reading of the counters of 500 VMs", statistics},

@@ -38,6 +38,9 @@ func edits() map[string]func(*Generator) fsm.Entry {
 	edited(m, fsm.Networks, (*Generator).network)
 	edited(m, fsm.Firewalls, (*Generator).firewall)
 	edited(m, fsm.Images, func(g *Generator) api.Image {
+		if g.view.ClusterVersion() > fsm.VersionMin && g.chance(6) {
+			return g.publishedImage()
+		}
 		if g.chance(3) {
 			return api.Image{Meta: g.meta("img", 3), Format: api.FormatQCOW2, SHA256: hash(g.source.IntN(2)), URL: pick(g, "https://example.com/a", "https://example.com/b", "ftp://x")}
 		}

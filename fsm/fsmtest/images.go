@@ -75,3 +75,30 @@ func (g *Generator) wantImage() fsm.Entry {
 	}
 	return fsm.AssignInstance.Entry(in)
 }
+
+// publishedImage is an image that is declared by the checksum of its source.
+func (g *Generator) publishedImage() api.Image {
+	return api.Image{Meta: g.meta("img", 5), Format: pick(g, "", "", api.FormatRaw), URL: pick(g, "", "https://example.com/a.xz"),
+		Checksum: pick(g, "sha256:"+hash(0), "sha512:"+hash(0)+hash(1), "https://example.com/SHA512SUMS", "md5:0")}
+}
+
+// importImage is the result of an import, or a step towards an image that waits for one.
+func (g *Generator) importImage() fsm.Entry {
+	in := fsm.ImageImport{Format: pick(g, api.FormatQCOW2, api.FormatRaw), SHA256: hash(g.source.IntN(9)), FileBytes: api.MiB}
+	in.Node, in.Epoch = g.liveNode()
+	for image := range fsm.Images.All(g.view) {
+		if !image.Imported() || g.chance(8) {
+			in.ID, in.Source = image.ID, image.SourceChecksum()
+			return fsm.ImportImage.Entry(in)
+		}
+	}
+	if g.view.ClusterVersion() == fsm.VersionMin {
+		return fsm.ImportImage.Entry(in)
+	}
+	image := g.publishedImage()
+	e, err := fsm.Images.Put(&image)
+	if err != nil {
+		panic(err) // a struct of package api that cannot be encoded
+	}
+	return e
+}

@@ -216,6 +216,7 @@ func workMakers() map[string]func(*Generator) fsm.Entry {
 		fsm.CheckReplica.Op():    (*Generator).checkReplica,
 		fsm.ForgetReplica.Op():   (*Generator).forgetReplica,
 		fsm.MakeImage.Op():       (*Generator).makeImage,
+		fsm.ImportImage.Op():     (*Generator).importImage,
 		fsm.AdoptVM.Op():         (*Generator).adoptVM,
 		fsm.SubmitTask.Op():      (*Generator).submit,
 		fsm.DispatchTask.Op():    (*Generator).dispatch,

@@ -8,6 +8,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/plugins"
+	"github.com/debvisor/debvisor/plugins/imageimport"
 )
 
 var _ plugins.Stager = (*Storage)(nil)
@@ -52,7 +53,29 @@ func (s *Storage) StageImage(ctx context.Context, spec plugins.PoolSpec, image p
 	if err != nil {
 		return nil, errors.Join(err, st.Close())
 	}
+	if image.Source != nil {
+		return imageimport.Wrap(st, imageimport.Config{
+			Root: p.root, Part: st.Part, Image: image, QemuImg: &s.img, Free: st.free, Publish: st.publish}), nil
+	}
 	return st, nil
+}
+
+func (st *stage) free() (int64, error) {
+	_, free, err := st.pool.measure()
+	return free - st.pool.ReserveBytes, err
+}
+
+// publish makes a finished file the image.
+func (st *stage) publish(name, format string) (plugins.Stored, error) {
+	if err := st.pool.root.Chmod(name, imageMode); err != nil {
+		return plugins.Stored{}, err
+	}
+	if err := st.pool.publish(name, fileName(api.KindImage, st.image.ID, format)); err != nil {
+		return plugins.Stored{}, err
+	}
+	stored, err := st.pool.find(api.KindImage, st.image.ID)
+	st.s.logger.Info("image stored", "id", st.image.ID, "pool", st.pool.Name, "size_bytes", stored.FileBytes)
+	return stored, err
 }
 
 // StagedBytes implements plugins.Stager.
@@ -92,11 +115,9 @@ func (st *stage) Commit(ctx context.Context) (plugins.Stored, error) {
 			st.Discard()
 		}
 	}
+	var stored plugins.Stored
 	if err == nil {
-		err = st.pool.root.Chmod(st.Name(), imageMode)
-	}
-	if err == nil {
-		err = st.pool.publish(st.Name(), fileName(api.KindImage, st.image.ID, st.image.Format))
+		stored, err = st.publish(st.Name(), st.image.Format)
 	}
 	if e, ok := errors.AsType[*api.Error](err); ok {
 		return plugins.Stored{}, e.On(api.KindImage, st.image.ID)
@@ -105,8 +126,7 @@ func (st *stage) Commit(ctx context.Context) (plugins.Stored, error) {
 		return plugins.Stored{}, st.pool.full(fmt.Errorf("store image %s: %w", st.image.ID, err))
 	}
 	st.Taken()
-	st.s.logger.Info("image stored", "id", st.image.ID, "pool", st.pool.Name, "size_bytes", st.Offset())
-	return st.pool.find(api.KindImage, st.image.ID)
+	return stored, nil
 }
 
 // Close implements plugins.Stage.

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/digitalocean/go-libvirt"
@@ -47,7 +48,7 @@ func (h *Hypervisor) ForeignGuest(ctx context.Context, domain string) (plugins.F
 	}
 	g.Running = f.executing()
 	look := &foreignLook{h: h, c: c, f: f, g: &g}
-	for _, step := range []func(context.Context) error{look.state, look.networks, look.files, look.firmware} {
+	for _, step := range []func(context.Context) error{look.state, look.networks, look.volumes, look.files, look.firmware} {
 		if err := step(ctx); err != nil {
 			return g, err
 		}
@@ -151,12 +152,12 @@ func (k *foreignLook) networks(ctx context.Context) error {
 // has too.
 func (k *foreignLook) files(ctx context.Context) error {
 	for i := range k.g.Files {
+		if k.g.Files[i].Path == "" {
+			continue // refused already
+		}
 		path, err := filepath.EvalSymlinks(k.g.Files[i].Path)
 		if err != nil {
-			if k.g.Files[i].Path != "" {
-				k.refuse("devices.disk "+k.g.VM.Disks[i].Name, "its file cannot be found: %v", err)
-			}
-			continue
+			k.refuse("devices.disk "+k.g.VM.Disks[i].Name, "its file cannot be found: %v", err)
 		}
 		k.g.Files[i].Path = path
 	}
@@ -177,6 +178,9 @@ func (k *foreignLook) files(ctx context.Context) error {
 			if api.CodeOf(err) == api.CodeNotFound {
 				continue
 			}
+			return err
+		}
+		if _, err := resolveVolumes(ctx, k.c, other.xml); err != nil {
 			return err
 		}
 		for i := range other.xml.Devices.Disks {
@@ -215,9 +219,23 @@ func (k *foreignLook) firmware(context.Context) error {
 	if is.NVRAM == nil || is.NVRAM.Path == "" {
 		k.refuse("os.nvram", "is no file")
 	} else if info, err := os.Lstat(is.NVRAM.Path); err != nil || !info.Mode().IsRegular() {
-		k.refuse("os.nvram", "%s is no regular file", is.NVRAM.Path)
+		k.refuse("os.nvram", "%s is no regular file", is.NVRAM.Path).Do("start the domain once, so that libvirt creates it")
+	} else if !sameDevice(info, k.h.config.StateDir) {
+		k.refuse("os.nvram", "%s is not on the file system of the node's data directory", is.NVRAM.Path).
+			Do("stop the domain, move the file there and change the domain: virsh edit")
 	}
 	return nil
+}
+
+// sameDevice reports whether a file may be on the file system of a directory.
+func sameDevice(file fs.FileInfo, dir string) bool {
+	info, err := os.Stat(dir)
+	if err != nil {
+		return true // keepVariables reports it
+	}
+	a, okA := file.Sys().(*syscall.Stat_t)
+	b, okB := info.Sys().(*syscall.Stat_t)
+	return !okA || !okB || a.Dev == b.Dev
 }
 
 // Adopt implements plugins.Adopter. The definition comes first: a domain counts
@@ -252,6 +270,9 @@ func (h *Hypervisor) Adopt(ctx context.Context, spec plugins.DomainSpec) error {
 func (h *Hypervisor) adopt(ctx context.Context, c *conn, f *found, spec plugins.DomainSpec) error {
 	g, err := h.ForeignGuest(ctx, spec.ID)
 	if err != nil {
+		return err
+	}
+	if _, err := resolveVolumes(ctx, c, f.xml); err != nil {
 		return err
 	}
 	body, err := adoptedMark(f.xml, spec, g.Changes)
@@ -319,6 +340,8 @@ type adoptedDisk struct {
 	Name string `xml:"name,attr"` // of the VM's disk
 	Was  string `xml:"was,attr"`  // path that the guest has
 	Path string `xml:"path,attr"` // of the volume: the same file
+
+	Volume string `xml:"volume,attr,omitempty"` // POOL/VOLUME, if the guest has it as a libvirt volume
 }
 
 // adoptedMark is the mark of a guest that others started: what it is stays what
@@ -331,7 +354,7 @@ func adoptedMark(live *domainXML, spec plugins.DomainSpec, changes []string) (ma
 			return b, api.Errorf(api.CodeConflict, "the domain does not have the file of disk %s any more", d.Name).On(api.KindVM, spec.Name)
 		}
 		x := &live.Devices.Disks[i]
-		b.Adopted = append(b.Adopted, adoptedDisk{Dev: x.Target.Dev, Name: d.Name, Was: x.path(), Path: d.Source.Path})
+		b.Adopted = append(b.Adopted, adoptedDisk{Dev: x.Target.Dev, Name: d.Name, Was: x.path(), Path: d.Source.Path, Volume: x.volume()})
 	}
 	live.rename(&mark{markBody: b})
 	b.Wanted = live.essentials()
@@ -351,10 +374,11 @@ func (d *domainXML) rename(m *mark) {
 	}
 	for _, a := range m.Adopted {
 		for i := range d.Devices.Disks {
-			if x := &d.Devices.Disks[i]; x.Device == "disk" && x.Target.Dev == a.Dev && x.path() == a.Was {
-				x.Alias = &aliasXML{Name: diskAlias(a.Name)}
+			x := &d.Devices.Disks[i]
+			if x.Device == "disk" && x.Target.Dev == a.Dev && (x.path() == a.Was || a.Volume != "" && x.volume() == a.Volume) {
+				x.Type, x.Alias = "file", &aliasXML{Name: diskAlias(a.Name)}
 				source := *x.Source
-				source.File = a.Path
+				source.File, source.Pool, source.Volume = a.Path, "", ""
 				x.Source = &source
 			}
 		}

@@ -116,7 +116,8 @@ func buildDomain(spec plugins.DomainSpec, m machine) *domainXML {
 	return d
 }
 
-func inKiB(bytes int64) int64 { return (bytes + api.KiB - 1) / api.KiB }
+// inKiB is an amount of guest memory, rounded up to whole MiB as libvirt rounds the memory of a machine.
+func inKiB(bytes int64) int64 { return roundUp(bytes, api.MiB) / api.KiB }
 
 func machineType(spec plugins.DomainSpec) string {
 	if spec.Machine == api.MachineI440FX {

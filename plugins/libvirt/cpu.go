@@ -62,6 +62,13 @@ func levels() []struct {
 	}
 }
 
+// optionalFeatures are in no level of x86-64, or not in the lower ones, and are added where all nodes have them: the
+// speculation controls of Intel and AMD, PCID, which makes page table isolation cheaper, and AES.
+func optionalFeatures() []string {
+	return []string{"aes", "amd-ssbd", "amd-stibp", "ibpb", "ibrs", "invpcid", "md-clear", "pcid", "smap", "smep",
+		"spec-ctrl", "ssbd", "stibp", "virt-ssbd"}
+}
+
 // levelCPU is a level of x86-64 as libvirt is told, or nil for another model.
 func levelCPU(name string) *cpuXML {
 	c := &cpuXML{Mode: "custom", Match: "exact", Model: &cpuModelXML{Fallback: "forbid", Value: levelBase}}
@@ -76,7 +83,9 @@ func levelCPU(name string) *cpuXML {
 
 func (c *cpuXML) require(features []string) {
 	for _, f := range features {
-		c.Features = append(c.Features, cpuFeatureXML{Policy: "require", Name: f})
+		if feature := (cpuFeatureXML{Policy: "require", Name: f}); !slices.Contains(c.Features, feature) { // libvirt refuses one twice
+			c.Features = append(c.Features, feature)
+		}
 	}
 }
 
@@ -90,6 +99,10 @@ func checkCPU(spec plugins.DomainSpec) error {
 		if err := api.CheckCPUModel("cpu_model", name); err != nil {
 			return err.On(api.KindVM, spec.Name)
 		}
+	}
+	if spec.MostCPUs() > api.GuestCPUsMax {
+		return wrongSpec(spec, "cpus", "is %d, more vCPUs than a guest can start with", spec.MostCPUs()).
+			Allow("at most %d, also as cpus_max", api.GuestCPUsMax)
 	}
 	if t := spec.Topology; t != (api.CPUTopology{}) && t.Sockets*t.Cores*t.Threads != spec.MostCPUs() {
 		return wrongSpec(spec, "cpu_topology", "is %+v", t).Allow("%d CPUs in all", spec.MostCPUs())
@@ -119,6 +132,8 @@ func buildCPU(spec plugins.DomainSpec, virtType string) *cpuXML {
 	}
 	if t := spec.Topology; t != (api.CPUTopology{}) {
 		c.Topology = &topologyXML{Sockets: t.Sockets, Dies: 1, Cores: t.Cores, Threads: t.Threads}
+	} else if spec.OneSocket {
+		c.Topology = &topologyXML{Sockets: 1, Dies: 1, Cores: spec.MostCPUs(), Threads: 1}
 	}
 	return c
 }

@@ -60,6 +60,9 @@ func (h *Hypervisor) foreign(ctx context.Context, c *conn, handle libvirt.Domain
 	if f.xml.Metadata != nil && f.xml.Metadata.Mark != nil {
 		return nil, nil
 	}
+	if _, err := resolveVolumes(ctx, c, f.xml); err != nil {
+		return nil, err
+	}
 	state, _ := stateOf(f.state, f.reason)
 	is := f.xml.essentials()
 	d := &api.ForeignDomain{ID: f.xml.UUID, Name: f.xml.Name, State: state, CPUs: is.CPUs, MemoryBytes: is.MemoryKiB * api.KiB}

@@ -77,8 +77,9 @@ func readForeign(text, arch, virtType string) (plugins.ForeignGuest, error) {
 	r.readCPU(d)
 	if devices := d.child("devices"); devices != nil {
 		r.sift("devices.", devices, deviceFates())
-		r.readDisks(devices)
+		disks := r.readDisks(devices)
 		r.readNICs(devices)
+		r.readBootOrder(d, disks)
 		r.readDevices(devices)
 	}
 	return r.guest, nil
@@ -144,6 +145,9 @@ func (r *foreignReader) readSystem(d *element) {
 	if c := is.Clock; c != nil && c.Offset != "" && c.Offset != "utc" {
 		r.note("clock: is %s, and becomes utc", c.Offset)
 	}
+	if d.child("features", "acpi") == nil {
+		r.note("features.acpi: is off, and becomes on")
+	}
 	if f := d.child("features"); f != nil {
 		for _, c := range f.Children {
 			if name := c.XMLName.Local; name != "acpi" && name != "apic" && name != "vmport" {
@@ -155,12 +159,7 @@ func (r *foreignReader) readSystem(d *element) {
 
 func (r *foreignReader) readBoot(d *element) {
 	os := r.typed.OS
-	if os.Loader != nil {
-		r.guest.VM.Firmware = "uefi"
-	}
-	if e := d.child("os", "loader"); e != nil && e.attr("secure") != nil && *e.attr("secure") == "yes" {
-		r.refuse("os.loader", "is for secure boot, which VMs do not have")
-	}
+	r.readFirmware(d)
 	if os.Kernel != "" {
 		r.guest.VM.Boot = &api.DirectBoot{Args: os.Cmdline}
 		r.guest.Boot = plugins.BootSpec{Kernel: os.Kernel, Initrd: os.Initrd, Args: os.Cmdline}
@@ -173,11 +172,7 @@ func (r *foreignReader) readBoot(d *element) {
 func (r *foreignReader) siftSystem(e *element) {
 	for _, c := range e.Children {
 		switch c.XMLName.Local {
-		case "type", "loader", "nvram", "kernel", "initrd", "cmdline", "firmware", "bootmenu", "bios":
-		case "boot":
-			if dev := c.attr("dev"); dev != nil && *dev != "hd" {
-				r.note("os.boot: the guest boots from its disks, not from %s", *dev)
-			}
+		case "type", "loader", "nvram", "kernel", "initrd", "cmdline", "firmware", "bootmenu", "bios", "boot":
 		default:
 			r.refuse("os."+c.XMLName.Local, "a VM cannot say this")
 		}
@@ -200,8 +195,11 @@ func (r *foreignReader) readCPU(d *element) {
 			r.note("cpu: is %s with %d features named one by one, and becomes %s as it is", c.Model.Value, len(c.Features), c.Model.Value)
 		}
 	}
-	if t := c.Topology; t != nil && t.Dies <= 1 {
-		vm.CPUTopology = api.CPUTopology{Sockets: t.Sockets, Cores: t.Cores, Threads: t.Threads}
+	if t := c.Topology; t != nil {
+		vm.CPUTopology = api.CPUTopology{Sockets: t.Sockets, Cores: t.Cores * max(t.Dies, 1), Threads: t.Threads}
+		if t.Dies > 1 {
+			r.note("cpu.topology: the cores of %d dies become cores of one", t.Dies)
+		}
 	}
 	for _, part := range e.Children {
 		switch name := part.XMLName.Local; name {
@@ -214,37 +212,33 @@ func (r *foreignReader) readCPU(d *element) {
 	}
 }
 
-// readDisks reads the disks in the order in which they will be numbered.
-func (r *foreignReader) readDisks(devices *element) {
-	type one struct {
-		e *element
-		x diskXML
-	}
-	var disks []one
-	n := 0
+// readDisks reads the disks in the order in which they will be numbered, and returns them with the drives.
+func (r *foreignReader) readDisks(devices *element) []foreignDisk {
+	var disks []foreignDisk
 	for _, c := range devices.Children {
 		if c.XMLName.Local == "disk" {
-			disks = append(disks, one{c, r.typed.Devices.Disks[n]})
-			n++
+			disks = append(disks, foreignDisk{c, r.typed.Devices.Disks[len(disks)]})
 		}
 	}
-	slices.SortStableFunc(disks, func(a, b one) int {
-		return cmp.Or(cmp.Compare(len(a.x.Target.Dev), len(b.x.Target.Dev)), cmp.Compare(a.x.Target.Dev, b.x.Target.Dev))
-	})
-	for _, d := range disks {
-		if d.x.Device == "cdrom" || d.x.Device == "floppy" {
+	for _, d := range guestOrder(disks) {
+		if d.removable() {
 			r.note("%s %s: the drive goes; give the VM one with: debvisor vm cdrom", d.x.Device, d.x.Target.Dev)
 			continue
 		}
 		r.readDisk(d.e, d.x)
 	}
+	return disks
 }
 
 func (r *foreignReader) readDisk(e *element, x diskXML) {
 	dev := x.Target.Dev
 	at := "devices.disk " + dev
 	r.sift(at+".", e, diskFates())
-	if x.Type != "file" || x.Device != "disk" || x.path() == "" {
+	isFile := x.Device == "disk" && (x.Type == "file" && x.path() != "" || x.volume() != "")
+	if model := e.value("model"); model != "" && model != "virtio" && model != "virtio-non-transitional" {
+		r.refuse(at+".model", "is %s, which a guest with old drivers may need to boot", model).Allow("virtio")
+	}
+	if !isFile {
 		r.refuse(at, "is of type %s and device %s", x.Type, x.Device).Allow("a disk that is a file").Do("copy it into a file and change the domain: qemu-img convert")
 	}
 	if b := e.child("backingStore", "source"); b != nil {
@@ -280,12 +274,12 @@ func (r *foreignReader) readDisk(e *element, x diskXML) {
 			}
 		}
 	}
-	format := ""
-	if x.Driver != nil {
-		format = x.Driver.Type
+	var file plugins.Source // empty for a disk that was refused above
+	if isFile && x.Driver != nil && plugins.CheckFormat(x.Driver.Type) == nil {
+		file = plugins.Source{Path: x.path(), Format: x.Driver.Type}
 	}
 	r.guest.VM.Disks = append(r.guest.VM.Disks, disk)
-	r.guest.Files = append(r.guest.Files, plugins.Source{Path: x.path(), Format: format})
+	r.guest.Files = append(r.guest.Files, file)
 }
 
 func (r *foreignReader) virtioSCSI() bool {
@@ -368,6 +362,9 @@ func (r *foreignReader) readDevices(devices *element) {
 		if t.Model != "tpm-crb" || t.Backend.Type != "emulator" || t.Backend.Version != "2.0" {
 			r.refuse("devices.tpm", "is %s of %s, version %s", t.Model, t.Backend.Type, t.Backend.Version).Allow("tpm-crb of an emulator, version 2.0")
 		}
+	}
+	if devices.child("tpm", "backend", "encryption") != nil || devices.child("tpm", "backend", "source") != nil {
+		r.refuse("devices.tpm", "has encrypted state or a path of its own, so the guest would lose the keys in it")
 	}
 	vm.Graphics, vm.Video = api.GraphicsNone, api.VideoNone
 	if len(is.Graphics) > 0 {

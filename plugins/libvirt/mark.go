@@ -186,8 +186,9 @@ func (d *domainXML) drift(m *mark, prefix string) []string {
 		add("mark: was edited")
 	}
 	found := d.essentials()
-	if found.MemoryKiB != m.Wanted.MemoryKiB && !d.deflated(m) {
-		add("memory_bytes: %s, wanted %s", api.FormatSize(found.MemoryKiB*api.KiB), api.FormatSize(m.Wanted.MemoryKiB*api.KiB))
+	if !sameMemory(found.MemoryKiB, m.Wanted.MemoryKiB) && !d.deflated(m) {
+		have, want := distinctSizes(found.MemoryKiB, m.Wanted.MemoryKiB)
+		add("memory_bytes: %s, wanted %s", have, want)
 	}
 	if found.CPUs != m.Wanted.CPUs {
 		add("cpus: %d, wanted %d", found.CPUs, m.Wanted.CPUs)
@@ -219,18 +220,40 @@ func (d *domainXML) drift(m *mark, prefix string) []string {
 	return out
 }
 
+// sameMemory compares two amounts in KiB. libvirt rounds them to MiB and the balloon to pages, so less is no difference.
+func sameMemory(a, b int64) bool { return max(a-b, b-a) < bootAlign }
+
+// distinctSizes formats two amounts in KiB so that they do not look equal.
+func distinctSizes(a, b int64) (string, string) {
+	if x, y := api.FormatSize(a*api.KiB), api.FormatSize(b*api.KiB); x != y {
+		return x, y
+	}
+	return fmt.Sprintf("%d MiB", a/api.KiB), fmt.Sprintf("%d MiB", b/api.KiB)
+}
+
 // deflated reports whether a guest that may have more memory has more of it
 // than was asked for: it gives the rest back when its driver runs.
 func (d *domainXML) deflated(m *mark) bool {
 	have, most := d.essentials().MemoryKiB, d.Memory.kib()
-	return m.Wanted.MemoryKiB < have && have <= most && m.Wanted.MemoryKiB < most && d.ballooned(m)
+	return m.Wanted.MemoryKiB < have && !sameMemory(m.Wanted.MemoryKiB, have) && have <= most && m.Wanted.MemoryKiB < most && d.ballooned(m)
 }
 
 // ballooned reports whether the guest was started with room for more memory.
 func (d *domainXML) ballooned(m *mark) bool {
 	return d.MaxMemory != nil || slices.ContainsFunc(m.Fixed, func(f fixed) bool {
-		return f.Field == "memory_max_bytes" && f.Value == api.FormatSize(d.Memory.kib()*api.KiB)
+		return f.Field == "memory_max_bytes" && roundsTo(f.Value, d.Memory.kib()*api.KiB)
 	})
+}
+
+// roundsTo reports whether a formatted size may be one that libvirt has rounded up to these bytes.
+func roundsTo(text string, bytes int64) bool {
+	const step = 32 * api.KiB // less than the last digit of a formatted size in MiB
+	for less := int64(0); less <= api.MiB; less += step {
+		if api.FormatSize(bytes-min(less, api.MiB-1)) == text {
+			return true
+		}
+	}
+	return false
 }
 
 // awaits reports whether the guest has yet to let go of a device.

@@ -25,6 +25,7 @@ type acceleration struct {
 	reason   string   // why it is not kvm
 	tpm      bool     // libvirt can emulate one
 	models   []string // of CPUs that guests can be given
+	features []string // of optionalFeatures that guests can be given
 	cpu      string   // model that the machine's own CPU is to guests
 
 	until time.Time // when to look again, since the CPU has what KVM needs; zero: it is settled
@@ -71,7 +72,7 @@ func (h *Hypervisor) Probe(ctx context.Context) (plugins.Probe, error) {
 			Acceleration: accel.name, Healthy: true, Reason: accel.reason, TPM: accel.tpm, UEFI: noUEFI == nil, Architecture: accel.arch, CPUModel: accel.cpu,
 		},
 		Capacity:  api.Capacity{CPUs: int(cpus), MemoryBytes: int64(memoryKiB) * api.KiB},
-		CPUModels: accel.models,
+		CPUModels: accel.models, CPUFeatures: accel.features,
 	}, nil
 }
 
@@ -242,6 +243,7 @@ func domainCapabilities(ctx context.Context, c *conn, virtType string) (*acceler
 		}
 	}
 	a.addLevels(ctx, c)
+	a.addFeatures(ctx, c)
 	return a, nil
 }
 
@@ -249,24 +251,40 @@ func domainCapabilities(ctx context.Context, c *conn, virtType string) (*acceler
 // that it cannot tell about is not offered.
 func (a *acceleration) addLevels(ctx context.Context, c *conn) {
 	for _, level := range api.CPULevels() {
-		text, err := xml.Marshal(struct {
-			XMLName xml.Name `xml:"cpu"`
-			cpuXML
-		}{cpuXML: *levelCPU(level)})
-		if err != nil {
-			break
-		}
-		var compared int32
-		err = c.call(ctx, func(l *libvirt.Libvirt) (err error) {
-			compared, err = l.ConnectCompareHypervisorCPU(libvirt.OptString{a.emulator}, libvirt.OptString{a.arch}, libvirt.OptString{"q35"},
-				libvirt.OptString{a.virtType}, string(text), 0)
-			return err
-		})
-		if err != nil || libvirt.CPUCompareResult(compared) <= libvirt.CPUCompareIncompatible {
+		if !a.gives(ctx, c, levelCPU(level)) {
 			break
 		}
 		a.models = append(a.models, level)
 	}
 	slices.Sort(a.models)
 	a.models = slices.Compact(a.models[:min(len(a.models), api.CPUModelsMax)])
+}
+
+// addFeatures asks libvirt which of the optional features guests can be given here.
+func (a *acceleration) addFeatures(ctx context.Context, c *conn) {
+	for _, feature := range optionalFeatures() {
+		cpu := levelCPU(api.CPULevel1)
+		cpu.require([]string{feature})
+		if a.gives(ctx, c, cpu) {
+			a.features = append(a.features, feature)
+		}
+	}
+}
+
+// gives reports whether libvirt confirms that guests can have this CPU.
+func (a *acceleration) gives(ctx context.Context, c *conn, cpu *cpuXML) bool {
+	text, err := xml.Marshal(struct {
+		XMLName xml.Name `xml:"cpu"`
+		cpuXML
+	}{cpuXML: *cpu})
+	if err != nil {
+		return false
+	}
+	var compared int32
+	err = c.call(ctx, func(l *libvirt.Libvirt) (err error) {
+		compared, err = l.ConnectCompareHypervisorCPU(libvirt.OptString{a.emulator}, libvirt.OptString{a.arch}, libvirt.OptString{"q35"},
+			libvirt.OptString{a.virtType}, string(text), 0)
+		return err
+	})
+	return err == nil && libvirt.CPUCompareResult(compared) > libvirt.CPUCompareIncompatible
 }

@@ -23,6 +23,8 @@ import (
 type diskSourceXML struct {
 	File     string          `xml:"file,attr,omitempty"`
 	Dev      string          `xml:"dev,attr,omitempty"`
+	Pool     string          `xml:"pool,attr,omitempty"` // with Volume: only in unmanaged domains
+	Volume   string          `xml:"volume,attr,omitempty"`
 	Protocol string          `xml:"protocol,attr,omitempty"`
 	Name     string          `xml:"name,attr,omitempty"`
 	Hosts    []sourceHostXML `xml:"host"`

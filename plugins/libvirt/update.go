@@ -205,7 +205,7 @@ func (u *update) changeMemory(ctx context.Context) error {
 			return err
 		}
 	}
-	if want == u.f.xml.essentials().MemoryKiB {
+	if sameMemory(want, u.f.xml.essentials().MemoryKiB) {
 		return nil
 	}
 	done, err := u.attempt(ctx, "memory_bytes", api.FormatSize(want*api.KiB), func(l *libvirt.Libvirt) error {

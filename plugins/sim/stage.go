@@ -9,6 +9,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/plugins"
+	"github.com/debvisor/debvisor/plugins/imageimport"
 )
 
 var _ plugins.Stager = (*Storage)(nil)
@@ -48,6 +49,9 @@ func (s *Storage) StageImage(ctx context.Context, pool plugins.PoolSpec, image p
 	if err != nil {
 		return nil, errors.Join(err, st.Close())
 	}
+	if image.Source != nil {
+		return imageimport.Wrap(st, imageimport.Config{Root: root, Part: st.Part, Image: image, Free: st.free, Publish: st.publish}), nil
+	}
 	return st, nil
 }
 
@@ -80,13 +84,26 @@ func (st *stage) Commit(context.Context) (plugins.Stored, error) {
 	if _, err := st.Verify(); err != nil {
 		return plugins.Stored{}, err
 	}
-	if err := st.root.Rename(st.Name(), filepath.Join(imagesDir, st.image.ID+"."+st.image.Format)); err != nil {
+	stored, err := st.publish(st.Name(), st.image.Format)
+	if err == nil {
+		st.Taken()
+	}
+	return stored, err
+}
+
+func (st *stage) free() (int64, error) {
+	status, err := st.s.Status(context.Background(), st.pool)
+	return status.FreeBytes - st.pool.ReserveBytes, err
+}
+
+// publish makes a finished file the image.
+func (st *stage) publish(name, format string) (plugins.Stored, error) {
+	if err := st.root.Rename(name, filepath.Join(imagesDir, st.image.ID+"."+format)); err != nil {
 		return plugins.Stored{}, fmt.Errorf("store image %s: %w", st.image.ID, err)
 	}
 	if err := syncDir(st.root, imagesDir); err != nil {
 		return plugins.Stored{}, err
 	}
-	st.Taken()
 	return findImage(st.root, st.pool, st.image.ID)
 }
 

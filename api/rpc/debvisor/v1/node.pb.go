@@ -67,7 +67,9 @@ type Node struct {
 	// The times of failover that it has registered with; fixed for an epoch.
 	Failover *FailoverTimes `protobuf:"bytes,30,opt,name=failover,proto3" json:"failover,omitempty"`
 	// Of a voter: it does not vote yet, or the leader does not hear it.
-	Unheard       bool `protobuf:"varint,31,opt,name=unheard,proto3" json:"unheard,omitempty"`
+	Unheard bool `protobuf:"varint,31,opt,name=unheard,proto3" json:"unheard,omitempty"`
+	// CPU features that it can add to a level of x86-64.
+	CpuFeatures   []string `protobuf:"bytes,32,rep,name=cpu_features,json=cpuFeatures,proto3" json:"cpu_features,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -317,6 +319,13 @@ func (x *Node) GetUnheard() bool {
 		return x.Unheard
 	}
 	return false
+}
+
+func (x *Node) GetCpuFeatures() []string {
+	if x != nil {
+		return x.CpuFeatures
+	}
+	return nil
 }
 
 // FailoverTimes are how long the guests of a node may go on when nobody hears of it. None of
@@ -1587,7 +1596,7 @@ var File_debvisor_v1_node_proto protoreflect.FileDescriptor
 
 const file_debvisor_v1_node_proto_rawDesc = "" +
 	"\n" +
-	"\x16debvisor/v1/node.proto\x12\vdebvisor.v1\x1a\x18debvisor/v1/method.proto\x1a\x16debvisor/v1/task.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa5\t\n" +
+	"\x16debvisor/v1/node.proto\x12\vdebvisor.v1\x1a\x18debvisor/v1/method.proto\x1a\x16debvisor/v1/task.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc8\t\n" +
 	"\x04Node\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -1626,7 +1635,8 @@ const file_debvisor_v1_node_proto_rawDesc = "" +
 	"\x04lost\x18\x1c \x01(\bR\x04lost\x12.\n" +
 	"\x05board\x18\x1d \x01(\v2\x18.debvisor.v1.BoardAnswerR\x05board\x126\n" +
 	"\bfailover\x18\x1e \x01(\v2\x1a.debvisor.v1.FailoverTimesR\bfailover\x12\x18\n" +
-	"\aunheard\x18\x1f \x01(\bR\aunheard\x1a9\n" +
+	"\aunheard\x18\x1f \x01(\bR\aunheard\x12!\n" +
+	"\fcpu_features\x18  \x03(\tR\vcpuFeatures\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb7\x01\n" +

@@ -74,8 +74,11 @@ func (d *dev) wantedImages() ([]*devImage, error) {
 
 func (d *dev) imageFile(name, file string) (*devImage, error) {
 	w := &devImage{open: func() (io.ReadSeekCloser, error) { return os.Open(file) }}
+	s := imageSource{file: file}
+	err := s.describeFile(d.a, nil)
+	w.image = s.image
 	w.image.Name, w.image.Tenant = name, api.DefaultTenant
-	return w, d.a.measureImage(file, &w.image)
+	return w, err
 }
 
 // simulatedImage is enough for guests that do not exist.

@@ -1,12 +1,8 @@
 package cli
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -45,7 +41,7 @@ func images() *noun[imageRow] {
 		return client.Resource[api.Image](c, api.KindImage).Delete(ctx, tenant, name, 0, o...)
 	}
 	n.columns = slices.Concat([]column[imageRow]{nameColumn(n.head),
-		{title: "FORMAT", value: func(_ *app, i *imageRow) string { return i.Format }},
+		{title: "FORMAT", value: func(_ *app, i *imageRow) string { return dash(i.Format) }},
 		{title: "SIZE", keep: true, value: func(_ *app, i *imageRow) string { return dashSize(cmp.Or(i.SizeBytes, i.FileBytes)) }},
 		{title: "NODES", value: func(_ *app, i *imageRow) string {
 			switch {
@@ -56,7 +52,8 @@ func images() *noun[imageRow] {
 			}
 			return joinNames(i.Nodes)
 		}},
-		{title: "SHA256", value: func(_ *app, i *imageRow) string { return i.SHA256 }},
+		{title: "SHA256", value: func(_ *app, i *imageRow) string { return dash(i.SHA256) }},
+		{title: "CHECKSUM", wide: true, value: func(_ *app, i *imageRow) string { return dash(i.Checksum) }},
 		{title: "DESCRIPTION", wide: true, value: func(_ *app, i *imageRow) string { return dash(i.Description) }},
 	}, metaColumns(n.head))
 	return n
@@ -154,43 +151,6 @@ func uploadImageCommand(a *app) *cobra.Command {
 	return cmd
 }
 
-// measureImage fills in size, checksum and, unless given, format of a file.
-func (a *app) measureImage(file string, image *api.Image) error {
-	f, err := os.Open(file)
-	if err != nil {
-		return fmt.Errorf("open image: %w", err)
-	}
-	defer f.Close()
-	stat, err := f.Stat()
-	if err != nil {
-		return fmt.Errorf("open image: %w", err)
-	}
-	if !stat.Mode().IsRegular() {
-		return api.Invalid("file", "%s is no regular file", file)
-	}
-	image.SizeBytes = stat.Size()
-	head := make([]byte, 4)
-	if _, err := io.ReadFull(f, head); err != nil && !errors.Is(err, io.ErrUnexpectedEOF) && err != io.EOF {
-		return fmt.Errorf("read image: %w", err)
-	}
-	if image.Format == "" {
-		image.Format = api.FormatRaw
-		if bytes.Equal(head, []byte("QFI\xfb")) {
-			image.Format = api.FormatQCOW2
-		}
-	}
-	if _, err := f.Seek(0, io.SeekStart); err != nil {
-		return fmt.Errorf("read image: %w", err)
-	}
-	p, sum := a.progress(), sha256.New()
-	defer p.end()
-	if _, err := io.Copy(sum, &meter{r: f, report: func(n int64) { p.bytes("checksum", n, image.SizeBytes) }}); err != nil {
-		return fmt.Errorf("read image: %w", err)
-	}
-	image.SHA256 = hex.EncodeToString(sum.Sum(nil))
-	return nil
-}
-
 // meter reports how much was read.
 type meter struct {
 	r      io.Reader
@@ -229,14 +189,24 @@ func (a *app) uploadImage(ctx context.Context, image *api.Image, open func() (io
 	return fmt.Errorf("upload: %w", err)
 }
 
+// sendImage uploads the file, and updates image with what the import recorded.
 func (a *app) sendImage(ctx context.Context, c *client.Client, image *api.Image, open func() (io.ReadSeekCloser, error)) error {
 	file, err := open()
 	if err != nil {
 		return fmt.Errorf("open image: %w", err)
 	}
 	defer func() { _ = file.Close() }() // it was only read
+	size := image.UploadSize()
+	if size == 0 {
+		if size, err = file.Seek(0, io.SeekEnd); err != nil {
+			return fmt.Errorf("read image: %w", err)
+		}
+	}
 	p := a.progress()
 	defer p.end()
-	_, err = c.UploadImage(ctx, image.Tenant, image.Name, image.SizeBytes, file, func(sent int64) { p.bytes("upload", sent, image.SizeBytes) })
+	stored, err := c.UploadImage(ctx, image.Tenant, image.Name, size, file, func(sent int64) { p.bytes("upload", sent, size) })
+	if err == nil {
+		*image = *stored
+	}
 	return err
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"os"
+	"path/filepath"
 
 	"github.com/spf13/cobra"
 
@@ -21,6 +22,8 @@ type imageSource struct {
 	size   string
 	wait   waiting
 	image  api.Image
+
+	checksum, sha256 string // as typed
 }
 
 func createImageCommand(a *app) *cobra.Command {
@@ -28,15 +31,18 @@ func createImageCommand(a *app) *cobra.Command {
 	cmd := createCommand(a, &creation[api.Image, *api.Image]{
 		kind: api.KindImage,
 		example: `  debvisor image create debian --file debian-12-genericcloud-amd64.qcow2
-  debvisor image create debian --url https://example.com/x.qcow2 --sha256 SUM
+  debvisor image create appliance --file appliance.vmdk.gz
+  debvisor image create debian --url https://example.com/x.raw.xz --checksum SUM
+  debvisor image create debian --url https://example.com/x.qcow2 \
+    --checksum https://example.com/SHA512SUMS
   debvisor image create golden --from-vm web --disk root
   debvisor image create kernel --file vmlinuz --format raw`,
 		flags: func(cmd *cobra.Command) {
 			s.flags(cmd)
 			_ = cmd.RegisterFlagCompletionFunc("from-vm", a.completeNames(vms()))
 		},
-		build: func(_ context.Context, cmd *cobra.Command, _ *client.Client) (*api.Image, error) {
-			return s.build(a, cmd)
+		build: func(ctx context.Context, cmd *cobra.Command, c *client.Client) (*api.Image, error) {
+			return s.build(ctx, a, cmd, c)
 		},
 		then: func(ctx context.Context, c *client.Client, made *api.Image) (any, error) {
 			if s.url != "" {
@@ -62,38 +68,41 @@ func (s *imageSource) flags(cmd *cobra.Command) {
 	f.StringVar(&s.fromVM, "from-vm", "", "VM to make the image of")
 	momentFlag(cmd, &s.moment)
 	f.StringVar(&s.disk, "disk", "", "of that VM (default: its first)")
-	f.StringVar(&s.image.SHA256, "sha256", "", "checksum of the file; needed with --url")
+	f.StringVar(&s.checksum, "checksum", "", "SHA-256 or SHA-512 of the file as published, or the URL or path of a checksum file")
+	f.StringVar(&s.sha256, "sha256", "", "SHA-256 of the file as published")
 	f.StringVar(&s.size, "size", "", "of the file, where the server does not tell it")
-	f.StringVar(&s.image.Format, "format", "", "qcow2 or raw (default: what the file looks like; of a URL qcow2)")
+	f.StringVar(&s.image.Format, "format", "", "qcow2, or raw to store the file unchanged (default: detect, unpack and convert)")
 	f.StringVar(&s.image.Description, "description", "", "for people")
 	s.wait.flags(cmd)
 	s.wait.timeout = uploadTimeout
 	cmd.MarkFlagsOneRequired("file", "url", "from-vm")
 	cmd.MarkFlagsMutuallyExclusive("file", "url", "from-vm")
+	cmd.MarkFlagsMutuallyExclusive("checksum", "sha256")
+	cmd.MarkFlagsMutuallyExclusive("checksum", "from-vm")
 	_ = cmd.MarkFlagFilename("file")
 }
 
 // build is the catalogue entry of a file or a URL.
-func (s *imageSource) build(a *app, cmd *cobra.Command) (*api.Image, error) {
+func (s *imageSource) build(ctx context.Context, a *app, cmd *cobra.Command, c *client.Client) (*api.Image, error) {
 	if s.disk != "" {
 		return nil, usage(cmd, "--disk goes with --from-vm")
 	}
+	if d, _ := api.ParseDigest(s.sha256); s.sha256 != "" && d.Algorithm != api.DigestSHA256 {
+		return nil, api.Invalid("sha256", "is %q", s.sha256).Allow("64 hexadecimal digits").Do("use --checksum for SHA-512 or a checksum file")
+	}
 	if s.url == "" {
-		given := s.image.SHA256
-		if err := a.measureImage(s.file, &s.image); err != nil {
+		want, err := s.digests(ctx, filepath.Base(s.file))
+		if err != nil {
 			return nil, err
 		}
-		if given != "" && given != s.image.SHA256 {
-			return nil, api.Invalid("sha256", "%s has %s and was to have %s", s.file, s.image.SHA256, given).Do("get the file again")
-		}
-		return &s.image, nil
+		return &s.image, s.describeFile(a, want)
 	}
-	if s.image.SHA256 == "" {
-		return nil, usage(cmd, "--url needs --sha256: the checksum that the publisher of the file names")
+	if s.checksum == "" && s.sha256 == "" {
+		return nil, usage(cmd, "--url needs --checksum or --sha256: the checksum that the publisher of the file names")
 	}
 	s.image.URL = s.url
-	if s.image.Format == "" {
-		s.image.Format = api.FormatQCOW2
+	if err := s.describeURL(ctx, c); err != nil {
+		return nil, err
 	}
 	if s.size != "" {
 		n, err := api.ParseSize(s.size)
@@ -102,10 +111,11 @@ func (s *imageSource) build(a *app, cmd *cobra.Command) (*api.Image, error) {
 		}
 		s.image.SizeBytes = n
 	}
+	s.image.Normalize()
 	return &s.image, nil
 }
 
-// fetched waits until a node has fetched the image.
+// fetched waits until a node has fetched the image, and updates image with what the import recorded.
 func (s *imageSource) fetched(ctx context.Context, a *app, c *client.Client, image *api.Image) error {
 	tasks, err := client.Resource[api.Task](c, api.KindTask).All(ctx, client.ListOptions{})
 	if err != nil {
@@ -121,7 +131,14 @@ func (s *imageSource) fetched(ctx context.Context, a *app, c *client.Client, ima
 	if last == nil {
 		return api.Errorf(api.CodeInternal, "nobody was asked to fetch it").On(api.KindImage, image.Name).Do("ask: debvisor image fetch %s", image.Name)
 	}
-	return s.finish(ctx, a, c, last, "fetched")
+	if err := s.finish(ctx, a, c, last, "fetched"); err != nil || !a.structured() {
+		return err
+	}
+	imported, _, err := client.Resource[api.Image](c, api.KindImage).Get(ctx, image.Tenant, image.Name, client.ReadOptions{})
+	if err == nil {
+		*image = *imported
+	}
+	return err
 }
 
 // finish waits for the task, unless it should not.

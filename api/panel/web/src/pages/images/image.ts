@@ -1,6 +1,7 @@
 import { act } from '../../act/act.svelte'
 import { flags, tenantFlag } from '../../act/flags'
 import type { Objects } from '../../api/client'
+import type { Input } from '../../parts/form'
 import type { Tone } from '../../parts/tone'
 import t from '../../texts/en/images'
 import { uploads } from './upload.svelte'
@@ -8,6 +9,15 @@ import { uploads } from './upload.svelte'
 type Image = Objects['Image']
 type Replica = Objects['Replica']
 type Task = Objects['Task']
+
+/** formatInput is the format of a new image. Without one, the node detects it. */
+export const formatInput: Input = {
+  field: 'format',
+  label: t.format,
+  hint: t.form.formatHint,
+  type: 'choice',
+  options: [{ value: '', label: t.form.detect }, { value: 'qcow2', label: 'qcow2' }, { value: 'raw', label: t.form.raw }],
+}
 
 /** Where the bytes of an image are, and on their way. */
 export function placesOf(image: Image, replicas: readonly Replica[]): Replica[] {

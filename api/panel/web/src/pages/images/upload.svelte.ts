@@ -31,7 +31,8 @@ export async function upload(tenant: string, name: string, file: File): Promise<
   try {
     for (;;) {
       try {
-        const offset = await arrived(tenant, name)
+        const have = await arrived(tenant, name)
+        const offset = have < file.size ? have : 0 // a complete file that was not stored is sent again
         if (offset > before) [tries, before] = [0, offset]
         change({ sent: offset, waiting: false })
         await put(tenant, name, file, offset, (sent) => change({ sent }))
