@@ -247,7 +247,8 @@ func (e *moveEnd) moved(ctx context.Context, moved fsm.VolumeMoved) (fsm.VolumeM
 		return moved, api.Errorf(api.CodeUnavailable, "has no copy that is ready").On(api.KindVolume, e.move.Volume)
 	}
 	stored, err := e.a.findIn(ctx, e.view, e.volume, moved.To)
-	moved.Volume, moved.ID, moved.VM, moved.Gen, moved.Seen = api.Key(e.volume.Tenant, e.volume.Name), e.move.ID, e.s.id, e.s.row.Gen, made.Created
+	moved.Volume = api.Key(e.volume.Tenant, e.volume.Name)
+	moved.ID, moved.VM, moved.Gen, moved.Seen = e.move.ID, e.s.id, e.s.row.Gen, made.Created
 	moved.SizeBytes, moved.UsedBytes = stored.SizeBytes, stored.UsedBytes
 	one, _ := e.a.records.find(e.s.id)
 	if err != nil || !one.Opened || e.state == nil {

@@ -292,7 +292,7 @@ func union(a, b []string) []string {
 func (a *Agent) resolve(ctx context.Context, s *sight) (plugins.DomainSpec, []string, error) {
 	vm := s.vm
 	spec := plugins.DomainSpec{
-		ID: vm.ID, Name: a.domainName(vm), Gen: s.row.Gen, SpecRevision: vm.Modified,
+		ID: vm.ID, Name: a.domainName(s.view, vm), Gen: s.row.Gen, SpecRevision: vm.Modified,
 		CPUs: vm.CPUs, CPUsMax: vm.CPUsMax, CPU: plugins.CPUSpec{Model: vm.GuestCPU(a.baseline(s.view))}, Topology: vm.CPUTopology,
 		MemoryBytes: vm.MemoryBytes, MemoryMaxBytes: vm.MemoryMax, MemoryHotplug: vm.MemoryGrowth == api.GrowthHotplug, Machine: vm.Machine, TPM: vm.TPM, NoRNG: vm.RNG == api.Off,
 		Firmware: orElse(vm.Firmware, "bios"), SeedID: vm.ID,

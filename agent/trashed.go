@@ -35,8 +35,13 @@ func (a *Agent) addPurged(c *api.Change) {
 
 // domainName is the name of a VM's domain. A renamed or deleted VM keeps its domain's name while its guest runs,
 // so the VM that has that name now gets its ID appended.
-func (a *Agent) domainName(vm *api.VM) string {
+func (a *Agent) domainName(view *fsm.View, vm *api.VM) string {
 	name := vm.Tenant + "." + vm.Name
+	for i := range fsm.Instances.By(view, "former_vm", api.Key(vm.Tenant, vm.Name)) { // on any node: either guest may migrate
+		if i.Name != vm.ID {
+			return name + "~" + vm.ID
+		}
+	}
 	found, _ := a.domains.all() // without a listing, the start fails anyway
 	for _, d := range found {
 		if d.Name == name && d.ID != vm.ID && executing(d) {

@@ -56,7 +56,7 @@ type Config struct {
 	NATAllow          []string      `json:"nat_allow,omitzero"`            // private networks that guests on networks of driver nat reach, as 10.20.0.0/16: they come there with their node's address; empty: none
 	FailoverOff       string        `json:"failover_off,omitzero"`         // why no VM starts elsewhere by itself when its host is lost, as "the switches are replaced"; empty: those that can do
 
-	TrashRetention *time.Duration `json:"trash_retention_ns,omitzero" since:"2"` // deleted VMs and volumes are kept this long; default 24 hours, 0: no trash
+	TrashRetention *time.Duration `json:"trash_retention_ns,omitzero" since:"2"` // of deleted VMs and volumes; default 24 hours, 0: no trash
 }
 
 // Validate implements Object.
@@ -85,7 +85,7 @@ func (c *Config) Validate() error {
 		p.add("journal_retention_ns", "is %v", r).Allow("%v to %v", JournalRetentionMin, JournalRetentionMax)
 	}
 	if r := c.TrashFor(); r < 0 || r > TrashRetentionMax {
-		p.add("trash_retention_ns", "is %v", r).Allow("0 (no trash) to %v", TrashRetentionMax)
+		_ = p.add("trash_retention_ns", "is %v", r).Allow("0 (no trash) to %v", TrashRetentionMax)
 	}
 	if n := c.TasksPerNode; n < 0 || n > CopiesMax {
 		p.add("tasks_per_node", "is %d", n).Allow("0 (the default) to %d", CopiesMax)

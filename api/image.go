@@ -39,7 +39,7 @@ func (i *Image) Validate() error {
 	case i.Checksum != "":
 		i.checkSource(&p)
 	case i.SourceBytes != 0:
-		p.add("source_bytes", "is set without checksum").Allow("size_bytes with sha256")
+		_ = p.add("source_bytes", "is set without checksum").Allow("size_bytes with sha256")
 	default:
 		i.checkFile(&p)
 	}

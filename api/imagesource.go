@@ -93,11 +93,11 @@ func (i *Image) checkSource(p *problems) {
 	checkImageURL(&asURL, i.Checksum)
 	if d, ok := ParseDigest(i.Checksum); (!ok || d.String() != i.Checksum) && asURL.err() != nil {
 		// The value is not repeated: a URL may hold a password.
-		p.add("checksum", "is neither a checksum nor a URL").
+		_ = p.add("checksum", "is neither a checksum nor a URL").
 			Allow("SHA-256 (64 hexadecimal digits), SHA-512 (128), or the https URL of a checksum file")
 	}
 	if i.SourceBytes < 0 || i.SourceBytes > ImageSizeMax {
-		p.add("source_bytes", "is %d", i.SourceBytes).Allow("at most %d", ImageSizeMax)
+		_ = p.add("source_bytes", "is %d", i.SourceBytes).Allow("at most %d", ImageSizeMax)
 	}
 	if i.Imported() {
 		i.checkFile(p)
@@ -105,6 +105,6 @@ func (i *Image) checkSource(p *problems) {
 	}
 	checkOneOf(p, "format", i.Format, "", FormatQCOW2, FormatRaw)
 	if i.SizeBytes != 0 {
-		p.add("size_bytes", "is set, but the import determines it").Allow("the length of the source file in source_bytes")
+		_ = p.add("size_bytes", "is set, but the import determines it").Allow("the length of the source file in source_bytes")
 	}
 }

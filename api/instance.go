@@ -16,6 +16,9 @@ const (
 // AddressesMax is how many addresses of a guest are kept.
 const AddressesMax = 32
 
+// FormerVMsMax is how many former keys of a renamed VM are kept.
+const FormerVMsMax = 16
+
 // PendingMax is how many edits that wait are kept.
 const PendingMax = 32
 
@@ -47,6 +50,8 @@ type Instance struct {
 	RestartedTask string    `json:"restarted_task,omitzero"` // last restart task that was carried out
 	Adopting      bool      `json:"adopting,omitzero"`       // the guest was another's, and its node has yet to mark it as ours
 	AsAdopted     bool      `json:"as_adopted,omitzero"`     // the guest was adopted and runs as others started it, until its next start
+
+	FormerVMs []string `json:"former_vms,omitzero" since:"2"` // keys from before a rename; its running domain may be named after one
 
 	// 2: one socket and the nodes' shared CPU features by default; 0: an older or adopted VM
 	HardwareVersion int `json:"hardware_version,omitzero" since:"2"`

@@ -104,20 +104,20 @@ func checkHostname(p *problems, field, name string) {
 	labels := strings.Split(name, ".")
 	numeric := len(labels) > 1 && strings.Trim(labels[len(labels)-1], digits) == "" // an IP address
 	if len(name) > hostnameLengthMax || numeric || slices.ContainsFunc(labels, isBad) {
-		p.add(field, "%.80q is not a host name", name).Allow("labels of a-z, 0-9 and '-' joined by dots, e.g. web or web.example.com")
+		_ = p.add(field, "%.80q is not a host name", name).Allow("labels of a-z, 0-9 and '-' joined by dots, e.g. web or web.example.com")
 	}
 }
 
 // checkGuestUser accepts the portable user names of POSIX.
 func checkGuestUser(p *problems, field, name string) {
 	if name == "" || len(name) > NameLengthMax || strings.Trim(name, letters+digits+"._-") != "" || name[0] == '-' || name[0] == '.' {
-		p.add(field, "%.80q is not a user name", name).
+		_ = p.add(field, "%.80q is not a user name", name).
 			Allow("1 to %d letters, digits, '.', '_' and '-', not starting with '.' or '-'", NameLengthMax)
 	}
 }
 
 func checkPackage(p *problems, i int, name, chars string) {
 	if name == "" || len(name) > 255 || strings.Trim(name, chars) != "" || name[0] == '-' {
-		p.add(fmt.Sprintf("cloud_init.packages[%d]", i), "is %q", name).Allow("a package name, e.g. nginx or nginx=1.22.1-9")
+		_ = p.add(fmt.Sprintf("cloud_init.packages[%d]", i), "is %q", name).Allow("a package name, e.g. nginx or nginx=1.22.1-9")
 	}
 }

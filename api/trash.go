@@ -36,6 +36,8 @@ type TrashItem struct {
 	VolumeIDs map[string]string `json:"volume_ids,omitzero"` // IDs of the VM's volumes, by volume name
 	Snapshots []Snapshot        `json:"snapshots,omitzero"`  // of the VM
 	Node      string            `json:"node,omitzero"`       // keeps the VM's TPM state, UEFI variables or snapshot memory
+
+	HardwareVersion *int `json:"hardware_version,omitzero"` // of the VM's instance; absent: it was never placed
 }
 
 // TrashName is the name of the item of an object that was deleted at a log index.

@@ -78,6 +78,7 @@ var RehomeCluster = effect("cluster.rehome", func(tx *Tx, in ClusterRehome) *api
 			return err
 		}
 	}
+	prolongTrash(tx)
 	var tokens []string
 	for t := range JoinTokens.All(tx) {
 		tokens = append(tokens, t.Name)

@@ -154,6 +154,9 @@ var ReportInstance = transition("instance.report", Instances, func(tx *Tx, in In
 			return nil, err.On(api.KindInstance, in.VM)
 		}
 	}
+	if in.State == api.InstanceStopped {
+		i.FormerVMs = nil
+	}
 	i.Adopting, i.AsAdopted = i.Adopting && !in.Adopted, in.AsAdopted
 	i.GivenUp, i.LeftOpen = givenUp(have.GivenUp, in.Node, in.GaveUp), closed(have, in.DisksOf)
 	i.Restarts, i.RestartedTask, i.ReportedAt = max(i.Restarts, in.Restarts), in.RestartedTask, tx.Time

@@ -47,6 +47,7 @@ var (
 			}
 			return []string{i.Recovery.From}
 		}),
+		indexed("former_vm", func(i *api.Instance) []string { return i.FormerVMs }),
 		indexed("left_open", leftOpen))
 	Replicas = table[api.Replica](api.KindReplica,
 		indexed("node", func(r *api.Replica) []string { return []string{r.Node} }),

@@ -453,6 +453,7 @@ var RemoveNode = effect("node.remove", func(tx *Tx, in NodeRemove) *api.Error {
 	if reason == "" {
 		reason = "removed by an operator"
 	}
+	purgeNode(tx, in.Node)
 	return removeNode(tx, in.Node, reason, false)
 }).forUsers()
 

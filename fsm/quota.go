@@ -154,7 +154,7 @@ func checkQuota(tx *Tx, t *api.Tenant, grown api.Usage) *api.Error {
 func checkSizes(tx *Tx) *api.Error {
 	for i := range tx.changes {
 		r, ok := tx.changes[i].after.(*row[api.Volume])
-		if ok && tx.changes[i].before == nil && r.value.SizeBytes == 0 {
+		if ok && tx.changes[i].before == nil && r.value.SizeBytes == 0 && r.value.Created == tx.Index { // a restore takes no size
 			return api.Invalid("size_bytes", "is missing, and a quota counts it").On(api.KindVolume, r.key).Do("give the size, at least that of the image")
 		}
 	}

@@ -48,10 +48,26 @@ func renameVM(tx *Tx, in VMRename) (*api.VM, *api.Error) {
 	}
 	if i := Instances.Get(tx, vm.ID); i != nil {
 		named := *i
-		named.VM = api.Key(vm.Tenant, vm.Name)
+		if named.VM = api.Key(vm.Tenant, vm.Name); named.VM != key && i.Owner != "" && i.State != api.InstanceStopped {
+			named.FormerVMs = slices.Concat([]string{key}, i.FormerVMs[:min(len(i.FormerVMs), api.FormerVMsMax-1)])
+		}
 		Instances.put(tx, named)
 	}
+	moveReverts(tx, key, vm, tx.Index)
 	return vm, nil
+}
+
+// moveReverts makes the rollbacks of a VM, which had the key from until an index, name it as it is called now.
+// Its node looks among them for one that was interrupted, before it starts the guest.
+func moveReverts(tx *Tx, from string, vm *api.VM, until uint64) {
+	to := api.Key(vm.Tenant, vm.Name)
+	for _, t := range slices.Collect(Tasks.By(tx, "object", api.KindVM+"/"+from)) {
+		if from != to && t.Verb == api.TaskSnapshotRevert && t.Created >= vm.Created && t.Created <= until {
+			named := *t
+			named.Object = to
+			Tasks.put(tx, named)
+		}
+	}
 }
 
 // Renamed is the VM as a rename leaves it.
@@ -112,6 +128,7 @@ func renameVolumes(tx *Tx, before, after *api.VM) *api.Error {
 			v := *Volumes.Get(tx, key)
 			v.Name, clones[v.ID] = after.Disks[i].Volume, slices.Collect(Volumes.By(tx, "source", key))
 			volumes = append(volumes, v)
+			tx.noteRevision(&v.Meta)
 			Volumes.delete(tx, key)
 		}
 	}

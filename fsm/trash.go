@@ -93,8 +93,11 @@ func trashVM(tx *Tx, vm *api.VM) (string, *api.Error) {
 	for _, s := range snapshotsOf(tx, vm.ID) {
 		item.Snapshots = append(item.Snapshots, *s)
 	}
-	if i := Instances.Get(tx, vm.ID); i != nil && (vm.HostState() != "" || SnapshotsBesideDisks(tx, vm)) {
-		item.Node = i.Owner
+	if i := Instances.Get(tx, vm.ID); i != nil && i.Gen > 0 {
+		item.HardwareVersion = &i.HardwareVersion
+		if vm.HostState() != "" || SnapshotsBesideDisks(tx, vm) {
+			item.Node = i.Owner
+		}
 	}
 	for _, older := range slices.Collect(Trash.By(tx, "of_id", vm.ID)) { // a VM may be created again with its former ID
 		if older.Kind == api.KindVM && older.Tenant == vm.Tenant {
@@ -171,6 +174,25 @@ func emptyPool(tx *Tx, pool *api.Pool) {
 			left.Pool, left.DeletedPool = "", pool
 			Replicas.put(tx, left)
 		}
+	}
+}
+
+// purgeNode purges the deleted volumes that only a node which is being removed has.
+func purgeNode(tx *Tx, node string) {
+	for _, r := range slices.Collect(Replicas.By(tx, "node", node)) {
+		if item := Trash.Get(tx, r.Of); r.Trashed && item != nil && !Pools.Get(tx, r.Pool).SeenByAll() {
+			purge(tx, item)
+		}
+	}
+}
+
+// prolongTrash keeps every item for at least another day. After a cluster restore the trash is as old as
+// the backup, and an item may have been restored and used since.
+func prolongTrash(tx *Tx) {
+	for _, item := range slices.Collect(Trash.All(tx)) {
+		later := *item
+		later.Expires = tx.Time.Add(max(item.Expires.Sub(tx.Time), api.TrashRetentionDefault))
+		Trash.put(tx, later)
 	}
 }
 

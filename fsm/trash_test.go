@@ -29,7 +29,8 @@ func newBin(t *testing.T, class string, edit func(*api.VM)) bin {
 	}
 	b.do(fsm.ActivateVersion.Entry(fsm.VersionActivate{Version: 2}))
 	b.must(put(b.cluster, fsm.Networks.Put, api.Network{Meta: named("lan"), Driver: api.NetworkNAT, Subnets: []string{"10.1.0.0/24"}}))
-	b.must(put(b.cluster, fsm.Images.Put, api.Image{Meta: named("base"), Format: api.FormatQCOW2, SHA256: strings.Repeat("a", 64), SizeBytes: api.MiB}))
+	b.must(put(b.cluster, fsm.Images.Put, api.Image{Meta: named("base"), Format: api.FormatQCOW2,
+		SHA256: strings.Repeat("a", 64), SizeBytes: api.MiB}))
 	b.must(b.edit("web", func(web *api.VM) {
 		web.Disks = []api.Disk{{Name: "root", Image: "base", SizeBytes: api.GiB}, {Name: "data", SizeBytes: api.GiB}}
 		web.NICs = []api.NIC{{Network: "lan"}}
@@ -184,8 +185,8 @@ func TestARestoredVMReturnsToItsTPM(t *testing.T) {
 	b.must(b.remove(api.KindVM, "default/web"))
 	b.forget()
 	b.must(b.restore("web", ""))
-	if i := b.row(); i == nil || i.Owner != "node1" {
-		t.Errorf("got %+v, want it on node1", i)
+	if i := b.row(); i == nil || i.Owner != "node1" || i.HardwareVersion != 0 {
+		t.Errorf("got %+v, want it on node1 with the hardware of version 1", i)
 	}
 }
 
@@ -287,6 +288,9 @@ func TestARenameKeepsEveryID(t *testing.T) {
 	b.refused(rename(api.RenameArgs{Disks: map[string]string{"data": "root"}}), "twice")
 	b.must(rename(api.RenameArgs{To: "shop", Disks: map[string]string{"root": "data", "data": "root"}}))
 	shop := b.vm("shop")
+	if got := b.row().FormerVMs; !slices.Equal(got, []string{"default/web"}) {
+		t.Errorf("the name of the running domain is not reserved: %v", got)
+	}
 	if shop.ID != was.ID || b.volume("shop-data").ID != root || b.volume("shop-root").ID != data || b.row().VM != "default/shop" {
 		t.Errorf("got %+v", shop)
 	}
@@ -316,5 +320,28 @@ func TestAChangedOriginNamesItsField(t *testing.T) {
 	} {
 		disk.Name = "root"
 		b.refused(b.edit("web", func(web *api.VM) { web.Disks[0] = disk }), "disks[0]."+field)
+	}
+}
+
+func TestARollbackFollowsARename(t *testing.T) {
+	t.Parallel()
+	b := newBin(t, api.HostClassD, nil)
+	task := func(name, verb string, args any) {
+		raw, _ := json.Marshal(args)
+		b.do(fsm.SubmitTask.Entry(fsm.TaskSubmit{Name: name, Verb: verb, Kind: api.KindVM, Object: "default/web", Args: raw}))
+	}
+	task("take", api.TaskSnapshot, api.SnapshotArgs{Name: "one"})
+	epoch := b.epochs["node1"]
+	b.do(fsm.DispatchTask.Entry(fsm.TaskDispatch{Name: "take", Node: "node1", Epoch: epoch}))
+	b.do(fsm.ReportSnapshot.Entry(fsm.SnapshotReport{Snapshot: "default/web.one", Task: "take",
+		Node: "node1", Epoch: epoch, Gen: b.row().Gen}))
+	b.do(fsm.FinishTask.Entry(fsm.TaskReport{Name: "take", Node: "node1", Epoch: epoch, Attempt: 1, State: api.TaskDone}))
+	task("back", api.TaskSnapshotRevert, api.SnapshotRevertArgs{Name: "one"})
+	rename := fsm.RenameVM.Entry(fsm.VMRename{Tenant: "default", Name: "web", RenameArgs: api.RenameArgs{To: "shop"}})
+	b.refused(b.propose(rename), "task back")
+	b.do(fsm.CancelTask.Entry(fsm.TaskName{Name: "back"}))
+	b.must(b.propose(rename))
+	if got := fsm.Tasks.Get(b.f.Read(), "back").Object; got != "default/shop" {
+		t.Errorf("its node would not find an interrupted rollback: it names %s", got)
 	}
 }

@@ -115,6 +115,7 @@ func restoreVM(tx *Tx, in VMRevert) *api.Error {
 	vm.Created, vm.CreatedAt = item.VM.Created, item.VM.CreatedAt
 	restored := VMs.putAgain(tx, vm)
 	restoreSnapshots(tx, item, restored, own)
+	moveReverts(tx, api.Key(item.Tenant, item.Of), restored, item.Created)
 	if err := restoreInstance(tx, item, restored); err != nil {
 		return err.OnMissing(api.KindVM, key)
 	}
@@ -201,7 +202,8 @@ func restoreSnapshots(tx *Tx, item *api.TrashItem, vm *api.VM, own []string) {
 	var unusable []string
 	for i := range item.Snapshots {
 		s := Snapshots.putAgain(tx, renamedSnapshot(tx, item.Snapshots[i], vm))
-		if s.State != api.SnapshotReady || slices.ContainsFunc(s.Disks, func(d api.SnapshotDisk) bool { return !slices.Contains(own, d.VolumeID) }) {
+		if s.State != api.SnapshotReady ||
+			slices.ContainsFunc(s.Disks, func(d api.SnapshotDisk) bool { return !slices.Contains(own, d.VolumeID) }) {
 			unusable = append(unusable, api.Key(s.Tenant, s.Name))
 		}
 	}
@@ -210,27 +212,11 @@ func restoreSnapshots(tx *Tx, item *api.TrashItem, vm *api.VM, own []string) {
 	}
 }
 
-// restoreInstance makes sure that the old guest has ended before the new one starts, and that a VM with
-// state on its former node returns there.
+// restoreInstance makes sure that the old guest has ended before the new one starts.
 func restoreInstance(tx *Tx, item *api.TrashItem, vm *api.VM) *api.Error {
 	have := Instances.Get(tx, vm.ID)
 	if have == nil {
-		n := Nodes.Get(tx, item.Node)
-		if n == nil {
-			return nil
-		}
-		if n.Lease != api.NodeLive {
-			return api.Errorf(api.CodeConflict, "has its TPM state, UEFI variables or snapshot memory on node %s, which is unreachable", n.Name).
-				Do("start that node, or remove it from the cluster")
-		}
-		if _, err := assignInstance(tx, Assignment{VM: vm.ID, Node: n.Name, Epoch: n.Epoch,
-			Decision: api.Decision{Node: n.Name, Summary: "it was restored from the trash, and this node keeps its state"}}); err != nil {
-			return err
-		}
-		if !vm.On() {
-			return nil
-		}
-		return checkNodeRoom(tx, &api.VM{}, vm)
+		return placeRestored(tx, item, vm)
 	}
 	// The owner has not confirmed the end of the guest, so it stays the owner. It ends a guest of an older gen first.
 	if have.Migration != nil {
@@ -246,4 +232,27 @@ func restoreInstance(tx *Tx, item *api.TrashItem, vm *api.VM) *api.Error {
 		Instances.put(tx, i)
 	}
 	return leaveOpen(tx, vm.ID, nil, vm)
+}
+
+// placeRestored gives a VM whose old guest is gone its former hardware, and its former node if that keeps state of it.
+func placeRestored(tx *Tx, item *api.TrashItem, vm *api.VM) *api.Error {
+	if item.HardwareVersion == nil {
+		return nil
+	}
+	Instances.put(tx, api.Instance{Meta: api.Meta{Name: vm.ID, ID: vm.ID}, VM: api.Key(vm.Tenant, vm.Name), Gen: tx.Index,
+		State: api.InstancePending, HardwareVersion: *item.HardwareVersion})
+	n := Nodes.Get(tx, item.Node)
+	if n == nil {
+		return nil
+	}
+	if n.Lease != api.NodeLive {
+		return api.Errorf(api.CodeConflict, "has its TPM state, UEFI variables or snapshot memory on node %s, which is unreachable", n.Name).
+			Do("start that node, or remove it from the cluster")
+	}
+	_, err := assignInstance(tx, Assignment{VM: vm.ID, Gen: tx.Index, Node: n.Name, Epoch: n.Epoch,
+		Decision: api.Decision{Node: n.Name, Summary: "it was restored from the trash, and this node keeps its state"}})
+	if err != nil || !vm.On() {
+		return err
+	}
+	return checkNodeRoom(tx, &api.VM{}, vm)
 }

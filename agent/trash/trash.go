@@ -148,10 +148,14 @@ func (l loop) shortfall(view *fsm.View, pool *api.Pool, s api.PoolStatus) int64 
 		if r.State != api.ReplicaFailed || !strings.Contains(r.Reason, "reserve") || !l.sharesSpace(view, pool, r) {
 			continue
 		}
+		var size int64
 		if v := fsm.Volumes.Get(view, r.Of); v != nil && r.Kind == api.KindVolume {
-			wanted = max(wanted, v.SizeBytes)
+			size = v.SizeBytes
 		} else if image := fsm.Images.Get(view, r.Of); image != nil {
-			wanted = max(wanted, image.SizeBytes)
+			size = image.SizeBytes
+		}
+		if size <= s.FreeBytes+fsm.TrashBytes(view, pool, l.Name())-pool.ReserveBytes { // otherwise purging would not help
+			wanted = max(wanted, size)
 		}
 	}
 	freeMin := s.TotalBytes / api.PercentMax * int64(api.PercentMax-fsm.Settings(view).PoolFullPercent)

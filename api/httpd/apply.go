@@ -59,6 +59,10 @@ func (x *exchange) apply(in *clusterCreateInput) error {
 			return x.answer(http.StatusOK, api.Applied{Index: out.Index, Changed: len(body.Operations)})
 		})
 	}
+	if len(x.renamed) > 0 {
+		return api.Errorf(api.CodeLimit, "renames cannot be part of an apply that is too large for one entry").
+			Do("rename first, with debvisor vm rename or debvisor vm disk rename, and apply again")
+	}
 	return x.applyParts(in.Plan, split(&body))
 }
 

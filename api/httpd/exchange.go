@@ -50,7 +50,8 @@ type exchange struct {
 	reverts    bool     // what it writes was there before, as it is
 	lost       []string // of what was there before, what it does not bring back
 
-	renamed map[string]*api.VM // VMs that the request renames, by their new key
+	restores *api.TrashItem     // the VM that a revert takes out of the trash
+	renamed  map[string]*api.VM // VMs that the request renames, by their new key
 }
 
 type exchangeKey struct{}

@@ -53,7 +53,8 @@ func (s *Server) registerHistory() error {
 			summary: "Compare an object between two points in time"}, (*exchange).diff),
 		handle(s, route{method: http.MethodPost, path: "/v1/revert/{kind}/{name}", right: authz.Right{Verb: authz.Update, Kind: authz.KindJournal, Scope: authz.ScopeTenant},
 			change: true, body: revertBody{}, bytes: VerbBytesMax, answer: api.Applied{}, summary: "Make an object what it was at an index",
-			about: "It is changed back, created again, or deleted; content of disks does not come back. To undo one change alone: give the index before it, and its own in If-Match."},
+			about: "It is changed back, created again, or deleted. Deleted disks come back with their data while they are in the trash. " +
+				"To undo one change alone: give the index before it, and its own in If-Match."},
 			(*exchange).revert),
 		s.registerAudit(journal),
 		handle(s, route{method: http.MethodGet, path: "/v1/audit/verify", right: authz.Right{Verb: authz.Verify, Kind: authz.KindJournal, Scope: authz.ScopeCluster},

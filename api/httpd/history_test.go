@@ -198,7 +198,7 @@ func TestWhyTellsTheStory(t *testing.T) {
 		}
 	}
 	s.want(204, "DELETE", "/v1/vms/web", "", "If-Match", "*")
-	if e, all := why("vm/web"); !strings.Contains(e.Summary, "moved to the trash as web.vm.7 by root") || !strings.Contains(all, "placed on node1") {
+	if e, all := why("vm/web"); !strings.Contains(e.Summary, "trash as web.vm.7 by root") || !strings.Contains(all, "placed on node1") {
 		t.Errorf("got %q\n%s", e.Summary, all)
 	}
 	if e, _ := why("node/node1"); !strings.Contains(e.Summary, "live at epoch 1") {

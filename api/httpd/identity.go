@@ -12,14 +12,17 @@ import (
 
 func (s *Server) registerIdentity() error {
 	verb := func(name string, v authz.Verb) route {
-		return route{method: http.MethodPost, path: "/v1/vms/{name}/" + name, right: authz.Right{Verb: v, Kind: api.KindVM, Scope: authz.ScopeTenant},
+		return route{method: http.MethodPost, path: "/v1/vms/{name}/" + name,
+			right:  authz.Right{Verb: v, Kind: api.KindVM, Scope: authz.ScopeTenant},
 			change: true, bytes: VerbBytesMax, answer: api.VM{}}
 	}
 	rename, clone := verb("rename", authz.Update), verb("clone", authz.Read)
 	rename.body, rename.summary = api.RenameArgs{}, "Rename a VM or its disks"
-	rename.about = "Its own volumes and its snapshots follow. A new VM name needs the permissions to delete the old name and to create the new one."
+	rename.about = "Its own volumes and its snapshots follow. " +
+		"A new VM name needs the permissions to delete the old name and to create the new one."
 	clone.body, clone.summary, clone.status = api.CloneArgs{}, "Clone a VM", http.StatusCreated
-	clone.about = "The clone gets its own ID, MACs, addresses and host name. Needs the permissions to create it and to read the source's volumes."
+	clone.about = "The clone gets its own ID, MACs, addresses and host name. " +
+		"Needs the permissions to create it and to read the source's volumes."
 	return errors.Join(handle(s, rename, (*exchange).rename), handle(s, clone, (*exchange).clone))
 }
 

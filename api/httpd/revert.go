@@ -74,7 +74,8 @@ func (x *exchange) revert(in *revertInput) error {
 		return err
 	}
 	return x.change(in.Plan, entry, func(out fsm.Outcome) error {
-		return x.answer(http.StatusOK, api.Applied{Index: out.Index, Changed: 1, Lost: x.lost})
+		lost := append(x.lost, notRestored(x.s.cfg.Cluster.State().Read(), x.restores)...)
+		return x.answer(http.StatusOK, api.Applied{Index: out.Index, Changed: 1, Lost: lost})
 	})
 }
 
@@ -116,7 +117,8 @@ func (x *exchange) unchangedSince(ifMatch string, res resourceOf, key string, he
 // revertCreation refuses to delete an object that did exist at the index, under another name or in the trash.
 func revertCreation(view *fsm.View, kind, key string, head *api.Meta, to uint64) error {
 	if head.Created <= to {
-		return api.Errorf(api.CodeConflict, "had another name at index %d, or was in the trash", to).On(kind, key).Do("rename it or delete it instead")
+		return api.Errorf(api.CodeConflict, "had another name at index %d, or was in the trash", to).On(kind, key).
+			Do("rename it or delete it instead")
 	}
 	return revertAdoption(view, kind, key, head.ID)
 }

@@ -104,6 +104,9 @@ func (x *exchange) restoreTrash(in *trashInput) error {
 
 // notRestored lists what a VM that came out of the trash has lost.
 func notRestored(view *fsm.View, item *api.TrashItem) (lost []string) {
+	if item == nil || item.VM == nil {
+		return nil
+	}
 	for vm := range fsm.VMs.By(view, "id_of", item.OfID) {
 		for i, was := range item.VM.NICs {
 			if i < len(vm.NICs) && (was.MAC != vm.NICs[i].MAC || !slices.Equal(was.Addresses, vm.NICs[i].Addresses)) {
@@ -111,6 +114,9 @@ func notRestored(view *fsm.View, item *api.TrashItem) (lost []string) {
 					strings.Join(append([]string{vm.NICs[i].MAC}, vm.NICs[i].Addresses...), " "),
 					strings.Join(append([]string{was.MAC}, was.Addresses...), " ")))
 			}
+		}
+		if item.Node != "" && fsm.Nodes.Get(view, item.Node) == nil {
+			lost = append(lost, "its TPM state, UEFI variables and snapshot memory were on node "+item.Node+", which was removed")
 		}
 		for _, s := range item.Snapshots {
 			if fsm.Snapshots.Get(view, api.Key(vm.Tenant, api.SnapshotName(vm.Name, s.OwnName()))) == nil {
@@ -158,11 +164,15 @@ func (x *exchange) purgeTrash(in *trashInput) error {
 // deletion is the entry that deletes an object. Without a trash, every deletion purges.
 func (x *exchange) deletion(res resourceOf, d fsm.Deletion) (fsm.Entry, error) {
 	entry := res.remove(d.Tenant, d.Name, d.Modified)
-	if !d.Purge || x.s.cfg.Cluster.State().Read().ClusterVersion() == fsm.VersionMin {
+	if k := res.kind().Name; !d.Purge || k != api.KindVM && k != api.KindVolume ||
+		x.s.cfg.Cluster.State().Read().ClusterVersion() == fsm.VersionMin {
 		return entry, nil
 	}
-	var err error
-	entry.Body, err = json.Marshal(d)
+	err := x.alsoMay(x.verb(authz.Delete), api.KindTrash, cmp.Or(d.Tenant, api.DefaultTenant),
+		api.TrashName(res.kind().Name, d.Name, d.Modified))
+	if err == nil {
+		entry.Body, err = json.Marshal(d)
+	}
 	return entry, err
 }
 
@@ -182,10 +192,19 @@ func (x *exchange) revertData(view *fsm.View, kind string, past json.RawMessage,
 			return entry, false, nil
 		}
 		x.lost = nil
-		return fsm.RestoreTrash.Entry(fsm.TrashRestore{Tenant: vm.Tenant, Item: item.Name, Name: vm.Name}), true, nil
+		return fsm.RestoreTrash.Entry(fsm.TrashRestore{Tenant: vm.Tenant, Item: item.Name, Name: vm.Name}), true, x.mayReadTrashed(view, item, "")
 	}
 	if vm.Modified, ok = 0, item != nil; fsm.VMs.Get(view, key) != nil {
 		vm.ID, vm.Modified, ok = fsm.VMs.Get(view, key).ID, fsm.VMs.Get(view, key).Modified, false
+	}
+	own := vm.ID // the VM whose trashed disks need no further permission
+	if ok {
+		x.restores, err = item, x.mayReadTrashed(view, item, "")
+	} else if vm.Modified == 0 {
+		own = ""
+	}
+	if err != nil {
+		return entry, false, err
 	}
 	ids, lost := map[string]string{}, []string(nil)
 	for i, d := range vm.Disks {
@@ -195,7 +214,11 @@ func (x *exchange) revertData(view *fsm.View, kind string, past json.RawMessage,
 			return entry, false, err
 		}
 		live := slices.Collect(fsm.Volumes.By(view, "id_of", then.ID))
-		if len(live) > 0 || fsm.TrashOf(view, api.KindVolume, vm.Tenant, then.ID) != nil {
+		trashed := fsm.TrashOf(view, api.KindVolume, vm.Tenant, then.ID)
+		if err := x.mayReadTrashed(view, trashed, own); err != nil {
+			return entry, false, err
+		}
+		if len(live) > 0 || trashed != nil {
 			ids[d.Volume], ok = then.ID, ok || len(live) == 0 || live[0].Name != d.Volume
 			continue
 		}
@@ -208,6 +231,16 @@ func (x *exchange) revertData(view *fsm.View, kind string, past json.RawMessage,
 	}
 	x.lost = lost
 	return fsm.RevertVM.Entry(fsm.VMRevert{VM: vm, VolumeIDs: ids}), true, nil
+}
+
+// mayReadTrashed checks the permission to read an object as it was when it was deleted: it may have changed hands
+// after the index of a revert. item may be nil. The disks of the VM with the ID own need no permission.
+func (x *exchange) mayReadTrashed(view *fsm.View, item *api.TrashItem, own string) error {
+	if item == nil || own != "" && item.Volume != nil && item.Volume.OwnerVM == own {
+		return nil
+	}
+	item = cmp.Or(fsm.Trash.Get(view, api.Key(item.Tenant, item.With)), item)
+	return x.mayAs(item.Kind, item.Of, item.Labels, authz.Read)
 }
 
 // hideTrashed removes what only the permission for the deleted VM should show.
@@ -254,7 +287,8 @@ func explainTrash(plan *api.Plan, before, after *fsm.View) {
 func fullPool(view *fsm.View, item *api.TrashItem) string {
 	for r := range fsm.Replicas.By(view, "of_id", item.OfID) {
 		if n := fsm.Nodes.Get(view, r.Node); n != nil && slices.ContainsFunc(n.Pools, func(s api.PoolStatus) bool {
-			return s.Pool == r.Pool && s.UsedPercent() >= fsm.Settings(view).PoolFullPercent
+			return s.Pool == r.Pool && s.TotalBytes > 0 &&
+				(s.UsedPercent() >= fsm.Settings(view).PoolFullPercent || s.FreeBytes <= fsm.Pools.Get(view, r.Pool).ReserveBytes)
 		}) {
 			return api.PlanWarning + "pool " + r.Pool + " is full, so its trash may be purged at once"
 		}
@@ -276,7 +310,8 @@ func evicted(before, after *api.TrashItem) []*told {
 		return nil
 	}
 	key := api.Key(before.Tenant, before.Of)
-	return []*told{{tenant: before.Tenant, Notice: api.Notice{Event: api.NoticeTrashEvicted, Level: api.NoticeWarning, Kind: api.KindVolume, Object: key,
+	return []*told{{tenant: before.Tenant, Notice: api.Notice{Event: api.NoticeTrashEvicted, Level: api.NoticeWarning,
+		Kind: api.KindVolume, Object: key,
 		Text: fmt.Sprintf("deleted volume %s was purged from the trash early, because pool %s is full", key, before.Volume.Pool),
 		Next: "see what fills it: debvisor pool stats " + before.Volume.Pool}}}
 }

@@ -11,7 +11,8 @@ import (
 func TestTheTrashRenamesAndClonesBypassNoRule(t *testing.T) {
 	t.Parallel()
 	s := newDisks(t)
-	s.want(201, "PUT", "/v1/roles/no-db", `{"inherits":["developer"],"rules":[{"effect":"deny","verbs":["*"],"kinds":["vm","volume"],"names":["db*"]}]}`)
+	s.want(201, "PUT", "/v1/roles/no-db",
+		`{"inherits":["developer"],"rules":[{"effect":"deny","verbs":["*"],"kinds":["vm","volume"],"names":["db*"]}]}`)
 	denied, developer := s.as("denied", `"role":"no-db","tenants":["shop"]`), s.as("dev", `"role":"developer","tenants":["shop"]`)
 	other, viewer := s.as("other", `"role":"developer","tenants":["default"]`), s.as("viewer", `"role":"viewer"`)
 	const shop = "?tenant=shop"
@@ -35,6 +36,12 @@ func TestTheTrashRenamesAndClonesBypassNoRule(t *testing.T) {
 	viewer(403, "DELETE", item+shop, "")
 	developer(200, "POST", item+"/restore"+shop, `{}`)
 
+	s.want(201, "PUT", "/v1/vms/mine"+shop, with(`"disks":[{"name":"d","size_bytes":1073741824}]`))
+	to := `{"to":` + u(s.f.Index()) + `}`
+	developer(200, "POST", "/v1/vms/mine/rename"+shop, `{"to":"db3"}`)
+	developer(204, "DELETE", "/v1/vms/db3"+shop, "", "If-Match", "*")
+	denied(404, "POST", "/v1/revert/vm/mine"+shop, to) // it has changed hands since
+
 	s.want(204, "DELETE", "/v1/vms/app"+shop, "", "If-Match", "*")
 	denied(404, "POST", "/v1/trash/"+api.TrashName(api.KindVM, "app", s.f.Index())+"/restore"+shop, `{}`) // it would attach db-data
 }
@@ -50,7 +57,8 @@ func TestARevertTakesDisksOutOfTheTrash(t *testing.T) {
 	to := `{"to":` + u(s.f.Index()) + `}`
 	s.place("shop/ci-a")
 	id := volume().ID
-	s.do(fsm.ReportReplica.Entry(fsm.ReplicaReport{Kind: api.KindVolume, OfID: id, Node: "node1", Epoch: 1, Pool: "local", State: api.ReplicaReady}))
+	s.do(fsm.ReportReplica.Entry(fsm.ReplicaReport{Kind: api.KindVolume, OfID: id, Node: "node1", Epoch: 1, Pool: "local",
+		State: api.ReplicaReady}))
 	for what, lose := range map[string]func(){
 		"relabelled": func() { ci(200, "PUT", path, disk("db"), "If-Match", s.tagOf(path)) },
 		"replaced": func() {
@@ -67,6 +75,7 @@ func TestARevertTakesDisksOutOfTheTrash(t *testing.T) {
 			t.Fatalf("%s: got %+v, and lost %q", what, v, done.Lost)
 		}
 	}
+	ci(404, "DELETE", path+"&purge=true", "", "If-Match", "*") // it has no permission for the trash
 	to, id = `{"to":`+u(s.f.Index())+`}`, fsm.Volumes.Get(s.f.Read(), "shop/db-data").ID
 	s.want(204, "DELETE", "/v1/volumes/db-data?tenant=shop", "", "If-Match", "*")
 	s.want(200, "POST", "/v1/revert/volume/db-data?tenant=shop", to)

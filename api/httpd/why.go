@@ -338,7 +338,8 @@ func (s *story) present(res resourceOf, key, id string, own []api.Record) (strin
 	kind := res.kind().Name
 	row := res.row(s.view, key)
 	if row == nil {
-		return fmt.Sprintf("%s %s does not exist: it %s at index %d", kind, key, deletionText(&own[0], changeOf(&own[0], kind, key)), own[0].Index), nil
+		return fmt.Sprintf("%s %s does not exist: it %s at index %d", kind, key,
+			deletionText(&own[0], changeOf(&own[0], kind, key)), own[0].Index), nil
 	}
 	switch kind {
 	case api.KindVM:

@@ -74,6 +74,7 @@ func findProblems(o api.Object, c Cluster) findings {
 	var f findings
 	switch o := o.(type) {
 	case *api.VM:
+		f.add(o.CheckCPUCount(nil), "cpus", fmt.Sprint(o.MostCPUs()))
 		if o.CloudInit != nil {
 			f.cloudInit(o.CloudInit)
 		}

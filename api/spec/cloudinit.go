@@ -18,7 +18,7 @@ func ParseCloudInit(file File) (*api.CloudInit, error) {
 	p := &parser{scope: newScope()}
 	p.scope.problems = &p.problems
 	if text, err := api.DecodeText(file.Data); err == nil && api.UserDataFormat(string(text)) != "" && !hasCloudInitBlock.Match(text) {
-		p.problems.addf(hcl.Range{Filename: file.Name, Start: hcl.InitialPos}, "is a document of cloud-init itself").
+		_ = p.problems.addf(hcl.Range{Filename: file.Name, Start: hcl.InitialPos}, "is a document of cloud-init itself").
 			Allow("a block cloud_init { ... }, as in the file of a vm").Do("pass it with --user-data")
 		return nil, p.problems.err()
 	}

@@ -94,16 +94,16 @@ func (p *parser) move(b *hclsyntax.Block) (m Move, ok bool) {
 			err = errors.New("is unknown; a moved block has from, to and tenant")
 		}
 		if err != nil {
-			p.problems.addf(a.Expr.Range(), "%s %v", a.Name, err)
+			_ = p.problems.addf(a.Expr.Range(), "%s %v", a.Name, err)
 			ok = false
 		}
 	}
 	switch {
 	case !ok:
 	case m.VM == "" || m.ToVM == "" || len(b.Labels)+len(b.Body.Blocks) > 0:
-		p.problems.addf(b.TypeRange, "a moved block has no name, and needs from and to, e.g. from = vm.web")
+		_ = p.problems.addf(b.TypeRange, "a moved block has no name, and needs from and to, e.g. from = vm.web")
 	case (m.Disk == "") != (m.ToDisk == "") || m.Disk == m.ToDisk && (m.VM == m.ToVM || m.Disk != ""):
-		p.problems.addf(b.TypeRange, "from and to must be two different VM names, or two different disk names")
+		_ = p.problems.addf(b.TypeRange, "from and to must be two different VM names, or two different disk names")
 	default:
 		return m, true
 	}

@@ -43,7 +43,7 @@ var secretFunc = function.New(&function.Spec{
 func (d *decoder) secret(a *hclsyntax.Attribute, as *attribute, v cty.Value, path string, t tree) {
 	if as.reference == "" {
 		d.failed = true
-		d.problems.addf(a.Expr.Range(), "%s cannot come from a secret", a.Name).
+		_ = d.problems.addf(a.Expr.Range(), "%s cannot come from a secret", a.Name).
 			Allow("secret() for user_data, password_hash of a user and content of a file, in cloud_init, " +
 				"secret of auth in secret_store, secret of board, sign_with of secret_hook, and client_secret of oidc_provider")
 		return

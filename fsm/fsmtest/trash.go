@@ -60,7 +60,8 @@ func (g *Generator) revertVM() fsm.Entry {
 }
 
 func (g *Generator) renameVM() fsm.Entry {
-	in := fsm.VMRename{Tenant: g.tenant(), Name: g.name("vm", 8), RenameArgs: api.RenameArgs{To: pick(g, "", g.name("vm", 8), g.name("vm", 8))}}
+	in := fsm.VMRename{Tenant: g.tenant(), Name: g.name("vm", 8),
+		RenameArgs: api.RenameArgs{To: pick(g, "", g.name("vm", 8), g.name("vm", 8))}}
 	if vm := row(g, list(fsm.VMs, g.view)); vm != nil {
 		if in.Tenant, in.Name, in.Modified = vm.Tenant, vm.Name, g.revision(vm.Modified); len(vm.Disks) > 0 && g.chance(2) {
 			in.Disks = map[string]string{vm.Disks[0].Name: g.name("d", 3)}
@@ -73,7 +74,8 @@ func (g *Generator) renameVM() fsm.Entry {
 func checkTrash(view *fsm.View) error {
 	for r := range fsm.Replicas.All(view) {
 		item, volume := fsm.Trash.Get(view, r.Of), fsm.Volumes.Get(view, r.Of)
-		if r.Kind == api.KindVolume && !r.Delete && (r.Trashed && (item == nil || item.OfID != r.OfID) || !r.Trashed && (volume == nil || volume.ID != r.OfID)) {
+		if r.Kind == api.KindVolume && !r.Delete &&
+			(r.Trashed && (item == nil || item.OfID != r.OfID) || !r.Trashed && (volume == nil || volume.ID != r.OfID)) {
 			return fmt.Errorf("replica %s names %s, which is not its volume", r.Name, r.Of)
 		}
 	}

@@ -219,9 +219,9 @@ func (k *foreignLook) firmware(context.Context) error {
 	if is.NVRAM == nil || is.NVRAM.Path == "" {
 		k.refuse("os.nvram", "is no file")
 	} else if info, err := os.Lstat(is.NVRAM.Path); err != nil || !info.Mode().IsRegular() {
-		k.refuse("os.nvram", "%s is no regular file", is.NVRAM.Path).Do("start the domain once, so that libvirt creates it")
+		_ = k.refuse("os.nvram", "%s is no regular file", is.NVRAM.Path).Do("start the domain once, so that libvirt creates it")
 	} else if !sameDevice(info, k.h.config.StateDir) {
-		k.refuse("os.nvram", "%s is not on the file system of the node's data directory", is.NVRAM.Path).
+		_ = k.refuse("os.nvram", "%s is not on the file system of the node's data directory", is.NVRAM.Path).
 			Do("stop the domain, move the file there and change the domain: virsh edit")
 	}
 	return nil

@@ -75,10 +75,10 @@ func (r *foreignReader) readFirmware(d *element) {
 	case loader.value("secure") == "yes":
 		r.refuse("os.loader", "is for secure boot, which VMs do not have")
 	case chosen == "efi" && !named:
-		r.refuse("os.firmware", "is efi: libvirt chooses the UEFI build at the start, possibly with secure boot, which VMs do not have").
+		_ = r.refuse("os.firmware", "is efi: libvirt chooses the UEFI build at the start, possibly with secure boot, which VMs do not have").
 			Do("start the domain and adopt it while it runs, or set its loader and nvram: virsh edit %s", r.typed.Name)
 	case cmp.Or(d.child("os", "nvram").value("format"), api.FormatRaw) != api.FormatRaw:
-		r.refuse("os.nvram", "has format %s", d.child("os", "nvram").value("format")).Allow("raw")
+		_ = r.refuse("os.nvram", "has format %s", d.child("os", "nvram").value("format")).Allow("raw")
 	case named && chosen != "bios":
 		r.guest.VM.Firmware = "uefi"
 	}
@@ -109,7 +109,8 @@ func (r *foreignReader) readBootOrder(d *element, disks []foreignDisk) {
 		}
 	}
 	if first != nil && first.removable() {
-		r.refuse("devices.disk "+first.x.Target.Dev, "the domain boots from this %s before any disk, and drives are not adopted", first.x.Device).
+		_ = r.refuse("devices.disk "+first.x.Target.Dev,
+			"the domain boots from this %s before any disk, and drives are not adopted", first.x.Device).
 			Do("eject it: virsh change-media %s %s --eject; or put a disk first in the boot order", r.typed.Name, first.x.Target.Dev)
 	}
 }

@@ -236,7 +236,7 @@ func (r *foreignReader) readDisk(e *element, x diskXML) {
 	r.sift(at+".", e, diskFates())
 	isFile := x.Device == "disk" && (x.Type == "file" && x.path() != "" || x.volume() != "")
 	if model := e.value("model"); model != "" && model != "virtio" && model != "virtio-non-transitional" {
-		r.refuse(at+".model", "is %s, which a guest with old drivers may need to boot", model).Allow("virtio")
+		_ = r.refuse(at+".model", "is %s, which a guest with old drivers may need to boot", model).Allow("virtio")
 	}
 	if !isFile {
 		r.refuse(at, "is of type %s and device %s", x.Type, x.Device).Allow("a disk that is a file").Do("copy it into a file and change the domain: qemu-img convert")
@@ -364,7 +364,7 @@ func (r *foreignReader) readDevices(devices *element) {
 		}
 	}
 	if devices.child("tpm", "backend", "encryption") != nil || devices.child("tpm", "backend", "source") != nil {
-		r.refuse("devices.tpm", "has encrypted state or a path of its own, so the guest would lose the keys in it")
+		_ = r.refuse("devices.tpm", "has encrypted state or a path of its own, so the guest would lose the keys in it")
 	}
 	vm.Graphics, vm.Video = api.GraphicsNone, api.VideoNone
 	if len(is.Graphics) > 0 {

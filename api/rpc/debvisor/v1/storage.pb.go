@@ -564,7 +564,9 @@ type Replica struct {
 	From      string `protobuf:"bytes,19,opt,name=from,proto3" json:"from,omitempty"`
 	FileBytes int64  `protobuf:"varint,20,opt,name=file_bytes,json=fileBytes,proto3" json:"file_bytes,omitempty"`
 	// Its volume is in the trash.
-	Trashed       bool `protobuf:"varint,21,opt,name=trashed,proto3" json:"trashed,omitempty"`
+	Trashed bool `protobuf:"varint,21,opt,name=trashed,proto3" json:"trashed,omitempty"`
+	// It is lost because its node found no usable file.
+	Missing       bool `protobuf:"varint,22,opt,name=missing,proto3" json:"missing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -742,6 +744,13 @@ func (x *Replica) GetFileBytes() int64 {
 func (x *Replica) GetTrashed() bool {
 	if x != nil {
 		return x.Trashed
+	}
+	return false
+}
+
+func (x *Replica) GetMissing() bool {
+	if x != nil {
+		return x.Missing
 	}
 	return false
 }
@@ -2691,7 +2700,7 @@ const file_debvisor_v1_storage_proto_rawDesc = "" +
 	"\tprotected\x18\x13 \x01(\bR\tprotected\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x9a\x05\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb4\x05\n" +
 	"\aReplica\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -2719,7 +2728,8 @@ const file_debvisor_v1_storage_proto_rawDesc = "" +
 	"\x04from\x18\x13 \x01(\tR\x04from\x12\x1d\n" +
 	"\n" +
 	"file_bytes\x18\x14 \x01(\x03R\tfileBytes\x12\x18\n" +
-	"\atrashed\x18\x15 \x01(\bR\atrashed\x1a9\n" +
+	"\atrashed\x18\x15 \x01(\bR\atrashed\x12\x18\n" +
+	"\amissing\x18\x16 \x01(\bR\amissing\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"T\n" +

@@ -130,7 +130,7 @@ type proposal struct {
 	late        api.Apply // after it: pools whose volumes have to be gone before
 	desired     []spec.Object
 	renamed     []string     // "kind/key" of the rows that the renames change
-	lostDisks   []api.Change // volumes of VMs that stay, deleted without a trash
+	lostDisks   []api.Change // volumes that may have been meant to stay, deleted without a trash
 }
 
 // plannedChange is a difference for programs.

@@ -98,6 +98,9 @@ func (p *proposal) complete(plan *api.Plan) error {
 			}
 		}
 	}
+	if slices.ContainsFunc(p.Differences, func(d spec.Difference) bool { return d.Kind == api.KindVM && d.Action == spec.Create }) {
+		return nil // a VM may have been relabelled
+	}
 	p.lostDisks = slices.DeleteFunc(p.lostDisks, func(c api.Change) bool {
 		var v api.Volume
 		return json.Unmarshal(c.Before, &v) == nil && dropped[v.OwnerVM]
@@ -110,11 +113,11 @@ func headOf(row json.RawMessage) (m api.Meta) {
 	return m
 }
 
-// mayLoseDisks refuses to delete the disk of a VM that stays if there is no trash, nobody is asked, and --yes is missing.
+// mayLoseDisks refuses what may be a rename that deletes a disk, if there is no trash, nobody is asked, and --yes is missing.
 func (p *proposal) mayLoseDisks(a *app, yes bool) error {
 	if yes || a.asking || len(p.lostDisks) == 0 {
 		return nil
 	}
-	return api.Errorf(api.CodeConflict, "would be deleted permanently with its disk block, because the cluster has no trash").
+	return api.Errorf(api.CodeConflict, "would be deleted permanently with its block, because there is no trash for it").
 		On(api.KindVolume, p.lostDisks[0].Key).Do("restore the block, or repeat the command with --yes")
 }

@@ -127,7 +127,8 @@ func TestThePlanNamesEveryLostVolumeAndAddress(t *testing.T) {
 		for id, key := range before.volumes {
 			if _, kept := after.volumes[id]; !kept {
 				deleted++
-				if _, name, _ := strings.Cut(key, "-"); !strings.Contains(plan, "- volume "+key+"\n") && (!moved || !strings.Contains(plan, name+"\n    goes")) {
+				_, name, _ := strings.Cut(key, "-") // a moved block may have changed the rest
+				if !strings.Contains(plan, "- volume "+key+"\n") && (!moved || !strings.Contains(plan, name+"\n    goes")) {
 					fail("volume %s was deleted", key)
 				}
 			}

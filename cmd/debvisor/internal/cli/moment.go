@@ -71,14 +71,6 @@ func copyName() string {
 	return api.CopySnapshotName(random)
 }
 
-// name is that of the snapshot among those of the tenant, or empty.
-func (m *moment) name() string {
-	if m.snapshot == "" {
-		return ""
-	}
-	return api.SnapshotName(m.vm.Name, m.snapshot)
-}
-
 // abandon ends the task that takes the snapshot, if there is one, and deletes what
 // it made. The answer that would have named the task may be lost.
 func (m *moment) abandon(ctx context.Context, a *app, c *client.Client) {

@@ -72,7 +72,8 @@ func TestDeletedDataComesBack(t *testing.T) {
 		files, _ := filepath.Glob(filepath.Join(dir, "node1", "data", "pools", "local", "volumes", id+"*"))
 		return len(files) > 0
 	}
-	u.must("apply -f " + writeIn(t, t.TempDir(), "config.hcl", "config \"cluster\" { pool_full_percent = 100 }\n")) // whatever else fills this disk
+	// Whatever else fills this disk must not purge the trash.
+	u.must("apply -f " + writeIn(t, t.TempDir(), "config.hcl", "config \"cluster\" { pool_full_percent = 100 }\n"))
 	u.must("apply" + apply("web", "data", ""))
 	u.must("vm snapshot create web one")
 	data, before := u.idOf("volume", "web-data"), u.lastChange("vm/web")

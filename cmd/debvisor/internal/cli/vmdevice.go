@@ -21,7 +21,8 @@ func deviceCommand(name, short, example string, commands ...*cobra.Command) *cob
 }
 
 func diskCommand(a *app) *cobra.Command {
-	return deviceCommand("disk", "Disks of a VM", "attach web data --size 20GiB", attachDiskCommand(a), setDiskCommand(a), detachDiskCommand(a), renameDiskCommand(a), limitDiskCommand(a), listDisksCommand(a))
+	return deviceCommand("disk", "Disks of a VM", "attach web data --size 20GiB",
+		attachDiskCommand(a), setDiskCommand(a), detachDiskCommand(a), renameDiskCommand(a), limitDiskCommand(a), listDisksCommand(a))
 }
 
 // limitFlags are the bounds of a disk's speed.

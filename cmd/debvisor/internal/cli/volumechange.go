@@ -247,7 +247,8 @@ func (k *cloning) run(ctx context.Context, c *client.Client, args []string) erro
 	defer at.drop(ctx, a, c)
 	var made *api.VM
 	planned, err := k.ch.do(a, func(o ...client.Option) (err error) {
-		made, err = c.CloneVM(ctx, source.Tenant, source.Name, api.CloneArgs{Name: args[1], Clone: k.how.mode(), Snapshot: at.snapshot, Start: k.start}, o...)
+		made, err = c.CloneVM(ctx, source.Tenant, source.Name,
+			api.CloneArgs{Name: args[1], Clone: k.how.mode(), Snapshot: at.snapshot, Start: k.start}, o...)
 		return err
 	})
 	if err != nil || planned {
