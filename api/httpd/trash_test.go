@@ -51,14 +51,18 @@ func TestARevertTakesDisksOutOfTheTrash(t *testing.T) {
 	s := newDisks(t)
 	ci := s.as("ci", `"role":"ci","tenants":["shop"]`)
 	const path = "/v1/vms/ci-a?tenant=shop"
-	disk := func(name string) string { return with(`"disks":[{"name":"` + name + `","size_bytes":1073741824}]`) }
+	disk := func(name string) string {
+		return with(`"disks":[{"name":"root","size_bytes":1073741824},{"name":"` + name + `","size_bytes":1073741824}]`)
+	}
 	volume := func() *api.Volume { return fsm.Volumes.Get(s.f.Read(), "shop/ci-a-data") }
 	ci(201, "PUT", path, disk("data"))
 	to := `{"to":` + u(s.f.Index()) + `}`
 	s.place("shop/ci-a")
 	id := volume().ID
-	s.do(fsm.ReportReplica.Entry(fsm.ReplicaReport{Kind: api.KindVolume, OfID: id, Node: "node1", Epoch: 1, Pool: "local",
-		State: api.ReplicaReady}))
+	for _, made := range []string{id, fsm.Volumes.Get(s.f.Read(), "shop/ci-a-root").ID} {
+		s.do(fsm.ReportReplica.Entry(fsm.ReplicaReport{Kind: api.KindVolume, OfID: made, Node: "node1", Epoch: 1, Pool: "local",
+			State: api.ReplicaReady}))
+	}
 	for what, lose := range map[string]func(){
 		"relabelled": func() { ci(200, "PUT", path, disk("db"), "If-Match", s.tagOf(path)) },
 		"replaced": func() {

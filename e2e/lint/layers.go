@@ -30,7 +30,9 @@ const FloorOfTests = 8
 var nothing = []string{}
 
 // Rules is the house as a table, highest floor first.
-func Rules() []Rule {
+func Rules() []Rule { return append(upperRules(), lowerRules()...) }
+
+func upperRules() []Rule {
 	return []Rule{
 		{"e2e", FloorOfTests, []string{"*"}, nil, "harnesses see everything; nothing that ships may depend on them"},
 		{"cmd/debvisor", 7, []string{"*"}, nil, "main wires everything together and is imported by nobody"},
@@ -77,7 +79,12 @@ func Rules() []Rule {
 		{"ha/simdog", 2, []string{"ha/process"}, []string{"golang.org/x/sys"}, "what resets a simulated host knows its processes, and nothing else of it"},
 		{"ha/supervise", 2, []string{"ha/process", "ha/supervisor", "ha/timing"}, []string{"golang.org/x/sys"}, "what ends guests must not wait for a disk, a cluster or a hypervisor, so it can reach none"},
 		{"ha/hatest", 2, []string{"fsm", "api", "ha/lease", "ha/recovery", "ha/supervisor", "ha/timing", "ha/watch"}, nothing, "the simulation drives what production drives, and nothing of the machine"},
+	}
+}
 
+// lowerRules begin with the state machine.
+func lowerRules() []Rule {
+	return []Rule{
 		{"fsm", 1, []string{"api", "ha/timing"}, []string{"github.com/hashicorp/go-memdb"}, "Apply is a function of state and entry: no live service can be reached from it"},
 		{"fsm/fsmtest", 1, []string{"fsm", "api", "ha/timing"}, nil, "checks the state machine from outside"},
 		{"api/rpc", 1, []string{"api"}, nil, "the shell between nodes carries messages and does not act on them"},
