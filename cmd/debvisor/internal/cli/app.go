@@ -52,6 +52,8 @@ type app struct {
 
 	ended <-chan struct{} // closed by Ctrl-C; nil: never
 
+	undecoded string // the last secret that was read from a file, with its byte order mark
+
 	gathered *[]any // what commands emit, where it becomes one list; else nil
 
 	format string // -o

@@ -91,7 +91,7 @@ func (a *app) signedIn(ctx context.Context, in *api.SignedIn) error {
 
 // signIn signs in, and asks for a code if the user has a second factor.
 func (a *app) signIn(ctx context.Context, c *client.Client, user, password, codeFile string) (*api.SignedIn, error) {
-	code := ""
+	code, undecoded := "", a.undecoded
 	if codeFile != "" {
 		var err error
 		if code, err = a.secret("code", codeFile, false); err != nil {
@@ -99,6 +99,10 @@ func (a *app) signIn(ctx context.Context, c *client.Client, user, password, code
 		}
 	}
 	in, err := c.SignIn(ctx, user, password, code)
+	if api.CodeOf(err) == api.CodeUnauthenticated && api.AsError(err).Field != "code" && undecoded != "" && undecoded != password {
+		password = undecoded // earlier releases set the password with the byte order mark of its file
+		in, err = c.SignIn(ctx, user, password, code)
+	}
 	if err == nil || code != "" || !a.asking || api.CodeOf(err) != api.CodeUnauthenticated || api.AsError(err).Field != "code" {
 		return in, err
 	}
@@ -208,6 +212,7 @@ func (a *app) secret(what, file string, twice bool) (string, error) {
 		if err != nil {
 			return "", fmt.Errorf("read the %s: %w", what, err)
 		}
+		a.undecoded = strings.TrimRight(string(raw), "\r\n")
 		return secretLine(what, raw)
 	}
 	stdin, ok := a.in.(*os.File)

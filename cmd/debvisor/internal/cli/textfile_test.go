@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"golang.org/x/crypto/bcrypt"
+
+	"github.com/debvisor/debvisor/api"
 )
 
 // asEditorsSave returns ASCII text as editors and shells write it.
@@ -53,5 +55,20 @@ func TestUnusableFileIsRefusedWithItsCause(t *testing.T) {
 		if got.status == statusDone || !strings.Contains(got.err, "is empty") {
 			t.Errorf("%q: status %d: %s", text, got.status, got.err)
 		}
+	}
+}
+
+func TestAPasswordThatWasSetWithItsByteOrderMarkStillWorks(t *testing.T) {
+	t.Parallel()
+	const marked = "\ufeffcanary tramway olive quartz"
+	f := newFakeCluster(t, map[string]any{"POST /v1/sessions": func(body []byte) any {
+		if strings.Contains(string(body), marked) {
+			return api.Errorf(api.CodeConflict, "that is the password")
+		}
+		return api.Errorf(api.CodeUnauthenticated, "wrong name or password")
+	}})
+	file := writeIn(t, t.TempDir(), "password", marked+"\r\n")
+	if got := f.command(t, "login", "ada", "--password-file", file); got.status != statusConflict {
+		t.Errorf("status %d: %s", got.status, got.err)
 	}
 }

@@ -159,8 +159,11 @@ func purgeTrashCommand(a *app) *cobra.Command {
 			return usage(cmd, "name the items to purge, or give --all")
 		}
 		found, err := selectTrash(ctx, c, a.tenantName(), args)
-		if err != nil || len(found) == 0 {
-			return cmp.Or(err, a.result([]removed{}, "the trash is empty"))
+		if err != nil {
+			return err
+		}
+		if len(found) == 0 {
+			return a.result([]removed{}, "the trash is empty")
 		}
 		if !yes && !ch.plan {
 			if ok, err := a.confirm("delete "+strings.Join(found, ", ")+" permanently?", true); err != nil || !ok {
