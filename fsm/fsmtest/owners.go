@@ -20,6 +20,11 @@ func CheckOwners(before, after *fsm.View, op string) error {
 		if i != nil && i.Owner == was.Owner && i.Gen == was.Gen {
 			continue
 		}
+		restored := (op == fsm.RestoreTrash.Op() || op == fsm.RevertVM.Op()) &&
+			len(slices.Collect(fsm.VMs.By(before, "id_of", was.Name))) == 0
+		if restored && i != nil && (i.Owner == was.Owner || was.Guard == api.HAStorage && unfenced(i)) {
+			continue // its owner ends the old guest, or its storage fences the owner
+		}
 		if i == nil && was.Migration != nil && was.Migration.Unfenced && !confirms(op) {
 			return fmt.Errorf("%s forgot %s, and the storage has not shut %s out", op, was.Name, was.Owner)
 		}

@@ -107,6 +107,31 @@ func TestDeletedDataComesBack(t *testing.T) {
 	u.says("notifications list -o wide", "shop-db was purged from the trash early")
 }
 
+func TestTrashedFilesGoWithTheirPoolAndWhenTheyExpire(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	u := userOfDev(t, dir)
+	files := func(pool string) int {
+		found, _ := filepath.Glob(filepath.Join(dir, "node1", "data", "pools", pool, "volumes", "*"))
+		return len(found)
+	}
+	deleteIn := func(pool, retention string) {
+		config := fmt.Sprintf("config \"cluster\" {\n pool_full_percent = 100\n trash_retention = %q\n}\n", retention)
+		u.must("apply -f " + writeIn(t, t.TempDir(), "config.hcl", config))
+		u.must("volume create data --size 16MiB --node node1 --pool " + pool)
+		u.eventually("the volume has a file", func() bool {
+			return strings.Contains(u.must("volume show data").out, "ready") && files(pool) == 1
+		})
+		u.must("volume delete data")
+	}
+	u.must("pool create spare")
+	deleteIn("spare", "1d")
+	u.says("pool delete spare --plan", "- trash default/data.volume.")
+	u.must("pool delete spare")
+	deleteIn("local", "1s")
+	u.eventually("both files are removed", func() bool { return files("spare")+files("local") == 0 })
+}
+
 func TestADiskIsDeletedWithoutATrashOnlyOnRequest(t *testing.T) {
 	t.Parallel()
 	volume, _ := json.Marshal(api.Volume{Meta: meta("web-data", "default"), OwnerVM: "id"})
