@@ -202,6 +202,9 @@ func (r *recorded) run() {
 	r.promises(promise{Two: true})
 	other := member("node2")
 	r.join(other, true)
+	if _, err := other.ReadIndex(r.t.Context()); err != nil { // it cannot go on alone before it has stored its own join
+		r.t.Fatal(err)
+	}
 	r.promises(promise{Both: true})
 	r.writes(n)
 	r.votesFor(n, other)
