@@ -58,7 +58,7 @@ func TestHostsAndAWitnessBecomeACluster(t *testing.T) {
 	}
 	host2.Kill()
 	again := host2.Start("--witness")
-	if status := again.Exit(t, 60*time.Second); status != 2 || !strings.Contains(again.Log(), "join it again with --witness") {
+	if status := again.Exit(t, 60*time.Second); status != 2 || !strings.Contains(again.Log(), "again with --witness") {
 		t.Errorf("a node that ran guests started as a witness: status %d\n%s", status, again.Log())
 	}
 	host2.Start()

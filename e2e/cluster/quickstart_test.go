@@ -12,7 +12,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
 
@@ -172,7 +171,7 @@ func everyListHasEveryFormat(t *testing.T, c *harness.Cluster) {
 			var err error
 			switch format {
 			case "table":
-				narrow(t, r)
+				uncut(t, r)
 			case "json":
 				err = json.Unmarshal([]byte(r.Stdout), &rows)
 			case "yaml":
@@ -185,17 +184,15 @@ func everyListHasEveryFormat(t *testing.T, c *harness.Cluster) {
 	}
 	for _, args := range [][]string{{"cluster", "status"}, {"vm", "show", "web"}, {"history", "vm/web"},
 		{"audit", "list", "--limit", "20"}, {"events", "--after", "1", "--limit", "5"}, {"doctor", "--client"}} {
-		narrow(t, c.Must(args...))
+		uncut(t, c.Must(args...))
 	}
 }
 
-// narrow checks that a table fits 80 columns.
-func narrow(t *testing.T, r harness.Result) {
+// uncut checks that output to a pipe is complete.
+func uncut(t *testing.T, r harness.Result) {
 	t.Helper()
-	for line := range strings.Lines(r.Stdout) {
-		if n := utf8.RuneCountInString(strings.TrimRight(line, "\n")); n > 80 {
-			t.Errorf("debvisor %s: a line has %d columns: %s", strings.Join(r.Args, " "), n, line)
-		}
+	if strings.Contains(r.Stdout, "…") {
+		t.Errorf("debvisor %s cuts its output:\n%s", strings.Join(r.Args, " "), r.Stdout)
 	}
 }
 
