@@ -239,8 +239,12 @@ func placeRestored(tx *Tx, item *api.TrashItem, vm *api.VM) *api.Error {
 	if item.HardwareVersion == nil {
 		return nil
 	}
+	state := api.InstanceStopped // it waits for no node until it is started
+	if vm.On() {
+		state = api.InstancePending
+	}
 	Instances.put(tx, api.Instance{Meta: api.Meta{Name: vm.ID, ID: vm.ID}, VM: api.Key(vm.Tenant, vm.Name), Gen: tx.Index,
-		State: api.InstancePending, HardwareVersion: *item.HardwareVersion})
+		State: state, HardwareVersion: *item.HardwareVersion})
 	n := Nodes.Get(tx, item.Node)
 	if n == nil {
 		return nil

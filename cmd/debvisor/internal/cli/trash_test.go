@@ -98,6 +98,14 @@ func TestDeletedDataComesBack(t *testing.T) {
 		t.Fatalf("the disk is volume %s, was %s; its file exists: %t", got, data, stored(data))
 	}
 
+	u.must("vm stop shop --force")
+	id := u.idOf("vm", "shop")
+	u.must("vm delete shop")
+	u.eventually("its guest is gone", func() bool { return strings.Contains(u.must("why instance/"+id).out, "does not exist") })
+	u.must("trash restore vm/shop")
+	u.says("vm list", "stopped")
+	u.says("vm start shop", "running")
+
 	u.must("vm protect shop")
 	u.says("destroy"+apply("shop", "db", ""), "is protected")
 	u.must("vm unprotect shop")

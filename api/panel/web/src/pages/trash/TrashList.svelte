@@ -31,7 +31,7 @@
     { id: 'used', title: t.used, value: (item) => used.get(item.of_id), cell: size, width: 90, end: true, minor: true },
     { id: 'pool', title: t.pool, value: (item) => item.volume?.pool, width: 110, minor: true, hidden: true },
     { id: 'by', title: t.by, value: (item) => item.by, width: 130, minor: true, hidden: true },
-    { id: 'actions', title: t.actions, value: () => '', cell: actions, width: 200, end: true },
+    { id: 'actions', title: t.actions, value: () => '', cell: actions, width: 240, end: true },
   ]
 </script>
 
