@@ -22,7 +22,7 @@ const (
 	recertifyAsksMax = 32              // nodes that are asked in one attempt
 )
 
-// validAt reports whether a time lies in the validity period of a certificate.
+// validAt reports whether a certificate is valid at a time.
 func validAt(cert *x509.Certificate, t time.Time) bool {
 	return !t.After(cert.NotAfter) && !t.Before(cert.NotBefore)
 }

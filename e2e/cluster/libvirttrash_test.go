@@ -17,12 +17,13 @@ import (
 // undeleted renames the running VM copy and a disk of it, and restores it from the trash after the image of that disk is gone.
 func (g *guests) undeleted(t *testing.T) {
 	t.Helper()
-	g.asksVM("copy", fmt.Sprintf(keepWord, "own", "vda")+"; exec 7</dev/vda", "records out")
+	g.asksVM("copy", fmt.Sprintf(keepWord, "own", "vda")+"; cat /sys/block/vda/diskseq >/tmp/plugged", "records out")
 	g.Must("vm", "disk", "rename", "copy", "more", "extra")
 	g.Must("vm", "rename", "copy", "renamed")
 	g.Must("vm", "clone", "player", "copy", "--linked", "--start") // on the same node, under the name of the running domain
 	g.Must("vm", "delete", "copy", "--yes", "--purge")
-	g.asksVM("renamed", "dd skip=1000 count=1 <&7 | tr -d '\\000'", "own-42") // the disk was never unplugged
+	// The kernel gives a disk a new sequence number each time it is plugged in.
+	g.asksVM("renamed", "grep -qxf /tmp/plugged /sys/block/vda/diskseq && echo same-$((40+2))", "same-42")
 	g.Must("vm", "delete", "renamed", "--yes")
 	g.Must("image", "delete", "golden", "--yes")
 	g.Must("trash", "restore", "vm/renamed")
