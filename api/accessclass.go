@@ -43,3 +43,12 @@ type RequiredPermission struct {
 type Actor interface {
 	RequiredPermissions() []RequiredPermission
 }
+
+// KindHostCommand is the kind in the permission to run commands on hosts. It has no objects, and
+// a rule that allows all kinds ("*") does not include it.
+const KindHostCommand = "host_command"
+
+// HostCommandPermission is the permission to run commands on hosts, which amounts to root access.
+func HostCommandPermission() RequiredPermission {
+	return RequiredPermission{Verb: "execute", Kind: KindHostCommand}
+}

@@ -38,6 +38,9 @@ const (
 	Snapshot Verb = "snapshot" // take and delete states of a VM
 	Revert   Verb = "revert"   // put it back to one of them
 
+	Execute Verb = "execute" // run a job now, or a command in a guest or on a host
+	Logs    Verb = "logs"    // read the output of a job
+
 	Submit  Verb = "submit"  // ask for a task
 	Cancel  Verb = "cancel"  // a task
 	Upload  Verb = "upload"  // bytes of an image
@@ -56,13 +59,16 @@ const ClusterTenant = "@cluster"
 
 // Verbs lists every verb.
 func Verbs() []Verb {
-	return []Verb{Read, List, Watch, Create, Update, Delete, Plan, Start, Stop, Restart, Migrate, Drain, Balance, Console, Guest, Reveal, Snapshot, Revert, Submit, Cancel, Upload, History, Verify, Backup, Restore}
+	return []Verb{Read, List, Watch, Create, Update, Delete, Plan, Start, Stop, Restart, Migrate, Drain, Balance, Console, Guest, Reveal,
+		Snapshot, Revert, Submit, Cancel, Upload, History, Verify, Backup, Restore, Execute, Logs}
 }
 
 // Known reports whether v is one of Verbs.
 func (v Verb) Known() bool {
 	switch v {
 	case Read, List, Watch, Create, Update, Delete, Plan, Start, Stop, Restart, Migrate, Drain, Balance, Console, Guest, Reveal, Snapshot, Revert, Submit, Cancel, Upload, History, Verify, Backup, Restore:
+		return true
+	case Execute, Logs:
 		return true
 	}
 	return false

@@ -130,7 +130,7 @@ func (p *Policies) close(kinds []api.Kind) {
 		}
 	}
 	p.closed = map[string]set{}
-	for _, k := range kinds {
+	for _, k := range append(requestKinds(), kinds...) {
 		if k.Access&api.AuditorsRead == 0 {
 			p.closed[k.Name] = reaching
 		}

@@ -60,6 +60,7 @@ func requestKinds() []api.Kind {
 		{Name: KindMetrics, Access: api.AccessInfrastructure &^ api.DevelopersRead},
 		{Name: KindSchema, Access: api.AccessInfrastructure},
 		{Name: KindHealth, Access: api.AccessInfrastructure},
+		{Name: api.KindHostCommand, Access: api.CustomRolesWrite},
 	}
 }
 

@@ -33,6 +33,10 @@ log_format = "text"              # or json
 # audit_archive  = "/srv/audit" # what the retention of the journal drops is written there first
 # share          = 3           # so many nodes share this machine: each offers its part
 
+# Let jobs and host configurations run commands on this host, as root. Whoever may
+# write them then controls the host.
+# host_commands = true
+
 # Images are fetched from public https addresses, and besides from:
 # outbound_allow = ["10.20.0.0/16"]            # private networks
 # outbound_http  = false                       # true: http:// as well

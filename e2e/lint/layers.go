@@ -63,6 +63,7 @@ func upperRules() []Rule {
 			"adapters do not know each other, nor the cluster they serve; guests of this one are processes that a supervisor ends"},
 		{"plugins/dir", 3, []string{"plugins", "plugins/imageimport", "api"}, nil,
 			"adapters do not know each other, nor the cluster they serve; this one unpacks the images that arrive"},
+		{"plugins/runner", 3, []string{"plugins", "api", "ha/cgroup"}, nothing, "without systemd, a control group contains each command"},
 		{"plugins/imageimport", 2, []string{"plugins", "plugins/imagefile", "api"}, nil,
 			"real and simulated pools import images in the same way"},
 		{"plugins/imagefile", 1, []string{"api"}, nil, "the command line and the nodes identify a file in the same way"},

@@ -37,6 +37,8 @@ type devOptions struct {
 	images     []string // NAME=FILE
 	logLevel   string
 	respawn    bool
+
+	hostCommands bool
 }
 
 func devCommand(a *app) *cobra.Command {
@@ -80,6 +82,7 @@ machines of the simulated hypervisor are made up.`,
 	f.StringArrayVar(&o.images, "image", nil, "image to upload when it is absent, as NAME=FILE; may be repeated")
 	f.StringVar(&o.logLevel, "log-level", "info", "trace, debug, info, warn or error")
 	f.BoolVar(&o.respawn, "respawn", false, "start a node that died again")
+	f.BoolVar(&o.hostCommands, "host-commands", false, "let jobs and host configurations run commands on this machine")
 	_ = cmd.MarkFlagRequired("dir")
 	_ = cmd.RegisterFlagCompletionFunc("hypervisor", cobra.FixedCompletions(
 		[]string{node.HypervisorAuto, node.HypervisorLibvirt, node.HypervisorSim}, cobra.ShellCompDirectiveNoFileComp))

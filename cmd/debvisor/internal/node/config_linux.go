@@ -69,6 +69,9 @@ type Config struct {
 	RunDir        string        `hcl:"run_dir,optional"`        // in memory: what this machine has forgotten once it was reset
 	Sim           *simMachine   `hcl:"sim,block"`
 
+	HostCommands bool   `hcl:"host_commands,optional"` // jobs and host configurations may run commands on this host
+	HostRoot     string `hcl:"host_root,optional"`     // for development: host configurations write only below this directory
+
 	Raft     *raftConfig     `hcl:"raft,block"`     // how long the log gets; none: the defaults
 	Failover *failoverConfig `hcl:"failover,block"` // how soon this host is given up; none: after the times of the default profile
 	Watchdog *watchdogConfig `hcl:"watchdog,block"` // with it and a supervisor, VMs of this node fail over; none: an operator moves them
@@ -156,6 +159,9 @@ func lowerFirst(s string) string {
 func (c *Config) Validate() error {
 	if !filepath.IsAbs(c.DataDir) {
 		return api.Invalid("data_dir", "is %q", c.DataDir).Allow("an absolute directory")
+	}
+	if c.HostRoot != "" && !filepath.IsAbs(c.HostRoot) {
+		return api.Invalid("host_root", "is %q", c.HostRoot).Allow("an absolute directory")
 	}
 	if c.AuditArchive != "" && !filepath.IsAbs(c.AuditArchive) {
 		return api.Invalid("audit_archive", "is %q", c.AuditArchive).Allow("an absolute directory")

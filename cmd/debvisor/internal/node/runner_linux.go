@@ -1,0 +1,19 @@
+package node
+
+import (
+	"path/filepath"
+
+	"github.com/debvisor/debvisor/plugins"
+	"github.com/debvisor/debvisor/plugins/runner"
+)
+
+// hostRunner returns a runner for commands on this host; nil unless the node's configuration allows them.
+func (n *node) hostRunner() plugins.Runner {
+	switch {
+	case !n.config.HostCommands:
+		return nil
+	case n.config.HostRoot == "" && runner.HasSystemd():
+		return runner.New(runner.Config{Dir: filepath.Join(n.config.RunDir, "commands-"+n.server.Self().ID), Systemd: true})
+	}
+	return runner.New(runner.Config{Dir: filepath.Join(n.config.DataDir, "commands")})
+}
