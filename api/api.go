@@ -85,6 +85,7 @@ var descriptors = []descriptor{
 	describe[Image](Kind{Name: KindImage, Plural: "images", UserEdits: true, TenantScope: true, Access: AccessWorkload}),
 	describe[Volume](Kind{Name: KindVolume, Plural: "volumes", UserEdits: true, TenantScope: true, Access: AccessWorkload}),
 	describe[VM](Kind{Name: KindVM, Plural: "vms", UserEdits: true, TenantScope: true, Access: AccessWorkload}),
+	flagKind,
 	secretHookKind,
 	trashKind,
 	describe[Instance](Kind{Name: KindInstance, Plural: "instances", Access: AccessInfrastructure}),

@@ -73,6 +73,8 @@ func DescriptionOf(o Object) *string {
 		return &o.Description
 	case *Firewall:
 		return &o.Description
+	case *Flag:
+		return &o.Description
 	case *Image:
 		return &o.Description
 	case *Network:

@@ -101,7 +101,7 @@ func decodeStrict(raw []byte, v any) error {
 
 // CheckJSON refuses a body that two decoders could read differently: duplicate
 // keys, keys that differ in case only or have capitals at all (no field of
-// this API has any), text that is not UTF-8, data after the value, and
+// this API has any; see userKeyed for maps), text that is not UTF-8, data after the value, and
 // nesting beyond JSONDepthMax. The errors are *api.Error.
 func CheckJSON(raw []byte) error {
 	if !utf8.Valid(raw) {
@@ -139,6 +139,14 @@ type level struct {
 	object bool
 	value  bool // an object's key was read: a value follows
 	keys   map[string]struct{}
+	key    string // the last one read
+	free   bool   // it is inside a userKeyed field
+}
+
+// userKeyed reports whether a field holds a map whose keys users choose. Those may have capitals, at any depth.
+// No field of such a name may be decoded into a struct, since encoding/json ignores the case of field names.
+func userKeyed(field string) bool {
+	return field == "variants" || field == "attributes" || field == "context"
 }
 
 func descend(open []*level, token json.Token) ([]*level, error) {
@@ -168,6 +176,9 @@ func descend(open []*level, token json.Token) ([]*level, error) {
 		return open, api.Errorf(api.CodeInvalid, "the body is nested deeper than %d", JSONDepthMax)
 	}
 	l := &level{object: delim == '{'}
+	if n := len(open); n > 0 {
+		l.free = open[n-1].free || userKeyed(open[n-1].key)
+	}
 	if l.object {
 		l.keys = map[string]struct{}{}
 	}
@@ -178,10 +189,10 @@ func (l *level) add(key string) error {
 	if _, twice := l.keys[key]; twice {
 		return api.Invalid(bounded(key), "is given twice").Allow("each key once")
 	}
-	if key != strings.ToLower(key) {
+	if !l.free && key != strings.ToLower(key) {
 		return api.Invalid(bounded(key), "is no field of this object").Allow("keys in lower case")
 	}
-	l.keys[key] = struct{}{}
+	l.keys[key], l.key = struct{}{}, key
 	return nil
 }
 

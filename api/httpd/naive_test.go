@@ -12,12 +12,12 @@ import (
 // naive is what CheckJSON must agree with: decode, then look at every object
 // again by itself.
 func naive(raw []byte) bool {
-	return utf8.Valid(raw) && json.Valid(raw) && bytes.HasPrefix(bytes.TrimLeft(raw, " \t\r\n"), []byte("{")) && plain(raw, 1)
+	return utf8.Valid(raw) && json.Valid(raw) && bytes.HasPrefix(bytes.TrimLeft(raw, " \t\r\n"), []byte("{")) && plain(raw, 1, false)
 }
 
 // plain reports whether no object inside has a key twice or in capitals, and
-// nothing is nested too deep.
-func plain(raw json.RawMessage, depth int) bool {
+// nothing is nested too deep. With free, capitals are allowed.
+func plain(raw json.RawMessage, depth int, free bool) bool {
 	raw = bytes.TrimSpace(raw)
 	if raw[0] != '{' && raw[0] != '[' {
 		return true
@@ -31,7 +31,7 @@ func plain(raw json.RawMessage, depth int) bool {
 			return false
 		}
 		for _, e := range list {
-			if !plain(e, depth+1) {
+			if !plain(e, depth+1, free) {
 				return false
 			}
 		}
@@ -40,7 +40,8 @@ func plain(raw json.RawMessage, depth int) bool {
 	keys, values := members(raw)
 	seen := map[string]bool{}
 	for i, k := range keys {
-		if seen[k] || k != strings.ToLower(k) || !plain(values[i], depth+1) {
+		userKeyed := k == "variants" || k == "attributes" || k == "context"
+		if seen[k] || !free && k != strings.ToLower(k) || !plain(values[i], depth+1, free || userKeyed) {
 			return false
 		}
 		seen[k] = true

@@ -108,6 +108,9 @@ func (x *exchange) fail(err error) {
 }
 
 func (x *exchange) problem(p *Problem) {
+	if x.ofrepProblem(p) {
+		return
+	}
 	h := x.w.Header()
 	switch p.Status {
 	case http.StatusUnauthorized:

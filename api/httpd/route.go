@@ -123,6 +123,7 @@ func (s *Server) register() error {
 		s.registerNodes,
 		s.registerRoles, s.registerSessions, s.registerPassages, s.registerCertificates, s.registerOIDC, s.registerFactors,
 		s.registerPreferences, s.registerNotices,
+		s.registerFlags,
 		s.registerUsage, s.registerErase,
 		s.registerSecrets, s.registerStoredSecrets,
 		s.registerTasks,
@@ -352,7 +353,7 @@ func (x *exchange) locate() error {
 	if scope != authz.ScopeTenant {
 		return nil
 	}
-	x.tenant = cmp.Or(given, api.DefaultTenant)
+	x.tenant = cmp.Or(given, x.impliedTenant())
 	if x.tenant == allTenants && x.route.right.Verb == authz.List {
 		return nil
 	}

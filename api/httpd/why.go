@@ -344,6 +344,8 @@ func (s *story) present(res resourceOf, key, id string, own []api.Record) (strin
 	switch kind {
 	case api.KindVM:
 		return s.presentVM(key, id)
+	case api.KindFlag:
+		return s.presentFlag(key), nil
 	case api.KindInstance:
 		i := fsm.Instances.Get(s.view, key)
 		return fmt.Sprintf("the guest of vm %s is %s%s%s", i.VM, i.State, onNode(i.Owner), reasonText(i.Reason)), i.Decision

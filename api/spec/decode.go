@@ -341,6 +341,8 @@ func (s shape) decode(v cty.Value) (any, error) {
 		return b.True(), nil
 	case labels:
 		return decodeLabels(v)
+	case values:
+		return decodeValues(v)
 	case texts:
 		return decodeTexts(v)
 	case argvs:

@@ -80,6 +80,8 @@ func shapeOf(field string, t reflect.Type) shape {
 		return integer
 	case kind == reflect.Float64:
 		return float
+	case kind == reflect.Map && t.Elem().Kind() == reflect.Interface:
+		return values
 	case kind == reflect.Map:
 		return labels
 	case kind == reflect.Slice && t.Elem().Kind() == reflect.Slice:

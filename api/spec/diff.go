@@ -181,6 +181,9 @@ func treeOf(o api.Object) tree {
 	for _, field := range []string{"id", "name", "tenant", "created", "modified", "created_at", "modified_at"} {
 		delete(t, field)
 	}
+	if _, ok := o.(*api.Flag); ok {
+		keepFlagZeros(t)
+	}
 	return t
 }
 

@@ -83,7 +83,12 @@ func (s shape) tokens(v any) hclwrite.Tokens {
 			return hclwrite.TokensForValue(cty.StringVal(v.String()))
 		}
 		return hclwrite.TokensForValue(cty.NumberVal(f))
+	case verbatim:
+		return s.tokens(v.value)
 	case tree:
+		if s == values {
+			return valueTokens(v)
+		}
 		return labelTokens(v)
 	}
 	return hclwrite.TokensForValue(toCty(v))

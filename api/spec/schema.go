@@ -17,6 +17,7 @@ const (
 	duration // "36h" or "7d"
 	boolean
 	labels    // map of texts
+	values    // map of any JSON values
 	texts     // list of texts
 	argvs     // list of lists of texts
 	secret    // a text that is not shown

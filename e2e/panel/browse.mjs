@@ -73,6 +73,19 @@ async function deleteAndUndo() {
   await row('/vms/default/made-elsewhere').waitFor()
 }
 
+/** useFlags enables a feature flag in the list, and evaluates it on its page. */
+async function useFlags() {
+  await ask(page, 'POST', '/v1/flags', { name: 'checkout', enabled: false, rules: [{ attributes: { appVersion: '2' } }, { percent: 50 }] })
+  await go('/flags')
+  await page.locator('main tr', { hasText: 'checkout' }).getByRole('button', { name: 'Enable' }).click()
+  await page.getByRole('dialog').getByRole('button', { name: 'Enable', exact: true }).click()
+  await page.locator('main tr', { hasText: 'checkout' }).getByText('Enabled').waitFor()
+  await go('/flags/default/checkout')
+  await page.getByLabel('Attributes').fill('appVersion=2')
+  await button(page, 'Evaluate').click()
+  await page.getByText('TARGETING_MATCH').waitFor()
+}
+
 /** useTrash renames a VM, deletes it, and restores its disk from the trash. */
 async function useTrash() {
   const submit = (verb) => page.getByRole('dialog').getByRole('button', { name: verb, exact: true }).click()
@@ -347,6 +360,7 @@ try {
   await step('went back to a snapshot', () => goBack(page, '/vms/default/made-here'))
   await step('saw what the API made', seeOthersWork)
   await step('deleted it, and took that back', deleteAndUndo)
+  await step('enabled and evaluated a feature flag', useFlags)
   await step('renamed a VM, and restored its disk from the trash', useTrash)
   await step('stopped and started two VMs at once', stopMany)
   await step('went back to what a VM was before', revertTo)

@@ -48,6 +48,7 @@ func edits() map[string]func(*Generator) fsm.Entry {
 	})
 	edited(m, fsm.Volumes, (*Generator).volume)
 	edited(m, fsm.VMs, (*Generator).vm)
+	edited(m, fsm.Flags, (*Generator).flag)
 	edited(m, fsm.SecretHooks, (*Generator).hook)
 	edited(m, fsm.Boards, (*Generator).board)
 	return m

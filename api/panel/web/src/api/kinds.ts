@@ -18,6 +18,7 @@ export interface Kinds {
   image: Objects['Image']
   volume: Objects['Volume']
   vm: Objects['VM']
+  flag: Objects['Flag']
   secret_hook: Objects['SecretHook']
   trash: Objects['TrashItem']
   instance: Objects['Instance']
@@ -48,6 +49,7 @@ export const kinds: Record<keyof Kinds, { plural: string; tenantScope: boolean }
   image: { plural: 'images', tenantScope: true },
   volume: { plural: 'volumes', tenantScope: true },
   vm: { plural: 'vms', tenantScope: true },
+  flag: { plural: 'flags', tenantScope: true },
   secret_hook: { plural: 'secret_hooks', tenantScope: true },
   trash: { plural: 'trash', tenantScope: true },
   instance: { plural: 'instances', tenantScope: false },

@@ -15,6 +15,7 @@ export default {
   sessions: { title: 'Sessions' },
   roles: { title: 'Roles', create: 'New role', denied: 'Why was that refused?' },
   tenants: { title: 'Tenants', create: 'New tenant' },
+  flags: { title: 'Feature flags' },
   secrets: { title: 'Secrets', create: 'New secret' },
   audit: { title: 'Audit' },
   cluster: { title: 'Cluster', join: 'Let a node join', edit: 'Change the settings' },
