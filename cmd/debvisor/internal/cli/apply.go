@@ -270,6 +270,9 @@ func readExisting(ctx context.Context, c *client.Client, desired []spec.Object, 
 		o := client.ListOptions{ReadOptions: client.ReadOptions{MinIndex: index}, All: k.TenantScope, Limit: listPage}
 		for {
 			page, err := c.Objects(ctx, k, o)
+			if k.Since > 1 && !declared && api.CodeOf(err) == api.CodeNotFound {
+				break // a node of an older release does not know the kind
+			}
 			if err != nil {
 				return nil, fmt.Errorf("list %s: %w", k.Plural, err)
 			}
