@@ -95,7 +95,8 @@ func TestFlagsAreEvaluatedOnlyForThoseWhoMayReadThem(t *testing.T) {
 	shop(403, "POST", ofrep+"?tenant=default", forAda)
 	shop(404, "POST", ofrep+"/half?tenant=default", forAda)
 	hidden, missing := partly(404, "POST", ofrep+"/half", forAda), partly(404, "POST", ofrep+"/none", forAda)
-	if strings.ReplaceAll(string(hidden.body), "half", "none") != string(missing.body) || hidden.header.Get("Age") != missing.header.Get("Age") {
+	sameBody := strings.ReplaceAll(string(hidden.body), "half", "none") == string(missing.body)
+	if !sameBody || hidden.header.Get("Age") != missing.header.Get("Age") {
 		t.Errorf("hidden: %v %s, missing: %v %s", hidden.header, hidden.body, missing.header, missing.body)
 	}
 }
