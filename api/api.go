@@ -88,6 +88,7 @@ var descriptors = []descriptor{
 	flagKind,
 	secretHookKind,
 	trashKind,
+	jobKind, jobStateKind, jobRunKind,
 	describe[Instance](Kind{Name: KindInstance, Plural: "instances", Access: AccessInfrastructure}),
 	describe[Replica](Kind{Name: KindReplica, Plural: "replicas", Access: AccessInfrastructure}),
 	describe[Task](Kind{Name: KindTask, Plural: "tasks", Access: AccessInfrastructure}),

@@ -18,6 +18,7 @@ const (
 type Cron struct {
 	minute, hour, day, month, weekday uint64 // bit n: n is in it
 	anyDay, anyWeekday                bool
+	realTime                          bool // the minute or the hour is *: see NextIn
 }
 
 // cronField is what one field may hold.
@@ -45,6 +46,7 @@ func ParseCron(text string) (Cron, error) {
 	if c.weekday&(1<<7) != 0 {
 		c.weekday |= 1
 	}
+	c.realTime = strings.HasPrefix(fields[0], "*") || strings.HasPrefix(fields[1], "*")
 	c.anyDay, c.anyWeekday = fields[2] == "*", fields[4] == "*"
 	if c.Next(time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)).IsZero() {
 		return c, Invalid("cron", "names a day that never comes: day %s of month %s", fields[2], fields[3])

@@ -12,6 +12,8 @@ const (
 	NoticeNodeBack       = "node.back"
 	NoticePoolFilling    = "pool.filling"
 	NoticeTrashEvicted   = "trash.evicted"
+	NoticeJobFailed      = "job.failed"
+	NoticeJobMissed      = "job.missed"
 	NoticeKeyEnds        = "api_key.ends"
 	NoticeCertificateEnd = "certificate.ends"
 	NoticeRights         = "rights.changed"

@@ -27,6 +27,8 @@ type SnapshotSchedule struct {
 	KeepDaily   int           `json:"keep_daily,omitzero"`
 	KeepWeekly  int           `json:"keep_weekly,omitzero"` // weeks begin on Monday
 	KeepMonthly int           `json:"keep_monthly,omitzero"`
+
+	TimeZone string `json:"time_zone,omitzero" since:"2"` // of Cron; default UTC
 }
 
 func (s *SnapshotSchedule) check(p *problems, field string) {
@@ -46,6 +48,7 @@ func (s *SnapshotSchedule) check(p *problems, field string) {
 	case s.Every < SnapshotEveryMin || s.Every > SnapshotEveryMax || s.Every%time.Minute != 0:
 		p.add(at("every_ns"), "is %v", s.Every).Allow("whole minutes, %v to %v", SnapshotEveryMin, SnapshotEveryMax)
 	}
+	checkZoneName(p, at("time_zone"), s.TimeZone)
 	if s.Memory && s.Quiesce {
 		p.add(at("quiesce"), "does not go with memory").Allow("one of both")
 	}
@@ -117,10 +120,11 @@ func (s *SnapshotSchedule) Surplus(slots []time.Time) []time.Time {
 func (s *SnapshotSchedule) Next(t time.Time) time.Time {
 	if s.Cron != "" {
 		c, err := ParseCron(s.Cron)
-		if err != nil {
+		zone, unknown := LoadZone("time_zone", s.TimeZone)
+		if err != nil || unknown != nil {
 			return time.Time{}
 		}
-		return c.Next(t)
+		return c.NextIn(t, zone)
 	}
 	return s.floor(t).Add(s.Every)
 }
@@ -131,10 +135,14 @@ func (s *SnapshotSchedule) Last(t time.Time) time.Time {
 		return s.floor(t)
 	}
 	c, err := ParseCron(s.Cron)
-	if err != nil {
+	zone, unknown := LoadZone("time_zone", s.TimeZone)
+	switch {
+	case err != nil || unknown != nil:
 		return time.Time{}
+	case zone == time.UTC:
+		return c.Last(t)
 	}
-	return c.Last(t)
+	return c.LastIn(t, zone)
 }
 
 // floor rounds down to a multiple of Every since 1970.

@@ -77,6 +77,8 @@ func DescriptionOf(o Object) *string {
 		return &o.Description
 	case *Image:
 		return &o.Description
+	case *Job:
+		return &o.Description
 	case *Network:
 		return &o.Description
 	case *Role:

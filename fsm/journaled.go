@@ -30,6 +30,8 @@ func Journaled(kind string, row json.RawMessage) json.RawMessage {
 		})
 	case Preferences.kind: // nobody else's business, and no part of what the cluster did
 		return masked(row, func(p *api.Preferences) { p.Document = json.RawMessage(`"` + veil(string(p.Document)) + `"`) })
+	case "job_target": // output may hold what masking missed
+		return masked(row, func(t *api.JobTarget) { t.Tail = []byte(veil(string(t.Tail))) })
 	case Seals.kind:
 		return masked(row, func(s *api.Seal) { s.Ciphertext = []byte(veil(string(s.Ciphertext))) })
 	}

@@ -119,6 +119,7 @@ func services() []service {
 		boardService(),
 		trashService(),
 		flagService(),
+		jobService(),
 	}
 }
 

@@ -146,7 +146,7 @@ type level struct {
 // userKeyed reports whether a field holds a map whose keys users choose. Those may have capitals, at any depth.
 // No field of such a name may be decoded into a struct, since encoding/json ignores the case of field names.
 func userKeyed(field string) bool {
-	return field == "variants" || field == "attributes" || field == "context"
+	return field == "variants" || field == "attributes" || field == "context" || field == "env" || field == "env_secrets"
 }
 
 func descend(open []*level, token json.Token) ([]*level, error) {

@@ -40,7 +40,7 @@ func plain(raw json.RawMessage, depth int, free bool) bool {
 	keys, values := members(raw)
 	seen := map[string]bool{}
 	for i, k := range keys {
-		userKeyed := k == "variants" || k == "attributes" || k == "context"
+		userKeyed := k == "variants" || k == "attributes" || k == "context" || k == "env" || k == "env_secrets"
 		if seen[k] || !free && k != strings.ToLower(k) || !plain(values[i], depth+1, free || userKeyed) {
 			return false
 		}

@@ -29,6 +29,8 @@ func tell(r *api.Record, view *fsm.View) (out []*told) {
 			if r.Op == fsm.EvictTrash.Op() {
 				out = append(out, tellOf(c, evicted)...)
 			}
+		case api.KindJobRun:
+			out = append(out, tellOf(c, jobRunEnded)...)
 		case api.KindUser:
 			out = append(out, tellOf(c, rightsOfUser)...)
 		case api.KindRole:

@@ -25,6 +25,7 @@ func (x *exchange) putEntry(res resourceOf, raw []byte, settle func(*api.Meta) e
 	if err = o.Validate(); err == nil {
 		err = input.Check(o, input.Cluster{
 			Version: view.ClusterVersion(),
+			Now:     x.now(),
 			Stored: func() api.Object {
 				if vm := x.renamed[key]; vm != nil && kind.Name == api.KindVM {
 					return vm

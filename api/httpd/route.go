@@ -123,7 +123,7 @@ func (s *Server) register() error {
 		s.registerNodes,
 		s.registerRoles, s.registerSessions, s.registerPassages, s.registerCertificates, s.registerOIDC, s.registerFactors,
 		s.registerPreferences, s.registerNotices,
-		s.registerFlags,
+		s.registerFlags, s.registerJobs,
 		s.registerUsage, s.registerErase,
 		s.registerSecrets, s.registerStoredSecrets,
 		s.registerTasks,
@@ -380,8 +380,8 @@ func (x *exchange) name() (string, error) {
 		return name, nil
 	}
 	parts := []string{name}
-	if x.kind.Name == api.KindReplica || x.kind.Name == api.KindSnapshot {
-		parts = strings.SplitN(name, ".", 2) // ID.node, VM.snapshot
+	if x.kind.Name == api.KindReplica || x.kind.Name == api.KindSnapshot || x.kind.Name == api.KindJobRun {
+		parts = strings.SplitN(name, ".", 2) // ID.node, VM.snapshot, JOB.NUMBER
 	} else if x.kind.Name == api.KindTrash {
 		parts = strings.SplitN(name, ".", 3) // NAME.KIND.INDEX
 	}

@@ -344,6 +344,10 @@ func (s *story) present(res resourceOf, key, id string, own []api.Record) (strin
 	switch kind {
 	case api.KindVM:
 		return s.presentVM(key, id)
+	case api.KindJob, api.KindJobState:
+		return s.presentJob(key), nil
+	case api.KindJobRun:
+		return runText(explained(s.view, fsm.JobRuns.Get(s.view, key), s.x.now())), nil
 	case api.KindFlag:
 		return s.presentFlag(key), nil
 	case api.KindInstance:

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 	"strings"
+	"time"
 
 	"github.com/debvisor/debvisor/api"
 )
@@ -16,6 +17,7 @@ type Cluster struct {
 	Version        uint32                 // the active cluster version
 	Stored         func() api.Object      // the object that is replaced, or nil
 	HasSecretStore func(name string) bool // whether a secret_store has this name
+	Now            time.Time              // zero: times are not checked
 }
 
 // Check refuses values of a valid object that cannot work. A problem that the stored object already has is not
@@ -78,6 +80,11 @@ func findProblems(o api.Object, c Cluster) findings {
 		if o.CloudInit != nil {
 			f.cloudInit(o.CloudInit)
 		}
+		if o.Snapshots != nil {
+			f.zone("snapshots.time_zone", o.Snapshots.TimeZone)
+		}
+	case *api.Job:
+		f.job(o, c.Now)
 	case *api.Role:
 		for i := range o.Rules {
 			f.rule(fmt.Sprintf("rules[%d].", i), &o.Rules[i], c)

@@ -22,6 +22,9 @@ func Normalize(o api.Object) {
 	switch o := o.(type) {
 	case *api.VM:
 		normalizeVM(o)
+		if s := o.Snapshots; s != nil {
+			s.Cron = api.ExpandCron(s.Cron)
+		}
 	case *api.Volume:
 		lower(&o.Format, &o.Clone)
 	case *api.Image:
@@ -54,6 +57,8 @@ func Normalize(o api.Object) {
 		Networks(o.TrustedProxies)
 		Networks(o.NATAllow)
 		each(o.Origins, func(s string) string { return strings.ToLower(strings.TrimSuffix(s, "/")) })
+	case *api.Job:
+		normalizeJob(o)
 	case *api.Board:
 		lower(&o.Driver)
 		o.CA = strings.TrimPrefix(o.CA, api.ByteOrderMark)

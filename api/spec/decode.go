@@ -235,6 +235,9 @@ func (d *decoder) attribute(a *hclsyntax.Attribute, as *attribute, path string, 
 		d.secret(a, as, v, path, t)
 		return
 	}
+	if as.secrets {
+		v = splitSecrets(v, as.json(), t)
+	}
 	out, err := as.shape.decode(v)
 	if err != nil {
 		d.failed = true

@@ -24,6 +24,7 @@ func withDerived(blocks map[string]*block) map[string]*block {
 //
 //	"-"        the field is not in files
 //	"secret"   the field names a secret, and may be written as secret("NAME")
+//	"secrets"  values of this map may be secret("NAME"); those are stored in the field NAME_secrets
 //	"label"    the field is the label of its nested block
 //	any other  the name in files, e.g. the singular of a repeated block
 func derive(b *block, t reflect.Type) {
@@ -38,6 +39,8 @@ func derive(b *block, t reflect.Type) {
 			case "":
 			case "secret":
 				a.reference = field
+			case "secrets":
+				a.secrets = true
 			case "label":
 				b.label = field
 			default:

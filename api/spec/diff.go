@@ -184,6 +184,9 @@ func treeOf(o api.Object) tree {
 	if _, ok := o.(*api.Flag); ok {
 		keepFlagZeros(t)
 	}
+	if _, ok := o.(*api.Job); ok {
+		keepJobZeros(t)
+	}
 	return t
 }
 

@@ -37,7 +37,11 @@ func Format(kind string, o api.Object) ([]byte, error) {
 func writeBody(body *hclwrite.Body, schema *block, t tree) {
 	for i := range schema.attrs {
 		a := &schema.attrs[i]
-		if v, ok := t[a.json()]; ok && v != nil {
+		if a.secrets {
+			if all := joinSecrets(a.json(), t); len(all) > 0 {
+				body.SetAttributeRaw(a.name, labelTokens(all))
+			}
+		} else if v, ok := t[a.json()]; ok && v != nil {
 			body.SetAttributeRaw(a.name, a.shape.tokens(v))
 		}
 		if name, ok := t[a.reference].(string); ok && a.reference != "" {
@@ -104,6 +108,9 @@ func labelTokens(labels tree) hclwrite.Tokens {
 			name = k
 		}
 		attr := strings.TrimSpace(name + " = " + string(hclwrite.TokensForValue(cty.StringVal(fmt.Sprint(labels[k]))).Bytes()))
+		if secret, ok := labels[k].(secretName); ok {
+			attr = name + " = " + secretText(secret.name)
+		}
 		width += len(attr) + 2
 		attrs = append(attrs, attr)
 	}

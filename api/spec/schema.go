@@ -32,6 +32,7 @@ type attribute struct {
 	fallback string // value of a text that is left out
 
 	reference string // field in JSON of the secret's name, where secret("NAME") may stand; empty: it may not
+	secrets   bool   // the values of this map may be secret("NAME")
 }
 
 func (a *attribute) json() string {

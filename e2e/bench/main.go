@@ -47,6 +47,9 @@ func sections() []section {
 		{"statistics", "a reading of the counters of 500 VMs", statistics},
 		{"stream", "a stream through the node port next to a plain socket", streams},
 		{"migration", "how long a guest stands still next to virsh migrate --live", downtimes},
+		{"jobburst", "1,000 host commands that are due in the same second", withJobs("jobburst", jobBurst)},
+		{"jobslots", "10,000 slots while the leader is killed every 20 s", withJobs("jobslots", jobSlots)},
+		{"jobidle", "what 10,000 idle jobs cost", withJobs("jobidle", jobIdle)},
 		{"large", "restart of a node that holds 100,000 VMs", large},
 	}
 }

@@ -38,7 +38,7 @@ func TestGuideCommandsWork(t *testing.T) {
 			if len(commands) == 0 {
 				t.Fatalf("%s shows no command", page)
 			}
-			c, folder := harness.Start(t, harness.Options{}), guideFolder(t)
+			c, folder := harness.Start(t, harness.Options{Args: []string{"--host-commands"}}), guideFolder(t)
 			if filepath.Base(page) == "foreign.md" {
 				haveGuestsOfOthers(t, c.Nodes[0])
 			}

@@ -52,6 +52,8 @@ func TestTheInstallGuideWorksOnDebian(t *testing.T) {
 	t.Cleanup(in.showLogs)
 
 	in.createCluster(old)
+	in.allowHostCommands()
+	in.runsHostJobs()
 	in.startGuest(guest)
 	in.upgrade(next)
 	in.usePools()

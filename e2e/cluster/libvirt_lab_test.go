@@ -26,6 +26,7 @@ func TestRealGuest(t *testing.T) {
 		run  func(*testing.T)
 	}{
 		{"ItsDisplayIsShown", g.screens},
+		{"RunsTheCommandsOfJobs", g.runsJobs},
 		{"AgentKilledAdoptsTheGuest", g.agentKilled},
 		{"KilledGuestIsStartedAgain", g.guestKilled},
 		{"DaemonKilledKeepsTheGuest", g.daemonKilled},

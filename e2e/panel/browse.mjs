@@ -86,6 +86,21 @@ async function useFlags() {
   await page.getByText('TARGETING_MATCH').waitFor()
 }
 
+/** useJobs runs a job, and follows the graph to the job that requires it. */
+async function useJobs() {
+  const action = { verb: 'start', vms: { matches: 'nothing' } }
+  await ask(page, 'POST', '/v1/jobs', { name: 'first', action })
+  await ask(page, 'POST', '/v1/jobs', { name: 'second', requires: ['first'], action })
+  await go('/jobs')
+  await row('/jobs/default/first').waitFor()
+  await go('/jobs/default/first')
+  await button(page, 'Run now').click()
+  await page.getByRole('dialog').getByRole('button', { name: 'Run now', exact: true }).click()
+  await page.getByRole('button', { name: /Run 1.*no node or VM matches/ }).waitFor()
+  await page.locator('main a[href="/jobs/default/second"]').click()
+  await page.getByText('starts after the next success of first').waitFor()
+}
+
 /** useTrash renames a VM, deletes it, and restores its disk from the trash. */
 async function useTrash() {
   const submit = (verb) => page.getByRole('dialog').getByRole('button', { name: verb, exact: true }).click()
@@ -360,6 +375,7 @@ try {
   await step('went back to a snapshot', () => goBack(page, '/vms/default/made-here'))
   await step('saw what the API made', seeOthersWork)
   await step('deleted it, and took that back', deleteAndUndo)
+  await step('ran a job', useJobs)
   await step('enabled and evaluated a feature flag', useFlags)
   await step('renamed a VM, and restored its disk from the trash', useTrash)
   await step('stopped and started two VMs at once', stopMany)

@@ -14,9 +14,9 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
-func userOfDev(t *testing.T, dir string) *user {
+func userOfDev(t *testing.T, dir string, flags ...string) *user {
 	t.Helper()
-	lines, _ := startDev(t, dir, 1)
+	lines, _ := startDev(t, dir, 1, flags...)
 	u := &user{t: t, env: map[string]string{}}
 	for _, line := range lines {
 		name, value, _ := strings.Cut(line, "=")

@@ -18,7 +18,8 @@ func (f *scheduleFlags) flags(cmd *cobra.Command) {
 	s := cmd.Flags()
 	s.BoolVar(&f.none, "no-snapshots", false, "take no snapshots by themselves any more")
 	s.DurationVar(&f.want.Every, "snapshot-every", 0, "take a snapshot each time that has passed, as 6h; in UTC")
-	s.StringVar(&f.want.Cron, "snapshot-cron", "", "take snapshots when this says, as '0 3 * * *'; in UTC")
+	s.StringVar(&f.want.Cron, "snapshot-cron", "", "take snapshots on this cron schedule, e.g. '0 3 * * *'")
+	s.StringVar(&f.want.TimeZone, "snapshot-time-zone", "", "time zone of --snapshot-cron (default UTC)")
 	s.BoolVar(&f.want.Memory, "snapshot-memory", false, "with the memory of a guest that runs then")
 	s.BoolVar(&f.want.Quiesce, "snapshot-quiesce", false, "with the guest's file systems frozen, where its agent answers")
 	for _, k := range f.keeps(&f.want) {
@@ -57,6 +58,7 @@ func (f *scheduleFlags) edit(cmd *cobra.Command, vm *api.VM) error {
 	}{
 		{"snapshot-every", func() { next.Every, next.Cron = f.want.Every, "" }},
 		{"snapshot-cron", func() { next.Every, next.Cron = time.Duration(0), f.want.Cron }},
+		{"snapshot-time-zone", func() { next.TimeZone = f.want.TimeZone }},
 		{"snapshot-memory", func() { next.Memory = f.want.Memory }},
 		{"snapshot-quiesce", func() { next.Quiesce = f.want.Quiesce }},
 	} {

@@ -50,6 +50,7 @@ func (n *node) tunnelServices() map[string]tunnelService {
 		renew.Service:  {tunnel.BetweenNodes, n.renewals.Serve},
 		tunnelMigrate:  {tunnel.BetweenNodes, n.serveMigration},
 		tunnelMoveFrom: {tunnel.BetweenNodes, n.serveMoveFrom},
+		tunnelJobLog:   {tunnel.BetweenNodes, n.serveJobLog},
 		tunnelMoveTo:   {tunnel.BetweenNodes, n.serveMoveTo},
 	}
 }

@@ -123,6 +123,7 @@
     display: flex;
     align-items: center;
     gap: var(--space-2);
+    flex: none;
     height: var(--top);
     padding: 0 var(--space-2);
     color: var(--text);

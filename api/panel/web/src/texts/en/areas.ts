@@ -14,6 +14,7 @@ export default {
   keys: { title: 'API keys', create: 'New key' },
   sessions: { title: 'Sessions' },
   roles: { title: 'Roles', create: 'New role', denied: 'Why was that refused?' },
+  jobs: { title: 'Jobs' },
   tenants: { title: 'Tenants', create: 'New tenant' },
   flags: { title: 'Feature flags' },
   secrets: { title: 'Secrets', create: 'New secret' },

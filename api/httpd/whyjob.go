@@ -1,0 +1,162 @@
+package httpd
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+)
+
+// explained returns a run whose reason says what it waits for, if it is active.
+func explained(view *fsm.View, row *api.JobRun, now time.Time) *api.JobRun {
+	run := *row
+	switch {
+	case run.State == api.RunPending:
+		run.Reason = cmp.Or(fsm.RunObstacle(view, row, now),
+			fmt.Sprintf("waits for its turn; a tenant runs at most %d jobs at a time, by priority", api.JobRunsRunningMax))
+	case run.State == api.RunRunning && run.Cancel:
+		run.Reason = "is being cancelled: " + run.Reason
+	case run.State == api.RunRunning:
+		for t := range fsm.JobTargets.By(view, "active", api.Key(run.Tenant, run.Name)) {
+			if t.State == api.RunAssigned {
+				run.Reason = "waits for node " + t.Node + " to start the command"
+			} else if t.State == api.RunPending && t.Attempt > 1 {
+				run.Reason = fmt.Sprintf("%s: attempt %d starts at %s, after: %s", t.Label(), t.Attempt,
+					t.NotBefore.Format(time.RFC3339), t.Reason)
+			}
+		}
+	}
+	return &run
+}
+
+func runText(run *api.JobRun) string {
+	state := map[string]string{api.RunDone: "succeeded", api.RunFailed: "failed", api.RunTimedOut: "timed out",
+		api.RunPending: "is pending", api.RunRunning: "is running"}[run.State]
+	text := fmt.Sprintf("run %d (slot %s) %s", run.Number, run.Slot.Format(time.RFC3339), cmp.Or(state, "was "+run.State))
+	if run.Reason != "" {
+		text += ": " + run.Reason
+	}
+	if run.Missed > 0 {
+		text += fmt.Sprintf(" (missed slots: %d)", run.Missed)
+	}
+	return text
+}
+
+func statusOfJob(view *fsm.View, job *api.Job, now time.Time) api.JobStatus {
+	status := api.JobStatus{Job: job, State: fsm.JobStates.Get(view, api.Key(job.Tenant, job.Name)), Next: []time.Time{},
+		Runs: []*api.JobRun{}}
+	var parts []string
+	for _, run := range fsm.RunsOf(view, job) {
+		run = explained(view, run, now)
+		if status.Runs = append(status.Runs, run); len(parts) == 0 || !api.RunEnded(run.State) && len(parts) < whyFieldsMax {
+			parts = append(parts, runText(run))
+		}
+	}
+	schedule, err := job.Schedule()
+	if err == nil && !job.Disabled {
+		status.Next = schedule.Upcoming(now, api.JobNextSlotsDefault)
+	}
+	switch unmet := fsm.UnmetRequirement(view, job); {
+	case job.Disabled:
+		parts = append(parts, "the job is disabled")
+	case err != nil:
+		parts = append(parts, "this node cannot compute its slots: "+err.Error())
+	case len(status.Next) > 0:
+		parts = append(parts, "the next slot is "+status.Next[0].Format(time.RFC3339))
+	case !job.Scheduled() && unmet != "":
+		parts = append(parts, "the job starts after the next success of "+unmet)
+	default:
+		parts = append(parts, "the job has no future slot and runs on request")
+	}
+	status.Summary, status.Stats = strings.Join(parts, "; "), statsOfJob(status.State, status.Runs)
+	return status
+}
+
+func statsOfJob(state *api.JobState, runs []*api.JobRun) (stats api.JobStats) {
+	if n := state.Done + state.Failed; n > 0 {
+		stats.SuccessRate = float64(state.Done) / float64(n)
+	}
+	var durations, delays []time.Duration
+	for _, run := range runs {
+		if run.StartedAt.IsZero() || run.EndedAt.IsZero() {
+			continue
+		}
+		due := run.CreatedAt
+		if run.Trigger == api.TriggerSchedule || run.Trigger == api.TriggerMissed {
+			due = run.Slot
+		}
+		durations, delays = append(durations, run.EndedAt.Sub(run.StartedAt)), append(delays, run.StartedAt.Sub(due))
+	}
+	if stats.Samples = len(durations); stats.Samples > 0 {
+		rank := func(all []time.Duration, percent int) time.Duration {
+			return slices.Sorted(slices.Values(all))[(len(all)*percent+99)/100-1]
+		}
+		stats.DurationP50, stats.DurationP95 = rank(durations, 50), rank(durations, 95)
+		stats.LatenessP50, stats.LatenessP95 = rank(delays, 50), rank(delays, 95)
+	}
+	return stats
+}
+
+// presentJob adds the ended runs to the story, and says what the job waits for.
+func (s *story) presentJob(key string) string {
+	status := statusOfJob(s.view, fsm.Jobs.Get(s.view, key), s.x.now())
+	for _, run := range slices.Backward(status.Runs) {
+		if api.RunEnded(run.State) {
+			s.add(&api.Record{Index: run.Modified, Time: run.EndedAt, By: run.By}, "%s", runText(run))
+		}
+	}
+	return "job " + key + ": " + status.Summary
+}
+
+// explainJobs adds the next slots of each changed job to a plan, and removes the cluster's own records from it.
+func explainJobs(plan *api.Plan, after *fsm.View, now time.Time) {
+	plan.Changes = slices.DeleteFunc(plan.Changes, func(c api.Change) bool {
+		return c.Kind == api.KindJobState || c.Kind == api.KindJobRun && c.Action() == "delete"
+	})
+	for _, c := range plan.Changes {
+		job := fsm.Jobs.Get(after, c.Key)
+		if c.Kind != api.KindJob || job == nil || job.Disabled {
+			continue
+		}
+		undecided := *job
+		if c.Action() == "create" {
+			undecided.Spread = 0 // the offset follows from the ID, which a plan does not know
+		}
+		schedule, err := undecided.Schedule()
+		if err != nil {
+			continue
+		}
+		var slots []string
+		for _, slot := range schedule.Upcoming(now, api.JobNextSlotsDefault) {
+			slots = append(slots, slot.Format(time.RFC3339))
+		}
+		if undecided.Spread != job.Spread && len(slots) > 0 {
+			slots = append(slots, "each up to "+api.TimeSpan(job.Spread)+" later")
+		}
+		if len(slots) > 0 {
+			plan.Notes = append(plan.Notes, fmt.Sprintf("job %s runs next at %s", c.Key, strings.Join(slots, ", ")))
+		}
+	}
+}
+
+// jobRunEnded notifies the tenant of failed runs and missed slots.
+func jobRunEnded(before, after *api.JobRun) []*told {
+	if after == nil {
+		return nil
+	}
+	key := api.Key(after.Tenant, after.Job)
+	notice := api.Notice{Kind: api.KindJob, Object: key, Text: "job " + key + ": " + runText(after), Next: "see: debvisor why job/" + after.Job}
+	switch {
+	case api.RunWentWrong(after.State) && (before == nil || !api.RunEnded(before.State)):
+		notice.Event, notice.Level = api.NoticeJobFailed, api.NoticeError
+	case before == nil && after.Missed > 0:
+		notice.Event, notice.Level = api.NoticeJobMissed, api.NoticeWarning
+	default:
+		return nil
+	}
+	return []*told{{tenant: after.Tenant, Notice: notice}}
+}

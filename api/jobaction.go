@@ -1,0 +1,130 @@
+package api
+
+import (
+	"encoding/json"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+)
+
+// TaskJobWebhook calls the webhook of a job; args: JobWebhookArgs.
+const TaskJobWebhook = "job.webhook"
+
+// The verbs of actions that are not tasks about a VM.
+const (
+	ActionStart   = "start"
+	ActionStop    = "stop"
+	ActionWebhook = "webhook"
+)
+
+// JobAction is a built-in action on VMs, or a webhook call.
+type JobAction struct {
+	Verb     string            `json:"verb"`                            // start, stop, webhook, or a task verb such as snapshot or vm.restart
+	VMs      map[string]string `json:"vms,omitzero"`                    // labels; a webhook without them is called once
+	Args     map[string]string `json:"args,omitzero"`                   // of the verb, e.g. quiesce = true
+	URL      string            `json:"url,omitzero"`                    // of a webhook; https
+	SignWith string            `json:"sign_with,omitzero" hcl:"secret"` // secret that signs the webhook's calls
+	Parallel int               `json:"parallel,omitzero"`               // VMs at a time; default 10
+}
+
+// JobWebhookArgs are the arguments of TaskJobWebhook, and the body of its call.
+type JobWebhookArgs struct {
+	Event   string    `json:"event"` // job.run
+	Tenant  string    `json:"tenant"`
+	Job     string    `json:"job"`
+	Run     string    `json:"run"`
+	Slot    time.Time `json:"slot"`
+	Attempt int       `json:"attempt"`
+	VM      string    `json:"vm,omitzero"`
+}
+
+// actionVerb describes a verb of actions.
+type actionVerb struct {
+	permission string   // on each VM
+	switches   []string // arguments that are true or false
+	names      []string // arguments that name an object
+	generated  string   // argument that gets the name of the run if it is omitted
+	required   string
+}
+
+var actionVerbs = map[string]actionVerb{
+	ActionStart:        {permission: "start"},
+	ActionStop:         {permission: "stop"},
+	ActionWebhook:      {permission: "read"},
+	TaskStop:           {permission: "stop"},
+	TaskRestart:        {permission: "restart", switches: []string{"force"}},
+	TaskDrill:          {permission: "restart"},
+	TaskMigrate:        {permission: "migrate", switches: []string{"auto_converge", "copy_storage"}, names: []string{"node"}},
+	TaskSnapshot:       {permission: "snapshot", switches: []string{"memory", "quiesce"}, names: []string{"name"}, generated: "name"},
+	TaskSnapshotDelete: {permission: "snapshot", names: []string{"name"}, required: "name"},
+	TaskSnapshotRevert: {permission: "revert", names: []string{"name", "safety"}, required: "name"},
+	TaskTemplate:       {permission: "submit", names: []string{"image", "disk", "snapshot"}, generated: "image"},
+}
+
+// FullVerb is the verb with the prefix "vm." that a task verb may omit.
+func (a *JobAction) FullVerb() string {
+	if _, known := actionVerbs[a.Verb]; known {
+		return a.Verb
+	}
+	return "vm." + a.Verb
+}
+
+// TaskArgs returns the arguments of the action's task. name is for a snapshot or an image that the action does not name.
+func (a *JobAction) TaskArgs(name string) json.RawMessage {
+	verb, args := actionVerbs[a.FullVerb()], map[string]any{}
+	if verb.generated != "" {
+		args[verb.generated] = name
+	}
+	for key, value := range a.Args {
+		if args[key] = value; slices.Contains(verb.switches, key) {
+			args[key] = value == "true"
+		}
+	}
+	raw, _ := json.Marshal(args) // strings and booleans
+	return raw
+}
+
+func (a *JobAction) permissions(tenant string) (needs []RequiredPermission) {
+	if len(a.VMs) > 0 {
+		needs = append(needs, RequiredPermission{Verb: actionVerbs[a.FullVerb()].permission, Kind: KindVM, Tenant: tenant})
+	}
+	if a.FullVerb() == TaskTemplate {
+		needs = append(needs, RequiredPermission{Verb: "create", Kind: KindImage, Tenant: tenant, Name: a.Args["image"]})
+	}
+	return needs
+}
+
+func (a *JobAction) check(p *problems) {
+	verb, known := actionVerbs[a.FullVerb()]
+	if !known {
+		_ = p.add("action.verb", "is %q", CleanText(a.Verb, NameLengthMax)).Allow("%s", joinWords(slices.Sorted(maps.Keys(actionVerbs))))
+		return
+	}
+	if a.Verb != ActionWebhook || len(a.VMs) > 0 || a.Parallel != 0 {
+		checkTargets(p, "action", "vms", a.VMs, a.Parallel)
+	}
+	if a.Verb == ActionWebhook {
+		checkHTTPS(p, "action.url", a.URL)
+	} else if a.URL != "" || a.SignWith != "" {
+		_ = p.add("action.url", "url and sign_with are for the verb webhook")
+	}
+	if a.SignWith != "" {
+		p.addErr(CheckSecretName("action.sign_with", a.SignWith))
+	}
+	if verb.required != "" && a.Args[verb.required] == "" {
+		_ = p.add("action.args", "lacks %s", verb.required)
+	}
+	for _, key := range slices.Sorted(maps.Keys(a.Args)) {
+		switch {
+		case slices.Contains(verb.switches, key):
+			checkOneOf(p, "action.args."+key, a.Args[key], "true", "false")
+		case slices.Contains(verb.names, key):
+			p.addErr(CheckName("action.args."+key, a.Args[key]))
+		default:
+			allowed := strings.Join(slices.Concat(verb.switches, verb.names), ", ")
+			_ = p.add("action.args", "%s has no argument %q", a.Verb, CleanText(key, NameLengthMax)).Allow("%s", allowed)
+			return
+		}
+	}
+}

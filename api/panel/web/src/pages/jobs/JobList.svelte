@@ -1,0 +1,35 @@
+<script lang="ts">
+  import { follow } from '$/live/store.svelte'
+  import Page from '$/parts/Page.svelte'
+  import ProblemView from '$/parts/ProblemView.svelte'
+  import State from '$/parts/State.svelte'
+  import Table from '$/parts/Table.svelte'
+  import type { Column } from '$/parts/table'
+  import { settings } from '$/settings.svelte'
+  import t from '$/texts/en/jobs'
+  import { type Job, look, scheduleOf, stateOf, workOf } from './job'
+
+  const jobs = follow('job')
+  const states = follow('job_state')
+  const rows = $derived(jobs.items.filter((job) => !settings.tenant || job.tenant === settings.tenant))
+  const keyOf = (job: Job): string => `${job.tenant}/${job.name}`
+  const lookOf = (job: Job) => look(stateOf(job, states.get(keyOf(job))))
+
+  const columns: Column<Job>[] = [
+    { id: 'name', title: t.name, value: (job) => job.name },
+    { id: 'state', title: t.state, value: (job) => lookOf(job).text, cell: status, width: 130 },
+    { id: 'schedule', title: t.schedule, value: scheduleOf },
+    { id: 'work', title: t.work, value: workOf, minor: true },
+    { id: 'tenant', title: t.tenant, value: (job) => job.tenant, width: 110, minor: true },
+  ]
+</script>
+
+{#snippet status(job: Job)}<State {...lookOf(job)} />{/snippet}
+
+<Page title={t.title} fill>
+  {#snippet about()}{t.about}{/snippet}
+  {#if jobs.problem}<ProblemView problem={jobs.problem} retry={() => jobs.read()} />{/if}
+  <Table name="jobs" label={t.title} {rows} {columns} loaded={jobs.loaded} {keyOf} href={(job) => `/jobs/${keyOf(job)}`}>
+    {#snippet empty()}<p>{t.none}</p>{/snippet}
+  </Table>
+</Page>

@@ -1,0 +1,113 @@
+//go:build linux
+
+package cli
+
+import (
+	"maps"
+	"strings"
+	"testing"
+	"time"
+)
+
+const jobsFile = `
+job "dump" {
+  cron      = "30 2 * * Mon-Sun"
+  time_zone = "Europe/Berlin"
+  requires  = ["prepare"]
+  host {
+    command = ["sh", "-c", "echo $DEBVISOR_JOB $DEBVISOR_ATTEMPT $TOKEN $Mode; exit 7"]
+    env     = { TOKEN = secret("db/dump"), Mode = "full", EMPTY = "" }
+  }
+  retry {
+    attempts = 2
+    delay    = "1s"
+  }
+}
+job "prepare" {
+  host { command = ["true"] }
+}
+vm "web" {
+  cpus   = 1
+  memory = "64MiB"
+  labels = { env = "test" }
+  disk "root" { size = "16MiB" }
+}`
+
+func TestJobsRunCommandsAndActions(t *testing.T) {
+	t.Parallel()
+	u := userOfDev(t, t.TempDir(), "--host-commands")
+	u.must("secret put db/dump --file " + writeIn(t, t.TempDir(), "value", "hunter2-hunter2"))
+	file := " -f " + writeIn(t, t.TempDir(), "jobs.hcl", jobsFile)
+	u.says("plan"+file, "job default/dump runs next at")
+	u.must("apply" + file)
+	u.says("apply"+file, "nothing to do")
+	u.says("plan -f "+writeIn(t, t.TempDir(), "jobs.hcl", strings.Replace(jobsFile, `, EMPTY = ""`, "", 1)), "1 to change")
+	var slots []time.Time
+	decodeJSON(t, u.must("job next dump --from 2027-03-27T12:00:00Z --count 2 -o json"), &slots)
+	if len(slots) != 2 || slotText(slots[0]) != "2027-03-28T01:00:00Z" || slotText(slots[1]) != "2027-03-29T00:30:00Z" {
+		t.Errorf("the slots around the gap are %v", slots)
+	}
+
+	u.must("job execute dump")
+	u.says("why job/dump", "waits for a success of the required job prepare")
+	u.must("job execute prepare --wait")
+	u.says("job logs dump -f", "dump 1 [secret] full\ndump 2 [secret] full\n")
+	if got := u.run(t, "job", "retry", "dump", "--wait"); got.status != 7 || !strings.Contains(got.err, "exit code 7") {
+		t.Errorf("got %+v", got)
+	}
+	u.says("job status dump", "node1", "failed")
+	u.says("job history dump", "exit code 7")
+	u.says("job stats dump", "0 done, 2 failed", "0.0%")
+	u.says("job graph", "dump", "requires", "prepare")
+	u.says("notifications list", "job default/dump: run 2")
+
+	u.must("job schedule nap -- sleep 600")
+	u.must("job execute nap")
+	u.must("job cancel nap")
+	u.must("job logs nap -f")
+	u.says("job list", "cancelled", "host: sleep 600")
+	u.must("job schedule nap --timeout 1s")
+	if got := u.run(t, "job", "execute", "nap", "--wait"); got.status != statusTimedOut {
+		t.Errorf("got %+v", got)
+	}
+
+	for _, action := range []string{"snapshot", "restart", "stop", "start"} {
+		u.must("job schedule act --vms env=test --action " + action)
+		u.must("job execute act --wait")
+	}
+	u.says("vm snapshot list web", "act-20")
+	u.must("job schedule tick --every 1s --action stop --vms env=none")
+	u.eventually("the schedule fires", func() bool { return strings.Contains(u.must("job history tick").out, "no node or VM matches") })
+	u.says("job disable tick", "disabled")
+	u.says("job enable tick", "runs next at")
+	u.must("job delete tick --yes")
+
+	for args, want := range map[string]string{
+		"schedule x --time-zone Mars/Olympus -- true":  `time_zone: "Mars/Olympus" is not a known time zone`,
+		"schedule x --at 2020-01-01T00:00:00Z -- true": "is in the past",
+		"schedule x --requires none -- true":           "requires",
+		"schedule x --action stop --on each":           "--on does not apply to an action",
+		"schedule x true":                              "after NAME and --",
+		"schedule prepare --requires dump":             "cycle: prepare -> dump -> prepare",
+		"delete prepare --yes":                         "is named in requires of job dump",
+		"retry prepare":                                "has no such run",
+	} {
+		u.says("job "+args, "error: ", want)
+	}
+	u.jobsActAsTheirOwner()
+}
+
+func (u *user) jobsActAsTheirOwner() {
+	var key struct{ Secret string }
+	decodeJSON(u.t, u.must("key create ops --role operator -o json"), &key)
+	ops := &user{t: u.t, env: maps.Clone(u.env)}
+	ops.env["DEBVISOR_KEY"] = key.Secret
+	for _, args := range []string{"schedule mine -- id", "execute prepare", "logs dump", "disable prepare"} {
+		ops.says("job "+args, "error: ", "host_command")
+	}
+	ops.must("job schedule mine --action stop --vms env=test")
+	u.must("key delete ops --yes")
+	u.says("job execute mine --wait", "its owner key:ops was deleted")
+	u.must("job enable mine")
+	u.must("job execute mine --wait")
+}

@@ -1,0 +1,50 @@
+package node
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+)
+
+// jobMetrics report the runs of the jobs that have had any.
+type jobMetrics struct {
+	n                            *node
+	runs, missed, failed, active *prometheus.Desc
+}
+
+func newJobMetrics(n *node) *jobMetrics {
+	desc := func(name, help string, labels ...string) *prometheus.Desc {
+		return prometheus.NewDesc("debvisor_job_"+name, help, append([]string{"tenant", "name"}, labels...), nil)
+	}
+	return &jobMetrics{n: n, runs: desc("runs_total", "Runs of a job that have ended, by result.", "result"),
+		missed: desc("missed_slots_total", "Slots of a job that got no run of their own."),
+		failed: desc("last_run_failed", "1 if the last run of a job failed, timed out or was lost."),
+		active: desc("active_runs", "Pending and running runs of a job.")}
+}
+
+// Describe implements prometheus.Collector.
+func (m *jobMetrics) Describe(out chan<- *prometheus.Desc) {
+	for _, d := range []*prometheus.Desc{m.runs, m.missed, m.failed, m.active} {
+		out <- d
+	}
+}
+
+// Collect implements prometheus.Collector.
+func (m *jobMetrics) Collect(out chan<- prometheus.Metric) {
+	for s := range fsm.JobStates.All(m.n.server.State().Read()) {
+		if s.Runs == 0 {
+			continue
+		}
+		emit := func(d *prometheus.Desc, kind prometheus.ValueType, value int, labels ...string) {
+			out <- prometheus.MustNewConstMetric(d, kind, float64(value), append([]string{s.Tenant, s.Name}, labels...)...)
+		}
+		for result, count := range map[string]int{api.RunDone: s.Done, api.RunFailed: s.Failed, api.RunCancelled: s.Cancelled,
+			api.RunSkipped: s.Skipped} {
+			emit(m.runs, prometheus.CounterValue, count, result)
+		}
+		emit(m.missed, prometheus.CounterValue, s.Missed)
+		emit(m.failed, prometheus.GaugeValue, map[bool]int{true: 1}[api.RunWentWrong(s.LastResult)])
+		emit(m.active, prometheus.GaugeValue, s.Active())
+	}
+}
