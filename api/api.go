@@ -87,6 +87,7 @@ var descriptors = []descriptor{
 	describe[VM](Kind{Name: KindVM, Plural: "vms", UserEdits: true, TenantScope: true, Access: AccessWorkload}),
 	secretHookKind,
 	trashKind,
+	hostConfigKind, configVersionKind, hostRolloutKind, hostStateKind,
 	describe[Instance](Kind{Name: KindInstance, Plural: "instances", Access: AccessInfrastructure}),
 	describe[Replica](Kind{Name: KindReplica, Plural: "replicas", Access: AccessInfrastructure}),
 	describe[Task](Kind{Name: KindTask, Plural: "tasks", Access: AccessInfrastructure}),

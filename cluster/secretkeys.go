@@ -195,6 +195,9 @@ func (s *Server) openFor(node string, in *rpc.SecretWanted) (*rpc.SecretOpened, 
 	if in.Board != "" {
 		return s.openForBoard(view, node, in.Board)
 	}
+	if in.HostConfig != "" {
+		return s.openForHost(view, node, in.HostConfig, in.Secret)
+	}
 	refused := func(why string) error {
 		return api.Errorf(api.CodeForbidden, "node %s gets no secret of this VM: %s", node, why).On(api.KindInstance, in.VM)
 	}

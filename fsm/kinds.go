@@ -118,6 +118,7 @@ func services() []service {
 		secretHookService(),
 		boardService(),
 		trashService(),
+		hostConfigService(),
 	}
 }
 

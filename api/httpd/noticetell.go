@@ -29,6 +29,8 @@ func tell(r *api.Record, view *fsm.View) (out []*told) {
 			if r.Op == fsm.EvictTrash.Op() {
 				out = append(out, tellOf(c, evicted)...)
 			}
+		case api.KindHostState:
+			out = append(out, tellOf(c, hostConfigFailed)...)
 		case api.KindUser:
 			out = append(out, tellOf(c, rightsOfUser)...)
 		case api.KindRole:

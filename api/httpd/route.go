@@ -118,6 +118,7 @@ func (s *Server) register() error {
 		s.registerMigration, s.registerIdentity, s.registerTrash,
 		s.registerSnapshots, s.registerPruning,
 		s.registerGuests,
+		s.registerHostConfigs,
 		s.registerConsoles,
 		s.registerStats,
 		s.registerNodes,
@@ -383,6 +384,8 @@ func (x *exchange) name() (string, error) {
 		parts = strings.SplitN(name, ".", 2) // ID.node, VM.snapshot
 	} else if x.kind.Name == api.KindTrash {
 		parts = strings.SplitN(name, ".", 3) // NAME.KIND.INDEX
+	} else if x.kind.Name == api.KindConfigVersion || x.kind.Name == api.KindHostState {
+		parts = strings.SplitN(name, ".", 2) // CONFIG.NUMBER, CONFIG.NODE
 	}
 	for _, p := range parts {
 		if err := api.CheckName("name", p); err != nil {

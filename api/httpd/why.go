@@ -105,6 +105,9 @@ func (s *story) tell(kind, key string, say func(*api.Record, *api.Change)) ([]ap
 
 // others tells of what the cluster did for the object.
 func (s *story) others(kind, key, id string) error {
+	if kind == api.KindHostConfig {
+		return s.hostConfig(key)
+	}
 	if kind == api.KindVM && id != "" {
 		if _, err := s.tell(api.KindInstance, id, s.instance); err != nil {
 			return err
@@ -342,6 +345,8 @@ func (s *story) present(res resourceOf, key, id string, own []api.Record) (strin
 			deletionText(&own[0], changeOf(&own[0], kind, key)), own[0].Index), nil
 	}
 	switch kind {
+	case api.KindHostConfig:
+		return s.presentHostConfig(key), nil
 	case api.KindVM:
 		return s.presentVM(key, id)
 	case api.KindInstance:

@@ -164,6 +164,7 @@ func (x *exchange) planWith(more *api.Plan, entries ...fsm.Entry) error {
 	plan.Effects = effects(x.s.cfg.Cluster.State().Read(), after, plan.Changes)
 	plan.Changes = byIdentity(plan.Changes)
 	explainTrash(plan, x.s.cfg.Cluster.State().Read(), after)
+	explainHostConfigs(plan, after)
 	plan.Changes = x.s.showChanges(plan.Changes)
 	x.index(plan.Index)
 	return x.answer(http.StatusOK, plan)

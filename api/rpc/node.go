@@ -248,6 +248,8 @@ type SecretWanted struct {
 	Store  string `json:"store,omitzero"`
 	Board  string `json:"board,omitzero"` // of this node, which a task of the caller is about; for nodes of the first release
 	Task   string `json:"task,omitzero"`  // of the caller, whose verb declares that it needs the secret with the key Secret
+
+	HostConfig string `json:"host_config,omitzero"` // whose version, assigned to the caller, has the secret with the key Secret
 }
 
 // SecretOpened is a value.

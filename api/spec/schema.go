@@ -118,6 +118,7 @@ var kindBlocks = withDerived(map[string]*block{
 	api.KindOIDC:        oidcBlock(),
 	api.KindSecretStore: secretStoreBlock(),
 	api.KindPool:        poolBlock(),
+	api.KindHostConfig:  hostConfigBlock(),
 	api.KindNetwork: kindBlock(api.KindNetwork,
 		attribute{name: "driver", fallback: api.NetworkBridge},
 		attribute{name: "bridge"},

@@ -76,7 +76,9 @@ func rootCommand(a *app) *cobra.Command {
 		diffCommand(a), revertCommand(a), auditCommand(a), canCommand(a), whyDeniedCommand(a), policyCommand(a),
 		loginCommand(a), logoutCommand(a), whoAmICommand(a), passwordCommand(a), preferencesCommand(a), notificationsCommand(a))
 	inGroup(root, groupCluster, upgradeCommand(a))
+	inGroup(root, groupCluster, hostConfigCommand(a))
 	root.AddCommand(guardCommand(), simGuestCommand(), simWatchdogCommand())
+	root.AddCommand(hostHelperCommand())
 	inGroup(root, groupNode, devCommand(a), initCommand(a), joinCommand(a), agentCommand(a), localCommand(a),
 		recoverCommand(a), resetCommand(a), supervisorCommand(a), doctorCommand(a))
 	root.AddCommand(versionCommand(a), manualCommand())

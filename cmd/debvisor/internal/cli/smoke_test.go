@@ -20,7 +20,7 @@ import (
 const asProgram = "DEBVISOR_TEST_AS_PROGRAM"
 
 func TestMain(m *testing.M) {
-	if os.Getenv(asProgram) != "" {
+	if os.Getenv(asProgram) != "" || os.Args[len(os.Args)-1] == hostHelperCommand().Use { // the helper gets a clean environment
 		os.Exit(Main(version))
 	}
 	os.Exit(m.Run())
@@ -55,9 +55,10 @@ func testBinary(t *testing.T) string {
 
 // startDev runs dev and returns the environment for commands, and a function
 // that stops it and tells its exit status.
-func startDev(t *testing.T, dir string, nodes int) (env []string, stop func() int) {
+func startDev(t *testing.T, dir string, nodes int, flags ...string) (env []string, stop func() int) {
 	t.Helper()
 	cmd := exec.Command(testBinary(t), "dev", "--nodes", strconv.Itoa(nodes), "--dir", dir, "--hypervisor", "sim")
+	cmd.Args = append(cmd.Args, flags...)
 	cmd.Env = append(os.Environ(), asProgram+"=1")
 	var log bytes.Buffer
 	cmd.Stderr = &log

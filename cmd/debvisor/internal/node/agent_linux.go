@@ -75,6 +75,7 @@ func Run(ctx context.Context, process Process, config Config) (*cluster.Fatal, e
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)
 	}
+	recoverHostConfig(ctx, process, &config)
 	n, err := openNode(process, config)
 	if err != nil {
 		return nil, err

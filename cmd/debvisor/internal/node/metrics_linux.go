@@ -44,6 +44,7 @@ func newRegistry(n *node) *prometheus.Registry {
 		tasks:       d("tasks", "Tasks by state.", "state"),
 	})
 	registry.MustRegister(newVMMetrics(n), &auditMetrics{n: n}, newTrashMetrics(n))
+	registry.MustRegister(newHostConfigMetrics(n))
 	return registry
 }
 

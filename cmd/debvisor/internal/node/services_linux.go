@@ -18,6 +18,7 @@ func (n *node) services() (leader []control.Service, agents []agent.Service) {
 	for _, s := range []service{
 		n.secretHookService(),
 		n.boardService(),
+		n.hostConfigService(),
 		{leader: expiry.New(), agent: trash.New()},
 	} {
 		leader, agents = append(leader, s.leader), append(agents, s.agent)

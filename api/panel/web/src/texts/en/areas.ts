@@ -4,6 +4,7 @@ export default {
   vms: { title: 'VMs', create: 'New VM', console: 'Console', start: 'Start', stop: 'Stop', restart: 'Restart', migrate: 'Move', delete: 'Delete' },
   nodes: { title: 'Nodes', balance: 'Even out' },
   boards: { title: 'Management boards', create: 'New board' },
+  hostConfigs: { title: 'Host configuration' },
   tasks: { title: 'Tasks' },
   storage: { title: 'Storage', createVolume: 'New volume', createPool: 'New pool' },
   trash: { title: 'Trash' },

@@ -1,0 +1,131 @@
+package httpd
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/authz"
+	"github.com/debvisor/debvisor/fsm"
+)
+
+type hostDiffInput struct {
+	Name string `path:"name" maxLength:"63" doc:"name of the host configuration"`
+	From uint64 `query:"from" doc:"older version; default: the one before to"`
+	To   uint64 `query:"to" doc:"newer version; default: the latest"`
+}
+
+func (s *Server) registerHostConfigs() error {
+	right := func(v authz.Verb) authz.Right {
+		return authz.Right{Verb: v, Kind: api.KindHostConfig, Scope: authz.ScopeCluster}
+	}
+	steer := func(command fsm.Command[fsm.HostRolloutChange], body any, changesHosts bool, summary string) error {
+		_, verb, _ := strings.Cut(command.Op(), ".")
+		r := route{method: http.MethodPost, path: "/v1/host_configs/{name}/" + verb, right: right(authz.Update), change: true,
+			body: body, bytes: VerbBytesMax, answer: api.HostRollout{}, summary: summary}
+		if changesHosts {
+			r.about = "Also needs the permissions to execute host_command, and to reveal the secrets of the configuration."
+		}
+		return handle(s, r, func(x *exchange, in *namedInput) error { return x.steerRollout(in, command, changesHosts) })
+	}
+	return errors.Join(
+		steer(fsm.PromoteHostConfig, nil, true, "Resume a paused rollout, or roll out the latest version again"),
+		steer(fsm.RollBackHostConfig, api.HostRollbackArgs{}, true, "Undo a running rollout, or roll out an earlier version"),
+		steer(fsm.PauseHostConfig, nil, false, "Pause a rollout after its current batch"),
+		steer(fsm.ScanHostConfig, nil, false, "Ask the nodes to check a host configuration for drift"),
+		handle(s, route{method: http.MethodGet, path: "/v1/host_configs/{name}/diff", right: right(authz.Read), answer: api.HostDiff{},
+			summary: "Compare two versions of a host configuration"}, (*exchange).diffHostConfig))
+}
+
+func (x *exchange) steerRollout(in *namedInput, command fsm.Command[fsm.HostRolloutChange], changesHosts bool) error {
+	var body api.HostRollbackArgs
+	if x.route.body != nil {
+		if err := x.decodeOptional(&body); err != nil {
+			return err
+		}
+	}
+	view, err := x.barrier(ReadOptions{})
+	if err != nil {
+		return err
+	}
+	if changesHosts {
+		own := x.decision
+		if err := x.mayUse(x.s.resources[api.KindHostConfig], orEmpty(fsm.HostConfigs.JSON(view, in.Name))); err != nil {
+			return err
+		}
+		x.decision = own
+	}
+	return x.change(in.Plan, command.Entry(fsm.HostRolloutChange{Config: in.Name, To: body.To}), func(out fsm.Outcome) error {
+		return x.stored(http.StatusOK, x.s.resources[api.KindHostRollout], in.Name, out)
+	})
+}
+
+func (x *exchange) diffHostConfig(in *hostDiffInput) error {
+	view, err := x.barrier(ReadOptions{})
+	if err != nil {
+		return err
+	}
+	rollout := fsm.HostRollouts.Get(view, in.Name)
+	if rollout == nil {
+		return api.Errorf(api.CodeNotFound, "does not exist").On(api.KindHostConfig, in.Name)
+	}
+	out := api.HostDiff{To: cmp.Or(in.To, rollout.Latest)}
+	out.From = cmp.Or(in.From, out.To-1)
+	for _, number := range []uint64{out.To, out.From} {
+		if fsm.HostContentOf(view, in.Name, number) == nil {
+			return api.Errorf(api.CodeNotFound, "has no version %d", number).On(api.KindHostConfig, in.Name).
+				Do("see: debvisor host-config versions %s", in.Name)
+		}
+	}
+	out.Parts = diffHostContent(fsm.HostContentOf(view, in.Name, out.From), fsm.HostContentOf(view, in.Name, out.To))
+	x.index(view.Index())
+	return x.answer(http.StatusOK, out)
+}
+
+// explainHostConfigs adds to a plan what the rows do not say about a rollout.
+func explainHostConfigs(plan *api.Plan, after *fsm.View) {
+	note := func(name, format string, args ...any) {
+		plan.Notes = append(plan.Notes, api.PlanWarning+api.KindHostConfig+" "+name+": "+fmt.Sprintf(format, args...))
+	}
+	for i := range plan.Changes {
+		c := &plan.Changes[i]
+		if c.Kind != api.KindHostRollout {
+			continue
+		}
+		was, is := sides[api.HostRollout](c)
+		if len(c.After) == 0 {
+			note(c.Key, "its files, sysctls and packages stay on the nodes")
+			continue
+		}
+		if was.Target == is.Target {
+			continue
+		}
+		config, nodes := fsm.HostConfigs.Get(after, c.Key), 0
+		for n := range fsm.Nodes.All(after) {
+			if config.Selects(n) {
+				nodes++
+			}
+		}
+		if is.State == api.RolloutRunning {
+			note(c.Key, "version %d changes hosts as root (nodes: %d, canaries: %d, batch: %d)", is.Target, nodes,
+				min(nodes, max(1, config.Rollout.Canary)), min(nodes, config.Rollout.BatchSize(nodes)))
+		}
+		if old := fsm.HostContentOf(after, c.Key, was.Target); len(fsm.HostContentOf(after, c.Key, is.Target).Packages) > 0 ||
+			old != nil && len(old.Packages) > 0 {
+			note(c.Key, "a rollback removes only the packages that the rollout installed, and never downgrades one")
+		}
+	}
+}
+
+// hostConfigFailed notifies of a node on which a version failed.
+func hostConfigFailed(before, after *api.HostState) []*told {
+	if before == nil || after == nil || after.State != api.HostFailed || before.State == api.HostFailed {
+		return nil
+	}
+	return []*told{{Notice: api.Notice{Event: api.NoticeRolloutFailed, Level: api.NoticeError, Kind: api.KindHostConfig, Object: after.Config,
+		Text: fmt.Sprintf("version %d of host_config %s failed on %s", after.Wanted, after.Config, after.Node),
+		Next: "see why: debvisor host-config status " + after.Config}}}
+}

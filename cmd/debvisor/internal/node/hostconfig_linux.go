@@ -1,0 +1,53 @@
+package node
+
+import (
+	"context"
+	"io"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/debvisor/debvisor/agent/hostconfig"
+	rollout "github.com/debvisor/debvisor/cluster/control/hostconfig"
+	"github.com/debvisor/debvisor/plugins/runner"
+)
+
+// HostHelperWord is the hidden command that changes the host outside the agent's sandbox.
+const HostHelperWord = "host-config-helper"
+
+// hostRecoveryWait is how long a starting node waits for an unconfirmed change to be reverted. The revert goes on after that.
+const hostRecoveryWait = 30 * time.Second
+
+// RunHostHelper is the body of that command.
+func RunHostHelper(ctx context.Context, input io.Reader) error { return hostconfig.Helper(ctx, input) }
+
+func (c *Config) hostConfig() hostconfig.Config {
+	program, _ := os.Executable() // without it, the helper fails to start and the rollout says so
+	host := hostconfig.Host{Dir: filepath.Join(c.DataDir, "host-config"), Root: c.HostRoot}
+	for _, own := range []string{c.DataDir, c.RunDir, program} {
+		if real, err := filepath.EvalSymlinks(own); err == nil && own != "" {
+			host.Protected = append(host.Protected, real)
+		}
+	}
+	return hostconfig.Config{Host: host, Helper: []string{program, HostHelperWord}}
+}
+
+func (n *node) hostConfigService() service {
+	config := n.config.hostConfig()
+	config.Runner, config.Secret = n.hostRunner(), n.server.HostSecret
+	return service{leader: rollout.New(n.server.Self().Name), agent: hostconfig.New(config)}
+}
+
+// recoverHostConfig runs before the data directory is opened, so it cannot use the node's own runner.
+func recoverHostConfig(ctx context.Context, process Process, c *Config) {
+	if !c.HostCommands {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, hostRecoveryWait)
+	defer cancel()
+	config := c.hostConfig()
+	config.Runner = runner.New(runner.Config{Dir: filepath.Join(config.Dir, "commands"), Systemd: c.HostRoot == "" && runner.HasSystemd()})
+	if err := hostconfig.Recover(ctx, config); err != nil {
+		c.Logger(process).Warn("an unconfirmed host configuration is not reverted yet", "error", err)
+	}
+}
