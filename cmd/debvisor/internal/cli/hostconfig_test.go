@@ -49,7 +49,7 @@ func TestAHostConfigIsRolledOutAndBack(t *testing.T) {
 	}
 	settles := func(conf, key string, status ...string) {
 		t.Helper()
-		u.says("host-config status site --wait --timeout 2m", status...)
+		u.says("host-config status site --wait --timeout 2m -o wide", status...)
 		if read("site.conf") != conf+"\n" || read("site.key") != key {
 			t.Fatalf("the host has %q and %q, want %q and %q", read("site.conf"), read("site.key"), conf, key)
 		}
@@ -63,7 +63,7 @@ func TestAHostConfigIsRolledOutAndBack(t *testing.T) {
 	u.must("apply" + file("nonsense", "report"))
 	settles("pool a", "hidden-one", "rolled back", "validation", "is not complete")
 	u.must("apply" + file("pool broken", "report"))
-	settles("pool a", "hidden-one", "rolled back", "version 3 failed on node1")
+	settles("pool a", "hidden-one", "rolled back", "the check failed")
 	u.says("notifications list -o wide", "version 3 of host_config site failed on node1")
 	u.says("host-config diff site --from 1", "file /etc/site.conf\n-pool a\n+pool broken")
 

@@ -20,6 +20,10 @@ export interface Kinds {
   vm: Objects['VM']
   secret_hook: Objects['SecretHook']
   trash: Objects['TrashItem']
+  host_config: Objects['HostConfig']
+  config_version: Objects['ConfigVersion']
+  host_rollout: Objects['HostRollout']
+  host_state: Objects['HostState']
   instance: Objects['Instance']
   replica: Objects['Replica']
   task: Objects['Task']
@@ -50,6 +54,10 @@ export const kinds: Record<keyof Kinds, { plural: string; tenantScope: boolean }
   vm: { plural: 'vms', tenantScope: true },
   secret_hook: { plural: 'secret_hooks', tenantScope: true },
   trash: { plural: 'trash', tenantScope: true },
+  host_config: { plural: 'host_configs', tenantScope: false },
+  config_version: { plural: 'config_versions', tenantScope: false },
+  host_rollout: { plural: 'host_rollouts', tenantScope: false },
+  host_state: { plural: 'host_states', tenantScope: false },
   instance: { plural: 'instances', tenantScope: false },
   replica: { plural: 'replicas', tenantScope: false },
   task: { plural: 'tasks', tenantScope: false },
