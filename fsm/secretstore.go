@@ -16,6 +16,9 @@ func checkSecretStore(tx *Tx, before, after *api.SecretStore) *api.Error {
 		}
 		return nil
 	}
+	if err := api.CheckName("name", after.Name); err != nil && before == nil && tx.ClusterVersion() > VersionMin {
+		return err // cluster version 1 accepts any name
+	}
 	if before == nil && SecretStores.Len(tx) >= api.SecretStoresMax {
 		return api.Errorf(api.CodeLimit, "%d secret stores exist", api.SecretStoresMax).Allow("at most %d", api.SecretStoresMax)
 	}
