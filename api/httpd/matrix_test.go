@@ -65,6 +65,10 @@ func TestRoutesRolesAndTenants(t *testing.T) {
 				if admins && right.Scope == authz.ScopeTenant && len(reach) > 0 {
 					want = false // the admin of a tenant is not enough
 				}
+				if right.Kind == api.KindHostConfig && (method == http.MethodPut ||
+					strings.HasSuffix(path, "/promote") || strings.HasSuffix(path, "/rollback")) {
+					want = want && role == api.RoleAdmin // no other role here may execute host_command
+				}
 				got := s.matrixAsk(t, key, method, strings.ReplaceAll(path, "{name}", absent), right, want)
 				switch {
 				case want && got != http.StatusForbidden:

@@ -121,6 +121,8 @@ func TestAFailedCheckRollsBackEveryChangedNode(t *testing.T) {
 		c.untilFile(n, "seen", "three")
 	}
 	c.allHave("one")
+	hasText(t, metricsOf(t, c.Cluster), `debvisor_host_config_target_version{config="site",state="rolled_back"} 1`,
+		`debvisor_host_config_nodes{config="site",state="failed"} 1`)
 }
 
 func TestARolloutSurvivesKilledAgentsAndOfflineNodes(t *testing.T) {

@@ -53,7 +53,8 @@ func hostStatuses(ctx context.Context, c *client.Client, o client.ReadOptions) (
 	}
 	all := map[string]hostStatus{}
 	for _, r := range rollouts.Items {
-		all[r.Name] = hostStatus{r, items(slices.DeleteFunc(slices.Clone(states.Items), func(s api.HostState) bool { return s.Config != r.Name }))}
+		nodes := slices.DeleteFunc(slices.Clone(states.Items), func(s api.HostState) bool { return s.Config != r.Name })
+		all[r.Name] = hostStatus{r, items(nodes)}
 	}
 	return all, nil
 }
@@ -204,7 +205,7 @@ func awaitHostStatus(ctx context.Context, c *client.Client, name string, timeout
 func hostStatusCommand(a *app) *cobra.Command {
 	var wait bool
 	var timeout time.Duration
-	cmd := hostVerb(a, "status", "Show the progress of a rollout on each node", func(ctx context.Context, c *client.Client, name string) error {
+	cmd := hostVerb(a, "status", "Show the rollout on each node", func(ctx context.Context, c *client.Client, name string) error {
 		status, err := awaitHostStatus(ctx, c, name, timeout, func(s *hostStatus) bool {
 			return !wait || s.State == api.RolloutComplete || s.State == api.RolloutRolledBack
 		})
@@ -230,7 +231,7 @@ func hostStatusCommand(a *app) *cobra.Command {
 }
 
 func hostVersionsCommand(a *app) *cobra.Command {
-	return hostVerb(a, "versions", "List the versions of a host configuration", func(ctx context.Context, c *client.Client, name string) error {
+	return hostVerb(a, "versions", "List the versions of a configuration", func(ctx context.Context, c *client.Client, name string) error {
 		status, err := hostStatusOf(ctx, c, name)
 		if err != nil {
 			return err

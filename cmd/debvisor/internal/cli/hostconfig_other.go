@@ -5,7 +5,7 @@ package cli
 import "github.com/spf13/cobra"
 
 func hostHelperCommand() *cobra.Command {
-	cmd := linuxOnly("host-config-helper", "Apply a host configuration for the agent")
+	cmd := linuxOnly("host-helper", "Apply a host configuration for the agent")
 	cmd.Hidden = true
 	return cmd
 }

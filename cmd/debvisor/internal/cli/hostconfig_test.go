@@ -98,11 +98,11 @@ func TestAHostConfigIsRolledOutAndBack(t *testing.T) {
 func (u *user) needsHostCommands(file string) {
 	u.t.Helper()
 	u.must("apply -f " + writeIn(u.t, u.t.TempDir(), "role.hcl", "role \"most\" {\n rule {\n verbs = [\"*\"]\n kinds = [\"*\"]\n }\n}\n"))
-	var created struct{ Secret string }
+	var created struct{ Key string }
 	decodeJSON(u.t, u.must("key create most --role most -o json"), &created)
 	most := &user{t: u.t, env: maps.Clone(u.env)}
 	delete(most.env, "DEBVISOR_KEY_FILE")
-	most.env["DEBVISOR_KEY"] = created.Secret
+	most.env["DEBVISOR_KEY"] = created.Key
 	for _, args := range []string{"apply" + file, "host-config promote site", "host-config rollback site --to 1",
 		fmt.Sprint("revert host_config/site --to ", u.lastChange("config_version/site.1"))} {
 		if got := most.run(u.t, strings.Fields(args)...); got.status != statusForbidden || !strings.Contains(got.err, "host_command") {

@@ -13,7 +13,7 @@ import (
 )
 
 // HostHelperWord is the hidden command that changes the host outside the agent's sandbox.
-const HostHelperWord = "host-config-helper"
+const HostHelperWord = "host-helper"
 
 // hostRecoveryWait is how long a starting node waits for an unconfirmed change to be reverted. The revert goes on after that.
 const hostRecoveryWait = 30 * time.Second
