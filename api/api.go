@@ -89,6 +89,7 @@ var descriptors = []descriptor{
 	secretHookKind,
 	trashKind,
 	jobKind, jobStateKind, jobRunKind,
+	hostConfigKind, configVersionKind, hostRolloutKind, hostStateKind,
 	describe[Instance](Kind{Name: KindInstance, Plural: "instances", Access: AccessInfrastructure}),
 	describe[Replica](Kind{Name: KindReplica, Plural: "replicas", Access: AccessInfrastructure}),
 	describe[Task](Kind{Name: KindTask, Plural: "tasks", Access: AccessInfrastructure}),

@@ -120,6 +120,7 @@ func services() []service {
 		trashService(),
 		flagService(),
 		jobService(),
+		hostConfigService(),
 	}
 }
 

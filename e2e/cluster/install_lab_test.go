@@ -54,6 +54,7 @@ func TestTheInstallGuideWorksOnDebian(t *testing.T) {
 	in.createCluster(old)
 	in.allowHostCommands()
 	in.runsHostJobs()
+	in.rollsOutHostConfig(t)
 	in.startGuest(guest)
 	in.upgrade(next)
 	in.usePools()

@@ -23,6 +23,7 @@ func makers() map[string]func(*Generator) fsm.Entry {
 	maps.Copy(m, ownMakers())
 	maps.Copy(m, trashMakers())
 	maps.Copy(m, jobMakers())
+	maps.Copy(m, hostConfigMakers())
 	return m
 }
 

@@ -20,7 +20,7 @@ import (
 const asProgram = "DEBVISOR_TEST_AS_PROGRAM"
 
 func TestMain(m *testing.M) {
-	if os.Getenv(asProgram) != "" {
+	if os.Getenv(asProgram) != "" || os.Args[len(os.Args)-1] == hostHelperCommand().Use { // the helper gets a clean environment
 		os.Exit(Main(version))
 	}
 	os.Exit(m.Run())

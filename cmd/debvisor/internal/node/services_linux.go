@@ -19,6 +19,7 @@ func (n *node) services() (leader []control.Service, agents []agent.Service) {
 		n.secretHookService(),
 		n.boardService(),
 		n.jobService(),
+		n.hostConfigService(),
 		{leader: expiry.New(), agent: trash.New()},
 	} {
 		leader, agents = append(leader, s.leader), append(agents, s.agent)
