@@ -230,6 +230,13 @@ var RetryJob = transition("job.retry", JobRuns, func(tx *Tx, in JobRequest) (*ap
 		return nil, api.Errorf(api.CodeConflict, "has no such run that ended without success").On(api.KindJob, in.Job).
 			Do("see: debvisor job history %s", job.Name)
 	}
+	for _, newer := range runs[:at] {
+		if in.Number == 0 && newer.Trigger == api.TriggerRetry && newer.Slot.Equal(runs[at].Slot) &&
+			(newer.State == api.RunDone || !api.RunEnded(newer.State)) {
+			return nil, api.Errorf(api.CodeConflict, "run %d already retries run %d, and is %s", newer.Number, runs[at].Number, newer.State).
+				On(api.KindJob, in.Job).Do("repeat it anyway with --run %d", runs[at].Number)
+		}
+	}
 	run := api.JobRun{Trigger: api.TriggerRetry, Slot: runs[at].Slot, By: tx.By, Force: true, Except: slices.Clone(runs[at].Except)}
 	for _, t := range TargetsOf(tx, runs[at]) {
 		if t.State == api.RunDone {

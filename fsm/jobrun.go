@@ -54,7 +54,9 @@ func endRun(tx *Tx, run api.JobRun, result string) *api.JobRun {
 	key := api.Key(run.Tenant, run.Job)
 	run.State, run.EndedAt, run.Work, run.Reason = result, tx.Time, nil, api.CleanText(run.Reason, api.TextLengthMax)
 	stored, state := JobRuns.put(tx, run), *JobStates.Get(tx, key)
-	state.LastResult, state.LastEndedAt = result, tx.Time
+	if result != api.RunSkipped || !api.RunWentWrong(state.LastResult) { // a skip does not hide a failure
+		state.LastResult, state.LastEndedAt = result, tx.Time
+	}
 	switch result {
 	case api.RunDone:
 		state.Done, state.LastSuccess = state.Done+1, tx.Index
@@ -93,6 +95,7 @@ func startDependents(tx *Tx, required string) {
 func deleteRun(tx *Tx, run *api.JobRun) {
 	for _, t := range TargetsOf(tx, run) {
 		JobTargets.delete(tx, t.Name)
+		dropJobTask(tx, t.Task)
 	}
 	JobRuns.delete(tx, JobRuns.key(run))
 }
@@ -136,6 +139,9 @@ func finishRun(tx *Tx, key string) {
 	}
 	endRun(tx, run, worst.State)
 }
+
+// RequirementTimedOut begins the reason of a run that was skipped after waiting for a required job.
+const RequirementTimedOut = "a required job did not succeed in time"
 
 // UnmetRequirement names a required job that has not succeeded since the job last started; empty: there is none.
 func UnmetRequirement(r Reader, job *api.Job) string {

@@ -102,9 +102,19 @@ func startAction(tx *Tx, run *api.JobRun, t *api.JobTarget) *api.Error {
 		}
 		task.Kind, task.Object, task.Args = api.KindVM, VMs.key(vm), action.TaskArgs(name)
 	}
+	if tx.counted(activeTasks) >= api.TasksActiveMax/2 { // failover needs tasks too
+		return api.Errorf(api.CodeLimit, "%d tasks are active, so jobs submit no more", tx.counted(activeTasks))
+	}
 	t.Task = task.Name
 	_, err := submitTask(tx, task)
 	return err
+}
+
+// dropJobTask deletes an ended task with the last reference to it. A frequent job would otherwise fill the task retention.
+func dropJobTask(tx *Tx, name string) {
+	if task := Tasks.Get(tx, name); task != nil && task.Ended() {
+		Tasks.delete(tx, name)
+	}
 }
 
 // endTarget ends an attempt. The target waits for another one, or ends, and its run with the last target.
@@ -130,6 +140,7 @@ func endTarget(tx *Tx, t api.JobTarget, in TargetUpdate) {
 		for range t.Attempt - 1 {
 			delay = min(2*delay, api.JobRetryDelayMax)
 		}
+		dropJobTask(tx, t.Task)
 		t.State, t.Attempt, t.NotBefore, t.Node, t.Epoch, t.Task = api.RunPending, t.Attempt+1, tx.Time.Add(delay), "", 0, ""
 		JobTargets.put(tx, t)
 		return

@@ -72,6 +72,14 @@ func commandID(t *api.JobTarget) string {
 	return fmt.Sprintf("%s%s-%d", commandPrefix, t.ID, t.Attempt)
 }
 
+// queueOf names what a command counts against: host commands share one limit, and each tenant has one for guest commands.
+func queueOf(t *api.JobTarget) (tenant string) {
+	if t.VMID != "" {
+		tenant, _ = api.SplitKey(t.Run)
+	}
+	return tenant
+}
+
 // Run works on the node's targets until ctx ends. Host commands continue after that.
 func (c Config) Run(ctx context.Context, n Node) {
 	l := &loop{Config: c, node: n, attempts: map[string]*attempt{}, ended: make(chan struct{}, 1)}
@@ -105,7 +113,7 @@ func (l *loop) next(ctx context.Context, view *fsm.View) (e fsm.Entry, ok bool) 
 	if view.ClusterVersion() > fsm.VersionMin && enabled != (fsm.JobHosts.Get(view, name) != nil) {
 		return fsm.ReportJobHost.Entry(fsm.JobHostReport{Node: name, Enabled: enabled}), true
 	}
-	report, bytes, running := fsm.JobReport{Node: name, Epoch: l.node.Epoch()}, 0, 0
+	report, bytes, running := fsm.JobReport{Node: name, Epoch: l.node.Epoch()}, 0, map[string]int{}
 	add := func(t *api.JobTarget, u fsm.TargetUpdate) {
 		if bytes < bytesPerEntry {
 			u.Target, u.ID, u.Attempt = t.Name, t.ID, t.Attempt
@@ -124,13 +132,15 @@ func (l *loop) next(ctx context.Context, view *fsm.View) (e fsm.Entry, ok bool) 
 		} else if result := l.follow(ctx, view, t, l.attempts[id]); result != nil {
 			add(t, *result)
 		} else {
-			running++
+			running[queueOf(t)]++
 		}
 	}
 	slices.SortStableFunc(assigned, func(a, b *api.JobTarget) int { return cmp.Compare(a.Modified, b.Modified) })
-	for _, t := range assigned[:max(0, min(len(assigned), api.JobCommandsMax-running))] {
-		l.attempts[commandID(t)].epoch = report.Epoch
-		add(t, fsm.TargetUpdate{State: api.RunRunning})
+	for _, t := range assigned {
+		if running[queueOf(t)]++; running[queueOf(t)] <= api.JobCommandsMax {
+			l.attempts[commandID(t)].epoch = report.Epoch
+			add(t, fsm.TargetUpdate{State: api.RunRunning})
+		}
 	}
 	l.release(current)
 	if len(report.Updates) == 0 {

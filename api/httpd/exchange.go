@@ -52,6 +52,8 @@ type exchange struct {
 
 	restores *api.TrashItem     // the VM that a revert takes out of the trash
 	renamed  map[string]*api.VM // VMs that the request renames, by their new key
+
+	asOf *fsm.View // of a permission check without a request: barrier returns it
 }
 
 type exchangeKey struct{}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"net/http"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
@@ -98,17 +97,14 @@ func (x *exchange) freshJob(name string) (*fsm.View, *api.Job, error) {
 
 // requestRun also needs the permissions that the job acts with, so that nobody borrows those of its owner.
 func (x *exchange) requestRun(in *jobChangeInput, command fsm.Command[fsm.JobRequest], request fsm.JobRequest) error {
-	_, job, err := x.freshJob(in.Name)
+	view, job, err := x.freshJob(in.Name)
 	if err != nil {
 		return err
 	}
-	own := x.decision
-	for _, need := range job.RequiredPermissions() {
-		if err := x.allowed(authz.Verb(need.Verb), need.Kind, need.Tenant, need.Name); err != nil {
-			return err
-		}
+	if err := x.s.mayRunJob(x.who, x.peer(), view, job); err != nil {
+		return err
 	}
-	x.decision, request.Job, request.Revision = own, api.Key(x.tenant, in.Name), job.Modified
+	request.Job, request.Revision = api.Key(x.tenant, in.Name), job.Modified
 	return x.change(in.Plan, command.Entry(request), func(out fsm.Outcome) error {
 		return x.stored(http.StatusOK, x.s.resources[api.KindJobRun], out.Key, out)
 	})
@@ -247,44 +243,4 @@ func (x *exchange) jobLog(in *jobLogInput) error {
 	}
 	log.Node, log.Data = t.LogNode, append([]byte{}, log.Data...)
 	return x.answer(http.StatusOK, log)
-}
-
-// AuthorizeJob returns an error unless the owner of a job has a permission now. A job has no client address.
-func (s *Server) AuthorizeJob(view *fsm.View, job *api.JobState, need api.RequiredPermission) error {
-	const takeOver = "save the job as somebody who has the permission: debvisor job enable %s"
-	x := &exchange{s: s, r: &http.Request{}}
-	who, ok := ownerOfJob(view, job, x.now())
-	if !ok {
-		return api.Errorf(api.CodeForbidden, "its owner %s was deleted or disabled, or has expired", job.Owner).Do(takeOver, job.Name)
-	}
-	x.who = who
-	decision, err := x.decide(authz.Verb(need.Verb), need.Kind, need.Tenant, need.Name)
-	if err != nil || decision.Allowed {
-		return err
-	}
-	what := strings.TrimSpace(need.Kind + " " + need.Name)
-	return api.Errorf(api.CodeForbidden, "its owner %s may not %s %s", job.Owner, need.Verb, what).Do(takeOver, job.Name)
-}
-
-func ownerOfJob(view *fsm.View, job *api.JobState, now time.Time) (p principal, ok bool) {
-	if job.OwnerID == "" || fsm.PrincipalID(view, job.Owner) != job.OwnerID {
-		return p, false
-	}
-	_, name, _ := strings.Cut(job.Owner, ":")
-	if job.Owner == fsm.UserPrincipal(name) {
-		user, factor := fsm.Users.Get(view, name), fsm.Factors.Get(view, name)
-		return principal{name: name, by: job.Owner, roles: user.Roles, tenants: user.Tenants, factor: factor != nil && factor.Confirmed},
-			!user.Disabled
-	}
-	key := fsm.APIKeys.Get(view, name)
-	p, ok = principal{name: name, by: job.Owner, roles: []string{key.Role}, tenants: key.Tenants}, true
-	if key.Owner != "" {
-		user := fsm.Users.Get(view, key.Owner)
-		if user == nil || user.Disabled {
-			return p, false
-		}
-		p.owner = &owner{name: user.Name, roles: user.Roles}
-		p.tenants, ok = fsm.CommonTenants(key.Tenants, user.Tenants)
-	}
-	return p, ok && live(key, now)
 }

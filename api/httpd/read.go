@@ -30,6 +30,9 @@ func (s *Server) cutOff() error {
 // barrier makes sure that the local replica is as fresh as the request wants,
 // and that the key is still good there.
 func (x *exchange) barrier(o ReadOptions) (*fsm.View, error) {
+	if x.asOf != nil {
+		return x.asOf, nil
+	}
 	state := x.s.cfg.Cluster.State()
 	if o.Stale {
 		if err := x.s.cutOff(); err != nil {

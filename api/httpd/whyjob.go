@@ -153,7 +153,8 @@ func jobRunEnded(before, after *api.JobRun) []*told {
 	switch {
 	case api.RunWentWrong(after.State) && (before == nil || !api.RunEnded(before.State)):
 		notice.Event, notice.Level = api.NoticeJobFailed, api.NoticeError
-	case before == nil && after.Missed > 0:
+	case before == nil && after.Missed > 0,
+		before != nil && after.State == api.RunSkipped && strings.HasPrefix(after.Reason, fsm.RequirementTimedOut):
 		notice.Event, notice.Level = api.NoticeJobMissed, api.NoticeWarning
 	default:
 		return nil

@@ -71,7 +71,7 @@ func (p *pass) start(run *api.JobRun) (started bool) {
 	start, work := &fsm.RunStart{Run: api.Key(run.Tenant, run.Name), Revision: job.Modified}, job.Work()
 	if name := fsm.UnmetRequirement(p.view, job); name != "" && !run.Force && p.now.Sub(run.CreatedAt) > work.Timeout {
 		start.State = api.RunSkipped
-		start.Reason = fmt.Sprintf("the required job %s did not succeed within %s", name, api.TimeSpan(work.Timeout))
+		start.Reason = fmt.Sprintf("%s: waited %s for %s", fsm.RequirementTimedOut, api.TimeSpan(work.Timeout), name)
 	} else if fsm.RunObstacle(p.view, run, p.now) != "" {
 		return false
 	} else if targets, err := p.targets(job, run); err != nil {
@@ -111,20 +111,7 @@ func (p *pass) targets(job *api.Job, run *api.JobRun) (targets []fsm.TargetName,
 	if len(targets) > api.JobTargetsMax {
 		return nil, api.Errorf(api.CodeLimit, "the labels select %d targets", len(targets)).Allow("at most %d", api.JobTargetsMax)
 	}
-	state := fsm.JobStates.Get(p.view, api.Key(job.Tenant, job.Name))
-	for _, need := range job.RequiredPermissions() {
-		names := []fsm.TargetName{{Name: need.Name}}
-		if need.Kind == api.KindVM {
-			names = targets
-		}
-		for _, t := range names {
-			need.Name = t.Name
-			if err := p.Authorize(p.view, state, need); err != nil {
-				return nil, err
-			}
-		}
-	}
-	return targets, nil
+	return targets, p.Authorize(p.view, job)
 }
 
 func (p *pass) nodes(host *api.JobHost) (nodes []*api.Node) {

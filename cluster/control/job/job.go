@@ -16,8 +16,8 @@ const retryPause = 100 * time.Millisecond
 // Config holds the dependencies of the service.
 type Config struct {
 	State *fsm.FSM
-	// Authorize returns an error unless the owner of a job has a permission now.
-	Authorize func(view *fsm.View, job *api.JobState, need api.RequiredPermission) error
+	// Authorize returns an error unless the owner of a job may do its work now.
+	Authorize func(view *fsm.View, job *api.Job) error
 	// Secret returns the value of a secret that a task needs.
 	Secret func(ctx context.Context, task *api.Task, key string) ([]byte, error)
 	// Send posts a body that is signed with key.
@@ -46,6 +46,7 @@ func commit(ctx context.Context, l control.Leader, e fsm.Entry) bool {
 	return l.Wait(ctx, retryPause, nil)
 }
 
+// callWebhook uses the URL and the secret that the job has now.
 func (c Config) callWebhook(ctx context.Context, task *api.Task, _ func(int, string)) (err error) {
 	job := fsm.Jobs.Get(c.State.Read(), task.Object)
 	if job == nil || job.Action == nil || job.Action.URL == "" {

@@ -74,7 +74,7 @@ func (w *world) request(command fsm.Command[fsm.JobRequest], names ...string) {
 func (w *world) after(d time.Duration) {
 	w.Helper()
 	w.now = w.now.Add(d)
-	config := job.Config{Authorize: func(*fsm.View, *api.JobState, api.RequiredPermission) error { return nil }}
+	config := job.Config{Authorize: func(*fsm.View, *api.Job) error { return nil }}
 	for {
 		e := fsm.Entry{}
 		if slots, _ := new(job.Scheduler).Due(w.view(), w.now); len(slots) > 0 {

@@ -98,10 +98,11 @@ func TestJobsRunCommandsAndActions(t *testing.T) {
 }
 
 func (u *user) jobsActAsTheirOwner() {
-	var key struct{ Secret string }
+	var key struct{ Key string }
 	decodeJSON(u.t, u.must("key create ops --role operator -o json"), &key)
 	ops := &user{t: u.t, env: maps.Clone(u.env)}
-	ops.env["DEBVISOR_KEY"] = key.Secret
+	delete(ops.env, "DEBVISOR_KEY_FILE")
+	ops.env["DEBVISOR_KEY"] = key.Key
 	for _, args := range []string{"schedule mine -- id", "execute prepare", "logs dump", "disable prepare"} {
 		ops.says("job "+args, "error: ", "host_command")
 	}
@@ -109,5 +110,23 @@ func (u *user) jobsActAsTheirOwner() {
 	u.must("key delete ops --yes")
 	u.says("job execute mine --wait", "its owner key:ops was deleted")
 	u.must("job enable mine")
+	u.must("job execute mine --wait")
+
+	u.must("apply -f " + writeIn(u.t, u.t.TempDir(), "role.hcl", `role "careful" {
+		inherits = ["operator"]
+		rule {
+			effect = "deny"
+			verbs  = ["stop"]
+			kinds  = ["vm"]
+			labels = { env = "test" }
+		}
+	}`))
+	decodeJSON(u.t, u.must("key create careful --role careful -o json"), &key)
+	ops.env["DEBVISOR_KEY"] = key.Key
+	ops.says("job execute mine", "error: ", "web")
+	ops.must("job enable mine")
+	u.says("job execute mine --wait", "its owner key:careful is refused")
+	u.must("vm snapshot create web old")
+	u.must("job schedule mine --action snapshot.revert --arg name=old --vms env=test")
 	u.must("job execute mine --wait")
 }

@@ -1,6 +1,8 @@
 package node
 
 import (
+	"time"
+
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/debvisor/debvisor/api"
@@ -9,8 +11,8 @@ import (
 
 // jobMetrics report the runs of the jobs that have had any.
 type jobMetrics struct {
-	n                            *node
-	runs, missed, failed, active *prometheus.Desc
+	n                                     *node
+	runs, missed, failed, active, waiting *prometheus.Desc
 }
 
 func newJobMetrics(n *node) *jobMetrics {
@@ -18,21 +20,23 @@ func newJobMetrics(n *node) *jobMetrics {
 		return prometheus.NewDesc("debvisor_job_"+name, help, append([]string{"tenant", "name"}, labels...), nil)
 	}
 	return &jobMetrics{n: n, runs: desc("runs_total", "Runs of a job that have ended, by result.", "result"),
-		missed: desc("missed_slots_total", "Slots of a job that got no run of their own."),
-		failed: desc("last_run_failed", "1 if the last run of a job failed, timed out or was lost."),
-		active: desc("active_runs", "Pending and running runs of a job.")}
+		missed:  desc("missed_slots_total", "Slots of a job that got no run of their own."),
+		failed:  desc("last_run_failed", "1 if the last run of a job failed, timed out or was lost."),
+		waiting: desc("waiting_seconds", "Age of the oldest pending run of a job."),
+		active:  desc("active_runs", "Pending and running runs of a job.")}
 }
 
 // Describe implements prometheus.Collector.
 func (m *jobMetrics) Describe(out chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{m.runs, m.missed, m.failed, m.active} {
+	for _, d := range []*prometheus.Desc{m.runs, m.missed, m.failed, m.active, m.waiting} {
 		out <- d
 	}
 }
 
 // Collect implements prometheus.Collector.
 func (m *jobMetrics) Collect(out chan<- prometheus.Metric) {
-	for s := range fsm.JobStates.All(m.n.server.State().Read()) {
+	view := m.n.server.State().Read()
+	for s := range fsm.JobStates.All(view) {
 		if s.Runs == 0 {
 			continue
 		}
@@ -46,5 +50,12 @@ func (m *jobMetrics) Collect(out chan<- prometheus.Metric) {
 		emit(m.missed, prometheus.CounterValue, s.Missed)
 		emit(m.failed, prometheus.GaugeValue, map[bool]int{true: 1}[api.RunWentWrong(s.LastResult)])
 		emit(m.active, prometheus.GaugeValue, s.Active())
+		var waiting time.Duration
+		for _, run := range fsm.ActiveRuns(view, api.Key(s.Tenant, s.Name)) {
+			if run.State == api.RunPending {
+				waiting = max(waiting, m.n.server.Time().Sub(run.CreatedAt))
+			}
+		}
+		emit(m.waiting, prometheus.GaugeValue, int(waiting.Seconds()))
 	}
 }
