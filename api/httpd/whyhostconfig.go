@@ -50,7 +50,7 @@ func (s *story) hostState(r *api.Record, c *api.Change) {
 	case len(is.Drift) > 0 && !slices.Equal(was.Drift, is.Drift):
 		s.add(r, "%s has drifted: %s", is.Node, strings.Join(is.Drift, "; "))
 	case is.State == was.State && is.Reason == was.Reason:
-	case is.State == api.HostApplied:
+	case is.State == api.HostApplied && was.Begun():
 		s.add(r, "%s has version %d%s", is.Node, is.Version, reasonText(is.Reason))
 	case is.State == api.HostRolledBack:
 		s.add(r, "%s was rolled back%s", is.Node, reasonText(is.Reason))
