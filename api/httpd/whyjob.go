@@ -109,7 +109,7 @@ func (s *story) presentJob(key string) string {
 			s.add(&api.Record{Index: run.Modified, Time: run.EndedAt, By: run.By}, "%s", runText(run))
 		}
 	}
-	return "job " + key + ": " + status.Summary
+	return status.Summary
 }
 
 // explainJobs adds the next slots of each changed job to a plan, and removes the cluster's own records from it.
@@ -149,7 +149,8 @@ func jobRunEnded(before, after *api.JobRun) []*told {
 		return nil
 	}
 	key := api.Key(after.Tenant, after.Job)
-	notice := api.Notice{Kind: api.KindJob, Object: key, Text: "job " + key + ": " + runText(after), Next: "see: debvisor why job/" + after.Job}
+	notice := api.Notice{Kind: api.KindJob, Object: key, Text: "job " + key + ": " + runText(after),
+		Next: "see: debvisor why job/" + after.Job}
 	switch {
 	case api.RunWentWrong(after.State) && (before == nil || !api.RunEnded(before.State)):
 		notice.Event, notice.Level = api.NoticeJobFailed, api.NoticeError

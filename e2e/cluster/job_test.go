@@ -40,7 +40,9 @@ func TestEverySlotRunsOnceWhileLeadersAreKilled(t *testing.T) {
 	}
 	contains(t, c.Must("job", "logs", "long", "-f"), "node1: before", "node1: after", "node2: after", "node3: after")
 	contains(t, c.Must("job", "history", "long"), "exit code 3")
-	harness.Until(t, time.Minute, "all runs ended", func() (bool, string) { return !strings.Contains(c.Must("job", "list").Stdout, "active"), "" })
+	harness.Until(t, time.Minute, "all runs ended", func() (bool, string) {
+		return !strings.Contains(c.Must("job", "list").Stdout, "active"), ""
+	})
 
 	var runs []api.JobRun
 	decode(t, c.Must("job", "history", "tick", "--limit", "1000", "-o", "json"), &runs)
@@ -50,7 +52,8 @@ func TestEverySlotRunsOnceWhileLeadersAreKilled(t *testing.T) {
 	}
 	for i, run := range runs {
 		count := ran[run.Slot.Format(time.RFC3339)]
-		if i > 0 && runs[i-1].Slot.Sub(run.Slot) != time.Second || count > 1 || run.State != api.RunLost && (run.State != api.RunDone || count != 1) {
+		if i > 0 && runs[i-1].Slot.Sub(run.Slot) != time.Second || count > 1 ||
+			run.State != api.RunLost && (run.State != api.RunDone || count != 1) {
 			t.Errorf("run %d for slot %v is %s and ran %d times: %s", run.Number, run.Slot, run.State, count, run.Reason)
 		}
 	}

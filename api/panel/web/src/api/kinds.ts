@@ -21,6 +21,9 @@ export interface Kinds {
   flag: Objects['Flag']
   secret_hook: Objects['SecretHook']
   trash: Objects['TrashItem']
+  job: Objects['Job']
+  job_state: Objects['JobState']
+  job_run: Objects['JobRun']
   host_config: Objects['HostConfig']
   config_version: Objects['ConfigVersion']
   host_rollout: Objects['HostRollout']
@@ -56,6 +59,9 @@ export const kinds: Record<keyof Kinds, { plural: string; tenantScope: boolean }
   flag: { plural: 'flags', tenantScope: true },
   secret_hook: { plural: 'secret_hooks', tenantScope: true },
   trash: { plural: 'trash', tenantScope: true },
+  job: { plural: 'jobs', tenantScope: true },
+  job_state: { plural: 'job_states', tenantScope: true },
+  job_run: { plural: 'job_runs', tenantScope: true },
   host_config: { plural: 'host_configs', tenantScope: false },
   config_version: { plural: 'config_versions', tenantScope: false },
   host_rollout: { plural: 'host_rollouts', tenantScope: false },
