@@ -17,7 +17,9 @@ func (g *guests) runsJobs(t *testing.T) {
 	}
 	g.Must("secret", "put", "job-token", "--file", value)
 	g.Must("vm", "set", "web", "--label", "jobs=yes")
-	schedule := func(args ...string) { g.Must(append([]string{"job", "schedule", "inside", "--vms", "jobs=yes"}, args...)...) }
+	schedule := func(args ...string) {
+		g.Must(append([]string{"job", "schedule", "inside", "--vms", "jobs=yes"}, args...)...)
+	}
 	schedule("--secret-env", "TOKEN=job-token", "--", "sh", "-c", `echo "$DEBVISOR_JOB on $(hostname): $TOKEN ${#TOKEN}" >&2; exit 3`)
 	contains(t, g.Wants(3, "job", "execute", "inside", "--wait"), "inside on web: [secret] 15")
 	schedule("--", "no-such-program")
