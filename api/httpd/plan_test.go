@@ -13,17 +13,19 @@ import (
 // unplanned are the requests that are no GET and have no plan, with the reason.
 func unplanned() map[string]string {
 	return map[string]string{
-		"POST /v1/cluster/backup":             "reads the state",
-		"PUT /v1/images/{name}/content":       "sends the bytes of an image that is in the catalogue",
-		"POST /v1/vms/{name}/console-ticket":  "opens a console",
-		"POST /v1/sessions":                   "signs in",
-		"POST /v1/session/passages":           "changes nothing",
-		"POST /v1/session/arrival":            "signs in",
-		"POST /v1/can-i":                      "asks",
-		"POST /v1/oidc/{name}/device":         "signs in",
-		"POST /v1/hcl/{kind}":                 "changes nothing",
-		"POST /v1/session":                    "changes a cookie of the caller's browser, and nothing here",
-		"POST /v1/oidc/{name}/device/session": "signs in",
+		"POST /v1/cluster/backup":              "reads the state",
+		"PUT /v1/images/{name}/content":        "sends the bytes of an image that is in the catalogue",
+		"POST /v1/vms/{name}/console-ticket":   "opens a console",
+		"POST /v1/sessions":                    "signs in",
+		"POST /v1/session/passages":            "changes nothing",
+		"POST /v1/session/arrival":             "signs in",
+		"POST /ofrep/v1/evaluate/flags":        "asks",
+		"POST /ofrep/v1/evaluate/flags/{name}": "asks",
+		"POST /v1/can-i":                       "asks",
+		"POST /v1/oidc/{name}/device":          "signs in",
+		"POST /v1/hcl/{kind}":                  "changes nothing",
+		"POST /v1/session":                     "changes a cookie of the caller's browser, and nothing here",
+		"POST /v1/oidc/{name}/device/session":  "signs in",
 	}
 }
 

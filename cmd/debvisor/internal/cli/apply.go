@@ -126,6 +126,7 @@ type proposal struct {
 	Placements  []api.PlannedPlacement `json:"placements"`
 	Effects     []api.PlannedEffect    `json:"effects,omitzero"`
 	Warnings    []string               `json:"warnings,omitzero"`
+	Schedules   []string               `json:"schedules,omitzero"` // the next slots of each changed job
 	apply       api.Apply
 	late        api.Apply // after it: pools whose volumes have to be gone before
 	desired     []spec.Object
@@ -181,6 +182,8 @@ func (a *app) plan(cmd *cobra.Command, c *client.Client, f *fileFlags, destroy b
 	for _, note := range plan.Notes {
 		if strings.HasPrefix(note, api.PlanWarning) {
 			p.Warnings = append(p.Warnings, note)
+		} else if strings.HasPrefix(note, api.KindJob+" ") {
+			p.Schedules = append(p.Schedules, note)
 		}
 	}
 	err = p.complete(&plan)
@@ -351,7 +354,7 @@ func (a *app) showProposal(p *proposal) error {
 		render = spec.RenderDiffUncut
 	}
 	a.printf("%s", render(p.Differences, a.color()))
-	for _, warning := range p.Warnings {
+	for _, warning := range slices.Concat(p.Schedules, p.Warnings) {
 		a.say(2, warning)
 	}
 	for i := range p.Effects {

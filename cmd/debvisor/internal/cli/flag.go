@@ -130,6 +130,9 @@ func (e *flagEdit) apply(cmd *cobra.Command, f *api.Flag) error {
 	if err := e.applyVariants(cmd, f); err != nil {
 		return err
 	}
+	if e.clearRules && len(e.rules) == 0 && !given("percent") && len(f.Rules) > 0 {
+		f.Default = f.DefaultVariant() // without rules, an on/off flag that names no default would be on for everyone
+	}
 	if e.clearRules || len(e.rules) > 0 {
 		f.Rules = nil
 	}

@@ -66,7 +66,7 @@ func TestAFlagIsRolledOutAndTakenBack(t *testing.T) {
 		}
 	}
 	u.must("flag set checkout --clear-rules")
-	u.says("flag eval checkout", "true", "STATIC")
+	u.says("flag eval checkout", "false", "STATIC")
 	u.must("flag delete checkout layout")
 	u.says("flag eval", "no feature flags")
 }

@@ -138,7 +138,8 @@ func (u *user) plansExamples(t *testing.T) {
 	dir := t.TempDir()
 	u.must("apply --tenant examples -f " + writeIn(t, dir, "granted.hcl", takenForGranted))
 	value := writeIn(t, dir, "value", "canary linden quarry")
-	for secret, tenant := range map[string]string{"ops/oidc": "examples", "hooks/key": "examples", "ops/vault": "ops", "boards/ops": "infra"} {
+	for secret, tenant := range map[string]string{"ops/oidc": "examples", "hooks/key": "examples", "ops/vault": "ops", "boards/ops": "infra",
+		"db/dump": "examples"} {
 		u.must("secret put " + secret + " --tenant " + tenant + " --file " + value)
 	}
 	planned := 0

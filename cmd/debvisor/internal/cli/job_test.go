@@ -41,7 +41,7 @@ func TestJobsRunCommandsAndActions(t *testing.T) {
 	u.says("plan"+file, "job default/dump runs next at")
 	u.must("apply" + file)
 	u.says("apply"+file, "nothing to do")
-	u.says("plan -f "+writeIn(t, t.TempDir(), "jobs.hcl", strings.Replace(jobsFile, `, EMPTY = ""`, "", 1)), "1 to change")
+	u.says("plan -f "+writeIn(t, t.TempDir(), "jobs.hcl", strings.Replace(jobsFile, `, EMPTY = ""`, "", 1)), "1 to update")
 	var slots []time.Time
 	decodeJSON(t, u.must("job next dump --from 2027-03-27T12:00:00Z --count 2 -o json"), &slots)
 	if len(slots) != 2 || slotText(slots[0]) != "2027-03-28T01:00:00Z" || slotText(slots[1]) != "2027-03-29T00:30:00Z" {
@@ -49,7 +49,7 @@ func TestJobsRunCommandsAndActions(t *testing.T) {
 	}
 
 	u.must("job execute dump")
-	u.says("why job/dump", "waits for a success of the required job prepare")
+	u.says("why job/dump", "is pending: waits", "required job prepare")
 	u.must("job execute prepare --wait")
 	u.says("job logs dump -f", "dump 1 [secret] full\ndump 2 [secret] full\n")
 	if got := u.run(t, "job", "retry", "dump", "--wait"); got.status != 7 || !strings.Contains(got.err, "exit code 7") {
