@@ -151,6 +151,12 @@ func TestRealGuestLivesOnCeph(t *testing.T) {
 	for _, row := range [][]string{{"vm", "web"}, {"vm", "copy"}, {"image", "tiny"}, {"image", "web-root"}} {
 		g.Must(row[0], "delete", row[1], "--yes")
 	}
+	g.Must("trash", "restore", "vm/web") // without its image
+	g.vm = waitRunning(t, g.conn, "web", 2*time.Minute)
+	g.booted(t)
+	g.expect(fmt.Sprintf(compareCeph, g.last), "DISK-WHOLE")
+	g.Must("vm", "delete", "web", "--yes", "--purge")
+	g.Must("trash", "purge", "vm/copy", "--yes")
 	harness.Until(t, time.Minute, "Ceph holds nothing any more", func() (bool, string) {
 		left := imagesOf(t, ceph)
 		return len(left) == 0, fmt.Sprint(left)

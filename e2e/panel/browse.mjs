@@ -89,16 +89,17 @@ async function useFlags() {
 /** useJobs runs a job, and follows the graph to the job that requires it. */
 async function useJobs() {
   const action = { verb: 'start', vms: { matches: 'nothing' } }
-  await ask(page, 'POST', '/v1/jobs', { name: 'first', action })
+  await ask(page, 'POST', '/v1/jobs', { name: 'first', host: { command: ['printf', '<b>%s</b>', 'grüß'] } })
   await ask(page, 'POST', '/v1/jobs', { name: 'second', requires: ['first'], action })
   await go('/jobs')
   await row('/jobs/default/first').waitFor()
   await go('/jobs/default/first')
   await button(page, 'Run now').click()
   await page.getByRole('dialog').getByRole('button', { name: 'Run now', exact: true }).click()
-  await page.getByRole('button', { name: /Run 1.*no node or VM matches/ }).waitFor()
+  await page.getByRole('button', { name: /Run 1.*Succeeded/ }).waitFor()
+  await page.getByRole('log').getByText('<b>grüß</b>').waitFor()
   await page.locator('main a[href="/jobs/default/second"]').click()
-  await page.getByText('starts after the next success of first').waitFor()
+  await page.getByRole('button', { name: /Run 1.*no node or VM matches/ }).waitFor()
 }
 
 /** useTrash renames a VM, deletes it, and restores its disk from the trash. */

@@ -36,7 +36,7 @@ func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 func TestPanelWorksInABrowser(t *testing.T) {
 	t.Parallel()
 	needs(t)
-	c := harness.Start(t, harness.Options{})
+	c := harness.Start(t, harness.Options{Args: []string{"--host-commands"}})
 	first := furnish(t, c)
 	machine := fakeboard.NewMachine(nil)
 	board := fakeboard.StartRedfish(t, machine)

@@ -36,7 +36,7 @@
       ;[text, note, log] = ['', '', { target: of.target, offset: 0, node: '', complete: false, decoder: new TextDecoder() }]
     }
     for (let more = !!of?.log_node && !log.complete; more; ) {
-      const { target, offset, node } = log
+      const [target, offset, node] = [log.target, log.offset, log.node || undefined]
       const piece = await data(api.GET('/v1/jobs/{name}/log', { params: { path, query: { ...query, target, offset, node } } }))
       text += log.decoder.decode(Uint8Array.from(atob(piece.data), (c) => c.charCodeAt(0)), { stream: true })
       ;[log.offset, log.node, note, more] = [piece.offset, piece.node ?? '', piece.note ?? note, !!piece.more]
