@@ -114,3 +114,12 @@ func TestSlotsAreCountedWithoutVisitingEach(t *testing.T) {
 		t.Errorf("got %d slots, ending with %v", count, last)
 	}
 }
+
+func TestASnapshotScheduleFollowsItsTimeZone(t *testing.T) {
+	t.Parallel()
+	s := api.SnapshotSchedule{Cron: "30 2 * * *", TimeZone: "Europe/Berlin"}
+	noon := time.Date(2027, 3, 28, 12, 0, 0, 0, time.UTC)
+	if last, next := s.Last(noon), s.Next(noon); last.Format("02 15:04") != "28 01:00" || next.Format("02 15:04") != "29 00:30" {
+		t.Errorf("got %v and %v", last, next)
+	}
+}

@@ -75,6 +75,18 @@ func checkJob(tx *Tx, before, after *api.Job) *api.Error {
 	return nil
 }
 
+// restartJobs lets schedules begin now. After a cluster restore, whatever was due since the backup may have run already.
+func restartJobs(tx *Tx) {
+	for _, run := range slices.Collect(JobRuns.Ordered(tx, "active")) {
+		cancelRun(tx, run, "the cluster was restored from a backup")
+	}
+	for _, row := range slices.Collect(JobStates.All(tx)) {
+		state := *row
+		state.LastSlot = tx.Time
+		JobStates.put(tx, state)
+	}
+}
+
 // PrincipalID is the ID of a user or key as the journal names it; empty: it does not exist.
 func PrincipalID(r Reader, principal string) string {
 	if name, ok := strings.CutPrefix(principal, UserPrincipal("")); ok && Users.Get(r, name) != nil {

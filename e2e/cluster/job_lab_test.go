@@ -46,7 +46,7 @@ func (in *installation) runsHostJobs() {
 	hasText(in.t, h.must("debvisor job execute id --wait"), "host1: nobody", "host2: nobody")
 	h.write("job.sh", strings.NewReader(
 		"setsid sleep 54321 & echo before >/etc/job-ran; until [ -e /run/job-go ]; do sleep 1; done; echo after; exit 3"))
-	h.must(`debvisor node set host1 --label jobs=yes; debvisor job schedule long --nodes jobs=yes -- sh "$PWD/job.sh"`)
+	h.must(`debvisor node label host1 jobs=yes; debvisor job schedule long --nodes jobs=yes -- sh "$PWD/job.sh"`)
 	h.must("debvisor job execute long")
 	h.until("grep before /etc/job-ran && pgrep -f '^sleep 54321'")
 	h.must("systemctl restart debvisor")

@@ -3,9 +3,15 @@
 package cluster_test
 
 import (
+	"encoding/pem"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -60,4 +66,40 @@ func TestEverySlotRunsOnceWhileLeadersAreKilled(t *testing.T) {
 	if len(runs) <= api.JobRunsKept || runs[len(runs)-1].Number != 1 {
 		t.Errorf("the history has %d runs", len(runs))
 	}
+}
+
+func TestAJobRetriesItsSignedWebhook(t *testing.T) {
+	t.Parallel()
+	key, calls := strings.Repeat("Lm4", 9), atomic.Int32{}
+	receiver := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		at, signature, _ := strings.Cut(strings.TrimPrefix(r.Header.Get("Debvisor-Signature"), "t="), ",v1=")
+		call := calls.Add(1)
+		if signature != signed(key, at, body) || !strings.Contains(string(body), fmt.Sprintf(`"attempt":%d`, call)) {
+			t.Errorf("call %d is %s, signed with %q", call, body, signature)
+		}
+		if call == 1 {
+			w.WriteHeader(http.StatusBadGateway)
+		}
+	}))
+	t.Cleanup(receiver.Close)
+	write := func(content []byte) string {
+		file := filepath.Join(t.TempDir(), "file")
+		if err := os.WriteFile(file, content, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return file
+	}
+	c := harness.Start(t, harness.Options{Nodes: 1})
+	ca := write(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: receiver.Certificate().Raw}))
+	c.Nodes[0].Configure(fmt.Sprintf("outbound_allow = [\"127.0.0.0/8\"]\noutbound_ca = %q\n", ca))
+	c.Must("secret", "put", "hooks/key", "--file", write([]byte(key)))
+	c.Must("job", "schedule", "call", "--action", "webhook", "--url", receiver.URL, "--sign-with", "hooks/key",
+		"--attempts", "3", "--retry-delay", "1s")
+	c.Must("job", "execute", "call", "--wait")
+	if n := calls.Load(); n != 2 {
+		t.Errorf("the receiver got %d calls", n)
+	}
+	c.Must("job", "schedule", "root", "--", "id")
+	hasText(t, c.Wants(1, "job", "execute", "root", "--wait").Stderr, "host commands are off")
 }

@@ -219,3 +219,14 @@ func TestHistoryIsTrimmedAndKeepsALongRun(t *testing.T) {
 		t.Errorf("%d rows are left", n)
 	}
 }
+
+func TestARestoredClusterRepeatsNoSlot(t *testing.T) {
+	w := newWorld(t)
+	w.put("a", api.Job{Every: time.Hour, Misfire: api.MisfireAll})
+	w.request(fsm.ExecuteJob, "a")
+	w.now = w.now.Add(24 * time.Hour)
+	w.must(fsm.RehomeCluster.Entry(fsm.ClusterRehome{Reason: "restored",
+		Node: fsm.NodeJoin{ID: strings.Replace(nodeID, "1", "2", 1), Name: "node2", Address: "127.0.0.1:7443"}}))
+	w.after(time.Minute)
+	w.want("a", "cancelled")
+}
