@@ -61,6 +61,11 @@ func checkHostConfig(tx *Tx, before, after *api.HostConfig) *api.Error {
 		return api.Errorf(api.CodeLimit, "the cluster has %d host configurations", api.HostConfigsMax).Do("merge or delete some")
 	}
 	r := loadRollout(tx, after, tx.Index)
+	if before != nil {
+		if old, now := before.Content(), after.Content(); old.Checksum() == now.Checksum() {
+			return r.commit(tx) // a snapshot would roll out the secrets that have changed
+		}
+	}
 	created, err := r.snapshot(tx)
 	if err != nil {
 		return err
@@ -104,7 +109,7 @@ func (r *rollout) commit(tx *Tx) *api.Error {
 		for _, claim := range slices.Sorted(maps.Keys(claimsOf(tx, HostRollouts.Get(tx, other.Name)))) {
 			if own[claim] {
 				return api.Errorf(api.CodeConflict, "%s belongs to host_config %s", claim, other.Name).
-					Do("remove it there and let that rollout complete, or select the nodes of the two by different values of one label")
+					Do("remove it there and let that rollout reach every node, or select the nodes of the two by different values of one label")
 			}
 		}
 	}
@@ -114,10 +119,19 @@ func (r *rollout) commit(tx *Tx) *api.Error {
 }
 
 // claimsOf is the set of paths and sysctls that a configuration sets now, or may set without being edited.
+// That includes the version of a node that missed a rollout: it restores the originals when it catches up.
 func claimsOf(r Reader, rollout *api.HostRollout) map[string]bool {
 	claims := map[string]bool{}
-	for _, number := range []uint64{rollout.Latest, rollout.Target, rollout.Stable()} {
+	numbers := []uint64{rollout.Latest, rollout.Target, rollout.Stable()}
+	for s := range HostStates.Prefix(r, rollout.Name+".") {
+		numbers = append(numbers, s.Version)
+	}
+	slices.Sort(numbers)
+	for _, number := range slices.Compact(numbers) {
 		content := HostContentOf(r, rollout.Name, number)
+		if content == nil { // a node may report a version that is no longer kept
+			continue
+		}
 		for i := range content.Files {
 			claims["file "+content.Files[i].Path] = true
 		}

@@ -287,6 +287,25 @@ func TestAPathHasOneOwnerOnEachNode(t *testing.T) {
 	h.refuses(h.tryWrite("a"), "belongs to host_config motd")
 }
 
+func TestAnOfflineNodeKeepsTheOwnerOfARemovedPath(t *testing.T) {
+	h := newHosts(t, 1, 2)
+	shared := []api.HostFile{{Path: "/etc/shared"}}
+	h.config.Files = shared
+	h.write("a")
+	h.succeed("2", "1")
+	h.takeDown("node2")
+	h.config.Files = nil
+	h.write("a")
+	h.succeed("1", "")
+	h.config.Name, h.config.Files = "other", shared
+	h.refuses(h.tryWrite("a"), "file /etc/shared belongs to host_config motd")
+	h.config.Name = "motd"
+	h.bringUp("node2")
+	h.succeed("2", "")
+	h.config.Name = "other"
+	h.write("a")
+}
+
 func TestVersionsAreBoundedAndGoWithTheirConfiguration(t *testing.T) {
 	h := newHosts(t, 1, 1)
 	h.write("stable")
@@ -319,6 +338,9 @@ func TestANewSecretValueReachesNoHostUntilItIsPromoted(t *testing.T) {
 	h.write("a")
 	h.succeed("1")
 	h.do(store)
+	h.succeed("")
+	h.config.Description, h.config.Drift = "edited", api.DriftRepair
+	h.write("a")
 	h.succeed("")
 	h.refuses(h.propose(fsm.DropSecret.Entry(fsm.SecretDrop{Tenant: api.DefaultTenant, Name: "key"})).Err, "is used by host_config motd")
 	h.mustSteer(fsm.PromoteHostConfig, 0)

@@ -92,14 +92,15 @@ type change struct {
 // apply records each step in Undo before it takes it.
 func (c *change) apply(ctx context.Context) (err error) {
 	content, u := &c.Wanted.Content, c.rec.Undo
-	if u.Packages, err = c.missingPackages(ctx, content.Packages); err != nil {
+	var missing []string
+	if missing, u.Packages, err = c.missingPackages(ctx, content.Packages); err != nil {
 		return err
 	}
-	if len(u.Packages) > 0 { // first, since they bring the validators and the original files
+	if len(missing) > 0 { // first, since they bring the validators and the original files
 		if err := c.save(c.ID, c.rec); err != nil {
 			return err
 		}
-		if err := c.installPackages(ctx, u.Packages); err != nil {
+		if err := c.installPackages(ctx, missing); err != nil {
 			return err
 		}
 	}
@@ -110,23 +111,68 @@ func (c *change) apply(ctx context.Context) (err error) {
 	if err := c.stageAll(ctx, wanted.Files); err != nil {
 		return err
 	}
-	u.Written = true
+	u.Written, u.Inactive = true, c.inactiveUnits(ctx, unitsOf(wanted.Files))
 	if err := c.save(c.ID, c.rec); err != nil {
 		return err
 	}
-	if err := c.write(wanted); err != nil {
+	if err := c.writeFiles(wanted.Files); err != nil {
 		return err
 	}
-	if c.Rollback {
-		return c.keep(ctx, original, c.restart(ctx, wanted.Files, true))
+	var warning error
+	for _, key := range slices.Sorted(maps.Keys(wanted.Sysctl)) {
+		if err := c.writeSysctl(key, wanted.Sysctl[key]); err != nil && c.requires(key) {
+			return err
+		} else if err != nil {
+			warning = errors.Join(warning, err)
+		}
 	}
-	if err := c.restart(ctx, wanted.Files, c.Wanted.Number < c.rec.Current.Number); err != nil {
+	err = c.restart(ctx, wanted.Files, c.unitsToStop(), c.back())
+	if c.Rollback {
+		return c.keep(ctx, original, errors.Join(warning, err))
+	}
+	if err != nil {
 		return err
 	}
 	if err := c.watch(ctx); err != nil {
 		return err
 	}
-	return c.keep(ctx, original, nil)
+	return c.keep(ctx, original, warning)
+}
+
+// back reports whether the change returns to an earlier version.
+func (c *change) back() bool { return c.Rollback || c.Wanted.Number < c.rec.Current.Number }
+
+// requires reports whether an error of a sysctl fails the change. The kernel refuses some earlier values,
+// which must not prevent a rollback or the removal of the key.
+func (c *change) requires(key string) bool {
+	_, managed := c.Wanted.Content.Sysctl[key]
+	return managed && !c.back()
+}
+
+// unitsToStop lists the units of changed files that were inactive until a later version than the wanted one started them.
+// A version that a user chose may be new to this node, so the units that it names keep running.
+func (c *change) unitsToStop() []string {
+	return slices.DeleteFunc(unitsOf(c.rec.Undo.Files), func(unit string) bool {
+		named := slices.ContainsFunc(c.Wanted.Content.Files, func(f api.HostFile) bool { return slices.Contains(f.Restart, unit) })
+		return c.rec.Started[unit] <= c.Wanted.Number || named && !c.Rollback
+	})
+}
+
+// started is the record's Started after the change.
+func (c *change) started() map[string]uint64 {
+	started := map[string]uint64{}
+	for _, unit := range unitsOf(c.rec.Undo.Files) {
+		if started[unit] = 0; slices.Contains(c.rec.Undo.Inactive, unit) {
+			started[unit] = c.Wanted.Number
+		}
+	}
+	for unit, by := range c.rec.Started {
+		started[unit] = min(by, c.Wanted.Number)
+	}
+	for _, unit := range c.unitsToStop() {
+		delete(started, unit)
+	}
+	return started
 }
 
 // files lists the files of a version, with the one that keeps its sysctls.
@@ -165,6 +211,7 @@ func (c *change) prepare() (wanted, original snapshot, err error) {
 	wanted, original, before := newSnapshot(), newSnapshot(), newSnapshot()
 	maps.Copy(wanted.Files, c.rec.Original.Files)
 	maps.Copy(wanted.Sysctl, c.rec.Original.Sysctl)
+	current := c.rec.Current.files(c.Config)
 	for _, declared := range c.Wanted.files(c.Config) {
 		have, err := c.read(declared.Path)
 		if err != nil {
@@ -173,6 +220,9 @@ func (c *change) prepare() (wanted, original snapshot, err error) {
 		first, known := c.rec.Original.Files[declared.Path]
 		if !known {
 			first = have
+		}
+		if slices.ContainsFunc(current, func(f api.HostFile) bool { return f.Path == declared.Path && f.Mode != "" }) {
+			have.Mode = desired(&declared, first).Mode // a mode that is no longer declared returns to the original
 		}
 		first.Restart = declared.Restart
 		wanted.Files[declared.Path], original.Files[declared.Path] = desired(&declared, have), first
@@ -198,14 +248,17 @@ func (c *change) prepare() (wanted, original snapshot, err error) {
 		if !managed && errors.Is(err, fs.ErrNotExist) { // its interface or module is gone
 			delete(wanted.Sysctl, key)
 			continue
-		} else if err != nil {
+		} else if err != nil && c.requires(key) {
 			return wanted, original, err
 		}
 		first, known := c.rec.Original.Sysctl[key]
-		if before.Sysctl[key] = have; !known {
-			first = have
+		if err == nil {
+			before.Sysctl[key] = have
 		}
-		if managed {
+		if !known {
+			first, known = have, err == nil
+		}
+		if managed && known {
 			original.Sysctl[key] = first
 		}
 	}
@@ -242,15 +295,12 @@ func (c *change) stageAll(ctx context.Context, files map[string]file) error {
 	return nil
 }
 
-// write installs the staged files and sets the sysctls. It goes on after an error, so that a revert does all it can.
-func (c *change) write(s snapshot) (err error) {
-	for _, name := range slices.Sorted(maps.Keys(s.Files)) {
-		if failure := c.install(name, s.Files[name]); failure != nil {
+// writeFiles installs the staged files. It goes on after an error, so that a revert does all it can.
+func (c *change) writeFiles(files map[string]file) (err error) {
+	for _, name := range slices.Sorted(maps.Keys(files)) {
+		if failure := c.install(name, files[name]); failure != nil {
 			err = errors.Join(err, fmt.Errorf("replace %s: %w", name, failure))
 		}
-	}
-	for _, key := range slices.Sorted(maps.Keys(s.Sysctl)) {
-		err = errors.Join(err, c.writeSysctl(key, s.Sysctl[key]))
 	}
 	return err
 }
@@ -322,10 +372,12 @@ func (c *change) await(ctx context.Context, state string, d time.Duration) (comm
 // keep makes the change final. Going back to an earlier version removes the packages that later ones installed.
 func (c *change) keep(ctx context.Context, original snapshot, warning error) error {
 	next := record{Config: c.Config, Attempt: c.Attempt, State: api.HostApplied, Current: c.Wanted, Original: original,
-		Installed: map[string]uint64{}}
+		Installed: map[string]uint64{}, Started: c.started()}
 	var surplus []string
 	for name, by := range c.rec.Installed {
-		if by <= c.Wanted.Number || slices.Contains(c.Wanted.Content.Packages, name) || slices.Contains(c.Keep, name) {
+		if slices.Contains(c.Wanted.Content.Packages, name) {
+			next.Installed[name] = min(by, c.Wanted.Number)
+		} else if by <= c.Wanted.Number || slices.Contains(c.Keep, name) {
 			next.Installed[name] = by
 		} else {
 			surplus = append(surplus, name)
@@ -334,8 +386,24 @@ func (c *change) keep(ctx context.Context, original snapshot, warning error) err
 	for _, name := range c.rec.Undo.Packages {
 		next.Installed[name] = c.Wanted.Number
 	}
-	next.Reason = c.explain(errors.Join(warning, c.removePackages(ctx, surplus)))
+	next.Reason = c.explain(errors.Join(warning, c.uninstall(ctx, &next, surplus)))
 	return c.save(c.ID, &next)
+}
+
+// uninstall removes packages, and keeps those that remain in the record.
+func (c *change) uninstall(ctx context.Context, rec *record, names []string) error {
+	err := c.removePackages(ctx, names)
+	if err == nil {
+		return nil
+	}
+	if rec.Installed == nil {
+		rec.Installed = map[string]uint64{}
+	}
+	_, absent, _ := c.missingPackages(ctx, names) // after an error, all count as remaining
+	for _, name := range except(names, absent) {
+		rec.Installed[name] = leftOver
+	}
+	return err
 }
 
 // revert undoes an unconfirmed change. It can be repeated, and keeps Undo until the files are back.
@@ -343,7 +411,7 @@ func (c *change) revert(ctx context.Context, cause error) error {
 	u := c.rec.Undo
 	var failure, warning error
 	if u.Written {
-		back := snapshot{Files: map[string]file{}, Sysctl: u.Sysctl}
+		back := map[string]file{}
 		for name, f := range u.Files {
 			if have, err := c.read(name); err == nil && have.equal(f) {
 				continue
@@ -351,11 +419,14 @@ func (c *change) revert(ctx context.Context, cause error) error {
 			if err := c.stage(name, f); err != nil {
 				failure = errors.Join(failure, fmt.Errorf("write %s: %w", name, err))
 			} else {
-				back.Files[name] = f
+				back[name] = f
 			}
 		}
-		failure = errors.Join(failure, c.write(snapshot{Files: back.Files}))
-		warning = errors.Join(c.write(snapshot{Sysctl: back.Sysctl}), c.restart(ctx, u.Files, true))
+		failure = errors.Join(failure, c.writeFiles(back))
+		for _, key := range slices.Sorted(maps.Keys(u.Sysctl)) {
+			warning = errors.Join(warning, c.writeSysctl(key, u.Sysctl[key]))
+		}
+		warning = errors.Join(warning, c.restart(ctx, u.Files, u.Inactive, true))
 	}
 	for name := range u.Files {
 		failure = errors.Join(failure, c.remove(path.Join(path.Dir(name), stagedName(name))))
@@ -363,7 +434,7 @@ func (c *change) revert(ctx context.Context, cause error) error {
 	for _, dir := range slices.Backward(u.Dirs) {
 		_ = c.remove(dir) // it stays if something else has been put there
 	}
-	if err := errors.Join(failure, warning, c.removePackages(ctx, u.Packages)); err != nil {
+	if err := errors.Join(failure, warning, c.uninstall(ctx, c.rec, u.Packages)); err != nil {
 		cause = fmt.Errorf("%w; while reverting: %w", cause, err)
 	}
 	if c.rec.State, c.rec.Reason = api.HostFailed, c.explain(cause); failure == nil {
@@ -427,9 +498,9 @@ func (c *change) drift(ctx context.Context) (found []string) {
 			found = append(found, fmt.Sprintf("sysctl %s is %q, not %q", key, have, want))
 		}
 	}
-	missing, err := c.missingPackages(ctx, current.Content.Packages)
+	missing, _, err := c.missingPackages(ctx, current.Content.Packages)
 	if err != nil {
-		found, missing = append(found, err.Error()), nil
+		found = append(found, err.Error())
 	}
 	for _, name := range missing {
 		found = append(found, "package "+name+" is not installed")

@@ -227,3 +227,116 @@ func TestAFailureDoesNotShowASecret(t *testing.T) {
 		content.Files[0].Validate = nil
 	}
 }
+
+func TestASysctlThatCannotBeRestoredIsAWarning(t *testing.T) {
+	t.Parallel()
+	for name, tc := range map[string]struct {
+		number         uint64
+		sysctl         map[string]string
+		verdict, state string
+	}{
+		"automatic rollback": {1, site("").Sysctl, api.HostRolledBack, api.HostApplied},
+		"manual rollback":    {1, site("").Sysctl, api.HostApplied, api.HostApplied},
+		"removed key":        {3, nil, api.HostApplied, api.HostApplied},
+		"managed key":        {3, site("").Sysctl, api.HostApplied, api.HostFailed},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			h, content := furnished(t), site("good")
+			h.apply(2, site("bad"), api.HostApplied)
+			h.must(errors.Join(os.Remove(h.sysctlPath("vm.swappiness")), os.Mkdir(h.sysctlPath("vm.swappiness"), 0o700)))
+			content.Sysctl = tc.sysctl
+			h.ended(h.apply(tc.number, content, tc.verdict), tc.state, "swappiness")
+			if got := h.tree()["/etc/a.conf"]; strings.HasSuffix(got, "good") != (tc.state == api.HostApplied) {
+				t.Errorf("the file is %q", got)
+			}
+		})
+	}
+}
+
+func TestARollbackRestoresAModeThatTheVersionDoesNotDeclare(t *testing.T) {
+	t.Parallel()
+	h := furnished(t)
+	withMode := func(mode string) api.HostContent {
+		return api.HostContent{Files: []api.HostFile{{Path: "/etc/a.conf", Mode: mode}, {Path: "/etc/new.conf", Mode: mode}}}
+	}
+	h.apply(1, withMode(""), api.HostApplied)
+	before := h.tree()
+	h.ended(h.apply(2, withMode("0666"), api.HostApplied), api.HostApplied, "")
+	h.ended(h.apply(1, withMode(""), api.HostRolledBack), api.HostApplied, "")
+	h.wantTree(before)
+}
+
+func (h *testHost) wantSimulated(name string, want ...string) {
+	h.t.Helper()
+	if got := h.simulated(name); !slices.Equal(got, want) {
+		h.t.Fatalf("%s has %q, want %q", name, got, want)
+	}
+}
+
+func TestRemovingAUnitFileStopsTheUnit(t *testing.T) {
+	t.Parallel()
+	h := furnished(t)
+	unit := api.HostFile{Path: "/etc/systemd/system/a.service", Restart: []string{"a.service"}}
+	h.apply(1, api.HostContent{Files: []api.HostFile{unit}}, api.HostApplied)
+	h.ended(h.apply(2, api.HostContent{}, api.HostApplied), api.HostApplied, "")
+	h.wantSimulated(simulatedInactive, "a.service")
+}
+
+func TestGoingBackStopsAUnitThatWasInactive(t *testing.T) {
+	t.Parallel()
+	h := furnished(t)
+	h.put(simulatedInactive, "a.service\n")
+	h.ended(h.apply(1, site("one"), api.HostFailed), api.HostFailed, "withdrew")
+	h.wantSimulated(simulatedInactive, "a.service")
+	h.apply(2, site("two"), api.HostApplied)
+	h.apply(3, site("three"), api.HostApplied)
+	h.apply(2, site("two"), api.HostRolledBack)
+	h.wantSimulated(simulatedInactive)
+	h.apply(1, site("one"), api.HostApplied) // a manual rollback to a version that names the unit
+	h.apply(4, site("four"), api.HostApplied)
+	h.apply(1, site("one"), api.HostRolledBack)
+	h.wantSimulated(simulatedInactive)
+	h.ended(h.apply(0, api.HostContent{}, api.HostRolledBack), api.HostApplied, "")
+	h.wantSimulated(simulatedInactive, "a.service")
+}
+
+func TestAFailedRemovalOfAPackageIsRetried(t *testing.T) {
+	t.Parallel()
+	for _, verdict := range []string{api.HostFailed, api.HostApplied} {
+		h := furnished(t)
+		h.put(simulatedNeeded, "chrony\n")
+		rec := h.apply(1, site("one"), verdict)
+		if verdict == api.HostApplied {
+			rec = h.apply(0, api.HostContent{}, api.HostRolledBack)
+		}
+		h.ended(rec, verdict, "needs chrony")
+		h.put(simulatedNeeded, "")
+		h.apply(2, api.HostContent{}, api.HostApplied)
+		h.wantSimulated(simulatedPackages, "vim")
+	}
+}
+
+func TestAnUnpackedPackageIsInstalledAndNotRemoved(t *testing.T) {
+	t.Parallel()
+	h := furnished(t)
+	h.put(simulatedUnpacked, "chrony\n")
+	h.apply(1, site("one"), api.HostFailed)
+	h.wantSimulated(simulatedPackages, "vim", "chrony")
+	h.apply(1, site("one"), api.HostApplied)
+	h.put(simulatedPackages, "vim\n")
+	if drift := h.serve(t.Context(), request{Op: opScan}).Drift; !slices.Equal(drift, []string{"package chrony is not installed"}) {
+		t.Errorf("drift is %q", drift)
+	}
+}
+
+func TestEachAttemptWaitsAMinuteForASecret(t *testing.T) {
+	t.Parallel()
+	l, s, now := &loop{stalls: map[string]stall{}}, &api.HostState{Attempt: 1}, time.Now()
+	if l.overdue(s, now) || l.overdue(s, now.Add(secretWait-1)) || !l.overdue(s, now.Add(secretWait)) {
+		t.Error("the attempt is not overdue after exactly secretWait")
+	}
+	if s.Attempt++; l.overdue(s, now.Add(secretWait)) {
+		t.Error("a new attempt is overdue at once")
+	}
+}

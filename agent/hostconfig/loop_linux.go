@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -26,6 +27,7 @@ const (
 	scanInterval  = 5 * time.Minute
 	retryPause    = 250 * time.Millisecond // doubles up to passInterval
 	passInterval  = 30 * time.Second
+	secretWait    = time.Minute // for a secret that is unavailable
 )
 
 // Config connects the service to its node.
@@ -39,7 +41,7 @@ type Config struct {
 // New returns the service.
 func New(config Config) agent.Service {
 	return agent.Service{Run: func(ctx context.Context, n agent.Node) error {
-		l := &loop{Config: config, node: n, scans: map[string]scan{}}
+		l := &loop{Config: config, node: n, scans: map[string]scan{}, stalls: map[string]stall{}}
 		l.adopt(ctx)
 		for ctx.Err() == nil {
 			view := n.State().Read()
@@ -93,8 +95,23 @@ func helperError(result plugins.CommandResult, output []byte) error {
 type loop struct {
 	Config
 	node    agent.Node
-	scans   map[string]scan // by the ID of the state
+	scans   map[string]scan  // by the ID of the state
+	stalls  map[string]stall // by the ID of the state
 	backoff time.Duration
+}
+
+// stall is an attempt that waits for a secret.
+type stall struct {
+	attempt uint64
+	since   time.Time
+}
+
+// overdue notes that an attempt lacks a secret, and reports whether it has waited for secretWait.
+func (l *loop) overdue(s *api.HostState, now time.Time) bool {
+	if l.stalls[s.ID].attempt != s.Attempt {
+		l.stalls[s.ID] = stall{s.Attempt, now}
+	}
+	return now.Sub(l.stalls[s.ID].since) >= secretWait
 }
 
 // scan is the last check for drift.
@@ -140,6 +157,7 @@ func (l *loop) pass(ctx context.Context, view *fsm.View) (pause time.Duration) {
 	} else {
 		l.backoff = 0
 	}
+	maps.DeleteFunc(l.stalls, func(id string, _ stall) bool { return !slices.Contains(ids, id) })
 	// A configuration that no longer selects this node leaves its files as they are.
 	for _, id := range except(l.recordIDs(), ids) {
 		if rec, err := l.load(id); err == nil && rec.Undo == nil {
@@ -192,7 +210,7 @@ func (l *loop) tend(ctx context.Context, view *fsm.View, s *api.HostState) error
 func (l *loop) apply(ctx context.Context, view *fsm.View, s *api.HostState, rec *record) error {
 	req := request{Op: opApply, ID: s.ID, Config: s.Config, Attempt: s.Attempt, Rollback: s.Rollback}
 	var err error
-	if req.Wanted, err = l.resolve(ctx, view, s, rec); api.CodeOf(err) == api.CodeGone {
+	if req.Wanted, err = l.resolve(ctx, view, s, rec); api.CodeOf(err) == api.CodeGone || err != nil && l.overdue(s, l.node.Now()) {
 		return l.fail(ctx, s, rec.Current.Number, err.Error())
 	} else if err != nil {
 		return err
@@ -237,7 +255,7 @@ func (l *loop) resolve(ctx context.Context, view *fsm.View, s *api.HostState, re
 				Do("roll out its current value: debvisor host-config promote %s", s.Config)
 		}
 		if v.Secrets[secretID(content, key)], err = l.Secret(ctx, s.Config, key); err != nil {
-			return v, err
+			return v, fmt.Errorf("read secret %s: %w", key, err)
 		}
 	}
 	return v, nil

@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 	"strings"
@@ -66,9 +67,13 @@ type record struct {
 
 	Current   version
 	Original  snapshot          // what the managed files and sysctls were before the configuration first set them
-	Installed map[string]uint64 // packages that the configuration installed, with the version that did
+	Installed map[string]uint64 // packages that the configuration installed, with the version that did, or leftOver
+	Started   map[string]uint64 // units that it restarted: 0 if one was originally active, else the version that started it
 	Undo      *undo             // set while a change is unconfirmed
 }
+
+// leftOver marks a package whose removal failed. It is later than every version, so the next change tries again.
+const leftOver uint64 = math.MaxUint64
 
 // snapshot is the state of some files and sysctls.
 type snapshot struct {
@@ -81,6 +86,7 @@ type undo struct {
 	snapshot
 	Dirs     []string // that did not exist, parents first
 	Packages []string // that were not installed
+	Inactive []string // units that were not running
 	Written  bool     // validation has passed, and files may have been replaced
 }
 

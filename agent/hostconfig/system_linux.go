@@ -20,6 +20,7 @@ const (
 	commandTimeout = time.Minute // of a validation or a check
 	restartTimeout = 5 * time.Minute
 	packageTimeout = 20 * time.Minute
+	dpkgLockWait   = 120 * time.Second
 	outputBytesMax = 4 << 20
 )
 
@@ -27,6 +28,9 @@ const (
 const (
 	simulatedPackages = "simulated/packages" // one installed package a line
 	simulatedRestarts = "simulated/restarts" // one line for each restart of a unit
+	simulatedUnpacked = "simulated/unpacked" // packages whose installation is incomplete
+	simulatedNeeded   = "simulated/needed"   // packages that cannot be removed
+	simulatedInactive = "simulated/inactive" // units that do not run
 )
 
 // commandError is a command that failed. Its output may hold secrets.
@@ -48,6 +52,9 @@ func (h Host) run(ctx context.Context, timeout time.Duration, argv ...string) (s
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...) // #nosec G204 -- its author may run commands on hosts
 	cmd.Dir, cmd.Stdout, cmd.Stderr, cmd.WaitDelay = cmp.Or(h.Root, "/"), output, output, time.Second
 	cmd.Env = append(os.Environ(), "DEBIAN_FRONTEND=noninteractive", "NEEDRESTART_SUSPEND=1", "DEBVISOR_HOST_ROOT="+h.Root)
+	if argv[0] == "dpkg" {
+		cmd.Env = append(cmd.Env, "LC_ALL=C") // removePackages reads its message
+	}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	if err := cmd.Run(); err != nil && !errors.Is(err, exec.ErrWaitDelay) {
@@ -65,23 +72,39 @@ func (h Host) setSimulated(name string, lines []string) error {
 	return h.simulate(filepath.Join(h.Root, name), strings.Join(lines, "\n")+"\n")
 }
 
-// missingPackages returns those of the packages that are not installed.
-func (h Host) missingPackages(ctx context.Context, names []string) ([]string, error) {
+// unsetSimulated removes lines from a simulated list.
+func (h Host) unsetSimulated(name string, lines ...string) error {
+	if have := h.simulated(name); len(except(have, lines)) < len(have) {
+		return h.setSimulated(name, except(have, lines))
+	}
+	return nil
+}
+
+// missingPackages returns those of the packages that are not fully installed, and those that are not even partly
+// installed. A rollback may remove only the latter: the others were there before the rollout.
+func (h Host) missingPackages(ctx context.Context, names []string) (missing, absent []string, err error) {
 	if len(names) == 0 {
-		return nil, nil
+		return nil, nil, nil
 	}
 	if h.Root != "" {
-		return except(names, h.simulated(simulatedPackages)), nil
+		missing = except(names, h.simulated(simulatedPackages))
+		return missing, except(missing, h.simulated(simulatedUnpacked)), nil
 	}
 	out, err := h.run(ctx, commandTimeout, "dpkg-query", "--show", "--showformat=${db:Status-Status} ${Package}\n")
-	var installed []string
+	if err != nil {
+		return nil, nil, err
+	}
+	var installed, partial []string
 	for line := range strings.Lines(out) {
-		// A package that is half installed was there before the rollout, which must then not remove it.
-		if status, name, _ := strings.Cut(strings.TrimSpace(line), " "); status != "not-installed" && status != "config-files" {
+		switch status, name, _ := strings.Cut(strings.TrimSpace(line), " "); status {
+		case "installed", "triggers-pending", "triggers-awaited":
 			installed = append(installed, name)
+		case "half-installed", "unpacked", "half-configured":
+			partial = append(partial, name)
 		}
 	}
-	return except(names, installed), err
+	missing = except(names, installed)
+	return missing, except(missing, partial), nil
 }
 
 func except(names, others []string) []string {
@@ -105,7 +128,7 @@ func (h Host) installPackages(ctx context.Context, names []string) error {
 	if err != nil {
 		return err
 	}
-	if names, err = h.missingPackages(ctx, names); err == nil && len(names) > 0 {
+	if names, _, err = h.missingPackages(ctx, names); err == nil && len(names) > 0 {
 		return fmt.Errorf("%s is a virtual package; name one that provides it", names[0])
 	}
 	return err
@@ -117,37 +140,93 @@ func (h Host) removePackages(ctx context.Context, names []string) error {
 		return nil
 	}
 	if h.Root != "" {
-		return h.setSimulated(simulatedPackages, except(h.simulated(simulatedPackages), names))
+		removable := except(names, h.simulated(simulatedNeeded))
+		if err := h.unsetSimulated(simulatedPackages, removable...); err != nil || len(removable) == len(names) {
+			return err
+		}
+		return fmt.Errorf("another package needs %s", except(names, removable)[0])
 	}
-	_, err := h.run(ctx, packageTimeout, append([]string{"dpkg", "--remove"}, names...)...)
+	for deadline := time.Now().Add(dpkgLockWait); ; { // dpkg has no option to wait for its lock
+		_, err := h.run(ctx, packageTimeout, append([]string{"dpkg", "--remove"}, names...)...)
+		if err == nil || !strings.Contains(err.Error(), "locked by another process") || time.Now().After(deadline) {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return err
+		case <-time.After(time.Second):
+		}
+	}
+}
+
+// unitsOf lists the units that read the files.
+func unitsOf(files map[string]file) (units []string) {
+	for _, f := range files {
+		units = append(units, f.Restart...)
+	}
+	slices.Sort(units)
+	return slices.Compact(units)
+}
+
+// inactiveUnits returns those of the units that do not run. A oneshot service that never stays active does not count:
+// it must run again to load the files that a rollback restores.
+func (h Host) inactiveUnits(ctx context.Context, units []string) []string {
+	return slices.DeleteFunc(slices.Clone(units), func(unit string) bool {
+		if h.Root != "" {
+			return !slices.Contains(h.simulated(simulatedInactive), unit)
+		}
+		out, _ := h.run(ctx, commandTimeout, "systemctl", "show", "--property=ActiveState,Type,RemainAfterExit", unit) // unknown: active
+		is := func(property string) bool { return slices.Contains(strings.Fields(out), property) }
+		return !is("ActiveState=inactive") && !is("ActiveState=failed") || is("Type=oneshot") && is("RemainAfterExit=no")
+	})
+}
+
+// restart restarts the units of changed files, but stops those in stop. It also stops a unit that no longer exists,
+// when going back or when one of its files was removed.
+func (h Host) restart(ctx context.Context, changed map[string]file, stop []string, back bool) (err error) {
+	var orphans []string
+	reload := false
+	for name, f := range changed {
+		if reload = reload || strings.Contains(name, "/systemd/system/"); back || !f.Exists {
+			orphans = append(orphans, f.Restart...)
+		}
+	}
+	if reload && h.Root == "" {
+		_, err = h.run(ctx, restartTimeout, "systemctl", "daemon-reload")
+	}
+	for _, unit := range unitsOf(changed) {
+		switch {
+		case slices.Contains(orphans, unit) && h.unitGone(ctx, unit, changed):
+			_ = h.control(ctx, "stop", unit) // fails if it does not run
+		case slices.Contains(stop, unit):
+			err = errors.Join(err, h.control(ctx, "stop", unit))
+		default:
+			err = errors.Join(err, h.control(ctx, "restart", unit))
+		}
+	}
 	return err
 }
 
-// restart restarts the units of changed files. When going back, it stops a unit whose own file is gone.
-func (h Host) restart(ctx context.Context, changed map[string]file, back bool) error {
-	var units []string
-	reload := false
-	for name, f := range changed {
-		units, reload = append(units, f.Restart...), reload || strings.Contains(name, "/systemd/system/")
+// unitGone reports whether systemd finds no file for a unit. A simulated unit is gone if the change removed its file.
+func (h Host) unitGone(ctx context.Context, unit string, changed map[string]file) bool {
+	if h.Root != "" {
+		f, ok := changed["/etc/systemd/system/"+unit]
+		return ok && !f.Exists
 	}
-	slices.Sort(units)
-	if units = slices.Compact(units); h.Root != "" {
-		return h.setSimulated(simulatedRestarts, append(h.simulated(simulatedRestarts), units...))
-	}
-	var errs []error
-	if reload {
-		_, err := h.run(ctx, restartTimeout, "systemctl", "daemon-reload")
-		errs = append(errs, err)
-	}
-	for _, unit := range units {
+	state, _ := h.run(ctx, commandTimeout, "systemctl", "show", "--property=LoadState", "--value", unit)
+	return strings.TrimSpace(state) == "not-found"
+}
+
+// control stops or restarts a unit.
+func (h Host) control(ctx context.Context, verb, unit string) error {
+	switch {
+	case h.Root == "":
 		_, _ = h.run(ctx, commandTimeout, "systemctl", "reset-failed", unit) // a bad file may have exhausted its start limit
-		state, _ := h.run(ctx, commandTimeout, "systemctl", "show", "--property=LoadState", "--value", unit)
-		if back && strings.TrimSpace(state) == "not-found" {
-			_, _ = h.run(ctx, restartTimeout, "systemctl", "stop", unit) // fails if it does not run
-			continue
-		}
-		_, err := h.run(ctx, restartTimeout, "systemctl", "restart", unit)
-		errs = append(errs, err)
+		_, err := h.run(ctx, restartTimeout, "systemctl", verb, unit)
+		return err
+	case verb == "stop":
+		return h.setSimulated(simulatedInactive, append(h.simulated(simulatedInactive), unit))
 	}
-	return errors.Join(errs...)
+	return errors.Join(h.unsetSimulated(simulatedInactive, unit),
+		h.setSimulated(simulatedRestarts, append(h.simulated(simulatedRestarts), unit)))
 }

@@ -18,6 +18,7 @@ import (
 const (
 	rolloutPoll = 100 * time.Millisecond
 	scanWait    = 15 * time.Second
+	selectWait  = 5 * time.Second // for the leader to select the nodes of a new configuration
 )
 
 // hostConfigRow is a host configuration with its progress.
@@ -39,6 +40,18 @@ func (s *hostStatus) count(match func(*api.HostState) bool) (n int) {
 		}
 	}
 	return n
+}
+
+// stuck says why no node can take the rollout; empty: one can, or it is too early to tell.
+func (s *hostStatus) stuck(waited time.Duration) string {
+	switch {
+	case s.State != api.RolloutRunning:
+	case len(s.Nodes) == 0 && waited >= selectWait:
+		return "its nodes attribute selects no node; see the labels with: debvisor node list -o wide"
+	case len(s.Nodes) > 0 && s.count(func(n *api.HostState) bool { return n.State == api.HostSkipped }) == len(s.Nodes):
+		return "all selected nodes are skipped; set host_commands = true in their configuration"
+	}
+	return ""
 }
 
 // hostStatuses reads every rollout, and then the states of the nodes.
@@ -206,8 +219,10 @@ func hostStatusCommand(a *app) *cobra.Command {
 	var wait bool
 	var timeout time.Duration
 	cmd := hostVerb(a, "status", "Show the rollout on each node", func(ctx context.Context, c *client.Client, name string) error {
+		began, stuck := time.Now(), ""
 		status, err := awaitHostStatus(ctx, c, name, timeout, func(s *hostStatus) bool {
-			return !wait || s.State == api.RolloutComplete || s.State == api.RolloutRolledBack
+			stuck = s.stuck(time.Since(began))
+			return !wait || stuck != "" || s.State == api.RolloutComplete || s.State == api.RolloutRolledBack
 		})
 		if err != nil {
 			return err
@@ -219,6 +234,9 @@ func hostStatusCommand(a *app) *cobra.Command {
 		summary := wrap(clean(status.Summary(status.Nodes)), a.limit(), 2, 0)
 		if err := a.result(status, "%s\n%s", summary, strings.TrimSuffix(t.render(a.limit()), "\n")); err != nil {
 			return err
+		}
+		if wait && stuck != "" {
+			return fmt.Errorf("the rollout of %s cannot continue: %s", name, stuck)
 		}
 		if wait && status.State != api.RolloutComplete {
 			return fmt.Errorf("the rollout of %s is not complete: it is %s", name, strings.ReplaceAll(status.State, "_", " "))
