@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/debvisor/debvisor/api"
 )
 
 // runsJobs runs commands through the guest agent of the VM web.
@@ -16,9 +18,11 @@ func (g *guests) runsJobs(t *testing.T) {
 		t.Fatal(err)
 	}
 	g.Must("secret", "put", "job-token", "--file", value)
-	g.Must("vm", "set", "web", "--label", "jobs=yes")
+	var vm api.VM
+	decode(t, g.Must("vm", "show", "web", "-o", "json"), &vm)
+	labels := "managed-by=" + vm.Labels["managed-by"]
 	schedule := func(args ...string) {
-		g.Must(append([]string{"job", "schedule", "inside", "--vms", "jobs=yes"}, args...)...)
+		g.Must(append([]string{"job", "schedule", "inside", "--vms", labels}, args...)...)
 	}
 	schedule("--secret-env", "TOKEN=job-token", "--", "sh", "-c", `echo "$DEBVISOR_JOB on $(hostname): $TOKEN ${#TOKEN}" >&2; exit 3`)
 	contains(t, g.Wants(3, "job", "execute", "inside", "--wait"), "inside on web: [secret] 15")
