@@ -25,7 +25,7 @@ func (g *guests) runsJobs(t *testing.T) {
 		g.Must(append([]string{"job", "schedule", "inside", "--vms", labels}, args...)...)
 	}
 	schedule("--secret-env", "TOKEN=job-token", "--", "sh", "-c", `echo "$DEBVISOR_JOB on $(hostname): $TOKEN ${#TOKEN}" >&2; exit 3`)
-	contains(t, g.Wants(3, "job", "execute", "inside", "--wait"), "inside on web: [secret] 15")
+	contains(t, g.Wants(3, "job", "execute", "inside", "--wait"), "inside on tiny: [secret] 15")
 	schedule("--", "no-such-program")
 	hasText(t, g.Wants(1, "job", "execute", "inside", "--wait").Stderr, "did not start the command")
 	schedule("--timeout", "1s", "--", "sleep", "20")
