@@ -147,7 +147,12 @@ func TestRealGuestLivesOnCeph(t *testing.T) {
 	g.remembers(t, other)
 	g.imported(t, exported, to)
 	g.expect(fmt.Sprintf(compareCeph, g.last), "DISK-WHOLE")
+	g.deletedFromCeph(t, ceph)
+}
 
+// deletedFromCeph deletes everything, restores the guest from the trash, and purges it.
+func (g *counting) deletedFromCeph(t *testing.T, ceph *lab.Ceph) {
+	t.Helper()
 	for _, row := range [][]string{{"vm", "web"}, {"vm", "copy"}, {"image", "tiny"}, {"image", "web-root"}} {
 		g.Must(row[0], "delete", row[1], "--yes")
 	}

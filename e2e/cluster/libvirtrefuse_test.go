@@ -51,7 +51,7 @@ func (g *guests) refuses(t *testing.T) {
 		}
 		return path
 	}
-	raw := file("raw", strings.Repeat("raw", 1<<20))
+	raw := file("raw", strings.Repeat("raw\x00", 1<<20))
 	for _, args := range [][]string{{"-b", raw, "-F", "raw", filepath.Join(dir, "backed")}, {"-o", "data_file=" + filepath.Join(dir, "beside"), filepath.Join(dir, "parted"), "1M"}} {
 		if out, err := exec.Command("qemu-img", append([]string{"create", "-q", "-f", "qcow2"}, args...)...).CombinedOutput(); err != nil {
 			t.Fatalf("qemu-img create %v: %v: %s", args, err, out)
