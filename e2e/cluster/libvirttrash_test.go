@@ -38,7 +38,7 @@ func (g *guests) keepsVariables(t *testing.T) {
 	decode(t, g.Must("vm", "show", "odd", "-o", "json"), &vm)
 	variables := func() (files []os.FileInfo) {
 		for _, n := range g.Nodes {
-			if info, err := os.Stat(filepath.Join(n.Dir, "domains", vm.ID, "nvram.fd")); err == nil {
+			if info, err := os.Stat(filepath.Join(n.DataDir(), "domains", vm.ID, "nvram.fd")); err == nil {
 				files = append(files, info)
 			}
 		}
