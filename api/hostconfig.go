@@ -83,7 +83,7 @@ type RolloutPolicy struct {
 	Watch  time.Duration `json:"watch_ns,omitzero"` // how long the check must keep succeeding
 }
 
-// BatchSize is how many of so many nodes change together; 0 if Batch is invalid.
+// BatchSize is the number of nodes in one batch, given their total; 0 if Batch is invalid.
 func (r *RolloutPolicy) BatchSize(nodes int) int {
 	number, percent := strings.CutSuffix(cmp.Or(r.Batch, "25%"), "%")
 	switch n, err := strconv.Atoi(number); {

@@ -29,7 +29,7 @@ const (
 	confirmTimeout = 30 * time.Second // at most, for the last entry of a change
 )
 
-// Helper carries out the request on its input. It is the process that the agent starts outside its sandbox.
+// Helper runs the request on its input. It is the process that the agent starts outside its sandbox.
 // The outcome of a change is in its record; an error means that the record could not be used.
 func Helper(ctx context.Context, input io.Reader) error {
 	var req request

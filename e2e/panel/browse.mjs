@@ -102,6 +102,13 @@ async function useJobs() {
   await page.getByRole('button', { name: /Run 1.*no node or VM matches/ }).waitFor()
 }
 
+/** seeRollout creates a host configuration, and watches it reach the nodes. */
+async function seeRollout() {
+  await ask(page, 'POST', '/v1/host_configs', { name: 'motd', files: [{ path: '/etc/motd', content: 'hello\n' }] })
+  await go('/host-configs/motd')
+  await page.locator('main').getByText('Complete', { exact: true }).first().waitFor()
+}
+
 /** useTrash renames a VM, deletes it, and restores its disk from the trash. */
 async function useTrash() {
   const submit = (verb) => page.getByRole('dialog').getByRole('button', { name: verb, exact: true }).click()
@@ -376,6 +383,7 @@ try {
   await step('went back to a snapshot', () => goBack(page, '/vms/default/made-here'))
   await step('saw what the API made', seeOthersWork)
   await step('deleted it, and took that back', deleteAndUndo)
+  await step('saw a rollout to the hosts', seeRollout)
   await step('ran a job', useJobs)
   await step('enabled and evaluated a feature flag', useFlags)
   await step('renamed a VM, and restored its disk from the trash', useTrash)

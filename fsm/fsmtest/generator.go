@@ -72,7 +72,10 @@ func weight(op string) int {
 	case fsm.AssignInstance.Op(), fsm.RegisterNode.Op(), fsm.RenewNodes.Op(), fsm.JoinNode.Op(), fsm.DispatchTask.Op(),
 		fsm.ForgetInstance.Op(), fsm.ReportInstance.Op(), fsm.AdoptVM.Op(), fsm.Networks.Kind() + ".put", fsm.Firewalls.Kind() + ".put", fsm.Images.Kind() + ".put":
 		return 20
-	case fsm.VMs.Kind() + ".delete", fsm.ConfirmOffNode.Op():
+	case fsm.SecretStores.Kind() + ".put", fsm.CreateKey.Op(), fsm.Jobs.Kind() + ".put", fsm.ExecuteJob.Op(), fsm.DispatchJobRuns.Op(),
+		fsm.ReportJobTargets.Op():
+		return 24
+	case fsm.Jobs.Kind() + ".delete", fsm.CancelJob.Op(), fsm.VMs.Kind() + ".delete", fsm.ConfirmOffNode.Op():
 		return 4
 	}
 	return 8

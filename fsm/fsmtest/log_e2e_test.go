@@ -13,7 +13,7 @@ import (
 // met every operation both carried out and refused.
 func TestRandomLogsKeepEveryPromise(t *testing.T) {
 	t.Parallel()
-	const logs, long = 24, 1000
+	const logs, long = 24, 1400
 	accepted, refused := map[string]int{}, map[string]int{}
 	for seed := range uint64(logs) {
 		grow(t, newGenerator(t, seeded(seed)), long, func(m *fsmtest.Machine, before *fsm.View, e fsm.Entry, out fsm.Outcome, y *fsm.Yield) {
