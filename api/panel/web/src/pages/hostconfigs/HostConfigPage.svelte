@@ -102,6 +102,12 @@
     text-align: left;
     overflow-wrap: break-word;
   }
+  @media (max-width: 600px) {
+    table {
+      display: block;
+      overflow-x: auto;
+    }
+  }
   p,
   h3 {
     margin: var(--space-3) 0 var(--space-2);
