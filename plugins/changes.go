@@ -1,0 +1,73 @@
+package plugins
+
+import (
+	"context"
+	"io"
+)
+
+// Changes reads the disks of a guest as they were at one instant, and reports which parts changed since an earlier one.
+// Nothing that happens to a reader delays a guest for long, or fails its writes.
+type Changes interface {
+	// CaptureDisks fixes the content of all disks at one instant. It returns quickly, so that the caller can keep the
+	// guest's file systems frozen meanwhile. It first removes what an interrupted capture of this guest left behind. The
+	// call does not overlap with other calls about the guest. The caller closes the capture before it starts, migrates
+	// or reverts the guest, or changes its disks. If the guest stops, reads may fail with CodeUnavailable.
+	CaptureDisks(ctx context.Context, spec CaptureSpec) (Capture, error)
+
+	// ReleaseDisks removes what an interrupted capture left behind. With marks, it also removes all marks of the disks.
+	ReleaseDisks(ctx context.Context, domainID string, disks []DiskSpec, marks bool) error
+
+	// OpenDisk opens a volume that no guest uses, for writing.
+	OpenDisk(ctx context.Context, source Source) (DiskWriter, error)
+}
+
+// CaptureSpec names the disks to capture. A mark is a point in the history of a disk from which changes are tracked.
+type CaptureSpec struct {
+	DomainID string // UUID of the guest, which may be stopped or not defined
+	Disks    []DiskSpec
+	Series   string // UUID; a disk keeps one mark for each series
+	Mark     string // UUID of the mark to set at this instant
+	Since    string // UUID of the mark to compare with; empty: none
+}
+
+// Capture is the disks of a guest at one instant.
+type Capture interface {
+	// Disk opens the disk at that position of CaptureSpec.Disks. It may take long. The view is valid until Close.
+	Disk(ctx context.Context, i int) (DiskView, error)
+	// HostState returns the guest's UEFI variables and TPM state for HostStates.ReceiveHostState; nil: it has none.
+	HostState(ctx context.Context) ([]byte, error)
+	// Close releases the disks. With keep, the new mark replaces all others of its series; without, it is removed.
+	Close(ctx context.Context, keep bool) error
+}
+
+// DiskView is the fixed content of a disk. Its methods may be called concurrently.
+type DiskView interface {
+	io.ReaderAt
+	// Size is the disk's size in bytes.
+	Size() int64
+	// Untracked says why the changes since CaptureSpec.Since are unknown; empty: they are known.
+	Untracked() string
+	// Changed lists the ranges within a range that may differ from the disk at CaptureSpec.Since. If the disk is
+	// untracked, that is the whole range.
+	Changed(ctx context.Context, within Range) ([]Range, error)
+	// Allocated lists the ranges within a range that may hold anything but zeros.
+	Allocated(ctx context.Context, within Range) ([]Range, error)
+}
+
+// Range is a part of a disk, in bytes. Lists of ranges are in ascending order and do not overlap.
+type Range struct{ Offset, Length int64 }
+
+// DiskWriter writes to a volume. WriteAt may be called concurrently. Close makes the writes durable.
+type DiskWriter interface {
+	io.WriterAt
+	io.Closer
+}
+
+// SnapshotDiffs is implemented by a DiskSnapshots whose storage can compare two snapshots of a disk.
+type SnapshotDiffs interface {
+	// DiffDisk calls each, in ascending order, for the ranges that may differ between two snapshots. With an empty from,
+	// those are the ranges that may hold anything but zeros. A missing snapshot is CodeNotFound.
+	DiffDisk(ctx context.Context, disk DiskSpec, from, to string, each func(Range)) error
+	// SnapshotOptions makes a snapshot readable, and returns the --image-opts that name it to QEMU's programs.
+	SnapshotOptions(ctx context.Context, disk DiskSpec, name string) (string, error)
+}
