@@ -95,6 +95,7 @@ type Config struct {
 	Meter      plugins.Meter             // nil: no statistics
 	Migrator   plugins.Migrator          // nil: guests of this node do not move while they run
 	HostStates plugins.HostStates        // needed with a Migrator
+	Changes    plugins.Changes           // nil: backups and restores fail
 
 	// Peer opens a stream to the agent of another node, which takes it with
 	// Arrive. It is needed with a Migrator.
@@ -207,6 +208,10 @@ var errUnregistered = errors.New("this node is not registered yet")
 
 // Agent runs the loops of one node.
 type Agent struct {
+	readers  sync.Map        // *reader, by ID of a VM
+	long     map[string]bool // verbs of Service.LongTasks
+	restorer Restorer        // of a service; nil: none
+
 	config Config
 	log    hclog.Logger
 	node   nodeState

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -60,6 +61,7 @@ func vmByID(view *fsm.View, id string) *api.VM {
 // reconcileInstance makes the guest of one VM what the tables say.
 func (a *Agent) reconcileInstance(ctx context.Context, j job, id string) verdict {
 	s, lost := a.look(id)
+	a.checkReader(ctx, s)
 	if v, done := a.settleMigration(ctx, s, lost); done {
 		return v
 	}
@@ -118,6 +120,9 @@ func (a *Agent) reconcileInstance(ctx context.Context, j job, id string) verdict
 	}
 	if v.err == nil && ctx.Err() == nil {
 		v.err = a.growDisks(ctx, s)
+	}
+	if !errors.Is(v.err, errAgain) && ctx.Err() == nil {
+		v.err = cmp.Or(v.err, a.serveReader(ctx, s))
 	}
 	return v
 }

@@ -64,6 +64,9 @@ func (a *Agent) nextOperation(s *sight) (*operation, do) {
 	}
 	for _, object := range about {
 		for t := range fsm.Tasks.By(s.view, "object", object) {
+			if a.waitsForReader(s, t) {
+				continue
+			}
 			if all[t.Verb] != nil && !ofMoment(t) && !drilled(t) && a.mineNow(t) && (oldest == nil || t.Created < oldest.Created) {
 				oldest = t
 			}

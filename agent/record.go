@@ -44,6 +44,8 @@ type record struct {
 
 	Held bool `json:"held,omitzero"` // see holdGuarded
 
+	Captured bool `json:"captured,omitzero"` // a backup may have left something attached to the running guest
+
 	Loads  string `json:"loads,omitzero"`  // the task that starts the guest from the memory of a snapshot
 	Loaded bool   `json:"loaded,omitzero"` // it has all of that memory
 

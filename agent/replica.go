@@ -120,6 +120,9 @@ func (a *Agent) makeVolume(ctx context.Context, view *fsm.View, r *api.Replica) 
 		return stored, err
 	}
 	a.stored.put(volume.ID, volume.Pool, stored.Source)
+	if fsm.VolumeRestores.Get(view, volume.ID) != nil {
+		return a.fillVolume(ctx, r, volume, pool, stored)
+	}
 	return stored, nil
 }
 

@@ -18,6 +18,10 @@ type Service struct {
 	Run func(ctx context.Context, n Node) error
 	// Tasks carry out verbs. One that is declared with api.TaskAtOwner runs while nothing else touches its VM.
 	Tasks map[string]Handler
+	// LongTasks are like Tasks, but take no worker. One about a VM runs beside the VM's other work: see Task.ReadVM.
+	LongTasks map[string]Handler
+	// Restorer opens backups. At most one service has it.
+	Restorer Restorer
 }
 
 // Handler carries out one attempt at a task, and may be called again after a crash. An error with the code
@@ -85,14 +89,25 @@ func (t Task) View() *fsm.View { return t.o.view }
 func (t Task) Args(into any) error { return t.o.args(into) }
 
 // Step reports progress. The work goes on if the report is lost.
-func (t Task) Step(ctx context.Context, percent int, step string) { t.o.step(ctx, percent, step) }
+func (t Task) Step(ctx context.Context, percent int, step string) {
+	if t.a.long[t.o.task.Verb] {
+		t.o.tell(ctx, percent, step)
+		return
+	}
+	t.o.step(ctx, percent, step)
+}
 
 // Commit reports progress before something that cannot be undone. It fails on a node
 // that is cut off, or whose task was taken away.
 func (t Task) Commit(ctx context.Context, percent int, step string) (err error) {
 	r := t.a.taskReport(t.o.task)
 	r.Percent, r.Step = percent, step
-	t.a.apart(func() { _, err = t.a.propose(ctx, fsm.ReportTask.Entry(r)) })
+	commit := func() { _, err = t.a.propose(ctx, fsm.ReportTask.Entry(r)) }
+	if t.a.long[t.o.task.Verb] {
+		commit()
+	} else {
+		t.a.apart(commit)
+	}
 	return err
 }
 
@@ -119,7 +134,17 @@ func MayPass(err error) bool { return mayPass(err) }
 // addHandlers adds the handlers of the services to those of the agent itself.
 func (a *Agent) addHandlers() error {
 	a.vmHandlers, a.nodeHandlers = a.vmOperations(), a.nodeOperations()
+	a.long = map[string]bool{}
 	for _, s := range a.config.Services {
+		if s.Restorer != nil {
+			a.restorer = s.Restorer
+		}
+		for name, handle := range s.LongTasks {
+			a.long[name], a.nodeHandlers[name] = true, func(ctx context.Context, o *operation) (err error) {
+				a.apart(func() { err = handle(ctx, Task{Node{a}, o}) })
+				return err
+			}
+		}
 		for name, handle := range s.Tasks {
 			handlers := a.nodeHandlers
 			switch verb, known := api.LookupTaskVerb(name); {

@@ -40,6 +40,9 @@ func (a *Agent) reconcileTask(ctx context.Context, name string) error {
 	if row := fsm.Instances.Get(view, vm.ID); row == nil || row.Owner != a.config.Name {
 		return a.release(ctx, t, api.Errorf(api.CodeConflict, "is not on node %s any more", a.config.Name).On(api.KindVM, t.Object))
 	}
+	if a.long[t.Verb] {
+		return a.operate(ctx, keyTask+name, &operation{a: a, view: view, task: t}, a.nodeHandlers[t.Verb])
+	}
 	if ofMoment(t) {
 		return a.operate(ctx, keyTask+name, &operation{a: a, view: view, task: t}, a.makeTemplate)
 	}

@@ -90,6 +90,7 @@ var descriptors = []descriptor{
 	trashKind,
 	jobKind, jobStateKind, jobRunKind,
 	hostConfigKind, configVersionKind, hostRolloutKind, hostStateKind,
+	backupStoreKind, backupStoreStateKind, backupPolicyKind, backupKind,
 	describe[Instance](Kind{Name: KindInstance, Plural: "instances", Access: AccessInfrastructure}),
 	describe[Replica](Kind{Name: KindReplica, Plural: "replicas", Access: AccessInfrastructure}),
 	describe[Task](Kind{Name: KindTask, Plural: "tasks", Access: AccessInfrastructure}),

@@ -59,6 +59,7 @@ var actionVerbs = map[string]actionVerb{
 	TaskSnapshot:       {permission: "snapshot", switches: []string{"memory", "quiesce"}, names: []string{"name"}, generated: "name"},
 	TaskSnapshotDelete: {permission: "snapshot", names: []string{"name"}, required: "name"},
 	TaskSnapshotRevert: {permission: "revert", names: []string{"name", "safety"}, required: "name"},
+	TaskBackup:         {permission: "backup", switches: []string{"full"}, names: []string{"store"}, required: "store"},
 	TaskTemplate:       {permission: "submit", names: []string{"image", "disk", "snapshot"}, generated: "image"},
 }
 

@@ -14,6 +14,7 @@ const (
 	NoticeTrashEvicted   = "trash.evicted"
 	NoticeJobFailed      = "job.failed"
 	NoticeJobMissed      = "job.missed"
+	NoticeBackupFailed   = "backup.failed"
 	NoticeKeyEnds        = "api_key.ends"
 	NoticeCertificateEnd = "certificate.ends"
 	NoticeRights         = "rights.changed"

@@ -192,6 +192,9 @@ func (s *Server) openFor(node string, in *rpc.SecretWanted) (*rpc.SecretOpened, 
 	if in.Task != "" {
 		return s.openForTask(view, node, fsm.Tasks.Get(view, in.Task), in.Secret)
 	}
+	if in.BackupStore != "" {
+		return s.openForBackup(view, node, in.BackupStore, in.Tenant)
+	}
 	if in.JobTarget != "" {
 		return s.openForJob(view, node, in)
 	}

@@ -121,6 +121,7 @@ func services() []service {
 		flagService(),
 		jobService(),
 		hostConfigService(),
+		backupService(),
 	}
 }
 

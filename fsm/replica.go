@@ -52,6 +52,9 @@ var ReportReplica = transition("replica.report", Replicas, func(tx *Tx, in Repli
 	if err := r.Validate(); err != nil {
 		return nil, api.AsError(err).OnMissing(api.KindReplica, name)
 	}
+	if r.State == api.ReplicaReady && r.From == "" {
+		VolumeRestores.delete(tx, r.OfID)
+	}
 	return Replicas.put(tx, r), nil
 }).forAgents()
 

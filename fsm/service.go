@@ -21,6 +21,7 @@ type taskHooks struct {
 	submit   func(tx *Tx, t *api.Task) *api.Error     // before the task is stored
 	progress func(tx *Tx, t *api.Task) *api.Error     // before progress is recorded
 	attempt  func(tx *Tx, t *api.Task, in TaskReport) // when a node or the leader reports the end of an attempt
+	ended    func(tx *Tx, t *api.Task)                // when the task ends, for whatever reason
 }
 
 // everything is the kernel and its services as one.

@@ -270,6 +270,9 @@ func endTask(tx *Tx, t *api.Task, state string) {
 		t.Percent, t.Error = 100, nil
 	}
 	endSnapshotTask(tx, t)
+	if note := tx.b.registry.tasks[t.Verb].ended; note != nil {
+		note(tx, t)
+	}
 }
 
 // FinishTask ends a running task.

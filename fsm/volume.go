@@ -106,7 +106,9 @@ func dropVolume(tx *Tx, volume *api.Volume) *api.Error {
 			return api.Errorf(api.CodeConflict, "vm %s/%s uses it", v.Tenant, v.Name).Do("take the disk off the VM first, or delete the VM")
 		}
 	}
-	if trashing(tx) {
+	unfilled := VolumeRestores.Get(tx, volume.ID)
+	VolumeRestores.delete(tx, volume.ID)
+	if trashing(tx) && unfilled == nil { // the trash would bring a partial disk back
 		return trashVolume(tx, volume)
 	}
 	markReplicas(tx, volume.ID)

@@ -31,6 +31,8 @@ func tell(r *api.Record, view *fsm.View) (out []*told) {
 			}
 		case api.KindJobRun:
 			out = append(out, tellOf(c, jobRunEnded)...)
+		case api.KindBackup:
+			out = append(out, tellOf(c, backupWentWrong)...)
 		case api.KindHostState:
 			out = append(out, tellOf(c, hostConfigFailed)...)
 		case api.KindUser:

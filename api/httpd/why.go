@@ -353,6 +353,8 @@ func (s *story) present(res resourceOf, key, id string, own []api.Record) (strin
 		return s.presentJob(key), nil
 	case api.KindJobRun:
 		return runText(explained(s.view, fsm.JobRuns.Get(s.view, key), s.x.now())), nil
+	case api.KindBackup, api.KindBackupPolicy, api.KindBackupStore, api.KindBackupStoreState:
+		return s.presentBackups(kind, key), nil
 	case api.KindFlag:
 		return s.presentFlag(key), nil
 	case api.KindInstance:

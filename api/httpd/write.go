@@ -166,6 +166,7 @@ func (x *exchange) planWith(more *api.Plan, entries ...fsm.Entry) error {
 	explainTrash(plan, x.s.cfg.Cluster.State().Read(), after)
 	explainJobs(plan, after, x.now())
 	explainHostConfigs(plan, after)
+	explainBackups(plan, after)
 	plan.Changes = x.s.showChanges(plan.Changes)
 	x.index(plan.Index)
 	return x.answer(http.StatusOK, plan)

@@ -83,6 +83,8 @@ func findProblems(o api.Object, c Cluster) findings {
 		if o.Snapshots != nil {
 			f.zone("snapshots.time_zone", o.Snapshots.TimeZone)
 		}
+	case *api.BackupPolicy:
+		f.zone("time_zone", o.TimeZone)
 	case *api.Job:
 		f.job(o, c.Now)
 	case *api.Role:

@@ -57,6 +57,8 @@ func Normalize(o api.Object) {
 		Networks(o.TrustedProxies)
 		Networks(o.NATAllow)
 		each(o.Origins, func(s string) string { return strings.ToLower(strings.TrimSuffix(s, "/")) })
+	case *api.BackupStore:
+		o.URL = api.NormalizeStoreURL(o.URL)
 	case *api.Job:
 		normalizeJob(o)
 	case *api.Board:

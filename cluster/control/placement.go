@@ -119,11 +119,11 @@ func (p *placement) scan(now time.Duration) {
 }
 
 func wantsPlace(view *fsm.View, vm *api.VM) bool {
-	if vm == nil || !vm.On() {
+	if vm == nil {
 		return false
 	}
 	i := fsm.Instances.Get(view, vm.ID)
-	return i == nil || i.Owner == ""
+	return (i == nil || i.Owner == "") && fsm.NeedsNode(view, vm)
 }
 
 // noteRecord learns from one record who may want a place and whether those
@@ -148,6 +148,12 @@ func (p *placement) noteRecord(view *fsm.View, r *api.Record) {
 			p.moved = true
 			for vm := range fsm.VMs.By(view, "id_of", ch.Key) {
 				p.noteVM(view, vm)
+			}
+		case api.KindBackup:
+			if b := fsm.Backups.Get(view, ch.Key); b != nil {
+				for vm := range fsm.VMs.By(view, "id_of", b.VMID) {
+					p.noteVM(view, vm)
+				}
 			}
 		case api.KindNode, api.KindReplica:
 			if r.Op == fsm.ReportNode.Op() || r.Op == fsm.ReportReplica.Op() {

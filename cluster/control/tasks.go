@@ -241,6 +241,11 @@ func (t *tasks) route(s *survey, task *api.Task) route {
 		return t.routeToOwner(view, task)
 	case known && verb.At == api.TaskAtNode:
 		return routeToNode(view, task)
+	case verb.At == api.TaskAtAny && (verb.Kind == api.KindBackup || verb.Kind == api.KindBackupStore):
+		if n := fsm.BackupNode(view, task); n != nil {
+			return route{node: n.Name, epoch: n.Epoch}
+		}
+		return route{wait: true}
 	case known && verb.At == api.TaskAtAny:
 		return routeToAny(view, task)
 	case known && verb.At == api.TaskAtVolume:

@@ -182,7 +182,7 @@ func (a *app) plan(cmd *cobra.Command, c *client.Client, f *fileFlags, destroy b
 	for _, note := range plan.Notes {
 		if strings.HasPrefix(note, api.PlanWarning) {
 			p.Warnings = append(p.Warnings, note)
-		} else if strings.HasPrefix(note, api.KindJob+" ") {
+		} else if strings.HasPrefix(note, api.KindJob+" ") || strings.HasPrefix(note, api.KindBackupPolicy+" ") {
 			p.Schedules = append(p.Schedules, note)
 		}
 	}

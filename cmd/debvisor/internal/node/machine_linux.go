@@ -103,6 +103,7 @@ func (n *node) openMachine(services []agent.Service) error {
 		}
 		config.Screens, config.Logs, config.Meter = m.screens, m.logs, m.meter
 		config.Snapshots, config.Guests = m.snapshots, m.guests
+		config.Changes, _ = m.snapshots.(plugins.Changes)
 		if m.supervisor != nil {
 			config.Supervisor, config.Guarding = m.supervisor, m.guarding
 			config.Cell, config.Lock = m.supervisor.claim.Cell, m.supervisor.claim.Lock

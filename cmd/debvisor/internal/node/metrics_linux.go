@@ -43,7 +43,8 @@ func newRegistry(n *node) *prometheus.Registry {
 		reachable:   d("node_reachable", "1 while the node answers and holds its lease.", "node"),
 		tasks:       d("tasks", "Tasks by state.", "state"),
 	})
-	registry.MustRegister(newVMMetrics(n), &auditMetrics{n: n}, newTrashMetrics(n), newJobMetrics(n), newHostConfigMetrics(n))
+	registry.MustRegister(newVMMetrics(n), &auditMetrics{n: n}, newTrashMetrics(n), newJobMetrics(n),
+		newBackupMetrics(n), newHostConfigMetrics(n))
 	return registry
 }
 

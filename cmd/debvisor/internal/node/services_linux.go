@@ -20,6 +20,7 @@ func (n *node) services() (leader []control.Service, agents []agent.Service) {
 		n.boardService(),
 		n.jobService(),
 		n.hostConfigService(),
+		n.backupService(),
 		{leader: expiry.New(), agent: trash.New()},
 	} {
 		leader, agents = append(leader, s.leader), append(agents, s.agent)

@@ -52,6 +52,8 @@ func (n *node) tunnelServices() map[string]tunnelService {
 		tunnelMoveFrom: {tunnel.BetweenNodes, n.serveMoveFrom},
 		tunnelJobLog:   {tunnel.BetweenNodes, n.serveJobLog},
 		tunnelMoveTo:   {tunnel.BetweenNodes, n.serveMoveTo},
+
+		tunnelBackupStore: {tunnel.BetweenNodes, n.serveBackupStore},
 	}
 }
 

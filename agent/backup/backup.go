@@ -1,0 +1,326 @@
+// Package backup is a node's part of backups: it writes, copies and verifies them, opens them for restores, and
+// maintains stores.
+package backup
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"time"
+
+	"github.com/google/uuid"
+	"golang.org/x/time/rate"
+
+	"github.com/debvisor/debvisor/agent"
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/plugins"
+	"github.com/debvisor/debvisor/plugins/backupstore"
+)
+
+// progressEvery is the time between two reports of progress.
+const progressEvery = 2 * time.Second
+
+// Config connects the service to the cluster and to the stores.
+type Config struct {
+	CacheDir string // for the indexes of stores; it may be deleted
+	// Grant asks the voters for a tenant's keys, or with an empty tenant for all keys of a store.
+	Grant func(ctx context.Context, store, tenant string) (api.BackupGrant, error)
+	// Connect reaches a store. A directory that this node lacks is reached through the node that has it.
+	Connect func(ctx context.Context, store *api.BackupStore, state *api.BackupStoreState, credential string) (backupstore.Backend, error)
+	// VMSecret returns a secret that a VM of this node refers to.
+	VMSecret func(ctx context.Context, vmID, name string) ([]byte, error)
+	// Seal seals a value for the row of sealed secrets with that key.
+	Seal func(ctx context.Context, key string, value []byte) (fsm.Sealed, error)
+	// BackUpCluster writes a backup of the cluster's state. It works on voters.
+	BackUpCluster func(ctx context.Context, w io.Writer, passphrase string) error
+}
+
+// New returns the service.
+func New(c Config) agent.Service {
+	return agent.Service{Restorer: c.openDisk, LongTasks: map[string]agent.Handler{api.TaskBackup: c.backUp,
+		api.TaskCopyBackup: c.copy, api.TaskVerifyBackup: c.verify, api.TaskMaintainStore: c.maintain}}
+}
+
+// open opens a tenant's part of a store.
+func (c Config) open(ctx context.Context, view *fsm.View, name, tenant string, bandwidth int64) (*backupstore.Repo, error) {
+	store, state := fsm.BackupStores.Get(view, name), fsm.BackupStoreStates.Get(view, name)
+	if store == nil {
+		return nil, api.Errorf(api.CodeNotFound, "does not exist").On(api.KindBackupStore, name)
+	}
+	grant, err := c.Grant(ctx, name, tenant)
+	if err != nil {
+		return nil, err
+	}
+	backend, err := c.Connect(ctx, store, state, grant.Credential)
+	if err != nil {
+		return nil, final(name, err)
+	}
+	config := c.repoConfig(store, state, backend, tenant, grant.Keys)
+	config.BandwidthBytes = bandwidth
+	repo, err := backupstore.Open(ctx, config)
+	return repo, final(name, err)
+}
+
+func (c Config) repoConfig(store *api.BackupStore, state *api.BackupStoreState, backend backupstore.Backend, tenant string,
+	keys api.BackupKeyring) backupstore.Config {
+	return backupstore.Config{Backend: backend, StoreID: state.StoreID, Tenant: tenant, Keys: keys, Epoch: state.Epoch,
+		CacheDir: filepath.Join(c.CacheDir, state.StoreID), Level: store.Compression, Lock: store.Lock}
+}
+
+// final makes an error of a store fail the task with its reason. A full or missing store is not worth ten more attempts.
+func final(store string, err error) error {
+	if err == nil || errors.Is(err, context.Canceled) {
+		return err
+	}
+	out := api.Errorf(api.CodeConflict, "%v", err)
+	if known, ok := errors.AsType[*api.Error](err); ok {
+		out.Message, out.Next = known.Message, known.Next
+	}
+	return out.On(api.KindBackupStore, store)
+}
+
+func closeRepo(t agent.Task, repo *backupstore.Repo) {
+	if err := repo.Close(); err != nil {
+		t.Log().Warn("the index of a backup store was not closed", "error", err)
+	}
+}
+
+func report(ctx context.Context, t agent.Task, work fsm.BackupWork) error {
+	row := t.Row()
+	work.Task, work.Node, work.Epoch, work.Attempt = row.Name, row.Node, row.Epoch, row.Attempt
+	_, err := t.Propose(ctx, fsm.ReportBackupWork.Entry(work))
+	return err
+}
+
+func readManifest(ctx context.Context, repo *backupstore.Repo, id string) (m *backupstore.Manifest, meta api.BackupMetadata, err error) {
+	if m, err = repo.Manifest(ctx, id); err == nil {
+		err = json.Unmarshal(m.Metadata, &meta)
+	}
+	return m, meta, err
+}
+
+// writer is one attempt at a backup.
+type writer struct {
+	Config
+	task     agent.Task
+	args     api.BackupArgs
+	repo     *backupstore.Repo
+	meta     api.BackupMetadata
+	manifest backupstore.Manifest
+	parents  map[string]*backupstore.Disk // by volume ID
+}
+
+func (c Config) backUp(ctx context.Context, t agent.Task) (err error) {
+	row, w := fsm.BackupOfTask(t.View(), t.Row()), &writer{Config: c, task: t}
+	if row == nil {
+		return nil // an earlier attempt was committed
+	}
+	began := t.Now()
+	if err := t.Args(&w.args); err != nil {
+		return err
+	}
+	if w.repo, err = c.open(ctx, t.View(), row.Store, row.Tenant, w.args.Bandwidth); err != nil {
+		return err
+	}
+	defer closeRepo(t, w.repo)
+	w.meta.Backup, w.manifest = *row, backupstore.Manifest{ID: uuid.NewString(), Name: row.Name}
+	spec := plugins.CaptureSpec{Series: fsm.BackupStoreStates.Get(t.View(), row.Store).StoreID, Mark: w.manifest.ID, Since: w.findParent(ctx)}
+	t.Step(ctx, 0, "capturing the disks")
+	b := &w.meta.Backup
+	err = t.ReadVM(ctx, row.VMID, spec, func(ctx context.Context, vm *agent.Captured) error {
+		b.BackupContent, w.meta.Definition = vm.Content, &vm.Definition
+		b.Manifest, w.manifest.Time = w.manifest.ID, b.Time
+		if err := w.writeDisks(ctx, vm); err != nil {
+			return err
+		}
+		b.Duration = t.Now().Sub(began)
+		return w.commit(ctx)
+	})
+	if err != nil {
+		return err
+	}
+	b.LockedUntil = w.manifest.LockedUntil
+	t.Amend(func(task *api.Task) {
+		task.Step = fmt.Sprintf("read %s, added %s", api.FormatSize(b.ReadBytes), api.FormatSize(b.AddedBytes))
+	})
+	return report(ctx, t, fsm.BackupWork{Written: &b.BackupContent, Definition: w.meta.Definition})
+}
+
+// findParent returns the mark of the VM's last backup in the store. Without a readable one, everything is read.
+func (w *writer) findParent(ctx context.Context) string {
+	row := &w.meta.Backup
+	for _, b := range fsm.BackupsOf(w.task.View(), row.Tenant, row.VMID) {
+		if b.Store != row.Store || b.State != api.BackupReady || b.CopyOf != "" {
+			continue
+		}
+		m, meta, err := readManifest(ctx, w.repo, b.Manifest)
+		if err != nil {
+			return ""
+		}
+		w.parents, w.meta.FullReadAt = map[string]*backupstore.Disk{}, meta.FullReadAt
+		for i, d := range m.Disks {
+			if was := b.Disk(d.Name); was != nil {
+				w.parents[was.VolumeID] = &m.Disks[i]
+			}
+		}
+		return b.Manifest
+	}
+	return ""
+}
+
+func (w *writer) writeDisks(ctx context.Context, vm *agent.Captured) error {
+	b, seldom := &w.meta.Backup, rate.Sometimes{Interval: progressEvery}
+	full := w.args.Full || b.Time.Sub(w.meta.FullReadAt) > api.BackupFullRead
+	if full {
+		w.meta.FullReadAt = b.Time
+	}
+	state, err := vm.HostState(ctx)
+	if err != nil {
+		return err
+	}
+	if b.HostState = state != nil; b.HostState {
+		disk, _, err := w.repo.WriteStream(ctx, "state", bytes.NewReader(state))
+		if err != nil {
+			return final(b.Store, err)
+		}
+		w.manifest.State = &disk
+	}
+	for i := range b.Disks {
+		d := &b.Disks[i]
+		view, err := vm.Disk(ctx, i)
+		if err != nil {
+			return err
+		}
+		source, parent := &watchedView{DiskView: view}, w.parents[d.VolumeID]
+		disk, stats, err := w.repo.WriteDisk(ctx, d.Name, source, backupstore.WriteOptions{Parent: parent, Full: full, Progress: func(done int64) {
+			seldom.Do(func() {
+				w.task.Step(ctx, (100*i+int(100*done/max(1, view.Size())))/len(b.Disks),
+					fmt.Sprintf("disk %s: %s of %s", d.Name, api.FormatSize(done), api.FormatSize(view.Size())))
+			})
+		}})
+		if err != nil && source.failed.Load() { // e.g. the guest has stopped
+			return api.Errorf(api.CodeUnavailable, "disk %s could not be read: %v", d.Name, err)
+		} else if err != nil {
+			return final(b.Store, err)
+		}
+		w.manifest.Disks, d.SizeBytes = append(w.manifest.Disks, disk), disk.SizeBytes
+		b.DataBytes, b.ReadBytes = b.DataBytes+stats.DataBytes, b.ReadBytes+stats.ReadBytes
+		b.NewBytes, b.AddedBytes = b.NewBytes+stats.NewBytes, b.AddedBytes+stats.AddedBytes
+		if why := w.whyFull(parent, view, full, stats); why != "" {
+			b.FullRead = cmp.Or(b.FullRead, api.CleanText("disk "+d.Name+": "+why, api.TextLengthMax))
+		}
+	}
+	return nil
+}
+
+func (w *writer) whyFull(parent *backupstore.Disk, view plugins.DiskView, full bool, stats backupstore.Stats) string {
+	switch {
+	case parent == nil:
+		return "it has no earlier backup in this store"
+	case stats.Missed > 0:
+		w.task.Log().Error("change tracking missed blocks", "backup", w.meta.Backup.Name, "blocks", stats.Missed)
+		return fmt.Sprintf("change tracking had missed %d blocks; backups since the last full read may be wrong", stats.Missed)
+	case w.args.Full:
+		return "requested"
+	case full:
+		return "periodic check of change tracking"
+	}
+	return view.Untracked()
+}
+
+// commit writes the manifest, with the secrets that the VM uses, if the task is still this attempt's.
+func (w *writer) commit(ctx context.Context) (err error) {
+	vm := &w.meta.Definition.VM
+	w.meta.Secrets = map[string][]byte{}
+	for _, ref := range vm.SecretRefs() {
+		if _, external := api.AsStoredSecret(ref.Secret); !external && w.meta.Secrets[ref.Secret] == nil {
+			if w.meta.Secrets[ref.Secret], err = w.VMSecret(ctx, vm.ID, ref.Secret); err != nil {
+				return api.Errorf(api.CodeUnavailable, "secret %s is not available: %v", api.WrittenSecret(ref.Secret), err)
+			}
+		}
+	}
+	if w.manifest.Metadata, err = json.Marshal(w.meta); err != nil { // #nosec G117 -- the manifest is encrypted
+		return err
+	}
+	if err := w.task.Commit(ctx, 99, "writing the manifest"); err != nil {
+		return api.Errorf(api.CodeUnavailable, "the cluster did not confirm the task: %v", err)
+	}
+	return final(w.meta.Backup.Store, w.repo.Commit(ctx, &w.manifest))
+}
+
+func (c Config) copy(ctx context.Context, t agent.Task) error {
+	row, original := fsm.BackupOfTask(t.View(), t.Row()), fsm.Backups.Get(t.View(), t.Row().Object)
+	var args api.BackupArgs
+	if err := t.Args(&args); err != nil || row == nil {
+		return err
+	}
+	from, err := c.open(ctx, t.View(), original.Store, row.Tenant, 0)
+	if err != nil {
+		return err
+	}
+	defer closeRepo(t, from)
+	to, err := c.open(ctx, t.View(), row.Store, row.Tenant, args.Bandwidth)
+	if err != nil {
+		return err
+	}
+	defer closeRepo(t, to)
+	content, began := row.BackupContent, t.Now()
+	t.Step(ctx, 0, "copying to store "+row.Store)
+	if _, err = to.Manifest(ctx, row.Manifest); err == nil { // an earlier attempt wrote it
+		err = to.Verify(ctx, row.Manifest, false)
+	} else {
+		var stats backupstore.Stats
+		stats, err = to.CopyFrom(ctx, from, row.Manifest)
+		content.AddedBytes = stats.AddedBytes
+	}
+	if err != nil {
+		return final(row.Store, err)
+	}
+	m, err := to.Manifest(ctx, row.Manifest)
+	if err != nil {
+		return final(row.Store, err)
+	}
+	content.LockedUntil, content.Duration = m.LockedUntil, t.Now().Sub(began)
+	t.Amend(func(task *api.Task) { task.Step = "added " + api.FormatSize(content.AddedBytes) })
+	return report(ctx, t, fsm.BackupWork{Written: &content})
+}
+
+func (c Config) verify(ctx context.Context, t agent.Task) error {
+	b := fsm.Backups.Get(t.View(), t.Row().Object)
+	repo, err := c.open(ctx, t.View(), b.Store, b.Tenant, 0)
+	if err != nil {
+		return err
+	}
+	defer closeRepo(t, repo)
+	t.Step(ctx, 0, "reading "+api.FormatSize(b.DataBytes))
+	check, err := inspect(ctx, repo, b.Manifest, true)
+	if err != nil {
+		return final(b.Store, err)
+	}
+	if err := report(ctx, t, fsm.BackupWork{Checked: []fsm.BackupCheck{check}}); err != nil {
+		return err
+	}
+	if check.Gone || check.Damage != "" {
+		return api.Errorf(api.CodeConflict, "is damaged: %s", cmp.Or(check.Damage, "its manifest is missing")).
+			Do("run: debvisor backup-store scrub %s; the next backup of the VM then uploads bad blocks again", b.Store)
+	}
+	t.Amend(func(task *api.Task) { task.Step = "checked " + api.FormatSize(b.DataBytes) })
+	return nil
+}
+
+// inspect checks that a backup is complete, and with data reads all of it. An error means that the store could not be asked.
+func inspect(ctx context.Context, repo *backupstore.Repo, id string, data bool) (fsm.BackupCheck, error) {
+	check, err := fsm.BackupCheck{Manifest: id, Verified: data}, repo.Verify(ctx, id, data)
+	if _, damaged := errors.AsType[*backupstore.DamageError](err); damaged {
+		check.Damage, err = err.Error(), nil
+	} else if api.CodeOf(err) == api.CodeNotFound {
+		check.Gone, err = true, nil
+	}
+	return check, err
+}

@@ -1,0 +1,477 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/debvisor/debvisor/agent"
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/plugins/backupstore"
+)
+
+// checksMax is how many checks one report has.
+const checksMax = 100
+
+// maintenance is one attempt at a maintenance task. Only one runs for each store at a time.
+type maintenance struct {
+	Config
+	task    agent.Task
+	args    api.MaintainArgs
+	store   *api.BackupStore
+	state   api.BackupStoreState
+	grant   api.BackupGrant
+	backend backupstore.Backend
+
+	found, damaged int
+	gc             backupstore.GCStats
+	scrubbed       int64
+	badPacks       []string
+}
+
+func (c Config) maintain(ctx context.Context, t agent.Task) (err error) {
+	name := t.Row().Object
+	m := &maintenance{Config: c, task: t, store: fsm.BackupStores.Get(t.View(), name)}
+	if err := t.Args(&m.args); err != nil || m.store == nil {
+		return err
+	}
+	m.state = *fsm.BackupStoreStates.Get(t.View(), name)
+	if m.grant, err = c.Grant(ctx, name, ""); err != nil {
+		return err
+	}
+	if m.backend, err = c.Connect(ctx, m.store, &m.state, m.grant.Credential); err == nil {
+		err = m.run(ctx)
+	}
+	if _, passing := errors.AsType[clusterError](err); passing {
+		return err
+	} else if err != nil {
+		return final(name, err)
+	}
+	if len(m.badPacks) > 0 || m.damaged > 0 && m.args.Scrub {
+		return api.Errorf(api.CodeConflict, "damaged backups: %d; bad packs: %s", m.damaged, cmp.Or(strings.Join(m.badPacks, ", "), "none")).
+			Do("see: debvisor backup list; the next backup of each VM uploads bad blocks again")
+	}
+	t.Amend(func(task *api.Task) { task.Step = m.summary() })
+	return nil
+}
+
+// clusterError is a failure to reach the cluster, which another attempt may not have.
+type clusterError struct{ error }
+
+func (e clusterError) Unwrap() error { return e.error }
+
+func ofCluster(err error) error {
+	if agent.MayPass(err) {
+		return clusterError{err}
+	}
+	return err
+}
+
+func (m *maintenance) report(ctx context.Context, work fsm.BackupWork) error {
+	return ofCluster(report(ctx, m.task, work))
+}
+
+func (m *maintenance) run(ctx context.Context) error {
+	if err := m.openStore(ctx); err != nil {
+		return err
+	}
+	writer, a := m.state.Writable(), m.args
+	collect := writer && (a.Daily || a.GC || a.Rewrite)
+	done := fsm.StoreUpdate{Collected: collect, Scrubbed: a.Scrub || a.Daily && writer}
+	for i, step := range []struct {
+		wanted bool
+		text   string
+		run    func(context.Context) error
+	}{
+		{writer, "deleting expired backups", m.deleteBackups},
+		{a.Daily || a.Attach || a.GC || a.Scrub, "listing backups", m.eachTenant(m.scan)},
+		{a.Daily && writer, "backing up the cluster", m.backUpCluster},
+		{done.Scrubbed, "reading packs", m.eachTenant(m.scrub)},
+		{collect, "collecting garbage", m.collect},
+	} {
+		if !step.wanted {
+			continue
+		}
+		m.task.Step(ctx, 15*i, step.text)
+		if err := step.run(ctx); err != nil {
+			return err
+		}
+	}
+	if a == (api.MaintainArgs{}) && m.state.UsedBytes > 0 {
+		return nil
+	}
+	var err error
+	if done.UsedBytes, err = backupstore.Usage(ctx, m.backend); err != nil {
+		return err
+	}
+	return m.report(ctx, fsm.BackupWork{Store: &done})
+}
+
+func (m *maintenance) summary() string {
+	parts := []string{fmt.Sprintf("key generation %d", m.state.Generation)}
+	if m.found > 0 || m.args.Attach {
+		parts = append(parts, fmt.Sprintf("backups found: %d", m.found))
+	}
+	if m.scrubbed > 0 {
+		parts = append(parts, "checked "+api.FormatSize(m.scrubbed))
+	}
+	if m.args.GC || m.args.Rewrite || m.gc.FreedBytes > 0 {
+		parts = append(parts, "deleted "+api.FormatSize(m.gc.FreedBytes), "repacked "+api.FormatSize(m.gc.RepackedBytes))
+	}
+	if m.gc.LockedBytes > 0 {
+		parts = append(parts, api.FormatSize(m.gc.LockedBytes)+" of garbage is still locked")
+	}
+	return strings.Join(parts, ", ")
+}
+
+// openStore creates or attaches the store, and brings its key file up to date. New keys are sealed in the cluster first,
+// then saved in the store, and only then used, so that both always open all data.
+func (m *maintenance) openStore(ctx context.Context) (err error) {
+	keys, recipients := m.grant.Keys, m.store.RecoveryKeys
+	if len(recipients) == 0 {
+		recipients = m.state.Recipients
+	}
+	switch {
+	case m.args.Attach:
+		return m.attach(ctx)
+	case m.state.Generation > 0 && m.state.Epoch == 0:
+		return nil
+	case len(recipients) == 0:
+		return api.Invalid("recovery_keys", "a new store needs recovery_keys").
+			Do("set them, or open an existing store with: debvisor backup-store attach %s", m.store.Name)
+	case m.grant.KeysVersion == 0:
+		err = m.sealKeys(ctx, api.NewBackupKeyring())
+	case len(keys.Data) < m.args.Generation:
+		err = m.sealKeys(ctx, keys.Rotated())
+	}
+	if err != nil {
+		return err
+	}
+	if m.state.Generation == 0 {
+		if err := backupstore.Init(ctx, m.backend, m.state.StoreID, m.grant.Keys, recipients, m.store.Lock); err != nil {
+			return err
+		}
+		return m.opened(ctx, 1, recipients)
+	}
+	info, err := backupstore.Stat(ctx, m.backend)
+	if err != nil {
+		return err
+	}
+	if info.ID != m.state.StoreID || info.Epoch != m.state.Epoch {
+		return api.Errorf(api.CodeConflict, "its location holds another store, or another cluster has taken it over").
+			Do("check its url; to take it back, run: debvisor backup-store attach %s --take-over", m.store.Name)
+	}
+	if err := backupstore.SaveKeys(ctx, m.backend, m.grant.Keys, recipients, m.store.Lock); err != nil {
+		return err
+	}
+	return m.opened(ctx, m.state.Epoch, recipients)
+}
+
+func (m *maintenance) attach(ctx context.Context) error {
+	info, keys, err := backupstore.Recover(ctx, m.backend, m.grant.RecoveryKey)
+	if err != nil {
+		return err
+	}
+	if m.state.Generation > 0 && info.ID != m.state.StoreID {
+		return api.Errorf(api.CodeConflict, "its location holds another store").Do("attach that one under another name")
+	}
+	if err := m.sealKeys(ctx, keys); err != nil {
+		return err
+	}
+	epoch := m.state.Epoch
+	if m.args.TakeOver {
+		if epoch, err = backupstore.TakeOver(ctx, m.backend); err != nil {
+			return err
+		}
+	} else if epoch != info.Epoch {
+		epoch = 0
+	}
+	m.state.StoreID = info.ID
+	return m.opened(ctx, epoch, info.Recipients)
+}
+
+func (m *maintenance) sealKeys(ctx context.Context, keys api.BackupKeyring) error {
+	raw, err := json.Marshal(keys)
+	if err != nil {
+		return err
+	}
+	sealed, err := m.Seal(ctx, fsm.KeyringSecret(m.store.Name), raw)
+	if err != nil {
+		return ofCluster(err)
+	}
+	m.grant.Keys = keys
+	return m.report(ctx, fsm.BackupWork{Store: &fsm.StoreUpdate{Keys: &sealed, KeysVersion: m.grant.KeysVersion}})
+}
+
+func (m *maintenance) opened(ctx context.Context, epoch uint64, recipients []string) error {
+	m.state.Generation, m.state.Epoch = len(m.grant.Keys.Data), epoch
+	return m.report(ctx, fsm.BackupWork{Store: &fsm.StoreUpdate{StoreID: m.state.StoreID, Generation: m.state.Generation, Epoch: epoch,
+		Recipients: recipients}})
+}
+
+type tenantStep func(ctx context.Context, tenant string, repo *backupstore.Repo) error
+
+func (m *maintenance) inTenant(ctx context.Context, tenant string, step tenantStep) error {
+	repo, err := backupstore.Open(ctx, m.repoConfig(m.store, &m.state, m.backend, tenant, m.grant.Keys.For(tenant)))
+	if err != nil {
+		return err
+	}
+	defer closeRepo(m.task, repo)
+	return step(ctx, tenant, repo)
+}
+
+// eachTenant runs a step for every tenant that the store or the cluster has backups of. One failure does not stop the others.
+func (m *maintenance) eachTenant(step tenantStep) func(context.Context) error {
+	return func(ctx context.Context) error {
+		tenants, err := backupstore.Tenants(ctx, m.backend)
+		if err != nil {
+			return err
+		}
+		for b := range fsm.Backups.By(m.task.View(), "store", m.store.Name) {
+			if !slices.Contains(tenants, b.Tenant) {
+				tenants = append(tenants, b.Tenant)
+			}
+		}
+		for _, tenant := range tenants {
+			err = cmp.Or(err, m.inTenant(ctx, tenant, step))
+		}
+		return err
+	}
+}
+
+func (m *maintenance) reportChecks(ctx context.Context, checks []fsm.BackupCheck) error {
+	for part := range slices.Chunk(checks, checksMax) {
+		if err := m.report(ctx, fsm.BackupWork{Checked: part}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (m *maintenance) deleteBackups(ctx context.Context) error {
+	doomed := map[string][]fsm.BackupCheck{}
+	for b := range fsm.Backups.By(m.task.View(), "deleting", m.store.Name) {
+		doomed[b.Tenant] = append(doomed[b.Tenant], fsm.BackupCheck{Manifest: b.Manifest, Gone: true})
+	}
+	for _, tenant := range slices.Sorted(maps.Keys(doomed)) {
+		err := m.inTenant(ctx, tenant, func(ctx context.Context, _ string, repo *backupstore.Repo) error {
+			for _, check := range doomed[tenant] {
+				if err := repo.Delete(ctx, check.Manifest); err != nil {
+					return err
+				}
+			}
+			return m.reportChecks(ctx, doomed[tenant])
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// readyBackups lists a tenant's backups in the store.
+func (m *maintenance) readyBackups(view *fsm.View, tenant string) []*api.Backup {
+	return slices.DeleteFunc(slices.Collect(fsm.Backups.Prefix(view, tenant+"/")), func(b *api.Backup) bool {
+		return b.Store != m.store.Name || b.State != api.BackupReady
+	})
+}
+
+// scan makes the cluster's list of backups equal to the store's.
+func (m *maintenance) scan(ctx context.Context, tenant string, repo *backupstore.Repo) error {
+	known := m.readyBackups(m.task.State().Read(), tenant) // before the listing, so that each had its manifest by then
+	ids, err := repo.Manifests(ctx)
+	if err != nil || tenant == api.BackupScopeCluster {
+		return err
+	}
+	slices.Sort(ids)
+	var gone []fsm.BackupCheck
+	for _, b := range known {
+		if _, listed := slices.BinarySearch(ids, b.Manifest); !listed {
+			gone = append(gone, fsm.BackupCheck{Manifest: b.Manifest, Gone: true})
+		}
+	}
+	secrets := map[string]*api.BackupMetadata{} // the newest backup that has each
+	for _, id := range ids {
+		meta, err := m.importBackup(ctx, tenant, repo, id)
+		if err != nil {
+			return err
+		}
+		for name := range meta.Secrets {
+			if secrets[name] == nil || secrets[name].Backup.Time.Before(meta.Backup.Time) {
+				secrets[name] = &meta
+			}
+		}
+	}
+	for name, meta := range secrets {
+		if err := m.importSecret(ctx, tenant, name, meta.Secrets[name]); err != nil {
+			return err
+		}
+	}
+	return m.reportChecks(ctx, gone)
+}
+
+// importBackup adds a manifest that the cluster does not know, unless its task is about to report it.
+func (m *maintenance) importBackup(ctx context.Context, tenant string, repo *backupstore.Repo, id string) (none api.BackupMetadata, _ error) {
+	if fsm.BackupOfManifest(m.task.State().Read(), m.store.Name, id) != nil {
+		return none, nil
+	}
+	manifest, meta, err := readManifest(ctx, repo, id)
+	if t := fsm.Tasks.Get(m.task.State().Read(), meta.Backup.Task); err == nil && t != nil && !t.Ended() {
+		return none, nil
+	}
+	if err == nil {
+		var check fsm.BackupCheck
+		check, err = inspect(ctx, repo, id, false)
+		b := &meta.Backup
+		b.Tenant, b.Manifest, b.Damage, b.LockedUntil = tenant, id, check.Damage, manifest.LockedUntil
+	}
+	if err == nil {
+		err = m.report(ctx, fsm.BackupWork{Found: &meta.Backup, Definition: meta.Definition})
+	}
+	if err == nil {
+		m.found++
+		return meta, nil
+	}
+	if agent.MayPass(err) || ctx.Err() != nil {
+		return none, err
+	}
+	m.task.Log().Warn("a manifest in a backup store cannot be used", "store", m.store.Name, "tenant", tenant, "id", id, "error", err)
+	return none, nil
+}
+
+// importSecret restores a secret that VMs in an attached store need and the cluster lacks.
+func (m *maintenance) importSecret(ctx context.Context, tenant, name string, value []byte) error {
+	if !m.args.Attach || fsm.Secrets.Get(m.task.State().Read(), api.Key(tenant, name)) != nil {
+		return nil
+	}
+	sealed, err := m.Seal(ctx, api.Key(tenant, name), value)
+	if err != nil {
+		return ofCluster(err)
+	}
+	return m.report(ctx, fsm.BackupWork{Secret: &fsm.SecretStore{Tenant: tenant, Name: name, SizeBytes: int64(len(value)),
+		Description: "Restored from backup store " + m.store.Name, Ciphertext: sealed.Ciphertext, DataKey: sealed.DataKey, KeyID: sealed.KeyID}})
+}
+
+func (m *maintenance) scrub(ctx context.Context, tenant string, repo *backupstore.Repo) error {
+	part, parts := 0, 1
+	if !m.args.Scrub {
+		part, parts = int(m.task.Now().Unix()/int64(24*time.Hour/time.Second))%api.BackupScrubDays, api.BackupScrubDays
+	}
+	known := m.readyBackups(m.task.State().Read(), tenant)
+	result, err := repo.Scrub(ctx, part, parts)
+	if err != nil {
+		return err
+	}
+	m.scrubbed, m.damaged, m.badPacks = m.scrubbed+result.ReadBytes, m.damaged+len(result.Damaged), append(m.badPacks, result.BadPacks...)
+	var checks []fsm.BackupCheck
+	for _, b := range known {
+		if b.Damage != "" || slices.Contains(result.Damaged, b.Manifest) { // later backups may have healed it
+			check, err := inspect(ctx, repo, b.Manifest, b.Damage != "" && !slices.Contains(result.Damaged, b.Manifest))
+			if err != nil {
+				return err
+			}
+			checks = append(checks, check)
+		}
+	}
+	return m.reportChecks(ctx, checks)
+}
+
+// collect deletes unused blocks without locking backups out. The log orders it: writers that start after the commit
+// below see the condemned packs, and the sweep waits for all others.
+func (m *maintenance) collect(ctx context.Context) error {
+	add := func(stats backupstore.GCStats, err error) error {
+		m.gc.FreedBytes, m.gc.RepackedBytes = m.gc.FreedBytes+stats.FreedBytes, m.gc.RepackedBytes+stats.RepackedBytes
+		m.gc.LockedBytes += stats.LockedBytes
+		return err
+	}
+	condemned := m.eachTenant(func(ctx context.Context, _ string, repo *backupstore.Repo) error {
+		return add(repo.Condemn(ctx, backupstore.CondemnOptions{Rewrite: m.args.Rewrite}))
+	})(ctx)
+	if err := m.task.Commit(ctx, 80, "waiting for running backups"); err != nil {
+		return ofCluster(err)
+	}
+	if err := m.awaitWriters(ctx); err != nil {
+		return err
+	}
+	if err := m.task.Commit(ctx, 90, "deleting unused packs"); err != nil {
+		return ofCluster(err)
+	}
+	return cmp.Or(condemned, m.eachTenant(func(ctx context.Context, _ string, repo *backupstore.Repo) error { return add(repo.Sweep(ctx)) })(ctx))
+}
+
+// awaitWriters blocks until the attempts that are writing to the store now have ended.
+func (m *maintenance) awaitWriters(ctx context.Context) error {
+	view := m.task.State().Read()
+	for _, t := range slices.Collect(fsm.Tasks.By(view, "state", api.TaskRunning)) {
+		if b := fsm.BackupOfTask(view, t); b == nil || b.Store != m.store.Name {
+			continue
+		}
+		for {
+			now := m.task.State().Read()
+			if row := fsm.Tasks.Get(now, t.Name); row == nil || row.State != api.TaskRunning || row.Attempt != t.Attempt {
+				break
+			}
+			select {
+			case <-ctx.Done():
+				return ctx.Err()
+			case <-fsm.Tasks.WatchKey(now, t.Name):
+			}
+		}
+	}
+	return nil
+}
+
+// backUpCluster writes a backup of the cluster's state with a random passphrase, which its encrypted manifest holds.
+func (m *maintenance) backUpCluster(ctx context.Context) error {
+	return m.inTenant(ctx, api.BackupScopeCluster, func(ctx context.Context, _ string, repo *backupstore.Repo) error {
+		now, meta := m.task.Now().UTC(), api.BackupMetadata{Passphrase: rand.Text()}
+		r, w := io.Pipe()
+		written := make(chan struct{})
+		go func() {
+			defer close(written)
+			w.CloseWithError(m.BackUpCluster(ctx, w, meta.Passphrase))
+		}()
+		disk, _, err := repo.WriteStream(ctx, "cluster", r)
+		_ = r.Close() // ends the writer after a failure
+		<-written
+		manifest := backupstore.Manifest{ID: uuid.NewString(), Name: now.Format("cluster-20060102-150405"), Time: now, State: &disk}
+		if err == nil {
+			manifest.Metadata, err = json.Marshal(meta) // #nosec G117 -- the manifest is encrypted
+		}
+		if err == nil {
+			err = repo.Commit(ctx, &manifest)
+		}
+		if err == nil {
+			err = m.report(ctx, fsm.BackupWork{Store: &fsm.StoreUpdate{ClusterBackup: true}})
+		}
+		return cmp.Or(err, pruneClusterBackups(ctx, repo, now))
+	})
+}
+
+func pruneClusterBackups(ctx context.Context, repo *backupstore.Repo, now time.Time) error {
+	ids, err := repo.Manifests(ctx)
+	var all []*backupstore.Manifest
+	for _, id := range ids {
+		if m, err := repo.Manifest(ctx, id); err == nil { // scrub reports the others
+			all = append(all, m)
+		}
+	}
+	slices.SortFunc(all, func(a, b *backupstore.Manifest) int { return b.Time.Compare(a.Time) })
+	for _, old := range all[min(len(all), api.ClusterBackupsKept):] {
+		if old.LockedUntil.Before(now) {
+			err = cmp.Or(err, repo.Delete(ctx, old.ID))
+		}
+	}
+	return err
+}

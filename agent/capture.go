@@ -1,0 +1,249 @@
+package agent
+
+import (
+	"context"
+	"reflect"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/plugins"
+)
+
+// A backup captures a VM's disks in the VM's own job, and then reads them beside it. Whatever else has to touch the
+// guest or its disks interrupts the reader first. Only the creation and deletion of snapshots wait for it.
+
+// interruptWait is how long the VM's job waits for an interrupted reader.
+const interruptWait = 30 * time.Second
+
+var errInterrupted = api.Errorf(api.CodeUnavailable, "was interrupted, because the VM was started, stopped, migrated or changed")
+
+// Captured is a VM at one instant.
+type Captured struct {
+	plugins.Capture
+	Definition api.BackupDefinition
+	Content    api.BackupContent // with its time and disks, but without sizes
+}
+
+// reader is a task that wants a capture, or has one.
+type reader struct {
+	spec      plugins.CaptureSpec
+	interrupt context.CancelCauseFunc
+	claimed   sync.Once     // by the VM's job to capture, or by the task to withdraw
+	ready     chan struct{} // closed when the fields below are set
+	closed    chan struct{} // closed when the disks are free again
+
+	captured Captured
+	at       *sight
+	release  func()
+	err      error
+}
+
+// ReadVM captures the disks of the task's VM and calls read. The new mark is kept if read succeeds. It is for handlers
+// in Service.LongTasks.
+func (t Task) ReadVM(ctx context.Context, vmID string, spec plugins.CaptureSpec, read func(context.Context, *Captured) error) error {
+	a := t.a
+	if a.config.Changes == nil {
+		return api.Errorf(api.CodeConflict, "the hypervisor of node %s cannot back up disks", a.config.Name)
+	}
+	ctx, interrupt := context.WithCancelCause(ctx)
+	defer interrupt(nil)
+	r := &reader{spec: spec, interrupt: interrupt, ready: make(chan struct{}), closed: make(chan struct{}), release: func() {}}
+	if _, busy := a.readers.LoadOrStore(vmID, r); busy {
+		return api.Errorf(api.CodeUnavailable, "an earlier backup is still reading its disks")
+	}
+	defer func() {
+		r.release()
+		a.readers.Delete(vmID)
+		close(r.closed)
+		a.queue.add(keyInstance + vmID)
+	}()
+	a.queue.add(keyInstance + vmID)
+	select {
+	case <-r.ready:
+	case <-ctx.Done():
+		r.claimed.Do(func() { r.err = context.Cause(ctx) }) // or wait for the capture that is under way
+	}
+	if r.err != nil {
+		return r.err
+	}
+	err := read(ctx, &r.captured)
+	if err != nil && ctx.Err() != nil {
+		err = context.Cause(ctx)
+	}
+	within, cancel := context.WithTimeout(context.WithoutCancel(ctx), actTimeout)
+	defer cancel()
+	if failed := r.captured.Close(within, err == nil); failed != nil { // at worst, the next backup reads everything
+		a.log.Warn("the disks of a backup were not released", "id", vmID, "error", failed)
+	}
+	return err
+}
+
+// openReader is the reader that has the VM's disks; nil: there is none.
+func (a *Agent) openReader(id string) *reader {
+	found, _ := a.readers.Load(id)
+	r, _ := found.(*reader)
+	if r == nil {
+		return nil
+	}
+	select {
+	case <-r.ready:
+		return r
+	default:
+		return nil
+	}
+}
+
+// interruptReader ends the backup of a VM, which is tried again later.
+func (a *Agent) interruptReader(ctx context.Context, id string) {
+	r := a.openReader(id)
+	if r == nil {
+		return
+	}
+	r.interrupt(errInterrupted)
+	ctx, cancel := context.WithTimeout(ctx, interruptWait)
+	defer cancel()
+	select {
+	case <-r.closed:
+	case <-ctx.Done():
+	}
+}
+
+// waitsForReader reports whether a task has to wait until the VM's backup has ended.
+func (a *Agent) waitsForReader(s *sight, t *api.Task) bool {
+	return (t.Verb == api.TaskSnapshot || t.Verb == api.TaskSnapshotDelete) && !t.Cancel && a.openReader(s.id) != nil
+}
+
+// checkReader interrupts a reader unless the VM is still as it was captured, and is to stay so.
+func (a *Agent) checkReader(ctx context.Context, s *sight) {
+	r := a.openReader(s.id)
+	if r == nil {
+		return
+	}
+	same := r.err == nil && s.vm != nil && s.row != nil && s.row.Owner == a.config.Name && s.row.Gen == r.at.row.Gen &&
+		s.executing() == r.at.executing() && s.domain.StartedAt.Equal(r.at.domain.StartedAt) && reflect.DeepEqual(s.vm.Disks, r.at.vm.Disks)
+	if !same || a.changePending(s) {
+		a.interruptReader(ctx, s.id)
+	}
+}
+
+// changePending reports whether the VM's job is about to stop the guest or to change its disks.
+func (a *Agent) changePending(s *sight) bool {
+	o, _ := a.nextOperation(s)
+	return o != nil || s.row.Migration != nil || s.executing() && !s.vm.On() || len(a.tasksFor(s, api.TaskRestart)) > 0 ||
+		slices.ContainsFunc(s.vm.Disks, func(d api.Disk) bool {
+			volume := fsm.Volumes.Get(s.view, api.Key(s.vm.Tenant, d.Volume))
+			return volume != nil && madeReplica(s.view, volume) != nil && a.mustGrow(volume, madeReplica(s.view, volume))
+		})
+}
+
+// serveReader captures the disks for a reader that waits, or removes what a former one may have left. It runs in the
+// VM's job, after that has done everything else.
+func (a *Agent) serveReader(ctx context.Context, s *sight) error {
+	found, _ := a.readers.Load(s.id)
+	r, wanted := found.(*reader)
+	one, _ := a.records.find(s.id)
+	if !wanted && !one.Captured || a.openReader(s.id) != nil {
+		return nil
+	}
+	c, disks, err := a.describeDisks(ctx, s)
+	switch {
+	case isWaiting(err) && !slices.ContainsFunc(s.vm.Disks, func(d api.Disk) bool { return volumeFailed(s, d) }):
+		return nil // the volume's replica brings a new look
+	case wanted:
+		r.claimed.Do(func() {
+			if r.captured, r.at, r.err = c, s, err; err == nil {
+				r.err = a.capture(ctx, s, r, disks)
+			}
+			close(r.ready)
+		})
+		return nil
+	case err != nil:
+		return err
+	}
+	within, cancel := context.WithTimeout(ctx, actTimeout)
+	defer cancel()
+	if err := a.config.Changes.ReleaseDisks(within, s.id, disks, false); err != nil {
+		return err
+	}
+	one.Captured = false
+	return a.records.put(s.id, one)
+}
+
+func volumeFailed(s *sight, d api.Disk) bool {
+	volume := fsm.Volumes.Get(s.view, api.Key(s.vm.Tenant, d.Volume))
+	if volume == nil {
+		return true
+	}
+	return slices.ContainsFunc(slices.Collect(fsm.Replicas.By(s.view, "of_id", volume.ID)),
+		func(r *api.Replica) bool { return r.State == api.ReplicaFailed })
+}
+
+func (a *Agent) describeDisks(ctx context.Context, s *sight) (c Captured, disks []plugins.DiskSpec, err error) {
+	c.Definition = api.BackupDefinition{VM: *s.vm, HardwareVersion: s.row.HardwareVersion}
+	c.Content.Stopped = !s.executing()
+	for _, d := range s.vm.Disks {
+		source, id, err := a.diskSource(ctx, s, d)
+		if err != nil {
+			return c, nil, err
+		}
+		disks = append(disks, plugins.DiskSpec{Name: d.Name, Source: source, Bus: orElse(d.Bus, "virtio"), ReadOnly: d.ReadOnly})
+		c.Content.Disks = append(c.Content.Disks, api.BackupDisk{Name: d.Name, VolumeID: id, Pool: volumeByID(s.view, id).Pool})
+	}
+	return c, disks, nil
+}
+
+// capture fixes the disks. A running guest's file systems are frozen meanwhile if its agent answers.
+func (a *Agent) capture(ctx context.Context, s *sight, r *reader, disks []plugins.DiskSpec) (err error) {
+	r.spec.DomainID, r.spec.Disks = s.id, disks
+	take := func() (err error) {
+		within, cancel := context.WithTimeout(ctx, actTimeout)
+		defer cancel()
+		a.apart(func() {
+			err = leasedSnapshots{a: a}.on(within, s.id, func(ctx context.Context) (err error) {
+				r.captured.Content.Time = a.config.Clock().UTC()
+				r.captured.Capture, err = a.config.Changes.CaptureDisks(ctx, r.spec)
+				return err
+			})
+		})
+		return err
+	}
+	if !s.executing() {
+		release, holder := a.claims.takeSoon(ctx, "it is being backed up", volumeIDs(s.view, s.vm)...)
+		if release == nil {
+			return api.Errorf(api.CodeUnavailable, "a volume is in use: %s", holder)
+		}
+		r.release = release
+		if err := a.settleRevert(ctx, s); err != nil {
+			return err
+		}
+		return take()
+	}
+	one, _ := a.records.find(s.id)
+	one.Captured = true
+	if err := a.records.put(s.id, one); err != nil {
+		return err
+	}
+	if a.config.Guests != nil {
+		var frozen int
+		if a.apart(func() { frozen, err = a.freeze(ctx, s.id) }); err == nil {
+			defer func() {
+				within, cancel := context.WithTimeout(context.WithoutCancel(ctx), freezeLimit)
+				defer cancel()
+				thawed, failed := a.thaw(within, s.id)
+				r.captured.Content.Quiesced = failed == nil && thawed >= frozen
+			}()
+		}
+	}
+	defer func() { // before the thaw. The VM's job repeats it after a failure
+		if failed := a.releaseGuarded(ctx, s); failed != nil {
+			a.log.Warn("a guest was not resumed after its disks were captured", "id", s.id, "error", failed)
+		}
+	}()
+	if err := a.holdGuarded(ctx, s); err != nil {
+		return err
+	}
+	return take()
+}

@@ -1,0 +1,124 @@
+package agent
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"sync"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/plugins"
+)
+
+// Restorer opens the disk of a backup that a volume is to be filled with.
+type Restorer func(ctx context.Context, view *fsm.View, row *api.VolumeRestore) (RestoreSource, error)
+
+// RestoreSource is one disk of a backup.
+type RestoreSource interface {
+	plugins.DiskView
+	io.Closer
+	// CopyTo writes all blocks that are not zero.
+	CopyTo(ctx context.Context, w io.WriterAt, progress func(doneBytes int64)) error
+	// HostState returns the UEFI variables and TPM state in the backup; nil: it has none.
+	HostState(ctx context.Context) ([]byte, error)
+}
+
+// fillVolume restores a new volume from a backup. Repeating it writes the same bytes, and no guest starts on the volume
+// before its replica is ready.
+func (a *Agent) fillVolume(ctx context.Context, r *api.Replica, volume *api.Volume, pool plugins.PoolSpec, stored plugins.Stored) (
+	plugins.Stored, error) {
+	release, err := a.takeCopy(ctx, r, volume)
+	if err != nil {
+		return stored, err
+	}
+	defer release()
+	unclaim, holder := a.claims.takeSoon(ctx, "it is being restored", volume.ID)
+	if unclaim == nil {
+		return stored, api.Errorf(api.CodeUnavailable, "is in use: %s", holder)
+	}
+	defer unclaim()
+	ctx, cancel := context.WithCancel(ctx)
+	var watch sync.WaitGroup
+	defer watch.Wait()
+	defer cancel()
+	a.apart(func() {
+		if err = a.barrierWithin(ctx); err != nil { // an earlier report may have been committed, and a guest started
+			return
+		}
+		row := fsm.VolumeRestores.Get(a.view(), volume.ID)
+		if row == nil {
+			return
+		}
+		watch.Go(func() { a.untilRestoreEnds(ctx, volume.ID, cancel) })
+		err = a.onPool(ctx, pool, func(ctx context.Context) error { return a.copyBackup(ctx, r, row, volume, stored.Source) })
+	})
+	if err != nil {
+		return stored, fmt.Errorf("restore from backup: %w", err)
+	}
+	return a.findStored(context.WithoutCancel(ctx), a.view(), volume)
+}
+
+// untilRestoreEnds cancels the work when the volume is deleted.
+func (a *Agent) untilRestoreEnds(ctx context.Context, id string, cancel context.CancelFunc) {
+	for view := a.view(); fsm.VolumeRestores.Get(view, id) != nil; view = a.view() {
+		select {
+		case <-ctx.Done():
+			return
+		case <-fsm.VolumeRestores.WatchKey(view, id):
+		}
+	}
+	cancel()
+}
+
+func (a *Agent) copyBackup(ctx context.Context, r *api.Replica, row *api.VolumeRestore, volume *api.Volume, to plugins.Source) error {
+	if row.Stale {
+		return api.Errorf(api.CodeConflict, "the cluster was restored while the volume was being filled").
+			Do("delete the VM or volume, and restore the backup again")
+	}
+	if a.restorer == nil || a.config.Changes == nil {
+		return api.Errorf(api.CodeUnavailable, "node %s cannot restore backups", a.config.Name)
+	}
+	source, err := a.restorer(ctx, a.view(), row)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = source.Close() }() // it was only read
+	if err := a.restoreHostState(ctx, row, volume, source); err != nil {
+		return err
+	}
+	w, err := a.config.Changes.OpenDisk(ctx, to)
+	if err != nil {
+		return err
+	}
+	var mu sync.Mutex
+	last := int64(-1)
+	return errors.Join(source.CopyTo(ctx, w, func(done int64) {
+		mu.Lock()
+		defer mu.Unlock()
+		if percent := 100 * done / max(1, source.Size()); percent/10 > last {
+			last = percent / 10
+			a.tellReplica(ctx, r, fmt.Sprintf("is being restored: %d %%", percent))
+		}
+	}), w.Close())
+}
+
+// restoreHostState gives the volume's VM the UEFI variables and the TPM state of the backup.
+func (a *Agent) restoreHostState(ctx context.Context, row *api.VolumeRestore, volume *api.Volume, source RestoreSource) error {
+	view := a.view()
+	vm, instance := vmByID(view, volume.OwnerVM), fsm.Instances.Get(view, volume.OwnerVM)
+	if !row.HostState || vm == nil || instance == nil || a.config.HostStates == nil {
+		return nil
+	}
+	state, err := source.HostState(ctx)
+	if err != nil || state == nil {
+		return err
+	}
+	spec := plugins.DomainSpec{ID: vm.ID, Name: a.domainName(view, vm), Gen: instance.Gen, CPUs: 1, MemoryBytes: api.MemoryMin, Firmware: "bios"}
+	if c := fsm.Configs.Get(view, api.ConfigName); c != nil {
+		spec.ClusterID = c.ClusterID
+	}
+	return a.config.HostStates.ReceiveHostState(ctx, spec, bytes.NewReader(state))
+}

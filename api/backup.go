@@ -1,0 +1,266 @@
+package api
+
+import (
+	"slices"
+	"time"
+)
+
+// KindBackup is the kind of Backup.
+const KindBackup = "backup"
+
+// The task verbs of backups.
+const (
+	TaskBackup       = "vm.backup"     // args: BackupArgs
+	TaskCopyBackup   = "backup.copy"   // copy it to a second store; args: BackupArgs
+	TaskVerifyBackup = "backup.verify" // read and check all of its blocks
+	TaskTestBackup   = "backup.test"   // restore it to a temporary VM without network, and boot that
+)
+
+var backupKind = describe[Backup](Kind{Name: KindBackup, Plural: "backups", TenantScope: true, Access: AccessWorkload, Since: 2},
+	TaskVerb{Name: TaskBackup, Text: "the backup", Kind: KindVM, At: TaskAtOwner, Deadline: BackupDeadline, DeadlineMax: BackupDeadline,
+		Args: (*BackupArgs)(nil)},
+	TaskVerb{Name: TaskCopyBackup, Text: "the copy of the backup", Kind: KindBackup, At: TaskAtAny, Deadline: BackupDeadline,
+		DeadlineMax: BackupDeadline, Args: (*BackupArgs)(nil)},
+	TaskVerb{Name: TaskVerifyBackup, Text: "the verification of the backup", Kind: KindBackup, At: TaskAtAny, Deadline: TaskDeadlineMax},
+	TaskVerb{Name: TaskTestBackup, Text: "the restore test", Kind: KindBackup, At: TaskAtLeader, Deadline: TaskDeadlineMax})
+
+// The states of a backup.
+const (
+	BackupCreating = "creating"
+	BackupReady    = "ready"
+	BackupFailed   = "failed"
+	BackupDeleting = "deleting"
+)
+
+// Limits of backups.
+const (
+	BackupsMax     = 200_000 // in the cluster
+	BackupDeadline = 7 * 24 * time.Hour
+	BackupsPerNode = 2                // scheduled backups at a time
+	BackupRetry    = 15 * time.Minute // after a scheduled backup, copy or maintenance failed
+	BackupFullRead = 30 * 24 * time.Hour
+)
+
+// LabelRestoreTest marks the temporary VM of a restore test.
+const LabelRestoreTest = "debvisor/restore-test"
+
+// Backup is one VM at one instant in one store. It has the labels that the VM had, and outlives it.
+type Backup struct {
+	Meta
+	VM     string `json:"vm"` // name at that time
+	VMID   string `json:"vm_id"`
+	Store  string `json:"store"`
+	Policy string `json:"policy,omitzero"`  // that created it and applies its retention; empty: a user created it
+	CopyOf string `json:"copy_of,omitzero"` // name of the backup that it was copied from
+	State  string `json:"state"`            // creating, ready, failed or deleting
+	Reason string `json:"reason,omitzero"`  // why it failed
+	Task   string `json:"task,omitzero"`    // that is creating it
+	BackupContent
+
+	Definition string       `json:"definition,omitzero"` // digest of the VM's definition
+	Damage     string       `json:"damage,omitzero"`     // why it cannot be restored completely
+	VerifiedAt time.Time    `json:"verified_at,omitzero"`
+	Test       *RestoreTest `json:"test,omitzero"` // the last restore test
+}
+
+// BackupContent describes what was written to the store.
+type BackupContent struct {
+	Manifest    string        `json:"manifest,omitzero"` // ID in the store
+	Time        time.Time     `json:"time"`              // instant that the disks show
+	Disks       []BackupDisk  `json:"disks,omitzero"`
+	HostState   bool          `json:"host_state,omitzero"`  // it has UEFI variables or TPM state
+	Quiesced    bool          `json:"quiesced,omitzero"`    // the guest's file systems were frozen
+	Stopped     bool          `json:"stopped,omitzero"`     // the guest was not running
+	FullRead    string        `json:"full_read,omitzero"`   // why a whole disk was read; empty: only changed blocks were
+	DataBytes   int64         `json:"data_bytes,omitzero"`  // size of the disks without zeros
+	ReadBytes   int64         `json:"read_bytes,omitzero"`  // read from the disks
+	NewBytes    int64         `json:"new_bytes,omitzero"`   // blocks that the store did not have, before compression
+	AddedBytes  int64         `json:"added_bytes,omitzero"` // added to the store
+	Duration    time.Duration `json:"duration_ns,omitzero"`
+	LockedUntil time.Time     `json:"locked_until,omitzero"`
+}
+
+// BackupDisk is one disk in a backup.
+type BackupDisk struct {
+	Name      string `json:"name"`
+	SizeBytes int64  `json:"size_bytes"`
+	Pool      string `json:"pool"`
+	VolumeID  string `json:"volume_id"`
+}
+
+// RestoreTest is the result of restoring and booting a backup.
+type RestoreTest struct {
+	Time     time.Time     `json:"time"`
+	Passed   bool          `json:"passed"`
+	Duration time.Duration `json:"duration_ns"` // from the request until the guest was up: the measured RTO
+	Detail   string        `json:"detail,omitzero"`
+}
+
+// Good reports whether the backup can be restored, as far as the cluster knows.
+func (b *Backup) Good() bool { return b.State == BackupReady && b.Damage == "" }
+
+// StateText is the state, or "damaged".
+func (b *Backup) StateText() string {
+	if b.State == BackupReady && !b.Good() {
+		return "damaged"
+	}
+	return b.State
+}
+
+// Disk finds a disk by its name; nil: the backup has none.
+func (b *BackupContent) Disk(name string) *BackupDisk {
+	if i := slices.IndexFunc(b.Disks, func(d BackupDisk) bool { return d.Name == name }); i >= 0 {
+		return &b.Disks[i]
+	}
+	return nil
+}
+
+// Validate implements Object.
+func (b *Backup) Validate() error {
+	var p problems
+	b.check(&p, true)
+	p.addErr(CheckName("vm", b.VM))
+	if !IsUUID(b.VMID) || b.Manifest != "" && !IsUUID(b.Manifest) {
+		_ = p.add("manifest", "the IDs of the VM and the manifest must be UUIDs")
+	}
+	checkOneOf(&p, "state", b.State, BackupCreating, BackupReady, BackupFailed, BackupDeleting)
+	for _, text := range []string{b.Policy, b.CopyOf, b.FullRead} {
+		checkText(&p, "full_read", text, TextLengthMax)
+	}
+	if len(b.Disks) > DisksMax {
+		_ = p.add("disks", "has %d disks", len(b.Disks)).Allow("at most %d", DisksMax)
+		return p.err()
+	}
+	for _, d := range b.Disks {
+		p.addErr(CheckName("disks.name", d.Name))
+		p.addErr(CheckName("disks.pool", d.Pool))
+	}
+	return p.err()
+}
+
+// BackupDefinition is a VM as backups saw it. Its name is a digest, so that backups of an unchanged VM share it.
+type BackupDefinition struct {
+	Meta
+	VM              VM  `json:"vm"`
+	HardwareVersion int `json:"hardware_version,omitzero"`
+}
+
+// Validate implements Object.
+func (d *BackupDefinition) Validate() error { return d.VM.Validate() }
+
+// BackupMetadata is what an encrypted manifest holds besides the disks. It is part of the format of stores.
+type BackupMetadata struct {
+	Backup     Backup            `json:"backup,omitzero"`
+	Definition *BackupDefinition `json:"definition,omitzero"`
+	Secrets    map[string][]byte `json:"secrets,omitzero"`      // that the VM refers to, by name
+	FullReadAt time.Time         `json:"full_read_at,omitzero"` // when change tracking was last checked
+	Passphrase string            `json:"passphrase,omitzero"`   // of a cluster backup, which has none of the above
+}
+
+// BackupArgs are the arguments of TaskBackup and TaskCopyBackup.
+type BackupArgs struct {
+	Store     string `json:"store"`
+	Name      string `json:"name,omitzero"`            // of the new backup; default: the VM's name and the time
+	Full      bool   `json:"full,omitzero"`            // read all blocks, not only changed ones
+	Bandwidth int64  `json:"bandwidth_bytes,omitzero"` // per second; default: no limit
+	Policy    string `json:"policy,omitzero"`          // count it as a backup of this policy
+}
+
+// Validate checks the arguments on their own.
+func (a *BackupArgs) Validate() error {
+	var p problems
+	p.addErr(CheckName("store", a.Store))
+	if a.Name != "" {
+		p.addErr(CheckName("name", a.Name))
+	}
+	checkBandwidth(&p, a.Bandwidth)
+	return p.err()
+}
+
+// RestoreBackupArgs say what to restore, and where.
+type RestoreBackupArgs struct {
+	Name      string `json:"name,omitzero"`       // of the VM, or with disk of the new volume; default: the VM's former name
+	Disk      string `json:"disk,omitzero"`       // restore only this disk, to a new volume
+	Replace   bool   `json:"replace,omitzero"`    // replace the disks and definition of the stopped VM of that name
+	Pool      string `json:"pool,omitzero"`       // for all disks; default: their former pools
+	Node      string `json:"node,omitzero"`       // default: chosen by the cluster
+	Network   string `json:"network,omitzero"`    // for all interfaces; default: their former networks
+	NoNetwork bool   `json:"no_network,omitzero"` // omit all interfaces
+	Start     bool   `json:"start,omitzero"`      // start the VM once its disks are restored
+	Live      bool   `json:"live,omitzero"`       // start the VM at once, and restore its disks while it runs
+}
+
+// Restored is the answer to a restore. The disks are filled afterwards; their replicas show the progress.
+type Restored struct {
+	VM      *VM      `json:"vm,omitzero"`
+	Volumes []string `json:"volumes"`
+	Notes   []string `json:"notes,omitzero"` // what differs from the VM in the backup
+}
+
+// VolumeRestore marks a volume that is still to be filled from a backup. Its name is the volume's ID.
+type VolumeRestore struct {
+	Meta
+	Backup    string `json:"backup"` // key
+	Disk      string `json:"disk"`
+	HostState bool   `json:"host_state,omitzero"` // also restore the UEFI variables and TPM state of the volume's VM
+	Live      bool   `json:"live,omitzero"`       // the guest uses the volume while it is being filled
+	Stale     bool   `json:"stale,omitzero"`      // the cluster was restored since, so the volume may have been used
+}
+
+// Validate implements Object.
+func (*VolumeRestore) Validate() error { return nil }
+
+// PruneBackupsArgs select the backups of a tenant that a rule of retention is applied to.
+type PruneBackupsArgs struct {
+	Retention
+	VM    string `json:"vm,omitzero"`    // default: every VM
+	Store string `json:"store,omitzero"` // default: every store
+}
+
+// PrunedBackups lists the backups that are being deleted.
+type PrunedBackups struct {
+	Backups []string `json:"backups"`
+	More    bool     `json:"more,omitzero"` // the request must be repeated for the rest
+}
+
+// How well a VM is protected.
+const (
+	ProtectionOK      = "protected"
+	ProtectionAtRisk  = "at risk" // the newest backup has 80 % of the RPO
+	ProtectionOverdue = "overdue"
+	ProtectionNone    = "unprotected" // no policy covers it, or it has no good backup
+)
+
+// BackupStatus says whether VMs can be restored.
+type BackupStatus struct {
+	VMs    []VMBackupStatus    `json:"vms"`
+	Stores []StoreBackupStatus `json:"stores"`
+}
+
+// VMBackupStatus is the protection of one VM.
+type VMBackupStatus struct {
+	Tenant      string        `json:"tenant"`
+	VM          string        `json:"vm"`
+	Protection  string        `json:"protection"`
+	Reason      string        `json:"reason,omitzero"`
+	Policies    []string      `json:"policies,omitzero"`
+	Newest      string        `json:"newest,omitzero"` // newest good backup
+	NewestAt    time.Time     `json:"newest_at,omitzero"`
+	RPO         time.Duration `json:"rpo_ns,omitzero"`
+	RTO         time.Duration `json:"rto_ns,omitzero"`
+	Test        *RestoreTest  `json:"test,omitzero"`
+	DailyChange int64         `json:"daily_change_bytes,omitzero"` // new data per day, over the recent backups
+}
+
+// StoreBackupStatus is the size of one store.
+type StoreBackupStatus struct {
+	Store       string  `json:"store"`
+	State       string  `json:"state"`
+	Error       string  `json:"error,omitzero"`
+	Backups     int     `json:"backups"`
+	Damaged     int     `json:"damaged,omitzero"`
+	DataBytes   int64   `json:"data_bytes"` // sum over all backups
+	UsedBytes   int64   `json:"used_bytes"`
+	DedupRatio  float64 `json:"dedup_ratio,omitzero"` // data_bytes to used_bytes, including compression
+	DailyGrowth int64   `json:"daily_growth_bytes,omitzero"`
+}

@@ -1,0 +1,245 @@
+// Package backup is the leader's part of backups: it starts the backups, copies, restore tests and maintenance that are
+// due, applies retention, and watches restore tests.
+package backup
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/cluster/control"
+	"github.com/debvisor/debvisor/fsm"
+)
+
+const (
+	idle      = 15 * time.Second       // between rounds when nothing changes
+	pause     = 100 * time.Millisecond // at least, between rounds
+	restShare = 20                     // the loop rests this many times as long as it computes
+	day       = 24 * time.Hour
+)
+
+// Config connects the service to the cluster.
+type Config struct {
+	State *fsm.FSM
+	// PingGuest returns nil if the agent in a running guest answers.
+	PingGuest func(ctx context.Context, vm *api.VM, instance *api.Instance) error
+}
+
+// New returns the service.
+func New(c Config) control.Service {
+	return control.Service{Run: run, Tasks: map[string]control.Doer{api.TaskTestBackup: c.test}}
+}
+
+func run(ctx context.Context, l control.Leader) error {
+	refused := map[string]time.Time{} // e.g. a restore test that exceeds a quota
+	for {
+		advanced, view := l.State().Advanced(), l.State().Read()
+		if fsm.BackupStores.Len(view) == 0 {
+			if !l.Wait(ctx, -1, fsm.BackupStores.Watch(view)) {
+				return nil
+			}
+			continue
+		}
+		began, now := time.Now(), l.Now(view)
+		due := Due(view, now, func(about string) bool { return now.Before(refused[about]) })
+		rest := max(pause, restShare*time.Since(began))
+		for about, until := range refused {
+			if now.After(until) {
+				delete(refused, about)
+			}
+		}
+		for _, d := range due {
+			if out, err := l.Propose(ctx, d.Entry); out.Err != nil {
+				refused[d.About] = now.Add(api.BackupRetry)
+				l.Log().Warn("scheduled backup work was refused", "work", d.About, "error", err)
+			}
+		}
+		if !l.Wait(ctx, rest, nil) || !l.Wait(ctx, idle, advanced) {
+			return nil
+		}
+	}
+}
+
+// Work is an entry that is due.
+type Work struct {
+	About string // the same for the same work in a later round
+	Entry fsm.Entry
+}
+
+// round is one look at the cluster.
+type round struct {
+	view    *fsm.View
+	now     time.Time
+	skip    func(about string) bool
+	due     []Work
+	active  map[string]bool // objects of tasks that have not ended, with the verb; and the verbs alone
+	writers map[string]int  // backups and copies under way, by "store/NAME" and "node/NAME"
+}
+
+// Due lists the work that should start now, except what skip selects.
+func Due(view *fsm.View, now time.Time, skip func(about string) bool) []Work {
+	r := &round{view: view, now: now, skip: skip, active: map[string]bool{}, writers: map[string]int{}}
+	for _, state := range []string{api.TaskPending, api.TaskRunning} {
+		for t := range fsm.Tasks.By(view, "state", state) {
+			r.active[t.Verb], r.active[t.Verb+" "+t.Object] = true, true
+			if b := fsm.BackupOfTask(view, t); b != nil && b.CopyOf != "" {
+				r.writers["store/"+b.Store]++
+			} else if b != nil && r.owner(b.VMID) != "" { // one that waits for a lost node takes no slot
+				r.writers["store/"+b.Store]++
+				r.writers["node/"+r.owner(b.VMID)]++
+			}
+		}
+	}
+	for state := range fsm.BackupStoreStates.All(view) {
+		r.maintain(state)
+	}
+	for policy := range fsm.BackupPolicies.All(view) {
+		if !policy.Disabled {
+			r.apply(policy)
+		}
+	}
+	for vm := range fsm.VMs.All(view) {
+		if t := fsm.Tasks.Get(view, vm.Labels[api.LabelRestoreTest]); t != nil && fsm.FinishedTestVM(view, t) == vm {
+			entry := fsm.VMs.Delete(vm.Tenant, vm.Name, vm.Modified)
+			entry.Body, _ = json.Marshal(fsm.Deletion{Tenant: vm.Tenant, Name: vm.Name, Modified: vm.Modified, Purge: true})
+			r.add("remove "+vm.ID, entry)
+		}
+	}
+	return r.due
+}
+
+// owner is the live node of a VM; empty: it has none.
+func (r *round) owner(vmID string) string {
+	if i := fsm.Instances.Get(r.view, vmID); i != nil {
+		if n := fsm.Nodes.Get(r.view, i.Owner); n != nil && n.Lease == api.NodeLive {
+			return n.Name
+		}
+	}
+	return ""
+}
+
+func (r *round) add(about string, entry fsm.Entry) bool {
+	if r.skip(about) {
+		return false
+	}
+	r.due = append(r.due, Work{about, entry})
+	return true
+}
+
+// submit asks for a task, unless the object has one of that verb.
+func (r *round) submit(verb, kind, object string, args any) bool {
+	about := verb + " " + object
+	task := fsm.TaskSubmit{Name: "backup-" + strings.ToLower(rand.Text()[:16]), Verb: verb, Kind: kind, Object: object}
+	if args != nil {
+		task.Args, _ = json.Marshal(args) // plain structs
+	}
+	if r.active[about] || !r.add(about, fsm.SubmitTask.Entry(task)) {
+		return false
+	}
+	r.active[verb], r.active[about] = true, true
+	return true
+}
+
+func (r *round) maintain(state *api.BackupStoreState) {
+	keys, deleting := fsm.BackupStores.Get(r.view, state.Name).RecoveryKeys, false
+	for range fsm.Backups.By(r.view, "deleting", state.Name) {
+		deleting = true
+		break
+	}
+	daily := state.Generation > 0 && r.now.Sub(state.MaintainedAt) >= day
+	writes := state.Writable() && (deleting || len(keys) > 0 && !slices.Equal(keys, state.Recipients))
+	if (daily || writes || state.Generation == 0) && r.now.Sub(state.FailedAt) >= api.BackupRetry {
+		r.submit(api.TaskMaintainStore, api.KindBackupStore, state.Name, api.MaintainArgs{Daily: daily})
+	}
+}
+
+// series is the backups that one policy has made of one VM, newest first.
+type series struct {
+	vm      *api.VM
+	backups []*api.Backup
+}
+
+// newest is the newest backup in a store that satisfies a condition; nil: there is none.
+func (s series) newest(store string, condition func(*api.Backup) bool) *api.Backup {
+	if i := slices.IndexFunc(s.backups, func(b *api.Backup) bool { return b.Store == store && condition(b) }); i >= 0 {
+		return s.backups[i]
+	}
+	return nil
+}
+
+// blocked reports whether a backup to the store is under way, or has just failed.
+func (r *round) blocked(s series, store string) bool {
+	return fsm.WritableStore(r.view, store) != nil || s.newest(store, func(b *api.Backup) bool {
+		return b.State == api.BackupCreating || b.State == api.BackupFailed && r.now.Sub(b.ModifiedAt) < api.BackupRetry
+	}) != nil || r.writers["store/"+store] >= fsm.BackupStores.Get(r.view, store).Slots()
+}
+
+func (r *round) apply(p *api.BackupPolicy) {
+	var all []series
+	for vm := range fsm.VMs.Prefix(r.view, p.Tenant+"/") {
+		if p.Covers(vm) {
+			all = append(all, series{vm, slices.DeleteFunc(fsm.BackupsOf(r.view, vm.Tenant, vm.ID),
+				func(b *api.Backup) bool { return b.Policy != p.Name })})
+		}
+	}
+	last := func(s series) (t time.Time) {
+		if b := s.newest(p.Store, (*api.Backup).Good); b != nil {
+			t = b.Time
+			if b.CreatedAt.After(t) && b.CreatedAt.Sub(t) < time.Minute { // the node's clock may be behind the cluster's
+				t = b.CreatedAt
+			}
+		}
+		return t
+	}
+	slices.SortStableFunc(all, func(a, b series) int { return cmp.Or(last(a).Compare(last(b)), b.vm.Priority-a.vm.Priority) })
+	slot := p.Schedule().Last(r.now)
+	open := p.InWindow(r.now) && (p.Cron == "" || slot.After(p.CreatedAt))
+	for _, s := range all {
+		if open && last(s).Before(slot) {
+			r.backUp(p, s)
+		}
+		if b := s.newest(p.Store, (*api.Backup).Good); b != nil {
+			r.copy(p, s, b)
+			r.test(p, s, b)
+		}
+	}
+	expired := fsm.ExpiredBackups(r.view, p.Tenant, p.Retention(), r.now, func(b *api.Backup) bool { return b.Policy == p.Name })
+	if len(expired) > 0 {
+		r.add("prune "+p.ID, fsm.DropBackups.Entry(fsm.BackupDrop{Backups: expired[:min(len(expired), fsm.OperationsMax)], Retention: true}))
+	}
+}
+
+func (r *round) backUp(p *api.BackupPolicy, s series) {
+	node := r.owner(s.vm.ID)
+	if node == "" || r.blocked(s, p.Store) || r.writers["node/"+node] >= api.BackupsPerNode || fsm.Restoring(r.view, s.vm) {
+		return
+	}
+	if r.submit(api.TaskBackup, api.KindVM, api.Key(p.Tenant, s.vm.Name), api.BackupArgs{Store: p.Store, Bandwidth: p.Bandwidth, Policy: p.Name}) {
+		r.writers["store/"+p.Store]++
+		r.writers["node/"+node]++
+	}
+}
+
+// copy copies the newest backup only, so a second store that was away catches up at once.
+func (r *round) copy(p *api.BackupPolicy, s series, b *api.Backup) {
+	if p.CopyTo == "" || r.blocked(s, p.CopyTo) ||
+		s.newest(p.CopyTo, func(c *api.Backup) bool { return c.Manifest == b.Manifest && c.State != api.BackupFailed }) != nil {
+		return
+	}
+	if r.submit(api.TaskCopyBackup, api.KindBackup, api.Key(b.Tenant, b.Name), api.BackupArgs{Store: p.CopyTo, Bandwidth: p.Bandwidth}) {
+		r.writers["store/"+p.CopyTo]++
+	}
+}
+
+// test starts one restore test at a time in the cluster.
+func (r *round) test(p *api.BackupPolicy, s series, b *api.Backup) {
+	if p.Test != nil && !r.active[api.TaskTestBackup] && p.InWindow(r.now) &&
+		s.newest(p.Store, func(o *api.Backup) bool { return o.Test != nil && r.now.Sub(o.Test.Time) < p.Test.Every }) == nil {
+		r.submit(api.TaskTestBackup, api.KindBackup, api.Key(b.Tenant, b.Name), nil)
+	}
+}

@@ -1,0 +1,349 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/client"
+)
+
+func backups() *noun[api.Backup] {
+	text := func(title string, wide bool, value func(*api.Backup) string) column[api.Backup] {
+		return column[api.Backup]{title: title, wide: wide, keep: !wide, value: func(_ *app, b *api.Backup) string { return dash(value(b)) }}
+	}
+	n := nounOf[api.Backup](api.KindBackup, "backups")
+	n.remove = func(ctx context.Context, c *client.Client, tenant, name string, o ...client.Option) error {
+		return c.DeleteBackup(ctx, tenant, name, o...)
+	}
+	n.columns = []column[api.Backup]{nameColumn(n.head),
+		{title: "VM", value: func(_ *app, b *api.Backup) string { return b.VM }},
+		{title: "STORE", value: func(_ *app, b *api.Backup) string { return b.Store }},
+		text("STATE", false, (*api.Backup).StateText),
+		text("DATA", false, func(b *api.Backup) string { return api.FormatSize(b.DataBytes) }),
+		text("ADDED", false, func(b *api.Backup) string { return api.FormatSize(b.AddedBytes) }),
+		{title: "AGE", keep: true, value: func(a *app, b *api.Backup) string { return age(a.now(), b.Time) }},
+		text("TIME", true, func(b *api.Backup) string { return slotText(b.Time) }),
+		text("PROBLEM", true, func(b *api.Backup) string { return cmp.Or(b.Reason, b.Damage) }),
+		text("POLICY", true, func(b *api.Backup) string { return b.Policy }),
+		text("DISKS", true, func(b *api.Backup) string {
+			var disks []string
+			for _, d := range b.Disks {
+				disks = append(disks, d.Name+" "+api.FormatSize(d.SizeBytes))
+			}
+			return strings.Join(disks, ", ")
+		}),
+		text("CONSISTENCY", true, consistencyText),
+		text("READ", true, func(b *api.Backup) string { return api.FormatSize(b.ReadBytes) + " in " + elapsedText(b.Duration) }),
+		text("FULL READ", true, func(b *api.Backup) string { return b.FullRead }),
+		text("LOCKED UNTIL", true, func(b *api.Backup) string { return timeOrNone(b.LockedUntil) }),
+		text("VERIFIED", true, func(b *api.Backup) string { return timeOrNone(b.VerifiedAt) }),
+		text("RESTORE TEST", true, func(b *api.Backup) string { return restoreTestText(b.Test) }),
+		text("LABELS", true, func(b *api.Backup) string { return labelText(b.Labels) }),
+	}
+	return n
+}
+
+func timeOrNone(t time.Time) string {
+	if t.IsZero() {
+		return ""
+	}
+	return slotText(t)
+}
+
+func consistencyText(b *api.Backup) string {
+	switch {
+	case b.Manifest == "":
+		return ""
+	case b.Stopped:
+		return "the guest was stopped"
+	case b.Quiesced:
+		return "file systems were frozen"
+	}
+	return "crash-consistent"
+}
+
+func restoreTestText(t *api.RestoreTest) string {
+	switch {
+	case t == nil:
+		return ""
+	case !t.Passed:
+		return "failed"
+	}
+	return t.Duration.Round(time.Second).String()
+}
+
+func backupCommand(a *app) *cobra.Command {
+	n := backups()
+	cmd := n.command(a, createBackupCommand(a), restoreBackupCommand(a), extractCommand(a), pruneBackupsCommand(a), backupStatusCommand(a),
+		n.deleteCommand(a, " permanently"),
+		backupTaskCommand(a, "verify", "Read and check all blocks of a backup", "is intact", (*client.Client).VerifyBackup),
+		backupTaskCommand(a, "test", "Restore a backup to a temporary VM without network, and boot it", "passed", (*client.Client).TestBackup))
+	cmd.Short = "Back up and restore VMs"
+	cmd.Long = "Backs up and restores VMs. For the state of the cluster itself, see\n\"debvisor cluster backup\"."
+	return cmd
+}
+
+// taskFlags are the flags of a command that starts a task and waits for it.
+type taskFlags struct {
+	change
+	waiting
+}
+
+func (f *taskFlags) flags(cmd *cobra.Command) {
+	f.change.flags(cmd)
+	f.flagsFor(cmd, api.BackupDeadline)
+}
+
+// run starts a task or shows its plan, and waits. done describes the success.
+func (f *taskFlags) run(ctx context.Context, a *app, c *client.Client, done string, start func(...client.Option) (*api.Action, error)) error {
+	var action *api.Action
+	planned, err := f.do(a, func(o ...client.Option) (err error) {
+		action, err = start(o...)
+		return err
+	})
+	if err != nil || planned {
+		return err
+	}
+	return a.followTask(ctx, c, &f.waiting, action.Task, done)
+}
+
+func backupTaskCommand(a *app, verb, short, done string,
+	start func(*client.Client, context.Context, string, string, ...client.Option) (*api.Action, error)) *cobra.Command {
+	var f taskFlags
+	cmd := &cobra.Command{Use: verb + " NAME", Short: short, Example: "  debvisor backup " + verb + " web-20270104-020000",
+		Args: exactly("NAME"), ValidArgsFunction: a.completeArgs(backups()),
+		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
+			return f.run(ctx, a, c, "backup "+clean(args[0])+" "+done, func(o ...client.Option) (*api.Action, error) {
+				return start(c, ctx, a.tenantName(), args[0], o...)
+			})
+		})}
+	f.flags(cmd)
+	return cmd
+}
+
+func createBackupCommand(a *app) *cobra.Command {
+	var f taskFlags
+	var in api.BackupArgs
+	var bandwidth string
+	cmd := &cobra.Command{Use: "create VM", Short: "Back up a VM now",
+		Long:    "Backs up a running or stopped VM. After the first backup to a store, only\nchanged blocks are read.",
+		Example: "  debvisor backup create web --store vault\n  debvisor backup create web --store vault --name before-upgrade",
+		Args:    exactly("VM"), ValidArgsFunction: a.completeArgs(vms()),
+		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) (err error) {
+			if in.Bandwidth, err = sizeFlag("bandwidth", strings.TrimSuffix(bandwidth, "/s")); err != nil {
+				return err
+			}
+			if in.Store, err = onlyStore(ctx, c, in.Store); err != nil {
+				return err
+			}
+			if f.plan || !f.wait {
+				return f.run(ctx, a, c, "", func(o ...client.Option) (*api.Action, error) {
+					return c.BackUpVM(ctx, a.tenantName(), args[0], in, o...)
+				})
+			}
+			b, err := a.backUp(ctx, c, &f, args[0], in)
+			if err != nil {
+				return err
+			}
+			return a.result(b, "backup %s is in store %s: read %s, added %s in %s", b.Name, b.Store, api.FormatSize(b.ReadBytes),
+				api.FormatSize(b.AddedBytes), elapsedText(b.Duration))
+		})}
+	f.flags(cmd)
+	cmd.Flags().StringVar(&bandwidth, "bandwidth", "", "write at most this much per second, e.g. 50MiB")
+	cmd.Flags().BoolVar(&in.Full, "full", false, "read all blocks, not only changed ones")
+	cmd.Flags().StringVar(&in.Name, "name", "", "name of the backup (default: the VM's name and the time)")
+	cmd.Flags().StringVar(&in.Store, "store", "", "backup store to write to (default: the only one)")
+	_ = cmd.RegisterFlagCompletionFunc("store", a.completeNames(backupStores()))
+	return cmd
+}
+
+// onlyStore is name, or the name of the cluster's only backup store.
+func onlyStore(ctx context.Context, c *client.Client, name string) (string, error) {
+	if name != "" {
+		return name, nil
+	}
+	all, err := client.Resource[api.BackupStore](c, api.KindBackupStore).All(ctx, client.ListOptions{})
+	switch {
+	case err != nil:
+		return "", err
+	case len(all.Items) == 0:
+		return "", api.Errorf(api.CodeNotFound, "the cluster has no backup store").Do("see: debvisor backup-store create --help")
+	case len(all.Items) > 1:
+		return "", &usageError{err: fmt.Errorf("the cluster has %d backup stores; choose one with --store", len(all.Items))}
+	}
+	return all.Items[0].Name, nil
+}
+
+// backUp backs a VM up and waits for the result.
+func (a *app) backUp(ctx context.Context, c *client.Client, f *taskFlags, vm string, in api.BackupArgs) (*api.Backup, error) {
+	var action *api.Action
+	if _, err := f.do(a, func(o ...client.Option) (err error) {
+		action, err = c.BackUpVM(ctx, a.tenantName(), vm, in, o...)
+		return err
+	}); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, f.timeout)
+	defer cancel()
+	task, err := a.waitTask(ctx, c, action.Task.Name)
+	if err == nil {
+		err = json.Unmarshal(task.Args, &in)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return backups().get(ctx, c, a.tenantName(), in.Name, client.ReadOptions{})
+}
+
+func pruneBackupsCommand(a *app) *cobra.Command {
+	var ch change
+	var in api.PruneBackupsArgs
+	var yes bool
+	cmd := &cobra.Command{Use: "prune [VM]", Short: "Delete the backups that no keep rule keeps",
+		Long: `Applies keep rules to the backups of one VM, or of every VM of the tenant, in
+each store. The newest good backup and locked backups always stay. Policies
+prune their own backups automatically. Garbage collection frees the space.`,
+		Example: "  debvisor backup prune web --keep-last 3 --keep-daily 7 --plan",
+		Args:    cobra.MaximumNArgs(1), ValidArgsFunction: a.completeArgs(vms())}
+	cmd.RunE = a.with(func(ctx context.Context, c *client.Client, args []string) error {
+		if in.VM = strings.Join(args, ""); in.Retention == (api.Retention{}) {
+			return usage(cmd, "give at least one --keep rule, e.g. --keep-last 3")
+		}
+		if !yes && !ch.plan {
+			if ok, err := a.confirm("permanently delete all backups that these rules do not keep?", true); err != nil || !ok {
+				return err
+			}
+		}
+		all := api.PrunedBackups{Backups: []string{}, More: true}
+		for ; all.More; ch.requestID = "" {
+			planned, err := ch.do(a, func(o ...client.Option) error {
+				done, err := c.PruneBackups(ctx, a.tenantName(), in, o...)
+				if err == nil {
+					all = api.PrunedBackups{Backups: append(all.Backups, done.Backups...), More: done.More}
+				}
+				return err
+			})
+			if err != nil || planned {
+				return err
+			}
+		}
+		return a.result(all, "backups deleted: %s", cmp.Or(strings.Join(all.Backups, ", "), "none"))
+	})
+	ch.flags(cmd)
+	for name, count := range map[string]*int{"hourly": &in.Hourly, "daily": &in.Daily, "weekly": &in.Weekly, "monthly": &in.Monthly,
+		"yearly": &in.Yearly} {
+		cmd.Flags().IntVar(count, "keep-"+name, 0, "keep the last N "+name+" backups")
+	}
+	cmd.Flags().IntVar(&in.Last, "keep-last", 0, "keep the last N backups")
+	cmd.Flags().StringVar(&in.Store, "store", "", "prune only in this store")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	return cmd
+}
+
+func backupStatusCommand(a *app) *cobra.Command {
+	var all bool
+	cmd := &cobra.Command{Use: "status", Short: "Show which VMs are protected, and the size of the stores",
+		Long: `Shows the age of each VM's newest backup against its RPO, the new data per day,
+and the duration of its last restore test against its RTO.`,
+		Example: "  debvisor backup status -A", Args: exactly(),
+		RunE: a.with(func(ctx context.Context, c *client.Client, _ []string) error {
+			status, err := c.BackupStatus(ctx, tenantOf(client.ListOptions{Tenant: a.tenantName(), All: all}))
+			if err != nil {
+				return err
+			}
+			if a.structured() {
+				return a.emit(status)
+			}
+			a.printBackupStatus(status, all)
+			return nil
+		})}
+	cmd.Flags().BoolVarP(&all, "all-tenants", "A", false, "show the VMs of every tenant")
+	return cmd
+}
+
+func (a *app) printBackupStatus(status *api.BackupStatus, tenants bool) {
+	span := func(d time.Duration) string {
+		if d == 0 {
+			return "-"
+		}
+		return api.TimeSpan(d)
+	}
+	var problems []string
+	t := table{titles: []string{"VM", "STATUS", "AGE", "RPO", "CHANGE/DAY", "RESTORE TEST", "RTO"}, keep: []bool{false, true, true, true}}
+	for _, s := range status.VMs {
+		if tenants {
+			s.VM = api.Key(s.Tenant, s.VM)
+		}
+		t.rows = append(t.rows, []string{s.VM, s.Protection, age(a.now(), s.NewestAt), span(s.RPO), sizeOr(s.DailyChange),
+			dash(restoreTestText(s.Test)), span(s.RTO)})
+		if s.Reason != "" {
+			problems = append(problems, "vm "+s.VM+": "+s.Reason)
+		}
+	}
+	a.printf("%s", t.render(a.limit()))
+	t = table{titles: []string{"STORE", "STATE", "BACKUPS", "DATA", "USED", "DEDUP RATIO", "GROWTH/DAY"}, keep: []bool{false, true}}
+	for _, s := range status.Stores {
+		growth := sizeOr(max(s.DailyGrowth, -s.DailyGrowth))
+		if s.DailyGrowth < 0 {
+			growth = "-" + growth
+		}
+		t.rows = append(t.rows, []string{s.Store, s.State, strconv.Itoa(s.Backups), api.FormatSize(s.DataBytes), api.FormatSize(s.UsedBytes),
+			fmt.Sprintf("%.1f", s.DedupRatio), growth})
+		if s.Error != "" {
+			problems = append(problems, s.Error)
+		} else if s.Damaged > 0 {
+			problems = append(problems, fmt.Sprintf("store %s: damaged backups: %d", s.Store, s.Damaged))
+		}
+	}
+	if len(t.rows) > 0 {
+		a.printf("\n%s", t.render(a.limit()))
+	}
+	if len(problems) > 0 {
+		a.printf("\n")
+	}
+	for _, p := range problems {
+		a.say(2, p)
+	}
+}
+
+func backupPolicies() *noun[api.BackupPolicy] {
+	n := nounOf[api.BackupPolicy](api.KindBackupPolicy, "backup policies")
+	n.word = "backup-policy"
+	n.columns = slices.Concat([]column[api.BackupPolicy]{nameColumn(n.head),
+		{title: "VMS", value: func(_ *app, p *api.BackupPolicy) string {
+			if p.AllVMs {
+				return "all"
+			}
+			return labelText(p.VMs)
+		}},
+		{title: "STORE", value: func(_ *app, p *api.BackupPolicy) string { return strings.TrimSuffix(p.Store+", "+p.CopyTo, ", ") }},
+		{title: "SCHEDULE", value: func(_ *app, p *api.BackupPolicy) string {
+			if p.Disabled {
+				return "disabled"
+			}
+			return p.ScheduleText()
+		}},
+		{title: "KEEP", value: func(_ *app, p *api.BackupPolicy) string {
+			raw, _ := json.Marshal(p.Retention()) // plain numbers
+			return cmp.Or(strings.NewReplacer(`"keep_`, "", `":`, " ", ",", ", ", "{", "", "}", "").Replace(string(raw)), "all")
+		}},
+	}, metaColumns(n.head))
+	return n
+}
+
+func backupPolicyCommand(a *app) *cobra.Command {
+	n := backupPolicies()
+	cmd := n.command(a, n.deleteCommand(a, "; their backups stay"))
+	cmd.Short = "Manage the schedules and retention of backups"
+	cmd.Long = "Lists and deletes backup policies. Declare a policy as a backup_policy block,\nand run \"debvisor apply\"."
+	return cmd
+}

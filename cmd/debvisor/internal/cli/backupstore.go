@@ -1,0 +1,300 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/api/textfile"
+	"github.com/debvisor/debvisor/plugins/backupstore"
+)
+
+// recoveryFileMax is the size of a recovery key file.
+const recoveryFileMax = 4 << 10
+
+// storeRow is a backup store with its state.
+type storeRow struct {
+	api.BackupStore
+	State api.BackupStoreState `json:"state,omitzero"`
+}
+
+func backupStores() *noun[storeRow] {
+	plain := nounOf[api.BackupStore](api.KindBackupStore, "backup stores")
+	n := &noun[storeRow]{kind: plain.kind, word: "backup-store", many: plain.many, remove: plain.remove,
+		watches: []string{api.KindBackupStore, api.KindBackupStoreState}, head: func(r *storeRow) *api.Meta { return &r.Meta }}
+	withState := func(ctx context.Context, c *client.Client, s *api.BackupStore, o client.ReadOptions) *storeRow {
+		row := &storeRow{BackupStore: *s}
+		if state, _, err := client.Resource[api.BackupStoreState](c, api.KindBackupStoreState).Get(ctx, "", s.Name, o); err == nil {
+			row.State = *state // a custom role may lack the permission
+		}
+		return row
+	}
+	n.get = func(ctx context.Context, c *client.Client, _, name string, o client.ReadOptions) (*storeRow, error) {
+		s, err := plain.get(ctx, c, "", name, o)
+		if err != nil {
+			return nil, err
+		}
+		return withState(ctx, c, s, o), nil
+	}
+	n.list = func(ctx context.Context, c *client.Client, o client.ListOptions) (*client.List[storeRow], error) {
+		all, err := plain.list(ctx, c, o)
+		if err != nil {
+			return nil, err
+		}
+		list := &client.List[storeRow]{Index: all.Index}
+		for i := range all.Items {
+			list.Items = append(list.Items, *withState(ctx, c, &all.Items[i], client.ReadOptions{Stale: o.Stale, At: o.At}))
+		}
+		return list, nil
+	}
+	text := func(title string, wide bool, value func(*storeRow) string) column[storeRow] {
+		return column[storeRow]{title: title, wide: wide, value: func(_ *app, r *storeRow) string { return dash(value(r)) }}
+	}
+	n.columns = slices.Concat([]column[storeRow]{nameColumn(n.head),
+		text("URL", false, func(r *storeRow) string { return r.URL }),
+		text("NODE", false, func(r *storeRow) string { return r.State.Node }),
+		text("STATE", false, func(r *storeRow) string { return r.State.Text() }),
+		text("USED", false, func(r *storeRow) string { return api.FormatSize(r.State.UsedBytes) }),
+		text("ERROR", true, func(r *storeRow) string { return r.State.Error }),
+		text("KEY GENERATION", true, func(r *storeRow) string { return strconv.Itoa(r.State.Generation) }),
+		text("RECOVERY KEYS", true, func(r *storeRow) string { return strings.Join(r.State.Recipients, ",") }),
+		text("CLUSTER BACKUP", true, func(r *storeRow) string { return timeOrNone(r.State.ClusterBackupAt) }),
+		text("COLLECTED", true, func(r *storeRow) string { return timeOrNone(r.State.CollectedAt) }),
+		text("SCRUBBED", true, func(r *storeRow) string { return timeOrNone(r.State.ScrubbedAt) }),
+	}, metaColumns(n.head))
+	return n
+}
+
+func backupStoreCommand(a *app) *cobra.Command {
+	n := backupStores()
+	cmd := n.command(a, createStoreCommand(a), attachStoreCommand(a), n.deleteCommand(a, " from the cluster; their data stays"),
+		maintainCommand(a, "scrub", "Read and check all data in a store", api.MaintainArgs{Scrub: true}),
+		maintainCommand(a, "gc", "Free the space of deleted backups", api.MaintainArgs{GC: true}),
+		maintainCommand(a, "rotate-key", "Encrypt new data with a new generation of keys", api.MaintainArgs{Rotate: true}))
+	cmd.Short = "Manage the directories and S3 buckets that hold backups"
+	return cmd
+}
+
+// storeURL accepts the usual spellings of a location, and paths relative to the working directory.
+func storeURL(text string) string {
+	if text = api.NormalizeStoreURL(text); text != "" && !strings.Contains(text, ":") {
+		if path, err := filepath.Abs(text); err == nil {
+			return path
+		}
+	}
+	return text
+}
+
+func readRecoveryKey(name string) (string, error) {
+	key, err := textfile.Read(name, recoveryFileMax)
+	if err != nil && strings.Contains(strings.ToUpper(name), "AGE-SECRET-KEY") {
+		return "", errors.New("--recovery-key takes the name of a file, not the key itself")
+	}
+	return string(key), err
+}
+
+func storeFlags(cmd *cobra.Command, s *api.BackupStore) {
+	f := cmd.Flags()
+	f.IntVar(&s.Compression, "compression", 0, "zstd level, 1 to 19 (default 3)")
+	f.StringVar(&s.Credential, "credential", "", "secret that holds ACCESS_KEY:SECRET_KEY for S3")
+	f.Func("lock", "protect backups with S3 object lock for this `duration`, e.g. 30d", func(text string) (err error) {
+		s.Lock, err = api.ParseTimeSpan(text)
+		return err
+	})
+	f.StringVar(&s.Node, "node", "", "node that has the directory (default: a voter)")
+	f.StringVar(&s.PruneCredential, "prune-credential", "", "secret with a second S3 key that may delete")
+	f.StringVar(&s.Region, "region", "", "region of the S3 bucket")
+	f.StringVar(&s.URL, "url", "", "path on the nodes, or s3://HOST/BUCKET[/PREFIX]")
+}
+
+func createStoreCommand(a *app) *cobra.Command {
+	var f taskFlags
+	var s api.BackupStore
+	var keyFile string
+	cmd := &cobra.Command{Use: "create NAME", Short: "Create a backup store",
+		Long: `Creates an encrypted store in a directory or an S3 bucket, and its recovery key.
+The cluster never sees that key. Keep it somewhere else: after the loss of the
+cluster, nothing else opens the store.`,
+		Example: "  debvisor backup-store create vault --url /srv/backups \\\n    --recovery-key-out vault.key",
+		Args:    exactly("NAME"), ValidArgsFunction: cobra.NoFileCompletions}
+	cmd.RunE = a.with(func(ctx context.Context, c *client.Client, args []string) error {
+		secret, public := backupstore.NewRecoveryKey()
+		s.Name, s.URL, s.RecoveryKeys = args[0], storeURL(s.URL), []string{public}
+		put := func(o ...client.Option) error {
+			_, err := client.Resource[api.BackupStore](c, api.KindBackupStore).Put(ctx, &s, o...)
+			return err
+		}
+		if f.plan {
+			_, err := f.do(a, put)
+			return err
+		}
+		if err := put(client.AsPlan(&api.Plan{})); err != nil {
+			return err
+		}
+		if err := a.handOverKey(cmd, secret, keyFile); err != nil {
+			return err
+		}
+		if _, err := f.do(a, put); err != nil {
+			return err
+		}
+		if !f.wait {
+			return a.result(s, "backup store %s is being created", s.Name)
+		}
+		row, err := a.waitStore(ctx, c, &f, s.Name)
+		if row != nil && row.State.Generation == 0 { // nothing was stored, so the command can be repeated as it is
+			if err = errors.Join(err, backupStores().remove(ctx, c, "", s.Name)); keyFile != "" {
+				err = errors.Join(err, os.Remove(keyFile))
+			}
+		}
+		if err != nil {
+			return err
+		}
+		return a.result(row, "backup store %s is ready%s; keep its recovery key outside the cluster", s.Name, onNodeNamed(row.State.Node))
+	})
+	f.flags(cmd)
+	storeFlags(cmd, &s)
+	cmd.Flags().StringVar(&keyFile, "recovery-key-out", "", "write the recovery key to this new file, instead of showing it")
+	_ = cmd.MarkFlagRequired("url")
+	return cmd
+}
+
+func onNodeNamed(node string) string {
+	if node == "" {
+		return ""
+	}
+	return " on node " + node
+}
+
+// handOverKey makes sure that the user has a recovery key: in a file, or by typing it back.
+func (a *app) handOverKey(cmd *cobra.Command, secret, file string) error {
+	if secret = strings.TrimSpace(secret); file != "" {
+		if err := writeNewSecret(file, secret); err != nil {
+			return fmt.Errorf("--recovery-key-out: %w", err)
+		}
+		return nil
+	}
+	if !a.asking {
+		return usage(cmd, "--recovery-key-out is required without a terminal")
+	}
+	key := secret[strings.LastIndex(secret, "\n")+1:]
+	a.notef("Recovery key:\n\n  %s\n\nSave it outside the cluster, then enter it from there:", key)
+	typed, err := a.answer(func() (string, error) { return readLine(a.in) })
+	if err != nil || !strings.EqualFold(strings.TrimSpace(typed), key) {
+		return errors.New("the key does not match; nothing was changed")
+	}
+	return nil
+}
+
+// waitStore blocks until a new store is open. If that fails, it returns the store and the reason.
+func (a *app) waitStore(ctx context.Context, c *client.Client, f *taskFlags, name string) (*storeRow, error) {
+	ctx, cancel := context.WithTimeout(ctx, f.timeout)
+	defer cancel()
+	for o := (client.ReadOptions{}); ; {
+		state, _, err := client.Resource[api.BackupStoreState](c, api.KindBackupStoreState).Get(ctx, "", name, o)
+		switch {
+		case err != nil:
+			return nil, err
+		case state.Generation > 0:
+			return backupStores().get(ctx, c, "", name, client.ReadOptions{})
+		case state.Error != "":
+			return &storeRow{State: *state}, errors.New(clean(state.Error))
+		}
+		o.Index, o.Wait = state.Modified, waitRound
+	}
+}
+
+func attachStoreCommand(a *app) *cobra.Command {
+	var f taskFlags
+	var in api.AttachArgs
+	var s api.BackupStore
+	var keyFile string
+	cmd := &cobra.Command{Use: "attach NAME", Short: "Open an existing store with its recovery key",
+		Long: `Adds an existing store to this cluster and lists its backups, so that they can be
+restored. The store is read-only, unless you give --take-over: then its former
+cluster can no longer write to it. Omit --url if this cluster knows the store.`,
+		Example: "  debvisor backup-store attach vault --url /srv/backups \\\n    --recovery-key vault.key --take-over",
+		Args:    exactly("NAME"), ValidArgsFunction: a.completeArgs(backupStores())}
+	cmd.RunE = a.with(func(ctx context.Context, c *client.Client, args []string) (err error) {
+		if in.RecoveryKey, err = readRecoveryKey(keyFile); err != nil {
+			return err
+		}
+		s.Name, s.URL = args[0], storeURL(s.URL)
+		switch have, err := backupStores().get(ctx, c, "", s.Name, client.ReadOptions{}); {
+		case err != nil && api.CodeOf(err) != api.CodeNotFound:
+			return err
+		case err != nil && s.URL == "":
+			return usage(cmd, "--url is required, because the cluster has no backup store %s", clean(s.Name))
+		case err != nil || s.URL != "" && s.URL != have.URL:
+			in.Store = &s
+		}
+		var task *api.Task
+		err = f.run(ctx, a, c, "backup store "+clean(s.Name)+" is attached", func(o ...client.Option) (*api.Action, error) {
+			action, err := c.AttachBackupStore(ctx, s.Name, in, o...)
+			if err == nil {
+				task = action.Task
+			}
+			return action, err
+		})
+		if err != nil && task != nil && in.Store != nil {
+			if row, _ := backupStores().get(ctx, c, "", s.Name, client.ReadOptions{}); row != nil && row.State.Generation == 0 && row.State.Error != "" {
+				err = errors.Join(err, backupStores().remove(ctx, c, "", s.Name))
+			}
+		}
+		return err
+	})
+	f.flags(cmd)
+	storeFlags(cmd, &s)
+	cmd.Flags().StringVar(&keyFile, "recovery-key", "", "file with the store's recovery key")
+	cmd.Flags().BoolVar(&in.TakeOver, "take-over", false, "make this cluster the only one that writes to the store")
+	_ = cmd.MarkFlagRequired("recovery-key")
+	return cmd
+}
+
+func maintainCommand(a *app, verb, short string, in api.MaintainArgs) *cobra.Command {
+	var f taskFlags
+	var keyFile string
+	cmd := &cobra.Command{Use: verb + " NAME", Short: short, Example: "  debvisor backup-store " + verb + " vault",
+		Args: exactly("NAME"), ValidArgsFunction: a.completeArgs(backupStores())}
+	cmd.RunE = a.with(func(ctx context.Context, c *client.Client, args []string) error {
+		start := func(o ...client.Option) (*api.Action, error) { return c.MaintainBackupStore(ctx, args[0], in, o...) }
+		if keyFile != "" && !f.plan {
+			if _, err := start(client.AsPlan(&api.Plan{})); err != nil {
+				return err
+			}
+			if err := a.replaceRecoveryKey(ctx, c, cmd, args[0], keyFile); err != nil {
+				return err
+			}
+		}
+		return f.run(ctx, a, c, "backup store "+clean(args[0]), start)
+	})
+	f.flags(cmd)
+	if in.Rotate {
+		cmd.Flags().StringVar(&keyFile, "recovery-key-out", "", "also replace all recovery keys with a new one, written to this file")
+		cmd.Flags().BoolVar(&in.Rewrite, "rewrite", false, "also encrypt all existing data again")
+	}
+	return cmd
+}
+
+func (a *app) replaceRecoveryKey(ctx context.Context, c *client.Client, cmd *cobra.Command, name, file string) error {
+	stores := client.Resource[api.BackupStore](c, api.KindBackupStore)
+	s, _, err := stores.Get(ctx, "", name, client.ReadOptions{})
+	if err != nil {
+		return err
+	}
+	secret, public := backupstore.NewRecoveryKey()
+	if err := a.handOverKey(cmd, secret, file); err != nil {
+		return err
+	}
+	s.RecoveryKeys = []string{public}
+	_, err = stores.Put(ctx, s)
+	return err
+}

@@ -1,0 +1,336 @@
+package fsm
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+)
+
+// The tables of backups.
+var (
+	// Backups is the table of api.Backup.
+	Backups = table[api.Backup](api.KindBackup,
+		indexed("vm_id", func(b *api.Backup) []string { return []string{b.VMID} }),
+		indexed("store", func(b *api.Backup) []string { return []string{b.Store} }),
+		indexed("manifest", func(b *api.Backup) []string { return valueIf(b.Manifest != "", b.Store+"/"+b.Manifest) }),
+		indexed("definition", func(b *api.Backup) []string { return nameOrNone(b.Definition) }),
+		indexed("task", func(b *api.Backup) []string { return nameOrNone(b.Task) }),
+		indexed("deleting", func(b *api.Backup) []string { return valueIf(b.State == api.BackupDeleting, b.Store) }))
+	// BackupDefinitions is the table of api.BackupDefinition. The API does not show it, because it holds cloud-init data.
+	BackupDefinitions = table[api.BackupDefinition]("backup_definition", since[api.BackupDefinition](2))
+)
+
+// BackupsOf lists the backups of a VM in a tenant, newest first.
+func BackupsOf(r Reader, tenant, vmID string) []*api.Backup {
+	all := slices.DeleteFunc(slices.Collect(Backups.By(r, "vm_id", vmID)), func(b *api.Backup) bool { return b.Tenant != tenant })
+	slices.SortStableFunc(all, func(a, b *api.Backup) int { return cmp.Or(b.Time.Compare(a.Time), cmp.Compare(b.Created, a.Created)) })
+	return all
+}
+
+// BackupOfTask is the backup that a task is creating; nil: there is none.
+func BackupOfTask(r Reader, t *api.Task) *api.Backup { return first(Backups.By(r, "task", t.Name)) }
+
+// BackupOfManifest is the backup with that manifest in a store; nil: the cluster does not know it.
+func BackupOfManifest(r Reader, store, id string) *api.Backup {
+	return first(Backups.By(r, "manifest", store+"/"+id))
+}
+
+// freeBackupName joins a name and a suffix, and adds a number if the tenant has such a backup.
+func freeBackupName(r Reader, tenant, name, suffix string) string {
+	suffix = strings.TrimRight(suffix[:min(len(suffix), api.NameLengthMax/2)], "-")
+	for n, end := 2, suffix; ; n, end = n+1, fmt.Sprintf("%s-%d", suffix, n) {
+		free := strings.TrimRight(name[:min(len(name), api.NameLengthMax-len(end))], "-") + end
+		if Backups.Get(r, api.Key(tenant, free)) == nil {
+			return free
+		}
+	}
+}
+
+func submitBackup(tx *Tx, t *api.Task) *api.Error {
+	args, err := taskArgs[api.BackupArgs](t)
+	if err != nil {
+		return err
+	}
+	vm := VMs.Get(tx, t.Object)
+	if args.Policy != "" && BackupPolicies.Get(tx, api.Key(vm.Tenant, args.Policy)) == nil {
+		return missing("policy", api.KindBackupPolicy, args.Policy)
+	}
+	if Restoring(tx, vm) {
+		return api.Errorf(api.CodeConflict, "is still being restored").Do("wait until its disks are ready: debvisor volume list")
+	}
+	b := api.Backup{Meta: api.Meta{Tenant: vm.Tenant, Labels: vm.Labels}, VM: vm.Name, VMID: vm.ID, Policy: args.Policy}
+	b.Time = tx.Time
+	return beginBackup(tx, t, b, args, vm.Name, tx.Time.UTC().Format("-20060102-150405"))
+}
+
+func submitCopy(tx *Tx, t *api.Task) *api.Error {
+	args, err := taskArgs[api.BackupArgs](t)
+	if err != nil {
+		return err
+	}
+	from, err := readyBackup(tx, t.Object)
+	if err != nil {
+		return err
+	}
+	for _, other := range BackupsOf(tx, from.Tenant, from.VMID) {
+		if other.Store == args.Store && other.Manifest == from.Manifest && other.State != api.BackupFailed {
+			return api.Errorf(api.CodeConflict, "is already in store %s, as %s", args.Store, other.Name)
+		}
+	}
+	b := api.Backup{Meta: api.Meta{Tenant: from.Tenant, Labels: from.Labels}, VM: from.VM, VMID: from.VMID, Policy: from.Policy,
+		CopyOf: from.Name, BackupContent: from.BackupContent, Definition: from.Definition}
+	b.AddedBytes, b.LockedUntil = 0, time.Time{}
+	return beginBackup(tx, t, b, args, from.Name, "-"+args.Store)
+}
+
+// beginBackup adds the row that a task is to complete. It takes the place of earlier failures of the same kind.
+func beginBackup(tx *Tx, t *api.Task, b api.Backup, args api.BackupArgs, name, suffix string) *api.Error {
+	if err := WritableStore(tx, args.Store); err != nil {
+		return err
+	}
+	for _, old := range BackupsOf(tx, b.Tenant, b.VMID) {
+		if old.State == api.BackupFailed && (old.Name == args.Name || old.Store == args.Store && old.Policy == b.Policy) {
+			forgetBackup(tx, old)
+		}
+	}
+	if Backups.Len(tx) >= api.BackupsMax {
+		return api.Errorf(api.CodeLimit, "the cluster has %d backups", api.BackupsMax).Do("delete some: debvisor backup prune --help")
+	}
+	if args.Name == "" {
+		args.Name = freeBackupName(tx, b.Tenant, name, suffix)
+	} else if Backups.Get(tx, api.Key(b.Tenant, args.Name)) != nil {
+		return nameTaken(api.KindBackup, b.Tenant, args.Name)
+	}
+	b.Name, b.Store, b.State, b.Task, t.Args = args.Name, args.Store, api.BackupCreating, t.Name, encodeArgs(args)
+	Backups.put(tx, b)
+	return nil
+}
+
+func endBackup(tx *Tx, t *api.Task) {
+	if row := BackupOfTask(tx, t); row != nil {
+		b := *row
+		b.State, b.Task, b.Reason = api.BackupFailed, "", taskFailure(t)
+		Backups.put(tx, b)
+	}
+}
+
+func readyBackup(r Reader, key string) (*api.Backup, *api.Error) {
+	b := Backups.Get(r, key)
+	if b == nil {
+		return nil, Backups.conflict(key, 0, 0).Do("see: debvisor backup list")
+	}
+	if b.State != api.BackupReady {
+		return nil, api.Errorf(api.CodeConflict, "is in state %s, not ready", b.State).On(api.KindBackup, key)
+	}
+	return b, nil
+}
+
+func submitVerify(tx *Tx, t *api.Task) *api.Error {
+	_, err := readyBackup(tx, t.Object)
+	return err
+}
+
+// BackupInUse says why a backup cannot be deleted now; nil: nothing reads or writes it.
+func BackupInUse(r Reader, b *api.Backup) *api.Error {
+	key, task := api.Key(b.Tenant, b.Name), b.Task
+	for t := range Tasks.By(r, "object", api.KindBackup+"/"+key) {
+		if !t.Ended() {
+			task = t.Name
+		}
+	}
+	if task != "" {
+		return api.Errorf(api.CodeConflict, "is in use by task %s", task).On(api.KindBackup, key).Do("wait for the task, or cancel it")
+	}
+	if first(VolumeRestores.By(r, "backup", key)) != nil {
+		return api.Errorf(api.CodeConflict, "is being restored").On(api.KindBackup, key).Do("wait, or delete the restored VM or volume")
+	}
+	return nil
+}
+
+// BackupHeld says why a backup cannot be deleted; nil: it can.
+func BackupHeld(r Reader, b *api.Backup, now time.Time) *api.Error {
+	if b.LockedUntil.After(now) {
+		return api.Errorf(api.CodeConflict, "is locked until %s", b.LockedUntil.UTC().Format(time.RFC3339)).
+			On(api.KindBackup, api.Key(b.Tenant, b.Name))
+	}
+	if err := WritableStore(r, b.Store); err != nil && b.State != api.BackupFailed {
+		return err
+	}
+	return BackupInUse(r, b)
+}
+
+func forgetBackup(tx *Tx, b *api.Backup) {
+	Backups.delete(tx, api.Key(b.Tenant, b.Name))
+	if b.Definition != "" && first(Backups.By(tx, "definition", b.Definition)) == nil {
+		BackupDefinitions.delete(tx, b.Definition)
+	}
+}
+
+// BackupDrop is the body of backup.drop.
+type BackupDrop struct {
+	Backups   []string `json:"backups"`            // keys
+	Retention bool     `json:"retention,omitzero"` // a rule chose them: it never takes a VM's last good backup in a store
+}
+
+// DropBackups marks backups for deletion. A maintenance task then removes them from their store.
+var DropBackups = effect("backup.drop", func(tx *Tx, in BackupDrop) *api.Error {
+	if len(in.Backups) > OperationsMax {
+		return api.Errorf(api.CodeLimit, "%d backups", len(in.Backups)).Allow("at most %d at once", OperationsMax)
+	}
+	for _, key := range in.Backups {
+		row := Backups.Get(tx, key)
+		if row == nil {
+			return Backups.conflict(key, 0, 0)
+		}
+		if err := BackupHeld(tx, row, tx.Time); err != nil {
+			return err
+		}
+		if in.Retention && !slices.ContainsFunc(BackupsOf(tx, row.Tenant, row.VMID), func(other *api.Backup) bool {
+			return other.Good() && other.Store == row.Store && other.Name != row.Name
+		}) {
+			return api.Errorf(api.CodeConflict, "is the last good backup of vm %s in store %s", row.VM, row.Store).On(api.KindBackup, key)
+		}
+		if b := *row; b.State == api.BackupFailed {
+			forgetBackup(tx, row)
+		} else {
+			b.State = api.BackupDeleting
+			Backups.put(tx, b)
+		}
+	}
+	return nil
+}).forUsers().from(2)
+
+// BackupWork is the body of backup.report: what an attempt at a task has done in a store.
+type BackupWork struct {
+	Task    string `json:"task"`
+	Node    string `json:"node"`
+	Epoch   uint64 `json:"epoch"`
+	Attempt int    `json:"attempt"`
+
+	Written    *api.BackupContent    `json:"written,omitzero"`    // by a backup or a copy
+	Found      *api.Backup           `json:"found,omitzero"`      // in the store, by its maintenance
+	Definition *api.BackupDefinition `json:"definition,omitzero"` // of what a backup wrote or maintenance found
+	Secret     *SecretStore          `json:"secret,omitzero"`     // that a VM in an attached store used; it replaces none
+	Checked    []BackupCheck         `json:"checked,omitzero"`
+	Store      *StoreUpdate          `json:"store,omitzero"`
+}
+
+// BackupCheck is the state in which a task found a manifest.
+type BackupCheck struct {
+	Manifest string `json:"manifest"`
+	Damage   string `json:"damage,omitzero"`
+	Gone     bool   `json:"gone,omitzero"`     // it is not in the store
+	Verified bool   `json:"verified,omitzero"` // all of its blocks were read
+}
+
+// ReportBackupWork records work in a store. It refuses an attempt that was cancelled or replaced, which garbage
+// collection no longer waits for.
+var ReportBackupWork = effect("backup.report", func(tx *Tx, in BackupWork) *api.Error {
+	t, err := taskOf(tx, TaskReport{Name: in.Task, Node: in.Node, Epoch: in.Epoch, Attempt: in.Attempt})
+	if err != nil {
+		return err
+	}
+	store := BackupStoreStates.Get(tx, t.Object)
+	switch b := BackupOfTask(tx, t); {
+	case b != nil && in.Written != nil:
+		return completeBackup(tx, *b, in)
+	case t.Verb == api.TaskVerifyBackup && len(in.Checked) == 1:
+		b = Backups.Get(tx, t.Object)
+		in.Checked[0].Manifest = b.Manifest
+		return noteChecks(tx, b.Store, in.Checked)
+	case t.Verb != api.TaskMaintainStore || store == nil || store.Created > t.Created:
+		return api.Errorf(api.CodeConflict, "has no such work").On(api.KindTask, t.Name)
+	case in.Store != nil:
+		return updateStore(tx, t, in.Store)
+	case in.Found != nil:
+		return importBackup(tx, t.Object, *in.Found, in.Definition)
+	case in.Secret != nil && maintainArgs(t).Attach:
+		in.Secret.New = true
+		_, err := storeSecret(tx, *in.Secret)
+		return err
+	}
+	return noteChecks(tx, t.Object, in.Checked)
+}).forAgents().from(2)
+
+func completeBackup(tx *Tx, b api.Backup, in BackupWork) *api.Error {
+	if other := BackupOfManifest(tx, b.Store, in.Written.Manifest); other != nil && other.ID != b.ID {
+		return api.Errorf(api.CodeConflict, "is already in the store, as %s", other.Name).On(api.KindBackup, api.Key(b.Tenant, b.Name))
+	}
+	b.BackupContent, b.State, b.Task = *in.Written, api.BackupReady, ""
+	state := *BackupStoreStates.Get(tx, b.Store)
+	state.UsedBytes += max(0, b.AddedBytes)
+	BackupStoreStates.put(tx, state)
+	return putBackup(tx, b, in.Definition)
+}
+
+// importBackup adds a backup that the store has and the cluster does not know, and its tenant if that is missing.
+func importBackup(tx *Tx, store string, found api.Backup, definition *api.BackupDefinition) *api.Error {
+	if err := api.CheckName("name", found.Name); err != nil {
+		return err
+	}
+	if BackupOfManifest(tx, store, found.Manifest) != nil || Backups.Len(tx) >= api.BackupsMax {
+		return api.Errorf(api.CodeConflict, "is already known, or the cluster has %d backups", api.BackupsMax).On(api.KindBackup, found.Name)
+	}
+	if Tenants.Get(tx, found.Tenant) == nil {
+		if _, err := Tenants.applyPut(tx, api.Tenant{Meta: api.Meta{Name: found.Tenant}}); err != nil {
+			return err
+		}
+	}
+	return putBackup(tx, api.Backup{Meta: api.Meta{Tenant: found.Tenant, Name: freeBackupName(tx, found.Tenant, found.Name, ""),
+		Labels: found.Labels}, VM: found.VM, VMID: found.VMID, Store: store, Policy: found.Policy, State: api.BackupReady,
+		BackupContent: found.BackupContent, Damage: api.CleanText(found.Damage, api.TextLengthMax)}, definition)
+}
+
+// putBackup stores a ready backup, and its definition unless it has one.
+func putBackup(tx *Tx, b api.Backup, d *api.BackupDefinition) *api.Error {
+	if err := b.Validate(); err != nil {
+		return api.AsError(err)
+	}
+	if b.Manifest == "" || b.Definition == "" && (d == nil || d.VM.ID != b.VMID || d.VM.Tenant != b.Tenant ||
+		!slices.EqualFunc(d.VM.Disks, b.Disks, func(d api.Disk, has api.BackupDisk) bool { return d.Name == has.Name })) {
+		return api.Invalid("definition", "does not match the backup").On(api.KindBackup, api.Key(b.Tenant, b.Name))
+	}
+	if b.Definition == "" {
+		vm := d.VM
+		vm.Meta, vm.Power = api.Meta{ID: vm.ID, Name: vm.Name, Tenant: vm.Tenant, Labels: vm.Labels}, ""
+		row := api.BackupDefinition{VM: vm, HardwareVersion: d.HardwareVersion}
+		if err := row.Validate(); err != nil {
+			return api.AsError(err)
+		}
+		sum := sha256.Sum256(encodeArgs(row))
+		if row.Name = hex.EncodeToString(sum[:]); BackupDefinitions.Get(tx, row.Name) == nil {
+			BackupDefinitions.put(tx, row)
+		}
+		b.Definition = row.Name
+	}
+	Backups.put(tx, b)
+	return nil
+}
+
+func noteChecks(tx *Tx, store string, checks []BackupCheck) *api.Error {
+	for _, c := range checks {
+		row := BackupOfManifest(tx, store, c.Manifest)
+		if row == nil || row.State == api.BackupCreating || row.State == api.BackupFailed {
+			continue
+		}
+		b := *row
+		if c.Gone && (b.State == api.BackupDeleting || WritableStore(tx, store) != nil && BackupInUse(tx, row) == nil) {
+			forgetBackup(tx, row)
+			continue
+		}
+		if b.Damage = api.CleanText(c.Damage, api.TextLengthMax); c.Gone {
+			b.Damage = "its manifest is missing from the store"
+		}
+		if c.Verified {
+			b.VerifiedAt = tx.Time
+		}
+		Backups.put(tx, b)
+	}
+	return nil
+}
