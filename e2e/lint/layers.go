@@ -66,6 +66,7 @@ func upperRules() []Rule {
 		{"plugins/runner", 3, []string{"plugins", "api", "ha/cgroup"}, nothing, "without systemd, a control group contains each command"},
 		{"plugins/imageimport", 2, []string{"plugins", "plugins/imagefile", "api"}, nil,
 			"real and simulated pools import images in the same way"},
+		{"plugins/backupstore", 2, []string{"plugins", "api"}, nil, "a backup store can be read without a cluster, on any system"},
 		{"plugins/imagefile", 1, []string{"api"}, nil, "the command line and the nodes identify a file in the same way"},
 		{"plugins/*", 3, []string{"plugins", "api"}, nil, "adapters do not know each other, nor the cluster they serve"},
 

@@ -1,0 +1,337 @@
+package backupstore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"math/big"
+	"slices"
+	"sync"
+
+	"github.com/debvisor/debvisor/api"
+)
+
+const (
+	livePercentMin  = 67     // a pack with less live data is repacked
+	recordPacksMax  = 10_000 // in one condemnation record
+	deletesPerCheck = 64     // between two checks of the writer epoch
+)
+
+// CondemnOptions controls Condemn.
+type CondemnOptions struct {
+	// Rewrite re-encrypts all packs and manifests of older key generations. A backup that is deleted while its
+	// manifest is being rewritten may reappear, complete.
+	Rewrite bool
+}
+
+// GCStats counts what one step of garbage collection did.
+type GCStats struct {
+	FreedBytes    int64 // of deleted packs
+	RepackedBytes int64 // of new packs
+	LockedBytes   int64 // of condemned packs that object lock still protects
+}
+
+// Condemn is the first step of garbage collection. It copies the live blocks out of sparse and damaged packs, and
+// records those and all unused packs as condemned. A Repo that is opened afterwards does not rely on them.
+//
+// Only one Condemn or Sweep may run for a tenant at a time. Both fail if a manifest or a tree is unreadable.
+func (r *Repo) Condemn(ctx context.Context, options CondemnOptions) (stats GCStats, err error) {
+	_, manifests, err := r.beginGC(ctx)
+	if err != nil {
+		return stats, err
+	}
+	live, err := r.mark(ctx, manifests)
+	if err != nil {
+		return stats, err
+	}
+	victims := r.index.present(func(id packID, p packState) bool {
+		return !r.index.condemned[id] && (live[id]*100 < p.storedBytes*livePercentMin || r.index.damaged(id, p) ||
+			options.Rewrite && id.generation() < r.generation())
+	})
+	r.index.mu.Lock()
+	for id := range victims {
+		r.index.condemned[id] = true
+	}
+	r.index.mu.Unlock()
+	e := &evacuation{}
+	if len(victims) > 0 {
+		e, err = r.evacuate(ctx, manifests)
+		if stats.RepackedBytes = e.packer.added; err != nil {
+			return stats, err
+		}
+	}
+	var names []string
+	for id := range victims {
+		if e.full == nil || live[id] == 0 { // a full store can still get rid of unused packs
+			names = append(names, id.String())
+		}
+	}
+	if err := r.checkEpoch(ctx); err != nil {
+		return stats, err
+	}
+	for packs := range slices.Chunk(names, recordPacksMax) {
+		if _, err := r.putRecord(ctx, condemnedKind, condemnedRecord{packs}); err != nil {
+			return stats, err
+		}
+	}
+	if !options.Rewrite {
+		return stats, nil
+	}
+	if e.full != nil {
+		return stats, e.full
+	}
+	return stats, r.rewriteManifests(ctx, manifests)
+}
+
+// Sweep is the second step. Call it only after every writer has ended that was opened before the end of any Condemn,
+// including a failed one. It copies out the blocks that backups need and that only condemned packs hold, and deletes
+// those packs. Locked packs stay for a later run, and so do damaged ones that may hold the last copy of a block.
+func (r *Repo) Sweep(ctx context.Context) (stats GCStats, err error) {
+	records, manifests, err := r.beginGC(ctx)
+	if err != nil {
+		return stats, err
+	}
+	doomed := r.index.present(func(id packID, _ packState) bool { return r.index.condemned[id] })
+	if len(doomed) > 0 {
+		if err := r.checkSurvivors(ctx, manifests, doomed); err != nil {
+			return stats, err
+		}
+		e, err := r.evacuate(ctx, manifests)
+		if stats.RepackedBytes = e.packer.added; err != nil {
+			return stats, err
+		}
+		maps.DeleteFunc(doomed, e.keeps)
+	}
+	if err := r.deletePacks(ctx, doomed, &stats); err != nil {
+		return stats, err
+	}
+	return stats, r.deleteObsoleteRecords(ctx, records)
+}
+
+// beginGC lists the manifests before the packs, so that the index covers every listed backup.
+func (r *Repo) beginGC(ctx context.Context) (records map[string][]packID, manifests map[string][]uint32, err error) {
+	if err := r.checkEpoch(ctx); err != nil {
+		return nil, nil, err
+	}
+	if manifests, err = r.listManifests(ctx, ""); err != nil {
+		return nil, nil, err
+	}
+	if records, err = r.reloadAll(ctx); err == nil && r.index.newer {
+		err = keysRotated()
+	}
+	return records, manifests, err
+}
+
+// walkAll visits the blocks of all backups.
+func (r *Repo) walkAll(ctx context.Context, manifests map[string][]uint32, visit func([]blockName) error) error {
+	seen := map[blockName]bool{}
+	return r.eachManifest(ctx, manifests, func(id string, m *Manifest, err error) error {
+		for i := 0; err == nil && i < len(m.contents()); i++ {
+			err = r.walk(ctx, m.contents()[i], seen, visit)
+		}
+		if damage, ok := errors.AsType[*DamageError](err); ok {
+			return &DamageError{damage.Packs, "garbage collection cannot run until backup " + id + " is deleted, because " + damage.Reason}
+		}
+		return err
+	})
+}
+
+// eachCopies visits the copies of each block of all backups.
+func (r *Repo) eachCopies(ctx context.Context, manifests map[string][]uint32, visit func([]blockCopy)) error {
+	return r.walkAll(ctx, manifests, func(names []blockName) error {
+		for _, name := range names {
+			copies, err := r.index.copies(name)
+			if err != nil {
+				return err
+			}
+			if len(copies) > 0 {
+				visit(copies)
+			}
+		}
+		return nil
+	})
+}
+
+// mark returns the live bytes of each pack. Only the best copy of a block is live.
+func (r *Repo) mark(ctx context.Context, manifests map[string][]uint32) (map[packID]int64, error) {
+	live, marked := map[packID]int64{}, map[packID]*big.Int{}
+	return live, r.eachCopies(ctx, manifests, func(copies []blockCopy) {
+		best := copies[0]
+		bits := marked[best.pack]
+		if bits == nil {
+			bits = new(big.Int)
+			marked[best.pack] = bits
+		}
+		if bits.Bit(int(best.ordinal)) == 0 {
+			bits.SetBit(bits, int(best.ordinal), 1)
+			live[best.pack] += int64(best.length) + entryBytes
+		}
+	})
+}
+
+// checkSurvivors reads the packs that hold the other copy of a needed block in a doomed pack. Without this, a sweep
+// could delete a good copy and keep one that is corrupt.
+func (r *Repo) checkSurvivors(ctx context.Context, manifests map[string][]uint32, doomed map[packID]packState) error {
+	survivors := map[packID]bool{}
+	err := r.eachCopies(ctx, manifests, func(copies []blockCopy) {
+		if slices.ContainsFunc(copies, func(c blockCopy) bool { return doomed[c.pack].present }) {
+			for _, c := range copies {
+				survivors[c.pack] = survivors[c.pack] || c.health == copyUsable
+			}
+		}
+	})
+	if err != nil {
+		return err
+	}
+	if _, err = r.scrubPacks(ctx, r.index.present(func(id packID, _ packState) bool { return survivors[id] })); err != nil {
+		return err
+	}
+	return r.reload(ctx) // one may have vanished
+}
+
+// evacuation copies each needed block that has no usable copy into a new pack.
+type evacuation struct {
+	packer *packer
+
+	mu      sync.Mutex
+	sources map[packID]bool // hold blocks that had no usable copy
+	stuck   map[packID]bool // hold blocks that could not be read
+	lost    bool            // some block could not be read
+	full    error           // the store has no room for the copies
+}
+
+func (r *Repo) evacuate(ctx context.Context, manifests map[string][]uint32) (*evacuation, error) {
+	e := &evacuation{packer: r.newPacker(), sources: map[packID]bool{}, stuck: map[packID]bool{}}
+	err := r.walkAll(ctx, manifests, func(names []blockName) error {
+		return parallel(ctx, r.workers, names, e.move)
+	})
+	if err != nil || e.full != nil {
+		_ = e.packer.finish(ctx, cmp.Or(err, e.full)) // it returns what it is given
+		return e, err
+	}
+	if err = e.packer.finish(ctx, nil); is(err, api.CodeLimit) {
+		e.full, err = err, nil
+	}
+	return e, err
+}
+
+func (e *evacuation) move(ctx context.Context, name blockName) error {
+	r := e.packer.r
+	copies, err := r.index.copies(name)
+	if err != nil || len(copies) > 0 && copies[0].health == copyUsable {
+		return err
+	}
+	if full := e.note(e.sources, copies, nil); full {
+		return nil
+	}
+	if isNew, err := e.packer.claim(name); !isNew {
+		return err
+	}
+	s := r.scratch.Get().(*scratch)
+	defer r.scratch.Put(s)
+	content, ok, err := r.readAny(ctx, copies, s)
+	if err != nil {
+		return err
+	}
+	if !ok || r.nameOf(content, name[nameBytes-1]) != name {
+		e.packer.unclaim(name)
+		e.note(e.stuck, copies, func() { e.lost = true })
+		return nil
+	}
+	if err = e.packer.add(ctx, name, s.packed); is(err, api.CodeLimit) {
+		e.note(nil, nil, func() { e.full = err })
+		return nil
+	}
+	return err
+}
+
+// note adds the packs of copies to a set and runs also, under the lock. It reports whether the store is full.
+func (e *evacuation) note(set map[packID]bool, copies []blockCopy, also func()) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for _, c := range copies {
+		set[c.pack] = true
+	}
+	if also != nil {
+		also()
+	}
+	return e.full != nil
+}
+
+// keeps reports whether a condemned pack may still hold the only copy of a needed block.
+func (e *evacuation) keeps(id packID, p packState) bool {
+	return e.stuck[id] || e.lost && p.indexedBytes == 0 || e.full != nil && (e.sources[id] || p.indexedBytes == 0)
+}
+
+func (r *Repo) deletePacks(ctx context.Context, packs map[packID]packState, stats *GCStats) error {
+	var mu sync.Mutex
+	for batch := range slices.Chunk(slices.Collect(maps.Keys(packs)), deletesPerCheck) {
+		if err := r.checkEpoch(ctx); err != nil {
+			return err
+		}
+		err := parallel(ctx, requestsMax, batch, func(ctx context.Context, id packID) error {
+			err := r.cfg.Backend.Delete(ctx, r.packName(id))
+			mu.Lock()
+			defer mu.Unlock()
+			if err == nil {
+				stats.FreedBytes += packs[id].storedBytes
+			} else if is(err, api.CodeForbidden) {
+				stats.LockedBytes += packs[id].storedBytes
+			}
+			return except(err, api.CodeForbidden)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// deleteObsoleteRecords removes the records whose packs are all gone.
+func (r *Repo) deleteObsoleteRecords(ctx context.Context, condemned map[string][]packID) error {
+	damage, err := r.loadDamage(ctx)
+	if err != nil {
+		return err
+	}
+	if err := r.reload(ctx); err != nil {
+		return err
+	}
+	present := r.index.present(func(id packID, _ packState) bool { return r.index.condemned[id] || damage[id] != nil })
+	var obsolete []string
+	for name, packs := range condemned {
+		if !slices.ContainsFunc(packs, func(id packID) bool { return present[id].present }) {
+			obsolete = append(obsolete, name)
+		}
+	}
+	for id, names := range damage {
+		if !present[id].present {
+			obsolete = append(obsolete, names...)
+		}
+	}
+	return r.deleteUnlocked(ctx, obsolete)
+}
+
+// rewriteManifests encrypts manifests under the newest key, and deletes their older copies unless they are locked.
+func (r *Repo) rewriteManifests(ctx context.Context, manifests map[string][]uint32) error {
+	current := r.generation()
+	maps.DeleteFunc(manifests, func(_ string, generations []uint32) bool { return generations[0] >= current })
+	return r.eachManifest(ctx, manifests, func(id string, m *Manifest, err error) error {
+		if err != nil {
+			return err
+		}
+		if err := except(r.putManifest(ctx, m), api.CodeConflict); err != nil {
+			return err
+		}
+		if _, err := r.readManifest(ctx, id, []uint32{current}); err != nil {
+			return except(err, api.CodeNotFound)
+		}
+		var older []string
+		for _, generation := range manifests[id] {
+			if generation < current {
+				older = append(older, r.manifestName(id, generation))
+			}
+		}
+		return r.deleteUnlocked(ctx, older)
+	})
+}

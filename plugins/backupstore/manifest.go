@@ -1,0 +1,283 @@
+package backupstore
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/debvisor/debvisor/api"
+)
+
+const (
+	metadataBytesMax = 1 << 20
+	manifestBytesMax = 2 << 20
+	nonceBytes       = 12
+)
+
+// Manifest is one backup.
+type Manifest struct {
+	ID          string          `json:"id"` // a UUID in lower case
+	Name        string          `json:"name"`
+	Time        time.Time       `json:"time"`
+	Disks       []Disk          `json:"disks"`
+	State       *Disk           `json:"state,omitzero"`        // UEFI and TPM state
+	LockedUntil time.Time       `json:"locked_until,omitzero"` // set by Commit
+	Metadata    json.RawMessage `json:"metadata,omitempty"`    // the caller's, at most 1 MiB; white space is not kept
+}
+
+// contents returns the disks and then the state.
+func (m *Manifest) contents() []Disk {
+	if m.State == nil {
+		return m.Disks
+	}
+	return append(slices.Clone(m.Disks), *m.State)
+}
+
+// Commit makes a backup durable and visible. It checks that every block is still stored, extends the locks of all that
+// the backup needs, checks the writer epoch, and writes the manifest last. Repeating it with the same content is harmless.
+func (r *Repo) Commit(ctx context.Context, m *Manifest) error {
+	if err := cmp.Or(r.writable(), checkManifestID(m.ID)); err != nil {
+		return err
+	}
+	if len(m.Metadata) > metadataBytesMax {
+		return api.Errorf(api.CodeLimit, "the metadata of the backup has %d bytes", len(m.Metadata)).Allow("at most %d", metadataBytesMax)
+	}
+	if old, err := r.Manifest(ctx, m.ID); err == nil {
+		return adopt(m, old)
+	} else if !is(err, api.CodeNotFound) {
+		return err
+	}
+	packs, err := r.packsOf(ctx, m)
+	if err != nil {
+		return err
+	}
+	stored := *m
+	stored.LockedUntil = r.lockEnd()
+	if err := r.retain(ctx, packs, stored.LockedUntil); err != nil {
+		return err
+	}
+	if err := r.checkEpoch(ctx); err != nil {
+		return err
+	}
+	if err := except(r.putManifest(ctx, &stored), api.CodeConflict); err != nil {
+		return err
+	}
+	written, err := r.Manifest(ctx, m.ID) // after a conflict, it may be that of a retried request or of another writer
+	if err != nil {
+		return err
+	}
+	return adopt(m, written)
+}
+
+// adopt accepts a stored manifest as the result of committing m, if both describe the same backup.
+func adopt(m, stored *Manifest) error {
+	same := func(a, b Disk) bool { return a.Name == b.Name && a.SizeBytes == b.SizeBytes && a.Root == b.Root }
+	if m.Name != stored.Name || !m.Time.Equal(stored.Time) || !slices.EqualFunc(m.contents(), stored.contents(), same) {
+		return api.Errorf(api.CodeConflict, "the backup store already has a different backup with the ID %s", m.ID)
+	}
+	m.LockedUntil = stored.LockedUntil
+	return nil
+}
+
+// packsOf returns the names of the packs that a new backup relies on.
+func (r *Repo) packsOf(ctx context.Context, m *Manifest) (names []string, err error) {
+	if err := r.reload(ctx); err != nil {
+		return nil, err
+	}
+	packs, seen := map[packID]bool{}, map[blockName]bool{}
+	for _, disk := range m.contents() {
+		err := r.walk(ctx, disk, seen, func(names []blockName) error {
+			for _, name := range names {
+				e, ok, err := r.index.usable(name)
+				if !ok {
+					return cmp.Or[error](err, api.Errorf(api.CodeConflict,
+						"data of disk %q was removed from the backup store or damaged during the backup", disk.Name).Do("run the backup again"))
+				}
+				packs[e.pack] = true
+			}
+			return nil
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	for id := range packs {
+		names = append(names, r.packName(id))
+	}
+	return names, nil
+}
+
+// retain locks packs, and the objects without which they cannot be restored.
+func (r *Repo) retain(ctx context.Context, packs []string, until time.Time) error {
+	if until.IsZero() {
+		return nil
+	}
+	b := r.cfg.Backend
+	keyFiles, err := listNumbers(ctx, b, keysPrefix)
+	if err != nil {
+		return err
+	}
+	for i, n := range keyFiles {
+		if err := b.Retain(ctx, numbered(keysPrefix, n), until); err != nil && (i == 0 || !is(err, api.CodeNotFound)) {
+			return err // SaveKeys may just have removed an older file, which is no failure
+		}
+	}
+	names := slices.Concat([]string{configName, numbered(epochsPrefix, r.cfg.Epoch)}, r.checkNames(), packs)
+	return parallel(ctx, requestsMax, names, func(ctx context.Context, name string) error { return b.Retain(ctx, name, until) })
+}
+
+// Manifest reads a backup. An unknown ID is CodeNotFound, and an unreadable manifest a *DamageError.
+func (r *Repo) Manifest(ctx context.Context, id string) (*Manifest, error) {
+	if err := checkManifestID(id); err != nil {
+		return nil, err
+	}
+	for range reloadsMax { // a rewrite may replace it between listing and reading
+		all, err := r.listManifests(ctx, id)
+		if err != nil {
+			return nil, err
+		}
+		if len(all[id]) == 0 {
+			break
+		}
+		if m, err := r.readManifest(ctx, id, all[id]); !is(err, api.CodeNotFound) {
+			return m, err
+		}
+	}
+	return nil, api.Errorf(api.CodeNotFound, "the backup store has no backup with the ID %s", id)
+}
+
+// Manifests returns the IDs of all backups, in sorted order.
+func (r *Repo) Manifests(ctx context.Context) (ids []string, err error) {
+	all, err := r.listManifests(ctx, "")
+	return slices.Sorted(maps.Keys(all)), err
+}
+
+// Delete removes a backup; garbage collection frees its data. A missing one is no error, a locked one is CodeForbidden.
+func (r *Repo) Delete(ctx context.Context, id string) error {
+	if err := cmp.Or(checkManifestID(id), r.checkEpoch(ctx)); err != nil {
+		return err
+	}
+	all, err := r.listManifests(ctx, id)
+	if err != nil {
+		return err
+	}
+	for _, generation := range all[id] {
+		if err := r.cfg.Backend.Delete(ctx, r.manifestName(id, generation)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func checkManifestID(id string) error {
+	if parsed, err := uuid.Parse(id); err != nil || parsed.String() != id {
+		return api.Errorf(api.CodeInvalid, "%q is not a valid backup ID", id).Allow("a UUID in lower case")
+	}
+	return nil
+}
+
+func (r *Repo) manifestName(id string, generation uint32) string {
+	return fmt.Sprintf("%smanifests/%s.%d", r.prefix, id, generation)
+}
+
+// listManifests returns the key generations, in ascending order, of each manifest whose ID begins with prefix.
+func (r *Repo) listManifests(ctx context.Context, prefix string) (map[string][]uint32, error) {
+	objects, err := r.cfg.Backend.List(ctx, r.prefix+"manifests/"+prefix)
+	all := map[string][]uint32{}
+	for _, o := range objects {
+		id, suffix, _ := strings.Cut(strings.TrimPrefix(o.Name, r.prefix+"manifests/"), ".")
+		n, err := strconv.ParseUint(suffix, 10, 32)
+		if err == nil && n > 0 && checkManifestID(id) == nil && o.Name == r.manifestName(id, uint32(n)) {
+			all[id] = append(all[id], uint32(n))
+			slices.Sort(all[id])
+		}
+	}
+	return all, err
+}
+
+// readManifest returns the newest readable copy of a manifest.
+func (r *Repo) readManifest(ctx context.Context, id string, generations []uint32) (m *Manifest, err error) {
+	for _, generation := range slices.Backward(generations) {
+		var raw []byte
+		if raw, err = r.cfg.Backend.Get(ctx, r.manifestName(id, generation), 0, manifestBytesMax); err == nil {
+			if m, err = r.parseManifest(id, generation, raw); err == nil {
+				break
+			}
+		}
+	}
+	return m, err
+}
+
+// eachManifest visits all backups. The error is that of a manifest that is damaged.
+func (r *Repo) eachManifest(ctx context.Context, all map[string][]uint32, visit func(id string, m *Manifest, err error) error) error {
+	for _, id := range slices.Sorted(maps.Keys(all)) {
+		m, err := r.readManifest(ctx, id, all[id])
+		if is(err, api.CodeNotFound) {
+			m, err = r.Manifest(ctx, id)
+		}
+		if err == nil || isDamage(err) {
+			err = visit(id, m, err)
+		} else {
+			err = except(err, api.CodeNotFound) // it was deleted since the listing
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *Repo) parseManifest(id string, generation uint32, raw []byte) (*Manifest, error) {
+	aead, err := r.cipherFor(generation, "manifest "+id)
+	if err != nil {
+		return nil, err
+	}
+	damaged := &DamageError{Reason: "manifest " + r.manifestName(id, generation) + " is unreadable"}
+	if len(raw) < nonceBytes {
+		return nil, damaged
+	}
+	m := &Manifest{}
+	plain, err := aead.Open(nil, raw[:nonceBytes], raw[nonceBytes:], nil)
+	if err != nil || json.Unmarshal(plain, m) != nil || m.ID != id {
+		return nil, damaged
+	}
+	for _, disk := range m.contents() {
+		if _, err := disk.root(); err != nil {
+			return nil, damaged
+		}
+	}
+	return m, nil
+}
+
+func (r *Repo) putManifest(ctx context.Context, m *Manifest) error {
+	var plain bytes.Buffer
+	encoder := json.NewEncoder(&plain)
+	encoder.SetEscapeHTML(false)
+	if err := encoder.Encode(m); err != nil {
+		return api.Errorf(api.CodeInvalid, "the metadata or the time of the backup cannot be encoded as JSON")
+	}
+	if plain.Len()+nonceBytes+tagBytes > manifestBytesMax {
+		return api.Errorf(api.CodeLimit, "the manifest of the backup has %d bytes", plain.Len()).Allow("less than %d", manifestBytesMax)
+	}
+	aead, err := r.cipherFor(r.generation(), "manifest "+m.ID)
+	if err != nil {
+		return err
+	}
+	nonce := make([]byte, nonceBytes)
+	_, _ = rand.Read(nonce) // it cannot fail
+	var until time.Time
+	if m.LockedUntil.After(r.cfg.Now()) {
+		until = m.LockedUntil
+	}
+	return r.cfg.Backend.Put(ctx, r.manifestName(m.ID, r.generation()), aead.Seal(nonce, nonce, plain.Bytes(), nil), until)
+}

@@ -1,0 +1,285 @@
+package backupstore
+
+import (
+	"context"
+	"crypto/aes"
+	"crypto/cipher"
+	"crypto/rand"
+	"encoding/binary"
+	"encoding/hex"
+	"path"
+	"sync"
+
+	"github.com/debvisor/debvisor/api"
+)
+
+const (
+	blockBytes     = 256 << 10
+	sealedBytesMax = blockBytes + 1024 // with the overhead of zstd and GCM
+	packBytes      = 16 << 20          // a pack is finished once it has this size
+	packBlocksMax  = 4096
+	nameBytes      = 32
+	entryBytes     = nameBytes + 4 // of a block in a trailer
+	tagBytes       = 16
+	footerBytes    = 4
+	trailerMax     = packBlocksMax*entryBytes + tagBytes + footerBytes
+	trailerGuess   = 16 << 10 // holds the trailer of most packs
+	trailerLabel   = "trailer"
+)
+
+// blockName identifies content. Its last byte is the block's level in a tree, 0 for data. The zero name is a hole.
+type blockName [nameBytes]byte
+
+func (n blockName) hole() bool { return n == blockName{} }
+
+func (r *Repo) nameOf(content []byte, level byte) blockName {
+	name := blockName(mac(r.cfg.Keys.Naming, []byte("block "), content))
+	name[nameBytes-1] = level
+	return name
+}
+
+// packID is the key generation in 4 bytes, and 16 random bytes.
+type packID [20]byte
+
+func (id packID) generation() uint32 { return binary.BigEndian.Uint32(id[:]) }
+
+func (id packID) String() string { return hex.EncodeToString(id[:]) }
+
+func parsePackID(text string) (packID, bool) {
+	raw, err := hex.DecodeString(text)
+	if err != nil || len(raw) != len(packID{}) {
+		return packID{}, false
+	}
+	return packID(raw), packID(raw).generation() > 0
+}
+
+func (r *Repo) packName(id packID) string {
+	return path.Join(r.prefix, "packs", hex.EncodeToString(id[4:5]), id.String())
+}
+
+// entry says where a block is stored.
+type entry struct {
+	name                    blockName
+	pack                    packID
+	offset, length, ordinal uint32
+}
+
+// cipherFor derives the key of one object.
+func (r *Repo) cipherFor(generation uint32, label string) (cipher.AEAD, error) {
+	if generation > r.generation() {
+		return nil, keysRotated()
+	}
+	block, err := aes.NewCipher(mac(r.cfg.Keys.Data[generation-1], []byte(label)))
+	if err != nil {
+		return nil, err
+	}
+	return cipher.NewGCM(block)
+}
+
+func (r *Repo) packCipher(id packID) (cipher.AEAD, error) {
+	return r.cipherFor(id.generation(), "pack "+id.String())
+}
+
+// nonceAt is unique because each pack has its own key.
+func nonceAt(offset int64) []byte {
+	return binary.BigEndian.AppendUint64(make([]byte, 4, 12), uint64(offset))
+}
+
+func (r *Repo) readPack(ctx context.Context, id packID, offset, length int64) ([]byte, error) {
+	data, err := r.cfg.Backend.Get(ctx, r.packName(id), offset, length)
+	if err != nil {
+		return nil, err
+	}
+	return data, r.throttle(ctx, len(data))
+}
+
+// readTrailer lists the blocks of a pack of that size. The list is nil if the trailer is damaged.
+func (r *Repo) readTrailer(ctx context.Context, id packID, size int64) ([]entry, error) {
+	aead, err := r.packCipher(id)
+	if err != nil {
+		return nil, err
+	}
+	for _, length := range []int64{min(size, trailerGuess), min(size, trailerMax)} {
+		tail, err := r.readPack(ctx, id, size-length, length)
+		if err != nil {
+			return nil, err
+		}
+		if entries := parseTrailer(aead, id, tail, size); entries != nil {
+			return entries, nil
+		}
+	}
+	return nil, nil
+}
+
+// parseTrailer takes the last bytes of a pack of that size, and returns nil unless they hold its authentic trailer.
+func parseTrailer(aead cipher.AEAD, id packID, tail []byte, size int64) []entry {
+	end := int64(len(tail)) - footerBytes
+	if end < 0 || size > objectBytesMax {
+		return nil
+	}
+	length := int64(binary.BigEndian.Uint32(tail[end:]))
+	if length > end {
+		return nil
+	}
+	start := size - footerBytes - length
+	plain, err := aead.Open(nil, nonceAt(start), tail[end-length:end], []byte(trailerLabel))
+	if err != nil || len(plain)%entryBytes != 0 || len(plain) > packBlocksMax*entryBytes {
+		return nil
+	}
+	var entries []entry
+	var offset int64
+	for ; len(plain) > 0; plain = plain[entryBytes:] {
+		e := entry{blockName(plain), id, uint32(offset), binary.BigEndian.Uint32(plain[nameBytes:]), uint32(len(entries))}
+		if e.length > sealedBytesMax || e.name.hole() {
+			return nil
+		}
+		entries, offset = append(entries, e), offset+int64(e.length)
+	}
+	if offset != start {
+		return nil
+	}
+	return entries
+}
+
+// unseal decrypts and decompresses a block into s. data is the part of its pack that begins at offset.
+func (r *Repo) unseal(aead cipher.AEAD, e entry, data []byte, offset uint32, s *scratch) (plain []byte, ok bool) {
+	from := int(e.offset - offset)
+	if from+int(e.length) > len(data) {
+		return nil, false
+	}
+	packed, err := aead.Open(s.packed[:0], nonceAt(int64(e.offset)), data[from:from+int(e.length)], e.name[:])
+	if err != nil {
+		return nil, false
+	}
+	s.packed = packed
+	plain, err = r.decoder.DecodeAll(packed, s.plain[:0])
+	return plain, err == nil
+}
+
+// packer collects the new blocks of one operation in packs. Whoever fills a pack uploads it while the others continue.
+type packer struct {
+	r *Repo
+
+	mu      sync.Mutex // held while waiting for a buffer, which therefore is returned without it
+	current *openPack
+
+	claims  sync.Mutex
+	claimed map[blockName]bool // not yet in the index
+	added   int64
+}
+
+type openPack struct {
+	id      packID
+	aead    cipher.AEAD
+	data    []byte
+	entries []entry
+}
+
+func (r *Repo) newPacker() *packer { return &packer{r: r, claimed: map[blockName]bool{}} }
+
+// claim reports whether the caller has to add the block, because it is neither stored nor on its way.
+func (p *packer) claim(name blockName) (bool, error) {
+	p.claims.Lock()
+	defer p.claims.Unlock()
+	if p.claimed[name] {
+		return false, nil
+	}
+	if _, ok, err := p.r.index.usable(name); ok || err != nil {
+		return false, err
+	}
+	p.claimed[name] = true
+	return true, nil
+}
+
+func (p *packer) unclaim(name blockName) {
+	p.claims.Lock()
+	defer p.claims.Unlock()
+	delete(p.claimed, name)
+}
+
+// add takes a compressed block that the caller has claimed.
+func (p *packer) add(ctx context.Context, name blockName, packed []byte) error {
+	p.mu.Lock()
+	if p.current == nil {
+		if err := p.begin(ctx); err != nil {
+			p.mu.Unlock()
+			return err
+		}
+	}
+	pack := p.current
+	offset := len(pack.data)
+	pack.data = pack.aead.Seal(pack.data, nonceAt(int64(offset)), packed, name[:])
+	pack.entries = append(pack.entries, entry{name, pack.id, uint32(offset), uint32(len(pack.data) - offset), uint32(len(pack.entries))})
+	if len(pack.data) < packBytes && len(pack.entries) < packBlocksMax {
+		p.mu.Unlock()
+		return nil
+	}
+	p.current = nil
+	p.mu.Unlock()
+	return p.upload(ctx, pack)
+}
+
+func (p *packer) begin(ctx context.Context) (err error) {
+	pack := &openPack{}
+	binary.BigEndian.PutUint32(pack.id[:], p.r.generation())
+	_, _ = rand.Read(pack.id[4:]) // it cannot fail
+	if pack.aead, err = p.r.packCipher(pack.id); err != nil {
+		return err
+	}
+	select {
+	case pack.data = <-p.r.buffers:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	if pack.data == nil {
+		pack.data = make([]byte, 0, packBytes+sealedBytesMax+trailerMax)
+	}
+	p.current = pack
+	return nil
+}
+
+func (p *packer) upload(ctx context.Context, pack *openPack) error {
+	var trailer []byte
+	for _, e := range pack.entries {
+		trailer = binary.BigEndian.AppendUint32(append(trailer, e.name[:]...), e.length)
+	}
+	data := pack.aead.Seal(pack.data, nonceAt(int64(len(pack.data))), trailer, []byte(trailerLabel))
+	data = binary.BigEndian.AppendUint32(data, uint32(len(trailer)+tagBytes))
+	size := int64(len(data))
+	err := p.r.throttle(ctx, len(data))
+	if err == nil {
+		err = p.r.cfg.Backend.Put(ctx, p.r.packName(pack.id), data, p.r.lockEnd())
+	}
+	if err != nil {
+		data = nil // the backend may still be reading it
+	}
+	p.r.buffers <- data[:0]
+	// The name is random, so a conflict means that a retried request had already succeeded.
+	if err := except(err, api.CodeConflict); err != nil {
+		return err
+	}
+	if err := p.r.index.add(pack.id, size, pack.entries); err != nil {
+		return err
+	}
+	p.claims.Lock()
+	defer p.claims.Unlock()
+	p.added += size
+	for _, e := range pack.entries {
+		delete(p.claimed, e.name)
+	}
+	return nil
+}
+
+// finish uploads the last pack, or drops it if the operation failed. No add may be running.
+func (p *packer) finish(ctx context.Context, failure error) error {
+	pack := p.current
+	p.current = nil
+	switch {
+	case pack == nil:
+	case failure == nil:
+		return p.upload(ctx, pack)
+	default:
+		p.r.buffers <- pack.data[:0]
+	}
+	return failure
+}

@@ -1,0 +1,327 @@
+package backupstore
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/cipher"
+	"fmt"
+	"io"
+	"slices"
+	"sync"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/plugins"
+)
+
+const (
+	reloadsMax      = 2 // for one block; garbage collection may move it during the first
+	cachedBlocksMax = 32
+	cachedLeavesMax = 64
+	runBytesMax     = 2 << 20  // of one read from a pack
+	runGapMax       = 64 << 10 // unwanted bytes that are cheaper to read than to skip
+)
+
+// Reader reads a disk of a backup. It is a plugins.DiskView, and its methods may be called concurrently.
+type Reader struct {
+	ctx  context.Context // of ReadAt, which takes none
+	r    *Repo
+	disk Disk
+
+	tree   cache[[]blockName]
+	leaves cache[[]blockName]
+	blocks cache[[]byte]
+}
+
+var _ plugins.DiskView = (*Reader)(nil)
+
+// ReadDisk returns a reader that is valid until ctx ends or the Repo is closed.
+func (r *Repo) ReadDisk(ctx context.Context, disk Disk) *Reader {
+	reader := &Reader{ctx: ctx, r: r, disk: disk}
+	reader.tree.limit, reader.leaves.limit, reader.blocks.limit = 1, cachedLeavesMax, cachedBlocksMax
+	return reader
+}
+
+// Size is the size of the disk in bytes.
+func (d *Reader) Size() int64 { return d.disk.SizeBytes }
+
+// Untracked says that a backup does not track changes.
+func (d *Reader) Untracked() string { return "the source is a backup" }
+
+// Changed returns the whole range.
+func (d *Reader) Changed(_ context.Context, within plugins.Range) ([]plugins.Range, error) {
+	return []plugins.Range{within}, nil
+}
+
+// Allocated lists the ranges that are not holes.
+func (d *Reader) Allocated(ctx context.Context, within plugins.Range) ([]plugins.Range, error) {
+	return d.ranges(within, func(block int64) (bool, error) {
+		name, err := d.name(ctx, block)
+		return !name.hole(), err
+	})
+}
+
+// ranges joins the matching blocks within a range.
+func (d *Reader) ranges(within plugins.Range, match func(block int64) (bool, error)) (ranges []plugins.Range, err error) {
+	end := min(within.Offset+within.Length, d.Size())
+	for at := max(0, within.Offset); at < end; {
+		length := min(end-at, blockBytes-at%blockBytes)
+		ok, err := match(at / blockBytes)
+		switch last := len(ranges) - 1; {
+		case err != nil:
+			return nil, err
+		case ok && last >= 0 && ranges[last].Offset+ranges[last].Length == at:
+			ranges[last].Length += length
+		case ok:
+			ranges = append(ranges, plugins.Range{Offset: at, Length: length})
+		}
+		at += length
+	}
+	return ranges, nil
+}
+
+// ReadAt implements io.ReaderAt. Damage is a *DamageError.
+func (d *Reader) ReadAt(p []byte, offset int64) (n int, err error) {
+	if offset < 0 {
+		return 0, api.Errorf(api.CodeInvalid, "cannot read a disk at the negative offset %d", offset)
+	}
+	for n < len(p) {
+		at := offset + int64(n)
+		if at >= d.Size() {
+			return n, io.EOF
+		}
+		content, err := d.block(at / blockBytes)
+		if err != nil {
+			return n, err
+		}
+		n += copy(p[n:], content[at%blockBytes:])
+	}
+	return n, nil
+}
+
+func (d *Reader) blockLength(block int64) int64 { return min(blockBytes, d.Size()-block*blockBytes) }
+
+func (d *Reader) block(block int64) ([]byte, error) {
+	name, err := d.name(d.ctx, block)
+	if err != nil || name.hole() {
+		return zeros[:d.blockLength(block)], err
+	}
+	return d.blocks.get(block, func() ([]byte, error) {
+		s := d.r.scratch.Get().(*scratch)
+		defer d.r.scratch.Put(s)
+		content, err := d.r.readBlock(d.ctx, name, d.blockLength(block), s)
+		return bytes.Clone(content), err
+	})
+}
+
+func (d *Reader) name(ctx context.Context, block int64) (blockName, error) {
+	names, err := d.leaf(ctx, block/fanout)
+	if err != nil {
+		return blockName{}, err
+	}
+	return names[block%fanout], nil
+}
+
+func (d *Reader) leaf(ctx context.Context, leaf int64) ([]blockName, error) {
+	return d.leaves.get(leaf, func() ([]blockName, error) {
+		leaves, err := d.tree.get(0, func() ([]blockName, error) {
+			leaves, _, err := d.r.readTree(ctx, d.disk)
+			return leaves, err
+		})
+		if err != nil {
+			return nil, err
+		}
+		return d.r.readNode(ctx, leaves[leaf], d.disk.blocksIn(int(leaf)))
+	})
+}
+
+// CopyTo writes the disk to w, concurrently and in no particular order. It skips holes, so w must read as zeros
+// beforehand, and a file must already have the disk's size. Calls of progress do not overlap; it may be nil.
+func (d *Reader) CopyTo(ctx context.Context, w io.WriterAt, progress func(doneBytes int64)) error {
+	var mu sync.Mutex
+	var done int64
+	advance := func(to func() int64) {
+		mu.Lock()
+		defer mu.Unlock()
+		if done = to(); progress != nil {
+			progress(done)
+		}
+	}
+	for leaf := range divideUp(d.Size(), leafBytes) {
+		runs, err := d.planRuns(ctx, leaf)
+		if err != nil {
+			return err
+		}
+		err = parallel(ctx, d.r.workers, runs, func(ctx context.Context, run []placedBlock) error {
+			n, err := d.copyRun(ctx, run, w)
+			advance(func() int64 { return done + n })
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		advance(func() int64 { return min(d.Size(), (leaf+1)*leafBytes) })
+	}
+	return ctx.Err()
+}
+
+// placedBlock is a block of a disk with its best copy. Without one, the length is 0.
+type placedBlock struct {
+	entry
+	block int64
+}
+
+// planRuns groups the blocks of a leaf into runs that are close together in one pack.
+func (d *Reader) planRuns(ctx context.Context, leaf int64) (runs [][]placedBlock, err error) {
+	names, err := d.leaf(ctx, leaf)
+	if err != nil {
+		return nil, err
+	}
+	var blocks []placedBlock
+	for i, name := range names {
+		if name.hole() {
+			continue
+		}
+		copies, err := d.r.index.copies(name)
+		if err != nil {
+			return nil, err
+		}
+		placed := placedBlock{entry{name: name}, leaf*fanout + int64(i)}
+		if len(copies) > 0 && copies[0].health != copyGone {
+			placed.entry = copies[0].entry
+		}
+		blocks = append(blocks, placed)
+	}
+	slices.SortFunc(blocks, func(a, b placedBlock) int {
+		return cmp.Or(bytes.Compare(a.pack[:], b.pack[:]), cmp.Compare(a.offset, b.offset))
+	})
+	start := 0
+	for i := 1; i <= len(blocks); i++ {
+		first, last := blocks[start], blocks[i-1]
+		if i == len(blocks) || blocks[i].pack != first.pack || blocks[i].offset > last.offset+last.length+runGapMax ||
+			blocks[i].offset+blocks[i].length > first.offset+runBytesMax {
+			runs, start = append(runs, blocks[start:i]), i
+		}
+	}
+	return runs, nil
+}
+
+// copyRun reads a run with one request. For a block that fails, it looks for another copy.
+func (d *Reader) copyRun(ctx context.Context, run []placedBlock, w io.WriterAt) (written int64, err error) {
+	first, last := run[0], run[len(run)-1]
+	var aead cipher.AEAD
+	var data []byte
+	if first.length > 0 {
+		if aead, err = d.r.packCipher(first.pack); err != nil {
+			return 0, err
+		}
+		data, err = d.r.readPack(ctx, first.pack, int64(first.offset), int64(last.offset+last.length-first.offset))
+		if except(err, api.CodeNotFound) != nil {
+			return 0, err
+		}
+	}
+	s := d.r.scratch.Get().(*scratch)
+	defer d.r.scratch.Put(s)
+	for _, b := range run {
+		var content []byte
+		ok := len(data) > 0
+		if ok {
+			content, ok = d.r.unseal(aead, b.entry, data, first.offset, s)
+		}
+		if !ok || int64(len(content)) != d.blockLength(b.block) {
+			if content, err = d.r.readBlock(ctx, b.name, d.blockLength(b.block), s); err != nil {
+				return written, err
+			}
+		}
+		if _, err := w.WriteAt(content, b.block*blockBytes); err != nil {
+			return written, fmt.Errorf("write the disk at offset %d: %w", b.block*blockBytes, err)
+		}
+		written += int64(len(content))
+	}
+	return written, nil
+}
+
+// readBlock reads a block of a known length into s, and reloads the index if no copy that it knows can be read.
+func (r *Repo) readBlock(ctx context.Context, name blockName, length int64, s *scratch) ([]byte, error) {
+	for reloads := 0; ; reloads++ {
+		copies, err := r.index.copies(name)
+		if err != nil {
+			return nil, err
+		}
+		content, ok, err := r.readAny(ctx, copies, s)
+		switch {
+		case err != nil:
+			return nil, err
+		case ok && int64(len(content)) != length:
+			return nil, &DamageError{Reason: "a block does not have the length that its disk requires"}
+		case ok:
+			return content, nil
+		case reloads == reloadsMax:
+			return nil, r.lost(copies)
+		}
+		if err := r.reload(ctx); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// readAny returns the first of the copies that is authentic. s.packed then holds it in compressed form.
+func (r *Repo) readAny(ctx context.Context, copies []blockCopy, s *scratch) (content []byte, ok bool, err error) {
+	for _, c := range copies {
+		if c.health == copyGone {
+			break
+		}
+		aead, err := r.packCipher(c.pack)
+		if err != nil {
+			return nil, false, err
+		}
+		data, err := r.readPack(ctx, c.pack, int64(c.offset), int64(c.length))
+		if except(err, api.CodeNotFound) != nil {
+			return nil, false, err
+		}
+		if content, ok := r.unseal(aead, c.entry, data, c.offset, s); ok {
+			return content, true, nil
+		}
+	}
+	return nil, false, nil
+}
+
+// cache keeps the most recently used values. Concurrent callers share one load; a failure is not kept.
+type cache[T any] struct {
+	limit int
+
+	mu    sync.Mutex
+	slots []*cacheSlot[T] // the most recent is last
+}
+
+type cacheSlot[T any] struct {
+	key int64
+
+	mu     sync.Mutex
+	loaded bool
+	value  T
+}
+
+func (c *cache[T]) get(key int64, load func() (T, error)) (value T, err error) {
+	slot := c.slot(key)
+	slot.mu.Lock()
+	defer slot.mu.Unlock()
+	if !slot.loaded {
+		slot.value, err = load()
+		slot.loaded = err == nil
+	}
+	return slot.value, err
+}
+
+func (c *cache[T]) slot(key int64) (slot *cacheSlot[T]) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if i := slices.IndexFunc(c.slots, func(s *cacheSlot[T]) bool { return s.key == key }); i >= 0 {
+		slot = c.slots[i]
+		c.slots = slices.Delete(c.slots, i, i+1)
+	} else if slot = (&cacheSlot[T]{key: key}); len(c.slots) == c.limit {
+		c.slots = slices.Delete(c.slots, 0, 1)
+	}
+	c.slots = append(c.slots, slot)
+	return slot
+}
