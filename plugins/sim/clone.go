@@ -97,7 +97,11 @@ func (s *Storage) duplicate(ctx context.Context, pool plugins.PoolSpec, volume p
 		return none, err
 	}
 	record := volumeRecord{Note: volumeNote, ID: volume.ID, Format: volume.Format, SizeBytes: size, Source: from.ID, Linked: linked}
-	if record.Data, err = dataAt(from.Source.Path, volume.Moment); err != nil {
+	held, file, err := contentAt(from.Source.Path, volume.Moment)
+	if err == nil {
+		record.content, err = adoptContent(filepath.Join(pool.Path, volumesDir, volume.ID+"."+volume.Format), held, file)
+	}
+	if err != nil {
 		return none, err
 	}
 	if err := putVolume(root, record); err != nil {

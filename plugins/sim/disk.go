@@ -94,11 +94,14 @@ func (h *Hypervisor) mirror(c diskCopy) error {
 	if !h.progress(c).Complete {
 		return nil
 	}
-	text, err := ReadVolume(c.From.Path)
+	held, file, err := contentAt(c.From.Path, "")
 	if err != nil {
 		return err
 	}
-	return WriteVolume(c.To.Path, text)
+	return alterVolume(c.To.Path, func(v *volumeRecord) (err error) {
+		v.content, err = adoptContent(c.To.Path, held, file)
+		return err
+	})
 }
 
 func (h *Hypervisor) progress(c diskCopy) plugins.DiskCopy {

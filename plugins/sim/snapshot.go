@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/google/uuid"
@@ -22,26 +23,13 @@ var _ plugins.Snapshotter = (*Hypervisor)(nil)
 // volumeSnapshot is what a simulated volume was.
 type volumeSnapshot struct {
 	Name string `json:"name"`
-	Data string `json:"data,omitzero"`
+	content
 }
 
 // dataAt is what a simulated volume held at a snapshot, or holds now.
 func dataAt(path, moment string) (string, error) {
-	if moment == "" {
-		return ReadVolume(path)
-	}
-	data, found := "", false
-	err := look(path, func(v *volumeRecord) {
-		for _, s := range v.Snapshots {
-			if s.Name == moment {
-				data, found = s.Data, true
-			}
-		}
-	})
-	if err == nil && !found {
-		err = api.Errorf(api.CodeNotFound, "does not have the snapshot").On(api.KindVolume, filepath.Base(path))
-	}
-	return data, err
+	c, _, err := contentAt(path, moment)
+	return c.Data, err
 }
 
 // diskFiles reaches the snapshots in the files of simulated volumes.
@@ -57,6 +45,12 @@ func alterVolume(path string, change func(*volumeRecord) error) error {
 		return fmt.Errorf("open simulated volume: %w", err)
 	}
 	defer func() { _ = root.Close() }()
+	if dir, err := root.Open(volumesDir); err == nil { // a test may write while an agent sets marks
+		defer func() { _ = dir.Close() }()
+		if err := syscall.Flock(int(dir.Fd()), syscall.LOCK_EX); err != nil {
+			return fmt.Errorf("lock simulated volume: %w", err)
+		}
+	}
 	v, err := readVolume(root, filepath.Base(path))
 	if errors.Is(err, fs.ErrNotExist) {
 		return missing(api.KindVolume, filepath.Base(path))
@@ -64,10 +58,13 @@ func alterVolume(path string, change func(*volumeRecord) error) error {
 	if err == nil {
 		err = change(&v)
 	}
-	if err != nil {
-		return err
+	if err == nil {
+		err = putVolume(root, v)
 	}
-	return putVolume(root, v)
+	if err == nil {
+		v.pruneContents(path)
+	}
+	return err
 }
 
 // errLooked ends a look that changes nothing.
@@ -114,7 +111,7 @@ func (diskFiles) TakeDisk(_ context.Context, disk plugins.DiskSpec, name string)
 		return api.Invalid("disks", "%s is %s, which cannot hold snapshots", disk.Name, disk.Source.Format).Allow("qcow2")
 	}
 	return alterVolume(disk.Source.Path, func(v *volumeRecord) error {
-		v.Snapshots = append(v.Snapshots, volumeSnapshot{Name: name, Data: v.Data})
+		v.Snapshots = append(v.Snapshots, volumeSnapshot{Name: name, content: v.content})
 		return nil
 	})
 }
@@ -124,7 +121,7 @@ func (diskFiles) ApplyDisk(_ context.Context, disk plugins.DiskSpec, name string
 	return alterVolume(disk.Source.Path, func(v *volumeRecord) error {
 		for _, s := range v.Snapshots {
 			if s.Name == name {
-				v.Data = s.Data
+				v.content = s.content
 				return nil
 			}
 		}

@@ -47,11 +47,12 @@ type volumeRecord struct {
 	Source    string `json:"source,omitzero"` // ID of the volume that it was cloned or copied from
 	Linked    bool   `json:"linked,omitzero"`
 
-	Data      string           `json:"data,omitzero"` // what a test wrote, in place of a disk
+	content
+	Marks     []volumeMark     `json:"marks,omitzero"`
 	Snapshots []volumeSnapshot `json:"snapshots,omitzero"`
 }
 
-const volumeNote = "simulated volume of debvisor: no data is kept"
+const volumeNote = "simulated volume of debvisor: this file is not a disk image"
 
 // OpenStorage opens the simulated storage. Pools say where they are, so
 // Config.Dir holds nothing of it.
@@ -129,6 +130,11 @@ func (s *Storage) DeleteVolume(ctx context.Context, pool plugins.PoolSpec, id st
 	}
 	defer func() { _ = root.Close() }()
 	defer s.makes.lock(pool.Path, id)()
+	for _, format := range []string{api.FormatQCOW2, api.FormatRaw} {
+		if err := root.RemoveAll(filepath.Join(contentsDir, id+"."+format)); err != nil {
+			return fmt.Errorf("delete %s: %w", id, err)
+		}
+	}
 	return removeObject(root, volumesDir, id)
 }
 

@@ -18,8 +18,8 @@ import (
 
 var _ plugins.Templates = (*Storage)(nil)
 
-// MakeImage implements plugins.Templates. A simulated volume holds nothing, so
-// the image is an empty one of its size.
+// MakeImage implements plugins.Templates. The image is an empty one of the
+// volume's size.
 func (s *Storage) MakeImage(ctx context.Context, pool plugins.PoolSpec, of plugins.VolumeAt, imageID string, progress func(int)) (plugins.MadeImage, error) {
 	var none plugins.MadeImage
 	if err := errors.Join(plugins.CheckID(of.ID), plugins.CheckID(imageID)); err != nil {

@@ -1,8 +1,14 @@
 package sim
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"io"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/plugins"
@@ -38,7 +44,21 @@ func (s *Storage) SendVolume(ctx context.Context, pool plugins.PoolSpec, t plugi
 		sent.Data = ""
 	}
 	t.Tell(plugins.Progress{TotalBytes: sent.SizeBytes})
-	return plugins.WriteManifest(w, sent)
+	sent.Marks = nil
+	files := map[string]string{}
+	for _, c := range sent.contents() {
+		if file := sent.file(path, *c); file != "" {
+			c.Bytes = cmp.Or(c.Bytes, sent.Image) // the other node need not have the image
+			files[c.Bytes] = file
+		}
+	}
+	err = plugins.WriteManifest(w, sent)
+	for _, name := range slices.Sorted(maps.Keys(files)) {
+		if err == nil {
+			err = sendContent(ctx, w, files[name], sent.SizeBytes)
+		}
+	}
+	return err
 }
 
 // ReceiveVolume implements plugins.Transfers.
@@ -51,9 +71,26 @@ func (s *Storage) ReceiveVolume(ctx context.Context, pool plugins.PoolSpec, id s
 	if err != nil {
 		return err
 	}
-	return alterVolume(path, func(v *volumeRecord) error {
-		v.Data, v.Snapshots = sent.Data, sent.Snapshots
-		return nil
+	drafts := map[string]string{}
+	for _, c := range sent.contents() {
+		if c.Bytes != "" {
+			drafts[c.Bytes] = ""
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(drafts)) {
+		if err := plugins.CheckID(name); err != nil {
+			return err
+		}
+		if drafts[name], err = receiveContent(ctx, r, path, sent.SizeBytes); err != nil {
+			return err
+		}
+	}
+	return alterVolume(path, func(v *volumeRecord) (err error) {
+		v.content, v.Snapshots = sent.content, sent.Snapshots
+		for name, draft := range drafts {
+			err = errors.Join(err, os.Rename(draft, filepath.Join(contentDir(path), name)))
+		}
+		return err
 	})
 }
 

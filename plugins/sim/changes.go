@@ -1,0 +1,303 @@
+package sim
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/google/uuid"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/plugins"
+)
+
+var _ plugins.Changes = (*Hypervisor)(nil)
+
+// markGranularity is the size in bytes of the blocks that are compared, as in a bitmap of qcow2.
+const markGranularity = 64 << 10
+
+// volumeMark is what a simulated volume held when a mark was set. Changes are found by comparing.
+type volumeMark struct {
+	Series    string `json:"series"`
+	Mark      string `json:"mark"`
+	SizeBytes int64  `json:"size_bytes"`
+	content
+}
+
+// capture implements plugins.Capture.
+type capture struct {
+	spec  plugins.CaptureSpec
+	views []*diskView
+	state hostState
+}
+
+// CaptureDisks implements plugins.Changes. As with libvirt, a guarded guest is left paused for its supervisor to resume.
+func (h *Hypervisor) CaptureDisks(ctx context.Context, spec plugins.CaptureSpec) (plugins.Capture, error) {
+	if err := errors.Join(plugins.CheckID(spec.Series), plugins.CheckID(cmp.Or(spec.Since, spec.Mark))); err != nil {
+		return nil, err
+	}
+	if spec.Mark == spec.Since {
+		return nil, api.Invalid("mark", "is the same as the mark to compare with")
+	}
+	c := &capture{spec: spec}
+	err := h.withDomain(ctx, plugins.SnapshotSpec{ID: spec.Mark, DomainID: spec.DomainID}, func(_ *domain, r *record) error {
+		if r != nil && r.stores() {
+			c.state = hostState{TPM: r.Spec.TPM, Firmware: r.Spec.Firmware}
+		}
+		if err := h.stopGuarded(r); err != nil {
+			return err
+		}
+		for _, disk := range spec.Disks {
+			if err := alterVolume(disk.Source.Path, func(v *volumeRecord) error { return c.add(disk.Source.Path, v) }); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, errors.Join(err, c.Close(ctx, false))
+	}
+	return c, nil
+}
+
+// add opens a view of the volume and sets the mark.
+func (c *capture) add(path string, v *volumeRecord) (err error) {
+	view := &diskView{size: v.SizeBytes, untracked: "there is no earlier backup to compare with"}
+	c.views = append(c.views, view)
+	if view.now, err = openBytes(v.file(path, v.content), v.Data); err != nil {
+		return err
+	}
+	v.Marks = slices.DeleteFunc(v.Marks, func(m volumeMark) bool { return m.Series == c.spec.Series && m.Mark != c.spec.Since })
+	switch i := slices.IndexFunc(v.Marks, func(m volumeMark) bool { return m.Series == c.spec.Series }); {
+	case c.spec.Since == "":
+	case i < 0:
+		view.untracked = "the disk has no change tracking data for the previous backup"
+	case v.Marks[i].SizeBytes != v.SizeBytes:
+		view.untracked = "the disk was resized"
+	default:
+		view.untracked, view.sameFile = "", v.Marks[i].Bytes == v.Bytes
+		view.before, err = openBytes(v.file(path, v.Marks[i].content), v.Marks[i].Data)
+	}
+	v.Marks = append(v.Marks, volumeMark{Series: c.spec.Series, Mark: c.spec.Mark, SizeBytes: v.SizeBytes, content: v.content})
+	return err
+}
+
+// Disk implements plugins.Capture.
+func (c *capture) Disk(ctx context.Context, i int) (plugins.DiskView, error) {
+	if i < 0 || i >= len(c.views) {
+		return nil, api.Errorf(api.CodeNotFound, "the capture has no disk %d", i)
+	}
+	return c.views[i], ctx.Err()
+}
+
+// HostState implements plugins.Capture.
+func (c *capture) HostState(context.Context) ([]byte, error) {
+	if c.state == (hostState{}) {
+		return nil, nil
+	}
+	var out bytes.Buffer
+	err := plugins.WriteManifest(&out, c.state)
+	return out.Bytes(), err
+}
+
+// Close implements plugins.Capture.
+func (c *capture) Close(_ context.Context, keep bool) (err error) {
+	for i, view := range c.views {
+		view.now.close()
+		view.before.close()
+		err = errors.Join(err, dropMarks(c.spec.Disks[i], func(m volumeMark) bool {
+			return m.Series == c.spec.Series && (m.Mark == c.spec.Mark) != keep
+		}))
+	}
+	c.views = nil
+	return err
+}
+
+// dropMarks removes the matching marks. A disk that is missing has none.
+func dropMarks(disk plugins.DiskSpec, match func(volumeMark) bool) error {
+	err := alterVolume(disk.Source.Path, func(v *volumeRecord) error {
+		v.Marks = slices.DeleteFunc(v.Marks, match)
+		return nil
+	})
+	if err != nil && api.CodeOf(err) == api.CodeNotFound {
+		return nil
+	}
+	return err
+}
+
+// ReleaseDisks implements plugins.Changes. A simulated capture leaves nothing behind but its mark.
+func (h *Hypervisor) ReleaseDisks(ctx context.Context, domainID string, disks []plugins.DiskSpec, marks bool) error {
+	err := errors.Join(h.usable(ctx), plugins.CheckID(domainID))
+	for _, disk := range disks {
+		if err == nil && marks {
+			err = dropMarks(disk, func(volumeMark) bool { return true })
+		}
+	}
+	return err
+}
+
+// diskBytes reads a content.
+type diskBytes struct {
+	file *os.File // nil: zeros
+	text []byte
+}
+
+func openBytes(file, text string) (b diskBytes, err error) {
+	if b.text = encodeText(text); file != "" {
+		b.file, err = os.Open(file)
+	}
+	return b, err
+}
+
+func (b diskBytes) close() {
+	if b.file != nil {
+		_ = b.file.Close() // it was only read
+	}
+}
+
+func (b diskBytes) read(p []byte, off int64) (err error) {
+	n := 0
+	if b.file != nil {
+		if n, err = b.file.ReadAt(p, off); err != nil && !errors.Is(err, io.EOF) {
+			return err
+		}
+	}
+	clear(p[n:])
+	copy(p, b.text[min(off, int64(len(b.text))):])
+	return nil
+}
+
+// diskView implements plugins.DiskView.
+type diskView struct {
+	size        int64
+	now, before diskBytes
+	sameFile    bool // only the texts may differ
+	untracked   string
+}
+
+func (v *diskView) Size() int64       { return v.size }
+func (v *diskView) Untracked() string { return v.untracked }
+
+func (v *diskView) ReadAt(p []byte, off int64) (int, error) {
+	if off < 0 {
+		return 0, api.Invalid("offset", "is %d", off)
+	}
+	n := int(max(0, min(int64(len(p)), v.size-off)))
+	if err := v.now.read(p[:n], off); err != nil {
+		return 0, err
+	}
+	if n < len(p) {
+		return n, io.EOF
+	}
+	return n, nil
+}
+
+func (v *diskView) Allocated(_ context.Context, within plugins.Range) ([]plugins.Range, error) {
+	return v.used(within, v.now)
+}
+
+// used lists the ranges in which any of the contents has data.
+func (v *diskView) used(within plugins.Range, contents ...diskBytes) (out []plugins.Range, err error) {
+	within.Length = min(within.Length, v.size-within.Offset)
+	var all []plugins.Range
+	for _, b := range contents {
+		ranges, err := dataRanges(b.file, within)
+		if err != nil {
+			return nil, err
+		}
+		all = append(append(all, ranges...), plugins.Range{Offset: within.Offset, Length: min(within.Length, int64(len(b.text))-within.Offset)})
+	}
+	slices.SortFunc(all, func(a, b plugins.Range) int { return cmp.Compare(a.Offset, b.Offset) })
+	for _, r := range all {
+		out = appendRange(out, r)
+	}
+	return out, nil
+}
+
+func (v *diskView) Changed(ctx context.Context, within plugins.Range) (out []plugins.Range, err error) {
+	if v.untracked != "" {
+		return appendRange(nil, plugins.Range{Offset: within.Offset, Length: min(within.Length, v.size-within.Offset)}), nil
+	}
+	now, before := v.now, v.before
+	if v.sameFile {
+		now.file, before.file = nil, nil
+	}
+	candidates, err := v.used(within, now, before)
+	a, b := make([]byte, markGranularity), make([]byte, markGranularity)
+	for _, r := range candidates {
+		for at, end := r.Offset, r.Offset+r.Length; at < end; {
+			n := min(end-at, markGranularity-at%markGranularity)
+			if err := errors.Join(ctx.Err(), v.now.read(a[:n], at), v.before.read(b[:n], at)); err != nil {
+				return nil, err
+			}
+			if !bytes.Equal(a[:n], b[:n]) {
+				out = appendRange(out, plugins.Range{Offset: at, Length: n})
+			}
+			at += n
+		}
+	}
+	return out, err
+}
+
+// appendRange adds a range that begins no earlier than the last one, and merges the two if they touch.
+func appendRange(list []plugins.Range, r plugins.Range) []plugins.Range {
+	if r.Length <= 0 {
+		return list
+	}
+	if n := len(list) - 1; n >= 0 && r.Offset <= list[n].Offset+list[n].Length {
+		list[n].Length = max(list[n].Length, r.Offset+r.Length-list[n].Offset)
+		return list
+	}
+	return append(list, r)
+}
+
+// diskWriter writes to a copy of a volume's content, which replaces the content at Close.
+type diskWriter struct {
+	path  string
+	size  int64
+	draft *os.File
+}
+
+// OpenDisk implements plugins.Changes. Unlike a real disk, a simulated one may be written while its guest runs, so that
+// a test can play the guest.
+func (h *Hypervisor) OpenDisk(ctx context.Context, source plugins.Source) (plugins.DiskWriter, error) {
+	if err := h.usable(ctx); err != nil {
+		return nil, err
+	}
+	var v volumeRecord
+	if err := look(source.Path, func(found *volumeRecord) { v = *found }); err != nil {
+		return nil, err
+	}
+	draft, err := draftContent(source.Path, v.file(source.Path, v.content))
+	if err != nil {
+		return nil, err
+	}
+	if _, err := draft.WriteAt(encodeText(v.Data), 0); err != nil {
+		return nil, errors.Join(err, draft.Close(), os.Remove(draft.Name()))
+	}
+	return &diskWriter{path: source.Path, size: v.SizeBytes, draft: draft}, nil
+}
+
+func (w *diskWriter) WriteAt(p []byte, off int64) (int, error) {
+	if off < 0 || off > w.size-int64(len(p)) {
+		return 0, api.Errorf(api.CodeInvalid, "cannot write %d bytes at offset %d: the disk has %d bytes", len(p), off, w.size)
+	}
+	return w.draft.WriteAt(p, off)
+}
+
+func (w *diskWriter) Close() error {
+	defer func() { _ = os.Remove(w.draft.Name()) }()
+	text, err := extractText(w.draft)
+	if err := errors.Join(err, w.draft.Sync(), w.draft.Close()); err != nil {
+		return err
+	}
+	return alterVolume(w.path, func(v *volumeRecord) error {
+		v.content = content{Data: text, Bytes: uuid.NewString()}
+		return os.Rename(w.draft.Name(), filepath.Join(contentDir(w.path), v.Bytes))
+	})
+}
