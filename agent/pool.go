@@ -32,7 +32,8 @@ func (a *Agent) openPool(p *api.Pool) (plugins.Storage, plugins.PoolSpec, error)
 	if storage == nil {
 		return nil, plugins.PoolSpec{}, api.Errorf(api.CodeUnavailable, "node %s has no driver %q", a.config.Name, p.Driver).On(api.KindPool, name)
 	}
-	spec := plugins.PoolSpec{Name: name, Path: p.Path, Shared: p.SeenByAll(), Device: p.Device, ReserveBytes: p.ReserveBytes, RBD: p.RBD, LVM: p.LVM}
+	spec := plugins.PoolSpec{Name: name, Path: p.Path, Shared: p.SeenByAll(), Device: p.Device, ReserveBytes: p.ReserveBytes,
+		RBD: p.RBD, LVM: p.LVM, ZFS: p.ZFS}
 	if spec.Path == "" {
 		spec.Path = filepath.Join(a.config.DataDir, "pools", name)
 	}

@@ -7,12 +7,13 @@ const (
 	PoolDir     = "dir"      // a directory of files on each node, or one that all nodes mount
 	PoolRBD     = "rbd"      // images of a Ceph pool, which all nodes reach
 	PoolLVMThin = "lvm-thin" // thin volumes of a volume group of each node
+	PoolZFS     = "zfs"      // zvols in a ZFS dataset of each node
 )
 
 // Pool is where volumes and cached images live.
 type Pool struct {
 	Meta
-	Driver       string   `json:"driver"`                 // dir, rbd or lvm-thin
+	Driver       string   `json:"driver"`                 // dir, rbd, lvm-thin or zfs
 	Path         string   `json:"path,omitzero"`          // absolute; empty: pools/NAME below the node's data directory
 	Shared       bool     `json:"shared,omitzero"`        // every node sees the same files (NFS, cluster file system): path is a mount point, or has a file .debvisor-shared
 	Device       string   `json:"device,omitzero"`        // of a shared directory: the disk of SCSI below its file system, the same on all nodes, out of which lost hosts are shut; unproven on hardware
@@ -22,6 +23,15 @@ type Pool struct {
 	Overcommit   float64  `json:"overcommit,omitzero"`    // the sizes of all its volumes may add up to so many times its size; 0: no limit but free space
 	RBD          *RBDPool `json:"rbd,omitzero"`           // of driver rbd
 	LVM          *LVMPool `json:"lvm,omitzero"`           // of driver lvm-thin
+	ZFS          *ZFSPool `json:"zfs,omitzero" since:"2"` // of driver zfs
+}
+
+// NeedsVersion implements Versioned.
+func (o *Pool) NeedsVersion() (uint32, string) {
+	if o.Driver != PoolZFS {
+		return 0, ""
+	}
+	return 2, "the driver zfs"
 }
 
 // Validate implements Object.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -26,6 +27,11 @@ type LVMPool struct {
 	ThinPool    string `json:"thin_pool"`    // in it, which exists
 }
 
+// ZFSPool is where a pool of driver zfs is stored. Its volumes are sparse zvols.
+type ZFSPool struct {
+	Dataset string `json:"dataset"` // existing ZFS file system on each node of the pool, e.g. tank/vms
+}
+
 // Bounds of pools that lie elsewhere.
 const (
 	CephMonitorsMax     = 16
@@ -33,6 +39,7 @@ const (
 	CephMonitorPort     = "3300"
 	cephMonitorPortOld  = "6789" // of the first version of its protocol
 	VolumeNameLengthMax = 100    // of what LVM names; its own limit is 127 for both together
+	DatasetLengthMax    = 128    // ZFS allows 255, including the names of a zvol and its snapshot
 )
 
 // SeenByAll reports whether all nodes of the pool see the same volumes.
@@ -49,6 +56,8 @@ func (o *Pool) Place() string {
 		return strings.Trim(o.RBD.CephPool+"/"+o.RBD.Namespace, "/")
 	case o.LVM != nil:
 		return o.LVM.VolumeGroup + "/" + o.LVM.ThinPool
+	case o.ZFS != nil:
+		return o.ZFS.Dataset
 	}
 	return o.Path
 }
@@ -65,6 +74,8 @@ func (o *Pool) Meets(other *Pool) bool {
 		return o.Place() == other.Place() && o.RBD.sameCeph(other.RBD)
 	case o.LVM != nil && other.LVM != nil:
 		return o.Place() == other.Place()
+	case o.ZFS != nil && other.ZFS != nil:
+		return holds(o.Place(), other.Place()) || holds(other.Place(), o.Place())
 	}
 	return o.Path != "" && other.Path != "" && (holds(o.Path, other.Path) || holds(other.Path, o.Path))
 }
@@ -84,6 +95,8 @@ func (o *Pool) SharesNames(other *Pool) bool {
 		return o.Place() == other.Place()
 	case o.LVM != nil && other.LVM != nil:
 		return o.LVM.VolumeGroup == other.LVM.VolumeGroup
+	case o.ZFS != nil && other.ZFS != nil:
+		return o.Place() == other.Place()
 	}
 	return false
 }
@@ -127,7 +140,7 @@ func MonitorAddress(monitor string) string {
 
 // checkDriver wants the fields of the pool's driver, and no others.
 func (o *Pool) checkDriver(p *problems) {
-	checkOneOf(p, "driver", o.Driver, PoolDir, PoolRBD, PoolLVMThin)
+	checkOneOf(p, "driver", o.Driver, PoolDir, PoolRBD, PoolLVMThin, PoolZFS)
 	switch {
 	case o.Driver == PoolRBD && o.RBD == nil:
 		p.add("rbd", "is missing").Allow("a block with monitors and ceph_pool")
@@ -145,6 +158,7 @@ func (o *Pool) checkDriver(p *problems) {
 		checkPart(p, "lvm.volume_group", o.LVM.VolumeGroup, VolumeNameLengthMax)
 		checkPart(p, "lvm.thin_pool", o.LVM.ThinPool, VolumeNameLengthMax)
 	}
+	o.checkZFS(p)
 	if o.Path != "" && o.Driver != PoolDir {
 		p.add("path", "goes with driver %s, not %s", PoolDir, o.Driver)
 	}
@@ -152,6 +166,32 @@ func (o *Pool) checkDriver(p *problems) {
 	if o.Shared && o.Driver == PoolLVMThin {
 		p.add("shared", "is true, and a thin pool belongs to one node").Allow("false; driver rbd, or a shared directory")
 	}
+}
+
+func (o *Pool) checkZFS(p *problems) {
+	switch {
+	case o.Driver == PoolZFS && o.ZFS == nil:
+		p.add("zfs", "is missing").Allow("a block with dataset")
+	case o.Driver != PoolZFS && o.ZFS != nil:
+		p.add("zfs", "goes with driver %s, not %s", PoolZFS, o.Driver)
+	case o.ZFS != nil:
+		p.addErr(o.ZFS.Check())
+	}
+	if o.Shared && o.Driver == PoolZFS {
+		p.add("shared", "is true, but a ZFS dataset belongs to one node").Allow("false; driver rbd, or a shared directory")
+	}
+}
+
+// datasetName is a subset of the names in zfs(8). It excludes options, snapshots, bookmarks and relative paths.
+var datasetName = regexp.MustCompile(`^[A-Za-z][\w.:-]*(/\w[\w.:-]*)*$`)
+
+// Check returns CodeInvalid unless Dataset is the name of a dataset.
+func (z *ZFSPool) Check() *Error {
+	if len(z.Dataset) > DatasetLengthMax || !datasetName.MatchString(z.Dataset) {
+		return Invalid("zfs.dataset", "is %q", z.Dataset).
+			Allow("a dataset name such as tank/vms: at most %d letters, digits and _ - . : /, beginning with a letter", DatasetLengthMax)
+	}
+	return nil
 }
 
 // checkDevice wants a name that leads to the same disk on every node and after every start.

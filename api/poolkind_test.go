@@ -26,7 +26,7 @@ func TestPoolsSayWhichFieldOfTheirDriverIsWrong(t *testing.T) {
 		t.Fatal(err)
 	}
 	for want, edit := range map[string]func(p *api.Pool){
-		"driver": func(p *api.Pool) { p.Driver = "zfs" },
+		"driver": func(p *api.Pool) { p.Driver = "btrfs" },
 		"rbd":    func(p *api.Pool) { p.RBD = nil },
 		"rbd ":   func(p *api.Pool) { p.Driver = api.PoolDir },
 		"lvm":    func(p *api.Pool) { p.LVM = &api.LVMPool{VolumeGroup: "v", ThinPool: "t"} },
@@ -82,5 +82,39 @@ func TestPoolsOfCephAreSeenByAllAndHaveAPlace(t *testing.T) {
 	}
 	if got := p.RBD.KeyringPath(); got != "/etc/ceph/ceph.client.debvisor.keyring" {
 		t.Errorf("the keyring is %s", got)
+	}
+}
+
+func zfsPool(dataset string) *api.Pool {
+	return &api.Pool{Meta: api.Meta{Name: "tank"}, Driver: api.PoolZFS, ZFS: &api.ZFSPool{Dataset: dataset}}
+}
+
+func TestAZFSPoolNamesOneDataset(t *testing.T) {
+	longest := strings.Repeat("a", api.DatasetLengthMax)
+	for _, name := range []string{"tank", "rpool/data/vm_1.a:b-c", longest} {
+		if err := zfsPool(name).Validate(); err != nil {
+			t.Errorf("%q: %v", name, err)
+		}
+	}
+	for _, name := range []string{"", "-r", "/tank", "tank/", "tank//a", "tank/..", "tank@a", "tank#a", "a b", "a,b", "a\n", longest + "a"} {
+		if err := zfsPool(name).Validate(); err == nil || !strings.Contains(err.Error(), "zfs.dataset") {
+			t.Errorf("%q: got %v, want an error about zfs.dataset", name, err)
+		}
+	}
+	for why, edit := range map[string]func(*api.Pool){
+		"no block":       func(p *api.Pool) { p.ZFS = nil },
+		"another driver": func(p *api.Pool) { p.Driver = api.PoolDir },
+		"shared":         func(p *api.Pool) { p.Shared = true },
+	} {
+		p := zfsPool("tank")
+		if edit(p); p.Validate() == nil {
+			t.Errorf("%s: accepted", why)
+		}
+	}
+	if p := zfsPool("tank/a"); !p.Meets(zfsPool("tank")) || !p.Meets(zfsPool("tank/a/b")) || p.Meets(zfsPool("tank/ab")) {
+		t.Error("datasets must overlap only if one contains the other")
+	}
+	if version, _ := zfsPool("tank").NeedsVersion(); version != 2 {
+		t.Errorf("needs cluster version %d, want 2", version)
 	}
 }

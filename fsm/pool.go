@@ -77,6 +77,8 @@ func placeField(p *api.Pool) string {
 		return "rbd"
 	case api.PoolLVMThin:
 		return "lvm"
+	case api.PoolZFS:
+		return "zfs"
 	}
 	return "path"
 }

@@ -146,6 +146,7 @@ type PoolSpec struct {
 	ReserveBytes int64
 	RBD          *api.RBDPool // of driver rbd
 	LVM          *api.LVMPool // of driver lvm-thin
+	ZFS          *api.ZFSPool // of driver zfs
 }
 
 // VolumeSpec is a volume to be made.

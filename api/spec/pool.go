@@ -16,6 +16,7 @@ func poolBlock() *block {
 		{name: "rbd", field: "rbd", attrs: []attribute{{name: "monitors", shape: texts}, {name: "ceph_pool"}, {name: "namespace"},
 			{name: "user"}, {name: "keyring"}}},
 		{name: "lvm", field: "lvm", attrs: []attribute{{name: "volume_group"}, {name: "thin_pool"}}},
+		{name: "zfs", field: "zfs", attrs: []attribute{{name: "dataset"}}},
 	}
 	return b
 }

@@ -93,7 +93,9 @@ var anyObject = rapid.Custom(func(t *rapid.T) spec.Object {
 		return spec.Object{Kind: kind, Value: &api.Tenant{Meta: anyMeta(t, false), Description: anyText.Draw(t, "description"),
 			Price: rapid.SampledFrom([]*api.Price{nil, {Currency: "EUR", CPUHour: "0.012", DiskGiBMonth: "1"}}).Draw(t, "price")}}
 	case "pool":
-		switch rapid.SampledFrom([]string{api.PoolDir, api.PoolRBD, api.PoolLVMThin}).Draw(t, "driver") {
+		switch rapid.SampledFrom([]string{api.PoolDir, api.PoolRBD, api.PoolLVMThin, api.PoolZFS}).Draw(t, "driver") {
+		case api.PoolZFS:
+			return spec.Object{Kind: kind, Value: &api.Pool{Meta: anyMeta(t, false), Driver: api.PoolZFS, ZFS: &api.ZFSPool{Dataset: "tank/vms"}}}
 		case api.PoolRBD:
 			return spec.Object{Kind: kind, Value: &api.Pool{Meta: anyMeta(t, false), Driver: api.PoolRBD, RBD: &api.RBDPool{
 				Monitors: []string{"10.0.0.1", "[fd00::1]:3300"}, CephPool: "vms", Namespace: rapid.SampledFrom([]string{"", "ns"}).Draw(t, "namespace"), User: "u", Keyring: "/k"}}}

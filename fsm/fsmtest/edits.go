@@ -120,6 +120,11 @@ func (g *Generator) pool() api.Pool {
 		p.LVM = &api.LVMPool{VolumeGroup: "vg", ThinPool: pick(g, "thin", "other", "")}
 	case 2:
 		p.Device = pick(g, "/dev/mapper/san", "/dev/disk/by-id/wwn-0x6001405", "/dev/sdb")
+	case 3:
+		if g.view.ClusterVersion() > fsm.VersionMin {
+			p.Driver, p.Path = api.PoolZFS, ""
+			p.ZFS = &api.ZFSPool{Dataset: pick(g, "tank/vms", "tank", "other", "tank@a")}
+		}
 	}
 	if g.chance(3) {
 		p.Nodes = []string{g.node()}

@@ -45,7 +45,7 @@ func (s *Storage) GrowVolume(ctx context.Context, pool plugins.PoolSpec, id stri
 
 // CloneVolume implements plugins.Volumes.
 func (s *Storage) CloneVolume(ctx context.Context, pool plugins.PoolSpec, source string, volume plugins.VolumeSpec) (plugins.Stored, error) {
-	shares := pool.RBD != nil || pool.LVM != nil // what a raw volume holds
+	shares := pool.RBD != nil || pool.LVM != nil || pool.ZFS != nil // what a raw volume holds
 	if err := volume.CheckLinked(source); err != nil && !shares {
 		return plugins.Stored{}, err
 	}

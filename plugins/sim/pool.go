@@ -143,7 +143,7 @@ func findVolume(root *os.Root, pool plugins.PoolSpec, id string) (plugins.Stored
 			return plugins.Stored{}, err
 		}
 		source := plugins.Source{Path: filepath.Join(pool.Path, volumesDir, name), Format: format}
-		if pool.RBD != nil || pool.LVM != nil { // volumes of such pools are devices
+		if pool.RBD != nil || pool.LVM != nil || pool.ZFS != nil { // volumes of such pools are devices
 			source.Kind, source.Format = plugins.SourceBlock, api.FormatRaw
 		}
 		return plugins.Stored{Kind: api.KindVolume, ID: id, Source: source, SizeBytes: v.SizeBytes}, nil
