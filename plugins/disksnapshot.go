@@ -33,11 +33,18 @@ type DiskSnapshots interface {
 // source: a guest's disks may lie in stores of several kinds.
 type SnapshotKinds map[string]DiskSnapshots
 
+// SnapshotsOfZvols is the key in SnapshotKinds for zvols. SourceBlock is the key for all other block devices.
+const SnapshotsOfZvols = "zvol"
+
 var _ DiskSnapshots = SnapshotKinds(nil)
 
 // Of is what keeps the snapshots of a disk; without any it is CodeInvalid.
 func (k SnapshotKinds) Of(disk DiskSpec) (DiskSnapshots, error) {
-	if one := k[cmp.Or(disk.Source.Kind, SourceFile)]; one != nil {
+	kind := cmp.Or(disk.Source.Kind, SourceFile)
+	if _, ok := disk.Source.Zvol(); ok {
+		kind = SnapshotsOfZvols
+	}
+	if one := k[kind]; one != nil {
 		return one, nil
 	}
 	return nil, api.Invalid("disks", "%s is a source of kind %s, which cannot hold snapshots here", disk.Name, disk.Source.Kind)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -66,6 +67,12 @@ func FeedProgram(ctx context.Context, limit time.Duration, input, path string, a
 	return program{limit: limit, input: input, death: syscall.SIGKILL}.run(ctx, path, args...)
 }
 
+// StreamProgram is RunProgram for a program whose output has no bound: all of it is written to w.
+func StreamProgram(ctx context.Context, limit time.Duration, w io.Writer, path string, args ...string) error {
+	_, err := program{limit: limit, output: w, death: syscall.SIGKILL}.run(ctx, path, args...)
+	return err
+}
+
 // ProgramEnvironment is what programs get: where Debian has programs, and messages
 // in English.
 func ProgramEnvironment() []string {
@@ -76,6 +83,7 @@ func ProgramEnvironment() []string {
 type program struct {
 	limit    time.Duration
 	input    string
+	output   io.Writer // nil: the output is returned
 	progress func(int)
 	death    syscall.Signal // that it gets when this process dies
 }
@@ -100,6 +108,9 @@ func (p program) run(ctx context.Context, path string, args ...string) ([]byte, 
 	cmd.Stdout, cmd.Stderr = out, complaint
 	if p.progress != nil {
 		cmd.Stdout = &percents{tell: p.progress, last: -1}
+	}
+	if p.output != nil {
+		cmd.Stdout = p.output
 	}
 	err := cmd.Run()
 	if err == nil {

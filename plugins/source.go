@@ -17,7 +17,7 @@ const (
 // Source is where a disk's bytes are. It only ever comes from a Storage. Path
 // alone tells it apart from every other source that this machine sees, and two
 // machines that see the same volume of a shared pool name it alike where it is
-// no file. What ZFS needs is SourceBlock; iSCSI without a device would be a kind
+// no file. A zvol is a SourceBlock; iSCSI without a device would be a kind
 // of its own beside SourceRBD, with an access of its own beside Ceph.
 type Source struct {
 	Kind   string // empty: SourceFile
@@ -50,8 +50,22 @@ const blockPrefix = "volume-"
 // BlockMoment is the name of the device that is a snapshot of a volume.
 func BlockMoment(volumeID, snapshot string) string { return MomentPrefix + snapshot + "-" + volumeID }
 
+// ZvolDir is where udev links the devices of ZFS, under the names of their datasets.
+const ZvolDir = "/dev/zvol/"
+
+// Zvol returns the ZFS name of a source that is a zvol. That name always has a slash, unlike a logical volume in an LVM
+// volume group named zvol.
+func (s Source) Zvol() (name string, ok bool) {
+	name, ok = strings.CutPrefix(s.Path, ZvolDir)
+	return name, ok && s.Kind == SourceBlock && strings.Contains(name, "/")
+}
+
 // at names what a source that is no file was at a snapshot to a program of QEMU.
 func (s Source) at(moment string) string {
+	if _, ok := s.Zvol(); ok {
+		s.Path += "@" + MomentPrefix + moment
+		return s.ImageOptions()
+	}
 	if s.Kind == SourceBlock {
 		s.Path = filepath.Join(filepath.Dir(s.Path), BlockMoment(strings.TrimPrefix(filepath.Base(s.Path), blockPrefix), moment))
 		return s.ImageOptions()
