@@ -24,6 +24,7 @@ func makers() map[string]func(*Generator) fsm.Entry {
 	maps.Copy(m, trashMakers())
 	maps.Copy(m, jobMakers())
 	maps.Copy(m, hostConfigMakers())
+	maps.Copy(m, backupMakers())
 	return m
 }
 

@@ -61,7 +61,7 @@ func weight(op string) int {
 		return 1
 	case fsm.RemoveNode.Op():
 		return 3
-	case fsm.VMs.Kind() + ".put":
+	case fsm.VMs.Kind() + ".put", fsm.ReportBackupWork.Op():
 		return 40
 	case fsm.BeginMigration.Op(), fsm.CommitMigration.Op(), fsm.AbortMigration.Op(): // most of them are what must come before
 		return 50

@@ -81,7 +81,7 @@ func restoreTestText(t *api.RestoreTest) string {
 	return t.Duration.Round(time.Second).String()
 }
 
-func backupCommand(a *app) *cobra.Command {
+func vmBackupCommand(a *app) *cobra.Command {
 	n := backups()
 	cmd := n.command(a, createBackupCommand(a), restoreBackupCommand(a), extractCommand(a), pruneBackupsCommand(a), backupStatusCommand(a),
 		n.deleteCommand(a, " permanently"),

@@ -1,0 +1,180 @@
+//go:build linux
+
+package cli
+
+import (
+	"bytes"
+	"io/fs"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/debvisor/debvisor/api"
+)
+
+const backedUpFile = `
+vm "web" {
+  cpus     = 1
+  memory   = "64MiB"
+  firmware = "uefi"
+  labels   = { tier = "gold" }
+  disk "root" { image = "disk" }
+  cloud_init {
+    file "/etc/token" { content = secret("token") }
+  }
+}`
+
+const policyFile = `
+backup_policy "gold" {
+  vms       = { tier = "gold" }
+  store     = "vault"
+  copy_to   = "second"
+  every     = "8760h"
+  bandwidth = "1GiB"
+  keep_last = 1
+  rto       = "1h"
+  test { every = "168h" }
+}`
+
+// backupUser has a store "vault" with a backup "first" of the VM "web".
+type backupUser struct {
+	*user
+	dir  string
+	disk []byte
+}
+
+func (u backupUser) fails(args string, want ...string) {
+	u.t.Helper()
+	got := u.run(u.t, strings.Fields(args)...)
+	text := strings.Join(strings.Fields(got.err), " ")
+	if got.status == 0 || slices.ContainsFunc(want, func(w string) bool { return !strings.Contains(text, w) }) {
+		u.t.Errorf("%s: got %+v, want a failure with %q", args, got, want)
+	}
+}
+
+// holdsDisk checks that a backup in the store has the bytes of the image, without asking the cluster.
+func (u backupUser) holdsDisk(backup, key string) {
+	u.t.Helper()
+	out := filepath.Join(u.t.TempDir(), "out")
+	(&user{t: u.t}).must("backup extract " + backup + " --url " + u.dir + "/vault --recovery-key " + u.dir + "/" + key + " --out " + out)
+	if got, err := os.ReadFile(filepath.Join(out, "root.raw")); err != nil || !bytes.Equal(got, u.disk) {
+		u.t.Errorf("backup %s has %d other bytes: %v", backup, len(got), err)
+	}
+}
+
+func (u backupUser) backups() (all []api.Backup) {
+	decodeJSON(u.t, u.must("backup list -o json"), &all)
+	return all
+}
+
+func TestBackupsAreRestoredEqual(t *testing.T) {
+	t.Parallel()
+	u := backupUser{userOfDev(t, t.TempDir()), t.TempDir(), make([]byte, 4*api.MiB)}
+	_, _ = rand.NewChaCha8([32]byte{}).Read(u.disk[api.MiB : 3*api.MiB])
+	u.must("image create disk --format raw --file " + writeIn(t, u.dir, "disk.raw", string(u.disk)))
+	u.must("secret put token --file " + writeIn(t, u.dir, "token", "hunter2-hunter2"))
+	u.must("apply -f " + writeIn(t, u.dir, "vm.hcl", backedUpFile))
+	u.fails("backup create web", "no backup store")
+	u.fails("backup-store create vault --url "+u.dir+"/token/below --recovery-key-out "+u.dir+"/key", "token")
+	u.must("backup-store create vault --url " + u.dir + "/vault --recovery-key-out " + u.dir + "/key")
+	u.says("backup create web --store vault --name first --plan", "backup")
+	u.says("backup create web --store vault --name first", "added 2")
+	u.says("backup create web --name unchanged", "read 0")
+	u.fails("backup create web --name first", "exists already")
+	u.holdsDisk("first", "key")
+	u.says("backup status", "unprotected", "no policy covers it")
+
+	u.fails("backup restore first", "--replace")
+	u.says("backup restore first --name copy --start", "vm copy is restored and running")
+	u.must("backup create copy --name of-copy")
+	u.holdsDisk("of-copy", "key")
+	u.says("backup restore first --disk root", "volume web-root-restored is restored")
+	u.fails("backup restore first --replace", "is not stopped")
+	u.must("vm stop web")
+	u.says("backup restore first --replace --start", "is restored and running")
+	u.says("trash list", "volume/web-root")
+	u.says("backup prune web --keep-last 2", "backups deleted: first")
+	u.eventually("the backup is gone", func() bool { return len(u.backups()) == 3 })
+	u.must("backup-store gc vault")
+	u.says("backup-store rotate-key vault --rewrite --recovery-key-out "+u.dir+"/new-key", "key generation 2")
+	u.holdsDisk("unchanged", "new-key")
+	u.fails("backup extract unchanged --url "+u.dir+"/vault --recovery-key "+u.dir+"/key --out "+u.dir+"/none", "does not belong")
+
+	u.policyCopiesAndTests()
+	u.tenantsAreApart()
+	u.survivesTheCluster()
+}
+
+func (u backupUser) policyCopiesAndTests() {
+	u.must("backup-store create second --url " + u.dir + "/second --recovery-key-out " + u.dir + "/second.key")
+	u.must("vm delete copy --purge")
+	file := " -f " + writeIn(u.t, u.dir, "policy.hcl", policyFile)
+	u.says("plan"+file, "covers web")
+	u.must("apply" + file)
+	u.eventually("the policy's backup is copied and tested", func() bool {
+		all := u.backups()
+		return slices.ContainsFunc(all, func(b api.Backup) bool { return b.Store == "second" && b.Good() }) &&
+			slices.ContainsFunc(all, func(b api.Backup) bool { return b.Test != nil && b.Test.Passed })
+	})
+	u.eventually("the test's VM is gone", func() bool { return !strings.Contains(u.must("vm list").out, "restore-test") })
+	var status api.BackupStatus
+	decodeJSON(u.t, u.must("backup status -o json"), &status)
+	if len(status.VMs) != 1 || status.VMs[0].Protection != api.ProtectionOK || status.Stores[1].DedupRatio < 2 {
+		u.t.Errorf("got %+v", status)
+	}
+	u.fails("backup-store delete vault", "backup_policy")
+	u.says("why backup_policy/gold", "covers web")
+}
+
+func (u backupUser) tenantsAreApart() {
+	u.must("tenant create other")
+	var key api.ShownSecret
+	decodeJSON(u.t, u.must("key create eve --role developer --tenant-only other -o json"), &key)
+	eve := backupUser{user: &user{t: u.t, env: maps.Clone(u.env)}}
+	eve.env["DEBVISOR_KEY"] = key.Key
+	if got := eve.must("backup list -A").out + eve.must("backup status -A").out; strings.Contains(got, "web") {
+		u.t.Errorf("another tenant sees %s", got)
+	}
+	for _, verb := range []string{"show", "restore", "verify", "test", "delete"} {
+		eve.fails("backup "+verb+" unchanged --tenant default", "does not exist")
+	}
+	eve.fails("backup-store gc vault", "admin")
+	eve.must("vm create mine --memory 64MiB --disk 8MiB --off")
+	eve.must("backup create mine --store vault --name unchanged")
+	eve.must("backup delete unchanged")
+}
+
+func (u backupUser) survivesTheCluster() {
+	next := backupUser{userOfDev(u.t, u.t.TempDir()), u.dir, u.disk}
+	attach := "backup-store attach vault --url " + u.dir + "/vault --recovery-key " + u.dir
+	next.fails(attach+"/second.key", "does not belong")
+	next.must(attach + "/new-key")
+	next.says("backup restore unchanged --start", "vm web is restored and running")
+	next.says("vm show web -o json", "/etc/token")
+	next.fails("backup create web", "read-only")
+	next.must(attach + "/new-key --take-over")
+	next.must("backup create web --name after")
+	next.holdsDisk("after", "new-key")
+	u.fails("backup create web --store vault", "taken")
+	next.says("backup extract cluster --url "+u.dir+"/vault --recovery-key "+u.dir+"/new-key --out "+u.dir+"/c", "cluster.backup")
+
+	var largest string
+	var size int64
+	err := filepath.WalkDir(u.dir+"/vault", func(path string, d fs.DirEntry, err error) error {
+		if info, _ := d.Info(); err == nil && info != nil && strings.Contains(path, "default") && info.Size() > size {
+			largest, size = path, info.Size()
+		}
+		return err
+	})
+	if err != nil || os.Truncate(largest, size/2) != nil {
+		u.t.Fatal(err, largest)
+	}
+	next.fails("backup-store scrub vault", filepath.Base(largest)[:16])
+	next.says("backup list", "damaged")
+	next.must("backup create web --name healed")
+	next.says("backup verify unchanged", "is intact")
+}
