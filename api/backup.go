@@ -210,6 +210,34 @@ type VolumeRestore struct {
 // Validate implements Object.
 func (*VolumeRestore) Validate() error { return nil }
 
+// BackupFilesMax is how many entries the listing of a directory in a backup has.
+const BackupFilesMax = 10_000
+
+// The types of a BackupFile.
+const (
+	FileDirectory = "directory"
+	FileRegular   = "file"
+	FileSymlink   = "symlink"
+	FileOther     = "other"
+)
+
+// BackupFiles lists a directory in a backup, or one file. The root lists the file systems of the backup's disks.
+type BackupFiles struct {
+	Path      string       `json:"path"`
+	Type      string       `json:"type"` // of the path itself
+	Files     []BackupFile `json:"files"`
+	Truncated bool         `json:"truncated,omitzero"` // the directory has more entries
+}
+
+// BackupFile is an entry of a directory in a backup. It comes from a guest, so none of it can be trusted.
+type BackupFile struct {
+	Name       string    `json:"name"`
+	Type       string    `json:"type"` // directory, file, symlink or other
+	SizeBytes  int64     `json:"size_bytes,omitzero"`
+	ModifiedAt time.Time `json:"modified_at,omitzero"`
+	Detail     string    `json:"detail,omitzero"` // the target of a link, or the type of a file system and why it cannot be read
+}
+
 // PruneBackupsArgs select the backups of a tenant that a rule of retention is applied to.
 type PruneBackupsArgs struct {
 	Retention

@@ -37,7 +37,7 @@ func (s *Server) registerBackups() error {
 			scope = authz.ScopeCluster
 		}
 		return route{method: http.MethodPost, path: path, right: authz.Right{Verb: verb, Kind: kind, Scope: scope}, change: true,
-			body: body, bytes: VerbBytesMax, answer: answer, summary: summary}
+			class: classChange, body: body, bytes: VerbBytesMax, answer: answer, summary: summary}
 	}
 	const one, store = "/v1/backups/{name}", "/v1/backup_stores/{name}"
 	drop := post(one, api.KindBackup, authz.Delete, nil, nil, "Delete a backup")

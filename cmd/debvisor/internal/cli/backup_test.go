@@ -28,7 +28,7 @@ vm "web" {
   }
 }`
 
-const policyFile = `
+const goldPolicyFile = `
 backup_policy "gold" {
   vms       = { tier = "gold" }
   store     = "vault"
@@ -112,7 +112,7 @@ func TestBackupsAreRestoredEqual(t *testing.T) {
 func (u backupUser) policyCopiesAndTests() {
 	u.must("backup-store create second --url " + u.dir + "/second --recovery-key-out " + u.dir + "/second.key")
 	u.must("vm delete copy --purge")
-	file := " -f " + writeIn(u.t, u.dir, "policy.hcl", policyFile)
+	file := " -f " + writeIn(u.t, u.dir, "policy.hcl", goldPolicyFile)
 	u.says("plan"+file, "covers web")
 	u.must("apply" + file)
 	u.eventually("the policy's backup is copied and tested", func() bool {
@@ -143,9 +143,9 @@ func (u backupUser) tenantsAreApart() {
 		eve.fails("backup "+verb+" unchanged --tenant default", "does not exist")
 	}
 	eve.fails("backup-store gc vault", "admin")
-	eve.must("vm create mine --memory 64MiB --disk 8MiB --off")
-	eve.must("backup create mine --store vault --name unchanged")
-	eve.must("backup delete unchanged")
+	eve.must("vm create mine --memory 64MiB --disk 8MiB --off --tenant other")
+	eve.must("backup create mine --store vault --name unchanged --tenant other")
+	eve.must("backup delete unchanged --tenant other")
 }
 
 func (u backupUser) survivesTheCluster() {
