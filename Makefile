@@ -25,6 +25,9 @@ TIER = build/tier -run '$(value RUN)' -pkg '$(PKG)' -gotestsum "$$(go tool -modf
 # The HashiCorp Vault that tests ask, where the machine has none of its own.
 VAULT := 1.21.4
 
+# The S3 server of the tests, where the machine has none of its own.
+SEAWEEDFS := 4.18
+
 # How long each fuzz target runs, and each of the three parts of the soak that have real processes, as
 # Go writes durations; how many hours the simulation of failover lasts; how many seeds run in virtual time.
 FUZZTIME ?= 1m
@@ -39,7 +42,7 @@ export DEBVISOR_REQUIRE_LIBVIRT ?= 1
 endif
 
 .PHONY: help panel build build-clients deb demo test test-all race e2e lab lint lint-go gosec holes fmt bench fuzz soak prove
-.PHONY: generate guest setup setup-test setup-race setup-e2e setup-lab setup-browser setup-vault setup-bench check-go clean build/tier
+.PHONY: generate guest setup setup-test setup-race setup-e2e setup-lab setup-browser setup-vault setup-s3 setup-bench check-go clean build/tier
 
 help: ## list the targets
 	@grep -E '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z0-9-]+):.*## (.*)/  make \1\t\2/' | expand -t 24
@@ -83,16 +86,16 @@ test: build ## run the gate: linters, quick tests and one real guest; RUN=patter
 	@$(MAKE) -j2 guest build/tier $(if $(value RUN)$(PKG),,lint)
 	@$(TIER) test
 
-race: setup-race setup-e2e setup-vault build/tier $(if $(value RUN)$(PKG),,build-clients) ## run tests under the race detector
+race: setup-race setup-e2e setup-vault setup-s3 build/tier $(if $(value RUN)$(PKG),,build-clients) ## run tests under the race detector
 	@$(TIER) race
 
-e2e: setup-e2e setup-browser setup-vault build build/tier ## run slow tests, real processes, the browser and Vault
+e2e: setup-e2e setup-browser setup-vault setup-s3 build build/tier ## run slow tests, real processes, the browser, Vault and S3
 	@$(TIER) e2e
 
 lab: setup-lab setup-race setup-browser build guest build/tier ## run tests on real libvirt, QEMU, Ceph, LVM and NFS
 	@$(TIER) lab
 
-test-all: setup-lab setup-race setup-browser setup-vault build ## run test, race, e2e and lab
+test-all: setup-lab setup-race setup-browser setup-vault setup-s3 build ## run test, race, e2e and lab
 	@$(MAKE) guest build/tier $(if $(value RUN)$(PKG),,lint build-clients)
 	@$(TIER) test race e2e lab
 
@@ -180,6 +183,9 @@ setup-browser: check-go
 
 setup-vault:
 	e2e/setup/vault.sh $(VAULT)
+
+setup-s3:
+	e2e/setup/seaweedfs.sh $(SEAWEEDFS)
 
 setup-bench: check-go
 	e2e/setup/install.sh e2e/setup/bench-packages.txt

@@ -17,6 +17,7 @@ const (
 	blockBytes     = 256 << 10
 	sealedBytesMax = blockBytes + 1024 // with the overhead of zstd and GCM
 	packBytes      = 16 << 20          // a pack is finished once it has this size
+	smallPackBytes = 1 << 20
 	packBlocksMax  = 4096
 	nameBytes      = 32
 	entryBytes     = nameBytes + 4 // of a block in a trailer
@@ -208,6 +209,13 @@ func (p *packer) add(ctx context.Context, name blockName, packed []byte) error {
 	}
 	pack := p.current
 	offset := len(pack.data)
+	if need := offset + len(packed) + tagBytes; need > cap(pack.data) { // most increments need no full buffer
+		size := packBytes + sealedBytesMax + trailerMax
+		if need <= smallPackBytes {
+			size = min(2*need, smallPackBytes)
+		}
+		pack.data = append(make([]byte, 0, size), pack.data...)
+	}
 	pack.data = pack.aead.Seal(pack.data, nonceAt(int64(offset)), packed, name[:])
 	pack.entries = append(pack.entries, entry{name, pack.id, uint32(offset), uint32(len(pack.data) - offset), uint32(len(pack.entries))})
 	if len(pack.data) < packBytes && len(pack.entries) < packBlocksMax {
@@ -230,9 +238,6 @@ func (p *packer) begin(ctx context.Context) (err error) {
 	case pack.data = <-p.r.buffers:
 	case <-ctx.Done():
 		return ctx.Err()
-	}
-	if pack.data == nil {
-		pack.data = make([]byte, 0, packBytes+sealedBytesMax+trailerMax)
 	}
 	p.current = pack
 	return nil

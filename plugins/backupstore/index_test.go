@@ -1,0 +1,43 @@
+package backupstore
+
+import (
+	"encoding/binary"
+	"math/rand/v2"
+	"testing"
+)
+
+func TestIndexFindsBlocksAcrossSpillsAndMerges(t *testing.T) {
+	dir, source := t.TempDir(), rand.NewChaCha8([32]byte{})
+	var all []entry
+	listed := map[packID]int64{}
+	for round := range 3 {
+		x, err := openIndex(dir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if unread := x.unread(listed, 1); len(unread) > 0 {
+			t.Fatalf("the cache lacks %d packs", len(unread))
+		}
+		for i := range 20 {
+			id, entries := packID{3: 1, 4: byte(round), 5: byte(i)}, make([]entry, 1000)
+			for j := range entries {
+				entries[j] = entry{pack: id, offset: uint32(j), length: 1, ordinal: uint32(j)}
+				if _, _ = source.Read(entries[j].name[:]); j%100 == 0 { // equal prefixes span pages
+					binary.BigEndian.PutUint64(entries[j].name[:], 1<<63)
+				}
+			}
+			if err := x.add(id, 1, entries); err != nil {
+				t.Fatal(err)
+			}
+			all, listed[id] = append(all, entries...), 1
+		}
+		for i := 0; i < len(all); i += 5 {
+			if got, ok, err := x.usable(all[i].name); !ok || got != all[i] {
+				t.Fatalf("found %+v instead of %+v: %v", got, all[i], err)
+			}
+		}
+		if err := x.close(); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
