@@ -220,7 +220,9 @@ func newFixture(t reporter, b backupstore.Backend, lock time.Duration) *fixture 
 	t.Helper()
 	f := &fixture{t: t, keys: api.NewBackupKeyring()}
 	f.secret, f.public = backupstore.NewRecoveryKey()
-	f.Config = backupstore.Config{Backend: b, StoreID: uuid.NewString(), Tenant: "acme", Keys: f.keys.For("acme"), Epoch: 1, Lock: lock, Level: 1}
+	f.Config = backupstore.Config{
+		Backend: b, StoreID: uuid.NewString(), Tenant: "acme", Keys: f.keys.For("acme"), Epoch: 1, Lock: lock, Level: 1,
+	}
 	check(t, backupstore.Init(t.Context(), b, f.StoreID, f.keys, []string{f.public}, lock))
 	return f
 }

@@ -277,6 +277,7 @@ func (p *packer) upload(ctx context.Context, pack *openPack) error {
 
 // finish uploads the last pack, or drops it if the operation failed. No add may be running.
 func (p *packer) finish(ctx context.Context, failure error) error {
+	defer p.r.releaseBuffers()
 	pack := p.current
 	p.current = nil
 	switch {
@@ -287,4 +288,15 @@ func (p *packer) finish(ctx context.Context, failure error) error {
 		p.r.buffers <- pack.data[:0]
 	}
 	return failure
+}
+
+// releaseBuffers frees the memory of the pack buffers that are not in use.
+func (r *Repo) releaseBuffers() {
+	for range packBuffers {
+		select {
+		case <-r.buffers:
+			r.buffers <- nil
+		default:
+		}
+	}
 }

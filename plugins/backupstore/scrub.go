@@ -181,7 +181,7 @@ func union(a, b []string) []string {
 // A writable Repo records bad blocks in the store, so that the next backup that has them uploads them again.
 func (r *Repo) Scrub(ctx context.Context, part, parts int) (report ScrubReport, err error) {
 	if part < 0 || part >= parts {
-		return report, api.Errorf(api.CodeInvalid, "cannot scrub part %d of %d", part, parts).Allow("a part from 0 to the number of parts minus 1")
+		return report, api.Errorf(api.CodeInvalid, "cannot scrub part %d of %d", part, parts).Allow("parts are counted from 0")
 	}
 	if err := r.reload(ctx); err != nil {
 		return report, err
