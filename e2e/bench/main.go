@@ -42,6 +42,7 @@ func sections() []section {
 		{"hundred", "the renewals of 100 idle nodes", hundred},
 		{"image", "a 1 GiB image next to cp and sha256sum, and a clone of it", imported},
 		{"unpack", "importing a zstd and a gzip image next to the unpacking program and sha256sum", unpacked},
+		{"backup", "backing up and restoring a disk image next to restic", backups},
 		{"panel", "the web panel in a browser", panelled},
 		{"watchers", "what 200 open panels cost a node at rest", watched},
 		{"statistics", "a reading of the counters of 500 VMs", statistics},
@@ -72,7 +73,7 @@ type row struct {
 
 func main() {
 	b := &bench{}
-	var only, out string
+	var only, out, step string
 	flag.StringVar(&b.binary, "binary", "bin/debvisor", "the program to measure")
 	flag.IntVar(&b.turns, "turns", 3, "turns of each load; the median counts")
 	flag.DurationVar(&b.window, "window", 3*time.Second, "length of a turn")
@@ -80,10 +81,15 @@ func main() {
 	flag.IntVar(&b.moves, "moves", 20, "migrations by debvisor, and as many by virsh")
 	flag.StringVar(&only, "only", "", "sections to run, separated by commas; empty: all")
 	flag.StringVar(&out, "out", "", "write the results to this file as well, as Markdown")
+	flag.StringVar(&step, "backup-step", "", "run one step of the backup section; bench passes this flag to itself")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
-	if err := b.all(ctx, only, out); err != nil {
+	run := func() error { return b.all(ctx, only, out) }
+	if step != "" {
+		run = func() error { return backupStep(ctx, step, flag.Arg(0)) }
+	}
+	if err := run(); err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)
 		stop()
 		os.Exit(1)
