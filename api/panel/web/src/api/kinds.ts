@@ -28,6 +28,10 @@ export interface Kinds {
   config_version: Objects['ConfigVersion']
   host_rollout: Objects['HostRollout']
   host_state: Objects['HostState']
+  backup_store: Objects['BackupStore']
+  backup_store_state: Objects['BackupStoreState']
+  backup_policy: Objects['BackupPolicy']
+  backup: Objects['Backup']
   instance: Objects['Instance']
   replica: Objects['Replica']
   task: Objects['Task']
@@ -66,6 +70,10 @@ export const kinds: Record<keyof Kinds, { plural: string; tenantScope: boolean }
   config_version: { plural: 'config_versions', tenantScope: false },
   host_rollout: { plural: 'host_rollouts', tenantScope: false },
   host_state: { plural: 'host_states', tenantScope: false },
+  backup_store: { plural: 'backup_stores', tenantScope: false },
+  backup_store_state: { plural: 'backup_store_states', tenantScope: false },
+  backup_policy: { plural: 'backup_policies', tenantScope: true },
+  backup: { plural: 'backups', tenantScope: true },
   instance: { plural: 'instances', tenantScope: false },
   replica: { plural: 'replicas', tenantScope: false },
   task: { plural: 'tasks', tenantScope: false },
