@@ -93,12 +93,15 @@ func (s *Server) run(program string) bool {
 		"-s3", "-s3.config=" + config, "-s3.port.iceberg=0",
 		"-s3.localSocket=" + filepath.Join(dir, "s3.sock"), "-filer.localSocket=" + filepath.Join(dir, "filer.sock")}
 	var reserved []net.Listener
-	for _, flag := range []string{"master.port", "volume.port", "filer.port", "s3.port"} {
-		for _, flag := range []string{flag + ".grpc", flag} {
+	for _, service := range []string{"master", "volume", "filer", "s3"} {
+		for _, flag := range []string{"port.grpc", "port"} {
 			l, err := net.Listen("tcp", "127.0.0.1:0")
 			s.check(err)
-			reserved, args = append(reserved, l), append(args, fmt.Sprintf("-%s=%d", flag, l.Addr().(*net.TCPAddr).Port))
+			port := l.Addr().(*net.TCPAddr).Port
+			reserved, args = append(reserved, l), append(args, fmt.Sprintf("-%s.%s=%d", service, flag, port))
 			s.Address = l.Addr().String() // the last is that of S3
+			// No flag moves the socket that the server creates for a gRPC port.
+			s.t.Cleanup(func() { _ = os.Remove(fmt.Sprintf("/tmp/seaweedfs-%s-grpc-%d.sock", service, port)) })
 		}
 	}
 	for _, l := range reserved {
