@@ -2,7 +2,6 @@ package agent
 
 import (
 	"context"
-	"reflect"
 	"slices"
 	"sync"
 	"time"
@@ -123,7 +122,7 @@ func (a *Agent) checkReader(ctx context.Context, s *sight) {
 		return
 	}
 	same := r.err == nil && s.vm != nil && s.row != nil && s.row.Owner == a.config.Name && s.row.Gen == r.at.row.Gen &&
-		s.executing() == r.at.executing() && s.domain.StartedAt.Equal(r.at.domain.StartedAt) && reflect.DeepEqual(s.vm.Disks, r.at.vm.Disks)
+		s.executing() == r.at.executing() && s.domain.StartedAt.Equal(r.at.domain.StartedAt) && slices.Equal(s.vm.Disks, r.at.vm.Disks)
 	if !same || a.changePending(s) {
 		a.interruptReader(ctx, s.id)
 	}

@@ -2,9 +2,7 @@ package api
 
 import (
 	"crypto/hmac"
-	"crypto/rand"
 	"crypto/sha256"
-	"slices"
 )
 
 // BackupKeyBytes is the length of every key of a backup store.
@@ -21,15 +19,6 @@ type BackupKeyring struct {
 	Data [][]byte `json:"data"`
 }
 
-// NewBackupKeyring returns random keys of generation 1.
-func NewBackupKeyring() BackupKeyring { return BackupKeyring{Naming: randomBackupKey()}.Rotated() }
-
-// Rotated returns the keyring with one more generation.
-func (k BackupKeyring) Rotated() BackupKeyring {
-	k.Data = append(slices.Clone(k.Data), randomBackupKey())
-	return k
-}
-
 // For derives a tenant's keys from those of the store: HMAC-SHA-256 of "debvisor backup tenant " and the tenant's name.
 func (k BackupKeyring) For(tenant string) BackupKeyring {
 	derive := func(key []byte) []byte {
@@ -42,10 +31,4 @@ func (k BackupKeyring) For(tenant string) BackupKeyring {
 		out.Data = append(out.Data, derive(key))
 	}
 	return out
-}
-
-func randomBackupKey() []byte {
-	key := make([]byte, BackupKeyBytes)
-	_, _ = rand.Read(key) // it cannot fail
-	return key
 }

@@ -19,7 +19,8 @@ func TestRetentionNeverTakesTheNewestGoodBackup(t *testing.T) {
 		at := time.Date(2027, 1, 3, 0, 0, 0, 0, time.UTC)
 		for range rapid.IntRange(0, 12).Draw(t, "backups") {
 			at = at.Add(-time.Duration(rapid.IntRange(0, 40).Draw(t, "hours")) * time.Hour)
-			all = append(all, &api.Backup{State: rapid.SampledFrom([]string{api.BackupReady, api.BackupReady, api.BackupCreating}).Draw(t, "state"),
+			state := rapid.SampledFrom([]string{api.BackupReady, api.BackupReady, api.BackupCreating}).Draw(t, "state")
+			all = append(all, &api.Backup{State: state,
 				Damage: rapid.SampledFrom([]string{"", "", "bad"}).Draw(t, "damage"), BackupContent: api.BackupContent{Time: at}})
 		}
 		expired := keep.Expired(all)

@@ -3,6 +3,7 @@ package fsm
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -100,7 +101,9 @@ func (p *restorePlanner) volume() (*api.Volume, *api.Error) {
 	if p.args.Replace || p.args.Start || p.args.Live {
 		return nil, api.Invalid("disk", "is restored to a new volume; replace, start and live are for VMs")
 	}
-	v := &api.Volume{Meta: api.Meta{Tenant: p.b.Tenant, Name: cmp.Or(p.args.Name, p.b.VM+"-"+d.Name+"-restored"), Labels: p.b.Labels},
+	labels := maps.Clone(p.b.Labels)
+	delete(labels, api.ManagedLabel)
+	v := &api.Volume{Meta: api.Meta{Tenant: p.b.Tenant, Name: cmp.Or(p.args.Name, p.b.VM+"-"+d.Name+"-restored"), Labels: labels},
 		Pool: p.pool(d), SizeBytes: max(d.SizeBytes, api.VolumeSizeMin), Node: p.args.Node}
 	pool, beside := Pools.Get(p.r, v.Pool), Instances.Get(p.r, p.b.VMID)
 	for n := range Nodes.All(p.r) { // beside the VM, so that the volume can be attached to it
@@ -126,6 +129,10 @@ func (p *restorePlanner) vm() (*api.VM, *api.Error) {
 		vm.ID, vm.Modified = have.ID, have.Modified
 	case taken || vm.Name != p.b.VM || first(Trash.By(p.r, "of_id", vm.ID)) != nil:
 		vm.ID = ""
+	}
+	if vm.Name != p.b.VM { // no file declares the copy, so the next apply --prune would delete it
+		vm.Labels = maps.Clone(vm.Labels)
+		delete(vm.Labels, api.ManagedLabel)
 	}
 	vm.Disks, vm.CDROMs = slices.Clone(vm.Disks), slices.Clone(vm.CDROMs)
 	for i := range vm.Disks {

@@ -248,7 +248,8 @@ func updateStore(tx *Tx, t *api.Task, in *StoreUpdate) *api.Error {
 	if in.UsedBytes > 0 {
 		state.UsedBytes = in.UsedBytes
 		if n := len(state.Usage); n == 0 || tx.Time.Sub(state.Usage[n-1].Time) > 23*time.Hour {
-			state.Usage = append(slices.Clone(state.Usage[max(0, n+1-api.BackupUsageDays):]), api.UsageSample{Time: tx.Time, UsedBytes: in.UsedBytes})
+			kept := slices.Clone(state.Usage[max(0, n+1-api.BackupUsageDays):])
+			state.Usage = append(kept, api.UsageSample{Time: tx.Time, UsedBytes: in.UsedBytes})
 		}
 	}
 	stamp := func(done bool, at *time.Time) {

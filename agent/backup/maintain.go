@@ -151,9 +151,9 @@ func (m *maintenance) openStore(ctx context.Context) (err error) {
 		return api.Invalid("recovery_keys", "a new store needs recovery_keys").
 			Do("set them, or open an existing store with: debvisor backup-store attach %s", m.store.Name)
 	case m.grant.KeysVersion == 0:
-		err = m.sealKeys(ctx, api.NewBackupKeyring())
+		err = m.sealKeys(ctx, backupstore.NewKeyring())
 	case len(keys.Data) < m.args.Generation:
-		err = m.sealKeys(ctx, keys.Rotated())
+		err = m.sealKeys(ctx, backupstore.Rotated(keys))
 	}
 	if err != nil {
 		return err

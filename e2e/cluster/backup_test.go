@@ -3,8 +3,7 @@
 package cluster_test
 
 import (
-	"bytes"
-	"math/rand/v2"
+	"encoding/json"
 	"os"
 	"path/filepath"
 	"strings"
@@ -13,126 +12,107 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/e2e/cluster/harness"
-	"github.com/debvisor/debvisor/e2e/reals3"
 )
 
-// randomVM creates the VM web on a node, and returns its disk.
-func randomVM(t *testing.T, c *harness.Cluster, node string, size int64) []byte {
-	disk, file := make([]byte, size), filepath.Join(t.TempDir(), "disk.raw")
-	_, _ = rand.NewChaCha8([32]byte{}).Read(disk)
-	if err := os.WriteFile(file, disk, 0o600); err != nil {
-		t.Fatal(err)
+// TestBackupBecomesANewCluster backs three nodes up and restores them onto one.
+func TestBackupBecomesANewCluster(t *testing.T) {
+	t.Parallel()
+	c := harness.Start(t, harness.Options{})
+	c.Must("vm", "create", "guest", "--cpus", "1", "--memory", "64MiB", "--label", "tier=gold")
+	c.Must("vm", "create", "idle", "--cpus", "2", "--memory", "128MiB", "--off")
+	c.Must("tenant", "create", "shop", "--description", "the web shop")
+	dir := t.TempDir()
+	file := func(name, text string) string {
+		path := filepath.Join(dir, name)
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return path
 	}
-	c.Must("image", "create", "disk", "--format", "raw", "--file", file)
-	c.Must("vm", "create", "web", "--memory", "64MiB", "--image", "disk", "--node", node)
-	return disk
+	right, wrong, short := file("right", "canary correct horse battery"), file("wrong", "another canary horse battery"), file("short", "short")
+	backup := filepath.Join(dir, "monday.backup")
+	c.Wants(2, "cluster", "backup", "--out", backup, "--passphrase-file", short)
+	audit := c.Must("audit", "list", "-o", "json", "--limit", "1000") // before: nodes go on telling which keys were used
+	c.Must("cluster", "backup", "--out", backup, "--passphrase-file", right)
+	c.Wants(4, "cluster", "backup", "--out", backup, "--passphrase-file", right)
+	key := c.Key()
+	c.Shutdown()
+
+	contains(t, c.Must("cluster", "restore", backup, "--verify", "--passphrase-file", right), "a whole backup")
+	refuseBackups(t, c, backup, right, wrong)
+
+	home := t.TempDir()
+	restored := harness.Own(t, home, "DEBVISOR_ADDR="+beside(t, c, "7"), "DEBVISOR_KEY="+key, "DEBVISOR_CACERT="+filepath.Join(home, "fresh", "data", "ca.pem"))
+	n := restored.Add("fresh", beside(t, c, "7"))
+	restored.Must(append([]string{"cluster", "restore", backup, "--passphrase-file", right}, place(n)...)...)
+	restored.Wants(4, append([]string{"cluster", "restore", backup, "--passphrase-file", right}, place(n)...)...)
+	n.Start()
+	t.Logf("the restored cluster was ready after %v", n.Ready(40*time.Second).Round(time.Millisecond))
+	restoredIsWhole(t, restored, audit)
 }
 
-// extracted reads the disk root of a backup without a cluster.
-func extracted(t *testing.T, env []string, backup, url, key string) []byte {
+// refuseBackups tries what is no backup for this passphrase.
+func refuseBackups(t *testing.T, c *harness.Cluster, backup, right, wrong string) {
 	t.Helper()
-	out := t.TempDir()
-	if r := harness.Run(t, env, "backup", "extract", backup, "--url", url, "--recovery-key", key, "--out", out); r.Status != 0 {
-		t.Fatal(r)
-	}
-	disk, err := os.ReadFile(filepath.Join(out, "root.raw"))
+	raw, err := os.ReadFile(backup)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return disk
+	flipped := append([]byte(nil), raw...)
+	flipped[len(flipped)/2] ^= 1
+	spoilt := map[string][]byte{"flipped": flipped, "cut": raw[:len(raw)*3/4], "empty": nil, "longer": append(append([]byte(nil), raw...), 0)}
+	for name, content := range spoilt {
+		file := filepath.Join(t.TempDir(), name)
+		if err := os.WriteFile(file, content, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		data := filepath.Join(t.TempDir(), "data")
+		for _, args := range [][]string{{"--verify"}, {"--data-dir", data, "--name", "fresh", "--advertise", beside(t, c, "8")}} {
+			r := c.Run(append([]string{"cluster", "restore", file, "--passphrase-file", right}, args...)...)
+			if r.Status == 0 || strings.Contains(r.Stderr, "panic") {
+				t.Errorf("%s backup was not refused: %v", name, r)
+			}
+		}
+		if _, err := os.Stat(filepath.Join(data, "identity.json")); err == nil {
+			t.Errorf("%s backup left a node behind", name)
+		}
+	}
+	r := c.Run("cluster", "restore", backup, "--verify", "--passphrase-file", wrong)
+	if r.Status == 0 || !strings.Contains(r.Stderr, "passphrase") {
+		t.Errorf("a wrong passphrase was not refused as such: %v", r)
+	}
+	t.Log(strings.TrimSpace(r.Stderr))
 }
 
-// slowBackup starts a backup, and returns its task once that is writing.
-func slowBackup(t *testing.T, c *harness.Cluster, name, bandwidth string) (task api.Task) {
-	decode(t, c.Must("backup", "create", "web", "--name", name, "--full", "--bandwidth", bandwidth, "--no-wait", "-o", "json"), &task)
-	harness.Until(t, time.Minute, "the backup reads a disk", func() (bool, string) {
-		decode(t, c.Must("task", "show", task.Name, "-o", "json"), &task)
-		return strings.HasPrefix(task.Step, "disk "), task.State + " " + task.Step
-	})
-	return task
-}
-
-// The store is a directory that only node1 has, so the VM's node reaches it through that one.
-func TestBackupsSurviveCrashesAndGarbageCollection(t *testing.T) {
-	t.Parallel()
-	c, dir := harness.Start(t, harness.Options{}), t.TempDir()
-	for _, n := range c.Nodes {
-		n.Behind("env", "-C", n.Dir)
-		n.Configure("")
+// restoredIsWhole checks that rows, keys and history came back.
+func restoredIsWhole(t *testing.T, c *harness.Cluster, audit harness.Result) {
+	t.Helper()
+	var vm struct {
+		api.VM
+		Instance *api.Instance `json:"instance"`
 	}
-	store, key := filepath.Join(c.Nodes[0].Dir, "store"), filepath.Join(dir, "key")
-	disk := randomVM(t, c, "node2", 96*api.MiB)
-	c.Must("backup-store", "create", "vault", "--url", "/proc/self/cwd/store", "--node", "node1", "--recovery-key-out", key)
-
-	task := slowBackup(t, c, "first", "4MiB")
-	c.Must("backup-store", "gc", "vault", "--no-wait")
-	c.Must("vm", "restart", "web")
-	c.Nodes[1].Configure("")
-	if leader := c.Leader(); leader != c.Nodes[0] {
-		leader.Configure("")
+	decode(t, c.Must("vm", "show", "guest", "-o", "json"), &vm)
+	if vm.Labels["tier"] != "gold" || vm.CPUs != 1 {
+		t.Errorf("vm %+v, want what was backed up", vm)
 	}
-	c.Must("task", "wait", task.Name, "--timeout", "3m")
-	c.Must("backup-store", "gc", "vault")
-	if !bytes.Equal(extracted(t, nil, "first", store, key), disk) {
-		t.Error("the backup differs from the disk")
+	contains(t, c.Must("vm", "list"), "guest", "idle")
+	contains(t, c.Must("tenant", "show", "shop"), "the web shop")
+	contains(t, c.Must("audit", "verify"), "the journal is whole")
+	contains(t, c.Must("history", "vm/guest"), "create")
+	var was, is []api.Record
+	decode(t, audit, &was)
+	decode(t, c.Must("audit", "list", "-o", "json", "--limit", "1000"), &is)
+	if len(was) == 0 || len(is) < len(was) {
+		t.Fatalf("%d journal records, want at least the %d of the backup", len(is), len(was))
 	}
-	if _, err := os.Stat(filepath.Join(c.Nodes[1].Dir, "store")); err == nil {
-		t.Error("node2 has created a store of its own")
+	for i := range was {
+		if is[i].Hash != was[i].Hash {
+			t.Fatalf("journal record %d has another hash than before the backup", was[i].Index)
+		}
 	}
-
-	c.Must("backup", "restore", "first", "--name", "copy", "--node", "node3", "--no-wait")
-	c.Nodes[2].Configure("")
-	c.Must("vm", "start", "copy", "--timeout", "3m")
-	contains(t, c.Must("backup", "create", "copy", "--name", "again"), "read 96")
-	if !bytes.Equal(extracted(t, nil, "again", store, key), disk) {
-		t.Error("the restored disk differs")
-	}
-
-	if err := os.Rename(store, store+".away"); err != nil {
-		t.Fatal(err)
-	}
-	hasText(t, c.Run("backup", "create", "web").Stderr, "backup_store/vault")
-	contains(t, c.Must("backup", "status"), "failed")
-	contains(t, c.Must("vm", "show", "web"), "running")
-	if err := os.Rename(store+".away", store); err != nil {
-		t.Fatal(err)
-	}
-	c.Must("backup", "create", "web")
-}
-
-func TestALockedBucketOutlivesItsClusterAndAPlainDelete(t *testing.T) {
-	t.Parallel()
-	s3, dir := reals3.Start(t), t.TempDir()
-	url, credential := s3.Bucket("vms", true), filepath.Join(dir, "credential")
-	if err := os.WriteFile(credential, []byte(s3.Credential+"\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	start := func() *harness.Cluster {
-		c := harness.Start(t, harness.Options{Nodes: 1})
-		c.Must("secret", "put", "s3", "--file", credential)
-		return c
-	}
-	c, oldKey, key := start(), filepath.Join(dir, "old"), filepath.Join(dir, "key")
-	create := []string{"backup-store", "create", "vault", "--url", url, "--credential", "s3", "--lock", "1d", "--recovery-key-out", oldKey}
-	hasText(t, c.Run(create...).Stderr, "outbound_allow")
-	c.Nodes[0].Configure(`outbound_allow = ["127.0.0.0/8"]`)
-	c.Must(create...)
-	disk := randomVM(t, c, "node1", 8*api.MiB)
-	c.Must("backup", "create", "web", "--name", "first")
-	c.Must("backup-store", "rotate-key", "vault", "--recovery-key-out", key)
-	c.Must("backup", "create", "web", "--name", "second")
-	hasText(t, c.Run("backup", "delete", "first").Stderr, "is locked until")
-	c.Shutdown()
-
-	s3.HideAll("vms")
-	c = start()
-	c.Nodes[0].Configure(`outbound_allow = ["127.0.0.0/8"]`)
-	contains(t, c.Must("backup-store", "attach", "vault", "--url", url, "--credential", "s3", "--recovery-key", key, "--take-over"),
-		"backups found: 2")
-	contains(t, c.Must("backup", "restore", "second", "--start"), "running")
-	c.Must("backup", "create", "web", "--name", "third")
-	id, secret, _ := strings.Cut(s3.Credential, ":")
-	if !bytes.Equal(extracted(t, []string{"AWS_ACCESS_KEY_ID=" + id, "AWS_SECRET_ACCESS_KEY=" + secret}, "third", url, key), disk) {
-		t.Error("the restored disk differs")
+	waitRunning(t, c.Client(10*time.Second), "guest", 60*time.Second)
+	var nodes []api.Node
+	if err := json.Unmarshal([]byte(c.Must("node", "list", "-o", "json").Stdout), &nodes); err != nil || len(nodes) != 1 || nodes[0].Name != "fresh" {
+		t.Errorf("nodes %+v (%v), want the new one alone", nodes, err)
 	}
 }

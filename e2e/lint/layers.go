@@ -56,6 +56,8 @@ func upperRules() []Rule {
 		{"cluster/tunnel", 3, []string{"fsm", "api", "api/rpc", "cluster"}, nil, "tunnels carry bytes for services that register themselves"},
 
 		{"cluster/control", 3, []string{"fsm", "api", "ha/timing", "ha/watch", "ha/recovery"}, nil, "a controller reads state and proposes; it never touches a machine"},
+		{"agent/backup", 3, []string{"agent", "fsm", "api", "plugins", "plugins/backupstore"}, nil,
+			"the store is an engine that knows nothing of the cluster, and has no second implementation"},
 		{"agent", 3, []string{"fsm", "api", "plugins", "ha/lease", "ha/supervisor", "ha/timing"}, nil, "an agent knows contracts, not adapters; it never decides placement"},
 		{"plugins/outbound", 3, []string{"api"}, nothing, "what guards calls to foreign addresses can reach nothing else, and is handed on as an *http.Client"},
 		{"plugins/libvirt", 3, []string{"plugins", "api", "ha/cgroup"}, nil, "adapters do not know each other, nor the cluster they serve; this one puts guests where a supervisor finds them"},

@@ -27,7 +27,7 @@ func TestRealS3(t *testing.T) {
 	t.Run("with versioning", func(t *testing.T) { testBackend(t, dial(locking+"/some/prefix")) })
 	t.Run("a lock needs object lock", func(t *testing.T) {
 		_, public := backupstore.NewRecoveryKey()
-		wantCode(t, backupstore.Init(t.Context(), dial(plain+"/new"), "id", api.NewBackupKeyring(), []string{public}, time.Hour), api.CodeInvalid)
+		wantCode(t, backupstore.Init(t.Context(), dial(plain+"/new"), "id", backupstore.NewKeyring(), []string{public}, time.Hour), api.CodeInvalid)
 	})
 	t.Run("listings have several pages", func(t *testing.T) {
 		b := dial(locking + "/pages")

@@ -218,7 +218,7 @@ type fixture struct {
 
 func newFixture(t reporter, b backupstore.Backend, lock time.Duration) *fixture {
 	t.Helper()
-	f := &fixture{t: t, keys: api.NewBackupKeyring()}
+	f := &fixture{t: t, keys: backupstore.NewKeyring()}
 	f.secret, f.public = backupstore.NewRecoveryKey()
 	f.Config = backupstore.Config{
 		Backend: b, StoreID: uuid.NewString(), Tenant: "acme", Keys: f.keys.For("acme"), Epoch: 1, Lock: lock, Level: 1,
@@ -251,7 +251,7 @@ func (f *fixture) open() *backupstore.Repo {
 
 func (f *fixture) rotate() {
 	f.t.Helper()
-	f.keys = f.keys.Rotated()
+	f.keys = backupstore.Rotated(f.keys)
 	f.Keys = f.keys.For(f.Tenant)
 	check(f.t, backupstore.SaveKeys(f.t.Context(), f.Backend, f.keys, []string{f.public}, f.Lock))
 }

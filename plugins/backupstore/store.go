@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/hmac"
+	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -50,6 +51,21 @@ type keyFile struct {
 	Recipients []string `json:"recipients"`
 	Checks     []string `json:"checks"` // one for each generation
 	Keyring    []byte   `json:"keyring"`
+}
+
+// NewKeyring returns random keys of generation 1.
+func NewKeyring() api.BackupKeyring { return Rotated(api.BackupKeyring{Naming: randomKey()}) }
+
+// Rotated returns a keyring with one more generation.
+func Rotated(keys api.BackupKeyring) api.BackupKeyring {
+	keys.Data = append(slices.Clone(keys.Data), randomKey())
+	return keys
+}
+
+func randomKey() []byte {
+	key := make([]byte, api.BackupKeyBytes)
+	_, _ = rand.Read(key) // it cannot fail
+	return key
 }
 
 // NewRecoveryKey returns the text of an age key file, and its public key.

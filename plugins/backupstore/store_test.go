@@ -17,7 +17,7 @@ func TestInitIsRepeatableAndRefusesOtherStores(t *testing.T) {
 	before, to := store.names(""), []string{f.public}
 	check(t, backupstore.Init(t.Context(), store, f.StoreID, f.keys, to, 0))
 	wantCode(t, backupstore.Init(t.Context(), store, "other", f.keys, to, 0), api.CodeConflict)
-	wantCode(t, backupstore.Init(t.Context(), store, f.StoreID, api.NewBackupKeyring(), to, 0), api.CodeInvalid)
+	wantCode(t, backupstore.Init(t.Context(), store, f.StoreID, backupstore.NewKeyring(), to, 0), api.CodeInvalid)
 	wantCode(t, backupstore.Init(t.Context(), store, f.StoreID, f.keys, nil, 0), api.CodeInvalid)
 	wantCode(t, backupstore.Init(t.Context(), connect(t, t.TempDir()), "id", f.keys, to, time.Hour), api.CodeInvalid)
 	store.objects["config"] = []byte(`{"format":"debvisor-backup-store","version":2,"id":"` + f.StoreID + `"}`)
@@ -55,9 +55,9 @@ func TestWrongKeyOrStoreWritesNothing(t *testing.T) {
 	m, _ := f.backup(newDisk(block, 1), nil)
 	before := store.names("")
 	for name, change := range map[string]func(*backupstore.Config){
-		"key":                func(c *backupstore.Config) { c.Keys = api.NewBackupKeyring() },
+		"key":                func(c *backupstore.Config) { c.Keys = backupstore.NewKeyring() },
 		"key of a tenant":    func(c *backupstore.Config) { c.Keys, c.Epoch = f.keys.For("other"), 0 },
-		"unsaved generation": func(c *backupstore.Config) { c.Keys = f.keys.Rotated().For(c.Tenant) },
+		"unsaved generation": func(c *backupstore.Config) { c.Keys = backupstore.Rotated(f.keys).For(c.Tenant) },
 		"store":              func(c *backupstore.Config) { c.StoreID = "other" },
 		"epoch":              func(c *backupstore.Config) { c.Epoch = 2 },
 		"tenant":             func(c *backupstore.Config) { c.Tenant = "../acme" },
