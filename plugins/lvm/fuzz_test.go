@@ -1,6 +1,10 @@
 package lvm
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/debvisor/debvisor/plugins"
+)
 
 // FuzzAnswersOfLVM: whatever lvs prints, no size is below nothing, and nothing takes
 // more than it has.
@@ -22,5 +26,21 @@ func FuzzAnswersOfLVM(f *testing.F) {
 				}
 			}
 		}
+	})
+}
+
+// FuzzThinDelta checks that the ranges are in order and within the volume, whatever thin_delta prints.
+func FuzzThinDelta(f *testing.F) {
+	f.Add([]byte(`<superblock data_block_size="128"><diff><same length="2"/><left_only begin="3" length="99"/></diff></superblock>`))
+	f.Add([]byte(`<superblock data_block_size="128"><diff><different begin="9223372036854775807" length="2"/></diff></superblock>`))
+	f.Fuzz(func(t *testing.T, out []byte) {
+		const size = 1 << 20
+		var next int64
+		_ = readDelta(out, true, size, func(r plugins.Range) {
+			if r.Offset < next || r.Length < 1 || r.Offset+r.Length > size {
+				t.Fatalf("%q: %+v follows %d", out, r, next)
+			}
+			next = r.Offset + r.Length
+		})
 	})
 }

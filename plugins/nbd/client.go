@@ -41,7 +41,8 @@ func BitmapContext(name string) string { return "qemu:dirty-bitmap:" + name }
 // Connect negotiates an export with structured replies and the given metadata contexts, all of which the server must
 // support. It takes ownership of conn. ctx bounds the handshake only.
 func Connect(ctx context.Context, conn net.Conn, export string, contexts ...string) (*Client, error) {
-	c := &Client{conn: conn, in: bufio.NewReader(conn), contexts: map[string]uint32{}, pending: map[uint64]*call{}, ended: make(chan struct{})}
+	c := &Client{conn: conn, in: bufio.NewReader(conn), contexts: map[string]uint32{}, pending: map[uint64]*call{},
+		ended: make(chan struct{})}
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	err := c.handshake(export, contexts)
 	if !stop() {
@@ -110,7 +111,8 @@ func (c *Client) option(option uint32, payload []byte) error {
 		case h.Type == repUnknown:
 			return api.Errorf(api.CodeNotFound, "the NBD server has no such export")
 		case h.Type&repError != 0:
-			return api.Errorf(api.CodeUnavailable, "the NBD server refused option %d: %s", option, api.CleanText(string(p), api.TextLengthMax))
+			return api.Errorf(api.CodeUnavailable, "the NBD server refused option %d: %s", option,
+				api.CleanText(string(p), api.TextLengthMax))
 		case h.Type == repMetaContext && len(p) > 4:
 			c.contexts[string(p[4:])] = binary.BigEndian.Uint32(p)
 		case h.Type == repInfo && len(p) == 12 && binary.BigEndian.Uint16(p) == infoExport:

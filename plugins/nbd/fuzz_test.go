@@ -36,7 +36,8 @@ func FuzzClient(f *testing.F) {
 	f.Add(encode(magicSimple, uint32(0), uint64(1)))
 	f.Add(encode(replyHeader{magicStructured, chunkFlagDone, chunkStatus, 2}, []uint32{12, 0, 512, 0}))
 	f.Add(encode(replyHeader{magicStructured, chunkFlagDone, chunkError, 2}, []uint32{6, errIO}, uint16(999)))
-	f.Add(encode(greeting{magicGreeting, magicOption, flagFixedNewstyle}, optionReplyHeader{magicOptionReply, optStructuredReply, repInfo, 1 << 31}))
+	f.Add(encode(greeting{magicGreeting, magicOption, flagFixedNewstyle},
+		optionReplyHeader{magicOptionReply, optStructuredReply, repInfo, 1 << 31}))
 	f.Fuzz(func(t *testing.T, in []byte) {
 		const unread = 0xa5
 		read := &call{command: cmdRead, offset: 8, length: 8, buffer: bytes.Repeat([]byte{unread}, 8), done: make(chan error, 1)}
@@ -59,7 +60,8 @@ func FuzzServer(f *testing.F) {
 		return encode(optionHeader{magicOption, option, uint32(len(payload))}, payload)
 	}
 	requests := encode([]request{
-		{magicRequest, 0, cmdRead, 1, 0, 512}, {magicRequest, cmdFlagReqOne, cmdBlockStatus, 2, 1, 512}, {magicRequest, 0, cmdRead, 3, 1 << 63, 1 << 31},
+		{magicRequest, 0, cmdRead, 1, 0, 512}, {magicRequest, cmdFlagReqOne, cmdBlockStatus, 2, 1, 512},
+		{magicRequest, 0, cmdRead, 3, 1 << 63, 1 << 31},
 	})
 	f.Add(encode(uint32(flagFixedNewstyle), option(optExportName, nil), requests))
 	f.Add(encode(uint32(flagFixedNewstyle), option(optStructuredReply, nil),

@@ -14,6 +14,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/plugins"
+	"github.com/debvisor/debvisor/plugins/nbd"
 )
 
 var _ plugins.Changes = (*Hypervisor)(nil)
@@ -210,18 +211,19 @@ func (v *diskView) used(within plugins.Range, contents ...diskBytes) (out []plug
 		if err != nil {
 			return nil, err
 		}
-		all = append(append(all, ranges...), plugins.Range{Offset: within.Offset, Length: min(within.Length, int64(len(b.text))-within.Offset)})
+		text := plugins.Range{Offset: within.Offset, Length: min(within.Length, int64(len(b.text))-within.Offset)}
+		all = append(append(all, ranges...), text)
 	}
 	slices.SortFunc(all, func(a, b plugins.Range) int { return cmp.Compare(a.Offset, b.Offset) })
 	for _, r := range all {
-		out = appendRange(out, r)
+		out = nbd.AppendRange(out, r)
 	}
 	return out, nil
 }
 
 func (v *diskView) Changed(ctx context.Context, within plugins.Range) (out []plugins.Range, err error) {
 	if v.untracked != "" {
-		return appendRange(nil, plugins.Range{Offset: within.Offset, Length: min(within.Length, v.size-within.Offset)}), nil
+		return nbd.AppendRange(nil, plugins.Range{Offset: within.Offset, Length: min(within.Length, v.size-within.Offset)}), nil
 	}
 	now, before := v.now, v.before
 	if v.sameFile {
@@ -236,24 +238,12 @@ func (v *diskView) Changed(ctx context.Context, within plugins.Range) (out []plu
 				return nil, err
 			}
 			if !bytes.Equal(a[:n], b[:n]) {
-				out = appendRange(out, plugins.Range{Offset: at, Length: n})
+				out = nbd.AppendRange(out, plugins.Range{Offset: at, Length: n})
 			}
 			at += n
 		}
 	}
 	return out, err
-}
-
-// appendRange adds a range that begins no earlier than the last one, and merges the two if they touch.
-func appendRange(list []plugins.Range, r plugins.Range) []plugins.Range {
-	if r.Length <= 0 {
-		return list
-	}
-	if n := len(list) - 1; n >= 0 && r.Offset <= list[n].Offset+list[n].Length {
-		list[n].Length = max(list[n].Length, r.Offset+r.Length-list[n].Offset)
-		return list
-	}
-	return append(list, r)
 }
 
 // diskWriter writes to a copy of a volume's content, which replaces the content at Close.
