@@ -17,6 +17,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/plugins"
+	"github.com/debvisor/debvisor/plugins/bitmaps"
 )
 
 var _ plugins.Volumes = (*Storage)(nil)
@@ -45,6 +46,11 @@ func (s *Storage) GrowVolume(ctx context.Context, spec plugins.PoolSpec, id stri
 		return none, err
 	}
 	sizeBytes = (sizeBytes + blockBytes - 1) / blockBytes * blockBytes
+	if have.Source.Format == api.FormatQCOW2 {
+		if err := (bitmaps.File{Path: have.Source.Path, Img: s.img}).RemoveAll(ctx); err != nil {
+			return none, fmt.Errorf("remove the dirty bitmaps of volume %s: %w", id, err)
+		}
+	}
 	// qemu-img honours the lock of a QEMU that has the file open.
 	if err := s.run(ctx, "resize", "-q", "-f", have.Source.Format, have.Source.Path, strconv.FormatInt(sizeBytes, 10)); err != nil {
 		return none, p.full(fmt.Errorf("grow volume %s: %w", id, err))

@@ -15,6 +15,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/plugins"
+	"github.com/debvisor/debvisor/plugins/bitmaps"
 )
 
 // A volume travels as its file, and those that it lies on, which become bases of it alone.
@@ -219,7 +220,7 @@ func (s *Storage) receiveLayer(ctx context.Context, p *pool, l *layerFile, torn 
 	if err := s.img.Compare(ctx, path, l.diskBytes); err != nil || !torn {
 		return err
 	}
-	if err := clearTorn(f, l.FileBytes); err != nil {
+	if err := errors.Join(clearTorn(f, l.FileBytes), bitmaps.Invalidate(f)); err != nil {
 		return err
 	}
 	_, err = s.img.Run(ctx, repairTimeout, nil, "check", "-q", "-r", "all", "-f", l.Format, path)

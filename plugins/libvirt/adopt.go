@@ -376,6 +376,9 @@ func (d *domainXML) rename(m *mark) {
 		for i := range d.Devices.Disks {
 			x := &d.Devices.Disks[i]
 			if x.Device == "disk" && x.Target.Dev == a.Dev && (x.path() == a.Was || a.Volume != "" && x.volume() == a.Volume) {
+				if x.Alias != nil {
+					x.adoptedAlias = x.Alias.Name
+				}
 				x.Type, x.Alias = "file", &aliasXML{Name: diskAlias(a.Name)}
 				source := *x.Source
 				source.File, source.Pool, source.Volume = a.Path, "", ""

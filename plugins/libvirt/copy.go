@@ -65,6 +65,9 @@ func (h *Hypervisor) GrowDisk(ctx context.Context, id string, disk plugins.Sourc
 		if err != nil || capacity >= uint64(sizeBytes) && disk.Kind != plugins.SourceBlock {
 			return err
 		}
+		if err := h.endTracking(ctx, f, func(path string) bool { return path == disk.Path }); err != nil {
+			return err
+		}
 		return c.call(ctx, func(l *libvirt.Libvirt) error {
 			return l.DomainBlockResize(f.handle, d.Target.Dev, uint64(sizeBytes), libvirt.DomainBlockResizeBytes)
 		})
@@ -81,6 +84,9 @@ func (h *Hypervisor) CopyDisk(ctx context.Context, id string, from, to plugins.S
 			}
 			return api.Errorf(api.CodeConflict, "the disk %s is being copied elsewhere", d.Target.Dev).On(api.KindVM, f.xml.Name).
 				Do("wait for that copy, or cancel its task")
+		}
+		if err := h.endTracking(ctx, f, func(path string) bool { return path == from.Path }); err != nil {
+			return err
 		}
 		if err := h.lendKeys(ctx, c, to); err != nil {
 			return err

@@ -31,6 +31,8 @@ type diskXML struct {
 	Boot     *bootOrderXML  `xml:"boot"`
 	Alias    *aliasXML      `xml:"alias"`
 	Address  *addressXML    `xml:"address"`
+
+	adoptedAlias string // under which QEMU knows an adopted disk, whose Alias was replaced
 }
 
 type diskDriverXML struct {

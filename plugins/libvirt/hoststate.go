@@ -81,10 +81,19 @@ func (h *Hypervisor) SendHostState(ctx context.Context, id string, w io.Writer) 
 	if err != nil {
 		return fmt.Errorf("read what the guest's TPM and UEFI have stored: %w", err)
 	}
-	m := hostManifest{Files: map[string]int64{}}
-	if m.Memories, err = h.memories(id); err != nil {
+	memories, err := h.memories(id)
+	if err != nil {
 		return err
 	}
+	if err := s.send(w, memories); err != nil {
+		return err
+	}
+	return h.sendMemories(ctx, id, memories, w)
+}
+
+// send writes the manifest and the files. The memories that it announces have to follow.
+func (s *stored) send(w io.Writer, memories map[string]int64) error {
+	m := hostManifest{Files: map[string]int64{}, Memories: memories}
 	var all bytes.Buffer
 	for _, name := range slices.Sorted(maps.Keys(s.files)) {
 		m.Files[name] = int64(len(s.files[name]))
@@ -93,10 +102,8 @@ func (h *Hypervisor) SendHostState(ctx context.Context, id string, w io.Writer) 
 	if err := plugins.WriteManifest(w, m); err != nil {
 		return err
 	}
-	if _, err := all.WriteTo(w); err != nil {
-		return err
-	}
-	return h.sendMemories(ctx, id, m.Memories, w)
+	_, err := all.WriteTo(w)
+	return err
 }
 
 // readHostState reads the files by their names, and refuses any that a guest does not store.

@@ -41,6 +41,7 @@ type Config struct {
 	FirmwareDir string   // of UEFI; empty: where Debian's package ovmf puts it
 	Guard       []string // program and first arguments that run Guard; nil: guests are not frozen
 	LeaseDir    string   // in memory: where a supervisor finds guests under a lease; empty: none is started
+	QemuNBD     string   // path of qemu-nbd; empty: found in PATH
 	Logger      hclog.Logger
 
 	// Snapshots is what keeps snapshots of disks that are no files, by the kind of

@@ -142,6 +142,9 @@ func (h *Hypervisor) Send(ctx context.Context, out plugins.Departure) error {
 	if f.mark.Gen != out.Gen {
 		return api.Errorf(api.CodeConflict, "the guest executes with gen %d, not %d", f.mark.Gen, out.Gen).On(api.KindVM, f.xml.Name)
 	}
+	if err := h.exclusive(ctx, out.ID, func(ctx context.Context) error { return h.endTracking(ctx, f, everyDisk) }); err != nil {
+		return err
+	}
 	lasting, err := definition(ctx, shared, f.handle, libvirt.DomainXMLInactive|libvirt.DomainXMLSecure)
 	if err != nil {
 		return err

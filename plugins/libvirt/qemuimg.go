@@ -80,6 +80,9 @@ func (i images) TakeDisk(ctx context.Context, disk plugins.DiskSpec, name string
 
 // ApplyDisk implements plugins.DiskSnapshots.
 func (i images) ApplyDisk(ctx context.Context, disk plugins.DiskSpec, name string) error {
+	if err := fileBitmaps(disk.Source.Path).RemoveAll(ctx); err != nil {
+		return fmt.Errorf("remove the dirty bitmaps of disk %s: %w", disk.Name, err)
+	}
 	return i.change(ctx, "-a", disk, name)
 }
 

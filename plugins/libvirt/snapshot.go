@@ -85,6 +85,9 @@ func (h *Hypervisor) snapshotRunning(ctx context.Context, f *found, spec plugins
 	if err := m.finish(ctx, jobID(spec.ID)); err != nil && api.CodeOf(err) != api.CodeInvalid {
 		return taken, err // one that an interrupted call began may go on
 	}
+	if err := h.endCapture(ctx, f, spec.Disks); err != nil {
+		return taken, err
+	}
 	if _, stored := divide(spec.Disks); len(stored) > 0 {
 		taken.MemoryBytes, err = h.snapshotStill(ctx, m, f, spec)
 	} else {
@@ -220,6 +223,10 @@ func (h *Hypervisor) RevertSnapshot(ctx context.Context, spec plugins.SnapshotSp
 		if err != nil {
 			return err
 		}
+		// Storages are not known to compare snapshots correctly across a rollback.
+		if err := (&guestDisks{h: h}).dropFromAll(ctx, spec.Disks, anyMark); err != nil {
+			return err
+		}
 		return plugins.RevertDisks(ctx, h.disks, disks, spec.ID)
 	})
 }
@@ -250,6 +257,9 @@ func (h *Hypervisor) DeleteSnapshot(ctx context.Context, spec plugins.SnapshotSp
 		}
 		defer m.close()
 		if err := m.finish(ctx, jobID(spec.ID)); err != nil && api.CodeOf(err) != api.CodeInvalid {
+			return err
+		}
+		if err := h.endCapture(ctx, f, spec.Disks); err != nil {
 			return err
 		}
 		all, err := m.blocks(ctx)
@@ -314,6 +324,10 @@ func (h *Hypervisor) StartSnapshot(ctx context.Context, domain plugins.DomainSpe
 			return err
 		}
 		if _, stored := divide(spec.Disks); len(stored) == 0 {
+			// QEMU loads no snapshot into a disk with a bitmap, which a backup may have added since the rollback.
+			if err := (&guestDisks{h: h}).dropFromAll(ctx, spec.Disks, anyMark); err != nil {
+				return err
+			}
 			return h.resume(ctx, c, domain, spec, text)
 		}
 		return h.restore(ctx, c, domain, spec.ID, text)

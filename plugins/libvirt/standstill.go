@@ -198,6 +198,11 @@ func (h *Hypervisor) snapshotStill(ctx context.Context, m *monitor, f *found, sp
 			return 0, err
 		}
 	}
+	if spec.Memory { // it is saved by a migration
+		if err := h.endTracking(ctx, f, everyDisk); err != nil {
+			return 0, err
+		}
+	}
 	release, err := h.standStill(ctx, f)
 	if err != nil {
 		return 0, err
