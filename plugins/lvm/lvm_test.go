@@ -28,7 +28,7 @@ const group = "vg0"
 func host() lab.Host {
 	return lab.Host{
 		Modules:  []string{"dm-mod", "dm-thin-pool", "dm-snapshot"},
-		Programs: []string{"lvm", "thin_check", "qemu-img", "qemu-io", "prlimit"},
+		Programs: []string{"lvm", "thin_check", "thin_delta", "dmsetup", "qemu-img", "qemu-io", "prlimit"},
 		Files: map[string][]byte{ // no udev makes and awaits its devices
 			"/etc/lvm/lvm.conf": []byte("activation {\n udev_sync = 0\n udev_rules = 0\n monitoring = 0\n mlock_filter = [ \"-\" ]\n reserved_memory = 256\n}\nbackup {\n backup = 0\n archive = 0\n}\nglobal {\n use_lvmpolld = 0\n}\n"),
 		},

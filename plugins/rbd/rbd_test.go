@@ -146,6 +146,7 @@ func TestPoolsOfCephKeepTheContracts(t *testing.T) {
 		"Moments": func(t *testing.T) {
 			plugintest.Moments(t, c.kind(), func(t testing.TB) plugintest.MomentStore { return open(t) }, write, read)
 		},
+		"Diffs": func(t *testing.T) { plugintest.Diffs(t, c.kind(), open(t)) },
 		"ImagesAreMadeOfVolumes": func(t *testing.T) {
 			files, err := dir.Open(dir.Config{})
 			if err != nil {

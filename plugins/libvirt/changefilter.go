@@ -1,0 +1,297 @@
+package libvirt
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/plugins"
+	"github.com/debvisor/debvisor/plugins/bitmaps"
+	"github.com/debvisor/debvisor/plugins/nbd"
+)
+
+// A disk of a running guest is captured by three more nodes in QEMU, which are named after the disk's own node:
+//
+//	guest ---------> filter (copy-before-write) --> disk
+//	NBD --> view ------^   \--> scratch
+//
+// The filter copies a block to the scratch file before the guest overwrites it. If that fails, the view breaks and the
+// guest's write proceeds. libvirt's backup job would fail the write instead.
+const (
+	filterPrefix  = "dv-cbw-"
+	viewPrefix    = "dv-view-"
+	scratchPrefix = "dv-tmp-"
+
+	changesBitmap = "changes" // on the view: a frozen copy of the bitmap of the earlier mark
+)
+
+const (
+	captureCallTimeout = 2 * time.Minute
+	copyTimeoutSeconds = 4 // that a write waits for the scratch file; QEMU 7.2 keeps it in 32 bits of nanoseconds
+	scratchShare       = 2 // the scratch files of a capture take at most 1/N of the free space of their file system
+	peripheralPath     = "/machine/peripheral/"
+)
+
+// object is the arguments of a QMP command.
+type object = map[string]any
+
+// drive is a disk as the guest's QEMU has it.
+type drive struct {
+	device     string // QOM path
+	node       string // name of the top node
+	sizeBytes  int64
+	persistent bool // its image can store bitmaps
+}
+
+// blockNode is a part of QMP's BlockDeviceInfo.
+type blockNode struct {
+	Name     string `json:"node-name"`
+	Driver   string `json:"drv"`
+	ReadOnly bool   `json:"ro"`
+	Image    struct {
+		SizeBytes int64 `json:"virtual-size"`
+		Specific  struct {
+			Data struct {
+				Compat string `json:"compat"`
+			} `json:"data"`
+		} `json:"format-specific"`
+	} `json:"image"`
+	Bitmaps []struct {
+		Name         string `json:"name"`
+		Recording    bool   `json:"recording"`
+		Inconsistent bool   `json:"inconsistent"`
+	} `json:"dirty-bitmaps"`
+}
+
+func (m *monitor) namedNodes(ctx context.Context) (map[string]blockNode, error) {
+	var all []blockNode
+	err := m.ask(ctx, "query-named-block-nodes", object{"flat": true}, &all)
+	out := map[string]blockNode{}
+	for _, n := range all {
+		out[n.Name] = n
+	}
+	return out, err
+}
+
+// attach makes a drive use another node.
+func (m *monitor) attach(ctx context.Context, d *drive, node string) error {
+	return m.ask(ctx, "qom-set", object{"path": d.device, "property": "drive", "value": node}, nil)
+}
+
+// removeFilters removes all that a capture added but its marks, however far it got, and finds the guest's drives.
+func (g *guestDisks) removeFilters(ctx context.Context, disks []plugins.DiskSpec) error {
+	for _, disk := range disks {
+		if dir := scratchBeside(disk.Source, g.id); dir != "" {
+			if err := os.RemoveAll(dir); err != nil {
+				return err
+			}
+		}
+	}
+	if g.m == nil {
+		return nil
+	}
+	nodes, err := g.m.namedNodes(ctx)
+	if err != nil {
+		return err
+	}
+	remove := func(prefix string) (err error) {
+		for name := range nodes {
+			if err == nil && strings.HasPrefix(name, prefix) {
+				err = g.m.ask(ctx, "blockdev-del", object{"node-name": name}, nil)
+			}
+		}
+		return err
+	}
+	for name := range nodes {
+		if strings.HasPrefix(name, scratchPrefix) { // otherwise a running server is libvirt's
+			_ = g.m.ask(ctx, "nbd-server-stop", nil, nil) // it may not run; if an export stays, its view cannot be removed
+			break
+		}
+	}
+	if err := remove(viewPrefix); err != nil {
+		return err
+	}
+	if err := g.findDrives(ctx, nodes); err != nil {
+		return err
+	}
+	return errors.Join(remove(filterPrefix), remove(scratchPrefix))
+}
+
+// findDrives fills in the drives, and attaches those that use a filter to their disks again.
+func (g *guestDisks) findDrives(ctx context.Context, nodes map[string]blockNode) error {
+	var backends []struct {
+		Device   string    `json:"qdev"`
+		Inserted blockNode `json:"inserted"`
+	}
+	if err := g.m.ask(ctx, "query-block", nil, &backends); err != nil {
+		return err
+	}
+	g.drives = map[string]*drive{}
+	for _, b := range backends {
+		device := strings.TrimPrefix(b.Device, peripheralPath) // QEMU reports the ID of a device that has one
+		name, filtered := strings.CutPrefix(b.Inserted.Name, filterPrefix)
+		n, inserted := nodes[name]
+		d := &drive{device: peripheralPath + device, node: name, sizeBytes: n.Image.SizeBytes,
+			persistent: n.Driver == api.FormatQCOW2 && n.Image.Specific.Data.Compat != "0.10"}
+		if filtered {
+			if err := g.m.attach(ctx, d, name); err != nil {
+				return err
+			}
+		}
+		alias, _, _ := strings.Cut(device, "/")
+		for _, x := range g.f.xml.Devices.Disks {
+			if inserted && !n.ReadOnly && x.Alias != nil && cmp.Or(x.adoptedAlias, x.Alias.Name) == alias {
+				g.drives[x.Source.path()] = d
+			}
+		}
+	}
+	return nil
+}
+
+// addFilters adds a scratch file and a filter for each disk that needs them. No drive uses them yet.
+func (c *capture) addFilters(ctx context.Context, g *guestDisks, s *sockets) error {
+	for _, d := range c.disks {
+		if d.diffs == nil && d.drive == nil && g.f.xml.writes(d.Source) { // reading it directly would give a torn copy
+			return api.Errorf(api.CodeConflict, "cannot find disk %s in the VM's QEMU process", d.Name).Do("restart the VM")
+		}
+		if !d.filtered() {
+			continue
+		}
+		if err := c.h.admitSockets(ctx, g.m.conn); err != nil {
+			return fmt.Errorf("a backup needs the same AppArmor rule as a live migration: %w", err)
+		}
+		if err := c.addScratch(ctx, g.m, d, s.dir); err != nil {
+			return fmt.Errorf("create the scratch file for disk %s: %w", d.Name, err)
+		}
+		err := g.m.ask(ctx, "blockdev-add", object{
+			"driver": "copy-before-write", "node-name": filterPrefix + d.drive.node, "file": d.drive.node,
+			"target": scratchPrefix + d.drive.node, "on-cbw-error": "break-snapshot", "cbw-timeout": copyTimeoutSeconds, "discard": "unmap",
+		}, nil)
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// scratchBeside is the directory for a scratch file beside a disk; empty: there is none. Its name, like those of the
+// files in it, is one that the AppArmor rule for migration allows. Shared pools are not used: NFS reports a full disk
+// only after it has accepted the write.
+func scratchBeside(disk plugins.Source, id string) string {
+	if !disk.File() || disk.SharedDir != "" {
+		return ""
+	}
+	return filepath.Join(filepath.Dir(disk.Path), "m-"+profilePrefix+id)
+}
+
+// freeBytes is zero if it cannot be determined.
+func freeBytes(dir string) int64 {
+	var fs syscall.Statfs_t
+	if err := syscall.Statfs(dir, &fs); err != nil {
+		return 0
+	}
+	return int64(fs.Bavail) * fs.Bsize
+}
+
+// addScratch has QEMU open a scratch file in the node's directory or beside the disk, wherever there is more room.
+// QEMU itself limits the file's size, so that it does not fill the file system even when this process is gone. The file
+// has no name afterwards, and so never outlives the guest.
+func (c *capture) addScratch(ctx context.Context, m *monitor, d *capturedDisk, dir string) error {
+	free, made := freeBytes(dir), []string{}
+	if beside := scratchBeside(d.Source, c.spec.DomainID); beside != "" && freeBytes(filepath.Dir(beside)) > free {
+		if err := os.Mkdir(beside, 0o700); err != nil {
+			return err
+		}
+		defer func() { _ = os.RemoveAll(beside) }()
+		dir, free, made = beside, freeBytes(beside), []string{beside}
+	}
+	path := filepath.Join(dir, channelMemory)
+	defer func() { _ = os.Remove(path) }()
+	if _, err := (images{}).run(ctx, "create", "-q", "-f", api.FormatQCOW2, path, strconv.FormatInt(d.drive.sizeBytes, 10)); err != nil {
+		return err
+	}
+	info, err := os.Stat(path)
+	if err != nil {
+		return err
+	}
+	room := min(free/scratchShare/int64(len(c.disks)), d.drive.sizeBytes+d.drive.sizeBytes/64+api.MiB) // data and tables
+	limit := (info.Size() + room + sectorBytes) / sectorBytes * sectorBytes
+	err = errors.Join(os.Truncate(path, limit), os.Chmod(path, 0o600))
+	if uid, gid, ok := qemuUser(ctx, m.conn); ok {
+		for _, name := range slices.Concat(made, []string{path}) {
+			err = errors.Join(err, os.Chown(name, uid, gid))
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return m.ask(ctx, "blockdev-add", object{
+		"driver": api.FormatQCOW2, "node-name": scratchPrefix + d.drive.node, "cache": object{"no-flush": true},
+		"file": object{"driver": api.FormatRaw, "size": limit, "file": object{"driver": "file", "filename": path, "locking": "off"}},
+	}, nil)
+}
+
+// export serves the views of the filtered disks on a socket, and connects to them.
+func (c *capture) export(ctx context.Context, m *monitor, socket string) error {
+	if !slices.ContainsFunc(c.disks, (*capturedDisk).filtered) {
+		return nil
+	}
+	if err := m.ask(ctx, "nbd-server-start", object{"addr": object{"type": "unix", "data": object{"path": socket}}}, nil); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, captureCallTimeout)
+	defer cancel()
+	for _, d := range c.disks {
+		if d.filtered() {
+			if err := c.exportDisk(ctx, m, d, socket); err != nil {
+				return fmt.Errorf("export disk %s: %w", d.Name, err)
+			}
+		}
+	}
+	return nil
+}
+
+// exportDisk copies the earlier bitmap after the instant of the capture, so the copy may have more changes but never
+// fewer. The original keeps recording, in case the backup fails.
+func (c *capture) exportDisk(ctx context.Context, m *monitor, d *capturedDisk, socket string) error {
+	node, view := viewPrefix+d.drive.node, &diskView{untracked: d.untracked, live: true}
+	var err error
+	ask := func(command string, arguments object) {
+		if err == nil {
+			err = m.ask(ctx, command, arguments, nil)
+		}
+	}
+	ask("blockdev-add", object{"driver": "snapshot-access", "node-name": node, "file": filterPrefix + d.drive.node})
+	export, contexts := object{"type": "nbd", "id": node, "node-name": node}, []string{nbd.Allocation}
+	if d.untracked == "" {
+		ask("block-dirty-bitmap-add", object{"node": node, "name": changesBitmap, "granularity": bitmaps.Granularity, "disabled": true})
+		ask("block-dirty-bitmap-merge", object{
+			"node": node, "target": changesBitmap, "bitmaps": []object{{"node": d.drive.node, "name": bitmaps.Prefix + c.since}},
+		})
+		view.bitmap, export["bitmaps"] = changesBitmap, []string{changesBitmap}
+		contexts = append(contexts, nbd.BitmapContext(changesBitmap))
+	}
+	ask("block-export-add", export)
+	if err != nil {
+		return err
+	}
+	conn, err := (&net.Dialer{}).DialContext(ctx, "unix", socket)
+	if err != nil {
+		return err
+	}
+	if view.Client, err = nbd.Connect(ctx, conn, node, contexts...); err != nil {
+		return err
+	}
+	view.close, d.view = view.Client.Close, view
+	return nil
+}

@@ -1,0 +1,108 @@
+package libvirt
+
+import (
+	"context"
+	"errors"
+	"io"
+	"sort"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/plugins"
+	"github.com/debvisor/debvisor/plugins/nbd"
+)
+
+// diskView implements plugins.DiskView on an NBD export.
+type diskView struct {
+	*nbd.Client
+	close     func() error
+	untracked string
+	live      bool // the guest's QEMU serves it
+
+	bitmap  string          // the exported bitmap with the changes; empty: they are in changed
+	changed []plugins.Range // as the storage reported them
+
+	// allocated asks the storage once which ranges of a snapshot have data; nil: the NBD server knows.
+	allocated func(context.Context) ([]plugins.Range, error)
+}
+
+// compare asks the storage for the changes between two marks. If it cannot tell, the disk is untracked.
+func (v *diskView) compare(ctx context.Context, d *capturedDisk, since, mark string) {
+	diff := func(ctx context.Context, from string) (out []plugins.Range, err error) {
+		err = d.diffs.DiffDisk(ctx, d.DiskSpec, from, mark, func(r plugins.Range) { out = nbd.AppendRange(out, r) })
+		return out, err
+	}
+	if v.untracked == "" {
+		var err error
+		if v.changed, err = diff(ctx, since); err != nil {
+			v.untracked = api.CleanText("the storage cannot list the changed blocks: "+err.Error(), api.TextLengthMax)
+		}
+	}
+	var ranges []plugins.Range
+	known, turn := false, make(chan struct{}, 1)
+	v.allocated = func(ctx context.Context) (_ []plugins.Range, err error) {
+		turn <- struct{}{}
+		defer func() { <-turn }()
+		if !known {
+			if ranges, err = diff(ctx, ""); err != nil {
+				ranges = []plugins.Range{{Length: v.Size()}}
+			}
+			known = ctx.Err() == nil
+		}
+		return ranges, ctx.Err()
+	}
+}
+
+// Untracked implements plugins.DiskView.
+func (v *diskView) Untracked() string { return v.untracked }
+
+// ReadAt implements plugins.DiskView.
+func (v *diskView) ReadAt(p []byte, off int64) (int, error) {
+	n, err := v.Client.ReadAt(p, off)
+	return n, v.explain(err)
+}
+
+// Changed implements plugins.DiskView.
+func (v *diskView) Changed(ctx context.Context, within plugins.Range) ([]plugins.Range, error) {
+	switch {
+	case v.untracked != "":
+		return v.clip([]plugins.Range{{Length: v.Size()}}, within), nil
+	case v.bitmap == "":
+		return v.clip(v.changed, within), nil
+	}
+	ranges, err := v.Dirty(ctx, v.bitmap, within)
+	return ranges, v.explain(err)
+}
+
+// Allocated implements plugins.DiskView.
+func (v *diskView) Allocated(ctx context.Context, within plugins.Range) ([]plugins.Range, error) {
+	if v.allocated != nil {
+		ranges, err := v.allocated(ctx)
+		return v.clip(ranges, within), err
+	}
+	ranges, err := v.Client.Allocated(ctx, within)
+	return ranges, v.explain(err)
+}
+
+// clip returns the parts of the ranges that are within a range and within the disk.
+func (v *diskView) clip(ranges []plugins.Range, within plugins.Range) (out []plugins.Range) {
+	end := within.Offset + min(within.Length, v.Size()-within.Offset)
+	first := sort.Search(len(ranges), func(i int) bool { return ranges[i].Offset+ranges[i].Length > within.Offset })
+	for _, r := range ranges[first:] {
+		if r.Offset >= end {
+			break
+		}
+		start := max(r.Offset, within.Offset)
+		out = nbd.AppendRange(out, plugins.Range{Offset: start, Length: min(r.Offset+r.Length, end) - start})
+	}
+	return out
+}
+
+// explain names the likely causes of a failed read from a guest's QEMU, which does not report why it gave a view up.
+func (v *diskView) explain(err error) error {
+	if !v.live || err == nil || errors.Is(err, io.EOF) || api.CodeOf(err) != api.CodeUnavailable {
+		return err
+	}
+	return api.Errorf(api.CodeUnavailable, "cannot read the disk: the VM stopped, its disks or snapshots were changed, or the "+
+		"scratch space for the backup is full or too slow (%v)", err).
+		Do("check the free space in the VM's pool and the node's data directory, and retry")
+}
