@@ -39,7 +39,7 @@ export DEBVISOR_REQUIRE_LIBVIRT ?= 1
 endif
 
 .PHONY: help panel build build-clients deb demo test test-all race e2e lab lint lint-go gosec holes fmt bench fuzz soak prove
-.PHONY: generate guest setup setup-test setup-race setup-e2e setup-lab setup-browser setup-vault setup-bench check-go clean build/tier
+.PHONY: generate guest setup setup-test setup-race setup-e2e setup-lab setup-zfs setup-browser setup-vault setup-bench check-go clean build/tier
 
 help: ## list the targets
 	@grep -E '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z0-9-]+):.*## (.*)/  make \1\t\2/' | expand -t 24
@@ -89,10 +89,10 @@ race: setup-race setup-e2e setup-vault build/tier $(if $(value RUN)$(PKG),,build
 e2e: setup-e2e setup-browser setup-vault build build/tier ## run slow tests, real processes, the browser and Vault
 	@$(TIER) e2e
 
-lab: setup-lab setup-race setup-browser build guest build/tier ## run tests on real libvirt, QEMU, Ceph, LVM and NFS
+lab: setup-lab setup-zfs setup-race setup-browser build guest build/tier ## run tests on real libvirt, QEMU, Ceph, LVM, ZFS and NFS
 	@$(TIER) lab
 
-test-all: setup-lab setup-race setup-browser setup-vault build ## run test, race, e2e and lab
+test-all: setup-lab setup-zfs setup-race setup-browser setup-vault build ## run test, race, e2e and lab
 	@$(MAKE) guest build/tier $(if $(value RUN)$(PKG),,lint build-clients)
 	@$(TIER) test race e2e lab
 
@@ -174,6 +174,10 @@ setup-e2e: check-go
 
 setup-lab: setup setup-e2e
 	e2e/setup/install.sh e2e/lab/packages.txt
+
+setup-zfs: setup-lab
+	e2e/setup/install.sh e2e/setup/zfs-packages.txt
+	e2e/setup/zfs.sh
 
 setup-browser: check-go
 	e2e/setup/install.sh e2e/setup/browser-packages.txt

@@ -39,6 +39,7 @@ type Host struct {
 	Copies    []string          // patterns, as of filepath.Glob, of files and directories of this machine that lie at the same path there
 	Files     map[string][]byte // by absolute path; "/etc/passwd" has root and nobody without one of yours
 	DiskBytes []int64           // empty disks of these sizes: /dev/vda, /dev/vdb, …
+	ZFS       bool              // it has the modules and programs of ZFS, and systemd-udevd, which the program has to start
 	MemoryMiB int               // 0: 512
 	Timeout   time.Duration     // from power on to power off; 0: 5 minutes
 }

@@ -151,6 +151,12 @@ func (h Host) fill(a *archive, b base, program string, args []string) error {
 			return err
 		}
 	}
+	if h.ZFS {
+		if err := a.zfs(b); err != nil {
+			return err
+		}
+		h.Modules = append(slices.Clone(h.Modules), "zfs")
+	}
 	return h.fillModules(a, b)
 }
 

@@ -104,8 +104,8 @@ func TestEveryChangePassesAllChecks(t *testing.T) {
 	}
 }
 
-// heavySetup matches the steps that install Ceph, LVM, IPMI, a browser or Vault.
-const heavySetup = `lab/packages|e2e-packages|browser-packages|vault\.sh`
+// heavySetup matches the steps that install Ceph, LVM, ZFS, IPMI, a browser or Vault.
+const heavySetup = `lab/packages|e2e-packages|browser-packages|vault\.sh|zfs\.sh`
 
 // A newcomer finds every package on the map.
 func TestArchitectureMapNamesEveryPackage(t *testing.T) {
