@@ -13,6 +13,7 @@ func checkPools() []check {
 	return []check{
 		checkPoolDriver("rbd pools", []string{"rbd", "ceph"}, "/usr/lib/*/qemu/block-rbd.so", "apt install ceph-common qemu-block-extra"),
 		checkPoolDriver("lvm-thin pools", []string{"lvm", "thin_check"}, "", "apt install lvm2 thin-provisioning-tools"),
+		checkPoolDriver("zfs pools", []string{"zfs", "udevadm"}, "", "apt install zfs-dkms zfsutils-linux udev (with contrib enabled)"),
 	}
 }
 

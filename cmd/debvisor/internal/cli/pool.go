@@ -149,14 +149,16 @@ func createPoolCommand(a *app) *cobra.Command {
 	var reserve string
 	var ceph api.RBDPool
 	var lvm api.LVMPool
+	var zfs api.ZFSPool
 	return createCommand(a, &creation[api.Pool, *api.Pool]{
 		kind: api.KindPool,
 		example: "  debvisor pool create fast --path /srv/fast\n  debvisor pool create nfs --path /mnt/nfs --shared\n" +
 			"  debvisor pool create ceph --driver rbd --monitor mon1 --ceph-pool vms --user u\n" +
-			"  debvisor pool create thin --driver lvm-thin --volume-group vg0 --thin-pool t",
+			"  debvisor pool create thin --driver lvm-thin --volume-group vg0 --thin-pool t\n" +
+			"  debvisor pool create tank --driver zfs --dataset tank/vms",
 		flags: func(cmd *cobra.Command) {
 			f := cmd.Flags()
-			f.StringVar(&p.Driver, "driver", p.Driver, "dir, rbd (Ceph) or lvm-thin")
+			f.StringVar(&p.Driver, "driver", p.Driver, "dir, rbd (Ceph), lvm-thin or zfs")
 			f.StringVar(&p.Path, "path", "", "absolute directory on every node (default: below the data directory)")
 			f.BoolVar(&p.Shared, "shared", false, "every node sees the same files there: a mount point, or a directory with a file .debvisor-shared")
 			f.StringVar(&p.Device, "device", "", "of a shared directory: disk of SCSI below it, out of which lost hosts are shut (unproven on hardware)")
@@ -170,7 +172,9 @@ func createPoolCommand(a *app) *cobra.Command {
 			f.StringVar(&ceph.Keyring, "keyring", "", "of driver rbd: file on each node with the user's key (default /etc/ceph/ceph.client.USER.keyring)")
 			f.StringVar(&lvm.VolumeGroup, "volume-group", "", "of driver lvm-thin: volume group on each node of the pool")
 			f.StringVar(&lvm.ThinPool, "thin-pool", "", "of driver lvm-thin: thin pool in that group")
-			_ = cmd.RegisterFlagCompletionFunc("driver", cobra.FixedCompletions([]string{api.PoolDir, api.PoolRBD, api.PoolLVMThin}, cobra.ShellCompDirectiveNoFileComp))
+			f.StringVar(&zfs.Dataset, "dataset", "", "ZFS dataset on each node that holds the volumes, e.g. tank/vms (driver zfs)")
+			drivers := []string{api.PoolDir, api.PoolRBD, api.PoolLVMThin, api.PoolZFS}
+			_ = cmd.RegisterFlagCompletionFunc("driver", cobra.FixedCompletions(drivers, cobra.ShellCompDirectiveNoFileComp))
 			f.StringVar(&reserve, "reserve", "", "new volumes leave this much free, as 10GiB")
 			_ = cmd.RegisterFlagCompletionFunc("node", a.completeNames(nodes()))
 		},
@@ -181,6 +185,9 @@ func createPoolCommand(a *app) *cobra.Command {
 			}
 			if p.Driver == api.PoolLVMThin || lvm != (api.LVMPool{}) {
 				p.LVM = &lvm
+			}
+			if p.Driver == api.PoolZFS || zfs.Dataset != "" {
+				p.ZFS = &zfs
 			}
 			var err error
 			p.ReserveBytes, err = sizeFlag("reserve", reserve)

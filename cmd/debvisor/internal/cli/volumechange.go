@@ -201,7 +201,7 @@ func cloneVMCommand(a *app) *cobra.Command {
 		Long: `Makes a VM like another one, with an identity of its own. A clone of a VM
 that runs is a copy of all its disks at one instant: at the snapshot that is
 named, or at one that is taken for it. So is a linked one where the disks lie in
-Ceph or LVM; where they are files the source has to be off.`,
+Ceph, LVM or ZFS; where they are files the source has to be off.`,
 		Example: "  debvisor vm clone template web1 --linked --start\n  debvisor vm clone web copy\n  debvisor vm clone web yesterday --snapshot nightly",
 		Args:    exactly("SOURCE", "NAME"), ValidArgsFunction: a.completeArgs(vms()),
 		RunE: a.with(k.run),

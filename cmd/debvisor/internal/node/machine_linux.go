@@ -25,6 +25,7 @@ import (
 	"github.com/debvisor/debvisor/plugins/rbd"
 	"github.com/debvisor/debvisor/plugins/scsi"
 	"github.com/debvisor/debvisor/plugins/sim"
+	"github.com/debvisor/debvisor/plugins/zfs"
 )
 
 // Files of the data directory that this command keeps beside the cluster's.
@@ -34,6 +35,7 @@ const (
 	DirNetworks    = "networks"
 	dirCeph        = "ceph"    // how RBD pools are reached
 	dirThin        = "thin"    // images on their way into pools of LVM
+	dirZFS         = "zfs"     // images on their way into pools of ZFS
 	DirDomains     = "domains" // seeds, firmware variables, console logs
 	dirDevices     = "devices" // by which keys this host is known to shared disks
 )
@@ -195,7 +197,7 @@ func (n *node) openSimulator() (*machine, error) {
 		hypervisor: hypervisor,
 		updater:    hypervisor,
 		migrator:   hypervisor,
-		stores:     map[string]store{api.PoolDir: storage, api.PoolRBD: storage, api.PoolLVMThin: storage},
+		stores:     map[string]store{api.PoolDir: storage, api.PoolRBD: storage, api.PoolLVMThin: storage, api.PoolZFS: storage},
 		network:    network,
 		disks:      hypervisor,
 		screens:    hypervisor,
@@ -275,7 +277,12 @@ func (n *node) openStores() (map[string]store, plugins.SnapshotKinds, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	return map[string]store{api.PoolDir: files, api.PoolRBD: ceph, api.PoolLVMThin: thin}, plugins.SnapshotKinds{plugins.SourceRBD: ceph, plugins.SourceBlock: thin}, nil
+	zvols, err := zfs.Open(zfs.Config{Dir: filepath.Join(n.config.DataDir, dirZFS), Logger: logger})
+	if err != nil {
+		return nil, nil, err
+	}
+	return map[string]store{api.PoolDir: files, api.PoolRBD: ceph, api.PoolLVMThin: thin, api.PoolZFS: zvols},
+		plugins.SnapshotKinds{plugins.SourceRBD: ceph, plugins.SourceBlock: thin, plugins.SnapshotsOfZvols: zvols}, nil
 }
 
 // shared is a hypervisor whose machine several nodes share, as those of a

@@ -23,6 +23,7 @@
     { field: 'rbd.keyring', label: p.keyring, hint: p.keyringHint, shown: of('rbd') },
     { field: 'lvm.volume_group', label: p.group, required: true, shown: of('lvm-thin') },
     { field: 'lvm.thin_pool', label: p.thin, required: true, shown: of('lvm-thin') },
+    { field: 'zfs.dataset', label: p.dataset, hint: p.datasetHint, required: true, shown: of('zfs') },
     { field: 'nodes', label: p.nodes, hint: p.nodesHint, type: 'list' },
     { field: 'reserve_bytes', label: p.reserve, hint: p.reserveHint, type: 'size' },
     { field: 'overcommit', label: p.overcommit, hint: p.overcommitHint, type: 'number' },
@@ -32,7 +33,7 @@
   ]
 
   function command(pool: Record<string, any>): string[] {
-    const { rbd = {}, lvm = {} } = pool
+    const { rbd = {}, lvm = {}, zfs = {} } = pool
     return [
       'pool',
       'create',
@@ -49,6 +50,7 @@
         keyring: rbd.keyring,
         'volume-group': lvm.volume_group,
         'thin-pool': lvm.thin_pool,
+        dataset: zfs.dataset,
         node: pool.nodes,
         reserve: pool.reserve_bytes && sizeOf(pool.reserve_bytes).replace(' ', ''),
         overcommit: pool.overcommit,

@@ -90,6 +90,7 @@
               { name: p.cephPool, value: pool.rbd?.ceph_pool, hidden: !pool.rbd },
               { name: p.group, value: pool.lvm?.volume_group, hidden: !pool.lvm },
               { name: p.thin, value: pool.lvm?.thin_pool, hidden: !pool.lvm },
+              { name: p.dataset, value: pool.zfs?.dataset, hidden: !pool.zfs },
               { name: p.nodes, show: members },
               { name: p.shared, value: '✓', hidden: !pool.shared },
               { name: p.reserve, value: bytes(pool.reserve_bytes), hidden: !pool.reserve_bytes },

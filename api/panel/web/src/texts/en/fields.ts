@@ -38,6 +38,7 @@ export default {
     vlan: 'VLAN',
     vm: 'VM',
     vms: 'VMs',
+    zfs: 'ZFS',
   } as Record<string, string>,
   yes: 'yes',
   no: 'no',
