@@ -116,7 +116,8 @@ func (a *Agent) restoreHostState(ctx context.Context, row *api.VolumeRestore, vo
 	if err != nil || state == nil {
 		return err
 	}
-	spec := plugins.DomainSpec{ID: vm.ID, Name: a.domainName(view, vm), Gen: instance.Gen, CPUs: 1, MemoryBytes: api.MemoryMin, Firmware: "bios"}
+	spec := plugins.DomainSpec{ID: vm.ID, Name: a.domainName(view, vm), Gen: instance.Gen, CPUs: 1, MemoryBytes: api.MemoryMin,
+		Firmware: "bios"}
 	if c := fsm.Configs.Get(view, api.ConfigName); c != nil {
 		spec.ClusterID = c.ClusterID
 	}

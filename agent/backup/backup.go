@@ -198,12 +198,13 @@ func (w *writer) writeDisks(ctx context.Context, vm *agent.Captured) error {
 			return err
 		}
 		source, parent := &watchedView{DiskView: view}, w.parents[d.VolumeID]
-		disk, stats, err := w.repo.WriteDisk(ctx, d.Name, source, backupstore.WriteOptions{Parent: parent, Full: full, Progress: func(done int64) {
-			seldom.Do(func() {
-				w.task.Step(ctx, (100*i+int(100*done/max(1, view.Size())))/len(b.Disks),
-					fmt.Sprintf("disk %s: %s of %s", d.Name, api.FormatSize(done), api.FormatSize(view.Size())))
-			})
-		}})
+		disk, stats, err := w.repo.WriteDisk(ctx, d.Name, source, backupstore.WriteOptions{Parent: parent, Full: full,
+			Progress: func(done int64) {
+				seldom.Do(func() {
+					w.task.Step(ctx, (100*i+int(100*done/max(1, view.Size())))/len(b.Disks),
+						fmt.Sprintf("disk %s: %s of %s", d.Name, api.FormatSize(done), api.FormatSize(view.Size())))
+				})
+			}})
 		if err != nil && source.failed.Load() { // e.g. the guest has stopped
 			return api.Errorf(api.CodeUnavailable, "disk %s could not be read: %v", d.Name, err)
 		} else if err != nil {

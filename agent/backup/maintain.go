@@ -322,7 +322,8 @@ func (m *maintenance) scan(ctx context.Context, tenant string, repo *backupstore
 }
 
 // importBackup adds a manifest that the cluster does not know, unless its task is about to report it.
-func (m *maintenance) importBackup(ctx context.Context, tenant string, repo *backupstore.Repo, id string) (none api.BackupMetadata, _ error) {
+func (m *maintenance) importBackup(ctx context.Context, tenant string, repo *backupstore.Repo, id string) (none api.BackupMetadata,
+	_ error) {
 	if fsm.BackupOfManifest(m.task.State().Read(), m.store.Name, id) != nil {
 		return none, nil
 	}
@@ -407,7 +408,10 @@ func (m *maintenance) collect(ctx context.Context) error {
 	if err := m.task.Commit(ctx, 90, "deleting unused packs"); err != nil {
 		return ofCluster(err)
 	}
-	return cmp.Or(condemned, m.eachTenant(func(ctx context.Context, _ string, repo *backupstore.Repo) error { return add(repo.Sweep(ctx)) })(ctx))
+	return cmp.Or(condemned, m.eachTenant(func(ctx context.Context, _ string,
+		repo *backupstore.Repo) error {
+		return add(repo.Sweep(ctx))
+	})(ctx))
 }
 
 // awaitWriters blocks until the attempts that are writing to the store now have ended.

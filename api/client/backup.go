@@ -20,7 +20,8 @@ func (c *Client) BackUpVM(ctx context.Context, tenant, vm string, args api.Backu
 }
 
 // RestoreBackup creates a VM or a volume from a backup. Their disks are filled afterwards.
-func (c *Client) RestoreBackup(ctx context.Context, tenant, name string, args api.RestoreBackupArgs, options ...Option) (*api.Restored, error) {
+func (c *Client) RestoreBackup(ctx context.Context, tenant, name string, args api.RestoreBackupArgs,
+	options ...Option) (*api.Restored, error) {
 	return postIn[api.Restored](ctx, c, tenant, backupPath(name)+"/restore", args, options)
 }
 
@@ -41,7 +42,8 @@ func (c *Client) DeleteBackup(ctx context.Context, tenant, name string, options 
 }
 
 // PruneBackups deletes the backups that the given retention does not keep.
-func (c *Client) PruneBackups(ctx context.Context, tenant string, args api.PruneBackupsArgs, options ...Option) (*api.PrunedBackups, error) {
+func (c *Client) PruneBackups(ctx context.Context, tenant string, args api.PruneBackupsArgs, options ...Option) (*api.PrunedBackups,
+	error) {
 	return postIn[api.PrunedBackups](ctx, c, tenant, "/v1/backup_prune", args, options)
 }
 

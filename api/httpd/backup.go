@@ -239,7 +239,8 @@ func (x *exchange) attachStore(in *namedInput) error {
 			return err
 		}
 	}
-	entry := fsm.AttachBackupStore.Entry(fsm.StoreAttach{Name: in.Name, Store: body.Store, Task: x.derivedName("task"), TakeOver: body.TakeOver,
+	entry := fsm.AttachBackupStore.Entry(fsm.StoreAttach{Name: in.Name, Store: body.Store, Task: x.derivedName("task"),
+		TakeOver:    body.TakeOver,
 		RecoveryKey: fsm.Sealed{Ciphertext: sealed.Ciphertext, DataKey: sealed.DataKey, KeyID: sealed.KeyID}})
 	return x.change(in.Plan, entry, func(out fsm.Outcome) error {
 		return x.answer(http.StatusOK, api.Action{Task: fsm.Tasks.Get(x.s.cfg.Cluster.State().Read(), out.Key)})

@@ -49,7 +49,8 @@ func (g *Generator) backupTask() string { return fmt.Sprintf("backup-%d", g.view
 
 func (g *Generator) attachStore() fsm.Entry {
 	s := g.backupStore()
-	in := fsm.StoreAttach{Name: s.Name, Task: g.backupTask(), RecoveryKey: fsm.Sealed{Ciphertext: []byte("c"), DataKey: []byte("d"), KeyID: "k"}}
+	in := fsm.StoreAttach{Name: s.Name, Task: g.backupTask(), RecoveryKey: fsm.Sealed{Ciphertext: []byte("c"), DataKey: []byte("d"),
+		KeyID: "k"}}
 	if fsm.BackupStores.Get(g.view, s.Name) == nil {
 		in.Store = &s
 	}

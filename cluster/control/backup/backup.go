@@ -219,7 +219,8 @@ func (r *round) backUp(p *api.BackupPolicy, s series) {
 	if node == "" || r.blocked(s, p.Store) || r.writers["node/"+node] >= api.BackupsPerNode || fsm.Restoring(r.view, s.vm) {
 		return
 	}
-	if r.submit(api.TaskBackup, api.KindVM, api.Key(p.Tenant, s.vm.Name), api.BackupArgs{Store: p.Store, Bandwidth: p.Bandwidth, Policy: p.Name}) {
+	if r.submit(api.TaskBackup, api.KindVM, api.Key(p.Tenant, s.vm.Name), api.BackupArgs{Store: p.Store, Bandwidth: p.Bandwidth,
+		Policy: p.Name}) {
 		r.writers["store/"+p.Store]++
 		r.writers["node/"+node]++
 	}

@@ -104,7 +104,8 @@ func (f *taskFlags) flags(cmd *cobra.Command) {
 }
 
 // run starts a task or shows its plan, and waits. done describes the success.
-func (f *taskFlags) run(ctx context.Context, a *app, c *client.Client, done string, start func(...client.Option) (*api.Action, error)) error {
+func (f *taskFlags) run(ctx context.Context, a *app, c *client.Client, done string, start func(...client.Option) (*api.Action,
+	error)) error {
 	var action *api.Action
 	planned, err := f.do(a, func(o ...client.Option) (err error) {
 		action, err = start(o...)

@@ -122,7 +122,8 @@ func (r *restoring) prepareReplace(ctx context.Context, a *app, c *client.Client
 		return true, nil
 	}
 	if !r.yes {
-		if ok, err := a.confirm(fmt.Sprintf("replace the disks of vm %s with those of %s?", clean(vm), slotText(b.Time)), true); err != nil || !ok {
+		if ok, err := a.confirm(fmt.Sprintf("replace the disks of vm %s with those of %s?", clean(vm), slotText(b.Time)),
+			true); err != nil || !ok {
 			return false, err
 		}
 	}

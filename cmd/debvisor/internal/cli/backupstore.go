@@ -245,7 +245,8 @@ cluster can no longer write to it. Omit --url if this cluster knows the store.`,
 			return action, err
 		})
 		if err != nil && task != nil && in.Store != nil {
-			if row, _ := backupStores().get(ctx, c, "", s.Name, client.ReadOptions{}); row != nil && row.State.Generation == 0 && row.State.Error != "" {
+			if row, _ := backupStores().get(ctx, c, "", s.Name, client.ReadOptions{}); row != nil && row.State.Generation == 0 &&
+				row.State.Error != "" {
 				err = errors.Join(err, backupStores().remove(ctx, c, "", s.Name))
 			}
 		}
