@@ -102,6 +102,28 @@ async function useJobs() {
   await page.getByRole('button', { name: /Run 1.*no node or VM matches/ }).waitFor()
 }
 
+/** useBackups backs a VM up on its tab, and restores a copy. */
+async function useBackups() {
+  const submit = (verb) => page.getByRole('dialog').getByRole('button', { name: verb, exact: true }).click()
+  const recovery_keys = ['age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p']
+  await ask(page, 'POST', '/v1/backup_stores', { name: 'vault', url: process.env.PANEL_BACKUPS, recovery_keys })
+  await ask(page, 'POST', '/v1/backup_policies', { name: 'gold', vms: { tier: 'gold' }, store: 'vault', cron: '@daily', keep_daily: 7 })
+  await go('/backup-stores/vault')
+  await page.locator('main').getByText('Ready', { exact: true }).waitFor()
+  const disks = [{ name: 'root', size_bytes: 16 << 20 }]
+  await ask(page, 'POST', '/v1/vms', { name: 'ledger', cpus: 1, memory_bytes: 64 << 20, power: 'off', disks })
+  await go('/vms/default/ledger/backups')
+  await button(page, 'Back up now').click()
+  await submit('Back up now')
+  await page.getByText('ledger is backed up').first().waitFor()
+  await page.locator('main a[href^="/backups/default/ledger-"]').click()
+  await button(page, 'Restore').click()
+  await submit('Restore')
+  await page.waitForURL('**/vms/default/ledger-restored')
+  await go('/backups')
+  await page.locator('main').getByText('no policy covers it').first().waitFor()
+}
+
 /** seeRollout creates a host configuration, and watches it reach the nodes. */
 async function seeRollout() {
   await ask(page, 'POST', '/v1/host_configs', { name: 'motd', files: [{ path: '/etc/motd', content: 'hello\n' }] })
@@ -385,6 +407,7 @@ try {
   await step('deleted it, and took that back', deleteAndUndo)
   await step('saw a rollout to the hosts', seeRollout)
   await step('ran a job', useJobs)
+  await step('backed a VM up, and restored a copy', useBackups)
   await step('enabled and evaluated a feature flag', useFlags)
   await step('renamed a VM, and restored its disk from the trash', useTrash)
   await step('stopped and started two VMs at once', stopMany)

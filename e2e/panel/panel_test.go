@@ -72,7 +72,7 @@ func browse(t *testing.T, c *harness.Cluster, script, shots string, env ...strin
 	browser, node, web := needs(t)
 	log := filepath.Join(t.TempDir(), "browse.log")
 	env = append(env, "PANEL_URL=https://"+c.Addresses()[0], "PANEL_KEY="+c.Key(), "PANEL_WEB="+web, "PANEL_SHOTS="+shots,
-		"PANEL_BROWSER="+browser, "PANEL_PATIENCE="+strconv.FormatInt(patience.Milliseconds(), 10))
+		"PANEL_BACKUPS="+t.TempDir(), "PANEL_BROWSER="+browser, "PANEL_PATIENCE="+strconv.FormatInt(patience.Milliseconds(), 10))
 	p := harness.StartProcess(t, log, env, node, filepath.Join(harness.Root(t), "e2e", "panel", script))
 	status := p.Exit(t, timeout)
 	raw, err := os.ReadFile(log)

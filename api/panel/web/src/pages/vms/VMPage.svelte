@@ -12,6 +12,7 @@
   import VMDisks from './VMDisks.svelte'
   import VMNetworks from './VMNetworks.svelte'
   import VMOverview from './VMOverview.svelte'
+  import VMBackups from '../backups/VMBackups.svelte'
   import VMSnapshots from './VMSnapshots.svelte'
   import trashTexts from '$/texts/en/trash'
   import { toggleProtection } from '../trash/trash'
@@ -51,6 +52,7 @@
     { id: 'disks', title: one.tabs.disks, count: vm?.disks?.length },
     { id: 'networks', title: one.tabs.networks, count: vm?.nics?.length },
     { id: 'snapshots', title: one.tabs.snapshots, count: taken },
+    { id: 'backups', title: one.tabs.backups },
   ]}
 >
   {#snippet state(guest)}<State tone={toneOf(guest)} text={t.states[stateOf(guest)] ?? stateOf(guest)} title={guest.instance?.reason} />{/snippet}
@@ -103,6 +105,7 @@
     {:else if tab === 'console'}<VMConsole {guest} />
     {:else if tab === 'disks'}<VMDisks vm={guest.vm} />
     {:else if tab === 'networks'}<VMNetworks {guest} />
-    {:else if tab === 'snapshots'}<VMSnapshots vm={guest.vm} />{/if}
+    {:else if tab === 'snapshots'}<VMSnapshots vm={guest.vm} />
+    {:else if tab === 'backups'}<VMBackups vm={guest.vm} />{/if}
   {/snippet}
 </ObjectPage>

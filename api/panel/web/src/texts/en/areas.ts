@@ -16,6 +16,7 @@ export default {
   sessions: { title: 'Sessions' },
   roles: { title: 'Roles', create: 'New role', denied: 'Why was that refused?' },
   jobs: { title: 'Jobs' },
+  backups: { title: 'Backups' },
   tenants: { title: 'Tenants', create: 'New tenant' },
   flags: { title: 'Feature flags' },
   secrets: { title: 'Secrets', create: 'New secret' },

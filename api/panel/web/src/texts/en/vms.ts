@@ -44,7 +44,7 @@ export default {
 
 /** The page of one VM. */
 export const one = {
-  tabs: { overview: 'Overview', console: areas.vms.console, disks: 'Disks', networks: 'Networks', snapshots: 'Snapshots', history: 'History', why: 'Why' },
+  tabs: { overview: 'Overview', console: areas.vms.console, disks: 'Disks', networks: 'Networks', snapshots: 'Snapshots', backups: areas.backups.title, history: 'History', why: 'Why' },
   edit: 'Edit',
   migrate: areas.vms.migrate,
   migrateAbout: 'A guest that runs goes on while it moves.',

@@ -1,0 +1,128 @@
+<script lang="ts">
+  import { type Objects, type Problem, api, data, problemOf } from '$/api/client'
+  import { bytes } from '$/format'
+  import { follow } from '$/live/store.svelte'
+  import Card from '$/parts/Card.svelte'
+  import Page from '$/parts/Page.svelte'
+  import ProblemView from '$/parts/ProblemView.svelte'
+  import Rows from '$/parts/Rows.svelte'
+  import State from '$/parts/State.svelte'
+  import Table from '$/parts/Table.svelte'
+  import Time from '$/parts/Time.svelte'
+  import type { Column } from '$/parts/table'
+  import { settings } from '$/settings.svelte'
+  import t from '$/texts/en/backups'
+  import { type Backup, keyOf, look, newestFirst, retentionOf, scheduleOf, selectionOf, span, stateOf, testOf } from './backup'
+
+  type Protection = Objects['VMBackupStatus']
+
+  let { tab = '' }: { tab?: string } = $props()
+
+  const [backups, policies, vms, states] = [follow('backup'), follow('backup_policy'), follow('vm'), follow('backup_store_state')]
+  const inTenant = (object: { tenant?: string }): boolean => !settings.tenant || object.tenant === settings.tenant
+  const rows = $derived(newestFirst(backups.items.filter(inTenant)))
+
+  let status = $state.raw<Objects['BackupStatus']>()
+  let problem = $state.raw<Problem>()
+  const settle = 250 // ms, so that a burst of changes causes one request
+  const ageing = 60_000 // ms: a backup becomes overdue without any change
+
+  $effect(() => {
+    void [backups.items, policies.items, vms.items, states.items]
+    const tenant = settings.tenant || '*'
+    let gone = false
+    const load = async (): Promise<void> => {
+      try {
+        const read = await data(api.GET('/v1/backup_status', { params: { query: { tenant } } }))
+        if (!gone) [status, problem] = [read, undefined]
+      } catch (cause) {
+        if (!gone) problem = problemOf(cause)
+      }
+      if (!gone) timer = setTimeout(load, ageing)
+    }
+    let timer = setTimeout(load, settle)
+    return () => {
+      gone = true
+      clearTimeout(timer)
+    }
+  })
+
+  const protectionColumns: Column<Protection>[] = [
+    { id: 'vm', title: t.vm, value: (s) => s.vm },
+    { id: 'protection', title: t.state, value: (s) => look(s.protection).text, cell: protection, width: 140 },
+    { id: 'newest', title: t.newest, value: (s) => s.newest_at, cell: newest, width: 140, minor: true },
+    { id: 'rpo', title: t.rpo, value: (s) => span(s.rpo_ns), width: 80, minor: true },
+    { id: 'test', title: t.lastTest, value: (s) => testOf(s.test), width: 120, minor: true },
+    { id: 'rto', title: t.rto, value: (s) => span(s.rto_ns), width: 80, minor: true },
+    { id: 'change', title: t.change, value: (s) => s.daily_change_bytes, cell: change, width: 130, end: true, minor: true },
+    { id: 'reason', title: t.problem, value: (s) => s.reason, minor: true },
+    { id: 'tenant', title: t.tenant, value: (s) => s.tenant, width: 110, minor: true, hidden: true },
+  ]
+  const columns: Column<Backup>[] = [
+    { id: 'name', title: t.name, value: (b) => b.name },
+    { id: 'state', title: t.state, value: (b) => look(stateOf(b)).text, cell: condition, width: 120 },
+    { id: 'vm', title: t.vm, value: (b) => b.vm, minor: true },
+    { id: 'time', title: t.time, value: (b) => b.time, cell: time, width: 130, minor: true },
+    { id: 'store', title: t.store, value: (b) => b.store, width: 120, minor: true },
+    { id: 'added', title: t.added, value: (b) => b.added_bytes, cell: added, width: 100, end: true, minor: true },
+    { id: 'tenant', title: t.tenant, value: (b) => b.tenant, width: 110, minor: true },
+  ]
+</script>
+
+{#snippet protection(s: Protection)}<State {...look(s.protection)} />{/snippet}
+{#snippet newest(s: Protection)}{#if s.newest_at}<Time at={s.newest_at} />{/if}{/snippet}
+{#snippet change(s: Protection)}{s.daily_change_bytes ? bytes(s.daily_change_bytes) : ''}{/snippet}
+{#snippet condition(b: Backup)}<State {...look(stateOf(b))} title={b.reason ?? b.damage} />{/snippet}
+{#snippet time(b: Backup)}<Time at={b.time} />{/snippet}
+{#snippet added(b: Backup)}{bytes(b.added_bytes ?? 0)}{/snippet}
+
+<Page
+  title={t.title}
+  base="/backups"
+  fill={tab !== 'settings'}
+  tabs={[{ id: '', title: t.protection }, { id: 'all', title: t.title, count: rows.length }, { id: 'settings', title: t.settings }]}
+>
+  {#if problem}<ProblemView {problem} />{/if}
+  {#if tab === 'all'}
+    <Table name="backups" label={t.title} {rows} {columns} loaded={backups.loaded} {keyOf} href={(b) => `/backups/${keyOf(b)}`}>
+      {#snippet empty()}<p>{t.none}</p>{/snippet}
+    </Table>
+  {:else if tab === 'settings'}
+    <Card title={t.stores}>
+      <Rows
+        heads={[t.name, t.state, t.title, t.used, t.dedup, t.growth]}
+        empty={t.noStores}
+        rows={(status?.stores ?? []).map((s) => [
+          { text: s.store, href: `/backup-stores/${s.store}` },
+          { text: look(s.damaged ? 'damaged' : s.state).text },
+          { text: s.backups },
+          { text: bytes(s.used_bytes) },
+          { text: s.dedup_ratio?.toFixed(1) },
+          { text: `${(s.daily_growth_bytes ?? 0) < 0 ? '-' : ''}${bytes(Math.abs(s.daily_growth_bytes ?? 0))}` },
+        ])}
+      />
+    </Card>
+    <Card title={t.policies}>
+      <Rows
+        heads={[t.name, t.vms, t.store, t.schedule, t.keep]}
+        empty={t.noPolicies}
+        rows={policies.items.filter(inTenant).map((p) => [
+          { text: p.name, href: `/backup-policies/${keyOf(p)}` },
+          ...[selectionOf(p), p.store, scheduleOf(p), retentionOf(p)].map((text) => ({ text })),
+        ])}
+      />
+    </Card>
+  {:else}
+    <Table
+      name="protection"
+      label={t.protection}
+      rows={status?.vms ?? []}
+      columns={protectionColumns}
+      loaded={!!status || !!problem}
+      keyOf={(s) => `${s.tenant}/${s.vm}`}
+      href={(s) => `/vms/${s.tenant}/${s.vm}/backups`}
+    >
+      {#snippet empty()}<p>{t.noVMs}</p>{/snippet}
+    </Table>
+  {/if}
+</Page>

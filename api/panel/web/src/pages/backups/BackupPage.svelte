@@ -1,0 +1,57 @@
+<script lang="ts">
+  import { bytes, moment } from '$/format'
+  import { follow } from '$/live/store.svelte'
+  import Button from '$/parts/Button.svelte'
+  import Card from '$/parts/Card.svelte'
+  import Facts from '$/parts/Facts.svelte'
+  import ObjectPage from '$/parts/ObjectPage.svelte'
+  import State from '$/parts/State.svelte'
+  import { refusal } from '$/session/can.svelte'
+  import t from '$/texts/en/backups'
+  import BackupFiles from './BackupFiles.svelte'
+  import { look, perform, restore, span, stateOf, testOf } from './backup'
+
+  let { tenant, name, tab = '' }: { tenant: string; name: string; tab?: string } = $props()
+
+  const [backups, vms] = [follow('backup'), follow('vm')]
+  const backup = $derived(backups.get(`${tenant}/${name}`))
+  const reason = (verb: string): string | undefined => refusal(verb, 'backup', tenant, name) ?? (backup?.state === 'ready' ? undefined : t.notReady)
+  const above = { title: t.title, href: '/backups/all' }
+</script>
+
+<ObjectPage kind="backup" {name} {tenant} {tab} {above} object={backup} list={backups} tabs={[{ id: 'files', title: t.files }]} why fixed>
+  {#snippet state(b)}<State {...look(stateOf(b))} />{/snippet}
+  {#snippet actions(b)}
+    <Button icon="history" reason={reason('restore')} onclick={() => restore(b, !!vms.get(`${tenant}/${b.vm}`))}>{t.restore}</Button>
+    <Button icon="play" reason={reason('restore')} onclick={() => perform('test', b)}>{t.verbs.test}</Button>
+    <Button icon="check" reason={reason('verify')} onclick={() => perform('verify', b)}>{t.verbs.verify}</Button>
+    <Button icon="delete" reason={refusal('delete', 'backup', tenant, name)} onclick={() => perform('delete', b)}>{t.verbs.delete}</Button>
+  {/snippet}
+  {#snippet children(b)}
+    {#if tab === 'files'}
+      {#key b.id}<BackupFiles {tenant} {name} />{/key}
+    {:else}
+      <Card>
+        <Facts
+          facts={[
+            { name: t.problem, value: b.reason ?? b.damage, hidden: !b.reason && !b.damage },
+            { name: t.vm, value: b.vm },
+            { name: t.time, value: moment(b.time) },
+            { name: t.store, value: b.store },
+            { name: t.policy, value: b.policy, hidden: !b.policy },
+            { name: t.disks, value: b.disks?.map((d) => `${d.name} (${bytes(d.size_bytes)})`).join(', '), hidden: !b.disks },
+            { name: t.consistency, value: b.stopped ? t.stopped : b.quiesced ? t.quiesced : t.crashConsistent, hidden: !b.manifest },
+            { name: t.data, value: bytes(b.data_bytes ?? 0) },
+            { name: t.read, value: bytes(b.read_bytes ?? 0) },
+            { name: t.fullRead, value: b.full_read, hidden: !b.full_read },
+            { name: t.added, value: bytes(b.added_bytes ?? 0) },
+            { name: t.duration, value: span(b.duration_ns), hidden: !b.duration_ns },
+            { name: t.locked, value: moment(b.locked_until), hidden: !b.locked_until },
+            { name: t.verified, value: moment(b.verified_at), hidden: !b.verified_at },
+            { name: t.lastTest, value: `${testOf(b.test)}: ${b.test?.detail}`, hidden: !b.test },
+          ]}
+        />
+      </Card>
+    {/if}
+  {/snippet}
+</ObjectPage>

@@ -1,0 +1,22 @@
+import areas from '../../texts/en/areas'
+import type { Area } from '../area'
+
+export default {
+  section: 'compute',
+  order: 25,
+  title: areas.backups.title,
+  icon: 'history',
+  href: '/backups',
+  kind: 'backup',
+  pages: [
+    { path: '/backups/:tab?', load: () => import('./BackupList.svelte') },
+    { path: '/backups/:tenant/:name/:tab?', load: () => import('./BackupPage.svelte') },
+    { path: '/backup-stores/:name/:tab?', load: () => import('./StorePage.svelte') },
+    { path: '/backup-policies/:tenant/:name/:tab?', load: () => import('./PolicyPage.svelte') },
+  ],
+  objects: [
+    { kind: 'backup', href: (name, tenant) => `/backups/${tenant}/${name}` },
+    { kind: 'backup_store', href: (name) => `/backup-stores/${name}` },
+    { kind: 'backup_policy', href: (name, tenant) => `/backup-policies/${tenant}/${name}` },
+  ],
+} satisfies Area
