@@ -62,7 +62,10 @@ func TestARealGuestIsBackedUpAndRestored(t *testing.T) {
 	g.write(3)
 	g.Must("vm", "stop", "web")
 	g.backUp(true)
-	ready := func() { g.asks("echo up-$((1+1))", "up-2") }
+	ready := func() {
+		waitRunning(t, g.conn, "web", time.Minute)
+		g.asks("echo up-$((1+1))", "up-2")
+	}
 	g.Must("vm", "start", "web")
 	ready()
 	g.write(4)
