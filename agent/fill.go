@@ -76,7 +76,7 @@ func (a *Agent) untilRestoreEnds(ctx context.Context, id string, cancel context.
 func (a *Agent) copyBackup(ctx context.Context, r *api.Replica, row *api.VolumeRestore, volume *api.Volume, to plugins.Source) error {
 	if row.Stale {
 		return api.Errorf(api.CodeConflict, "the cluster was restored while the volume was being filled").
-			Do("delete the VM or volume, and restore the backup again")
+			Do("restore the backup again; if a guest has used this volume since, copy its file out of the pool before you delete it")
 	}
 	if a.restorer == nil || a.config.Changes == nil {
 		return api.Errorf(api.CodeUnavailable, "node %s cannot restore backups", a.config.Name)

@@ -177,8 +177,8 @@ func (b *BackupPolicy) RequiredPermissions() []RequiredPermission {
 		needs = append(needs, RequiredPermission{Verb: "delete", Kind: KindBackup, Tenant: b.Tenant})
 	}
 	if b.Test != nil {
-		needs = append(needs, RequiredPermission{Verb: "verify", Kind: KindBackup, Tenant: b.Tenant},
-			RequiredPermission{Verb: "create", Kind: KindVM, Tenant: b.Tenant})
+		needs = append(needs, RequiredPermission{Verb: "restore", Kind: KindBackup, Tenant: b.Tenant},
+			RequiredPermission{Verb: "read", Kind: KindVM, Tenant: b.Tenant}, RequiredPermission{Verb: "create", Kind: KindVM, Tenant: b.Tenant})
 	}
 	return needs
 }

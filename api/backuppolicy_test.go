@@ -64,9 +64,9 @@ func TestBadBackupSettingsNameTheirFieldAndShowNoSecret(t *testing.T) {
 		{"url", store(api.BackupStore{URL: "/"})},
 		{"url", store(api.BackupStore{URL: "/srv", Lock: time.Hour})},
 		{"url", store(api.BackupStore{URL: "s3://bucket", Credential: "s3"})},
-		{"url", store(api.BackupStore{URL: "s3://key:SECRET@host/bucket", Credential: "s3"})},
-		{"credential", store(api.BackupStore{URL: "s3://host/bucket", Credential: "KEY:SECRET"})},
-		{"recovery_keys", store(api.BackupStore{URL: "/srv", RecoveryKeys: []string{"AGE-SECRET-KEY-1"}})},
+		{"url", store(api.BackupStore{URL: "s3://key:HUNTER@host/bucket", Credential: "s3"})},
+		{"credential", store(api.BackupStore{URL: "s3://host/bucket", Credential: "KEY:HUNTER"})},
+		{"recovery_keys", store(api.BackupStore{URL: "/srv", RecoveryKeys: []string{"AGE-SECRET-KEY-1HUNTER"}})},
 		{"compression", store(api.BackupStore{URL: "/srv", Compression: 20})},
 		{"", policy(func(*api.BackupPolicy) {})},
 		{"vms", policy(func(p *api.BackupPolicy) { p.AllVMs = false })},
@@ -77,7 +77,7 @@ func TestBadBackupSettingsNameTheirFieldAndShowNoSecret(t *testing.T) {
 		{"test.every_ns", policy(func(p *api.BackupPolicy) { p.Test = &api.BackupTestRule{} })},
 	} {
 		err := api.AsError(c.object.Validate())
-		if (err == nil) != (c.field == "") || err != nil && (err.Field != c.field || strings.Contains(err.Error(), "SECRET")) {
+		if (err == nil) != (c.field == "") || err != nil && (err.Field != c.field || strings.Contains(err.Error(), "HUNTER")) {
 			t.Errorf("case %d: got %v, want a problem with %q", i, err, c.field)
 		}
 	}

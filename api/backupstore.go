@@ -126,6 +126,7 @@ func (s *BackupStore) checkLocation(p *problems) {
 	switch u, err := url.Parse(s.URL); {
 	case err != nil || u.Scheme != "s3" && u.Scheme != "s3+http" || u.Hostname() == "" || strings.Trim(u.Path, "/") == "":
 		_ = p.add("url", "is neither an absolute path nor the URL of a bucket").Allow(allowed)
+		return
 	case u.User != nil || u.RawQuery != "" || u.Fragment != "":
 		_ = p.add("url", "contains a user name or parameters").Allow(allowed).Do("put the access key into a secret, and name it as credential")
 	}

@@ -51,6 +51,7 @@ func restoreNotes(state *fsm.FSM, rehome fsm.ClusterRehome) ([]string, error) {
 	}
 	note("nodes removed, with the settings to apply again after they join", nodes)
 	note("join tokens revoked", tokens)
+	note("backup stores that get no backups until you run debvisor backup-store attach NAME --take-over", storeNames(before))
 	note("BMCs kept for the nodes that join under these names", kept)
 	note("BMCs removed, to be declared again after their nodes join", dropped)
 	note("snapshots that keep their disks but lose their saved memory", memory)
@@ -60,6 +61,13 @@ func restoreNotes(state *fsm.FSM, rehome fsm.ClusterRehome) ([]string, error) {
 		note("volumes that become ready when a node that has their files runs", lost)
 	}
 	return notes, nil
+}
+
+func storeNames(view *fsm.View) (names []string) {
+	for s := range fsm.BackupStores.All(view) {
+		names = append(names, s.Name)
+	}
+	return names
 }
 
 // nodeSettings lists what an administrator has set on a node, in brackets; empty if nothing.

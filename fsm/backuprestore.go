@@ -36,8 +36,14 @@ func NeedsNode(r Reader, vm *api.VM) bool {
 	return false
 }
 
-// stopRestores keeps volumes from being filled after a cluster restore: a guest may have used them since.
-func stopRestores(tx *Tx) {
+// suspendBackups follows a cluster restore. Stores become read-only, because the original cluster may still write to them
+// or have changed their keys. Volumes are no longer filled, because a guest may have used them since.
+func suspendBackups(tx *Tx) {
+	for _, row := range slices.Collect(BackupStoreStates.All(tx)) {
+		state := *row
+		state.Epoch = 0
+		BackupStoreStates.put(tx, state)
+	}
 	for _, row := range slices.Collect(VolumeRestores.All(tx)) {
 		stale := *row
 		stale.Stale = true
@@ -126,7 +132,9 @@ func (p *restorePlanner) vm() (*api.VM, *api.Error) {
 	case have != nil && !p.args.Replace:
 		return nil, nameTaken(api.KindVM, vm.Tenant, vm.Name).Do("restore to a new VM with --name, or replace its disks with --replace")
 	case have != nil:
-		vm.ID, vm.Modified = have.ID, have.Modified
+		if vm.ID, vm.Modified = have.ID, have.Modified; p.b.HostState {
+			p.note("the UEFI variables and TPM state of vm %s are replaced too, and do not go to the trash", vm.Name)
+		}
 	case taken || vm.Name != p.b.VM || first(Trash.By(p.r, "of_id", vm.ID)) != nil:
 		vm.ID = ""
 	}

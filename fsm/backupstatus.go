@@ -123,3 +123,14 @@ func ExpiredBackups(r Reader, tenant string, keep api.Retention, now time.Time, 
 	}
 	return keys
 }
+
+// ExpiredByPolicy lists the backups that a policy deletes. One with restore tests keeps the last tested backup of each VM,
+// which has the result.
+func ExpiredByPolicy(r Reader, p *api.BackupPolicy, now time.Time) []string {
+	own := func(b *api.Backup) bool { return b.Policy == p.Name }
+	return slices.DeleteFunc(ExpiredBackups(r, p.Tenant, p.Retention(), now, own), func(key string) bool {
+		b := Backups.Get(r, key)
+		return p.Test != nil && b.Test != nil && !slices.ContainsFunc(BackupsOf(r, b.Tenant, b.VMID),
+			func(other *api.Backup) bool { return own(other) && other.Test != nil && other.Test.Time.After(b.Test.Time) })
+	})
+}

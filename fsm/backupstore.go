@@ -241,8 +241,14 @@ func updateStore(tx *Tx, t *api.Task, in *StoreUpdate) *api.Error {
 			return api.Errorf(api.CodeConflict, "its location holds another store").On(api.KindBackupStore, t.Object)
 		}
 		state.StoreID, state.Generation, state.Epoch, state.Recipients = in.StoreID, in.Generation, in.Epoch, in.Recipients
-		if BackupStores.Get(tx, t.Object).Directory() && Nodes.Get(tx, state.Node) == nil {
+		store := *BackupStores.Get(tx, t.Object)
+		if store.Directory() && Nodes.Get(tx, state.Node) == nil {
 			state.Node = t.Node
+		}
+		// A restored cluster may still name a recovery key that was replaced since, and must not bring it back.
+		if maintainArgs(t).Attach && len(store.RecoveryKeys) > 0 && !slices.Equal(store.RecoveryKeys, in.Recipients) {
+			store.RecoveryKeys = in.Recipients
+			BackupStores.put(tx, store)
 		}
 	}
 	if in.UsedBytes > 0 {

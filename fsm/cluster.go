@@ -80,7 +80,7 @@ var RehomeCluster = effect("cluster.rehome", func(tx *Tx, in ClusterRehome) *api
 	}
 	prolongTrash(tx)
 	restartJobs(tx)
-	stopRestores(tx)
+	suspendBackups(tx)
 	var tokens []string
 	for t := range JoinTokens.All(tx) {
 		tokens = append(tokens, t.Name)

@@ -567,6 +567,7 @@ func loseReplicas(tx *Tx, node string) {
 		}
 		// Without its row, a shared volume is looked up by the next node that needs it, and created empty if it is not found.
 		forget := pool != nil && pool.SeenByAll() && (tx.ClusterVersion() < VersionReclaim || r.State == api.ReplicaFailed)
+		forget = forget || r.State == api.ReplicaFailed && VolumeRestores.Get(tx, r.OfID) != nil // its file is incomplete
 		if r.Kind != api.KindVolume || r.Delete || r.State == api.ReplicaPending || r.From != "" || forget {
 			Replicas.delete(tx, r.Name)
 			continue

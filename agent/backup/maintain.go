@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/rand"
@@ -21,8 +22,10 @@ import (
 	"github.com/debvisor/debvisor/plugins/backupstore"
 )
 
-// checksMax is how many checks one report has.
-const checksMax = 100
+const (
+	checksMax        = 100            // in one report
+	clusterBackupGap = 20 * time.Hour // at least, so that retries of the daily task do not replace the older ones
+)
 
 // maintenance is one attempt at a maintenance task. Only one runs for each store at a time.
 type maintenance struct {
@@ -58,7 +61,7 @@ func (c Config) maintain(ctx context.Context, t agent.Task) (err error) {
 	} else if err != nil {
 		return final(name, err)
 	}
-	if len(m.badPacks) > 0 || m.damaged > 0 && m.args.Scrub {
+	if m.args.Scrub && (len(m.badPacks) > 0 || m.damaged > 0) { // the daily share only marks the backups
 		return api.Errorf(api.CodeConflict, "damaged backups: %d; bad packs: %s", m.damaged, cmp.Or(strings.Join(m.badPacks, ", "), "none")).
 			Do("see: debvisor backup list; the next backup of each VM uploads bad blocks again")
 	}
@@ -89,6 +92,7 @@ func (m *maintenance) run(ctx context.Context) error {
 	writer, a := m.state.Writable(), m.args
 	collect := writer && (a.Daily || a.GC || a.Rewrite)
 	done := fsm.StoreUpdate{Collected: collect, Scrubbed: a.Scrub || a.Daily && writer}
+	var failed error // does not stop later steps: a full store still needs its garbage collected
 	for i, step := range []struct {
 		wanted bool
 		text   string
@@ -96,7 +100,7 @@ func (m *maintenance) run(ctx context.Context) error {
 	}{
 		{writer, "deleting expired backups", m.deleteBackups},
 		{a.Daily || a.Attach || a.GC || a.Scrub, "listing backups", m.eachTenant(m.scan)},
-		{a.Daily && writer, "backing up the cluster", m.backUpCluster},
+		{a.Daily && writer && m.task.Now().Sub(m.state.ClusterBackupAt) > clusterBackupGap, "backing up the cluster", m.backUpCluster},
 		{done.Scrubbed, "reading packs", m.eachTenant(m.scrub)},
 		{collect, "collecting garbage", m.collect},
 	} {
@@ -104,12 +108,10 @@ func (m *maintenance) run(ctx context.Context) error {
 			continue
 		}
 		m.task.Step(ctx, 15*i, step.text)
-		if err := step.run(ctx); err != nil {
-			return err
-		}
+		failed = cmp.Or(failed, step.run(ctx))
 	}
-	if a == (api.MaintainArgs{}) && m.state.UsedBytes > 0 {
-		return nil
+	if failed != nil || a == (api.MaintainArgs{}) && m.state.UsedBytes > 0 {
+		return failed
 	}
 	var err error
 	if done.UsedBytes, err = backupstore.Usage(ctx, m.backend); err != nil {
@@ -185,6 +187,10 @@ func (m *maintenance) attach(ctx context.Context) error {
 	}
 	if m.state.Generation > 0 && info.ID != m.state.StoreID {
 		return api.Errorf(api.CodeConflict, "its location holds another store").Do("attach that one under another name")
+	}
+	if saved := m.grant.Keys.Data[:min(len(m.grant.Keys.Data), m.state.Generation)]; len(saved) > len(keys.Data) &&
+		slices.EqualFunc(saved[:len(keys.Data)], keys.Data, bytes.Equal) {
+		keys.Data = saved // a former recovery key opens only the generations of its time
 	}
 	if err := m.sealKeys(ctx, keys); err != nil {
 		return err

@@ -21,8 +21,7 @@ func policyText(view *fsm.View, p *api.BackupPolicy, now time.Time) string {
 	if len(names) > 0 {
 		text = "covers " + firstOf(names)
 	}
-	if expired := fsm.ExpiredBackups(view, p.Tenant, p.Retention(), now,
-		func(b *api.Backup) bool { return b.Policy == p.Name }); expired != nil {
+	if expired := fsm.ExpiredByPolicy(view, p, now); len(expired) > 0 {
 		text += ", and permanently deletes the backups " + firstOf(expired)
 	}
 	return text

@@ -121,7 +121,7 @@ func (t *tasks) running(s *survey, task *api.Task) {
 		t.doing.cancel(task.Name)
 		return
 	}
-	s.busy[task.Node]++
+	s.busy[slotsOf(task, task.Node)]++
 	s.objects[task.Verb+" "+task.Object] = true
 	if reason := t.lost(s.view, task); reason != "" {
 		report.Error = api.Errorf(api.CodeUnavailable, "%s", reason)
@@ -136,6 +136,15 @@ func (t *tasks) running(s *survey, task *api.Task) {
 		report.State, report.Error = api.TaskFailed, gone(task)
 		s.moves = append(s.moves, move{task: task.Name, entries: []fsm.Entry{fsm.FinishTask.Entry(report)}})
 	}
+}
+
+// slotsOf names the limit that a task on a node counts against. Backups can take days, so they have their own: they must
+// not keep a forced stop or a fencing waiting.
+func slotsOf(task *api.Task, node string) string {
+	if task.Verb == api.TaskBackup || task.Kind == api.KindBackup || task.Kind == api.KindBackupStore {
+		return node + " backups"
+	}
+	return node
 }
 
 // lost says why whoever the task was given to will not finish it; empty: it may.
@@ -189,10 +198,10 @@ func (t *tasks) pending(s *survey, task *api.Task) {
 		return
 	}
 	object := task.Verb + " " + task.Object
-	if s.busy[route.node] >= s.limit || task.Object != "" && s.objects[object] {
+	if s.busy[slotsOf(task, route.node)] >= s.limit || task.Object != "" && s.objects[object] {
 		return // the end of one that runs wakes the loop
 	}
-	s.busy[route.node]++
+	s.busy[slotsOf(task, route.node)]++
 	s.objects[object] = true
 	m := move{task: task.Name}
 	in := fsm.TaskDispatch{Name: task.Name, Node: route.node, Epoch: route.epoch, Attempt: task.Attempt, Decision: route.decision}

@@ -208,8 +208,7 @@ func (r *round) apply(p *api.BackupPolicy) {
 			r.test(p, s, b)
 		}
 	}
-	expired := fsm.ExpiredBackups(r.view, p.Tenant, p.Retention(), r.now, func(b *api.Backup) bool { return b.Policy == p.Name })
-	if len(expired) > 0 {
+	if expired := fsm.ExpiredByPolicy(r.view, p, r.now); len(expired) > 0 {
 		r.add("prune "+p.ID, fsm.DropBackups.Entry(fsm.BackupDrop{Backups: expired[:min(len(expired), fsm.OperationsMax)], Retention: true}))
 	}
 }

@@ -159,6 +159,15 @@ func TestFailuresAreRetriedAndCostNoGoodBackup(t *testing.T) {
 	}
 }
 
+func TestARestoredClusterOnlyReadsItsStores(t *testing.T) {
+	w := newWorld(t, 1, api.BackupPolicy{Every: time.Hour})
+	w.must(fsm.RehomeCluster.Entry(fsm.ClusterRehome{Reason: "restored",
+		Node: fsm.NodeJoin{ID: uuid(2), Name: "node1", Address: "127.0.0.1:7443"}}), nil)
+	if err := fsm.WritableStore(w.view(), "vault"); err == nil || !strings.Contains(err.Next, "--take-over") {
+		t.Errorf("got %v", err)
+	}
+}
+
 func TestOnlyTheCurrentAttemptGetsKeysAndCommits(t *testing.T) {
 	w := newWorld(t, 1, api.BackupPolicy{Every: time.Hour})
 	w.after(0)
