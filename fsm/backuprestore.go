@@ -11,7 +11,7 @@ import (
 )
 
 // VolumeRestores is the table of api.VolumeRestore. The replica of such a volume becomes ready once it is filled, so
-// everything that waits for a new volume waits for a restore too.
+// everything that waits for a new volume waits for a restore too. A live restore is the exception: see RestoresLive.
 var VolumeRestores = table[api.VolumeRestore]("volume_restore", since[api.VolumeRestore](2),
 	indexed("backup", func(v *api.VolumeRestore) []string { return []string{v.Backup} }))
 
@@ -139,6 +139,9 @@ func (p *restorePlanner) vm() (*api.VM, *api.Error) {
 		d, was := &vm.Disks[i], p.b.Disk(vm.Disks[i].Name)
 		d.Volume, d.Image, d.Source, d.Clone, d.Snapshot = "", "", "", "", ""
 		d.Pool, d.SizeBytes = p.pool(was), max(was.SizeBytes, api.VolumeSizeMin)
+		if err := checkLivePool(p.r, d.Pool); err != nil && p.args.Live {
+			return nil, err
+		}
 	}
 	for i, c := range vm.CDROMs {
 		if c.Image != "" && Images.Get(p.r, api.Key(vm.Tenant, c.Image)) == nil {
@@ -197,19 +200,22 @@ func restoreBackup(tx *Tx, in BackupRestore) *api.Error {
 	if err != nil {
 		return err
 	}
-	fill := func(volume, disk string, hostState bool) *api.Error {
+	fill := func(volume, disk string, hostState, live bool) *api.Error {
 		v, d := Volumes.Get(tx, api.Key(b.Tenant, volume)), b.Disk(disk)
 		if v == nil || d == nil || v.Created != tx.Index || v.SizeBytes < d.SizeBytes || v.Image != "" || v.Source != "" {
 			return api.Invalid("disk", "%q needs a new, blank volume of its size", api.CleanText(disk, api.NameLengthMax))
 		}
-		VolumeRestores.put(tx, api.VolumeRestore{Meta: api.Meta{Name: v.ID}, Backup: in.Backup, Disk: disk, HostState: hostState, Live: in.Live})
+		if err := checkLivePool(tx, v.Pool); err != nil && in.Live {
+			return err
+		}
+		VolumeRestores.put(tx, api.VolumeRestore{Meta: api.Meta{Name: v.ID}, Backup: in.Backup, Disk: disk, HostState: hostState, Live: live})
 		return nil
 	}
 	if in.VM == nil && in.Volume != nil && in.Volume.Tenant == b.Tenant {
 		if _, err := Volumes.applyPut(tx, *in.Volume); err != nil {
 			return err
 		}
-		return fill(in.Volume.Name, in.Disk, false)
+		return fill(in.Volume.Name, in.Disk, false, false)
 	}
 	if in.VM == nil || in.VM.Tenant != b.Tenant {
 		return api.Invalid("vm", "must belong to the backup's tenant")
@@ -224,7 +230,8 @@ func restoreBackup(tx *Tx, in BackupRestore) *api.Error {
 	}
 	vm = *VMs.Get(tx, api.Key(vm.Tenant, vm.Name))
 	for i, d := range vm.Disks {
-		if err := fill(d.Volume, d.Name, i == 0 && b.HostState); err != nil {
+		live := in.Live && !d.ReadOnly // QEMU may not write to a read-only disk, so that is filled first
+		if err := fill(d.Volume, d.Name, i == 0 && b.HostState, live); err != nil {
 			return err
 		}
 	}

@@ -14,6 +14,9 @@ func settleClone(tx *Tx, v *api.Volume) *api.Error {
 	if source == nil {
 		return missing("source", api.KindVolume, v.Source)
 	}
+	if err := volumeComplete(tx, source); err != nil {
+		return err.At("source")
+	}
 	if err := notMigrating(tx, source); err != nil {
 		return err.At("source")
 	}

@@ -5,6 +5,9 @@ import "github.com/debvisor/debvisor/api"
 // growVolume refuses a size that cuts data off, and one that the pool has no
 // room for.
 func growVolume(tx *Tx, before, after *api.Volume) *api.Error {
+	if err := volumeComplete(tx, before); err != nil {
+		return err
+	}
 	have := volumeBytes(tx, before)
 	if after.SizeBytes < have {
 		return api.Invalid("size_bytes", "is %d (%s), less than the volume has: shrinking cuts off what lies behind",

@@ -11,6 +11,9 @@ import (
 // MigrationObstacles lists, all at once, what keeps a VM from moving wherever it
 // should go; nothing when it may. Placement tells the rest.
 func MigrationObstacles(r Reader, vm *api.VM) []*api.Error {
+	if err := disksComplete(r, vm, nil); err != nil {
+		return []*api.Error{err.On(api.KindVM, api.Key(vm.Tenant, vm.Name))}
+	}
 	if !vm.On() {
 		if why := notAtRest(r, vm); why != nil {
 			return []*api.Error{why}

@@ -15,6 +15,8 @@ type ReplicaReport struct {
 	SizeBytes int64  `json:"size_bytes,omitzero"`
 	UsedBytes int64  `json:"used_bytes,omitzero"`
 	FileBytes int64  `json:"file_bytes,omitzero"`
+
+	Filled bool `json:"filled,omitzero" since:"2"` // ends a live restore, whose replica is ready before that
 }
 
 // ReportReplica records what a node has stored.
@@ -52,7 +54,7 @@ var ReportReplica = transition("replica.report", Replicas, func(tx *Tx, in Repli
 	if err := r.Validate(); err != nil {
 		return nil, api.AsError(err).OnMissing(api.KindReplica, name)
 	}
-	if r.State == api.ReplicaReady && r.From == "" {
+	if r.State == api.ReplicaReady && r.From == "" && (in.Filled || !RestoresLive(tx, r.OfID)) {
 		VolumeRestores.delete(tx, r.OfID)
 	}
 	return Replicas.put(tx, r), nil

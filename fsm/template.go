@@ -34,6 +34,9 @@ func checkTemplate(tx *Tx, t *api.Task) *api.Error {
 	if !ok {
 		return api.Invalid("disk", "%q is no disk of the VM", args.Disk).Do("see its disks: debvisor vm show %s", vm.Name)
 	}
+	if err := volumeComplete(tx, Volumes.Get(tx, api.Key(vm.Tenant, disk.Volume))); err != nil {
+		return err
+	}
 	if args.Snapshot != "" {
 		volume := Volumes.Get(tx, api.Key(vm.Tenant, disk.Volume))
 		if volume == nil {

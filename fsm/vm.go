@@ -327,6 +327,9 @@ func settleDisks(tx *Tx, before, vm *api.VM) *api.Error {
 	if before == nil {
 		return nil
 	}
+	if err := disksComplete(tx, before, &api.VM{Disks: disks}); err != nil {
+		return err.At("disks")
+	}
 	return dropMadeVolumes(tx, before, used)
 }
 

@@ -94,6 +94,9 @@ func makeSnapshot(tx *Tx, t *api.Task, vm *api.VM, own string, s api.Snapshot) *
 
 // snapshotPlace refuses work on the disks of a VM that nobody could do now.
 func snapshotPlace(tx *Tx, vm *api.VM) *api.Error {
+	if err := disksComplete(tx, vm, nil); err != nil {
+		return err
+	}
 	i := Instances.Get(tx, vm.ID)
 	if i == nil || i.Owner == "" {
 		return api.Errorf(api.CodeConflict, "the VM is on no node").Do("see why with: debvisor why vm/%s", vm.Name)

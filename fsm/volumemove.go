@@ -27,6 +27,9 @@ func submitMove(tx *Tx, t *api.Task) *api.Error {
 	if other := movedBy(tx, t.Object); other != nil {
 		return api.Errorf(api.CodeConflict, "is being moved by task %s", other.Name).Do("wait for it, or cancel it")
 	}
+	if err := volumeComplete(tx, v); err != nil {
+		return err
+	}
 	if err := notMigrating(tx, v); err != nil {
 		return err
 	}

@@ -18,7 +18,7 @@ func backupMakers() map[string]func(*Generator) fsm.Entry {
 		},
 		fsm.RestoreBackup.Op(): func(g *Generator) fsm.Entry {
 			plan, _, _ := fsm.PlanRestore(g.view, g.backupKey(), api.RestoreBackupArgs{Name: pick(g, "", "restored"), Replace: g.chance(2),
-				Disk: pick(g, "", "", "root"), NoNetwork: true})
+				Disk: pick(g, "", "", "root"), NoNetwork: true, Live: g.chance(3)})
 			return fsm.RestoreBackup.Entry(plan)
 		},
 	}

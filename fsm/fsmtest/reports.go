@@ -385,6 +385,7 @@ func (g *Generator) reportReplica() fsm.Entry {
 	}
 	if r := row(g, list(fsm.Replicas, g.view)); r != nil && g.chance(2) {
 		in.Kind, in.OfID, in.Node = r.Kind, r.OfID, r.Node
+		in.Filled = fsm.RestoresLive(g.view, r.OfID) && g.chance(2)
 		if n := fsm.Nodes.Get(g.view, r.Node); n != nil {
 			in.Epoch = n.Epoch
 		}
