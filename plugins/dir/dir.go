@@ -44,6 +44,9 @@ const (
 	makeTimeout = 30 * time.Minute      // of one run of qemu-img
 )
 
+// unfilledName ends the name of the marker that package libvirt keeps beside a volume during a live restore.
+const unfilledName = api.FormatQCOW2 + ".unfilled"
+
 // Config has no required field.
 type Config struct {
 	QemuImg string       // path of qemu-img; empty: found in PATH
@@ -345,8 +348,8 @@ func (p *pool) syncDir(name string) error {
 }
 
 func (p *pool) remove(kind, id string) error {
-	for _, format := range []string{api.FormatQCOW2, api.FormatRaw} {
-		err := p.root.Remove(filepath.Join(folder(kind), id+"."+format))
+	for _, suffix := range []string{api.FormatQCOW2, api.FormatRaw, unfilledName} {
+		err := p.root.Remove(filepath.Join(folder(kind), id+"."+suffix))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("delete %s %s: %w", kind, id, err)
 		}

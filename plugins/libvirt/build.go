@@ -26,6 +26,8 @@ type machine struct {
 	unplugs  bool // guests give CPUs back
 	started  time.Time
 	monitor  string // socket of a guarded guest's supervisor
+
+	backings map[string]backingXML // of disks that are being restored live, by their paths
 }
 
 // checkSpec refuses what could not become a domain.

@@ -23,6 +23,7 @@ type diskXML struct {
 	Device   string         `xml:"device,attr"`
 	Driver   *diskDriverXML `xml:"driver"`
 	Source   *diskSourceXML `xml:"source"`
+	Backing  backingXML     `xml:"backingStore"`
 	Mirror   *mirrorXML     `xml:"mirror"` // libvirt's
 	Target   diskTargetXML  `xml:"target"`
 	Serial   string         `xml:"serial,omitempty"`
@@ -40,6 +41,8 @@ type diskDriverXML struct {
 	Type    string `xml:"type,attr,omitempty"`
 	Cache   string `xml:"cache,attr,omitempty"`
 	Discard string `xml:"discard,attr,omitempty"`
+
+	ErrorPolicy string `xml:"error_policy,attr,omitempty"` // of reads and writes
 }
 
 type diskTargetXML struct {
@@ -141,10 +144,13 @@ func (n *drives) place(x *diskXML, bus string) {
 }
 
 // addDisks gives the guest its disks, in the order of the spec.
-func (d *domainXML) addDisks(spec plugins.DomainSpec, _ machine) {
+func (d *domainXML) addDisks(spec plugins.DomainSpec, m machine) {
 	inTurn := spec.Boot == nil && !spec.Ordered()
 	for i, disk := range spec.Disks {
 		x := buildDisk(disk)
+		if backing, unfilled := m.backings[disk.Source.Path]; unfilled {
+			x.Backing, x.Driver.ErrorPolicy = backing, "stop"
+		}
 		d.drives.place(&x, disk.Bus)
 		if inTurn {
 			x.Boot = &bootOrderXML{Order: i + 1}

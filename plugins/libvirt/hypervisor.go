@@ -106,6 +106,7 @@ func (h *Hypervisor) Start(ctx context.Context, spec plugins.DomainSpec) error {
 		if err := h.grantAccess(ctx, c, sourcesOf(spec)...); err != nil {
 			return err
 		}
+		h.endOfflineFills(spec)
 		return h.define(ctx, c, spec, old, text)
 	})
 }
@@ -157,6 +158,9 @@ func (h *Hypervisor) machine(ctx context.Context, c *conn, spec plugins.DomainSp
 	m := machine{
 		virtType: accel.virtType, emulator: accel.emulator, arch: accel.arch,
 		dir: filepath.Join(h.config.StateDir, spec.ID), started: time.Now(), unplugs: h.unplugs(accel.virtType),
+	}
+	if m.backings, err = h.backings(spec); err != nil {
+		return machine{}, err
 	}
 	if spec.TPM && !accel.tpm {
 		return machine{}, api.Errorf(api.CodeUnavailable, "this node cannot give a guest a TPM: swtpm is missing").

@@ -59,6 +59,8 @@ type Hypervisor struct {
 
 	locks locks // per domain: Start, Stop's end and Remove exclude each other
 
+	offlineFills sync.Map // *offlineFill, by the path of the disk
+
 	agentLocks locks // per domain: held during a call to its guest agent
 
 	mu sync.Mutex // guards below
