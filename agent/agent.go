@@ -211,6 +211,7 @@ type Agent struct {
 	readers  sync.Map        // *reader, by ID of a VM
 	long     map[string]bool // verbs of Service.LongTasks
 	restorer Restorer        // of a service; nil: none
+	served   sync.Map        // IDs of the volumes whose backups are being served for a live restore
 
 	config Config
 	log    hclog.Logger
@@ -328,7 +329,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	a.life = ctx
 	loops := []func(context.Context) error{a.keepLease}
 	if !a.config.Witness {
-		loops = append(loops, a.watchDomains, a.follow, a.resync, a.work, a.measureNode, a.meter, a.watchSecrets, a.handIn)
+		loops = append(loops, a.watchDomains, a.follow, a.resync, a.work, a.measureNode, a.meter, a.watchSecrets, a.handIn, a.restoreLive)
 		loops = append(loops, a.serviceLoops()...)
 	}
 	for _, loop := range loops {

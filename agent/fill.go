@@ -27,14 +27,16 @@ type RestoreSource interface {
 }
 
 // fillVolume restores a new volume from a backup. Repeating it writes the same bytes, and no guest starts on the volume
-// before its replica is ready.
+// before its replica is ready. For a live restore it only prepares the volume.
 func (a *Agent) fillVolume(ctx context.Context, r *api.Replica, volume *api.Volume, pool plugins.PoolSpec, stored plugins.Stored) (
 	plugins.Stored, error) {
-	release, err := a.takeCopy(ctx, r, volume)
-	if err != nil {
-		return stored, err
+	if a.liveFiller(fsm.VolumeRestores.Get(a.view(), volume.ID)) == nil {
+		release, err := a.takeCopy(ctx, r, volume)
+		if err != nil {
+			return stored, err
+		}
+		defer release()
 	}
-	defer release()
 	unclaim, holder := a.claims.takeSoon(ctx, "it is being restored", volume.ID)
 	if unclaim == nil {
 		return stored, api.Errorf(api.CodeUnavailable, "is in use: %s", holder)
@@ -44,12 +46,13 @@ func (a *Agent) fillVolume(ctx context.Context, r *api.Replica, volume *api.Volu
 	var watch sync.WaitGroup
 	defer watch.Wait()
 	defer cancel()
+	var err error
 	a.apart(func() {
 		if err = a.barrierWithin(ctx); err != nil { // an earlier report may have been committed, and a guest started
 			return
 		}
 		row := fsm.VolumeRestores.Get(a.view(), volume.ID)
-		if row == nil {
+		if now := fsm.Replicas.Get(a.view(), r.Name); row == nil || now == nil || now.State == api.ReplicaReady {
 			return
 		}
 		watch.Go(func() { a.untilRestoreEnds(ctx, volume.ID, cancel) })
@@ -61,7 +64,16 @@ func (a *Agent) fillVolume(ctx context.Context, r *api.Replica, volume *api.Volu
 	return a.findStored(context.WithoutCancel(ctx), a.view(), volume)
 }
 
-// untilRestoreEnds cancels the work when the volume is deleted.
+// liveFiller is what fills the volume behind its guest; nil: it is filled first.
+func (a *Agent) liveFiller(row *api.VolumeRestore) Filler {
+	if row == nil || !row.Live {
+		return nil
+	}
+	filler, _ := a.config.Changes.(Filler)
+	return filler
+}
+
+// untilRestoreEnds cancels the work when the volume is filled or deleted.
 func (a *Agent) untilRestoreEnds(ctx context.Context, id string, cancel context.CancelFunc) {
 	for view := a.view(); fsm.VolumeRestores.Get(view, id) != nil; view = a.view() {
 		select {
@@ -89,6 +101,9 @@ func (a *Agent) copyBackup(ctx context.Context, r *api.Replica, row *api.VolumeR
 	if err := a.restoreHostState(ctx, row, volume, source); err != nil {
 		return err
 	}
+	if filler := a.liveFiller(row); filler != nil {
+		return filler.MarkUnfilled(to)
+	}
 	w, err := a.config.Changes.OpenDisk(ctx, to)
 	if err != nil {
 		return err
@@ -100,7 +115,7 @@ func (a *Agent) copyBackup(ctx context.Context, r *api.Replica, row *api.VolumeR
 		defer mu.Unlock()
 		if percent := 100 * done / max(1, source.Size()); percent/10 > last {
 			last = percent / 10
-			a.tellReplica(ctx, r, fmt.Sprintf("is being restored: %d %%", percent))
+			a.tellReplica(ctx, r, restoreProgress(int(percent)))
 		}
 	}), w.Close())
 }

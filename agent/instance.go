@@ -519,9 +519,12 @@ func (a *Agent) runningReport(s *sight) fsm.InstanceReport {
 		r.Reason = reasonFrozen
 	case d.State == api.InstancePaused:
 		r.Reason = printable(d.Reason)
-		if waitsForSpace(s) {
+		switch {
+		case waitsForSpace(s) && fsm.Restoring(s.view, s.vm):
+			r.Reason += ": " + pausedForBackup
+		case waitsForSpace(s):
 			r.Reason += ": " + pausedForSpace
-		} else {
+		default:
 			r.Drift = append(r.Drift, driftPaused)
 		}
 	}

@@ -44,6 +44,11 @@ func (a *Agent) reconcileReplica(ctx context.Context, name string) error {
 	}
 	report := fsm.ReplicaReport{Kind: r.Kind, OfID: r.OfID, Pool: r.Pool, State: api.ReplicaReady,
 		SizeBytes: stored.SizeBytes, UsedBytes: stored.UsedBytes, FileBytes: stored.FileBytes}
+	if row := fsm.VolumeRestores.Get(a.view(), r.OfID); a.liveFiller(row) != nil {
+		report.Reason = restoreProgress(0)
+	} else {
+		report.Filled = row != nil && row.Live
+	}
 	if err != nil {
 		report.State, report.Reason = api.ReplicaFailed, printable(err.Error())
 	}

@@ -49,6 +49,12 @@ func (a *Agent) resumeGuest(ctx context.Context, s *sight) error {
 	if a.config.Disks == nil {
 		return nil
 	}
+	if fsm.Restoring(s.view, s.vm) {
+		if a.awaitBackups(ctx, s) != nil {
+			return nil //nolint:nilerr // it is looked at again once the backup is served
+		}
+		a.apart(func() { wait(ctx, liveResumePause) })
+	}
 	for _, d := range s.vm.Disks {
 		volume := fsm.Volumes.Get(s.view, api.Key(s.vm.Tenant, d.Volume))
 		if volume == nil {

@@ -81,6 +81,9 @@ func (a *Agent) tryStart(ctx context.Context, s *sight, start func(context.Conte
 	if err != nil {
 		return err
 	}
+	if err := a.awaitBackups(ctx, s); err != nil {
+		return err
+	}
 	a.interruptReader(ctx, s.id)
 	release, holder := a.claims.takeSoon(ctx, "vm "+s.row.VM+" starts", volumes...)
 	if release == nil {

@@ -25,7 +25,11 @@ func restoreBackupCommand(a *app) *cobra.Command {
 A copy beside the original gets new MACs and addresses.
 
 --replace restores in place. The VM must be stopped. It is backed up first, and
-its present disks go to the trash.`,
+its present disks go to the trash.
+
+--live starts the VM at once and fills its disks while it runs. It needs a local
+directory pool. For another pool, restore with --pool and then move the volumes
+with "debvisor volume move".`,
 		Example: "  debvisor backup restore web-20270104-020000 --name web-copy --start\n" +
 			"  debvisor backup restore web-20270104-020000 --replace\n  debvisor backup restore web-20270104-020000 --disk data",
 		Args: exactly("NAME"), ValidArgsFunction: a.completeArgs(backups()),
@@ -33,6 +37,7 @@ its present disks go to the trash.`,
 	r.flags(cmd)
 	f := cmd.Flags()
 	f.StringVar(&r.args.Disk, "disk", "", "restore only this disk, to a new volume")
+	f.BoolVar(&r.args.Live, "live", false, "start the VM at once, and fill its disks while it runs")
 	f.StringVar(&r.args.Name, "name", "", "name of the VM or volume (default: the VM's former name)")
 	f.StringVar(&r.args.Network, "network", "", "connect all interfaces to this network")
 	f.BoolVar(&r.args.NoNetwork, "no-network", false, "restore the VM without network interfaces")
@@ -43,6 +48,7 @@ its present disks go to the trash.`,
 	f.BoolVar(&r.args.Start, "start", false, "start the VM once its disks are restored")
 	f.BoolVarP(&r.yes, "yes", "y", false, "do not ask")
 	cmd.MarkFlagsMutuallyExclusive("network", "no-network")
+	cmd.MarkFlagsMutuallyExclusive("disk", "live")
 	_ = cmd.RegisterFlagCompletionFunc("node", a.completeNames(nodes()))
 	_ = cmd.RegisterFlagCompletionFunc("pool", a.completeNames(pools()))
 	return cmd
@@ -90,6 +96,10 @@ func (r *restoring) run(ctx context.Context, a *app, c *client.Client, name stri
 	row, err := a.waitVM(ctx, c, a.tenantName(), done.VM.Name, api.InstanceRunning)
 	if err != nil {
 		return fmt.Errorf("%s is restored, but not running yet: %w", what, err)
+	}
+	if r.args.Live {
+		return a.result(done, "%s is running%s, and its disks are still being filled; watch them with: debvisor volume list --watch",
+			what, onNode(row)+simulatedNote(row))
 	}
 	return a.result(done, "%s is restored and running%s", what, onNode(row)+simulatedNote(row))
 }
