@@ -27,6 +27,12 @@ func (s *Server) openForBackup(view *fsm.View, node, name, tenant string) (*rpc.
 	if store == nil || !allowed || tenant == "" && maintenance == nil { // not forbidden: this voter may be behind
 		return nil, api.Errorf(api.CodeUnavailable, "node %s has no work that needs its keys", node).On(api.KindBackupStore, name)
 	}
+	return s.openBackupKeys(view, node, tenant, store, state)
+}
+
+func (s *Server) openBackupKeys(view *fsm.View, node, tenant string, store *api.BackupStore,
+	state *api.BackupStoreState) (*rpc.SecretOpened, error) {
+	name := store.Name
 	var grant api.BackupGrant
 	var failed error
 	open := func(key string) *rpc.SecretOpened {

@@ -22,6 +22,9 @@ depends:
 recommends:
   - lvm2
   - thin-provisioning-tools
+  - busybox | busybox-static
+  - linux-image-amd64 | linux-image-cloud-amd64
+  - ntfs-3g
   - ovmf
   - swtpm
   - swtpm-tools

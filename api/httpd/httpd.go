@@ -193,6 +193,7 @@ type Config struct {
 	Shutdown      <-chan struct{}        // closes when streams and waits must end; nil: never
 	Logger        hclog.Logger
 	Now           func() time.Time // by which requests are counted, and tickets end; nil: time.Now
+	BackupFiles   BackupFiles      // nil: files cannot be read from backups
 }
 
 // Server is the API as a handler.

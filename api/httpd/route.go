@@ -124,7 +124,7 @@ func (s *Server) register() error {
 		s.registerNodes,
 		s.registerRoles, s.registerSessions, s.registerPassages, s.registerCertificates, s.registerOIDC, s.registerFactors,
 		s.registerPreferences, s.registerNotices,
-		s.registerFlags, s.registerJobs, s.registerBackups,
+		s.registerFlags, s.registerJobs, s.registerBackups, s.registerBackupFiles,
 		s.registerUsage, s.registerErase,
 		s.registerSecrets, s.registerStoredSecrets,
 		s.registerTasks,

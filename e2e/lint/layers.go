@@ -56,7 +56,7 @@ func upperRules() []Rule {
 		{"cluster/tunnel", 3, []string{"fsm", "api", "api/rpc", "cluster"}, nil, "tunnels carry bytes for services that register themselves"},
 
 		{"cluster/control", 3, []string{"fsm", "api", "ha/timing", "ha/watch", "ha/recovery"}, nil, "a controller reads state and proposes; it never touches a machine"},
-		{"agent/backup", 3, []string{"agent", "fsm", "api", "plugins", "plugins/backupstore"}, nil,
+		{"agent/backup", 3, []string{"agent", "fsm", "api", "plugins", "plugins/backupstore", "plugins/backupfiles"}, nil,
 			"the store is an engine that knows nothing of the cluster, and has no second implementation"},
 		{"agent", 3, []string{"fsm", "api", "plugins", "ha/lease", "ha/supervisor", "ha/timing"}, nil, "an agent knows contracts, not adapters; it never decides placement"},
 		{"plugins/outbound", 3, []string{"api"}, nothing, "what guards calls to foreign addresses can reach nothing else, and is handed on as an *http.Client"},
@@ -70,6 +70,7 @@ func upperRules() []Rule {
 		{"plugins/imageimport", 2, []string{"plugins", "plugins/imagefile", "api"}, nil,
 			"real and simulated pools import images in the same way"},
 		{"plugins/backupstore", 2, []string{"plugins", "api"}, nil, "a backup store can be read without a cluster, on any system"},
+		{"plugins/backupfiles", 3, []string{"plugins", "plugins/nbd", "api"}, nil, "it is given disks, and knows no store or cluster"},
 		{"plugins/nbd", 2, []string{"plugins", "api"}, nothing, "backups read disks, and restores serve them, with the same protocol"},
 		{"plugins/bitmaps", 2, []string{"plugins", "api"}, nothing, "the hypervisor adds bitmaps to files that a pool resizes and copies"},
 		{"plugins/imagefile", 1, []string{"api"}, nil, "the command line and the nodes identify a file in the same way"},

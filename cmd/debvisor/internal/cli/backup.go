@@ -84,7 +84,7 @@ func restoreTestText(t *api.RestoreTest) string {
 func vmBackupCommand(a *app) *cobra.Command {
 	n := backups()
 	cmd := n.command(a, createBackupCommand(a), restoreBackupCommand(a), extractCommand(a), pruneBackupsCommand(a), backupStatusCommand(a),
-		n.deleteCommand(a, " permanently"),
+		n.deleteCommand(a, " permanently"), backupFilesCommand(a),
 		backupTaskCommand(a, "verify", "Read and check all blocks of a backup", "is intact", (*client.Client).VerifyBackup),
 		backupTaskCommand(a, "test", "Restore a backup to a temporary VM without network, and boot it", "passed", (*client.Client).TestBackup))
 	cmd.Short = "Back up and restore VMs"

@@ -139,7 +139,7 @@ func (u backupUser) tenantsAreApart() {
 	if got := eve.must("backup list -A").out + eve.must("backup status -A").out; strings.Contains(got, "web") {
 		u.t.Errorf("another tenant sees %s", got)
 	}
-	for _, verb := range []string{"show", "restore", "verify", "test", "delete"} {
+	for _, verb := range []string{"show", "restore", "verify", "test", "delete", "files"} {
 		eve.fails("backup "+verb+" unchanged --tenant default", "does not exist")
 	}
 	eve.fails("backup-store gc vault", "admin")

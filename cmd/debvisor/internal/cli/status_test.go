@@ -176,7 +176,7 @@ func unplanned() map[string]string {
 // looking are the commands that only show something.
 func looking() []string {
 	return []string{"list", "show", "simulate", "status", "wait", "verify", "why", "history", "diff", "events", "plan", "doctor", "version", "stats", "top", "log", "console",
-		"eval", "logs", "next", "graph", "versions", "drift",
+		"eval", "logs", "next", "graph", "versions", "drift", "files",
 		"screenshot", "info", "get", "domains", "usage", "can-i", "why-denied", "test", "whoami", "agent", "supervisor", "dev", "init", "join", "help", "bash", "zsh", "fish", "powershell"}
 }
 

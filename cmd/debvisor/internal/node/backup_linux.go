@@ -64,7 +64,7 @@ func (n *node) connectBackupStore(ctx context.Context, store *api.BackupStore, s
 	}), nil
 }
 
-// serveBackupStore serves nodes that have work in the store. Only its maintenance may delete.
+// serveBackupStore serves nodes that have work in the store, and voters, which read files from backups. Only its maintenance may delete.
 func (n *node) serveBackupStore(_ context.Context, peerID string, argument json.RawMessage) (func(context.Context, net.Conn), error) {
 	var name string
 	if json.Unmarshal(argument, &name) != nil {
@@ -81,7 +81,7 @@ func (n *node) serveBackupStore(_ context.Context, peerID string, argument json.
 	peer := n.server.Member(peerID).Name
 	allowed := func(deletes bool) bool {
 		uses, maintenance := fsm.BackupAccess(n.server.State().Read(), peer, name, "")
-		return uses && (!deletes || maintenance != nil)
+		return (uses || n.votes(peer)) && (!deletes || maintenance != nil)
 	}
 	return func(ctx context.Context, conn net.Conn) {
 		backupstore.Serve(ctx, conn, directory, func(ctx context.Context, deletes bool) error {

@@ -57,6 +57,7 @@ func (n *node) newAPI(registry *prometheus.Registry) (*httpd.Server, error) {
 		Balance:           proposedBalance,
 		Fates:             n.fates.of,
 		Backup:            n.server.Backup,
+		BackupFiles:       n.newBackupFiles(),
 		HCL:               spec.Format,
 		Token:             n.server.NewToken,
 		Registry:          registry,

@@ -1,0 +1,66 @@
+//go:build linux && lab
+
+package cli
+
+import (
+	"archive/tar"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/e2e/lab"
+	"github.com/debvisor/debvisor/plugins/backupfiles"
+)
+
+const crashedVMFile = `
+vm "web" {
+  cpus   = 1
+  memory = "64MiB"
+  disk "root" { image = "root" }
+  disk "data" { image = "data" }
+}`
+
+func TestSingleFilesAreRestored(t *testing.T) {
+	lab.Require(t)
+	t.Setenv(backupfiles.KernelRootEnv, lab.KernelRoot(t))
+	root, data := lab.FileSystemDisks(t)
+	const features, needsRecovery = 8<<20 + 1024 + 0x60, 4 // in the superblock of the first partition
+	if root[features]&needsRecovery == 0 {
+		t.Fatal("the journal of ext4 is clean")
+	}
+	u := backupUser{userOfDev(t, t.TempDir()), t.TempDir(), root}
+	u.must("image create root --format raw --file " + writeIn(t, u.dir, "root.raw", string(root)))
+	u.must("image create data --format raw --file " + writeIn(t, u.dir, "data.raw", string(data)))
+	u.must("apply -f " + writeIn(t, u.dir, "vm.hcl", crashedVMFile))
+	u.must("backup-store create vault --url " + u.dir + "/vault --recovery-key-out " + u.dir + "/key")
+	u.must("backup create web --name first")
+
+	u.says("backup files first -o json", "root-1", "ext4", "ntfs", "vfat", "no file system found", "vg-lv", "xfs")
+	for path, want := range map[string]string{"/root-1/etc/" + lab.OddName: "odd", "/root-2/héllo": "ntfs", "../root-3/hello": "vfat",
+		"/root-1/../vg-lv/hello": "xfs", "/root-1/etc/empty": ""} {
+		if got := u.run(t, "backup", "files", "first", path, "--out", "-"); got.status != 0 || got.out != want {
+			t.Errorf("%q: got %+v, want %q", path, got, want)
+		}
+	}
+	var list api.BackupFiles
+	decodeJSON(t, u.must("backup files first /root-1/etc -o json"), &list)
+	numbers := u.must("backup files first /root-1/etc/numbers --out -").out
+	if len(list.Files) != 3 || list.Files[0].Name != lab.OddName || list.Files[2].SizeBytes != int64(len(numbers)) ||
+		!strings.HasSuffix(numbers, "\n200000\n") {
+		t.Errorf("got %+v and %d bytes", list, len(numbers))
+	}
+	u.must("backup files first /vg-lv --out " + u.dir + "/lv.tar")
+	archive, err := os.ReadFile(u.dir + "/lv.tar")
+	entries := tar.NewReader(strings.NewReader(string(archive)))
+	for _, want := range []string{"./vg-lv/", "./vg-lv/hello"} {
+		if entry, failed := entries.Next(); err != nil || failed != nil || entry.Name != want {
+			t.Errorf("got %+v, %v, %v, want %s", entry, err, failed, want)
+		}
+	}
+	u.fails("backup files first /root-1/none", "has no file")
+	u.fails("backup files first /root-4/etc", "no file system found")
+	u.fails("backup files first /root-1/link --out -", "symbolic link", "/etc")
+	u.fails("backup files first /root-1/link/settings", "leaves the file system")
+	u.holdsDisk("first", "key")
+}
