@@ -31,7 +31,7 @@ func (s *Server) registerBackupFiles() error {
 	return errors.Join(
 		handle(s, route{method: http.MethodGet, path: "/v1/backups/{name}/files", right: right, answer: api.BackupFiles{},
 			summary: "List a directory in a backup",
-			about:   "The path / lists the file systems. The first request starts a VM, and can take minutes."}, (*exchange).listBackupFiles),
+			about:   "The path / lists the file systems. The first request starts a VM, which is slow."}, (*exchange).listBackupFiles),
 		handle(s, route{method: http.MethodGet, path: "/v1/backups/{name}/content", right: right, media: "application/octet-stream",
 			summary: "Download a file from a backup, or a directory as a tar archive",
 			about:   "The download is complete only if the trailer X-Debvisor-Complete is true."}, (*exchange).readBackupFile))
@@ -52,7 +52,7 @@ func (x *exchange) withBackupFiles(name string, use func(*api.Backup) error) err
 		return err
 	}
 	if b.State != api.BackupReady {
-		return api.Errorf(api.CodeConflict, "is not ready: its state is %s", b.State).On(api.KindBackup, key).Do("run: debvisor backup list")
+		return api.Errorf(api.CodeConflict, "is %s, not ready", b.State).On(api.KindBackup, key).Do("run: debvisor backup list")
 	}
 	if self := fsm.Nodes.Get(view, x.s.cfg.Node); x.s.cfg.BackupFiles == nil || self != nil && self.Witness ||
 		x.s.cfg.Votes != nil && !x.s.cfg.Votes(x.s.cfg.Node) {

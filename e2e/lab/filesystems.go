@@ -23,12 +23,14 @@ mkdir -p /etc/lvm /a /b
 echo 'activation { udev_sync=0 udev_rules=0 monitoring=0 } devices { obtain_device_list_from_udev=0 }' >/etc/lvm/lvm.conf
 { mkfs.ext4 -q /dev/vda && lvm vgcreate vg /dev/vdb && lvm lvcreate -n lv -l 100%FREE vg
   mkfs.xfs -q --unsupported /dev/vg/lv; } >/log 2>&1 || { cat /log; exit 1; }
-mount -t ext4 /dev/vda /a
+echo 0 >/proc/sys/vm/dirty_writeback_centisecs
+dmsetup create a --table '0 16384 linear /dev/vda 0' # so that reading vda does not flush the file system's cache
+mount -t ext4 /dev/mapper/a /a
 mount -t xfs /dev/vg/lv /b
 mkdir /a/etc
 ln -s /etc /a/link
 : >/a/etc/empty
-printf odd >"/a/etc/$1"
+printf odd | dd of="/a/etc/$1" conv=fsync status=none
 seq 200000 | dd of=/a/etc/numbers conv=fsync status=none
 printf xfs | dd of=/b/hello conv=fsync status=none
 for disk in vda vdb; do dd if=/dev/$disk iflag=direct bs=1M status=none; done | gzip -1 | base64 >&3`
@@ -44,8 +46,8 @@ func KernelRoot(t testing.TB) string {
 }
 
 // FileSystemDisks returns two raw disks of a machine that has crashed. The partitions of root are: ext4 with a dirty journal and
-// /etc/numbers, /etc/empty, /etc/OddName and /link; NTFS with /héllo; vfat with /hello; and an empty one. data has XFS on vg/lv with /hello.
-// Each hello holds the name of its file system.
+// /etc/numbers, /etc/empty, /etc/OddName and /link; NTFS with /héllo; vfat with /hello; and an empty one.
+// data has XFS on vg/lv with /hello. Each hello holds the name of its file system.
 func FileSystemDisks(t testing.TB) (root, data []byte) {
 	t.Helper()
 	const part, sector = 8 << 20, 512
@@ -55,8 +57,8 @@ func FileSystemDisks(t testing.TB) (root, data []byte) {
 			t.Fatal(err)
 		}
 	}
-	host := Host{Modules: []string{"xfs", "dm_mod"}, Programs: []string{"mkfs.ext4", "mkfs.xfs", "lvm"}, DiskBytes: []int64{part, 5 * part},
-		Files: map[string][]byte{"/crash": []byte(crashScript)}}
+	host := Host{Modules: []string{"xfs", "dm_mod"}, Programs: []string{"mkfs.ext4", "mkfs.xfs", "lvm", "dmsetup"},
+		DiskBytes: []int64{part, 5 * part}, Files: map[string][]byte{"/crash": []byte(crashScript)}, Timeout: 3 * hostTimeout}
 	result, err := host.Run(t.Context(), nil, "/bin/dash", "/crash", OddName)
 	must(err)
 	packed, err := gzip.NewReader(base64.NewDecoder(base64.StdEncoding, strings.NewReader(result.Printed)))

@@ -203,5 +203,6 @@ func writeBootFiles(ctx context.Context, dir, settings string) error {
 		return err
 	}
 	// #nosec G306 G703 -- QEMU runs as another user, and only it can enter dir
-	return cmp.Or(os.WriteFile(filepath.Join(dir, "kernel"), image, 0o644), os.WriteFile(filepath.Join(dir, "initrd"), a.data.Bytes(), 0o644))
+	return cmp.Or(os.WriteFile(filepath.Join(dir, "kernel"), image, 0o644),
+		os.WriteFile(filepath.Join(dir, "initrd"), a.data.Bytes(), 0o644))
 }

@@ -145,7 +145,7 @@ func (m *machine) boot(disks []Disk, accelerator string, timeout time.Duration) 
 }
 
 // prepare fills dir, serves the disks until ctx ends, and returns a listener for each port.
-func (m *machine) prepare(ctx context.Context, dir string, disks []Disk) (listeners []net.Listener, _ error) {
+func (m *machine) prepare(ctx context.Context, dir string, disks []Disk) ([]net.Listener, error) {
 	m.end, m.next, m.bytesMax = rand.Text(), rand.Text(), api.GiB
 	settings := fmt.Sprintf("end=%s next=%s entries=%d ports=%d\n", m.end, m.next, api.BackupFilesMax+1, portsPerVM)
 	views := map[string]plugins.DiskView{}
@@ -160,6 +160,7 @@ func (m *machine) prepare(ctx context.Context, dir string, disks []Disk) (listen
 	if err := writeBootFiles(ctx, dir, settings); err != nil {
 		return nil, err
 	}
+	var listeners []net.Listener // the first is for NBD
 	for i := range portsPerVM + 1 {
 		listener, err := (&net.ListenConfig{}).Listen(ctx, "unix", filepath.Join(dir, strconv.Itoa(i)))
 		if err != nil {
@@ -199,14 +200,16 @@ func (m *machine) qemuArgs(dir string, disks int, accelerator string) []string {
 	args := []string{qemu, "-accel", accelerator, "-machine", "q35", "-m", strconv.Itoa(memoryMiB), "-nodefaults", "-no-user-config",
 		"-sandbox", "on,obsolete=deny,elevateprivileges=deny,spawn=deny,resourcecontrol=deny", "-nic", "none", "-display", "none",
 		"-no-reboot", "-serial", "stdio", "-kernel", filepath.Join(dir, "kernel"), "-initrd", filepath.Join(dir, "initrd"),
-		"-append", "console=ttyS0 quiet panic=-1 oops=panic no_timer_check norandmaps cryptomgr.notests", "-device", "virtio-serial-pci,addr=2"}
+		"-append", "console=ttyS0 quiet panic=-1 oops=panic no_timer_check norandmaps cryptomgr.notests",
+		"-device", "virtio-serial-pci,addr=2"}
 	dir = strings.ReplaceAll(dir, ",", ",,")
 	for i := 1; i <= portsPerVM; i++ {
 		args = append(args, "-chardev", fmt.Sprintf("socket,id=p%d,path=%s/%[1]d", i, dir),
 			"-device", fmt.Sprintf("virtserialport,chardev=p%d,nr=%[1]d", i))
 	}
 	for i := range disks { // snapshot=on sends writes to a temporary overlay
-		args = append(args, "-drive", fmt.Sprintf("if=none,id=d%d,format=raw,snapshot=on,werror=report,file=nbd:unix:%s/0:exportname=%[1]d", i, dir),
+		args = append(args,
+			"-drive", fmt.Sprintf("if=none,id=d%d,format=raw,snapshot=on,werror=report,file=nbd:unix:%s/0:exportname=%[1]d", i, dir),
 			"-device", fmt.Sprintf("virtio-blk-pci,drive=d%d,serial=%[1]d,addr=%x.%d,multifunction=on", i, 3+i/8, i%8))
 	}
 	return args

@@ -65,7 +65,8 @@ func (p *port) ask(ctx context.Context, verb, file, end string, w io.Writer, lim
 	p.broken = true
 	defer context.AfterFunc(ctx, func() { _ = p.Close() })()
 	lost := func(err error) error {
-		return cmp.Or[error](ctx.Err(), api.Errorf(api.CodeUnavailable, "the VM that reads the backup did not answer: %v", err).Do("try again"))
+		return cmp.Or[error](ctx.Err(),
+			api.Errorf(api.CodeUnavailable, "the VM that reads the backup did not answer: %v", err).Do("try again"))
 	}
 	_ = p.SetDeadline(time.Now().Add(silenceTimeout)) // the write reports a closed connection
 	if _, err := fmt.Fprintln(p, verb, base64.StdEncoding.EncodeToString([]byte(file))); err != nil {
@@ -100,7 +101,8 @@ func (p *port) ask(ctx context.Context, verb, file, end string, w io.Writer, lim
 	case "0":
 		return nil
 	case statusNotFound:
-		return api.Errorf(api.CodeNotFound, "the backup has no file %q", file).Do("list its directory with: debvisor backup files NAME PATH")
+		return api.Errorf(api.CodeNotFound, "the backup has no file %q", file).
+			Do("list its directory with: debvisor backup files NAME PATH")
 	default:
 		return api.Errorf(api.CodeConflict, "cannot read %q: %s", file, api.CleanText(message, api.TextLengthMax))
 	}

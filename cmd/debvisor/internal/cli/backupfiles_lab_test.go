@@ -5,6 +5,7 @@ package cli
 import (
 	"archive/tar"
 	"os"
+	"os/exec"
 	"strings"
 	"testing"
 
@@ -25,12 +26,12 @@ func TestSingleFilesAreRestored(t *testing.T) {
 	lab.Require(t)
 	t.Setenv(backupfiles.KernelRootEnv, lab.KernelRoot(t))
 	root, data := lab.FileSystemDisks(t)
-	const features, needsRecovery = 8<<20 + 1024 + 0x60, 4 // in the superblock of the first partition
-	if root[features]&needsRecovery == 0 {
-		t.Fatal("the journal of ext4 is clean")
-	}
 	u := backupUser{userOfDev(t, t.TempDir()), t.TempDir(), root}
 	u.must("image create root --format raw --file " + writeIn(t, u.dir, "root.raw", string(root)))
+	if out, err := exec.Command("debugfs", "-R", "ls /", u.dir+"/root.raw?offset=8388608").Output(); err != nil ||
+		!strings.Contains(string(out), "lost+found") || strings.Contains(string(out), "etc") {
+		t.Errorf("the files must exist only in the journal of ext4: %s, %v", out, err)
+	}
 	u.must("image create data --format raw --file " + writeIn(t, u.dir, "data.raw", string(data)))
 	u.must("apply -f " + writeIn(t, u.dir, "vm.hcl", crashedVMFile))
 	u.must("backup-store create vault --url " + u.dir + "/vault --recovery-key-out " + u.dir + "/key")
