@@ -194,6 +194,7 @@ func TestWhatIsSensitiveIsKept(t *testing.T) {
 		right, _ := s.api.Right(method, path)
 		content := strings.HasSuffix(path, "/content") || strings.HasSuffix(path, "/export")
 		sensitive := right.Verb == authz.Console || right.Verb == authz.Guest || right.Verb == authz.Reveal || right.Verb == authz.Backup || content
+		sensitive = sensitive || right.Verb == authz.Restore
 		if path == "/v1/events" {
 			return // a stream without end
 		}
