@@ -167,7 +167,9 @@ func (h *Hypervisor) ServeBacking(ctx context.Context, id string, source plugins
 		return errors.Join(err, listener.Close())
 	}
 	ready()
-	return nbd.Serve(ctx, listener, map[string]plugins.DiskView{backing.export: view})
+	// During a block pull, QEMU 7.2 completes a guest's read without data or error if a query of the block status fails.
+	// Without block status it only reads, and a read that fails pauses the guest.
+	return nbd.Serve(ctx, listener, map[string]plugins.DiskView{backing.export: nbd.DataOnly{DiskView: view}})
 }
 
 // filling is one call of FillDisk.

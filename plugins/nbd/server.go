@@ -55,6 +55,9 @@ func Serve(ctx context.Context, listener net.Listener, views map[string]plugins.
 	}
 }
 
+// DataOnly is a view for which the server offers no block status.
+type DataOnly struct{ plugins.DiskView }
+
 // session is one connection of the server.
 type session struct {
 	conn  net.Conn
@@ -161,7 +164,8 @@ func (s *session) option(option uint32, p *bytes.Reader) uint32 {
 	case view == nil:
 		return repUnknown
 	case option == optSetMetaContext:
-		return s.selectContexts(p)
+		_, dataOnly := view.(DataOnly)
+		return s.selectContexts(p, !dataOnly)
 	case option == optGo:
 		s.view = view
 	}
@@ -169,7 +173,7 @@ func (s *session) option(option uint32, p *bytes.Reader) uint32 {
 	return repAck
 }
 
-func (s *session) selectContexts(p *bytes.Reader) uint32 {
+func (s *session) selectContexts(p *bytes.Reader, offered bool) uint32 {
 	s.allocation = false
 	var count uint32
 	if decode(p, &count) != nil || !s.structured {
@@ -181,7 +185,7 @@ func (s *session) selectContexts(p *bytes.Reader) uint32 {
 		if err != nil {
 			return repInvalid
 		}
-		found = found || name == Allocation
+		found = found || offered && name == Allocation
 	}
 	if s.allocation = found; found {
 		s.reply(optSetMetaContext, repMetaContext, encode(uint32(allocationID), []byte(Allocation)))
