@@ -55,7 +55,7 @@ answer() {
 
 serve() {
   echo
-  until [ -e /run/mounted ]; do usleep 100000; done
+  : </run/mounted # blocks until the pipe has a writer
   while read -r verb path; do
     path=$(echo "$path" | base64 -d && echo .)
     (answer "$verb" "${path%.}") </dev/null 2>"/run/error$1"
@@ -103,6 +103,7 @@ attach() {
 
 load virtio_pci virtio_blk virtio_console crc32c_generic
 : >/run/root
+mkfifo /run/mounted
 for port in $(seq "$ports"); do
   until ls /dev/vport*p"$port" >/dev/null 2>&1; do usleep 50000; done
   serve "$port" <>"$(ls /dev/vport*p"$port")" >&0 &
@@ -127,5 +128,5 @@ if [ "$lvm" ]; then
     if [ -b "$volume" ]; then attach "$label" "$volume"; else report "$label" 0 "the LVM volume cannot be activated"; fi
   done
 fi
-: >/run/mounted
+exec 9<>/run/mounted
 wait
