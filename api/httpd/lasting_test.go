@@ -395,7 +395,7 @@ func breakAllOff(t *testing.T, s *server, source bottomless, notes *notebook, tr
 	s.do(fsm.CreateKey.Entry(fsm.KeyCreate{Name: "ci", Hash: hash, Role: api.RoleAdmin}))
 	var rests []func() part
 	for _, d := range s.known(t) {
-		if chosen(&d) {
+		if chosen(&d) && d.path != "/v1/backups/{name}/content" { // that needs a completed backup, which this cluster lacks
 			rests = append(rests, s.begin(t, d, transport, httpd.FormatKey("ci", secret)))
 		}
 	}
