@@ -131,6 +131,8 @@ func ExpiredByPolicy(r Reader, p *api.BackupPolicy, now time.Time) []string {
 	return slices.DeleteFunc(ExpiredBackups(r, p.Tenant, p.Retention(), now, own), func(key string) bool {
 		b := Backups.Get(r, key)
 		return p.Test != nil && b.Test != nil && !slices.ContainsFunc(BackupsOf(r, b.Tenant, b.VMID),
-			func(other *api.Backup) bool { return own(other) && other.Test != nil && other.Test.Time.After(b.Test.Time) })
+			func(other *api.Backup) bool {
+				return own(other) && other.Test != nil && other.Test.Time.After(b.Test.Time)
+			})
 	})
 }

@@ -83,9 +83,6 @@ func (x *exchange) backUpVM(in *vmInput) error {
 	if err := body.Validate(); err != nil {
 		return err
 	}
-	if err := x.alsoMay(authz.Read, api.KindBackupStore, "", body.Store); err != nil {
-		return err
-	}
 	if body.Policy != "" { // it would push the policy's own backups out of retention
 		if err := x.alsoMay(x.verb(authz.Update), api.KindBackupPolicy, x.tenant, body.Policy); err != nil {
 			return err

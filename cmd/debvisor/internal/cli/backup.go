@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -174,6 +175,8 @@ func onlyStore(ctx context.Context, c *client.Client, name string) (string, erro
 	}
 	all, err := client.Resource[api.BackupStore](c, api.KindBackupStore).All(ctx, client.ListOptions{})
 	switch {
+	case api.CodeOf(err) == api.CodeForbidden:
+		return "", &usageError{err: errors.New("--store is required; ask an admin for the name of a backup store")}
 	case err != nil:
 		return "", err
 	case len(all.Items) == 0:

@@ -4,7 +4,6 @@ package cli
 
 import (
 	"bytes"
-	"io/fs"
 	"maps"
 	"math/rand/v2"
 	"os"
@@ -26,18 +25,6 @@ vm "web" {
   cloud_init {
     file "/etc/token" { content = secret("token") }
   }
-}`
-
-const goldPolicyFile = `
-backup_policy "gold" {
-  vms       = { tier = "gold" }
-  store     = "vault"
-  copy_to   = "second"
-  every     = "8760h"
-  bandwidth = "1GiB"
-  keep_last = 1
-  rto       = "1h"
-  test { every = "168h" }
 }`
 
 // backupUser has a store "vault" with a backup "first" of the VM "web".
@@ -114,27 +101,6 @@ func TestBackupsAreRestoredEqual(t *testing.T) {
 	u.survivesTheCluster()
 }
 
-func (u backupUser) policyCopiesAndTests() {
-	u.must("backup-store create second --url " + u.dir + "/second --recovery-key-out " + u.dir + "/second.key")
-	u.must("vm delete copy --purge")
-	file := " -f " + writeIn(u.t, u.dir, "policy.hcl", goldPolicyFile)
-	u.says("plan"+file, "covers web")
-	u.must("apply" + file)
-	u.eventually("the policy's backup is copied and tested", func() bool {
-		all := u.backups()
-		return slices.ContainsFunc(all, func(b api.Backup) bool { return b.Store == "second" && b.Good() }) &&
-			slices.ContainsFunc(all, func(b api.Backup) bool { return b.Test != nil && b.Test.Passed })
-	})
-	u.eventually("the test's VM is gone", func() bool { return !strings.Contains(u.must("vm list").out, "restore-test") })
-	var status api.BackupStatus
-	decodeJSON(u.t, u.must("backup status -o json"), &status)
-	if len(status.VMs) != 1 || status.VMs[0].Protection != api.ProtectionOK || status.Stores[1].DedupRatio < 2 {
-		u.t.Errorf("got %+v", status)
-	}
-	u.fails("backup-store delete vault", "backup_policy")
-	u.says("why backup_policy/gold", "covers web")
-}
-
 func (u backupUser) tenantsAreApart() {
 	u.must("tenant create other")
 	var key api.ShownSecret
@@ -151,35 +117,5 @@ func (u backupUser) tenantsAreApart() {
 	eve.must("vm create mine --memory 64MiB --disk 8MiB --off --tenant other")
 	eve.must("backup create mine --store vault --name unchanged --tenant other")
 	eve.must("backup delete unchanged --tenant other")
-}
-
-func (u backupUser) survivesTheCluster() {
-	next := backupUser{userOfDev(u.t, u.t.TempDir()), u.dir, u.disk}
-	attach := "backup-store attach vault --url " + u.dir + "/vault --recovery-key " + u.dir
-	next.fails(attach+"/second.key", "does not belong")
-	next.must(attach + "/new-key")
-	next.says("backup restore unchanged --start", "vm web is restored and running")
-	next.says("vm show web -o json", "/etc/token")
-	next.fails("backup create web", "read-only")
-	next.must(attach + "/new-key --take-over")
-	next.must("backup create web --name after")
-	next.holdsDisk("after", "new-key")
-	u.fails("backup create web --store vault", "taken")
-	next.says("backup extract cluster --url "+u.dir+"/vault --recovery-key "+u.dir+"/new-key --out "+u.dir+"/c", "cluster.backup")
-
-	var largest string
-	var size int64
-	err := filepath.WalkDir(u.dir+"/vault", func(path string, d fs.DirEntry, err error) error {
-		if info, _ := d.Info(); err == nil && info != nil && strings.Contains(path, "default") && info.Size() > size {
-			largest, size = path, info.Size()
-		}
-		return err
-	})
-	if err != nil || os.Truncate(largest, size/2) != nil {
-		u.t.Fatal(err, largest)
-	}
-	next.fails("backup-store scrub vault", filepath.Base(largest)[:16])
-	next.says("backup list", "damaged")
-	next.must("backup create web --name healed")
-	next.says("backup verify unchanged", "is intact")
+	eve.must("apply -f " + writeIn(u.t, u.dir, "eve.hcl", strings.Replace(goldPolicyFile, "{", "{\ntenant = \"other\"", 1)))
 }

@@ -35,8 +35,8 @@ type storedBackup struct {
 func extractCommand(a *app) *cobra.Command {
 	var e extraction
 	cmd := &cobra.Command{Use: "extract [NAME]", Short: "Write the disks of a backup to raw files, without a cluster",
-		Long: `Reads a backup directly from its store, and writes DIR/DISK.raw for each disk and
-DIR/vm.json. It needs only the store and its recovery key. Without NAME, it
+		Long: `Reads a backup directly from its store, and writes DIR/DISK.raw for each disk,
+and DIR/vm.json. It needs only the store and its recovery key. Without NAME, it
 lists the backups in the store. The name "cluster" stands for the newest backup
 of the cluster's own state.
 

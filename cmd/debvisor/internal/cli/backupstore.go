@@ -218,9 +218,10 @@ func attachStoreCommand(a *app) *cobra.Command {
 	var s api.BackupStore
 	var keyFile string
 	cmd := &cobra.Command{Use: "attach NAME", Short: "Open an existing store with its recovery key",
-		Long: `Adds an existing store to this cluster and lists its backups, so that they can be
-restored. The store is read-only, unless you give --take-over: then its former
-cluster can no longer write to it. Omit --url if this cluster knows the store.`,
+		Long: `Adds an existing store to this cluster and lists its backups, so that they can
+be restored. The store is read-only, unless you give --take-over: then its
+former cluster can no longer write to it. Omit --url if this cluster knows the
+store.`,
 		Example: "  debvisor backup-store attach vault --url /srv/backups \\\n    --recovery-key vault.key --take-over",
 		Args:    exactly("NAME"), ValidArgsFunction: a.completeArgs(backupStores())}
 	cmd.RunE = a.with(func(ctx context.Context, c *client.Client, args []string) (err error) {

@@ -176,7 +176,7 @@ func unplanned() map[string]string {
 // looking are the commands that only show something.
 func looking() []string {
 	return []string{"list", "show", "simulate", "status", "wait", "verify", "why", "history", "diff", "events", "plan", "doctor", "version", "stats", "top", "log", "console",
-		"eval", "logs", "next", "graph", "versions", "drift", "files",
+		"eval", "logs", "next", "graph", "versions", "drift", "files", "extract",
 		"screenshot", "info", "get", "domains", "usage", "can-i", "why-denied", "test", "whoami", "agent", "supervisor", "dev", "init", "join", "help", "bash", "zsh", "fish", "powershell"}
 }
 
@@ -188,7 +188,9 @@ func TestChangesCanBePlannedAndListsWatched(t *testing.T) {
 			return
 		}
 		planned := cmd.Flags().Lookup("plan") != nil
-		if shows := slices.Contains(looking(), cmd.Name()); planned == (shows || unplanned()[name] != "") {
+		startsTask := name == "backup test" || name == "backup verify"
+		shows := slices.Contains(looking(), cmd.Name()) && !startsTask
+		if planned == (shows || unplanned()[name] != "") {
 			t.Errorf("%s: has --plan: %v", cmd.CommandPath(), planned)
 		}
 		if lists := cmd.Name() == "list" && name != "local vm list" || cmd.Name() == "top" || name == "cluster status"; lists != (cmd.Flags().Lookup("watch") != nil) {

@@ -13,7 +13,7 @@
 
   const [backups, stores] = [follow('backup'), follow('backup_store')]
   const names = $derived(stores.items.map((store) => store.name))
-  const reason = $derived(refusal('backup', 'vm', vm.tenant, vm.name) ?? (names.length ? undefined : t.noStores))
+  const reason = $derived(refusal('backup', 'vm', vm.tenant, vm.name) ?? (names.length || stores.problem || !stores.loaded ? undefined : t.noStores))
 </script>
 
 <Card title={t.title}>

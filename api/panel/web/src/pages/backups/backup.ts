@@ -38,11 +38,12 @@ export function retentionOf(policy: Policy): string {
 
 export function backUp(vm: Objects['VM'], stores: string[]): void {
   const query = { tenant: vm.tenant ?? 'default' }
+  const options = stores.length ? stores.map((value) => ({ value, label: value })) : undefined // users of a tenant cannot list stores
   act({
     title: `${t.backUp}: ${vm.name}`,
     verb: t.backUp,
     done: t.backedUp(vm.name),
-    choices: [{ name: 'store', label: t.store, value: stores[0], options: stores.map((value) => ({ value, label: value })) }],
+    choices: [{ name: 'store', label: t.store, value: stores[0] ?? '', options }],
     steps: [{ name: vm.name, change: ({ store }) => ({ method: 'POST', path: `/v1/vms/${vm.name}/backup`, query, body: { store } }) }],
     command: (_, { store }) => ['backup', 'create', vm.name, '--store', String(store), ...tenantFlag(vm.tenant)],
   })
