@@ -171,14 +171,14 @@ func (o *Pool) checkDriver(p *problems) {
 func (o *Pool) checkZFS(p *problems) {
 	switch {
 	case o.Driver == PoolZFS && o.ZFS == nil:
-		p.add("zfs", "is missing").Allow("a block with dataset")
+		_ = p.add("zfs", "is missing").Allow("a block with dataset")
 	case o.Driver != PoolZFS && o.ZFS != nil:
-		p.add("zfs", "goes with driver %s, not %s", PoolZFS, o.Driver)
+		_ = p.add("zfs", "goes with driver %s, not %s", PoolZFS, o.Driver)
 	case o.ZFS != nil:
 		p.addErr(o.ZFS.Check())
 	}
 	if o.Shared && o.Driver == PoolZFS {
-		p.add("shared", "is true, but a ZFS dataset belongs to one node").Allow("false; driver rbd, or a shared directory")
+		_ = p.add("shared", "is true, but a ZFS dataset belongs to one node").Allow("false; driver rbd, or a shared directory")
 	}
 }
 

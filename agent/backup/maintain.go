@@ -98,7 +98,7 @@ func (m *maintenance) run(ctx context.Context) error {
 		text   string
 		run    func(context.Context) error
 	}{
-		{writer, "deleting expired backups", m.deleteBackups},
+		{writer && m.hasExpired(), "deleting expired backups", m.deleteBackups},
 		{a.Daily || a.Attach || a.GC || a.Scrub, "listing backups", m.eachTenant(m.scan)},
 		{a.Daily && writer && m.task.Now().Sub(m.state.ClusterBackupAt) > clusterBackupGap, "backing up the cluster", m.backUpCluster},
 		{done.Scrubbed, "reading packs", m.eachTenant(m.scrub)},
@@ -263,6 +263,13 @@ func (m *maintenance) reportChecks(ctx context.Context, checks []fsm.BackupCheck
 		}
 	}
 	return nil
+}
+
+func (m *maintenance) hasExpired() bool {
+	for range fsm.Backups.By(m.task.View(), "deleting", m.store.Name) {
+		return true
+	}
+	return false
 }
 
 func (m *maintenance) deleteBackups(ctx context.Context) error {

@@ -79,7 +79,7 @@ func restoreTestText(t *api.RestoreTest) string {
 	case !t.Passed:
 		return "failed"
 	}
-	return t.Duration.Round(time.Second).String()
+	return max(time.Second, t.Duration.Round(time.Second)).String()
 }
 
 func vmBackupCommand(a *app) *cobra.Command {
@@ -231,7 +231,7 @@ prune their own backups automatically. Garbage collection frees the space.`,
 		for ; all.More; ch.requestID = "" {
 			planned, err := ch.do(a, func(o ...client.Option) error {
 				done, err := c.PruneBackups(ctx, a.tenantName(), in, o...)
-				if err == nil {
+				if done != nil { // nil in a plan
 					all = api.PrunedBackups{Backups: append(all.Backups, done.Backups...), More: done.More}
 				}
 				return err

@@ -89,6 +89,11 @@ func TestBackupsAreRestoredEqual(t *testing.T) {
 	u.must("vm stop web")
 	u.says("backup restore first --replace --start", "is restored and running")
 	u.says("trash list", "volume/web-root")
+	for _, change := range []string{"backup prune web --keep-last 2", "backup restore first --name other", "backup test first",
+		"backup verify first", "backup delete first", "backup-store gc vault", "backup-store scrub vault", "backup-store rotate-key vault",
+		"backup-store attach vault --recovery-key " + u.dir + "/key", "backup-store create other --url /other"} {
+		u.says(change+" --plan", "plan: ")
+	}
 	u.says("backup prune web --keep-last 2", "backups deleted: first")
 	u.eventually("the backup is gone", func() bool { return len(u.backups()) == 3 })
 	u.must("backup-store gc vault")

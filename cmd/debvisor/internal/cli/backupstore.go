@@ -240,7 +240,7 @@ store.`,
 		var task *api.Task
 		err = f.run(ctx, a, c, "backup store "+clean(s.Name)+" is attached", func(o ...client.Option) (*api.Action, error) {
 			action, err := c.AttachBackupStore(ctx, s.Name, in, o...)
-			if err == nil {
+			if action != nil { // nil in a plan
 				task = action.Task
 			}
 			return action, err
