@@ -63,7 +63,7 @@ func TestARealGuestIsBackedUpAndRestored(t *testing.T) {
 	g.Must("vm", "stop", "web")
 	g.backUp(true)
 	ready := func() {
-		waitRunning(t, g.conn, "web", time.Minute)
+		g.booted(t)
 		g.asks("echo up-$((1+1))", "up-2")
 	}
 	g.Must("vm", "start", "web")

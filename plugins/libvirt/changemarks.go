@@ -126,7 +126,8 @@ func everyDisk(string) bool { return true }
 
 // diffsOf is the storage of a disk if it can compare snapshots, else nil.
 func (h *Hypervisor) diffsOf(disk plugins.DiskSpec) plugins.SnapshotDiffs {
-	diffs, _ := h.disks[disk.Source.Kind].(plugins.SnapshotDiffs)
+	storage, _ := h.disks.Of(disk) // nil without one
+	diffs, _ := storage.(plugins.SnapshotDiffs)
 	return diffs
 }
 
