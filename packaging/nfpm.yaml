@@ -23,7 +23,6 @@ recommends:
   - lvm2
   - thin-provisioning-tools
   - busybox | busybox-static
-  - linux-image-amd64 | linux-image-cloud-amd64
   - ntfs-3g
   - ovmf
   - swtpm
@@ -32,6 +31,7 @@ recommends:
 suggests:
   - ceph-common
   - ipmitool
+  - linux-image-amd64 | linux-image-cloud-amd64 # not recommended: that would add a kernel to hosts that run another
   - nfs-common
   - qemu-block-extra
 umask: 0o022
