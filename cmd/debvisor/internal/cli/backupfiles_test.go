@@ -32,7 +32,7 @@ func TestBackupFilesNeedPermissions(t *testing.T) {
 	u.must("apply -f " + writeIn(t, u.dir, "role.hcl", revealOnlyRole))
 	for name, tt := range map[string]struct{ flags, want string }{
 		"owner":    {"--role developer --tenant-only default", "apt install"},
-		"stranger": {"--role developer --tenant-only other", "does not exist"},
+		"outsider": {"--role developer --tenant-only other", "does not exist"},
 		"viewer":   {"--role viewer", "reveal"},
 		"no-vm":    {"--role reveal-only", "vm"},
 	} {

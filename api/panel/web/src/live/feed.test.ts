@@ -47,6 +47,17 @@ it('brings what all tabs want, and begins where the last of them has heard every
   feed.end()
 })
 
+it('asks for all kinds once more are wanted than the API accepts in a filter', async () => {
+  const { asked } = serve(90)
+  const feed = new Feed(0, () => {})
+  for (const length of [32, 33]) {
+    feed.want('a', { kinds: Array.from({ length }, (_, i) => `kind${i}`), figures: [], index: 0 })
+    await vi.waitFor(() => expect(asked).toHaveLength(length - 31))
+  }
+  expect(asked.map((query) => query.getAll('kind').length)).toEqual([32, 0])
+  feed.end()
+})
+
 it('tells all tabs to read everything again where the stream cannot go on', async () => {
   serve(90)
   const words: Word[] = []

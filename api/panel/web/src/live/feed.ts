@@ -5,6 +5,7 @@ import { type Message, parser } from './stream'
 const retryMin = 500
 const retryMax = 15_000
 const shrinkAfter = 10_000 // ms that it goes on to bring what nobody wants any more
+const kindsMax = 32 // in the filter of a stream
 export const figuresMax = 8 // that a stream brings
 export const silenceMax = 25_000 // of a stream that beats every 10 s
 
@@ -126,7 +127,8 @@ export class Feed {
   /** connect reads the stream to its end and returns why it ended. */
   private async connect(over: AbortController): Promise<Problem> {
     const { course } = this
-    const query = new URLSearchParams([...course.kinds.map((kind) => ['kind', kind]), ...course.figures.map((path) => ['figures', path])])
+    const filter = course.kinds.length > kindsMax ? [] : course.kinds // without one, the stream has every kind that the caller may see
+    const query = new URLSearchParams([...filter.map((kind) => ['kind', kind]), ...course.figures.map((path) => ['figures', path])])
     const fresh = !course.index
     if (!fresh) query.set('index', String(course.index))
     const silent = (why: 'silent' | 'offline'): Problem => new Problem({ message: t.ended, code: 'unknown', status: why === 'silent' ? 200 : 0 })
