@@ -111,6 +111,7 @@ type JobRun struct {
 	Work      *JobWork  `json:"work,omitzero"`      // while it runs
 	StartedAt time.Time `json:"started_at,omitzero"`
 	EndedAt   time.Time `json:"ended_at,omitzero"`
+	Trace     string    `json:"trace,omitzero"` // W3C traceparent of the request that created it
 }
 
 // Validate implements Object. Only transitions write the kind.

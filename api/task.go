@@ -77,6 +77,7 @@ type Task struct {
 	EndedAt   time.Time       `json:"ended_at,omitzero"`
 
 	Result json.RawMessage `json:"result,omitzero" since:"2"` // what the task produced; its form depends on the verb
+	Trace  string          `json:"trace,omitzero" since:"2"`  // W3C traceparent of the request that created it
 }
 
 // Ended reports whether the task reached an end state.

@@ -274,7 +274,9 @@ func (b *batch) apply(c Committed, e *Entry) (Outcome, *Yield, error) {
 		b.sys.Time = e.Time.UTC()
 	}
 	tx := &Tx{Index: c.Index, Term: c.Term, Time: b.sys.Time, By: e.By, RequestID: e.RequestID, b: b}
-	b.tx = tx
+	if b.tx = tx; b.sys.ClusterVersion > VersionMin {
+		tx.trace = e.Trace
+	}
 	remembered := e.RequestID != "" && !cmd.quiet
 	var digest [16]byte
 	if remembered {

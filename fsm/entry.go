@@ -22,6 +22,9 @@ const entryVersion = 1
 // RequestIDLengthMax bounds the request ID of an entry.
 const RequestIDLengthMax = 128
 
+// traceLengthMax is the length of a W3C traceparent.
+const traceLengthMax = 55
+
 // Entry is one proposed change. On the log it is a version byte and JSON.
 type Entry struct {
 	Op        string          `json:"op"`
@@ -30,6 +33,7 @@ type Entry struct {
 	RequestID string          `json:"request_id,omitzero"` // a retry with the same one gets the first answer
 	Origin    *api.Origin     `json:"origin,omitzero"`     // where it came from and why it was allowed, for the journal
 	Auth      *Auth           `json:"auth,omitzero"`       // what By proved itself with; checked again by Apply
+	Trace     string          `json:"trace,omitzero"`      // W3C traceparent, from cluster version 2 on; tasks and job runs inherit it
 	Body      json.RawMessage `json:"body"`
 
 	// Shown proves to the leader that the holder of the key or session in Auth was
@@ -60,6 +64,9 @@ type Auth struct {
 func (e *Entry) Encode() ([]byte, error) {
 	if len(e.RequestID) > RequestIDLengthMax {
 		return nil, api.Invalid("request_id", "has %d bytes", len(e.RequestID)).Allow("at most %d", RequestIDLengthMax)
+	}
+	if len(e.Trace) > traceLengthMax {
+		return nil, api.Invalid("trace", "has %d bytes", len(e.Trace)).Allow("at most %d", traceLengthMax)
 	}
 	if e.Origin != nil {
 		if err := e.Origin.Check(); err != nil {
@@ -125,6 +132,9 @@ func (e *Entry) scan(raw []byte) bool {
 		s.want(`,"revision":`)
 		e.Auth.Revision = s.number()
 		s.want(`}`)
+	}
+	if s.has(`,"trace":"`) {
+		e.Trace = s.text()
 	}
 	s.want(`,"body":`)
 	if s.odd || len(s.rest) == 0 || s.rest[len(s.rest)-1] != '}' {

@@ -30,7 +30,7 @@ func createRun(tx *Tx, job *api.Job, state api.JobState, run api.JobRun) *api.Jo
 	state.Runs++
 	JobStates.put(tx, state)
 	run.Meta = api.Meta{Name: api.JobRunName(job.Name, state.Runs), Tenant: job.Tenant, Labels: job.Labels}
-	run.Job, run.JobID, run.Number, run.State = job.Name, job.ID, state.Runs, api.RunPending
+	run.Job, run.JobID, run.Number, run.State, run.Trace = job.Name, job.ID, state.Runs, api.RunPending, tx.trace
 	active, overlap := ActiveRuns(tx, Jobs.key(job)), cmp.Or(job.Overlap, api.OverlapSkip)
 	switch {
 	case run.Reason != "" || len(active) == 0:

@@ -122,6 +122,7 @@ func services() []service {
 		jobService(),
 		hostConfigService(),
 		backupService(),
+		alertService(),
 	}
 }
 

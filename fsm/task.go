@@ -29,7 +29,7 @@ func submitTask(tx *Tx, in TaskSubmit) (*api.Task, *api.Error) {
 		return nil, api.Errorf(api.CodeConflict, "exists already").On(api.KindTask, in.Name)
 	}
 	t := api.Task{Meta: api.Meta{Name: in.Name}, Verb: in.Verb, Kind: in.Kind, Object: in.Object, Args: in.Args, By: tx.By,
-		Deadline: in.Deadline, State: api.TaskPending}
+		Deadline: in.Deadline, State: api.TaskPending, Trace: tx.trace}
 	verb, _ := api.LookupTaskVerb(in.Verb)
 	if verb.Since > tx.ClusterVersion() { // also for a task that a rule submits
 		return nil, tooNew("the task "+in.Verb, verb.Since, tx.ClusterVersion())

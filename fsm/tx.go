@@ -26,6 +26,8 @@ type Tx struct {
 	changes []change
 	at      map[rowRef]int // position in changes, once there are many
 
+	trace string // of the entry
+
 	access *api.Accesses // what the record tells of requests that changed nothing
 
 	strange  error  // a part of the body is not understood: this node must stop

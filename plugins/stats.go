@@ -41,6 +41,8 @@ type DomainCounters struct {
 	MemoryRSSBytes int64         // that it takes of the machine's
 	Disks          []DiskCounters
 	NICs           []NICCounters
+
+	MemoryUsedBytes int64 // as the guest's balloon driver reports it; 0: unknown
 }
 
 // DiskCounters are those of a disk. Times are spent waiting for it; they

@@ -383,8 +383,8 @@ func (x *exchange) name() (string, error) {
 	parts := []string{name}
 	if x.kind.Name == api.KindReplica || x.kind.Name == api.KindSnapshot || x.kind.Name == api.KindJobRun {
 		parts = strings.SplitN(name, ".", 2) // ID.node, VM.snapshot, JOB.NUMBER
-	} else if x.kind.Name == api.KindTrash {
-		parts = strings.SplitN(name, ".", 3) // NAME.KIND.INDEX
+	} else if x.kind.Name == api.KindTrash || x.kind.Name == api.KindBaseline {
+		parts = strings.SplitN(name, ".", 3) // NAME.KIND.INDEX, vm.TENANT.NAME
 	} else if x.kind.Name == api.KindConfigVersion || x.kind.Name == api.KindHostState {
 		parts = strings.SplitN(name, ".", 2) // CONFIG.NUMBER, CONFIG.NODE
 	}

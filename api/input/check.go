@@ -85,6 +85,10 @@ func findProblems(o api.Object, c Cluster) findings {
 		}
 	case *api.BackupPolicy:
 		f.zone("time_zone", o.TimeZone)
+	case *api.AlertRule:
+		f.alertRule(o)
+	case *api.Rotation:
+		f.zone("time_zone", o.TimeZone)
 	case *api.Job:
 		f.job(o, c.Now)
 	case *api.Role:

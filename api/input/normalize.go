@@ -59,6 +59,8 @@ func Normalize(o api.Object) {
 		each(o.Origins, func(s string) string { return strings.ToLower(strings.TrimSuffix(s, "/")) })
 	case *api.BackupStore:
 		o.URL = api.NormalizeStoreURL(o.URL)
+	case *api.AlertRule, *api.Receiver, *api.Rotation, *api.Silence, *api.OnCallOverride, *api.MonitoringConfig:
+		normalizeAlerting(o)
 	case *api.Job:
 		normalizeJob(o)
 	case *api.Board:

@@ -116,6 +116,7 @@ func lowerRules() []Rule {
 		{"cmd/debvisor/internal/phrase", 0, []string{}, nothing, "the command line and the daemon share it, so it depends on neither"},
 		{"ha/timing", 0, []string{}, nothing, "which times are safe is a function of them, so that configuration, state machine and simulation agree"},
 		{"plugins", 0, []string{"api"}, nothing, "contracts bring no library with them"},
+		{"api/series", 0, []string{"api"}, nothing, "clients and nodes share the types of metric history, which is not replicated state"},
 		{"api", 0, []string{}, nothing, "the domain imports the standard library only, so that everything may import it"},
 	}
 }

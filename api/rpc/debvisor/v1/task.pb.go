@@ -69,7 +69,9 @@ type Task struct {
 	// What the end of a snapshot.revert will add to the tenant's usage, and counts already.
 	Reserves *Usage `protobuf:"bytes,29,opt,name=reserves,proto3" json:"reserves,omitempty"`
 	// What the task produced; its form depends on the verb.
-	Result        *structpb.Value `protobuf:"bytes,30,opt,name=result,proto3" json:"result,omitempty"`
+	Result *structpb.Value `protobuf:"bytes,30,opt,name=result,proto3" json:"result,omitempty"`
+	// W3C traceparent of the request that created it.
+	Trace         string `protobuf:"bytes,31,opt,name=trace,proto3" json:"trace,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -312,6 +314,13 @@ func (x *Task) GetResult() *structpb.Value {
 		return x.Result
 	}
 	return nil
+}
+
+func (x *Task) GetTrace() string {
+	if x != nil {
+		return x.Trace
+	}
+	return ""
 }
 
 // Usage is what a tenant has of the things that quotas bound.
@@ -1501,7 +1510,7 @@ var File_debvisor_v1_task_proto protoreflect.FileDescriptor
 
 const file_debvisor_v1_task_proto_rawDesc = "" +
 	"\n" +
-	"\x16debvisor/v1/task.proto\x12\vdebvisor.v1\x1a\x17debvisor/v1/error.proto\x1a\x18debvisor/v1/method.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xfb\b\n" +
+	"\x16debvisor/v1/task.proto\x12\vdebvisor.v1\x1a\x17debvisor/v1/error.proto\x1a\x18debvisor/v1/method.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x91\t\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -1537,7 +1546,8 @@ const file_debvisor_v1_task_proto_rawDesc = "" +
 	"\x05drill\x18\x1b \x01(\v2\x12.debvisor.v1.DrillR\x05drill\x12.\n" +
 	"\x05board\x18\x1c \x01(\v2\x18.debvisor.v1.BoardAnswerR\x05board\x12.\n" +
 	"\breserves\x18\x1d \x01(\v2\x12.debvisor.v1.UsageR\breserves\x12.\n" +
-	"\x06result\x18\x1e \x01(\v2\x16.google.protobuf.ValueR\x06result\x1a9\n" +
+	"\x06result\x18\x1e \x01(\v2\x16.google.protobuf.ValueR\x06result\x12\x14\n" +
+	"\x05trace\x18\x1f \x01(\tR\x05trace\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd9\x01\n" +
