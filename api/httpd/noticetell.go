@@ -29,6 +29,8 @@ func tell(r *api.Record, view *fsm.View) (out []*told) {
 			if r.Op == fsm.EvictTrash.Op() {
 				out = append(out, tellOf(c, evicted)...)
 			}
+		case api.KindAlert:
+			out = append(out, tellOf(c, alertChanged)...)
 		case api.KindJobRun:
 			out = append(out, tellOf(c, jobRunEnded)...)
 		case api.KindBackup:

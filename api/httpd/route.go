@@ -125,6 +125,7 @@ func (s *Server) register() error {
 		s.registerRoles, s.registerSessions, s.registerPassages, s.registerCertificates, s.registerOIDC, s.registerFactors,
 		s.registerPreferences, s.registerNotices,
 		s.registerFlags, s.registerJobs, s.registerBackups, s.registerBackupFiles,
+		s.registerAlerts, s.registerAnalysis,
 		s.registerUsage, s.registerErase,
 		s.registerSecrets, s.registerStoredSecrets,
 		s.registerTasks,

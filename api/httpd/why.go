@@ -355,6 +355,8 @@ func (s *story) present(res resourceOf, key, id string, own []api.Record) (strin
 		return runText(explained(s.view, fsm.JobRuns.Get(s.view, key), s.x.now())), nil
 	case api.KindBackup, api.KindBackupPolicy, api.KindBackupStore, api.KindBackupStoreState:
 		return s.presentBackups(kind, key), nil
+	case api.KindAlert:
+		return s.presentAlert(key), nil
 	case api.KindFlag:
 		return s.presentFlag(key), nil
 	case api.KindInstance:

@@ -25,6 +25,13 @@ const (
 // "t=SECONDS,v1=HEX", of which HEX is the HMAC-SHA256 of "SECONDS.BODY".
 const SignatureHeader = "Debvisor-Signature"
 
+// Sign sets SignatureHeader.
+func Sign(h http.Header, body, key []byte, now time.Time) {
+	mac := hmac.New(sha256.New, key)
+	_, _ = fmt.Fprintf(mac, "%d.%s", now.Unix(), body)
+	h.Set(SignatureHeader, fmt.Sprintf("t=%d,v1=%s", now.Unix(), hex.EncodeToString(mac.Sum(nil))))
+}
+
 // Tell sends a message, signed with a key. Redirects are not followed. Whoever
 // answers with 408, 425, 429 or 500 and above, or not at all, can be told again:
 // that is CodeUnavailable. Any other refusal is CodeInvalid.
@@ -35,10 +42,8 @@ func Tell(ctx context.Context, client *http.Client, url string, body, key []byte
 	if err != nil {
 		return api.Invalid("url", "cannot be called")
 	}
-	mac := hmac.New(sha256.New, key)
-	fmt.Fprintf(mac, "%d.%s", now.Unix(), body)
 	request.Header.Set("Content-Type", "application/json")
-	request.Header.Set(SignatureHeader, fmt.Sprintf("t=%d,v1=%s", now.Unix(), hex.EncodeToString(mac.Sum(nil))))
+	Sign(request.Header, body, key, now)
 	straight := *client
 	straight.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	response, err := straight.Do(request)

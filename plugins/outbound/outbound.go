@@ -66,16 +66,24 @@ type guard struct {
 	interfaces func() ([]net.Addr, error)
 }
 
-// New makes a client. It follows at most RedirectsMax redirects, uses no proxy,
-// whatever the environment says, and asks for no compression. It has no timeout
-// of its own for bodies: give each request a context.
-func New(config Config) *http.Client {
+func newGuard(config Config) *guard {
 	g := &guard{Config: config, interfaces: net.InterfaceAddrs}
 	if g.Lookup == nil {
 		g.Lookup = func(ctx context.Context, host string) ([]netip.Addr, error) {
 			return net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 		}
 	}
+	return g
+}
+
+// Dialer connects under the same rules as a client of New, for protocols other than HTTP.
+func Dialer(config Config) func(ctx context.Context, network, address string) (net.Conn, error) { return newGuard(config).dial }
+
+// New makes a client. It follows at most RedirectsMax redirects, uses no proxy,
+// whatever the environment says, and asks for no compression. It has no timeout
+// of its own for bodies: give each request a context.
+func New(config Config) *http.Client {
+	g := newGuard(config)
 	transport := &http.Transport{
 		DialContext:            g.dial,
 		TLSClientConfig:        config.tls(),

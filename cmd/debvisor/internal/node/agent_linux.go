@@ -183,6 +183,7 @@ func (n *node) run(ctx context.Context) (*cluster.Fatal, error) {
 	group, loops := errgroup.WithContext(context.WithoutCancel(ctx))
 	loops, endLoops := context.WithCancel(loops)
 	defer endLoops()
+	group.Go(func() error { return n.watchQuorum(loops) })
 	group.Go(n.serveAPI)
 	group.Go(func() error { return n.renewVaultTokens(loops) })
 	for _, loop := range []func(context.Context) error{

@@ -4,6 +4,8 @@ import (
 	"github.com/debvisor/debvisor/agent"
 	"github.com/debvisor/debvisor/agent/trash"
 	"github.com/debvisor/debvisor/cluster/control"
+	"github.com/debvisor/debvisor/cluster/control/alert"
+	"github.com/debvisor/debvisor/cluster/control/baseline"
 	expiry "github.com/debvisor/debvisor/cluster/control/trash"
 )
 
@@ -21,6 +23,8 @@ func (n *node) services() (leader []control.Service, agents []agent.Service) {
 		n.jobService(),
 		n.hostConfigService(),
 		n.backupService(),
+		{leader: alert.New(n.alertConfig())},
+		{leader: baseline.New(n.metricQuerier())},
 		{leader: expiry.New(), agent: trash.New()},
 	} {
 		leader, agents = append(leader, s.leader), append(agents, s.agent)

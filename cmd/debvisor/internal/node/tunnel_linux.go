@@ -44,6 +44,9 @@ func (n *node) tunnelServices() map[string]tunnelService {
 		tunnelTicket:   {tunnel.BetweenNodes, n.serveTicket},
 		tunnelStats:    {tunnel.BetweenNodes, n.serveStats},
 		tunnelStatus:   {tunnel.BetweenNodes, n.serveStatus},
+
+		tunnelCertificateEnd: {tunnel.BetweenNodes, n.serveCertificateEnd},
+
 		tunnelForeign:  {tunnel.BetweenNodes, n.serveForeign},
 		tunnelAdoption: {tunnel.BetweenNodes, n.serveAdoption},
 		tunnelImage:    {tunnel.BetweenNodes, n.serveImage},

@@ -1,0 +1,68 @@
+// Package alert evaluates alert rules and delivers their messages. The leader does both; only the loss of quorum is reported by
+// each voter.
+package alert
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/series"
+	"github.com/debvisor/debvisor/cluster/control"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/plugins/notify"
+)
+
+// Config connects the service to the node.
+type Config struct {
+	State   *fsm.FSM
+	Metrics series.Querier
+	// Members is the health of the nodes as this node sees it.
+	Members func() []api.Member
+	// CertificateEnd is the end of the certificate that a node shows to browsers; zero: it has none of its own.
+	CertificateEnd func(ctx context.Context, node string) (time.Time, error)
+	// Send delivers a message. It returns within a bounded time.
+	Send func(ctx context.Context, r *api.Receiver, m notify.Message) error
+}
+
+// New returns the leader's service.
+func New(c Config) control.Service {
+	return control.Service{Run: c.run, Tasks: map[string]control.Doer{api.TaskReceiverTest: c.test}}
+}
+
+// run keeps rules about the state apart from rules about metrics, so that a slow query never delays "node down".
+func (c Config) run(ctx context.Context, l control.Leader) error {
+	var loops sync.WaitGroup
+	for _, events := range []bool{true, false} {
+		loops.Go(func() {
+			for rules := NewRules(c, events); l.Wait(ctx, fsm.Monitoring(c.State.Read()).EvaluateEvery, fsm.MonitoringConfigs.Watch(c.State.Read())); {
+				view := c.State.Read()
+				for _, e := range rules.Evaluate(ctx, view, l.Now(view)) {
+					if _, err := l.Propose(ctx, e); err != nil && ctx.Err() == nil && api.CodeOf(err) != api.CodeConflict {
+						l.Log().Warn("alerts were not updated", "error", err)
+					}
+				}
+			}
+		})
+	}
+	loops.Go(func() { c.deliver(ctx, l) })
+	loops.Wait()
+	return nil
+}
+
+// test sends an alert and its resolution, so that no incident stays open.
+func (c Config) test(ctx context.Context, task *api.Task, _ func(int, string)) error {
+	view := c.State.Read()
+	r := fsm.Receivers.Get(view, task.Object)
+	if r == nil {
+		return api.Errorf(api.CodeNotFound, "does not exist").On(api.KindReceiver, task.Object)
+	}
+	a := api.Alert{Meta: api.Meta{Name: task.Name, Labels: map[string]string{"rule": "test", "severity": api.SeverityInfo}}, Rule: "test",
+		Severity: api.SeverityInfo, Summary: "test message, requested by " + task.By, State: api.AlertFiring, StartedAt: task.CreatedAt}
+	if err := c.Send(ctx, r, message(view, task.Name, &a)); err != nil || r.Type != api.ReceiverPagerDuty {
+		return err
+	}
+	a.State, a.ResolvedAt = api.AlertResolved, time.Now()
+	return c.Send(ctx, r, message(view, task.Name, &a))
+}

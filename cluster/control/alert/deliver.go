@@ -1,0 +1,135 @@
+package alert
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/cluster/control"
+	"github.com/debvisor/debvisor/fsm"
+)
+
+const (
+	tick         = time.Second
+	restShare    = 20 // the loop rests this many times as long as it computes
+	retryMax     = 2 * time.Minute
+	refreshEvery = time.Minute // Alertmanager forgets an alert that is not sent again
+	burstMax     = 20          // messages to one receiver in a round
+)
+
+// Outbox sends to each receiver in a goroutine of its own, so that a dead one delays no other.
+type Outbox struct {
+	Config
+	// Record stores the outcome of a message.
+	Record func(ctx context.Context, d fsm.Delivery) error
+
+	lines   map[string]*line
+	running sync.WaitGroup
+}
+
+// line is the way to one receiver. While busy, it belongs to the goroutine that sends.
+type line struct {
+	busy      atomic.Bool
+	revision  uint64
+	backoff   time.Duration
+	notBefore time.Time
+	refreshed time.Time
+}
+
+// Round starts sending what is due. load returns the alerts; it is called after the outcomes of finished messages were recorded.
+func (o *Outbox) Round(ctx context.Context, now time.Time, load func(*fsm.View) []*api.Alert) {
+	lines, idle := map[string]*line{}, map[string]bool{}
+	for r := range fsm.Receivers.All(o.State.Read()) {
+		l := cmp.Or(o.lines[r.Name], &line{})
+		lines[r.Name], idle[r.Name] = l, !l.busy.Load() && (l.revision != r.Modified || !now.Before(l.notBefore))
+	}
+	view, due := o.State.Read(), map[string][]Outgoing{}
+	alerts := load(view)
+	for _, m := range Due(view, alerts, now) {
+		due[m.Record.Receiver] = append(due[m.Record.Receiver], m)
+	}
+	o.lines = lines
+	for r := range fsm.Receivers.All(view) {
+		if !idle[r.Name] {
+			continue
+		}
+		l, messages := lines[r.Name], due[r.Name][:min(len(due[r.Name]), burstMax)]
+		if m, ok := periodic(view, r, alerts, now); ok && now.Sub(l.refreshed) >= cmp.Or(r.Heartbeat, refreshEvery) {
+			l.refreshed, messages = now, append(messages, m)
+		}
+		if len(messages) > 0 {
+			l.busy.Store(true)
+			o.running.Go(func() { o.send(ctx, l, r, messages, now) })
+		}
+	}
+}
+
+// Wait returns when all messages under way have ended.
+func (o *Outbox) Wait() { o.running.Wait() }
+
+// periodic is the heartbeat of a webhook, or the repetition of what fires for Alertmanager.
+func periodic(view *fsm.View, r *api.Receiver, alerts []*api.Alert, now time.Time) (m Outgoing, ok bool) {
+	var firing []*api.Alert
+	for _, a := range alerts {
+		if r.Type == api.ReceiverAlertmanager && a.State == api.AlertFiring &&
+			slices.ContainsFunc(a.Deliveries, func(d api.AlertDelivery) bool { return d.Receiver == r.Name }) {
+			firing = append(firing, a)
+		}
+	}
+	m = Outgoing{message(view, strconv.FormatInt(now.Unix(), 10), firing...), fsm.Delivery{Receiver: r.Name}}
+	return m, len(firing) > 0 || r.Heartbeat > 0 && !slices.ContainsFunc(alerts, func(a *api.Alert) bool { return a.Name == quorumAlert })
+}
+
+func (o *Outbox) send(ctx context.Context, l *line, r *api.Receiver, messages []Outgoing, now time.Time) {
+	defer l.busy.Store(false)
+	var failure error
+	for _, m := range messages {
+		err := o.Send(ctx, r, m.Message)
+		if err == nil && (m.Route != "" || fsm.ReceiverFailures.Get(o.State.Read(), r.Name) != nil) {
+			err = o.Record(ctx, m.Record)
+		}
+		if failure = cmp.Or(err, failure); err != nil && api.CodeOf(err) != api.CodeInvalid {
+			break // a message that is refused does not hold up the next
+		}
+	}
+	if l.revision = r.Modified; failure == nil {
+		l.backoff = 0
+		return
+	}
+	l.backoff = min(max(2*l.backoff, 2*tick), retryMax)
+	l.notBefore = now.Add(l.backoff)
+	if ctx.Err() == nil && fsm.ReceiverFailures.Get(o.State.Read(), r.Name) == nil {
+		_ = o.Record(ctx, fsm.Delivery{Receiver: r.Name, Error: failure.Error()}) // the next failure tries again
+	}
+}
+
+func (c Config) deliver(ctx context.Context, l control.Leader) {
+	out := &Outbox{Config: c, Record: func(ctx context.Context, d fsm.Delivery) error {
+		_, err := l.Propose(ctx, fsm.RecordDelivery.Entry(d))
+		return err
+	}}
+	defer out.Wait()
+	for {
+		view := c.State.Read()
+		if silences, overrides := fsm.ExpiredSilences(view, l.Now(view)); len(silences)+len(overrides) > 0 {
+			_, _ = l.Propose(ctx, fsm.ExpireSilences.Entry(struct{}{})) // the next round tries again
+		}
+		if fsm.Receivers.Len(view) == 0 {
+			if !l.Wait(ctx, time.Hour, fsm.Receivers.Watch(view)) {
+				return
+			}
+			continue
+		}
+		began := time.Now()
+		out.Round(ctx, l.Now(view), func(view *fsm.View) []*api.Alert { return slices.Collect(fsm.Alerts.All(view)) })
+		rest := restShare * time.Since(began)
+		if !l.Wait(ctx, rest, nil) || !l.Wait(ctx, tick, fsm.Alerts.Watch(view)) {
+			return
+		}
+	}
+}

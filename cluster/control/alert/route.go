@@ -1,0 +1,151 @@
+package alert
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/cluster/analysis"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/plugins/notify"
+)
+
+const (
+	messageAlertsMax = 500
+	resolvedPatience = 3 * 24 * time.Hour // after this, a resolution is not reported any more
+)
+
+// Outgoing is a message that is due, and the record of its delivery.
+type Outgoing struct {
+	notify.Message
+	Record fsm.Delivery
+}
+
+type groupKey struct {
+	route    string
+	step     int
+	receiver string
+	labels   string
+}
+
+type group struct {
+	alerts []*api.Alert
+	ready  time.Time // the earliest time at which one of them must be sent
+	seed   string    // distinguishes a repetition from the message before
+}
+
+// Due lists the messages that receivers should get now. It depends only on its arguments, so a new leader continues where the
+// last one stopped, with the same message IDs.
+func Due(view *fsm.View, alerts []*api.Alert, now time.Time) (out []Outgoing) {
+	groups := map[groupKey]*group{}
+	alerts = slices.DeleteFunc(slices.Clone(alerts), func(a *api.Alert) bool {
+		return a.State == api.AlertResolved && now.Sub(a.ResolvedAt) > resolvedPatience ||
+			a.State == api.AlertFiring && fsm.AlertMutedBy(view, a, now) != ""
+	})
+	for route := range fsm.AlertRoutes.All(view) {
+		steps := recipients(view, route, now)
+		for _, a := range alerts {
+			pending(route, steps, a, now, func(step int, receiver string, ready time.Time) {
+				key := groupKey{route.Name, step, receiver, groupOf(route, a)}
+				g := cmp.Or(groups[key], &group{ready: ready})
+				if groups[key], g.alerts, g.seed = g, append(g.alerts, a), fmt.Sprint(g.seed, ready.Unix()); ready.Before(g.ready) {
+					g.ready = ready
+				}
+			})
+		}
+	}
+	for _, key := range slices.SortedFunc(maps.Keys(groups), func(a, b groupKey) int {
+		return cmp.Or(groups[a].ready.Compare(groups[b].ready), cmp.Compare(fmt.Sprint(a), fmt.Sprint(b)))
+	}) {
+		if g := groups[key]; !g.ready.After(now) && fsm.Receivers.Get(view, key.receiver) != nil {
+			g.alerts = g.alerts[:min(len(g.alerts), messageAlertsMax)]
+			o := Outgoing{message(view, fmt.Sprint(key, g.seed), g.alerts...), fsm.Delivery{Receiver: key.receiver, Route: key.route, Step: key.step}}
+			o.Route, o.Escalated = key.route, key.step > 0
+			for _, a := range g.alerts {
+				if a.State == api.AlertFiring {
+					o.Record.Firing = append(o.Record.Firing, a.Name)
+				} else {
+					o.Record.Resolved = append(o.Record.Resolved, a.Name)
+				}
+			}
+			out = append(out, o)
+		}
+	}
+	return out
+}
+
+// recipients are the steps of a route, with whoever is on call among their receivers.
+func recipients(view *fsm.View, route *api.AlertRoute, now time.Time) []api.AlertEscalation {
+	steps := route.Steps()
+	for i, step := range steps {
+		if r := fsm.Rotations.Get(view, step.Rotation); r != nil {
+			if to := analysis.OnCall(view, r, now).Receiver; !slices.Contains(step.To, to) {
+				steps[i].To = append(slices.Clone(step.To), to)
+			}
+		}
+	}
+	return steps
+}
+
+// pending calls send for each message that a route owes about an alert, with the time from which it is due.
+func pending(route *api.AlertRoute, steps []api.AlertEscalation, a *api.Alert, now time.Time, send func(int, string, time.Time)) {
+	last := func(step int, receiver string) (at time.Time) { // receiver "": any
+		for _, d := range a.Deliveries {
+			if d.Route == route.Name && d.Step == step && (receiver == "" || d.Receiver == receiver) {
+				at = d.At
+			}
+		}
+		return at
+	}
+	matches := api.MatchLabels(a.Labels, route.Match)
+	if a.State == api.AlertResolved {
+		for _, d := range a.Deliveries {
+			if d.Route == route.Name && d.State == api.AlertFiring {
+				send(d.Step, d.Receiver, a.ResolvedAt.Add(route.Wait()))
+			}
+		}
+		for _, to := range steps[0].To { // it ended before they were told
+			fixed := slices.Contains(route.To, to)
+			if matches && !a.Muted && route.Modified < a.Created && (fixed && last(0, to).IsZero() || last(0, "").IsZero()) {
+				send(0, to, a.ResolvedAt.Add(route.Wait()))
+			}
+		}
+		return
+	}
+	for i, step := range steps {
+		for _, to := range step.To {
+			switch at, acked := last(i, to), a.AckedBy != ""; {
+			case !matches || now.Before(a.StartedAt.Add(step.After)):
+			case acked && (i > 0 || !at.IsZero() || !slices.Contains(route.To, to)):
+			case at.IsZero():
+				send(i, to, a.StartedAt.Add(max(step.After, route.Wait())))
+			case route.Repeat > 0 && !now.Before(at.Add(route.Repeat)):
+				send(i, to, at.Add(route.Repeat))
+			}
+		}
+	}
+}
+
+func groupOf(route *api.AlertRoute, a *api.Alert) (text string) {
+	if len(route.GroupBy) == 0 {
+		return a.Rule
+	}
+	for _, label := range route.GroupBy {
+		text += a.Labels[label] + "\x00"
+	}
+	return text
+}
+
+func message(view *fsm.View, seed string, alerts ...*api.Alert) notify.Message {
+	config := cmp.Or(fsm.Configs.Get(view, api.ConfigName), &api.Config{})
+	id := sha256.New()
+	_, _ = fmt.Fprintln(id, config.ClusterID, seed)
+	for _, a := range alerts {
+		_, _ = fmt.Fprintln(id, a.Name, a.State)
+	}
+	return notify.Message{ID: fmt.Sprintf("%.12x", id.Sum(nil)), Cluster: config.ClusterID, Region: config.Region, Alerts: alerts}
+}

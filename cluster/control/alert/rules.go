@@ -1,0 +1,223 @@
+package alert
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/cluster/analysis"
+	"github.com/debvisor/debvisor/fsm"
+)
+
+const (
+	errorFor      = 5 * time.Minute // a rule that cannot be evaluated for this long fires an alert about that
+	errorSubject  = "evaluation=failed"
+	flapWindow    = time.Hour
+	flapCount     = 2 // resolutions within flapWindow, after which an alert must stay clear for flapHold
+	flapHold      = 15 * time.Minute
+	entryBytesMax = fsm.EntrySizeMax / 4 // of text, which may grow when it is escaped
+)
+
+// Rules evaluates either the rules about events or those about metrics. It remembers since when conditions hold, so the wait of a
+// rule's "for" starts again under a new leader.
+type Rules struct {
+	c          Config
+	events     bool
+	evaluators map[string]*analysis.Evaluator
+	since      map[[2]string]time.Time // by rule and subject: active but not firing, or clear but still firing
+	ends       map[string]time.Time    // of the nodes' own certificates
+	endsAt     time.Time
+}
+
+// NewRules returns an evaluator that has seen nothing yet.
+func NewRules(c Config, events bool) *Rules { return &Rules{c: c, events: events, ends: map[string]time.Time{}} }
+
+// pass is one evaluation of all rules.
+type pass struct {
+	*Rules
+	view    *fsm.View
+	now     time.Time
+	before  map[[2]string]time.Time
+	flaps   map[[2]string]int
+	firing  int
+	changes []fsm.AlertChanges
+	bytes   int
+}
+
+// Evaluate returns the entries that fire and resolve alerts.
+func (r *Rules) Evaluate(ctx context.Context, view *fsm.View, now time.Time) (entries []fsm.Entry) {
+	if view.ClusterVersion() == fsm.VersionMin {
+		return nil
+	}
+	p := &pass{Rules: r, view: view, now: now, before: r.since, flaps: map[[2]string]int{}, bytes: entryBytesMax}
+	for a := range fsm.Alerts.Ordered(view, "resolved") {
+		if now.Sub(a.ResolvedAt) < flapWindow && a.ResolvedBy == "" {
+			p.flaps[[2]string{a.Rule, a.Subject}]++
+		}
+	}
+	rules, enabled, evaluators := fsm.AllAlertRules(view), map[string]bool{}, r.evaluators
+	for _, rule := range rules {
+		enabled[rule.Name] = !rule.Disabled
+	}
+	for a := range fsm.Alerts.Ordered(view, "firing") {
+		if p.firing++; r.events && !enabled[a.Rule] {
+			p.resolve(a)
+		}
+	}
+	r.since, r.evaluators = map[[2]string]time.Time{}, map[string]*analysis.Evaluator{}
+	for _, rule := range rules {
+		switch e := evaluators[rule.Name]; {
+		case rule.Disabled || r.events != (rule.Event != ""):
+		case r.events:
+			p.apply(rule, analysis.Evaluation{Observations: p.observe(ctx, rule.Event), Exhaustive: true})
+		default:
+			if e == nil || e.Rule.Modified != rule.Modified {
+				e = &analysis.Evaluator{Rule: rule}
+			}
+			r.evaluators[rule.Name] = e
+			p.evaluate(ctx, e)
+		}
+	}
+	for _, c := range p.changes {
+		entries = append(entries, fsm.ChangeAlerts.Entry(c))
+	}
+	return entries
+}
+
+func (p *pass) evaluate(ctx context.Context, e *analysis.Evaluator) {
+	result, err := e.Evaluate(ctx, analysis.Analyzer{Metrics: p.c.Metrics, View: p.view, Now: p.now})
+	failure := analysis.Observation{Labels: map[string]string{"evaluation": "failed"}}
+	if err != nil {
+		result, failure.State, failure.Summary = analysis.Evaluation{}, analysis.Active, "the rule cannot be evaluated: "+err.Error()
+	}
+	result.Observations = append([]analysis.Observation{failure}, result.Observations...)
+	p.apply(e.Rule, result)
+}
+
+// apply compares what a rule found with its alerts.
+func (p *pass) apply(rule *api.AlertRule, result analysis.Evaluation) {
+	firing, states := map[string]*api.Alert{}, map[string]analysis.State{}
+	for a := range fsm.Alerts.By(p.view, "firing", rule.Name) {
+		firing[a.Subject] = a
+	}
+	room := api.AlertsPerRuleMax - len(firing)
+	for _, o := range result.Observations {
+		subject, wait := subjectOf(o.Labels), rule.For
+		if _, seen := states[subject]; seen {
+			continue
+		}
+		if subject == errorSubject {
+			wait = errorFor
+		} else if len(o.Labels) > 0 && !analysis.Selects(p.view, rule, o.Labels) {
+			o.State = analysis.Clear
+		}
+		states[subject] = o.State
+		if o.State == analysis.Active && firing[subject] == nil && p.held(rule, subject, wait) && room > 0 && p.firing < api.AlertsFiringMax {
+			room, p.firing = room-1, p.firing+1
+			a := p.alertOf(rule, subject, o)
+			c := p.batch(len(a.Summary) + len(subject) + len(analysis.Subject(a.Labels)))
+			c.Fire = append(c.Fire, a)
+		}
+	}
+	for _, subject := range slices.Sorted(maps.Keys(firing)) {
+		a, hold := firing[subject], time.Duration(0)
+		if p.flaps[[2]string{rule.Name, subject}] >= flapCount {
+			hold = flapHold
+		}
+		state, observed := states[subject]
+		gone := !observed && (result.Exhaustive || a.Kind != "" && !analysis.Selects(p.view, rule, a.Labels))
+		if (gone || observed && state == analysis.Clear) && p.held(rule, "clear "+subject, hold) {
+			p.resolve(a)
+		}
+	}
+}
+
+// held notes that a condition holds now, and reports whether it has done so for wait.
+func (p *pass) held(rule *api.AlertRule, subject string, wait time.Duration) bool {
+	key := [2]string{rule.Name, subject}
+	since := cmp.Or(p.before[key], p.now)
+	if p.now.Sub(since) < wait {
+		p.since[key] = since
+	}
+	return p.now.Sub(since) >= wait
+}
+
+func (p *pass) resolve(a *api.Alert) {
+	c := p.batch(0)
+	c.Resolve = append(c.Resolve, a.Name)
+}
+
+// batch returns an entry with room for one more change.
+func (p *pass) batch(bytes int) *fsm.AlertChanges {
+	const overhead = 128
+	if p.bytes += bytes + overhead; p.bytes > entryBytesMax {
+		p.changes, p.bytes = append(p.changes, fsm.AlertChanges{}), bytes+overhead
+	}
+	return &p.changes[len(p.changes)-1]
+}
+
+func subjectOf(labels map[string]string) string {
+	subject := analysis.Subject(labels)
+	if clean := api.CleanText(subject, api.LabelValueLengthMax); clean != subject {
+		return fmt.Sprintf("%s#%.8x", clean, sha256.Sum256([]byte(subject)))
+	}
+	return subject
+}
+
+var (
+	labelKey = regexp.MustCompile(`^[a-z0-9_./-]{1,63}$`)
+	// reserved labels are never taken from a VM or node, whose owner could otherwise choose routes and silences.
+	reserved = []string{"rule", "severity", "event", "tenant", "vm", "node", "pool"}
+)
+
+func (p *pass) alertOf(rule *api.AlertRule, subject string, o analysis.Observation) api.Alert {
+	a := api.Alert{Rule: rule.Name, Subject: subject, Kind: o.Kind, Object: o.Object, Severity: rule.Level(), Summary: o.Summary}
+	if a.Kind == "" {
+		a.Kind, a.Object = analysis.ObjectOf(o.Labels)
+	}
+	if rule.Event == "" && subject != "" && subject != errorSubject {
+		a.Summary = nameOf(a.Kind, a.Object, o.Labels) + ": " + a.Summary
+	}
+	a.Summary, a.Labels = api.CleanText(a.Summary, api.TextLengthMax), ruleLabels(rule)
+	add := func(labels map[string]string, except ...string) {
+		for _, k := range slices.Sorted(maps.Keys(labels)) {
+			key := strings.ToLower(k)
+			if _, taken := a.Labels[key]; !taken && labelKey.MatchString(key) && !slices.Contains(except, key) && len(a.Labels) < api.LabelsMax {
+				a.Labels[key] = api.CleanText(labels[k], api.LabelValueLengthMax)
+			}
+		}
+	}
+	add(o.Labels, "__name__", "event")
+	add(rule.Labels, reserved...)
+	if object := fsm.BaselineSubject(p.view, a.Kind, a.Object); object != nil {
+		add(object.Head().Labels, reserved...)
+	} else if a.Kind == api.KindVM || a.Kind == api.KindNode || a.Kind == api.KindPool {
+		a.Kind, a.Object = "", ""
+	}
+	return a
+}
+
+func ruleLabels(rule *api.AlertRule) map[string]string {
+	labels := map[string]string{"rule": rule.Name, "severity": rule.Level()}
+	if rule.Event != "" {
+		labels["event"] = rule.Event
+	}
+	return labels
+}
+
+func nameOf(kind, key string, labels map[string]string) string {
+	switch {
+	case kind == "":
+		return analysis.Subject(labels)
+	case kind == api.KindPool && labels["node"] != "":
+		return fmt.Sprintf("pool %s on %s", key, labels["node"])
+	}
+	return kind + " " + key
+}

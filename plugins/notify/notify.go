@@ -1,0 +1,168 @@
+// Package notify sends messages about alerts to webhooks, chat and paging services, Alertmanager and mail servers.
+package notify
+
+import (
+	"bytes"
+	"context"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+)
+
+// Limits of one message.
+const (
+	Timeout      = 30 * time.Second
+	linesMax     = 20   // alerts that a text lists
+	textBytesMax = 2800 // Slack takes 3000 characters, ntfy 4096 bytes
+	answerMax    = 64 << 10
+)
+
+// Message is one notification. Without alerts it is a heartbeat.
+type Message struct {
+	ID        string       `json:"id"` // the same when the message is sent again
+	Cluster   string       `json:"cluster_id"`
+	Region    string       `json:"region"`
+	Route     string       `json:"route,omitzero"`
+	Escalated bool         `json:"escalated,omitzero"`
+	Alerts    []*api.Alert `json:"alerts,omitzero"`
+}
+
+// Status is firing if any alert fires, otherwise resolved or heartbeat.
+func (m Message) Status() string {
+	status := "heartbeat"
+	for _, a := range m.Alerts {
+		if status != api.AlertFiring {
+			status = a.State
+		}
+	}
+	return status
+}
+
+// Title is one line about the message.
+func (m Message) Title() string {
+	if len(m.Alerts) == 0 {
+		return fmt.Sprintf("[HEARTBEAT] region %s has a leader", m.Region)
+	}
+	status, about := strings.ToUpper(m.Status()), api.CleanText(m.Alerts[0].Summary, 100)
+	if m.Escalated && m.Status() == api.AlertFiring {
+		status = "ESCALATED"
+	}
+	if len(m.Alerts) > 1 {
+		about += fmt.Sprintf(" (and %d more)", len(m.Alerts)-1)
+	}
+	return fmt.Sprintf("[%s] %s: %s", status, m.Region, about)
+}
+
+// Text lists the alerts.
+func (m Message) Text() string {
+	var b strings.Builder
+	for i, a := range m.Alerts {
+		state := a.Severity
+		if a.State == api.AlertResolved {
+			state = a.State
+		}
+		line := fmt.Sprintf("%s: %s (alert %s, since %s)\n", state, a.Summary, a.Name, a.StartedAt.UTC().Format("2006-01-02 15:04 MST"))
+		if i == linesMax || b.Len()+len(line) > textBytesMax {
+			fmt.Fprintf(&b, "and %d more: debvisor alert list\n", len(m.Alerts)-i)
+			break
+		}
+		b.WriteString(line)
+	}
+	return b.String()
+}
+
+// Sender reaches the outside.
+type Sender struct {
+	Client *http.Client
+	Dial   func(ctx context.Context, network, address string) (net.Conn, error)
+	Roots  *x509.CertPool // for mail; nil: the system's
+	// Sign adds a signature to a webhook request.
+	Sign func(h http.Header, body, key []byte, now time.Time)
+	// Secret is the value of a secret of the default tenant.
+	Secret func(name string) ([]byte, error)
+}
+
+// Send delivers a message within Timeout. CodeInvalid means that the receiver or its settings refuse it. No error contains the URL.
+func (s Sender) Send(ctx context.Context, r *api.Receiver, m Message) error {
+	ctx, cancel := context.WithTimeout(ctx, Timeout)
+	defer cancel()
+	address, secret := r.URL, ""
+	for name, into := range map[*string]*string{&r.URLSecret: &address, &r.Secret: &secret} {
+		if *name == "" {
+			continue
+		}
+		value, err := s.Secret(*name)
+		if err != nil {
+			return err
+		}
+		*into = strings.TrimSpace(string(value))
+	}
+	if address == "" && r.Type == api.ReceiverPagerDuty {
+		address = "https://events.pagerduty.com/v2/enqueue"
+	}
+	if err := r.CheckURL(address); err != nil {
+		return err
+	}
+	to, _ := url.Parse(address) // checked above
+	if r.Type == api.ReceiverMail {
+		return s.mail(ctx, r, to, secret, m)
+	}
+	for _, p := range payloads(r, to, secret, m) {
+		if err := s.post(ctx, r, to, secret, p); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s Sender) post(ctx context.Context, r *api.Receiver, to *url.URL, secret string, p payload) error {
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, to.String(), bytes.NewReader(p.body))
+	if err != nil {
+		return api.Invalid("url", "cannot be called")
+	}
+	request.Header = p.header
+	switch {
+	case secret == "" || r.Type == api.ReceiverPagerDuty:
+	case r.User != "":
+		request.SetBasicAuth(r.User, secret)
+	case r.Type == api.ReceiverWebhook:
+		s.Sign(request.Header, p.body, []byte(secret), time.Now())
+	default:
+		request.Header.Set("Authorization", "Bearer "+secret)
+	}
+	client := *s.Client
+	client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+	response, err := client.Do(request)
+	if err != nil {
+		return unreachable(err)
+	}
+	defer func() { _ = response.Body.Close() }()
+	_, _ = io.Copy(io.Discard, io.LimitReader(response.Body, answerMax))
+	switch status := response.StatusCode; {
+	case status/100 == 2:
+		return nil
+	case status == http.StatusRequestTimeout, status == http.StatusTooManyRequests, status >= 500:
+		return api.Errorf(api.CodeUnavailable, "the receiver answers with HTTP %d", status)
+	default:
+		return api.Errorf(api.CodeInvalid, "the receiver answers with HTTP %d", status).Do("check its url and secret")
+	}
+}
+
+// unreachable explains a failed connection, without the URL.
+func unreachable(err error) error {
+	if refused, ok := errors.AsType[*api.Error](err); ok {
+		return refused
+	}
+	if wrapped, ok := errors.AsType[*url.Error](err); ok {
+		err = wrapped.Err
+	}
+	return api.Errorf(api.CodeUnavailable, "the receiver cannot be reached: %s", api.CleanText(err.Error(), api.LabelValueLengthMax))
+}
