@@ -74,6 +74,7 @@ func upperRules() []Rule {
 		{"plugins/nbd", 1, []string{"plugins", "api"}, nothing, "backups read disks, and restores serve them, with the same protocol"},
 		{"plugins/bitmaps", 2, []string{"plugins", "api"}, nothing, "the hypervisor adds bitmaps to files that a pool resizes and copies"},
 		{"plugins/imagefile", 1, []string{"api"}, nil, "the command line and the nodes identify a file in the same way"},
+		{"plugins/anomaly", 1, []string{"api", "api/series"}, nothing, "nodes and anomaly replay run the same detectors, which need no cluster"},
 		{"plugins/*", 3, []string{"plugins", "api"}, nil, "adapters do not know each other, nor the cluster they serve"},
 
 		{"cluster/audit", 3, []string{"fsm", "api"}, nil, "what a node refused or showed is told to the cluster as an agent reports: by proposing"},
