@@ -27,7 +27,9 @@ type onCallInput struct {
 }
 
 func (s *Server) registerAlerts() error {
-	right := func(verb authz.Verb, kind string) authz.Right { return authz.Right{Verb: verb, Kind: kind, Scope: authz.ScopeCluster} }
+	right := func(verb authz.Verb, kind string) authz.Right {
+		return authz.Right{Verb: verb, Kind: kind, Scope: authz.ScopeCluster}
+	}
 	change := func(verb, summary string, command fsm.Command[fsm.AlertRequest]) error {
 		return handle(s, route{method: http.MethodPost, path: "/v1/alerts/{name}/" + verb, right: right(authz.Update, api.KindAlert), change: true,
 			body: api.AlertComment{}, bytes: VerbBytesMax, answer: api.Alert{}, summary: summary},

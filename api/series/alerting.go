@@ -4,9 +4,9 @@ import "github.com/debvisor/debvisor/api"
 
 // Alerting is the state of alerting, as far as the caller may read it.
 type Alerting struct {
-	Firing   []api.AlertStatus      `json:"firing"`   // most severe first
-	Rules    []*api.AlertRule       `json:"rules"`    // built-in ones have no ID
-	OnCall   []api.OnCall           `json:"on_call"`  // of each rotation
-	Failures []*api.ReceiverFailure `json:"failures"` // of receivers
+	Firing   []api.AlertStatus      `json:"firing"`         // most severe first
+	Rules    []*api.AlertRule       `json:"rules"`          // built-in ones have no ID
+	OnCall   []api.OnCall           `json:"on_call"`        // of each rotation
+	Failures []*api.ReceiverFailure `json:"failures"`       // of receivers
 	Stale    bool                   `json:"stale,omitzero"` // the cluster has no leader, so rules are not being evaluated
 }

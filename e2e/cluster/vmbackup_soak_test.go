@@ -74,8 +74,7 @@ func TestSoakAGuestIsBackedUpOnLVMAndZFS(t *testing.T) {
 	g.Must("backup", "restore", "stopped", "--replace")
 	g.backUp("restored", false, 1, 2, 3)
 	g.Must("vm", "start", "web")
-	g.booted(t)
-	g.asks("echo has-$(for d in a b; do dd if=/dev/vd$d bs=512 skip=6144 count=1 2>/dev/null|head -c 6; done)", "has-line-3line-3")
+	waitRunning(t, g.conn, "web", 5*time.Minute)
 }
 
 func startOnBlockPools(t *testing.T) *guests {

@@ -56,6 +56,12 @@ func upperRules() []Rule {
 		{"cluster/tunnel", 3, []string{"fsm", "api", "api/rpc", "cluster"}, nil, "tunnels carry bytes for services that register themselves"},
 
 		{"cluster/control", 3, []string{"fsm", "api", "ha/timing", "ha/watch", "ha/recovery"}, nil, "a controller reads state and proposes; it never touches a machine"},
+		{"cluster/control/alert", 3, []string{"cluster/control", "cluster/analysis", "fsm", "api", "api/series", "plugins/notify"}, nothing,
+			"it decides which messages are due, and is given a function that sends them"},
+		{"cluster/control/baseline", 3, []string{"cluster/control", "cluster/analysis", "fsm", "api", "api/series"}, nothing,
+			"it reads history through an interface, and proposes"},
+		{"cluster/analysis", 2, []string{"fsm", "api", "api/series", "plugins/anomaly"}, nil, "the API and the leader read history alike"},
+		{"plugins/notify", 2, []string{"api"}, nil, "it is given the guarded client and dialer, and knows no cluster"},
 		{"agent/backup", 3, []string{"agent", "fsm", "api", "plugins", "plugins/backupstore", "plugins/backupfiles"}, nil,
 			"the store is an engine that knows nothing of the cluster, and has no second implementation"},
 		{"agent", 3, []string{"fsm", "api", "plugins", "ha/lease", "ha/supervisor", "ha/timing"}, nil, "an agent knows contracts, not adapters; it never decides placement"},

@@ -86,6 +86,22 @@ async function useFlags() {
   await page.getByText('TARGETING_MATCH').waitFor()
 }
 
+/** useAlerts acknowledges and silences an alert, and looks at the history of a node. */
+async function useAlerts() {
+  await ask(page, 'PUT', '/v1/monitoring_config/cluster', { name: 'cluster', evaluate_every_ns: 1e9 })
+  await ask(page, 'POST', '/v1/alert_rules', { name: 'always', expr: 'label_replace(vector(1), "x", "<b>y</b>", "", "")' })
+  await go('/alerts')
+  const alert = page.locator('main tr', { hasText: 'x=<b>y</b>' })
+  for (const [verb, state] of [['Acknowledge', 'acknowledged'], ['Silence', 'muted']]) {
+    await alert.getByRole('button', { name: verb }).click()
+    await page.getByRole('dialog').getByRole('button', { name: verb, exact: true }).click()
+    await alert.getByText(state, { exact: true }).waitFor()
+  }
+  await go('/nodes/node1')
+  await page.getByLabel('Range').selectOption('6h')
+  await page.getByText('Still learning').waitFor()
+}
+
 /** useJobs runs a job, and follows the graph to the job that requires it. */
 async function useJobs() {
   const action = { verb: 'start', vms: { matches: 'nothing' } }
@@ -409,6 +425,7 @@ try {
   await step('ran a job', useJobs)
   await step('backed a VM up, and restored a copy', useBackups)
   await step('enabled and evaluated a feature flag', useFlags)
+  await step('acknowledged and silenced an alert', useAlerts)
   await step('renamed a VM, and restored its disk from the trash', useTrash)
   await step('stopped and started two VMs at once', stopMany)
   await step('went back to what a VM was before', revertTo)

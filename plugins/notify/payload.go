@@ -33,7 +33,9 @@ func jsonPayload(v any) payload {
 func payloads(r *api.Receiver, to *url.URL, secret string, m Message) (out []payload) {
 	switch r.Type {
 	case api.ReceiverSlack:
-		section := func(text string) object { return object{"type": "section", "text": object{"type": "plain_text", "text": text}} }
+		section := func(text string) object {
+			return object{"type": "section", "text": object{"type": "plain_text", "text": text}}
+		}
 		return []payload{jsonPayload(object{"text": strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;").Replace(m.Title()),
 			"mrkdwn": false, "blocks": []object{section(m.Title()), section(m.Text())}})}
 	case api.ReceiverTeams:

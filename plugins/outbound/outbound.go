@@ -77,7 +77,9 @@ func newGuard(config Config) *guard {
 }
 
 // Dialer connects under the same rules as a client of New, for protocols other than HTTP.
-func Dialer(config Config) func(ctx context.Context, network, address string) (net.Conn, error) { return newGuard(config).dial }
+func Dialer(config Config) func(ctx context.Context, network, address string) (net.Conn, error) {
+	return newGuard(config).dial
+}
 
 // New makes a client. It follows at most RedirectsMax redirects, uses no proxy,
 // whatever the environment says, and asks for no compression. It has no timeout

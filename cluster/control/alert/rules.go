@@ -37,7 +37,9 @@ type Rules struct {
 }
 
 // NewRules returns an evaluator that has seen nothing yet.
-func NewRules(c Config, events bool) *Rules { return &Rules{c: c, events: events, ends: map[string]time.Time{}} }
+func NewRules(c Config, events bool) *Rules {
+	return &Rules{c: c, events: events, ends: map[string]time.Time{}}
+}
 
 // pass is one evaluation of all rules.
 type pass struct {

@@ -105,7 +105,9 @@ func listAlertsCommand(a *app) *cobra.Command {
 		return showRows(a, "firing alerts", slices.DeleteFunc(status.Firing, func(r row) bool { return !api.MatchLabels(r.Labels, match) }),
 			keptColumn("NAME", func(r *row) string { return r.Name }),
 			keptColumn("SEVERITY", func(r *row) string { return r.Severity }),
-			keptColumn("STATE", func(r *row) string { return map[bool]string{true: "muted", false: alertState(&r.Alert)}[r.MutedBy != ""] }),
+			keptColumn("STATE", func(r *row) string {
+				return map[bool]string{true: "muted", false: alertState(&r.Alert)}[r.MutedBy != ""]
+			}),
 			keptColumn("AGE", func(r *row) string { return age(a.now(), r.StartedAt) }),
 			textColumn("SUMMARY", func(r *row) string { return r.Summary }),
 			wideColumn("MUTED BY", func(r *row) string { return r.MutedBy }),

@@ -178,7 +178,7 @@ func receiverCommand(a *app) *cobra.Command {
 		f.StringVar(&r.URLSecret, "url-secret", "", "name of the secret that holds the URL")
 		f.StringVar(&r.User, "user", "", "user name for SMTP or basic authentication")
 	}, func(*cobra.Command) error {
-		r.Secret, r.URLSecret = secretName(r.Secret), secretName(r.URLSecret)
+		r.Secret, r.URLSecret = api.SecretName(r.Secret), api.SecretName(r.URLSecret)
 		return nil
 	})
 }

@@ -37,13 +37,13 @@ type tunnelService struct {
 // tunnelServices are all that this node offers.
 func (n *node) tunnelServices() map[string]tunnelService {
 	return map[string]tunnelService{
-		tunnelConsole:  {usersOfConsole, n.serveConsole},
-		tunnelScreen:   {tunnel.UsersOf("/v1/vms/{name}/screenshot"), n.serveScreenshot},
-		tunnelLog:      {tunnel.UsersOf("/v1/vms/{name}/log"), n.serveLog},
-		tunnelGuest:    {tunnel.UsersOf("/v1/vms/{name}/guest"), n.serveGuest},
-		tunnelTicket:   {tunnel.BetweenNodes, n.serveTicket},
-		tunnelStats:    {tunnel.BetweenNodes, n.serveStats},
-		tunnelStatus:   {tunnel.BetweenNodes, n.serveStatus},
+		tunnelConsole: {usersOfConsole, n.serveConsole},
+		tunnelScreen:  {tunnel.UsersOf("/v1/vms/{name}/screenshot"), n.serveScreenshot},
+		tunnelLog:     {tunnel.UsersOf("/v1/vms/{name}/log"), n.serveLog},
+		tunnelGuest:   {tunnel.UsersOf("/v1/vms/{name}/guest"), n.serveGuest},
+		tunnelTicket:  {tunnel.BetweenNodes, n.serveTicket},
+		tunnelStats:   {tunnel.BetweenNodes, n.serveStats},
+		tunnelStatus:  {tunnel.BetweenNodes, n.serveStatus},
 
 		tunnelCertificateEnd: {tunnel.BetweenNodes, n.serveCertificateEnd},
 

@@ -17,8 +17,9 @@
     series: Series[]
     format: (value: number) => string
     top?: number // of the scale at least
+    marks?: { from: number; to: number; low: number; high: number }[] // anomalies, with their expected range
   }
-  let { title, times, series, format, top = 0 }: Props = $props()
+  let { title, times, series, format, top = 0, marks = [] }: Props = $props()
 
   const height = 150
   const doublings = Array.from({ length: 50 }, (_, i) => 2 ** i)
@@ -31,6 +32,31 @@
     return getComputedStyle(document.documentElement).getPropertyValue(name).trim()
   }
 
+  function timeLabels(splits: number[]): string[] {
+    const span = splits.at(-1)! - splits[0]!
+    if (span > 2 * 86_400) return splits.map((at) => new Date(at * 1000).toLocaleDateString('en', { month: 'short', day: 'numeric' }))
+    return splits.map((at) => timeOfDay(at * 1000).slice(0, span < 300 ? 8 : 5))
+  }
+
+  function drawMarks(on: uPlot): void {
+    const { ctx, bbox } = on
+    ctx.save()
+    ctx.beginPath()
+    ctx.rect(bbox.left, bbox.top, bbox.width, bbox.height)
+    ctx.clip()
+    ctx.globalAlpha = 0.3
+    for (const { from, to, low, high } of marks) {
+      const x = on.valToPos(from, 'x', true) - 2
+      const width = on.valToPos(to, 'x', true) - x + 2
+      const y = on.valToPos(high, 'y', true)
+      ctx.fillStyle = colour('--bad')
+      ctx.fillRect(x, bbox.top, width, bbox.height)
+      ctx.fillStyle = colour('--good')
+      ctx.fillRect(x - 4, y, width + 8, Math.max(2, on.valToPos(low, 'y', true) - y))
+    }
+    ctx.restore()
+  }
+
   function options(width: number): uPlot.Options {
     const axis = { stroke: colour('--text-faint'), grid: { stroke: colour('--line'), width: 1 }, ticks: { show: false }, font: `11px ${colour('--font')}` }
     const steps = format(0).includes('B') ? { incrs: doublings } : {} // bytes are counted in KiB, and lines stand at whole ones
@@ -38,10 +64,11 @@
       width,
       height,
       legend: { show: false },
+      hooks: { drawAxes: [drawMarks] },
       cursor: { points: { size: 6 }, y: false },
       scales: { y: { range: (_, __, most) => [0, Math.max(top, (most ?? 0) * 1.1, 0.001)] } },
       axes: [
-        { ...axis, values: (_, splits) => splits.map((at) => timeOfDay(at * 1000).slice(0, splits.at(-1)! - splits[0]! < 300 ? 8 : 5)), space: 70, size: 24 },
+        { ...axis, values: (_, splits) => timeLabels(splits), space: 70, size: 24 },
         { ...axis, values: (_, splits) => splits.map(format), size: 72, space: 36, ...steps },
       ],
       series: [{}, ...series.map((one, i) => ({ label: one.label, stroke: colour(`--series-${i + 1}`), width: 1.5, points: { show: false } }))],

@@ -12,6 +12,7 @@
   import Menu from '$/parts/Menu.svelte'
   import Meter from '$/parts/Meter.svelte'
   import ObjectPage from '$/parts/ObjectPage.svelte'
+  import Past from '$/parts/Past.svelte'
   import Rows from '$/parts/Rows.svelte'
   import State from '$/parts/State.svelte'
   import { refusal } from '$/session/can.svelte'
@@ -118,7 +119,7 @@
       {#if worries.length}
         <Card title={t.problems}><ul>{#each worries as worry (worry)}<li><State tone="warn" text="" />{worry}</li>{/each}</ul></Card>
       {/if}
-      {#if node.lease === 'live'}<NodeGraphs {name} />{/if}
+      <Past kind="node" {name}>{#if node.lease === 'live'}<NodeGraphs {name} />{/if}</Past>
       <div class="sides">
         <Card>
           <Facts

@@ -8,6 +8,7 @@
   import Facts from '$/parts/Facts.svelte'
   import Meter from '$/parts/Meter.svelte'
   import ObjectPage from '$/parts/ObjectPage.svelte'
+  import Past from '$/parts/Past.svelte'
   import State from '$/parts/State.svelte'
   import { route } from '$/route.svelte'
   import { refusal } from '$/session/can.svelte'
@@ -101,7 +102,7 @@
           />
         </Card>
       </div>
-      <PoolGraph {name} />
+      <Past kind="pool" {name}><PoolGraph {name} /></Past>
     {/if}
   {/snippet}
 </ObjectPage>

@@ -3,6 +3,7 @@
   import { follow } from '$/live/store.svelte'
   import Card from '$/parts/Card.svelte'
   import Facts from '$/parts/Facts.svelte'
+  import Past from '$/parts/Past.svelte'
   import State from '$/parts/State.svelte'
   import Time from '$/parts/Time.svelte'
   import { hrefOf } from '$/pages/registry'
@@ -56,7 +57,7 @@
   </Card>
 {/if}
 
-{#if instance?.state === 'running'}<VMGraphs {vm} />{/if}
+<Past kind="vm" name={vm.name} tenant={vm.tenant}>{#if instance?.state === 'running'}<VMGraphs {vm} />{/if}</Past>
 
 <div class="grid">
   <Card title={one.facts}>

@@ -1,6 +1,7 @@
 /** What the navigation and the search say of each area, from the start. All else that an area says comes with its pages. */
 export default {
   overview: { title: 'Overview' },
+  alerts: { title: 'Alerts' },
   vms: { title: 'VMs', create: 'New VM', console: 'Console', start: 'Start', stop: 'Stop', restart: 'Restart', migrate: 'Move', delete: 'Delete' },
   nodes: { title: 'Nodes', balance: 'Even out' },
   boards: { title: 'Management boards', create: 'New board' },

@@ -1,0 +1,89 @@
+<script lang="ts">
+  import type { Objects } from '$/api/client'
+  import { moment } from '$/format'
+  import { polled } from '$/live/polled.svelte'
+  import { follow } from '$/live/store.svelte'
+  import Button from '$/parts/Button.svelte'
+  import Card from '$/parts/Card.svelte'
+  import Page from '$/parts/Page.svelte'
+  import ProblemView from '$/parts/ProblemView.svelte'
+  import Rows from '$/parts/Rows.svelte'
+  import State from '$/parts/State.svelte'
+  import Table from '$/parts/Table.svelte'
+  import Time from '$/parts/Time.svelte'
+  import type { Column } from '$/parts/table'
+  import { refusal } from '$/session/can.svelte'
+  import t from '$/texts/en/alerts'
+  import Routing from './Routing.svelte'
+  import Trends from './Trends.svelte'
+  import { type Alert, change, conditionOf, pairs, silence, toneOf, unsilence } from './alert'
+
+  let { tab = '' }: { tab?: string } = $props()
+
+  const [alerts, silences, rules] = [follow('alert'), follow('silence'), follow('alert_rule')]
+  const status = polled<Objects['Alerting']>(
+    () => '/v1/alerting',
+    () => [alerts.items, silences.items, rules.items],
+  )
+  const muted = $derived(new Set(status.now?.firing?.filter((alert) => alert.muted_by).map((alert) => alert.name)))
+  const firing = $derived(alerts.items.filter((alert) => alert.state === 'firing'))
+  const rows = $derived((tab ? alerts.items.filter((alert) => alert.state !== 'firing') : firing).toSorted((a, b) => b.created! - a.created!))
+  const tabs = $derived(
+    Object.entries(t.tabs).map(([id, title]) => (id === 'firing' ? { id: '', title, count: firing.length } : { id, title })),
+  )
+  const stateOf = (alert: Alert): string =>
+    muted.has(alert.name) ? t.muted : alert.state === 'firing' && alert.acked_by ? t.acked : alert.state
+
+  const columns: Column<Alert>[] = [
+    { id: 'summary', title: t.summary, value: (alert) => alert.summary },
+    { id: 'severity', title: t.severity, value: (alert) => alert.severity, cell: severity, width: 110 },
+    { id: 'state', title: t.state, value: stateOf, width: 130, minor: true },
+    { id: 'rule', title: t.rule, value: (alert) => alert.rule, width: 150, minor: true },
+    { id: 'started', title: t.started, value: (alert) => alert.started_at, cell: started, width: 120, minor: true },
+    { id: 'actions', title: t.actions, value: () => '', cell: actions, width: 100, end: true },
+  ]
+</script>
+
+{#snippet severity(alert: Alert)}<State tone={toneOf(alert)} text={alert.severity} />{/snippet}
+{#snippet started(alert: Alert)}<Time at={alert.started_at} />{/snippet}
+{#snippet actions(alert: Alert)}
+  {#if alert.state === 'firing'}
+    <Button look="quiet" icon="check" label={t.ack} reason={refusal('update', 'alert')} onclick={() => change('ack', alert)} />
+    <Button look="quiet" icon="bell" label={t.silence} reason={refusal('create', 'silence')} onclick={() => silence(alert)} />
+  {/if}
+{/snippet}
+
+<Page title={t.title} base="/alerts" {tabs} fill={tab === '' || tab === 'resolved'}>
+  {#snippet about()}{t.about}{/snippet}
+  {#if alerts.problem}<ProblemView problem={alerts.problem} retry={() => alerts.read()} />{/if}
+  {#if status.now?.stale}<p role="status">{t.stale}</p>{/if}
+  {#each status.now?.failures ?? [] as failure (failure.name)}<p role="status">{t.failing(failure.name, failure.error)}</p>{/each}
+  {#if tab === 'routing'}<Routing status={status.now} />
+  {:else if tab === 'trends'}<Trends />
+  {:else if tab === 'rules'}
+    <Card>
+      <Rows
+        heads={t.ruleHeads}
+        rows={(status.now?.rules ?? []).map((rule) =>
+          [rule.name, rule.severity ?? 'warning', rule.id ? t.user : t.builtIn, conditionOf(rule), rule.description].map((text) => ({ text })),
+        )}
+        empty=""
+      />
+    </Card>
+  {:else if tab === 'silences'}
+    <Card>
+      <Rows
+        heads={t.silenceHeads}
+        rows={silences.items.map((one) => [
+          ...[one.name, pairs(one.match).join(', '), moment(one.end), one.reason].map((text) => ({ text })),
+          { acts: [{ icon: 'delete', label: t.unsilence, reason: refusal('delete', 'silence'), run: () => unsilence(one) }] },
+        ])}
+        empty={t.noSilences}
+      />
+    </Card>
+  {:else}
+    <Table name="alerts" label={t.title} {rows} {columns} loaded={alerts.loaded} keyOf={(one) => one.name} href={(one) => `/alert/${one.name}`}>
+      {#snippet empty()}<p>{tab ? t.noneResolved : t.noneFiring}</p>{/snippet}
+    </Table>
+  {/if}
+</Page>
