@@ -23,6 +23,8 @@ type space struct {
 	at     time.Time // of status
 	kept   time.Time // of the last point
 	past   ring
+
+	recorded bool // Readings has reported status
 }
 
 // take adds a reading of a pool. One that failed is the present, and no part of the past.
@@ -37,7 +39,7 @@ func (s *spaces) take(at time.Time, pool *api.Pool, status api.PoolStatus) {
 		one = &space{made: pool.Created}
 		s.of[pool.Name] = one
 	}
-	one.status, one.at = status, at
+	one.status, one.at, one.recorded = status, at, false
 	if status.Reason == "" && at.Sub(one.kept) >= api.StatsResolution {
 		p := point{at: uint32(at.Unix())}
 		p.values[valueTotal], p.values[valueUsed] = float32(status.TotalBytes), float32(max(0, status.TotalBytes-status.FreeBytes))

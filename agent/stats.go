@@ -35,6 +35,8 @@ type stats struct {
 	guests map[string]*series[plugins.DomainCounters] // by VM ID
 	taken  chan struct{}                              // closed by the next reading; nil while nobody waits
 
+	recorded time.Time // of the reading that Readings reported last; guarded by mu
+
 	early chan struct{} // holds a token when somebody waits for a reading
 }
 
@@ -63,6 +65,7 @@ type series[C any] struct {
 	disks    []api.DiskUsage
 	nics     []api.NICUsage
 	past     ring
+	hasRates bool // now was computed from two readings that followed one another
 	forgets  bool // there is no room for its past
 }
 
@@ -74,6 +77,7 @@ func (s *series[C]) take(at time.Time, counters C, point func(at time.Time, now,
 	} else {
 		s.now = point(at, counters, s.counters, at.Sub(s.at).Seconds())
 	}
+	s.hasRates = !s.at.IsZero() && at.Sub(s.at) < time.Minute
 	s.counters, s.at = counters, at
 	if since := at.Sub(s.markedAt); since >= api.StatsResolution-api.StatsInterval/2 {
 		if !s.forgets {

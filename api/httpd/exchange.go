@@ -248,6 +248,9 @@ func checkTarget(r *http.Request) error {
 		return api.Errorf(api.CodeInvalid, "the query is malformed").Allow("name=value pairs joined by &")
 	}
 	for name, values := range query {
+		if isPrometheus(r.URL.Path) {
+			break // its clients repeat match[] and send empty values
+		}
 		if len(values) > 1 && name != "label" && name != "kind" && name != "figures" {
 			return api.Invalid(name, "is given %d times", len(values)).Allow("once")
 		}
@@ -309,7 +312,7 @@ func (x *exchange) logAccess() {
 	x.s.metrics.observe(x.r.Method, name, x.w.status, took)
 	args := []any{"request_id", x.requestID, "method", x.r.Method, "path", x.r.URL.Path, "status", x.w.status, "bytes", x.w.bytes,
 		"took_ms", float64(took.Microseconds()) / 1000, "by", x.who.by, "peer", x.peer().String()}
-	if (x.r.Method == http.MethodGet || isOFREP(x.r.URL.Path)) && x.w.status < 500 {
+	if (x.r.Method == http.MethodGet || isOFREP(x.r.URL.Path) || isPrometheus(x.r.URL.Path)) && x.w.status < 500 {
 		x.s.log.Debug("request", args...)
 		return
 	}

@@ -27,6 +27,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authn"
 	"github.com/debvisor/debvisor/api/authz"
+	"github.com/debvisor/debvisor/api/series"
 	"github.com/debvisor/debvisor/fsm"
 )
 
@@ -136,6 +137,8 @@ type Config struct {
 	Consoles   Consoles
 	Guests     Guests // nil: guests' agents cannot be asked
 	Stats      Stats
+	Metrics    series.Querier // nil: there is no metric history
+	History    series.History // the same, with the methods that only the API needs
 	Images     Images
 	Foreign    func(ctx context.Context, node string) (api.ForeignDomains, error)  // guests that debvisor does not manage; nil: nobody knows
 	Adoption   func(ctx context.Context, args api.AdoptArgs) (api.Adoption, error) // what such a guest would become; nil: nobody knows

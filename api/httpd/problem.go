@@ -108,7 +108,7 @@ func (x *exchange) fail(err error) {
 }
 
 func (x *exchange) problem(p *Problem) {
-	if x.ofrepProblem(p) {
+	if x.ofrepProblem(p) || x.prometheusProblem(p) {
 		return
 	}
 	h := x.w.Header()

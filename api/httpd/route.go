@@ -120,7 +120,7 @@ func (s *Server) register() error {
 		s.registerGuests,
 		s.registerHostConfigs,
 		s.registerConsoles,
-		s.registerStats,
+		s.registerStats, s.registerPrometheus, s.registerTimeSeries,
 		s.registerNodes,
 		s.registerRoles, s.registerSessions, s.registerPassages, s.registerCertificates, s.registerOIDC, s.registerFactors,
 		s.registerPreferences, s.registerNotices,

@@ -42,11 +42,11 @@ func upperRules() []Rule {
 
 		{"cmd/supervisor", 5, []string{"ha/guardian"}, nothing, "all of it is locked in memory, so it has nothing that it does not need"},
 
-		{"api/httpd", 4, []string{"fsm", "api", "api/authn", "api/authz", "api/input", "api/rate"}, nil,
+		{"api/httpd", 4, []string{"fsm", "api", "api/authn", "api/authz", "api/input", "api/rate", "api/series"}, nil,
 			"the HTTP API reaches the cluster through interfaces that it declares, so it can be tested without one"},
 		{"api/grpcd", 4, []string{"api", "api/rpc/debvisor/v1", "api/authz"}, nil, "the gRPC services reach the cluster through the HTTP API, as a handler, so that they have no path of their own to it"},
 		{"api/panel", 4, []string{}, nil, "the panel uses the public HTTP API only, so whatever it can do a script can do"},
-		{"api/client", 4, []string{"api", "api/textfile"}, nil, "the SDK is what users import; it brings no server with it"},
+		{"api/client", 4, []string{"api", "api/series", "api/textfile"}, nil, "the SDK is what users import; it brings no server with it"},
 		{"api/client/grpcpool", 4, []string{"api", "api/rpc/debvisor/v1", "api/textfile"}, nil,
 			"the client of the gRPC services is what programs import; it brings no server with it"},
 		{"api/spec", 4, []string{"api", "api/input"}, nil, "files are turned into objects by whoever holds the file, without a cluster"},
@@ -76,6 +76,9 @@ func upperRules() []Rule {
 		{"plugins/imagefile", 1, []string{"api"}, nil, "the command line and the nodes identify a file in the same way"},
 		{"plugins/*", 3, []string{"plugins", "api"}, nil, "adapters do not know each other, nor the cluster they serve"},
 
+		{"cluster/timeseries", 3, []string{"fsm", "api", "api/series", "plugins/history"}, nil,
+			"metric history reads the state to name its series, and never proposes"},
+		{"plugins/history", 2, []string{}, nil, "the store of metric history knows nothing of the cluster"},
 		{"cluster/audit", 3, []string{"fsm", "api"}, nil, "what a node refused or showed is told to the cluster as an agent reports: by proposing"},
 		{"cluster/signin", 3, []string{"fsm", "api", "api/authn", "plugins"}, nil, "letting people in reads state and proposes, as controllers do, and asks providers through a contract"},
 
@@ -233,6 +236,9 @@ func importProblem(unit string, rule Rule, imported string) string {
 }
 
 func outsideProblem(rule Rule, imported string) string {
+	if imported == "github.com/prometheus/prometheus/tsdb" {
+		return "imports Prometheus's tsdb, which adds 12 MiB of idle memory and three cloud SDKs; use plugins/history"
+	}
 	first, _, _ := strings.Cut(imported, "/")
 	if rule.Outside == nil || !strings.Contains(first, ".") {
 		return ""

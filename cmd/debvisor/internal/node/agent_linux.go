@@ -21,6 +21,7 @@ import (
 	"github.com/debvisor/debvisor/cluster/control"
 	"github.com/debvisor/debvisor/cluster/renew"
 	"github.com/debvisor/debvisor/cluster/signin"
+	"github.com/debvisor/debvisor/cluster/timeseries"
 	"github.com/debvisor/debvisor/cluster/tunnel"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/vault"
@@ -57,6 +58,8 @@ type node struct {
 	caughtUp atomic.Bool           // once since the start the state was the leader's
 	stopping chan struct{}         // closed when streams and waits must end
 	fatal    chan cluster.Fatal
+
+	timeSeries *timeseries.Service
 
 	vaults map[string]vault.Renewer // clients of the seal and pki blocks, by the name of the block
 }
@@ -131,6 +134,7 @@ func openNode(process Process, config Config) (*node, error) {
 // assemble makes the parts that need the server.
 func (n *node) assemble() error {
 	n.tunnels = tunnel.New(tunnel.Config{Cluster: n.server, Admit: n.admit, CallerOf: callerOf, Logger: n.logger.Named("tunnel")})
+	n.timeSeries = n.newTimeSeries()
 	n.gossip = &gossiper{server: n.server, logger: n.logger.Named("gossip"), version: n.process.Version}
 	var err error
 	if n.oidc, err = n.newOIDC(); err != nil {
@@ -184,6 +188,7 @@ func (n *node) run(ctx context.Context) (*cluster.Fatal, error) {
 	loops, endLoops := context.WithCancel(loops)
 	defer endLoops()
 	group.Go(n.serveAPI)
+	group.Go(func() error { return n.timeSeries.Run(loops) })
 	group.Go(func() error { return n.renewVaultTokens(loops) })
 	for _, loop := range []func(context.Context) error{
 		n.tunnels.Accept, n.gossip.run, n.stamps.Run, n.audit.Run, n.lead, n.runGuests, n.serveLocal,
@@ -250,5 +255,5 @@ func (n *node) drain() {
 func (n *node) stop() error {
 	ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)
 	defer cancel()
-	return errors.Join(n.machine.close(), n.server.Shutdown(ctx))
+	return errors.Join(n.machine.close(), n.timeSeries.Close(), n.server.Shutdown(ctx))
 }

@@ -37,6 +37,8 @@ func (n *node) newAPI(registry *prometheus.Registry) (*httpd.Server, error) {
 		Guests:            guestAgents{n},
 		JobLog:            n.readJobLog,
 		Stats:             nodeStatistics{n},
+		Metrics:           n.metricQuerier(),
+		History:           n.timeSeries,
 		SignIn:            n.signIn,
 		Prove:             n.prove,
 		Secrets:           secretDesk{n},

@@ -51,6 +51,7 @@ func (n *node) tunnelServices() map[string]tunnelService {
 		tunnelMigrate:  {tunnel.BetweenNodes, n.serveMigration},
 		tunnelMoveFrom: {tunnel.BetweenNodes, n.serveMoveFrom},
 		tunnelJobLog:   {tunnel.BetweenNodes, n.serveJobLog},
+		tunnelMetrics:  {tunnel.BetweenNodes, n.serveMetricHistory},
 		tunnelMoveTo:   {tunnel.BetweenNodes, n.serveMoveTo},
 
 		tunnelBackupStore: {tunnel.BetweenNodes, n.serveBackupStore},

@@ -1,0 +1,339 @@
+package timeseries
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/model/value"
+	"github.com/prometheus/prometheus/promql"
+	"github.com/prometheus/prometheus/promql/parser"
+	"github.com/prometheus/prometheus/storage"
+	"github.com/prometheus/prometheus/util/annotations"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/series"
+	"github.com/debvisor/debvisor/plugins/history"
+)
+
+// The values of a point. A metric name with ":min" or ":max" selects an extreme.
+const (
+	fieldMin  = "min"
+	fieldMean = "mean"
+	fieldMax  = "max"
+)
+
+const (
+	// The engine has one lookback, which must suit the coarsest tier. Stale markers shorten it for the others.
+	engineLookback = 3600
+	lookback       = 300
+	// pointsPerRange is how many points a range selector gets at least, if a tier is fine enough.
+	pointsPerRange = 60
+	selectorsMax   = 64 // of a query; each one asks all nodes
+)
+
+func newEngine() *promql.Engine {
+	return promql.NewEngine(promql.EngineOpts{MaxSamples: series.SamplesMax, Timeout: series.QueryTimeout,
+		LookbackDelta: engineLookback * time.Second, EnableAtModifier: true, EnableNegativeOffset: true,
+		Parser: parser.NewParser(parser.Options{}), NoStepSubqueryIntervalFn: func(int64) int64 { return time.Minute.Milliseconds() }})
+}
+
+// Query implements series.Querier. visible is asked once for each object, with only the labels that name it.
+func (s *Service) Query(ctx context.Context, visible series.Visible, expr string, at time.Time) (series.Result, error) {
+	kind, result, err := s.Evaluate(ctx, visible, expr, at)
+	if kind == string(parser.ValueTypeMatrix) {
+		return series.Result{}, api.Invalid("query", "returns a range vector").Allow("an instant vector, e.g. avg_over_time(vm_cpu_percent[10m])")
+	}
+	return result, err
+}
+
+// Evaluate implements series.History.
+func (s *Service) Evaluate(ctx context.Context, visible series.Visible, expr string, at time.Time) (string, series.Result, error) {
+	return s.run(ctx, visible, expr, func(q *querier) (promql.Query, error) { return s.engine.NewInstantQuery(ctx, q, nil, expr, at) })
+}
+
+// QueryRange implements series.Querier.
+func (s *Service) QueryRange(ctx context.Context, visible series.Visible, expr string, start, end time.Time,
+	step time.Duration) (series.Result, error) {
+	switch {
+	case step < time.Second:
+		return series.Result{}, api.Invalid("step", "is %v", step).Allow("at least 1s")
+	case end.Before(start):
+		return series.Result{}, api.Invalid("end", "is before start")
+	case end.Sub(start)/step > series.StepsMax || end.Sub(start) == math.MaxInt64:
+		return series.Result{}, api.Invalid("step", "gives more than the limit of %d points for each series", series.StepsMax).
+			Do("use a longer step or a shorter time")
+	}
+	_, result, err := s.run(ctx, visible, expr, func(q *querier) (promql.Query, error) {
+		return s.engine.NewRangeQuery(ctx, q, nil, expr, start, end, step)
+	})
+	return result, err
+}
+
+// Series implements series.History.
+func (s *Service) Series(ctx context.Context, visible series.Visible, selectors []string, start, end time.Time) (series.Result, error) {
+	out := series.Result{Series: []series.Series{}}
+	sets, err := parser.NewParser(parser.Options{}).ParseMetricSelectors(selectors)
+	if err != nil {
+		return out, invalidQuery("match[]", err)
+	}
+	if len(sets) == 0 {
+		sets = append(sets, nil)
+	}
+	q, seen := &querier{reader: reader{s: s}, visible: visible}, map[string]bool{}
+	err = s.limited(ctx, visible, func(ctx context.Context) error {
+		query := history.Query{Tier: s.tierFor(0, start.Unix()), From: start.Unix() - 1, To: end.Unix(), NamesOnly: true}
+		for _, matchers := range sets {
+			err := q.each(ctx, query, matchers, func(set map[string]string, _ []history.Point) {
+				if key := seriesName("", set); !seen[key] {
+					seen[key], out.Series = true, append(out.Series, series.Series{Labels: set})
+				}
+			})
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	out.Missing = q.missing
+	return out, err
+}
+
+// limited runs a query within the limits of concurrency and time.
+func (s *Service) limited(parent context.Context, visible series.Visible, work func(context.Context) error) error {
+	slots := s.userSlots
+	if visible == nil {
+		slots = s.ownSlots
+	}
+	ctx, cancel := context.WithTimeout(parent, series.QueryTimeout)
+	defer cancel()
+	select {
+	case slots <- struct{}{}:
+		defer func() { <-slots }()
+	case <-ctx.Done():
+		return api.Errorf(api.CodeUnavailable, "this node already runs its limit of %d queries", series.QueriesAtOnceMax).Do("try again")
+	}
+	err := work(ctx)
+	switch {
+	case err != nil && parent.Err() != nil:
+		return parent.Err()
+	case err != nil && ctx.Err() != nil:
+		return api.Errorf(api.CodeLimit, "the query took longer than the limit of %v", series.QueryTimeout).Do("use a shorter time")
+	}
+	return err
+}
+
+func (s *Service) run(ctx context.Context, visible series.Visible, expr string,
+	prepare func(*querier) (promql.Query, error)) (kind string, out series.Result, err error) {
+	if len(expr) > series.ExprBytesMax {
+		return "", out, api.Invalid("query", "has %d bytes", len(expr)).Allow("at most %d", series.ExprBytesMax)
+	}
+	q := &querier{reader: reader{s: s}, visible: visible}
+	err = s.limited(ctx, visible, func(ctx context.Context) error {
+		query, err := prepare(q)
+		if err != nil {
+			return invalidQuery("query", err)
+		}
+		defer query.Close()
+		if err := checkSubqueries(query.Statement().(*parser.EvalStmt)); err != nil {
+			return err
+		}
+		result := query.Exec(ctx)
+		if _, tooMany := errors.AsType[promql.ErrTooManySamples](result.Err); tooMany {
+			return tooManySamples()
+		} else if result.Err != nil {
+			return invalidQuery("query", result.Err)
+		}
+		kind = string(result.Value.Type())
+		out.Series, err = convert(result.Value)
+		return err
+	})
+	out.Missing = q.missing
+	return kind, out, err
+}
+
+// checkSubqueries bounds the steps of subqueries, for which the engine allocates memory before it counts samples.
+func checkSubqueries(statement *parser.EvalStmt) (err error) {
+	parser.Inspect(statement.Expr, func(node parser.Node, path []parser.Node) error {
+		sub, ok := node.(*parser.SubqueryExpr)
+		if !ok {
+			return nil
+		}
+		seconds := statement.End.Sub(statement.Start).Seconds() + sub.Range.Seconds()
+		for _, outer := range path {
+			if outer, ok := outer.(*parser.SubqueryExpr); ok {
+				seconds += outer.Range.Seconds()
+			}
+		}
+		if step := sub.Step.Seconds(); step > 0 && seconds/step > series.SamplesMax || step == 0 && seconds/60 > series.SamplesMax {
+			err = tooManySamples()
+		}
+		return nil
+	})
+	return err
+}
+
+func invalidQuery(field string, err error) error {
+	if known, ok := errors.AsType[*api.Error](err); ok {
+		return known
+	}
+	return api.Invalid(field, "%s", api.CleanText(err.Error(), api.TextLengthMax))
+}
+
+func convert(v parser.Value) ([]series.Series, error) {
+	out := []series.Series{}
+	switch v := v.(type) {
+	case promql.Scalar:
+		out = append(out, series.Series{Labels: map[string]string{}, Points: []series.Point{{T: v.T / 1000, V: v.V}}})
+	case promql.Vector:
+		for _, one := range v {
+			out = append(out, series.Series{Labels: one.Metric.Map(), Points: []series.Point{{T: one.T / 1000, V: one.F}}})
+		}
+	case promql.Matrix:
+		for _, one := range v {
+			points := make([]series.Point, len(one.Floats))
+			for i, p := range one.Floats {
+				points[i] = series.Point{T: p.T / 1000, V: p.F}
+			}
+			out = append(out, series.Series{Labels: one.Metric.Map(), Points: points})
+		}
+	default:
+		return nil, api.Invalid("query", "returns a string").Allow("a number or a vector")
+	}
+	return out, nil
+}
+
+// tierFor is the coarsest tier that has the resolution, in seconds, or else the finest one that reaches back to from.
+func (s *Service) tierFor(resolution, from int64) history.Tier {
+	tier, age := history.Minutes, s.config.Now().Unix()-from
+	for tier < history.Hours && ((tier+1).Step() <= resolution || age > tier.Retention()+history.Hours.Step()) {
+		tier++
+	}
+	return tier
+}
+
+// querier is the storage of one query. It reads only the series of objects that the caller may see.
+type querier struct {
+	reader
+	visible   series.Visible
+	selectors int
+	failed    error
+
+	storage.LabelQuerier // nil: the engine asks for no labels
+}
+
+// Querier implements storage.Queryable.
+func (q *querier) Querier(_, _ int64) (storage.Querier, error) { return q, nil }
+
+// Close implements storage.Querier.
+func (*querier) Close() error { return nil }
+
+// Select implements storage.Querier.
+func (q *querier) Select(ctx context.Context, _ bool, hints *storage.SelectHints, matchers ...*labels.Matcher) storage.SeriesSet {
+	query, valid := history.Query{From: (hints.Start - 1) / 1000, To: hints.End / 1000}, int64(0)
+	if hints.Range > 0 {
+		query.Tier = q.s.tierFor(hints.Range/1000/pointsPerRange, query.From)
+	} else {
+		start := query.From + engineLookback
+		query.Tier = q.s.tierFor(hints.Step/1000, start)
+		valid = max(lookback, query.Tier.Step())
+		query.From, query.Last = start-valid, hints.Step == 0
+	}
+	var found []promql.Series
+	if q.failed == nil {
+		q.failed = q.each(ctx, query, matchers, func(set map[string]string, points []history.Point) {
+			found = append(found, promql.Series{Metric: labels.FromMap(set), Floats: samples(query, points, valid)})
+		})
+	}
+	if q.failed != nil {
+		return storage.ErrSeriesSet(q.failed)
+	}
+	slices.SortFunc(found, func(a, b promql.Series) int { return labels.Compare(a.Metric, b.Metric) })
+	return &seriesSet{rest: found}
+}
+
+// samples converts points. If valid is set, a stale marker ends each point that has no successor within that many seconds.
+func samples(query history.Query, points []history.Point, valid int64) []promql.FPoint {
+	if n := len(points); query.Last && n > 1 && points[n-2].N == 0 && query.Tier.End(points[n-2].T) == points[n-1].T && points[n-1].N > 0 {
+		points = points[:n-1] // the newest reading is more recent than the mean of its step
+	}
+	out := make([]promql.FPoint, 0, len(points)+1)
+	for i, p := range points {
+		out = append(out, promql.FPoint{T: p.T * 1000, F: p.Mean})
+		if valid > 0 && (i == len(points)-1 || points[i+1].T > p.T+valid) {
+			out = append(out, promql.FPoint{T: (p.T + valid) * 1000, F: math.Float64frombits(value.StaleNaN)})
+		}
+	}
+	return out
+}
+
+// each visits the visible series that match, with all their labels.
+func (q *querier) each(ctx context.Context, query history.Query, matchers []*labels.Matcher,
+	visit func(map[string]string, []history.Point)) error {
+	if q.selectors++; q.selectors > selectorsMax {
+		return api.Errorf(api.CodeLimit, "the query has more than the limit of %d selectors", selectorsMax)
+	}
+	now := q.s.config.Now().Unix()
+	query.From, query.To = max(query.From, now-2*query.Tier.Retention()), min(query.To, now+lookback)
+	in, kind, suffix := selection{Query: query, Field: fieldMean}, "", ""
+	var ofOwner []*labels.Matcher
+	for _, m := range matchers {
+		switch {
+		case m.Name == nameLabel && m.Type == labels.MatchEqual && in.Query.Prefix == "":
+			metric, field, _ := strings.Cut(m.Value, ":")
+			if field == fieldMin || field == fieldMax {
+				in.Field, suffix = field, ":"+field
+			}
+			in.Query.Prefix, kind = seriesName(metric, nil), ownerKind(metric)
+		case isOwnerLabel(m.Name):
+			ofOwner = append(ofOwner, m)
+		default:
+			in.Matchers = append(in.Matchers, matcher{m.Type, m.Name, m.Value})
+		}
+	}
+	named := map[string]map[string]string{}
+	for o := range owners(q.s.view(), kind) {
+		set := o.labels()
+		excluded := slices.ContainsFunc(ofOwner, func(m *labels.Matcher) bool {
+			return (o.kind != api.KindPool || m.Name != api.KindNode) && !m.Matches(set[m.Name]) // a pool's node is a label of the series
+		})
+		if !excluded && (q.visible == nil || q.visible(set)) {
+			named[o.id()], in.Query.Owners = set, append(in.Query.Owners, o.id())
+		}
+	}
+	found, err := q.read(ctx, in)
+	if err != nil {
+		return err
+	}
+	for _, one := range found {
+		set := ownLabels(one.Name)
+		maps.Copy(set, named[one.Owner])
+		if set[nameLabel] = metricOf(one.Name) + suffix; named[one.Owner] != nil && matches(matchers, set) {
+			visit(set, one.Points)
+		}
+	}
+	return nil
+}
+
+// seriesSet implements storage.SeriesSet.
+type seriesSet struct {
+	at   promql.Series
+	rest []promql.Series
+}
+
+func (s *seriesSet) Next() bool {
+	if len(s.rest) == 0 {
+		return false
+	}
+	s.at, s.rest = s.rest[0], s.rest[1:]
+	return true
+}
+
+func (s *seriesSet) At() storage.Series              { return promql.NewStorageSeries(s.at) }
+func (*seriesSet) Err() error                        { return nil }
+func (*seriesSet) Warnings() annotations.Annotations { return nil }
