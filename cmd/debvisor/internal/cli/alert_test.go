@@ -13,7 +13,7 @@ import (
 func (u *user) refuses(want map[string]string) {
 	u.t.Helper()
 	for line, text := range want {
-		if r := u.run(line); r.status == 0 || !strings.Contains(r.stderr, text) {
+		if r := u.run(u.t, strings.Fields(line)...); r.status == 0 || !strings.Contains(r.err, text) {
 			u.t.Errorf("%s: want an error with %q, got %+v", line, text, r)
 		}
 	}
