@@ -26,6 +26,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/rpc"
+	"github.com/debvisor/debvisor/api/trace"
 	"github.com/debvisor/debvisor/cluster/journal"
 	"github.com/debvisor/debvisor/fsm"
 )
@@ -75,6 +76,11 @@ type Config struct {
 	Advertise string       // host:port that other nodes dial; the bound address when empty
 	Version   string       // of this binary, for people
 	Logger    hclog.Logger
+
+	// Tracer records the spans of proposals whose context has a trace; nil: none.
+	Tracer *trace.Tracer
+	// Applied is called with the new state after each batch of entries. It must not block; it may be nil.
+	Applied func(*fsm.View)
 
 	// LogStore is the form of the Raft log that Init, Join and RestoreBackup
 	// choose: LogStoreWAL (when empty) or LogStoreBolt. It cannot change later.
@@ -284,7 +290,8 @@ func (s *Server) open() error {
 	if err != nil {
 		return err
 	}
-	s.machine = &machine{state: s.state, journal: s.journal, clusterID: s.identity.ClusterID, fatal: s.end, activated: s.recordVersion}
+	s.machine = &machine{state: s.state, journal: s.journal, clusterID: s.identity.ClusterID, fatal: s.end, activated: s.recordVersion,
+		applied: s.cfg.Applied}
 	if err := s.openRaft(opening.storesAreOpen); err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/debvisor/debvisor/api/rpc"
+	"github.com/debvisor/debvisor/fsm"
 )
 
 // WithoutFastPath wraps a transport as nodes do, but receives on that one.
@@ -184,3 +185,25 @@ func (s *Server) Recertify(ctx context.Context, certificate, request []byte) err
 
 // Yield has the node act as one that has started with so many entries to apply.
 func (s *Server) Yield(unapplied uint64) { s.trans.yield(unapplied) }
+
+// InitAtVersion is Init for a cluster that starts at an older version.
+func InitAtVersion(cfg Config, o InitOptions, version uint32) error {
+	if _, err := Init(cfg, o); err != nil {
+		return err
+	}
+	var p pending
+	d := &dataDir{path: cfg.DataDir}
+	if err := d.readJSON(filePending, &p); err != nil {
+		return err
+	}
+	p.Init.Version, p.Init.Versioned = version, version > fsm.VersionMin
+	return d.writeJSON(filePending, p)
+}
+
+// AsForwarded is what this node would log of an entry from another node.
+func (s *Server) AsForwarded(e *fsm.Entry) (raw []byte, err error) {
+	if raw, err = e.Encode(); err == nil {
+		_, raw, err = s.forwardedTrace(e, raw)
+	}
+	return raw, err
+}

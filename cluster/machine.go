@@ -25,6 +25,7 @@ type machine struct {
 	clusterID string
 	fatal     func(Fatal)
 	activated func(version uint32) // may be nil
+	applied   func(*fsm.View)      // may be nil
 	version   uint32               // that activated was told last
 
 	applying sync.Mutex // held until the journal was offered what the state has
@@ -65,6 +66,9 @@ func (m *machine) ApplyBatch(logs []*raft.Log) []any {
 	m.noteVersion()
 	m.bytes.Add(int64(size))
 	m.keep(yields)
+	if m.applied != nil {
+		m.applied(m.state.Read())
+	}
 	for i := range outcomes {
 		answers[i] = outcomes[i]
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/rpc"
+	"github.com/debvisor/debvisor/api/trace"
 	"github.com/debvisor/debvisor/fsm"
 )
 
@@ -39,13 +40,20 @@ const (
 // again with the same RequestID to learn it. CodeNoLeader and CodeUnavailable
 // mean that it was not.
 func (s *Server) Propose(ctx context.Context, e fsm.Entry) (fsm.Outcome, error) {
+	span := trace.From(ctx).Child("propose")
+	out, err := s.proposeUntilKnown(trace.With(ctx, span.Context), e)
+	s.cfg.Tracer.End(&span, failureOf(err, out.Err), "debvisor.op", e.Op)
+	return out, err
+}
+
+func (s *Server) proposeUntilKnown(ctx context.Context, e fsm.Entry) (fsm.Outcome, error) {
 	if e.Time.IsZero() {
 		e.Time = s.Time()
 	}
 	if e.RequestID == "" && !s.state.Quiet(e.Op) {
 		e.RequestID = uuid.NewString()
 	}
-	raw, err := e.Encode()
+	raw, err := s.encodeTraced(ctx, &e)
 	if err != nil {
 		return fsm.Outcome{}, err
 	}
@@ -171,7 +179,7 @@ func (s *Server) pause(ctx context.Context) bool {
 // here keeps the entry from being sent.
 func (s *Server) proposeOnce(ctx context.Context, raw []byte, shown fsm.Shown, here bool) (fsm.Outcome, error) {
 	if s.raft.State() == raft.Leader {
-		return s.commit(ctx, raw) // without a bound of its own: Raft answers as soon as it no longer leads
+		return s.commitTraced(ctx, trace.From(ctx), raw) // no bound: Raft answers as soon as it no longer leads
 	}
 	ctx, cancel := context.WithTimeout(ctx, proposeTry)
 	defer cancel()
@@ -180,7 +188,7 @@ func (s *Server) proposeOnce(ctx context.Context, raw []byte, shown fsm.Shown, h
 		return fsm.Outcome{}, err
 	}
 	if leader.ID == s.identity.NodeID {
-		return s.commit(ctx, raw)
+		return s.commitTraced(ctx, trace.From(ctx), raw)
 	}
 	if here {
 		return fsm.Outcome{}, errNoLeader("this node no longer leads")
@@ -193,7 +201,9 @@ func (s *Server) proposeOnce(ctx context.Context, raw []byte, shown fsm.Shown, h
 		return fsm.Outcome{}, err
 	}
 	defer s.whenReplaced(leader.ID, cancel)()
+	span := trace.From(ctx).Child("forward")
 	answer, err := client.Propose(ctx, &rpc.Propose{Entry: raw[1:], Version: raw[0], Secret: string(shown)})
+	s.cfg.Tracer.End(&span, failureOf(err, nil), "debvisor.leader", leader.Name)
 	if err != nil {
 		if _, ok := errors.AsType[*api.Error](err); !ok {
 			err = api.Errorf(api.CodeUnknown, "the leader %s did not answer: %v", leader.Name, err)

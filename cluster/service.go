@@ -61,9 +61,13 @@ func (v service) Propose(ctx context.Context, in *rpc.Propose) (*rpc.Proposed, e
 	if raw, err = v.s.clamp(e, raw); err != nil {
 		return nil, err
 	}
+	parent, raw, err := v.s.forwardedTrace(e, raw)
+	if err != nil {
+		return nil, err
+	}
 	v.s.proposals.Add(1)
 	defer v.s.proposals.Add(-1)
-	outcome, err := v.s.commit(ctx, raw)
+	outcome, err := v.s.commitTraced(ctx, parent, raw)
 	if err != nil {
 		return nil, err
 	}

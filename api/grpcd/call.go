@@ -22,7 +22,7 @@ const indexHeader = "X-Debvisor-Index"
 
 // passedOn are headers of the HTTP API's answer that become metadata of a call's.
 func passedOn() []string {
-	return []string{"X-Request-Id", indexHeader, "X-Debvisor-Key-Expires", "Retry-After"}
+	return []string{"X-Request-Id", "X-Trace-Id", indexHeader, "X-Debvisor-Key-Expires", "Retry-After"}
 }
 
 // ask answers a call by the route of its method.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
+	"github.com/debvisor/debvisor/api/trace"
 	"github.com/debvisor/debvisor/fsm"
 )
 
@@ -52,6 +53,9 @@ type exchange struct {
 
 	restores *api.TrashItem     // the VM that a revert takes out of the trash
 	renamed  map[string]*api.VM // VMs that the request renames, by their new key
+
+	span      trace.Span    // of the request; zero: it is not traced
+	receiving time.Duration // spent waiting for the body, which the caller controls
 
 	asOf *fsm.View // of a permission check without a request: barrier returns it
 }
@@ -173,6 +177,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h["Cache-Control"], h["Content-Security-Policy"] = s.fixed.cache, s.fixed.policy
 	err := x.identify()
 	h.Set("X-Request-Id", x.requestID)
+	x.startTrace()
 	if x.crossOrigin() {
 		if err = x.stranger(nil, classProbe); err == nil {
 			x.w.WriteHeader(http.StatusNoContent)
@@ -271,10 +276,12 @@ func (x *exchange) leaveSlot() {
 
 // finish gives places back, answers for a handler that panicked, and logs.
 func (x *exchange) finish() {
+	caught := recover()
+	panicked := caught != nil && caught != http.ErrAbortHandler //nolint:errorlint // panics compare by identity
+	x.endTrace(panicked)
 	x.leaveSlot()
 	x.holdNoMoreThan(0)
-	caught := recover()
-	if caught != nil && caught != http.ErrAbortHandler { //nolint:errorlint // panics compare by identity
+	if panicked {
 		x.s.log.Error("handler panicked", "request_id", x.requestID, "path", x.r.URL.Path, "panic", caught)
 		if x.w.status == 0 {
 			x.problem(problemOf(api.AsError(errPanic{}), x.requestID))

@@ -27,6 +27,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authn"
 	"github.com/debvisor/debvisor/api/authz"
+	"github.com/debvisor/debvisor/api/trace"
 	"github.com/debvisor/debvisor/fsm"
 )
 
@@ -188,6 +189,8 @@ type Config struct {
 	Rules         []authz.Rule           // beside those of the roles
 	Origins       []string               // hosts besides the node's own from which browsers may open WebSockets
 	Deprecations  map[string]Deprecation // by "METHOD path", as in the OpenAPI document
+	Tracer        *trace.Tracer          // nil: requests are not traced
+	Telemetry     Telemetry              // nil: traces, log levels and integrations cannot be queried
 	Node          string                 // name of this node
 	Version       string                 // of the binary
 	Shutdown      <-chan struct{}        // closes when streams and waits must end; nil: never
@@ -214,6 +217,7 @@ type Server struct {
 	settings  *settingsBook
 	noticed   *noticeBook
 	overlook  *overlook
+	slow      *slowLog
 	requests  gate
 	waits     gate
 	streams   gate
@@ -257,6 +261,7 @@ func New(cfg Config) (*Server, error) {
 		streams: newGate("streams", StreamsMax), uploads: newGate("uploads and backups", UploadsMax), applies: newGate("large applies", AppliesMax),
 		hashes: newGate("new passwords", HashesMax), confirms: newGate("requests of unknown callers", ConfirmsMax)}
 	s.limits, s.settings, s.noticed = newLimits(s.metrics), &settingsBook{}, newNoticeBook()
+	s.slow = newSlowLog()
 	s.overlook, s.writer = &overlook{}, make(chan struct{}, 1)
 	s.fixed = fixedHeaders{version: []string{cfg.Version}, sniff: []string{"nosniff"}, strict: []string{"max-age=31536000"}, cache: []string{"no-store"},
 		policy: []string{"default-src 'none'; frame-ancestors 'none'"}}

@@ -30,7 +30,9 @@ func (x *exchange) body() ([]byte, error) {
 	}
 	_ = http.NewResponseController(x.w).SetReadDeadline(time.Now().Add(BodyTimeout))
 	defer func() { _ = http.NewResponseController(x.w).SetReadDeadline(time.Time{}) }()
+	began := time.Now()
 	raw, err := io.ReadAll(arriving{http.MaxBytesReader(x.w, x.r.Body, limit), x})
+	x.receiving += time.Since(began)
 	var over *http.MaxBytesError
 	var full *statusError
 	switch {

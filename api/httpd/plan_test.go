@@ -21,6 +21,7 @@ func unplanned() map[string]string {
 		"POST /v1/session/arrival":             "signs in",
 		"POST /ofrep/v1/evaluate/flags":        "asks",
 		"POST /ofrep/v1/evaluate/flags/{name}": "asks",
+		"POST /v1/nodes/{name}/log-levels":     "changes a running process, not the state",
 		"POST /v1/can-i":                       "asks",
 		"POST /v1/oidc/{name}/device":          "signs in",
 		"POST /v1/hcl/{kind}":                  "changes nothing",

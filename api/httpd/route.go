@@ -122,6 +122,7 @@ func (s *Server) register() error {
 		s.registerConsoles,
 		s.registerStats,
 		s.registerNodes,
+		s.registerTelemetry,
 		s.registerRoles, s.registerSessions, s.registerPassages, s.registerCertificates, s.registerOIDC, s.registerFactors,
 		s.registerPreferences, s.registerNotices,
 		s.registerFlags, s.registerJobs, s.registerBackups, s.registerBackupFiles,

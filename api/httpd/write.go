@@ -8,6 +8,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
+	"github.com/debvisor/debvisor/api/trace"
 	"github.com/debvisor/debvisor/fsm"
 )
 
@@ -92,7 +93,7 @@ func (x *exchange) propose(entry fsm.Entry) (fsm.Outcome, error) {
 			return fsm.Outcome{}, withStatus(http.StatusRequestEntityTooLarge, api.AsError(err))
 		}
 	}
-	ctx, cancel := context.WithTimeout(x.ctx(), ProposeTimeout)
+	ctx, cancel := context.WithTimeout(trace.With(x.ctx(), x.span.Context), ProposeTimeout)
 	defer cancel()
 	out, err := x.s.cfg.Cluster.Propose(ctx, entry)
 	for again := 0; again < overtakenMax && x.overtaken(out, err); again++ {

@@ -31,8 +31,13 @@ const (
 // otlpSink sends records as log records of OpenTelemetry by OTLP over HTTP, in
 // binary protobuf (OTLP specification 1.x, "OTLP/HTTP").
 type otlpSink struct {
+	*OTLPClient
+	host string
+}
+
+// OTLPClient posts the requests of one signal to a collector.
+type OTLPClient struct {
 	url     string
-	host    string
 	header  http.Header
 	client  *http.Client
 	dropped func(count int64, why string)
@@ -51,6 +56,15 @@ type OTLPConfig struct {
 // that the collector took the request for and then did not want: by the protocol
 // they are not sent again.
 func NewOTLPSink(c OTLPConfig) (Sink, error) {
+	client, err := NewOTLPClient(c)
+	if err != nil {
+		return nil, err
+	}
+	return &otlpSink{client, c.Host}, nil
+}
+
+// NewOTLPClient makes a client for the signal that c.URL receives.
+func NewOTLPClient(c OTLPConfig) (*OTLPClient, error) {
 	u, err := url.Parse(c.URL)
 	if err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Hostname() == "" || u.Path == "" || u.User != nil || u.Fragment != "" {
 		return nil, api.Invalid("address", "is %q", c.URL).Allow("the URL of the receiver of logs, as https://HOST:4318/v1/logs")
@@ -63,16 +77,42 @@ func NewOTLPSink(c OTLPConfig) (Sink, error) {
 	}
 	client := *c.Client
 	client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse } // what proves us is for this receiver alone
-	return &otlpSink{url: u.String(), host: c.Host, header: c.Header, dropped: c.Dropped, client: &client}, nil
+	return &OTLPClient{url: u.String(), header: c.Header, dropped: c.Dropped, client: &client}, nil
 }
 
 // Send implements Sink.
 func (s *otlpSink) Send(ctx context.Context, records []api.Record) error {
-	body, err := s.request(records)
+	request, err := s.request(records)
 	if err != nil {
 		return err
 	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, s.url, bytes.NewReader(body))
+	return s.Post(ctx, request)
+}
+
+// OTLPStatus is an HTTP status by which a collector refused a request.
+type OTLPStatus int
+
+func (s OTLPStatus) Error() string {
+	return fmt.Sprintf("the collector answered %d %s", int(s), http.StatusText(int(s)))
+}
+
+// Permanent reports whether the OTLP specification forbids sending the request again.
+func (s OTLPStatus) Permanent() bool {
+	return s != http.StatusTooManyRequests && (s < http.StatusBadGateway || s > http.StatusGatewayTimeout)
+}
+
+// Post sends one export request, compressed, and waits for the answer.
+func (s *OTLPClient) Post(ctx context.Context, request proto.Message) error {
+	raw, err := proto.Marshal(request)
+	if err != nil {
+		return err
+	}
+	var body bytes.Buffer
+	pack := gzip.NewWriter(&body)
+	if _, err := pack.Write(raw); errors.Join(err, pack.Close()) != nil {
+		return errors.New("the request could not be compressed")
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, s.url, &body)
 	if err != nil {
 		return err
 	}
@@ -89,7 +129,7 @@ func (s *otlpSink) Send(ctx context.Context, records []api.Record) error {
 	answer, err := io.ReadAll(io.LimitReader(resp.Body, otlpAnswerMax))
 	switch {
 	case resp.StatusCode != http.StatusOK:
-		return fmt.Errorf("the collector answered %s", resp.Status)
+		return OTLPStatus(resp.StatusCode)
 	case err != nil:
 		return fmt.Errorf("read the collector's answer: %w", err)
 	}
@@ -169,7 +209,7 @@ func (s *otlpSink) Close() error {
 }
 
 // request is an ExportLogsServiceRequest, which is on the wire what LogsData is.
-func (s *otlpSink) request(records []api.Record) ([]byte, error) {
+func (s *otlpSink) request(records []api.Record) (proto.Message, error) {
 	all := apart(records)
 	out := &logs.ScopeLogs{Scope: &common.InstrumentationScope{Name: "debvisor/audit"}, LogRecords: make([]*logs.LogRecord, 0, len(all))}
 	for i := range all {
@@ -179,18 +219,10 @@ func (s *otlpSink) request(records []api.Record) ([]byte, error) {
 		}
 		out.LogRecords = append(out.LogRecords, r)
 	}
-	raw, err := proto.Marshal(&logs.LogsData{ResourceLogs: []*logs.ResourceLogs{{
+	return &logs.LogsData{ResourceLogs: []*logs.ResourceLogs{{
 		Resource:  &resource.Resource{Attributes: []*common.KeyValue{text("service.name", "debvisor"), text("host.name", s.host)}},
 		ScopeLogs: []*logs.ScopeLogs{out},
-	}}})
-	if err != nil {
-		return nil, err
-	}
-	var small bytes.Buffer
-	pack := gzip.NewWriter(&small)
-	_, err = pack.Write(raw)
-	err = errors.Join(err, pack.Close())
-	return small.Bytes(), err
+	}}}, nil
 }
 
 // logRecord is one record: its text as JSON, and what one searches by as

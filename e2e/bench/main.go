@@ -32,6 +32,7 @@ func sections() []section {
 	return []section{
 		{"kernel", "Apply, restore and placement, in this process", kernel},
 		{"writes", "committed puts next to bare Raft and etcd", writes},
+		{"tracing", "committed puts with tracing next to those without", tracing},
 		{"reads", "linearizable and stale reads next to etcd", reads},
 		{"access", "knowing who asks and whether it is allowed, and verifying a journal", access},
 		{"create", "from the request to the running guest, simulated", create},

@@ -42,11 +42,11 @@ func upperRules() []Rule {
 
 		{"cmd/supervisor", 5, []string{"ha/guardian"}, nothing, "all of it is locked in memory, so it has nothing that it does not need"},
 
-		{"api/httpd", 4, []string{"fsm", "api", "api/authn", "api/authz", "api/input", "api/rate"}, nil,
+		{"api/httpd", 4, []string{"fsm", "api", "api/authn", "api/authz", "api/input", "api/rate", "api/telemetry", "api/trace"}, nil,
 			"the HTTP API reaches the cluster through interfaces that it declares, so it can be tested without one"},
 		{"api/grpcd", 4, []string{"api", "api/rpc/debvisor/v1", "api/authz"}, nil, "the gRPC services reach the cluster through the HTTP API, as a handler, so that they have no path of their own to it"},
 		{"api/panel", 4, []string{}, nil, "the panel uses the public HTTP API only, so whatever it can do a script can do"},
-		{"api/client", 4, []string{"api", "api/textfile"}, nil, "the SDK is what users import; it brings no server with it"},
+		{"api/client", 4, []string{"api", "api/telemetry", "api/textfile"}, nil, "the SDK is what users import; it brings no server with it"},
 		{"api/client/grpcpool", 4, []string{"api", "api/rpc/debvisor/v1", "api/textfile"}, nil,
 			"the client of the gRPC services is what programs import; it brings no server with it"},
 		{"api/spec", 4, []string{"api", "api/input"}, nil, "files are turned into objects by whoever holds the file, without a cluster"},
@@ -79,8 +79,10 @@ func upperRules() []Rule {
 		{"cluster/audit", 3, []string{"fsm", "api"}, nil, "what a node refused or showed is told to the cluster as an agent reports: by proposing"},
 		{"cluster/signin", 3, []string{"fsm", "api", "api/authn", "plugins"}, nil, "letting people in reads state and proposes, as controllers do, and asks providers through a contract"},
 
-		{"cluster", 2, []string{"fsm", "api", "api/rpc", "api/ledger", "api/textfile", "cluster/journal"}, nil,
+		{"cluster", 2, []string{"fsm", "api", "api/rpc", "api/ledger", "api/textfile", "api/trace", "cluster/journal"}, nil,
 			"Raft carries entries and records and does not know what they mean"},
+		{"cluster/otlp", 3, []string{"api", "api/telemetry", "api/trace", "cluster/audit"}, nil, "it shares the audit stream's OTLP client"},
+		{"cluster/tasktrace", 2, []string{"fsm", "api", "api/trace"}, nothing, "spans of tasks come from the state, so handlers need no tracer"},
 		{"cluster/gossip", 2, []string{"api"}, nil, "gossip is a hint; it cannot reach what decides"},
 
 		{"ha/guardian", 3, []string{"ha/cgroup", "ha/process", "ha/simdog", "ha/supervise", "ha/timing", "ha/watchdog"}, nothing, "what ends guests must not wait for a disk, a cluster or a hypervisor, so it can reach none"},
@@ -107,6 +109,9 @@ func lowerRules() []Rule {
 		{"ha/recovery", 1, []string{}, nothing, "what keeps a VM from running twice is decided by functions of events and times, which are simulated as they are"},
 		{"cluster/journal", 1, []string{"api"}, nil, "the journal stores records; the state machine makes them and never reads them"},
 		{"api/ledger", 1, []string{"api"}, nothing, "whoever was given the journal as a file verifies it without a cluster"},
+		{"api/trace", 1, []string{"api", "api/telemetry"}, nothing, "the API and Raft both record spans, and Apply must not"},
+		{"cmd/debvisor/internal/loglevel", 1, []string{"api", "api/telemetry"}, nil, "log levels belong to one process"},
+		{"api/telemetry", 0, []string{"api"}, nothing, "clients and nodes share the types of traces, which are not replicated state"},
 		{"api/rate", 1, []string{}, nothing, "counting requests needs to know of whom, and nothing else"},
 		{"api/authn", 1, []string{"api"}, nil, "passwords and guessing are judged without a cluster"},
 		{"api/textfile", 1, []string{"api"}, nothing, "clients and nodes read files alike, and package api reads none"},

@@ -122,7 +122,7 @@ func nodeCommand(a *app) *cobra.Command {
 	return n.command(a, tokenCommand(a), removeNodeCommand(a), nodeDomainsCommand(a),
 		scheduleCommand(a, "cordon", nil, "Keep new VMs away from a node", true),
 		scheduleCommand(a, "uncordon", []string{"undrain"}, "Let new VMs onto a node again, and end its maintenance", false), drainCommand(a), renewNodeCommand(a),
-		labelNodeCommand(a), confirmOffCommand(a), powerNodeCommand(a), nodeStatsCommand(a))
+		labelNodeCommand(a), confirmOffCommand(a), powerNodeCommand(a), nodeStatsCommand(a), logLevelCommand(a))
 }
 
 func tokenCommand(a *app) *cobra.Command {

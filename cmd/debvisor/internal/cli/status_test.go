@@ -166,6 +166,7 @@ func unplanned() map[string]string {
 		"image export":    "writes files here",
 		"login":           "begins a session, and keeps it here",
 		"logout":          "ends the session that is kept here",
+		"node log-level":  "changes a running process, not the state",
 		"local vm start":  "acts while no leader could answer a plan",
 		"local vm stop":   "acts while no leader could answer a plan",
 

@@ -10,18 +10,20 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/debvisor/debvisor/agent"
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/httpd"
+	"github.com/debvisor/debvisor/api/trace"
 	"github.com/debvisor/debvisor/cluster"
 	"github.com/debvisor/debvisor/cluster/audit"
 	"github.com/debvisor/debvisor/cluster/control"
 	"github.com/debvisor/debvisor/cluster/renew"
 	"github.com/debvisor/debvisor/cluster/signin"
+	"github.com/debvisor/debvisor/cluster/tasktrace"
 	"github.com/debvisor/debvisor/cluster/tunnel"
+	"github.com/debvisor/debvisor/cmd/debvisor/internal/loglevel"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/vault"
 )
@@ -35,7 +37,7 @@ const (
 type node struct {
 	process  Process
 	config   Config
-	logger   hclog.Logger
+	logger   *loglevel.Logger
 	server   *cluster.Server
 	tunnels  *tunnel.Tunnels
 	gossip   *gossiper
@@ -57,6 +59,11 @@ type node struct {
 	caughtUp atomic.Bool           // once since the start the state was the leader's
 	stopping chan struct{}         // closed when streams and waits must end
 	fatal    chan cluster.Fatal
+
+	tracer    *trace.Tracer
+	taskSpans *tasktrace.Watcher
+	exporters exporters
+	contacts  contacts
 
 	vaults map[string]vault.Renewer // clients of the seal and pki blocks, by the name of the block
 }
@@ -93,7 +100,7 @@ func Run(ctx context.Context, process Process, config Config) (*cluster.Fatal, e
 // not served yet.
 func openNode(process Process, config Config) (*node, error) {
 	n := &node{
-		process: process, config: config, logger: config.Logger(process),
+		process: process, config: config, logger: config.Logger(process), tracer: trace.New(),
 		stopping: make(chan struct{}), fatal: make(chan cluster.Fatal, 1),
 	}
 	safe, err := config.safe()
@@ -110,6 +117,7 @@ func openNode(process Process, config Config) (*node, error) {
 		DataDir: config.DataDir, Listen: config.Listen, Advertise: config.Advertise, LogStore: config.LogStore, Timing: config.raftTiming(),
 		Version: process.Version, Logger: n.logger, OnFatal: func(f cluster.Fatal) { n.fatal <- f },
 		Opening: n.holdLease, VotersFile: config.votersFile(), SignIn: n.letIn, Prove: n.proves, SecretGiven: n.noteSecret, Federate: n.letFederatedIn, OwnCert: config.TLSCert, OwnKey: config.TLSKey,
+		Tracer: n.tracer, Applied: n.applied,
 		Safe: safe, LeaveSafe: config.Seal != nil && config.Seal.Off,
 	}
 	if err := config.Raft.into(&settings); err != nil {
@@ -132,6 +140,10 @@ func openNode(process Process, config Config) (*node, error) {
 func (n *node) assemble() error {
 	n.tunnels = tunnel.New(tunnel.Config{Cluster: n.server, Admit: n.admit, CallerOf: callerOf, Logger: n.logger.Named("tunnel")})
 	n.gossip = &gossiper{server: n.server, logger: n.logger.Named("gossip"), version: n.process.Version}
+	n.taskSpans = tasktrace.New(tasktrace.Config{Tracer: n.tracer, Node: n.server.Self().Name, Leads: n.server.IsLeader})
+	if err := n.openExporters(); err != nil {
+		return err
+	}
 	var err error
 	if n.oidc, err = n.newOIDC(); err != nil {
 		return err
@@ -187,8 +199,12 @@ func (n *node) run(ctx context.Context) (*cluster.Fatal, error) {
 	group.Go(func() error { return n.renewVaultTokens(loops) })
 	for _, loop := range []func(context.Context) error{
 		n.tunnels.Accept, n.gossip.run, n.stamps.Run, n.audit.Run, n.lead, n.runGuests, n.serveLocal,
+		n.taskSpans.Run, n.announceTraces,
 	} {
 		group.Go(func() error { return loop(loops) })
+	}
+	for _, e := range n.exporters {
+		group.Go(func() error { return e.Run(loops, n.api.Metrics()) })
 	}
 	for _, s := range n.streams {
 		group.Go(func() error { return s.Run(loops) })

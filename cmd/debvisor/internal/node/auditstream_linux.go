@@ -71,16 +71,24 @@ func (s *auditStream) sink(node string, log hclog.Logger, guarded outbound.Confi
 
 // roots are the CAs that the stream names; nil: the system's.
 func (s *auditStream) roots(node string) (*x509.CertPool, error) {
-	if s.CA == "" || node == "" {
+	if node == "" {
 		return nil, nil
 	}
-	text, err := textfile.Read(s.CA, textfile.PEMMax)
+	return readRoots("audit_stream.ca", s.CA)
+}
+
+// readRoots reads the CAs in the file that an attribute names; nil without a file.
+func readRoots(field, file string) (*x509.CertPool, error) {
+	if file == "" {
+		return nil, nil
+	}
+	text, err := textfile.Read(file, textfile.PEMMax)
 	if err != nil {
-		return nil, api.Invalid("audit_stream.ca", "cannot be read: %v", err)
+		return nil, api.Invalid(field, "cannot be read: %v", err)
 	}
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM(text) {
-		return nil, api.Invalid("audit_stream.ca", "%s holds no certificate", s.CA).Allow("a file with certificates, PEM")
+		return nil, api.Invalid(field, "%s holds no certificate", file).Allow("a file with certificates, PEM")
 	}
 	return roots, nil
 }
@@ -88,21 +96,34 @@ func (s *auditStream) roots(node string) (*x509.CertPool, error) {
 // headersFileMax bounds a file of headers, in bytes.
 const headersFileMax = 64 << 10
 
+// readHeaders reads the headers in the file that an attribute names. Errors never show a line.
+func readHeaders(field, file string) (http.Header, error) {
+	header := http.Header{}
+	if file == "" {
+		return header, nil
+	}
+	text, err := textfile.Read(file, headersFileMax)
+	if err != nil {
+		return nil, api.Invalid(field, "cannot be read: %v", err)
+	}
+	for n, line := range strings.Split(strings.TrimSpace(string(text)), "\n") {
+		name, value, ok := strings.Cut(line, ":")
+		if value = strings.TrimSpace(value); !ok || !httpguts.ValidHeaderFieldName(name) || !httpguts.ValidHeaderFieldValue(value) {
+			return nil, api.Invalid(field, "line %d of %s is no header", n+1, file).Allow("NAME: VALUE")
+		}
+		header.Add(name, value)
+	}
+	return header, nil
+}
+
 // collector is a stream to OpenTelemetry. What proves us there stands in a file
 // of its own, so that the configuration can be shown.
 func (s *auditStream) collector(node string, client *http.Client, log hclog.Logger) (audit.Sink, error) {
-	header := http.Header{}
-	if s.Headers != "" && node != "" {
-		text, err := textfile.Read(s.Headers, headersFileMax)
-		if err != nil {
-			return nil, api.Invalid("audit_stream.headers", "cannot be read: %v", err)
-		}
-		for n, line := range strings.Split(strings.TrimSpace(string(text)), "\n") {
-			name, value, ok := strings.Cut(line, ":")
-			if value = strings.TrimSpace(value); !ok || !httpguts.ValidHeaderFieldName(name) || !httpguts.ValidHeaderFieldValue(value) {
-				return nil, api.Invalid("audit_stream.headers", "line %d of %s is no header", n+1, s.Headers).Allow("NAME: VALUE")
-			}
-			header.Add(name, value)
+	var header http.Header
+	if node != "" {
+		var err error
+		if header, err = readHeaders("audit_stream.headers", s.Headers); err != nil {
+			return nil, err
 		}
 	}
 	return audit.NewOTLPSink(audit.OTLPConfig{URL: s.Address, Host: node, Header: header, Client: client, Dropped: func(count int64, why string) {
@@ -122,7 +143,8 @@ func (n *node) auditStreams() ([]*audit.Stream, error) {
 	}
 	var out []*audit.Stream
 	for name, sink := range sinks {
-		out = append(out, &audit.Stream{Name: name, Journal: n.server.Journal(), Sink: sink, Dir: filepath.Join(n.config.DataDir, auditDir), Logger: n.logger.Named("audit")})
+		out = append(out, &audit.Stream{Name: name, Journal: n.server.Journal(), Sink: watchedSink{sink, &n.contacts, name},
+			Dir: filepath.Join(n.config.DataDir, auditDir), Logger: n.logger.Named("audit")})
 	}
 	return out, nil
 }

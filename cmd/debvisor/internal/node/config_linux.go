@@ -18,6 +18,8 @@ import (
 	"github.com/debvisor/debvisor/api/spec"
 	"github.com/debvisor/debvisor/api/textfile"
 	"github.com/debvisor/debvisor/cluster"
+	"github.com/debvisor/debvisor/cluster/otlp"
+	"github.com/debvisor/debvisor/cmd/debvisor/internal/loglevel"
 	"github.com/debvisor/debvisor/cmd/debvisor/internal/phrase"
 	"github.com/debvisor/debvisor/plugins/outbound"
 )
@@ -68,6 +70,8 @@ type Config struct {
 	PKI           *pkiConfig    `hcl:"pki,block"`               // what signs the certificates of a cluster that was made with it
 	RunDir        string        `hcl:"run_dir,optional"`        // in memory: what this machine has forgotten once it was reset
 	Sim           *simMachine   `hcl:"sim,block"`
+
+	OTLP []otlpConfig `hcl:"otlp,block"` // collectors that get traces, logs and metrics
 
 	HostCommands bool   `hcl:"host_commands,optional"` // jobs and host configurations may run commands on this host
 	HostRoot     string `hcl:"host_root,optional"`     // for development: host configurations write only below this directory
@@ -207,6 +211,9 @@ func (c *Config) Validate() error {
 	if _, err := c.auditSinks("", hclog.NewNullLogger(), outbound.Config{}); err != nil {
 		return err
 	}
+	if _, err := c.exporters(otlp.Config{}, outbound.Config{}); err != nil {
+		return err
+	}
 	_, err := c.machine()
 	return err
 }
@@ -258,8 +265,8 @@ func size(field, s string) (int64, error) {
 }
 
 // Logger writes to p.Log what the configuration asks for.
-func (c *Config) Logger(p Process) hclog.Logger {
-	return hclog.New(&hclog.LoggerOptions{
+func (c *Config) Logger(p Process) *loglevel.Logger {
+	return loglevel.New(hclog.LoggerOptions{
 		Output: p.Log, Level: hclog.LevelFromString(c.LogLevel), JSONFormat: c.LogFormat == "json",
 		TimeFn: func() time.Time { return p.Now().UTC() },
 	})

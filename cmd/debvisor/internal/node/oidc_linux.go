@@ -20,7 +20,7 @@ func (n *node) newOIDC() (plugins.OIDC, error) {
 	if err != nil {
 		return nil, err
 	}
-	return oidc.New(oidc.Config{Client: client, Secret: n.clientSecret}), nil
+	return watchedOIDC{oidc.New(oidc.Config{Client: client, Secret: n.clientSecret}), &n.contacts}, nil
 }
 
 // clientSecret is what the cluster proves itself with to a provider, opened by a

@@ -106,7 +106,11 @@ func (n *node) openVault(row *api.SecretStore, credential func(ctx context.Conte
 			return nil, api.Errorf(api.CodeUnavailable, "has no certificate in ca").On(api.KindSecretStore, row.Name)
 		}
 	}
-	return vault.New(vault.Config{Store: row, Client: outbound.New(config), Credential: credential})
+	store, err := vault.New(vault.Config{Store: row, Client: outbound.New(config), Credential: credential})
+	if err != nil {
+		return nil, err
+	}
+	return watchedStore{store, &n.contacts, row}, nil
 }
 
 // storeCredential is what this node proves itself to a store with.

@@ -60,6 +60,8 @@ func (n *node) newAPI(registry *prometheus.Registry) (*httpd.Server, error) {
 		BackupFiles:       n.newBackupFiles(),
 		HCL:               spec.Format,
 		Token:             n.server.NewToken,
+		Tracer:            n.tracer,
+		Telemetry:         clusterTelemetry{n},
 		Registry:          registry,
 		LeaderContact:     n.leaderContact,
 		Node:              n.server.Self().Name,

@@ -54,6 +54,9 @@ func (n *node) tunnelServices() map[string]tunnelService {
 		tunnelMoveTo:   {tunnel.BetweenNodes, n.serveMoveTo},
 
 		tunnelBackupStore: {tunnel.BetweenNodes, n.serveBackupStore},
+
+		tunnelTelemetry: {tunnel.BetweenNodes, n.serveTelemetry},
+		tunnelTraceKeep: {tunnel.BetweenNodes, n.serveTraceKeep},
 	}
 }
 

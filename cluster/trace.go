@@ -1,0 +1,54 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"strconv"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/trace"
+	"github.com/debvisor/debvisor/fsm"
+)
+
+// carriesTraces reports whether entries may have a trace. The first release refuses a forwarded entry with that field,
+// and stops at one in the log.
+func (s *Server) carriesTraces() bool { return s.state.Read().ClusterVersion() > fsm.VersionMin }
+
+// encodeTraced encodes an entry with the trace of ctx, and with no other. A trace never makes an entry too large.
+func (s *Server) encodeTraced(ctx context.Context, e *fsm.Entry) ([]byte, error) {
+	if c := trace.From(ctx); c.Valid() && s.carriesTraces() {
+		e.Trace = c.Traceparent()
+		if raw, err := e.Encode(); err == nil {
+			return raw, nil
+		}
+	}
+	e.Trace = ""
+	return e.Encode()
+}
+
+// forwardedTrace returns the trace of an entry from another node, and the entry as it may be logged.
+func (s *Server) forwardedTrace(e *fsm.Entry, raw []byte) (c trace.Context, _ []byte, err error) {
+	if c = trace.Parse(e.Trace); e.Trace != "" && !s.carriesTraces() {
+		e.Trace = ""
+		raw, err = e.Encode()
+	}
+	return c, raw, err
+}
+
+// commitTraced is commit with a span, which covers replication and Apply on this node.
+func (s *Server) commitTraced(ctx context.Context, parent trace.Context, raw []byte) (fsm.Outcome, error) {
+	span := parent.Child("commit")
+	out, err := s.commit(ctx, raw)
+	if span.Valid() {
+		s.cfg.Tracer.End(&span, failureOf(err, nil), "raft.index", strconv.FormatUint(out.Index, 10))
+	}
+	return out, err
+}
+
+// failureOf is the code of an error, or else of a refusal.
+func failureOf(err error, refusal *api.Error) string {
+	if err == nil && refusal == nil {
+		return ""
+	}
+	return string(api.CodeOf(cmp.Or(err, error(refusal))))
+}

@@ -1,0 +1,42 @@
+package cli
+
+import (
+	"context"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/client"
+)
+
+func integrationCommand(a *app) *cobra.Command {
+	cmd := &cobra.Command{Use: "integration", Short: "Check the outside systems that the cluster uses", Example: "  debvisor integration status"}
+	cmd.AddCommand(&cobra.Command{
+		Use: "status", Short: "Show the health of each outside system", Args: exactly(),
+		Long: `Shows the result of the last contact with OTLP collectors, audit streams, secret
+stores, OIDC providers, backup stores, BMCs and alert receivers. It sends nothing
+to these systems.`,
+		Example: "  debvisor integration status\n  debvisor integration status -o json",
+		RunE: a.with(func(ctx context.Context, c *client.Client, _ []string) error {
+			list, err := c.Integrations(ctx)
+			if err != nil {
+				return err
+			}
+			defer a.noteSilent(list.Silent)
+			if len(list.Items) == 0 {
+				return a.result(list, "no outside system is configured")
+			}
+			t := table{titles: []string{"TYPE", "NAME", "NODE", "STATE", "AGE", "DETAILS"}, keep: []bool{true, true, true, true, true}, wrap: true}
+			for _, i := range list.Items {
+				if i.Type == api.KindBoard {
+					i.Type = "bmc"
+				}
+				name := strings.TrimSuffix(i.Name+"/"+i.Part, "/")
+				t.rows = append(t.rows, []string{i.Type, clean(name), dash(i.Node), i.State, age(a.now(), i.At), clean(i.Detail)})
+			}
+			return a.printTable(list, t)
+		}),
+	})
+	return cmd
+}
