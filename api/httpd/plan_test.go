@@ -24,6 +24,7 @@ func unplanned() map[string]string {
 		"POST /v1/metrics":                     "changes no replicated state",
 		"DELETE /v1/metrics/{metric}":          "changes no replicated state",
 		"POST /v1/system/history":              "changes no replicated state",
+		"POST /v1/nodes/{name}/log-levels":     "changes a running process, not the state",
 		"POST /v1/can-i":                       "asks",
 		"POST /v1/oidc/{name}/device":          "signs in",
 		"POST /v1/hcl/{kind}":                  "changes nothing",
