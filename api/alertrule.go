@@ -76,7 +76,7 @@ func BuiltinAlertRules() []AlertRule {
 	}
 	return []AlertRule{
 		rule("quorum-lost", EventQuorumLost, SeverityCritical, 30*time.Second, "The cluster has no leader."),
-		rule("node-down", EventNodeDown, SeverityCritical, 0, "A node is unreachable."),
+		rule("node-down", EventNodeDown, SeverityCritical, 15*time.Second, "A node is unreachable."),
 		rule("vm-down", EventVMDown, SeverityWarning, 5*time.Minute, "A VM should be running and is not."),
 		rule("pool-filling", EventPoolFilling, SeverityWarning, time.Minute, "A pool has reached pool_warn_percent."),
 		rule("pool-full", EventPoolFull, SeverityCritical, 0, "A pool has reached pool_full_percent."),
@@ -142,7 +142,7 @@ func (r *AlertRule) checkCondition(p *problems) {
 	case r.FullWithin != 0 && CapacityMetric(r.Metric) == "":
 		_ = p.add("full_within_ns", "metric %s has no capacity", CleanText(r.Metric, NameLengthMax)).
 			Allow("pool_used_bytes, node_memory_used_bytes or vm_memory_used_bytes")
-	case r.Clear != nil && !(r.Above != nil && *r.Clear <= *r.Above || r.Below != nil && *r.Clear >= *r.Below): //nolint:staticcheck // clearer
+	case r.Clear != nil && (r.Above == nil || *r.Clear > *r.Above) && (r.Below == nil || *r.Clear < *r.Below):
 		_ = p.add("clear", "is %v", *r.Clear).Allow("at most the value of above, or at least the value of below")
 	}
 	for i, v := range []*float64{r.Above, r.Below, r.Clear} {

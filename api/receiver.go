@@ -1,7 +1,6 @@
 package api
 
 import (
-	"cmp"
 	"net/url"
 	"regexp"
 	"slices"
@@ -121,7 +120,7 @@ func (r *Receiver) CheckURL(text string) *Error {
 	u, err := url.Parse(text)
 	switch {
 	case err != nil || len(text) > 2*TextLengthMax || !slices.Contains(schemes, u.Scheme) || u.Hostname() == "":
-		return Invalid(field, "is not a valid URL for type %s", CleanText(cmp.Or(r.Type, "?"), NameLengthMax)).Allow("e.g. %s", example)
+		return Invalid(field, "is not a valid URL for type %s", CleanText(r.Type, NameLengthMax)).Allow("e.g. %s", example)
 	case u.User != nil:
 		return Invalid(field, "contains a user name").Allow("user and secret")
 	}

@@ -31,8 +31,9 @@ func (s *Server) registerAlerts() error {
 		return authz.Right{Verb: verb, Kind: kind, Scope: authz.ScopeCluster}
 	}
 	change := func(verb, summary string, command fsm.Command[fsm.AlertRequest]) error {
-		return handle(s, route{method: http.MethodPost, path: "/v1/alerts/{name}/" + verb, right: right(authz.Update, api.KindAlert), change: true,
-			body: api.AlertComment{}, bytes: VerbBytesMax, answer: api.Alert{}, summary: summary},
+		return handle(s, route{method: http.MethodPost, path: "/v1/alerts/{name}/" + verb, right: right(authz.Update, api.KindAlert),
+			change: true,
+			body:   api.AlertComment{}, bytes: VerbBytesMax, answer: api.Alert{}, summary: summary},
 			func(x *exchange, in *alertChangeInput) error {
 				var body api.AlertComment
 				if err := x.decodeOptional(&body); err != nil {
@@ -124,7 +125,8 @@ func alertChanged(before, after *api.Alert) []*told {
 	if after == nil || before != nil && before.State == after.State {
 		return nil
 	}
-	n := api.Notice{Event: api.NoticeAlertResolved, Level: api.NoticeInfo, Kind: api.KindAlert, Object: after.Name, Text: "resolved: " + after.Summary}
+	n := api.Notice{Event: api.NoticeAlertResolved, Level: api.NoticeInfo, Kind: api.KindAlert, Object: after.Name,
+		Text: "resolved: " + after.Summary}
 	if after.State == api.AlertFiring {
 		n.Event, n.Text, n.Next = api.NoticeAlertFiring, "alert: "+after.Summary, "acknowledge it: debvisor alert ack "+after.Name
 		n.Level = map[string]string{api.SeverityInfo: api.NoticeInfo, api.SeverityWarning: api.NoticeWarning,

@@ -37,8 +37,9 @@ type baselineInput struct {
 }
 
 func (s *Server) registerAnalysis() (err error) {
-	for name, scope := range map[string]authz.Scope{api.KindVM: authz.ScopeTenant, api.KindNode: authz.ScopeCluster, api.KindPool: authz.ScopeCluster} {
+	for _, name := range []string{api.KindVM, api.KindNode, api.KindPool} {
 		kind, _ := api.LookupKind(name)
+		scope := map[bool]authz.Scope{true: authz.ScopeTenant, false: authz.ScopeCluster}[kind.TenantScope]
 		err = errors.Join(err, handle(s, route{method: http.MethodGet, path: "/v1/" + kind.Plural + "/{name}/metrics",
 			right: authz.Right{Verb: authz.Read, Kind: name, Scope: scope}, answer: series.ObjectHistory{},
 			summary: "Show the metric history and the anomalies of a " + name}, (*exchange).objectMetrics))
@@ -48,9 +49,11 @@ func (s *Server) registerAnalysis() (err error) {
 			right: authz.Right{Verb: authz.Update, Kind: api.KindBaseline, Scope: authz.ScopeCluster}, summary: summary}
 	}
 	return errors.Join(err,
-		handle(s, route{method: http.MethodGet, path: "/v1/trends", right: authz.Right{Verb: authz.Read, Kind: authz.KindSelf, Scope: authz.ScopeSelf},
+		handle(s, route{method: http.MethodGet, path: "/v1/trends",
+			right:  authz.Right{Verb: authz.Read, Kind: authz.KindMetrics, Scope: authz.ScopeSelf},
 			answer: []series.Trend{}, summary: "List the trends of the VMs, nodes and pools that the caller may see"}, (*exchange).trends),
-		handle(s, baseline(http.MethodPost, "/learn", series.BaselineRequest{}, "Learn a baseline from the history now"), (*exchange).learnBaseline),
+		handle(s, baseline(http.MethodPost, "/learn", series.BaselineRequest{}, "Learn a baseline from the history now"),
+			(*exchange).learnBaseline),
 		handle(s, baseline(http.MethodPut, "", api.Baseline{}, "Import a baseline"), (*exchange).importBaseline))
 }
 

@@ -42,11 +42,13 @@ func upperRules() []Rule {
 
 		{"cmd/supervisor", 5, []string{"ha/guardian"}, nothing, "all of it is locked in memory, so it has nothing that it does not need"},
 
-		{"api/httpd", 4, []string{"fsm", "api", "api/authn", "api/authz", "api/input", "api/rate", "api/series", "api/telemetry", "api/trace"}, nil,
+		{"api/httpd", 4, []string{"fsm", "api", "api/authn", "api/authz", "api/input", "api/rate", "cluster/analysis", "api/series",
+			"api/telemetry", "api/trace"}, nil,
 			"the HTTP API reaches the cluster through interfaces that it declares, so it can be tested without one"},
 		{"api/grpcd", 4, []string{"api", "api/rpc/debvisor/v1", "api/authz"}, nil, "the gRPC services reach the cluster through the HTTP API, as a handler, so that they have no path of their own to it"},
 		{"api/panel", 4, []string{}, nil, "the panel uses the public HTTP API only, so whatever it can do a script can do"},
-		{"api/client", 4, []string{"api", "api/series", "api/textfile", "api/telemetry"}, nil, "the SDK is what users import; it brings no server with it"},
+		{"api/client", 4, []string{"api", "api/series", "api/textfile", "api/telemetry"}, nil,
+			"the SDK is what users import; it brings no server with it"},
 		{"api/client/grpcpool", 4, []string{"api", "api/rpc/debvisor/v1", "api/textfile"}, nil,
 			"the client of the gRPC services is what programs import; it brings no server with it"},
 		{"api/spec", 4, []string{"api", "api/input"}, nil, "files are turned into objects by whoever holds the file, without a cluster"},

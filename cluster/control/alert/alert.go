@@ -36,8 +36,9 @@ func (c Config) run(ctx context.Context, l control.Leader) error {
 	var loops sync.WaitGroup
 	for _, events := range []bool{true, false} {
 		loops.Go(func() {
-			for rules := NewRules(c, events); l.Wait(ctx, fsm.Monitoring(c.State.Read()).EvaluateEvery, fsm.MonitoringConfigs.Watch(c.State.Read())); {
-				view := c.State.Read()
+			rules, view := NewRules(c, events), c.State.Read()
+			for l.Wait(ctx, fsm.Monitoring(view).EvaluateEvery, fsm.MonitoringConfigs.Watch(view)) {
+				view = c.State.Read()
 				for _, e := range rules.Evaluate(ctx, view, l.Now(view)) {
 					if _, err := l.Propose(ctx, e); err != nil && ctx.Err() == nil && api.CodeOf(err) != api.CodeConflict {
 						l.Log().Warn("alerts were not updated", "error", err)

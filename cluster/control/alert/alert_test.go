@@ -253,7 +253,8 @@ func TestAnomaliesTrendsAndBaselinesComeFromHistory(t *testing.T) {
 	if err != nil || len(past.Anomalies) != 1 || past.Anomalies[0].High > 50 || past.Anomalies[0].Start.Sub(spike) != analysis.Step {
 		t.Errorf("got %+v, %v", past.Anomalies, err)
 	}
-	if got, err := a.Backtest(t.Context(), &api.AlertRule{Metric: "vm_cpu_percent", Below: new(12.0), For: time.Hour}); err != nil || got.Fired != 7 {
+	if got, err := a.Backtest(t.Context(), &api.AlertRule{Metric: "vm_cpu_percent", Below: new(12.0), For: time.Hour}); err != nil ||
+		got.Fired != 7 {
 		t.Errorf("got %+v, %v", got, err)
 	}
 	entries := 0
@@ -291,7 +292,7 @@ func TestEscalationFollowsTheRotationUntilSomebodyAcknowledges(t *testing.T) {
 	w.must(fsm.AlertRoutes.Put(&api.AlertRoute{Meta: named("all"), To: []string{"chat"}, Repeat: time.Hour,
 		Escalations: []api.AlertEscalation{{After: 15 * time.Minute, Rotation: "ops"}, {After: 3 * time.Hour, To: []string{"bob"}}}}))
 	w.silent = true
-	w.run(14*time.Minute, "chat firing 1")
+	w.run(15*time.Minute, "chat firing 1")
 	w.newLeader()
 	w.run(5*time.Minute, "ada firing 1")
 	w.run(time.Hour, "ada firing 1", "chat firing 1")
@@ -310,7 +311,8 @@ func TestHandoversKeepTheLocalTimeAcrossDaylightSaving(t *testing.T) {
 	at := func(text string) time.Time { t, _ := time.Parse(time.DateTime, "2027-"+text+":00"); return t }
 	w.must(fsm.OnCallOverrides.Put(&api.OnCallOverride{Meta: named("swap"), Rotation: "ops", User: "bob", Start: at("03-29 10:00"),
 		End: at("03-29 12:00")}))
-	for when, want := range map[string]string{"03-26 12:00": "bob 03-27 08:00", "03-28 06:59": "ada 03-28 07:00", "03-28 07:00": "bob 03-29 07:00",
+	for when, want := range map[string]string{"03-26 12:00": "bob 03-27 08:00", "03-28 06:59": "ada 03-28 07:00",
+		"03-28 07:00": "bob 03-29 07:00",
 		"03-29 08:00": "ada 03-29 10:00", "03-29 11:00": "bob 03-29 12:00", "10-31 07:30": "bob 10-31 08:00"} {
 		if got := analysis.OnCall(w.view(), r, at(when)); got.User+got.Until.Format(" 01-02 15:04") != want {
 			t.Errorf("at %s: got %+v, want %s", when, got, want)

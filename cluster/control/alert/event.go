@@ -141,7 +141,8 @@ func (p *pass) certificates(ctx context.Context, out *observations) {
 		}
 		switch c, end := newest[n.ID], p.ends[n.Name]; {
 		case c != nil && c.NotAfter.Sub(p.now) < c.NotAfter.Sub(c.CreatedAt)/6:
-			out.add(analysis.Active, api.KindNode, n.Name, "the certificate of node %s was not renewed and expires at %s", n.Name, timeText(c.NotAfter))
+			out.add(analysis.Active, api.KindNode, n.Name, "the certificate of node %s was not renewed and expires at %s", n.Name,
+				timeText(c.NotAfter))
 		case !end.IsZero() && end.Sub(p.now) < ownCertificateWarning:
 			out.add(analysis.Active, api.KindNode, n.Name, "the browser certificate of node %s expires at %s", n.Name, timeText(end))
 		default:

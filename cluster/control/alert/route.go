@@ -63,7 +63,8 @@ func Due(view *fsm.View, alerts []*api.Alert, now time.Time) (out []Outgoing) {
 	}) {
 		if g := groups[key]; !g.ready.After(now) && fsm.Receivers.Get(view, key.receiver) != nil {
 			g.alerts = g.alerts[:min(len(g.alerts), messageAlertsMax)]
-			o := Outgoing{message(view, fmt.Sprint(key, g.seed), g.alerts...), fsm.Delivery{Receiver: key.receiver, Route: key.route, Step: key.step}}
+			o := Outgoing{message(view, fmt.Sprint(key, g.seed), g.alerts...), fsm.Delivery{Receiver: key.receiver, Route: key.route,
+				Step: key.step}}
 			o.Route, o.Escalated = key.route, key.step > 0
 			for _, a := range g.alerts {
 				if a.State == api.AlertFiring {

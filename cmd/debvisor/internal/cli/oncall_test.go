@@ -14,5 +14,6 @@ func TestAnOverridePutsAnotherMemberOnCall(t *testing.T) {
 	u.says("oncall who --time 2027-01-12 -o json", `"user": "bob"`, "2027-01-17T23:00:00Z")
 	u.must("oncall override ops ada --start 2027-01-11 --for 3d")
 	u.says("oncall who ops --time 2027-01-12", "ada", "swap-")
-	u.refuses(map[string]string{"oncall override ops eve": "not a member", "oncall who none": "does not exist", "oncall who --time x": "--time"})
+	u.refuses(map[string]string{"oncall override ops eve": "not a member", "oncall who none": "does not exist",
+		"oncall who --time x": "--time"})
 }
