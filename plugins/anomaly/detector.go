@@ -9,14 +9,16 @@ import (
 	"github.com/debvisor/debvisor/api/series"
 )
 
+// WarmupPoints are needed before anything is reported, however short Options.Learning is.
+const WarmupPoints = 24
+
 const (
 	hour = 3600
 	day  = 24 * hour
 
-	warmupPoints = 24   // are needed before anything is reported, however short Options.Learning is
-	calmPoints   = 24   // end an episode
-	valueMax     = 1e36 // larger values are clamped, so that float32 holds them
-	rounding     = 1e-6 // of a value: a smaller deviation is not a change
+	calmPoints = 24   // end an episode
+	valueMax   = 1e36 // larger values are clamped, so that float32 holds them
+	rounding   = 1e-6 // of a value: a smaller deviation is not a change
 )
 
 // Options configure a Detector.
@@ -81,9 +83,6 @@ func (e *episodes) Observe(p series.Point) Verdict {
 	if e.model == nil || p.T-e.last >= int64(api.BaselineWindow/time.Second) {
 		*e = episodes{options: e.options, model: newModel(e.options.Detector), first: p.T}
 	}
-	if p.T-e.last > day {
-		e.remaining = min(e.remaining, 1) // an episode does not span a long gap, unless its outliers continue
-	}
 	p.V = clamp(p.V)
 	low, high, outlier := e.model.judge(p, max(e.options.MinChange, rounding*math.Abs(p.V)))
 	e.last, e.points = p.T, e.points+1
@@ -91,7 +90,7 @@ func (e *episodes) Observe(p series.Point) Verdict {
 		low, high = max(low, 0), max(high, 0)
 	}
 	e.negative = e.negative || p.V < 0
-	if e.points <= warmupPoints || float64(p.T-e.first) < e.options.Learning.Seconds() {
+	if e.points <= WarmupPoints || float64(p.T-e.first) < e.options.Learning.Seconds() {
 		e.verdict = Verdict{Learning: true}
 		return e.verdict
 	}

@@ -37,7 +37,7 @@ func (e *envelope) judge(p series.Point, minChange float64) (low, high float64, 
 	low, high, outlier = e.values.judge(p, minChange)
 	e.points++
 	e.level += max(levelWeight, 1/float64(e.points)) * (p.V - e.level)
-	if e.points > warmupPoints { // the average of the first points varies more than it ever will again
+	if e.points > WarmupPoints { // the average of the first points varies more than it ever will again
 		if l, h, out := e.levels.judge(series.Point{T: p.T, V: e.level}, minChange); out && !outlier {
 			low, high, outlier = l, h, true
 		}
