@@ -271,6 +271,9 @@ func (x *exchange) leaveSlot() {
 
 // finish gives places back, answers for a handler that panicked, and logs.
 func (x *exchange) finish() {
+	if x.slot != nil { // it neither waited nor streamed
+		x.s.metrics.observeLatency(x.r.Method, time.Since(x.began))
+	}
 	x.leaveSlot()
 	x.holdNoMoreThan(0)
 	caught := recover()

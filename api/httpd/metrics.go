@@ -14,6 +14,7 @@ type metrics struct {
 	registry *prometheus.Registry
 	requests *prometheus.CounterVec
 	seconds  *prometheus.HistogramVec
+	latency  *prometheus.HistogramVec
 }
 
 func newMetrics() *metrics {
@@ -24,8 +25,11 @@ func newMetrics() *metrics {
 		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "debvisor_http_request_seconds",
 			Help:    "Time from the first header to the end of the answer, in seconds; waits and streams included.",
 			Buckets: []float64{.001, .003, .01, .03, .1, .3, 1, 3, 10, 60}}, []string{"method"}),
+		latency: prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "debvisor_http_latency_seconds",
+			Help:    "Duration of requests, by class: read or write. Blocking queries, streams and transfers are omitted.",
+			Buckets: []float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 10}}, []string{"class"}),
 	}
-	m.registry.MustRegister(m.requests, m.seconds)
+	m.registry.MustRegister(m.requests, m.seconds, m.latency)
 	return m
 }
 
@@ -43,6 +47,14 @@ func (m *metrics) observe(method, route string, status int, took time.Duration) 
 	}
 	m.requests.WithLabelValues(method, route, strconv.Itoa(status)).Inc()
 	m.seconds.WithLabelValues(method).Observe(took.Seconds())
+}
+
+func (m *metrics) observeLatency(method string, took time.Duration) {
+	class := "write"
+	if method == http.MethodGet || method == http.MethodHead {
+		class = "read"
+	}
+	m.latency.WithLabelValues(class).Observe(took.Seconds())
 }
 
 func (s *Server) metricsHandler() http.Handler {

@@ -20,6 +20,7 @@ func newBackupMetrics(n *node) *backupMetrics {
 		labels     []string
 	}{
 		{"protected", "1 if a policy covers the VM and its backups meet the policy's targets.", vm},
+		{"failed", "1 if the last backup of a VM failed.", vm},
 		{"age_seconds", "Age of the newest good backup of a VM.", vm},
 		{"rpo_seconds", "Maximum age that the policies allow for the newest backup of a VM.", vm},
 		{"test_seconds", "Duration of the last restore test of a VM.", vm},
@@ -64,6 +65,7 @@ func (m *backupMetrics) Collect(out chan<- prometheus.Metric) {
 		}
 		s := protection.Of(vm)
 		emit("protected", one[s.Protection == api.ProtectionOK], s.Tenant, s.VM)
+		emit("failed", one[lastBackupFailed(view, vm)], s.Tenant, s.VM)
 		if s.Newest != "" {
 			emit("age_seconds", now.Sub(s.NewestAt).Seconds(), s.Tenant, s.VM)
 		}
@@ -75,4 +77,13 @@ func (m *backupMetrics) Collect(out chan<- prometheus.Metric) {
 			emit("test_failed", one[!s.Test.Passed], s.Tenant, s.VM)
 		}
 	}
+}
+
+func lastBackupFailed(view *fsm.View, vm *api.VM) bool {
+	for _, b := range fsm.BackupsOf(view, vm.Tenant, vm.ID) { // newest first
+		if failed := b.State == api.BackupFailed; failed || b.Good() {
+			return failed
+		}
+	}
+	return false
 }

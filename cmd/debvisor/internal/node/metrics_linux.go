@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
@@ -44,17 +45,12 @@ func newRegistry(n *node) *prometheus.Registry {
 		tasks:       d("tasks", "Tasks by state.", "state"),
 	})
 	registry.MustRegister(newVMMetrics(n), &auditMetrics{n: n}, newTrashMetrics(n), newJobMetrics(n),
-		newBackupMetrics(n), newHostConfigMetrics(n))
+		newBackupMetrics(n), newHostConfigMetrics(n), newMoveMetrics(n.server.Journal(), time.Now()))
 	return registry
 }
 
-// Describe implements prometheus.Collector.
-func (m *nodeMetrics) Describe(out chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{m.leads, m.term, m.commit, m.applied, m.lastLog, m.snapshot, m.contact, m.fsync,
-		m.journal, m.certificate, m.ownCert, m.nodes, m.vms, m.instances, m.tasks, m.reachable} {
-		out <- d
-	}
-}
+// Describe implements prometheus.Collector. It describes nothing, because gauges are described where they are set.
+func (*nodeMetrics) Describe(chan<- *prometheus.Desc) {}
 
 // Collect implements prometheus.Collector.
 func (m *nodeMetrics) Collect(out chan<- prometheus.Metric) {
@@ -62,11 +58,7 @@ func (m *nodeMetrics) Collect(out chan<- prometheus.Metric) {
 	gauge := func(d *prometheus.Desc, v float64, labels ...string) {
 		out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
 	}
-	leads := 0.0
-	if stats.Leader.ID == stats.Self.ID {
-		leads = 1
-	}
-	gauge(m.leads, leads)
+	gauge(m.leads, oneIf(stats.Leader.ID == stats.Self.ID))
 	gauge(m.term, float64(stats.Term))
 	gauge(m.commit, float64(stats.Commit))
 	gauge(m.applied, float64(stats.Applied))
@@ -84,6 +76,12 @@ func (m *nodeMetrics) Collect(out chan<- prometheus.Metric) {
 		status = m.n.localStatus()
 	}
 	unreachable, reachable := status.Unreachable(), map[string]int{}
+	g := gauges{out, map[string]*prometheus.Desc{}}
+	g.host(m.n, view)
+	g.cluster(view, status)
+	g.vmStates(view, unreachable)
+	g.networks(view)
+	g.access(view, m.n.server.Time())
 	leases, power, tasks := map[string]int{}, map[string]int{"on": 0, "off": 0}, map[string]int{}
 	states := map[string]int{api.InstanceRunning: 0, api.StateUnknown: 0}
 	for n := range fsm.Nodes.All(view) {
