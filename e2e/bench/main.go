@@ -51,6 +51,7 @@ func sections() []section {
 		{"jobburst", "1,000 host commands that are due in the same second", withJobs("jobburst", jobBurst)},
 		{"jobslots", "10,000 slots while the leader is killed every 20 s", withJobs("jobslots", jobSlots)},
 		{"jobidle", "what 10,000 idle jobs cost", withJobs("jobidle", jobIdle)},
+		{"anomaly", "the Numenta Anomaly Benchmark through anomaly replay", anomalies},
 		{"large", "restart of a node that holds 100,000 VMs", large},
 	}
 }
@@ -59,6 +60,7 @@ func sections() []section {
 type bench struct {
 	binary string // bin/debvisor
 	dir    string // scratch
+	nab    string // folder of the Numenta Anomaly Benchmark
 	turns  int
 	window time.Duration // of one turn of a load
 	kills  int
@@ -79,6 +81,7 @@ func main() {
 	flag.DurationVar(&b.window, "window", 3*time.Second, "length of a turn")
 	flag.IntVar(&b.kills, "kills", 30, "leader kills")
 	flag.IntVar(&b.moves, "moves", 20, "migrations by debvisor, and as many by virsh")
+	flag.StringVar(&b.nab, "nab", "", "folder of the Numenta Anomaly Benchmark, with data/ and labels/")
 	flag.StringVar(&only, "only", "", "sections to run, separated by commas; empty: all")
 	flag.StringVar(&out, "out", "", "write the results to this file as well, as Markdown")
 	flag.StringVar(&step, "backup-step", "", "run one step of the backup section; bench passes this flag to itself")
