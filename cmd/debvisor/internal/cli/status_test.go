@@ -169,6 +169,8 @@ func unplanned() map[string]string {
 		"local vm start":  "acts while no leader could answer a plan",
 		"local vm stop":   "acts while no leader could answer a plan",
 
+		"monitoring export": "writes files here",
+
 		"local key create": "acts for root alone, when nobody has a key to ask for a plan with",
 	}
 }
@@ -176,7 +178,7 @@ func unplanned() map[string]string {
 // looking are the commands that only show something.
 func looking() []string {
 	return []string{"list", "show", "simulate", "status", "wait", "verify", "why", "history", "diff", "events", "plan", "doctor", "version", "stats", "top", "log", "console",
-		"eval", "logs", "next", "graph", "versions", "drift", "files", "extract",
+		"eval", "logs", "next", "graph", "versions", "drift", "files", "extract", "replay",
 		"screenshot", "info", "get", "domains", "usage", "can-i", "why-denied", "test", "whoami", "agent", "supervisor", "dev", "init", "join", "help", "bash", "zsh", "fish", "powershell"}
 }
 
