@@ -282,6 +282,9 @@ func (x *exchange) finish() {
 	caught := recover()
 	panicked := caught != nil && caught != http.ErrAbortHandler //nolint:errorlint // panics compare by identity
 	x.endTrace(panicked)
+	if x.slot != nil { // it neither waited nor streamed
+		x.s.metrics.observeLatency(x.r.Method, time.Since(x.began))
+	}
 	x.leaveSlot()
 	x.holdNoMoreThan(0)
 	if panicked {

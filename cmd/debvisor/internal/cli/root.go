@@ -82,6 +82,7 @@ func rootCommand(a *app) *cobra.Command {
 	inGroup(root, groupCluster, traceCommand(a), integrationCommand(a))
 	inGroup(root, groupCluster, upgradeCommand(a))
 	inGroup(root, groupCluster, hostConfigCommand(a))
+	inGroup(root, groupCluster, anomalyCommand(a), monitoringCommand(a))
 	root.AddCommand(guardCommand(), simGuestCommand(), simWatchdogCommand())
 	root.AddCommand(hostHelperCommand())
 	inGroup(root, groupNode, devCommand(a), initCommand(a), joinCommand(a), agentCommand(a), localCommand(a),
