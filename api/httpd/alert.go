@@ -94,7 +94,8 @@ func (x *exchange) alerting(in *onCallInput) error {
 			out.Failures = append(out.Failures, f)
 		}
 	}
-	x.index(view.Index())
+	out.Index = view.Index()
+	x.index(out.Index)
 	return x.answer(http.StatusOK, out)
 }
 

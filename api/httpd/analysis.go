@@ -86,7 +86,6 @@ func (x *exchange) objectMetrics(in *objectMetricsInput) error {
 	if err != nil {
 		return err
 	}
-	a.Visible = nil // the route has checked the permission on the one object
 	out, err := a.History(x.ctx(), kind.Name, key, span)
 	if err != nil {
 		return err

@@ -49,7 +49,7 @@ func (a Analyzer) fit(ctx context.Context, metric string, labels map[string]stri
 		if f.Kind, f.Object = ObjectOf(s.Labels); f.Kind == api.KindPool {
 			f.Node = s.Labels["node"]
 		}
-		if t.Direction != "none" {
+		if t.Direction != anomaly.NoTrend {
 			f.Summary = fmt.Sprintf("%s by %s a day", t.Direction, series.Format(metric, math.Abs(t.SlopePerDay)))
 		}
 		capacity := capacities[Subject(s.Labels)]

@@ -82,18 +82,20 @@ func alertCommand(a *app) *cobra.Command {
 	return cmd
 }
 
-func listAlertsCommand(a *app) *cobra.Command {
-	var labels []string
-	cmd := &cobra.Command{Use: "list", Aliases: []string{"ls"}, Short: "List the firing alerts", Args: exactly(),
-		Example: "  debvisor alert list\n  debvisor alert list -l severity=critical -o json"}
-	cmd.RunE = a.with(func(ctx context.Context, c *client.Client, _ []string) error {
-		match, err := parseLabels(cmd, labels)
-		if err != nil {
-			return err
-		}
+func firingAlerts(a *app) *noun[api.AlertStatus] {
+	type row = api.AlertStatus
+	n := &noun[row]{many: "firing alerts", watches: []string{api.KindAlert, api.KindSilence}, columns: []column[row]{
+		keptColumn("NAME", func(r *row) string { return r.Name }),
+		keptColumn("SEVERITY", func(r *row) string { return r.Severity }),
+		keptColumn("STATE", func(r *row) string { return map[bool]string{true: "muted", false: alertState(&r.Alert)}[r.MutedBy != ""] }),
+		keptColumn("AGE", func(r *row) string { return age(a.now(), r.StartedAt) }),
+		textColumn("SUMMARY", func(r *row) string { return r.Summary }),
+		wideColumn("MUTED BY", func(r *row) string { return r.MutedBy }),
+		wideColumn("LABELS", func(r *row) string { return labelText(r.Labels) })}}
+	n.list = func(ctx context.Context, c *client.Client, o client.ListOptions) (*client.List[row], error) {
 		status, err := c.Alerting(ctx, time.Time{})
 		if err != nil {
-			return err
+			return nil, err
 		}
 		if status.Stale {
 			a.notef("warning: the cluster has no leader, so this list is not up to date")
@@ -101,19 +103,32 @@ func listAlertsCommand(a *app) *cobra.Command {
 		for _, f := range status.Failures {
 			a.notef("warning: messages to receiver %s fail: %s", f.Name, clean(f.Error))
 		}
-		type row = api.AlertStatus
-		return showRows(a, "firing alerts", slices.DeleteFunc(status.Firing, func(r row) bool { return !api.MatchLabels(r.Labels, match) }),
-			keptColumn("NAME", func(r *row) string { return r.Name }),
-			keptColumn("SEVERITY", func(r *row) string { return r.Severity }),
-			keptColumn("STATE", func(r *row) string {
-				return map[bool]string{true: "muted", false: alertState(&r.Alert)}[r.MutedBy != ""]
-			}),
-			keptColumn("AGE", func(r *row) string { return age(a.now(), r.StartedAt) }),
-			textColumn("SUMMARY", func(r *row) string { return r.Summary }),
-			wideColumn("MUTED BY", func(r *row) string { return r.MutedBy }),
-			wideColumn("LABELS", func(r *row) string { return labelText(r.Labels) }))
+		rows := slices.DeleteFunc(status.Firing, func(r row) bool { return !api.MatchLabels(r.Labels, o.Labels) })
+		return &client.List[row]{Items: rows, Index: status.Index}, nil
+	}
+	return n
+}
+
+func listAlertsCommand(a *app) *cobra.Command {
+	var s selection
+	cmd := &cobra.Command{Use: "list", Aliases: []string{"ls"}, Short: "List the firing alerts", Args: exactly(),
+		Example: "  debvisor alert list --watch\n  debvisor alert list -l severity=critical -o json"}
+	cmd.RunE = a.with(func(ctx context.Context, c *client.Client, _ []string) error {
+		n := firingAlerts(a)
+		o, err := s.options(cmd, "")
+		if err != nil {
+			return err
+		} else if s.watch {
+			return n.watch(ctx, a, c, o)
+		}
+		list, err := n.list(ctx, c, o)
+		if err != nil {
+			return err
+		}
+		return showRows(a, n.many, list.Items, n.columns...)
 	})
-	cmd.Flags().StringSliceVarP(&labels, "label", "l", nil, "list only alerts with this label, as key=value")
+	cmd.Flags().StringSliceVarP(&s.labels, "label", "l", nil, "list only alerts with this label, as key=value")
+	cmd.Flags().BoolVarP(&s.watch, "watch", "w", false, "show the list again whenever it changes")
 	return cmd
 }
 

@@ -17,7 +17,7 @@ const replayFileMax = 64 << 20 // bytes
 
 func anomalyCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{Use: "anomaly", Short: "Find anomalies in metrics", Example: "  debvisor anomaly replay cpu.csv"}
-	cmd.AddCommand(anomalyReplayCommand(a))
+	cmd.AddCommand(anomalyReplayCommand(a), listAnomaliesCommand(a))
 	return cmd
 }
 

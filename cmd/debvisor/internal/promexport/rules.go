@@ -78,7 +78,7 @@ func conditions() map[string]condition {
 		"pool-full-soon": {`predict_linear(pool:debvisor_pool_used_bytes[3d], 7 * 86400) > pool:debvisor_pool_size_bytes ` +
 			`and pool:debvisor_pool_used_bytes offset 1d`, pool, []input{size, {"pool_used_bytes", "", "1000+1", "1000+0.5"}}},
 		"certificate-expiring": {`debvisor_certificate_end_timestamp_seconds - time() < 6 * 86400 ` +
-			`or debvisor_own_certificate_end_timestamp_seconds - time() < 6 * 86400`, "instance=node1",
+			`or debvisor_own_certificate_end_timestamp_seconds - time() < 14 * 86400`, "instance=node1",
 			[]input{{"certificate_end_timestamp_seconds", "", "400000", "2000000"}}},
 		"job-failed": {`cluster:debvisor_job_last_run_failed == 1`, "tenant=default,name=report", []input{{"job_last_run_failed", "", "1", "0"}}},
 		"backup-failed": {`cluster:debvisor_backup_failed == 1 or cluster:debvisor_backup_test_failed == 1 ` +
