@@ -10,6 +10,13 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
+const (
+	// ResolvedPatience is how long the resolution of an alert is owed to a receiver that fails.
+	ResolvedPatience = 3 * 24 * time.Hour
+	// nodeReturnGrace is how long the alerts that a lost node explains stay muted after its return.
+	nodeReturnGrace = 5 * time.Minute
+)
+
 // The tables of alerting.
 var (
 	// MonitoringConfigs has at most one row: see Monitoring.
@@ -40,7 +47,7 @@ var (
 	Alerts = table[api.Alert](api.KindAlert,
 		indexed("firing", func(a *api.Alert) []string { return valueIf(a.State == api.AlertFiring, a.Rule) }),
 		indexed("node_down", func(a *api.Alert) []string {
-			return valueIf(a.State == api.AlertFiring && a.Labels["event"] == api.EventNodeDown, a.Object)
+			return valueIf(a.Labels["event"] == api.EventNodeDown, a.Object)
 		}),
 		indexed("resolved", func(a *api.Alert) []string { return valueIf(a.State == api.AlertResolved, moment(a.ResolvedAt)[0]) }))
 )
@@ -122,11 +129,14 @@ func AlertMutedBy(r Reader, a *api.Alert, now time.Time) string {
 	if vm := VMs.Get(r, a.Object); a.Kind == api.KindVM && vm != nil && Instances.Get(r, vm.ID) != nil {
 		node = Nodes.Get(r, Instances.Get(r, vm.ID).Owner)
 	}
-	if node != nil && (node.Maintenance != "" && a.Kind != api.KindVM ||
-		a.Labels["event"] != api.EventNodeDown && first(Alerts.By(r, "node_down", node.Name)) != nil) {
-		return api.KindNode + "/" + node.Name
+	if node == nil {
+		return ""
 	}
-	return ""
+	muted := node.Maintenance != "" && a.Kind != api.KindVM
+	for down := range Alerts.By(r, "node_down", node.Name) {
+		muted = muted || a.Labels["event"] != api.EventNodeDown && (down.State == api.AlertFiring || now.Sub(down.ResolvedAt) < nodeReturnGrace)
+	}
+	return map[bool]string{true: api.KindNode + "/" + node.Name}[muted]
 }
 
 // AlertChanges is the body of alert.change.
@@ -177,10 +187,14 @@ func resolveAlert(tx *Tx, a api.Alert) *api.Alert {
 	return Alerts.put(tx, a)
 }
 
+// trimAlerts deletes the oldest resolved alerts. Within a wider bound it spares those whose resolution was not delivered yet.
 func trimAlerts(tx *Tx) {
 	resolved := slices.Collect(Alerts.Ordered(tx, "resolved"))
-	for _, a := range resolved[:max(0, len(resolved)-api.AlertsResolvedMax)] {
-		Alerts.delete(tx, a.Name)
+	for i, a := range resolved[:max(0, len(resolved)-api.AlertsResolvedMax)] {
+		owed := slices.ContainsFunc(a.Deliveries, func(d api.AlertDelivery) bool { return d.State == api.AlertFiring })
+		if !owed || tx.Time.Sub(a.ResolvedAt) > ResolvedPatience || len(resolved)-i > api.AlertsResolvedMax+api.AlertsFiringMax {
+			Alerts.delete(tx, a.Name)
+		}
 	}
 }
 

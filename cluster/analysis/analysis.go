@@ -111,8 +111,7 @@ func (a Analyzer) points(ctx context.Context, metric string, labels map[string]s
 
 // settings are the detector of a series, and the time from which it learns.
 func (a Analyzer) settings(labels map[string]string) (detector string, since time.Time) {
-	kind, key := ObjectOf(labels)
-	b := cmp.Or(fsm.BaselineOf(a.View, kind, key), &api.Baseline{})
+	b := a.Baseline(ObjectOf(labels))
 	return cmp.Or(b.Detector, fsm.Monitoring(a.View).Detector), b.Since
 }
 

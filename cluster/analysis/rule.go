@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -52,6 +53,10 @@ func Selects(view *fsm.View, r *api.AlertRule, labels map[string]string) bool {
 	if kind, key := ObjectOf(labels); kind != "" && fsm.BaselineSubject(view, kind, key) == nil {
 		return false
 	}
+	if tenant, node := labels["tenant"], labels["node"]; tenant != "" && fsm.Tenants.Get(view, tenant) == nil ||
+		node != "" && fsm.Nodes.Get(view, node) == nil {
+		return false
+	}
 	vm, node := fsm.VMs.Get(view, api.Key(labels["tenant"], labels["vm"])), fsm.Nodes.Get(view, labels["node"])
 	return (len(r.VMs) == 0 || vm != nil && api.MatchLabels(vm.Labels, r.VMs)) &&
 		(len(r.Nodes) == 0 || node != nil && api.MatchLabels(node.Labels, r.Nodes))
@@ -89,38 +94,54 @@ func (e *Evaluator) Evaluate(ctx context.Context, a Analyzer) (Evaluation, error
 	case r.Absent:
 		return absent(a.View, r, now), nil
 	}
-	var out Evaluation
-	for _, s := range now.Series {
-		state, summary := judge(r, s.Points[0].V)
-		out.Observations = append(out.Observations, Observation{Labels: s.Labels, State: state, Summary: summary})
+	operand, vanishes := dissect(r)
+	out, all := Evaluation{Exhaustive: vanishes && len(now.Missing) == 0}, series.Result{}
+	if operand != "" {
+		all, err = a.Metrics.Query(ctx, nil, operand, a.Now)
 	}
-	if r.Above != nil || r.Below != nil {
-		return out, nil
-	}
-	// A filter drops a series both when it is fine and when it has no data. Its operand tells these apart.
-	operand := filtered(r.Expr)
-	if out.Exhaustive = operand == "" && len(now.Missing) == 0; operand == "" {
-		return out, nil
-	}
-	all, err := a.Metrics.Query(ctx, nil, operand, a.Now)
-	for _, s := range all.Series {
-		out.Observations = append(out.Observations, Observation{Labels: s.Labels}) // the first of a subject counts
+	for i, s := range slices.Concat(now.Series, all.Series) { // the first observation of a subject counts
+		o := Observation{Labels: s.Labels}
+		if i < len(now.Series) {
+			o.State, o.Summary = judge(r, s.Points[0].V)
+		}
+		if kind, _ := ObjectOf(s.Labels); o.State == Clear && kind == "" && r.Expr != "" && len(now.Missing)+len(all.Missing) > 0 {
+			o.State = Unchanged // an aggregate of incomplete data
+		}
+		out.Observations = append(out.Observations, o)
 	}
 	return out, err
 }
 
-// filtered is the vector that an expression compares with a number; empty: it is no such comparison.
-func filtered(expr string) string {
-	parsed, _ := parser.NewParser(parser.Options{}).ParseExpr(expr)
-	b, ok := parsed.(*parser.BinaryExpr)
-	switch {
-	case !ok || !b.Op.IsComparisonOperator() || b.ReturnBool:
-	case b.RHS.Type() == parser.ValueTypeScalar:
-		return b.LHS.String()
-	case b.LHS.Type() == parser.ValueTypeScalar:
-		return b.RHS.String()
+// dissect tells a series that is fine from one without data. A comparison with a number drops both, so its operand is queried too.
+// vanishes: even that has no series when all is well, as in count(x > 90) > 0.
+func dissect(r *api.AlertRule) (operand string, vanishes bool) {
+	expr, err := parser.NewParser(parser.Options{}).ParseExpr(r.Expr)
+	if err != nil {
+		return "", false
 	}
-	return ""
+	for p, ok := expr.(*parser.ParenExpr); ok; p, ok = expr.(*parser.ParenExpr) {
+		expr = p.Expr
+	}
+	if r.Above == nil && r.Below == nil {
+		b, ok := expr.(*parser.BinaryExpr)
+		if !ok || !b.Op.IsComparisonOperator() || b.ReturnBool || b.LHS.Type() == b.RHS.Type() {
+			return "", true
+		}
+		if expr = b.LHS; expr.Type() == parser.ValueTypeScalar {
+			expr = b.RHS
+		}
+		operand = expr.String()
+	}
+	parser.Inspect(expr, func(node parser.Node, _ []parser.Node) error {
+		switch n := node.(type) {
+		case *parser.BinaryExpr:
+			vanishes = vanishes || n.Op.IsComparisonOperator() && !n.ReturnBool || n.Op.IsSetOperator()
+		case *parser.Call:
+			vanishes = vanishes || strings.HasPrefix(n.Func.Name, "absent")
+		}
+		return nil
+	})
+	return operand, vanishes
 }
 
 func judge(r *api.AlertRule, v float64) (State, string) {

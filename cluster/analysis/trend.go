@@ -3,15 +3,22 @@ package analysis
 import (
 	"context"
 	"fmt"
+	"maps"
 	"math"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/series"
+	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/plugins/anomaly"
 )
 
-const trendWindow = 30 * day
+const (
+	trendWindow = 30 * day
+	vmsPerQuery = 100
+)
 
 // fitted is the trend of one series.
 type fitted struct {
@@ -29,9 +36,30 @@ func (a Analyzer) Trends(ctx context.Context, metric string, labels map[string]s
 	return out, err
 }
 
+// month reads hourly values. It reads the VMs of a large cluster in parts, to stay within the limit of one query.
+func (a Analyzer) month(ctx context.Context, metric string, labels map[string]string) (out series.Result, err error) {
+	end, selectors := a.Now.Truncate(time.Hour), []string{selector(metric, labels)}
+	if len(labels) == 0 && strings.HasPrefix(metric, "vm_") && fsm.VMs.Len(a.View) > vmsPerQuery {
+		names := map[string]bool{}
+		for vm := range fsm.VMs.All(a.View) {
+			names[vm.Name] = true
+		}
+		selectors = nil
+		for part := range slices.Chunk(slices.Sorted(maps.Keys(names)), vmsPerQuery) {
+			selectors = append(selectors, fmt.Sprintf("%s{vm=~%q}", metric, strings.Join(part, "|")))
+		}
+	}
+	for i := 0; i < len(selectors) && err == nil; i++ {
+		var part series.Result
+		part, err = a.Metrics.QueryRange(ctx, a.Visible, selectors[i], end.Add(-trendWindow), end, time.Hour)
+		out.Series = append(out.Series, part.Series...)
+	}
+	return out, err
+}
+
 func (a Analyzer) fit(ctx context.Context, metric string, labels map[string]string) (out []fitted, err error) {
-	end, capacities := a.Now.Truncate(time.Hour), map[string]float64{}
-	past, err := a.Metrics.QueryRange(ctx, a.Visible, selector(metric, labels), end.Add(-trendWindow), end, time.Hour)
+	capacities := map[string]float64{}
+	past, err := a.month(ctx, metric, labels)
 	if limit := api.CapacityMetric(metric); limit != "" && err == nil && len(past.Series) > 0 {
 		var now series.Result
 		now, err = a.Metrics.Query(ctx, a.Visible, selector(limit, labels), a.Now)
@@ -56,7 +84,7 @@ func (a Analyzer) fit(ctx context.Context, metric string, labels map[string]stri
 		if soonest, latest, ok := t.FullIn(capacity); ok && capacity > 0 && soonest < api.FullWithinMax {
 			f.FullInDaysMin, f.FullInDaysMax = new(int(soonest/day)), new(int(latest/day)+1)
 			f.Summary, f.days = fmt.Sprintf("full in %d to %d days", *f.FullInDaysMin, *f.FullInDaysMax), (capacity-t.Current)/t.SlopePerDay
-		} else if capacity == 0 && api.CapacityMetric(metric) != "" {
+		} else if capacity == 0 || t.Days < anomaly.TrendDaysMin {
 			f.days = math.NaN() // unknown
 		}
 		out = append(out, f)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -33,6 +34,7 @@ type world struct {
 	silent  bool // node2
 	metrics map[string]func(at time.Time) float64
 	broken  error
+	pushed  map[string]string // further labels of every series
 	config  alert.Config
 	rules   []*alert.Rules
 	outbox  *alert.Outbox
@@ -118,9 +120,10 @@ func (w *world) Query(ctx context.Context, _ series.Visible, expr string, at tim
 // QueryRange knows metrics of vm0 and of the pool, and the filter "> 90". NaN stands for no data.
 func (w *world) QueryRange(_ context.Context, _ series.Visible, expr string, start, end time.Time, step time.Duration) (
 	out series.Result, err error) {
-	expr, filter := strings.CutSuffix(expr, " > 90")
+	expr, filter := strings.CutSuffix(strings.TrimSuffix(strings.Trim(expr, "()"), " > 0"), " > 90")
 	name, _, _ := strings.Cut(strings.TrimPrefix(expr, "sum("), "{")
 	s := series.Series{Labels: map[string]string{"tenant": "default", "vm": "vm0"}}
+	maps.Copy(s.Labels, w.pushed)
 	if strings.HasPrefix(name, "pool") {
 		s.Labels = map[string]string{"pool": fsm.DefaultPool}
 	}
@@ -169,7 +172,7 @@ func (w *world) firing() *api.Alert {
 func TestAThresholdWaitsAndMissingDataNeverResolves(t *testing.T) {
 	for name, rule := range map[string]api.AlertRule{
 		"metric": {Metric: "vm_cpu_percent", Above: new(90.0), Clear: new(80.0)},
-		"expr":   {Expr: "vm_cpu_percent > 90"},
+		"expr":   {Expr: "(vm_cpu_percent > 90)"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			rule.For, rule.VMs = 10*time.Minute, map[string]string{"app": "db"}
@@ -388,5 +391,64 @@ func TestAVoterReportsTheLossOfQuorumItself(t *testing.T) {
 			watch.Wait()
 		}
 		w.run(0, phase.want...)
+	}
+}
+
+func TestAFilterOfAFilterResolves(t *testing.T) {
+	w := withRule(t, api.AlertRule{Expr: "vm_cpu_percent > 90 > 0"})
+	w.cpu(95)
+	w.run(time.Minute, "chat firing 1")
+	route := fsm.AlertRoutes.Get(w.view(), "all")
+	w.must(fsm.AlertRoutes.Delete("", route.Name, route.Modified), nil) // its receivers are still told
+	w.cpu(5)
+	w.run(time.Minute, "chat resolved 1")
+}
+
+func TestATenantsLabelsNeitherForgeNorOverflow(t *testing.T) {
+	w := withRule(t, api.AlertRule{Meta: api.Meta{Labels: map[string]string{"team": "ops"}}, Metric: "vm_cpu_percent", Above: new(90.0)})
+	w.pushed = map[string]string{"Tenant": "acme", "Node": "node2", "team": "mine"}
+	for i := range 70 {
+		w.pushed[fmt.Sprint("l", i)] = strings.Repeat("<", 255)
+	}
+	for _, name := range []string{"more1", "more2", "more3"} {
+		w.must(fsm.AlertRules.Put(&api.AlertRule{Meta: named(name), Metric: "vm_cpu_percent", Above: new(90.0)}))
+	}
+	w.cpu(95)
+	w.run(time.Minute, slices.Repeat([]string{"chat firing 1"}, 4)...)
+	if l := w.firing().Labels; l["tenant"] != "default" || l["node"] != "" || l["team"] != "ops" {
+		t.Errorf("got %.80v", l)
+	}
+}
+
+func TestLimitsAreNamedAndEndTheMessages(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, api.AlertsPerRuleMax+5)
+	for i := range api.AlertDeliveriesMax + 2 {
+		w.must(fsm.AlertRoutes.Put(&api.AlertRoute{Meta: named(fmt.Sprint("r", i)), To: []string{"chat"}, Match: map[string]string{"rule": "node-down"}}))
+	}
+	w.run(6 * time.Minute)
+	if !slices.ContainsFunc(all(w.view()), func(a *api.Alert) bool { return strings.HasPrefix(a.Summary, "7 more alerts cannot fire") }) {
+		t.Error("no alert names the limit")
+	}
+	w.silent = true
+	w.run(3*time.Minute, slices.Repeat([]string{"chat firing 1"}, api.AlertDeliveriesMax+2)...)
+}
+
+func TestARejectedMessageDelaysNoHeartbeatAndFillsNoLog(t *testing.T) {
+	w := withRule(t, api.AlertRule{Metric: "vm_cpu_percent", Above: new(90.0)})
+	chat := *fsm.Receivers.Get(w.view(), "chat")
+	chat.Heartbeat = time.Minute
+	w.must(fsm.Receivers.Put(&chat))
+	w.outbox.Send = func(ctx context.Context, r *api.Receiver, m notify.Message) error {
+		if len(m.Alerts) > 0 {
+			return api.Invalid("url", "rejected")
+		}
+		return w.send(ctx, r, m)
+	}
+	w.cpu(95)
+	before := w.view().Index()
+	w.run(10*time.Minute, slices.Repeat([]string{"chat heartbeat 0"}, 10)...)
+	if entries := w.view().Index() - before; entries != 2 {
+		t.Errorf("%d entries, want the alert and the failure", entries)
 	}
 }

@@ -39,6 +39,7 @@ type line struct {
 	backoff   time.Duration
 	notBefore time.Time
 	refreshed time.Time
+	refused   map[string]time.Time // when each message that the receiver rejected is tried again, by ID
 }
 
 // Round starts sending what is due. load returns the alerts; it is called after the outcomes of finished messages were recorded.
@@ -58,7 +59,8 @@ func (o *Outbox) Round(ctx context.Context, now time.Time, load func(*fsm.View) 
 		if !idle[r.Name] {
 			continue
 		}
-		l, messages := lines[r.Name], due[r.Name][:min(len(due[r.Name]), burstMax)]
+		l := lines[r.Name]
+		messages := l.admit(r, due[r.Name], now)
 		if m, ok := periodic(view, r, alerts, now); ok && now.Sub(l.refreshed) >= cmp.Or(r.Heartbeat, refreshEvery) {
 			l.refreshed, messages = now, append(messages, m)
 		}
@@ -67,6 +69,21 @@ func (o *Outbox) Round(ctx context.Context, now time.Time, load func(*fsm.View) 
 			o.running.Go(func() { o.send(ctx, l, r, messages, now) })
 		}
 	}
+}
+
+// admit selects the messages to try now. One that was rejected waits, and holds up no other.
+func (l *line) admit(r *api.Receiver, due []Outgoing, now time.Time) (out []Outgoing) {
+	before := l.refused
+	l.refused = map[string]time.Time{}
+	for _, m := range due {
+		if again, ok := before[m.ID]; ok && l.revision == r.Modified {
+			l.refused[m.ID] = again
+		}
+		if !now.Before(l.refused[m.ID]) && len(out) < burstMax {
+			out = append(out, m)
+		}
+	}
+	return out
 }
 
 // Wait returns when all messages under way have ended.
@@ -87,24 +104,26 @@ func periodic(view *fsm.View, r *api.Receiver, alerts []*api.Alert, now time.Tim
 
 func (o *Outbox) send(ctx context.Context, l *line, r *api.Receiver, messages []Outgoing, now time.Time) {
 	defer l.busy.Store(false)
-	var failure error
+	l.revision, l.notBefore = r.Modified, time.Time{}
+	failing := func() bool { return fsm.ReceiverFailures.Get(o.State.Read(), r.Name) != nil }
 	for _, m := range messages {
 		err := o.Send(ctx, r, m.Message)
-		if err == nil && (m.Route != "" || fsm.ReceiverFailures.Get(o.State.Read(), r.Name) != nil) {
+		if err == nil && (m.Route != "" || len(l.refused) == 0 && failing()) {
 			err = o.Record(ctx, m.Record)
 		}
-		if failure = cmp.Or(err, failure); err != nil && api.CodeOf(err) != api.CodeInvalid {
-			break // a message that is refused does not hold up the next
+		if err != nil && ctx.Err() == nil && !failing() {
+			_ = o.Record(ctx, fsm.Delivery{Receiver: r.Name, Error: err.Error()}) // the next failure tries again
 		}
-	}
-	if l.revision = r.Modified; failure == nil {
-		l.backoff = 0
-		return
-	}
-	l.backoff = min(max(2*l.backoff, 2*tick), retryMax)
-	l.notBefore = now.Add(l.backoff)
-	if ctx.Err() == nil && fsm.ReceiverFailures.Get(o.State.Read(), r.Name) == nil {
-		_ = o.Record(ctx, fsm.Delivery{Receiver: r.Name, Error: failure.Error()}) // the next failure tries again
+		switch {
+		case err == nil:
+			l.backoff = 0
+		case api.CodeOf(err) == api.CodeInvalid:
+			l.refused[m.ID] = now.Add(retryMax)
+		default:
+			l.backoff = min(max(2*l.backoff, 2*tick), retryMax)
+			l.notBefore = now.Add(l.backoff)
+			return
+		}
 	}
 }
 

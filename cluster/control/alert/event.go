@@ -104,7 +104,7 @@ func (p *pass) pools(out *observations, event string) {
 			switch {
 			case pool == nil:
 				continue
-			case states[n.Name] != analysis.Clear && pool.SeenByAll():
+			case states[n.Name] != analysis.Clear && pool.SeenByAll() && limit > 0:
 				continue
 			case states[n.Name] != analysis.Clear, limit > 0 && s.Reason != "":
 			case limit == 0 && s.Reason != "", limit > 0 && s.UsedPercent() >= limit:

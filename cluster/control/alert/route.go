@@ -14,9 +14,10 @@ import (
 	"github.com/debvisor/debvisor/plugins/notify"
 )
 
+// Alerts in one message. PagerDuty takes one request for each, and all must succeed within notify.Timeout.
 const (
-	messageAlertsMax = 500
-	resolvedPatience = 3 * 24 * time.Hour // after this, a resolution is not reported any more
+	messageAlertsMax   = 500
+	pagerDutyAlertsMax = 10
 )
 
 // Outgoing is a message that is due, and the record of its delivery.
@@ -35,7 +36,7 @@ type groupKey struct {
 type group struct {
 	alerts []*api.Alert
 	ready  time.Time // the earliest time at which one of them must be sent
-	seed   string    // distinguishes a repetition from the message before
+	seed   int64     // distinguishes a repetition from the message before
 }
 
 // Due lists the messages that receivers should get now. It depends only on its arguments, so a new leader continues where the
@@ -43,16 +44,16 @@ type group struct {
 func Due(view *fsm.View, alerts []*api.Alert, now time.Time) (out []Outgoing) {
 	groups := map[groupKey]*group{}
 	alerts = slices.DeleteFunc(slices.Clone(alerts), func(a *api.Alert) bool {
-		return a.State == api.AlertResolved && now.Sub(a.ResolvedAt) > resolvedPatience ||
+		return a.State == api.AlertResolved && now.Sub(a.ResolvedAt) > fsm.ResolvedPatience ||
 			a.State == api.AlertFiring && fsm.AlertMutedBy(view, a, now) != ""
 	})
-	for route := range fsm.AlertRoutes.All(view) {
+	for _, route := range routes(view, alerts) {
 		steps := recipients(view, route, now)
 		for _, a := range alerts {
 			pending(route, steps, a, now, func(step int, receiver string, ready time.Time) {
 				key := groupKey{route.Name, step, receiver, groupOf(route, a)}
 				g := cmp.Or(groups[key], &group{ready: ready})
-				if groups[key], g.alerts, g.seed = g, append(g.alerts, a), fmt.Sprint(g.seed, ready.Unix()); ready.Before(g.ready) {
+				if groups[key], g.alerts, g.seed = g, append(g.alerts, a), g.seed+ready.Unix(); ready.Before(g.ready) {
 					g.ready = ready
 				}
 			})
@@ -62,7 +63,11 @@ func Due(view *fsm.View, alerts []*api.Alert, now time.Time) (out []Outgoing) {
 		return cmp.Or(groups[a].ready.Compare(groups[b].ready), cmp.Compare(fmt.Sprint(a), fmt.Sprint(b)))
 	}) {
 		if g := groups[key]; !g.ready.After(now) && fsm.Receivers.Get(view, key.receiver) != nil {
-			g.alerts = g.alerts[:min(len(g.alerts), messageAlertsMax)]
+			limit := messageAlertsMax
+			if fsm.Receivers.Get(view, key.receiver).Type == api.ReceiverPagerDuty {
+				limit = pagerDutyAlertsMax
+			}
+			g.alerts = g.alerts[:min(len(g.alerts), limit)]
 			o := Outgoing{message(view, fmt.Sprint(key, g.seed), g.alerts...), fsm.Delivery{Receiver: key.receiver, Route: key.route,
 				Step: key.step}}
 			o.Route, o.Escalated = key.route, key.step > 0
@@ -77,6 +82,19 @@ func Due(view *fsm.View, alerts []*api.Alert, now time.Time) (out []Outgoing) {
 		}
 	}
 	return out
+}
+
+// routes are those that exist, and empty ones in place of deleted routes whose receivers still wait for a resolution.
+func routes(view *fsm.View, alerts []*api.Alert) []*api.AlertRoute {
+	all, deleted := slices.Collect(fsm.AlertRoutes.All(view)), map[string]bool{}
+	for _, a := range alerts {
+		for _, d := range a.Deliveries {
+			if d.State != a.State && !deleted[d.Route] && fsm.AlertRoutes.Get(view, d.Route) == nil {
+				all, deleted[d.Route] = append(all, &api.AlertRoute{Meta: api.Meta{Name: d.Route}}), true
+			}
+		}
+	}
+	return all
 }
 
 // recipients are the steps of a route, with whoever is on call among their receivers.
@@ -102,7 +120,7 @@ func pending(route *api.AlertRoute, steps []api.AlertEscalation, a *api.Alert, n
 		}
 		return at
 	}
-	matches := api.MatchLabels(a.Labels, route.Match)
+	matches := len(a.Deliveries) < api.AlertDeliveriesMax && api.MatchLabels(a.Labels, route.Match) // one more could not be recorded
 	if a.State == api.AlertResolved {
 		for _, d := range a.Deliveries {
 			if d.Route == route.Name && d.State == api.AlertFiring {
@@ -145,8 +163,12 @@ func message(view *fsm.View, seed string, alerts ...*api.Alert) notify.Message {
 	config := cmp.Or(fsm.Configs.Get(view, api.ConfigName), &api.Config{})
 	id := sha256.New()
 	_, _ = fmt.Fprintln(id, config.ClusterID, seed)
-	for _, a := range alerts {
+	alerts = slices.Clone(alerts)
+	for i, a := range alerts {
 		_, _ = fmt.Fprintln(id, a.Name, a.State)
+		public := *a // a receiver may belong to a tenant
+		public.Deliveries, public.AckedBy, public.ResolvedBy, public.Comment = nil, "", "", ""
+		alerts[i] = &public
 	}
 	return notify.Message{ID: fmt.Sprintf("%.12x", id.Sum(nil)), Cluster: config.ClusterID, Region: config.Region, Alerts: alerts}
 }

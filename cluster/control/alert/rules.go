@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"regexp"
@@ -22,7 +23,9 @@ const (
 	flapWindow    = time.Hour
 	flapCount     = 2 // resolutions within flapWindow, after which an alert must stay clear for flapHold
 	flapHold      = 15 * time.Minute
-	entryBytesMax = fsm.EntrySizeMax / 4 // of text, which may grow when it is escaped
+	entryBytesMax = fsm.EntrySizeMax / 2
+	limitSubject  = "limit=reached"
+	reservedRoom  = 500 // of api.AlertsFiringMax, for events of nodes and pools and for alerts about rules
 )
 
 // Rules evaluates either the rules about events or those about metrics. It remembers since when conditions hold, so the wait of a
@@ -80,11 +83,12 @@ func (r *Rules) Evaluate(ctx context.Context, view *fsm.View, now time.Time) (en
 		case r.events:
 			p.apply(rule, analysis.Evaluation{Observations: p.observe(ctx, rule.Event), Exhaustive: true})
 		default:
+			replaced := e != nil && (e.Rule.Metric != rule.Metric || e.Rule.Expr != rule.Expr)
 			if e == nil || e.Rule.Modified != rule.Modified {
 				e = &analysis.Evaluator{Rule: rule}
 			}
 			r.evaluators[rule.Name] = e
-			p.evaluate(ctx, e)
+			p.evaluate(ctx, e, replaced)
 		}
 	}
 	for _, c := range p.changes {
@@ -93,12 +97,14 @@ func (r *Rules) Evaluate(ctx context.Context, view *fsm.View, now time.Time) (en
 	return entries
 }
 
-func (p *pass) evaluate(ctx context.Context, e *analysis.Evaluator) {
+// evaluate applies a rule about metrics. If its query was replaced, the alerts of the old one end.
+func (p *pass) evaluate(ctx context.Context, e *analysis.Evaluator, replaced bool) {
 	result, err := e.Evaluate(ctx, analysis.Analyzer{Metrics: p.c.Metrics, View: p.view, Now: p.now})
 	failure := analysis.Observation{Labels: map[string]string{"evaluation": "failed"}}
 	if err != nil {
 		result, failure.State, failure.Summary = analysis.Evaluation{}, analysis.Active, "the rule cannot be evaluated: "+err.Error()
 	}
+	result.Exhaustive = result.Exhaustive || replaced
 	result.Observations = append([]analysis.Observation{failure}, result.Observations...)
 	p.apply(e.Rule, result)
 }
@@ -109,7 +115,7 @@ func (p *pass) apply(rule *api.AlertRule, result analysis.Evaluation) {
 	for a := range fsm.Alerts.By(p.view, "firing", rule.Name) {
 		firing[a.Subject] = a
 	}
-	room := api.AlertsPerRuleMax - len(firing)
+	room, dropped := api.AlertsPerRuleMax-2-len(firing), 0 // two places are for the alerts about the rule itself
 	for _, o := range result.Observations {
 		subject, wait := subjectOf(o.Labels), rule.For
 		if _, seen := states[subject]; seen {
@@ -120,12 +126,21 @@ func (p *pass) apply(rule *api.AlertRule, result analysis.Evaluation) {
 		} else if len(o.Labels) > 0 && !analysis.Selects(p.view, rule, o.Labels) {
 			o.State = analysis.Clear
 		}
-		states[subject] = o.State
-		if o.State == analysis.Active && firing[subject] == nil && p.held(rule, subject, wait) && room > 0 && p.firing < api.AlertsFiringMax {
-			room, p.firing = room-1, p.firing+1
-			a := p.alertOf(rule, subject, o)
-			c := p.batch(len(a.Summary) + len(subject) + len(analysis.Subject(a.Labels)))
-			c.Fire = append(c.Fire, a)
+		if states[subject] = o.State; o.State != analysis.Active || firing[subject] != nil || !p.held(rule, subject, wait) {
+			continue
+		}
+		urgent := o.Kind == api.KindNode || o.Kind == api.KindPool
+		if subject == errorSubject || room > 0 && (urgent || p.firing < api.AlertsFiringMax-reservedRoom) {
+			room--
+			p.fire(rule, subject, o)
+		} else {
+			dropped++
+		}
+	}
+	if states[limitSubject] = analysis.Clear; dropped > 0 {
+		if states[limitSubject] = analysis.Active; firing[limitSubject] == nil {
+			p.fire(rule, limitSubject, analysis.Observation{Summary: fmt.Sprintf("%d more alerts cannot fire: the limit is %d for a rule and %d in all",
+				dropped, api.AlertsPerRuleMax, api.AlertsFiringMax)})
 		}
 	}
 	for _, subject := range slices.Sorted(maps.Keys(firing)) {
@@ -134,21 +149,27 @@ func (p *pass) apply(rule *api.AlertRule, result analysis.Evaluation) {
 			hold = flapHold
 		}
 		state, observed := states[subject]
-		gone := !observed && (result.Exhaustive || a.Kind != "" && !analysis.Selects(p.view, rule, a.Labels))
+		gone := !observed && (result.Exhaustive || a.Labels["event"] != rule.Event || subject != "" && !analysis.Selects(p.view, rule, a.Labels))
 		if (gone || observed && state == analysis.Clear) && p.held(rule, "clear "+subject, hold) {
 			p.resolve(a)
 		}
 	}
 }
 
+func (p *pass) fire(rule *api.AlertRule, subject string, o analysis.Observation) {
+	if p.firing++; p.firing <= api.AlertsFiringMax {
+		a := p.alertOf(rule, subject, o)
+		encoded, _ := json.Marshal(a) // text and times
+		c := p.batch(len(encoded))
+		c.Fire = append(c.Fire, a)
+	}
+}
+
 // held notes that a condition holds now, and reports whether it has done so for wait.
 func (p *pass) held(rule *api.AlertRule, subject string, wait time.Duration) bool {
 	key := [2]string{rule.Name, subject}
-	since := cmp.Or(p.before[key], p.now)
-	if p.now.Sub(since) < wait {
-		p.since[key] = since
-	}
-	return p.now.Sub(since) >= wait
+	p.since[key] = cmp.Or(p.before[key], p.now)
+	return p.now.Sub(p.since[key]) >= wait
 }
 
 func (p *pass) resolve(a *api.Alert) {
@@ -184,20 +205,24 @@ func (p *pass) alertOf(rule *api.AlertRule, subject string, o analysis.Observati
 	if a.Kind == "" {
 		a.Kind, a.Object = analysis.ObjectOf(o.Labels)
 	}
-	if rule.Event == "" && subject != "" && subject != errorSubject {
+	if rule.Event == "" && len(o.Labels) > 0 && subject != errorSubject {
 		a.Summary = nameOf(a.Kind, a.Object, o.Labels) + ": " + a.Summary
 	}
 	a.Summary, a.Labels = api.CleanText(a.Summary, api.TextLengthMax), ruleLabels(rule)
 	add := func(labels map[string]string, except ...string) {
 		for _, k := range slices.Sorted(maps.Keys(labels)) {
 			key := strings.ToLower(k)
-			if _, taken := a.Labels[key]; !taken && labelKey.MatchString(key) && !slices.Contains(except, key) && len(a.Labels) < api.LabelsMax {
+			if key != k && slices.Contains(reserved, key) {
+				continue
+			}
+			room := len(a.Labels) < api.LabelsMax-len(reserved) || slices.Contains(reserved, key)
+			if _, taken := a.Labels[key]; !taken && labelKey.MatchString(key) && !slices.Contains(except, key) && room {
 				a.Labels[key] = api.CleanText(labels[k], api.LabelValueLengthMax)
 			}
 		}
 	}
-	add(o.Labels, "__name__", "event")
 	add(rule.Labels, reserved...)
+	add(o.Labels, "__name__", "event")
 	if object := fsm.BaselineSubject(p.view, a.Kind, a.Object); object != nil {
 		add(object.Head().Labels, reserved...)
 	} else if a.Kind == api.KindVM || a.Kind == api.KindNode || a.Kind == api.KindPool {
