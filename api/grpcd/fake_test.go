@@ -21,6 +21,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/grpcd"
 	"github.com/debvisor/debvisor/api/httpd"
+	"github.com/debvisor/debvisor/api/trace"
 	"github.com/debvisor/debvisor/fsm"
 )
 
@@ -153,7 +154,7 @@ func (c *fake) config() httpd.Config {
 			return fsm.CreateToken.Entry(fsm.TokenCreate{Name: "token-" + hash[:12], Hash: hash, Witness: witness,
 				Expires: time.Now().UTC().Add(life)}), "dvj_" + secret, nil
 		},
-		ClientCertificate: userOf, Audit: c.audit,
+		ClientCertificate: userOf, Audit: c.audit, Tracer: trace.New(),
 		Node: "node1", Version: "1.2.3", Shutdown: c.shutdown, Logger: hclog.NewNullLogger(),
 	}
 }

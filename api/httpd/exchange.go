@@ -163,7 +163,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	x := &exchange{s: s, w: &recorder{ResponseWriter: w}, began: time.Now()}
 	x.r = r.WithContext(context.WithValue(r.Context(), exchangeKey{}, x))
 	x.requestID = rand.Text()
-	defer x.finish()
+	defer x.finish(r.Context())
 	h := w.Header()
 	h["X-Debvisor-Version"], h["X-Content-Type-Options"], h["Strict-Transport-Security"] = s.fixed.version, s.fixed.sniff, s.fixed.strict
 	if !isAPI(r.URL.Path) {
@@ -274,11 +274,11 @@ func (x *exchange) leaveSlot() {
 	}
 }
 
-// finish gives places back, answers for a handler that panicked, and logs.
-func (x *exchange) finish() {
+// finish gives places back, answers for a handler that panicked, and logs. caller ends when the client gives up.
+func (x *exchange) finish(caller context.Context) {
 	caught := recover()
 	panicked := caught != nil && caught != http.ErrAbortHandler //nolint:errorlint // panics compare by identity
-	x.endTrace(panicked)
+	x.endTrace(panicked, caller.Err() != nil)
 	x.leaveSlot()
 	x.holdNoMoreThan(0)
 	if panicked {

@@ -66,8 +66,9 @@ func (x *exchange) startTrace() {
 }
 
 // endTrace logs a slow request, records the span, and decides whether the trace is kept. It must run before leaveSlot:
-// a request that gave up its slot early is a wait, a stream or a transfer, and is never slow.
-func (x *exchange) endTrace(panicked bool) {
+// a request that gave up its slot early is a wait, a stream or a transfer, and is never slow. One that the client
+// abandoned is no error, or any caller could have traces kept.
+func (x *exchange) endTrace(panicked, abandoned bool) {
 	if x.route == nil {
 		return
 	}
@@ -80,10 +81,10 @@ func (x *exchange) endTrace(panicked bool) {
 	if !x.span.Valid() || x.who.by == "" || status == http.StatusTooManyRequests {
 		return
 	}
-	failure, left := "", errors.Is(context.Cause(x.ctx()), context.Canceled)
+	failure := ""
 	if panicked {
 		failure = string(api.CodeInternal)
-	} else if status >= http.StatusInternalServerError && !left {
+	} else if status >= http.StatusInternalServerError && !abandoned {
 		failure = "HTTP " + strconv.Itoa(status)
 	}
 	path := x.r.URL.Path

@@ -42,6 +42,15 @@ log_format = "text"              # or json
 # outbound_http  = false                       # true: http:// as well
 # outbound_ca    = "/etc/debvisor/mirror.pem"  # servers with these certificates
 
+# Send traces, logs and metrics to an OpenTelemetry collector (see the guide, tracing):
+# otlp "main" {
+#   address          = "https://10.20.0.9:4318"
+#   signals          = ["traces", "logs", "metrics"]
+#   headers          = "/etc/debvisor/otlp-headers"
+#   ca               = "/etc/debvisor/otlp-ca.pem"
+#   metrics_interval = "60s"
+# }
+
 # What this node proves itself with to stores of secrets (Vault, OpenBao) whose
 # auth names a file.
 # credentials = "/etc/debvisor/credentials"

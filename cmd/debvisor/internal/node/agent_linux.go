@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/debvisor/debvisor/agent"
@@ -37,7 +38,7 @@ const (
 type node struct {
 	process  Process
 	config   Config
-	logger   *loglevel.Logger
+	logger   hclog.Logger
 	server   *cluster.Server
 	tunnels  *tunnel.Tunnels
 	gossip   *gossiper
@@ -60,6 +61,7 @@ type node struct {
 	stopping chan struct{}         // closed when streams and waits must end
 	fatal    chan cluster.Fatal
 
+	levels    *loglevel.Logger // the same as logger
 	tracer    *trace.Tracer
 	taskSpans *tasktrace.Watcher
 	exporters exporters
@@ -99,8 +101,9 @@ func Run(ctx context.Context, process Process, config Config) (*cluster.Fatal, e
 // openNode opens the data directory and puts the parts together. Requests are
 // not served yet.
 func openNode(process Process, config Config) (*node, error) {
+	logger := config.Logger(process)
 	n := &node{
-		process: process, config: config, logger: config.Logger(process), tracer: trace.New(),
+		process: process, config: config, logger: logger, levels: logger, tracer: trace.New(),
 		stopping: make(chan struct{}), fatal: make(chan cluster.Fatal, 1),
 	}
 	safe, err := config.safe()

@@ -95,7 +95,7 @@ func (n *node) openExporters() error {
 		Logger: n.logger.Named("otlp")}, guarded)
 	if err == nil {
 		n.tracer.Export(n.exporters.span)
-		n.logger.Tee(n.exporters)
+		n.levels.Tee(n.exporters)
 	}
 	return err
 }

@@ -60,12 +60,12 @@ func (n *node) answerTelemetry(in telemetryRequest) (out telemetryAnswer, err er
 		out.Integrations = n.localIntegrations()
 	}
 	if in.Set != nil {
-		if err := n.logger.Set(*in.Set); err != nil {
+		if err := n.levels.Set(*in.Set); err != nil {
 			return out, err
 		}
 		n.logger.Info("log level changed", "component", cmp.Or(in.Set.Component, "all"), "level", in.Set.Level, "for", in.Set.For)
 	}
-	out.Levels = n.logger.Levels()
+	out.Levels = n.levels.Levels()
 	return out, nil
 }
 
