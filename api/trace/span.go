@@ -17,7 +17,10 @@ type ID [16]byte
 // SpanID identifies a span within its trace.
 type SpanID [8]byte
 
-func (id ID) String() string     { return hex.EncodeToString(id[:]) }
+// String returns 32 hexadecimal digits.
+func (id ID) String() string { return hex.EncodeToString(id[:]) }
+
+// String returns 16 hexadecimal digits.
 func (id SpanID) String() string { return hex.EncodeToString(id[:]) }
 
 // ParseID reads 32 lowercase hexadecimal digits that are not all zero.

@@ -36,6 +36,7 @@ const (
 	pinnedPool
 )
 
+// String is the word that the API uses.
 func (r Reason) String() string {
 	return [...]string{"", telemetry.KeptSampled, telemetry.KeptSlow, telemetry.KeptError}[r]
 }

@@ -92,6 +92,7 @@ func (s *otlpSink) Send(ctx context.Context, records []api.Record) error {
 // OTLPStatus is an HTTP status by which a collector refused a request.
 type OTLPStatus int
 
+// Error implements error.
 func (s OTLPStatus) Error() string {
 	return fmt.Sprintf("the collector answered %d %s", int(s), http.StatusText(int(s)))
 }

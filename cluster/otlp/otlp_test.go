@@ -76,7 +76,8 @@ func TestACollectorDecodesAllSignals(t *testing.T) {
 	var traces spans.TracesData
 	receive("traces", &traces)
 	if s := traces.ResourceSpans[0].ScopeSpans[0].Spans[0]; trace.ID(s.TraceId) != span.Trace || s.Kind != spans.Span_SPAN_KIND_SERVER ||
-		s.EndTimeUnixNano-s.StartTimeUnixNano != 1e9 || s.Status.Code != spans.Status_STATUS_CODE_ERROR || s.Attributes[0].Value.GetIntValue() != 503 {
+		s.EndTimeUnixNano-s.StartTimeUnixNano != 1e9 || s.Status.Code != spans.Status_STATUS_CODE_ERROR ||
+		s.Attributes[0].Value.GetIntValue() != 503 {
 		t.Errorf("got the span %v", s)
 	}
 	var lines logs.LogsData

@@ -30,7 +30,8 @@ func newWorld(t *testing.T) *world {
 		tracer.Configure(api.MonitoringConfig{TracePercent: new(0.0)})
 		return tasktrace.New(tasktrace.Config{Tracer: tracer, Node: name, Leads: func() bool { return name == "leader" }})
 	}
-	w := &world{T: t, m: fsmtest.NewMachine(), now: time.Date(2026, 1, 2, 3, 0, 0, 0, time.UTC), worker: watcher("node1"), leader: watcher("leader")}
+	w := &world{T: t, m: fsmtest.NewMachine(), now: time.Date(2026, 1, 2, 3, 0, 0, 0, time.UTC),
+		worker: watcher("node1"), leader: watcher("leader")}
 	w.apply(fsm.InitCluster.Entry(fsm.ClusterInit{ClusterID: "11111111-1111-4111-8111-111111111111", Region: "here", Version: fsm.VersionMax,
 		Node: fsm.NodeJoin{ID: id, Name: "node1", Address: "127.0.0.1:7443"},
 		Key:  fsm.KeyCreate{Name: "root", Hash: strings.Repeat("a1", 32), Role: api.RoleAdmin}}))
@@ -83,7 +84,8 @@ func TestAFailedTaskKeepsItsRequestAndEachAttempt(t *testing.T) {
 			t.Errorf("got %+v", s)
 		}
 	}
-	if kept := slices.Concat(w.worker.Tracer.Kept(), w.leader.Tracer.Kept()); len(kept) != 2 || strings.Contains(fmt.Sprint(here, task), "hunter2") {
+	kept := slices.Concat(w.worker.Tracer.Kept(), w.leader.Tracer.Kept())
+	if len(kept) != 2 || strings.Contains(fmt.Sprint(here, task), "hunter2") {
 		t.Errorf("kept %+v with %+v", kept, task)
 	}
 }

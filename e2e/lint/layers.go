@@ -81,7 +81,7 @@ func upperRules() []Rule {
 
 		{"cluster", 2, []string{"fsm", "api", "api/rpc", "api/ledger", "api/textfile", "api/trace", "cluster/journal"}, nil,
 			"Raft carries entries and records and does not know what they mean"},
-		{"cluster/otlp", 3, []string{"api", "api/telemetry", "api/trace", "cluster/audit"}, nil, "it shares the audit stream's OTLP client"},
+		{"cluster/otlp", 4, []string{"api", "api/telemetry", "api/trace", "cluster/audit"}, nil, "it shares the audit stream's OTLP client"},
 		{"cluster/tasktrace", 2, []string{"fsm", "api", "api/trace"}, nothing, "spans of tasks come from the state, so handlers need no tracer"},
 		{"cluster/gossip", 2, []string{"api"}, nil, "gossip is a hint; it cannot reach what decides"},
 

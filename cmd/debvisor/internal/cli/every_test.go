@@ -30,6 +30,7 @@ func reading() map[string]string {
 		"tenant show": "default", "tenant usage": "default", "top": "", "user list": "", "user show": "ada", "whoami": "", "version": "--server", "vm disk list": "web", "vm nic list": "web", "vm guest info": "web",
 		"vm list": "-A", "vm log": "web", "vm show": "web", "vm snapshot list": "web", "vm snapshot show": "web one", "vm stats": "web",
 		"volume list": "", "volume show": "data", "why": "vm/web", "upgrade status": "", "upgrade activate": "",
+		"node log-level": "node1", "integration status": "",
 		"trash list": "", "trash show": "volume/gone",
 	}
 }

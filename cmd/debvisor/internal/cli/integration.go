@@ -11,12 +11,13 @@ import (
 )
 
 func integrationCommand(a *app) *cobra.Command {
-	cmd := &cobra.Command{Use: "integration", Short: "Check the outside systems that the cluster uses", Example: "  debvisor integration status"}
+	cmd := &cobra.Command{Use: "integration", Short: "Check the outside systems that the cluster uses",
+		Example: "  debvisor integration status"}
 	cmd.AddCommand(&cobra.Command{
 		Use: "status", Short: "Show the health of each outside system", Args: exactly(),
 		Long: `Shows the result of the last contact with OTLP collectors, audit streams, secret
-stores, OIDC providers, backup stores, BMCs and alert receivers. It sends nothing
-to these systems.`,
+stores, OIDC providers, backup stores, BMCs and alert receivers. It sends
+nothing to these systems.`,
 		Example: "  debvisor integration status\n  debvisor integration status -o json",
 		RunE: a.with(func(ctx context.Context, c *client.Client, _ []string) error {
 			list, err := c.Integrations(ctx)

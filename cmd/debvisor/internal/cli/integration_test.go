@@ -2,10 +2,15 @@
 
 package cli
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/debvisor/debvisor/api/telemetry"
+)
 
 func TestIntegrationStatusListsOutsideSystems(t *testing.T) {
 	t.Parallel()
+	dir := t.TempDir()
 	u := userOfDev(t, t.TempDir())
 	u.says("integration status", "no outside system is configured")
 	u.must("apply -f " + writeIn(t, t.TempDir(), "outside.hcl", `
@@ -17,5 +22,11 @@ secret_store "vault" {
     file   = "vault"
   }
 }`))
-	u.says("integration status", "secret_store", "vault", "unknown")
+	u.must("backup-store create nas --url " + dir + "/nas --recovery-key-out " + dir + "/key")
+	var list telemetry.IntegrationList
+	decodeJSON(t, u.must("integration status -o json"), &list)
+	if got := list.Items; len(got) != 2 || got[0].Name != "nas" || got[0].State != "ok" ||
+		got[1].Name != "vault" || got[1].State != "unknown" {
+		t.Errorf("got %+v", got)
+	}
 }

@@ -17,8 +17,8 @@ func logLevelCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "log-level NODE [COMPONENT] [LEVEL]", Short: "Show or set the log levels of a running node",
 		Long: `Shows or sets the log level of one component, or of all. LEVEL is trace, debug,
-info, warn, error, or default for log_level in the node's configuration. A change
-lasts until the agent restarts, and is recorded in the audit log.`,
+info, warn, error, or default for log_level in the node's configuration. A
+change lasts until the agent restarts, and is recorded in the audit log.`,
 		Example: "  debvisor node log-level node1\n  debvisor node log-level node1 raft debug --for 15m\n  debvisor node log-level node1 default",
 		Args:    between(1, 3, "NODE", "COMPONENT", "LEVEL"), ValidArgsFunction: a.completeArgs(nodes()),
 	}

@@ -77,7 +77,8 @@ func (a *app) showTraces(list *telemetry.TraceList, watch bool) error {
 		if s.Request {
 			operation, _, _ = strings.Cut(s.Name, " ") // the path replaces the route
 		}
-		t.rows = append(t.rows, []string{s.ID, age(a.now(), s.Start), spanDuration(s.End.Sub(s.Start)), s.Kept, clean(operation + " " + s.Object)})
+		t.rows = append(t.rows, []string{s.ID, age(a.now(), s.Start), spanDuration(s.End.Sub(s.Start)), s.Kept,
+			clean(operation + " " + s.Object)})
 	}
 	return a.printTable(list, t)
 }
@@ -98,9 +99,9 @@ func spanDuration(d time.Duration) string {
 func showTraceCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use: "show ID", Short: "Show the spans of a trace as a tree", Args: exactly("ID"),
-		Long: `Shows each step of a trace with its node and duration. The ID is in "trace list",
-in the log line of a slow request, and in the X-Trace-Id header of a response.
-With -o wide it also shows the attributes.`,
+		Long: `Shows each step of a trace with its node and duration. The ID is in the output
+of "trace list", in the log line of a slow request, and in the X-Trace-Id header
+of a response. With -o wide it also shows the attributes.`,
 		Example: "  debvisor trace show 4bf92f3577b34da6a3ce929d0e0e4736 -o wide",
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
 			found, err := c.Trace(ctx, args[0])

@@ -39,14 +39,16 @@ func TestKeptTracesAreWholeAcrossThreeNodes(t *testing.T) {
 	u.must("job schedule bad --cron @yearly --on each -- false")
 	u.must("job execute bad")
 	tree := whole("error", "/v1/jobs/bad/execute", 8)
-	for _, want := range []string{"\n  propose", "\n    forward", "\n    commit", "\n    job run", "\n      attempt 1", "node1", "node2", "node3"} {
+	for _, want := range []string{"\n  propose", "\n    forward", "\n    commit", "\n    job run", "\n      attempt 1",
+		"node1", "node2", "node3"} {
 		if !strings.Contains(tree, want) {
 			t.Errorf("no %q in:\n%s", want, tree)
 		}
 	}
 
 	// Only the follower sees that a request is slow, and must tell the leader to keep the commit.
-	c, err := client.New(client.Config{Addresses: []string{u.env["DEBVISOR_ADDR"]}, CAFile: u.env["DEBVISOR_CACERT"], Key: u.env["DEBVISOR_KEY"]})
+	c, err := client.New(client.Config{Addresses: []string{u.env["DEBVISOR_ADDR"]}, CAFile: u.env["DEBVISOR_CACERT"],
+		Key: u.env["DEBVISOR_KEY"]})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -62,11 +62,14 @@ func (n *node) localIntegrations() (out []telemetry.Integration) {
 
 func (c clusterTelemetry) Integrations(ctx context.Context) telemetry.IntegrationList {
 	items := []telemetry.Integration{}
-	silent := c.n.gatherTelemetry(ctx, telemetryRequest{Integrations: true}, func(a *telemetryAnswer) { items = append(items, a.Integrations...) })
+	silent := c.n.gatherTelemetry(ctx, telemetryRequest{Integrations: true}, func(a *telemetryAnswer) {
+		items = append(items, a.Integrations...)
+	})
 	view := c.n.server.State().Read()
 	unused := func(kind, name string) {
 		if !slices.ContainsFunc(items, func(i telemetry.Integration) bool { return i.Type == kind && i.Name == name }) {
-			items = append(items, telemetry.Integration{Type: kind, Name: name, State: telemetry.StateUnknown, Detail: "not used since the agents started"})
+			items = append(items, telemetry.Integration{Type: kind, Name: name, State: telemetry.StateUnknown,
+				Detail: "not used since the agents started"})
 		}
 	}
 	for s := range fsm.SecretStores.All(view) {

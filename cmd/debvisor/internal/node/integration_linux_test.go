@@ -21,7 +21,8 @@ func TestOnlyFailuresOfASecretStoreCountAgainstIt(t *testing.T) {
 	s := store.(watchedStore)
 	for code, want := range map[api.Code]string{api.CodeNotFound: "ok", api.CodeForbidden: "failing", api.CodeUnavailable: "failing"} {
 		err := s.note(t.Context(), api.Errorf(code, "x"))
-		if row, _ := s.contacts.last.Load(contact{kind: api.KindSecretStore}); api.CodeOf(err) != code || row.(telemetry.Integration).State != want {
+		row, _ := s.contacts.last.Load(contact{kind: api.KindSecretStore})
+		if api.CodeOf(err) != code || row.(telemetry.Integration).State != want {
 			t.Errorf("%s: got %+v, %v", code, row, err)
 		}
 	}

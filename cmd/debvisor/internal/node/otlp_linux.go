@@ -49,7 +49,8 @@ func (c *Config) exporters(base otlp.Config, guarded outbound.Config) (out []*ot
 
 func (o *otlpConfig) exporter(c otlp.Config, guarded outbound.Config) (_ *otlp.Exporter, err error) {
 	c.Name, c.Address, c.Signals = o.Name, o.Address, o.Signals
-	if c.Interval, err = time.ParseDuration(cmp.Or(o.MetricsInterval, "60s")); err != nil || c.Interval < time.Second || c.Interval > time.Hour {
+	c.Interval, err = time.ParseDuration(cmp.Or(o.MetricsInterval, "60s"))
+	if err != nil || c.Interval < time.Second || c.Interval > time.Hour {
 		return nil, api.Invalid("otlp.metrics_interval", "is %q", o.MetricsInterval).Allow(`"1s" to "1h"`)
 	}
 	if c.Node != "" {
