@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/debvisor/debvisor/agent"
@@ -38,7 +39,7 @@ const (
 type node struct {
 	process  Process
 	config   Config
-	logger   *loglevel.Logger
+	logger   hclog.Logger
 	server   *cluster.Server
 	tunnels  *tunnel.Tunnels
 	gossip   *gossiper
@@ -66,6 +67,11 @@ type node struct {
 	taskSpans  *tasktrace.Watcher
 	exporters  exporters
 	contacts   contacts
+	levels    *loglevel.Logger // the same as logger
+	tracer    *trace.Tracer
+	taskSpans *tasktrace.Watcher
+	exporters exporters
+	contacts  contacts
 
 	vaults map[string]vault.Renewer // clients of the seal and pki blocks, by the name of the block
 }
@@ -101,8 +107,9 @@ func Run(ctx context.Context, process Process, config Config) (*cluster.Fatal, e
 // openNode opens the data directory and puts the parts together. Requests are
 // not served yet.
 func openNode(process Process, config Config) (*node, error) {
+	logger := config.Logger(process)
 	n := &node{
-		process: process, config: config, logger: config.Logger(process), tracer: trace.New(),
+		process: process, config: config, logger: logger, levels: logger, tracer: trace.New(),
 		stopping: make(chan struct{}), fatal: make(chan cluster.Fatal, 1),
 	}
 	safe, err := config.safe()
