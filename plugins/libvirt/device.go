@@ -19,8 +19,14 @@ type channelTargetXML struct {
 	State string `xml:"state,attr,omitempty"`
 }
 
-type modelXML struct {
+// balloonStatsSeconds is how often a guest reports the memory that it uses.
+const balloonStatsSeconds = 10
+
+type balloonXML struct {
 	Model string `xml:"model,attr"`
+	Stats struct {
+		Period int `xml:"period,attr"`
+	} `xml:"stats"`
 }
 
 type rngXML struct {
@@ -68,7 +74,8 @@ func (d *domainXML) addAgent(plugins.DomainSpec, machine) {
 
 // addBalloon lets memory be taken from the guest and given back.
 func (d *domainXML) addBalloon(plugins.DomainSpec, machine) {
-	d.Devices.MemBalloon = &modelXML{Model: "virtio"}
+	d.Devices.MemBalloon = &balloonXML{Model: "virtio"}
+	d.Devices.MemBalloon.Stats.Period = balloonStatsSeconds
 }
 
 // addTPM gives the guest a TPM 2.0, which swtpm emulates. libvirt keeps what is

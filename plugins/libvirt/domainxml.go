@@ -104,7 +104,7 @@ type devicesXML struct {
 	Interfaces  []interfaceXML  `xml:"interface"`
 	Serials     []serialXML     `xml:"serial"`
 	Channels    []channelXML    `xml:"channel"`
-	MemBalloon  *modelXML       `xml:"memballoon"`
+	MemBalloon  *balloonXML     `xml:"memballoon"`
 	TPM         *tpmXML         `xml:"tpm"`
 	RNG         *rngXML         `xml:"rng"`
 	Inputs      []inputXML      `xml:"input"`

@@ -61,7 +61,7 @@ func (h *Hypervisor) counters(records []libvirt.DomainStatsRecord) []plugins.Dom
 // domainCounters reads the parameters of one domain by their names (virsh
 // domstats, libvirt-domain.h). Unknown ones are passed over.
 func domainCounters(id string, params []libvirt.TypedParam) plugins.DomainCounters {
-	d := plugins.DomainCounters{ID: id}
+	d, balloon := plugins.DomainCounters{ID: id}, map[string]int64{}
 	for _, p := range params {
 		group, rest, _ := strings.Cut(p.Field, ".")
 		switch group {
@@ -70,12 +70,7 @@ func domainCounters(id string, params []libvirt.TypedParam) plugins.DomainCounte
 				d.CPUTime = time.Duration(number(p.Value.I))
 			}
 		case "balloon":
-			switch rest {
-			case "current":
-				d.MemoryBytes = number(p.Value.I) * api.KiB
-			case "rss":
-				d.MemoryRSSBytes = number(p.Value.I) * api.KiB
-			}
+			balloon[rest] = number(p.Value.I)
 		case "block":
 			if i, field, ok := numbered(rest, api.DisksMax+1); ok { // and the seed
 				d.Disks = grown(d.Disks, i)
@@ -89,6 +84,11 @@ func domainCounters(id string, params []libvirt.TypedParam) plugins.DomainCounte
 		}
 	}
 	d.Disks = slices.DeleteFunc(d.Disks, func(k plugins.DiskCounters) bool { return k.Name == "" || k.Name == seedDev })
+	d.MemoryBytes, d.MemoryRSSBytes = balloon["current"]*api.KiB, balloon["rss"]*api.KiB
+	// A guest that is not asked regularly has reported only once, when it booted.
+	if usable, ok := balloon["usable"]; ok && time.Since(time.Unix(balloon["last-update"], 0)) < 6*balloonStatsSeconds*time.Second {
+		d.MemoryUsedBytes = max(0, balloon["available"]-usable) * api.KiB
+	}
 	return d
 }
 

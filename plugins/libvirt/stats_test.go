@@ -129,3 +129,16 @@ func TestTheMachineIsRead(t *testing.T) {
 		t.Error("a machine without /proc is read without an error")
 	}
 }
+
+func TestTheGuestsOwnMemoryUseCountsOnlyWhileItIsFresh(t *testing.T) {
+	t.Parallel()
+	for age, want := range map[time.Duration]int64{0: 3 * api.MiB, time.Hour: 0} {
+		var params []libvirt.TypedParam
+		for name, v := range map[string]int64{"available": 4096, "usable": 1024, "last-update": time.Now().Add(-age).Unix()} {
+			params = append(params, libvirt.TypedParam{Field: "balloon." + name, Value: libvirt.TypedParamValue{I: uint64(v)}})
+		}
+		if got := domainCounters("a", params).MemoryUsedBytes; got != want {
+			t.Errorf("reported %v ago: %d bytes, want %d", age, got, want)
+		}
+	}
+}

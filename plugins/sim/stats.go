@@ -56,6 +56,7 @@ func (r *record) counters(now time.Time) plugins.DomainCounters {
 		MemoryBytes:    r.Spec.MemoryBytes,
 		MemoryRSSBytes: int64(float64(r.Spec.MemoryBytes) * (0.2 + 0.6*share(1))),
 	}
+	d.MemoryUsedBytes = d.MemoryRSSBytes / 4 * 3
 	for i := range r.Spec.Disks {
 		reads, writes := int64((5+200*share(2))*spent(2)), int64((2+100*share(3))*spent(3))
 		d.Disks = append(d.Disks, plugins.DiskCounters{Name: fmt.Sprintf("vd%c", 'a'+i%26), Reads: reads, Writes: writes,
@@ -66,6 +67,20 @@ func (r *record) counters(now time.Time) plugins.DomainCounters {
 		in, out := int64((10+500*share(4))*spent(4)), int64((10+400*share(5))*spent(5))
 		d.NICs = append(d.NICs, plugins.NICCounters{Name: fmt.Sprintf("sim%d", i), ReceivedPackets: in, SentPackets: out,
 			ReceivedBytes: in * 800, SentBytes: out * 600, ReceivedDropped: in / 100_000})
+	}
+	return d
+}
+
+// MeanUsage is what a simulated guest counts in one second, on average.
+func MeanUsage(spec plugins.DomainSpec) plugins.DomainCounters {
+	r := &record{Spec: spec}
+	d, n := r.counters(r.StartedAt.Add(period)), int64(period.Seconds())
+	d.CPUTime /= time.Duration(n)
+	for i, k := range d.Disks {
+		d.Disks[i] = plugins.DiskCounters{Reads: k.Reads / n, Writes: k.Writes / n, ReadBytes: k.ReadBytes / n, WriteBytes: k.WriteBytes / n}
+	}
+	for i, k := range d.NICs {
+		d.NICs[i] = plugins.NICCounters{ReceivedBytes: k.ReceivedBytes / n, SentBytes: k.SentBytes / n}
 	}
 	return d
 }

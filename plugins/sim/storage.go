@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 	"syscall"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -65,13 +66,16 @@ func OpenStorage(config Config) (*Storage, error) {
 }
 
 // Status implements plugins.Storage. The figures are those of the real file
-// system below.
+// system below, unless the pool has a SpaceFile.
 func (s *Storage) Status(ctx context.Context, pool plugins.PoolSpec) (api.PoolStatus, error) {
 	root, err := openPool(ctx, pool)
 	if err != nil {
 		return api.PoolStatus{Pool: pool.Name}, err
 	}
 	defer func() { _ = root.Close() }()
+	if space, ok := simulatedSpace(root); ok {
+		return api.PoolStatus{Pool: pool.Name, TotalBytes: space.SizeBytes, FreeBytes: space.SizeBytes - space.Used(time.Now())}, nil
+	}
 	var fs syscall.Statfs_t
 	if err := syscall.Statfs(pool.Path, &fs); err != nil {
 		return api.PoolStatus{Pool: pool.Name}, fmt.Errorf("measure pool %s: %w", pool.Name, err)
