@@ -7,6 +7,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/api/series"
+	"github.com/debvisor/debvisor/fsm"
 )
 
 type pushInput struct {
@@ -58,6 +59,11 @@ func (x *exchange) pushMetrics(*pushInput) error {
 	if err := x.needHistory(); err != nil {
 		return err
 	}
+	if fsm.Tenants.Get(x.s.cfg.Cluster.State().Read(), x.tenant) == nil { // another node may have just created it
+		if _, err := x.barrier(ReadOptions{}); err != nil {
+			return err
+		}
+	}
 	return x.noContent(x.s.cfg.History.Push(x.ctx(), x.tenant, x.requestID, body.Samples))
 }
 
@@ -99,6 +105,9 @@ func (x *exchange) importHistory(*struct{}) error {
 		return err
 	}
 	if err := x.needHistory(); err != nil {
+		return err
+	}
+	if _, err := x.barrier(ReadOptions{}); err != nil {
 		return err
 	}
 	result, err := x.s.cfg.History.Import(x.ctx(), body.Blocks)

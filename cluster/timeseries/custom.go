@@ -164,7 +164,7 @@ func admit(have map[string]*total, changes []change, quota int) error {
 		}
 		metric := metricOf(c.name)
 		if known && kind != c.kind {
-			return api.Errorf(api.CodeConflict, "already has another type").On("metric", metric).Do("debvisor metric delete %s", metric)
+			return api.Errorf(api.CodeConflict, "already has another type").On("metric", metric).Do("use another name")
 		}
 		if known {
 			continue
@@ -172,7 +172,7 @@ func admit(have map[string]*total, changes []change, quota int) error {
 		if labels := ownLabels(c.name); labels[bucketLabel] != "" {
 			if labels[bucketLabel] = "+Inf"; have[seriesName(metric, labels)] != nil {
 				metric = strings.TrimSuffix(metric, "_bucket")
-				return api.Errorf(api.CodeConflict, "already has other buckets").On("metric", metric).Do("debvisor metric delete %s", metric)
+				return api.Errorf(api.CodeConflict, "already has other buckets").On("metric", metric).Do("use another name")
 			}
 		}
 		added[c.name] = c.kind
@@ -295,7 +295,7 @@ func (s *Service) Delete(ctx context.Context, tenant, metric string) error {
 		}
 	}
 	if len(r.missing) == 0 && len(in.Names) == 0 {
-		return api.Errorf(api.CodeNotFound, "does not exist").On("metric", metric).Do("debvisor metric list")
+		return api.Errorf(api.CodeNotFound, "does not exist").On("metric", metric).Do("see the names with debvisor metric list")
 	}
 	for pass := 0; pass < 2 && len(r.missing) == 0 && err == nil; pass++ { // the second removes copies that were in flight
 		r.missing, err = s.callAll(ctx, &request{Delete: in}, nil, func(*reply) error { return nil })

@@ -22,10 +22,11 @@ import (
 )
 
 const (
-	dialTimeout  = api.StatsNodeTimeout
-	replyTimeout = 5 * time.Second  // between two replies to a read
-	silentFor    = 10 * time.Second // a node that timed out is reported as missing without being asked
-	wireBytesMax = 64 << 20         // of a request, and of all replies to it
+	dialTimeout   = api.StatsNodeTimeout
+	fencedTimeout = 250 * time.Millisecond // for dialing a node without a lease, which is probably down
+	replyTimeout  = 5 * time.Second        // between two replies to a read
+	silentFor     = 10 * time.Second       // a node that timed out is reported as missing without being asked
+	wireBytesMax  = 64 << 20               // of a request, and of all replies to it
 )
 
 // request is what one node asks of another; one field is set. It travels as gob, so field names must not change.
@@ -150,7 +151,11 @@ func (s *Service) call(ctx context.Context, node string, in *request, receive fu
 	if until, ok := s.silent.Load(node); ok && in.Read != nil && time.Now().Before(until.(time.Time)) {
 		return unreachable
 	}
-	dial, cancel := context.WithTimeout(ctx, dialTimeout)
+	timeout := dialTimeout
+	if row := fsm.Nodes.Get(s.view(), node); row != nil && row.Lease != api.NodeLive {
+		timeout = fencedTimeout
+	}
+	dial, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	conn, err := s.config.Dial(dial, node)
 	if err != nil {

@@ -46,6 +46,7 @@ func sections() []section {
 		{"panel", "the web panel in a browser", panelled},
 		{"watchers", "what 200 open panels cost a node at rest", watched},
 		{"statistics", "a reading of the counters of 500 VMs", statistics},
+		{"history", "memory of the metric history of 100 VMs, and a year of one next to Prometheus", metricHistory},
 		{"stream", "a stream through the node port next to a plain socket", streams},
 		{"migration", "how long a guest stands still next to virsh migrate --live", downtimes},
 		{"jobburst", "1,000 host commands that are due in the same second", withJobs("jobburst", jobBurst)},

@@ -189,6 +189,9 @@ func (f *file) room() int64 {
 // trim drops expired blocks, then the oldest ones until a quarter of the room is free for writing, and shrinks a file that is too large.
 func (f *file) trim(now int64) error {
 	room := f.room()
+	if f.size() > room { // it will be copied, and the copy must fit beside it
+		room = min(room, f.config.FreeBytes()-ReserveBytes/4)
+	}
 	if room < fileBytesMin {
 		return f.discard()
 	}
@@ -206,9 +209,6 @@ func (f *file) trim(now int64) error {
 	}
 	if f.size() <= room {
 		return nil
-	}
-	if f.config.FreeBytes() < room+ReserveBytes/4 { // the copy would take what is left for the Raft log
-		return f.discard()
 	}
 	return f.compact()
 }

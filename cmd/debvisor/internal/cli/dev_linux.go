@@ -39,6 +39,7 @@ type devOptions struct {
 	respawn    bool
 
 	hostCommands bool
+	demoData     bool
 }
 
 func devCommand(a *app) *cobra.Command {
@@ -66,6 +67,12 @@ machines of the simulated hypervisor are made up.`,
 			if o.nodes < 1 || o.nodes > devNodesMax {
 				return usage(cmd, "--nodes is %d (allowed: 1 to %d)", o.nodes, devNodesMax)
 			}
+			if o.demoData && o.hypervisor == node.HypervisorAuto {
+				o.hypervisor = node.HypervisorSim
+			}
+			if o.demoData && o.hypervisor != node.HypervisorSim {
+				return usage(cmd, "--demo-data needs --hypervisor sim")
+			}
 			d, err := openDev(a, o)
 			if err != nil {
 				return err
@@ -83,6 +90,7 @@ machines of the simulated hypervisor are made up.`,
 	f.StringVar(&o.logLevel, "log-level", "info", "trace, debug, info, warn or error")
 	f.BoolVar(&o.respawn, "respawn", false, "start a node that died again")
 	f.BoolVar(&o.hostCommands, "host-commands", false, "let jobs and host configurations run commands on this machine")
+	f.BoolVar(&o.demoData, "demo-data", false, "Create simulated VMs and a pool with a month of synthetic history")
 	_ = cmd.MarkFlagRequired("dir")
 	_ = cmd.RegisterFlagCompletionFunc("hypervisor", cobra.FixedCompletions(
 		[]string{node.HypervisorAuto, node.HypervisorLibvirt, node.HypervisorSim}, cobra.ShellCompDirectiveNoFileComp))
@@ -108,6 +116,10 @@ func (d *dev) run(ctx context.Context) error {
 	if err == nil {
 		d.a.notef("ready after %.1f s; in another shell:\n  . %s\n  debvisor cluster status\nor in a browser, with the key that is DEBVISOR_KEY there:\n  https://%s/",
 			d.a.now().Sub(began).Seconds(), d.file("env"), d.nodes[0].address)
+		if fileExists(d.file(demoDone)) {
+			d.a.notef("demo data: the history from before the first start is SYNTHETIC (label synthetic=true); try:\n" +
+				"  debvisor metric get vm_cpu_percent --since 7d")
+		}
 		err = d.watch(ctx)
 	}
 	interrupted := ctx.Err() != nil
@@ -157,6 +169,9 @@ func (d *dev) start(ctx context.Context) error {
 		return err
 	}
 	if err := d.waitVoters(ctx, c); err != nil {
+		return err
+	}
+	if err := d.provideDemoData(ctx, c); err != nil {
 		return err
 	}
 	return d.writeEnv()

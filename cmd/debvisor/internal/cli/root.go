@@ -80,6 +80,7 @@ func rootCommand(a *app) *cobra.Command {
 		loginCommand(a), logoutCommand(a), whoAmICommand(a), passwordCommand(a), preferencesCommand(a), notificationsCommand(a))
 	inGroup(root, groupCluster, upgradeCommand(a))
 	inGroup(root, groupCluster, hostConfigCommand(a))
+	inGroup(root, groupCluster, metricCommand(a), systemCommand(a))
 	root.AddCommand(guardCommand(), simGuestCommand(), simWatchdogCommand())
 	root.AddCommand(hostHelperCommand())
 	inGroup(root, groupNode, devCommand(a), initCommand(a), joinCommand(a), agentCommand(a), localCommand(a),

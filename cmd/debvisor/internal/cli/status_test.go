@@ -169,6 +169,12 @@ func unplanned() map[string]string {
 		"local vm start":  "acts while no leader could answer a plan",
 		"local vm stop":   "acts while no leader could answer a plan",
 
+		"metric add":    "changes no replicated state",
+		"metric delete": "changes no replicated state",
+		"metric query":  "changes nothing",
+		"system export": "writes a file here",
+		"system import": "merges history, which is no replicated state",
+
 		"local key create": "acts for root alone, when nobody has a key to ask for a plan with",
 	}
 }
