@@ -42,7 +42,7 @@ type PrometheusParameters struct {
 }
 
 type prometheusLabelInput struct {
-	Label string `path:"label" maxLength:"128" doc:"name of the label"`
+	Label string `path:"name" maxLength:"128" doc:"name of the label"`
 	PrometheusParameters
 }
 
@@ -83,7 +83,7 @@ func (s *Server) registerPrometheus() error {
 		add(method, "query_range", "Evaluate PromQL over a range of time", (*prometheusRequest).queryRange)
 		add(method, "series", "List the series that match selectors", (*prometheusRequest).series)
 		add(method, "labels", "List label names", func(p *prometheusRequest) (any, error) { return p.labels("") })
-		errs = append(errs, handle(s, at(method, "label/{label}/values", "List the values of a label"),
+		errs = append(errs, handle(s, at(method, "label/{name}/values", "List the values of a label"),
 			func(x *exchange, in *prometheusLabelInput) error {
 				return x.prometheus(func(p *prometheusRequest) (any, error) { return p.labels(in.Label) })
 			}))

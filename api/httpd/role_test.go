@@ -264,7 +264,8 @@ func TestEveryRouteAsksTheRoles(t *testing.T) {
 		case open(method, path):
 			return
 		case right.Scope == authz.ScopeSelf:
-			if !slices.Contains(self, method+" "+path) {
+			// The query routes ask the roles about each series, and show this key none.
+			if !slices.Contains(self, method+" "+path) && !strings.HasPrefix(path, "/v1/prometheus/") {
 				t.Errorf("%s %s answers any key", method, path)
 			}
 			return

@@ -17,6 +17,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
+	"github.com/debvisor/debvisor/api/series"
 )
 
 // route is one operation of the API as data.
@@ -373,6 +374,9 @@ func (x *exchange) name() (string, error) {
 	name, ok := vars["name"]
 	if !ok {
 		return "", nil
+	}
+	if x.kind.Name == authz.KindMetrics {
+		return api.CleanText(name, series.PushNameMax), nil // it has underscores and capitals; one that is invalid is not found
 	}
 	if x.kind.Name == api.KindSecret {
 		if err := api.CheckSecretName("name", name); err != nil {

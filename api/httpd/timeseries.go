@@ -16,7 +16,7 @@ type pushInput struct {
 }
 
 type metricInput struct {
-	Metric string `path:"metric" maxLength:"128" doc:"name of the metric"`
+	Metric string `path:"name" maxLength:"128" doc:"name of the metric"`
 	Tenant string `query:"tenant" maxLength:"63" doc:"tenant of the metric; default: default"`
 }
 
@@ -33,7 +33,7 @@ func (s *Server) registerTimeSeries() error {
 		handle(s, route{method: http.MethodPost, path: "/v1/metrics", right: right(authz.Create, authz.ScopeTenant), class: classRead,
 			body: series.MetricPush{}, bytes: ObjectBytesMax, status: http.StatusNoContent, summary: "Push custom metrics", about: unlogged},
 			(*exchange).pushMetrics),
-		handle(s, route{method: http.MethodDelete, path: "/v1/metrics/{metric}", right: right(authz.Delete, authz.ScopeTenant), noted: true,
+		handle(s, route{method: http.MethodDelete, path: "/v1/metrics/{name}", right: right(authz.Delete, authz.ScopeTenant), noted: true,
 			status: http.StatusNoContent, summary: "Delete a custom metric and its history"}, (*exchange).deleteMetric),
 		handle(s, route{method: http.MethodGet, path: "/v1/system/stats", right: right(authz.Read, authz.ScopeCluster),
 			answer: series.MonitoringStats{}, summary: "Show the counts and the disk use of monitoring"}, (*exchange).monitoringStats),

@@ -133,12 +133,14 @@ func TestTheMachineIsRead(t *testing.T) {
 func TestTheGuestsOwnMemoryUseCountsOnlyWhileItIsFresh(t *testing.T) {
 	t.Parallel()
 	for age, want := range map[time.Duration]int64{0: 3 * api.MiB, time.Hour: 0} {
-		var params []libvirt.TypedParam
-		for name, v := range map[string]int64{"available": 4096, "usable": 1024, "last-update": time.Now().Add(-age).Unix()} {
-			params = append(params, libvirt.TypedParam{Field: "balloon." + name, Value: libvirt.TypedParamValue{I: uint64(v)}})
-		}
-		if got := domainCounters("a", params).MemoryUsedBytes; got != want {
-			t.Errorf("reported %v ago: %d bytes, want %d", age, got, want)
+		d, h, ids := manyGuests(t, 1)
+		d.replies[procDomainsStats] = statsReply(ids, func(int) []param {
+			return []param{{"balloon.available", uint64(4096)}, {"balloon.usable", uint64(1024)},
+				{"balloon.last-update", uint64(time.Now().Add(-age).Unix())}}
+		})
+		sample, err := h.Sample(t.Context())
+		if err != nil || len(sample.Domains) != 1 || sample.Domains[0].MemoryUsedBytes != want {
+			t.Errorf("reported %v ago: %+v, want %d bytes; %v", age, sample.Domains, want, err)
 		}
 	}
 }

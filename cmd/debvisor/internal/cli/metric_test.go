@@ -64,8 +64,9 @@ func TestMetricsArePushedQueriedAndKeptApart(t *testing.T) {
 			kinds  = ["vm"]
 			labels = { app = "db" }
 		}
-	}`))
-	db := u.withNewKey("db --role db")
+	}
+	role "nothing" {}`))
+	db, nobody := u.withNewKey("db --role db"), u.withNewKey("nobody --role nothing")
 	const ok = `200 {"status":"success","data":`
 	for _, c := range []struct {
 		who              *user
@@ -78,6 +79,7 @@ func TestMetricsArePushedQueriedAndKeptApart(t *testing.T) {
 		{shop, "labels", "", ok + `["__name__","shelf","tenant"]}`},
 		{shop, "series", `match[]={tenant!="shop",__name__=~".%2B"}`, ok + `[]}`},
 		{shop, "query", "query=count(vm_memory_bytes or node_load or pool_used_bytes)", ok + `{"resultType":"vector","result":[]}}`},
+		{nobody, "labels", "", ok + `[]}`},
 		{db, "label/vm/values", "", ok + `["db-1"]}`},
 		{db, "labels", `match[]={vm="",__name__=~".%2B"}`, ok + `[]}`},
 	} {
