@@ -7,6 +7,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/api/series"
+	"github.com/debvisor/debvisor/fsm"
 )
 
 type pushInput struct {
@@ -15,7 +16,7 @@ type pushInput struct {
 }
 
 type metricInput struct {
-	Metric string `path:"metric" maxLength:"128" doc:"name of the metric"`
+	Metric string `path:"name" maxLength:"128" doc:"name of the metric"`
 	Tenant string `query:"tenant" maxLength:"63" doc:"tenant of the metric; default: default"`
 }
 
@@ -32,7 +33,7 @@ func (s *Server) registerTimeSeries() error {
 		handle(s, route{method: http.MethodPost, path: "/v1/metrics", right: right(authz.Create, authz.ScopeTenant), class: classRead,
 			body: series.MetricPush{}, bytes: ObjectBytesMax, status: http.StatusNoContent, summary: "Push custom metrics", about: unlogged},
 			(*exchange).pushMetrics),
-		handle(s, route{method: http.MethodDelete, path: "/v1/metrics/{metric}", right: right(authz.Delete, authz.ScopeTenant), noted: true,
+		handle(s, route{method: http.MethodDelete, path: "/v1/metrics/{name}", right: right(authz.Delete, authz.ScopeTenant), noted: true,
 			status: http.StatusNoContent, summary: "Delete a custom metric and its history"}, (*exchange).deleteMetric),
 		handle(s, route{method: http.MethodGet, path: "/v1/system/stats", right: right(authz.Read, authz.ScopeCluster),
 			answer: series.MonitoringStats{}, summary: "Show the counts and the disk use of monitoring"}, (*exchange).monitoringStats),
@@ -57,6 +58,11 @@ func (x *exchange) pushMetrics(*pushInput) error {
 	}
 	if err := x.needHistory(); err != nil {
 		return err
+	}
+	if fsm.Tenants.Get(x.s.cfg.Cluster.State().Read(), x.tenant) == nil { // another node may have just created it
+		if _, err := x.barrier(ReadOptions{}); err != nil {
+			return err
+		}
 	}
 	return x.noContent(x.s.cfg.History.Push(x.ctx(), x.tenant, x.requestID, body.Samples))
 }
@@ -99,6 +105,9 @@ func (x *exchange) importHistory(*struct{}) error {
 		return err
 	}
 	if err := x.needHistory(); err != nil {
+		return err
+	}
+	if _, err := x.barrier(ReadOptions{}); err != nil {
 		return err
 	}
 	result, err := x.s.cfg.History.Import(x.ctx(), body.Blocks)

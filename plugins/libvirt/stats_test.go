@@ -129,3 +129,18 @@ func TestTheMachineIsRead(t *testing.T) {
 		t.Error("a machine without /proc is read without an error")
 	}
 }
+
+func TestTheGuestsOwnMemoryUseCountsOnlyWhileItIsFresh(t *testing.T) {
+	t.Parallel()
+	for age, want := range map[time.Duration]int64{0: 3 * api.MiB, time.Hour: 0} {
+		d, h, ids := manyGuests(t, 1)
+		d.replies[procDomainsStats] = statsReply(ids, func(int) []param {
+			return []param{{"balloon.available", uint64(4096)}, {"balloon.usable", uint64(1024)},
+				{"balloon.last-update", uint64(time.Now().Add(-age).Unix())}}
+		})
+		sample, err := h.Sample(t.Context())
+		if err != nil || len(sample.Domains) != 1 || sample.Domains[0].MemoryUsedBytes != want {
+			t.Errorf("reported %v ago: %+v, want %d bytes; %v", age, sample.Domains, want, err)
+		}
+	}
+}
