@@ -281,8 +281,7 @@ func (x *exchange) leaveSlot() {
 func (x *exchange) finish(caller context.Context) {
 	caught := recover()
 	panicked := caught != nil && caught != http.ErrAbortHandler //nolint:errorlint // panics compare by identity
-	x.endTrace(panicked)
-	if x.slot != nil { // it neither waited nor streamed
+	if x.slot != nil {                                          // it neither waited nor streamed
 		x.s.metrics.observeLatency(x.r.Method, time.Since(x.began))
 	}
 	x.endTrace(panicked, caller.Err() != nil)

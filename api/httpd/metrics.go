@@ -58,9 +58,5 @@ func (m *metrics) observeLatency(method string, took time.Duration) {
 }
 
 func (s *Server) metricsHandler() http.Handler {
-	all := prometheus.Gatherers{s.metrics.registry}
-	if s.cfg.Registry != nil {
-		all = append(all, s.cfg.Registry)
-	}
-	return promhttp.HandlerFor(all, promhttp.HandlerOpts{DisableCompression: true})
+	return promhttp.HandlerFor(s.Metrics(), promhttp.HandlerOpts{DisableCompression: true})
 }

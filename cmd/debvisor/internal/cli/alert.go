@@ -87,7 +87,9 @@ func firingAlerts(a *app) *noun[api.AlertStatus] {
 	n := &noun[row]{many: "firing alerts", watches: []string{api.KindAlert, api.KindSilence}, columns: []column[row]{
 		keptColumn("NAME", func(r *row) string { return r.Name }),
 		keptColumn("SEVERITY", func(r *row) string { return r.Severity }),
-		keptColumn("STATE", func(r *row) string { return map[bool]string{true: "muted", false: alertState(&r.Alert)}[r.MutedBy != ""] }),
+		keptColumn("STATE", func(r *row) string {
+			return map[bool]string{true: "muted", false: alertState(&r.Alert)}[r.MutedBy != ""]
+		}),
 		keptColumn("AGE", func(r *row) string { return age(a.now(), r.StartedAt) }),
 		textColumn("SUMMARY", func(r *row) string { return r.Summary }),
 		wideColumn("MUTED BY", func(r *row) string { return r.MutedBy }),

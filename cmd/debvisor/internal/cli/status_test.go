@@ -184,7 +184,7 @@ func unplanned() map[string]string {
 // looking are the commands that only show something.
 func looking() []string {
 	return []string{"list", "show", "simulate", "status", "wait", "verify", "why", "history", "diff", "events", "plan", "doctor", "version", "stats", "top", "log", "console",
-		"eval", "logs", "next", "graph", "versions", "drift", "files", "extract", "replay",
+		"eval", "logs", "next", "graph", "versions", "drift", "files", "extract", "replay", "who", "analyze",
 		"screenshot", "info", "get", "domains", "usage", "can-i", "why-denied", "test", "whoami", "agent", "supervisor", "dev", "init", "join", "help", "bash", "zsh", "fish", "powershell"}
 }
 
@@ -196,12 +196,14 @@ func TestChangesCanBePlannedAndListsWatched(t *testing.T) {
 			return
 		}
 		planned := cmd.Flags().Lookup("plan") != nil
-		startsTask := name == "backup test" || name == "backup verify"
+		startsTask := name == "backup test" || name == "backup verify" || name == "alert test"
+		computed := name == "trend list" || name == "anomaly list" // from history, which sends no events
 		shows := slices.Contains(looking(), cmd.Name()) && !startsTask
 		if planned == (shows || unplanned()[name] != "") {
 			t.Errorf("%s: has --plan: %v", cmd.CommandPath(), planned)
 		}
-		if lists := cmd.Name() == "list" && name != "local vm list" || cmd.Name() == "top" || name == "cluster status"; lists != (cmd.Flags().Lookup("watch") != nil) {
+		lists := cmd.Name() == "list" && name != "local vm list" && !computed || cmd.Name() == "top" || name == "cluster status"
+		if lists != (cmd.Flags().Lookup("watch") != nil) {
 			t.Errorf("%s: a list: %v, has --watch: %v", cmd.CommandPath(), lists, !lists)
 		}
 	})

@@ -60,7 +60,7 @@ func (n *monitoringCounts) report(a *app, verb string) error {
 func systemCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{Use: "system", Short: "Manage the monitoring system",
 		Example: "  debvisor system stats\n  debvisor system export monitoring.jsonl"}
-	cmd.AddCommand(systemStatsCommand(a), systemExportCommand(a), systemImportCommand(a))
+	cmd.AddCommand(systemStatsCommand(a), systemConfigCommand(a), systemExportCommand(a), systemImportCommand(a))
 	return cmd
 }
 

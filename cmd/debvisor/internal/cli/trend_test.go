@@ -7,10 +7,10 @@ import "testing"
 func TestDemoDataHasTrendsAnomaliesAndBaselines(t *testing.T) {
 	t.Parallel()
 	u := userOfDev(t, t.TempDir(), "--demo-data")
-	u.eventually("trend analyze pool/local", "full in ")
-	u.says("trend list", "pool/local", "full in ")
-	u.says("anomaly list vm/web --since 28d", "EXPECTED")
-	u.says("baseline create vm/web -o wide", "automatic", "vm_cpu_percent", "█")
+	u.eventually("trend analyze pool/demo", "full in ")
+	u.says("trend list", "pool/demo", "full in ")
+	u.says("anomaly list vm/web-1 --since 28d", "EXPECTED")
+	u.says("baseline create vm/web-1 -o wide", "automatic", "vm_cpu_percent", "█")
 	u.says("alert rule create busy --metric vm_cpu_percent --above 1 --plan", "would have fired in the last week")
-	u.refuses(map[string]string{"trend analyze vm/none": "does not exist", "anomaly list vm/web --since 500d": "400d"})
+	u.refuses(map[string]string{"trend analyze vm/none": "does not exist", "anomaly list vm/web-1 --since 500d": "400d"})
 }

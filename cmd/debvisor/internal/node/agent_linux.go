@@ -63,10 +63,7 @@ type node struct {
 	fatal    chan cluster.Fatal
 
 	timeSeries *timeseries.Service
-	tracer     *trace.Tracer
-	taskSpans  *tasktrace.Watcher
-	exporters  exporters
-	contacts   contacts
+
 	levels    *loglevel.Logger // the same as logger
 	tracer    *trace.Tracer
 	taskSpans *tasktrace.Watcher

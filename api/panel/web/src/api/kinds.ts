@@ -32,6 +32,15 @@ export interface Kinds {
   backup_store_state: Objects['BackupStoreState']
   backup_policy: Objects['BackupPolicy']
   backup: Objects['Backup']
+  monitoring_config: Objects['MonitoringConfig']
+  receiver: Objects['Receiver']
+  rotation: Objects['Rotation']
+  oncall_override: Objects['OnCallOverride']
+  alert_rule: Objects['AlertRule']
+  alert_route: Objects['AlertRoute']
+  silence: Objects['Silence']
+  alert: Objects['Alert']
+  baseline: Objects['Baseline']
   instance: Objects['Instance']
   replica: Objects['Replica']
   task: Objects['Task']
@@ -74,6 +83,15 @@ export const kinds: Record<keyof Kinds, { plural: string; tenantScope: boolean }
   backup_store_state: { plural: 'backup_store_states', tenantScope: false },
   backup_policy: { plural: 'backup_policies', tenantScope: true },
   backup: { plural: 'backups', tenantScope: true },
+  monitoring_config: { plural: 'monitoring_config', tenantScope: false },
+  receiver: { plural: 'receivers', tenantScope: false },
+  rotation: { plural: 'rotations', tenantScope: false },
+  oncall_override: { plural: 'oncall_overrides', tenantScope: false },
+  alert_rule: { plural: 'alert_rules', tenantScope: false },
+  alert_route: { plural: 'alert_routes', tenantScope: false },
+  silence: { plural: 'silences', tenantScope: false },
+  alert: { plural: 'alerts', tenantScope: false },
+  baseline: { plural: 'baselines', tenantScope: false },
   instance: { plural: 'instances', tenantScope: false },
   replica: { plural: 'replicas', tenantScope: false },
   task: { plural: 'tasks', tenantScope: false },
