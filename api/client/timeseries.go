@@ -117,7 +117,8 @@ func (c *Client) ExportHistory(ctx context.Context, cursor string) (*series.Hist
 	if cursor != "" {
 		q.Set("cursor", cursor)
 	}
-	return result[series.HistoryPage](ctx, c, &call{method: http.MethodGet, path: "/v1/system/history", query: q, wait: series.QueryTimeout}, nil)
+	return result[series.HistoryPage](ctx, c, &call{method: http.MethodGet, path: "/v1/system/history", query: q,
+		wait: series.QueryTimeout}, nil)
 }
 
 // ImportHistory merges blocks into the metric history, in as many requests as they need. It is safe to repeat.

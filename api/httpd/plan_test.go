@@ -22,7 +22,7 @@ func unplanned() map[string]string {
 		"POST /ofrep/v1/evaluate/flags":        "asks",
 		"POST /ofrep/v1/evaluate/flags/{name}": "asks",
 		"POST /v1/metrics":                     "changes no replicated state",
-		"DELETE /v1/metrics/{name}":          "changes no replicated state",
+		"DELETE /v1/metrics/{name}":            "changes no replicated state",
 		"POST /v1/system/history":              "changes no replicated state",
 		"POST /v1/can-i":                       "asks",
 		"POST /v1/oidc/{name}/device":          "signs in",
@@ -30,10 +30,10 @@ func unplanned() map[string]string {
 		"POST /v1/session":                     "changes a cookie of the caller's browser, and nothing here",
 		"POST /v1/oidc/{name}/device/session":  "signs in",
 
-		"POST /v1/prometheus/api/v1/query":                "asks",
-		"POST /v1/prometheus/api/v1/query_range":          "asks",
-		"POST /v1/prometheus/api/v1/series":               "asks",
-		"POST /v1/prometheus/api/v1/labels":               "asks",
+		"POST /v1/prometheus/api/v1/query":               "asks",
+		"POST /v1/prometheus/api/v1/query_range":         "asks",
+		"POST /v1/prometheus/api/v1/series":              "asks",
+		"POST /v1/prometheus/api/v1/labels":              "asks",
 		"POST /v1/prometheus/api/v1/label/{name}/values": "asks",
 	}
 }

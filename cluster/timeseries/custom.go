@@ -225,7 +225,8 @@ func checkSample(m series.MetricSample, now time.Time) *api.Error {
 	case !gauge && m.Type != series.Counter && m.Type != series.Histogram:
 		return api.Invalid("type", "is %.32q", m.Type).Allow("gauge, counter or histogram")
 	case series.BuiltIn(m.Name) || m.Type == series.Histogram && series.BuiltIn(m.Name+"_sum"):
-		return api.Invalid("name", "has a reserved prefix").Allow("names that do not begin with vm_, node_, pool_, tenant_, cluster_ or debvisor_")
+		return api.Invalid("name", "has a reserved prefix").
+			Allow("names that do not begin with vm_, node_, pool_, tenant_, cluster_ or debvisor_")
 	case !(math.Abs(m.Value) <= series.PushValueMax):
 		return api.Invalid("value", "is %v", m.Value).Allow("a finite number from -%[1]g to %[1]g", series.PushValueMax)
 	case !gauge && m.Value < 0:

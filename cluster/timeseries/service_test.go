@@ -36,7 +36,8 @@ func newWorld(t *testing.T) *world {
 	w := &world{T: t, m: fsmtest.NewMachine(), now: time.Date(2026, 1, 2, 3, 0, 0, 0, time.UTC),
 		nodes: map[string]*timeseries.Service{}, down: map[string]bool{}, cpu: map[string]map[string]float64{}}
 	for i := 1; i <= 4; i++ {
-		join := fsm.NodeJoin{ID: fmt.Sprintf("22222222-2222-4222-8222-%012d", i), Name: fmt.Sprint("n", i), Address: fmt.Sprint("127.0.0.1:744", i)}
+		join := fsm.NodeJoin{ID: fmt.Sprintf("22222222-2222-4222-8222-%012d", i), Name: fmt.Sprint("n", i),
+			Address: fmt.Sprint("127.0.0.1:744", i)}
 		if i == 1 {
 			w.apply(fsm.InitCluster.Entry(fsm.ClusterInit{ClusterID: "11111111-1111-4111-8111-111111111111", Region: "here", Version: fsm.VersionMax,
 				Node: join, Key: fsm.KeyCreate{Name: "root", Hash: strings.Repeat("a1", 32), Role: api.RoleAdmin}}), nil)
@@ -181,7 +182,8 @@ func TestATenantSeesOnlyItsOwnHistory(t *testing.T) {
 	w.must(err)
 	count, err := w.nodes["n2"].Query(t.Context(), visible, `count({__name__=~"vm.*"}) or count(vm_cpu_percent{tenant="default"})`, w.now)
 	w.must(err)
-	if len(all.Series) == 0 || len(count.Series) > 0 || slices.ContainsFunc(all.Series, func(s series.Series) bool { return !visible(s.Labels) }) {
+	if len(all.Series) == 0 || len(count.Series) > 0 ||
+		slices.ContainsFunc(all.Series, func(s series.Series) bool { return !visible(s.Labels) }) {
 		t.Errorf("shop sees %+v and %+v", all, count)
 	}
 	w.is("last_over_time(queue[1h])", "[3]")
@@ -279,7 +281,8 @@ func TestAYearIsImportedQueriedAndExported(t *testing.T) {
 	}
 	const day = 24 * time.Hour
 	s := other.nodes["n4"]
-	for step, span := range map[time.Duration]time.Duration{time.Minute: day, 5 * time.Minute: 28 * day, time.Hour: 365 * day, day: 365 * day} {
+	for step, span := range map[time.Duration]time.Duration{time.Minute: day, 5 * time.Minute: 28 * day,
+		time.Hour: 365 * day, day: 365 * day} {
 		r, err := s.QueryRange(t.Context(), nil, "vm_cpu_percent:max", w.now.Add(-span-7*time.Second), w.now.Add(-7*time.Second), step)
 		if err != nil || len(r.Series) != 1 || len(r.Series[0].Points) != int(span/step)+1 || r.Series[0].Points[0].V != 3 {
 			t.Errorf("step %v: %d series, %v", step, len(r.Series), err)
@@ -288,7 +291,8 @@ func TestAYearIsImportedQueriedAndExported(t *testing.T) {
 	_, err = s.QueryRange(t.Context(), nil, "1", w.now.Add(-day), w.now, time.Second)
 	w.refuses(err, "11000 points")
 	for expr, want := range map[string]string{"sum(": "parse error", "count_over_time(vector(1)[100y:1ms])": "1000000 samples",
-		"count_over_time(vector(1)[100d:1ms])": "1000000 samples", "vm_cpu_percent[5m]": "range vector", strings.Repeat("a+", 64) + "a": "64 selectors"} {
+		"count_over_time(vector(1)[100d:1ms])": "1000000 samples", "vm_cpu_percent[5m]": "range vector",
+		strings.Repeat("a+", 64) + "a": "64 selectors"} {
 		_, err = s.Query(t.Context(), nil, expr, w.now)
 		w.refuses(err, want)
 	}

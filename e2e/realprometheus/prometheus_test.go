@@ -45,7 +45,8 @@ func TestQueriesGiveTheAnswersOfPrometheus(t *testing.T) {
 		data.Add(vm, "vm_cpu_percent", history.Minutes, now.Add(-6*time.Hour), now, wave)
 		data.Add(vm, "vm_memory_rss_bytes", history.FiveMinutes, now.Add(-29*24*time.Hour), now, wave)
 	}
-	data.Add("", "orders_total", history.Minutes, now.Add(-6*time.Hour), now, func(t int64) (float64, bool) { return float64(t % 1e9 / 7), true })
+	data.Add("", "orders_total", history.Minutes, now.Add(-6*time.Hour), now,
+		func(t int64) (float64, bool) { return float64(t % 1e9 / 7), true })
 	must(c.Client(time.Minute).ImportHistory(t.Context(), data.Blocks))
 	theirs, stop, err := realprometheus.Start(t.Context(), t.TempDir(), data)
 	if err != nil {
@@ -59,7 +60,8 @@ func TestQueriesGiveTheAnswersOfPrometheus(t *testing.T) {
 		"series?match[]=vm_cpu_percent", "labels?match[]=vm_cpu_percent", "label/vm/values"}
 	for _, expr := range []string{"vm_cpu_percent", `vm_cpu_percent{vm=~"a|c"} offset 17m`, "sum by (tenant) (vm_cpu_percent)",
 		"avg_over_time(vm_cpu_percent[30m])", "quantile_over_time(0.9, vm_cpu_percent[1h])", "count_over_time(vm_cpu_percent[10m])",
-		"max_over_time(sum(vm_cpu_percent)[30m:1m])", "topk(1, vm_cpu_percent)", "rate(orders_total[5m])", "increase(orders_total[1h])",
+		"max_over_time(sum(vm_cpu_percent offset 7s)[30m:1m])", "topk(1, vm_cpu_percent)",
+		"rate(orders_total[5m])", "increase(orders_total[1h])",
 		"vm_cpu_percent / on (tenant) group_left orders_total", `absent(vm_cpu_percent{vm="a"})`, "timestamp(vm_cpu_percent) % 3600"} {
 		q := url.QueryEscape(expr)
 		paths = append(paths, fmt.Sprintf("query?query=%s&time=%d", q, end-3600),

@@ -99,7 +99,8 @@ func TestRollupsAreTheSameInMemoryOnDiskAndAfterARestart(t *testing.T) {
 				t.Fatalf("%s, tier %d: %d and %d points, want %d", when, tier, len(cpu), len(space), count)
 			}
 			for i, p := range cpu {
-				if math.Abs(p.Min/0.123-1) > 0.001 || math.Abs(p.Mean/27.623-1) > 0.002 || math.Abs(p.Max/55.123-1) > 0.001 || space[i].Mean != 1<<50+1 {
+				if math.Abs(p.Min/0.123-1) > 0.001 || math.Abs(p.Mean/27.623-1) > 0.002 || math.Abs(p.Max/55.123-1) > 0.001 ||
+					space[i].Mean != 1<<50+1 {
 					t.Fatalf("%s, tier %d: %+v, %+v", when, tier, p, space[i])
 				}
 			}

@@ -45,8 +45,8 @@ func (u *user) postsToPrometheus(path, form string) string {
 func TestMetricsArePushedQueriedAndKeptApart(t *testing.T) {
 	t.Parallel()
 	u := userOfDev(t, t.TempDir(), "--demo-data")
-	u.says("metric query max_over_time(vm_cpu_percent[1d])>bool(96)", "tenant=default,vm=web-1  1", "tenant=default,vm=web-2  0")
-	u.says("metric get pool_used_bytes --label pool=demo --since 29d", "pool=demo", "▃", "█")
+	u.says("metric query max_over_time(vm_cpu_percent[1d])>bool(96)", "vm=web-1    1", "vm=web-2    0")
+	u.says("metric get pool_used_bytes --label pool=demo --since 29d", "pool=demo", "▄▄▅", "▇██")
 	u.must("tenant create shop")
 	shop := u.withNewKey("shop --role operator --tenant-only shop")
 	shop.must("metric add orders_total 2 --type counter --label shelf=books --tenant shop")
@@ -65,7 +65,14 @@ func TestMetricsArePushedQueriedAndKeptApart(t *testing.T) {
 			labels = { app = "db" }
 		}
 	}
-	role "nothing" {}`))
+	role "nothing" {}
+	role "writer" {
+		rule {
+			verbs = ["create"]
+			kinds = ["metrics"]
+		}
+	}`))
+	u.withNewKey("writer --role writer").must("metric add queue 1")
 	db, nobody := u.withNewKey("db --role db"), u.withNewKey("nobody --role nothing")
 	const ok = `200 {"status":"success","data":`
 	for _, c := range []struct {
