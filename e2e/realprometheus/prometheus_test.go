@@ -100,3 +100,20 @@ func withinRounding(a, b string) bool {
 	y, errB := strconv.ParseFloat(b, 64)
 	return a == b || errA == nil && errB == nil && math.Abs(x-y) <= 0.001*max(math.Abs(x), math.Abs(y))
 }
+
+func TestLiveReadingsFollowAMigratedAndRenamedVM(t *testing.T) {
+	c := harness.Start(t, harness.Options{})
+	client := c.Client(time.Minute)
+	await := func(expr string) {
+		harness.Until(t, time.Minute, expr, func() (bool, string) {
+			r, err := client.Query(t.Context(), expr, time.Time{})
+			return err == nil && len(r.Series) == 1, fmt.Sprint(r, err)
+		})
+	}
+	c.Must("vm", "create", "web", "--wait")
+	await(`count({vm="web"}) == 13`)
+	c.Must("vm", "migrate", "web", "--copy-storage", "--wait")
+	c.Must("vm", "rename", "web", "shop")
+	await(fmt.Sprintf(`timestamp(vm_cpu_percent{vm="shop"}) > %d`, time.Now().Unix()))
+	await(`absent(last_over_time(vm_cpu_percent{vm="web"}[1h]))`)
+}
