@@ -109,7 +109,7 @@ func (x *exchange) visibleSeries() series.Visible {
 		case labels[api.KindVM] != "":
 			return tenant != "" && reads(api.KindVM, tenant, labels[api.KindVM])
 		case tenant != "":
-			return reads(authz.KindMetrics, tenant, "") || reads(api.KindVM, tenant, "")
+			return reads(authz.KindMetrics, tenant, "") || x.maySee(api.KindVM, tenant)
 		case labels[api.KindPool] != "":
 			return x.mayList(api.KindPool) && reads(api.KindPool, "", labels[api.KindPool])
 		case labels[api.KindNode] != "":
@@ -126,7 +126,9 @@ func (x *exchange) prometheus(serve func(*prometheusRequest) (any, error)) error
 	control := http.NewResponseController(x.w)
 	_ = control.SetReadDeadline(time.Now().Add(BodyTimeout))
 	x.r.Body = http.MaxBytesReader(x.w, x.r.Body, prometheusBytesMax)
-	if err := x.r.ParseForm(); err != nil {
+	began := time.Now()
+	err := x.r.ParseForm()
+	if x.receiving += time.Since(began); err != nil {
 		return api.Errorf(api.CodeInvalid, "the form cannot be read").Allow("%s, at most %d bytes", formMedia, prometheusBytesMax)
 	}
 	_ = control.SetReadDeadline(time.Time{})
@@ -147,7 +149,9 @@ func (x *exchange) prometheus(serve func(*prometheusRequest) (any, error)) error
 		defer cancel()
 	}
 	data, err := serve(p)
-	if err != nil {
+	if err != nil && p.ctx.Err() != nil && x.ctx().Err() == nil {
+		return api.Errorf(api.CodeLimit, "the query took longer than its timeout")
+	} else if err != nil {
 		return err
 	}
 	if raw, ok := data.(json.RawMessage); ok && len(p.warnings) == 0 { // encoding it again would double the time of a long range

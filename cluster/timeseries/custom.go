@@ -3,6 +3,7 @@ package timeseries
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"math"
 	"regexp"
@@ -123,8 +124,12 @@ func (s *Service) apply(owner string, c change) {
 
 // loadTotals reads the series of the owners that are not loaded yet. The caller holds the lock of the totals.
 func (s *Service) loadTotals(ctx context.Context, ids []string) error {
-	t, r := &s.totals, reader{s: s}
-	if nodes := strings.Join(liveNodes(s.view()), " "); t.of == nil || nodes != t.nodes { // another node may have been the home meanwhile
+	t, r, view, nodes := &s.totals, reader{s: s}, s.view(), ""
+	live := liveNodes(view)
+	for _, name := range live {
+		nodes += fmt.Sprintln(name, fsm.Nodes.Get(view, name).Epoch)
+	}
+	if t.of == nil || nodes != t.nodes { // another node may have been the home meanwhile
 		t.nodes, t.of = nodes, map[string]map[string]*total{}
 	}
 	for _, id := range ids {
@@ -135,6 +140,9 @@ func (s *Service) loadTotals(ctx context.Context, ids []string) error {
 		found, err := r.read(ctx, selection{Query: s.allTime(id, history.Query{Last: true})})
 		if err != nil {
 			return err
+		}
+		if i := slices.IndexFunc(r.missing, func(node string) bool { return slices.Contains(live, node) }); i >= 0 {
+			return api.Errorf(api.CodeUnavailable, "node %s may have the newest totals and did not answer", r.missing[i]).Do("try again")
 		}
 		t.of[id] = map[string]*total{}
 		for _, one := range found {

@@ -2,6 +2,7 @@ package timeseries
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/gob"
 	"errors"
@@ -62,6 +63,8 @@ type matcher struct {
 // Serve answers one request of another node. The caller has authenticated the node, and closes conn.
 func (s *Service) Serve(ctx context.Context, conn net.Conn) {
 	_ = conn.SetDeadline(time.Now().Add(copyTimeout))
+	ctx, cancel := context.WithTimeout(ctx, copyTimeout)
+	defer cancel()
 	var in request
 	if err := gob.NewDecoder(io.LimitReader(conn, wireBytesMax)).Decode(&in); err != nil {
 		return
@@ -108,13 +111,17 @@ func (s *Service) readOwn(ctx context.Context, in *selection, send func(*reply) 
 			return api.Invalid("query", "has an invalid matcher")
 		}
 	}
+	known := map[string]bool{}
 	keep := func(name string) bool {
 		if _, listed := slices.BinarySearch(in.Names, name); len(matchers) == 0 {
 			return listed || len(in.Names) == 0
 		}
-		own := ownLabels(name)
-		own[nameLabel] = metricOf(name)
-		return matches(matchers, own)
+		if _, ok := known[name]; !ok && ctx.Err() == nil {
+			own := ownLabels(name)
+			own[nameLabel] = metricOf(name)
+			known[name] = matches(matchers, own)
+		}
+		return known[name]
 	}
 	err := s.store.Read(in.Query, keep, func(one history.Series) error {
 		for i, p := range one.Points {
@@ -135,7 +142,7 @@ func (s *Service) readOwn(ctx context.Context, in *selection, send func(*reply) 
 	if errors.Is(err, history.ErrTooMany) {
 		return tooManySamples()
 	}
-	return err
+	return cmp.Or(err, ctx.Err())
 }
 
 func matches(matchers []*labels.Matcher, set map[string]string) bool {
@@ -199,7 +206,7 @@ func (s *Service) callAll(ctx context.Context, in *request, skip []string, recei
 	var all sync.WaitGroup
 	missing = slices.Clone(skip)
 	for n := range fsm.Nodes.All(s.view()) {
-		if n.Witness || slices.Contains(skip, n.Name) {
+		if !keepsHistory(n) || slices.Contains(skip, n.Name) {
 			continue
 		}
 		all.Go(func() {

@@ -1,6 +1,7 @@
 package timeseries
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -78,6 +79,10 @@ func (s *Service) QueryRange(ctx context.Context, visible series.Visible, expr s
 // Series implements series.History.
 func (s *Service) Series(ctx context.Context, visible series.Visible, selectors []string, start, end time.Time) (series.Result, error) {
 	out := series.Result{Series: []series.Series{}}
+	// The lexer stops at an error, and so does the parser.
+	if err := checkText("match[]", strings.Join(selectors, "\n")); err != nil {
+		return out, err
+	}
 	sets, err := parser.NewParser(parser.Options{}).ParseMetricSelectors(selectors)
 	if err != nil {
 		return out, invalidQuery("match[]", err)
@@ -130,8 +135,8 @@ func (s *Service) limited(parent context.Context, visible series.Visible, work f
 
 func (s *Service) run(ctx context.Context, visible series.Visible, expr string,
 	prepare func(*querier) (promql.Query, error)) (kind string, out series.Result, err error) {
-	if len(expr) > series.ExprBytesMax {
-		return "", out, api.Invalid("query", "has %d bytes", len(expr)).Allow("at most %d", series.ExprBytesMax)
+	if err := checkText("query", expr); err != nil {
+		return "", out, err
 	}
 	q := &querier{reader: reader{s: s}, visible: visible}
 	err = s.limited(ctx, visible, func(ctx context.Context) error {
@@ -140,7 +145,8 @@ func (s *Service) run(ctx context.Context, visible series.Visible, expr string,
 			return invalidQuery("query", err)
 		}
 		defer query.Close()
-		if err := checkSubqueries(query.Statement().(*parser.EvalStmt)); err != nil {
+		statement := query.Statement().(*parser.EvalStmt)
+		if err := cmp.Or(checkSubqueries(statement), checkLabels(statement)); err != nil {
 			return err
 		}
 		result := query.Exec(ctx)
@@ -155,27 +161,6 @@ func (s *Service) run(ctx context.Context, visible series.Visible, expr string,
 	})
 	out.Missing = q.missing
 	return kind, out, err
-}
-
-// checkSubqueries bounds the steps of subqueries, for which the engine allocates memory before it counts samples.
-func checkSubqueries(statement *parser.EvalStmt) (err error) {
-	parser.Inspect(statement.Expr, func(node parser.Node, path []parser.Node) error {
-		sub, ok := node.(*parser.SubqueryExpr)
-		if !ok {
-			return nil
-		}
-		seconds := statement.End.Sub(statement.Start).Seconds() + sub.Range.Seconds()
-		for _, outer := range path {
-			if outer, ok := outer.(*parser.SubqueryExpr); ok {
-				seconds += outer.Range.Seconds()
-			}
-		}
-		if step := sub.Step.Seconds(); step > 0 && seconds/step > series.SamplesMax || step == 0 && seconds/60 > series.SamplesMax {
-			err = tooManySamples()
-		}
-		return nil
-	})
-	return err
 }
 
 func invalidQuery(field string, err error) error {

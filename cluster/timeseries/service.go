@@ -195,10 +195,13 @@ func rank(owner string, nodes []string) []string {
 	return slices.SortedFunc(slices.Values(nodes), func(a, b string) int { return cmp.Compare(weights[a], weights[b]) })
 }
 
-// liveNodes are the nodes that can take new history. Witnesses keep none.
+// keepsHistory is false for witnesses, and for nodes of the first release.
+func keepsHistory(n *api.Node) bool { return !n.Witness && n.ClusterVersion != fsm.VersionMin }
+
+// liveNodes are the nodes that can take new history.
 func liveNodes(view *fsm.View) (names []string) {
 	for n := range fsm.Nodes.All(view) {
-		if !n.Witness && n.Lease == api.NodeLive {
+		if keepsHistory(n) && n.Lease == api.NodeLive {
 			names = append(names, n.Name)
 		}
 	}

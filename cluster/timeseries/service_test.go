@@ -300,3 +300,15 @@ func TestAYearIsImportedQueriedAndExported(t *testing.T) {
 	_, err = s.Import(t.Context(), blocks[:1])
 	w.refuses(err, "reserved name tenant")
 }
+
+func TestQueriesThatWouldExhaustMemoryAreRefused(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	grow := func(inner string) string { return `label_replace(` + inner + `, "a", ("$1$1\x241"), "a", "(.*)")` }
+	for _, expr := range []string{grow(grow("vector(1)")), `label_join(vector(1), "a", "` + strings.Repeat("x", 600) + `", "a")`,
+		`max_over_time(count_values("v", vector(time()))[1h:1s])`, `vm_cpu_percent{vm=~"` + strings.Repeat("((.?){30}){30}", 50) + `"}`} {
+		_, err := w.nodes["n1"].Query(t.Context(), nil, expr, w.now)
+		w.refuses(err, "limit")
+	}
+	w.is(`count(count_values("v", `+grow("vector(1)")+`))`, "[1]")
+}

@@ -46,13 +46,16 @@ func (k Kind) unpack(v int64) float64 {
 	return math.Float64frombits(uint64(v))
 }
 
+// readingsMax is the largest count of readings that a stored point has.
+const readingsMax = 1 << 24
+
 // Encode compresses one element of Series.Blocks.
 func Encode(kind Kind, tier Tier, points []Point) []byte {
 	raw := make([]byte, 0, 8*len(points)+32)
 	raw = binary.AppendUvarint(append(raw, byte(kind), byte(tier)), uint64(len(points)))
 	for _, field := range [pointFields]func(Point) int64{
 		func(p Point) int64 { return p.T / tier.Step() },
-		func(p Point) int64 { return int64(p.N) },
+		func(p Point) int64 { return int64(min(p.N, readingsMax)) },
 		func(p Point) int64 { return kind.pack(p.Min) },
 		func(p Point) int64 { return kind.pack(p.Mean) },
 		func(p Point) int64 { return kind.pack(p.Max) },
@@ -95,7 +98,7 @@ func Decode(block []byte) (Series, error) {
 	for i := range s.Points {
 		step, n := fields[0][i], fields[1][i]
 		p := Point{step * s.Tier.Step(), s.Kind.unpack(fields[2][i]), s.Kind.unpack(fields[3][i]), s.Kind.unpack(fields[4][i]), uint32(n)}
-		if step <= before || step > math.MaxInt32 || n < 1 || n > 1<<24 || p.Min*0+p.Mean*0+p.Max*0 != 0 { // NaN unless all are finite
+		if step <= before || step > math.MaxInt32 || n < 1 || n > readingsMax || p.Min*0+p.Mean*0+p.Max*0 != 0 { // NaN unless all are finite
 			return Series{}, ErrBlock
 		}
 		s.Points[i], before = p, step

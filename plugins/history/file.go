@@ -21,7 +21,7 @@ import (
 const (
 	FileName     = "history.db"
 	Version      = "1"       // of the format
-	ReserveBytes = 512 << 20 // of the file system that history leaves free
+	ReserveBytes = 512 << 20 // with less free space the file stops growing, and with less than half of it the file shrinks
 	fileBytesMin = 1 << 20   // with less room, nothing is stored
 	growthBytes  = 256 << 10
 	asideSuffix  = ".damaged"
@@ -177,29 +177,33 @@ func (f *file) size() int64 {
 	return info.Size()
 }
 
-// room is the size that the file may have now.
+// room is the size to which the file may grow now.
 func (f *file) room() int64 {
 	free := f.config.FreeBytes()
 	if free < ReserveBytes && os.Remove(f.path()+asideSuffix) == nil {
 		free = f.config.FreeBytes()
 	}
-	return min(f.config.MaxBytes(), f.size()+free-ReserveBytes)
+	return min(f.config.MaxBytes(), f.size()+max(0, free-ReserveBytes))
 }
 
 // trim drops expired blocks, then the oldest ones until a quarter of the room is free for writing, and shrinks a file that is too large.
 func (f *file) trim(now int64) error {
-	room := f.room()
+	room := min(f.config.MaxBytes(), f.size()+f.config.FreeBytes()-ReserveBytes/2)
 	if f.size() > room { // it will be copied, and the copy must fit beside it
 		room = min(room, f.config.FreeBytes()-ReserveBytes/4)
 	}
 	if room < fileBytesMin {
 		return f.discard()
 	}
-	for {
+	for deleted := map[[2]uint32]bool{}; ; {
 		tier, column, age, used := f.oldest(now)
 		if age < 0 || age <= 1 && used <= room/4*3 {
 			break
 		}
+		if deleted[[2]uint32{uint32(tier), column}] {
+			return fmt.Errorf("%w: a key cannot be deleted", errDamaged)
+		}
+		deleted[[2]uint32{uint32(tier), column}] = true
 		err := f.db.Update(func(tx *bolt.Tx) error {
 			return deletePrefix(tx.Bucket(bucket(tier)), binary.BigEndian.AppendUint32(nil, column), nil)
 		})

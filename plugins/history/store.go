@@ -160,7 +160,8 @@ func (s *Store) Delete(owner string, match func(name string) bool) error {
 		return s.file.db.Update(func(tx *bolt.Tx) error {
 			for t := range Tiers {
 				b := tx.Bucket(bucket(t))
-				for column, last := columns(b); column <= last; column++ {
+				column, last := columns(b)
+				for last = min(last, int64(t.column(s.file.config.Now().Unix()))+1); column <= last; column++ {
 					if err := deletePrefix(b, blockKey(uint32(column), owner, ""), match); err != nil {
 						return err
 					}
@@ -211,7 +212,8 @@ type Query struct {
 // Read visits the series for whose names keep returns true. While a step is incomplete, the newest reading stands in for it.
 func (s *Store) Read(q Query, keep func(name string) bool, visit func(Series) error) error {
 	for _, owner := range q.Owners {
-		fresh := s.recentOf(owner, q.Prefix, keep) // before the file, so that a concurrent flush hides nothing
+		fresh := s.recentOf(owner, q.Prefix) // before the file, so that a concurrent flush hides nothing
+		maps.DeleteFunc(fresh, func(name string, _ *recent) bool { return !keep(name) })
 		found := map[string]*Series{}
 		err := s.file.view(func(tx *bolt.Tx) error {
 			for name, r := range fresh {
@@ -239,12 +241,12 @@ func (s *Store) Read(q Query, keep func(name string) bool, visit func(Series) er
 	return nil
 }
 
-func (s *Store) recentOf(owner, prefix string, keep func(string) bool) map[string]*recent {
+func (s *Store) recentOf(owner, prefix string) map[string]*recent {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	out := map[string]*recent{}
 	for name, r := range s.head[owner] {
-		if strings.HasPrefix(name, prefix) && keep(name) {
+		if strings.HasPrefix(name, prefix) {
 			out[name] = &recent{r.kind, slices.Clone(r.minutes), r.readings}
 		}
 	}

@@ -162,7 +162,12 @@ func TestTheCapDropsTheOldestHistory(t *testing.T) {
 func TestHistoryGivesWayOnAFullDisk(t *testing.T) {
 	f := newFixture(t)
 	f.must(f.Write(f.noise(40, 100)))
-	f.free = history.ReserveBytes / 2
+	f.free = history.ReserveBytes * 3 / 4
+	f.must(f.Trim())
+	if stats, err := f.Stats(); err != nil || stats.Series != 40 {
+		t.Errorf("a small shortage must keep the history: %+v, %v", stats, err)
+	}
+	f.free = history.ReserveBytes / 4
 	f.Add("vm", "cpu", history.Rounded, f.now, 7)
 	if _, err := f.Flush(); !errors.Is(err, history.ErrNoRoom) {
 		t.Errorf("flush: %v", err)
@@ -216,4 +221,11 @@ func FuzzDecode(f *testing.F) {
 			t.Errorf("%+v became %+v: %v", s, again, err)
 		}
 	})
+}
+
+func TestABlockWithVeryManyReadingsStaysReadable(t *testing.T) {
+	t.Parallel()
+	if _, err := history.Decode(history.Encode(history.Counter, history.Hours, []history.Point{{T: 3600, N: 1 << 30}})); err != nil {
+		t.Error(err)
+	}
 }

@@ -424,7 +424,8 @@ func TestLimitsAreNamedAndEndTheMessages(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, api.AlertsPerRuleMax+5)
 	for i := range api.AlertDeliveriesMax + 2 {
-		w.must(fsm.AlertRoutes.Put(&api.AlertRoute{Meta: named(fmt.Sprint("r", i)), To: []string{"chat"}, Match: map[string]string{"rule": "node-down"}}))
+		w.must(fsm.AlertRoutes.Put(&api.AlertRoute{Meta: named(fmt.Sprint("r", i)), To: []string{"chat"},
+			Match: map[string]string{"rule": "node-down"}}))
 	}
 	w.run(6 * time.Minute)
 	if !slices.ContainsFunc(all(w.view()), func(a *api.Alert) bool { return strings.HasPrefix(a.Summary, "7 more alerts cannot fire") }) {

@@ -139,8 +139,8 @@ func (p *pass) apply(rule *api.AlertRule, result analysis.Evaluation) {
 	}
 	if states[limitSubject] = analysis.Clear; dropped > 0 {
 		if states[limitSubject] = analysis.Active; firing[limitSubject] == nil {
-			p.fire(rule, limitSubject, analysis.Observation{Summary: fmt.Sprintf("%d more alerts cannot fire: the limit is %d for a rule and %d in all",
-				dropped, api.AlertsPerRuleMax, api.AlertsFiringMax)})
+			const text = "%d more alerts cannot fire: the limit is %d for a rule and %d in all"
+			p.fire(rule, limitSubject, analysis.Observation{Summary: fmt.Sprintf(text, dropped, api.AlertsPerRuleMax, api.AlertsFiringMax)})
 		}
 	}
 	for _, subject := range slices.Sorted(maps.Keys(firing)) {
