@@ -43,7 +43,7 @@ func TestAnAlertFiresAndIsAcknowledgedSilencedAndResolved(t *testing.T) {
 	u.says("plan"+file, "alert_rule memory")
 	u.must("apply" + file)
 	u.says("apply"+file, "nothing to do")
-	u.eventually("alert list -o wide", "node node1: node_memory_bytes is")
+	u.eventually("the alert fires", func() bool { return strings.Contains(u.must("alert list -o wide").out, "node node1: node_memory_bytes") })
 	var firing []api.AlertStatus
 	decodeJSON(t, u.must("alert list -l rule=memory,node=node1 -o json"), &firing)
 	name := firing[0].Name

@@ -7,7 +7,7 @@ import "testing"
 func TestDemoDataHasTrendsAnomaliesAndBaselines(t *testing.T) {
 	t.Parallel()
 	u := userOfDev(t, t.TempDir(), "--demo-data")
-	u.eventually("trend analyze pool/demo", "full in ")
+	u.says("trend analyze pool/demo", "full in ")
 	u.says("trend list", "pool/demo", "full in ")
 	u.says("anomaly list vm/web-1 --since 28d", "EXPECTED")
 	u.says("baseline create vm/web-1 -o wide", "automatic", "vm_cpu_percent", "█")
