@@ -56,7 +56,11 @@ func (c *Client) ObjectMetrics(ctx context.Context, kind, key string, span time.
 
 // Trends lists the trends of one object, given as KIND/KEY; empty: those of CPU, memory and space of all objects.
 func (c *Client) Trends(ctx context.Context, object string) ([]series.Trend, error) {
-	trends, err := read[[]series.Trend](ctx, c, "/v1/trends", url.Values{"object": {object}})
+	query := url.Values{}
+	if object != "" {
+		query.Set("object", object)
+	}
+	trends, err := read[[]series.Trend](ctx, c, "/v1/trends", query)
 	if err != nil {
 		return nil, err
 	}

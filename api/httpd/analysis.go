@@ -44,17 +44,18 @@ func (s *Server) registerAnalysis() (err error) {
 			right: authz.Right{Verb: authz.Read, Kind: name, Scope: scope}, answer: series.ObjectHistory{},
 			summary: "Show the metric history and the anomalies of a " + name}, (*exchange).objectMetrics))
 	}
-	baseline := func(method, verb string, body any, summary string) route {
-		return route{method: method, path: "/v1/baselines/{name}" + verb, change: true, body: body, bytes: VerbBytesMax, answer: api.Baseline{},
-			right: authz.Right{Verb: authz.Update, Kind: api.KindBaseline, Scope: authz.ScopeCluster}, summary: summary}
+	baseline := func(verb string, body any, summary string) route {
+		return route{method: http.MethodPost, path: "/v1/baselines/{name}" + verb, change: true, body: body, bytes: VerbBytesMax,
+			answer: api.Baseline{},
+			right:  authz.Right{Verb: authz.Update, Kind: api.KindBaseline, Scope: authz.ScopeCluster}, summary: summary}
 	}
 	return errors.Join(err,
 		handle(s, route{method: http.MethodGet, path: "/v1/trends",
 			right:  authz.Right{Verb: authz.Read, Kind: authz.KindMetrics, Scope: authz.ScopeSelf},
 			answer: []series.Trend{}, summary: "List the trends of the VMs, nodes and pools that the caller may see"}, (*exchange).trends),
-		handle(s, baseline(http.MethodPost, "/learn", series.BaselineRequest{}, "Learn a baseline from the history now"),
+		handle(s, baseline("/learn", series.BaselineRequest{}, "Learn a baseline from the history now"),
 			(*exchange).learnBaseline),
-		handle(s, baseline(http.MethodPut, "", api.Baseline{}, "Import a baseline"), (*exchange).importBaseline))
+		handle(s, baseline("/import", api.Baseline{}, "Import a baseline"), (*exchange).importBaseline))
 }
 
 func (x *exchange) analyzer(view *fsm.View) analysis.Analyzer {

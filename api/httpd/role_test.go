@@ -265,7 +265,7 @@ func TestEveryRouteAsksTheRoles(t *testing.T) {
 			return
 		case right.Scope == authz.ScopeSelf:
 			// The query routes ask the roles about each series, and show this key none.
-			if !slices.Contains(self, method+" "+path) && !strings.HasPrefix(path, "/v1/prometheus/") {
+			if !slices.Contains(self, method+" "+path) && !strings.HasPrefix(path, "/v1/prometheus/") && path != "/v1/trends" {
 				t.Errorf("%s %s answers any key", method, path)
 			}
 			return

@@ -30,7 +30,7 @@ const FloorOfTests = 8
 var nothing = []string{}
 
 // Rules is the house as a table, highest floor first.
-func Rules() []Rule { return append(upperRules(), lowerRules()...) }
+func Rules() []Rule { return slices.Concat(upperRules(), alertRules(), lowerRules()) }
 
 func upperRules() []Rule {
 	return []Rule{
@@ -59,12 +59,6 @@ func upperRules() []Rule {
 		{"cluster/tunnel", 3, []string{"fsm", "api", "api/rpc", "cluster"}, nil, "tunnels carry bytes for services that register themselves"},
 
 		{"cluster/control", 3, []string{"fsm", "api", "ha/timing", "ha/watch", "ha/recovery"}, nil, "a controller reads state and proposes; it never touches a machine"},
-		{"cluster/control/alert", 3, []string{"cluster/control", "cluster/analysis", "fsm", "api", "api/series", "plugins/notify"}, nothing,
-			"it decides which messages are due, and is given a function that sends them"},
-		{"cluster/control/baseline", 3, []string{"cluster/control", "cluster/analysis", "fsm", "api", "api/series"}, nothing,
-			"it reads history through an interface, and proposes"},
-		{"cluster/analysis", 2, []string{"fsm", "api", "api/series", "plugins/anomaly"}, nil, "the API and the leader read history alike"},
-		{"plugins/notify", 2, []string{"api"}, nil, "it is given the guarded client and dialer, and knows no cluster"},
 		{"agent/backup", 3, []string{"agent", "fsm", "api", "plugins", "plugins/backupstore", "plugins/backupfiles"}, nil,
 			"the store is an engine that knows nothing of the cluster, and has no second implementation"},
 		{"agent", 3, []string{"fsm", "api", "plugins", "ha/lease", "ha/supervisor", "ha/timing"}, nil, "an agent knows contracts, not adapters; it never decides placement"},
@@ -102,6 +96,17 @@ func upperRules() []Rule {
 		{"ha/simdog", 2, []string{"ha/process"}, []string{"golang.org/x/sys"}, "what resets a simulated host knows its processes, and nothing else of it"},
 		{"ha/supervise", 2, []string{"ha/process", "ha/supervisor", "ha/timing"}, []string{"golang.org/x/sys"}, "what ends guests must not wait for a disk, a cluster or a hypervisor, so it can reach none"},
 		{"ha/hatest", 2, []string{"fsm", "api", "ha/lease", "ha/recovery", "ha/supervisor", "ha/timing", "ha/watch"}, nothing, "the simulation drives what production drives, and nothing of the machine"},
+	}
+}
+
+func alertRules() []Rule {
+	return []Rule{
+		{"cluster/control/alert", 3, []string{"cluster/control", "cluster/analysis", "fsm", "api", "api/series", "plugins/notify"}, nothing,
+			"it decides which messages are due, and is given a function that sends them"},
+		{"cluster/control/baseline", 3, []string{"cluster/control", "cluster/analysis", "fsm", "api", "api/series"}, nothing,
+			"it reads history through an interface, and proposes"},
+		{"cluster/analysis", 2, []string{"fsm", "api", "api/series", "plugins/anomaly"}, nil, "the API and the leader read history alike"},
+		{"plugins/notify", 2, []string{"api"}, nil, "it is given the guarded client and dialer, and knows no cluster"},
 	}
 }
 

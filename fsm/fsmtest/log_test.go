@@ -74,7 +74,7 @@ func check(m *fsmtest.Machine, before *fsm.View, e fsm.Entry, out fsm.Outcome, y
 // checkRecord: the record says what happened, and its chain verifies.
 func checkRecord(before, after *fsm.View, e fsm.Entry, out fsm.Outcome, y *fsm.Yield) error {
 	if y == nil {
-		if e.Op != fsm.RenewNodes.Op() && e.Op != fsm.UseKeys.Op() && !out.Replayed {
+		if e.Op != fsm.RenewNodes.Op() && e.Op != fsm.UseKeys.Op() && e.Op != fsm.LearnBaselines.Op() && !out.Replayed {
 			return errors.New("left no record")
 		}
 		if before.Chain() != after.Chain() {

@@ -43,13 +43,15 @@ func TestAnAlertFiresAndIsAcknowledgedSilencedAndResolved(t *testing.T) {
 	u.says("plan"+file, "alert_rule memory")
 	u.must("apply" + file)
 	u.says("apply"+file, "nothing to do")
-	u.eventually("the alert fires", func() bool { return strings.Contains(u.must("alert list -o wide").out, "node node1: node_memory_bytes") })
+	u.eventually("the alert fires", func() bool {
+		return strings.Contains(u.must("alert list -o wide").out, "node node1: node_memory_bytes")
+	})
 	var firing []api.AlertStatus
 	decodeJSON(t, u.must("alert list -l rule=memory,node=node1 -o json"), &firing)
 	name := firing[0].Name
 	u.says("alert ack "+name+" --comment mine", "acknowledged")
 	u.says("alert show "+name, "acked", "mine")
-	u.says("notifications", "alert: node node1")
+	u.says("notifications list", "alert: node node1")
 	u.says("events --kind alert --after 1 --limit 1", "memory-")
 	u.must("alert silence " + name + " --for 1d")
 	u.says("alert silence list", "node=node1,rule=memory")

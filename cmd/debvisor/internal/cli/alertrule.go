@@ -171,7 +171,7 @@ func receiverCommand(a *app) *cobra.Command {
 		f.StringVar(&r.From, "from", "", "sender address of mail")
 		f.DurationVar(&r.Heartbeat, "heartbeat", 0, "also call a webhook at this interval")
 		f.BoolVar(&r.Plaintext, "plaintext", false, "send mail without TLS")
-		f.StringVar(&r.Secret, "secret", "", "name of the secret with the password, token or key")
+		f.StringVar(&r.Secret, "credential", "", "name of the secret with the password, token or key")
 		f.StringSliceVar(&r.To, "to", nil, "recipient addresses of mail")
 		f.StringVar(&r.Type, "type", api.ReceiverWebhook, "webhook, slack, teams, ntfy, pagerduty, alertmanager or mail")
 		f.StringVar(&r.URL, "url", "", "URL to call, or smtp://HOST:PORT")

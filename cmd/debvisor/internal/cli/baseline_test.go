@@ -12,6 +12,11 @@ func TestABaselineIsLearnedAndChanged(t *testing.T) {
 	u.says("baseline create node/node1", "learning")
 	u.must("baseline update node/node1 --detector iqr --pin")
 	u.says("baseline list", "node.node1", "pinned", "iqr")
+	file := t.TempDir() + "/monitoring.jsonl"
+	u.must("system export " + file)
+	u.must("baseline update node/node1 --detector ewma")
+	u.must("system import " + file)
+	u.says("baseline list", "iqr")
 	u.says("baseline auto off", "are off")
 	u.says("baseline auto", "are off")
 }

@@ -190,7 +190,7 @@ Baselines and alert rules replace those of the same name. It is safe to repeat.`
 func (n *monitoringCounts) importObject(ctx context.Context, c *client.Client, line *monitoringLine) error {
 	if b := line.Baseline; b != nil {
 		b.Meta, b.ObjectID = api.Meta{Name: b.Name}, ""
-		_, err := c.Call(ctx, http.MethodPut, "/v1/baselines/"+url.PathEscape(b.Name), nil, b, nil)
+		_, err := c.Call(ctx, http.MethodPost, "/v1/baselines/"+url.PathEscape(b.Name)+"/import", nil, b, nil)
 		if api.CodeOf(err) == api.CodeNotFound {
 			n.Skipped = append(n.Skipped, b.Kind+" "+b.Object)
 			return nil
