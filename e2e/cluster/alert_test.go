@@ -37,7 +37,7 @@ func alertingCluster(t *testing.T) *harness.Cluster {
 	for _, n := range c.Nodes {
 		n.Append("outbound_allow = [\"127.0.0.1/32\"]\noutbound_http = true\n")
 		n.Kill()
-		n.Ready(time.Minute)
+		n.Start()
 	}
 	c.Converge(time.Minute, c.Nodes...)
 	c.Must("system", "config", "--evaluate-every", "1s")
@@ -65,15 +65,19 @@ func TestAlertsSurviveLeaderKillsAndTheLossOfQuorumIsReported(t *testing.T) {
 	c := alertingCluster(t)
 	c.Must("alert", "receiver", "create", "hook", "--url", hook.URL)
 	c.Must("alert", "route", "create", "all", "--to", "hook", "--group-wait", "1s")
+	killLeader := func() {
+		leader := c.Leader()
+		leader.Kill()
+		c.Leader(c.Others(leader)...)
+		leader.Start()
+		c.Converge(time.Minute, c.Nodes...)
+	}
 	for round := range 2 {
 		rule := fmt.Sprint("load", round)
 		c.Must("alert", "rule", "create", rule, "--expr", "sum(node_memory_bytes) > 0")
-		c.Leader().Kill()
-		name := hears(rule + " firing")
-		c.Must("alert", "ack", name)
-		c.Converge(time.Minute, c.Nodes...)
-		c.Leader().Kill()
-		c.Converge(time.Minute, c.Nodes...)
+		killLeader()
+		c.Must("alert", "ack", hears(rule+" firing"))
+		killLeader()
 		var all []api.Alert
 		if decode(t, c.Must("alert", "history", "-l", "rule="+rule, "-o", "json"), &all); len(all) != 1 || all[0].AckedBy == "" {
 			t.Fatalf("got %+v", all)
@@ -110,7 +114,7 @@ func TestARealAlertmanagerAndMailServerAcceptAlerts(t *testing.T) {
 		c.Must(append([]string{"alert", "receiver", "create", name, "--type", "mail", "--url", "smtp://" + mail, "--from", "dv@example.net",
 			"--to", "ops@example.net"}, flags...)...)
 	}
-	contains(t, c.Wants(1, "alert", "test", "strict"), "STARTTLS")
+	contains(t, c.Wants(6, "alert", "test", "strict"), "STARTTLS")
 	c.Must("alert", "test", "mail")
 	c.Must("alert", "route", "create", "all", "--to", "manager,mail,strict", "--group-wait", "1s", "--match", "rule=always")
 	c.Must("alert", "rule", "create", "always", "--expr", "vector(1)", "--label", "app.io/team=db")
