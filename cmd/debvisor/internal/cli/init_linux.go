@@ -221,17 +221,6 @@ func (a *app) showFounded(f *founded, keyFile string) error {
 	return nil
 }
 
-// writeNewSecret writes a file that its owner alone may read and that does not
-// exist yet.
-func writeNewSecret(name, text string) error {
-	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.WriteString(text + "\n")
-	return errors.Join(err, f.Sync(), f.Close())
-}
-
 func joinCommand(a *app) *cobra.Command {
 	var p placeFlags
 	var start bool

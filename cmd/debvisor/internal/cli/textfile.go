@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -88,4 +89,15 @@ func (a *app) noteEditorMarks(value []byte) {
 	case strings.HasSuffix(text, "\r\n"):
 		a.notef("the value has Windows line endings (CRLF), which are stored with it")
 	}
+}
+
+// writeNewSecret writes a file that its owner alone may read and that does not
+// exist yet.
+func writeNewSecret(name, text string) error {
+	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteString(text + "\n")
+	return errors.Join(err, f.Sync(), f.Close())
 }
