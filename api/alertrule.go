@@ -43,6 +43,9 @@ const (
 	EventJobFailed           = "job_failed"
 	EventBackupFailed        = "backup_failed"
 	EventBackupOverdue       = "backup_overdue"
+	EventBudgetReached       = "budget_reached"
+	EventLicenseExpiring     = "license_expiring"
+	EventLicenseExceeded     = "license_exceeded"
 )
 
 // AlertRule says when an alert fires. Its labels are added to its alerts. A rule with the name of a built-in rule replaces that one.
@@ -85,6 +88,9 @@ func BuiltinAlertRules() []AlertRule {
 		rule("job-failed", EventJobFailed, SeverityWarning, 0, "The last run of a job failed."),
 		rule("backup-failed", EventBackupFailed, SeverityWarning, 0, "A backup, a restore test or the maintenance of a store failed."),
 		rule("backup-overdue", EventBackupOverdue, SeverityWarning, 0, "The newest backup of a VM is older than its RPO."),
+		rule("budget-reached", EventBudgetReached, SeverityWarning, 0, "A month's cost or its forecast has reached a threshold of a budget."),
+		rule("license-expiring", EventLicenseExpiring, SeverityWarning, 0, "A license expires within 30 days, or has expired."),
+		rule("license-exceeded", EventLicenseExceeded, SeverityWarning, time.Minute, "VMs use more of a software license than is owned."),
 		{Meta: Meta{Name: "pool-full-soon"}, Metric: "pool_used_bytes", FullWithin: 7 * 24 * time.Hour, Severity: SeverityWarning,
 			Description: "At its current growth, a pool is full within a week."},
 	}

@@ -71,7 +71,9 @@ func describe[T any, P interface {
 // descriptors has every kind, in the order of Kinds: a kind comes after those that it refers to.
 var descriptors = []descriptor{
 	describe[Config](Kind{Name: KindConfig, Plural: "config", UserEdits: true, Access: AccessSetting}),
+	costConfigKind, priceBookKind, nodeCostKind, softwareLicenseKind, licenseIssuerKind,
 	describe[Tenant](Kind{Name: KindTenant, Plural: "tenants", UserEdits: true, Access: AccessSetting}),
+	budgetKind, licenseKind,
 	describe[Role](Kind{Name: KindRole, Plural: "roles", UserEdits: true, Access: AccessPublic &^ DevelopersRead}),
 	describe[User](Kind{Name: KindUser, Plural: "users", UserEdits: true, Access: AuditorsRead}),
 	describe[OIDCProvider](Kind{Name: KindOIDC, Plural: "oidc_providers", UserEdits: true, Access: AccessPublic &^ OperatorsRead}),

@@ -43,6 +43,8 @@ type Node struct {
 	Board          BoardAnswer    `json:"board,omitzero"`             // what its management board said last
 	Failover       FailoverTimes  `json:"failover,omitzero"`          // the times that it has registered with; fixed for an epoch
 	Recovered      string         `json:"recovered,omitzero"`         // why the cluster once went on with this node alone; empty: it did not
+
+	Hardware NodeHardware `json:"hardware,omitzero" since:"2"`
 }
 
 // HypervisorInfo is what a node found on its machine.

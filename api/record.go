@@ -244,6 +244,8 @@ type Plan struct {
 	Revisions  map[string]uint64  `json:"revisions,omitzero"` // "kind/key" to the revision that the plan saw; 0: did not exist
 
 	Trashed []string `json:"trashed,omitzero"` // "kind/key" of the deleted VMs and volumes that go to the trash
+
+	Costs []PlannedCost `json:"costs,omitzero"` // of the tenants whose monthly cost changes
 }
 
 // PlannedEffect is when an edit of a VM reaches its guest, which runs.

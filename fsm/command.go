@@ -321,8 +321,16 @@ func (cmd *anyCommand) within(tx *Tx, body []byte) (out any, refusal *api.Error,
 	if err == nil && refusal == nil && cmd.users {
 		refusal = checkJobRelations(tx)
 	}
+	if err == nil && refusal == nil && cmd.users {
+		refusal = checkNewUse(tx, cmd.op)
+	}
 	if err == nil && refusal == nil {
 		refusal = checkChanges(tx)
+	}
+	if err == nil && refusal == nil {
+		followHardware(tx)
+		holdLicenses(tx)
+		meter(tx)
 	}
 	return out, refusal, err
 }

@@ -28,12 +28,12 @@ const traceLengthMax = 55
 // Entry is one proposed change. On the log it is a version byte and JSON.
 type Entry struct {
 	Op        string          `json:"op"`
-	Time      time.Time       `json:"time"`                // stamped by the proposer, UTC
-	By        string          `json:"by,omitzero"`         // principal, for the journal
-	RequestID string          `json:"request_id,omitzero"` // a retry with the same one gets the first answer
-	Origin    *api.Origin     `json:"origin,omitzero"`     // where it came from and why it was allowed, for the journal
-	Auth      *Auth           `json:"auth,omitzero"`       // what By proved itself with; checked again by Apply
-	Trace     string          `json:"trace,omitzero"`      // W3C traceparent, from cluster version 2 on; tasks and job runs inherit it
+	Time      time.Time       `json:"time"`                     // stamped by the proposer, UTC
+	By        string          `json:"by,omitzero"`              // principal, for the journal
+	RequestID string          `json:"request_id,omitzero"`      // a retry with the same one gets the first answer
+	Origin    *api.Origin     `json:"origin,omitzero"`          // where it came from and why it was allowed, for the journal
+	Auth      *Auth           `json:"auth,omitzero"`            // what By proved itself with; checked again by Apply
+	Trace     string          `json:"trace,omitzero" since:"2"` // W3C traceparent; tasks and job runs inherit it
 	Body      json.RawMessage `json:"body"`
 
 	// Shown proves to the leader that the holder of the key or session in Auth was

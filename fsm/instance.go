@@ -46,6 +46,9 @@ func assignInstance(tx *Tx, in Assignment) (*api.Instance, *api.Error) {
 	if node.Witness {
 		return nil, api.Errorf(api.CodeConflict, "is a witness and runs no guests").On(api.KindNode, in.Node)
 	}
+	if err := checkLicensedNode(tx, vm, vm, "", in.Node, i.Recovery != nil); err != nil {
+		return nil, err
+	}
 	for _, d := range vm.Disks {
 		if v := Volumes.Get(tx, api.Key(vm.Tenant, d.Volume)); v != nil {
 			if err := placeVolume(tx, v, in.Node); err != nil {

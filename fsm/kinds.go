@@ -5,8 +5,9 @@ import "github.com/debvisor/debvisor/api"
 // The tables of every kind. Rules that involve other rows stand in the file of
 // the kind.
 var (
-	Configs  = table[api.Config](api.KindConfig)
-	Tenants  = table[api.Tenant](api.KindTenant, refers("parent", api.KindTenant, func(t *api.Tenant) []string { return []string{t.Parent} }))
+	Configs = table[api.Config](api.KindConfig)
+	Tenants = table[api.Tenant](api.KindTenant, refers("parent", api.KindTenant, func(t *api.Tenant) []string { return []string{t.Parent} }),
+		refers("price_book", api.KindPriceBook, func(t *api.Tenant) []string { return nameOrNone(t.PriceBook) }))
 	Regions  = table[api.Region](api.KindRegion)
 	Nodes    = table[api.Node](api.KindNode, indexed("id_of", func(n *api.Node) []string { return []string{n.ID} }))
 	Pools    = table[api.Pool](api.KindPool)
@@ -123,6 +124,7 @@ func services() []service {
 		hostConfigService(),
 		backupService(),
 		alertService(),
+		costService(),
 	}
 }
 

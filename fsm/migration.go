@@ -231,6 +231,9 @@ func beginMigration(tx *Tx, in MigrationBegin) (*api.Instance, *api.Error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := checkLicensedNode(tx, vm, vm, in.Node, in.To, false); err != nil {
+		return nil, err
+	}
 	if in.Off && YieldObstacle(tx, vm) == nil {
 		return moveStopped(tx, in, have, vm, task)
 	}

@@ -146,6 +146,8 @@ type NodeReport struct {
 	Network    api.NodeNetwork    `json:"network,omitzero"`
 
 	CPUFeatures []string `json:"cpu_features,omitzero" since:"2"`
+
+	Hardware api.NodeHardware `json:"hardware,omitzero" since:"2"`
 }
 
 // PoolsPerNodeMax bounds what a node reports of its pools.
@@ -184,6 +186,8 @@ var ReportNode = transition("node.report", Nodes, func(tx *Tx, in NodeReport) (*
 	h.Architecture, h.CPUModel = api.CleanText(h.Architecture, api.NameLengthMax), api.CleanText(h.CPUModel, api.NameLengthMax)
 	n.Hypervisor, n.Capacity, n.Pools, n.CPUModels = h, in.Capacity, slices.Clone(in.Pools), in.CPUModels
 	n.CPUFeatures = in.CPUFeatures
+	n.Hardware = api.NodeHardware{Sockets: min(max(in.Hardware.Sockets, 0), NodeCPUsMax), Cores: min(max(in.Hardware.Cores, 0), NodeCPUsMax),
+		Fingerprint: api.CleanText(in.Hardware.Fingerprint, api.NameLengthMax)}
 	for i := range n.Pools {
 		p := &n.Pools[i]
 		p.Warning, p.FencesText = api.CleanText(p.Warning, api.TextLengthMax), api.CleanText(p.FencesText, api.TextLengthMax)

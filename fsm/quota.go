@@ -52,12 +52,12 @@ func reserve(now, then *api.VM) *api.Usage {
 func OwnUsage(r Reader, tenant string) api.Usage { return r.used(tenant) }
 
 // PriceOf is the price of a tenant, and whose it is: its own, or that of the
-// nearest tenant above it that has one.
+// nearest tenant above it that has one. It is nil if a price book applies: see BookOf.
 func PriceOf(r Reader, tenant string) (*api.Price, string) {
 	for range api.TenantDepthMax {
 		t := Tenants.Get(r, tenant)
 		switch {
-		case t == nil:
+		case t == nil, t.PriceBook != "":
 			return nil, ""
 		case t.Price != nil:
 			return t.Price, tenant

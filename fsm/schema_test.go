@@ -63,8 +63,7 @@ func TestEverythingNewDeclaresItsClusterVersion(t *testing.T) {
 	}
 	for _, line := range now {
 		// No cluster exists yet when cluster.init is checked.
-		// Package cluster removes the trace from every entry while the cluster has version 1, and tests that.
-		if !slices.Contains(frozen, line) && line != "field fsm.ClusterInit.versioned bool" && line != "field fsm.Entry.trace string" {
+		if !slices.Contains(frozen, line) && line != "field fsm.ClusterInit.versioned bool" {
 			t.Errorf("%s is not part of version 1: declare its version (docs/checklists/new-kind.md)", line)
 		}
 	}

@@ -33,6 +33,8 @@ type share struct {
 	also   string // activeTasks, quotaTenants or neither
 	tenant string
 	used   api.Usage
+
+	priced, licensed bool // of a tenant
 }
 
 func shareOf(counted anyRow) (s share) {
@@ -48,6 +50,7 @@ func shareOf(counted anyRow) (s share) {
 		if r.value.Quota != nil {
 			s.also = quotaTenants
 		}
+		s.priced, s.licensed = r.value.Price != nil, r.value.LicenseRequired
 	default:
 		s.tenant, s.used, _ = usageOf(counted)
 	}
@@ -60,6 +63,12 @@ func (s *system) count(kind string, counted anyRow, by int) {
 	its := shareOf(counted)
 	if its.also != "" {
 		s.counts[its.also] += by
+	}
+	if its.priced {
+		s.counts[pricedTenants] += by
+	}
+	if its.licensed {
+		s.counts[licensedTenants] += by
 	}
 	if its.used != (api.Usage{}) {
 		sum := s.usage[its.tenant]

@@ -348,6 +348,8 @@ func (s shape) decode(v cty.Value) (any, error) {
 		return decodeValues(v)
 	case texts:
 		return decodeTexts(v)
+	case integers:
+		return decodeIntegers(v)
 	case argvs:
 		return decodeArgvs(v)
 	}
@@ -438,6 +440,29 @@ func decodeLabels(v cty.Value) (any, error) {
 		return nil, nil
 	}
 	return m, nil
+}
+
+func decodeIntegers(v cty.Value) (any, error) {
+	wrong := errors.New("must be a list of whole numbers, e.g. [50, 80]")
+	out, err := convert.Convert(v, cty.List(cty.Number))
+	if err != nil {
+		return nil, wrong
+	}
+	var list []any
+	for _, e := range out.AsValueSlice() {
+		if e.IsNull() {
+			return nil, wrong
+		}
+		n, err := decodeInteger(e)
+		if err != nil {
+			return nil, wrong
+		}
+		list = append(list, n)
+	}
+	if len(list) == 0 {
+		return nil, nil
+	}
+	return list, nil
 }
 
 func decodeTexts(v cty.Value) (any, error) {

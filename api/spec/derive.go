@@ -89,6 +89,8 @@ func shapeOf(field string, t reflect.Type) shape {
 		return labels
 	case kind == reflect.Slice && t.Elem().Kind() == reflect.Slice:
 		return argvs
+	case kind == reflect.Slice && t.Elem().Kind() == reflect.Int:
+		return integers
 	case kind == reflect.Slice:
 		return texts
 	}

@@ -19,6 +19,7 @@ const (
 	labels    // map of texts
 	values    // map of any JSON values
 	texts     // list of texts
+	integers  // list of whole numbers
 	argvs     // list of lists of texts
 	secret    // a text that is not shown
 	reference // the name of a secret
@@ -164,7 +165,8 @@ func kindBlock(kind string, attrs ...attribute) *block {
 }
 
 func tenantBlock() *block {
-	b := kindBlock(api.KindTenant, attribute{name: "description"}, attribute{name: "parent"})
+	b := kindBlock(api.KindTenant, attribute{name: "description"}, attribute{name: "parent"}, attribute{name: "price_book"},
+		attribute{name: "license_required", shape: boolean})
 	b.blocks = []block{{name: "quota", field: "quota", attrs: []attribute{
 		{name: "vms", shape: integer}, {name: "cpus", shape: integer}, {name: "memory", field: "memory_bytes", shape: size},
 		{name: "disk", field: "disk_bytes", shape: size}, {name: "volumes", shape: integer}, {name: "snapshots", shape: integer}, {name: "keys", shape: integer},

@@ -16,7 +16,7 @@ type filter struct {
 	many   string                       // for the summary, after a number
 }
 
-const filterCount = 19
+const filterCount = 20
 
 // filters come in the order in which a node's first reason is looked for: what
 // an operator must mend first, then what the VM asks, then room.
@@ -37,6 +37,7 @@ var filters = [filterCount]filter{
 	{passes: givesCPU, why: whyCPUModel, one: "cannot give the VM's CPU model", many: "cannot give the VM's CPU model"},
 	{passes: givesTPM, why: whyTPM, one: "cannot give a TPM", many: "cannot give a TPM"},
 	{passes: givesUEFI, why: whyUEFI, one: "has no UEFI for guests", many: "have no UEFI for guests"},
+	{passes: isLicensed, why: whyUnlicensed, one: "would exceed a software license", many: "would exceed a software license"},
 	{passes: hasMemory, why: whyMemory, one: "is full (memory)", many: "are full (memory)"},
 	{passes: hasCPU, why: whyCPU, one: "is full (CPU)", many: "are full (CPU)"},
 	{passes: hasSpace, why: whySpace, one: "has too little space in a pool", many: "have too little space in a pool"},

@@ -46,6 +46,9 @@ type Input struct {
 	Guards   map[string]string       // by ID of a VM, what keeps its guest from running on at a lost host; missing: nothing
 	GivenUp  map[string][]string     // by ID of a VM, the nodes where its guest ended too often
 	Drilled  map[string]string       // by ID of a VM, the node that counts as lost for it, for a drill
+
+	Licenses   []License
+	Recovering map[string]bool // IDs of the VMs that lost their host
 }
 
 // Cluster is the picture that decisions are made on. It is not safe for use by
@@ -69,6 +72,9 @@ type Cluster struct {
 	givenUp  map[string][]string // by ID of a VM
 	drilled  map[string]string   // by ID of a VM
 	labels   labelIndex
+
+	licenses   []*licenseUse
+	recovering map[string]bool
 }
 
 // host is one node with what it has left.
@@ -90,6 +96,8 @@ type guest struct {
 	vm     *api.VM
 	host   *host
 	claims []*claim
+
+	arriving bool // it holds a place for a migration
 }
 
 // New builds the picture. It costs time in proportion to the input.
@@ -122,6 +130,8 @@ func New(in Input) *Cluster {
 		h.index = i
 	}
 	c.locate(in.Replicas)
+	c.recovering = in.Recovering
+	c.addLicenses(in.Licenses)
 	for _, p := range in.VMs {
 		c.Place(p.VM, p.Node)
 	}
@@ -150,7 +160,7 @@ func (c *Cluster) Place(vm *api.VM, node string) {
 	if h == nil {
 		return
 	}
-	g := &guest{id: identity(vm), vm: vm, host: h, claims: c.claimsOf(vm)}
+	g := &guest{id: identity(vm), vm: vm, host: h, claims: c.claimsOf(vm), arriving: strings.HasSuffix(vm.ID, arrivingSuffix)}
 	c.guests[g.id] = g
 	c.attach(g)
 }
@@ -212,6 +222,7 @@ func (c *Cluster) attach(g *guest) {
 	g.host.memory += g.vm.MostMemory()
 	g.host.guests[g] = struct{}{}
 	c.labels.add(g)
+	c.countLicenses(g, 1)
 	for _, cl := range g.claims {
 		c.promise(cl, g.host)
 	}
@@ -222,6 +233,7 @@ func (c *Cluster) detach(g *guest) {
 	g.host.memory -= g.vm.MostMemory()
 	delete(g.host.guests, g)
 	c.labels.remove(g)
+	c.countLicenses(g, -1)
 	for _, cl := range g.claims {
 		c.release(cl, g.host)
 	}

@@ -21,6 +21,8 @@ type request struct {
 	pins     []pin
 	pools    []poolNeed
 	affinity map[*host]struct{} // nil: anywhere
+	licenses []licenseNeed
+	failover bool // set only with licenses
 }
 
 // pin is a volume that lies on certain nodes, or is wanted on one.
@@ -44,6 +46,7 @@ func (c *Cluster) newRequest(vm *api.VM) *request {
 	for i := range vm.Disks {
 		r.addDisk(&vm.Disks[i])
 	}
+	r.needLicenses()
 	c.labels.begin()
 	if s := vm.Placement.AntiAffinity; len(s) > 0 {
 		c.labels.hosts(vm.Tenant, s, c.labels.mark)
@@ -114,11 +117,11 @@ func (r *request) needPool(pool *api.Pool, bytes int64) {
 	r.pools = append(r.pools, poolNeed{pool: pool, bytes: bytes})
 }
 
-// score orders the nodes that fit, 0 to 1. Pack takes the share of the scarcer
+// strategyScore orders the nodes that fit, 0 to 1. Pack takes the share of the scarcer
 // of CPU and memory that is used once the VM is there. Spread takes the number
 // of VMs, and among equals the share that is left: with k VMs the score lies
 // between 1/(k+2) and 1/(k+1).
-func (r *request) score(h *host) float64 {
+func (r *request) strategyScore(h *host) float64 {
 	used := max(share(h.cpus+r.cpus, h.cpuLimit), share(h.memory+r.memory, h.memoryLimit))
 	if r.strategy == api.StrategyPack {
 		return used
@@ -148,6 +151,8 @@ func (r *request) whyBest(h *host, fitting int) string {
 	switch {
 	case fitting == 1:
 		return fmt.Sprintf("%s is the only one of %s that fits", name, count(len(r.c.nodes), "node", "nodes"))
+	case len(r.licenses) > 0 && r.licenseRank(h) == alreadyLicensed:
+		return fmt.Sprintf("%s is already licensed for the VM's software; %d nodes fit", name, fitting)
 	case r.strategy == api.StrategyPack:
 		return fmt.Sprintf("%s is the fullest of %d nodes that fit", name, fitting)
 	}

@@ -44,11 +44,12 @@ func upperRules() []Rule {
 		{"cmd/supervisor", 5, []string{"ha/guardian"}, nothing, "all of it is locked in memory, so it has nothing that it does not need"},
 
 		{"api/httpd", 4, []string{"fsm", "api", "api/authn", "api/authz", "api/input", "api/rate", "cluster/analysis", "api/series",
+			"api/cost", "cluster/billing",
 			"api/telemetry", "api/trace"}, nil,
 			"the HTTP API reaches the cluster through interfaces that it declares, so it can be tested without one"},
 		{"api/grpcd", 4, []string{"api", "api/rpc/debvisor/v1", "api/authz"}, nil, "the gRPC services reach the cluster through the HTTP API, as a handler, so that they have no path of their own to it"},
 		{"api/panel", 4, []string{}, nil, "the panel uses the public HTTP API only, so whatever it can do a script can do"},
-		{"api/client", 4, []string{"api", "api/series", "api/textfile", "api/telemetry"}, nil,
+		{"api/client", 4, []string{"api", "api/cost", "api/series", "api/textfile", "api/telemetry"}, nil,
 			"the SDK is what users import; it brings no server with it"},
 		{"api/client/grpcpool", 4, []string{"api", "api/rpc/debvisor/v1", "api/textfile"}, nil,
 			"the client of the gRPC services is what programs import; it brings no server with it"},
@@ -139,6 +140,7 @@ func lowerRules() []Rule {
 		{"cmd/debvisor/internal/phrase", 0, []string{}, nothing, "the command line and the daemon share it, so it depends on neither"},
 		{"ha/timing", 0, []string{}, nothing, "which times are safe is a function of them, so that configuration, state machine and simulation agree"},
 		{"plugins", 0, []string{"api"}, nothing, "contracts bring no library with them"},
+		{"api/cost", 0, []string{"api"}, nothing, "clients and nodes share the types of cost reports, which are not replicated state"},
 		{"api/series", 0, []string{"api"}, nothing, "clients and nodes share the types of metric history, which is not replicated state"},
 		{"api", 0, []string{}, nothing, "the domain imports the standard library only, so that everything may import it"},
 	}

@@ -26,6 +26,7 @@ func makers() map[string]func(*Generator) fsm.Entry {
 	maps.Copy(m, hostConfigMakers())
 	maps.Copy(m, backupMakers())
 	maps.Copy(m, alertMakers())
+	maps.Copy(m, costMakers())
 	return m
 }
 
@@ -101,6 +102,13 @@ func (g *Generator) aTenant() api.Tenant {
 	t := api.Tenant{Meta: api.Meta{Name: g.name("t", 3)}, Parent: pick(g, "", "", g.name("t", 3))}
 	if few := int64(2 + g.source.IntN(6)); g.chance(5) {
 		t.Quota = pick(g, &api.Quota{VMs: &few}, &api.Quota{DiskBytes: new(few * api.GiB), Snapshots: &few})
+	}
+	if g.view.ClusterVersion() > fsm.VersionMin && g.chance(2) {
+		t.Price = pick(g, nil, &api.Price{Currency: pick(g, "EUR", "EUR", "USD"), CPUHour: "0.02"})
+		if book := row(g, list(fsm.PriceBooks, g.view)); book != nil && t.Price == nil {
+			t.PriceBook = book.Name
+		}
+		t.LicenseRequired = g.chance(8)
 	}
 	return t
 }

@@ -3,7 +3,10 @@ package fsmtest_test
 import (
 	"bytes"
 	"errors"
+	"maps"
 	"math/rand/v2"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -71,10 +74,12 @@ func check(m *fsmtest.Machine, before *fsm.View, e fsm.Entry, out fsm.Outcome, y
 	return checkRecord(before, after, e, out, y)
 }
 
+var quietOps = []string{fsm.RenewNodes.Op(), fsm.UseKeys.Op(), fsm.LearnBaselines.Op(), fsm.ReportConsumption.Op(), fsm.AddToStatement.Op()}
+
 // checkRecord: the record says what happened, and its chain verifies.
 func checkRecord(before, after *fsm.View, e fsm.Entry, out fsm.Outcome, y *fsm.Yield) error {
 	if y == nil {
-		if e.Op != fsm.RenewNodes.Op() && e.Op != fsm.UseKeys.Op() && e.Op != fsm.LearnBaselines.Op() && !out.Replayed {
+		if !slices.Contains(quietOps, e.Op) && !out.Replayed {
 			return errors.New("left no record")
 		}
 		if before.Chain() != after.Chain() {
@@ -111,6 +116,9 @@ func checkChanges(before, after *fsm.View, changes []api.Change) error {
 	want := map[string]string{}
 	for _, r := range fsmtest.Rows(after) {
 		want[r.Kind+"/"+r.Key] = string(fsm.Journaled(r.Kind, r.JSON))
+	}
+	for _, rows := range []map[string]string{want, state} {
+		maps.DeleteFunc(rows, func(at, _ string) bool { return strings.HasPrefix(at, "meter") }) // the journal omits them
 	}
 	if diff := cmp.Diff(want, state); diff != "" {
 		return errors.New("the record's changes lead elsewhere: " + diff)

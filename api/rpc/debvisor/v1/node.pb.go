@@ -69,7 +69,8 @@ type Node struct {
 	// Of a voter: it does not vote yet, or the leader does not hear it.
 	Unheard bool `protobuf:"varint,31,opt,name=unheard,proto3" json:"unheard,omitempty"`
 	// CPU features that it can add to a level of x86-64.
-	CpuFeatures   []string `protobuf:"bytes,32,rep,name=cpu_features,json=cpuFeatures,proto3" json:"cpu_features,omitempty"`
+	CpuFeatures   []string      `protobuf:"bytes,32,rep,name=cpu_features,json=cpuFeatures,proto3" json:"cpu_features,omitempty"`
+	Hardware      *NodeHardware `protobuf:"bytes,33,opt,name=hardware,proto3" json:"hardware,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -328,6 +329,76 @@ func (x *Node) GetCpuFeatures() []string {
 	return nil
 }
 
+func (x *Node) GetHardware() *NodeHardware {
+	if x != nil {
+		return x.Hardware
+	}
+	return nil
+}
+
+// NodeHardware is what licenses need to know of a machine.
+type NodeHardware struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Sockets int32                  `protobuf:"varint,1,opt,name=sockets,proto3" json:"sockets,omitempty"`
+	// Physical cores of all sockets.
+	Cores int32 `protobuf:"varint,2,opt,name=cores,proto3" json:"cores,omitempty"`
+	// Hashes of its DMI UUID, board serial number and machine ID.
+	Fingerprint   string `protobuf:"bytes,3,opt,name=fingerprint,proto3" json:"fingerprint,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NodeHardware) Reset() {
+	*x = NodeHardware{}
+	mi := &file_debvisor_v1_node_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NodeHardware) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NodeHardware) ProtoMessage() {}
+
+func (x *NodeHardware) ProtoReflect() protoreflect.Message {
+	mi := &file_debvisor_v1_node_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NodeHardware.ProtoReflect.Descriptor instead.
+func (*NodeHardware) Descriptor() ([]byte, []int) {
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *NodeHardware) GetSockets() int32 {
+	if x != nil {
+		return x.Sockets
+	}
+	return 0
+}
+
+func (x *NodeHardware) GetCores() int32 {
+	if x != nil {
+		return x.Cores
+	}
+	return 0
+}
+
+func (x *NodeHardware) GetFingerprint() string {
+	if x != nil {
+		return x.Fingerprint
+	}
+	return ""
+}
+
 // FailoverTimes are how long the guests of a node may go on when nobody hears of it. None of
 // them: those of the profile "default".
 type FailoverTimes struct {
@@ -350,7 +421,7 @@ type FailoverTimes struct {
 
 func (x *FailoverTimes) Reset() {
 	*x = FailoverTimes{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[1]
+	mi := &file_debvisor_v1_node_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -362,7 +433,7 @@ func (x *FailoverTimes) String() string {
 func (*FailoverTimes) ProtoMessage() {}
 
 func (x *FailoverTimes) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[1]
+	mi := &file_debvisor_v1_node_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -375,7 +446,7 @@ func (x *FailoverTimes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailoverTimes.ProtoReflect.Descriptor instead.
 func (*FailoverTimes) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{1}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *FailoverTimes) GetProfile() string {
@@ -441,7 +512,7 @@ type Hypervisor struct {
 
 func (x *Hypervisor) Reset() {
 	*x = Hypervisor{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[2]
+	mi := &file_debvisor_v1_node_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -453,7 +524,7 @@ func (x *Hypervisor) String() string {
 func (*Hypervisor) ProtoMessage() {}
 
 func (x *Hypervisor) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[2]
+	mi := &file_debvisor_v1_node_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -466,7 +537,7 @@ func (x *Hypervisor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hypervisor.ProtoReflect.Descriptor instead.
 func (*Hypervisor) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{2}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Hypervisor) GetDriver() string {
@@ -557,7 +628,7 @@ type Capacity struct {
 
 func (x *Capacity) Reset() {
 	*x = Capacity{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[3]
+	mi := &file_debvisor_v1_node_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -569,7 +640,7 @@ func (x *Capacity) String() string {
 func (*Capacity) ProtoMessage() {}
 
 func (x *Capacity) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[3]
+	mi := &file_debvisor_v1_node_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -582,7 +653,7 @@ func (x *Capacity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Capacity.ProtoReflect.Descriptor instead.
 func (*Capacity) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{3}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Capacity) GetCpus() int32 {
@@ -615,7 +686,7 @@ type PoolStatus struct {
 
 func (x *PoolStatus) Reset() {
 	*x = PoolStatus{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[4]
+	mi := &file_debvisor_v1_node_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -627,7 +698,7 @@ func (x *PoolStatus) String() string {
 func (*PoolStatus) ProtoMessage() {}
 
 func (x *PoolStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[4]
+	mi := &file_debvisor_v1_node_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -640,7 +711,7 @@ func (x *PoolStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PoolStatus.ProtoReflect.Descriptor instead.
 func (*PoolStatus) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{4}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *PoolStatus) GetPool() string {
@@ -706,7 +777,7 @@ type NodeNetwork struct {
 
 func (x *NodeNetwork) Reset() {
 	*x = NodeNetwork{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[5]
+	mi := &file_debvisor_v1_node_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -718,7 +789,7 @@ func (x *NodeNetwork) String() string {
 func (*NodeNetwork) ProtoMessage() {}
 
 func (x *NodeNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[5]
+	mi := &file_debvisor_v1_node_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -731,7 +802,7 @@ func (x *NodeNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeNetwork.ProtoReflect.Descriptor instead.
 func (*NodeNetwork) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{5}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *NodeNetwork) GetBridges() []*Bridge {
@@ -779,7 +850,7 @@ type Bridge struct {
 
 func (x *Bridge) Reset() {
 	*x = Bridge{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[6]
+	mi := &file_debvisor_v1_node_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -791,7 +862,7 @@ func (x *Bridge) String() string {
 func (*Bridge) ProtoMessage() {}
 
 func (x *Bridge) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[6]
+	mi := &file_debvisor_v1_node_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -804,7 +875,7 @@ func (x *Bridge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Bridge.ProtoReflect.Descriptor instead.
 func (*Bridge) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{6}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Bridge) GetName() string {
@@ -831,7 +902,7 @@ type NetworkProblem struct {
 
 func (x *NetworkProblem) Reset() {
 	*x = NetworkProblem{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[7]
+	mi := &file_debvisor_v1_node_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -843,7 +914,7 @@ func (x *NetworkProblem) String() string {
 func (*NetworkProblem) ProtoMessage() {}
 
 func (x *NetworkProblem) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[7]
+	mi := &file_debvisor_v1_node_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -856,7 +927,7 @@ func (x *NetworkProblem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworkProblem.ProtoReflect.Descriptor instead.
 func (*NetworkProblem) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{7}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *NetworkProblem) GetNetwork() string {
@@ -884,7 +955,7 @@ type RegisterNodeRequest struct {
 
 func (x *RegisterNodeRequest) Reset() {
 	*x = RegisterNodeRequest{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[8]
+	mi := &file_debvisor_v1_node_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -896,7 +967,7 @@ func (x *RegisterNodeRequest) String() string {
 func (*RegisterNodeRequest) ProtoMessage() {}
 
 func (x *RegisterNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[8]
+	mi := &file_debvisor_v1_node_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -909,7 +980,7 @@ func (x *RegisterNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterNodeRequest.ProtoReflect.Descriptor instead.
 func (*RegisterNodeRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{8}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *RegisterNodeRequest) GetWitness() bool {
@@ -939,7 +1010,7 @@ type RegisterNodeResponse struct {
 
 func (x *RegisterNodeResponse) Reset() {
 	*x = RegisterNodeResponse{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[9]
+	mi := &file_debvisor_v1_node_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -951,7 +1022,7 @@ func (x *RegisterNodeResponse) String() string {
 func (*RegisterNodeResponse) ProtoMessage() {}
 
 func (x *RegisterNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[9]
+	mi := &file_debvisor_v1_node_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -964,7 +1035,7 @@ func (x *RegisterNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterNodeResponse.ProtoReflect.Descriptor instead.
 func (*RegisterNodeResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{9}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *RegisterNodeResponse) GetName() string {
@@ -997,7 +1068,7 @@ type HeartbeatRequest struct {
 
 func (x *HeartbeatRequest) Reset() {
 	*x = HeartbeatRequest{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[10]
+	mi := &file_debvisor_v1_node_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1009,7 +1080,7 @@ func (x *HeartbeatRequest) String() string {
 func (*HeartbeatRequest) ProtoMessage() {}
 
 func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[10]
+	mi := &file_debvisor_v1_node_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1022,7 +1093,7 @@ func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatRequest.ProtoReflect.Descriptor instead.
 func (*HeartbeatRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{10}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *HeartbeatRequest) GetName() string {
@@ -1042,7 +1113,7 @@ type HeartbeatResponse struct {
 
 func (x *HeartbeatResponse) Reset() {
 	*x = HeartbeatResponse{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[11]
+	mi := &file_debvisor_v1_node_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1054,7 +1125,7 @@ func (x *HeartbeatResponse) String() string {
 func (*HeartbeatResponse) ProtoMessage() {}
 
 func (x *HeartbeatResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[11]
+	mi := &file_debvisor_v1_node_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1067,7 +1138,7 @@ func (x *HeartbeatResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatResponse.ProtoReflect.Descriptor instead.
 func (*HeartbeatResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{11}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *HeartbeatResponse) GetNode() *Node {
@@ -1095,7 +1166,7 @@ type GetNodeRequest struct {
 
 func (x *GetNodeRequest) Reset() {
 	*x = GetNodeRequest{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[12]
+	mi := &file_debvisor_v1_node_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1107,7 +1178,7 @@ func (x *GetNodeRequest) String() string {
 func (*GetNodeRequest) ProtoMessage() {}
 
 func (x *GetNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[12]
+	mi := &file_debvisor_v1_node_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1120,7 +1191,7 @@ func (x *GetNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetNodeRequest.ProtoReflect.Descriptor instead.
 func (*GetNodeRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{12}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *GetNodeRequest) GetName() string {
@@ -1153,7 +1224,7 @@ type GetNodeResponse struct {
 
 func (x *GetNodeResponse) Reset() {
 	*x = GetNodeResponse{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[13]
+	mi := &file_debvisor_v1_node_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1165,7 +1236,7 @@ func (x *GetNodeResponse) String() string {
 func (*GetNodeResponse) ProtoMessage() {}
 
 func (x *GetNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[13]
+	mi := &file_debvisor_v1_node_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1178,7 +1249,7 @@ func (x *GetNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetNodeResponse.ProtoReflect.Descriptor instead.
 func (*GetNodeResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{13}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *GetNodeResponse) GetNode() *Node {
@@ -1201,7 +1272,7 @@ type ListNodesRequest struct {
 
 func (x *ListNodesRequest) Reset() {
 	*x = ListNodesRequest{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[14]
+	mi := &file_debvisor_v1_node_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1213,7 +1284,7 @@ func (x *ListNodesRequest) String() string {
 func (*ListNodesRequest) ProtoMessage() {}
 
 func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[14]
+	mi := &file_debvisor_v1_node_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1226,7 +1297,7 @@ func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesRequest.ProtoReflect.Descriptor instead.
 func (*ListNodesRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{14}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ListNodesRequest) GetLabel() []string {
@@ -1277,7 +1348,7 @@ type ListNodesResponse struct {
 
 func (x *ListNodesResponse) Reset() {
 	*x = ListNodesResponse{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[15]
+	mi := &file_debvisor_v1_node_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1289,7 +1360,7 @@ func (x *ListNodesResponse) String() string {
 func (*ListNodesResponse) ProtoMessage() {}
 
 func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[15]
+	mi := &file_debvisor_v1_node_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1302,7 +1373,7 @@ func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesResponse.ProtoReflect.Descriptor instead.
 func (*ListNodesResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{15}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ListNodesResponse) GetItems() []*Node {
@@ -1355,7 +1426,7 @@ type ScheduleNodeRequest struct {
 
 func (x *ScheduleNodeRequest) Reset() {
 	*x = ScheduleNodeRequest{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[16]
+	mi := &file_debvisor_v1_node_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1367,7 +1438,7 @@ func (x *ScheduleNodeRequest) String() string {
 func (*ScheduleNodeRequest) ProtoMessage() {}
 
 func (x *ScheduleNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[16]
+	mi := &file_debvisor_v1_node_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1380,7 +1451,7 @@ func (x *ScheduleNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleNodeRequest.ProtoReflect.Descriptor instead.
 func (*ScheduleNodeRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{16}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ScheduleNodeRequest) GetName() string {
@@ -1428,7 +1499,7 @@ type ScheduleNodeResponse struct {
 
 func (x *ScheduleNodeResponse) Reset() {
 	*x = ScheduleNodeResponse{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[17]
+	mi := &file_debvisor_v1_node_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1440,7 +1511,7 @@ func (x *ScheduleNodeResponse) String() string {
 func (*ScheduleNodeResponse) ProtoMessage() {}
 
 func (x *ScheduleNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[17]
+	mi := &file_debvisor_v1_node_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1453,7 +1524,7 @@ func (x *ScheduleNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleNodeResponse.ProtoReflect.Descriptor instead.
 func (*ScheduleNodeResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{17}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ScheduleNodeResponse) GetNode() *Node {
@@ -1484,7 +1555,7 @@ type DrainNodeRequest struct {
 
 func (x *DrainNodeRequest) Reset() {
 	*x = DrainNodeRequest{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[18]
+	mi := &file_debvisor_v1_node_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1496,7 +1567,7 @@ func (x *DrainNodeRequest) String() string {
 func (*DrainNodeRequest) ProtoMessage() {}
 
 func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[18]
+	mi := &file_debvisor_v1_node_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1509,7 +1580,7 @@ func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeRequest.ProtoReflect.Descriptor instead.
 func (*DrainNodeRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{18}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *DrainNodeRequest) GetName() string {
@@ -1550,7 +1621,7 @@ type DrainNodeResponse struct {
 
 func (x *DrainNodeResponse) Reset() {
 	*x = DrainNodeResponse{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[19]
+	mi := &file_debvisor_v1_node_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1562,7 +1633,7 @@ func (x *DrainNodeResponse) String() string {
 func (*DrainNodeResponse) ProtoMessage() {}
 
 func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[19]
+	mi := &file_debvisor_v1_node_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1575,7 +1646,7 @@ func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeResponse.ProtoReflect.Descriptor instead.
 func (*DrainNodeResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{19}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *DrainNodeResponse) GetTask() *Task {
@@ -1596,7 +1667,7 @@ var File_debvisor_v1_node_proto protoreflect.FileDescriptor
 
 const file_debvisor_v1_node_proto_rawDesc = "" +
 	"\n" +
-	"\x16debvisor/v1/node.proto\x12\vdebvisor.v1\x1a\x18debvisor/v1/method.proto\x1a\x16debvisor/v1/task.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc8\t\n" +
+	"\x16debvisor/v1/node.proto\x12\vdebvisor.v1\x1a\x18debvisor/v1/method.proto\x1a\x16debvisor/v1/task.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xff\t\n" +
 	"\x04Node\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -1636,10 +1707,15 @@ const file_debvisor_v1_node_proto_rawDesc = "" +
 	"\x05board\x18\x1d \x01(\v2\x18.debvisor.v1.BoardAnswerR\x05board\x126\n" +
 	"\bfailover\x18\x1e \x01(\v2\x1a.debvisor.v1.FailoverTimesR\bfailover\x12\x18\n" +
 	"\aunheard\x18\x1f \x01(\bR\aunheard\x12!\n" +
-	"\fcpu_features\x18  \x03(\tR\vcpuFeatures\x1a9\n" +
+	"\fcpu_features\x18  \x03(\tR\vcpuFeatures\x125\n" +
+	"\bhardware\x18! \x01(\v2\x19.debvisor.v1.NodeHardwareR\bhardware\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb7\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"`\n" +
+	"\fNodeHardware\x12\x18\n" +
+	"\asockets\x18\x01 \x01(\x05R\asockets\x12\x14\n" +
+	"\x05cores\x18\x02 \x01(\x05R\x05cores\x12 \n" +
+	"\vfingerprint\x18\x03 \x01(\tR\vfingerprint\"\xb7\x01\n" +
 	"\rFailoverTimes\x12\x18\n" +
 	"\aprofile\x18\x01 \x01(\tR\aprofile\x12\x19\n" +
 	"\brenew_ns\x18\x02 \x01(\x03R\arenewNs\x12\x19\n" +
@@ -1765,74 +1841,76 @@ func file_debvisor_v1_node_proto_rawDescGZIP() []byte {
 	return file_debvisor_v1_node_proto_rawDescData
 }
 
-var file_debvisor_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
+var file_debvisor_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
 var file_debvisor_v1_node_proto_goTypes = []any{
 	(*Node)(nil),                  // 0: debvisor.v1.Node
-	(*FailoverTimes)(nil),         // 1: debvisor.v1.FailoverTimes
-	(*Hypervisor)(nil),            // 2: debvisor.v1.Hypervisor
-	(*Capacity)(nil),              // 3: debvisor.v1.Capacity
-	(*PoolStatus)(nil),            // 4: debvisor.v1.PoolStatus
-	(*NodeNetwork)(nil),           // 5: debvisor.v1.NodeNetwork
-	(*Bridge)(nil),                // 6: debvisor.v1.Bridge
-	(*NetworkProblem)(nil),        // 7: debvisor.v1.NetworkProblem
-	(*RegisterNodeRequest)(nil),   // 8: debvisor.v1.RegisterNodeRequest
-	(*RegisterNodeResponse)(nil),  // 9: debvisor.v1.RegisterNodeResponse
-	(*HeartbeatRequest)(nil),      // 10: debvisor.v1.HeartbeatRequest
-	(*HeartbeatResponse)(nil),     // 11: debvisor.v1.HeartbeatResponse
-	(*GetNodeRequest)(nil),        // 12: debvisor.v1.GetNodeRequest
-	(*GetNodeResponse)(nil),       // 13: debvisor.v1.GetNodeResponse
-	(*ListNodesRequest)(nil),      // 14: debvisor.v1.ListNodesRequest
-	(*ListNodesResponse)(nil),     // 15: debvisor.v1.ListNodesResponse
-	(*ScheduleNodeRequest)(nil),   // 16: debvisor.v1.ScheduleNodeRequest
-	(*ScheduleNodeResponse)(nil),  // 17: debvisor.v1.ScheduleNodeResponse
-	(*DrainNodeRequest)(nil),      // 18: debvisor.v1.DrainNodeRequest
-	(*DrainNodeResponse)(nil),     // 19: debvisor.v1.DrainNodeResponse
-	nil,                           // 20: debvisor.v1.Node.LabelsEntry
-	nil,                           // 21: debvisor.v1.ScheduleNodeRequest.LabelsEntry
-	(*timestamppb.Timestamp)(nil), // 22: google.protobuf.Timestamp
-	(*BoardAnswer)(nil),           // 23: debvisor.v1.BoardAnswer
-	(*Plan)(nil),                  // 24: debvisor.v1.Plan
-	(*Task)(nil),                  // 25: debvisor.v1.Task
+	(*NodeHardware)(nil),          // 1: debvisor.v1.NodeHardware
+	(*FailoverTimes)(nil),         // 2: debvisor.v1.FailoverTimes
+	(*Hypervisor)(nil),            // 3: debvisor.v1.Hypervisor
+	(*Capacity)(nil),              // 4: debvisor.v1.Capacity
+	(*PoolStatus)(nil),            // 5: debvisor.v1.PoolStatus
+	(*NodeNetwork)(nil),           // 6: debvisor.v1.NodeNetwork
+	(*Bridge)(nil),                // 7: debvisor.v1.Bridge
+	(*NetworkProblem)(nil),        // 8: debvisor.v1.NetworkProblem
+	(*RegisterNodeRequest)(nil),   // 9: debvisor.v1.RegisterNodeRequest
+	(*RegisterNodeResponse)(nil),  // 10: debvisor.v1.RegisterNodeResponse
+	(*HeartbeatRequest)(nil),      // 11: debvisor.v1.HeartbeatRequest
+	(*HeartbeatResponse)(nil),     // 12: debvisor.v1.HeartbeatResponse
+	(*GetNodeRequest)(nil),        // 13: debvisor.v1.GetNodeRequest
+	(*GetNodeResponse)(nil),       // 14: debvisor.v1.GetNodeResponse
+	(*ListNodesRequest)(nil),      // 15: debvisor.v1.ListNodesRequest
+	(*ListNodesResponse)(nil),     // 16: debvisor.v1.ListNodesResponse
+	(*ScheduleNodeRequest)(nil),   // 17: debvisor.v1.ScheduleNodeRequest
+	(*ScheduleNodeResponse)(nil),  // 18: debvisor.v1.ScheduleNodeResponse
+	(*DrainNodeRequest)(nil),      // 19: debvisor.v1.DrainNodeRequest
+	(*DrainNodeResponse)(nil),     // 20: debvisor.v1.DrainNodeResponse
+	nil,                           // 21: debvisor.v1.Node.LabelsEntry
+	nil,                           // 22: debvisor.v1.ScheduleNodeRequest.LabelsEntry
+	(*timestamppb.Timestamp)(nil), // 23: google.protobuf.Timestamp
+	(*BoardAnswer)(nil),           // 24: debvisor.v1.BoardAnswer
+	(*Plan)(nil),                  // 25: debvisor.v1.Plan
+	(*Task)(nil),                  // 26: debvisor.v1.Task
 }
 var file_debvisor_v1_node_proto_depIdxs = []int32{
-	20, // 0: debvisor.v1.Node.labels:type_name -> debvisor.v1.Node.LabelsEntry
-	22, // 1: debvisor.v1.Node.created_at:type_name -> google.protobuf.Timestamp
-	22, // 2: debvisor.v1.Node.modified_at:type_name -> google.protobuf.Timestamp
-	2,  // 3: debvisor.v1.Node.hypervisor:type_name -> debvisor.v1.Hypervisor
-	3,  // 4: debvisor.v1.Node.capacity:type_name -> debvisor.v1.Capacity
-	4,  // 5: debvisor.v1.Node.pools:type_name -> debvisor.v1.PoolStatus
-	5,  // 6: debvisor.v1.Node.network:type_name -> debvisor.v1.NodeNetwork
-	22, // 7: debvisor.v1.Node.registered_at:type_name -> google.protobuf.Timestamp
-	23, // 8: debvisor.v1.Node.board:type_name -> debvisor.v1.BoardAnswer
-	1,  // 9: debvisor.v1.Node.failover:type_name -> debvisor.v1.FailoverTimes
-	6,  // 10: debvisor.v1.NodeNetwork.bridges:type_name -> debvisor.v1.Bridge
-	7,  // 11: debvisor.v1.NodeNetwork.problems:type_name -> debvisor.v1.NetworkProblem
-	24, // 12: debvisor.v1.RegisterNodeResponse.plan:type_name -> debvisor.v1.Plan
-	0,  // 13: debvisor.v1.HeartbeatResponse.node:type_name -> debvisor.v1.Node
-	0,  // 14: debvisor.v1.GetNodeResponse.node:type_name -> debvisor.v1.Node
-	0,  // 15: debvisor.v1.ListNodesResponse.items:type_name -> debvisor.v1.Node
-	21, // 16: debvisor.v1.ScheduleNodeRequest.labels:type_name -> debvisor.v1.ScheduleNodeRequest.LabelsEntry
-	0,  // 17: debvisor.v1.ScheduleNodeResponse.node:type_name -> debvisor.v1.Node
-	24, // 18: debvisor.v1.ScheduleNodeResponse.plan:type_name -> debvisor.v1.Plan
-	25, // 19: debvisor.v1.DrainNodeResponse.task:type_name -> debvisor.v1.Task
-	24, // 20: debvisor.v1.DrainNodeResponse.plan:type_name -> debvisor.v1.Plan
-	8,  // 21: debvisor.v1.NodeService.RegisterNode:input_type -> debvisor.v1.RegisterNodeRequest
-	10, // 22: debvisor.v1.NodeService.Heartbeat:input_type -> debvisor.v1.HeartbeatRequest
-	12, // 23: debvisor.v1.NodeService.GetNode:input_type -> debvisor.v1.GetNodeRequest
-	14, // 24: debvisor.v1.NodeService.ListNodes:input_type -> debvisor.v1.ListNodesRequest
-	16, // 25: debvisor.v1.NodeService.ScheduleNode:input_type -> debvisor.v1.ScheduleNodeRequest
-	18, // 26: debvisor.v1.NodeService.DrainNode:input_type -> debvisor.v1.DrainNodeRequest
-	9,  // 27: debvisor.v1.NodeService.RegisterNode:output_type -> debvisor.v1.RegisterNodeResponse
-	11, // 28: debvisor.v1.NodeService.Heartbeat:output_type -> debvisor.v1.HeartbeatResponse
-	13, // 29: debvisor.v1.NodeService.GetNode:output_type -> debvisor.v1.GetNodeResponse
-	15, // 30: debvisor.v1.NodeService.ListNodes:output_type -> debvisor.v1.ListNodesResponse
-	17, // 31: debvisor.v1.NodeService.ScheduleNode:output_type -> debvisor.v1.ScheduleNodeResponse
-	19, // 32: debvisor.v1.NodeService.DrainNode:output_type -> debvisor.v1.DrainNodeResponse
-	27, // [27:33] is the sub-list for method output_type
-	21, // [21:27] is the sub-list for method input_type
-	21, // [21:21] is the sub-list for extension type_name
-	21, // [21:21] is the sub-list for extension extendee
-	0,  // [0:21] is the sub-list for field type_name
+	21, // 0: debvisor.v1.Node.labels:type_name -> debvisor.v1.Node.LabelsEntry
+	23, // 1: debvisor.v1.Node.created_at:type_name -> google.protobuf.Timestamp
+	23, // 2: debvisor.v1.Node.modified_at:type_name -> google.protobuf.Timestamp
+	3,  // 3: debvisor.v1.Node.hypervisor:type_name -> debvisor.v1.Hypervisor
+	4,  // 4: debvisor.v1.Node.capacity:type_name -> debvisor.v1.Capacity
+	5,  // 5: debvisor.v1.Node.pools:type_name -> debvisor.v1.PoolStatus
+	6,  // 6: debvisor.v1.Node.network:type_name -> debvisor.v1.NodeNetwork
+	23, // 7: debvisor.v1.Node.registered_at:type_name -> google.protobuf.Timestamp
+	24, // 8: debvisor.v1.Node.board:type_name -> debvisor.v1.BoardAnswer
+	2,  // 9: debvisor.v1.Node.failover:type_name -> debvisor.v1.FailoverTimes
+	1,  // 10: debvisor.v1.Node.hardware:type_name -> debvisor.v1.NodeHardware
+	7,  // 11: debvisor.v1.NodeNetwork.bridges:type_name -> debvisor.v1.Bridge
+	8,  // 12: debvisor.v1.NodeNetwork.problems:type_name -> debvisor.v1.NetworkProblem
+	25, // 13: debvisor.v1.RegisterNodeResponse.plan:type_name -> debvisor.v1.Plan
+	0,  // 14: debvisor.v1.HeartbeatResponse.node:type_name -> debvisor.v1.Node
+	0,  // 15: debvisor.v1.GetNodeResponse.node:type_name -> debvisor.v1.Node
+	0,  // 16: debvisor.v1.ListNodesResponse.items:type_name -> debvisor.v1.Node
+	22, // 17: debvisor.v1.ScheduleNodeRequest.labels:type_name -> debvisor.v1.ScheduleNodeRequest.LabelsEntry
+	0,  // 18: debvisor.v1.ScheduleNodeResponse.node:type_name -> debvisor.v1.Node
+	25, // 19: debvisor.v1.ScheduleNodeResponse.plan:type_name -> debvisor.v1.Plan
+	26, // 20: debvisor.v1.DrainNodeResponse.task:type_name -> debvisor.v1.Task
+	25, // 21: debvisor.v1.DrainNodeResponse.plan:type_name -> debvisor.v1.Plan
+	9,  // 22: debvisor.v1.NodeService.RegisterNode:input_type -> debvisor.v1.RegisterNodeRequest
+	11, // 23: debvisor.v1.NodeService.Heartbeat:input_type -> debvisor.v1.HeartbeatRequest
+	13, // 24: debvisor.v1.NodeService.GetNode:input_type -> debvisor.v1.GetNodeRequest
+	15, // 25: debvisor.v1.NodeService.ListNodes:input_type -> debvisor.v1.ListNodesRequest
+	17, // 26: debvisor.v1.NodeService.ScheduleNode:input_type -> debvisor.v1.ScheduleNodeRequest
+	19, // 27: debvisor.v1.NodeService.DrainNode:input_type -> debvisor.v1.DrainNodeRequest
+	10, // 28: debvisor.v1.NodeService.RegisterNode:output_type -> debvisor.v1.RegisterNodeResponse
+	12, // 29: debvisor.v1.NodeService.Heartbeat:output_type -> debvisor.v1.HeartbeatResponse
+	14, // 30: debvisor.v1.NodeService.GetNode:output_type -> debvisor.v1.GetNodeResponse
+	16, // 31: debvisor.v1.NodeService.ListNodes:output_type -> debvisor.v1.ListNodesResponse
+	18, // 32: debvisor.v1.NodeService.ScheduleNode:output_type -> debvisor.v1.ScheduleNodeResponse
+	20, // 33: debvisor.v1.NodeService.DrainNode:output_type -> debvisor.v1.DrainNodeResponse
+	28, // [28:34] is the sub-list for method output_type
+	22, // [22:28] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_debvisor_v1_node_proto_init() }
@@ -1848,7 +1926,7 @@ func file_debvisor_v1_node_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_debvisor_v1_node_proto_rawDesc), len(file_debvisor_v1_node_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   22,
+			NumMessages:   23,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

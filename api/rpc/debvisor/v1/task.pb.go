@@ -765,7 +765,9 @@ type Plan struct {
 	// "kind/key" to the revision that the plan saw; 0: did not exist.
 	Revisions map[string]uint64 `protobuf:"bytes,6,rep,name=revisions,proto3" json:"revisions,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	// "kind/key" of the deleted VMs and volumes that go to the trash.
-	Trashed       []string `protobuf:"bytes,7,rep,name=trashed,proto3" json:"trashed,omitempty"`
+	Trashed []string `protobuf:"bytes,7,rep,name=trashed,proto3" json:"trashed,omitempty"`
+	// Of the tenants whose monthly cost changes.
+	Costs         []*PlannedCost `protobuf:"bytes,8,rep,name=costs,proto3" json:"costs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -849,6 +851,101 @@ func (x *Plan) GetTrashed() []string {
 	return nil
 }
 
+func (x *Plan) GetCosts() []*PlannedCost {
+	if x != nil {
+		return x.Costs
+	}
+	return nil
+}
+
+// PlannedCost is how a plan changes the cost of a month of 720 hours. Amounts are decimal numbers.
+type PlannedCost struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Tenant   string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Currency string                 `protobuf:"bytes,2,opt,name=currency,proto3" json:"currency,omitempty"`
+	Change   string                 `protobuf:"bytes,3,opt,name=change,proto3" json:"change,omitempty"`
+	// Of the tenant alone, after the change.
+	Month string `protobuf:"bytes,4,opt,name=month,proto3" json:"month,omitempty"`
+	// Key of the tightest budget that covers the tenant.
+	Budget string `protobuf:"bytes,5,opt,name=budget,proto3" json:"budget,omitempty"`
+	// After the change; negative if the budget is exceeded.
+	BudgetLeft    string `protobuf:"bytes,6,opt,name=budget_left,json=budgetLeft,proto3" json:"budget_left,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PlannedCost) Reset() {
+	*x = PlannedCost{}
+	mi := &file_debvisor_v1_task_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PlannedCost) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PlannedCost) ProtoMessage() {}
+
+func (x *PlannedCost) ProtoReflect() protoreflect.Message {
+	mi := &file_debvisor_v1_task_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PlannedCost.ProtoReflect.Descriptor instead.
+func (*PlannedCost) Descriptor() ([]byte, []int) {
+	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *PlannedCost) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *PlannedCost) GetCurrency() string {
+	if x != nil {
+		return x.Currency
+	}
+	return ""
+}
+
+func (x *PlannedCost) GetChange() string {
+	if x != nil {
+		return x.Change
+	}
+	return ""
+}
+
+func (x *PlannedCost) GetMonth() string {
+	if x != nil {
+		return x.Month
+	}
+	return ""
+}
+
+func (x *PlannedCost) GetBudget() string {
+	if x != nil {
+		return x.Budget
+	}
+	return ""
+}
+
+func (x *PlannedCost) GetBudgetLeft() string {
+	if x != nil {
+		return x.BudgetLeft
+	}
+	return ""
+}
+
 // Change is one object before and after.
 type Change struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -864,7 +961,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_debvisor_v1_task_proto_msgTypes[7]
+	mi := &file_debvisor_v1_task_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -876,7 +973,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_task_proto_msgTypes[7]
+	mi := &file_debvisor_v1_task_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -889,7 +986,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{7}
+	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Change) GetKind() string {
@@ -931,7 +1028,7 @@ type PlannedPlacement struct {
 
 func (x *PlannedPlacement) Reset() {
 	*x = PlannedPlacement{}
-	mi := &file_debvisor_v1_task_proto_msgTypes[8]
+	mi := &file_debvisor_v1_task_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -943,7 +1040,7 @@ func (x *PlannedPlacement) String() string {
 func (*PlannedPlacement) ProtoMessage() {}
 
 func (x *PlannedPlacement) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_task_proto_msgTypes[8]
+	mi := &file_debvisor_v1_task_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -956,7 +1053,7 @@ func (x *PlannedPlacement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlannedPlacement.ProtoReflect.Descriptor instead.
 func (*PlannedPlacement) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{8}
+	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *PlannedPlacement) GetVm() string {
@@ -985,7 +1082,7 @@ type PlannedEffect struct {
 
 func (x *PlannedEffect) Reset() {
 	*x = PlannedEffect{}
-	mi := &file_debvisor_v1_task_proto_msgTypes[9]
+	mi := &file_debvisor_v1_task_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -997,7 +1094,7 @@ func (x *PlannedEffect) String() string {
 func (*PlannedEffect) ProtoMessage() {}
 
 func (x *PlannedEffect) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_task_proto_msgTypes[9]
+	mi := &file_debvisor_v1_task_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1010,7 +1107,7 @@ func (x *PlannedEffect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlannedEffect.ProtoReflect.Descriptor instead.
 func (*PlannedEffect) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{9}
+	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *PlannedEffect) GetVm() string {
@@ -1047,7 +1144,7 @@ type GetTaskRequest struct {
 
 func (x *GetTaskRequest) Reset() {
 	*x = GetTaskRequest{}
-	mi := &file_debvisor_v1_task_proto_msgTypes[10]
+	mi := &file_debvisor_v1_task_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1059,7 +1156,7 @@ func (x *GetTaskRequest) String() string {
 func (*GetTaskRequest) ProtoMessage() {}
 
 func (x *GetTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_task_proto_msgTypes[10]
+	mi := &file_debvisor_v1_task_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1072,7 +1169,7 @@ func (x *GetTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTaskRequest.ProtoReflect.Descriptor instead.
 func (*GetTaskRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{10}
+	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *GetTaskRequest) GetName() string {
@@ -1105,7 +1202,7 @@ type GetTaskResponse struct {
 
 func (x *GetTaskResponse) Reset() {
 	*x = GetTaskResponse{}
-	mi := &file_debvisor_v1_task_proto_msgTypes[11]
+	mi := &file_debvisor_v1_task_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1117,7 +1214,7 @@ func (x *GetTaskResponse) String() string {
 func (*GetTaskResponse) ProtoMessage() {}
 
 func (x *GetTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_task_proto_msgTypes[11]
+	mi := &file_debvisor_v1_task_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1130,7 +1227,7 @@ func (x *GetTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTaskResponse.ProtoReflect.Descriptor instead.
 func (*GetTaskResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{11}
+	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GetTaskResponse) GetTask() *Task {
@@ -1158,7 +1255,7 @@ type ListTasksRequest struct {
 
 func (x *ListTasksRequest) Reset() {
 	*x = ListTasksRequest{}
-	mi := &file_debvisor_v1_task_proto_msgTypes[12]
+	mi := &file_debvisor_v1_task_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1170,7 +1267,7 @@ func (x *ListTasksRequest) String() string {
 func (*ListTasksRequest) ProtoMessage() {}
 
 func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_task_proto_msgTypes[12]
+	mi := &file_debvisor_v1_task_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1183,7 +1280,7 @@ func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListTasksRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{12}
+	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ListTasksRequest) GetTenant() string {
@@ -1243,7 +1340,7 @@ type ListTasksResponse struct {
 
 func (x *ListTasksResponse) Reset() {
 	*x = ListTasksResponse{}
-	mi := &file_debvisor_v1_task_proto_msgTypes[13]
+	mi := &file_debvisor_v1_task_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1255,7 +1352,7 @@ func (x *ListTasksResponse) String() string {
 func (*ListTasksResponse) ProtoMessage() {}
 
 func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_task_proto_msgTypes[13]
+	mi := &file_debvisor_v1_task_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1268,7 +1365,7 @@ func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListTasksResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{13}
+	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ListTasksResponse) GetItems() []*Task {
@@ -1315,7 +1412,7 @@ type WatchTaskRequest struct {
 
 func (x *WatchTaskRequest) Reset() {
 	*x = WatchTaskRequest{}
-	mi := &file_debvisor_v1_task_proto_msgTypes[14]
+	mi := &file_debvisor_v1_task_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1327,7 +1424,7 @@ func (x *WatchTaskRequest) String() string {
 func (*WatchTaskRequest) ProtoMessage() {}
 
 func (x *WatchTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_task_proto_msgTypes[14]
+	mi := &file_debvisor_v1_task_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1340,7 +1437,7 @@ func (x *WatchTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchTaskRequest.ProtoReflect.Descriptor instead.
 func (*WatchTaskRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{14}
+	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *WatchTaskRequest) GetName() string {
@@ -1360,7 +1457,7 @@ type WatchTaskResponse struct {
 
 func (x *WatchTaskResponse) Reset() {
 	*x = WatchTaskResponse{}
-	mi := &file_debvisor_v1_task_proto_msgTypes[15]
+	mi := &file_debvisor_v1_task_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1372,7 +1469,7 @@ func (x *WatchTaskResponse) String() string {
 func (*WatchTaskResponse) ProtoMessage() {}
 
 func (x *WatchTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_task_proto_msgTypes[15]
+	mi := &file_debvisor_v1_task_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1385,7 +1482,7 @@ func (x *WatchTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchTaskResponse.ProtoReflect.Descriptor instead.
 func (*WatchTaskResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{15}
+	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *WatchTaskResponse) GetTask() *Task {
@@ -1412,7 +1509,7 @@ type CancelTaskRequest struct {
 
 func (x *CancelTaskRequest) Reset() {
 	*x = CancelTaskRequest{}
-	mi := &file_debvisor_v1_task_proto_msgTypes[16]
+	mi := &file_debvisor_v1_task_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1424,7 +1521,7 @@ func (x *CancelTaskRequest) String() string {
 func (*CancelTaskRequest) ProtoMessage() {}
 
 func (x *CancelTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_task_proto_msgTypes[16]
+	mi := &file_debvisor_v1_task_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1437,7 +1534,7 @@ func (x *CancelTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTaskRequest.ProtoReflect.Descriptor instead.
 func (*CancelTaskRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{16}
+	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *CancelTaskRequest) GetName() string {
@@ -1464,7 +1561,7 @@ type CancelTaskResponse struct {
 
 func (x *CancelTaskResponse) Reset() {
 	*x = CancelTaskResponse{}
-	mi := &file_debvisor_v1_task_proto_msgTypes[17]
+	mi := &file_debvisor_v1_task_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1476,7 +1573,7 @@ func (x *CancelTaskResponse) String() string {
 func (*CancelTaskResponse) ProtoMessage() {}
 
 func (x *CancelTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_task_proto_msgTypes[17]
+	mi := &file_debvisor_v1_task_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1489,7 +1586,7 @@ func (x *CancelTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTaskResponse.ProtoReflect.Descriptor instead.
 func (*CancelTaskResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{17}
+	return file_debvisor_v1_task_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *CancelTaskResponse) GetTask() *Task {
@@ -1589,7 +1686,7 @@ const file_debvisor_v1_task_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
 	"\x04fits\x18\x02 \x01(\bR\x04fits\x12\x14\n" +
 	"\x05score\x18\x03 \x01(\x01R\x05score\x12\x18\n" +
-	"\areasons\x18\x04 \x03(\tR\areasons\"\xee\x02\n" +
+	"\areasons\x18\x04 \x03(\tR\areasons\"\x9e\x03\n" +
 	"\x04Plan\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12-\n" +
 	"\achanges\x18\x02 \x03(\v2\x13.debvisor.v1.ChangeR\achanges\x12=\n" +
@@ -1599,10 +1696,19 @@ const file_debvisor_v1_task_proto_rawDesc = "" +
 	"\aeffects\x18\x04 \x03(\v2\x1a.debvisor.v1.PlannedEffectR\aeffects\x12\x14\n" +
 	"\x05notes\x18\x05 \x03(\tR\x05notes\x12>\n" +
 	"\trevisions\x18\x06 \x03(\v2 .debvisor.v1.Plan.RevisionsEntryR\trevisions\x12\x18\n" +
-	"\atrashed\x18\a \x03(\tR\atrashed\x1a<\n" +
+	"\atrashed\x18\a \x03(\tR\atrashed\x12.\n" +
+	"\x05costs\x18\b \x03(\v2\x18.debvisor.v1.PlannedCostR\x05costs\x1a<\n" +
 	"\x0eRevisionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\x8e\x01\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xa8\x01\n" +
+	"\vPlannedCost\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x1a\n" +
+	"\bcurrency\x18\x02 \x01(\tR\bcurrency\x12\x16\n" +
+	"\x06change\x18\x03 \x01(\tR\x06change\x12\x14\n" +
+	"\x05month\x18\x04 \x01(\tR\x05month\x12\x16\n" +
+	"\x06budget\x18\x05 \x01(\tR\x06budget\x12\x1f\n" +
+	"\vbudget_left\x18\x06 \x01(\tR\n" +
+	"budgetLeft\"\x8e\x01\n" +
 	"\x06Change\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12/\n" +
@@ -1669,7 +1775,7 @@ func file_debvisor_v1_task_proto_rawDescGZIP() []byte {
 	return file_debvisor_v1_task_proto_rawDescData
 }
 
-var file_debvisor_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
+var file_debvisor_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
 var file_debvisor_v1_task_proto_goTypes = []any{
 	(*Task)(nil),                  // 0: debvisor.v1.Task
 	(*Usage)(nil),                 // 1: debvisor.v1.Usage
@@ -1678,68 +1784,70 @@ var file_debvisor_v1_task_proto_goTypes = []any{
 	(*Decision)(nil),              // 4: debvisor.v1.Decision
 	(*Candidate)(nil),             // 5: debvisor.v1.Candidate
 	(*Plan)(nil),                  // 6: debvisor.v1.Plan
-	(*Change)(nil),                // 7: debvisor.v1.Change
-	(*PlannedPlacement)(nil),      // 8: debvisor.v1.PlannedPlacement
-	(*PlannedEffect)(nil),         // 9: debvisor.v1.PlannedEffect
-	(*GetTaskRequest)(nil),        // 10: debvisor.v1.GetTaskRequest
-	(*GetTaskResponse)(nil),       // 11: debvisor.v1.GetTaskResponse
-	(*ListTasksRequest)(nil),      // 12: debvisor.v1.ListTasksRequest
-	(*ListTasksResponse)(nil),     // 13: debvisor.v1.ListTasksResponse
-	(*WatchTaskRequest)(nil),      // 14: debvisor.v1.WatchTaskRequest
-	(*WatchTaskResponse)(nil),     // 15: debvisor.v1.WatchTaskResponse
-	(*CancelTaskRequest)(nil),     // 16: debvisor.v1.CancelTaskRequest
-	(*CancelTaskResponse)(nil),    // 17: debvisor.v1.CancelTaskResponse
-	nil,                           // 18: debvisor.v1.Task.LabelsEntry
-	nil,                           // 19: debvisor.v1.Plan.RevisionsEntry
-	(*timestamppb.Timestamp)(nil), // 20: google.protobuf.Timestamp
-	(*structpb.Struct)(nil),       // 21: google.protobuf.Struct
-	(*Error)(nil),                 // 22: debvisor.v1.Error
-	(*structpb.Value)(nil),        // 23: google.protobuf.Value
+	(*PlannedCost)(nil),           // 7: debvisor.v1.PlannedCost
+	(*Change)(nil),                // 8: debvisor.v1.Change
+	(*PlannedPlacement)(nil),      // 9: debvisor.v1.PlannedPlacement
+	(*PlannedEffect)(nil),         // 10: debvisor.v1.PlannedEffect
+	(*GetTaskRequest)(nil),        // 11: debvisor.v1.GetTaskRequest
+	(*GetTaskResponse)(nil),       // 12: debvisor.v1.GetTaskResponse
+	(*ListTasksRequest)(nil),      // 13: debvisor.v1.ListTasksRequest
+	(*ListTasksResponse)(nil),     // 14: debvisor.v1.ListTasksResponse
+	(*WatchTaskRequest)(nil),      // 15: debvisor.v1.WatchTaskRequest
+	(*WatchTaskResponse)(nil),     // 16: debvisor.v1.WatchTaskResponse
+	(*CancelTaskRequest)(nil),     // 17: debvisor.v1.CancelTaskRequest
+	(*CancelTaskResponse)(nil),    // 18: debvisor.v1.CancelTaskResponse
+	nil,                           // 19: debvisor.v1.Task.LabelsEntry
+	nil,                           // 20: debvisor.v1.Plan.RevisionsEntry
+	(*timestamppb.Timestamp)(nil), // 21: google.protobuf.Timestamp
+	(*structpb.Struct)(nil),       // 22: google.protobuf.Struct
+	(*Error)(nil),                 // 23: debvisor.v1.Error
+	(*structpb.Value)(nil),        // 24: google.protobuf.Value
 }
 var file_debvisor_v1_task_proto_depIdxs = []int32{
-	18, // 0: debvisor.v1.Task.labels:type_name -> debvisor.v1.Task.LabelsEntry
-	20, // 1: debvisor.v1.Task.created_at:type_name -> google.protobuf.Timestamp
-	20, // 2: debvisor.v1.Task.modified_at:type_name -> google.protobuf.Timestamp
-	21, // 3: debvisor.v1.Task.args:type_name -> google.protobuf.Struct
-	20, // 4: debvisor.v1.Task.deadline:type_name -> google.protobuf.Timestamp
-	20, // 5: debvisor.v1.Task.not_before:type_name -> google.protobuf.Timestamp
-	22, // 6: debvisor.v1.Task.error:type_name -> debvisor.v1.Error
+	19, // 0: debvisor.v1.Task.labels:type_name -> debvisor.v1.Task.LabelsEntry
+	21, // 1: debvisor.v1.Task.created_at:type_name -> google.protobuf.Timestamp
+	21, // 2: debvisor.v1.Task.modified_at:type_name -> google.protobuf.Timestamp
+	22, // 3: debvisor.v1.Task.args:type_name -> google.protobuf.Struct
+	21, // 4: debvisor.v1.Task.deadline:type_name -> google.protobuf.Timestamp
+	21, // 5: debvisor.v1.Task.not_before:type_name -> google.protobuf.Timestamp
+	23, // 6: debvisor.v1.Task.error:type_name -> debvisor.v1.Error
 	4,  // 7: debvisor.v1.Task.decision:type_name -> debvisor.v1.Decision
-	20, // 8: debvisor.v1.Task.started_at:type_name -> google.protobuf.Timestamp
-	20, // 9: debvisor.v1.Task.ended_at:type_name -> google.protobuf.Timestamp
+	21, // 8: debvisor.v1.Task.started_at:type_name -> google.protobuf.Timestamp
+	21, // 9: debvisor.v1.Task.ended_at:type_name -> google.protobuf.Timestamp
 	3,  // 10: debvisor.v1.Task.drill:type_name -> debvisor.v1.Drill
 	2,  // 11: debvisor.v1.Task.board:type_name -> debvisor.v1.BoardAnswer
 	1,  // 12: debvisor.v1.Task.reserves:type_name -> debvisor.v1.Usage
-	23, // 13: debvisor.v1.Task.result:type_name -> google.protobuf.Value
-	20, // 14: debvisor.v1.BoardAnswer.at:type_name -> google.protobuf.Timestamp
-	20, // 15: debvisor.v1.Drill.since:type_name -> google.protobuf.Timestamp
+	24, // 13: debvisor.v1.Task.result:type_name -> google.protobuf.Value
+	21, // 14: debvisor.v1.BoardAnswer.at:type_name -> google.protobuf.Timestamp
+	21, // 15: debvisor.v1.Drill.since:type_name -> google.protobuf.Timestamp
 	5,  // 16: debvisor.v1.Decision.candidates:type_name -> debvisor.v1.Candidate
-	20, // 17: debvisor.v1.Decision.at:type_name -> google.protobuf.Timestamp
-	7,  // 18: debvisor.v1.Plan.changes:type_name -> debvisor.v1.Change
-	8,  // 19: debvisor.v1.Plan.placements:type_name -> debvisor.v1.PlannedPlacement
-	9,  // 20: debvisor.v1.Plan.effects:type_name -> debvisor.v1.PlannedEffect
-	19, // 21: debvisor.v1.Plan.revisions:type_name -> debvisor.v1.Plan.RevisionsEntry
-	21, // 22: debvisor.v1.Change.before:type_name -> google.protobuf.Struct
-	21, // 23: debvisor.v1.Change.after:type_name -> google.protobuf.Struct
-	4,  // 24: debvisor.v1.PlannedPlacement.decision:type_name -> debvisor.v1.Decision
-	0,  // 25: debvisor.v1.GetTaskResponse.task:type_name -> debvisor.v1.Task
-	0,  // 26: debvisor.v1.ListTasksResponse.items:type_name -> debvisor.v1.Task
-	0,  // 27: debvisor.v1.WatchTaskResponse.task:type_name -> debvisor.v1.Task
-	0,  // 28: debvisor.v1.CancelTaskResponse.task:type_name -> debvisor.v1.Task
-	6,  // 29: debvisor.v1.CancelTaskResponse.plan:type_name -> debvisor.v1.Plan
-	10, // 30: debvisor.v1.TaskService.GetTask:input_type -> debvisor.v1.GetTaskRequest
-	12, // 31: debvisor.v1.TaskService.ListTasks:input_type -> debvisor.v1.ListTasksRequest
-	14, // 32: debvisor.v1.TaskService.WatchTask:input_type -> debvisor.v1.WatchTaskRequest
-	16, // 33: debvisor.v1.TaskService.CancelTask:input_type -> debvisor.v1.CancelTaskRequest
-	11, // 34: debvisor.v1.TaskService.GetTask:output_type -> debvisor.v1.GetTaskResponse
-	13, // 35: debvisor.v1.TaskService.ListTasks:output_type -> debvisor.v1.ListTasksResponse
-	15, // 36: debvisor.v1.TaskService.WatchTask:output_type -> debvisor.v1.WatchTaskResponse
-	17, // 37: debvisor.v1.TaskService.CancelTask:output_type -> debvisor.v1.CancelTaskResponse
-	34, // [34:38] is the sub-list for method output_type
-	30, // [30:34] is the sub-list for method input_type
-	30, // [30:30] is the sub-list for extension type_name
-	30, // [30:30] is the sub-list for extension extendee
-	0,  // [0:30] is the sub-list for field type_name
+	21, // 17: debvisor.v1.Decision.at:type_name -> google.protobuf.Timestamp
+	8,  // 18: debvisor.v1.Plan.changes:type_name -> debvisor.v1.Change
+	9,  // 19: debvisor.v1.Plan.placements:type_name -> debvisor.v1.PlannedPlacement
+	10, // 20: debvisor.v1.Plan.effects:type_name -> debvisor.v1.PlannedEffect
+	20, // 21: debvisor.v1.Plan.revisions:type_name -> debvisor.v1.Plan.RevisionsEntry
+	7,  // 22: debvisor.v1.Plan.costs:type_name -> debvisor.v1.PlannedCost
+	22, // 23: debvisor.v1.Change.before:type_name -> google.protobuf.Struct
+	22, // 24: debvisor.v1.Change.after:type_name -> google.protobuf.Struct
+	4,  // 25: debvisor.v1.PlannedPlacement.decision:type_name -> debvisor.v1.Decision
+	0,  // 26: debvisor.v1.GetTaskResponse.task:type_name -> debvisor.v1.Task
+	0,  // 27: debvisor.v1.ListTasksResponse.items:type_name -> debvisor.v1.Task
+	0,  // 28: debvisor.v1.WatchTaskResponse.task:type_name -> debvisor.v1.Task
+	0,  // 29: debvisor.v1.CancelTaskResponse.task:type_name -> debvisor.v1.Task
+	6,  // 30: debvisor.v1.CancelTaskResponse.plan:type_name -> debvisor.v1.Plan
+	11, // 31: debvisor.v1.TaskService.GetTask:input_type -> debvisor.v1.GetTaskRequest
+	13, // 32: debvisor.v1.TaskService.ListTasks:input_type -> debvisor.v1.ListTasksRequest
+	15, // 33: debvisor.v1.TaskService.WatchTask:input_type -> debvisor.v1.WatchTaskRequest
+	17, // 34: debvisor.v1.TaskService.CancelTask:input_type -> debvisor.v1.CancelTaskRequest
+	12, // 35: debvisor.v1.TaskService.GetTask:output_type -> debvisor.v1.GetTaskResponse
+	14, // 36: debvisor.v1.TaskService.ListTasks:output_type -> debvisor.v1.ListTasksResponse
+	16, // 37: debvisor.v1.TaskService.WatchTask:output_type -> debvisor.v1.WatchTaskResponse
+	18, // 38: debvisor.v1.TaskService.CancelTask:output_type -> debvisor.v1.CancelTaskResponse
+	35, // [35:39] is the sub-list for method output_type
+	31, // [31:35] is the sub-list for method input_type
+	31, // [31:31] is the sub-list for extension type_name
+	31, // [31:31] is the sub-list for extension extendee
+	0,  // [0:31] is the sub-list for field type_name
 }
 
 func init() { file_debvisor_v1_task_proto_init() }
@@ -1755,7 +1863,7 @@ func file_debvisor_v1_task_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_debvisor_v1_task_proto_rawDesc), len(file_debvisor_v1_task_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   20,
+			NumMessages:   21,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -61,6 +61,11 @@ func pictureOf(view *fsm.View) place.Input {
 		Guards:   map[string]string{},
 		GivenUp:  map[string][]string{},
 		Drilled:  map[string]string{},
+
+		Recovering: map[string]bool{},
+	}
+	for l := range fsm.SoftwareLicenses.All(view) {
+		in.Licenses = append(in.Licenses, place.License{SoftwareLicense: l, Held: fsm.HeldNodes(view, l, view.Time())})
 	}
 	for n := range fsm.Nodes.All(view) {
 		in.Nodes = append(in.Nodes, n)
@@ -87,6 +92,9 @@ func pictureOf(view *fsm.View) place.Input {
 			}
 			if i.Drill != nil && time.Since(i.Drill.Since) < drillPatience {
 				in.Drilled[vm.ID] = i.Drill.From
+			}
+			if i.Recovery != nil {
+				in.Recovering[vm.ID] = true
 			}
 			if i.Owner != "" {
 				in.VMs, in.Guards[vm.ID] = append(in.VMs, place.Placed{VM: vm, Node: i.Owner}), i.Guard
@@ -160,7 +168,7 @@ const survivalPause = 2 * time.Second
 func (m *memo) take(view *fsm.View) {
 	m.at = time.Now()
 	m.changed = []<-chan struct{}{fsm.Nodes.Watch(view), fsm.VMs.Watch(view), fsm.Instances.Watch(view), fsm.Replicas.Watch(view),
-		fsm.Volumes.Watch(view), fsm.Pools.Watch(view), fsm.Configs.Watch(view)}
+		fsm.Volumes.Watch(view), fsm.Pools.Watch(view), fsm.Configs.Watch(view), fsm.SoftwareLicenses.Watch(view)}
 }
 
 func (m *memo) fresh() bool {
