@@ -53,3 +53,11 @@ type PlannedCost struct {
 	Budget     string `json:"budget,omitzero"`      // key of the tightest budget that covers the tenant
 	BudgetLeft string `json:"budget_left,omitzero"` // after the change; negative if it is exceeded
 }
+
+// Thresholds is Warn with its default.
+func (b *Budget) Thresholds() []int {
+	if len(b.Warn) == 0 {
+		return []int{80, 100}
+	}
+	return b.Warn
+}

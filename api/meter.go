@@ -31,12 +31,14 @@ type Footprint struct {
 	Snapshots   int64             `json:"snapshots,omitzero"`
 	Price       Price             `json:"price,omitzero"`
 	PriceBook   string            `json:"price_book,omitzero"`
+
+	TenantCreated uint64 `json:"tenant_created,omitzero"` // tells the tenant from others that had its name
 }
 
 // Equal reports whether two footprints are the same.
 func (f *Footprint) Equal(o *Footprint) bool {
 	return f.Node == o.Node && f.Tenant == o.Tenant && f.Name == o.Name && f.VMs == o.VMs && f.CPUs == o.CPUs && f.MemoryBytes == o.MemoryBytes &&
-		f.Snapshots == o.Snapshots && f.Price == o.Price && f.PriceBook == o.PriceBook &&
+		f.Snapshots == o.Snapshots && f.Price == o.Price && f.PriceBook == o.PriceBook && f.TenantCreated == o.TenantCreated &&
 		maps.Equal(f.Labels, o.Labels) && maps.Equal(f.Disks, o.Disks)
 }
 

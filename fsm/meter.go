@@ -165,6 +165,9 @@ func BilledBytes(r Reader, v *api.Volume) int64 {
 
 func pricedFootprint(r Reader, m *api.Meta) *api.Footprint {
 	f := &api.Footprint{Tenant: m.Tenant, Name: m.Name, Labels: m.Labels}
+	if t := Tenants.Get(r, m.Tenant); t != nil {
+		f.TenantCreated = t.Created
+	}
 	if t := PricedTenant(r, m.Tenant); t != nil {
 		f.Price, f.PriceBook = *cmp.Or(t.Price, &api.Price{}), t.PriceBook
 	}
@@ -302,7 +305,7 @@ var ReportConsumption = effect("meter.report", func(tx *Tx, in Consumption) *api
 	}
 	add := func(m api.Meter, change func(*api.MeteredUse)) {
 		f := api.Footprint{Tenant: m.Now.Tenant, Name: m.Now.Name, Labels: m.Now.Labels, Node: in.Node, Price: m.Now.Price,
-			PriceBook: m.Now.PriceBook}
+			PriceBook: m.Now.PriceBook, TenantCreated: m.Now.TenantCreated}
 		var use *api.MeteredUse
 		m.Uses, use = api.WithUse(m.Uses, month, &f, in.Source)
 		change(use)

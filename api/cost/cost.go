@@ -2,6 +2,8 @@
 package cost
 
 import (
+	"math/big"
+	"strings"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
@@ -11,7 +13,7 @@ import (
 type Query struct {
 	Month  string // e.g. 2027-01; default: the current one
 	By     string // tenant (default), vm, node, month or label:KEY
-	Tenant string // only this tenant and those below it
+	Tenant string // only this tenant and those below it; default: all
 }
 
 // Report is the cost and energy of one month.
@@ -80,11 +82,11 @@ type NodeLine struct {
 
 // Analysis compares a month with the one before.
 type Analysis struct {
-	Month     string     `json:"month"`
-	Forecasts []Forecast `json:"forecasts"`         // one for each currency
-	Changes   []Change   `json:"changes"`           // largest first, at most ChangesMax
-	Waste     []Waste    `json:"waste,omitzero"`    // of the current month only
-	Operator  *Operator  `json:"operator,omitzero"` // see Report
+	Month     string       `json:"month"`
+	Forecasts []Forecast   `json:"forecasts"`         // one for each currency
+	Changes   []Difference `json:"changes"`           // largest first, at most ChangesMax
+	Waste     []Waste      `json:"waste,omitzero"`    // of the current month only
+	Operator  *Operator    `json:"operator,omitzero"` // see Report
 }
 
 // ChangesMax is how many changes an analysis lists.
@@ -98,8 +100,8 @@ type Forecast struct {
 	Forecast string `json:"forecast"`
 }
 
-// Change is a VM or volume whose forecast differs from its cost in the month before.
-type Change struct {
+// Difference is a VM or volume whose forecast differs from its cost in the month before.
+type Difference struct {
 	Object   string `json:"object"` // e.g. vm/shop/web
 	Currency string `json:"currency"`
 	Previous string `json:"previous"`
@@ -127,13 +129,34 @@ type Pricing struct {
 
 // BudgetStatus is a budget in the current month.
 type BudgetStatus struct {
-	Tenant   string  `json:"tenant"`
-	Name     string  `json:"name"`
-	Currency string  `json:"currency,omitzero"` // absent: the tenant has no prices
-	Month    string  `json:"month"`
-	Spent    string  `json:"spent"`
-	Forecast string  `json:"forecast"`
-	Percent  float64 `json:"percent"`          // the forecast as a share of the budget
-	Reached  int     `json:"reached,omitzero"` // the highest threshold that the forecast has reached
-	Then     string  `json:"then"`
+	Tenant       string  `json:"tenant"`
+	Name         string  `json:"name"`
+	Currency     string  `json:"currency,omitzero"` // absent: the tenant has no prices
+	Month        string  `json:"month"`
+	Spent        string  `json:"spent"`
+	Forecast     string  `json:"forecast"`
+	Percent      float64 `json:"percent"`                // the forecast as a share of the budget
+	Reached      int     `json:"reached,omitzero"`       // the highest threshold that the forecast has reached
+	SpentReached int     `json:"spent_reached,omitzero"` // the same for the cost so far
+	Then         string  `json:"then"`
+}
+
+// Round writes an amount with two decimal places, for people.
+func Round(amount string) string {
+	r, ok := new(big.Rat).SetString(amount)
+	if !ok {
+		return amount
+	}
+	if text := r.FloatString(2); text != "-0.00" {
+		return text
+	}
+	return "0.00"
+}
+
+// Signed is Round with a plus sign before an amount that is not negative.
+func Signed(amount string) string {
+	if strings.HasPrefix(amount, "-") {
+		return "-" + Round(amount[1:])
+	}
+	return "+" + Round(amount)
 }

@@ -33,6 +33,8 @@ func (x *exchange) usage(in *usageInput) error {
 		cost := price.Of(&out.Total)
 		cost.Tenant = from
 		out.Cost = &cost
+	} else {
+		out.Cost = x.bookCost(view, t.Name)
 	}
 	return x.answer(http.StatusOK, out)
 }

@@ -128,6 +128,7 @@ func (s *Server) register() error {
 		s.registerPreferences, s.registerNotices,
 		s.registerFlags, s.registerJobs, s.registerBackups, s.registerBackupFiles,
 		s.registerAlerts, s.registerAnalysis,
+		s.registerCosts,
 		s.registerUsage, s.registerErase,
 		s.registerSecrets, s.registerStoredSecrets,
 		s.registerTasks,

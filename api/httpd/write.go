@@ -163,6 +163,7 @@ func (x *exchange) planWith(more *api.Plan, entries ...fsm.Entry) error {
 		plan.Notes = append(plan.Notes, "You may not carry this out: "+api.AsError(x.barred).Error())
 	}
 	plan.Effects = effects(x.s.cfg.Cluster.State().Read(), after, plan.Changes)
+	plan.Costs = x.plannedCosts(plan, x.s.cfg.Cluster.State().Read(), after)
 	plan.Changes = byIdentity(plan.Changes)
 	explainTrash(plan, x.s.cfg.Cluster.State().Read(), after)
 	explainJobs(plan, after, x.now())

@@ -53,6 +53,7 @@ func sections() []section {
 		{"jobburst", "1,000 host commands that are due in the same second", withJobs("jobburst", jobBurst)},
 		{"jobslots", "10,000 slots while the leader is killed every 20 s", withJobs("jobslots", jobSlots)},
 		{"jobidle", "what 10,000 idle jobs cost", withJobs("jobidle", jobIdle)},
+		{"cost", "Apply with metering next to Apply without, and a month of 10,000 VMs", costs},
 		{"anomaly", "the Numenta Anomaly Benchmark through anomaly replay", anomalies},
 		{"large", "restart of a node that holds 100,000 VMs", large},
 	}

@@ -102,10 +102,12 @@ func upperRules() []Rule {
 
 func alertRules() []Rule {
 	return []Rule{
-		{"cluster/control/alert", 3, []string{"cluster/control", "cluster/analysis", "fsm", "api", "api/series", "plugins/notify"}, nothing,
-			"it decides which messages are due, and is given a function that sends them"},
+		{"cluster/control/alert", 3, []string{"cluster/control", "cluster/analysis", "fsm", "api", "api/series", "plugins/notify",
+			"api/cost", "cluster/billing"}, nothing, "it decides which messages are due, and is given a function that sends them"},
 		{"cluster/control/baseline", 3, []string{"cluster/control", "cluster/analysis", "fsm", "api", "api/series"}, nothing,
 			"it reads history through an interface, and proposes"},
+		{"cluster/control/statement", 3, []string{"cluster/control", "cluster/billing", "fsm"}, nothing, "it proposes what billing has packed"},
+		{"cluster/billing", 2, []string{"fsm", "api", "api/cost"}, nothing, "costs are a function of the state and the time"},
 		{"cluster/analysis", 2, []string{"fsm", "api", "api/series", "plugins/anomaly"}, nil, "the API and the leader read history alike"},
 		{"plugins/notify", 2, []string{"api"}, nil, "it is given the guarded client and dialer, and knows no cluster"},
 	}

@@ -86,6 +86,23 @@ async function useFlags() {
   await page.getByText('TARGETING_MATCH').waitFor()
 }
 
+/** useCost creates a budget, and looks at a tenant's prices. */
+async function useCost() {
+  await ask(page, 'POST', '/v1/price_books', { name: 'standard', currency: 'EUR', rates: [{ cpu_hour: '0.01' }] })
+  await ask(page, 'POST', '/v1/tenants', { name: 'payer', price_book: 'standard' })
+  await ask(page, 'POST', '/v1/vms?tenant=payer', { name: 'billed', cpus: 2, memory_bytes: 1 << 27, power: 'off' })
+  await go('/cost/budgets')
+  await page.getByRole('button', { name: 'New budget' }).click()
+  const dialog = page.getByRole('dialog').last()
+  for (const [label, text] of [['Name', 'monthly'], ['Tenant', 'payer'], ['Amount a month', '50']]) await dialog.getByLabel(label).fill(text)
+  await page.keyboard.press('Enter')
+  await dialog.getByRole('button', { name: 'New budget' }).click()
+  await page.getByRole('meter', { name: 'payer/monthly' }).waitFor()
+  await go('/cost/prices')
+  await page.getByText('14.40 EUR').waitFor()
+  await ask(page, 'POST', '/v1/tenants/payer/erase')
+}
+
 /** useAlerts acknowledges and silences an alert, and looks at the history of a node. */
 async function useAlerts() {
   await ask(page, 'PUT', '/v1/monitoring_config/cluster', { name: 'cluster', evaluate_every_ns: 1e9 })
@@ -426,6 +443,7 @@ try {
   await step('backed a VM up, and restored a copy', useBackups)
   await step('enabled and evaluated a feature flag', useFlags)
   await step('acknowledged and silenced an alert', useAlerts)
+  await step('created a budget', useCost)
   await step('renamed a VM, and restored its disk from the trash', useTrash)
   await step('stopped and started two VMs at once', stopMany)
   await step('went back to what a VM was before', revertTo)

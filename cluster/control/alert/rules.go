@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/cost"
 	"github.com/debvisor/debvisor/cluster/analysis"
 	"github.com/debvisor/debvisor/fsm"
 )
@@ -37,6 +38,9 @@ type Rules struct {
 	since      map[[2]string]time.Time // by rule and subject: active but not firing, or clear but still firing
 	ends       map[string]time.Time    // of the nodes' own certificates
 	endsAt     time.Time
+
+	budgetStates []cost.BudgetStatus
+	budgetsAt    time.Time
 }
 
 // NewRules returns an evaluator that has seen nothing yet.

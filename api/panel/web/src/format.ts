@@ -135,3 +135,9 @@ function inUnits(seconds: number, unitsMax: number): string {
 export function shell(argument: string): string {
   return /^[\w@%+=:,./-]+$/.test(argument) ? argument : `'${argument.replaceAll("'", `'\\''`)}'`
 }
+
+/** money writes an amount with two decimal places, and with a plus sign if it is a change. */
+export function money(amount: string | number, currency = '', change = false): string {
+  const digits = { minimumFractionDigits: 2, maximumFractionDigits: 2 }
+  return `${Number(amount).toLocaleString('en', { ...digits, signDisplay: change ? 'always' : 'auto' })} ${currency}`.trim()
+}

@@ -125,6 +125,7 @@ type proposal struct {
 	Changes     []plannedChange        `json:"changes"`
 	Placements  []api.PlannedPlacement `json:"placements"`
 	Effects     []api.PlannedEffect    `json:"effects,omitzero"`
+	Costs       []api.PlannedCost      `json:"costs,omitzero"`
 	Warnings    []string               `json:"warnings,omitzero"`
 	Schedules   []string               `json:"schedules,omitzero"` // the next slots of each changed job
 	apply       api.Apply
@@ -178,7 +179,7 @@ func (a *app) plan(cmd *cobra.Command, c *client.Client, f *fileFlags, destroy b
 	if err != nil {
 		return nil, err
 	}
-	p.Placements, p.Effects = plan.Placements, plan.Effects
+	p.Placements, p.Effects, p.Costs = plan.Placements, plan.Effects, plan.Costs
 	for _, note := range plan.Notes {
 		if strings.HasPrefix(note, api.PlanWarning) {
 			p.Warnings = append(p.Warnings, note)
@@ -367,6 +368,7 @@ func (a *app) showProposal(p *proposal) error {
 		}
 		a.say(2, fmt.Sprintf("vm %s: %s: %s", placement.VM, where, placement.Decision.Summary))
 	}
+	a.showCosts(p.Costs)
 	return nil
 }
 

@@ -91,6 +91,7 @@ func (a *app) showPlan(plan *api.Plan) error {
 	for _, note := range plan.Notes {
 		a.printf("  %s\n", clean(note))
 	}
+	a.showCosts(plan.Costs)
 	a.printf("%s\n", planSummary(plan.Changes))
 	return nil
 }

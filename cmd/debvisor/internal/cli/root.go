@@ -80,7 +80,7 @@ func rootCommand(a *app) *cobra.Command {
 		loginCommand(a), logoutCommand(a), whoAmICommand(a), passwordCommand(a), preferencesCommand(a), notificationsCommand(a))
 	inGroup(root, groupCluster, alertCommand(a), onCallCommand(a), baselineCommand(a), trendCommand(a))
 	inGroup(root, groupCluster, traceCommand(a), integrationCommand(a))
-	inGroup(root, groupCluster, upgradeCommand(a))
+	inGroup(root, groupCluster, upgradeCommand(a), costCommand(a), budgetCommand(a))
 	inGroup(root, groupCluster, hostConfigCommand(a))
 	inGroup(root, groupCluster, anomalyCommand(a), monitoringCommand(a))
 	inGroup(root, groupCluster, metricCommand(a), systemCommand(a))

@@ -6,6 +6,7 @@ import (
 	"github.com/debvisor/debvisor/cluster/control"
 	"github.com/debvisor/debvisor/cluster/control/alert"
 	"github.com/debvisor/debvisor/cluster/control/baseline"
+	"github.com/debvisor/debvisor/cluster/control/statement"
 	expiry "github.com/debvisor/debvisor/cluster/control/trash"
 )
 
@@ -25,6 +26,7 @@ func (n *node) services() (leader []control.Service, agents []agent.Service) {
 		n.backupService(),
 		{leader: alert.New(n.alertConfig())},
 		{leader: baseline.New(n.metricQuerier())},
+		{leader: statement.New()},
 		{leader: expiry.New(), agent: trash.New()},
 	} {
 		leader, agents = append(leader, s.leader), append(agents, s.agent)

@@ -1,4 +1,5 @@
 <script lang="ts">
+  import { money } from '$/format'
   import Diff from '$/parts/Diff.svelte'
   import Icon from '$/parts/Icon.svelte'
   import { diff } from '$/parts/diff'
@@ -22,6 +23,7 @@
   const gone = $derived(changes.filter((change) => !change.after))
   const kept = $derived(changes.filter((change) => change.after && (!change.before || diff(change.before, change.after).length)))
   const notes = $derived([...new Set((plans ?? []).flatMap((plan) => plan.notes ?? []))])
+  const costs = $derived((plans ?? []).flatMap((plan) => plan.costs ?? []))
   const placements = $derived((plans ?? []).flatMap((plan) => plan.placements ?? []))
   const waiting = $derived((plans ?? []).flatMap((plan) => plan.effects ?? []).filter((effect) => effect.next_start?.length))
   const nothing = $derived(!gone.length && !kept.length && !notes.length && !placements.length && !plans?.some((plan) => plan.changes?.some((change) => hidden.has(change.kind))))
@@ -66,6 +68,14 @@
       </ul>
     </section>
   {/if}
+  {#each costs as cost, i (i)}
+    <p>
+      <strong>{t.act.cost(money(cost.change, cost.currency, true))}</strong>
+      <span class="soft">
+        {t.act.costOf(cost.tenant)}{#if cost.budget && cost.budget_left}; {t.act.budgetLeft(short(cost.budget), money(cost.budget_left))}{/if}
+      </span>
+    </p>
+  {/each}
   {#if nothing && !lost.length}<p class="soft">{t.act.nothing}</p>{/if}
 {/if}
 

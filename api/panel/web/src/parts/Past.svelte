@@ -46,7 +46,7 @@
 
 <label class="range">
   {t.range}
-  <select bind:value={range}>
+  <select class="plain" bind:value={range}>
     {#each Object.entries(t.ranges) as [value, label] (value)}<option {value}>{label}</option>{/each}
   </select>
 </label>

@@ -21,6 +21,7 @@ export default {
   tenants: { title: 'Tenants', create: 'New tenant' },
   flags: { title: 'Feature flags' },
   secrets: { title: 'Secrets', create: 'New secret' },
+  cost: { title: 'Cost' },
   audit: { title: 'Audit' },
   cluster: { title: 'Cluster', join: 'Let a node join', edit: 'Change the settings' },
 }
