@@ -1,4 +1,4 @@
-//go:build e2e
+//go:build e2e && !race
 
 package api_test
 

@@ -1,6 +1,7 @@
 package spec_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -227,6 +228,21 @@ func TestADifferenceShowsTheReferenceToASecret(t *testing.T) {
 			if len(refs) != 2 || refs[0].Secret != "db.root" || refs[1] != (api.SecretRef{Field: "cloud_init.files[0].content_secret", Secret: "tls"}) {
 				t.Errorf("got %+v", refs)
 			}
+		}
+	}
+}
+
+func TestAZeroThatMeansSomethingIsAChange(t *testing.T) {
+	t.Parallel()
+	meta := api.Meta{Name: "a"}
+	for _, pair := range [][2]api.Object{
+		{&api.Tenant{Meta: meta, Quota: &api.Quota{}}, &api.Tenant{Meta: meta, Quota: &api.Quota{VMs: new(int64(0))}}},
+		{&api.PriceBook{Meta: meta, Rates: []api.PriceRate{{}}}, &api.PriceBook{Meta: meta, Rates: []api.PriceRate{{StoppedPercent: new(0)}}}},
+	} {
+		kind := map[bool]string{true: api.KindTenant, false: api.KindPriceBook}[fmt.Sprintf("%T", pair[0]) == "*api.Tenant"]
+		got := spec.Diff([]spec.Object{{Kind: kind, Key: "a", Value: pair[1]}}, func(string, string) api.Object { return pair[0] })
+		if len(got) != 1 || len(got[0].Fields) != 1 || string(got[0].Fields[0].After) != "0" {
+			t.Errorf("%s: got %+v", kind, got)
 		}
 	}
 }

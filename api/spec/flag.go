@@ -92,10 +92,4 @@ func keepFlagZeros(flag tree) {
 	for name, value := range variants {
 		variants[name] = verbatim{value}
 	}
-	rules, _ := flag["rules"].([]any)
-	for _, r := range rules {
-		if rule := r.(tree); rule["percent"] != nil {
-			rule["percent"] = verbatim{rule["percent"]}
-		}
-	}
 }

@@ -19,7 +19,7 @@ const notMetering = "This cluster does not meter yet. It starts with its first p
 
 func costCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{Use: "cost", Short: "Report cost and energy, and find savings",
-		Long: `Reports cost and energy, and finds savings. Metering starts when you set a price:
+		Long: `Reports cost and energy, and finds savings. Metering starts with a price:
 
   debvisor cost price-book create standard --currency EUR --cpu-hour 0.012
   debvisor cost price-book assign standard --tenant shop
@@ -212,12 +212,11 @@ func costPricingCommand(a *app) *cobra.Command {
 // showCosts writes how a plan changes the monthly cost.
 func (a *app) showCosts(costs []api.PlannedCost) {
 	for _, c := range costs {
-		text := fmt.Sprintf("Cost: %s %s a month for tenant %s (then %s)", cost.Signed(c.Change), c.Currency, c.Tenant, cost.Round(c.Month))
+		a.say(2, fmt.Sprintf("Cost: %s %s a month for tenant %s, %s in all", cost.Signed(c.Change), c.Currency, c.Tenant, cost.Round(c.Month)))
 		if over, exceeded := strings.CutPrefix(c.BudgetLeft, "-"); exceeded {
-			text += fmt.Sprintf("; budget %s is exceeded by %s", c.Budget, cost.Round(over))
+			a.say(2, fmt.Sprintf("Budget %s is exceeded by %s %s", c.Budget, cost.Round(over), c.Currency))
 		} else if c.Budget != "" {
-			text += fmt.Sprintf("; %s of budget %s is left", cost.Round(c.BudgetLeft), c.Budget)
+			a.say(2, fmt.Sprintf("Budget %s has %s %s left", c.Budget, cost.Round(c.BudgetLeft), c.Currency))
 		}
-		a.say(2, text)
 	}
 }

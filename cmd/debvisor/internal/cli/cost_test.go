@@ -40,7 +40,7 @@ func TestCostsArePlannedReportedAndKeptApart(t *testing.T) {
 	u := userOfDev(t, t.TempDir())
 	u.says("cost report", "does not meter yet")
 	file := " -f " + writeIn(t, t.TempDir(), "shop.hcl", shopWithPrices)
-	u.says("apply"+file, "+15.12 EUR a month for tenant shop", "budget shop/monthly is exceeded by 15.12")
+	u.says("apply"+file, "+15.12 EUR a month for tenant shop", "Budget shop/monthly is exceeded by 15.12", "stopped_percent = 0")
 	u.says("apply"+file, "nothing to do")
 	u.says("vm stop web --tenant shop --plan", "-15.12 EUR a month")
 	u.says("tenant usage shop", "0.021 EUR an hour, 15.12 EUR in 30 days")
