@@ -2,6 +2,7 @@ package api
 
 import (
 	"maps"
+	"slices"
 	"time"
 )
 
@@ -32,14 +33,15 @@ type Footprint struct {
 	Price       Price             `json:"price,omitzero"`
 	PriceBook   string            `json:"price_book,omitzero"`
 
-	TenantCreated uint64 `json:"tenant_created,omitzero"` // tells the tenant from others that had its name
+	TenantCreated uint64   `json:"tenant_created,omitzero"` // tells the tenant from others that had its name
+	Parents       []string `json:"parents,omitzero"`        // the tenants above it
 }
 
 // Equal reports whether two footprints are the same.
 func (f *Footprint) Equal(o *Footprint) bool {
 	return f.Node == o.Node && f.Tenant == o.Tenant && f.Name == o.Name && f.VMs == o.VMs && f.CPUs == o.CPUs && f.MemoryBytes == o.MemoryBytes &&
 		f.Snapshots == o.Snapshots && f.Price == o.Price && f.PriceBook == o.PriceBook && f.TenantCreated == o.TenantCreated &&
-		maps.Equal(f.Labels, o.Labels) && maps.Equal(f.Disks, o.Disks)
+		maps.Equal(f.Labels, o.Labels) && maps.Equal(f.Disks, o.Disks) && slices.Equal(f.Parents, o.Parents)
 }
 
 // MeteredUse is one footprint in one month. Its lists have a value for each day from the first, and may end early.
@@ -64,6 +66,8 @@ type Meter struct {
 	Since   int64        `json:"since,omitzero"` // Unix time from which Now is not in Uses; 0: the object is gone
 	Uses    []MeteredUse `json:"uses,omitzero"`
 	Through int64        `json:"through,omitzero"` // of a node: the end of its last report of consumption
+
+	Overflows int `json:"overflows,omitzero"` // how often it has handed on uses since a month was closed
 }
 
 // Validate implements Object.

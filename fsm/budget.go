@@ -1,6 +1,9 @@
 package fsm
 
 import (
+	"cmp"
+	"encoding/json"
+	"maps"
 	"math/big"
 	"slices"
 	"time"
@@ -46,47 +49,75 @@ func checkBudgets(tx *Tx) *api.Error {
 	if Budgets.Len(tx) == 0 {
 		return nil
 	}
-	growth := map[string]*big.Int{} // by tenant, with those below it
-	var tenants []string
+	type growth struct {
+		cost, later big.Int // later is the part of cost that a task will bring
+		unsized     string  // a new volume whose cost is unknown
+	}
+	grown := map[string]*growth{} // by tenant, with those below it
 	for _, c := range tx.changes {
-		for i, side := range []anyRow{c.before, c.after} {
-			tenant, cost := rowCost(tx, side)
-			if i == 0 {
-				cost.Neg(cost)
+		tenant, _ := api.SplitKey(c.key)
+		cost, later, unsized := rowCost(tx, c.after), new(big.Int), ""
+		if before, task := sides[api.Task](c); before == nil && task != nil {
+			if task.Verb == api.TaskTestBackup { // a restore
+				return nil
 			}
-			for _, t := range Lineage(tx, tenant) {
-				if growth[t.Name] == nil {
-					growth[t.Name], tenants = new(big.Int), append(tenants, t.Name)
-				}
-				growth[t.Name].Add(growth[t.Name], cost)
-			}
+			tenant, later = task.Tenant, MoveCost(tx, task, tx.Time)
+		}
+		if before, v := sides[api.Volume](c); before == nil && v != nil && BilledBytes(tx, v) == 0 &&
+			diskCost(tx, v, v.Pool, api.TiB, tx.Time).Sign() > 0 {
+			unsized = c.key
+		}
+		cost.Sub(cost, rowCost(tx, c.before)).Add(cost, later)
+		for _, t := range Lineage(tx, tenant) {
+			g := cmp.Or(grown[t.Name], &growth{})
+			g.cost.Add(&g.cost, cost)
+			g.later.Add(&g.later, later)
+			g.unsized, grown[t.Name] = cmp.Or(g.unsized, unsized), g
 		}
 	}
-	for _, tenant := range slices.DeleteFunc(tenants, func(name string) bool { return growth[name].Sign() <= 0 }) {
+	for _, tenant := range slices.Sorted(maps.Keys(grown)) {
 		for b := range Budgets.Prefix(tx, tenant+"/") {
-			if b.Then != api.BudgetRefuseGrowth {
-				continue
-			}
-			if left := BudgetLeft(tx, b, tx.Time, true); left.Sign() < 0 {
-				currency := Currencies(tx, Subtree(tx, tenant))[0]
-				return api.Errorf(api.CodeLimit, "the change would exceed it by %s %s a month", api.FormatAmount(left.Neg(left)), currency).
-					On(api.KindBudget, api.Key(tenant, b.Name)).Allow("%s %s a month with all VMs running", b.Month, currency).
-					Do("delete or shrink something, or raise the budget; see: debvisor budget status --tenant %s", tenant)
+			switch g := grown[tenant]; {
+			case b.Then != api.BudgetRefuseGrowth:
+			case g.unsized != "":
+				return api.Invalid("size_bytes", "is missing, and budget %s/%s counts it", tenant, b.Name).On(api.KindVolume, g.unsized).
+					Do("give the size, at least that of the image")
+			case g.cost.Sign() > 0:
+				if over := new(big.Int).Sub(&g.later, BudgetLeft(tx, b, tx.Time, true)); over.Sign() > 0 {
+					currency := cmp.Or(Currencies(tx, Subtree(tx, tenant))...)
+					return api.Errorf(api.CodeLimit, "the change would exceed it by %s %s a month", api.FormatAmount(over), currency).
+						On(api.KindBudget, api.Key(tenant, b.Name)).Allow("%s %s a month with all VMs running", b.Month, currency).
+						Do("delete or shrink something, or raise the budget; see: debvisor budget status --tenant %s", tenant)
+				}
 			}
 		}
 	}
 	return nil
 }
 
-// rowCost is the monthly cost of a running VM without its volumes, or of a volume. Other rows have no tenant.
-func rowCost(tx *Tx, side anyRow) (tenant string, cost *big.Int) {
-	var f api.Footprint
+// rowCost is the monthly cost of a running VM without its volumes, or of a volume.
+func rowCost(tx *Tx, side anyRow) *big.Int {
 	switch r := side.(type) {
 	case *row[api.VM]:
-		f = api.Footprint{Tenant: r.value.Tenant, VMs: 1, CPUs: int64(r.value.CPUs), MemoryBytes: r.value.MostMemory()}
+		f := api.Footprint{VMs: 1, CPUs: int64(r.value.CPUs), MemoryBytes: r.value.MostMemory()}
+		return RateOf(tx, r.value.Tenant, tx.Time).Monthly(&f, true)
 	case *row[api.Volume]:
-		f.Tenant = r.value.Tenant
-		addDisk(tx, &f, &r.value)
+		return diskCost(tx, &r.value, r.value.Pool, BilledBytes(tx, &r.value), tx.Time)
 	}
-	return f.Tenant, RateOf(tx, f.Tenant, tx.Time).Monthly(&f, true)
+	return new(big.Int)
+}
+
+func diskCost(r Reader, v *api.Volume, pool string, bytes int64, at time.Time) *big.Int {
+	return RateOf(r, v.Tenant, at).Monthly(&api.Footprint{Disks: map[string]int64{pool: bytes}}, true)
+}
+
+// MoveCost is how the monthly cost changes once a task has moved a volume to another pool. It is 0 for other tasks.
+func MoveCost(r Reader, t *api.Task, at time.Time) *big.Int {
+	var move api.VolumeMove
+	v := Volumes.Get(r, t.Object)
+	if t.Verb != api.TaskMoveVolume || v == nil || json.Unmarshal(t.Args, &move) != nil {
+		return new(big.Int)
+	}
+	cost := diskCost(r, v, move.Pool, BilledBytes(r, v), at)
+	return cost.Sub(cost, diskCost(r, v, v.Pool, BilledBytes(r, v), at))
 }

@@ -16,12 +16,13 @@ var (
 
 // Limits of metering.
 const (
-	ConsumptionVMsMax = 2000    // in one report
-	meterBytesMax     = 8 << 10 // of a meter's row before it hands on the uses of the current month
-	seenEvery         = 60      // seconds between updates of Metering.Seen
-	outageMin         = 5 * 60  // seconds without a log entry that count as an outage
-	outagesMax        = 64
-	consumptionMax    = 1 << 50 // of any value in a report
+	ConsumptionVMsMax    = 2000    // in one report
+	meterBytesMax        = 8 << 10 // of a meter's row before it hands on the uses of the current month
+	labelledOverflowsMax = 8       // after that, a footprint that lasted less than an hour is recorded without its labels
+	seenEvery            = 60      // seconds between updates of Metering.Seen
+	outageMin            = 5 * 60  // seconds without a log entry that count as an outage
+	outagesMax           = 64
+	consumptionMax       = 1 << 50 // of any value in a report
 )
 
 // meter runs after every accepted entry. It closes the footprints that the entry changed, at the entry's time.
@@ -165,11 +166,15 @@ func BilledBytes(r Reader, v *api.Volume) int64 {
 
 func pricedFootprint(r Reader, m *api.Meta) *api.Footprint {
 	f := &api.Footprint{Tenant: m.Tenant, Name: m.Name, Labels: m.Labels}
-	if t := Tenants.Get(r, m.Tenant); t != nil {
-		f.TenantCreated = t.Created
-	}
-	if t := PricedTenant(r, m.Tenant); t != nil {
-		f.Price, f.PriceBook = *cmp.Or(t.Price, &api.Price{}), t.PriceBook
+	for i, t := range Lineage(r, m.Tenant) {
+		if i == 0 {
+			f.TenantCreated = t.Created
+		} else {
+			f.Parents = append(f.Parents, t.Name)
+		}
+		if f.PriceBook == "" && f.Price.Currency == "" {
+			f.Price, f.PriceBook = *cmp.Or(t.Price, &api.Price{}), t.PriceBook
+		}
 	}
 	return f
 }
@@ -236,6 +241,9 @@ func setFootprint(tx *Tx, kind, id string, f *api.Footprint) {
 	if f == nil && m.Since == 0 || f != nil && m.Since != 0 && f.Equal(&m.Now) {
 		return
 	}
+	if m.Overflows >= labelledOverflowsMax && tx.Time.Unix()-m.Since < 3600 {
+		m.Now.Labels = nil
+	}
 	m.Uses, m.Since = m.Accrued(tx.Time.Unix()), 0
 	if f != nil {
 		m.Now, m.Since = *f, tx.Time.Unix()
@@ -252,7 +260,7 @@ func putMeter(tx *Tx, m api.Meter) {
 		moved := slices.DeleteFunc(slices.Clone(m.Uses), func(u api.MeteredUse) bool { return !current(u) })
 		if len(moved) > 1 {
 			Meters.put(tx, api.Meter{Meta: api.Meta{Name: name, ID: m.ID}, Kind: m.Kind, Uses: moved})
-			m.Uses = slices.DeleteFunc(slices.Clone(m.Uses), current)
+			m.Uses, m.Overflows = slices.DeleteFunc(slices.Clone(m.Uses), current), m.Overflows+1
 		}
 	}
 	Meters.put(tx, m)
@@ -304,8 +312,8 @@ var ReportConsumption = effect("meter.report", func(tx *Tx, in Consumption) *api
 		return nil
 	}
 	add := func(m api.Meter, change func(*api.MeteredUse)) {
-		f := api.Footprint{Tenant: m.Now.Tenant, Name: m.Now.Name, Labels: m.Now.Labels, Node: in.Node, Price: m.Now.Price,
-			PriceBook: m.Now.PriceBook, TenantCreated: m.Now.TenantCreated}
+		f := m.Now
+		f.Node, f.VMs, f.CPUs, f.MemoryBytes, f.Disks, f.Snapshots = in.Node, 0, 0, 0, nil, 0
 		var use *api.MeteredUse
 		m.Uses, use = api.WithUse(m.Uses, month, &f, in.Source)
 		change(use)

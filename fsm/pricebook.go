@@ -10,9 +10,10 @@ import (
 
 // The tables of prices and costs.
 var (
-	PriceBooks  = table[api.PriceBook](api.KindPriceBook)
-	NodeCosts   = table[api.NodeCost](api.KindNodeCost)
-	CostConfigs = table[api.CostConfig](api.KindCostConfig)
+	PriceBooks   = table[api.PriceBook](api.KindPriceBook)
+	RetiredBooks = table[api.PriceBook]("retired_price_book", since[api.PriceBook](2))
+	NodeCosts    = table[api.NodeCost](api.KindNodeCost)
+	CostConfigs  = table[api.CostConfig](api.KindCostConfig)
 )
 
 // pricedTenants is the name under which tenants with a price block are counted.
@@ -20,7 +21,7 @@ const pricedTenants = "tenant with price"
 
 func costService() service {
 	return service{
-		tables: []anyTable{PriceBooks, NodeCosts, CostConfigs, Budgets, Meterings, Meters, Statements, StatementParts,
+		tables: []anyTable{PriceBooks, RetiredBooks, NodeCosts, CostConfigs, Budgets, Meterings, Meters, Statements, StatementParts,
 			LicenseIssuers, Licenses, LicenseRecords, SoftwareLicenses, LicenseHolds},
 		transitions: []erasable{ReportConsumption, AddToStatement, RevokeLicense},
 		rules: map[string]any{
@@ -47,15 +48,16 @@ func costLimited[T any, P object[T]](t Table[T, P], then rule[T]) rule[T] {
 	}
 }
 
+// checkPriceBook keeps a deleted book until the months that it may price are closed.
 func checkPriceBook(tx *Tx, before, after *api.PriceBook) *api.Error {
-	if after != nil || first(Tenants.By(tx, "price_book", before.Name)) != nil { // the reference refuses that
+	if after != nil {
+		RetiredBooks.delete(tx, after.Name)
 		return nil
 	}
-	for m := range Meters.All(tx) {
-		if i := slices.IndexFunc(m.Uses, func(u api.MeteredUse) bool { return u.PriceBook == before.Name }); i >= 0 {
-			return api.Errorf(api.CodeConflict, "prices use in %s, which is not closed yet", m.Uses[i].Month).Do("delete it after that month")
-		}
+	if RetiredBooks.Len(tx) >= api.CostObjectsMax {
+		return api.Errorf(api.CodeLimit, "%d price books were deleted in this month", api.CostObjectsMax).Do("delete it next month")
 	}
+	RetiredBooks.put(tx, *before)
 	return nil
 }
 

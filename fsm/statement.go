@@ -35,6 +35,7 @@ func PricesOf(r Reader, month string) *api.Statement {
 	}
 	s := &api.Statement{Meta: api.Meta{Name: month}, Books: slices.Collect(PriceBooks.All(r)), NodeCosts: slices.Collect(NodeCosts.All(r)),
 		Licenses: slices.Collect(SoftwareLicenses.All(r)), Config: CostConfigs.Get(r, api.ConfigName)}
+	s.Books = slices.AppendSeq(s.Books, RetiredBooks.All(r))
 	if m := Meterings.Get(r, api.ConfigName); m != nil {
 		start, end := MonthBounds(month)
 		for _, o := range m.Outages {
@@ -77,6 +78,11 @@ var AddToStatement = effect("statement.add", func(tx *Tx, in StatementBatch) *ap
 		_, end := MonthBounds(in.Month)
 		next.Month = end.Format(api.MonthLayout)
 		Meterings.put(tx, next)
+		for _, book := range slices.Collect(RetiredBooks.All(tx)) {
+			if book.ModifiedAt.Before(end) {
+				RetiredBooks.delete(tx, book.Name)
+			}
+		}
 		keep := cmp.Or(cmp.Or(s.Config, &api.CostConfig{}).KeepMonths, api.KeepMonthsDefault)
 		trimStatements(tx, end.AddDate(0, -keep, 0).Format(api.MonthLayout))
 	}
@@ -102,7 +108,7 @@ func drainMeters(tx *Tx, in StatementBatch) {
 		if m.Since != 0 {
 			m.Since = max(m.Since, end.Unix())
 		}
-		if len(m.Uses) == 0 {
+		if m.Overflows = 0; len(m.Uses) == 0 {
 			m.Uses = nil
 		}
 		Meters.put(tx, m)

@@ -95,7 +95,7 @@ const ChangesMax = 50
 // Forecast is the cost of a month if everything stays as it is now, and traffic continues at its average.
 type Forecast struct {
 	Currency string `json:"currency"`
-	Previous string `json:"previous"` // the month before
+	Previous string `json:"previous,omitzero"` // the month before; absent: unknown
 	Spent    string `json:"spent"`
 	Forecast string `json:"forecast"`
 }
@@ -135,6 +135,7 @@ type BudgetStatus struct {
 	Month        string  `json:"month"`
 	Spent        string  `json:"spent"`
 	Forecast     string  `json:"forecast"`
+	Allocated    string  `json:"allocated"`              // cost of 720 hours with all VMs running, which refuse_growth limits
 	Percent      float64 `json:"percent"`                // the forecast as a share of the budget
 	Reached      int     `json:"reached,omitzero"`       // the highest threshold that the forecast has reached
 	SpentReached int     `json:"spent_reached,omitzero"` // the same for the cost so far

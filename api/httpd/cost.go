@@ -67,20 +67,25 @@ func (x *exchange) costTenants() (*fsm.View, func(tenant string) bool, error) {
 
 // costMonth opens a month with what the caller may see of it.
 func (x *exchange) costMonth(name string) (*billing.Month, billing.Visible, error) {
-	view, includes, err := x.costTenants()
+	view, _, err := x.costTenants()
 	if err != nil {
 		return nil, nil, err
 	}
 	m, err := billing.Open(view, name, x.now())
-	former, all := x.seesCosts(""), map[[2]string]bool{}
+	if err == nil && !m.Known() {
+		err = api.Errorf(api.CodeNotFound, "%s was before metering began, or is older than keep_months", m.Name).At("month")
+	}
+	former, known := x.seesCosts(""), map[[2]string][2]bool{}
 	return m, func(kind string, f *api.Footprint) bool {
-		if !includes(f.Tenant) || !former && !billing.OfLiveTenant(view, f) {
+		may, ok := known[[2]string{kind, f.Tenant}] // the tenant's costs, and all its objects of the kind
+		if !ok {
+			may = [2]bool{x.seesCosts(f.Tenant), x.maySee(kind, f.Tenant)}
+			known[[2]string{kind, f.Tenant}] = may
+		}
+		asked := x.tenant == allTenants || x.tenant == f.Tenant || slices.Contains(f.Parents, x.tenant)
+		if !asked || !may[0] || !former && !billing.OfLiveTenant(view, f) {
 			return false
-		}
-		if _, ok := all[[2]string{kind, f.Tenant}]; !ok {
-			all[[2]string{kind, f.Tenant}] = x.maySee(kind, f.Tenant)
-		}
-		if all[[2]string{kind, f.Tenant}] {
+		} else if may[1] {
 			return true
 		}
 		d, err := x.decide(authz.Read, kind, f.Tenant, f.Name)
@@ -190,6 +195,10 @@ func (x *exchange) plannedCosts(plan *api.Plan, before, after *fsm.View) []api.P
 		switch tenant, _ := api.SplitKey(c.Key); c.Kind {
 		case api.KindVM, api.KindVolume, api.KindSnapshot:
 			tenants = append(tenants, tenant)
+		case api.KindTask:
+			if t := fsm.Tasks.Get(after, c.Key); t != nil && t.Verb == api.TaskMoveVolume {
+				tenants = append(tenants, t.Tenant)
+			}
 		case api.KindTenant:
 			tenants = append(tenants, fsm.Subtree(after, c.Key)...)
 		case api.KindPriceBook:

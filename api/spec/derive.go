@@ -1,6 +1,7 @@
 package spec
 
 import (
+	"encoding/json"
 	"reflect"
 	"strings"
 	"time"
@@ -95,4 +96,26 @@ func shapeOf(field string, t reflect.Type) shape {
 		return texts
 	}
 	return text
+}
+
+// keepSetZeros marks the numbers that are pointers in a value, because their 0 differs from an omitted value. t is its JSON.
+func keepSetZeros(of, t any) {
+	v := reflect.Indirect(reflect.ValueOf(of))
+	if list, ok := t.([]any); ok && v.Kind() == reflect.Slice && v.Len() == len(list) {
+		for i := range list {
+			keepSetZeros(v.Index(i).Interface(), list[i])
+		}
+	}
+	object, ok := t.(tree)
+	if !ok || v.Kind() != reflect.Struct {
+		return
+	}
+	for f, value := range v.Fields() {
+		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+		if f.Type.Kind() == reflect.Pointer && object[name] == json.Number("0") {
+			object[name] = verbatim{object[name]}
+		} else if name != "" {
+			keepSetZeros(value.Interface(), object[name])
+		}
+	}
 }

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"reflect"
 	"slices"
 	"strings"
 
@@ -182,7 +181,7 @@ func treeOf(o api.Object) tree {
 	for _, field := range []string{"id", "name", "tenant", "created", "modified", "created_at", "modified_at"} {
 		delete(t, field)
 	}
-	keepSetZeros(reflect.ValueOf(o), t)
+	keepSetZeros(o, t)
 	if _, ok := o.(*api.Flag); ok {
 		keepFlagZeros(t)
 	}
@@ -190,28 +189,6 @@ func treeOf(o api.Object) tree {
 		keepJobZeros(t)
 	}
 	return t
-}
-
-// keepSetZeros marks the numbers that are pointers in v, because their 0 differs from an omitted value. t is v as JSON holds it.
-func keepSetZeros(v reflect.Value, t any) {
-	v = reflect.Indirect(v)
-	if list, ok := t.([]any); ok && v.Kind() == reflect.Slice && v.Len() == len(list) {
-		for i := range list {
-			keepSetZeros(v.Index(i), list[i])
-		}
-	}
-	object, ok := t.(tree)
-	if !ok || v.Kind() != reflect.Struct {
-		return
-	}
-	for f, value := range v.Fields() {
-		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
-		if f.Type.Kind() == reflect.Pointer && object[name] == json.Number("0") {
-			object[name] = verbatim{object[name]}
-		} else if name != "" {
-			keepSetZeros(value, object[name])
-		}
-	}
 }
 
 // fieldChanges lists the fields that differ, by name.

@@ -221,10 +221,10 @@ func TestAPriceBlockCountsFromItsChange(t *testing.T) {
 	c.run(vm("web", 1))
 	c.wait(time.Hour)
 	c.do(c.put(api.KindTenant, &api.Tenant{Meta: api.Meta{Name: "shop"}, Price: &api.Price{Currency: "EUR", CPUHour: "999999999"}}))
-	c.refuses(c.remove(api.KindPriceBook, "", "standard"), "prices use in 2027-04")
+	c.do(c.remove(api.KindPriceBook, "", "standard"))
 	c.wait(20000 * time.Hour) // more millionths than fit 64 bits
 	same(t, costsOf(report(t, c.view(), "2027-04", "month")), map[string]string{"2027-04": "718999999281.01"})
-	c.do(c.remove(api.KindPriceBook, "", "standard"))
+	same(t, fsm.RetiredBooks.Len(c.view()), 0)
 	c.do(c.put(api.KindCostConfig, &api.CostConfig{Meta: api.Meta{Name: "cluster"}, KeepMonths: 2}))
 	c.wait(31 * day)
 	same(t, fsm.Statements.Len(c.view()), 2)
@@ -309,19 +309,25 @@ func TestABudgetRefusesOnlyGrowth(t *testing.T) {
 	states, err := billing.Budgets(c.view(), c.now)
 	must(t, err)
 	same(t, states, []cost.BudgetStatus{{Tenant: "shop", Name: "cap", Currency: "EUR", Month: "21.70", Spent: "1.809999", Forecast: "18.09999",
-		Percent: 83.4, Reached: 50, SpentReached: 5, Then: api.BudgetRefuseGrowth}})
+		Allocated: "21.70", Percent: 83.4, Reached: 50, SpentReached: 5, Then: api.BudgetRefuseGrowth}})
+
+	c.do(c.remove(api.KindVM, "eu", "db"))
+	c.do(c.remove(api.KindTenant, "", "eu"))
+	states, _ = billing.Budgets(c.view(), c.now)
+	same(t, states[0].Spent, "1.809999")
 
 	budget.Month = "1"
 	c.do(c.put(api.KindBudget, budget))
-	child.Power, child.Description = api.PowerOn, "still editable"
-	c.do(c.put(api.KindVM, child))
+	web = new(*fsm.VMs.Get(c.view(), "shop/web"))
+	web.Description = "still editable"
+	c.do(c.put(api.KindVM, web))
 	c.do(c.remove(api.KindVM, "shop", "web"))
 	for item := range fsm.Trash.All(c.view()) {
 		if item.Kind == api.KindVM {
 			c.do(fsm.RestoreTrash.Entry(fsm.TrashRestore{Tenant: item.Tenant, Item: item.Name}))
 		}
 	}
-	same(t, fsm.VMs.Len(c.view()), 2)
+	same(t, fsm.VMs.Len(c.view()), 1)
 }
 
 func TestBadPricesAreRefused(t *testing.T) {

@@ -17,11 +17,11 @@ import (
 // The columns of FOCUS 1.2, grouped by how often their values change. ServiceProviderName and HostProviderName are from 1.3.
 const focusHeader = "BillingPeriodStart,BillingPeriodEnd,ChargeCategory,ChargeClass,ChargeFrequency,InvoiceIssuerName,ProviderName," +
 	"PublisherName,ServiceProviderName,HostProviderName,RegionId,RegionName," +
-	"BillingAccountId,BillingAccountName,SubAccountId,SubAccountName,BillingCurrency,ResourceId,ResourceName,ResourceType,Tags,x_Node," +
+	"BillingAccountId,BillingAccountName,SubAccountId,SubAccountName,BillingCurrency,ResourceId,ResourceName,ResourceType,Tags," +
 	"ChargePeriodStart,ChargePeriodEnd," +
 	"ServiceCategory,ServiceName,ChargeDescription,PricingUnit,ConsumedUnit,PricingQuantity,ConsumedQuantity,ListUnitPrice," +
 	"ContractedUnitPrice,ListCost,ContractedCost,EffectiveCost,BilledCost," +
-	"x_EnergyKWh,x_CarbonGrams,x_EnergySource\r\n"
+	"x_EnergyKWh,x_CarbonGrams,x_EnergySource,x_Node\r\n"
 
 const quantityPlaces = 12
 
@@ -89,7 +89,7 @@ func itemCells(it item, stopped bool) string {
 	return cells(u[0], u[1], u[2], u[3], u[3], quantity, quantity, price, price, amount, amount, amount, amount)
 }
 
-// Export writes the month as CSV in FOCUS 1.2: a row for each resource, unit and day. Use without a price has no rows.
+// Export writes the month as CSV in FOCUS 1.2: a row for each use, unit and day. Use without a price has no rows.
 func (m *Month) Export(w io.Writer, visible Visible) error {
 	nodes, err := m.nodes()
 	if err != nil {
@@ -109,7 +109,7 @@ func (m *Month) Export(w io.Writer, visible Visible) error {
 			return
 		}
 		resource := month + cells(u.Tenant, u.Tenant, u.Tenant, u.Tenant, currency, meter.ID, u.Name,
-			map[string]string{api.KindVM: "Virtual Machine", api.KindVolume: "Volume"}[meter.Kind], tagsOf(u.Labels), u.Node)
+			map[string]string{api.KindVM: "Virtual Machine", api.KindVolume: "Volume"}[meter.Kind], tagsOf(u.Labels))
 		row := func(day int, rest string) {
 			_, _ = out.WriteString(resource)
 			_, _ = out.WriteString(days[day])
@@ -117,7 +117,7 @@ func (m *Month) Export(w io.Writer, visible Visible) error {
 		}
 		m.items(u, func(first, last int, items []item) {
 			for _, it := range items {
-				rest := itemCells(it, u.Node == "") + ",,\r\n"
+				rest := itemCells(it, u.Node == "") + ",,," + u.Node + "\r\n"
 				for day := first; day <= last; day++ {
 					row(day, rest)
 				}
@@ -125,7 +125,7 @@ func (m *Month) Export(w io.Writer, visible Visible) error {
 		})
 		for day, joules := range u.Joules {
 			if e := m.energyOf(nodes[u.Node], u.Source, joules); joules > 0 {
-				row(day, energyCells(e)+"\r\n")
+				row(day, energyCells(e)+u.Node+"\r\n")
 			}
 		}
 	})
@@ -137,5 +137,5 @@ func energyCells(e energy) string {
 	if e.carbon {
 		grams = strconv.FormatFloat(e.grams, 'f', 3, 64)
 	}
-	return cells(u[0], u[1], u[2], u[3], u[3], kwh, kwh, "0", "0", "0.00", "0.00", "0.00", "0.00", kwh, grams) + e.sources[0]
+	return cells(u[0], u[1], u[2], u[3], u[3], kwh, kwh, "0", "0", "0.00", "0.00", "0.00", "0.00", kwh, grams, e.sources[0])
 }

@@ -89,8 +89,11 @@ func (m *Month) Analyze(visible Visible, operator bool) (*cost.Analysis, error) 
 	delete(totals, "")
 	for _, currency := range slices.Sorted(maps.Keys(totals)) {
 		t := totals[currency]
-		out.Forecasts = append(out.Forecasts, cost.Forecast{Currency: currency, Previous: api.FormatAmount(&t[0]),
-			Spent: api.FormatAmount(&t[1]), Forecast: api.FormatAmount(&t[2])})
+		f := cost.Forecast{Currency: currency, Spent: api.FormatAmount(&t[1]), Forecast: api.FormatAmount(&t[2])}
+		if previous.Known() {
+			f.Previous = api.FormatAmount(&t[0])
+		}
+		out.Forecasts = append(out.Forecasts, f)
 	}
 	order := slices.SortedFunc(maps.Keys(changes), func(a, b group) int {
 		return cmp.Or(changes[b].CmpAbs(changes[a]), strings.Compare(a.key+a.currency, b.key+b.currency))
@@ -147,27 +150,40 @@ func Budgets(view *fsm.View, now time.Time) ([]cost.BudgetStatus, error) {
 	if err != nil || fsm.Budgets.Len(view) == 0 {
 		return out, err
 	}
-	tenants, err := m.outlooks(func(_ string, f *api.Footprint) bool { return OfLiveTenant(view, f) },
-		func(_ *api.Meter, u *api.MeteredUse) string { return u.Tenant })
+	lineages, err := m.outlooks(nil, func(_ *api.Meter, u *api.MeteredUse) string { return strings.Join(Payers(view, &u.Footprint), " ") })
 	if err != nil {
 		return nil, err
 	}
-	for b := range fsm.Budgets.All(view) {
-		var sum outlook
-		s, below := cost.BudgetStatus{Tenant: b.Tenant, Name: b.Name, Then: cmp.Or(b.Then, api.BudgetAlert)}, fsm.Subtree(view, b.Tenant)
-		s.Currency = cmp.Or(fsm.Currencies(view, below)...)
-		for _, tenant := range below {
-			o := entry(tenants, group{tenant, s.Currency})
+	tenants := map[group]*outlook{}
+	for g, o := range lineages {
+		for tenant := range strings.FieldsSeq(g.key) {
+			sum := entry(tenants, group{tenant, g.currency})
 			sum.spent.Add(&sum.spent, &o.spent)
 			sum.forecast.Add(&sum.forecast, &o.forecast)
 		}
-		limit := big.NewInt(api.Millionths(b.Month))
+	}
+	for b := range fsm.Budgets.All(view) {
+		s := cost.BudgetStatus{Tenant: b.Tenant, Name: b.Name, Then: cmp.Or(b.Then, api.BudgetAlert),
+			Currency: cmp.Or(fsm.Currencies(view, fsm.Subtree(view, b.Tenant))...)}
+		sum, limit := entry(tenants, group{b.Tenant, s.Currency}), big.NewInt(api.Millionths(b.Month))
+		s.Allocated = api.FormatAmount(new(big.Int).Sub(limit, fsm.BudgetLeft(view, b, now, true)))
 		s.Month, s.Spent, s.Forecast = api.FormatAmount(limit), api.FormatAmount(&sum.spent), api.FormatAmount(&sum.forecast)
 		s.Percent, s.Reached = reached(b, &sum.forecast)
 		_, s.SpentReached = reached(b, &sum.spent)
 		out = append(out, s)
 	}
 	return out, nil
+}
+
+// Payers lists the tenants whose budgets count a use: its own, and those that were above it at the time.
+func Payers(view *fsm.View, f *api.Footprint) []string {
+	if OfLiveTenant(view, f) {
+		return append([]string{f.Tenant}, f.Parents...)
+	}
+	return slices.DeleteFunc(slices.Clone(f.Parents), func(name string) bool { // it may be a later tenant of that name
+		t := fsm.Tenants.Get(view, name)
+		return t == nil || t.Created > f.TenantCreated
+	})
 }
 
 // OfLiveTenant reports whether a use belongs to a tenant that exists, and not to an earlier one with the same name.
@@ -195,7 +211,13 @@ func PlannedCosts(before, after *fsm.View, tenants []string, now time.Time, budg
 		if was == nil && will == nil {
 			continue
 		}
-		old, month := fsm.MonthlyCost(before, tenant, now, false), fsm.MonthlyCost(after, tenant, now, false)
+		old, month, moves := fsm.MonthlyCost(before, tenant, now, false), fsm.MonthlyCost(after, tenant, now, false), new(big.Int)
+		for t := range fsm.Tasks.By(after, "state", api.TaskPending) {
+			if t.Tenant == tenant && t.Created > before.Index() {
+				moves.Add(moves, fsm.MoveCost(after, t, now))
+			}
+		}
+		month.Add(month, moves)
 		if was != nil && will != nil && was.Currency != will.Currency && old.Sign() != 0 {
 			out = append(out, api.PlannedCost{Tenant: tenant, Currency: was.Currency, Change: api.FormatAmount(old.Neg(old)), Month: "0.00"})
 			old = new(big.Int)
@@ -208,7 +230,8 @@ func PlannedCosts(before, after *fsm.View, tenants []string, now time.Time, budg
 		var least *big.Int
 		for _, t := range fsm.Lineage(after, tenant) {
 			for b := range fsm.Budgets.Prefix(after, t.Name+"/") {
-				if left := fsm.BudgetLeft(after, b, now, b.Then == api.BudgetRefuseGrowth); budgets(t.Name) && (least == nil || left.Cmp(least) < 0) {
+				left := fsm.BudgetLeft(after, b, now, b.Then == api.BudgetRefuseGrowth)
+				if left.Sub(left, moves); budgets(t.Name) && (least == nil || left.Cmp(least) < 0) {
 					least, c.Budget, c.BudgetLeft = left, api.Key(b.Tenant, b.Name), api.FormatAmount(left)
 				}
 			}

@@ -47,6 +47,12 @@ func Open(view *fsm.View, name string, now time.Time) (*Month, error) {
 	return m, nil
 }
 
+// Known reports whether the month was metered and is still kept. Any month is known to be empty in a cluster that does not meter.
+func (m *Month) Known() bool {
+	metering := fsm.Meterings.Get(m.view, api.ConfigName)
+	return metering == nil || m.Parts > 0 || m.Name >= metering.Month
+}
+
 // Each calls visit with every meter that has use in the month, and with only that use. An object may have several meters with its ID.
 // visit must not write into a use.
 func (m *Month) Each(visit func(*api.Meter)) error {

@@ -23,7 +23,7 @@ func budgetCommand(a *app) *cobra.Command {
 		example: "  debvisor budget create monthly --tenant shop --month 500 --warn 50,80,100",
 		flags: func(cmd *cobra.Command) {
 			cmd.Flags().StringVar(&b.Month, "month", "", "amount for a month, in the currency of the prices")
-			cmd.Flags().StringVar(&b.Then, "then", "", "alert (default), or refuse_growth")
+			cmd.Flags().StringVar(&b.Then, "then", "", "action at the limit: alert (default) or refuse_growth")
 			cmd.Flags().IntSliceVar(&b.Warn, "warn", nil, "percentages that fire an alert; default: 80,100")
 		},
 		build: func(context.Context, *cobra.Command, *client.Client) (*api.Budget, error) { return b, nil }})
@@ -39,6 +39,7 @@ func budgetCommand(a *app) *cobra.Command {
 				keptColumn("MONTH", func(s *row) string { return cost.Round(s.Month) + " " + cmp.Or(s.Currency, "(no prices)") }),
 				amountColumn("SPENT", func(s *row) string { return s.Spent }),
 				keptColumn("FORECAST", func(s *row) string { return fmt.Sprintf("%s (%.0f%%)", cost.Round(s.Forecast), s.Percent) }),
+				amountColumn("ALLOCATED", func(s *row) string { return s.Allocated }),
 				textColumn("THEN", func(s *row) string { return s.Then }))
 		})}
 	cmd := n.command(a, create, n.deleteCommand(a, ""), status)

@@ -149,7 +149,7 @@ func costAnalyzeCommand(a *app) *cobra.Command {
 			}
 			for _, f := range r.Forecasts {
 				a.say(0, fmt.Sprintf("%s: %s %s so far, forecast %s. The month before: %s.", r.Month, cost.Round(f.Spent), f.Currency,
-					cost.Round(f.Forecast), cost.Round(f.Previous)))
+					cost.Round(f.Forecast), cost.Round(cmp.Or(f.Previous, "unknown"))))
 			}
 			for _, w := range r.Waste {
 				a.say(0, fmt.Sprintf("Waste: %s %s a month in %d findings; see: debvisor cost optimize", cost.Round(w.Month), w.Currency, w.Findings))
@@ -212,7 +212,7 @@ func costPricingCommand(a *app) *cobra.Command {
 // showCosts writes how a plan changes the monthly cost.
 func (a *app) showCosts(costs []api.PlannedCost) {
 	for _, c := range costs {
-		a.say(2, fmt.Sprintf("Cost: %s %s a month for tenant %s, %s in all", cost.Signed(c.Change), c.Currency, c.Tenant, cost.Round(c.Month)))
+		a.say(2, fmt.Sprintf("Cost: %s %s a month for tenant %s, new total %s", cost.Signed(c.Change), c.Currency, c.Tenant, cost.Round(c.Month)))
 		if over, exceeded := strings.CutPrefix(c.BudgetLeft, "-"); exceeded {
 			a.say(2, fmt.Sprintf("Budget %s is exceeded by %s %s", c.Budget, cost.Round(over), c.Currency))
 		} else if c.Budget != "" {

@@ -97,6 +97,6 @@ func nodeCostCommand(a *app) *cobra.Command {
 	return subCommand(a, n, c, "rack4 --nodes rack=4 --month 310 --watts 90,420", func(cmd *cobra.Command) {
 		cmd.Flags().StringVar(&c.Month, "month", "", "cost of each node for 720 hours")
 		cmd.Flags().StringToStringVar(&c.Nodes, "nodes", nil, "only nodes with these labels, as KEY=VALUE")
-		cmd.Flags().IntSliceVar(&c.Watts, "watts", nil, "idle and full power, for nodes that measure none")
+		cmd.Flags().IntSliceVar(&c.Watts, "watts", nil, "idle and full-load watts of a node without a sensor")
 	}, func(*cobra.Command) error { return nil })
 }

@@ -37,7 +37,7 @@
   {:else if tab === 'analysis'}
     <Card title={t.changes}>
       {#each analysis.now?.forecasts ?? [] as { currency, spent, forecast, previous } (currency)}
-        <p>{t.forecast(money(spent, currency), money(forecast, currency), money(previous, currency))}</p>
+        <p>{t.forecast(money(spent, currency), money(forecast, currency), previous ? money(previous, currency) : t.unknown)}</p>
       {/each}
       <Rows
         heads={t.changeHeads}

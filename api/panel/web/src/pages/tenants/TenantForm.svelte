@@ -15,7 +15,7 @@
   title={tenant ? t.editTitle(tenant.name) : t.create}
   about={t.quotaHint}
   {inputs}
-  groups={{ 'quota.vms': t.quota, 'price.currency': t.price }}
+  groups={{ 'quota.vms': t.quota, price_book: t.price }}
   from={tenant}
   make={(body, was) => (was ? changeTenant(was, body) : createTenant(body))}
   {close}

@@ -42,6 +42,8 @@
       <Card title={t.price}>
         {#if tenant.price}
           <Facts facts={Object.entries(t.prices).map(([field, label]) => ({ name: label, value: (tenant.price as unknown as Record<string, string>)[field], hidden: !(tenant.price as unknown as Record<string, string>)[field] }))} />
+        {:else if tenant.price_book}
+          <p>{t.priceBook} <a href="/cost/prices">{tenant.price_book}</a></p>
         {:else}
           <p class="soft">{t.costNone}</p>
         {/if}

@@ -24,6 +24,7 @@ export function inputsOf(tenants: readonly Tenant[], name = ''): Input[] {
 export const quotaInputs: Input[] = Object.entries(t.resources).map(([field, label]) => ({ field: `quota.${field}`, label, type: field.endsWith('_bytes') ? 'size' : 'number' }))
 
 export const priceInputs: Input[] = [
+  { field: 'price_book', label: t.priceBook, hint: t.priceBookHint },
   { field: 'price.currency', label: t.currency, hint: t.currencyHint },
   ...Object.entries(t.prices).map(([field, label]) => ({ field: `price.${field}`, label })),
 ]
@@ -35,7 +36,7 @@ export function amount(resource: string, n: number): string {
 
 export function createTenant(body: Body, then?: () => void): Act {
   const name = String(body.name)
-  const bounds = !!body.quota || !!body.price
+  const bounds = !!body.quota || !!body.price || !!body.price_book
   return {
     title: t.create,
     verb: t.create,
