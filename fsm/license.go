@@ -50,6 +50,43 @@ func UsableLicenses(r Reader, tenant string, now time.Time) (usable []InstalledL
 	return usable
 }
 
+// LicensedFeatures tells whether a tenant's users have each feature: those that debvisor checks, and the others in the licenses of the
+// tenant and of those above it. It is nil if none of these tenants requires or has a license.
+func LicensedFeatures(r Reader, tenant string, now time.Time) map[string]bool {
+	features, denied, applies := map[string]bool{}, map[string]bool{}, false
+	for _, t := range Lineage(r, tenant) {
+		own := map[string]bool{}
+		for l := range Licenses.Prefix(r, t.Name+"/") {
+			installed := LicenseAt(r, l, now)
+			for _, f := range installed.Claims.Features {
+				own[f] = own[f] || api.LicenseUsable(installed.State)
+				features[f] = features[f] || own[f]
+			}
+			applies = true
+		}
+		for _, f := range api.GatedFeatures() {
+			denied[f] = denied[f] || t.LicenseRequired && !own[f]
+		}
+		applies = applies || t.LicenseRequired
+	}
+	if !applies {
+		return nil
+	}
+	for _, f := range api.GatedFeatures() {
+		features[f] = !denied[f]
+	}
+	return features
+}
+
+// NeedsRenewal reports whether the license ends soon or has ended, and no other license of its tenant replaces it.
+func (l InstalledLicense) NeedsRenewal(r Reader, now time.Time) bool {
+	replaces := func(o InstalledLicense) bool {
+		return !o.Mismatch && (l.Mismatch || o.Claims.Expires > l.Claims.Expires)
+	}
+	return slices.Contains([]string{api.LicenseExpiring, api.LicenseGrace, api.LicenseExpired}, l.State) &&
+		!slices.ContainsFunc(UsableLicenses(r, l.Tenant, now), replaces)
+}
+
 func checkIssuer(tx *Tx, before, after *api.LicenseIssuer) *api.Error {
 	if before == nil {
 		return nil
@@ -88,11 +125,15 @@ func checkLicense(tx *Tx, before, after *api.License) *api.Error {
 		return api.Invalid("token", "has a wrong signature: it was altered").Do("ask your provider for the license file again")
 	case l.Claims.Cluster != "" && l.Claims.Cluster != settings(tx).ClusterID:
 		return api.Invalid("token", "was issued for another cluster, %s", l.Claims.Cluster).Allow("cluster %s", settings(tx).ClusterID)
-	case (l.State == api.LicenseRevoked || l.State == api.LicenseExpired) && (before == nil || before.Token != after.Token):
-		return api.Invalid("token", "is %s", l.State).Do("ask your provider for a new license")
 	}
-	matchFingerprints(tx, &l.Claims.LicenseClaims)
-	return nil
+	matchFingerprints(tx, &l.Claims.LicenseClaims) // the record of a deleted license did not follow the nodes
+	switch l = LicenseAt(tx, after, tx.Time); {
+	case l.State != api.LicenseRevoked && l.State != api.LicenseExpired, before != nil && before.Token == after.Token:
+		return nil
+	case l.State == api.LicenseExpired && l.Mismatch && tx.Time.Unix() < l.Claims.Expires:
+		return api.Invalid("token", "was issued for other machines").Do("send your provider the output of: debvisor license fingerprint")
+	}
+	return api.Invalid("token", "is %s", l.State).Do("ask your provider for a new license")
 }
 
 // matchFingerprints records since when no node matches a license that is bound to machines.
@@ -183,8 +224,11 @@ func checkLicensed(tx *Tx) *api.Error {
 		}
 	}
 	for _, c := range tx.changes {
-		if c.kind == api.KindTask { // it reserves room for a rollback
-			continue
+		if _, t := sides[api.Task](c); t != nil && c.before == nil && (t.Verb == api.TaskSnapshotRevert || t.Verb == api.TaskTestBackup) {
+			return nil // a rollback may take a safety snapshot, and a restore test has a temporary VM
+		}
+		if _, s := sides[api.Snapshot](c); c.kind == api.KindTask || s != nil && c.before == nil && s.ForCopy() {
+			continue // an export copies from a temporary snapshot
 		}
 		tenant, u, _ := usageOf(c.before)
 		add(tenant, u, -1, nil)

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -20,6 +21,12 @@ func checkSoftwareLicense(tx *Tx, before, after *api.SoftwareLicense) *api.Error
 		}
 	}
 	return nil
+}
+
+// SoftwareLicenseExpiring reports whether the last day of a license ends within api.LicenseExpiryWarning, or has ended.
+func SoftwareLicenseExpiring(l *api.SoftwareLicense, now time.Time) bool {
+	day, err := time.Parse(time.DateOnly, l.Expires)
+	return err == nil && day.AddDate(0, 0, 1).Sub(now) <= api.LicenseExpiryWarning
 }
 
 // HeldNodes lists the nodes that still count for a license because of reassign_after.
@@ -80,7 +87,8 @@ func checkLicensedNode(tx *Tx, was, vm *api.VM, from, to string, failover bool) 
 			return api.Errorf(api.CodeConflict, "does not allow vm %s on node %s", vm.Name, to).On(api.KindSoftwareLicense, l.Name).
 				Do("stop the VM and migrate it to a licensed node first")
 		}
-		before, after := LicenseLoads(tx, l, tx.Time, vm.ID), LicenseLoads(tx, l, tx.Time, vm.ID)
+		before := LicenseLoads(tx, l, tx.Time, vm.ID)
+		after := maps.Clone(before)
 		if counted {
 			addLoad(before, from, was)
 			left := after[from]
