@@ -124,6 +124,8 @@ type Config struct {
 	Services []Service
 	// MachineUUID is what the firmware of this machine tells; empty: nothing.
 	MachineUUID string
+	// Hardware returns the sockets, cores and fingerprint of this machine, given its number of CPUs; nil: they are unknown.
+	Hardware func(cpus int) api.NodeHardware
 	// Supervisor ends the guests that run under this node's lease, and Guarding
 	// tells it where they are. nil: none are run, and the host is of class D.
 	Supervisor Supervisor

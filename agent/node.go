@@ -246,12 +246,15 @@ func (a *Agent) measureNode(ctx context.Context) error {
 // nodeReport measures. known is false when nothing is known of the machine.
 func (a *Agent) nodeReport(ctx context.Context, row *api.Node, epoch uint64) (report fsm.NodeReport, known bool) {
 	report = fsm.NodeReport{Node: a.config.Name, Epoch: epoch, Hypervisor: row.Hypervisor, Capacity: row.Capacity, CPUModels: row.CPUModels}
-	report.CPUFeatures = row.CPUFeatures
+	report.CPUFeatures, report.Hardware = row.CPUFeatures, row.Hardware
 	probe, lost := a.domains.machine()
 	if probe.Info.Driver != "" {
 		report.Hypervisor, report.Capacity, report.CPUModels = probe.Info, probe.Capacity, probe.CPUModels
 		if a.view().ClusterVersion() > fsm.VersionMin {
 			report.CPUFeatures = probe.CPUFeatures
+			if a.config.Hardware != nil {
+				report.Hardware = a.config.Hardware(probe.Capacity.CPUs)
+			}
 		}
 	}
 	report.Hypervisor.MachineUUID = a.config.MachineUUID
@@ -337,7 +340,7 @@ func (a *Agent) measurePool(ctx context.Context, storage plugins.Storage, spec p
 // nodeChanges compares a report with what is known: whether free space moved
 // by as much as counts (the size of a pool that others write to moves with it), and whether anything else is new.
 func nodeChanges(row *api.Node, report fsm.NodeReport) (free, other bool) {
-	if !slices.Equal(row.CPUFeatures, report.CPUFeatures) {
+	if !slices.Equal(row.CPUFeatures, report.CPUFeatures) || row.Hardware != report.Hardware {
 		return false, true
 	}
 	if row.Hypervisor != report.Hypervisor || row.Capacity != report.Capacity || !slices.Equal(row.CPUModels, report.CPUModels) || len(row.Pools) != len(report.Pools) || !row.Network.Equal(&report.Network) {

@@ -6,7 +6,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -68,7 +70,12 @@ func (e flagEvaluator) single(x *exchange, in *flagInput) error {
 	}
 	view, visible := x.localFlags()
 	f := fsm.Flags.Get(view, api.Key(x.tenant, in.Name))
-	if f == nil || !visible(f) {
+	if f == nil && strings.HasPrefix(in.Name, licenseFlagPrefix) {
+		f = x.licenseFlags(view)[in.Name]
+	} else if f != nil && !visible(f) {
+		f = nil
+	}
+	if f == nil {
 		return api.Errorf(api.CodeNotFound, "does not exist").On(api.KindFlag, api.Key(x.tenant, in.Name))
 	}
 	result, err := e.evaluate(f, of)
@@ -89,10 +96,9 @@ func (e flagEvaluator) bulk(x *exchange, in *flagsInput) error {
 	}
 	view, visible := x.localFlags()
 	out := api.FlagResults{Flags: []api.FlagResult{}}
-	for f := range fsm.Flags.Prefix(view, x.tenant+"/") {
-		if !visible(f) {
-			continue
-		}
+	flags := slices.DeleteFunc(slices.Collect(fsm.Flags.Prefix(view, x.tenant+"/")), func(f *api.Flag) bool { return !visible(f) })
+	byName := func(a, b *api.Flag) int { return strings.Compare(a.Name, b.Name) }
+	for _, f := range append(flags, slices.SortedFunc(maps.Values(x.licenseFlags(view)), byName)...) {
 		result, err := e.evaluate(f, of)
 		if err != nil {
 			result = ofrepFailure(f.Name, problemOf(err, x.requestID))

@@ -227,7 +227,7 @@ func (s *Server) showChange(c api.Change) (out api.Change, ok bool) {
 func (s *Server) showChanges(changes []api.Change) []api.Change {
 	out := make([]api.Change, 0, len(changes))
 	for _, c := range changes {
-		if c, ok := s.showChange(c); ok {
+		if c, ok := s.showChange(c); ok || revokesLicense(c) {
 			out = append(out, c)
 		}
 	}

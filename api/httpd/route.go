@@ -131,6 +131,7 @@ func (s *Server) register() error {
 		s.registerUsage, s.registerErase,
 		s.registerSecrets, s.registerStoredSecrets,
 		s.registerTasks,
+		s.registerLicenses,
 		s.registerMoves, s.registerFates, s.registerUnreachable,
 		s.registerApply, s.registerHCL,
 		s.registerHistory,

@@ -1,6 +1,7 @@
 // Uses the panel as somebody would who tries everything once: node browse.mjs,
 // with the settings that panel_test.go gives it. What it finds wrong it collects,
 // so that one run tells all, and ends with status 1.
+import { createHash, generateKeyPairSync, sign } from 'node:crypto'
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { watch } from './faults.mjs'
@@ -100,6 +101,24 @@ async function useAlerts() {
   await go('/nodes/node1')
   await page.getByLabel('Range').selectOption('6h')
   await page.getByText('Still learning').waitFor()
+}
+
+/** useLicenses installs a license by pasting it, and looks at a software license. */
+async function useLicenses() {
+  const { publicKey, privateKey } = generateKeyPairSync('ed25519')
+  const { crv, kty, x } = publicKey.export({ format: 'jwk' })
+  const kid = createHash('sha256').update(JSON.stringify({ crv, kty, x })).digest('base64url')
+  const claims = { sub: 'default', jti: 'gold', exp: Math.floor(Date.now() / 1000) + 1e7, features: ['ha'], limits: { vms: 500 } }
+  const signed = [{ alg: 'EdDSA', kid }, claims].map((part) => Buffer.from(JSON.stringify(part)).toString('base64url')).join('.')
+  await ask(page, 'POST', '/v1/license_issuers', { name: 'provider', public_key: publicKey.export({ type: 'spki', format: 'pem' }) })
+  await ask(page, 'POST', '/v1/software_licenses', { name: 'windows', vms: { os: 'windows' }, metric: 'host_core', owned: 16 })
+  await go('/licenses')
+  await button(page, 'Install license').click()
+  await page.getByLabel('Token').fill(`${signed}.${sign(null, Buffer.from(signed), privateKey).toString('base64url')}`)
+  await page.getByRole('dialog').locator('button[type=submit]').click()
+  await page.getByRole('dialog').getByRole('button', { name: 'Install', exact: true }).click()
+  await page.locator('main tr', { hasText: 'gold' }).getByText('active').waitFor()
+  await page.getByRole('meter', { name: 'windows' }).waitFor()
 }
 
 /** useJobs runs a job, and follows the graph to the job that requires it. */
@@ -426,6 +445,7 @@ try {
   await step('backed a VM up, and restored a copy', useBackups)
   await step('enabled and evaluated a feature flag', useFlags)
   await step('acknowledged and silenced an alert', useAlerts)
+  await step('installed a license', useLicenses)
   await step('renamed a VM, and restored its disk from the trash', useTrash)
   await step('stopped and started two VMs at once', stopMany)
   await step('went back to what a VM was before', revertTo)

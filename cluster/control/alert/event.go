@@ -36,6 +36,8 @@ func (p *pass) observe(ctx context.Context, event string) (out observations) {
 		p.pools(&out, event)
 	case api.EventCertificateExpiring:
 		p.certificates(ctx, &out)
+	case api.EventLicenseExpiring, api.EventLicenseExceeded:
+		p.licenses(&out, event)
 	case api.EventJobFailed:
 		for s := range fsm.JobStates.All(p.view) {
 			if api.RunWentWrong(s.LastResult) {

@@ -23,6 +23,8 @@ func nodes() *noun[api.Node] {
 		{title: "CPUS", keep: true, value: func(_ *app, v *api.Node) string { return strconv.Itoa(v.Capacity.CPUs) }},
 		{title: "MEMORY", keep: true, value: func(_ *app, v *api.Node) string { return api.FormatSize(v.Capacity.MemoryBytes) }},
 		{title: "HYPERVISOR", value: func(_ *app, v *api.Node) string { return hypervisorText(v) }},
+		{title: "SOCKETS", wide: true, value: func(_ *app, v *api.Node) string { return countOrDash(v.Hardware.Sockets) }},
+		{title: "CORES", wide: true, value: func(_ *app, v *api.Node) string { return countOrDash(v.Hardware.Cores) }},
 		{title: "MAINTENANCE", wide: true, value: func(_ *app, v *api.Node) string { return dash(v.Maintenance) }},
 		{title: "VERSION", wide: true, value: func(_ *app, v *api.Node) string { return dash(v.Version) }},
 		{title: "ZONE", wide: true, value: func(_ *app, v *api.Node) string { return dash(v.Zone) }},

@@ -82,6 +82,7 @@ func rootCommand(a *app) *cobra.Command {
 	inGroup(root, groupCluster, traceCommand(a), integrationCommand(a))
 	inGroup(root, groupCluster, upgradeCommand(a))
 	inGroup(root, groupCluster, hostConfigCommand(a))
+	inGroup(root, groupObjects, licenseCommand(a), softwareLicenseCommand(a))
 	inGroup(root, groupCluster, anomalyCommand(a), monitoringCommand(a))
 	inGroup(root, groupCluster, metricCommand(a), systemCommand(a))
 	root.AddCommand(guardCommand(), simGuestCommand(), simWatchdogCommand())

@@ -17,6 +17,8 @@ func tenants() *noun[api.Tenant] {
 	n.columns = slices.Concat([]column[api.Tenant]{nameColumn(n.head),
 		{title: "PARENT", value: func(_ *app, t *api.Tenant) string { return dash(t.Parent) }},
 		{title: "QUOTA", value: func(_ *app, t *api.Tenant) string { return quotaText(t.Quota) }},
+		{title: "PRICE BOOK", wide: true, value: func(_ *app, t *api.Tenant) string { return dash(t.PriceBook) }},
+		{title: "LICENSE REQUIRED", wide: true, value: func(_ *app, t *api.Tenant) string { return yesNo(t.LicenseRequired) }},
 		{title: "DESCRIPTION", value: func(_ *app, t *api.Tenant) string { return dash(t.Description) }}}, metaColumns(n.head))
 	return n
 }
@@ -33,6 +35,8 @@ func createTenantCommand(a *app) *cobra.Command {
 		flags: func(cmd *cobra.Command) {
 			cmd.Flags().StringVar(&t.Description, "description", "", "for people")
 			cmd.Flags().StringVar(&t.Parent, "parent", "", "tenant whose quota counts for this one as well")
+			cmd.Flags().BoolVar(&t.LicenseRequired, "license-required", false, "its users need a license to add VMs, volumes and features")
+			cmd.Flags().StringVar(&t.PriceBook, "price-book", "", "price book for its use (default: the prices of its parent)")
 		},
 		build: func(context.Context, *cobra.Command, *client.Client) (*api.Tenant, error) { return &t, nil },
 	})

@@ -98,7 +98,7 @@ func (n *node) openMachine(services []agent.Service) error {
 		if err != nil {
 			return err
 		}
-		n.machine = m
+		n.machine, config.Hardware = m, m.hardware(self.ID)
 		config.Hypervisor, config.Updater, config.Network = m.hypervisor, m.updater, m.network
 		if m.migrator != nil {
 			config.Migrator, config.HostStates, config.Peer = m.migrator, m.migrator, n.openMigration

@@ -44,6 +44,7 @@ func newRegistry(n *node) *prometheus.Registry {
 		reachable:   d("node_reachable", "1 while the node answers and holds its lease.", "node"),
 		tasks:       d("tasks", "Tasks by state.", "state"),
 	})
+	registry.MustRegister(newLicenseMetrics(n))
 	registry.MustRegister(newVMMetrics(n), &auditMetrics{n: n}, newTrashMetrics(n), newJobMetrics(n),
 		newBackupMetrics(n), newHostConfigMetrics(n), newMoveMetrics(n.server.Journal(), time.Now()))
 	return registry

@@ -65,7 +65,7 @@ func pictureOf(view *fsm.View) place.Input {
 		Recovering: map[string]bool{},
 	}
 	for l := range fsm.SoftwareLicenses.All(view) {
-		in.Licenses = append(in.Licenses, place.License{SoftwareLicense: l, Held: fsm.HeldNodes(view, l, view.Time())})
+		in.Licenses = append(in.Licenses, place.License{SoftwareLicense: l, Held: fsm.HeldNodes(view, l, licenseTime(view))})
 	}
 	for n := range fsm.Nodes.All(view) {
 		in.Nodes = append(in.Nodes, n)

@@ -80,6 +80,10 @@ func conditions() map[string]condition {
 		"certificate-expiring": {`debvisor_certificate_end_timestamp_seconds - time() < 6 * 86400 ` +
 			`or debvisor_own_certificate_end_timestamp_seconds - time() < 14 * 86400`, "instance=node1",
 			[]input{{"certificate_end_timestamp_seconds", "", "400000", "2000000"}}},
+		"license-expiring": {`cluster:debvisor_license_expiring == 1 or cluster:debvisor_software_license_expiring == 1`,
+			"tenant=default,name=gold", []input{{"license_expiring", "", "1", "0"}}},
+		"license-exceeded": {`cluster:debvisor_software_license_used_units > cluster:debvisor_software_license_owned_units`, "name=windows",
+			[]input{{"software_license_used_units", "", "32", "16"}, {"software_license_owned_units", "", "16", "16"}}},
 		"job-failed": {`cluster:debvisor_job_last_run_failed == 1`, "tenant=default,name=report", []input{{"job_last_run_failed", "", "1", "0"}}},
 		"backup-failed": {`cluster:debvisor_backup_failed == 1 or cluster:debvisor_backup_test_failed == 1 ` +
 			`or cluster:debvisor_backup_store_failed == 1`, backup, []input{{"backup_failed", "", "1", "0"}}},

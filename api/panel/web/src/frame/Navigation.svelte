@@ -6,7 +6,7 @@
   import t from '$/texts/en/panel'
 
   const current = $derived(find(route.path)?.area)
-  const shown = $derived(areas.filter((area) => !area.kind || can('list', area.kind).allowed))
+  const shown = $derived(areas.filter((area) => !area.unlisted && (!area.kind || can('list', area.kind).allowed)))
 </script>
 
 <nav aria-label={t.navigation}>

@@ -37,6 +37,7 @@ export interface Area {
   icon: IconName
   href: string // of its first page
   kind?: string // without the right to list it, the area is not in the navigation
+  unlisted?: boolean // not in the navigation: another page links to it
   pages: PageRoute[]
   commands?: Command[]
   /** Where an object of this kind is shown, for the palette and for links. */

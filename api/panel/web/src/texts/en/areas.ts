@@ -6,6 +6,7 @@ export default {
   nodes: { title: 'Nodes', balance: 'Even out' },
   boards: { title: 'Management boards', create: 'New board' },
   hostConfigs: { title: 'Host configuration' },
+  licenses: { title: 'Licenses' },
   tasks: { title: 'Tasks' },
   storage: { title: 'Storage', createVolume: 'New volume', createPool: 'New pool' },
   trash: { title: 'Trash' },

@@ -1,0 +1,17 @@
+export default {
+  title: 'Licenses',
+  about: 'debvisor itself needs no license. These are the licenses that you grant to tenants, and those of software in guests.',
+  granted: 'Tenant licenses',
+  heads: ['Name', 'Tenant', 'State', 'Expires', 'Grace ends', 'Features', 'Limits'],
+  none: 'No licenses are installed.',
+  mismatch: 'no node matches its fingerprints',
+  of: (used: string | number, limit: string | number) => `${used} of ${limit}`,
+  install: 'Install license',
+  verb: 'Install',
+  installed: (name: string) => `License ${name} is installed.`,
+  token: 'Token',
+  tokenHint: 'Paste the contents of the license file.',
+  software: 'Software licenses',
+  noSoftware: 'No software licenses. Define them in HCL, as software_license blocks.',
+  softwareHeads: ['Name', 'Metric', 'Owned', 'Now', 'Peak this month', 'Reachable', 'Expires'],
+}
