@@ -15,7 +15,7 @@ import (
 func newLicensed(t *testing.T) bin {
 	t.Helper()
 	t.Parallel()
-	b := newBin(t, "", nil)
+	b := newBin(t, api.HostClassB, nil)
 	tenant := *fsm.Tenants.Get(b.f.Read(), api.DefaultTenant)
 	tenant.LicenseRequired = true
 	b.must(put(b.cluster, fsm.Tenants.Put, tenant))
@@ -113,4 +113,16 @@ func TestAFingerprintMismatchStartsTheGraceOnce(t *testing.T) {
 	b.reportHardware("node1", api.NodeHardware{Fingerprint: fingerprint("f23")})
 	b.must(b.install("one", claims))
 	wantState(api.LicenseActive)
+}
+
+func TestSchedulesAndFailoverNeedNoLicense(t *testing.T) {
+	b := newLicensed(t)
+	args := fmt.Appendf(nil, `{"name":"hourly","slot":%q}`, b.now.Format(time.RFC3339))
+	snapshot := fsm.SubmitTask.Entry(fsm.TaskSubmit{Name: "t1", Verb: api.TaskSnapshot, Kind: api.KindVM, Object: "default/web", Args: args})
+	b.refused(b.asTenant(snapshot, nil), "no valid license")
+	snapshot.By = "control"
+	b.do(snapshot)
+	b.must(b.assignTo("db", "node1", nil, api.HALease))
+	b.expire(1)
+	b.must(b.assignTo("db", "node2", nil, ""))
 }

@@ -280,7 +280,7 @@ const (
 
 func whyDeniedCommand(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use: "why-denied REQUEST-ID", Short: "Tell why a request was refused, and which roles would allow it",
+		Use: "why-denied REQUEST-ID", Short: "Show why a request was denied, and which roles would allow it",
 		Long: `Tells why a request was refused: which rule denied it, or that none allowed it,
 and which roles would allow it. Errors and answers carry the request's ID. You
 may ask about your own requests; whoever may read the journal, about all.`,

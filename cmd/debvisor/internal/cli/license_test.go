@@ -76,6 +76,7 @@ func TestAnExpiredLicenseRefusesOnlyNewUse(t *testing.T) {
 	ada.must("license install " + dir + "/license")
 	ada.must("vm create web --memory 64MiB --disk 8MiB" + shop)
 	ada.must("vm snapshot create web first" + shop)
+	ada.must("vm set web --snapshot-every 1h --snapshot-keep-last 2" + shop)
 	ada.refuses(map[string]string{"vm create two --memory 64MiB" + shop: "2 vms"})
 	ada.says("license status"+shop, gold.ID, "active", "1 of 1")
 	ada.says("license list"+shop, "vms=1")
@@ -100,7 +101,7 @@ func TestAnExpiredLicenseRefusesOnlyNewUse(t *testing.T) {
 	ada.refuses(map[string]string{"vm snapshot create web second" + shop: "valid license", "vm set web --cpus 2" + shop: "valid license"})
 	for _, line := range []string{"vm export web --to " + dir + "/export", "backup create web --store vault --name b",
 		"vm snapshot revert web first --safety", "vm snapshot delete web first", "backup test b --plan", "vm restart web",
-		"vm stop web --force", "vm start web", "vm screenshot web --to " + dir + "/web.png", "audit list",
+		"vm stop web --force", "vm start web", "vm screenshot web -f " + dir + "/web.png", "audit list",
 		"backup restore b --name copy", "vm migrate copy --copy-storage", "vm rename copy other", "vm delete web", "trash restore vm/web"} {
 		ada.must(line + shop)
 	}

@@ -16,7 +16,7 @@ import (
 
 func preferencesCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "preferences", Short: "Keep what is yours in the cluster: how lists look, saved views",
+		Use: "preferences", Short: "Manage your list settings and saved views",
 		Long: `Shows and changes a small document that the cluster keeps for you, and that
 nobody else sees. Panels and programs of yours keep in it how you like them. The
 keys of a user share the user's.`,

@@ -49,7 +49,7 @@ func canCommand(a *app) *cobra.Command {
 	var labels []string
 	var gets map[string]string
 	cmd := &cobra.Command{
-		Use: "can-i VERB KIND[/NAME]...", Short: "Tell whether your key may do something, and which rule says so",
+		Use: "can-i VERB KIND[/NAME]...", Short: "Check whether you have a permission, and by which rule",
 		Long: `Tells whether your key may do something, and which rule says so; several things
 where several pairs are given. With --user it tells of somebody whom you may
 see, and with --label of an object that gets these labels. Ends with exit
