@@ -62,7 +62,8 @@ func TestALicenseGrantsFeaturesAndLimitsToTheTenantsBelow(t *testing.T) {
 	below.Tenant = "team"
 	b.refused(b.asTenant(fsm.VMs.Put(&below)), "3 vms, more than license gold allows")
 	b.must(put(b.cluster, fsm.VMs.Put, below))
-	if got := fmt.Sprint(fsm.LicensedFeatures(b.f.Read(), "team", b.now)); got != "map[backups:false ha:false jobs:false own:true snapshots:true]" {
+	got := fmt.Sprint(fsm.LicensedFeatures(b.f.Read(), "team", b.now))
+	if got != "map[backups:false ha:false jobs:false own:true snapshots:true]" {
 		t.Error(got)
 	}
 }

@@ -39,7 +39,8 @@ func (b bin) assignTo(name, node string, labels map[string]string, ha string) fs
 
 func TestHostsCountTheirCoresWithMinima(t *testing.T) {
 	b := newCounted(t, "", api.SoftwareLicense{})
-	for hardware, want := range map[api.NodeHardware]int{{Sockets: 2, Cores: 12}: 16, {Sockets: 4, Cores: 16}: 32, {Sockets: 1, Cores: 20}: 20} {
+	counts := map[api.NodeHardware]int{{Sockets: 2, Cores: 12}: 16, {Sockets: 4, Cores: 16}: 32, {Sockets: 1, Cores: 20}: 20}
+	for hardware, want := range counts {
 		b.reportHardware("node1", hardware)
 		view := b.f.Read()
 		l := fsm.SoftwareLicenses.Get(view, "windows")

@@ -67,7 +67,8 @@ type licenseOrder struct {
 func licenseIssueCommand(a *app) *cobra.Command {
 	var o licenseOrder
 	cmd := &cobra.Command{Use: "issue", Short: "Sign a license for a tenant, without a cluster", Args: exactly(),
-		Example: "  debvisor license issue --key provider.key --tenant shop --valid 1y \\\n    --limit vms=10,memory=64GiB --grace 14d --out shop.license"}
+		Example: "  debvisor license issue --key provider.key --tenant shop --valid 1y \\\n" +
+			"    --limit vms=10,memory=64GiB --grace 14d --out shop.license"}
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if err := o.complete(cmd, a.tenant, a.now()); err != nil {
 			return err
