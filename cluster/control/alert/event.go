@@ -38,6 +38,8 @@ func (p *pass) observe(ctx context.Context, event string) (out observations) {
 		p.certificates(ctx, &out)
 	case api.EventBudgetReached:
 		p.budgets(&out)
+	case api.EventLicenseExpiring, api.EventLicenseExceeded:
+		p.licenses(&out, event)
 	case api.EventJobFailed:
 		for s := range fsm.JobStates.All(p.view) {
 			if api.RunWentWrong(s.LastResult) {
