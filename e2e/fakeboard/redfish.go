@@ -25,6 +25,8 @@ const (
 	UUID     = "4c4c4544-0042-3510-8052-b4c04f4e3232"
 )
 
+const chassisPath = "/redfish/v1/Chassis/1"
+
 // Machine is what a board switches.
 type Machine struct {
 	mu       sync.Mutex // guards the rest
@@ -96,6 +98,8 @@ type Redfish struct {
 	mu      sync.Mutex // guards the rest
 	uuid    string
 	strange http.HandlerFunc
+
+	environmentWatts, powerWatts any // nil: JSON null
 }
 
 // StartRedfish runs a board at a free port of the loopback network until the test ends.
@@ -120,6 +124,18 @@ func (b *Redfish) At() netip.AddrPort {
 	return netip.MustParseAddrPort(strings.TrimPrefix(b.URL, "https://"))
 }
 
+// InMemory returns a client that reaches the board without a network, for tests in virtual time.
+func (b *Redfish) InMemory() *http.Client { return &http.Client{Transport: inMemory{b}} }
+
+type inMemory struct{ b *Redfish }
+
+// RoundTrip implements http.RoundTripper.
+func (m inMemory) RoundTrip(r *http.Request) (*http.Response, error) {
+	w := httptest.NewRecorder()
+	m.b.serve(w, r)
+	return w.Result(), nil
+}
+
 // Fingerprint is the SHA-256 of its certificate.
 func (b *Redfish) Fingerprint() string {
 	return fmt.Sprintf("%x", sha256.Sum256(b.Certificate().Raw))
@@ -132,6 +148,13 @@ func (b *Redfish) Pretend(uuid string) {
 	b.uuid = uuid
 }
 
+// Draw sets the power that the chassis reports in EnvironmentMetrics and in the deprecated Power. Nil is no reading.
+func (b *Redfish) Draw(environment, power any) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.environmentWatts, b.powerWatts = environment, power
+}
+
 // Answer has everything answered by that; nil: as a board should.
 func (b *Redfish) Answer(strange http.HandlerFunc) {
 	b.mu.Lock()
@@ -141,7 +164,7 @@ func (b *Redfish) Answer(strange http.HandlerFunc) {
 
 func (b *Redfish) serve(w http.ResponseWriter, r *http.Request) {
 	b.mu.Lock()
-	strange, uuid := b.strange, b.uuid
+	strange, uuid, environment, power := b.strange, b.uuid, b.environmentWatts, b.powerWatts
 	b.mu.Unlock()
 	if strange != nil {
 		strange(w, r)
@@ -160,8 +183,15 @@ func (b *Redfish) serve(w http.ResponseWriter, r *http.Request) {
 	case "GET /redfish/v1/Systems/1":
 		answer(w, map[string]any{"@odata.type": "#ComputerSystem.v1_20_0.ComputerSystem", "@odata.id": "/redfish/v1/Systems/1", "Id": "1", "UUID": uuid,
 			"PowerState": map[string]string{api.PowerOn: "On", api.PowerOff: "Off"}[b.Machine.Power()],
+			"Links":      map[string]any{"Chassis": []any{at(chassisPath)}},
 			"Actions": map[string]any{"#ComputerSystem.Reset": map[string]any{"target": "/redfish/v1/Systems/1/Actions/ComputerSystem.Reset",
 				"ResetType@Redfish.AllowableValues": []string{"On", "ForceOff", "GracefulShutdown", "ForceRestart"}}}})
+	case "GET " + chassisPath:
+		answer(w, map[string]any{"Id": "1", "EnvironmentMetrics": at(chassisPath + "/EnvironmentMetrics"), "Power": at(chassisPath + "/Power")})
+	case "GET " + chassisPath + "/EnvironmentMetrics":
+		answer(w, map[string]any{"Id": "EnvironmentMetrics", "PowerWatts": map[string]any{"Reading": environment}})
+	case "GET " + chassisPath + "/Power":
+		answer(w, map[string]any{"Id": "Power", "PowerControl": []any{map[string]any{"MemberId": "0", "PowerConsumedWatts": power}}})
 	case "POST /redfish/v1/Systems/1/Actions/ComputerSystem.Reset":
 		b.reset(w, r)
 	default:

@@ -1,5 +1,5 @@
 // Package redfish speaks to management boards as DMTF's Redfish (DSP0266) has it: it finds
-// the machine, reads its power state, and resets it. That is all it does there.
+// the machine, reads its power state and its power draw, and resets it.
 //
 // It is tested against a server that answers as the schemas say, and unproven on hardware.
 package redfish
@@ -36,7 +36,10 @@ type Config struct {
 }
 
 // Board is one management board.
-type Board struct{ config Config }
+type Board struct {
+	config    Config
+	wattsPath string // of the resource that last had a power reading
+}
 
 // New makes the way to a board. Nothing is asked yet.
 func New(c Config) *Board {
@@ -59,6 +62,7 @@ type system struct {
 	Name       string `json:"Id"`
 	UUID       string
 	PowerState string
+	Links      struct{ Chassis []link }
 	Actions    struct {
 		Reset struct {
 			Target  string   `json:"target"`

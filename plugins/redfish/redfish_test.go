@@ -85,3 +85,18 @@ func TestABoardThatLiesIsNoMachineThatIsOff(t *testing.T) {
 		t.Error("a redirect is an answer")
 	}
 }
+
+func TestWattsPrefersEnvironmentMetricsAndIsNeverZero(t *testing.T) {
+	t.Parallel()
+	b := fakeboard.StartRedfish(t, fakeboard.NewMachine(nil))
+	for _, c := range []struct {
+		environment, power any
+		want               float64
+	}{{374.5, 300, 374.5}, {nil, 300, 300}, {0, 300, 300}, {nil, nil, 0}, {-1, 1e9, 0}, {"high", nil, 0}} {
+		b.Draw(c.environment, c.power)
+		got, err := way(t, b.At(), b.Fingerprint(), fakeboard.Password).Watts(t.Context())
+		if got != c.want || (err != nil) != (c.want == 0) {
+			t.Errorf("%+v: got %v, %v", c, got, err)
+		}
+	}
+}
