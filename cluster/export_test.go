@@ -207,3 +207,8 @@ func (s *Server) AsForwarded(e *fsm.Entry) (raw []byte, err error) {
 	}
 	return raw, err
 }
+
+// OpenForBoard answers a node that asks for the password of a BMC without a task.
+func (s *Server) OpenForBoard(node, board string) (*rpc.SecretOpened, error) {
+	return s.openFor(node, &rpc.SecretWanted{Board: board})
+}

@@ -150,6 +150,11 @@ func (s *Server) TaskSecret(ctx context.Context, task *api.Task, key string) (*r
 	return s.askVoters(ctx, in)
 }
 
+// OwnBoardSecret is the password of this node's Redfish BMC. Voters give it only while cost_config has bmc_power.
+func (s *Server) OwnBoardSecret(ctx context.Context) (*rpc.SecretOpened, error) {
+	return s.askVoters(ctx, &rpc.SecretWanted{Board: s.identity.Name})
+}
+
 func (s *Server) askVoters(ctx context.Context, in *rpc.SecretWanted) (*rpc.SecretOpened, error) {
 	if vote, _ := s.votes(s.identity.NodeID); vote {
 		out, err := s.openFor(s.identity.Name, in)
@@ -263,9 +268,12 @@ func (s *Server) runs(view *fsm.View, node string, t *api.Task) bool {
 	return n != nil && t.Node == node && t.Epoch == n.Epoch
 }
 
-// openForBoard answers a node of the first release, which names the board and not its task.
+// openForBoard answers a node that reads its own power, and a node of the first release, which names the board and not its task.
 func (s *Server) openForBoard(view *fsm.View, node, board string) (*rpc.SecretOpened, error) {
-	row := fsm.Boards.Get(view, board)
+	row, n, config := fsm.Boards.Get(view, board), fsm.Nodes.Get(view, node), fsm.CostConfigs.Get(view, api.ConfigName)
+	if board == node && row != nil && row.Driver == api.BoardRedfish && n != nil && n.Lease == api.NodeLive && config != nil && config.BMCPower {
+		return s.give(node, row.Credential(), "for board/"+board+", to read its power")
+	}
 	for t := range fsm.Tasks.By(view, "node", node) {
 		if row != nil && t.Verb == api.TaskPower && t.Object == board && s.runs(view, node, t) {
 			return s.openForTask(view, node, t, row.Credential())

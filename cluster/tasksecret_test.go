@@ -37,3 +37,44 @@ func TestANodeGetsOnlyTheSecretsThatItsRunningTaskDeclares(t *testing.T) {
 	c.must(l, fsm.RegisterNode.Entry(fsm.NodeRegister{ID: l.Self().ID, PrevEpoch: 1, Nonce: "m", Address: "127.0.0.1:7443"}))
 	want("after a restart", "default/bmc", false)
 }
+
+func TestANodeGetsItsOwnBMCPasswordOnlyWithBMCPower(t *testing.T) {
+	t.Parallel()
+	c := start(t, 2, nil)
+	l := c.waitLeader()
+	name := l.Self().Name
+	c.secret(l, "bmc", "r1")
+	for _, n := range c.nodes {
+		c.must(l, fsm.RegisterNode.Entry(fsm.NodeRegister{ID: n.Self().ID, Nonce: "n", Address: n.Self().Address, ClusterVersion: fsm.VersionMax}))
+	}
+	put := func(e fsm.Entry, err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.must(l, e)
+	}
+	want := func(when string, given bool) {
+		t.Helper()
+		if out, err := l.OwnBoardSecret(t.Context()); (err == nil) != given || given && string(out.Value) != secretText {
+			t.Errorf("%s: error %v", when, err)
+		}
+	}
+	put(fsm.Boards.Put(&api.Board{Meta: api.Meta{Name: name}, Driver: api.BoardRedfish, Address: "10.9.0.2", User: "ops", Secret: "bmc"}))
+	want("without cost_config", false)
+	put(fsm.CostConfigs.Put(&api.CostConfig{Meta: api.Meta{Name: api.ConfigName}}))
+	want("without bmc_power", false)
+	config := *fsm.CostConfigs.Get(l.State().Read(), api.ConfigName)
+	config.BMCPower = true
+	put(fsm.CostConfigs.Put(&config))
+	want("with bmc_power", true)
+	for _, n := range c.nodes {
+		if _, err := l.OpenForBoard(n.Self().Name, name); (err == nil) != (n == l) {
+			t.Errorf("%s asks for the password of %s: error %v", n.Self().Name, name, err)
+		}
+	}
+	board := *fsm.Boards.Get(l.State().Read(), name)
+	board.Driver = api.BoardIPMI
+	put(fsm.Boards.Put(&board))
+	want("with IPMI", false)
+}
