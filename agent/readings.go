@@ -48,6 +48,7 @@ func (a *Agent) Readings(record func(kind, id, metric string, value float64)) {
 			}
 		}
 		if vm := fsm.VMs.Get(view, row.VM); vm != nil && g.hasRates {
+			guest("cpus", float64(vm.CPUs))
 			g.now.rates(max(1, vm.CPUs), guest)
 		}
 	}

@@ -27,6 +27,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authn"
 	"github.com/debvisor/debvisor/api/authz"
+	"github.com/debvisor/debvisor/api/cost"
 	"github.com/debvisor/debvisor/api/series"
 	"github.com/debvisor/debvisor/api/trace"
 	"github.com/debvisor/debvisor/fsm"
@@ -200,6 +201,8 @@ type Config struct {
 	Logger        hclog.Logger
 	Now           func() time.Time // by which requests are counted, and tickets end; nil: time.Now
 	BackupFiles   BackupFiles      // nil: files cannot be read from backups
+
+	Power func(ctx context.Context, node string) (cost.NodePower, error) // asks a node for its readings; nil: they are unknown
 }
 
 // Server is the API as a handler.

@@ -123,6 +123,7 @@ func (s *Server) register() error {
 		s.registerConsoles,
 		s.registerStats, s.registerPrometheus, s.registerTimeSeries,
 		s.registerNodes,
+		s.registerAdvice,
 		s.registerTelemetry,
 		s.registerRoles, s.registerSessions, s.registerPassages, s.registerCertificates, s.registerOIDC, s.registerFactors,
 		s.registerPreferences, s.registerNotices,

@@ -143,7 +143,7 @@ func (s *Service) Record() {
 // KindOf says how a metric of a VM, node or pool is stored.
 func KindOf(metric string) history.Kind {
 	switch metric {
-	case "pool_used_bytes", "pool_size_bytes", "vm_memory_bytes", "node_memory_bytes":
+	case "pool_used_bytes", "pool_size_bytes", "vm_cpus", "vm_memory_bytes", "node_memory_bytes":
 		return history.Exact
 	}
 	return history.Rounded

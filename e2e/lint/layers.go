@@ -45,7 +45,7 @@ func upperRules() []Rule {
 
 		{"api/httpd", 4, []string{"fsm", "api", "api/authn", "api/authz", "api/input", "api/rate", "cluster/analysis", "api/series",
 			"api/cost", "cluster/billing",
-			"api/telemetry", "api/trace"}, nil,
+			"api/telemetry", "api/trace", "cluster/advice"}, nil,
 			"the HTTP API reaches the cluster through interfaces that it declares, so it can be tested without one"},
 		{"api/grpcd", 4, []string{"api", "api/rpc/debvisor/v1", "api/authz"}, nil, "the gRPC services reach the cluster through the HTTP API, as a handler, so that they have no path of their own to it"},
 		{"api/panel", 4, []string{}, nil, "the panel uses the public HTTP API only, so whatever it can do a script can do"},
@@ -107,6 +107,8 @@ func alertRules() []Rule {
 		{"cluster/control/baseline", 3, []string{"cluster/control", "cluster/analysis", "fsm", "api", "api/series"}, nothing,
 			"it reads history through an interface, and proposes"},
 		{"cluster/analysis", 2, []string{"fsm", "api", "api/series", "plugins/anomaly"}, nil, "the API and the leader read history alike"},
+		{"cluster/advice", 2, []string{"fsm", "api", "api/cost", "api/series"}, nothing, "it reads state and history, and changes nothing"},
+		{"agent/meter", 3, []string{"fsm", "api", "api/cost", "plugins"}, nil, "it is given its sensors, so it runs in virtual time"},
 		{"plugins/notify", 2, []string{"api"}, nil, "it is given the guarded client and dialer, and knows no cluster"},
 	}
 }

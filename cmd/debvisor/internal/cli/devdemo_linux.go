@@ -26,6 +26,9 @@ const (
 	demoSeconds = 30 * demoDay
 	demoPool    = "demo"
 	demoDone    = "demo-data" // file that says that the history is complete
+
+	// The simulator derives a guest's load from its ID. This one uses a tenth of its CPUs.
+	demoOversizedID = "4d6be287-2099-48a6-9ecb-3ca30461587b"
 )
 
 // demoVM is a VM of the demo data, and the anomaly in its history.
@@ -110,6 +113,9 @@ func (d *dev) demoVM(ctx context.Context, c *client.Client, one demoVM) (vm *api
 	vm = &api.VM{Meta: demoMeta(one.name), CPUs: one.cpus, MemoryBytes: int64(one.cpus) * api.GiB,
 		Disks: []api.Disk{{Name: "root", SizeBytes: 64 * api.MiB}}, NICs: []api.NIC{{Network: "demo"}}}
 	vm.Labels["app"] = one.app
+	if one.name == "db-1" {
+		vm.ID = demoOversizedID
+	}
 	network := &api.Network{Meta: demoMeta("demo"), Driver: "isolated"}
 	if err := errors.Join(unlessExists(client.Resource[api.Network](c, api.KindNetwork).Put(ctx, network)),
 		unlessExists(vms.Put(ctx, vm))); err != nil {
@@ -154,7 +160,7 @@ func (g *demo) daily(t int64) float64 { return 0.7 + 0.3*math.Cos(2*math.Pi*floa
 func (g *demo) vm(vm demoVM, u plugins.DomainCounters) {
 	key, disk, nic := api.Key(api.DefaultTenant, vm.name), u.Disks[0], u.NICs[0]
 	for metric, level := range map[string]float64{"vm_memory_bytes": float64(u.MemoryBytes), "vm_memory_rss_bytes": float64(u.MemoryRSSBytes),
-		"vm_memory_used_bytes": float64(u.MemoryUsedBytes)} {
+		"vm_memory_used_bytes": float64(u.MemoryUsedBytes), "vm_cpus": float64(vm.cpus)} {
 		g.add(api.KindVM, key, metric, 0, func(int64) float64 { return level })
 	}
 	for metric, level := range map[string]float64{

@@ -81,6 +81,7 @@ func rootCommand(a *app) *cobra.Command {
 	inGroup(root, groupCluster, alertCommand(a), onCallCommand(a), baselineCommand(a), trendCommand(a))
 	inGroup(root, groupCluster, traceCommand(a), integrationCommand(a))
 	inGroup(root, groupCluster, upgradeCommand(a))
+	inGroup(root, groupCluster, costCommand(a))
 	inGroup(root, groupCluster, hostConfigCommand(a))
 	inGroup(root, groupCluster, anomalyCommand(a), monitoringCommand(a))
 	inGroup(root, groupCluster, metricCommand(a), systemCommand(a))

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/debvisor/debvisor/agent"
+	"github.com/debvisor/debvisor/agent/meter"
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/httpd"
 	"github.com/debvisor/debvisor/api/trace"
@@ -63,6 +64,7 @@ type node struct {
 	fatal    chan cluster.Fatal
 
 	timeSeries *timeseries.Service
+	meter      *meter.Meter
 
 	levels    *loglevel.Logger // the same as logger
 	tracer    *trace.Tracer

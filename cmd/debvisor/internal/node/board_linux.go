@@ -25,11 +25,14 @@ func (n *node) boardService() service {
 // openBoard is the way to the management board of another node. It reaches the address
 // that was registered, and no other; never a node of this cluster.
 func (n *node) openBoard(task *api.Task, row *api.Board) (plugins.Board, error) {
+	return n.connectBoard(row, func(ctx context.Context) ([]byte, error) { return n.taskSecret(ctx, task, row.Credential()) })
+}
+
+func (n *node) connectBoard(row *api.Board, password func(context.Context) ([]byte, error)) (plugins.Board, error) {
 	config := outbound.Config{Only: row.At(), Own: n.isMember, Fingerprint: row.FingerprintBytes()}
 	if err := config.Check(row.At()); err != nil {
 		return nil, api.AsError(err).On(api.KindBoard, row.Name)
 	}
-	password := func(ctx context.Context) ([]byte, error) { return n.taskSecret(ctx, task, row.Credential()) }
 	if row.Driver == api.BoardIPMI {
 		return ipmi.New(ipmi.Config{At: row.At(), User: row.User, Password: password}), nil
 	}

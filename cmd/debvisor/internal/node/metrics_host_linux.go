@@ -27,6 +27,7 @@ func (g gauges) host(n *node, view *fsm.View) {
 		g.set("node_memory_bytes", "Memory of this node.", float64(s.MemoryBytes), "node", name)
 		g.set("node_memory_used_bytes", "Memory of this node that is in use.", float64(s.Now.MemoryUsedBytes), "node", name)
 	}
+	g.power(name, n.meter.Current())
 	var cpus, memory float64
 	for i := range fsm.Instances.All(view) {
 		if vm := fsm.VMs.Get(view, i.VM); i.Owner == name && vm != nil && vm.On() {

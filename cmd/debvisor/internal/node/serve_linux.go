@@ -38,6 +38,7 @@ func (n *node) newAPI(registry *prometheus.Registry) (*httpd.Server, error) {
 		JobLog:            n.readJobLog,
 		Stats:             nodeStatistics{n},
 		Metrics:           n.metricQuerier(),
+		Power:             n.nodePower,
 		History:           n.timeSeries,
 		SignIn:            n.signIn,
 		Prove:             n.prove,

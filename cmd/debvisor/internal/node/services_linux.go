@@ -20,6 +20,7 @@ func (n *node) services() (leader []control.Service, agents []agent.Service) {
 	for _, s := range []service{
 		n.secretHookService(),
 		n.boardService(),
+		n.meterService(),
 		n.jobService(),
 		n.hostConfigService(),
 		n.backupService(),

@@ -16,6 +16,7 @@ type statsRequest struct {
 	VM    string `json:"vm,omitzero"`    // ID; none of all: the node itself
 	Pools bool   `json:"pools,omitzero"` // its pools
 	Pool  string `json:"pool,omitzero"`  // with Pools: this one only
+	Power bool   `json:"power,omitzero"` // its power and temperature
 	api.StatsQuery
 }
 
@@ -86,6 +87,8 @@ func (n *node) serveStats(ctx context.Context, _ string, argument json.RawMessag
 		out, err = n.agent.VMStats()
 	case in.VM != "":
 		out, err = n.agent.VM(ctx, in.VM, in.StatsQuery)
+	case in.Power:
+		out = n.meter.Current()
 	case in.Pools:
 		out = n.agent.PoolStats(in.Pool, in.StatsQuery)
 	default:

@@ -22,7 +22,7 @@ func (n *node) newTimeSeries() *timeseries.Service {
 	return timeseries.New(timeseries.Config{
 		Node: n.server.Self().Name, Dir: filepath.Join(n.config.DataDir, metricsDir), State: n.server.State(), Now: n.server.Time,
 		Journal: n.server.Journal().Range, Logger: n.logger.Named("history"),
-		Readings: func(record func(kind, id, metric string, value float64)) { n.agent.Readings(record) },
+		Readings: n.readings,
 		Dial: func(ctx context.Context, node string) (net.Conn, error) {
 			return n.tunnels.Dial(ctx, node, tunnelMetrics, nil)
 		},
