@@ -271,7 +271,8 @@ func (s *Server) runs(view *fsm.View, node string, t *api.Task) bool {
 // openForBoard answers a node that reads its own power, and a node of the first release, which names the board and not its task.
 func (s *Server) openForBoard(view *fsm.View, node, board string) (*rpc.SecretOpened, error) {
 	row, n, config := fsm.Boards.Get(view, board), fsm.Nodes.Get(view, node), fsm.CostConfigs.Get(view, api.ConfigName)
-	if board == node && row != nil && row.Driver == api.BoardRedfish && n != nil && n.Lease == api.NodeLive && config != nil && config.BMCPower {
+	own := board == node && n != nil && n.Lease == api.NodeLive
+	if own && row != nil && row.Driver == api.BoardRedfish && config != nil && config.BMCPower {
 		return s.give(node, row.Credential(), "for board/"+board+", to read its power")
 	}
 	for t := range fsm.Tasks.By(view, "node", node) {

@@ -45,7 +45,8 @@ func TestANodeGetsItsOwnBMCPasswordOnlyWithBMCPower(t *testing.T) {
 	name := l.Self().Name
 	c.secret(l, "bmc", "r1")
 	for _, n := range c.nodes {
-		c.must(l, fsm.RegisterNode.Entry(fsm.NodeRegister{ID: n.Self().ID, Nonce: "n", Address: n.Self().Address, ClusterVersion: fsm.VersionMax}))
+		c.must(l, fsm.RegisterNode.Entry(fsm.NodeRegister{ID: n.Self().ID, Nonce: "n", Address: n.Self().Address,
+			ClusterVersion: fsm.VersionMax}))
 	}
 	put := func(e fsm.Entry, err error) {
 		t.Helper()

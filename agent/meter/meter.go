@@ -226,6 +226,7 @@ func (m *Meter) send(ctx context.Context, n Node) {
 		case api.CodeOf(err) == api.CodeInvalid:
 			n.Log().Warn("a report of energy and traffic was refused", "error", err)
 		case err != nil:
+			n.Log().Info("a report of energy and traffic will be retried", "error", err)
 			m.retryAt = m.last + retryAfter
 			return
 		}

@@ -20,7 +20,7 @@ type findingsInput struct {
 func (s *Server) registerAdvice() error {
 	return errors.Join(
 		handle(s, route{method: http.MethodGet, path: "/v1/cost/findings", answer: []cost.Finding{},
-			right:   authz.Right{Verb: authz.Read, Kind: api.KindVM, Scope: authz.ScopeSelf},
+			right:   authz.Right{Verb: authz.Read, Kind: authz.KindMetrics, Scope: authz.ScopeSelf},
 			summary: "List recommended changes to the VMs, volumes and snapshots that the caller may read",
 			about:   "A saving is included only if the caller may read the budgets of the tenant."}, (*exchange).listFindings),
 		handle(s, route{method: http.MethodGet, path: "/v1/cost/power", answer: []cost.NodePower{},
@@ -66,7 +66,8 @@ func (x *exchange) mayReadObject(kind, tenant, name string) bool {
 }
 
 func (x *exchange) listPower(*struct{}) error {
-	nodes := slices.DeleteFunc(statsNodes(x.s.cfg.Cluster.State().Read()), func(n string) bool { return !x.mayReadObject(api.KindNode, "", n) })
+	nodes := statsNodes(x.s.cfg.Cluster.State().Read())
+	nodes = slices.DeleteFunc(nodes, func(n string) bool { return !x.mayReadObject(api.KindNode, "", n) })
 	out, _ := askNodes(x.ctx(), nodes, func(ctx context.Context, node string) (p cost.NodePower, _ error) {
 		if x.s.cfg.Power != nil {
 			p, _ = x.s.cfg.Power(ctx, node) // without an answer, the values are unknown

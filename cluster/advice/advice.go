@@ -58,7 +58,8 @@ func (a Advisor) Findings(ctx context.Context) ([]cost.Finding, error) {
 	}
 	out = append(out, a.volumes()...)
 	slices.SortFunc(out, func(x, y cost.Finding) int {
-		return cmp.Or(cmp.Compare(y.Currency, x.Currency), cmp.Compare(api.Millionths(y.Saving), api.Millionths(x.Saving)), cmp.Compare(x.ID, y.ID))
+		return cmp.Or(cmp.Compare(y.Currency, x.Currency), cmp.Compare(api.Millionths(y.Saving), api.Millionths(x.Saving)),
+			cmp.Compare(x.ID, y.ID))
 	})
 	return out, nil
 }

@@ -89,8 +89,8 @@ func (c *cluster) meta(name string) api.Meta {
 
 // add creates a VM with 8 CPUs and 8 GiB. Unless its history says otherwise, it uses 5 % of the CPUs and writes to its disk.
 func (c *cluster) add(name string, own past, edit func(*api.VM)) {
-	c.vms[name] = past{cpu: level(5), cpuMax: level(9), "vm_disk_write_bytes_per_second": level(1e6), "vm_disk_read_bytes_per_second": level(0),
-		"vm_network_send_bytes_per_second": level(0), "vm_network_receive_bytes_per_second": level(0)}
+	c.vms[name] = past{cpu: level(5), cpuMax: level(9), "vm_disk_write_bytes_per_second": level(1e6),
+		"vm_disk_read_bytes_per_second": level(0), "vm_network_send_bytes_per_second": level(0), "vm_network_receive_bytes_per_second": level(0)}
 	maps.Copy(c.vms[name], own)
 	vm := &api.VM{Meta: c.meta(name), CPUs: 8, MemoryBytes: 8 * api.GiB}
 	if edit != nil {

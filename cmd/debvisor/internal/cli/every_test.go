@@ -31,6 +31,7 @@ func reading() map[string]string {
 		"vm list": "-A", "vm log": "web", "vm show": "web", "vm snapshot list": "web", "vm snapshot show": "web one", "vm stats": "web",
 		"volume list": "", "volume show": "data", "why": "vm/web", "upgrade status": "", "upgrade activate": "",
 		"node log-level": "node1", "integration status": "",
+		"cost optimize": "", "cost power": "",
 		"trash list": "", "trash show": "volume/gone",
 	}
 }

@@ -191,7 +191,7 @@ func (o *optimizer) applyToVM(ctx context.Context, f *cost.Finding) error {
 	o.written[api.Key(f.Tenant, f.Name)] = vm.Modified
 	text := fmt.Sprintf("vm %s: %s\n  To undo: debvisor revert vm/%[1]s --to %[3]d --tenant %[4]s", f.Name, f.Action, vm.Modified-1, f.Tenant)
 	if restart {
-		text += fmt.Sprintf("\n  The guest needs a restart to release its CPUs. To schedule one:\n"+
+		text += fmt.Sprintf("\n  A restart is needed unless the guest can unplug CPUs. To schedule one:\n"+
 			"    debvisor job schedule resize --action restart --tenant %s \\\n      --vms %s=%s --at %s",
 			f.Tenant, resizedLabel, now.Format(time.DateOnly), now.Truncate(24*time.Hour).Add(27*time.Hour).Format(time.RFC3339))
 	} else if f.Power == "" {

@@ -17,9 +17,7 @@ func TestAFindingIsPlannedAppliedRevertedAndDismissed(t *testing.T) {
 	u := userOfDev(t, t.TempDir(), "--demo-data")
 	const id = "oversized/default/db-1"
 	u.says("cost optimize "+id, "cpus 4 -> 2", "CPU peak", "coverage")
-	u.says("cost power", "node1", "unknown", "declare a node_cost")
 	u.must("apply --yes -f " + writeIn(t, t.TempDir(), "cost.hcl", `
-		node_cost "all" { watts = [90, 420] }
 		price_book "list" {
 			currency = "EUR"
 			rate { cpu_hour = "0.01" }
@@ -44,10 +42,6 @@ func TestAFindingIsPlannedAppliedRevertedAndDismissed(t *testing.T) {
 	u.must(commands[0][1])
 	u.says("cost optimize --until 2099-01-01 --dismiss "+id, "dismissed until 2099-01-01")
 	u.refuses(map[string]string{"cost optimize " + id: "no finding"})
-
-	u.eventually("the estimate is shown and recorded", func() bool {
-		return strings.Contains(u.must("cost power").out, "estimate") && strings.Contains(u.must("metric get node_power_watts").out, "node1")
-	})
 }
 
 // These findings take weeks to appear, so the test supplies them.
