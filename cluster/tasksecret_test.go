@@ -77,5 +77,7 @@ func TestANodeGetsItsOwnBMCPasswordOnlyWithBMCPower(t *testing.T) {
 	board := *fsm.Boards.Get(l.State().Read(), name)
 	board.Driver = api.BoardIPMI
 	put(fsm.Boards.Put(&board))
-	want("with IPMI", false)
+	if _, err := l.OpenForBoard(name, name); err == nil { // the other voter may be behind, so it is not asked
+		t.Error("the password of an IPMI BMC was given")
+	}
 }
