@@ -1,7 +1,9 @@
 package httpd
 
 import (
+	"cmp"
 	"errors"
+	"maps"
 	"math/big"
 	"net/http"
 	"slices"
@@ -125,9 +127,24 @@ func (x *exchange) costAnalysis(in *costMonthInput) error {
 	return x.answer(http.StatusOK, analysis)
 }
 
-func (x *exchange) waste() ([]cost.Waste, error) {
-	_ = big.NewInt
-	return nil, nil
+// waste adds up the findings that save money.
+func (x *exchange) waste() (out []cost.Waste, err error) {
+	view, includes, err := x.costTenants()
+	if err != nil {
+		return nil, err
+	}
+	findings, err := x.findings(view, includes)
+	sums, counts := map[string]*big.Rat{}, map[string]int{}
+	for _, f := range findings {
+		if saving, ok := new(big.Rat).SetString(f.Saving); ok && saving.Sign() > 0 {
+			sums[f.Currency] = saving.Add(saving, cmp.Or(sums[f.Currency], new(big.Rat)))
+			counts[f.Currency]++
+		}
+	}
+	for _, currency := range slices.Sorted(maps.Keys(sums)) {
+		out = append(out, cost.Waste{Currency: currency, Findings: counts[currency], Month: sums[currency].FloatString(api.CostPlaces)})
+	}
+	return out, err
 }
 
 func (x *exchange) costExport(in *costMonthInput) error {

@@ -28,7 +28,7 @@ Reports cover all tenants that you may see. With --tenant they cover that tenant
 and those below it. Months and days are in UTC.`,
 		Example: "  debvisor cost report --by vm\n  debvisor cost analyze"}
 	cmd.AddCommand(costReportCommand(a), costAnalyzeCommand(a), costEnergyCommand(a), costExportCommand(a), costPricingCommand(a),
-		priceBookCommand(a), nodeCostCommand(a))
+		optimizeCommand(a), costPowerCommand(a), priceBookCommand(a), nodeCostCommand(a))
 	return cmd
 }
 

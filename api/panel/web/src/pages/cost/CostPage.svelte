@@ -20,7 +20,7 @@
   const scope = $derived(`tenant=${settings.tenant || '*'}`)
   const on = (name: string, path: string): string | undefined => (tab === name ? `/v1/cost/${path}` : undefined)
   const analysis = polled<Objects['Analysis']>(() => on('analysis', `analysis?${scope}&month=${month}`))
-  const findings = polled<Objects['Finding'][]>(() => on('analysis', `findings?${scope}`))
+  const findings = polled<Objects['Finding'][]>(() => on('analysis', settings.tenant ? `findings?${scope}` : 'findings'))
   const pricing = polled<Objects['Pricing'][]>(() => on('prices', `pricing?${scope}`))
   const problem = $derived(analysis.problem ?? findings.problem ?? pricing.problem)
 </script>
