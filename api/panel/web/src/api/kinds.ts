@@ -4,7 +4,14 @@ import type { Objects } from './client'
 /** The object of each kind. */
 export interface Kinds {
   config: Objects['Config']
+  cost_config: Objects['CostConfig']
+  price_book: Objects['PriceBook']
+  node_cost: Objects['NodeCost']
+  software_license: Objects['SoftwareLicense']
+  license_issuer: Objects['LicenseIssuer']
   tenant: Objects['Tenant']
+  budget: Objects['Budget']
+  license: Objects['License']
   role: Objects['Role']
   user: Objects['User']
   oidc_provider: Objects['OIDCProvider']
@@ -55,7 +62,14 @@ export interface Kinds {
 
 export const kinds: Record<keyof Kinds, { plural: string; tenantScope: boolean }> = {
   config: { plural: 'config', tenantScope: false },
+  cost_config: { plural: 'cost_config', tenantScope: false },
+  price_book: { plural: 'price_books', tenantScope: false },
+  node_cost: { plural: 'node_costs', tenantScope: false },
+  software_license: { plural: 'software_licenses', tenantScope: false },
+  license_issuer: { plural: 'license_issuers', tenantScope: false },
   tenant: { plural: 'tenants', tenantScope: false },
+  budget: { plural: 'budgets', tenantScope: true },
+  license: { plural: 'licenses', tenantScope: true },
   role: { plural: 'roles', tenantScope: false },
   user: { plural: 'users', tenantScope: false },
   oidc_provider: { plural: 'oidc_providers', tenantScope: false },

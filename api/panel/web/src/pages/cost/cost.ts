@@ -8,7 +8,7 @@ import t from '../../texts/en/cost'
 export const cells = (...texts: (string | number | undefined)[]): Cell[] => texts.map((text) => ({ text }))
 
 /** known writes a measurement. One that is absent is not zero. */
-export const known = (value?: number): string => (value === undefined ? t.unknown : value.toLocaleString('en', { maximumFractionDigits: 3 }))
+export const known = (value?: number | null): string => value?.toLocaleString('en', { maximumFractionDigits: 3 }) ?? t.unknown
 
 /** months lists the current month in UTC and those before it, as 2027-01. */
 export function months(count: number): string[] {
