@@ -39,7 +39,8 @@ type Footprint struct {
 
 // Equal reports whether two footprints are the same.
 func (f *Footprint) Equal(o *Footprint) bool {
-	return f.Node == o.Node && f.Tenant == o.Tenant && f.Name == o.Name && f.VMs == o.VMs && f.CPUs == o.CPUs && f.MemoryBytes == o.MemoryBytes &&
+	return f.Node == o.Node && f.Tenant == o.Tenant && f.Name == o.Name && f.VMs == o.VMs && f.CPUs == o.CPUs &&
+		f.MemoryBytes == o.MemoryBytes &&
 		f.Snapshots == o.Snapshots && f.Price == o.Price && f.PriceBook == o.PriceBook && f.TenantCreated == o.TenantCreated &&
 		maps.Equal(f.Labels, o.Labels) && maps.Equal(f.Disks, o.Disks) && slices.Equal(f.Parents, o.Parents)
 }

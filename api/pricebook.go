@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"math/big"
+	"math/bits"
 	"slices"
 	"strconv"
 	"strings"
@@ -173,6 +174,14 @@ func (r *PriceRate) Charges(f *Footprint, running bool) (out []Charge) {
 
 // Cost is the charge for a time in millionths, rounded half up.
 func (c Charge) Cost(seconds int64) *big.Int {
+	if over, price := bits.Mul64(uint64(c.Price), uint64(seconds)); over == 0 { // 128 bits are nearly always enough
+		per := uint64(c.Per * PercentMax)
+		high, low := bits.Mul64(price, uint64(c.Count))
+		if high < per/2 {
+			quotient, rest := bits.Div64(high, low, per)
+			return new(big.Int).SetUint64(quotient + 2*rest/per)
+		}
+	}
 	n, per := big.NewInt(c.Price), big.NewInt(c.Per*PercentMax)
 	n.Mul(n, big.NewInt(c.Count)).Mul(n, big.NewInt(seconds)).Add(n, big.NewInt(c.Per*PercentMax/2))
 	return n.Quo(n, per)

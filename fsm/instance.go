@@ -19,7 +19,14 @@ type Assignment struct {
 
 // AssignInstance gives a VM that nobody owns to a live node: gen grows, for an
 // ID for ever, and the VM's volumes that exist nowhere yet are to be made there.
-var AssignInstance = transition("instance.assign", Instances, assignInstance)
+var AssignInstance = transition("instance.assign", Instances, func(tx *Tx, in Assignment) (*api.Instance, *api.Error) {
+	if vm := first(VMs.By(tx, "id_of", in.VM)); vm != nil {
+		if err := checkLicensedNode(tx, vm, "", in.Node); err != nil {
+			return nil, err
+		}
+	}
+	return assignInstance(tx, in)
+})
 
 func assignInstance(tx *Tx, in Assignment) (*api.Instance, *api.Error) {
 	vm := first(VMs.By(tx, "id_of", in.VM))
@@ -45,9 +52,6 @@ func assignInstance(tx *Tx, in Assignment) (*api.Instance, *api.Error) {
 	}
 	if node.Witness {
 		return nil, api.Errorf(api.CodeConflict, "is a witness and runs no guests").On(api.KindNode, in.Node)
-	}
-	if err := checkLicensedNode(tx, vm, vm, "", in.Node, i.Recovery != nil); err != nil {
-		return nil, err
 	}
 	for _, d := range vm.Disks {
 		if v := Volumes.Get(tx, api.Key(vm.Tenant, d.Volume)); v != nil {

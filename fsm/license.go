@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -251,17 +252,18 @@ func newFeatures(tx *Tx, c change) []string {
 	case *row[api.VM]:
 		before, vm := sides[api.VM](c)
 		if before == nil && vm.Created != tx.Index { // renamed
-			return nil
-		} else if before == nil {
-			before = &api.VM{}
+			before = formerVMs(tx)[vm.ID]
 		}
+		before = cmp.Or(before, &api.VM{})
 		ha := func(vm *api.VM) bool { return vm.HA != "" && vm.HA != api.HANone }
 		return append(valueIf(ha(vm) && !ha(before), api.FeatureHA),
 			valueIf(vm.Snapshots != nil && before.Snapshots == nil, api.FeatureSnapshots)...)
 	case *row[api.Snapshot]:
 		return valueIf(r.value.Created == tx.Index, api.FeatureSnapshots)
 	case *row[api.Job]:
-		return valueIf(c.before == nil, api.FeatureJobs)
+		before, job := sides[api.Job](c)
+		snapshots := func(j *api.Job) bool { return j != nil && j.Action != nil && j.Action.FullVerb() == api.TaskSnapshot }
+		return append(valueIf(before == nil, api.FeatureJobs), valueIf(snapshots(job) && !snapshots(before), api.FeatureSnapshots)...)
 	case *row[api.BackupPolicy]:
 		return valueIf(c.before == nil, api.FeatureBackups)
 	}

@@ -231,7 +231,7 @@ func beginMigration(tx *Tx, in MigrationBegin) (*api.Instance, *api.Error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := checkLicensedNode(tx, vm, vm, in.Node, in.To, false); err != nil {
+	if err := checkLicensedNode(tx, vm, in.Node, in.To); err != nil {
 		return nil, err
 	}
 	if in.Off && YieldObstacle(tx, vm) == nil {

@@ -1,7 +1,7 @@
 package fsm
 
 import (
-	"maps"
+	"cmp"
 	"slices"
 	"time"
 
@@ -37,21 +37,34 @@ func HeldNodes(r Reader, l *api.SoftwareLicense, now time.Time) (nodes []string)
 	return nodes
 }
 
-// LicenseLoads returns the use of a license by node, without the VM whose ID is except. A migrating VM counts on both nodes.
-func LicenseLoads(r Reader, l *api.SoftwareLicense, now time.Time, except string) map[string]api.LicenseLoad {
+// LicenseLoads returns the use of a license by node. A migrating VM counts on both nodes.
+func LicenseLoads(r Reader, l *api.SoftwareLicense, now time.Time) map[string]api.LicenseLoad {
+	return licenseLoads(r, l, now, nil, false)
+}
+
+// licenseLoads counts the VMs in instead, by ID, in place of the stored ones; nil omits one. With arrived, migrations count as done.
+func licenseLoads(r Reader, l *api.SoftwareLicense, now time.Time, instead map[string]*api.VM, arrived bool) map[string]api.LicenseLoad {
 	loads := map[string]api.LicenseLoad{}
 	for _, node := range HeldNodes(r, l, now) {
 		loads[node] = api.LicenseLoad{Held: true}
 	}
 	for vm := range VMs.All(r) {
-		if vm.ID == except || !l.Covers(vm.Labels) {
+		if other, ok := instead[vm.ID]; ok {
+			vm = other
+		}
+		if vm == nil || !l.Covers(vm.Labels) {
 			continue
 		}
-		if i := Instances.Get(r, vm.ID); i != nil && i.Owner != "" {
+		i := Instances.Get(r, vm.ID)
+		if i == nil || i.Owner == "" {
+			continue
+		}
+		moves := i.Migration != nil && l.CountsHosts()
+		if moves {
+			addLoad(loads, i.Migration.To, vm)
+		}
+		if !moves || !arrived {
 			addLoad(loads, i.Owner, vm)
-			if i.Migration != nil && l.CountsHosts() {
-				addLoad(loads, i.Migration.To, vm)
-			}
 		}
 	}
 	return loads
@@ -72,54 +85,91 @@ func LicenseUnits(r Reader, l *api.SoftwareLicense, loads map[string]api.License
 	return l.Units(count)
 }
 
+// DrillPatience is how long another host is looked for in a drill, before a VM may come back to its own.
+const DrillPatience = time.Minute
+
+// Recovering reports whether a VM without a node has lost its host or is being restored. Only strict licenses limit its placement.
+// A drill counts once the VM may return to its own host.
+func Recovering(r Reader, vm *api.VM, now time.Time) bool {
+	i := Instances.Get(r, vm.ID)
+	return i != nil && i.Recovery != nil && (i.Drill == nil || now.Sub(i.Drill.Since) >= DrillPatience) || Restoring(r, vm)
+}
+
 // checkLicensedNode refuses to put a VM on a node if that needs more of a software license than is owned and than is needed now.
-// was and from are the VM and its node until now; from is empty if it has none. Only strict licenses refuse a failover.
-func checkLicensedNode(tx *Tx, was, vm *api.VM, from, to string, failover bool) *api.Error {
+// from is its node until now, if it has one.
+func checkLicensedNode(tx *Tx, vm *api.VM, from, to string) *api.Error {
 	if SoftwareLicenses.Len(tx) == 0 {
 		return nil
 	}
+	recovering := from == "" && Recovering(tx, vm, tx.Time)
 	for l := range SoftwareLicenses.All(tx) {
-		if !l.Covers(vm.Labels) || l.Enforce == api.EnforceReport || failover && l.Enforce != api.EnforceStrict {
+		if !l.Covers(vm.Labels) || l.Enforce == api.EnforceReport || recovering && l.Enforce != api.EnforceStrict {
 			continue
 		}
-		counted := from != "" && l.Covers(was.Labels)
-		if n := Nodes.Get(tx, to); n != nil && (!counted || from != to) && !api.MatchLabels(n.Labels, l.Nodes) {
-			return api.Errorf(api.CodeConflict, "does not allow vm %s on node %s", vm.Name, to).On(api.KindSoftwareLicense, l.Name).
-				Do("stop the VM and migrate it to a licensed node first")
-		}
-		before := LicenseLoads(tx, l, tx.Time, vm.ID)
-		after := maps.Clone(before)
-		if counted {
-			addLoad(before, from, was)
-			left := after[from]
-			left.Held = left.Held || l.ReassignAfter > 0
+		after := licenseLoads(tx, l, tx.Time, map[string]*api.VM{vm.ID: nil}, false)
+		if left := after[from]; from != "" && l.ReassignAfter > 0 {
+			left.Held = true
 			after[from] = left
 		}
 		addLoad(after, to, vm)
-		if units := LicenseUnits(tx, l, after); units > l.Owned && units > LicenseUnits(tx, l, before) {
-			return api.Errorf(api.CodeLimit, "vm %s on node %s would need %d units", vm.Name, to, units).On(api.KindSoftwareLicense, l.Name).
-				Allow("%d", l.Owned).Do("see: debvisor software-license report")
+		if err := cmp.Or(allowsNode(tx, l, vm, to), checkUnits(tx, l, licenseLoads(tx, l, tx.Time, nil, true), after)); err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
-// checkLicensedEdits applies checkLicensedNode to placed VMs that were relabelled or given CPUs.
-func checkLicensedEdits(tx *Tx) *api.Error {
-	for i := 0; i < len(tx.changes) && SoftwareLicenses.Len(tx) > 0; i++ {
-		before, after := sides[api.VM](tx.changes[i])
-		if before == nil || after == nil || before.CPUs >= after.CPUs && api.MatchLabels(before.Labels, after.Labels) {
-			continue
+func allowsNode(tx *Tx, l *api.SoftwareLicense, vm *api.VM, node string) *api.Error {
+	if n := Nodes.Get(tx, node); n != nil && !api.MatchLabels(n.Labels, l.Nodes) {
+		return api.Errorf(api.CodeConflict, "does not allow vm %s on node %s", vm.Name, node).On(api.KindSoftwareLicense, l.Name).
+			Do("migrate the VM to a licensed node first")
+	}
+	return nil
+}
+
+func checkUnits(tx *Tx, l *api.SoftwareLicense, before, after map[string]api.LicenseLoad) *api.Error {
+	if units := LicenseUnits(tx, l, after); units > l.Owned && units > LicenseUnits(tx, l, before) {
+		return api.Errorf(api.CodeLimit, "the VMs would need %d units", units).On(api.KindSoftwareLicense, l.Name).
+			Allow("%d", l.Owned).Do("see: debvisor software-license report")
+	}
+	return nil
+}
+
+// formerVMs returns the VMs that the entry has changed, renamed or deleted, by ID and as they were.
+func formerVMs(tx *Tx) map[string]*api.VM {
+	former := map[string]*api.VM{}
+	for _, c := range tx.changes {
+		if vm, _ := sides[api.VM](c); vm != nil {
+			former[vm.ID] = vm
 		}
-		if placed := Instances.Get(tx, after.ID); placed != nil && placed.Owner != "" {
-			nodes := []string{placed.Owner}
-			if placed.Migration != nil {
-				nodes = append(nodes, placed.Migration.To)
+	}
+	return former
+}
+
+// checkLicensedEdits limits new labels and CPUs of VMs that have a node, all edits of an entry together.
+func checkLicensedEdits(tx *Tx) *api.Error {
+	if SoftwareLicenses.Len(tx) == 0 {
+		return nil
+	}
+	former := formerVMs(tx)
+	for l := range SoftwareLicenses.All(tx) {
+		grows := false
+		for _, c := range tx.changes {
+			_, vm := sides[api.VM](c)
+			if vm == nil || former[vm.ID] == nil || !l.Covers(vm.Labels) || l.Enforce == api.EnforceReport {
+				continue
 			}
-			for _, node := range nodes {
-				if err := checkLicensedNode(tx, before, after, node, node, false); err != nil {
-					return err
-				}
+			was, i := former[vm.ID], cmp.Or(Instances.Get(tx, vm.ID), &api.Instance{})
+			if grows = grows || !l.Covers(was.Labels) || vm.CPUs > was.CPUs; l.Covers(was.Labels) {
+				continue
+			}
+			if err := cmp.Or(allowsNode(tx, l, vm, i.Owner), allowsNode(tx, l, vm, cmp.Or(i.Migration, &api.Migration{}).To)); err != nil {
+				return err
+			}
+		}
+		if grows {
+			if err := checkUnits(tx, l, licenseLoads(tx, l, tx.Time, former, false), LicenseLoads(tx, l, tx.Time)); err != nil {
+				return err
 			}
 		}
 	}

@@ -44,7 +44,7 @@ func TestHostsCountTheirCoresWithMinima(t *testing.T) {
 		b.reportHardware("node1", hardware)
 		view := b.f.Read()
 		l := fsm.SoftwareLicenses.Get(view, "windows")
-		if got := fsm.LicenseUnits(view, l, fsm.LicenseLoads(view, l, b.now, "")); got != want {
+		if got := fsm.LicenseUnits(view, l, fsm.LicenseLoads(view, l, b.now)); got != want {
 			t.Errorf("%+v counts %d, want %d", hardware, got, want)
 		}
 	}
@@ -72,6 +72,7 @@ func TestAMigrationNeedsALicenseUnlessItFreesItsHost(t *testing.T) {
 	b.refused(b.propose(begin), "would need 32 units")
 	b.must(b.edit("web", func(web *api.VM) { web.Labels = nil }))
 	b.do(begin)
+	b.refused(b.assignTo("late", "node1", windows(), ""), "would need 32 units")
 }
 
 func TestOnlyAStrictLicenseRefusesAFailover(t *testing.T) {
@@ -99,4 +100,17 @@ func TestAHostCountsUntilReassignAfterHasPassed(t *testing.T) {
 	if got := fmt.Sprint(fsm.HeldNodes(b.f.Read(), fsm.SoftwareLicenses.Get(b.f.Read(), "windows"), b.now)); got != "[node2]" {
 		t.Errorf("held after relabelling: %s", got)
 	}
+}
+
+func TestEditsOfOneApplyCountTogether(t *testing.T) {
+	b := newCounted(t, "", api.SoftwareLicense{})
+	var all fsm.Operations
+	for _, name := range []string{"one", "two"} {
+		b.must(b.assignTo(name, "node2", nil, ""))
+		v := *b.vm(name)
+		v.Labels = windows()
+		e, _ := fsm.VMs.Put(&v)
+		all.Operations = append(all.Operations, fsm.Operation{Op: e.Op, Body: e.Body})
+	}
+	b.refused(b.propose(fsm.ApplyMany.Entry(all)), "would need 32 units")
 }

@@ -16,6 +16,12 @@ const (
 	OldSnapshot = "old-snapshot"
 )
 
+// The actions of findings about volumes and snapshots.
+const (
+	Delete      = "delete permanently"
+	MoveToTrash = "move to the trash"
+)
+
 // DismissedLabel hides the findings of a VM with its snapshots, or of a volume, until a day in UTC such as 2027-01-31.
 const DismissedLabel = "cost-dismissed-until"
 

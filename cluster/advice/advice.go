@@ -118,7 +118,7 @@ func (a Advisor) snapshots(vm *api.VM) (out []cost.Finding) {
 		days := a.daysSince(s.TakenAt)
 		if s.State == api.SnapshotReady && s.Slot.IsZero() && !s.ForCopy() && days >= oldDays && a.considers(api.KindSnapshot, &s.Meta) {
 			f := a.finding(cost.OldSnapshot, api.KindSnapshot, &s.Meta, a.monthly(&api.Footprint{Tenant: s.Tenant, Snapshots: 1}, false))
-			f.Evidence, f.Action = fmt.Sprintf("taken %d days ago", days), "delete"
+			f.Evidence, f.Action = fmt.Sprintf("taken %d days ago", days), cost.Delete
 			out = append(out, f)
 		}
 	}
@@ -135,7 +135,10 @@ func (a Advisor) volumes() (out []cost.Finding) {
 		size := fsm.BilledBytes(a.View, v)
 		f := a.finding(cost.Unattached, api.KindVolume, &v.Meta,
 			a.monthly(&api.Footprint{Tenant: v.Tenant, Disks: map[string]int64{v.Pool: size}}, false))
-		f.Evidence, f.Action = fmt.Sprintf("%s attached to no VM, last edited %d days ago", api.FormatSize(size), days), "delete"
+		f.Evidence, f.Action = fmt.Sprintf("%s attached to no VM, last edited %d days ago", api.FormatSize(size), days), cost.Delete
+		if config := fsm.Settings(a.View); a.View.ClusterVersion() > fsm.VersionMin && config.TrashFor() > 0 {
+			f.Action = cost.MoveToTrash
+		}
 		out = append(out, f)
 	}
 	return out

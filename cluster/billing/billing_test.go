@@ -157,7 +157,8 @@ func (c *cluster) run(v *api.VM) string {
 	c.do(c.put(api.KindVM, v))
 	id := fsm.VMs.Get(c.view(), "shop/"+v.Name).ID
 	c.do(fsm.AssignInstance.Entry(fsm.Assignment{VM: id, Node: "n1", Epoch: 1}))
-	c.do(fsm.ReportInstance.Entry(fsm.InstanceReport{VM: id, Gen: fsm.Instances.Get(c.view(), id).Gen, Node: "n1", Epoch: 1, State: "running"}))
+	c.do(fsm.ReportInstance.Entry(fsm.InstanceReport{VM: id, Gen: fsm.Instances.Get(c.view(), id).Gen, Node: "n1", Epoch: 1,
+		State: "running"}))
 	return id
 }
 
@@ -200,7 +201,8 @@ func TestCostFollowsSizeStateLabelsAndRates(t *testing.T) {
 	same(t, costsOf(april), map[string]string{"=1+1,@x;-y": "5.13333", "red": "15.06666"})
 	same(t, costsOf(report(t, c.view(), "2027-04", "node")), map[string]string{"n1": "15.06666", "": "5.13333"})
 	rows := export(t, c.view(), "2027-04")
-	same(t, []any{len(rows), rows[0]["ProviderName"], april.Hash != "", april.EstimatedSeconds}, []any{60, "'+Acme, Inc.", true, int64(30 * 86400)})
+	same(t, []any{len(rows), rows[0]["ProviderName"], april.Hash != "", april.EstimatedSeconds}, []any{60, "'+Acme, Inc.", true,
+		int64(30 * 86400)})
 	var tags map[string]string
 	must(t, json.Unmarshal([]byte(rows[0]["Tags"]), &tags))
 	same(t, tags["team"], "=1+1,@x;-y")

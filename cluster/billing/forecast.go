@@ -104,9 +104,9 @@ func (m *Month) Analyze(visible Visible, operator bool) (*cost.Analysis, error) 
 			Previous: api.FormatAmount(&was.spent), Forecast: api.FormatAmount(&o.forecast), Change: api.FormatAmount(changes[g])})
 	}
 	if operator {
-		var nodes map[string]*nodeUse
-		if nodes, err = m.nodes(); err == nil {
-			out.Operator, err = m.operator(nodes)
+		var r *cost.Report
+		if r, err = m.Report("month", nil, true); err == nil {
+			out.Operator = r.Operator
 		}
 	}
 	return out, err

@@ -137,16 +137,23 @@ func (m *Month) meteredSeconds() int64 {
 	return max(0, m.Through.Unix()-max(m.Start.Unix(), fsm.Meterings.Get(m.view, api.ConfigName).CreatedAt.Unix()))
 }
 
+// sales is what all tenants have used and were charged.
+type sales struct {
+	running map[string]*nodeUse // by node
+	revenue map[string]*big.Int // by currency
+}
+
+func (s sales) add(u *api.MeteredUse, currency string, priced *costs) {
+	if currency != "" {
+		entry(s.revenue, currency).Add(entry(s.revenue, currency), priced.total())
+	}
+	on, seconds := entry(s.running, u.Node), float64(sum(u.Seconds))
+	on.cpuSeconds, on.byteSeconds = on.cpuSeconds+float64(u.CPUs)*seconds, on.byteSeconds+float64(u.MemoryBytes)*seconds
+}
+
 // operator sets what the nodes cost against what all tenants are charged.
-func (m *Month) operator(nodes map[string]*nodeUse) (*cost.Operator, error) {
-	running, revenue := map[string]*nodeUse{}, map[string]*big.Int{}
-	err := m.eachUse(nil, func(_ *api.Meter, u *api.MeteredUse) {
-		if currency := m.ratesOf(&u.Footprint).currency; currency != "" {
-			entry(revenue, currency).Add(entry(revenue, currency), m.price(u, nil).total())
-		}
-		on, seconds := entry(running, u.Node), float64(sum(u.Seconds))
-		on.cpuSeconds, on.byteSeconds = on.cpuSeconds+float64(u.CPUs)*seconds, on.byteSeconds+float64(u.MemoryBytes)*seconds
-	})
+func (m *Month) operator(nodes map[string]*nodeUse, sold sales) *cost.Operator {
+	running, revenue := sold.running, sold.revenue
 	var total, unallocated, licenses big.Int
 	var all nodeUse
 	out := &cost.Operator{Nodes: []cost.NodeLine{}}
@@ -179,5 +186,5 @@ func (m *Month) operator(nodes map[string]*nodeUse) (*cost.Operator, error) {
 		out.BreakEvenCPUHour = api.FormatAmount(scaled(&total, 3600/all.cpuSeconds/2))
 		out.BreakEvenMemoryGiBHour = api.FormatAmount(scaled(&total, 3600*float64(api.GiB)/all.byteSeconds/2))
 	}
-	return out, err
+	return out
 }

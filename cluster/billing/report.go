@@ -68,9 +68,17 @@ func (m *Month) Report(by string, visible Visible, operator bool) (*cost.Report,
 		return nil, err
 	}
 	groups, totals, days := map[group]*tally{}, map[string]*tally{}, map[string]*[31]big.Int{}
-	err = m.eachUse(visible, func(meter *api.Meter, u *api.MeteredUse) {
+	sold := sales{map[string]*nodeUse{}, map[string]*big.Int{}}
+	err = m.eachUse(nil, func(meter *api.Meter, u *api.MeteredUse) {
 		currency := m.ratesOf(&u.Footprint).currency
+		if visible != nil && !visible(meter.Kind, &u.Footprint) {
+			if operator {
+				sold.add(u, currency, m.price(u, nil))
+			}
+			return
+		}
 		priced := m.price(u, entry(days, currency))
+		sold.add(u, currency, priced)
 		for _, t := range []*tally{entry(groups, group{keyOf(meter.Kind, u), currency}), entry(totals, currency)} {
 			t.costs.add(priced)
 			t.energy.add(m.energyOf(nodes[u.Node], u.Source, sum(u.Joules)))
@@ -95,9 +103,9 @@ func (m *Month) Report(by string, visible Visible, operator bool) (*cost.Report,
 		out.Hash = m.Hash.String()
 	}
 	if operator {
-		out.Operator, err = m.operator(nodes)
+		out.Operator = m.operator(nodes, sold)
 	}
-	return out, err
+	return out, nil
 }
 
 // lines puts the most expensive first.

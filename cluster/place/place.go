@@ -48,7 +48,7 @@ type Input struct {
 	Drilled  map[string]string       // by ID of a VM, the node that counts as lost for it, for a drill
 
 	Licenses   []License
-	Recovering map[string]bool // IDs of the VMs that lost their host
+	Recovering map[string]bool // IDs of the VMs that lost their host or are being restored
 }
 
 // Cluster is the picture that decisions are made on. It is not safe for use by

@@ -65,7 +65,8 @@ func LicenseKey(seed string) string {
 // LicenseToken signs claims as the issuer that a seed stands for.
 func LicenseToken(seed string, claims api.LicenseClaims) string {
 	key, encode := licenseKey(seed), base64.RawURLEncoding.EncodeToString
-	text := encode(raw(map[string]string{"alg": "EdDSA", "kid": api.LicenseKeyID(key.Public().(ed25519.PublicKey))})) + "." + encode(raw(claims))
+	text := encode(raw(map[string]string{"alg": "EdDSA",
+		"kid": api.LicenseKeyID(key.Public().(ed25519.PublicKey))})) + "." + encode(raw(claims))
 	return text + "." + encode(ed25519.Sign(key, []byte(text)))
 }
 

@@ -13,7 +13,7 @@ func (p *pass) licenses(out *observations, event string) {
 	now := slices.MaxFunc([]time.Time{p.now, p.view.Time()}, time.Time.Compare)
 	for l := range fsm.SoftwareLicenses.All(p.view) {
 		if event == api.EventLicenseExceeded {
-			if used := fsm.LicenseUnits(p.view, l, fsm.LicenseLoads(p.view, l, now, "")); used > l.Owned {
+			if used := fsm.LicenseUnits(p.view, l, fsm.LicenseLoads(p.view, l, now)); used > l.Owned {
 				out.add(analysis.Active, api.KindSoftwareLicense, l.Name, "software license %s: %d units used, %d owned", l.Name, used, l.Owned)
 			}
 		} else if fsm.SoftwareLicenseExpiring(l, now) {

@@ -35,7 +35,8 @@ and those below it. Months and days are in UTC.`,
 // monthCommand makes a command of cost with the flag --month, and with --by if that has a default.
 func (a *app) monthCommand(use, short, example, by string, run func(context.Context, *client.Client, cost.Query) error) *cobra.Command {
 	var q cost.Query
-	cmd := &cobra.Command{Use: use, Short: short, Args: exactly(), Example: "  debvisor cost " + use + "\n  debvisor cost " + use + " " + example}
+	cmd := &cobra.Command{Use: use, Short: short, Args: exactly(),
+		Example: "  debvisor cost " + use + "\n  debvisor cost " + use + " " + example}
 	cmd.RunE = a.with(func(ctx context.Context, c *client.Client, _ []string) error {
 		if now := a.now().UTC(); q.Month == "last" {
 			q.Month = now.AddDate(0, 0, -now.Day()).Format(api.MonthLayout)
@@ -169,7 +170,8 @@ func (a *app) showOperator(o *cost.Operator) {
 	if o == nil || o.Cost == "0.00" {
 		return
 	}
-	text := fmt.Sprintf("Your own cost so far: %s, of which %s for unallocated capacity.", strings.TrimSpace(cost.Round(o.Cost)+" "+o.Currency),
+	text := fmt.Sprintf("Your own cost so far: %s, of which %s for unallocated capacity.",
+		strings.TrimSpace(cost.Round(o.Cost)+" "+o.Currency),
 		cost.Round(o.Unallocated))
 	if o.Margin != "" {
 		text += " Margin: " + cost.Signed(o.Margin) + "."

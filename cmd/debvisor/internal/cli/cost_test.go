@@ -54,7 +54,10 @@ func TestCostsArePlannedReportedAndKeptApart(t *testing.T) {
 	u.says("cost analyze", "vm/shop/web", "new", "Your own cost")
 	u.says("cost energy", "node1", "unknown")
 	u.says("budget status", "shop/monthly")
-	u.eventually("the budget's alert fires", func() bool { return strings.Contains(u.must("alert list -o json").out, "100% of budget shop/monthly") })
+	u.eventually("the budget's alert fires", func() bool {
+		return strings.Contains(u.must("alert list -o json").out,
+			"100% of budget shop/monthly")
+	})
 
 	customer := u.withNewKey("customer --role admin --tenant-only shop")
 	for _, words := range []string{"report --by vm -o json", "export", "analyze -o json", "pricing"} {

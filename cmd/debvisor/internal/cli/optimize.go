@@ -153,7 +153,10 @@ func (o *optimizer) applyFinding(ctx context.Context, f *cost.Finding) error {
 	if f.Kind == api.KindVM {
 		return o.applyToVM(ctx, f)
 	}
-	text := "volume %s deleted; to restore it, see: debvisor trash list"
+	text := "volume %s deleted permanently"
+	if f.Action == cost.MoveToTrash {
+		text = "volume %s deleted; to restore it, see: debvisor trash list"
+	}
 	planned, err := o.do(o.a, func(options ...client.Option) error {
 		if f.Kind == api.KindVolume {
 			return client.Resource[api.Volume](o.c, f.Kind).Delete(ctx, f.Tenant, f.Name, f.Revision, options...)

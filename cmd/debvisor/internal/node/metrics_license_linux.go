@@ -47,7 +47,7 @@ func (m *licenseMetrics) Collect(out chan<- prometheus.Metric) {
 		emit(m.expiring, one[l.NeedsRenewal(view, now)], l.Tenant, l.Name)
 	}
 	for l := range fsm.SoftwareLicenses.All(view) {
-		emit(m.used, float64(fsm.LicenseUnits(view, l, fsm.LicenseLoads(view, l, now, ""))), l.Name)
+		emit(m.used, float64(fsm.LicenseUnits(view, l, fsm.LicenseLoads(view, l, now))), l.Name)
 		emit(m.owned, float64(l.Owned), l.Name)
 		emit(m.softwareExpiring, one[fsm.SoftwareLicenseExpiring(l, now)], l.Name)
 	}

@@ -46,10 +46,6 @@ func (r *placementRound) Move(vm *api.VM, from string, args api.MigrateArgs, now
 	return d
 }
 
-// drillPatience is how long another host is looked for in a drill, before a VM may come
-// back to its own.
-const drillPatience = time.Minute
-
 // pictureOf is what placement looks at.
 func pictureOf(view *fsm.View) place.Input {
 	in := place.Input{
@@ -90,15 +86,17 @@ func pictureOf(view *fsm.View) place.Input {
 			if g := i.GivenUp; g != nil && g.Revision == vm.Modified && i.Owner == "" && i.Recovery == nil {
 				in.GivenUp[vm.ID] = g.Nodes // another one is to try
 			}
-			if i.Drill != nil && time.Since(i.Drill.Since) < drillPatience {
+			if i.Drill != nil && time.Since(i.Drill.Since) < fsm.DrillPatience {
 				in.Drilled[vm.ID] = i.Drill.From
-			}
-			if i.Recovery != nil {
-				in.Recovering[vm.ID] = true
 			}
 			if i.Owner != "" {
 				in.VMs, in.Guards[vm.ID] = append(in.VMs, place.Placed{VM: vm, Node: i.Owner}), i.Guard
 			}
+		}
+	}
+	for vm := range fsm.VMs.All(view) {
+		if len(in.Licenses) > 0 && fsm.Recovering(view, vm, view.Time()) {
+			in.Recovering[vm.ID] = true
 		}
 	}
 	in.Arriving = arrivingIn(view)
