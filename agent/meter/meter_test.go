@@ -90,7 +90,12 @@ func (h *host) run() (m *meter.Meter, stop func()) {
 	m, done := meter.New(h.config), make(chan error)
 	go func() { done <- m.Run(ctx, h) }()
 	synctest.Wait()
-	return m, func() { cancel(); <-done }
+	return m, func() {
+		cancel()
+		if err := <-done; err != nil {
+			panic(err)
+		}
+	}
 }
 
 func pass(d time.Duration) { <-time.After(d); synctest.Wait() }
