@@ -37,6 +37,7 @@ func (s *Server) registerCosts() error {
 			right: authz.Right{Verb: authz.List, Kind: api.KindBudget, Scope: authz.ScopeTenant}}
 	}
 	export := get("export", nil, "Export a month's costs as CSV in FOCUS 1.2")
+	export.noted = true
 	export.media, export.about = "text/csv", "The download is complete only if the trailer X-Debvisor-Complete is true."
 	return errors.Join(
 		handle(s, get("report", cost.Report{}, "Show a month's cost and energy"), (*exchange).costReport),

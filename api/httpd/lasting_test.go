@@ -395,7 +395,8 @@ func breakAllOff(t *testing.T, s *server, source bottomless, notes *notebook, tr
 	s.do(fsm.CreateKey.Entry(fsm.KeyCreate{Name: "ci", Hash: hash, Role: api.RoleAdmin}))
 	var rests []func() part
 	for _, d := range s.known(t) {
-		if chosen(&d) && d.path != "/v1/backups/{name}/content" { // that needs a completed backup, which this cluster lacks
+		// This cluster has no completed backup, and its export of costs ends before it can be interrupted.
+		if chosen(&d) && d.path != "/v1/backups/{name}/content" && d.path != "/v1/cost/export" {
 			rests = append(rests, s.begin(t, d, transport, httpd.FormatKey("ci", secret)))
 		}
 	}

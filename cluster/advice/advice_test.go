@@ -135,7 +135,7 @@ func (c *cluster) addCases() map[string]string {
 	return map[string]string{"idle/default/idle": "stop", "oversized/default/large": "cpus 8 -> 4, memory 8 GiB -> 4 GiB",
 		"oversized/default/spike": "cpus 8 -> 4", "undersized/default/small": "cpus 8 -> 11, memory 8 GiB -> 10.8 GiB",
 		"oversized/default/ballooned": "memory 8 GiB -> 4 GiB", "stopped/default/off": "back up and delete",
-		"oversized/default/expired": "cpus 8 -> 4", "unattached/default/spare": "delete"}
+		"oversized/default/expired": "cpus 8 -> 4", "unattached/default/spare": cost.MoveToTrash}
 }
 
 func TestAdviceFollowsTheHistory(t *testing.T) {

@@ -49,7 +49,7 @@ func (w *world) apply(e fsm.Entry) {
 	w.leader.Observe(w.m.FSM.Read())
 }
 
-// run carries out a task in so many attempts of that duration.
+// run runs a task in N attempts of that duration.
 func (w *world) run(traceparent string, attempts int, took time.Duration, state string) {
 	w.tasks++
 	r := fsm.TaskReport{Name: fmt.Sprint("t", w.tasks), Node: "node1", Epoch: fsm.Nodes.Get(w.m.FSM.Read(), "node1").Epoch}

@@ -236,7 +236,7 @@ func (s *Service) callAll(ctx context.Context, in *request, skip []string, recei
 type reader struct {
 	s               *Service
 	samples, series int      // read so far
-	missing         []string // nodes that failed; they are not asked again
+	missing         []string // nodes that failed; they are not retried
 }
 
 // read returns the series in the order of their owners and names.

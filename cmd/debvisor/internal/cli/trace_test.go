@@ -25,7 +25,7 @@ func TestKeptTracesAreWholeAcrossThreeNodes(t *testing.T) {
 			u.env["DEBVISOR_ADDR"] = m.Address
 		}
 	}
-	// whole waits until the nodes together have kept so many spans of a request, and shows them.
+	// whole waits until the nodes together have kept N spans of a request, and shows them.
 	whole := func(kept, path string, spans int) string {
 		var list telemetry.TraceList
 		at := -1
