@@ -34,7 +34,7 @@ export function createBudget(body: Body): Act {
     title: t.newBudget,
     verb: t.newBudget,
     done: t.created(name),
-    steps: [{ name, change: { method: 'POST', path: `/v1/budgets?tenant=${encodeURIComponent(tenant)}`, body } }],
+    steps: [{ name, change: { method: 'POST', path: '/v1/budgets', query: { tenant }, body } }],
     command: () => ['budget', 'create', name, '--tenant', tenant, '--month', String(body.month), '--then', String(body.then)],
   }
 }
@@ -45,7 +45,7 @@ export function deleteBudget({ name, tenant = '', modified }: Objects['Budget'])
     verb: t.delete,
     done: t.deleted(name),
     danger: true,
-    steps: [{ name, change: { method: 'DELETE', path: `/v1/budgets/${name}?tenant=${tenant}`, ifMatch: `"${modified}"` } }],
+    steps: [{ name, change: { method: 'DELETE', path: `/v1/budgets/${name}`, query: { tenant }, ifMatch: `"${modified}"` } }],
     command: () => ['budget', 'delete', name, '--tenant', tenant],
   }
 }
