@@ -111,7 +111,7 @@ func TestLiveReadingsFollowAMigratedAndRenamedVM(t *testing.T) {
 		})
 	}
 	c.Must("vm", "create", "web", "--wait")
-	await(`count({vm="web"}) == 13`)
+	await(`count({vm="web"}) == 14`)
 	c.Must("vm", "migrate", "web", "--copy-storage", "--wait")
 	c.Must("vm", "rename", "web", "shop")
 	await(fmt.Sprintf(`timestamp(vm_cpu_percent{vm="shop"}) > %d`, time.Now().Unix()))
