@@ -134,6 +134,11 @@ func (a *Agent) addReplica(name string) {
 	ofID, node, _ := strings.Cut(name, ".")
 	if node == a.config.Name {
 		a.queue.add(keyReplica + name)
+		if view := a.view(); fsm.Replicas.Get(view, name) == nil {
+			for range fsm.Images.By(view, "id_of", ofID) {
+				a.queue.add(keyPools) // the file may still be here, as after a restore of the cluster
+			}
+		}
 	}
 	if r := fsm.Replicas.Get(a.view(), name); r != nil && r.Kind == api.KindImage && r.State == api.ReplicaReady && node != a.config.Name {
 		a.addWaiting() // for an image of another node

@@ -11,8 +11,8 @@ import (
 
 // nodeTold are the fields of a node whose changes are told in words, with all that is below
 // them. What the words leave out is no reason for anything, such as free space.
-var nodeTold = []string{"address", "board", "capacity", "cluster_version", "cpu_models", "epoch", "failover", "host_class", "host_class_reason", "hypervisor",
-	"lease", "lost", "maintenance", "network", "pools", "registered_at", "unschedulable", "version", "voter"}
+var nodeTold = []string{"address", "board", "capacity", "cluster_version", "cpu_models", "epoch", "failover", "hardware", "host_class",
+	"host_class_reason", "hypervisor", "lease", "lost", "maintenance", "network", "pools", "registered_at", "unschedulable", "version", "voter"}
 
 // node tells of what became of a node, and of what it has reported.
 func (s *story) node(r *api.Record, res resourceOf, c *api.Change) {
@@ -80,6 +80,12 @@ func nodeDuty(was, is *api.Node) (said []string) {
 func nodeMachine(was, is *api.Node) (said []string) {
 	if is.Capacity != was.Capacity {
 		said = append(said, fmt.Sprintf("has %d CPUs and %s of memory", is.Capacity.CPUs, api.FormatSize(is.Capacity.MemoryBytes)))
+	}
+	if now := is.Hardware; now.Cores > 0 && (now.Cores != was.Hardware.Cores || now.Sockets != was.Hardware.Sockets) {
+		said = append(said, fmt.Sprintf("has %d physical cores in %d %s", now.Cores, now.Sockets, either(now.Sockets == 1, "socket", "sockets")))
+	}
+	if was.Hardware.Fingerprint != "" && is.Hardware.Fingerprint != was.Hardware.Fingerprint {
+		said = append(said, "has a different hardware fingerprint")
 	}
 	if now, before := is.Hypervisor, was.Hypervisor; now.Healthy != before.Healthy || now.Reason != before.Reason {
 		said = append(said, either(now.Healthy, "has a hypervisor that works", "has a hypervisor that does not work")+reasonText(now.Reason))
