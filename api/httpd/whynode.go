@@ -12,7 +12,8 @@ import (
 // nodeTold are the fields of a node whose changes are told in words, with all that is below
 // them. What the words leave out is no reason for anything, such as free space.
 var nodeTold = []string{"address", "board", "capacity", "cluster_version", "cpu_models", "epoch", "failover", "hardware", "host_class",
-	"host_class_reason", "hypervisor", "lease", "lost", "maintenance", "network", "pools", "registered_at", "unschedulable", "version", "voter"}
+	"host_class_reason", "hypervisor", "lease", "lost", "maintenance", "network", "pools", "registered_at",
+	"unschedulable", "version", "voter"}
 
 // node tells of what became of a node, and of what it has reported.
 func (s *story) node(r *api.Record, res resourceOf, c *api.Change) {
