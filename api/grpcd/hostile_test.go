@@ -78,7 +78,7 @@ func TestStrangersAreCounted(t *testing.T) {
 	t.Parallel()
 	s := newServer(t)
 	conn := s.dial("")
-	limited := 0
+	limited, began := 0, time.Now()
 	for i := range 150 {
 		var err error
 		switch i % 3 {
@@ -100,7 +100,7 @@ func TestStrangersAreCounted(t *testing.T) {
 			t.Fatalf("got %v", err)
 		}
 	}
-	if limited < 49 {
+	if limited < 49-2*int(time.Since(began).Seconds()+1) { // the window of 100 calls a minute slides meanwhile
 		t.Fatalf("%d of 150 calls were refused", limited)
 	}
 	if _, err := v1.NewNodeServiceClient(s.root()).ListNodes(s.ctx(), &v1.ListNodesRequest{}); err != nil {

@@ -106,7 +106,9 @@ func (s *Service) Series(ctx context.Context, visible series.Visible, selectors 
 		return nil
 	})
 	out.Missing = q.missing
-	slices.SortFunc(out.Series, func(a, b series.Series) int { return labels.Compare(labels.FromMap(a.Labels), labels.FromMap(b.Labels)) })
+	slices.SortFunc(out.Series, func(a, b series.Series) int {
+		return labels.Compare(labels.FromMap(a.Labels), labels.FromMap(b.Labels))
+	})
 	return out, err
 }
 
