@@ -169,10 +169,14 @@ type server struct {
 	tls  *tls.Config
 }
 
-func (c *fake) serve() *server {
+func (c *fake) serve(changes ...func(*httpd.Config)) *server {
 	tb := c.tb
 	tb.Helper()
-	h, err := httpd.New(c.config())
+	config := c.config()
+	for _, change := range changes {
+		change(&config)
+	}
+	h, err := httpd.New(config)
 	if err != nil {
 		tb.Fatal(err)
 	}

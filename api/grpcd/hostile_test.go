@@ -76,9 +76,11 @@ func TestBadKeysAreRefusedAlike(t *testing.T) {
 // a node, whatever they call; those with one are not held up by them.
 func TestStrangersAreCounted(t *testing.T) {
 	t.Parallel()
-	s := newServer(t)
+	c, now := newFake(t), time.Now()
+	c.populate()
+	s := c.serve(func(config *httpd.Config) { config.Now = func() time.Time { return now } }) // so that the window does not slide
 	conn := s.dial("")
-	limited, began := 0, time.Now()
+	limited := 0
 	for i := range 150 {
 		var err error
 		switch i % 3 {
@@ -100,7 +102,7 @@ func TestStrangersAreCounted(t *testing.T) {
 			t.Fatalf("got %v", err)
 		}
 	}
-	if limited < 49-2*int(time.Since(began).Seconds()+1) { // the window of 100 calls a minute slides meanwhile
+	if limited < 49 {
 		t.Fatalf("%d of 150 calls were refused", limited)
 	}
 	if _, err := v1.NewNodeServiceClient(s.root()).ListNodes(s.ctx(), &v1.ListNodesRequest{}); err != nil {
