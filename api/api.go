@@ -93,6 +93,7 @@ var descriptors = []descriptor{
 	jobKind, jobStateKind, jobRunKind,
 	hostConfigKind, configVersionKind, hostRolloutKind, hostStateKind,
 	backupStoreKind, backupStoreStateKind, backupPolicyKind, backupKind,
+	recoveryPlanKind, replicationKind, failoverKind,
 	monitoringConfigKind, receiverKind, rotationKind, onCallOverrideKind, alertRuleKind, alertRouteKind, silenceKind, alertKind, baselineKind,
 	describe[Instance](Kind{Name: KindInstance, Plural: "instances", Access: AccessInfrastructure}),
 	describe[Replica](Kind{Name: KindReplica, Plural: "replicas", Access: AccessInfrastructure}),

@@ -61,6 +61,11 @@ type Backup struct {
 	Damage     string       `json:"damage,omitzero"`     // why it cannot be restored completely
 	VerifiedAt time.Time    `json:"verified_at,omitzero"`
 	Test       *RestoreTest `json:"test,omitzero"` // the last restore test
+
+	Plan     string `json:"plan,omitzero"`     // recovery plan that stored it and applies its retention
+	Point    uint64 `json:"point,omitzero"`    // number of its recovery point
+	PowerOn  bool   `json:"power_on,omitzero"` // a failover to that point starts the VM
+	Diverged bool   `json:"diverged,omitzero"` // it has the writes that a forced failover left behind, and is kept until a user deletes it
 }
 
 // BackupContent describes what was written to the store.
@@ -124,7 +129,7 @@ func (b *Backup) Validate() error {
 		_ = p.add("manifest", "the IDs of the VM and the manifest must be UUIDs")
 	}
 	checkOneOf(&p, "state", b.State, BackupCreating, BackupReady, BackupFailed, BackupDeleting)
-	for _, text := range []string{b.Policy, b.CopyOf, b.FullRead} {
+	for _, text := range []string{b.Policy, b.CopyOf, b.FullRead, b.Plan} {
 		checkText(&p, "full_read", text, TextLengthMax)
 	}
 	if len(b.Disks) > DisksMax {
@@ -155,6 +160,10 @@ type BackupMetadata struct {
 	Secrets    map[string][]byte `json:"secrets,omitzero"`      // that the VM refers to, by name
 	FullReadAt time.Time         `json:"full_read_at,omitzero"` // when change tracking was last checked
 	Passphrase string            `json:"passphrase,omitzero"`   // of a cluster backup, which has none of the above
+
+	// Only in recovery points.
+	SecretVersions map[string]uint64 `json:"secret_versions,omitzero"`
+	Firewalls      []Firewall        `json:"firewalls,omitzero"` // that the VM uses
 }
 
 // BackupArgs are the arguments of TaskBackup and TaskCopyBackup.
@@ -205,6 +214,8 @@ type VolumeRestore struct {
 	HostState bool   `json:"host_state,omitzero"` // also restore the UEFI variables and TPM state of the volume's VM
 	Live      bool   `json:"live,omitzero"`       // the guest uses the volume while it is being filled
 	Stale     bool   `json:"stale,omitzero"`      // the cluster was restored since, so the volume may have been used
+	Since     string `json:"since,omitzero"`      // key of a backup that the volume holds already; only the differences are written
+	Update    bool   `json:"update,omitzero"`     // the volume exists
 }
 
 // Validate implements Object.

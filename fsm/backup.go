@@ -20,6 +20,7 @@ var (
 		indexed("store", func(b *api.Backup) []string { return []string{b.Store} }),
 		indexed("manifest", func(b *api.Backup) []string { return valueIf(b.Manifest != "", b.Store+"/"+b.Manifest) }),
 		indexed("definition", func(b *api.Backup) []string { return nameOrNone(b.Definition) }),
+		indexed("point", func(b *api.Backup) []string { return valueIf(b.Point != 0, pointKey(b.Tenant, b.Plan, b.Point)) }),
 		indexed("task", func(b *api.Backup) []string { return nameOrNone(b.Task) }),
 		indexed("deleting", func(b *api.Backup) []string { return valueIf(b.State == api.BackupDeleting, b.Store) }))
 	// BackupDefinitions is the table of api.BackupDefinition. The API does not show it, because it holds cloud-init data.
@@ -150,7 +151,7 @@ func BackupInUse(r Reader, b *api.Backup) *api.Error {
 	if first(VolumeRestores.By(r, "backup", key)) != nil {
 		return api.Errorf(api.CodeConflict, "is being restored").On(api.KindBackup, key).Do("wait, or delete the restored VM or volume")
 	}
-	return nil
+	return pointInUse(r, b)
 }
 
 // BackupHeld says why a backup cannot be deleted; nil: it can.
@@ -284,7 +285,7 @@ func importBackup(tx *Tx, store string, found api.Backup, definition *api.Backup
 	}
 	return putBackup(tx, api.Backup{Meta: api.Meta{Tenant: found.Tenant, Name: freeBackupName(tx, found.Tenant, found.Name, ""),
 		Labels: found.Labels}, VM: found.VM, VMID: found.VMID, Store: store, Policy: found.Policy, State: api.BackupReady,
-		BackupContent: found.BackupContent, Damage: api.CleanText(found.Damage, api.TextLengthMax)}, definition)
+		Plan: found.Plan, BackupContent: found.BackupContent, Damage: api.CleanText(found.Damage, api.TextLengthMax)}, definition)
 }
 
 // putBackup stores a ready backup, and its definition unless it has one.

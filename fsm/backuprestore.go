@@ -13,7 +13,7 @@ import (
 // VolumeRestores is the table of api.VolumeRestore. The replica of such a volume becomes ready once it is filled, so
 // everything that waits for a new volume waits for a restore too. A live restore is the exception: see RestoresLive.
 var VolumeRestores = table[api.VolumeRestore]("volume_restore", since[api.VolumeRestore](2),
-	indexed("backup", func(v *api.VolumeRestore) []string { return []string{v.Backup} }))
+	indexed("backup", func(v *api.VolumeRestore) []string { return including(nameOrNone(v.Since), v.Backup) }))
 
 // Restoring reports whether a disk of the VM is still to be filled from a backup.
 func Restoring(r Reader, vm *api.VM) bool {
@@ -25,7 +25,7 @@ func Restoring(r Reader, vm *api.VM) bool {
 
 // NeedsNode reports whether a VM has to be placed: to run, or for a backup or restore of its disks.
 func NeedsNode(r Reader, vm *api.VM) bool {
-	if vm.On() || Restoring(r, vm) {
+	if vm.On() || Restoring(r, vm) || first(Transfers.By(r, "open", vm.ID)) != nil {
 		return true
 	}
 	for b := range Backups.By(r, "vm_id", vm.ID) {

@@ -125,6 +125,8 @@ func services() []service {
 		backupService(),
 		alertService(),
 		costService(),
+		regionService(),
+		recoveryPlanService(),
 	}
 }
 

@@ -48,6 +48,19 @@ func (f *FSM) Plan(entries []Entry) (*api.Plan, *View, error) {
 	return plan, copied.view(), nil
 }
 
+// try runs a function on a throw-away copy of the state, and returns that copy.
+func (f *FSM) try(run func(tx *Tx) *api.Error) (*View, *api.Error) {
+	copied := f.copied()
+	b := newBatch(f.registry, copied)
+	defer b.txn.Abort()
+	b.sys.Index++
+	if err := run(&Tx{Index: b.sys.Index, Time: b.sys.Time, b: b}); err != nil {
+		return nil, err
+	}
+	b.commit()
+	return copied.view(), nil
+}
+
 // Copy is an FSM of its own that goes on from the state as it is now. It costs next to nothing, and
 // is for trials: it remembers no request and no record from before, and wakes nobody who watches a
 // kind or a row.

@@ -17,6 +17,8 @@ type ReplicaReport struct {
 	FileBytes int64  `json:"file_bytes,omitzero"`
 
 	Filled bool `json:"filled,omitzero" since:"2"` // ends a live restore, whose replica is ready before that
+
+	Restore uint64 `json:"restore,omitzero" since:"2"` // revision of the volume_restore that was carried out
 }
 
 // ReportReplica records what a node has stored.
@@ -53,6 +55,9 @@ var ReportReplica = transition("replica.report", Replicas, func(tx *Tx, in Repli
 	r.SizeBytes, r.UsedBytes, r.FileBytes = max(0, in.SizeBytes), max(0, in.UsedBytes), max(0, in.FileBytes)
 	if err := r.Validate(); err != nil {
 		return nil, api.AsError(err).OnMissing(api.KindReplica, name)
+	}
+	if row := VolumeRestores.Get(tx, r.OfID); row != nil && row.Update && r.State == api.ReplicaReady && row.Modified != in.Restore {
+		return nil, api.Errorf(api.CodeConflict, "has to be filled again").On(api.KindReplica, name)
 	}
 	if r.State == api.ReplicaReady && r.From == "" && (in.Filled || !RestoresLive(tx, r.OfID)) {
 		VolumeRestores.delete(tx, r.OfID)

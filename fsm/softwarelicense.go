@@ -91,6 +91,9 @@ const DrillPatience = time.Minute
 // Recovering reports whether a VM without a node has lost its host or is being restored. Only strict licenses limit its placement.
 // A drill counts once the VM may return to its own host.
 func Recovering(r Reader, vm *api.VM, now time.Time) bool {
+	if rep := ReplicationOf(r, vm.ID); rep != nil && FailoverOf(r, rep).Running() {
+		return true
+	}
 	i := Instances.Get(r, vm.ID)
 	return i != nil && i.Recovery != nil && (i.Drill == nil || now.Sub(i.Drill.Since) >= DrillPatience) || Restoring(r, vm)
 }

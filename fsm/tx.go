@@ -34,6 +34,8 @@ type Tx struct {
 	making   bool   // a command makes a volume for a VM
 	dropping string // ID of the VM whose volumes are being dropped
 
+	failingOver bool // a command of a recovery plan changes its VMs and standbys
+
 	restoring bool // a command puts a VM back to what it was at a snapshot
 
 	purging     bool              // deletions bypass the trash

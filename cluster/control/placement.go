@@ -155,6 +155,12 @@ func (p *placement) noteRecord(view *fsm.View, r *api.Record) {
 					p.noteVM(view, vm)
 				}
 			}
+		case fsm.Transfers.Kind():
+			if t := fsm.Transfers.Get(view, ch.Key); t != nil {
+				for vm := range fsm.VMs.By(view, "id_of", t.VM) {
+					p.noteVM(view, vm)
+				}
+			}
 		case api.KindNode, api.KindReplica:
 			if r.Op == fsm.ReportNode.Op() || r.Op == fsm.ReportReplica.Op() {
 				p.shifted = true // they come often and change little

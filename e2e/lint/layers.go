@@ -118,7 +118,7 @@ func alertRules() []Rule {
 // lowerRules begin with the state machine.
 func lowerRules() []Rule {
 	return []Rule{
-		{"fsm", 1, []string{"api", "ha/timing"}, []string{"github.com/hashicorp/go-memdb"}, "Apply is a function of state and entry: no live service can be reached from it"},
+		{"fsm", 1, []string{"api", "ha/ownership", "ha/timing"}, []string{"github.com/hashicorp/go-memdb"}, "Apply is a function of state and entry: no live service can be reached from it"},
 		{"fsm/fsmtest", 1, []string{"fsm", "api", "ha/timing"}, nil, "checks the state machine from outside"},
 		{"api/rpc", 1, []string{"api"}, nil, "the shell between nodes carries messages and does not act on them"},
 		{"api/rpc/debvisor/v1", 1, []string{}, nil, "what is generated from the .proto files needs nothing of this module, so that programs can take it alone"},
@@ -142,6 +142,7 @@ func lowerRules() []Rule {
 		{"api/authz", 1, []string{"api"}, nil, "a decision depends on policies and request only"},
 
 		{"cmd/debvisor/internal/phrase", 0, []string{}, nothing, "the command line and the daemon share it, so it depends on neither"},
+		{"ha/ownership", 0, []string{"api"}, nothing, "the state machine and the simulation share the rules of who owns a recovery plan"},
 		{"ha/timing", 0, []string{}, nothing, "which times are safe is a function of them, so that configuration, state machine and simulation agree"},
 		{"plugins", 0, []string{"api"}, nothing, "contracts bring no library with them"},
 		{"api/cost", 0, []string{"api"}, nothing, "clients and nodes share the types of cost reports, which are not replicated state"},

@@ -1,0 +1,372 @@
+package fsm
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+
+	"github.com/debvisor/debvisor/api"
+)
+
+// arriving turns the definition of another region's VM into one for this region, powered off. plan maps from there to here.
+func arriving(r Reader, plan *api.RecoveryPlan, vm api.VM, former *api.VM, note func(string, ...any)) api.VM {
+	former = cmp.Or(former, &api.VM{Placement: vm.Placement})
+	labels := maps.Clone(vm.Labels)
+	if delete(labels, api.ManagedLabel); former.Labels[api.ManagedLabel] != "" { // a file of this region declares it
+		labels = maps.Clone(former.Labels)
+		maps.Copy(labels, vm.Labels)
+		labels[api.ManagedLabel] = former.Labels[api.ManagedLabel]
+	}
+	vm.Meta, vm.Power, vm.Placement = api.Meta{ID: vm.ID, Tenant: vm.Tenant, Name: vm.Name, Labels: labels}, api.PowerOff, former.Placement
+	if former.ID == "" || Nodes.Get(r, vm.Placement.Node) == nil {
+		vm.Placement.Node = ""
+	}
+	vm.Disks, vm.NICs, vm.CDROMs = slices.Clone(vm.Disks), slices.Clone(vm.NICs), slices.Clone(vm.CDROMs)
+	for i, c := range vm.CDROMs {
+		if at := slices.IndexFunc(former.CDROMs, func(f api.CDROM) bool { return f.Name == c.Name }); at >= 0 && c.Image == "" {
+			c.Image = former.CDROMs[at].Image
+		}
+		if vm.CDROMs[i].Image = c.Image; c.Image != "" && Images.Get(r, api.Key(vm.Tenant, c.Image)) == nil {
+			note("vm %s: drive %s is empty, because the target has no image %s", vm.Name, c.Name, c.Image)
+			vm.CDROMs[i].Image = ""
+		}
+	}
+	for i, was := range vm.NICs {
+		n := plan.MapNIC(was)
+		if network := Networks.Get(r, api.Key(vm.Tenant, n.Network)); network != nil {
+			n.Addresses = slices.DeleteFunc(slices.Clone(n.Addresses), func(a string) bool { return checkAddress(network, a) != nil })
+			switch {
+			case len(n.Addresses) < len(was.Addresses):
+				note("vm %s gets a new address, because its own is outside network %s", vm.Name, n.Network)
+				fallthrough
+			case !slices.Equal(n.Addresses, was.Addresses):
+				if !network.Local() {
+					note("vm %s must get its address on network %s from the site's DHCP or its own configuration", vm.Name, n.Network)
+				}
+			}
+		}
+		vm.NICs[i] = n
+	}
+	return vm
+}
+
+// attach gives a disk an existing volume. If the VM has used that here before, the disk is described as it was then.
+func attach(d *api.Disk, v *api.Volume, former *api.VM) {
+	was := api.Disk{Pool: v.Pool, SizeBytes: v.SizeBytes}
+	if former != nil && v.Created <= former.Modified {
+		if i := slices.IndexFunc(former.Disks, func(f api.Disk) bool { return f.Volume == v.Name }); i >= 0 {
+			was = former.Disks[i]
+		}
+	}
+	d.Volume, d.Pool, d.SizeBytes = v.Name, was.Pool, was.SizeBytes
+	d.Image, d.Source, d.Clone, d.Snapshot = was.Image, was.Source, was.Clone, was.Snapshot
+}
+
+// createArrived creates a VM, with the virtual hardware that its guest knows.
+func createArrived(tx *Tx, vm api.VM, hardware int, note func(string, ...any)) (*api.VM, *api.Error) {
+	wanted := vm.NICs
+	if yieldAddresses(tx, &vm); !sameJSON(wanted, vm.NICs) {
+		note("vm %s gets a new MAC or address, because another VM at the target has its own", vm.Name)
+	}
+	if _, err := VMs.applyPut(tx, vm); err != nil {
+		return nil, err
+	}
+	made := VMs.Get(tx, keyOf(&vm.Meta))
+	Instances.put(tx, api.Instance{Meta: api.Meta{Name: made.ID, ID: made.ID}, VM: keyOf(&vm.Meta), Gen: tx.Index, State: api.InstanceStopped,
+		HardwareVersion: hardware})
+	return made, nil
+}
+
+// NotReady says what a failover still waits for before it can use a point; empty: nothing.
+func NotReady(r Reader, rep *api.Replication, point uint64) string {
+	if rep.Clones != nil {
+		return "removing the clones of a test"
+	}
+	for _, b := range PointBackups(r, rep, point) {
+		s := Standbys.Get(r, b.VMID)
+		if s == nil || s.Backup != keyOf(&b.Meta) || !StandbyIdle(r, s) || Stranded(r, s, b) {
+			return "writing the volumes of vm " + b.VM
+		}
+		if Instances.Get(r, b.VMID) != nil {
+			return "removing the former guest of vm " + b.VM
+		}
+	}
+	return ""
+}
+
+// arrive turns the standbys of a point into VMs. Those that were running are noted as stopped, to be started step by step.
+func arrive(tx *Tx, rep *api.Replication, point uint64, note func(string, ...any)) *api.Error {
+	key := keyOf(&rep.Meta)
+	plan := RecoveryPlans.Get(tx, key).Reversed("")
+	for _, b := range PointBackups(tx, rep, point) {
+		s, def := Standbys.Get(tx, b.VMID), BackupDefinitions.Get(tx, b.Definition)
+		vm := def.VM
+		if s.Former == nil || b.Created > s.Created { // else it is this region's own backup, with this region's names
+			vm = arriving(tx, &plan, vm, s.Former, note)
+		}
+		vm.Power, vm.Disks = api.PowerOff, slices.Clone(vm.Disks)
+		var own []string
+		for i := range vm.Disks {
+			v := Volumes.Get(tx, api.Key(vm.Tenant, s.Volumes[vm.Disks[i].Name]))
+			attach(&vm.Disks[i], v, s.Former)
+			if own = append(own, v.ID); i == 0 && b.HostState {
+				refill(tx, v, api.VolumeRestore{Backup: s.Backup, Since: s.Backup, Disk: vm.Disks[i].Name, HostState: true})
+			}
+		}
+		Standbys.delete(tx, s.Name)
+		made, err := createArrived(tx, vm, def.HardwareVersion, note)
+		if err != nil {
+			return err
+		}
+		restoreSnapshots(tx, &api.TrashItem{Snapshots: s.Snapshots}, made, own)
+		if err := placeWithState(tx, made, b, s.Node); err != nil {
+			return err
+		}
+		if rep.VMs = including(rep.VMs, vm.ID); b.PowerOn {
+			rep.Stopped = including(rep.Stopped, vm.ID)
+		}
+	}
+	for _, s := range slices.Collect(Standbys.By(tx, "plan", key)) {
+		if err := dropStandby(tx, s); err != nil {
+			return err
+		}
+	}
+	rep.Points, rep.Ownership.Arrived = nil, rep.Ownership.Term
+	return nil
+}
+
+// placeWithState assigns a VM to the node that restores its UEFI variables and TPM state, which stay with that node.
+func placeWithState(tx *Tx, vm *api.VM, b *api.Backup, node string) *api.Error {
+	if !b.HostState || len(vm.Disks) == 0 {
+		return nil
+	}
+	n := Nodes.Get(tx, cmp.Or(standbyReplica(tx, Volumes.Get(tx, volumesOf(vm)[0])), &api.Replica{Node: node}).Node)
+	if n == nil {
+		return missing("node", api.KindNode, node)
+	}
+	_, err := assignInstance(tx, Assignment{VM: vm.ID, Gen: tx.Index, Node: n.Name, Epoch: n.Epoch,
+		Decision: api.Decision{Node: n.Name, Summary: "this node restores its UEFI variables and TPM state"}})
+	return err
+}
+
+// Arrivals are the VMs of a plan, as their owner has them.
+type Arrivals struct {
+	Plan      api.RecoveryPlan `json:"plan"`
+	VMs       []ReceivedVM     `json:"vms"` // of the backups, only the disks count
+	Firewalls []api.Firewall   `json:"firewalls,omitzero"`
+}
+
+// PointArrivals describes a point that this region has stored.
+func PointArrivals(r Reader, rep *api.Replication, point uint64) Arrivals {
+	in := Arrivals{Plan: RecoveryPlans.Get(r, keyOf(&rep.Meta)).Reversed("")}
+	for _, b := range PointBackups(r, rep, point) {
+		vm := ReceivedVM{*b, *BackupDefinitions.Get(r, b.Definition)}
+		if s := Standbys.Get(r, b.VMID); s != nil && s.Former != nil && b.Created <= s.Created { // this region's own backup
+			in.Plan.Pools, in.Plan.Networks = nil, nil
+		}
+		if !b.PowerOn {
+			vm.Definition.VM.Power = api.PowerOff
+		}
+		in.VMs = append(in.VMs, vm)
+	}
+	return in
+}
+
+// OwnArrivals describes the VMs that a plan of this region covers.
+func OwnArrivals(r Reader, plan *api.RecoveryPlan) Arrivals {
+	in := Arrivals{Plan: *plan}
+	for _, vm := range CoveredVMs(r, plan) {
+		var b api.Backup
+		for _, d := range vm.Disks {
+			v := Volumes.Get(r, api.Key(vm.Tenant, d.Volume))
+			b.Disks = append(b.Disks, api.BackupDisk{Name: d.Name, Pool: v.Pool, SizeBytes: volumeBytes(r, v)})
+		}
+		in.VMs, in.Firewalls = append(in.VMs, ReceivedVM{b, api.BackupDefinition{VM: *vm}}), FirewallsOf(r, vm, in.Firewalls)
+	}
+	return in
+}
+
+// FirewallsOf adds the firewalls of a VM to a list, with those that they name.
+func FirewallsOf(r Reader, vm *api.VM, list []api.Firewall) []api.Firewall {
+	for keys := firewallsOf(vm); len(keys) > 0; keys = keys[1:] {
+		if f := Firewalls.Get(r, keys[0]); f != nil && !slices.ContainsFunc(list, func(o api.Firewall) bool { return o.Name == f.Name }) {
+			list, keys = append(list, *f), append(keys, groupsOf(f)...)
+		}
+	}
+	return list
+}
+
+// TryArrival creates a peer's VMs in a throw-away copy of the state, and returns that copy. They are off, and have their
+// standby volumes where those exist. A failover would be refused for the same reasons.
+func (f *FSM) TryArrival(region string, in Arrivals) (view *View, notes []string, err *api.Error) {
+	note := func(format string, args ...any) { notes = append(notes, fmt.Sprintf(format, args...)) }
+	view, err = f.try(func(tx *Tx) *api.Error {
+		if err := in.Plan.Validate(); err != nil || len(in.VMs) > api.PlanVMsMax {
+			return api.Invalid("plan", "is not valid: %v", err)
+		}
+		if err := cmp.Or(ensureTenant(tx, in.Plan.Tenant), copyFirewalls(tx, region, in.Plan.Tenant, in.Firewalls)); err != nil {
+			return err
+		}
+		if rep, _ := editPlan(tx, keyOf(&in.Plan.Meta)); rep != nil {
+			_ = removeClones(tx, rep) // a failover ends a test
+		}
+		for _, vm := range in.VMs {
+			if err := tryVM(tx, &in.Plan, vm, note); err != nil {
+				return err.OnMissing(api.KindVM, keyOf(&vm.Definition.VM.Meta))
+			}
+		}
+		return checkQuotas(tx)
+	})
+	return view, notes, err
+}
+
+func tryVM(tx *Tx, plan *api.RecoveryPlan, in ReceivedVM, note func(string, ...any)) *api.Error {
+	def := &in.Definition.VM
+	if err := checkArrival(tx, keyOf(&plan.Meta), def); err != nil || VMs.Get(tx, keyOf(&def.Meta)) != nil {
+		return err // a former owner may still have the VM
+	}
+	s := cmp.Or(Standbys.Get(tx, def.ID), &api.Standby{})
+	if s.Name != "" && Stranded(tx, s, &in.Backup) {
+		if err := dropStandby(tx, s); err != nil {
+			return err
+		}
+		s = &api.Standby{}
+	}
+	vm := arriving(tx, plan, *def, s.Former, note)
+	for i := range vm.Disks {
+		d, v := in.Backup.Disk(vm.Disks[i].Name), Volumes.Get(tx, api.Key(vm.Tenant, s.Volumes[vm.Disks[i].Name]))
+		if d == nil {
+			return api.Invalid("disks", "do not match the definition")
+		}
+		if v == nil {
+			var err *api.Error
+			if v, err = newStandbyVolume(tx, plan, vm.ID, vm.Name, *d, ""); err != nil {
+				return err
+			}
+		}
+		attach(&vm.Disks[i], v, s.Former)
+	}
+	for _, ref := range vm.SecretRefs() { // the next point brings them
+		if _, external := api.AsStoredSecret(ref.Secret); !external && Secrets.Get(tx, api.Key(vm.Tenant, ref.Secret)) == nil {
+			Secrets.put(tx, api.Secret{Meta: api.Meta{Tenant: vm.Tenant, Name: ref.Secret}, Version: 1})
+		}
+	}
+	Instances.delete(tx, vm.ID)
+	_, err := createArrived(tx, vm, in.Definition.HardwareVersion, note)
+	return err
+}
+
+// cloneForTest creates isolated copies of a point's VMs on one node, because an isolated network does not reach further.
+func cloneForTest(tx *Tx, rep *api.Replication, run *api.Failover, note func(string, ...any)) *api.Error {
+	backups, plan := PointBackups(tx, rep, run.Point), PointArrivals(tx, rep, run.Point).Plan
+	count, node := map[string]int{}, ""
+	for _, b := range backups {
+		if n := Nodes.Get(tx, Standbys.Get(tx, b.VMID).Node); n != nil && n.Lease == api.NodeLive {
+			if count[n.Name]++; count[n.Name] > count[node] {
+				node = n.Name
+			}
+		}
+	}
+	rep.Clones = &api.TestClones{Failover: run.Name, Created: tx.Index}
+	for _, b := range backups {
+		s, def := Standbys.Get(tx, b.VMID), BackupDefinitions.Get(tx, b.Definition)
+		vm := arriving(tx, &plan, def.VM, nil, note)
+		vm.Meta = api.Meta{Tenant: vm.Tenant, Name: cloneName(tx, vm.Name), Labels: map[string]string{api.LabelFailoverTest: b.VMID}}
+		vm.Description = "Temporary clone of vm " + b.VM + " for failover test " + run.Name
+		vm.HA, vm.Group, vm.Snapshots, vm.Protected, vm.Placement = "", "", nil, false, api.Placement{Node: node}
+		for i := range vm.NICs {
+			if err := isolateNIC(tx, rep, &vm.NICs[i]); err != nil {
+				return err
+			}
+		}
+		for i := range vm.Disks {
+			d, v := &vm.Disks[i], Volumes.Get(tx, api.Key(vm.Tenant, s.Volumes[vm.Disks[i].Name]))
+			attach(d, v, nil)
+			if d.Volume, d.SizeBytes = "", max(b.Disk(d.Name).SizeBytes, api.VolumeSizeMin); standbyReplica(tx, v).Node == node {
+				if d.Source = v.Name; !Pools.Get(tx, v.Pool).Files() { // a linked file would deepen the standby's chain with every test
+					d.Clone = api.CloneLinked
+				}
+			}
+		}
+		made, err := createArrived(tx, vm, def.HardwareVersion, note)
+		if err != nil {
+			return err
+		}
+		for i, d := range made.Disks {
+			row := api.VolumeRestore{Backup: s.Backup, Disk: d.Name, HostState: i == 0 && b.HostState}
+			if row.Name = Volumes.Get(tx, api.Key(vm.Tenant, d.Volume)).ID; d.Source != "" {
+				row.Since = s.Backup
+			}
+			VolumeRestores.put(tx, row)
+		}
+		rep.Clones.VMs = append(rep.Clones.VMs, made.Name)
+	}
+	return checkQuotas(tx)
+}
+
+func cloneName(tx *Tx, name string) string {
+	return fmt.Sprintf("test-%d-%.24s-%.4s", tx.Index, name, tx.NewID(api.KindVM, name))
+}
+
+// isolateNIC moves an interface to a private network of the test. Nodes have an address in every subnet of such a network, so
+// it cannot have the real one: guests keep static addresses, and those that used the cluster's DHCP get a substitute subnet.
+func isolateNIC(tx *Tx, rep *api.Replication, n *api.NIC) *api.Error {
+	original := Networks.Get(tx, api.Key(rep.Tenant, n.Network))
+	if original == nil {
+		return missing("network", api.KindNetwork, n.Network)
+	}
+	n.Network, n.Firewalls, n.AntiSpoof = cloneName(tx, n.Network), nil, "" // a firewall's groups would admit clones to real guests
+	network := Networks.Get(tx, api.Key(rep.Tenant, n.Network))
+	if network == nil {
+		private := api.Network{Meta: api.Meta{Tenant: rep.Tenant, Name: n.Network, Labels: map[string]string{api.LabelFailoverTest: original.ID}},
+			Driver: api.NetworkIsolated, MTU: original.MTU, AntiSpoof: api.SwitchOff}
+		for _, subnet := range original.Prefixes() {
+			for third := 0; third < 512 && original.Local() && subnet.Addr().Is4(); third++ { // 198.18.0.0/15 is reserved for tests
+				free := netip.PrefixFrom(netip.AddrFrom4([4]byte{198, byte(18 + third/256), byte(third % 256), 0}), subnet.Bits()).Masked()
+				if private.Subnets = []string{free.String()}; checkOverlap(tx, &private) == nil {
+					break
+				}
+			}
+		}
+		if _, err := Networks.applyPut(tx, private); err != nil {
+			return err
+		}
+		network, rep.Clones.Networks = &private, append(rep.Clones.Networks, n.Network)
+	}
+	for _, subnet := range network.Prefixes() {
+		ip, err := netip.ParseAddr(ofKind(n.Addresses, true))
+		if n.Addresses = nil; err == nil {
+			n.Addresses = []string{api.MoveAddress(ip, subnet).String()}
+		}
+	}
+	return nil
+}
+
+// RemoveClones deletes the VMs and networks of a test.
+var RemoveClones = planEffect("failover.clean", func(tx *Tx, rep *api.Replication, _ PlanKey) *api.Error {
+	if rep.Clones == nil {
+		return api.Errorf(api.CodeConflict, "has no clones")
+	}
+	return removeClones(tx, rep)
+})
+
+func removeClones(tx *Tx, rep *api.Replication) *api.Error {
+	clones := cmp.Or(rep.Clones, &api.TestClones{})
+	for _, name := range clones.VMs {
+		if vm := VMs.Get(tx, api.Key(rep.Tenant, name)); vm != nil && vm.Created == clones.Created {
+			if _, err := VMs.applyDelete(tx, Deletion{Tenant: vm.Tenant, Name: name, Modified: vm.Modified, Purge: true}); err != nil {
+				return err
+			}
+		}
+	}
+	for _, name := range clones.Networks {
+		key := api.Key(rep.Tenant, name)
+		if n := Networks.Get(tx, key); n != nil && n.Created == clones.Created && first(VMs.By(tx, "network", key)) == nil {
+			Networks.delete(tx, key)
+		}
+	}
+	rep.Clones = nil
+	return nil
+}
