@@ -40,10 +40,10 @@ type reader struct {
 	err      error
 }
 
-// ReadVM captures the disks of the task's VM and calls read. The new mark is kept if read succeeds. It is for handlers
-// in Service.LongTasks.
-func (t Task) ReadVM(ctx context.Context, vmID string, spec plugins.CaptureSpec, read func(context.Context, *Captured) error) error {
-	a := t.a
+// ReadVM captures the disks of a VM of this node and calls read. The new mark is kept if read succeeds. It is for
+// Service.Run and for handlers in Service.LongTasks.
+func (n Node) ReadVM(ctx context.Context, vmID string, spec plugins.CaptureSpec, read func(context.Context, *Captured) error) error {
+	a := n.a
 	if a.config.Changes == nil {
 		return api.Errorf(api.CodeConflict, "the hypervisor of node %s cannot back up disks", a.config.Name)
 	}

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,7 +21,7 @@ type Restorer func(ctx context.Context, view *fsm.View, row *api.VolumeRestore) 
 type RestoreSource interface {
 	plugins.DiskView
 	io.Closer
-	// CopyTo writes all blocks that are not zero.
+	// CopyTo writes all blocks that are not zero, or those that differ from what the volume holds.
 	CopyTo(ctx context.Context, w io.WriterAt, progress func(doneBytes int64)) error
 	// HostState returns the UEFI variables and TPM state in the backup; nil: it has none.
 	HostState(ctx context.Context) ([]byte, error)
@@ -30,7 +31,7 @@ type RestoreSource interface {
 // before its replica is ready. For a live restore it only prepares the volume.
 func (a *Agent) fillVolume(ctx context.Context, r *api.Replica, volume *api.Volume, pool plugins.PoolSpec, stored plugins.Stored) (
 	plugins.Stored, error) {
-	if a.liveFiller(fsm.VolumeRestores.Get(a.view(), volume.ID)) == nil {
+	if row := fsm.VolumeRestores.Get(a.view(), volume.ID); a.liveFiller(row) == nil && (row == nil || row.Since == "") {
 		release, err := a.takeCopy(ctx, r, volume)
 		if err != nil {
 			return stored, err
@@ -104,6 +105,15 @@ func (a *Agent) copyBackup(ctx context.Context, r *api.Replica, row *api.VolumeR
 	if filler := a.liveFiller(row); filler != nil {
 		return filler.MarkUnfilled(to)
 	}
+	if row.Since == row.Backup {
+		return nil
+	}
+	if row.Update { // marks from when a guest ran here may miss these writes
+		if err := a.config.Changes.ReleaseDisks(ctx, cmp.Or(volume.OwnerVM, volume.ID),
+			[]plugins.DiskSpec{{Name: row.Disk, Source: to, Bus: "virtio"}}, true); err != nil {
+			return err
+		}
+	}
 	w, err := a.config.Changes.OpenDisk(ctx, to)
 	if err != nil {
 		return err
@@ -123,8 +133,12 @@ func (a *Agent) copyBackup(ctx context.Context, r *api.Replica, row *api.VolumeR
 // restoreHostState gives the volume's VM the UEFI variables and the TPM state of the backup.
 func (a *Agent) restoreHostState(ctx context.Context, row *api.VolumeRestore, volume *api.Volume, source RestoreSource) error {
 	view := a.view()
-	vm, instance := vmByID(view, volume.OwnerVM), fsm.Instances.Get(view, volume.OwnerVM)
-	if !row.HostState || vm == nil || instance == nil || a.config.HostStates == nil {
+	var vm *api.VM
+	var instance *api.Instance
+	for vm = range fsm.VMs.By(view, "volume", api.Key(volume.Tenant, volume.Name)) {
+		instance = fsm.Instances.Get(view, vm.ID)
+	}
+	if !row.HostState || instance == nil || a.config.HostStates == nil {
 		return nil
 	}
 	state, err := source.HostState(ctx)

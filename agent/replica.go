@@ -49,6 +49,9 @@ func (a *Agent) reconcileReplica(ctx context.Context, name string) error {
 	} else {
 		report.Filled = row != nil && row.Live
 	}
+	if row := fsm.VolumeRestores.Get(view, r.OfID); row != nil && row.Update {
+		report.Restore = row.Modified
+	}
 	if err != nil {
 		report.State, report.Reason = api.ReplicaFailed, printable(err.Error())
 	}
@@ -99,8 +102,20 @@ func (a *Agent) makeVolume(ctx context.Context, view *fsm.View, r *api.Replica) 
 	if r.From != "" { // a migration fills it, from the first byte to the last
 		spec.SizeBytes = r.SizeBytes
 	}
+	restore := fsm.VolumeRestores.Get(view, volume.ID)
+	if restore != nil && restore.Update {
+		stored, err := a.findStored(ctx, view, volume)
+		if err != nil {
+			return stored, err
+		}
+		return a.fillVolume(ctx, r, volume, pool, stored)
+	}
 	if volume.Source != "" && r.From == "" {
-		return a.cloneVolume(ctx, view, r, volume, pool, spec)
+		stored, err := a.cloneVolume(ctx, view, r, volume, pool, spec)
+		if err != nil || restore == nil {
+			return stored, err
+		}
+		return a.fillVolume(ctx, r, volume, pool, stored)
 	}
 	if volume.Image != "" && r.From == "" {
 		key := api.Key(volume.Tenant, volume.Image)
@@ -125,7 +140,7 @@ func (a *Agent) makeVolume(ctx context.Context, view *fsm.View, r *api.Replica) 
 		return stored, err
 	}
 	a.stored.put(volume.ID, volume.Pool, stored.Source)
-	if fsm.VolumeRestores.Get(view, volume.ID) != nil {
+	if restore != nil {
 		return a.fillVolume(ctx, r, volume, pool, stored)
 	}
 	return stored, nil

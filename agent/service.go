@@ -18,7 +18,7 @@ type Service struct {
 	Run func(ctx context.Context, n Node) error
 	// Tasks carry out verbs. One that is declared with api.TaskAtOwner runs while nothing else touches its VM.
 	Tasks map[string]Handler
-	// LongTasks are like Tasks, but take no worker. One about a VM runs beside the VM's other work: see Task.ReadVM.
+	// LongTasks are like Tasks, but take no worker. One about a VM runs beside the VM's other work: see Node.ReadVM.
 	LongTasks map[string]Handler
 	// Restorer opens backups. At most one service has it.
 	Restorer Restorer

@@ -443,7 +443,13 @@ func (a *Agent) pruneVolumes(ctx context.Context, s *sight) {
 // keptIn is the IDs of the snapshots that hold the volume.
 func keptIn(view *fsm.View, volumeID string) []string {
 	var out []string
-	for s := range fsm.Snapshots.All(view) {
+	all := slices.Collect(fsm.Snapshots.All(view))
+	for standby := range fsm.Standbys.All(view) {
+		for i := range standby.Snapshots {
+			all = append(all, &standby.Snapshots[i])
+		}
+	}
+	for _, s := range all {
 		for _, d := range s.Disks {
 			if d.VolumeID == volumeID {
 				out = append(out, s.ID)

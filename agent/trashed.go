@@ -15,7 +15,8 @@ func (a *Agent) keptForTrash(s *sight) bool {
 			return true
 		}
 	}
-	return false
+	standby := fsm.Standbys.Get(s.view, s.id) // a failback brings its snapshots back
+	return standby != nil && len(standby.Snapshots) > 0 && s.domain.Stores
 }
 
 func inTrash(view *fsm.View, id string) bool {

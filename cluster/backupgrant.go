@@ -60,3 +60,25 @@ func (s *Server) openBackupKeys(view *fsm.View, node, tenant string, store *api.
 	}
 	return &rpc.SecretOpened{Value: raw}, nil
 }
+
+// LeaderGrant gives the leader a tenant's keys of a store, to receive recovery points from another region.
+func (s *Server) LeaderGrant(view *fsm.View, name, tenant string) (grant api.BackupGrant, err error) {
+	store := fsm.BackupStores.Get(view, name)
+	if store == nil || tenant == "" {
+		return grant, api.Errorf(api.CodeNotFound, "does not exist").On(api.KindBackupStore, name)
+	}
+	out, err := s.openBackupKeys(view, s.identity.Name, tenant, store, fsm.BackupStoreStates.Get(view, name))
+	if err == nil {
+		err = json.Unmarshal(out.Value, &grant)
+	}
+	return grant, err
+}
+
+// LeaderSecret opens a secret for the leader's own work, and records why.
+func (s *Server) LeaderSecret(key, reason string) (value []byte, version uint64, err error) {
+	out, err := s.give(s.identity.Name, key, reason)
+	if err != nil {
+		return nil, 0, err
+	}
+	return out.Value, out.Version, nil
+}

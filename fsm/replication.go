@@ -74,7 +74,7 @@ type TransferReport struct {
 	api.TransferResult
 }
 
-// ReportTransfer records that a VM was sent, or why an attempt failed.
+// ReportTransfer records that a VM was sent, or why it could not be.
 var ReportTransfer = effect("replication.sent", func(tx *Tx, in TransferReport) *api.Error {
 	have := Transfers.Get(tx, in.Transfer)
 	if have == nil || have.Round != in.Round || !have.Open || in.Error == "" && !api.IsUUID(in.Manifest) {
@@ -85,10 +85,9 @@ var ReportTransfer = effect("replication.sent", func(tx *Tx, in TransferReport) 
 	}
 	x := *have
 	if in.Error == "" {
-		x.TransferResult, x.Open, x.FailingSince = in.TransferResult, false, time.Time{}
-	} else if x.Error = api.CleanText(in.Error, api.TextLengthMax); x.FailingSince.IsZero() {
-		x.FailingSince = tx.Time
+		x.TransferResult, x.Open = in.TransferResult, false
 	}
+	x.Error = api.CleanText(in.Error, api.TextLengthMax)
 	Transfers.put(tx, x)
 	return nil
 }).forAgents().from(2)

@@ -80,8 +80,8 @@ var StageStandbys = planEffect("replication.stage", func(tx *Tx, rep *api.Replic
 	}
 	backups := PointBackups(tx, rep, point.Number)
 	for _, s := range slices.Collect(Standbys.By(tx, "plan", in.Plan)) {
-		gone := !slices.ContainsFunc(backups, func(b *api.Backup) bool { return b.VMID == s.Name })
-		if gone && rep.Clones == nil || in.Nodes[s.Name] != "" && in.Nodes[s.Name] != s.Node {
+		i := slices.IndexFunc(backups, func(b *api.Backup) bool { return b.VMID == s.Name })
+		if i < 0 && rep.Clones == nil || i >= 0 && in.Nodes[s.Name] != "" && Stranded(tx, s, backups[i]) {
 			if err := dropStandby(tx, s); err != nil {
 				return err
 			}
@@ -109,8 +109,8 @@ func StandbyIdle(r Reader, s *api.Standby) bool {
 	})
 }
 
-// targetPool is the pool for a disk that the owner has in another one.
-func targetPool(r Reader, plan *api.RecoveryPlan, pool string) string {
+// TargetPool is the pool for a disk that the owner has in another one.
+func TargetPool(r Reader, plan *api.RecoveryPlan, pool string) string {
 	if Pools.Get(r, pool) == nil {
 		return cmp.Or(plan.Pools[pool], DefaultPool)
 	}
@@ -155,7 +155,7 @@ func stageStandby(tx *Tx, plan *api.RecoveryPlan, b *api.Backup, node string) *a
 
 // newStandbyVolume creates a blank volume, on a node if one is named.
 func newStandbyVolume(tx *Tx, plan *api.RecoveryPlan, vmID, vm string, d api.BackupDisk, node string) (*api.Volume, *api.Error) {
-	v := api.Volume{Meta: api.Meta{Tenant: plan.Tenant, Name: vm + "-" + d.Name}, Pool: targetPool(tx, plan, d.Pool),
+	v := api.Volume{Meta: api.Meta{Tenant: plan.Tenant, Name: vm + "-" + d.Name}, Pool: TargetPool(tx, plan, d.Pool),
 		SizeBytes: max(d.SizeBytes, api.VolumeSizeMin), OwnerVM: vmID}
 	tx.making = true
 	_, err := Volumes.applyPut(tx, v)

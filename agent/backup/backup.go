@@ -35,6 +35,8 @@ type Config struct {
 	Connect func(ctx context.Context, store *api.BackupStore, state *api.BackupStoreState, credential string) (backupstore.Backend, error)
 	// VMSecret returns a secret that a VM of this node refers to.
 	VMSecret func(ctx context.Context, vmID, name string) ([]byte, error)
+	// Peer reaches the store in which another region expects the next recovery point of a plan.
+	Peer func(ctx context.Context, region, plan string) (backupstore.Config, error)
 	// Seal seals a value for the row of sealed secrets with that key.
 	Seal func(ctx context.Context, key string, value []byte) (fsm.Sealed, error)
 	// BackUpCluster writes a backup of the cluster's state. It works on voters.
@@ -43,7 +45,7 @@ type Config struct {
 
 // New returns the service.
 func New(c Config) agent.Service {
-	return agent.Service{Restorer: c.openDisk, LongTasks: map[string]agent.Handler{api.TaskBackup: c.backUp,
+	return agent.Service{Run: c.replicate, Restorer: c.openDisk, LongTasks: map[string]agent.Handler{api.TaskBackup: c.backUp,
 		api.TaskCopyBackup: c.copy, api.TaskVerifyBackup: c.verify, api.TaskMaintainStore: c.maintain}}
 }
 
@@ -85,7 +87,7 @@ func final(store string, err error) error {
 	return out.On(api.KindBackupStore, store)
 }
 
-func closeRepo(t agent.Task, repo *backupstore.Repo) {
+func closeRepo(t agent.Node, repo *backupstore.Repo) {
 	if err := repo.Close(); err != nil {
 		t.Log().Warn("the index of a backup store was not closed", "error", err)
 	}
@@ -108,7 +110,9 @@ func readManifest(ctx context.Context, repo *backupstore.Repo, id string) (m *ba
 // writer is one attempt at a backup.
 type writer struct {
 	Config
-	task     agent.Task
+	node     agent.Node
+	step     func(ctx context.Context, percent int, step string)
+	failed   func(error) error // wraps an error of the store
 	args     api.BackupArgs
 	repo     *backupstore.Repo
 	meta     api.BackupMetadata
@@ -117,10 +121,11 @@ type writer struct {
 }
 
 func (c Config) backUp(ctx context.Context, t agent.Task) (err error) {
-	row, w := fsm.BackupOfTask(t.View(), t.Row()), &writer{Config: c, task: t}
+	row, w := fsm.BackupOfTask(t.View(), t.Row()), &writer{Config: c, node: t.Node, step: t.Step}
 	if row == nil {
 		return nil // an earlier attempt was committed
 	}
+	w.failed = func(err error) error { return final(row.Store, err) }
 	began := t.Now()
 	if err := t.Args(&w.args); err != nil {
 		return err
@@ -128,9 +133,10 @@ func (c Config) backUp(ctx context.Context, t agent.Task) (err error) {
 	if w.repo, err = c.open(ctx, t.View(), row.Store, row.Tenant, w.args.Bandwidth); err != nil {
 		return err
 	}
-	defer closeRepo(t, w.repo)
+	defer closeRepo(t.Node, w.repo)
 	w.meta.Backup, w.manifest = *row, backupstore.Manifest{ID: uuid.NewString(), Name: row.Name}
-	spec := plugins.CaptureSpec{Series: fsm.BackupStoreStates.Get(t.View(), row.Store).StoreID, Mark: w.manifest.ID, Since: w.findParent(ctx)}
+	spec := plugins.CaptureSpec{Series: fsm.BackupStoreStates.Get(t.View(), row.Store).StoreID, Mark: w.manifest.ID,
+		Since: w.useParent(ctx, lastManifest(t.View(), row))}
 	t.Step(ctx, 0, "capturing the disks")
 	b := &w.meta.Backup
 	err = t.ReadVM(ctx, row.VMID, spec, func(ctx context.Context, vm *agent.Captured) error {
@@ -140,7 +146,13 @@ func (c Config) backUp(ctx context.Context, t agent.Task) (err error) {
 			return err
 		}
 		b.Duration = t.Now().Sub(began)
-		return w.commit(ctx)
+		if err := w.describe(ctx); err != nil {
+			return err
+		}
+		if err := t.Commit(ctx, 99, "writing the manifest"); err != nil { // the task must still be this attempt's
+			return api.Errorf(api.CodeUnavailable, "the cluster did not confirm the task: %v", err)
+		}
+		return w.failed(w.repo.Commit(ctx, &w.manifest))
 	})
 	if err != nil {
 		return err
@@ -152,26 +164,32 @@ func (c Config) backUp(ctx context.Context, t agent.Task) (err error) {
 	return report(ctx, t, fsm.BackupWork{Written: &b.BackupContent, Definition: w.meta.Definition})
 }
 
-// findParent returns the mark of the VM's last backup in the store. Without a readable one, everything is read.
-func (w *writer) findParent(ctx context.Context) string {
-	row := &w.meta.Backup
-	for _, b := range fsm.BackupsOf(w.task.View(), row.Tenant, row.VMID) {
-		if b.Store != row.Store || b.State != api.BackupReady || b.CopyOf != "" {
-			continue
+// lastManifest is that of the VM's last backup in the store; empty: it has none.
+func lastManifest(view *fsm.View, row *api.Backup) string {
+	for _, b := range fsm.BackupsOf(view, row.Tenant, row.VMID) {
+		if b.Store == row.Store && b.State == api.BackupReady && b.CopyOf == "" {
+			return b.Manifest
 		}
-		m, meta, err := readManifest(ctx, w.repo, b.Manifest)
-		if err != nil {
-			return ""
-		}
-		w.parents, w.meta.FullReadAt = map[string]*backupstore.Disk{}, meta.FullReadAt
-		for i, d := range m.Disks {
-			if was := b.Disk(d.Name); was != nil {
-				w.parents[was.VolumeID] = &m.Disks[i]
-			}
-		}
-		return b.Manifest
 	}
 	return ""
+}
+
+// useParent compares the disks with a manifest, and returns its mark. Without a readable one, everything is read.
+func (w *writer) useParent(ctx context.Context, id string) string {
+	if id == "" {
+		return ""
+	}
+	m, meta, err := readManifest(ctx, w.repo, id)
+	if err != nil {
+		return ""
+	}
+	w.parents, w.meta.FullReadAt = map[string]*backupstore.Disk{}, meta.FullReadAt
+	for i, d := range m.Disks {
+		if was := meta.Backup.Disk(d.Name); was != nil {
+			w.parents[was.VolumeID] = &m.Disks[i]
+		}
+	}
+	return id
 }
 
 func (w *writer) writeDisks(ctx context.Context, vm *agent.Captured) error {
@@ -187,7 +205,7 @@ func (w *writer) writeDisks(ctx context.Context, vm *agent.Captured) error {
 	if b.HostState = state != nil; b.HostState {
 		disk, _, err := w.repo.WriteStream(ctx, "state", bytes.NewReader(state))
 		if err != nil {
-			return final(b.Store, err)
+			return w.failed(err)
 		}
 		w.manifest.State = &disk
 	}
@@ -201,14 +219,14 @@ func (w *writer) writeDisks(ctx context.Context, vm *agent.Captured) error {
 		disk, stats, err := w.repo.WriteDisk(ctx, d.Name, source, backupstore.WriteOptions{Parent: parent, Full: full,
 			Progress: func(done int64) {
 				seldom.Do(func() {
-					w.task.Step(ctx, (100*i+int(100*done/max(1, view.Size())))/len(b.Disks),
+					w.step(ctx, (100*i+int(100*done/max(1, view.Size())))/len(b.Disks),
 						fmt.Sprintf("disk %s: %s of %s", d.Name, api.FormatSize(done), api.FormatSize(view.Size())))
 				})
 			}})
 		if err != nil && source.failed.Load() { // e.g. the guest has stopped
 			return api.Errorf(api.CodeUnavailable, "disk %s could not be read: %v", d.Name, err)
 		} else if err != nil {
-			return final(b.Store, err)
+			return w.failed(err)
 		}
 		w.manifest.Disks, d.SizeBytes = append(w.manifest.Disks, disk), disk.SizeBytes
 		b.DataBytes, b.ReadBytes = b.DataBytes+stats.DataBytes, b.ReadBytes+stats.ReadBytes
@@ -225,7 +243,7 @@ func (w *writer) whyFull(parent *backupstore.Disk, view plugins.DiskView, full b
 	case parent == nil:
 		return "it has no earlier backup in this store"
 	case stats.Missed > 0:
-		w.task.Log().Error("change tracking missed blocks", "backup", w.meta.Backup.Name, "blocks", stats.Missed)
+		w.node.Log().Error("change tracking missed blocks", "backup", w.meta.Backup.Name, "blocks", stats.Missed)
 		return fmt.Sprintf("change tracking had missed %d blocks; backups since the last full read may be wrong", stats.Missed)
 	case w.args.Full:
 		return "requested"
@@ -235,24 +253,22 @@ func (w *writer) whyFull(parent *backupstore.Disk, view plugins.DiskView, full b
 	return view.Untracked()
 }
 
-// commit writes the manifest, with the secrets that the VM uses, if the task is still this attempt's.
-func (w *writer) commit(ctx context.Context) (err error) {
+// describe fills in the manifest's metadata, with the secrets that the VM uses.
+func (w *writer) describe(ctx context.Context) (err error) {
 	vm := &w.meta.Definition.VM
-	w.meta.Secrets = map[string][]byte{}
+	w.meta.Secrets, w.meta.SecretVersions = map[string][]byte{}, map[string]uint64{}
 	for _, ref := range vm.SecretRefs() {
 		if _, external := api.AsStoredSecret(ref.Secret); !external && w.meta.Secrets[ref.Secret] == nil {
+			if s := fsm.Secrets.Get(w.node.State().Read(), api.Key(vm.Tenant, ref.Secret)); s != nil { // first, so that it is never too new
+				w.meta.SecretVersions[ref.Secret] = s.Version
+			}
 			if w.meta.Secrets[ref.Secret], err = w.VMSecret(ctx, vm.ID, ref.Secret); err != nil {
 				return api.Errorf(api.CodeUnavailable, "secret %s is not available: %v", api.WrittenSecret(ref.Secret), err)
 			}
 		}
 	}
-	if w.manifest.Metadata, err = json.Marshal(w.meta); err != nil { // #nosec G117 -- the manifest is encrypted
-		return err
-	}
-	if err := w.task.Commit(ctx, 99, "writing the manifest"); err != nil {
-		return api.Errorf(api.CodeUnavailable, "the cluster did not confirm the task: %v", err)
-	}
-	return final(w.meta.Backup.Store, w.repo.Commit(ctx, &w.manifest))
+	w.manifest.Metadata, err = json.Marshal(w.meta) // #nosec G117 -- the manifest is encrypted
+	return err
 }
 
 func (c Config) copy(ctx context.Context, t agent.Task) error {
@@ -265,12 +281,12 @@ func (c Config) copy(ctx context.Context, t agent.Task) error {
 	if err != nil {
 		return err
 	}
-	defer closeRepo(t, from)
+	defer closeRepo(t.Node, from)
 	to, err := c.open(ctx, t.View(), row.Store, row.Tenant, args.Bandwidth)
 	if err != nil {
 		return err
 	}
-	defer closeRepo(t, to)
+	defer closeRepo(t.Node, to)
 	content, began := row.BackupContent, t.Now()
 	t.Step(ctx, 0, "copying to store "+row.Store)
 	if _, err = to.Manifest(ctx, row.Manifest); err == nil { // an earlier attempt wrote it
@@ -298,7 +314,7 @@ func (c Config) verify(ctx context.Context, t agent.Task) error {
 	if err != nil {
 		return err
 	}
-	defer closeRepo(t, repo)
+	defer closeRepo(t.Node, repo)
 	t.Step(ctx, 0, "reading "+api.FormatSize(b.DataBytes))
 	check, err := inspect(ctx, repo, b.Manifest, true)
 	if err != nil {

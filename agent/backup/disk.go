@@ -50,6 +50,8 @@ type storedDisk struct {
 	*backupstore.Reader
 	repo  *backupstore.Repo
 	state *backupstore.Disk
+	holds bool                // the volume has content already
+	since *backupstore.Reader // that content; nil: unknown
 }
 
 func (c Config) openDisk(ctx context.Context, view *fsm.View, row *api.VolumeRestore) (agent.RestoreSource, error) {
@@ -69,7 +71,25 @@ func (c Config) openDisk(ctx context.Context, view *fsm.View, row *api.VolumeRes
 	if i < 0 {
 		return nil, errors.Join(api.Errorf(api.CodeNotFound, "has no disk %s", row.Disk).On(api.KindBackup, row.Backup), repo.Close())
 	}
-	return storedDisk{repo.ReadDisk(ctx, m.Disks[i]), repo, m.State}, nil
+	disk := storedDisk{Reader: repo.ReadDisk(ctx, m.Disks[i]), repo: repo, state: m.State, holds: row.Since != ""}
+	if held := fsm.Backups.Get(view, row.Since); held != nil && held.Store == b.Store {
+		if m, err := repo.Manifest(ctx, held.Manifest); err == nil { // or else the whole disk is written
+			for _, d := range m.Disks {
+				if d.Name == row.Disk {
+					disk.since = repo.ReadDisk(ctx, d)
+				}
+			}
+		}
+	}
+	return disk, nil
+}
+
+// CopyTo implements agent.RestoreSource.
+func (d storedDisk) CopyTo(ctx context.Context, w io.WriterAt, progress func(doneBytes int64)) error {
+	if d.holds {
+		return d.Update(ctx, w, d.since)
+	}
+	return d.Reader.CopyTo(ctx, w, progress)
 }
 
 // HostState implements agent.RestoreSource.

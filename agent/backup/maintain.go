@@ -23,7 +23,8 @@ import (
 )
 
 const (
-	checksMax        = 100            // in one report
+	checksMax        = 100 // in one report
+	peersWait        = 10 * time.Minute
 	clusterBackupGap = 20 * time.Hour // at least, so that retries of the daily task do not replace the older ones
 )
 
@@ -233,7 +234,7 @@ func (m *maintenance) inTenant(ctx context.Context, tenant string, step tenantSt
 	if err != nil {
 		return err
 	}
-	defer closeRepo(m.task, repo)
+	defer closeRepo(m.task.Node, repo)
 	return step(ctx, tenant, repo)
 }
 
@@ -418,6 +419,9 @@ func (m *maintenance) collect(ctx context.Context) error {
 	if err := m.awaitWriters(ctx); err != nil {
 		return err
 	}
+	if !m.awaitPeers(ctx) {
+		return cmp.Or(condemned, ctx.Err()) // the next run deletes the packs
+	}
 	if err := m.task.Commit(ctx, 90, "deleting unused packs"); err != nil {
 		return ofCluster(err)
 	}
@@ -447,6 +451,30 @@ func (m *maintenance) awaitWriters(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// awaitPeers reports whether the rounds in which other regions write to the store now have ended within peersWait.
+func (m *maintenance) awaitPeers(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, peersWait)
+	defer cancel()
+	view := m.task.State().Read()
+	for rep := range fsm.Replications.All(view) {
+		peer, key := fsm.RegionOf(view, rep.Ownership.Owner), api.Key(rep.Tenant, rep.Name)
+		if peer == nil || peer.StoreName() != m.store.Name || !fsm.Receives(rep, peer, view.Time()) {
+			continue
+		}
+		for now := view; ; now = m.task.State().Read() {
+			if row := fsm.Replications.Get(now, key); row == nil || row.Receiving == nil || row.Receiving.Number != rep.Receiving.Number {
+				break
+			}
+			select {
+			case <-ctx.Done():
+				return false
+			case <-fsm.Replications.WatchKey(now, key):
+			}
+		}
+	}
+	return true
 }
 
 // backUpCluster writes a backup of the cluster's state with a random passphrase, which its encrypted manifest holds.

@@ -52,6 +52,7 @@ func sections() []section {
 		{"migration", "how long a guest stands still next to virsh migrate --live", downtimes},
 		{"jobburst", "1,000 host commands that are due in the same second", withJobs("jobburst", jobBurst)},
 		{"jobslots", "10,000 slots while the leader is killed every 20 s", withJobs("jobslots", jobSlots)},
+		{"regions", "replication and a forced failover between two regions", regions},
 		{"jobidle", "what 10,000 idle jobs cost", withJobs("jobidle", jobIdle)},
 		{"cost", "Apply with metering next to Apply without, and a month of 10,000 VMs", costs},
 		{"anomaly", "the Numenta Anomaly Benchmark through anomaly replay", anomalies},

@@ -106,6 +106,8 @@ func alertRules() []Rule {
 			"api/cost", "cluster/billing"}, nothing, "it decides which messages are due, and is given a function that sends them"},
 		{"cluster/control/baseline", 3, []string{"cluster/control", "cluster/analysis", "fsm", "api", "api/series"}, nothing,
 			"it reads history through an interface, and proposes"},
+		{"cluster/control/replication", 3, []string{"cluster/control", "fsm", "api", "plugins/backupstore"}, nothing,
+			"it reads state, proposes, and is given its link to other regions"},
 		{"cluster/control/statement", 3, []string{"cluster/control", "cluster/billing", "fsm"}, nothing, "it proposes what billing has packed"},
 		{"cluster/billing", 2, []string{"fsm", "api", "api/cost"}, nothing, "costs are a function of the state and the time"},
 		{"cluster/analysis", 2, []string{"fsm", "api", "api/series", "plugins/anomaly"}, nil, "the API and the leader read history alike"},

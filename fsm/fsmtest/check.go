@@ -135,7 +135,7 @@ func checkGrowth(before, after *fsm.View) error {
 // CheckState finds what must not be true of any state.
 func CheckState(view *fsm.View) error {
 	for _, check := range []func(*fsm.View) error{checkVMs, checkNetworks, checkPools, checkVolumes, checkInstances, checkLeftOpen,
-		checkReplicas, checkTasks, checkKeys, checkTrash, checkJobs, checkHostConfigs, checkBackups} {
+		checkReplicas, checkTasks, checkKeys, checkTrash, checkJobs, checkHostConfigs, checkBackups, checkRecoveryPlans} {
 		if err := check(view); err != nil {
 			return err
 		}
@@ -259,7 +259,7 @@ func checkVolumes(view *fsm.View) error {
 		if v.Image != "" && !v.Whole && fsm.Images.Get(view, api.Key(v.Tenant, v.Image)) == nil {
 			return fmt.Errorf("volume %s is made from the missing image %q", key, v.Image)
 		}
-		if v.OwnerVM == "" {
+		if v.OwnerVM == "" || fsm.Standbys.Get(view, v.OwnerVM) != nil {
 			continue
 		}
 		used := false

@@ -27,6 +27,7 @@ func makers() map[string]func(*Generator) fsm.Entry {
 	maps.Copy(m, backupMakers())
 	maps.Copy(m, alertMakers())
 	maps.Copy(m, costMakers())
+	maps.Copy(m, recoveryPlanMakers())
 	return m
 }
 

@@ -2,6 +2,7 @@ package backupstore
 
 import (
 	"context"
+	"io"
 	"maps"
 	"slices"
 	"time"
@@ -104,4 +105,35 @@ func (d difference) Changed(ctx context.Context, within plugins.Range) ([]plugin
 		return []plugins.Range{within}, nil
 	}
 	return ranges, err
+}
+
+// Update turns a copy of the disk since into a copy of this one, by writing the blocks that differ. since is a disk in the
+// same store; with nil, all blocks are written. Repeating it after a failure is harmless.
+func (d *Reader) Update(ctx context.Context, w io.WriterAt, since *Reader) error {
+	const window = 16384 * blockBytes
+	var view plugins.DiskView = d
+	if since != nil && since.Size() == d.Size() {
+		if view = (difference{d, since}); since.disk.Root == d.disk.Root {
+			return nil
+		}
+	}
+	buffer := make([]byte, 64*blockBytes)
+	for at := int64(0); at < d.Size(); at += window {
+		ranges, err := view.Changed(ctx, plugins.Range{Offset: at, Length: min(window, d.Size()-at)})
+		if err != nil {
+			return err
+		}
+		for _, r := range ranges {
+			for offset, end := r.Offset, r.Offset+r.Length; offset < end; offset += int64(len(buffer)) {
+				part := buffer[:min(int64(len(buffer)), end-offset)]
+				if n, err := d.ReadAt(part, offset); n < len(part) {
+					return err
+				}
+				if _, err := w.WriteAt(part, offset); err != nil {
+					return err
+				}
+			}
+		}
+	}
+	return nil
 }

@@ -26,7 +26,7 @@ func (n *node) backupService() service {
 			return err
 		}}),
 		agent: backup.New(backup.Config{CacheDir: filepath.Join(n.config.DataDir, "backup-cache"), Grant: n.server.BackupGrant,
-			Connect: n.connectBackupStore, BackUpCluster: n.server.Backup,
+			Connect: n.connectBackupStore, BackUpCluster: n.server.Backup, Peer: n.connectPeerStore,
 			VMSecret: func(ctx context.Context, vmID, name string) ([]byte, error) {
 				out, err := n.server.VMSecret(ctx, vmID, name)
 				if err != nil {

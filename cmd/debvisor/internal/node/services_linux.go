@@ -25,6 +25,7 @@ func (n *node) services() (leader []control.Service, agents []agent.Service) {
 		n.jobService(),
 		n.hostConfigService(),
 		n.backupService(),
+		n.replicationService(),
 		{leader: alert.New(n.alertConfig())},
 		{leader: baseline.New(n.metricQuerier())},
 		{leader: statement.New()},

@@ -58,6 +58,8 @@ func (n *node) tunnelServices() map[string]tunnelService {
 		tunnelMoveTo:   {tunnel.BetweenNodes, n.serveMoveTo},
 
 		tunnelBackupStore: {tunnel.BetweenNodes, n.serveBackupStore},
+		tunnelRecovery:    {tunnel.BetweenNodes, n.serveRecovery},
+		tunnelGuestPort:   {tunnel.BetweenNodes, n.serveGuestPort},
 
 		tunnelTelemetry: {tunnel.BetweenNodes, n.serveTelemetry},
 		tunnelTraceKeep: {tunnel.BetweenNodes, n.serveTraceKeep},

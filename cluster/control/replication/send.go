@@ -1,0 +1,171 @@
+package replication
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+)
+
+// replicate begins and ends the rounds to one target.
+func (l *look) replicate(rep *api.Replication, plan *api.RecoveryPlan, t *api.ReplicationTarget) {
+	name := "round " + keyOf(rep) + " " + t.Region
+	if t.Round != 0 {
+		l.finishRound(name, rep, t)
+		return
+	}
+	every := plan.RPOLimit() / 2
+	if t.Error != "" {
+		every = retry
+	}
+	run, wanted := fsm.FailoverOf(l.view, rep), rep.Wanted > t.Began
+	moving := run.Running() && (run.Phase == api.PhaseStop || run.Phase == api.PhaseStart && run.Mode != api.FailoverTest)
+	if moving || !wanted && l.now.Sub(t.BeganAt) < every {
+		return
+	}
+	l.start(name, []uint64{rep.Wanted, t.Began}, retry, func(ctx context.Context) error {
+		round, limit := fsm.Round{PlanKey: about(rep), Region: t.Region}, time.Duration(0)
+		if wanted {
+			limit = patience / 2
+		}
+		if err := persist(ctx, limit, func() error { return l.offer(ctx, rep, plan, &round) }); err != nil {
+			if round.Error = api.CleanText(err.Error(), api.TextLengthMax); round.Error == t.Error && !wanted || ctx.Err() != nil {
+				return err
+			}
+		}
+		return l.commit(ctx, fsm.OpenRound.Entry(round))
+	})
+}
+
+// offer asks the target to expect a point, and fills in the round.
+func (l *look) offer(ctx context.Context, rep *api.Replication, plan *api.RecoveryPlan, round *fsm.Round) error {
+	if n := len(fsm.CoveredVMs(l.view, plan)); n == 0 || n > api.PlanVMsMax {
+		return api.Errorf(api.CodeConflict, "the plan selects %d VMs", n).Allow("1 to %d", api.PlanVMsMax)
+	}
+	peer := fsm.Regions.Get(l.view, round.Region)
+	if !peer.Reaches(rep.Tenant) {
+		return api.Errorf(api.CodeForbidden, "region %s is not allowed to reach tenant %s", peer.Name, rep.Tenant)
+	}
+	offer := Offer{Word: fsm.WordFor(l.view, rep, peer), Plan: *plan}
+	offer.Word.Failover = nil
+	for _, name := range plan.To {
+		offer.Order = append(offer.Order, fsm.Regions.Get(l.view, name).ClusterID)
+	}
+	if ready, _ := l.witnessed.Load(rep.PlanID + plan.Witness); plan.Witness != "" {
+		if offer.Witness = fsm.Regions.Get(l.view, plan.Witness).ClusterID; ready == true {
+			round.Witness = offer.Witness
+		}
+	}
+	if plan.Hook != nil {
+		offer.HookVersion = fsm.Secrets.Get(l.view, api.Key(plan.Tenant, plan.Hook.SignWith)).Version
+	}
+	var answer Expected
+	err := l.call(ctx, peer.Name, ServiceExpect, offer, &answer)
+	if err == nil && answer.WantsHookSecret && plan.Hook != nil {
+		offer.HookSecret, offer.HookVersion, err = l.Secret(api.Key(plan.Tenant, plan.Hook.SignWith), "for region "+peer.Name)
+		if answer = (Expected{}); err == nil {
+			err = l.call(ctx, peer.Name, ServiceExpect, offer, &answer)
+		}
+	}
+	round.Number = answer.Number
+	return err
+}
+
+// finishRound has the target accept the point once all VMs are sent, or ends the round when one cannot be.
+func (l *look) finishRound(name string, rep *api.Replication, t *api.ReplicationTarget) {
+	round := fsm.Round{PlanKey: about(rep), Region: t.Region, Number: t.Round}
+	point, waiting := Point{Plan: round.Plan, Number: t.Round}, false
+	if t.Armed {
+		point.Witness = rep.Witness
+	}
+	vms := map[string]*api.VM{}
+	for _, vm := range fsm.PlanVMs(l.view, rep) {
+		vms[vm.ID] = vm
+	}
+	for _, x := range fsm.RoundTransfers(l.view, rep, t) {
+		switch vm := vms[x.VM]; {
+		case !x.Open:
+			if point.Manifests = append(point.Manifests, x.Manifest); !x.Leased {
+				point.Witness = ""
+			}
+		case vm == nil: // deleted meanwhile
+		case x.Error != "":
+			round.Error = "vm " + vm.Name + ": " + x.Error
+		case liveInstance(l.view, vm) == nil && l.now.Sub(t.BeganAt) > patience:
+			round.Error = "vm " + vm.Name + " has no running node"
+		default:
+			waiting = true
+		}
+	}
+	if waiting && round.Error == "" {
+		return
+	}
+	l.start(name, round, idle, func(ctx context.Context) error {
+		if round.Error == "" {
+			var answer Accepted
+			if err := persist(ctx, patience, func() error { return l.call(ctx, t.Region, ServiceAccept, point, &answer) }); err != nil {
+				round.Error = err.Error()
+			} else {
+				round.Point, round.Problem = &answer.Point, answer.Problem
+			}
+		}
+		return l.commit(ctx, fsm.CloseRound.Entry(round))
+	})
+}
+
+// liveInstance is the instance of a VM on a live node; nil: it has none.
+func liveInstance(view *fsm.View, vm *api.VM) *api.Instance {
+	if i := fsm.Instances.Get(view, vm.ID); i != nil {
+		if n := fsm.Nodes.Get(view, i.Owner); n != nil && n.Lease == api.NodeLive {
+			return i
+		}
+	}
+	return nil
+}
+
+// delivered reports whether a target has a point from a round that began after an index, or why that has failed.
+func delivered(t *api.ReplicationTarget, after uint64) (done bool, failure string) {
+	switch {
+	case t.Covers > after && t.Problem != "":
+		return true, fmt.Sprintf("region %s has the recovery point, but could not start the VMs: %s", t.Region, t.Problem)
+	case t.Covers > after:
+		return true, ""
+	case t.Round == 0 && t.Began > after:
+		return true, fmt.Sprintf("replication to region %s failed: %s", t.Region, t.Error)
+	}
+	return false, ""
+}
+
+// awaitPoint does the task api.TaskReplicate. Its submission has asked for the rounds.
+func (s *Service) awaitPoint(ctx context.Context, task *api.Task, report func(percent int, step string)) error {
+	var failure string
+	var sent int64
+	report(0, "sending a recovery point")
+	err := s.until(ctx, func(view *fsm.View) bool {
+		rep := fsm.Replications.Get(view, task.Object)
+		if sent = 0; rep == nil || rep.Role != api.RoleOwner {
+			failure = "the plan was deleted, or has failed over"
+			return true
+		}
+		for i, t := range rep.Targets {
+			done, why := delivered(&rep.Targets[i], task.Created)
+			if !done {
+				return false
+			} else if why != "" {
+				failure = why
+			} else {
+				sent += t.Point.SentBytes
+			}
+		}
+		return true
+	})
+	if err != nil {
+		return err
+	} else if failure != "" {
+		return api.Errorf(api.CodeConflict, "%s", failure)
+	}
+	report(100, "sent "+api.FormatSize(sent))
+	return nil
+}

@@ -1,0 +1,179 @@
+package replication
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+)
+
+// strandedFor is how long a standby waits for its node before it is written again on another one. A failover does not wait.
+const strandedFor = 5 * time.Minute
+
+// notePrefix marks the errors of a plan that this file sets and clears.
+const notePrefix = "standby: "
+
+func (l *look) keepStandbys(rep *api.Replication) {
+	if len(rep.VMs) > 0 {
+		if rep.Role == api.RoleStandby && rep.Ownership.Arrived >= rep.Ownership.Term {
+			l.retire(rep)
+		}
+		return
+	}
+	point := fsm.UsedPoint(l.view, rep)
+	if point == nil {
+		return
+	}
+	backups, standbys := fsm.PointBackups(l.view, rep, point.Number), 0
+	var homeless, stale []string
+	var failure string
+	for _, b := range backups {
+		s := fsm.Standbys.Get(l.view, b.VMID)
+		if s == nil {
+			homeless = append(homeless, b.VMID)
+			continue
+		}
+		_, why := fsm.Filling(l.view, s)
+		failure, standbys = cmp.Or(failure, why), standbys+1
+		if fsm.Stranded(l.view, s, b) {
+			if fsm.FailoverOf(l.view, rep).Running() || l.now.Sub(s.ModifiedAt) > strandedFor && l.longGone(s.Node) {
+				homeless = append(homeless, b.VMID)
+			}
+		} else if s.Backup != api.Key(b.Tenant, b.Name) && fsm.StandbyIdle(l.view, s) {
+			stale = append(stale, b.VMID)
+		}
+	}
+	spare := rep.Clones == nil && len(slices.Collect(fsm.Standbys.By(l.view, "plan", keyOf(rep)))) > standbys
+	if len(homeless)+len(stale) == 0 && !spare {
+		if l.wouldNote(rep, failure) {
+			l.start("standby "+keyOf(rep), failure, idle, func(ctx context.Context) error { return l.note(ctx, rep, failure) })
+		}
+		return
+	}
+	l.start("standby "+keyOf(rep), []any{point.Number, homeless, stale, rep.Failover}, retry, func(ctx context.Context) error {
+		nodes, err := l.chooseNodes(rep, point.Number, homeless)
+		if err == nil {
+			err = l.commit(ctx, fsm.StageStandbys.Entry(fsm.Staging{PlanKey: about(rep), Nodes: nodes}))
+		}
+		if err != nil {
+			failure = err.Error()
+		}
+		return l.note(ctx, rep, failure)
+	})
+}
+
+func (l *look) longGone(node string) bool {
+	n := fsm.Nodes.Get(l.view, node)
+	return n == nil || n.Lease == api.NodeLive || l.now.Sub(n.ModifiedAt) > strandedFor
+}
+
+// chooseNodes puts standbys where their VMs would start. One that would not fit now gets any node that has its pools.
+func (l *look) chooseNodes(rep *api.Replication, point uint64, vmIDs []string) (map[string]string, error) {
+	if len(vmIDs) == 0 {
+		return nil, nil
+	}
+	arrivals, nodes := fsm.PointArrivals(l.view, rep, point), map[string]string{}
+	fit := l.fit(rep.OwnerRegion, arrivals)
+	for _, vm := range arrivals.VMs {
+		b := &vm.Backup
+		if !slices.Contains(vmIDs, b.VMID) {
+			continue
+		}
+		if i := slices.IndexFunc(fit.VMs, func(p api.PreviewedVM) bool { return p.Name == b.VM }); i >= 0 {
+			nodes[b.VMID] = fit.VMs[i].Node
+		}
+		for n := range fsm.Nodes.All(l.view) {
+			if nodes[b.VMID] == "" && n.Lease == api.NodeLive && !n.Witness && !slices.ContainsFunc(b.Disks, func(d api.BackupDisk) bool {
+				pool := fsm.Pools.Get(l.view, fsm.TargetPool(l.view, &arrivals.Plan, d.Pool))
+				return pool != nil && !pool.On(n.Name)
+			}) {
+				nodes[b.VMID] = n.Name
+			}
+		}
+		if nodes[b.VMID] == "" {
+			return nil, api.Errorf(api.CodeConflict, "no running node has the pools of vm %s", b.VM)
+		}
+	}
+	return nodes, nil
+}
+
+func noteText(failure string) string {
+	if failure == "" {
+		return ""
+	}
+	return api.CleanText(notePrefix+failure, api.TextLengthMax)
+}
+
+func (l *look) wouldNote(rep *api.Replication, failure string) bool {
+	return rep.Error != noteText(failure) && (failure != "" || strings.HasPrefix(rep.Error, notePrefix))
+}
+
+func (l *look) note(ctx context.Context, rep *api.Replication, failure string) error {
+	if !l.wouldNote(rep, failure) {
+		return nil
+	}
+	return l.commit(ctx, fsm.NotePlan.Entry(fsm.PlanNote{PlanKey: about(rep), Error: noteText(failure)}))
+}
+
+// retire backs up the VMs that this region has lost, and then turns them into standbys.
+func (l *look) retire(rep *api.Replication) {
+	owner, name := fsm.RegionOf(l.view, rep.Ownership.Owner), "standby "+keyOf(rep)
+	if owner == nil {
+		failure := "the plan's new owner is not a peer of this region"
+		l.start(name, failure, retry, func(ctx context.Context) error { return l.note(ctx, rep, failure) })
+		return
+	}
+	var unsaved []string
+	var failure string
+	saved := true
+	for _, vm := range fsm.PlanVMs(l.view, rep) {
+		if fsm.GuestOff(l.view, vm) && fsm.LastBackup(l.view, rep, vm, owner.StoreName()) != nil {
+			continue
+		}
+		saved = false
+		newest := append(fsm.BackupsOf(l.view, vm.Tenant, vm.ID), &api.Backup{})[0]
+		if liveInstance(l.view, vm) == nil && l.now.Sub(vm.ModifiedAt) > patience {
+			failure = fmt.Sprintf("vm %s has no running node to save its disks; delete the VM to go on without them", vm.Name)
+		} else if newest.State == api.BackupFailed && newest.Created > rep.Since {
+			failure = fmt.Sprintf("the disks of vm %s were not saved: %s", vm.Name, newest.Reason)
+		}
+		if fsm.GuestOff(l.view, vm) && newest.State != api.BackupCreating &&
+			(newest.State != api.BackupFailed || l.now.Sub(newest.ModifiedAt) > retry) {
+			unsaved = append(unsaved, vm.Name)
+		}
+	}
+	l.start(name, []any{saved, unsaved, failure}, retry, func(ctx context.Context) error {
+		err := l.ensureStore(ctx, owner)
+		for _, vm := range unsaved {
+			if err == nil {
+				err = l.commit(ctx, saveEntry(rep, vm, owner.StoreName(), fsm.Diverged(l.view, rep)))
+			}
+		}
+		if err == nil && saved {
+			err = l.commit(ctx, fsm.RetireVMs.Entry(about(rep)))
+		}
+		if err != nil {
+			failure = err.Error()
+		} else if saved {
+			return nil
+		}
+		return l.note(ctx, rep, failure)
+	})
+}
+
+func saveEntry(rep *api.Replication, vm, store string, diverged bool) fsm.Entry {
+	args := api.BackupArgs{Store: store}
+	if diverged {
+		args.Name = strings.TrimRight(fmt.Sprintf("%.32s", vm), "-") + "-diverged-" + strings.ToLower(rand.Text()[:6])
+	}
+	raw, _ := json.Marshal(args) // a plain struct
+	return fsm.SubmitTask.Entry(fsm.TaskSubmit{Name: "backup-" + strings.ToLower(rand.Text()[:16]), Verb: api.TaskBackup, Kind: api.KindVM,
+		Object: api.Key(rep.Tenant, vm), Args: raw})
+}

@@ -1,0 +1,346 @@
+//go:build e2e
+
+package cluster_test
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/e2e/cluster/harness"
+	"github.com/debvisor/debvisor/plugins/sim"
+)
+
+// dcRegion is a simulated cluster with a region's name.
+type dcRegion struct {
+	*harness.Cluster
+	t    *testing.T
+	name string
+	conn *client.Client
+}
+
+func startDC(t *testing.T, name string, nodes int) *dcRegion {
+	c := harness.Start(t, harness.Options{Nodes: nodes, Args: []string{"--region", name}})
+	return &dcRegion{c, t, name, c.Client(20 * time.Second)}
+}
+
+func pairDCs(t *testing.T, a, b *harness.Cluster) {
+	var invite struct{ Token string }
+	decode(t, b.Must("region", "invite", "--allow", "view,replicate,operate", "-o", "json"), &invite)
+	a.Must("region", "add", "--token", invite.Token, "--allow", "view,replicate,operate")
+}
+
+// disk is the file of a volume on whichever node has it.
+func (r *dcRegion) disk(volume string) string {
+	r.t.Helper()
+	var v api.Volume
+	decode(r.t, r.Must("volume", "show", volume, "-o", "json"), &v)
+	files, _ := filepath.Glob(filepath.Join(r.Dir, "node*", "data", "pools", "*", "volumes", v.ID+".*2"))
+	if len(files) != 1 {
+		r.t.Fatalf("volume %s of %s has the files %v", volume, r.name, files)
+	}
+	return files[0]
+}
+
+func (r *dcRegion) write(volume, text string) {
+	r.t.Helper()
+	if err := sim.WriteVolume(r.disk(volume), text); err != nil {
+		r.t.Fatal(err)
+	}
+}
+
+func (r *dcRegion) holds(volume, text string) {
+	r.t.Helper()
+	if got, err := sim.ReadVolume(r.disk(volume)); err != nil || got != text {
+		r.t.Fatalf("volume %s of %s holds %q (%v), want %q", volume, r.name, got, err, text)
+	}
+}
+
+func (r *dcRegion) replication(plan string) *api.Replication {
+	rep, _, err := client.Resource[api.Replication](r.conn, api.KindReplication).Get(r.t.Context(), api.DefaultTenant, plan, client.ReadOptions{})
+	if err != nil {
+		return &api.Replication{}
+	}
+	return rep
+}
+
+func (r *dcRegion) run(plan string) *api.Failover {
+	run, _, err := client.Resource[api.Failover](r.conn, api.KindFailover).Get(r.t.Context(), api.DefaultTenant, r.replication(plan).Failover,
+		client.ReadOptions{})
+	if err != nil {
+		return &api.Failover{}
+	}
+	return run
+}
+
+// executing counts the guests that this region's nodes report as running or starting.
+func (r *dcRegion) executing() (n int, known bool) {
+	all, err := client.Resource[api.Instance](r.conn, api.KindInstance).All(r.t.Context(), client.ListOptions{})
+	if err != nil {
+		return 0, false
+	}
+	for _, i := range all.Items {
+		if i.State == api.InstanceRunning || i.State == api.InstanceStarting {
+			n++
+		}
+	}
+	return n, true
+}
+
+func (r *dcRegion) apply(text string) harness.Result {
+	file := filepath.Join(r.t.TempDir(), "main.hcl")
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		r.t.Fatal(err)
+	}
+	return r.Must("apply", "-f", file)
+}
+
+func (r *dcRegion) awaitRetired(plan string) {
+	r.t.Helper()
+	harness.Until(r.t, time.Minute, r.name+" has turned its VMs into standbys", func() (bool, string) {
+		rep := r.replication(plan)
+		return rep.Role == api.RoleStandby && len(rep.VMs) == 0, fmt.Sprintf("%+v", rep)
+	})
+}
+
+const shopPlan = `
+network "prod" {
+  driver  = "nat"
+  subnets = ["10.1.0.0/24"]
+}
+firewall "base" {}
+vm "db" {
+  cpus     = 1
+  memory   = "64MiB"
+  firmware = "uefi"
+  disk "root" { size = "8MiB" }
+  nic {
+    network   = "prod"
+    addresses = ["10.1.0.7"]
+    firewalls = ["base"]
+  }
+}
+vm "web" {
+  cpus   = 1
+  memory = "64MiB"
+  disk "root" { size = "8MiB" }
+}
+recovery_plan "shop" {
+  vms  = ["db", "web"]
+  to   = ["west"]
+  keep = 2
+  network "prod" {
+    to      = "dr"
+    subnets = { "10.1.0.0/24" = "10.2.0.0/24" }
+  }
+  step "data" {
+    vms  = ["db"]
+    wait = "agent"
+  }
+}
+`
+
+func startShop(t *testing.T, east, west *dcRegion) {
+	pairDCs(t, east.Cluster, west.Cluster)
+	east.apply(shopPlan)
+	hasText(t, east.Run("replication", "sync", "shop").Stderr, "could not start the VMs", "dr")
+	west.apply("network \"dr\" {\n driver = \"nat\"\n subnets = [\"10.2.0.0/24\"]\n}\n")
+}
+
+func TestAPlanFailsOverAndBackWithoutLoss(t *testing.T) {
+	t.Parallel()
+	east, west := startDC(t, "east", 3), startDC(t, "west", 3)
+	startShop(t, east, west)
+	east.write("db-root", "record 1")
+	east.Must("vm", "snapshot", "create", "web", "before")
+	east.Must("replication", "sync", "shop")
+	for _, args := range [][]string{{"vm", "start", "db"}, {"volume", "delete", "db-root", "--yes"}, {"vm", "create", "db", "--memory", "64MiB"},
+		{"vm", "replicate", "db", "--to", "east"}} {
+		if r := west.Run(args...); r.Status == 0 {
+			t.Errorf("the standby region accepts %v", args)
+		}
+	}
+
+	var test api.Failover
+	decode(t, east.Must("failover", "test", "shop", "--yes", "-o", "json"), &test)
+	if test.Took == 0 || test.Lost == 0 || len(test.Screens) != 2 {
+		t.Errorf("the test's report is %+v", test)
+	}
+	for _, kind := range []string{"vm", "network", "volume"} {
+		if out := west.Must(kind, "list").Stdout; strings.Contains(out, "test-") {
+			t.Errorf("the test has left %s", out)
+		}
+	}
+
+	east.write("db-root", "record 2")
+	east.Must("failover", "execute", "shop", "--to", "west", "--yes")
+	west.holds("db-root", "record 2")
+	contains(t, west.Must("vm", "show", "db"), "running", "10.2.0.7")
+	if r := east.Run("vm", "start", "db"); r.Status == 0 {
+		t.Error("the former owner starts the VM")
+	}
+
+	west.write("db-root", "record 3")
+	east.Must("failover", "back", "shop", "--yes")
+	east.holds("db-root", "record 3")
+	contains(t, east.Must("vm", "show", "db"), "running", "10.1.0.7")
+	contains(t, east.apply(shopPlan), "othing")
+	east.Must("vm", "snapshot", "revert", "web", "before", "--yes")
+	if out := east.Must("backup", "list").Stdout; strings.Contains(out, "diverged") {
+		t.Errorf("a planned failover has diverged: %s", out)
+	}
+
+	east.Must("replication", "sync", "shop")
+	east.Must("vm", "delete", "web", "--yes")
+	for range 3 {
+		east.Must("replication", "sync", "shop")
+	}
+	west.Must("backup-store", "gc", "from-east")
+	var left struct{ Items []api.Backup }
+	decode(t, west.Must("backup", "list", "--vm", "web", "-o", "json"), &left)
+	if len(left.Items) == 0 {
+		t.Fatal("deleting the VM has deleted its recovery points")
+	}
+	west.Must("backup", "verify", left.Items[0].Name)
+}
+
+// wire is the link between two regions in a network namespace of the test. Each region's nodes run with a group of their own.
+type wire struct {
+	t       *testing.T
+	regions []*dcRegion
+}
+
+func newWire(t *testing.T, regions ...*dcRegion) wire {
+	for i, r := range regions {
+		for _, n := range r.Nodes {
+			n.Behind("setpriv", fmt.Sprint("--regid=", 4000+i), "--clear-groups")
+			n.Configure("")
+		}
+	}
+	return wire{t, regions}
+}
+
+func (w wire) nft(script string) {
+	w.t.Helper()
+	if out, err := exec.CommandContext(w.t.Context(), "nft", script).CombinedOutput(); err != nil {
+		w.t.Fatalf("nft %s: %v: %s", script, err, out)
+	}
+}
+
+func (w wire) cut() {
+	script := "add table inet cut; add chain inet cut out { type filter hook output priority 0; }"
+	for i := range w.regions {
+		for _, address := range w.regions[1-i].Addresses() {
+			_, port, _ := net.SplitHostPort(address)
+			script += fmt.Sprintf("; add rule inet cut out meta skgid %d tcp dport %s drop", 4000+i, port)
+		}
+	}
+	w.nft(script)
+}
+
+func (w wire) heal() { w.nft("delete table inet cut") }
+
+func TestAPlannedFailoverSurvivesAFaultAfterEachStep(t *testing.T) {
+	t.Parallel()
+	harness.Isolated(t, func(t *testing.T) {
+		from, to := startDC(t, "east", 3), startDC(t, "west", 3)
+		link := newWire(t, from, to)
+		startShop(t, from, to)
+		for step := 1; step <= 7; step++ { // sync, two stops, flush, prepare, two starts
+			for _, fault := range []string{"owner", "target", "link"} {
+				record := fmt.Sprint("record ", step, " ", fault)
+				from.write("db-root", record)
+				before, leaders := from.run("shop").Name, map[string]*harness.Node{"owner": from.Leader(), "target": to.Leader()}
+				from.Must("failover", "execute", "shop", "--to", to.name, "--yes", "--no-wait")
+				for began := time.Now(); time.Since(began) < time.Minute; {
+					if run := from.run("shop"); run.Name != before && (len(run.Steps) >= step || !run.Running()) {
+						break
+					}
+				}
+				if leader := leaders[fault]; leader != nil {
+					leader.Kill()
+					leader.Start()
+					leader.Ready(time.Minute)
+				} else {
+					link.cut()
+					harness.Pause(3 * time.Second)
+					link.heal()
+				}
+				if settleFailover(t, from, to) {
+					from, to = to, from
+				}
+				from.holds("db-root", record)
+				to.awaitRetired("shop")
+				t.Logf("%s: %s in %s %s", record, from.run("shop").State, from.name, from.run("shop").Error)
+			}
+		}
+	})
+}
+
+// settleFailover waits until one region runs both guests, and reports whether that is the target. They never both run one.
+func settleFailover(t *testing.T, from, to *dcRegion) (moved bool) {
+	harness.Until(t, 3*time.Minute, "the failover has ended in both regions", func() (bool, string) {
+		there, _ := to.executing() // first: the target starts only after the owner has stopped
+		here, known := from.executing()
+		if there > 0 && here > 0 {
+			t.Fatalf("%s runs %d guests and %s runs %d", from.name, here, to.name, there)
+		}
+		a, b := from.run("shop"), to.run("shop")
+		moved = there == 2
+		return known && a.Name == b.Name && a.Name != "" && !a.Running() && !b.Running() && here+there == 2, fmt.Sprintf("%+v\n%+v", a, b)
+	})
+	return moved
+}
+
+func TestAForcedFailoverKeepsTheWritesThatWereLeftBehind(t *testing.T) {
+	t.Parallel()
+	harness.Isolated(t, func(t *testing.T) {
+		east, west := startDC(t, "east", 1), startDC(t, "west", 1)
+		link := newWire(t, east, west)
+		pairDCs(t, east.Cluster, west.Cluster)
+		randomVM(t, east.Cluster, "node1", 48*api.MiB)
+		east.write("web-root", "sent")
+		east.Must("vm", "replicate", "web", "--to", "west", "--bandwidth", "8MiB")
+		harness.Pause(3 * time.Second)
+		link.cut() // in the middle of the first round
+		hasText(t, west.Run("failover", "execute", "web", "--to", "west", "--force", "--yes").Stderr, "no such recovery point")
+		harness.Pause(2 * time.Second)
+		link.heal()
+		east.Must("replication", "sync", "web")
+
+		link.cut()
+		east.write("web-root", "left behind")
+		hasText(t, west.Run("failover", "execute", "web", "--to", "west", "--yes").Stderr, "--force")
+		west.Must("failover", "execute", "web", "--to", "west", "--force", "--yes")
+		west.holds("web-root", "sent")
+		west.write("web-root", "written in the west")
+		link.heal()
+		east.awaitRetired("web")
+		var kept struct{ Items []api.Backup }
+		if decode(t, east.Must("backup", "list", "-o", "json"), &kept); len(kept.Items) == 0 {
+			t.Fatal("the former owner has kept nothing")
+		}
+
+		var back api.Failover
+		decode(t, west.Must("failover", "back", "web", "--yes", "-o", "json"), &back)
+		east.holds("web-root", "written in the west")
+		for _, p := range []string{back.Steps[0].Detail, back.Steps[2].Detail} {
+			if strings.Contains(p, "MiB") {
+				t.Errorf("the failback of one block has %s", p)
+			}
+		}
+		for _, b := range kept.Items {
+			if b.Diverged {
+				east.Must("backup", "restore", b.Name, "--name", "lost")
+			}
+		}
+		east.holds("lost-root", "left behind")
+	})
+}

@@ -1,0 +1,164 @@
+package fsmtest
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/ha/ownership"
+)
+
+const farRegion = "far"
+
+// recoveryPlanMakers play the leader, the agents and one peer. Each first takes a step towards a state in which it has work.
+func recoveryPlanMakers() map[string]func(*Generator) fsm.Entry {
+	m := map[string]func(*Generator) fsm.Entry{}
+	edited(m, fsm.RecoveryPlans, (*Generator).recoveryPlan)
+	m[fsm.CheckPlans.Op()] = func(g *Generator) fsm.Entry { return fsm.CheckPlans.Entry(fsm.PlansCheck{Cold: g.chance(8)}) }
+	for op, maker := range map[string]func(*Generator, *api.Replication, fsm.PlanKey) fsm.Entry{
+		fsm.HearRegion.Op(): (*Generator).hearRegion, fsm.OpenRound.Op(): (*Generator).round, fsm.ReportTransfer.Op(): (*Generator).round,
+		fsm.CloseRound.Op(): (*Generator).round, fsm.ExpectPoint.Op(): (*Generator).receive, fsm.AcceptPoint.Op(): (*Generator).receive,
+		fsm.StageStandbys.Op(): (*Generator).stage, fsm.BeginFailover.Op(): (*Generator).failover, fsm.AdvanceFailover.Op(): (*Generator).failover,
+		fsm.StoreScreen.Op(): func(_ *Generator, _ *api.Replication, key fsm.PlanKey) fsm.Entry {
+			return fsm.StoreScreen.Entry(fsm.Screenshot{PlanKey: key, VM: "remote", JPEG: []byte{1}})
+		},
+		fsm.KeepPlan.Op():     func(_ *Generator, _ *api.Replication, key fsm.PlanKey) fsm.Entry { return fsm.KeepPlan.Entry(key) },
+		fsm.RetireVMs.Op():    func(_ *Generator, _ *api.Replication, key fsm.PlanKey) fsm.Entry { return fsm.RetireVMs.Entry(key) },
+		fsm.RemoveClones.Op(): func(_ *Generator, _ *api.Replication, key fsm.PlanKey) fsm.Entry { return fsm.RemoveClones.Entry(key) },
+		fsm.NotePlan.Op(): func(g *Generator, _ *api.Replication, key fsm.PlanKey) fsm.Entry {
+			return fsm.NotePlan.Entry(fsm.PlanNote{PlanKey: key, Error: g.text()})
+		},
+		fsm.RevokePlan.Op(): func(_ *Generator, rep *api.Replication, key fsm.PlanKey) fsm.Entry {
+			return fsm.RevokePlan.Entry(fsm.PlanTerm{PlanKey: key, Term: rep.Ownership.Term})
+		},
+		fsm.ReissuePlan.Op(): func(_ *Generator, rep *api.Replication, key fsm.PlanKey) fsm.Entry {
+			return fsm.ReissuePlan.Entry(fsm.PlanTerm{PlanKey: key, Term: rep.Ownership.Term})
+		},
+	} {
+		m[op] = func(g *Generator) fsm.Entry {
+			peer, rep := fsm.Regions.Get(g.view, farRegion), row(g, list(fsm.Replications, g.view))
+			if peer == nil || fsm.WritableStore(g.view, peer.StoreName()) != nil || !peer.Allows(api.AllowReplicate, api.DefaultTenant) {
+				return g.meetPeer(peer)
+			}
+			rep = cmp.Or(rep, &api.Replication{Meta: api.Meta{Tenant: api.DefaultTenant, Name: "none"}})
+			return maker(g, rep, fsm.PlanKey{Plan: api.Key(rep.Tenant, rep.Name)})
+		}
+	}
+	return m
+}
+
+// meetPeer takes a step towards a peer that may replicate into a writable store.
+func (g *Generator) meetPeer(have *api.Region) fsm.Entry {
+	peer := api.Region{Meta: api.Meta{Name: farRegion}, ClusterID: g.uuid(77), CA: "ca", Addresses: []string{"192.0.2.7:7443"},
+		Allow: []string{api.AllowReplicate, api.AllowOperate}}
+	if have == nil {
+		return fsm.AddRegion.Entry(peer)
+	}
+	for state := range fsm.BackupStoreStates.All(g.view) {
+		if state.Writable() {
+			peer.Store, peer.Modified = state.Name, have.Modified
+			return fsm.UpdateRegion.Entry(peer)
+		}
+	}
+	return g.backupWork()
+}
+
+func (g *Generator) recoveryPlan() api.RecoveryPlan {
+	p := api.RecoveryPlan{Meta: api.Meta{Tenant: api.DefaultTenant, Name: g.name("plan", 2)}, VMs: []string{"none"}, To: []string{farRegion}}
+	if vm := row(g, list(fsm.VMs, g.view)); vm != nil {
+		p.Tenant, p.VMs = vm.Tenant, []string{vm.Name}
+	}
+	return p
+}
+
+func (g *Generator) hearRegion(rep *api.Replication, _ fsm.PlanKey) fsm.Entry {
+	peer := fsm.Regions.Get(g.view, farRegion)
+	w := fsm.PlanWord{Plan: api.Key(rep.Tenant, rep.Name), ID: rep.PlanID, Ownership: rep.Ownership, Gone: g.chance(10)}
+	if rep.Role == api.RoleOwner && g.chance(2) { // a forced failover
+		w.Ownership = ownership.Pass(w.Ownership, peer.ClusterID)
+	}
+	w.Ownership.Arrived = w.Ownership.Term
+	return fsm.HearRegion.Entry(fsm.Heard{Region: pick(g, farRegion, farRegion, farRegion, "nowhere"), Word: w})
+}
+
+func (g *Generator) round(rep *api.Replication, key fsm.PlanKey) fsm.Entry {
+	t := rep.Target(farRegion)
+	if t == nil || t.Round == 0 || g.chance(8) {
+		return fsm.OpenRound.Entry(fsm.Round{PlanKey: key, Region: farRegion, Number: g.view.Index()})
+	}
+	for _, x := range fsm.RoundTransfers(g.view, rep, t) {
+		if i := fsm.Instances.Get(g.view, x.VM); x.Open && i != nil && !g.chance(4) {
+			return fsm.ReportTransfer.Entry(fsm.TransferReport{Transfer: x.Name, Round: x.Round, Node: i.Owner, Epoch: i.OwnerEpoch, Gen: i.Gen,
+				TransferResult: api.TransferResult{Manifest: g.uuid(g.serial), Stopped: true}})
+		}
+	}
+	return fsm.CloseRound.Entry(fsm.Round{PlanKey: key, Region: farRegion, Number: t.Round + pick[uint64](g, 0, 0, 0, 1),
+		Point: &api.RecoveryPoint{Number: t.Round}})
+}
+
+func (g *Generator) receive(rep *api.Replication, key fsm.PlanKey) fsm.Entry {
+	vm := api.VM{Meta: api.Meta{ID: g.uuid(78), Name: "remote", Tenant: api.DefaultTenant}, CPUs: 1, MemoryBytes: api.MemoryMin,
+		Disks: []api.Disk{{Name: "root", Volume: "root"}}}
+	if rep.Receiving != nil {
+		content := api.BackupContent{Manifest: g.uuid(1000 + g.serial), Time: g.view.Time(), HostState: g.chance(4),
+			Disks: []api.BackupDisk{{Name: "root", Pool: "theirs", SizeBytes: pick(g, api.MiB, api.MiB, api.MiB, 2*api.MiB)}}}
+		return fsm.AcceptPoint.Entry(fsm.PointReceipt{PlanKey: key, Region: farRegion, Number: rep.Receiving.Number + pick[uint64](g, 0, 0, 0, 1),
+			VMs: []fsm.ReceivedVM{{Backup: api.Backup{BackupContent: content}, Definition: api.BackupDefinition{VM: vm}}}})
+	}
+	offer := fsm.PointOffer{Region: farRegion, Plan: api.RecoveryPlan{Meta: api.Meta{Tenant: vm.Tenant, Name: "theirs"}, VMs: []string{vm.Name},
+		To: []string{"here"}, Keep: 1}, Word: fsm.PlanWord{ID: g.uuid(79), Ownership: ownership.First(fsm.Regions.Get(g.view, farRegion).ClusterID)}}
+	if have := fsm.Replications.Get(g.view, "default/theirs"); have != nil && !g.chance(8) {
+		offer.Word.Ownership = have.Ownership
+	}
+	return fsm.ExpectPoint.Entry(offer)
+}
+
+func (g *Generator) stage(rep *api.Replication, key fsm.PlanKey) fsm.Entry {
+	if rep.Point(0) == nil && !g.chance(4) {
+		return g.receive(rep, key)
+	}
+	for s := range fsm.Standbys.By(g.view, "plan", key.Plan) {
+		for v := range fsm.Volumes.By(g.view, "owner_vm", s.Name) {
+			if fill, n := fsm.VolumeRestores.Get(g.view, v.ID), fsm.Nodes.Get(g.view, s.Node); fill != nil && n != nil && n.Lease == api.NodeLive {
+				return fsm.ReportReplica.Entry(fsm.ReplicaReport{Kind: api.KindVolume, OfID: v.ID, Node: n.Name, Epoch: n.Epoch, Pool: v.Pool,
+					State: api.ReplicaReady, SizeBytes: v.SizeBytes, Restore: fill.Modified})
+			}
+		}
+	}
+	node, _ := g.liveNode()
+	return fsm.StageStandbys.Entry(fsm.Staging{PlanKey: key, Nodes: map[string]string{g.uuid(78): node}})
+}
+
+func (g *Generator) failover(rep *api.Replication, key fsm.PlanKey) fsm.Entry {
+	run := fsm.FailoverOf(g.view, rep)
+	switch {
+	case !run.Running() && rep.Role == api.RoleOwner:
+		return fsm.BeginFailover.Entry(fsm.FailoverRequest{PlanKey: key, Mode: api.FailoverGraceful, To: farRegion})
+	case rep.Role != api.RoleOwner && (rep.Point(0) == nil || fsm.NotReady(g.view, rep, rep.Point(0).Number) != "") && !g.chance(4):
+		return g.stage(rep, key)
+	case !run.Running():
+		return fsm.BeginFailover.Entry(fsm.FailoverRequest{PlanKey: key, Mode: pick(g, api.FailoverTest, api.FailoverTest, api.FailoverForced),
+			To: "here"})
+	}
+	return fsm.AdvanceFailover.Entry(fsm.FailoverAdvance{PlanKey: key, Failover: run.Name, Seq: run.Seq, Error: pick(g, "", "", "", "", "", "no")})
+}
+
+// checkRecoveryPlans: a region runs only the VMs of plans that it owns, and a standby has its plan, its backup and its volumes, and no VM.
+func checkRecoveryPlans(view *fsm.View) error {
+	for rep := range fsm.Replications.All(view) {
+		owns := rep.Ownership.Owner == fsm.ClusterID(view)
+		if owns != (rep.Role == api.RoleOwner) || !owns && slices.ContainsFunc(fsm.PlanVMs(view, rep), (*api.VM).On) {
+			return fmt.Errorf("plan %s is owned by %s, but has the role %s or a VM that is on", rep.Name, rep.OwnerRegion, rep.Role)
+		}
+	}
+	for s := range fsm.Standbys.All(view) {
+		b := fsm.Backups.Get(view, s.Backup)
+		if b == nil || b.State != api.BackupReady || fsm.RecoveryPlans.Get(view, s.Plan) == nil || fsm.VMs.Get(view, s.VM) != nil ||
+			slices.ContainsFunc(b.Disks, func(d api.BackupDisk) bool { return fsm.Volumes.Get(view, api.Key(b.Tenant, s.Volumes[d.Name])) == nil }) {
+			return fmt.Errorf("the standby of %s lacks its backup, plan or a volume, or its VM exists", s.VM)
+		}
+	}
+	return nil
+}
