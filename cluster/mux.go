@@ -25,6 +25,7 @@ const (
 	ProtocolRaft   = "debvisor-raft"
 	ProtocolGossip = "debvisor-gossip"
 	ProtocolTunnel = "debvisor-tunnel"
+	ProtocolRegion = "debvisor-region"
 )
 
 // Limits of the one port.
@@ -34,6 +35,7 @@ const (
 	connectionsMax   = 16384           // open at a time, of all protocols
 	clientsMax       = 8192            // of these, without the certificate of a node; the rest is for nodes
 	joiningMax       = 64              // of these, to join
+	regionsMax       = 2048            // open at a time, from peer regions
 	queuedMax        = 256             // accepted by the mux and not yet by their protocol
 	acceptPause      = 50 * time.Millisecond
 )
@@ -56,6 +58,9 @@ type mux struct {
 
 	// forClients is the certificate that a client of the API gets.
 	forClients func(*tls.ClientHelloInfo) (*tls.Certificate, error)
+
+	regionPort atomic.Pointer[regionPort] // nil: other regions are not served
+	regions    atomic.Int64               // their connections
 
 	handshakes chan struct{} // one slot for each handshake in progress
 	open       atomic.Int64
@@ -173,6 +178,13 @@ func (m *mux) secure(raw net.Conn) (net.Conn, string, error) {
 	if name == "" {
 		name = ProtocolHTTP1
 	}
+	if name == ProtocolRegion {
+		admitted, err := m.admitRegion(t, conn, below)
+		if err != nil {
+			_ = t.Close()
+		}
+		return admitted, name, err
+	}
 	if !slices.Contains(nodeProtocols(), name) {
 		if err := t.countClient(name == ProtocolJoin); err != nil {
 			_ = t.Close()
@@ -219,6 +231,8 @@ func (m *mux) serverConfig() *tls.Config {
 			c.ClientAuth, c.ClientCAs = tls.RequireAndVerifyClientCert, m.trust.pool()
 			c.SessionTicketsDisabled = true // each connection proves its certificate anew
 			return c, nil
+		case slices.Contains(hello.SupportedProtos, ProtocolRegion):
+			return m.regionConfig()
 		case slices.Contains(hello.SupportedProtos, ProtocolJoin):
 			return base(ProtocolJoin), nil
 		}

@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/peering"
 	"github.com/debvisor/debvisor/api/textfile"
 )
 
@@ -97,6 +98,17 @@ func New(cfg Config) (*Client, error) {
 	c.http = newHTTP(config, roots != nil, "h2", "http/1.1")
 	c.upgrade = newHTTP(config.Clone(), roots != nil, "http/1.1")
 	return c, nil
+}
+
+// InRegion returns a client whose requests the cluster passes on to one of its regions, which may be its own. The two
+// clients share their connections.
+func (c *Client) InRegion(name string) *Client {
+	there := &Client{cfg: c.cfg, http: c.http, upgrade: c.upgrade}
+	there.last.Store(c.last.Load())
+	for _, address := range c.addresses {
+		there.addresses = append(there.addresses, address+peering.Prefix(url.PathEscape(name)))
+	}
+	return there
 }
 
 // Close gives idle connections back.

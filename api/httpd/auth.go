@@ -39,6 +39,8 @@ type principal struct {
 	enrol   bool      // a user who has to turn a second factor on before anything else
 	factor  bool      // a second factor was shown
 	shown   fsm.Shown // secret of the key or session; empty: a certificate, or a ticket
+
+	region *api.Region // the peer whose user this is; nil: a user of this cluster
 }
 
 // owner is the user or service account that a key belongs to. What the key may
@@ -100,7 +102,11 @@ func badKey() *api.Error {
 
 // authenticate finds out who asks. The key is looked up by the hash of its
 // secret, which costs the same for every key and leaks nothing of others.
-func (x *exchange) authenticate() error {
+func (x *exchange) authenticate() (err error) {
+	if x.fromPeer() {
+		x.who, err = x.peerPrincipal(x.s.cfg.Cluster.State().Read())
+		return err
+	}
 	given, how, err := givenCredential(x.r)
 	if errors.Is(err, errNoCredential) {
 		if known, refused := x.certified(); known {
@@ -241,6 +247,8 @@ var errNoCredential = errors.New("the request carries no credential")
 func (x *exchange) stillIn(view *fsm.View) error {
 	auth := x.who.auth
 	switch {
+	case x.who.region != nil:
+		return x.peerStillIn(view)
 	case auth.Session != "":
 		s := fsm.Sessions.Get(view, auth.Session)
 		if s == nil || !x.now().Before(s.Expires) {

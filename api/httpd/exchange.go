@@ -160,6 +160,7 @@ func (w *recorder) SetWriteDeadline(at time.Time) error {
 
 // ServeHTTP implements http.Handler.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	r = s.stripOwnRegion(r)
 	x := &exchange{s: s, w: &recorder{ResponseWriter: w}, began: time.Now()}
 	x.r = r.WithContext(context.WithValue(r.Context(), exchangeKey{}, x))
 	x.requestID = rand.Text()
@@ -194,6 +195,10 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	if err != nil {
 		x.fail(err)
+		return
+	}
+	if region, path, ok := cutRegion(r.URL.Path); ok {
+		x.forward(region, path)
 		return
 	}
 	s.router.ServeHTTP(x.w, x.r)

@@ -200,6 +200,7 @@ type Config struct {
 	Shutdown      <-chan struct{}        // closes when streams and waits must end; nil: never
 	Logger        hclog.Logger
 	Now           func() time.Time // by which requests are counted, and tickets end; nil: time.Now
+	Regions       Regions          // nil: other regions cannot be reached
 	BackupFiles   BackupFiles      // nil: files cannot be read from backups
 
 	Power func(ctx context.Context, node string) (cost.NodePower, error) // asks a node for its readings; nil: they are unknown
@@ -224,6 +225,7 @@ type Server struct {
 	noticed   *noticeBook
 	overlook  *overlook
 	slow      *slowLog
+	peers     *http.Transport
 	requests  gate
 	waits     gate
 	streams   gate
@@ -267,7 +269,7 @@ func New(cfg Config) (*Server, error) {
 		streams: newGate("streams", StreamsMax), uploads: newGate("uploads and backups", UploadsMax), applies: newGate("large applies", AppliesMax),
 		hashes: newGate("new passwords", HashesMax), confirms: newGate("requests of unknown callers", ConfirmsMax)}
 	s.limits, s.settings, s.noticed = newLimits(s.metrics), &settingsBook{}, newNoticeBook()
-	s.slow = newSlowLog()
+	s.slow, s.peers = newSlowLog(), s.newPeerTransport()
 	s.overlook, s.writer = &overlook{}, make(chan struct{}, 1)
 	s.fixed = fixedHeaders{version: []string{cfg.Version}, sniff: []string{"nosniff"}, strict: []string{"max-age=31536000"}, cache: []string{"no-store"},
 		policy: []string{"default-src 'none'; frame-ancestors 'none'"}}

@@ -118,6 +118,9 @@ func (x *exchange) counts(verb authz.Verb, tenant string) bool {
 // judge asks the rules a question of the caller's. What a key may do, whom it
 // belongs to must be allowed as well.
 func (x *exchange) judge(r *rules, q *authz.Request) authz.Decision {
+	if x.who.region != nil && !peerMay(q) {
+		return authz.Decision{Reason: "users of other regions can only change workloads, and cannot read secrets"}
+	}
 	if d, ok := x.ownSessions(q); ok {
 		return d
 	}

@@ -122,7 +122,7 @@ func (s *Server) register() error {
 		s.registerHostConfigs,
 		s.registerConsoles,
 		s.registerStats, s.registerPrometheus, s.registerTimeSeries,
-		s.registerNodes,
+		s.registerNodes, s.registerRegions,
 		s.registerAdvice,
 		s.registerTelemetry,
 		s.registerRoles, s.registerSessions, s.registerPassages, s.registerCertificates, s.registerOIDC, s.registerFactors,
@@ -251,6 +251,11 @@ type WriteOptions struct {
 
 // admit checks the key and asks for the right of the route.
 func (x *exchange) admit() error {
+	if x.fromPeer() {
+		if err := x.peerMayUse(); err != nil {
+			return err
+		}
+	}
 	if x.route.right.Scope == authz.ScopePublic {
 		return x.stranger(nil, x.class())
 	}

@@ -44,12 +44,12 @@ func upperRules() []Rule {
 		{"cmd/supervisor", 5, []string{"ha/guardian"}, nothing, "all of it is locked in memory, so it has nothing that it does not need"},
 
 		{"api/httpd", 4, []string{"fsm", "api", "api/authn", "api/authz", "api/input", "api/rate", "cluster/analysis", "api/series",
-			"api/cost", "cluster/billing",
+			"api/cost", "cluster/billing", "api/peering",
 			"api/telemetry", "api/trace", "cluster/advice"}, nil,
 			"the HTTP API reaches the cluster through interfaces that it declares, so it can be tested without one"},
 		{"api/grpcd", 4, []string{"api", "api/rpc/debvisor/v1", "api/authz"}, nil, "the gRPC services reach the cluster through the HTTP API, as a handler, so that they have no path of their own to it"},
 		{"api/panel", 4, []string{}, nil, "the panel uses the public HTTP API only, so whatever it can do a script can do"},
-		{"api/client", 4, []string{"api", "api/cost", "api/series", "api/textfile", "api/telemetry"}, nil,
+		{"api/client", 4, []string{"api", "api/cost", "api/series", "api/textfile", "api/telemetry", "api/peering"}, nil,
 			"the SDK is what users import; it brings no server with it"},
 		{"api/client/grpcpool", 4, []string{"api", "api/rpc/debvisor/v1", "api/textfile"}, nil,
 			"the client of the gRPC services is what programs import; it brings no server with it"},
@@ -57,6 +57,8 @@ func upperRules() []Rule {
 
 		{"cluster/renew", 4, []string{"fsm", "api", "cluster", "cluster/tunnel"}, nothing,
 			"lease renewal only carries messages; the agent and the leader decide what they mean"},
+		{"cluster/region", 4, []string{"fsm", "api", "api/peering", "api/input", "cluster", "cluster/tunnel"}, nil,
+			"the link carries calls for services that register themselves"},
 		{"cluster/tunnel", 3, []string{"fsm", "api", "api/rpc", "cluster"}, nil, "tunnels carry bytes for services that register themselves"},
 
 		{"cluster/control", 3, []string{"fsm", "api", "ha/timing", "ha/watch", "ha/recovery"}, nil, "a controller reads state and proposes; it never touches a machine"},
@@ -146,6 +148,7 @@ func lowerRules() []Rule {
 		{"ha/timing", 0, []string{}, nothing, "which times are safe is a function of them, so that configuration, state machine and simulation agree"},
 		{"plugins", 0, []string{"api"}, nothing, "contracts bring no library with them"},
 		{"api/cost", 0, []string{"api"}, nothing, "clients and nodes share the types of cost reports, which are not replicated state"},
+		{"api/peering", 0, []string{}, nothing, "clients and nodes share the types of the routes about regions"},
 		{"api/series", 0, []string{"api"}, nothing, "clients and nodes share the types of metric history, which is not replicated state"},
 		{"api", 0, []string{}, nothing, "the domain imports the standard library only, so that everything may import it"},
 	}

@@ -59,6 +59,7 @@ type app struct {
 	format string // -o
 	tenant string // --tenant
 	addr   string // --addr
+	region string // --region
 }
 
 func newApp(in io.Reader, out, errOut io.Writer, env func(string) string) *app {
@@ -95,7 +96,14 @@ func (a *app) clientWith(timeout time.Duration) (*client.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	return a.clientAs(key, timeout)
+	c, err := a.clientAs(key, timeout)
+	if err != nil || a.region == "" {
+		return c, err
+	}
+	if err := api.CheckName("--region", a.region); err != nil {
+		return nil, err
+	}
+	return c.InRegion(a.region), nil
 }
 
 // clientShowing is a client that shows the certificate in a file, and nothing

@@ -36,6 +36,7 @@ type devOptions struct {
 	sockets    []string
 	images     []string // NAME=FILE
 	logLevel   string
+	region     string
 	respawn    bool
 
 	hostCommands bool
@@ -73,6 +74,9 @@ machines of the simulated hypervisor are made up.`,
 			if o.demoData && o.hypervisor != node.HypervisorSim {
 				return usage(cmd, "--demo-data needs --hypervisor sim")
 			}
+			if err := api.CheckName("--region", o.region); err != nil {
+				return err
+			}
 			d, err := openDev(a, o)
 			if err != nil {
 				return err
@@ -88,6 +92,7 @@ machines of the simulated hypervisor are made up.`,
 	f.StringArrayVar(&o.sockets, "libvirt-socket", nil, "socket of a libvirtd: one for all nodes, or one per node; may be repeated")
 	f.StringArrayVar(&o.images, "image", nil, "image to upload when it is absent, as NAME=FILE; may be repeated")
 	f.StringVar(&o.logLevel, "log-level", "info", "trace, debug, info, warn or error")
+	f.StringVar(&o.region, "region", "dev", "Name of the region, for a new cluster")
 	f.BoolVar(&o.respawn, "respawn", false, "start a node that died again")
 	f.BoolVar(&o.hostCommands, "host-commands", false, "let jobs and host configurations run commands on this machine")
 	f.BoolVar(&o.demoData, "demo-data", false, "Create simulated VMs and a pool with a month of synthetic history")
@@ -184,7 +189,7 @@ func (d *dev) initFirst() error {
 		return nil
 	}
 	p := first.place()
-	key, err := p.init(d.a, "dev")
+	key, err := p.init(d.a, d.options.region)
 	if err != nil {
 		return err
 	}

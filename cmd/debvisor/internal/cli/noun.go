@@ -157,6 +157,7 @@ func parseLabels(cmd *cobra.Command, pairs []string) (map[string]string, error) 
 
 func (n *noun[R]) listCommand(a *app) *cobra.Command {
 	var s selection
+	var everywhere bool
 	cmd := &cobra.Command{
 		Use: "list", Aliases: []string{"ls"}, Short: "List " + n.many,
 		Example: fmt.Sprintf("  debvisor %s list -o wide\n  debvisor %s list --watch\n  debvisor %s list -o json", n.word, n.word, n.word),
@@ -169,6 +170,11 @@ func (n *noun[R]) listCommand(a *app) *cobra.Command {
 			c, err := a.client()
 			if err != nil {
 				return err
+			}
+			if everywhere && (s.watch || s.at != 0 || a.region != "") {
+				return usage(cmd, "--all-regions cannot be combined with --watch, --at or --region")
+			} else if everywhere {
+				return n.listEverywhere(cmd.Context(), a, c, o)
 			}
 			if s.watch {
 				return n.watch(cmd.Context(), a, c, o)
@@ -188,6 +194,7 @@ func (n *noun[R]) listCommand(a *app) *cobra.Command {
 		},
 	}
 	s.flags(cmd, n.kind.TenantScope)
+	cmd.Flags().BoolVar(&everywhere, "all-regions", false, "List this region and all its peers")
 	return cmd
 }
 

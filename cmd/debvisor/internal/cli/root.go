@@ -65,6 +65,8 @@ func rootCommand(a *app) *cobra.Command {
 	flags.StringVarP(&a.format, "output", "o", formatTable, "table, wide, json or yaml")
 	flags.StringVar(&a.tenant, "tenant", "", `tenant (default "default")`)
 	flags.StringVar(&a.addr, "addr", "", "nodes to talk to, as host:port,host:port (default $DEBVISOR_ADDR)")
+	flags.StringVar(&a.region, "region", "", "Run the command in this region (default: the local one)")
+	_ = root.RegisterFlagCompletionFunc("region", a.completeNames(regions()))
 	_ = root.RegisterFlagCompletionFunc("output", cobra.FixedCompletions(formats(), cobra.ShellCompDirectiveNoFileComp))
 	_ = root.RegisterFlagCompletionFunc("tenant", a.completeNames(tenants()))
 
@@ -79,6 +81,7 @@ func rootCommand(a *app) *cobra.Command {
 		diffCommand(a), revertCommand(a), auditCommand(a), canCommand(a), whyDeniedCommand(a), policyCommand(a),
 		loginCommand(a), logoutCommand(a), whoAmICommand(a), passwordCommand(a), preferencesCommand(a), notificationsCommand(a))
 	inGroup(root, groupCluster, alertCommand(a), onCallCommand(a), baselineCommand(a), trendCommand(a))
+	inGroup(root, groupCluster, regionCommand(a))
 	inGroup(root, groupCluster, traceCommand(a), integrationCommand(a))
 	inGroup(root, groupCluster, upgradeCommand(a), costCommand(a), budgetCommand(a))
 	inGroup(root, groupCluster, hostConfigCommand(a))

@@ -21,6 +21,7 @@ import (
 	"github.com/debvisor/debvisor/cluster"
 	"github.com/debvisor/debvisor/cluster/audit"
 	"github.com/debvisor/debvisor/cluster/control"
+	"github.com/debvisor/debvisor/cluster/region"
 	"github.com/debvisor/debvisor/cluster/renew"
 	"github.com/debvisor/debvisor/cluster/signin"
 	"github.com/debvisor/debvisor/cluster/tasktrace"
@@ -43,6 +44,7 @@ type node struct {
 	logger   hclog.Logger
 	server   *cluster.Server
 	tunnels  *tunnel.Tunnels
+	regions  *region.Link
 	gossip   *gossiper
 	stamps   *control.Stamps
 	control  *control.Control
@@ -147,6 +149,7 @@ func openNode(process Process, config Config) (*node, error) {
 // assemble makes the parts that need the server.
 func (n *node) assemble() error {
 	n.tunnels = tunnel.New(tunnel.Config{Cluster: n.server, Admit: n.admit, CallerOf: callerOf, Logger: n.logger.Named("tunnel")})
+	n.openRegions()
 	n.timeSeries = n.newTimeSeries()
 	n.gossip = &gossiper{server: n.server, logger: n.logger.Named("gossip"), version: n.process.Version}
 	n.taskSpans = tasktrace.New(tasktrace.Config{Tracer: n.tracer, Node: n.server.Self().Name, Leads: n.server.IsLeader})
@@ -210,7 +213,7 @@ func (n *node) run(ctx context.Context) (*cluster.Fatal, error) {
 	group.Go(func() error { return n.renewVaultTokens(loops) })
 	for _, loop := range []func(context.Context) error{
 		n.tunnels.Accept, n.gossip.run, n.stamps.Run, n.audit.Run, n.lead, n.runGuests, n.serveLocal,
-		n.taskSpans.Run, n.announceTraces,
+		n.taskSpans.Run, n.announceTraces, n.regions.Run,
 	} {
 		group.Go(func() error { return loop(loops) })
 	}

@@ -48,6 +48,7 @@ func (n *node) newAPI(registry *prometheus.Registry) (*httpd.Server, error) {
 		SignCertificate:   n.signCertificate,
 		OIDC:              singleSignOn{n, n.oidc},
 		Redeem:            n.redeemTicket,
+		Regions:           peers{n.regions, n},
 		Votes:             n.votes,
 		Images:            imageStore{n},
 		Foreign:           n.ForeignDomains,

@@ -1,0 +1,136 @@
+package httpd
+
+import (
+	"context"
+	"encoding/json"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/authz"
+	"github.com/debvisor/debvisor/fsm"
+)
+
+// peerKey marks the context of a peer's connection. Its value is the ID of the region's row.
+type peerKey struct{}
+
+// ServePeer answers the requests that a peer sends for its users, until the connection or ctx ends. The caller has
+// authenticated the peer. Only the leader can commit their changes, so requests are refused once leads is false.
+func (s *Server) ServePeer(ctx context.Context, peer *api.Region, conn net.Conn, leads func() bool) {
+	ctx, cancel := context.WithCancel(context.WithValue(ctx, peerKey{}, peer.ID))
+	defer cancel()
+	server := &http.Server{ReadHeaderTimeout: HeaderTimeout, IdleTimeout: 2 * peerIdleTimeout, MaxHeaderBytes: HeaderBytesMax,
+		BaseContext: func(net.Listener) context.Context { return ctx },
+		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if leads() && isAPI(r.URL.Path) {
+				s.ServeHTTP(w, r)
+				return
+			}
+			w.Header().Set("Connection", "close")
+			w.WriteHeader(http.StatusServiceUnavailable)
+		})}
+	_ = server.Serve(&singleConn{Conn: conn, ctx: ctx, cancel: cancel})
+}
+
+// singleConn is a connection, and a listener that yields only that connection and ends with it.
+type singleConn struct {
+	net.Conn
+	ctx      context.Context
+	cancel   context.CancelFunc
+	accepted sync.Once
+}
+
+// Accept implements net.Listener.
+func (c *singleConn) Accept() (conn net.Conn, err error) {
+	if c.accepted.Do(func() { conn = c }); conn != nil {
+		return conn, nil
+	}
+	<-c.ctx.Done()
+	return nil, net.ErrClosed
+}
+
+// Addr implements net.Listener.
+func (c *singleConn) Addr() net.Addr { return c.LocalAddr() }
+
+// Close implements net.Conn and net.Listener.
+func (c *singleConn) Close() error {
+	c.cancel()
+	return c.Conn.Close()
+}
+
+func (x *exchange) fromPeer() bool { return x.ctx().Value(peerKey{}) != nil }
+
+func errNotTransitive() error {
+	return api.Errorf(api.CodeForbidden, "a region does not pass requests on to its own peers").
+		Do("pair the two regions directly: debvisor region invite")
+}
+
+// peerPrincipal is the user whom a peer names, with no more than this region allows that peer.
+func (x *exchange) peerPrincipal(view *fsm.View) (principal, error) {
+	var peer *api.Region
+	for r := range fsm.Regions.All(view) {
+		if r.ID == x.ctx().Value(peerKey{}) {
+			peer = r
+		}
+	}
+	var user peerUser
+	err := json.Unmarshal([]byte(x.r.Header.Get(peerUserHeader)), &user)
+	kind, name, _ := strings.Cut(user.By, ":")
+	if err != nil || peer == nil || kind != "user" && kind != "key" || name == "" || name != api.CleanText(name, api.NameLengthMax) ||
+		!slices.Contains(peerRoles(), user.Role) {
+		return principal{}, api.Errorf(api.CodeForbidden, "the request names no user of a peer")
+	}
+	x.suspect = user.By + "@" + peer.Name
+	tenants, common := fsm.CommonTenants(user.Tenants, peer.Tenants)
+	if !peer.Allows(api.AllowView, "") || !common {
+		return principal{}, api.Errorf(api.CodeForbidden, "the other region does not allow this one to view it, or none of your tenants").
+			Do("change that there: debvisor region update %s --allow view --tenants NAME", peer.Name)
+	}
+	if !peer.Allows(api.AllowOperate, "") {
+		user.Role = api.RoleViewer
+	}
+	return principal{name: name + "@" + peer.Name, by: x.suspect, roles: []string{user.Role}, tenants: tenants, factor: user.MFA, region: peer}, nil
+}
+
+// peerStillIn ends a running request when the peer's permissions have changed.
+func (x *exchange) peerStillIn(view *fsm.View) error {
+	now, err := x.peerPrincipal(view)
+	if err == nil && (!slices.Equal(now.roles, x.who.roles) || !slices.Equal(now.tenants, x.who.tenants)) {
+		return api.Errorf(api.CodeForbidden, "the permissions of region %s have changed", now.region.Name).Do("send the request again")
+	}
+	return err
+}
+
+// peerMayUse refuses a peer the routes that check no role because they manage the caller's own account, and console tickets.
+func (x *exchange) peerMayUse() error {
+	r := x.route
+	switch {
+	case r.path == "/v1/session" && r.method == http.MethodGet, r.right.Kind == authz.KindHealth:
+		return nil
+	case strings.HasPrefix(r.path, "/v1/regions/{name}/api"):
+		return errNotTransitive()
+	case strings.Contains(r.path, "ticket"), r.right.Scope == authz.ScopePublic,
+		r.right.Scope == authz.ScopeSelf && r.path != "/v1/apply" && (r.right.Verb != authz.Read || r.right.Kind == api.KindUser):
+		return api.Errorf(api.CodeForbidden, "this route is not available through another region").Do("sign in to that region")
+	}
+	return nil
+}
+
+// peerMay is the limit for every user of a peer, whatever the roles allow: they may look, and change workloads.
+func peerMay(q *authz.Request) bool {
+	switch q.Verb {
+	case authz.Read, authz.List, authz.Watch, authz.History, authz.Plan:
+		return true
+	case authz.Reveal:
+		return false
+	}
+	switch q.Kind {
+	case api.KindVM, api.KindVolume, api.KindSnapshot, api.KindImage, api.KindNetwork, api.KindFirewall, api.KindTrash, api.KindBackup,
+		api.KindBackupPolicy, api.KindRecoveryPlan, api.KindReplication, api.KindFailover:
+		return true
+	}
+	return q.Kind == api.KindTask && q.Verb == authz.Cancel
+}
