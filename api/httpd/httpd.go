@@ -158,6 +158,8 @@ type Config struct {
 	// Fates tells of VMs what the loss of hosts would do to them.
 	Fates  func(view *fsm.View, q FateQuery) ([]api.Fate, error)
 	Backup func(ctx context.Context, w io.Writer, passphrase string) error
+	// Recovery previews failovers; nil: they are unavailable.
+	Recovery Recovery
 	// JobLog reads the output of a target from its node; nil: only the replicated end is shown.
 	JobLog func(ctx context.Context, t *api.JobTarget, offset int64) (api.JobLog, error)
 	// Token makes a join token: the entry that makes it valid, and its text.

@@ -31,6 +31,9 @@ func unplanned() map[string]string {
 		"POST /v1/session":                     "changes a cookie of the caller's browser, and nothing here",
 		"POST /v1/oidc/{name}/device/session":  "signs in",
 
+		"POST /v1/recovery_plans/{name}/check":   "asks",
+		"POST /v1/recovery_plans/{name}/preview": "asks",
+
 		"POST /v1/prometheus/api/v1/query":               "asks",
 		"POST /v1/prometheus/api/v1/query_range":         "asks",
 		"POST /v1/prometheus/api/v1/series":              "asks",

@@ -130,6 +130,7 @@ func (s *Server) register() error {
 		s.registerFlags, s.registerJobs, s.registerBackups, s.registerBackupFiles,
 		s.registerAlerts, s.registerAnalysis,
 		s.registerCosts,
+		s.registerFailovers,
 		s.registerUsage, s.registerErase,
 		s.registerSecrets, s.registerStoredSecrets,
 		s.registerTasks,

@@ -45,7 +45,7 @@ func upperRules() []Rule {
 
 		{"api/httpd", 4, []string{"fsm", "api", "api/authn", "api/authz", "api/input", "api/rate", "cluster/analysis", "api/series",
 			"api/cost", "cluster/billing",
-			"api/telemetry", "api/trace", "cluster/advice"}, nil,
+			"api/telemetry", "api/trace", "cluster/advice", "api/recovery"}, nil,
 			"the HTTP API reaches the cluster through interfaces that it declares, so it can be tested without one"},
 		{"api/grpcd", 4, []string{"api", "api/rpc/debvisor/v1", "api/authz"}, nil, "the gRPC services reach the cluster through the HTTP API, as a handler, so that they have no path of their own to it"},
 		{"api/panel", 4, []string{}, nil, "the panel uses the public HTTP API only, so whatever it can do a script can do"},
@@ -103,7 +103,7 @@ func upperRules() []Rule {
 func alertRules() []Rule {
 	return []Rule{
 		{"cluster/control/alert", 3, []string{"cluster/control", "cluster/analysis", "fsm", "api", "api/series", "plugins/notify",
-			"api/cost", "cluster/billing"}, nothing, "it decides which messages are due, and is given a function that sends them"},
+			"api/cost", "api/recovery", "cluster/billing"}, nothing, "it decides which messages are due, and is given a function that sends them"},
 		{"cluster/control/baseline", 3, []string{"cluster/control", "cluster/analysis", "fsm", "api", "api/series"}, nothing,
 			"it reads history through an interface, and proposes"},
 		{"cluster/control/statement", 3, []string{"cluster/control", "cluster/billing", "fsm"}, nothing, "it proposes what billing has packed"},
@@ -146,6 +146,7 @@ func lowerRules() []Rule {
 		{"ha/timing", 0, []string{}, nothing, "which times are safe is a function of them, so that configuration, state machine and simulation agree"},
 		{"plugins", 0, []string{"api"}, nothing, "contracts bring no library with them"},
 		{"api/cost", 0, []string{"api"}, nothing, "clients and nodes share the types of cost reports, which are not replicated state"},
+		{"api/recovery", 0, []string{"api"}, nothing, "the CLI, the API and alerts describe a recovery plan in the same words"},
 		{"api/series", 0, []string{"api"}, nothing, "clients and nodes share the types of metric history, which is not replicated state"},
 		{"api", 0, []string{}, nothing, "the domain imports the standard library only, so that everything may import it"},
 	}

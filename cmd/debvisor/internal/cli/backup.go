@@ -28,13 +28,19 @@ func backups() *noun[api.Backup] {
 	n.columns = []column[api.Backup]{nameColumn(n.head),
 		{title: "VM", value: func(_ *app, b *api.Backup) string { return b.VM }},
 		{title: "STORE", value: func(_ *app, b *api.Backup) string { return b.Store }},
-		text("STATE", false, (*api.Backup).StateText),
+		text("STATE", false, func(b *api.Backup) string {
+			if b.Diverged {
+				return b.StateText() + ", diverged"
+			}
+			return b.StateText()
+		}),
 		text("DATA", false, func(b *api.Backup) string { return api.FormatSize(b.DataBytes) }),
 		text("ADDED", false, func(b *api.Backup) string { return api.FormatSize(b.AddedBytes) }),
 		{title: "AGE", keep: true, value: func(a *app, b *api.Backup) string { return age(a.now(), b.Time) }},
 		text("TIME", true, func(b *api.Backup) string { return slotText(b.Time) }),
 		text("PROBLEM", true, func(b *api.Backup) string { return cmp.Or(b.Reason, b.Damage) }),
 		text("POLICY", true, func(b *api.Backup) string { return b.Policy }),
+		text("PLAN", true, func(b *api.Backup) string { return b.Plan }),
 		text("DISKS", true, func(b *api.Backup) string {
 			var disks []string
 			for _, d := range b.Disks {

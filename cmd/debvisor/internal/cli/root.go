@@ -72,6 +72,7 @@ func rootCommand(a *app) *cobra.Command {
 	inGroup(root, groupObjects, vmCommand(a), imageCommand(a), networkCommand(a), firewallCommand(a), poolCommand(a),
 		jobCommand(a),
 		vmBackupCommand(a), backupPolicyCommand(a), backupStoreCommand(a),
+		replicationCommand(a), failoverCommand(a),
 		flagCommand(a),
 		volumeCommand(a), trashCommand(a),
 		tenantCommand(a), userCommand(a), oidcCommand(a), sessionCommand(a), factorCommand(a), secretCommand(a), secretStoreCommand(a), secretHookCommand(a), boardCommand(a), certificateCommand(a), keyCommand(a), roleCommand(a), taskCommand(a))

@@ -189,7 +189,7 @@ func vmCommand(a *app) *cobra.Command {
 	n := vms()
 	protect := protectCommands(a, api.KindVM, n, func(v *api.VM) *bool { return &v.Protected })
 	return n.command(a, createVMCommand(a), setVMCommand(a), diskCommand(a), nicCommand(a), cdromCommand(a), cloneVMCommand(a),
-		exportVMCommand(a), importVMCommand(a), adoptVMCommand(a),
+		exportVMCommand(a), importVMCommand(a), adoptVMCommand(a), replicateVMCommand(a),
 		powerCommand(a, power{
 			verb: "start", short: "Start VMs", wants: api.InstanceRunning,
 			do: func(ctx context.Context, c *client.Client, name string, _ bool, o ...client.Option) (*api.Action, error) {

@@ -1,0 +1,225 @@
+package httpd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/authz"
+	"github.com/debvisor/debvisor/api/input"
+	"github.com/debvisor/debvisor/api/recovery"
+	"github.com/debvisor/debvisor/fsm"
+)
+
+// Recovery asks the regions of a recovery plan.
+type Recovery interface {
+	// Preview says what a failover of the plan with that key would do. Its errors are for users.
+	Preview(ctx context.Context, plan string, args api.FailoverArgs) (*api.FailoverPreview, error)
+	// Check asks each target whether the VMs of a plan, which may not be stored yet, could start there.
+	// An unreachable target is a Problem.
+	Check(ctx context.Context, plan *api.RecoveryPlan) ([]api.FailoverPreview, error)
+}
+
+// RecoveryPlanInput names a recovery plan.
+type RecoveryPlanInput struct {
+	Name   string `path:"name" maxLength:"63" doc:"name of the recovery plan"`
+	Tenant string `query:"tenant" maxLength:"63" doc:"tenant of the recovery plan"`
+}
+
+type recoveryChangeInput struct {
+	WriteOptions
+	RecoveryPlanInput
+}
+
+type failoverScreenInput struct {
+	RecoveryPlanInput
+	VM string `query:"vm" maxLength:"63" required:"true" doc:"name of the VM"`
+}
+
+func (s *Server) registerFailovers() error {
+	const plan = "/v1/recovery_plans/{name}/"
+	right := func(verb authz.Verb) authz.Right {
+		return authz.Right{Verb: verb, Kind: api.KindRecoveryPlan, Scope: authz.ScopeTenant}
+	}
+	change := func(verb string, body, answer any, summary string) route {
+		return route{method: http.MethodPost, path: plan + verb, right: right(authz.Update), change: true, class: classChange,
+			body: body, bytes: VerbBytesMax, answer: answer, summary: summary}
+	}
+	return errors.Join(
+		handle(s, route{method: http.MethodPost, path: plan + "check", right: right(authz.Plan), body: api.RecoveryPlan{},
+			bytes: ObjectBytesMax, answer: []api.FailoverPreview{}, summary: "Ask the targets of a plan whether its VMs could start there",
+			about: "The plan in the body need not be stored."}, (*exchange).checkRecoveryPlan),
+		handle(s, route{method: http.MethodPost, path: plan + "preview", right: right(authz.Plan), body: api.FailoverArgs{},
+			bytes: VerbBytesMax, answer: api.FailoverPreview{}, summary: "Show what a failover would do"}, (*exchange).previewFailover),
+		handle(s, change("failover", api.FailoverArgs{}, api.Failover{}, "Start a failover, a failback or a test"), (*exchange).beginFailover),
+		handle(s, change("keep", nil, api.Replication{}, "Confirm that no other region runs the VMs of a plan"),
+			func(x *exchange, in *recoveryChangeInput) error {
+				key, err := x.mayRecover(in.Name, in.Plan)
+				if err != nil {
+					return err
+				}
+				return x.change(in.Plan, fsm.KeepPlan.Entry(fsm.PlanKey{Plan: key}), func(out fsm.Outcome) error {
+					return x.stored(http.StatusOK, x.s.resources[api.KindReplication], key, out)
+				})
+			}),
+		handle(s, change("sync", nil, api.Action{}, "Send a new recovery point to every target"), func(x *exchange, in *recoveryChangeInput) error {
+			key, err := x.mayRecover(in.Name, in.Plan)
+			if err != nil {
+				return err
+			}
+			return x.submitTask(in.Plan, api.TaskReplicate, api.KindRecoveryPlan, key, struct{}{})
+		}),
+		handle(s, route{method: http.MethodGet, path: plan + "screenshot", right: right(authz.Read), media: "image/jpeg",
+			summary: "Get a screenshot from the last test failover in this region"}, (*exchange).failoverScreen))
+}
+
+// mayRecover checks the permissions that a stored plan acts with, and returns its key.
+func (x *exchange) mayRecover(name string, planOnly bool) (string, error) {
+	view, err := x.barrier(ReadOptions{})
+	if err != nil {
+		return "", err
+	}
+	key := api.Key(x.tenant, name)
+	plan := fsm.RecoveryPlans.Get(view, key)
+	if plan == nil {
+		return "", api.Errorf(api.CodeNotFound, "does not exist").On(api.KindRecoveryPlan, key).Do("see: debvisor replication status")
+	}
+	if planOnly {
+		return key, x.alsoMay(authz.Plan, api.KindVM, x.tenant, "")
+	}
+	for _, need := range plan.RequiredPermissions() {
+		if err := x.alsoMay(authz.Verb(need.Verb), need.Kind, need.Tenant, need.Name); err != nil {
+			return "", err
+		}
+	}
+	return key, nil
+}
+
+func noRecovery() error {
+	return api.Errorf(api.CodeUnavailable, "this node cannot reach other regions")
+}
+
+func (x *exchange) checkRecoveryPlan(in *RecoveryPlanInput) error {
+	var plan api.RecoveryPlan
+	if err := x.decode(&plan); err != nil {
+		return err
+	}
+	plan.Tenant, plan.Name = x.tenant, in.Name
+	input.Normalize(&plan)
+	if err := plan.Validate(); err != nil {
+		return err
+	}
+	if err := x.alsoMay(authz.Plan, api.KindVM, x.tenant, ""); err != nil {
+		return err
+	}
+	if x.s.cfg.Recovery == nil {
+		return noRecovery()
+	}
+	previews, err := x.s.cfg.Recovery.Check(x.ctx(), &plan)
+	if err != nil {
+		return err
+	}
+	return x.answer(http.StatusOK, append([]api.FailoverPreview{}, previews...))
+}
+
+func (x *exchange) failoverArgs(name string, planOnly bool) (key string, args api.FailoverArgs, err error) {
+	switch err = x.decodeOptional(&args); {
+	case err != nil:
+	case args.Test && (args.Force || args.Back):
+		err = api.Invalid("test", "cannot be combined with force or back")
+	case args.Back && args.To != "":
+		err = api.Invalid("to", "cannot be combined with back")
+	case args.Point != 0 && !args.Force && !args.Test:
+		err = api.Invalid("point", "is only for forced failovers and tests")
+	default:
+		if key, err = x.mayRecover(name, planOnly); err == nil && x.s.cfg.Recovery == nil {
+			err = noRecovery()
+		}
+	}
+	return key, args, err
+}
+
+func (x *exchange) previewFailover(in *RecoveryPlanInput) error {
+	key, args, err := x.failoverArgs(in.Name, true)
+	if err != nil {
+		return err
+	}
+	preview, err := x.s.cfg.Recovery.Preview(x.ctx(), key, args)
+	if err != nil {
+		return err
+	}
+	return x.answer(http.StatusOK, preview)
+}
+
+// repeatedFailover stands in for the preview if the caller's own failover of that mode is running. Apply then gives a
+// retry its first answer, and refuses any other request.
+func (x *exchange) repeatedFailover(key string, args api.FailoverArgs) *api.FailoverPreview {
+	view := x.s.cfg.Cluster.State().Read()
+	rep := fsm.Replications.Get(view, key)
+	if rep == nil || !x.idempotent {
+		return nil
+	}
+	run := fsm.FailoverOf(view, rep)
+	if !run.Running() || run.By != x.who.by || args.Test != (run.Mode == api.FailoverTest) || args.Force != (run.Mode == api.FailoverForced) {
+		return nil
+	}
+	return &api.FailoverPreview{Mode: run.Mode, From: run.From, To: run.To}
+}
+
+func (x *exchange) beginFailover(in *recoveryChangeInput) error {
+	key, args, err := x.failoverArgs(in.Name, in.Plan)
+	if err != nil {
+		return err
+	}
+	p := x.repeatedFailover(key, args)
+	if p == nil {
+		if p, err = x.s.cfg.Recovery.Preview(x.ctx(), key, args); err != nil {
+			return err
+		}
+	}
+	switch {
+	case p.At != "":
+		return api.Errorf(api.CodeConflict, "this failover has to be started in region %s", p.At).On(api.KindRecoveryPlan, key).
+			Do("repeat it there, e.g. with --region %s", p.At)
+	case p.Problem != "":
+		return api.Errorf(api.CodeConflict, "cannot fail over to region %s: %s", p.To, p.Problem).On(api.KindRecoveryPlan, key)
+	case p.Mode == api.FailoverForced && args.Confirm != p.From && !in.Plan:
+		return api.Invalid("confirm", "must name the owner's region. %s", recovery.ForceWarning(p.From)).Allow("%q", p.From)
+	}
+	x.lost = append([]string{recovery.Stake(p)}, p.Notes...)
+	if p.Mode == api.FailoverForced {
+		x.lost = append(x.lost, api.PlanWarning+recovery.ForceWarning(p.From))
+	}
+	for _, vm := range p.VMs {
+		x.lost = append(x.lost, fmt.Sprintf("vm %s goes to node %s of region %s, powered %s", vm.Name, vm.Node, p.To, vm.Power))
+	}
+	request := fsm.FailoverRequest{PlanKey: fsm.PlanKey{Plan: key}, Mode: p.Mode, To: p.To, Point: args.Point, Reason: args.Reason}
+	return x.change(in.Plan, fsm.BeginFailover.Entry(request), func(out fsm.Outcome) error {
+		return x.stored(http.StatusOK, x.s.resources[api.KindFailover], out.Key, out)
+	})
+}
+
+func (x *exchange) failoverScreen(in *failoverScreenInput) error {
+	if err := api.CheckName("vm", in.VM); err != nil {
+		return err
+	}
+	view, err := x.barrier(ReadOptions{})
+	if err != nil {
+		return err
+	}
+	if err := x.alsoMay(authz.Console, api.KindVM, x.tenant, ""); err != nil { // a standby has no VM whose labels a rule could match
+		return err
+	}
+	key := api.Key(x.tenant, in.Name)
+	screen := fsm.FailoverScreens.Get(view, key+"/"+in.VM)
+	if screen == nil {
+		return api.Errorf(api.CodeNotFound, "has no screenshot of vm %s in this region", in.VM).On(api.KindRecoveryPlan, key).
+			Do("ask the region in which the last test ran")
+	}
+	x.w.Header().Set("Content-Type", "image/jpeg")
+	x.w.WriteHeader(http.StatusOK)
+	_, _ = x.w.Write(screen.JPEG)
+	return nil
+}

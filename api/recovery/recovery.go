@@ -1,0 +1,93 @@
+// Package recovery describes the state of recovery plans in the same words for the CLI, the API, alerts and metrics.
+package recovery
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+)
+
+// Newest is the point that the lag is measured by: a standby's own, or that of the owner's slowest target; nil: there is none.
+func Newest(rep *api.Replication) *api.RecoveryPoint {
+	newest := rep.Point(0)
+	for i, t := range rep.Targets {
+		if t.Point == nil {
+			return nil
+		}
+		if i == 0 || t.Point.Time.Before(newest.Time) {
+			newest = t.Point
+		}
+	}
+	return newest
+}
+
+// Armed reports whether the target could take over automatically with its newest point.
+func Armed(rep *api.Replication) bool {
+	point := Newest(rep)
+	return point != nil && point.Witness != ""
+}
+
+// Problems lists what keeps the plan's VMs from starting, here or at a target.
+func Problems(rep *api.Replication) (texts []string) {
+	if len(rep.Awaited) > 0 {
+		texts = append(texts, "the plan is unconfirmed: its VMs do not start until the other regions have answered")
+	}
+	if rep.Error != "" {
+		texts = append(texts, rep.Error)
+	}
+	for _, t := range rep.Targets {
+		if t.Problem != "" {
+			texts = append(texts, "the VMs could not start in region "+t.Region+": "+t.Problem)
+		}
+	}
+	return texts
+}
+
+// Errors lists why the last point did not reach a target.
+func Errors(rep *api.Replication) (texts []string) {
+	for _, t := range rep.Targets {
+		if t.Error != "" {
+			texts = append(texts, "the replication to region "+t.Region+" failed: "+t.Error)
+		}
+	}
+	return texts
+}
+
+// Span is a duration at the precision that an RPO or RTO needs.
+func Span(d time.Duration) string {
+	if d < 10*time.Second {
+		return d.Round(100 * time.Millisecond).String()
+	}
+	return d.Round(time.Second).String()
+}
+
+// Outcome says in one sentence how far a failover is.
+func Outcome(run *api.Failover) string {
+	text := fmt.Sprintf("%s failover %s from region %s to %s", run.Mode, run.Name, run.From, run.To)
+	switch run.State {
+	case api.TaskFailed:
+		return text + " failed: " + run.Error
+	case api.TaskDone:
+		return fmt.Sprintf("%s is done: RPO %s, RTO %s", text, Span(run.Lost), Span(run.Took))
+	}
+	return text + " is running: " + run.Steps[len(run.Steps)-1].Name
+}
+
+// Stake says which writes a failover would lose.
+func Stake(p *api.FailoverPreview) string {
+	switch {
+	case p.Mode == api.FailoverTest:
+		return "The test starts isolated clones; the VMs in region " + p.From + " keep running."
+	case p.Mode == api.FailoverGraceful:
+		return "The VMs are shut down in region " + p.From + " first; no data is lost."
+	case p.Point == 0:
+		return "The VMs start from the disks that they last had in region " + p.To + "; all later writes are lost."
+	}
+	return fmt.Sprintf("The VMs start from recovery point %d; the writes of the last %s are lost.", p.Point, Span(p.AtStake))
+}
+
+// ForceWarning is shown wherever a forced failover is offered.
+func ForceWarning(owner string) string {
+	return "If region " + owner + " is only cut off, the VMs run in two regions until the link returns."
+}

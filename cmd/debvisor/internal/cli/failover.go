@@ -1,0 +1,307 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/api/recovery"
+)
+
+func failovers() *noun[api.Failover] {
+	text := func(title string, wide bool, value func(*api.Failover) string) column[api.Failover] {
+		return column[api.Failover]{title: title, wide: wide, keep: !wide, value: func(_ *app, f *api.Failover) string { return dash(value(f)) }}
+	}
+	measured := func(f *api.Failover, text string) string {
+		if f.Took == 0 && f.State != api.TaskDone {
+			return ""
+		}
+		return text
+	}
+	n := nounOf[api.Failover](api.KindFailover, "failovers")
+	n.columns = []column[api.Failover]{text("NAME", false, func(f *api.Failover) string { return f.Name }),
+		text("PLAN", true, func(f *api.Failover) string { return f.Plan }),
+		text("MODE", false, func(f *api.Failover) string { return f.Mode }),
+		text("FROM", false, func(f *api.Failover) string { return f.From }),
+		text("TO", false, func(f *api.Failover) string { return f.To }),
+		text("STATE", false, func(f *api.Failover) string { return f.State }),
+		text("RPO", false, func(f *api.Failover) string { return measured(f, recovery.Span(f.Lost)) }),
+		text("RTO", false, func(f *api.Failover) string { return measured(f, recovery.Span(f.Took)) }),
+		{title: "AGE", keep: true, value: func(a *app, f *api.Failover) string { return age(a.now(), f.BeganAt) }},
+		text("STARTED", true, func(f *api.Failover) string { return slotText(f.BeganAt) }),
+		text("POINT TIME", true, func(f *api.Failover) string { return timeOrNone(f.PointAt) }),
+		text("BY", true, func(f *api.Failover) string { return f.By }),
+		text("REASON", true, func(f *api.Failover) string { return f.Reason }),
+		text("ERROR", true, func(f *api.Failover) string { return f.Error }),
+		text("SCREENSHOTS", true, func(f *api.Failover) string { return strings.Join(f.Screens, ", ") }),
+	}
+	return n
+}
+
+func failoverCommand(a *app) *cobra.Command {
+	cmd := &cobra.Command{Use: "failover", Short: "Move the VMs of a recovery plan to another region",
+		Long:    "Moves the VMs of a recovery plan to another region, or tests that. For the loss\nof one host, see \"debvisor simulate\".",
+		Example: "  debvisor failover test shop\n  debvisor failover execute shop --to west\n  debvisor failover back shop"}
+	const forced = `
+
+With --force, the VMs start from a recovery point without the owner. Newer
+writes are lost, and if the owner is only cut off, the VMs run in two regions
+until the link returns.`
+	cmd.AddCommand(keepPlanCommand(a), failoverHistoryCommand(a), showFailoverCommand(a),
+		beginFailoverCommand(a, api.FailoverArgs{}, &cobra.Command{Use: "execute PLAN", Short: "Fail a recovery plan over to a target",
+			Long:    "Shuts the VMs down, sends their last changes, and starts them at the target." + forced,
+			Example: "  debvisor failover execute shop --to west --plan\n  debvisor failover execute shop --to west --force"}),
+		beginFailoverCommand(a, api.FailoverArgs{Back: true}, &cobra.Command{Use: "back PLAN", Short: "Return a recovery plan to its home region",
+			Long:    "Fails over to the region where the plan was created. Only the blocks that\ndiffer are sent." + forced,
+			Example: "  debvisor failover back shop"}),
+		beginFailoverCommand(a, api.FailoverArgs{Test: true}, &cobra.Command{Use: "test PLAN", Short: "Test a failover on isolated clones",
+			Long:    "Starts clones of the VMs at the target on isolated networks, measures the RTO,\nand removes them. The VMs keep running.",
+			Example: "  debvisor failover test shop --yes"}))
+	return cmd
+}
+
+// failoverFlags are the flags of the commands that start a failover.
+type failoverFlags struct {
+	taskFlags
+	args api.FailoverArgs
+	yes  bool
+}
+
+func beginFailoverCommand(a *app, args api.FailoverArgs, cmd *cobra.Command) *cobra.Command {
+	f := failoverFlags{args: args}
+	cmd.Args, cmd.ValidArgsFunction = exactly("PLAN"), a.completeArgs(recoveryPlans())
+	cmd.RunE = a.with(func(ctx context.Context, c *client.Client, args []string) error {
+		return a.failOver(ctx, c, cmd, args[0], &f)
+	})
+	f.flags(cmd)
+	if !args.Test {
+		cmd.Flags().BoolVar(&f.args.Force, "force", false, "fail over without the owner; the VMs may then run in two regions")
+	}
+	if !args.Back {
+		cmd.Flags().StringVar(&f.args.To, "to", "", "target region (default: the first that is healthy, has a point and has room)")
+	}
+	cmd.Flags().Uint64Var(&f.args.Point, "point", 0, "use recovery point N in a test or a forced failover (default: the newest)")
+	cmd.Flags().StringVar(&f.args.Reason, "reason", "", "record this text in the history")
+	cmd.Flags().BoolVarP(&f.yes, "yes", "y", false, "do not ask")
+	return cmd
+}
+
+func (a *app) failOver(ctx context.Context, c *client.Client, cmd *cobra.Command, plan string, f *failoverFlags) error {
+	p, err := c.PreviewFailover(ctx, a.tenantName(), plan, f.args)
+	if err == nil && p.At != "" {
+		if p.At == f.args.To {
+			f.args.To = "" // that region may know itself by another name
+		}
+		if c, err = a.clientFor(p.At); err == nil {
+			p, err = c.PreviewFailover(ctx, a.tenantName(), plan, f.args)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	if f.plan && a.structured() {
+		err = a.emit(p)
+	} else if !a.structured() && (f.plan || !f.yes) {
+		a.printPreview(p)
+	}
+	if p.Problem != "" {
+		return api.Errorf(api.CodeConflict, "cannot fail over to region %s: %s", p.To, p.Problem).On(api.KindRecoveryPlan, plan)
+	}
+	if p.Mode == api.FailoverForced {
+		a.notef("warning: %s", clean(recovery.ForceWarning(p.From)))
+		f.args.Confirm = p.From
+	}
+	if err != nil || f.plan {
+		return err
+	}
+	if ok, err := a.confirmFailover(cmd, p, f.yes); err != nil || !ok {
+		return err
+	}
+	if !f.args.Back {
+		f.args.To = p.To // the target that was confirmed
+	}
+	var run *api.Failover
+	if _, err := f.do(a, func(o ...client.Option) (err error) {
+		run, err = c.BeginFailover(ctx, a.tenantName(), plan, f.args, o...)
+		return err
+	}); err != nil {
+		return err
+	}
+	if !f.wait {
+		return a.result(run, "failover %s has started", run.Name)
+	}
+	ctx, cancel := context.WithTimeout(ctx, f.timeout)
+	defer cancel()
+	return a.followFailover(ctx, c, run)
+}
+
+func (a *app) printPreview(p *api.FailoverPreview) {
+	a.say(2, fmt.Sprintf("%s failover of plan %s from region %s to %s", p.Mode, p.Plan, p.From, p.To))
+	t := table{titles: []string{"VM", "STEP", "POWER", "NODE", "POOLS", "NETWORKS", "ADDRESSES"}}
+	for _, vm := range p.VMs {
+		t.rows = append(t.rows, []string{vm.Name, dash(vm.Step), vm.Power, dash(vm.Node), dash(strings.Join(vm.Pools, ",")),
+			dash(strings.Join(vm.Networks, ",")), dash(strings.Join(vm.Addresses, ","))})
+	}
+	a.printf("\n%s\n", t.render(a.limit()))
+	for _, note := range p.Notes {
+		a.say(2, "note: "+note)
+	}
+	a.say(2, recovery.Stake(p))
+}
+
+func (a *app) confirmFailover(cmd *cobra.Command, p *api.FailoverPreview, yes bool) (bool, error) {
+	switch {
+	case yes:
+		return true, nil
+	case p.Mode == api.FailoverTest:
+		return a.confirm("start the test?", true)
+	case p.Mode == api.FailoverForced:
+		return a.confirmByName(cmd, "the owner's region", p.From)
+	case !a.asking:
+		return false, usage(cmd, "there is no terminal to ask on; confirm with --yes")
+	}
+	return a.confirm("fail over to region "+clean(p.To)+"?", false)
+}
+
+// confirmByName has a name typed before a step that could run a VM twice.
+func (a *app) confirmByName(cmd *cobra.Command, what, name string) (bool, error) {
+	if !a.asking {
+		return false, usage(cmd, "there is no terminal to ask on; confirm with --yes")
+	}
+	_, _ = fmt.Fprintf(a.errOut, "to continue, type the name of %s (%s): ", what, clean(name))
+	typed, err := a.answer(func() (string, error) { return readLine(a.in) })
+	if err != nil && !errors.Is(err, io.EOF) {
+		return false, err
+	}
+	if strings.TrimSpace(typed) != name {
+		return false, errors.New("the name does not match; nothing was changed")
+	}
+	return true, nil
+}
+
+// followFailover prints each step until the failover ends, and fails if it does.
+func (a *app) followFailover(ctx context.Context, c *client.Client, run *api.Failover) error {
+	printed, waiting := 0, ""
+	run, err := c.WaitFailover(ctx, run, func(run *api.Failover) {
+		for ; printed < len(run.Steps); printed++ {
+			a.notef("step %d: %s", printed+1, clean(run.Steps[printed].Name))
+		}
+		if detail := run.Steps[len(run.Steps)-1].Detail; detail != waiting && run.Running() {
+			if waiting = detail; detail != "" {
+				a.notef("  %s", clean(detail))
+			}
+		}
+	})
+	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		return api.Errorf(api.CodeUnavailable, "%s", recovery.Outcome(run)).Do("it continues; see: debvisor failover show %s", run.Name)
+	} else if err != nil {
+		return err
+	}
+	for _, note := range run.Notes {
+		a.notef("note: %s", clean(note))
+	}
+	if run.State == api.TaskDone {
+		return a.result(run, "%s", clean(recovery.Outcome(run)))
+	}
+	if a.structured() {
+		err = a.emit(run)
+	}
+	return errors.Join(errors.New(clean(recovery.Outcome(run))), err)
+}
+
+func keepPlanCommand(a *app) *cobra.Command {
+	var ch change
+	var yes bool
+	cmd := &cobra.Command{Use: "keep PLAN", Short: "Keep a recovery plan in this region without asking the others",
+		Long: `Lets the VMs of an unconfirmed plan start although another region does not
+answer, and cancels a failover that has not handed the plan over. If another
+region has taken the plan, the VMs then run in two regions.`,
+		Example: "  debvisor failover keep shop", Args: exactly("PLAN"), ValidArgsFunction: a.completeArgs(recoveryPlans())}
+	cmd.RunE = a.with(func(ctx context.Context, c *client.Client, args []string) error {
+		if _, err := c.KeepRecoveryPlan(ctx, a.tenantName(), args[0], client.AsPlan(&api.Plan{})); err != nil {
+			return err
+		}
+		a.notef("warning: If another region has taken this plan, its VMs will run in two regions.")
+		if !yes && !ch.plan {
+			if ok, err := a.confirmByName(cmd, "the plan", args[0]); err != nil || !ok {
+				return err
+			}
+		}
+		var rep *api.Replication
+		planned, err := ch.do(a, func(o ...client.Option) (err error) {
+			rep, err = c.KeepRecoveryPlan(ctx, a.tenantName(), args[0], o...)
+			return err
+		})
+		if err != nil || planned {
+			return err
+		}
+		return a.result(rep, "recovery plan %s stays in region %s", rep.Name, rep.OwnerRegion)
+	})
+	ch.flags(cmd)
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	return cmd
+}
+
+func failoverHistoryCommand(a *app) *cobra.Command {
+	var all bool
+	cmd := &cobra.Command{Use: "history [PLAN]", Aliases: []string{"list", "ls"}, Short: "List failovers and tests with their RPO and RTO",
+		Example: "  debvisor failover history shop", Args: cobra.MaximumNArgs(1), ValidArgsFunction: a.completeArgs(recoveryPlans()),
+		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
+			list, err := failovers().list(ctx, c, client.ListOptions{Tenant: a.tenantName(), All: all})
+			if err != nil {
+				return err
+			}
+			runs := slices.DeleteFunc(list.Items, func(f api.Failover) bool { return len(args) > 0 && f.Plan != args[0] })
+			if len(args) > 0 && len(runs) == 0 && !all {
+				if _, err := recoveryPlans().get(ctx, c, a.tenantName(), args[0], client.ReadOptions{}); err != nil {
+					return err
+				}
+			}
+			slices.SortFunc(runs, func(x, y api.Failover) int { return cmp.Compare(y.Created, x.Created) })
+			return a.result(items(runs), "%s", strings.TrimSuffix(failovers().render(a, runs, all), "\n"))
+		})}
+	cmd.Flags().BoolVarP(&all, "all-tenants", "A", false, "list the failovers of every tenant")
+	return cmd
+}
+
+func showFailoverCommand(a *app) *cobra.Command {
+	n := failovers()
+	return &cobra.Command{Use: "show NAME", Short: "Show a failover with its steps",
+		Long:    "Shows a failover with its steps. The name of a plan stands for its newest one.",
+		Example: "  debvisor failover show shop", Args: exactly("NAME"), ValidArgsFunction: a.completeArgs(n),
+		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
+			name := args[0]
+			if rep, _, err := client.Resource[api.Replication](c, api.KindReplication).Get(ctx, a.tenantName(), name, client.ReadOptions{}); err == nil {
+				name = cmp.Or(rep.Failover, name)
+			}
+			run, err := n.get(ctx, c, a.tenantName(), name, client.ReadOptions{})
+			if err != nil {
+				return err
+			}
+			if a.structured() {
+				return a.emit(run)
+			}
+			t := table{titles: []string{"STEP", "DURATION", "DETAILS"}, keep: []bool{true, true}, wrap: true}
+			for _, s := range run.Steps {
+				t.rows = append(t.rows, []string{s.Name, recovery.Span(max(0, cmp.Or(s.EndedAt, a.now()).Sub(s.BeganAt))), dash(s.Detail)})
+			}
+			a.printf("%s\n%s", n.describe(a, run), t.render(a.limit()))
+			for _, note := range run.Notes {
+				a.say(2, "note: "+note)
+			}
+			return nil
+		})}
+}
+
+// clientFor is a client whose requests go to another region.
+func (a *app) clientFor(region string) (*client.Client, error) {
+	return nil, api.Errorf(api.CodeConflict, "this has to be done in region %s", region).Do("repeat it there")
+}
