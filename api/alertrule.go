@@ -46,6 +46,10 @@ const (
 	EventBudgetReached       = "budget_reached"
 	EventLicenseExpiring     = "license_expiring"
 	EventLicenseExceeded     = "license_exceeded"
+	EventRPOMissed           = "rpo_missed"
+	EventFailoverFailed      = "failover_failed"
+	EventRecoveryNotReady    = "recovery_not_ready"
+	EventRegionUnreachable   = "region_unreachable"
 )
 
 // AlertRule says when an alert fires. Its labels are added to its alerts. A rule with the name of a built-in rule replaces that one.
@@ -91,6 +95,11 @@ func BuiltinAlertRules() []AlertRule {
 		rule("budget-reached", EventBudgetReached, SeverityWarning, 0, "A month's cost or its forecast has reached a threshold of a budget."),
 		rule("license-expiring", EventLicenseExpiring, SeverityWarning, 0, "A license expires within 30 days, or has expired."),
 		rule("license-exceeded", EventLicenseExceeded, SeverityWarning, time.Minute, "VMs use more of a software license than is owned."),
+		rule("rpo-missed", EventRPOMissed, SeverityWarning, 30*time.Second, "The newest recovery point of a plan is older than its RPO."),
+		rule("failover-failed", EventFailoverFailed, SeverityCritical, 0, "The last failover or test of a recovery plan failed."),
+		rule("recovery-not-ready", EventRecoveryNotReady, SeverityWarning, time.Minute,
+			"A recovery plan is unconfirmed, or its VMs could not start at a target."),
+		rule("region-unreachable", EventRegionUnreachable, SeverityWarning, time.Minute, "Another region is unreachable."),
 		{Meta: Meta{Name: "pool-full-soon"}, Metric: "pool_used_bytes", FullWithin: 7 * 24 * time.Hour, Severity: SeverityWarning,
 			Description: "At its current growth, a pool is full within a week."},
 	}

@@ -44,6 +44,11 @@ const (
 // LabelRestoreTest marks the temporary VM of a restore test.
 const LabelRestoreTest = "debvisor/restore-test"
 
+// Temporary reports whether the VM exists only for a restore test or a test failover.
+func (v *VM) Temporary() bool {
+	return v.Labels[LabelRestoreTest] != "" || v.Labels[LabelFailoverTest] != ""
+}
+
 // Backup is one VM at one instant in one store. It has the labels that the VM had, and outlives it.
 type Backup struct {
 	Meta

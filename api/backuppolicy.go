@@ -115,7 +115,7 @@ func (b *BackupPolicy) Retention() Retention {
 
 // Covers reports whether the policy selects a VM of its tenant.
 func (b *BackupPolicy) Covers(vm *VM) bool {
-	return vm.Labels[LabelRestoreTest] == "" && MatchLabels(vm.Labels, b.VMs)
+	return !vm.Temporary() && MatchLabels(vm.Labels, b.VMs)
 }
 
 // Schedule computes the slots. It loads a time zone, so Apply must never call it.

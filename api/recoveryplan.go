@@ -112,8 +112,7 @@ func (p *RecoveryPlan) LossLimit() time.Duration { return cmp.Or(p.MaxLoss, 2*p.
 
 // Covers reports whether the plan selects a VM of its tenant.
 func (p *RecoveryPlan) Covers(vm *VM) bool {
-	temporary := vm.Labels[LabelRestoreTest] != "" || vm.Labels[LabelFailoverTest] != ""
-	return slices.Contains(p.VMs, vm.Name) || len(p.Selector) > 0 && MatchLabels(vm.Labels, p.Selector) && !temporary
+	return slices.Contains(p.VMs, vm.Name) || len(p.Selector) > 0 && MatchLabels(vm.Labels, p.Selector) && !vm.Temporary()
 }
 
 // StepOf is the position of a VM's step. It is len(p.Steps) for a VM without one.
@@ -190,9 +189,12 @@ func (p *RecoveryPlan) Reversed(region string) RecoveryPlan {
 	return back
 }
 
-// RequiredPermissions implements Actor: a plan copies the disks of its VMs out of the cluster, and stops them.
-func (p *RecoveryPlan) RequiredPermissions() []RequiredPermission {
-	return []RequiredPermission{{Verb: "update", Kind: KindVM, Tenant: p.Tenant}}
+// RequiredPermissions implements Actor: a plan copies the disks of its VMs out of the cluster, and stops and starts them.
+func (p *RecoveryPlan) RequiredPermissions() (needs []RequiredPermission) {
+	for _, verb := range []string{"update", "backup", "stop", "start"} {
+		needs = append(needs, RequiredPermission{Verb: verb, Kind: KindVM, Tenant: p.Tenant})
+	}
+	return needs
 }
 
 // Validate implements Object.

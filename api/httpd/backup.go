@@ -199,7 +199,7 @@ func (x *exchange) backupStatus(*backupStatusInput) error {
 	}
 	status, protection := api.BackupStatus{VMs: []api.VMBackupStatus{}, Stores: []api.StoreBackupStatus{}}, fsm.NewProtection(view, x.now())
 	for vm := range fsm.VMs.All(view) {
-		if (x.tenant == vm.Tenant || x.tenant == allTenants) && vm.Labels[api.LabelRestoreTest] == "" &&
+		if (x.tenant == vm.Tenant || x.tenant == allTenants) && !vm.Temporary() &&
 			x.permitted(authz.Read, api.KindVM, vm.Tenant, vm.Name) && x.permitted(authz.List, api.KindBackup, vm.Tenant, "") {
 			status.VMs = append(status.VMs, protection.Of(vm))
 		}

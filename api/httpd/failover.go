@@ -60,6 +60,7 @@ func (s *Server) registerFailovers() error {
 				if err != nil {
 					return err
 				}
+				x.lost = []string{api.PlanWarning + recovery.KeepWarning}
 				return x.change(in.Plan, fsm.KeepPlan.Entry(fsm.PlanKey{Plan: key}), func(out fsm.Outcome) error {
 					return x.stored(http.StatusOK, x.s.resources[api.KindReplication], key, out)
 				})
@@ -89,12 +90,25 @@ func (x *exchange) mayRecover(name string, planOnly bool) (string, error) {
 	if planOnly {
 		return key, x.alsoMay(authz.Plan, api.KindVM, x.tenant, "")
 	}
-	for _, need := range plan.RequiredPermissions() {
-		if err := x.alsoMay(authz.Verb(need.Verb), need.Kind, need.Tenant, need.Name); err != nil {
-			return "", err
+	return key, x.mayReplicate(plan)
+}
+
+// mayReplicate checks the permissions of a plan on the tenant's VMs, and on each of its own, which a rule may deny by name or label.
+func (x *exchange) mayReplicate(plan *api.RecoveryPlan) error {
+	view, names := x.s.cfg.Cluster.State().Read(), append([]string{""}, plan.VMs...)
+	if len(plan.Selector) > 0 {
+		for _, vm := range fsm.CoveredVMs(view, plan) {
+			names = append(names, vm.Name)
 		}
 	}
-	return key, nil
+	for _, name := range names[:min(len(names), api.PlanVMsMax+1)] { // Apply refuses more
+		for _, need := range plan.RequiredPermissions() {
+			if err := x.alsoMay(authz.Verb(need.Verb), need.Kind, need.Tenant, name); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 func noRecovery() error {
@@ -209,8 +223,10 @@ func (x *exchange) failoverScreen(in *failoverScreenInput) error {
 	if err != nil {
 		return err
 	}
-	if err := x.alsoMay(authz.Console, api.KindVM, x.tenant, ""); err != nil { // a standby has no VM whose labels a rule could match
-		return err
+	for _, name := range []string{"", in.VM} { // a standby has no VM whose labels a rule could match
+		if err := x.alsoMay(authz.Console, api.KindVM, x.tenant, name); err != nil {
+			return err
+		}
 	}
 	key := api.Key(x.tenant, in.Name)
 	screen := fsm.FailoverScreens.Get(view, key+"/"+in.VM)

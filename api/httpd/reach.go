@@ -67,6 +67,12 @@ func (x *exchange) mayReachBy(op string, body []byte) error {
 			return err
 		}
 		return x.mayCopy(volume.Tenant, copied{volume.Image, volume.Source, volume.Snapshot})
+	case api.KindRecoveryPlan + ".put":
+		var plan api.RecoveryPlan
+		if err := json.Unmarshal(body, &plan); err != nil {
+			return err
+		}
+		return x.mayReplicate(&plan)
 	case api.KindNetwork + ".put":
 		var network api.Network
 		if err := json.Unmarshal(body, &network); err != nil {

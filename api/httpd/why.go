@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/recovery"
 	"github.com/debvisor/debvisor/fsm"
 )
 
@@ -41,7 +42,7 @@ func (x *exchange) why(in *PastInput) error {
 		return err
 	}
 	row := res.row(view, key)
-	if row == nil && len(own) == 0 {
+	if row == nil && len(own) == 0 && s.standby(res.kind().Name, key) == nil {
 		return api.Errorf(api.CodeNotFound, "neither exists nor has a history").On(res.kind().Name, key)
 	}
 	id := s.idOf(res, key, own)
@@ -81,6 +82,8 @@ func (s *story) own(res resourceOf, key string) ([]api.Record, error) {
 			s.task(r, c)
 		case api.KindNode:
 			s.node(r, res, c)
+		case api.KindFailover, api.KindReplication:
+			s.recovery(r, res, c)
 		default:
 			s.change(r, res, c)
 		}
@@ -107,6 +110,9 @@ func (s *story) tell(kind, key string, say func(*api.Record, *api.Change)) ([]ap
 func (s *story) others(kind, key, id string) error {
 	if kind == api.KindHostConfig {
 		return s.hostConfig(key)
+	}
+	if kind == api.KindRecoveryPlan {
+		s.failovers(key)
 	}
 	if kind == api.KindVM && id != "" {
 		if _, err := s.tell(api.KindInstance, id, s.instance); err != nil {
@@ -340,6 +346,9 @@ func errorText(err *api.Error) string {
 func (s *story) present(res resourceOf, key, id string, own []api.Record) (string, *api.Decision) {
 	kind := res.kind().Name
 	row := res.row(s.view, key)
+	if standby := s.standby(kind, key); standby != nil {
+		return "vm " + key + " is a standby here and cannot start: " + s.presentRecovery(standby.Plan), nil
+	}
 	if row == nil {
 		return fmt.Sprintf("%s %s does not exist: it %s at index %d", kind, key,
 			deletionText(&own[0], changeOf(&own[0], kind, key)), own[0].Index), nil
@@ -355,6 +364,10 @@ func (s *story) present(res resourceOf, key, id string, own []api.Record) (strin
 		return runText(explained(s.view, fsm.JobRuns.Get(s.view, key), s.x.now())), nil
 	case api.KindBackup, api.KindBackupPolicy, api.KindBackupStore, api.KindBackupStoreState:
 		return s.presentBackups(kind, key), nil
+	case api.KindRecoveryPlan, api.KindReplication:
+		return s.presentRecovery(key), nil
+	case api.KindFailover:
+		return recovery.Outcome(fsm.Failovers.Get(s.view, key)), nil
 	case api.KindAlert:
 		return s.presentAlert(key), nil
 	case api.KindFlag:

@@ -169,6 +169,7 @@ func (x *exchange) planWith(more *api.Plan, entries ...fsm.Entry) error {
 	explainJobs(plan, after, x.now())
 	explainHostConfigs(plan, after)
 	explainBackups(plan, after)
+	explainRecovery(plan)
 	x.explainAlertRules(plan, after)
 	plan.Changes = x.s.showChanges(plan.Changes)
 	x.index(plan.Index)

@@ -87,6 +87,9 @@ func Stake(p *api.FailoverPreview) string {
 	return fmt.Sprintf("The VMs start from recovery point %d; the writes of the last %s are lost.", p.Point, Span(p.AtStake))
 }
 
+// KeepWarning is shown wherever a plan can be kept without its peers.
+const KeepWarning = "If another region has taken this plan, its VMs will run in two regions."
+
 // ForceWarning is shown wherever a forced failover is offered.
 func ForceWarning(owner string) string {
 	return "If region " + owner + " is only cut off, the VMs run in two regions until the link returns."

@@ -49,6 +49,10 @@ func (p *pass) observe(ctx context.Context, event string) (out observations) {
 		}
 	case api.EventBackupFailed, api.EventBackupOverdue:
 		p.backups(&out, event)
+	case api.EventRPOMissed, api.EventFailoverFailed, api.EventRecoveryNotReady:
+		p.recoveryPlans(&out, event)
+	case api.EventRegionUnreachable:
+		p.regions(&out)
 	}
 	return out
 }
@@ -88,7 +92,7 @@ func (p *pass) vms(out *observations) {
 	for vm := range fsm.VMs.All(p.view) {
 		i, key := fsm.Instances.Get(p.view, vm.ID), api.Key(vm.Tenant, vm.Name)
 		switch {
-		case !vm.On() || i == nil || vm.Labels[api.LabelRestoreTest] != "":
+		case !vm.On() || i == nil || vm.Temporary():
 		case states[i.Owner] != analysis.Clear: // the alert of its node covers it
 			out.add(analysis.Unchanged, api.KindVM, key, "")
 		case i.State != api.InstanceRunning:
@@ -170,7 +174,7 @@ func (p *pass) backups(out *observations, event string) {
 			return b.State != api.BackupReady && b.State != api.BackupFailed
 		})
 		switch {
-		case vm.Labels[api.LabelRestoreTest] != "":
+		case vm.Temporary():
 		case event == api.EventBackupOverdue:
 			if s.Protection == api.ProtectionOverdue {
 				out.add(analysis.Active, api.KindVM, key, "the newest backup of vm %s is from %s, older than its RPO", key, timeText(s.NewestAt))

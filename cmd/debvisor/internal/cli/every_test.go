@@ -63,7 +63,7 @@ func changing() map[string]string {
 // that run for as long as they are let; each has tests of its own.
 func elsewhere() []string {
 	return []string{"agent", "factor codes", "factor confirm", "factor disable", "factor enable", "audit export", "certificate renew", "cluster backup", "cluster restore", "dev", "image export", "image upload", "init", "join", "local key create", "local vm console", "local vm list", "local vm start", "local vm stop", "login", "logout", "password", "recover", "supervisor",
-		"reset", "vm adopt", "vm console", "vm export", "vm screenshot"}
+		"reset", "vm adopt", "vm replicate", "vm console", "vm export", "vm screenshot"}
 }
 
 // TestEveryCommandSpeaksEveryFormat runs every command against a real cluster:

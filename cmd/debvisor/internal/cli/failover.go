@@ -229,7 +229,9 @@ region has taken the plan, the VMs then run in two regions.`,
 		if _, err := c.KeepRecoveryPlan(ctx, a.tenantName(), args[0], client.AsPlan(&api.Plan{})); err != nil {
 			return err
 		}
-		a.notef("warning: If another region has taken this plan, its VMs will run in two regions.")
+		if !ch.plan {
+			a.notef("warning: %s", recovery.KeepWarning)
+		}
 		if !yes && !ch.plan {
 			if ok, err := a.confirmByName(cmd, "the plan", args[0]); err != nil || !ok {
 				return err

@@ -145,7 +145,7 @@ func (u *user) plansExamples(t *testing.T) {
 	planned := 0
 	for _, page := range append(guides(t), "../../../../docs/hcl.md") {
 		for _, block := range blocksOf(t, page) {
-			if objectsIn(block) != nil {
+			if objectsIn(block) != nil || strings.Contains(block, `recovery_plan "`) { // replication_test.go has a second region
 				continue
 			}
 			block = strings.NewReplacer("node3", "node2", `"default"`, `"examples"`).Replace(block) // there are two nodes

@@ -60,7 +60,7 @@ func (m *backupMetrics) Collect(out chan<- prometheus.Metric) {
 	}
 	protection := fsm.NewProtection(view, now)
 	for vm := range fsm.VMs.All(view) {
-		if vm.Labels[api.LabelRestoreTest] != "" {
+		if vm.Temporary() {
 			continue
 		}
 		s := protection.Of(vm)

@@ -46,7 +46,7 @@ func newRegistry(n *node) *prometheus.Registry {
 	})
 	registry.MustRegister(newLicenseMetrics(n))
 	registry.MustRegister(newVMMetrics(n), &auditMetrics{n: n}, newTrashMetrics(n), newJobMetrics(n),
-		newBackupMetrics(n), newHostConfigMetrics(n), newMoveMetrics(n.server.Journal(), time.Now()))
+		newBackupMetrics(n), newRecoveryMetrics(n), newHostConfigMetrics(n), newMoveMetrics(n.server.Journal(), time.Now()))
 	registry.MustRegister(newCostMetrics(n))
 	return registry
 }

@@ -89,6 +89,11 @@ func conditions() map[string]condition {
 		"job-failed": {`cluster:debvisor_job_last_run_failed == 1`, "tenant=default,name=report", []input{{"job_last_run_failed", "", "1", "0"}}},
 		"backup-failed": {`cluster:debvisor_backup_failed == 1 or cluster:debvisor_backup_test_failed == 1 ` +
 			`or cluster:debvisor_backup_store_failed == 1`, backup, []input{{"backup_failed", "", "1", "0"}}},
+		"rpo-missed": {`cluster:debvisor_replication_lag_seconds > cluster:debvisor_replication_rpo_seconds`, backup,
+			[]input{{"replication_lag_seconds", "", "400", "200"}, {"replication_rpo_seconds", "", "300", "300"}}},
+		"failover-failed":    {`cluster:debvisor_replication_failover_failed == 1`, backup, []input{{"replication_failover_failed", "", "1", "0"}}},
+		"recovery-not-ready": {`cluster:debvisor_replication_ready == 0`, backup, []input{{"replication_ready", "", "0", "1"}}},
+		"region-unreachable": {`cluster:debvisor_region_up == 0`, "region=west", []input{{"region_up", "", "0", "1"}}},
 		"backup-overdue": {`cluster:debvisor_backup_age_seconds > cluster:debvisor_backup_rpo_seconds`, backup,
 			[]input{{"backup_age_seconds", "", "4000", "3000"}, {"backup_rpo_seconds", "", "3600", "3600"}}},
 	}
