@@ -17,6 +17,7 @@ type PlanWord struct {
 	Ownership api.Ownership `json:"ownership,omitzero"`
 	Failover  *api.Failover `json:"failover,omitzero"` // the newest one, if it is between the two
 	Standby   string        `json:"standby,omitzero"`  // cluster ID; with it, the owner asks the receiver to be the plan's witness
+	Witness   string        `json:"witness,omitzero"`  // cluster ID; from the owner: of its leases; from a standby: of its newest point
 }
 
 // WordFor is what this region tells a peer about a plan.
@@ -27,6 +28,11 @@ func WordFor(r Reader, rep *api.Replication, peer *api.Region) PlanWord {
 	}
 	if plan := RecoveryPlans.Get(r, w.Plan); rep.Role == api.RoleOwner && (plan.Witness == peer.Name || rep.Witness == peer.ClusterID) {
 		w.Standby = Regions.Get(r, plan.To[0]).ClusterID
+	}
+	if rep.Role == api.RoleOwner {
+		w.Witness = rep.Witness
+	} else if newest := rep.Point(0); newest != nil {
+		w.Witness = newest.Witness
 	}
 	return w
 }
@@ -69,7 +75,10 @@ func hearRegion(tx *Tx, in Heard) *api.Error {
 		return becomeWitness(tx, peer, w)
 	}
 	rep, _ := editPlan(tx, w.Plan)
-	rep.Awaited = slices.DeleteFunc(rep.Awaited, func(id string) bool { return id == peer.ClusterID })
+	awaited := slices.Contains(rep.Awaited, peer.ClusterID)
+	if !w.Gone || rep.Role != api.RoleWitness { // a standby that has taken over stops sharing the plan with the witness
+		rep.Awaited = slices.DeleteFunc(rep.Awaited, func(id string) bool { return id == peer.ClusterID })
+	}
 	switch fromOwner := peer.ClusterID == rep.Ownership.Owner; {
 	case w.Gone && fromOwner && rep.Role == api.RoleWitness:
 		Replications.delete(tx, w.Plan)
@@ -79,9 +88,20 @@ func hearRegion(tx *Tx, in Heard) *api.Error {
 	case !w.Gone:
 		hearFailover(tx, rep, peer, w)
 		setOwnership(tx, rep, ownership.Merge(rep.Ownership, w.Ownership))
+		hearWitness(tx, rep, peer, w, awaited)
 	}
 	putIfChanged(tx, Replications, *rep)
 	return nil
+}
+
+// hearWitness makes owner and standby agree on whether guests need leases, which a restored region may have forgotten.
+func hearWitness(tx *Tx, rep *api.Replication, peer *api.Region, w PlanWord, awaited bool) {
+	switch {
+	case rep.Role == api.RoleStandby && peer.ClusterID == rep.Ownership.Owner && w.Witness == "" && len(rep.Points) > 0:
+		rep.Points[0].Witness = ""
+	case rep.Role == api.RoleOwner && rep.Home && awaited && rep.Witness == "" && RegionOf(tx, w.Witness) != nil && w.Witness != ClusterID(tx):
+		rep.Witness, rep.Peers = w.Witness, including(rep.Peers, w.Witness)
+	}
 }
 
 func becomeWitness(tx *Tx, peer *api.Region, w PlanWord) *api.Error {
