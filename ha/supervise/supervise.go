@@ -541,6 +541,7 @@ func (p *Process) untilEmpty(ctx context.Context, k key, cell string) {
 
 func (p *Process) status() supervisor.Status {
 	s := supervisor.Status{Epoch: p.core.Epoch(), Length: p.core.Length(), Guests: p.core.Guests(), Watchdog: supervisor.Watchdog{Problem: p.problem}, Ending: p.ending}
+	s.Limits = true
 	if w := p.watchdog; w != nil && p.problem == "" {
 		s.Watchdog = supervisor.Watchdog{Name: w.Name(), Timeout: w.Timeout()}
 	}

@@ -51,6 +51,8 @@ const (
 	kindLeave   = "leave"
 	kindStay    = "stay"
 	kindJob     = "job"
+	kindLimit   = "limit"
+	kindUnlimit = "unlimit"
 )
 
 // encode is the message of an event; false: an agent has nothing to do with it.
@@ -65,6 +67,10 @@ func encode(e supervisor.Event) (message, bool) {
 		return message{Kind: kindGuard, Guest: &e.Guest, Epoch: e.Epoch, Watchdog: e.Watchdog}, true
 	case supervisor.Started:
 		return message{Kind: kindStarted, Guest: run(e.VM, e.Gen)}, true
+	case supervisor.Limit:
+		return message{Kind: kindLimit, Guest: run(e.VM, e.Gen), End: e.End}, true
+	case supervisor.Unlimit:
+		return message{Kind: kindUnlimit, Guest: run(e.VM, e.Gen)}, true
 	case supervisor.Unpause:
 		return message{Kind: kindUnpause, Guest: run(e.VM, e.Gen)}, true
 	case supervisor.Locks:
@@ -106,6 +112,10 @@ func decode(line []byte) (in input, err error) {
 			in.reach = &kept{Monitor: m.Monitor, Cell: m.Cell}
 		case kindStarted:
 			in.event = supervisor.Started{VM: g.VM, Gen: g.Gen}
+		case kindLimit:
+			in.event = supervisor.Limit{VM: g.VM, Gen: g.Gen, End: m.End}
+		case kindUnlimit:
+			in.event = supervisor.Unlimit{VM: g.VM, Gen: g.Gen}
 		case kindUnpause:
 			in.event = supervisor.Unpause{VM: g.VM, Gen: g.Gen}
 		case kindLocks:

@@ -39,6 +39,19 @@ type Locks struct {
 	Gen uint64
 }
 
+// Limit gives a guest a second deadline, which has the same effects on it as the end of the lease. Later ones only extend it.
+type Limit struct {
+	VM  string
+	Gen uint64
+	End time.Duration // on the host's clock
+}
+
+// Unlimit removes the second deadline of a guest.
+type Unlimit struct {
+	VM  string
+	Gen uint64
+}
+
 // Unpause says that a guest stopped by itself because its disk was full, and that
 // there is space now.
 type Unpause struct {
@@ -101,6 +114,8 @@ func (Fenced) event()  {}
 func (Guard) event()   {}
 func (Started) event() {}
 func (Locks) event()   {}
+func (Limit) event()   {}
+func (Unlimit) event() {}
 func (Unpause) event() {}
 func (Release) event() {}
 func (Leave) event()   {}

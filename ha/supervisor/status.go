@@ -9,6 +9,7 @@ type Status struct {
 	Guests   []Leftover    `json:"guests"`
 	Watchdog Watchdog      `json:"watchdog"`
 	Ending   bool          `json:"ending,omitzero"` // in order: it guards nothing more, and waits for what it guards to end
+	Limits   bool          `json:"limits,omitzero"` // it knows Limit and Unlimit; an older one ends the connection on them
 }
 
 // Watchdog is what resets the host unless it is petted.

@@ -52,6 +52,7 @@ type Leftover struct {
 	// Leaving says that the guest may be handed over to another host: nothing that was
 	// told to it before can let it go on here later.
 	Leaving bool `json:"leaving,omitzero"`
+	Limited bool `json:"limited,omitzero"` // it has a second deadline
 }
 
 type guarded struct {
@@ -65,6 +66,9 @@ type guarded struct {
 	safe   bool          // while killing: it was confirmed frozen before
 	killed time.Duration // when that began
 	again  time.Duration // when it was last attempted
+
+	limited bool
+	limit   time.Duration // the second deadline
 }
 
 // Supervisor guards the guests of one host. It is used by one goroutine.
@@ -114,7 +118,7 @@ func (s *Supervisor) End() time.Duration { return s.end }
 func (s *Supervisor) Guests() []Leftover {
 	out := slices.Grow([]Leftover(nil), len(s.guests))
 	for _, g := range s.guests {
-		out = append(out, Leftover{Guest: g.Guest, Unborn: g.unborn, Leaving: g.state == leaving && g.done})
+		out = append(out, Leftover{Guest: g.Guest, Unborn: g.unborn, Leaving: g.state == leaving && g.done, Limited: g.limited})
 	}
 	return out
 }
@@ -123,12 +127,27 @@ func (s *Supervisor) Guests() []Leftover {
 // nothing but the petting needs one.
 func (s *Supervisor) Next(now time.Duration) (time.Duration, bool) {
 	next, due := time.Duration(0), false
-	for _, at := range []time.Duration{s.end - s.config.FreezeBefore, s.end, s.end + s.config.ExpiryAfter} {
-		if at > now && len(s.guests) > 0 && (!due || at < next) {
-			next, due = at, true
+	for _, g := range s.guests {
+		for _, at := range []time.Duration{s.endOf(g) - s.config.FreezeBefore, s.endOf(g), s.end + s.config.ExpiryAfter} {
+			if at > now && (!due || at < next) {
+				next, due = at, true
+			}
 		}
 	}
 	return next, due
+}
+
+// endOf is when a guest must have stopped. The second deadline does not count before Started, because the guest is paused until then.
+func (s *Supervisor) endOf(g *guarded) time.Duration {
+	if g.limited && !g.unborn {
+		return min(s.end, g.limit)
+	}
+	return s.end
+}
+
+// mayRun reports whether it is too early to freeze a guest.
+func (s *Supervisor) mayRun(now time.Duration, g *guarded) bool {
+	return !s.fenced && now < s.endOf(g)-s.config.FreezeBefore
 }
 
 // Step takes in one event at a time of the host's clock that counts while it
@@ -158,8 +177,16 @@ func (s *Supervisor) take(now time.Duration, e Event) []Effect {
 	case Started:
 		return s.started(e)
 	case Unpause:
-		if g := s.find(e.VM, e.Gen); g != nil && g.state == running && !s.fenced && now < s.end-s.config.FreezeBefore {
+		if g := s.find(e.VM, e.Gen); g != nil && g.state == running && s.mayRun(now, g) {
 			return []Effect{Resume(e)}
+		}
+	case Limit:
+		if g := s.find(e.VM, e.Gen); g != nil {
+			g.limited, g.limit = true, max(g.limit, e.End)
+		}
+	case Unlimit:
+		if g := s.find(e.VM, e.Gen); g != nil {
+			g.limited, g.limit = false, 0
 		}
 	case Release:
 		if g := s.find(e.VM, e.Gen); g != nil && g.unborn {
@@ -244,10 +271,9 @@ func (s *Supervisor) started(e Started) []Effect {
 // move takes in what is said of a guest that moves to another host. Only one that
 // runs may leave, with nothing under way that could let it go on later.
 func (s *Supervisor) move(now time.Duration, e Event) []Effect {
-	covered := !s.fenced && now < s.end-s.config.FreezeBefore
 	switch e := e.(type) {
 	case Leave:
-		if g := s.find(e.VM, e.Gen); g != nil && g.state == running && covered {
+		if g := s.find(e.VM, e.Gen); g != nil && g.state == running && s.mayRun(now, g) {
 			g.state, g.done = leaving, false
 			g.try++
 			return []Effect{Settle{g.VM, g.Gen, g.try}}
@@ -259,7 +285,7 @@ func (s *Supervisor) move(now time.Duration, e Event) []Effect {
 	case Stay:
 		if g := s.find(e.VM, e.Gen); g != nil && g.state == leaving {
 			g.state = running // look freezes it if it is time
-			if covered {
+			if s.mayRun(now, g) {
 				return []Effect{Resume(e)}
 			}
 		}
@@ -269,7 +295,7 @@ func (s *Supervisor) move(now time.Duration, e Event) []Effect {
 
 // look does what the time demands of one guest.
 func (s *Supervisor) look(now time.Duration, g *guarded) []Effect {
-	over := s.fenced || now >= s.end
+	over := s.fenced || now >= s.endOf(g)
 	switch {
 	case g.state == killing:
 		if now < g.again+s.config.KillAgain {
@@ -281,7 +307,7 @@ func (s *Supervisor) look(now time.Duration, g *guarded) []Effect {
 		s.kill(now, g)
 		g.again = now
 		return []Effect{Kill{g.VM, g.Gen}}
-	case now >= s.end-s.config.FreezeBefore:
+	case !s.mayRun(now, g):
 		if g.state != running || g.job {
 			return nil
 		}
@@ -313,7 +339,7 @@ func (s *Supervisor) kill(now time.Duration, g *guarded) {
 func (s *Supervisor) Safe(now time.Duration) bool {
 	valid := s.epoch != 0 && !s.fenced && now < s.end
 	return !slices.ContainsFunc(s.guests, func(g *guarded) bool {
-		covered := valid && g.epoch == s.epoch
+		covered := valid && g.epoch == s.epoch && now < s.endOf(g)
 		return !covered && !g.quiet() && !(g.state == killing && g.safe && now < g.killed+s.config.KillWait)
 	})
 }
