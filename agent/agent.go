@@ -46,6 +46,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/ha/ownership"
 	"github.com/debvisor/debvisor/ha/timing"
 	"github.com/debvisor/debvisor/plugins"
 )
@@ -141,6 +142,8 @@ type Config struct {
 	Profile string
 	// Renew hands a renewal to the leader and blocks until it is committed.
 	Renew func(ctx context.Context, r fsm.Renewal) error
+	// RegionLease asks another region for the lease of a recovery plan, and returns nil if it was granted. nil: none is ever granted.
+	RegionLease func(ctx context.Context, region string, in ownership.Request) error
 
 	Workers int // objects worked on at a time, not counting those that wait for a guest, a peer or a commit; 0 means 8
 	Timings Timings
@@ -244,6 +247,7 @@ type Agent struct {
 	stats    stats
 	spaces   spaces
 	secrets  secretStores
+	regions  regionLeases
 
 	underway underway
 	opening  underway      // guests that their storage guards, from before they are started until they execute
@@ -332,6 +336,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	loops := []func(context.Context) error{a.keepLease}
 	if !a.config.Witness {
 		loops = append(loops, a.watchDomains, a.follow, a.resync, a.work, a.measureNode, a.meter, a.watchSecrets, a.handIn, a.restoreLive)
+		loops = append(loops, a.keepRegionLeases)
 		loops = append(loops, a.serviceLoops()...)
 	}
 	for _, loop := range loops {

@@ -275,6 +275,9 @@ func (a *Agent) takeIn(ctx context.Context, s MigrationStream, m *api.Migration,
 	if o.Off != m.Off || slices.ContainsFunc(o.Transfers, func(id string) bool { return !slices.Contains(m.Volumes, id) }) {
 		return a.answer(ctx, s, conn, api.Errorf(api.CodeForbidden, "something else is offered than the migration was begun for").On(api.KindInstance, s.VM))
 	}
+	if why := a.unfitForPlan(a.view(), s.VM, underLease(m)); why != "" && !m.Off {
+		return a.answer(ctx, s, conn, api.Errorf(api.CodeConflict, "%s", why).On(api.KindInstance, s.VM))
+	}
 	in, err := a.prepareArrival(ctx, s, &o)
 	if err == nil && o.transfers() {
 		if err := a.answer(ctx, s, conn, nil); err != nil {

@@ -109,6 +109,9 @@ func (a *Agent) guardArrival(ctx context.Context, s MigrationStream, o *offer, i
 	if err := a.config.Supervisor.Guard(within, g, reach.Monitor, reach.Cell); err != nil {
 		return api.Errorf(api.CodeUnavailable, "waits for the supervisor of node %s: %s", a.config.Name, printable(err.Error())).On(api.KindInstance, s.VM)
 	}
+	if err := a.limitGuard(ctx, s.VM, in.Gen); err != nil {
+		return api.Errorf(api.CodeUnavailable, "%s", err).On(api.KindInstance, s.VM)
+	}
 	return nil
 }
 

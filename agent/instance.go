@@ -516,7 +516,7 @@ func (a *Agent) runningReport(s *sight) fsm.InstanceReport {
 	r.Pending, r.StoredSecrets = a.pendingOf(s), a.storedVersions(s)
 	switch {
 	case s.frozen():
-		r.Reason = reasonFrozen
+		r.Reason = a.whyFrozen(s)
 	case d.State == api.InstancePaused:
 		r.Reason = printable(d.Reason)
 		switch {

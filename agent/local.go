@@ -161,6 +161,8 @@ func (a *Agent) beyond(s *sight, start bool) string {
 		return "is being adopted"
 	case one.Gen > s.row.Gen:
 		return fmt.Sprintf("ran here at gen %d, and this node's copy of the cluster's state only knows gen %d", one.Gen, s.row.Gen)
+	case start && fsm.ReplicationOf(s.view, s.id) != nil:
+		return "it belongs to a recovery plan, and another region may run it by now"
 	case s.row.Guard != "":
 		return underFailover(s.row.Guard)
 	case !start && (s.executing() && s.domain.Gen == s.row.Gen || s.ask != nil): // or was stopped here since

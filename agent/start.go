@@ -74,6 +74,9 @@ func (a *Agent) startGuest(ctx context.Context, s *sight) verdict {
 // tryStart resolves everything that the guest needs, writes down what it may
 // touch, makes sure that the rows still say so, and starts it.
 func (a *Agent) tryStart(ctx context.Context, s *sight, start func(context.Context, plugins.DomainSpec) error) error {
+	if err := a.planWait(s); err != nil {
+		return err
+	}
 	if err := a.mayStart(ctx, s); err != nil {
 		return err
 	}
@@ -111,6 +114,9 @@ func (a *Agent) tryStart(ctx context.Context, s *sight, start func(context.Conte
 		return errAgain // the record stays until the domain is removed
 	}
 	if err := a.protect(ctx); err != nil {
+		return err
+	}
+	if err := a.confirmPlan(ctx, s); err != nil {
 		return err
 	}
 	a.log.Info("starting guest", "vm", s.row.VM, "id", s.id, "gen", s.row.Gen)

@@ -244,6 +244,9 @@ func (a *Agent) startGuarded(ctx context.Context, s *sight, spec plugins.DomainS
 	if err := a.config.Supervisor.Guard(within, g, reach.Monitor, reach.Cell); err != nil {
 		return &waitingError{"waits for the supervisor: " + printable(err.Error())}
 	}
+	if err := a.limitGuard(ctx, s.id, s.row.Gen); err != nil {
+		return &waitingError{err.Error()}
+	}
 	spec.Guarded = true
 	if err := start(ctx, spec); err != nil {
 		// Whether it came into being is found out by settleGuards.

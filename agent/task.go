@@ -128,6 +128,9 @@ func (a *Agent) restart(ctx context.Context, j job, s *sight, t *api.Task) (busy
 	if t.Cancel && (old || !begun) {
 		return false, a.finish(ctx, t, api.TaskCancelled, nil)
 	}
+	if err := fsm.StartRefusal(s.view, s.vm); err != nil && old && !begun { // the guest would stay off
+		return false, a.finish(ctx, t, api.TaskFailed, err)
+	}
 	if !begun {
 		one.Gen, one.Restart, one.RestartFrom = max(one.Gen, s.row.Gen), t.Name, s.domain.StartedAt
 		if err := a.records.put(s.id, one); err != nil {

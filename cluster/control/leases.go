@@ -72,6 +72,13 @@ func (c *Control) commitRenewals(ctx context.Context) error {
 	pending := c.renewals
 	c.renewals = make(map[string]fsm.Renewal, len(pending))
 	c.mu.Unlock()
+	for _, s := range c.services {
+		if s.BeforeRenewals != nil {
+			if err := s.BeforeRenewals(ctx, Leader{c}); err != nil {
+				return err
+			}
+		}
+	}
 	var batch fsm.Renewals
 	for l := range fsm.Leases.All(c.cluster.State().Read()) {
 		if r, ok := pending[l.Name]; ok && renews(r, l) {

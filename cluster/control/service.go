@@ -15,6 +15,9 @@ import (
 type Service struct {
 	// Run is called whenever this node becomes the leader, and returns nil when ctx ends. It may be nil.
 	Run func(ctx context.Context, l Leader) error
+	// BeforeRenewals is called several times a second, before the leader commits the renewals that it has received. After an
+	// error it drops them, so no node has a lease from this leader before the function has succeeded. It may be nil.
+	BeforeRenewals func(ctx context.Context, l Leader) error
 	// Tasks carry out the verbs that are declared with api.TaskAtLeader.
 	Tasks map[string]Doer
 }
