@@ -79,3 +79,18 @@ func TestAHostWithoutAWatchdogStartsNoGuestOfAnAutomaticPlan(t *testing.T) {
 	}
 	h.untilReason(id, "needs a watchdog")
 }
+
+func TestARestoredOwnerLearnsThatItsGuestsNeedLeases(t *testing.T) {
+	t.Parallel()
+	h := one(t)
+	id := h.run(vm("web"))
+	h.protect(false)
+	h.log.must(t, fsm.CheckPlans.Entry(fsm.PlansCheck{Cold: true}))
+	rep := fsm.Replications.Get(h.log.f.Read(), shop.Plan)
+	h.log.must(t, fsm.HearRegion.Entry(fsm.Heard{Region: "west",
+		Word: fsm.PlanWord{Plan: shop.Plan, ID: rep.PlanID, Ownership: rep.Ownership, Witness: thirdID}}))
+	if _, err := h.hv.Stop(t.Context(), id, 0); err != nil {
+		t.Fatal(err)
+	}
+	h.untilReason(id, "automatic recovery plan shop needs")
+}

@@ -21,6 +21,7 @@ import (
 	"github.com/debvisor/debvisor/cluster"
 	"github.com/debvisor/debvisor/cluster/audit"
 	"github.com/debvisor/debvisor/cluster/control"
+	"github.com/debvisor/debvisor/cluster/control/takeover"
 	"github.com/debvisor/debvisor/cluster/renew"
 	"github.com/debvisor/debvisor/cluster/signin"
 	"github.com/debvisor/debvisor/cluster/tasktrace"
@@ -47,6 +48,7 @@ type node struct {
 	stamps   *control.Stamps
 	control  *control.Control
 	renewals *renew.Renewals
+	takeover *takeover.Service
 	machine  *machine // nil on a witness
 	agent    *agent.Agent
 	api      *httpd.Server

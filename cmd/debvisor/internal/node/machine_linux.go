@@ -81,7 +81,7 @@ func (n *node) openMachine(services []agent.Service) error {
 	config := agent.Config{
 		ID: self.ID, Name: self.Name, DataDir: n.config.DataDir, Address: self.Address, Version: n.process.Version,
 		Witness: n.config.Witness,
-		Cluster: replica{n.server}, Fetch: n.fetchImage, Renew: n.renewals.Renew, Elapsed: supervise.Boottime, Certificate: n.server.Renew, Logger: n.logger.Named("agent"),
+		Cluster: replica{n.server}, Fetch: n.fetchImage, Renew: n.renewLease, Elapsed: supervise.Boottime, Certificate: n.server.Renew, Logger: n.logger.Named("agent"),
 	}
 	var err error
 	if config.Times, config.Profile, err = n.config.Times(); err != nil {
@@ -91,7 +91,7 @@ func (n *node) openMachine(services []agent.Service) error {
 		n.logger.Warn("the times of failover are safe, and not calm", "reason", why)
 	}
 	config.Sealed, config.OpenStore, config.Credential, config.SecretRead = sealedStore{n.server}, n.openStore, n.storeCredential, n.noteSecret
-	config.Services = services
+	config.Services, config.RegionLease = services, n.askRegionLease
 	if !config.Witness {
 		config.MachineUUID = n.config.machineUUID()
 		m, err := n.chooseMachine()

@@ -21,6 +21,7 @@ func (n *node) services() (leader []control.Service, agents []agent.Service) {
 	for _, s := range []service{
 		n.secretHookService(),
 		n.boardService(),
+		n.takeoverService(),
 		n.meterService(),
 		n.jobService(),
 		n.hostConfigService(),
