@@ -21,7 +21,11 @@ import (
 	"github.com/debvisor/debvisor/cluster"
 	"github.com/debvisor/debvisor/cluster/audit"
 	"github.com/debvisor/debvisor/cluster/control"
+<<<<<<< HEAD
 	"github.com/debvisor/debvisor/cluster/control/takeover"
+=======
+	"github.com/debvisor/debvisor/cluster/region"
+>>>>>>> link
 	"github.com/debvisor/debvisor/cluster/renew"
 	"github.com/debvisor/debvisor/cluster/signin"
 	"github.com/debvisor/debvisor/cluster/tasktrace"
@@ -44,6 +48,7 @@ type node struct {
 	logger   hclog.Logger
 	server   *cluster.Server
 	tunnels  *tunnel.Tunnels
+	regions  *region.Link
 	gossip   *gossiper
 	stamps   *control.Stamps
 	control  *control.Control
@@ -149,6 +154,7 @@ func openNode(process Process, config Config) (*node, error) {
 // assemble makes the parts that need the server.
 func (n *node) assemble() error {
 	n.tunnels = tunnel.New(tunnel.Config{Cluster: n.server, Admit: n.admit, CallerOf: callerOf, Logger: n.logger.Named("tunnel")})
+	n.openRegions()
 	n.timeSeries = n.newTimeSeries()
 	n.gossip = &gossiper{server: n.server, logger: n.logger.Named("gossip"), version: n.process.Version}
 	n.taskSpans = tasktrace.New(tasktrace.Config{Tracer: n.tracer, Node: n.server.Self().Name, Leads: n.server.IsLeader})
@@ -212,7 +218,7 @@ func (n *node) run(ctx context.Context) (*cluster.Fatal, error) {
 	group.Go(func() error { return n.renewVaultTokens(loops) })
 	for _, loop := range []func(context.Context) error{
 		n.tunnels.Accept, n.gossip.run, n.stamps.Run, n.audit.Run, n.lead, n.runGuests, n.serveLocal,
-		n.taskSpans.Run, n.announceTraces,
+		n.taskSpans.Run, n.announceTraces, n.regions.Run,
 	} {
 		group.Go(func() error { return loop(loops) })
 	}

@@ -22,6 +22,7 @@ func (n *node) services() (leader []control.Service, agents []agent.Service) {
 		n.secretHookService(),
 		n.boardService(),
 		n.takeoverService(),
+		n.regionService(),
 		n.meterService(),
 		n.jobService(),
 		n.hostConfigService(),
