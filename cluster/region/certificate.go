@@ -103,7 +103,7 @@ func (l *Link) serveCertificate(ctx context.Context, nodeID string, argument jso
 	return func(_ context.Context, conn net.Conn) { _ = tunnel.WriteJSONLine(conn, der) }, err
 }
 
-// signFor signs for a node that owns one of the plan's VMs.
+// signFor signs for a node that owns one of the plan's VMs, or receives one and so needs the plan's lease.
 func (l *Link) signFor(ctx context.Context, nodeID string, in signing) ([]byte, error) {
 	node := l.server.Member(nodeID).Name
 	if !hosts(l.view(), node, in.Plan) {
@@ -121,7 +121,7 @@ func hosts(view *fsm.View, node, plan string) bool {
 	rep := fsm.Replications.Get(view, plan)
 	return rep != nil && node != "" && slices.ContainsFunc(rep.VMs, func(id string) bool {
 		instance := fsm.Instances.Get(view, id)
-		return instance != nil && instance.Owner == node
+		return instance != nil && (instance.Owner == node || instance.Migration != nil && instance.Migration.To == node)
 	})
 }
 

@@ -61,13 +61,16 @@ func TestAStandbyTakesOverAutomatically(t *testing.T) {
 			token := strings.TrimSpace(pair[0].Must("region", "invite", "--allow", "view,replicate,witness").Stdout)
 			pair[1].Must("region", "add", "--token", token, "--allow", "view,replicate,witness")
 		}
-		east.Must("vm", "create", "web", "--cpus", "1", "--memory", "64MiB", "--disk", "64MiB", "--ha", "lease")
-		id := waitRunning(t, east.Client(10*time.Second), "web", time.Minute).Name
-		file := filepath.Join(t.TempDir(), "plan.hcl")
-		if err := os.WriteFile(file, []byte(automaticPlan), 0o600); err != nil {
-			t.Fatal(err)
+		apply := func(text string) {
+			file := filepath.Join(t.TempDir(), "shop.hcl")
+			if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			east.Must("apply", "-f", file, "--yes")
 		}
-		east.Must("apply", "-f", file, "--yes")
+		apply(leasedVM)
+		id := waitRunning(t, east.Client(10*time.Second), "web", time.Minute).Name
+		apply(automaticPlan)
 		west.untilPlan("a point allows a takeover", func(r *api.Replication) bool { return r.Point(0) != nil && r.Point(0).Witness != "" })
 
 		hub.isolate(2)
@@ -100,6 +103,14 @@ func TestAStandbyTakesOverAutomatically(t *testing.T) {
 		}
 	})
 }
+
+const leasedVM = `vm "web" {
+  cpus   = 1
+  memory = "64MiB"
+  ha     = "lease"
+  disk "root" { size = "64MiB" }
+}
+`
 
 const automaticPlan = `recovery_plan "shop" {
   vms      = ["web"]

@@ -21,11 +21,8 @@ import (
 	"github.com/debvisor/debvisor/cluster"
 	"github.com/debvisor/debvisor/cluster/audit"
 	"github.com/debvisor/debvisor/cluster/control"
-<<<<<<< HEAD
 	"github.com/debvisor/debvisor/cluster/control/takeover"
-=======
 	"github.com/debvisor/debvisor/cluster/region"
->>>>>>> link
 	"github.com/debvisor/debvisor/cluster/renew"
 	"github.com/debvisor/debvisor/cluster/signin"
 	"github.com/debvisor/debvisor/cluster/tasktrace"

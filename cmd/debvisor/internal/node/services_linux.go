@@ -21,8 +21,8 @@ func (n *node) services() (leader []control.Service, agents []agent.Service) {
 	for _, s := range []service{
 		n.secretHookService(),
 		n.boardService(),
-		n.takeoverService(),
 		n.regionService(),
+		n.takeoverService(),
 		n.meterService(),
 		n.jobService(),
 		n.hostConfigService(),
