@@ -22,6 +22,7 @@ func (n *node) services() (leader []control.Service, agents []agent.Service) {
 		n.secretHookService(),
 		n.boardService(),
 		n.regionService(),
+		n.takeoverService(),
 		n.meterService(),
 		n.jobService(),
 		n.hostConfigService(),
