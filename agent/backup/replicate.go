@@ -142,5 +142,5 @@ func (c Config) send(ctx context.Context, n agent.Node, x *api.Transfer) (result
 		}
 		return w.repo.Commit(ctx, &w.manifest)
 	})
-	return api.TransferResult{Manifest: w.manifest.ID, Stopped: w.meta.Backup.Stopped, Leased: false}, err
+	return api.TransferResult{Manifest: w.manifest.ID, Stopped: w.meta.Backup.Stopped, Leased: err == nil && n.RegionLeased(x.VM)}, err
 }

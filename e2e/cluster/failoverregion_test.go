@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -258,7 +259,8 @@ func TestAPlannedFailoverSurvivesAFaultAfterEachStep(t *testing.T) {
 				record := fmt.Sprint("record ", step, " ", fault)
 				from.write("db-root", record)
 				before, leaders := from.run("shop").Name, map[string]*harness.Node{"owner": from.Leader(), "target": to.Leader()}
-				from.Must("failover", "execute", "shop", "--to", to.name, "--yes", "--no-wait")
+				var command sync.WaitGroup
+				command.Go(func() { from.Run("failover", "execute", "shop", "--to", to.name, "--yes") })
 				for began := time.Now(); time.Since(began) < time.Minute; {
 					if run := from.run("shop"); run.Name != before && (len(run.Steps) >= step || !run.Running()) {
 						break
@@ -273,7 +275,7 @@ func TestAPlannedFailoverSurvivesAFaultAfterEachStep(t *testing.T) {
 					harness.Pause(3 * time.Second)
 					link.heal()
 				}
-				if settleFailover(t, from, to) {
+				if command.Wait(); settleFailover(t, from, to) {
 					from, to = to, from
 				}
 				from.holds("db-root", record)

@@ -81,8 +81,6 @@ func (s *Service) Exchange(ctx context.Context, peer *api.Region, in Claims) (ou
 			if answer = fsm.WordFor(view, rep, peer); len(rep.Awaited) > 0 {
 				out.Unconfirmed = append(out.Unconfirmed, w.ID)
 			}
-		} else if rep := fsm.Replications.Get(view, w.Plan); rep != nil && rep.PlanID == w.ID {
-			answer.Ownership = rep.Ownership // a former witness or target must not go on with an old term
 		}
 		out.Words = append(out.Words, answer)
 	}
@@ -92,5 +90,5 @@ func (s *Service) Exchange(ctx context.Context, peer *api.Region, in Claims) (ou
 // wordState changes whenever the word does.
 func wordState(w fsm.PlanWord) string {
 	run := cmp.Or(w.Failover, &api.Failover{})
-	return fmt.Sprint(w.ID, w.Ownership, w.Standby, run.Name, run.Seq, run.State)
+	return fmt.Sprint(w.ID, w.Ownership, w.Standby, w.Witness, run.Name, run.Seq, run.State)
 }

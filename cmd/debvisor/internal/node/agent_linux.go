@@ -21,6 +21,7 @@ import (
 	"github.com/debvisor/debvisor/cluster"
 	"github.com/debvisor/debvisor/cluster/audit"
 	"github.com/debvisor/debvisor/cluster/control"
+	"github.com/debvisor/debvisor/cluster/control/replication"
 	"github.com/debvisor/debvisor/cluster/control/takeover"
 	"github.com/debvisor/debvisor/cluster/region"
 	"github.com/debvisor/debvisor/cluster/renew"
@@ -40,32 +41,34 @@ const (
 
 // node is a running agent, with all its parts.
 type node struct {
-	process  Process
-	config   Config
-	logger   hclog.Logger
-	server   *cluster.Server
-	tunnels  *tunnel.Tunnels
-	regions  *region.Link
-	gossip   *gossiper
-	stamps   *control.Stamps
-	control  *control.Control
-	renewals *renew.Renewals
-	takeover *takeover.Service
-	machine  *machine // nil on a witness
-	agent    *agent.Agent
-	api      *httpd.Server
-	http     *http.Server
-	survival survival
-	fates    fates
-	audit    *audit.Keeper
-	auditor  atomic.Pointer[audit.Keeper] // the same, for calls of other nodes
-	streams  []*audit.Stream              // of the journal to elsewhere
-	desk     atomic.Pointer[signin.Desk]  // nil while the node starts
-	oidc     plugins.OIDC
-	hold     func(context.Context) // renews the lease of a former process; nil: there is none
-	caughtUp atomic.Bool           // once since the start the state was the leader's
-	stopping chan struct{}         // closed when streams and waits must end
-	fatal    chan cluster.Fatal
+	process Process
+	config  Config
+	logger  hclog.Logger
+	server  *cluster.Server
+	tunnels *tunnel.Tunnels
+	regions *region.Link
+
+	replication atomic.Pointer[replication.Service]
+	gossip      *gossiper
+	stamps      *control.Stamps
+	control     *control.Control
+	renewals    *renew.Renewals
+	takeover    *takeover.Service
+	machine     *machine // nil on a witness
+	agent       *agent.Agent
+	api         *httpd.Server
+	http        *http.Server
+	survival    survival
+	fates       fates
+	audit       *audit.Keeper
+	auditor     atomic.Pointer[audit.Keeper] // the same, for calls of other nodes
+	streams     []*audit.Stream              // of the journal to elsewhere
+	desk        atomic.Pointer[signin.Desk]  // nil while the node starts
+	oidc        plugins.OIDC
+	hold        func(context.Context) // renews the lease of a former process; nil: there is none
+	caughtUp    atomic.Bool           // once since the start the state was the leader's
+	stopping    chan struct{}         // closed when streams and waits must end
+	fatal       chan cluster.Fatal
 
 	timeSeries *timeseries.Service
 	meter      *meter.Meter

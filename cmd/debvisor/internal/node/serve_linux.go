@@ -35,6 +35,7 @@ func (n *node) newAPI(registry *prometheus.Registry) (*httpd.Server, error) {
 		Journal:           history{n.server.Journal(), n.server},
 		Consoles:          consoles{n},
 		Guests:            guestAgents{n},
+		Recovery:          recoveryDesk{n},
 		JobLog:            n.readJobLog,
 		Stats:             nodeStatistics{n},
 		Metrics:           n.metricQuerier(),
