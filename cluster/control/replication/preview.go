@@ -15,6 +15,7 @@ const askLimit = 10 * time.Second
 
 // fit says how the VMs of a peer would start in this region.
 func (s *Service) fit(region string, in fsm.Arrivals) (out api.FailoverPreview) {
+	in.Plan.To, in.Plan.Strategy, in.Plan.Witness = []string{region}, "", "" // the owner's names of regions mean nothing here
 	view, notes, err := s.State.TryArrival(region, in)
 	if out.VMs = []api.PreviewedVM{}; err != nil {
 		out.Problem = err.Error()
