@@ -53,6 +53,7 @@ type Replication struct {
 	Points    []RecoveryPoint `json:"points,omitzero"`    // stored here, newest first
 	Clones    *TestClones     `json:"clones,omitzero"`
 
+	Pools   map[string]string `json:"pools,omitzero"`   // the owner's mapping, which the reversed plan may have only in part
 	Secrets map[string]uint64 `json:"secrets,omitzero"` // the owner's version of each secret that was copied here
 }
 
@@ -133,7 +134,6 @@ type Transfer struct {
 	Round  uint64 `json:"round"`
 	Open   bool   `json:"open,omitzero"` // the VM's node has yet to send it in this round
 	TransferResult
-	FailingSince time.Time `json:"failing_since,omitzero"`
 }
 
 // TransferResult is what a node reports of a transfer.
@@ -155,6 +155,7 @@ type Standby struct {
 	Node    string            `json:"node,omitzero"`
 	Volumes map[string]string `json:"volumes,omitzero"` // names, by disk
 	Backup  string            `json:"backup"`           // key of what the volumes hold once none of them is being filled
+	Stale   bool              `json:"stale,omitzero"`   // the cluster was restored since, so the volumes may hold something else
 
 	// If the VM has run here, a failback brings these back.
 	Former    *VM        `json:"former,omitzero"`

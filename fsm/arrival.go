@@ -99,7 +99,7 @@ func NotReady(r Reader, rep *api.Replication, point uint64) string {
 // arrive turns the standbys of a point into VMs. Those that were running are noted as stopped, to be started step by step.
 func arrive(tx *Tx, rep *api.Replication, point uint64, note func(string, ...any)) *api.Error {
 	key := keyOf(&rep.Meta)
-	plan := RecoveryPlans.Get(tx, key).Reversed("")
+	plan := inbound(tx, rep)
 	for _, b := range PointBackups(tx, rep, point) {
 		s, def := Standbys.Get(tx, b.VMID), BackupDefinitions.Get(tx, b.Definition)
 		vm := def.VM
@@ -160,7 +160,7 @@ type Arrivals struct {
 
 // PointArrivals describes a point that this region has stored.
 func PointArrivals(r Reader, rep *api.Replication, point uint64) Arrivals {
-	in := Arrivals{Plan: RecoveryPlans.Get(r, keyOf(&rep.Meta)).Reversed("")}
+	in := Arrivals{Plan: inbound(r, rep)}
 	for _, b := range PointBackups(r, rep, point) {
 		vm := ReceivedVM{*b, *BackupDefinitions.Get(r, b.Definition)}
 		if s := Standbys.Get(r, b.VMID); s != nil && s.Former != nil && b.Created <= s.Created { // this region's own backup
@@ -252,6 +252,9 @@ func tryVM(tx *Tx, plan *api.RecoveryPlan, in ReceivedVM, note func(string, ...a
 		if _, external := api.AsStoredSecret(ref.Secret); !external && Secrets.Get(tx, api.Key(vm.Tenant, ref.Secret)) == nil {
 			Secrets.put(tx, api.Secret{Meta: api.Meta{Tenant: vm.Tenant, Name: ref.Secret}, Version: 1})
 		}
+	}
+	if i := Instances.Get(tx, vm.ID); i != nil && cmp.Or(Nodes.Get(tx, i.Owner), &api.Node{}).Lease != api.NodeLive {
+		return api.Errorf(api.CodeConflict, "node %s has not confirmed the end of its former guest", i.Owner).Do("start or remove that node")
 	}
 	Instances.delete(tx, vm.ID)
 	_, err := createArrived(tx, vm, in.Definition.HardwareVersion, note)

@@ -81,7 +81,7 @@ var RehomeCluster = effect("cluster.rehome", func(tx *Tx, in ClusterRehome) *api
 	prolongTrash(tx)
 	restartJobs(tx)
 	suspendBackups(tx)
-	checkPlans(tx, true)
+	distrustPlans(tx)
 	var tokens []string
 	for t := range JoinTokens.All(tx) {
 		tokens = append(tokens, t.Name)

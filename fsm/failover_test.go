@@ -167,3 +167,18 @@ func TestAForcedFailoverStopsTheFormerOwnerAtFirstContact(t *testing.T) {
 	east.refuses(fsm.RetireVMs.Entry(shop), "not stopped and saved")
 	east.refuses(west.offer(), "still saving its former disks")
 }
+
+func TestStandbyVolumesAreWrittenAgainAfterTheClusterHasLostEntries(t *testing.T) {
+	t.Parallel()
+	east, west := shopInTheEast(t)
+	east.round(false)
+	west.do(west.filled())
+	before := fsm.Volumes.Get(west.f.Read(), "default/db-root")
+	west.do(fsm.RecoverCluster.Entry(fsm.ClusterRecover{Node: "node1"}))
+	east.round(false)
+	view := west.f.Read()
+	now := fsm.Volumes.Get(view, "default/db-root")
+	if now.ID == before.ID || fsm.VolumeRestores.Get(view, now.ID).Since != "" || fsm.TrashOf(view, api.KindVolume, "default", before.ID) == nil {
+		t.Errorf("the volume %+v has become %+v", before, now)
+	}
+}

@@ -22,7 +22,7 @@ var RecoverCluster = effect("cluster.recover", func(tx *Tx, in ClusterRecover) *
 		n.Recovered = "the majority of the voters was lost"
 	}
 	Nodes.put(tx, n)
-	checkPlans(tx, true)
+	distrustPlans(tx)
 	var others []api.Node
 	for n := range Nodes.All(tx) {
 		if n.Name != in.Node && (n.Voter || n.Lease == api.NodeLive) {

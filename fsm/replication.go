@@ -200,7 +200,7 @@ var ExpectPoint = transition("replication.expect", Replications, func(tx *Tx, in
 	if err := cmp.Or(WritableStore(tx, peer.StoreName()), ensureTenant(tx, rep.Tenant), copySecrets(tx, rep, in.Secrets)); err != nil {
 		return nil, err
 	}
-	rep.Order, rep.Peers, rep.Error = in.Order, nil, ""
+	rep.Order, rep.Pools, rep.Peers, rep.Error = in.Order, in.Plan.Pools, nil, ""
 	for _, id := range slices.Concat([]string{peer.ClusterID, in.Witness}, in.Order) {
 		if id != ClusterID(tx) && RegionOf(tx, id) != nil {
 			rep.Peers = including(rep.Peers, id)

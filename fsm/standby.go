@@ -21,6 +21,23 @@ func standbyVolumes(s *api.Standby) (keys []string) {
 	return keys
 }
 
+// inbound is a plan with the mappings from its owner to this region.
+func inbound(r Reader, rep *api.Replication) api.RecoveryPlan {
+	plan := RecoveryPlans.Get(r, keyOf(&rep.Meta)).Reversed(settings(r).Region)
+	plan.Pools = rep.Pools
+	return plan
+}
+
+// distrustPlans follows a restore or a recovery of the cluster, which may have forgotten what became of plans and standby volumes.
+func distrustPlans(tx *Tx) {
+	checkPlans(tx, true)
+	for _, row := range slices.Collect(Standbys.All(tx)) {
+		s := *row
+		s.Stale = true
+		Standbys.put(tx, s)
+	}
+}
+
 // UsedPoint is the point that the standby volumes are to hold: that of a running failover, or the newest; nil: there is none.
 func UsedPoint(r Reader, rep *api.Replication) *api.RecoveryPoint {
 	if run := FailoverOf(r, rep); run.Running() && run.ToID == ClusterID(r) && (run.Phase == api.PhasePrepare || run.Phase == api.PhaseClone) {
@@ -43,10 +60,10 @@ func Filling(r Reader, s *api.Standby) (filling bool, failure string) {
 	return filling, failure
 }
 
-// Stranded reports whether a standby needs new volumes on another node, in order to hold a backup.
+// Stranded reports whether a standby needs new volumes in order to hold a backup.
 func Stranded(r Reader, s *api.Standby, b *api.Backup) bool {
 	filling, _ := Filling(r, s)
-	return slices.ContainsFunc(standbyVolumes(s), func(key string) bool {
+	return s.Stale || slices.ContainsFunc(standbyVolumes(s), func(key string) bool {
 		v := Volumes.Get(r, key)
 		replica := standbyReplica(r, v)
 		if replica == nil || replica.State == api.ReplicaLost {
@@ -87,9 +104,9 @@ var StageStandbys = planEffect("replication.stage", func(tx *Tx, rep *api.Replic
 			}
 		}
 	}
-	reversed := RecoveryPlans.Get(tx, in.Plan).Reversed("")
+	plan := inbound(tx, rep)
 	for _, b := range backups {
-		if err := stageStandby(tx, &reversed, b, in.Nodes[b.VMID]); err != nil {
+		if err := stageStandby(tx, &plan, b, in.Nodes[b.VMID]); err != nil {
 			return err
 		}
 	}
@@ -182,9 +199,9 @@ func refill(tx *Tx, v *api.Volume, row api.VolumeRestore) {
 	Replicas.put(tx, replica)
 }
 
-// dropStandbyVolume deletes a volume whose content is in the store. One that a VM has used here goes to the trash.
+// dropStandbyVolume deletes a volume whose content is in the store. One that a VM may have used here goes to the trash.
 func dropStandbyVolume(tx *Tx, s *api.Standby, v *api.Volume) *api.Error {
-	_, err := Volumes.applyDelete(tx, Deletion{Tenant: v.Tenant, Name: v.Name, Modified: v.Modified, Purge: s.Former == nil})
+	_, err := Volumes.applyDelete(tx, Deletion{Tenant: v.Tenant, Name: v.Name, Modified: v.Modified, Purge: s.Former == nil && !s.Stale})
 	return err
 }
 
@@ -255,7 +272,7 @@ var RetireVMs = planEffect("replication.retire", func(tx *Tx, rep *api.Replicati
 		Standbys.put(tx, s)
 		point.VMs++
 	}
-	if rep.VMs, rep.Stopped, rep.Witness, rep.Error = nil, nil, "", ""; point.VMs > 0 {
+	if rep.VMs, rep.Stopped, rep.Pools, rep.Witness, rep.Error = nil, nil, nil, "", ""; point.VMs > 0 {
 		rep.Points = []api.RecoveryPoint{point}
 	}
 	return nil

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -204,12 +205,13 @@ func TestAPlanFailsOverAndBackWithoutLoss(t *testing.T) {
 		east.Must("replication", "sync", "shop")
 	}
 	west.Must("backup-store", "gc", "from-east")
-	var left struct{ Items []api.Backup }
-	decode(t, west.Must("backup", "list", "--vm", "web", "-o", "json"), &left)
-	if len(left.Items) == 0 {
+	var left []api.Backup
+	decode(t, west.Must("backup", "list", "-o", "json"), &left)
+	left = slices.DeleteFunc(left, func(b api.Backup) bool { return b.VM != "web" || !b.Good() })
+	if len(left) == 0 {
 		t.Fatal("deleting the VM has deleted its recovery points")
 	}
-	west.Must("backup", "verify", left.Items[0].Name)
+	west.Must("backup", "verify", left[0].Name)
 }
 
 // wire is the link between two regions in a network namespace of the test. Each region's nodes run with a group of their own.
@@ -325,8 +327,8 @@ func TestAForcedFailoverKeepsTheWritesThatWereLeftBehind(t *testing.T) {
 		west.write("web-root", "written in the west")
 		link.heal()
 		east.awaitRetired("web")
-		var kept struct{ Items []api.Backup }
-		if decode(t, east.Must("backup", "list", "-o", "json"), &kept); len(kept.Items) == 0 {
+		var kept []api.Backup
+		if decode(t, east.Must("backup", "list", "-o", "json"), &kept); len(kept) == 0 {
 			t.Fatal("the former owner has kept nothing")
 		}
 
@@ -338,7 +340,7 @@ func TestAForcedFailoverKeepsTheWritesThatWereLeftBehind(t *testing.T) {
 				t.Errorf("the failback of one block has %s", p)
 			}
 		}
-		for _, b := range kept.Items {
+		for _, b := range kept {
 			if b.Diverged {
 				east.Must("backup", "restore", b.Name, "--name", "lost")
 			}

@@ -77,7 +77,7 @@ func waitFor(format string, args ...any) fsm.FailoverAdvance {
 func (s step) check(ctx context.Context) fsm.FailoverAdvance {
 	switch s.run.Phase {
 	case api.PhaseSync, api.PhaseFlush:
-		return s.sent()
+		return s.sent(ctx)
 	case api.PhaseStop:
 		for _, vm := range fsm.StepVMs(s.view, s.rep, s.run, s.run.Group) {
 			if off := fsm.GuestOff(s.view, vm); !off && s.age > stopLimit {
@@ -108,7 +108,8 @@ func (s step) check(ctx context.Context) fsm.FailoverAdvance {
 	return fsm.FailoverAdvance{}
 }
 
-func (s step) sent() fsm.FailoverAdvance {
+// sent waits for a point. Before guests are stopped, it also waits until the target has written its standby volumes.
+func (s step) sent(ctx context.Context) fsm.FailoverAdvance {
 	t := s.rep.Target(s.run.To)
 	if t == nil {
 		return fsm.FailoverAdvance{Error: "the plan is not replicated to region " + s.run.To}
@@ -119,6 +120,22 @@ func (s step) sent() fsm.FailoverAdvance {
 		return waitFor("")
 	case failure != "":
 		return fsm.FailoverAdvance{Error: failure}
+	}
+	for began := time.Now(); s.run.Phase == api.PhaseSync; {
+		var target Readiness
+		err := persist(ctx, patience, func() error {
+			return s.call(ctx, s.run.To, ServiceReady, Question{Plan: keyOf(s.rep), ID: s.rep.PlanID}, &target)
+		})
+		switch {
+		case err != nil:
+			return fsm.FailoverAdvance{Error: err.Error()}
+		case target.Waiting == "":
+			return fsm.FailoverAdvance{Detail: "sent " + api.FormatSize(t.Point.SentBytes)}
+		case target.Failure != "" && s.age > patience:
+			return fsm.FailoverAdvance{Error: "the target cannot prepare its volumes: " + target.Failure}
+		case time.Since(began) > idle || !s.jobs.leader.Wait(ctx, idle/10, nil):
+			return waitFor("the target is %s", target.Waiting)
+		}
 	}
 	return fsm.FailoverAdvance{Detail: "sent " + api.FormatSize(t.Point.SentBytes)}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
@@ -15,7 +16,6 @@ const askLimit = 10 * time.Second
 
 // fit says how the VMs of a peer would start in this region.
 func (s *Service) fit(region string, in fsm.Arrivals) (out api.FailoverPreview) {
-	in.Plan.To, in.Plan.Strategy, in.Plan.Witness = []string{region}, "", "" // the owner's names of regions mean nothing here
 	view, notes, err := s.State.TryArrival(region, in)
 	if out.VMs = []api.PreviewedVM{}; err != nil {
 		out.Problem = err.Error()
@@ -90,6 +90,25 @@ func (s *Service) Fit(_ context.Context, peer *api.Region, in Question) (out api
 	}
 	if out = s.fit(peer.Name, *in.Arrivals); rep != nil && rep.Point(0) != nil {
 		out.Point, out.PointAt = rep.Point(0).Number, rep.Point(0).Time
+	}
+	return out, nil
+}
+
+// Readiness says whether a target's standby volumes hold its newest point.
+type Readiness struct {
+	Waiting string `json:"waiting,omitzero"`
+	Failure string `json:"failure,omitzero"`
+}
+
+// Ready answers an owner that is about to stop its guests.
+func (s *Service) Ready(_ context.Context, peer *api.Region, in Question) (out Readiness, _ error) {
+	view := s.State.Read()
+	rep := fsm.SharedPlan(view, peer, in.Plan, in.ID)
+	if rep == nil || rep.Point(0) == nil {
+		return out, api.Errorf(api.CodeUnavailable, "the target has no recovery point of this plan")
+	}
+	if out.Waiting = fsm.NotReady(view, rep, rep.Point(0).Number); strings.HasPrefix(rep.Error, notePrefix) {
+		out.Failure = strings.TrimPrefix(rep.Error, notePrefix)
 	}
 	return out, nil
 }
@@ -180,7 +199,7 @@ func candidates(view *fsm.View, rep *api.Replication, plan *api.RecoveryPlan, ar
 	case args.To == "":
 		return all, nil
 	case !slices.Contains(all, args.To):
-		return nil, api.Invalid("to", "%q is not a target of the plan", api.CleanText(args.To, api.NameLengthMax)).Allow("%v", all)
+		return nil, api.Invalid("to", "%q is not a target of the plan", api.CleanText(args.To, api.NameLengthMax)).Allow("%s", strings.Join(all, ", "))
 	}
 	return []string{args.To}, nil
 }

@@ -17,12 +17,13 @@ import (
 	"github.com/debvisor/debvisor/plugins/backupstore"
 )
 
-// The services that a region offers its peers. Each has the name of the method of Service that answers it.
+// The services that a region offers its peers. A method of Service answers each.
 const (
 	ServiceClaims = "recovery-exchange"
 	ServiceExpect = "recovery-expect"
 	ServiceAccept = "recovery-accept"
 	ServiceFit    = "recovery-fit"
+	ServiceReady  = "recovery-ready"
 	ServiceKeys   = "recovery-keys"  // also for hosts
 	ServiceStore  = "recovery-store" // also for hosts
 )

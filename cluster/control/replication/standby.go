@@ -28,7 +28,7 @@ func (l *look) keepStandbys(rep *api.Replication) {
 		return
 	}
 	point := fsm.UsedPoint(l.view, rep)
-	if point == nil {
+	if point == nil || len(rep.Awaited) > 0 && !fsm.FailoverOf(l.view, rep).Running() {
 		return
 	}
 	backups, standbys := fsm.PointBackups(l.view, rep, point.Number), 0
@@ -43,7 +43,7 @@ func (l *look) keepStandbys(rep *api.Replication) {
 		_, why := fsm.Filling(l.view, s)
 		failure, standbys = cmp.Or(failure, why), standbys+1
 		if fsm.Stranded(l.view, s, b) {
-			if fsm.FailoverOf(l.view, rep).Running() || l.now.Sub(s.ModifiedAt) > strandedFor && l.longGone(s.Node) {
+			if fsm.FailoverOf(l.view, rep).Running() || s.Stale || l.now.Sub(s.ModifiedAt) > strandedFor && l.longGone(s.Node) {
 				homeless = append(homeless, b.VMID)
 			}
 		} else if s.Backup != api.Key(b.Tenant, b.Name) && fsm.StandbyIdle(l.view, s) {

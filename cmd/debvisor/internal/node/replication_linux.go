@@ -40,6 +40,7 @@ func (n *node) replicationService() service {
 	n.regions.Handle(replication.ServiceExpect, false, answerPeer(s.Expect))
 	n.regions.Handle(replication.ServiceAccept, false, answerPeer(s.Accept))
 	n.regions.Handle(replication.ServiceFit, false, answerPeer(s.Fit))
+	n.regions.Handle(replication.ServiceReady, false, answerPeer(s.Ready))
 	n.regions.Handle(replication.ServiceKeys, true, func(ctx context.Context, from region.Peer, _ json.RawMessage) (any, stream, error) {
 		keys, err := s.Keys(ctx, from.Region, from.Plan)
 		return keys, nil, err
