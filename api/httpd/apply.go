@@ -241,6 +241,9 @@ func refOf(o api.Operation) string {
 // last one has been submitted; a request that is repeated under the same
 // idempotency key goes on where the first one stopped.
 func (x *exchange) applyParts(plan bool, parts []api.Apply) error {
+	if x.who.region != nil { // the parts need a key or session of this cluster
+		return api.Errorf(api.CodeLimit, "this apply is too large to be sent through another region").Do("split it, or sign in to that region")
+	}
 	entries := make([]fsm.Entry, len(parts))
 	for i := range parts {
 		entries[i] = fsm.ApplyMany.Entry(operations(&parts[i]))

@@ -75,14 +75,11 @@ func (x *exchange) forward(region, path string) {
 		return
 	}
 	x.whileAllowed(func() error {
-		view, err := x.barrier(ReadOptions{Stale: true})
+		view, err := x.barrier(ReadOptions{}) // the peer cannot tell whether the caller's key was revoked
 		if err != nil {
 			return err
 		}
 		peer, refusal := fsm.Peer(view, region)
-		if refusal != nil && x.confirm() == nil {
-			peer, refusal = fsm.Peer(x.s.cfg.Cluster.State().Read(), region)
-		}
 		if refusal != nil {
 			return refusal
 		}
@@ -146,7 +143,7 @@ func (x *exchange) proxy(peer *api.Region, path string, user peerUser) (err erro
 	(&httputil.ReverseProxy{Transport: x.s.peers, ErrorLog: log.New(io.Discard, "", 0),
 		Rewrite: func(p *httputil.ProxyRequest) {
 			p.Out.URL.Scheme, p.Out.URL.Host, p.Out.URL.Path, p.Out.Host = "http", peer.ClusterID, path, peer.ClusterID
-			p.Out.Header = pickHeaders(p.Out.Header, "Accept", "Content-Type", "Content-Range", "Range", "If-Match", "If-None-Match",
+			p.Out.Header = pickHeaders(p.Out.Header, "Accept", "Content-Type", "Content-Range", "Range", "If-Range", "If-Match", "If-None-Match",
 				"Idempotency-Key", "Last-Event-Id", "Connection", "Upgrade", "Sec-Websocket-Key", "Sec-Websocket-Version")
 			p.Out.Header.Set(peerUserHeader, string(named))
 			if changes {
@@ -168,7 +165,7 @@ func filterPeerAnswer(r *http.Response) error {
 		"Age", "Retry-After", debvisorIndexHeader, "Connection", "Upgrade", "Sec-Websocket-Accept", "Sec-Websocket-Protocol")
 	media, _, _ := strings.Cut(r.Header.Get("Content-Type"), ";")
 	if !slices.Contains([]string{"application/json", "application/problem+json", "application/x-ndjson", "text/event-stream", "text/plain",
-		"text/csv", "image/png"}, media) {
+		"text/csv", "image/png", "image/jpeg"}, media) {
 		media = "application/octet-stream"
 	}
 	r.Header.Set("Content-Type", media)

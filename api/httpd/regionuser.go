@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"net"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 	"sync"
@@ -133,4 +134,25 @@ func peerMay(q *authz.Request) bool {
 		return true
 	}
 	return q.Kind == api.KindTask && q.Verb == authz.Cancel
+}
+
+// CheckCopy checks an object from a peer as if one of its operators had sent it, and returns the entry that stores it.
+func (s *Server) CheckCopy(ctx context.Context, peer *api.Region, kind string, object []byte) (fsm.Entry, error) {
+	view, res := s.cfg.Cluster.State().Read(), s.resources[kind]
+	x := &exchange{s: s, r: (&http.Request{URL: &url.URL{}}).WithContext(ctx), asOf: view, kind: res.kind(),
+		who:   principal{name: "region " + peer.Name, roles: []string{api.RoleOperator}, tenants: peer.Tenants, region: peer},
+		route: &route{right: authz.Right{Kind: kind, Scope: authz.ScopeTenant}}}
+	entry, _, err := x.putEntry(res, object, func(m *api.Meta) error {
+		x.tenant = m.Tenant
+		return x.settle(res.kind(), m.Name, m.Tenant, func(*api.Meta) error { return nil })(m)
+	})
+	if err != nil {
+		return entry, err
+	}
+	var role api.Role
+	if kind == api.KindRole && json.Unmarshal(entry.Body, &role) == nil &&
+		slices.ContainsFunc(role.Inherits, func(parent string) bool { return fsm.Inherits(view, parent, api.RoleAdmin) }) {
+		return entry, api.Errorf(api.CodeForbidden, "a role from another region cannot inherit admin").Do("create it in this region")
+	}
+	return entry, x.mayReach(&entry)
 }

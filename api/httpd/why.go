@@ -357,6 +357,8 @@ func (s *story) present(res resourceOf, key, id string, own []api.Record) (strin
 		return s.presentBackups(kind, key), nil
 	case api.KindAlert:
 		return s.presentAlert(key), nil
+	case api.KindRegion:
+		return s.presentRegion(key), nil
 	case api.KindFlag:
 		return s.presentFlag(key), nil
 	case api.KindInstance:

@@ -118,12 +118,12 @@ func (s *streak) next(have, probed string) string {
 
 // Probe probes every peer until ctx ends, and records changes. It runs on the leader.
 func (l *Link) Probe(ctx context.Context) {
-	l.ForEachPeer(ctx, func(*api.Region) string { return "probe" }, l.watch)
+	l.forEachPeer(ctx, func(*api.Region) string { return "probe" }, l.watch)
 }
 
-// ForEachPeer runs a loop for each peer until ctx ends. It restarts a loop when the peer's key changes, and runs none
+// forEachPeer runs a loop for each peer until ctx ends. It restarts a loop when the peer's key changes, and runs none
 // while that is empty.
-func (l *Link) ForEachPeer(ctx context.Context, key func(*api.Region) string, loop func(ctx context.Context, region string)) {
+func (l *Link) forEachPeer(ctx context.Context, key func(*api.Region) string, loop func(ctx context.Context, region string)) {
 	var group sync.WaitGroup
 	defer group.Wait()
 	running := map[[2]string]context.CancelFunc{}
@@ -241,13 +241,13 @@ func (l *Link) Stats(ctx context.Context, region *api.Region) (peering.RegionSta
 
 func (l *Link) serveStats(_ context.Context, from Peer, _ json.RawMessage) (any, func(context.Context, net.Conn), error) {
 	if !from.Region.Allows(api.AllowView, "") {
-		return nil, nil, Refuse(from.Region, api.AllowView)
+		return nil, nil, refuse(from.Region, api.AllowView)
 	}
 	return count(l.view(), from.Region), nil, nil
 }
 
-// Refuse is the error for a peer that lacks a permission.
-func Refuse(peer *api.Region, what string) error {
+// refuse is the error for a peer that lacks a permission.
+func refuse(peer *api.Region, what string) error {
 	return api.Errorf(api.CodeForbidden, "the other region does not allow this one to %s", what).
 		Do("add %s there: debvisor region update %s --allow", what, peer.Name)
 }

@@ -57,7 +57,7 @@ func upperRules() []Rule {
 
 		{"cluster/renew", 4, []string{"fsm", "api", "cluster", "cluster/tunnel"}, nothing,
 			"lease renewal only carries messages; the agent and the leader decide what they mean"},
-		{"cluster/region", 4, []string{"fsm", "api", "api/peering", "api/input", "cluster", "cluster/tunnel"}, nil,
+		{"cluster/region", 4, []string{"fsm", "api", "api/peering", "cluster", "cluster/tunnel"}, nil,
 			"the link carries calls for services that register themselves"},
 		{"cluster/tunnel", 3, []string{"fsm", "api", "api/rpc", "cluster"}, nil, "tunnels carry bytes for services that register themselves"},
 

@@ -22,6 +22,7 @@ func makers() map[string]func(*Generator) fsm.Entry {
 	maps.Copy(m, secretMakers())
 	maps.Copy(m, ownMakers())
 	maps.Copy(m, trashMakers())
+	maps.Copy(m, regionMakers())
 	maps.Copy(m, jobMakers())
 	maps.Copy(m, hostConfigMakers())
 	maps.Copy(m, backupMakers())

@@ -122,6 +122,8 @@ func listAlertsCommand(a *app) *cobra.Command {
 			return err
 		} else if s.watch {
 			return n.watch(ctx, a, c, o)
+		} else if s.everywhere {
+			return n.listEverywhere(ctx, a, c, o)
 		}
 		list, err := n.list(ctx, c, o)
 		if err != nil {
@@ -131,6 +133,7 @@ func listAlertsCommand(a *app) *cobra.Command {
 	})
 	cmd.Flags().StringSliceVarP(&s.labels, "label", "l", nil, "list only alerts with this label, as key=value")
 	cmd.Flags().BoolVarP(&s.watch, "watch", "w", false, "show the list again whenever it changes")
+	s.regionFlag(cmd)
 	return cmd
 }
 

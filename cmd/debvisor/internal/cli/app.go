@@ -100,9 +100,6 @@ func (a *app) clientWith(timeout time.Duration) (*client.Client, error) {
 	if err != nil || a.region == "" {
 		return c, err
 	}
-	if err := api.CheckName("--region", a.region); err != nil {
-		return nil, err
-	}
 	return c.InRegion(a.region), nil
 }
 

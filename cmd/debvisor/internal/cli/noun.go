@@ -117,6 +117,8 @@ type selection struct {
 	watch  bool
 	stale  bool
 	at     uint64
+
+	everywhere bool // --all-regions
 }
 
 func (s *selection) flags(cmd *cobra.Command, tenantScope bool) {
@@ -132,6 +134,9 @@ func (s *selection) flags(cmd *cobra.Command, tenantScope bool) {
 }
 
 func (s *selection) options(cmd *cobra.Command, tenant string) (client.ListOptions, error) {
+	if s.everywhere && (s.watch || s.at != 0 || cmd.Flags().Changed("region")) {
+		return client.ListOptions{}, usage(cmd, "--all-regions cannot be combined with --watch, --at or --region")
+	}
 	labels, err := parseLabels(cmd, s.labels)
 	return client.ListOptions{
 		ReadOptions: client.ReadOptions{Stale: s.stale, At: s.at},
@@ -157,7 +162,6 @@ func parseLabels(cmd *cobra.Command, pairs []string) (map[string]string, error) 
 
 func (n *noun[R]) listCommand(a *app) *cobra.Command {
 	var s selection
-	var everywhere bool
 	cmd := &cobra.Command{
 		Use: "list", Aliases: []string{"ls"}, Short: "List " + n.many,
 		Example: fmt.Sprintf("  debvisor %s list -o wide\n  debvisor %s list --watch\n  debvisor %s list -o json", n.word, n.word, n.word),
@@ -171,9 +175,7 @@ func (n *noun[R]) listCommand(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if everywhere && (s.watch || s.at != 0 || a.region != "") {
-				return usage(cmd, "--all-regions cannot be combined with --watch, --at or --region")
-			} else if everywhere {
+			if s.everywhere {
 				return n.listEverywhere(cmd.Context(), a, c, o)
 			}
 			if s.watch {
@@ -194,7 +196,7 @@ func (n *noun[R]) listCommand(a *app) *cobra.Command {
 		},
 	}
 	s.flags(cmd, n.kind.TenantScope)
-	cmd.Flags().BoolVar(&everywhere, "all-regions", false, "List this region and all its peers")
+	s.regionFlag(cmd)
 	return cmd
 }
 

@@ -4,8 +4,11 @@ import (
 	"context"
 	"encoding/json"
 	"slices"
+	"strings"
 	"sync"
 	"time"
+
+	"github.com/spf13/cobra"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
@@ -15,6 +18,25 @@ const (
 	regionListWait   = 2 * time.Second // for a region's part of a list
 	regionReportWait = 4 * time.Second // for a probe, which has a shorter timeout of its own
 )
+
+// checkRegion refuses --region for commands that would ignore it and act on this machine.
+func (a *app) checkRegion(cmd *cobra.Command) error {
+	if a.region == "" {
+		return nil
+	}
+	top := cmd
+	for top.HasParent() && top.Parent().HasParent() {
+		top = top.Parent()
+	}
+	name := strings.TrimPrefix(cmd.CommandPath(), "debvisor ")
+	if top.GroupID == groupNode || slices.Contains([]string{"login", "logout", "cluster restore"}, name) {
+		return usage(cmd, "this command acts on this machine, and does not take --region")
+	}
+	if err := api.CheckName("--region", a.region); err != nil {
+		return err
+	}
+	return nil
+}
 
 type regionAnswer[T any] struct {
 	region string
@@ -64,6 +86,10 @@ func askRegions[T any](ctx context.Context, a *app, c *client.Client, names []st
 		}
 	}
 	return answers, nil
+}
+
+func (s *selection) regionFlag(cmd *cobra.Command) {
+	cmd.Flags().BoolVar(&s.everywhere, "all-regions", false, "List this region and all its peers")
 }
 
 // listEverywhere is list --all-regions.

@@ -46,6 +46,9 @@ func rootCommand(a *app) *cobra.Command {
 		RunE:          group,
 		Args:          cobra.ArbitraryArgs,
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
+			if err := a.checkRegion(cmd); err != nil {
+				return err
+			}
 			return a.checkFormat(cmd)
 		},
 	}

@@ -67,6 +67,7 @@ type node struct {
 
 	timeSeries *timeseries.Service
 	meter      *meter.Meter
+	regionSync *region.Sync
 
 	levels    *loglevel.Logger // the same as logger
 	tracer    *trace.Tracer

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"net"
+	"sync"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/peering"
@@ -20,14 +21,25 @@ const (
 
 func (n *node) openRegions() {
 	n.regions = region.New(region.Config{Cluster: n.server, Tunnels: n.tunnels, Logger: n.logger.Named("region")})
-	n.regions.Handle(regionAPI, false, func(_ context.Context, from region.Peer, _ json.RawMessage) (any, func(context.Context, net.Conn), error) {
-		return nil, func(ctx context.Context, conn net.Conn) { n.api.ServePeer(ctx, from.Region, conn, n.server.IsLeader) }, nil
-	})
+	n.regions.Handle(regionAPI, false, n.servePeerAPI)
+	n.regionSync = region.NewSync(n.regions, imageStore{n}, n.checkCopy)
+}
+
+func (n *node) servePeerAPI(_ context.Context, from region.Peer, _ json.RawMessage) (any, func(context.Context, net.Conn), error) {
+	return nil, func(ctx context.Context, conn net.Conn) { n.api.ServePeer(ctx, from.Region, conn, n.server.IsLeader) }, nil
+}
+
+// checkCopy is a region.CheckFunc. The link is there before the API is.
+func (n *node) checkCopy(ctx context.Context, peer *api.Region, kind string, object []byte) (fsm.Entry, error) {
+	return n.api.CheckCopy(ctx, peer, kind, object)
 }
 
 func (n *node) regionService() service {
 	return service{leader: control.Service{Run: func(ctx context.Context, _ control.Leader) error {
-		n.regions.Probe(ctx)
+		var group sync.WaitGroup
+		group.Go(func() { n.regions.Probe(ctx) })
+		group.Go(func() { n.regionSync.Run(ctx) })
+		group.Wait()
 		return nil
 	}}}
 }
@@ -54,7 +66,9 @@ func (p peers) Health(ctx context.Context, r *api.Region) (h peering.RegionHealt
 }
 
 func (n *node) regionHealth(ctx context.Context, r *api.Region) peering.RegionHealth {
-	return n.regions.Health(ctx, r)
+	h := n.regions.Health(ctx, r)
+	n.regionSync.Describe(&h)
+	return h
 }
 
 func (n *node) serveRegionHealth(_ context.Context, _ string, argument json.RawMessage) (func(context.Context, net.Conn), error) {

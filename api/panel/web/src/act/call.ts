@@ -1,9 +1,10 @@
 import { type Change, addressOf } from '../api/client'
+import { region } from '../api/region'
 import { shell } from '../format'
 
 /** commandOf is the command line that does the same, from its arguments. */
 export function commandOf(words: readonly string[]): string {
-  return ['debvisor', ...words].map(shell).join(' ')
+  return ['debvisor', ...(region ? ['--region', region] : []), ...words].map(shell).join(' ')
 }
 
 /** callOf is the call of the API that a change is, as curl makes it. What is hidden of its body is left out. */

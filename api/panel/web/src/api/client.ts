@@ -1,5 +1,6 @@
 import createClient, { type Middleware } from 'openapi-fetch'
 import t from '../texts/en/problems'
+import { inRegion, region } from './region'
 import type { components, paths } from './schema'
 
 /** The objects of the API by name, as api.Objects['VM']. */
@@ -43,9 +44,12 @@ export const credentials = {
 }
 
 const carry: Middleware = {
-  onRequest({ request }) {
+  async onRequest({ request }) {
     if (request.method !== 'GET' && credentials.csrf) request.headers.set('X-CSRF-Token', credentials.csrf)
-    return request
+    if (!region) return request
+    const { method, headers, signal, url } = request
+    const body = method === 'GET' ? undefined : await request.blob()
+    return new Request(inRegion(url.slice(location.origin.length)), { method, headers, signal, body })
   },
   async onResponse({ response, schemaPath }) {
     if (response.ok) return
@@ -88,7 +92,7 @@ export interface Change {
 
 export function addressOf(change: Change, plan = false): string {
   const query = new URLSearchParams({ ...change.query, ...(plan ? { plan: 'true' } : {}) }).toString()
-  return change.path + (query ? `?${query}` : '')
+  return inRegion(change.path) + (query ? `?${query}` : '')
 }
 
 /** send carries a change out, or with plan tells what it would do. */

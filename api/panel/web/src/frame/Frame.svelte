@@ -11,11 +11,13 @@
   import t from '$/texts/en/panel'
   import { acting, toast } from '$/act/act.svelte'
   import { problemOf } from '$/api/client'
+  import { region } from '$/api/region'
   import { keepPreferences } from '$/preferences.svelte'
   import Body from './Body.svelte'
   import Cut from './Cut.svelte'
   import Navigation from './Navigation.svelte'
   import Notifications from './Notifications.svelte'
+  import RegionSwitch from './RegionSwitch.svelte'
   import Status from './Status.svelte'
   import Survival from './Survival.svelte'
   import { health } from './health.svelte'
@@ -39,7 +41,7 @@
   })
 
   const served = $derived(live.link === 'live' || live.link === 'connecting')
-  $effect(() => (served ? keep() : seek()))
+  $effect(() => (served || region ? keep() : seek()))
 
   function keys(event: KeyboardEvent): void {
     const typing = (event.target as Element).matches?.('input, textarea, select, [contenteditable]')
@@ -74,6 +76,7 @@
       <Status />
       <span class="space"></span>
       <button class="search" onclick={() => (searching = true)}><Icon name="search" /><span>{t.search}</span> <kbd>Ctrl K</kbd></button>
+      <RegionSwitch />
       {#if names.length > 1}
         <select aria-label={t.tenant} bind:value={settings.tenant}>
           <option value="">{t.tenantAll}</option>

@@ -1,4 +1,5 @@
 import { Problem, problemOf, readProblem } from '../api/client'
+import { inRegion } from '../api/region'
 import t from '../texts/en/problems'
 import { type Message, parser } from './stream'
 
@@ -132,7 +133,7 @@ export class Feed {
     const fresh = !course.index
     if (!fresh) query.set('index', String(course.index))
     const silent = (why: 'silent' | 'offline'): Problem => new Problem({ message: t.ended, code: 'unknown', status: why === 'silent' ? 200 : 0 })
-    const response = await heard(fetch(`/v1/events?${query}`, { signal: over.signal, headers: { Accept: 'text/event-stream' } }))
+    const response = await heard(fetch(inRegion(`/v1/events?${query}`), { signal: over.signal, headers: { Accept: 'text/event-stream' } }))
     if (typeof response === 'string') return silent(response)
     if (!response.ok || !response.body) return readProblem(response)
     // Asked after the stream was opened: a cookie that was another's then is so now.

@@ -1,4 +1,5 @@
 import { type Problem, credentials, problemOf, readProblem } from '../api/client'
+import { inRegion } from '../api/region'
 import { live } from './store.svelte'
 
 const againAfter = 10_000 // ms, where no stream brings them
@@ -42,7 +43,7 @@ export function figures<T>(path: () => string | undefined): Figures<T> {
     const over = new AbortController()
     const ask = async (): Promise<void> => {
       try {
-        const response = await fetch(from, { signal: over.signal })
+        const response = await fetch(inRegion(from), { signal: over.signal })
         if (response.status === 401) credentials.lost()
         await take(response)
       } catch (cause) {

@@ -1,4 +1,5 @@
 import { type Problem, credentials, problemOf, readProblem } from '../api/client'
+import { inRegion } from '../api/region'
 import type { Figures } from './figures.svelte'
 
 const againAfter = 60_000 // ms
@@ -14,7 +15,7 @@ export function polled<T>(path: () => string | undefined, revision?: () => unkno
     const over = new AbortController()
     const ask = async (): Promise<void> => {
       try {
-        const response = await fetch(from, { signal: over.signal })
+        const response = await fetch(inRegion(from), { signal: over.signal })
         if (response.status === 401) credentials.lost()
         last = response.ok ? { from, now: (await response.json()) as T } : { from, problem: await readProblem(response) }
       } catch (cause) {

@@ -1,4 +1,5 @@
 import { Problem, credentials, problemOf, readProblem } from '../api/client'
+import { inRegion, region } from '../api/region'
 import { type Kinds, kinds } from '../api/kinds'
 import { type Course, Feed, type Link, type Word, figuresMax, silenceMax } from './feed'
 import { type Row, Rows } from './rows'
@@ -85,7 +86,7 @@ export class List<K extends Kind> {
       do {
         const query = new URLSearchParams({ limit: String(pageSize), ...(after ? { after } : {}) })
         if (kinds[this.kind].tenantScope || owned.has(this.kind)) query.set('tenant', '*')
-        const response = await fetch(`${pathOf(this.kind)}?${query}`)
+        const response = await fetch(inRegion(`${pathOf(this.kind)}?${query}`))
         if (response.status === 401) credentials.lost()
         if (!response.ok) throw await readProblem(response)
         const page = (await response.json()) as { items: (Kinds[K] & Row)[]; index: number; next?: string }
@@ -208,7 +209,7 @@ class Live {
     if (this.tabs && this.scope === session) return
     this.leave()
     this.scope = session
-    this.tabs = new Tabs<Word>(`debvisor.events.${session}`, (word) => this.hear(word), (leads) => this.lead(leads))
+    this.tabs = new Tabs<Word>(`debvisor.events.${session}${region && `.${region}`}`, (word) => this.hear(word), (leads) => this.lead(leads))
     this.tabs.join()
     this.want(true)
     this.listen(answerWithin)

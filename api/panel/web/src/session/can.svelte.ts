@@ -1,5 +1,6 @@
 import { SvelteMap } from 'svelte/reactivity'
 import { api, data } from '../api/client'
+import { region } from '../api/region'
 import { live } from '../live/store.svelte'
 import { session } from './session.svelte'
 
@@ -18,7 +19,7 @@ let round = $state(0) // grows when rights may have changed
  * answered it says yes. A change of roles or of the caller's rights asks anew.
  */
 export function can(verb: string, kind: string, tenant = session.tenants[0] ?? '', name = ''): Answer {
-  if (session.admin) return unknown
+  if (session.admin && !region) return unknown
   const question = { verb, kind, tenant, name }
   const known = answers.get(keyOf(question))
   if (known?.round !== round) queueMicrotask(() => void ask(question))
@@ -63,7 +64,7 @@ async function askAll(): Promise<void> {
 
 // What the caller may not see is not asked for: the journal would tell of attempts.
 live.refused = async (kind) => {
-  if (session.admin || kind === 'session') return undefined // one's own are always to be seen
+  if (!region && (session.admin || kind === 'session')) return undefined // one's own are always to be seen
   const question = { verb: 'read', kind, tenant: session.tenants[0] ?? '', name: '' }
   await ask(question)
   const answer = answers.get(keyOf(question))

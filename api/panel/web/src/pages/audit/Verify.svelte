@@ -1,5 +1,6 @@
 <script lang="ts">
   import { type Objects, type Problem, problemOf, readProblem } from '$/api/client'
+  import { inRegion } from '$/api/region'
   import { number } from '$/format'
   import { health } from '$/frame/health.svelte'
   import Button from '$/parts/Button.svelte'
@@ -35,7 +36,7 @@
     progress = { records: 0 }
     problem = undefined
     try {
-      const response = await fetch('/v1/audit/verify', { signal: mine.signal })
+      const response = await fetch(inRegion('/v1/audit/verify'), { signal: mine.signal })
       if (!response.ok || !response.body) throw await readProblem(response)
       const reader = response.body.pipeThrough(new TextDecoderStream()).getReader()
       let rest = ''
@@ -85,7 +86,7 @@
   <Card title={t.export}>
     <div class="all">
       <p class="soft">{t.exportHint}</p>
-      <Button href="/v1/audit/export" download="journal.jsonl" icon="download">{t.exportFile}</Button>
+      <Button href={inRegion('/v1/audit/export')} download="journal.jsonl" icon="download">{t.exportFile}</Button>
     </div>
   </Card>
 </Page>

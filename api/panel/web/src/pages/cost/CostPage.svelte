@@ -1,5 +1,6 @@
 <script lang="ts">
   import type { Objects } from '$/api/client'
+  import { inRegion } from '$/api/region'
   import { money } from '$/format'
   import { polled } from '$/live/polled.svelte'
   import Card from '$/parts/Card.svelte'
@@ -29,7 +30,7 @@
   {#snippet about()}{t.about}{/snippet}
   {#snippet actions()}
     <a href="/licenses">{t.licenses}</a>
-    <a href="/v1/cost/export?{scope}&month={month}" download>{t.export}</a>
+    <a href={inRegion(`/v1/cost/export?${scope}&month=${month}`)} download>{t.export}</a>
     <select class="plain" aria-label={t.month} bind:value={month}>{#each recent as one (one)}<option>{one}</option>{/each}</select>
   {/snippet}
   {#if problem}<ProblemView {problem} />{/if}

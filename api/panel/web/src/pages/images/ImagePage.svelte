@@ -1,4 +1,5 @@
 <script lang="ts">
+  import { inRegion } from '$/api/region'
   import { bytes, moment } from '$/format'
   import { follow } from '$/live/store.svelte'
   import Ref from '$/pages/Ref.svelte'
@@ -31,7 +32,7 @@
   {#snippet state(image)}<State {...stateOf(image, places, fetch)} />{/snippet}
   {#snippet actions(image)}
     {#if image.url && !ready.length}<Button icon="restart" reason={refusal('upload', 'image', tenant, name)} onclick={() => fetchAgain(image)}>{t.again}</Button>{/if}
-    <Button icon="download" href="/v1/images/{name}/content?tenant={tenant}" reason={ready.length ? refusal('read', 'image', tenant, name) : t.missing}>{t.export}</Button>
+    <Button icon="download" href={inRegion(`/v1/images/${name}/content?tenant=${tenant}`)} reason={ready.length ? refusal('read', 'image', tenant, name) : t.missing}>{t.export}</Button>
     <Button icon="delete" reason={refusal('delete', 'image', tenant, name)} onclick={() => deleteImages([image], () => route.go('/images'))}>{t.delete}</Button>
   {/snippet}
   {#snippet children(image)}

@@ -1,6 +1,7 @@
 import { SvelteMap } from 'svelte/reactivity'
 import { toast } from '../../act/act.svelte'
 import { Problem, api, credentials, data, problemOf } from '../../api/client'
+import { inRegion } from '../../api/region'
 import t from '../../texts/en/images'
 
 export interface Upload {
@@ -62,7 +63,7 @@ async function arrived(tenant: string, name: string): Promise<number> {
 function put(tenant: string, name: string, file: File, offset: number, progress: (sent: number) => void): Promise<void> {
   return new Promise((resolve, reject) => {
     const request = new XMLHttpRequest()
-    request.open('PUT', `/v1/images/${name}/content?${new URLSearchParams({ tenant })}`)
+    request.open('PUT', inRegion(`/v1/images/${name}/content?${new URLSearchParams({ tenant })}`))
     request.setRequestHeader('Content-Type', 'application/octet-stream')
     if (credentials.csrf) request.setRequestHeader('X-CSRF-Token', credentials.csrf)
     if (offset) request.setRequestHeader('Content-Range', `bytes ${offset}-${file.size - 1}/${file.size}`)

@@ -23,6 +23,7 @@ export default {
   flags: { title: 'Feature flags' },
   secrets: { title: 'Secrets', create: 'New secret' },
   cost: { title: 'Cost' },
+  regions: { title: 'Regions' },
   audit: { title: 'Audit' },
   cluster: { title: 'Cluster', join: 'Let a node join', edit: 'Change the settings' },
 }

@@ -13,6 +13,8 @@ export default {
   notifications: 'Notifications',
   unread: (n: number) => `Notifications: ${n} new`,
   notificationsNone: 'Nothing new.',
+  region: 'Region',
+  regionLocal: 'Local region',
   tenant: 'Tenant',
   tenantAll: 'All tenants',
   account: 'Account',

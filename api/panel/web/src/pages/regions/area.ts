@@ -1,0 +1,12 @@
+import areas from '../../texts/en/areas'
+import type { Area } from '../area'
+
+export default {
+  section: 'system',
+  order: 21,
+  title: areas.regions.title,
+  icon: 'outside',
+  href: '/regions',
+  kind: 'region',
+  pages: [{ path: '/regions', load: () => import('./RegionList.svelte') }],
+} satisfies Area
