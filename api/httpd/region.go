@@ -63,7 +63,7 @@ func (s *Server) registerRegions() error {
 }
 
 func errNoRegions() error {
-	return api.Errorf(api.CodeUnavailable, "this node cannot reach other regions")
+	return api.Errorf(api.CodeConflict, "this server has no link to other regions")
 }
 
 // mayTrust lets only admins change who is trusted: a peer's permissions can exceed those of an operator's role.

@@ -24,7 +24,7 @@ func (u *user) withKeyOfRole(role string) *user {
 	var key api.ShownSecret
 	decodeJSON(u.t, u.must("key create "+role+" -o json --role "+role), &key)
 	other := &user{t: u.t, env: maps.Clone(u.env)}
-	other.env["DEBVISOR_KEY"] = key.Token
+	other.env["DEBVISOR_KEY"] = key.Key
 	return other
 }
 

@@ -1,5 +1,6 @@
 <script lang="ts">
   import { type Objects, type Problem, api, data, problemOf } from '$/api/client'
+  import { inRegion } from '$/api/region'
   import { bytes, moment } from '$/format'
   import Button from '$/parts/Button.svelte'
   import Card from '$/parts/Card.svelte'
@@ -13,7 +14,7 @@
   let busy = $state(false)
 
   const join = (file: string): string => `${listing?.path.replace(/\/$/, '')}/${file}`
-  const link = (path: string): string => `/v1/backups/${name}/content?${new URLSearchParams({ tenant, path })}`
+  const link = (path: string): string => inRegion(`/v1/backups/${name}/content?${new URLSearchParams({ tenant, path })}`)
 
   async function open(path: string): Promise<void> {
     ;[busy, problem] = [true, undefined]
