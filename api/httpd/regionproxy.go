@@ -93,9 +93,10 @@ func (x *exchange) forward(region, path string) {
 
 // peerUser describes the caller by the strongest built-in role that it has or inherits. A key is as weak as its owner.
 func (x *exchange) peerUser(view *fsm.View) (peerUser, error) {
+	ranks := map[string]int{api.RoleViewer: 0, api.RoleAuditor: 0, api.RoleDeveloper: 1, api.RoleOperator: 2, api.RoleAdmin: 2}
 	rank := func(roles []string) int {
 		rank := -1
-		for builtIn, r := range map[string]int{api.RoleViewer: 0, api.RoleAuditor: 0, api.RoleDeveloper: 1, api.RoleOperator: 2, api.RoleAdmin: 2} {
+		for builtIn, r := range ranks {
 			if slices.ContainsFunc(roles, func(role string) bool { return fsm.Inherits(view, role, builtIn) }) {
 				rank = max(rank, r)
 			}

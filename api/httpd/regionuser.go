@@ -93,7 +93,8 @@ func (x *exchange) peerPrincipal(view *fsm.View) (principal, error) {
 	if !peer.Allows(api.AllowOperate, "") {
 		user.Role = api.RoleViewer
 	}
-	return principal{name: name + "@" + peer.Name, by: x.suspect, roles: []string{user.Role}, tenants: tenants, factor: user.MFA, region: peer}, nil
+	return principal{name: name + "@" + peer.Name, by: x.suspect, roles: []string{user.Role}, tenants: tenants,
+		factor: user.MFA, region: peer}, nil
 }
 
 // peerStillIn ends a running request when the peer's permissions have changed.

@@ -118,7 +118,8 @@ func (n *noun[R]) listEverywhere(ctx context.Context, a *app, c *client.Client, 
 		regionOf[&rows[i]] = from[i]
 	}
 	wider := *n
-	wider.columns = append([]column[R]{{title: "REGION", keep: true, value: func(_ *app, row *R) string { return regionOf[row] }}}, n.columns...)
+	wider.columns = append([]column[R]{{title: "REGION", keep: true,
+		value: func(_ *app, row *R) string { return regionOf[row] }}}, n.columns...)
 	a.printf("%s", wider.render(a, rows, o.All))
 	return nil
 }
