@@ -69,9 +69,7 @@ func TestRoutesRolesAndTenants(t *testing.T) {
 					strings.HasSuffix(path, "/promote") || strings.HasSuffix(path, "/rollback")) {
 					want = want && role == api.RoleAdmin // no other role here may execute host_command
 				}
-				if right.Kind == api.KindRegion && method != http.MethodGet {
-					want = want && role == api.RoleAdmin
-				}
+				want = want && (right.Kind != api.KindRegion || method == http.MethodGet || role == api.RoleAdmin)
 				got := s.matrixAsk(t, key, method, strings.ReplaceAll(path, "{name}", absent), right, want)
 				switch {
 				case want && got != http.StatusForbidden:
