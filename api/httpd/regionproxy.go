@@ -75,14 +75,11 @@ func (x *exchange) forward(region, path string) {
 		return
 	}
 	x.whileAllowed(func() error {
-		view, err := x.barrier(ReadOptions{Stale: true})
+		view, err := x.barrier(ReadOptions{}) // the peer cannot tell whether the caller's key was revoked
 		if err != nil {
 			return err
 		}
 		peer, refusal := fsm.Peer(view, region)
-		if refusal != nil && x.confirm() == nil {
-			peer, refusal = fsm.Peer(x.s.cfg.Cluster.State().Read(), region)
-		}
 		if refusal != nil {
 			return refusal
 		}
@@ -96,9 +93,10 @@ func (x *exchange) forward(region, path string) {
 
 // peerUser describes the caller by the strongest built-in role that it has or inherits. A key is as weak as its owner.
 func (x *exchange) peerUser(view *fsm.View) (peerUser, error) {
+	ranks := map[string]int{api.RoleViewer: 0, api.RoleAuditor: 0, api.RoleDeveloper: 1, api.RoleOperator: 2, api.RoleAdmin: 2}
 	rank := func(roles []string) int {
 		rank := -1
-		for builtIn, r := range map[string]int{api.RoleViewer: 0, api.RoleAuditor: 0, api.RoleDeveloper: 1, api.RoleOperator: 2, api.RoleAdmin: 2} {
+		for builtIn, r := range ranks {
 			if slices.ContainsFunc(roles, func(role string) bool { return fsm.Inherits(view, role, builtIn) }) {
 				rank = max(rank, r)
 			}
@@ -146,7 +144,7 @@ func (x *exchange) proxy(peer *api.Region, path string, user peerUser) (err erro
 	(&httputil.ReverseProxy{Transport: x.s.peers, ErrorLog: log.New(io.Discard, "", 0),
 		Rewrite: func(p *httputil.ProxyRequest) {
 			p.Out.URL.Scheme, p.Out.URL.Host, p.Out.URL.Path, p.Out.Host = "http", peer.ClusterID, path, peer.ClusterID
-			p.Out.Header = pickHeaders(p.Out.Header, "Accept", "Content-Type", "Content-Range", "Range", "If-Match", "If-None-Match",
+			p.Out.Header = pickHeaders(p.Out.Header, "Accept", "Content-Type", "Content-Range", "Range", "If-Range", "If-Match", "If-None-Match",
 				"Idempotency-Key", "Last-Event-Id", "Connection", "Upgrade", "Sec-Websocket-Key", "Sec-Websocket-Version")
 			p.Out.Header.Set(peerUserHeader, string(named))
 			if changes {
@@ -168,7 +166,7 @@ func filterPeerAnswer(r *http.Response) error {
 		"Age", "Retry-After", debvisorIndexHeader, "Connection", "Upgrade", "Sec-Websocket-Accept", "Sec-Websocket-Protocol")
 	media, _, _ := strings.Cut(r.Header.Get("Content-Type"), ";")
 	if !slices.Contains([]string{"application/json", "application/problem+json", "application/x-ndjson", "text/event-stream", "text/plain",
-		"text/csv", "image/png"}, media) {
+		"text/csv", "image/png", "image/jpeg"}, media) {
 		media = "application/octet-stream"
 	}
 	r.Header.Set("Content-Type", media)
