@@ -87,6 +87,23 @@ async function useFlags() {
   await page.getByText('TARGETING_MATCH').waitFor()
 }
 
+/** useRecovery tests the failover of a plan, and looks at the preview of a real one. */
+async function useRecovery() {
+  const disks = [{ name: 'root', size_bytes: 1 << 24 }]
+  await ask(page, 'POST', '/v1/vms', { name: 'till', cpus: 1, memory_bytes: 64 << 20, disks })
+  await ask(page, 'POST', '/v1/recovery_plans', { name: 'shop', vms: ['till'], to: ['standby'] })
+  await go('/recovery')
+  await row('/recovery/default/shop').getByText('OK', { exact: true }).waitFor()
+  await go('/recovery/default/shop')
+  await button(page, 'Fail over').click()
+  await page.getByRole('dialog').getByText('no data is lost').waitFor()
+  await page.keyboard.press('Escape')
+  await button(page, 'Test').click()
+  await page.getByRole('dialog').getByText('isolated clones').waitFor()
+  await page.getByRole('dialog').getByRole('button', { name: 'Test', exact: true }).click()
+  await page.locator('main tr:has(a[href^="/failovers/"])').getByText('Done', { exact: true }).waitFor()
+}
+
 /** useCost creates a budget, and looks at a tenant's prices. */
 async function useCost() {
   await ask(page, 'POST', '/v1/price_books', { name: 'standard', currency: 'EUR', rates: [{ cpu_hour: '0.01' }] })
@@ -460,6 +477,7 @@ try {
   await step('saw a rollout to the hosts', seeRollout)
   await step('ran a job', useJobs)
   await step('backed a VM up, and restored a copy', useBackups)
+  await step('tested a failover to another region', useRecovery)
   await step('enabled and evaluated a feature flag', useFlags)
   await step('acknowledged and silenced an alert', useAlerts)
   await step('created a budget', useCost)

@@ -38,6 +38,7 @@ func TestPanelWorksInABrowser(t *testing.T) {
 	needs(t)
 	c := harness.Start(t, harness.Options{Args: []string{"--host-commands"}})
 	first := furnish(t, c)
+	addStandbyRegion(t, c)
 	machine := fakeboard.NewMachine(nil)
 	board := fakeboard.StartRedfish(t, machine)
 	pids := map[string]int{}
@@ -108,6 +109,17 @@ func needs(t *testing.T) (browser, node, web string) {
 		}
 	}
 	return browser, node, web
+}
+
+// addStandbyRegion pairs the cluster with one that takes its recovery plans.
+func addStandbyRegion(t *testing.T, c *harness.Cluster) {
+	t.Helper()
+	standby := harness.Start(t, harness.Options{Nodes: 1, Args: []string{"--region", "standby"}})
+	var invite struct{ Token string }
+	if err := json.Unmarshal([]byte(standby.Must("region", "invite", "--allow", "view,replicate", "-o", "json").Stdout), &invite); err != nil {
+		t.Fatal(err)
+	}
+	c.Must("region", "add", "--token", invite.Token, "--allow", "view,replicate")
 }
 
 // furnish makes an object of every kind that has a page, and a provider that

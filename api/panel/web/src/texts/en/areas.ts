@@ -19,6 +19,7 @@ export default {
   roles: { title: 'Roles', create: 'New role', denied: 'Why was that refused?' },
   jobs: { title: 'Jobs' },
   backups: { title: 'Backups' },
+  recovery: { title: 'Recovery' },
   tenants: { title: 'Tenants', create: 'New tenant' },
   flags: { title: 'Feature flags' },
   secrets: { title: 'Secrets', create: 'New secret' },

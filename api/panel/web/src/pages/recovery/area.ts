@@ -1,0 +1,20 @@
+import areas from '../../texts/en/areas'
+import type { Area } from '../area'
+
+export default {
+  section: 'compute',
+  order: 27,
+  title: areas.recovery.title,
+  icon: 'move',
+  href: '/recovery',
+  kind: 'recovery_plan',
+  pages: [
+    { path: '/recovery', load: () => import('./PlanList.svelte') },
+    { path: '/recovery/:tenant/:name/:tab?', load: () => import('./PlanPage.svelte') },
+    { path: '/failovers/:tenant/:name/:tab?', load: () => import('./FailoverPage.svelte') },
+  ],
+  objects: [
+    { kind: 'recovery_plan', href: (name, tenant) => `/recovery/${tenant}/${name}` },
+    { kind: 'failover', href: (name, tenant) => `/failovers/${tenant}/${name}`, apart: true },
+  ],
+} satisfies Area

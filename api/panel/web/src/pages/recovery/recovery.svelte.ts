@@ -1,0 +1,103 @@
+import { type Choice, type Chosen, act } from '../../act/act.svelte'
+import { tenantFlag } from '../../act/flags'
+import type { Objects } from '../../api/client'
+import { duration, moment, span } from '../../format'
+import type { Tone } from '../../parts/tone'
+import t from '../../texts/en/recovery'
+
+export type Plan = Objects['RecoveryPlan']
+export type Replication = Objects['Replication']
+export type Failover = Objects['Failover']
+
+const tones: Record<string, Tone> = {
+  ok: 'good', done: 'good', first: 'busy', running: 'busy', error: 'warn', unconfirmed: 'bad', missed: 'bad', failed: 'bad',
+}
+
+export const look = (state: string): { tone: Tone; text: string } => ({ tone: tones[state] ?? 'idle', text: t.states[state] ?? state })
+export const keyOf = (object: { tenant?: string; name: string }): string => `${object.tenant}/${object.name}`
+export const took = (ms: number): string => (ms < 10_000 ? `${(Math.max(0, ms) / 1000).toFixed(1)} s` : duration(ms / 1000))
+export const measured = (run: Failover, ns = 0): string => (run.rto_ns || run.state === 'done' ? took(ns / 1e6) : '')
+
+const rpoSeconds = (plan: Plan): number => (plan.rpo_ns ?? 300e9) / 1e9
+export const rpoOf = (plan: Plan | undefined): string => (plan ? span(rpoSeconds(plan)) : '')
+
+/** clock is the time in ms. It advances every second while the calling component is shown. */
+export function clock(): { now: number } {
+  const time = $state({ now: Date.now() })
+  $effect(() => {
+    const timer = setInterval(() => (time.now = Date.now()), 1000)
+    return () => clearInterval(timer)
+  })
+  return time
+}
+
+/** newestOf is the point that the lag is measured by: a standby's own, or that of the owner's slowest target. */
+export function newestOf(rep: Replication): Objects['RecoveryPoint'] | undefined {
+  const points = rep.role === 'owner' ? (rep.targets ?? []).map((target) => target.point) : [rep.points?.[0]]
+  return points.includes(undefined) ? undefined : points.sort((a, b) => Date.parse(a!.time) - Date.parse(b!.time))[0]
+}
+
+export function lagOf(rep: Replication, now: number): string {
+  const point = newestOf(rep)
+  return point ? duration((now - Date.parse(point.time)) / 1000) : ''
+}
+
+export function problemsOf(rep: Replication): string[] {
+  const targets = (rep.targets ?? []).flatMap(({ region, problem, error }) => [problem && t.cannotStart(region, problem), error && t.cannotSend(region, error)])
+  return [rep.awaited?.length ? t.unconfirmed : '', rep.error, ...targets].filter((text): text is string => !!text)
+}
+
+export function stateOf(rep: Replication, plan: Plan | undefined, now: number): string {
+  const point = newestOf(rep)
+  if (rep.awaited?.length) return 'unconfirmed'
+  if (!plan) return 'ok' // a witness
+  if (now - Date.parse(point?.time ?? rep.created_at ?? '') > rpoSeconds(plan) * 1000) return 'missed'
+  return problemsOf(rep).length ? 'error' : point ? 'ok' : 'first'
+}
+
+export function perform(verb: 'sync' | 'keep', { name, tenant = 'default' }: Replication): void {
+  const keeps = verb === 'keep'
+  act({
+    title: `${t.verbs[verb]}: ${name}`,
+    verb: t.verbs[verb],
+    done: keeps ? t.kept : t.synced,
+    danger: keeps,
+    confirm: keeps ? name : undefined,
+    steps: [{ name, change: { method: 'POST', path: `/v1/recovery_plans/${name}/${verb}`, query: { tenant } } }],
+    command: () => [keeps ? 'failover' : 'replication', verb, name, ...tenantFlag(tenant)],
+  })
+}
+
+/** failOver opens the dialog, whose plan is the preview: the order, the placement and the data at stake. */
+export function failOver(verb: 'test' | 'execute' | 'back' | 'force', rep: Replication): void {
+  const { name, tenant = 'default', owner_region: owner, targets, points } = rep
+  const [test, back, force] = [verb === 'test', verb === 'back', verb === 'force']
+  const choices: Choice[] = [{ name: 'reason', label: t.reason, value: '' }]
+  if (!back && targets && targets.length > 1) {
+    const options = targets.map(({ region }) => ({ value: region, label: region }))
+    choices.unshift({ name: 'to', label: t.target, value: '', options: [{ value: '', label: t.firstHealthy }, ...options] })
+  }
+  if ((test || force) && rep.role === 'standby' && points) {
+    const options = points.map(({ number, time }) => ({ value: String(number), label: moment(time) }))
+    choices.unshift({ name: 'point', label: t.point, value: '', options: [{ value: '', label: t.newest }, ...options] })
+  }
+  const body = ({ to, point, reason }: Chosen) => ({
+    to: to || undefined, point: Number(point) || undefined, reason: reason || undefined,
+    ...(test ? { test } : back ? { back } : force ? { force, confirm: owner } : {}),
+  })
+  act({
+    title: `${t.verbs[verb]}: ${name}`,
+    verb: t.verbs[verb],
+    done: t.started,
+    danger: !test,
+    choices,
+    lost: force ? [t.forceWarning(owner)] : undefined,
+    confirm: force ? owner : undefined,
+    steps: [{ name, change: (chosen) => ({ method: 'POST', path: `/v1/recovery_plans/${name}/failover`, query: { tenant }, body: body(chosen) }) }],
+    command: (_, chosen) => [
+      'failover', ...(force ? ['execute', name, '--force'] : [verb, name]),
+      ...Object.entries(chosen).flatMap(([flag, value]) => (value ? [`--${flag}`, String(value)] : [])),
+      ...tenantFlag(tenant),
+    ],
+  })
+}
