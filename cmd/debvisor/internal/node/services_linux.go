@@ -21,10 +21,13 @@ func (n *node) services() (leader []control.Service, agents []agent.Service) {
 	for _, s := range []service{
 		n.secretHookService(),
 		n.boardService(),
+		n.regionService(),
+		n.takeoverService(),
 		n.meterService(),
 		n.jobService(),
 		n.hostConfigService(),
 		n.backupService(),
+		n.replicationService(),
 		{leader: alert.New(n.alertConfig())},
 		{leader: baseline.New(n.metricQuerier())},
 		{leader: statement.New()},

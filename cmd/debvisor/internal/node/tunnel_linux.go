@@ -46,6 +46,7 @@ func (n *node) tunnelServices() map[string]tunnelService {
 		tunnelStatus:  {tunnel.BetweenNodes, n.serveStatus},
 
 		tunnelCertificateEnd: {tunnel.BetweenNodes, n.serveCertificateEnd},
+		tunnelRegionHealth:   {tunnel.BetweenNodes, n.serveRegionHealth},
 
 		tunnelForeign:  {tunnel.BetweenNodes, n.serveForeign},
 		tunnelAdoption: {tunnel.BetweenNodes, n.serveAdoption},
@@ -58,6 +59,8 @@ func (n *node) tunnelServices() map[string]tunnelService {
 		tunnelMoveTo:   {tunnel.BetweenNodes, n.serveMoveTo},
 
 		tunnelBackupStore: {tunnel.BetweenNodes, n.serveBackupStore},
+		tunnelRecovery:    {tunnel.BetweenNodes, n.serveRecovery},
+		tunnelGuestPort:   {tunnel.BetweenNodes, n.serveGuestPort},
 
 		tunnelTelemetry: {tunnel.BetweenNodes, n.serveTelemetry},
 		tunnelTraceKeep: {tunnel.BetweenNodes, n.serveTraceKeep},
