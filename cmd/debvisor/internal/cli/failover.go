@@ -100,7 +100,7 @@ func (a *app) failOver(ctx context.Context, c *client.Client, cmd *cobra.Command
 		if p.At == f.args.To {
 			f.args.To = "" // that region may know itself by another name
 		}
-		if c, err = a.clientFor(p.At); err == nil {
+		if c, err = a.clientFor(c, p.At); err == nil {
 			p, err = c.PreviewFailover(ctx, a.tenantName(), plan, f.args)
 		}
 	}
@@ -304,6 +304,10 @@ func showFailoverCommand(a *app) *cobra.Command {
 }
 
 // clientFor is a client whose requests go to another region.
-func (a *app) clientFor(region string) (*client.Client, error) {
-	return nil, api.Errorf(api.CodeConflict, "this has to be done in region %s", region).Do("repeat it there")
+func (a *app) clientFor(c *client.Client, region string) (*client.Client, error) {
+	if a.region != "" { // the name is that region's, and may mean another one here
+		return nil, api.Errorf(api.CodeConflict, "this has to be done in the region that %s calls %s", a.region, region).
+			Do("repeat it there, or with another --region")
+	}
+	return c.InRegion(region), nil
 }

@@ -222,7 +222,7 @@ func syncReplicationCommand(a *app) *cobra.Command {
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
 			rep, _, err := client.Resource[api.Replication](c, api.KindReplication).Get(ctx, a.tenantName(), args[0], client.ReadOptions{})
 			if err == nil && rep.Role == api.RoleStandby {
-				if c, err = a.clientFor(rep.OwnerRegion); err != nil {
+				if c, err = a.clientFor(c, rep.OwnerRegion); err != nil {
 					return err
 				}
 			}

@@ -44,7 +44,7 @@ func TestPlansAreCheckedAndDeclared(t *testing.T) {
 	west.says("replication status", "shop", "standby", "east")
 	west.says("why vm/db", "is a standby here")
 	east.refuses(map[string]string{"vm replicate db --to west": "replication loop"})
-	west.refuses(map[string]string{"vm replicate db --to east": "replication loop"})
+	west.refuses(map[string]string{"vm replicate db --to east": "replication loop", "backup create db": "has no backup store"})
 	west.says("plan --set shop --prune -f "+writeIn(t, dir, "other.hcl", `firewall "other" {}`), "0 to delete")
 	if status := west.must("backup status").out; strings.Contains(status, "db") {
 		t.Errorf("a standby is listed as a VM:\n%s", status)

@@ -203,7 +203,7 @@ func TestChangesCanBePlannedAndListsWatched(t *testing.T) {
 			return
 		}
 		planned := cmd.Flags().Lookup("plan") != nil
-		startsTask := name == "backup test" || name == "backup verify" || name == "alert test"
+		startsTask := name == "backup test" || name == "backup verify" || name == "alert test" || name == "failover test"
 		computed := name == "trend list" || name == "anomaly list" // from history, which sends no events
 		shows := slices.Contains(looking(), cmd.Name()) && !startsTask
 		if planned == (shows || unplanned()[name] != "") {
