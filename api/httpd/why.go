@@ -370,6 +370,8 @@ func (s *story) present(res resourceOf, key, id string, own []api.Record) (strin
 		return recovery.Outcome(fsm.Failovers.Get(s.view, key)), nil
 	case api.KindAlert:
 		return s.presentAlert(key), nil
+	case api.KindRegion:
+		return s.presentRegion(key), nil
 	case api.KindFlag:
 		return s.presentFlag(key), nil
 	case api.KindInstance:
