@@ -37,10 +37,10 @@ func backups() *noun[api.Backup] {
 		text("DATA", false, func(b *api.Backup) string { return api.FormatSize(b.DataBytes) }),
 		text("ADDED", false, func(b *api.Backup) string { return api.FormatSize(b.AddedBytes) }),
 		{title: "AGE", keep: true, value: func(a *app, b *api.Backup) string { return age(a.now(), b.Time) }},
+		{title: "PLAN", value: func(_ *app, b *api.Backup) string { return dash(b.Plan) }},
 		text("TIME", true, func(b *api.Backup) string { return slotText(b.Time) }),
 		text("PROBLEM", true, func(b *api.Backup) string { return cmp.Or(b.Reason, b.Damage) }),
 		text("POLICY", true, func(b *api.Backup) string { return b.Policy }),
-		text("PLAN", true, func(b *api.Backup) string { return b.Plan }),
 		text("DISKS", true, func(b *api.Backup) string {
 			var disks []string
 			for _, d := range b.Disks {

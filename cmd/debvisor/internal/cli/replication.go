@@ -46,11 +46,11 @@ func (p *planFlags) flags(cmd *cobra.Command) {
 	f.StringVar(&p.bandwidth, "bandwidth", "", "send at most this much per second and VM, e.g. 50MiB")
 	f.IntVar(&p.given.Keep, "keep", 0, fmt.Sprintf("keep the last N recovery points (default %d)", api.PointsDefault))
 	f.DurationVar(&p.given.MaxLoss, "max-loss", 0, "fail over automatically only if the newest point is younger (default: twice the RPO)")
-	f.StringToStringVar(&p.networks, "network", nil, "use another network at the target, as HERE=THERE")
-	f.StringToStringVar(&p.given.Pools, "pool", nil, "use another pool at the target, as HERE=THERE")
+	f.StringToStringVar(&p.networks, "network", nil, "use another network at the target, as `HERE=THERE`")
+	f.StringToStringVar(&p.given.Pools, "pool", nil, "use another pool at the target, as `HERE=THERE`")
 	f.DurationVar(&p.given.RPO, "rpo", 0, "maximum age of the newest recovery point, at least 1m (default 5m)")
 	f.StringVar(&p.given.Strategy, "strategy", "", "graceful, manual, automatic or cascading (default manual)")
-	f.StringToStringVar(&p.subnets, "subnet", nil, "move the addresses of a network, as NETWORK:SUBNET=SUBNET")
+	f.StringToStringVar(&p.subnets, "subnet", nil, "move the addresses of a network, as `NET:CIDR=CIDR`")
 	f.DurationVar(&p.testEvery.Every, "test-every", 0, "run a test failover at this interval, e.g. 7d; 0 turns that off")
 	f.StringSliceVar(&p.given.To, "to", nil, "target regions, in order of preference")
 	f.StringVar(&p.given.Witness, "witness", "", "third region that decides an automatic failover")
@@ -104,7 +104,7 @@ func (p *planFlags) mapNetworks(cmd *cobra.Command, plan *api.RecoveryPlan) erro
 		to := p.subnets[from]
 		network, subnet, ok := strings.Cut(from, ":")
 		if !ok {
-			return usage(cmd, "--subnet %q is not NETWORK:SUBNET=SUBNET, e.g. prod:10.1.0.0/24=10.2.0.0/24", from+"="+to)
+			return usage(cmd, "--subnet %q is not NET:CIDR=CIDR, e.g. prod:10.1.0.0/24=10.2.0.0/24", from+"="+to)
 		}
 		m := mapping(network)
 		if m.Subnets == nil {

@@ -28,7 +28,7 @@ func TestPlansAreCheckedAndDeclared(t *testing.T) {
 		"vm replicate web --to west":             "prod",
 		"vm replicate db --to west --rpo 5s":     "1m",
 		"replication setup shop --to west":       "--vms or --selector",
-		"vm replicate db --to west --subnet a=b": "NETWORK:SUBNET=SUBNET",
+		"vm replicate db --to west --subnet a=b": "NET:CIDR=CIDR",
 		"replication status shop":                "does not exist",
 	})
 	west.must("network create dr --driver isolated")
@@ -50,5 +50,5 @@ func TestPlansAreCheckedAndDeclared(t *testing.T) {
 		t.Errorf("a standby is listed as a VM:\n%s", status)
 	}
 	east.must("replication delete shop --yes")
-	west.says("backup list -o wide", "from-east", "shop")
+	west.says("backup list", "from-east", "shop")
 }

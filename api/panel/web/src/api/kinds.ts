@@ -39,6 +39,9 @@ export interface Kinds {
   backup_store_state: Objects['BackupStoreState']
   backup_policy: Objects['BackupPolicy']
   backup: Objects['Backup']
+  recovery_plan: Objects['RecoveryPlan']
+  replication: Objects['Replication']
+  failover: Objects['Failover']
   monitoring_config: Objects['MonitoringConfig']
   receiver: Objects['Receiver']
   rotation: Objects['Rotation']
@@ -97,6 +100,9 @@ export const kinds: Record<keyof Kinds, { plural: string; tenantScope: boolean }
   backup_store_state: { plural: 'backup_store_states', tenantScope: false },
   backup_policy: { plural: 'backup_policies', tenantScope: true },
   backup: { plural: 'backups', tenantScope: true },
+  recovery_plan: { plural: 'recovery_plans', tenantScope: true },
+  replication: { plural: 'replications', tenantScope: true },
+  failover: { plural: 'failovers', tenantScope: true },
   monitoring_config: { plural: 'monitoring_config', tenantScope: false },
   receiver: { plural: 'receivers', tenantScope: false },
   rotation: { plural: 'rotations', tenantScope: false },
