@@ -37,7 +37,7 @@ func TestPlansAreCheckedAndDeclared(t *testing.T) {
 	dir := t.TempDir()
 	file := writeIn(t, dir, "shop.hcl", blocksOf(t, "../../../../docs/guide/disaster-recovery.md")[0])
 	east.must("apply --yes --set shop -f " + file)
-	east.says("plan --set shop -f "+file, "nothing to do")
+	east.says("plan --set shop -f "+file, "1 unchanged")
 	east.must("replication setup shop --rpo 2m --test-every 0")
 	east.must("replication sync shop")
 	east.says("replication status shop", "owner", "2m", "not armed", "db, web")
