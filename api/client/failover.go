@@ -10,7 +10,8 @@ import (
 )
 
 func recoveryCall(tenant, plan, verb string, body any) *call {
-	return &call{method: http.MethodPost, path: "/v1/recovery_plans/" + url.PathEscape(plan) + "/" + verb, query: tenantQuery(tenant), in: body}
+	return &call{method: http.MethodPost, path: "/v1/recovery_plans/" + url.PathEscape(plan) + "/" + verb,
+		query: tenantQuery(tenant), in: body}
 }
 
 // CheckRecoveryPlan asks each target of a plan, which need not be stored, whether its VMs could start there.

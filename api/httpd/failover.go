@@ -65,7 +65,7 @@ func (s *Server) registerFailovers() error {
 					return x.stored(http.StatusOK, x.s.resources[api.KindReplication], key, out)
 				})
 			}),
-		handle(s, change("sync", nil, api.Action{}, "Send a new recovery point to every target"), func(x *exchange, in *recoveryChangeInput) error {
+		handle(s, change("sync", nil, api.Action{}, "Send a recovery point to every target"), func(x *exchange, in *recoveryChangeInput) error {
 			key, err := x.mayRecover(in.Name, in.Plan)
 			if err != nil {
 				return err

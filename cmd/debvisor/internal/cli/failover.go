@@ -281,7 +281,8 @@ func showFailoverCommand(a *app) *cobra.Command {
 		Example: "  debvisor failover show shop", Args: exactly("NAME"), ValidArgsFunction: a.completeArgs(n),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
 			name := args[0]
-			if rep, _, err := client.Resource[api.Replication](c, api.KindReplication).Get(ctx, a.tenantName(), name, client.ReadOptions{}); err == nil {
+			plans := client.Resource[api.Replication](c, api.KindReplication)
+			if rep, _, err := plans.Get(ctx, a.tenantName(), name, client.ReadOptions{}); err == nil {
 				name = cmp.Or(rep.Failover, name)
 			}
 			run, err := n.get(ctx, c, a.tenantName(), name, client.ReadOptions{})

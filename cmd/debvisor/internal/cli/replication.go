@@ -208,8 +208,8 @@ func replicateVMCommand(a *app) *cobra.Command {
 			return api.Errorf(api.CodeConflict, "is replicated here from region %s; sending it on would be a replication loop", rep.OwnerRegion).
 				On(api.KindVM, plan.Name).Do("add the target in that region: debvisor replication setup %s --to ...", plan.Name)
 		}
-		return api.Errorf(api.CodeConflict, "is already replicated to %s; a second plan could form a replication loop", strings.Join(have.To, ", ")).
-			On(api.KindVM, plan.Name).Do("change its plan with: debvisor replication setup %s", plan.Name)
+		return api.Errorf(api.CodeConflict, "is already replicated to %s; a second plan could form a replication loop",
+			strings.Join(have.To, ", ")).On(api.KindVM, plan.Name).Do("change its plan with: debvisor replication setup %s", plan.Name)
 	})
 	p.flags(cmd)
 	return cmd
@@ -308,7 +308,8 @@ func replicationStatusCommand(a *app) *cobra.Command {
 
 func replicationRows() *noun[replicationRow] {
 	text := func(title string, wide bool, value func(*replicationRow) string) column[replicationRow] {
-		return column[replicationRow]{title: title, wide: wide, keep: !wide, value: func(_ *app, r *replicationRow) string { return dash(value(r)) }}
+		return column[replicationRow]{title: title, wide: wide, keep: !wide,
+			value: func(_ *app, r *replicationRow) string { return dash(value(r)) }}
 	}
 	setting := func(title string, wide bool, value func(*api.RecoveryPlan) string) column[replicationRow] {
 		return text(title, wide, func(r *replicationRow) string {
