@@ -14,6 +14,7 @@ func TestAPlanFailsOverAndBack(t *testing.T) {
 	east, west := eastAndWest(t)
 	east.must("vm create web --memory 128MiB --disk 16MiB")
 	east.must("vm replicate web --to west")
+	east.must("replication sync web") // the target learns of the plan with its first point
 	west.must("replication sync web")
 	east.says("failover execute web --to west --plan", "graceful failover", "node1", "no data is lost")
 	east.says("failover execute web --force --plan", "two regions", "recovery point")
