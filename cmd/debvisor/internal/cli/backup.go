@@ -37,10 +37,10 @@ func backups() *noun[api.Backup] {
 		text("DATA", false, func(b *api.Backup) string { return api.FormatSize(b.DataBytes) }),
 		text("ADDED", false, func(b *api.Backup) string { return api.FormatSize(b.AddedBytes) }),
 		{title: "AGE", keep: true, value: func(a *app, b *api.Backup) string { return age(a.now(), b.Time) }},
+		{title: "PLAN", value: func(_ *app, b *api.Backup) string { return dash(b.Plan) }},
 		text("TIME", true, func(b *api.Backup) string { return slotText(b.Time) }),
 		text("PROBLEM", true, func(b *api.Backup) string { return cmp.Or(b.Reason, b.Damage) }),
 		text("POLICY", true, func(b *api.Backup) string { return b.Policy }),
-		text("PLAN", true, func(b *api.Backup) string { return b.Plan }),
 		text("DISKS", true, func(b *api.Backup) string {
 			var disks []string
 			for _, d := range b.Disks {
@@ -180,6 +180,11 @@ func onlyStore(ctx context.Context, c *client.Client, name string) (string, erro
 		return name, nil
 	}
 	all, err := client.Resource[api.BackupStore](c, api.KindBackupStore).All(ctx, client.ListOptions{})
+	if peers, failed := client.Resource[api.Region](c, api.KindRegion).All(ctx, client.ListOptions{}); err == nil && failed == nil {
+		for _, peer := range peers.Items { // a peer can read the store that was created for its recovery points
+			all.Items = slices.DeleteFunc(all.Items, func(s api.BackupStore) bool { return peer.Store == "" && s.Name == peer.StoreName() })
+		}
+	}
 	switch {
 	case api.CodeOf(err) == api.CodeForbidden:
 		return "", &usageError{err: errors.New("--store is required; ask an admin for the name of a backup store")}
