@@ -16,7 +16,7 @@ type filter struct {
 	many   string                       // for the summary, after a number
 }
 
-const filterCount = 20
+const filterCount = 21
 
 // filters come in the order in which a node's first reason is looked for: what
 // an operator must mend first, then what the VM asks, then room.
@@ -37,6 +37,7 @@ var filters = [filterCount]filter{
 	{passes: givesCPU, why: whyCPUModel, one: "cannot give the VM's CPU model", many: "cannot give the VM's CPU model"},
 	{passes: givesTPM, why: whyTPM, one: "cannot give a TPM", many: "cannot give a TPM"},
 	{passes: givesUEFI, why: whyUEFI, one: "has no UEFI for guests", many: "have no UEFI for guests"},
+	{passes: keepsLease, why: whyNoLease, one: "has no watchdog", many: "have no watchdog"},
 	{passes: isLicensed, why: whyUnlicensed, one: "would exceed a software license", many: "would exceed a software license"},
 	{passes: hasMemory, why: whyMemory, one: "is full (memory)", many: "are full (memory)"},
 	{passes: hasCPU, why: whyCPU, one: "is full (CPU)", many: "are full (CPU)"},
@@ -109,6 +110,14 @@ func whyNotLive(_ *request, h *host) string {
 func runsGuests(_ *request, h *host) bool { return !h.row.Witness }
 
 func whyWitness(*request, *host) string { return "a witness: it votes and runs no VMs" }
+
+func keepsLease(r *request, h *host) bool {
+	return r.vm.HA != api.HALease || !r.c.witnessed[r.vm.ID] || h.row.Guard(api.HALease) != ""
+}
+
+func whyNoLease(*request, *host) string {
+	return "no watchdog, which the VM's automatic recovery plan needs"
+}
 
 func isSchedulable(_ *request, h *host) bool { return !h.row.Unschedulable }
 

@@ -49,6 +49,7 @@ type Input struct {
 
 	Licenses   []License
 	Recovering map[string]bool // IDs of the VMs that lost their host or are being restored
+	Witnessed  map[string]bool // IDs of the VMs whose recovery plan has a witness
 }
 
 // Cluster is the picture that decisions are made on. It is not safe for use by
@@ -75,6 +76,7 @@ type Cluster struct {
 
 	licenses   []*licenseUse
 	recovering map[string]bool
+	witnessed  map[string]bool
 }
 
 // host is one node with what it has left.
@@ -130,7 +132,7 @@ func New(in Input) *Cluster {
 		h.index = i
 	}
 	c.locate(in.Replicas)
-	c.recovering = in.Recovering
+	c.recovering, c.witnessed = in.Recovering, in.Witnessed
 	c.addLicenses(in.Licenses)
 	for _, p := range in.VMs {
 		c.Place(p.VM, p.Node)

@@ -59,6 +59,12 @@ func pictureOf(view *fsm.View) place.Input {
 		Drilled:  map[string]string{},
 
 		Recovering: map[string]bool{},
+		Witnessed:  map[string]bool{},
+	}
+	for rep := range fsm.Replications.All(view) {
+		for _, id := range rep.VMs {
+			in.Witnessed[id] = rep.Witness != ""
+		}
 	}
 	for l := range fsm.SoftwareLicenses.All(view) {
 		in.Licenses = append(in.Licenses, place.License{SoftwareLicense: l, Held: fsm.HeldNodes(view, l, licenseTime(view))})
