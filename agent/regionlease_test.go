@@ -51,7 +51,8 @@ func TestAnUnconfirmedPlanStartsNoGuest(t *testing.T) {
 	}
 	h.untilReason(id, "waits until region west confirms")
 	rep := fsm.Replications.Get(h.log.f.Read(), shop.Plan)
-	h.log.must(t, fsm.HearRegion.Entry(fsm.Heard{Region: "west", Word: fsm.PlanWord{Plan: shop.Plan, ID: rep.PlanID, Ownership: rep.Ownership}}))
+	h.log.must(t, fsm.HearRegion.Entry(fsm.Heard{Region: "west",
+		Word: fsm.PlanWord{Plan: shop.Plan, ID: rep.PlanID, Ownership: rep.Ownership}}))
 	h.untilState(id, api.InstanceRunning)
 }
 

@@ -22,8 +22,9 @@ func supervisedRegion(t *testing.T, hub *site, i int, name string) *supervised {
 	hub.plug(i)
 	dir, address := t.TempDir(), nodeAddress(i)+":7443"
 	key := filepath.Join(dir, "admin.key")
-	s := &supervised{beats: t.TempDir(), read: map[string]*readBeats{}, site: &site{t: t, Cluster: harness.Own(t, dir, "DEBVISOR_ADDR="+address,
-		"DEBVISOR_CACERT="+filepath.Join(dir, "node1", "data", "ca.pem"), "DEBVISOR_KEY_FILE="+key)}}
+	s := &supervised{beats: t.TempDir(), read: map[string]*readBeats{}}
+	s.site = &site{t: t, Cluster: harness.Own(t, dir, "DEBVISOR_ADDR="+address,
+		"DEBVISOR_CACERT="+filepath.Join(dir, "node1", "data", "ca.pem"), "DEBVISOR_KEY_FILE="+key)}
 	n := s.Add("node1", address, "ip", "netns", "exec", netns(i))
 	s.inside(i, 0, append([]string{"init", "--key-file", key, "--region", name}, place(n)...)...)
 	s.ReadKey(key)

@@ -170,7 +170,8 @@ func TestTheStandbyTakesOverAfterBothRevocationsAndTheWait(t *testing.T) {
 		t.Fatal("it did not take over")
 	}
 	run := fsm.FailoverOf(w.west.state.Read(), w.west.plan())
-	w.west.must(fsm.AdvanceFailover.Entry(fsm.FailoverAdvance{PlanKey: fsm.PlanKey{Plan: plan}, Failover: run.Name, Seq: run.Seq, Error: "full"}))
+	w.west.must(fsm.AdvanceFailover.Entry(fsm.FailoverAdvance{PlanKey: fsm.PlanKey{Plan: plan}, Failover: run.Name, Seq: run.Seq,
+		Error: "full"}))
 	w.pass(5 * time.Minute)
 	w.notes(run.Name + " failed and is not repeated")
 }

@@ -81,7 +81,8 @@ func (n *node) openMachine(services []agent.Service) error {
 	config := agent.Config{
 		ID: self.ID, Name: self.Name, DataDir: n.config.DataDir, Address: self.Address, Version: n.process.Version,
 		Witness: n.config.Witness,
-		Cluster: replica{n.server}, Fetch: n.fetchImage, Renew: n.renewLease, Elapsed: supervise.Boottime, Certificate: n.server.Renew, Logger: n.logger.Named("agent"),
+		Cluster: replica{n.server}, Fetch: n.fetchImage, Renew: n.renewLease, Elapsed: supervise.Boottime,
+		Certificate: n.server.Renew, Logger: n.logger.Named("agent"),
 	}
 	var err error
 	if config.Times, config.Profile, err = n.config.Times(); err != nil {
