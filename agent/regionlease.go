@@ -117,7 +117,7 @@ func (a *Agent) unfitForPlan(view *fsm.View, id string, guarded bool) string {
 	default:
 		return ""
 	}
-	return fmt.Sprintf("cannot run on node %s: automatic recovery plan %s needs %s", a.config.Name, rep.Name, need)
+	return fmt.Sprintf("on node %s, automatic recovery plan %s needs %s", a.config.Name, rep.Name, need)
 }
 
 // limitGuard puts a guest that is guarded, and does not exist yet, under the lease of its plan. If that fails, it releases the guard.
@@ -158,8 +158,11 @@ func (n Node) RegionLeased(vmID string) bool {
 	a, view := n.a, n.a.view()
 	row := fsm.Instances.Get(view, vmID)
 	// The destination of a migration may have guarded the guest before the plan had a witness.
-	if witnessed(view, vmID) == nil || row == nil || row.Owner != a.config.Name || row.Migration != nil ||
-		a.unfitForPlan(view, vmID, guardedRow(row)) != "" {
+	if witnessed(view, vmID) == nil || row == nil || row.Owner != a.config.Name || row.Migration != nil {
+		return false
+	}
+	if why := a.unfitForPlan(view, vmID, guardedRow(row)); why != "" {
+		a.log.Warn("the recovery point of a VM allows no automatic failover", "vm", row.VM, "reason", why)
 		return false
 	}
 	a.regions.telling.Lock()

@@ -72,6 +72,7 @@ func TestAStandbyTakesOverAutomatically(t *testing.T) {
 		apply(leasedVM)
 		id := waitRunning(t, east.Client(10*time.Second), "web", time.Minute).Name
 		apply(automaticPlan)
+		east.Must("replication", "sync", "shop")
 		west.untilPlan("a point allows a takeover", func(r *api.Replication) bool { return r.Point(0) != nil && r.Point(0).Witness != "" })
 
 		hub.isolate(2)
