@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -74,9 +75,6 @@ func (a *Agent) startGuest(ctx context.Context, s *sight) verdict {
 // tryStart resolves everything that the guest needs, writes down what it may
 // touch, makes sure that the rows still say so, and starts it.
 func (a *Agent) tryStart(ctx context.Context, s *sight, start func(context.Context, plugins.DomainSpec) error) error {
-	if err := a.planWait(s); err != nil {
-		return err
-	}
 	if err := a.mayStart(ctx, s); err != nil {
 		return err
 	}
@@ -113,10 +111,7 @@ func (a *Agent) tryStart(ctx context.Context, s *sight, start func(context.Conte
 	if !a.still(s) || !a.volumesKept(s.view, volumes) {
 		return errAgain // the record stays until the domain is removed
 	}
-	if err := a.protect(ctx); err != nil {
-		return err
-	}
-	if err := a.confirmPlan(ctx, s); err != nil {
+	if err := cmp.Or(a.protect(ctx), a.confirmPlan(ctx, s)); err != nil {
 		return err
 	}
 	a.log.Info("starting guest", "vm", s.row.VM, "id", s.id, "gen", s.row.Gen)
@@ -159,6 +154,9 @@ func (s *sight) startTimeout() time.Duration {
 
 // mayStart refuses what could make a guest run twice.
 func (a *Agent) mayStart(ctx context.Context, s *sight) error {
+	if err := a.planWait(s); err != nil {
+		return err
+	}
 	if guardedRow(s.row) {
 		one, _ := a.records.find(s.id)
 		return a.mayRun(s.row, one.Gen)
