@@ -162,7 +162,8 @@ func (w *world) restore(i int) {
 		return
 	}
 	r := w.regions[i]
-	r.row, r.guest, r.leaving, r.leaseEnd, r.offAt = r.backups[w.IntN(len(r.backups))], false, false, 0, 0
+	r.backups = r.backups[:1+w.IntN(len(r.backups))] // the later ones belong to an abandoned history, which may have used the same terms
+	r.row, r.guest, r.leaving, r.leaseEnd, r.offAt = r.backups[len(r.backups)-1], false, false, 0, 0
 	r.life, r.watch = r.life+1, ownership.NewWatch(w.clock(i))
 	for peer := range w.regions {
 		r.awaited[peer] = peer != i && w.shares(i, peer)
