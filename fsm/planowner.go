@@ -29,7 +29,9 @@ func WordFor(r Reader, rep *api.Replication, peer *api.Region) PlanWord {
 	if plan := RecoveryPlans.Get(r, w.Plan); rep.Role == api.RoleOwner && (plan.Witness == peer.Name || rep.Witness == peer.ClusterID) {
 		w.Standby = Regions.Get(r, plan.To[0]).ClusterID
 	}
-	if rep.Role == api.RoleOwner {
+	if rep.Role == api.RoleWitness {
+		w.Ownership = ownership.Relay(rep.Ownership, peer.ClusterID)
+	} else if rep.Role == api.RoleOwner {
 		w.Witness = rep.Witness
 	} else if newest := rep.Point(0); newest != nil {
 		w.Witness = newest.Witness

@@ -37,6 +37,15 @@ func Merge(own, heard api.Ownership) api.Ownership {
 	return out
 }
 
+// Relay is what a witness tells a peer. It never makes that peer the owner: the region that released the plan may have been restored
+// from a backup since, and have got the same term from its standby.
+func Relay(o api.Ownership, to string) api.Ownership {
+	if o.Owner == to {
+		return api.Ownership{Revoked: o.Revoked}
+	}
+	return o
+}
+
 // Pass gives the plan to a region in the next term. The owner may do so once its guests are confirmed off.
 func Pass(o api.Ownership, to string) api.Ownership {
 	o.Term, o.Owner = o.Term+1, to

@@ -179,6 +179,9 @@ func (w *world) shares(i, peer int) bool {
 // tell sends a region's claim, as fsm.HearRegion takes it in.
 func (w *world) tell(from, to int) {
 	heard, gone, sender, r := w.regions[from].own, !w.shares(from, to), w.regions[from], w.regions[to]
+	if from == witness {
+		heard = ownership.Relay(heard, r.id)
+	}
 	w.send(from, to, func() {
 		switch was := r.own; {
 		case !w.shares(to, from):
@@ -363,6 +366,9 @@ func TestNoPlanRunsInTwoRegions(t *testing.T) {
 		if seen[event] < 100 {
 			t.Errorf("only %d of %s were simulated", seen[event], event)
 		}
+	}
+	if failure := newWorld(7388, noMutantAtAll, seen).run(); failure != "" { // fails without Relay
+		t.Error(failure)
 	}
 	t.Log(seen)
 }
