@@ -22,8 +22,9 @@ func supervisedRegion(t *testing.T, hub *site, i int, name string) *supervised {
 	hub.plug(i)
 	dir, address := t.TempDir(), nodeAddress(i)+":7443"
 	key := filepath.Join(dir, "admin.key")
-	s := &supervised{beats: t.TempDir(), read: map[string]*readBeats{}, site: &site{t: t, Cluster: harness.Own(t, dir, "DEBVISOR_ADDR="+address,
-		"DEBVISOR_CACERT="+filepath.Join(dir, "node1", "data", "ca.pem"), "DEBVISOR_KEY_FILE="+key)}}
+	s := &supervised{beats: t.TempDir(), read: map[string]*readBeats{}}
+	s.site = &site{t: t, Cluster: harness.Own(t, dir, "DEBVISOR_ADDR="+address,
+		"DEBVISOR_CACERT="+filepath.Join(dir, "node1", "data", "ca.pem"), "DEBVISOR_KEY_FILE="+key)}
 	n := s.Add("node1", address, "ip", "netns", "exec", netns(i))
 	s.inside(i, 0, append([]string{"init", "--key-file", key, "--region", name}, place(n)...)...)
 	s.ReadKey(key)
@@ -71,6 +72,7 @@ func TestAStandbyTakesOverAutomatically(t *testing.T) {
 		apply(leasedVM)
 		id := waitRunning(t, east.Client(10*time.Second), "web", time.Minute).Name
 		apply(automaticPlan)
+		east.Must("replication", "sync", "shop")
 		west.untilPlan("a point allows a takeover", func(r *api.Replication) bool { return r.Point(0) != nil && r.Point(0).Witness != "" })
 
 		hub.isolate(2)

@@ -162,7 +162,8 @@ func (w *world) restore(i int) {
 		return
 	}
 	r := w.regions[i]
-	r.row, r.guest, r.leaving, r.leaseEnd, r.offAt = r.backups[w.IntN(len(r.backups))], false, false, 0, 0
+	r.backups = r.backups[:1+w.IntN(len(r.backups))] // the later ones belong to an abandoned history, which may have used the same terms
+	r.row, r.guest, r.leaving, r.leaseEnd, r.offAt = r.backups[len(r.backups)-1], false, false, 0, 0
 	r.life, r.watch = r.life+1, ownership.NewWatch(w.clock(i))
 	for peer := range w.regions {
 		r.awaited[peer] = peer != i && w.shares(i, peer)
@@ -178,6 +179,9 @@ func (w *world) shares(i, peer int) bool {
 // tell sends a region's claim, as fsm.HearRegion takes it in.
 func (w *world) tell(from, to int) {
 	heard, gone, sender, r := w.regions[from].own, !w.shares(from, to), w.regions[from], w.regions[to]
+	if from == witness {
+		heard = ownership.Relay(heard, r.id)
+	}
 	w.send(from, to, func() {
 		switch was := r.own; {
 		case !w.shares(to, from):
@@ -362,6 +366,9 @@ func TestNoPlanRunsInTwoRegions(t *testing.T) {
 		if seen[event] < 100 {
 			t.Errorf("only %d of %s were simulated", seen[event], event)
 		}
+	}
+	if failure := newWorld(7388, noMutantAtAll, seen).run(); failure != "" { // fails without Relay
+		t.Error(failure)
 	}
 	t.Log(seen)
 }
