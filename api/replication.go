@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"slices"
 	"time"
 )
@@ -34,11 +35,13 @@ type Replication struct {
 	Role        string    `json:"role"`          // of this region: owner, standby or witness
 	OwnerRegion string    `json:"owner_region"`
 	Ownership   Ownership `json:"ownership"`
-	Since       uint64    `json:"since,omitzero"` // index at which the role began
-	Error       string    `json:"error,omitzero"` // why this region cannot play its role
+	Since       uint64    `json:"since,omitzero"`    // index at which the role began
+	SinceAt     time.Time `json:"since_at,omitzero"` // if that was a failover
+	Error       string    `json:"error,omitzero"`    // why this region cannot play its role
 
 	Peers     []string  `json:"peers,omitzero"`      // cluster IDs of the other regions that take part
 	Awaited   []string  `json:"awaited,omitzero"`    // peers that have to answer before VMs start, after a restore or a cold start
+	Unaware   string    `json:"unaware,omitzero"`    // former owner that has not heard of this region's takeover
 	CheckedAt time.Time `json:"checked_at,omitzero"` // when a leader last decided whether they have to
 	Failover  string    `json:"failover,omitzero"`   // name of the newest failover
 
@@ -77,7 +80,7 @@ func (r *Replication) Point(number uint64) *RecoveryPoint {
 }
 
 // Lag is the age of the newest point: at a standby its own, and at the owner that of the target that is furthest behind.
-// Without a point it is the time since the plan was created.
+// Without a point it is the time since the region has had its role.
 func (r *Replication) Lag(now time.Time) (lag time.Duration, hasPoint bool) {
 	newest := []*RecoveryPoint{r.Point(0)}
 	if r.Role == RoleOwner {
@@ -88,7 +91,7 @@ func (r *Replication) Lag(now time.Time) (lag time.Duration, hasPoint bool) {
 	}
 	for _, p := range newest {
 		if p == nil {
-			return max(0, now.Sub(r.CreatedAt)), false
+			return max(0, now.Sub(cmp.Or(r.SinceAt, r.CreatedAt))), false
 		}
 		lag = max(lag, now.Sub(p.Time))
 	}

@@ -102,6 +102,9 @@ func arrive(tx *Tx, rep *api.Replication, point uint64, note func(string, ...any
 	plan := inbound(tx, rep)
 	for _, b := range PointBackups(tx, rep, point) {
 		s, def := Standbys.Get(tx, b.VMID), BackupDefinitions.Get(tx, b.Definition)
+		if s == nil {
+			return api.Errorf(api.CodeConflict, "vm %s has no standby volumes", b.VM)
+		}
 		vm := def.VM
 		if s.Former == nil || b.Created > s.Created { // else it is this region's own backup, with this region's names
 			vm = arriving(tx, &plan, vm, s.Former, note)
@@ -211,6 +214,11 @@ func (f *FSM) TryArrival(region string, in Arrivals) (view *View, notes []string
 		}
 		if rep, _ := editPlan(tx, keyOf(&in.Plan.Meta)); rep != nil {
 			_ = removeClones(tx, rep) // a failover ends a test
+		}
+		for _, s := range slices.Collect(Standbys.By(tx, "plan", keyOf(&in.Plan.Meta))) {
+			if !slices.ContainsFunc(in.VMs, func(vm ReceivedVM) bool { return vm.Definition.VM.ID == s.Name }) {
+				_ = dropStandby(tx, s) // it only matters if a VM needs the names of its volumes, which is reported then
+			}
 		}
 		for _, vm := range in.VMs {
 			if err := tryVM(tx, &in.Plan, vm, note); err != nil {

@@ -43,6 +43,9 @@ var BeginFailover = transition("failover.begin", Failovers, func(tx *Tx, in Fail
 		}
 		enter(tx, &run, api.PhasePrepare, "prepare the volumes")
 	}
+	if run.Driver() == ClusterID(tx) {
+		run.Seq++ // 1 marks a request that the other region has yet to take on
+	}
 	if err := run.Validate(); err != nil {
 		return nil, api.AsError(err)
 	}
@@ -68,7 +71,7 @@ func checkFailover(tx *Tx, rep *api.Replication, in FailoverRequest) *api.Error 
 		return api.Invalid("to", "%q is not a target that this region can fail the plan over to", api.CleanText(in.To, api.NameLengthMax))
 	case takes && rep.Role == api.RoleOwner:
 		return api.Invalid("force", "is for a region that has lost the owner").Do("omit it, or run this in region %s", in.To)
-	case takes && RecoveryPlans.Get(tx, in.Plan).Strategy == api.PlanGraceful:
+	case takes && RecoveryPlans.Get(tx, in.Plan).Strategy == api.PlanGraceful && len(rep.VMs) == 0:
 		return api.Invalid("force", "is not allowed by the graceful strategy").Do("restore its recovery points instead: debvisor backup list")
 	case in.Mode == api.FailoverGraceful && in.Point != 0:
 		return api.Invalid("point", "is for forced failovers and tests")
@@ -296,6 +299,8 @@ func (a *advance) take() *api.Error {
 		if run.Point, run.PointAt = point.Number, point.Time; !graceful {
 			run.Lost = max(0, run.BeganAt.Sub(point.Time))
 		}
+	default: // a former owner starts the VMs that it still has
+		run.Point = 0
 	}
 	if run.Mode == api.FailoverTest {
 		enter(tx, run, api.PhaseClone, "clone the volumes")
@@ -306,7 +311,7 @@ func (a *advance) take() *api.Error {
 		run.Term = next.Term
 		putFailover(tx, *run)
 		setOwnership(tx, rep, next)
-		rep.Awaited, rep.CheckedAt = nil, tx.Time
+		rep.Awaited, rep.Unaware, rep.CheckedAt = nil, run.FromID, tx.Time
 	}
 	if err := arrive(tx, rep, run.Point, a.note); err != nil {
 		return err

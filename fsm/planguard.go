@@ -81,6 +81,12 @@ func checkHeldVM(tx *Tx, before, after *api.VM) *api.Error {
 		}
 		return nil
 	}
+	if before != nil && before.Protected {
+		unprotected := *before
+		if unprotected.Meta, unprotected.Protected = after.Meta, false; sameJSON(unprotected, after) {
+			return nil
+		}
+	}
 	held := []*api.Standby{Standbys.Get(tx, after.ID), first(Standbys.By(tx, "vm", keyOf(&after.Meta)))}
 	for _, key := range volumesOf(after) {
 		held = append(held, first(Standbys.By(tx, "volume", key)))
@@ -105,6 +111,7 @@ func checkHeldVM(tx *Tx, before, after *api.VM) *api.Error {
 
 func checkHeldVolume(tx *Tx, before, after *api.Volume) *api.Error {
 	switch {
+	case before != nil && after != nil && before.Protected && !after.Protected && before.SizeBytes == after.SizeBytes:
 	case before != nil:
 		return heldVolume(tx, keyOf(&before.Meta))
 	case after != nil && after.Source != "":

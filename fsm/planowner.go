@@ -42,11 +42,14 @@ func WordFor(r Reader, rep *api.Replication, peer *api.Region) PlanWord {
 // SharedPlan is the state of a plan that a peer takes part in; nil: there is none with that key and ID.
 func SharedPlan(r Reader, peer *api.Region, key, id string) *api.Replication {
 	rep := Replications.Get(r, key)
-	if rep == nil || rep.PlanID != id || !slices.Contains(rep.Peers, peer.ClusterID) {
+	if rep == nil || rep.PlanID != id || !slices.Contains(rep.Peers, peer.ClusterID) || !peer.Reaches(rep.Tenant) {
 		return nil
 	}
 	return rep
 }
+
+// termMax keeps a peer from making the term overflow.
+const termMax uint64 = 1 << 48
 
 // Heard is the body of recovery_plan.hear.
 type Heard struct {
@@ -73,6 +76,9 @@ func hearRegion(tx *Tx, in Heard) *api.Error {
 		return err
 	}
 	w := in.Word
+	if w.Ownership.Term > termMax {
+		return api.Invalid("term", "is %d", w.Ownership.Term).Allow("at most %d", termMax)
+	}
 	if tx.failingOver = true; SharedPlan(tx, peer, w.Plan, w.ID) == nil {
 		return becomeWitness(tx, peer, w)
 	}
@@ -81,12 +87,15 @@ func hearRegion(tx *Tx, in Heard) *api.Error {
 	if !w.Gone || rep.Role != api.RoleWitness { // a standby that has taken over stops sharing the plan with the witness
 		rep.Awaited = slices.DeleteFunc(rep.Awaited, func(id string) bool { return id == peer.ClusterID })
 	}
+	if rep.Unaware == peer.ClusterID && (w.Gone || w.Ownership.Term >= rep.Ownership.Term) {
+		rep.Unaware = ""
+	}
 	switch fromOwner := peer.ClusterID == rep.Ownership.Owner; {
 	case w.Gone && fromOwner && rep.Role == api.RoleWitness:
 		Replications.delete(tx, w.Plan)
 		return nil
 	case w.Gone && fromOwner:
-		rep.Error, rep.Receiving = "region "+peer.Name+" has stopped replicating this plan; its recovery points stay", nil
+		rep.Error, rep.Receiving = cmp.Or(rep.Error, "region "+peer.Name+" has stopped replicating this plan; its recovery points stay"), nil
 	case !w.Gone:
 		hearFailover(tx, rep, peer, w)
 		setOwnership(tx, rep, ownership.Merge(rep.Ownership, w.Ownership))
@@ -130,11 +139,12 @@ func hearFailover(tx *Tx, rep *api.Replication, peer *api.Region, w PlanWord) {
 	run.From, run.To, run.Steps = RegionName(tx, run.FromID), RegionName(tx, run.ToID), slices.Clone(run.Steps)
 	have := Failovers.Get(tx, keyOf(&run.Meta))
 	if between := run.FromID == self && run.ToID == peer.ClusterID || run.FromID == peer.ClusterID && run.ToID == self; !between ||
-		have != nil && (have.Plan != rep.Name || have.Seq >= run.Seq || have.Running() && have.Driver() == self) {
+		have != nil && (have.Plan != rep.Name || have.Mode != run.Mode || have.ToID != run.ToID || have.Seq >= run.Seq ||
+			have.Driver() == self) {
 		return
 	}
 	current := FailoverOf(tx, rep)
-	if have == nil && run.Running() && run.Driver() == self {
+	if run.Running() && run.Driver() == self {
 		run.Seq++
 		if err := checkRequest(tx, rep, peer, &run, w.Ownership); err != nil {
 			closeFailover(tx, &run, api.CleanText("region "+settings(tx).Region+" refused: "+err.Message, api.TextLengthMax))
@@ -164,7 +174,8 @@ func checkRequest(tx *Tx, rep *api.Replication, peer *api.Region, run *api.Failo
 	switch now := ownership.Merge(rep.Ownership, heard); {
 	case run.Term != now.Term || run.Mode != api.FailoverGraceful && run.Mode != api.FailoverTest:
 		return api.Errorf(api.CodeConflict, "the plan has changed its owner")
-	case run.Phase == api.PhasePrepare && rep.Role == api.RoleStandby && peer.ClusterID == rep.Ownership.Owner:
+	case run.Phase == api.PhasePrepare && run.Mode == api.FailoverTest && peer.ClusterID == now.Owner,
+		run.Phase == api.PhasePrepare && run.Mode == api.FailoverGraceful && run.ToID == now.Owner && now.Arrived < now.Term:
 		return nil
 	case run.Phase != api.PhaseSync || run.Mode != api.FailoverGraceful || rep.Target(peer.Name) == nil || len(rep.Awaited) > 0:
 		return api.Errorf(api.CodeConflict, "it is not the confirmed owner, or does not replicate the plan to the asking region")
@@ -194,7 +205,7 @@ func setOwnership(tx *Tx, rep *api.Replication, o api.Ownership) {
 	case o.Owner == self && was.Owner == self: // a new term after a revocation
 		rep.Ownership.Arrived = o.Term
 	case o.Owner == self:
-		rep.Role, rep.Since, rep.Error, rep.Receiving, rep.Order = api.RoleOwner, tx.Index, "", nil, nil
+		rep.Role, rep.Since, rep.SinceAt, rep.Error, rep.Receiving = api.RoleOwner, tx.Index, tx.Time, "", nil
 		if err := followPlan(tx, rep, RecoveryPlans.Get(tx, keyOf(&rep.Meta))); err != nil {
 			rep.Error = api.CleanText(err.Error(), api.TextLengthMax)
 		}
@@ -209,7 +220,7 @@ func setOwnership(tx *Tx, rep *api.Replication, o api.Ownership) {
 					Object: keyOf(&vm.Meta)})
 			}
 		}
-		rep.Role, rep.Since, rep.Error, rep.Targets, rep.Points = api.RoleStandby, tx.Index, "", nil, nil
+		rep.Role, rep.Since, rep.SinceAt, rep.Error, rep.Targets, rep.Points = api.RoleStandby, tx.Index, tx.Time, "", nil, nil
 		dropTransfers(tx, rep, nil)
 		fallthrough
 	default:
@@ -276,7 +287,7 @@ var KeepPlan = planEffect("recovery_plan.keep", func(tx *Tx, rep *api.Replicatio
 	if run := FailoverOf(tx, rep); run.Running() && !run.Released() {
 		failFailover(tx, rep, run, "cancelled by "+tx.By)
 	}
-	if rep.Awaited, rep.CheckedAt = nil, tx.Time; RecoveryPlans.Get(tx, in.Plan).Strategy != api.PlanAutomatic {
+	if rep.Awaited, rep.Unaware, rep.CheckedAt = nil, "", tx.Time; RecoveryPlans.Get(tx, in.Plan).Strategy != api.PlanAutomatic {
 		rep.Witness = ""
 	}
 	return nil

@@ -198,6 +198,11 @@ func followPlan(tx *Tx, rep *api.Replication, plan *api.RecoveryPlan) *api.Error
 			targets = append(targets, *cmp.Or(rep.Target(name), &api.ReplicationTarget{Region: name}))
 		}
 	}
+	for _, id := range rep.Order { // the former owner's other targets can still force a failover, and have to be heard
+		if id != ClusterID(tx) && RegionOf(tx, id) != nil {
+			peers = including(peers, id)
+		}
+	}
 	rep.Peers, rep.Targets = peers, targets
 	rep.Awaited = slices.DeleteFunc(rep.Awaited, func(id string) bool { return !slices.Contains(peers, id) })
 	dropTransfers(tx, rep, func(t *api.Transfer) bool { return rep.Target(t.Region) == nil })
@@ -254,6 +259,9 @@ func dropPlan(tx *Tx, key string) *api.Error {
 	case rep.Role == api.RoleOwner && rep.Witness != "":
 		return api.Errorf(api.CodeConflict, "cannot be deleted while its target may take over").
 			Do(`set strategy = "manual" first, and run: debvisor replication sync %s`, rep.Name)
+	case rep.Role == api.RoleOwner && rep.Unaware != "":
+		return api.Errorf(api.CodeConflict, "is needed to stop the guests of region %s, which has not heard of the failover",
+			RegionName(tx, rep.Unaware)).Do("if that region is gone for good, first run: debvisor failover keep %s", rep.Name)
 	case rep.Role != api.RoleOwner && len(PlanVMs(tx, rep)) > 0:
 		return api.Errorf(api.CodeConflict, "its VMs now belong to region %s, and their former disks are still being saved", rep.OwnerRegion).
 			Do("wait, or delete the VMs first")

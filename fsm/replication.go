@@ -201,7 +201,11 @@ var ExpectPoint = transition("replication.expect", Replications, func(tx *Tx, in
 		return nil, err
 	}
 	rep.Order, rep.Pools, rep.Peers, rep.Error = in.Order, in.Plan.Pools, nil, ""
-	for _, id := range slices.Concat([]string{peer.ClusterID, in.Witness}, in.Order) {
+	plan, members := mirrorPlan(tx, rep, peer, &in.Plan), []string{peer.ClusterID, in.Witness}
+	for _, name := range plan.To {
+		members = append(members, Regions.Get(tx, name).ClusterID)
+	}
+	for _, id := range slices.Concat(members, in.Order) {
 		if id != ClusterID(tx) && RegionOf(tx, id) != nil {
 			rep.Peers = including(rep.Peers, id)
 		}
@@ -211,7 +215,7 @@ var ExpectPoint = transition("replication.expect", Replications, func(tx *Tx, in
 	}
 	rep.Awaited = slices.DeleteFunc(rep.Awaited, func(id string) bool { return !slices.Contains(rep.Peers, id) })
 	rep.Receiving = &api.RecoveryPoint{Number: tx.Index, Time: tx.Time}
-	putIfChanged(tx, RecoveryPlans, mirrorPlan(tx, rep, peer, &in.Plan))
+	putIfChanged(tx, RecoveryPlans, plan)
 	return Replications.put(tx, *rep), nil
 }).from(2)
 
@@ -220,7 +224,7 @@ func standbyState(tx *Tx, peer *api.Region, in PointOffer) (*api.Replication, *a
 	rep, _ := editPlan(tx, keyOf(&in.Plan.Meta))
 	o := in.Word.Ownership
 	switch {
-	case !api.IsUUID(in.Word.ID) || o.Owner != peer.ClusterID || len(in.Order) > api.PlanTargetsMax:
+	case !api.IsUUID(in.Word.ID) || o.Owner != peer.ClusterID || o.Term > termMax || len(in.Order) > api.PlanTargetsMax:
 		return nil, api.Invalid("word", "is not that of the plan's owner")
 	case rep == nil && Replications.Len(tx) >= api.RecoveryPlansMax:
 		return nil, api.Errorf(api.CodeLimit, "the target has %d recovery plans", api.RecoveryPlansMax)

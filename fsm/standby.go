@@ -60,10 +60,10 @@ func Filling(r Reader, s *api.Standby) (filling bool, failure string) {
 	return filling, failure
 }
 
-// Stranded reports whether a standby needs new volumes in order to hold a backup.
+// Stranded reports whether a standby needs another node, or new volumes, in order to hold a backup.
 func Stranded(r Reader, s *api.Standby, b *api.Backup) bool {
-	filling, _ := Filling(r, s)
-	return s.Stale || slices.ContainsFunc(standbyVolumes(s), func(key string) bool {
+	filling, failure := Filling(r, s)
+	return s.Stale || failure != "" && s.Backup != keyOf(&b.Meta) || slices.ContainsFunc(standbyVolumes(s), func(key string) bool {
 		v := Volumes.Get(r, key)
 		replica := standbyReplica(r, v)
 		if replica == nil || replica.State == api.ReplicaLost {
@@ -98,7 +98,7 @@ var StageStandbys = planEffect("replication.stage", func(tx *Tx, rep *api.Replic
 	backups := PointBackups(tx, rep, point.Number)
 	for _, s := range slices.Collect(Standbys.By(tx, "plan", in.Plan)) {
 		i := slices.IndexFunc(backups, func(b *api.Backup) bool { return b.VMID == s.Name })
-		if i < 0 && rep.Clones == nil || i >= 0 && in.Nodes[s.Name] != "" && Stranded(tx, s, backups[i]) {
+		if i < 0 && rep.Clones == nil || i >= 0 && in.Nodes[s.Name] != "" && Stranded(tx, s, backups[i]) && !moveStandby(tx, s, in.Nodes[s.Name]) {
 			if err := dropStandby(tx, s); err != nil {
 				return err
 			}
@@ -112,6 +112,28 @@ var StageStandbys = planEffect("replication.stage", func(tx *Tx, rep *api.Replic
 	}
 	return checkQuotas(tx)
 })
+
+// moveStandby gives complete volumes in shared pools to another node, and reports whether that was possible.
+func moveStandby(tx *Tx, row *api.Standby, node string) bool {
+	var replicas []api.Replica
+	for _, key := range standbyVolumes(row) {
+		v := Volumes.Get(tx, key)
+		pool, r := Pools.Get(tx, v.Pool), standbyReplica(tx, v)
+		if row.Stale || !pool.SeenByAll() || !pool.On(node) || Nodes.Get(tx, node) == nil || r == nil || r.State != api.ReplicaReady {
+			return false
+		}
+		replicas = append(replicas, *r)
+	}
+	for _, r := range replicas {
+		Replicas.delete(tx, r.Name)
+		r.Meta, r.Node = api.Meta{Name: api.ReplicaName(r.OfID, node)}, node
+		Replicas.put(tx, r)
+	}
+	s := *row
+	s.Node = node
+	Standbys.put(tx, s)
+	return true
+}
 
 // StandbyIdle reports whether a standby's volumes may be written: they are not being filled or cloned.
 func StandbyIdle(r Reader, s *api.Standby) bool {
@@ -243,7 +265,10 @@ var RetireVMs = planEffect("replication.retire", func(tx *Tx, rep *api.Replicati
 	if rep.Role != api.RoleStandby || owner == nil || rep.Ownership.Arrived < rep.Ownership.Term || len(rep.VMs) == 0 {
 		return api.Errorf(api.CodeConflict, "has no VMs to retire")
 	}
-	point := api.RecoveryPoint{Number: tx.Index, Time: tx.Time}
+	point := api.RecoveryPoint{Number: tx.Index, Time: rep.SinceAt} // it lacks all that the new owner has written
+	if run := FailoverOf(tx, rep); run != nil && run.Term == rep.Ownership.Term && run.BeganAt.Before(point.Time) {
+		point.Time = run.BeganAt
+	}
 	for _, vm := range PlanVMs(tx, rep) {
 		row := LastBackup(tx, rep, vm, owner.StoreName())
 		if row == nil || !GuestOff(tx, vm) {

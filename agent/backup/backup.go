@@ -104,6 +104,12 @@ func readManifest(ctx context.Context, repo *backupstore.Repo, id string) (m *ba
 	if m, err = repo.Manifest(ctx, id); err == nil {
 		err = json.Unmarshal(m.Metadata, &meta)
 	}
+	if err == nil { // another region may have written it, and a time can be readable without being writable
+		_, err = json.Marshal(meta.Backup)
+	}
+	if err == nil {
+		_, err = json.Marshal(meta.Definition)
+	}
 	return m, meta, err
 }
 

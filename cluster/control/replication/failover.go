@@ -38,7 +38,7 @@ type step struct {
 func (l *look) drive(rep *api.Replication, plan *api.RecoveryPlan) {
 	run, name := fsm.FailoverOf(l.view, rep), "failover "+keyOf(rep)
 	if rep.Clones != nil && (!run.Running() || run.Name != rep.Clones.Failover) {
-		l.start("clones "+keyOf(rep), rep.Clones.Created, idle, func(ctx context.Context) error {
+		l.start("clones "+keyOf(rep), rep.Clones.Created, retry, func(ctx context.Context) error {
 			return l.commit(ctx, fsm.RemoveClones.Entry(about(rep)))
 		})
 	}
@@ -98,8 +98,10 @@ func (s step) check(ctx context.Context) fsm.FailoverAdvance {
 		}
 	case api.PhaseClean:
 		if s.rep.Clones != nil {
-			s.takeScreenshots(ctx)
-			if err := s.commit(ctx, fsm.RemoveClones.Entry(about(s.rep))); err != nil && s.age > patience {
+			if len(s.run.Screens) == 0 {
+				s.takeScreenshots(ctx)
+			}
+			if err := s.commit(ctx, fsm.RemoveClones.Entry(about(s.rep))); err != nil {
 				return fsm.FailoverAdvance{Failure: "the clones were not removed yet: " + err.Error()}
 			}
 			return waitFor("")
@@ -116,6 +118,8 @@ func (s step) sent(ctx context.Context) fsm.FailoverAdvance {
 	}
 	done, failure := delivered(t, s.rep.Wanted)
 	switch {
+	case !done && s.run.Phase == api.PhaseFlush && s.age > max(stopLimit, 3*s.run.Steps[0].EndedAt.Sub(s.run.BeganAt)):
+		return fsm.FailoverAdvance{Error: "the last changes were not sent in time"}
 	case !done:
 		return waitFor("")
 	case failure != "":
@@ -267,8 +271,9 @@ func (s step) takeScreenshots(ctx context.Context) {
 		}
 		within, cancel := context.WithTimeout(ctx, probeLimit)
 		raw, _ := s.Screenshot(within, vm, liveInstance(s.view, vm)) // a test passes without one
-		if cancel(); thumbnail(raw) != nil {
-			_ = s.commit(ctx, fsm.StoreScreen.Entry(fsm.Screenshot{PlanKey: about(s.rep), VM: fsm.ClonedBackup(s.view, vm).VM, JPEG: thumbnail(raw)}))
+		cancel()
+		if small := thumbnail(raw); small != nil {
+			_ = s.commit(ctx, fsm.StoreScreen.Entry(fsm.Screenshot{PlanKey: about(s.rep), VM: fsm.ClonedBackup(s.view, vm).VM, JPEG: small}))
 		}
 	}
 }

@@ -117,7 +117,7 @@ func (s *Service) ask(ctx context.Context, region string, q Question) api.Failov
 	ctx, cancel := context.WithTimeout(ctx, askLimit)
 	defer cancel()
 	out := api.FailoverPreview{VMs: []api.PreviewedVM{}}
-	if err := persist(ctx, askLimit/4, func() error { return s.Call(ctx, region, ServiceFit, q, &out) }); err != nil {
+	if err := persist(ctx, askLimit/4, func() error { return s.call(ctx, region, ServiceFit, q, &out) }); err != nil {
 		out.Problem = err.Error()
 	}
 	_, out.Plan = api.SplitKey(q.Plan)
@@ -224,7 +224,7 @@ func (s *Service) previewTo(ctx context.Context, view *fsm.View, rep *api.Replic
 	case mode == api.FailoverGraceful:
 		ctx, cancel := context.WithTimeout(ctx, askLimit)
 		defer cancel()
-		if err := persist(ctx, askLimit/4, func() error { return s.Call(ctx, rep.OwnerRegion, ServiceClaims, Claims{}, &Claims{}) }); err != nil {
+		if err := persist(ctx, askLimit/4, func() error { return s.call(ctx, rep.OwnerRegion, ServiceClaims, Claims{}, &Claims{}) }); err != nil {
 			return p, api.Errorf(api.CodeConflict, "its owner, region %s, does not answer: %v", rep.OwnerRegion, api.AsError(err).Message).
 				On(api.KindRecoveryPlan, q.Plan).Do("if that region is down, repeat with --force; the VMs run twice if it is only cut off")
 		}

@@ -174,11 +174,13 @@ func (s *Service) readPoint(ctx context.Context, peer *api.Region, in Point) (fs
 			return receipt, err
 		}
 		var meta api.BackupMetadata
-		if json.Unmarshal(m.Metadata, &meta) != nil || meta.Definition == nil || !slices.EqualFunc(m.Disks, meta.Backup.Disks,
-			func(d backupstore.Disk, b api.BackupDisk) bool { return d.Name == b.Name && d.SizeBytes == b.SizeBytes }) {
+		if json.Unmarshal(m.Metadata, &meta) != nil || Storable(meta) != nil || meta.Definition == nil ||
+			!slices.EqualFunc(m.Disks, meta.Backup.Disks, func(d backupstore.Disk, b api.BackupDisk) bool {
+				return d.Name == b.Name && d.SizeBytes == b.SizeBytes
+			}) {
 			return receipt, api.Invalid("manifests", "a manifest does not match its disks")
 		}
-		meta.Backup.Manifest, meta.Backup.LockedUntil = id, m.LockedUntil
+		meta.Backup.Manifest, meta.Backup.LockedUntil = id, time.Time{}
 		receipt.VMs = append(receipt.VMs, fsm.ReceivedVM{Backup: api.Backup{BackupContent: meta.Backup.BackupContent},
 			Definition: *meta.Definition})
 		for _, f := range meta.Firewalls {

@@ -78,7 +78,18 @@ func (s *Service) commit(ctx context.Context, e fsm.Entry) error {
 func (s *Service) call(ctx context.Context, region, service string, in, out any) error {
 	ctx, cancel := context.WithTimeout(ctx, callLimit)
 	defer cancel()
-	return s.Call(ctx, region, service, in, out)
+	if err := s.Call(ctx, region, service, in, out); err != nil {
+		return err
+	}
+	return Storable(out)
+}
+
+// Storable refuses what a peer has sent if it cannot be encoded again, like a time with an offset of 24 hours.
+func Storable(decoded any) error {
+	if _, err := json.Marshal(decoded); err != nil {
+		return api.Invalid("argument", "is not understood: %v", err)
+	}
+	return nil
 }
 
 // look is one pass over the plans. It blocks on nothing: whatever calls a peer or proposes runs as a job.

@@ -95,6 +95,8 @@ func (l *look) finishRound(name string, rep *api.Replication, t *api.Replication
 			round.Error = "vm " + vm.Name + ": " + x.Error
 		case liveInstance(l.view, vm) == nil && l.now.Sub(t.BeganAt) > patience:
 			round.Error = "vm " + vm.Name + " has no running node"
+		case l.now.Sub(t.BeganAt) > api.BackupDeadline:
+			round.Error = "vm " + vm.Name + " was not sent within " + api.TimeSpan(api.BackupDeadline)
 		default:
 			waiting = true
 		}

@@ -15,7 +15,7 @@ type regionMetrics struct {
 
 func newRegionMetrics(n *node) *regionMetrics {
 	labels := []string{"region"}
-	return &regionMetrics{n: n, up: prometheus.NewDesc("debvisor_region_up", "1 if a peer region is healthy or recovering.", labels, nil),
+	return &regionMetrics{n: n, up: prometheus.NewDesc("debvisor_region_up", "0 if a peer region is unreachable, otherwise 1.", labels, nil),
 		latency: prometheus.NewDesc("debvisor_region_latency_seconds", "Duration of the leader's last probe of a peer region.", labels, nil)}
 }
 
@@ -32,7 +32,7 @@ func (m *regionMetrics) Collect(out chan<- prometheus.Metric) {
 			continue
 		}
 		up := 0.0
-		if peer.State == api.RegionHealthy || peer.State == api.RegionRecovering {
+		if peer.State != api.RegionUnreachable {
 			up = 1
 		}
 		out <- prometheus.MustNewConstMetric(m.up, prometheus.GaugeValue, up, peer.Name)

@@ -57,7 +57,7 @@ type stream = func(context.Context, net.Conn)
 func answerPeer[In, Out any](answer func(context.Context, *api.Region, In) (Out, error)) region.Handler {
 	return func(ctx context.Context, from region.Peer, argument json.RawMessage) (any, stream, error) {
 		var in In
-		if err := json.Unmarshal(argument, &in); err != nil {
+		if err := cmp.Or(json.Unmarshal(argument, &in), replication.Storable(&in)); err != nil {
 			return nil, nil, api.Invalid("argument", "is not understood: %v", err)
 		}
 		out, err := answer(ctx, from.Region, in)
