@@ -11,7 +11,8 @@ import (
 
 func shopPlan() api.RecoveryPlan {
 	return api.RecoveryPlan{Meta: api.Meta{Tenant: "default", Name: "shop"}, VMs: []string{"db"}, To: []string{"west"},
-		Networks: []api.NetworkMapping{{Name: "prod", To: "dr", Subnets: map[string]string{"10.1.0.0/20": "10.2.16.0/20", "fd01::/64": "fd02::/64"}}}}
+		Networks: []api.NetworkMapping{{Name: "prod", To: "dr", Subnets: map[string]string{"10.1.0.0/20": "10.2.16.0/20",
+			"fd01::/64": "fd02::/64"}}}}
 }
 
 func TestAddressesKeepTheirHostPartThereAndBack(t *testing.T) {

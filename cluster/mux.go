@@ -36,6 +36,7 @@ const (
 	clientsMax       = 8192            // of these, without the certificate of a node; the rest is for nodes
 	joiningMax       = 64              // of these, to join
 	regionsMax       = 2048            // open at a time, from peer regions
+	regionMax        = 1024            // of these, from one
 	queuedMax        = 256             // accepted by the mux and not yet by their protocol
 	acceptPause      = 50 * time.Millisecond
 )
@@ -61,6 +62,7 @@ type mux struct {
 
 	regionPort atomic.Pointer[regionPort] // nil: other regions are not served
 	regions    atomic.Int64               // their connections
+	ofRegion   sync.Map                   // *atomic.Int64 by cluster ID: those of one
 
 	handshakes chan struct{} // one slot for each handshake in progress
 	open       atomic.Int64

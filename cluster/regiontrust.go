@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/url"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
@@ -121,9 +122,10 @@ func (m *mux) admitRegion(t *tracked, conn *tls.Conn, below *gathered) (net.Conn
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	t.counts = append(t.counts, &m.regions)
-	if n := m.regions.Add(1); n > regionsMax {
-		return nil, fmt.Errorf("other regions have %d connections", n-1)
+	own, _ := m.ofRegion.LoadOrStore(c.ClusterID, new(atomic.Int64))
+	t.counts = append(t.counts, &m.regions, own.(*atomic.Int64))
+	if all, its := m.regions.Add(1), own.(*atomic.Int64).Add(1); all > regionsMax || its > regionMax {
+		return nil, fmt.Errorf("other regions have %d connections, and this one %d", all-1, its-1)
 	}
 	return c, nil
 }

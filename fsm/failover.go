@@ -63,7 +63,8 @@ func checkFailover(tx *Tx, rep *api.Replication, in FailoverRequest) *api.Error 
 	switch point := rep.Point(in.Point); {
 	case rep.Role == api.RoleWitness || in.Term != 0 && in.Term != rep.Ownership.Term:
 		return api.Errorf(api.CodeConflict, "is owned by region %s in term %d", rep.OwnerRegion, rep.Ownership.Term)
-	case current.Running() && (current.Mode != api.FailoverTest || in.Mode == api.FailoverTest) && (!takes || current.Driver() == ClusterID(tx)):
+	case current.Running() && (current.Mode != api.FailoverTest || in.Mode == api.FailoverTest) && (!takes ||
+		current.Driver() == ClusterID(tx)):
 		return busyPlan(rep)
 	case in.To == rep.OwnerRegion:
 		return api.Errorf(api.CodeConflict, "is already owned by region %s", in.To)

@@ -41,7 +41,8 @@ func shopInTheEast(t *testing.T) (east, west *dc) {
 	put(east.cluster, fsm.VMs.Put, vm("db"))
 	east.do(fsm.AssignInstance.Entry(fsm.Assignment{VM: east.db().ID, Node: "node1", Epoch: 1}))
 	east.guestIs(api.InstanceRunning)
-	put(east.cluster, fsm.RecoveryPlans.Put, api.RecoveryPlan{Meta: api.Meta{Tenant: "default", Name: "shop"}, VMs: []string{"db"}, To: []string{"west"}})
+	put(east.cluster, fsm.RecoveryPlans.Put, api.RecoveryPlan{Meta: api.Meta{Tenant: "default", Name: "shop"}, VMs: []string{"db"},
+		To: []string{"west"}})
 	return east, west
 }
 
@@ -68,7 +69,8 @@ func (d *dc) round(stopped bool) {
 	d.do(fsm.OpenRound.Entry(fsm.Round{PlanKey: shop, Region: d.peer.name, Number: number}))
 	d.do(fsm.ReportTransfer.Entry(fsm.TransferReport{Transfer: def.ID + "." + d.peer.name, Round: number, Node: "node1", Epoch: 1,
 		Gen: fsm.Instances.Get(d.f.Read(), def.ID).Gen, TransferResult: api.TransferResult{Manifest: nodeID(int(number)), Stopped: stopped}}))
-	content := api.BackupContent{Manifest: nodeID(int(number)), Time: epoch, Disks: []api.BackupDisk{{Name: "root", Pool: "local", SizeBytes: api.GiB}}}
+	content := api.BackupContent{Manifest: nodeID(int(number)), Time: epoch, Disks: []api.BackupDisk{{Name: "root", Pool: "local",
+		SizeBytes: api.GiB}}}
 	d.peer.do(fsm.AcceptPoint.Entry(fsm.PointReceipt{PlanKey: shop, Region: d.name, Number: number,
 		VMs: []fsm.ReceivedVM{{Backup: api.Backup{BackupContent: content}, Definition: api.BackupDefinition{VM: def}}}}))
 	d.do(fsm.CloseRound.Entry(fsm.Round{PlanKey: shop, Region: d.peer.name, Number: number, Point: d.peer.rep().Point(0)}))
@@ -156,7 +158,8 @@ func TestAForcedFailoverStopsTheFormerOwnerAtFirstContact(t *testing.T) {
 	attach, _ := fsm.VMs.Put(&thief)
 	west.refuses(attach, "is reserved for vm default/db")
 	west.refuses(fsm.Volumes.Delete("default", "db-root", volume.Modified), "is reserved")
-	west.refuses(fsm.DropBackups.Entry(fsm.BackupDrop{Backups: []string{fsm.Standbys.Get(west.f.Read(), east.db().ID).Backup}}), "recovery point")
+	west.refuses(fsm.DropBackups.Entry(fsm.BackupDrop{Backups: []string{fsm.Standbys.Get(west.f.Read(), east.db().ID).Backup}}),
+		"recovery point")
 
 	west.do(fsm.BeginFailover.Entry(fsm.FailoverRequest{PlanKey: shop, Mode: api.FailoverForced, To: "west"}))
 	west.do(west.step(""))
@@ -178,7 +181,8 @@ func TestStandbyVolumesAreWrittenAgainAfterTheClusterHasLostEntries(t *testing.T
 	east.round(false)
 	view := west.f.Read()
 	now := fsm.Volumes.Get(view, "default/db-root")
-	if now.ID == before.ID || fsm.VolumeRestores.Get(view, now.ID).Since != "" || fsm.TrashOf(view, api.KindVolume, "default", before.ID) == nil {
+	if now.ID == before.ID || fsm.VolumeRestores.Get(view, now.ID).Since != "" || fsm.TrashOf(view, api.KindVolume, "default",
+		before.ID) == nil {
 		t.Errorf("the volume %+v has become %+v", before, now)
 	}
 }

@@ -92,7 +92,7 @@ var AcceptRegion = transition("region.accept", Regions, func(tx *Tx, in RegionAc
 // AddRegion adds the cluster whose invitation this one has used.
 var AddRegion = transition("region.add", Regions, addRegion).forUsers().from(2)
 
-// addRegion also pairs a known peer again, under the name that it has.
+// addRegion also pairs a known peer again, under its name, and with its tenants unless others are named.
 func addRegion(tx *Tx, r api.Region) (*api.Region, *api.Error) {
 	known := RegionOf(tx, r.ClusterID)
 	switch {
@@ -100,7 +100,9 @@ func addRegion(tx *Tx, r api.Region) (*api.Region, *api.Error) {
 		return nil, api.Invalid("token", "is from this cluster").Do("run region add in the other region")
 	case known != nil:
 		again := *known
-		again.Addresses, again.CA, again.Allow, again.Tenants = r.Addresses, r.CA, r.Allow, r.Tenants
+		if again.Addresses, again.CA, again.Allow = r.Addresses, r.CA, r.Allow; len(r.Tenants) > 0 {
+			again.Tenants = r.Tenants
+		}
 		r = again
 	case Regions.Get(tx, r.Name) != nil:
 		return nil, api.Errorf(api.CodeConflict, "the name is taken").On(api.KindRegion, r.Name).Do("choose a local name with --as")

@@ -54,7 +54,8 @@ var OpenRound = planEffect("replication.open", func(tx *Tx, rep *api.Replication
 		if !plan.Covers(vm) {
 			continue
 		}
-		x := api.Transfer{Meta: api.Meta{Name: vm.ID + "." + in.Region}, Plan: in.Plan, Region: in.Region, VM: vm.ID, Round: in.Number, Open: true}
+		x := api.Transfer{Meta: api.Meta{Name: vm.ID + "." + in.Region}, Plan: in.Plan, Region: in.Region, VM: vm.ID, Round: in.Number,
+			Open: true}
 		if last := Transfers.Get(tx, x.Name); last != nil {
 			x.Manifest = last.Manifest
 		}
@@ -394,7 +395,10 @@ func expirePoints(tx *Tx, rep *api.Replication) {
 	key, newest, used := keyOf(&rep.Meta), rep.Points[0], UsedPoint(tx, rep)
 	keep := cmp.Or(RecoveryPlans.Get(tx, key).Keep, api.PointsDefault)
 	if len(rep.Points) > keep {
-		old := slices.DeleteFunc(slices.Clone(rep.Points[keep:]), func(p api.RecoveryPoint) bool { return used == nil || p.Number != used.Number })
+		old := slices.DeleteFunc(slices.Clone(rep.Points[keep:]), func(p api.RecoveryPoint) bool {
+			return used == nil ||
+				p.Number != used.Number
+		})
 		rep.Points = append(rep.Points[:keep], old...)
 	}
 	Replications.put(tx, *rep)

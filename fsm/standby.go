@@ -70,7 +70,8 @@ func Stranded(r Reader, s *api.Standby, b *api.Backup) bool {
 			return true
 		}
 		n := Nodes.Get(r, replica.Node)
-		return (n == nil || n.Lease != api.NodeLive) && (filling || s.Backup != keyOf(&b.Meta) || b.HostState || !Pools.Get(r, v.Pool).SeenByAll())
+		return (n == nil || n.Lease != api.NodeLive) && (filling || s.Backup != keyOf(&b.Meta) || b.HostState || !Pools.Get(r,
+			v.Pool).SeenByAll())
 	})
 }
 
@@ -98,7 +99,8 @@ var StageStandbys = planEffect("replication.stage", func(tx *Tx, rep *api.Replic
 	backups := PointBackups(tx, rep, point.Number)
 	for _, s := range slices.Collect(Standbys.By(tx, "plan", in.Plan)) {
 		i := slices.IndexFunc(backups, func(b *api.Backup) bool { return b.VMID == s.Name })
-		if i < 0 && rep.Clones == nil || i >= 0 && in.Nodes[s.Name] != "" && Stranded(tx, s, backups[i]) && !moveStandby(tx, s, in.Nodes[s.Name]) {
+		if i < 0 && rep.Clones == nil || i >= 0 && in.Nodes[s.Name] != "" && Stranded(tx, s, backups[i]) && !moveStandby(tx, s,
+			in.Nodes[s.Name]) {
 			if err := dropStandby(tx, s); err != nil {
 				return err
 			}

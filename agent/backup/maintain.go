@@ -463,14 +463,14 @@ func (m *maintenance) awaitPeers(ctx context.Context) bool {
 		if peer == nil || peer.StoreName() != m.store.Name || !fsm.Receives(rep, peer, view.Time()) {
 			continue
 		}
-		for now := view; ; now = m.task.State().Read() {
-			if row := fsm.Replications.Get(now, key); row == nil || row.Receiving == nil || row.Receiving.Number != rep.Receiving.Number {
+		for later := view; ; later = m.task.State().Read() {
+			if row := fsm.Replications.Get(later, key); row == nil || row.Receiving == nil || row.Receiving.Number != rep.Receiving.Number {
 				break
 			}
 			select {
 			case <-ctx.Done():
 				return false
-			case <-fsm.Replications.WatchKey(now, key):
+			case <-fsm.Replications.WatchKey(later, key):
 			}
 		}
 	}

@@ -41,3 +41,8 @@ func (c *Client) RegionHealth(ctx context.Context, name string) (*peering.Region
 func (c *Client) RegionStats(ctx context.Context, name string) (*peering.RegionStats, error) {
 	return read[peering.RegionStats](ctx, c, regionPath(name)+"/stats", nil)
 }
+
+// RegionNames lists the regions that InRegion can name.
+func (c *Client) RegionNames(ctx context.Context) (*peering.RegionNames, error) {
+	return read[peering.RegionNames](ctx, c, "/v1/region-names", nil)
+}

@@ -87,10 +87,23 @@ func (x *exchange) mayRecover(name string, planOnly bool) (string, error) {
 	if plan == nil {
 		return "", api.Errorf(api.CodeNotFound, "does not exist").On(api.KindRecoveryPlan, key).Do("see: debvisor replication status")
 	}
-	if planOnly {
-		return key, x.alsoMay(authz.Plan, api.KindVM, x.tenant, "")
+	if !planOnly {
+		return key, x.mayReplicate(plan)
 	}
-	return key, x.mayReplicate(plan)
+	for _, vm := range fsm.CoveredVMs(view, plan) {
+		if err := x.alsoMay(authz.Plan, api.KindVM, x.tenant, vm.Name); err != nil {
+			return "", err
+		}
+	}
+	return key, x.alsoMay(authz.Plan, api.KindVM, x.tenant, "")
+}
+
+// mayDefine checks a plan that the caller has written. A user of a peer can name no region but that peer.
+func (x *exchange) mayDefine(plan *api.RecoveryPlan) error {
+	if peer := x.who.region; peer != nil && (plan.Witness != "" || len(plan.To) != 1 || plan.To[0] != peer.Name) {
+		return errNotTransitive()
+	}
+	return x.mayReplicate(plan)
 }
 
 // mayReplicate checks the permissions of a plan on the tenant's VMs, and on each of its own, which a rule may deny by name or label.
@@ -125,7 +138,7 @@ func (x *exchange) checkRecoveryPlan(in *RecoveryPlanInput) error {
 	if err := plan.Validate(); err != nil {
 		return err
 	}
-	if err := x.alsoMay(authz.Plan, api.KindVM, x.tenant, ""); err != nil {
+	if err := x.mayDefine(&plan); err != nil { // the targets get the definitions of the VMs
 		return err
 	}
 	if x.s.cfg.Recovery == nil {

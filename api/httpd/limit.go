@@ -178,6 +178,9 @@ func (x *exchange) heed() error {
 	}
 	limit = max(limit, 1)
 	wait := x.s.limits.callers.Take(rate.Caller{Name: x.who.by, Class: class}, limit, x.s.cfg.Now())
+	if peer := x.who.region; peer != nil && wait == 0 { // a peer chooses the names of its users
+		wait = x.s.limits.callers.Take(rate.Caller{Name: "region:" + peer.Name, Class: class}, peerCallers*limit, x.s.cfg.Now())
+	}
 	if wait == 0 {
 		return nil
 	}

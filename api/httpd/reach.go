@@ -72,7 +72,7 @@ func (x *exchange) mayReachBy(op string, body []byte) error {
 		if err := json.Unmarshal(body, &plan); err != nil {
 			return err
 		}
-		return x.mayReplicate(&plan)
+		return x.mayDefine(&plan)
 	case api.KindNetwork + ".put":
 		var network api.Network
 		if err := json.Unmarshal(body, &network); err != nil {

@@ -54,12 +54,27 @@ func (s *Server) registerRegions() error {
 			about: admins + " The body needs the revision that was read, as modified."}, (*exchange).updateRegion),
 		handle(s, route{method: http.MethodDelete, path: "/v1/regions/{name}", right: right(authz.Delete), change: true,
 			status: http.StatusNoContent, summary: "Remove a peer and close its connections", about: admins}, (*exchange).removeRegion),
+		handle(s, route{method: http.MethodGet, path: "/v1/region-names", answer: peering.RegionNames{},
+			right:   authz.Right{Verb: authz.Read, Kind: api.KindRegion, Scope: authz.ScopeSelf},
+			summary: "List the names of the regions, also for callers that are limited to tenants"}, (*exchange).regionNames),
 		handle(s, route{method: http.MethodGet, path: "/v1/regions/{name}/health", right: right(authz.Read),
 			answer: peering.RegionHealth{}, summary: "Probe a region, and list the objects that could not be copied from it"},
 			func(x *exchange, in *regionInput) error { return askRegion(x, in.Name, Regions.Health) }),
 		handle(s, route{method: http.MethodGet, path: "/v1/regions/{name}/stats", right: right(authz.Read),
 			answer: peering.RegionStats{}, summary: "Show the capacity and the load of a region"},
 			func(x *exchange, in *regionInput) error { return askRegion(x, in.Name, Regions.Stats) }))
+}
+
+func (x *exchange) regionNames(*noInput) error {
+	view, err := x.barrier(ReadOptions{})
+	if err != nil {
+		return err
+	}
+	names := peering.RegionNames{Own: fsm.Settings(view).Region}
+	for r := range fsm.Regions.All(view) {
+		names.All = append(names.All, r.Name)
+	}
+	return x.answer(http.StatusOK, names)
 }
 
 func errNoRegions() error {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"io"
 	"log"
+	"maps"
 	"net"
 	"net/http"
 	"net/http/httputil"
@@ -21,10 +22,11 @@ import (
 // This file passes a user's request on to a peer. regionuser.go is the other end.
 
 const (
-	peerUserHeader  = "X-Debvisor-Peer-User"
-	peerDialTimeout = 2 * time.Second
-	peerIdleTimeout = time.Minute
-	peerIdleMax     = 16 // connections for each peer
+	peerUserHeader    = "X-Debvisor-Peer-User"
+	peerDialTimeout   = 2 * time.Second
+	peerAnswerTimeout = 15 * time.Minute // longer than any blocking query
+	peerIdleTimeout   = time.Minute
+	peerIdleMax       = 16 // connections for each peer
 )
 
 // peerUser is all that a peer learns about the caller.
@@ -58,6 +60,7 @@ func (s *Server) stripOwnRegion(r *http.Request) *http.Request {
 
 func (s *Server) newPeerTransport() *http.Transport {
 	return &http.Transport{DisableCompression: true, IdleConnTimeout: peerIdleTimeout, MaxIdleConnsPerHost: peerIdleMax,
+		ResponseHeaderTimeout: peerAnswerTimeout,
 		DialContext: func(ctx context.Context, _, address string) (net.Conn, error) {
 			ctx, cancel := context.WithTimeout(ctx, peerDialTimeout)
 			defer cancel()
@@ -141,6 +144,7 @@ func (x *exchange) proxy(peer *api.Region, path string, user peerUser) (err erro
 		x.decision.Reason = "sent to region " + peer.Name + ": " + x.r.Method + " " + api.CleanText(path, api.TextLengthMax)
 		x.noteShown()
 	}
+	own := x.w.Header().Clone()
 	(&httputil.ReverseProxy{Transport: x.s.peers, ErrorLog: log.New(io.Discard, "", 0),
 		Rewrite: func(p *httputil.ProxyRequest) {
 			p.Out.URL.Scheme, p.Out.URL.Host, p.Out.URL.Path, p.Out.Host = "http", peer.ClusterID, path, peer.ClusterID
@@ -154,10 +158,24 @@ func (x *exchange) proxy(peer *api.Region, path string, user peerUser) (err erro
 				p.Out.Header.Set("Sec-Websocket-Protocol", streamProtocol)
 			}
 		},
-		ModifyResponse: filterPeerAnswer,
-		ErrorHandler:   func(_ http.ResponseWriter, _ *http.Request, failed error) { err = x.peerFailure(peer, failed, changes) },
-	}).ServeHTTP(x.w, x.r)
+		ModifyResponse: func(r *http.Response) error {
+			maps.Copy(x.w.Header(), own) // the proxy clears them after an informational answer
+			return filterPeerAnswer(r)
+		},
+		ErrorHandler: func(_ http.ResponseWriter, _ *http.Request, failed error) { err = x.peerFailure(peer, failed, changes) },
+	}).ServeHTTP(finalOnly{x.w}, x.r)
 	return err
+}
+
+// finalOnly drops informational answers, whose headers filterPeerAnswer does not see.
+type finalOnly struct{ http.ResponseWriter }
+
+func (w finalOnly) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+
+func (w finalOnly) WriteHeader(status int) {
+	if status >= http.StatusOK {
+		w.ResponseWriter.WriteHeader(status)
+	}
 }
 
 // filterPeerAnswer keeps a peer from setting cookies, redirecting, or serving pages and scripts under this cluster's origin.

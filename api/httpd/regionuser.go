@@ -155,5 +155,14 @@ func (s *Server) CheckCopy(ctx context.Context, peer *api.Region, kind string, o
 		slices.ContainsFunc(role.Inherits, func(parent string) bool { return fsm.Inherits(view, parent, api.RoleAdmin) }) {
 		return entry, api.Errorf(api.CodeForbidden, "a role from another region cannot inherit admin").Do("create it in this region")
 	}
+	if slices.ContainsFunc(role.Rules, func(r api.RoleRule) bool {
+		return r.Effect != "deny" && slices.Contains(r.Kinds,
+			api.KindHostCommand)
+	}) {
+		return entry, api.Errorf(api.CodeForbidden, "a role from another region cannot allow host commands").Do("create it in this region")
+	}
 	return entry, x.mayReach(&entry)
 }
+
+// peerCallers is how many times the rate of one caller all users of a peer have together.
+const peerCallers = 10

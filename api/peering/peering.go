@@ -66,3 +66,9 @@ type RegionStats struct {
 	MemoryBytes          int64  `json:"memory_bytes"`
 	MemoryAllocatedBytes int64  `json:"memory_allocated_bytes"`
 }
+
+// RegionNames are the local names of all regions.
+type RegionNames struct {
+	Own string   `json:"own"`
+	All []string `json:"all"`
+}

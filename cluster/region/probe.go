@@ -185,7 +185,8 @@ func (r *result) report(peer *api.Region, state string) (report fsm.RegionReport
 	if state != peer.State {
 		report.Reason = r.reason
 	}
-	if !slices.Equal(r.status.Addresses, peer.Addresses) {
+	moved := *peer
+	if moved.Addresses = r.status.Addresses; !slices.Equal(moved.Addresses, peer.Addresses) && moved.Validate() == nil {
 		report.Addresses = r.status.Addresses
 	}
 	if ca := r.status.CA; ca != "" && ca != peer.CA && cluster.Renews(ca, peer.CA) {

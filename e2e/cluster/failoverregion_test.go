@@ -66,7 +66,8 @@ func (r *dcRegion) holds(volume, text string) {
 }
 
 func (r *dcRegion) replication(plan string) *api.Replication {
-	rep, _, err := client.Resource[api.Replication](r.conn, api.KindReplication).Get(r.t.Context(), api.DefaultTenant, plan, client.ReadOptions{})
+	rep, _, err := client.Resource[api.Replication](r.conn, api.KindReplication).Get(r.t.Context(), api.DefaultTenant, plan,
+		client.ReadOptions{})
 	if err != nil {
 		return &api.Replication{}
 	}
@@ -163,7 +164,8 @@ func TestAPlanFailsOverAndBackWithoutLoss(t *testing.T) {
 	east.write("db-root", "record 1")
 	east.Must("vm", "snapshot", "create", "web", "before")
 	east.Must("replication", "sync", "shop")
-	for _, args := range [][]string{{"vm", "start", "db"}, {"volume", "delete", "db-root", "--yes"}, {"vm", "create", "db", "--memory", "64MiB"},
+	for _, args := range [][]string{{"vm", "start", "db"}, {"volume", "delete", "db-root", "--yes"}, {"vm", "create", "db", "--memory",
+		"64MiB"},
 		{"vm", "replicate", "db", "--to", "east"}} {
 		if r := west.Run(args...); r.Status == 0 {
 			t.Errorf("the standby region accepts %v", args)

@@ -125,8 +125,9 @@ func alertRules() []Rule {
 // lowerRules begin with the state machine.
 func lowerRules() []Rule {
 	return []Rule{
-		{"fsm", 1, []string{"api", "ha/ownership", "ha/timing"}, []string{"github.com/hashicorp/go-memdb"}, "Apply is a function of state and entry: no live service can be reached from it"},
-		{"fsm/fsmtest", 1, []string{"fsm", "api", "ha/timing"}, nil, "checks the state machine from outside"},
+		{"fsm", 1, []string{"api", "ha/ownership", "ha/timing"}, []string{"github.com/hashicorp/go-memdb"},
+			"Apply is a function of state and entry: no live service can be reached from it"},
+		{"fsm/fsmtest", 1, []string{"fsm", "api", "ha/ownership", "ha/timing"}, nil, "checks the state machine from outside"},
 		{"api/rpc", 1, []string{"api"}, nil, "the shell between nodes carries messages and does not act on them"},
 		{"api/rpc/debvisor/v1", 1, []string{}, nil, "what is generated from the .proto files needs nothing of this module, so that programs can take it alone"},
 		{"cluster/place", 1, []string{"api"}, nil, "placement is a pure function, so that plan, simulation and the leader agree"},

@@ -20,7 +20,8 @@ func recoveryPlanMakers() map[string]func(*Generator) fsm.Entry {
 	for op, maker := range map[string]func(*Generator, *api.Replication, fsm.PlanKey) fsm.Entry{
 		fsm.HearRegion.Op(): (*Generator).hearRegion, fsm.OpenRound.Op(): (*Generator).round, fsm.ReportTransfer.Op(): (*Generator).round,
 		fsm.CloseRound.Op(): (*Generator).round, fsm.ExpectPoint.Op(): (*Generator).receive, fsm.AcceptPoint.Op(): (*Generator).receive,
-		fsm.StageStandbys.Op(): (*Generator).stage, fsm.BeginFailover.Op(): (*Generator).failover, fsm.AdvanceFailover.Op(): (*Generator).failover,
+		fsm.StageStandbys.Op(): (*Generator).stage, fsm.BeginFailover.Op(): (*Generator).failover,
+		fsm.AdvanceFailover.Op(): (*Generator).failover,
 		fsm.StoreScreen.Op(): func(_ *Generator, _ *api.Replication, key fsm.PlanKey) fsm.Entry {
 			return fsm.StoreScreen.Entry(fsm.Screenshot{PlanKey: key, VM: "remote", JPEG: []byte{1}})
 		},
@@ -107,8 +108,10 @@ func (g *Generator) receive(rep *api.Replication, key fsm.PlanKey) fsm.Entry {
 		return fsm.AcceptPoint.Entry(fsm.PointReceipt{PlanKey: key, Region: farRegion, Number: rep.Receiving.Number + pick[uint64](g, 0, 0, 0, 1),
 			VMs: []fsm.ReceivedVM{{Backup: api.Backup{BackupContent: content}, Definition: api.BackupDefinition{VM: vm}}}})
 	}
-	offer := fsm.PointOffer{Region: farRegion, Plan: api.RecoveryPlan{Meta: api.Meta{Tenant: vm.Tenant, Name: "theirs"}, VMs: []string{vm.Name},
-		To: []string{"here"}, Keep: 1}, Word: fsm.PlanWord{ID: g.uuid(79), Ownership: ownership.First(fsm.Regions.Get(g.view, farRegion).ClusterID)}}
+	offer := fsm.PointOffer{Region: farRegion, Plan: api.RecoveryPlan{Meta: api.Meta{Tenant: vm.Tenant, Name: "theirs"},
+		VMs: []string{vm.Name},
+		To:  []string{"here"}, Keep: 1}, Word: fsm.PlanWord{ID: g.uuid(79), Ownership: ownership.First(fsm.Regions.Get(g.view,
+		farRegion).ClusterID)}}
 	if have := fsm.Replications.Get(g.view, "default/theirs"); have != nil && !g.chance(8) {
 		offer.Word.Ownership = have.Ownership
 	}
@@ -142,7 +145,8 @@ func (g *Generator) failover(rep *api.Replication, key fsm.PlanKey) fsm.Entry {
 		return fsm.BeginFailover.Entry(fsm.FailoverRequest{PlanKey: key, Mode: pick(g, api.FailoverTest, api.FailoverTest, api.FailoverForced),
 			To: "here"})
 	}
-	return fsm.AdvanceFailover.Entry(fsm.FailoverAdvance{PlanKey: key, Failover: run.Name, Seq: run.Seq, Error: pick(g, "", "", "", "", "", "no")})
+	return fsm.AdvanceFailover.Entry(fsm.FailoverAdvance{PlanKey: key, Failover: run.Name, Seq: run.Seq, Error: pick(g, "", "", "", "",
+		"", "no")})
 }
 
 // checkRecoveryPlans: a region runs only the VMs of plans that it owns, and a standby has its plan, its backup and its volumes, and no VM.

@@ -199,7 +199,8 @@ func candidates(view *fsm.View, rep *api.Replication, plan *api.RecoveryPlan, ar
 	case args.To == "":
 		return all, nil
 	case !slices.Contains(all, args.To):
-		return nil, api.Invalid("to", "%q is not a target of the plan", api.CleanText(args.To, api.NameLengthMax)).Allow("%s", strings.Join(all, ", "))
+		return nil, api.Invalid("to", "%q is not a target of the plan", api.CleanText(args.To, api.NameLengthMax)).Allow("%s",
+			strings.Join(all, ", "))
 	}
 	return []string{args.To}, nil
 }

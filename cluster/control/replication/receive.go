@@ -57,7 +57,8 @@ func (s *Service) Expect(ctx context.Context, peer *api.Region, in Offer) (out E
 	}
 	offer := fsm.PointOffer{Region: peer.Name, Word: in.Word, Plan: in.Plan, Order: in.Order, Witness: in.Witness}
 	if key, hook := api.Key(in.Plan.Tenant, in.Plan.Name), in.Plan.Hook; hook != nil {
-		if out.WantsHookSecret = in.HookSecret == nil && fsm.WantsSecret(s.State.Read(), key, hook.SignWith, in.HookVersion); out.WantsHookSecret {
+		if out.WantsHookSecret = in.HookSecret == nil && fsm.WantsSecret(s.State.Read(), key, hook.SignWith,
+			in.HookVersion); out.WantsHookSecret {
 			return out, nil
 		}
 		if offer.Secrets, err = s.sealWanted(ctx, key, api.BackupMetadata{Secrets: map[string][]byte{hook.SignWith: in.HookSecret},
@@ -91,11 +92,17 @@ func (s *Service) sealWanted(ctx context.Context, plan string, meta api.BackupMe
 // ensureStore creates the store for a peer's points if there is none, and waits until it is open.
 func (s *Service) ensureStore(ctx context.Context, peer *api.Region) error {
 	name := peer.StoreName()
-	if fsm.BackupStores.Get(s.State.Read(), name) == nil {
+	have := fsm.BackupStores.Get(s.State.Read(), name)
+	if have != nil && peer.Store == "" && have.Labels[api.LabelFromRegion] != peer.ClusterID { // e.g. of a former peer with that name
+		return api.Errorf(api.CodeConflict, "was not created for region %s", peer.Name).On(api.KindBackupStore, name).
+			Do("name a store for it at the target: debvisor region update %s --store NAME", peer.Name)
+	}
+	if have == nil {
 		_, recipient := backupstore.NewRecoveryKey() // nobody keeps its private half; users can add a key of their own
-		entry, err := fsm.BackupStores.Put(&api.BackupStore{Meta: api.Meta{Name: name}, RecoveryKeys: []string{recipient},
-			Description: "Recovery points from region " + peer.Name,
-			URL:         filepath.Join(s.StoreDir, name+time.Now().UTC().Format("-20060102-150405"))})
+		entry, err := fsm.BackupStores.Put(&api.BackupStore{Meta: api.Meta{Name: name,
+			Labels: map[string]string{api.LabelFromRegion: peer.ClusterID}},
+			RecoveryKeys: []string{recipient}, Description: "Recovery points from region " + peer.Name,
+			URL: filepath.Join(s.StoreDir, name+time.Now().UTC().Format("-20060102-150405"))})
 		if err == nil {
 			err = s.commit(ctx, entry)
 		}

@@ -47,18 +47,12 @@ type regionAnswer[T any] struct {
 // and fails only if all do. This cluster's own region has no time limit.
 func askRegions[T any](ctx context.Context, a *app, c *client.Client, names []string, wait time.Duration,
 	ask func(ctx context.Context, region string) (T, error)) (answers []regionAnswer[T], err error) {
-	known, err := regions().list(ctx, c, client.ListOptions{})
+	known, err := c.RegionNames(ctx)
 	if err != nil {
 		return nil, err
 	}
-	own, named := "", len(names) > 0
-	for _, r := range known.Items {
-		if r.ClusterID == "" {
-			own = r.Name
-		}
-		if !named {
-			names = append(names, r.Name)
-		}
+	if len(names) == 0 {
+		names = known.All
 	}
 	values, failures := make([]T, len(names)), make([]error, len(names))
 	limited, cancel := context.WithTimeout(ctx, wait)
@@ -66,7 +60,7 @@ func askRegions[T any](ctx context.Context, a *app, c *client.Client, names []st
 	var group sync.WaitGroup
 	for i, name := range names {
 		group.Go(func() {
-			if name == own {
+			if name == known.Own {
 				values[i], failures[i] = ask(ctx, name)
 			} else if values[i], failures[i] = ask(limited, name); failures[i] != nil && limited.Err() != nil {
 				failures[i] = api.Errorf(api.CodeUnavailable, "did not answer within %v", wait).On(api.KindRegion, name).

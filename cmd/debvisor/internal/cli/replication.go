@@ -61,12 +61,13 @@ func (p *planFlags) flags(cmd *cobra.Command) {
 
 // apply copies the flags that were given into a plan.
 func (p *planFlags) apply(cmd *cobra.Command, plan *api.RecoveryPlan) (err error) {
-	given := cmd.Flags().Changed
+	given, pools := cmd.Flags().Changed, map[string]string{}
+	maps.Copy(pools, plan.Pools)
 	for name, set := range map[string]func(){
 		"bandwidth": func() { plan.Bandwidth, err = sizeFlag("bandwidth", strings.TrimSuffix(p.bandwidth, "/s")) },
 		"keep":      func() { plan.Keep = p.given.Keep },
 		"max-loss":  func() { plan.MaxLoss = p.given.MaxLoss },
-		"pool":      func() { plan.Pools = p.given.Pools },
+		"pool":      func() { maps.Copy(pools, p.given.Pools); plan.Pools = pools },
 		"rpo":       func() { plan.RPO = p.given.RPO },
 		"strategy":  func() { plan.Strategy = p.given.Strategy },
 		"to":        func() { plan.To = p.given.To },

@@ -31,7 +31,8 @@ const (
 func (n *node) replicationService() service {
 	s := replication.New(replication.Config{State: n.server.State(), Call: n.regions.Call, Place: placer{}.Begin, Barrier: n.catchUp,
 		StoreDir: filepath.Join(n.config.DataDir, "recovery-points"), CacheDir: filepath.Join(n.config.DataDir, "backup-cache"),
-		OpenStore: n.openStoreForPeer, Secret: n.server.LeaderSecret, Probe: n.probeGuest, Screenshot: consoles{n}.Screenshot, Send: n.sendWebhook,
+		OpenStore: n.openStoreForPeer, Secret: n.server.LeaderSecret, Probe: n.probeGuest, Screenshot: consoles{n}.Screenshot,
+		Send: n.sendWebhook,
 		Seal: func(ctx context.Context, key string, value []byte) (fsm.SecretStore, error) {
 			return secretDesk{n}.Seal(ctx, key, rand.Text(), value)
 		}})
