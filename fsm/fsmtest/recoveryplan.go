@@ -39,6 +39,9 @@ func recoveryPlanMakers() map[string]func(*Generator) fsm.Entry {
 		},
 	} {
 		m[op] = func(g *Generator) fsm.Entry {
+			if g.chance(12) {
+				return fsm.Entry{Op: op, Body: []byte("{}")}
+			}
 			peer, rep := fsm.Regions.Get(g.view, farRegion), row(g, list(fsm.Replications, g.view))
 			if peer == nil || fsm.WritableStore(g.view, peer.StoreName()) != nil || !peer.Allows(api.AllowReplicate, api.DefaultTenant) {
 				return g.meetPeer(peer)
@@ -48,6 +51,21 @@ func recoveryPlanMakers() map[string]func(*Generator) fsm.Entry {
 		}
 	}
 	return m
+}
+
+// nextOfFailover takes the peer's plan a step towards a test or a takeover; nil: this region is not its standby.
+func nextOfFailover(view *fsm.View) func(*Generator) fsm.Entry {
+	key := fsm.PlanKey{Plan: "default/theirs"}
+	rep := fsm.Replications.Get(view, key.Plan)
+	if rep == nil || rep.Role != api.RoleStandby {
+		return nil
+	}
+	return func(g *Generator) fsm.Entry {
+		if rep.Clones != nil && g.chance(2) {
+			return fsm.RemoveClones.Entry(key)
+		}
+		return g.failover(rep, key)
+	}
 }
 
 // meetPeer takes a step towards a peer that may replicate into a writable store.
