@@ -318,8 +318,8 @@ func (cmd *anyCommand) within(tx *Tx, body []byte) (out any, refusal *api.Error,
 	if out, refusal, err = cmd.run(tx, body); err == nil && refusal == nil && cmd.users {
 		refusal = checkQuotas(tx)
 	}
-	if err == nil && refusal == nil && (cmd.users || cmd.op == "instance.power") {
-		refusal = checkHeld(tx)
+	if err == nil && refusal == nil {
+		refusal = checkHeld(tx, cmd.users)
 	}
 	if err == nil && refusal == nil && cmd.users {
 		refusal = checkJobRelations(tx)

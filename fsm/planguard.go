@@ -36,19 +36,25 @@ func frozenPlan(r Reader, rep *api.Replication) *api.Error {
 	return nil
 }
 
-// checkHeld refuses an entry that touches standby volumes, or VMs that this region has given up or is handing over.
-func checkHeld(tx *Tx) *api.Error {
+// checkHeld refuses an entry that touches standby volumes, or VMs that this region has given up or is handing over. Controllers
+// and agents may do anything but power such a VM on.
+func checkHeld(tx *Tx, byUser bool) *api.Error {
 	if Replications.Len(tx) == 0 || tx.failingOver {
 		return nil
 	}
 	for _, c := range tx.changes {
 		var err *api.Error
-		switch c.kind {
-		case api.KindVM:
-			err = checkHeldVM(sidesOf[api.VM](tx, c))
-		case api.KindVolume:
-			err = checkHeldVolume(sidesOf[api.Volume](tx, c))
-		case api.KindTask:
+		switch before, after := sides[api.VM](c); {
+		case !byUser:
+			if before != nil && after != nil && after.On() && !before.On() && ReplicationOf(tx, after.ID) != nil {
+				err = frozenPlan(tx, ReplicationOf(tx, after.ID))
+			}
+		case c.kind == api.KindVM:
+			err = checkHeldVM(tx, before, after)
+		case c.kind == api.KindVolume:
+			before, after := sides[api.Volume](c)
+			err = checkHeldVolume(tx, before, after)
+		case c.kind == api.KindTask:
 			if before, t := sides[api.Task](c); before == nil && t != nil {
 				err = checkHeldTask(tx, t)
 			}
@@ -58,11 +64,6 @@ func checkHeld(tx *Tx) *api.Error {
 		}
 	}
 	return nil
-}
-
-func sidesOf[T any](tx *Tx, c change) (*Tx, *T, *T) {
-	before, after := sides[T](c)
-	return tx, before, after
 }
 
 func reservedBy(r Reader, s *api.Standby) *api.Error {

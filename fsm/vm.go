@@ -488,6 +488,9 @@ func powerVM(tx *Tx, in VMPower) (*api.VM, *api.Error) {
 	if vm.On() == (in.Power == api.PowerOn) && !stoppedItself(tx, vm) {
 		return vm, nil
 	}
+	if err := StartRefusal(tx, vm); err != nil && in.Power == api.PowerOn {
+		return nil, err
+	}
 	after := *vm
 	after.Power = in.Power
 	return VMs.put(tx, after), nil
