@@ -78,7 +78,7 @@ var descriptors = []descriptor{
 	describe[User](Kind{Name: KindUser, Plural: "users", UserEdits: true, Access: AuditorsRead}),
 	describe[OIDCProvider](Kind{Name: KindOIDC, Plural: "oidc_providers", UserEdits: true, Access: AccessPublic &^ OperatorsRead}),
 	describe[SecretStore](Kind{Name: KindSecretStore, Plural: "secret_stores", UserEdits: true, Access: AccessPublic}),
-	describe[Region](Kind{Name: KindRegion, Plural: "regions", Access: AccessPublic}),
+	describe[Region](Kind{Name: KindRegion, Plural: "regions", Access: AccessInfrastructure}),
 	describe[Node](Kind{Name: KindNode, Plural: "nodes", Access: AccessInfrastructure}),
 	boardKind,
 	describe[Pool](Kind{Name: KindPool, Plural: "pools", UserEdits: true, Access: AccessInfrastructure}),

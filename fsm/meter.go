@@ -99,6 +99,11 @@ func meterChange(tx *Tx, c change) (all bool) {
 	switch c.kind {
 	case api.KindVM:
 		vms = distinct(c, func(vm *api.VM) string { return vm.ID })
+		if len(vms) > 0 && (c.before == nil || c.after == nil) { // a standby's volumes are metered on their own
+			for v := range Volumes.By(tx, "owner_vm", vms[0]) {
+				volumes = append(volumes, v.ID)
+			}
+		}
 	case api.KindInstance:
 		if before, after := sides[api.Instance](c); executesOn(before) != executesOn(after) {
 			vms = []string{c.key}
@@ -214,7 +219,7 @@ func meterVM(tx *Tx, id string) {
 
 func meterVolume(tx *Tx, id string) {
 	var f *api.Footprint
-	if v := first(Volumes.By(tx, "id_of", id)); v != nil && v.OwnerVM == "" {
+	if v := first(Volumes.By(tx, "id_of", id)); v != nil && (v.OwnerVM == "" || Standbys.Get(tx, v.OwnerVM) != nil) {
 		f = pricedFootprint(tx, &v.Meta)
 		addDisk(tx, f, v)
 	}

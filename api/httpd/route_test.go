@@ -255,7 +255,7 @@ func TestTheWalkKnowsEveryKind(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, k := range api.Kinds() {
-		replaced := k.UserEdits || k.Name == api.KindAPIKey // of which a part is
+		replaced := k.UserEdits || k.Name == api.KindAPIKey || k.Name == api.KindRegion // of which a part is
 		if !slices.Contains(paths, "GET /v1/"+k.Plural) || slices.Contains(paths, "PUT /v1/"+k.Plural+"/{name}") != replaced {
 			t.Errorf("kind %s has the wrong routes", k.Name)
 		}

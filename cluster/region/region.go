@@ -28,7 +28,7 @@ import (
 const (
 	MessageBytesMax = 16 << 20 // of an argument or an answer
 	frameBytesMax   = MessageBytesMax + 4096
-	pairingBytesMax = 64 << 10        // of a request from a host, or from a cluster that is allowed nothing
+	pairingBytesMax = 64 << 10        // of a request from a host, or from a cluster that is no peer
 	pairingWait     = 5 * time.Second // for that request
 	idleWait        = 2 * time.Minute // for a peer's next request, and for it to read an answer
 
@@ -203,10 +203,9 @@ func (l *Link) serve(ctx context.Context, c *conn) {
 	for again := true; again; {
 		limit, wait := pairingBytesMax, pairingWait
 		if c.track() {
-			wait = idleWait
-		}
-		if peer := c.Peer(l.view()); peer != nil && c.Plan == "" && len(peer.Allow) > 0 {
-			limit = frameBytesMax
+			if wait = idleWait; c.Plan == "" {
+				limit = frameBytesMax
+			}
 		}
 		var in request
 		_ = c.SetDeadline(time.Now().Add(wait))

@@ -3,8 +3,12 @@
 package cluster_test
 
 import (
+	"encoding/pem"
 	"fmt"
+	"io"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -349,4 +353,62 @@ func TestAForcedFailoverKeepsTheWritesThatWereLeftBehind(t *testing.T) {
 		}
 		east.holds("lost-root", "left behind")
 	})
+}
+
+func TestACascadeSkipsADeadTargetAndCallsTheHook(t *testing.T) {
+	t.Parallel()
+	key, heard, dir := strings.Repeat("k", 32), make(chan string, 4), t.TempDir()
+	receiver := httptest.NewTLSServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		signature := r.Header.Get("Debvisor-Signature")
+		if at, _, _ := strings.Cut(strings.TrimPrefix(signature, "t="), ","); signature == "t="+at+",v1="+signed(key, at, body) {
+			heard <- string(body)
+		}
+	}))
+	t.Cleanup(receiver.Close)
+	for name, text := range map[string][]byte{"key": []byte(key),
+		"ca": pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: receiver.Certificate().Raw})} {
+		if err := os.WriteFile(filepath.Join(dir, name), text, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	east, north, west := startDC(t, "east", 1), startDC(t, "north", 1), startDC(t, "west", 1)
+	west.Nodes[0].Configure(fmt.Sprintf("outbound_allow = [\"127.0.0.0/8\"]\noutbound_ca = %q\n", filepath.Join(dir, "ca")))
+	pairDCs(t, east.Cluster, north.Cluster)
+	pairDCs(t, east.Cluster, west.Cluster)
+	pairDCs(t, north.Cluster, west.Cluster)
+	east.Must("secret", "put", "hooks/key", "--file", filepath.Join(dir, "key"))
+	east.Must("secret", "put", "db/root", "--file", filepath.Join(dir, "key"))
+	east.apply(fmt.Sprintf(`
+vm "db" {
+  cpus   = 1
+  memory = "64MiB"
+  cloud_init {
+    file "/key" { content = secret("db/root") }
+  }
+}
+recovery_plan "shop" {
+  vms      = ["db"]
+  to       = ["north", "west"]
+  strategy = "cascading"
+  hook {
+    url       = %q
+    sign_with = secret("hooks/key")
+  }
+}`, receiver.URL))
+	east.Must("replication", "sync", "shop")
+	contains(t, west.Must("failover", "execute", "shop", "--force", "--plan"), "north")
+	north.Shutdown()
+	east.Shutdown()
+	west.Must("failover", "execute", "shop", "--force", "--yes")
+	contains(t, west.Must("vm", "show", "db"), "running")
+	contains(t, west.Must("secret", "get", "db/root"), key)
+	if len(heard) != 1 {
+		t.Fatalf("the hook has got %d signed calls", len(heard))
+	}
+	hasText(t, <-heard, `"event":"failover"`, `"to":"west"`, `"name":"db"`)
+	hasText(t, west.Run("replication", "delete", "shop", "--yes").Stderr, "has not heard of the failover")
+	west.Must("failover", "keep", "shop", "--yes")
+	west.Must("replication", "delete", "shop", "--yes")
+	west.Must("region", "remove", "east", "--yes")
 }

@@ -84,8 +84,7 @@ func rootCommand(a *app) *cobra.Command {
 	inGroup(root, groupCluster, clusterCommand(a), nodeCommand(a), balanceCommand(a), simulateCommand(a), drillCommand(a), topCommand(a), eventsCommand(a), whyCommand(a), historyCommand(a),
 		diffCommand(a), revertCommand(a), auditCommand(a), canCommand(a), whyDeniedCommand(a), policyCommand(a),
 		loginCommand(a), logoutCommand(a), whoAmICommand(a), passwordCommand(a), preferencesCommand(a), notificationsCommand(a))
-	inGroup(root, groupCluster, alertCommand(a), onCallCommand(a), baselineCommand(a), trendCommand(a))
-	inGroup(root, groupCluster, regionCommand(a))
+	inGroup(root, groupCluster, alertCommand(a), onCallCommand(a), baselineCommand(a), trendCommand(a), regionCommand(a))
 	inGroup(root, groupCluster, traceCommand(a), integrationCommand(a))
 	inGroup(root, groupCluster, upgradeCommand(a), costCommand(a), budgetCommand(a))
 	inGroup(root, groupCluster, hostConfigCommand(a))
