@@ -18,7 +18,7 @@ type ReplicaReport struct {
 
 	Filled bool `json:"filled,omitzero" since:"2"` // ends a live restore, whose replica is ready before that
 
-	Restore uint64 `json:"restore,omitzero" since:"2"` // revision of the volume_restore that was carried out
+	Restore uint64 `json:"restore,omitzero" since:"2"` // revision of the volume_restore that the node has written
 }
 
 // ReportReplica records what a node has stored.

@@ -22,8 +22,8 @@ import (
 const (
 	regionVMs     = 10
 	regionDisk    = 256 * api.MiB
-	regionBlock   = 64 * api.KiB
-	regionChanges = 200 // blocks of random bytes, which do not compress
+	regionBlock   = 256 * api.KiB // as in a store
+	regionChanges = 200           // blocks of random bytes, which do not compress
 )
 
 // twoRegions runs commands against two clusters of one node, and keeps the first error.

@@ -27,7 +27,7 @@ type mutant string
 const (
 	noWitness     mutant = "only the standby revokes"
 	noStandby     mutant = "only the witness revokes"
-	askOnce       mutant = "the witness is not asked again after the standby's revocation"
+	askOnce       mutant = "the witness is not asked a second time after the standby's revocation"
 	shortWait     mutant = "the wait is as long as the lease"
 	fromReceipt   mutant = "a lease counts from its receipt"
 	earlyRelease  mutant = "the owner releases before its guests are off"

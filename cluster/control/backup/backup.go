@@ -152,6 +152,9 @@ func (r *round) maintain(state *api.BackupStoreState) {
 		break
 	}
 	daily := state.Generation > 0 && r.now.Sub(state.MaintainedAt) >= day
+	if fsm.BackupStores.Get(r.view, state.Name).Labels[api.LabelFromRegion] != "" && r.now.Sub(state.CreatedAt) < day {
+		daily = false // a peer is about to fill it, and packs that are collected meanwhile would be sent again
+	}
 	writes := state.Writable() && (deleting || len(keys) > 0 && !slices.Equal(keys, state.Recipients))
 	if (daily || writes || state.Generation == 0) && r.now.Sub(state.FailedAt) >= api.BackupRetry {
 		r.submit(api.TaskMaintainStore, api.KindBackupStore, state.Name, api.MaintainArgs{Daily: daily})
