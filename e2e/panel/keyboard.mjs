@@ -15,7 +15,7 @@ async function reach(page, target) {
 /** find opens what the search has for a text first. */
 async function find(page, text) {
   await page.keyboard.press('Control+k')
-  await page.getByRole('combobox').waitFor()
+  await page.getByRole('combobox', { name: /^Type a name/ }).waitFor()
   await page.keyboard.type(text)
   await page.getByRole('option', { name: text }).first().waitFor()
   await page.keyboard.press('Enter')

@@ -26,7 +26,7 @@ func recoveryPlanMakers() map[string]func(*Generator) fsm.Entry {
 			return fsm.StoreScreen.Entry(fsm.Screenshot{PlanKey: key, VM: "remote", JPEG: []byte{1}})
 		},
 		fsm.KeepPlan.Op():     func(_ *Generator, _ *api.Replication, key fsm.PlanKey) fsm.Entry { return fsm.KeepPlan.Entry(key) },
-		fsm.RetireVMs.Op():    func(_ *Generator, _ *api.Replication, key fsm.PlanKey) fsm.Entry { return fsm.RetireVMs.Entry(key) },
+		fsm.RetireVMs.Op():    (*Generator).retire,
 		fsm.RemoveClones.Op(): func(_ *Generator, _ *api.Replication, key fsm.PlanKey) fsm.Entry { return fsm.RemoveClones.Entry(key) },
 		fsm.NotePlan.Op(): func(g *Generator, _ *api.Replication, key fsm.PlanKey) fsm.Entry {
 			return fsm.NotePlan.Entry(fsm.PlanNote{PlanKey: key, Error: g.text()})
@@ -100,6 +100,22 @@ func (g *Generator) hearRegion(rep *api.Replication, _ fsm.PlanKey) fsm.Entry {
 	}
 	w.Ownership.Arrived = w.Ownership.Term
 	return fsm.HearRegion.Entry(fsm.Heard{Region: pick(g, farRegion, farRegion, farRegion, "nowhere"), Word: w})
+}
+
+// retire loses a plan of this region, and deletes its VMs instead of saving them.
+func (g *Generator) retire(_ *api.Replication, key fsm.PlanKey) fsm.Entry {
+	for rep := range fsm.Replications.All(g.view) {
+		switch vms := fsm.PlanVMs(g.view, rep); {
+		case len(rep.VMs) == 0:
+		case rep.Role == api.RoleOwner:
+			return g.hearRegion(rep, key)
+		case len(vms) > 0:
+			return fsm.VMs.Delete(rep.Tenant, vms[0].Name, vms[0].Modified)
+		default:
+			return fsm.RetireVMs.Entry(fsm.PlanKey{Plan: api.Key(rep.Tenant, rep.Name)})
+		}
+	}
+	return fsm.RetireVMs.Entry(key)
 }
 
 func (g *Generator) round(rep *api.Replication, key fsm.PlanKey) fsm.Entry {
