@@ -15,7 +15,7 @@ const KindBoard = "board"
 const TaskPower = "node.power"
 
 var boardKind = describe[Board](Kind{Name: KindBoard, Plural: "boards", UserEdits: true, Access: OperatorsRead | AuditorsRead},
-	TaskVerb{Name: TaskPower, Text: "the request to the management board", Kind: KindNode, At: TaskAtOther, Deadline: BoardDeadline,
+	TaskVerb{Name: TaskPower, Text: "the BMC request", Kind: KindNode, At: TaskAtOther, Deadline: BoardDeadline,
 		Args: (*BoardArgs)(nil), SecretsOf: KindBoard})
 
 // How a management board is spoken to.

@@ -10,11 +10,11 @@ const (
 	MigrationVolumesMax     = DisksMax
 	MigrationDeadline       = 6 * time.Hour              // of a vm.migrate task that names none
 	DowntimeLimitMSDefault  = 300                        // when the arguments name none
-	MigrationPhaseCopying   = "copying the guest"        // steps of the task, for people
+	MigrationPhaseCopying   = "copying memory"           // steps of the task, for people
 	MigrationPhasePrepare   = "preparing the disks"      //
 	MigrationPhaseVolume    = "copying volume"           // its name follows
 	MigrationPhaseSnapshots = "copying the snapshots in" // the same
-	MigrationPhaseCommit    = "handing the guest on"     //
+	MigrationPhaseCommit    = "switching over"           //
 )
 
 // MigrateArgs are the arguments of a vm.migrate task.

@@ -35,9 +35,9 @@ func SurvivalText(all []Survival) string {
 		case s.Survives:
 			what += " yes"
 		case !s.Quorum && s.VMs > 0:
-			what += fmt.Sprintf(" no (no majority, %s)", vmCount(s.VMs))
+			what += fmt.Sprintf(" no (quorum lost, %s)", vmCount(s.VMs))
 		case !s.Quorum:
-			what += " no (no majority of the voters)"
+			what += " no (quorum lost)"
 		case !s.Known:
 			what += " unknown"
 		default:

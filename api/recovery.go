@@ -77,14 +77,14 @@ func (n *Node) UnfencedDisk(vm *VM, volume func(key string) *Volume) string {
 			fenced = fenced || !d.ReadOnly
 			continue
 		}
-		text := fmt.Sprintf("its disk %s lies in pool %s, which cannot shut a lost host out", d.Name, v.Pool)
+		text := fmt.Sprintf("its disk %s is in pool %s, which does not support storage fencing", d.Name, v.Pool)
 		if i >= 0 && n.Pools[i].FencesText != "" {
 			text += ": " + n.Pools[i].FencesText
 		}
 		return text
 	}
 	if !fenced {
-		return "it has no disk to write to, out of which a storage could shut its lost host"
+		return "it has no writable disk that storage could fence"
 	}
 	return ""
 }

@@ -14,7 +14,7 @@ const TaskSecretHook = "secret.hook"
 
 var secretHookKind = describe[SecretHook](
 	Kind{Name: KindSecretHook, Plural: "secret_hooks", UserEdits: true, TenantScope: true, Access: AccessWorkload},
-	TaskVerb{Name: TaskSecretHook, Text: "the call", Kind: KindSecretHook, At: TaskAtLeader, Deadline: time.Hour,
+	TaskVerb{Name: TaskSecretHook, Text: "the webhook call", Kind: KindSecretHook, At: TaskAtLeader, Deadline: time.Hour,
 		Pause: 5 * time.Second, // all attempts take some 40 minutes
 		Args:  (*HookArgs)(nil), SecretsOf: KindSecretHook})
 

@@ -65,8 +65,9 @@ func (c CloudInit) Resolved(value func(secret string) (string, error)) (CloudIni
 			return c, fmt.Errorf("cloud_init.users[%d].password_hash: %w", i, err)
 		}
 		if text = strings.TrimRight(text, "\r\n"); !isCrypt(text) {
-			return c, Invalid(fmt.Sprintf("cloud_init.users[%d].password_hash", i), "the secret %s holds no hash", WrittenSecret(u.PasswordHashSecret)).
-				Allow("crypt(5) form, as mkpasswd prints").Do("put one: %s", howToPutHash(u.PasswordHashSecret))
+			return c, Invalid(fmt.Sprintf("cloud_init.users[%d].password_hash", i), "the secret %s does not contain a password hash",
+				WrittenSecret(u.PasswordHashSecret)).
+				Allow("crypt(5) form, as mkpasswd prints").Do("store one: %s", howToPutHash(u.PasswordHashSecret))
 		}
 		u.PasswordHash, u.PasswordHashSecret = text, ""
 	}
@@ -89,7 +90,7 @@ func (c CloudInit) Resolved(value func(secret string) (string, error)) (CloudIni
 
 func howToPutHash(secret string) string {
 	if isStored(secret) {
-		return "into its store"
+		return "write it to the external secret store"
 	}
 	return "mkpasswd | debvisor secret put " + WrittenSecret(secret)
 }

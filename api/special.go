@@ -11,13 +11,13 @@ type Special struct{ Prefix, What string }
 // address. Of IPv6, everything outside PublicIPv6 belongs to them besides.
 func Specials() []Special {
 	return []Special{
-		{"0.0.0.0/8", "which means this host"}, {"10.0.0.0/8", "a private address"}, {"100.64.0.0/10", "a carrier's private address"},
-		{"127.0.0.0/8", "the machine itself"}, {"169.254.0.0/16", "a link-local address, where clouds keep metadata"},
+		{"0.0.0.0/8", "an address of this host"}, {"10.0.0.0/8", "a private address"}, {"100.64.0.0/10", "a carrier-grade NAT address"},
+		{"127.0.0.0/8", "a loopback address"}, {"169.254.0.0/16", "a link-local address, used by cloud metadata services"},
 		{"172.16.0.0/12", "a private address"}, {"192.0.0.0/24", "a reserved address"}, {"192.0.2.0/24", "an address for documentation"},
-		{"192.88.99.0/24", "a relay"}, {"192.168.0.0/16", "a private address"}, {"198.18.0.0/15", "an address for benchmarks"},
+		{"192.88.99.0/24", "a 6to4 relay address"}, {"192.168.0.0/16", "a private address"}, {"198.18.0.0/15", "an address for benchmarks"},
 		{"198.51.100.0/24", "an address for documentation"}, {"203.0.113.0/24", "an address for documentation"},
 		{"224.0.0.0/4", "a multicast address"}, {"240.0.0.0/4", "a reserved address"},
 		{"2001::/23", "a reserved address"}, {"2001:db8::/32", "an address for documentation"},
-		{"2002::/16", "an IPv4 address in disguise"}, {"3fff::/20", "an address for documentation"},
+		{"2002::/16", "a 6to4 address"}, {"3fff::/20", "an address for documentation"},
 	}
 }

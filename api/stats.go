@@ -14,7 +14,8 @@ const (
 // StatsLate is what whoever asks for the figures of a node is told that has not sent them in
 // time.
 func StatsLate(node string) *Error {
-	return Errorf(CodeUnavailable, "did not answer within %v", StatsNodeTimeout).On(KindNode, node).Do("see whether it runs: debvisor cluster status")
+	return Errorf(CodeUnavailable, "did not answer within %v", StatsNodeTimeout).On(KindNode, node).
+		Do("check that the node is running: debvisor cluster status")
 }
 
 // NodeUsage is what a machine did over one stretch of time, which ends at At.

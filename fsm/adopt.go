@@ -97,7 +97,8 @@ func adoptVM(tx *Tx, in VMAdopt) (*api.VM, *api.Error) {
 		return nil, err
 	}
 	vm := VMs.Get(tx, api.Key(in.VM.Tenant, in.VM.Name))
-	decision := api.Decision{Node: in.Node, Summary: "it was there already, and was adopted", At: tx.Time}
+	decision := api.Decision{Node: in.Node, At: tx.Time,
+		Summary: tx.worded("it was there already, and was adopted", "adopted in place")}
 	Instances.put(tx, api.Instance{
 		Meta: api.Meta{Name: vm.ID, ID: vm.ID}, VM: api.Key(vm.Tenant, vm.Name), Gen: tx.Index,
 		Owner: in.Node, OwnerEpoch: in.Epoch, Decision: &decision, AssignedAt: tx.Time, State: api.InstanceAssigned, Adopting: true,

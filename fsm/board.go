@@ -206,9 +206,11 @@ func proveBoard(tx *Tx, t *api.Task, n *api.Node, said *api.BoardAnswer) string 
 	}
 	switch {
 	case l.Board.Wrong(b.Modified, l.Seq):
-		return "this is the board of another machine: it has said \"off\" while the node was heard"
+		return tx.worded("this is the board of another machine: it has said \"off\" while the node was heard",
+			`this BMC belongs to another host: it reported "off" while the node was reachable`)
 	case args.Action == api.BoardStatus && said != nil && said.Power == api.PowerOff:
-		return "the node's lease holds: if it is heard, this is the board of another machine"
+		return tx.worded("the node's lease holds: if it is heard, this is the board of another machine",
+			"the node's lease is still valid: if the node is reachable, this BMC belongs to another host")
 	}
 	return ""
 }
@@ -246,9 +248,9 @@ func offByBoard(tx *Tx, in NodeConfirmOff) (string, *api.Error) {
 	if why := FailoverOff(tx); why != "" {
 		return "", api.Errorf(api.CodeConflict, "is not given up: failover is off: %s", why)
 	}
-	how := "says its board"
+	how := tx.worded("says its board", "confirmed by its BMC")
 	if t.Board.Switched {
-		how = "switched off by its board"
+		how = tx.worded("switched off by its board", "powered off by its BMC")
 	}
 	return fmt.Sprintf(", %s: node %s saw it at %s", how, t.Board.Node, t.Board.At.UTC().Format("15:04:05.0")), nil
 }

@@ -57,9 +57,10 @@ var DrillInstance = transition("instance.drill", Instances, func(tx *Tx, in Inst
 		return nil, err.On(api.KindInstance, in.VM)
 	}
 	drill := api.Drill{Task: t.Name, From: in.Node, Since: tx.Time}
-	t.Drill, t.Percent, t.Step = &drill, 50, "the guest is gone from "+in.Node+": the VM gets another host"
+	t.Drill, t.Percent = &drill, 50
+	t.Step = tx.worded("the guest is gone from "+in.Node+": the VM gets another host", "stopped on "+in.Node+"; waiting for another node")
 	Tasks.put(tx, *t)
-	i := ownerless(*have, "its host "+in.Node+" counts as lost, for a drill")
+	i := ownerless(*have, "its host "+in.Node+tx.worded(" counts as lost, for a drill", " is treated as lost for a failover drill"))
 	i.Recovery, i.Drill = &api.Recovery{From: in.Node, FromEpoch: in.Epoch, Since: tx.Time}, &drill
 	return Instances.put(tx, i), nil
 }).forAgents()
@@ -76,7 +77,8 @@ func endDrill(tx *Tx, i *api.Instance) {
 		return
 	}
 	t, state := *have, api.TaskDone
-	t.Drill, t.Step = &drill, fmt.Sprintf("runs on %s, %v after it was gone from %s", drill.To, drill.Took.Round(time.Millisecond), drill.From)
+	step := tx.worded("runs on %s, %v after it was gone from %s", "running on %s, %v after it stopped on %s")
+	t.Drill, t.Step = &drill, fmt.Sprintf(step, drill.To, drill.Took.Round(time.Millisecond), drill.From)
 	if drill.To == drill.From {
 		state, t.Error = api.TaskFailed, api.Errorf(api.CodeConflict, "no other node took it: it was started again on %s", drill.From).On(t.Kind, t.Object).Do("see where there was no room: debvisor simulate --kill %s", drill.From)
 	}

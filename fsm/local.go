@@ -45,10 +45,11 @@ var PowerInstance = transition("instance.power", Instances, func(tx *Tx, in Inst
 	}
 	i := *have
 	i.Asked = &api.Asked{At: in.At}
-	i.Reason = fmt.Sprintf("%s on %s at %s, while nobody led", what, in.Node, in.At.UTC().Format(time.RFC3339))
+	i.Reason = fmt.Sprintf("%s on %s at %s, %s", what, in.Node, in.At.UTC().Format(time.RFC3339),
+		tx.worded("while nobody led", "while the cluster had no leader"))
 	switch {
 	case vm.Modified != in.Revision && (before == nil || vm.Modified != before.Revision):
-		i.Reason += ": the VM was changed elsewhere, and that counts"
+		i.Reason += tx.worded(": the VM was changed elsewhere, and that counts", "; overridden by a change on another node")
 	case vm.On() != (in.Power == api.PowerOn):
 		after := *vm
 		after.Power = in.Power

@@ -138,21 +138,22 @@ func MigrationAsked(r Reader, vm *api.VM, node string) []*api.Error {
 // A nil decision says nothing. It is nil if nothing is in the way.
 func MigrationRefusal(vm *api.VM, reasons []*api.Error, d *api.Decision) *api.Error {
 	if d == nil || d.Node != "" {
-		return oneRefusal(vm, reasons)
+		return oneRefusal(vm, reasons).Reworded()
 	}
 	var nodes []*api.Error
 	for _, c := range d.Candidates {
 		nodes = append(nodes, api.Errorf(api.CodeConflict, "%s", strings.Join(c.Reasons, "; ")).On(api.KindNode, c.Node))
 	}
 	if len(reasons) == 0 {
-		e := api.Errorf(api.CodeConflict, "%s", d.Summary).On(api.KindVM, api.Key(vm.Tenant, vm.Name)).Do("mend what is named, or choose another node")
+		e := api.Errorf(api.CodeConflict, "%s", d.Summary).On(api.KindVM, api.Key(vm.Tenant, vm.Name)).
+			Do("fix these problems, or choose another node")
 		e.Details = nodes
 		return e
 	}
 	if len(nodes) == 0 {
-		return oneRefusal(vm, append(reasons, api.Errorf(api.CodeConflict, "%s", d.Summary)))
+		return oneRefusal(vm, append(reasons, api.Errorf(api.CodeConflict, "%s", d.Summary))).Reworded()
 	}
-	e := oneRefusal(vm, append(reasons, nodes...))
+	e := oneRefusal(vm, append(reasons, nodes...)).Reworded()
 	e.Message += ": " + d.Summary
 	return e
 }
@@ -457,7 +458,8 @@ func endMigration(tx *Tx, i *api.Instance, reason string) *api.Instance {
 	}
 	after := *i
 	after.Migration = nil
-	after.MigrationNote = api.CleanText("the move to "+m.To+" was given up: "+orWord(reason, "no reason was given"), api.TextLengthMax)
+	after.MigrationNote = api.CleanText(tx.worded("the move to "+m.To+" was given up: ", "the migration to "+m.To+" was aborted: ")+
+		orWord(reason, "no reason was given"), api.TextLengthMax)
 	deleted := first(VMs.By(tx, "id_of", i.Name)) == nil
 	if !m.FromOff || deleted && m.Unfenced { // the source may write on, and forgets the guest when it is back
 		return Instances.put(tx, after)

@@ -110,7 +110,7 @@ var RegisterNode = transition("node.register", Nodes, func(tx *Tx, in NodeRegist
 	n := *have
 	n.Witness, n.Failover = have.Witness || in.Witness, times
 	// What it had under a lease is gone from the machine before it registers.
-	recoverFrom(tx, have, "its host "+n.Name+" began anew", guardedByStorage)
+	recoverFrom(tx, have, "its host "+n.Name+tx.worded(" began anew", " restarted"), guardedByStorage)
 	if fences(n.Pools) { // it does not report what is known of them already
 		class = api.ClassWithStorage(class, true)
 	}

@@ -36,7 +36,7 @@ func (f *FSM) Plan(entries []Entry) (*api.Plan, *View, error) {
 			return nil, nil, fmt.Errorf("plan %s: %w", e.Op, err)
 		}
 		if refusal != nil {
-			return nil, nil, refusal
+			return nil, nil, refusal.Reworded()
 		}
 		merged.merge(tx.changes)
 	}
@@ -55,7 +55,7 @@ func (f *FSM) try(run func(tx *Tx) *api.Error) (*View, *api.Error) {
 	defer b.txn.Abort()
 	b.sys.Index++
 	if err := run(&Tx{Index: b.sys.Index, Time: b.sys.Time, b: b}); err != nil {
-		return nil, err
+		return nil, err.Reworded()
 	}
 	b.commit()
 	return copied.view(), nil

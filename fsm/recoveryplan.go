@@ -261,8 +261,8 @@ func dropPlan(tx *Tx, key string) *api.Error {
 		return api.Errorf(api.CodeConflict, "cannot be deleted while its target may take over").
 			Do(`set strategy = "manual" first, and run: debvisor replication sync %s`, rep.Name)
 	case rep.Role == api.RoleOwner && rep.Unaware != "":
-		return api.Errorf(api.CodeConflict, "is needed to stop the guests of region %s, which has not heard of the failover",
-			RegionName(tx, rep.Unaware)).Do("if that region is gone for good, first run: debvisor failover keep %s", rep.Name)
+		return api.Errorf(api.CodeConflict, "is needed to stop the guests of region %s, which does not know about the failover yet",
+			RegionName(tx, rep.Unaware)).Do("if that region is permanently lost, first run: debvisor failover keep %s", rep.Name)
 	case rep.Role != api.RoleOwner && len(PlanVMs(tx, rep)) > 0:
 		return api.Errorf(api.CodeConflict, "its VMs now belong to region %s, and their former disks are still being saved", rep.OwnerRegion).
 			Do("wait, or delete the VMs first")

@@ -68,7 +68,7 @@ var YieldInstance = transition("instance.yield", Instances, func(tx *Tx, in Inst
 		if err := StoppedObstacle(tx, vm); err != nil {
 			return nil, err.On(api.KindInstance, in.VM)
 		}
-		i := ownerless(*have, "it is off, and "+in.Node+" has let go of it")
+		i := ownerless(*have, tx.worded("it is off, and "+in.Node+" has let go of it", "stopped, and released by "+in.Node))
 		i.State = api.InstanceStopped
 		return Instances.put(tx, i), nil
 	}

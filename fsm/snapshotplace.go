@@ -59,7 +59,7 @@ func loseMemory(tx *Tx, vmID, node string) {
 		}
 		after := *s
 		after.Memory, after.Machine, after.SizeBytes = false, "", 0
-		after.Reason = "its memory was lost with node " + node + ": a revert starts the guest anew"
+		after.Reason = "its memory was lost with node " + node + tx.worded(": a revert starts the guest anew", ": a rollback boots the VM")
 		Snapshots.put(tx, after)
 	}
 }

@@ -177,3 +177,11 @@ func newest(t reflect.Type) uint32 {
 	newestOf.Store(t, version)
 	return version
 }
+
+// worded chooses a text for a row: cluster version 1 has to keep its wording, because rows are hashed.
+func (tx *Tx) worded(version1, current string) string {
+	if tx.ClusterVersion() < 2 {
+		return version1
+	}
+	return current
+}

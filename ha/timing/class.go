@@ -22,16 +22,16 @@ func (t Times) Class(h Host) (class, why string) {
 	found.Watchdog = h.Watchdog
 	switch {
 	case !h.Supervised:
-		why = "nothing ends the guests of a node that is cut off: that takes a supervisor and a watchdog"
+		why = "nothing stops the VMs of an isolated node; that requires the supervisor and a watchdog"
 	case h.Unguarded != "":
-		why = "its guests cannot be put under a lease: " + h.Unguarded
+		why = "its VMs cannot be protected by a lease: " + h.Unguarded
 	case h.Watchdog <= 0:
 		why = "no watchdog: " + h.Problem
 		if h.Problem == "" {
 			why = "no watchdog was found"
 		}
 	case found.Check() != nil:
-		why = fmt.Sprintf("its watchdog bites after %s, which is too late: %v", h.Watchdog, found.Check())
+		why = fmt.Sprintf("its watchdog fires after %s, which is too late: %v", h.Watchdog, found.Check())
 		if h.Watchdog > t.WatchdogMax() {
 			why += "; " + Advice(h.Watchdog)
 		}

@@ -140,7 +140,7 @@ func (t Times) Check() error {
 // Warning says what is safe and not calm; empty: nothing.
 func (t Times) Warning() string {
 	if least := t.LeaseMin(); t.Lease <= least {
-		return fmt.Sprintf("lease is %s: up to %s a change of the leader freezes guests for a moment", t.Lease, least)
+		return fmt.Sprintf("lease is %s: with %s or less, a leader change briefly pauses VMs", t.Lease, least)
 	}
 	return ""
 }
