@@ -34,23 +34,23 @@ const (
 	boardAddressSample = "an IP address, or IP:PORT: names may not resolve when it is needed"
 )
 
-// Board is the management board of a node's machine, which switches it on and off
-// whatever becomes of its system. It has the name of the node. When the node is lost, the
-// leader has another node ask it whether the machine is off, and switch it off where that
-// brings VMs back.
+// Board is a node's BMC (Redfish or IPMI), which controls the host's power independently of its operating system. It has the
+// name of the node. When the node is lost, another node queries the BMC, and powers the host off if that allows its VMs to be
+// recovered.
 type Board struct {
 	Meta
 	Driver       string `json:"driver"`                 // "redfish" or "ipmi"
-	Address      string `json:"address"`                // IP address, with a port where it is not the usual one
-	User         string `json:"user"`                   // that the board knows
-	Secret       string `json:"secret" hcl:"secret"`    // secret of the cluster with that user's password
-	SecretTenant string `json:"secret_tenant,omitzero"` // empty: default
-	Fingerprint  string `json:"fingerprint,omitzero"`   // SHA-256 of the certificate that a Redfish board has to show, hexadecimal
-	CA           string `json:"ca,omitzero"`            // certificates of which it has to show one, PEM; neither: those that the node trusts
-	System       string `json:"system,omitzero"`        // ID of the machine, on a Redfish board that manages several
-	UUID         string `json:"uuid,omitzero"`          // that the board tells of its machine, where that is not what the machine's firmware tells
-	Manual       bool   `json:"manual,omitzero"`        // only people switch with it: the loss of the node does not
-	Description  string `json:"description,omitzero"`
+	Address      string `json:"address"`                // IP address, with an optional port
+	User         string `json:"user"`                   // BMC user name
+	Secret       string `json:"secret" hcl:"secret"`    // name of the secret that holds the BMC password
+	SecretTenant string `json:"secret_tenant,omitzero"` // tenant of that secret; empty: default
+	Fingerprint  string `json:"fingerprint,omitzero"`   // SHA-256 fingerprint of the Redfish certificate, in hexadecimal
+	// CA certificates (PEM) for Redfish; without ca or fingerprint, the node's trust store is used
+	CA          string `json:"ca,omitzero"`
+	System      string `json:"system,omitzero"` // system ID, for a Redfish BMC that manages several hosts
+	UUID        string `json:"uuid,omitzero"`   // system UUID that the BMC reports, if it differs from the firmware's
+	Manual      bool   `json:"manual,omitzero"` // use the BMC only for manual power commands, never for automatic fencing
+	Description string `json:"description,omitzero"`
 }
 
 // Credential is the key of the secret with the password.
@@ -215,12 +215,12 @@ func (p *BoardProof) Wrong(entry, seq uint64) bool {
 	return p.Entry == entry && p.Off && p.OffSeq != seq
 }
 
-// BoardAnswer is what a board has said of its machine.
+// BoardAnswer is the result of a BMC query.
 type BoardAnswer struct {
-	Power    string    `json:"power,omitzero"`    // "on" or "off"; empty: it did not say
-	Reason   string    `json:"reason,omitzero"`   // why not
-	Warning  string    `json:"warning,omitzero"`  // what should be mended although it answers
-	Node     string    `json:"node,omitzero"`     // that asked
+	Power    string    `json:"power,omitzero"`    // "on" or "off"; empty: the query failed
+	Reason   string    `json:"reason,omitzero"`   // why the query failed
+	Warning  string    `json:"warning,omitzero"`  // a problem that should be fixed, although the BMC answered
+	Node     string    `json:"node,omitzero"`     // node that sent the query
 	At       time.Time `json:"at,omitzero"`       // when it was stored
-	Switched bool      `json:"switched,omitzero"` // it was on, and was switched off for this
+	Switched bool      `json:"switched,omitzero"` // the host was on, and this request powered it off
 }

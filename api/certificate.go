@@ -23,19 +23,18 @@ const (
 	CertificateRequestMax  = 8 << 10
 )
 
-// Certificate is one that the cluster's CA issued, kept until it expires. Its
-// name is the serial number in hexadecimal. The certificate itself and its key
-// are with whoever holds it.
+// Certificate is a record of a certificate that the cluster's CA issued, kept until it expires. Its name is the serial number
+// in hexadecimal. Only the holder has the certificate and its private key.
 type Certificate struct {
 	Meta
 	Role      string    `json:"role"`              // node or user
 	Subject   string    `json:"subject"`           // ID of the node, or name of the user
-	Node      string    `json:"node,omitzero"`     // name of the node, for people
+	Node      string    `json:"node,omitzero"`     // name of the node
 	KeyHash   string    `json:"key_hash,omitzero"` // SHA-256 of its public key (SubjectPublicKeyInfo), hexadecimal
 	NotAfter  time.Time `json:"not_after"`
-	RevokedAt time.Time `json:"revoked_at,omitzero"` // from then on it proves nothing
+	RevokedAt time.Time `json:"revoked_at,omitzero"` // time of revocation
 	Reason    string    `json:"reason,omitzero"`     // why it was revoked
-	By        string    `json:"by,omitzero"`         // who asked for it
+	By        string    `json:"by,omitzero"`         // user or key that requested it
 }
 
 // Validate implements Object.

@@ -8,7 +8,7 @@ import (
 
 const cloudInitListMax = 256
 
-// CloudInit is what cloud-init in the guest finds on its seed (NoCloud).
+// CloudInit is the cloud-init configuration of a VM, delivered as a NoCloud seed.
 type CloudInit struct {
 	Hostname string          `json:"hostname,omitzero"` // a host name or a fully qualified name; empty: the VM's name
 	Users    []CloudInitUser `json:"users,omitzero"`
@@ -21,11 +21,11 @@ type CloudInit struct {
 	UserDataSecret string `json:"user_data_secret,omitzero" since:"2"` // name of the secret that holds it, instead of user_data
 }
 
-// CloudInitUser is an account that cloud-init makes.
+// CloudInitUser is an account that cloud-init creates.
 type CloudInitUser struct {
 	Name         string   `json:"name"`
 	SSHKeys      []string `json:"ssh_keys,omitzero"`
-	Sudo         bool     `json:"sudo,omitzero"`          // without a password
+	Sudo         bool     `json:"sudo,omitzero"`          // allow sudo without a password
 	PasswordHash string   `json:"password_hash,omitzero"` // crypt(5); never a password
 
 	PasswordHashSecret string `json:"password_hash_secret,omitzero"` // name of the secret that holds the hash, instead of password_hash

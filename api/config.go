@@ -32,29 +32,38 @@ const (
 // Config holds the settings of the whole cluster, in its only row "cluster".
 type Config struct {
 	Meta
-	Region            string        `json:"region,omitzero"`               // name of this region; fixed by init
-	ClusterID         string        `json:"cluster_id,omitzero"`           // random UUID; fixed by init
+	Region            string        `json:"region,omitzero"`               // name of this region; set by init and immutable
+	ClusterID         string        `json:"cluster_id,omitzero"`           // random UUID; set by init and immutable
 	CPUOvercommit     float64       `json:"cpu_overcommit,omitzero"`       // vCPUs per host CPU; 0 means 4
-	MemoryOvercommit  float64       `json:"memory_overcommit,omitzero"`    // guest bytes per host byte; 0 means 1
-	MemoryReserve     int64         `json:"memory_reserve_bytes,omitzero"` // kept for each host itself, in bytes
+	MemoryOvercommit  float64       `json:"memory_overcommit,omitzero"`    // memory overcommit ratio; 0 means 1
+	MemoryReserve     int64         `json:"memory_reserve_bytes,omitzero"` // memory reserved for each host's own system
 	PlacementStrategy string        `json:"placement_strategy,omitzero"`   // spread (default) or pack
-	TaskRetention     time.Duration `json:"task_retention_ns,omitzero"`    // ended tasks are kept this long; 0 means 7 days
-	JournalRetention  time.Duration `json:"journal_retention_ns,omitzero"` // the journal and with it history is kept this long; 0 means 365 days
-	TasksPerNode      int           `json:"tasks_per_node,omitzero"`       // that one node, or the leader, carries out at a time; 0 means 8
-	CopiesPerNode     int           `json:"copies_per_node,omitzero"`      // volumes that one node copies at a time; 0 means 8
-	PoolWarnPercent   int           `json:"pool_warn_percent,omitzero"`    // a pool that is used to so much is warned of; 0 means 80
-	PoolFullPercent   int           `json:"pool_full_percent,omitzero"`    // one that is used to so much is warned of as nearly full; 0 means 90
-	CPUBaseline       string        `json:"cpu_baseline,omitzero"`         // CPU model of guests whose VM names none; empty: the best level of x86-64 that all nodes with KVM can give
-	Voters            int           `json:"voters,omitzero"`               // wanted number of voters, odd; 0 means as many as fit, at most 7
-	MovesPerNode      int           `json:"moves_per_node,omitzero"`       // live migrations that one node takes part in at a time during a drain or a balancing; 0 means 2
-	TrustedProxies    []string      `json:"trusted_proxies,omitzero"`      // networks of proxies that are believed in X-Forwarded-For; empty: none, and the peer of the connection is who asks
-	Origins           []string      `json:"origins,omitzero"`              // of pages from elsewhere that may call the API, as https://panel.example.net; empty: none
-	AddressRate       int           `json:"address_rate,omitzero"`         // requests without a good key that one address may send a node in a minute; 0 means 100
-	UserRate          int           `json:"user_rate,omitzero"`            // reads that one user may send a node in a minute, and half as many changes; 0 means 6000
-	KeyRate           int           `json:"key_rate,omitzero"`             // the same of one key; 0 means 120000
-	FactorRoles       []string      `json:"factor_roles,omitzero"`         // built-in roles whose users have to have a second factor
-	NATAllow          []string      `json:"nat_allow,omitzero"`            // private networks that guests on networks of driver nat reach, as 10.20.0.0/16: they come there with their node's address; empty: none
-	FailoverOff       string        `json:"failover_off,omitzero"`         // why no VM starts elsewhere by itself when its host is lost, as "the switches are replaced"; empty: those that can do
+	TaskRetention     time.Duration `json:"task_retention_ns,omitzero"`    // retention of finished tasks; 0 means 7 days
+	JournalRetention  time.Duration `json:"journal_retention_ns,omitzero"` // retention of the audit log and history; 0 means 365 days
+	TasksPerNode      int           `json:"tasks_per_node,omitzero"`       // concurrent tasks per node, and on the leader; 0 means 8
+	CopiesPerNode     int           `json:"copies_per_node,omitzero"`      // concurrent volume copies per node; 0 means 8
+	PoolWarnPercent   int           `json:"pool_warn_percent,omitzero"`    // pool usage that raises a warning; 0 means 80
+	PoolFullPercent   int           `json:"pool_full_percent,omitzero"`    // pool usage that is reported as nearly full; 0 means 90
+	// CPU model of VMs that set none; empty: the highest x86-64 level that all KVM nodes support
+	CPUBaseline string `json:"cpu_baseline,omitzero"`
+	// number of voters, which must be odd; 0 means as many as possible, at most 7
+	Voters int `json:"voters,omitzero"`
+	// concurrent live migrations per node during a drain or rebalance; 0 means 2
+	MovesPerNode int `json:"moves_per_node,omitzero"`
+	// networks of trusted proxies, whose X-Forwarded-For header is used as the client address
+	TrustedProxies []string `json:"trusted_proxies,omitzero"`
+	// CORS origins that may call the API, e.g. https://panel.example.net
+	Origins []string `json:"origins,omitzero"`
+	// unauthenticated requests per minute, per client address and node; 0 means 100
+	AddressRate int `json:"address_rate,omitzero"`
+	// reads per minute, per user and node; writes are limited to half of that; 0 means 6000
+	UserRate    int      `json:"user_rate,omitzero"`
+	KeyRate     int      `json:"key_rate,omitzero"`     // the same limit per API key; 0 means 120000
+	FactorRoles []string `json:"factor_roles,omitzero"` // built-in roles whose users must use MFA
+	// private networks that VMs on NAT networks may reach, from their node's address, e.g. 10.20.0.0/16
+	NATAllow []string `json:"nat_allow,omitzero"`
+	// reason why automatic failover is disabled, e.g. "switch replacement"; empty: failover is enabled
+	FailoverOff string `json:"failover_off,omitzero"`
 
 	TrashRetention *time.Duration `json:"trash_retention_ns,omitzero" since:"2"` // of deleted VMs and volumes; default 24 hours, 0: no trash
 }

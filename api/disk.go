@@ -5,23 +5,22 @@ import (
 	"strings"
 )
 
-// Disk is one disk of a VM. With Volume it attaches that volume; otherwise the
-// kernel makes a volume named VM-DISK in the same log entry, which goes away
-// with the VM, and fills Volume in.
+// Disk is one disk of a VM. With Volume it attaches an existing volume. Otherwise the cluster creates a volume named VM-DISK,
+// which is deleted with the VM, and sets Volume.
 type Disk struct {
 	Name      string `json:"name"`
 	Volume    string `json:"volume,omitzero"`
-	Pool      string `json:"pool,omitzero"`       // of a volume to be made; empty: local
-	Image     string `json:"image,omitzero"`      // of a volume to be made: linked clone of it
-	Source    string `json:"source,omitzero"`     // of a volume to be made: clone of this volume, in its pool unless one is named
+	Pool      string `json:"pool,omitzero"`       // pool of the new volume; empty: local
+	Image     string `json:"image,omitzero"`      // image of which the new volume is a linked clone
+	Source    string `json:"source,omitzero"`     // volume to clone; the clone is in the same pool unless pool is set
 	Clone     string `json:"clone,omitzero"`      // with a source: full (default) or linked
-	Snapshot  string `json:"snapshot,omitzero"`   // with a source: as it was at this snapshot, VM.NAME; its VM may run
-	SizeBytes int64  `json:"size_bytes,omitzero"` // of a volume to be made; a larger one grows it later
+	Snapshot  string `json:"snapshot,omitzero"`   // with a source: clone its state at this snapshot (VM.NAME); its VM may be running
+	SizeBytes int64  `json:"size_bytes,omitzero"` // size of the new volume; increase it to resize the volume
 	Bus       string `json:"bus,omitzero"`        // virtio (default), scsi (virtio-scsi) or sata
 	Cache     string `json:"cache,omitzero"`      // none (default), writeback, writethrough
-	Discard   string `json:"discard,omitzero"`    // what becomes of blocks that the guest discards: unmap (default) or ignore
-	Serial    string `json:"serial,omitzero"`     // that the guest sees, as in /dev/disk/by-id; empty: none
-	BootOrder int    `json:"boot_order,omitzero"` // 1 first; where no device has one: the disks in turn
+	Discard   string `json:"discard,omitzero"`    // handling of discard (TRIM) requests: unmap (default) or ignore
+	Serial    string `json:"serial,omitzero"`     // serial number that the guest sees in /dev/disk/by-id
+	BootOrder int    `json:"boot_order,omitzero"` // 1 boots first; if no device has a boot order, the disks are tried in order
 	ReadOnly  bool   `json:"read_only,omitzero"`
 	IOLimits
 }
@@ -35,11 +34,10 @@ type IOLimits struct {
 	WriteBytesPerSecondMax int64 `json:"write_bytes_per_second_max,omitzero"`
 }
 
-// CDROM is a drive of a VM for a disc, which can be put in and taken out while
-// the guest runs.
+// CDROM is a CD-ROM drive. Its ISO can be inserted and ejected while the VM runs.
 type CDROM struct {
 	Name      string `json:"name"`
-	Image     string `json:"image,omitzero"`      // in format raw; empty: no disc
+	Image     string `json:"image,omitzero"`      // ISO image (raw format); empty: no media
 	Bus       string `json:"bus,omitzero"`        // sata (default) or scsi (virtio-scsi)
 	BootOrder int    `json:"boot_order,omitzero"` // 1 first
 }

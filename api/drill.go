@@ -10,12 +10,11 @@ type DrillArgs struct {
 	Notice time.Duration `json:"notice_ns,omitzero"` // of that, until the loss is known
 }
 
-// Drill is the loss of a VM's host, rehearsed: its guest was ended without a warning,
-// and the VM was given another host as if its own were gone.
+// Drill is a failover drill: the VM was force-stopped and placed on another node, as if its host had failed.
 type Drill struct {
 	Task  string        `json:"task"`
 	From  string        `json:"from"`
-	Since time.Time     `json:"since"` // when the guest was gone, and its host known to be lost
+	Since time.Time     `json:"since"` // when the VM was stopped
 	To    string        `json:"to,omitzero"`
-	Took  time.Duration `json:"took_ns,omitzero"` // from then until it ran again; 0: it does not yet
+	Took  time.Duration `json:"took_ns,omitzero"` // time until it was running again; 0: it is not running yet
 }

@@ -12,34 +12,33 @@ type Code string
 
 // The codes that a client can act on; any other failure is CodeInternal.
 const (
-	CodeInvalid         Code = "invalid"         // the request is wrong: mend the named field
-	CodeNotFound        Code = "not_found"       // no such object, or none that you may see
-	CodeConflict        Code = "conflict"        // the object moved or exists: read again
-	CodeForbidden       Code = "forbidden"       // a rule denies it
-	CodeUnauthenticated Code = "unauthenticated" // no valid key
+	CodeInvalid         Code = "invalid"         // the request is invalid: fix the named field
+	CodeNotFound        Code = "not_found"       // the object does not exist, or you may not see it
+	CodeConflict        Code = "conflict"        // the object has changed or already exists: reload it
+	CodeForbidden       Code = "forbidden"       // permission denied
+	CodeUnauthenticated Code = "unauthenticated" // no valid credentials
 	CodeLimit           Code = "limit"           // a named limit is reached
-	CodeNoLeader        Code = "no_leader"       // nobody leads now: try again
-	CodeUnknown         Code = "unknown"         // it may or may not have happened: retry with the same request ID
+	CodeNoLeader        Code = "no_leader"       // the cluster has no leader: retry
+	CodeUnknown         Code = "unknown"         // the outcome is unknown: retry with the same request ID
 	CodeUnavailable     Code = "unavailable"     // this node cannot serve it now
-	CodeGone            Code = "gone"            // history below the retention floor
-	CodeInternal        Code = "internal"        // a bug or a broken machine; logged with the request ID
+	CodeGone            Code = "gone"            // the requested history is older than the retention period
+	CodeInternal        Code = "internal"        // a bug or a host failure; logged with the request ID
 )
 
-// Error is a failure for people and programs. The zero value of a field means
-// that there is nothing to say.
+// Error describes a failed request. Fields that do not apply are empty.
 type Error struct {
 	Code    Code     `json:"code"`
 	Message string   `json:"message"`          // what is wrong, in one sentence
 	Kind    string   `json:"kind,omitzero"`    // the object's kind
 	Key     string   `json:"key,omitzero"`     // the object's key
 	Field   string   `json:"field,omitzero"`   // the field, as in JSON: "disks[0].size_bytes"
-	Allowed string   `json:"allowed,omitzero"` // what would be accepted
-	Next    string   `json:"next,omitzero"`    // what to do about it
-	Details []*Error `json:"details,omitzero"` // more than one thing is wrong
+	Allowed string   `json:"allowed,omitzero"` // the accepted values
+	Next    string   `json:"next,omitzero"`    // the suggested next step
+	Details []*Error `json:"details,omitzero"` // the individual errors, if there are several
 
-	RetryAfter int `json:"retry_after,omitzero"` // seconds until it is worth another try; 0: nothing is known
+	RetryAfter int `json:"retry_after,omitzero"` // seconds to wait before a retry; 0: unknown
 
-	RequestID string `json:"request_id,omitzero"` // of the request that failed; set in answers to clients only
+	RequestID string `json:"request_id,omitzero"` // ID of the failed request; set only in responses to clients
 }
 
 // Error renders one line: object, field, message, what is allowed, next step.

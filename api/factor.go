@@ -25,21 +25,19 @@ const (
 	ProveDisable  = "disable"  // the second factor, with the password and a code
 )
 
-// Factor is the second factor of a user: codes that change every 30 seconds
-// (TOTP, RFC 6238), made from a secret that the user's device and the cluster
-// share, and recovery codes for when the device is gone. Its name is the
-// user's. The secret is stored sealed, recovery codes as hashes.
+// Factor is a user's MFA enrollment: a TOTP secret (RFC 6238) and recovery codes. Its name is the user's name. The secret is
+// stored encrypted, and recovery codes as hashes.
 type Factor struct {
 	Meta
-	Secret      []byte    `json:"secret,omitzero"`       // sealed; never sent to clients
-	KeyID       string    `json:"key_id,omitzero"`       // which of the cluster's keys opens it; never sent to clients
-	Enrolled    uint64    `json:"enrolled,omitzero"`     // log index at which the secret was made
-	Confirmed   bool      `json:"confirmed"`             // the user has shown a code: from then on signing in takes one
+	Secret      []byte    `json:"secret,omitzero"`       // encrypted; never sent to clients
+	KeyID       string    `json:"key_id,omitzero"`       // ID of the cluster key that decrypts it; never sent to clients
+	Enrolled    uint64    `json:"enrolled,omitzero"`     // log index at which the secret was created
+	Confirmed   bool      `json:"confirmed"`             // the user has entered a valid code; signing in now requires one
 	ConfirmedAt time.Time `json:"confirmed_at,omitzero"` //
-	Step        int64     `json:"step,omitzero"`         // of the last code that was used; that one and those before are used up; never sent to clients
+	Step        int64     `json:"step,omitzero"`         // TOTP time step of the last used code, which prevents reuse; never sent to clients
 	UsedAt      time.Time `json:"used_at,omitzero"`      // when a code was last used
-	Codes       []string  `json:"codes,omitzero"`        // SHA-256 of each recovery code that is left, hexadecimal; never sent to clients
-	CodesLeft   int       `json:"codes_left"`            // how many those are
+	Codes       []string  `json:"codes,omitzero"`        // SHA-256 of each unused recovery code, in hexadecimal; never sent to clients
+	CodesLeft   int       `json:"codes_left"`            // number of unused recovery codes
 }
 
 // Validate implements Object.

@@ -31,25 +31,23 @@ const (
 	RuleTypesMax     = 16
 )
 
-// Firewall is a group of interfaces and what they may receive and send. An
-// interface with any firewall receives only what a rule of one of them allows,
-// and the answers to what it sent; it sends anything, unless one of them has a
-// rule for egress: then it sends what such a rule allows. It is stateful, and
-// the same for IPv4 and IPv6.
+// Firewall is a stateful security group for VM interfaces, for IPv4 and IPv6. An interface with a firewall accepts only traffic
+// that a rule allows, and replies to its own connections. Outgoing traffic is allowed unless one of its firewalls has an egress
+// rule; then it must match an egress rule.
 type Firewall struct {
 	Meta
 	Description string         `json:"description,omitzero"`
 	Rules       []FirewallRule `json:"rules,omitzero"`
 }
 
-// FirewallRule allows something.
+// FirewallRule allows matching traffic.
 type FirewallRule struct {
 	Direction   string   `json:"direction"`           // ingress or egress
 	Protocol    string   `json:"protocol,omitzero"`   // any (default), tcp, udp, icmp or icmpv6
-	Ports       []string `json:"ports,omitzero"`      // of tcp and udp: destination ports, as 443 or 8000-8099; empty: all
-	ICMPTypes   []string `json:"icmp_types,omitzero"` // of icmp and icmpv6: numbers or names, as echo-request; empty: all
-	CIDRs       []string `json:"cidrs,omitzero"`      // of the other side; empty, and no groups: anybody
-	Groups      []string `json:"groups,omitzero"`     // names of firewalls: the other side is an interface with one of them
+	Ports       []string `json:"ports,omitzero"`      // TCP or UDP destination ports, e.g. 443 or 8000-8099; empty: all
+	ICMPTypes   []string `json:"icmp_types,omitzero"` // ICMP types by number or name, e.g. echo-request; empty: all
+	CIDRs       []string `json:"cidrs,omitzero"`      // remote networks; without cidrs and groups, any address matches
+	Groups      []string `json:"groups,omitzero"`     // firewall names; matches remote interfaces that have one of these firewalls
 	Description string   `json:"description,omitzero"`
 }
 

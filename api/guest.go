@@ -19,11 +19,10 @@ const (
 	GuestFreezeMax      = 10 * time.Minute
 )
 
-// GuestCall is something that somebody asked of the guest's agent. It is
-// written before it is done, and never says what was set.
+// GuestCall records a guest agent call. It is written before the call, and never contains the values that were set.
 type GuestCall struct {
 	Call    string    `json:"call"`             // set-password, freeze, thaw, set-time
-	Account string    `json:"account,omitzero"` // of the guest, with set-password
+	Account string    `json:"account,omitzero"` // guest account, for set-password
 	By      string    `json:"by,omitzero"`
 	At      time.Time `json:"at"`
 }

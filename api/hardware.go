@@ -36,12 +36,11 @@ const (
 	GrowthHotplug = "hotplug" // it is started with memory, and modules are plugged in
 )
 
-// CPUTopology is how a guest sees its CPUs. Their product is the number of
-// CPUs that it can have, cpus_max.
+// CPUTopology is the CPU layout that the guest sees. The product of its fields must equal cpus_max, or cpus if that is unset.
 type CPUTopology struct {
 	Sockets int `json:"sockets,omitzero"`
-	Cores   int `json:"cores,omitzero"`   // in a socket
-	Threads int `json:"threads,omitzero"` // in a core
+	Cores   int `json:"cores,omitzero"`   // cores per socket
+	Threads int `json:"threads,omitzero"` // threads per core
 }
 
 // MostCPUs is how many CPUs the guest can have before it is started anew.

@@ -13,16 +13,14 @@ const (
 	ImageURLLengthMax = 2048
 )
 
-// Image is the catalogue entry of a read-only disk, kernel or initial RAM
-// disk. Its bytes are uploaded to any node or fetched from a URL by one,
-// verified against SHA256, and fetched by other nodes from a peer when a volume
-// there needs them; where they are is told by replica rows.
+// Image is a read-only disk image, ISO, kernel or initrd. It is uploaded to a node or downloaded from a URL, and verified
+// against SHA256. Other nodes copy it from a peer when they need it; replica objects show where the copies are.
 type Image struct {
 	Meta
 	Format      string `json:"format"`              // qcow2 or raw; kernels and initial RAM disks are raw
 	SHA256      string `json:"sha256"`              // of the file, 64 hexadecimal digits
-	SizeBytes   int64  `json:"size_bytes,omitzero"` // of the file; 0 with a URL: whatever has the checksum
-	URL         string `json:"url,omitzero"`        // https, where a node fetches the file; may be changed when it moves
+	SizeBytes   int64  `json:"size_bytes,omitzero"` // size of the file; optional with a URL
+	URL         string `json:"url,omitzero"`        // HTTPS download URL; can be changed later
 	Description string `json:"description,omitzero"`
 
 	// SHA-256 or SHA-512 of the file as it is published, or the URL of a checksum file. The file is unpacked and converted

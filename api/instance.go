@@ -22,79 +22,79 @@ const FormerVMsMax = 16
 // PendingMax is how many edits that wait are kept.
 const PendingMax = 32
 
-// Instance is what became of a VM: who owns it and what that node reports.
-// It is keyed by the VM's ID and written by transitions only. Owner, Gen,
-// Decision and SnapshotSlot are the leader's, GuestCall is that of whoever makes
-// the call; the rest is the owning node's.
+// Instance is the runtime state of a VM: the node that owns it, and the status that this node reports. It is keyed by the VM's
+// ID and is read-only. The leader sets Owner, Gen, Decision and SnapshotSlot, the caller sets GuestCall, and the owning node
+// sets the rest.
 type Instance struct {
 	Meta                 // Name is the VM's ID
 	VM         string    `json:"vm"`                   // key of the VM, tenant/name
 	Gen        uint64    `json:"gen,omitzero"`         // grows with every assignment; a fencing token
 	Owner      string    `json:"owner,omitzero"`       // name of the node that may run it
 	OwnerEpoch uint64    `json:"owner_epoch,omitzero"` // the owner's epoch at assignment
-	Decision   *Decision `json:"decision,omitzero"`    // why there, or why nowhere
+	Decision   *Decision `json:"decision,omitzero"`    // explanation of the placement, or of why it failed
 	AssignedAt time.Time `json:"assigned_at,omitzero"`
 
-	State         string    `json:"state"`
-	Reason        string    `json:"reason,omitzero"`
-	StartedAt     time.Time `json:"started_at,omitzero"`
-	ReportedAt    time.Time `json:"reported_at,omitzero"`
-	Addresses     []string  `json:"addresses,omitzero"`
-	Acceleration  string    `json:"acceleration,omitzero"` // kvm, tcg or none
-	CPUModel      string    `json:"cpu_model,omitzero"`    // that the guest was started with, which may be another one than it would get now
-	Simulated     bool      `json:"simulated,omitzero"`
-	SpecRevision  uint64    `json:"spec_revision,omitzero"`  // VM revision that the running guest was started from
-	Drift         []string  `json:"drift,omitzero"`          // what differs from the tables, and what happens about it
-	Pending       []string  `json:"pending,omitzero"`        // edits of the VM that wait for the guest's next start, or for the guest
-	Restarts      uint64    `json:"restarts,omitzero"`       // starts by the agent after the guest ended by itself
-	RestartedTask string    `json:"restarted_task,omitzero"` // last restart task that was carried out
-	Adopting      bool      `json:"adopting,omitzero"`       // the guest was another's, and its node has yet to mark it as ours
-	AsAdopted     bool      `json:"as_adopted,omitzero"`     // the guest was adopted and runs as others started it, until its next start
+	State        string    `json:"state"`
+	Reason       string    `json:"reason,omitzero"`
+	StartedAt    time.Time `json:"started_at,omitzero"`
+	ReportedAt   time.Time `json:"reported_at,omitzero"`
+	Addresses    []string  `json:"addresses,omitzero"`
+	Acceleration string    `json:"acceleration,omitzero"` // kvm, tcg or none
+	CPUModel     string    `json:"cpu_model,omitzero"`    // CPU model that the VM was started with; its next start may use another
+	Simulated    bool      `json:"simulated,omitzero"`
+	SpecRevision uint64    `json:"spec_revision,omitzero"` // VM revision that the running guest was started from
+	// differences between the libvirt domain and the VM's definition, and how they are handled
+	Drift         []string `json:"drift,omitzero"`
+	Pending       []string `json:"pending,omitzero"`        // changes that wait for a restart, or for the guest to accept them
+	Restarts      uint64   `json:"restarts,omitzero"`       // automatic restarts after the VM stopped unexpectedly
+	RestartedTask string   `json:"restarted_task,omitzero"` // last restart task that was completed
+	Adopting      bool     `json:"adopting,omitzero"`       // the domain is being adopted
+	// the VM was adopted and keeps its original libvirt definition until its next start
+	AsAdopted bool `json:"as_adopted,omitzero"`
 
 	FormerVMs []string `json:"former_vms,omitzero" since:"2"` // keys from before a rename; its running domain may be named after one
 
 	// 2: one socket and the nodes' shared CPU features by default; 0: an older or adopted VM
 	HardwareVersion int `json:"hardware_version,omitzero" since:"2"`
 
-	Guard    string          `json:"guard,omitzero"`     // what keeps it from running on at its owner once that is lost: lease, storage, or empty: nothing
-	Holders  []StorageHolder `json:"holders,omitzero"`   // who its guest is to storage that can shut it out
-	Recovery *Recovery       `json:"recovery,omitzero"`  // it lost its host and waits for another; nil: it did not
-	LeftOpen []LeftOpen      `json:"left_open,omitzero"` // disks that its VM lost, and that its guest may still write to
-	GivenUp  *GivenUp        `json:"given_up,omitzero"`  // its guest ended too often; nil: it did not
-	Drill    *Drill          `json:"drill,omitzero"`     // the loss of its host is being rehearsed; nil: it is not
-	Asked    *Asked          `json:"asked,omitzero"`     // last start or stop on its node while nobody led; nil: there was none
-	Told     Told            `json:"told,omitzero"`      // how far its node has told of it: what was said before counts no more
+	Guard    string          `json:"guard,omitzero"`     // fencing method that protects the VM: lease, storage, or empty for none
+	Holders  []StorageHolder `json:"holders,omitzero"`   // identities of the VM on storage that supports fencing
+	Recovery *Recovery       `json:"recovery,omitzero"`  // set while the VM waits for a new node after a host failure
+	LeftOpen []LeftOpen      `json:"left_open,omitzero"` // detached disks that the guest may still write to
+	GivenUp  *GivenUp        `json:"given_up,omitzero"`  // set when the VM has exhausted its restart policy
+	Drill    *Drill          `json:"drill,omitzero"`     // set during a failover drill
+	Asked    *Asked          `json:"asked,omitzero"`     // last local start or stop while the cluster had no leader
+	Told     Told            `json:"told,omitzero"`      // position of the node's latest report; older reports are rejected
 
-	StoredSecrets map[string]uint64 `json:"stored_secrets,omitzero"` // versions of the values in secret stores that its node saw last, by reference
+	StoredSecrets map[string]uint64 `json:"stored_secrets,omitzero"` // versions of external secrets that the node last saw, by reference
 
-	Migration     *Migration `json:"migration,omitzero"`      // nil: it does not move
-	MigrationNote string     `json:"migration_note,omitzero"` // why the last one was given up; empty once one succeeded
+	Migration     *Migration `json:"migration,omitzero"`      // set during a migration
+	MigrationNote string     `json:"migration_note,omitzero"` // why the last migration was aborted; cleared by a successful one
 
 	SnapshotSlot time.Time  `json:"snapshot_slot,omitzero"` // last slot of the VM's schedule of snapshots that fired
-	GuestCall    *GuestCall `json:"guest_call,omitzero"`    // last thing that somebody did through the guest's agent
+	GuestCall    *GuestCall `json:"guest_call,omitzero"`    // last guest agent call
 }
 
-// Asked is a start or a stop of a VM on its node that the cluster heard of later.
+// Asked is a start or stop that was requested on the VM's node while the cluster had no leader, and reported later.
 type Asked struct {
-	At       time.Time `json:"at"`                // by the node's clock; later wishes have later times
-	Revision uint64    `json:"revision,omitzero"` // of the VM since; 0: it had been changed elsewhere, and that counted
+	At       time.Time `json:"at"`                // time of the request, by the node's clock
+	Revision uint64    `json:"revision,omitzero"` // resulting revision of the VM; 0: a change on another node took precedence
 }
 
-// Told is a place in the order of what a node says of an instance.
+// Told orders a node's reports about an instance.
 type Told struct {
 	Gen   uint64 `json:"gen"`
 	Epoch uint64 `json:"epoch"`
-	Turn  uint64 `json:"turn"` // grows from word to word within the epoch
+	Turn  uint64 `json:"turn"` // increases with each report within the epoch
 }
 
 // LeftOpenMax is how many disks of an instance may be left open.
 const LeftOpenMax = 4 * DisksMax
 
-// LeftOpen is a volume that other nodes see and that was a disk of a VM. It is no other
-// VM's before the guest is known to write there no more.
+// LeftOpen is a shared volume that was detached from a VM. It cannot be attached to another VM until the guest has released it.
 type LeftOpen struct {
 	Volume string `json:"volume"` // its ID
-	Since  uint64 `json:"since"`  // revision of the VM that did not have it any more
+	Since  uint64 `json:"since"`  // first revision of the VM without this disk
 }
 
 // KeepsDisks reports whether the guest of the instance may still write to what it left open.
@@ -130,9 +130,9 @@ func (i *Instance) Validate() error {
 type Decision struct {
 	Node       string      `json:"node,omitzero"` // empty: none fits
 	Strategy   string      `json:"strategy,omitzero"`
-	Summary    string      `json:"summary"`             // one sentence for people
+	Summary    string      `json:"summary"`             // one-sentence summary
 	Candidates []Candidate `json:"candidates,omitzero"` // best first, at most CandidatesMax
-	Considered int         `json:"considered,omitzero"` // nodes looked at in all
+	Considered int         `json:"considered,omitzero"` // number of nodes that were considered
 	At         time.Time   `json:"at,omitzero"`
 }
 
@@ -153,10 +153,10 @@ func (d *Decision) Fitting() []string {
 // CandidatesMax is how many candidates a decision keeps.
 const CandidatesMax = 16
 
-// Candidate is one node that placement looked at.
+// Candidate is a node that placement considered.
 type Candidate struct {
 	Node    string   `json:"node"`
 	Fits    bool     `json:"fits"`
 	Score   float64  `json:"score,omitzero"`   // 0 to 1; meaningless unless it fits
-	Reasons []string `json:"reasons,omitzero"` // why not, or what made the score
+	Reasons []string `json:"reasons,omitzero"` // reasons for the rejection or the score
 }

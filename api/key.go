@@ -22,35 +22,33 @@ const (
 	keyUseSource = 64              // characters of an address
 )
 
-// APIKey lets a program or a person in. Only hashes of its secrets are stored.
-// One that belongs to somebody may do what its own role and its owner's roles
-// both allow, in tenants of both, and goes when its owner goes.
+// APIKey authenticates a program or a person. Only hashes of its secrets are stored. A key with an owner has only the
+// permissions and tenants that both the key and its owner have, and is deleted with its owner.
 type APIKey struct {
 	Meta
-	Hash            string    `json:"hash,omitzero"`  // SHA-256 of the secret part, hexadecimal; the secret has 256 random bits; never sent to clients
-	Owner           string    `json:"owner,omitzero"` // user or service account; empty: the cluster itself
-	Role            string    `json:"role"`
-	Tenants         []string  `json:"tenants,omitzero"`          // in which the role counts; empty: in all, and in what belongs to none
-	Addresses       []string  `json:"addresses,omitzero"`        // networks from which it may be used; empty: from everywhere
+	Hash  string `json:"hash,omitzero"`  // SHA-256 of the secret part, hexadecimal; the secret has 256 random bits; never sent to clients
+	Owner string `json:"owner,omitzero"` // user or service account; empty: the cluster itself
+	Role  string `json:"role"`
+	// tenants in which the role applies; empty: all tenants and cluster-wide objects
+	Tenants         []string  `json:"tenants,omitzero"`
+	Addresses       []string  `json:"addresses,omitzero"`        // networks from which the key may be used; empty: any
 	Expires         time.Time `json:"expires,omitzero"`          // zero: never
 	PreviousHash    string    `json:"previous_hash,omitzero"`    // of the secret before the last rotation
-	PreviousExpires time.Time `json:"previous_expires,omitzero"` // until when that one works
+	PreviousExpires time.Time `json:"previous_expires,omitzero"` // when the previous secret expires
 	By              string    `json:"by,omitzero"`
-	Rate            int       `json:"rate,omitzero"` // requests a minute to each node, where that is less than the cluster's key_rate; 0: as that is
+	Rate            int       `json:"rate,omitzero"` // requests per minute and node, if lower than the cluster's key_rate; 0: use key_rate
 
-	// Of one that gets a new secret in time by itself, and puts it where programs
-	// find it:
-	Into      string        `json:"into,omitzero"`      // key of the secret of the cluster that holds the API key, or TENANT/STORE/PATH#FIELD in a store outside
-	Life      time.Duration `json:"life_ns,omitzero"`   // of each new one
-	Delivered time.Time     `json:"delivered,omitzero"` // when it was put there last; zero: not yet
+	// where an automatically rotated key is stored: the key of a cluster secret, or TENANT/STORE/PATH#FIELD in an external store
+	Into      string        `json:"into,omitzero"`
+	Life      time.Duration `json:"life_ns,omitzero"`   // TTL of each new secret
+	Delivered time.Time     `json:"delivered,omitzero"` // when the key was last stored there; zero: not yet
 
-	// Of one that is put into a store outside of the cluster:
-	NextHash string        `json:"next_hash,omitzero"`  // of the secret that is on its way there, and works already
-	Wanted   bool          `json:"wanted,omitzero"`     // somebody asked for a new one before its time
-	Overlap  time.Duration `json:"overlap_ns,omitzero"` // that was asked for with it
+	// hash of the pending secret that is being written to an external store; it is already valid
+	NextHash string        `json:"next_hash,omitzero"`
+	Wanted   bool          `json:"wanted,omitzero"`     // an early rotation was requested
+	Overlap  time.Duration `json:"overlap_ns,omitzero"` // overlap that was requested for that rotation
 
-	// When and from where it was used last, give or take five minutes. Stored apart,
-	// since using a key does not change it, and filled in where it is shown.
+	// Time and client address of the last use, accurate to five minutes. Using a key does not change its revision.
 	LastUsed time.Time `json:"last_used,omitzero"`
 	LastFrom string    `json:"last_from,omitzero"`
 }
@@ -148,12 +146,12 @@ func (k *APIKey) Admin() bool {
 	return k.Owner == "" && k.Role == RoleAdmin && len(k.Tenants) == 0 && len(k.Addresses) == 0
 }
 
-// JoinToken admits one node once. Only a hash is stored.
+// JoinToken lets one node join the cluster. Only a hash is stored.
 type JoinToken struct {
 	Meta
 	Hash    string    `json:"hash,omitzero"` // SHA-256 of the secret, hexadecimal
 	Expires time.Time `json:"expires"`
-	Witness bool      `json:"witness,omitzero"` // admits a witness only
+	Witness bool      `json:"witness,omitzero"` // valid only for a witness
 	By      string    `json:"by,omitzero"`
 }
 

@@ -19,8 +19,7 @@ const (
 // DefaultTenant owns what is made without naming a tenant.
 const DefaultTenant = "default"
 
-// Meta is the head of every object. The kernel writes ID, Created, Modified,
-// CreatedAt and ModifiedAt; a user writes Name, Tenant and Labels.
+// Meta holds the fields that every object has. Users set Name, Tenant and Labels; the cluster sets the others.
 type Meta struct {
 	ID         string            `json:"id,omitzero"`
 	Name       string            `json:"name"`

@@ -41,26 +41,23 @@ func (a *MigrateArgs) Validate() error {
 	return p.err()
 }
 
-// Migration is the move of a VM to another node while it lasts:
-// the instance's owner is the source. It ends with the entry that makes To the
-// owner, or with one that leaves the guest where it was.
+// Migration describes a migration in progress. The instance's owner is the source. It ends when To becomes the owner, or when
+// it is aborted.
 type Migration struct {
 	To        string    `json:"to"`
 	ToEpoch   uint64    `json:"to_epoch"`
-	FromEpoch uint64    `json:"from_epoch"`       // of the owner when it began
-	Task      string    `json:"task"`             // that carries it out
-	Volumes   []string  `json:"volumes,omitzero"` // IDs of the volumes that are copied along
+	FromEpoch uint64    `json:"from_epoch"`       // epoch of the source when the migration began
+	Task      string    `json:"task"`             // task that runs the migration
+	Volumes   []string  `json:"volumes,omitzero"` // IDs of the volumes that are copied
 	Decision  *Decision `json:"decision,omitzero"`
-	// Off says that the VM was off when it began: no guest moves, only what its node keeps of it.
+	// offline migration: only the VM's data on its node is moved
 	Off bool `json:"off,omitzero"`
-	// Guard is that of the instance once it is there; see Instance.
+	// fencing method on the target; see Instance
 	Guard string `json:"guard,omitzero"`
-	// FromOff says that nothing runs at the source any more: its machine was
-	// confirmed to be off, or its guard has done its work. The VM gets a new
-	// place once the destination has let go of what arrived there.
+	// the source is confirmed off or fenced; the VM is placed again after the target has cleaned up
 	FromOff   bool      `json:"from_off,omitzero"`
-	Unfenced  bool      `json:"unfenced,omitzero"` // with FromOff: the storage has yet to shut the source out
+	Unfenced  bool      `json:"unfenced,omitzero"` // with from_off: storage fencing of the source has not finished
 	StartedAt time.Time `json:"started_at"`
-	// Begun is the index of the entry that began it. A task may begin several, one after the other.
+	// log index at which this migration began; one task may make several attempts
 	Begun uint64 `json:"begun,omitzero"`
 }

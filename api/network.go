@@ -36,20 +36,22 @@ const (
 	SwitchOff = "off"
 )
 
-// Network is what a VM's NIC plugs into. With subnets, the cluster gives every
-// interface its addresses and keeps them for good, on whatever node its VM
-// runs.
+// Network is a network that VM interfaces connect to. If it has subnets, the cluster assigns each interface permanent
+// addresses, which follow the VM to any node.
 type Network struct {
 	Meta
-	Driver      string   `json:"driver"`              // bridge, vlan, isolated or nat
-	Bridge      string   `json:"bridge,omitzero"`     // device on each node. Of bridge: made where it is missing; of vlan: the one that carries the VLAN; else optional
-	VLAN        int      `json:"vlan,omitzero"`       // of vlan: 1 to 4094
-	Subnets     []string `json:"subnets,omitzero"`    // at most one of IPv4 and one of IPv6, as 10.80.0.0/24 and fd80::/64; nat needs one
-	Ranges      []string `json:"ranges,omitzero"`     // of addresses that are given out, as 10.80.0.100-10.80.0.199; empty: the whole subnets
-	AntiSpoof   string   `json:"anti_spoof,omitzero"` // on or off; empty: on with subnets or a bridge, else off
-	Uplink      bool     `json:"uplink,omitzero"`     // of bridge and vlan: only nodes on which the bridge is there and has a port to the outside take VMs of the network
-	MTU         int      `json:"mtu,omitzero"`        // 0: the kernel's default
-	Description string   `json:"description,omitzero"`
+	Driver string `json:"driver"` // bridge, vlan, isolated or nat
+	// bridge device on each node; driver bridge creates it if missing, and driver vlan uses it as the trunk
+	Bridge string `json:"bridge,omitzero"`
+	VLAN   int    `json:"vlan,omitzero"` // VLAN ID for driver vlan: 1 to 4094
+	// at most one IPv4 and one IPv6 subnet, e.g. 10.80.0.0/24 and fd80::/64; required for nat
+	Subnets   []string `json:"subnets,omitzero"`
+	Ranges    []string `json:"ranges,omitzero"`     // address ranges to assign from, e.g. 10.80.0.100-10.80.0.199; empty: the whole subnets
+	AntiSpoof string   `json:"anti_spoof,omitzero"` // on or off; empty: on with subnets or a bridge, else off
+	// for bridge and vlan: place VMs only on nodes where the bridge exists and has an uplink port
+	Uplink      bool   `json:"uplink,omitzero"`
+	MTU         int    `json:"mtu,omitzero"` // 0: the kernel's default
+	Description string `json:"description,omitzero"`
 }
 
 // Device is the name of the bridge that interfaces plug into, on each node.

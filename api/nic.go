@@ -28,15 +28,16 @@ const (
 
 // NIC is one network interface of a VM.
 type NIC struct {
-	Network   string   `json:"network"`
-	MAC       string   `json:"mac,omitzero"`        // empty: derived from the VM's ID by the kernel
-	Addresses []string `json:"addresses,omitzero"`  // at most one of IPv4 and one of IPv6; those that the network has subnets for and that are missing are chosen by the kernel
-	Firewalls []string `json:"firewalls,omitzero"`  // names; with any, what none of them allows is not let in
+	Network string `json:"network"`
+	MAC     string `json:"mac,omitzero"` // empty: derived from the VM's ID
+	// at most one IPv4 and one IPv6 address; omitted ones are assigned from the network's subnets
+	Addresses []string `json:"addresses,omitzero"`
+	Firewalls []string `json:"firewalls,omitzero"`  // firewall names; if there are any, incoming traffic must match one of their rules
 	AntiSpoof string   `json:"anti_spoof,omitzero"` // on or off; empty: the network's
 	Model     string   `json:"model,omitzero"`      // virtio (default), e1000e or rtl8139
-	MTU       int      `json:"mtu,omitzero"`        // that the guest is told; 0: the network's
-	Link      string   `json:"link,omitzero"`       // up (default) or down, as if its cable were out
-	BootOrder int      `json:"boot_order,omitzero"` // 1 first: boot from the network
+	MTU       int      `json:"mtu,omitzero"`        // MTU advertised to the guest; 0: the network's
+	Link      string   `json:"link,omitzero"`       // link state: up (default) or down
+	BootOrder int      `json:"boot_order,omitzero"` // position of network (PXE) boot in the boot order; 1 is first
 }
 
 // Device is the name of the interface's tap device on its node. It is that of

@@ -15,58 +15,60 @@ const (
 // NodesMax is how many nodes one cluster holds.
 const NodesMax = 1024
 
-// Node is one member of the cluster, reported by transitions only. ID is the
-// random identity in its data directory, which is its Raft ID as well.
+// Node is a member of the cluster. ID is the random identity in its data directory, and also its Raft ID.
 type Node struct {
 	Meta
-	Address        string         `json:"address"`                  // host:port of its one port
+	Address        string         `json:"address"`                  // host:port that it listens on
 	Epoch          uint64         `json:"epoch,omitzero"`           // grows with every registration
-	Lease          string         `json:"lease,omitzero"`           // NodeLive or NodeFenced
-	Witness        bool           `json:"witness,omitzero"`         // votes, runs no guests
-	Voter          bool           `json:"voter,omitzero"`           // it counts in consensus, or is about to
-	Unheard        bool           `json:"unheard,omitzero"`         // of a voter: it does not vote yet, or the leader does not hear it
+	Lease          string         `json:"lease,omitzero"`           // live or fenced
+	Witness        bool           `json:"witness,omitzero"`         // the node votes but runs no VMs
+	Voter          bool           `json:"voter,omitzero"`           // the node is a Raft voter, or is becoming one
+	Unheard        bool           `json:"unheard,omitzero"`         // the voter is unreachable from the leader, or does not vote yet
 	Zone           string         `json:"zone,omitzero"`            // failure zone
-	Unschedulable  bool           `json:"unschedulable,omitzero"`   // takes no new instances
-	Maintenance    string         `json:"maintenance,omitzero"`     // why it is in maintenance; empty: it is not
+	Unschedulable  bool           `json:"unschedulable,omitzero"`   // cordoned: no new VMs are placed here
+	Maintenance    string         `json:"maintenance,omitzero"`     // reason for maintenance mode; empty: not in maintenance
 	Version        string         `json:"version,omitzero"`         // of its binary
-	ClusterVersion uint32         `json:"cluster_version,omitzero"` // highest cluster version its binary understands
+	ClusterVersion uint32         `json:"cluster_version,omitzero"` // highest cluster version that its binary supports
 	Hypervisor     HypervisorInfo `json:"hypervisor,omitzero"`
-	CPUModels      []string       `json:"cpu_models,omitzero"`             // that it can give to guests, in order
+	CPUModels      []string       `json:"cpu_models,omitzero"`             // CPU models that it supports, in order
 	CPUFeatures    []string       `json:"cpu_features,omitzero" since:"2"` // that it can add to a level of x86-64, in order
 	Capacity       Capacity       `json:"capacity,omitzero"`
 	Pools          []PoolStatus   `json:"pools,omitzero"` // pools this node has, as it last measured them
 	Network        NodeNetwork    `json:"network,omitzero"`
 	RegisteredAt   time.Time      `json:"registered_at,omitzero"`
-	HostClass      string         `json:"host_class,omitzero"`        // A, B, C or D (default): whether its VMs can start elsewhere by themselves when it is lost; found anew with every epoch
-	HostClassText  string         `json:"host_class_reason,omitzero"` // why not better, for people
-	Lost           bool           `json:"lost,omitzero"`              // it was fenced because nothing was heard of it, and may still run
-	Board          BoardAnswer    `json:"board,omitzero"`             // what its management board said last
-	Failover       FailoverTimes  `json:"failover,omitzero"`          // the times that it has registered with; fixed for an epoch
-	Recovered      string         `json:"recovered,omitzero"`         // why the cluster once went on with this node alone; empty: it did not
+	// fencing class A, B, C or D (default), which decides whether its VMs fail over automatically; detected in each epoch
+	HostClass     string `json:"host_class,omitzero"`
+	HostClassText string `json:"host_class_reason,omitzero"` // why the class is not higher
+	// the node was declared lost because it was unreachable; it may still be running
+	Lost     bool          `json:"lost,omitzero"`
+	Board    BoardAnswer   `json:"board,omitzero"`    // last result from its BMC
+	Failover FailoverTimes `json:"failover,omitzero"` // failover timings that it registered with; fixed for an epoch
+	// reason given when the cluster was recovered from this node alone; empty: never
+	Recovered string `json:"recovered,omitzero"`
 
 	Hardware NodeHardware `json:"hardware,omitzero" since:"2"`
 }
 
-// HypervisorInfo is what a node found on its machine.
+// HypervisorInfo describes a node's hypervisor and hardware.
 type HypervisorInfo struct {
 	Driver       string `json:"driver,omitzero"`       // libvirt or sim
-	Version      string `json:"version,omitzero"`      // of the hypervisor, for people
+	Version      string `json:"version,omitzero"`      // hypervisor version
 	Acceleration string `json:"acceleration,omitzero"` // kvm, tcg (software emulation) or none
-	Architecture string `json:"architecture,omitzero"` // of the machine, as the hypervisor names it
-	CPUModel     string `json:"cpu_model,omitzero"`    // of the machine's CPU, as the hypervisor names it
+	Architecture string `json:"architecture,omitzero"` // CPU architecture, as the hypervisor names it
+	CPUModel     string `json:"cpu_model,omitzero"`    // host CPU model, as the hypervisor names it
 	Simulated    bool   `json:"simulated,omitzero"`    // no real guest runs here
 	Healthy      bool   `json:"healthy,omitzero"`
-	TPM          bool   `json:"tpm,omitzero"`          // it can give guests a TPM
-	UEFI         bool   `json:"uefi,omitzero"`         // it has firmware of UEFI for guests
-	MachineUUID  string `json:"machine_uuid,omitzero"` // that the machine's firmware tells; empty: none
+	TPM          bool   `json:"tpm,omitzero"`          // virtual TPMs are supported
+	UEFI         bool   `json:"uefi,omitzero"`         // UEFI firmware is installed
+	MachineUUID  string `json:"machine_uuid,omitzero"` // system UUID from the firmware; empty: none
 	Reason       string `json:"reason,omitzero"`       // why it is not healthy
 }
 
-// NodeNetwork is what a node found of its network.
+// NodeNetwork describes the network devices of a node.
 type NodeNetwork struct {
 	Bridges  []BridgeStatus   `json:"bridges,omitzero"`
-	Devices  []string         `json:"devices,omitzero"`  // that are no bridges
-	Stateful bool             `json:"stateful,omitzero"` // the kernel can follow connections over bridges, which firewalls need
+	Devices  []string         `json:"devices,omitzero"`  // devices other than bridges
+	Stateful bool             `json:"stateful,omitzero"` // the kernel supports connection tracking on bridges, which firewalls require
 	Reason   string           `json:"reason,omitzero"`   // what is missing, and how to get it
 	Problems []NetworkProblem `json:"problems,omitzero"` // networks that this node cannot offer
 }
@@ -81,7 +83,7 @@ const (
 // BridgeStatus is a bridge on one node.
 type BridgeStatus struct {
 	Name    string   `json:"name"`
-	Uplinks []string `json:"uplinks,omitzero"` // its ports to the outside
+	Uplinks []string `json:"uplinks,omitzero"` // its uplink ports
 }
 
 // NetworkProblem is why a node cannot offer a network.
@@ -109,7 +111,7 @@ func (n *NodeNetwork) Bridge(name string) (BridgeStatus, bool) {
 	return BridgeStatus{}, false
 }
 
-// Capacity is what a machine has in all.
+// Capacity is the total capacity of a host.
 type Capacity struct {
 	CPUs        int   `json:"cpus,omitzero"`
 	MemoryBytes int64 `json:"memory_bytes,omitzero"`
@@ -121,9 +123,9 @@ type PoolStatus struct {
 	TotalBytes int64  `json:"total_bytes,omitzero"`
 	FreeBytes  int64  `json:"free_bytes,omitzero"`
 	Reason     string `json:"reason,omitzero"`        // why it cannot be used; empty when it can
-	Warning    string `json:"warning,omitzero"`       // that it is filling up; empty below the cluster's thresholds
-	Fences     bool   `json:"fences,omitzero"`        // its volumes can be taken from a host that is lost
-	FencesText string `json:"fences_reason,omitzero"` // why they cannot, where such a pool usually can
+	Warning    string `json:"warning,omitzero"`       // set when usage exceeds one of the cluster's thresholds
+	Fences     bool   `json:"fences,omitzero"`        // the pool supports storage fencing
+	FencesText string `json:"fences_reason,omitzero"` // why fencing is unavailable, for a driver that normally supports it
 }
 
 // UsedPercent is how much of the pool is used, 0 to 100.

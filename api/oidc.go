@@ -15,27 +15,27 @@ const (
 	oidcGroupsClaim    = "groups"
 )
 
-// OIDCProvider lets people in who have signed in elsewhere, with OpenID Connect.
-// The first of its grants that fits somebody's groups says what that person may
-// do; whom none fits does not come in.
+// OIDCProvider configures single sign-on (SSO) with OpenID Connect. The first grant that matches one of a user's groups sets
+// that user's roles; a user without a matching grant cannot sign in.
 type OIDCProvider struct {
 	Meta
-	Issuer        string      `json:"issuer"`                  // https URL, as the provider writes it
-	ClientID      string      `json:"client_id"`               // under which this cluster is known there
-	ClientSecret  string      `json:"client_secret,omitzero"`  // secret of the cluster with what this cluster proves itself with there; empty: nothing, it is a public client
-	SecretTenant  string      `json:"secret_tenant,omitzero"`  // of that secret; empty: default
-	RedirectURL   string      `json:"redirect_url,omitzero"`   // https://PANEL/v1/oidc/callback, as registered there; empty: for devices only
-	Scopes        []string    `json:"scopes,omitzero"`         // beside openid and profile
+	Issuer       string `json:"issuer"`                 // issuer URL (HTTPS), exactly as the provider publishes it
+	ClientID     string `json:"client_id"`              // client ID of this cluster at the provider
+	ClientSecret string `json:"client_secret,omitzero"` // name of the secret that holds the client secret; empty: a public client
+	SecretTenant string `json:"secret_tenant,omitzero"` // of that secret; empty: default
+	// https://PANEL/v1/oidc/callback, as registered at the provider; empty: device flow only
+	RedirectURL   string      `json:"redirect_url,omitzero"`
+	Scopes        []string    `json:"scopes,omitzero"`         // scopes in addition to openid and profile
 	UsernameClaim string      `json:"username_claim,omitzero"` // empty: preferred_username
 	GroupsClaim   string      `json:"groups_claim,omitzero"`   // empty: groups
 	Grants        []OIDCGrant `json:"grants"`
 }
 
-// OIDCGrant says what the people of a group may do.
+// OIDCGrant assigns roles to the members of a group.
 type OIDCGrant struct {
-	Group   string   `json:"group"` // of the provider; "*": everybody whom it knows
+	Group   string   `json:"group"` // group at the provider; "*" matches all of its users
 	Roles   []string `json:"roles"`
-	Tenants []string `json:"tenants,omitzero"` // in which the roles count; empty: in all, and in what belongs to none
+	Tenants []string `json:"tenants,omitzero"` // tenants in which the roles apply; empty: all tenants and cluster-wide objects
 }
 
 // Credential is the key of the secret that this cluster proves itself with;

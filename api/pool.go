@@ -10,19 +10,20 @@ const (
 	PoolZFS     = "zfs"      // zvols in a ZFS dataset of each node
 )
 
-// Pool is where volumes and cached images live.
+// Pool is a storage pool for volumes and cached images.
 type Pool struct {
 	Meta
-	Driver       string   `json:"driver"`                 // dir, rbd, lvm-thin or zfs
-	Path         string   `json:"path,omitzero"`          // absolute; empty: pools/NAME below the node's data directory
-	Shared       bool     `json:"shared,omitzero"`        // every node sees the same files (NFS, cluster file system): path is a mount point, or has a file .debvisor-shared
-	Device       string   `json:"device,omitzero"`        // of a shared directory: the disk of SCSI below its file system, the same on all nodes, out of which lost hosts are shut; unproven on hardware
+	Driver string `json:"driver"`          // dir, rbd, lvm-thin or zfs
+	Path   string `json:"path,omitzero"`   // absolute; empty: pools/NAME below the node's data directory
+	Shared bool   `json:"shared,omitzero"` // every node sees the same files (NFS, cluster file system): path is a mount point, or has a file .debvisor-shared
+	// SCSI device behind a shared directory, the same on all nodes, used to fence failed hosts; unproven on hardware
+	Device       string   `json:"device,omitzero"`
 	Nodes        []string `json:"nodes,omitzero"`         // names of the nodes that have it; empty: all
-	ReserveBytes int64    `json:"reserve_bytes,omitzero"` // new volumes leave this much free
-	Copies       int      `json:"copies,omitzero"`        // volumes that a node copies into it at a time; 0 means 4
-	Overcommit   float64  `json:"overcommit,omitzero"`    // the sizes of all its volumes may add up to so many times its size; 0: no limit but free space
-	RBD          *RBDPool `json:"rbd,omitzero"`           // of driver rbd
-	LVM          *LVMPool `json:"lvm,omitzero"`           // of driver lvm-thin
+	ReserveBytes int64    `json:"reserve_bytes,omitzero"` // free space that new volumes must leave
+	Copies       int      `json:"copies,omitzero"`        // concurrent copies into the pool per node; 0 means 4
+	Overcommit   float64  `json:"overcommit,omitzero"`    // highest ratio of total volume size to pool size; 0: limited only by free space
+	RBD          *RBDPool `json:"rbd,omitzero"`           // settings of driver rbd
+	LVM          *LVMPool `json:"lvm,omitzero"`           // settings of driver lvm-thin
 	ZFS          *ZFSPool `json:"zfs,omitzero" since:"2"` // of driver zfs
 }
 

@@ -10,21 +10,20 @@ import (
 	"strings"
 )
 
-// RBDPool is where a pool of driver rbd lies. Its volumes are raw images of a
-// Ceph pool. The key is never in the cluster's state: each node has it in a file.
+// RBDPool locates a Ceph RBD pool, whose volumes are raw RBD images. The Ceph key is not stored in the cluster; each node reads
+// it from a file.
 type RBDPool struct {
 	Monitors  []string `json:"monitors"`           // host or host:port; without a port 3300
-	CephPool  string   `json:"ceph_pool"`          // name in Ceph, which exists
-	Namespace string   `json:"namespace,omitzero"` // in that pool, which exists; empty: the default one
-	User      string   `json:"user,omitzero"`      // without "client."; empty: Ceph asks for no key
+	CephPool  string   `json:"ceph_pool"`          // name of an existing Ceph pool
+	Namespace string   `json:"namespace,omitzero"` // existing namespace in that pool; empty: the default namespace
+	User      string   `json:"user,omitzero"`      // Ceph user without "client."; empty: no authentication
 	Keyring   string   `json:"keyring,omitzero"`   // path on each node of the file with the user's key; empty: /etc/ceph/ceph.client.USER.keyring
 }
 
-// LVMPool is where a pool of driver lvm-thin lies. Its volumes are raw thin
-// logical volumes.
+// LVMPool locates an LVM thin pool, whose volumes are raw thin logical volumes.
 type LVMPool struct {
-	VolumeGroup string `json:"volume_group"` // on each node of the pool, which exists
-	ThinPool    string `json:"thin_pool"`    // in it, which exists
+	VolumeGroup string `json:"volume_group"` // existing volume group on each node of the pool
+	ThinPool    string `json:"thin_pool"`    // existing thin pool in that volume group
 }
 
 // ZFSPool is where a pool of driver zfs is stored. Its volumes are sparse zvols.

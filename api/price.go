@@ -6,16 +6,15 @@ import (
 	"strings"
 )
 
-// Price is what a tenant is charged for what it has, whether its VMs run or not.
-// Amounts are decimal numbers of the currency's unit with up to six places, as
-// "0.012"; what is left out costs nothing.
+// Price sets what a tenant is charged for allocated resources, whether its VMs run or not. Amounts are decimal numbers with up
+// to six places, e.g. "0.012". Omitted items are free.
 type Price struct {
-	Currency      string `json:"currency"`                 // three letters (ISO 4217), as EUR
-	CPUHour       string `json:"cpu_hour,omitzero"`        // of a virtual CPU
-	MemoryGiBHour string `json:"memory_gib_hour,omitzero"` // of a GiB of memory
-	DiskGiBMonth  string `json:"disk_gib_month,omitzero"`  // of a GiB of volumes, for HoursPerMonth
-	SnapshotMonth string `json:"snapshot_month,omitzero"`  // of one snapshot, for HoursPerMonth
-	VMHour        string `json:"vm_hour,omitzero"`         // of a VM, beside what it has
+	Currency      string `json:"currency"`                 // three letters (ISO 4217), e.g. EUR
+	CPUHour       string `json:"cpu_hour,omitzero"`        // per vCPU
+	MemoryGiBHour string `json:"memory_gib_hour,omitzero"` // per GiB of memory
+	DiskGiBMonth  string `json:"disk_gib_month,omitzero"`  // per GiB of volumes, for HoursPerMonth
+	SnapshotMonth string `json:"snapshot_month,omitzero"`  // per snapshot, for HoursPerMonth
+	VMHour        string `json:"vm_hour,omitzero"`         // per VM, in addition to its resources
 }
 
 // HoursPerMonth is how long a month is in prices: 30 days, whatever the calendar

@@ -5,24 +5,24 @@ import "fmt"
 // TenantDepthMax is how deep tenants may lie in one another.
 const TenantDepthMax = 8
 
-// Quota bounds what a tenant and the tenants below it may have together. A
-// field that is left out bounds nothing; 0 allows none.
+// Quota limits the total resources of a tenant and its descendants. An omitted field means no limit; 0 allows none.
 type Quota struct {
-	VMs         *int64 `json:"vms,omitzero"`
-	CPUs        *int64 `json:"cpus,omitzero"`         // virtual CPUs of all VMs, whether they run or not
-	MemoryBytes *int64 `json:"memory_bytes,omitzero"` // of all VMs, whether they run or not: the most that each can take, which is memory_max_bytes unless that is plugged in
-	DiskBytes   *int64 `json:"disk_bytes,omitzero"`   // size of all volumes; each must then say its size
+	VMs  *int64 `json:"vms,omitzero"`
+	CPUs *int64 `json:"cpus,omitzero"` // virtual CPUs of all VMs, whether they run or not
+	// memory of all VMs, running or not; a VM that grows by ballooning counts with memory_max_bytes
+	MemoryBytes *int64 `json:"memory_bytes,omitzero"`
+	DiskBytes   *int64 `json:"disk_bytes,omitzero"` // total size of all volumes; each volume must then have a size
 	Volumes     *int64 `json:"volumes,omitzero"`
 	Snapshots   *int64 `json:"snapshots,omitzero"`
-	Keys        *int64 `json:"keys,omitzero"`      // API keys whose role counts in this tenant only
-	Addresses   *int64 `json:"addresses,omitzero"` // of the network interfaces of all VMs, whether they run or not
+	Keys        *int64 `json:"keys,omitzero"`      // API keys that are limited to this tenant
+	Addresses   *int64 `json:"addresses,omitzero"` // IP addresses of all VMs, running or not
 }
 
 // Usage is what is counted against quotas.
 type Usage struct {
 	VMs         int64 `json:"vms"`
 	CPUs        int64 `json:"cpus"`
-	MemoryBytes int64 `json:"memory_bytes"` // for which nodes keep room
+	MemoryBytes int64 `json:"memory_bytes"` // memory that is reserved on nodes
 	DiskBytes   int64 `json:"disk_bytes"`
 	Volumes     int64 `json:"volumes"`
 	Snapshots   int64 `json:"snapshots"`

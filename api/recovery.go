@@ -38,16 +38,15 @@ func ClassWithStorage(class string, fences bool) string {
 	return HostClassD
 }
 
-// FailoverTimes are what a node has registered with for its epoch: how long its guests may
-// go on when nobody hears of it, and so how long the leader waits until it gives them to
-// others. Of a node that tells none they are those of the profile "default".
+// FailoverTimes are the timings that a node registered for its epoch. They determine how long its VMs may run while it is
+// unreachable, and so how long the leader waits before it recovers them. A node that reports none uses the profile "default".
 type FailoverTimes struct {
-	Profile  string        `json:"profile,omitzero"`     // whose times they are: default, fast, watchdog-5s or slow; empty: the node's own
-	Renew    time.Duration `json:"renew_ns,omitzero"`    // between two renewals of its lease
-	Lease    time.Duration `json:"lease_ns,omitzero"`    // that a renewal is good for
-	Watchdog time.Duration `json:"watchdog_ns,omitzero"` // after which a host that stands still is reset, as it was read back; 0: no watchdog
-	Expiry   time.Duration `json:"expiry_ns,omitzero"`   // of silence, until it is given up
-	Warning  string        `json:"warning,omitzero"`     // what is safe and not calm
+	Profile  string        `json:"profile,omitzero"`     // timing profile: default, fast, watchdog-5s or slow; empty: custom timings
+	Renew    time.Duration `json:"renew_ns,omitzero"`    // interval between lease renewals
+	Lease    time.Duration `json:"lease_ns,omitzero"`    // duration of a lease
+	Watchdog time.Duration `json:"watchdog_ns,omitzero"` // watchdog timeout, as read back from the device; 0: no watchdog
+	Expiry   time.Duration `json:"expiry_ns,omitzero"`   // time without a renewal after which the node is declared lost
+	Warning  string        `json:"warning,omitzero"`     // set if the timings are safe but can pause VMs unnecessarily
 }
 
 // Guard is what keeps a VM of that HA mode from running on here while it runs
@@ -89,19 +88,18 @@ func (n *Node) UnfencedDisk(vm *VM, volume func(key string) *Volume) string {
 	return ""
 }
 
-// Recovery says that a VM lost its host, until it is given another.
+// Recovery is set from the loss of a VM's host until the VM is placed on another node.
 type Recovery struct {
-	From      string    `json:"from"`              // the node that had it
-	FromEpoch uint64    `json:"from_epoch"`        // that ended
-	Unfenced  bool      `json:"unfenced,omitzero"` // the storage has yet to shut that node out
+	From      string    `json:"from"`              // the lost node
+	FromEpoch uint64    `json:"from_epoch"`        // its last epoch
+	Unfenced  bool      `json:"unfenced,omitzero"` // storage fencing of that node has not finished
 	Since     time.Time `json:"since"`
 }
 
 // StorageHoldersMax is how many holders of an instance are kept.
 const StorageHoldersMax = 256
 
-// StorageHolder is what a storage knows a guest by that has a disk open there. It is
-// another one for each start.
+// StorageHolder is the identity under which a VM has a disk open on storage that supports fencing. It changes with each start.
 type StorageHolder struct {
 	Pool string `json:"pool"`
 	Name string `json:"name"`

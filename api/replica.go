@@ -9,23 +9,23 @@ const (
 	ReplicaDeleting = "deleting" // its node has to remove it; the row goes when it has
 )
 
-// Replica is one physical copy of a volume or an image on one node: wanted by
-// the leader (Of, Node, Pool), reported by the node (the rest). Its name is
-// ReplicaName(Of's ID, Node).
+// Replica is one physical copy of a volume or an image on one node. The leader sets Of, Node and Pool; the node reports the
+// rest. Its name is ReplicaName(Of's ID, Node).
 type Replica struct {
 	Meta
 	Kind      string `json:"kind"`  // volume or image
 	Of        string `json:"of"`    // key of the volume or image
-	OfID      string `json:"of_id"` // its ID, which survives its row
+	OfID      string `json:"of_id"` // its ID, which remains after the object is deleted
 	Node      string `json:"node"`
 	Pool      string `json:"pool"`
-	Delete    bool   `json:"delete,omitzero"` // wanted gone
+	Delete    bool   `json:"delete,omitzero"` // marked for deletion
 	State     string `json:"state"`
 	Reason    string `json:"reason,omitzero"`
 	SizeBytes int64  `json:"size_bytes,omitzero"` // virtual size
 	UsedBytes int64  `json:"used_bytes,omitzero"` // on disk
-	From      string `json:"from,omitzero"`       // node whose migrating guest fills it: no copy of the volume before that is done
-	FileBytes int64  `json:"file_bytes,omitzero"` // of an image: the length of its file
+	// source node of the migration that fills this copy; it is incomplete until the migration ends
+	From      string `json:"from,omitzero"`
+	FileBytes int64  `json:"file_bytes,omitzero"` // file size of an image
 
 	Trashed     bool  `json:"trashed,omitzero" since:"2"`      // its volume is in the trash, and of is the key of that item
 	DeletedPool *Pool `json:"deleted_pool,omitzero" since:"2"` // where its node still has to remove it, after the pool was deleted

@@ -20,14 +20,12 @@ const (
 	RestartWithinDefault = 10 * time.Minute
 )
 
-// Restart says how often and how fast a guest is started again that ended by
-// itself or did not start, and what follows then. A guest that shut itself down
-// stays off whatever it says.
+// Restart is the policy for restarting a VM that crashes or fails to start. A guest that shuts itself down always stays off.
 type Restart struct {
-	Attempts int           `json:"attempts,omitzero"`  // in a row; 0: without end, -1: none
-	Within   time.Duration `json:"within_ns,omitzero"` // a guest that ran for so long begins a new row; 0 means 10 minutes
-	Delay    time.Duration `json:"delay_ns,omitzero"`  // at least, before each; 0: none before the first, then up to a minute
-	Then     string        `json:"then,omitzero"`      // stop (default) or move
+	Attempts int           `json:"attempts,omitzero"`  // consecutive restart attempts; 0: unlimited, -1: none
+	Within   time.Duration `json:"within_ns,omitzero"` // reset the restart counter after this much uptime; 0 means 10 minutes
+	Delay    time.Duration `json:"delay_ns,omitzero"`  // minimum delay before each restart; 0: none at first, then a backoff of up to a minute
+	Then     string        `json:"then,omitzero"`      // action after the last attempt: stop (default), or move to another node
 }
 
 func (r *Restart) check(p *problems, field string) {
@@ -65,11 +63,10 @@ func (r *Restart) Row() time.Duration {
 	return r.Within
 }
 
-// GivenUp says that a guest ended too often for its VM's restart policy. An edit
-// of the VM, and whoever starts it, ends that.
+// GivenUp records that a VM has exhausted its restart policy. Editing or starting the VM clears it.
 type GivenUp struct {
-	Revision uint64   `json:"revision"` // of the VM that it is about
-	Nodes    []string `json:"nodes"`    // that gave it up
+	Revision uint64   `json:"revision"` // revision of the VM that failed
+	Nodes    []string `json:"nodes"`    // nodes on which it failed
 }
 
 // On reports whether that node gave up the VM as it is.

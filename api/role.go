@@ -35,32 +35,31 @@ const (
 	TenantRoleSayMax = 512 // entries of all lists of all rules of such a role
 )
 
-// Role is a named set of rules, with those of the roles that it inherits. A key
-// has a role, in all tenants or in some. What no rule allows is not allowed,
-// and a rule that denies wins over all that allow.
+// Role is a named set of RBAC rules, including those of the roles that it inherits. A request is denied unless a rule allows
+// it, and a deny rule overrides all allow rules.
 type Role struct {
 	Meta
 	Description string     `json:"description,omitzero"`
-	Tenants     []string   `json:"tenants,omitzero"`  // in which the role exists, and which can only become fewer: who acts elsewhere cannot have it; empty: everywhere
-	Inherits    []string   `json:"inherits,omitzero"` // names of roles, built in or one's own
+	Tenants     []string   `json:"tenants,omitzero"`  // tenants in which the role exists; the list can only be reduced; empty: cluster-wide
+	Inherits    []string   `json:"inherits,omitzero"` // names of built-in or custom roles
 	Rules       []RoleRule `json:"rules,omitzero"`
 
-	FactorRequired bool `json:"factor_required,omitzero"` // users with it, or with a role that inherits it, have to have a second factor
+	FactorRequired bool `json:"factor_required,omitzero"` // users with this role, or with a role that inherits it, must use MFA
 }
 
-// RoleRule allows or denies verbs on kinds. Lists that are left out ask
-// nothing, but for verbs and kinds, which must say something.
+// RoleRule allows or denies verbs on kinds. Verbs and kinds are required; any other omitted condition always matches.
 type RoleRule struct {
-	Effect       string            `json:"effect,omitzero"`        // allow (default) or deny
-	Verbs        []string          `json:"verbs"`                  // as in the API's description (x-debvisor-verb); "*": every one
-	Kinds        []string          `json:"kinds"`                  // as in the API's description (x-debvisor-kind); "*": every one
-	Names        []string          `json:"names,omitzero"`         // of objects: exact, or the start of a name followed by "*"
-	Labels       map[string]string `json:"labels,omitzero"`        // that the object must carry
-	Addresses    []string          `json:"addresses,omitzero"`     // networks from which the request must come, as 10.0.0.0/8
-	NotBefore    time.Time         `json:"not_before,omitzero"`    // the rule counts from then on
-	NotAfter     time.Time         `json:"not_after,omitzero"`     // the rule counts until then
-	Windows      []string          `json:"windows,omitzero"`       // of each week in UTC, as Mon-Fri 08:00-18:00; the rule counts in any of them; empty: always
-	SecondFactor string            `json:"second_factor,omitzero"` // present or absent; empty: either
+	Effect    string            `json:"effect,omitzero"`     // allow (default) or deny
+	Verbs     []string          `json:"verbs"`               // as in the API's description (x-debvisor-verb); "*": every one
+	Kinds     []string          `json:"kinds"`               // as in the API's description (x-debvisor-kind); "*": every one
+	Names     []string          `json:"names,omitzero"`      // object names, or prefixes followed by "*"
+	Labels    map[string]string `json:"labels,omitzero"`     // that the object must carry
+	Addresses []string          `json:"addresses,omitzero"`  // networks from which the request must come, e.g. 10.0.0.0/8
+	NotBefore time.Time         `json:"not_before,omitzero"` // start of the rule's validity
+	NotAfter  time.Time         `json:"not_after,omitzero"`  // end of the rule's validity
+	// weekly time windows in UTC in which the rule applies, e.g. Mon-Fri 08:00-18:00; empty: always
+	Windows      []string `json:"windows,omitzero"`
+	SecondFactor string   `json:"second_factor,omitzero"` // whether the session used MFA: present or absent; empty: either
 }
 
 // Validate implements Object.

@@ -13,17 +13,15 @@ const (
 	SnapshotsKeptMax = SnapshotsPerVMMax - 4
 )
 
-// SnapshotSchedule says when snapshots of a VM are taken by themselves, and
-// which of them are kept. Slots are counted in UTC from the beginning of
-// 1970, which was a Thursday: a schedule of a week fires on Thursdays, a cron
-// expression on any day. Snapshots that people made are never deleted by it.
+// SnapshotSchedule takes snapshots of a VM automatically and prunes them. Intervals are counted in UTC from 1970-01-01, a
+// Thursday, so a weekly interval fires on Thursdays; use cron for another day. Manual snapshots are never pruned.
 type SnapshotSchedule struct {
-	Every       time.Duration `json:"every_ns,omitzero"` // between slots; or Cron
+	Every       time.Duration `json:"every_ns,omitzero"` // interval between snapshots; an alternative to cron
 	Cron        string        `json:"cron,omitzero"`     // minute, hour, day of the month, month, day of the week
-	Memory      bool          `json:"memory,omitzero"`   // of a guest that runs then
-	Quiesce     bool          `json:"quiesce,omitzero"`  // where the guest's agent answers
+	Memory      bool          `json:"memory,omitzero"`   // include the memory of a running VM
+	Quiesce     bool          `json:"quiesce,omitzero"`  // freeze the guest's file systems (fsfreeze) if its agent responds
 	KeepLast    int           `json:"keep_last,omitzero"`
-	KeepHourly  int           `json:"keep_hourly,omitzero"` // the last of each hour, for so many hours that have one
+	KeepHourly  int           `json:"keep_hourly,omitzero"` // keep the last N hourly snapshots
 	KeepDaily   int           `json:"keep_daily,omitzero"`
 	KeepWeekly  int           `json:"keep_weekly,omitzero"` // weeks begin on Monday
 	KeepMonthly int           `json:"keep_monthly,omitzero"`

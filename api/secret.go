@@ -14,15 +14,14 @@ const (
 	secretKeyID  = 16  // characters of a key's ID
 )
 
-// Secret is what is known of a secret: all but its value. Its name is one
-// to four names joined by ".", and is written with "/" as well: "db/root" is
-// "db.root". Values are sealed, and only voters can open them.
+// Secret holds the metadata of a secret, without its value. Its name is one to four parts joined by "." or "/": "db/root" is
+// "db.root". Values are encrypted, and only voters can decrypt them.
 type Secret struct {
 	Meta
 	Description string `json:"description,omitzero"`
-	Version     uint64 `json:"version"`     // 1 for the first value; each value that is put adds one
+	Version     uint64 `json:"version"`     // starts at 1 and increases with each new value
 	SizeBytes   int64  `json:"size_bytes"`  // of the value
-	By          string `json:"by,omitzero"` // who put the value
+	By          string `json:"by,omitzero"` // user or key that stored the value
 }
 
 // Validate implements Object.

@@ -25,15 +25,17 @@ const (
 	HookSecretValueMin = 16 // bytes of what signs a call
 )
 
-// SecretHook is what follows when a secret of its tenant gets another value. What
-// it tells is the name and the version, never the value.
+// SecretHook calls a webhook or restarts VMs when a secret of its tenant changes. It sends the secret's name and version, never
+// the value.
 type SecretHook struct {
 	Meta
-	Secrets     []string `json:"secrets"`                         // names as they are referred to, db/root or vault/db/root#password, or the start of one followed by "*"
-	URL         string   `json:"url,omitzero"`                    // https; is sent a POST
-	SignWith    string   `json:"sign_with,omitzero" hcl:"secret"` // secret of the tenant with whose value calls are signed
-	RestartVMs  bool     `json:"restart_vms,omitzero"`            // VMs that refer to the secret and are on are restarted: their seed has the new value then
-	Description string   `json:"description,omitzero"`
+	// secret names, e.g. db/root or vault/db/root#password, or prefixes followed by "*"
+	Secrets  []string `json:"secrets"`
+	URL      string   `json:"url,omitzero"`                    // HTTPS URL that receives a POST request
+	SignWith string   `json:"sign_with,omitzero" hcl:"secret"` // name of the tenant's secret that signs the requests
+	// restart running VMs that refer to the secret, so that their cloud-init seed has the new value
+	RestartVMs  bool   `json:"restart_vms,omitzero"`
+	Description string `json:"description,omitzero"`
 }
 
 // Validate implements Object.

@@ -25,34 +25,30 @@ const (
 	StoreAuthJWT     = "jwt"
 )
 
-// SecretStore is a Vault or OpenBao outside of the cluster whose KV version 2
-// engine holds values of secrets. The node that needs a value asks for it. What
-// a tenant refers to lies below the tenant's name there, so that no tenant
-// reaches what is another's.
+// SecretStore is an external Vault or OpenBao server with a KV version 2 engine. Each node reads the values that it needs. A
+// tenant's secrets are stored below the tenant's name, so that tenants cannot read each other's.
 type SecretStore struct {
 	Meta
-	Driver      string          `json:"driver,omitzero"`    // "vault", or empty: the same
+	Driver      string          `json:"driver,omitzero"`    // "vault" (default)
 	Address     string          `json:"address"`            // https URL
-	CA          string          `json:"ca,omitzero"`        // certificates that it has to show one of, PEM; empty: those that the node trusts
+	CA          string          `json:"ca,omitzero"`        // CA certificates (PEM); empty: the node's trust store
 	Namespace   string          `json:"namespace,omitzero"` // of Vault Enterprise or OpenBao; empty: the root
 	Mount       string          `json:"mount,omitzero"`     // of the KV engine; empty: "secret"
-	Prefix      string          `json:"prefix,omitzero"`    // of paths, before the name of the tenant; empty: "debvisor"
+	Prefix      string          `json:"prefix,omitzero"`    // path prefix before the tenant's name; empty: "debvisor"
 	Auth        SecretStoreAuth `json:"auth"`
 	Description string          `json:"description,omitzero"`
 }
 
-// SecretStoreAuth is how a node proves itself to a store. Of what it proves
-// itself with, the object tells only where it is.
+// SecretStoreAuth configures how nodes authenticate to a secret store. It refers to the credential and never contains it.
 type SecretStoreAuth struct {
 	Method string `json:"method"`         // token, approle or jwt
-	Mount  string `json:"mount,omitzero"` // of the method; empty: as the method is named
-	Role   string `json:"role,omitzero"`  // of approle its role ID, of jwt the role's name
+	Mount  string `json:"mount,omitzero"` // mount path of the auth method; empty: the method's name
+	Role   string `json:"role,omitzero"`  // role ID for approle, or role name for jwt
 
-	// Of the two one is set: a secret of the cluster, in Tenant, or a file of each
-	// node, in its directory of credentials.
+	// name of the cluster secret that holds the credential; set either secret or file
 	Secret string `json:"secret,omitzero"`
 	Tenant string `json:"tenant,omitzero"` // of the secret; empty: default
-	File   string `json:"file,omitzero"`   // name, without a directory
+	File   string `json:"file,omitzero"`   // name of a file in each node's credentials directory that holds the credential
 }
 
 // MountPath is where the KV engine is.

@@ -28,27 +28,25 @@ const (
 	SnapshotMachineMax = 64 << 10
 )
 
-// Snapshot is a state of a VM that it can be put back to: its disks, what it
-// was configured as, and for some its memory. Name is that of the VM and its own,
-// joined by a dot. The snapshots of a VM are a tree: Parent is the one that the
-// VM descended from when this one was taken.
+// Snapshot is a saved state of a VM that it can be rolled back to: its disks, its configuration and optionally its memory. Its
+// name is VM.NAME. The snapshots of a VM form a tree: Parent is the snapshot that was current when this one was taken.
 type Snapshot struct {
 	Meta                        // Name is SnapshotName(VM, its own)
 	VM           string         `json:"vm"`                     // name, in the same tenant
 	VMID         string         `json:"vm_id"`                  // survives a rename of the VM
 	Parent       string         `json:"parent,omitzero"`        // own name of a snapshot of the same VM
-	Current      bool           `json:"current,omitzero"`       // the VM descends from it: it was taken or reverted to last
-	Memory       bool           `json:"memory,omitzero"`        // a revert continues the guest where it was
-	Quiesced     bool           `json:"quiesced,omitzero"`      // the guest's agent had frozen its file systems
+	Current      bool           `json:"current,omitzero"`       // this is the snapshot that was last taken or rolled back to
+	Memory       bool           `json:"memory,omitzero"`        // includes memory, so a rollback resumes the running guest
+	Quiesced     bool           `json:"quiesced,omitzero"`      // the guest agent had frozen the file systems
 	Why          string         `json:"why"`                    // user, schedule or safety
-	By           string         `json:"by,omitzero"`            // who asked for it
-	Slot         time.Time      `json:"slot,omitzero"`          // of the schedule
+	By           string         `json:"by,omitzero"`            // user or key that requested it
+	Slot         time.Time      `json:"slot,omitzero"`          // scheduled time
 	TakenAt      time.Time      `json:"taken_at,omitzero"`      // when it was ready
 	State        string         `json:"state"`                  //
-	Reason       string         `json:"reason,omitzero"`        // why it failed, or is less than was asked for
-	Task         string         `json:"task,omitzero"`          // that makes or deletes it
-	RestoredTask string         `json:"restored_task,omitzero"` // last task that put the VM's definition back to this one
-	SizeBytes    int64          `json:"size_bytes,omitzero"`    // of the memory; what disks share with it cannot be told apart
+	Reason       string         `json:"reason,omitzero"`        // why it failed or is incomplete
+	Task         string         `json:"task,omitzero"`          // task that creates or deletes it
+	RestoredTask string         `json:"restored_task,omitzero"` // last task that rolled the VM's configuration back to this snapshot
+	SizeBytes    int64          `json:"size_bytes,omitzero"`    // size of the saved memory; disk usage is not included
 	Disks        []SnapshotDisk `json:"disks,omitzero"`
 	Definition   *VM            `json:"definition,omitzero"` // the VM at that time
 	Machine      string         `json:"machine,omitzero"`    // with memory: the hypervisor's own description of the guest

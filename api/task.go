@@ -50,8 +50,7 @@ const (
 	TasksActiveMax      = 10000    // that have not ended
 )
 
-// Task is something asked for once. It always reaches an end: the leader fails
-// it when its deadline passes.
+// Task is a one-time background operation. It always ends: the leader fails it when its deadline passes.
 type Task struct {
 	Meta
 	Verb      string          `json:"verb"`
@@ -61,18 +60,18 @@ type Task struct {
 	By        string          `json:"by,omitzero"`
 	Deadline  time.Time       `json:"deadline"`
 	State     string          `json:"state"`
-	Node      string          `json:"node,omitzero"`  // who does it; empty with a running task: the leader
+	Node      string          `json:"node,omitzero"`  // node that runs it; empty for a running task: the leader
 	Epoch     uint64          `json:"epoch,omitzero"` // of that node, or the Raft term of the leader
 	Attempt   int             `json:"attempt,omitzero"`
 	NotBefore time.Time       `json:"not_before,omitzero"` // backoff after a failed attempt
 	Percent   int             `json:"percent,omitzero"`    // 0 to 100
-	Step      string          `json:"step,omitzero"`       // what it does now, for people
-	Cancel    bool            `json:"cancel,omitzero"`     // cancellation was asked for
+	Step      string          `json:"step,omitzero"`       // description of the current step
+	Cancel    bool            `json:"cancel,omitzero"`     // cancellation was requested
 	Error     *Error          `json:"error,omitzero"`
-	Decision  *Decision       `json:"decision,omitzero"` // where to, of a vm.migrate: made by the leader at each dispatch
-	Drill     *Drill          `json:"drill,omitzero"`    // what a vm.drill has come to; nil: nothing yet
-	Board     *BoardAnswer    `json:"board,omitzero"`    // what the board said, of a node.power; nil: nothing yet
-	Reserves  *Usage          `json:"reserves,omitzero"` // what the end of a snapshot.revert will add to the tenant's usage, and counts already; nil: nothing
+	Decision  *Decision       `json:"decision,omitzero"` // target of a vm.migrate, chosen by the leader for each attempt
+	Drill     *Drill          `json:"drill,omitzero"`    // progress of a vm.drill
+	Board     *BoardAnswer    `json:"board,omitzero"`    // BMC result of a node.power
+	Reserves  *Usage          `json:"reserves,omitzero"` // quota that a snapshot.revert has reserved
 	StartedAt time.Time       `json:"started_at,omitzero"`
 	EndedAt   time.Time       `json:"ended_at,omitzero"`
 

@@ -1,13 +1,12 @@
 package api
 
-// Tenant is an isolated group of objects. Deleting one is refused while
-// objects belong to it, or other tenants lie below it.
+// Tenant is an isolated group of objects. It cannot be deleted while it has objects or child tenants.
 type Tenant struct {
 	Meta
 	Description string `json:"description,omitzero"`
-	Parent      string `json:"parent,omitzero"` // tenant whose quota counts for this one as well; empty: none
-	Quota       *Quota `json:"quota,omitzero"`  // nil: no bound of its own
-	Price       *Price `json:"price,omitzero"`  // nil: that of the parent, if there is one
+	Parent      string `json:"parent,omitzero"` // parent tenant, whose quota also applies to this one
+	Quota       *Quota `json:"quota,omitzero"`  // omitted: no quota of its own
+	Price       *Price `json:"price,omitzero"`  // omitted: the parent's price, if any
 
 	PriceBook       string `json:"price_book,omitzero" since:"2"`       // instead of price
 	LicenseRequired bool   `json:"license_required,omitzero" since:"2"` // its users need a license for new use, here and below

@@ -21,24 +21,23 @@ const (
 	FirstPasswordLife = 72 * time.Hour
 )
 
-// User is a person who signs in with a password, or a service account: a
-// program, which has API keys and nothing else to come in with. What the roles
-// allow is allowed in the tenants that are listed, or everywhere.
+// User is a person who signs in, or a service account, which authenticates only with API keys. Its roles apply in the listed
+// tenants, or cluster-wide if none is listed.
 type User struct {
 	Meta
 	FullName  string   `json:"full_name,omitzero"`
 	Roles     []string `json:"roles"`
-	Tenants   []string `json:"tenants,omitzero"`   // in which the roles count; empty: in all, and in what belongs to none
-	Addresses []string `json:"addresses,omitzero"` // networks from which the user may come; empty: from everywhere
+	Tenants   []string `json:"tenants,omitzero"`   // tenants in which the roles apply; empty: all tenants and cluster-wide objects
+	Addresses []string `json:"addresses,omitzero"` // networks from which the user may connect; empty: any
 	Disabled  bool     `json:"disabled,omitzero"`  // may not sign in; sessions have ended
 
-	Service bool `json:"service,omitzero"` // a service account: no password, session, second factor or certificate; fixed once made
+	Service bool `json:"service,omitzero"` // a service account, which has no password, session, MFA or certificate; immutable
 
-	FactorRequired bool `json:"factor_required,omitzero"` // has to have a second factor, and without one may do nothing but turn it on
+	FactorRequired bool `json:"factor_required,omitzero"` // the user must use MFA, and can only enroll until it is enabled
 
-	// Of a user who comes from a provider, which says the roles at each sign-in:
-	Provider string `json:"provider,omitzero"` // of OpenID Connect; empty: a user who signs in with a password
-	Subject  string `json:"subject,omitzero"`  // who it is there, for ever
+	// OIDC provider that sets the user's roles at each sign-in; empty: a local user with a password
+	Provider string `json:"provider,omitzero"`
+	Subject  string `json:"subject,omitzero"` // permanent ID of the user at the provider
 }
 
 // Validate implements Object.
@@ -108,17 +107,17 @@ func (c *Credential) Validate() error {
 	return p.err()
 }
 
-// Session lets a user in who signed in. Only a hash of its secret is stored.
+// Session is a user's sign-in. Only a hash of its secret is stored.
 type Session struct {
 	Meta
 	User    string    `json:"user"`
 	Hash    string    `json:"hash,omitzero"` // SHA-256 of the secret part, hexadecimal; never sent to clients
 	Expires time.Time `json:"expires"`
 	From    string    `json:"from,omitzero"`  // address from which the user signed in
-	Agent   string    `json:"agent,omitzero"` // what the client called itself
-	First   bool      `json:"first,omitzero"` // begun with a password that somebody else has set: good for choosing another one only
+	Agent   string    `json:"agent,omitzero"` // the client's user agent
+	First   bool      `json:"first,omitzero"` // started with an initial password; it allows only changing that password
 
-	SecondFactor bool `json:"second_factor,omitzero"` // a code was shown as well as the password
+	SecondFactor bool `json:"second_factor,omitzero"` // the user signed in with MFA
 }
 
 // Validate implements Object.

@@ -32,37 +32,39 @@ const (
 	CloudInitFilesMax = 64
 )
 
-// VM is what a user wants: one virtual machine. What became of it is in its
-// instance row. ID is the UUID of its libvirt domain and survives a rename.
+// VM is the desired state of a virtual machine; its instance holds the actual state. ID is the UUID of its libvirt domain and
+// survives a rename.
 type VM struct {
 	Meta
-	Description  string      `json:"description,omitzero"`
-	Power        string      `json:"power,omitzero"`        // on (default) or off
-	CPUs         int         `json:"cpus"`                  // virtual CPUs
-	CPUsMax      int         `json:"cpus_max,omitzero"`     // up to which CPUs can be added while the guest runs; 0: no more than cpus
-	CPUModel     string      `json:"cpu_model,omitzero"`    // empty: the cluster's baseline; host: all that the node's CPU has; or a model by name
-	CPUTopology  CPUTopology `json:"cpu_topology,omitzero"` // as the guest sees its CPUs; zero: as its instance's hardware_version says
-	MemoryBytes  int64       `json:"memory_bytes"`
-	MemoryMax    int64       `json:"memory_max_bytes,omitzero"` // up to which memory can be given while the guest runs; 0: no more than memory_bytes
-	MemoryGrowth string      `json:"memory_growth,omitzero"`    // how memory comes up to memory_max_bytes: balloon (default), for which its node keeps all of it, or hotplug
-	Machine      string      `json:"machine,omitzero"`          // q35 (default) or i440fx
-	Firmware     string      `json:"firmware,omitzero"`         // bios (default) or uefi
-	TPM          bool        `json:"tpm,omitzero"`              // a virtual TPM 2.0
-	RNG          string      `json:"rng,omitzero"`              // virtio random source fed by the node: on (default) or off
-	Boot         *DirectBoot `json:"boot,omitzero"`             // direct kernel boot; nil: from the disks, or as boot_order says
+	Description string      `json:"description,omitzero"`
+	Power       string      `json:"power,omitzero"`        // on (default) or off
+	CPUs        int         `json:"cpus"`                  // virtual CPUs
+	CPUsMax     int         `json:"cpus_max,omitzero"`     // limit for vCPU hot-plug; 0: no hot-plug
+	CPUModel    string      `json:"cpu_model,omitzero"`    // empty: the cluster's baseline; host: the node's own CPU; or a named model
+	CPUTopology CPUTopology `json:"cpu_topology,omitzero"` // as the guest sees its CPUs; zero: as its instance's hardware_version says
+	MemoryBytes int64       `json:"memory_bytes"`
+	MemoryMax   int64       `json:"memory_max_bytes,omitzero"` // limit for adding memory to the running VM; 0: memory cannot grow
+	// how memory grows: balloon (default), which reserves memory_max_bytes on the node, or hotplug
+	MemoryGrowth string      `json:"memory_growth,omitzero"`
+	Machine      string      `json:"machine,omitzero"`  // q35 (default) or i440fx
+	Firmware     string      `json:"firmware,omitzero"` // bios (default) or uefi
+	TPM          bool        `json:"tpm,omitzero"`      // a virtual TPM 2.0
+	RNG          string      `json:"rng,omitzero"`      // virtio random source fed by the node: on (default) or off
+	Boot         *DirectBoot `json:"boot,omitzero"`     // direct kernel boot; nil: from the disks, or as boot_order says
 	Disks        []Disk      `json:"disks,omitzero"`
 	CDROMs       []CDROM     `json:"cdroms,omitzero"`
 	NICs         []NIC       `json:"nics,omitzero"`
 	CloudInit    *CloudInit  `json:"cloud_init,omitzero"` // seed for the guest (NoCloud); nil: none
 	Placement    Placement   `json:"placement,omitzero"`
-	Graphics     string      `json:"graphics,omitzero"` // how its display is reached: vnc (default) or none
+	Graphics     string      `json:"graphics,omitzero"` // display protocol: vnc (default) or none
 	Video        string      `json:"video,omitzero"`    // virtio (default with graphics), vga or none
-	HA           string      `json:"ha,omitzero"`       // none (default), lease or storage (both unproven on hardware); on hosts of class D an operator moves every VM
-	Priority     int         `json:"priority,omitzero"` // higher first when hosts are scarce; -1000 to 1000
-	Group        string      `json:"group,omitzero"`    // VMs of one group that lost their host come back one after the other, the most important first
-	Restart      *Restart    `json:"restart,omitzero"`  // what follows when its guest ends by itself; nil: it is started again without end
+	// high availability: none (default), lease or storage (both unproven on hardware); hosts of class D need manual recovery
+	HA       string   `json:"ha,omitzero"`
+	Priority int      `json:"priority,omitzero"` // VMs with a higher priority are placed and recovered first; -1000 to 1000
+	Group    string   `json:"group,omitzero"`    // recovery group, whose VMs are recovered one at a time in order of priority
+	Restart  *Restart `json:"restart,omitzero"`  // restart policy after a crash; omitted: unlimited restarts
 
-	Snapshots *SnapshotSchedule `json:"snapshots,omitzero"` // taken by themselves; nil: none
+	Snapshots *SnapshotSchedule `json:"snapshots,omitzero"` // schedule of automatic snapshots
 
 	Protected bool `json:"protected,omitzero" since:"2"` // neither the VM nor its own volumes can be deleted
 }

@@ -20,20 +20,22 @@ const (
 	VolumeSizeMax = 256 * TiB
 )
 
-// Volume is a disk. Where it lies is told by its replica rows: in a pool that
-// is not shared it is placed with the first VM that uses it.
+// Volume is a virtual disk. Its replica objects show where it is stored. In a local pool, it is placed with the first VM that
+// uses it.
 type Volume struct {
 	Meta
-	Pool      string `json:"pool"`
-	SizeBytes int64  `json:"size_bytes,omitzero"` // 0 with an image or source: its size; a larger one grows the volume, in a running guest too
-	Format    string `json:"format,omitzero"`     // of its file, in a pool of driver dir: qcow2 (default) or raw; volumes of other pools are raw devices
-	Image     string `json:"image,omitzero"`      // made as a linked clone of this image of the same tenant
-	Source    string `json:"source,omitzero"`     // made as a clone of this volume of the same tenant, whose VM is off
-	Clone     string `json:"clone,omitzero"`      // with a source: full (default) or linked
-	Snapshot  string `json:"snapshot,omitzero"`   // with a source: as it was at this snapshot, VM.NAME; its VM may run
-	Node      string `json:"node,omitzero"`       // wanted place in a pool that is not shared; empty: with its first VM
-	OwnerVM   string `json:"owner_vm,omitzero"`   // ID of the VM that it was made for and goes away with; set by the kernel
-	Whole     bool   `json:"whole,omitzero"`      // copied to another place since it was made: it needs neither its image nor its source; set by the kernel
+	Pool string `json:"pool"`
+	// 0: the size of the image or source; increase it to resize the volume, even while its VM runs
+	SizeBytes int64  `json:"size_bytes,omitzero"`
+	Format    string `json:"format,omitzero"`   // file format in a directory pool: qcow2 (default) or raw; other pools use raw devices
+	Image     string `json:"image,omitzero"`    // image of the same tenant, of which this volume is a linked clone
+	Source    string `json:"source,omitzero"`   // volume of the same tenant to clone; its VM must be stopped
+	Clone     string `json:"clone,omitzero"`    // with a source: full (default) or linked
+	Snapshot  string `json:"snapshot,omitzero"` // with a source: clone its state at this snapshot (VM.NAME); its VM may be running
+	Node      string `json:"node,omitzero"`     // node for a volume in a local pool; empty: the node of its first VM
+	OwnerVM   string `json:"owner_vm,omitzero"` // ID of the VM that it was created for and is deleted with; set by the cluster
+	// it has been copied in full and no longer depends on its image or source; set by the cluster
+	Whole bool `json:"whole,omitzero"`
 
 	Protected bool `json:"protected,omitzero" since:"2"` // the volume cannot be deleted
 }
