@@ -20,15 +20,15 @@ func agentCommand(a *app) *cobra.Command {
 	var file string
 	flags := node.DefaultConfig()
 	cmd := &cobra.Command{
-		Use: "agent", Short: "Run the node of this machine",
-		Long: `Runs the node of this machine, which debvisor init or debvisor join made, until
-it is told to stop. Then the VMs that run under its lease are shut down, and
-start elsewhere at once; when systemd restarts it they stay: see on_stop in the
-configuration. What the configuration file says is overruled by flags. The
-file is read where it is named, or at ` + configDefault + ` if it exists.
+		Use: "agent", Short: "Run the node agent on this host",
+		Long: `Runs the node that "debvisor init" or "debvisor join" set up on this host. When
+the agent is stopped, it shuts down the HA VMs under its lease, and they start
+on other nodes immediately. When systemd restarts it, they keep running; see
+on_stop in the configuration. Flags override the configuration file, which
+defaults to ` + configDefault + ` if it exists.
 
-Exit status 75: a store is damaged in a way that the next start heals. 78: this
-node was removed from the cluster.`,
+Exit status 75: a data store is damaged, and restarting the agent repairs it.
+Exit status 78: this node was removed from the cluster.`,
 		Example: "  debvisor agent\n  debvisor agent --config /etc/debvisor/agent.hcl --log-level debug",
 		Args:    exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -41,14 +41,14 @@ node was removed from the cluster.`,
 	}
 	f := cmd.Flags()
 	f.StringVar(&file, "config", "", "configuration file (default "+configDefault+", if it exists)")
-	f.StringVar(&flags.DataDir, "data-dir", flags.DataDir, "directory of the node")
-	f.StringVar(&flags.Listen, "listen", "", "host:port to listen on, TCP and UDP (default: as it was made)")
-	f.StringVar(&flags.Advertise, "advertise", "", "host:port where other nodes reach this one (default: as it was made)")
-	f.StringVar(&flags.Hypervisor, "hypervisor", flags.Hypervisor, "auto, libvirt or sim")
-	f.StringVar(&flags.LibvirtSocket, "libvirt-socket", "", "socket of libvirtd")
-	f.StringVar(&flags.LogLevel, "log-level", flags.LogLevel, "trace, debug, info, warn or error")
-	f.StringVar(&flags.LogFormat, "log-format", flags.LogFormat, "text or json")
-	f.BoolVar(&flags.Witness, "witness", false, "the node votes and runs no guests; one that has run guests cannot become that")
+	f.StringVar(&flags.DataDir, "data-dir", flags.DataDir, "data directory of the node")
+	f.StringVar(&flags.Listen, "listen", "", "HOST:PORT to listen on, TCP and UDP (default: as set by init or join)")
+	f.StringVar(&flags.Advertise, "advertise", "", "HOST:PORT at which other nodes reach this node (default: as set by init or join)")
+	f.StringVar(&flags.Hypervisor, "hypervisor", flags.Hypervisor, "hypervisor driver: auto, libvirt or sim")
+	f.StringVar(&flags.LibvirtSocket, "libvirt-socket", "", "path of the libvirtd socket")
+	f.StringVar(&flags.LogLevel, "log-level", flags.LogLevel, "log level: trace, debug, info, warn or error")
+	f.StringVar(&flags.LogFormat, "log-format", flags.LogFormat, "log format: text or json")
+	f.BoolVar(&flags.Witness, "witness", false, "run as a witness, which votes but runs no VMs; not possible on a node that has run VMs")
 	_ = cmd.MarkFlagFilename("config", "hcl")
 	_ = cmd.MarkFlagDirname("data-dir")
 	return cmd

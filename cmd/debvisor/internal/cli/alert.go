@@ -73,10 +73,10 @@ func alertState(r *api.Alert) string {
 }
 
 func alertCommand(a *app) *cobra.Command {
-	cmd := &cobra.Command{Use: "alert", Short: "Manage alerts, their rules, routes and receivers",
+	cmd := &cobra.Command{Use: "alert", Short: "Manage alerts, rules and receivers (email, Slack, webhook)",
 		Example: "  debvisor alert list\n  debvisor alert ack NAME --comment \"looking into it\""}
 	cmd.AddCommand(listAlertsCommand(a), alerts().showCommand(a), alertHistoryCommand(a), silenceCommand(a), testReceiverCommand(a),
-		alertChangeCommand(a, "ack", "Acknowledge alerts, which stops repetition and escalation", "acknowledged", (*client.Client).AckAlert),
+		alertChangeCommand(a, "ack", "Acknowledge alerts to stop reminders and escalation", "acknowledged", (*client.Client).AckAlert),
 		alertChangeCommand(a, "resolve", "Resolve alerts; they fire again if their condition holds", "resolved", (*client.Client).ResolveAlert),
 		alertRuleCommand(a), alertRouteCommand(a), receiverCommand(a))
 	return cmd
@@ -132,7 +132,7 @@ func listAlertsCommand(a *app) *cobra.Command {
 		return showRows(a, n.many, list.Items, n.columns...)
 	})
 	cmd.Flags().StringSliceVarP(&s.labels, "label", "l", nil, "list only alerts with this label, as key=value")
-	cmd.Flags().BoolVarP(&s.watch, "watch", "w", false, "show the list again whenever it changes")
+	cmd.Flags().BoolVarP(&s.watch, "watch", "w", false, "refresh the list whenever it changes")
 	s.regionFlag(cmd)
 	return cmd
 }
@@ -246,7 +246,7 @@ func silenceCommand(a *app) *cobra.Command {
 	var p period
 	var s api.Silence
 	n := silences()
-	cmd := &cobra.Command{Use: "silence ALERT|KEY=VALUE...", Short: "Stop the messages about matching alerts for a time",
+	cmd := &cobra.Command{Use: "silence ALERT|KEY=VALUE...", Short: "Silence notifications for matching alerts temporarily",
 		Long: "Silences an alert and its recurrences, or all alerts with the given labels.\nSilenced alerts still fire, and are listed as muted.",
 		Example: "  debvisor alert silence vm-down-1234 --for 1d\n  debvisor alert silence node=node2 --for 2h --reason \"new disks\"\n" +
 			"  debvisor alert silence list",

@@ -28,7 +28,7 @@ func subCommand[T any, P object[T]](a *app, n *noun[T], v *T, example string, fl
 		build: func(_ context.Context, cmd *cobra.Command, _ *client.Client) (*T, error) { return v, build(cmd) }})
 	cmd := n.command(a, create, n.deleteCommand(a, ""))
 	_, cmd.Use, _ = strings.Cut(n.word, " ")
-	cmd.Short, create.Short = "Manage "+n.many, "Create a "+cmd.Use
+	cmd.Short, create.Short = "Manage "+n.many, "Create "+withArticle(singular(n.many))
 	return cmd
 }
 
@@ -96,12 +96,12 @@ func alertRuleCommand(a *app) *cobra.Command {
 		f.Float64Var(&below, "below", 0, "fire below this value")
 		f.Float64Var(&clearAt, "clear", 0, "resolve at this value instead of the threshold")
 		f.BoolVar(&r.Disabled, "disabled", false, "disable the built-in rule of this name")
-		f.StringVar(&r.Event, "event", "", "condition of the cluster, e.g. node_down")
+		f.StringVar(&r.Event, "event", "", "cluster event to watch, e.g. node_down")
 		f.StringVar(&r.Expr, "expr", "", "PromQL expression")
-		f.DurationVar(&r.For, "for", 0, "time for which the condition must hold")
+		f.DurationVar(&r.For, "for", 0, "fire only after the condition has held this long, e.g. 10m")
 		f.DurationVar(&r.FullWithin, "full-within", 0, "fire if the trend reaches capacity within this time")
 		f.StringVar(&r.Metric, "metric", "", "metric to watch, e.g. vm_cpu_percent")
-		f.StringVar(&r.Severity, "severity", "", "info, warning or critical (default warning)")
+		f.StringVar(&r.Severity, "severity", "", "severity: info, warning or critical (default warning)")
 		f.StringSliceVar(&vms, "vms", nil, "watch only VMs with this label, as key=value")
 	}, func(cmd *cobra.Command) (err error) {
 		r.Above, r.Below, r.Clear = given(cmd, "above", above), given(cmd, "below", below), given(cmd, "clear", clearAt)
@@ -141,10 +141,10 @@ func alertRouteCommand(a *app) *cobra.Command {
 	return subCommand(a, n, &r, "all --to chat", func(cmd *cobra.Command) {
 		f := cmd.Flags()
 		f.StringSliceVar(&r.GroupBy, "group-by", nil, "labels that group alerts into one message (default rule)")
-		f.DurationVar(&wait, "group-wait", api.GroupWaitDefault, "time to collect a group")
+		f.DurationVar(&wait, "group-wait", api.GroupWaitDefault, "time to collect alerts into a group before sending")
 		f.StringSliceVar(&match, "match", nil, "route only alerts with this label, as key=value")
 		f.DurationVar(&r.Repeat, "repeat", 0, "send again at this interval until acknowledged")
-		f.StringVar(&r.Rotation, "rotation", "", "also notify whoever is on call in this rotation")
+		f.StringVar(&r.Rotation, "rotation", "", "also notify the on-call user of this rotation")
 		f.StringSliceVar(&r.To, "to", nil, "receivers to notify")
 	}, func(cmd *cobra.Command) (err error) {
 		r.GroupWait = given(cmd, "group-wait", wait)
@@ -154,7 +154,7 @@ func alertRouteCommand(a *app) *cobra.Command {
 }
 
 func receivers() *noun[api.Receiver] {
-	return subNoun[api.Receiver](api.KindReceiver, "alert receiver", "receivers of alerts",
+	return subNoun[api.Receiver](api.KindReceiver, "alert receiver", "alert receivers",
 		keptColumn("TYPE", func(r *api.Receiver) string { return r.Type }),
 		textColumn("DESTINATION", func(r *api.Receiver) string {
 			if r.URLSecret != "" {
@@ -168,12 +168,12 @@ func receiverCommand(a *app) *cobra.Command {
 	var r api.Receiver
 	return subCommand(a, receivers(), &r, "chat --type slack --url-secret slack-url", func(cmd *cobra.Command) {
 		f := cmd.Flags()
-		f.StringVar(&r.From, "from", "", "sender address of mail")
+		f.StringVar(&r.From, "from", "", "sender email address")
 		f.DurationVar(&r.Heartbeat, "heartbeat", 0, "also call a webhook at this interval")
 		f.BoolVar(&r.Plaintext, "plaintext", false, "send mail without TLS")
 		f.StringVar(&r.Secret, "credential", "", "name of the secret with the password, token or key")
-		f.StringSliceVar(&r.To, "to", nil, "recipient addresses of mail")
-		f.StringVar(&r.Type, "type", api.ReceiverWebhook, "webhook, slack, teams, ntfy, pagerduty, alertmanager or mail")
+		f.StringSliceVar(&r.To, "to", nil, "recipient email addresses")
+		f.StringVar(&r.Type, "type", api.ReceiverWebhook, "receiver type: webhook, slack, teams, ntfy, pagerduty, alertmanager or mail")
 		f.StringVar(&r.URL, "url", "", "URL to call, or smtp://HOST:PORT")
 		f.StringVar(&r.URLSecret, "url-secret", "", "name of the secret that holds the URL")
 		f.StringVar(&r.User, "user", "", "user name for SMTP or basic authentication")

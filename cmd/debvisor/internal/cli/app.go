@@ -138,7 +138,7 @@ func (a *app) timeout(given time.Duration) (time.Duration, error) {
 	}
 	d, err := time.ParseDuration(text)
 	if err != nil || d < time.Second || d > requestTimeoutMax {
-		return 0, api.Invalid("DEBVISOR_TIMEOUT", "is %.40q", text).Allow("1s to %v, as 30s or 2m", requestTimeoutMax)
+		return 0, api.Invalid("DEBVISOR_TIMEOUT", "invalid value %.40q", text).Allow("1s to %v, e.g. 30s or 2m", requestTimeoutMax)
 	}
 	return d, nil
 }
@@ -187,16 +187,16 @@ func (a *app) key() (string, error) {
 	}
 	f, err := os.Open(name)
 	if err != nil {
-		return "", fmt.Errorf("open the file that DEBVISOR_KEY_FILE names: %w", err)
+		return "", fmt.Errorf("open DEBVISOR_KEY_FILE: %w", err)
 	}
 	defer f.Close()
 	raw, err := io.ReadAll(io.LimitReader(f, keyFileMax))
 	if err != nil {
-		return "", fmt.Errorf("read the file that DEBVISOR_KEY_FILE names: %w", err)
+		return "", fmt.Errorf("read DEBVISOR_KEY_FILE: %w", err)
 	}
 	key, err := secretLine("API key", raw)
 	if key = strings.TrimSpace(key); err == nil && key == "" && a.env("DEBVISOR_CERT") == "" {
-		a.notef("the file that DEBVISOR_KEY_FILE names is empty")
+		a.notef("the file in DEBVISOR_KEY_FILE is empty")
 	}
 	return key, err
 }

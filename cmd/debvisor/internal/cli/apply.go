@@ -29,24 +29,24 @@ type fileFlags struct {
 
 func (f *fileFlags) flags(cmd *cobra.Command, prune bool) {
 	s := cmd.Flags()
-	s.StringArrayVarP(&f.files, "file", "f", nil, "HCL file, directory of such files, or - for the input; may be repeated")
-	s.StringArrayVar(&f.vars, "var", nil, "value of a variable, as NAME=VALUE; may be repeated")
-	s.StringVar(&f.set, "set", "", "name under which what is applied is remembered (default: the file's name)")
+	s.StringArrayVarP(&f.files, "file", "f", nil, "HCL file, directory of HCL files, or - for standard input; may be repeated")
+	s.StringArrayVar(&f.vars, "var", nil, "set a variable, as NAME=VALUE; may be repeated")
+	s.StringVar(&f.set, "set", "", "name of the set that tracks the applied objects (default: the file name)")
 	if prune {
-		s.BoolVar(&f.prune, "prune", false, "delete what was applied under this name before and left the file")
+		s.BoolVar(&f.prune, "prune", false, "delete objects of this set that the files no longer declare")
 	}
 	_ = cmd.MarkFlagRequired("file")
 	_ = cmd.MarkFlagFilename("file", "hcl")
 }
 
-const planLong = `The diff shows what would be created (+), changed (~) and deleted (-), and where
-VMs would be placed. docs/hcl.md describes the language of the files.`
+const planLong = `The diff marks objects to create (+), change (~) and delete (-), and shows where
+VMs would be placed. docs/hcl.md describes the file format.`
 
 func planCommand(a *app) *cobra.Command {
 	var f fileFlags
 	cmd := &cobra.Command{
-		Use: "plan -f FILE", Short: "Show what applying files would change",
-		Long:    "Shows what applying files would change, and changes nothing.\n\n" + planLong,
+		Use: "plan -f FILE", Short: "Show the changes that apply would perform (dry run)",
+		Long:    "Compares HCL files with the cluster and shows the changes, as a dry run.\n\n" + planLong,
 		Example: "  debvisor plan -f shop.hcl\n  debvisor plan -f shop.hcl --prune -o json",
 		Args:    exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -76,12 +76,14 @@ type applyFlags struct {
 func applyCommand(a *app) *cobra.Command {
 	var f applyFlags
 	cmd := &cobra.Command{
-		Use: "apply -f FILE", Short: "Make the cluster what files say",
-		Long: `Makes the cluster what files say: shows the plan, asks on a terminal, applies
-exactly that plan, and waits until the VMs run. If something that the plan saw
-has changed in the meantime, nothing is done. Applied again, it does nothing.
-Without a terminal it does not ask. Deleted disks go to the trash; a cluster
-without a trash deletes the disk of a removed block only with --yes.
+		Use: "apply -f FILE", Short: "Create or update the objects declared in HCL files",
+		Long: `Creates or updates the objects declared in HCL files. It shows the plan, asks
+for confirmation, applies exactly that plan, and waits until the VMs run. If an
+object in the plan has changed in the meantime, nothing is applied. Applying the
+same files again changes nothing.
+
+Without a terminal it does not ask. Deleted disks go to the trash. In a cluster
+without a trash, deleting the disk of a removed block requires --yes.
 
 ` + planLong,
 		Example: "  debvisor apply -f shop.hcl\n  debvisor apply -f shop.hcl --prune --yes",
@@ -98,8 +100,9 @@ without a trash deletes the disk of a removed block only with --yes.
 func destroyCommand(a *app) *cobra.Command {
 	var f applyFlags
 	cmd := &cobra.Command{
-		Use: "destroy -f FILE", Short: "Delete what files declare",
-		Long:    "Deletes what files declare, and what was made for it: VMs before what they\nuse. Shows the plan first and asks on a terminal.",
+		Use: "destroy -f FILE", Short: "Delete the objects declared in HCL files",
+		Long: "Deletes the objects declared in HCL files and those created for them, VMs first.\nIt shows the plan and, on a " +
+			"terminal, asks for confirmation.",
 		Example: "  debvisor destroy -f shop.hcl --plan\n  debvisor destroy -f shop.hcl",
 		Args:    exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -107,7 +110,7 @@ func destroyCommand(a *app) *cobra.Command {
 		},
 	}
 	f.fileFlags.flags(cmd, false)
-	cmd.Flags().BoolVar(&f.purge, "purge", false, "delete the data at once instead of keeping it in the trash")
+	cmd.Flags().BoolVar(&f.purge, "purge", false, "delete the data immediately instead of moving it to the trash")
 	f.changeFlags(cmd)
 	return cmd
 }
@@ -115,7 +118,7 @@ func destroyCommand(a *app) *cobra.Command {
 func (f *applyFlags) changeFlags(cmd *cobra.Command) {
 	f.change.flags(cmd)
 	f.waiting.flags(cmd)
-	cmd.Flags().BoolVarP(&f.yes, "yes", "y", false, "do not ask")
+	cmd.Flags().BoolVarP(&f.yes, "yes", "y", false, "do not ask for confirmation")
 }
 
 // proposal is what files would change, as it was planned.
@@ -225,7 +228,7 @@ func (a *app) readFile(name string) ([]spec.File, error) {
 	if name == "-" {
 		raw, err := io.ReadAll(io.LimitReader(a.in, spec.FileSizeMax+1))
 		if err != nil {
-			return nil, fmt.Errorf("read the input: %w", err)
+			return nil, fmt.Errorf("read standard input: %w", err)
 		}
 		return []spec.File{{Name: "input", Data: raw}}, nil
 	}
@@ -235,7 +238,7 @@ func (a *app) readFile(name string) ([]spec.File, error) {
 			return nil, fmt.Errorf("list %s: %w", name, err)
 		}
 		if len(names) == 0 {
-			return nil, fmt.Errorf("%s holds no file whose name ends in .hcl", name)
+			return nil, fmt.Errorf("%s contains no .hcl files", name)
 		}
 	}
 	var files []spec.File
@@ -362,7 +365,7 @@ func (a *app) showProposal(p *proposal) error {
 		a.showEffect(&p.Effects[i])
 	}
 	for _, placement := range p.Placements {
-		where := "nowhere yet"
+		where := "not placed yet"
 		if placement.Decision.Node != "" {
 			where = "on " + placement.Decision.Node
 		}
@@ -395,7 +398,7 @@ func (a *app) carryOut(cmd *cobra.Command, f *applyFlags, destroy bool) error {
 		return err
 	}
 	if !f.yes {
-		if ok, err := a.confirm("do this?", true); err != nil || !ok {
+		if ok, err := a.confirm("apply these changes?", true); err != nil || !ok {
 			return err
 		}
 	}
@@ -414,7 +417,7 @@ func (a *app) carryOut(cmd *cobra.Command, f *applyFlags, destroy bool) error {
 	}
 	if applied.Task != nil {
 		if !f.wait {
-			return a.result(applied, "the rest goes on in task %s", applied.Task.Name)
+			return a.result(applied, "the remaining changes continue in task %s", applied.Task.Name)
 		}
 		if _, err := a.waitTask(ctx, c, applied.Task.Name); err != nil {
 			return err

@@ -54,7 +54,7 @@ func (a *app) applyLate(ctx context.Context, c *client.Client, late *api.Apply) 
 		if empties, listed := emptyPools(ctx, c, late); !empties || listed != nil {
 			return err
 		}
-		p.step("the pools wait until their volumes are removed")
+		p.step("waiting for volumes to be removed before deleting their pools")
 		select {
 		case <-time.After(latePause):
 		case <-ctx.Done():
@@ -66,7 +66,7 @@ func (a *app) applyLate(ctx context.Context, c *client.Client, late *api.Apply) 
 // leaveLate says what a command that does not wait leaves undone.
 func (a *app) leaveLate(late *api.Apply) {
 	if n := len(late.Operations); n > 0 {
-		a.say(0, fmt.Sprintf("%d pools stay until their volumes are removed: run this again to delete them", n))
+		a.say(0, fmt.Sprintf("%d pools still contain volumes; run this command again to delete them once the volumes are removed", n))
 	}
 	late.Operations = nil
 }

@@ -13,7 +13,8 @@ import (
 const auditEvery = 2 * time.Second // of audit list --watch
 
 func auditCommand(a *app) *cobra.Command {
-	cmd := &cobra.Command{Use: "audit", Short: "Work with the journal of all changes", Example: "  debvisor audit verify\n  debvisor audit list --after 1200"}
+	cmd := &cobra.Command{Use: "audit", Short: "Search, export and verify the audit log",
+		Example: "  debvisor audit verify\n  debvisor audit list --after 1200"}
 	cmd.AddCommand(verifyCommand(a), auditListCommand(a), auditShowCommand(a), auditExportCommand(a))
 	return cmd
 }
@@ -21,9 +22,9 @@ func auditCommand(a *app) *cobra.Command {
 func verifyCommand(a *app) *cobra.Command {
 	var ca string
 	cmd := &cobra.Command{
-		Use: "verify [FILE]...", Short: "Verify the hash chain of the journal, or of exported files",
+		Use: "verify [FILE]...", Short: "Verify the hash chain of the audit log or of exported files",
 		Long:    verifyLong(),
-		Example: "  debvisor audit verify --addr node2:7443\n  debvisor audit verify journal.jsonl more.jsonl --ca ca.pem",
+		Example: "  debvisor audit verify --addr node2:7443\n  debvisor audit verify audit.jsonl more.jsonl --ca ca.pem",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 {
 				return a.verifyFiles(cmd.Context(), args, ca)
@@ -31,7 +32,7 @@ func verifyCommand(a *app) *cobra.Command {
 			return a.with(a.verifyNode)(cmd, nil)
 		},
 	}
-	cmd.Flags().StringVar(&ca, "ca", "", "certificate of the cluster's CA, for files")
+	cmd.Flags().StringVar(&ca, "ca", "", "CA certificate to verify exported files with")
 	_ = cmd.MarkFlagFilename("ca", "pem")
 	return cmd
 }
@@ -50,5 +51,6 @@ func (a *app) verifyNode(ctx context.Context, c *client.Client, _ []string) erro
 	if err != nil {
 		return err
 	}
-	return a.result(report, "the journal is whole: %d records, index %d to %d\nhead %s", report.Records, report.First, report.Last, report.Head)
+	return a.result(report, "the audit log is intact: %d records, index %d to %d\nhead %s", report.Records, report.First, report.Last,
+		report.Head)
 }

@@ -30,12 +30,12 @@ type exportedAudit struct {
 func auditExportCommand(a *app) *cobra.Command {
 	var after, to uint64
 	cmd := &cobra.Command{
-		Use: "export FILE", Short: "Take the journal out, as a file that anybody can verify",
-		Long: `Writes records of the journal into a file, one line of JSON each, signed by the
-node that answers, and verifies what has arrived. The file appears when it is
-whole; one that is there already is not written over. A later export goes on
-where this one ended (--after), and both verify together.`,
-		Example: "  debvisor audit export journal.jsonl\n  debvisor audit export more.jsonl --after 5012",
+		Use: "export FILE", Short: "Export the audit log to a signed, verifiable file",
+		Long: `Writes audit log records to a file as JSON lines, signed by the connected node,
+and verifies the result. The file appears only when it is complete, and an
+existing file is never overwritten. Use --after to continue from an earlier
+export; the files can then be verified together.`,
+		Example: "  debvisor audit export audit.jsonl\n  debvisor audit export more.jsonl --after 5012",
 		Args:    exactly("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := a.clientWith(auditExportTimeout)
@@ -46,18 +46,19 @@ where this one ended (--after), and both verify together.`,
 			if err != nil {
 				return err
 			}
-			return a.result(exportedAudit{args[0], report}, "%d records, index %d to %d, are in %s\nhead %s", report.Records, report.After+1, report.Last, args[0], report.Head)
+			return a.result(exportedAudit{args[0], report}, "exported %d records, index %d to %d, to %s\nhead %s", report.Records, report.After+1,
+				report.Last, args[0], report.Head)
 		},
 	}
-	cmd.Flags().Uint64Var(&after, "after", 0, "records after this index (default: from the oldest)")
-	cmd.Flags().Uint64Var(&to, "to", 0, "records up to this index (default: to the newest)")
+	cmd.Flags().Uint64Var(&after, "after", 0, "export records after this index (default: from the oldest)")
+	cmd.Flags().Uint64Var(&to, "to", 0, "export records up to this index (default: to the newest)")
 	return cmd
 }
 
 // exportAudit writes and verifies a file, under another name until it is whole.
 func (a *app) exportAudit(ctx context.Context, c *client.Client, name string, after, to uint64) (api.LedgerReport, error) {
 	if _, err := os.Lstat(name); err == nil {
-		return api.LedgerReport{}, api.Errorf(api.CodeConflict, "%s exists already", name).Do("choose another name, or move it away")
+		return api.LedgerReport{}, api.Errorf(api.CodeConflict, "%s already exists", name).Do("choose another name, or move the file")
 	}
 	f, err := os.OpenFile(name+partSuffix, os.O_CREATE|os.O_TRUNC|os.O_RDWR, 0o600)
 	if err != nil {
@@ -73,7 +74,7 @@ func (a *app) exportAudit(ctx context.Context, c *client.Client, name string, af
 	ca, _ := a.auditCA("") // without one the file's own
 	v := ledger.NewVerifier(ca, nil)
 	if err := v.Verify(ctx, f); err != nil {
-		return api.LedgerReport{}, fmt.Errorf("what arrived in %s: %w", f.Name(), err)
+		return api.LedgerReport{}, fmt.Errorf("verify the downloaded file %s: %w", f.Name(), err)
 	}
 	return v.Report(), errors.Join(f.Sync(), f.Close(), os.Rename(f.Name(), name))
 }
@@ -93,7 +94,7 @@ func (a *app) auditCA(file string) (*x509.Certificate, error) {
 	}
 	block, _ := pem.Decode(text)
 	if block == nil {
-		return nil, api.Invalid("ca", "%s holds no certificate", file).Allow("the cluster's ca.pem")
+		return nil, api.Invalid("ca", "%s contains no certificate", file).Allow("the cluster's ca.pem")
 	}
 	return x509.ParseCertificate(block.Bytes)
 }
@@ -123,10 +124,12 @@ func (a *app) verifyFiles(ctx context.Context, files []string, caFile string) er
 	if a.structured() {
 		return a.emit(r)
 	}
-	a.printf("the files are whole: %d records, index %d to %d\nhead %s\n", r.Records, r.After+1, r.Last, r.Head)
-	a.say(2, fmt.Sprintf("%d signatures of %d nodes are good, the latest of two of them reach index %d", r.Checkpoints, len(r.Signers), r.Covered))
+	a.printf("the files are intact: %d records, index %d to %d\nhead %s\n", r.Records, r.After+1, r.Last, r.Head)
+	a.say(2, fmt.Sprintf("%d valid signatures from %d nodes; the signatures cover the records up to index %d", r.Checkpoints, len(r.Signers),
+		r.Covered))
 	if !r.CAGiven {
-		a.say(2, "judged by the CA in the files themselves, whose certificate has the SHA-256 "+r.CA.String()+": compare it with the cluster's, or give --ca ca.pem")
+		a.say(2, "verified with the CA certificate embedded in the files, SHA-256 "+r.CA.String()+
+			"; compare it with the cluster's CA, or use --ca ca.pem")
 	}
 	return nil
 }
@@ -146,11 +149,11 @@ func (a *app) verifyFile(ctx context.Context, v *ledger.Verifier, name string) e
 // verifyLong is the help of audit verify.
 func verifyLong() string {
 	return strings.TrimSpace(`
-Has the answering node read its whole journal and compute the hash chain again.
-The first record that does not fit is named, and the exit status is 1.
+Recomputes the hash chain of the whole audit log on the connected node. If a
+record does not match, it reports the first such record and exits with status 1.
 
-With files that audit export wrote, or a node's archive, it verifies those,
-without a cluster: the chain, that each file continues the one before, and the
-signatures of the nodes. They are judged by the CA in --ca, or in
-DEBVISOR_CACERT; else by the one in the files, whose hash is then shown.`)
+Given files from "debvisor audit export" or from a node's archive, it verifies
+them without a cluster: the hash chain, that each file continues the previous
+one, and the nodes' signatures. It trusts the CA in --ca or DEBVISOR_CACERT. If
+neither is set, it uses the CA embedded in the files and shows its hash.`)
 }

@@ -24,11 +24,10 @@ type auditFlags struct {
 func auditListCommand(a *app) *cobra.Command {
 	var f auditFlags
 	cmd := &cobra.Command{
-		Use: "list", Aliases: []string{"ls"}, Short: "List the records of the journal",
-		Long: `Lists the records of the journal, oldest first: every change and what became of
-it, and requests that changed nothing and are kept all the same, because they
-were refused or showed what is sensitive. --last N lists the newest N records,
-in the same order.`,
+		Use: "list", Aliases: []string{"ls"}, Short: "List audit log records",
+		Long: `Lists audit log records, oldest first. The log records every change with its
+outcome, as well as denied requests and reads of sensitive data. --last N lists
+the newest N records, in the same order.`,
 		Example: "  debvisor audit list --last 20\n  debvisor audit list --since 2h --actor ada\n" +
 			"  debvisor audit list --outcome refused --watch\n  debvisor audit list --object vm/web --verb console",
 		Args: exactly(),
@@ -53,17 +52,17 @@ in the same order.`,
 		},
 	}
 	s := &f.search
-	cmd.Flags().Uint64Var(&s.From, "after", 0, "those after this index")
+	cmd.Flags().Uint64Var(&s.From, "after", 0, "show records after this index")
 	cmd.Flags().IntVar(&s.Limit, "limit", 0, fmt.Sprintf("show only the oldest N records (default %d)", recordsDefault))
 	cmd.Flags().IntVar(&f.last, "last", 0, "show only the newest N records")
-	cmd.Flags().StringVar(&s.Since, "since", "", `those since then: a time, or a duration before now as "2h"`)
-	cmd.Flags().StringVar(&s.Actor, "actor", "", "what this user or key did, as user:ada, key:ci or ada")
-	cmd.Flags().StringVar(&s.Verb, "verb", "", "this verb or operation, as console, put or vm.put")
-	cmd.Flags().StringVar(&f.about, "object", "", "what was about KIND/NAME, or about any object of a KIND")
-	cmd.Flags().StringVar(&s.Outcome, "outcome", "", "done, refused, or a code such as forbidden")
-	cmd.Flags().StringVar(&s.RequestID, "request", "", "what the request with this ID did")
-	cmd.Flags().StringVar(&s.Control, "control", "", "what is evidence for this control, as pci-dss:10.2.1.5")
-	cmd.Flags().BoolVarP(&f.watch, "watch", "w", false, "go on with the records that are made meanwhile")
+	cmd.Flags().StringVar(&s.Since, "since", "", "show records since this time or duration ago, e.g. 2h")
+	cmd.Flags().StringVar(&s.Actor, "actor", "", "filter by user or API key, e.g. user:ada, key:ci or ada")
+	cmd.Flags().StringVar(&s.Verb, "verb", "", "filter by verb or operation, e.g. console, put or vm.put")
+	cmd.Flags().StringVar(&f.about, "object", "", "filter by object, as KIND/NAME or KIND")
+	cmd.Flags().StringVar(&s.Outcome, "outcome", "", "filter by outcome: done, refused, or an error code such as forbidden")
+	cmd.Flags().StringVar(&s.RequestID, "request", "", "filter by request ID")
+	cmd.Flags().StringVar(&s.Control, "control", "", "filter by compliance control, e.g. pci-dss:10.2.1.5")
+	cmd.Flags().BoolVarP(&f.watch, "watch", "w", false, "keep running and show new records")
 	_ = cmd.RegisterFlagCompletionFunc("outcome", cobra.FixedCompletions([]string{api.OutcomeDone, api.OutcomeRefused, string(api.CodeForbidden), string(api.CodeLimit), string(api.CodeConflict)}, cobra.ShellCompDirectiveNoFileComp))
 	_ = cmd.RegisterFlagCompletionFunc("control", cobra.FixedCompletions(api.Controls(), cobra.ShellCompDirectiveNoFileComp))
 	return cmd
@@ -174,10 +173,10 @@ func (a *app) auditTable(records []api.TaggedRecord) string {
 			row(r.Index, d.Time, d.Kind+"."+d.Verb, d.By, accessOutcome(d))
 		}
 		for _, s := range r.Access.Strangers {
-			row(r.Index, r.Time, s.Class, "strangers", fmt.Sprintf("refused, %d times", s.Count))
+			row(r.Index, r.Time, s.Class, "unauthenticated", fmt.Sprintf("refused, %d times", s.Count))
 		}
 		if n := r.Access.Dropped; n > 0 {
-			row(r.Index, r.Time, "not kept", r.By, fmt.Sprintf("no room for %d", n))
+			row(r.Index, r.Time, "dropped", r.By, fmt.Sprintf("%d records over the limit", n))
 		}
 	}
 	return t.render(a.limit())
@@ -209,7 +208,7 @@ func auditOutcome(r *api.TaggedRecord) string {
 
 func auditShowCommand(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use: "show REQUEST-ID|INDEX", Short: "Show what the journal has of a request, with what it changed",
+		Use: "show REQUEST-ID|INDEX", Short: "Show the audit records and changes of a request",
 		Example: "  debvisor audit show 1207\n  debvisor audit show 5WZKRM4RTBYXH7XSNSEXAMPLE",
 		Args:    exactly("REQUEST-ID"),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
@@ -230,7 +229,7 @@ func auditShowCommand(a *app) *cobra.Command {
 
 // originText tells where a change came from and why it was allowed.
 func originText(o *api.Origin) string {
-	text := "asked from " + dash(o.From)
+	text := "requested from " + dash(o.From)
 	if len(o.Roles) > 0 {
 		text += " as " + strings.Join(o.Roles, ", ")
 	}
@@ -258,7 +257,8 @@ func (a *app) showAuditRecord(r *api.TaggedRecord) {
 	if r.Access != nil {
 		for i := range r.Access.Items {
 			d := &r.Access.Items[i]
-			a.say(2, fmt.Sprintf("%s: %s asked from %s to %s %s, %s (%s)", d.Time.Local().Format(timeLayout), dash(d.By), dash(d.From), d.Verb, d.Kind, accessOutcome(d), ruleText(d)))
+			a.say(2, fmt.Sprintf("%s: %s from %s requested %s %s, %s (%s)", d.Time.Local().Format(timeLayout), dash(d.By), dash(d.From), d.Verb,
+				d.Kind, accessOutcome(d), ruleText(d)))
 		}
 	}
 	a.say(2, "hash "+r.Hash.String())
@@ -281,9 +281,9 @@ const (
 func whyDeniedCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use: "why-denied REQUEST-ID", Short: "Show why a request was denied, and which roles would allow it",
-		Long: `Tells why a request was refused: which rule denied it, or that none allowed it,
-and which roles would allow it. Errors and answers carry the request's ID. You
-may ask about your own requests; whoever may read the journal, about all.`,
+		Long: `Shows the rule that denied a request, or that no rule allowed it, and the roles
+that would allow it. Errors and API responses include the request ID. You can
+look up your own requests; other requests require access to the audit log.`,
 		Example: "  debvisor why-denied 5WZKRM4RTBYXH7XSNSEXAMPLE",
 		Args:    exactly("REQUEST-ID"),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
@@ -303,14 +303,14 @@ may ask about your own requests; whoever may read the journal, about all.`,
 				return a.emit(d)
 			}
 			a.say(2, d.Summary)
-			a.say(2, fmt.Sprintf("asked at %s from %s, answered by %s", d.Time.Local().Format(timeLayout), dash(d.From), dash(d.Node)))
+			a.say(2, fmt.Sprintf("requested at %s from %s, handled by %s", d.Time.Local().Format(timeLayout), dash(d.From), dash(d.Node)))
 			if len(d.Roles) > 0 {
-				a.say(2, "roles that counted: "+strings.Join(d.Roles, ", "))
+				a.say(2, "effective roles: "+strings.Join(d.Roles, ", "))
 			}
 			if len(d.Allowed) > 0 {
 				needed := "roles that would allow it: " + strings.Join(d.Allowed, ", ")
 				if d.Owner != "" {
-					needed += fmt.Sprintf(" (the key needs one of them, and so does %s, whom it belongs to)", clean(d.Owner))
+					needed += fmt.Sprintf(" (both the key and its owner, %s, need one of them)", clean(d.Owner))
 				}
 				a.say(2, needed)
 			}

@@ -27,7 +27,7 @@ func auditPages(ctx context.Context, c *client.Client, s client.AuditSearch, tak
 			return page.Index, nil
 		}
 		if s.From, err = strconv.ParseUint(page.Next, 10, 64); err != nil {
-			return 0, fmt.Errorf("the answer's next page is %q", page.Next)
+			return 0, fmt.Errorf("invalid next page %q in the response", page.Next)
 		}
 		if !more {
 			return s.From, nil

@@ -71,9 +71,9 @@ func consistencyText(b *api.Backup) string {
 	case b.Manifest == "":
 		return ""
 	case b.Stopped:
-		return "the guest was stopped"
+		return "VM was stopped"
 	case b.Quiesced:
-		return "file systems were frozen"
+		return "quiesced (fsfreeze)"
 	}
 	return "crash-consistent"
 }
@@ -94,7 +94,7 @@ func vmBackupCommand(a *app) *cobra.Command {
 		n.deleteCommand(a, " permanently"), backupFilesCommand(a),
 		backupTaskCommand(a, "verify", "Read and check all blocks of a backup", "is intact", (*client.Client).VerifyBackup),
 		backupTaskCommand(a, "test", "Restore a backup to a temporary VM without network, and boot it", "passed", (*client.Client).TestBackup))
-	cmd.Short = "Back up and restore VMs"
+	cmd.Short = "Manage VM backups and restore from them"
 	cmd.Long = "Backs up and restores VMs. For the state of the cluster itself, see\n\"debvisor cluster backup\"."
 	return cmd
 }
@@ -223,10 +223,10 @@ func pruneBackupsCommand(a *app) *cobra.Command {
 	var ch change
 	var in api.PruneBackupsArgs
 	var yes bool
-	cmd := &cobra.Command{Use: "prune [VM]", Short: "Delete the backups that no keep rule keeps",
-		Long: `Applies keep rules to the backups of one VM, or of every VM of the tenant, in
-each store. The newest good backup and locked backups always stay. Policies
-prune their own backups automatically. Garbage collection frees the space.`,
+	cmd := &cobra.Command{Use: "prune [VM]", Short: "Delete backups according to retention rules",
+		Long: `Applies retention rules to the backups of one VM, or of every VM of the tenant,
+in each store. The newest good backup and locked backups are always kept.
+Policies prune their own backups. Garbage collection frees the space.`,
 		Example: "  debvisor backup prune web --keep-last 3 --keep-daily 7 --plan",
 		Args:    cobra.MaximumNArgs(1), ValidArgsFunction: a.completeArgs(vms())}
 	cmd.RunE = a.with(func(ctx context.Context, c *client.Client, args []string) error {
@@ -260,7 +260,7 @@ prune their own backups automatically. Garbage collection frees the space.`,
 	}
 	cmd.Flags().IntVar(&in.Last, "keep-last", 0, "keep the last N backups")
 	cmd.Flags().StringVar(&in.Store, "store", "", "prune only in this store")
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	return cmd
 }
 
@@ -357,8 +357,8 @@ func backupPolicies() *noun[api.BackupPolicy] {
 
 func backupPolicyCommand(a *app) *cobra.Command {
 	n := backupPolicies()
-	cmd := n.command(a, n.deleteCommand(a, "; their backups stay"))
-	cmd.Short = "Manage the schedules and retention of backups"
+	cmd := n.command(a, n.deleteCommand(a, " (backups are kept)"))
+	cmd.Short = "Manage backup schedules and retention"
 	cmd.Long = "Lists and deletes backup policies. Declare a policy as a backup_policy block,\nand run \"debvisor apply\"."
 	return cmd
 }

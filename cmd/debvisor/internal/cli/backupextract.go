@@ -37,8 +37,8 @@ func extractCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{Use: "extract [NAME]", Short: "Write the disks of a backup to raw files, without a cluster",
 		Long: `Reads a backup directly from its store, and writes DIR/DISK.raw for each disk,
 and DIR/vm.json. It needs only the store and its recovery key. Without NAME, it
-lists the backups in the store. The name "cluster" stands for the newest backup
-of the cluster's own state.
+lists the backups in the store. The name "cluster" selects the newest backup of
+the cluster's own state.
 
 For S3, set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.`,
 		Example: "  debvisor backup extract nightly --url /srv/backups \\\n    --recovery-key vault.key --out web",

@@ -22,14 +22,14 @@ func restoreBackupCommand(a *app) *cobra.Command {
 	var r restoring
 	cmd := &cobra.Command{Use: "restore NAME", Short: "Restore a VM or one disk from a backup",
 		Long: `Restores a backup to a new VM, which stays stopped unless you give --start.
-A copy beside the original gets new MACs and addresses.
+If the original still exists, the copy gets new MAC and IP addresses.
 
 --replace restores in place. The VM must be stopped. It is backed up first, and
-its present disks go to the trash.
+its current disks go to the trash.
 
---live starts the VM at once and fills its disks while it runs. It needs a local
-directory pool. For another pool, restore with --pool and then move the volumes
-with "debvisor volume move".`,
+--live starts the VM immediately and restores its disks while it runs. It needs
+a local directory pool. For another pool, restore with --pool and then move the
+volumes with "debvisor volume move".`,
 		Example: "  debvisor backup restore web-20270104-020000 --name web-copy --start\n" +
 			"  debvisor backup restore web-20270104-020000 --replace\n  debvisor backup restore web-20270104-020000 --disk data",
 		Args: exactly("NAME"), ValidArgsFunction: a.completeArgs(backups()),
@@ -37,7 +37,7 @@ with "debvisor volume move".`,
 	r.flags(cmd)
 	f := cmd.Flags()
 	f.StringVar(&r.args.Disk, "disk", "", "restore only this disk, to a new volume")
-	f.BoolVar(&r.args.Live, "live", false, "start the VM at once, and fill its disks while it runs")
+	f.BoolVar(&r.args.Live, "live", false, "start the VM immediately, and restore its disks while it runs")
 	f.StringVar(&r.args.Name, "name", "", "name of the VM or volume (default: the VM's former name)")
 	f.StringVar(&r.args.Network, "network", "", "connect all interfaces to this network")
 	f.BoolVar(&r.args.NoNetwork, "no-network", false, "restore the VM without network interfaces")
@@ -46,7 +46,7 @@ with "debvisor volume move".`,
 	f.StringVar(&r.args.Pool, "pool", "", "put all disks in this pool (default: their former pools)")
 	f.BoolVar(&r.args.Replace, "replace", false, "replace the disks and definition of the existing VM")
 	f.BoolVar(&r.args.Start, "start", false, "start the VM once its disks are restored")
-	f.BoolVarP(&r.yes, "yes", "y", false, "do not ask")
+	f.BoolVarP(&r.yes, "yes", "y", false, "do not ask for confirmation")
 	cmd.MarkFlagsMutuallyExclusive("network", "no-network")
 	cmd.MarkFlagsMutuallyExclusive("disk", "live")
 	_ = cmd.RegisterFlagCompletionFunc("node", a.completeNames(nodes()))
@@ -98,7 +98,7 @@ func (r *restoring) run(ctx context.Context, a *app, c *client.Client, name stri
 		return fmt.Errorf("%s is restored, but not running yet: %w", what, err)
 	}
 	if r.args.Live {
-		return a.result(done, "%s is running%s, and its disks are still being filled; watch them with: debvisor volume list --watch",
+		return a.result(done, "%s is running%s, and its disks are still being restored; watch them with: debvisor volume list --watch",
 			what, onNode(row)+simulatedNote(row))
 	}
 	return a.result(done, "%s is restored and running%s", what, onNode(row)+simulatedNote(row))
@@ -144,6 +144,6 @@ func (r *restoring) prepareReplace(ctx context.Context, a *app, c *client.Client
 	if err != nil {
 		return false, fmt.Errorf("nothing was restored, because the safety backup failed (skip it with --no-safety-backup): %w", err)
 	}
-	a.notef("the present state of vm %s is in backup %s", vm, safety.Name)
+	a.notef("the current state of vm %s was saved in backup %s", vm, safety.Name)
 	return true, nil
 }

@@ -68,15 +68,15 @@ func backupStores() *noun[storeRow] {
 		text("KEY GENERATION", true, func(r *storeRow) string { return strconv.Itoa(r.State.Generation) }),
 		text("RECOVERY KEYS", true, func(r *storeRow) string { return strings.Join(r.State.Recipients, ",") }),
 		text("CLUSTER BACKUP", true, func(r *storeRow) string { return timeOrNone(r.State.ClusterBackupAt) }),
-		text("COLLECTED", true, func(r *storeRow) string { return timeOrNone(r.State.CollectedAt) }),
-		text("SCRUBBED", true, func(r *storeRow) string { return timeOrNone(r.State.ScrubbedAt) }),
+		text("LAST GC", true, func(r *storeRow) string { return timeOrNone(r.State.CollectedAt) }),
+		text("LAST SCRUB", true, func(r *storeRow) string { return timeOrNone(r.State.ScrubbedAt) }),
 	}, metaColumns(n.head))
 	return n
 }
 
 func backupStoreCommand(a *app) *cobra.Command {
 	n := backupStores()
-	cmd := n.command(a, createStoreCommand(a), attachStoreCommand(a), n.deleteCommand(a, " from the cluster; their data stays"),
+	cmd := n.command(a, createStoreCommand(a), attachStoreCommand(a), n.deleteCommand(a, " from the cluster (data is kept)"),
 		maintainCommand(a, "scrub", "Read and check all data in a store", api.MaintainArgs{Scrub: true}),
 		maintainCommand(a, "gc", "Free the space of deleted backups", api.MaintainArgs{GC: true}),
 		maintainCommand(a, "rotate-key", "Encrypt new data with a new generation of keys", api.MaintainArgs{Rotate: true}))
@@ -104,7 +104,7 @@ func readRecoveryKey(name string) (string, error) {
 
 func storeFlags(cmd *cobra.Command, s *api.BackupStore) {
 	f := cmd.Flags()
-	f.IntVar(&s.Compression, "compression", 0, "zstd level, 1 to 19 (default 3)")
+	f.IntVar(&s.Compression, "compression", 0, "zstd compression level, 1 to 19 (default 3)")
 	f.StringVar(&s.Credential, "credential", "", "secret that holds ACCESS_KEY:SECRET_KEY for S3")
 	f.Func("lock", "protect backups with S3 object lock for this `duration`, e.g. 30d", func(text string) (err error) {
 		s.Lock, err = api.ParseTimeSpan(text)
@@ -256,7 +256,7 @@ store.`,
 	f.flags(cmd)
 	storeFlags(cmd, &s)
 	cmd.Flags().StringVar(&keyFile, "recovery-key", "", "file with the store's recovery key")
-	cmd.Flags().BoolVar(&in.TakeOver, "take-over", false, "make this cluster the only one that writes to the store")
+	cmd.Flags().BoolVar(&in.TakeOver, "take-over", false, "take exclusive write access to the store")
 	_ = cmd.MarkFlagRequired("recovery-key")
 	return cmd
 }
@@ -281,7 +281,7 @@ func maintainCommand(a *app, verb, short string, in api.MaintainArgs) *cobra.Com
 	f.flags(cmd)
 	if in.Rotate {
 		cmd.Flags().StringVar(&keyFile, "recovery-key-out", "", "also replace all recovery keys with a new one, written to this file")
-		cmd.Flags().BoolVar(&in.Rewrite, "rewrite", false, "also encrypt all existing data again")
+		cmd.Flags().BoolVar(&in.Rewrite, "rewrite", false, "also re-encrypt all existing data")
 	}
 	return cmd
 }

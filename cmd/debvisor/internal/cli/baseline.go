@@ -77,7 +77,7 @@ func baselineCommand(a *app) *cobra.Command {
 		Example: "  debvisor baseline list\n  debvisor baseline get vm/web"}
 	cmd.AddCommand(baselines().listCommand(a), get, autoBaselineCommand(a),
 		learnCommand(a, "create", "Learn a baseline from the history now"),
-		learnCommand(a, "update", "Learn a baseline again, or change its settings"))
+		learnCommand(a, "update", "Relearn a baseline, or change its settings"))
 	return cmd
 }
 

@@ -14,7 +14,8 @@ import (
 )
 
 func boards() *noun[api.Board] {
-	n := nounOf[api.Board](api.KindBoard, "management boards, which switch machines")
+	n := nounOf[api.Board](api.KindBoard, "BMCs")
+	n.word, n.aliases = "bmc", []string{api.KindBoard}
 	n.columns = slices.Concat([]column[api.Board]{nameColumn(n.head),
 		{title: "DRIVER", value: func(_ *app, b *api.Board) string { return b.Driver }},
 		{title: "ADDRESS", value: func(_ *app, b *api.Board) string { return b.At().String() }},
@@ -22,7 +23,7 @@ func boards() *noun[api.Board] {
 		{title: "SECRET", wide: true, value: func(_ *app, b *api.Board) string { return api.WrittenSecret(b.Credential()) }},
 		{title: "USED BY", value: func(_ *app, b *api.Board) string {
 			if b.Manual {
-				return "people only"
+				return "manual only"
 			}
 			return "failover"
 		}},
@@ -34,10 +35,14 @@ func boards() *noun[api.Board] {
 func boardCommand(a *app) *cobra.Command {
 	n := boards()
 	cmd := n.command(a, n.deleteCommand(a, ""))
-	cmd.Long = `Works with the management boards of nodes, which switch a machine on and off
-whatever became of its system. They are declared in files, as board, by the name
-of their node. What one says is shown by: debvisor node show NODE.
-It is unproven on hardware.`
+	cmd.Short = "Manage BMCs (IPMI, Redfish) for power control and fencing"
+	cmd.Long = `Manages the baseboard management controllers (BMCs) of nodes, over IPMI or
+Redfish. A BMC powers a host on and off even if its operating system is down, so
+the cluster can use it for fencing. BMC support is untested on real hardware.
+
+Declare a BMC in HCL as a board block with the name of its node, and run
+"debvisor apply". "debvisor node show NODE" shows its last status, and
+"debvisor node power" controls the power.`
 	return cmd
 }
 
@@ -47,11 +52,11 @@ func boardText(b *api.BoardAnswer) string {
 	case b.At.IsZero():
 		return "-"
 	case b.Reason != "":
-		return "does not answer: " + b.Reason
+		return "unreachable: " + b.Reason
 	case b.Warning != "":
-		return "answers: the machine is " + b.Power + "; " + b.Warning
+		return "reachable, power " + b.Power + "; " + b.Warning
 	}
-	return "answers: the machine is " + b.Power
+	return "reachable, power " + b.Power
 }
 
 // powerTimeout is how long a board is waited for.
@@ -62,10 +67,11 @@ func powerNodeCommand(a *app) *cobra.Command {
 	var ch change
 	var w waiting
 	cmd := &cobra.Command{
-		Use: "power NAME [status|on|off|reset]", Short: "Have a node's management board look at the machine, or switch it",
-		Long: `Has the management board of a node say whether the machine is on, or switch it.
-off and reset take the power at once: its guests end without a warning. Drain
-the node first. Another node asks the board. It is unproven on hardware.`,
+		Use: "power NAME [status|on|off|reset]", Short: "Show or change a node's power state through its BMC",
+		Long: `Shows or changes the power state of a node through its BMC (IPMI or Redfish).
+Another node sends the request. off and reset cut the power immediately, without
+shutting down the VMs, so drain the node first. BMC support is untested on real
+hardware.`,
 		Example: "  debvisor node power node3\n  debvisor node power node3 off",
 		Args:    cobra.RangeArgs(1, 2), ValidArgsFunction: a.completeArgs(nodes()),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
@@ -74,10 +80,10 @@ the node first. Another node asks the board. It is unproven on hardware.`,
 				action = args[1]
 			}
 			if !slices.Contains([]string{api.BoardStatus, api.BoardOn, api.BoardOff, api.BoardReset}, action) {
-				return &usageError{err: api.Invalid("action", "is %q", clean(action)).Allow("status, on, off or reset")}
+				return &usageError{err: api.Invalid("action", "invalid value %q", clean(action)).Allow("status, on, off or reset")}
 			}
 			if (action == api.BoardOff || action == api.BoardReset) && !yes && !ch.plan {
-				if ok, err := a.confirm("take the power from node "+clean(name)+", whose guests end without a warning?", true); err != nil || !ok {
+				if ok, err := a.confirm("cut the power of node "+clean(name)+"? Its VMs will not be shut down first.", true); err != nil || !ok {
 					return err
 				}
 			}
@@ -94,7 +100,7 @@ the node first. Another node asks the board. It is unproven on hardware.`,
 	}
 	ch.flags(cmd)
 	w.flagsFor(cmd, powerTimeout)
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	return cmd
 }
 
@@ -114,10 +120,10 @@ func (a *app) checkBoards(ctx context.Context) (out []check) {
 		if n.Board.At.IsZero() {
 			continue
 		}
-		c := check{Name: "board of " + n.Name, State: checkOK, Detail: boardText(&n.Board) + "; asked " +
+		c := check{Name: "BMC of " + n.Name, State: checkOK, Detail: boardText(&n.Board) + "; checked " +
 			phrase.Duration(a.now().Sub(n.Board.At)) + " ago"}
 		if n.Board.Reason != "" || n.Board.Warning != "" {
-			c.State, c.Next = checkWarning, "mend it, then ask it again: debvisor node power "+n.Name
+			c.State, c.Next = checkWarning, "fix the problem, then check again: debvisor node power "+n.Name
 		}
 		out = append(out, c)
 	}

@@ -22,7 +22,7 @@ func budgetCommand(a *app) *cobra.Command {
 	create := createCommand(a, &creation[api.Budget, *api.Budget]{kind: api.KindBudget,
 		example: "  debvisor budget create monthly --tenant shop --month 500 --warn 50,80,100",
 		flags: func(cmd *cobra.Command) {
-			cmd.Flags().StringVar(&b.Month, "month", "", "amount for a month, in the currency of the prices")
+			cmd.Flags().StringVar(&b.Month, "month", "", "monthly limit, in the currency of the prices")
 			cmd.Flags().StringVar(&b.Then, "then", "", "action at the limit: alert (default) or refuse_growth")
 			cmd.Flags().IntSliceVar(&b.Warn, "warn", nil, "percentages that fire an alert; default: 80,100")
 		},

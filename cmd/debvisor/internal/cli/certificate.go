@@ -23,9 +23,9 @@ import (
 )
 
 func certificates() *noun[api.Certificate] {
-	n := nounOf[api.Certificate](api.KindCertificate, "certificates of nodes and users")
+	n := nounOf[api.Certificate](api.KindCertificate, "certificates")
 	n.columns = slices.Concat([]column[api.Certificate]{nameColumn(n.head),
-		{title: "OF", value: func(_ *app, c *api.Certificate) string { return c.Role + " " + cmp.Or(c.Node, c.Subject) }},
+		{title: "SUBJECT", value: func(_ *app, c *api.Certificate) string { return c.Role + " " + cmp.Or(c.Node, c.Subject) }},
 		{title: "STATE", keep: true, value: func(a *app, c *api.Certificate) string {
 			switch {
 			case !c.RevokedAt.IsZero():
@@ -36,7 +36,7 @@ func certificates() *noun[api.Certificate] {
 			return "good"
 		}},
 		{title: "EXPIRES", keep: true, value: func(a *app, c *api.Certificate) string { return until(a.now(), c.NotAfter) }},
-		{title: "ASKED BY", wide: true, value: func(_ *app, c *api.Certificate) string { return dash(c.By) }},
+		{title: "REQUESTED BY", wide: true, value: func(_ *app, c *api.Certificate) string { return dash(c.By) }},
 		{title: "REASON", wide: true, value: func(_ *app, c *api.Certificate) string { return dash(c.Reason) }},
 		{title: "KEY", wide: true, value: func(_ *app, c *api.Certificate) string { return dash(c.KeyHash) }},
 	}, metaColumns(n.head))
@@ -46,9 +46,10 @@ func certificates() *noun[api.Certificate] {
 func certificateCommand(a *app) *cobra.Command {
 	n := certificates()
 	cmd := n.command(a, createCertificateCommand(a), renewCertificateCommand(a), revokeCertificateCommand(a))
-	cmd.Long = `Works with the certificates that the cluster's CA has issued: to nodes, which
-renew theirs by themselves, and to users, who can open connections with one
-instead of signing in.`
+	cmd.Short = "Manage node and client certificates"
+	cmd.Long = `Manages the certificates issued by the cluster's certificate authority (CA).
+Nodes renew theirs automatically. Users can authenticate with a client
+certificate instead of signing in.`
 	return cmd
 }
 
@@ -57,11 +58,11 @@ func createCertificateCommand(a *app) *cobra.Command {
 	var life time.Duration
 	var ch change
 	cmd := &cobra.Command{
-		Use: "create [USER]", Short: "Make a certificate for a user, with a new key",
-		Long: `Makes a key, has the cluster's CA sign it for the user, by default the one who
-is signed in, and writes both into one file that nobody else can read. The key
-does not leave this machine. Commands use the certificate when DEBVISOR_CERT
-names the file.`,
+		Use: "create [USER]", Short: "Create a client certificate and private key for a user",
+		Long: `Creates a private key and a client certificate signed by the cluster's CA, and
+writes both to one file that only you can read. USER defaults to the signed-in
+user. The key never leaves this host. To use the certificate, set DEBVISOR_CERT
+to the file.`,
 		Example: "  debvisor certificate create --out ada.pem\n  debvisor certificate create backup --life 24h --out backup.pem",
 		Args:    between(0, 1, "USER"), ValidArgsFunction: a.completeNames(users()),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
@@ -70,16 +71,17 @@ names the file.`,
 				user = args[0]
 			}
 			if _, err := os.Lstat(file); err == nil && !ch.plan {
-				return api.Invalid("out", "%s exists already", file).Do("name another file, or renew what is in it: debvisor certificate renew %s", file)
+				return api.Invalid("out", "%s already exists", file).Do("choose another file, or renew this one: debvisor certificate renew %s", file)
 			}
 			return a.newCertificate(ctx, c, &ch, user, life, file)
 		}),
 	}
 	ch.flags(cmd)
-	cmd.Flags().StringVar(&file, "out", "", "file to write, with the key (required)")
+	cmd.Flags().StringVar(&file, "out", "", "file to write the certificate and private key to (required)")
 	_ = cmd.MarkFlagRequired("out")
 	_ = cmd.MarkFlagFilename("out")
-	cmd.Flags().DurationVar(&life, "life", api.UserCertificateLife, fmt.Sprintf("how long it is good, at most %dh", int(api.UserCertificateLifeMax/time.Hour)))
+	cmd.Flags().DurationVar(&life, "life", api.UserCertificateLife, fmt.Sprintf("validity period (TTL), at most %dh",
+		int(api.UserCertificateLifeMax/time.Hour)))
 	return cmd
 }
 
@@ -87,10 +89,10 @@ func renewCertificateCommand(a *app) *cobra.Command {
 	var life time.Duration
 	var ch change
 	cmd := &cobra.Command{
-		Use: "renew FILE", Short: "Put a new certificate with a new key in the place of one",
-		Long: `Shows the certificate in the file, gets another one for the same user with a new
-key, and replaces the file in one step. Programs that open connections with the
-file go on without a break; the former certificate is good until it expires.`,
+		Use: "renew FILE", Short: "Renew a client certificate and its private key",
+		Long: `Authenticates with the certificate in FILE, obtains a new certificate and key
+for the same user, and replaces the file atomically. Programs that use the file
+are not interrupted. The old certificate stays valid until it expires.`,
 		Example: "  debvisor certificate renew ada.pem",
 		Args:    exactly("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -103,7 +105,8 @@ file go on without a break; the former certificate is good until it expires.`,
 		},
 	}
 	ch.flags(cmd)
-	cmd.Flags().DurationVar(&life, "life", api.UserCertificateLife, fmt.Sprintf("how long it is good, at most %dh", int(api.UserCertificateLifeMax/time.Hour)))
+	cmd.Flags().DurationVar(&life, "life", api.UserCertificateLife, fmt.Sprintf("validity period (TTL), at most %dh",
+		int(api.UserCertificateLifeMax/time.Hour)))
 	return cmd
 }
 
@@ -127,7 +130,8 @@ func (a *app) newCertificate(ctx context.Context, c *client.Client, ch *change, 
 	if a.structured() {
 		return a.emit(made)
 	}
-	a.notef("certificate %s of user %s is in %s, good for %s", made.Name, clean(made.User), clean(file), until(a.now(), made.NotAfter))
+	a.notef("certificate %s of user %s was written to %s and expires %s", made.Name, clean(made.User), clean(file),
+		until(a.now(), made.NotAfter))
 	return nil
 }
 
@@ -135,7 +139,7 @@ func (a *app) newCertificate(ctx context.Context, c *client.Client, ch *change, 
 func newCertificateRequest() (keyPEM []byte, requestPEM string, err error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return nil, "", fmt.Errorf("make a key: %w", err)
+		return nil, "", fmt.Errorf("generate a key: %w", err)
 	}
 	der, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {
@@ -143,7 +147,7 @@ func newCertificateRequest() (keyPEM []byte, requestPEM string, err error) {
 	}
 	request, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{}, key)
 	if err != nil {
-		return nil, "", fmt.Errorf("make a certificate request: %w", err)
+		return nil, "", fmt.Errorf("create a certificate request: %w", err)
 	}
 	return pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}),
 		string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: request})), nil
@@ -173,10 +177,10 @@ func revokeCertificateCommand(a *app) *cobra.Command {
 	var ch change
 	n := certificates()
 	cmd := &cobra.Command{
-		Use: "revoke NAME", Short: "Make a certificate prove nothing any more",
-		Long: `Revokes a certificate by its serial number: from the answer on it changes
-nothing, and what it opened ends within a second. The one that a node has now
-is refused; renew it first (debvisor node renew).`,
+		Use: "revoke NAME", Short: "Revoke a certificate",
+		Long: `Revokes a certificate by its serial number. It can no longer authorize changes,
+and its open connections close within a second. A node's current certificate
+cannot be revoked; run "debvisor node renew" first.`,
 		Example: "  debvisor certificate revoke 5f0c1f0e6d0c4b0d9a3c1d2e3f405162",
 		Args:    exactly("NAME"), ValidArgsFunction: a.completeNames(n),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
@@ -192,7 +196,7 @@ is refused; renew it first (debvisor node renew).`,
 		}),
 	}
 	ch.flags(cmd)
-	cmd.Flags().StringVar(&reason, "reason", "", "for the journal")
+	cmd.Flags().StringVar(&reason, "reason", "", "reason to record in the audit log")
 	return cmd
 }
 
@@ -201,10 +205,10 @@ func renewNodeCommand(a *app) *cobra.Command {
 	var ch change
 	w := waiting{}
 	cmd := &cobra.Command{
-		Use: "renew NAME", Short: "Give a node another certificate at once",
-		Long: `Gives a node another key and certificate at once. Nodes do so by themselves in
-time; this is for when somebody may have the key. With --revoke the former
-certificates prove nothing any more once the node has the new one.`,
+		Use: "renew NAME", Short: "Renew a node's certificate and private key now",
+		Long: `Renews a node's certificate and private key now. Nodes renew automatically, so
+use this only if the key may be compromised. --revoke revokes the old
+certificates once the node has the new one.`,
 		Example: "  debvisor node renew node2\n  debvisor node renew node2 --revoke",
 		Args:    exactly("NAME"), ValidArgsFunction: a.completeArgs(nodes()),
 		RunE: a.with(func(ctx context.Context, c *client.Client, names []string) error {
@@ -216,7 +220,7 @@ certificates prove nothing any more once the node has the new one.`,
 			if err != nil || planned {
 				return err
 			}
-			if err := a.followTask(ctx, c, &w, action.Task, "node "+clean(names[0])+" has another certificate"); err != nil || !revoke {
+			if err := a.followTask(ctx, c, &w, action.Task, "node "+clean(names[0])+" has a new certificate"); err != nil || !revoke {
 				return err
 			}
 			return a.revokeFormer(ctx, c, names[0])
@@ -224,7 +228,7 @@ certificates prove nothing any more once the node has the new one.`,
 	}
 	ch.flags(cmd)
 	w.flagsFor(cmd, renewNodeTimeout)
-	cmd.Flags().BoolVar(&revoke, "revoke", false, "revoke its former certificates")
+	cmd.Flags().BoolVar(&revoke, "revoke", false, "revoke the node's old certificates")
 	cmd.MarkFlagsMutuallyExclusive("revoke", "no-wait")
 	return cmd
 }

@@ -21,8 +21,8 @@ type change struct {
 }
 
 func (ch *change) flags(cmd *cobra.Command) {
-	cmd.Flags().BoolVar(&ch.plan, "plan", false, "show what would change, and change nothing")
-	cmd.Flags().StringVar(&ch.requestID, "request-id", "", "repeat a request of unknown outcome under its ID: it happens once")
+	cmd.Flags().BoolVar(&ch.plan, "plan", false, "dry run: show the changes without applying them")
+	cmd.Flags().StringVar(&ch.requestID, "request-id", "", "ID of an earlier request to retry safely; it is applied at most once")
 }
 
 // do carries out f, or shows its plan.
@@ -82,7 +82,7 @@ func (a *app) showPlan(plan *api.Plan) error {
 		a.showEffect(&e)
 	}
 	for _, p := range plan.Placements {
-		where := "nowhere"
+		where := "no node"
 		if p.Decision.Node != "" {
 			where = p.Decision.Node
 		}
@@ -101,9 +101,9 @@ func (a *app) showEffect(e *api.PlannedEffect) {
 	for _, part := range []struct {
 		when   string
 		fields []string
-	}{{"while it runs", e.Online}, {"at its next start", e.NextStart}} {
+	}{{"immediately", e.Online}, {"at its next start", e.NextStart}} {
 		if len(part.fields) > 0 {
-			a.say(4, fmt.Sprintf("  the guest of vm %s gets %s: %s", e.VM, part.when, strings.Join(part.fields, ", ")))
+			a.say(4, fmt.Sprintf("  vm %s, applied %s: %s", e.VM, part.when, strings.Join(part.fields, ", ")))
 		}
 	}
 }
@@ -180,7 +180,7 @@ func fieldText(f api.FieldChange) string {
 	case len(f.Before) == 0:
 		return fmt.Sprintf("%s: %s", f.Field, f.After)
 	case len(f.After) == 0:
-		return fmt.Sprintf("%s: %s -> (gone)", f.Field, f.Before)
+		return fmt.Sprintf("%s: %s -> (removed)", f.Field, f.Before)
 	}
 	return fmt.Sprintf("%s: %s -> %s", f.Field, f.Before, f.After)
 }

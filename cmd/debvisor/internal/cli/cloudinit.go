@@ -31,15 +31,15 @@ type seedFlags struct {
 
 func (f *seedFlags) flags(cmd *cobra.Command) {
 	s := cmd.Flags()
-	s.StringVar(&f.user, "user", "", "account that cloud-init makes, with sudo (default "+seedUser+")")
-	s.StringArrayVar(&f.keys, "ssh-key", nil, "public key that lets the account in, or a file of such keys; may be repeated")
-	s.BoolVar(&f.ask, "ask-password", false, "ask for a password of the account")
-	s.StringVar(&f.passwordFile, "password-file", "", `file with a password of the account; "-" for the standard input`)
-	s.StringVar(&f.hostname, "hostname", "", "that cloud-init gives the guest (default: the VM's name)")
+	s.StringVar(&f.user, "user", "", "user account that cloud-init creates, with sudo access (default "+seedUser+")")
+	s.StringArrayVar(&f.keys, "ssh-key", nil, "SSH public key for the account, or a file of keys; may be repeated")
+	s.BoolVar(&f.ask, "ask-password", false, "prompt for the account's password")
+	s.StringVar(&f.passwordFile, "password-file", "", "file with the account's password, or - for standard input")
+	s.StringVar(&f.hostname, "hostname", "", "hostname that cloud-init sets (default: the VM's name)")
 	s.StringSliceVar(&f.packages, "package", nil, "Debian package that cloud-init installs; may be repeated")
-	s.StringVar(&f.file, "cloud-init", "", "file with a whole block cloud_init, to which the other flags add")
+	s.StringVar(&f.file, "cloud-init", "", "HCL file with a cloud_init block; the other flags add to it")
 	s.StringVar(&f.userData, "user-data", "",
-		`file with a cloud-config, script, multipart file or Jinja template; "-" for the standard input`)
+		"file with cloud-init user data (cloud-config, script, multipart or Jinja template), or - for standard input")
 	s.StringVar(&f.network, "network-config", "", "file with a cloud-init network configuration (version 1 or 2)")
 	cmd.MarkFlagsMutuallyExclusive("ask-password", "password-file")
 	_ = cmd.MarkFlagFilename("cloud-init", "hcl")
@@ -59,7 +59,7 @@ func (f *seedFlags) build(a *app) (*api.CloudInit, error) {
 			return nil, err
 		}
 		if len(files) != 1 {
-			return nil, &usageError{err: fmt.Errorf("--cloud-init %s is a directory: name one file", f.file)}
+			return nil, &usageError{err: fmt.Errorf("--cloud-init %s is a directory; specify a file", f.file)}
 		}
 		if seed, err = spec.ParseCloudInit(files[0]); err != nil {
 			return nil, err
@@ -121,7 +121,7 @@ func (f *seedFlags) account(a *app, seed *api.CloudInit) error {
 		u.PasswordHashSecret = ""
 	}
 	if len(u.SSHKeys) == 0 && u.PasswordHash == "" && u.PasswordHashSecret == "" {
-		return &usageError{err: fmt.Errorf("nobody could sign in as %s: give --ssh-key, --ask-password or --password-file", name)}
+		return &usageError{err: fmt.Errorf("account %s has no credentials; use --ssh-key, --ask-password or --password-file", name)}
 	}
 	return nil
 }
@@ -134,7 +134,7 @@ func hashForGuest(password string) (string, error) {
 	}
 	hash, err := bcrypt.GenerateFromPassword([]byte(password), bcrypt.DefaultCost)
 	if errors.Is(err, bcrypt.ErrPasswordTooLong) {
-		return "", &usageError{err: errors.New("the password has more than 72 bytes, which its hash cannot tell apart: take a shorter one")}
+		return "", &usageError{err: errors.New("the password must be at most 72 bytes long")}
 	}
 	if err != nil {
 		return "", fmt.Errorf("hash the password: %w", err)
@@ -153,10 +153,10 @@ func publicKeys(given string) ([]string, error) {
 			return nil, fmt.Errorf("--ssh-key: %s", err.Error())
 		}
 		if text, source = string(raw), "--ssh-key "+given; input.IsPrivateKey(text) {
-			return nil, fmt.Errorf("%s holds a private key, which stays with you: name the public one, %s.pub", source, given)
+			return nil, fmt.Errorf("%s contains a private key; use the public key, %s.pub", source, given)
 		}
 	} else if !strings.ContainsAny(given, " \t\n") {
-		return nil, fmt.Errorf("--ssh-key is neither a public key, as \"ssh-ed25519 AAAA... ada\", nor a file: %w", err)
+		return nil, fmt.Errorf(`--ssh-key is neither a public key (e.g. "ssh-ed25519 AAAA... ada") nor a file: %w`, err)
 	}
 	var keys []string
 	for i, line := range input.KeyLines(text) {
@@ -171,7 +171,7 @@ func publicKeys(given string) ([]string, error) {
 		keys = append(keys, line)
 	}
 	if len(keys) == 0 {
-		return nil, fmt.Errorf("%s holds no public key", source)
+		return nil, fmt.Errorf("%s contains no public key", source)
 	}
 	return keys, nil
 }

@@ -24,7 +24,8 @@ const (
 )
 
 func clusterCommand(a *app) *cobra.Command {
-	cmd := &cobra.Command{Use: "cluster", Short: "Work with the cluster as a whole", Example: "  debvisor cluster status\n  debvisor cluster backup --out monday.backup"}
+	cmd := &cobra.Command{Use: "cluster", Short: "Show cluster status, arm or disarm HA, back up the cluster",
+		Example: "  debvisor cluster status\n  debvisor cluster backup --out monday.backup"}
 	cmd.AddCommand(clusterStatusCommand(a), backupCommand(a), restoreCommand(a), activateCommand(a), disarmCommand(a), armCommand(a))
 	return cmd
 }
@@ -32,7 +33,7 @@ func clusterCommand(a *app) *cobra.Command {
 func clusterStatusCommand(a *app) *cobra.Command {
 	var watch bool
 	cmd := &cobra.Command{
-		Use: "status", Short: "Show the members, the leader and their health",
+		Use: "status", Short: "Show quorum, HA status and the health of each node",
 		Example: "  debvisor cluster status\n  debvisor cluster status -o json | jq -r .leader",
 		Args:    exactly(),
 		RunE: a.with(func(ctx context.Context, c *client.Client, _ []string) error {
@@ -45,7 +46,8 @@ func clusterStatusCommand(a *app) *cobra.Command {
 					if err := a.showStatus(ctx, c, status, a.emit); err != nil || status.Leader != "" {
 						return err
 					}
-					return &exitError{status: statusUnavailable, err: errors.New("nobody leads; most of the voters must run and reach each other")}
+					return &exitError{status: statusUnavailable,
+						err: errors.New("the cluster has no leader; a majority of the voters must be running and able to reach each other")}
 				}
 				if a.terminal && !a.structured() {
 					a.printf("\x1b[H\x1b[2J")
@@ -61,7 +63,7 @@ func clusterStatusCommand(a *app) *cobra.Command {
 			}
 		}),
 	}
-	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "show it again every 2 s")
+	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "refresh every 2s")
 	return cmd
 }
 
@@ -85,7 +87,8 @@ func (a *app) showStatus(ctx context.Context, c *client.Client, s *api.ClusterSt
 		a.printf("VMs in an unknown state, on unreachable nodes: %d\n", n)
 	}
 	if all := s.Allocation; all.CPUs > 0 {
-		a.say(2, fmt.Sprintf("%d of %d VMs run; given away: %d of %d CPUs, %s of %s memory; used: %s of %s storage", all.VMsRunning, all.VMs, all.CPUsGiven, all.CPUs,
+		a.say(2, fmt.Sprintf("%d of %d VMs running; allocated: %d of %d CPUs, %s of %s memory; used: %s of %s storage", all.VMsRunning, all.VMs,
+			all.CPUsGiven, all.CPUs,
 			api.FormatSize(all.MemoryGivenBytes), api.FormatSize(all.MemoryBytes), api.FormatSize(all.StorageUsedBytes), api.FormatSize(all.StorageBytes)))
 	}
 	a.printf("leader %s, term %d, index %d, cluster version %d\n", clean(dash(s.Leader)), s.Term, s.Index, s.ClusterVersion)
@@ -96,7 +99,7 @@ func (a *app) showStatus(ctx context.Context, c *client.Client, s *api.ClusterSt
 		t.titles = append(t.titles, "VERSION", "ID")
 	}
 	for _, m := range s.Members {
-		row := []string{m.Name, roleText(&m), healthText(&m), dash(m.Lease), m.Address, contactText(&m), dash(m.Reason)}
+		row := []string{m.Name, roleText(&m), healthText(&m), leaseText(&m), m.Address, contactText(&m), dash(m.Reason)}
 		if wide {
 			row = append(row, dash(m.Version), m.ID)
 		}
@@ -115,14 +118,25 @@ func roleText(m *api.Member) string {
 	case m.Voter:
 		return "voter"
 	}
-	return "replica"
+	return "non-voter"
 }
 
 func healthText(m *api.Member) string {
-	if m.Healthy {
+	switch {
+	case m.Healthy:
 		return "ok"
+	case m.Silent:
+		return "unreachable"
 	}
-	return "no"
+	return "unhealthy"
+}
+
+// leaseText avoids "fenced": a member's status does not say whether its host is known to be off.
+func leaseText(m *api.Member) string {
+	if m.Lease == api.NodeFenced {
+		return "ended"
+	}
+	return dash(m.Lease)
 }
 
 func contactText(m *api.Member) string {
@@ -135,11 +149,11 @@ func contactText(m *api.Member) string {
 func backupCommand(a *app) *cobra.Command {
 	var out, passphrase string
 	cmd := &cobra.Command{
-		Use: "backup --out FILE", Short: "Write the whole state of the cluster into one encrypted file",
-		Long: `Writes the replicated state, the CA and the journal of the cluster into one
-file, encrypted with a passphrase of at least 12 characters. The passphrase
-comes from --passphrase-file, from the file that DEBVISOR_PASSPHRASE_FILE names,
-or from a question. Disks of VMs are not part of it.`,
+		Use: "backup --out FILE", Short: "Back up the cluster state to an encrypted file",
+		Long: `Writes the cluster's replicated state, CA and audit log to one file, encrypted
+with a passphrase of at least 12 characters. The passphrase is read from
+--passphrase-file, from the file in DEBVISOR_PASSPHRASE_FILE, or from a prompt.
+VM disks are not included; see "debvisor backup".`,
 		Example: "  debvisor cluster backup --out monday.backup --passphrase-file passphrase",
 		Args:    exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -168,7 +182,7 @@ or from a question. Disks of VMs are not part of it.`,
 // is a whole backup.
 func (a *app) backup(ctx context.Context, c *client.Client, out, secret string) (size int64, err error) {
 	if fileExists(out) {
-		return 0, api.Errorf(api.CodeConflict, "%s exists", out).Do("name another file")
+		return 0, api.Errorf(api.CodeConflict, "%s already exists", out).Do("choose another file name")
 	}
 	f, err := os.CreateTemp(filepath.Dir(out), ".debvisor-backup-*")
 	if err != nil {
@@ -212,19 +226,19 @@ func (a *app) passphrase(file string, twice bool) (string, error) {
 	}
 	stdin, ok := a.in.(*os.File)
 	if !a.asking || !ok {
-		return "", &usageError{err: errors.New("no passphrase: name a file with --passphrase-file or " + passphraseName)}
+		return "", &usageError{err: errors.New("a passphrase is required; specify a file with --passphrase-file or " + passphraseName)}
 	}
 	first, err := a.askSecret(stdin, "passphrase: ")
 	if err != nil {
 		return "", err
 	}
 	if twice {
-		second, err := a.askSecret(stdin, "again: ")
+		second, err := a.askSecret(stdin, "repeat to confirm: ")
 		if err != nil {
 			return "", err
 		}
 		if first != second {
-			return "", &usageError{err: errors.New("the two passphrases differ")}
+			return "", &usageError{err: errors.New("the passphrases do not match")}
 		}
 	}
 	return checkPassphrase(first)
@@ -250,7 +264,7 @@ func (a *app) askSecret(stdin *os.File, question string) (string, error) {
 
 func checkPassphrase(s string) (string, error) {
 	if len([]rune(s)) < passphraseMin {
-		return "", &usageError{err: fmt.Errorf("the passphrase has %d characters; at least %d are wanted", len([]rune(s)), passphraseMin)}
+		return "", &usageError{err: fmt.Errorf("the passphrase has %d characters; at least %d are required", len([]rune(s)), passphraseMin)}
 	}
 	return s, nil
 }
@@ -260,14 +274,14 @@ func activateCommand(a *app) *cobra.Command {
 	var yes bool
 	var ch change
 	cmd := &cobra.Command{
-		Use: "activate --to VERSION", Short: "Raise the cluster version after all nodes were upgraded",
-		Long: `Raises the cluster version, which decides what entries of the log mean. Every
-node must run a binary that understands it. There is no way back.`,
+		Use: "activate --to VERSION", Short: "Activate a cluster version after upgrading all nodes",
+		Long: `Activates a newer cluster version, which sets the format of the replicated log.
+Every node must run a release that supports it. This cannot be undone.`,
 		Example: "  debvisor cluster activate --to 2",
 		Args:    exactly(),
 		RunE: a.with(func(ctx context.Context, c *client.Client, _ []string) error {
 			if !yes && !ch.plan {
-				if ok, err := a.confirm(fmt.Sprintf("raise the cluster version to %d, with no way back?", to), true); err != nil || !ok {
+				if ok, err := a.confirm(fmt.Sprintf("activate cluster version %d? This cannot be undone.", to), true); err != nil || !ok {
 					return err
 				}
 			}
@@ -279,8 +293,8 @@ node must run a binary that understands it. There is no way back.`,
 		}),
 	}
 	ch.flags(cmd)
-	cmd.Flags().Uint32Var(&to, "to", 0, "the version; cluster status shows the active one")
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	cmd.Flags().Uint32Var(&to, "to", 0, `cluster version to activate; "debvisor cluster status" shows the active one`)
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	_ = cmd.MarkFlagRequired("to")
 	return cmd
 }

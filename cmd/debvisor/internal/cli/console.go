@@ -35,16 +35,17 @@ type consoleOptions struct {
 func consoleCommand(a *app) *cobra.Command {
 	var o consoleOptions
 	cmd := &cobra.Command{
-		Use: "console NAME", Short: "Open the serial console of a VM, or its display",
-		Long: `Opens the serial console of a VM. On a terminal, Ctrl-] leaves it. Elsewhere the
-input is copied to the guest and its output here, until either ends. When the VM
-moves to another node, the console is opened there again.
+		Use: "console NAME", Short: "Open a VM's serial console or VNC display",
+		Long: `Opens the serial console of a VM. Press Ctrl-] to exit. Without a terminal, it
+connects standard input and output to the console until either side closes. If
+the VM migrates, the console reconnects.
 
-With --vnc it waits for VNC viewers on this machine, and joins each with the
-VM's display, until it is told to stop. On a port, which other users of the
-machine could reach too, it asks the viewer for the password that it prints; a
-unix socket is yours alone. With --draw the display is drawn in the terminal
-itself, two pixels a character, and keys go to the guest; Ctrl-] leaves it.`,
+--vnc runs a local proxy that connects VNC viewers to the VM's display, until
+you press Ctrl-C. On a TCP port, viewers must enter the password that it prints.
+A Unix socket is accessible only to you.
+
+--draw renders the display in the terminal, at two pixels per character, and
+sends keystrokes to the guest. Press Ctrl-] to exit.`,
 		Example: "  debvisor vm console web\n  debvisor vm console web --replay --no-input --until 'login:' --timeout 2m\n" +
 			"  debvisor vm console web --vnc\n  debvisor vm console web --draw\n  debvisor vm console web --vnc --listen unix:/run/user/1000/web.sock",
 		Args: exactly("NAME"), ValidArgsFunction: a.completeArgs(vms()),
@@ -70,19 +71,19 @@ itself, two pixels a character, and keys go to the guest; Ctrl-] leaves it.`,
 	}
 	o.flags(cmd)
 	f := cmd.Flags()
-	f.BoolVar(&o.vnc, "vnc", false, "open the display, for a VNC viewer on this machine")
-	f.BoolVar(&o.draw, "draw", false, "draw the display in this terminal, which must know 24-bit colours, and type into it")
-	f.StringVar(&o.listen, "listen", "127.0.0.1:0", "with --vnc: where the viewer connects to: a loopback HOST:PORT, or unix:PATH")
+	f.BoolVar(&o.vnc, "vnc", false, "run a local proxy for a VNC viewer")
+	f.BoolVar(&o.draw, "draw", false, "render the display in this terminal; requires 24-bit color")
+	f.StringVar(&o.listen, "listen", "127.0.0.1:0", "address of the --vnc proxy: a loopback HOST:PORT, or unix:PATH")
 	return cmd
 }
 
 // flags are those of every serial console.
 func (o *consoleOptions) flags(cmd *cobra.Command) {
 	f := cmd.Flags()
-	f.BoolVar(&o.replay, "replay", false, "begin with what the log kept")
-	f.BoolVar(&o.noInput, "no-input", false, "send nothing to the guest")
-	f.StringVar(&o.until, "until", "", "leave when the guest has printed this text")
-	f.DurationVar(&o.timeout, "timeout", 0, "leave after this time; with --until that is an error (default: never)")
+	f.BoolVar(&o.replay, "replay", false, "show the saved console log first")
+	f.BoolVar(&o.noInput, "no-input", false, "read-only: send no input to the guest")
+	f.StringVar(&o.until, "until", "", "exit when the guest prints this text")
+	f.DurationVar(&o.timeout, "timeout", 0, "exit after this duration; with --until, exit with an error (default: no timeout)")
 }
 
 // within ends with ctx, and when the user's time is over. The function has to be called.
@@ -93,7 +94,7 @@ func (o *consoleOptions) within(ctx context.Context) (context.Context, context.C
 	return context.WithCancel(ctx)
 }
 
-var errConsoleTimeout = errors.New("the time is over")
+var errConsoleTimeout = errors.New("timed out")
 
 // console copies both ways until the guest, the user, the text or the time
 // ends it.
@@ -110,7 +111,7 @@ func (a *app) console(ctx context.Context, conn io.ReadWriteCloser, name string,
 			return err
 		}
 		defer restore()
-		a.notef("console of vm %s; Ctrl-] leaves it\r", clean(name))
+		a.notef("connected to the console of vm %s; press Ctrl-] to exit\r", clean(name))
 	}
 	left := make(chan error, 1)
 	if !o.noInput {
@@ -147,11 +148,11 @@ func (a *app) consoleEnd(ctx context.Context, o consoleOptions, err error) error
 	case o.until != "" && context.Cause(ctx) == errConsoleTimeout:
 		return fmt.Errorf("the guest did not print %q within %v", o.until, o.timeout)
 	case o.until != "":
-		return fmt.Errorf("the console ended before the guest printed %q", o.until)
+		return fmt.Errorf("the console closed before the guest printed %q", o.until)
 	case err != nil && !errors.Is(err, io.EOF):
-		return api.Errorf(api.CodeUnavailable, "the console broke: %v", err).Do("open it again")
+		return api.Errorf(api.CodeUnavailable, "the console connection was lost: %v", err).Do("run the command again to reconnect")
 	}
-	a.notef("\r\nthe console ended\r")
+	a.notef("\r\nconsole closed\r")
 	return nil
 }
 

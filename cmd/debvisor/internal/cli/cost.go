@@ -15,7 +15,7 @@ import (
 	"github.com/debvisor/debvisor/api/cost"
 )
 
-const notMetering = "This cluster does not meter yet. It starts with its first price, budget or cost_config; see: debvisor cost --help"
+const notMetering = "Metering is not enabled. It starts with the first price, budget or cost_config; see: debvisor cost --help"
 
 func costCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{Use: "cost", Short: "Report cost and energy, and find savings",
@@ -140,7 +140,7 @@ func costEnergyCommand(a *app) *cobra.Command {
 }
 
 func costAnalyzeCommand(a *app) *cobra.Command {
-	cmd := a.monthCommand("analyze", "Show the forecast, what changed and why, and the waste", "--tenant shop", "",
+	cmd := a.monthCommand("analyze", "Show the cost forecast, cost changes and waste", "--tenant shop", "",
 		func(ctx context.Context, c *client.Client, q cost.Query) error {
 			r, err := c.CostAnalysis(ctx, q.Tenant, q.Month)
 			if err != nil {
@@ -160,7 +160,7 @@ func costAnalyzeCommand(a *app) *cobra.Command {
 				amountColumn("BEFORE", func(c *cost.Difference) string { return c.Previous }),
 				amountColumn("FORECAST", func(c *cost.Difference) string { return c.Forecast }),
 				keptColumn("CHANGE", func(c *cost.Difference) string { return cost.Signed(c.Change) + " " + c.Currency }),
-				textColumn("WHY", func(c *cost.Difference) string { return c.Why }))
+				textColumn("REASON", func(c *cost.Difference) string { return c.Why }))
 		})
 	cmd.Aliases = []string{"analyse"}
 	return cmd

@@ -25,7 +25,7 @@ func createCommand[T any, P object[T]](a *app, cr *creation[T, P]) *cobra.Comman
 	var ch change
 	var labels []string
 	cmd := &cobra.Command{
-		Use: "create NAME", Short: "Create a " + kind.Name, Example: cr.example,
+		Use: "create NAME", Short: "Create " + withArticle(kind.Name), Example: cr.example,
 		Args: exactly("NAME"), ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := a.client()
@@ -49,7 +49,7 @@ func createCommand[T any, P object[T]](a *app, cr *creation[T, P]) *cobra.Comman
 		},
 	}
 	ch.flags(cmd)
-	cmd.Flags().StringSliceVarP(&labels, "label", "l", nil, "a label, as key=value; may be repeated")
+	cmd.Flags().StringSliceVarP(&labels, "label", "l", nil, "set a label, as key=value; may be repeated")
 	cr.flags(cmd)
 	return cmd
 }

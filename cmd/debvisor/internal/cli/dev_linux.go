@@ -46,22 +46,22 @@ type devOptions struct {
 func devCommand(a *app) *cobra.Command {
 	var o devOptions
 	cmd := &cobra.Command{
-		Use: "dev", Short: "Run a whole cluster on this machine",
-		Long: `Runs a whole cluster on this machine: each node is a process of its own on its
-own loopback address, with its files under DIR. When the cluster is ready,
-DIR/env appears; load it, and the other commands talk to this cluster. Run again
-on the same DIR, it resumes. Ctrl-C ends it.
+		Use: "dev", Short: "Run a test cluster on this host",
+		Long: `Runs a test cluster on this host. Each node is a separate process with its own
+loopback address and its files under DIR. When the cluster is ready, source
+DIR/env to point the other commands at it. Press Ctrl-C to stop the cluster; run
+the command with the same DIR to resume it.
 
-DIR/env          exports of DEBVISOR_ADDR, DEBVISOR_CACERT and DEBVISOR_KEY
-DIR/nodeN/pid    process ID of the node; a node that died or was killed stays
-                 dead, unless --respawn is given
-DIR/nodeN/log    what it logs
+DIR/env          exports DEBVISOR_ADDR, DEBVISOR_CACERT and DEBVISOR_KEY
+DIR/nodeN/pid    process ID of the node; a node that exits or is killed is
+                 restarted only with --respawn
+DIR/nodeN/log    log of the node
 DIR/nodeN/agent.hcl
-                 its configuration, with which debvisor agent --config starts it
-                 by hand
+                 configuration of the node; to start the node manually, pass it
+                 to debvisor agent --config
 
-The nodes share the CPUs and the memory of this machine in equal parts; the
-machines of the simulated hypervisor are made up.`,
+The nodes share this host's CPUs and memory equally. With the simulated
+hypervisor, their hardware is simulated too.`,
 		Example: "  debvisor dev --nodes 3 --dir /tmp/dev --hypervisor sim\n  . /tmp/dev/env\n  debvisor cluster status",
 		Args:    exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -86,16 +86,16 @@ machines of the simulated hypervisor are made up.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&o.dir, "dir", "", "directory of the cluster; made if need be")
-	f.IntVar(&o.nodes, "nodes", 3, "how many nodes")
-	f.StringVar(&o.hypervisor, "hypervisor", node.HypervisorAuto, "auto, libvirt or sim")
-	f.StringArrayVar(&o.sockets, "libvirt-socket", nil, "socket of a libvirtd: one for all nodes, or one per node; may be repeated")
-	f.StringArrayVar(&o.images, "image", nil, "image to upload when it is absent, as NAME=FILE; may be repeated")
-	f.StringVar(&o.logLevel, "log-level", "info", "trace, debug, info, warn or error")
-	f.StringVar(&o.region, "region", "dev", "Name of the region, for a new cluster")
-	f.BoolVar(&o.respawn, "respawn", false, "start a node that died again")
-	f.BoolVar(&o.hostCommands, "host-commands", false, "let jobs and host configurations run commands on this machine")
-	f.BoolVar(&o.demoData, "demo-data", false, "Create simulated VMs and a pool with a month of synthetic history")
+	f.StringVar(&o.dir, "dir", "", "directory for the cluster's files; created if missing")
+	f.IntVar(&o.nodes, "nodes", 3, "number of nodes")
+	f.StringVar(&o.hypervisor, "hypervisor", node.HypervisorAuto, "hypervisor driver: auto, libvirt or sim")
+	f.StringArrayVar(&o.sockets, "libvirt-socket", nil, "path of a libvirtd socket; give one for all nodes, or one per node")
+	f.StringArrayVar(&o.images, "image", nil, "image to upload if it is missing, as NAME=FILE; may be repeated")
+	f.StringVar(&o.logLevel, "log-level", "info", "log level: trace, debug, info, warn or error")
+	f.StringVar(&o.region, "region", "dev", "region name of a new cluster")
+	f.BoolVar(&o.respawn, "respawn", false, "restart nodes that exit")
+	f.BoolVar(&o.hostCommands, "host-commands", false, "allow jobs and host configurations to run commands on this host")
+	f.BoolVar(&o.demoData, "demo-data", false, "create simulated VMs and a pool with a month of synthetic history")
 	_ = cmd.MarkFlagRequired("dir")
 	_ = cmd.RegisterFlagCompletionFunc("hypervisor", cobra.FixedCompletions(
 		[]string{node.HypervisorAuto, node.HypervisorLibvirt, node.HypervisorSim}, cobra.ShellCompDirectiveNoFileComp))
@@ -119,7 +119,8 @@ func (d *dev) run(ctx context.Context) error {
 	began := d.a.now()
 	err := d.start(ctx)
 	if err == nil {
-		d.a.notef("ready after %.1f s; in another shell:\n  . %s\n  debvisor cluster status\nor in a browser, with the key that is DEBVISOR_KEY there:\n  https://%s/",
+		d.a.notef("ready after %.1f s; in another shell, run:\n  . %s\n  debvisor cluster status\nor open the web panel and sign in "+
+			"with the DEBVISOR_KEY from that file:\n  https://%s/",
 			d.a.now().Sub(began).Seconds(), d.file("env"), d.nodes[0].address)
 		if fileExists(d.file(demoDone)) {
 			d.a.notef("demo data: the history from before the first start is SYNTHETIC (label synthetic=true); try:\n" +
@@ -213,7 +214,7 @@ func (d *dev) admit(ctx context.Context, c *client.Client, n *devNode) error {
 func (d *dev) client() (*client.Client, error) {
 	key, err := os.ReadFile(d.file("admin.key"))
 	if err != nil {
-		return nil, api.Errorf(api.CodeUnavailable, "the admin key of this cluster: %v", err).Do("remove %s and start anew", d.dir)
+		return nil, api.Errorf(api.CodeUnavailable, "cannot read the admin key of this cluster: %v", err).Do("remove %s and start again", d.dir)
 	}
 	return client.New(client.Config{
 		Addresses: d.addresses(), CAFile: d.caFile(), Key: strings.TrimSpace(string(key)), Timeout: requestTimeout, Agent: "debvisor-dev/" + version,
@@ -264,7 +265,7 @@ func (d *dev) waitNodes(ctx context.Context, c *client.Client) error {
 			missing = append(missing, strings.TrimSpace(n.Name+" "+n.Hypervisor.Reason))
 		}
 		wanted := len(d.present())
-		return ready >= wanted, fmt.Sprintf("%d of %d nodes report; not yet: %s", ready, wanted, strings.Join(missing, ", "))
+		return ready >= wanted, fmt.Sprintf("%d of %d nodes are ready; waiting for: %s", ready, wanted, strings.Join(missing, ", "))
 	})
 }
 
@@ -286,7 +287,7 @@ func (d *dev) waitVoters(ctx context.Context, c *client.Client) error {
 				voters++
 			}
 		}
-		return voters >= wanted, fmt.Sprintf("%d of %d nodes vote", voters, wanted)
+		return voters >= wanted, fmt.Sprintf("%d of %d nodes are voters", voters, wanted)
 	})
 }
 
@@ -306,7 +307,7 @@ func (d *dev) until(ctx context.Context, what string, ready func() (bool, string
 				return err
 			}
 		case <-ctx.Done():
-			return fmt.Errorf("wait for %s: %w: %s; look at the logs in %s", what, context.Cause(ctx), last, filepath.Join(d.dir, "node*", "log"))
+			return fmt.Errorf("wait for %s: %w: %s; see the logs in %s", what, context.Cause(ctx), last, filepath.Join(d.dir, "node*", "log"))
 		case <-ticker.C:
 		}
 	}
@@ -319,7 +320,7 @@ func (d *dev) bury(n *devNode) error {
 		return n.lastWords()
 	}
 	n.removed = true
-	d.a.notef("%s was removed from the cluster; to make it anew, delete %s", n.name, n.dir)
+	d.a.notef("%s was removed from the cluster; to recreate it, delete %s", n.name, n.dir)
 	if len(d.present()) == 0 {
 		return n.lastWords()
 	}
@@ -360,7 +361,7 @@ func (d *dev) watch(ctx context.Context) error {
 					return err
 				}
 			} else if d.running() == 0 {
-				d.a.notef("no node that was started here runs any more; Ctrl-C ends this, and the same command starts all again")
+				d.a.notef("all nodes have exited; press Ctrl-C and run the same command to restart them")
 			}
 		}
 	}

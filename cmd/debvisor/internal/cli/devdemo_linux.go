@@ -127,7 +127,7 @@ func (d *dev) demoVM(ctx context.Context, c *client.Client, one demoVM) (vm *api
 	if vm.Labels[series.SyntheticLabel] != "true" {
 		return nil, "", api.Errorf(api.CodeConflict, "a VM of this name exists").Do("use a new --dir")
 	}
-	err = d.until(ctx, "its start", func() (bool, string) {
+	err = d.until(ctx, "the VM to start", func() (bool, string) {
 		i, _, err := client.Resource[api.Instance](c, api.KindInstance).Get(ctx, "", vm.ID, client.ReadOptions{})
 		if err != nil {
 			return false, err.Error()

@@ -65,7 +65,7 @@ func (d *dev) wantedImages() ([]*devImage, error) {
 	}
 	file := filepath.Join(filepath.Dir(d.program), filepath.FromSlash(tinyFile))
 	if !fileExists(file) {
-		d.a.notef("no image: %s does not exist; make guest builds it, or give one with --image NAME=FILE", file)
+		d.a.notef(`no image: %s does not exist; build it with "make guest", or use --image NAME=FILE`, file)
 		return nil, nil
 	}
 	w, err := d.imageFile(tinyName, file)

@@ -64,7 +64,7 @@ func (d *dev) spawn(n *devNode) error {
 	if err := <-started; err != nil {
 		return fmt.Errorf("start %s: %w", n.name, err)
 	}
-	d.a.notef("%s runs at %s (process %d)", n.name, n.address, n.lastPID)
+	d.a.notef("%s is running at %s (process %d)", n.name, n.address, n.lastPID)
 	return writeSecret(n.pidFile(), strconv.FormatInt(n.lastPID, 10))
 }
 
@@ -110,7 +110,7 @@ func (n *devNode) wasRemoved() bool {
 // killed had no time to say why.
 func (n *devNode) lastWords() error {
 	if exit, ok := errors.AsType[*exec.ExitError](n.err); ok && !exit.Exited() {
-		return fmt.Errorf("%s ended (%v); its log is %s", n.name, n.err, n.logFile())
+		return fmt.Errorf("%s exited (%v); see its log: %s", n.name, n.err, n.logFile())
 	}
 	text := ""
 	if f, err := os.Open(n.logFile()); err == nil {
@@ -122,7 +122,7 @@ func (n *devNode) lastWords() error {
 		lines := bytes.Split(bytes.TrimSpace(raw), []byte("\n"))
 		text = clean(string(lines[len(lines)-1]))
 	}
-	return fmt.Errorf("%s ended (%v): %s; its log is %s", n.name, endOf(n.err), text, n.logFile())
+	return fmt.Errorf("%s exited (%v): %s; see its log: %s", n.name, endOf(n.err), text, n.logFile())
 }
 
 func endOf(err error) string {
@@ -142,7 +142,7 @@ func (d *dev) stop() error {
 			continue
 		}
 		if err := syscall.Kill(int(pid), syscall.SIGTERM); err != nil && !errors.Is(err, syscall.ESRCH) {
-			return fmt.Errorf("end %s: %w", n.name, err)
+			return fmt.Errorf("stop %s: %w", n.name, err)
 		}
 		select {
 		case <-n.exited:
@@ -166,7 +166,7 @@ func (d *dev) stop() error {
 		n.forgetPID()
 	}
 	if len(killed) > 0 {
-		return fmt.Errorf("%s did not end in %v and had to be killed", strings.Join(killed, ", "), devStopTimeout)
+		return fmt.Errorf("%s did not stop within %v and had to be killed", strings.Join(killed, ", "), devStopTimeout)
 	}
 	return nil
 }
@@ -190,9 +190,9 @@ func (d *dev) endLeftover(ctx context.Context, n *devNode) error {
 	if err != nil || convErr != nil || !d.isNode(pid, n) {
 		return os.Remove(n.pidFile()) // stale
 	}
-	d.a.notef("%s still runs (process %d); it is started anew", n.name, pid)
+	d.a.notef("%s is still running (process %d); restarting it", n.name, pid)
 	if err := syscall.Kill(pid, syscall.SIGTERM); err != nil && !errors.Is(err, syscall.ESRCH) {
-		return fmt.Errorf("end %s: %w", n.name, err)
+		return fmt.Errorf("stop %s: %w", n.name, err)
 	}
 	killAt := time.Now().Add(devStopTimeout)
 	for alive(pid) && d.isNode(pid, n) {
@@ -201,7 +201,7 @@ func (d *dev) endLeftover(ctx context.Context, n *devNode) error {
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("wait for the end of %s: %w", n.name, ctx.Err())
+			return fmt.Errorf("wait for %s to exit: %w", n.name, ctx.Err())
 		case <-time.After(devPoll):
 		}
 	}

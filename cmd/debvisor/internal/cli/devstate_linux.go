@@ -64,7 +64,7 @@ func openDev(a *app, o devOptions) (*dev, error) {
 // makeDir makes a directory that QEMU, as another user, may pass through.
 func makeDir(dir string) error {
 	if err := os.MkdirAll(dir, 0o711); err != nil { // #nosec G301 -- QEMU, as another user, passes through
-		return fmt.Errorf("make directory: %w", err)
+		return fmt.Errorf("create directory: %w", err)
 	}
 	return nil
 }
@@ -79,7 +79,7 @@ func (d *dev) take() error {
 	}
 	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		_ = f.Close()
-		return api.Errorf(api.CodeConflict, "another debvisor dev runs in %s", d.dir).Do("end it, or choose another --dir")
+		return api.Errorf(api.CodeConflict, "another debvisor dev is running in %s", d.dir).Do("stop it, or choose another --dir")
 	}
 	d.lock = f
 	return nil
@@ -131,11 +131,11 @@ func (d *dev) loadState() error {
 		return fmt.Errorf("read state: %w", err)
 	default:
 		if err := json.Unmarshal(raw, &d.state); err != nil {
-			return api.Errorf(api.CodeUnavailable, "%s is damaged: %v", name, err).Do("remove %s and start anew", d.dir)
+			return api.Errorf(api.CodeUnavailable, "%s is damaged: %v", name, err).Do("remove %s and start again", d.dir)
 		}
 	}
 	if d.state.Nodes > d.options.nodes {
-		d.a.notef("this cluster has %d nodes; all of them start", d.state.Nodes)
+		d.a.notef("this cluster has %d nodes; starting all of them", d.state.Nodes)
 	}
 	d.state.Nodes = max(d.state.Nodes, d.options.nodes)
 	if err := d.chooseHypervisor(); err != nil {
@@ -153,13 +153,13 @@ func (d *dev) loadState() error {
 func (d *dev) chooseHypervisor() error {
 	wanted, sockets := d.options.hypervisor, d.options.sockets
 	if !slices.Contains([]string{node.HypervisorAuto, node.HypervisorLibvirt, node.HypervisorSim}, wanted) {
-		return api.Invalid("hypervisor", "is %q", wanted).Allow("auto, libvirt, sim")
+		return api.Invalid("hypervisor", "invalid value %q", wanted).Allow("auto, libvirt, sim")
 	}
 	if len(sockets) > 1 && len(sockets) != d.state.Nodes {
 		return api.Invalid("libvirt-socket", "is given %d times", len(sockets)).Allow("one for all nodes, or %d: one per node", d.state.Nodes)
 	}
 	if d.state.Hypervisor != "" && wanted != node.HypervisorAuto && wanted != d.state.Hypervisor {
-		return api.Errorf(api.CodeConflict, "this cluster runs on %s", d.state.Hypervisor).Do("choose another --dir for %s", wanted)
+		return api.Errorf(api.CodeConflict, "this cluster uses the %s hypervisor", d.state.Hypervisor).Do("choose another --dir for %s", wanted)
 	}
 	if d.state.Hypervisor == "" {
 		d.state.Hypervisor = wanted
@@ -176,7 +176,7 @@ func (d *dev) chooseHypervisor() error {
 	}
 	for _, s := range d.state.Sockets {
 		if !node.LibvirtAnswers(s) {
-			return api.Errorf(api.CodeUnavailable, "no libvirtd answers at %s", s).Do("start it, or name its socket with --libvirt-socket")
+			return api.Errorf(api.CodeUnavailable, "libvirtd is not reachable at %s", s).Do("start it, or specify its socket with --libvirt-socket")
 		}
 	}
 	return nil
@@ -200,7 +200,8 @@ func freeNetwork(nodes int, port string) (string, error) {
 			return network, nil
 		}
 	}
-	return "", api.Errorf(api.CodeUnavailable, "no free loopback addresses were found in %d tries", devNetworkTries).Do("look for what listens with: ss -tln")
+	return "", api.Errorf(api.CodeUnavailable, "no free loopback addresses were found in %d attempts", devNetworkTries).
+		Do("list the listening sockets with: ss -tln")
 }
 
 func networkFree(network, port string, nodes int) bool {

@@ -59,13 +59,15 @@ func doctorCommand(a *app) *cobra.Command {
 	var client bool
 	cmd := &cobra.Command{
 		Use:   "doctor",
-		Short: "Check this host and the way to the cluster",
-		Long: `Checks the programs, services, devices, resources and kernel of this host; once
-it is a node, whether its agent runs, serves and reaches the others; and, where
-an address or a key is set, the nodes of the cluster. Each problem comes with
-the next step. Exit status 1 means that a check failed; warnings do not count.`,
-		Example: "  debvisor doctor\n  debvisor doctor --witness   # of a host that will run no guests\n  debvisor doctor --client    # the way to the cluster only",
-		Args:    exactly(),
+		Short: "Diagnose problems with this host and its cluster connection",
+		Long: `Checks this host's programs, services, devices, resources and kernel. On a node,
+it also checks that the agent is running and can reach the other nodes. If an
+address or API key is set, it checks the cluster's nodes too. Each problem comes
+with a suggested fix. It exits with status 1 if a check fails, but not for
+warnings.`,
+		Example: "  debvisor doctor\n  debvisor doctor --witness   # for a host that will run no VMs\n  debvisor doctor --client    # " +
+			"only the connection to the cluster",
+		Args: exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var checks []check
 			if !client {
@@ -77,10 +79,10 @@ the next step. Exit status 1 means that a check failed; warnings do not count.`,
 	}
 	cmd.Flags().StringVar(&e.config, "config", "", "configuration file of the agent (default /etc/debvisor/agent.hcl, if it exists)")
 	cmd.Flags().StringVar(&e.dataDir, "data-dir", "", "data directory of the agent (default "+dataDirDefault+")")
-	cmd.Flags().StringVar(&e.socket, "libvirt-socket", "", "socket of libvirtd")
-	cmd.Flags().StringVar(&e.listen, "listen", "", "address where the agent listens, or will (default 0.0.0.0:7443)")
-	cmd.Flags().BoolVar(&e.witness, "witness", false, "the host votes and runs no guests, or will")
-	cmd.Flags().BoolVar(&client, "client", false, "check the way to the cluster only")
+	cmd.Flags().StringVar(&e.socket, "libvirt-socket", "", "path of the libvirtd socket")
+	cmd.Flags().StringVar(&e.listen, "listen", "", "listen address of the agent (default 0.0.0.0:7443)")
+	cmd.Flags().BoolVar(&e.witness, "witness", false, "check the host as a witness, which votes but runs no VMs")
+	cmd.Flags().BoolVar(&client, "client", false, "check only the connection to the cluster")
 	return cmd
 }
 
@@ -135,7 +137,7 @@ func (a *app) checkNode(ctx context.Context, address string) check {
 	}
 	host, _, err := net.SplitHostPort(address)
 	if err != nil {
-		c.Detail, c.Next = "the address is not host:port", "set DEBVISOR_ADDR, as in node1:7443,node2:7443"
+		c.Detail, c.Next = "the address is not HOST:PORT", "set DEBVISOR_ADDR, e.g. to node1:7443,node2:7443"
 		return c
 	}
 	dialer := tls.Dialer{
@@ -145,23 +147,23 @@ func (a *app) checkNode(ctx context.Context, address string) check {
 	conn, err := dialer.DialContext(ctx, "tcp", address)
 	if err != nil {
 		c.Detail = err.Error()
-		c.Next = "start debvisor agent there, and let TCP and UDP to its port through"
+		c.Next = "start debvisor agent on that node, and allow TCP and UDP to its port in the firewall"
 		if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
-			c.Next = "set DEBVISOR_CACERT to the ca.pem of this cluster; another cluster may answer at this address"
+			c.Next = "set DEBVISOR_CACERT to this cluster's ca.pem; the address may belong to another cluster"
 		}
 		return c
 	}
 	defer conn.Close()
 	state := conn.(*tls.Conn).ConnectionState()
 	left := state.PeerCertificates[0].NotAfter.Sub(a.now())
-	c.State, c.Detail = checkOK, fmt.Sprintf("answers; its certificate ends in %s", phrase.Duration(left))
+	c.State, c.Detail = checkOK, fmt.Sprintf("reachable; its certificate expires in %s", phrase.Duration(left))
 	if left < certificateLeft {
-		c.State, c.Next = checkWarning, "nodes renew their certificates by themselves: see why in the log of this node"
+		c.State, c.Next = checkWarning, "automatic renewal has not happened; see the node's log for the reason"
 	}
 	known := state.VerifiedChains[0][len(state.VerifiedChains[0])-1]
 	if left = known.NotAfter.Sub(a.now()); roots != nil && left < authorityLeft {
-		c.State, c.Detail = checkWarning, fmt.Sprintf("answers; the CA certificate in %s ends in %s", a.caFile(), phrase.Duration(left))
-		c.Next = "the cluster has a newer one: copy ca.pem again from the data directory of a node"
+		c.State, c.Detail = checkWarning, fmt.Sprintf("reachable; the CA certificate in %s expires in %s", a.caFile(), phrase.Duration(left))
+		c.Next = "the cluster has a newer one; copy ca.pem again from a node's data directory"
 	}
 	return c
 }
@@ -185,7 +187,7 @@ func (a *app) roots() (*x509.CertPool, error) {
 	}
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(raw) {
-		return nil, fmt.Errorf("%s holds no certificate in PEM", name)
+		return nil, fmt.Errorf("%s contains no PEM certificate", name)
 	}
 	return pool, nil
 }
@@ -202,9 +204,9 @@ func (a *app) checkStatus(ctx context.Context) check {
 	}
 	switch {
 	case err != nil:
-		c.Detail, c.Next = err.Error(), "the lines above say which nodes answer; most of the voters must"
+		c.Detail, c.Next = err.Error(), "see above for the reachable nodes; quorum requires a majority of the voters"
 	case !status.Healthy:
-		c.State, c.Detail, c.Next = checkWarning, status.Summary, "debvisor cluster status shows each member"
+		c.State, c.Detail, c.Next = checkWarning, status.Summary, "for details, run: debvisor cluster status"
 	default:
 		c.State, c.Detail = checkOK, status.Summary
 	}

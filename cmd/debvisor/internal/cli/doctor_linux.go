@@ -40,9 +40,10 @@ func checkHost(ctx context.Context, e examination) []check {
 	checks = append(checks, checkBuild())
 	switch {
 	case c.Witness:
-		checks = append(checks, check{Name: "guests", State: checkSkipped, Detail: "a witness runs none: neither QEMU nor libvirtd is needed"})
+		checks = append(checks, check{Name: "guests", State: checkSkipped, Detail: "a witness runs no VMs and needs neither QEMU nor libvirtd"})
 	case c.Hypervisor == node.HypervisorSim:
-		checks = append(checks, check{Name: "guests", State: checkWarning, Detail: simulatedRow, Next: `for real ones set hypervisor = "libvirt" in the agent's configuration`})
+		checks = append(checks, check{Name: "guests", State: checkWarning, Detail: simulatedRow,
+			Next: `to run real VMs, set hypervisor = "libvirt" in the agent's configuration`})
 	default:
 		checks = append(checks, checkGuests(ctx, &c)...)
 	}
@@ -62,7 +63,8 @@ func (e *examination) settle() (node.Config, []check) {
 		read, err := node.LoadConfig(file)
 		checks = append(checks, check{Name: "configuration", State: checkOK, Detail: file})
 		if err != nil {
-			checks[0] = check{Name: "configuration", State: checkFailed, Detail: err.Error(), Next: "mend the file; docs/deployment/agent.hcl has every setting"}
+			checks[0] = check{Name: "configuration", State: checkFailed, Detail: err.Error(),
+				Next: "fix the file; docs/deployment/agent.hcl lists every setting"}
 		} else {
 			c = read
 		}
@@ -72,7 +74,7 @@ func (e *examination) settle() (node.Config, []check) {
 	c.Listen = cmp.Or(e.listen, c.Listen)
 	c.Witness = c.Witness || e.witness
 	if err := c.SettlePlace(); err != nil {
-		checks = append(checks, check{Name: "place", State: checkFailed, Detail: err.Error(), Next: "mend what is named"})
+		checks = append(checks, check{Name: "node settings", State: checkFailed, Detail: err.Error(), Next: "fix the reported problem"})
 	}
 	return c, checks
 }
@@ -82,11 +84,11 @@ func checkGuests(ctx context.Context, c *node.Config) []check {
 	checks := []check{
 		checkProgram("qemu-system-x86_64", "qemu-system-x86"), checkProgram("qemu-img", "qemu-utils"), checkLibvirt(ctx, c.LibvirtSocket), checkKVM(),
 		checkProgram("nft", "nftables"),
-		checkOptional("swtpm", "swtpm swtpm-tools", "no guest can be given a TPM; to change that: "),
+		checkOptional("swtpm", "swtpm swtpm-tools", "VMs cannot have a TPM; to enable that, run: "),
 	}
 	checks = append(append(checks, checkPools()...), checkFailover(c, watchdog.Find))
 	for _, m := range []struct{ name, module, use string }{
-		{"bridge", "bridge", "networks"}, {"vlan", "8021q", "VLANs on bridges"}, {"tun", "tun", "network interfaces of guests"},
+		{"bridge", "bridge", "networks"}, {"vlan", "8021q", "VLANs on bridges"}, {"tun", "tun", "VM network interfaces"},
 	} {
 		checks = append(checks, checkModule(m.name, m.module, m.use))
 	}
@@ -96,7 +98,7 @@ func checkGuests(ctx context.Context, c *node.Config) []check {
 func checkProgram(name, debianPackage string) check {
 	path, err := exec.LookPath(name)
 	if err != nil {
-		return check{Name: name, State: checkFailed, Detail: "is not installed", Next: "apt install " + debianPackage}
+		return check{Name: name, State: checkFailed, Detail: "not installed", Next: "apt install " + debianPackage}
 	}
 	return check{Name: name, State: checkOK, Detail: path}
 }
@@ -117,13 +119,13 @@ func checkLibvirt(ctx context.Context, socket string) check {
 	switch {
 	case err == nil:
 		_ = conn.Close()
-		c.State, c.Detail = checkOK, "answers at "+socket
+		c.State, c.Detail = checkOK, "reachable at "+socket
 	case errors.Is(err, fs.ErrNotExist):
 		c.Detail, c.Next = "no socket at "+socket, "apt install libvirt-daemon-system, then: systemctl start libvirtd"
 	case errors.Is(err, fs.ErrPermission):
-		c.Detail, c.Next = "this user may not open "+socket, "run as root, or join the group libvirt"
+		c.Detail, c.Next = "permission denied for "+socket, "run as root, or add this user to the libvirt group"
 	default:
-		c.Detail, c.Next = err.Error(), "systemctl restart libvirtd, then look at: journalctl -u libvirtd"
+		c.Detail, c.Next = err.Error(), "systemctl restart libvirtd, then check: journalctl -u libvirtd"
 	}
 	return c
 }
@@ -131,19 +133,20 @@ func checkLibvirt(ctx context.Context, socket string) check {
 // checkKVM wants the device and the flag of the CPU: inside some virtual
 // machines the device opens and no guest ever boots.
 func checkKVM() check {
-	c := check{Name: "kvm", State: checkWarning, Next: "guests run in software, slowly: switch on VT-x or AMD-V in the firmware, or nested virtualization on the outer host"}
+	c := check{Name: "kvm", State: checkWarning,
+		Next: "VMs will use slow software emulation; enable VT-x or AMD-V in the firmware, or nested virtualization on the parent host"}
 	cpuinfo, err := os.ReadFile("/proc/cpuinfo")
 	if err != nil || !libvirt.HasVirtualization(cpuinfo) {
-		c.Detail = "the CPU offers no virtualization"
+		c.Detail = "the CPU does not support hardware virtualization"
 		return c
 	}
 	f, err := os.OpenFile("/dev/kvm", os.O_RDWR, 0)
 	if err != nil {
-		c.Detail, c.Next = err.Error(), "modprobe kvm_intel or kvm_amd; run as root, or join the group kvm"
+		c.Detail, c.Next = err.Error(), "modprobe kvm_intel or kvm_amd; run as root, or add this user to the kvm group"
 		return c
 	}
 	_ = f.Close()
-	return check{Name: "kvm", State: checkOK, Detail: "/dev/kvm opens and the CPU has the flag"}
+	return check{Name: "kvm", State: checkOK, Detail: "/dev/kvm is accessible and the CPU supports virtualization"}
 }
 
 func checkMemory() check {
@@ -160,7 +163,7 @@ func checkMemory() check {
 	}
 	c.Detail = fmt.Sprintf("%s available of %s", api.FormatSize(available*api.KiB), api.FormatSize(total*api.KiB))
 	if available*api.KiB < memoryWanted {
-		c.Next = fmt.Sprintf("end something, or add memory: less than %s is left for guests", api.FormatSize(memoryWanted))
+		c.Next = fmt.Sprintf("free or add memory: less than %s is available for VMs", api.FormatSize(memoryWanted))
 		return c
 	}
 	c.State = checkOK
@@ -180,18 +183,18 @@ func checkDisk(dataDir string) check {
 	var stat unix.Statfs_t
 	at := existing(dataDir)
 	if err := unix.Statfs(at, &stat); err != nil {
-		c.Detail, c.Next = fmt.Sprintf("%s: %v", at, err), "name another place with --data-dir"
+		c.Detail, c.Next = fmt.Sprintf("%s: %v", at, err), "choose another directory with --data-dir"
 		return c
 	}
 	free := int64(stat.Bavail) * stat.Bsize
 	c.Detail = fmt.Sprintf("%s free at %s", api.FormatSize(free), at)
 	switch {
 	case stat.Flags&unix.ST_RDONLY != 0:
-		c.Detail, c.Next = at+" is mounted read-only", "look at dmesg for errors of the disk, then remount it"
+		c.Detail, c.Next = at+" is mounted read-only", "check dmesg for disk errors, then remount it"
 	case free < diskNeeded:
-		c.Next = fmt.Sprintf("make room: the cluster's log needs at least %s", api.FormatSize(diskNeeded))
+		c.Next = fmt.Sprintf("free up space: the cluster's log needs at least %s", api.FormatSize(diskNeeded))
 	case free < diskWanted:
-		c.State, c.Next = checkWarning, fmt.Sprintf("make room: images and volumes need more than %s", api.FormatSize(diskWanted))
+		c.State, c.Next = checkWarning, fmt.Sprintf("free up space: images and volumes need more than %s", api.FormatSize(diskWanted))
 	default:
 		c.State = checkOK
 	}
@@ -217,7 +220,7 @@ func checkSync(dataDir string) check {
 			return c
 		}
 		if err := f.Sync(); err != nil {
-			c.State, c.Detail, c.Next = checkFailed, err.Error(), "look at dmesg for errors of the disk"
+			c.State, c.Detail, c.Next = checkFailed, err.Error(), "check dmesg for disk errors"
 			return c
 		}
 		took = append(took, time.Since(start))
@@ -225,7 +228,7 @@ func checkSync(dataDir string) check {
 	slices.Sort(took)
 	c.Detail = fmt.Sprintf("median %.1f ms, worst %.1f ms", ms(took[len(took)/2]), ms(took[len(took)-1]))
 	if took[len(took)-1] > syncWanted {
-		c.Next = "put the data directory on an SSD, or free the disk from other work"
+		c.Next = "move the data directory to an SSD, or reduce other load on the disk"
 		return c
 	}
 	c.State = checkOK
@@ -236,14 +239,14 @@ func ms(d time.Duration) float64 { return float64(d) / float64(time.Millisecond)
 
 // checkClock asks the kernel whether something keeps its clock right.
 func checkClock() check {
-	c := check{Name: "clock", State: checkWarning, Detail: "is not synchronised", Next: "apt install systemd-timesyncd, or chrony"}
+	c := check{Name: "clock", State: checkWarning, Detail: "not synchronized", Next: "apt install systemd-timesyncd, or chrony"}
 	var t unix.Timex
 	state, err := unix.Adjtimex(&t)
 	switch {
 	case err != nil:
 		c.Detail, c.Next = err.Error(), ""
 	case state != unix.TIME_ERROR && t.Status&unix.STA_UNSYNC == 0:
-		c.State, c.Detail, c.Next = checkOK, "is synchronised", ""
+		c.State, c.Detail, c.Next = checkOK, "synchronized", ""
 	}
 	return c
 }
@@ -258,9 +261,9 @@ func checkPort(ctx context.Context, address string) check {
 		_ = l.Close()
 		c.State, c.Detail = checkOK, address+" is free"
 	case errors.Is(err, syscall.EADDRINUSE):
-		c.Detail, c.Next = address+" is in use", "find the program with: ss -tlnp; or name another port with --listen"
+		c.Detail, c.Next = address+" is in use", "find the program with ss -tlnp, or choose another port with --listen"
 	default:
-		c.Detail, c.Next = err.Error(), "name an address of this host with --listen"
+		c.Detail, c.Next = err.Error(), "specify an address of this host with --listen"
 	}
 	return c
 }
@@ -269,7 +272,7 @@ func checkPort(ctx context.Context, address string) check {
 func checkModule(name, module, use string) check {
 	c := check{Name: name, State: checkOK}
 	if fileExists("/sys/module/" + module) {
-		c.Detail = "is in the kernel"
+		c.Detail = "loaded or built in"
 		return c
 	}
 	var uts unix.Utsname
@@ -280,15 +283,15 @@ func checkModule(name, module, use string) check {
 	for _, list := range []string{"modules.builtin", "modules.dep"} {
 		raw, err := os.ReadFile(filepath.Join(dir, list))
 		if err == nil && (bytes.Contains(raw, []byte("/"+module+".ko")) || bytes.Contains(raw, []byte("/"+module+".ko."))) {
-			c.Detail = "the kernel can load it"
+			c.Detail = "available as a module"
 			return c
 		}
 	}
 	if name == "tun" && fileExists("/dev/net/tun") || name == "bridge" && fileExists("/proc/sys/net/bridge") {
-		c.Detail = "is in the kernel"
+		c.Detail = "loaded or built in"
 		return c
 	}
-	c.State, c.Detail = checkWarning, "the kernel shows no module "+module
+	c.State, c.Detail = checkWarning, "missing kernel module "+module
 	c.Next = "needed for " + use + ": apt install linux-image-amd64, or a kernel that has it"
 	return c
 }

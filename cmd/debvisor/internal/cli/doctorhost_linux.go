@@ -37,10 +37,10 @@ func checkDHCP(dataDir string) check {
 	switch stopped, configured := bridge.StoppedServers(filepath.Join(dataDir, node.DirNetworks)); {
 	case c.State != checkOK:
 	case len(stopped) > 0:
-		c.State, c.Detail = checkWarning, "is not running on "+strings.Join(stopped, ", ")
-		c.Next = "guests on these bridges get no addresses; debvisor network list -o wide shows why"
+		c.State, c.Detail = checkWarning, "not running on "+strings.Join(stopped, ", ")
+		c.Next = "VMs on these bridges get no addresses; for the reason, run: debvisor network list -o wide"
 	case configured > 0:
-		c.Detail = "is running for every network"
+		c.Detail = "running for every network"
 	}
 	return c
 }
@@ -50,9 +50,9 @@ func checkAppArmor(dataDir string) check {
 	case err != nil:
 		return check{Name: "apparmor", State: checkWarning, Detail: api.AsError(err).Message, Next: api.AsError(err).Next}
 	case active:
-		return check{Name: "apparmor", State: checkOK, Detail: "is enabled and allows live migration"}
+		return check{Name: "apparmor", State: checkOK, Detail: "enabled, and allows live migration"}
 	}
-	return check{Name: "apparmor", State: checkSkipped, Detail: "does not confine guests here"}
+	return check{Name: "apparmor", State: checkSkipped, Detail: "not used for VMs on this host"}
 }
 
 // checkLVMModules wants the modules loaded: the agent's unit does not let LVM load them.
@@ -62,7 +62,7 @@ func checkLVMModules() check {
 		return check{Name: "lvm modules", State: checkWarning, Detail: "not loaded: " + strings.Join(missing, ", "),
 			Next: "lvm-thin pools need them: modprobe -a " + strings.Join(missing, " ")}
 	}
-	return check{Name: "lvm modules", State: checkOK, Detail: "are loaded"}
+	return check{Name: "lvm modules", State: checkOK, Detail: "loaded"}
 }
 
 func checkForwarding(ctx context.Context) check {
@@ -94,16 +94,16 @@ func judgeForwarding(ruleset string) check {
 			next = fmt.Sprintf("Docker sets this policy: %[1]s -I DOCKER-USER -i dv+ -j ACCEPT; %[1]s -I DOCKER-USER -o dv+ -j ACCEPT", program)
 		}
 		return check{Name: "forwarding", State: checkWarning, Next: next,
-			Detail: "table " + table[1] + " drops forwarded packets, so guests on nat networks cannot reach out"}
+			Detail: "table " + table[1] + " drops forwarded packets, so VMs on nat networks have no outbound access"}
 	}
-	return check{Name: "forwarding", State: checkOK, Detail: "no other firewall drops guests' packets by default"}
+	return check{Name: "forwarding", State: checkOK, Detail: "no other firewall drops VM traffic by default"}
 }
 
 // checkUnit looks at the unit that systemd uses, which may be an older copy in /etc that hides the package's.
 func checkUnit(ctx context.Context) check {
 	out, err := plugins.RunProgram(ctx, node.SystemdTimeout, nil, "systemctl", "show", "debvisor.service")
 	if err != nil {
-		return check{Name: "unit", State: checkSkipped, Detail: "systemd does not answer"}
+		return check{Name: "unit", State: checkSkipped, Detail: "systemd is not reachable"}
 	}
 	return judgeUnit(string(out))
 }

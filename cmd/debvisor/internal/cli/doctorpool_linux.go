@@ -27,11 +27,12 @@ func checkPoolDriver(name string, programs []string, module, install string) che
 	}
 	if module != "" {
 		if found, err := filepath.Glob(module); err != nil || len(found) == 0 {
-			missing = append(missing, filepath.Base(module)+" of QEMU")
+			missing = append(missing, filepath.Base(module)+" (QEMU module)")
 		}
 	}
 	if len(missing) > 0 {
-		return check{Name: name, State: checkSkipped, Detail: "not possible here, " + strings.Join(missing, " and ") + " missing", Next: "only if the node is to have such pools: " + install}
+		return check{Name: name, State: checkSkipped, Detail: "unavailable: " + strings.Join(missing, " and ") + " missing",
+			Next: "to use these pools, run: " + install}
 	}
-	return check{Name: name, State: checkOK, Detail: "everything they need is installed"}
+	return check{Name: name, State: checkOK, Detail: "all required programs are installed"}
 }

@@ -28,11 +28,11 @@ func checkSelf(ctx context.Context, c *node.Config) []check {
 	switch {
 	case api.CodeOf(err) == api.CodeNotFound:
 		return []check{checkPort(ctx, c.Listen), {
-			Name: "node", State: checkSkipped, Detail: "this machine is no node yet",
-			Next: "on the first host: debvisor init; on every other: debvisor join TOKEN@HOST",
+			Name: "node", State: checkSkipped, Detail: "this host is not a node yet",
+			Next: "on the first host, run debvisor init; on the others, debvisor join TOKEN@HOST",
 		}}
 	case errors.Is(err, fs.ErrPermission):
-		return []check{{Name: "node", State: checkSkipped, Detail: "this user may not read " + c.DataDir, Next: "run as root"}}
+		return []check{{Name: "node", State: checkSkipped, Detail: "permission denied for " + c.DataDir, Next: "run as root"}}
 	case err != nil:
 		return []check{{Name: "node", State: checkFailed, Detail: err.Error(), Next: "restore the file; or " + api.AdviceReplace}}
 	}
@@ -50,12 +50,12 @@ func checkSelf(ctx context.Context, c *node.Config) []check {
 
 // checkService looks whether the agent starts with the machine.
 func checkService() check {
-	c := check{Name: "service", State: checkOK, Detail: "debvisor.service starts with the machine"}
+	c := check{Name: "service", State: checkOK, Detail: "debvisor.service starts at boot"}
 	switch {
 	case !fileExists(systemdRuns):
-		c.State, c.Detail = checkSkipped, "systemd does not run here"
+		c.State, c.Detail = checkSkipped, "systemd is not running"
 	case !fileExists(unitWanted):
-		c.State, c.Detail = checkWarning, "debvisor.service does not start with the machine"
+		c.State, c.Detail = checkWarning, "debvisor.service is not enabled at boot"
 		c.Next = "systemctl enable --now debvisor"
 	}
 	return c
@@ -68,8 +68,8 @@ func checkAgent(ctx context.Context, c *node.Config) check {
 	defer cancel()
 	out := check{Name: "agent", State: checkFailed}
 	if conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", c.Advertise); err != nil {
-		out.Detail = "nobody listens at " + c.Advertise
-		out.Next = "systemctl start debvisor, or: debvisor agent; why it ended: journalctl -u debvisor"
+		out.Detail = "nothing is listening at " + c.Advertise
+		out.Next = "run systemctl start debvisor or debvisor agent; to see why it stopped: journalctl -u debvisor"
 		return out
 	} else if err := conn.Close(); err != nil {
 		out.Detail = err.Error()
@@ -81,9 +81,9 @@ func checkAgent(ctx context.Context, c *node.Config) check {
 		err = conn.Ready(ctx)
 	}
 	if err != nil {
-		out.Detail, out.Next = err.Error(), "mend what is named; the log has more: journalctl -u debvisor"
+		out.Detail, out.Next = err.Error(), "fix the reported problem; for details, run: journalctl -u debvisor"
 		return out
 	}
-	out.State, out.Detail = checkOK, cmp.Or(c.Advertise, c.Listen)+" serves, and reaches the leader"
+	out.State, out.Detail = checkOK, cmp.Or(c.Advertise, c.Listen)+" is serving requests and can reach the leader"
 	return out
 }

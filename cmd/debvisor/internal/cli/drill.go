@@ -19,11 +19,14 @@ func drillCommand(a *app) *cobra.Command {
 	var w waiting
 	var yes bool
 	cmd := &cobra.Command{
-		Use: "drill [VM...]", Short: "Rehearse the loss of a VM's host, for real",
-		Long: `Ends the guests of the VMs without a warning and has them started elsewhere, as
-if their hosts were lost, and compares how long that takes with what "debvisor
-simulate" says. What they had not written to their disks is gone, as it would
-be. Without a VM it lists the drills of before.`,
+		Use: "drill [VM...]", Short: "Run an HA failover drill on running VMs",
+		Long: `Force stops the VMs and restarts them on other nodes, as if their hosts had
+failed, and compares the time taken with the estimate of "debvisor simulate".
+Data not yet written to disk is lost, as in a real failure. Without a VM, it
+lists past drills.
+
+DURATION is the measured restart time. DOWNTIME adds the time that the cluster
+would need to detect a real failure. ESTIMATE is the simulated downtime.`,
 		Example: "  debvisor drill web db\n  debvisor drill",
 		Args:    cobra.ArbitraryArgs, ValidArgsFunction: a.completeArgs(vms()),
 		RunE: a.with(func(ctx context.Context, c *client.Client, names []string) error {
@@ -31,7 +34,7 @@ be. Without a VM it lists the drills of before.`,
 				return a.listDrills(ctx, c)
 			}
 			if !yes && !ch.plan {
-				if ok, err := a.confirm("end "+clean(strings.Join(names, ", "))+" without a warning?", true); err != nil || !ok {
+				if ok, err := a.confirm("force stop "+clean(strings.Join(names, ", "))+" for a failover drill?", true); err != nil || !ok {
 					return err
 				}
 			}
@@ -40,7 +43,7 @@ be. Without a VM it lists the drills of before.`,
 	}
 	ch.flags(cmd)
 	w.flagsFor(cmd, api.TaskDefaultDeadline)
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	return cmd
 }
 
@@ -94,10 +97,11 @@ func (a *app) showDrills(drills []api.Task) error {
 		return a.emit(items(drills))
 	}
 	if len(drills) == 0 {
-		a.printf("no drill is known\n")
+		a.printf("no drills\n")
 		return nil
 	}
-	t := table{titles: []string{"VM", "FROM", "TO", "TOOK", "IF LOST", "FORETOLD", "STATE", "AGE"}, keep: []bool{false, true, true, true, true, true, true, false}, wrap: true}
+	t := table{titles: []string{"VM", "FROM", "TO", "DURATION", "DOWNTIME", "ESTIMATE", "STATE", "AGE"}, keep: []bool{false, true, true, true,
+		true, true, true, false}, wrap: true}
 	for _, task := range drills {
 		t.rows = append(t.rows, drillRow(a.now(), &task))
 	}

@@ -27,7 +27,7 @@ const (
 )
 
 // errNotEmbedded says that this binary was built without the supervisor's program.
-var errNotEmbedded = errors.New("this binary was built without make, and has no small program for it")
+var errNotEmbedded = errors.New("this binary was not built with make, so it does not include the standalone supervisor")
 
 // missingParts names what make build embeds and a plain go build or go install does not.
 func missingParts() (missing []string) {
@@ -35,7 +35,7 @@ func missingParts() (missing []string) {
 		missing = append(missing, "the web panel")
 	}
 	if _, err := fs.Stat(embedded, embeddedSupervisor); err != nil {
-		missing = append(missing, "the small supervisor (failover works, but locks more memory)")
+		missing = append(missing, "the standalone supervisor (failover works, but locks more memory)")
 	}
 	return missing
 }
@@ -60,7 +60,7 @@ func becomeSupervisor(s guardian.Settings, env []string) error {
 		fd, err = unix.MemfdCreate(supervisorProgram, unix.MFD_CLOEXEC)
 	}
 	if err != nil {
-		return fmt.Errorf("make room for the supervisor in memory: %w", err)
+		return fmt.Errorf("allocate memory for the supervisor: %w", err)
 	}
 	f := os.NewFile(uintptr(fd), supervisorProgram)
 	defer func() { _ = f.Close() }()

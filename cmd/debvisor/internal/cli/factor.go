@@ -13,10 +13,11 @@ import (
 )
 
 func factors() *noun[api.Factor] {
-	n := nounOf[api.Factor](api.KindFactor, "second factors")
+	n := nounOf[api.Factor](api.KindFactor, "MFA enrollments")
+	n.word, n.aliases = "mfa", []string{api.KindFactor}
 	n.columns = slices.Concat([]column[api.Factor]{{title: "USER", value: func(_ *app, f *api.Factor) string { return f.Name }},
 		{title: "STATE", keep: true, value: func(_ *app, f *api.Factor) string { return factorState(f) }},
-		{title: "USED", keep: true, value: func(a *app, f *api.Factor) string { return age(a.now(), f.UsedAt) }},
+		{title: "LAST USED", keep: true, value: func(a *app, f *api.Factor) string { return age(a.now(), f.UsedAt) }},
 		{title: "RECOVERY CODES", keep: true, value: func(_ *app, f *api.Factor) string { return strconv.Itoa(f.CodesLeft) }},
 	}, metaColumns(n.head))
 	n.remove = func(ctx context.Context, c *client.Client, _, name string, o ...client.Option) error {
@@ -39,9 +40,11 @@ func factorState(f *api.Factor) string {
 func factorCommand(a *app) *cobra.Command {
 	n := factors()
 	cmd := n.command(a, enableFactorCommand(a), confirmFactorCommand(a), factorCodesCommand(a), disableFactorCommand(a), resetFactorCommand(a))
-	cmd.Long = `Works with second factors: codes of six digits that a device shows anew every
-30 seconds (TOTP), and recovery codes for when the device is gone. Enable,
-confirm, codes and disable are about your own and need debvisor login.`
+	cmd.Short = "Manage multi-factor authentication (MFA, TOTP)"
+	cmd.Long = `Manages multi-factor authentication (MFA, 2FA): six-digit TOTP codes from an
+authenticator app, which change every 30 seconds, and recovery codes for a lost
+device. enable, confirm, codes and disable apply to your own account and require
+"debvisor login".`
 	return cmd
 }
 
@@ -49,11 +52,11 @@ func enableFactorCommand(a *app) *cobra.Command {
 	var file string
 	var ch change
 	cmd := &cobra.Command{
-		Use: "enable", Short: "Turn your second factor on",
-		Long: `Makes a secret for your device, shows it once, and asks for a code that the
-device makes of it. From then on signing in takes a code. Without a terminal,
-show the code within 15 minutes: debvisor factor confirm.`,
-		Example: "  debvisor factor enable\n  debvisor factor enable --password-file ada.password -o json",
+		Use: "enable", Short: "Enable MFA (TOTP) for your account",
+		Long: `Creates a TOTP secret for your authenticator app, shows it once, and prompts for
+a code from the app. After that, signing in requires a code. Without a terminal,
+submit the code within 15 minutes with "debvisor mfa confirm".`,
+		Example: "  debvisor mfa enable\n  debvisor mfa enable --password-file ada.password -o json",
 		Args:    exactly(),
 		RunE: a.with(func(ctx context.Context, c *client.Client, _ []string) error {
 			password, err := a.secret("password", file, false)
@@ -75,10 +78,10 @@ show the code within 15 minutes: debvisor factor confirm.`,
 				return err
 			}
 			if !a.asking {
-				a.notef("it counts once a code is confirmed: debvisor factor confirm --code-file -")
+				a.notef("to finish enabling MFA, confirm a code: debvisor mfa confirm --code-file -")
 				return nil
 			}
-			code, err := a.secret("code that the device shows", "", false)
+			code, err := a.secret("code from your authenticator app", "", false)
 			if err != nil {
 				return err
 			}
@@ -86,7 +89,7 @@ show the code within 15 minutes: debvisor factor confirm.`,
 			if err != nil {
 				return err
 			}
-			return a.showCodes(codes, "your second factor is on, and your other sessions have ended")
+			return a.showCodes(codes, "MFA is enabled, and your other sessions were signed out")
 		}),
 	}
 	ch.flags(cmd)
@@ -103,7 +106,7 @@ func (a *app) showFactor(made *api.FactorSecret) error {
 		}
 		a.printf("%s\n", picture)
 	}
-	a.notef("take this secret into your device; it is shown once:")
+	a.notef("add this secret to your authenticator app; it is shown only once:")
 	a.printf("%s\n%s\n", made.Secret, made.URL)
 	return nil
 }
@@ -113,25 +116,26 @@ func (a *app) showCodes(codes *api.RecoveryCodes, became string) error {
 	if a.structured() {
 		return a.emit(codes)
 	}
-	a.notef("%s; keep these recovery codes, each is good once instead of a code:", became)
+	a.notef("%s; save these recovery codes, each of which can be used once instead of a TOTP code:", became)
 	a.printf("%s\n", strings.Join(codes.Codes, "\n"))
 	return nil
 }
 
 func confirmFactorCommand(a *app) *cobra.Command {
 	return a.codesCommand(&cobra.Command{
-		Use: "confirm", Short: "Turn your second factor on with a first code",
-		Long:    "Shows a code of the secret that debvisor factor enable has made. From then on\nsigning in takes a code; your other sessions end.",
-		Example: "  debvisor factor confirm\n  debvisor factor confirm --code-file code",
-	}, "your second factor is on, and your other sessions have ended", (*client.Client).ConfirmFactor)
+		Use: "confirm", Short: "Finish enabling MFA with a first TOTP code",
+		Long: "Confirms the TOTP secret from \"debvisor mfa enable\" with a code. After that,\nsigning in requires a code. Your " +
+			"other sessions are signed out.",
+		Example: "  debvisor mfa confirm\n  debvisor mfa confirm --code-file code",
+	}, "MFA is enabled, and your other sessions were signed out", (*client.Client).ConfirmFactor)
 }
 
 func factorCodesCommand(a *app) *cobra.Command {
 	return a.codesCommand(&cobra.Command{
 		Use: "codes", Short: "Replace your recovery codes",
-		Long:    "Makes new recovery codes and shows them once; those before are of no use any\nmore. It takes a code.",
-		Example: "  debvisor factor codes\n  debvisor factor codes --code-file code -o json",
-	}, "your recovery codes are replaced", (*client.Client).RenewCodes)
+		Long:    "Creates new recovery codes and shows them once. The old ones stop working.\nRequires an MFA code.",
+		Example: "  debvisor mfa codes\n  debvisor mfa codes --code-file code -o json",
+	}, "your recovery codes were replaced", (*client.Client).RenewCodes)
 }
 
 // codesCommand is a command that takes a code and shows recovery codes.
@@ -155,7 +159,7 @@ func (a *app) codesCommand(cmd *cobra.Command, became string, do func(*client.Cl
 		return a.showCodes(codes, became)
 	})
 	ch.flags(cmd)
-	cmd.Flags().StringVar(&file, "code-file", "", "file with a code; -: standard input")
+	cmd.Flags().StringVar(&file, "code-file", "", "file with an MFA code, or - for standard input")
 	return cmd
 }
 
@@ -163,9 +167,10 @@ func disableFactorCommand(a *app) *cobra.Command {
 	var file, codeFile string
 	var ch change
 	cmd := &cobra.Command{
-		Use: "disable", Short: "Turn your second factor off",
-		Long:    "Turns your second factor off; your other sessions end. It takes your password\nand a code. Without either, ask an administrator: debvisor factor reset.",
-		Example: "  debvisor factor disable\n  debvisor factor disable --password-file ada.password --code-file code",
+		Use: "disable", Short: "Disable MFA for your account",
+		Long: "Disables MFA for your account and signs out your other sessions. Requires your\npassword and an MFA code. If you " +
+			"have lost either, ask an administrator to run\n\"debvisor mfa reset\".",
+		Example: "  debvisor mfa disable\n  debvisor mfa disable --password-file ada.password --code-file code",
 		Args:    exactly(),
 		RunE: a.with(func(ctx context.Context, c *client.Client, _ []string) error {
 			password, err := a.secret("password", file, false)
@@ -178,28 +183,29 @@ func disableFactorCommand(a *app) *cobra.Command {
 			}
 			planned, err := ch.do(a, func(o ...client.Option) error { return c.DisableFactor(ctx, password, code, o...) })
 			if err == nil && !planned {
-				a.notef("your second factor is off")
+				a.notef("MFA is disabled")
 			}
 			return err
 		}),
 	}
 	ch.flags(cmd)
 	cmd.Flags().StringVar(&file, "password-file", "", "file with your password")
-	cmd.Flags().StringVar(&codeFile, "code-file", "", "file with a code; -: standard input")
+	cmd.Flags().StringVar(&codeFile, "code-file", "", "file with an MFA code, or - for standard input")
 	return cmd
 }
 
 func resetFactorCommand(a *app) *cobra.Command {
 	var ch change
 	cmd := &cobra.Command{
-		Use: "reset USER", Short: "Take the second factor of a user away",
-		Long:    "Takes the second factor of a user away, who has lost the device and the recovery\ncodes. The user is signed out everywhere. Only an admin may; make sure who asks.",
-		Example: "  debvisor factor reset ada",
+		Use: "reset USER", Short: "Reset a user's MFA after a lost device",
+		Long: "Removes MFA from a user who has lost both the device and the recovery codes, and\nsigns the user out everywhere. " +
+			"Requires the admin role. Verify the identity of\nthe user first.",
+		Example: "  debvisor mfa reset ada",
 		Args:    exactly("USER"), ValidArgsFunction: a.completeNames(factors()),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
 			planned, err := ch.do(a, func(o ...client.Option) error { return c.ResetFactor(ctx, args[0], o...) })
 			if err == nil && !planned {
-				a.notef("user %s has no second factor any more", clean(args[0]))
+				a.notef("MFA was reset for user %s", clean(args[0]))
 			}
 			return err
 		}),

@@ -47,8 +47,9 @@ func failovers() *noun[api.Failover] {
 }
 
 func failoverCommand(a *app) *cobra.Command {
-	cmd := &cobra.Command{Use: "failover", Short: "Move the VMs of a recovery plan to another region",
-		Long:    "Moves the VMs of a recovery plan to another region, or tests that. For the loss\nof one host, see \"debvisor simulate\".",
+	cmd := &cobra.Command{Use: "failover", Short: "Fail VMs over to another region (disaster recovery)",
+		Long: "Moves the VMs of a recovery plan to another region, or tests that. For high\navailability (HA) within a cluster, " +
+			"see \"debvisor vm set --ha\" and\n\"debvisor simulate\".",
 		Example: "  debvisor failover test shop\n  debvisor failover execute shop --to west\n  debvisor failover back shop"}
 	const forced = `
 
@@ -90,7 +91,7 @@ func beginFailoverCommand(a *app, args api.FailoverArgs, cmd *cobra.Command) *co
 	}
 	cmd.Flags().Uint64Var(&f.args.Point, "point", 0, "use recovery point N in a test or a forced failover (default: the newest)")
 	cmd.Flags().StringVar(&f.args.Reason, "reason", "", "record this text in the history")
-	cmd.Flags().BoolVarP(&f.yes, "yes", "y", false, "do not ask")
+	cmd.Flags().BoolVarP(&f.yes, "yes", "y", false, "do not ask for confirmation")
 	return cmd
 }
 
@@ -166,7 +167,7 @@ func (a *app) confirmFailover(cmd *cobra.Command, p *api.FailoverPreview, yes bo
 	case p.Mode == api.FailoverForced:
 		return a.confirmByName(cmd, "the owner's region", p.From)
 	case !a.asking:
-		return false, usage(cmd, "there is no terminal to ask on; confirm with --yes")
+		return false, usage(cmd, "confirmation requires a terminal; use --yes")
 	}
 	return a.confirm("fail over to region "+clean(p.To)+"?", false)
 }
@@ -174,7 +175,7 @@ func (a *app) confirmFailover(cmd *cobra.Command, p *api.FailoverPreview, yes bo
 // confirmByName has a name typed before a step that could run a VM twice.
 func (a *app) confirmByName(cmd *cobra.Command, what, name string) (bool, error) {
 	if !a.asking {
-		return false, usage(cmd, "there is no terminal to ask on; confirm with --yes")
+		return false, usage(cmd, "confirmation requires a terminal; use --yes")
 	}
 	_, _ = fmt.Fprintf(a.errOut, "to continue, type the name of %s (%s): ", what, clean(name))
 	typed, err := a.answer(func() (string, error) { return readLine(a.in) })
@@ -220,10 +221,10 @@ func (a *app) followFailover(ctx context.Context, c *client.Client, run *api.Fai
 func keepPlanCommand(a *app) *cobra.Command {
 	var ch change
 	var yes bool
-	cmd := &cobra.Command{Use: "keep PLAN", Short: "Keep a recovery plan in this region without asking the others",
-		Long: `Lets the VMs of an unconfirmed plan start although another region does not
-answer, and cancels a failover that has not handed the plan over. If another
-region has taken the plan, the VMs then run in two regions.`,
+	cmd := &cobra.Command{Use: "keep PLAN", Short: "Force a recovery plan to stay in this region",
+		Long: `Allows the VMs of an unconfirmed plan to start even though another region is
+unreachable, and cancels a failover that has not handed the plan over. If
+another region has taken over the plan, the VMs then run in two regions.`,
 		Example: "  debvisor failover keep shop", Args: exactly("PLAN"), ValidArgsFunction: a.completeArgs(recoveryPlans())}
 	cmd.RunE = a.with(func(ctx context.Context, c *client.Client, args []string) error {
 		if _, err := c.KeepRecoveryPlan(ctx, a.tenantName(), args[0], client.AsPlan(&api.Plan{})); err != nil {
@@ -248,7 +249,7 @@ region has taken the plan, the VMs then run in two regions.`,
 		return a.result(rep, "recovery plan %s stays in region %s", rep.Name, rep.OwnerRegion)
 	})
 	ch.flags(cmd)
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	return cmd
 }
 
@@ -277,7 +278,7 @@ func failoverHistoryCommand(a *app) *cobra.Command {
 func showFailoverCommand(a *app) *cobra.Command {
 	n := failovers()
 	return &cobra.Command{Use: "show NAME", Short: "Show a failover with its steps",
-		Long:    "Shows a failover with its steps. The name of a plan stands for its newest one.",
+		Long:    "Shows a failover with its steps. Given a plan, it shows its newest failover.",
 		Example: "  debvisor failover show shop", Args: exactly("NAME"), ValidArgsFunction: a.completeArgs(n),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
 			name := args[0]
@@ -307,8 +308,8 @@ func showFailoverCommand(a *app) *cobra.Command {
 // clientFor is a client whose requests go to another region.
 func (a *app) clientFor(c *client.Client, region string) (*client.Client, error) {
 	if a.region != "" { // the name is that region's, and may mean another one here
-		return nil, api.Errorf(api.CodeConflict, "this has to be done in the region that %s calls %s", a.region, region).
-			Do("repeat it there, or with another --region")
+		return nil, api.Errorf(api.CodeConflict, "this command must run in the region that %s calls %s", a.region, region).
+			Do("run it there, or with another --region")
 	}
 	return c.InRegion(region), nil
 }

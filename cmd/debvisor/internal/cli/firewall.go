@@ -16,8 +16,8 @@ func firewalls() *noun[api.Firewall] {
 	n := nounOf[api.Firewall](api.KindFirewall, "firewalls")
 	n.columns = slices.Concat([]column[api.Firewall]{nameColumn(n.head),
 		{title: "RULES", value: func(_ *app, v *api.Firewall) string { return fmt.Sprint(len(v.Rules)) }},
-		{title: "INGRESS", value: func(_ *app, v *api.Firewall) string { return ruleTexts(v, api.Ingress, "nothing") }},
-		{title: "EGRESS", value: func(_ *app, v *api.Firewall) string { return ruleTexts(v, api.Egress, "anything") }},
+		{title: "INGRESS", value: func(_ *app, v *api.Firewall) string { return ruleTexts(v, api.Ingress, "deny all") }},
+		{title: "EGRESS", value: func(_ *app, v *api.Firewall) string { return ruleTexts(v, api.Egress, "allow all") }},
 		{title: "DESCRIPTION", wide: true, value: func(_ *app, v *api.Firewall) string { return dash(v.Description) }},
 	}, metaColumns(n.head))
 	return n
@@ -96,9 +96,9 @@ func createFirewallCommand(a *app) *cobra.Command {
 			"  debvisor firewall create db --ingress tcp/5432@group:web --egress udp/53",
 		flags: func(cmd *cobra.Command) {
 			f := cmd.Flags()
-			f.StringArrayVar(&ingress, "ingress", nil, "let in, as tcp/80,443@10.0.0.0/8 or tcp/5432@group:web; may be repeated")
-			f.StringArrayVar(&egress, "egress", nil, "let out, written likewise; without any, everything goes out")
-			f.StringVar(&v.Description, "description", "", "for people")
+			f.StringArrayVar(&ingress, "ingress", nil, "allow inbound traffic, e.g. tcp/80,443@10.0.0.0/8 or tcp/5432@group:web; may be repeated")
+			f.StringArrayVar(&egress, "egress", nil, "allow outbound traffic, in the format of --ingress; may be repeated (default: allow all)")
+			f.StringVar(&v.Description, "description", "", "description of the firewall")
 		},
 		build: func(context.Context, *cobra.Command, *client.Client) (*api.Firewall, error) {
 			for _, text := range ingress {

@@ -17,13 +17,13 @@ import (
 // for the agent alone.
 func guardCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: node.GuardWord + " SOCKET ID LIMIT", Hidden: true, Short: "Thaw a frozen guest when its time is over",
+		Use: node.GuardWord + " SOCKET ID LIMIT", Hidden: true, Short: "Thaw a frozen guest after its time limit",
 		Example: "  debvisor " + node.GuardWord + " /run/libvirt/libvirt-sock ID 30s",
 		Args:    exactly("SOCKET", "ID", "LIMIT"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			limit, err := time.ParseDuration(args[2])
 			if err != nil {
-				return usage(cmd, "%q is no duration", args[2])
+				return usage(cmd, "invalid duration %q", args[2])
 			}
 			ctx, stop := signal.NotifyContext(context.WithoutCancel(cmd.Context()), syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP)
 			defer stop()

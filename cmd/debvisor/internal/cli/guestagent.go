@@ -17,7 +17,7 @@ import (
 
 func guestCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "guest", Short: "Ask the agent inside a VM's guest (qemu-guest-agent)",
+		Use: "guest", Short: "Use the QEMU guest agent (qemu-guest-agent) of a VM",
 		Example: "  debvisor vm guest info web\n  debvisor vm guest set-password web root --password-file secret",
 	}
 	cmd.AddCommand(guestInfoCommand(a), guestPasswordCommand(a), guestFreezeCommand(a), guestThawCommand(a), guestTimeCommand(a))
@@ -26,7 +26,7 @@ func guestCommand(a *app) *cobra.Command {
 
 func guestInfoCommand(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use: "info NAME", Short: "Show what the guest says of itself", Example: "  debvisor vm guest info web -o yaml",
+		Use: "info NAME", Short: "Show the information reported by the guest agent", Example: "  debvisor vm guest info web -o yaml",
 		Args: exactly("NAME"), ValidArgsFunction: a.completeArgs(vms()),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
 			info, err := c.GuestInfo(ctx, a.tenantName(), args[0])
@@ -67,9 +67,9 @@ func guestPasswordCommand(a *app) *cobra.Command {
 	var file string
 	cmd := &cobra.Command{
 		Use: "set-password NAME ACCOUNT", Short: "Set the password of an account in the guest",
-		Long: `Sets the password of an account in the guest. The password comes from
---password-file, with "-" from the standard input, or is asked for. It is stored
-nowhere; that it was set, of which account and by whom, is in the journal.`,
+		Long: `Sets the password of an account in the guest. The password is read from
+--password-file or from a prompt, and is never stored. The audit log records the
+account and the user who changed it.`,
 		Example: "  debvisor vm guest set-password web root\n  debvisor vm guest set-password web root --password-file -",
 		Args:    exactly("NAME", "ACCOUNT"), ValidArgsFunction: a.completeArgs(vms()),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
@@ -81,12 +81,12 @@ nowhere; that it was set, of which account and by whom, is in the journal.`,
 				return c.SetGuestPassword(ctx, a.tenantName(), args[0], api.GuestPasswordSet{Account: args[1], Password: password}, o...)
 			})
 			if err == nil && !planned {
-				a.notef("the password of %s in vm %s is set", clean(args[1]), clean(args[0]))
+				a.notef("the password of %s in vm %s was changed", clean(args[1]), clean(args[0]))
 			}
 			return err
 		}),
 	}
-	cmd.Flags().StringVar(&file, "password-file", "", `file with the password; "-" for the standard input`)
+	cmd.Flags().StringVar(&file, "password-file", "", "file with the password, or - for standard input")
 	ch.flags(cmd)
 	return cmd
 }
@@ -107,15 +107,15 @@ func (a *app) guestPassword(file string) (string, error) {
 	default:
 		stdin, ok := a.in.(*os.File)
 		if !a.asking || !ok {
-			return "", &usageError{err: errors.New("no password: name a file with --password-file, or - for the standard input")}
+			return "", &usageError{err: errors.New("a password is required; use --password-file FILE, or --password-file - for standard input")}
 		}
 		first, err := a.askSecret(stdin, "password: ")
 		if err != nil {
 			return "", err
 		}
-		second, err := a.askSecret(stdin, "again: ")
+		second, err := a.askSecret(stdin, "repeat to confirm: ")
 		if err == nil && first != second {
-			err = &usageError{err: errors.New("the two passwords differ")}
+			err = &usageError{err: errors.New("the passwords do not match")}
 		}
 		return first, err
 	}
@@ -150,16 +150,17 @@ func guestVerb(a *app, verb, short, long string, do func(ctx context.Context, c 
 
 func guestFreezeCommand(a *app) *cobra.Command {
 	limit := api.GuestFreezeDefault
-	cmd := guestVerb(a, "fsfreeze", "Freeze the guest's file systems for a while", `Flushes and freezes the guest's file systems. They thaw by fsthaw, and by
-themselves after --for, whatever becomes of the node's agent meanwhile.`,
+	cmd := guestVerb(a, "fsfreeze", "Freeze the guest's file systems temporarily",
+		`Flushes and freezes the guest's file systems. Thaw them with fsthaw. They thaw
+automatically after --for, even if the node's agent fails in the meantime.`,
 		func(ctx context.Context, c *client.Client, vm string, o ...client.Option) (string, error) {
 			answer, err := c.FreezeGuest(ctx, a.tenantName(), vm, limit, o...)
 			if err != nil || answer == nil {
 				return "", err
 			}
-			return fmt.Sprintf("%d file systems are frozen, for %v at most", answer.Freezing.Filesystems, limit), nil
+			return fmt.Sprintf("%d file systems frozen for at most %v", answer.Freezing.Filesystems, limit), nil
 		})
-	cmd.Flags().DurationVar(&limit, "for", limit, "thaw by themselves after this time; 10m at most")
+	cmd.Flags().DurationVar(&limit, "for", limit, "thaw automatically after this duration, at most 10m")
 	return cmd
 }
 
@@ -174,7 +175,8 @@ func guestThawCommand(a *app) *cobra.Command {
 }
 
 func guestTimeCommand(a *app) *cobra.Command {
-	return guestVerb(a, "set-time", "Set the guest's clock to that of its host", "", func(ctx context.Context, c *client.Client, vm string, o ...client.Option) (string, error) {
-		return "its clock is that of its host", c.SetGuestTime(ctx, a.tenantName(), vm, o...)
+	return guestVerb(a, "set-time", "Synchronize the guest's clock with its host", "", func(ctx context.Context, c *client.Client, vm string,
+		o ...client.Option) (string, error) {
+		return "clock synchronized with the host", c.SetGuestTime(ctx, a.tenantName(), vm, o...)
 	})
 }

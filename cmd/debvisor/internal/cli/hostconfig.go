@@ -310,7 +310,7 @@ func hostDriftCommand(a *app) *cobra.Command {
 		asked := &api.HostRollout{}
 		if !cached {
 			if rollout, err := c.ScanHostConfig(ctx, name); api.CodeOf(err) == api.CodeForbidden {
-				a.notef("you may not start a check; these are the last reports")
+				a.notef("you do not have permission to start a check; showing the last reports")
 			} else if asked = rollout; err != nil {
 				return err
 			}

@@ -46,9 +46,9 @@ func images() *noun[imageRow] {
 		{title: "NODES", value: func(_ *app, i *imageRow) string {
 			switch {
 			case len(i.Nodes) == 0 && i.URL != "":
-				return "none yet: see its task"
+				return "none yet (see: debvisor task list)"
 			case len(i.Nodes) == 0:
-				return "none: upload it"
+				return "none (upload needed)"
 			}
 			return joinNames(i.Nodes)
 		}},
@@ -121,14 +121,17 @@ func imageNodes(ctx context.Context, c *client.Client, o client.ReadOptions) (ma
 
 func imageCommand(a *app) *cobra.Command {
 	n := images()
-	return n.command(a, createImageCommand(a), uploadImageCommand(a), fetchImageCommand(a), exportImageCommand(a), n.deleteCommand(a, ""))
+	cmd := n.command(a, createImageCommand(a), uploadImageCommand(a), fetchImageCommand(a), exportImageCommand(a), n.deleteCommand(a, ""))
+	cmd.Short = "Manage disk images and ISOs"
+	return cmd
 }
 
 func uploadImageCommand(a *app) *cobra.Command {
 	var file string
 	cmd := &cobra.Command{
-		Use: "upload NAME", Short: "Send the bytes of an image that is in the catalogue",
-		Long:    "Sends the bytes of an image that is in the catalogue: after apply of a file\nthat declares it, or when no node has them any more.",
+		Use: "upload NAME", Short: "Upload the file of an existing image",
+		Long: "Uploads the file of an image that is already in the catalog, e.g. after you\napplied an HCL file that declares it, " +
+			"or when no node has a copy any more.",
 		Example: "  debvisor image upload debian --file debian-12-genericcloud-amd64.qcow2",
 		Args:    exactly("NAME"), ValidArgsFunction: a.completeArgs(images()),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -179,12 +182,12 @@ func (a *app) uploadImage(ctx context.Context, image *api.Image, open func() (io
 	case "":
 		return nil
 	case api.CodeUnavailable, api.CodeUnknown, api.CodeNoLeader:
-		return fmt.Errorf("upload: %w; go on with: debvisor image upload %s --file FILE", err, image.Name)
+		return fmt.Errorf("upload: %w; resume with: debvisor image upload %s --file FILE", err, image.Name)
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), requestTimeout)
 	defer cancel()
 	if undo := client.Resource[api.Image](c, api.KindImage).Delete(ctx, image.Tenant, image.Name, image.Modified); undo != nil {
-		return fmt.Errorf("upload: %w (the entry without bytes could not be taken back: %w)", err, undo)
+		return fmt.Errorf("upload: %w (the empty image could not be deleted: %w)", err, undo)
 	}
 	return fmt.Errorf("upload: %w", err)
 }

@@ -64,15 +64,15 @@ func createImageCommand(a *app) *cobra.Command {
 func (s *imageSource) flags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringVar(&s.file, "file", "", "file to upload")
-	f.StringVar(&s.url, "url", "", "https URL that a node fetches")
-	f.StringVar(&s.fromVM, "from-vm", "", "VM to make the image of")
+	f.StringVar(&s.url, "url", "", "HTTPS URL for a node to download the image from")
+	f.StringVar(&s.fromVM, "from-vm", "", "VM to create the image from")
 	momentFlag(cmd, &s.moment)
-	f.StringVar(&s.disk, "disk", "", "of that VM (default: its first)")
+	f.StringVar(&s.disk, "disk", "", "disk of --from-vm to copy (default: the first disk)")
 	f.StringVar(&s.checksum, "checksum", "", "SHA-256 or SHA-512 of the file as published, or the URL or path of a checksum file")
 	f.StringVar(&s.sha256, "sha256", "", "SHA-256 of the file as published")
-	f.StringVar(&s.size, "size", "", "of the file, where the server does not tell it")
+	f.StringVar(&s.size, "size", "", "size of the file, e.g. 2GiB, if the server does not report it")
 	f.StringVar(&s.image.Format, "format", "", "qcow2, or raw to store the file unchanged (default: detect, unpack and convert)")
-	f.StringVar(&s.image.Description, "description", "", "for people")
+	f.StringVar(&s.image.Description, "description", "", "description of the image")
 	s.wait.flags(cmd)
 	s.wait.timeout = uploadTimeout
 	cmd.MarkFlagsOneRequired("file", "url", "from-vm")
@@ -85,10 +85,11 @@ func (s *imageSource) flags(cmd *cobra.Command) {
 // build is the catalogue entry of a file or a URL.
 func (s *imageSource) build(ctx context.Context, a *app, cmd *cobra.Command, c *client.Client) (*api.Image, error) {
 	if s.disk != "" {
-		return nil, usage(cmd, "--disk goes with --from-vm")
+		return nil, usage(cmd, "--disk requires --from-vm")
 	}
 	if d, _ := api.ParseDigest(s.sha256); s.sha256 != "" && d.Algorithm != api.DigestSHA256 {
-		return nil, api.Invalid("sha256", "is %q", s.sha256).Allow("64 hexadecimal digits").Do("use --checksum for SHA-512 or a checksum file")
+		return nil, api.Invalid("sha256", "invalid value %q", s.sha256).Allow("64 hexadecimal digits").
+			Do("use --checksum for SHA-512 or a checksum file")
 	}
 	if s.url == "" {
 		want, err := s.digests(ctx, filepath.Base(s.file))
@@ -98,7 +99,7 @@ func (s *imageSource) build(ctx context.Context, a *app, cmd *cobra.Command, c *
 		return &s.image, s.describeFile(a, want)
 	}
 	if s.checksum == "" && s.sha256 == "" {
-		return nil, usage(cmd, "--url needs --checksum or --sha256: the checksum that the publisher of the file names")
+		return nil, usage(cmd, "--url requires --checksum or --sha256, with the checksum published for the file")
 	}
 	s.image.URL = s.url
 	if err := s.describeURL(ctx, c); err != nil {
@@ -129,7 +130,8 @@ func (s *imageSource) fetched(ctx context.Context, a *app, c *client.Client, ima
 		}
 	}
 	if last == nil {
-		return api.Errorf(api.CodeInternal, "nobody was asked to fetch it").On(api.KindImage, image.Name).Do("ask: debvisor image fetch %s", image.Name)
+		return api.Errorf(api.CodeInternal, "no download was started").On(api.KindImage, image.Name).
+			Do("run: debvisor image fetch %s", image.Name)
 	}
 	if err := s.finish(ctx, a, c, last, "fetched"); err != nil || !a.structured() {
 		return err
@@ -181,7 +183,7 @@ func (s *imageSource) template(cmd *cobra.Command, a *app, name string) error {
 		return a.planMoment(ctx, c, &ch, vm)
 	}
 	if needsMoment(vm, s.moment) && !s.wait.wait {
-		return usage(cmd, "an image of a VM that runs is waited for, or names a --snapshot")
+		return usage(cmd, "creating an image from a running VM without waiting requires --snapshot")
 	}
 	at, err := a.takeMoment(ctx, c, vm, s.moment)
 	if err != nil {
@@ -197,7 +199,7 @@ func (s *imageSource) template(cmd *cobra.Command, a *app, name string) error {
 	if err != nil || planned {
 		return err
 	}
-	if err := s.finish(cmd.Context(), a, c, task, "made of vm "+s.fromVM); err != nil || !s.wait.wait || !a.structured() {
+	if err := s.finish(cmd.Context(), a, c, task, "created from vm "+s.fromVM); err != nil || !s.wait.wait || !a.structured() {
 		return err
 	}
 	image, err := getImage(cmd.Context(), c, a.tenantName(), name, client.ReadOptions{})
@@ -212,7 +214,7 @@ func fetchImageCommand(a *app) *cobra.Command {
 	var s imageSource
 	var node string
 	cmd := &cobra.Command{
-		Use: "fetch NAME", Short: "Fetch an image from its URL again, after that failed",
+		Use: "fetch NAME", Short: "Retry the download of an image from its URL",
 		Example: "  debvisor image fetch debian --node node2",
 		Args:    exactly("NAME"), ValidArgsFunction: a.completeArgs(images()),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
@@ -224,13 +226,13 @@ func fetchImageCommand(a *app) *cobra.Command {
 			if err != nil || planned {
 				return err
 			}
-			return s.finish(ctx, a, c, task, clean(args[0])+" fetched")
+			return s.finish(ctx, a, c, task, clean(args[0])+" downloaded")
 		}),
 	}
 	ch.flags(cmd)
 	s.wait.flags(cmd)
 	s.wait.timeout = uploadTimeout
-	cmd.Flags().StringVar(&node, "node", "", "that fetches (default: the cluster chooses)")
+	cmd.Flags().StringVar(&node, "node", "", "node that downloads the image (default: chosen automatically)")
 	_ = cmd.RegisterFlagCompletionFunc("node", a.completeNames(nodes()))
 	return cmd
 }

@@ -18,10 +18,10 @@ const partSuffix = ".part"
 func exportImageCommand(a *app) *cobra.Command {
 	var file string
 	cmd := &cobra.Command{
-		Use: "export NAME", Short: "Download the bytes of an image",
-		Long: `Downloads the bytes of an image, from whichever node has them, and verifies
-the checksum. The file appears when it is complete; what an interrupted export
-left in FILE` + partSuffix + ` is gone on from.`,
+		Use: "export NAME", Short: "Download an image to a file",
+		Long: `Downloads an image from any node that has it, and verifies the checksum. The
+file appears only when it is complete. An interrupted export resumes from
+FILE` + partSuffix + " when you run the command again.",
 		Example: "  debvisor image export golden --file golden.qcow2",
 		Args:    exactly("NAME"), ValidArgsFunction: a.completeArgs(images()),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -36,7 +36,7 @@ left in FILE` + partSuffix + ` is gone on from.`,
 			if err := a.receiveImage(cmd.Context(), c, image, file); err != nil {
 				return err
 			}
-			return a.result(image, "image %s is in %s", clean(image.Name), file)
+			return a.result(image, "image %s was exported to %s", clean(image.Name), file)
 		},
 	}
 	cmd.Flags().StringVarP(&file, "file", "f", "", "file to write; it must not exist")
@@ -47,7 +47,7 @@ left in FILE` + partSuffix + ` is gone on from.`,
 // receiveImage downloads an image into a file that does not exist yet.
 func (a *app) receiveImage(ctx context.Context, c *client.Client, image *api.Image, file string) (err error) {
 	if _, err := os.Lstat(file); !errors.Is(err, os.ErrNotExist) {
-		return api.Invalid("file", "%s exists already", file).Do("name another file, or remove it")
+		return api.Invalid("file", "%s already exists", file).Do("choose another file name, or remove the file")
 	}
 	part, err := os.OpenFile(file+partSuffix, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
@@ -61,7 +61,7 @@ func (a *app) receiveImage(ctx context.Context, c *client.Client, image *api.Ima
 		return err
 	}
 	if err = errors.Join(err, part.Sync(), part.Close()); err != nil {
-		return fmt.Errorf("%w; repeat the command to go on", err)
+		return fmt.Errorf("%w; run the command again to resume", err)
 	}
 	return os.Rename(file+partSuffix, file)
 }

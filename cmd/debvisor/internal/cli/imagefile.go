@@ -55,7 +55,7 @@ func (s *imageSource) describeFile(a *app, want []api.Digest) error {
 		return fmt.Errorf("open image: %w", err)
 	}
 	if !stat.Mode().IsRegular() {
-		return api.Invalid("file", "%s is no regular file", s.file)
+		return api.Invalid("file", "%s is not a regular file", s.file)
 	}
 	s.image.SizeBytes = stat.Size()
 	unchanged := s.image.Format == api.FormatRaw
@@ -116,7 +116,8 @@ func (s *imageSource) verify(a *app, file io.Reader, want []api.Digest) (string,
 		if s.sha256 != "" {
 			flag = "sha256"
 		}
-		return "", api.Invalid(flag, "%s has %s and was to have %s", s.file, got(want[0].Algorithm), want[0].Hex).Do("get the file again")
+		return "", api.Invalid(flag, "checksum mismatch: %s has %s, expected %s", s.file, got(want[0].Algorithm), want[0].Hex).
+			Do("download the file again")
 	}
 	return got(api.DigestSHA256), nil
 }
@@ -163,7 +164,8 @@ func openChecksumFile(ctx context.Context, location string) (io.ReadCloser, erro
 	}
 	if resp.StatusCode != http.StatusOK {
 		_ = resp.Body.Close()
-		return nil, api.Invalid("checksum", "%s answers %d", req.URL.Redacted(), resp.StatusCode).Do("give the URL of the checksum file itself")
+		return nil, api.Invalid("checksum", "%s returned HTTP status %d", req.URL.Redacted(), resp.StatusCode).
+			Do("give the URL of the checksum file itself")
 	}
 	return resp.Body, nil
 }

@@ -41,13 +41,13 @@ type placeFlags struct {
 
 func (p *placeFlags) flags(cmd *cobra.Command) {
 	f := cmd.Flags()
-	f.StringVar(&p.dataDir, "data-dir", dataDirDefault, "directory of the node; made if need be")
-	f.StringVar(&p.name, "name", "", "name of the node (default: the first label of the host name)")
-	f.StringVar(&p.listen, "listen", node.ListenDefault, "host:port where the agent will listen")
-	f.StringVar(&p.advertise, "advertise", "", "host:port where other nodes reach it (default: the address of the default route)")
-	f.StringVar(&p.zone, "zone", "", "failure zone, as rack1: voters are spread over zones")
-	f.StringVar(&p.logStore, "log-store", "", "form of the Raft log: wal (default) or boltdb; it cannot change later")
-	f.BoolVar(&p.witness, "witness", false, "a node that votes and runs no guests")
+	f.StringVar(&p.dataDir, "data-dir", dataDirDefault, "data directory of the node; created if missing")
+	f.StringVar(&p.name, "name", "", "name of the node (default: the short hostname)")
+	f.StringVar(&p.listen, "listen", node.ListenDefault, "HOST:PORT for the agent to listen on")
+	f.StringVar(&p.advertise, "advertise", "", "HOST:PORT at which other nodes reach this node (default: the address of the default route)")
+	f.StringVar(&p.zone, "zone", "", "failure zone, e.g. rack1; voters are spread across zones")
+	f.StringVar(&p.logStore, "log-store", "", "storage format of the Raft log: wal (default) or boltdb; cannot be changed later")
+	f.BoolVar(&p.witness, "witness", false, "set up a witness node, which votes but runs no VMs")
 	_ = cmd.MarkFlagDirname("data-dir")
 }
 
@@ -62,7 +62,7 @@ func (p *placeFlags) settle() error {
 	}
 	host, port, err := net.SplitHostPort(cmp.Or(p.advertise, p.listen))
 	if err != nil {
-		return api.Invalid("advertise", "is %q", cmp.Or(p.advertise, p.listen)).Allow("host:port, as 10.0.0.1:7443")
+		return api.Invalid("advertise", "invalid value %q", cmp.Or(p.advertise, p.listen)).Allow("HOST:PORT, e.g. 10.0.0.1:7443")
 	}
 	if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
 		if host, err = outgoingAddress(); err != nil {
@@ -86,7 +86,8 @@ func outgoingAddress() (string, error) {
 			return a.IP.String(), nil
 		}
 	}
-	return "", api.Invalid("advertise", "cannot be found out: this machine has no default route").Do("name it with --advertise HOST:PORT")
+	return "", api.Invalid("advertise", "cannot be detected, because this host has no default route").
+		Do("specify it with --advertise HOST:PORT")
 }
 
 // config is what package cluster needs to make a node there.
@@ -102,11 +103,12 @@ func initCommand(a *app) *cobra.Command {
 	var region, keyFile string
 	var start bool
 	cmd := &cobra.Command{
-		Use: "init", Short: "Make this machine the first node of a new cluster",
-		Long: `Makes this machine the first node of a new cluster: its CA, its certificate, the
-first admin key and a join token for the next machine. Key and token are shown
-once; the token is good for 15 minutes, and debvisor node token makes more. Then
-start debvisor agent, or let --start run it at once.`,
+		Use: "init", Short: "Create a new cluster with this host as its first node",
+		Long: `Creates a new cluster with this host as its first node. It generates the CA, the
+node's certificate, the first admin API key and a join token for the next host.
+The key and the token are shown only once. The token is valid for 15 minutes;
+"debvisor node token" creates more. Afterwards, run "debvisor agent", or use
+--start to run it immediately.`,
 		Example: "  debvisor init --key-file admin.key\n  debvisor init --name node1 --advertise 10.0.0.1:7443 --start",
 		Args:    exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -117,10 +119,10 @@ start debvisor agent, or let --start run it at once.`,
 			if err != nil {
 				return err
 			}
-			a.notef("node %s of a new cluster is in %s", p.name, p.dataDir)
+			a.notef("created a new cluster with node %s in %s", p.name, p.dataDir)
 			f := founded{Node: p.name, Address: p.advertise, CAFile: cluster.CAFile(p.dataDir), Key: key}
 			if f.Token, err = p.firstToken(cmd.Context(), a); err != nil {
-				a.notef("no join token could be made yet: %s; once the node runs, debvisor node token makes one", describe(err))
+				a.notef("could not create a join token: %s; once the node is running, run: debvisor node token", describe(err))
 			}
 			if err := a.showFounded(&f, keyFile); err != nil || !start {
 				return err
@@ -131,8 +133,8 @@ start debvisor agent, or let --start run it at once.`,
 	p.flags(cmd)
 	p.pkiFlag(cmd)
 	cmd.Flags().StringVar(&region, "region", "main", "name of the cluster's region")
-	cmd.Flags().StringVar(&keyFile, "key-file", "", "write the admin key into this new file (mode 0600) instead of showing it")
-	cmd.Flags().BoolVar(&start, "start", false, "run the agent at once")
+	cmd.Flags().StringVar(&keyFile, "key-file", "", "write the admin key to this new file (mode 0600) instead of showing it")
+	cmd.Flags().BoolVar(&start, "start", false, "run the agent immediately afterwards")
 	return cmd
 }
 
@@ -210,13 +212,13 @@ func (a *app) showFounded(f *founded, keyFile string) error {
 	if f.Key != "" {
 		a.printf("admin key, shown once:\n  %s\n", f.Key)
 	} else {
-		a.printf("admin key: in %s\n", f.KeyFile)
+		a.printf("admin key: written to %s\n", f.KeyFile)
 	}
 	a.printf("start this node:\n  systemctl enable --now debvisor    # or: debvisor agent\n")
 	if f.Token != "" {
-		a.printf("on the next machine, within %v:\n  debvisor join %s@%s\n", api.JoinTokenLife, f.Token, f.Address)
+		a.printf("on the next host, within %v:\n  debvisor join %s@%s\n", api.JoinTokenLife, f.Token, f.Address)
 	}
-	a.printf("from anywhere:\n  export DEBVISOR_ADDR=%s DEBVISOR_CACERT=%s DEBVISOR_KEY_FILE=%s\n",
+	a.printf("to use the CLI from any host:\n  export DEBVISOR_ADDR=%s DEBVISOR_CACERT=%s DEBVISOR_KEY_FILE=%s\n",
 		f.Address, shellQuote(f.CAFile), shellQuote(cmp.Or(f.KeyFile, "FILE")))
 	return nil
 }
@@ -225,10 +227,10 @@ func joinCommand(a *app) *cobra.Command {
 	var p placeFlags
 	var start bool
 	cmd := &cobra.Command{
-		Use: "join TOKEN@HOST[:PORT]", Short: "Make this machine a node of an existing cluster",
-		Long: `Makes this machine a node of an existing cluster. The token comes from debvisor
-node token; it admits one node, and names the cluster's CA, so that no other
-cluster can answer in its place. Then start debvisor agent.`,
+		Use: "join TOKEN@HOST[:PORT]", Short: "Join this host to an existing cluster",
+		Long: `Joins this host to an existing cluster. Create the token with "debvisor node
+token". It is valid for one node and identifies the cluster's CA, so no other
+cluster can impersonate it. Afterwards, run "debvisor agent".`,
 		Example: "  debvisor join TOKEN@10.0.0.1\n  debvisor join TOKEN@10.0.0.1:7443 --witness --start",
 		Args:    exactly("TOKEN@HOST"), ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -247,7 +249,7 @@ cluster can answer in its place. Then start debvisor agent.`,
 		},
 	}
 	p.flags(cmd)
-	cmd.Flags().BoolVar(&start, "start", false, "run the agent at once")
+	cmd.Flags().BoolVar(&start, "start", false, "run the agent immediately afterwards")
 	return cmd
 }
 
@@ -264,12 +266,13 @@ func restoreCommand(a *app) *cobra.Command {
 	var passphrase, reason string
 	var verify, start bool
 	cmd := &cobra.Command{
-		Use: "restore FILE", Short: "Make this machine the first node of a cluster from a backup",
-		Long: `Makes this machine the first node of a cluster restored from a backup: its
-state, CA and journal. The former nodes are no members any more and must not
-run. Others join with debvisor node token. --verify only reads the file.
+		Use: "restore FILE", Short: "Restore a cluster from a backup onto this host",
+		Long: `Restores the state, CA and audit log of a cluster from a backup, with this host
+as its first node. The former nodes are no longer members and must not be
+running. Add more nodes with "debvisor node token". --verify only checks the
+file.
 
-On a machine that was a node, run debvisor reset first. It keeps the volumes,
+On a host that was a node, run "debvisor reset" first. It keeps the volumes,
 and each node reclaims its own once it runs again.`,
 		Example: "  debvisor cluster restore monday.backup --passphrase-file passphrase\n  debvisor cluster restore monday.backup --verify",
 		Args:    exactly("FILE"),
@@ -305,17 +308,17 @@ and each node reclaims its own once it runs again.`,
 			if start {
 				return a.startNode(cmd.Context(), p)
 			}
-			a.notef("next:\n  systemctl enable --now debvisor    # or: debvisor agent\n" +
-				"  debvisor node token                # for every other machine")
+			a.notef("next:\n  systemctl enable --now debvisor    # or: debvisor agent\n  debvisor node token                # for each " +
+				"additional host")
 			return nil
 		},
 	}
 	p.flags(cmd)
 	p.pkiFlag(cmd)
 	cmd.Flags().StringVar(&passphrase, "passphrase-file", "", "file with the passphrase")
-	cmd.Flags().StringVar(&reason, "reason", "", "why, shown where the former nodes are missing")
-	cmd.Flags().BoolVar(&verify, "verify", false, "only read and verify the file")
-	cmd.Flags().BoolVar(&start, "start", false, "run the agent at once")
+	cmd.Flags().StringVar(&reason, "reason", "", "reason for the restore, shown for the former nodes")
+	cmd.Flags().BoolVar(&verify, "verify", false, "verify the file without restoring it")
+	cmd.Flags().BoolVar(&start, "start", false, "run the agent immediately afterwards")
 	return cmd
 }
 
@@ -325,7 +328,7 @@ func (a *app) showBackup(i cluster.BackupInfo) error {
 		Index   uint64 `json:"index"`
 		Records uint64 `json:"records"`
 	}{i, i.Index, i.Records}
-	return a.result(shown, "a whole backup of cluster %s, made %s by %s: state at index %d, %d journal records",
+	return a.result(shown, "valid backup of cluster %s, created %s by %s: state at index %d, %d audit log records",
 		i.ClusterID, i.Created.Local().Format(timeLayout), clean(i.Node), i.Index, i.Records)
 }
 
@@ -333,14 +336,15 @@ func (a *app) showBackup(i cluster.BackupInfo) error {
 func (p *placeFlags) keep() error {
 	raw, err := json.MarshalIndent(node.KeptPlace{Listen: p.listen, Advertise: p.advertise, Witness: p.witness}, "", "  ")
 	if err != nil {
-		return fmt.Errorf("encode place: %w", err)
+		return fmt.Errorf("encode node settings: %w", err)
 	}
 	return writeSecret(filepath.Join(p.dataDir, node.FilePlace), string(raw))
 }
 
 // pkiFlag lets the file of a node name what signs before there is an agent.
 func (p *placeFlags) pkiFlag(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&p.pki, "pki", "", "agent.hcl of this node, whose block pki names the Vault that signs the cluster's certificates (default: the cluster has a CA of its own)")
+	cmd.Flags().StringVar(&p.pki, "pki", "",
+		"agent.hcl whose pki block configures Vault to sign the cluster's certificates (default: use a built-in CA)")
 }
 
 // settleIssuer reads that file.
@@ -353,7 +357,7 @@ func (p *placeFlags) settleIssuer() error {
 		return err
 	}
 	if c.PKI == nil {
-		return api.Invalid("pki", "%s has no block pki", p.pki).Allow("a file that names a Vault in it: see the guide on certificates")
+		return api.Invalid("pki", "%s has no pki block", p.pki).Allow("a file with a pki block that configures Vault; see the certificates guide")
 	}
 	p.issuer, err = c.Issuer()
 	return err

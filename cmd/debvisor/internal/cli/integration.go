@@ -11,10 +11,10 @@ import (
 )
 
 func integrationCommand(a *app) *cobra.Command {
-	cmd := &cobra.Command{Use: "integration", Short: "Check the outside systems that the cluster uses",
+	cmd := &cobra.Command{Use: "integration", Short: "Check the health of external systems",
 		Example: "  debvisor integration status"}
 	cmd.AddCommand(&cobra.Command{
-		Use: "status", Short: "Show the health of each outside system", Args: exactly(),
+		Use: "status", Short: "Show the health of each external system", Args: exactly(),
 		Long: `Shows the result of the last contact with OTLP collectors, audit streams, secret
 stores, OIDC providers, backup stores, BMCs and alert receivers. It sends
 nothing to these systems.`,
@@ -26,7 +26,7 @@ nothing to these systems.`,
 			}
 			defer a.noteSilent(list.Silent)
 			if len(list.Items) == 0 {
-				return a.result(list, "no outside system is configured")
+				return a.result(list, "no external systems are configured")
 			}
 			t := table{titles: []string{"TYPE", "NAME", "NODE", "STATE", "AGE", "DETAILS"}, keep: []bool{true, true, true, true, true}, wrap: true}
 			for _, i := range list.Items {

@@ -200,7 +200,7 @@ func jobStatsCommand(a *app) *cobra.Command {
 			}
 			state, s := status.State, status.Stats
 			t := table{titles: []string{"METRIC", "VALUE"}, keep: []bool{true}, rows: [][]string{
-				{"runs", fmt.Sprintf("%d done, %d failed, %d cancelled, %d skipped", state.Done, state.Failed, state.Cancelled, state.Skipped)},
+				{"runs", fmt.Sprintf("%d done, %d failed, %d canceled, %d skipped", state.Done, state.Failed, state.Cancelled, state.Skipped)},
 				{"missed slots", strconv.Itoa(state.Missed)}}}
 			if s.Samples > 0 {
 				t.rows = append(t.rows, []string{"success rate", fmt.Sprintf("%.1f%%", 100*s.SuccessRate)},
@@ -217,7 +217,7 @@ func jobStatsCommand(a *app) *cobra.Command {
 func jobNextCommand(a *app) *cobra.Command {
 	var from string
 	var count int
-	cmd := namedJobCommand(a, "next", "List the next slots of a job", "--from 2027-03-27T00:00:00Z --count 3",
+	cmd := namedJobCommand(a, "next", "List the next scheduled times of a job", "--from 2027-03-27T00:00:00Z --count 3",
 		func(ctx context.Context, c *client.Client, name string) error {
 			if count < 1 || count > api.JobNextSlotsMax {
 				return &usageError{err: fmt.Errorf("--count is %d; it must be 1 to %d", count, api.JobNextSlotsMax)}

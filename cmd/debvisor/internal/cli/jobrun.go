@@ -27,7 +27,7 @@ func jobStartCommand(a *app, verb string) *cobra.Command {
 	var wait bool
 	var number int
 	var args api.JobExecuteArgs
-	short := map[string]string{"execute": "Run a job now", "retry": "Repeat a failed run on the targets that did not succeed"}
+	short := map[string]string{"execute": "Run a job now", "retry": "Retry a failed run on the targets that did not succeed"}
 	cmd := namedJobCommand(a, verb, short[verb], "--wait", func(ctx context.Context, c *client.Client, name string) error {
 		var run *api.JobRun
 		planned, err := ch.do(a, func(o ...client.Option) (err error) {
@@ -52,7 +52,7 @@ func jobStartCommand(a *app, verb string) *cobra.Command {
 	ch.flags(cmd)
 	cmd.Flags().BoolVar(&wait, "wait", false, "stream the output, and exit with the command's exit code")
 	if verb == "retry" {
-		cmd.Flags().IntVar(&number, "run", 0, "repeat run N instead of the last failed one")
+		cmd.Flags().IntVar(&number, "run", 0, "retry run N instead of the last failed one")
 	} else {
 		cmd.Aliases = []string{"run"}
 		cmd.Flags().BoolVar(&args.Force, "force", false, "do not wait for required jobs")
@@ -133,7 +133,7 @@ func (p *logPrinter) print(ctx context.Context, job string, number int) (*api.Jo
 		}
 		switch code := api.CodeOf(err); {
 		case p.follow && (code == api.CodeNoLeader || code == api.CodeUnavailable): // the run continues through an election
-			p.note("the cluster does not answer; retrying")
+			p.note("the cluster is unreachable; retrying")
 		case err != nil:
 			return nil, err
 		case !p.follow || api.RunEnded(detail.Run.State):

@@ -22,12 +22,16 @@ func keys() *noun[api.APIKey] {
 		{title: "OWNER", value: func(_ *app, k *api.APIKey) string { return dash(k.Owner) }},
 		{title: "ROLE", value: func(_ *app, k *api.APIKey) string { return k.Role }},
 		{title: "TENANTS", value: func(_ *app, k *api.APIKey) string { return cmp.Or(strings.Join(k.Tenants, ","), "all") }},
-		{title: "FROM", wide: true, value: func(_ *app, k *api.APIKey) string { return cmp.Or(strings.Join(k.Addresses, ","), "everywhere") }},
+		{title: "ALLOWED FROM", wide: true, value: func(_ *app, k *api.APIKey) string {
+			return cmp.Or(strings.Join(k.Addresses, ","), "everywhere")
+		}},
 		{title: "EXPIRES", value: func(a *app, k *api.APIKey) string { return ending(a.now(), k) }},
-		{title: "USED", value: func(a *app, k *api.APIKey) string { return lastUse(a.now(), k) }},
-		{title: "PUT INTO", wide: true, value: func(_ *app, k *api.APIKey) string { return dash(api.WrittenSecret(k.Into)) }},
-		{title: "RATE", wide: true, value: func(_ *app, k *api.APIKey) string { return dash(strings.TrimPrefix(strconv.Itoa(k.Rate), "0")) }},
-		{title: "MADE BY", value: func(_ *app, k *api.APIKey) string { return dash(k.By) }},
+		{title: "LAST USED", value: func(a *app, k *api.APIKey) string { return lastUse(a.now(), k) }},
+		{title: "STORED IN", wide: true, value: func(_ *app, k *api.APIKey) string { return dash(api.WrittenSecret(k.Into)) }},
+		{title: "RATE LIMIT", wide: true, value: func(_ *app, k *api.APIKey) string {
+			return dash(strings.TrimPrefix(strconv.Itoa(k.Rate), "0"))
+		}},
+		{title: "CREATED BY", value: func(_ *app, k *api.APIKey) string { return dash(k.By) }},
 	}, metaColumns(n.head))
 	return n
 }
@@ -37,7 +41,7 @@ func ending(now time.Time, k *api.APIKey) string {
 	if !k.Ends(now) || !now.Before(k.Expires) {
 		return until(now, k.Expires)
 	}
-	return until(now, k.Expires) + ", rotate it"
+	return until(now, k.Expires) + ", rotation due"
 }
 
 // lastUse is when and from where a key was used last.
@@ -58,7 +62,7 @@ func keyCommand(a *app) *cobra.Command {
 	cmd := n.command(a, createKeyCommand(a), setKeyCommand(a), rotateKeyCommand(a), n.deleteCommand(a, ""))
 	for _, sub := range cmd.Commands() {
 		if sub.Name() == "list" {
-			sub.Flags().StringVar(&owner, "owner", "", "only those that belong to this user or service account")
+			sub.Flags().StringVar(&owner, "owner", "", "filter by owner (a user or service account)")
 			_ = sub.RegisterFlagCompletionFunc("owner", a.completeNames(users()))
 		}
 	}
@@ -72,8 +76,8 @@ type keyLife struct {
 }
 
 func (l *keyLife) flags(cmd *cobra.Command) {
-	cmd.Flags().DurationVar(&l.expires, "expires", api.KeyLife, "how long it is valid")
-	cmd.Flags().BoolVar(&l.forever, "forever", false, "it does not expire")
+	cmd.Flags().DurationVar(&l.expires, "expires", api.KeyLife, "validity period (TTL), e.g. 720h")
+	cmd.Flags().BoolVar(&l.forever, "forever", false, "create a key that never expires")
 	cmd.MarkFlagsMutuallyExclusive("expires", "forever")
 }
 
@@ -88,13 +92,14 @@ func createKeyCommand(a *app) *cobra.Command {
 	var life keyLife
 	var ch change
 	cmd := &cobra.Command{
-		Use: "create NAME", Short: "Create an API key; it is shown once",
-		Long: `Creates an API key with a role, one of
+		Use: "create NAME", Short: "Create an API key and show it once",
+		Long: `Creates an API key with a custom role or one of the built-in roles:
   ` + strings.Join(api.BuiltInRoles(), ", ") + `
-or one of your own. With --tenant-only the role counts in those tenants alone.
-The key belongs to you, or with --owner to another user or a service account,
-who must be allowed what the key may do, and with whom it goes. A key that is
-made with a key belongs to whom that one belongs to.`,
+
+--tenant-only limits the role to the given tenants. The key belongs to you, or
+with --owner to another user or service account. The owner must have all of the
+key's permissions, and deleting the owner deletes the key. A key created with
+another key has the same owner.`,
 		Example: "  debvisor key create deploy --owner ci-bot --role developer\n  debvisor key create ci --role developer --tenant-only shop --expires 720h\n  debvisor key create ci --role viewer -o json | jq -r .key > ci.key",
 		Args:    exactly("NAME"), ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
@@ -105,21 +110,22 @@ made with a key belongs to whom that one belongs to.`,
 	}
 	ch.flags(cmd)
 	life.flags(cmd)
-	cmd.Flags().StringVar(&in.Owner, "owner", "", "user or service account whom it belongs to")
+	cmd.Flags().StringVar(&in.Owner, "owner", "", "user or service account that owns the key (default: you)")
 	_ = cmd.RegisterFlagCompletionFunc("owner", a.completeNames(users()))
-	cmd.Flags().BoolVar(&in.NoOwner, "no-owner", false, "it belongs to the cluster itself")
+	cmd.Flags().BoolVar(&in.NoOwner, "no-owner", false, "create a key that belongs to the cluster instead of a user")
 	cmd.MarkFlagsMutuallyExclusive("owner", "no-owner")
-	cmd.Flags().StringVar(&in.Role, "role", "", "what it may do (required)")
+	cmd.Flags().StringVar(&in.Role, "role", "", "role of the key (required)")
 	_ = cmd.MarkFlagRequired("role")
 	_ = cmd.RegisterFlagCompletionFunc("role", a.completeRoles())
-	cmd.Flags().StringSliceVar(&in.Tenants, "tenant-only", nil, "the role counts in this tenant only; may be repeated")
+	cmd.Flags().StringSliceVar(&in.Tenants, "tenant-only", nil, "limit the role to this tenant; may be repeated")
 	_ = cmd.RegisterFlagCompletionFunc("tenant-only", a.completeNames(tenants()))
-	cmd.Flags().StringVar(&in.Into, "into", "", "secret that the key is put into instead of being shown, as ops/ci, or in a store outside as vault/ops/ci#key; it gets a new one there in time")
-	cmd.Flags().StringVar(&in.IntoTenant, "into-tenant", "", "tenant whose secret that is")
+	cmd.Flags().StringVar(&in.Into, "into", "", "store the key in this secret instead of showing it, and rotate it there "+
+		"automatically, e.g. ops/ci, or vault/ops/ci#key for an external secret store")
+	cmd.Flags().StringVar(&in.IntoTenant, "into-tenant", "", "tenant of the --into secret")
 	_ = cmd.RegisterFlagCompletionFunc("into-tenant", a.completeNames(tenants()))
 	cmd.MarkFlagsMutuallyExclusive("into", "forever")
-	cmd.Flags().IntVar(&in.Rate, "rate", 0, "requests that it may send a node in a minute, where that is less than what the cluster allows")
-	cmd.Flags().StringSliceVar(&in.Addresses, "from", nil, "network from which it may be used, as 10.0.0.0/8; may be repeated")
+	cmd.Flags().IntVar(&in.Rate, "rate", 0, "rate limit in requests per minute and node, if lower than the cluster's limit")
+	cmd.Flags().StringSliceVar(&in.Addresses, "from", nil, "allow use only from this network, e.g. 10.0.0.0/8; may be repeated")
 	return cmd
 }
 
@@ -129,10 +135,11 @@ func setKeyCommand(a *app) *cobra.Command {
 	var rate int
 	var ch change
 	cmd := &cobra.Command{
-		Use: "set NAME", Short: "Change what an API key may do, and from where",
-		Long: `Changes what an API key may do, and from where. Its secret stays, and the change
-counts at once. You give it no more than a new key of yours could have. An
-empty --tenant-only or --from takes the bound away.`,
+		Use: "set NAME", Short: "Change an API key's role, tenants, networks or rate limit",
+		Long: `Changes an API key's role, tenants, allowed networks or rate limit. The change
+takes effect immediately, and the secret stays the same. You cannot grant more
+than you could to a new key. An empty --tenant-only or --from removes that
+restriction.`,
 		Example: "  debvisor key set ci --role viewer\n  debvisor key set ci --tenant-only shop --from 10.0.0.0/8",
 		Args:    exactly("NAME"), ValidArgsFunction: a.completeArgs(keys()),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -148,7 +155,7 @@ empty --tenant-only or --from takes the bound away.`,
 				in.Rate = &rate
 			}
 			if in == (client.KeyReach{}) {
-				return &usageError{err: errors.New("nothing is to be changed: name --role, --tenant-only, --from or --rate")}
+				return &usageError{err: errors.New("nothing to change; use --role, --tenant-only, --from or --rate")}
 			}
 			c, err := a.client()
 			if err != nil {
@@ -170,12 +177,12 @@ empty --tenant-only or --from takes the bound away.`,
 		},
 	}
 	ch.flags(cmd)
-	cmd.Flags().StringVar(&role, "role", "", "what it may do")
+	cmd.Flags().StringVar(&role, "role", "", "role of the key")
 	_ = cmd.RegisterFlagCompletionFunc("role", a.completeRoles())
-	cmd.Flags().StringSliceVar(&tenantsOnly, "tenant-only", nil, "the role counts in this tenant only; may be repeated")
+	cmd.Flags().StringSliceVar(&tenantsOnly, "tenant-only", nil, "limit the role to this tenant; may be repeated")
 	_ = cmd.RegisterFlagCompletionFunc("tenant-only", a.completeNames(tenants()))
-	cmd.Flags().StringSliceVar(&from, "from", nil, "network from which it may be used, as 10.0.0.0/8; may be repeated")
-	cmd.Flags().IntVar(&rate, "rate", 0, "requests that it may send a node in a minute; 0: as the cluster allows")
+	cmd.Flags().StringSliceVar(&from, "from", nil, "allow use only from this network, e.g. 10.0.0.0/8; may be repeated")
+	cmd.Flags().IntVar(&rate, "rate", 0, "rate limit in requests per minute and node; 0 uses the cluster's limit")
 	return cmd
 }
 
@@ -184,7 +191,7 @@ func rotateKeyCommand(a *app) *cobra.Command {
 	var life keyLife
 	var ch change
 	cmd := &cobra.Command{
-		Use: "rotate NAME", Short: "Give an API key a new secret; the old one works on for some days",
+		Use: "rotate NAME", Short: "Rotate an API key's secret, with a grace period",
 		Example: "  debvisor key rotate ci\n  debvisor key rotate ci --overlap 0s",
 		Args:    exactly("NAME"), ValidArgsFunction: a.completeArgs(keys()),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
@@ -193,14 +200,14 @@ func rotateKeyCommand(a *app) *cobra.Command {
 			if life != (keyLife{}) {
 				life.settle(a, &in)
 			}
-			return a.newSecret(&ch, "has a new secret", func(o ...client.Option) (*api.ShownSecret, error) { return c.RotateAPIKey(ctx, args[0], in, o...) })
+			return a.newSecret(&ch, "rotated", func(o ...client.Option) (*api.ShownSecret, error) { return c.RotateAPIKey(ctx, args[0], in, o...) })
 		}),
 	}
 	ch.flags(cmd)
-	cmd.Flags().DurationVar(&life.expires, "expires", 0, "how long it is valid from now on (default 90 days; one that does not expire stays so)")
-	cmd.Flags().BoolVar(&life.forever, "forever", false, "it does not expire")
+	cmd.Flags().DurationVar(&life.expires, "expires", 0, "TTL from now (default 90 days; a key that never expires is unchanged)")
+	cmd.Flags().BoolVar(&life.forever, "forever", false, "never expire the key")
 	cmd.MarkFlagsMutuallyExclusive("expires", "forever")
-	cmd.Flags().DurationVar(&overlap, "overlap", api.KeyOverlap, "how long the old secret works on")
+	cmd.Flags().DurationVar(&overlap, "overlap", api.KeyOverlap, "grace period during which the old secret still works")
 	return cmd
 }
 
@@ -220,13 +227,14 @@ func (a *app) newSecret(ch *change, became string, do func(o ...client.Option) (
 	if secret.Into != "" {
 		tenant, name := api.SplitKey(secret.Into)
 		if at, stored := api.AsStoredSecret(name); stored {
-			a.notef("key %s %s; the leader puts it into %s of tenant %s in the store %s", clean(secret.Name), became, clean(name), clean(tenant), clean(at.Store))
+			a.notef("key %s %s; the leader will write it to %s of tenant %s in secret store %s", clean(secret.Name), became, clean(name),
+				clean(tenant), clean(at.Store))
 			return nil
 		}
-		a.notef("key %s %s; it is in the secret %s of tenant %s", clean(secret.Name), became, clean(api.WrittenSecret(name)), clean(tenant))
+		a.notef("key %s %s; it is stored in secret %s of tenant %s", clean(secret.Name), became, clean(api.WrittenSecret(name)), clean(tenant))
 		return nil
 	}
-	a.notef("key %s %s; keep it safe, it is shown once:", clean(secret.Name), became)
+	a.notef("key %s %s; save it now, it is shown only once:", clean(secret.Name), became)
 	a.printf("%s\n", secret.Key)
 	return nil
 }

@@ -64,7 +64,7 @@ func licenseIssuerCommand(a *app) *cobra.Command {
 		return err
 	})
 	add, _, _ := cmd.Find([]string{"create"})
-	add.Use, add.Aliases, add.Short = "add NAME", []string{"create"}, "Accept the licenses that a key has signed"
+	add.Use, add.Aliases, add.Short = "add NAME", []string{"create"}, "Trust licenses signed by a public key"
 	add.Example = "  debvisor license issuer add provider --public-key provider.key.pub"
 	return cmd
 }
@@ -227,6 +227,6 @@ func licenseRevokeCommand(a *app) *cobra.Command {
 	})
 	ch.flags(cmd)
 	cmd.Flags().BoolVar(&force, "force", false, "revoke a license ID that is not installed")
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	return cmd
 }

@@ -91,7 +91,7 @@ func licenseIssueCommand(a *app) *cobra.Command {
 	f := cmd.Flags()
 	f.StringVar(&o.Cluster, "cluster", "", "ID of the only cluster that accepts the license (default: any cluster)")
 	f.StringSliceVar(&o.Features, "feature", api.GatedFeatures(), "features to grant, including your own")
-	f.StringSliceVar(&o.Fingerprints, "fingerprint", nil, "fingerprints of machines, one of which must be a node")
+	f.StringSliceVar(&o.Fingerprints, "fingerprint", nil, "host fingerprints, at least one of which must match a node")
 	f.DurationVar(&o.grace, "grace", 0, "days that the license still works after it expires, e.g. 14d")
 	f.StringVar(&o.Issuer, "issuer", "", "name of the provider, shown in the status")
 	f.StringVar(&o.key, "key", "", "file with the private key from license keygen")

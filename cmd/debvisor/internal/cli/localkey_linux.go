@@ -13,11 +13,11 @@ import (
 
 func (l *local) keyCommand() *cobra.Command {
 	create := &cobra.Command{
-		Use: "create NAME", Short: "Make an admin key as root of the node that leads",
-		Long: `Makes an API key that may do everything, without showing one: for the time when
-no admin key is left. It is good for a day, is shown once, and the journal tells
-on which node it was made. Only the node that leads makes one; any other says
-which that is.`,
+		Use: "create NAME", Short: "Create an emergency admin API key, as root on the leader",
+		Long: `Creates an admin API key without authentication, for when all admin keys are
+lost. Run it as root on the leader; any other node reports which node is the
+leader. The key is valid for one day and is shown once. The audit log records
+the node on which it was created.`,
 		Example: "  debvisor local key create rescue", Args: exactly("NAME"), ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			conn, err := l.dial(cmd, node.LocalKey, args[0])
@@ -30,13 +30,13 @@ which that is.`,
 				return fmt.Errorf("read the key: %w", err)
 			}
 			if !l.structured() {
-				l.notef("it is shown once and good for %v; with it, make one that stays:\n"+
-					"  debvisor key create NAME --role admin --no-owner --forever", node.LocalKeyLife)
+				l.notef("this key is shown once and is valid for %v; use it to create a permanent one:\n  debvisor key create NAME --role "+
+					"admin --no-owner --forever", node.LocalKeyLife)
 			}
 			return l.result(made, "%s", made.Key)
 		},
 	}
-	cmd := &cobra.Command{Use: "key", Short: "Admin keys, for when none is left", Example: "  debvisor local key create rescue"}
+	cmd := &cobra.Command{Use: "key", Short: "Recover access when all admin keys are lost", Example: "  debvisor local key create rescue"}
 	cmd.AddCommand(create)
 	return cmd
 }

@@ -29,28 +29,28 @@ type local struct {
 
 func localCommand(a *app) *cobra.Command {
 	l := &local{app: a, flags: node.DefaultConfig()}
-	vm := &cobra.Command{Use: "vm", Short: "VMs of this node", Example: "  debvisor local vm list"}
+	vm := &cobra.Command{Use: "vm", Short: "Manage this node's VMs while the cluster has no leader", Example: "  debvisor local vm list"}
 	vm.AddCommand(l.listCommand(), l.powerCommand(api.PowerOn), l.powerCommand(api.PowerOff), l.consoleCommand())
 	cmd := &cobra.Command{
-		Use: "local", Short: "Manage this node's VMs without a leader, or get back in",
-		Long: `Speaks with the agent of this machine alone, as root and without a key: for the
-time in which the majority of the voters is lost and every other command says
-that nobody leads. With a leader, use debvisor vm.
+		Use: "local", Short: "Manage this node's VMs without quorum, or recover access",
+		Long: `Connects directly to the agent on this host, as root and without an API key. Use
+it when the cluster has lost quorum and other commands report that there is no
+leader. Otherwise, use "debvisor vm".
 
-A VM can be managed here if no other node can have it: it is not under failover,
-and its disks lie on this machine. If other nodes see a disk of it, a guest that
-runs here can be stopped and its console opened, but it does not start again
-before the cluster has a leader. What was started or stopped is written down,
-outlasts restarts, and is handed in then. If the cluster changed the VM
-meanwhile, that counts instead.
+You can manage a VM here if no other node can run it: HA is off, and its disks
+are local to this host. If a running VM has a disk on shared storage, you can
+stop it and open its console, but not start it until the cluster has a leader.
+Starts and stops are recorded, survive restarts, and are reported to the cluster
+when it has a leader again. If the cluster changed the VM in the meantime, the
+cluster's change wins.
 
-When no admin key is left, debvisor local key create makes one on the leader.`,
+If all admin keys are lost, run "debvisor local key create" on the leader.`,
 		Example: "  debvisor local vm list\n  debvisor local vm stop web",
 	}
 	cmd.AddCommand(vm, l.keyCommand())
 	f := cmd.PersistentFlags()
 	f.StringVar(&l.file, "config", "", "configuration file of the agent (default "+configDefault+", if it exists)")
-	f.StringVar(&l.flags.DataDir, "data-dir", l.flags.DataDir, "directory of the node")
+	f.StringVar(&l.flags.DataDir, "data-dir", l.flags.DataDir, "data directory of the node")
 	_ = cmd.MarkPersistentFlagFilename("config", "hcl")
 	_ = cmd.MarkPersistentFlagDirname("data-dir")
 	return cmd
@@ -58,7 +58,7 @@ When no admin key is left, debvisor local key create makes one on the leader.`,
 
 func (l *local) listCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Short: "List the VMs of this node as the node knows them",
+		Use: "list", Short: "List this node's VMs from its local state",
 		Example: "  debvisor local vm list", Args: exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			vms, err := l.list(cmd)
@@ -72,7 +72,7 @@ func (l *local) listCommand() *cobra.Command {
 			for _, vm := range vms {
 				note := vm.Note
 				if note == "" && !vm.Asked.IsZero() {
-					note = "asked here " + age(l.now(), vm.Asked) + " ago; the cluster has yet to hear of it"
+					note = "requested locally " + age(l.now(), vm.Asked) + " ago; not yet reported to the cluster"
 				}
 				t.rows = append(t.rows, []string{vm.Tenant, vm.Name, vm.State, vm.Power, dash(note)})
 			}
@@ -104,7 +104,7 @@ func (l *local) powerCommand(power string) *cobra.Command {
 	}
 	w.flags(cmd)
 	if power == api.PowerOff {
-		cmd.Flags().BoolVar(&force, "force", false, "end the guest at once, as if its power failed")
+		cmd.Flags().BoolVar(&force, "force", false, "force stop the VM without a guest shutdown")
 	}
 	return cmd
 }
@@ -138,7 +138,7 @@ func (l *local) afterPower(cmd *cobra.Command, w *waiting, name, power string) e
 			why = ": " + vm.Note
 		}
 		return api.Errorf(api.CodeUnavailable, "is %s%s", vm.State, why).On(api.KindVM, api.Key(vm.Tenant, vm.Name)).
-			Do("the node goes on trying; look again: debvisor local vm list")
+			Do("the node keeps retrying; check with: debvisor local vm list")
 	}
 }
 
@@ -146,9 +146,9 @@ func (l *local) consoleCommand() *cobra.Command {
 	var o consoleOptions
 	cmd := &cobra.Command{
 		Use: "console NAME", Short: "Open the serial console of a VM of this node",
-		Long: `Opens the serial console of a VM of this node while the cluster has no leader.
-On a terminal, Ctrl-] leaves it. Elsewhere the input is copied to the guest and
-its output here, until either ends.`,
+		Long: `Opens the serial console of a VM on this node while the cluster has no leader.
+Press Ctrl-] to exit. Without a terminal, it connects standard input and output
+to the console until either side closes.`,
 		Example: "  debvisor local vm console web\n  debvisor local vm console web --replay --until 'login:' --timeout 2m",
 		Args:    exactly("NAME"), ValidArgsFunction: l.complete,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -203,7 +203,7 @@ func (l *local) find(cmd *cobra.Command, name string) (*agent.LocalVM, error) {
 			return &vm, nil
 		}
 	}
-	return nil, api.Errorf(api.CodeNotFound, "is no VM of this node any more").On(api.KindVM, api.Key(l.tenantName(), name))
+	return nil, api.Errorf(api.CodeNotFound, "is no longer on this node").On(api.KindVM, api.Key(l.tenantName(), name))
 }
 
 // dial opens a service of the agent of this machine.
@@ -220,16 +220,17 @@ func (l *local) dial(cmd *cobra.Command, service string, argument any) (net.Conn
 	}
 	switch {
 	case errors.Is(err, fs.ErrPermission):
-		return nil, api.Errorf(api.CodeForbidden, "this user may not speak with the agent of this machine").Do("run the command as root")
+		return nil, api.Errorf(api.CodeForbidden, "permission denied for the agent on this host").Do("run the command as root")
 	case err != nil:
-		return nil, api.Errorf(api.CodeUnavailable, "no agent with VMs answers in %s", config.DataDir).Do("see whether it runs: debvisor doctor")
+		return nil, api.Errorf(api.CodeUnavailable, "no agent that runs VMs is reachable in %s", config.DataDir).
+			Do("check that it is running: debvisor doctor")
 	}
 	ctx, cancel := context.WithTimeout(cmd.Context(), tunnel.OpenWait)
 	defer cancel()
 	if err := tunnel.Begin(ctx, conn, service, argument); err != nil {
 		_ = conn.Close()
 		if _, refused := errors.AsType[*api.Error](err); !refused {
-			err = api.Errorf(api.CodeUnavailable, "the agent of this machine does not answer: %v", err).Do("try again")
+			err = api.Errorf(api.CodeUnavailable, "the agent on this host is not responding: %v", err).Do("retry the command")
 		}
 		return nil, err
 	}

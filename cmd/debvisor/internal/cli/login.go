@@ -21,19 +21,18 @@ import (
 func loginCommand(a *app) *cobra.Command {
 	var file, codeFile, provider string
 	cmd := &cobra.Command{
-		Use: "login [USER]", Short: "Sign in with a password, or at a provider",
-		Long: `Signs in. The session is kept for 12 hours in a private file in your
-configuration directory, and is used where neither DEBVISOR_KEY nor
-DEBVISOR_KEY_FILE names a key. The password, and the code of a second factor
-where you have one, come from the terminal or from files (-: standard input),
-never from arguments. With --oidc you sign in at a provider, with a browser on
-any device.`,
+		Use: "login [USER]", Short: "Sign in with a password or single sign-on (SSO)",
+		Long: `Signs in and saves the session for 12 hours in a private file in your
+configuration directory. The session is used unless DEBVISOR_KEY or
+DEBVISOR_KEY_FILE is set. The password and MFA code are read from a prompt or
+from files (- for standard input), never from arguments. With --oidc, you sign
+in through an SSO provider, using a browser on any device.`,
 		Example: "  debvisor login ada\n  debvisor login --oidc corp\n  debvisor vm list\n  debvisor logout",
 		Args:    between(0, 1, "USER"), ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case (provider == "") == (len(args) == 0):
-				return usage(cmd, "either USER or --oidc says who signs in")
+				return usage(cmd, "specify either USER or --oidc")
 			case provider != "":
 				return a.loginWithDevice(cmd.Context(), provider)
 			}
@@ -52,10 +51,10 @@ any device.`,
 			return a.signedIn(cmd.Context(), in)
 		},
 	}
-	cmd.Flags().StringVar(&provider, "oidc", "", "provider to sign in at")
+	cmd.Flags().StringVar(&provider, "oidc", "", "name of the SSO (OIDC) provider to sign in with")
 	_ = cmd.RegisterFlagCompletionFunc("oidc", cobra.NoFileCompletions)
 	cmd.Flags().StringVar(&file, "password-file", "", "file with the password")
-	cmd.Flags().StringVar(&codeFile, "code-file", "", "file with a code of the second factor")
+	cmd.Flags().StringVar(&codeFile, "code-file", "", "file with an MFA code")
 	cmd.MarkFlagsMutuallyExclusive("oidc", "code-file")
 	cmd.MarkFlagsMutuallyExclusive("oidc", "password-file")
 	return cmd
@@ -78,15 +77,15 @@ func (a *app) signedIn(ctx context.Context, in *api.SignedIn) error {
 	}
 	in.Token = ""
 	if a.env("DEBVISOR_KEY") != "" || a.env("DEBVISOR_KEY_FILE") != "" {
-		a.notef("note: DEBVISOR_KEY or DEBVISOR_KEY_FILE is set and goes before the session")
+		a.notef("note: DEBVISOR_KEY or DEBVISOR_KEY_FILE is set and takes precedence over the session")
 	}
 	if in.First {
-		a.notef("choose a password of your own before anything else: debvisor password")
+		a.notef("you must change your password first; run: debvisor password")
 	}
 	if in.Enrol && !in.First {
-		a.notef("turn your second factor on before anything else: debvisor factor enable")
+		a.notef("you must enable MFA first; run: debvisor mfa enable")
 	}
-	return a.result(in, "signed in as %s; the session ends %s", clean(in.User), until(a.now(), in.Expires))
+	return a.result(in, "signed in as %s; the session expires %s", clean(in.User), until(a.now(), in.Expires))
 }
 
 // signIn signs in, and asks for a code if the user has a second factor.
@@ -106,7 +105,7 @@ func (a *app) signIn(ctx context.Context, c *client.Client, user, password, code
 	if err == nil || code != "" || !a.asking || api.CodeOf(err) != api.CodeUnauthenticated || api.AsError(err).Field != "code" {
 		return in, err
 	}
-	if code, err = a.secret("code of your second factor", "", false); err != nil {
+	if code, err = a.secret("MFA code", "", false); err != nil {
 		return nil, err
 	}
 	return c.SignIn(ctx, user, password, code)
@@ -115,7 +114,7 @@ func (a *app) signIn(ctx context.Context, c *client.Client, user, password, code
 func logoutCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use: "logout", Short: "Sign out", Example: "  debvisor logout",
-		Long: "Ends the session that debvisor login began, and removes its file.",
+		Long: `Ends the session created by "debvisor login" and removes its file.`,
 		Args: exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			token, err := a.keptSession()
@@ -123,7 +122,7 @@ func logoutCommand(a *app) *cobra.Command {
 				return err
 			}
 			if token == "" {
-				return api.Errorf(api.CodeNotFound, "nobody is signed in here").Do("sign in with: debvisor login USER")
+				return api.Errorf(api.CodeNotFound, "you are not signed in").Do("sign in with: debvisor login USER")
 			}
 			c, err := a.clientAs(token, requestTimeout)
 			if err != nil {
@@ -143,7 +142,7 @@ func logoutCommand(a *app) *cobra.Command {
 
 func whoAmICommand(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use: "whoami", Short: "Tell who the cluster takes you for", Example: "  debvisor whoami\n  debvisor whoami -o json",
+		Use: "whoami", Short: "Show your identity, roles and tenants", Example: "  debvisor whoami\n  debvisor whoami -o json",
 		Args: exactly(),
 		RunE: a.with(func(ctx context.Context, c *client.Client, _ []string) error {
 			id, err := c.WhoAmI(ctx)
@@ -156,10 +155,10 @@ func whoAmICommand(a *app) *cobra.Command {
 			}
 			factor := ""
 			if id.SecondFactor {
-				factor = "; signed in with a second factor"
+				factor = "; signed in with MFA"
 			}
 			if id.Owner != "" {
-				factor = "; as far as " + id.Owner + " may, whom the key belongs to"
+				factor = "; limited to the permissions of the key's owner (" + id.Owner + ")"
 			}
 			return a.result(id, "%s: %s in %s%s", clean(id.Principal), clean(strings.Join(id.Roles, ", ")), clean(where), clean(factor))
 		}),
@@ -170,11 +169,11 @@ func passwordCommand(a *app) *cobra.Command {
 	var currentFile, file string
 	var ch change
 	cmd := &cobra.Command{
-		Use: "password", Short: "Change your own password; your other sessions end",
+		Use: "password", Short: "Change your password and sign out your other sessions",
 		Example: "  debvisor password\n  debvisor password --current-file old --password-file new",
 		Args:    exactly(),
 		RunE: a.with(func(ctx context.Context, c *client.Client, _ []string) error {
-			current, err := a.secret("present password", currentFile, false)
+			current, err := a.secret("current password", currentFile, false)
 			if err != nil {
 				return err
 			}
@@ -184,13 +183,13 @@ func passwordCommand(a *app) *cobra.Command {
 			}
 			planned, err := ch.do(a, func(o ...client.Option) error { return c.ChangePassword(ctx, current, password, o...) })
 			if err == nil && !planned {
-				a.notef("the password is changed")
+				a.notef("password changed")
 			}
 			return err
 		}),
 	}
 	ch.flags(cmd)
-	cmd.Flags().StringVar(&currentFile, "current-file", "", "file with the present password")
+	cmd.Flags().StringVar(&currentFile, "current-file", "", "file with the current password")
 	cmd.Flags().StringVar(&file, "password-file", "", "file with the new password")
 	return cmd
 }
@@ -217,15 +216,15 @@ func (a *app) secret(what, file string, twice bool) (string, error) {
 	}
 	stdin, ok := a.in.(*os.File)
 	if !a.asking || !ok {
-		return "", &usageError{err: fmt.Errorf("no %s: this is no terminal, so name a file that holds it", what)}
+		return "", &usageError{err: fmt.Errorf("cannot prompt for the %s without a terminal; pass it in a file", what)}
 	}
 	first, err := a.askSecret(stdin, what+": ")
 	if err != nil || !twice {
 		return first, err
 	}
-	second, err := a.askSecret(stdin, "again: ")
+	second, err := a.askSecret(stdin, "repeat to confirm: ")
 	if err == nil && first != second {
-		err = &usageError{err: fmt.Errorf("the two differ")}
+		err = &usageError{err: fmt.Errorf("the entries do not match")}
 	}
 	return first, err
 }
@@ -280,7 +279,7 @@ func (a *app) keepSession(token string) error {
 		return err
 	}
 	if name == "" {
-		return errors.New("keep the session: there is no configuration directory; set XDG_CONFIG_HOME or HOME")
+		return errors.New("save the session: there is no configuration directory; set XDG_CONFIG_HOME or HOME")
 	}
 	if token == "" {
 		if err := os.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -289,7 +288,7 @@ func (a *app) keepSession(token string) error {
 		return nil
 	}
 	if err := os.MkdirAll(filepath.Dir(name), 0o700); err != nil {
-		return fmt.Errorf("keep the session: %w", err)
+		return fmt.Errorf("save the session: %w", err)
 	}
 	return writePrivate(name, []byte(token+"\n"))
 }

@@ -59,10 +59,10 @@ before a negative value.`,
 		return a.result(sample, "%s %s recorded", sample.Type, sample.Name)
 	})
 	f := cmd.Flags()
-	f.StringVar(&at, "at", "", "Record a gauge at this time, up to 1h ago (default: now)")
-	f.Float64SliceVar(&sample.Buckets, "buckets", nil, "Upper bounds of a histogram's buckets; without it, 0.005 to 10")
-	f.StringArrayVar(&labels, "label", nil, "Set a label, as KEY=VALUE; may be repeated")
-	f.StringVar(&sample.Type, "type", series.Gauge, "Type of the metric: gauge, counter or histogram")
+	f.StringVar(&at, "at", "", "record a gauge at this time, up to 1h ago (default: now)")
+	f.Float64SliceVar(&sample.Buckets, "buckets", nil, "upper bounds of a histogram's buckets; 0.005 to 10 if omitted")
+	f.StringArrayVar(&labels, "label", nil, "set a label, as KEY=VALUE; may be repeated")
+	f.StringVar(&sample.Type, "type", series.Gauge, "type of the metric: gauge, counter or histogram")
 	return cmd
 }
 
@@ -88,9 +88,9 @@ type metricRange struct {
 }
 
 func (r *metricRange) flags(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&r.at, "at", "", "End at this time, or this long ago (default: now)")
-	cmd.Flags().DurationVar(&r.since, "since", 0, "Show the history of this long, e.g. 6h or 30d (default: one value)")
-	cmd.Flags().DurationVar(&r.step, "step", 0, "Time between two points (default: 1m, 5m or 1h, to suit --since)")
+	cmd.Flags().StringVar(&r.at, "at", "", "end at this time, or this long ago (default: now)")
+	cmd.Flags().DurationVar(&r.since, "since", 0, "show this much history, e.g. 6h or 30d (default: one value)")
+	cmd.Flags().DurationVar(&r.step, "step", 0, "time between two points (default: 1m, 5m or 1h, to suit --since)")
 }
 
 func (r *metricRange) show(ctx context.Context, a *app, c *client.Client, cmd *cobra.Command, expr string) error {
@@ -214,7 +214,7 @@ NAME gives the mean of each step; NAME:min and NAME:max give the extremes.`,
 		return r.show(ctx, a, c, cmd, "{"+strings.Join(matchers, ",")+"}")
 	})
 	r.flags(cmd)
-	cmd.Flags().StringArrayVar(&pairs, "label", nil, "Show only series with this label, as KEY=VALUE; may be repeated")
+	cmd.Flags().StringArrayVar(&pairs, "label", nil, "show only series with this label, as KEY=VALUE; may be repeated")
 	return cmd
 }
 
@@ -259,7 +259,7 @@ func metricListCommand(a *app) *cobra.Command {
 			}
 		}),
 	}
-	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "Show the list again whenever it changes")
+	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "refresh the list whenever it changes")
 	return cmd
 }
 
@@ -289,7 +289,7 @@ func metricDeleteCommand(a *app) *cobra.Command {
 		Example: "  debvisor metric delete queue_length", Args: exactly("NAME"),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
 			if !yes {
-				if ok, err := a.confirm("Permanently delete the history of "+clean(args[0])+"?", true); err != nil || !ok {
+				if ok, err := a.confirm("permanently delete the history of "+clean(args[0])+"?", true); err != nil || !ok {
 					return err
 				}
 			}
@@ -299,6 +299,6 @@ func metricDeleteCommand(a *app) *cobra.Command {
 			return a.result(map[string]string{"deleted": args[0]}, "metric %s deleted", clean(args[0]))
 		}),
 	}
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "Do not ask for confirmation")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	return cmd
 }

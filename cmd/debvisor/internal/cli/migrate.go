@@ -18,12 +18,12 @@ func migrateCommand(a *app) *cobra.Command {
 	var ch change
 	var w waiting
 	cmd := &cobra.Command{
-		Use: "migrate NAME", Short: "Move a VM to another node, without stopping it",
-		Long: `Moves a running VM to another node. The guest goes on executing while its memory
-is copied, stands still for a moment, and goes on at the destination. Whatever
-keeps it from moving is told before anything has moved. A VM that is off moves
-too. Snapshots go along with their disks. Ctrl-C ends the waiting, not the
-migration: cancel that with "debvisor task cancel".`,
+		Use: "migrate NAME", Short: "Migrate a VM to another node (live migration)",
+		Long: `Migrates a VM to another node. A running VM keeps running while its memory is
+copied, and pauses briefly for the switchover. Stopped VMs can be migrated too.
+Problems that would block the migration are reported before it starts. Snapshots
+move with their disks. Ctrl-C only stops waiting; to cancel the migration, use
+"debvisor task cancel".`,
 		Example: "  debvisor vm migrate web\n  debvisor vm migrate web --to node2 --plan\n  debvisor vm migrate db --to node3 --copy-storage --bandwidth-limit 100MiB",
 		Args:    exactly("NAME"), ValidArgsFunction: a.completeArgs(vms()),
 		RunE: a.with(func(ctx context.Context, c *client.Client, names []string) error {
@@ -35,7 +35,7 @@ migration: cancel that with "debvisor task cancel".`,
 				args.BandwidthBytesMax = bytes
 			}
 			if downtime < 0 || downtime > 0 && downtime < time.Millisecond {
-				return &usageError{err: fmt.Errorf("--downtime-limit is %v: 1ms or more is allowed", downtime)}
+				return &usageError{err: fmt.Errorf("--downtime-limit is %v; it must be at least 1ms", downtime)}
 			}
 			args.DowntimeLimitMS = downtime.Milliseconds()
 			return a.migrate(ctx, c, &ch, &w, names[0], args)
@@ -44,11 +44,11 @@ migration: cancel that with "debvisor task cancel".`,
 	ch.flags(cmd)
 	w.flagsFor(cmd, api.MigrationDeadline)
 	f := cmd.Flags()
-	f.StringVar(&args.Node, "to", "", "destination (default: placement chooses)")
-	f.DurationVar(&downtime, "downtime-limit", 0, fmt.Sprintf("longest pause to aim at (0: %dms)", api.DowntimeLimitMSDefault))
-	f.StringVar(&bandwidth, "bandwidth-limit", "", "at most so many bytes a second, as 100MiB (default: no limit)")
-	f.BoolVar(&args.AutoConverge, "auto-converge", false, "slow the guest down while it changes memory faster than it is copied")
-	f.BoolVar(&args.CopyStorage, "copy-storage", false, "copy disks along that only the present node sees")
+	f.StringVar(&args.Node, "to", "", "target node (default: chosen automatically)")
+	f.DurationVar(&downtime, "downtime-limit", 0, fmt.Sprintf("maximum downtime to aim for (default %dms)", api.DowntimeLimitMSDefault))
+	f.StringVar(&bandwidth, "bandwidth-limit", "", "maximum transfer rate per second, e.g. 100MiB (default: no limit)")
+	f.BoolVar(&args.AutoConverge, "auto-converge", false, "throttle the guest if it changes memory faster than it can be copied")
+	f.BoolVar(&args.CopyStorage, "copy-storage", false, "also copy disks that are on local storage")
 	_ = cmd.RegisterFlagCompletionFunc("to", a.completeNames(nodes()))
 	return cmd
 }

@@ -20,7 +20,8 @@ type moment struct {
 }
 
 func momentFlag(cmd *cobra.Command, name *string) {
-	cmd.Flags().StringVar(name, "snapshot", "", "copy the disks as they were at this snapshot (default: as they are; of a VM that runs at one that is taken for it)")
+	cmd.Flags().StringVar(name, "snapshot", "",
+		"copy the disks from this snapshot (default: their current state, using a temporary snapshot if the VM is running)")
 }
 
 // needsMoment reports whether a snapshot has to be taken to copy the VM's disks.
@@ -59,7 +60,7 @@ func (a *app) planMoment(ctx context.Context, c *client.Client, ch *change, vm *
 		return err
 	})
 	if err == nil && !a.structured() {
-		a.printf("  its disks are copied as they are at that snapshot, which is then deleted\n")
+		a.printf("  the disks are copied from this snapshot, which is then deleted\n")
 	}
 	return err
 }
@@ -78,7 +79,7 @@ func (m *moment) abandon(ctx context.Context, a *app, c *client.Client) {
 	defer cancel()
 	all, err := c.Snapshots(within, m.vm.Tenant, m.vm.Name)
 	if err != nil {
-		m.stays(a, "may stay", err)
+		m.stays(a, "may still exist", err)
 		return
 	}
 	for _, s := range all.Items {
@@ -106,7 +107,7 @@ func (m *moment) drop(ctx context.Context, a *app, c *client.Client) {
 		_, err = a.waitTask(ctx, c, action.Task.Name)
 	}
 	if err != nil && api.CodeOf(err) != api.CodeNotFound {
-		m.stays(a, "stays", err)
+		m.stays(a, "was not deleted", err)
 	}
 }
 
@@ -114,12 +115,12 @@ func (m *moment) drop(ctx context.Context, a *app, c *client.Client) {
 // why it does not end at once: a second signal has its usual effect.
 func (m *moment) after(ctx context.Context, a *app) (context.Context, context.CancelFunc) {
 	if ctx.Err() != nil {
-		a.notef("deleting snapshot %s, which was taken for the copy", m.snapshot)
+		a.notef("deleting temporary snapshot %s", m.snapshot)
 	}
 	return context.WithTimeout(context.WithoutCancel(ctx), waitDefault)
 }
 
 // stays names the snapshot with the command that deletes it.
 func (m *moment) stays(a *app, how string, err error) {
-	a.notef("snapshot %s %s, delete it with: debvisor vm snapshot delete %s %s (%v)", m.snapshot, how, clean(m.vm.Name), m.snapshot, err)
+	a.notef("snapshot %s %s; delete it with: debvisor vm snapshot delete %s %s (%v)", m.snapshot, how, clean(m.vm.Name), m.snapshot, err)
 }

@@ -107,7 +107,7 @@ func (a *app) caCertificates() (certificates []byte, err error) {
 func (a *app) scrapeTargets(ctx context.Context) (targets []promexport.Target) {
 	status, err := a.configuredCluster(ctx)
 	if err != nil {
-		a.notef("the nodes are unknown: %s\ncheck the targets and ca_file in %s", clean(err.Error()), promexport.ConfigFile)
+		a.notef("cannot list the nodes: %s\ncheck the targets and ca_file in %s", clean(err.Error()), promexport.ConfigFile)
 		for _, address := range a.addresses() {
 			targets = append(targets, promexport.Target{Address: hostAndPort(address)})
 		}

@@ -20,11 +20,11 @@ func drainCommand(a *app) *cobra.Command {
 	var ch change
 	w := waiting{}
 	cmd := &cobra.Command{
-		Use: "drain NAME", Short: "Move every VM off a node, and keep new ones away",
-		Long: `Moves every running VM off a node by live migration, the most important first,
-and keeps new ones away until "debvisor node undrain". VMs that are off leave
-it last, with what only this node has of them; one that cannot is counted, and
-stays. Cancel it as any task: what has moved stays where it is.`,
+		Use: "drain NAME", Short: "Migrate all VMs off a node and cordon it",
+		Long: `Live-migrates all running VMs off a node, highest priority first, and cordons
+the node until "debvisor node undrain". Stopped VMs are moved last, with their
+local data; those that cannot be moved stay, and their number is reported. If
+you cancel the task, VMs that have already moved stay on their new nodes.`,
 		Example: "  debvisor node drain node2 --reason 'new memory'\n  debvisor node drain node2 --plan",
 		Args:    exactly("NAME"), ValidArgsFunction: a.completeArgs(nodes()),
 		RunE: a.with(func(ctx context.Context, c *client.Client, names []string) error {
@@ -41,8 +41,8 @@ stays. Cancel it as any task: what has moved stays where it is.`,
 	}
 	ch.flags(cmd)
 	w.flagsFor(cmd, movesTimeout)
-	cmd.Flags().StringVar(&args.Reason, "reason", "", "shown with the node while it is in maintenance")
-	cmd.Flags().IntVar(&args.Parallel, "parallel", 0, "moves at a time (0: moves_per_node of the cluster's config)")
+	cmd.Flags().StringVar(&args.Reason, "reason", "", "reason to show while the node is in maintenance")
+	cmd.Flags().IntVar(&args.Parallel, "parallel", 0, "number of concurrent migrations (default: the cluster's moves_per_node)")
 	return cmd
 }
 
@@ -66,10 +66,9 @@ func balanceCommand(a *app) *cobra.Command {
 	var ch change
 	w := waiting{}
 	cmd := &cobra.Command{
-		Use: "balance", Short: "Propose moves that even out how full the nodes are",
-		Long: `Proposes live migrations that even out how full the nodes are, and says of each
-what it gains. With --run they are carried out. A VM that is no longer where it
-was when a move begins is left out.`,
+		Use: "balance", Short: "Rebalance VMs across nodes with live migration",
+		Long: `Proposes live migrations that balance the load across nodes, and shows the gain
+of each. --run starts them. A VM that has moved in the meantime is skipped.`,
 		Example: "  debvisor balance\n  debvisor balance --run --moves 3",
 		Args:    exactly(),
 		RunE: a.with(func(ctx context.Context, c *client.Client, _ []string) error {
@@ -88,7 +87,7 @@ was when a move begins is left out.`,
 				a.notef("%s", strings.TrimSuffix(a.balanceText(b), "\n"))
 			}
 			if !yes && !ch.plan {
-				if ok, err := a.confirm(fmt.Sprintf("carry out %d moves?", len(b.Moves)), true); err != nil || !ok {
+				if ok, err := a.confirm(fmt.Sprintf("run %d migrations?", len(b.Moves)), true); err != nil || !ok {
 					return err
 				}
 			}
@@ -100,15 +99,15 @@ was when a move begins is left out.`,
 			if err != nil || planned {
 				return err
 			}
-			return a.followTask(ctx, c, &w, action.Task, "moves are done")
+			return a.followTask(ctx, c, &w, action.Task, "rebalancing is complete")
 		}),
 	}
 	ch.flags(cmd)
 	w.flagsFor(cmd, movesTimeout)
-	cmd.Flags().BoolVar(&run, "run", false, "carry out the moves")
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
-	cmd.Flags().IntVar(&most, "moves", 0, fmt.Sprintf("how many moves at most (0: %d)", api.BalanceMovesMax))
-	cmd.Flags().IntVar(&parallel, "parallel", 0, "moves that one node takes part in at a time (0: moves_per_node of the cluster's config)")
+	cmd.Flags().BoolVar(&run, "run", false, "run the proposed migrations")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
+	cmd.Flags().IntVar(&most, "moves", 0, fmt.Sprintf("maximum number of migrations (default %d)", api.BalanceMovesMax))
+	cmd.Flags().IntVar(&parallel, "parallel", 0, "number of concurrent migrations per node (default: the cluster's moves_per_node)")
 	return cmd
 }
 

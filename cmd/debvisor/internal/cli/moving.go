@@ -59,7 +59,7 @@ func (m *moving) Read(p []byte) (int, error) {
 // follow opens the console on the node where the VM is now. The node that is
 // asked may learn of the move a moment later than the one that told us.
 func (m *moving) follow() error {
-	m.notef("\r\nthe VM moved to another node; the console follows\r")
+	m.notef("\r\nthe VM migrated to another node; reconnecting the console\r")
 	for try := 0; ; try++ {
 		conn, err := m.open(true)
 		if err == nil {

@@ -108,7 +108,7 @@ func bridgesText(n *api.NodeNetwork) string {
 func networkText(n *api.NodeNetwork) string {
 	var out []string
 	if !n.Stateful && n.Reason != "" {
-		out = append(out, "no firewalls: "+n.Reason)
+		out = append(out, "firewalls unavailable: "+n.Reason)
 	}
 	for _, p := range n.Problems {
 		out = append(out, p.Network+": "+p.Reason)
@@ -128,7 +128,9 @@ func onOff(on bool) string {
 
 func networkCommand(a *app) *cobra.Command {
 	n := networks()
-	return n.command(a, createNetworkCommand(a), n.deleteCommand(a, ""))
+	cmd := n.command(a, createNetworkCommand(a), n.deleteCommand(a, ""))
+	cmd.Short = "Manage networks (bridge, VLAN, NAT, isolated)"
+	return cmd
 }
 
 func createNetworkCommand(a *app) *cobra.Command {
@@ -140,22 +142,22 @@ func createNetworkCommand(a *app) *cobra.Command {
 			"  debvisor network create inside --driver nat --subnet 10.80.0.0/24",
 		flags: func(cmd *cobra.Command) {
 			f := cmd.Flags()
-			f.StringVar(&v.Driver, "driver", v.Driver, "bridge, vlan, isolated or nat")
-			f.StringVar(&v.Bridge, "bridge", "", "device on each node; of vlan the bridge that carries it; isolated and nat need none")
-			f.IntVar(&v.VLAN, "vlan", 0, "of driver vlan: 1 to 4094")
-			f.StringSliceVar(&v.Subnets, "subnet", nil, "whose addresses the cluster gives out, as 10.80.0.0/24; may be repeated, once for IPv6")
-			f.StringSliceVar(&v.Ranges, "range", nil, "of addresses to give out, as 10.80.0.100-10.80.0.199 (default: the whole subnet)")
-			f.StringVar(&v.AntiSpoof, "anti-spoof", "", "on or off: guests send only from their own addresses (default: on with a subnet or a bridge)")
-			f.BoolVar(&v.Uplink, "uplink", false, "only nodes whose bridge has a port to the outside take its VMs")
-			f.IntVar(&v.MTU, "mtu", 0, "largest packet (default: the kernel's)")
-			f.StringVar(&v.Description, "description", "", "for people")
+			f.StringVar(&v.Driver, "driver", v.Driver, "network driver: bridge, vlan, isolated or nat")
+			f.StringVar(&v.Bridge, "bridge", "", "bridge device on each node; required for the bridge and vlan drivers")
+			f.IntVar(&v.VLAN, "vlan", 0, "VLAN ID, 1 to 4094 (vlan driver)")
+			f.StringSliceVar(&v.Subnets, "subnet", nil, "subnet to assign addresses from, e.g. 10.80.0.0/24; repeat once to add an IPv6 subnet")
+			f.StringSliceVar(&v.Ranges, "range", nil, "address range to assign, e.g. 10.80.0.100-10.80.0.199 (default: the whole subnet)")
+			f.StringVar(&v.AntiSpoof, "anti-spoof", "", "anti-spoofing filter: on or off (default: on with a subnet or a bridge)")
+			f.BoolVar(&v.Uplink, "uplink", false, "place VMs only on nodes whose bridge has an uplink port")
+			f.IntVar(&v.MTU, "mtu", 0, "MTU in bytes (default: the kernel's)")
+			f.StringVar(&v.Description, "description", "", "description of the network")
 			_ = cmd.RegisterFlagCompletionFunc("driver", cobra.FixedCompletions(
 				[]string{api.NetworkBridge, api.NetworkVLAN, api.NetworkIsolated, api.NetworkNAT}, cobra.ShellCompDirectiveNoFileComp))
 			_ = cmd.RegisterFlagCompletionFunc("anti-spoof", cobra.FixedCompletions([]string{api.SwitchOn, api.SwitchOff}, cobra.ShellCompDirectiveNoFileComp))
 		},
 		build: func(_ context.Context, cmd *cobra.Command, _ *client.Client) (*api.Network, error) {
 			if v.Bridge == "" && !v.Local() {
-				return nil, usage(cmd, "a network of driver %s needs --bridge", v.Driver)
+				return nil, usage(cmd, "the %s driver requires --bridge", v.Driver)
 			}
 			return &v, nil
 		},

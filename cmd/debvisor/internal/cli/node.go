@@ -28,9 +28,9 @@ func nodes() *noun[api.Node] {
 		{title: "MAINTENANCE", wide: true, value: func(_ *app, v *api.Node) string { return dash(v.Maintenance) }},
 		{title: "VERSION", wide: true, value: func(_ *app, v *api.Node) string { return dash(v.Version) }},
 		{title: "ZONE", wide: true, value: func(_ *app, v *api.Node) string { return dash(v.Zone) }},
-		{title: "FAILOVER", wide: true, value: func(_ *app, v *api.Node) string { return failoverText(v) }},
-		{title: "BOARD", wide: true, value: func(_ *app, v *api.Node) string { return boardText(&v.Board) }},
-		{title: "TIMES", wide: true, value: func(_ *app, v *api.Node) string { return timesText(v) }},
+		{title: "FENCING", wide: true, value: func(_ *app, v *api.Node) string { return failoverText(v) }},
+		{title: "BMC", wide: true, value: func(_ *app, v *api.Node) string { return boardText(&v.Board) }},
+		{title: "HA TIMEOUT", wide: true, value: func(_ *app, v *api.Node) string { return timesText(v) }},
 		{title: "EPOCH", wide: true, value: func(_ *app, v *api.Node) string { return strconv.FormatUint(v.Epoch, 10) }},
 		{title: "BRIDGES", wide: true, value: func(_ *app, v *api.Node) string { return bridgesText(&v.Network) }},
 		{title: "NETWORK", wide: true, value: func(_ *app, v *api.Node) string { return networkText(&v.Network) }},
@@ -41,6 +41,9 @@ func nodes() *noun[api.Node] {
 
 func nodeState(v *api.Node) string {
 	parts := []string{v.Lease}
+	if v.Lease == api.NodeFenced && v.Lost {
+		parts[0] = "unreachable" // nothing has confirmed that its host is off
+	}
 	if v.Witness {
 		parts = append(parts, "witness")
 	}
@@ -64,12 +67,14 @@ func failoverText(v *api.Node) string {
 	switch {
 	case v.Witness:
 		return "-"
-	case v.Class() != api.HostClassD && strings.Contains(v.HostClassText, watchdogSoft):
-		return "class " + v.Class() + " " + watchdogSoft
-	case v.Class() != api.HostClassD:
-		return "class " + v.Class()
+	case v.Class() == api.HostClassD:
+		return "none (class D): " + cmp.Or(v.HostClassText, "no reason reported")
 	}
-	return "none (class D): " + cmp.Or(v.HostClassText, "the node has not said why")
+	methods := map[string]string{api.HostClassA: "watchdog and storage", api.HostClassB: "watchdog", api.HostClassC: "storage"}[v.Class()]
+	if strings.Contains(v.HostClassText, watchdogSoft) {
+		methods = strings.Replace(methods, "watchdog", "software watchdog", 1)
+	}
+	return methods + " (class " + v.Class() + ")"
 }
 
 // timesText is after which silence the node is given up, and what is not calm about that.
@@ -78,7 +83,7 @@ func timesText(v *api.Node) string {
 	if f.Expiry == 0 {
 		return "-"
 	}
-	text := fmt.Sprintf("given up after %s (%s)", f.Expiry, profileText(f.Profile))
+	text := fmt.Sprintf("%s (%s)", f.Expiry, profileText(f.Profile))
 	if f.Warning != "" && v.Class() != api.HostClassD {
 		text += "; " + f.Warning
 	}
@@ -88,7 +93,7 @@ func timesText(v *api.Node) string {
 // profileText names a profile of times.
 func profileText(profile string) string {
 	if profile == "" {
-		return "times of its own"
+		return "custom timing"
 	}
 	return "profile " + profile
 }
@@ -121,18 +126,21 @@ func poolText(pools []api.PoolStatus) string {
 func nodeCommand(a *app) *cobra.Command {
 	n := nodes()
 	showUnreachable(n)
-	return n.command(a, tokenCommand(a), removeNodeCommand(a), nodeDomainsCommand(a),
-		scheduleCommand(a, "cordon", nil, "Keep new VMs away from a node", true),
-		scheduleCommand(a, "uncordon", []string{"undrain"}, "Let new VMs onto a node again, and end its maintenance", false), drainCommand(a), renewNodeCommand(a),
+	cmd := n.command(a, tokenCommand(a), removeNodeCommand(a), nodeDomainsCommand(a),
+		scheduleCommand(a, "cordon", nil, "Stop placing new VMs on a node", true),
+		scheduleCommand(a, "uncordon", []string{"undrain"}, "Allow new VMs on a node again, and end its maintenance", false), drainCommand(a),
+		renewNodeCommand(a),
 		labelNodeCommand(a), confirmOffCommand(a), powerNodeCommand(a), nodeStatsCommand(a), logLevelCommand(a))
+	cmd.Short = "Manage nodes: join tokens, drain, maintenance, power"
+	return cmd
 }
 
 func tokenCommand(a *app) *cobra.Command {
 	var witness bool
 	var ch change
 	cmd := &cobra.Command{
-		Use: "token", Short: "Make a token that admits one node",
-		Long:    fmt.Sprintf("Makes a token that admits one node, once, within %v. It is shown once.", api.JoinTokenLife),
+		Use: "token", Short: "Create a join token for a new node",
+		Long:    fmt.Sprintf("Creates a single-use join token that is valid for %v. It is shown once.", api.JoinTokenLife),
 		Example: "  debvisor node token\n  debvisor join $(debvisor node token -o json | jq -r .token)@HOST:7443",
 		Args:    exactly(),
 		RunE: a.with(func(ctx context.Context, c *client.Client, _ []string) error {
@@ -157,7 +165,7 @@ func tokenCommand(a *app) *cobra.Command {
 		}),
 	}
 	ch.flags(cmd)
-	cmd.Flags().BoolVar(&witness, "witness", false, "for a node that votes and runs no guests")
+	cmd.Flags().BoolVar(&witness, "witness", false, "create the token for a witness node, which votes but runs no VMs")
 	return cmd
 }
 
@@ -166,14 +174,14 @@ func removeNodeCommand(a *app) *cobra.Command {
 	var force, yes bool
 	var ch change
 	cmd := &cobra.Command{
-		Use: "remove NAME", Aliases: []string{"delete"}, Short: "End the membership of a node for good",
-		Long: `Ends the membership of a node for good: its process stops, and its identity
-may not come back. To use the machine again, run debvisor reset on it and join.`,
-		Example: "  debvisor node remove node3 --reason 'goes back to the vendor'",
+		Use: "remove NAME", Aliases: []string{"delete"}, Short: "Permanently remove a node from the cluster",
+		Long: `Permanently removes a node from the cluster. Its agent stops, and its identity
+cannot be reused. To reuse the host, run "debvisor reset" on it and join again.`,
+		Example: "  debvisor node remove node3 --reason 'returned to the vendor'",
 		Args:    exactly("NAME"), ValidArgsFunction: a.completeArgs(nodes()),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
 			if !yes && !ch.plan {
-				if ok, err := a.confirm("remove node "+clean(args[0])+" for good?", true); err != nil || !ok {
+				if ok, err := a.confirm("remove node "+clean(args[0])+" permanently?", true); err != nil || !ok {
 					return err
 				}
 			}
@@ -185,9 +193,9 @@ may not come back. To use the machine again, run debvisor reset on it and join.`
 		}),
 	}
 	ch.flags(cmd)
-	cmd.Flags().StringVar(&reason, "reason", "", "why, for the journal and for the node itself")
-	cmd.Flags().BoolVar(&force, "force", false, "remove it although it holds volumes; they are lost until it joins again")
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	cmd.Flags().StringVar(&reason, "reason", "", "reason to record in the audit log and report to the node")
+	cmd.Flags().BoolVar(&force, "force", false, "remove the node even if it has volumes; they are unavailable until it joins again")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	return cmd
 }
 
@@ -203,7 +211,7 @@ func scheduleCommand(a *app, verb string, aliases []string, short string, unsche
 	}
 	ch.flags(cmd)
 	if unschedulable {
-		cmd.Flags().StringVar(&reason, "maintenance", "", "put the node into maintenance, for this reason")
+		cmd.Flags().StringVar(&reason, "maintenance", "", "put the node into maintenance with this reason")
 	}
 	return cmd
 }
@@ -223,7 +231,7 @@ func (a *app) scheduleNode(ctx context.Context, c *client.Client, ch *change, na
 func labelNodeCommand(a *app) *cobra.Command {
 	var ch change
 	cmd := &cobra.Command{
-		Use: "label NAME KEY=VALUE...", Short: "Set labels of a node; KEY= without a value takes one away",
+		Use: "label NAME KEY=VALUE...", Short: "Set a node's labels; KEY= removes a label",
 		Example: "  debvisor node label node1 disk=ssd\n  debvisor node label node1 disk=",
 		Args:    atLeastOne("NAME"), ValidArgsFunction: a.completeArgs(nodes()),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -261,10 +269,10 @@ const offNamesMax = 20
 // offQuestion asks whether a machine has no power, and says which VMs run twice if it has. A
 // cluster that cannot tell them is no reason not to ask.
 func offQuestion(ctx context.Context, c *client.Client, node string) string {
-	question := "is the machine of " + clean(node) + " really without power?"
+	question := "is node " + clean(node) + " really powered off?"
 	fates, err := c.Simulate(ctx, "*", []string{node}, true)
 	if err != nil {
-		return fmt.Sprintf("which VMs would start elsewhere cannot be told: %s\n%s", clean(err.Error()), question)
+		return fmt.Sprintf("cannot determine which VMs would restart on other nodes: %s\n%s", clean(err.Error()), question)
 	}
 	var names []string
 	for _, f := range fates {
@@ -273,13 +281,14 @@ func offQuestion(ctx context.Context, c *client.Client, node string) string {
 		}
 	}
 	if len(names) == 0 {
-		return "no VM that runs there would start elsewhere\n" + question
+		return "no VMs on this node would restart on other nodes\n" + question
 	}
 	more := ""
 	if rest := len(names) - offNamesMax; rest > 0 {
 		names, more = names[:offNamesMax], fmt.Sprintf(" and %d more", rest)
 	}
-	return fmt.Sprintf("these VMs would start elsewhere, and run twice if it has power: %s%s\n%s", strings.Join(names, ", "), more, question)
+	return fmt.Sprintf("these VMs would restart on other nodes, and would run twice if the node is still on: %s%s\n%s",
+		strings.Join(names, ", "), more, question)
 }
 
 func confirmOffCommand(a *app) *cobra.Command {
@@ -287,10 +296,11 @@ func confirmOffCommand(a *app) *cobra.Command {
 	var yes bool
 	var ch change
 	cmd := &cobra.Command{
-		Use: "confirm-off NAME", Short: "Say that a machine has no power, so that its VMs start elsewhere",
-		Long: `Says that a machine has no power, so that its VMs start elsewhere. Look before
-you say so: if the machine runs after all, two hosts run the same VM. A node
-that still renews its lease, or registers again, is on and keeps its VMs.`,
+		Use: "confirm-off NAME", Short: "Confirm that a node is powered off, so its VMs fail over",
+		Long: `Confirms that a node is powered off (manual fencing), so that its VMs restart on
+other nodes. Check the host first: if it is still running, the same VM runs on
+two hosts. A node that still renews its lease, or registers again, is treated as
+running and keeps its VMs.`,
 		Example: "  debvisor node confirm-off node2 --reason 'unplugged by hand'",
 		Args:    exactly("NAME"), ValidArgsFunction: a.completeArgs(nodes()),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
@@ -304,7 +314,7 @@ that still renews its lease, or registers again, is on and keeps its VMs.`,
 					return err
 				}
 				if !ok {
-					return &usageError{err: fmt.Errorf("not confirmed: look at the machine, then repeat with --yes")}
+					return &usageError{err: fmt.Errorf("not confirmed; check that the host is powered off, then retry with --yes")}
 				}
 			}
 			planned, err := ch.do(a, func(o ...client.Option) (err error) {
@@ -314,11 +324,11 @@ that still renews its lease, or registers again, is on and keeps its VMs.`,
 			if err != nil || planned {
 				return err
 			}
-			return a.result(node, "node %s is off; what it ran starts elsewhere", clean(args[0]))
+			return a.result(node, "node %s is confirmed off; its VMs will restart on other nodes", clean(args[0]))
 		}),
 	}
 	ch.flags(cmd)
-	cmd.Flags().StringVar(&reason, "reason", "", "how you know, for the journal")
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask: I have looked")
+	cmd.Flags().StringVar(&reason, "reason", "", "how you verified the power state, for the audit log")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation; you have checked that the host is off")
 	return cmd
 }

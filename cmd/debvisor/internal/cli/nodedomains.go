@@ -11,8 +11,9 @@ import (
 
 func nodeDomainsCommand(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use: "domains NAME", Short: "List the guests of a node that debvisor does not manage",
-		Long:    "Lists the guests that others made with the node's hypervisor. debvisor never\ntouches them; what they use of CPU and memory is not counted.",
+		Use: "domains NAME", Short: "List the unmanaged VMs (libvirt domains) on a node",
+		Long: "Lists the libvirt domains on a node that debvisor does not manage. debvisor\nnever changes them, and does not count " +
+			"their CPU and memory. To manage one, use\n\"debvisor vm adopt\".",
 		Example: "  debvisor node domains node1",
 		Args:    exactly("NAME"), ValidArgsFunction: a.completeArgs(nodes()),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
@@ -28,9 +29,9 @@ func nodeDomainsCommand(a *app) *cobra.Command {
 			}
 			switch {
 			case len(list.Items) == 0:
-				a.printf("none: every guest of %s is debvisor's\n", clean(args[0]))
+				a.printf("no unmanaged VMs on %s\n", clean(args[0]))
 			case list.More:
-				a.printf("and more; %d are shown\n", len(list.Items))
+				a.printf("only the first %d are shown\n", len(list.Items))
 			}
 			return nil
 		}),

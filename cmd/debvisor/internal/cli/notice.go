@@ -13,9 +13,9 @@ import (
 
 func notificationsCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "notifications", Short: "See what became of what concerns you",
-		Long: `Tells of tasks that you asked for, VMs that lost their host, nodes, pools that
-fill up, your rights, and keys and certificates that end.`,
+		Use: "notifications", Short: "List your notifications and mark them as read",
+		Long: `Notifications report on your tasks, VMs whose host failed, nodes, pools that are
+filling up, your permissions, and expiring keys and certificates.`,
 		Example: "  debvisor notifications list\n  debvisor notifications list --watch\n  debvisor notifications read",
 	}
 	cmd.AddCommand(listNoticesCommand(a), readNoticesCommand(a))
@@ -26,8 +26,8 @@ func listNoticesCommand(a *app) *cobra.Command {
 	var watch bool
 	var limit int
 	cmd := &cobra.Command{
-		Use: "list", Short: "List your notifications, the newest first",
-		Long:    "Lists your notifications, the newest first. A star marks those that you have\nnot read.",
+		Use: "list", Short: "List your notifications, newest first",
+		Long:    "Lists your notifications, newest first. An asterisk marks unread ones.",
 		Example: "  debvisor notifications list --limit 10\n  debvisor notifications list --watch -o json",
 		Args:    exactly(),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -53,8 +53,8 @@ func listNoticesCommand(a *app) *cobra.Command {
 			})(cmd, args)
 		},
 	}
-	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "oldest first, and go on with new ones until Ctrl-C")
-	cmd.Flags().IntVar(&limit, "limit", 0, fmt.Sprintf("so many at most (default %d)", api.NoticesShown))
+	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "list oldest first, and show new notifications until Ctrl-C")
+	cmd.Flags().IntVar(&limit, "limit", 0, fmt.Sprintf("show at most N notifications (default %d)", api.NoticesShown))
 	return cmd
 }
 
@@ -62,7 +62,7 @@ func (a *app) showNotices(n *api.Notices) error {
 	if a.structured() {
 		return a.emit(n)
 	}
-	t := table{titles: []string{"", "AGE", "WHAT"}, keep: []bool{true, true}, wrap: true}
+	t := table{titles: []string{"", "AGE", "MESSAGE"}, keep: []bool{true, true}, wrap: true}
 	for i := range n.Items {
 		t.rows = append(t.rows, []string{noticeMark(&n.Items[i]), age(a.now(), n.Items[i].Time), noticeText(&n.Items[i])})
 	}
@@ -139,6 +139,6 @@ func readNoticesCommand(a *app) *cobra.Command {
 		}),
 	}
 	ch.flags(cmd)
-	cmd.Flags().Uint64Var(&through, "through", 0, "up to this index only (default: all)")
+	cmd.Flags().Uint64Var(&through, "through", 0, "mark notifications as read up to this index (default: all)")
 	return cmd
 }

@@ -15,7 +15,7 @@ import (
 
 const (
 	watchQuiet   = 200 * time.Millisecond // changes that follow each other closely are shown together
-	simulatedRow = "simulated hypervisor: no real guest runs"
+	simulatedRow = "simulated hypervisor: no real VMs are running"
 )
 
 // column is one column of a noun's table.
@@ -101,7 +101,7 @@ func labelText(labels map[string]string) string {
 // those in extra.
 func (n *noun[R]) command(a *app, extra ...*cobra.Command) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: n.word, Aliases: n.aliases, Short: "Work with " + n.many,
+		Use: n.word, Aliases: n.aliases, Short: "Manage " + n.many,
 		Example: fmt.Sprintf("  debvisor %s list\n  debvisor %s show NAME -o yaml", n.word, n.word),
 	}
 	cmd.AddCommand(n.listCommand(a), n.showCommand(a))
@@ -123,13 +123,13 @@ type selection struct {
 
 func (s *selection) flags(cmd *cobra.Command, tenantScope bool) {
 	f := cmd.Flags()
-	f.StringSliceVarP(&s.labels, "label", "l", nil, "only those with this label, as key=value; may be repeated")
-	f.StringVar(&s.search, "search", "", "only those that have each of these words in their name, tenant, ID or a label")
-	f.BoolVarP(&s.watch, "watch", "w", false, "show the list again whenever it changes")
-	f.BoolVar(&s.stale, "stale", false, "what the answering node knows, without asking the leader")
-	f.Uint64Var(&s.at, "at", 0, "the list as it was at this index")
+	f.StringSliceVarP(&s.labels, "label", "l", nil, "filter by label, as key=value; may be repeated")
+	f.StringVar(&s.search, "search", "", "filter by words that must all occur in the name, tenant, ID or labels")
+	f.BoolVarP(&s.watch, "watch", "w", false, "refresh the list whenever it changes")
+	f.BoolVar(&s.stale, "stale", false, "read from the connected node instead of the leader; may be out of date")
+	f.Uint64Var(&s.at, "at", 0, "show the list at this past revision (log index)")
 	if tenantScope {
-		f.BoolVarP(&s.all, "all-tenants", "A", false, "of every tenant")
+		f.BoolVarP(&s.all, "all-tenants", "A", false, "list objects of all tenants")
 	}
 }
 
@@ -153,7 +153,7 @@ func parseLabels(cmd *cobra.Command, pairs []string) (map[string]string, error) 
 	for _, p := range pairs {
 		k, v, ok := strings.Cut(p, "=")
 		if !ok || k == "" {
-			return nil, usage(cmd, "label %q is not key=value", p)
+			return nil, usage(cmd, "invalid label %q: expected key=value", p)
 		}
 		labels[k] = v
 	}
@@ -347,7 +347,7 @@ func (n *noun[R]) render(a *app, rows []R, tenants bool) string {
 func (n *noun[R]) showCommand(a *app) *cobra.Command {
 	var o client.ReadOptions
 	cmd := &cobra.Command{
-		Use: "show NAME", Short: "Show one of the " + n.many,
+		Use: "show NAME", Short: "Show " + withArticle(singular(n.many)),
 		Example: fmt.Sprintf("  debvisor %s show NAME\n  debvisor %s show NAME -o yaml", n.word, n.word),
 		Args:    exactly("NAME"), ValidArgsFunction: a.completeArgs(n),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
@@ -373,8 +373,8 @@ func (n *noun[R]) showCommand(a *app) *cobra.Command {
 			return nil
 		}),
 	}
-	cmd.Flags().Uint64Var(&o.At, "at", 0, "as it was at this index")
-	cmd.Flags().BoolVar(&o.Stale, "stale", false, "what the answering node knows, without asking the leader")
+	cmd.Flags().Uint64Var(&o.At, "at", 0, "show the object at this past revision (log index)")
+	cmd.Flags().BoolVar(&o.Stale, "stale", false, "read from the connected node instead of the leader; may be out of date")
 	return cmd
 }
 
@@ -427,7 +427,7 @@ func (n *noun[R]) deleteCommand(a *app, what string) *cobra.Command {
 		}),
 	}
 	change.flags(cmd)
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	return cmd
 }
 

@@ -14,15 +14,15 @@ import (
 )
 
 func providers() *noun[api.OIDCProvider] {
-	n := nounOf[api.OIDCProvider](api.KindOIDC, "providers of single sign-on")
+	n := nounOf[api.OIDCProvider](api.KindOIDC, "OIDC providers")
 	n.word, n.aliases = "oidc", []string{"oidc-provider", "oidc_provider"}
 	n.columns = slices.Concat([]column[api.OIDCProvider]{nameColumn(n.head),
 		{title: "ISSUER", value: func(_ *app, o *api.OIDCProvider) string { return o.Issuer }},
 		{title: "CLIENT", value: func(_ *app, o *api.OIDCProvider) string { return o.ClientID }},
 		{title: "GROUPS", value: func(_ *app, o *api.OIDCProvider) string { return grantText(o.Grants) }},
-		{title: "BROWSERS COME BACK TO", wide: true, value: func(_ *app, o *api.OIDCProvider) string { return dash(o.RedirectURL) }},
-		{title: "NAME FROM", wide: true, value: func(_ *app, o *api.OIDCProvider) string { return o.UsernameFrom() }},
-		{title: "GROUPS FROM", wide: true, value: func(_ *app, o *api.OIDCProvider) string { return o.GroupsFrom() }},
+		{title: "REDIRECT URL", wide: true, value: func(_ *app, o *api.OIDCProvider) string { return dash(o.RedirectURL) }},
+		{title: "USERNAME CLAIM", wide: true, value: func(_ *app, o *api.OIDCProvider) string { return o.UsernameFrom() }},
+		{title: "GROUPS CLAIM", wide: true, value: func(_ *app, o *api.OIDCProvider) string { return o.GroupsFrom() }},
 	}, metaColumns(n.head))
 	return n
 }
@@ -38,9 +38,11 @@ func grantText(grants []api.OIDCGrant) string {
 
 func oidcCommand(a *app) *cobra.Command {
 	n := providers()
-	cmd := n.command(a, n.deleteCommand(a, ", whose users are signed out"))
-	cmd.Long = `Works with providers of OpenID Connect, which vouch for users. They are declared
-in files, as oidc_provider. Sign in with: debvisor login --oidc NAME.`
+	cmd := n.command(a, n.deleteCommand(a, " (their users are signed out)"))
+	cmd.Short = "Manage single sign-on (SSO) providers (OIDC)"
+	cmd.Long = `Manages OpenID Connect (OIDC) providers for single sign-on (SSO). Declare a
+provider in HCL as an oidc_provider block, and run "debvisor apply". To sign in,
+run "debvisor login --oidc NAME".`
 	return cmd
 }
 
@@ -79,7 +81,7 @@ func (a *app) awaitDevice(ctx context.Context, c devicePoller, device *api.Devic
 	for {
 		select {
 		case <-ctx.Done():
-			return nil, fmt.Errorf("sign in at %s: nobody entered the code in time: %w", device.Provider, ctx.Err())
+			return nil, fmt.Errorf("sign in with %s: the code was not entered in time: %w", device.Provider, ctx.Err())
 		case <-time.After(interval):
 		}
 		in, err := c.FinishDevice(ctx, device)

@@ -69,7 +69,7 @@ func overrideCommand(a *app) *cobra.Command {
 		textColumn("USER", func(o *api.OnCallOverride) string { return o.User }),
 		keptColumn("START", func(o *api.OnCallOverride) string { return timeOrNone(o.Start) }),
 		keptColumn("END", func(o *api.OnCallOverride) string { return timeOrNone(o.End) }))
-	cmd := &cobra.Command{Use: "override ROTATION USER", Short: "Put another member on call for a time",
+	cmd := &cobra.Command{Use: "override ROTATION USER", Short: "Put another member on call temporarily",
 		Example: "  debvisor oncall override ops bob --for 2d\n  debvisor oncall override list",
 		Args:    exactly("ROTATION", "USER"), ValidArgsFunction: a.completeArgs(rotations())}
 	cmd.RunE = a.with(func(ctx context.Context, c *client.Client, args []string) (err error) {

@@ -48,7 +48,7 @@ volume or a snapshot only if you name its ID, and it never deletes a VM.`,
 				return usage(cmd, "use --dismiss ID and --until DATE together, without --apply or other IDs")
 			}
 			if day, err := time.Parse(time.DateOnly, o.until); err != nil || !day.After(a.now()) {
-				return &usageError{err: api.Invalid("--until", "is %q", clean(o.until)).Allow("a future date, e.g. 2030-01-31")}
+				return &usageError{err: api.Invalid("--until", "invalid value %q", clean(o.until)).Allow("a future date, e.g. 2030-01-31")}
 			}
 			ids = []string{o.dismiss}
 		}
@@ -59,7 +59,7 @@ volume or a snapshot only if you name its ID, and it never deletes a VM.`,
 		return o.run(ctx, all, ids)
 	})
 	o.flags(cmd)
-	cmd.Flags().BoolVar(&o.apply, "apply", false, "make the recommended changes")
+	cmd.Flags().BoolVar(&o.apply, "apply", false, "apply the recommended changes")
 	cmd.Flags().StringVar(&o.dismiss, "dismiss", "", "hide this finding and the others of its VM or volume")
 	cmd.Flags().StringVar(&o.until, "until", "", "day on which dismissed findings return, e.g. 2030-01-31")
 	cmd.Flags().BoolVarP(&o.yes, "yes", "y", false, "do not ask for confirmation")
@@ -95,7 +95,7 @@ func (o *optimizer) run(ctx context.Context, all []cost.Finding, named []string)
 		return o.a.result([]any{}, "nothing to do")
 	}
 	if !o.yes && !o.plan {
-		if ok, err := o.a.confirm(strings.Join(actions, "\n")+"\nmake these changes?", true); err != nil || !ok {
+		if ok, err := o.a.confirm(strings.Join(actions, "\n")+"\napply these changes?", true); err != nil || !ok {
 			return err
 		}
 	}

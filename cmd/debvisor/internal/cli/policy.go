@@ -60,7 +60,7 @@ type caseResult struct {
 }
 
 func policyCommand(a *app) *cobra.Command {
-	cmd := &cobra.Command{Use: "policy", Short: "Try roles out before people do", Example: "  debvisor policy test cases.hcl"}
+	cmd := &cobra.Command{Use: "policy", Short: "Test RBAC roles against expected results", Example: "  debvisor policy test cases.hcl"}
 	cmd.AddCommand(policyTestCommand(a))
 	return cmd
 }
@@ -68,11 +68,11 @@ func policyCommand(a *app) *cobra.Command {
 func policyTestCommand(a *app) *cobra.Command {
 	var f fileFlags
 	cmd := &cobra.Command{
-		Use: "test FILE", Short: "Check that roles allow and deny what a file expects",
-		Long: `Checks that roles allow and deny what the cases of a file expect: those of the
-cluster, or with -f those of files, for which no cluster is needed. A case names
-roles, or a user or key of the cluster; what is asked; and what must come of it.
-Ends with exit status 1 when a case fails.`,
+		Use: "test FILE", Short: "Check that roles allow and deny the expected requests",
+		Long: `Runs the test cases in FILE against the cluster's roles, or with -f against the
+roles in HCL files, which needs no cluster. Each case specifies roles, a user or
+an API key; a request; and the expected result. It exits with status 1 if a case
+fails.`,
 		Example: "  debvisor policy test cases.hcl\n  debvisor policy test cases.hcl -f roles.hcl",
 		Args:    exactly("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -87,8 +87,8 @@ Ends with exit status 1 when a case fails.`,
 			return p.run(cmd.Context(), cases)
 		},
 	}
-	cmd.Flags().StringArrayVarP(&f.files, "file", "f", nil, "HCL file with the roles, instead of those of the cluster; may be repeated")
-	cmd.Flags().StringArrayVar(&f.vars, "var", nil, "value of a variable of those files, as NAME=VALUE")
+	cmd.Flags().StringArrayVarP(&f.files, "file", "f", nil, "HCL file with roles to test instead of the cluster's; may be repeated")
+	cmd.Flags().StringArrayVar(&f.vars, "var", nil, "set a variable of the role files, as NAME=VALUE")
 	_ = cmd.MarkFlagFilename("file", "hcl")
 	return cmd
 }
@@ -185,7 +185,7 @@ func (p *policyTest) run(ctx context.Context, cases []policyCase) error {
 			return err
 		}
 	} else {
-		t := table{titles: []string{"CASE", "RESULT", "EXPECTED", "GOT", "WHY"}, keep: []bool{true, true, true, true}}
+		t := table{titles: []string{"CASE", "RESULT", "EXPECTED", "GOT", "REASON"}, keep: []bool{true, true, true, true}}
 		for _, r := range results {
 			result := "passed"
 			if !r.Passed {
@@ -205,7 +205,8 @@ func (p *policyTest) run(ctx context.Context, cases []policyCase) error {
 func (p *policyTest) try(ctx context.Context, c *policyCase) (caseResult, error) {
 	r := caseResult{Case: c.Name, Expect: c.Expect}
 	if c.Expect != string(authz.Allow) && c.Expect != string(authz.Deny) {
-		return r, api.Invalid("expect", "is %q%s", c.Expect, phrase.DidYouMean(c.Expect, []string{"allow", "deny"})).Allow("allow, deny")
+		return r, api.Invalid("expect", "invalid value %q%s", c.Expect, phrase.DidYouMean(c.Expect, []string{"allow", "deny"})).
+			Allow("allow, deny")
 	}
 	q, err := p.question(c)
 	if err != nil {
@@ -216,7 +217,7 @@ func (p *policyTest) try(ctx context.Context, c *policyCase) (caseResult, error)
 		return r, err
 	}
 	if d.Allowed && authz.AdminsOnly(q.Verb, q.Kind) && !admin {
-		d = authz.Decision{Reason: "only an admin may"}
+		d = authz.Decision{Reason: "requires the admin role"}
 	}
 	r.Rule, r.Reason, r.Got = d.Rule, d.Reason, string(authz.Deny)
 	if d.Allowed {
@@ -224,7 +225,7 @@ func (p *policyTest) try(ctx context.Context, c *policyCase) (caseResult, error)
 	}
 	r.Passed = r.Got == c.Expect && (c.Rule == "" || c.Rule == d.Rule)
 	if r.Got == c.Expect && !r.Passed {
-		r.Reason += ", and the case wants rule " + c.Rule
+		r.Reason += ", but the case expects rule " + c.Rule
 	}
 	return r, nil
 }
@@ -250,7 +251,7 @@ func (p *policyTest) question(c *policyCase) (authz.Request, error) {
 		for _, v := range authz.Verbs() {
 			verbs = append(verbs, string(v))
 		}
-		return q, api.Invalid("verb", "is %q%s", c.Verb, phrase.DidYouMean(c.Verb, verbs)).Allow("%s", strings.Join(verbs, ", "))
+		return q, api.Invalid("verb", "invalid value %q%s", c.Verb, phrase.DidYouMean(c.Verb, verbs)).Allow("%s", strings.Join(verbs, ", "))
 	}
 	kind, known := api.LookupKind(c.Kind)
 	if known {
@@ -260,18 +261,18 @@ func (p *policyTest) question(c *policyCase) (authz.Request, error) {
 		q.Tenant = cmp.Or(c.Tenant, api.DefaultTenant)
 	}
 	if err := (authz.Right{Verb: q.Verb, Kind: q.Kind, Scope: authz.ScopeTenant}).Check(); err != nil {
-		return q, api.Invalid("kind", "is %q%s", c.Kind, phrase.DidYouMean(c.Kind, kindNames())).
-			Allow("a kind of object, or one of the API's description")
+		return q, api.Invalid("kind", "invalid value %q%s", c.Kind, phrase.DidYouMean(c.Kind, kindNames())).
+			Allow("an object kind, or a kind listed in the API description")
 	}
 	var err error
 	if c.From != "" {
 		if q.IP, err = netip.ParseAddr(c.From); err != nil {
-			return q, api.Invalid("from", "is %q", c.From).Allow("an address, as 10.0.0.1")
+			return q, api.Invalid("from", "invalid value %q", c.From).Allow("an IP address, e.g. 10.0.0.1")
 		}
 	}
 	if c.At != "" {
 		if q.Time, err = time.Parse(time.RFC3339, c.At); err != nil {
-			return q, api.Invalid("at", "is %q", c.At).Allow("a time, as 2026-01-02T15:04:05Z")
+			return q, api.Invalid("at", "invalid value %q", c.At).Allow("a time, e.g. 2026-01-02T15:04:05Z")
 		}
 	}
 	return q, nil
@@ -288,7 +289,7 @@ func (p *policyTest) actor(ctx context.Context, c *policyCase, q *authz.Request)
 		}
 	}
 	if given != 1 {
-		return false, "", api.Invalid("roles", "%d of roles, user and key are given", given).Allow("one of them")
+		return false, "", api.Invalid("roles", "%d of roles, user and key are set", given).Allow("exactly one")
 	}
 	roles, tenants, addresses := c.Roles, []string(nil), []string(nil)
 	q.Principal = "case"
@@ -300,7 +301,7 @@ func (p *policyTest) actor(ctx context.Context, c *policyCase, q *authz.Request)
 			}
 		}
 	case p.client == nil:
-		return false, "", api.Invalid("roles", "are missing, and users and keys are known to a cluster only").Do("name roles, or leave -f out")
+		return false, "", api.Invalid("roles", "is required with -f, because users and keys exist only in a cluster").Do("set roles, or omit -f")
 	case c.User != "":
 		u, _, err := client.Resource[api.User](p.client, api.KindUser).Get(ctx, "", c.User, client.ReadOptions{})
 		if err != nil {

@@ -56,7 +56,7 @@ func (r *poolRow) note() string {
 
 func pools() *noun[poolRow] {
 	kind, _ := api.LookupKind(api.KindPool)
-	n := &noun[poolRow]{kind: kind, word: kind.Name, many: "pools", watches: []string{api.KindPool, api.KindNode}}
+	n := &noun[poolRow]{kind: kind, word: kind.Name, many: "storage pools", watches: []string{api.KindPool, api.KindNode}}
 	n.head = func(row *poolRow) *api.Meta { return &row.Meta }
 	n.list, n.get = listPools, getPool
 	n.remove = func(ctx context.Context, c *client.Client, tenant, name string, o ...client.Option) error {
@@ -65,7 +65,7 @@ func pools() *noun[poolRow] {
 	n.columns = slices.Concat([]column[poolRow]{nameColumn(n.head),
 		{title: "DRIVER", value: func(_ *app, p *poolRow) string { return p.Driver }},
 		{title: "SHARED", value: func(_ *app, p *poolRow) string { return yesNo(p.SeenByAll()) }},
-		{title: "PLACE", wide: true, value: func(_ *app, p *poolRow) string { return cmp.Or(p.Place(), "(data directory)") }},
+		{title: "LOCATION", wide: true, value: func(_ *app, p *poolRow) string { return cmp.Or(p.Place(), "(data directory)") }},
 		{title: "DEVICE", wide: true, value: func(_ *app, p *poolRow) string { return dash(p.Device) }},
 		{title: "NODES", value: func(_ *app, p *poolRow) string {
 			if len(p.Nodes) == 0 {
@@ -75,7 +75,7 @@ func pools() *noun[poolRow] {
 		}},
 		{title: "USED", keep: true, value: func(_ *app, p *poolRow) string { return p.used() }},
 		{title: "RESERVE", wide: true, value: func(_ *app, p *poolRow) string { return api.FormatSize(p.ReserveBytes) }},
-		{title: "COPIES", wide: true, value: func(_ *app, p *poolRow) string { return fmt.Sprint(p.CopiesAtOnce()) }},
+		{title: "PARALLEL COPIES", wide: true, value: func(_ *app, p *poolRow) string { return fmt.Sprint(p.CopiesAtOnce()) }},
 		{title: "OVERCOMMIT", wide: true, value: func(_ *app, p *poolRow) string {
 			if p.Overcommit == 0 {
 				return "-"
@@ -141,7 +141,9 @@ func measuredPools(ctx context.Context, c *client.Client, o client.ReadOptions) 
 
 func poolCommand(a *app) *cobra.Command {
 	n := pools()
-	return n.command(a, createPoolCommand(a), n.deleteCommand(a, ""), poolStatsCommand(a))
+	cmd := n.command(a, createPoolCommand(a), n.deleteCommand(a, ""), poolStatsCommand(a))
+	cmd.Short = "Manage storage pools (directory, NFS, Ceph, LVM, ZFS)"
+	return cmd
 }
 
 func createPoolCommand(a *app) *cobra.Command {
@@ -158,24 +160,25 @@ func createPoolCommand(a *app) *cobra.Command {
 			"  debvisor pool create tank --driver zfs --dataset tank/vms",
 		flags: func(cmd *cobra.Command) {
 			f := cmd.Flags()
-			f.StringVar(&p.Driver, "driver", p.Driver, "dir, rbd (Ceph), lvm-thin or zfs")
-			f.StringVar(&p.Path, "path", "", "absolute directory on every node (default: below the data directory)")
-			f.BoolVar(&p.Shared, "shared", false, "every node sees the same files there: a mount point, or a directory with a file .debvisor-shared")
-			f.StringVar(&p.Device, "device", "", "of a shared directory: disk of SCSI below it, out of which lost hosts are shut (unproven on hardware)")
-			f.StringSliceVar(&p.Nodes, "node", nil, "only this node has it; may be repeated")
-			f.IntVar(&p.Copies, "copies", 0, "volumes that a node copies into it at a time (default 4)")
-			f.Float64Var(&p.Overcommit, "overcommit", 0, "sizes of its volumes may add up to so many times its size (default: no limit but free space)")
-			f.StringSliceVar(&ceph.Monitors, "monitor", nil, "of driver rbd: host or host:port of a monitor; may be repeated")
-			f.StringVar(&ceph.CephPool, "ceph-pool", "", "of driver rbd: pool of Ceph")
-			f.StringVar(&ceph.Namespace, "namespace", "", "of driver rbd: namespace in that pool")
-			f.StringVar(&ceph.User, "user", "", "of driver rbd: user of Ceph, without client. (default: Ceph asks for no key)")
-			f.StringVar(&ceph.Keyring, "keyring", "", "of driver rbd: file on each node with the user's key (default /etc/ceph/ceph.client.USER.keyring)")
-			f.StringVar(&lvm.VolumeGroup, "volume-group", "", "of driver lvm-thin: volume group on each node of the pool")
-			f.StringVar(&lvm.ThinPool, "thin-pool", "", "of driver lvm-thin: thin pool in that group")
-			f.StringVar(&zfs.Dataset, "dataset", "", "ZFS dataset on each node that holds the volumes, e.g. tank/vms (driver zfs)")
+			f.StringVar(&p.Driver, "driver", p.Driver, "storage driver: dir, rbd (Ceph), lvm-thin or zfs")
+			f.StringVar(&p.Path, "path", "", "absolute path on every node (default: inside the data directory)")
+			f.BoolVar(&p.Shared, "shared", false,
+				"the path is shared storage, e.g. NFS; it must be a mount point or contain a .debvisor-shared file")
+			f.StringVar(&p.Device, "device", "", "SCSI device behind a shared pool, used to fence failed hosts (untested on real hardware)")
+			f.StringSliceVar(&p.Nodes, "node", nil, "limit the pool to this node; may be repeated")
+			f.IntVar(&p.Copies, "copies", 0, "number of volumes that a node copies into the pool concurrently (default 4)")
+			f.Float64Var(&p.Overcommit, "overcommit", 0, "maximum ratio of total volume size to pool size (default: limited only by free space)")
+			f.StringSliceVar(&ceph.Monitors, "monitor", nil, "Ceph monitor, as HOST or HOST:PORT; may be repeated (rbd driver)")
+			f.StringVar(&ceph.CephPool, "ceph-pool", "", "name of the Ceph pool (rbd driver)")
+			f.StringVar(&ceph.Namespace, "namespace", "", "namespace in the Ceph pool (rbd driver)")
+			f.StringVar(&ceph.User, "user", "", `Ceph user, without the "client." prefix (rbd driver; default: no authentication)`)
+			f.StringVar(&ceph.Keyring, "keyring", "", "keyring file on each node, for the rbd driver (default /etc/ceph/ceph.client.USER.keyring)")
+			f.StringVar(&lvm.VolumeGroup, "volume-group", "", "LVM volume group on each node (lvm-thin driver)")
+			f.StringVar(&lvm.ThinPool, "thin-pool", "", "thin pool in the volume group (lvm-thin driver)")
+			f.StringVar(&zfs.Dataset, "dataset", "", "ZFS dataset on each node that holds the volumes, e.g. tank/vms (zfs driver)")
 			drivers := []string{api.PoolDir, api.PoolRBD, api.PoolLVMThin, api.PoolZFS}
 			_ = cmd.RegisterFlagCompletionFunc("driver", cobra.FixedCompletions(drivers, cobra.ShellCompDirectiveNoFileComp))
-			f.StringVar(&reserve, "reserve", "", "new volumes leave this much free, as 10GiB")
+			f.StringVar(&reserve, "reserve", "", "free space that new volumes must leave, e.g. 10GiB")
 			_ = cmd.RegisterFlagCompletionFunc("node", a.completeNames(nodes()))
 		},
 		build: func(context.Context, *cobra.Command, *client.Client) (*api.Pool, error) {

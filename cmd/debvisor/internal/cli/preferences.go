@@ -17,9 +17,8 @@ import (
 func preferencesCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "preferences", Short: "Manage your list settings and saved views",
-		Long: `Shows and changes a small document that the cluster keeps for you, and that
-nobody else sees. Panels and programs of yours keep in it how you like them. The
-keys of a user share the user's.`,
+		Long: `Shows and changes your private preferences, which the cluster stores for the web
+panel and other clients. A user's API keys share that user's preferences.`,
 		Example: "  debvisor preferences show\n  debvisor preferences set theme=dark",
 	}
 	cmd.AddCommand(showPreferencesCommand(a), setPreferencesCommand(a))
@@ -55,8 +54,9 @@ func showPreferencesCommand(a *app) *cobra.Command {
 func setPreferencesCommand(a *app) *cobra.Command {
 	var ch change
 	cmd := &cobra.Command{
-		Use: "set NAME=VALUE...", Short: "Set some of your preferences; NAME= without a value takes one away",
-		Long:    "Sets some of your preferences and leaves the others as they are. A value is\nJSON, or a text where it is none; NAME= without a value takes one away.",
+		Use: "set NAME=VALUE...", Short: "Set preferences; NAME= removes one",
+		Long: "Sets the given preferences and leaves the others unchanged. A value is parsed as\nJSON, or else stored as a string. " +
+			"NAME= without a value removes the preference.",
 		Example: "  debvisor preferences set theme=dark\n  debvisor preferences set 'columns=[\"name\",\"state\"]' theme=",
 		Args:    cobra.MinimumNArgs(1), ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -112,7 +112,7 @@ func (a *app) setPreferences(ctx context.Context, c *client.Client, ch *change, 
 		err = nil // it names another revision when it is repeated, and nothing is left to be done: see change.edit
 	}
 	if err == nil && !planned {
-		a.notef("your preferences are kept")
+		a.notef("preferences saved")
 	}
 	return err
 }

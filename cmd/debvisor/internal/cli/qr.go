@@ -23,7 +23,7 @@ func qrText(text string) (string, error) {
 	}
 	size := code.Bounds().Dx()
 	if size > qrMost {
-		return "", fmt.Errorf("draw the QR code: it has %d modules, and a terminal shows %d", size, qrMost)
+		return "", fmt.Errorf("draw the QR code: it has %d modules, but only %d fit in a terminal", size, qrMost)
 	}
 	dark := func(x, y int) bool {
 		if x < 0 || y < 0 || x >= size || y >= size {

@@ -26,7 +26,7 @@ type reference struct {
 func (a *app) reference(cmd *cobra.Command, text string) (reference, error) {
 	kindName, rest, ok := strings.Cut(text, "/")
 	if !ok || rest == "" {
-		return reference{}, usage(cmd, "%q is not KIND/NAME, as vm/web", text)
+		return reference{}, usage(cmd, "invalid object %q: expected KIND/NAME, e.g. vm/web", text)
 	}
 	kind, ok := api.LookupKind(kindName)
 	if !ok {
@@ -98,8 +98,8 @@ func eventsCommand(a *app) *cobra.Command {
 	var limit int
 	cmd := &cobra.Command{
 		Use: "events", Short: "Show changes as they happen",
-		Long: `Shows changes as they happen, until Ctrl-C. --after shows what happened after an
-index first; output that was cut off goes on where it ended with it.`,
+		Long: `Shows changes as they happen, until Ctrl-C. --after first replays the changes
+after an index; use it to resume interrupted output.`,
 		Example: "  debvisor events --kind vm --kind instance\n  debvisor events --after 1200 -o json",
 		Args:    exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -133,10 +133,10 @@ index first; output that was cut off goes on where it ended with it.`,
 		},
 	}
 	f := cmd.Flags()
-	f.Uint64Var(&o.After, "after", 0, "what happened after this index first")
-	f.StringSliceVar(&o.Kinds, "kind", nil, "changes of this kind only; may be repeated")
-	f.StringSliceVarP(&labels, "label", "l", nil, "changes of objects with this label only, as key=value")
-	f.IntVar(&limit, "limit", 0, "end after so many (default: never)")
+	f.Uint64Var(&o.After, "after", 0, "first replay the changes after this index")
+	f.StringSliceVar(&o.Kinds, "kind", nil, "filter by object kind; may be repeated")
+	f.StringSliceVarP(&labels, "label", "l", nil, "filter by label, as key=value")
+	f.IntVar(&limit, "limit", 0, "exit after N events (default: no limit)")
 	_ = cmd.RegisterFlagCompletionFunc("kind", cobra.FixedCompletions(kindNames(), cobra.ShellCompDirectiveNoFileComp))
 	return cmd
 }
@@ -168,7 +168,7 @@ func (a *app) widthOrMore() int { return cmp.Or(a.limit(), math.MaxInt) }
 
 func whyCommand(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use: "why KIND/NAME", Short: "Explain why an object is as it is", Example: "  debvisor why vm/web\n  debvisor why node/node2",
+		Use: "why KIND/NAME", Short: "Explain the current state of an object", Example: "  debvisor why vm/web\n  debvisor why node/node2",
 		Args: exactly("KIND/NAME"), ValidArgsFunction: a.completeReferences(),
 		RunE: a.about(func(ctx context.Context, c *client.Client, r reference) error {
 			why, err := c.Why(ctx, r.kind.Name, r.tenant, r.name)
@@ -201,7 +201,7 @@ func (a *app) showDecision(d *api.Decision) {
 	if d == nil || len(d.Candidates) == 0 {
 		return
 	}
-	t := table{titles: []string{"NODE", "FITS", "SCORE", "REASONS"}, keep: []bool{false, true, true}, wrap: true}
+	t := table{titles: []string{"NODE", "ELIGIBLE", "SCORE", "REASONS"}, keep: []bool{false, true, true}, wrap: true}
 	for _, c := range d.Candidates {
 		score := "-"
 		if c.Fits {
@@ -209,7 +209,7 @@ func (a *app) showDecision(d *api.Decision) {
 		}
 		t.rows = append(t.rows, []string{c.Node, yesNo(c.Fits), score, strings.Join(c.Reasons, "; ")})
 	}
-	a.printf("\nplacement looked at %d nodes:\n%s", d.Considered, t.render(a.limit()))
+	a.printf("\nplacement considered %d nodes:\n%s", d.Considered, t.render(a.limit()))
 	if rest := d.Considered - len(d.Candidates); rest > 0 {
 		a.printf("and %d more\n", rest)
 	}
@@ -219,8 +219,9 @@ func historyCommand(a *app) *cobra.Command {
 	var limit int
 	var before uint64
 	cmd := &cobra.Command{
-		Use: "history KIND/NAME", Short: "Show the changes of an object, newest first", Example: "  debvisor history vm/web\n  debvisor history vm/web -o json",
-		Args: exactly("KIND/NAME"), ValidArgsFunction: a.completeReferences(),
+		Use: "history KIND/NAME", Short: "Show the change history of an object, newest first",
+		Example: "  debvisor history vm/web\n  debvisor history vm/web -o json",
+		Args:    exactly("KIND/NAME"), ValidArgsFunction: a.completeReferences(),
 		RunE: a.about(func(ctx context.Context, c *client.Client, r reference) error {
 			list, err := c.History(ctx, r.kind.Name, r.tenant, r.name, before, limit)
 			if err != nil {
@@ -235,7 +236,7 @@ func historyCommand(a *app) *cobra.Command {
 			if a.structured() {
 				return a.emit(items(list))
 			}
-			t := table{titles: []string{"INDEX", "TIME", "ACTION", "BY", "WHAT"}, keep: []bool{true, true, true}}
+			t := table{titles: []string{"INDEX", "TIME", "ACTION", "BY", "CHANGES"}, keep: []bool{true, true, true}}
 			for _, h := range list {
 				t.rows = append(t.rows, []string{fmt.Sprint(h.Index), h.Time.Local().Format(timeLayout), h.Action, dash(h.By), historyText(&h)})
 			}
@@ -244,7 +245,7 @@ func historyCommand(a *app) *cobra.Command {
 		}),
 	}
 	cmd.Flags().IntVar(&limit, "limit", 0, fmt.Sprintf("show at most N changes (default %d)", recordsDefault))
-	cmd.Flags().Uint64Var(&before, "before", 0, "those before this index")
+	cmd.Flags().Uint64Var(&before, "before", 0, "show changes before this index")
 	return cmd
 }
 
@@ -263,8 +264,8 @@ func diffCommand(a *app) *cobra.Command {
 	var from, to string
 	cmd := &cobra.Command{
 		Use: "diff KIND/NAME --from WHEN [--to WHEN]", Short: "Compare an object at two points in time",
-		Long: `Compares an object at two points in time. WHEN is an index of the log, a time
-(2026-05-01T12:00:00Z), or how long ago (2h). Without --to: now.`,
+		Long: `Compares an object at two points in time. WHEN is a log index, a timestamp
+(2026-05-01T12:00:00Z) or a duration ago (2h). --to defaults to now.`,
 		Example: "  debvisor diff vm/web --from 2h\n  debvisor diff vm/web --from 1200 --to 1300",
 		Args:    exactly("KIND/NAME"), ValidArgsFunction: a.completeReferences(),
 		RunE: a.about(func(ctx context.Context, c *client.Client, r reference) error {
@@ -286,8 +287,8 @@ func diffCommand(a *app) *cobra.Command {
 			return nil
 		}),
 	}
-	cmd.Flags().StringVar(&from, "from", "", "index, time, or how long ago")
-	cmd.Flags().StringVar(&to, "to", "", "index, time, or how long ago (default: now)")
+	cmd.Flags().StringVar(&from, "from", "", "start point: a log index, timestamp or duration ago")
+	cmd.Flags().StringVar(&to, "to", "", "end point: a log index, timestamp or duration ago (default: now)")
 	_ = cmd.MarkFlagRequired("from")
 	return cmd
 }
@@ -306,11 +307,11 @@ func revertCommand(a *app) *cobra.Command {
 	var to uint64
 	var ch change
 	cmd := &cobra.Command{
-		Use: "revert KIND/NAME --to INDEX", Short: "Make an object what it was at an index",
-		Long: `Makes the definition of an object what it was at an index. Deleted disks come
-back with their data while they are in the trash. After that they are created
-again without it, and the plan says so. To roll back the contents of disks that
-still exist, use: debvisor vm snapshot revert.`,
+		Use: "revert KIND/NAME --to INDEX", Short: "Revert an object to an earlier revision",
+		Long: `Reverts the definition of an object to an earlier revision (log index). Deleted
+disks are restored with their data if they are still in the trash. Otherwise
+they are recreated without it, which the plan shows. To roll back the contents
+of existing disks, use "debvisor vm snapshot revert".`,
 		Example: "  debvisor history vm/web\n  debvisor revert vm/web --to 1200 --plan\n  debvisor revert vm/web --to 1200",
 		Args:    exactly("KIND/NAME"), ValidArgsFunction: a.completeReferences(),
 		RunE: a.about(func(ctx context.Context, c *client.Client, r reference) error {
@@ -323,20 +324,20 @@ still exist, use: debvisor vm snapshot revert.`,
 				return err
 			}
 			if len(applied.Lost) > 0 && !a.structured() {
-				a.printf("%s/%s is defined as it was at %d, but not all is back:\n", r.kind.Name, clean(r.name), to)
+				a.printf("%s/%s was reverted to revision %d, but some data could not be restored:\n", r.kind.Name, clean(r.name), to)
 				for _, lost := range applied.Lost {
 					a.say(2, "  "+lost)
 				}
 				return nil
 			}
 			if applied.Changed == 0 {
-				return a.result(applied, "nothing to do: %s/%s is what it was at %d", r.kind.Name, clean(r.name), to)
+				return a.result(applied, "nothing to do: %s/%s already matches revision %d", r.kind.Name, clean(r.name), to)
 			}
-			return a.result(applied, "%s/%s is what it was at %d", r.kind.Name, clean(r.name), to)
+			return a.result(applied, "%s/%s was reverted to revision %d", r.kind.Name, clean(r.name), to)
 		}),
 	}
 	ch.flags(cmd)
-	cmd.Flags().Uint64Var(&to, "to", 0, "index of the log, as history shows it")
+	cmd.Flags().Uint64Var(&to, "to", 0, `revision to revert to; see the INDEX column of "debvisor history"`)
 	_ = cmd.MarkFlagRequired("to")
 	return cmd
 }

@@ -56,20 +56,20 @@ func regionCommand(a *app) *cobra.Command {
 }
 
 func permissionFlags(f *pflag.FlagSet, allow, tenants *[]string) {
-	f.StringSliceVar(allow, "allow", nil, "What the peer may do here: view, operate, replicate, witness")
-	f.StringSliceVar(tenants, "tenants", nil, "Limit the peer to these tenants (default: all)")
+	f.StringSliceVar(allow, "allow", nil, "permissions of the peer in this region: view, operate, replicate, witness")
+	f.StringSliceVar(tenants, "tenants", nil, "limit the peer to these tenants (default: all)")
 }
 
 func grantFlags(cmd *cobra.Command, g *peering.Grant) {
 	permissionFlags(cmd.Flags(), &g.Allow, &g.Tenants)
-	cmd.Flags().StringVar(&g.As, "as", "", "Local name of the peer (default: its own name)")
+	cmd.Flags().StringVar(&g.As, "as", "", "local name of the peer (default: its own name)")
 }
 
 func inviteRegionCommand(a *app) *cobra.Command {
 	var ch change
 	var g peering.Grant
 	cmd := &cobra.Command{
-		Use: "invite", Short: "Create a token with which another cluster becomes a peer", Args: exactly(),
+		Use: "invite", Short: "Create a peering token for another cluster", Args: exactly(),
 		Long: `Prints a token for "debvisor region add" in another cluster. The token works
 once and expires after an hour. Keep it secret: the cluster that uses it gets
 the permissions in --allow.`,
@@ -102,7 +102,7 @@ func addRegionCommand(a *app) *cobra.Command {
 	var p peering.Pairing
 	var file string
 	cmd := &cobra.Command{
-		Use: "add", Short: "Add the cluster that created a token as a peer", Args: exactly(),
+		Use: "add", Short: "Add a peer region with its peering token", Args: exactly(),
 		Long: `Adds the cluster in which "debvisor region invite" created the token. Both
 clusters then trust each other. If they have the same name, choose a local name
 for the peer with --as.`,
@@ -129,8 +129,8 @@ for the peer with --as.`,
 		}),
 	}
 	grantFlags(cmd, &p.Grant)
-	cmd.Flags().StringVar(&p.Token, "token", "", "Token from region invite; other users of this machine can see it")
-	cmd.Flags().StringVar(&file, "token-file", "", "Read the token from this file; - is the standard input")
+	cmd.Flags().StringVar(&p.Token, "token", "", `token from "debvisor region invite"; visible to other users of this host`)
+	cmd.Flags().StringVar(&file, "token-file", "", "file with the token, or - for standard input")
 	cmd.MarkFlagsOneRequired("token", "token-file")
 	cmd.MarkFlagsMutuallyExclusive("token", "token-file")
 	ch.flags(cmd)
@@ -176,12 +176,12 @@ func updateRegionCommand(a *app) *cobra.Command {
 		return a.result(stored, "region %s updated", clean(r.Name))
 	})
 	permissionFlags(f, &to.Allow, &to.Tenants)
-	f.StringSliceVar(&to.Sync, "sync", nil, "Kinds to copy from the peer: "+strings.Join(api.SyncedKinds(), ", "))
-	f.StringSliceVar(&to.Addresses, "addresses", nil, "Addresses of the peer's voters, as HOST:PORT")
-	f.StringVar(&to.Store, "store", "", "Backup store for the peer's recovery points (default: from-NAME)")
-	f.StringVar(&to.Location, "location", "", "Location of the region, e.g. a city")
-	f.StringVar(&to.Description, "description", "", "Description of the region")
-	f.IntVar(&to.CapacityVMs, "capacity", 0, "Number of VMs that the region is meant to hold")
+	f.StringSliceVar(&to.Sync, "sync", nil, "object kinds to copy from the peer: "+strings.Join(api.SyncedKinds(), ", "))
+	f.StringSliceVar(&to.Addresses, "addresses", nil, "addresses of the peer's voters, as HOST:PORT")
+	f.StringVar(&to.Store, "store", "", "backup store for the peer's recovery points (default: from-NAME)")
+	f.StringVar(&to.Location, "location", "", "location of the region, e.g. a city")
+	f.StringVar(&to.Description, "description", "", "description of the region")
+	f.IntVar(&to.CapacityVMs, "capacity", 0, "planned capacity of the region, in VMs")
 	ch.flags(cmd)
 	return cmd
 }
@@ -200,8 +200,8 @@ func removeRegionCommand(a *app) *cobra.Command {
 	}
 	cmd := n.deleteCommand(a, "")
 	cmd.Use, cmd.Aliases, cmd.Short = "remove NAME...", []string{"rm", "delete"}, "Remove peers and close their connections"
-	cmd.Long = `Ends the trust in a peer and closes its connections. Objects that were copied
-from it and its recovery points stay. Remove this region in the peer as well.`
+	cmd.Long = `Stops trusting a peer and closes its connections. Objects copied from it and its
+recovery points are kept. Remove this region in the peer as well.`
 	cmd.Example = "  debvisor region remove west --plan\n  debvisor region remove west"
 	return cmd
 }
@@ -236,8 +236,8 @@ func regionReport[T any](a *app, cmd *cobra.Command, ask func(*client.Client, co
 
 func regionHealthCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{Use: "health [NAME]...", Short: "Probe regions, and show their state and latency",
-		Long: `Probes regions now. ALLOWS US is what this region may do there. Objects that
-could not be copied from a peer are listed below the table.`,
+		Long: `Probes regions now. ALLOWS US lists this region's permissions in the peer.
+Objects that could not be copied from a peer are listed below the table.`,
 		Example: "  debvisor region health\n  debvisor region health west -o json"}
 	return regionReport(a, cmd, (*client.Client).RegionHealth, []string{"NAME", "STATE", "SINCE", "LATENCY", "ALLOWS US", "SYNCED"},
 		func(h *peering.RegionHealth) (cells, notes []string) {

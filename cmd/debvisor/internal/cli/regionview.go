@@ -30,7 +30,7 @@ func (a *app) checkRegion(cmd *cobra.Command) error {
 	}
 	name := strings.TrimPrefix(cmd.CommandPath(), "debvisor ")
 	if top.GroupID == groupNode || slices.Contains([]string{"login", "logout", "cluster restore"}, name) {
-		return usage(cmd, "this command acts on this machine, and does not take --region")
+		return usage(cmd, "this command acts on the local host and does not accept --region")
 	}
 	if err := api.CheckName("--region", a.region); err != nil {
 		return err
@@ -83,7 +83,7 @@ func askRegions[T any](ctx context.Context, a *app, c *client.Client, names []st
 }
 
 func (s *selection) regionFlag(cmd *cobra.Command) {
-	cmd.Flags().BoolVar(&s.everywhere, "all-regions", false, "List this region and all its peers")
+	cmd.Flags().BoolVar(&s.everywhere, "all-regions", false, "list objects in this region and all its peers")
 }
 
 // listEverywhere is list --all-regions.

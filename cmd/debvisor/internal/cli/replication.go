@@ -27,7 +27,7 @@ func replicationCommand(a *app) *cobra.Command {
 		Long:    "Manages recovery plans, which replicate VMs to other regions. To start the VMs\nthere, see \"debvisor failover\".",
 		Example: "  debvisor replication setup shop --vms db,web --to west\n  debvisor replication status"}
 	cmd.AddCommand(setupReplicationCommand(a), replicationStatusCommand(a), syncReplicationCommand(a),
-		recoveryPlans().deleteCommand(a, "; recovery points stay as backups"))
+		recoveryPlans().deleteCommand(a, " (recovery points are kept as backups)"))
 	return cmd
 }
 
@@ -49,7 +49,7 @@ func (p *planFlags) flags(cmd *cobra.Command) {
 	f.StringToStringVar(&p.networks, "network", nil, "use another network at the target, as `HERE=THERE`")
 	f.StringToStringVar(&p.given.Pools, "pool", nil, "use another pool at the target, as `HERE=THERE`")
 	f.DurationVar(&p.given.RPO, "rpo", 0, "maximum age of the newest recovery point, at least 1m (default 5m)")
-	f.StringVar(&p.given.Strategy, "strategy", "", "graceful, manual, automatic or cascading (default manual)")
+	f.StringVar(&p.given.Strategy, "strategy", "", "failover strategy: graceful, manual, automatic or cascading (default manual)")
 	f.StringToStringVar(&p.subnets, "subnet", nil, "move the addresses of a network, as `NET:CIDR=CIDR`")
 	f.DurationVar(&p.testEvery.Every, "test-every", 0, "run a test failover at this interval, e.g. 7d; 0 turns that off")
 	f.StringSliceVar(&p.given.To, "to", nil, "target regions, in order of preference")

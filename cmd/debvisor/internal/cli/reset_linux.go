@@ -13,14 +13,14 @@ func resetCommand(a *app) *cobra.Command {
 	var yes bool
 	flags := node.DefaultConfig()
 	cmd := &cobra.Command{
-		Use: "reset", Short: "Prepare this machine to join again, and keep its volumes",
-		Long: `Moves the identity, keys, Raft log and journal of this node into a subdirectory
-of its data directory, so that the machine can join a cluster or restore a
-backup. Nothing is deleted. Volumes, images, snapshots, and the UEFI and TPM
-state of VMs stay in place, and the node reclaims them after it has joined.
+		Use: "reset", Short: "Reset this node so it can join again, keeping its volumes",
+		Long: `Moves this node's identity, keys, Raft log and audit log into a subdirectory of
+its data directory, so that the host can join a cluster or restore a backup.
+Nothing is deleted. Volumes, images, snapshots, and the UEFI and TPM state of
+VMs stay in place, and the node reclaims them after it has joined.
 
 Stop the agent first. If the node is still a member of a running cluster, remove
-it there with debvisor node remove.`,
+it there with "debvisor node remove".`,
 		Example: "  systemctl stop debvisor\n  debvisor reset\n  debvisor join TOKEN@HOST",
 		Args:    exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {

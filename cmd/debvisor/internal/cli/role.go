@@ -13,7 +13,7 @@ import (
 )
 
 func roles() *noun[api.Role] {
-	n := nounOf[api.Role](api.KindRole, "roles of your own")
+	n := nounOf[api.Role](api.KindRole, "custom roles")
 	n.columns = slices.Concat([]column[api.Role]{nameColumn(n.head),
 		{title: "TENANTS", value: func(_ *app, r *api.Role) string { return dash(strings.Join(r.Tenants, ",")) }},
 		{title: "INHERITS", value: func(_ *app, r *api.Role) string { return dash(strings.Join(r.Inherits, ",")) }},
@@ -26,8 +26,10 @@ func roles() *noun[api.Role] {
 func roleCommand(a *app) *cobra.Command {
 	n := roles()
 	cmd := n.command(a, n.deleteCommand(a, ""))
-	cmd.Long = `Works with roles of your own, which are declared in files (debvisor apply). The
-built-in ones are not listed: ` + strings.Join(api.BuiltInRoles(), ", ") + "."
+	cmd.Short = "Manage custom roles and their permissions (RBAC)"
+	cmd.Long = `Manages custom roles for role-based access control (RBAC). Declare a role in HCL
+and run "debvisor apply". The list omits the built-in roles:
+  ` + strings.Join(api.BuiltInRoles(), ", ") + "."
 	return cmd
 }
 
@@ -50,14 +52,14 @@ func canCommand(a *app) *cobra.Command {
 	var gets map[string]string
 	cmd := &cobra.Command{
 		Use: "can-i VERB KIND[/NAME]...", Short: "Check whether you have a permission, and by which rule",
-		Long: `Tells whether your key may do something, and which rule says so; several things
-where several pairs are given. With --user it tells of somebody whom you may
-see, and with --label of an object that gets these labels. Ends with exit
-status 5 when one is not allowed.`,
+		Long: `Checks whether you have a permission, and shows the rule that decides it. Give
+several VERB KIND pairs to check several permissions. --user checks another user
+that you can view, and --label checks an object with the given labels. It exits
+with status 5 if any permission is denied.`,
 		Example: "  debvisor can-i delete vm/web\n  debvisor can-i create network --tenant shop\n  debvisor can-i start vm/web stop vm/web delete vm/web\n  debvisor can-i stop vm/web --user ada\n  debvisor can-i create vm --label env=dev",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if n := len(args); n < 2 || n%2 != 0 {
-				return usage(cmd, "%d arguments are no pairs of VERB and KIND[/NAME]", n)
+				return usage(cmd, "expected pairs of VERB and KIND[/NAME], got %d arguments", n)
 			}
 			var err error
 			gets, err = parseLabels(cmd, labels)
@@ -80,8 +82,8 @@ status 5 when one is not allowed.`,
 			return a.showPermissions(args, answers)
 		}),
 	}
-	cmd.Flags().StringVar(&user, "user", "", "the user who would do it, instead of you")
-	cmd.Flags().StringSliceVarP(&labels, "label", "l", nil, "a label that the object gets, as key=value; may be repeated")
+	cmd.Flags().StringVar(&user, "user", "", "check this user's permissions instead of yours")
+	cmd.Flags().StringSliceVarP(&labels, "label", "l", nil, "assume that the object has this label, as key=value; may be repeated")
 	_ = cmd.RegisterFlagCompletionFunc("user", a.completeNames(users()))
 	return cmd
 }
@@ -89,7 +91,7 @@ status 5 when one is not allowed.`,
 // showPermissions writes the answers to pairs of a verb and what it is about.
 func (a *app) showPermissions(pairs []string, answers []api.Permission) error {
 	allowed := true
-	t := table{titles: []string{"VERB", "OBJECT", "ALLOWED", "WHY"}, keep: []bool{true, false, true}, wrap: true}
+	t := table{titles: []string{"VERB", "OBJECT", "ALLOWED", "REASON"}, keep: []bool{true, false, true}, wrap: true}
 	for i, p := range answers {
 		allowed = allowed && p.Allowed
 		t.rows = append(t.rows, []string{pairs[2*i], pairs[2*i+1], yesNo(p.Allowed), p.Reason})

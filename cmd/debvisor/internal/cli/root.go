@@ -7,22 +7,27 @@ import (
 	"github.com/spf13/cobra"
 )
 
-const rootLong = `debvisor turns Debian machines into one cloud.
+const rootLong = `debvisor manages a cluster of Debian hosts that run KVM virtual machines, with
+live migration, high availability (HA), backups and disaster recovery.
 
-On the first host: debvisor init, then debvisor agent. On every other: the
-debvisor join that init printed, then debvisor agent. From anywhere: describe
-VMs in a file and debvisor apply it. To try all of it on one machine:
-debvisor dev.
+Getting started:
+  debvisor init             create a cluster on the first host
+  debvisor join TOKEN@HOST  add another host, with the token that init printed
+  debvisor agent            run the node; needed on every host
+  debvisor apply -f FILE    create the VMs that an HCL file declares
+  debvisor dev              run a test cluster on a single host
+
+Most commands that change the cluster accept --plan for a dry run.
 
 Environment:
-  DEBVISOR_ADDR      nodes to talk to, as node1:7443,node2:7443
-  DEBVISOR_TIMEOUT   of a request, tries on every address included; 15s
-  DEBVISOR_CACERT    file with the CA certificate of the cluster
-  DEBVISOR_KEY       API key; or DEBVISOR_KEY_FILE, a file that holds it; or
-                     neither, after debvisor login
-  DEBVISOR_CERT      file with the certificate of a user and its key, which says
-                     who asks where no key is set
-  NO_COLOR           any value: no colours
+  DEBVISOR_ADDR      nodes to connect to, e.g. node1:7443,node2:7443
+  DEBVISOR_TIMEOUT   request timeout, including retries (default 15s)
+  DEBVISOR_CACERT    file with the cluster's CA certificate
+  DEBVISOR_KEY       API key; not needed after debvisor login
+  DEBVISOR_KEY_FILE  file with the API key, instead of DEBVISOR_KEY
+  DEBVISOR_CERT      file with a client certificate and its private key; used
+                     when no API key is set
+  NO_COLOR           set to any value to disable colors
 
 ` + statusHelp
 
@@ -37,7 +42,7 @@ const (
 func rootCommand(a *app) *cobra.Command {
 	root := &cobra.Command{
 		Use:           "debvisor",
-		Short:         "One cloud from Debian machines",
+		Short:         "Manage a cluster of Debian hosts that run KVM virtual machines",
 		Long:          rootLong,
 		Example:       "  debvisor plan -f shop.hcl\n  debvisor apply -f shop.hcl\n  debvisor vm list --watch",
 		Version:       version,
@@ -57,18 +62,18 @@ func rootCommand(a *app) *cobra.Command {
 	root.SetErr(a.errOut)
 	root.SetFlagErrorFunc(flagError)
 	root.SetVersionTemplate("debvisor {{.Version}}\n")
-	root.Flags().Bool("version", false, "the same as debvisor version")
+	root.Flags().Bool("version", false, "show the version")
 	root.AddGroup(
-		&cobra.Group{ID: groupFiles, Title: "Files that describe what you want:"},
-		&cobra.Group{ID: groupObjects, Title: "Objects:"},
-		&cobra.Group{ID: groupCluster, Title: "The cluster and what happened in it:"},
-		&cobra.Group{ID: groupNode, Title: "This machine as a node:"},
+		&cobra.Group{ID: groupFiles, Title: "Declarative configuration (HCL):"},
+		&cobra.Group{ID: groupObjects, Title: "VMs, storage, networks, backup and access control:"},
+		&cobra.Group{ID: groupCluster, Title: "Cluster, high availability (HA), monitoring and audit:"},
+		&cobra.Group{ID: groupNode, Title: "This host:"},
 	)
 	flags := root.PersistentFlags()
-	flags.StringVarP(&a.format, "output", "o", formatTable, "table, wide, json or yaml")
-	flags.StringVar(&a.tenant, "tenant", "", `tenant (default "default")`)
-	flags.StringVar(&a.addr, "addr", "", "nodes to talk to, as host:port,host:port (default $DEBVISOR_ADDR)")
-	flags.StringVar(&a.region, "region", "", "Run the command in this region (default: the local one)")
+	flags.StringVarP(&a.format, "output", "o", formatTable, "output format: table, wide, json or yaml")
+	flags.StringVar(&a.tenant, "tenant", "", `tenant to operate on (default "default")`)
+	flags.StringVar(&a.addr, "addr", "", "nodes to connect to, as HOST:PORT,HOST:PORT (default $DEBVISOR_ADDR)")
+	flags.StringVar(&a.region, "region", "", "run the command in this region (default: the local region)")
 	_ = root.RegisterFlagCompletionFunc("region", a.completeNames(regions()))
 	_ = root.RegisterFlagCompletionFunc("output", cobra.FixedCompletions(formats(), cobra.ShellCompDirectiveNoFileComp))
 	_ = root.RegisterFlagCompletionFunc("tenant", a.completeNames(tenants()))
@@ -99,10 +104,17 @@ func rootCommand(a *app) *cobra.Command {
 	root.InitDefaultHelpCmd()
 	root.InitDefaultCompletionCmd()
 	finishCommands(root)
-	root.SetUsageTemplate(strings.NewReplacer(
-		".FlagUsages", fmt.Sprintf(".FlagUsagesWrapped %d", a.width), "for more information about a command", "tells more about one",
-	).Replace(root.UsageTemplate()))
+	root.SetUsageTemplate(wrapUsage(root.UsageTemplate(), a.width))
 	return root
+}
+
+// wrapUsage changes cobra's usage template so that it wraps the flags, and breaks its last sentence
+// where a long command path would push that past 80 columns.
+func wrapUsage(template string, width int) string {
+	return strings.NewReplacer(
+		".FlagUsages", fmt.Sprintf(".FlagUsagesWrapped %d", width),
+		"information about a command", "information{{if gt (len .CommandPath) 19}}\n{{else}} {{end}}about a command",
+	).Replace(template)
 }
 
 func inGroup(root *cobra.Command, id string, commands ...*cobra.Command) {

@@ -22,7 +22,7 @@ import (
 func screenshotCommand(a *app) *cobra.Command {
 	var file string
 	cmd := &cobra.Command{
-		Use: "screenshot NAME -f FILE.png", Short: "Save a picture of a VM's display",
+		Use: "screenshot NAME -f FILE.png", Short: "Save a screenshot of a VM's display",
 		Example: "  debvisor vm screenshot web -f web.png\n  debvisor vm screenshot web -f - | display",
 		Args:    exactly("NAME"), ValidArgsFunction: a.completeArgs(vms()),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
@@ -35,13 +35,13 @@ func screenshotCommand(a *app) *cobra.Command {
 				return err
 			}
 			if err := os.WriteFile(file, picture, 0o600); err != nil {
-				return fmt.Errorf("save the picture: %w", err)
+				return fmt.Errorf("save the screenshot: %w", err)
 			}
 			a.notef("%s: %s", clean(file), api.FormatSize(int64(len(picture))))
 			return nil
 		}),
 	}
-	cmd.Flags().StringVarP(&file, "file", "f", "", "file to write; - for the output")
+	cmd.Flags().StringVarP(&file, "file", "f", "", "PNG file to write, or - for standard output")
 	_ = cmd.MarkFlagRequired("file")
 	_ = cmd.MarkFlagFilename("file", "png")
 	return cmd
@@ -51,10 +51,10 @@ func logCommand(a *app) *cobra.Command {
 	var q api.LogQuery
 	var since string
 	cmd := &cobra.Command{
-		Use: "log NAME", Short: "Search what a VM's serial console has printed",
-		Long: `Shows the last lines that the log of a VM's serial console has kept, also of a
-VM that has stopped. With --grep only lines that match; the pattern is RE2. The
-node keeps the last MiB of each guest's output.`,
+		Use: "log NAME", Short: "Show or search a VM's serial console log",
+		Long: `Shows the last lines of a VM's serial console log, even if the VM is stopped.
+--grep filters them with an RE2 regular expression. The node keeps the last
+1 MiB of each VM's output.`,
 		Example: "  debvisor vm log web --tail 20\n  debvisor vm log web --since 10m --grep '(?i)error|panic'",
 		Args:    exactly("NAME"), ValidArgsFunction: a.completeArgs(vms()),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) (err error) {
@@ -80,9 +80,9 @@ node keeps the last MiB of each guest's output.`,
 			return nil
 		}),
 	}
-	cmd.Flags().IntVar(&q.Tail, "tail", api.LogLinesDefault, "lines to show at most, the last ones")
-	cmd.Flags().StringVar(&since, "since", "", "leave out what was printed before: a time ago, as 10m, or a moment, as 2026-01-31T08:00:00Z")
-	cmd.Flags().StringVar(&q.Grep, "grep", "", "show lines that match this pattern only")
+	cmd.Flags().IntVar(&q.Tail, "tail", api.LogLinesDefault, "show the last N lines")
+	cmd.Flags().StringVar(&since, "since", "", "show output since this duration ago or time, e.g. 10m or 2026-01-31T08:00:00Z")
+	cmd.Flags().StringVar(&q.Grep, "grep", "", "show only lines that match this regular expression")
 	return cmd
 }
 
@@ -97,7 +97,8 @@ func sinceFlag(text string, now time.Time) (time.Time, error) {
 	}
 	at, err := time.Parse(time.RFC3339, text)
 	if err != nil || at.Year() < 1970 {
-		return at, &usageError{err: api.Invalid("--since", "is %.64q", text).Allow("a time ago, as 90s, 10m or 2h, or a moment, as 2026-01-31T08:00:00Z")}
+		return at, &usageError{err: api.Invalid("--since", "invalid value %.64q", text).
+			Allow("a duration, e.g. 90s, 10m or 2h, or a time, e.g. 2026-01-31T08:00:00Z")}
 	}
 	return at, nil
 }
@@ -122,7 +123,7 @@ func (a *app) serveDisplay(ctx context.Context, c *client.Client, name, listen s
 	} else {
 		a.printf("unix:%s\n", clean(address))
 	}
-	a.notef("display of vm %s; Ctrl-C ends it", clean(name))
+	a.notef("serving the display of vm %s; press Ctrl-C to stop", clean(name))
 	return proxy.Serve(ctx, listener)
 }
 
@@ -132,8 +133,8 @@ func listenForViewers(ctx context.Context, listen string) (net.Listener, error) 
 		return listenPrivate(ctx, path)
 	}
 	wrong := func() error {
-		return api.Invalid("listen", "is %.128q", listen).Allow("a loopback address as 127.0.0.1:5901, or unix:PATH").
-			Do("viewers on other machines: log in here with ssh -L")
+		return api.Invalid("listen", "invalid value %.128q", listen).Allow("a loopback address, e.g. 127.0.0.1:5901, or unix:PATH").
+			Do("to connect from another host, forward the port with ssh -L")
 	}
 	host, _, err := net.SplitHostPort(listen)
 	if err != nil {
@@ -153,7 +154,7 @@ func listenForViewers(ctx context.Context, listen string) (net.Listener, error) 
 // in a directory of its own, and moved into place when its mode is right.
 func listenPrivate(ctx context.Context, path string) (net.Listener, error) {
 	if _, err := os.Lstat(path); err == nil {
-		return nil, api.Invalid("listen", "%s exists", clean(path)).Do("remove it, or name another path")
+		return nil, api.Invalid("listen", "%s already exists", clean(path)).Do("remove it, or choose another path")
 	}
 	dir, err := os.MkdirTemp(filepath.Dir(path), ".debvisor")
 	if err != nil {
@@ -190,7 +191,8 @@ func (p *privateListener) Close() error {
 // Ctrl-].
 func (a *app) drawDisplay(ctx context.Context, c *client.Client, name string) error {
 	if !a.asking || !a.terminal {
-		return api.Invalid("--draw", "needs a terminal").Do("use --vnc without it, and a VNC viewer; or: debvisor vm screenshot %s -f FILE.png", clean(name))
+		return api.Invalid("--draw", "needs a terminal").Do("use --vnc with a VNC viewer instead, or run: debvisor vm screenshot %s -f FILE.png",
+			clean(name))
 	}
 	display, err := c.Display(ctx, a.tenantName(), name)
 	if err != nil {
@@ -208,7 +210,7 @@ func (a *app) drawDisplay(ctx context.Context, c *client.Client, name string) er
 	defer restore()
 	_, _ = io.WriteString(a.out, "\x1b[?1049h\x1b[?25l") // another screen, without a cursor
 	defer func() { _, _ = io.WriteString(a.out, "\x1b[0m\x1b[?25h\x1b[?1049l") }()
-	v := vnc.View{Out: a.out, In: a.in, Words: fmt.Sprintf("vm %s: Ctrl-] leaves it", clean(name)), Size: func() (int, int) {
+	v := vnc.View{Out: a.out, In: a.in, Words: fmt.Sprintf("vm %s: press Ctrl-] to exit", clean(name)), Size: func() (int, int) {
 		columns, rows, err := term.GetSize(int(terminal.Fd()))
 		if err != nil {
 			return 80, 24

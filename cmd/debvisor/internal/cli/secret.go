@@ -28,7 +28,7 @@ func storedSecrets() *noun[api.Secret] {
 		{title: "NAME", value: func(_ *app, s *api.Secret) string { return api.WrittenSecret(s.Name) }},
 		{title: "VERSION", keep: true, value: func(_ *app, s *api.Secret) string { return fmt.Sprint(s.Version) }},
 		{title: "SIZE", keep: true, value: func(_ *app, s *api.Secret) string { return api.FormatSize(s.SizeBytes) }},
-		{title: "PUT", keep: true, value: func(a *app, s *api.Secret) string { return age(a.now(), s.ModifiedAt) }},
+		{title: "UPDATED", keep: true, value: func(a *app, s *api.Secret) string { return age(a.now(), s.ModifiedAt) }},
 		{title: "BY", value: func(_ *app, s *api.Secret) string { return dash(s.By) }},
 		{title: "DESCRIPTION", wide: true, value: func(_ *app, s *api.Secret) string { return dash(s.Description) }},
 	}, metaColumns(n.head))
@@ -38,9 +38,9 @@ func storedSecrets() *noun[api.Secret] {
 func secretCommand(a *app) *cobra.Command {
 	n := storedSecrets()
 	cmd := n.command(a, putSecretCommand(a, n), getSecretCommand(a, n), rotateSecretCommand(a, n), n.deleteCommand(a, ""))
-	cmd.Long = `Works with secrets: values that are stored sealed, which only nodes that vote
-can open. List and show tell all but the value. Files name a secret as
-secret("db/root").`
+	cmd.Long = `Manages secrets. Values are stored encrypted (sealed), and only voters can
+decrypt them. list and show never display the value. In HCL, refer to a secret
+as secret("db/root").`
 	return cmd
 }
 
@@ -49,9 +49,9 @@ func putSecretCommand(a *app, n *noun[api.Secret]) *cobra.Command {
 	var file, description string
 	var create bool
 	cmd := &cobra.Command{
-		Use: "put NAME", Short: "Give a secret a value",
-		Long: `Gives a secret a value: the bytes of --file, or of the standard input, as they
-are. At a terminal the value is asked for. It is never an argument.`,
+		Use: "put NAME", Short: "Create a secret or set its value",
+		Long: `Sets a secret to the exact contents of --file or standard input. On a terminal,
+it prompts for the value. The value is never passed as an argument.`,
 		Example: "  debvisor secret put db/root --file root.hash\n  mkpasswd -m yescrypt | debvisor secret put db/root",
 		Args:    exactly("NAME"), ValidArgsFunction: a.completeArgs(n),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
@@ -64,8 +64,8 @@ are. At a terminal the value is asked for. It is never an argument.`,
 	}
 	ch.flags(cmd)
 	f := cmd.Flags()
-	f.StringVar(&file, "file", "", `file with the value; "-": the standard input`)
-	f.StringVar(&description, "description", "", "what it is for")
+	f.StringVar(&file, "file", "", "file with the value, or - for standard input")
+	f.StringVar(&description, "description", "", "description of the secret")
 	f.BoolVar(&create, "create", false, "fail if the secret exists")
 	return cmd
 }
@@ -82,7 +82,7 @@ func (a *app) putSecret(ctx context.Context, c *client.Client, ch *change, name 
 	if a.structured() {
 		return a.emit(stored)
 	}
-	a.notef("secret %s has version %d", clean(api.WrittenSecret(stored.Name)), stored.Version)
+	a.notef("secret %s saved as version %d", clean(api.WrittenSecret(stored.Name)), stored.Version)
 	return nil
 }
 
@@ -108,7 +108,7 @@ func (a *app) secretValue(file string) ([]byte, error) {
 	case len(value) == 0:
 		return nil, &usageError{err: errors.New("the value is empty")}
 	case len(value) > api.SecretValueMax:
-		return nil, &usageError{err: fmt.Errorf("the value has more than %d bytes", api.SecretValueMax)}
+		return nil, &usageError{err: fmt.Errorf("the value is larger than %d bytes", api.SecretValueMax)}
 	}
 	a.noteEditorMarks(value)
 	return value, nil
@@ -116,7 +116,7 @@ func (a *app) secretValue(file string) ([]byte, error) {
 
 func getSecretCommand(a *app, n *noun[api.Secret]) *cobra.Command {
 	return &cobra.Command{
-		Use: "get NAME", Short: "Show the value of a secret; the journal keeps who was shown it",
+		Use: "get NAME", Short: "Print a secret's value; the access is audited",
 		Example: "  debvisor secret get db/root > root.hash",
 		Args:    exactly("NAME"), ValidArgsFunction: a.completeArgs(n),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
@@ -140,9 +140,9 @@ func getSecretCommand(a *app, n *noun[api.Secret]) *cobra.Command {
 func rotateSecretCommand(a *app, n *noun[api.Secret]) *cobra.Command {
 	var ch change
 	cmd := &cobra.Command{
-		Use: "rotate NAME", Short: "Give a secret a new random value",
-		Long: `Gives a secret that exists 130 random bits, as 26 letters and digits. Who
-needs the value asks for it: debvisor secret get NAME.`,
+		Use: "rotate NAME", Short: "Replace a secret's value with a random one",
+		Long: `Replaces the value of an existing secret with 26 random letters and digits (130
+bits). To read the new value, run "debvisor secret get NAME".`,
 		Example: "  debvisor secret rotate db/backup",
 		Args:    exactly("NAME"), ValidArgsFunction: a.completeArgs(n),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {

@@ -10,11 +10,11 @@ import (
 )
 
 func secretHooks() *noun[api.SecretHook] {
-	n := nounOf[api.SecretHook](api.KindSecretHook, "hooks that follow when secrets get another value")
+	n := nounOf[api.SecretHook](api.KindSecretHook, "secret hooks")
 	n.word, n.aliases = "secret-hook", []string{"secret_hook"}
 	n.columns = slices.Concat([]column[api.SecretHook]{nameColumn(n.head),
 		{title: "SECRETS", value: func(_ *app, h *api.SecretHook) string { return strings.Join(h.Secrets, ",") }},
-		{title: "TELLS", value: func(_ *app, h *api.SecretHook) string { return dash(h.URL) }},
+		{title: "WEBHOOK", value: func(_ *app, h *api.SecretHook) string { return dash(h.URL) }},
 		{title: "RESTARTS VMS", value: func(_ *app, h *api.SecretHook) string {
 			if h.RestartVMs {
 				return "yes"
@@ -30,8 +30,9 @@ func secretHooks() *noun[api.SecretHook] {
 func secretHookCommand(a *app) *cobra.Command {
 	n := secretHooks()
 	cmd := n.command(a, n.deleteCommand(a, ""))
-	cmd.Long = `Works with what follows when a secret gets another value: somebody is told, or
-the VMs that refer to it are restarted. Hooks are declared in files, as
-secret_hook. What became of one is a task: debvisor task list.`
+	cmd.Short = "Call a webhook or restart VMs when a secret changes"
+	cmd.Long = `Manages secret hooks. When a secret changes, a hook calls a webhook or restarts
+the VMs that use the secret. Declare a hook in HCL as a secret_hook block. Each
+run of a hook is a task; see "debvisor task list".`
 	return cmd
 }

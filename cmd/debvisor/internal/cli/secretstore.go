@@ -9,15 +9,15 @@ import (
 )
 
 func secretStores() *noun[api.SecretStore] {
-	n := nounOf[api.SecretStore](api.KindSecretStore, "stores of secrets outside of the cluster")
+	n := nounOf[api.SecretStore](api.KindSecretStore, "external secret stores")
 	n.word, n.aliases = "secret-store", []string{"secret_store"}
 	n.columns = slices.Concat([]column[api.SecretStore]{nameColumn(n.head),
 		{title: "ADDRESS", value: func(_ *app, s *api.SecretStore) string { return s.Address }},
 		{title: "AUTH", value: func(_ *app, s *api.SecretStore) string { return s.Auth.Method }},
 		{title: "MOUNT", value: func(_ *app, s *api.SecretStore) string { return s.MountPath() }},
-		{title: "BELOW", value: func(_ *app, s *api.SecretStore) string { return s.PathOf("TENANT", "") }},
+		{title: "PATH", value: func(_ *app, s *api.SecretStore) string { return s.PathOf("TENANT", "") }},
 		{title: "NAMESPACE", wide: true, value: func(_ *app, s *api.SecretStore) string { return dash(s.Namespace) }},
-		{title: "PROVED WITH", wide: true, value: func(_ *app, s *api.SecretStore) string { return provedWith(s) }},
+		{title: "CREDENTIAL", wide: true, value: func(_ *app, s *api.SecretStore) string { return provedWith(s) }},
 		{title: "DESCRIPTION", wide: true, value: func(_ *app, s *api.SecretStore) string { return dash(s.Description) }},
 	}, metaColumns(n.head))
 	return n
@@ -34,8 +34,9 @@ func provedWith(s *api.SecretStore) string {
 func secretStoreCommand(a *app) *cobra.Command {
 	n := secretStores()
 	cmd := n.command(a, n.deleteCommand(a, ""))
-	cmd.Long = `Works with stores of secrets outside of the cluster: HashiCorp Vault or OpenBao.
-They are declared in files, as secret_store. Files name a value there as
+	cmd.Short = "Manage external secret stores (Vault, OpenBao)"
+	cmd.Long = `Manages external secret stores: HashiCorp Vault or OpenBao. Declare a store in
+HCL as a secret_store block, and refer to a value in it as
 secret("STORE/PATH#FIELD").`
 	return cmd
 }

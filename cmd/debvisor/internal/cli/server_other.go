@@ -12,7 +12,7 @@ import (
 // system has the commands that manage a cluster.
 func linuxOnly(use, short string) *cobra.Command {
 	return &cobra.Command{
-		Use: use, Short: short + " (on Linux)", DisableFlagParsing: true, Args: cobra.ArbitraryArgs,
+		Use: use, Short: short + " (Linux only)", DisableFlagParsing: true, Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return &usageError{err: errors.New("debvisor " + cmd.Name() + " runs on Linux only; the other commands work here, with DEBVISOR_ADDR set")}
 		},
@@ -20,42 +20,42 @@ func linuxOnly(use, short string) *cobra.Command {
 }
 
 func guardCommand() *cobra.Command {
-	cmd := linuxOnly("thaw-guard SOCKET ID LIMIT", "Thaw a frozen guest when its time is over")
+	cmd := linuxOnly("thaw-guard SOCKET ID LIMIT", "Thaw a frozen guest after its time limit")
 	cmd.Hidden = true
 	return cmd
 }
 
 func simGuestCommand() *cobra.Command {
-	cmd := linuxOnly("sim-guest CELL BEATS GEN", "Be a simulated guest under a lease")
+	cmd := linuxOnly("sim-guest CELL BEATS GEN", "Run a simulated guest under a lease")
 	cmd.Hidden = true
 	return cmd
 }
 
 func simWatchdogCommand() *cobra.Command {
-	cmd := linuxOnly("sim-watchdog DIR TIMEOUT", "Be the watchdog of a simulated host")
+	cmd := linuxOnly("sim-watchdog DIR TIMEOUT", "Run the watchdog of a simulated host")
 	cmd.Hidden = true
 	return cmd
 }
 
 func supervisorCommand(*app) *cobra.Command {
-	return linuxOnly("supervisor", "End the guests of this machine when its lease ends")
+	return linuxOnly("supervisor", "Run the HA supervisor and watchdog on this host")
 }
 
-func devCommand(*app) *cobra.Command  { return linuxOnly("dev", "Run a whole cluster on this machine") }
-func initCommand(*app) *cobra.Command { return linuxOnly("init", "Make this machine the first node") }
+func devCommand(*app) *cobra.Command  { return linuxOnly("dev", "Run a test cluster on this host") }
+func initCommand(*app) *cobra.Command { return linuxOnly("init", "Create a new cluster on this host") }
 func joinCommand(*app) *cobra.Command {
-	return linuxOnly("join TOKEN@HOST", "Make this machine a node of a cluster")
+	return linuxOnly("join TOKEN@HOST", "Join this host to an existing cluster")
 }
-func agentCommand(*app) *cobra.Command { return linuxOnly("agent", "Run the node of this machine") }
+func agentCommand(*app) *cobra.Command { return linuxOnly("agent", "Run the node agent on this host") }
 func localCommand(*app) *cobra.Command {
-	return linuxOnly("local", "Manage the VMs of this node while the cluster has no leader")
+	return linuxOnly("local", "Manage this node's VMs without quorum")
 }
 func restoreCommand(*app) *cobra.Command {
-	return linuxOnly("restore FILE", "Make this machine the first node of a restored cluster")
+	return linuxOnly("restore FILE", "Restore a cluster from a backup onto this host")
 }
 func recoverCommand(*app) *cobra.Command {
-	return linuxOnly("recover", "Bring back a cluster that lost the majority of its voters")
+	return linuxOnly("recover", "Recover a cluster that has lost quorum")
 }
 func resetCommand(*app) *cobra.Command {
-	return linuxOnly("reset", "Prepare this machine to join again, and keep its volumes")
+	return linuxOnly("reset", "Reset this node so it can join again")
 }

@@ -15,15 +15,15 @@ func simulateCommand(a *app) *cobra.Command {
 	var lost []string
 	var confirmed bool
 	cmd := &cobra.Command{
-		Use: "simulate", Short: "Tell what would become of the VMs of a host that is lost",
-		Long: `Tells what would become of the VMs of a host that is lost, on a copy of the
-cluster as it is now: which start elsewhere, where and when, and which stay down
-and why. Nothing happens to any of them. Several hosts are lost together.`,
+		Use: "simulate", Short: "Simulate HA failover after a host failure",
+		Long: `Simulates a host failure on a copy of the current cluster state. It shows which
+VMs high availability (HA) would restart, where and when, and which would stay
+down and why. No VM is affected. If you list several hosts, they fail together.`,
 		Example: "  debvisor simulate --kill node3\n  debvisor simulate --kill node3,node4 --confirm-off --tenant '*'",
 		Args:    exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if len(lost) == 0 {
-				return usage(cmd, "--kill is missing: name a host")
+				return usage(cmd, "--kill is required: specify the nodes that fail")
 			}
 			c, err := a.client()
 			if err != nil {
@@ -36,8 +36,8 @@ and why. Nothing happens to any of them. Several hosts are lost together.`,
 			return a.showFates(fates)
 		},
 	}
-	cmd.Flags().StringSliceVar(&lost, "kill", nil, "hosts that are lost, as node3,node4")
-	cmd.Flags().BoolVar(&confirmed, "confirm-off", false, "an operator confirms that the machines have no power")
+	cmd.Flags().StringSliceVar(&lost, "kill", nil, "nodes that fail in the simulation, e.g. node3,node4")
+	cmd.Flags().BoolVar(&confirmed, "confirm-off", false, "assume that an operator confirms that the nodes are powered off")
 	_ = cmd.RegisterFlagCompletionFunc("kill", a.completeNames(nodes()))
 	return cmd
 }
@@ -46,7 +46,7 @@ func (a *app) showFates(fates []api.Fate) error {
 	if a.structured() {
 		return a.emit(items(fates))
 	}
-	t := table{titles: []string{"VM", "FROM", "TO", "AFTER", "WHY"}, keep: []bool{false, true, true, true}, wrap: true}
+	t := table{titles: []string{"VM", "FROM", "TO", "DOWNTIME", "REASON"}, keep: []bool{false, true, true, true}, wrap: true}
 	runs, last := 0, time.Duration(0)
 	for _, f := range fates {
 		after := dash("")
@@ -57,11 +57,11 @@ func (a *app) showFates(fates []api.Fate) error {
 		t.rows = append(t.rows, []string{clean(f.VM), clean(f.From), dash(clean(f.To)), after, clean(f.Reason)})
 	}
 	if len(fates) == 0 {
-		a.printf("no VM that you may see is to run there\n")
+		a.printf("no VMs that you can view would be affected\n")
 		return nil
 	}
 	a.printf("%s", t.render(a.limit()))
-	text := fmt.Sprintf("%d of %d VMs run elsewhere", runs, len(fates))
+	text := fmt.Sprintf("%d of %d VMs would restart on other nodes", runs, len(fates))
 	if runs > 0 {
 		text += ", the last one after " + last.Round(time.Second).String()
 	}
@@ -72,13 +72,13 @@ func (a *app) showFates(fates []api.Fate) error {
 func disarmCommand(a *app) *cobra.Command {
 	var ch change
 	cmd := &cobra.Command{
-		Use: "disarm REASON", Short: "Switch automatic failover off, as for work on the network",
-		Long: `Switches automatic failover off: no host is given up because it is not heard,
-so that none of its VMs starts elsewhere, until debvisor cluster arm. A host
-that is cut off still stops its VMs with ha = "lease" for as long as that lasts:
-they go on, or are started again there, when it is back. An operator can still
-confirm that a machine is off. The reason is shown wherever it matters.`,
-		Example: "  debvisor cluster disarm 'the switches are replaced'",
+		Use: "disarm REASON", Short: "Disable automatic HA failover, e.g. for network maintenance",
+		Long: `Disables automatic high availability (HA) failover until "debvisor cluster arm".
+Unreachable nodes are not declared failed, so their VMs do not restart
+elsewhere. An isolated node still stops its VMs with ha = "lease"; they resume
+or restart there when it reconnects. "debvisor node confirm-off" still works.
+REASON is shown in status output.`,
+		Example: "  debvisor cluster disarm 'replacing the switches'",
 		Args:    exactly("REASON"),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
 			if args[0] == "" {
@@ -94,9 +94,9 @@ confirm that a machine is off. The reason is shown wherever it matters.`,
 func armCommand(a *app) *cobra.Command {
 	var ch change
 	cmd := &cobra.Command{
-		Use: "arm", Short: "Switch automatic failover on again",
-		Long: `Switches automatic failover on again. A host that has not been heard of for long
-enough by then is given up within seconds.`,
+		Use: "arm", Short: "Enable automatic HA failover again",
+		Long: `Enables automatic high availability (HA) failover again. A node that has already
+been unreachable for longer than its timeout is declared failed within seconds.`,
 		Example: "  debvisor cluster arm",
 		Args:    exactly(),
 		RunE:    a.with(func(ctx context.Context, c *client.Client, _ []string) error { return a.setFailover(ctx, c, &ch, "") }),
@@ -120,7 +120,7 @@ func (a *app) setFailover(ctx context.Context, c *client.Client, ch *change, off
 		return err
 	}
 	if off != "" {
-		return a.result(config, "failover is off: VMs of a host that is lost stay down until debvisor cluster arm")
+		return a.result(config, "HA failover is disabled; VMs on a failed host stay down until you run: debvisor cluster arm")
 	}
-	return a.result(config, "failover is on")
+	return a.result(config, "HA failover is enabled")
 }

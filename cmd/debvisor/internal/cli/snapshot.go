@@ -42,7 +42,7 @@ func snapshotNoun(vm string) *noun[snapshotRow] {
 			return cmp.Or(sizeOr(r.SizeBytes), "yes")
 		}},
 		{title: "QUIESCED", value: func(_ *app, r *snapshotRow) string { return yes(r.Quiesced) }},
-		{title: "WHY", value: func(_ *app, r *snapshotRow) string { return r.Why }},
+		{title: "ORIGIN", value: func(_ *app, r *snapshotRow) string { return r.Why }},
 		{title: "BY", wide: true, value: func(_ *app, r *snapshotRow) string { return dash(r.By) }},
 		{title: "PARENT", wide: true, value: func(_ *app, r *snapshotRow) string { return dash(r.Parent) }},
 		{title: "DISKS", wide: true, value: func(_ *app, r *snapshotRow) string {
@@ -102,7 +102,7 @@ func snapshotTree(all []api.Snapshot) []snapshotRow {
 
 func snapshotCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "snapshot", Aliases: []string{"snap"}, Short: "Keep states of a VM, and put it back to them",
+		Use: "snapshot", Aliases: []string{"snap"}, Short: "Create, list and roll back VM snapshots",
 		Example: "  debvisor vm snapshot create web before-upgrade\n  debvisor vm snapshot list web\n  debvisor vm snapshot revert web before-upgrade",
 	}
 	cmd.AddCommand(createSnapshotCommand(a), listSnapshotsCommand(a), showSnapshotCommand(a), revertSnapshotCommand(a), deleteSnapshotCommand(a), pruneSnapshotsCommand(a))
@@ -156,11 +156,10 @@ func createSnapshotCommand(a *app) *cobra.Command {
 	var args api.SnapshotArgs
 	cmd := &cobra.Command{
 		Use: "create VM [NAME]", Short: "Take a snapshot of a VM",
-		Long: `Takes a snapshot of all disks of a VM that its guest may write to, at one
-instant. Without more it is as if the power had failed at that instant. With
---quiesce the guest's agent brings its file systems to rest meanwhile; with
---memory a revert continues the guest where it was. Without a NAME it is named
-after the time.`,
+		Long: `Takes a snapshot of all writable disks of a VM at the same instant. By default
+it is crash-consistent. --quiesce freezes the guest's file systems through the
+guest agent. --memory includes the RAM, so that a rollback resumes the running
+guest. NAME defaults to a name based on the current time.`,
 		Example: "  debvisor vm snapshot create web before-upgrade --quiesce\n  debvisor vm snapshot create web --memory",
 		Args:    between(1, 2, "VM", "NAME"), ValidArgsFunction: a.completeArgs(vms()),
 		RunE: a.with(func(ctx context.Context, c *client.Client, given []string) error {
@@ -179,8 +178,8 @@ after the time.`,
 			return a.settleSnapshot(ctx, c, &w, action, "snapshot %s of vm %s", clean(args.Name), clean(given[0]))
 		}),
 	}
-	cmd.Flags().BoolVar(&args.Memory, "memory", false, "with the memory of the guest, which must run")
-	cmd.Flags().BoolVar(&args.Quiesce, "quiesce", false, "let the guest's agent freeze its file systems meanwhile")
+	cmd.Flags().BoolVar(&args.Memory, "memory", false, "include the RAM; the VM must be running")
+	cmd.Flags().BoolVar(&args.Quiesce, "quiesce", false, "freeze the guest's file systems through the guest agent (fsfreeze)")
 	ch.flags(cmd)
 	w.flags(cmd)
 	return cmd
@@ -208,13 +207,13 @@ func listSnapshotsCommand(a *app) *cobra.Command {
 			return nil
 		}),
 	}
-	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "show the list again whenever it changes")
+	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "refresh the list whenever it changes")
 	return cmd
 }
 
 func showSnapshotCommand(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use: "show VM NAME", Short: "Show one snapshot of a VM",
+		Use: "show VM NAME", Short: "Show a snapshot of a VM",
 		Example: "  debvisor vm snapshot show web before-upgrade -o yaml",
 		Args:    exactly("VM", "NAME"), ValidArgsFunction: a.completeSnapshot,
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
@@ -236,16 +235,16 @@ func revertSnapshotCommand(a *app) *cobra.Command {
 	var w waiting
 	var sure, safe bool
 	cmd := &cobra.Command{
-		Use: "revert VM NAME", Short: "Put a VM back to a snapshot",
-		Long: `Puts the disks and the definition of a VM back to what they were at a snapshot.
-A running guest is ended first. It goes on from its memory if that was kept, and
-is started otherwise if the VM's power is on. What was written since is lost,
-unless --safety keeps it in another snapshot.`,
+		Use: "revert VM NAME", Short: "Roll back a VM to a snapshot",
+		Long: `Rolls back a VM's disks and definition to a snapshot. A running VM is force
+stopped first. If the snapshot includes RAM, the guest resumes from it;
+otherwise the VM boots if its power is set to on. Data written since the
+snapshot is lost, unless --safety saves it in another snapshot.`,
 		Example: "  debvisor vm snapshot revert web before-upgrade --plan\n  debvisor vm snapshot revert web before-upgrade --safety",
 		Args:    exactly("VM", "NAME"), ValidArgsFunction: a.completeSnapshot,
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
 			if !sure && !ch.plan {
-				ok, err := a.confirm("revert vm "+clean(args[0])+" to snapshot "+clean(args[1])+"? what was written since is lost", true)
+				ok, err := a.confirm("roll back vm "+clean(args[0])+" to snapshot "+clean(args[1])+"? Data written since then will be lost.", true)
 				if err != nil || !ok {
 					return err
 				}
@@ -262,11 +261,11 @@ unless --safety keeps it in another snapshot.`,
 			if err != nil || planned {
 				return err
 			}
-			return a.settleSnapshot(ctx, c, &w, action, "vm %s is what it was at snapshot %s", clean(args[0]), clean(args[1]))
+			return a.settleSnapshot(ctx, c, &w, action, "vm %s rolled back to snapshot %s", clean(args[0]), clean(args[1]))
 		}),
 	}
-	cmd.Flags().BoolVar(&safe, "safety", false, "take a snapshot of the disks before")
-	cmd.Flags().BoolVarP(&sure, "yes", "y", false, "do not ask")
+	cmd.Flags().BoolVar(&safe, "safety", false, "take a snapshot of the disks before rolling back")
+	cmd.Flags().BoolVarP(&sure, "yes", "y", false, "do not ask for confirmation")
 	ch.flags(cmd)
 	w.flags(cmd)
 	return cmd
@@ -277,12 +276,12 @@ func deleteSnapshotCommand(a *app) *cobra.Command {
 	var w waiting
 	var sure bool
 	cmd := &cobra.Command{
-		Use: "delete VM NAME...", Aliases: []string{"rm"}, Short: "Delete snapshots of a VM; those that descend from them stay",
+		Use: "delete VM NAME...", Aliases: []string{"rm"}, Short: "Delete snapshots of a VM; child snapshots are kept",
 		Example: "  debvisor vm snapshot delete web before-upgrade",
 		Args:    atLeast(2, "VM", "NAME"), ValidArgsFunction: a.completeSnapshot,
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
 			if !sure && !ch.plan {
-				ok, err := a.confirm("delete of vm "+clean(args[0])+" snapshot "+clean(strings.Join(args[1:], ", "))+"?", true)
+				ok, err := a.confirm("delete snapshot "+clean(strings.Join(args[1:], ", "))+" of vm "+clean(args[0])+"?", true)
 				if err != nil || !ok {
 					return err
 				}
@@ -300,7 +299,7 @@ func deleteSnapshotCommand(a *app) *cobra.Command {
 			})
 		}),
 	}
-	cmd.Flags().BoolVarP(&sure, "yes", "y", false, "do not ask")
+	cmd.Flags().BoolVarP(&sure, "yes", "y", false, "do not ask for confirmation")
 	ch.flags(cmd)
 	w.flags(cmd)
 	return cmd
@@ -313,7 +312,7 @@ func snapshotTimes(r *vmRow, now time.Time) (last, next string) {
 	}
 	last = "never"
 	if r.Instance == nil {
-		return last, "once the VM has a node"
+		return last, "after the VM is placed on a node"
 	}
 	base := now
 	if slot := r.Instance.SnapshotSlot; !slot.IsZero() {

@@ -17,15 +17,15 @@ func pruneSnapshotsCommand(a *app) *cobra.Command {
 	var age time.Duration
 	var rule api.SnapshotPrune
 	cmd := &cobra.Command{
-		Use: "prune VM", Short: "Delete the older snapshots of a VM",
-		Long: `Deletes snapshots of a VM: all but the newest --keep, and only those that are
-older than --older-than, where these are given. What a schedule took is left to
-the schedule unless --why names it. Snapshots that descend from those stay.`,
+		Use: "prune VM", Short: "Delete old snapshots of a VM",
+		Long: `Deletes the snapshots of a VM, except the newest --keep and those newer than
+--older-than. Scheduled snapshots are deleted only with --why schedule. The
+children of a deleted snapshot are kept.`,
 		Example: "  debvisor vm snapshot prune web --keep 3 --plan\n  debvisor vm snapshot prune web --older-than 720h --yes",
 		Args:    exactly("VM"), ValidArgsFunction: a.completeArgs(vms()),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
 			if !sure && !ch.plan {
-				ok, err := a.confirm("delete older snapshots of vm "+clean(args[0])+"?", true)
+				ok, err := a.confirm("delete old snapshots of vm "+clean(args[0])+"?", true)
 				if err != nil || !ok {
 					return err
 				}
@@ -42,10 +42,10 @@ the schedule unless --why names it. Snapshots that descend from those stay.`,
 			return a.settlePruned(ctx, c, &w, pruned, args[0])
 		}),
 	}
-	cmd.Flags().IntVar(&rule.KeepLast, "keep", 0, "the newest that stay")
-	cmd.Flags().DurationVar(&age, "older-than", 0, "only those that are older, as 720h")
-	cmd.Flags().StringSliceVar(&rule.Why, "why", nil, "only those made for this reason: user, schedule, safety (default: user)")
-	cmd.Flags().BoolVarP(&sure, "yes", "y", false, "do not ask")
+	cmd.Flags().IntVar(&rule.KeepLast, "keep", 0, "keep the newest N snapshots")
+	cmd.Flags().DurationVar(&age, "older-than", 0, "delete only snapshots older than this, e.g. 720h")
+	cmd.Flags().StringSliceVar(&rule.Why, "why", nil, "delete only snapshots of this origin: user, schedule or safety (default: user)")
+	cmd.Flags().BoolVarP(&sure, "yes", "y", false, "do not ask for confirmation")
 	ch.flags(cmd)
 	w.flags(cmd)
 	return cmd
@@ -63,7 +63,8 @@ func (a *app) settlePruned(ctx context.Context, c *client.Client, w *waiting, pr
 		}
 	}
 	if pruned.Left > 0 {
-		return a.result(pruned, "%d snapshots of vm %s deleted; %d more are to go: repeat the command", len(pruned.Tasks), clean(vm), pruned.Left)
+		return a.result(pruned, "%d snapshots of vm %s deleted; run the command again to delete the remaining %d", len(pruned.Tasks), clean(vm),
+			pruned.Left)
 	}
 	return a.result(pruned, "%d snapshots of vm %s deleted", len(pruned.Tasks), clean(vm))
 }

@@ -23,8 +23,8 @@ const (
 type courseFlags struct{ window, step time.Duration }
 
 func (f *courseFlags) flags(cmd *cobra.Command) {
-	cmd.Flags().DurationVar(&f.window, "window", 10*time.Minute, "of the past to draw, at most 1h")
-	cmd.Flags().DurationVar(&f.step, "step", 0, "that a block covers, at least 10s (default: what fills the line)")
+	cmd.Flags().DurationVar(&f.window, "window", 10*time.Minute, "length of the history to graph, at most 1h")
+	cmd.Flags().DurationVar(&f.step, "step", 0, "time per bar of the graph, at least 10s (default: fit the line)")
 }
 
 // settle gives the line as many points as it has places.
@@ -95,7 +95,7 @@ func usedOf(used, total int64) string {
 func vmStatsCommand(a *app) *cobra.Command {
 	var f courseFlags
 	cmd := &cobra.Command{
-		Use: "stats NAME", Short: "See what a VM does, and did in the last hour",
+		Use: "stats NAME", Short: "Show a VM's current and recent resource usage",
 		Example: "  debvisor vm stats web\n  debvisor vm stats web --window 1h -o json",
 		Args:    exactly("NAME"), ValidArgsFunction: a.completeArgs(vms()),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
@@ -147,16 +147,16 @@ func vmStatsText(s *api.VMStats) string {
 // spanText says what the drawn course covers.
 func spanText(drawn, stepSeconds int) string {
 	if drawn == 0 {
-		return "; nothing is remembered of that time"
+		return "; no history for this period"
 	}
 	step := time.Duration(stepSeconds) * time.Second
-	return fmt.Sprintf("; a block is %s, together %s", api.TimeSpan(step), api.TimeSpan(time.Duration(drawn)*step))
+	return fmt.Sprintf("; %s per bar, %s in total", api.TimeSpan(step), api.TimeSpan(time.Duration(drawn)*step))
 }
 
 func nodeStatsCommand(a *app) *cobra.Command {
 	var f courseFlags
 	cmd := &cobra.Command{
-		Use: "stats NAME", Short: "See what a node does, and did in the last hour",
+		Use: "stats NAME", Short: "Show a node's current and recent resource usage",
 		Example: "  debvisor node stats node1\n  debvisor node stats node1 --window 1h -o json",
 		Args:    exactly("NAME"), ValidArgsFunction: a.completeArgs(nodes()),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
@@ -179,7 +179,8 @@ func nodeStatsCommand(a *app) *cobra.Command {
 func nodeStatsText(s *api.NodeStats) string {
 	of := func(value func(api.NodeUsage) float64) []float64 { return courseOf(s.Points, value) }
 	n := s.Now
-	out := fmt.Sprintf("node %s, %d CPUs, %d VMs execute%s\n\n", clean(s.Node), s.CPUs, s.VMs, spanText(min(len(s.Points), sparkWidth), s.StepSeconds))
+	out := fmt.Sprintf("node %s, %d CPUs, %d VMs running%s\n\n", clean(s.Node), s.CPUs, s.VMs, spanText(min(len(s.Points), sparkWidth),
+		s.StepSeconds))
 	return out + renderCourses([]course{
 		{"cpu", percent(n.CPUPercent), of(func(u api.NodeUsage) float64 { return u.CPUPercent }), 100},
 		{"load", fmt.Sprintf("%.2f", n.Load), of(func(u api.NodeUsage) float64 { return u.Load }), float64(s.CPUs)},
@@ -194,7 +195,7 @@ func nodeStatsText(s *api.NodeStats) string {
 func poolStatsCommand(a *app) *cobra.Command {
 	var f courseFlags
 	cmd := &cobra.Command{
-		Use: "stats NAME", Short: "See how full a pool is, and was in the last hour",
+		Use: "stats NAME", Short: "Show a pool's current and recent space usage",
 		Example: "  debvisor pool stats local\n  debvisor pool stats local --window 1h -o json",
 		Args:    exactly("NAME"), ValidArgsFunction: a.completeArgs(pools()),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
@@ -217,7 +218,7 @@ func poolStatsCommand(a *app) *cobra.Command {
 // poolStatsText has a line for each node, and of a pool that all see alike one line and
 // those nodes that cannot use it.
 func poolStatsText(s *api.PoolStats, limit int) string {
-	t := table{titles: []string{"NODE", "USED", "FREE", "TOTAL", "COURSE"}, keep: make([]bool, 5)}
+	t := table{titles: []string{"NODE", "USED", "FREE", "TOTAL", "HISTORY"}, keep: make([]bool, 5)}
 	longest := 0
 	line := func(name string, u *api.PoolUsage) {
 		points := u.Points[max(0, len(u.Points)-poolWidth):]
@@ -247,7 +248,7 @@ func poolStatsText(s *api.PoolStats, limit int) string {
 // missingText names the nodes that gave no answer.
 func missingText(missing []api.MissingNode) (out string) {
 	for _, m := range missing {
-		out += fmt.Sprintf("missing: %s: %s\n", clean(m.Node), clean(m.Reason))
+		out += fmt.Sprintf("no data from %s: %s\n", clean(m.Node), clean(m.Reason))
 	}
 	return out
 }

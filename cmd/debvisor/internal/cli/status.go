@@ -27,7 +27,7 @@ const (
 	statusInterrupted = 130 // by Ctrl-C, as shells count it
 )
 
-const statusHelp = `Exit status: 0 done, 1 error, 2 usage, 3 not found, 4 conflict,
+const statusHelp = `Exit status: 0 success, 1 error, 2 usage, 3 not found, 4 conflict,
 5 forbidden, 6 unavailable or outcome unknown.`
 
 // usageError is a command line that cannot be carried out.
@@ -123,11 +123,11 @@ func describe(err error) string {
 func nextStep(code api.Code) string {
 	switch code {
 	case api.CodeUnauthenticated:
-		return "sign in with debvisor login, or set DEBVISOR_KEY, or DEBVISOR_KEY_FILE to a file that holds the key"
+		return "sign in with debvisor login, or set DEBVISOR_KEY or DEBVISOR_KEY_FILE"
 	case api.CodeUnknown:
-		return "it may or may not have happened: look before you repeat it"
+		return "the request may have been applied; check before you retry"
 	case api.CodeNoLeader:
-		return "try again in a few seconds; debvisor doctor shows which nodes answer"
+		return "retry in a few seconds; to see which nodes are reachable, run: debvisor doctor"
 	}
 	return ""
 }
@@ -142,9 +142,9 @@ func exactly(names ...string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		switch {
 		case len(args) < len(names):
-			return usage(cmd, "%s is missing", names[len(args)])
+			return usage(cmd, "missing argument %s", names[len(args)])
 		case len(args) > len(names):
-			return usage(cmd, "%q is one argument too many", args[len(names)])
+			return usage(cmd, "unexpected argument %q", args[len(names)])
 		}
 		return nil
 	}
@@ -154,7 +154,7 @@ func exactly(names ...string) cobra.PositionalArgs {
 func atLeastOne(name string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) == 0 {
-			return usage(cmd, "%s is missing", name)
+			return usage(cmd, "missing argument %s", name)
 		}
 		return nil
 	}

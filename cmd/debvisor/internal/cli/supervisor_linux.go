@@ -21,17 +21,18 @@ func supervisorCommand(a *app) *cobra.Command {
 	var checkStop bool
 	flags := node.DefaultConfig()
 	cmd := &cobra.Command{
-		Use: "supervisor", Short: "End the guests of this machine when its lease ends",
-		Long: `Runs beside the agent, as a service of its own: it freezes the guests that run
-under the lease of this node when the lease is about to end, kills those that
-cannot be frozen, and pets the watchdog of the machine only while no guest can
-run on that may run elsewhere. Start it before the agent; restarting the agent
-spares the guests. It needs a directory in memory, and root for real-time
-priority. The file is read where it is named, or at
-` + configDefault + ` if it exists.
+		Use: "supervisor", Short: "Run the HA supervisor and watchdog on this host",
+		Long: `Runs the high availability (HA) supervisor, a separate service next to the
+agent. When this node's lease is about to expire, it freezes the VMs under the
+lease and kills those that cannot be frozen. It feeds the host's watchdog only
+while no VM that could have failed over can still be running here.
 
-The node needs a block watchdog in its configuration, which is unproven on
-hardware.`,
+Start it before the agent; restarting the agent does not affect the VMs. It
+needs a directory on tmpfs, and root for real-time priority. The configuration
+file defaults to ` + configDefault + ` if it exists.
+
+The configuration must have a watchdog block. Watchdog fencing is untested on
+real hardware.`,
 		Example: "  debvisor supervisor\n  debvisor supervisor --config /etc/debvisor/agent.hcl",
 		Args:    exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -49,8 +50,8 @@ hardware.`,
 		},
 	}
 	cmd.Flags().StringVar(&file, "config", "", "configuration file of the agent (default "+configDefault+", if it exists)")
-	cmd.Flags().StringVar(&flags.DataDir, "data-dir", flags.DataDir, "directory of the node")
-	cmd.Flags().BoolVar(&checkStop, "check-stop", false, "Fail if stopping the supervisor would kill guests or reset the host")
+	cmd.Flags().StringVar(&flags.DataDir, "data-dir", flags.DataDir, "data directory of the node")
+	cmd.Flags().BoolVar(&checkStop, "check-stop", false, "fail if stopping the supervisor would kill VMs or reset the host")
 	cmd.Flags().Lookup("check-stop").Hidden = true
 	_ = cmd.MarkFlagFilename("config", "hcl")
 	_ = cmd.MarkFlagDirname("data-dir")
@@ -65,8 +66,8 @@ func checkSupervisorStop(dir string, checkDisarm func() error) error {
 		return err
 	}
 	if len(guests) > 0 {
-		return fmt.Errorf("stopping the supervisor would kill the guests and disk operations under this host's lease (%d); "+
-			"first run: debvisor node drain NODE", len(guests))
+		return fmt.Errorf("stopping the supervisor would kill the VMs and disk operations under this host's lease (%d); first run: "+
+			"debvisor node drain NODE", len(guests))
 	}
 	if err := checkDisarm(); err != nil {
 		return fmt.Errorf("stopping the supervisor would reset this host: %w; "+
@@ -97,7 +98,7 @@ func (a *app) runSupervisor(ctx context.Context, config node.Config) error {
 // simGuestCommand is a guarded guest of the simulator. It is for the agent alone.
 func simGuestCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: node.SimGuestWord + " CELL BEATS GEN", Hidden: true, Short: "Be a simulated guest under a lease",
+		Use: node.SimGuestWord + " CELL BEATS GEN", Hidden: true, Short: "Run a simulated guest under a lease",
 		Example: "  debvisor " + node.SimGuestWord + ` /run/debvisor/guests/ID.7 "" 7`,
 		Args:    exactly("CELL", "BEATS", "GEN"),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -66,7 +66,7 @@ func systemCommand(a *app) *cobra.Command {
 
 func systemStatsCommand(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use: "stats", Short: "Show the counts and the disk use of monitoring", Example: "  debvisor system stats", Args: exactly(),
+		Use: "stats", Short: "Show monitoring statistics and disk usage", Example: "  debvisor system stats", Args: exactly(),
 		RunE: a.with(func(ctx context.Context, c *client.Client, _ []string) error {
 			s, err := c.MonitoringStats(ctx)
 			if err != nil {

@@ -82,7 +82,7 @@ func taskCommand(a *app) *cobra.Command {
 func waitTaskCommand(a *app) *cobra.Command {
 	var timeout time.Duration
 	cmd := &cobra.Command{
-		Use: "wait NAME", Short: "Wait until a task ends, and show its progress", Example: "  debvisor task wait NAME --timeout 1m",
+		Use: "wait NAME", Short: "Wait for a task to finish, and show its progress", Example: "  debvisor task wait NAME --timeout 1m",
 		Args: exactly("NAME"), ValidArgsFunction: a.completeArgs(tasks()),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
 			ctx, cancel := context.WithTimeout(ctx, timeout)
@@ -94,14 +94,14 @@ func waitTaskCommand(a *app) *cobra.Command {
 			return a.result(task, "task %s: %s", task.Name, task.State)
 		}),
 	}
-	cmd.Flags().DurationVar(&timeout, "timeout", api.TaskDeadlineMax, "how long to wait")
+	cmd.Flags().DurationVar(&timeout, "timeout", api.TaskDeadlineMax, "maximum time to wait")
 	return cmd
 }
 
 func cancelTaskCommand(a *app) *cobra.Command {
 	var ch change
 	cmd := &cobra.Command{
-		Use: "cancel NAME", Short: "Ask a task to end", Example: "  debvisor task cancel NAME",
+		Use: "cancel NAME", Short: "Cancel a task", Example: "  debvisor task cancel NAME",
 		Args: exactly("NAME"), ValidArgsFunction: a.completeArgs(tasks()),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
 			var task *api.Task
@@ -112,7 +112,7 @@ func cancelTaskCommand(a *app) *cobra.Command {
 			if err != nil || planned {
 				return err
 			}
-			return a.result(task, "task %s is asked to end", clean(args[0]))
+			return a.result(task, "cancellation of task %s was requested", clean(args[0]))
 		}),
 	}
 	ch.flags(cmd)

@@ -25,7 +25,9 @@ func tenants() *noun[api.Tenant] {
 
 func tenantCommand(a *app) *cobra.Command {
 	n := tenants()
-	return n.command(a, createTenantCommand(a), usageCommand(a), n.deleteCommand(a, ""), eraseCommand(a))
+	cmd := n.command(a, createTenantCommand(a), usageCommand(a), n.deleteCommand(a, ""), eraseCommand(a))
+	cmd.Short = "Manage tenants and their quotas"
+	return cmd
 }
 
 func createTenantCommand(a *app) *cobra.Command {
@@ -33,10 +35,10 @@ func createTenantCommand(a *app) *cobra.Command {
 	return createCommand(a, &creation[api.Tenant, *api.Tenant]{
 		kind: api.KindTenant, example: "  debvisor tenant create shop --description 'the web shop'",
 		flags: func(cmd *cobra.Command) {
-			cmd.Flags().StringVar(&t.Description, "description", "", "for people")
-			cmd.Flags().StringVar(&t.Parent, "parent", "", "tenant whose quota counts for this one as well")
-			cmd.Flags().BoolVar(&t.LicenseRequired, "license-required", false, "its users need a license to add VMs, volumes and features")
-			cmd.Flags().StringVar(&t.PriceBook, "price-book", "", "price book for its use (default: the prices of its parent)")
+			cmd.Flags().StringVar(&t.Description, "description", "", "description of the tenant")
+			cmd.Flags().StringVar(&t.Parent, "parent", "", "parent tenant, whose quota also applies to this one")
+			cmd.Flags().BoolVar(&t.LicenseRequired, "license-required", false, "require a license to add VMs, volumes and features")
+			cmd.Flags().StringVar(&t.PriceBook, "price-book", "", "price book of the tenant (default: the parent's prices)")
 		},
 		build: func(context.Context, *cobra.Command, *client.Client) (*api.Tenant, error) { return &t, nil },
 	})
@@ -55,17 +57,17 @@ func quotaText(q *api.Quota) string {
 
 // costText is what a tenant costs, in a sentence.
 func costText(u *api.TenantUsage) string {
-	text := fmt.Sprintf("It costs %s %s an hour, %s %s in 30 days", u.Cost.Hour, u.Cost.Currency, u.Cost.Month, u.Cost.Currency)
+	text := fmt.Sprintf("Cost: %s %s per hour, %s %s per 30 days", u.Cost.Hour, u.Cost.Currency, u.Cost.Month, u.Cost.Currency)
 	if u.Cost.Tenant != u.Tenant {
-		text += ", at the price of tenant " + u.Cost.Tenant
+		text += ", at the prices of tenant " + u.Cost.Tenant
 	}
 	return text + "."
 }
 
 func usageCommand(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use: "usage NAME", Short: "Show what a tenant has, and what it may have",
-		Long:    "Shows what a tenant and the tenants below it have together, next to its quota.\nThe quotas of the tenants above it count as well.",
+		Use: "usage NAME", Short: "Show a tenant's resource usage and quota",
+		Long:    "Shows the combined usage of a tenant and its subtenants next to its quota. The\nquotas of its parent tenants also apply.",
 		Example: "  debvisor tenant usage shop\n  debvisor tenant usage shop -o json",
 		Args:    exactly("NAME"), ValidArgsFunction: a.completeArgs(tenants()),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
@@ -76,7 +78,7 @@ func usageCommand(a *app) *cobra.Command {
 			if a.structured() {
 				return a.emit(u)
 			}
-			t := table{titles: []string{"WHAT", "OWN", "IN ALL", "QUOTA", "LEFT"}}
+			t := table{titles: []string{"RESOURCE", "OWN", "TOTAL", "QUOTA", "AVAILABLE"}}
 			own := u.Own.Amounts(nil)
 			for i, amount := range u.Total.Amounts(u.Quota) {
 				bound, left := "-", "-"
@@ -98,10 +100,10 @@ func eraseCommand(a *app) *cobra.Command {
 	var yes bool
 	ch := change{}
 	cmd := &cobra.Command{
-		Use: "erase NAME", Short: "Delete a tenant with all that belongs to it",
-		Long: `Deletes a tenant, its VMs, volumes, images, networks, firewalls and secrets, and
-the users and keys that act nowhere else: all of it or, if anything stands in
-the way, nothing. The plan lists what goes.`,
+		Use: "erase NAME", Short: "Delete a tenant and everything in it",
+		Long: `Deletes a tenant with its VMs, volumes, images, networks, firewalls and secrets,
+and the users and API keys that are limited to it. If any of them cannot be
+deleted, nothing is. --plan lists the objects to delete.`,
 		Example: "  debvisor tenant erase shop --plan\n  debvisor tenant erase shop",
 		Args:    exactly("NAME"), ValidArgsFunction: a.completeArgs(tenants()),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
@@ -114,7 +116,7 @@ the way, nothing. The plan lists what goes.`,
 				if err := a.showPlan(&plan); err != nil {
 					return err
 				}
-				if ok, err := a.confirm("delete all of this?", true); err != nil || !ok {
+				if ok, err := a.confirm("delete all of these objects?", true); err != nil || !ok {
 					return err
 				}
 			}
@@ -122,10 +124,10 @@ the way, nothing. The plan lists what goes.`,
 			if err != nil || planned {
 				return err
 			}
-			return a.deleted(api.KindTenant, "", args[0], "tenant %s deleted, with all that belonged to it", clean(args[0]))
+			return a.deleted(api.KindTenant, "", args[0], "tenant %s and all its objects deleted", clean(args[0]))
 		}),
 	}
 	ch.flags(cmd)
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	return cmd
 }

@@ -56,10 +56,11 @@ func topOrders() map[string]func(api.VMUsage) float64 {
 func topCommand(a *app) *cobra.Command {
 	var f topFlags
 	cmd := &cobra.Command{
-		Use: "top", Short: "See what nodes, pools and VMs do now, the busiest first",
-		Long: `Shows what every node does, the fullest pools and the busiest VMs. The figures
-are of the last seconds and come from the nodes themselves; a node that does not
-answer is named. Nodes and pools are left out where you may not list them.`,
+		Use: "top", Short: "Show live resource usage of nodes, pools and VMs",
+		Long: `Shows the resource usage of every node, the fullest pools and the busiest VMs.
+The metrics cover the last few seconds and come directly from the nodes.
+Unreachable nodes are reported. Nodes and pools are omitted if you do not have
+permission to list them.`,
 		Example: "  debvisor top --watch\n  debvisor top --by disk -A -o json",
 		Args:    exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -68,7 +69,7 @@ answer is named. Nodes and pools are left out where you may not list them.`,
 				return usage(cmd, "--by %q is unknown (allowed: cpu, memory, disk, network)", f.by)
 			}
 			if f.interval < topIntervalMin || f.rows < 0 {
-				return usage(cmd, "--interval must be at least %v and --rows not negative", topIntervalMin)
+				return usage(cmd, "--interval must be at least %v, and --rows must not be negative", topIntervalMin)
 			}
 			c, err := a.client()
 			if err != nil {
@@ -78,11 +79,11 @@ answer is named. Nodes and pools are left out where you may not list them.`,
 		},
 	}
 	fl := cmd.Flags()
-	fl.BoolVarP(&f.watch, "watch", "w", false, "show it again and again")
-	fl.DurationVar(&f.interval, "interval", api.StatsInterval, "with --watch: between two looks")
-	fl.IntVar(&f.rows, "rows", topRowsDefault, "VMs, and pools, to show at most; 0 for all")
-	fl.StringVar(&f.by, "by", "cpu", "order of the VMs: cpu, memory, disk or network")
-	fl.BoolVarP(&f.all, "all-tenants", "A", false, "VMs of every tenant")
+	fl.BoolVarP(&f.watch, "watch", "w", false, "refresh continuously")
+	fl.DurationVar(&f.interval, "interval", api.StatsInterval, "refresh interval for --watch")
+	fl.IntVar(&f.rows, "rows", topRowsDefault, "maximum number of VMs and of pools to show; 0 shows all")
+	fl.StringVar(&f.by, "by", "cpu", "sort VMs by cpu, memory, disk or network")
+	fl.BoolVarP(&f.all, "all-tenants", "A", false, "show the VMs of all tenants")
 	_ = cmd.RegisterFlagCompletionFunc("by", cobra.FixedCompletions([]string{"cpu", "memory", "disk", "network"}, cobra.ShellCompDirectiveNoFileComp))
 	return cmd
 }
@@ -193,7 +194,7 @@ func topText(a *app, s *topView, f topFlags) string {
 	if s.Nodes != nil {
 		out += t.render(a.limit()) + "\n"
 	}
-	t = table{titles: []string{"POOL", "FULL", "USED", "FREE", "TOTAL"}, keep: []bool{false, true, true, true, true}}
+	t = table{titles: []string{"POOL", "USE%", "USED", "FREE", "TOTAL"}, keep: []bool{false, true, true, true, true}}
 	for i := range s.Pools {
 		p := &s.Pools[i]
 		t.rows = append(t.rows, []string{p.Pool, fmt.Sprintf("%.0f %%", fullness(p)), api.FormatSize(p.UsedBytes), api.FormatSize(p.FreeBytes), api.FormatSize(p.TotalBytes)})
@@ -220,7 +221,7 @@ func topText(a *app, s *topView, f topFlags) string {
 	case len(t.rows) > 0:
 		out += t.render(a.limit())
 	case len(s.Missing) == 0:
-		out += "no VM executes\n"
+		out += "no running VMs\n"
 	}
 	if s.VMsOmitted+s.PoolsOmitted > 0 {
 		out += fmt.Sprintf("not shown: %d of the VMs and %d of the pools; see all with --rows 0\n", s.VMsOmitted, s.PoolsOmitted)

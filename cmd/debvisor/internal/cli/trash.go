@@ -150,7 +150,8 @@ func purgeTrashCommand(a *app) *cobra.Command {
 	var all, yes bool
 	cmd := &cobra.Command{
 		Use: "purge [KIND/NAME...]", Short: "Delete VMs and volumes in the trash permanently",
-		Long:    "Deletes items of the trash permanently. A VM takes its volumes along. KIND/NAME\nmeans every deletion of that name.",
+		Long: "Permanently deletes items from the trash. Purging a VM also purges its volumes.\nKIND/NAME selects every deleted " +
+			"item with that name.",
 		Example: "  debvisor trash purge vm/web\n  debvisor trash purge --all --yes",
 		Args:    cobra.ArbitraryArgs, ValidArgsFunction: a.completeNames(trash()),
 	}
@@ -180,7 +181,7 @@ func purgeTrashCommand(a *app) *cobra.Command {
 	})
 	ch.flags(cmd)
 	cmd.Flags().BoolVar(&all, "all", false, "purge the whole trash of the tenant")
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	return cmd
 }
 
@@ -222,7 +223,7 @@ func trashingDelete[R any](a *app, n *noun[R], what string) *cobra.Command {
 	cmd := own.deleteCommand(a, what)
 	cmd.Long = cmd.Short + ".\n\nThe data stays in the trash, by default for 24 hours: see \"debvisor trash\".\n" +
 		"There is no trash until cluster version 2 is active."
-	cmd.Flags().BoolVar(&purge, "purge", false, "delete the data at once instead of keeping it in the trash")
+	cmd.Flags().BoolVar(&purge, "purge", false, "delete the data immediately instead of moving it to the trash")
 	return cmd
 }
 

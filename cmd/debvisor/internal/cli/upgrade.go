@@ -25,7 +25,7 @@ are available after the activation.`,
 
 func upgradeStatusCommand(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use: "status", Short: "Show each node's release and what blocks the activation",
+		Use: "status", Short: "Show each node's release and any activation blockers",
 		Example: "  debvisor upgrade status\n  debvisor upgrade status -o json | jq .blockers",
 		Args:    exactly(),
 		RunE: a.with(func(ctx context.Context, c *client.Client, _ []string) error {

@@ -38,7 +38,9 @@ func users() *noun[userRow] {
 	n.columns = slices.Concat([]column[userRow]{nameColumn(n.head),
 		{title: "ROLES", value: func(_ *app, u *userRow) string { return strings.Join(u.Roles, ",") }},
 		{title: "TENANTS", value: func(_ *app, u *userRow) string { return cmp.Or(strings.Join(u.Tenants, ","), "all") }},
-		{title: "FROM", wide: true, value: func(_ *app, u *userRow) string { return cmp.Or(strings.Join(u.Addresses, ","), "everywhere") }},
+		{title: "ALLOWED FROM", wide: true, value: func(_ *app, u *userRow) string {
+			return cmp.Or(strings.Join(u.Addresses, ","), "everywhere")
+		}},
 		{title: "SERVICE", wide: true, value: func(_ *app, u *userRow) string { return yesNo(u.Service) }},
 		{title: "STATE", keep: true, value: func(_ *app, u *userRow) string {
 			if u.Disabled {
@@ -46,7 +48,7 @@ func users() *noun[userRow] {
 			}
 			return "enabled"
 		}},
-		{title: "2ND FACTOR", keep: true, value: func(_ *app, u *userRow) string { return u.factor() }},
+		{title: "MFA", keep: true, value: func(_ *app, u *userRow) string { return u.factor() }},
 		{title: "FULL NAME", value: func(_ *app, u *userRow) string { return dash(u.FullName) }},
 	}, metaColumns(n.head))
 	return n
@@ -90,21 +92,25 @@ func getUser(ctx context.Context, c *client.Client, tenant, name string, o clien
 
 func userCommand(a *app) *cobra.Command {
 	n := users()
-	cmd := n.command(a, createUserCommand(a), setUserCommand(a), userPasswordCommand(a), signOutCommand(a), n.deleteCommand(a, ", who are signed out"))
-	cmd.Long = "Works with users, who sign in with a password (debvisor login), and with\nservice accounts, which are programs and have API keys alone\n(debvisor key create --owner)."
+	cmd := n.command(a, createUserCommand(a), setUserCommand(a), userPasswordCommand(a), signOutCommand(a),
+		n.deleteCommand(a, " and end their sessions"))
+	cmd.Short = "Manage users and service accounts"
+	cmd.Long = `Manages users and service accounts. Users sign in with "debvisor login".
+Service accounts are for programs and have no password; create their API keys
+with "debvisor key create --owner".`
 	return cmd
 }
 
 // userFlags are what a user is made of.
 func (a *app) userFlags(cmd *cobra.Command, u *api.User) {
 	flags := cmd.Flags()
-	flags.StringVar(&u.FullName, "full-name", "", "for people")
-	flags.StringSliceVar(&u.Roles, "role", nil, "what the user may do; may be repeated")
+	flags.StringVar(&u.FullName, "full-name", "", "full name of the user")
+	flags.StringSliceVar(&u.Roles, "role", nil, "role to grant; may be repeated")
 	_ = cmd.RegisterFlagCompletionFunc("role", a.completeRoles())
-	flags.StringSliceVar(&u.Tenants, "tenant-only", nil, "the roles count in this tenant only; may be repeated")
+	flags.StringSliceVar(&u.Tenants, "tenant-only", nil, "limit the roles to this tenant; may be repeated")
 	_ = cmd.RegisterFlagCompletionFunc("tenant-only", a.completeNames(tenants()))
-	flags.StringSliceVar(&u.Addresses, "from", nil, "network from which the user may come, as 10.0.0.0/8; may be repeated")
-	flags.BoolVar(&u.FactorRequired, "factor-required", false, "the user has to have a second factor")
+	flags.StringSliceVar(&u.Addresses, "from", nil, "allow access only from this network, e.g. 10.0.0.0/8; may be repeated")
+	flags.BoolVar(&u.FactorRequired, "factor-required", false, "require MFA for this user")
 }
 
 func createUserCommand(a *app) *cobra.Command {
@@ -113,7 +119,7 @@ func createUserCommand(a *app) *cobra.Command {
 		kind: api.KindUser, example: "  debvisor user create ada --role operator --full-name 'Ada Lovelace'\n  debvisor user password ada\n  debvisor user create ci-bot --service --role developer --tenant-only shop",
 		flags: func(cmd *cobra.Command) {
 			a.userFlags(cmd, &u)
-			cmd.Flags().BoolVar(&u.Service, "service", false, "a service account: a program, which has keys and no password")
+			cmd.Flags().BoolVar(&u.Service, "service", false, "create a service account, which has API keys and no password")
 			_ = cmd.MarkFlagRequired("role")
 		},
 		build: func(context.Context, *cobra.Command, *client.Client) (*api.User, error) { return &u, nil },
@@ -124,8 +130,8 @@ func setUserCommand(a *app) *cobra.Command {
 	var want api.User
 	var ch change
 	cmd := &cobra.Command{
-		Use: "set NAME", Short: "Change what a user may do, or disable the user",
-		Long:    "Changes what the flags name and leaves the rest. A user who is disabled is\nsigned out and may not sign in.",
+		Use: "set NAME", Short: "Change a user's roles and settings, or disable the user",
+		Long:    "Changes only the given settings. A disabled user is signed out and cannot sign\nin.",
 		Example: "  debvisor user set ada --role operator --role auditor\n  debvisor user set ada --disabled",
 		Args:    exactly("NAME"), ValidArgsFunction: a.completeNames(users()),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -164,7 +170,7 @@ func setUserCommand(a *app) *cobra.Command {
 	}
 	ch.flags(cmd)
 	a.userFlags(cmd, &want)
-	cmd.Flags().BoolVar(&want.Disabled, "disabled", false, "the user may not sign in")
+	cmd.Flags().BoolVar(&want.Disabled, "disabled", false, "disable the user; --disabled=false enables the user again")
 	return cmd
 }
 
@@ -172,8 +178,9 @@ func userPasswordCommand(a *app) *cobra.Command {
 	var file string
 	var ch change
 	cmd := &cobra.Command{
-		Use: "password NAME", Short: "Give a user a password; the user's sessions end",
-		Long:    "Gives a user a password of at least 12 characters that is not easily guessed.\nIt comes from the terminal or a file, never from an argument. It is good for 72\nhours and for choosing another one: debvisor password.",
+		Use: "password NAME", Short: "Set a temporary password and sign the user out",
+		Long: "Sets a temporary password, which must have at least 12 characters and be hard to\nguess. It is read from a prompt " +
+			"or a file, never from an argument. It is valid\nfor 72 hours, and only for choosing a new password with \"debvisor password\".",
 		Example: "  debvisor user password ada\n  debvisor user password ada --password-file ada.password",
 		Args:    exactly("NAME"), ValidArgsFunction: a.completeNames(users()),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
@@ -197,10 +204,10 @@ func signOutCommand(a *app) *cobra.Command {
 	var ch change
 	var everybody, yes bool
 	cmd := &cobra.Command{
-		Use: "sign-out NAME", Short: "End every session of a user, or of everybody",
-		Long: `Ends every session of a user, on all nodes at once, and revokes the user's
-certificates. With --all that happens to everybody, you included; only an admin
-may. API keys go on.`,
+		Use: "sign-out NAME", Short: "End all sessions of one user or of all users",
+		Long: `Ends all sessions of a user on every node, and revokes the user's certificates.
+--all does this for all users, including you, and requires the admin role. API
+keys keep working.`,
 		Example: "  debvisor user sign-out ada\n  debvisor user sign-out --all --plan",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if everybody {
@@ -210,13 +217,13 @@ may. API keys go on.`,
 		},
 		ValidArgsFunction: a.completeNames(users()),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
-			who, do := "everybody", c.EndEverySession
+			who, do := "every user", c.EndEverySession
 			if !everybody {
 				who = "user " + clean(args[0])
 				do = func(ctx context.Context, o ...client.Option) error { return c.EndSessions(ctx, args[0], o...) }
 			}
 			if everybody && !yes && !ch.plan {
-				if ok, err := a.confirm("sign everybody out, yourself included?", true); err != nil || !ok {
+				if ok, err := a.confirm("sign out all users, including yourself?", true); err != nil || !ok {
 					return err
 				}
 			}
@@ -228,17 +235,17 @@ may. API keys go on.`,
 		}),
 	}
 	ch.flags(cmd)
-	cmd.Flags().BoolVar(&everybody, "all", false, "everybody")
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	cmd.Flags().BoolVar(&everybody, "all", false, "sign out all users, including yourself")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	return cmd
 }
 
 func sessions() *noun[api.Session] {
-	n := nounOf[api.Session](api.KindSession, "sessions of users")
+	n := nounOf[api.Session](api.KindSession, "sessions")
 	n.columns = slices.Concat([]column[api.Session]{nameColumn(n.head),
 		{title: "USER", value: func(_ *app, s *api.Session) string { return s.User }},
 		{title: "FROM", value: func(_ *app, s *api.Session) string { return dash(s.From) }},
-		{title: "2ND FACTOR", keep: true, wide: true, value: func(_ *app, s *api.Session) string { return yesNo(s.SecondFactor) }},
+		{title: "MFA", keep: true, wide: true, value: func(_ *app, s *api.Session) string { return yesNo(s.SecondFactor) }},
 		{title: "EXPIRES", value: func(a *app, s *api.Session) string { return until(a.now(), s.Expires) }},
 		{title: "CLIENT", value: func(_ *app, s *api.Session) string { return dash(s.Agent) }},
 	}, metaColumns(n.head))

@@ -61,6 +61,6 @@ func versionCommand(a *app) *cobra.Command {
 			return nil
 		},
 	}
-	cmd.Flags().BoolVar(&server, "server", false, "ask the node that answers, too")
+	cmd.Flags().BoolVar(&server, "server", false, "also show the version of the connected node")
 	return cmd
 }

@@ -48,7 +48,7 @@ func (r *vmRow) node() string {
 func (r *vmRow) reason() string {
 	switch {
 	case r.Instance == nil:
-		return "waits for a place"
+		return "waiting for placement"
 	case r.State == api.StateUnknown:
 		return "node unreachable; last reported: " + r.Instance.State
 	case r.Instance.State == api.InstancePending && r.Instance.Decision != nil && r.Instance.Decision.Node == "":
@@ -91,7 +91,7 @@ func vms() *noun[vmRow] {
 		{title: "ACCELERATION", wide: true, value: of(func(i *api.Instance) string { return i.Acceleration })},
 		{title: "CPU MODEL", wide: true, value: of(func(i *api.Instance) string { return i.CPUModel })},
 		{title: "RESTARTS", wide: true, value: of(func(i *api.Instance) string { return strconv.FormatUint(i.Restarts, 10) })},
-		{title: "SURVIVES HOST", wide: true, value: func(_ *app, r *vmRow) string {
+		{title: "HA PROTECTED", wide: true, value: func(_ *app, r *vmRow) string {
 			if r.Fate == nil {
 				return "-"
 			}
@@ -113,7 +113,7 @@ func (r *vmRow) note() string {
 	case r.State == api.StateUnknown:
 		return r.reason()
 	case r.Instance != nil && r.Instance.Migration != nil:
-		return "migrates to " + r.Instance.Migration.To + ": debvisor task show " + r.Instance.Migration.Task
+		return "migrating to " + r.Instance.Migration.To + ": debvisor task show " + r.Instance.Migration.Task
 	case r.Instance != nil && len(r.Instance.Drift) > 0:
 		return "drift: " + r.Instance.Drift[0]
 	case r.Instance != nil && len(r.Instance.Pending) > 0:
@@ -188,7 +188,7 @@ func fatesOf(ctx context.Context, c *client.Client, tenant string, rows []vmRow)
 func vmCommand(a *app) *cobra.Command {
 	n := vms()
 	protect := protectCommands(a, api.KindVM, n, func(v *api.VM) *bool { return &v.Protected })
-	return n.command(a, createVMCommand(a), setVMCommand(a), diskCommand(a), nicCommand(a), cdromCommand(a), cloneVMCommand(a),
+	cmd := n.command(a, createVMCommand(a), setVMCommand(a), diskCommand(a), nicCommand(a), cdromCommand(a), cloneVMCommand(a),
 		exportVMCommand(a), importVMCommand(a), adoptVMCommand(a), replicateVMCommand(a),
 		powerCommand(a, power{
 			verb: "start", short: "Start VMs", wants: api.InstanceRunning,
@@ -197,19 +197,21 @@ func vmCommand(a *app) *cobra.Command {
 			},
 		}),
 		powerCommand(a, power{
-			verb: "stop", short: "Stop VMs: ask the guest, or end it with --force", wants: api.InstanceStopped, canForce: true,
+			verb: "stop", short: "Shut down VMs, or force stop them with --force", wants: api.InstanceStopped, canForce: true,
 			do: func(ctx context.Context, c *client.Client, name string, force bool, o ...client.Option) (*api.Action, error) {
 				return c.StopVM(ctx, a.tenantName(), name, force, o...)
 			},
 		}),
 		powerCommand(a, power{
-			verb: "restart", short: "Stop and start the guests of VMs", wants: api.InstanceRunning, canForce: true,
+			verb: "restart", short: "Restart VMs", wants: api.InstanceRunning, canForce: true,
 			do: func(ctx context.Context, c *client.Client, name string, force bool, o ...client.Option) (*api.Action, error) {
 				return c.RestartVM(ctx, a.tenantName(), name, force, o...)
 			},
 		}),
 		migrateCommand(a), trashingDelete(a, n, " with their own disks and snapshots"), renameVMCommand(a), protect[0], protect[1],
 		snapshotCommand(a), guestCommand(a), consoleCommand(a), logCommand(a), screenshotCommand(a), vmStatsCommand(a))
+	cmd.Short = "Manage VMs: power, live migration, snapshots, HA, console"
+	return cmd
 }
 
 // power is one of the verbs that change whether a guest executes.
@@ -244,7 +246,7 @@ func powerCommand(a *app, p power) *cobra.Command {
 	ch.flags(cmd)
 	w.flags(cmd)
 	if p.canForce {
-		cmd.Flags().BoolVar(&force, "force", false, "end the guest at once, as if its power failed")
+		cmd.Flags().BoolVar(&force, "force", false, "force stop the VM without a guest shutdown")
 	}
 	return cmd
 }

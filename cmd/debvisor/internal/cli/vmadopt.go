@@ -17,24 +17,24 @@ func adoptVMCommand(a *app) *cobra.Command {
 	var ch change
 	var w waiting
 	cmd := &cobra.Command{
-		Use: "adopt NODE/DOMAIN", Short: "Make a guest that others made a VM, where it is",
-		Long: `Makes a domain of a node's hypervisor, made with virsh or another program, a
-VM. A guest that runs goes on. Its disks become volumes where they are: a pool
-on the same file system gets a second name for each file. --plan tells what the
-VM will be, and what the guest has otherwise from its next start on.`,
+		Use: "adopt NODE/DOMAIN", Short: "Adopt an existing libvirt domain in place",
+		Long: `Adopts an unmanaged libvirt domain, e.g. one created with virsh, as a VM. A
+running domain keeps running. Its disks become volumes without being copied:
+each file is hard-linked into a pool on the same file system. --plan shows the
+resulting VM, and the settings that will change at its next start.`,
 		Example: "  debvisor node domains node1\n  debvisor vm adopt node1/mail --plan\n  debvisor vm adopt node1/Mail_2 --name mail --network eth0=lan",
 		Args:    exactly("NODE/DOMAIN"),
 	}
 	cmd.RunE = a.with(func(ctx context.Context, c *client.Client, names []string) error {
 		node, domain, ok := strings.Cut(names[0], "/")
 		if !ok || node == "" || domain == "" {
-			return usage(cmd, "name a node and a domain of it: NODE/DOMAIN")
+			return usage(cmd, "specify the domain as NODE/DOMAIN")
 		}
 		args.Domain, args.Tenant, args.Networks = domain, a.tenantName(), map[string]string{}
 		for _, n := range networks {
 			nic, network, ok := strings.Cut(n, "=")
 			if !ok {
-				return usage(cmd, "--network is NIC=NETWORK, as eth0=lan")
+				return usage(cmd, "--network must be NIC=NETWORK, e.g. eth0=lan")
 			}
 			args.Networks[nic] = network
 		}
@@ -51,8 +51,9 @@ VM will be, and what the guest has otherwise from its next start on.`,
 	ch.flags(cmd)
 	w.flags(cmd)
 	cmd.ValidArgsFunction = a.completeNames(nodes())
-	cmd.Flags().StringVar(&args.Name, "name", "", "of the VM (default: the domain's)")
-	cmd.Flags().StringArrayVar(&networks, "network", nil, "NIC=NETWORK, as eth0=lan: of the first interface, or of one by its MAC (default: the network that has its bridge)")
+	cmd.Flags().StringVar(&args.Name, "name", "", "name of the VM (default: the domain's name)")
+	cmd.Flags().StringArrayVar(&networks, "network", nil, "connect an interface to a network, as NIC=NETWORK; NIC is a MAC "+
+		"address, or eth0 for the first interface (default: the network with the same bridge)")
 	return cmd
 }
 
@@ -83,5 +84,5 @@ func (a *app) afterAdoption(ctx context.Context, c *client.Client, w *waiting, d
 	if err != nil {
 		return err
 	}
-	return a.result(row, "domain %s is vm %s now, %s%s", clean(domain), clean(name), row.state(), onNode(row))
+	return a.result(row, "domain %s was adopted as vm %s, %s%s", clean(domain), clean(name), row.state(), onNode(row))
 }

@@ -58,9 +58,9 @@ func (a *app) warnOfFate(ctx context.Context, c *client.Client, row *vmRow) {
 		return
 	}
 	if !rows[0].Fate.Survives {
-		a.notef("it would stay down if its host were lost: %s", clean(rows[0].Fate.Reason))
+		a.notef("this VM would not restart after a host failure: %s", clean(rows[0].Fate.Reason))
 	} else if kept := row.HostState(); kept != "" {
-		a.notef("it would start elsewhere without %s if its host were lost", kept)
+		a.notef("after a host failure, this VM would restart on another node without %s", kept)
 	}
 }
 
@@ -73,18 +73,19 @@ func simulatedNote(r *vmRow) string {
 
 func (f *vmFlags) flags(a *app, cmd *cobra.Command) {
 	s := cmd.Flags()
-	s.IntVar(&f.vm.CPUs, "cpus", 1, "virtual CPUs")
-	s.StringVar(&f.memory, "memory", "512MiB", "memory, as 512MiB or 2GiB")
-	s.StringVar(&f.vm.Description, "description", "", "for people")
-	s.StringVar(&f.image, "image", "", "image that its first disk starts as")
-	s.StringVar(&f.disk, "disk", "", "size of its first disk, as 10GiB (default: the image's)")
-	s.StringVar(&f.pool, "pool", "", "pool of its first disk (default local)")
-	s.StringSliceVar(&f.networks, "network", nil, "network to plug into; may be repeated")
-	s.StringSliceVar(&f.firewalls, "firewall", nil, "firewall of its interfaces; may be repeated")
-	s.StringVar(&f.vm.Firmware, "firmware", "", "bios (default) or uefi")
-	s.StringVar(&f.vm.HA, "ha", "", "when its host is lost: none (default), lease or storage (both unproven on hardware)")
-	s.StringVar(&f.vm.Placement.Node, "node", "", "run on this node only")
-	s.BoolVar(&f.off, "off", false, "do not start it")
+	s.IntVar(&f.vm.CPUs, "cpus", 1, "number of vCPUs")
+	s.StringVar(&f.memory, "memory", "512MiB", "memory size, e.g. 512MiB or 2GiB")
+	s.StringVar(&f.vm.Description, "description", "", "description of the VM")
+	s.StringVar(&f.image, "image", "", "image to create the first disk from")
+	s.StringVar(&f.disk, "disk", "", "size of the first disk, e.g. 10GiB (default: the image's size)")
+	s.StringVar(&f.pool, "pool", "", "storage pool of the first disk (default local)")
+	s.StringSliceVar(&f.networks, "network", nil, "network to connect to; may be repeated")
+	s.StringSliceVar(&f.firewalls, "firewall", nil, "firewall to apply to the VM's interfaces; may be repeated")
+	s.StringVar(&f.vm.Firmware, "firmware", "", "firmware: bios (default) or uefi")
+	s.StringVar(&f.vm.HA, "ha", "", "high availability (HA) mode: none (default), lease (watchdog fencing) or storage (storage "+
+		"fencing); both are untested on real hardware")
+	s.StringVar(&f.vm.Placement.Node, "node", "", "pin the VM to this node")
+	s.BoolVar(&f.off, "off", false, "create the VM without starting it")
 	f.seed.flags(cmd)
 	f.wait.flags(cmd)
 	_ = cmd.RegisterFlagCompletionFunc("image", a.completeNames(images()))
@@ -109,7 +110,7 @@ func (f *vmFlags) build(a *app) (*api.VM, error) {
 	if f.image != "" || bytes > 0 {
 		vm.Disks = []api.Disk{{Name: "root", Image: f.image, Pool: f.pool, SizeBytes: bytes}}
 	} else if f.pool != "" {
-		return nil, &usageError{err: fmt.Errorf("--pool %s needs --image or --disk: there is no disk to put there", f.pool)}
+		return nil, &usageError{err: fmt.Errorf("--pool %s requires --image or --disk", f.pool)}
 	}
 	for _, n := range f.networks {
 		vm.NICs = append(vm.NICs, api.NIC{Network: strings.TrimSpace(n), Firewalls: f.firewalls})

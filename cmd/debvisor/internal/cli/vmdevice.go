@@ -21,7 +21,7 @@ func deviceCommand(name, short, example string, commands ...*cobra.Command) *cob
 }
 
 func diskCommand(a *app) *cobra.Command {
-	return deviceCommand("disk", "Disks of a VM", "attach web data --size 20GiB",
+	return deviceCommand("disk", "Manage the disks of a VM", "attach web data --size 20GiB",
 		attachDiskCommand(a), setDiskCommand(a), detachDiskCommand(a), renameDiskCommand(a), limitDiskCommand(a), listDisksCommand(a))
 }
 
@@ -33,10 +33,10 @@ type limitFlags struct {
 
 func (f *limitFlags) flags(cmd *cobra.Command) {
 	s := cmd.Flags()
-	s.Int64Var(&f.limits.ReadIOPSMax, "read-iops-max", 0, "reads a second; 0: no limit")
-	s.Int64Var(&f.limits.WriteIOPSMax, "write-iops-max", 0, "writes a second; 0: no limit")
-	s.StringVar(&f.readBytes, "read-bytes-max", "", "bytes read a second, as 100MiB; 0: no limit")
-	s.StringVar(&f.writeBytes, "write-bytes-max", "", "bytes written a second, as 100MiB; 0: no limit")
+	s.Int64Var(&f.limits.ReadIOPSMax, "read-iops-max", 0, "maximum read operations per second; 0 for no limit")
+	s.Int64Var(&f.limits.WriteIOPSMax, "write-iops-max", 0, "maximum write operations per second; 0 for no limit")
+	s.StringVar(&f.readBytes, "read-bytes-max", "", "maximum bytes read per second, e.g. 100MiB; 0 for no limit")
+	s.StringVar(&f.writeBytes, "write-bytes-max", "", "maximum bytes written per second, e.g. 100MiB; 0 for no limit")
 }
 
 // set changes the limits that were given.
@@ -62,15 +62,16 @@ func (f *limitFlags) set(cmd *cobra.Command, to *api.IOLimits) (err error) {
 // diskUseFlags are what can be said of any disk, whatever is on it.
 func diskUseFlags(cmd *cobra.Command, d *api.Disk) {
 	s := cmd.Flags()
-	s.StringVar(&d.Cache, "cache", "", "none (default), writeback or writethrough")
-	s.StringVar(&d.Discard, "discard", "", "of discarded blocks: unmap (default) or ignore")
+	s.StringVar(&d.Cache, "cache", "", "cache mode: none (default), writeback or writethrough")
+	s.StringVar(&d.Discard, "discard", "", "handling of discard (TRIM) requests: unmap (default) or ignore")
 	bootOrderFlag(cmd, &d.BootOrder)
 	_ = cmd.RegisterFlagCompletionFunc("cache", cobra.FixedCompletions([]string{"none", "writeback", "writethrough"}, cobra.ShellCompDirectiveNoFileComp))
 	_ = cmd.RegisterFlagCompletionFunc("discard", cobra.FixedCompletions([]string{"unmap", "ignore"}, cobra.ShellCompDirectiveNoFileComp))
 }
 
 func bootOrderFlag(cmd *cobra.Command, order *int) {
-	cmd.Flags().IntVar(order, "boot-order", 0, "1 first; where any device has one, those without are not booted; 0: none")
+	cmd.Flags().IntVar(order, "boot-order", 0,
+		"position in the boot order, starting at 1; 0 clears it. If any device has a position, devices without one do not boot")
 }
 
 func attachDiskCommand(a *app) *cobra.Command {
@@ -78,18 +79,18 @@ func attachDiskCommand(a *app) *cobra.Command {
 	var size string
 	var limits limitFlags
 	e := vmEdit{
-		use: "attach VM DISK", short: "Give a VM one more disk, in its running guest too", args: []string{"VM", "DISK"},
+		use: "attach VM DISK", short: "Attach a disk to a VM; supports hotplug", args: []string{"VM", "DISK"},
 		example: "  debvisor vm disk attach web data --size 20GiB\n  debvisor vm disk attach web logs --volume logs --bus scsi",
 		flags: func(cmd *cobra.Command) {
 			s := cmd.Flags()
-			s.StringVar(&d.Volume, "volume", "", "volume that it is; else one is made")
-			s.StringVar(&size, "size", "", "size of the volume to be made, as 20GiB")
-			s.StringVar(&d.Pool, "pool", "", "pool of the volume to be made (default local)")
-			s.StringVar(&d.Image, "image", "", "image that the volume to be made starts as")
-			s.StringVar(&d.Bus, "bus", "", "virtio (default), scsi or sata")
-			s.StringVar(&d.Serial, "serial", "", "that the guest sees")
+			s.StringVar(&d.Volume, "volume", "", "existing volume to attach (default: create a new one)")
+			s.StringVar(&size, "size", "", "size of the new volume, e.g. 20GiB")
+			s.StringVar(&d.Pool, "pool", "", "storage pool of the new volume (default local)")
+			s.StringVar(&d.Image, "image", "", "image to create the new volume from")
+			s.StringVar(&d.Bus, "bus", "", "disk bus: virtio (default), scsi or sata")
+			s.StringVar(&d.Serial, "serial", "", "serial number shown to the guest")
 			diskUseFlags(cmd, &d)
-			s.BoolVar(&d.ReadOnly, "read-only", false, "the guest cannot write to it")
+			s.BoolVar(&d.ReadOnly, "read-only", false, "attach the disk read-only")
 			limits.flags(cmd)
 			_ = cmd.RegisterFlagCompletionFunc("volume", a.completeNames(volumes()))
 			_ = cmd.RegisterFlagCompletionFunc("pool", a.completeNames(pools()))
@@ -99,8 +100,8 @@ func attachDiskCommand(a *app) *cobra.Command {
 	e.edit = func(_ context.Context, cmd *cobra.Command, _ *client.Client, vm *api.VM, args []string) (err error) {
 		d.Name = args[1]
 		if slices.ContainsFunc(vm.Disks, func(have api.Disk) bool { return have.Name == d.Name }) {
-			return api.Errorf(api.CodeConflict, "has a disk %s already", d.Name).On(api.KindVM, api.Key(vm.Tenant, vm.Name)).
-				Do("look at them: debvisor vm disk list %s", vm.Name)
+			return api.Errorf(api.CodeConflict, "already has a disk named %s", d.Name).On(api.KindVM, api.Key(vm.Tenant, vm.Name)).
+				Do("run: debvisor vm disk list %s", vm.Name)
 		}
 		if d.SizeBytes, err = sizeFlag("size", size); err != nil {
 			return err
@@ -115,8 +116,9 @@ func setDiskCommand(a *app) *cobra.Command {
 	var want api.Disk
 	var limits limitFlags
 	e := vmEdit{
-		use: "set VM DISK", short: "Change how a VM uses a disk", args: []string{"VM", "DISK"},
-		long:    "Changes what the flags name and leaves the rest. Limits reach a running guest at\nonce; cache, discard and boot order at its next start.",
+		use: "set VM DISK", short: "Change the settings of a VM's disk", args: []string{"VM", "DISK"},
+		long: "Changes only the given settings. I/O limits apply to a running VM immediately.\nCache, discard and boot order apply " +
+			"at its next start.",
 		example: "  debvisor vm disk set web root --boot-order 1\n  debvisor vm disk set web data --cache writeback --write-iops-max 500 --plan",
 		flags:   func(cmd *cobra.Command) { diskUseFlags(cmd, &want); limits.flags(cmd) },
 	}
@@ -141,10 +143,10 @@ func setDiskCommand(a *app) *cobra.Command {
 func detachDiskCommand(a *app) *cobra.Command {
 	var remove bool
 	e := vmEdit{
-		use: "detach VM DISK", short: "Take a disk from a VM, from its running guest too", args: []string{"VM", "DISK"},
+		use: "detach VM DISK", short: "Detach a disk from a VM; supports hot-unplug", args: []string{"VM", "DISK"},
 		example: "  debvisor vm disk detach web logs",
 		flags: func(cmd *cobra.Command) {
-			cmd.Flags().BoolVar(&remove, "delete", false, "delete what is on it: a disk that was made with its VM does not outlive the attachment")
+			cmd.Flags().BoolVar(&remove, "delete", false, "also delete the volume; required for a disk that was created with the VM")
 		},
 	}
 	e.edit = func(ctx context.Context, _ *cobra.Command, c *client.Client, vm *api.VM, args []string) error {
@@ -157,7 +159,7 @@ func detachDiskCommand(a *app) *cobra.Command {
 			return err
 		}
 		if v.OwnerVM != "" && !remove {
-			return &usageError{err: fmt.Errorf("volume %s was made for vm %s and is deleted with the detachment; say --delete if that is meant", v.Name, vm.Name)}
+			return &usageError{err: fmt.Errorf("volume %s belongs to vm %s, so detaching it deletes it; confirm with --delete", v.Name, vm.Name)}
 		}
 		vm.Disks = slices.Delete(vm.Disks, i, i+1)
 		return nil
@@ -168,7 +170,7 @@ func detachDiskCommand(a *app) *cobra.Command {
 func limitDiskCommand(a *app) *cobra.Command {
 	var limits limitFlags
 	e := vmEdit{
-		use: "limit VM DISK", short: "Bound how fast a VM may use a disk", args: []string{"VM", "DISK"},
+		use: "limit VM DISK", short: "Set I/O limits on a VM's disk", args: []string{"VM", "DISK"},
 		example: "  debvisor vm disk limit web data --write-iops-max 500 --write-bytes-max 50MiB",
 		flags:   limits.flags,
 	}
@@ -200,7 +202,7 @@ func missingDevice(vm *api.VM, what, name string, have []string) error {
 }
 
 func listDisksCommand(a *app) *cobra.Command {
-	return listDevicesCommand(a, "List the disks and drives of a VM", "  debvisor vm disk list web", a.showDisks)
+	return listDevicesCommand(a, "List the disks and CD-ROM drives of a VM", "  debvisor vm disk list web", a.showDisks)
 }
 
 // listDevicesCommand shows devices of a VM, with --watch after every change
@@ -227,7 +229,7 @@ func listDevicesCommand(a *app, short, example string, show func(context.Context
 			}
 		}),
 	}
-	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "show them again after every change")
+	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "refresh the list whenever it changes")
 	return cmd
 }
 
@@ -287,9 +289,9 @@ func limitText(l api.IOLimits) string {
 func cdromCommand(a *app) *cobra.Command {
 	var drive string
 	var order int
-	name := func(cmd *cobra.Command) { cmd.Flags().StringVar(&drive, "drive", "cd", "name of the drive") }
+	name := func(cmd *cobra.Command) { cmd.Flags().StringVar(&drive, "drive", "cd", "name of the CD-ROM drive") }
 	insert := vmEdit{
-		use: "insert VM IMAGE", short: "Put a disc into a drive of a VM", args: []string{"VM", "IMAGE"}, second: images(),
+		use: "insert VM IMAGE", short: "Insert an ISO image into a VM's CD-ROM drive", args: []string{"VM", "IMAGE"}, second: images(),
 		example: "  debvisor vm cdrom insert web debian-installer\n  debvisor vm cdrom insert web debian-installer --boot-order 1",
 		flags:   func(cmd *cobra.Command) { name(cmd); bootOrderFlag(cmd, &order) },
 		edit: func(_ context.Context, cmd *cobra.Command, _ *client.Client, vm *api.VM, args []string) error {
@@ -304,7 +306,7 @@ func cdromCommand(a *app) *cobra.Command {
 		},
 	}
 	eject := vmEdit{
-		use: "eject VM", short: "Take the disc out of a drive of a VM", args: []string{"VM"},
+		use: "eject VM", short: "Eject the ISO image from a VM's CD-ROM drive", args: []string{"VM"},
 		example: "  debvisor vm cdrom eject web", flags: name,
 		edit: func(_ context.Context, _ *cobra.Command, _ *client.Client, vm *api.VM, _ []string) error {
 			i := driveAt(vm, drive)
@@ -319,7 +321,7 @@ func cdromCommand(a *app) *cobra.Command {
 			return nil
 		},
 	}
-	return deviceCommand("cdrom", "Discs of a VM", "insert web debian-installer", insert.command(a), eject.command(a))
+	return deviceCommand("cdrom", "Manage the CD-ROM drives of a VM", "insert web debian-installer", insert.command(a), eject.command(a))
 }
 
 func driveAt(vm *api.VM, name string) int {

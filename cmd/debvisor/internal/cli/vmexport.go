@@ -44,12 +44,11 @@ type exportedFile struct {
 func exportVMCommand(a *app) *cobra.Command {
 	var dir, snapshot string
 	cmd := &cobra.Command{
-		Use: "export NAME", Short: "Write a VM to a directory, with its disks",
-		Long: `Writes a VM to a directory: its definition, and its disks and the images that
-it boots from as files with checksums. debvisor vm import brings it into any
-cluster. The disks of a VM that runs are as they are at one instant: a snapshot
-is taken for it, or named. An export that was interrupted, of a VM that is off
-or at a named snapshot, goes on when it is repeated.`,
+		Use: "export NAME", Short: "Export a VM and its disks to a directory",
+		Long: `Exports a VM's definition, disks and boot images to a directory, with checksums.
+Use "debvisor vm import" to import it into any cluster. The disks of a running
+VM are copied from --snapshot or from a temporary snapshot. If the VM is stopped
+or --snapshot is given, running the command again resumes an interrupted export.`,
 		Example: "  debvisor vm export web --to web.export",
 		Args:    exactly("NAME"), ValidArgsFunction: a.completeArgs(vms()),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -65,11 +64,11 @@ or at a named snapshot, goes on when it is repeated.`,
 			if err := e.run(cmd.Context()); err != nil {
 				return err
 			}
-			return a.result(e.out, "vm %s is in %s", clean(vm.Name), dir)
+			return a.result(e.out, "vm %s was exported to %s", clean(vm.Name), dir)
 		},
 	}
 	momentFlag(cmd, &snapshot)
-	cmd.Flags().StringVar(&dir, "to", "", "directory to write; made when missing")
+	cmd.Flags().StringVar(&dir, "to", "", "directory to export to; created if missing")
 	_ = cmd.MarkFlagRequired("to")
 	_ = cmd.MarkFlagDirname("to")
 	return cmd
@@ -88,10 +87,10 @@ type exporting struct {
 
 func (e *exporting) run(ctx context.Context) error {
 	if _, err := os.Lstat(filepath.Join(e.dir, exportManifest)); !errors.Is(err, os.ErrNotExist) {
-		return api.Invalid("to", "%s holds an export already", e.dir).Do("name another directory")
+		return api.Invalid("to", "%s already contains an export", e.dir).Do("choose another directory")
 	}
 	if err := os.MkdirAll(e.dir, 0o700); err != nil {
-		return fmt.Errorf("make directory: %w", err)
+		return fmt.Errorf("create directory: %w", err)
 	}
 	var err error
 	if e.at, err = e.a.takeMoment(ctx, e.c, e.vm, e.snapshot); err != nil {
@@ -176,7 +175,7 @@ func (e *exporting) disk(ctx context.Context, disk *api.Disk) error {
 	if api.CodeOf(err) == api.CodeNotFound {
 		var task *api.Task
 		task, err = e.c.TemplateVM(ctx, e.vm.Tenant, e.vm.Name, api.TemplateArgs{Image: name, Disk: disk.Name, Snapshot: e.at.snapshot,
-			Description: fmt.Sprintf("disk %s of vm %s, being exported; goes by itself", disk.Name, e.vm.Name)})
+			Description: fmt.Sprintf("temporary export of disk %s of vm %s; deleted automatically", disk.Name, e.vm.Name)})
 		if err == nil {
 			_, err = e.a.waitTask(ctx, e.c, task.Name)
 		}
@@ -220,7 +219,7 @@ func (e *exporting) file(ctx context.Context, image *api.Image, name string) err
 	}
 	info, err := os.Stat(path)
 	if err != nil {
-		return fmt.Errorf("read what was downloaded: %w", err)
+		return fmt.Errorf("read the downloaded file: %w", err)
 	}
 	entry.SizeBytes = info.Size()
 	e.out.Images = append(e.out.Images, entry)

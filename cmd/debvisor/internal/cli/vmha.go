@@ -14,12 +14,14 @@ type haFlags struct {
 
 func (f *haFlags) flags(cmd *cobra.Command) {
 	s := cmd.Flags()
-	s.StringVar(&f.ha, "ha", "", "when its host is lost: none (default), lease or storage (both unproven on hardware); counts from its next start on")
-	s.StringVar(&f.group, "group", "", "VMs of a group come back one after the other, the most important first")
-	s.IntVar(&f.restart.Attempts, "restart-attempts", 0, "how often in a row a guest that ended is started again; 0: without end, -1: never")
-	s.DurationVar(&f.restart.Within, "restart-within", 0, "a guest that ran for so long begins a new row (default 10m)")
-	s.DurationVar(&f.restart.Delay, "restart-delay", 0, "at least, before each of these starts")
-	s.StringVar(&f.restart.Then, "restart-then", "", "after the last one: stop (default), or move: another node tries")
+	s.StringVar(&f.ha, "ha", "", "high availability (HA) mode, applied at the next start: none (default), lease (watchdog fencing) "+
+		"or storage (storage fencing); both are untested on real hardware")
+	s.StringVar(&f.group, "group", "", "HA group; after a host failure, its VMs restart one at a time, highest priority first")
+	s.IntVar(&f.restart.Attempts, "restart-attempts", 0,
+		"maximum consecutive restarts after the guest stops unexpectedly; 0 for unlimited, -1 for none")
+	s.DurationVar(&f.restart.Within, "restart-within", 0, "reset the restart counter after this much uptime (default 10m)")
+	s.DurationVar(&f.restart.Delay, "restart-delay", 0, "minimum delay before each restart, e.g. 30s")
+	s.StringVar(&f.restart.Then, "restart-then", "", "action after the last restart attempt: stop (default), or move to try another node")
 	fixed := func(values ...string) cobra.CompletionFunc {
 		return cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp)
 	}

@@ -28,10 +28,11 @@ const (
 func importVMCommand(a *app) *cobra.Command {
 	im := &importing{a: a}
 	cmd := &cobra.Command{
-		Use: "import DIR", Short: "Bring in a VM that debvisor vm export wrote",
-		Long: `Brings in a VM that debvisor vm export wrote: verifies every file against the
-manifest, uploads what the cluster does not have, and makes the VM, which is
-off. What fails is taken back; what was interrupted goes on when it is repeated.`,
+		Use: "import DIR", Short: "Import a VM from an export directory",
+		Long: `Imports a VM from a directory written by "debvisor vm export". It verifies every
+file against the manifest, uploads the files that the cluster lacks, and creates
+the VM without starting it. A failed import is rolled back. To resume an
+interrupted import, run the command again.`,
 		Example: "  debvisor vm import web.export --name web2 --new-macs",
 		Args:    exactly("DIR"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -44,10 +45,10 @@ off. What fails is taken back; what was interrupted goes on when it is repeated.
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&im.name, "name", "", "of the VM (default: as it was)")
-	f.StringVar(&im.pool, "pool", "", "of its disks (default local)")
-	f.BoolVar(&im.newMACs, "new-macs", false, "give its interfaces other addresses: the VM that was exported still exists")
-	f.BoolVar(&im.plan, "plan", false, "verify, show what would be made, and change nothing")
+	f.StringVar(&im.name, "name", "", "name of the VM (default: its original name)")
+	f.StringVar(&im.pool, "pool", "", "storage pool for the VM's disks (default local)")
+	f.BoolVar(&im.newMACs, "new-macs", false, "assign new MAC addresses; use this if the original VM still exists")
+	f.BoolVar(&im.plan, "plan", false, "dry run: verify the files and show the objects to create")
 	return cmd
 }
 
@@ -119,7 +120,7 @@ func readExport(root *os.Root) (exported, error) {
 		return in, fmt.Errorf("read manifest: %w", err)
 	}
 	if len(raw) > manifestBytesMax {
-		return in, api.Invalid(exportManifest, "has more than %d bytes", manifestBytesMax)
+		return in, api.Invalid(exportManifest, "is larger than %d bytes", manifestBytesMax)
 	}
 	text, err := api.DecodeUTF8(raw)
 	if err != nil {
@@ -128,10 +129,10 @@ func readExport(root *os.Root) (exported, error) {
 	d := json.NewDecoder(strings.NewReader(text))
 	d.DisallowUnknownFields()
 	if err := d.Decode(&in); err != nil || d.More() {
-		return in, api.Invalid(exportManifest, "is not understood: %v", err).Do("export the VM again, or use a newer debvisor")
+		return in, api.Invalid(exportManifest, "cannot be parsed: %v", err).Do("export the VM again, or use a newer debvisor")
 	}
 	if in.Version != exportVersion {
-		return in, api.Invalid("version", "is %d", in.Version).Allow("%d", exportVersion)
+		return in, api.Invalid("version", "unsupported value %d", in.Version).Allow("%d", exportVersion)
 	}
 	return in, in.check()
 }
@@ -148,21 +149,21 @@ func (in *exported) check() error {
 			return api.AsError(err).OnMissing(api.KindImage, f.Name)
 		}
 		if f.File != f.Name+"."+f.Format || !filepath.IsLocal(f.File) || strings.ContainsAny(f.File, `/\`) {
-			return api.Invalid(at("file"), "is %q", f.File).Allow("%s.%s", f.Name, f.Format)
+			return api.Invalid(at("file"), "invalid value %q", f.File).Allow("%s.%s", f.Name, f.Format)
 		}
 		if files[f.File] || names[f.Name] {
-			return api.Invalid(at("name"), "%q is there twice", f.Name)
+			return api.Invalid(at("name"), "%q is listed twice", f.Name)
 		}
 		files[f.File], names[f.Name] = true, true
 	}
 	vm := in.VM
 	for _, d := range vm.Disks {
 		if d.Volume != "" || d.Source != "" || d.Image != "" && !names[d.Image] {
-			return api.Invalid("vm.disks", "disk %q is none of the files", d.Name).Do("export the VM again")
+			return api.Invalid("vm.disks", "disk %q does not refer to a file in the export", d.Name).Do("export the VM again")
 		}
 	}
 	if vm.ID != "" || vm.Modified != 0 || vm.On() {
-		return api.Invalid("vm", "is not as an export writes it").Do("export the VM again")
+		return api.Invalid("vm", "is not a valid exported VM").Do("export the VM again")
 	}
 	vm.Tenant = api.DefaultTenant
 	if err := vm.Validate(); err != nil {
@@ -178,7 +179,7 @@ func openRegular(root *os.Root, name string) (*os.File, error) {
 		return nil, fmt.Errorf("open export: %w", err)
 	}
 	if !info.Mode().IsRegular() {
-		return nil, api.Invalid("file", "%s is no regular file", name)
+		return nil, api.Invalid("file", "%s is not a regular file", name)
 	}
 	f, err := root.Open(name)
 	if err != nil {
@@ -209,7 +210,8 @@ func (im *importing) missing(ctx context.Context) ([]exportedFile, error) {
 		if err != nil {
 			return nil, err
 		}
-		return nil, api.Errorf(api.CodeConflict, "exists already").On(api.KindVM, api.Key(im.tenant, im.in.VM.Name)).Do("import it under another name: --name NAME")
+		return nil, api.Errorf(api.CodeConflict, "already exists").On(api.KindVM, api.Key(im.tenant, im.in.VM.Name)).
+			Do("import it under another name with --name NAME")
 	}
 	var out []exportedFile
 	for _, f := range im.in.Images {
@@ -220,7 +222,8 @@ func (im *importing) missing(ctx context.Context) ([]exportedFile, error) {
 		case err != nil:
 			return nil, err
 		case have.SHA256 != f.SHA256 || have.Format != f.Format:
-			return nil, api.Errorf(api.CodeConflict, "exists with another content").On(api.KindImage, api.Key(im.tenant, f.Name)).Do("delete it, or import into another tenant")
+			return nil, api.Errorf(api.CodeConflict, "already exists with different content").On(api.KindImage, api.Key(im.tenant, f.Name)).
+				Do("delete it, or import into another tenant")
 		case len(have.Nodes) == 0:
 			out = append(out, f) // an import that was interrupted
 		}
@@ -238,7 +241,7 @@ func (im *importing) allowed(ctx context.Context) error {
 		return nil //nolint:nilerr // what else is wrong is said of the whole VM
 	}
 	if !im.newMACs && slices.ContainsFunc(bare.NICs, func(n api.NIC) bool { return n.MAC != "" }) {
-		return api.AsError(err).Do("if that is about a MAC, have the cluster choose others: --new-macs")
+		return api.AsError(err).Do("if a MAC address is in use, retry with --new-macs")
 	}
 	return err
 }
@@ -257,7 +260,7 @@ func (im *importing) verify() error {
 			return fmt.Errorf("read %s: %w", f.File, err)
 		}
 		if got := hex.EncodeToString(sum.Sum(nil)); n != f.SizeBytes || got != f.SHA256 {
-			return api.Invalid("sha256", "%s is not the file of the manifest", f.File).Do("copy the export again")
+			return api.Invalid("sha256", "%s does not match the checksum in the manifest", f.File).Do("copy the export again")
 		}
 	}
 	return nil
@@ -269,7 +272,7 @@ func (im *importing) make(ctx context.Context, missing []exportedFile) (*api.VM,
 		image, _, err := images.Get(ctx, im.tenant, f.Name, client.ReadOptions{})
 		if api.CodeOf(err) == api.CodeNotFound {
 			image, err = images.Put(ctx, &api.Image{Meta: api.Meta{Name: f.Name, Tenant: im.tenant}, Format: f.Format, SHA256: f.SHA256, SizeBytes: f.SizeBytes,
-				Description: "of the imported vm " + im.in.VM.Name})
+				Description: "imported with vm " + im.in.VM.Name})
 		}
 		if err != nil {
 			return nil, err
@@ -287,14 +290,14 @@ func (im *importing) make(ctx context.Context, missing []exportedFile) (*api.VM,
 func (im *importing) takeBack(ctx context.Context, failed error) error {
 	switch api.CodeOf(failed) {
 	case api.CodeUnavailable, api.CodeUnknown, api.CodeNoLeader:
-		return fmt.Errorf("%w; repeat the command to go on", failed)
+		return fmt.Errorf("%w; run the command again to resume", failed)
 	}
 	if ctx.Err() != nil {
 		return failed
 	}
 	for _, image := range im.made {
 		if err := client.Resource[api.Image](im.c, api.KindImage).Delete(ctx, image.Tenant, image.Name, image.Modified); err != nil {
-			failed = errors.Join(failed, fmt.Errorf("image %s stays: %w", image.Name, err))
+			failed = errors.Join(failed, fmt.Errorf("image %s could not be deleted: %w", image.Name, err))
 		}
 	}
 	return failed

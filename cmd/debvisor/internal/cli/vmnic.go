@@ -15,7 +15,8 @@ import (
 )
 
 func nicCommand(a *app) *cobra.Command {
-	return deviceCommand("nic", "Network interfaces of a VM", "attach web lan", attachNICCommand(a), detachNICCommand(a), setNICCommand(a), listNICsCommand(a))
+	return deviceCommand("nic", "Manage the network interfaces of a VM", "attach web lan", attachNICCommand(a), detachNICCommand(a),
+		setNICCommand(a), listNICsCommand(a))
 }
 
 // nicFlags are what can be said of an interface when it is plugged in, and
@@ -24,13 +25,14 @@ type nicFlags struct{ nic api.NIC }
 
 func (f *nicFlags) flags(a *app, cmd *cobra.Command) {
 	s := cmd.Flags()
-	s.StringVar(&f.nic.Link, "link", "", "up (default) or down, as if its cable were out")
-	s.IntVar(&f.nic.MTU, "mtu", 0, "largest packet, which the guest is told (default: the network's)")
-	s.StringVar(&f.nic.Model, "model", "", "virtio (default), e1000e or rtl8139")
-	s.StringSliceVar(&f.nic.Addresses, "address", nil, "of IPv4 or IPv6 in the network's subnets; may be repeated (default: chosen, and kept)")
-	s.StringSliceVar(&f.nic.Firewalls, "firewall", nil, "that says what may pass; may be repeated")
-	s.StringVar(&f.nic.AntiSpoof, "anti-spoof", "", "on or off: it sends only from its own addresses (default: the network's)")
-	s.IntVar(&f.nic.BootOrder, "boot-order", 0, "1 first: boot from the network")
+	s.StringVar(&f.nic.Link, "link", "", "link state: up (default) or down")
+	s.IntVar(&f.nic.MTU, "mtu", 0, "MTU advertised to the guest, in bytes (default: the network's)")
+	s.StringVar(&f.nic.Model, "model", "", "device model: virtio (default), e1000e or rtl8139")
+	s.StringSliceVar(&f.nic.Addresses, "address", nil,
+		"static IPv4 or IPv6 address in the network's subnets; may be repeated (default: assigned automatically and kept)")
+	s.StringSliceVar(&f.nic.Firewalls, "firewall", nil, "firewall to apply to the interface; may be repeated")
+	s.StringVar(&f.nic.AntiSpoof, "anti-spoof", "", "anti-spoofing filter: on or off (default: the network's setting)")
+	s.IntVar(&f.nic.BootOrder, "boot-order", 0, "position in the boot order for network boot, starting at 1")
 	for flag, values := range map[string][]string{
 		"link": {api.LinkUp, api.LinkDown}, "model": {api.NICVirtio, api.NICE1000, api.NICRTL}, "anti-spoof": {api.SwitchOn, api.SwitchOff},
 	} {
@@ -63,10 +65,11 @@ func attachNICCommand(a *app) *cobra.Command {
 	var f nicFlags
 	var mac string
 	e := vmEdit{
-		use: "attach VM NETWORK", short: "Plug a VM into a network, its running guest too", args: []string{"VM", "NETWORK"}, second: networks(),
+		use: "attach VM NETWORK", short: "Attach a network interface to a VM; supports hotplug", args: []string{"VM", "NETWORK"},
+		second:  networks(),
 		example: "  debvisor vm nic attach web lan\n  debvisor vm nic attach web inside --address 10.80.0.77 --firewall web",
 		flags: func(cmd *cobra.Command) {
-			cmd.Flags().StringVar(&mac, "mac", "", "its address, as 52:54:00:12:34:56 (default: one is chosen)")
+			cmd.Flags().StringVar(&mac, "mac", "", "MAC address, e.g. 52:54:00:12:34:56 (default: generated)")
 			f.flags(a, cmd)
 		},
 	}
@@ -82,7 +85,8 @@ func attachNICCommand(a *app) *cobra.Command {
 func setNICCommand(a *app) *cobra.Command {
 	var f nicFlags
 	e := vmEdit{
-		use: "set VM MAC|NETWORK", short: "Change an interface of a VM, of its running guest too", args: []string{"VM", "MAC|NETWORK"}, second: networks(),
+		use: "set VM MAC|NETWORK", short: "Change a network interface, even while the VM runs", args: []string{"VM", "MAC|NETWORK"},
+		second:  networks(),
 		example: "  debvisor vm nic set web lan --link down\n  debvisor vm nic set web 52:54:00:12:34:56 --firewall web --firewall ssh",
 		flags:   func(cmd *cobra.Command) { f.flags(a, cmd) },
 	}
@@ -93,7 +97,7 @@ func setNICCommand(a *app) *cobra.Command {
 		}
 		vm.NICs = slices.Clone(vm.NICs)
 		if !f.set(cmd, &vm.NICs[i]) {
-			return usage(cmd, "say what to change, as --link down")
+			return usage(cmd, "specify a setting to change, e.g. --link down")
 		}
 		return nil
 	}
@@ -102,7 +106,8 @@ func setNICCommand(a *app) *cobra.Command {
 
 func detachNICCommand(a *app) *cobra.Command {
 	e := vmEdit{
-		use: "detach VM MAC|NETWORK", short: "Unplug a VM from a network, its running guest too", args: []string{"VM", "MAC|NETWORK"}, second: networks(),
+		use: "detach VM MAC|NETWORK", short: "Detach a network interface; supports hot-unplug", args: []string{"VM", "MAC|NETWORK"},
+		second:  networks(),
 		example: "  debvisor vm nic detach web lan\n  debvisor vm nic detach web 52:54:00:12:34:56",
 	}
 	e.edit = func(_ context.Context, _ *cobra.Command, _ *client.Client, vm *api.VM, args []string) error {
@@ -116,7 +121,7 @@ func detachNICCommand(a *app) *cobra.Command {
 }
 
 func listNICsCommand(a *app) *cobra.Command {
-	return listDevicesCommand(a, "List the interfaces of a VM", "  debvisor vm nic list web", a.showNICs)
+	return listDevicesCommand(a, "List the network interfaces of a VM", "  debvisor vm nic list web", a.showNICs)
 }
 
 func (a *app) showNICs(ctx context.Context, c *client.Client, vm *api.VM, watch bool) error {
@@ -152,5 +157,6 @@ func nicAt(vm *api.VM, name string) (int, error) {
 	case 1:
 		return at[0], nil
 	}
-	return 0, &usageError{err: fmt.Errorf("vm %s has %d interfaces on %s: name one by its address: %s", vm.Name, len(at), name, strings.Join(have, ", "))}
+	return 0, &usageError{err: fmt.Errorf("vm %s has %d interfaces on %s; select one by its MAC address: %s", vm.Name, len(at), name,
+		strings.Join(have, ", "))}
 }

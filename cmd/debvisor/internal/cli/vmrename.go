@@ -12,8 +12,8 @@ import (
 func renameVMCommand(a *app) *cobra.Command {
 	return renaming(a, &cobra.Command{
 		Use: "rename NAME NEW-NAME", Short: "Rename a VM and keep its disks",
-		Long: `Renames a VM, also while it runs. Its own volumes and its snapshots follow.
-If a file declares the VM, add a moved block there instead.`,
+		Long: `Renames a VM, even while it runs. Its own volumes and its snapshots are renamed
+too. If an HCL file declares the VM, add a moved block there instead.`,
 		Example: "  debvisor vm rename web shop", Args: exactly("NAME", "NEW-NAME"),
 	}, func(args []string) (api.RenameArgs, string) {
 		return api.RenameArgs{To: args[1]}, "vm " + args[0] + " is now " + args[1]

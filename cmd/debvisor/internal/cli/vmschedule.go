@@ -16,12 +16,13 @@ type scheduleFlags struct {
 
 func (f *scheduleFlags) flags(cmd *cobra.Command) {
 	s := cmd.Flags()
-	s.BoolVar(&f.none, "no-snapshots", false, "take no snapshots by themselves any more")
-	s.DurationVar(&f.want.Every, "snapshot-every", 0, "take a snapshot each time that has passed, as 6h; in UTC")
+	s.BoolVar(&f.none, "no-snapshots", false, "remove the snapshot schedule")
+	s.DurationVar(&f.want.Every, "snapshot-every", 0, "take a snapshot at this interval, aligned to UTC, e.g. 6h")
 	s.StringVar(&f.want.Cron, "snapshot-cron", "", "take snapshots on this cron schedule, e.g. '0 3 * * *'")
 	s.StringVar(&f.want.TimeZone, "snapshot-time-zone", "", "time zone of --snapshot-cron (default UTC)")
-	s.BoolVar(&f.want.Memory, "snapshot-memory", false, "with the memory of a guest that runs then")
-	s.BoolVar(&f.want.Quiesce, "snapshot-quiesce", false, "with the guest's file systems frozen, where its agent answers")
+	s.BoolVar(&f.want.Memory, "snapshot-memory", false, "include the RAM in scheduled snapshots if the VM is running")
+	s.BoolVar(&f.want.Quiesce, "snapshot-quiesce", false,
+		"freeze the guest's file systems for scheduled snapshots if the guest agent responds")
 	for _, k := range f.keeps(&f.want) {
 		s.IntVar(k.count, k.flag, 0, k.help)
 	}
@@ -37,11 +38,11 @@ type keepFlag struct {
 
 func (f *scheduleFlags) keeps(s *api.SnapshotSchedule) []keepFlag {
 	return []keepFlag{
-		{"snapshot-keep-last", &s.KeepLast, "of its own snapshots keep so many, whatever their age"},
-		{"snapshot-keep-hourly", &s.KeepHourly, "and the last of each of so many hours"},
-		{"snapshot-keep-daily", &s.KeepDaily, "and of so many days"},
-		{"snapshot-keep-weekly", &s.KeepWeekly, "and of so many weeks"},
-		{"snapshot-keep-monthly", &s.KeepMonthly, "and of so many months"},
+		{"snapshot-keep-last", &s.KeepLast, "keep the last N scheduled snapshots"},
+		{"snapshot-keep-hourly", &s.KeepHourly, "keep the last N hourly snapshots"},
+		{"snapshot-keep-daily", &s.KeepDaily, "keep the last N daily snapshots"},
+		{"snapshot-keep-weekly", &s.KeepWeekly, "keep the last N weekly snapshots"},
+		{"snapshot-keep-monthly", &s.KeepMonthly, "keep the last N monthly snapshots"},
 	}
 }
 
@@ -76,7 +77,8 @@ func (f *scheduleFlags) edit(cmd *cobra.Command, vm *api.VM) error {
 	}
 	switch {
 	case f.none && any:
-		return &usageError{err: api.Invalid("--no-snapshots", "is given beside a schedule").Allow("one of both")}
+		return &usageError{err: api.Invalid("--no-snapshots", "cannot be combined with a snapshot schedule").
+			Allow("either --no-snapshots or the --snapshot-* flags")}
 	case f.none:
 		vm.Snapshots = nil
 	case any:

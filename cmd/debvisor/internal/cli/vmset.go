@@ -76,7 +76,7 @@ func (e *vmEdit) command(a *app) *cobra.Command {
 // says what waits.
 func (a *app) afterEdit(ctx context.Context, c *client.Client, w *waiting, vm *api.VM) error {
 	if !w.wait {
-		return a.result(vm, "vm %s is changed", clean(vm.Name))
+		return a.result(vm, "vm %s updated", clean(vm.Name))
 	}
 	ctx, cancel := context.WithTimeout(ctx, w.timeout)
 	defer cancel()
@@ -88,12 +88,12 @@ func (a *app) afterEdit(ctx context.Context, c *client.Client, w *waiting, vm *a
 		return a.emit(row)
 	}
 	if row.state() != api.InstanceRunning {
-		a.printf("vm %s is changed; it is %s\n", clean(row.Name), row.state())
+		a.printf("vm %s updated; it is %s\n", clean(row.Name), row.state())
 		return nil
 	}
-	a.printf("vm %s is changed%s\n", clean(row.Name), map[bool]string{true: " while it runs"}[len(row.Instance.Pending) == 0])
+	a.printf("vm %s updated%s\n", clean(row.Name), map[bool]string{true: " while running"}[len(row.Instance.Pending) == 0])
 	for _, p := range row.Instance.Pending {
-		a.printf("  waits: %s\n", clean(p))
+		a.printf("  pending: %s\n", clean(p))
 	}
 	return nil
 }
@@ -113,14 +113,14 @@ func (a *app) waitEdit(ctx context.Context, c *client.Client, vm *api.VM) (*vmRo
 			return row, nil
 		}
 		if ctx.Err() != nil {
-			why := "its node has not answered yet"
+			why := "its node has not responded yet"
 			if len(i.Pending) > 0 {
 				why = i.Pending[0]
 			}
-			return nil, api.Errorf(api.CodeUnavailable, "the VM is changed, its guest is not: %s", why).
-				On(api.KindVM, api.Key(vm.Tenant, vm.Name)).Do("look again: debvisor vm show %s", vm.Name)
+			return nil, api.Errorf(api.CodeUnavailable, "the change was saved, but not yet applied to the running VM: %s", why).
+				On(api.KindVM, api.Key(vm.Tenant, vm.Name)).Do("check with: debvisor vm show %s", vm.Name)
 		}
-		p.step("vm %s: the guest is being changed", vm.Name)
+		p.step("vm %s: applying the change to the running VM", vm.Name)
 		o.Index, o.Wait = index, waitRound
 	}
 }
@@ -131,26 +131,27 @@ func setVMCommand(a *app) *cobra.Command {
 	var schedule scheduleFlags
 	var ha haFlags
 	e := vmEdit{
-		use: "set NAME", short: "Change a VM and, as far as that works, its running guest",
+		use: "set NAME", short: "Change a VM's CPUs, memory, HA and other settings",
 		example: "  debvisor vm set web --cpus 4 --memory 2GiB\n  debvisor vm set web --cpus-max 8 --memory-max 8GiB --plan\n" +
 			"  debvisor vm set web --snapshot-every 6h --snapshot-keep-last 4\n" +
 			"  debvisor vm set db --ha lease --priority 10 --group shop --restart-attempts 3",
 		args: []string{"NAME"},
 		flags: func(cmd *cobra.Command) {
 			s := cmd.Flags()
-			s.IntVar(&set.CPUs, "cpus", 0, "virtual CPUs")
-			s.IntVar(&set.CPUsMax, "cpus-max", 0, "up to which CPUs can be added while the guest runs; 0: none")
-			s.StringVar(&set.CPUModel, "cpu-model", "", "empty: the cluster's baseline; host; x86-64-v2; or a model that nodes list")
-			s.StringVar(&topology, "cpu-topology", "", "SOCKETS:CORES:THREADS that make cpus-max, or empty")
-			s.StringVar(&memory, "memory", "", "memory, as 2GiB")
-			s.StringVar(&memoryMax, "memory-max", "", "up to which memory can be given while the guest runs; 0: no more")
-			s.StringVar(&set.MemoryGrowth, "memory-growth", "", "how memory comes up to memory-max: balloon (default) or hotplug")
-			s.StringVar(&set.Machine, "machine", "", "q35 (default) or i440fx")
-			s.StringVar(&set.Firmware, "firmware", "", "bios (default) or uefi")
-			s.BoolVar(&set.TPM, "tpm", false, "a virtual TPM 2.0")
-			s.StringVar(&set.RNG, "rng", "", "random source: on (default) or off")
-			s.StringVar(&set.Description, "description", "", "for people")
-			s.IntVar(&set.Priority, "priority", 0, "higher first when hosts are scarce")
+			s.IntVar(&set.CPUs, "cpus", 0, "number of vCPUs")
+			s.IntVar(&set.CPUsMax, "cpus-max", 0, "maximum number of vCPUs for hotplug; 0 disables CPU hotplug")
+			s.StringVar(&set.CPUModel, "cpu-model", "",
+				"CPU model: host, x86-64-v2, or a model that the nodes list; empty for the cluster's baseline")
+			s.StringVar(&topology, "cpu-topology", "", "CPU topology as SOCKETS:CORES:THREADS, whose product must equal cpus-max; empty clears it")
+			s.StringVar(&memory, "memory", "", "memory size, e.g. 2GiB")
+			s.StringVar(&memoryMax, "memory-max", "", "maximum memory that the running VM can grow to, e.g. 8GiB; 0 disables growth")
+			s.StringVar(&set.MemoryGrowth, "memory-growth", "", "method of adding memory up to memory-max: balloon (default) or hotplug")
+			s.StringVar(&set.Machine, "machine", "", "machine type: q35 (default) or i440fx")
+			s.StringVar(&set.Firmware, "firmware", "", "firmware: bios (default) or uefi")
+			s.BoolVar(&set.TPM, "tpm", false, "add a virtual TPM 2.0")
+			s.StringVar(&set.RNG, "rng", "", "virtual random number generator: on (default) or off")
+			s.StringVar(&set.Description, "description", "", "description of the VM")
+			s.IntVar(&set.Priority, "priority", 0, "priority from -1000 to 1000; higher goes first when capacity is short")
 			schedule.flags(cmd)
 			ha.flags(cmd)
 			fixed := func(values ...string) cobra.CompletionFunc {
@@ -207,7 +208,7 @@ func parseTopology(text string) (t api.CPUTopology, err error) {
 		}
 	}
 	if len(parts) != len(n) || slices.Contains(n[:], 0) {
-		return t, &usageError{err: api.Invalid("--cpu-topology", "is %q", text).Allow("SOCKETS:CORES:THREADS, as 1:4:2")}
+		return t, &usageError{err: api.Invalid("--cpu-topology", "invalid value %q", text).Allow("SOCKETS:CORES:THREADS, e.g. 1:4:2")}
 	}
 	return api.CPUTopology{Sockets: n[0], Cores: n[1], Threads: n[2]}, nil
 }

@@ -25,7 +25,7 @@ func (r *volumeRow) size() string {
 	case made:
 		return api.FormatSize(r.Replica.SizeBytes)
 	case r.SizeBytes == 0:
-		return "as image"
+		return "image size"
 	}
 	return api.FormatSize(r.SizeBytes)
 }
@@ -35,7 +35,7 @@ func (r *volumeRow) origin() string {
 	case r.Image != "":
 		return "image " + r.Image
 	case r.Source != "" && r.Clone == api.CloneLinked:
-		return "linked to " + r.Source
+		return "linked clone of " + r.Source
 	case r.Source != "":
 		return "copy of " + r.Source
 	}
@@ -44,14 +44,14 @@ func (r *volumeRow) origin() string {
 
 func (r *volumeRow) state() string {
 	if r.Replica == nil {
-		return "not made"
+		return "not created"
 	}
 	return r.Replica.State
 }
 
 func (r *volumeRow) note() string {
 	if r.Replica == nil {
-		return "is made with its first VM"
+		return "created with its first VM"
 	}
 	return dash(r.Replica.Reason)
 }
@@ -74,7 +74,7 @@ func volumes() *noun[volumeRow] {
 			}
 			return api.FormatSize(r.Replica.UsedBytes)
 		}},
-		{title: "FROM", value: func(_ *app, r *volumeRow) string { return r.origin() }},
+		{title: "SOURCE", value: func(_ *app, r *volumeRow) string { return r.origin() }},
 		{title: "FORMAT", wide: true, value: func(_ *app, r *volumeRow) string { return dash(r.Format) }},
 		{title: "NODE", value: func(_ *app, r *volumeRow) string {
 			if r.Replica != nil {
@@ -83,7 +83,7 @@ func volumes() *noun[volumeRow] {
 			return dash(r.Node)
 		}},
 		{title: "PROTECTED", wide: true, value: func(_ *app, r *volumeRow) string { return yesNo(r.Protected) }},
-		{title: "OF VM", value: func(_ *app, r *volumeRow) string { return yesNo(r.OwnerVM != "") }},
+		{title: "VM-OWNED", value: func(_ *app, r *volumeRow) string { return yesNo(r.OwnerVM != "") }},
 		{title: "NOTE", value: func(_ *app, r *volumeRow) string { return r.note() }},
 	}, metaColumns(n.head))
 	return n
@@ -144,7 +144,7 @@ func getVolume(ctx context.Context, c *client.Client, tenant, name string, o cli
 func volumeCommand(a *app) *cobra.Command {
 	n := volumes()
 	cmd := n.command(a, createVolumeCommand(a), growVolumeCommand(a), cloneVolumeCommand(a), moveVolumeCommand(a),
-		trashingDelete(a, n, " and what is on them"))
+		trashingDelete(a, n, " and their data"))
 	cmd.AddCommand(protectCommands(a, api.KindVolume, n, func(v *api.Volume) *bool { return &v.Protected })...)
 	return cmd
 }
@@ -157,11 +157,11 @@ func createVolumeCommand(a *app) *cobra.Command {
 		example: "  debvisor volume create data --size 20GiB\n  debvisor volume create root --image debian --node node1",
 		flags: func(cmd *cobra.Command) {
 			f := cmd.Flags()
-			f.StringVar(&v.Pool, "pool", "local", "pool where it lies")
-			f.StringVar(&size, "size", "", "size, as 20GiB; may be left out with --image")
-			f.StringVar(&v.Image, "image", "", "image that it starts as")
-			f.StringVar(&v.Format, "format", "", "qcow2 (default) or raw")
-			f.StringVar(&v.Node, "node", "", "node where it lies (default: with its first VM)")
+			f.StringVar(&v.Pool, "pool", "local", "storage pool of the volume")
+			f.StringVar(&size, "size", "", "size of the volume, e.g. 20GiB; optional with --image")
+			f.StringVar(&v.Image, "image", "", "image to create the volume from")
+			f.StringVar(&v.Format, "format", "", "disk format: qcow2 (default) or raw")
+			f.StringVar(&v.Node, "node", "", "node to store the volume on (default: the node of its first VM)")
 			_ = cmd.RegisterFlagCompletionFunc("pool", a.completeNames(pools()))
 			_ = cmd.RegisterFlagCompletionFunc("image", a.completeNames(images()))
 			_ = cmd.RegisterFlagCompletionFunc("node", a.completeNames(nodes()))

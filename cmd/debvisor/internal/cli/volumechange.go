@@ -16,7 +16,7 @@ func growVolumeCommand(a *app) *cobra.Command {
 	var w waiting
 	var size string
 	cmd := &cobra.Command{
-		Use: "grow NAME", Short: "Make a volume larger, in a running guest too", Example: "  debvisor volume grow data --size 40GiB",
+		Use: "grow NAME", Short: "Resize a volume to a larger size, even while it is in use", Example: "  debvisor volume grow data --size 40GiB",
 		Args: exactly("NAME"), ValidArgsFunction: a.completeArgs(volumes()),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
 			bytes, err := sizeFlag("size", size)
@@ -42,7 +42,7 @@ func growVolumeCommand(a *app) *cobra.Command {
 	}
 	ch.flags(cmd)
 	w.flags(cmd)
-	cmd.Flags().StringVar(&size, "size", "", "size in all, as 40GiB")
+	cmd.Flags().StringVar(&size, "size", "", "new total size, e.g. 40GiB")
 	_ = cmd.MarkFlagRequired("size")
 	return cmd
 }
@@ -51,8 +51,8 @@ func growVolumeCommand(a *app) *cobra.Command {
 type cloneFlags struct{ full, linked bool }
 
 func (f *cloneFlags) flags(cmd *cobra.Command) {
-	cmd.Flags().BoolVar(&f.full, "full", false, "copy everything (the default)")
-	cmd.Flags().BoolVar(&f.linked, "linked", false, "share what the source holds: made at once, in the same pool")
+	cmd.Flags().BoolVar(&f.full, "full", false, "create a full clone (default)")
+	cmd.Flags().BoolVar(&f.linked, "linked", false, "create a linked clone, which is instant and stays in the source's pool")
 	cmd.MarkFlagsMutuallyExclusive("full", "linked")
 }
 
@@ -69,7 +69,7 @@ func cloneVolumeCommand(a *app) *cobra.Command {
 	var how cloneFlags
 	var size, pool, snapshot string
 	cmd := &cobra.Command{
-		Use: "clone SOURCE NAME", Short: "Make a volume from another one, or from a snapshot of it",
+		Use: "clone SOURCE NAME", Short: "Clone a volume or one of its snapshots",
 		Example: "  debvisor volume clone data copy\n  debvisor volume clone template-root web-root --linked",
 		Args:    exactly("SOURCE", "NAME"), ValidArgsFunction: a.completeArgs(volumes()),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
@@ -96,9 +96,9 @@ func cloneVolumeCommand(a *app) *cobra.Command {
 	ch.flags(cmd)
 	w.flags(cmd)
 	how.flags(cmd)
-	cmd.Flags().StringVar(&size, "size", "", "size, as 20GiB (default: the source's)")
-	cmd.Flags().StringVar(&pool, "pool", "", "pool where it lies (default: the source's)")
-	cmd.Flags().StringVar(&snapshot, "snapshot", "", "as it was at this snapshot, VM.NAME; its VM may run")
+	cmd.Flags().StringVar(&size, "size", "", "size of the clone, e.g. 20GiB (default: the source's size)")
+	cmd.Flags().StringVar(&pool, "pool", "", "storage pool of the clone (default: the source's pool)")
+	cmd.Flags().StringVar(&snapshot, "snapshot", "", "clone from this snapshot, as VM.NAME; works while the VM is running")
 	_ = cmd.RegisterFlagCompletionFunc("pool", a.completeNames(pools()))
 	return cmd
 }
@@ -108,9 +108,9 @@ func moveVolumeCommand(a *app) *cobra.Command {
 	var w waiting
 	var pool string
 	cmd := &cobra.Command{
-		Use: "move NAME", Short: "Move a volume to another pool, while its guest runs", Example: "  debvisor volume move data --pool fast",
-		Long: "Move a volume to another pool, while its guest runs.\n\nThe command waits for the task that does it. Ctrl-C leaves the task at work;\n" +
-			"\"debvisor task cancel\" ends it and leaves the volume where it was.",
+		Use: "move NAME", Short: "Move a volume to another pool while its VM is running", Example: "  debvisor volume move data --pool fast",
+		Long: "Moves a volume to another storage pool while its VM is running.\n\nThe command waits for the task to finish. Ctrl-C " +
+			"only stops waiting;\n\"debvisor task cancel\" aborts the move and leaves the volume in its old pool.",
 		Args: exactly("NAME"), ValidArgsFunction: a.completeArgs(volumes()),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
 			var task *api.Task
@@ -133,13 +133,13 @@ func moveVolumeCommand(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.result(row, "volume %s lies in pool %s", clean(row.Name), row.Pool)
+			return a.result(row, "volume %s is now in pool %s", clean(row.Name), row.Pool)
 		}),
 	}
 	ch.flags(cmd)
 	w.flags(cmd)
 	_ = cmd.Flags().Set("timeout", (12 * time.Hour).String())
-	cmd.Flags().StringVar(&pool, "pool", "", "pool where it is to lie")
+	cmd.Flags().StringVar(&pool, "pool", "", "target storage pool")
 	_ = cmd.MarkFlagRequired("pool")
 	_ = cmd.RegisterFlagCompletionFunc("pool", a.completeNames(pools()))
 	return cmd
@@ -148,7 +148,7 @@ func moveVolumeCommand(a *app) *cobra.Command {
 // afterVolume waits until the volume is what its row says.
 func (a *app) afterVolume(ctx context.Context, c *client.Client, w *waiting, v *api.Volume) error {
 	if !w.wait {
-		return a.result(v, "volume %s is asked for", clean(v.Name))
+		return a.result(v, "volume %s: request accepted", clean(v.Name))
 	}
 	ctx, cancel := context.WithTimeout(ctx, w.timeout)
 	defer cancel()
@@ -156,7 +156,7 @@ func (a *app) afterVolume(ctx context.Context, c *client.Client, w *waiting, v *
 	if err != nil {
 		return err
 	}
-	return a.result(row, "volume %s has %s in pool %s of %s", clean(row.Name), row.size(), row.Pool, row.Replica.Node)
+	return a.result(row, "volume %s is ready: %s in pool %s on %s", clean(row.Name), row.size(), row.Pool, row.Replica.Node)
 }
 
 // waitVolume blocks until the volume's copy is ready and as large as wanted. One
@@ -185,8 +185,8 @@ func (a *app) waitVolume(ctx context.Context, c *client.Client, tenant, name str
 		p.step("volume %s: %s, %s: %s", name, row.state(), row.size(), row.note())
 		stuck := row.state() == api.ReplicaFailed || ready && row.Replica.Reason != ""
 		if ctx.Err() != nil || stuck && a.now().Sub(began) > failedWait {
-			return nil, api.Errorf(api.CodeInternal, "is %s with %s: %s", row.state(), row.size(), row.note()).
-				On(api.KindVolume, api.Key(tenant, name)).Do("debvisor volume show %s", name)
+			return nil, api.Errorf(api.CodeInternal, "is %s (size %s): %s", row.state(), row.size(), row.note()).
+				On(api.KindVolume, api.Key(tenant, name)).Do("run: debvisor volume show %s", name)
 		}
 		if list != nil {
 			o.Index, o.Wait = list.Index, waitRound
@@ -197,11 +197,11 @@ func (a *app) waitVolume(ctx context.Context, c *client.Client, tenant, name str
 func cloneVMCommand(a *app) *cobra.Command {
 	k := &cloning{a: a}
 	cmd := &cobra.Command{
-		Use: "clone SOURCE NAME", Short: "Make a VM like another one",
-		Long: `Makes a VM like another one, with an identity of its own. A clone of a VM
-that runs is a copy of all its disks at one instant: at the snapshot that is
-named, or at one that is taken for it. So is a linked one where the disks lie in
-Ceph, LVM or ZFS; where they are files the source has to be off.`,
+		Use: "clone SOURCE NAME", Short: "Clone a VM",
+		Long: `Creates a copy of a VM with its own identity. The disks of a running VM are
+copied from --snapshot or from a temporary snapshot. This also works for linked
+clones on Ceph, LVM and ZFS. For a linked clone in a directory pool, the source
+must be stopped.`,
 		Example: "  debvisor vm clone template web1 --linked --start\n  debvisor vm clone web copy\n  debvisor vm clone web yesterday --snapshot nightly",
 		Args:    exactly("SOURCE", "NAME"), ValidArgsFunction: a.completeArgs(vms()),
 		RunE: a.with(k.run),
@@ -210,7 +210,7 @@ Ceph, LVM or ZFS; where they are files the source has to be off.`,
 	k.w.flags(cmd)
 	k.how.flags(cmd)
 	momentFlag(cmd, &k.snapshot)
-	cmd.Flags().BoolVar(&k.start, "start", false, "start it")
+	cmd.Flags().BoolVar(&k.start, "start", false, "start the clone")
 	k.cmd = cmd
 	return cmd
 }
@@ -238,7 +238,7 @@ func (k *cloning) run(ctx context.Context, c *client.Client, args []string) erro
 		case k.ch.plan:
 			return a.planMoment(ctx, c, &k.ch, source)
 		case !k.w.wait:
-			return usage(k.cmd, "a clone of a VM that runs is waited for, or names a --snapshot")
+			return usage(k.cmd, "cloning a running VM without waiting requires --snapshot")
 		}
 		if at, err = a.takeMoment(ctx, c, source, ""); err != nil {
 			return err
@@ -264,7 +264,7 @@ func (k *cloning) run(ctx context.Context, c *client.Client, args []string) erro
 // until it does.
 func (a *app) afterClone(ctx context.Context, c *client.Client, w *waiting, vm *api.VM) error {
 	if !w.wait {
-		return a.result(vm, "vm %s is asked for", clean(vm.Name))
+		return a.result(vm, "vm %s is being created", clean(vm.Name))
 	}
 	ctx, cancel := context.WithTimeout(ctx, w.timeout)
 	defer cancel()
@@ -274,7 +274,7 @@ func (a *app) afterClone(ctx context.Context, c *client.Client, w *waiting, vm *
 		}
 	}
 	if !vm.On() {
-		return a.result(vm, "vm %s is made and off", clean(vm.Name))
+		return a.result(vm, "vm %s was created and is stopped", clean(vm.Name))
 	}
 	row, err := a.waitVM(ctx, c, vm.Tenant, vm.Name, api.InstanceRunning)
 	if err != nil {

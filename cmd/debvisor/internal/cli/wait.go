@@ -32,9 +32,9 @@ func (w *waiting) flags(cmd *cobra.Command) { w.flagsFor(cmd, waitDefault) }
 
 // flagsFor is flags for work that takes up to that long.
 func (w *waiting) flagsFor(cmd *cobra.Command, timeout time.Duration) {
-	cmd.Flags().BoolVar(&w.wait, "wait", true, "wait until it is so")
-	cmd.Flags().BoolVar(&w.noWait, "no-wait", false, "the same as --wait=false")
-	cmd.Flags().DurationVar(&w.timeout, "timeout", timeout, "how long to wait")
+	cmd.Flags().BoolVar(&w.wait, "wait", true, "wait for the operation to finish")
+	cmd.Flags().BoolVar(&w.noWait, "no-wait", false, "do not wait; same as --wait=false")
+	cmd.Flags().DurationVar(&w.timeout, "timeout", timeout, "maximum time to wait")
 	before := cmd.PreRunE
 	cmd.PreRunE = func(cmd *cobra.Command, args []string) error {
 		w.wait = w.wait && !w.noWait
@@ -122,7 +122,7 @@ func patienceOf(row *vmRow) time.Duration {
 
 func notThere(name, tenant string, row *vmRow, reason string) error {
 	e := api.Errorf(api.CodeInternal, "is %s%s: %s", row.state(), onNode(row), reason).On(api.KindVM, api.Key(tenant, name))
-	e.Next = fmt.Sprintf("debvisor why vm/%s tells more", name)
+	e.Next = fmt.Sprintf("for details, run: debvisor why vm/%s", name)
 	return e
 }
 
@@ -142,8 +142,8 @@ func (a *app) waitTask(ctx context.Context, c *client.Client, name string) (*api
 	})
 	if err != nil {
 		if errors.Is(ctx.Err(), context.DeadlineExceeded) && last != nil {
-			return nil, api.Errorf(api.CodeUnavailable, "has not ended: %s", strings.TrimSpace(last.State+" "+taskNote(last))).
-				On(api.KindTask, last.Name).Do("it goes on; wait for it: debvisor task wait %s", last.Name)
+			return nil, api.Errorf(api.CodeUnavailable, "has not finished: %s", strings.TrimSpace(last.State+" "+taskNote(last))).
+				On(api.KindTask, last.Name).Do("it is still in progress; run: debvisor task wait %s", last.Name)
 		}
 		return nil, err
 	}
@@ -155,7 +155,7 @@ func (a *app) waitTask(ctx context.Context, c *client.Client, name string) (*api
 		}
 		return task, fmt.Errorf("task %s: %w", task.Name, failure)
 	case api.TaskCancelled:
-		return task, fmt.Errorf("task %s was cancelled", task.Name)
+		return task, fmt.Errorf("task %s was canceled", task.Name)
 	}
 	return task, nil
 }

@@ -23,13 +23,13 @@ const simWatchdogWord = guardian.WatchdogWord
 // alone.
 func simWatchdogCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: simWatchdogWord + " GROUP DIR TIMEOUT", Hidden: true, Short: "Be the watchdog of a simulated host",
+		Use: simWatchdogWord + " GROUP DIR TIMEOUT", Hidden: true, Short: "Run the watchdog of a simulated host",
 		Example: "  debvisor " + simWatchdogWord + ` "" /run/debvisor 3s`,
 		Args:    exactly("GROUP", "DIR", "TIMEOUT"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			timeout, err := time.ParseDuration(args[2])
 			if err != nil {
-				return usage(cmd, "%q is no duration", args[2])
+				return usage(cmd, "invalid duration %q", args[2])
 			}
 			return guardian.Watch(context.WithoutCancel(cmd.Context()), os.Stdout, args[0], args[1], timeout)
 		},
@@ -39,15 +39,15 @@ func simWatchdogCommand() *cobra.Command {
 // checkFailover tells whether VMs of this host can start elsewhere by themselves
 // when it is lost. The agent says for good when it registers. find is watchdog.Find.
 func checkFailover(c *node.Config, find func(watchdog.Config) (string, error)) check {
-	const by = "when this host is lost, an operator moves its VMs: "
+	const by = "no automatic HA failover if this host fails: "
 	out := check{Name: "failover", State: checkWarning}
 	w := c.Watchdog
 	if w == nil {
-		out.State, out.Detail = checkSkipped, by+"the agent's configuration has no block watchdog"
+		out.State, out.Detail = checkSkipped, by+"the agent's configuration has no watchdog block"
 		if name, err := find(watchdog.Config{}); err != nil {
-			out.Next = "only if that is to change: " + err.Error()
+			out.Next = "to enable HA: " + err.Error()
 		} else {
-			out.Next = fmt.Sprintf("this host has %s: add watchdog {} to the configuration, and VMs with ha start elsewhere when it is lost (unproven on hardware)", name)
+			out.Next = fmt.Sprintf("this host has %s; to enable HA failover, add watchdog {} to the configuration (untested on real hardware)", name)
 		}
 		return out
 	}
@@ -56,20 +56,21 @@ func checkFailover(c *node.Config, find func(watchdog.Config) (string, error)) c
 		name, err = find(watchdog.Config{Device: w.Device, Soft: w.Soft})
 	}
 	if err != nil {
-		out.Detail, out.Next = by+"no watchdog that can be relied on", err.Error()
+		out.Detail, out.Next = by+"no reliable watchdog", err.Error()
 		return out
 	}
 	if why := libvirt.Unguarded(filepath.Join(c.RunDir, node.DirLease)); why != "" {
-		out.Detail, out.Next = by+"its guests cannot be put under a lease", why
+		out.Detail, out.Next = by+"its VMs cannot run under a lease", why
 		return out
 	}
 	times, profile, err := c.Times()
 	if err != nil {
-		out.Detail, out.Next = by+"its times are not safe", err.Error()
+		out.Detail, out.Next = by+"its failover timing is unsafe", err.Error()
 		return out
 	}
 	out.State = checkOK
-	out.Detail = fmt.Sprintf("VMs with ha = \"lease\" start elsewhere when nothing was heard of this host for %s (%s), with debvisor supervisor beside the agent; watchdog %s; unproven on hardware",
+	out.Detail = fmt.Sprintf("VMs with ha = \"lease\" restart on other nodes after this host is unreachable for %s (%s), if "+
+		"debvisor supervisor is running; watchdog %s; untested on real hardware",
 		times.Expiry, profileText(profile), name)
 	if why := times.Warning(); why != "" {
 		out.State, out.Next = checkWarning, why

@@ -99,7 +99,8 @@ func (l *Logger) Set(args telemetry.LogLevelArgs) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if args.Component != "" && l.components[args.Component] == nil {
-		return api.Invalid("component", "is %q", args.Component).Allow("%s", strings.Join(slices.Sorted(maps.Keys(l.components)), ", "))
+		return api.Invalid("component", "invalid value %q", args.Component).
+			Allow("%s", strings.Join(slices.Sorted(maps.Keys(l.components)), ", "))
 	}
 	for name, c := range l.components {
 		if args.Component == "" || args.Component == name {

@@ -153,7 +153,7 @@ func (v *View) Run(ctx context.Context, display io.ReadWriteCloser) error {
 			if err == nil || ctx.Err() != nil {
 				return nil
 			}
-			return api.Errorf(api.CodeUnavailable, "the display ended: %v", err).Do("open it again")
+			return api.Errorf(api.CodeUnavailable, "the display connection closed: %v", err).Do("run the command again to reconnect")
 		case <-pace.C: // the terminal may have another size by now
 			c.fit(v.Size())
 			if !c.fresh {

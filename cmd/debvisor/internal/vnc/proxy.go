@@ -28,7 +28,7 @@ type Proxy struct {
 // passwordTries ends the proxy: the password is short, because VNC's are.
 const passwordTries = 5
 
-var errPasswordTries = errors.New("too many wrong passwords: somebody else on this machine may be trying; start again with --listen unix:PATH")
+var errPasswordTries = errors.New("too many wrong passwords; another user on this host may be guessing; restart with --listen unix:PATH")
 
 // Serve accepts viewers until ctx ends or too many passwords were wrong, and waits for the last one.
 func (p *Proxy) Serve(ctx context.Context, listener net.Listener) error {

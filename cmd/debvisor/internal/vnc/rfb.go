@@ -121,7 +121,7 @@ func agree(viewer io.ReadWriter, kind byte, old bool) error {
 		return err
 	}
 	if chosen[0] != kind {
-		return fmt.Errorf("the viewer wants security type %d", chosen[0])
+		return fmt.Errorf("the viewer requested unsupported security type %d", chosen[0])
 	}
 	return nil
 }
@@ -171,7 +171,7 @@ func enter(display io.ReadWriter) error {
 		return err
 	}
 	if string(version) != rfbVersion {
-		return fmt.Errorf("it speaks %q", version)
+		return fmt.Errorf("unsupported VNC protocol version %q", version)
 	}
 	if _, err := io.WriteString(display, rfbVersion); err != nil {
 		return err
@@ -185,7 +185,7 @@ func enter(display io.ReadWriter) error {
 		return err
 	}
 	if !bytes.Contains(kinds, []byte{rfbNone}) {
-		return fmt.Errorf("it offers security types %v", kinds)
+		return fmt.Errorf("unsupported VNC security types %v", kinds)
 	}
 	if _, err := display.Write([]byte{rfbNone}); err != nil {
 		return err
@@ -195,7 +195,7 @@ func enter(display io.ReadWriter) error {
 		return err
 	}
 	if binary.BigEndian.Uint32(result) != 0 {
-		return errors.New("it refused")
+		return errors.New("the VNC server refused the connection")
 	}
 	return nil
 }

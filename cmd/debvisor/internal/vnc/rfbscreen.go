@@ -46,7 +46,7 @@ func openScreen(display io.ReadWriter) (*rfbScreen, error) {
 	}
 	name := binary.BigEndian.Uint32(head[20:])
 	if name > rfbNameMax {
-		return nil, fmt.Errorf("its name has %d bytes", name)
+		return nil, fmt.Errorf("the VNC desktop name is too long (%d bytes)", name)
 	}
 	if _, err := s.in.Discard(int(name)); err != nil {
 		return nil, err
@@ -73,7 +73,7 @@ func (s *rfbScreen) take(n int) ([]byte, error) {
 
 func (s *rfbScreen) resize(width, height int) error {
 	if width < 1 || height < 1 || width > rfbSideMax || height > rfbSideMax || width*height > rfbPixelsMax {
-		return fmt.Errorf("its screen has %d x %d pixels", width, height)
+		return fmt.Errorf("unsupported screen size %d x %d", width, height)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -126,7 +126,7 @@ func (s *rfbScreen) follow() error {
 		case 3: // ServerCutText
 			err = s.skip(7, func(head []byte) int { return int(binary.BigEndian.Uint32(head[3:])) })
 		default:
-			err = fmt.Errorf("it sent message %d", kind)
+			err = fmt.Errorf("unsupported VNC message type %d", kind)
 		}
 		if err != nil {
 			return err
@@ -142,7 +142,7 @@ func (s *rfbScreen) skip(head int, rest func([]byte) int) error {
 	}
 	n := rest(raw)
 	if n > rfbCutTextMax {
-		return fmt.Errorf("it sent a message of %d bytes", n)
+		return fmt.Errorf("the VNC message is too large (%d bytes)", n)
 	}
 	_, err = s.in.Discard(n)
 	return err
@@ -169,7 +169,7 @@ func (s *rfbScreen) update() error {
 				err = s.request(false)
 			}
 		default:
-			err = fmt.Errorf("it sent encoding %d", encoding)
+			err = fmt.Errorf("unsupported VNC encoding %d", encoding)
 		}
 		if err != nil {
 			return err
@@ -184,7 +184,7 @@ func (s *rfbScreen) draw(x, y, width, height int) error {
 	screenWidth, screenHeight := s.width, s.height
 	s.mu.Unlock()
 	if x+width > screenWidth || y+height > screenHeight {
-		return fmt.Errorf("it drew %d x %d pixels at %d, %d of %d x %d", width, height, x, y, screenWidth, screenHeight)
+		return fmt.Errorf("the update of %d x %d pixels at %d, %d is outside the %d x %d screen", width, height, x, y, screenWidth, screenHeight)
 	}
 	line := make([]byte, width*rfbBytes)
 	for row := range height {
