@@ -29,7 +29,7 @@ const bootFileMax = 512 * api.MiB // of a kernel or an initial RAM disk that is 
 // and changes nothing. The error has every reason why it cannot.
 func (a *Agent) Adoption(ctx context.Context, args api.AdoptArgs) (api.Adoption, error) {
 	if a.config.Adopter == nil {
-		return api.Adoption{}, api.Errorf(api.CodeUnavailable, "adopts no domains").On(api.KindNode, a.config.Name)
+		return api.Adoption{}, api.Errorf(api.CodeUnavailable, "cannot adopt libvirt domains").On(api.KindNode, a.config.Name)
 	}
 	within, cancel := context.WithTimeout(ctx, actTimeout)
 	defer cancel()
@@ -62,7 +62,7 @@ func (a *Agent) adoption(ctx context.Context, args api.AdoptArgs, by string) (ap
 		vm.Name = guest.Name
 	}
 	if err := api.CheckName("name", vm.Name); err != nil {
-		w.refuse("name", "%q is no name of a VM", api.CleanText(vm.Name, api.NameLengthMax)).Do("choose one with --name")
+		w.refuse("name", "%q is not a valid VM name", api.CleanText(vm.Name, api.NameLengthMax)).Do("choose one with --name")
 		vm.Name = "adopted"
 	}
 	w.placeDisks(ctx, by)
@@ -108,7 +108,8 @@ func (w *adopting) placeDisks(ctx context.Context, by string) {
 		pool, found, why := w.poolFor(ctx, file)
 		if pool == "" {
 			w.refuse("devices.disk "+d.Name, "%s", why).
-				Do("make a pool on its file system: debvisor pool create NAME --path DIRECTORY --node %s; or copy it into one", w.a.config.Name)
+				Do("create a pool on its file system: debvisor pool create NAME --path DIRECTORY --node %s; or copy the file into a pool",
+					w.a.config.Name)
 			continue
 		}
 		id := uuid.NewSHA1(adoptionSpace(), []byte(by+"/"+w.guest.ID+"/"+d.Name)).String()
@@ -119,7 +120,7 @@ func (w *adopting) placeDisks(ctx context.Context, by string) {
 
 // poolFor prefers the pool that the file lies in, then the default one.
 func (w *adopting) poolFor(ctx context.Context, file plugins.Source) (name string, found plugins.LinkableVolume, why string) {
-	why = "no pool of this node takes files over"
+	why = "no pool on this node can adopt existing files"
 	for p := range fsm.Pools.All(w.view) {
 		linker := w.a.config.Linkers[p.Driver]
 		_, spec, err := w.a.pool(w.view, p.Name)
@@ -161,15 +162,16 @@ func (w *adopting) plugIn() {
 		}
 		nic.Network = suited[0].Name
 		if device := suited[0].Device(); device != bridge {
-			w.change("nics.%s: is on %s, and goes to %s of network %s", nic.MAC, bridge, device, nic.Network)
+			w.change("nics.%s: moves from bridge %s to bridge %s of network %s", nic.MAC, bridge, device, nic.Network)
 		}
 		if suited[0].AntiSpoofing(nic) {
-			w.change("nics.%s: may send from any address until then", nic.MAC)
+			w.change("nics.%s: anti-spoofing is not enforced yet", nic.MAC)
 		}
 	}
 	for key := range w.args.Networks {
 		if !used[key] {
-			w.refuse("networks", "the domain has no interface %q", api.CleanText(key, api.NameLengthMax)).Allow("eth0 for the first and so on, or the MAC")
+			w.refuse("networks", "the domain has no interface %q", api.CleanText(key, api.NameLengthMax)).
+				Allow("eth0, eth1 and so on, or a MAC address")
 		}
 	}
 }
@@ -187,12 +189,14 @@ func (w *adopting) noNetwork(eth, bridge, named string, suited []*api.Network) {
 	}
 	switch {
 	case named != "":
-		w.refuse("networks", "%s: there is no network %q", eth, named)
+		w.refuse("networks", "%s: network %q does not exist", eth, named)
 	case len(names) > 1:
-		w.refuse("networks", "%s is on %s, which is that of several networks", eth, bridge).Allow("%s", strings.Join(names, ", ")).Do("name one: --network %s=%s", eth, names[0])
+		w.refuse("networks", "%s is on %s, which several networks use", eth, bridge).Allow("%s", strings.Join(names, ", ")).
+			Do("choose one: --network %s=%s", eth, names[0])
 	default:
-		w.refuse("networks", "%s is on %s, which is that of no network", eth, orElse(bridge, "no bridge")).
-			Do("make one: debvisor network create NAME --driver bridge --bridge %s; or name one: --network %s=NAME", orElse(bridge, "BRIDGE"), eth)
+		w.refuse("networks", "%s is on %s, which no network uses", eth, orElse(bridge, "no bridge")).
+			Do("create one: debvisor network create NAME --driver bridge --bridge %s; or choose one: --network %s=NAME", orElse(bridge, "BRIDGE"),
+				eth)
 	}
 }
 
@@ -227,7 +231,8 @@ func (w *adopting) boot(ctx context.Context) error {
 			}
 		}
 		if *f.name == "" {
-			w.refuse("os."+f.what, "%s is no image", f.path).Do("make it one: debvisor image create %s --format raw --file %s", f.what, f.path)
+			w.refuse("os."+f.what, "%s is not registered as an image", f.path).Do("import it: debvisor image create %s --format raw --file %s",
+				f.what, f.path)
 			*f.name = "unknown"
 		}
 	}
@@ -246,7 +251,7 @@ func sumFile(ctx context.Context, path string) (string, error) {
 		return "", err
 	}
 	if !info.Mode().IsRegular() || info.Size() > bootFileMax {
-		return "", api.Errorf(api.CodeLimit, "is no regular file of at most %s", api.FormatSize(bootFileMax))
+		return "", api.Errorf(api.CodeLimit, "is not a regular file of at most %s", api.FormatSize(bootFileMax))
 	}
 	sum := sha256.New()
 	for {
@@ -294,7 +299,7 @@ func (a *Agent) linkVolumes(ctx context.Context, view *fsm.View, volumes []api.A
 		}
 		linker := a.config.Linkers[fsm.Pools.Get(view, v.Pool).Driver]
 		if linker == nil {
-			return api.Errorf(api.CodeUnavailable, "takes no files over").On(api.KindPool, v.Pool)
+			return api.Errorf(api.CodeUnavailable, "cannot adopt existing files").On(api.KindPool, v.Pool)
 		}
 		stored, err := linker.LinkVolume(ctx, spec, v.ID, plugins.Source{Path: v.Path, Format: v.Format})
 		if err != nil {
@@ -319,7 +324,7 @@ func (a *Agent) unlinkVolumes(ctx context.Context, volumes []api.AdoptedVolume) 
 			err = storage.DeleteVolume(ctx, spec, v.ID)
 		}
 		if err != nil {
-			a.log.Warn("the second name of a file stays in a pool", "pool", v.Pool, "id", v.ID, "path", v.Path, "error", err)
+			a.log.Warn("cannot remove a hard link from a pool", "pool", v.Pool, "id", v.ID, "path", v.Path, "error", err)
 		}
 	}
 }
@@ -336,13 +341,13 @@ func (a *Agent) takeOver(ctx context.Context, s *sight) verdict {
 	case ctx.Err() != nil || errors.Is(err, errAgain):
 		return verdict{err: err}
 	case gone:
-		return verdict{err: a.reportAdopted(ctx, s, "the domain was gone when it was to be taken over")}
+		return verdict{err: a.reportAdopted(ctx, s, "the domain disappeared before it could be adopted")}
 	case err != nil:
 		if s.guest.failure != err.Error() {
 			s.guest.failure = err.Error()
-			a.log.Error("domain not taken over", "vm", s.row.VM, "id", s.id, "error", err)
+			a.log.Error("cannot adopt domain", "vm", s.row.VM, "id", s.id, "error", err)
 		}
-		r := reportOf(s.row, api.InstanceAssigned, printable("the domain is not taken over yet: "+err.Error()))
+		r := reportOf(s.row, api.InstanceAssigned, printable("the domain is not adopted yet: "+err.Error()))
 		return verdict{err: a.report(ctx, s.row, r), after: waitingAgain}
 	}
 	return verdict{err: a.settle(ctx)}
@@ -352,7 +357,7 @@ func (a *Agent) takeOver(ctx context.Context, s *sight) verdict {
 // so, and gives the domain the mark.
 func (a *Agent) mark(ctx context.Context, s *sight) (gone bool, err error) {
 	if a.config.Adopter == nil {
-		return false, api.Errorf(api.CodeUnavailable, "this node adopts no domains")
+		return false, api.Errorf(api.CodeUnavailable, "this node cannot adopt libvirt domains")
 	}
 	if err := a.mayStart(ctx, s); err != nil {
 		return false, err
@@ -376,7 +381,7 @@ func (a *Agent) mark(ctx context.Context, s *sight) (gone bool, err error) {
 	}
 	within, cancel := context.WithTimeout(ctx, actTimeout)
 	defer cancel()
-	a.log.Info("taking a domain over", "vm", s.row.VM, "id", s.id, "gen", s.row.Gen)
+	a.log.Info("adopting domain", "vm", s.row.VM, "id", s.id, "gen", s.row.Gen)
 	err = a.config.Adopter.Adopt(within, spec)
 	return api.CodeOf(err) == api.CodeNotFound, err
 }

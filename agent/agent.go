@@ -199,10 +199,10 @@ const (
 var (
 	// ErrRemoved is wrapped by what Run returns when the node was removed from
 	// the cluster.
-	ErrRemoved = errors.New("this node is no longer a member")
+	ErrRemoved = errors.New("this node is no longer a cluster member")
 	// ErrIdentity is wrapped by what Run returns when another process has
 	// registered with this node's identity.
-	ErrIdentity = errors.New("a second machine or process runs with the identity of this node")
+	ErrIdentity = errors.New("another host or process is running with this node's identity")
 	// ErrWitness is wrapped by what Run returns when the configuration says
 	// that this node is a witness, and the cluster does not take it as one.
 	ErrWitness = errors.New("this node cannot be a witness")
@@ -267,10 +267,10 @@ func New(config Config) (*Agent, error) {
 		return nil, errors.New("agent: identity, name, cluster and renewals are needed")
 	}
 	if !filepath.IsAbs(config.DataDir) {
-		return nil, api.Invalid("data_dir", "is %q", config.DataDir).Allow("an absolute directory")
+		return nil, api.Invalid("data_dir", "invalid value %q", config.DataDir).Allow("an absolute directory path")
 	}
 	if !config.Witness && (config.Hypervisor == nil || config.Network == nil || config.Fetch == nil) {
-		return nil, errors.New("agent: a node that is no witness needs a hypervisor, a network and peers to fetch from")
+		return nil, errors.New("agent: a node that is not a witness needs a hypervisor, a network and peers to fetch from")
 	}
 	if (config.Supervisor == nil) != (config.Guarding == nil) {
 		return nil, errors.New("agent: a supervisor needs a hypervisor that says where its guests are")
@@ -329,7 +329,7 @@ func New(config Config) (*Agent, error) {
 // end: ErrRemoved or ErrIdentity. It may be called once.
 func (a *Agent) Run(ctx context.Context) error {
 	if a.running.Swap(true) {
-		return errors.New("agent: runs already")
+		return errors.New("agent: already running")
 	}
 	group, ctx := errgroup.WithContext(ctx)
 	a.life = ctx
@@ -368,7 +368,7 @@ func (a *Agent) isSynced() bool {
 func (a *Agent) propose(ctx context.Context, e fsm.Entry) (fsm.Outcome, error) {
 	state := a.config.Cluster.State()
 	if !a.brake.open(a.config.Clock(), state.Index()) {
-		return fsm.Outcome{}, api.Errorf(api.CodeNoLeader, "nothing can be committed at present")
+		return fsm.Outcome{}, api.Errorf(api.CodeNoLeader, "the cluster cannot commit changes at the moment")
 	}
 	within, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()

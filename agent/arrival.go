@@ -71,7 +71,7 @@ func (r *arrivals) find(id string) (gen uint64, ok bool) {
 // CodeForbidden, or CodeUnavailable where the states of the nodes may differ for a moment.
 func (a *Agent) Arrive(ctx context.Context, peerID string, s MigrationStream) (serve func(ctx context.Context, conn net.Conn), err error) {
 	if a.config.Migrator == nil {
-		return nil, api.Errorf(api.CodeConflict, "node %s takes no migrating guests", a.config.Name)
+		return nil, api.Errorf(api.CodeConflict, "node %s does not accept incoming migrations", a.config.Name)
 	}
 	if len(s.Channel) == 0 || len(s.Channel) > channelNameMax {
 		return nil, api.Invalid("channel", "has %d bytes", len(s.Channel)).Allow("1 to %d", channelNameMax)
@@ -85,16 +85,16 @@ func (a *Agent) Arrive(ctx context.Context, peerID string, s MigrationStream) (s
 	gen, arriving := a.arrivals.find(s.VM)
 	if s.Channel == channelControl {
 		if arriving {
-			return nil, api.Errorf(api.CodeUnavailable, "is arriving already").On(api.KindInstance, s.VM)
+			return nil, api.Errorf(api.CodeUnavailable, "is already being migrated to this node").On(api.KindInstance, s.VM)
 		}
 		return func(ctx context.Context, conn net.Conn) { a.receive(ctx, s, conn) }, nil
 	}
 	if !arriving || gen != s.Gen {
-		return nil, api.Errorf(api.CodeUnavailable, "is not arriving").On(api.KindInstance, s.VM)
+		return nil, api.Errorf(api.CodeUnavailable, "is not being migrated to this node").On(api.KindInstance, s.VM)
 	}
 	return func(ctx context.Context, conn net.Conn) {
 		if err := a.config.Migrator.Join(ctx, s.VM, s.Channel, conn); err != nil && ctx.Err() == nil {
-			a.log.Debug("a stream of an arriving guest ended", "id", s.VM, "channel", s.Channel, "error", err)
+			a.log.Debug("incoming migration stream ended", "id", s.VM, "channel", s.Channel, "error", err)
 		}
 	}, nil
 }
@@ -112,7 +112,7 @@ func (a *Agent) catchUp(ctx context.Context, index uint64) error {
 		select {
 		case <-advanced:
 		case <-ctx.Done():
-			return api.Errorf(api.CodeUnavailable, "node %s has not heard of the migration yet", a.config.Name)
+			return api.Errorf(api.CodeUnavailable, "node %s has not received the migration request yet", a.config.Name)
 		}
 	}
 }
@@ -124,16 +124,17 @@ func (a *Agent) expected(peerID string, s MigrationStream) error {
 	view := a.view()
 	row := fsm.Instances.Get(view, s.VM)
 	if row == nil || row.Migration == nil || row.Gen != s.Gen || row.Migration.To != a.config.Name {
-		return api.Errorf(api.CodeUnavailable, "does not migrate to node %s at gen %d", a.config.Name, s.Gen).On(api.KindInstance, s.VM)
+		return api.Errorf(api.CodeUnavailable, "is not migrating to node %s at generation %d", a.config.Name, s.Gen).On(api.KindInstance, s.VM)
 	}
 	if row.Migration.Guard != "" && a.isLeaving() {
 		return errLeaving
 	}
 	if row.Migration.ToEpoch != epoch {
-		return api.Errorf(api.CodeUnavailable, "migrates to epoch %d of node %s, which is at %d", row.Migration.ToEpoch, a.config.Name, epoch).On(api.KindInstance, s.VM)
+		return api.Errorf(api.CodeUnavailable, "is migrating to epoch %d of node %s, which is now at epoch %d", row.Migration.ToEpoch,
+			a.config.Name, epoch).On(api.KindInstance, s.VM)
 	}
 	if owner := fsm.Nodes.Get(view, row.Owner); owner == nil || owner.ID != peerID {
-		return api.Errorf(api.CodeForbidden, "migrates from another node").On(api.KindInstance, s.VM)
+		return api.Errorf(api.CodeForbidden, "is migrating from a different node").On(api.KindInstance, s.VM)
 	}
 	return nil
 }
@@ -161,7 +162,7 @@ func (a *Agent) receive(ctx context.Context, s MigrationStream, conn net.Conn) {
 	defer cancel()
 	watch.Go(func() { a.untilDecided(within, s, cancel) })
 	if err := a.takeIn(within, s, row.Migration, conn); err != nil {
-		a.log.Warn("a guest did not arrive", "id", s.VM, "error", err)
+		a.log.Warn("incoming migration failed", "id", s.VM, "error", err)
 		if ctx.Err() == nil {
 			a.giveArrivalUp(ctx, s, printable(err.Error()))
 		}
@@ -177,11 +178,11 @@ func (a *Agent) receive(ctx context.Context, s MigrationStream, conn net.Conn) {
 	select {
 	case <-within.Done(): // decided, or the end of this process
 		if ctx.Err() == nil && a.isLeaving() {
-			a.giveArrivalUp(ctx, s, "node "+a.config.Name+" is being stopped")
+			a.giveArrivalUp(ctx, s, "node "+a.config.Name+" is stopping")
 		}
 	case <-gone:
 		if a.barrierWithin(ctx) == nil && a.undecided(s) {
-			a.giveArrivalUp(ctx, s, "the source ended before it had handed the guest on")
+			a.giveArrivalUp(ctx, s, "the source stopped before it handed over the VM")
 		}
 	}
 	if ctx.Err() == nil && !row.Migration.Off {
@@ -192,7 +193,7 @@ func (a *Agent) receive(ctx context.Context, s MigrationStream, conn net.Conn) {
 	listed, cancelList := context.WithTimeout(ctx, listTimeout)
 	defer cancelList()
 	if err := a.domains.fresh(listed); err != nil && ctx.Err() == nil {
-		a.log.Debug("an arrived guest is not listed yet", "id", s.VM, "error", err)
+		a.log.Debug("migrated VM is not listed yet", "id", s.VM, "error", err)
 	}
 }
 
@@ -252,10 +253,10 @@ func (a *Agent) goOn(ctx context.Context, s MigrationStream) {
 		return // its job sees to it
 	}
 	if err := a.continueHere(ctx, row); err != nil {
-		a.log.Error("an arrived guest does not go on; it is tried again", "id", s.VM, "error", err)
+		a.log.Error("cannot resume migrated VM; retrying", "id", s.VM, "error", err)
 		return
 	}
-	a.log.Info("guest arrived", "vm", row.VM, "id", s.VM, "gen", row.Gen)
+	a.log.Info("incoming migration completed", "vm", row.VM, "id", s.VM, "gen", row.Gen)
 }
 
 // mayContinue reports whether this node's lease allows the VM to execute.
@@ -270,10 +271,11 @@ func (a *Agent) takeIn(ctx context.Context, s MigrationStream, m *api.Migration,
 	_ = conn.SetDeadline(time.Now().Add(offerTimeout))
 	var o offer
 	if err := readLine(conn, &o); err != nil {
-		return fmt.Errorf("read what the guest needs: %w", err)
+		return fmt.Errorf("read migration offer: %w", err)
 	}
 	if o.Off != m.Off || slices.ContainsFunc(o.Transfers, func(id string) bool { return !slices.Contains(m.Volumes, id) }) {
-		return a.answer(ctx, s, conn, api.Errorf(api.CodeForbidden, "something else is offered than the migration was begun for").On(api.KindInstance, s.VM))
+		return a.answer(ctx, s, conn, api.Errorf(api.CodeForbidden, "the source's offer does not match the migration request").
+			On(api.KindInstance, s.VM))
 	}
 	if why := a.unfitForPlan(a.view(), s.VM, underLease(m)); why != "" && !m.Off {
 		return a.answer(ctx, s, conn, api.Errorf(api.CodeConflict, "%s", why).On(api.KindInstance, s.VM))
@@ -297,11 +299,11 @@ func (a *Agent) takeIn(ctx context.Context, s MigrationStream, m *api.Migration,
 // answer tells the source what became of a step. It returns why the migration cannot go on.
 func (a *Agent) answer(ctx context.Context, s MigrationStream, conn net.Conn, err error) error {
 	if err != nil && ctx.Err() != nil {
-		err = api.Errorf(api.CodeUnavailable, "is not waited for on node %s any more", a.config.Name).On(api.KindInstance, s.VM)
+		err = api.Errorf(api.CodeUnavailable, "is no longer expected on node %s", a.config.Name).On(api.KindInstance, s.VM)
 	}
 	if err != nil && a.life.Err() != nil {
 		// Whatever was cut short says nothing about the guest: it may come once the agent is back.
-		err = api.Errorf(api.CodeUnavailable, "the agent of node %s is ending", a.config.Name).On(api.KindInstance, s.VM)
+		err = api.Errorf(api.CodeUnavailable, "the agent on node %s is stopping", a.config.Name).On(api.KindInstance, s.VM)
 	}
 	if waits, ok := errors.AsType[*waitingError](err); ok {
 		err = api.Errorf(api.CodeUnavailable, "%s", waits.reason).On(api.KindNode, a.config.Name)
@@ -324,7 +326,7 @@ func (a *Agent) prepareArrival(ctx context.Context, s MigrationStream, o *offer)
 	view := a.view()
 	vm := vmByID(view, s.VM)
 	if vm == nil {
-		return plugins.Arrival{}, api.Errorf(api.CodeNotFound, "there is no such VM").On(api.KindInstance, s.VM)
+		return plugins.Arrival{}, api.Errorf(api.CodeNotFound, "the VM does not exist").On(api.KindInstance, s.VM)
 	}
 	in := plugins.Arrival{ID: s.VM, Name: vm.Tenant + "." + vm.Name, Gen: s.Gen + 1, Files: map[string]plugins.Source{}, SeedID: vm.ID}
 	if row := fsm.Instances.Get(view, s.VM); row != nil {
@@ -375,7 +377,7 @@ func (a *Agent) prepareArrival(ctx context.Context, s MigrationStream, o *offer)
 		return in, err
 	}
 	if !a.undecided(s) || !a.volumesKept(view, next.Volumes) {
-		return in, api.Errorf(api.CodeUnavailable, "is not wanted here any more").On(api.KindInstance, s.VM)
+		return in, api.Errorf(api.CodeUnavailable, "is no longer being migrated to this node").On(api.KindInstance, s.VM)
 	}
 	return in, nil
 }
@@ -386,7 +388,7 @@ func (a *Agent) arrivingFile(ctx context.Context, view *fsm.View, s MigrationStr
 		for image := range fsm.Images.By(view, "id_of", f.ID) {
 			out, err, _ := a.imports.Do(fsm.DefaultPool+"/"+image.ID, func() (any, error) { return a.importImage(ctx, image, fsm.DefaultPool) })
 			if err != nil {
-				return plugins.Source{}, fmt.Errorf("bring image %s: %w", image.Name, err)
+				return plugins.Source{}, fmt.Errorf("fetch image %s: %w", image.Name, err)
 			}
 			return out.(plugins.Stored).Source, nil
 		}
@@ -395,10 +397,12 @@ func (a *Agent) arrivingFile(ctx context.Context, view *fsm.View, s MigrationStr
 	for volume := range fsm.Volumes.By(view, "id_of", f.ID) {
 		here := fsm.Replicas.Get(view, api.ReplicaName(f.ID, a.config.Name))
 		if f.Copy && (here == nil || here.Delete || here.State != api.ReplicaReady || here.From == "") {
-			return plugins.Source{}, api.Errorf(api.CodeUnavailable, "is not ready to be filled on node %s", a.config.Name).On(api.KindVolume, api.Key(volume.Tenant, volume.Name))
+			return plugins.Source{}, api.Errorf(api.CodeUnavailable, "is not ready to receive data on node %s", a.config.Name).
+				On(api.KindVolume, api.Key(volume.Tenant, volume.Name))
 		}
 		if pool := fsm.Pools.Get(view, volume.Pool); !f.Copy && (pool == nil || !pool.SeenByAll()) {
-			return plugins.Source{}, api.Errorf(api.CodeConflict, "is not in a pool that node %s shares", a.config.Name).On(api.KindVolume, api.Key(volume.Tenant, volume.Name))
+			return plugins.Source{}, api.Errorf(api.CodeConflict, "is not in a shared pool available on node %s", a.config.Name).
+				On(api.KindVolume, api.Key(volume.Tenant, volume.Name))
 		}
 		return a.volumeSource(ctx, view, volume)
 	}

@@ -48,7 +48,7 @@ func openAsks(root *os.Root) (*asks, error) {
 		err = json.Unmarshal(raw, &a.known)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("what was asked of this node while nobody led, in %s, is damaged: %w; delete the file to have what the cluster wants",
+		return nil, fmt.Errorf("the local power requests in %s are corrupt: %w; delete the file to use the cluster's desired state",
 			filepath.Join(root.Name(), askedName), err)
 	}
 	return a, nil
@@ -109,7 +109,7 @@ func (a *asks) change(f func(known map[string]ask)) error {
 		err = plugins.ReplaceFile(a.root, askedName, raw)
 	}
 	if err != nil {
-		return fmt.Errorf("write down what is asked of this node: %w", err)
+		return fmt.Errorf("save local power request: %w", err)
 	}
 	a.known = next
 	clear(a.said)

@@ -75,7 +75,7 @@ func (n Node) ReadVM(ctx context.Context, vmID string, spec plugins.CaptureSpec,
 	within, cancel := context.WithTimeout(context.WithoutCancel(ctx), actTimeout)
 	defer cancel()
 	if failed := r.captured.Close(within, err == nil); failed != nil { // at worst, the next backup reads everything
-		a.log.Warn("the disks of a backup were not released", "id", vmID, "error", failed)
+		a.log.Warn("cannot release disks after backup", "id", vmID, "error", failed)
 	}
 	return err
 }
@@ -238,7 +238,7 @@ func (a *Agent) capture(ctx context.Context, s *sight, r *reader, disks []plugin
 	}
 	defer func() { // before the thaw. The VM's job repeats it after a failure
 		if failed := a.releaseGuarded(ctx, s); failed != nil {
-			a.log.Warn("a guest was not resumed after its disks were captured", "id", s.id, "error", failed)
+			a.log.Warn("cannot resume VM after capturing its disks", "id", s.id, "error", failed)
 		}
 	}()
 	if err := a.holdGuarded(ctx, s); err != nil {

@@ -10,7 +10,7 @@ import (
 // one certificate more, which harms nobody.
 func (a *Agent) renewCertificate(ctx context.Context, _ *operation) error {
 	if a.config.Certificate == nil {
-		return api.Errorf(api.CodeUnavailable, "this node's certificate is renewed by nobody").On(api.KindNode, a.config.Name)
+		return api.Errorf(api.CodeUnavailable, "certificate renewal is not available on this node").On(api.KindNode, a.config.Name)
 	}
 	return a.config.Certificate(ctx)
 }

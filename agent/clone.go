@@ -38,7 +38,7 @@ func (a *Agent) retryClone(ctx context.Context, view *fsm.View, r *api.Replica) 
 	if source := fsm.Volumes.Get(view, api.Key(volume.Tenant, volume.Source)); source == nil || volume.Snapshot == "" && fsm.VolumeUser(view, source) != nil {
 		return false, nil // it would fail again
 	}
-	report := fsm.ReplicaReport{Kind: r.Kind, OfID: r.OfID, Pool: r.Pool, State: api.ReplicaPending, Reason: "is tried again"}
+	report := fsm.ReplicaReport{Kind: r.Kind, OfID: r.OfID, Pool: r.Pool, State: api.ReplicaPending, Reason: "retrying"}
 	if err := a.reportReplica(ctx, r, report); err != nil {
 		return false, err
 	}
@@ -58,11 +58,11 @@ func (a *Agent) cloneVolume(ctx context.Context, view *fsm.View, r *api.Replica,
 	key := api.Key(volume.Tenant, volume.Source)
 	source := fsm.Volumes.Get(view, key)
 	if source == nil {
-		return none, api.Errorf(api.CodeNotFound, "its source does not exist any more").On(api.KindVolume, key)
+		return none, api.Errorf(api.CodeNotFound, "its source no longer exists").On(api.KindVolume, key)
 	}
 	into := a.config.Volumes[a.driver(view, volume.Pool)]
 	if into == nil {
-		return none, api.Errorf(api.CodeUnavailable, "its driver clones no volumes").On(api.KindPool, volume.Pool)
+		return none, api.Errorf(api.CodeUnavailable, "its driver cannot clone volumes").On(api.KindPool, volume.Pool)
 	}
 	if volume.Clone != api.CloneLinked {
 		release, err := a.takeCopy(ctx, r, volume)
@@ -100,7 +100,7 @@ func (a *Agent) copyMoment(ctx context.Context, view *fsm.View, r *api.Replica, 
 	spec plugins.VolumeSpec) (stored plugins.Stored, err error) {
 	s := fsm.Snapshots.Get(view, api.Key(volume.Tenant, volume.Snapshot))
 	if s == nil {
-		return stored, api.Errorf(api.CodeNotFound, "does not exist any more").On(api.KindSnapshot, api.Key(volume.Tenant, volume.Snapshot))
+		return stored, api.Errorf(api.CodeNotFound, "no longer exists").On(api.KindSnapshot, api.Key(volume.Tenant, volume.Snapshot))
 	}
 	spec.Moment = s.ID
 	a.apart(func() { stored, err = a.fill(ctx, view, r, volume, source, into, pool, spec) })
@@ -144,7 +144,7 @@ func (a *Agent) copyProgress(ctx context.Context, r *api.Replica) func(int) {
 	return func(percent int) {
 		if percent/10 > last {
 			last = percent / 10
-			a.tellReplica(ctx, r, fmt.Sprintf("is being copied: %d %%", percent))
+			a.tellReplica(ctx, r, fmt.Sprintf("copying: %d%%", percent))
 		}
 	}
 }
@@ -159,7 +159,7 @@ func (a *Agent) tellReplica(ctx context.Context, r *api.Replica, text string) {
 	_, err := a.propose(ctx, fsm.ReportReplica.Entry(fsm.ReplicaReport{Kind: r.Kind, OfID: r.OfID, Node: a.config.Name, Epoch: epoch, Pool: r.Pool,
 		State: api.ReplicaPending, Reason: text}))
 	if err != nil && ctx.Err() == nil {
-		a.log.Debug("progress not recorded", "replica", r.Name, "error", err)
+		a.log.Debug("cannot record progress", "replica", r.Name, "error", err)
 	}
 }
 
@@ -182,7 +182,8 @@ func (a *Agent) claimIdle(ctx context.Context, volume *api.Volume, why string) (
 func (a *Agent) checkIdle(ctx context.Context, volume *api.Volume) error {
 	view := a.view()
 	if vm := fsm.VolumeUser(view, volume); vm != nil {
-		return api.Errorf(api.CodeConflict, "is in use by vm %s, which is not off", vm.Name).Do("stop the VM: debvisor vm stop %s", vm.Name)
+		return api.Errorf(api.CodeConflict, "is in use by vm %s, which is not powered off", vm.Name).
+			Do("stop the VM: debvisor vm stop %s", vm.Name)
 	}
 	for vm := range fsm.VMs.By(view, "volume", api.Key(volume.Tenant, volume.Name)) {
 		if i := fsm.Instances.Get(view, vm.ID); i != nil && i.Owner != "" && i.Owner != a.config.Name {
@@ -198,7 +199,7 @@ func (a *Agent) checkIdle(ctx context.Context, volume *api.Volume) error {
 	}
 	for _, id := range users {
 		if d, here, err := a.domains.find(id); err != nil || here && executing(d) {
-			return api.Errorf(api.CodeUnavailable, "a guest of this node may write to it")
+			return api.Errorf(api.CodeUnavailable, "a VM on this node may still be writing to it")
 		}
 	}
 	return nil
@@ -223,6 +224,6 @@ func (a *Agent) findIn(ctx context.Context, view *fsm.View, volume *api.Volume, 
 			return found, nil
 		}
 	}
-	return plugins.Stored{}, api.Errorf(api.CodeNotFound, "is missing in pool %s of node %s", pool, a.config.Name).
+	return plugins.Stored{}, api.Errorf(api.CodeNotFound, "is missing from pool %s on node %s", pool, a.config.Name).
 		On(api.KindVolume, api.Key(volume.Tenant, volume.Name))
 }

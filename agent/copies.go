@@ -114,9 +114,9 @@ func (c *copies) why(turn *copyTurn, l copyLimits) string {
 	default:
 	}
 	if n := c.pools[turn.pool]; n >= l.pool {
-		return fmt.Sprintf("waits for a place: %d of %d copies run on pool %s", n, l.pool, turn.pool)
+		return fmt.Sprintf("queued: %d of %d allowed copies are running in pool %s", n, l.pool, turn.pool)
 	}
-	return fmt.Sprintf("waits for a place: %d of %d copies run on this node", c.running, l.node)
+	return fmt.Sprintf("queued: %d of %d allowed copies are running on this node", c.running, l.node)
 }
 
 // inPool is how many copies into the pool run now.

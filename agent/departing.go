@@ -39,7 +39,8 @@ func (a *Agent) MoveFrom(ctx context.Context, id string) (MoveFrom, error) {
 	view := a.view()
 	row, vm := fsm.Instances.Get(view, id), vmByID(view, id)
 	if vm == nil || row == nil || row.Owner != a.config.Name {
-		return MoveFrom{}, api.Errorf(api.CodeNotFound, "does not run on node %s", a.config.Name).On(api.KindInstance, id).Do("ask again: it may have moved")
+		return MoveFrom{}, api.Errorf(api.CodeNotFound, "is not running on node %s", a.config.Name).On(api.KindInstance, id).
+			Do("retry; the VM may have migrated")
 	}
 	ctx, cancel := context.WithTimeout(ctx, moveEndTimeout)
 	defer cancel()
@@ -61,10 +62,10 @@ func (a *Agent) MoveFrom(ctx context.Context, id string) (MoveFrom, error) {
 // placement knows. It changes nothing.
 func (a *Agent) MoveTo(ctx context.Context, in MoveTo) ([]*api.Error, error) {
 	if a.config.Migrator == nil {
-		return []*api.Error{api.Errorf(api.CodeConflict, "takes no migrating guests").On(api.KindNode, a.config.Name)}, nil
+		return []*api.Error{api.Errorf(api.CodeConflict, "does not accept incoming migrations").On(api.KindNode, a.config.Name)}, nil
 	}
 	if a.isLeaving() {
-		return []*api.Error{api.Errorf(api.CodeUnavailable, "is being stopped").On(api.KindNode, a.config.Name)}, nil
+		return []*api.Error{api.Errorf(api.CodeUnavailable, "is stopping").On(api.KindNode, a.config.Name)}, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, moveEndTimeout)
 	defer cancel()
@@ -81,7 +82,7 @@ func (a *Agent) MoveTo(ctx context.Context, in MoveTo) ([]*api.Error, error) {
 // What it writes may be read only if there is no error.
 func (a *Agent) lookInTime(ctx context.Context, look func() error) error {
 	late := func() error {
-		return api.Errorf(api.CodeUnavailable, "does not answer in time: its storage or its hypervisor may hang").On(api.KindNode, a.config.Name)
+		return api.Errorf(api.CodeUnavailable, "timed out: its storage or hypervisor may be hung").On(api.KindNode, a.config.Name)
 	}
 	select {
 	case a.looks <- struct{}{}:
@@ -114,7 +115,7 @@ type departing struct {
 func (a *Agent) departing(ctx context.Context, view *fsm.View, vm *api.VM) (l departing, err error) {
 	key := api.Key(vm.Tenant, vm.Name)
 	if a.config.Migrator == nil {
-		l.reasons = append(l.reasons, api.Errorf(api.CodeConflict, "node %s moves no guests", a.config.Name).On(api.KindVM, key))
+		l.reasons = append(l.reasons, api.Errorf(api.CodeConflict, "node %s does not support live migration", a.config.Name).On(api.KindVM, key))
 		return l, nil
 	}
 	use, err := a.config.Migrator.Describe(ctx, vm.ID)
@@ -134,7 +135,7 @@ func (a *Agent) departing(ctx context.Context, view *fsm.View, vm *api.VM) (l de
 	if use.SpecRevision == vm.Modified || a.config.Updater == nil {
 		l.reasons = append(l.reasons, strayNICs(view, vm, use.NICs)...)
 	} else if len(strayNICs(view, vm, use.NICs)) > 0 {
-		return l, api.Errorf(api.CodeUnavailable, "its interfaces are being changed").On(api.KindVM, key)
+		return l, api.Errorf(api.CodeUnavailable, "its NICs are being changed").On(api.KindVM, key)
 	}
 	return l, nil
 }
@@ -163,8 +164,9 @@ func (a *Agent) offered(ctx context.Context, view *fsm.View, vm *api.VM, files [
 		case unknown != nil:
 			return unknown // it may be there
 		default:
-			l.reasons = append(l.reasons, api.Errorf(api.CodeConflict, "its drive %s uses a file that is in no pool of node %s", printable(f.Drive), a.config.Name).
-				On(api.KindVM, api.Key(vm.Tenant, vm.Name)).Do("detach what was attached outside debvisor"))
+			l.reasons = append(l.reasons, api.Errorf(api.CodeConflict, "its drive %s uses a file outside the pools of node %s", printable(f.Drive),
+				a.config.Name).
+				On(api.KindVM, api.Key(vm.Tenant, vm.Name)).Do("detach the devices that were attached outside debvisor"))
 		}
 	}
 	return nil
@@ -222,14 +224,14 @@ func strayNICs(view *fsm.View, vm *api.VM, nics []plugins.NICSpec) []*api.Error 
 		why := ""
 		switch {
 		case !bridges[n.Bridge]:
-			why = fmt.Sprintf("its interface %s is on bridge %q, which no network of the VM has", printable(n.MAC), printable(n.Bridge))
+			why = fmt.Sprintf("its NIC %s is on bridge %q, which none of the VM's networks uses", printable(n.MAC), printable(n.Bridge))
 		case !macs[n.MAC]:
-			why = fmt.Sprintf("its interface %s is none of the VM's any more: no rules would stand at it", printable(n.MAC))
+			why = fmt.Sprintf("its NIC %s is no longer in the VM's configuration, so no firewall rules would apply to it", printable(n.MAC))
 		default:
 			continue
 		}
 		out = append(out, api.Errorf(api.CodeConflict, "%s", why).On(api.KindVM, api.Key(vm.Tenant, vm.Name)).
-			Do("restart the VM, so that it takes up the change of its interfaces"))
+			Do("restart the VM to apply the pending NIC changes"))
 	}
 	return out
 }

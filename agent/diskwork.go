@@ -24,7 +24,8 @@ const (
 	diskGuardPrefix = "disks-"                // of the names under which the supervisor knows such work
 )
 
-var errLeaseEnds = api.Errorf(api.CodeUnavailable, "waits for this node's lease and its supervisor: without them the disk may be another node's soon")
+var errLeaseEnds = api.Errorf(api.CodeUnavailable,
+	"waiting for this node's lease and supervisor; without them, another node could take over the disk")
 
 // superviseDisks has all work on such disks done under the lease. Without a supervisor that is
 // so for guests alone that their storage guards: no other starts elsewhere by itself.
@@ -88,7 +89,7 @@ func (a *Agent) guardWork(ctx context.Context, name string, epoch uint64) error 
 	defer cancel()
 	err := a.config.Supervisor.Guard(ctx, supervisor.Guard{Guest: supervisor.Guest{VM: name, Gen: 1}, Epoch: epoch, Watchdog: a.watchdogLatest()}, a.config.Cell, a.config.Cell)
 	if err != nil {
-		return api.Errorf(api.CodeUnavailable, "waits for the supervisor: %s", printable(err.Error()))
+		return api.Errorf(api.CodeUnavailable, "waiting for the supervisor: %s", printable(err.Error()))
 	}
 	return nil
 }
@@ -104,7 +105,7 @@ func (a *Agent) untilLeaseEnds(ctx context.Context, epoch uint64, end context.Ca
 		}
 		now, left := a.leaseLeft()
 		if now != epoch || left < diskLeftMin || status.Ending || a.isLeaving() {
-			a.log.Warn("breaking off work under the lease: that of this node is about to end, or it is being stopped", "left", left)
+			a.log.Warn("aborting disk operation: this node's lease is about to expire, or the node is stopping", "left", left)
 			end(errLeaseEnds)
 			return
 		}

@@ -36,7 +36,7 @@ type domains struct {
 }
 
 func newDomains() *domains {
-	return &domains{lost: errors.New("it was not asked yet"), changed: make(chan struct{}), kick: make(chan struct{}, 1)}
+	return &domains{lost: errors.New("not connected yet"), changed: make(chan struct{}), kick: make(chan struct{}, 1)}
 }
 
 // find returns the domain as last listed; ok is false when there is none, err
@@ -189,7 +189,7 @@ func (a *Agent) watchDomains(ctx context.Context) error {
 			return nil
 		}
 		if _, before := a.domains.machine(); before == nil || before.Error() != err.Error() {
-			a.log.Warn("hypervisor cannot be reached", "error", err)
+			a.log.Warn("hypervisor is unreachable", "error", err)
 		}
 		a.domains.lose(err, a.config.Clock())
 		a.remeasure()
@@ -230,7 +230,7 @@ func (a *Agent) listDomains(ctx context.Context) error {
 	}
 	events, err := a.config.Hypervisor.Events(ctx)
 	if err != nil {
-		return fmt.Errorf("follow the hypervisor's events: %w", err)
+		return fmt.Errorf("subscribe to hypervisor events: %w", err)
 	}
 	defer func() {
 		cancel()
@@ -255,7 +255,7 @@ func (a *Agent) listDomains(ctx context.Context) error {
 			return ctx.Err()
 		case _, ok := <-events:
 			if !ok {
-				return api.Errorf(api.CodeUnavailable, "the connection to the hypervisor broke")
+				return api.Errorf(api.CodeUnavailable, "lost the connection to the hypervisor")
 			}
 			wait(ctx, eventsMergeTime)
 			drain(events)
@@ -290,7 +290,7 @@ func (a *Agent) probe(ctx context.Context) error {
 	defer cancel()
 	probe, err := a.config.Hypervisor.Probe(within)
 	if err != nil {
-		return fmt.Errorf("ask the hypervisor: %w", err)
+		return fmt.Errorf("query hypervisor: %w", err)
 	}
 	a.domains.mu.Lock()
 	a.domains.probe = probe
@@ -311,7 +311,7 @@ func (a *Agent) list(ctx context.Context, first bool) (time.Duration, error) {
 		a.queue.add(keyInstance + id)
 	}
 	if first {
-		a.log.Info("hypervisor reached", "domains", len(listed))
+		a.log.Info("connected to hypervisor", "domains", len(listed))
 		a.remeasure()
 		a.addAll() // records of guests without a domain are in no listing
 	}

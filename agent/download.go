@@ -34,7 +34,7 @@ const (
 func (a *Agent) fetchImage(ctx context.Context, o *operation) error {
 	image := fsm.Images.Get(o.view, o.task.Object)
 	if image == nil {
-		return api.Errorf(api.CodeNotFound, "does not exist any more").On(api.KindImage, o.task.Object)
+		return api.Errorf(api.CodeNotFound, "no longer exists").On(api.KindImage, o.task.Object)
 	}
 	last := time.Time{}
 	show := func(done, total int64) {
@@ -93,7 +93,7 @@ func (a *Agent) download(ctx context.Context, image *api.Image, pool string, sho
 		if failures++; stage.Offset() >= before+downloadStepMin {
 			failures = 0
 		}
-		a.log.Debug("download broke off", "image", image.ID, "offset", stage.Offset(), "error", err)
+		a.log.Debug("download interrupted", "image", image.ID, "offset", stage.Offset(), "error", err)
 		if failures >= downloadTriesMax {
 			return plugins.Stored{}, err
 		}
@@ -111,7 +111,7 @@ func (a *Agent) stageImage(ctx context.Context, image *api.Image, pool string) (
 	}
 	stager := a.config.Stagers[fsm.Pools.Get(a.view(), pool).Driver]
 	if stager == nil {
-		return nil, api.Errorf(api.CodeUnavailable, "takes no images in pieces").On(api.KindPool, pool)
+		return nil, api.Errorf(api.CodeUnavailable, "does not support resumable image transfers").On(api.KindPool, pool)
 	}
 	want, err := a.sourceSpec(ctx, image)
 	if err != nil {
@@ -142,7 +142,7 @@ func (d *download) from() string {
 // like say that another try may bring more.
 func (d *download) try(ctx context.Context) error {
 	if d.client == nil {
-		return api.Errorf(api.CodeConflict, "this node fetches nothing from outside").Do("upload the image")
+		return api.Errorf(api.CodeConflict, "downloads are not available on this node").Do("upload the image")
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -197,7 +197,7 @@ func (p *pace) stop() {
 func (d *download) ask(ctx context.Context) (*http.Response, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, d.image.URL, nil)
 	if err != nil {
-		return nil, api.Invalid("url", "is not one that can be fetched")
+		return nil, api.Invalid("url", "is not a valid download URL")
 	}
 	req.Header.Set("User-Agent", "debvisor")
 	if tag := d.stage.Note(); d.stage.Offset() > 0 && tag != "" {
@@ -231,23 +231,24 @@ func (d *download) begin(resp *http.Response) (int64, error) {
 	case resp.StatusCode == http.StatusPartialContent:
 		var ok bool
 		if at, total, ok = contentRange(resp.Header.Get("Content-Range")); !ok || at != d.stage.Offset() {
-			return 0, errors.Join(d.stage.Reset(""), api.Errorf(api.CodeUnavailable, "%s sent another part than was asked for", d.from()))
+			return 0, errors.Join(d.stage.Reset(""), api.Errorf(api.CodeUnavailable, "%s returned a different byte range than requested", d.from()))
 		}
 	case resp.StatusCode == http.StatusRequestedRangeNotSatisfiable:
-		return 0, errors.Join(d.stage.Reset(""), api.Errorf(api.CodeUnavailable, "%s has not as much as it had", d.from()))
+		return 0, errors.Join(d.stage.Reset(""), api.Errorf(api.CodeUnavailable, "the file at %s is shorter than before", d.from()))
 	case resp.StatusCode == http.StatusTooManyRequests || resp.StatusCode >= http.StatusInternalServerError:
-		return 0, api.Errorf(api.CodeUnavailable, "%s answers %d", d.from(), resp.StatusCode)
+		return 0, api.Errorf(api.CodeUnavailable, "%s returned HTTP %d", d.from(), resp.StatusCode)
 	case resp.StatusCode != http.StatusOK:
-		return 0, api.Invalid("url", "%s answers %d", d.from(), resp.StatusCode).Do("give the image a url that serves the file itself")
+		return 0, api.Invalid("url", "%s returned HTTP %d", d.from(), resp.StatusCode).Do("use a URL that points directly to the image file")
 	}
 	want := d.image.SourceSize()
 	switch {
 	case total < 0 && want == 0:
-		return 0, api.Invalid("size_bytes", "is missing, and %s does not say how long the file is", d.from()).Do("create the image with its size")
+		return 0, api.Invalid("size_bytes", "is required, because %s does not report the file size", d.from()).
+			Do("specify the size when you create the image")
 	case total < 0:
 		total = want
 	case want > 0 && total != want || total == 0 || total > api.ImageSizeMax:
-		return 0, api.Invalid("size_bytes", "%s sends %d bytes", d.from(), total).Allow("%d, as the catalogue says", want)
+		return 0, api.Invalid("size_bytes", "%s reports a size of %d bytes", d.from(), total).Allow("%d, the image's recorded size", want)
 	}
 	if at == 0 {
 		tag := resp.Header.Get("ETag")
@@ -279,7 +280,7 @@ func (d *download) receive(ctx context.Context, body io.Reader, total int64, p *
 		n, err := body.Read(buffer)
 		p.came.Add(int64(n))
 		if d.stage.Offset()+int64(n) > total {
-			return errors.Join(d.stage.Reset(""), api.Invalid("size_bytes", "%s sends more than the %d bytes that it promised", d.from(), total))
+			return errors.Join(d.stage.Reset(""), api.Invalid("size_bytes", "%s sent more than the announced %d bytes", d.from(), total))
 		}
 		if n > 0 {
 			if _, err := d.stage.Write(buffer[:n]); err != nil {
@@ -292,9 +293,10 @@ func (d *download) receive(ctx context.Context, body io.Reader, total int64, p *
 			return nil
 		case err != nil:
 			if ctx.Err() != nil {
-				return api.Errorf(api.CodeUnavailable, "%s sent less than %s a second for %v", d.from(), api.FormatSize(downloadRateMin), d.window)
+				return api.Errorf(api.CodeUnavailable, "%s sent less than %s per second for %v", d.from(), api.FormatSize(downloadRateMin), d.window)
 			}
-			return api.Errorf(api.CodeUnavailable, "%s broke off after %d of %d bytes: %s", d.from(), d.stage.Offset(), total, printable(err.Error()))
+			return api.Errorf(api.CodeUnavailable, "download from %s was interrupted after %d of %d bytes: %s", d.from(), d.stage.Offset(), total,
+				printable(err.Error()))
 		}
 	}
 }

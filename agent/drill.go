@@ -15,7 +15,7 @@ func (a *Agent) drill(ctx context.Context, o *operation) error {
 		return err
 	}
 	if o.executing() {
-		o.step(ctx, 10, "ending the guest without a warning")
+		o.step(ctx, 10, "force stopping the VM")
 		if _, err := a.stop(ctx, o.id, 0); err != nil {
 			return err
 		}

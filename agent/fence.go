@@ -63,7 +63,7 @@ func opens(s *sight) bool {
 // on if it is still this node's.
 func (a *Agent) startOpened(ctx context.Context, s *sight, spec plugins.DomainSpec, start func(context.Context, plugins.DomainSpec) error) error {
 	if a.config.Migrator == nil {
-		return api.Errorf(api.CodeConflict, "this node's hypervisor starts no guests that their storage guards").On(api.KindVM, s.row.VM)
+		return api.Errorf(api.CodeConflict, "this node's hypervisor does not support storage fencing").On(api.KindVM, s.row.VM)
 	}
 	a.opening.begin(s.id, s.row.Gen)
 	defer a.opening.end(s.id)
@@ -77,7 +77,7 @@ func (a *Agent) startOpened(ctx context.Context, s *sight, spec plugins.DomainSp
 	err := a.continueOpened(ctx, s.row)
 	if err != nil {
 		if _, failed := a.stop(context.WithoutCancel(ctx), s.id, 0); failed != nil {
-			a.log.Warn("a guest that may not execute stays paused", "id", s.id, "error", failed) // endUnopened ends it
+			a.log.Warn("cannot stop a VM that is not allowed to run; it stays paused", "id", s.id, "error", failed) // endUnopened ends it
 		}
 	}
 	return err
@@ -91,7 +91,7 @@ func (a *Agent) continueOpened(ctx context.Context, row *api.Instance) error {
 		}
 	}
 	if now := fsm.Instances.Get(a.view(), row.Name); now == nil || now.Gen != row.Gen || now.Owner != a.config.Name || !a.leased() {
-		return &waitingError{"waits until this node's lease is renewed"}
+		return &waitingError{"waiting for this node's lease to be renewed"}
 	}
 	return a.config.Migrator.Continue(ctx, row.Name, row.Gen)
 }
@@ -119,7 +119,7 @@ func (a *Agent) open(ctx context.Context, row *api.Instance) error {
 	for id, all := range held {
 		guests := slices.DeleteFunc(all, func(h api.StorageHolder) bool { return slices.Contains(one.Before, h) })
 		if len(guests) == 0 && slices.Contains(wanted, id) && !slices.Contains(one.Reads, id) { // a storage may not know its readers
-			return api.Errorf(api.CodeUnavailable, "its storage does not see that the guest has volume %s open", id).On(api.KindVM, row.VM)
+			return api.Errorf(api.CodeUnavailable, "the storage does not report the VM as a client of volume %s", id).On(api.KindVM, row.VM)
 		}
 		in.Holders = append(in.Holders, guests...)
 	}
@@ -161,7 +161,7 @@ func (a *Agent) holders(ctx context.Context, view *fsm.View, inPools map[string]
 		}
 		held, err := fencing.Holders(ctx, spec, ids)
 		if err != nil {
-			return nil, fmt.Errorf("ask who has the disks open: %w", err)
+			return nil, fmt.Errorf("list disk clients: %w", err)
 		}
 		for _, id := range ids {
 			out[id] = nil
@@ -200,7 +200,7 @@ func (a *Agent) endUnopened(ctx context.Context, s *sight) (ended bool, err erro
 	if !one.Opening || !s.executing() {
 		return false, nil
 	}
-	a.log.Warn("ending a guest whose start was not finished", "vm", s.row.VM, "id", s.id, "gen", s.domain.Gen)
+	a.log.Warn("force stopping a VM whose start did not complete", "vm", s.row.VM, "id", s.id, "gen", s.domain.Gen)
 	if _, err := a.stop(ctx, s.id, 0); err != nil {
 		return true, err
 	}
@@ -220,11 +220,11 @@ func (a *Agent) fenceGuest(ctx context.Context, o *operation) error {
 	}
 	vm := fsm.VMs.Get(o.view, o.task.Object)
 	if vm == nil {
-		return api.Errorf(api.CodeNotFound, "does not exist any more").On(api.KindVM, o.task.Object)
+		return api.Errorf(api.CodeNotFound, "no longer exists").On(api.KindVM, o.task.Object)
 	}
 	row := fsm.Instances.Get(o.view, vm.ID)
 	if !args.Awaited(row) {
-		return api.Errorf(api.CodeConflict, "does not wait for that any more").On(api.KindVM, o.task.Object)
+		return api.Errorf(api.CodeConflict, "is no longer waiting for fencing").On(api.KindVM, o.task.Object)
 	}
 	volumes, holders := byPool(o.view, volumeIDs(o.view, vm)), map[string][]string{}
 	for _, h := range row.Holders {
@@ -237,16 +237,16 @@ func (a *Agent) fenceGuest(ctx context.Context, o *operation) error {
 			return err
 		}
 		if fencing == nil {
-			return api.Errorf(api.CodeUnavailable, "node %s cannot shut hosts out of it", a.config.Name).On(api.KindPool, pool)
+			return api.Errorf(api.CodeUnavailable, "node %s cannot fence hosts from this pool", a.config.Name).On(api.KindPool, pool)
 		}
-		o.step(ctx, 10, "shutting "+args.From+" out of pool "+pool)
+		o.step(ctx, 10, "fencing "+args.From+" from pool "+pool)
 		within, cancel := context.WithTimeout(ctx, fenceWithin)
 		err = fencing.ShutOut(within, spec, volumes[pool], names)
 		cancel()
 		if err != nil {
-			return fmt.Errorf("shut %s out: %w", args.From, err)
+			return fmt.Errorf("fence %s: %w", args.From, err)
 		}
 	}
-	a.log.Info("storage has shut a lost host out", "vm", o.task.Object, "host", args.From, "gen", args.Gen, "holders", len(row.Holders))
+	a.log.Info("fenced failed host from storage", "vm", o.task.Object, "host", args.From, "gen", args.Gen, "holders", len(row.Holders))
 	return nil
 }

@@ -248,12 +248,12 @@ func (a *Agent) dropKept(ctx context.Context) {
 	kept, err := a.config.Migrator.Kept(ctx)
 	for _, id := range kept {
 		if err == nil && vmByID(a.view(), id) == nil && !inTrash(a.view(), id) {
-			a.log.Info("removing what was set aside of a deleted VM", "id", id)
+			a.log.Info("removing saved TPM and UEFI state of deleted VM", "id", id)
 			err = a.config.Migrator.DropKept(ctx, id)
 		}
 	}
 	if err != nil && ctx.Err() == nil {
-		a.log.Warn("what was set aside of deleted VMs is not removed; it is tried again", "error", err)
+		a.log.Warn("cannot remove saved TPM and UEFI state of deleted VMs; retrying", "error", err)
 	}
 }
 
@@ -271,7 +271,7 @@ func (a *Agent) work(ctx context.Context) error {
 		return nil
 	case <-a.synced:
 	case <-time.After(a.config.Timings.SyncWait):
-		a.log.Warn("no leader was found: working with what this node knows")
+		a.log.Warn("no leader found; continuing with this node's local state")
 	}
 	var jobs sync.WaitGroup
 	defer jobs.Wait()
@@ -285,7 +285,7 @@ func (a *Agent) work(ctx context.Context) error {
 			defer func() { <-a.slots }()
 			v := a.handle(ctx, job{key: key, touched: touched})
 			if news := a.queue.done(key, v); news && ctx.Err() == nil {
-				a.log.Warn("will be tried again", "key", key, "error", v.err)
+				a.log.Warn("reconciliation failed; retrying", "key", key, "error", v.err)
 			}
 		})
 	}

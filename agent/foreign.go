@@ -10,7 +10,7 @@ import (
 // manage.
 func (a *Agent) ForeignDomains(ctx context.Context) (api.ForeignDomains, error) {
 	if a.config.Foreign == nil {
-		return api.ForeignDomains{}, api.Errorf(api.CodeUnavailable, "runs no guests").On(api.KindNode, a.config.Name)
+		return api.ForeignDomains{}, api.Errorf(api.CodeUnavailable, "does not run VMs").On(api.KindNode, a.config.Name)
 	}
 	within, cancel := context.WithTimeout(ctx, actTimeout)
 	defer cancel()

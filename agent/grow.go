@@ -36,7 +36,7 @@ func (a *Agent) growReplica(ctx context.Context, view *fsm.View, r *api.Replica)
 			return nil
 		}
 	}
-	release, err := a.claimIdle(ctx, volume, "it is being made larger")
+	release, err := a.claimIdle(ctx, volume, "it is being resized")
 	if err != nil {
 		return err
 	}
@@ -61,7 +61,7 @@ func (a *Agent) growDisks(ctx context.Context, s *sight) error {
 			all = append(all, a.growOnline(ctx, s, volume, r))
 			continue
 		}
-		release, holder := a.claims.takeSoon(ctx, "vm "+s.row.VM+" grows it", volume.ID)
+		release, holder := a.claims.takeSoon(ctx, "vm "+s.row.VM+" is resizing it", volume.ID)
 		if release == nil {
 			all = append(all, api.Errorf(api.CodeUnavailable, "is in use: %s", holder).On(api.KindVolume, r.Of))
 			continue
@@ -88,7 +88,7 @@ func (a *Agent) growOffline(ctx context.Context, view *fsm.View, volume *api.Vol
 		if store := a.config.Volumes[a.driver(view, volume.Pool)]; store != nil {
 			stored, err = store.GrowVolume(ctx, pool, volume.ID, volume.SizeBytes)
 		} else {
-			err = api.Errorf(api.CodeUnavailable, "its driver grows no volumes").On(api.KindPool, volume.Pool)
+			err = api.Errorf(api.CodeUnavailable, "its driver cannot resize volumes").On(api.KindPool, volume.Pool)
 		}
 	}
 	return a.reportSize(ctx, r, stored, err)
@@ -99,7 +99,7 @@ func (a *Agent) growOnline(ctx context.Context, s *sight, volume *api.Volume, r 
 	switch {
 	case err != nil:
 	case a.config.Disks == nil:
-		err = api.Errorf(api.CodeUnavailable, "the hypervisor changes no disk of a running guest: it grows when the VM is off")
+		err = api.Errorf(api.CodeUnavailable, "the hypervisor cannot resize a disk of a running VM; it will be resized when the VM is off")
 	default:
 		within, cancel := context.WithTimeout(ctx, actTimeout)
 		defer cancel()
@@ -144,7 +144,7 @@ func (a *Agent) reportSize(ctx context.Context, r *api.Replica, stored plugins.S
 	}
 	report := fsm.ReplicaSize{Replica: r.Name, Node: a.config.Name, Epoch: epoch, SizeBytes: stored.SizeBytes, UsedBytes: stored.UsedBytes}
 	if failed != nil {
-		report.Reason = printable("it cannot be made larger: " + failed.Error())
+		report.Reason = printable("resize failed: " + failed.Error())
 		if r.Reason == report.Reason {
 			return failed
 		}

@@ -38,7 +38,7 @@ func (a *Agent) releaseGuarded(ctx context.Context, s *sight) error {
 	}
 	err := a.stays(context.WithoutCancel(ctx), s.id, s.row.Gen)
 	if err == nil && !a.awaitLeaving(ctx, s.row, false) {
-		err = api.Errorf(api.CodeUnavailable, "waits for the supervisor of node %s to let it go on", a.config.Name).On(api.KindVM, s.row.VM)
+		err = api.Errorf(api.CodeUnavailable, "waiting for the supervisor on node %s to resume it", a.config.Name).On(api.KindVM, s.row.VM)
 	}
 	if err != nil && api.CodeOf(err) != api.CodeConflict { // it has ended
 		return err

@@ -28,7 +28,8 @@ const (
 func (a *Agent) letLeave(ctx context.Context, row *api.Instance) error {
 	a.config.Supervisor.Tell(supervisor.Leave{VM: row.Name, Gen: row.Gen})
 	if !a.awaitLeaving(ctx, row, true) {
-		return api.Errorf(api.CodeUnavailable, "the supervisor of node %s does not let it leave: the lease may be about to end", a.config.Name).On(api.KindVM, row.VM)
+		return api.Errorf(api.CodeUnavailable, "the supervisor on node %s refused the migration: the lease may be about to expire",
+			a.config.Name).On(api.KindVM, row.VM)
 	}
 	return nil
 }
@@ -83,7 +84,7 @@ func (a *Agent) carryGuardedOver(ctx context.Context, m *move) error {
 	}
 	// Nobody else could commit it, whatever the log says so far.
 	if stays := a.stays(context.WithoutCancel(ctx), m.o.id, m.o.row.Gen); stays != nil {
-		a.log.Warn("a guest that did not move is not frozen with the others until its hypervisor is done with it", "id", m.o.id, "error", stays)
+		a.log.Warn("migration failed; the supervisor cannot freeze the VM until the hypervisor releases it", "id", m.o.id, "error", stays)
 	}
 	if ctx.Err() == nil && errors.Is(context.Cause(held), errLeaseEnds) {
 		return errLeaseEnds
@@ -94,7 +95,7 @@ func (a *Agent) carryGuardedOver(ctx context.Context, m *move) error {
 // guardArrival has a guest guarded that is about to arrive.
 func (a *Agent) guardArrival(ctx context.Context, s MigrationStream, o *offer, in plugins.Arrival) error {
 	if a.config.Supervisor == nil || a.config.Guarding == nil {
-		return errors.New("this node has no supervisor, and is to receive a guest that runs under its lease")
+		return errors.New("this node has no supervisor, so it cannot receive a VM with lease-based HA")
 	}
 	within, cancel := context.WithTimeout(ctx, guardTimeout)
 	defer cancel()
@@ -107,7 +108,8 @@ func (a *Agent) guardArrival(ctx context.Context, s MigrationStream, o *offer, i
 	g := supervisor.Guard{Guest: supervisor.Guest{VM: s.VM, Gen: in.Gen, FileLocked: locked}, Epoch: epoch, Watchdog: a.watchdogLatest()}
 	reach := a.config.Guarding.Reach(s.VM, in.Gen)
 	if err := a.config.Supervisor.Guard(within, g, reach.Monitor, reach.Cell); err != nil {
-		return api.Errorf(api.CodeUnavailable, "waits for the supervisor of node %s: %s", a.config.Name, printable(err.Error())).On(api.KindInstance, s.VM)
+		return api.Errorf(api.CodeUnavailable, "waiting for the supervisor on node %s: %s", a.config.Name, printable(err.Error())).
+			On(api.KindInstance, s.VM)
 	}
 	if err := a.limitGuard(ctx, s.VM, in.Gen); err != nil {
 		return api.Errorf(api.CodeUnavailable, "%s", err).On(api.KindInstance, s.VM)

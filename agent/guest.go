@@ -104,7 +104,7 @@ func (g *guest) runs(vm *api.VM, startedAt, now time.Time) {
 		g.startedAt, g.seenAt = startedAt, now
 		g.reason = ""
 		if g.noticed {
-			g.reason = "started again: " + g.why
+			g.reason = "restarted: " + g.why
 		}
 	}
 	if now.Sub(g.seenAt) > vm.Restart.Row() {

@@ -18,11 +18,12 @@ func (a *Agent) AskGuest(ctx context.Context, vmID string, in api.GuestRequest) 
 	var out api.GuestAnswer
 	row := fsm.Instances.Get(a.view(), vmID)
 	if a.config.Witness || row == nil || row.Owner != a.config.Name {
-		return out, api.Errorf(api.CodeNotFound, "does not run on node %s", a.config.Name).On(api.KindInstance, vmID).Do("ask again: it may have moved")
+		return out, api.Errorf(api.CodeNotFound, "is not running on node %s", a.config.Name).On(api.KindInstance, vmID).
+			Do("retry; the VM may have migrated")
 	}
 	guests := a.config.Guests
 	if guests == nil {
-		return out, api.Errorf(api.CodeConflict, "the hypervisor of node %s does not reach guests' agents", a.config.Name)
+		return out, api.Errorf(api.CodeConflict, "the hypervisor on node %s does not support guest agents", a.config.Name)
 	}
 	ctx, cancel := context.WithTimeout(ctx, guestTimeout)
 	defer cancel()
@@ -40,7 +41,7 @@ func (a *Agent) AskGuest(ctx context.Context, vmID string, in api.GuestRequest) 
 		out.Freezing.Filesystems, err = guests.ThawGuest(ctx, vmID)
 	case api.GuestPassword:
 		if in.Password == nil {
-			return out, api.Invalid("password", "is missing")
+			return out, api.Invalid("password", "is required")
 		}
 		if err := in.Password.Validate(); err != nil {
 			return out, err
@@ -49,7 +50,7 @@ func (a *Agent) AskGuest(ctx context.Context, vmID string, in api.GuestRequest) 
 	case api.GuestTime:
 		err = guests.SetGuestTime(ctx, vmID)
 	default:
-		err = api.Invalid("call", "is %q", api.CleanText(in.Call, api.NameLengthMax))
+		err = api.Invalid("call", "invalid value %q", api.CleanText(in.Call, api.NameLengthMax))
 	}
 	if err != nil {
 		return api.GuestAnswer{}, api.AsError(err).OnMissing(api.KindVM, row.VM)

@@ -28,7 +28,7 @@ const (
 // says what is wrong with the image, or that the cluster was not told yet.
 func (a *Agent) ImportImage(ctx context.Context, image *api.Image, offset int64, r io.Reader) error {
 	if a.config.Witness {
-		return api.Errorf(api.CodeUnavailable, "a witness stores no images").Do("upload through another node")
+		return api.Errorf(api.CodeUnavailable, "a witness does not store images").Do("upload through another node")
 	}
 	stage, err := a.stageImage(ctx, image, fsm.DefaultPool)
 	if err != nil {
@@ -57,7 +57,8 @@ func (a *Agent) receiveImage(ctx context.Context, image *api.Image, stage plugin
 		}
 	}
 	if have := stage.Offset(); have != offset {
-		return plugins.Stored{}, api.Errorf(api.CodeConflict, "%d bytes have arrived here, not %d", have, offset).On(api.KindImage, key).Do("go on from there, or begin anew")
+		return plugins.Stored{}, api.Errorf(api.CodeConflict, "the upload offset is %d bytes, not %d", have, offset).On(api.KindImage, key).
+			Do("resume from that offset, or restart the upload")
 	}
 	for {
 		if err := ctx.Err(); err != nil {
@@ -73,7 +74,7 @@ func (a *Agent) receiveImage(ctx context.Context, image *api.Image, stage plugin
 	}
 	if size := image.UploadSize(); stage.Offset() < size {
 		return plugins.Stored{}, api.Invalid("size_bytes", "the file ended after %d of %d bytes", stage.Offset(), size).On(api.KindImage, key).
-			Do("upload the file whose checksum you gave, in full")
+			Do("upload the complete file that matches the checksum")
 	}
 	stored, err := stage.Commit(ctx)
 	return stored, byName(err, image)
@@ -104,11 +105,11 @@ func (a *Agent) OpenImageAt(ctx context.Context, imageID string, offset int64) (
 	file, ok := r.(io.ReadSeekCloser)
 	if !ok {
 		_ = r.Close()
-		return nil, 0, api.Errorf(api.CodeUnavailable, "the pool of image %s cannot read from the middle", imageID)
+		return nil, 0, api.Errorf(api.CodeUnavailable, "the pool of image %s cannot read from an offset", imageID)
 	}
 	size, err := file.Seek(0, io.SeekEnd)
 	if err == nil && offset > size {
-		err = api.Invalid("offset", "is %d", offset).Allow("at most %d", size)
+		err = api.Invalid("offset", "invalid value %d", offset).Allow("at most %d", size)
 	}
 	if err == nil {
 		_, err = file.Seek(offset, io.SeekStart)
@@ -124,7 +125,7 @@ func (a *Agent) OpenImageAt(ctx context.Context, imageID string, offset int64) (
 // CodeNotFound when there is none. The caller closes it.
 func (a *Agent) OpenImage(ctx context.Context, imageID string) (io.ReadCloser, error) {
 	view := a.view()
-	var missing error = api.Errorf(api.CodeNotFound, "is not on node %s", a.config.Name).On(api.KindImage, imageID)
+	var missing error = api.Errorf(api.CodeNotFound, "is not available on node %s", a.config.Name).On(api.KindImage, imageID)
 	known := ""
 	if r := fsm.Replicas.Get(view, api.ReplicaName(imageID, a.config.Name)); r != nil && r.State == api.ReplicaReady {
 		known = r.Pool
@@ -198,8 +199,8 @@ func (a *Agent) importImage(ctx context.Context, image *api.Image, pool string) 
 	case <-ctx.Done():
 		return plugins.Stored{}, ctx.Err()
 	}
-	none := api.Errorf(api.CodeUnavailable, "no node that is up has a copy").On(api.KindImage, api.Key(image.Tenant, image.Name)).
-		Do("upload it, or bring a node back that has it")
+	none := api.Errorf(api.CodeUnavailable, "no reachable node has a copy").On(api.KindImage, api.Key(image.Tenant, image.Name)).
+		Do("upload the image, or start a node that has it")
 	var failed error = none
 	want := imageSpec(image)
 	want.SizeBytes = cmp.Or(want.SizeBytes, a.fileBytes(image.ID))
@@ -220,7 +221,7 @@ func (a *Agent) importImage(ctx context.Context, image *api.Image, pool string) 
 		if source.name != a.config.Name || api.CodeOf(err) != api.CodeNotFound {
 			failed = fmt.Errorf("image from %s: %w", source.name, err)
 		}
-		a.log.Debug("image not fetched", "image", image.ID, "from", source.name, "error", err)
+		a.log.Debug("cannot fetch image", "image", image.ID, "from", source.name, "error", err)
 	}
 	if failed != error(none) || image.URL == "" {
 		return plugins.Stored{}, failed
@@ -261,13 +262,14 @@ func (a *Agent) importFromURL(ctx context.Context, image *api.Image, pool string
 	switch {
 	case last == nil || last.State == api.TaskDone: // and lost since
 	case !last.Ended():
-		return plugins.Stored{}, api.Errorf(api.CodeUnavailable, "is being fetched from its url by task %s", last.Name).On(api.KindImage, key)
+		return plugins.Stored{}, api.Errorf(api.CodeUnavailable, "is being downloaded by task %s", last.Name).On(api.KindImage, key)
 	default:
-		why := "was cancelled"
+		why := "was canceled"
 		if last.Error != nil {
 			why = last.Error.Error()
 		}
-		return plugins.Stored{}, api.Errorf(api.CodeUnavailable, "could not be fetched from its url: %s", why).On(api.KindImage, key).Do("try again: debvisor image fetch %s", image.Name)
+		return plugins.Stored{}, api.Errorf(api.CodeUnavailable, "download failed: %s", why).On(api.KindImage, key).
+			Do("run: debvisor image fetch %s", image.Name)
 	}
 	stored, err := a.download(ctx, image, pool, func(int64, int64) {})
 	if err != nil {

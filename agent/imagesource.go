@@ -47,13 +47,13 @@ func (a *Agent) sourceDigests(ctx context.Context, image *api.Image) ([]api.Dige
 
 func (a *Agent) fetchChecksums(ctx context.Context, url string) ([]byte, error) {
 	if a.config.Outbound == nil {
-		return nil, api.Invalid("checksum", "is a URL, and this node fetches nothing from outside").Do("give the checksum itself")
+		return nil, api.Invalid("checksum", "is a URL, but downloads are not available on this node").Do("specify the checksum value instead")
 	}
 	ctx, cancel := context.WithTimeout(ctx, checksumTimeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
-		return nil, api.Invalid("checksum", "is not a URL that can be fetched")
+		return nil, api.Invalid("checksum", "is not a valid download URL")
 	}
 	req.Header.Set("User-Agent", "debvisor")
 	d := &download{image: &api.Image{URL: url}} // for its error messages
@@ -65,9 +65,9 @@ func (a *Agent) fetchChecksums(ctx context.Context, url string) ([]byte, error) 
 	defer func() { _ = resp.Body.Close() }()
 	switch code := resp.StatusCode; {
 	case code == http.StatusTooManyRequests || code >= http.StatusInternalServerError:
-		return nil, api.Errorf(api.CodeUnavailable, "%s answers %d", d.from(), code).At("checksum")
+		return nil, api.Errorf(api.CodeUnavailable, "%s returned HTTP %d", d.from(), code).At("checksum")
 	case code != http.StatusOK:
-		return nil, api.Invalid("checksum", "%s answers %d", d.from(), code).Do("give the URL of the checksum file itself")
+		return nil, api.Invalid("checksum", "%s returned HTTP %d", d.from(), code).Do("use a URL that points directly to the checksum file")
 	}
 	file, err := io.ReadAll(io.LimitReader(resp.Body, api.ChecksumFileMax+1))
 	if err != nil {
@@ -82,7 +82,7 @@ func (a *Agent) acceptImage(ctx context.Context, image *api.Image, file plugins.
 		return nil
 	}
 	if a.view().ClusterVersion() == fsm.VersionMin {
-		return api.Invalid("image", "has to be unpacked or converted, which needs cluster version 2").
+		return api.Invalid("image", "must be unpacked or converted, which requires cluster version 2").
 			Do("upgrade every node, then run: debvisor upgrade activate")
 	}
 	epoch := a.epoch()

@@ -18,8 +18,8 @@ import (
 // What instances say of themselves.
 const (
 	unreachablePrefix = "the hypervisor cannot be reached: "
-	driftSelfOff      = "power: the guest shut itself down, wanted on; it stays off until it is started with: debvisor vm start"
-	driftPaused       = "state: paused outside debvisor, wanted running; resume it there, or restart the VM"
+	driftSelfOff      = "power: desired on, but the guest shut itself down; it stays off until you run: debvisor vm start"
+	driftPaused       = "state: desired running, but paused outside debvisor; resume it there, or restart the VM"
 	reasonShutdown    = "shutdown" // as every hypervisor names a guest's own end
 )
 
@@ -144,9 +144,9 @@ func (a *Agent) evict(ctx context.Context, s *sight) error {
 		return a.leaveState(ctx, s)
 	}
 	if one, _ := a.records.find(s.id); one.Moving {
-		a.log.Info("removing what a migrated guest left here", "id", s.id, "name", s.domain.Name, "gen", s.domain.Gen)
+		a.log.Info("cleaning up after outgoing migration", "id", s.id, "name", s.domain.Name, "gen", s.domain.Gen)
 	} else {
-		a.log.Warn("destroying a domain that the cluster does not give to this node", "id", s.id, "name", s.domain.Name, "gen", s.domain.Gen)
+		a.log.Warn("destroying a domain that is not assigned to this node", "id", s.id, "name", s.domain.Name, "gen", s.domain.Gen)
 	}
 	return a.removeDomain(ctx, s)
 }
@@ -174,7 +174,8 @@ func (a *Agent) keepsState(s *sight) bool {
 // leaveState sees to it that a guest does not execute, and leaves its domain.
 func (a *Agent) leaveState(ctx context.Context, s *sight) error {
 	if s.executing() {
-		a.log.Warn("ending a guest that the cluster does not give to this node; what only this node has of it stays", "id", s.id, "name", s.domain.Name, "gen", s.domain.Gen)
+		a.log.Warn("force stopping a VM that is not assigned to this node; its local state is kept", "id", s.id, "name", s.domain.Name, "gen",
+			s.domain.Gen)
 		if _, err := a.stop(ctx, s.id, 0); err != nil {
 			return err
 		}
@@ -225,7 +226,7 @@ func (a *Agent) destroyOther(ctx context.Context, s *sight) error {
 	if !a.isSynced() {
 		return nil
 	}
-	a.log.Warn("destroying a guest of another gen", "vm", s.row.VM, "id", s.id, "gen", s.domain.Gen, "owned_gen", s.row.Gen)
+	a.log.Warn("destroying a domain of a different generation", "vm", s.row.VM, "id", s.id, "gen", s.domain.Gen, "owned_gen", s.row.Gen)
 	if _, err := a.stop(ctx, s.id, 0); err != nil {
 		return err
 	}
@@ -311,7 +312,7 @@ func (a *Agent) askToStop(ctx context.Context, j job, s *sight, grace time.Durat
 	if !a.still(s) {
 		return errAgain
 	}
-	a.log.Info("stopping guest", "vm", s.row.VM, "id", s.id, "grace", left)
+	a.log.Info("stopping VM", "vm", s.row.VM, "id", s.id, "grace", left)
 	within, cancel := context.WithCancel(ctx)
 	defer cancel()
 	done := make(chan struct{})
@@ -339,7 +340,7 @@ func (a *Agent) askToStop(ctx context.Context, j job, s *sight, grace time.Durat
 	}
 	if ending != plugins.EndedBefore {
 		s.guest.ending = endingText(ending, grace)
-		a.log.Info("guest stopped", "vm", s.row.VM, "id", s.id, "by", ending)
+		a.log.Info("VM stopped", "vm", s.row.VM, "id", s.id, "by", ending)
 	}
 	return err
 }
@@ -348,13 +349,13 @@ func (a *Agent) askToStop(ctx context.Context, j job, s *sight, grace time.Durat
 func endingText(ending plugins.Ending, grace time.Duration) string {
 	switch {
 	case ending == plugins.EndedByAgent:
-		return "shut down through its agent"
+		return "shut down through the guest agent"
 	case ending == plugins.EndedByACPI:
-		return "shut down through ACPI: no agent answered in time"
+		return "shut down through ACPI: the guest agent did not respond in time"
 	case grace > 0:
-		return fmt.Sprintf("ended by force: it did not shut down within %v", grace)
+		return fmt.Sprintf("force stopped: it did not shut down within %v", grace)
 	}
-	return "ended by force"
+	return "force stopped"
 }
 
 func (a *Agent) stop(ctx context.Context, id string, grace time.Duration) (plugins.Ending, error) {
@@ -362,7 +363,7 @@ func (a *Agent) stop(ctx context.Context, id string, grace time.Duration) (plugi
 	defer cancel()
 	ending, err := a.config.Hypervisor.Stop(within, id, grace)
 	if err != nil {
-		return ending, fmt.Errorf("stop guest %s: %w", id, err)
+		return ending, fmt.Errorf("stop VM %s: %w", id, err)
 	}
 	return ending, nil
 }
@@ -402,7 +403,7 @@ func (a *Agent) still(s *sight) bool {
 // runGuest sees to it that a VM whose power is on executes.
 func (a *Agent) runGuest(ctx context.Context, j job, s *sight) verdict {
 	for _, t := range a.tasksFor(s, api.TaskStop) { // started again since
-		err := api.Errorf(api.CodeConflict, "was started again meanwhile").On(api.KindVM, s.row.VM)
+		err := api.Errorf(api.CodeConflict, "was restarted in the meantime").On(api.KindVM, s.row.VM)
 		if err := a.finish(ctx, t, api.TaskCancelled, err); err != nil {
 			return verdict{err: err}
 		}
@@ -435,7 +436,7 @@ func (a *Agent) runGuest(ctx context.Context, j job, s *sight) verdict {
 	if why, drift, ended := endOf(s); ended && !a.restarting(s) {
 		s.guest.ended(s.row, s.vm, why, drift, now)
 		if err := a.reportEnd(ctx, s); err != nil {
-			a.log.Warn("the end of a guest is not reported", "vm", s.row.VM, "error", err)
+			a.log.Warn("cannot report that the VM stopped", "vm", s.row.VM, "error", err)
 		}
 	}
 	if given, err := a.resign(ctx, s); given || err != nil {
@@ -476,14 +477,14 @@ func endOf(s *sight) (why, drift string, ended bool) {
 		if s.row.SpecRevision != s.vm.Modified {
 			return "", "", false
 		}
-		return "its domain was removed outside debvisor", "domain: removed outside debvisor; it is defined and started again", true
+		return "its domain was removed outside debvisor", "domain: removed outside debvisor; recreating and restarting it", true
 	case s.domain.Gen != s.row.Gen || s.domain.SpecRevision != s.vm.Modified:
 		return "", "", false
 	case s.domain.State == api.InstanceFailed:
-		return "it crashed", "state: crashed, wanted running; it is started again", true
+		return "it crashed", "state: desired running, but crashed; restarting it", true
 	}
-	return "it was ended from outside (" + s.domain.Reason + ")",
-		"state: " + s.domain.Reason + " outside debvisor, wanted running; it is started again", true
+	return "it was stopped outside debvisor (" + s.domain.Reason + ")",
+		"state: " + s.domain.Reason + " outside debvisor, desired running; restarting it", true
 }
 
 func (a *Agent) reportEnd(ctx context.Context, s *sight) error {

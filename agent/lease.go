@@ -53,7 +53,8 @@ func (a *Agent) keepLease(ctx context.Context) error {
 	a.node.lease, a.node.last = node, left.Epoch
 	a.node.mu.Unlock()
 	if left.Epoch != 0 {
-		a.log.Info("going on with the registration of a former process, whose guests are supervised", "epoch", left.Epoch, "guests", len(left.Guests))
+		a.log.Info("reusing the previous agent's registration, because its VMs are still supervised", "epoch", left.Epoch, "guests",
+			len(left.Guests))
 		k.work.Go(func() { a.keepSynced(ctx) })
 		effects = k.decide(lease.Tick{})
 	}
@@ -128,9 +129,9 @@ func (k *keeper) decide(e lease.Event) []lease.Effect {
 	a.node.mu.Unlock()
 	switch {
 	case before != 0 && after == 0 && a.isLeaving():
-		a.log.Info("the epoch is over on this host", "epoch", before)
+		a.log.Info("lease epoch ended on this host", "epoch", before)
 	case before != 0 && after == 0:
-		a.log.Warn("this node was fenced: registering again", "epoch", before)
+		a.log.Warn("this node's lease expired; registering again", "epoch", before)
 	case before == 0 && after != 0:
 		a.log.Info("registered", "node", a.config.Name, "epoch", after)
 		a.remeasure()
@@ -180,7 +181,7 @@ func (k *keeper) send(r lease.Send) {
 		cancel()
 		if err != nil {
 			if k.ctx.Err() == nil {
-				k.a.log.Debug("lease not renewed", "error", err)
+				k.a.log.Debug("cannot renew lease", "error", err)
 			}
 			return
 		}

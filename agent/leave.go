@@ -12,7 +12,7 @@ import (
 
 const (
 	leaveAgain = 250 * time.Millisecond // between looks whether everything is gone
-	leaveText  = "it is being shut down"
+	leaveText  = "the node is shutting down"
 )
 
 // isLeaving reports whether Leave has begun: nothing starts any more.
@@ -46,7 +46,7 @@ func (a *Agent) Leave(ctx context.Context, all bool) error {
 	ended, gone := a.openedGone(ctx)
 	for ; !gone || a.config.Supervisor != nil && !a.allGone(ctx); ended, gone = a.openedGone(ctx) {
 		if !wait(ctx, leaveAgain) {
-			return errors.New("something that may start elsewhere is not gone yet")
+			return errors.New("a VM that could fail over has not stopped yet")
 		}
 		if err := a.shutDownAll(ctx, all); err != nil { // what has just been started, or arrived
 			return err
@@ -60,7 +60,7 @@ func (a *Agent) Leave(ctx context.Context, all bool) error {
 	}
 	_, err := a.propose(ctx, fsm.ReleaseNode.Entry(fsm.NodeRelease{Node: a.config.Name, Epoch: epoch, Ended: ended}))
 	if err == nil {
-		a.log.Info("this node has ended its epoch: its VMs may start elsewhere", "epoch", epoch)
+		a.log.Info("this node released its lease; its VMs can start on other nodes", "epoch", epoch)
 	}
 	return err
 }
@@ -80,7 +80,7 @@ func (a *Agent) endEpoch(ctx context.Context, epoch uint64) error {
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return errors.New("the supervisor does not say that the epoch is over")
+			return errors.New("the supervisor did not confirm the end of the lease epoch")
 		}
 	}
 }
@@ -121,7 +121,7 @@ func (a *Agent) shutDownAll(ctx context.Context, all bool) error {
 		if !executing(d) || !all && !d.Guarded && !opened {
 			continue
 		}
-		a.log.Info("shutting a guest down: this node is being stopped", "id", d.ID, "name", d.Name)
+		a.log.Info("shutting down VM because this node is stopping", "id", d.ID, "name", d.Name)
 		stopping.Go(func() { errs[i] = a.shutDown(ctx, d.ID) })
 	}
 	stopping.Wait()
@@ -142,4 +142,4 @@ func (a *Agent) shutDown(ctx context.Context, id string) error {
 }
 
 // errLeaving refuses what would begin on a node that is being stopped.
-var errLeaving = api.Errorf(api.CodeUnavailable, "waits: this node is being stopped")
+var errLeaving = api.Errorf(api.CodeUnavailable, "waiting: this node is stopping")

@@ -39,7 +39,7 @@ const (
 	pausedForBackup = "a disk is being restored, and its backup is unreachable or its pool is full; the VM resumes automatically"
 )
 
-func restoreProgress(percent int) string { return fmt.Sprintf("is being restored: %d %%", percent) }
+func restoreProgress(percent int) string { return fmt.Sprintf("restoring: %d%%", percent) }
 
 // restoreLive keeps one goroutine running for each volume of this node that is being restored live.
 func (a *Agent) restoreLive(ctx context.Context) error {
@@ -167,7 +167,7 @@ func (l *liveRestore) fill(ctx context.Context, filler Filler, volume *api.Volum
 func (l *liveRestore) failed(ctx context.Context, err error) {
 	if ctx.Err() == nil {
 		l.a.log.Warn("a live restore was interrupted", "volume", l.row.Name, "backup", l.row.Backup, "error", err)
-		l.tell(ctx, printable("is being restored, retrying after an error: "+err.Error()))
+		l.tell(ctx, printable("restoring; retrying after an error: "+err.Error()))
 	}
 }
 
@@ -180,7 +180,7 @@ func (l *liveRestore) tell(ctx context.Context, text string) {
 	}
 	_, err := a.propose(ctx, fsm.SizeReplica.Entry(fsm.ReplicaSize{Replica: r.Name, Node: r.Node, Epoch: a.epoch(), Reason: text}))
 	if err != nil && ctx.Err() == nil {
-		a.log.Debug("progress not recorded", "replica", r.Name, "error", err)
+		a.log.Debug("cannot record progress", "replica", r.Name, "error", err)
 	}
 }
 

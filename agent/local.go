@@ -66,7 +66,7 @@ func (a *Agent) LocalVMs() ([]LocalVM, error) {
 // whose disks others see is stopped where it runs, and not started.
 func (a *Agent) AskPower(ctx context.Context, tenant, name, power string, force bool) error {
 	if power != api.PowerOn && power != api.PowerOff {
-		return api.Invalid("power", "is %.64q", power).Allow("on, off")
+		return api.Invalid("power", "invalid value %.64q", power).Allow("on, off")
 	}
 	on := power == api.PowerOn
 	s, err := a.manageable(ctx, tenant, name, on)
@@ -86,7 +86,7 @@ func (a *Agent) AskPower(ctx context.Context, tenant, name, power string, force 
 	if s.row.Asked != nil {
 		one.At = later(one.At, s.row.Asked.At)
 	}
-	a.log.Info("asked on this machine while nobody leads", "vm", s.row.VM, "id", s.id, "power", power, "force", force)
+	a.log.Info("local power request while the cluster has no leader", "vm", s.row.VM, "id", s.id, "power", power, "force", force)
 	if err := a.asks.put(s.id, one); err != nil {
 		return err
 	}
@@ -114,10 +114,11 @@ func (a *Agent) LocalConsole(ctx context.Context, tenant, name string, replay bo
 // manageable finds a VM that this node may decide about alone, a start included or not.
 func (a *Agent) manageable(ctx context.Context, tenant, name string, start bool) (*sight, error) {
 	if a.config.Witness {
-		return nil, api.Errorf(api.CodeConflict, "node %s is a witness and runs no guests", a.config.Name)
+		return nil, api.Errorf(api.CodeConflict, "node %s is a witness and does not run VMs", a.config.Name)
 	}
 	if err := a.barrierWithin(ctx); err == nil {
-		return nil, api.Errorf(api.CodeConflict, "the cluster has a leader, which decides about its VMs").Do("use the command without local, as: debvisor vm start %s", name)
+		return nil, api.Errorf(api.CodeConflict, "local commands are disabled while the cluster has a leader").
+			Do("use the regular command, e.g. debvisor vm start %s", name)
 	}
 	key := api.Key(tenant, name)
 	vm := fsm.VMs.Get(a.view(), key)
@@ -129,7 +130,7 @@ func (a *Agent) manageable(ctx context.Context, tenant, name string, start bool)
 		return nil, api.Errorf(api.CodeUnavailable, "%s%s", unreachablePrefix, printable(err.Error()))
 	}
 	if why := a.beyond(s, start); why != "" {
-		return nil, api.Errorf(api.CodeConflict, "%s", why).On(api.KindVM, key).Do("bring the majority of the voters back")
+		return nil, api.Errorf(api.CodeConflict, "%s", why).On(api.KindVM, key).Do("restore quorum by starting a majority of the voters")
 	}
 	return s, nil
 }
@@ -140,7 +141,7 @@ func (a *Agent) limits(s *sight) string {
 		return why
 	}
 	if why := a.beyond(s, true); why != "" {
-		return "not started here before somebody leads: " + why
+		return "cannot start on this node until there is a leader: " + why
 	}
 	return ""
 }
@@ -152,17 +153,17 @@ func (a *Agent) beyond(s *sight, start bool) string {
 	one, _ := a.records.find(s.id)
 	switch {
 	case s.vm == nil || s.row == nil || s.row.Owner == "":
-		return "no node has it yet"
+		return "is not assigned to a node yet"
 	case s.row.Owner != a.config.Name:
-		return "belongs to node " + s.row.Owner
+		return "is assigned to node " + s.row.Owner
 	case s.row.Migration != nil:
-		return "migrates to node " + s.row.Migration.To
+		return "is migrating to node " + s.row.Migration.To
 	case s.row.Adopting:
 		return "is being adopted"
 	case one.Gen > s.row.Gen:
-		return fmt.Sprintf("ran here at gen %d, and this node's copy of the cluster's state only knows gen %d", one.Gen, s.row.Gen)
+		return fmt.Sprintf("ran here at generation %d, but this node's cluster state is only at generation %d", one.Gen, s.row.Gen)
 	case start && fsm.ReplicationOf(s.view, s.id) != nil:
-		return "it belongs to a recovery plan, and another region may run it by now"
+		return "belongs to a recovery plan, and may already be running in another region"
 	case s.row.Guard != "":
 		return underFailover(s.row.Guard)
 	case !start && (s.executing() && s.domain.Gen == s.row.Gen || s.ask != nil): // or was stopped here since
@@ -213,7 +214,7 @@ func (a *Agent) handIn(ctx context.Context) error {
 				break // nobody leads, or knows this node
 			}
 			if err := a.handInOne(ctx, id, one); err != nil {
-				a.log.Debug("what was asked while nobody led is not handed in yet", "id", id, "error", err)
+				a.log.Debug("cannot submit local power request to the cluster yet", "id", id, "error", err)
 			}
 		}
 		again := ticker.C
@@ -245,9 +246,9 @@ func (a *Agent) handInOne(ctx context.Context, id string, one ask) error {
 			vmByID(a.view(), id) != nil && (row.Asked == nil || !row.Asked.At.After(one.At)) {
 			return err // this node has registered again meanwhile
 		}
-		a.log.Warn("what was asked while nobody led does not count: the VM is not this node's any more", "id", id, "power", one.Power, "error", err)
+		a.log.Warn("discarded local power request: the VM is no longer assigned to this node", "id", id, "power", one.Power, "error", err)
 	} else {
-		a.log.Info("handed in what was asked while nobody led", "id", id, "power", one.Power)
+		a.log.Info("submitted local power request to the cluster", "id", id, "power", one.Power)
 	}
 	if err := a.asks.drop(id, one.At); err != nil {
 		return err

@@ -22,7 +22,7 @@ func (a *Agent) ConsoleLog(ctx context.Context, vmID string, q api.LogQuery) (*a
 		return nil, err
 	}
 	if a.config.Logs == nil {
-		return nil, api.Errorf(api.CodeConflict, "the hypervisor of node %s keeps no console logs", a.config.Name)
+		return nil, api.Errorf(api.CodeConflict, "the hypervisor on node %s does not keep console logs", a.config.Name)
 	}
 	log, err := a.config.Logs.ConsoleLog(ctx, vmID, q.Since)
 	if err != nil {
@@ -44,14 +44,15 @@ func searchLog(ctx context.Context, r io.Reader, q api.LogQuery) (*api.ConsoleLo
 		q.Tail = api.LogLinesDefault
 	}
 	if q.Tail < 0 || q.Tail > api.LogLinesMax {
-		return nil, api.Invalid("tail", "is %d", q.Tail).Allow("1 to %d", api.LogLinesMax)
+		return nil, api.Invalid("tail", "invalid value %d", q.Tail).Allow("1 to %d", api.LogLinesMax)
 	}
 	if len(q.Grep) > api.LogPatternMax {
 		return nil, api.Invalid("grep", "has %d bytes", len(q.Grep)).Allow("at most %d", api.LogPatternMax)
 	}
 	pattern, err := regexp.Compile(q.Grep)
 	if err != nil {
-		return nil, api.Invalid("grep", "is no pattern: %v", err).Allow("a regular expression as in https://github.com/google/re2/wiki/Syntax")
+		return nil, api.Invalid("grep", "invalid regular expression: %v", err).
+			Allow("a regular expression as in https://github.com/google/re2/wiki/Syntax")
 	}
 	out, size := &api.ConsoleLog{Lines: []string{}}, 0
 	for lines := bufio.NewReaderSize(r, api.LogLineBytesMax); ; {

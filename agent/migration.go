@@ -64,7 +64,7 @@ type move struct {
 func (m *move) guarded() bool { return guardedRow(m.o.row) && !m.offer.Off }
 
 func (m *move) givenUp() error {
-	return api.Errorf(api.CodeUnavailable, "the migration was given up by node %s", m.to).On(api.KindVM, m.o.row.VM)
+	return api.Errorf(api.CodeUnavailable, "node %s aborted the migration", m.to).On(api.KindVM, m.o.row.VM)
 }
 
 // migrate carries out a vm.migrate task. Each try begins a migration anew: one
@@ -84,19 +84,19 @@ func (a *Agent) migrate(ctx context.Context, o *operation) error {
 	if m.guarded() {
 		carryOver = a.carryGuardedOver
 	}
-	a.log.Info("migrating guest", "vm", o.row.VM, "id", o.id, "to", m.to, "volumes", len(m.copies))
+	a.log.Info("migrating VM", "vm", o.row.VM, "id", o.id, "to", m.to, "volumes", len(m.copies))
 	err = carryOver(ctx, m)
 	if err == nil {
-		a.log.Info("guest migrated", "vm", o.row.VM, "id", o.id, "to", m.to)
+		a.log.Info("VM migrated", "vm", o.row.VM, "id", o.id, "to", m.to)
 		return nil
 	}
-	a.log.Warn("migration given up", "vm", o.row.VM, "id", o.id, "to", m.to, "error", err)
+	a.log.Warn("migration aborted", "vm", o.row.VM, "id", o.id, "to", m.to, "error", err)
 	if errors.Is(err, plugins.ErrUndecided) {
 		return errAgain
 	}
 	reason := printable(err.Error())
 	if ctx.Err() != nil {
-		reason = "the agent of " + a.config.Name + " is ending"
+		reason = "the agent on " + a.config.Name + " is stopping"
 	}
 	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTimeout)
 	defer cancel()
@@ -137,8 +137,9 @@ func (a *Agent) planMove(ctx context.Context, o *operation) (*move, error) {
 		}
 	}
 	if len(m.copies) > 0 && !m.args.CopyStorage {
-		l.reasons = append(l.reasons, api.Errorf(api.CodeConflict, "%d of its disks lie on node %s only", len(m.copies), a.config.Name).On(api.KindVM, o.row.VM).
-			Do("allow them to be copied along: copy_storage"))
+		l.reasons = append(l.reasons, api.Errorf(api.CodeConflict, "%d of its disks are local to node %s", len(m.copies), a.config.Name).
+			On(api.KindVM, o.row.VM).
+			Do("set copy_storage (--copy-storage) to copy them during the migration"))
 	}
 	if refusal := fsm.MigrationRefusal(o.vm, l.reasons, nil); refusal != nil {
 		return nil, refusal
@@ -150,11 +151,11 @@ func (a *Agent) planMove(ctx context.Context, o *operation) (*move, error) {
 func destination(o *operation) (*api.Node, error) {
 	d := o.task.Decision
 	if d == nil || d.Node == "" {
-		return nil, api.Errorf(api.CodeUnavailable, "the leader has not said where to").On(api.KindTask, o.task.Name)
+		return nil, api.Errorf(api.CodeUnavailable, "the leader has not chosen a target node").On(api.KindTask, o.task.Name)
 	}
 	to := fsm.Nodes.Get(o.view, d.Node)
 	if to == nil || to.Lease != api.NodeLive {
-		return nil, api.Errorf(api.CodeUnavailable, "is not live").On(api.KindNode, d.Node)
+		return nil, api.Errorf(api.CodeUnavailable, "is unreachable").On(api.KindNode, d.Node)
 	}
 	return to, nil
 }
@@ -259,7 +260,7 @@ func (a *Agent) tellProgress(o *operation, percent int, text string) {
 	r := a.taskReport(o.task)
 	r.Percent, r.Step = percent, text
 	if _, err := a.propose(within, fsm.ReportTask.Entry(r)); err != nil {
-		a.log.Debug("progress not recorded", "task", o.task.Name, "error", err)
+		a.log.Debug("cannot record progress", "task", o.task.Name, "error", err)
 		return
 	}
 	told := *o.task
@@ -279,9 +280,9 @@ func (a *Agent) awaitCopies(ctx context.Context, m *move) error {
 			r := fsm.Replicas.Get(view, api.ReplicaName(id, m.to))
 			switch {
 			case r == nil || r.Delete:
-				return api.Errorf(api.CodeUnavailable, "its copy on node %s is not wanted any more", m.to).On(api.KindVolume, id)
+				return api.Errorf(api.CodeUnavailable, "its copy on node %s was canceled", m.to).On(api.KindVolume, id)
 			case r.State == api.ReplicaFailed:
-				return api.Errorf(api.CodeUnavailable, "cannot be made on node %s: %s", m.to, r.Reason).On(api.KindVolume, r.Of)
+				return api.Errorf(api.CodeUnavailable, "cannot be created on node %s: %s", m.to, r.Reason).On(api.KindVolume, r.Of)
 			case r.State == api.ReplicaReady:
 				ready++
 			}
@@ -323,7 +324,7 @@ func (a *Agent) openControl(ctx context.Context, m *move) (net.Conn, error) {
 	case ctx.Err() != nil:
 		err = ctx.Err()
 	case err != nil:
-		err = api.Errorf(api.CodeUnavailable, "does not answer: %v", err).On(api.KindNode, m.to)
+		err = api.Errorf(api.CodeUnavailable, "is not responding: %v", err).On(api.KindNode, m.to)
 	case answer.Error != nil:
 		err = answer.Error
 	}
@@ -357,10 +358,10 @@ func (a *Agent) commitMove(ctx context.Context, m *move, downtime func() time.Du
 		row := fsm.Instances.Get(a.view(), o.id)
 		switch {
 		case err == nil, row != nil && row.Gen == o.row.Gen+1 && row.Owner == m.to:
-			a.log.Info("guest handed on", "vm", o.row.VM, "id", o.id, "to", m.to, "still_ms", downtime().Milliseconds())
+			a.log.Info("VM handed over to target node", "vm", o.row.VM, "id", o.id, "to", m.to, "still_ms", downtime().Milliseconds())
 			return nil
 		case !undecided(err):
-			return api.Errorf(api.CodeUnavailable, "the guest was not handed on: %v", err).On(api.KindVM, o.row.VM)
+			return api.Errorf(api.CodeUnavailable, "the VM was not handed over to the target node: %v", err).On(api.KindVM, o.row.VM)
 		case row == nil || row.Gen != o.row.Gen:
 			return nil // it was handed on, and on from there: it is nobody's here any more
 		case row.Migration == nil:
@@ -382,7 +383,7 @@ func (a *Agent) whyGivenUp(id, reason string) string {
 	}
 	for t := range fsm.Tasks.By(view, "object", api.KindVM+"/"+api.Key(vm.Tenant, vm.Name)) {
 		if t.Verb == api.TaskMigrate && t.Cancel && !t.Ended() {
-			return "it was cancelled"
+			return "it was canceled"
 		}
 	}
 	return reason
@@ -438,7 +439,7 @@ func readLine(r io.Reader, v any) error {
 			break
 		}
 		if line = append(line, one[0]); len(line) > offerMax {
-			return fmt.Errorf("a line of more than %d bytes", offerMax)
+			return fmt.Errorf("line exceeds %d bytes", offerMax)
 		}
 	}
 	return json.NewDecoder(bytes.NewReader(line)).Decode(v)

@@ -43,7 +43,7 @@ func (a *Agent) settleMigration(ctx context.Context, s *sight, lost error) (v ve
 	case step == lease.MoveAbort:
 		var err error
 		a.apart(func() {
-			err = a.abortMigration(ctx, s.id, row.Gen, "the agent of "+a.config.Name+" was interrupted")
+			err = a.abortMigration(ctx, s.id, row.Gen, "the agent on "+a.config.Name+" was interrupted")
 		})
 		if err == nil {
 			err = errAgain
@@ -94,7 +94,7 @@ func (a *Agent) dropArrival(ctx context.Context, s *sight, row *api.Instance) er
 		return a.leaveState(ctx, s)
 	}
 	if s.here && !left {
-		a.log.Warn("ending a guest that was arriving", "vm", row.VM, "id", s.id)
+		a.log.Warn("force stopping a partially migrated VM", "vm", row.VM, "id", s.id)
 		return a.removeDomain(ctx, s)
 	}
 	if err := a.fresh(ctx); err != nil {
@@ -105,7 +105,7 @@ func (a *Agent) dropArrival(ctx context.Context, s *sight, row *api.Instance) er
 	}
 	var err error
 	a.apart(func() {
-		err = a.abortMigration(ctx, s.id, row.Gen, "it can no longer be completed; nothing of the guest is on "+a.config.Name)
+		err = a.abortMigration(ctx, s.id, row.Gen, "it can no longer be completed; the VM is not on "+a.config.Name)
 	})
 	if err != nil {
 		return err
@@ -122,14 +122,14 @@ func (a *Agent) letGo(ctx context.Context, s *sight, row *api.Instance) verdict 
 		return verdict{err: a.doneMoving(s.id)} // it was deleted meanwhile: endGuest ends the guest as it stands
 	}
 	if !a.mayContinue(s.vm) {
-		return verdict{err: a.report(ctx, row, reportOf(row, api.InstanceStarting, "waits until this node's lease is renewed"))}
+		return verdict{err: a.report(ctx, row, reportOf(row, api.InstanceStarting, "waiting for this node's lease to be renewed"))}
 	}
 	err := a.continueHere(ctx, row)
 	switch {
 	case isWaiting(err), guardedRow(row) && api.CodeOf(err) == api.CodeUnavailable:
 		return verdict{after: guardAgain}
 	case err != nil && api.CodeOf(err) != api.CodeConflict: // it ended meanwhile
-		return verdict{err: fmt.Errorf("let guest %s go on: %w", s.id, err)}
+		return verdict{err: fmt.Errorf("resume VM %s: %w", s.id, err)}
 	}
 	if err := a.doneMoving(s.id); !errors.Is(err, errAgain) {
 		return verdict{err: err}

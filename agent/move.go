@@ -61,7 +61,7 @@ func (a *Agent) place(view *fsm.View, pool string) (place, error) {
 	}
 	volumes := a.config.Volumes[a.driver(view, pool)]
 	if volumes == nil {
-		return place{}, api.Errorf(api.CodeUnavailable, "its driver copies no volumes").On(api.KindPool, pool)
+		return place{}, api.Errorf(api.CodeUnavailable, "its driver cannot copy volumes").On(api.KindPool, pool)
 	}
 	return place{pool, storage, volumes, spec}, nil
 }
@@ -71,7 +71,7 @@ func (a *Agent) place(view *fsm.View, pool string) (place, error) {
 func (a *Agent) reconcileVolumeTask(ctx context.Context, view *fsm.View, t *api.Task) error {
 	volume := fsm.Volumes.Get(view, t.Object)
 	if volume == nil {
-		return a.finish(ctx, t, api.TaskFailed, api.Errorf(api.CodeNotFound, "does not exist any more").On(api.KindVolume, t.Object))
+		return a.finish(ctx, t, api.TaskFailed, api.Errorf(api.CodeNotFound, "no longer exists").On(api.KindVolume, t.Object))
 	}
 	for vm := range fsm.VMs.By(view, "volume", t.Object) {
 		i := fsm.Instances.Get(view, vm.ID)
@@ -81,7 +81,7 @@ func (a *Agent) reconcileVolumeTask(ctx context.Context, view *fsm.View, t *api.
 			a.queue.touch(keyInstance + vm.ID)
 			return nil
 		default:
-			return a.release(ctx, t, api.Errorf(api.CodeConflict, "is with node %s", i.Owner).On(api.KindVolume, t.Object))
+			return a.release(ctx, t, api.Errorf(api.CodeConflict, "is in use on node %s", i.Owner).On(api.KindVolume, t.Object))
 		}
 	}
 	return a.operate(ctx, keyTask+t.Name, &operation{a: a, view: view, task: t}, a.moveVolume)
@@ -104,7 +104,7 @@ func (a *Agent) moveVolume(ctx context.Context, o *operation) error {
 		}
 	}
 	if m.volume = fsm.Volumes.Get(a.view(), o.task.Object); m.volume == nil {
-		return api.Errorf(api.CodeNotFound, "does not exist any more")
+		return api.Errorf(api.CodeNotFound, "no longer exists")
 	}
 	var err error
 	if m.from, err = a.place(o.view, m.args.From); err != nil {
@@ -118,7 +118,7 @@ func (a *Agent) moveVolume(ctx context.Context, o *operation) error {
 		_, err := a.dropBeside(ctx, m.volume, m.args.From, m.args.Pool)
 		return err
 	case m.volume.Pool != m.args.From:
-		return api.Errorf(api.CodeConflict, "lies in pool %s by now", m.volume.Pool)
+		return api.Errorf(api.CodeConflict, "is now in pool %s", m.volume.Pool)
 	}
 	release, err := m.turn(ctx)
 	if err != nil {
@@ -138,7 +138,7 @@ func (a *Agent) moveVolume(ctx context.Context, o *operation) error {
 		return m.offline(ctx)
 	}
 	if a.config.Disks == nil {
-		return api.Errorf(api.CodeConflict, "the hypervisor moves no disk of a running guest").Do("stop the VM first")
+		return api.Errorf(api.CodeConflict, "the hypervisor cannot move a disk of a running VM").Do("stop the VM first")
 	}
 	return m.online(ctx)
 }
@@ -149,7 +149,7 @@ func (m *moving) tell(ctx context.Context, percent int, text string) {
 	r := m.a.taskReport(m.o.task)
 	r.Percent, r.Step = percent, text
 	if _, err := m.a.propose(ctx, fsm.ReportTask.Entry(r)); err != nil && ctx.Err() == nil {
-		m.a.log.Debug("progress not recorded", "task", m.o.task.Name, "error", err)
+		m.a.log.Debug("cannot record progress", "task", m.o.task.Name, "error", err)
 	}
 }
 
@@ -231,8 +231,9 @@ func (m *moving) distinct(from, to plugins.Stored) error {
 }
 
 func (m *moving) onePlace() error {
-	return api.Errorf(api.CodeConflict, "lies in pool %s as well: on node %s that is the same place as pool %s", m.args.Pool, m.a.config.Name, m.args.From).
-		Do("delete the pool that has no volumes, and make it anew in a place of its own")
+	return api.Errorf(api.CodeConflict, "is also in pool %s: on node %s, that pool uses the same storage as pool %s", m.args.Pool,
+		m.a.config.Name, m.args.From).
+		Do("delete the empty pool and recreate it on separate storage")
 }
 
 // claimOwn claims a volume in the job of the VM that uses it, whose guest is off.
@@ -286,12 +287,12 @@ func (m *moving) online(ctx context.Context) error {
 	if err := a.records.put(o.id, one); err != nil {
 		return err
 	}
-	o.step(ctx, 99, "changing over to pool "+m.args.Pool)
+	o.step(ctx, 99, "switching to pool "+m.args.Pool)
 	if err := a.settleMove(ctx, o.sight); err != nil {
 		return err
 	}
 	if now := fsm.Volumes.Get(a.view(), o.task.Object); now == nil || now.Pool != m.args.Pool {
-		return api.Errorf(api.CodeUnavailable, "the copy broke at the last moment")
+		return api.Errorf(api.CodeUnavailable, "the copy failed during the final switch")
 	}
 	return nil
 }
@@ -331,7 +332,7 @@ func (m *moving) begin(ctx context.Context) (from, to plugins.Source, err error)
 	}
 	err = a.config.Disks.CopyDisk(within, m.o.id, here.Source, there.Source)
 	if api.CodeOf(err) == api.CodeNotFound && err != nil {
-		err = api.Errorf(api.CodeUnavailable, "the guest started before the disk was attached: stop the VM, or restart it")
+		err = api.Errorf(api.CodeUnavailable, "the VM started before the disk was attached; stop or restart the VM")
 	}
 	return here.Source, there.Source, err
 }
@@ -359,13 +360,13 @@ func (m *moving) follow(ctx context.Context, from, to plugins.Source) error {
 		case c.Complete || c.Pivoted:
 			return nil
 		case !c.Active:
-			return api.Errorf(api.CodeUnavailable, "the copy broke: pool %s has a fault, or is full", m.args.Pool)
+			return api.Errorf(api.CodeUnavailable, "the copy failed: pool %s is full or has an error", m.args.Pool)
 		case c.Percent/5 > last:
 			last = c.Percent / 5
-			m.tell(ctx, min(c.Percent, 98), "copying to pool "+m.args.Pool+" while the guest runs")
+			m.tell(ctx, min(c.Percent, 98), "copying to pool "+m.args.Pool+" while the VM is running")
 		}
 		if vm := vmByID(m.a.view(), m.o.id); vm == nil || !vm.On() {
-			return api.Errorf(api.CodeUnavailable, "the VM is to be stopped: it is moved when the guest is off")
+			return api.Errorf(api.CodeUnavailable, "the VM is stopping; the volume will be moved when it is off")
 		}
 		if !wait(ctx, copyPoll) {
 			return ctx.Err()
@@ -378,7 +379,7 @@ func (m *moving) undo(ctx context.Context, why error) error {
 	within, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
 	defer cancel()
 	if err := m.a.settleMove(within, m.o.sight); err != nil {
-		m.a.log.Warn("a copy is given up later", "volume", m.o.task.Object, "error", err)
+		m.a.log.Warn("cannot abort copy yet; retrying later", "volume", m.o.task.Object, "error", err)
 	}
 	return why
 }

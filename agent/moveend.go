@@ -141,7 +141,7 @@ func (e *moveEnd) refused(ctx context.Context, err error) error {
 	if undecided(err) || !e.mirrored() {
 		return e.later(err)
 	}
-	e.a.log.Warn("a copy does not take the place of the volume", "volume", e.move.Volume, "pool", e.move.To, "error", err)
+	e.a.log.Warn("cannot replace the volume with its copy", "volume", e.move.Volume, "pool", e.move.To, "error", err)
 	return e.back(ctx)
 }
 
@@ -152,7 +152,7 @@ func (e *moveEnd) mirrored() bool { return e.state != nil && !e.state.Pivoted }
 // says.
 func (e *moveEnd) later(err error) error {
 	if api.CodeOf(err) == api.CodeConflict {
-		return api.Errorf(api.CodeUnavailable, "changed while its move was ended: %v", err).On(api.KindVolume, e.move.Volume)
+		return api.Errorf(api.CodeUnavailable, "changed while its move was being completed: %v", err).On(api.KindVolume, e.move.Volume)
 	}
 	return err
 }
@@ -166,7 +166,7 @@ func (e *moveEnd) hold(ctx context.Context) error {
 	answers := false
 	e.a.apart(func() { answers = e.a.reaches(ctx, proposeTimeout) })
 	if !answers {
-		return api.Errorf(api.CodeUnavailable, "waits for a majority of the voters before its guest changes over").On(api.KindVolume, e.move.Volume)
+		return api.Errorf(api.CodeUnavailable, "waiting for quorum before switching the VM to the copy").On(api.KindVolume, e.move.Volume)
 	}
 	within, cancel := context.WithTimeout(context.WithoutCancel(ctx), actTimeout)
 	defer cancel()
@@ -202,7 +202,7 @@ func (e *moveEnd) again(err error) error {
 	case api.CodeConflict, api.CodeNotFound:
 		return errAgain
 	}
-	return fmt.Errorf("change disk of %s over: %w", e.move.Volume, err)
+	return fmt.Errorf("switch disk to the copy of %s: %w", e.move.Volume, err)
 }
 
 // back leaves the volume where it was. Once both were equal, the row may name the
@@ -232,7 +232,7 @@ func (e *moveEnd) leave(ctx context.Context, pool string) error {
 	within, cancel := context.WithTimeout(context.WithoutCancel(ctx), actTimeout)
 	defer cancel()
 	if err := e.a.config.Disks.LetGo(within, e.s.id); err != nil {
-		return fmt.Errorf("let guest %s go on: %w", e.s.id, err)
+		return fmt.Errorf("resume VM %s: %w", e.s.id, err)
 	}
 	if err := e.a.releaseGuarded(ctx, e.s); err != nil {
 		return err
@@ -317,12 +317,12 @@ func (a *Agent) dropBeside(ctx context.Context, volume *api.Volume, pool, keep s
 	}
 	stays, err := a.findIn(ctx, view, volume, keep)
 	if err != nil {
-		return false, api.Errorf(api.CodeUnavailable, "keeps its copy in pool %s: nothing else may be left of it (%v)", pool, err).
+		return false, api.Errorf(api.CodeUnavailable, "its copy in pool %s is kept, because it may be the only one (%v)", pool, err).
 			On(api.KindVolume, api.Key(volume.Tenant, volume.Name))
 	}
 	if same, err = there.Source.Same(stays.Source); same || err != nil {
 		if same && a.seen.first("twice/"+pool+"/"+keep) {
-			a.log.Error("two pools are one place on this node: delete the one without volumes", "pool", pool, "volumes_in", keep)
+			a.log.Error("two pools use the same storage on this node; delete the empty one", "pool", pool, "volumes_in", keep)
 		}
 		return same, err
 	}
@@ -360,7 +360,7 @@ func (a *Agent) endLeftMove(ctx context.Context, s *sight) error {
 	if !decided || ctx.Err() != nil {
 		return err
 	}
-	a.log.Debug("a copy of a volume is removed later", "volume", one.Move.Volume, "pool", one.Move.Drop, "error", err)
+	a.log.Debug("cannot remove volume copy yet; retrying later", "volume", one.Move.Volume, "pool", one.Move.Drop, "error", err)
 	return nil
 }
 
@@ -393,7 +393,7 @@ func (a *Agent) dropLeftover(ctx context.Context, pool string, found plugins.Sto
 	if err != nil || same {
 		return false, err
 	}
-	a.log.Info("what a move left behind was removed", "pool", pool, "volume", api.Key(volume.Tenant, volume.Name))
+	a.log.Info("removed leftover of a volume move", "pool", pool, "volume", api.Key(volume.Tenant, volume.Name))
 	return true, nil
 }
 

@@ -119,7 +119,8 @@ func (a *Agent) ensureOnTrial(ctx context.Context, key string, spec plugins.Netw
 			return err
 		}
 		if !a.reaches(ctx, reachTimeout) {
-			return &waitingError{fmt.Sprintf("network %s waits for a leader: making it might cut this node off, and without a leader that could not be told", key)}
+			return &waitingError{fmt.Sprintf(
+				"network %s is waiting for a leader: creating it could disconnect this node, which cannot be detected without a leader", key)}
 		}
 		verdict := plugins.VerdictBack
 		if tries == trialsMax {
@@ -130,10 +131,12 @@ func (a *Agent) ensureOnTrial(ctx context.Context, key string, spec plugins.Netw
 		}
 		switch {
 		case tries == trialsMax:
-			return api.Errorf(api.CodeConflict, "was made on bridge %s %d times and taken back: for %s each this node did not reach the leader",
-				spec.Bridge, tries, a.config.Timings.Trial).Do("correct the network, or repeat its change, to have it tried again")
+			return api.Errorf(api.CodeConflict,
+				"was applied to bridge %s and rolled back %d times: each time, this node could not reach the leader for %s",
+				spec.Bridge, tries, a.config.Timings.Trial).Do("correct the network, or apply the change again to retry")
 		case !a.renews(ctx) && ctx.Err() == nil:
-			return &waitingError{fmt.Sprintf("network %s waits for a leader: this node did not reach it with the network, nor does it without", key)}
+			return &waitingError{fmt.Sprintf("network %s is waiting for a leader: this node cannot reach the leader with or without the network",
+				key)}
 		}
 	}
 }
@@ -145,7 +148,7 @@ func (a *Agent) try(ctx context.Context, key string, spec plugins.NetworkSpec, o
 	if err != nil || !needed {
 		return err == nil, err
 	}
-	a.log.Info("network change is on trial", "network", key, "bridge", spec.Bridge)
+	a.log.Info("testing network change", "network", key, "bridge", spec.Bridge)
 	kept = a.staysReachable(ctx)
 	if ctx.Err() != nil {
 		return false, ctx.Err() // the next process takes it back, and tries again
@@ -328,7 +331,7 @@ func (a *Agent) protect(ctx context.Context) error {
 		return err
 	}
 	if err := a.config.Network.Protect(ctx, p); err != nil {
-		return fmt.Errorf("filter what guests send and receive: %w", err)
+		return fmt.Errorf("apply firewall rules: %w", err)
 	}
 	return nil
 }
@@ -483,7 +486,7 @@ func (a *Agent) removeBridges(ctx context.Context) error {
 		if used[bridge] {
 			continue
 		}
-		a.log.Info("removing a bridge that nothing uses", "bridge", bridge)
+		a.log.Info("removing unused bridge", "bridge", bridge)
 		if err := a.config.Network.Remove(ctx, bridge); err != nil {
 			return fmt.Errorf("remove bridge %s: %w", bridge, err)
 		}
@@ -500,7 +503,7 @@ func (a *Agent) addLeases(ctx context.Context, listed []plugins.Domain) {
 	}
 	leases, err := a.config.Network.Leases(ctx)
 	if err != nil {
-		a.log.Debug("leases not read", "error", err)
+		a.log.Debug("cannot read DHCP leases", "error", err)
 		return
 	}
 	taken := map[string][]string{} // by guest

@@ -113,12 +113,12 @@ func (a *Agent) newRegistration(ctx context.Context) (registration, error) {
 	last := a.node.last
 	a.node.mu.Unlock()
 	if last != 0 && row.Epoch > last {
-		return registration{}, fmt.Errorf("%w: epoch %d was ours, %d is registered; stop the other one, or %s",
+		return registration{}, fmt.Errorf("%w: this node had epoch %d, but epoch %d is registered; stop the other one, or %s",
 			ErrIdentity, last, row.Epoch, api.AdviceRejoin)
 	}
 	status, err := a.awaitSupervisor(ctx)
 	if err != nil {
-		return registration{}, fmt.Errorf("ask the supervisor: %w", err)
+		return registration{}, fmt.Errorf("query supervisor: %w", err)
 	}
 	s := a.standing(status)
 	r := registration{prev: row.Epoch, lease: s.Lease}
@@ -188,7 +188,7 @@ func (a *Agent) readNode(ctx context.Context) (*api.Node, error) {
 	for n := range fsm.Nodes.By(view, "id_of", a.config.ID) {
 		return n, nil
 	}
-	return nil, api.Errorf(api.CodeNotFound, "is not a member").On(api.KindNode, a.config.Name).Do("join it to the cluster")
+	return nil, api.Errorf(api.CodeNotFound, "is not a cluster member").On(api.KindNode, a.config.Name).Do("join it to the cluster")
 }
 
 // barrier makes the local replica as new as the cluster is at the call.
@@ -235,7 +235,7 @@ func (a *Agent) measureNode(ctx context.Context) error {
 		}
 		if ctx.Err() == nil && complaint != err.Error() {
 			complaint = err.Error()
-			a.log.Warn("node not reported", "error", err)
+			a.log.Warn("cannot report node status", "error", err)
 		}
 		if wait(ctx, time.Second) {
 			a.remeasure()
@@ -332,8 +332,8 @@ func (a *Agent) measurePool(ctx context.Context, storage plugins.Storage, spec p
 	case found := <-answer:
 		return found.Val.(api.PoolStatus), found.Err
 	case <-ctx.Done():
-		return api.PoolStatus{}, api.Errorf(api.CodeUnavailable, "does not answer in time").On(api.KindPool, spec.Name).
-			Do("see whether its storage runs and this node reaches it")
+		return api.PoolStatus{}, api.Errorf(api.CodeUnavailable, "timed out").On(api.KindPool, spec.Name).
+			Do("check that its storage is running and reachable from this node")
 	}
 }
 

@@ -120,7 +120,7 @@ func (a *Agent) giveUp(ctx context.Context, o *operation) error {
 	if now == nil || !a.mineNow(now) {
 		return errAgain
 	}
-	reason := api.Errorf(api.CodeConflict, "was broken off: the VM was stopped or deleted").On(o.task.Kind, o.task.Object)
+	reason := api.Errorf(api.CodeConflict, "was aborted: the VM was stopped or deleted").On(o.task.Kind, o.task.Object)
 	if now.Cancel {
 		reason = nil
 	}
@@ -188,7 +188,7 @@ func (o *operation) args(into any) error {
 	decoder := json.NewDecoder(bytes.NewReader(o.task.Args))
 	decoder.DisallowUnknownFields()
 	if err := decoder.Decode(into); err != nil {
-		return api.Invalid("args", "are not understood: %v", err).On(api.KindTask, o.task.Name)
+		return api.Invalid("args", "cannot be parsed: %v", err).On(api.KindTask, o.task.Name)
 	}
 	return nil
 }
@@ -196,7 +196,7 @@ func (o *operation) args(into any) error {
 // step tells how far the task is. That nobody hears it does not stop the work.
 func (o *operation) step(ctx context.Context, percent int, text string) {
 	if err := o.a.progress(ctx, o.task, percent, text); err != nil && ctx.Err() == nil {
-		o.a.log.Debug("progress not recorded", "task", o.task.Name, "error", err)
+		o.a.log.Debug("cannot record progress", "task", o.task.Name, "error", err)
 		return
 	}
 	told := *o.task
@@ -209,6 +209,6 @@ func (o *operation) tell(ctx context.Context, percent int, text string) {
 	r := o.a.taskReport(o.task)
 	r.Percent, r.Step = percent, text
 	if _, err := o.a.propose(ctx, fsm.ReportTask.Entry(r)); err != nil && ctx.Err() == nil {
-		o.a.log.Debug("progress not recorded", "task", o.task.Name, "error", err)
+		o.a.log.Debug("cannot record progress", "task", o.task.Name, "error", err)
 	}
 }

@@ -25,7 +25,7 @@ func (a *Agent) pool(view *fsm.View, name string) (plugins.Storage, plugins.Pool
 func (a *Agent) openPool(p *api.Pool) (plugins.Storage, plugins.PoolSpec, error) {
 	name := p.Name
 	if !p.On(a.config.Name) {
-		return nil, plugins.PoolSpec{}, api.Errorf(api.CodeConflict, "is not on node %s", a.config.Name).On(api.KindPool, name).
+		return nil, plugins.PoolSpec{}, api.Errorf(api.CodeConflict, "is not available on node %s", a.config.Name).On(api.KindPool, name).
 			Do("add the node to the pool")
 	}
 	storage := a.config.Storage[p.Driver]
@@ -121,7 +121,7 @@ func (a *Agent) volumeSource(ctx context.Context, view *fsm.View, volume *api.Vo
 	if source, ok := a.stored.find(volume); ok {
 		return source, nil
 	}
-	return plugins.Source{}, api.Errorf(api.CodeNotFound, "its file is missing in pool %s of node %s", volume.Pool, a.config.Name).
+	return plugins.Source{}, api.Errorf(api.CodeNotFound, "its file is missing from pool %s on node %s", volume.Pool, a.config.Name).
 		On(api.KindVolume, api.Key(volume.Tenant, volume.Name)).Do("check that the pool is mounted, or restore the file from a backup")
 }
 
@@ -202,7 +202,7 @@ func (a *Agent) reconcileStored(ctx context.Context, p *api.Pool, found plugins.
 		}
 	}
 	if a.seen.first(p.Name + "/" + found.Kind + "/" + found.ID) {
-		a.log.Warn("found in a pool and mentioned by no row: left alone", "pool", p.Name, "kind", found.Kind, "id", found.ID, "path", found.Source.Path)
+		a.log.Warn("ignoring unknown object in pool", "pool", p.Name, "kind", found.Kind, "id", found.ID, "path", found.Source.Path)
 	}
 	return nil
 }

@@ -72,7 +72,7 @@ func (a *Agent) changedVolumes(ctx context.Context, view *fsm.View, pool string,
 		listed, err = storage.List(ctx, spec)
 	}
 	if err != nil {
-		a.log.Debug("the volumes of a pool were not checked", "pool", pool, "error", err)
+		a.log.Debug("cannot check the volumes of a pool", "pool", pool, "error", err)
 		return nil
 	}
 	found := map[string]plugins.Stored{}
@@ -86,7 +86,7 @@ func (a *Agent) changedVolumes(ctx context.Context, view *fsm.View, pool string,
 		check := fsm.ReplicaCheck{Replica: r.Name, Revision: r.Modified, SizeBytes: s.SizeBytes, UsedBytes: s.UsedBytes}
 		switch {
 		case !exists:
-			check.Problem = fmt.Sprintf("its file is missing in pool %s of node %s", pool, a.config.Name)
+			check.Problem = fmt.Sprintf("its file is missing from pool %s on node %s", pool, a.config.Name)
 		case s.Damage != "":
 			check.Problem = printable(fmt.Sprintf("its file %s is damaged: %s", s.Source.Path, s.Damage))
 		}

@@ -69,7 +69,7 @@ const recordSuffix = ".json"
 
 func openRecords(dir string) (*records, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, fmt.Errorf("make the agent's records: %w", err)
+		return nil, fmt.Errorf("create the agent's records: %w", err)
 	}
 	root, err := os.OpenRoot(dir)
 	if err != nil {
@@ -91,7 +91,7 @@ func openRecords(dir string) (*records, error) {
 			err = json.Unmarshal(raw, &one)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("record %s of the agent is damaged: %w; delete the file once its guest is known to be off",
+			return nil, fmt.Errorf("agent record %s is corrupt: %w; make sure its VM is off, then delete the file",
 				filepath.Join(dir, e.Name()), err)
 		}
 		r.known[id] = one
@@ -111,10 +111,10 @@ func (r *records) find(id string) (record, bool) {
 func (r *records) put(id string, one record) error {
 	raw, err := json.Marshal(one)
 	if err != nil {
-		return fmt.Errorf("encode record of guest %s: %w", id, err)
+		return fmt.Errorf("encode record of VM %s: %w", id, err)
 	}
 	if err := plugins.ReplaceFile(r.root, id+recordSuffix, raw); err != nil {
-		return fmt.Errorf("write record of guest %s: %w", id, err)
+		return fmt.Errorf("write record of VM %s: %w", id, err)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -127,7 +127,7 @@ func (r *records) drop(id string) error {
 		return nil
 	}
 	if err := r.root.Remove(id + recordSuffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("remove record of guest %s: %w", id, err)
+		return fmt.Errorf("remove record of VM %s: %w", id, err)
 	}
 	if err := plugins.SyncFolder(r.root); err != nil {
 		return err

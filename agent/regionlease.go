@@ -67,11 +67,11 @@ func (a *Agent) planWait(s *sight) error {
 	case refusal != nil:
 		why = refusal.Message + "; " + refusal.Next
 	case !a.leased():
-		why = "waits for a leader: another region may have taken over recovery plan " + rep.Name
+		why = "waiting for a leader: another region may have taken over recovery plan " + rep.Name
 	case unfit != "":
 		why = unfit
 	case rep.Witness != "" && !a.regionLeaseHolds(rep):
-		why = "waits for a lease from the target or the witness of recovery plan " + rep.Name
+		why = "waiting for a lease from the target or the witness of recovery plan " + rep.Name
 	default:
 		return nil
 	}
@@ -86,7 +86,7 @@ func (a *Agent) confirmPlan(ctx context.Context, s *sight) error {
 	}
 	var err error
 	if a.apart(func() { err = a.barrierWithin(ctx) }); err != nil {
-		return &leaselessError{waitingError{"waits for a leader: another region may have taken over its recovery plan"}}
+		return &leaselessError{waitingError{"waiting for a leader: another region may have taken over its recovery plan"}}
 	}
 	if !a.still(s) {
 		return errAgain
@@ -111,7 +111,7 @@ func (a *Agent) unfitForPlan(view *fsm.View, id string, guarded bool) string {
 	case !guarded:
 		need = `the VM to have had ha = "lease" when it was placed; migrate it`
 	case !status.Limits:
-		need = "a current supervisor; drain the node and restart debvisor-supervisor"
+		need = "an up-to-date supervisor; drain the node and restart debvisor-supervisor"
 	case status.Watchdog.Timeout <= 0 || status.Watchdog.Timeout > ownership.WatchdogMax:
 		need = fmt.Sprintf("a watchdog timeout of at most %s", ownership.WatchdogMax)
 	default:
@@ -135,7 +135,7 @@ func (a *Agent) limitGuard(ctx context.Context, id string, gen uint64) error {
 		if g, _ := a.guardOf(ctx, id); g != nil && g.Gen == gen && g.Limited {
 			return nil
 		}
-		why = "waits until the supervisor confirms the lease of recovery plan " + rep.Name
+		why = "waiting for the supervisor to confirm the lease of recovery plan " + rep.Name
 	}
 	a.config.Supervisor.Tell(supervisor.Release{VM: id, Gen: gen})
 	return errors.New(why)
@@ -162,7 +162,7 @@ func (n Node) RegionLeased(vmID string) bool {
 		return false
 	}
 	if why := a.unfitForPlan(view, vmID, guardedRow(row)); why != "" {
-		a.log.Warn("the recovery point of a VM allows no automatic failover", "vm", row.VM, "reason", why)
+		a.log.Warn("the VM's recovery point does not allow automatic failover", "vm", row.VM, "reason", why)
 		return false
 	}
 	a.regions.telling.Lock()

@@ -156,7 +156,7 @@ func (a *Agent) deleteReplica(ctx context.Context, view *fsm.View, r *api.Replic
 		err = a.deleteImage(ctx, view, r)
 	} else {
 		if users := a.records.users(r.OfID); len(users) > 0 {
-			a.log.Debug("volume is kept until its guest is gone", "volume", r.Of, "guests", users)
+			a.log.Debug("keeping volume until the VM that uses it has stopped", "volume", r.Of, "guests", users)
 			return nil // dropRecord comes by
 		}
 		if err := a.unrecorded(view); err != nil {
@@ -186,14 +186,14 @@ func (a *Agent) deleteReplica(ctx context.Context, view *fsm.View, r *api.Replic
 func (a *Agent) unrecorded(view *fsm.View) error {
 	found, err := a.domains.all()
 	if err != nil {
-		return fmt.Errorf("nothing is deleted while the hypervisor cannot be reached: %w", err)
+		return fmt.Errorf("cannot delete while the hypervisor is unreachable: %w", err)
 	}
 	for _, d := range found {
 		if _, ok := a.records.find(d.ID); ok || !executing(d) {
 			continue
 		}
 		if vm := vmByID(view, d.ID); vm == nil || vm.Modified != d.SpecRevision {
-			return api.Errorf(api.CodeConflict, "nothing is deleted until guest %s, whose record is lost, has stopped", d.Name)
+			return api.Errorf(api.CodeConflict, "cannot delete until VM %s has stopped, because its local record is missing", d.Name)
 		}
 	}
 	return nil

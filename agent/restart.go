@@ -25,7 +25,7 @@ func (a *Agent) resign(ctx context.Context, s *sight) (given bool, err error) {
 			return false, nil
 		}
 		// The log has to know before it starts: a request to have another node try it may be under way.
-		r := reportOf(s.row, api.InstanceStarting, "it is tried again")
+		r := reportOf(s.row, api.InstanceStarting, "retrying")
 		r.GaveUp = 0
 		if err := a.report(ctx, s.row, r); err != nil {
 			return true, err
@@ -39,7 +39,7 @@ func (a *Agent) resign(ctx context.Context, s *sight) (given bool, err error) {
 		}
 		r := reportOf(s.row, api.InstanceFailed, resignText(policy, orElse(g.failure, g.why)))
 		r.Restarts, r.GaveUp = max(r.Restarts, s.row.Restarts), s.vm.Modified
-		a.log.Warn("a guest ended too often, and is given up", "vm", s.row.VM, "id", s.id, "then", orElse(policy.Then, api.ThenStop))
+		a.log.Warn("VM exceeded its restart limit; giving up", "vm", s.row.VM, "id", s.id, "then", orElse(policy.Then, api.ThenStop))
 		if err := a.report(ctx, s.row, r); err != nil {
 			return true, err
 		}
@@ -56,9 +56,9 @@ func resignText(policy *api.Restart, why string) string {
 	const next = "; start it with: debvisor vm start"
 	switch {
 	case policy.Attempts < 0:
-		return printable(why) + ", and its restart policy starts it not again" + next
+		return printable(why) + ", and its restart policy does not allow restarts" + next
 	case policy.Attempts == 1:
-		return fmt.Sprintf("%s, again after it was started once more within %v", printable(why), policy.Row()) + next
+		return fmt.Sprintf("%s; giving up after 1 restart within %v", printable(why), policy.Row()) + next
 	}
-	return fmt.Sprintf("%s, again after it was started %d times more within %v", printable(why), policy.Attempts, policy.Row()) + next
+	return fmt.Sprintf("%s; giving up after %d restarts within %v", printable(why), policy.Attempts, policy.Row()) + next
 }

@@ -31,7 +31,7 @@ func (a *Agent) shows(vmID string) error {
 		return err
 	}
 	if a.config.Screens == nil {
-		return api.Errorf(api.CodeConflict, "the hypervisor of node %s shows no displays", a.config.Name)
+		return api.Errorf(api.CodeConflict, "the hypervisor on node %s does not support graphical consoles", a.config.Name)
 	}
 	return nil
 }
@@ -39,12 +39,12 @@ func (a *Agent) shows(vmID string) error {
 // runsHere refuses what is asked of a VM that another node owns.
 func (a *Agent) runsHere(vmID string) error {
 	if a.config.Witness {
-		return api.Errorf(api.CodeConflict, "node %s is a witness and runs no guests", a.config.Name)
+		return api.Errorf(api.CodeConflict, "node %s is a witness and does not run VMs", a.config.Name)
 	}
 	row := fsm.Instances.Get(a.view(), vmID)
 	if row == nil || row.Owner != a.config.Name {
-		return api.Errorf(api.CodeNotFound, "does not run on node %s", a.config.Name).On(api.KindInstance, vmID).
-			Do("ask again: it may have moved")
+		return api.Errorf(api.CodeNotFound, "is not running on node %s", a.config.Name).On(api.KindInstance, vmID).
+			Do("retry; the VM may have migrated")
 	}
 	return nil
 }

@@ -49,14 +49,14 @@ func (a *Agent) secretValue(ctx context.Context, vm *api.VM, secret string) (plu
 	}
 	written := api.WrittenSecret(secret)
 	if fsm.Secrets.Get(a.view(), api.Key(vm.Tenant, secret)) == nil {
-		return plugins.SecretValue{}, &waitingError{fmt.Sprintf("the secret %s does not exist; make it: debvisor secret put %s", written, written)}
+		return plugins.SecretValue{}, &waitingError{fmt.Sprintf("secret %s does not exist; create it: debvisor secret put %s", written, written)}
 	}
 	if a.config.Sealed == nil {
-		return plugins.SecretValue{}, api.Errorf(api.CodeUnavailable, "this node cannot ask for secrets")
+		return plugins.SecretValue{}, api.Errorf(api.CodeUnavailable, "this node cannot read secrets")
 	}
 	value, err := a.config.Sealed.Read(ctx, plugins.SecretPlace{Tenant: vm.Tenant, Path: written, VM: vm.ID})
 	if err != nil {
-		return plugins.SecretValue{}, &waitingError{fmt.Sprintf("the secret %s cannot be had: %v", written, err)}
+		return plugins.SecretValue{}, &waitingError{fmt.Sprintf("secret %s is unavailable: %v", written, err)}
 	}
 	return value, nil
 }
@@ -74,7 +74,7 @@ func (a *Agent) changedSecrets(s *sight) []string {
 			version, known = row.Version, true
 		}
 		if known && version != one.Secrets[name] {
-			out = append(out, fmt.Sprintf("the secret %s was changed; at the next start", api.WrittenSecret(name)))
+			out = append(out, fmt.Sprintf("secret %s has changed; at the next start", api.WrittenSecret(name)))
 		}
 	}
 	return out

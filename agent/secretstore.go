@@ -97,7 +97,7 @@ func (a *Agent) storedValue(ctx context.Context, vm *api.VM, secret string, at a
 		a.tellRead(vm, secret, err)
 	}
 	if err != nil {
-		return value, &waitingError{fmt.Sprintf("the secret %s cannot be had: %v", secret, err)}
+		return value, &waitingError{fmt.Sprintf("secret %s is unavailable: %v", secret, err)}
 	}
 	a.secrets.note(storedPlace{vm.Tenant, secret}, value.Version)
 	return value, nil
@@ -117,10 +117,10 @@ func (a *Agent) tellRead(vm *api.VM, secret string, err error) {
 func (a *Agent) storeOf(ctx context.Context, name string) (openStore, error) {
 	row := fsm.SecretStores.Get(a.view(), name)
 	if row == nil {
-		return openStore{}, api.Errorf(api.CodeNotFound, "does not exist").On(api.KindSecretStore, name).Do("see debvisor secret-store list")
+		return openStore{}, api.Errorf(api.CodeNotFound, "does not exist").On(api.KindSecretStore, name).Do("run: debvisor secret-store list")
 	}
 	if a.config.OpenStore == nil || a.config.Credential == nil {
-		return openStore{}, api.Errorf(api.CodeUnavailable, "cannot be asked from this node").On(api.KindSecretStore, name)
+		return openStore{}, api.Errorf(api.CodeUnavailable, "is not accessible from this node").On(api.KindSecretStore, name)
 	}
 	a.secrets.mu.Lock()
 	have, ok := a.secrets.open[name]
@@ -160,7 +160,7 @@ func (a *Agent) credential(ctx context.Context, row *api.SecretStore) ([]byte, e
 			return a.config.Credential(ctx, vm.ID, row)
 		}
 	}
-	return nil, api.Errorf(api.CodeForbidden, "is asked by no VM of this node").On(api.KindSecretStore, row.Name)
+	return nil, api.Errorf(api.CodeForbidden, "is not used by any VM on this node").On(api.KindSecretStore, row.Name)
 }
 
 // closeStore gives back what a store has granted.
@@ -168,7 +168,7 @@ func (a *Agent) closeStore(ctx context.Context, name string, s openStore) {
 	within, cancel := context.WithTimeout(context.WithoutCancel(ctx), storeCloseTimeout)
 	defer cancel()
 	if err := s.store.Close(within); err != nil {
-		a.log.Warn("secret store not left in order: what it granted ends by itself", "store", name, "error", err)
+		a.log.Warn("cannot close secret store session; its token will expire automatically", "store", name, "error", err)
 	}
 }
 
@@ -288,7 +288,7 @@ func (a *Agent) tellTrouble(ctx context.Context, store openStore, name string, p
 		return
 	}
 	store.trouble.said = said
-	a.log.Warn("not known whether a secret was replaced", "store", name, "tenant", place.tenant, "secret", place.secret, "error", err)
+	a.log.Warn("cannot check whether a secret has changed", "store", name, "tenant", place.tenant, "secret", place.secret, "error", err)
 }
 
 // closeStores closes the stores that nobody needs.

@@ -23,7 +23,7 @@ const (
 func (a *Agent) onSnapshots(do do) do {
 	return func(ctx context.Context, o *operation) error {
 		if a.config.Snapshots == nil {
-			return api.Errorf(api.CodeConflict, "the hypervisor of node %s keeps no snapshots", a.config.Name)
+			return api.Errorf(api.CodeConflict, "the hypervisor on node %s does not support snapshots", a.config.Name)
 		}
 		return do(ctx, o)
 	}
@@ -67,7 +67,7 @@ func (a *Agent) snapshotDisk(ctx context.Context, view *fsm.View, vmID string, d
 	}
 	for vm := range fsm.VMs.By(view, "volume", api.Key(volume.Tenant, volume.Name)) {
 		if vm.ID != vmID {
-			return plugins.DiskSpec{}, api.Errorf(api.CodeNotFound, "disk %s (volume %s) belongs to vm %s by now", d.Name, d.Volume, vm.Name)
+			return plugins.DiskSpec{}, api.Errorf(api.CodeNotFound, "disk %s (volume %s) now belongs to vm %s", d.Name, d.Volume, vm.Name)
 		}
 	}
 	source, err := a.volumeSource(ctx, view, volume)
@@ -83,7 +83,7 @@ func (a *Agent) takeSnapshot(ctx context.Context, o *operation) error {
 	row := o.snapshotRow(args.Name)
 	switch {
 	case row == nil:
-		return api.Errorf(api.CodeNotFound, "the snapshot %s was deleted meanwhile", args.Name)
+		return api.Errorf(api.CodeNotFound, "snapshot %s was deleted in the meantime", args.Name)
 	case row.State == api.SnapshotReady && row.Task == "":
 		return nil // what was reported was accepted, and the answer lost
 	}
@@ -102,9 +102,10 @@ func (a *Agent) keepState(ctx context.Context, o *operation, row *api.Snapshot) 
 	lenient := row.Why == api.SnapshotBySchedule
 	if !o.executing() && (row.Memory || row.Quiesced) {
 		if !lenient {
-			return a.dropState(ctx, o, row, spec, api.Errorf(api.CodeConflict, "the guest does not run at the moment").Do("start it, or leave memory and quiesce out"))
+			return a.dropState(ctx, o, row, spec, api.Errorf(api.CodeConflict, "the VM is not running").
+				Do("start the VM, or omit memory and quiesce"))
 		}
-		report.Memory, report.Quiesced, report.Reason, spec.Memory = false, false, "the guest did not run", false
+		report.Memory, report.Quiesced, report.Reason, spec.Memory = false, false, "the VM was not running", false
 	}
 	o.step(ctx, 10, "taking the snapshot")
 	if report.Quiesced {
@@ -156,11 +157,11 @@ func (a *Agent) snapshot(ctx context.Context, o *operation, spec plugins.Snapsho
 // lenient one is taken all the same where they cannot be.
 func (a *Agent) quiesced(ctx context.Context, o *operation, spec plugins.SnapshotSpec, report *fsm.SnapshotReport, lenient bool) error {
 	if a.config.Guests == nil {
-		return api.Errorf(api.CodeConflict, "this node cannot ask guests' agents")
+		return api.Errorf(api.CodeConflict, "this node does not support guest agents")
 	}
 	frozen, err := a.freeze(ctx, spec.DomainID)
 	if err != nil && !lenient {
-		return fmt.Errorf("freeze the guest: %w", err)
+		return fmt.Errorf("freeze guest file systems: %w", err)
 	}
 	if err != nil {
 		report.Quiesced, report.Reason = false, printable("not quiesced: "+err.Error())
@@ -180,7 +181,7 @@ func (a *Agent) quiesced(ctx context.Context, o *operation, spec plugins.Snapsho
 		report.Quiesced, report.Reason = false, "not quiesced: the guest thawed before the snapshot was taken"
 		return nil
 	}
-	return api.Errorf(api.CodeUnavailable, "the guest thawed before the snapshot was taken").Do("try again when the node has less to do")
+	return api.Errorf(api.CodeUnavailable, "the guest thawed before the snapshot was taken").Do("retry when the node is less busy")
 }
 
 // freeze writes down that the guest may be frozen, and freezes it. What a former
@@ -224,11 +225,11 @@ func (a *Agent) dropState(ctx context.Context, o *operation, row *api.Snapshot, 
 	within, cancel := context.WithTimeout(context.WithoutCancel(ctx), actTimeout)
 	defer cancel()
 	if err := a.config.Snapshots.DeleteSnapshot(within, spec); err != nil {
-		a.log.Warn("rest of a snapshot not removed", "snapshot", row.Name, "error", err)
+		a.log.Warn("cannot clean up incomplete snapshot", "snapshot", row.Name, "error", err)
 		return why // its row stays, to be deleted
 	}
 	if err := a.proposeSnapshot(within, fsm.ForgetSnapshot.Entry(a.snapshotReport(o, row))); err != nil {
-		a.log.Debug("snapshot not forgotten", "snapshot", row.Name, "error", err)
+		a.log.Debug("cannot remove snapshot record", "snapshot", row.Name, "error", err)
 	}
 	return why
 }
@@ -273,7 +274,7 @@ func (a *Agent) revertSnapshot(ctx context.Context, o *operation) error {
 	}
 	row := o.snapshotRow(args.Name)
 	if row == nil {
-		return api.Errorf(api.CodeNotFound, "the snapshot %s was deleted meanwhile", args.Name)
+		return api.Errorf(api.CodeNotFound, "snapshot %s was deleted in the meantime", args.Name)
 	}
 	spec, err := a.snapshotSpec(ctx, o, row, false)
 	if err != nil {
@@ -302,7 +303,7 @@ func (a *Agent) putBack(ctx context.Context, o *operation, row *api.Snapshot, sp
 		return err
 	}
 	if o.executing() {
-		o.step(ctx, 10, "stopping the guest")
+		o.step(ctx, 10, "stopping the VM")
 		if _, err := a.stop(ctx, o.id, 0); err != nil {
 			return err
 		}
@@ -311,15 +312,15 @@ func (a *Agent) putBack(ctx context.Context, o *operation, row *api.Snapshot, sp
 	if safety != "" {
 		switch before := o.snapshotRow(safety); {
 		case before == nil:
-			return api.Errorf(api.CodeConflict, "the snapshot %s, to be taken before, was deleted", safety)
+			return api.Errorf(api.CodeConflict, "safety snapshot %s was deleted", safety)
 		case before.State == api.SnapshotCreating:
 			if err := a.keepState(ctx, o, before); err != nil {
-				return fmt.Errorf("take the snapshot before: %w", err)
+				return fmt.Errorf("take safety snapshot: %w", err)
 			}
 			return errAgain
 		}
 	}
-	o.step(ctx, 40, "putting the disks back")
+	o.step(ctx, 40, "rolling back the disks")
 	// Not broken off: disks at different times are no use to anybody. Some stores
 	// copy everything that differs.
 	within, cancel := context.WithTimeout(context.WithoutCancel(ctx), revertTimeout)
@@ -329,7 +330,7 @@ func (a *Agent) putBack(ctx context.Context, o *operation, row *api.Snapshot, sp
 	if err != nil {
 		return err
 	}
-	o.step(ctx, 70, "restoring the definition")
+	o.step(ctx, 70, "restoring the configuration")
 	if err := a.proposeSnapshot(within, restore); err != nil {
 		return err
 	}
@@ -355,7 +356,7 @@ func (a *Agent) continueGuest(ctx context.Context, o *operation, spec plugins.Sn
 	if !o.vm.On() {
 		return nil // stopped by force meanwhile
 	}
-	o.step(ctx, 80, "restoring the guest's memory")
+	o.step(ctx, 80, "restoring the VM's memory")
 	within, cancel := context.WithTimeout(ctx, memoryTimeout)
 	defer cancel()
 	var err error
@@ -384,7 +385,7 @@ func (a *Agent) continueGuest(ctx context.Context, o *operation, spec plugins.Sn
 // what a revert left that was given up.
 func (a *Agent) settleRevert(ctx context.Context, s *sight) error {
 	if t := fsm.Reverting(s.view, api.Key(s.vm.Tenant, s.vm.Name)); t != nil && !t.StartedAt.IsZero() {
-		return &waitingError{"is being reverted to a snapshot, by task " + t.Name}
+		return &waitingError{"is being rolled back to a snapshot by task " + t.Name}
 	}
 	if a.config.Snapshots == nil {
 		return nil
@@ -435,7 +436,7 @@ func (a *Agent) pruneVolumes(ctx context.Context, s *sight) {
 		err = a.config.Snapshots.PruneSnapshots(within, []plugins.DiskSpec{disk}, keptIn(s.view, id))
 		cancel()
 		if err != nil {
-			a.log.Warn("snapshots of a deleted VM are left in a volume", "volume", id, "error", err)
+			a.log.Warn("cannot remove snapshots of a deleted VM from a volume", "volume", id, "error", err)
 		}
 	}
 }

@@ -12,7 +12,7 @@ import (
 // What a guest shows that its storage stopped, and when it is tried again.
 const (
 	reasonIOError  = "i/o error" // as every hypervisor names it
-	pausedForSpace = "its storage took no more writes: a pool is full, or has a fault; it goes on by itself when there is space again"
+	pausedForSpace = "a write failed because a pool is full or has an error; the VM resumes automatically when space is available"
 	resumeAgain    = 15 * time.Second
 	resumeFreeMin  = 64 * api.MiB // that must be free above the reserve
 )
@@ -31,9 +31,9 @@ func (a *Agent) watchSpace(view *fsm.View, status *api.PoolStatus) {
 	status.Warning = status.Pressure(fsm.Settings(view), before)
 	switch {
 	case status.Warning != "" && before == "":
-		a.log.Warn("a pool fills up", "pool", status.Pool, "used_percent", status.UsedPercent(), "warning", status.Warning)
+		a.log.Warn("pool is filling up", "pool", status.Pool, "used_percent", status.UsedPercent(), "warning", status.Warning)
 	case status.Warning == "" && before != "":
-		a.log.Info("a pool has space again", "pool", status.Pool, "used_percent", status.UsedPercent())
+		a.log.Info("pool has enough free space again", "pool", status.Pool, "used_percent", status.UsedPercent())
 	}
 }
 
@@ -71,7 +71,7 @@ func (a *Agent) resumeGuest(ctx context.Context, s *sight) error {
 			return err // it is looked at again
 		}
 	}
-	a.log.Info("letting a guest go on that waited for space", "vm", s.row.VM, "id", s.id)
+	a.log.Info("resuming a VM that was paused for lack of space", "vm", s.row.VM, "id", s.id)
 	if s.domain.Guarded {
 		a.config.Supervisor.Tell(supervisor.Unpause{VM: s.id, Gen: s.domain.Gen}) // which alone knows whether it may
 		return nil

@@ -72,10 +72,11 @@ func (k *keeper) renewTimes() error {
 			return nil
 		}
 		if !now.idle {
-			a.log.Warn("the times of failover are others than this node has registered with: they count once no guest runs under its lease", "registered_expiry", registered.Expiry, "expiry", s.Expiry)
+			a.log.Warn("failover timings have changed; they take effect once no VM with lease-based HA runs on this node", "registered_expiry",
+				registered.Expiry, "expiry", s.Expiry)
 			return nil
 		}
-		a.log.Info("registering again, with other times of failover", "epoch", epoch, "expiry", s.Expiry, "class", s.Class)
+		a.log.Info("registering again with new failover timings", "epoch", epoch, "expiry", s.Expiry, "class", s.Class)
 		return k.step(lease.Outdated{})
 	}
 	return nil

@@ -63,7 +63,7 @@ func (a *Agent) startGuest(ctx context.Context, s *sight) verdict {
 	s.guest.delay(s.row, s.vm, now)
 	if s.guest.failure != err.Error() {
 		s.guest.failure = err.Error()
-		a.log.Error("guest not started", "vm", s.row.VM, "id", s.id, "error", err)
+		a.log.Error("cannot start VM", "vm", s.row.VM, "id", s.id, "error", err)
 	}
 	a.releaseRestarts(ctx, s, err)
 	if reported := a.report(ctx, s.row, reportOf(s.row, api.InstanceFailed, printable(err.Error()))); reported != nil {
@@ -86,7 +86,7 @@ func (a *Agent) tryStart(ctx context.Context, s *sight, start func(context.Conte
 		return err
 	}
 	a.interruptReader(ctx, s.id)
-	release, holder := a.claims.takeSoon(ctx, "vm "+s.row.VM+" starts", volumes...)
+	release, holder := a.claims.takeSoon(ctx, "vm "+s.row.VM+" is starting", volumes...)
 	if release == nil {
 		return &waitingError{"a volume is in use: " + holder}
 	}
@@ -114,7 +114,7 @@ func (a *Agent) tryStart(ctx context.Context, s *sight, start func(context.Conte
 	if err := cmp.Or(a.protect(ctx), a.confirmPlan(ctx, s)); err != nil {
 		return err
 	}
-	a.log.Info("starting guest", "vm", s.row.VM, "id", s.id, "gen", s.row.Gen)
+	a.log.Info("starting VM", "vm", s.row.VM, "id", s.id, "gen", s.row.Gen)
 	within, cancel := context.WithTimeout(ctx, s.startTimeout())
 	defer cancel()
 	switch {
@@ -129,7 +129,7 @@ func (a *Agent) tryStart(ctx context.Context, s *sight, start func(context.Conte
 		return err
 	}
 	if err != nil {
-		return fmt.Errorf("start guest: %w", err)
+		return fmt.Errorf("start VM: %w", err)
 	}
 	// Volumes of an earlier start are free once the new guest runs without them.
 	opened := next.Opening
@@ -171,7 +171,8 @@ func (a *Agent) mayStart(ctx context.Context, s *sight) error {
 			err = a.barrier(within)
 		})
 		if err != nil {
-			return &waitingError{fmt.Sprintf("gen %d ran here, this node's copy of the cluster's state says %d: waiting for the leader", one.Gen, s.row.Gen)}
+			return &waitingError{fmt.Sprintf("waiting for the leader: generation %d ran here, but this node's cluster state is at generation %d",
+				one.Gen, s.row.Gen)}
 		}
 		if !a.still(s) {
 			return errAgain
@@ -182,7 +183,7 @@ func (a *Agent) mayStart(ctx context.Context, s *sight) error {
 	}
 	// Nobody says that this node was not given up meanwhile: then the VM may run elsewhere.
 	if why := a.mayHaveLeft(s); why != "" {
-		return &leaselessError{waitingError{"waits until this node's lease is renewed: " + why}}
+		return &leaselessError{waitingError{"waiting for this node's lease to be renewed: " + why}}
 	}
 	return nil
 }
@@ -194,7 +195,7 @@ func (a *Agent) mayHaveLeft(s *sight) string {
 		return why
 	}
 	if one, known := a.records.find(s.id); !a.isSynced() && (one.Moving || !known && !s.executing()) {
-		return "this machine has no record that it ran here last, and another one may have it by now"
+		return "this node has no record that the VM last ran here, so another node may be running it"
 	}
 	return ""
 }
@@ -206,10 +207,10 @@ func mayBeElsewhere(view *fsm.View, vm *api.VM) string {
 		return why
 	}
 	if disk := sharedDisk(view, vm); disk != "" {
-		return fmt.Sprintf("other nodes see its disk %s, and one of them may run it by now", disk)
+		return fmt.Sprintf("its disk %s is on shared storage, so another node may be running it", disk)
 	}
 	if len(vm.Disks) == 0 {
-		return "it has no disk that only this node has, and another one may run it by now"
+		return "it has no local disk, so another node may be running it"
 	}
 	return ""
 }
@@ -219,7 +220,7 @@ func underFailover(ha string) string {
 	if ha == "" || ha == api.HANone {
 		return ""
 	}
-	return fmt.Sprintf("it is under failover (ha = %s), and another node may run it by now", ha)
+	return fmt.Sprintf("it has HA enabled (ha = %s), so another node may be running it", ha)
 }
 
 // sharedDisk is a disk of the VM that other nodes can write to; empty: there is none.
@@ -247,7 +248,7 @@ func (a *Agent) reopen(ctx context.Context, s *sight) time.Duration {
 		if err == nil {
 			return 0
 		}
-		a.log.Debug("guest not guarded by its storage yet", "vm", s.row.VM, "id", s.id, "error", err)
+		a.log.Debug("storage fencing is not active for the VM yet", "vm", s.row.VM, "id", s.id, "error", err)
 	}
 	return a.config.Timings.Measure
 }
@@ -379,12 +380,12 @@ func (a *Agent) diskSource(ctx context.Context, s *sight, d api.Disk) (plugins.S
 	case here == nil:
 		return plugins.Source{}, "", &waitingError{fmt.Sprintf("volume %s has no copy on this node", key)}
 	case here.State == api.ReplicaFailed:
-		return plugins.Source{}, "", &waitingError{fmt.Sprintf("volume %s could not be made: %s", key, here.Reason)}
+		return plugins.Source{}, "", &waitingError{fmt.Sprintf("volume %s could not be created: %s", key, here.Reason)}
 	case here.State == api.ReplicaLost:
 		return plugins.Source{}, "", api.Errorf(api.CodeNotFound, "is lost: %s", here.Reason).On(api.KindVolume, key).
-			Do("put its file back in the pool, or join the node that has it; the volume then becomes ready")
+			Do("restore its file to the pool, or join the node that has it; the volume then becomes ready")
 	case here.State != api.ReplicaReady:
-		return plugins.Source{}, "", &waitingError{fmt.Sprintf("volume %s is being made", key)}
+		return plugins.Source{}, "", &waitingError{fmt.Sprintf("volume %s is being created", key)}
 	}
 	if clone := pendingClone(s.view, volume); clone != nil {
 		a.guests.wait(s.id, clone.ID)
@@ -422,7 +423,7 @@ func (a *Agent) bringImage(ctx context.Context, s *sight, name string) (plugins.
 	}
 	stored, err := a.ensureImage(ctx, image, fsm.DefaultPool)
 	if err != nil {
-		return stored, fmt.Errorf("bring image %s: %w", key, err)
+		return stored, fmt.Errorf("fetch image %s: %w", key, err)
 	}
 	return stored, nil
 }

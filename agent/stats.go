@@ -106,7 +106,7 @@ func (a *Agent) meter(ctx context.Context) error {
 			a.stats.take(began, a.config.Clock().Sub(began), sample)
 		case ctx.Err() == nil && complaint != err.Error():
 			complaint = err.Error()
-			a.log.Warn("statistics not read", "error", err)
+			a.log.Warn("cannot read metrics", "error", err)
 		}
 		select {
 		case <-ctx.Done():
@@ -177,11 +177,12 @@ func (a *Agent) NodeStats(q api.StatsQuery) (*api.NodeStats, error) {
 // readLately refuses figures that are no longer the present.
 func (a *Agent) readLately() error {
 	if a.config.Witness || a.config.Meter == nil {
-		return api.Errorf(api.CodeConflict, "node %s keeps no statistics", a.config.Name)
+		return api.Errorf(api.CodeConflict, "node %s does not collect metrics", a.config.Name)
 	}
 	age := a.config.Clock().Sub(a.stats.at)
 	if a.stats.at.IsZero() || age > sampleAgeMax*a.config.Timings.Sample {
-		return api.Errorf(api.CodeUnavailable, "node %s has not read its counters lately", a.config.Name).Do("see whether its hypervisor works: debvisor node show %s", a.config.Name)
+		return api.Errorf(api.CodeUnavailable, "node %s has no recent metrics", a.config.Name).Do("check its hypervisor: debvisor node show %s",
+			a.config.Name)
 	}
 	return nil
 }
@@ -226,12 +227,12 @@ func (a *Agent) VM(ctx context.Context, vmID string, q api.StatsQuery) (*api.VMS
 			return v, err
 		}
 		if row := fsm.Instances.Get(a.view(), vmID); row == nil || row.State != api.InstanceRunning {
-			return nil, api.Errorf(api.CodeConflict, "does not execute, and has not in the last hour").On(api.KindInstance, vmID).Do("start the VM")
+			return nil, api.Errorf(api.CodeConflict, "has not been running in the last hour").On(api.KindInstance, vmID).Do("start the VM")
 		}
 		select {
 		case <-a.stats.next():
 		case <-ctx.Done():
-			return nil, api.Errorf(api.CodeUnavailable, "node %s has not read the guest's counters yet", a.config.Name).Do("try again")
+			return nil, api.Errorf(api.CodeUnavailable, "node %s has no metrics for the VM yet", a.config.Name).Do("retry")
 		}
 	}
 }
@@ -252,7 +253,7 @@ func (a *Agent) guestStats(vmID string, q api.StatsQuery) (v *api.VMStats, known
 	}
 	out, ok := a.vmStats(view, vmID, g)
 	if !ok {
-		return nil, true, api.Errorf(api.CodeNotFound, "there is no such VM").On(api.KindInstance, vmID)
+		return nil, true, api.Errorf(api.CodeNotFound, "the VM does not exist").On(api.KindInstance, vmID)
 	}
 	if !g.at.Equal(s.at) { // it stopped: that is what it does now
 		out.Now, out.Disks, out.NICs = api.VMUsage{At: s.at.UTC().Truncate(time.Second)}, nil, nil

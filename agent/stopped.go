@@ -57,7 +57,7 @@ func (a *Agent) ended(ctx context.Context, id string) error {
 func (a *Agent) atRest(ctx context.Context, vm *api.VM) error {
 	err := a.ended(ctx, vm.ID)
 	if errors.Is(err, errAgain) {
-		return api.Errorf(api.CodeUnavailable, "its guest has not ended yet").On(api.KindVM, api.Key(vm.Tenant, vm.Name))
+		return api.Errorf(api.CodeUnavailable, "has not stopped yet").On(api.KindVM, api.Key(vm.Tenant, vm.Name))
 	}
 	return err
 }

@@ -38,7 +38,7 @@ const (
 
 // What an instance says of a guest under the lease.
 const (
-	reasonFrozen = "frozen: this node could not renew its lease; it goes on here if it can in time"
+	reasonFrozen = "frozen: this node could not renew its lease; the VM resumes here if the lease is renewed in time"
 )
 
 // underway is the guests under the lease that are being started: from before the
@@ -86,7 +86,7 @@ func (a *Agent) awaitSupervisor(ctx context.Context) (supervisor.Status, error) 
 		return supervisor.Status{}, nil
 	}
 	return awaitStatus(ctx, a.config.Supervisor, func() {
-		a.log.Error("the supervisor of this node does not answer: start it; until then this node does not register")
+		a.log.Error("the supervisor is not responding; this node cannot register until you start it")
 	})
 }
 
@@ -198,7 +198,7 @@ func (a *Agent) allGone(ctx context.Context) bool {
 		}
 		left++
 		if lease.Stray(lease.Here, guards(status), d.ID, d.Gen) {
-			a.log.Warn("ending a guest under the lease that nobody guards", "id", d.ID, "gen", d.Gen)
+			a.log.Warn("force stopping an unsupervised HA VM", "id", d.ID, "gen", d.Gen)
 			_, _ = a.stop(ctx, d.ID, 0) // the next look tells whether it is gone
 		}
 	}
@@ -207,7 +207,7 @@ func (a *Agent) allGone(ctx context.Context) bool {
 
 // errNotSynced refuses to start what may be another node's by now. That the lease is renewed
 // says nothing about this node's replica: the leader answers for its own.
-var errNotSynced = &waitingError{"waits: this node does not know yet what the cluster decided while it was away"}
+var errNotSynced = &waitingError{"waiting for this node to catch up with the cluster state"}
 
 // mayRun asks the rules whether a guest may be started under the lease.
 func (a *Agent) mayRun(row *api.Instance, accepted uint64) error {
@@ -230,7 +230,7 @@ func (a *Agent) mayRun(row *api.Instance, accepted uint64) error {
 // supervisor lets it go on, if the same still holds once it has come into being.
 func (a *Agent) startGuarded(ctx context.Context, s *sight, spec plugins.DomainSpec, start func(context.Context, plugins.DomainSpec) error) error {
 	if a.config.Supervisor == nil || a.config.Guarding == nil {
-		return errors.New("this node has no supervisor, and was given a guest to be run under its lease")
+		return errors.New("this node has no supervisor, so it cannot run a VM with lease-based HA")
 	}
 	a.underway.begin(s.id, s.row.Gen)
 	defer a.underway.end(s.id)
@@ -242,7 +242,7 @@ func (a *Agent) startGuarded(ctx context.Context, s *sight, spec plugins.DomainS
 	defer cancel()
 	reach := a.config.Guarding.Reach(s.id, s.row.Gen)
 	if err := a.config.Supervisor.Guard(within, g, reach.Monitor, reach.Cell); err != nil {
-		return &waitingError{"waits for the supervisor: " + printable(err.Error())}
+		return &waitingError{"waiting for the supervisor: " + printable(err.Error())}
 	}
 	if err := a.limitGuard(ctx, s.id, s.row.Gen); err != nil {
 		return &waitingError{err.Error()}
@@ -280,14 +280,14 @@ func (a *Agent) endStray(ctx context.Context, s *sight) (ended bool, err error) 
 	}
 	if s.domain.Guarded {
 		if a.config.Supervisor == nil {
-			return false, errors.New("this node has no supervisor, and a guest that runs under its lease")
+			return false, errors.New("this node has no supervisor, but is running a VM with lease-based HA")
 		}
 		status, ok := a.config.Supervisor.Status()
 		if !ok || !lease.Stray(lease.Here, guards(status), s.id, s.domain.Gen) {
 			return false, nil
 		}
 	}
-	a.log.Warn("ending a guest that runs without its guard", "vm", s.row.VM, "id", s.id, "gen", s.domain.Gen)
+	a.log.Warn("force stopping an HA VM that is running without supervision", "vm", s.row.VM, "id", s.id, "gen", s.domain.Gen)
 	if _, err := a.stop(ctx, s.id, 0); err != nil {
 		return true, err
 	}

@@ -28,17 +28,17 @@ func (a *Agent) reconcileTask(ctx context.Context, name string) error {
 		return a.reconcileVolumeTask(ctx, view, t)
 	}
 	if !known || verb.At != api.TaskAtOwner {
-		return a.finish(ctx, t, api.TaskFailed, api.Errorf(api.CodeInvalid, "a node cannot carry out %q", t.Verb))
+		return a.finish(ctx, t, api.TaskFailed, api.Errorf(api.CodeInvalid, "a node cannot run task %q", t.Verb))
 	}
 	vm := fsm.VMs.Get(view, t.Object)
 	if vm == nil {
-		return a.finish(ctx, t, api.TaskFailed, api.Errorf(api.CodeNotFound, "does not exist any more").On(api.KindVM, t.Object))
+		return a.finish(ctx, t, api.TaskFailed, api.Errorf(api.CodeNotFound, "no longer exists").On(api.KindVM, t.Object))
 	}
 	if drilled(t) {
 		return nil
 	}
 	if row := fsm.Instances.Get(view, vm.ID); row == nil || row.Owner != a.config.Name {
-		return a.release(ctx, t, api.Errorf(api.CodeConflict, "is not on node %s any more", a.config.Name).On(api.KindVM, t.Object))
+		return a.release(ctx, t, api.Errorf(api.CodeConflict, "is no longer on node %s", a.config.Name).On(api.KindVM, t.Object))
 	}
 	if a.long[t.Verb] {
 		return a.operate(ctx, keyTask+name, &operation{a: a, view: view, task: t}, a.nodeHandlers[t.Verb])
@@ -119,7 +119,7 @@ func (a *Agent) restart(ctx context.Context, j job, s *sight, t *api.Task) (busy
 	var args restartArgs
 	if len(t.Args) > 0 {
 		if err := json.Unmarshal(t.Args, &args); err != nil {
-			return false, a.finish(ctx, t, api.TaskFailed, api.Invalid("args", "is not understood: %v", err).Allow(`{"force": true}`))
+			return false, a.finish(ctx, t, api.TaskFailed, api.Invalid("args", "cannot be parsed: %v", err).Allow(`{"force": true}`))
 		}
 	}
 	one, _ := a.records.find(s.id)
@@ -139,7 +139,7 @@ func (a *Agent) restart(ctx context.Context, j job, s *sight, t *api.Task) (busy
 		s.guest.notBefore = time.Time{} // whoever asks does not wait for a backoff
 	}
 	if old {
-		if err := a.progress(ctx, t, 10, "stopping the guest"); err != nil {
+		if err := a.progress(ctx, t, 10, "stopping the VM"); err != nil {
 			return true, err
 		}
 		grace := a.config.Timings.StopGrace
@@ -150,7 +150,7 @@ func (a *Agent) restart(ctx context.Context, j job, s *sight, t *api.Task) (busy
 			return true, err
 		}
 		if s.guest.ending != "" {
-			if err := a.progress(ctx, t, 50, "the guest was "+s.guest.ending); err != nil {
+			if err := a.progress(ctx, t, 50, "the VM was "+s.guest.ending); err != nil {
 				return true, err
 			}
 		}
@@ -173,7 +173,7 @@ func (a *Agent) releaseRestarts(ctx context.Context, s *sight, why error) {
 	for _, t := range a.tasksFor(s, api.TaskRestart) {
 		reason := api.Errorf(api.CodeUnavailable, "%s", printable(why.Error())).On(api.KindVM, s.row.VM)
 		if err := a.release(ctx, t, reason); err != nil {
-			a.log.Debug("task not released", "task", t.Name, "error", err)
+			a.log.Debug("cannot release task", "task", t.Name, "error", err)
 		}
 	}
 }
@@ -181,9 +181,9 @@ func (a *Agent) releaseRestarts(ctx context.Context, s *sight, why error) {
 // finishRestarts ends restarts of a VM that was switched off meanwhile.
 func (a *Agent) finishRestarts(ctx context.Context, s *sight) error {
 	for _, t := range a.tasksFor(s, api.TaskRestart) {
-		reason := api.Errorf(api.CodeConflict, "was switched off meanwhile").On(api.KindVM, s.row.VM)
+		reason := api.Errorf(api.CodeConflict, "was powered off in the meantime").On(api.KindVM, s.row.VM)
 		if err := a.finish(ctx, t, api.TaskCancelled, reason); err != nil {
-			return fmt.Errorf("end restart: %w", err)
+			return fmt.Errorf("finish restart: %w", err)
 		}
 	}
 	return nil

@@ -32,25 +32,25 @@ func (a *Agent) makeTemplate(ctx context.Context, o *operation) error {
 	}
 	vm := fsm.VMs.Get(o.view, o.task.Object)
 	if vm == nil {
-		return api.Errorf(api.CodeNotFound, "does not exist any more").On(api.KindVM, o.task.Object)
+		return api.Errorf(api.CodeNotFound, "no longer exists").On(api.KindVM, o.task.Object)
 	}
 	switch {
 	case args.Snapshot != "":
 	case vm.On():
-		return api.Errorf(api.CodeConflict, "was started meanwhile").On(api.KindVM, o.task.Object).Do("stop it and try again")
+		return api.Errorf(api.CodeConflict, "was started in the meantime").On(api.KindVM, o.task.Object).Do("stop the VM and retry")
 	case o.executing():
 		return api.Errorf(api.CodeUnavailable, "is still shutting down").On(api.KindVM, o.task.Object)
 	}
 	disk, ok := vm.Disk(args.Disk)
 	volume := fsm.Volumes.Get(o.view, api.Key(vm.Tenant, disk.Volume))
 	if !ok || volume == nil {
-		return api.Invalid("disk", "%q is no disk of the VM any more", args.Disk).On(api.KindVM, o.task.Object)
+		return api.Invalid("disk", "the VM no longer has disk %q", args.Disk).On(api.KindVM, o.task.Object)
 	}
 	of := plugins.VolumeAt{ID: volume.ID}
 	if args.Snapshot != "" {
 		s := fsm.Snapshots.Get(o.view, api.Key(vm.Tenant, api.SnapshotName(vm.Name, args.Snapshot)))
 		if s == nil {
-			return api.Errorf(api.CodeNotFound, "snapshot %s does not exist any more", args.Snapshot).On(api.KindVM, o.task.Object)
+			return api.Errorf(api.CodeNotFound, "snapshot %s no longer exists", args.Snapshot).On(api.KindVM, o.task.Object)
 		}
 		of.Moment = s.ID
 	}
@@ -74,7 +74,7 @@ func (a *Agent) imageOf(ctx context.Context, o *operation, volume *api.Volume, d
 	}
 	maker := a.config.Templates[a.driver(o.view, into)]
 	if maker == nil {
-		return api.Errorf(api.CodeConflict, "makes no images of its volumes").On(api.KindPool, into)
+		return api.Errorf(api.CodeConflict, "cannot create images from its volumes").On(api.KindPool, into)
 	}
 	o.step(ctx, 1, "copying disk "+disk)
 	id := uuid.NewSHA1(templateSpace(), []byte(o.task.Name)).String()
@@ -114,6 +114,6 @@ func (a *Agent) dropTemplate(ctx context.Context, o *operation, pool, id string)
 		err = storage.DeleteImage(within, spec, id)
 	}
 	if err != nil {
-		a.log.Warn("the file of a template that was given up stays", "task", o.task.Name, "image", id, "error", err)
+		a.log.Warn("cannot remove the file of an aborted template", "task", o.task.Name, "image", id, "error", err)
 	}
 }

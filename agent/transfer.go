@@ -112,7 +112,7 @@ func (a *Agent) transferred(id string) (*api.Volume, plugins.Transfers, plugins.
 	_, pool, err := a.pool(view, volume.Pool)
 	store := a.config.Transfers[a.driver(view, volume.Pool)]
 	if err == nil && store == nil {
-		err = api.Errorf(api.CodeConflict, "its driver copies no volumes between nodes").On(api.KindPool, volume.Pool)
+		err = api.Errorf(api.CodeConflict, "its driver cannot copy volumes between nodes").On(api.KindPool, volume.Pool)
 	}
 	return volume, store, pool, err
 }
@@ -149,7 +149,7 @@ func (s transferStream) Write(p []byte) (int, error) { return brokenOff(s.conn.W
 
 func brokenOff(n int, err error) (int, error) {
 	if err != nil {
-		return n, api.Errorf(api.CodeUnavailable, "the stream of the migration broke: %v", err).Do("it is tried again")
+		return n, api.Errorf(api.CodeUnavailable, "the migration stream failed: %v", err).Do("it will be retried automatically")
 	}
 	return n, nil
 }

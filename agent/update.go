@@ -45,7 +45,7 @@ func (a *Agent) updateGuest(ctx context.Context, s *sight) (v verdict, busy bool
 	}
 	if s.guest.updateError != err.Error() {
 		s.guest.updateError = err.Error()
-		a.log.Warn("guest not updated", "vm", s.row.VM, "id", s.id, "error", err)
+		a.log.Warn("cannot update VM", "vm", s.row.VM, "id", s.id, "error", err)
 	}
 	return verdict{err: a.report(ctx, s.row, a.runningReport(s)), after: max(time.Second, s.guest.updateAfter.Sub(now))}, true
 }
@@ -80,11 +80,11 @@ func (a *Agent) tryUpdate(ctx context.Context, s *sight) error {
 	if err := a.protect(ctx); err != nil {
 		return err
 	}
-	a.log.Info("updating guest", "vm", s.row.VM, "id", s.id, "revision", s.vm.Modified)
+	a.log.Info("updating VM", "vm", s.row.VM, "id", s.id, "revision", s.vm.Modified)
 	within, cancel := context.WithTimeout(ctx, actTimeout)
 	defer cancel()
 	if err := a.config.Updater.Update(within, spec); err != nil {
-		return fmt.Errorf("update guest: %w", err)
+		return fmt.Errorf("update VM: %w", err)
 	}
 	return nil
 }

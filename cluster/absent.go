@@ -46,7 +46,7 @@ func (a *absentees) withhold(id raft.ServerID, term uint64, failure error) error
 	for a.awaited(id, term) {
 		time.Sleep(absentPoll)
 	}
-	return fmt.Errorf("%v ago, when it went away: %w", time.Since(since).Round(time.Millisecond), failure)
+	return fmt.Errorf("failed %v ago, when the node went away: %w", time.Since(since).Round(time.Millisecond), failure)
 }
 
 func (a *absentees) awaited(id raft.ServerID, term uint64) bool {

@@ -133,7 +133,7 @@ func (s *Server) backupState(ctx context.Context, out *backupWriter) (uint64, er
 	}
 	list, err := s.snaps.List()
 	if err != nil || len(list) == 0 {
-		return 0, errors.Join(err, errors.New("no snapshot is there to be copied"))
+		return 0, errors.Join(err, errors.New("there is no Raft snapshot to copy"))
 	}
 	_, content, err := s.snaps.Open(list[0].ID)
 	if err != nil {
@@ -160,7 +160,8 @@ func (s *Server) backupJournal(ctx context.Context, out *backupWriter, after, th
 		return err
 	}
 	if _, _, missing := s.journal.Gap(); missing {
-		return api.Errorf(api.CodeUnavailable, "the journal of this node is being completed from its peers").Do("back up another node, or try again in a moment")
+		return api.Errorf(api.CodeUnavailable, "this node is still fetching its audit log from other nodes").
+			Do("back up another node, or retry shortly")
 	}
 	for {
 		raw, more, err := s.journal.Raw(ctx, after, through, journalPage)
@@ -238,7 +239,7 @@ func VerifyBackup(r io.Reader, passphrase string) (BackupInfo, error) {
 		},
 		record: func(index uint64, hash api.Hash, canonical []byte) error {
 			if api.ChainHash(head, canonical) != hash {
-				return fmt.Errorf("the journal record at index %d does not follow from the one before it", index)
+				return fmt.Errorf("the audit log's hash chain is broken at index %d", index)
 			}
 			head, info.Records = hash, info.Records+1
 			return nil
@@ -246,7 +247,7 @@ func VerifyBackup(r io.Reader, passphrase string) (BackupInfo, error) {
 		ring: parseRing,
 	})
 	if err == nil && head != chain {
-		err = badBackup("its journal does not end where its state is")
+		err = badBackup("its audit log does not match its state")
 	}
 	return info, err
 }
@@ -260,7 +261,7 @@ func badBackup(format string, args ...any) *api.Error {
 func readBackup(r io.Reader, passphrase string, sink backupSink) error {
 	identity, err := age.NewScryptIdentity(passphrase)
 	if err != nil {
-		return api.Invalid("passphrase", "is missing")
+		return api.Invalid("passphrase", "is required")
 	}
 	identity.SetMaxWorkFactor(scryptWorkLimit)
 	// Earlier releases took the byte order mark of a passphrase file as part of the passphrase.
@@ -272,20 +273,20 @@ func readBackup(r io.Reader, passphrase string, sink backupSink) error {
 	plain, err := age.Decrypt(r, identity, marked)
 	if err != nil {
 		if _, ok := errors.AsType[*age.NoIdentityMatchError](err); ok {
-			return api.Invalid("passphrase", "does not open this backup").Do("use the passphrase that the backup was made with")
+			return api.Invalid("passphrase", "is incorrect for this backup").Do("use the passphrase that the backup was created with")
 		}
 		return badBackup("%v", err)
 	}
 	in := &backupReader{r: bufio.NewReaderSize(plain, backupPiece), sum: sha256.New()}
 	if magic := in.raw(len(backupMagic)); string(magic) != backupMagic {
-		return badBackup("it does not begin as one")
+		return badBackup("it is not a debvisor cluster backup")
 	}
 	if err := in.parts(sink); err != nil {
 		if _, ok := errors.AsType[*api.Error](err); ok {
 			return err
 		}
 		if _, ok := errors.AsType[syscall.Errno](err); ok {
-			return api.Errorf(api.CodeUnavailable, "%v", err).Do("see whether that disk is full or fails, and try again")
+			return api.Errorf(api.CodeUnavailable, "%v", err).Do("check whether that disk is full or failing, and retry")
 		}
 		return badBackup("%v", err)
 	}
@@ -317,14 +318,14 @@ func (b *backupReader) advance() error {
 	head := b.raw(5)
 	size := binary.BigEndian.Uint32(head[1:])
 	if b.err == nil && size > backupFrameMax {
-		b.err = fmt.Errorf("a frame of %d bytes", size)
+		b.err = fmt.Errorf("oversized frame of %d bytes", size)
 	}
 	if b.err != nil {
-		return fmt.Errorf("it is cut short or damaged: %w", b.err)
+		return fmt.Errorf("it is truncated or corrupt: %w", b.err)
 	}
 	b.kind, b.body = head[0], b.raw(int(size))
 	if b.err != nil {
-		return fmt.Errorf("it is cut short or damaged: %w", b.err)
+		return fmt.Errorf("it is truncated or corrupt: %w", b.err)
 	}
 	return nil
 }
@@ -335,19 +336,19 @@ func (b *backupReader) parts(sink backupSink) error {
 	}
 	var info BackupInfo
 	if b.kind != frameInfo || json.Unmarshal(b.body, &info) != nil {
-		return errors.New("it does not say what it is")
+		return errors.New("its header is missing")
 	}
 	if err := errors.Join(sink.info(info), b.advance()); err != nil {
 		return err
 	}
 	if b.kind != frameAuthority {
-		return errors.New("it holds no CA")
+		return errors.New("it contains no CA")
 	}
 	if err := errors.Join(sink.authority(b.body), b.advance()); err != nil {
 		return err
 	}
 	if b.kind != frameSnapshot {
-		return errors.New("it holds no state")
+		return errors.New("it contains no cluster state")
 	}
 	if err := sink.snapshot(&pieces{b: b}); err != nil {
 		return err
@@ -363,7 +364,7 @@ func (b *backupReader) parts(sink backupSink) error {
 		}
 		var h api.Hash
 		if len(b.body) < 8+len(h) {
-			return errors.New("a journal record is cut short")
+			return errors.New("an audit log record is truncated")
 		}
 		copy(h[:], b.body[8:])
 		if err := sink.record(binary.BigEndian.Uint64(b.body), h, b.body[8+len(h):]); err != nil {

@@ -22,7 +22,7 @@ func (s *Server) admitCertificate(serial string) error {
 	if c == nil || c.RevokedAt.IsZero() {
 		return nil
 	}
-	return api.Errorf(api.CodeForbidden, "was revoked: %s", c.Reason).On(api.KindCertificate, serial).Do("use one that was issued since")
+	return api.Errorf(api.CodeForbidden, "was revoked: %s", c.Reason).On(api.KindCertificate, serial).Do("use a newer certificate")
 }
 
 // record has the cluster remember a node's certificate.
@@ -52,7 +52,7 @@ func (s *Server) recordCertificate(ctx context.Context) {
 		err := s.record(call, cert, s.Self())
 		cancel()
 		if err != nil && ctx.Err() == nil {
-			s.logger.Warn("the node's certificate is not recorded yet", "error", err)
+			s.logger.Warn("cannot record the node certificate yet", "error", err)
 		}
 	}
 }
@@ -74,7 +74,7 @@ func (s *Server) SignUser(ctx context.Context, user string, requestDER []byte, u
 	}
 	cert, err := x509.ParseCertificate(der)
 	if err != nil {
-		return nil, api.Errorf(api.CodeInternal, "the CA made no certificate")
+		return nil, api.Errorf(api.CodeInternal, "the CA did not issue a certificate")
 	}
 	return &UserCertificate{DER: der, Serial: serialOf(cert), KeyHash: keyHashOf(cert)}, nil
 }
@@ -104,7 +104,7 @@ func (v service) SignUser(ctx context.Context, in *rpc.SignUser) (*rpc.Signed, e
 		return nil, err
 	}
 	if left := in.Until.Sub(v.s.Time()); left <= 0 || left > api.UserCertificateLifeMax+time.Minute {
-		return nil, api.Invalid("until", "is %v away", left.Round(time.Second)).Allow("up to %v", api.UserCertificateLifeMax)
+		return nil, api.Invalid("until", "is %v from now", left.Round(time.Second)).Allow("up to %v", api.UserCertificateLifeMax)
 	}
 	a, err := v.s.issuing()
 	if err != nil {

@@ -123,7 +123,8 @@ func (s *Server) wrongClock(whose string, shows time.Time) string {
 	if by < 0 {
 		where = "behind"
 	}
-	return fmt.Sprintf("%s is %v %s those of most nodes: set it, and let chrony or systemd-timesyncd keep it right", whose, by.Abs().Round(time.Second), where)
+	return fmt.Sprintf("%s is %v %s most other nodes; correct it, and keep it synchronized with chrony or systemd-timesyncd", whose, by.Abs().
+		Round(time.Second), where)
 }
 
 // memberClock is wrongClock for the list of members. That also says when one of two clocks is
@@ -133,7 +134,8 @@ func (s *Server) memberClock(shows time.Time) string {
 	if known || shows.IsZero() || !apart(shows, now) {
 		return s.wrongClock("its clock", shows)
 	}
-	return fmt.Sprintf("its clock is %v away from the only other one that is known, and either may be wrong: set the wrong one, and let chrony or systemd-timesyncd keep both right",
+	return fmt.Sprintf("its clock differs by %v from the only other known clock; correct the wrong one, and keep both synchronized "+
+		"with chrony or systemd-timesyncd",
 		shows.Sub(now).Abs().Round(time.Second))
 }
 

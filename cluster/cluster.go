@@ -387,7 +387,7 @@ func (s *Server) logReachesJournal() (last uint64, err error) {
 		last = max(last, snapshot.Index)
 	}
 	if last < span.Last {
-		return 0, fmt.Errorf("it ends at %d, but the journal has records up to %d", last, span.Last)
+		return 0, fmt.Errorf("it ends at index %d, but the audit log has records up to %d", last, span.Last)
 	}
 	return last, nil
 }
@@ -440,7 +440,7 @@ func (s *Server) background() {
 // end reports once that this process must end.
 func (s *Server) end(f Fatal) {
 	s.ending.Do(func() {
-		s.logger.Error("this process must end", "reason", f.Err, "exit_status", f.ExitStatus)
+		s.logger.Error("fatal error; exiting", "reason", f.Err, "exit_status", f.ExitStatus)
 		go s.cfg.OnFatal(f) // not waited for: it may end the process, or call Shutdown
 	})
 }
@@ -552,10 +552,10 @@ func (s *Server) Unready() []string {
 		why = append(why, "no leader is known")
 	}
 	if s.state.Index() == 0 {
-		why = append(why, "the state has not arrived yet")
+		why = append(why, "the cluster state has not been received yet")
 	}
 	if p, writes := s.stores.guard.p99(); p > FsyncReadyMax && writes >= FsyncReadyMin {
-		why = append(why, fmt.Sprintf("the disk is slow: 99%% of writes take up to %v, allowed are %v", p.Round(time.Millisecond), FsyncReadyMax))
+		why = append(why, fmt.Sprintf("the disk is slow: p99 write latency is %v, the limit is %v", p.Round(time.Millisecond), FsyncReadyMax))
 	}
 	if err := s.journal.Healthy(); err != nil {
 		why = append(why, err.Error())
@@ -591,5 +591,5 @@ func (s *Server) WaitReady(ctx context.Context) error {
 const readyPoll = 20 * time.Millisecond
 
 func errStopping() *api.Error {
-	return api.Errorf(api.CodeUnavailable, "this node is stopping").Do("ask another node")
+	return api.Errorf(api.CodeUnavailable, "this node is stopping").Do("use another node")
 }

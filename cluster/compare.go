@@ -41,10 +41,10 @@ func (s *Server) compareState(ctx context.Context) {
 	}
 	for hash, names := range votes {
 		if hash != own && len(names) >= quorum {
-			s.logger.Error("the state differs from a quorum's", "index", index, "here", own, "there", hash, "voters", names)
+			s.logger.Error("this node's state differs from the quorum's", "index", index, "here", own, "there", hash, "voters", names)
 			s.end(Fatal{ExitStatus: ExitError, Err: &api.Error{Code: api.CodeInternal,
-				Message: fmt.Sprintf("the state of this node at index %d is not that of %s, which are a quorum", index, strings.Join(names, ", ")),
-				Next:    "start it once more; if it ends this way again, " + api.AdviceReplace}})
+				Message: fmt.Sprintf("this node's state at index %d differs from that of the quorum (%s)", index, strings.Join(names, ", ")),
+				Next:    "restart the node; if this happens again, " + api.AdviceReplace}})
 			return
 		}
 	}

@@ -71,7 +71,7 @@ type dataDir struct {
 // processes never share it.
 func openDir(path string) (*dataDir, error) {
 	if path == "" {
-		return nil, api.Invalid("data_dir", "is missing").Allow("a directory")
+		return nil, api.Invalid("data_dir", "is required").Allow("a directory")
 	}
 	if err := os.MkdirAll(path, dirMode); err != nil {
 		return nil, unusable(err)
@@ -99,7 +99,7 @@ func InUse(dir string) bool {
 
 func unusable(err error) *api.Error {
 	return &api.Error{Code: api.CodeUnavailable, Field: "data_dir", Message: err.Error(),
-		Next: cmp.Or(journal.DiskTrouble(err), "choose a directory that this user may write")}
+		Next: cmp.Or(journal.DiskTrouble(err), "choose a directory that this user can write to")}
 }
 
 // close gives the lock back in so many words: a program that this process begins to start
@@ -178,8 +178,8 @@ func (d *dataDir) identity() (Identity, error) {
 	file, err := d.readIdentity()
 	id := file.Identity
 	if errors.Is(err, fs.ErrNotExist) {
-		return id, api.Errorf(api.CodeNotFound, "the data directory %s belongs to no cluster", d.path).
-			Do("make a cluster with: debvisor init, or enter one with: debvisor join TOKEN@HOST")
+		return id, api.Errorf(api.CodeNotFound, "the data directory %s does not belong to a cluster", d.path).
+			Do("create a cluster with debvisor init, or join one with debvisor join TOKEN@HOST")
 	}
 	return id, err
 }
@@ -188,8 +188,8 @@ func (d *dataDir) identity() (Identity, error) {
 func (d *dataDir) vacant() error {
 	for _, name := range []string{fileIdentity, fileStable, fileLogBolt, dirLogWAL, dirSnapshots, fileJournal} {
 		if d.exists(name) {
-			return api.Errorf(api.CodeConflict, "the data directory %s holds a node already (%s)", d.path, name).
-				Do("start it with: debvisor agent, or keep its volumes and set the node aside with: debvisor reset")
+			return api.Errorf(api.CodeConflict, "the data directory %s already contains a node (%s)", d.path, name).
+				Do("start it with debvisor agent, or reset it with debvisor reset, which keeps its volumes")
 		}
 	}
 	return nil

@@ -44,7 +44,7 @@ func askLeaderOnce[In, Out any](ctx context.Context, s *Server, in *In, here fun
 		return here(ctx, in)
 	}
 	if vote, _ := s.votes(leader.ID); !vote {
-		return nil, errNoLeader("%s does not vote, and cannot lead: it is told no password", leader.Name)
+		return nil, errNoLeader("%s is not a voter and cannot be the leader; credentials were not sent to it", leader.Name)
 	}
 	client, err := s.peers.to(leader.ID)
 	if err != nil {
@@ -52,7 +52,7 @@ func askLeaderOnce[In, Out any](ctx context.Context, s *Server, in *In, here fun
 	}
 	out, err := there(client, ctx, in)
 	if _, ok := errors.AsType[*rpc.Unsent](err); ok {
-		return nil, errNoLeader("the leader %s cannot be reached", leader.Name)
+		return nil, errNoLeader("the leader %s is unreachable", leader.Name)
 	}
 	return out, err
 }
@@ -76,9 +76,9 @@ func (v service) Prove(ctx context.Context, in *rpc.Proving) (*rpc.Proven, error
 func (s *Server) signIn(ctx context.Context, in *rpc.SigningIn) (*rpc.SignedIn, error) {
 	switch {
 	case !s.IsLeader():
-		return nil, errNoLeader("this node does not lead yet")
+		return nil, errNoLeader("this node is not the leader yet")
 	case s.cfg.SignIn == nil:
-		return nil, api.Errorf(api.CodeUnavailable, "nobody can sign in at this node")
+		return nil, api.Errorf(api.CodeUnavailable, "sign-in is not available on this node")
 	}
 	return s.cfg.SignIn(ctx, in)
 }
@@ -86,9 +86,9 @@ func (s *Server) signIn(ctx context.Context, in *rpc.SigningIn) (*rpc.SignedIn, 
 func (s *Server) prove(ctx context.Context, in *rpc.Proving) (*rpc.Proven, error) {
 	switch {
 	case !s.IsLeader():
-		return nil, errNoLeader("this node does not lead yet")
+		return nil, errNoLeader("this node is not the leader yet")
 	case s.cfg.Prove == nil:
-		return nil, api.Errorf(api.CodeUnavailable, "nobody can prove anything at this node")
+		return nil, api.Errorf(api.CodeUnavailable, "reauthentication is not available on this node")
 	}
 	return s.cfg.Prove(ctx, in)
 }

@@ -63,7 +63,7 @@ func (s *Server) ring(name string) (keyRing, error) {
 // leader may; the first call of a cluster makes the key.
 func (s *Server) SealFactor(ctx context.Context, user string, secret []byte) (keyID string, sealed []byte, err error) {
 	if !s.IsLeader() {
-		return "", nil, errNoLeader("this node does not lead")
+		return "", nil, errNoLeader("this node is not the leader")
 	}
 	s.rotating.Lock()
 	defer s.rotating.Unlock()
@@ -94,7 +94,7 @@ func (s *Server) firstKey(ctx context.Context, name string) (keyRing, error) {
 	}
 	under, ok := s.seals.find(ca.KeyID)
 	if !ok {
-		return keyRing{}, api.Errorf(api.CodeUnavailable, "this node does not hold the seal key yet").Do("try again in a moment")
+		return keyRing{}, api.Errorf(api.CodeUnavailable, "this node does not have the seal key yet").Do("retry shortly")
 	}
 	ring, err := nextRing(keyRing{}, nil)
 	if err != nil {
@@ -116,12 +116,12 @@ func (s *Server) OpenFactor(user, keyID string, sealed []byte) ([]byte, error) {
 	}
 	key, ok := ring.find(keyID)
 	if !ok {
-		return nil, api.Errorf(api.CodeUnavailable, "the key of this second factor is gone").On(api.KindFactor, user).
-			Do("an administrator can reset it: debvisor factor reset %s", user)
+		return nil, api.Errorf(api.CodeUnavailable, "the encryption key for this user's MFA is missing").On(api.KindFactor, user).
+			Do("ask an administrator to run: debvisor mfa reset %s", user)
 	}
 	secret, err := unwrap(key, sealed, s.factorContext(user))
 	if err != nil {
-		return nil, fmt.Errorf("the second factor of %s does not open with its key", user)
+		return nil, fmt.Errorf("cannot decrypt the MFA secret of %s", user)
 	}
 	return secret, nil
 }

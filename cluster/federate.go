@@ -25,9 +25,9 @@ func (v service) Federate(ctx context.Context, in *rpc.Federating) (*rpc.Federat
 func (s *Server) federate(ctx context.Context, in *rpc.Federating) (*rpc.Federated, error) {
 	switch {
 	case !s.IsLeader():
-		return nil, errNoLeader("this node does not lead yet")
+		return nil, errNoLeader("this node is not the leader yet")
 	case s.cfg.Federate == nil:
-		return nil, api.Errorf(api.CodeUnavailable, "nobody can sign in at this node")
+		return nil, api.Errorf(api.CodeUnavailable, "sign-in is not available on this node")
 	}
 	return s.cfg.Federate(ctx, in)
 }

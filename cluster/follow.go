@@ -16,7 +16,7 @@ import (
 // become a voter sends the entry that says so meanwhile.
 const verdictLasts = 2 * time.Second
 
-var errNoVoter = errors.New("the message is a leader's, and its sender does not vote")
+var errNoVoter = errors.New("received a leader message from a non-voter")
 
 // mayFollow asks whether the peer may be followed, unless it knows that still.
 func (p *peerStreams) mayFollow(follows func(id string) bool) bool {
@@ -47,7 +47,7 @@ func (s *Server) mayLead(id string) bool {
 	}
 	follow := s.deny(id, known) <= len(known)/2
 	if !follow {
-		s.logger.Warn("a node that does not vote sends what only a leader does: somebody may have taken it over, or its disk is an old copy", "node", id)
+		s.logger.Warn("a non-voter is sending leader messages; it may be compromised, or running from an old copy of its disk", "node", id)
 	}
 	return follow
 }

@@ -18,9 +18,9 @@ func (s *Server) authorize(e *fsm.Entry, from Peer, secret string) error {
 	row := nodeRow(s.state.Read(), from.ID)
 	switch {
 	case row == nil && !s.IsLeader():
-		return errNoLeader("this node does not lead yet")
+		return errNoLeader("this node is not the leader yet")
 	case row == nil:
-		return api.Errorf(api.CodeForbidden, "is not a member").On(api.KindNode, from.ID)
+		return api.Errorf(api.CodeForbidden, "is not a cluster member").On(api.KindNode, from.ID)
 	case s.state.Users(e.Op):
 		if err := s.authorizeUser(e); err != nil {
 			return err
@@ -28,7 +28,7 @@ func (s *Server) authorize(e *fsm.Entry, from Peer, secret string) error {
 		return s.proven(e, from, secret)
 	}
 	if !s.state.Agents(e.Op) {
-		return forbiddenEntry(e, "is proposed by the leader only")
+		return forbiddenEntry(e, "can only be proposed by the leader")
 	}
 	return authorizeAgent(e, row)
 }
@@ -38,17 +38,17 @@ func (s *Server) authorize(e *fsm.Entry, from Peer, secret string) error {
 func (s *Server) authorizeUser(e *fsm.Entry) error {
 	switch {
 	case e.Auth == nil || e.Auth.Key == "" && e.Auth.Session == "" && e.Auth.Certificate == "":
-		return forbiddenEntry(e, "needs the key, session or certificate of a user")
+		return forbiddenEntry(e, "requires a user's API key, session or certificate")
 	case e.Auth.Session != "":
 		if open := fsm.Sessions.Get(s.state.Read(), e.Auth.Session); open != nil && e.By != fsm.UserPrincipal(open.User) {
-			return forbiddenEntry(e, "names another principal than its session")
+			return forbiddenEntry(e, "names a principal that does not match its session")
 		}
 	case e.Auth.Certificate != "":
 		if shown := fsm.Certificates.Get(s.state.Read(), e.Auth.Certificate); shown != nil && e.By != fsm.UserPrincipal(shown.Subject) {
-			return forbiddenEntry(e, "names another principal than its certificate")
+			return forbiddenEntry(e, "names a principal that does not match its certificate")
 		}
 	case e.By != fsm.KeyPrincipal(e.Auth.Key):
-		return forbiddenEntry(e, "names another principal than its key")
+		return forbiddenEntry(e, "names a principal that does not match its API key")
 	}
 	return nil
 }
@@ -64,7 +64,7 @@ func (s *Server) authorizeUser(e *fsm.Entry) error {
 func (s *Server) proven(e *fsm.Entry, from Peer, secret string) error {
 	view, hash := s.state.Read(), secretHash([]byte(secret))
 	if e.Auth.Revision > view.Index() {
-		return errNoLeader("this node does not know the key or session yet")
+		return errNoLeader("this node has not received the API key or session yet")
 	}
 	fits := true
 	if e.Auth.Session != "" {
@@ -72,41 +72,43 @@ func (s *Server) proven(e *fsm.Entry, from Peer, secret string) error {
 		fits = open == nil || open.Modified != e.Auth.Revision || subtle.ConstantTimeCompare([]byte(open.Hash), []byte(hash)) == 1
 	} else if e.Auth.Certificate != "" {
 		if vote, _ := s.votes(from.ID); !vote {
-			return api.Errorf(api.CodeUnavailable, "a change with a certificate came through node %s, which does not vote", from.Name).
-				Do("send it to a node that votes (debvisor node list -o wide), or sign in")
+			return api.Errorf(api.CodeUnavailable, "a change authenticated by certificate was sent through node %s, which is not a voter",
+				from.Name).
+				Do("send it to a voter (debvisor node list -o wide), or sign in")
 		}
 	} else if key := fsm.APIKeys.Get(view, e.Auth.Key); key != nil && key.Modified == e.Auth.Revision {
 		fits = key.OpenedBy(hash, s.Time())
 	}
 	if !fits {
-		return forbiddenEntry(e, "does not come with the secret of its key or session")
+		return forbiddenEntry(e, "does not include the secret of its API key or session")
 	}
 	return nil
 }
 
 func authorizeAgent(e *fsm.Entry, row *api.Node) error {
 	if e.Auth != nil || e.By != "node:"+row.Name {
-		return forbiddenEntry(e, "is not in the name of node "+row.Name)
+		return forbiddenEntry(e, "is not attributed to node "+row.Name)
 	}
 	var about struct {
 		ID   string `json:"id"`   // node.register
 		Node string `json:"node"` // the others
 	}
 	if err := json.Unmarshal(e.Body, &about); err != nil {
-		return forbiddenEntry(e, "does not say which node it is about")
+		return forbiddenEntry(e, "does not specify a node")
 	}
 	own := about.Node == row.Name
 	if e.Op == fsm.RegisterNode.Op() {
 		own = about.ID == row.ID
 	}
 	if !own {
-		return forbiddenEntry(e, "is about another node than "+row.Name)
+		return forbiddenEntry(e, "concerns a node other than "+row.Name)
 	}
 	return nil
 }
 
 func forbiddenEntry(e *fsm.Entry, why string) *api.Error {
-	return api.Errorf(api.CodeForbidden, "a forwarded %s %s", e.Op, why).Do("look at the log of the node that sent it: its program is too old, or not ours")
+	return api.Errorf(api.CodeForbidden, "a forwarded %s %s", e.Op, why).
+		Do("check the log of the sending node; it runs an outdated or modified debvisor")
 }
 
 // aheadMax is how far the clock of a node that forwards may be ahead of the

@@ -115,7 +115,7 @@ func (in *inbound) pump(p *peerStreams) {
 			return
 		}
 		if claimed, ok := claimedID(call); !ok || claimed != p.id {
-			in.logger.Warn("a node spoke in another's name", "node", p.id, "claimed", claimed)
+			in.logger.Warn("a node sent a message with another node's ID", "node", p.id, "claimed", claimed)
 			call.Respond(nil, errImpostor)
 			continue
 		}
@@ -143,7 +143,7 @@ func (in *inbound) settle() {
 	}
 }
 
-var errImpostor = errors.New("the message claims another node than the certificate of its connection")
+var errImpostor = errors.New("the message's sender does not match the connection's certificate")
 
 func claimedID(call raft.RPC) (string, bool) {
 	header, ok := call.Command.(raft.WithRPCHeader)

@@ -92,7 +92,7 @@ func prepareDir(cfg Config) (*dataDir, string, error) {
 		form = LogStoreWAL
 	}
 	if form != LogStoreWAL && form != LogStoreBolt {
-		return nil, "", api.Invalid("log_store", "is %q", form).Allow("%s or %s", LogStoreWAL, LogStoreBolt)
+		return nil, "", api.Invalid("log_store", "invalid value %q", form).Allow("%s or %s", LogStoreWAL, LogStoreBolt)
 	}
 	d, err := openDir(cfg.DataDir)
 	if err != nil {
@@ -126,7 +126,7 @@ func newSecrets(d *dataDir, clusterID, nodeID string, a *authority, rings map[st
 	}
 	fresh := make([]byte, gossipKeySize)
 	if _, err := rand.Read(fresh); err != nil {
-		return nil, fmt.Errorf("make gossip key: %w", err)
+		return nil, fmt.Errorf("create gossip key: %w", err)
 	}
 	gossip, err := encodeGossipKeys([][]byte{fresh})
 	if err != nil {
@@ -197,7 +197,8 @@ func (c Config) advertised() string {
 // its log has one already.
 func (s *Server) bootstrap(config *raft.Config) error {
 	if s.cfg.LogStore != "" && s.cfg.LogStore != s.identity.LogStore {
-		return api.Invalid("log_store", "is %q", s.cfg.LogStore).Allow("%s, which the data directory was made with", s.identity.LogStore)
+		return api.Invalid("log_store", "invalid value %q", s.cfg.LogStore).Allow("%s, which the data directory was created with",
+			s.identity.LogStore)
 	}
 	exists, err := raft.HasExistingState(s.stores.log, s.stores.stable, s.snaps)
 	if err != nil {
@@ -205,7 +206,7 @@ func (s *Server) bootstrap(config *raft.Config) error {
 	}
 	if !s.dir.exists(filePending) {
 		if !exists && len(s.identity.Members) == 0 {
-			return damaged(s.dir, errors.New("the log is gone"))
+			return damaged(s.dir, errors.New("the log is missing"))
 		}
 		return nil
 	}
@@ -222,7 +223,7 @@ func (s *Server) bootstrap(config *raft.Config) error {
 			return damaged(s.dir, err)
 		}
 		if p.Recover != nil {
-			return damaged(s.dir, errors.New("the log is gone"))
+			return damaged(s.dir, errors.New("the log is missing"))
 		}
 		if err := s.stores.stable.SetUint64([]byte(keyTerm), 0); err != nil {
 			return damaged(s.dir, err)
@@ -230,7 +231,7 @@ func (s *Server) bootstrap(config *raft.Config) error {
 	}
 	only := raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: config.LocalID, Address: raft.ServerAddress(s.self)}}}
 	if err := raft.BootstrapCluster(config, s.stores.log, s.stores.stable, s.snaps, s.trans, only); err != nil {
-		return fmt.Errorf("begin the log: %w", err)
+		return fmt.Errorf("initialize log: %w", err)
 	}
 	return nil
 }
@@ -274,11 +275,11 @@ func (s *Server) commitPending(ctx context.Context) bool {
 		return false
 	}
 	if out.Err != nil && nodeRow(s.state.Read(), s.identity.NodeID) == nil {
-		s.end(Fatal{Err: fmt.Errorf("the first entry was refused: %w", out.Err), ExitStatus: ExitError})
+		s.end(Fatal{Err: fmt.Errorf("the first entry was rejected: %w", out.Err), ExitStatus: ExitError})
 		return false
 	}
 	if err := s.dir.remove(filePending); err != nil {
-		s.logger.Warn("remove the pending entry", "error", err)
+		s.logger.Warn("cannot remove the pending entry", "error", err)
 	}
 	s.founding.Store(false)
 	return true

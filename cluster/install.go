@@ -57,7 +57,7 @@ func (s *Server) finishInstall() error {
 	if err := errors.Join(checkSnapshotHead(content, s.identity.ClusterID), content.Close()); err != nil {
 		return err
 	}
-	s.logger.Info("the log is emptied: a snapshot was being installed", "log_ends", last, "snapshot", newest.Index)
+	s.logger.Info("clearing the Raft log after an interrupted snapshot install", "log_ends", last, "snapshot", newest.Index)
 	return s.stores.log.DeleteRange(first, last)
 }
 

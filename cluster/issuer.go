@@ -40,11 +40,12 @@ func outsideAuthority(issuer Issuer) (*authority, error) {
 		return nil, err
 	}
 	if left := time.Until(cert.NotAfter); !cert.IsCA || left < CertificateLife {
-		return nil, api.Errorf(api.CodeInvalid, "the certificate of the CA outside is none of a CA, or ends in %v", left.Round(time.Hour)).Allow("that of a CA, which lives %v longer at least", CertificateLife)
+		return nil, api.Errorf(api.CodeInvalid, "the external CA's certificate is not a CA certificate, or expires too soon (in %v)",
+			left.Round(time.Hour)).Allow("a CA certificate that is valid for at least another %v", CertificateLife)
 	}
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return nil, fmt.Errorf("make key: %w", err)
+		return nil, fmt.Errorf("create key: %w", err)
 	}
 	return &authority{cert: cert, key: key, issuer: issuer}, nil
 }
@@ -66,24 +67,25 @@ func (a *authority) ask(ctx context.Context, request *x509.CertificateRequest, w
 	}
 	cert, err := x509.ParseCertificate(der)
 	if err != nil {
-		return nil, api.Errorf(api.CodeUnavailable, "the CA outside made no certificate")
+		return nil, api.Errorf(api.CodeUnavailable, "the external CA did not issue a certificate")
 	}
 	wrong := func(what string) error {
-		return api.Errorf(api.CodeUnavailable, "the CA outside made a certificate %s", what).Do("see its role for certificates of this cluster")
+		return api.Errorf(api.CodeUnavailable, "the external CA issued a certificate %s", what).
+			Do("check the CA's role for this cluster's certificates")
 	}
 	role := want.Subject.OrganizationalUnit[0]
 	if _, err := newTrust(want.URIs[0].Host, a.cert).holderOf([]*x509.Certificate{cert}, role); err != nil {
-		return nil, wrong("that proves nothing here: " + err.Error())
+		return nil, wrong("that fails verification: " + err.Error())
 	}
 	switch left := time.Until(cert.NotAfter); {
 	case *cert.URIs[0] != *want.URIs[0]:
-		return nil, wrong("for somebody else")
+		return nil, wrong("for a different identity")
 	case !bytes.Equal(cert.RawSubjectPublicKeyInfo, request.RawSubjectPublicKeyInfo):
-		return nil, wrong("for another key")
+		return nil, wrong("for a different key")
 	case left < min(issuedLifeMin, time.Until(want.NotAfter)-time.Minute):
-		return nil, wrong(fmt.Sprintf("that lives for %v; it should for %v at least", left.Round(time.Second), issuedLifeMin))
+		return nil, wrong(fmt.Sprintf("that is valid for %v; the minimum is %v", left.Round(time.Second), issuedLifeMin))
 	case cert.NotAfter.After(want.NotAfter.Add(time.Minute)):
-		return nil, wrong("that lives longer than was asked for")
+		return nil, wrong("that is valid for longer than requested")
 	}
 	for _, host := range want.DNSNames {
 		if cert.VerifyHostname(host) != nil {
@@ -99,8 +101,8 @@ func (a *authority) ask(ctx context.Context, request *x509.CertificateRequest, w
 }
 
 func errNoIssuer() error {
-	return api.Errorf(api.CodeUnavailable, "a CA outside signs the certificates of this cluster, and this node does not know how to ask it").
-		Do("put the block pki into the agent.hcl of each node that votes")
+	return api.Errorf(api.CodeUnavailable, "this cluster uses an external CA, but this node is not configured for it").
+		Do("add the pki block to agent.hcl on every voter")
 }
 
 // issuing is the CA as this node can have it sign: with its key, which voters hold,

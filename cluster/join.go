@@ -57,7 +57,8 @@ func (t token) String() string {
 
 func parseToken(text string) (token, error) {
 	bad := func() (token, error) {
-		return token{}, api.Invalid("token", "is not a join token").Allow("what debvisor node token printed, whole").Do("copy it again, or make a new one")
+		return token{}, api.Invalid("token", "is not a join token").Allow("the complete output of debvisor node token").
+			Do("copy it again, or create a new one")
 	}
 	rest, ok := strings.CutPrefix(strings.TrimSpace(text), tokenPrefix)
 	if !ok || len(rest) > tokenLengthMax {
@@ -87,7 +88,7 @@ func (s *Server) NewToken(life time.Duration, witness bool) (fsm.Entry, string, 
 	}
 	secret := make([]byte, tokenSecret)
 	if _, err := rand.Read(secret); err != nil {
-		return fsm.Entry{}, "", fmt.Errorf("make token: %w", err)
+		return fsm.Entry{}, "", fmt.Errorf("create token: %w", err)
 	}
 	t := token{name: "t-" + strings.ReplaceAll(uuid.NewString(), "-", "")[:12], secret: secret, pin: pin(s.trust.ca())}
 	e := fsm.CreateToken.Entry(fsm.TokenCreate{Name: t.name, Hash: secretHash(secret), Expires: time.Now().Add(life).UTC(), Witness: witness})
@@ -109,7 +110,7 @@ type JoinOptions struct {
 func Join(ctx context.Context, cfg Config, o JoinOptions) (Identity, error) {
 	text, host, ok := strings.Cut(o.Token, "@")
 	if !ok || host == "" {
-		return Identity{}, api.Invalid("token", "names no host").Allow("TOKEN@HOST or TOKEN@HOST:PORT")
+		return Identity{}, api.Invalid("token", "does not include a host").Allow("TOKEN@HOST or TOKEN@HOST:PORT")
 	}
 	t, err := parseToken(text)
 	if err != nil {
@@ -208,7 +209,7 @@ func (c Config) checkAddress() error {
 	host, port, err := net.SplitHostPort(address)
 	ip := net.ParseIP(host)
 	if err != nil || host == "" || port == "" || port == "0" || ip != nil && ip.IsUnspecified() {
-		return api.Invalid("advertise", "is %q", address).Allow("host:port that other nodes can dial")
+		return api.Invalid("advertise", "invalid value %q", address).Allow("a host:port that other nodes can connect to")
 	}
 	if c.Listener != nil {
 		return nil
@@ -284,7 +285,7 @@ type joinService struct{ s *Server }
 func (j joinService) Join(ctx context.Context, in *rpc.Joining) (*rpc.Joined, error) {
 	s := j.s
 	if !s.joins.allow(rpc.RemoteHost(ctx)) {
-		return nil, api.Errorf(api.CodeLimit, "too many attempts to join").Allow("%d a second", joinRateHost).Do("wait a few seconds")
+		return nil, api.Errorf(api.CodeLimit, "too many join attempts").Allow("%d per second", joinRateHost).Do("wait a few seconds")
 	}
 	leader, err := s.findLeader(ctx)
 	if err != nil {
@@ -312,7 +313,7 @@ func (v service) Join(ctx context.Context, in *rpc.Joining) (*rpc.Joined, error)
 // the node to Raft without a vote.
 func (s *Server) admit(ctx context.Context, in *rpc.Joining) (*rpc.Joined, error) {
 	if !s.IsLeader() {
-		return nil, errNoLeader("this node does not lead yet")
+		return nil, errNoLeader("this node is not the leader yet")
 	}
 	secret, err := hex.DecodeString(in.Secret)
 	if err != nil || len(secret) != tokenSecret {
@@ -383,7 +384,7 @@ func (s *Server) knownToken(in *rpc.Joining, secret []byte) error {
 	if s.state.Remembers(joinRequestID(secret, in)) {
 		return nil
 	}
-	return api.Errorf(api.CodeForbidden, "the join token is unknown or was used").Do("make a new one with: debvisor node token")
+	return api.Errorf(api.CodeForbidden, "the join token is unknown or was already used").Do("create a new one: debvisor node token")
 }
 
 // joinRequestID binds the use of a token to one node and its key, so that a

@@ -110,7 +110,7 @@ func (s *Server) runLoop(ctx context.Context, e *epoch, run func(context.Context
 	defer stop()
 	for ctx.Err() == nil {
 		if err := run(ctx); err != nil && ctx.Err() == nil {
-			s.logger.Warn("a loop of the leader ended and starts again", "error", err)
+			s.logger.Warn("a leader loop exited; restarting it", "error", err)
 		}
 		if !waitFor(ctx, leadRetry) {
 			return
@@ -185,11 +185,11 @@ func (s *Server) lead(ctx context.Context) {
 	}
 	e := &epoch{term: term, ctx: ctx}
 	s.leading.set(e)
-	s.logger.Info("this node leads", "term", term)
+	s.logger.Info("this node is now the leader", "term", term)
 	defer func() {
 		s.leading.set(nil)
 		e.leave()
-		s.logger.Info("this node no longer leads", "term", term)
+		s.logger.Info("this node is no longer the leader", "term", term)
 	}()
 	for !s.commitPending(ctx) {
 		if !waitFor(ctx, leadRetry) {
@@ -234,7 +234,7 @@ func (s *Server) commitsInTime(ctx context.Context) bool {
 			return false
 		}
 		if time.Now().After(deadline) {
-			s.end(Fatal{ExitStatus: ExitRestart, Err: fmt.Errorf("this leader could commit nothing for %v: %w", s.cfg.CommitDeadline, err)})
+			s.end(Fatal{ExitStatus: ExitRestart, Err: fmt.Errorf("this leader has been unable to commit for %v: %w", s.cfg.CommitDeadline, err)})
 			return false
 		}
 		if !waitFor(ctx, readyPoll) {
@@ -268,7 +268,8 @@ func (s *Server) await(ctx context.Context, f raft.Future) error {
 }
 
 func errNoLeader(format string, args ...any) *api.Error {
-	return api.Errorf(api.CodeNoLeader, format, args...).Do("try again in a moment; if it stays so, check that more than half of the voters run: debvisor cluster status")
+	return api.Errorf(api.CodeNoLeader, format, args...).
+		Do("retry shortly; if this persists, check that a majority of the voters is running: debvisor cluster status")
 }
 
 // lostLeadership reports whether err says that this node does not lead, so

@@ -43,7 +43,7 @@ func (s *Server) Checkpoint(ctx context.Context) error {
 		return err
 	}
 	if hash != view.Chain() {
-		return api.Errorf(api.CodeInternal, "this node's journal is not the one that its state follows from").Do("verify it: debvisor audit verify")
+		return api.Errorf(api.CodeInternal, "this node's audit log does not match its state").Do("run: debvisor audit verify")
 	}
 	signer, err := s.signer()
 	if err != nil {
@@ -72,7 +72,7 @@ func (s *Server) signJournal(ctx context.Context) {
 		wait = checkpointEvery
 		ctx, cancel := context.WithTimeout(ctx, checkpointTime)
 		if err := s.Checkpoint(ctx); err != nil {
-			s.logger.Warn("the journal was not signed", "error", err)
+			s.logger.Warn("cannot sign the audit log", "error", err)
 		}
 		cancel()
 	}
@@ -88,7 +88,8 @@ func (s *Server) ExportJournal(ctx context.Context, w io.Writer, after, through 
 	}
 	through = min(through, view.Index())
 	if from, end, missing := s.journal.Gap(); missing && after < end && through > from {
-		return api.Errorf(api.CodeUnavailable, "this node is fetching its history from its peers").Do("ask another node, or try again in a moment")
+		return api.Errorf(api.CodeUnavailable, "this node is still fetching its audit log from other nodes").
+			Do("use another node, or retry shortly")
 	}
 	at, hash, err := s.journal.LastUpTo(after)
 	if err != nil {
@@ -126,12 +127,12 @@ func (s *Server) ExportJournal(ctx context.Context, w io.Writer, after, through 
 func (s *Server) archive(ctx context.Context, through uint64) error {
 	after := s.journal.Floor()
 	if err := os.MkdirAll(s.cfg.Archive, 0o700); err != nil {
-		return fmt.Errorf("archive the journal: %w", err)
+		return fmt.Errorf("archive audit log: %w", err)
 	}
 	name := filepath.Join(s.cfg.Archive, fmt.Sprintf("journal-%020d-%020d.jsonl", after+1, through))
 	f, err := os.OpenFile(name+".part", os.O_CREATE|os.O_TRUNC|os.O_WRONLY, privateMode)
 	if err != nil {
-		return fmt.Errorf("archive the journal: %w", err)
+		return fmt.Errorf("archive audit log: %w", err)
 	}
 	err = s.ExportJournal(ctx, f, after, through)
 	if err == nil {
@@ -144,8 +145,8 @@ func (s *Server) archive(ctx context.Context, through uint64) error {
 		err = os.Rename(name+".part", name)
 	}
 	if err != nil {
-		return fmt.Errorf("archive the journal: %w", err)
+		return fmt.Errorf("archive audit log: %w", err)
 	}
-	s.logger.Info("the journal was archived", "file", name)
+	s.logger.Info("archived the audit log", "file", name)
 	return nil
 }

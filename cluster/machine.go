@@ -125,8 +125,9 @@ func (m *machine) restore(r io.Reader) error {
 	ctx, cancel := context.WithTimeout(context.Background(), journalSyncWait)
 	defer cancel()
 	if err := m.journal.Expect(ctx, v.Index(), v.Chain()); err != nil {
-		return &api.Error{Code: api.CodeUnavailable, Message: fmt.Sprintf("the journal does not belong to the state at index %d: %v", v.Index(), err),
-			Next: "move journal.db away, so that the node fetches the journal from its peers; on the only node, restore a backup"}
+		return &api.Error{Code: api.CodeUnavailable, Message: fmt.Sprintf("the audit log does not match the state at index %d: %v", v.Index(),
+			err),
+			Next: "move journal.db away so that the node fetches the audit log from other nodes; on a single-node cluster, restore a backup"}
 	}
 	return nil
 }

@@ -30,7 +30,7 @@ func (s *Server) compact(ctx context.Context) {
 			continue
 		}
 		if err := s.Snapshot(ctx); err != nil {
-			s.logger.Warn("no snapshot was taken", "error", err)
+			s.logger.Warn("cannot take Raft snapshot", "error", err)
 		}
 	}
 }
@@ -58,7 +58,7 @@ func (s *Server) fillJournal(ctx context.Context) {
 				break
 			}
 			if err := s.fillGap(ctx, after, through); err != nil {
-				s.logger.Warn("the journal is not complete yet", "after", after, "through", through, "error", err)
+				s.logger.Warn("the audit log is not complete yet", "after", after, "through", through, "error", err)
 				break
 			}
 		}
@@ -72,7 +72,7 @@ func (s *Server) fillGap(ctx context.Context, after, through uint64) error {
 		if err = s.fillFrom(ctx, p, after, through); err == nil {
 			return nil
 		}
-		err = fmt.Errorf("ask %s: %w", p.Name, err)
+		err = fmt.Errorf("query %s: %w", p.Name, err)
 	}
 	return err
 }
@@ -107,7 +107,7 @@ func (s *Server) fillFrom(ctx context.Context, p Peer, after, through uint64) er
 func (s *Server) trimJournal(ctx context.Context) {
 	for {
 		if err := s.trimJournalAt(ctx, time.Now()); err != nil && ctx.Err() == nil {
-			s.logger.Warn("the journal was not shortened", "error", err)
+			s.logger.Warn("cannot prune the audit log", "error", err)
 		}
 		pause := trimEvery
 		if s.cfg.Archive != "" {
@@ -144,7 +144,7 @@ func (s *Server) trimJournalAt(ctx context.Context, now time.Time) error {
 	}
 	err = s.journal.Trim(ctx, index)
 	if floor := s.journal.Floor(); floor > before {
-		s.logger.Info("the journal was shortened", "begins_after", floor)
+		s.logger.Info("pruned the audit log", "begins_after", floor)
 	}
 	return err
 }
@@ -174,8 +174,9 @@ func (s *Server) VerifyJournal(ctx context.Context, progress func(records uint64
 		return out, err
 	}
 	if at != view.Chain() {
-		return out, api.Errorf(api.CodeInternal, "the journal ends at index %d and the state at index %d expects another record: records were cut off", out.Last, view.Index()).
-			Do("compare with another node's journal: audit verify")
+		return out, api.Errorf(api.CodeInternal,
+			"the audit log is truncated: it ends at index %d, but the state at index %d expects a later record", out.Last, view.Index()).
+			Do("compare with another node's audit log: debvisor audit verify")
 	}
 	return out, nil
 }

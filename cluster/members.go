@@ -177,9 +177,9 @@ func (s *Server) change(ctx context.Context, verb, id string, start func() raft.
 		s.logger.Info("the membership changed", "change", verb, "node", id)
 		return nil
 	case lostLeadership(err):
-		return errNoLeader("this node does not lead: %v", err)
+		return errNoLeader("this node is not the leader: %v", err)
 	case errors.Is(err, raft.ErrLeadershipLost), ctx.Err() != nil:
-		return api.Errorf(api.CodeUnknown, "%s node %s: %v", verb, id, err).Do("look at the membership and repeat it")
+		return api.Errorf(api.CodeUnknown, "%s node %s: %v", verb, id, err).Do("check the cluster members and retry")
 	}
 	return fmt.Errorf("%s node %s: %w", verb, id, err)
 }
@@ -266,7 +266,7 @@ func (s *Server) askPeer(ctx context.Context, p Peer) {
 	s.health.mu.Lock()
 	h := s.health.byID[p.ID]
 	if err != nil {
-		h.Reason = "does not answer"
+		h.Reason = "is not responding"
 	} else {
 		s.clocks.note(p.ID, status.Time)
 		h.LastContact, h.Term, h.Applied, h.Locked = time.Now(), status.Term, status.Applied, status.SealsLocked
@@ -287,7 +287,7 @@ func (s *Server) yieldUnhealthy() {
 	}
 	for _, h := range s.Health() {
 		if h.ID != s.identity.NodeID && h.Voter && h.Reason == "" && time.Since(h.LastContact) < 2*peersPoll {
-			s.end(Fatal{ExitStatus: ExitRestart, Err: fmt.Errorf("this leader cannot write its journal and %s can: %w", h.Name, err)})
+			s.end(Fatal{ExitStatus: ExitRestart, Err: fmt.Errorf("this leader cannot write its audit log, but %s can: %w", h.Name, err)})
 			return
 		}
 	}

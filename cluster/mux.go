@@ -402,7 +402,7 @@ func bind(address string) (net.Listener, error) {
 	l, err := net.Listen("tcp", address)
 	if err != nil {
 		return nil, &api.Error{Code: api.CodeUnavailable, Field: "listen", Message: fmt.Sprintf("cannot listen on %s: %v", address, err),
-			Next: "stop what uses the port, or choose another address"}
+			Next: "stop the process that uses the port, or choose another address"}
 	}
 	return l, nil
 }

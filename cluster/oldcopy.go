@@ -110,7 +110,8 @@ func (s *Server) refuseOldCopy(last uint64) error {
 		}
 	}
 	if silent > 0 {
-		s.logger.Info("not all others have told in time how far the log of this node had reached: should its directory be an older copy, stop it", "silent", silent)
+		s.logger.Info("some nodes did not report this node's last log index in time; stop this node if its data directory is an old copy",
+			"silent", silent)
 	}
 	return nil
 }
@@ -128,7 +129,8 @@ func (s *Server) refuseTwin(ctx context.Context, address string) error {
 		return nil //nolint:nilerr // nobody is there, or somebody else
 	}
 	_ = conn.Close()
-	return api.Errorf(api.CodeConflict, "runs already, at %s: the data in %s is a copy", address, s.dir.path).On(api.KindNode, s.identity.Name).
+	return api.Errorf(api.CodeConflict, "is already running at %s; the data in %s is a copy", address, s.dir.path).
+		On(api.KindNode, s.identity.Name).
 		Do("stop one of the two; to use the copy as a separate node, " + api.AdviceRejoin)
 }
 
@@ -172,7 +174,8 @@ func (s *Server) askOldCopy(ctx context.Context, asked *clients, id string, last
 	if status.CallerSeen <= last {
 		return true, s.refuseTwin(ctx, status.CallerAddress)
 	}
-	return true, &api.Error{Code: api.CodeConflict, Message: fmt.Sprintf("the data in %s is an older copy: its log ends at %d, and %s has known this node to have %d",
-		s.dir.path, last, status.Name, status.CallerSeen),
-		Next: "put the newest data back; without it, " + api.AdviceReplace}
+	return true, &api.Error{Code: api.CodeConflict,
+		Message: fmt.Sprintf("the data in %s is an old copy: its log ends at index %d, but %s has seen this node at index %d",
+			s.dir.path, last, status.Name, status.CallerSeen),
+		Next: "restore the newest data; if that is lost, " + api.AdviceReplace}
 }

@@ -76,7 +76,7 @@ func (o *opener) begin(voters []Peer) {
 	opening := Opening{Self: s.Self(), Dial: func(ctx context.Context, id, proto string) (net.Conn, error) {
 		at := slices.IndexFunc(voters, func(p Peer) bool { return p.ID == id })
 		if at < 0 {
-			return nil, fmt.Errorf("node %s is no voter", id)
+			return nil, fmt.Errorf("node %s is not a voter", id)
 		}
 		return s.dialer.dial(ctx, id, voters[at].Address, proto)
 	}}
@@ -94,7 +94,7 @@ func (s *Server) keepVoters(ctx context.Context) {
 	for kept := []Peer(nil); ; {
 		if voters := s.otherVoters(s.raft.GetConfiguration().Configuration().Servers); !slices.Equal(voters, kept) {
 			if err := leaveVoters(s.cfg.VotersFile, voters); err != nil {
-				s.logger.Debug("the voters are not written down", "error", err) // the next process goes by the log
+				s.logger.Debug("cannot save the list of voters", "error", err) // the next process goes by the log
 			} else {
 				kept = voters
 			}

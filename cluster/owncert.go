@@ -43,7 +43,7 @@ func openOwnCertificate(certFile, keyFile string, logger hclog.Logger) (*ownCert
 		return nil, nil
 	}
 	if certFile == "" || keyFile == "" {
-		return nil, api.Invalid("tls_cert", "and tls_key go together, and one of them is missing").Allow("both, or neither")
+		return nil, api.Invalid("tls_cert", "must be set together with tls_key").Allow("both, or neither")
 	}
 	o := &ownCertificate{certFile: certFile, keyFile: keyFile, logger: logger}
 	if err := o.load(); err != nil {
@@ -58,18 +58,18 @@ func (o *ownCertificate) load() error {
 	o.files = o.marks()
 	cert, err := textfile.Read(o.certFile, ownCertificateBytes)
 	if err != nil {
-		return api.Invalid("tls_cert", "cannot be read: %v", err).Allow("a file with a certificate in PEM, and those between it and its root")
+		return api.Invalid("tls_cert", "cannot be read: %v", err).Allow("a PEM file with the certificate and its intermediate certificates")
 	}
 	key, err := textfile.Read(o.keyFile, ownCertificateBytes)
 	if err != nil {
-		return api.Invalid("tls_key", "cannot be read: %v", err).Allow("a file with the key of the certificate in PEM")
+		return api.Invalid("tls_key", "cannot be read: %v", err).Allow("a PEM file with the certificate's private key")
 	}
 	pair, err := tls.X509KeyPair(cert, key)
 	if err != nil {
-		return api.Invalid("tls_cert", "does not go with tls_key: %v", err).Allow("a certificate and its key, in PEM")
+		return api.Invalid("tls_cert", "does not match tls_key: %v", err).Allow("a certificate and its key, in PEM")
 	}
 	if len(pair.Leaf.DNSNames) == 0 {
-		return api.Invalid("tls_cert", "names no host").Allow("a certificate with DNS names: browsers look at nothing else")
+		return api.Invalid("tls_cert", "contains no DNS names").Allow("a certificate with DNS names, which browsers require")
 	}
 	o.pair = &pair
 	return nil
@@ -98,10 +98,10 @@ func (o *ownCertificate) present(now time.Time) *tls.Certificate {
 		return o.pair
 	}
 	if err := o.load(); err != nil {
-		o.logger.Warn("the certificate in the files is of no use; the former goes on", "error", err)
+		o.logger.Warn("the new TLS certificate is invalid; keeping the previous one", "error", err)
 		return o.pair
 	}
-	o.logger.Info("another certificate was found in the files", "file", o.certFile, "until", o.pair.Leaf.NotAfter)
+	o.logger.Info("loaded new TLS certificate", "file", o.certFile, "until", o.pair.Leaf.NotAfter)
 	return o.pair
 }
 

@@ -53,7 +53,7 @@ type authority struct {
 func newAuthority(clusterID string, now time.Time, life time.Duration) (*authority, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return nil, fmt.Errorf("make CA key: %w", err)
+		return nil, fmt.Errorf("create CA key: %w", err)
 	}
 	serial, err := newSerial()
 	if err != nil {
@@ -70,11 +70,11 @@ func newAuthority(clusterID string, now time.Time, life time.Duration) (*authori
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	if err != nil {
-		return nil, fmt.Errorf("make CA certificate: %w", err)
+		return nil, fmt.Errorf("create CA certificate: %w", err)
 	}
 	cert, err := x509.ParseCertificate(der)
 	if err != nil {
-		return nil, fmt.Errorf("make CA certificate: %w", err)
+		return nil, fmt.Errorf("create CA certificate: %w", err)
 	}
 	return &authority{cert: cert, key: key}, nil
 }
@@ -134,11 +134,12 @@ func (a *authority) signUser(ctx context.Context, requestDER []byte, clusterID, 
 // others show: this node would refuse it, and so would most if that clock is right.
 func (a *authority) complete(ctx context.Context, requestDER []byte, template *x509.Certificate) ([]byte, error) {
 	if a.key == nil {
-		return nil, api.Errorf(api.CodeUnavailable, "this node does not hold the CA key").Do("ask a voter")
+		return nil, api.Errorf(api.CodeUnavailable, "this node does not have the CA key").Do("send the request to a voter")
 	}
 	if now := time.Now(); !now.Before(template.NotAfter) {
-		return nil, api.Errorf(api.CodeUnavailable, "the certificate would be over already: it would end %s, and the clock of this node shows %s",
-			template.NotAfter.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339)).Do("set the clock that is wrong, this node's or those of the others")
+		return nil, api.Errorf(api.CodeUnavailable,
+			"the certificate would already be expired: it would expire at %s, and this node's clock shows %s",
+			template.NotAfter.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339)).Do("check the clocks of this node and the other nodes")
 	}
 	request, err := parseRequest(requestDER)
 	if err != nil {
@@ -161,7 +162,7 @@ func (a *authority) complete(ctx context.Context, requestDER []byte, template *x
 func parseRequest(der []byte) (*x509.CertificateRequest, error) {
 	request, err := x509.ParseCertificateRequest(der)
 	if err != nil {
-		return nil, api.Invalid("request", "is no certificate request")
+		return nil, api.Invalid("request", "is not a valid certificate request")
 	}
 	if err := request.CheckSignature(); err != nil {
 		return nil, api.Invalid("request", "is not signed by its own key")
@@ -189,11 +190,11 @@ func holderURI(clusterID, role, holder string) *url.URL {
 func newRequest() (*ecdsa.PrivateKey, []byte, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return nil, nil, fmt.Errorf("make node key: %w", err)
+		return nil, nil, fmt.Errorf("create node key: %w", err)
 	}
 	der, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{}, key)
 	if err != nil {
-		return nil, nil, fmt.Errorf("make certificate request: %w", err)
+		return nil, nil, fmt.Errorf("create certificate request: %w", err)
 	}
 	return key, der, nil
 }
@@ -201,7 +202,7 @@ func newRequest() (*ecdsa.PrivateKey, []byte, error) {
 func newSerial() (*big.Int, error) {
 	n, err := rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 127))
 	if err != nil {
-		return nil, fmt.Errorf("make serial number: %w", err)
+		return nil, fmt.Errorf("create serial number: %w", err)
 	}
 	return n, nil
 }
@@ -275,7 +276,7 @@ func (t *trust) holderOf(chain []*x509.Certificate, role string) (string, error)
 	}
 	leaf := chain[0]
 	if _, err := leaf.Verify(x509.VerifyOptions{Roots: t.pool(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}); err != nil {
-		return "", fmt.Errorf("the peer's certificate is not of this cluster: %w", err)
+		return "", fmt.Errorf("the peer's certificate was not issued by this cluster: %w", err)
 	}
 	return t.holderIn(leaf, role)
 }
@@ -283,15 +284,15 @@ func (t *trust) holderOf(chain []*x509.Certificate, role string) (string, error)
 // holderIn reads the holder from a certificate whose signature the caller has checked.
 func (t *trust) holderIn(leaf *x509.Certificate, role string) (string, error) {
 	if len(leaf.URIs) != 1 || leaf.IsCA {
-		return "", fmt.Errorf("the peer's certificate names no %s", role)
+		return "", fmt.Errorf("the peer's certificate does not identify a %s", role)
 	}
 	uri := leaf.URIs[0]
 	if uri.Scheme != uriScheme || uri.Host != t.clusterID {
-		return "", errors.New("the peer's certificate is of another cluster")
+		return "", errors.New("the peer's certificate belongs to another cluster")
 	}
 	holder, ok := strings.CutPrefix(uri.Path, "/"+role+"/")
 	if !ok || holder == "" || len(leaf.Subject.OrganizationalUnit) != 1 || leaf.Subject.OrganizationalUnit[0] != role {
-		return "", fmt.Errorf("the peer's certificate is not a %s's", role)
+		return "", fmt.Errorf("the peer's certificate is not a %s certificate", role)
 	}
 	return holder, nil
 }
@@ -304,10 +305,10 @@ func certificateOf(der []byte, key crypto.Signer, ca *x509.Certificate) (*tls.Ce
 	}
 	pub, ok := key.Public().(*ecdsa.PublicKey)
 	if !ok || !pub.Equal(leaf.PublicKey) {
-		return nil, errors.New("the node certificate does not belong to the node key")
+		return nil, errors.New("the node certificate does not match the node key")
 	}
 	if err := leaf.CheckSignatureFrom(ca); err != nil {
-		return nil, fmt.Errorf("the node certificate is not this cluster's: %w", err)
+		return nil, fmt.Errorf("the node certificate was not issued by this cluster: %w", err)
 	}
 	return &tls.Certificate{Certificate: [][]byte{der, ca.Raw}, PrivateKey: key, Leaf: leaf}, nil
 }

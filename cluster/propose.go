@@ -130,8 +130,8 @@ func gaveUp(sent bool, last error) error {
 	if !sent {
 		return last
 	}
-	return &api.Error{Code: api.CodeUnknown, Message: "the change may or may not have been carried out: " + last.Error(),
-		Next: "repeat it with the same request ID; it is carried out once"}
+	return &api.Error{Code: api.CodeUnknown, Message: "the change may or may not have been applied: " + last.Error(),
+		Next: "retry with the same request ID; the change is applied only once"}
 }
 
 // mayPropose refuses what must not reach the log.
@@ -191,10 +191,10 @@ func (s *Server) proposeOnce(ctx context.Context, raw []byte, shown fsm.Shown, h
 		return s.commitTraced(ctx, trace.From(ctx), raw)
 	}
 	if here {
-		return fsm.Outcome{}, errNoLeader("this node no longer leads")
+		return fsm.Outcome{}, errNoLeader("this node is no longer the leader")
 	}
 	if vote, _ := s.votes(leader.ID); !vote && len(shown) > 0 {
-		return fsm.Outcome{}, errNoLeader("%s does not vote, and cannot lead", leader.Name)
+		return fsm.Outcome{}, errNoLeader("%s is not a voter and cannot be the leader", leader.Name)
 	}
 	client, err := s.peers.to(leader.ID)
 	if err != nil {
@@ -206,13 +206,13 @@ func (s *Server) proposeOnce(ctx context.Context, raw []byte, shown fsm.Shown, h
 	s.cfg.Tracer.End(&span, failureOf(err, nil), "debvisor.leader", leader.Name)
 	if err != nil {
 		if _, ok := errors.AsType[*api.Error](err); !ok {
-			err = api.Errorf(api.CodeUnknown, "the leader %s did not answer: %v", leader.Name, err)
+			err = api.Errorf(api.CodeUnknown, "the leader %s did not respond: %v", leader.Name, err)
 		}
 		return fsm.Outcome{}, err
 	}
 	var out wireOutcome
 	if err := json.Unmarshal(answer.Outcome, &out); err != nil {
-		return fsm.Outcome{}, api.Errorf(api.CodeUnknown, "the leader %s answered in an unknown form", leader.Name)
+		return fsm.Outcome{}, api.Errorf(api.CodeUnknown, "the leader %s sent an invalid response", leader.Name)
 	}
 	return out.outcome(), nil
 }
@@ -226,7 +226,7 @@ func (s *Server) commit(ctx context.Context, raw []byte) (fsm.Outcome, error) {
 	future := s.raft.Apply(raw, enqueueTimeout)
 	if err := s.await(ctx, future); err != nil {
 		if lostLeadership(err) {
-			return fsm.Outcome{}, errNoLeader("this node does not lead: %v", err)
+			return fsm.Outcome{}, errNoLeader("this node is not the leader: %v", err)
 		}
 		return fsm.Outcome{}, api.Errorf(api.CodeUnknown, "the entry was not confirmed: %v", err)
 	}
@@ -234,7 +234,7 @@ func (s *Server) commit(ctx context.Context, raw []byte) (fsm.Outcome, error) {
 	case fsm.Outcome:
 		return answer, nil
 	case error:
-		return fsm.Outcome{}, api.Errorf(api.CodeUnknown, "this node stops: %v", answer)
+		return fsm.Outcome{}, api.Errorf(api.CodeUnknown, "this node is stopping: %v", answer)
 	default:
 		return fsm.Outcome{}, fmt.Errorf("the log answered %T", answer) // a bug
 	}
@@ -264,7 +264,7 @@ func (s *Server) findLeader(ctx context.Context) (Peer, error) {
 			break
 		}
 	}
-	return Peer{}, errNoLeader("nobody leads now")
+	return Peer{}, errNoLeader("the cluster has no leader")
 }
 
 // leaderClient is a client of the leader, which is another node.

@@ -61,7 +61,8 @@ func asUnread(err error) error {
 	if e, ok := errors.AsType[*api.Error](err); ok && e.Code != api.CodeUnknown {
 		return e
 	}
-	return &api.Error{Code: api.CodeNoLeader, Message: "no leader confirmed the read in time", Next: "try again, or read with stale=true what this node has"}
+	return &api.Error{Code: api.CodeNoLeader, Message: "no leader confirmed the read in time",
+		Next: "retry, or use stale=true to read this node's local state"}
 }
 
 // WaitIndex blocks until this node's state has the entry at index, or ctx
@@ -71,7 +72,8 @@ func (s *Server) WaitIndex(ctx context.Context, index uint64) error {
 		return nil
 	}
 	if err := s.state.Wait(ctx, index); err != nil {
-		return api.Errorf(api.CodeUnavailable, "this node is at index %d and index %d did not arrive in time", s.state.Index(), index).Do("try again, or ask another node")
+		return api.Errorf(api.CodeUnavailable, "this node is at index %d and timed out waiting for index %d", s.state.Index(), index).
+			Do("retry, or use another node")
 	}
 	return nil
 }
@@ -94,7 +96,7 @@ func (s *Server) readRound(ctx context.Context) (uint64, error) {
 	}
 	answer, err := client.ReadIndex(ctx)
 	if _, coded := errors.AsType[*api.Error](err); err != nil && !coded { // the round is over: it is asked again
-		err = api.Errorf(api.CodeUnknown, "the leader %s did not answer: %v", leader.Name, err)
+		err = api.Errorf(api.CodeUnknown, "the leader %s did not respond: %v", leader.Name, err)
 	}
 	if err != nil {
 		return 0, err
@@ -106,14 +108,14 @@ func (s *Server) readRound(ctx context.Context) (uint64, error) {
 func (s *Server) confirmedIndex(ctx context.Context) (uint64, error) {
 	e := s.leading.current()
 	if e == nil || !s.leadsIn(e.term) {
-		return 0, errNoLeader("this node does not lead yet")
+		return 0, errNoLeader("this node is not the leader yet")
 	}
 	commit := s.raft.CommitIndex()
 	if err := s.confirmTerm(ctx, e.term); err != nil {
 		return 0, err
 	}
 	if !s.leadsIn(e.term) {
-		return 0, errNoLeader("this node no longer leads")
+		return 0, errNoLeader("this node is no longer the leader")
 	}
 	return s.lastApplicable(commit)
 }
@@ -149,11 +151,11 @@ func (s *Server) confirmTerm(ctx context.Context, term uint64) error {
 				need--
 			}
 		case <-ctx.Done():
-			return errNoLeader("no quorum confirmed the leader in time")
+			return errNoLeader("timed out waiting for a quorum to confirm the leader")
 		}
 	}
 	if need > 0 {
-		return errNoLeader("no quorum confirms the leader")
+		return errNoLeader("the leader cannot reach a quorum")
 	}
 	return nil
 }

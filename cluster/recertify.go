@@ -29,7 +29,7 @@ func validAt(cert *x509.Certificate, t time.Time) bool {
 
 // errCAExpired explains why a node cannot start after the end of its copy of the CA certificate.
 func (s *Server) errCAExpired(now time.Time) error {
-	return api.Errorf(api.CodeUnavailable, "the CA certificate in %s expired on %s, and the clock of this machine shows %s",
+	return api.Errorf(api.CodeUnavailable, "the CA certificate in %s expired on %s; this host's clock shows %s",
 		s.dir.file(fileCA), s.trust.ca().NotAfter.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339)).
 		Do("correct the clock if it is wrong; otherwise replace the file with %s from a running voter, then start the node again", fileCA)
 }
@@ -80,14 +80,14 @@ func (s *Server) askLeaderToRecertify(ctx context.Context, in *rpc.Recertify) (*
 		}
 	}
 	addresses := slices.Concat(voters, rest)
-	failed := errors.New("no node that was asked knows a leader")
+	failed := errors.New("none of the contacted nodes knows a leader")
 	for i := 0; i < min(len(addresses), recertifyAsksMax); i++ {
 		out, err := s.askToRecertify(ctx, addresses[i], in)
 		switch {
 		case api.CodeOf(err) == api.CodeForbidden || ctx.Err() != nil && err != nil:
 			return nil, err
 		case err != nil:
-			failed = fmt.Errorf("ask %s: %w", addresses[i], err)
+			failed = fmt.Errorf("query %s: %w", addresses[i], err)
 		case len(out.Certificate) > 0:
 			return out, nil
 		case out.Leader != "" && !slices.Contains(addresses[:i+1], out.Leader):
@@ -168,7 +168,7 @@ func (s *Server) admitFormer(id string, cert *x509.Certificate) error {
 	view := s.state.Read()
 	row := nodeRow(view, id)
 	if row == nil {
-		return api.Errorf(api.CodeForbidden, "is not a member").On(api.KindNode, id).Do(api.AdviceRejoin)
+		return api.Errorf(api.CodeForbidden, "is not a cluster member").On(api.KindNode, id).Do(api.AdviceRejoin)
 	}
 	var newest *api.Certificate
 	for c := range fsm.Certificates.By(view, "subject", id) {

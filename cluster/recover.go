@@ -45,7 +45,8 @@ func Recover(cfg Config, reason string, look bool) (out Survivor, err error) {
 			return out, err
 		}
 		if p.Recover == nil {
-			return out, api.Errorf(api.CodeConflict, "the cluster of %s has not begun yet: there is nothing to be recovered", cfg.DataDir).Do("start its agent")
+			return out, api.Errorf(api.CodeConflict, "the cluster in %s has never been started, so there is nothing to recover", cfg.DataDir).
+				Do("start its agent")
 		}
 	}
 	p = pending{RequestID: "recover-" + uuid.NewString(), Recover: &fsm.ClusterRecover{Node: id.Name, Reason: api.CleanText(reason, api.TextLengthMax)}}
@@ -94,7 +95,7 @@ func (s *Server) recoverAlone(config *raft.Config) error {
 	if err := s.dir.readJSON(filePending, &p); err != nil || p.Recover == nil {
 		return err
 	}
-	s.logger.Warn("the cluster goes on with this node as its only voter")
+	s.logger.Warn("recovering the cluster with this node as its only voter")
 	only := raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: config.LocalID, Address: raft.ServerAddress(s.self)}}}
 	replay := &replaying{machine: &machine{state: fsm.New(), journal: s.journal, clusterID: s.identity.ClusterID, fatal: s.end}, log: s.stores.log}
 	if err := raft.RecoverCluster(config, replay, s.stores.log, s.stores.stable, s.snaps, s.trans, only); err != nil {

@@ -22,7 +22,7 @@ func membershipFiles() []string {
 // directory. Nothing is deleted, and pools stay where they are. It refuses a directory that is in use or
 // holds no node. An interrupted call can be repeated.
 func Reset(dir string, also ...string) (string, error) {
-	none := api.Errorf(api.CodeNotFound, "the data directory %s holds no node", dir).
+	none := api.Errorf(api.CodeNotFound, "the data directory %s does not contain a node", dir).
 		Do("check --data-dir; if it is right, no reset is needed")
 	if _, err := os.Stat(dir); os.IsNotExist(err) {
 		return "", none

@@ -111,7 +111,7 @@ func (m *restoring) read(r io.Reader, passphrase string) error {
 func parseAuthority(text []byte) (*authority, error) {
 	block, rest := pem.Decode(text)
 	if block == nil {
-		return nil, errors.New("it holds no CA certificate")
+		return nil, errors.New("it contains no CA certificate")
 	}
 	cert, err := x509.ParseCertificate(block.Bytes)
 	if err != nil {
@@ -187,7 +187,7 @@ func (m *restoring) finish(form string, o RestoreOptions) error {
 		return err
 	}
 	if _, _, missing := m.book.Gap(); missing {
-		return badBackup("its journal does not end where its state is")
+		return badBackup("its audit log does not match its state")
 	}
 	if err := m.book.Close(); err != nil {
 		return err

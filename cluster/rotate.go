@@ -47,7 +47,7 @@ func (s *Server) RotationDue() bool {
 // new key on disk.
 func (s *Server) RotateSecrets(ctx context.Context) error {
 	if !s.IsLeader() {
-		return errNoLeader("this node does not lead")
+		return errNoLeader("this node is not the leader")
 	}
 	s.rotating.Lock()
 	defer s.rotating.Unlock()
@@ -84,7 +84,7 @@ func (s *Server) RotateSecrets(ctx context.Context) error {
 	// The CA comes last: until it is there, the rotation is still due.
 	err = s.putSeal(ctx, api.Seal{Meta: api.Meta{Name: sealCA}, Holders: holders, Covers: view.Index()}, key, caKey)
 	if err == nil {
-		s.logger.Info("the cluster's secrets were changed", "holders", len(holders))
+		s.logger.Info("rotated the cluster's secrets", "holders", len(holders))
 	}
 	return err
 }
@@ -98,7 +98,7 @@ func (s *Server) nextGossipKeys() ([]byte, error) {
 	}
 	fresh := make([]byte, gossipKeySize)
 	if _, err := rand.Read(fresh); err != nil {
-		return nil, fmt.Errorf("make gossip key: %w", err)
+		return nil, fmt.Errorf("create gossip key: %w", err)
 	}
 	return encodeGossipKeys([][]byte{old[0], fresh})
 }
@@ -132,7 +132,7 @@ func (s *Server) PromoteGossipKey(ctx context.Context) error {
 	}
 	key, ok := s.seals.find(fsm.Seals.Get(s.state.Read(), sealGossip).KeyID)
 	if !ok {
-		return api.Errorf(api.CodeUnavailable, "this node does not hold the seal key").Do("ask a voter")
+		return api.Errorf(api.CodeUnavailable, "this node does not have the seal key").Do("send the request to a voter")
 	}
 	gossip, err := encodeGossipKeys(keys[len(keys)-1:])
 	if err != nil {
@@ -175,7 +175,7 @@ func (s *Server) giveSealKeys(ctx context.Context, p Peer) error {
 	for sealed := range fsm.Seals.All(view) {
 		key, ok := s.seals.find(sealed.KeyID)
 		if !ok {
-			return api.Errorf(api.CodeUnavailable, "this node does not hold the seal key yet").Do("try again in a moment")
+			return api.Errorf(api.CodeUnavailable, "this node does not have the seal key yet").Do("retry shortly")
 		}
 		keys = append(keys, key)
 	}
@@ -184,7 +184,7 @@ func (s *Server) giveSealKeys(ctx context.Context, p Peer) error {
 		return err
 	}
 	if err := s.pushSealKey(ctx, p.ID, trial); err != nil {
-		return fmt.Errorf("have %s keep seal keys: %w", p.Name, err)
+		return fmt.Errorf("store seal keys on %s: %w", p.Name, err)
 	}
 	if !slices.Contains(sealed.Holders, p.ID) {
 		noted := *sealed
@@ -195,7 +195,7 @@ func (s *Server) giveSealKeys(ctx context.Context, p Peer) error {
 	}
 	for _, key := range keys {
 		if err := s.pushSealKey(ctx, p.ID, key); err != nil {
-			return fmt.Errorf("give the seal key to %s: %w", p.Name, err)
+			return fmt.Errorf("send seal key to %s: %w", p.Name, err)
 		}
 	}
 	return nil
@@ -215,13 +215,14 @@ func (s *Server) distribute(ctx context.Context, key rpc.SealKey) ([]string, err
 		}
 		holders = append(holders, p.ID)
 		if err := s.pushSealKey(ctx, p.ID, key); err != nil {
-			s.logger.Warn("a voter did not take the new seal key", "node", p.Name, "error", err)
+			s.logger.Warn("a voter did not accept the new seal key", "node", p.Name, "error", err)
 			continue
 		}
 		have++
 	}
 	if have <= len(holders)/2 {
-		return nil, api.Errorf(api.CodeUnavailable, "%d of %d voters took the new seal key", have, len(holders)).Allow("more than half").Do("try again when they are back")
+		return nil, api.Errorf(api.CodeUnavailable, "only %d of %d voters accepted the new seal key", have, len(holders)).Allow("more than half").
+			Do("retry when more voters are reachable")
 	}
 	return holders, nil
 }

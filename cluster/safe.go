@@ -26,8 +26,8 @@ type lockedFile struct {
 }
 
 // errLocked is the answer to whoever would change the seal keys meanwhile.
-var errLocked = api.Errorf(api.CodeUnavailable, "the seal keys of this node are locked, and what opens them has not answered yet").
-	Do("see the block seal in the node's agent.hcl, and its log")
+var errLocked = api.Errorf(api.CodeUnavailable, "this node's seal keys are locked, and the external key service has not responded yet").
+	Do("check the seal block in the node's agent.hcl, and the node's log")
 
 // write stores the keys: in the open where no safe is named, else locked, or not
 // at all. The caller holds mu.
@@ -116,12 +116,12 @@ func (k *sealKeys) unlock(ctx context.Context) error {
 func (k *sealKeys) take(locked lockedFile, key []byte) error {
 	aead, err := chacha20poly1305.NewX(key)
 	if err != nil || len(locked.Locked) < aead.NonceSize() {
-		return errors.New("the locked seal keys do not fit what the safe has opened")
+		return errors.New("the key from the external key service does not match the locked seal keys")
 	}
 	n := aead.NonceSize()
 	plain, err := aead.Open(nil, locked.Locked[:n], locked.Locked[n:], k.lockContext())
 	if err != nil {
-		return errors.New("the locked seal keys do not open with their key")
+		return errors.New("cannot decrypt the locked seal keys")
 	}
 	var file sealFile
 	if err := json.Unmarshal(plain, &file); err != nil {
@@ -138,10 +138,10 @@ func (s *Server) openSeals(ctx context.Context) bool {
 	err := s.seals.unlock(ctx)
 	switch {
 	case err != nil && !s.sealsTold && ctx.Err() == nil:
-		s.logger.Warn("what locks the seal keys of this node does not answer: it is asked again", "locked", s.seals.shut(), "error", err)
+		s.logger.Warn("the external key service for the seal keys is not responding; retrying", "locked", s.seals.shut(), "error", err)
 		s.sealsTold = true
 	case err == nil && s.sealsTold:
-		s.logger.Info("the seal keys of this node are open")
+		s.logger.Info("unlocked this node's seal keys")
 		s.sealsTold = false
 	}
 	return !s.seals.shut()

@@ -66,8 +66,8 @@ func loadSealKeys(d *dataDir, clusterID string, safe Safe, leave bool) (*sealKey
 		return nil, err
 	}
 	if k.locked = k.file.lockedFile; k.locked.Wrapped != "" && safe == nil {
-		return nil, api.Errorf(api.CodeUnavailable, "%s is locked with a key that is elsewhere", d.file(fileSeals)).
-			Do("put the block seal back into agent.hcl; off = true in it has the file opened for good")
+		return nil, api.Errorf(api.CodeUnavailable, "%s is locked with an external key", d.file(fileSeals)).
+			Do("restore the seal block in agent.hcl; set off = true in it to unlock the file permanently")
 	}
 	k.file.lockedFile = lockedFile{}
 	return k, nil
@@ -76,7 +76,7 @@ func loadSealKeys(d *dataDir, clusterID string, safe Safe, leave bool) (*sealKey
 func newSealKey() (rpc.SealKey, error) {
 	key := make([]byte, chacha20poly1305.KeySize)
 	if _, err := rand.Read(key); err != nil {
-		return rpc.SealKey{}, fmt.Errorf("make seal key: %w", err)
+		return rpc.SealKey{}, fmt.Errorf("create seal key: %w", err)
 	}
 	return rpc.SealKey{ID: sealKeyID(key), Key: key}, nil
 }
@@ -90,7 +90,7 @@ func sealKeyID(key []byte) string {
 // add stores a key on disk.
 func (k *sealKeys) add(key rpc.SealKey) error {
 	if len(key.Key) != chacha20poly1305.KeySize || key.ID != sealKeyID(key.Key) {
-		return api.Invalid("key", "is no seal key")
+		return api.Invalid("key", "is not a valid seal key")
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -169,19 +169,19 @@ func (k *sealKeys) seal(name string, key rpc.SealKey, secret []byte) (api.Seal, 
 func (k *sealKeys) open(s *api.Seal) ([]byte, error) {
 	key, ok := k.find(s.KeyID)
 	if !ok {
-		return nil, api.Errorf(api.CodeUnavailable, "this node does not hold the key of the sealed %s", s.Name).Do("ask a voter")
+		return nil, api.Errorf(api.CodeUnavailable, "this node does not have the key for the sealed %s", s.Name).Do("send the request to a voter")
 	}
 	aead, err := sealCipher(key)
 	if err != nil {
 		return nil, err
 	}
 	if len(s.Ciphertext) < aead.NonceSize() {
-		return nil, fmt.Errorf("the sealed %s is cut short", s.Name)
+		return nil, fmt.Errorf("the sealed %s is truncated", s.Name)
 	}
 	n := aead.NonceSize()
 	secret, err := aead.Open(nil, s.Ciphertext[:n], s.Ciphertext[n:], []byte(k.clusterID+"/"+s.Name))
 	if err != nil {
-		return nil, fmt.Errorf("the sealed %s does not open with its key", s.Name)
+		return nil, fmt.Errorf("cannot decrypt the sealed %s", s.Name)
 	}
 	return secret, nil
 }
@@ -221,7 +221,7 @@ func (k *sealKeys) authorityFrom(sealed *api.Seal, ca *x509.Certificate) (*autho
 func (s *Server) authority() (*authority, error) {
 	sealed := fsm.Seals.Get(s.state.Read(), sealCA)
 	if sealed == nil {
-		return nil, api.Errorf(api.CodeUnavailable, "the CA key has not arrived yet").Do("try again in a moment")
+		return nil, api.Errorf(api.CodeUnavailable, "the CA key has not been received yet").Do("retry shortly")
 	}
 	a, err := s.seals.authorityFrom(sealed, s.trust.ca())
 	if err == nil {
@@ -234,7 +234,7 @@ func (s *Server) authority() (*authority, error) {
 func (s *Server) gossipKeys() ([][]byte, error) {
 	sealed := fsm.Seals.Get(s.state.Read(), sealGossip)
 	if sealed == nil {
-		return nil, api.Errorf(api.CodeUnavailable, "the gossip keys have not arrived yet").Do("try again in a moment")
+		return nil, api.Errorf(api.CodeUnavailable, "the gossip keys have not been received yet").Do("retry shortly")
 	}
 	secret, err := s.seals.open(sealed)
 	if err != nil {
@@ -291,7 +291,7 @@ func (s *Server) watchSeals(ctx context.Context) {
 		vote, known := s.votes(s.identity.NodeID)
 		if voted && known && !vote {
 			if err := s.seals.forget(); err != nil {
-				s.logger.Warn("forget the seal keys", "error", err)
+				s.logger.Warn("cannot remove the seal keys", "error", err)
 				continue
 			}
 		}
@@ -300,11 +300,11 @@ func (s *Server) watchSeals(ctx context.Context) {
 			continue
 		}
 		if err := s.fetchSealKeys(ctx); err != nil {
-			s.logger.Warn("the seal key is not here yet", "error", err)
+			s.logger.Warn("the seal key has not been received yet", "error", err)
 			continue
 		}
 		if err := s.seals.keepCA(sealed); err != nil {
-			s.logger.Warn("keep the sealed CA key", "error", err)
+			s.logger.Warn("cannot store the sealed CA key", "error", err)
 		}
 	}
 }

@@ -40,7 +40,7 @@ func (v service) SealSecret(ctx context.Context, in *rpc.SecretSealing) (*rpc.Se
 
 func (s *Server) sealSecret(ctx context.Context, in *rpc.SecretSealing) (*rpc.SecretSealed, error) {
 	if !s.IsLeader() {
-		return nil, errNoLeader("this node does not lead")
+		return nil, errNoLeader("this node is not the leader")
 	}
 	if n := len(in.Value); n == 0 || n > api.SecretValueMax {
 		return nil, api.Invalid("value", "has %d bytes", n).Allow("1 to %d", api.SecretValueMax)
@@ -101,15 +101,16 @@ func (s *Server) Secret(key string) (*rpc.SecretOpened, error) {
 	}
 	with, ok := ring.find(row.KeyID)
 	if !ok {
-		return nil, api.Errorf(api.CodeUnavailable, "the key of this secret is not here").On(api.KindSecret, key).Do("ask another voter, or put the value again")
+		return nil, api.Errorf(api.CodeUnavailable, "this node does not have the key for this secret").On(api.KindSecret, key).
+			Do("use another voter, or set the secret's value again")
 	}
 	data, err := unwrap(with, row.DataKey, s.secretContext(key))
 	if err != nil {
-		return nil, fmt.Errorf("the data key of the secret %s does not open", key)
+		return nil, fmt.Errorf("cannot decrypt the data key of secret %s", key)
 	}
 	value, err := unwrap(rpc.SealKey{Key: data}, row.Ciphertext, s.secretContext(key))
 	if err != nil {
-		return nil, fmt.Errorf("the secret %s does not open with its key", key)
+		return nil, fmt.Errorf("cannot decrypt secret %s", key)
 	}
 	return &rpc.SecretOpened{Version: row.Version, Value: value}, nil
 }
@@ -121,7 +122,7 @@ func unwrap(key rpc.SealKey, sealed, bound []byte) ([]byte, error) {
 	}
 	n := aead.NonceSize()
 	if len(sealed) < n {
-		return nil, errors.New("is cut short")
+		return nil, errors.New("is truncated")
 	}
 	return aead.Open(nil, sealed[:n], sealed[n:], bound)
 }
@@ -210,21 +211,21 @@ func (s *Server) openFor(node string, in *rpc.SecretWanted) (*rpc.SecretOpened, 
 		return s.openForHost(view, node, in.HostConfig, in.Secret)
 	}
 	refused := func(why string) error {
-		return api.Errorf(api.CodeForbidden, "node %s gets no secret of this VM: %s", node, why).On(api.KindInstance, in.VM)
+		return api.Errorf(api.CodeForbidden, "node %s may not read this VM's secret: %s", node, why).On(api.KindInstance, in.VM)
 	}
 	row := fsm.Instances.Get(view, in.VM)
 	if row == nil || row.Owner != node && (row.Migration == nil || row.Migration.To != node) {
-		return nil, refused("it is not there")
+		return nil, refused("the VM is not on that node")
 	}
 	vm := fsm.VMs.Get(view, row.VM)
 	if vm == nil || vm.ID != in.VM || !slices.ContainsFunc(vm.SecretRefs(), func(r api.SecretRef) bool { return wanted(r, in) }) {
-		return nil, refused("it does not refer to that secret")
+		return nil, refused("the VM does not reference that secret")
 	}
 	key, reason := api.Key(vm.Tenant, in.Secret), "for vm/"+row.VM
 	if in.Store != "" {
 		store := fsm.SecretStores.Get(view, in.Store)
 		if store == nil || store.Auth.Credential() == "" {
-			return nil, api.Errorf(api.CodeNotFound, "names no secret of the cluster that nodes prove themselves with").On(api.KindSecretStore, in.Store)
+			return nil, api.Errorf(api.CodeNotFound, "does not use a cluster secret for node authentication").On(api.KindSecretStore, in.Store)
 		}
 		key, reason = store.Auth.Credential(), "for secret_store/"+in.Store+", which vm/"+row.VM+" refers to"
 	}
@@ -281,7 +282,7 @@ func (s *Server) openForBoard(view *fsm.View, node, board string) (*rpc.SecretOp
 		}
 	}
 	// A voter that is behind may not know of the task yet.
-	return nil, api.Errorf(api.CodeUnavailable, "node %s has no task that is about this board", node).On(api.KindBoard, board)
+	return nil, api.Errorf(api.CodeUnavailable, "node %s has no task for this BMC", node).On(api.KindBoard, board)
 }
 
 // wanted reports whether a reference of a VM is to what is asked for.
@@ -310,7 +311,7 @@ func (s *Server) rotateSecretKeys(ctx context.Context, under rpc.SealKey) error 
 // were.
 func (s *Server) ResealSecrets(ctx context.Context) (int, error) {
 	if !s.IsLeader() {
-		return 0, errNoLeader("this node does not lead")
+		return 0, errNoLeader("this node is not the leader")
 	}
 	ring, err := s.ring(sealSecrets)
 	if err != nil || len(ring.Keys) == 0 {
@@ -325,7 +326,7 @@ func (s *Server) ResealSecrets(ctx context.Context) (int, error) {
 			break
 		}
 		if err := s.reseal(ctx, key, row); err != nil && api.CodeOf(err) != api.CodeConflict {
-			return done, fmt.Errorf("seal the secret %s again: %w", row.Name, err)
+			return done, fmt.Errorf("reseal secret %s: %w", row.Name, err)
 		}
 		done++
 	}

@@ -22,7 +22,7 @@ type service struct{ s *Server }
 func (v service) caller(ctx context.Context) (Peer, error) {
 	id := rpc.Caller(ctx)
 	if id == "" {
-		return Peer{}, api.Errorf(api.CodeUnauthenticated, "the caller is no node")
+		return Peer{}, api.Errorf(api.CodeUnauthenticated, "the caller is not a node")
 	}
 	if err := v.s.admitNode(id); err != nil {
 		return Peer{}, err
@@ -47,11 +47,11 @@ func (v service) Propose(ctx context.Context, in *rpc.Propose) (*rpc.Proposed, e
 	}
 	e, err := fsm.DecodeEntry(raw)
 	if err != nil {
-		return nil, api.Errorf(api.CodeUnavailable, "the leader %s does not understand the change", v.s.identity.Name).Do("upgrade that node")
+		return nil, api.Errorf(api.CodeUnavailable, "the leader %s does not support this change", v.s.identity.Name).Do("upgrade that node")
 	}
 	if err := v.s.authorize(e, from, in.Secret); err != nil {
 		if api.CodeOf(err) == api.CodeForbidden {
-			v.s.logger.Warn("a forwarded entry was refused", "from", from.Name, "op", e.Op, "by", e.By, "error", err)
+			v.s.logger.Warn("rejected a forwarded entry", "from", from.Name, "op", e.Op, "by", e.By, "error", err)
 		}
 		return nil, err
 	}
@@ -84,7 +84,7 @@ func (v service) ReadIndex(ctx context.Context, _ *rpc.Empty) (*rpc.Index, error
 		return nil, err
 	}
 	if v.s.raft.State() != raft.Leader {
-		return nil, errNoLeader("this node does not lead")
+		return nil, errNoLeader("this node is not the leader")
 	}
 	index, err := v.s.reads.next(ctx, v.s.ctx, v.s.readRound)
 	if err != nil {
@@ -107,7 +107,7 @@ func (v service) ConfirmTerm(ctx context.Context, _ *rpc.Empty) (*rpc.Index, err
 func (v service) Status(ctx context.Context, in *rpc.Hello) (*rpc.Status, error) {
 	id := rpc.Caller(ctx)
 	if id == "" {
-		return nil, api.Errorf(api.CodeUnauthenticated, "the caller is no node")
+		return nil, api.Errorf(api.CodeUnauthenticated, "the caller is not a node")
 	}
 	if v.s.admitNode(id) != nil {
 		return &rpc.Status{CallerRemoved: true}, nil
@@ -137,7 +137,7 @@ func (v service) Sign(ctx context.Context, in *rpc.Sign) (*rpc.Signed, error) {
 		return nil, err
 	}
 	if row := nodeRow(v.s.state.Read(), p.ID); row == nil {
-		return nil, api.Errorf(api.CodeForbidden, "the caller is not a member").On(api.KindNode, p.ID)
+		return nil, api.Errorf(api.CodeForbidden, "the caller is not a cluster member").On(api.KindNode, p.ID)
 	}
 	p.Address = in.Address
 	a, err := v.s.issuing()
@@ -173,7 +173,7 @@ func (v service) Journal(ctx context.Context, in *rpc.JournalRange) (*rpc.Journa
 		return nil, err
 	}
 	if after, through, missing := v.s.journal.Gap(); missing && in.After < through && after < in.Through {
-		return nil, api.Errorf(api.CodeUnavailable, "this node fetches that stretch itself").Do("ask another node")
+		return nil, api.Errorf(api.CodeUnavailable, "this node is still fetching those records").Do("use another node")
 	}
 	floor, hash := v.s.journal.FloorHash()
 	out := &rpc.JournalRecords{Floor: floor, FloorHash: hash}
@@ -198,7 +198,7 @@ func (v service) SealKey(ctx context.Context, in *rpc.SealKey) (*rpc.SealKey, er
 		return nil, err
 	}
 	if vote, _ := v.s.votes(p.ID); !vote {
-		return nil, api.Errorf(api.CodeForbidden, "does not vote").On(api.KindNode, p.Name)
+		return nil, api.Errorf(api.CodeForbidden, "is not a voter").On(api.KindNode, p.Name)
 	}
 	// A seal that is in the state came after the removal of whom it keeps out,
 	// so that whoever was removed was refused above.
@@ -208,7 +208,7 @@ func (v service) SealKey(ctx context.Context, in *rpc.SealKey) (*rpc.SealKey, er
 	}
 	key, ok := v.s.seals.find(in.ID)
 	if !ok || !present {
-		return nil, api.Errorf(api.CodeNotFound, "this node does not hold that key").Do("ask another voter")
+		return nil, api.Errorf(api.CodeNotFound, "this node does not have that key").Do("use another voter")
 	}
 	return &key, nil
 }
@@ -221,7 +221,7 @@ func (v service) PutSealKey(ctx context.Context, in *rpc.SealKey) (*rpc.Empty, e
 		return nil, err
 	}
 	if vote, _ := v.s.votes(p.ID); !vote {
-		return nil, api.Errorf(api.CodeForbidden, "does not vote").On(api.KindNode, p.Name)
+		return nil, api.Errorf(api.CodeForbidden, "is not a voter").On(api.KindNode, p.Name)
 	}
 	return &rpc.Empty{}, v.s.seals.add(*in)
 }

@@ -64,7 +64,7 @@ func (s *Server) handOver(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
 	if err := s.await(ctx, s.raft.LeadershipTransfer()); err != nil {
-		s.logger.Warn("the leadership was not handed over", "error", err)
+		s.logger.Warn("cannot transfer leadership", "error", err)
 	}
 }
 

@@ -75,7 +75,7 @@ func (s *snapshots) verify(dir string, logger hclog.Logger) error {
 		}
 		if s.leftOver(dir, e.Name()) {
 			if err := os.RemoveAll(filepath.Join(dir, e.Name())); err != nil {
-				logger.Warn("half a snapshot stays", "error", err)
+				logger.Warn("cannot remove incomplete Raft snapshot", "error", err)
 			}
 			continue
 		}
@@ -85,7 +85,7 @@ func (s *snapshots) verify(dir string, logger hclog.Logger) error {
 		}
 		var meta raft.SnapshotMeta
 		if err := json.Unmarshal(text, &meta); err != nil || meta.ID != e.Name() || !strings.HasPrefix(meta.ID, fmt.Sprintf("%d-%d-", meta.Term, meta.Index)) {
-			return fmt.Errorf("snapshot %s: its description is damaged", e.Name()) // nothing else guards where in the log it is
+			return fmt.Errorf("snapshot %s: its metadata is corrupt", e.Name()) // nothing else guards where in the log it is
 		}
 	}
 	list, err := s.List()
@@ -126,7 +126,8 @@ func (s *snapshots) finished(index, term uint64) {
 	}
 	s.repeats++
 	if s.repeats == sameInstallsMax {
-		s.fatal(Fatal{ExitStatus: ExitRestart, Err: fmt.Errorf("the snapshot at index %d was installed %d times in a row: a restart is needed to go on", index, s.repeats)})
+		s.fatal(Fatal{ExitStatus: ExitRestart, Err: fmt.Errorf("the snapshot at index %d was installed %d times in a row; a restart is required",
+			index, s.repeats)})
 	}
 }
 
@@ -164,7 +165,7 @@ func checkSnapshotHead(r io.Reader, clusterID string) error {
 		return fmt.Errorf("snapshot: %w", err)
 	}
 	if string(have) != want {
-		return fmt.Errorf("the snapshot is not one of cluster %s", clusterID)
+		return fmt.Errorf("the snapshot does not belong to cluster %s", clusterID)
 	}
 	return nil
 }

@@ -93,7 +93,7 @@ func (g *guard) read(what string, call func() error) error {
 // stopped or its machine slept counts as one step: that disk does not hang.
 func (g *guard) timed(what string, call func() error) error {
 	w := &hangWatch{left: deadlineSteps, step: g.deadline / deadlineSteps, hangs: func() {
-		_ = g.fail(fmt.Errorf("%s takes longer than %v: the disk hangs", what, g.deadline))
+		_ = g.fail(fmt.Errorf("%s is taking longer than %v: the disk is hung", what, g.deadline))
 	}}
 	w.start()
 	defer w.stop()
@@ -140,7 +140,8 @@ func (w *hangWatch) stop() {
 }
 
 func (g *guard) fail(err error) error {
-	err = &api.Error{Code: api.CodeUnavailable, Message: "the raft log cannot be written: " + err.Error(), Next: "look at the disk under the data directory, then start the node again"}
+	err = &api.Error{Code: api.CodeUnavailable, Message: "the raft log cannot be written: " + err.Error(),
+		Next: "check the disk that holds the data directory, then restart the node"}
 	if g.poison.CompareAndSwap(nil, &err) {
 		g.fatal(err)
 	}
@@ -316,7 +317,7 @@ func (s *stores) claim(d *dataDir, id Identity) error {
 		return nil
 	}
 	return api.Errorf(api.CodeConflict, "the raft log in %s belongs to another node (cluster/node %s, this is %s)", d.path, have, owner).
-		Do("put back the files that belong together; or " + api.AdviceReplace)
+		Do("restore this node's own files; or " + api.AdviceReplace)
 }
 
 func openLog(d *dataDir, form string, logger hclog.Logger) (raft.LogStore, io.Closer, error) {
@@ -341,7 +342,7 @@ func openLog(d *dataDir, form string, logger hclog.Logger) (raft.LogStore, io.Cl
 		}
 		return walLog{store}, walCloser{store, meta}, nil
 	}
-	return nil, nil, api.Invalid("log_store", "is %q", form).Allow("%s or %s", LogStoreWAL, LogStoreBolt)
+	return nil, nil, api.Invalid("log_store", "invalid value %q", form).Allow("%s or %s", LogStoreWAL, LogStoreBolt)
 }
 
 // walLog answers as truncated what was truncated: the WAL goes on reading
@@ -404,7 +405,7 @@ func damaged(d *dataDir, err error) error {
 		return &api.Error{Code: api.CodeUnavailable, Message: fmt.Sprintf("the raft log in %s cannot be opened: %v", d.path, err), Next: next}
 	}
 	return &api.Error{Code: api.CodeUnavailable, Message: fmt.Sprintf("the raft log in %s is damaged: %v", d.path, err),
-		Next: "on a cluster with other nodes: " + api.AdviceReplace + "; on the only node: run debvisor reset and restore a backup"}
+		Next: "on a multi-node cluster: " + api.AdviceReplace + "; on a single-node cluster: run debvisor reset and restore a backup"}
 }
 
 func (s *stores) close() error {

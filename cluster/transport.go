@@ -67,7 +67,7 @@ func (d *dialer) dial(ctx context.Context, id, address, proto string) (net.Conn,
 				err = d.good(serialOf(state.PeerCertificates[0]))
 			}
 			if err == nil && state.NegotiatedProtocol != proto {
-				err = fmt.Errorf("%s does not speak %s", address, proto)
+				err = fmt.Errorf("%s does not support %s", address, proto)
 			}
 			return err
 		},
@@ -124,7 +124,8 @@ func dialPinned(ctx context.Context, tcp tcpDialer, address string, want [32]byt
 	defer cancel()
 	raw, err := tcp(ctx, address)
 	if err != nil {
-		return nil, nil, &api.Error{Code: api.CodeUnavailable, Message: fmt.Sprintf("cannot reach %s: %v", address, err), Next: "check the host and port after the @ of the token"}
+		return nil, nil, &api.Error{Code: api.CodeUnavailable, Message: fmt.Sprintf("cannot reach %s: %v", address, err),
+			Next: "check the host and port after the @ in the token"}
 	}
 	var ca *x509.Certificate
 	conn := tls.Client(raw, &tls.Config{
@@ -147,15 +148,17 @@ func dialPinned(ctx context.Context, tcp tcpDialer, address string, want [32]byt
 	if err := conn.HandshakeContext(ctx); err != nil {
 		_ = raw.Close()
 		if errors.Is(err, errWrongCA) {
-			return nil, nil, api.Errorf(api.CodeForbidden, "%s is not a node of the cluster that made the token: its CA is another", address).
-				Do("check the host, and make a new token on that cluster")
+			return nil, nil, api.Errorf(api.CodeForbidden, "%s does not belong to the cluster that issued the token: its CA does not match",
+				address).
+				Do("check the host, and create a new token on that cluster")
 		}
-		return nil, nil, &api.Error{Code: api.CodeUnavailable, Message: fmt.Sprintf("%s does not answer as a debvisor node: %v", address, err), Next: "check the host and port after the @ of the token"}
+		return nil, nil, &api.Error{Code: api.CodeUnavailable, Message: fmt.Sprintf("%s does not respond as a debvisor node: %v", address, err),
+			Next: "check the host and port after the @ in the token"}
 	}
 	return conn, ca, nil
 }
 
-var errWrongCA = errors.New("the CA is not the one of the token")
+var errWrongCA = errors.New("the CA does not match the token")
 
 // streams is the raft.StreamLayer for connections to other nodes; what comes
 // in is inbound's.
@@ -189,7 +192,7 @@ func (s *streams) Dial(to raft.ServerAddress, timeout time.Duration) (net.Conn, 
 	defer cancel()
 	who := strings.Fields(string(to))
 	if len(who) < 2 {
-		return nil, fmt.Errorf("dial %q: neither a node nor an address is named", to)
+		return nil, fmt.Errorf("dial %q: no node or address specified", to)
 	}
 	return s.dialer.dialAny(ctx, who[0], who[1:], ProtocolRaft)
 }
@@ -217,7 +220,7 @@ const (
 	yieldMax   = 2 * time.Second        // others have elected one of them by then, if they can
 )
 
-var errYields = errors.New("this node has just started, and lets those stand first that have applied the log")
+var errYields = errors.New("this node has just started and defers the election to nodes that have applied the log")
 
 // yield keeps a node that has started from standing for election for as long as it would take to
 // apply so many entries. A leader that is restarted at once has the longest log, wins, and would

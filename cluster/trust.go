@@ -40,8 +40,9 @@ func (s *Server) openTrust() error {
 	s.cert.Store(cert)
 	now := time.Now()
 	if now.Before(ca.NotBefore) {
-		return api.Errorf(api.CodeUnavailable, "the clock of this machine shows %s, when the cluster did not exist yet", now.UTC().Format(time.RFC3339)).
-			Do("set the clock, then start the node again")
+		return api.Errorf(api.CodeUnavailable, "this host's clock shows %s, which is before the cluster was created", now.UTC().
+			Format(time.RFC3339)).
+			Do("correct the clock, then restart the node")
 	}
 	if !validAt(cert.Leaf, now) || now.After(ca.NotAfter) { // one that is not valid yet was made while a clock was ahead
 		if err := s.signAtStart(within, now); err != nil {
@@ -56,8 +57,9 @@ func (s *Server) openTrust() error {
 		err = fmt.Errorf("it is the certificate of node %s", id)
 	}
 	if err != nil {
-		return &api.Error{Code: api.CodeUnavailable, Message: fmt.Sprintf("%s does not fit node %s of cluster %s: %v", s.dir.file(fileCert), s.identity.NodeID, s.identity.ClusterID, err),
-			Next: "put back the files of this node; the data directory mixes two nodes or clusters"}
+		return &api.Error{Code: api.CodeUnavailable, Message: fmt.Sprintf("%s does not match node %s of cluster %s: %v", s.dir.file(fileCert),
+			s.identity.NodeID, s.identity.ClusterID, err),
+			Next: "restore this node's own files; the data directory contains files from two nodes or clusters"}
 	}
 	return nil
 }
@@ -72,12 +74,12 @@ func (s *Server) signAtStart(ctx context.Context, now time.Time) error {
 	authority, err := s.seals.authority(ca)
 	if err != nil && s.seals.shut() {
 		return api.Errorf(api.CodeUnavailable,
-			"the node's certificate is not valid now, and the keys with which it could sign another one are locked").
-			Do("have what the block seal of agent.hcl names answer, then start the node again")
+			"the node certificate is expired or not yet valid, and the keys needed to renew it are locked").
+			Do("make sure that the service in the seal block of agent.hcl is reachable, then restart the node")
 	}
 	if err != nil {
 		leaf := s.cert.Load().Leaf
-		s.logger.Warn("the node's certificate is not valid now; check the clock if the leader does not renew it",
+		s.logger.Warn("the node certificate is expired or not yet valid; check the clock if the leader does not renew it",
 			"from", leaf.NotBefore, "until", leaf.NotAfter, "clock", now.UTC())
 		return nil //nolint:nilerr // only voters hold the CA key
 	}
@@ -154,7 +156,7 @@ func (r *renewal) next(ctx context.Context) time.Duration {
 		if !validAt(r.cert.Load().Leaf, r.now()) {
 			pause = min(pause, recertifyRetry)
 		}
-		r.logger.Warn("the node's certificate is not renewed yet", "until", r.cert.Load().Leaf.NotAfter, "error", err)
+		r.logger.Warn("cannot renew the node certificate yet", "until", r.cert.Load().Leaf.NotAfter, "error", err)
 		return pause
 	}
 	leaf := r.cert.Load().Leaf
@@ -165,7 +167,8 @@ func (r *renewal) next(ctx context.Context) time.Duration {
 	}
 	if !r.told {
 		r.told = true
-		r.logger.Warn("the node's certificate was renewed and is due again: compare the clocks of this node and of the CA", "from", leaf.NotBefore, "until", leaf.NotAfter, "again_in", pause)
+		r.logger.Warn("the renewed node certificate is already due for renewal; compare the clocks of this node and the CA", "from",
+			leaf.NotBefore, "until", leaf.NotAfter, "again_in", pause)
 	}
 	return pause
 }
@@ -203,7 +206,7 @@ func (s *Server) renewNow(ctx context.Context) error {
 		}
 		signed, err := client.Sign(ctx, &rpc.Sign{Request: request, Address: s.self})
 		if err != nil {
-			return nil, fmt.Errorf("ask %s for a certificate: %w", leader.Name, err)
+			return nil, fmt.Errorf("request certificate from %s: %w", leader.Name, err)
 		}
 		if ca, err := x509.ParseCertificate(signed.CA); err == nil { // a leader of a former version sends none
 			if err := s.followCA(ca); err != nil {
@@ -238,7 +241,7 @@ func (s *Server) followCA(ca *x509.Certificate) error {
 		return err
 	}
 	s.trust.follow(ca)
-	s.logger.Info("the CA has another certificate; clients can go on with theirs until it ends", "until", ca.NotAfter)
+	s.logger.Info("the CA certificate was renewed; clients can keep using the old one until it expires", "until", ca.NotAfter)
 	return nil
 }
 
@@ -306,7 +309,7 @@ func (s *Server) greet(ctx context.Context, id string) {
 	ctx, cancel := context.WithTimeout(ctx, leaderAsk)
 	defer cancel()
 	if _, err := client.Status(ctx, s.hello()); err != nil {
-		s.logger.Debug("the leader was not told where this node listens", "leader", id, "error", err)
+		s.logger.Debug("cannot send this node's address to the leader", "leader", id, "error", err)
 	}
 }
 

@@ -47,7 +47,7 @@ func (k SnapshotKinds) Of(disk DiskSpec) (DiskSnapshots, error) {
 	if one := k[kind]; one != nil {
 		return one, nil
 	}
-	return nil, api.Invalid("disks", "%s is a source of kind %s, which cannot hold snapshots here", disk.Name, disk.Source.Kind)
+	return nil, api.Invalid("disks", "%s has source kind %s, which does not support snapshots here", disk.Name, disk.Source.Kind)
 }
 
 // SnapshotNames implements DiskSnapshots.
@@ -141,10 +141,11 @@ func RevertDisks(ctx context.Context, d DiskSnapshots, disks []DiskSpec, id stri
 	for _, disk := range disks {
 		names, err := d.SnapshotNames(ctx, disk)
 		if err != nil {
-			return fmt.Errorf("look at disk %s: %w", disk.Name, err)
+			return fmt.Errorf("inspect disk %s: %w", disk.Name, err)
 		}
 		if !slices.Contains(names, id) {
-			return api.Errorf(api.CodeNotFound, "disk %s does not have the snapshot", disk.Name).Do("delete the snapshot: it cannot be reverted to")
+			return api.Errorf(api.CodeNotFound, "disk %s does not have the snapshot", disk.Name).
+				Do("delete the snapshot; it cannot be used for a rollback")
 		}
 	}
 	begun, err := revertBegun(ctx, d, disks)
@@ -158,7 +159,7 @@ func RevertDisks(ctx context.Context, d DiskSnapshots, disks []DiskSpec, id stri
 	}
 	for _, disk := range disks {
 		if err := d.ApplyDisk(ctx, disk, id); err != nil {
-			return errors.Join(fmt.Errorf("put disk %s back: %w", disk.Name, err), SettleRevert(context.WithoutCancel(ctx), d, disks))
+			return errors.Join(fmt.Errorf("roll back disk %s: %w", disk.Name, err), SettleRevert(context.WithoutCancel(ctx), d, disks))
 		}
 	}
 	if err := endRevert(ctx, d, disks); err != nil {
@@ -189,7 +190,7 @@ func beginRevert(ctx context.Context, d DiskSnapshots, disks []DiskSpec) error {
 	}
 	for _, disk := range slices.Backward(disks) {
 		if err := d.TakeDisk(ctx, disk, revertName); err != nil {
-			return errors.Join(fmt.Errorf("keep disk %s: %w", disk.Name, err), endRevert(context.WithoutCancel(ctx), d, disks))
+			return errors.Join(fmt.Errorf("save the current state of disk %s: %w", disk.Name, err), endRevert(context.WithoutCancel(ctx), d, disks))
 		}
 	}
 	return nil
@@ -213,7 +214,7 @@ func SettleRevert(ctx context.Context, d DiskSnapshots, disks []DiskSpec) error 
 	if begun {
 		for _, disk := range disks {
 			if err := d.ApplyDisk(ctx, disk, revertName); err != nil {
-				return fmt.Errorf("put disk %s back to what it was before the revert: %w", disk.Name, err)
+				return fmt.Errorf("undo the rollback of disk %s: %w", disk.Name, err)
 			}
 		}
 	}
@@ -244,7 +245,7 @@ func CountSnapshot(ctx context.Context, d DiskSnapshots, disks []DiskSpec, name 
 	for _, disk := range disks {
 		names, err := d.SnapshotNames(ctx, disk)
 		if err != nil {
-			return 0, fmt.Errorf("look at disk %s: %w", disk.Name, err)
+			return 0, fmt.Errorf("inspect disk %s: %w", disk.Name, err)
 		}
 		if slices.Contains(names, name) {
 			have++

@@ -50,7 +50,7 @@ func ReadManifest(r io.Reader, manifest any) error {
 		return err
 	}
 	if json.Unmarshal(raw, manifest) != nil {
-		return api.Invalid("manifest", "is not understood").Do("upgrade both nodes to the same version")
+		return api.Invalid("manifest", "cannot be parsed").Do("upgrade both nodes to the same version")
 	}
 	return nil
 }

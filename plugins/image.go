@@ -65,7 +65,7 @@ func inspectHead(r io.ReaderAt, sizeBytes int64, format string) (qcow2, error) {
 	case api.FormatRaw:
 		for magic, name := range foreignMagics() {
 			if bytes.HasPrefix(head, []byte(magic)) {
-				return qcow2{}, badImage("claims to be raw and starts like a %s file", name)
+				return qcow2{}, badImage("is declared as raw, but looks like a %s file", name)
 			}
 		}
 		const sector = 512
@@ -73,11 +73,11 @@ func inspectHead(r io.ReaderAt, sizeBytes int64, format string) (qcow2, error) {
 	case api.FormatQCOW2:
 		return parseQCOW2(head)
 	}
-	return qcow2{}, api.Invalid("format", "is %q", format).Allow("qcow2, raw")
+	return qcow2{}, api.Invalid("format", "invalid value %q", format).Allow("qcow2, raw")
 }
 
 func badImage(format string, args ...any) *api.Error {
-	return api.Invalid("image", format, args...).Do("upload an image that stands on its own, for instance from: qemu-img convert -O qcow2 SOURCE IMAGE")
+	return api.Invalid("image", format, args...).Do("upload a standalone image, e.g. from: qemu-img convert -O qcow2 SOURCE IMAGE")
 }
 
 type qcow2 struct {
@@ -91,10 +91,10 @@ type qcow2 struct {
 func parseQCOW2(head []byte) (qcow2, error) {
 	var q qcow2
 	if !bytes.HasPrefix(head, []byte(qcow2Magic)) {
-		return q, badImage("claims to be qcow2 and does not start like one")
+		return q, badImage("is declared as qcow2, but has no qcow2 header")
 	}
 	if len(head) < qcow2HeaderV2 {
-		return q, badImage("is cut off inside its header")
+		return q, badImage("has a truncated header")
 	}
 	u32 := func(at int) uint32 { return binary.BigEndian.Uint32(head[at:]) }
 	u64 := func(at int) uint64 { return binary.BigEndian.Uint64(head[at:]) }
@@ -102,9 +102,9 @@ func parseQCOW2(head []byte) (qcow2, error) {
 	q.clusterBits, q.l1Entries, q.entryBytes = u32(20), u32(36), 8
 	switch {
 	case version != 2 && version != 3:
-		return q, badImage("has qcow2 version %d; 2 and 3 are known", version)
+		return q, badImage("has qcow2 version %d; only 2 and 3 are supported", version)
 	case u64(8) != 0 || u32(16) != 0:
-		return q, badImage("has a backing file, which could name any file of the host")
+		return q, badImage("has a backing file, which could refer to any file on the host")
 	case u32(32) != 0:
 		return q, badImage("is encrypted")
 	case q.clusterBits < qcow2ClusterBitMin || q.clusterBits > qcow2ClusterBitMax:
@@ -123,13 +123,13 @@ func parseQCOW2(head []byte) (qcow2, error) {
 
 func (q *qcow2) parseV3(head []byte) error {
 	if len(head) < qcow2HeaderV3 {
-		return badImage("is cut off inside its header")
+		return badImage("has a truncated header")
 	}
 	features := binary.BigEndian.Uint64(head[72:])
 	length := binary.BigEndian.Uint32(head[100:])
 	switch {
 	case features&qcow2DataFile != 0:
-		return badImage("keeps its data in another file")
+		return badImage("stores its data in an external file")
 	case features&qcow2Corrupt != 0:
 		return badImage("is marked as corrupt")
 	case features&^qcow2Known != 0:
@@ -147,7 +147,7 @@ func (q *qcow2) parseV3(head []byte) error {
 			break
 		}
 		if kind == qcow2DataFileName {
-			return badImage("names a data file")
+			return badImage("refers to an external data file")
 		}
 		if size > qcow2HeaderMax {
 			return badImage("has a damaged header (extension of %d bytes)", size)
@@ -168,7 +168,7 @@ func (q *qcow2) checkTables(r io.ReaderAt, sizeBytes int64) error {
 	}
 	l1 := make([]byte, need*8)
 	if q.l1Offset+int64(len(l1)) > sizeBytes {
-		return badImage("is cut off: its tables lie beyond its end")
+		return badImage("is truncated: its tables extend beyond the end of the file")
 	}
 	if _, err := r.ReadAt(l1, q.l1Offset); err != nil && !errors.Is(err, io.EOF) {
 		return fmt.Errorf("read image table: %w", err)
@@ -186,14 +186,14 @@ func (q *qcow2) checkTables(r io.ReaderAt, sizeBytes int64) error {
 			return badImage("has more tables than clusters")
 		}
 		if at+cluster > sizeBytes {
-			return badImage("is cut off: its tables lie beyond its end")
+			return badImage("is truncated: its tables extend beyond the end of the file")
 		}
 		if _, err := r.ReadAt(l2, at); err != nil && !errors.Is(err, io.EOF) {
 			return fmt.Errorf("read image table: %w", err)
 		}
 		for e := int64(0); e < perL2; e++ {
 			if q.dataOffset(binary.BigEndian.Uint64(l2[e*q.entryBytes:])) >= sizeBytes {
-				return badImage("is cut off: data lies beyond its end")
+				return badImage("is truncated: its data extends beyond the end of the file")
 			}
 		}
 	}

@@ -25,11 +25,11 @@ const (
 // something may be left of it.
 func (m Making) Begin(object string) (done func(left bool), err error) {
 	if err := os.MkdirAll(m.Dir, 0o700); err != nil {
-		return nil, fmt.Errorf("note what is being made: %w", err)
+		return nil, fmt.Errorf("record pending creation: %w", err)
 	}
 	f, err := os.CreateTemp(m.Dir, makingPrefix+"*.new")
 	if err != nil {
-		return nil, fmt.Errorf("note what is being made: %w", err)
+		return nil, fmt.Errorf("record pending creation: %w", err)
 	}
 	// It gets the name that Abandoned looks for once it is locked.
 	err = syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
@@ -39,7 +39,7 @@ func (m Making) Begin(object string) (done func(left bool), err error) {
 	if err != nil {
 		_ = os.Remove(f.Name())
 		_ = f.Close()
-		return nil, fmt.Errorf("note what is being made: %w", err)
+		return nil, fmt.Errorf("record pending creation: %w", err)
 	}
 	return func(left bool) {
 		if !left {

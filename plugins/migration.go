@@ -67,7 +67,7 @@ type Migrator interface {
 
 // ErrUndecided is returned by Departure.Commit when it cannot be known whether
 // the commit holds.
-var ErrUndecided = errors.New("it is not known whether the guest was handed on")
+var ErrUndecided = errors.New("it is unknown whether the VM was handed over to the target node")
 
 // GuestUse is what an executing guest uses of its machine.
 type GuestUse struct {

@@ -123,7 +123,7 @@ func (p program) run(ctx context.Context, path string, args ...string) ([]byte, 
 		return nil, context.Cause(l.ctx)
 	}
 	if within.Err() != nil {
-		err = fmt.Errorf("it did not end within %v", p.limit)
+		err = fmt.Errorf("timed out after %v", p.limit)
 	}
 	exit := -1
 	if cmd.ProcessState != nil {

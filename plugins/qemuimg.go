@@ -47,7 +47,7 @@ func (q QemuImg) Run(ctx context.Context, limit time.Duration, progress func(int
 func (q QemuImg) Compare(ctx context.Context, path string, virtual int64) error {
 	out, err := RunProgram(ctx, inspectTimeout, nil, "prlimit", inspectMemory, inspectCPU, "--", q.path, "info", "--output=json", "-f", api.FormatQCOW2, path)
 	if err != nil {
-		return api.Invalid("image", "qemu-img cannot read it: %v", err).Do("convert it anew: qemu-img convert -O qcow2 SOURCE IMAGE")
+		return api.Invalid("image", "qemu-img cannot read it: %v", err).Do("convert it again: qemu-img convert -O qcow2 SOURCE IMAGE")
 	}
 	return sameDisk(out, virtual)
 }
@@ -68,11 +68,12 @@ func sameDisk(out []byte, virtual int64) error {
 		} `json:"format-specific"`
 	}
 	if err := json.Unmarshal(out, &seen); err != nil {
-		return fmt.Errorf("read what qemu-img says: %w", err)
+		return fmt.Errorf("parse qemu-img output: %w", err)
 	}
 	if seen.Format != api.FormatQCOW2 || seen.VirtualSize != virtual || seen.Backing != "" || seen.FullBacking != "" ||
 		seen.Specific.Data.DataFile != "" || seen.Specific.Data.Corrupt {
-		return api.Invalid("image", "qemu-img sees another disk than its header tells").Do("convert it anew: qemu-img convert -O qcow2 SOURCE IMAGE")
+		return api.Invalid("image", "its header does not match the disk that qemu-img detects").
+			Do("convert it again: qemu-img convert -O qcow2 SOURCE IMAGE")
 	}
 	return nil
 }
@@ -98,7 +99,7 @@ func atMoment(source Source, moment string) (flags []string, options string) {
 // The source comes after the arguments, and before last.
 func (q QemuImg) runAt(ctx context.Context, limit time.Duration, progress func(int), source Source, moment string, args []string, last ...string) ([]byte, error) {
 	if strings.Trim(moment, "0123456789abcdef-") != "" {
-		return nil, api.Invalid("moment", "is %q", moment).Allow("the ID of a snapshot")
+		return nil, api.Invalid("moment", "invalid value %q", moment).Allow("the ID of a snapshot")
 	}
 	flags, options := atMoment(source, moment)
 	out, err := q.Run(ctx, limit, progress, append(append(append(args, flags...), options), last...)...)
@@ -125,10 +126,10 @@ func requiredBytes(out []byte) (int64, error) {
 		Required int64 `json:"required"`
 	}
 	if err := json.Unmarshal(out, &answer); err != nil {
-		return 0, fmt.Errorf("read what qemu-img says: %w", err)
+		return 0, fmt.Errorf("parse qemu-img output: %w", err)
 	}
 	if answer.Required < 0 {
-		return 0, fmt.Errorf("qemu-img says that %d bytes are needed", answer.Required)
+		return 0, fmt.Errorf("qemu-img reported a required size of %d bytes", answer.Required)
 	}
 	return answer.Required, nil
 }

@@ -34,7 +34,7 @@ func RemoveReceived(dir string) error {
 		err = errors.Join(err, root.Remove(name))
 	}
 	if err != nil {
-		return fmt.Errorf("remove received images that were left: %w", err)
+		return fmt.Errorf("remove leftover received images: %w", err)
 	}
 	return nil
 }
@@ -48,15 +48,15 @@ func (q QemuImg) ReceiveImage(ctx context.Context, f *os.File, image ImageSpec, 
 		return 0, err
 	}
 	wrong := func(field, format string, args ...any) error {
-		return api.Invalid(field, format, args...).On(api.KindImage, image.ID).Do("upload the file whose checksum you gave, in full")
+		return api.Invalid(field, format, args...).On(api.KindImage, image.ID).Do("upload the complete file that matches the checksum")
 	}
 	switch got := hex.EncodeToString(sum.Sum(nil)); {
 	case n > image.SizeBytes:
-		return 0, wrong("size_bytes", "the file has more than the %d bytes it was to have", image.SizeBytes)
+		return 0, wrong("size_bytes", "the file is larger than the expected %d bytes", image.SizeBytes)
 	case n < image.SizeBytes:
 		return 0, wrong("size_bytes", "the file ended after %d of %d bytes", n, image.SizeBytes)
 	case got != image.SHA256:
-		return 0, wrong("sha256", "the file has %s and was to have %s", got, image.SHA256)
+		return 0, wrong("sha256", "checksum mismatch: got %s, expected %s", got, image.SHA256)
 	}
 	virtual, err := InspectImage(f, n, image.Format)
 	if err == nil && image.Format == api.FormatQCOW2 {

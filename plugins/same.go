@@ -24,11 +24,11 @@ func (s Source) Same(other Source) (bool, error) {
 	}
 	one, err := os.Stat(s.Path)
 	if err != nil {
-		return false, fmt.Errorf("look at a copy: %w", err)
+		return false, fmt.Errorf("stat copy: %w", err)
 	}
 	two, err := os.Stat(other.Path)
 	if err != nil {
-		return false, fmt.Errorf("look at a copy: %w", err)
+		return false, fmt.Errorf("stat copy: %w", err)
 	}
 	if os.SameFile(one, two) {
 		return true, nil

@@ -14,7 +14,7 @@ import (
 // names of files of it.
 func CheckID(id string) error {
 	if !api.IsUUID(id) {
-		return api.Invalid("id", "is %q", id).Allow("a UUID in lower case")
+		return api.Invalid("id", "invalid value %q", id).Allow("a UUID in lower case")
 	}
 	return nil
 }
@@ -22,7 +22,7 @@ func CheckID(id string) error {
 // CheckFormat refuses, with CodeInvalid, a format that volumes and images cannot have.
 func CheckFormat(format string) error {
 	if format != api.FormatQCOW2 && format != api.FormatRaw {
-		return api.Invalid("format", "is %q", format).Allow("%s, %s", api.FormatQCOW2, api.FormatRaw)
+		return api.Invalid("format", "invalid value %q", format).Allow("%s, %s", api.FormatQCOW2, api.FormatRaw)
 	}
 	return nil
 }
@@ -30,7 +30,7 @@ func CheckFormat(format string) error {
 // CheckVolumeSize refuses, with CodeInvalid, a size that no volume can have.
 func CheckVolumeSize(id string, sizeBytes int64) error {
 	if sizeBytes < 1 || sizeBytes > api.VolumeSizeMax {
-		return api.Invalid("size_bytes", "is %d", sizeBytes).Allow("1 to %d", api.VolumeSizeMax).On(api.KindVolume, id)
+		return api.Invalid("size_bytes", "invalid value %d", sizeBytes).Allow("1 to %d", api.VolumeSizeMax).On(api.KindVolume, id)
 	}
 	return nil
 }
@@ -45,7 +45,7 @@ func (i ImageSpec) Check(sizeMin int64) error {
 		return err
 	}
 	if i.SizeBytes < sizeMin || i.SizeBytes > api.ImageSizeMax {
-		return api.Invalid("size_bytes", "is %d", i.SizeBytes).Allow("%d to %d", sizeMin, api.ImageSizeMax).On(api.KindImage, i.ID)
+		return api.Invalid("size_bytes", "invalid value %d", i.SizeBytes).Allow("%d to %d", sizeMin, api.ImageSizeMax).On(api.KindImage, i.ID)
 	}
 	return nil
 }
@@ -60,10 +60,12 @@ func (v VolumeSpec) CheckLinked(source string) error {
 		return err
 	}
 	if v.Format != api.FormatQCOW2 || v.ID == source {
-		return api.Invalid("format", "is %q; a linked clone is another qcow2 volume", v.Format).Allow(api.FormatQCOW2).On(api.KindVolume, v.ID)
+		return api.Invalid("format", "invalid value %q; a linked clone must be a separate qcow2 volume", v.Format).Allow(api.FormatQCOW2).
+			On(api.KindVolume, v.ID)
 	}
 	if v.Moment != "" {
-		return api.Invalid("moment", "lies within the file of the source, which cannot be shared").Allow("a copy").On(api.KindVolume, v.ID)
+		return api.Invalid("moment", "is an internal snapshot of the source, which a linked clone cannot share").Allow("a full clone").
+			On(api.KindVolume, v.ID)
 	}
 	return nil
 }
@@ -73,8 +75,8 @@ func (v VolumeSpec) CheckLinked(source string) error {
 // people.
 func (v VolumeSpec) SizeOver(sizeBytes int64, below string) (int64, error) {
 	if v.SizeBytes != 0 && v.SizeBytes < sizeBytes {
-		return 0, api.Invalid("size_bytes", "is %d, less than the %s has", v.SizeBytes, below).
-			Allow("%d or more, or nothing for the %s's own size", sizeBytes, below).On(api.KindVolume, v.ID)
+		return 0, api.Invalid("size_bytes", "%d is smaller than the %s", v.SizeBytes, below).
+			Allow("%d or more, or omit it to use the %s's size", sizeBytes, below).On(api.KindVolume, v.ID)
 	}
 	size := max(v.SizeBytes, sizeBytes)
 	return size, CheckVolumeSize(v.ID, size)
@@ -82,12 +84,12 @@ func (v VolumeSpec) SizeOver(sizeBytes int64, below string) (int64, error) {
 
 // MissingIn is the error for what a pool of this node does not have.
 func MissingIn(pool PoolSpec, kind, id string) error {
-	return api.Errorf(api.CodeNotFound, "is not in pool %s of this node", pool.Name).On(kind, id)
+	return api.Errorf(api.CodeNotFound, "is not in pool %s on this node", pool.Name).On(kind, id)
 }
 
 // NoSharing is the error for a volume of which no linked clone can be made.
 func NoSharing(id string) error {
-	return api.Errorf(api.CodeConflict, "is raw: it cannot share what it holds").On(api.KindVolume, id).Do("make a full clone")
+	return api.Errorf(api.CodeConflict, "is raw, so it cannot have linked clones").On(api.KindVolume, id).Do("create a full clone")
 }
 
 // PartBytes is how much of an image has arrived in its part in a folder; 0
@@ -101,7 +103,7 @@ func PartBytes(ctx context.Context, root *os.Root, dir, id string) (int64, error
 		return 0, nil
 	}
 	if err != nil {
-		return 0, fmt.Errorf("look for part of image %s: %w", id, err)
+		return 0, fmt.Errorf("find partial image %s: %w", id, err)
 	}
 	return info.Size(), nil
 }

@@ -97,7 +97,7 @@ func OpenPart(ctx context.Context, root *os.Root, dir string, image ImageSpec) (
 	p := &Part{root: root, name: PartName(dir, image.ID), image: image, sum: sha256.New()}
 	f, err := root.OpenFile(p.name, os.O_RDWR|os.O_CREATE, partMode)
 	if err != nil {
-		return nil, fmt.Errorf("open part of image %s: %w", image.ID, err)
+		return nil, fmt.Errorf("open partial image %s: %w", image.ID, err)
 	}
 	p.file = f
 	if err := p.recall(ctx); err != nil {
@@ -118,7 +118,7 @@ func (p *Part) recall(ctx context.Context) error {
 			break
 		}
 		if err != nil {
-			return fmt.Errorf("read part of image %s: %w", p.image.ID, err)
+			return fmt.Errorf("read partial image %s: %w", p.image.ID, err)
 		}
 	}
 	if p.offset > p.most() {
@@ -161,18 +161,18 @@ func (p *Part) Reset(note string) error {
 	}
 	_, err := p.file.Seek(0, io.SeekStart)
 	if err = errors.Join(err, p.file.Truncate(0)); err != nil {
-		return fmt.Errorf("empty part of image %s: %w", p.image.ID, err)
+		return fmt.Errorf("truncate partial image %s: %w", p.image.ID, err)
 	}
 	p.sum.Reset()
 	p.offset, p.note = 0, note
 	if note == "" {
 		if err := p.root.Remove(p.name + partNote); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("forget the source of image %s: %w", p.image.ID, err)
+			return fmt.Errorf("clear the source of image %s: %w", p.image.ID, err)
 		}
 		return nil
 	}
 	if err := p.root.WriteFile(p.name+partNote, []byte(note), partMode); err != nil {
-		return fmt.Errorf("note the source of image %s: %w", p.image.ID, err)
+		return fmt.Errorf("record the source of image %s: %w", p.image.ID, err)
 	}
 	return nil
 }
@@ -181,7 +181,7 @@ func (p *Part) Reset(note string) error {
 func (p *Part) Write(b []byte) (int, error) {
 	if p.offset+int64(len(b)) > p.most() {
 		p.discard()
-		return 0, p.wrong("size_bytes", "the file has more than the %d bytes it was to have", p.most())
+		return 0, p.wrong("size_bytes", "the file is larger than the expected %d bytes", p.most())
 	}
 	n, err := p.file.Write(b)
 	p.sum.Write(b[:n])
@@ -190,7 +190,7 @@ func (p *Part) Write(b []byte) (int, error) {
 }
 
 func (p *Part) wrong(field, format string, args ...any) *api.Error {
-	return api.Invalid(field, format, args...).On(api.KindImage, p.image.ID).Do("give the file whose checksum you gave, in full")
+	return api.Invalid(field, format, args...).On(api.KindImage, p.image.ID).Do("provide the complete file that matches the checksum")
 }
 
 // Verify judges what has arrived. What is CodeInvalid was thrown away.
@@ -198,11 +198,11 @@ func (p *Part) Verify() (virtualBytes int64, err error) {
 	got := p.SHA256()
 	switch {
 	case p.image.SizeBytes > 0 && p.offset < p.image.SizeBytes:
-		return 0, api.Errorf(api.CodeUnavailable, "%d of %d bytes have arrived", p.offset, p.image.SizeBytes).On(api.KindImage, p.image.ID)
+		return 0, api.Errorf(api.CodeUnavailable, "received only %d of %d bytes", p.offset, p.image.SizeBytes).On(api.KindImage, p.image.ID)
 	case p.offset == 0:
 		err = p.wrong("size_bytes", "the file is empty")
 	case got != p.image.SHA256:
-		err = p.wrong("sha256", "the file has %s and was to have %s", got, p.image.SHA256)
+		err = p.wrong("sha256", "checksum mismatch: got %s, expected %s", got, p.image.SHA256)
 	default:
 		virtualBytes, err = InspectImage(p.file, p.offset, p.image.Format)
 	}

@@ -89,5 +89,5 @@ type DiskCopy struct {
 
 // MissingDisk is the error for a guest that does not execute with such a disk.
 func MissingDisk(id string) error {
-	return api.Errorf(api.CodeNotFound, "the guest does not execute with such a disk").On(api.KindVM, id)
+	return api.Errorf(api.CodeNotFound, "the VM is not running with that disk").On(api.KindVM, id)
 }

@@ -89,7 +89,7 @@ func final(store string, err error) error {
 
 func closeRepo(t agent.Node, repo *backupstore.Repo) {
 	if err := repo.Close(); err != nil {
-		t.Log().Warn("the index of a backup store was not closed", "error", err)
+		t.Log().Warn("cannot close backup store index", "error", err)
 	}
 }
 

@@ -172,7 +172,7 @@ func (m *maintenance) openStore(ctx context.Context) (err error) {
 		return err
 	}
 	if info.ID != m.state.StoreID || info.Epoch != m.state.Epoch {
-		return api.Errorf(api.CodeConflict, "its location holds another store, or another cluster has taken it over").
+		return api.Errorf(api.CodeConflict, "its location holds a different store, or another cluster has taken it over").
 			Do("check its url; to take it back, run: debvisor backup-store attach %s --take-over", m.store.Name)
 	}
 	if err := backupstore.SaveKeys(ctx, m.backend, m.grant.Keys, recipients, m.store.Lock); err != nil {
@@ -187,7 +187,7 @@ func (m *maintenance) attach(ctx context.Context) error {
 		return err
 	}
 	if m.state.Generation > 0 && info.ID != m.state.StoreID {
-		return api.Errorf(api.CodeConflict, "its location holds another store").Do("attach that one under another name")
+		return api.Errorf(api.CodeConflict, "its location holds a different store").Do("attach that store under a different name")
 	}
 	if saved := m.grant.Keys.Data[:min(len(m.grant.Keys.Data), m.state.Generation)]; len(saved) > len(keys.Data) &&
 		slices.EqualFunc(saved[:len(keys.Data)], keys.Data, bytes.Equal) {

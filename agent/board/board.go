@@ -40,10 +40,10 @@ func (c Config) switchPower(ctx context.Context, o agent.Task) error {
 	}
 	row, n := fsm.Boards.Get(o.View(), o.Row().Object), fsm.Nodes.Get(o.View(), o.Row().Object)
 	if row == nil || n == nil {
-		return api.Errorf(api.CodeInvalid, "has no management board that this node can ask").On(api.KindNode, o.Row().Object)
+		return api.Errorf(api.CodeInvalid, "has no BMC that this node can use").On(api.KindNode, o.Row().Object)
 	}
 	if args.Entry != 0 && args.Entry != row.Modified {
-		return api.Errorf(api.CodeConflict, "has another management board by now").On(api.KindNode, o.Row().Object)
+		return api.Errorf(api.CodeConflict, "its BMC settings have changed since the task was created").On(api.KindNode, o.Row().Object)
 	}
 	ctx, cancel := context.WithTimeout(ctx, min(boardTimeout, o.Row().Deadline.Sub(o.Now())))
 	defer cancel()
@@ -61,12 +61,12 @@ func (c Config) switchPower(ctx context.Context, o agent.Task) error {
 		err = operateBoard(ctx, o, board, args.Action, &said)
 	}
 	if err != nil && ctx.Err() != nil {
-		err = api.Errorf(api.CodeUnavailable, "the board did not do it within %v", boardTimeout).On(api.KindBoard, row.Name)
+		err = api.Errorf(api.CodeUnavailable, "the BMC did not complete the action within %v", boardTimeout).On(api.KindBoard, row.Name)
 	}
 	if err != nil {
 		return err
 	}
-	o.Amend(func(task *api.Task) { task.Board, task.Step = &said, "the machine is "+said.Power })
+	o.Amend(func(task *api.Task) { task.Board, task.Step = &said, "host power is "+said.Power })
 	return nil
 }
 
@@ -83,10 +83,11 @@ func rightMachine(ctx context.Context, board plugins.Board, row *api.Board, n *a
 	}
 	switch same, known := api.SameMachine(id, want); {
 	case !known:
-		return "not known whether this board is the right one: it, or the node, tells no UUID of the machine", nil
+		return "cannot verify that the BMC belongs to this node: the BMC or the node reports no system UUID", nil
 	case !same:
-		return "", api.Errorf(api.CodeForbidden, "belongs to another machine: it tells the UUID %s, the node's is %s", printable(id), want).On(api.KindBoard, row.Name).
-			Do("correct the address of the board; or, if it is the right one, set its uuid to what it tells")
+		return "", api.Errorf(api.CodeForbidden, "belongs to a different host: it reports system UUID %s, but the node has %s", printable(id),
+			want).On(api.KindBoard, row.Name).
+			Do("correct the BMC's address; if the address is right, set its uuid to the reported value")
 	}
 	return "", nil
 }
@@ -101,7 +102,7 @@ func operateBoard(ctx context.Context, o agent.Task, board plugins.Board, action
 	if said.Power, err = board.Power(ctx); err != nil || action == api.BoardStatus || said.Power == action {
 		return err
 	}
-	if err := o.Commit(ctx, 10, "asking the board"); err != nil {
+	if err := o.Commit(ctx, 10, "contacting the BMC"); err != nil {
 		return err
 	}
 	if err := board.Switch(ctx, action); err != nil {
@@ -125,12 +126,12 @@ const resetAsked = 50
 func reset(ctx context.Context, o agent.Task, board plugins.Board) error {
 	unsure := func(why string) error {
 		return api.Errorf(api.CodeConflict, "may have been reset: %s", why).On(api.KindNode, o.Row().Object).
-			Do("look at the machine; if it was not, ask again: debvisor node power %s reset", o.Row().Object)
+			Do("check the host; if it was not reset, run: debvisor node power %s reset", o.Row().Object)
 	}
 	if o.Row().Percent >= resetAsked {
-		return unsure("the board was asked to, and what became of it could not be recorded")
+		return unsure("the reset was sent to the BMC, but its result could not be recorded")
 	}
-	if err := o.Commit(ctx, resetAsked, "asking the board for a reset"); err != nil {
+	if err := o.Commit(ctx, resetAsked, "resetting the host through the BMC"); err != nil {
 		return err
 	}
 	err := board.Switch(ctx, api.BoardReset)
@@ -179,7 +180,7 @@ func findOff(ctx context.Context, o agent.Task, board plugins.Board, args api.Bo
 // fence switches a lost node off, if it is still lost: the log says so, since this node's
 // replica may be old.
 func fence(ctx context.Context, o agent.Task, board plugins.Board) error {
-	if err := o.Commit(ctx, 20, "the node is lost: its board is asked to switch it off"); err != nil {
+	if err := o.Commit(ctx, 20, "fencing the unreachable node: powering it off through the BMC"); err != nil {
 		return err
 	}
 	return board.Switch(ctx, api.BoardOff)

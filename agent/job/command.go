@@ -45,7 +45,7 @@ func (c *command) execute(ctx context.Context) (result fsm.TargetUpdate) {
 	env, secrets, err := c.environment(ctx)
 	switch {
 	case c.fresh && c.stopped.Err() != nil:
-		return outcome(api.RunCancelled, "cancelled before it started")
+		return outcome(api.RunCancelled, "canceled before it started")
 	case c.fresh && err != nil:
 		return outcome(api.RunFailed, "a secret is unavailable: %v", err)
 	}
@@ -134,7 +134,7 @@ func (c *command) inGuest(ctx context.Context, env []string, output *output) fsm
 	call, cancel := context.WithTimeout(ctx, guestCallTime)
 	pid, err := guests.StartGuestCommand(call, c.target.VMID, work.Guest.Command, env)
 	if cancel(); errors.Is(err, plugins.ErrCommandLost) {
-		return outcome(api.RunLost, "the guest agent did not answer; the command may or may not have started")
+		return outcome(api.RunLost, "the guest agent did not respond; the command may or may not have started")
 	} else if err != nil {
 		return outcome(api.RunFailed, "%v", err)
 	}

@@ -29,7 +29,7 @@ type Logs string
 // Read returns the output of a target from an offset.
 func (l Logs) Read(id string, offset int64) (log api.JobLog, err error) {
 	if !api.IsUUID(id) || offset < 0 {
-		return log, api.Invalid("target", "is no ID, or the offset is negative")
+		return log, api.Invalid("target", "is not a valid ID, or the offset is negative")
 	}
 	log.Offset = offset
 	f, err := os.Open(filepath.Join(string(l), id))

@@ -40,7 +40,7 @@ func (m *Meter) pollBMC(ctx context.Context, n Node) {
 		}
 		if now := m.config.Now(); !now.Before(p.next) && !switching(view, n.Name()) {
 			if err := m.readBMC(ctx, &p, row); err != nil && ctx.Err() == nil {
-				n.Log().Warn("power was not read from the BMC", "error", err, "retry_in", p.pause)
+				n.Log().Warn("cannot read power usage from the BMC", "error", err, "retry_in", p.pause)
 			}
 			p.next = now.Truncate(api.StatsInterval).Add(max(bmcEvery, p.pause))
 		}

@@ -224,9 +224,9 @@ func (m *Meter) send(ctx context.Context, n Node) {
 		report.Node, report.Epoch = n.Name(), n.Epoch()
 		switch _, err := n.Propose(ctx, fsm.ReportConsumption.Entry(report)); {
 		case api.CodeOf(err) == api.CodeInvalid:
-			n.Log().Warn("a report of energy and traffic was refused", "error", err)
+			n.Log().Warn("energy and traffic report was rejected", "error", err)
 		case err != nil:
-			n.Log().Info("a report of energy and traffic will be retried", "error", err)
+			n.Log().Info("cannot send energy and traffic report; retrying", "error", err)
 			m.retryAt = m.last + retryAfter
 			return
 		}

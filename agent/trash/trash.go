@@ -29,7 +29,7 @@ func New() agent.Service {
 			view := n.State().Read()
 			for pool := range fsm.Pools.All(view) {
 				if err := l.tend(ctx, view, pool); err != nil && ctx.Err() == nil {
-					n.Log().Debug("the trash of a pool was not checked", "pool", pool.Name, "error", err)
+					n.Log().Debug("cannot check the trash of a pool", "pool", pool.Name, "error", err)
 				}
 			}
 		}

@@ -152,7 +152,7 @@ func judge(r *api.AlertRule, v float64) (State, string) {
 	}
 	switch {
 	case limit == nil:
-		return Active, api.CleanText(r.Expr, api.LabelValueLengthMax) + " holds, with the value " + series.Format("", v)
+		return Active, api.CleanText(r.Expr, api.LabelValueLengthMax) + " is true, with the value " + series.Format("", v)
 	case sign*v > sign**limit:
 		return Active, fmt.Sprintf("%s, %s %s", summary, word, series.Format(r.Metric, *limit))
 	case sign*v <= sign**cmp.Or(r.Clear, limit):

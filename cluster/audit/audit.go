@@ -274,7 +274,7 @@ func (k *Keeper) Tell(ctx context.Context) {
 	switch api.CodeOf(err) {
 	case "":
 	case api.CodeInvalid, api.CodeNotFound, api.CodeForbidden: // it will never be taken
-		k.cfg.Logger.Error("what was refused or shown is not in the journal", "accesses", len(b.Told.Items), "error", err)
+		k.cfg.Logger.Error("cannot write access records to the audit log", "accesses", len(b.Told.Items), "error", err)
 	default:
 		k.store()
 		return
@@ -325,7 +325,7 @@ func (k *Keeper) store() {
 			continue
 		}
 		if err := k.spool.write(b); err != nil {
-			k.cfg.Logger.Warn("what was refused or shown waits in memory only", "error", err)
+			k.cfg.Logger.Warn("cannot spool access records to disk; keeping them in memory", "error", err)
 			return
 		}
 		b.stored = true

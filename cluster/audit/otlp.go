@@ -67,13 +67,13 @@ func NewOTLPSink(c OTLPConfig) (Sink, error) {
 func NewOTLPClient(c OTLPConfig) (*OTLPClient, error) {
 	u, err := url.Parse(c.URL)
 	if err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Hostname() == "" || u.Path == "" || u.User != nil || u.Fragment != "" {
-		return nil, api.Invalid("address", "is %q", c.URL).Allow("the URL of the receiver of logs, as https://HOST:4318/v1/logs")
+		return nil, api.Invalid("address", "invalid value %q", c.URL).Allow("an OTLP logs URL, e.g. https://HOST:4318/v1/logs")
 	}
 	if u.Scheme == "http" && len(c.Header) > 0 {
-		return nil, api.Invalid("address", "is %q, and headers would be sent in the clear", c.URL).Allow("https, or no headers")
+		return nil, api.Invalid("address", "%q would send the headers unencrypted", c.URL).Allow("https, or no headers")
 	}
 	if len(c.Header) > HeadersMax {
-		return nil, api.Invalid("headers", "are %d", len(c.Header)).Allow("at most %d", HeadersMax)
+		return nil, api.Invalid("headers", "has %d entries", len(c.Header)).Allow("at most %d", HeadersMax)
 	}
 	client := *c.Client
 	client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse } // what proves us is for this receiver alone
@@ -94,7 +94,7 @@ type OTLPStatus int
 
 // Error implements error.
 func (s OTLPStatus) Error() string {
-	return fmt.Sprintf("the collector answered %d %s", int(s), http.StatusText(int(s)))
+	return fmt.Sprintf("the collector returned %d %s", int(s), http.StatusText(int(s)))
 }
 
 // Permanent reports whether the OTLP specification forbids sending the request again.
@@ -132,7 +132,7 @@ func (s *OTLPClient) Post(ctx context.Context, request proto.Message) error {
 	case resp.StatusCode != http.StatusOK:
 		return OTLPStatus(resp.StatusCode)
 	case err != nil:
-		return fmt.Errorf("read the collector's answer: %w", err)
+		return fmt.Errorf("read collector response: %w", err)
 	}
 	rejected, why, err := readAnswer(answer)
 	if err == nil && rejected > 0 && s.dropped != nil {
@@ -192,7 +192,7 @@ func fields(raw []byte, found func(protowire.Number, uint64, []byte) error) erro
 	return nil
 }
 
-var errNotOTLP = errors.New("the collector's answer is none of OTLP")
+var errNotOTLP = errors.New("the collector's response is not valid OTLP")
 
 // withoutURL is an error of the client without the address, which the log of
 // the stream names by the stream's name.

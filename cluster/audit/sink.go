@@ -68,7 +68,7 @@ type syslogSink struct {
 func NewSyslogSink(target, host string, roots *x509.CertPool) (Sink, error) {
 	u, err := url.Parse(target)
 	if err != nil || u.Scheme != "udp" && u.Scheme != "tcp" && u.Scheme != "tls" || u.Port() == "" || u.Hostname() == "" || u.Path != "" {
-		return nil, api.Invalid("address", "is %q", target).Allow("udp://HOST:PORT, tcp://HOST:PORT or tls://HOST:PORT")
+		return nil, api.Invalid("address", "invalid value %q", target).Allow("udp://HOST:PORT, tcp://HOST:PORT or tls://HOST:PORT")
 	}
 	return &syslogSink{scheme: u.Scheme, address: u.Host, host: host,
 		tls: &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots, ServerName: u.Hostname()}}, nil

@@ -63,12 +63,12 @@ func (s *Stream) Run(ctx context.Context) error {
 			return nil
 		case err != nil:
 			if !failing {
-				s.Logger.Warn("the journal is not streamed", "stream", s.Name, "error", err)
+				s.Logger.Warn("cannot stream the audit log", "stream", s.Name, "error", err)
 			}
 			failing, pause = true, min(2*pause, streamPauseMax)
 		default:
 			if failing {
-				s.Logger.Info("the journal is streamed again", "stream", s.Name)
+				s.Logger.Info("audit log streaming resumed", "stream", s.Name)
 			}
 			failing, pause = false, streamPoll
 		}
@@ -128,7 +128,7 @@ func (s *Stream) remember(at uint64) error {
 		err = os.Rename(temporary, s.file())
 	}
 	if err != nil {
-		return errors.Join(fmt.Errorf("remember how far the stream is: %w", err), os.Remove(temporary))
+		return errors.Join(fmt.Errorf("save stream position: %w", err), os.Remove(temporary))
 	}
 	return nil
 }

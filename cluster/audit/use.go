@@ -42,7 +42,7 @@ func (k *Keeper) tellUses(ctx context.Context) bool {
 		err = out.Err
 	}
 	if err != nil && ctx.Err() == nil {
-		k.cfg.Logger.Debug("the cluster did not hear of the use of keys", "keys", len(in.Uses), "error", err)
+		k.cfg.Logger.Debug("cannot report API key usage to the cluster", "keys", len(in.Uses), "error", err)
 	}
 	return true
 }

@@ -137,7 +137,7 @@ func explain(was, now *outlook) string {
 		return fmt.Sprintf("%.3g", amount/o.seconds)
 	}
 	if len(reasons) == 0 && perSecond(was) != perSecond(now) {
-		reasons = append(reasons, "other prices")
+		reasons = append(reasons, "prices changed")
 	}
 	differs("%s -> %s hours", float64(int(was.seconds/3600)), float64(int(now.seconds/3600)))
 	return cmp.Or(strings.Join(reasons, ", "), "rounding")

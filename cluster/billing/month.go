@@ -35,14 +35,14 @@ func Open(view *fsm.View, name string, now time.Time) (*Month, error) {
 		name = now.Format(api.MonthLayout)
 	}
 	if _, err := time.Parse(api.MonthLayout, name); err != nil {
-		return nil, api.Invalid("month", "is %q", api.CleanText(name, api.NameLengthMax)).Allow("a year and a month, e.g. 2027-01")
+		return nil, api.Invalid("month", "invalid value %q", api.CleanText(name, api.NameLengthMax)).Allow("a year and a month, e.g. 2027-01")
 	}
 	m := &Month{Statement: fsm.PricesOf(view, name), view: view, rates: map[tariff]*rates{}, Through: now.Truncate(time.Second)}
 	if m.Start, m.End = fsm.MonthBounds(name); now.After(m.End) {
 		m.Through = m.End
 	}
 	if now.Before(m.Start) {
-		return nil, api.Invalid("month", "%s has not begun", name).Allow("%s or earlier", now.Format(api.MonthLayout))
+		return nil, api.Invalid("month", "%s is in the future", name).Allow("%s or earlier", now.Format(api.MonthLayout))
 	}
 	return m, nil
 }

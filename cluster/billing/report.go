@@ -41,7 +41,7 @@ func grouping(by string) (func(kind string, u *api.MeteredUse) string, error) {
 	case isLabel && label != "":
 		return func(_ string, u *api.MeteredUse) string { return u.Labels[label] }, nil
 	}
-	return nil, api.Invalid("by", "is %q", api.CleanText(by, api.NameLengthMax)).Allow("tenant, vm, node, month or label:KEY")
+	return nil, api.Invalid("by", "invalid value %q", api.CleanText(by, api.NameLengthMax)).Allow("tenant, vm, node, month or label:KEY")
 }
 
 type group struct{ key, currency string }

@@ -15,7 +15,7 @@ import (
 func (c *Control) balance(ctx context.Context, task *api.Task, report func(percent int, step string)) error {
 	var args api.BalanceArgs
 	if err := json.Unmarshal(task.Args, &args); err != nil {
-		return api.Invalid("args", "are not understood")
+		return api.Invalid("args", "cannot be parsed")
 	}
 	m := &moves{c: c, task: task}
 	defer func() {
@@ -50,9 +50,9 @@ type balanceTally struct {
 }
 
 func (t *balanceTally) text() string {
-	text := fmt.Sprintf("%d to go, %d moved", t.open, t.arrived)
+	text := fmt.Sprintf("%d remaining, %d migrated", t.open, t.arrived)
 	if t.left > 0 {
-		text += fmt.Sprintf(", %d left out: the VM is not where it was", t.left)
+		text += fmt.Sprintf(", %d skipped (no longer on the source node)", t.left)
 	}
 	if len(t.failed) > 0 {
 		text += fmt.Sprintf(", %d failed", len(t.failed))
@@ -64,7 +64,7 @@ func (t *balanceTally) err() error {
 	if len(t.failed) == 0 {
 		return nil
 	}
-	return naming(api.Errorf(api.CodeConflict, "%d moves failed", len(t.failed)).Do("ask for a new proposal"), t.failed)
+	return naming(api.Errorf(api.CodeConflict, "%d migrations failed", len(t.failed)).Do("request a new rebalance plan"), t.failed)
 }
 
 // balanceStep asks for as many of the moves as may run.

@@ -31,9 +31,10 @@ func (c *Control) runClocks(ctx context.Context) error {
 			out, err := c.propose(ctx, fsm.DemoteNode.Entry(fsm.NodeDemote{Node: name, Epoch: n.Epoch, Reason: wrongClock(wrong[name])}))
 			switch {
 			case err == nil:
-				c.log.Error("a clock runs wrong: VMs that start under the lease of its host from now on do not start elsewhere by themselves", "node", name, "fast", wrong[name])
+				c.log.Error("node clock is drifting; VMs with lease-based HA that start on it from now on will not fail over automatically", "node",
+					name, "fast", wrong[name])
 			case !refused(out, err) && ctx.Err() == nil:
-				c.log.Warn("node not taken out of the failover", "node", name, "error", err)
+				c.log.Warn("cannot exclude node from failover", "node", name, "error", err)
 			}
 		}
 	}
@@ -46,5 +47,5 @@ func wrongClock(fast float64) string {
 	if fast < 0 {
 		how = "slow"
 	}
-	return fmt.Sprintf("its clock runs %.0f %% %s: drain the node, mend the clock, and restart the machine", 100*math.Abs(fast), how)
+	return fmt.Sprintf("its clock runs %.0f%% %s; drain the node, fix the clock, and reboot the host", 100*math.Abs(fast), how)
 }

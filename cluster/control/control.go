@@ -110,12 +110,12 @@ func New(c Config) (*Control, error) {
 // overlap. The caller has passed the barrier of its own term.
 func (c *Control) Run(ctx context.Context, term uint64) error {
 	if term == 0 {
-		return errors.New("a leader has a term")
+		return errors.New("the leader's term must not be 0")
 	}
 	c.enter(term)
 	defer c.enter(0)
 	c.log.Info("leading", "term", term)
-	defer c.log.Info("no longer leading", "term", term)
+	defer c.log.Info("no longer the leader", "term", term)
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return c.runPlacement(ctx) })
 	g.Go(func() error { return c.runLeases(ctx) })

@@ -81,7 +81,7 @@ func (d *doing) do(ctx context.Context, task *api.Task) {
 		progress := begun
 		progress.Percent, progress.Step = min(max(percent, 0), 100), step
 		if _, err := d.c.propose(ctx, fsm.ReportTask.Entry(progress)); err != nil {
-			d.c.log.Debug("progress not recorded", "task", task.Name, "error", err)
+			d.c.log.Debug("cannot record progress", "task", task.Name, "error", err)
 		}
 	})
 	if d.ctx.Err() != nil {
@@ -106,7 +106,7 @@ func (d *doing) do(ctx context.Context, task *api.Task) {
 		}
 	}
 	if _, err := d.c.propose(d.ctx, e.Entry(at)); err != nil && d.ctx.Err() == nil {
-		d.c.log.Warn("end of a task not recorded", "task", task.Name, "error", fmt.Errorf("%s: %w", e.Op(), err))
+		d.c.log.Warn("cannot record task result", "task", task.Name, "error", fmt.Errorf("%s: %w", e.Op(), err))
 	}
 }
 

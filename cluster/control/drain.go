@@ -21,7 +21,7 @@ func (c *Control) drain(ctx context.Context, task *api.Task, report func(percent
 	var args api.DrainArgs
 	if len(task.Args) > 0 {
 		if err := json.Unmarshal(task.Args, &args); err != nil {
-			return api.Invalid("args", "are not understood")
+			return api.Invalid("args", "cannot be parsed")
 		}
 	}
 	d := &drain{c: c, node: task.Object}
@@ -78,7 +78,7 @@ func (d *drain) step(ctx context.Context, view *fsm.View, report func(int, strin
 	case node == nil:
 		return true, nil
 	case !node.Unschedulable:
-		return false, api.Errorf(api.CodeConflict, "was opened for new VMs meanwhile").On(api.KindNode, d.node).Do("drain it again")
+		return false, api.Errorf(api.CodeConflict, "was uncordoned during the drain").On(api.KindNode, d.node).Do("drain it again")
 	}
 	moving, leaving, off := guestsOf(view, d.node)
 	d.most = max(d.most, len(moving))
@@ -110,8 +110,8 @@ func (d *drain) step(ctx context.Context, view *fsm.View, report func(int, strin
 	case left == 0: // unless a migration was asked for, of which nobody knows yet what became
 		return !d.refused && (leaving == 0 || d.waited()), nil
 	case flying == 0 && len(stay) == left:
-		return false, naming(api.Errorf(api.CodeConflict, "%d of its VMs cannot leave", len(stay)).On(api.KindNode, d.node).
-			Do("mend what is named, or stop these VMs, and drain it again"), stay)
+		return false, naming(api.Errorf(api.CodeConflict, "%d of its VMs cannot be migrated", len(stay)).On(api.KindNode, d.node).
+			Do("fix the listed problems or stop these VMs, then drain the node again"), stay)
 	}
 	return false, nil
 }
@@ -131,20 +131,20 @@ func (d *drain) tell(report func(int, string), left, flying, stuck, off int) {
 
 // drainText says in words how far a drain is.
 func drainText(left, flying, stuck, off int) string {
-	text := fmt.Sprintf("%d VMs left, %d moving", left, flying)
+	text := fmt.Sprintf("%d VMs remaining, %d migrating", left, flying)
 	if left == 1 {
-		text = fmt.Sprintf("1 VM left, %d moving", flying)
+		text = fmt.Sprintf("1 VM remaining, %d migrating", flying)
 	}
 	if stuck > 0 {
-		text += fmt.Sprintf(", %d cannot leave", stuck)
+		text += fmt.Sprintf(", %d cannot be migrated", stuck)
 	}
 	switch off {
 	case 0:
 		return text
 	case 1:
-		return text + "; 1 is off and stays"
+		return text + "; 1 stopped VM stays on the node"
 	default:
-		return text + fmt.Sprintf("; %d are off and stay", off)
+		return text + fmt.Sprintf("; %d stopped VMs stay on the node", off)
 	}
 }
 

@@ -51,7 +51,7 @@ func (c *Control) fenceLost(ctx context.Context) (next time.Duration, accepted b
 			continue
 		}
 		if _, err := c.propose(ctx, *e); err != nil && ctx.Err() == nil {
-			c.log.Warn("a VM waits on for its storage to shut its former host out", "vm", i.VM, "op", e.Op, "error", err)
+			c.log.Warn("VM is still waiting for its previous host to be fenced from storage", "vm", i.VM, "op", e.Op, "error", err)
 			accepted = false
 		}
 	}
@@ -115,7 +115,7 @@ func routeFence(s *survey, task *api.Task) route {
 	var args api.FenceArgs
 	i := fsm.Instances.Get(view, vm.ID)
 	if json.Unmarshal(task.Args, &args) != nil || !args.Awaited(i) {
-		return route{end: api.TaskCancelled, err: api.Errorf(api.CodeConflict, "does not wait for that any more").On(api.KindVM, task.Object)}
+		return route{end: api.TaskCancelled, err: api.Errorf(api.CodeConflict, "is no longer waiting for fencing").On(api.KindVM, task.Object)}
 	}
 	var able []*api.Node
 	for n := range fsm.Nodes.All(view) {
@@ -166,7 +166,7 @@ func unfencedText(view *fsm.View, i *api.Instance) string {
 	if i.Recovery == nil || !i.Recovery.Unfenced {
 		return ""
 	}
-	text := fmt.Sprintf("waits until its storage has shut %s out, which had it", i.Recovery.From)
+	text := fmt.Sprintf("waiting for its previous host %s to be fenced from storage", i.Recovery.From)
 	last := fenceTask(view, i)
 	switch {
 	case last == nil:
@@ -175,9 +175,10 @@ func unfencedText(view *fsm.View, i *api.Instance) string {
 		return text + ": " + last.Error.Message
 	case last.State == api.TaskPending:
 		if pool := unreached(view, i); pool != "" {
-			return fmt.Sprintf("%s: no live node can shut hosts out of pool %s; if the machine is off, confirm that: debvisor node confirm-off %s", text, pool, i.Recovery.From)
+			return fmt.Sprintf("%s: no reachable node can fence hosts from pool %s; if the host is powered off, run: debvisor node confirm-off %s",
+				text, pool, i.Recovery.From)
 		}
-		return text + ": whoever can do that is busy"
+		return text + ": the nodes that can fence it are busy"
 	}
 	return text
 }

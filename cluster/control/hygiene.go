@@ -37,7 +37,7 @@ func (c *Control) trimTokens(ctx context.Context) {
 			continue
 		}
 		if _, err := c.propose(ctx, fsm.TrimTokens.Entry(fsm.TokensTrim{})); err != nil && ctx.Err() == nil {
-			c.log.Warn("join tokens not trimmed", "error", err)
+			c.log.Warn("cannot prune join tokens", "error", err)
 		}
 		return
 	}
@@ -50,7 +50,7 @@ func (c *Control) trimSessions(ctx context.Context) {
 			return
 		}
 		if _, err := c.propose(ctx, fsm.TrimSessions.Entry(fsm.SessionsTrim{})); err != nil && ctx.Err() == nil {
-			c.log.Warn("sessions not trimmed", "error", err)
+			c.log.Warn("cannot prune sessions", "error", err)
 		}
 		return
 	}
@@ -73,7 +73,7 @@ func (c *Control) trimTasks(ctx context.Context) {
 		left = old
 		if _, err := c.propose(ctx, fsm.TrimTasks.Entry(fsm.TasksTrim{})); err != nil {
 			if ctx.Err() == nil {
-				c.log.Warn("tasks not trimmed", "error", err)
+				c.log.Warn("cannot prune tasks", "error", err)
 			}
 			return
 		}

@@ -21,7 +21,7 @@ func routeToAny(view *fsm.View, task *api.Task) route {
 	}
 	if len(task.Args) > 0 {
 		if err := json.Unmarshal(task.Args, &args); err != nil {
-			return route{end: api.TaskFailed, err: api.Invalid("args", "are not understood").On(api.KindTask, task.Name)}
+			return route{end: api.TaskFailed, err: api.Invalid("args", "cannot be parsed").On(api.KindTask, task.Name)}
 		}
 	}
 	if args.Node != "" {

@@ -52,14 +52,14 @@ func (c *Control) renewKey(ctx context.Context, k *api.APIKey, now time.Time) ap
 		err = c.putKey(within, k, now)
 	}
 	if within.Err() != nil && ctx.Err() == nil && err != nil {
-		err = api.Errorf(api.CodeUnavailable, "it took longer than %v", keysTimeout)
+		err = api.Errorf(api.CodeUnavailable, "timed out after %v", keysTimeout)
 	}
 	switch {
 	case err == nil:
-		c.log.Info("an API key has a new secret", "key", k.Name, "into", k.Into)
+		c.log.Info("rotated API key", "key", k.Name, "into", k.Into)
 	case api.CodeOf(err) == api.CodeConflict: // somebody else was first
 	case ctx.Err() == nil:
-		c.log.Warn("an API key has no new secret yet", "key", k.Name, "into", k.Into, "expires", k.Expires, "error", err)
+		c.log.Warn("cannot rotate API key yet", "key", k.Name, "into", k.Into, "expires", k.Expires, "error", err)
 		return api.CodeOf(err)
 	}
 	return ""

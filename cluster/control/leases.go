@@ -36,11 +36,12 @@ func (c *Control) Renew(r fsm.Renewal) error {
 	defer c.mu.Unlock()
 	switch {
 	case c.term == 0:
-		return api.Errorf(api.CodeNoLeader, "this node does not lead").Do("renew at the leader")
+		return api.Errorf(api.CodeNoLeader, "this node is not the leader").Do("send the renewal to the leader")
 	case n == nil:
-		return api.Errorf(api.CodeNotFound, "is not a member").On(api.KindNode, r.Node)
+		return api.Errorf(api.CodeNotFound, "is not a cluster member").On(api.KindNode, r.Node)
 	case r.Epoch != n.Epoch || n.Lease != api.NodeLive || l == nil:
-		return api.Errorf(api.CodeConflict, "is %s at epoch %d, the renewal is for %d", n.Lease, n.Epoch, r.Epoch).On(api.KindNode, r.Node).
+		return api.Errorf(api.CodeConflict, "is %s at epoch %d, but the renewal is for epoch %d", n.Lease, n.Epoch, r.Epoch).
+			On(api.KindNode, r.Node).
 			Do("register the node again")
 	}
 	if have, ok := c.renewals[r.Node]; renews(r, l) && (!ok || have.Epoch != r.Epoch || r.Seq > have.Seq) {
@@ -56,7 +57,7 @@ func (c *Control) runLeases(ctx context.Context) error {
 	leader := watch.Lead(watch.Config{ListenMin: listenMin, Standstill: standstill}, c.clock.Elapsed())
 	for {
 		if err := c.commitRenewals(ctx); err != nil && ctx.Err() == nil {
-			c.log.Warn("renewals were not committed", "error", err)
+			c.log.Warn("cannot commit lease renewals", "error", err)
 			leader.Deaf(c.clock.Elapsed())
 		}
 		c.expireSilent(ctx, leader)
@@ -117,9 +118,10 @@ func (c *Control) expireSilent(ctx context.Context, leader *watch.Leader) {
 		out, err := c.propose(ctx, fsm.ExpireNode.Entry(fsm.NodeExpire{Node: l.Node, Epoch: l.Epoch, Seq: l.Seq}))
 		switch {
 		case err == nil:
-			c.log.Warn("node fenced: what ran under its lease is placed anew, its other VMs stay assigned to it until it returns or its machine is confirmed off", "node", l.Node, "epoch", l.Epoch)
+			c.log.Warn("node lease expired; VMs with lease-based HA fail over, and its other VMs stay assigned until it returns or is confirmed off",
+				"node", l.Node, "epoch", l.Epoch)
 		case !refused(out, err):
-			c.log.Warn("node not fenced", "node", l.Node, "error", err)
+			c.log.Warn("cannot expire node lease", "node", l.Node, "error", err)
 			return
 		}
 	}

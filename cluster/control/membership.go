@@ -66,7 +66,7 @@ func (c *Control) runMembership(ctx context.Context) error {
 	m := &membership{c: c, known: map[string]health{}, aside: map[string]aside{}}
 	for began := c.clock.Elapsed(); ; {
 		if err := m.step(ctx); err != nil && ctx.Err() == nil {
-			c.log.Warn("membership unchanged", "error", err)
+			c.log.Warn("cannot change membership", "error", err)
 		}
 		pause := membershipPause
 		if m.voters < votersSafe && c.clock.Elapsed()-began < formingTime {
@@ -219,9 +219,9 @@ func (k StepKind) String() string {
 	case StepMove:
 		return "moved"
 	case StepPromote:
-		return "votes"
+		return "promoted to voter"
 	case StepDemote:
-		return "votes no longer"
+		return "demoted to non-voter"
 	case StepRemove:
 		return "removed"
 	}

@@ -22,7 +22,7 @@ func (t *tasks) routeMigration(s *survey, task *api.Task) route {
 	var args api.MigrateArgs
 	if len(task.Args) > 0 {
 		if err := json.Unmarshal(task.Args, &args); err != nil {
-			return route{end: api.TaskFailed, err: api.Invalid("args", "are not understood: %v", err).On(api.KindTask, task.Name)}
+			return route{end: api.TaskFailed, err: api.Invalid("args", "cannot be parsed: %v", err).On(api.KindTask, task.Name)}
 		}
 	}
 	if reasons := fsm.MigrationObstacles(s.view, vm); len(reasons) > 0 {

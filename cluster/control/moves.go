@@ -192,7 +192,7 @@ func (m *moves) begin(ctx context.Context, view *fsm.View, vm *api.VM, to string
 	_, err = m.c.propose(ctx, fsm.SubmitTask.Entry(submit))
 	if err != nil && ctx.Err() == nil {
 		m.refused = true
-		m.c.log.Warn("migration not asked for", "vm", submit.Object, "error", err)
+		m.c.log.Warn("cannot submit migration", "vm", submit.Object, "error", err)
 	}
 	return err
 }
@@ -219,7 +219,7 @@ func (m *moves) stop(ctx context.Context) {
 				continue
 			}
 			if _, err := m.c.propose(ctx, fsm.CancelTask.Entry(fsm.TaskName{Name: t.Name})); err != nil {
-				m.c.log.Warn("migration not cancelled", "task", t.Name, "error", err)
+				m.c.log.Warn("cannot cancel migration", "task", t.Name, "error", err)
 			}
 		}
 	}

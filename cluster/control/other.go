@@ -14,7 +14,7 @@ import (
 func (t *tasks) routeToOther(s *survey, task *api.Task) route {
 	var args api.BoardArgs
 	if task.Verb == api.TaskPower && json.Unmarshal(task.Args, &args) != nil {
-		return route{end: api.TaskFailed, err: api.Invalid("args", "are not understood").On(api.KindTask, task.Name)}
+		return route{end: api.TaskFailed, err: api.Invalid("args", "cannot be parsed").On(api.KindTask, task.Name)}
 	}
 	var able []*api.Node
 	for n := range fsm.Nodes.All(s.view) {

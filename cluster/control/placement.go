@@ -341,12 +341,13 @@ func (p *placement) entry(view *fsm.View, round Round, pace *recovery.Pace, vm *
 		p.shifted = true // show how far that is
 	}
 	if first := behind(view, vm, have.Recovery, now); decision.Node != "" && first != "" {
-		decision.Summary = fmt.Sprintf("%s fits; it waits until vm %s runs, which is more important in group %s", decision.Node, first, vm.Group)
+		decision.Summary = fmt.Sprintf("%s is eligible; waiting for vm %s to start first, which has a higher priority in group %s", decision.Node,
+			first, vm.Group)
 		decision.Node = ""
 		p.shifted = true
 	}
 	if decision.Node != "" && have.Recovery != nil && !pace.Admit(decision.Node) {
-		decision.Summary = fmt.Sprintf("%s fits, and starts %d VMs already: it waits for its turn", decision.Node, recovery.StartsPerNodeMax)
+		decision.Summary = fmt.Sprintf("%s is eligible; queued, because it is already starting %d VMs", decision.Node, recovery.StartsPerNodeMax)
 		decision.Node = ""
 		p.shifted = true
 	}
@@ -355,7 +356,7 @@ func (p *placement) entry(view *fsm.View, round Round, pace *recovery.Pace, vm *
 		return &e, true
 	}
 	if decision.Node != "" {
-		decision.Summary = fmt.Sprintf("%s fits, but the assignment was refused: %s", decision.Node, p.refused[vm.ID].reason)
+		decision.Summary = fmt.Sprintf("%s is eligible, but the assignment was rejected: %s", decision.Node, p.refused[vm.ID].reason)
 		decision.Node = ""
 		delete(p.refused, vm.ID)
 		p.shifted = true
@@ -387,7 +388,7 @@ func (p *placement) learn(answers []answer) int {
 			if a.assign && a.refused {
 				p.refused[a.vm.ID] = refusal{p.refused[a.vm.ID].count + 1, api.AsError(a.err).Message}
 			}
-			p.c.log.Debug("placement not committed", "vm", api.Key(a.vm.Tenant, a.vm.Name), "error", a.err)
+			p.c.log.Debug("cannot commit placement", "vm", api.Key(a.vm.Tenant, a.vm.Name), "error", a.err)
 		}
 	}
 	return failures

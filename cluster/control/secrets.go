@@ -33,12 +33,12 @@ func (c *Control) runSecrets(ctx context.Context) error {
 	revision, since := uint64(0), time.Duration(0) // of gossip keys that are not in use
 	for wait(ctx, secretsPause, nil) {
 		if c.secrets.RotationDue() {
-			c.changeSecrets(ctx, "secrets not changed", c.secrets.RotateSecrets)
+			c.changeSecrets(ctx, "cannot rotate cluster secrets", c.secrets.RotateSecrets)
 		}
-		c.changeSecrets(ctx, "secrets not sealed again", func(ctx context.Context) error {
+		c.changeSecrets(ctx, "cannot reseal secrets", func(ctx context.Context) error {
 			n, err := c.secrets.ResealSecrets(ctx)
 			if n > 0 {
-				c.log.Info("secrets were sealed again", "secrets", n)
+				c.log.Info("resealed secrets", "secrets", n)
 			}
 			return err
 		})
@@ -47,7 +47,7 @@ func (c *Control) runSecrets(ctx context.Context) error {
 			revision, since = have, now
 		}
 		if have != 0 && now-since >= promoteAfter {
-			c.changeSecrets(ctx, "gossip key not promoted", c.secrets.PromoteGossipKey)
+			c.changeSecrets(ctx, "cannot promote gossip key", c.secrets.PromoteGossipKey)
 		}
 	}
 	return nil

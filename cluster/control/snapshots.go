@@ -152,8 +152,8 @@ func (s *snapshots) propose(ctx context.Context, what string, now time.Time, e f
 		}
 		r.until = now.Add(min(snapshotRetryMin<<min(r.count, 10), snapshotRetryMax))
 		r.count++
-		s.c.log.Warn("work on a snapshot is refused", "what", what, "error", err)
+		s.c.log.Warn("scheduled snapshot operation was rejected", "what", what, "error", err)
 	case ctx.Err() == nil:
-		s.c.log.Debug("schedule not proposed", "what", what, "error", err)
+		s.c.log.Debug("cannot submit scheduled snapshot operation", "what", what, "error", err)
 	}
 }

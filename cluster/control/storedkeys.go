@@ -74,7 +74,7 @@ func (c *Control) putNext(ctx context.Context, place KeyPlace, k *api.APIKey, ve
 		return nil, err
 	}
 	if k = fsm.APIKeys.Get(c.cluster.State().Read(), k.Name); k == nil || k.NextHash != hash {
-		return nil, api.Errorf(api.CodeConflict, "was changed meanwhile")
+		return nil, api.Errorf(api.CodeConflict, "was changed in the meantime")
 	}
 	_, err = place.Put(ctx, key, version)
 	return k, err

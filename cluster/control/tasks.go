@@ -98,7 +98,7 @@ func (t *tasks) carryOut(ctx context.Context, moves []move) bool {
 		flights.Go(func() error {
 			for _, e := range m.entries {
 				if _, err := t.c.propose(ctx, e); err != nil {
-					t.c.log.Debug("task not moved", "task", m.task, "op", e.Op, "error", err)
+					t.c.log.Debug("cannot update task state", "task", m.task, "op", e.Op, "error", err)
 					if m.start != nil {
 						t.doing.forget(m.task) // were it dispatched all the same, nobody would be at it
 					}
@@ -154,7 +154,7 @@ func (t *tasks) lost(view *fsm.View, task *api.Task) string {
 			return "the leader changed"
 		}
 		if !t.doing.has(task.Name) {
-			return "the leader is not at it"
+			return "the leader is no longer running it"
 		}
 		return ""
 	}
@@ -165,12 +165,12 @@ func (t *tasks) lost(view *fsm.View, task *api.Task) string {
 	case n.Epoch != task.Epoch:
 		return "node " + task.Node + " restarted"
 	case n.Lease != api.NodeLive:
-		return "node " + task.Node + " was lost"
+		return "node " + task.Node + " became unreachable"
 	}
 	switch verb, _ := api.LookupTaskVerb(task.Verb); verb.At {
 	case api.TaskAtVolume:
 		if v := fsm.Volumes.Get(view, task.Object); v != nil && fsm.MoveNode(view, v) != task.Node {
-			return "the volume is not with node " + task.Node + " any more"
+			return "the volume is no longer on node " + task.Node
 		}
 	case api.TaskAtOwner:
 		if i := instanceOf(view, task.Object); i != nil && i.Owner != task.Node && task.Drill == nil { // which the log ends
@@ -264,7 +264,7 @@ func (t *tasks) route(s *survey, task *api.Task) route {
 	case known && t.doers(task.Verb) != nil:
 		return route{}
 	}
-	return route{end: api.TaskFailed, err: api.Errorf(api.CodeInvalid, "nobody carries out %s of kind %q", task.Verb, task.Kind)}
+	return route{end: api.TaskFailed, err: api.Errorf(api.CodeInvalid, "task %s is not supported for kind %q", task.Verb, task.Kind)}
 }
 
 // routeToNode sends a task to the node that its arguments name.
@@ -273,12 +273,12 @@ func routeToNode(view *fsm.View, task *api.Task) route {
 		Node string `json:"node"`
 	}
 	if err := json.Unmarshal(task.Args, &args); err != nil || args.Node == "" {
-		return route{end: api.TaskFailed, err: api.Invalid("args", "name no node").On(api.KindTask, task.Name)}
+		return route{end: api.TaskFailed, err: api.Invalid("args", "must specify a node").On(api.KindTask, task.Name)}
 	}
 	n := fsm.Nodes.Get(view, args.Node)
 	switch {
 	case n == nil:
-		return route{end: api.TaskFailed, err: api.Errorf(api.CodeNotFound, "is not a member").On(api.KindNode, args.Node)}
+		return route{end: api.TaskFailed, err: api.Errorf(api.CodeNotFound, "is not a cluster member").On(api.KindNode, args.Node)}
 	case n.Lease != api.NodeLive:
 		return route{wait: true} // until it returns, or the deadline
 	}
@@ -339,7 +339,7 @@ func (t *tasks) end(task *api.Task, r route) move {
 func (t *tasks) doers(verb string) Doer { return t.c.doers[verb] }
 
 func gone(task *api.Task) *api.Error {
-	return api.Errorf(api.CodeNotFound, "was deleted before the task was done").On(task.Kind, task.Object)
+	return api.Errorf(api.CodeNotFound, "was deleted before the task finished").On(task.Kind, task.Object)
 }
 
 // taskBackoff is how long a task waits after its present attempt.

@@ -106,7 +106,7 @@ func Start(cfg Config) (*Gossip, error) {
 		return nil, err
 	}
 	if len(cfg.Keys) == 0 {
-		return nil, api.Invalid("keys", "are missing").Allow("at least one")
+		return nil, api.Invalid("keys", "are required").Allow("at least one")
 	}
 	g := &Gossip{cfg: cfg, meta: meta, members: map[string]Member{}, goodbye: map[string]bool{}, changed: make(chan struct{})}
 	if g.keyring, err = memberlist.NewKeyring(cfg.Keys, cfg.Keys[0]); err != nil {
@@ -146,7 +146,7 @@ func encodeMeta(m Meta) ([]byte, error) {
 		return nil, fmt.Errorf("encode meta: %w", err)
 	}
 	if len(b) > MetaBytesMax {
-		return nil, api.Errorf(api.CodeLimit, "what the node tells about itself has %d bytes", len(b)).Allow("at most %d", MetaBytesMax)
+		return nil, api.Errorf(api.CodeLimit, "the node's gossip metadata has %d bytes", len(b)).Allow("at most %d", MetaBytesMax)
 	}
 	return b, nil
 }
@@ -212,7 +212,7 @@ func (g *Gossip) SetMeta(m Meta) error {
 	g.meta = meta
 	g.mu.Unlock()
 	if err := g.list.UpdateNode(updateWait); err != nil {
-		return fmt.Errorf("spread meta: %w", err)
+		return fmt.Errorf("broadcast metadata: %w", err)
 	}
 	return nil
 }
@@ -221,7 +221,7 @@ func (g *Gossip) SetMeta(m Meta) error {
 // accepted under any.
 func (g *Gossip) SetKeys(keys [][]byte) error {
 	if len(keys) == 0 {
-		return api.Invalid("keys", "are missing").Allow("at least one")
+		return api.Invalid("keys", "are required").Allow("at least one")
 	}
 	for _, k := range keys {
 		if err := g.keyring.AddKey(k); err != nil {
@@ -275,7 +275,7 @@ func (g *Gossip) sayLeaving(timeout time.Duration) {
 				return nil
 			}
 			if err := g.list.SendReliable(n, []byte(g.cfg.ID)); err != nil {
-				g.cfg.Logger.Debug("goodbye not heard", "node", n.Name, "error", err)
+				g.cfg.Logger.Debug("cannot send leave message", "node", n.Name, "error", err)
 			}
 			return nil
 		})
@@ -291,7 +291,7 @@ func (g *Gossip) sayLeaving(timeout time.Duration) {
 	}
 	g.mu.Unlock()
 	if err := g.list.UpdateNode(max(time.Millisecond, time.Until(deadline))); err != nil {
-		g.cfg.Logger.Debug("nobody heard the goodbye", "error", err)
+		g.cfg.Logger.Debug("no node acknowledged the leave message", "error", err)
 	}
 }
 
@@ -380,7 +380,7 @@ func (d delegate) NotifyAlive(n *memberlist.Node) error {
 	if n.Name == d.g.cfg.ID || d.g.cfg.Known == nil || d.g.cfg.Known(n.Name) {
 		return nil
 	}
-	return fmt.Errorf("node %s is not a member", n.Name)
+	return fmt.Errorf("node %s is not a cluster member", n.Name)
 }
 
 // lines passes memberlist's log lines on, by their level.
@@ -403,11 +403,11 @@ func (l *lines) Write(b []byte) (int, error) {
 func splitAddress(address string) (net.IP, int, error) {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {
-		return nil, 0, api.Invalid("advertise", "is %q", address).Allow("host:port")
+		return nil, 0, api.Invalid("advertise", "invalid value %q", address).Allow("host:port")
 	}
 	n, err := strconv.Atoi(port)
 	if err != nil || n <= 0 || n > 65535 {
-		return nil, 0, api.Invalid("advertise", "is %q", address).Allow("host:port")
+		return nil, 0, api.Invalid("advertise", "invalid value %q", address).Allow("host:port")
 	}
 	ip := net.ParseIP(host)
 	if ip == nil {

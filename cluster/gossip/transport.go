@@ -46,7 +46,7 @@ func newTransport(cfg Config) (*transport, error) {
 	udp, err := net.ListenUDP("udp", &net.UDPAddr{IP: bound.IP, Port: bound.Port, Zone: bound.Zone})
 	if err != nil {
 		return nil, &api.Error{Code: api.CodeUnavailable, Field: "listen", Message: fmt.Sprintf("cannot listen on UDP %v: %v", bound, err),
-			Next: "stop what uses the port, or choose another address"}
+			Next: "stop the process that uses the port, or choose another address"}
 	}
 	t := &transport{cfg: cfg, ip: ip, port: port, udp: udp, done: make(chan struct{}),
 		packets: make(chan *memberlist.Packet, packetQueue), streams: make(chan net.Conn, streamQueue)}

@@ -90,7 +90,7 @@ type gap struct {
 	end     api.Hash
 }
 
-var errClosed = errors.New("the journal is closed")
+var errClosed = errors.New("the audit log is closed")
 
 // bucket names are functions' constants, since a slice cannot be a constant.
 const (
@@ -111,8 +111,9 @@ func Open(cfg Config) (*Journal, error) {
 	}
 	j := &Journal{cfg: cfg, wake: make(chan struct{}, 1), stop: make(chan struct{}), done: make(chan struct{}), changed: make(chan struct{})}
 	if err := j.open(); err != nil {
-		return nil, &api.Error{Code: api.CodeUnavailable, Message: fmt.Sprintf("the journal %s cannot be opened: %v", cfg.Path, err),
-			Next: cmp.Or(DiskTrouble(err), "move the file away, so that the node fetches the journal from its peers; on the only node, restore a backup")}
+		return nil, &api.Error{Code: api.CodeUnavailable, Message: fmt.Sprintf("cannot open the audit log %s: %v", cfg.Path, err),
+			Next: cmp.Or(DiskTrouble(err),
+				"move the file away so that the node fetches the audit log from other nodes; on a single-node cluster, restore a backup")}
 	}
 	go j.run()
 	return j, nil
@@ -154,7 +155,7 @@ func prepare(tx *bbolt.Tx) error {
 	case format == nil:
 		return meta.Put([]byte(keyFormat), []byte(formatOne))
 	case string(format) != formatOne:
-		return fmt.Errorf("format %q is newer than this program: upgrade this node", format)
+		return fmt.Errorf("format %q is newer than this release supports; upgrade this node", format)
 	}
 	return nil
 }
@@ -223,8 +224,8 @@ func (j *Journal) link(previous, next position, canonical []byte) error {
 }
 
 func brokenAt(index uint64) *api.Error {
-	return api.Errorf(api.CodeInternal, "the record at index %d does not follow from the one before it", index).
-		Do("compare with another node's journal: audit verify")
+	return api.Errorf(api.CodeInternal, "the audit log's hash chain is broken at index %d", index).
+		Do("compare with another node's audit log: debvisor audit verify")
 }
 
 // Append queues records in the order of the log. It waits while the queue is
@@ -358,7 +359,7 @@ func (j *Journal) Sync(ctx context.Context, index uint64) error {
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return fmt.Errorf("journal index %d: %w", index, ctx.Err())
+			return fmt.Errorf("audit log index %d: %w", index, ctx.Err())
 		}
 	}
 }
@@ -380,7 +381,7 @@ func (j *Journal) Healthy() error {
 		return j.failure
 	}
 	if !j.started.IsZero() && time.Since(j.started) > commitTimeout {
-		return unhealthy(fmt.Errorf("a write takes longer than %v", commitTimeout))
+		return unhealthy(fmt.Errorf("a write is taking longer than %v", commitTimeout))
 	}
 	return nil
 }
@@ -449,11 +450,11 @@ func (j *Journal) announce() {
 }
 
 func unhealthy(cause error) *api.Error {
-	next := "look at the disk under the data directory, then restart the node"
+	next := "check the disk that holds the data directory, then restart the node"
 	if isFull(cause) {
-		next = "free space on the disk under the data directory; the node goes on by itself"
+		next = "free space on the disk that holds the data directory; the node resumes automatically"
 	}
-	return &api.Error{Code: api.CodeUnavailable, Message: "the journal cannot be written: " + cause.Error(), Next: next}
+	return &api.Error{Code: api.CodeUnavailable, Message: "cannot write the audit log: " + cause.Error(), Next: next}
 }
 
 func isFull(err error) bool {
@@ -465,9 +466,9 @@ func isFull(err error) bool {
 func DiskTrouble(err error) (next string) {
 	switch {
 	case isFull(err):
-		return "free space on the disk under the data directory, then start the node again"
+		return "free space on the disk that holds the data directory, then restart the node"
 	case errors.Is(err, syscall.EROFS):
-		return "look for errors of the disk with dmesg, have its file system checked and mounted for writing, then start the node again"
+		return "check dmesg for disk errors, repair the file system and remount it read-write, then restart the node"
 	}
 	return ""
 }
@@ -476,7 +477,7 @@ func DiskTrouble(err error) (next string) {
 // sense, and a broken file must not end the process without a word.
 func recovered(err *error) {
 	if p := recover(); p != nil {
-		*err = fmt.Errorf("the journal file is damaged: %v", p)
+		*err = fmt.Errorf("the audit log file is corrupt: %v", p)
 	}
 }
 

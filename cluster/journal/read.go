@@ -79,7 +79,7 @@ func (j *Journal) ready(ctx context.Context, index uint64) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if index < j.floor.index {
-		return api.Errorf(api.CodeGone, "history at index %d was dropped", index).Allow("an index from %d on", j.floor.index)
+		return api.Errorf(api.CodeGone, "history at index %d has been pruned", index).Allow("index %d or later", j.floor.index)
 	}
 	if len(j.gaps) > 0 && index >= j.gaps[0].from.index {
 		return fetching()
@@ -88,7 +88,8 @@ func (j *Journal) ready(ctx context.Context, index uint64) error {
 }
 
 func fetching() *api.Error {
-	return api.Errorf(api.CodeUnavailable, "this node is fetching its history from its peers").Do("ask another node, or try again in a moment")
+	return api.Errorf(api.CodeUnavailable, "this node is still fetching its audit log from other nodes").
+		Do("use another node, or retry shortly")
 }
 
 // History lists the records that changed an object, newest first, at most
@@ -158,7 +159,7 @@ func (j *Journal) Range(ctx context.Context, after, through uint64, limit int) (
 	for i := range raw {
 		var r api.Record
 		if err := json.Unmarshal(raw[i].Canonical, &r); err != nil {
-			return nil, fmt.Errorf("journal record %d: %w", raw[i].Index, err)
+			return nil, fmt.Errorf("audit log record %d: %w", raw[i].Index, err)
 		}
 		r.Hash = raw[i].Hash
 		out = append(out, r)
@@ -173,7 +174,7 @@ func (j *Journal) Raw(ctx context.Context, after, through uint64, limit int) (ou
 		return nil, false, err
 	}
 	if floor := j.Floor(); after < floor {
-		return nil, false, api.Errorf(api.CodeGone, "history up to index %d was dropped", floor).Allow("an index from %d on", floor)
+		return nil, false, api.Errorf(api.CodeGone, "history up to index %d has been pruned", floor).Allow("index %d or later", floor)
 	}
 	defer recovered(&err)
 	limit = min(limit, PageRecordsMax)
@@ -252,7 +253,8 @@ func (j *Journal) Verify(ctx context.Context, from uint64, progress func(records
 	at, gaps := j.floor, append([]gap(nil), j.gaps...)
 	j.mu.Unlock()
 	if len(gaps) > 0 {
-		return out, api.Errorf(api.CodeUnavailable, "records %d to %d are being fetched from peers", gaps[0].from.index+1, gaps[0].through).Do("verify again in a moment")
+		return out, api.Errorf(api.CodeUnavailable, "records %d to %d are being fetched from peers", gaps[0].from.index+1, gaps[0].through).
+			Do("retry shortly")
 	}
 	err = j.db.View(func(tx *bbolt.Tx) error {
 		cursor := tx.Bucket([]byte(bucketRecords)).Cursor()
@@ -284,7 +286,7 @@ func (j *Journal) Verify(ctx context.Context, from uint64, progress func(records
 			out.Records++
 			if out.Records%progressEvery == 0 {
 				if err := ctx.Err(); err != nil {
-					return fmt.Errorf("verify journal: %w", err)
+					return fmt.Errorf("verify audit log: %w", err)
 				}
 				if progress != nil {
 					progress(out.Records)
@@ -329,7 +331,7 @@ func recordAt(tx *bbolt.Tx, index uint64) (r api.Record, err error) {
 		return r, err
 	}
 	if err := json.Unmarshal(canonical, &r); err != nil {
-		return r, fmt.Errorf("journal record %d: %w", index, err)
+		return r, fmt.Errorf("audit log record %d: %w", index, err)
 	}
 	r.Hash = p.hash
 	return r, nil
@@ -345,7 +347,7 @@ func changeAt(tx *bbolt.Tx, index uint64, kind, key string) (api.Change, error) 
 			return c, nil
 		}
 	}
-	return api.Change{}, errors.Join(brokenAt(index), errors.New("it lacks a change that the index names"))
+	return api.Change{}, errors.Join(brokenAt(index), errors.New("a change listed in the index is missing"))
 }
 
 // LastBefore is the index of the last record that is older than a time, or the
@@ -370,7 +372,7 @@ func (j *Journal) LastBefore(at time.Time) (index uint64, err error) {
 				Time time.Time `json:"time"`
 			}
 			if err := json.Unmarshal(canonical, &r); err != nil {
-				return fmt.Errorf("journal record %d: %w", p.index, err)
+				return fmt.Errorf("audit log record %d: %w", p.index, err)
 			}
 			if r.Time.Before(at) {
 				low = p.index

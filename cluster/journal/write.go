@@ -95,7 +95,7 @@ func (j *Journal) writeSome() bool {
 		return false
 	}
 	if j.failure != nil {
-		j.cfg.Logger.Info("journal writes again", "path", j.cfg.Path)
+		j.cfg.Logger.Info("audit log is writable again", "path", j.cfg.Path)
 	}
 	j.failure, j.stored = nil, at
 	j.queue = j.queue[n:]
@@ -110,7 +110,7 @@ func (j *Journal) writeSome() bool {
 // retry might report what is not on disk. The caller holds mu.
 func (j *Journal) fail(err error) {
 	if j.failure == nil {
-		j.cfg.Logger.Error("journal cannot be written", "path", j.cfg.Path, "error", err)
+		j.cfg.Logger.Error("cannot write audit log", "path", j.cfg.Path, "error", err)
 	}
 	j.failure, j.terminal = unhealthy(err), !isFull(err)
 }
@@ -175,7 +175,7 @@ func compare(records *bbolt.Bucket, e *Entry, floor uint64) error {
 		return err
 	}
 	if p.hash != r.Hash || !bytes.Equal(canonical, e.Canonical) {
-		return fmt.Errorf("the journal's record at index %d is not the one that the log gives: it was altered, or belongs to another cluster", r.Index)
+		return fmt.Errorf("the audit log record at index %d does not match the Raft log: it was altered, or belongs to another cluster", r.Index)
 	}
 	return nil
 }
@@ -296,10 +296,10 @@ func (j *Journal) StartAt(index uint64, hash api.Hash) (err error) {
 		return nil
 	}
 	if j.gaps[0].from != j.floor {
-		return errors.New("the journal has older records than its peers: it cannot begin later")
+		return errors.New("the audit log has older records than its peers, so its start cannot be advanced")
 	}
 	if index > j.gaps[0].through {
-		return fmt.Errorf("the peers' journal begins at index %d, after the gap", index)
+		return fmt.Errorf("the peers' audit log begins at index %d, after the gap", index)
 	}
 	floor := position{index, hash}
 	gaps := append([]gap(nil), j.gaps...)
@@ -337,7 +337,7 @@ const trimBatch = 512
 func (j *Journal) Trim(ctx context.Context, index uint64) error {
 	for {
 		if err := ctx.Err(); err != nil {
-			return fmt.Errorf("trim journal: %w", err)
+			return fmt.Errorf("prune audit log: %w", err)
 		}
 		more, err := j.trimSome(index)
 		if err != nil || !more {
@@ -406,14 +406,14 @@ func objectKey(kind, key string, index uint64) []byte {
 func decodeRecord(k, v []byte) (position, []byte, error) {
 	var p position
 	if len(k) != 8 || len(v) < len(p.hash)+2 {
-		return p, nil, errors.New("a record is cut short")
+		return p, nil, errors.New("a record is truncated")
 	}
 	p.index = binary.BigEndian.Uint64(k)
 	copy(p.hash[:], v)
 	canonical := v[len(p.hash):]
 	want := fmt.Appendf(make([]byte, 0, 32), `{"index":%d,`, p.index)
 	if !bytes.HasPrefix(canonical, want) {
-		return p, nil, fmt.Errorf("the record at index %d is another one", p.index)
+		return p, nil, fmt.Errorf("the record at index %d has the wrong index", p.index)
 	}
 	return p, canonical, nil
 }
@@ -424,7 +424,7 @@ func encodePosition(p position) []byte {
 
 func decodePosition(raw []byte) (p position, err error) {
 	if len(raw) != 8+len(p.hash) {
-		return p, errors.New("a position is cut short")
+		return p, errors.New("a position is truncated")
 	}
 	p.index = binary.BigEndian.Uint64(raw)
 	copy(p.hash[:], raw[8:])
@@ -444,7 +444,7 @@ func encodeGaps(gaps []gap) []byte {
 
 func decodeGaps(raw []byte) ([]gap, error) {
 	if len(raw)%gapSize != 0 {
-		return nil, errors.New("the list of gaps is cut short")
+		return nil, errors.New("the list of gaps is truncated")
 	}
 	var out []gap
 	for ; len(raw) > 0; raw = raw[gapSize:] {

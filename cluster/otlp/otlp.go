@@ -82,7 +82,7 @@ func New(c Config) (*Exporter, error) {
 	}
 	all := []string{Traces, Logs, Metrics}
 	if slices.ContainsFunc(all, func(s string) bool { return strings.HasSuffix(base.Path, "/v1/"+s) }) {
-		return nil, api.Invalid("otlp.address", "ends in the path of one signal").Allow("the base URL; /v1/traces and the like are appended")
+		return nil, api.Invalid("otlp.address", "must not end in a signal path").Allow("the base URL; /v1/traces and the like are appended")
 	}
 	if len(c.Signals) == 0 {
 		c.Signals = all
@@ -91,7 +91,7 @@ func New(c Config) (*Exporter, error) {
 		"service.version", c.Version, "service.instance.id", c.Node, "host.name", c.Node, "debvisor.cluster", c.Cluster)}}
 	for _, name := range c.Signals {
 		if !slices.Contains(all, name) {
-			return nil, api.Invalid("otlp.signals", "has %q", name).Allow("traces, logs, metrics")
+			return nil, api.Invalid("otlp.signals", "invalid value %q", name).Allow("traces, logs, metrics")
 		}
 		s := &signal{name: name}
 		s.last.Store(&telemetry.Integration{State: telemetry.StateUnknown, Detail: "nothing sent yet"})

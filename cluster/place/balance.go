@@ -41,7 +41,7 @@ func (c *Cluster) Balance(now time.Time, movesMax int) api.Balance {
 		out.After = c.imbalance()
 		out.Moves = append(out.Moves, api.Move{
 			VM: api.Key(g.vm.Tenant, g.vm.Name), ID: g.vm.ID, From: from.row.Name, To: to.row.Name, MemoryBytes: g.vm.MemoryBytes,
-			Reason: fmt.Sprintf("%s falls from %s to %s full, %s rises from %s to %s; imbalance %s -> %s",
+			Reason: fmt.Sprintf("%s goes from %s to %s full, %s from %s to %s; imbalance %s -> %s",
 				from.row.Name, percent(fromBefore), percent(fullness(from)), to.row.Name, percent(toBefore), percent(fullness(to)), percent(before), percent(out.After)),
 		})
 	}
@@ -55,11 +55,12 @@ func (c *Cluster) Balance(now time.Time, movesMax int) api.Balance {
 func balanceSummary(b *api.Balance) string {
 	switch {
 	case len(b.Moves) > 0:
-		return fmt.Sprintf("%s would bring the imbalance from %s to %s", count(len(b.Moves), "move", "moves"), percent(b.Before), percent(b.After))
+		return fmt.Sprintf("%s would reduce the imbalance from %s to %s", count(len(b.Moves), "migration", "migrations"), percent(b.Before),
+			percent(b.After))
 	case b.Before < balanceLevel:
-		return fmt.Sprintf("balanced: the fullest and the emptiest node differ by %s", percent(b.Before))
+		return fmt.Sprintf("balanced: the most and least loaded nodes differ by %s", percent(b.Before))
 	}
-	return fmt.Sprintf("the nodes differ by %s, and no move pays off", percent(b.Before))
+	return fmt.Sprintf("the nodes differ by %s, but no migration would improve that enough", percent(b.Before))
 }
 
 // bestMove finds the move from the fullest node that leaves the least

@@ -55,7 +55,7 @@ func (c *Cluster) Fates(lost []string, confirmed bool, pace Pace) []api.Fate {
 			return
 		}
 		if kept := g.vm.HostState(); kept != "" {
-			f.Reason += "; it starts there without " + kept + ", which " + f.From + " keeps"
+			f.Reason += "; it starts there without " + kept + " (stored on " + f.From + ")"
 		}
 		notice := pace.notice(c.byName[f.From])
 		f.To, f.Survives, f.Order, f.After, f.Notice = to.row.Name, true, len(out)+1, starts.add(g.vm, to, notice), notice
@@ -72,21 +72,21 @@ func (c *Cluster) unguarded(g *guest, from *host) string {
 	mode := cmp.Or(g.vm.HA, api.HANone)
 	switch {
 	case c.config.FailoverOff != "":
-		return "failover is off: " + c.config.FailoverOff
+		return "failover is disabled: " + c.config.FailoverOff
 	case c.guards[g.vm.ID] != "":
 		return ""
 	case mode == api.HANone:
-		return "it is to stay down (ha = none): it waits until its node is back, or an operator confirms that the machine is off"
+		return "HA is off (ha = none): the VM stays down until its node returns or is confirmed powered off"
 	case mode == api.HAStorage && c.unfencedDisk(g.vm, from) != "":
 		return c.unfencedDisk(g.vm, from)
 	case mode == api.HAStorage && from.row.Guard(mode) == "":
-		return "no storage that its host uses can shut it out"
+		return "none of its host's storage supports fencing"
 	case from.row.Guard(mode) != "":
-		return "its guest was started without a guard: restart it, and it is under one"
+		return "the VM was started without HA protection; restart it to enable protection"
 	case from.row.HostClassText != "":
-		return "its host is of class " + from.row.Class() + ": " + from.row.HostClassText
+		return "its host has fencing class " + from.row.Class() + ": " + from.row.HostClassText
 	}
-	return "its host is of class " + from.row.Class() + ", which does not allow ha = " + mode
+	return "its host has fencing class " + from.row.Class() + ", which does not support ha = " + mode
 }
 
 // unfencedDisk says which disk of a VM its storage cannot take from the host; empty: none.

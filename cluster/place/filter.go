@@ -21,27 +21,27 @@ const filterCount = 21
 // filters come in the order in which a node's first reason is looked for: what
 // an operator must mend first, then what the VM asks, then room.
 var filters = [filterCount]filter{
-	{passes: isLive, why: whyNotLive, one: "is fenced", many: "are fenced"},
+	{passes: isLive, why: whyNotLive, one: "is unreachable", many: "are unreachable"},
 	{passes: runsGuests, why: whyWitness, one: "is a witness", many: "are witnesses"},
-	{passes: isSchedulable, why: whyUnschedulable, one: "takes no new VMs", many: "take no new VMs"},
-	{passes: isHealthy, why: whyUnhealthy, one: "has no healthy hypervisor", many: "have no healthy hypervisor"},
-	{passes: notGivenUp, why: whyGivenUp, one: "is where its guest ended too often", many: "are where its guest ended too often"},
-	{passes: notDrilled, why: whyDrilled, one: "counts as lost, for a drill", many: "count as lost, for a drill"},
-	{passes: isNamed, why: whyNotNamed, one: "is not the node that the VM names", many: "are not the node that the VM names"},
-	{passes: hasLabels, why: whyLabels, one: "lacks the wanted labels", many: "lack the wanted labels"},
+	{passes: isSchedulable, why: whyUnschedulable, one: "is cordoned", many: "are cordoned"},
+	{passes: isHealthy, why: whyUnhealthy, one: "has an unhealthy hypervisor", many: "have an unhealthy hypervisor"},
+	{passes: notGivenUp, why: whyGivenUp, one: "reached the VM's restart limit", many: "reached the VM's restart limit"},
+	{passes: notDrilled, why: whyDrilled, one: "is excluded by a failover drill", many: "are excluded by a failover drill"},
+	{passes: isNamed, why: whyNotNamed, one: "is not the VM's pinned node", many: "are not the VM's pinned node"},
+	{passes: hasLabels, why: whyLabels, one: "lacks the required labels", many: "lack the required labels"},
 	{passes: hasNetworks, why: whyNetworks, one: "lacks a network", many: "lack a network"},
-	{passes: hasVolumes, why: whyVolumes, one: "is not where a local volume lies", many: "are not where a local volume lies"},
+	{passes: hasVolumes, why: whyVolumes, one: "lacks a local volume", many: "lack a local volume"},
 	{passes: hasPools, why: whyPools, one: "lacks a pool", many: "lack a pool"},
-	{passes: meetsAffinity, why: whyAffinity, one: "runs none of the VMs that it must be near", many: "run none of the VMs that it must be near"},
-	{passes: meetsAntiAffinity, why: whyAntiAffinity, one: "runs a VM that it must be apart from", many: "run a VM that it must be apart from"},
-	{passes: givesCPU, why: whyCPUModel, one: "cannot give the VM's CPU model", many: "cannot give the VM's CPU model"},
-	{passes: givesTPM, why: whyTPM, one: "cannot give a TPM", many: "cannot give a TPM"},
-	{passes: givesUEFI, why: whyUEFI, one: "has no UEFI for guests", many: "have no UEFI for guests"},
+	{passes: meetsAffinity, why: whyAffinity, one: "violates affinity", many: "violate affinity"},
+	{passes: meetsAntiAffinity, why: whyAntiAffinity, one: "violates anti-affinity", many: "violate anti-affinity"},
+	{passes: givesCPU, why: whyCPUModel, one: "lacks the VM's CPU model", many: "lack the VM's CPU model"},
+	{passes: givesTPM, why: whyTPM, one: "has no TPM support", many: "have no TPM support"},
+	{passes: givesUEFI, why: whyUEFI, one: "has no UEFI firmware", many: "have no UEFI firmware"},
 	{passes: keepsLease, why: whyNoLease, one: "has no watchdog", many: "have no watchdog"},
 	{passes: isLicensed, why: whyUnlicensed, one: "would exceed a software license", many: "would exceed a software license"},
 	{passes: hasMemory, why: whyMemory, one: "is full (memory)", many: "are full (memory)"},
 	{passes: hasCPU, why: whyCPU, one: "is full (CPU)", many: "are full (CPU)"},
-	{passes: hasSpace, why: whySpace, one: "has too little space in a pool", many: "have too little space in a pool"},
+	{passes: hasSpace, why: whySpace, one: "has insufficient pool space", many: "have insufficient pool space"},
 }
 
 // check returns the first filter that h fails and how many it fails in all.
@@ -102,14 +102,14 @@ func isLive(_ *request, h *host) bool { return h.row.Lease == api.NodeLive && !h
 
 func whyNotLive(_ *request, h *host) string {
 	if h.row.Lease == api.NodeFenced {
-		return "fenced: its lease ended and it has not registered again"
+		return "unreachable: its lease expired and it has not registered again"
 	}
-	return "not live: it has not registered yet"
+	return "not ready: it has not registered yet"
 }
 
 func runsGuests(_ *request, h *host) bool { return !h.row.Witness }
 
-func whyWitness(*request, *host) string { return "a witness: it votes and runs no VMs" }
+func whyWitness(*request, *host) string { return "witness: it does not run VMs" }
 
 func keepsLease(r *request, h *host) bool {
 	return r.vm.HA != api.HALease || !r.c.witnessed[r.vm.ID] || h.row.Guard(api.HALease) != ""
@@ -121,27 +121,27 @@ func whyNoLease(*request, *host) string {
 
 func isSchedulable(_ *request, h *host) bool { return !h.row.Unschedulable }
 
-func whyUnschedulable(*request, *host) string { return "unschedulable: it takes no new VMs" }
+func whyUnschedulable(*request, *host) string { return "cordoned: it does not accept new VMs" }
 
 func isHealthy(_ *request, h *host) bool { return h.row.Hypervisor.Healthy }
 
 func whyUnhealthy(_ *request, h *host) string {
 	if h.row.Hypervisor.Reason == "" {
-		return "hypervisor is not healthy: it gave no reason"
+		return "hypervisor is unhealthy: no reason reported"
 	}
-	return "hypervisor is not healthy: " + h.row.Hypervisor.Reason
+	return "hypervisor is unhealthy: " + h.row.Hypervisor.Reason
 }
 
 func notGivenUp(r *request, h *host) bool { return !slices.Contains(r.c.givenUp[r.vm.ID], h.row.Name) }
 
 func whyGivenUp(*request, *host) string {
-	return "its guest ended there more often than the VM's restart policy allows; start the VM, or edit it, and the node is tried again"
+	return "the VM exceeded its restart limit on this node; start or edit the VM to retry the node"
 }
 
 func notDrilled(r *request, h *host) bool { return r.c.drilled[r.vm.ID] != h.row.Name }
 
 func whyDrilled(*request, *host) string {
-	return "the loss of this host is being rehearsed for the VM; where no other has room it comes back here soon"
+	return "excluded by a failover drill; the VM returns here soon if no other node has capacity"
 }
 
 func isNamed(r *request, h *host) bool {
@@ -149,7 +149,7 @@ func isNamed(r *request, h *host) bool {
 }
 
 func whyNotNamed(r *request, _ *host) string {
-	return fmt.Sprintf("the VM asks for node %s only", r.vm.Placement.Node)
+	return fmt.Sprintf("the VM is pinned to node %s", r.vm.Placement.Node)
 }
 
 func hasLabels(r *request, h *host) bool {
@@ -157,7 +157,7 @@ func hasLabels(r *request, h *host) bool {
 }
 
 func whyLabels(r *request, _ *host) string {
-	return "the VM asks for nodes labelled " + selectorText(r.vm.Placement.Nodes)
+	return "the VM requires nodes labeled " + selectorText(r.vm.Placement.Nodes)
 }
 
 func hasVolumes(r *request, h *host) bool {
@@ -175,9 +175,9 @@ func whyVolumes(r *request, h *host) string {
 		case slices.Contains(p.nodes, h.row.Name):
 			return ""
 		case p.wanted:
-			return fmt.Sprintf("local volume %s is wanted on %s", p.volume, p.nodes[0])
+			return fmt.Sprintf("local volume %s is assigned to %s", p.volume, p.nodes[0])
 		}
-		return fmt.Sprintf("local volume %s lies on %s", p.volume, strings.Join(slices.Sorted(slices.Values(p.nodes)), ", "))
+		return fmt.Sprintf("local volume %s is stored on %s", p.volume, strings.Join(slices.Sorted(slices.Values(p.nodes)), ", "))
 	})
 }
 
@@ -202,7 +202,7 @@ func whyPools(r *request, h *host) string {
 		case poolUsable(n.pool, h):
 			return ""
 		case !n.pool.On(h.row.Name):
-			return fmt.Sprintf("pool %s is not on this node", name)
+			return fmt.Sprintf("pool %s is not available on this node", name)
 		case s == nil:
 			return fmt.Sprintf("pool %s: the node has not reported it yet", name)
 		}
@@ -219,7 +219,7 @@ func meetsAffinity(r *request, h *host) bool {
 }
 
 func whyAffinity(r *request, _ *host) string {
-	return "affinity: no VM with " + selectorText(r.vm.Placement.Affinity) + " is here, and elsewhere there is"
+	return "affinity: no VM with " + selectorText(r.vm.Placement.Affinity) + " is on this node, but another node has one"
 }
 
 func meetsAntiAffinity(r *request, h *host) bool { return !r.c.labels.marked(h) }
@@ -234,9 +234,9 @@ func whyAntiAffinity(r *request, h *host) string {
 		ours, theirs := r.vm.Placement.AntiAffinity, g.vm.Placement.AntiAffinity
 		switch {
 		case len(ours) > 0 && api.MatchLabels(g.vm.Labels, ours):
-			best, text = g.vm.Name, fmt.Sprintf("anti-affinity: VM %s with %s is here", g.vm.Name, selectorText(ours))
+			best, text = g.vm.Name, fmt.Sprintf("anti-affinity: VM %s with %s is on this node", g.vm.Name, selectorText(ours))
 		case len(theirs) > 0 && api.MatchLabels(r.vm.Labels, theirs):
-			best, text = g.vm.Name, fmt.Sprintf("anti-affinity: VM %s here refuses %s", g.vm.Name, selectorText(theirs))
+			best, text = g.vm.Name, fmt.Sprintf("anti-affinity: VM %s on this node excludes %s", g.vm.Name, selectorText(theirs))
 		}
 	}
 	return text
@@ -249,29 +249,29 @@ func givesCPU(r *request, h *host) bool {
 }
 
 func whyCPUModel(r *request, h *host) string {
-	best := "none of x86-64's levels"
+	best := "no x86-64 level"
 	for _, level := range api.CPULevels() {
 		if slices.Contains(h.row.CPUModels, level) {
 			best = "up to " + level
 		}
 	}
-	whose := "the VM's"
+	whose := "set on the VM"
 	if r.vm.CPUModel == "" {
-		whose = "the cluster's baseline"
+		whose = "cluster baseline"
 	}
-	return fmt.Sprintf("CPU model: %s (%s) is more than its CPU has, which gives %s", r.cpu, whose, best)
+	return fmt.Sprintf("CPU model: %s (%s) is not supported; the node's CPU supports %s", r.cpu, whose, best)
 }
 
 func givesTPM(r *request, h *host) bool { return !r.vm.TPM || h.row.Hypervisor.TPM }
 
 func whyTPM(*request, *host) string {
-	return "TPM: the VM asks for one, and swtpm is not installed there"
+	return "TPM: the VM requires one, but swtpm is not installed on the node"
 }
 
 func givesUEFI(r *request, h *host) bool { return r.vm.Firmware != "uefi" || h.row.Hypervisor.UEFI }
 
 func whyUEFI(*request, *host) string {
-	return "UEFI: the VM asks for it, and the Debian package ovmf is not installed there"
+	return "UEFI: the VM requires it, but the Debian package ovmf is not installed on the node"
 }
 
 func hasMemory(r *request, h *host) bool { return h.memory+r.memory <= h.memoryLimit }

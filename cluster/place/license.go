@@ -76,7 +76,7 @@ func (n *licenseNeed) added(vm *api.VM, h *host) int {
 // obstacle says why the license forbids the VM on a host; empty: it does not. A move that needs no more than now is allowed.
 func (n *licenseNeed) obstacle(vm *api.VM, h *host) string {
 	if !api.MatchLabels(h.row.Labels, n.Nodes) {
-		return fmt.Sprintf("software license %s: only for nodes labelled %s", n.Name, selectorText(n.Nodes))
+		return fmt.Sprintf("software license %s: only for nodes labeled %s", n.Name, selectorText(n.Nodes))
 	}
 	before, after := n.count, n.count+n.added(vm, h)
 	if home := n.home; home != nil && !home.lost {

@@ -55,16 +55,16 @@ func (c *Cluster) DecideMove(vm *api.VM, m Move, now time.Time) api.Decision {
 	switch {
 	case best.total > 0 && m.To != "":
 		d.Node = m.To
-		d.Summary = fmt.Sprintf("migrates from %s to %s as was asked for", m.From, m.To)
+		d.Summary = fmt.Sprintf("migrating from %s to %s as requested", m.From, m.To)
 	case best.total > 0:
 		d.Node = best.top[0].host.row.Name
-		d.Summary = fmt.Sprintf("migrates from %s: %s", m.From, r.whyBest(best.top[0].host, best.total))
+		d.Summary = fmt.Sprintf("migrating from %s: %s", m.From, r.whyBest(best.top[0].host, best.total))
 	case m.To != "" && d.Considered == 0:
-		d.Summary = fmt.Sprintf("node %s is not a member", m.To)
+		d.Summary = fmt.Sprintf("node %s is not a cluster member", m.To)
 	case m.To != "":
 		d.Summary = fmt.Sprintf("cannot migrate from %s to %s", m.From, m.To)
 	default:
-		d.Summary = fmt.Sprintf("no other node than %s takes it", m.From)
+		d.Summary = fmt.Sprintf("no eligible target node to migrate to from %s", m.From)
 	}
 	return d
 }
@@ -96,10 +96,10 @@ func (r *request) copyPins(from string) {
 // keeps a VM from being placed there.
 func (r *request) moveReasons(from, h *host, m Move) []string {
 	if from == h {
-		return []string{"the VM is there already"}
+		return []string{"the VM is already on this node"}
 	}
 	if from == nil {
-		return []string{fmt.Sprintf("the VM's node %s is not a member", m.From)}
+		return []string{fmt.Sprintf("the VM's node %s is not a cluster member", m.From)}
 	}
 	var out []string
 	a, b := from.row.Hypervisor, h.row.Hypervisor
@@ -120,10 +120,10 @@ func (r *request) moveReasons(from, h *host, m Move) []string {
 			differs("CPU model", a.CPUModel, b.CPUModel)
 		}
 	case m.CPUModel != "" && m.CPUModel != r.cpu && len(h.row.CPUModels) > 0 && !slices.Contains(h.row.CPUModels, m.CPUModel): // r.cpu is a filter's
-		out = append(out, fmt.Sprintf("CPU model: the guest runs with %s until its next start, which is more than this node's CPU has", m.CPUModel))
+		out = append(out, fmt.Sprintf("CPU model: the VM runs with %s until its next start, which this node's CPU does not support", m.CPUModel))
 	}
 	if !m.CopyStorage && !hasVolumes(r, h) {
-		out = append(out, "its local disks are not copied along unless copy_storage says so")
+		out = append(out, "the VM has local disks; set copy_storage (--copy-storage) to copy them")
 	}
 	return out
 }

@@ -43,7 +43,7 @@ func whyNIC(r *request, h *host, nic *api.NIC) string {
 		}
 	}
 	if len(nic.Firewalls) > 0 && !found.Stateful {
-		add("firewall", nic.Firewalls[0], cmp.Or(found.Reason, "the node has not reported yet whether it can filter"))
+		add("firewall", nic.Firewalls[0], cmp.Or(found.Reason, "the node has not reported firewall support yet"))
 	}
 	return why
 }
@@ -55,13 +55,13 @@ func whyNetwork(n *api.Network, found *api.NodeNetwork) string {
 	bridge, there := found.Bridge(n.Bridge)
 	switch {
 	case slices.Contains(found.Devices, n.Bridge):
-		return fmt.Sprintf("device %s of the node is no bridge", n.Bridge)
+		return fmt.Sprintf("device %s on the node is not a bridge", n.Bridge)
 	case !there && n.Driver == api.NetworkVLAN:
-		return fmt.Sprintf("the node has no bridge %s that could carry VLAN %d", n.Bridge, n.VLAN)
+		return fmt.Sprintf("the node has no bridge %s to carry VLAN %d", n.Bridge, n.VLAN)
 	case n.Uplink && !there:
 		return fmt.Sprintf("the node has no bridge %s", n.Bridge)
 	case n.Uplink && len(bridge.Uplinks) == 0:
-		return fmt.Sprintf("bridge %s of the node has no port to the outside", n.Bridge)
+		return fmt.Sprintf("bridge %s on the node has no uplink", n.Bridge)
 	}
 	return ""
 }

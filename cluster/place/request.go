@@ -140,8 +140,8 @@ func share(part, whole int64) float64 {
 // merits says what made the score.
 func (r *request) merits(h *host) []string {
 	return []string{
-		count(len(h.guests), "VM", "VMs") + " there",
-		fmt.Sprintf("with it %.0f %% of CPU and %.0f %% of memory taken",
+		count(len(h.guests), "VM", "VMs") + " on the node",
+		fmt.Sprintf("%.0f%% of CPU and %.0f%% of memory allocated, including this VM",
 			100*share(h.cpus+r.cpus, h.cpuLimit), 100*share(h.memory+r.memory, h.memoryLimit)),
 	}
 }
@@ -150,22 +150,22 @@ func (r *request) whyBest(h *host, fitting int) string {
 	name := h.row.Name
 	switch {
 	case fitting == 1:
-		return fmt.Sprintf("%s is the only one of %s that fits", name, count(len(r.c.nodes), "node", "nodes"))
+		return fmt.Sprintf("%s is the only eligible node out of %s", name, count(len(r.c.nodes), "node", "nodes"))
 	case len(r.licenses) > 0 && r.licenseRank(h) == alreadyLicensed:
-		return fmt.Sprintf("%s is already licensed for the VM's software; %d nodes fit", name, fitting)
+		return fmt.Sprintf("%s is already licensed for the VM's software; %d nodes are eligible", name, fitting)
 	case r.strategy == api.StrategyPack:
-		return fmt.Sprintf("%s is the fullest of %d nodes that fit", name, fitting)
+		return fmt.Sprintf("%s is the fullest of %d eligible nodes", name, fitting)
 	}
-	return fmt.Sprintf("%s has the fewest VMs (%d) of %d nodes that fit", name, len(h.guests), fitting)
+	return fmt.Sprintf("%s has the fewest VMs (%d) of %d eligible nodes", name, len(h.guests), fitting)
 }
 
 // whyNone says in one sentence why no node fits.
 func (r *request) whyNone(tally *[filterCount]int) string {
 	if len(r.c.nodes) == 0 {
-		return "no node fits: the cluster has no nodes"
+		return "no eligible node: the cluster has no nodes"
 	}
 	if r.broken != "" {
-		return "no node fits: " + r.broken
+		return "no eligible node: " + r.broken
 	}
 	if s := r.tooLarge(); s != "" {
 		return s
@@ -182,7 +182,7 @@ func (r *request) whyNone(tally *[filterCount]int) string {
 	for _, i := range order {
 		parts = append(parts, count(tally[i], filters[i].one, filters[i].many))
 	}
-	return "no node fits: " + strings.Join(parts, ", ")
+	return "no eligible node: " + strings.Join(parts, ", ")
 }
 
 // tooLarge names the largest node when even an empty one could not hold the
@@ -207,13 +207,13 @@ func (r *request) tooLarge() string {
 	case roomiest == nil:
 		return ""
 	case r.memory > roomiest.memoryLimit:
-		return fmt.Sprintf("the VM is larger than any node: it needs %s of memory; the largest, %s, can give %s",
+		return fmt.Sprintf("the VM is too large for any node: it needs %s of memory; the largest, %s, offers %s",
 			api.FormatSize(r.memory), roomiest.row.Name, api.FormatSize(roomiest.memoryLimit))
 	case r.cpus > fastest.cpuLimit:
-		return fmt.Sprintf("the VM is larger than any node: it needs %d vCPUs; the largest, %s, can give %d",
+		return fmt.Sprintf("the VM is too large for any node: it needs %d vCPUs; the largest, %s, offers %d",
 			r.cpus, fastest.row.Name, fastest.cpuLimit)
 	}
-	return fmt.Sprintf("the VM is larger than any node: none can give both %d vCPUs and %s of memory; the largest, %s, can give %d and %s",
+	return fmt.Sprintf("the VM is too large for any node: none offers both %d vCPUs and %s of memory; the largest, %s, offers %d and %s",
 		r.cpus, api.FormatSize(r.memory), roomiest.row.Name, roomiest.cpuLimit, api.FormatSize(roomiest.memoryLimit))
 }
 

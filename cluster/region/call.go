@@ -96,7 +96,7 @@ func (r *reply) decode(out any) error {
 		return nil
 	}
 	if err := json.Unmarshal(r.Answer, out); err != nil {
-		return fmt.Errorf("decode the answer of another region: %w", err)
+		return fmt.Errorf("decode response from another region: %w", err)
 	}
 	return nil
 }
@@ -170,7 +170,7 @@ func (c *Caller) send(ctx context.Context, to target, in request, argument any) 
 		c.closeIdle(func(clusterID string, _ time.Time) bool { return clusterID == to.clusterID })
 		if err != nil && (!reused || ctx.Err() != nil) {
 			c.link.remember(to.clusterID, cmp.Or(append(without(left, conn.address), "")...))
-			return nil, nil, to.unavailable("does not answer: %v", err)
+			return nil, nil, to.unavailable("is not responding: %v", err)
 		} else if err == nil {
 			// Behind a forwarder, the addresses that the peer advertises are of no use.
 			asked, left = append(asked, conn.address), without(left, conn.address)
@@ -197,7 +197,7 @@ func (c *conn) exchange(ctx context.Context, in *request) (*reply, error) {
 		return nil, ctx.Err()
 	}
 	if err == nil && (got.Version < versionMin || got.Version > versionMax) {
-		err = fmt.Errorf("it speaks version %d of the protocol between regions", got.Version)
+		err = fmt.Errorf("it uses version %d of the inter-region protocol", got.Version)
 	}
 	return &got, err
 }

@@ -51,7 +51,7 @@ func (c *Caller) renew(ctx context.Context, good func(*tls.Certificate) bool) (*
 	case c.signing <- struct{}{}:
 		defer func() { <-c.signing }()
 	case <-ctx.Done():
-		return nil, api.Errorf(api.CodeUnavailable, "this node has no certificate for other regions yet").Do("try again")
+		return nil, api.Errorf(api.CodeUnavailable, "this node has no certificate for other regions yet").Do("retry")
 	}
 	if cert := c.cert.Load(); good(cert) {
 		return cert, nil
@@ -97,7 +97,7 @@ func (l *Link) askVoters(ctx context.Context, in signing) (der []byte, err error
 func (l *Link) serveCertificate(ctx context.Context, nodeID string, argument json.RawMessage) (func(context.Context, net.Conn), error) {
 	var in signing
 	if err := json.Unmarshal(argument, &in); err != nil {
-		return nil, api.Invalid("argument", "is no certificate request")
+		return nil, api.Invalid("argument", "is not a valid certificate request")
 	}
 	der, err := l.signFor(ctx, nodeID, in)
 	return func(_ context.Context, conn net.Conn) { _ = tunnel.WriteJSONLine(conn, der) }, err

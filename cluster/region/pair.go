@@ -124,7 +124,7 @@ func (l *Link) servePair(c *cluster.RegionConn) Handler {
 	return func(ctx context.Context, _ Peer, argument json.RawMessage) (any, func(context.Context, net.Conn), error) {
 		var in pairing
 		if json.Unmarshal(argument, &in) != nil || api.CheckName("name", in.Self.Name) != nil {
-			return nil, nil, api.Invalid("argument", "is no request to pair")
+			return nil, nil, api.Invalid("argument", "is not a valid pairing request")
 		}
 		view := l.view()
 		invite := fsm.RegionInvites.Get(view, in.Invite)
@@ -136,7 +136,7 @@ func (l *Link) servePair(c *cluster.RegionConn) Handler {
 			Addresses: in.Self.Addresses, Location: in.Self.Location}
 		entry := fsm.AcceptRegion.Entry(fsm.RegionAccept{Invite: in.Invite, Hash: invite.Hash, Region: peer})
 		if err := cmp.Or(l.sameKey(c.ClusterID, c.CAKey), l.try(entry)); err != nil {
-			return nil, nil, api.Errorf(api.CodeConflict, "the inviting region refuses: %v", err)
+			return nil, nil, api.Errorf(api.CodeConflict, "the inviting region rejected the request: %v", err)
 		}
 		if in.Check {
 			peer.Name, peer.Allow = cmp.Or(invite.As, peer.Name), invite.Allow

@@ -84,7 +84,7 @@ func (l *Link) probe(ctx context.Context, region string) (r result) {
 		return result{state: api.RegionUnreachable, reason: api.AsError(err).Message}
 	}
 	if r.state, r.latency = api.RegionHealthy, time.Since(began); r.latency > slowAfter {
-		r.state, r.reason = api.RegionDegraded, "it takes more than "+slowAfter.String()+" to answer"
+		r.state, r.reason = api.RegionDegraded, "it takes more than "+slowAfter.String()+" to respond"
 	}
 	if !direct {
 		r.status.Addresses = nil // those that an administrator has set stay
@@ -165,7 +165,7 @@ func (l *Link) watch(ctx context.Context, region string) {
 			entry := fsm.ReportRegion.Entry(report)
 			entry.By = "node:" + l.server.Self().Name
 			if err := l.propose(ctx, entry); err != nil && ctx.Err() == nil {
-				l.logger.Warn("the state of a region was not recorded", "region", region, "error", err)
+				l.logger.Warn("cannot record region state", "region", region, "error", err)
 			}
 		}
 		if report.State == api.RegionUnknown {

@@ -244,7 +244,7 @@ func (l *Link) answer(ctx context.Context, c *conn, in *request) (reply, func(co
 	}
 	if err != nil {
 		if out.Error = api.AsError(err); out.Error.Code == api.CodeInternal {
-			l.logger.Warn("a call of another region failed", "service", in.Service, "cluster", c.ClusterID, "error", err)
+			l.logger.Warn("request from another region failed", "service", in.Service, "cluster", c.ClusterID, "error", err)
 		}
 	}
 	return out, stream
@@ -258,7 +258,7 @@ func (l *Link) admit(c *conn, in *request) (Handler, Peer, error) {
 	l.mu.Unlock()
 	switch {
 	case in.Version < versionMin:
-		return nil, from, api.Errorf(api.CodeInvalid, "version %d of the protocol between regions is not supported", in.Version).
+		return nil, from, api.Errorf(api.CodeInvalid, "version %d of the inter-region protocol is not supported", in.Version).
 			Allow("%d to %d", versionMin, versionMax).Do("upgrade the older region")
 	case in.Service == servicePair && c.Plan == "":
 		return l.servePair(c.RegionConn), from, nil
@@ -266,7 +266,7 @@ func (l *Link) admit(c *conn, in *request) (Handler, Peer, error) {
 		return nil, from, api.Errorf(api.CodeForbidden, "the other region does not have this one as a peer").
 			Do("pair them again with debvisor region invite, or run debvisor region remove")
 	case c.Plan != "" && !s.forHosts:
-		return nil, from, api.Errorf(api.CodeForbidden, "a host's certificate does not open service %.64q", in.Service)
+		return nil, from, api.Errorf(api.CodeForbidden, "a host certificate does not grant access to service %.64q", in.Service)
 	case !known:
 		return nil, from, api.Errorf(api.CodeInvalid, "the other region has no service %.64q", in.Service).Do("upgrade it")
 	}

@@ -136,7 +136,7 @@ func portable(o api.Object) api.Object {
 func (s *Sync) serveImage(ctx context.Context, from Peer, argument json.RawMessage) (any, func(context.Context, net.Conn), error) {
 	var in imageRequest
 	if json.Unmarshal(argument, &in) != nil || in.Offset < 0 {
-		return nil, nil, api.Invalid("argument", "is no image")
+		return nil, nil, api.Invalid("argument", "is not a valid image request")
 	}
 	if !from.Region.Allows(api.AllowReplicate, "") {
 		return nil, nil, refuse(from.Region, api.AllowReplicate)
@@ -253,7 +253,7 @@ func (p *puller) pullKind(ctx context.Context, name string) error {
 	view, table := p.link.view(), tableOf(name)
 	for key := range table.After(view, "") {
 		if objects[key] == nil && table.Object(view, key).Head().Labels[api.LabelFromRegion] == p.peer.Name {
-			failed[key] = api.Errorf(api.CodeNotFound, "the other region does not offer it any more").
+			failed[key] = api.Errorf(api.CodeNotFound, "the other region no longer offers it").
 				Do("delete the copy, or remove its label %s", api.LabelFromRegion)
 		}
 	}

@@ -70,7 +70,7 @@ type renewAnswer struct {
 func (r *Renewals) Renew(ctx context.Context, in fsm.Renewal) error {
 	leader, ok := r.server.Leader()
 	if !ok {
-		return api.Errorf(api.CodeNoLeader, "nobody leads")
+		return api.Errorf(api.CodeNoLeader, "the cluster has no leader")
 	}
 	ctx, cancel := context.WithTimeout(ctx, renewWait)
 	defer cancel()
@@ -112,7 +112,7 @@ func (r *Renewals) awaitStored(ctx context.Context, in fsm.Renewal) error {
 		view := r.server.State().Read()
 		lease := fsm.Leases.Get(view, in.Node)
 		if lease == nil {
-			return api.Errorf(api.CodeNotFound, "is not a member").On(api.KindNode, in.Node)
+			return api.Errorf(api.CodeNotFound, "is not a cluster member").On(api.KindNode, in.Node)
 		}
 		if done, err := settles(renewAnswer{Epoch: lease.Epoch, Seq: lease.Seq}, in); done {
 			return err
@@ -128,13 +128,13 @@ func (r *Renewals) awaitStored(ctx context.Context, in fsm.Renewal) error {
 // settles reports whether what was committed last tells what became of a renewal.
 func settles(last renewAnswer, in fsm.Renewal) (done bool, err error) {
 	if last.Epoch > in.Epoch {
-		return true, api.Errorf(api.CodeConflict, "the lease at epoch %d has ended", in.Epoch).On(api.KindNode, in.Node)
+		return true, api.Errorf(api.CodeConflict, "the lease at epoch %d has expired", in.Epoch).On(api.KindNode, in.Node)
 	}
 	return last.Epoch == in.Epoch && last.Seq >= in.Seq, nil
 }
 
 func errNotStored(in fsm.Renewal) error {
-	return api.Errorf(api.CodeUnknown, "the renewal was handed over and is not stored yet").On(api.KindNode, in.Node)
+	return api.Errorf(api.CodeUnknown, "the renewal was submitted but is not committed yet").On(api.KindNode, in.Node)
 }
 
 // Route is the way to one node that may lead. A connection there is made when
@@ -186,7 +186,7 @@ func (r *Route) Renew(ctx context.Context, in fsm.Renewal) error {
 		case last.Error != nil:
 			return last.Error
 		case ended:
-			return api.Errorf(api.CodeUnavailable, "the leader did not take the renewal")
+			return api.Errorf(api.CodeUnavailable, "the leader did not accept the renewal")
 		}
 		select {
 		case <-changed:
@@ -218,7 +218,7 @@ func (r *Route) write(ctx context.Context, in fsm.Renewal) (conn net.Conn, lines
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.open.Err() != nil {
-		return nil, 0, api.Errorf(api.CodeNoLeader, "another node leads")
+		return nil, 0, api.Errorf(api.CodeNoLeader, "the leader has changed")
 	}
 	if r.conn == nil {
 		conn, err := r.dial(ctx)
@@ -231,7 +231,7 @@ func (r *Route) write(ctx context.Context, in fsm.Renewal) (conn net.Conn, lines
 	_ = r.conn.SetWriteDeadline(time.Now().Add(renewWait))
 	if err := tunnel.WriteJSONLine(r.conn, in); err != nil {
 		r.drop()
-		return nil, 0, api.Errorf(api.CodeUnavailable, "the leader did not take the renewal: %v", err)
+		return nil, 0, api.Errorf(api.CodeUnavailable, "the leader did not accept the renewal: %v", err)
 	}
 	return r.conn, r.lines, nil
 }
@@ -288,7 +288,7 @@ func (r *Renewals) Serve(_ context.Context, peerID string, _ json.RawMessage) (f
 		name = row.Name
 	}
 	if name == "" {
-		return nil, api.Errorf(api.CodeNotFound, "the caller is not a member").Do("ask the leader")
+		return nil, api.Errorf(api.CodeNotFound, "the caller is not a cluster member").Do("send the request to the leader")
 	}
 	return func(ctx context.Context, conn net.Conn) {
 		ctx, cancel := context.WithCancel(ctx)
@@ -348,7 +348,7 @@ func (r *Renewals) tellStored(ctx context.Context, conn net.Conn, name, id strin
 func (r *Renewals) takeRenewal(peerID string, in fsm.Renewal) error {
 	row := fsm.Nodes.Get(r.server.State().Read(), in.Node)
 	if row == nil || row.ID != peerID {
-		return api.Errorf(api.CodeForbidden, "node %s renewed the lease of %s", peerID, in.Node).Do("each node renews its own lease")
+		return api.Errorf(api.CodeForbidden, "node %s tried to renew the lease of %s", peerID, in.Node).Do("each node renews its own lease")
 	}
 	return r.control.Renew(in)
 }
@@ -363,7 +363,7 @@ func AtAny(ctx context.Context, routes []*Route, in fsm.Renewal) error {
 	for _, route := range routes {
 		asked.Go(func() { answers <- route.Renew(ctx, in) })
 	}
-	err := error(api.Errorf(api.CodeNoLeader, "nobody leads"))
+	err := error(api.Errorf(api.CodeNoLeader, "the cluster has no leader"))
 	for range routes {
 		if err = <-answers; err == nil {
 			return nil

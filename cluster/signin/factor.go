@@ -43,11 +43,11 @@ type Proven struct {
 // CodeUnauthenticated, with the field, when something does not fit.
 func (d *Desk) Prove(ctx context.Context, p Proof) (*Proven, error) {
 	if d.cfg.Sealer == nil {
-		return nil, api.Errorf(api.CodeUnavailable, "no second factor can be used at this node")
+		return nil, api.Errorf(api.CodeUnavailable, "MFA is not available on this node")
 	}
 	view := d.cfg.Cluster.State().Read()
 	if s := fsm.Sessions.Get(view, p.Session); s == nil || s.User != p.User || s.Modified != p.Revision {
-		return nil, api.Errorf(api.CodeConflict, "the session changed meanwhile").Do("repeat the request")
+		return nil, api.Errorf(api.CodeConflict, "the session changed in the meantime").Do("retry the request")
 	}
 	a := &Attempt{User: p.User, Password: p.Password, Code: p.Code, From: p.From, RequestID: p.RequestID}
 	if err := d.hear(a, network(p.From)); err != nil {
@@ -68,7 +68,7 @@ func (d *Desk) Prove(ctx context.Context, p Proof) (*Proven, error) {
 	case api.ProveConfirm, api.ProveCodes, api.ProveDisable:
 		return d.withCode(ctx, view, a, &p)
 	}
-	return nil, api.Invalid("for", "is %.40q", p.For).Allow("what users prove themselves for")
+	return nil, api.Invalid("for", "invalid value %.40q", p.For).Allow("an action that requires reauthentication")
 }
 
 // checkPassword checks the password of a user who is signed in.
@@ -84,7 +84,7 @@ func (d *Desk) checkPassword(ctx context.Context, a *Attempt) error {
 	credential := fsm.Credentials.Get(d.cfg.Cluster.State().Read(), a.User)
 	if credential == nil || !authn.CheckPassword(a.Password, credential.Password) {
 		d.failed(a, true)
-		return api.Errorf(api.CodeUnauthenticated, "the present password is another one").At("password")
+		return api.Errorf(api.CodeUnauthenticated, "the current password is incorrect").At("password")
 	}
 	return nil
 }
@@ -96,8 +96,8 @@ func (d *Desk) checkFactor(view *fsm.View, a *Attempt) (*fsm.FactorUse, error) {
 		return nil, nil
 	}
 	if a.Code == "" {
-		return nil, api.Errorf(api.CodeUnauthenticated, "a code of the second factor is needed").At("code").
-			Do("send it as well: the six digits that your device shows, or a recovery code")
+		return nil, api.Errorf(api.CodeUnauthenticated, "an MFA code is required").At("code").
+			Do("enter the six-digit code from your authenticator app, or a recovery code")
 	}
 	return d.checkCode(f, a)
 }
@@ -110,7 +110,7 @@ func (d *Desk) checkCode(f *api.Factor, a *Attempt) (*fsm.FactorUse, error) {
 	switch {
 	case digits != "":
 		if d.cfg.Sealer == nil {
-			return nil, api.Errorf(api.CodeUnavailable, "no second factor can be used at this node")
+			return nil, api.Errorf(api.CodeUnavailable, "MFA is not available on this node")
 		}
 		secret, err := d.cfg.Sealer.OpenFactor(a.User, f.KeyID, f.Secret)
 		if err != nil {
@@ -131,8 +131,8 @@ func (d *Desk) checkCode(f *api.Factor, a *Attempt) (*fsm.FactorUse, error) {
 	}
 	if !fits {
 		d.failed(a, true)
-		return nil, api.Errorf(api.CodeUnauthenticated, "the code does not fit, or was used before").At("code").
-			Do("wait for the next one; if none fits, compare the clock of your device")
+		return nil, api.Errorf(api.CodeUnauthenticated, "the code is incorrect or was already used").At("code").
+			Do("wait for the next code; if that fails too, check your device's clock")
 	}
 	return use, nil
 }
@@ -140,7 +140,7 @@ func (d *Desk) checkCode(f *api.Factor, a *Attempt) (*fsm.FactorUse, error) {
 // enable makes a secret, which counts once it is confirmed.
 func (d *Desk) enable(ctx context.Context, view *fsm.View, p *Proof) (*Proven, error) {
 	if fsm.FactorOf(view, p.User) != nil {
-		return nil, api.Errorf(api.CodeConflict, "is on already").On(api.KindFactor, p.User).Do("disable it first: debvisor factor disable")
+		return nil, api.Errorf(api.CodeConflict, "is already enabled").On(api.KindFactor, p.User).Do("disable it first: debvisor mfa disable")
 	}
 	made, err := authn.NewFactor(issuer(view), p.User)
 	if err != nil {
@@ -165,11 +165,11 @@ func issuer(view *fsm.View) string {
 func (d *Desk) withCode(ctx context.Context, view *fsm.View, a *Attempt, p *Proof) (*Proven, error) {
 	f := fsm.Factors.Get(view, p.User)
 	if f == nil || f.Confirmed != (p.For != api.ProveConfirm) {
-		word := "is off"
+		word := "is not enabled"
 		if f != nil && f.Confirmed {
-			word = "is on already"
+			word = "is already enabled"
 		}
-		return nil, api.Errorf(api.CodeConflict, "%s", word).On(api.KindFactor, p.User).Do("see what you have: debvisor whoami")
+		return nil, api.Errorf(api.CodeConflict, "%s", word).On(api.KindFactor, p.User).Do("check your MFA status: debvisor whoami")
 	}
 	use, err := d.checkCode(f, a)
 	if err != nil {

@@ -38,7 +38,7 @@ func (d *Desk) Federate(ctx context.Context, a Federated) (*Session, string, err
 	case provider == nil:
 		return nil, "", api.Errorf(api.CodeNotFound, "does not exist").On(api.KindOIDC, a.Provider)
 	case d.cfg.OIDC == nil:
-		return nil, "", api.Errorf(api.CodeUnavailable, "the leader cannot ask providers")
+		return nil, "", api.Errorf(api.CodeUnavailable, "OIDC sign-in is not available on the leader")
 	}
 	var who *plugins.OIDCPerson
 	var err error
@@ -49,7 +49,7 @@ func (d *Desk) Federate(ctx context.Context, a Federated) (*Session, string, err
 	}
 	if api.CodeOf(err) == api.CodeUnauthenticated {
 		d.addresses.Failed(from, d.cfg.Now())
-		d.log.Info("a sign-in through a provider was refused", "provider", a.Provider, "from", a.From, "request", a.RequestID)
+		d.log.Info("SSO sign-in rejected", "provider", a.Provider, "from", a.From, "request", a.RequestID)
 	}
 	if err != nil {
 		return nil, "", err
@@ -57,8 +57,9 @@ func (d *Desk) Federate(ctx context.Context, a Federated) (*Session, string, err
 	d.addresses.Succeeded(from)
 	name := UserName(who.Username)
 	if name == "" {
-		return nil, "", api.Errorf(api.CodeForbidden, "gave no name to make a user of, in the claim %s", provider.UsernameFrom()).On(api.KindOIDC, a.Provider).
-			Do("name another claim in username_claim")
+		return nil, "", api.Errorf(api.CodeForbidden, "returned no usable username in claim %s", provider.UsernameFrom()).
+			On(api.KindOIDC, a.Provider).
+			Do("set username_claim to a different claim")
 	}
 	s, err := d.enterAs(ctx, &a, provider, who, name)
 	return s, name, err

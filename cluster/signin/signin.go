@@ -130,7 +130,8 @@ func (d *Desk) SignIn(ctx context.Context, a Attempt) (*Session, error) {
 	fits := authn.CheckPassword(a.Password, hash)
 	if !fits || user == nil || user.Disabled || credential == nil || !allowedFrom(user, a.From) {
 		d.failed(&a, user != nil)
-		return nil, api.Errorf(api.CodeUnauthenticated, "user and password do not fit together").Do("check both; an administrator can set a new password")
+		return nil, api.Errorf(api.CodeUnauthenticated, "incorrect username or password").
+			Do("check both, or ask an administrator to reset the password")
 	}
 	use, err := d.checkFactor(view, &a)
 	if err != nil {
@@ -150,7 +151,7 @@ func (d *Desk) failed(a *Attempt, exists bool) {
 	if exists {
 		d.accounts.Failed(a.User, d.cfg.Now())
 	}
-	d.log.Info("a sign-in was refused", "from", a.From, "request", a.RequestID)
+	d.log.Info("sign-in rejected", "from", a.From, "request", a.RequestID)
 }
 
 func (d *Desk) succeeded(a *Attempt) {
@@ -170,7 +171,8 @@ func (d *Desk) hear(a *Attempt, from string) error {
 	if wait == 0 {
 		return nil
 	}
-	e := api.Errorf(api.CodeLimit, "too many attempts to sign in failed").Allow("another one in %v", wait.Round(time.Second)).Do("wait, then try again")
+	e := api.Errorf(api.CodeLimit, "too many failed sign-in attempts").Allow("next attempt in %v", wait.Round(time.Second)).
+		Do("wait, then try again")
 	e.RetryAfter = int(math.Ceil(wait.Seconds()))
 	return e
 }
@@ -190,7 +192,7 @@ func (d *Desk) enter(ctx context.Context) (leave func(), err error) {
 	select {
 	case d.waiting <- struct{}{}:
 	default:
-		return nil, api.Errorf(api.CodeLimit, "too many people sign in at once").Allow("%d", WaitingMax).Do("try again in a moment")
+		return nil, api.Errorf(api.CodeLimit, "too many concurrent sign-ins").Allow("%d", WaitingMax).Do("retry shortly")
 	}
 	defer func() { <-d.waiting }()
 	select {

@@ -75,7 +75,7 @@ func (s *Service) Push(ctx context.Context, tenant, requestID string, samples []
 	case len(samples) == 0 || len(samples) > series.PushSamplesMax:
 		return api.Invalid("samples", "has %d entries", len(samples)).Allow("1 to %d", series.PushSamplesMax)
 	case len(nodes) == 0:
-		return api.Errorf(api.CodeUnavailable, "no node can record metrics now").Do("try again")
+		return api.Errorf(api.CodeUnavailable, "no node can record metrics now").Do("retry")
 	}
 	return s.call(ctx, rank(ownerID(api.KindTenant, t.ID), nodes)[0], &request{Push: &push{t.ID, requestID, samples}}, nil)
 }
@@ -142,7 +142,7 @@ func (s *Service) loadTotals(ctx context.Context, ids []string) error {
 			return err
 		}
 		if i := slices.IndexFunc(r.missing, func(node string) bool { return slices.Contains(live, node) }); i >= 0 {
-			return api.Errorf(api.CodeUnavailable, "node %s may have the newest totals and did not answer", r.missing[i]).Do("try again")
+			return api.Errorf(api.CodeUnavailable, "node %s may have the newest totals and did not answer", r.missing[i]).Do("retry")
 		}
 		t.of[id] = map[string]*total{}
 		for _, one := range found {
@@ -231,20 +231,20 @@ func checkSample(m series.MetricSample, now time.Time) *api.Error {
 	gauge := m.Type == "" || m.Type == series.Gauge
 	switch {
 	case !gauge && m.Type != series.Counter && m.Type != series.Histogram:
-		return api.Invalid("type", "is %.32q", m.Type).Allow("gauge, counter or histogram")
+		return api.Invalid("type", "invalid value %.32q", m.Type).Allow("gauge, counter or histogram")
 	case series.BuiltIn(m.Name) || m.Type == series.Histogram && series.BuiltIn(m.Name+"_sum"):
 		return api.Invalid("name", "has a reserved prefix").
 			Allow("names that do not begin with vm_, node_, pool_, tenant_, cluster_ or debvisor_")
 	case !(math.Abs(m.Value) <= series.PushValueMax):
-		return api.Invalid("value", "is %v", m.Value).Allow("a finite number from -%[1]g to %[1]g", series.PushValueMax)
+		return api.Invalid("value", "invalid value %v", m.Value).Allow("a finite number from -%[1]g to %[1]g", series.PushValueMax)
 	case !gauge && m.Value < 0:
-		return api.Invalid("value", "is %v", m.Value).Allow("0 or more for a %s", m.Type)
+		return api.Invalid("value", "invalid value %v", m.Value).Allow("0 or more for a %s", m.Type)
 	case m.Time.After(now.Add(clockSkewMax)):
 		return api.Invalid("time", "is in the future").Allow("up to %s", now.UTC().Format(time.RFC3339))
 	case !m.Time.IsZero() && !gauge:
 		return api.Invalid("time", "is set for a %s", m.Type).Allow("only for gauges")
 	case !m.Time.IsZero() && now.Sub(m.Time) > series.PushAgeMax:
-		return api.Invalid("time", "is too long ago").Allow("at most 1h in the past")
+		return api.Invalid("time", "is too old").Allow("at most 1h in the past")
 	case len(m.Buckets) > 0 && m.Type != series.Histogram:
 		return api.Invalid("buckets", "are set for a %s", cmp.Or(m.Type, series.Gauge)).Allow("only for histograms")
 	case len(m.Labels) > series.PushLabelsMax:
@@ -267,9 +267,9 @@ func checkNames(metric string, labels map[string]string, spare int, reserved fun
 	for key, value := range labels {
 		switch {
 		case len(key) > series.PushNameMax || !validName.MatchString(key):
-			return api.Invalid("labels", "has the name %.32q", key).Allow(allowed, series.PushNameMax)
+			return api.Invalid("labels", "invalid label name %.32q", key).Allow(allowed, series.PushNameMax)
 		case reserved(key):
-			return api.Invalid("labels", "has the reserved name %s", key).Allow("names other than tenant, vm, node, pool and le")
+			return api.Invalid("labels", "label name %s is reserved", key).Allow("names other than tenant, vm, node, pool and le")
 		case len(value) > series.PushNameMax || !utf8.ValidString(value) || strings.ContainsFunc(value, unicode.IsControl):
 			return api.Invalid("labels."+key, "is invalid").Allow("at most %d bytes of text without control characters", series.PushNameMax)
 		}
@@ -304,7 +304,7 @@ func (s *Service) Delete(ctx context.Context, tenant, metric string) error {
 		}
 	}
 	if len(r.missing) == 0 && len(in.Names) == 0 {
-		return api.Errorf(api.CodeNotFound, "does not exist").On("metric", metric).Do("see the names with debvisor metric list")
+		return api.Errorf(api.CodeNotFound, "does not exist").On("metric", metric).Do("run: debvisor metric list")
 	}
 	for pass := 0; pass < 2 && len(r.missing) == 0 && err == nil; pass++ { // the second removes copies that were in flight
 		r.missing, err = s.callAll(ctx, &request{Delete: in}, nil, func(*reply) error { return nil })

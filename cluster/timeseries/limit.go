@@ -84,7 +84,7 @@ func checkLabels(statement *parser.EvalStmt) (err error) {
 		return nil
 	})
 	if calls > labelCallsMax || growth > labelGrowthMax || text > labelTextMax {
-		return api.Errorf(api.CodeLimit, "the query makes more labels than the limit allows").
+		return api.Errorf(api.CodeLimit, "the query creates more labels than the limit allows").
 			Allow("%d calls of label_replace, label_join and count_values, which add %d bytes and repeat a label %d times", labelCallsMax,
 				labelTextMax, labelGrowthMax)
 	}

@@ -93,16 +93,17 @@ func (s *Service) handle(ctx context.Context, in *request, send func(*reply) err
 	case len(in.Write) > 0 && !slices.ContainsFunc(in.Write, func(w history.Series) bool { return w.Tier >= history.Tiers }):
 		err := s.store.Write(in.Write)
 		if errors.Is(err, history.ErrNoRoom) {
-			return api.Errorf(api.CodeLimit, "node %s has no room for history", s.config.Node).Do("free disk space, or raise history_max_bytes")
+			return api.Errorf(api.CodeLimit, "node %s has no space for metric history", s.config.Node).
+				Do("free disk space, or raise history_max_bytes")
 		}
 		return err
 	}
-	return api.Errorf(api.CodeUnavailable, "node %s does not know this request", s.config.Node).Do("upgrade it")
+	return api.Errorf(api.CodeUnavailable, "node %s does not support this request", s.config.Node).Do("upgrade it")
 }
 
 func (s *Service) readOwn(ctx context.Context, in *selection, send func(*reply) error) error {
 	if in.Query.Tier >= history.Tiers {
-		return api.Invalid("tier", "is %d", in.Query.Tier)
+		return api.Invalid("tier", "invalid value %d", in.Query.Tier)
 	}
 	matchers := make([]*labels.Matcher, len(in.Matchers))
 	for i, m := range in.Matchers {
@@ -154,7 +155,7 @@ func (s *Service) call(ctx context.Context, node string, in *request, receive fu
 	if node == s.config.Node {
 		return s.handle(ctx, in, receive)
 	}
-	unreachable := api.Errorf(api.CodeUnavailable, "node %s did not answer", node).Do("see whether it runs: debvisor cluster status")
+	unreachable := api.Errorf(api.CodeUnavailable, "node %s did not respond", node).Do("check that it is running: debvisor cluster status")
 	if until, ok := s.silent.Load(node); ok && in.Read != nil && time.Now().Before(until.(time.Time)) {
 		return unreachable
 	}
@@ -274,5 +275,5 @@ func (r *reader) read(ctx context.Context, in selection) (out []*history.Series,
 
 func tooManySamples() error {
 	return api.Errorf(api.CodeLimit, "the query needs more than the limit of %d samples", series.SamplesMax).
-		Do("select fewer series, a shorter time or a longer step")
+		Do("select fewer series, a shorter time range or a longer step")
 }

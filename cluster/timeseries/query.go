@@ -63,12 +63,12 @@ func (s *Service) QueryRange(ctx context.Context, visible series.Visible, expr s
 	step time.Duration) (series.Result, error) {
 	switch {
 	case step < time.Second:
-		return series.Result{}, api.Invalid("step", "is %v", step).Allow("at least 1s")
+		return series.Result{}, api.Invalid("step", "invalid value %v", step).Allow("at least 1s")
 	case end.Before(start):
 		return series.Result{}, api.Invalid("end", "is before start")
 	case end.Sub(start)/step > series.StepsMax || end.Sub(start) == math.MaxInt64:
 		return series.Result{}, api.Invalid("step", "gives more than the limit of %d points for each series", series.StepsMax).
-			Do("use a longer step or a shorter time")
+			Do("use a longer step or a shorter time range")
 	}
 	_, result, err := s.run(ctx, visible, expr, func(q *querier) (promql.Query, error) {
 		return s.engine.NewRangeQuery(ctx, q, nil, expr, start, end, step)
@@ -124,14 +124,14 @@ func (s *Service) limited(parent context.Context, visible series.Visible, work f
 	case slots <- struct{}{}:
 		defer func() { <-slots }()
 	case <-ctx.Done():
-		return api.Errorf(api.CodeUnavailable, "this node already runs its limit of %d queries", series.QueriesAtOnceMax).Do("try again")
+		return api.Errorf(api.CodeUnavailable, "this node is already running its limit of %d queries", series.QueriesAtOnceMax).Do("retry")
 	}
 	err := work(ctx)
 	switch {
 	case err != nil && parent.Err() != nil:
 		return parent.Err()
 	case err != nil && ctx.Err() != nil:
-		return api.Errorf(api.CodeLimit, "the query took longer than the limit of %v", series.QueryTimeout).Do("use a shorter time")
+		return api.Errorf(api.CodeLimit, "the query took longer than the limit of %v", series.QueryTimeout).Do("use a shorter time range")
 	}
 	return err
 }

@@ -97,7 +97,7 @@ func (s *Service) Import(ctx context.Context, blocks []series.HistoryBlock) (out
 	}
 	nodes := liveNodes(view)
 	if len(nodes) == 0 {
-		return out, api.Errorf(api.CodeUnavailable, "no node can store history now").Do("try again")
+		return out, api.Errorf(api.CodeUnavailable, "no node can store history now").Do("retry")
 	}
 	if err := s.distribute(ctx, batch, nodes, copies+1); err != nil {
 		return out, err
@@ -115,7 +115,7 @@ func (s *Service) decodeBlock(b series.HistoryBlock) (history.Series, *api.Error
 	case err != nil:
 		return one, api.Invalid("data", "is damaged").Do("export it again")
 	case ownerKind(b.Metric) != b.Kind:
-		return one, api.Invalid("kind", "is %.32q", b.Kind).Allow("%s", ownerKind(b.Metric))
+		return one, api.Invalid("kind", "invalid value %.32q", b.Kind).Allow("%s", ownerKind(b.Metric))
 	case one.Points[len(one.Points)-1].T > one.Tier.End(s.config.Now().Add(clockSkewMax).Unix()):
 		return one, api.Invalid("data", "has a time in the future").Do("check the clocks of both clusters")
 	}

@@ -49,7 +49,7 @@ func UsersOf(path string) Whom {
 			VM string `json:"vm"`
 		}
 		if json.Unmarshal(argument, &in.VM) != nil && json.Unmarshal(argument, &in) != nil || in.VM == "" {
-			return nil, api.Invalid("argument", "names no VM")
+			return nil, api.Invalid("argument", "must specify a VM")
 		}
 		return &Errand{Path: path, VM: in.VM}, nil
 	}
@@ -70,7 +70,7 @@ func (t *Tunnels) openErrand(ctx context.Context, from cluster.Peer, in Request,
 	}
 	i := fsm.Instances.Get(t.server.State().Read(), e.VM)
 	if i == nil || i.Owner == "" {
-		return nil, api.Errorf(api.CodeConflict, "has no host").On(api.KindInstance, e.VM).Do("try again")
+		return nil, api.Errorf(api.CodeConflict, "is not assigned to a node").On(api.KindInstance, e.VM).Do("retry")
 	}
 	var serve func(context.Context, net.Conn)
 	if i.Owner == self.Name {

@@ -159,7 +159,7 @@ func serveTunnel(ctx context.Context, conn net.Conn, logger hclog.Logger, open O
 func (t *Tunnels) open(ctx context.Context, conn net.Conn, in Request) (func(context.Context, net.Conn), error) {
 	peer, ok := conn.(rpc.NodeConn)
 	if !ok {
-		return nil, api.Errorf(api.CodeUnauthenticated, "the caller is no node")
+		return nil, api.Errorf(api.CodeUnauthenticated, "the caller is not a node")
 	}
 	service, known := t.services[in.Service]
 	if !known {
@@ -182,7 +182,7 @@ func (t *Tunnels) Dial(ctx context.Context, node, service string, argument any) 
 	defer cancel()
 	row := fsm.Nodes.Get(t.server.State().Read(), node)
 	if row == nil {
-		return nil, api.Errorf(api.CodeNotFound, "is not a member").On(api.KindNode, node)
+		return nil, api.Errorf(api.CodeNotFound, "is not a cluster member").On(api.KindNode, node)
 	}
 	if _, known := t.services[service]; !known {
 		return nil, fmt.Errorf("open tunnel: service %q is not registered", service)
@@ -202,12 +202,13 @@ func (t *Tunnels) Dial(ctx context.Context, node, service string, argument any) 
 	}
 	conn, err := t.reach(ctx, to)
 	if err != nil {
-		return nil, api.Errorf(api.CodeUnavailable, "node %s cannot be reached: %v", node, err).Do("see whether it runs: debvisor cluster status")
+		return nil, api.Errorf(api.CodeUnavailable, "node %s is unreachable: %v", node, err).
+			Do("check that it is running: debvisor cluster status")
 	}
 	if err := in.begin(ctx, conn); err != nil {
 		_ = conn.Close()
 		if _, refused := errors.AsType[*api.Error](err); !refused {
-			err = api.Errorf(api.CodeUnavailable, "node %s does not answer: %v", node, err).Do("try again")
+			err = api.Errorf(api.CodeUnavailable, "node %s is not responding: %v", node, err).Do("retry")
 		}
 		return nil, err
 	}
@@ -226,14 +227,14 @@ func (t *Tunnels) Ask(ctx context.Context, node, service string, argument any, b
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	defer stop()
 	if err := json.NewDecoder(io.LimitReader(conn, bytesMax)).Decode(answer); err != nil {
-		return api.Errorf(api.CodeUnavailable, "node %s did not send its answer: %v", node, err).Do("try again")
+		return api.Errorf(api.CodeUnavailable, "node %s did not send a response: %v", node, err).Do("retry")
 	}
 	return nil
 }
 
 // reach connects to the first of some nodes that can be reached.
 func (t *Tunnels) reach(ctx context.Context, ids []string) (conn net.Conn, err error) {
-	err = errors.New("no node that votes is known")
+	err = errors.New("no voter is known")
 	for _, id := range ids {
 		if conn, err = t.server.DialNode(ctx, id, cluster.ProtocolTunnel); err == nil {
 			return conn, nil
@@ -298,7 +299,7 @@ func ReadJSONLine(r io.Reader, v any) error {
 			break
 		}
 		if line = append(line, one[0]); len(line) > HeaderMax {
-			return fmt.Errorf("a line of more than %d bytes", HeaderMax)
+			return fmt.Errorf("line exceeds %d bytes", HeaderMax)
 		}
 	}
 	return json.Unmarshal(line, v)
@@ -354,7 +355,7 @@ func (p *pieceReader) Read(b []byte) (int, error) {
 		}
 		length := binary.BigEndian.Uint32(head[:])
 		if length > pieceBytesMax {
-			return 0, fmt.Errorf("a piece of %d bytes; at most %d are sent", length, pieceBytesMax)
+			return 0, fmt.Errorf("chunk of %d bytes exceeds the limit of %d", length, pieceBytesMax)
 		}
 		if p.left = int(length); p.left == 0 {
 			p.done = true

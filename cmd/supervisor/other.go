@@ -5,6 +5,6 @@ package main
 import "os"
 
 func main() {
-	_, _ = os.Stderr.WriteString("error: a supervisor runs on Linux only\n")
+	_, _ = os.Stderr.WriteString("error: the supervisor runs only on Linux\n")
 	os.Exit(1)
 }

@@ -46,12 +46,12 @@ func read(cell string) (*group, error) {
 		return nil, nil //nolint:nilnil // nobody was enclosed, which is no error
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read where a guest is: %w", err)
+		return nil, fmt.Errorf("read the VM's cgroup: %w", err)
 	}
 	number, dir, ok := strings.Cut(strings.TrimSuffix(string(raw), "\n"), " ")
 	inode, err := strconv.ParseUint(number, 10, 64)
 	if !ok || err != nil || !filepath.IsAbs(dir) || len(raw) > cellMax {
-		return nil, fmt.Errorf("%s does not name a control group", cell)
+		return nil, fmt.Errorf("%s does not name a cgroup", cell)
 	}
 	return &group{inode: inode, dir: dir}, nil
 }
@@ -72,7 +72,7 @@ func inodeOf(dir string) (uint64, error) {
 	}
 	stat, ok := info.Sys().(*syscall.Stat_t)
 	if !ok {
-		return 0, fmt.Errorf("%s has no number", dir)
+		return 0, fmt.Errorf("%s has no inode number", dir)
 	}
 	return stat.Ino, nil
 }
@@ -100,7 +100,7 @@ func (g *group) kill() error {
 		err = errors.Join(err, f.Close())
 	}
 	if err != nil && !gone(err) {
-		return fmt.Errorf("kill a control group: %w", err)
+		return fmt.Errorf("kill cgroup: %w", err)
 	}
 	return nil
 }
@@ -126,14 +126,14 @@ func (g *group) populated() (bool, error) {
 		return false, nil
 	}
 	if err != nil {
-		return true, fmt.Errorf("look into a control group: %w", err)
+		return true, fmt.Errorf("read cgroup: %w", err)
 	}
 	for line := range bytes.Lines(raw) {
 		if value, ok := bytes.CutPrefix(line, []byte("populated ")); ok {
 			return string(bytes.TrimSpace(value)) != "0", nil
 		}
 	}
-	return true, fmt.Errorf("%s does not say whether it is populated", g.dir)
+	return true, fmt.Errorf("%s does not report whether it is populated", g.dir)
 }
 
 // Clear forgets the guest of a cell, which must have ended, and removes its group
@@ -144,11 +144,11 @@ func (c Cells) Clear(cell string) error {
 		return err
 	}
 	if empty, _, err := c.Empty(cell); err != nil || !empty {
-		return errors.Join(errors.New("a guest is there"), err)
+		return errors.Join(errors.New("the VM is still running"), err)
 	}
 	if here, err := g.here(); err == nil && here && strings.HasPrefix(filepath.Base(g.dir), ownPrefix) {
 		if err := os.Remove(g.dir); err != nil && !gone(err) { // #nosec G703 -- here() has seen that it is the group that was made
-			return fmt.Errorf("remove the control group of a guest: %w", err)
+			return fmt.Errorf("remove the VM's cgroup: %w", err)
 		}
 	}
 	return os.Remove(cell)

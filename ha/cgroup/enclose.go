@@ -42,7 +42,7 @@ func Enclose(cell, name string, pid int, is func(pid int) bool) error {
 		return err
 	}
 	if !is(pid) {
-		return errors.New("the guest ended before it was enclosed")
+		return errors.New("the VM exited before it was moved into its cgroup")
 	}
 	inode, err := inodeOf(dir)
 	if err == nil {
@@ -52,7 +52,7 @@ func Enclose(cell, name string, pid int, is func(pid int) bool) error {
 		err = os.Rename(cell+".new", cell)
 	}
 	if err != nil {
-		return fmt.Errorf("write down where a guest is: %w", err)
+		return fmt.Errorf("record the VM's cgroup: %w", err)
 	}
 	return nil
 }
@@ -60,10 +60,10 @@ func Enclose(cell, name string, pid int, is func(pid int) bool) error {
 // enter makes a group and moves the process into it.
 func enter(dir string, pid int) (string, error) {
 	if err := os.Mkdir(dir, 0o755); err != nil && !errors.Is(err, os.ErrExist) { // #nosec G301 -- a control group: the kernel guards its files
-		return "", fmt.Errorf("make a control group for a guest: %w", err)
+		return "", fmt.Errorf("create the VM's cgroup: %w", err)
 	}
 	if err := os.WriteFile(filepath.Join(dir, procsFile), []byte(strconv.Itoa(pid)), 0); err != nil {
-		return "", fmt.Errorf("move a guest into a control group of its own: %w", err)
+		return "", fmt.Errorf("move the VM into its cgroup: %w", err)
 	}
 	return dir, nil
 }
@@ -88,14 +88,14 @@ func ownOf(path string) (string, bool) {
 func pathOf(pid int) (string, error) {
 	raw, err := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", pid))
 	if err != nil {
-		return "", fmt.Errorf("find the control group of a guest: %w", err)
+		return "", fmt.Errorf("find the VM's cgroup: %w", err)
 	}
 	for line := range bytes.Lines(raw) {
 		if path, ok := bytes.CutPrefix(line, []byte("0::")); ok {
 			return strings.TrimSuffix(string(path), "\n"), nil
 		}
 	}
-	return "", errors.New("the kernel has no control groups of version 2")
+	return "", errors.New("the kernel does not support cgroup v2")
 }
 
 // mount is where control groups of version 2 are seen, and which of them.
@@ -104,7 +104,7 @@ type mount struct{ point, root string }
 func (m mount) dir(path string) (string, error) {
 	below, ok := strings.CutPrefix(path, strings.TrimSuffix(m.root, "/"))
 	if !ok || strings.HasPrefix(path, "/..") || below != "" && below[0] != '/' {
-		return "", fmt.Errorf("the control group %s is not seen at %s", path, m.point)
+		return "", fmt.Errorf("cgroup %s is not visible under %s", path, m.point)
 	}
 	return filepath.Join(m.point, below), nil
 }
@@ -112,7 +112,7 @@ func (m mount) dir(path string) (string, error) {
 func mounted() (m mount, err error) {
 	f, err := os.Open(mountsFile)
 	if err != nil {
-		return m, fmt.Errorf("look for control groups: %w", err)
+		return m, fmt.Errorf("find cgroup mount: %w", err)
 	}
 	defer func() { _ = f.Close() }()
 	lines := bufio.NewScanner(f)
@@ -123,7 +123,7 @@ func mounted() (m mount, err error) {
 			return mount{point: fields[point], root: fields[root]}, nil
 		}
 	}
-	return m, errors.Join(errors.New("control groups of version 2 are not mounted"), lines.Err())
+	return m, errors.Join(errors.New("cgroup v2 is not mounted"), lines.Err())
 }
 
 // Check tells why guests cannot be enclosed and killed here, or nil.
@@ -146,11 +146,11 @@ func Check() error {
 	// The topmost group cannot be killed, whatever the kernel can.
 	probe := filepath.Join(dir, fmt.Sprint(probeName, os.Getpid()))
 	if err := os.Mkdir(probe, 0o755); err != nil { // #nosec G301 -- a control group: the kernel guards its files
-		return fmt.Errorf("make a control group: %w", err)
+		return fmt.Errorf("create cgroup: %w", err)
 	}
 	_, err = os.Stat(filepath.Join(probe, killFile))
 	if err != nil {
-		err = errors.New("the kernel cannot kill a control group: it needs Linux 5.14")
+		err = errors.New("the kernel does not support cgroup.kill; Linux 5.14 or later is required")
 	}
 	return errors.Join(err, os.Remove(probe))
 }

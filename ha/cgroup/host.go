@@ -29,7 +29,7 @@ func Make(name string) (dir string, err error) {
 // Enter moves this process into a group: what it starts is there as well.
 func Enter(dir string) error {
 	if err := os.WriteFile(filepath.Join(dir, procsFile), []byte(strconv.Itoa(os.Getpid())), 0); err != nil {
-		return fmt.Errorf("enter a control group: %w", err)
+		return fmt.Errorf("enter cgroup: %w", err)
 	}
 	return nil
 }

@@ -56,7 +56,7 @@ func Main(ctx context.Context, args []string, out io.WriteCloser, errOut io.Writ
 	}
 	var s Settings
 	if len(args) != 1 || json.Unmarshal([]byte(args[0]), &s) != nil {
-		return errors.New("this program is started by: debvisor supervisor")
+		return errors.New("do not run this program directly; run: debvisor supervisor")
 	}
 	return Run(ctx, s, errOut)
 }
@@ -67,7 +67,7 @@ func Run(ctx context.Context, s Settings, log io.Writer) error {
 	debug.SetGCPercent(garbagePercent)
 	logger := slog.New(slog.NewTextHandler(supervise.Unblocking(log), &slog.HandlerOptions{Level: slog.LevelInfo}))
 	if err := supervise.Harden(); err != nil {
-		logger.Warn("this process may stand still longer than it should: its watchdog then resets the host", "error", err)
+		logger.Warn("cannot harden the supervisor against stalls; a long stall makes the watchdog reset the host", "error", err)
 	}
 	supervisor, err := supervise.New(supervise.Config{Dir: s.Dir, Times: s.Times, Cells: cells{}, Log: logger, Watchdog: s.open})
 	if err != nil {

@@ -26,13 +26,13 @@ func (s Start) Refusal() string {
 	case s.Epoch == 0:
 		return "this node is not registered"
 	case s.Assigned != s.Epoch:
-		return fmt.Sprintf("the VM was assigned to epoch %d of this node, which is at %d", s.Assigned, s.Epoch)
+		return fmt.Sprintf("the VM was assigned to epoch %d of this node, which is now at epoch %d", s.Assigned, s.Epoch)
 	case s.Gen < s.Accepted:
-		return fmt.Sprintf("gen %d is older than %d, which ran here", s.Gen, s.Accepted)
+		return fmt.Sprintf("generation %d is older than generation %d, which already ran here", s.Gen, s.Accepted)
 	case s.Left < StartLeftMin:
-		return "the lease is about to end"
+		return "the lease is about to expire"
 	case s.Busy:
-		return "something is in flight for the VM"
+		return "another operation is in progress for the VM"
 	}
 	return ""
 }

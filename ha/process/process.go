@@ -21,7 +21,7 @@ const Suffix = ".pid"
 // Enlist writes into a file of that name in the directory which process this is.
 func Enlist(dir, name string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return fmt.Errorf("make a directory for the names of processes: %w", err)
+		return fmt.Errorf("create process directory: %w", err)
 	}
 	began, err := beganAt(os.Getpid())
 	if err != nil {
@@ -33,7 +33,7 @@ func Enlist(dir, name string) error {
 		err = os.Rename(file+".new", file)
 	}
 	if err != nil {
-		return fmt.Errorf("write down which process this is: %w", err)
+		return fmt.Errorf("record process ID: %w", err)
 	}
 	return nil
 }
@@ -52,7 +52,7 @@ func beganAt(pid int) (string, error) {
 	_, rest, _ := strings.Cut(string(raw[strings.LastIndexByte(string(raw), ')')+1:]), " ")
 	fields := strings.Fields(rest)
 	if len(fields) <= startAfterName {
-		return "", fmt.Errorf("/proc/%d/stat is not understood", pid)
+		return "", fmt.Errorf("cannot parse /proc/%d/stat", pid)
 	}
 	if s := fields[stateAfterName]; s == "Z" || s == "X" {
 		return "", fs.ErrNotExist
@@ -146,7 +146,7 @@ func (c Cells) Clear(cell string) error {
 	case err != nil || !existed:
 		return err
 	case !empty:
-		return errors.New("its process is there")
+		return errors.New("its process is still running")
 	}
 	return os.Remove(cell)
 }

@@ -106,7 +106,7 @@ func writePet(f *os.File, at uint64) error {
 func readPet(f *os.File) (uint64, error) {
 	var raw [8]byte
 	if _, err := f.ReadAt(raw[:], 0); err != nil {
-		return 0, fmt.Errorf("read when the simulated watchdog was petted: %w", err)
+		return 0, fmt.Errorf("read the simulated watchdog's last keepalive: %w", err)
 	}
 	return binary.BigEndian.Uint64(raw[:]), nil
 }
@@ -182,7 +182,7 @@ func startWatchdog(dir string, timeout time.Duration, program []string) error {
 	line, err := bufio.NewReader(out).ReadString('\n')
 	go func() { _ = cmd.Wait() }()
 	if strings.TrimSpace(line) != strings.TrimSpace(ready) {
-		return errors.Join(fmt.Errorf("it says %q", line), err)
+		return errors.Join(fmt.Errorf("unexpected output %q", line), err)
 	}
 	return nil
 }
@@ -202,10 +202,10 @@ func (w *Watchdog) Pet() error {
 	}
 	var stat unix.Stat_t
 	if err := unix.Fstat(int(w.pets.Fd()), &stat); err != nil {
-		return fmt.Errorf("look at the simulated watchdog: %w", err)
+		return fmt.Errorf("check the simulated watchdog: %w", err)
 	}
 	if before == bitten || stat.Nlink == 0 {
-		return errors.New("the simulated watchdog has bitten")
+		return errors.New("the simulated watchdog has fired")
 	}
 	return writePet(w.pets, uint64(boottime()))
 }

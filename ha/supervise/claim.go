@@ -44,7 +44,7 @@ func (c *Claimed) Close() error { return c.Lock.Close() }
 // directory is one agent's until that has ended, and what it ran.
 func Claim(dir, id string) (*Claimed, error) {
 	if err := os.MkdirAll(dir, fileModeDir); err != nil {
-		return nil, fmt.Errorf("make the supervisor's directory: %w", err)
+		return nil, fmt.Errorf("create the supervisor's directory: %w", err)
 	}
 	f, err := os.OpenFile(filepath.Join(dir, agentLockName), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
@@ -80,7 +80,7 @@ func claim(f *os.File, dir, id string) error {
 			break
 		}
 		if time.Now().After(deadline) {
-			return fmt.Errorf("another agent uses %s; give each node of a machine a run_dir of its own: %w", dir, err)
+			return fmt.Errorf("another agent is using %s; give each node on a host its own run_dir: %w", dir, err)
 		}
 	}
 	raw, err := io.ReadAll(io.LimitReader(f, idLengthMax))
@@ -94,7 +94,7 @@ func claim(f *os.File, dir, id string) error {
 		_, err := f.WriteAt([]byte(id), 0)
 		return err
 	}
-	return fmt.Errorf("%s belongs to node %s of this machine; give each node a run_dir of its own, or restart the machine", dir, raw)
+	return fmt.Errorf("%s belongs to node %s on this host; give each node its own run_dir, or reboot the host", dir, raw)
 }
 
 // AgentCells end agents that change disks when the lease is over. The programs of an
@@ -117,14 +117,14 @@ func (AgentCells) Empty(cell string) (empty, existed bool, err error) {
 	}
 	f, err := os.Open(filepath.Join(dir, agentLockName))
 	if err != nil {
-		return false, true, fmt.Errorf("look for the agent: %w", err)
+		return false, true, fmt.Errorf("check for a running agent: %w", err)
 	}
 	defer func() { _ = f.Close() }()
 	switch err := unix.Flock(int(f.Fd()), unix.LOCK_SH|unix.LOCK_NB); {
 	case errors.Is(err, unix.EWOULDBLOCK):
 		return false, true, nil
 	case err != nil:
-		return false, true, fmt.Errorf("look for the agent: %w", err)
+		return false, true, fmt.Errorf("check for a running agent: %w", err)
 	}
 	return true, true, nil
 }

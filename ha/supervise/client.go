@@ -176,7 +176,7 @@ func (c *Client) Guard(ctx context.Context, g supervisor.Guard, monitor, cell st
 	l := c.line
 	if l == nil || l.guards[k] != nil {
 		c.mu.Unlock()
-		return errors.New("it does not answer")
+		return errors.New("it is not responding")
 	}
 	l.guards[k] = answered
 	c.send(l, g, func(m *message) { m.Monitor, m.Cell = monitor, cell })
@@ -188,7 +188,7 @@ func (c *Client) Guard(ctx context.Context, g supervisor.Guard, monitor, cell st
 		}
 		return nil
 	case <-l.closed:
-		return errors.New("the connection to it broke")
+		return errors.New("the connection was lost")
 	case <-ctx.Done():
 		c.mu.Lock()
 		defer c.mu.Unlock()
@@ -200,7 +200,7 @@ func (c *Client) Guard(ctx context.Context, g supervisor.Guard, monitor, cell st
 			}
 		default:
 		}
-		return fmt.Errorf("it did not answer in time: %w", ctx.Err())
+		return fmt.Errorf("it did not respond in time: %w", ctx.Err())
 	}
 }
 

@@ -31,7 +31,7 @@ func Harden() error {
 		problems = append(problems, fmt.Errorf("real-time priority: %w", err))
 	}
 	if err := os.WriteFile("/proc/self/oom_score_adj", []byte(strconv.Itoa(oomScore)), 0); err != nil {
-		problems = append(problems, fmt.Errorf("be the last when memory is short: %w", err))
+		problems = append(problems, fmt.Errorf("set OOM score: %w", err))
 	}
 	return errors.Join(problems...)
 }

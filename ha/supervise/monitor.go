@@ -151,7 +151,7 @@ func (m *monitor) carryOut(o order) error {
 	// it: then the guest counts as not frozen.
 	jobs, err := m.execute("query-block-jobs")
 	if err == nil && string(jobs) != "[]" {
-		err = errors.New("a job writes to a disk")
+		err = errors.New("a block job is writing to a disk")
 	}
 	return err
 }
@@ -171,7 +171,7 @@ func (m *monitor) still() error {
 		return err
 	}
 	if guest.Running || slices.Contains([]string{"", "save-vm", "finish-migrate"}, guest.Status) {
-		return fmt.Errorf("the guest does not stand still: its status is %q", guest.Status)
+		return fmt.Errorf("the VM is not paused: its status is %q", guest.Status)
 	}
 	return nil
 }
@@ -185,7 +185,7 @@ func (m *monitor) open() error {
 	m.in.Buffer(nil, monitorLineMax)
 	_ = conn.SetDeadline(time.Now().Add(monitorTimeout))
 	if !m.in.Scan() {
-		return errors.Join(errors.New("the monitor says nothing"), m.in.Err())
+		return errors.Join(errors.New("the QEMU monitor sent no greeting"), m.in.Err())
 	}
 	_, err = m.execute("qmp_capabilities")
 	return err
@@ -212,7 +212,7 @@ func (m *monitor) execute(command string) (json.RawMessage, error) {
 			return line.Return, nil
 		}
 	}
-	return nil, errors.Join(errors.New("the monitor has closed"), m.in.Err())
+	return nil, errors.Join(errors.New("the QEMU monitor closed the connection"), m.in.Err())
 }
 
 func (m *monitor) close() {

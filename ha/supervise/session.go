@@ -99,7 +99,7 @@ func (s *session) answer(a answer) {
 	s.change(func(next *reply) error {
 		next.Answers = append(next.Answers, a)
 		if len(next.Answers) > answersMax {
-			return errors.New("the agent reads no answers")
+			return errors.New("the agent is not reading responses")
 		}
 		return nil
 	})

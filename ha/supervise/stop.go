@@ -32,7 +32,7 @@ func Guarded(dir string) (guests []supervisor.Leftover, ran bool, err error) {
 		err = json.Unmarshal(raw, &guests)
 	}
 	if err != nil {
-		return nil, true, fmt.Errorf("read the supervisor's guests from %s: %w", path, err)
+		return nil, true, fmt.Errorf("read supervised VMs from %s: %w", path, err)
 	}
 	return guests, true, nil
 }

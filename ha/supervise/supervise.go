@@ -67,7 +67,7 @@ const (
 	// SocketName is where in its directory a supervisor listens.
 	SocketName = "supervisor.sock"
 
-	notOpened     = "it is not opened before the guests of a former supervisor are gone"
+	notOpened     = "it will be opened once the previous supervisor's VMs have stopped"
 	leftoversName = "guests.json"
 	lockName      = "lock"
 
@@ -137,10 +137,10 @@ type Process struct {
 // New takes the directory, and what a former process guarded.
 func New(config Config) (*Process, error) {
 	if err := config.Times.Check(); err != nil {
-		return nil, fmt.Errorf("the times of failover: %w", err)
+		return nil, fmt.Errorf("failover timings: %w", err)
 	}
 	if err := os.MkdirAll(config.Dir, fileModeDir); err != nil {
-		return nil, fmt.Errorf("make the supervisor's directory: %w", err)
+		return nil, fmt.Errorf("create the supervisor's directory: %w", err)
 	}
 	if err := inMemory(config.Dir); err != nil {
 		return nil, err
@@ -170,10 +170,10 @@ func New(config Config) (*Process, error) {
 func inMemory(dir string) error {
 	var stat unix.Statfs_t
 	if err := unix.Statfs(dir, &stat); err != nil {
-		return fmt.Errorf("look at the supervisor's directory: %w", err)
+		return fmt.Errorf("check the supervisor's directory: %w", err)
 	}
 	if stat.Type != unix.TMPFS_MAGIC && stat.Type != unix.RAMFS_MAGIC {
-		return fmt.Errorf("the supervisor's directory %s lies on a disk; allowed: one in memory, as below /run", dir)
+		return fmt.Errorf("the supervisor's directory %s is on a disk; it must be on tmpfs, e.g. under /run", dir)
 	}
 	return nil
 }
@@ -202,7 +202,7 @@ func (p *Process) leftovers() ([]supervisor.Leftover, error) {
 		err = json.Unmarshal(raw, &all)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read what a former supervisor guarded: %w", err)
+		return nil, fmt.Errorf("read the previous supervisor's VMs: %w", err)
 	}
 	out := make([]supervisor.Leftover, 0, len(all))
 	for _, k := range all {
@@ -242,7 +242,7 @@ func (p *Process) Run(until context.Context) error {
 				p.session.say(p.status(), 0)
 			}
 		case <-late:
-			return fmt.Errorf("%d guests did not end: the watchdog resets this host unless another supervisor begins", len(p.core.Guests()))
+			return fmt.Errorf("%d VMs did not stop; the watchdog will reset this host unless another supervisor starts", len(p.core.Guests()))
 		case err = <-p.failed:
 		case <-ticker.C:
 			err = p.step(ctx, supervisor.Tick{})
@@ -308,15 +308,15 @@ func (p *Process) take(ctx context.Context, in input) error {
 	}
 	if g, ok := in.event.(supervisor.Guard); ok {
 		if p.ending {
-			p.refuse(in, g, "it is about to end")
+			p.refuse(in, g, "the supervisor is stopping")
 			return nil
 		}
 		if len(p.core.Guests()) >= guestsMax {
-			p.refuse(in, g, fmt.Sprintf("%d guests are guarded, and no more can be", guestsMax))
+			p.refuse(in, g, fmt.Sprintf("the limit of %d supervised VMs is reached", guestsMax))
 			return nil
 		}
 		if err := p.makeRoom(g, *in.reach); err != nil {
-			p.refuse(in, g, "an earlier run of the VM is not gone yet: "+err.Error())
+			p.refuse(in, g, "a previous instance of the VM has not stopped yet: "+err.Error())
 			return nil
 		}
 	}
@@ -397,9 +397,9 @@ func (p *Process) open() {
 	w, err := p.config.Watchdog()
 	if err != nil {
 		p.problem = err.Error()
-		p.config.Log.Error("the watchdog is not relied on: no VM of this node fails over", "petted", w != nil, "error", err)
+		p.config.Log.Error("the watchdog is unusable; this node's VMs will not fail over", "petted", w != nil, "error", err)
 	} else {
-		p.config.Log.Info("the watchdog watches", "name", w.Name(), "timeout", w.Timeout())
+		p.config.Log.Info("watchdog armed", "name", w.Name(), "timeout", w.Timeout())
 		p.core.Watched(w.Timeout())
 	}
 	p.watchdog = w
@@ -434,7 +434,7 @@ func (p *Process) keep() (changed bool, err error) {
 		err = p.root.Rename(leftoversName+".new", leftoversName)
 	}
 	if err != nil {
-		return false, fmt.Errorf("write down what is guarded: %w", err)
+		return false, fmt.Errorf("save the list of supervised VMs: %w", err)
 	}
 	p.written = guests
 	return true, nil
@@ -449,12 +449,12 @@ func (p *Process) carryOut(ctx context.Context, decided time.Duration, effect su
 	case supervisor.Refused:
 		p.session.answer(answer{VM: e.VM, Gen: e.Gen, Reason: e.Reason})
 	case supervisor.Freeze:
-		p.config.Log.Warn("freezing a guest: the lease is about to end", "vm", e.VM, "gen", e.Gen)
+		p.config.Log.Warn("freezing VM: the lease is about to expire", "vm", e.VM, "gen", e.Gen)
 		p.monitor(ctx, key{e.VM, e.Gen}).do(order{want: freeze, try: e.Try})
 	case supervisor.Settle:
 		p.monitor(ctx, key{e.VM, e.Gen}).do(order{want: settle, try: e.Try})
 	case supervisor.Resume:
-		p.config.Log.Info("letting a guest go on", "vm", e.VM, "gen", e.Gen)
+		p.config.Log.Info("resuming VM", "vm", e.VM, "gen", e.Gen)
 		p.monitor(ctx, key{e.VM, e.Gen}).do(order{})
 	case supervisor.Kill:
 		p.kill(ctx, key{e.VM, e.Gen})
@@ -469,7 +469,7 @@ func (p *Process) pet(decided time.Duration) error {
 		return nil
 	}
 	if err := p.watchdog.Pet(); err != nil {
-		return fmt.Errorf("pet the watchdog: %w", err)
+		return fmt.Errorf("send watchdog keepalive: %w", err)
 	}
 	return nil
 }
@@ -498,12 +498,12 @@ func (p *Process) monitor(ctx context.Context, k key) *monitor {
 func (p *Process) kill(ctx context.Context, k key) {
 	cell := p.reach[k].Cell
 	if cell == "" {
-		p.config.Log.Error("a guest cannot be killed: where it is was forgotten", "vm", k.vm, "gen", k.gen)
+		p.config.Log.Error("cannot kill VM: its cgroup is unknown", "vm", k.vm, "gen", k.gen)
 		return
 	}
-	p.config.Log.Warn("killing a guest", "vm", k.vm, "gen", k.gen)
+	p.config.Log.Warn("killing VM", "vm", k.vm, "gen", k.gen)
 	if err := p.config.Cells.Kill(cell); err != nil {
-		p.config.Log.Error("a guest was not killed", "vm", k.vm, "gen", k.gen, "error", err)
+		p.config.Log.Error("cannot kill VM", "vm", k.vm, "gen", k.gen, "error", err)
 	}
 	if p.dying[k] {
 		return
@@ -552,21 +552,21 @@ func (p *Process) status() supervisor.Status {
 func (p *Process) listen(ctx context.Context) (net.Listener, error) {
 	name := filepath.Join(p.config.Dir, SocketName)
 	if err := os.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("make the supervisor's socket: %w", err)
+		return nil, fmt.Errorf("create the supervisor's socket: %w", err)
 	}
 	listener, err := net.ListenUnix("unix", &net.UnixAddr{Name: name, Net: "unix"})
 	if err != nil {
-		return nil, fmt.Errorf("make the supervisor's socket: %w", err)
+		return nil, fmt.Errorf("create the supervisor's socket: %w", err)
 	}
 	if err := os.Chmod(name, 0o600); err != nil {
-		return nil, errors.Join(fmt.Errorf("make the supervisor's socket: %w", err), listener.Close())
+		return nil, errors.Join(fmt.Errorf("create the supervisor's socket: %w", err), listener.Close())
 	}
 	go func() {
 		for {
 			conn, err := listener.AcceptUnix()
 			if err != nil {
 				if ctx.Err() == nil {
-					p.failed <- fmt.Errorf("take the agent's connection: %w", err)
+					p.failed <- fmt.Errorf("accept agent connection: %w", err)
 				}
 				return
 			}

@@ -91,7 +91,7 @@ func encode(e supervisor.Event) (message, bool) {
 func decode(line []byte) (in input, err error) {
 	var m message
 	if err := json.Unmarshal(line, &m); err != nil {
-		return in, fmt.Errorf("a message is not understood: %w", err)
+		return in, fmt.Errorf("invalid message: %w", err)
 	}
 	in.n = m.N
 	if m.Guest == nil {
@@ -106,7 +106,7 @@ func decode(line []byte) (in input, err error) {
 		switch m.Kind {
 		case kindGuard:
 			if m.Monitor == "" || m.Cell == "" || g.VM == "" {
-				return in, fmt.Errorf("a guard of %q names no monitor or no cell", g.VM)
+				return in, fmt.Errorf("the request to supervise %q has no monitor or cgroup", g.VM)
 			}
 			in.event = supervisor.Guard{Guest: g, Epoch: m.Epoch, Watchdog: m.Watchdog}
 			in.reach = &kept{Monitor: m.Monitor, Cell: m.Cell}
@@ -131,7 +131,7 @@ func decode(line []byte) (in input, err error) {
 		}
 	}
 	if in.event == nil {
-		return in, fmt.Errorf("a message of kind %q is not understood", m.Kind)
+		return in, fmt.Errorf("unknown message kind %q", m.Kind)
 	}
 	return in, nil
 }

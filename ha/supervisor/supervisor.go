@@ -236,15 +236,15 @@ func (s *Supervisor) guard(now time.Duration, e Guard) []Effect {
 	refuse := func(reason string) []Effect { return []Effect{Refused{e.VM, e.Gen, reason}} }
 	switch {
 	case s.epoch == 0 || e.Epoch != s.epoch || s.fenced:
-		return refuse("the epoch is not that of the lease")
+		return refuse("the epoch does not match the lease")
 	case s.end-now < s.config.FreezeBefore:
-		return refuse("the lease is about to end")
+		return refuse("the lease is about to expire")
 	case e.Watchdog > 0 && (s.watchdog == 0 || s.watchdog > e.Watchdog):
-		return refuse("the watchdog bites later than this node has registered, or not at all")
+		return refuse("the watchdog is inactive, or its timeout is longer than this node registered")
 	}
 	for _, g := range s.guests {
 		if g.VM == e.VM {
-			return refuse("an earlier run of the VM is not gone yet")
+			return refuse("a previous instance of the VM has not stopped yet")
 		}
 	}
 	s.add(&guarded{Guest: e.Guest, epoch: e.Epoch, unborn: true})

@@ -73,7 +73,7 @@ func open(at places, c Config) (*Device, error) {
 	sys := filepath.Join(at.sys, filepath.Base(path))
 	d, err := at.open(path)
 	if errors.Is(err, unix.EBUSY) {
-		return nil, fmt.Errorf("%s is used by another program: set RuntimeWatchdogSec=off for systemd, or end the one that pets it", path)
+		return nil, fmt.Errorf("%s is in use by another program; set RuntimeWatchdogSec=off for systemd, or stop that program", path)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("open %s: %w", path, err)
@@ -81,11 +81,11 @@ func open(at places, c Config) (*Device, error) {
 	w := &Device{driver: d, name: path, sys: sys}
 	options, identity, err := d.info()
 	if err != nil {
-		return w, fmt.Errorf("ask %s what it is: %w", path, err)
+		return w, fmt.Errorf("identify %s: %w", path, err)
 	}
 	// A driver with magic close survives a crash without nowayout, and can still be disarmed.
 	if options&unix.WDIOF_MAGICCLOSE == 0 && !setNowayout(sys) {
-		return nil, errors.Join(fmt.Errorf("%s stops when its program ends: load its module with nowayout=1", path), d.Close())
+		return nil, errors.Join(fmt.Errorf("%s is disabled when its process exits; load its module with nowayout=1", path), d.Close())
 	}
 	if identity == softName {
 		w.name += " (soft)"
@@ -97,7 +97,7 @@ func open(at places, c Config) (*Device, error) {
 func (at places) choose(c Config) (string, error) {
 	entries, err := os.ReadDir(at.sys)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		return "", fmt.Errorf("look for watchdogs: %w", err)
+		return "", fmt.Errorf("list watchdogs: %w", err)
 	}
 	var hard, soft []string
 	for _, e := range entries {
@@ -112,8 +112,8 @@ func (at places) choose(c Config) (string, error) {
 	name := filepath.Base(c.Device)
 	switch {
 	case len(all) == 0:
-		return "", errors.New("this machine has no watchdog device: enable it in the firmware, or load its module, " +
-			"e.g. iTCO_wdt or sp5100_tco; ipmi_watchdog is not supported")
+		return "", errors.New("this host has no watchdog device; enable it in the firmware or load its module, e.g. iTCO_wdt or " +
+			"sp5100_tco (ipmi_watchdog is not supported)")
 	case c.Device == "":
 		name = all[0]
 	case name == "watchdog": // the old name of the first
@@ -121,9 +121,9 @@ func (at places) choose(c Config) (string, error) {
 	}
 	switch {
 	case !slices.Contains(all, name):
-		return "", fmt.Errorf("%s is no watchdog of this machine; there are: %s", c.Device, strings.Join(all, ", "))
+		return "", fmt.Errorf("%s is not a watchdog on this host; available: %s", c.Device, strings.Join(all, ", "))
 	case slices.Contains(soft, name) && !c.Soft:
-		return "", fmt.Errorf("%s is imitated by the kernel, and would not bite when that is locked up; to rely on it all the same set soft = true", name)
+		return "", fmt.Errorf("%s is a software watchdog, which does not fire if the kernel hangs; set soft = true to use it anyway", name)
 	}
 	return filepath.Join(at.dev, name), nil
 }
@@ -142,7 +142,7 @@ func (w *Device) set(timeout time.Duration, t timer) error {
 	setErr := w.driver.setTimeout(t.seconds(timeout))
 	now, err := w.driver.timeout()
 	if err != nil || now <= 0 {
-		return fmt.Errorf("%s does not tell when it bites: %w", w.name, cmp.Or(err, setErr, errors.New("it says "+strconv.Itoa(now))))
+		return fmt.Errorf("%s does not report its timeout: %w", w.name, cmp.Or(err, setErr, errors.New("it reports "+strconv.Itoa(now))))
 	}
 	w.timeout = t.reset(now)
 	return w.Pet()
@@ -158,7 +158,7 @@ func (w *Device) Timeout() time.Duration { return w.timeout }
 // Pet puts the reset off.
 func (w *Device) Pet() error {
 	if err := w.driver.ping(); err != nil {
-		return fmt.Errorf("pet %s: %w", w.name, err)
+		return fmt.Errorf("send keepalive to %s: %w", w.name, err)
 	}
 	return nil
 }

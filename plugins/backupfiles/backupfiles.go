@@ -64,7 +64,7 @@ func (p *Pool) Read(ctx context.Context, b Backup, file string, begin func(name 
 	if file, err = cleanPath(file); err != nil {
 		return err
 	} else if file == "/" {
-		return api.Invalid("path", "names no file system").Do("list the file systems with: debvisor backup files NAME")
+		return api.Invalid("path", "does not specify a file system").Do("list the file systems with: debvisor backup files NAME")
 	}
 	return p.with(ctx, b, func(m *machine, port *port) error {
 		found, err := m.list(ctx, port, "stat", file)

@@ -66,7 +66,7 @@ func (p *port) ask(ctx context.Context, verb, file, end string, w io.Writer, lim
 	defer context.AfterFunc(ctx, func() { _ = p.Close() })()
 	lost := func(err error) error {
 		return cmp.Or[error](ctx.Err(),
-			api.Errorf(api.CodeUnavailable, "the VM that reads the backup did not answer: %v", err).Do("try again"))
+			api.Errorf(api.CodeUnavailable, "the VM that reads the backup did not answer: %v", err).Do("retry"))
 	}
 	_ = p.SetDeadline(time.Now().Add(silenceTimeout)) // the write reports a closed connection
 	if _, err := fmt.Fprintln(p, verb, base64.StdEncoding.EncodeToString([]byte(file))); err != nil {

@@ -62,10 +62,10 @@ var _ plugins.Network = (*Network)(nil)
 // so.
 func Open(config Config) (*Network, error) {
 	if config.ClusterID == "" {
-		return nil, api.Invalid("cluster_id", "is missing").Allow("the cluster's UUID")
+		return nil, api.Invalid("cluster_id", "is required").Allow("the cluster's UUID")
 	}
 	if !filepath.IsAbs(config.Dir) {
-		return nil, api.Invalid("dir", "is %q", config.Dir).Allow("an absolute directory")
+		return nil, api.Invalid("dir", "invalid value %q", config.Dir).Allow("an absolute directory path")
 	}
 	n := &Network{alias: aliasPrefix + config.ClusterID, table: "debvisor-" + config.ClusterID, logger: config.Logger,
 		ns: netns.None(), servers: map[string]*server{}}
@@ -92,11 +92,11 @@ func (n *Network) connect(config Config) error {
 	// dnsmasq gives up its rights, and reads what it is told with those that are
 	// left.
 	if err := os.MkdirAll(config.Dir, 0o755); err != nil { // #nosec G301 -- dnsmasq, as another user, reads there
-		return fmt.Errorf("make the directory of networks: %w", err)
+		return fmt.Errorf("create network state directory: %w", err)
 	}
 	var err error
 	if n.root, err = os.OpenRoot(config.Dir); err != nil {
-		return fmt.Errorf("open the directory of networks: %w", err)
+		return fmt.Errorf("open network state directory: %w", err)
 	}
 	if config.NetNS == "" {
 		n.handle, err = netlink.NewHandle(syscall.NETLINK_ROUTE)
@@ -216,10 +216,10 @@ func (n *Network) find(name string) (netlink.Link, error) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("look for device %s: %w", name, err)
+		return nil, fmt.Errorf("look up device %s: %w", name, err)
 	}
 	if link.Attrs().Name != name { // found by an alternative name
-		return nil, api.Errorf(api.CodeConflict, "%s is another name of the device %s", name, link.Attrs().Name).
+		return nil, api.Errorf(api.CodeConflict, "%s is an alternative name of device %s", name, link.Attrs().Name).
 			On(api.KindNetwork, name).Do("choose another bridge name for the network")
 	}
 	return link, nil
@@ -253,7 +253,7 @@ func checkName(name string) error {
 		return r <= ' ' || r >= 0x7f || strings.ContainsRune("/:;\\%", r)
 	})
 	if bad {
-		return api.Invalid("bridge", "is %q", name).Allow("1 to %d printable characters without / : ; \\ %%", nameMax)
+		return api.Invalid("bridge", "invalid value %q", name).Allow("1 to %d printable characters without / : ; \\ %%", nameMax)
 	}
 	return nil
 }
@@ -271,7 +271,7 @@ func denied(what, name string, err error) error {
 		return api.Errorf(api.CodeUnavailable, "%s %s: not permitted", what, name).Do("run the agent as root or with CAP_NET_ADMIN")
 	}
 	if errors.Is(err, syscall.EOPNOTSUPP) {
-		return api.Errorf(api.CodeUnavailable, "%s %s: the kernel does not know how", what, name).Do("load the kernel modules bridge and 8021q")
+		return api.Errorf(api.CodeUnavailable, "%s %s: not supported by the kernel", what, name).Do("load the kernel modules bridge and 8021q")
 	}
 	return fmt.Errorf("%s %s: %w", what, name, err)
 }

@@ -151,15 +151,16 @@ func (n *Network) serve(spec plugins.NetworkSpec) error {
 func checkPassable(dir string) error {
 	dir, err := filepath.EvalSymlinks(dir)
 	if err != nil {
-		return fmt.Errorf("look at the directory of networks: %w", err)
+		return fmt.Errorf("check network state directory: %w", err)
 	}
 	for ; ; dir = filepath.Dir(dir) {
 		info, err := os.Stat(dir)
 		if err != nil {
-			return fmt.Errorf("look at the directory of networks: %w", err)
+			return fmt.Errorf("check network state directory: %w", err)
 		}
 		if info.Mode().Perm()&0o001 == 0 {
-			return api.Errorf(api.CodeUnavailable, "the directory %s is closed to other users, so dnsmasq cannot read what it serves", dir).Do("chmod o+x %s", dir)
+			return api.Errorf(api.CodeUnavailable, "dnsmasq cannot read its files, because the directory %s is not accessible to other users", dir).
+				Do("run: chmod o+x %s", dir)
 		}
 		if dir == filepath.Dir(dir) {
 			return nil

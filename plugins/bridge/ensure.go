@@ -49,10 +49,11 @@ func (n *Network) Ensure(ctx context.Context, spec plugins.NetworkSpec, try bool
 		proven := n.memory.Proven[spec.Bridge] == digest
 		switch {
 		case n.memory.Reverted[spec.Bridge] == spec.Revision && spec.Revision != 0:
-			return false, api.Errorf(api.CodeConflict, "its change on bridge %s was taken back: this node could not reach the cluster with it", spec.Bridge).
-				Do("correct the network, or repeat its change, to have it tried again")
+			return false, api.Errorf(api.CodeConflict, "the change to bridge %s was rolled back, because it disconnected this node from the cluster",
+				spec.Bridge).
+				Do("correct the network, or apply the change again to retry")
 		case n.memory.Trial != nil:
-			return false, api.Errorf(api.CodeUnavailable, "another change of the network is on trial")
+			return false, api.Errorf(api.CodeUnavailable, "another network change is being tested")
 		case !try && !proven:
 			return true, nil
 		}
@@ -123,7 +124,7 @@ func checkSpec(spec plugins.NetworkSpec) error {
 	names := []string{spec.Bridge}
 	if spec.VLAN != 0 {
 		if spec.VLAN < 1 || spec.VLAN > api.VLANMax {
-			return api.Invalid("vlan", "is %d", spec.VLAN).Allow("1 to %d", api.VLANMax)
+			return api.Invalid("vlan", "invalid value %d", spec.VLAN).Allow("1 to %d", api.VLANMax)
 		}
 		names = append(names, spec.Carrier, spec.Trunk)
 	}
@@ -133,7 +134,7 @@ func checkSpec(spec plugins.NetworkSpec) error {
 		}
 	}
 	if len(spec.Gateways) > 0 && !spec.Private {
-		return api.Invalid("gateways", "are given to a bridge that others may share").Allow("private bridges")
+		return api.Invalid("gateways", "cannot be set on a shared bridge").Allow("private bridges")
 	}
 	return nil
 }
@@ -147,7 +148,7 @@ func (n *Network) ensureBridge(spec plugins.NetworkSpec) (netlink.Link, error) {
 	}
 	if link == nil && spec.Uplink && spec.VLAN == 0 {
 		return nil, api.Errorf(api.CodeUnavailable, "this node has no bridge %s", spec.Bridge).
-			On(api.KindNetwork, spec.Bridge).Do("make it, with its uplink, in the node's own network configuration")
+			On(api.KindNetwork, spec.Bridge).Do("create the bridge with an uplink in the host's network configuration")
 	}
 	if link == nil {
 		if link, err = n.make(spec.Bridge); err != nil {
@@ -155,12 +156,13 @@ func (n *Network) ensureBridge(spec plugins.NetworkSpec) (netlink.Link, error) {
 		}
 	}
 	if link.Type() != "bridge" {
-		return nil, api.Errorf(api.CodeConflict, "the machine has a device %s that is no bridge but %s", spec.Bridge, kindOf(link)).
-			On(api.KindNetwork, spec.Bridge).Do("make a bridge with it as a port in the node's own network configuration, and name that one")
+		return nil, api.Errorf(api.CodeConflict, "device %s on this host is not a bridge but %s", spec.Bridge, kindOf(link)).
+			On(api.KindNetwork, spec.Bridge).
+			Do("create a bridge with that device as a port in the host's network configuration, and use that bridge")
 	}
 	if spec.Private && !n.ours(link) {
-		return nil, api.Errorf(api.CodeConflict, "bridge %s was made by others, and this network needs one for itself", spec.Bridge).
-			On(api.KindNetwork, spec.Bridge).Do("choose another bridge name for the network, or leave it out")
+		return nil, api.Errorf(api.CodeConflict, "bridge %s was not created by debvisor, and this network needs its own bridge", spec.Bridge).
+			On(api.KindNetwork, spec.Bridge).Do("choose another bridge name for the network, or omit it")
 	}
 	if n.ours(link) {
 		if spec.MTU != 0 && link.Attrs().MTU != spec.MTU {
@@ -169,7 +171,7 @@ func (n *Network) ensureBridge(spec plugins.NetworkSpec) (netlink.Link, error) {
 			}
 		}
 		if err := n.handle.LinkSetUp(link); err != nil {
-			return nil, denied("set bridge up", spec.Bridge, err)
+			return nil, denied("bring up bridge", spec.Bridge, err)
 		}
 	}
 	return link, nil
@@ -178,7 +180,7 @@ func (n *Network) ensureBridge(spec plugins.NetworkSpec) (netlink.Link, error) {
 // kindOf names a device for people: physical ones are of the type "device".
 func kindOf(link netlink.Link) string {
 	if link.Type() == "device" {
-		return "a network card"
+		return "a physical NIC"
 	}
 	return link.Type()
 }
@@ -188,14 +190,14 @@ func (n *Network) make(name string) (netlink.Link, error) {
 	attrs.Name = name
 	err := n.handle.LinkAdd(&netlink.Bridge{LinkAttrs: attrs})
 	if err != nil && !errors.Is(err, syscall.EEXIST) {
-		return nil, denied("make bridge", name, err)
+		return nil, denied("create bridge", name, err)
 	}
 	link, findErr := n.find(name)
 	if findErr != nil {
 		return nil, findErr
 	}
 	if link == nil {
-		return nil, fmt.Errorf("make bridge %s: it went away at once", name)
+		return nil, fmt.Errorf("create bridge %s: it disappeared immediately", name)
 	}
 	if err != nil {
 		return link, nil // somebody else was faster: theirs, without our mark
@@ -204,7 +206,7 @@ func (n *Network) make(name string) (netlink.Link, error) {
 		// Without its mark nobody would ever remove it.
 		return nil, errors.Join(denied("mark bridge", name, err), n.handle.LinkDel(link))
 	}
-	n.logger.Info("bridge made", "bridge", name)
+	n.logger.Info("bridge created", "bridge", name)
 	return n.find(name)
 }
 
@@ -232,7 +234,7 @@ func (n *Network) plan(spec plugins.NetworkSpec, link netlink.Link) ([]step, err
 // stepUp sets a bridge of others up.
 func (n *Network) stepUp(link netlink.Link) step {
 	name := link.Attrs().Name
-	return step{undo{Kind: undoDown, Device: name}, func() error { return denied2(n.handle.LinkSetUp(link), "set bridge up", name) }}
+	return step{undo{Kind: undoDown, Device: name}, func() error { return denied2(n.handle.LinkSetUp(link), "bring up bridge", name) }}
 }
 
 const unixUp = 1 // net.FlagUp and IFF_UP
@@ -259,8 +261,8 @@ func (n *Network) wantUplink(spec plugins.NetworkSpec) error {
 			return nil
 		}
 	}
-	return api.Errorf(api.CodeUnavailable, "bridge %s of this node has no port to the outside", name).
-		On(api.KindNetwork, name).Do("give it one in the node's own network configuration")
+	return api.Errorf(api.CodeUnavailable, "bridge %s on this node has no uplink", name).
+		On(api.KindNetwork, name).Do("add an uplink in the host's network configuration")
 }
 
 // planVLAN carries a VLAN: a device of it above the carrier becomes a port of
@@ -276,8 +278,8 @@ func (n *Network) planVLAN(spec plugins.NetworkSpec, link netlink.Link) ([]step,
 		return nil, err
 	}
 	if carrier == nil || carrier.Type() != "bridge" {
-		return nil, api.Errorf(api.CodeUnavailable, "this node has no bridge %s that could carry VLAN %d", spec.Carrier, spec.VLAN).
-			On(api.KindNetwork, spec.Carrier).Do("make it, with its uplink, in the node's own network configuration")
+		return nil, api.Errorf(api.CodeUnavailable, "this node has no bridge %s to carry VLAN %d", spec.Carrier, spec.VLAN).
+			On(api.KindNetwork, spec.Carrier).Do("create the bridge with an uplink in the host's network configuration")
 	}
 	var steps []step
 	if carrier.Attrs().Flags&unixUp == 0 { // a device above it cannot be up either
@@ -298,7 +300,8 @@ func (n *Network) planVLAN(spec plugins.NetworkSpec, link netlink.Link) ([]step,
 		return steps, nil
 	}
 	if trunk != nil && trunk.Attrs().Alias != n.alias && trunk.Attrs().Alias != "" {
-		return nil, api.Errorf(api.CodeConflict, "the machine has a device %s that others made", spec.Trunk).On(api.KindNetwork, spec.Bridge)
+		return nil, api.Errorf(api.CodeConflict, "device %s already exists on this host and was not created by debvisor", spec.Trunk).
+			On(api.KindNetwork, spec.Bridge)
 	}
 	return append(steps, step{undo{Kind: undoLink, Device: spec.Trunk}, func() error { return n.makeTrunk(spec, carrier, link) }}), nil
 }
@@ -308,14 +311,14 @@ func (n *Network) makeTrunk(spec plugins.NetworkSpec, carrier, bridge netlink.Li
 	attrs.Name, attrs.ParentIndex = spec.Trunk, carrier.Attrs().Index
 	err := n.handle.LinkAdd(&netlink.Vlan{LinkAttrs: attrs, VlanId: spec.VLAN, VlanProtocol: netlink.VLAN_PROTOCOL_8021Q})
 	if err != nil && !errors.Is(err, syscall.EEXIST) {
-		return denied(fmt.Sprintf("make VLAN %d above", spec.VLAN), spec.Carrier, err)
+		return denied(fmt.Sprintf("create VLAN %d on", spec.VLAN), spec.Carrier, err)
 	}
 	trunk, err := n.find(spec.Trunk)
 	if err != nil || trunk == nil {
-		return errors.Join(err, fmt.Errorf("make VLAN %d above %s: it went away at once", spec.VLAN, spec.Carrier))
+		return errors.Join(err, fmt.Errorf("create VLAN %d on %s: it disappeared immediately", spec.VLAN, spec.Carrier))
 	}
 	return denied2(errors.Join(n.handle.LinkSetAlias(trunk, n.alias), n.handle.LinkSetMaster(trunk, bridge), n.handle.LinkSetUp(trunk)),
-		"plug in the VLAN device", spec.Trunk)
+		"attach VLAN device", spec.Trunk)
 }
 
 // planPassage lets a VLAN through a carrier that filters them.
@@ -339,7 +342,7 @@ func (n *Network) planPassage(spec plugins.NetworkSpec, carrier netlink.Link) ([
 		}
 		u := undo{Kind: undoVLAN, Device: end.Attrs().Name, VLAN: uint16(spec.VLAN), Self: self}
 		steps = append(steps, step{u, func() error {
-			return denied2(n.handle.BridgeVlanAdd(end, u.VLAN, false, false, self, !self), fmt.Sprintf("pass VLAN %d on", u.VLAN), u.Device)
+			return denied2(n.handle.BridgeVlanAdd(end, u.VLAN, false, false, self, !self), fmt.Sprintf("allow VLAN %d on", u.VLAN), u.Device)
 		}})
 	}
 	return steps, nil
@@ -402,7 +405,7 @@ func (n *Network) planAddresses(spec plugins.NetworkSpec, link netlink.Link) ([]
 			if errors.Is(err, syscall.EEXIST) {
 				return nil
 			}
-			return denied2(err, "give an address to", spec.Bridge)
+			return denied2(err, "add an address to", spec.Bridge)
 		}})
 	}
 	return steps, nil
@@ -429,7 +432,7 @@ func (n *Network) wantFree(spec plugins.NetworkSpec, link netlink.Link, gateway 
 		if l, err := n.handle.LinkByIndex(r.LinkIndex); err == nil {
 			device = l.Attrs().Name
 		}
-		return api.Errorf(api.CodeConflict, "subnet %s overlaps %s, which this node reaches by %s", gateway.Masked(), route, device).
+		return api.Errorf(api.CodeConflict, "subnet %s overlaps %s, which this node routes through %s", gateway.Masked(), route, device).
 			On(api.KindNetwork, spec.Bridge).Do("choose another subnet for the network")
 	}
 	return nil

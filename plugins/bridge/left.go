@@ -129,7 +129,7 @@ func (n *Network) adopt(s *server) bool {
 		return false
 	}
 	s.takeOver(all[0])
-	n.logger.Info("an address server that an earlier process started goes on", "bridge", s.bridge)
+	n.logger.Info("reusing the DHCP server started by a previous agent", "bridge", s.bridge)
 	return true
 }
 

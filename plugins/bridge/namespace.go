@@ -46,7 +46,7 @@ func find(program, debianPackage string) (string, error) {
 			return dir + program, nil
 		}
 	}
-	return "", api.Errorf(api.CodeUnavailable, "the program %s is missing", program).Do("apt-get install %s", debianPackage)
+	return "", api.Errorf(api.CodeUnavailable, "%s is not installed", program).Do("run: apt-get install %s", debianPackage)
 }
 
 // nft runs nft(8) with input on its standard input, and returns what it

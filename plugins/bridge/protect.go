@@ -43,7 +43,7 @@ func (n *Network) Protect(ctx context.Context, p plugins.Protection) error {
 			r.verified = time.Now()
 			return nil
 		}
-		n.logger.Warn("the rules were changed by others: applying them again", "table", n.table)
+		n.logger.Warn("nftables rules were changed outside debvisor; reapplying them", "table", n.table)
 	}
 	if empty && !n.filters(ctx) {
 		r.applied = text
@@ -123,9 +123,9 @@ func (n *Network) followsLocked(ctx context.Context) error {
 	case api.CodeOf(err) == api.CodeUnavailable:
 		r.follows = err
 	default:
-		r.follows = api.Errorf(api.CodeUnavailable, "the kernel cannot follow connections over bridges").
-			Do("load the kernel module nf_conntrack_bridge, which Debian's kernels have")
-		n.logger.Debug("connections over bridges cannot be followed", "error", err)
+		r.follows = api.Errorf(api.CodeUnavailable, "the kernel does not support connection tracking on bridges").
+			Do("load the kernel module nf_conntrack_bridge, which Debian's kernels include")
+		n.logger.Debug("bridge connection tracking is unavailable", "error", err)
 	}
 	r.asked = time.Now()
 	return r.follows

@@ -428,7 +428,7 @@ func checkProtection(p plugins.Protection) error {
 			return err
 		}
 		if seen[port.Device] {
-			return api.Invalid("ports", "device %s is named twice", port.Device)
+			return api.Invalid("ports", "duplicate device %s", port.Device)
 		}
 		seen[port.Device] = true
 		for _, key := range port.Firewalls {
@@ -476,7 +476,7 @@ func checkKey(key string) error {
 // checkPlainName is checkName for names that are written between quotes.
 func checkPlainName(name string) error {
 	if strings.ContainsAny(name, `"*`) {
-		return api.Invalid("bridge", "is %q", name).Allow("a device name without quotes and stars")
+		return api.Invalid("bridge", "invalid value %q", name).Allow("a device name without quotes or asterisks")
 	}
 	return checkName(name)
 }

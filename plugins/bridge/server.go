@@ -71,7 +71,7 @@ func (s *server) startLocked() error {
 	cmd.Stderr = said
 	cmd.WaitDelay = serverEnd
 	if err := s.network.within(cmd.Start); err != nil {
-		return fmt.Errorf("start the address server of %s: %w", s.bridge, err)
+		return fmt.Errorf("start DHCP server for %s: %w", s.bridge, err)
 	}
 	ended := make(chan struct{})
 	s.process, s.ended, s.began, s.unwatch = cmd.Process, ended, time.Now(), nil
@@ -115,7 +115,8 @@ func (s *server) again(err error, said string) {
 	} else {
 		s.pause = min(2*s.pause, serverPauseMax)
 	}
-	s.network.logger.Warn("an address server ended: it is started again", "bridge", s.bridge, "error", err, "said", strings.TrimSpace(said), "in", s.pause)
+	s.network.logger.Warn("DHCP server exited; restarting it", "bridge", s.bridge, "error", err, "said", strings.TrimSpace(said), "in",
+		s.pause)
 	s.retryLocked()
 }
 
@@ -129,7 +130,7 @@ func (s *server) retryLocked() {
 		if err := s.startLocked(); err != nil {
 			s.noteExitLocked(err, "")
 			s.pause = min(2*s.pause, serverPauseMax)
-			s.network.logger.Error("an address server cannot be started", "bridge", s.bridge, "error", err, "again_in", s.pause)
+			s.network.logger.Error("cannot start DHCP server", "bridge", s.bridge, "error", err, "again_in", s.pause)
 			s.retryLocked()
 		}
 	})

@@ -70,7 +70,8 @@ func (n *Network) load() error {
 		err = json.Unmarshal(raw, &n.memory)
 	}
 	if err != nil {
-		return fmt.Errorf("memory of network changes %s: %w; delete the file once the network of this machine is known to be as it should", n.root.Name()+"/"+memoryFile, err)
+		return fmt.Errorf("read pending network changes from %s: %w; check this host's network configuration, then delete the file",
+			n.root.Name()+"/"+memoryFile, err)
 	}
 	return nil
 }
@@ -83,7 +84,7 @@ func (n *Network) save() (err error) {
 	}
 	f, err := n.root.OpenFile(memoryTemp, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
-		return fmt.Errorf("keep network changes: %w", err)
+		return fmt.Errorf("save network changes: %w", err)
 	}
 	_, err = f.Write(raw)
 	if err = errors.Join(err, f.Sync(), f.Close()); err == nil {
@@ -96,7 +97,7 @@ func (n *Network) save() (err error) {
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("keep network changes: %w", err)
+		return fmt.Errorf("save network changes: %w", err)
 	}
 	return nil
 }
@@ -109,7 +110,7 @@ func (n *Network) recover() error {
 	if t == nil {
 		return nil
 	}
-	n.logger.Warn("taking back a network change that was never confirmed", "bridge", t.Bridge)
+	n.logger.Warn("rolling back an unconfirmed network change", "bridge", t.Bridge)
 	if err := n.undo(t.Undo); err != nil {
 		return err
 	}
@@ -139,7 +140,7 @@ func (n *Network) Settle(ctx context.Context, verdict plugins.Verdict) error {
 		}
 		n.logger.Info("network change confirmed", "bridge", t.Bridge)
 	} else {
-		n.logger.Error("network change taken back: the leader was not reached with it", "bridge", t.Bridge)
+		n.logger.Error("rolled back a network change that made the leader unreachable", "bridge", t.Bridge)
 		if err := errors.Join(n.stopServer(t.Bridge), n.undo(t.Undo)); err != nil {
 			return err
 		}
@@ -158,7 +159,7 @@ func (n *Network) undo(list []undo) error {
 	var all error
 	for _, u := range slices.Backward(list) {
 		if err := n.undoOne(u); err != nil {
-			all = errors.Join(all, fmt.Errorf("take back %s of %s: %w", u.Kind, u.Device, err))
+			all = errors.Join(all, fmt.Errorf("roll back %s of %s: %w", u.Kind, u.Device, err))
 		}
 	}
 	return all

@@ -53,9 +53,9 @@ func (s *Storage) GrowVolume(ctx context.Context, spec plugins.PoolSpec, id stri
 	}
 	// qemu-img honours the lock of a QEMU that has the file open.
 	if err := s.run(ctx, "resize", "-q", "-f", have.Source.Format, have.Source.Path, strconv.FormatInt(sizeBytes, 10)); err != nil {
-		return none, p.full(fmt.Errorf("grow volume %s: %w", id, err))
+		return none, p.full(fmt.Errorf("resize volume %s: %w", id, err))
 	}
-	s.logger.Info("volume grown", "id", id, "pool", p.Name, "size_bytes", sizeBytes)
+	s.logger.Info("volume resized", "id", id, "pool", p.Name, "size_bytes", sizeBytes)
 	return p.find(api.KindVolume, id)
 }
 
@@ -137,8 +137,8 @@ func (s *Storage) freeze(ctx context.Context, p *pool, volume plugins.Stored) (b
 		return "", err
 	}
 	if head.snapshots > 0 {
-		return "", api.Errorf(api.CodeConflict, "has snapshots, which a linked clone would take from it").On(api.KindVolume, volume.ID).
-			Do("make a full clone, or delete the snapshots first")
+		return "", api.Errorf(api.CodeConflict, "has snapshots, which it would lose in a linked clone").On(api.KindVolume, volume.ID).
+			Do("create a full clone, or delete the snapshots first")
 	}
 	under := head.under(name)
 	if empty, err := head.empty(f); err != nil {
@@ -241,7 +241,7 @@ func (p *pool) backings() (used map[string]string, damaged string, err error) {
 			case err != nil && (isDamage(err) || errors.Is(err, syscall.EIO) || errors.Is(err, fs.ErrPermission)):
 				damaged = name
 			case err != nil:
-				return nil, "", fmt.Errorf("see what the files of pool %s lie on: %w", p.Name, err)
+				return nil, "", fmt.Errorf("read the backing files of pool %s: %w", p.Name, err)
 			case under != "":
 				used[under] = e.Name()
 			}
@@ -270,7 +270,7 @@ func (s *Storage) sweep(ctx context.Context, p *pool) error {
 		}
 		for _, name := range found {
 			if err := p.root.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
-				return fmt.Errorf("remove a base of pool %s: %w", p.Name, err)
+				return fmt.Errorf("remove a base file from pool %s: %w", p.Name, err)
 			}
 		}
 	}
@@ -291,7 +291,7 @@ func (s *Storage) unneeded(p *pool) ([]string, error) {
 		return nil, err
 	}
 	if damaged != "" {
-		s.logger.Warn("what deleted linked clones shared stays while a file is damaged", "pool", p.Name, "file", damaged)
+		s.logger.Warn("keeping the base files of deleted linked clones while a file is damaged", "pool", p.Name, "file", damaged)
 		return nil, nil
 	}
 	var out []string

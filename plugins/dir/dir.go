@@ -143,7 +143,8 @@ func (s *Storage) openPool(ctx context.Context, spec plugins.PoolSpec) (*pool, e
 		return nil, err
 	}
 	if !filepath.IsAbs(spec.Path) || filepath.Clean(spec.Path) != spec.Path || spec.Path == "/" {
-		return nil, api.Invalid("path", "is %q", spec.Path).Allow("a clean absolute path below the root").On(api.KindPool, spec.Name)
+		return nil, api.Invalid("path", "invalid value %q", spec.Path).Allow("a normalized absolute path other than /").
+			On(api.KindPool, spec.Name)
 	}
 	if err := s.answers(ctx, spec); err != nil {
 		return nil, err
@@ -189,7 +190,7 @@ func (p *pool) checkSpace(need int64) error {
 		return err
 	}
 	if free-need < p.ReserveBytes {
-		return api.Errorf(api.CodeLimit, "%s are free, %s are needed and %s are kept in reserve", api.FormatSize(free), api.FormatSize(need),
+		return api.Errorf(api.CodeLimit, "not enough space: %s free, %s needed, %s reserved", api.FormatSize(free), api.FormatSize(need),
 			api.FormatSize(p.ReserveBytes)).On(api.KindPool, p.Name).Do("free space, use another pool or lower reserve_bytes")
 	}
 	return nil
@@ -257,7 +258,7 @@ func (p *pool) describe(kind, name string) (plugins.Stored, error) {
 	defer func() { _ = f.Close() }()
 	info, err := f.Stat()
 	if err != nil {
-		return plugins.Stored{}, fmt.Errorf("look at %s %s: %w", kind, id, err)
+		return plugins.Stored{}, fmt.Errorf("stat %s %s: %w", kind, id, err)
 	}
 	stored := plugins.Stored{
 		Kind: kind, ID: id, SizeBytes: info.Size(), UsedBytes: usedBytes(info),

@@ -49,16 +49,16 @@ func (p *pool) openLinkable(file plugins.Source) (*os.File, plugins.LinkableVolu
 	err = func() error {
 		var is, pool unix.Stat_t
 		if err := errors.Join(unix.Fstat(int(f.Fd()), &is), unix.Stat(filepath.Join(p.Path, volumesDir), &pool)); err != nil {
-			return fmt.Errorf("look at %s: %w", file.Path, err)
+			return fmt.Errorf("stat %s: %w", file.Path, err)
 		}
 		if is.Mode&unix.S_IFMT != unix.S_IFREG {
-			return refuse("is no regular file")
+			return refuse("is not a regular file")
 		}
 		if is.Dev != pool.Dev {
-			return refuse("is on another file system than pool %s", p.Name)
+			return refuse("is on a different file system than pool %s", p.Name)
 		}
 		if !sameMount(fmt.Sprintf("/proc/self/fd/%d", f.Fd()), filepath.Join(p.Path, volumesDir)) {
-			return refuse("is on another mount than pool %s, and a hard link cannot cross mounts", p.Name)
+			return refuse("is on a different mount than pool %s, and a hard link cannot cross mounts", p.Name)
 		}
 		found.SizeBytes, found.UsedBytes = is.Size, is.Blocks*blockBytes
 		found.Inside = strings.HasPrefix(file.Path, p.Path+"/")
@@ -68,7 +68,7 @@ func (p *pool) openLinkable(file plugins.Source) (*os.File, plugins.LinkableVolu
 			found.SizeBytes = virtual
 		}
 		if head, err := readHead(f); file.Format == api.FormatQCOW2 && (err != nil || head.snapshots > 0) {
-			return refuse("has snapshots within")
+			return refuse("has internal snapshots")
 		}
 		return nil
 	}()
@@ -123,7 +123,7 @@ func (p *pool) link(f *os.File, id, format string) error {
 			return e
 		}
 		if !os.SameFile(have, is) {
-			return api.Errorf(api.CodeConflict, "another file is that volume").On(api.KindVolume, id)
+			return api.Errorf(api.CodeConflict, "already exists with a different file").On(api.KindVolume, id)
 		}
 		err = nil
 	}

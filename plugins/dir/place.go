@@ -59,6 +59,6 @@ func readOnly(spec plugins.PoolSpec) error {
 				On(api.KindPool, spec.Name).Do("create the pool elsewhere, e.g. in /srv/%s, or add its path to the unit's ReadWritePaths", spec.Name)
 		}
 	}
-	return api.Errorf(api.CodeUnavailable, "its file system can only be read").On(api.KindPool, spec.Name).
-		Do("see why it was mounted so, or the kernel made it so; what is there can be copied away")
+	return api.Errorf(api.CodeUnavailable, "its file system is read-only").On(api.KindPool, spec.Name).
+		Do("check its mount options and dmesg; existing files can still be copied")
 }

@@ -41,8 +41,8 @@ func (s *Storage) answers(ctx context.Context, spec plugins.PoolSpec) error {
 	if err := ctx.Err(); errors.Is(err, context.Canceled) {
 		return err
 	}
-	return api.Errorf(api.CodeUnavailable, "the file system at %s does not answer", spec.Path).On(api.KindPool, spec.Name).
-		Do("see whether its server runs and this node reaches it; all goes on by itself once it answers")
+	return api.Errorf(api.CodeUnavailable, "the file system at %s is not responding", spec.Path).On(api.KindPool, spec.Name).
+		Do("check that its server is running and reachable from this node; operations resume automatically")
 }
 
 // look asks the file system itself for what is at a path, and not this machine's memory of it. What
@@ -63,11 +63,11 @@ func ensureFolder(spec plugins.PoolSpec, path string) error {
 	if err == nil || errors.Is(err, unix.EROFS) { // what is there can be read
 		return nil
 	}
-	next := "mend the path on this node, or leave the node out of the pool's nodes"
+	next := "fix the path on this node, or remove the node from the pool's nodes"
 	if spec.Shared && errors.Is(err, fs.ErrPermission) {
-		next = "let root of this node write there: NFS takes that from root unless the server exports with no_root_squash"
+		next = "give root on this node write access; for NFS, export with no_root_squash"
 	}
-	return api.Errorf(api.CodeUnavailable, "its directory cannot be made or written to: %v", err).On(api.KindPool, spec.Name).Do("%s", next)
+	return api.Errorf(api.CodeUnavailable, "cannot create or write to its directory: %v", err).On(api.KindPool, spec.Name).Do("%s", next)
 }
 
 // checkShared refuses a shared pool whose file system is not mounted on this
@@ -75,19 +75,19 @@ func ensureFolder(spec plugins.PoolSpec, path string) error {
 // by the mount later. The directory is a mount point, or has the mark.
 func checkShared(spec plugins.PoolSpec) error {
 	absent := func(text string) error {
-		return api.Errorf(api.CodeUnavailable, "is shared, and %s %s on this node", spec.Path, text).On(api.KindPool, spec.Name).
-			Do("mount its file system there; if it is a directory of a mounted one, mark it once: touch %s", filepath.Join(spec.Path, SharedMark))
+		return api.Errorf(api.CodeUnavailable, "is shared, but %s %s on this node", spec.Path, text).On(api.KindPool, spec.Name).
+			Do("mount its file system there; if it is a subdirectory of a mount, mark it once: touch %s", filepath.Join(spec.Path, SharedMark))
 	}
 	switch mounted, err := mountPoint(spec.Path); {
 	case errors.Is(err, fs.ErrNotExist):
 		return absent("does not exist")
 	case err != nil:
-		return absent("cannot be looked at (" + err.Error() + ")")
+		return absent("is not accessible (" + err.Error() + ")")
 	case mounted:
 		return nil
 	}
 	if mark, err := os.Lstat(filepath.Join(spec.Path, SharedMark)); err != nil || !mark.Mode().IsRegular() {
-		return absent("is no mount point")
+		return absent("is not a mount point")
 	}
 	return nil
 }
@@ -104,5 +104,5 @@ func mountPoint(path string) (bool, error) {
 // damaged is the error about a file that cannot be used.
 func damaged(pool plugins.PoolSpec, stored plugins.Stored) error {
 	return api.Errorf(api.CodeUnavailable, "its file %s is damaged: %s", stored.Source.Path, stored.Damage).On(stored.Kind, stored.ID).
-		Do("bring the file back from a backup, or delete the %s; the rest of pool %s can be used", stored.Kind, pool.Name)
+		Do("restore the file from a backup, or delete the %s; the rest of pool %s is still usable", stored.Kind, pool.Name)
 }

@@ -64,14 +64,14 @@ func (s *Storage) flatten(ctx context.Context, p *pool, of plugins.VolumeAt, ima
 	if err := p.checkSpace(need); err != nil {
 		return err
 	}
-	err = p.store(api.KindImage, imageID, api.FormatQCOW2, "make image "+imageID, func(temp string) error {
+	err = p.store(api.KindImage, imageID, api.FormatQCOW2, "create image "+imageID, func(temp string) error {
 		defer p.watchGrowth(temp, need, progress)()
 		return s.img.ConvertToFile(ctx, volume.Source, of.Moment, api.FormatQCOW2, filepath.Join(p.Path, temp), nil)
 	})
 	if err != nil {
 		return err
 	}
-	s.logger.Info("image made of a volume", "id", imageID, "volume", of.ID, "pool", p.Name)
+	s.logger.Info("image created from volume", "id", imageID, "volume", of.ID, "pool", p.Name)
 	return nil
 }
 

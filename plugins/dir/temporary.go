@@ -72,7 +72,7 @@ func (p *pool) removeLeftovers(dir string, logger hclog.Logger) {
 			continue
 		}
 		if err := p.root.Remove(name); err == nil {
-			logger.Info("leftover of an interrupted write removed", "pool", p.Name, "file", e.Name())
+			logger.Info("removed leftover of an interrupted write", "pool", p.Name, "file", e.Name())
 		}
 	}
 }
@@ -89,7 +89,7 @@ func (p *pool) removeAbandoned(name string, logger hclog.Logger) {
 	}
 	for _, format := range []string{api.FormatQCOW2, api.FormatRaw} {
 		if err := p.root.Remove(name + "." + format); err == nil {
-			logger.Info("leftover of a killed process removed", "pool", p.Name, "file", filepath.Base(name))
+			logger.Info("removed leftover of a killed process", "pool", p.Name, "file", filepath.Base(name))
 		} else if !errors.Is(err, fs.ErrNotExist) {
 			return // the lock stays, to be found again
 		}

@@ -78,7 +78,7 @@ func (s *Storage) SendVolume(ctx context.Context, spec plugins.PoolSpec, t plugi
 	return s.onVolume(ctx, spec, t.ID, func(p *pool, name string) error {
 		layers, total, err := p.layersOf(name)
 		if err != nil {
-			return fmt.Errorf("look at volume %s: %w", t.ID, err)
+			return fmt.Errorf("stat volume %s: %w", t.ID, err)
 		}
 		if err := plugins.WriteManifest(w, manifest{InUse: t.InUse, Layers: layers}); err != nil {
 			return err
@@ -97,7 +97,7 @@ func (s *Storage) SendVolume(ctx context.Context, spec plugins.PoolSpec, t plugi
 func (p *pool) layersOf(name string) (layers []layerFile, totalBytes int64, err error) {
 	for name != "" {
 		if len(layers) == layersMax {
-			return nil, 0, api.Errorf(api.CodeConflict, "it consists of more than %d files", layersMax).Do("make a full clone of it")
+			return nil, 0, api.Errorf(api.CodeConflict, "its backing chain has more than %d files", layersMax).Do("create a full clone of it")
 		}
 		info, err := p.root.Stat(name)
 		if err != nil {
@@ -128,7 +128,7 @@ func (p *pool) sendLayer(ctx context.Context, l layerFile, w io.Writer, advanced
 	}
 	after, err := header()
 	if err == nil && l.Format == api.FormatQCOW2 && !bytes.Equal(before, after) {
-		return api.Errorf(api.CodeUnavailable, "the tables of %s were moved while it was copied", l.name)
+		return api.Errorf(api.CodeUnavailable, "the qcow2 tables of %s moved during the copy", l.name)
 	}
 	return err
 }
@@ -154,13 +154,15 @@ func (s *Storage) ReceiveVolume(ctx context.Context, spec plugins.PoolSpec, id s
 // settle checks the layers, gives them their names here, and returns how many bytes they take.
 func (m *manifest) settle(volume string) (need int64, err error) {
 	if len(m.Layers) == 0 || len(m.Layers) > layersMax || m.Layers[0].Format != formatOf(volume) {
-		return 0, api.Invalid("layers", "are %d, or of another format", len(m.Layers)).Allow("1 to %d, the first one %s", layersMax, formatOf(volume))
+		return 0, api.Invalid("layers", "wrong count (%d) or format", len(m.Layers)).Allow("1 to %d, the first one %s", layersMax,
+			formatOf(volume))
 	}
 	for i := range m.Layers {
 		l := &m.Layers[i]
 		last := i == len(m.Layers)-1
 		if l.Format != api.FormatQCOW2 && (l.Format != api.FormatRaw || !last) || l.FileBytes < 1 || l.FileBytes > fileMax {
-			return 0, api.Invalid("layers", "number %d is %.16q, of %d bytes", i, l.Format, l.FileBytes).Allow("files of qcow2, and a raw one below them")
+			return 0, api.Invalid("layers", "layer %d has format %.16q and %d bytes", i, l.Format, l.FileBytes).
+				Allow("qcow2 files, optionally on a raw base file")
 		}
 		l.name = filepath.Join(basesDir, uuid.NewString()+"."+l.Format)
 		need += min(max(0, l.UsedBytes), l.FileBytes)
@@ -235,7 +237,8 @@ func clearTorn(f *os.File, fileBytes int64) error {
 	}
 	for _, table := range []struct{ at, bytes int64 }{{h.l1Offset, 8 * int64(h.l1Entries)}, {h.refcountOffset, h.refcountBytes}} {
 		if table.at < blockBytes || table.at >= fileBytes || table.bytes > tableMax {
-			return api.Invalid("layers", "the first one has a table of %d bytes at %d", table.bytes, table.at).Allow("one within the file, after its header")
+			return api.Invalid("layers", "the first layer has a table of %d bytes at offset %d", table.bytes, table.at).
+				Allow("a table inside the file, after its header")
 		}
 		if _, err := f.WriteAt(make([]byte, table.bytes), table.at); err != nil {
 			return err
@@ -248,7 +251,7 @@ func clearTorn(f *os.File, fileBytes int64) error {
 func (p *pool) fits(top layerFile) error {
 	blank, err := p.describe(api.KindVolume, filepath.Base(top.name))
 	if err == nil && top.diskBytes > blank.SizeBytes {
-		return api.Invalid("layers", "are a disk of %d bytes", top.diskBytes).Allow("at most %d", blank.SizeBytes)
+		return api.Invalid("layers", "describe a disk of %d bytes", top.diskBytes).Allow("at most %d", blank.SizeBytes)
 	}
 	return err
 }

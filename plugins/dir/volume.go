@@ -50,13 +50,13 @@ func (s *Storage) CreateVolume(ctx context.Context, spec plugins.PoolSpec, volum
 	if err := p.checkSpace(need); err != nil {
 		return none, err
 	}
-	err = p.store(api.KindVolume, volume.ID, volume.Format, "make volume "+volume.ID, func(temp string) error {
+	err = p.store(api.KindVolume, volume.ID, volume.Format, "create volume "+volume.ID, func(temp string) error {
 		return s.fill(ctx, p, temp, volume, image)
 	})
 	if err != nil {
 		return none, err
 	}
-	s.logger.Info("volume made", "id", volume.ID, "pool", p.Name, "size_bytes", volume.SizeBytes, "image", volume.Image)
+	s.logger.Info("volume created", "id", volume.ID, "pool", p.Name, "size_bytes", volume.SizeBytes, "image", volume.Image)
 	return p.find(api.KindVolume, volume.ID)
 }
 

@@ -88,9 +88,9 @@ func describe(head []byte) (what, next string) {
 		{0, "!<arch>\n", "a Debian package or ar archive", checkSource},
 		{0, "\xed\xab\xee\xdb", "an RPM package", checkSource},
 		{0, "%PDF-", "a PDF document", checkSource},
-		{0, "\x89PNG", "a PNG picture", checkSource},
-		{0, "\xff\xd8\xff", "a JPEG picture", checkSource},
-		{0, "GIF8", "a GIF picture", checkSource},
+		{0, "\x89PNG", "a PNG image", checkSource},
+		{0, "\xff\xd8\xff", "a JPEG image", checkSource},
+		{0, "GIF8", "a GIF image", checkSource},
 		{0, "\x7fELF", "an ELF program", checkSource},
 		{0, "d8:announce", "a torrent file", checkSource},
 	} {

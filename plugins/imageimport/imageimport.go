@@ -124,7 +124,7 @@ func (st *sourceStage) Close() error {
 // Commit implements plugins.Stage.
 func (st *sourceStage) Commit(ctx context.Context) (plugins.Stored, error) {
 	if st.Offset() < st.Image.SizeBytes {
-		return plugins.Stored{}, api.Errorf(api.CodeUnavailable, "%d of %d bytes have arrived", st.Offset(), st.Image.SizeBytes).
+		return plugins.Stored{}, api.Errorf(api.CodeUnavailable, "received only %d of %d bytes", st.Offset(), st.Image.SizeBytes).
 			On(api.KindImage, st.Image.ID)
 	}
 	file, err := st.prepare(ctx)
@@ -186,7 +186,7 @@ func (st *sourceStage) prepare(ctx context.Context) (candidate, error) {
 	case file.Format != api.FormatRaw && file.Format != api.FormatQCOW2:
 		return st.convert(ctx, file)
 	case st.Image.Format == api.FormatQCOW2 && file.Format == api.FormatRaw:
-		return file, api.Invalid("image", "claims to be qcow2 and does not start like one").Do("omit the format, so that it is detected")
+		return file, api.Invalid("image", "is declared as qcow2, but has no qcow2 header").Do("omit the format, so that it is detected")
 	}
 	return file, nil
 }
@@ -209,7 +209,7 @@ func (st *sourceStage) verify(ctx context.Context, found error) error {
 	if want[0].Hex == st.Image.SHA256 {
 		field = "sha256"
 	}
-	wrong := api.Invalid(field, "the file has %s and was to have %s", got[want[0].Algorithm], want[0].Hex)
+	wrong := api.Invalid(field, "checksum mismatch: got %s, expected %s", got[want[0].Algorithm], want[0].Hex)
 	if api.CodeOf(found) == api.CodeInvalid {
 		wrong.Message += "; the file " + api.AsError(found).Message
 	}

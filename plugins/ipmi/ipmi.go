@@ -100,7 +100,7 @@ func identityOf(answer []byte) (string, error) {
 func (b *Board) Switch(ctx context.Context, action string) error {
 	command, ok := chassisControl[action]
 	if !ok {
-		return api.Invalid("action", "is %q", action)
+		return api.Invalid("action", "invalid value %q", action)
 	}
 	have, err := b.Power(ctx)
 	switch {
@@ -109,7 +109,7 @@ func (b *Board) Switch(ctx context.Context, action string) error {
 	case have == action: // on and off are named alike
 		return nil
 	case have == api.PowerOff && action == api.BoardReset:
-		return api.Errorf(api.CodeConflict, "the machine is off").Do("switch it on instead")
+		return api.Errorf(api.CodeConflict, "the host is powered off").Do("power it on instead")
 	}
 	_, err = b.ask(ctx, command)
 	return err
@@ -131,7 +131,8 @@ func (b *Board) ask(ctx context.Context, command []string) ([]byte, error) {
 	}
 	text := strings.TrimRight(string(password), "\r\n")
 	if text == "" || len(text) > passwordMax || strings.ContainsAny(text, "\r\n\x00") {
-		return nil, api.Errorf(api.CodeForbidden, "the password of the board is no line of 1 to %d characters", passwordMax).Do("put the right one into the secret")
+		return nil, api.Errorf(api.CodeForbidden, "the BMC password must be a single line of 1 to %d characters", passwordMax).
+			Do("store the correct password in the secret")
 	}
 	for i := int(b.cipher.Load()); ; i++ {
 		args := append([]string{"-I", "lanplus", "-H", b.config.At.Addr().String(), "-p", strconv.Itoa(int(b.config.At.Port())), "-U", b.config.User,
@@ -174,7 +175,7 @@ func readAnswer(out []byte) ([]byte, error) {
 }
 
 func senseless() error {
-	return api.Errorf(api.CodeUnavailable, "the board answers what makes no sense").Do("see whether it speaks IPMI 2.0, and restart the board")
+	return api.Errorf(api.CodeUnavailable, "the BMC sent an invalid response").Do("check that it supports IPMI 2.0, and restart the BMC")
 }
 
 // explain turns what ipmitool prints into an error for people.
@@ -184,15 +185,16 @@ func explain(err error) error {
 	}
 	switch said := plugins.Complaint(err); {
 	case loginRejected(said), strings.Contains(said, "nsufficient privilege"):
-		return api.Errorf(api.CodeForbidden, "the board refuses the name or the password").
-			Do("look at user and secret of the board; the user needs the privilege OPERATOR on the LAN channel")
+		return api.Errorf(api.CodeForbidden, "the BMC rejected the username or password").
+			Do("check the BMC's user and secret; the user needs the OPERATOR privilege on the LAN channel")
 	case strings.Contains(said, "Unable to send RAW command") && strings.Contains(said, "Invalid command"):
-		return api.Errorf(api.CodeInvalid, "the board does not know the command")
+		return api.Errorf(api.CodeInvalid, "the BMC does not support the command")
 	case strings.Contains(said, "Unable to send RAW command"):
-		return api.Errorf(api.CodeUnavailable, "the board refuses it at the moment").Do("look at the log of the board")
+		return api.Errorf(api.CodeUnavailable, "the BMC rejected the command").Do("check the BMC's log")
 	case sessionRefused(said):
 		return api.Errorf(api.CodeUnavailable, "the BMC refuses to open a session with cipher suite 17 or 3").
 			Do("enable one of them for the OPERATOR privilege on the BMC, and check that it has a free session")
 	}
-	return api.Errorf(api.CodeUnavailable, "the board does not answer").Do("see whether IPMI over LAN is switched on there, and whether this node reaches its address (UDP)")
+	return api.Errorf(api.CodeUnavailable, "the BMC is not responding").
+		Do("check that IPMI over LAN is enabled, and that this node can reach the BMC's address over UDP")
 }

@@ -60,7 +60,8 @@ func (h *Hypervisor) ForeignGuest(ctx context.Context, domain string) (plugins.F
 func (h *Hypervisor) findForeign(ctx context.Context, c *conn, domain string) (*found, error) {
 	f := &found{}
 	missing := func() error {
-		return api.Errorf(api.CodeNotFound, "there is no domain %q on this node", api.CleanText(domain, api.NameLengthMax)).Do("list them: debvisor node domains NODE")
+		return api.Errorf(api.CodeNotFound, "domain %q does not exist on this node", api.CleanText(domain, api.NameLengthMax)).
+			Do("run: debvisor node domains NODE")
 	}
 	err := c.call(ctx, func(l *libvirt.Libvirt) (err error) {
 		if id, e := uuid.Parse(domain); e == nil {
@@ -80,7 +81,7 @@ func (h *Hypervisor) findForeign(ctx context.Context, c *conn, domain string) (*
 		return nil, err
 	}
 	if f.xml.Metadata != nil && f.xml.Metadata.Mark != nil {
-		return nil, api.Errorf(api.CodeConflict, "domain %s is debvisor's already", api.CleanText(f.xml.Name, api.NameLengthMax))
+		return nil, api.Errorf(api.CodeConflict, "domain %s is already managed by debvisor", api.CleanText(f.xml.Name, api.NameLengthMax))
 	}
 	return f, nil
 }
@@ -101,7 +102,7 @@ func (k *foreignLook) refuse(field, format string, args ...any) *api.Error {
 
 func (k *foreignLook) state(ctx context.Context) error {
 	if state, reason := stateOf(k.f.state, k.f.reason); k.f.executing() && state != api.InstanceRunning {
-		k.refuse("state", "is %s (%s)", state, reason).Do("let it go on: virsh resume %s", k.f.xml.Name)
+		k.refuse("state", "is %s (%s)", state, reason).Do("resume it: virsh resume %s", k.f.xml.Name)
 	}
 	return k.c.call(ctx, func(l *libvirt.Libvirt) error {
 		snapshots, err := l.DomainSnapshotNum(k.f.handle, 0)
@@ -109,14 +110,14 @@ func (k *foreignLook) state(ctx context.Context) error {
 			return err
 		}
 		if snapshots > 0 {
-			k.refuse("snapshots", "it has %d snapshots of libvirt's", snapshots).Do("delete them: virsh snapshot-delete")
+			k.refuse("snapshots", "the domain has %d libvirt snapshots", snapshots).Do("delete them: virsh snapshot-delete")
 		}
 		if _, n, err := l.DomainListAllCheckpoints(k.f.handle, 1, 0); err == nil && n > 0 {
-			k.refuse("checkpoints", "it has %d checkpoints of libvirt's", n).Do("delete them: virsh checkpoint-delete")
+			k.refuse("checkpoints", "the domain has %d libvirt checkpoints", n).Do("delete them: virsh checkpoint-delete")
 		}
 		saved, err := l.DomainHasManagedSaveImage(k.f.handle, 0)
 		if err == nil && saved != 0 {
-			k.refuse("state", "it was saved with its memory").Do("start it, or drop that: virsh managedsave-remove %s", k.f.xml.Name)
+			k.refuse("state", "the domain has a managed save image").Do("start it, or remove the image: virsh managedsave-remove %s", k.f.xml.Name)
 		}
 		return err
 	})
@@ -187,7 +188,7 @@ func (k *foreignLook) files(ctx context.Context) error {
 			path := other.xml.Devices.Disks[i].path()
 			for n, file := range k.g.Files {
 				if path != "" && sameFile(path, file.Path) {
-					k.refuse("devices.disk "+k.g.VM.Disks[n].Name, "domain %s has the same file", api.CleanText(other.xml.Name, api.NameLengthMax))
+					k.refuse("devices.disk "+k.g.VM.Disks[n].Name, "domain %s uses the same file", api.CleanText(other.xml.Name, api.NameLengthMax))
 				}
 			}
 		}
@@ -214,15 +215,15 @@ func (k *foreignLook) firmware(context.Context) error {
 	}
 	is := k.f.xml.OS
 	if is.Loader.Path != ours.code {
-		k.refuse("os.loader", "is %s", is.Loader.Path).Allow("%s", ours.code)
+		k.refuse("os.loader", "unsupported loader %s", is.Loader.Path).Allow("%s", ours.code)
 	}
 	if is.NVRAM == nil || is.NVRAM.Path == "" {
-		k.refuse("os.nvram", "is no file")
+		k.refuse("os.nvram", "is not a file")
 	} else if info, err := os.Lstat(is.NVRAM.Path); err != nil || !info.Mode().IsRegular() {
-		_ = k.refuse("os.nvram", "%s is no regular file", is.NVRAM.Path).Do("start the domain once, so that libvirt creates it")
+		_ = k.refuse("os.nvram", "%s is not a regular file", is.NVRAM.Path).Do("start the domain once, so that libvirt creates it")
 	} else if !sameDevice(info, k.h.config.StateDir) {
 		_ = k.refuse("os.nvram", "%s is not on the file system of the node's data directory", is.NVRAM.Path).
-			Do("stop the domain, move the file there and change the domain: virsh edit")
+			Do("stop the domain, move the file there and update the domain: virsh edit")
 	}
 	return nil
 }
@@ -256,7 +257,7 @@ func (h *Hypervisor) Adopt(ctx context.Context, spec plugins.DomainSpec) error {
 		case err == nil && f.mark.Gen == spec.Gen:
 			return nil
 		case err == nil:
-			return api.Errorf(api.CodeConflict, "the domain has gen %d, not %d", f.mark.Gen, spec.Gen).On(api.KindVM, spec.Name)
+			return api.Errorf(api.CodeConflict, "the domain has generation %d, not %d", f.mark.Gen, spec.Gen).On(api.KindVM, spec.Name)
 		case api.CodeOf(err) != api.CodeConflict:
 			return err
 		}
@@ -320,7 +321,7 @@ func (h *Hypervisor) keepVariables(f *found, id string) error {
 	}
 	dir := filepath.Join(h.config.StateDir, id)
 	if err := os.MkdirAll(dir, 0o711); err != nil { // #nosec G301 -- QEMU, as another user, passes through
-		return fmt.Errorf("make the guest's directory: %w", err)
+		return fmt.Errorf("create VM directory: %w", err)
 	}
 	ours := filepath.Join(dir, nvramFile)
 	if sameFile(f.xml.OS.NVRAM.Path, ours) {
@@ -328,7 +329,7 @@ func (h *Hypervisor) keepVariables(f *found, id string) error {
 	}
 	err := os.Link(f.xml.OS.NVRAM.Path, ours)
 	if err != nil && !errors.Is(err, fs.ErrExist) {
-		return api.Errorf(api.CodeConflict, "the variables of its firmware cannot be kept: %v", err).On(api.KindVM, id)
+		return api.Errorf(api.CodeConflict, "cannot preserve its UEFI variables: %v", err).On(api.KindVM, id)
 	}
 	return nil
 }
@@ -351,7 +352,7 @@ func adoptedMark(live *domainXML, spec plugins.DomainSpec, changes []string) (ma
 	for _, d := range spec.Disks {
 		i := slices.IndexFunc(live.Devices.Disks, func(x diskXML) bool { return x.Device == "disk" && sameFile(x.path(), d.Source.Path) })
 		if i < 0 {
-			return b, api.Errorf(api.CodeConflict, "the domain does not have the file of disk %s any more", d.Name).On(api.KindVM, spec.Name)
+			return b, api.Errorf(api.CodeConflict, "the domain no longer uses the file of disk %s", d.Name).On(api.KindVM, spec.Name)
 		}
 		x := &live.Devices.Disks[i]
 		b.Adopted = append(b.Adopted, adoptedDisk{Dev: x.Target.Dev, Name: d.Name, Was: x.path(), Path: d.Source.Path, Volume: x.volume()})

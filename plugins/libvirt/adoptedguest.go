@@ -21,8 +21,8 @@ func (f *found) adopted() bool { return f.executing() && f.mark != nil && f.mark
 // untilRestart refuses what the guest cannot do before it was started by
 // debvisor.
 func (f *found) untilRestart(format string, args ...any) error {
-	return api.Errorf(api.CodeConflict, "the guest was adopted and runs as others started it: "+format, args...).On(api.KindVM, f.xml.Name).
-		Do("restart it once, so that it has what a VM has: debvisor vm restart")
+	return api.Errorf(api.CodeConflict, "the VM has not been restarted since it was adopted: "+format, args...).On(api.KindVM, f.xml.Name).
+		Do("restart it once to enable all features: debvisor vm restart")
 }
 
 // portsXML are the places of a definition where a guest may have a serial port.
@@ -58,7 +58,7 @@ func (h *Hypervisor) adoptedPort(ctx context.Context, c *conn, f *found) error {
 	case port == nil:
 		return f.untilRestart("it has no serial port")
 	case port.Type != "pty":
-		return f.untilRestart("its serial port leads to a %s, which cannot be opened a second time", api.CleanText(port.Type, api.NameLengthMax))
+		return f.untilRestart("its serial port is connected to a %s, which cannot be opened twice", api.CleanText(port.Type, api.NameLengthMax))
 	}
 	log, err := os.OpenFile(h.consoleLog(f), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -87,7 +87,7 @@ func (h *Hypervisor) lineOutput(f *found) (io.WriteCloser, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open console log: %w", err)
 	}
-	return &lineLog{file: log, warn: func(err error) { h.config.Logger.Warn("console log not written", "id", f.xml.UUID, "error", err) }}, nil
+	return &lineLog{file: log, warn: func(err error) { h.config.Logger.Warn("cannot write console log", "id", f.xml.UUID, "error", err) }}, nil
 }
 
 type nowhere struct{}
@@ -123,10 +123,10 @@ func (f *found) display() (uint32, error) {
 		other = g.Type
 	}
 	if f.adopted() && other != "" {
-		return 0, f.untilRestart("its display speaks %s, and consoles show VNC", api.CleanText(other, api.NameLengthMax))
+		return 0, f.untilRestart("its display uses %s, but the console requires VNC", api.CleanText(other, api.NameLengthMax))
 	}
-	return 0, api.Errorf(api.CodeConflict, "the guest runs without a display").On(api.KindVM, f.xml.Name).
-		Do(`set graphics = "vnc", then stop and start the VM; its serial console is there`)
+	return 0, api.Errorf(api.CodeConflict, "the VM is running without a display").On(api.KindVM, f.xml.Name).
+		Do(`set graphics = "vnc", then stop and start the VM; or use the serial console`)
 }
 
 // moves refuses to move an adopted guest: on the other node its disks have the
@@ -137,10 +137,11 @@ func (f *found) moves() error {
 		return nil
 	}
 	if len(f.mark.Adopted) == 0 {
-		return f.untilRestart("another node would make another machine than the one that they defined")
+		return f.untilRestart("another node cannot reproduce its original virtual hardware")
 	}
 	a := f.mark.Adopted[0]
-	return f.untilRestart("it has disk %s as %s, a name that no other node has", a.Name, api.CleanText(a.Was, api.TextLengthMax))
+	return f.untilRestart("its disk %s is open as %s, a path that does not exist on other nodes", a.Name,
+		api.CleanText(a.Was, api.TextLengthMax))
 }
 
 // keepsMemory refuses to keep the memory of an adopted guest: it would have to go
@@ -149,7 +150,7 @@ func (f *found) keepsMemory() error {
 	if !f.adopted() {
 		return nil
 	}
-	return f.untilRestart("its memory would go on only in the machine that they defined, which debvisor does not make; a snapshot of the disks alone can be taken")
+	return f.untilRestart("its memory could only be restored on its original virtual hardware; a disk-only snapshot is possible")
 }
 
 // named shows the disks of an adopted guest by the paths of their volumes too.

@@ -115,6 +115,6 @@ func confined(root, dir string) string {
 	if rules, active := apparmorRules(root); !active || strings.Contains(rules, monitorRule) || strings.Contains(rules, dir+"/") {
 		return ""
 	}
-	return fmt.Sprintf("AppArmor keeps QEMU from creating a monitor for the supervisor; install the debvisor package, "+
-		"or add this line to /etc/apparmor.d/local/abstractions/libvirt-qemu: owner %s%s rw,", dir, monitorRule)
+	return fmt.Sprintf("AppArmor prevents QEMU from creating a monitor for the supervisor; install the debvisor package, or add "+
+		"this line to /etc/apparmor.d/local/abstractions/libvirt-qemu: owner %s%s rw,", dir, monitorRule)
 }

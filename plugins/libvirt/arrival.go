@@ -99,7 +99,7 @@ func (t *talk) hear() (message, error) {
 		return m, err
 	}
 	if err := json.Unmarshal(line, &m); err != nil {
-		return m, api.Errorf(api.CodeInvalid, "the other machine sent no message: %v", err)
+		return m, api.Errorf(api.CodeInvalid, "the other node sent an invalid message: %v", err)
 	}
 	if m.Error != nil {
 		return m, m.Error
@@ -115,7 +115,7 @@ func (t *talk) ask(m message) (message, error) {
 }
 
 func unexpected() error {
-	return api.Errorf(api.CodeInvalid, "the other machine said something else than was expected").Do("upgrade both nodes to the same version")
+	return api.Errorf(api.CodeInvalid, "the other node sent an unexpected message").Do("upgrade both nodes to the same version")
 }
 
 // arriving is a guest that Receive waits for.
@@ -127,7 +127,7 @@ func (h *Hypervisor) Receive(ctx context.Context, in plugins.Arrival, control ne
 		return err
 	}
 	if in.ClusterID != h.config.ClusterID {
-		return api.Invalid("cluster_id", "is %q", in.ClusterID).Allow("%s", h.config.ClusterID)
+		return api.Invalid("cluster_id", "invalid value %q", in.ClusterID).Allow("%s", h.config.ClusterID)
 	}
 	leave, err := h.expect(in.ID)
 	if err != nil {
@@ -183,7 +183,7 @@ func cutShort(ctx context.Context, err error) error {
 	if _, ok := errors.AsType[*api.Error](err); ok {
 		return err
 	}
-	return api.Errorf(api.CodeUnavailable, "the control stream of the migration broke: %v", err)
+	return api.Errorf(api.CodeUnavailable, "the migration's control stream failed: %v", err)
 }
 
 // accept makes the guest's own files here, and its definitions those of this
@@ -192,14 +192,15 @@ func (h *Hypervisor) accept(ctx context.Context, c *conn, in plugins.Arrival, o 
 	if old, err := h.look(ctx, c, in.ID); err != nil {
 		return nil, err
 	} else if old != nil && old.executing() {
-		return nil, api.Errorf(api.CodeConflict, "this machine executes a guest of that ID already: two nodes must not share one libvirt daemon").On(api.KindVM, in.Name)
+		return nil, api.Errorf(api.CodeConflict, "this host is already running a VM with that ID; two nodes must not share one libvirt daemon").
+			On(api.KindVM, in.Name)
 	}
 	accel, err := h.acceleration(ctx, c)
 	if err != nil {
 		return nil, err
 	}
 	if !filepath.IsAbs(o.Dir) {
-		return nil, api.Invalid("dir", "is %q", o.Dir).Allow("an absolute path")
+		return nil, api.Invalid("dir", "invalid value %q", o.Dir).Allow("an absolute path")
 	}
 	if err := h.lendKeys(ctx, c, slices.Collect(maps.Values(in.Files))...); err != nil {
 		return nil, err
@@ -223,7 +224,7 @@ func (h *Hypervisor) accept(ctx context.Context, c *conn, in plugins.Arrival, o 
 		return nil, err
 	}
 	if err := os.MkdirAll(turn.dir, 0o711); err != nil { // #nosec G301 -- QEMU, as another user, passes through
-		return nil, fmt.Errorf("make the guest's directory: %w", err)
+		return nil, fmt.Errorf("create VM directory: %w", err)
 	}
 	if err := h.forgetStill(in.ID); err != nil {
 		return nil, err
@@ -252,7 +253,7 @@ const prepareFlags = libvirt.MigrateLive | libvirt.MigratePersistDest | libvirt.
 func (h *Hypervisor) takeIn(ctx context.Context, own *conn, in plugins.Arrival, t *talk, s *sockets, o *migrationOffer, p *migrationPrepare) error {
 	flags := libvirt.DomainMigrateFlags(p.Flags)
 	if flags&^prepareFlags != 0 || flags&libvirt.MigratePaused == 0 {
-		return api.Invalid("flags", "are %#x", p.Flags).Allow("those of a guest that arrives paused")
+		return api.Invalid("flags", "invalid value %#x", p.Flags).Allow("the flags for a migration that arrives paused")
 	}
 	if err := h.checkPrepared(in, p.XML); err != nil {
 		return err
@@ -298,7 +299,7 @@ func (h *Hypervisor) takeIn(ctx context.Context, own *conn, in plugins.Arrival, 
 		return err
 	}
 	if end.Finish.Cancelled {
-		return api.Errorf(api.CodeUnavailable, "the source gave the migration up").On(api.KindVM, in.Name)
+		return api.Errorf(api.CodeUnavailable, "the source aborted the migration").On(api.KindVM, in.Name)
 	}
 	// From here on the guest may be handed on, whether this is heard or not.
 	_ = t.say(message{Arrived: &migrationCookie{Cookie: last}})
@@ -323,7 +324,7 @@ func (h *Hypervisor) checkPrepared(in plugins.Arrival, text string) error {
 	}
 	if typed.UUID != in.ID || ours == nil || ours.Gen != in.Gen || ours.Guarded != in.Guarded || len(immovable(d)) > 0 || !typed.Arguments.giveMonitor(monitor) ||
 		!h.hasOurFirmware(d, in.ID) {
-		return api.Errorf(api.CodeConflict, "another guest was sent").On(api.KindVM, in.Name)
+		return api.Errorf(api.CodeConflict, "the source sent a different VM").On(api.KindVM, in.Name)
 	}
 	known := map[string]bool{}
 	for _, f := range in.Files {
@@ -331,7 +332,7 @@ func (h *Hypervisor) checkPrepared(in plugins.Arrival, text string) error {
 	}
 	for _, f := range filesOf(d, h.guestDir(in.ID)) {
 		if !known[f.Path] {
-			return api.Errorf(api.CodeConflict, "the guest uses a file that was not announced").On(api.KindVM, in.Name)
+			return api.Errorf(api.CodeConflict, "the VM uses a file that the source did not announce").On(api.KindVM, in.Name)
 		}
 	}
 	return nil
@@ -390,7 +391,7 @@ func (h *Hypervisor) expect(id string) (leave func(), err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if _, busy := h.arriving[id]; busy {
-		return nil, api.Errorf(api.CodeConflict, "guest %s is being received already", id)
+		return nil, api.Errorf(api.CodeConflict, "VM %s is already being received", id)
 	}
 	if h.arriving == nil {
 		h.arriving = map[string]arriving{}
@@ -428,12 +429,12 @@ func (h *Hypervisor) Join(ctx context.Context, id, channel string, conn net.Conn
 	}
 	if path == "" {
 		_ = conn.Close()
-		return api.Errorf(api.CodeConflict, "nobody waits for stream %q of guest %s", channel, id)
+		return api.Errorf(api.CodeConflict, "unexpected stream %q for VM %s", channel, id)
 	}
 	local, err := (&net.Dialer{}).DialContext(ctx, "unix", path)
 	if err != nil {
 		_ = conn.Close()
-		return fmt.Errorf("reach QEMU: %w", err)
+		return fmt.Errorf("connect to QEMU: %w", err)
 	}
 	join(ctx, local, conn)
 	return nil
@@ -454,7 +455,7 @@ func (h *Hypervisor) Continue(ctx context.Context, id string, gen uint64) error 
 			return err
 		}
 		if f == nil || !f.executing() || f.mark.Gen != gen {
-			return api.Errorf(api.CodeConflict, "guest %s does not execute with gen %d", id, gen)
+			return api.Errorf(api.CodeConflict, "VM %s is not running with generation %d", id, gen)
 		}
 		if f.mark.Guarded {
 			return settled(ctx, c, f)

@@ -38,25 +38,25 @@ func checkSpec(spec plugins.DomainSpec, clusterID string) error {
 	wrong := func(field, format string, args ...any) *api.Error { return wrongSpec(spec, field, format, args...) }
 	switch {
 	case spec.ClusterID != clusterID:
-		return wrong("cluster_id", "is %q", spec.ClusterID).Allow("%s", clusterID)
+		return wrong("cluster_id", "invalid value %q", spec.ClusterID).Allow("%s", clusterID)
 	case spec.Name == "" || strings.ContainsAny(spec.Name, "/\n"):
-		return wrong("name", "is %q", spec.Name).Allow("a name without slash that is unique on the machine")
+		return wrong("name", "invalid value %q", spec.Name).Allow("a name without slashes that is unique on the host")
 	case spec.CPUs < 1 || spec.CPUs > api.CPUsMax:
-		return wrong("cpus", "is %d", spec.CPUs).Allow("1 to %d", api.CPUsMax)
+		return wrong("cpus", "invalid value %d", spec.CPUs).Allow("1 to %d", api.CPUsMax)
 	case spec.MemoryBytes < api.MemoryMin || spec.MemoryBytes > api.MemoryMax:
-		return wrong("memory_bytes", "is %d", spec.MemoryBytes).Allow("%d to %d", api.MemoryMin, api.MemoryMax)
+		return wrong("memory_bytes", "invalid value %d", spec.MemoryBytes).Allow("%d to %d", api.MemoryMin, api.MemoryMax)
 	case spec.CPUsMax != 0 && (spec.CPUsMax < spec.CPUs || spec.CPUsMax > api.CPUsMax):
-		return wrong("cpus_max", "is %d", spec.CPUsMax).Allow("%d to %d", spec.CPUs, api.CPUsMax)
+		return wrong("cpus_max", "invalid value %d", spec.CPUsMax).Allow("%d to %d", spec.CPUs, api.CPUsMax)
 	case spec.MemoryMaxBytes != 0 && (spec.MemoryMaxBytes < spec.MemoryBytes || spec.MemoryMaxBytes > api.MemoryMax):
-		return wrong("memory_max_bytes", "is %d", spec.MemoryMaxBytes).Allow("%d to %d", spec.MemoryBytes, api.MemoryMax)
+		return wrong("memory_max_bytes", "invalid value %d", spec.MemoryMaxBytes).Allow("%d to %d", spec.MemoryBytes, api.MemoryMax)
 	case spec.Machine != "" && spec.Machine != api.MachineQ35 && spec.Machine != api.MachineI440FX:
-		return wrong("machine", "is %q", spec.Machine).Allow("q35, i440fx")
+		return wrong("machine", "invalid value %q", spec.Machine).Allow("q35, i440fx")
 	case spec.Firmware != "" && spec.Firmware != "bios" && spec.Firmware != "uefi":
-		return wrong("firmware", "is %q", spec.Firmware).Allow("bios, uefi")
+		return wrong("firmware", "invalid value %q", spec.Firmware).Allow("bios, uefi")
 	}
 	if b := spec.Boot; b != nil {
 		if !filepath.IsAbs(b.Kernel) || b.Initrd != "" && !filepath.IsAbs(b.Initrd) {
-			return wrong("boot", "its files are not absolute paths")
+			return wrong("boot", "its files must be absolute paths")
 		}
 		if len(b.Args) > api.KernelArgsMax {
 			return wrong("boot.args", "has %d bytes", len(b.Args)).Allow("at most %d", api.KernelArgsMax)

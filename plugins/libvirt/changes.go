@@ -264,7 +264,7 @@ func (h *Hypervisor) OpenDisk(ctx context.Context, source plugins.Source) (plugi
 
 func checkSource(source plugins.Source) error {
 	if !source.Sound() {
-		return api.Invalid("source", "is %q", source.Path).Allow("an absolute path with a format, or a Ceph image")
+		return api.Invalid("source", "invalid value %q", source.Path).Allow("an absolute path with a format, or a Ceph image")
 	}
 	return nil
 }

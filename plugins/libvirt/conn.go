@@ -93,16 +93,16 @@ func dialWith(ctx context.Context, socket string, wrap func(net.Conn) net.Conn) 
 }
 
 func unreachable(socket string, err error) error {
-	e := api.Errorf(api.CodeUnavailable, "libvirt cannot be reached at %s: %v", socket, err)
+	e := api.Errorf(api.CodeUnavailable, "libvirt is unreachable at %s: %v", socket, err)
 	switch {
 	case errors.Is(err, syscall.ENOENT):
 		return e.Do("install and start libvirt: apt install libvirt-daemon-system qemu-system-x86; systemctl start libvirtd")
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return e.Do("start libvirt: systemctl start libvirtd")
 	case errors.Is(err, syscall.EACCES):
-		return e.Do("run the agent as root, or as a member of the group libvirt")
+		return e.Do("run the agent as root, or as a member of the libvirt group")
 	}
-	return e.Do("look at: systemctl status libvirtd; journalctl -u libvirtd")
+	return e.Do("check: systemctl status libvirtd; journalctl -u libvirtd")
 }
 
 func (c *conn) alive() bool {
@@ -157,11 +157,11 @@ func (c *conn) call(ctx context.Context, fn func(*libvirt.Libvirt) error) error 
 }
 
 func lost(err error) error {
-	text := "the connection to libvirt broke"
+	text := "lost the connection to libvirt"
 	if err != nil {
 		text = fmt.Sprintf("%s: %v", text, err)
 	}
-	return api.Errorf(api.CodeUnavailable, "%s", text).Do("it is opened again by itself; look at: systemctl status libvirtd")
+	return api.Errorf(api.CodeUnavailable, "%s", text).Do("the agent reconnects automatically; check: systemctl status libvirtd")
 }
 
 // translate turns what the library returns into an error of the API.

@@ -53,7 +53,7 @@ func (h *Hypervisor) Console(ctx context.Context, id string, replay bool) (io.Re
 		return nil, api.Errorf(api.CodeNotFound, "no domain %s", id)
 	}
 	if !f.executing() {
-		return nil, api.Errorf(api.CodeConflict, "the domain does not execute").On(api.KindVM, f.xml.Name).Do("start the VM, then open its console")
+		return nil, api.Errorf(api.CodeConflict, "the VM is not running").On(api.KindVM, f.xml.Name).Do("start the VM, then open its console")
 	}
 	if f.adopted() {
 		if err := h.adoptedPort(ctx, c, f); err != nil {
@@ -381,7 +381,7 @@ func openTail(path string, replay bool) (*tail, error) {
 	if t.file, err = os.Open(path); err != nil {
 		t.close()
 		if errors.Is(err, os.ErrNotExist) {
-			return nil, api.Errorf(api.CodeUnavailable, "the guest has no console log on this node").Do("stop and start the VM")
+			return nil, api.Errorf(api.CodeUnavailable, "the VM has no console log on this node").Do("stop and start the VM")
 		}
 		return nil, fmt.Errorf("open console log: %w", err)
 	}

@@ -82,7 +82,7 @@ func (h *Hypervisor) CopyDisk(ctx context.Context, id string, from, to plugins.S
 			if d.Mirror.Source.is(to) {
 				return nil
 			}
-			return api.Errorf(api.CodeConflict, "the disk %s is being copied elsewhere", d.Target.Dev).On(api.KindVM, f.xml.Name).
+			return api.Errorf(api.CodeConflict, "disk %s is already being copied to another location", d.Target.Dev).On(api.KindVM, f.xml.Name).
 				Do("wait for that copy, or cancel its task")
 		}
 		if err := h.endTracking(ctx, f, func(path string) bool { return path == from.Path }); err != nil {
@@ -296,7 +296,7 @@ func (h *Hypervisor) Unpause(ctx context.Context, id string) error {
 			return plugins.MissingDisk(id)
 		}
 		if f.mark.Guarded {
-			return api.Errorf(api.CodeConflict, "runs under its node's lease, and goes on by its supervisor alone").On(api.KindVM, f.xml.Name)
+			return api.Errorf(api.CodeConflict, "has lease-based HA, so only the supervisor can resume it").On(api.KindVM, f.xml.Name)
 		}
 		if f.state != libvirt.DomainPaused || f.reason != int32(libvirt.DomainPausedIoerror) {
 			return nil

@@ -101,11 +101,11 @@ func checkCPU(spec plugins.DomainSpec) error {
 		}
 	}
 	if spec.MostCPUs() > api.GuestCPUsMax {
-		return wrongSpec(spec, "cpus", "is %d, more vCPUs than a guest can start with", spec.MostCPUs()).
-			Allow("at most %d, also as cpus_max", api.GuestCPUsMax)
+		return wrongSpec(spec, "cpus", "%d is more vCPUs than a VM can start with", spec.MostCPUs()).
+			Allow("at most %d, which also applies to cpus_max", api.GuestCPUsMax)
 	}
 	if t := spec.Topology; t != (api.CPUTopology{}) && t.Sockets*t.Cores*t.Threads != spec.MostCPUs() {
-		return wrongSpec(spec, "cpu_topology", "is %+v", t).Allow("%d CPUs in all", spec.MostCPUs())
+		return wrongSpec(spec, "cpu_topology", "invalid value %+v", t).Allow("%d vCPUs in total", spec.MostCPUs())
 	}
 	return nil
 }

@@ -90,11 +90,11 @@ func checkDisks(spec plugins.DomainSpec) error {
 	names := map[string]bool{}
 	check := func(field, alias, name string, source plugins.Source) error {
 		if api.CheckName("name", name) != nil || names[alias] {
-			return wrongSpec(spec, field, "is named %q", name).Allow("a label of its own")
+			return wrongSpec(spec, field, "invalid or duplicate name %q", name).Allow("a unique name")
 		}
 		names[alias] = true
 		if !source.Sound() {
-			return wrongSpec(spec, field, "its source is not an absolute path with a format, nor an image of Ceph")
+			return wrongSpec(spec, field, "its source must be an absolute path with a format, or a Ceph image")
 		}
 		return nil
 	}

@@ -105,7 +105,7 @@ func (h *Hypervisor) describe(ctx context.Context, search addressing, c *conn, h
 	}
 	log := filepath.Join(h.config.StateDir, d.ID, consoleFile)
 	if err := errors.Join(trimLog(log), stampLog(log, time.Now())); err != nil {
-		h.config.Logger.Warn("console log not looked after", "id", d.ID, "error", err)
+		h.config.Logger.Warn("cannot maintain console log", "id", d.ID, "error", err)
 	}
 	return d, nil
 }
@@ -133,7 +133,7 @@ func (h *Hypervisor) definitionDrift(ctx context.Context, c *conn, f *found) []s
 	}
 	m := inactive.markOf(h.config.ClusterID)
 	if m == nil {
-		return []string{"definition: lost its mark"}
+		return []string{"definition: debvisor's metadata is missing"}
 	}
 	return inactive.drift(m, "definition: ")
 }

@@ -129,7 +129,7 @@ func (d *domainXML) encode() (string, error) {
 	want.drives = drives{}
 	want.XMLName = back.XMLName
 	if !reflect.DeepEqual(&want, back) {
-		return "", api.Errorf(api.CodeInvalid, "a text of the VM cannot be written as XML").On(api.KindVM, d.Name).
+		return "", api.Errorf(api.CodeInvalid, "the VM's configuration cannot be encoded as XML").On(api.KindVM, d.Name).
 			Do("remove control characters from its names and kernel arguments")
 	}
 	return string(raw), nil

@@ -29,9 +29,10 @@ func findFirmware(dir, code string) (*firmware, error) {
 		}
 	}
 	if code != "" {
-		return nil, api.Errorf(api.CodeConflict, "this node has no %s, which the guest runs with", code).Do("install the same version of the Debian package ovmf on all nodes")
+		return nil, api.Errorf(api.CodeConflict, "this node does not have %s, which the VM is running with", code).
+			Do("install the same version of the Debian package ovmf on all nodes")
 	}
-	return nil, api.Errorf(api.CodeUnavailable, "this node has no UEFI firmware for guests").
+	return nil, api.Errorf(api.CodeUnavailable, "this node has no UEFI firmware for VMs").
 		Do("install the Debian package ovmf, or use firmware = \"bios\"")
 }
 
@@ -43,7 +44,7 @@ func (h here) setFirmware(d *element) error {
 		return nil
 	}
 	if loader == nil || variables == nil {
-		return api.Errorf(api.CodeConflict, "it has half of a UEFI").On(api.KindVM, h.in.Name)
+		return api.Errorf(api.CodeConflict, "its UEFI definition is incomplete").On(api.KindVM, h.in.Name)
 	}
 	f, err := findFirmware(h.firmwareDir, filepath.Base(loader.Text))
 	if err != nil {

@@ -73,9 +73,10 @@ func (r *foreignReader) readFirmware(d *element) {
 	named := r.typed.OS.Loader != nil && r.typed.OS.Loader.Path != ""
 	switch {
 	case loader.value("secure") == "yes":
-		r.refuse("os.loader", "is for secure boot, which VMs do not have")
+		r.refuse("os.loader", "uses Secure Boot, which debvisor does not support")
 	case chosen == "efi" && !named:
-		_ = r.refuse("os.firmware", "is efi: libvirt chooses the UEFI build at the start, possibly with secure boot, which VMs do not have").
+		_ = r.refuse("os.firmware",
+			"is efi, so libvirt chooses the UEFI build at start, possibly with Secure Boot, which debvisor does not support").
 			Do("start the domain and adopt it while it runs, or set its loader and nvram: virsh edit %s", r.typed.Name)
 	case cmp.Or(d.child("os", "nvram").value("format"), api.FormatRaw) != api.FormatRaw:
 		_ = r.refuse("os.nvram", "has format %s", d.child("os", "nvram").value("format")).Allow("raw")

@@ -109,9 +109,9 @@ func (r *foreignReader) sift(at string, e *element, known map[string]string) {
 		switch known[name] {
 		case fateRead, fateQuiet:
 		case fateNoted:
-			r.note("%s%s: the guest goes without it", at, name)
+			r.note("%s%s: is not supported and will be removed", at, name)
 		default:
-			r.refuse(at+name, "a VM cannot say this").Do("take it out of the domain: virsh edit, and start the domain anew")
+			r.refuse(at+name, "is not supported by debvisor").Do("remove it with virsh edit, then stop and start the domain")
 		}
 		seen[name] = true
 	}
@@ -120,7 +120,7 @@ func (r *foreignReader) sift(at string, e *element, known map[string]string) {
 func (r *foreignReader) readSystem(d *element) {
 	vm, is := &r.guest.VM, r.typed
 	if is.Type != r.virtType {
-		r.refuse("type", "is %q, guests of this node are of type %q", is.Type, r.virtType)
+		r.refuse("type", "is %q, but VMs on this node use type %q", is.Type, r.virtType)
 	}
 	if t := is.OS.Type; t.Value != "hvm" || t.Arch != "" && t.Arch != r.arch {
 		r.refuse("os.type", "is %q for %q", t.Value, t.Arch).Allow("hvm for %s", r.arch)
@@ -131,7 +131,7 @@ func (r *foreignReader) readSystem(d *element) {
 	case kind == "pc" || strings.HasPrefix(kind, "pc-i440fx"):
 		vm.Machine = api.MachineI440FX
 	default:
-		r.refuse("os.type.machine", "is %q", kind).Allow("a type of q35 or i440fx")
+		r.refuse("os.type.machine", "invalid value %q", kind).Allow("a q35 or i440fx machine type")
 	}
 	vm.MemoryBytes = is.Memory.kib() * api.KiB
 	if c := is.CurrentMemory; c != nil && c.kib() < is.Memory.kib() {
@@ -143,15 +143,15 @@ func (r *foreignReader) readSystem(d *element) {
 	}
 	r.readBoot(d)
 	if c := is.Clock; c != nil && c.Offset != "" && c.Offset != "utc" {
-		r.note("clock: is %s, and becomes utc", c.Offset)
+		r.note("clock: changes from %s to utc", c.Offset)
 	}
 	if d.child("features", "acpi") == nil {
-		r.note("features.acpi: is off, and becomes on")
+		r.note("features.acpi: changes from off to on")
 	}
 	if f := d.child("features"); f != nil {
 		for _, c := range f.Children {
 			if name := c.XMLName.Local; name != "acpi" && name != "apic" && name != "vmport" {
-				r.note("features.%s: the guest goes without it", name)
+				r.note("features.%s: is not supported and will be removed", name)
 			}
 		}
 	}
@@ -174,7 +174,7 @@ func (r *foreignReader) siftSystem(e *element) {
 		switch c.XMLName.Local {
 		case "type", "loader", "nvram", "kernel", "initrd", "cmdline", "firmware", "bootmenu", "bios", "boot":
 		default:
-			r.refuse("os."+c.XMLName.Local, "a VM cannot say this")
+			r.refuse("os."+c.XMLName.Local, "is not supported by debvisor")
 		}
 	}
 }
@@ -183,7 +183,7 @@ func (r *foreignReader) readCPU(d *element) {
 	vm, c := &r.guest.VM, r.typed.CPU
 	e := d.child("cpu")
 	if c == nil || e == nil {
-		r.note("cpu: is the hypervisor's default, and becomes the cluster's baseline")
+		r.note("cpu: changes from the hypervisor's default to the cluster baseline")
 		return
 	}
 	switch {
@@ -192,22 +192,22 @@ func (r *foreignReader) readCPU(d *element) {
 	case c.Model != nil && c.Model.Value != "":
 		vm.CPUModel = c.Model.Value
 		if len(c.Features) > 0 {
-			r.note("cpu: is %s with %d features named one by one, and becomes %s as it is", c.Model.Value, len(c.Features), c.Model.Value)
+			r.note("cpu: changes from %s with %d individual features to plain %s", c.Model.Value, len(c.Features), c.Model.Value)
 		}
 	}
 	if t := c.Topology; t != nil {
 		vm.CPUTopology = api.CPUTopology{Sockets: t.Sockets, Cores: t.Cores * max(t.Dies, 1), Threads: t.Threads}
 		if t.Dies > 1 {
-			r.note("cpu.topology: the cores of %d dies become cores of one", t.Dies)
+			r.note("cpu.topology: the cores of %d dies are merged into one die", t.Dies)
 		}
 	}
 	for _, part := range e.Children {
 		switch name := part.XMLName.Local; name {
 		case "model", "topology", "feature", "vendor":
 		case "numa":
-			r.refuse("cpu.numa", "a VM cannot say this")
+			r.refuse("cpu.numa", "is not supported by debvisor")
 		default:
-			r.note("cpu.%s: the guest goes without it", name)
+			r.note("cpu.%s: is not supported and will be removed", name)
 		}
 	}
 }
@@ -222,7 +222,7 @@ func (r *foreignReader) readDisks(devices *element) []foreignDisk {
 	}
 	for _, d := range guestOrder(disks) {
 		if d.removable() {
-			r.note("%s %s: the drive goes; give the VM one with: debvisor vm cdrom", d.x.Device, d.x.Target.Dev)
+			r.note("%s %s: the drive will be removed; add one with: debvisor vm cdrom", d.x.Device, d.x.Target.Dev)
 			continue
 		}
 		r.readDisk(d.e, d.x)
@@ -239,10 +239,11 @@ func (r *foreignReader) readDisk(e *element, x diskXML) {
 		_ = r.refuse(at+".model", "is %s, which a guest with old drivers may need to boot", model).Allow("virtio")
 	}
 	if !isFile {
-		r.refuse(at, "is of type %s and device %s", x.Type, x.Device).Allow("a disk that is a file").Do("copy it into a file and change the domain: qemu-img convert")
+		r.refuse(at, "is of type %s and device %s", x.Type, x.Device).Allow("a file-backed disk").
+			Do("copy it into a file and change the domain: qemu-img convert")
 	}
 	if b := e.child("backingStore", "source"); b != nil {
-		r.refuse(at, "has a backing file").Do("make it one file: virsh blockpull %s %s --wait", r.typed.Name, dev)
+		r.refuse(at, "has a backing file").Do("flatten it: virsh blockpull %s %s --wait", r.typed.Name, dev)
 	}
 	if s := e.child("source"); s != nil {
 		r.sift(at+".source.", s, fates("", "seclabel privateData", ""))
@@ -254,7 +255,7 @@ func (r *foreignReader) readDisk(e *element, x diskXML) {
 			r.refuse(at, "is on a SCSI controller that is not virtio-scsi")
 		}
 	default:
-		r.refuse(at, "is on bus %s", x.Target.Bus).Allow("virtio, scsi, sata").Do("change its bus, and see that the guest boots with it")
+		r.refuse(at, "is on bus %s", x.Target.Bus).Allow("virtio, scsi, sata").Do("change its bus, and check that the guest still boots")
 	}
 	disk := api.Disk{Name: dev, Bus: x.Target.Bus, ReadOnly: x.ReadOnly != nil}
 	r.readDriver(at, e, x, &disk)
@@ -270,7 +271,7 @@ func (r *foreignReader) readDisk(e *element, x diskXML) {
 		disk.IOLimits = api.IOLimits{ReadIOPSMax: t.ReadIOPS, WriteIOPSMax: t.WriteIOPS, ReadBytesPerSecondMax: t.ReadBytes, WriteBytesPerSecondMax: t.WriteBytes}
 		for _, c := range e.child("iotune").Children {
 			if !slices.Contains([]string{"read_iops_sec", "write_iops_sec", "read_bytes_sec", "write_bytes_sec"}, c.XMLName.Local) {
-				r.note("disk %s: goes without the limit %s", dev, c.XMLName.Local)
+				r.note("disk %s: the limit %s will be removed", dev, c.XMLName.Local)
 			}
 		}
 	}
@@ -290,7 +291,7 @@ func (r *foreignReader) virtioSCSI() bool {
 // then.
 func (r *foreignReader) readDriver(at string, e *element, x diskXML, disk *api.Disk) {
 	if x.Driver == nil || x.Driver.Type != api.FormatQCOW2 && x.Driver.Type != api.FormatRaw {
-		r.refuse(at+".driver", "does not name a format that volumes have").Allow("qcow2, raw")
+		r.refuse(at+".driver", "has an unsupported format").Allow("qcow2, raw")
 		return
 	}
 	disk.Cache, disk.Discard = cmp.Or(x.Driver.Cache, "writeback"), cmp.Or(x.Driver.Discard, "ignore")
@@ -299,15 +300,15 @@ func (r *foreignReader) readDriver(at string, e *element, x diskXML, disk *api.D
 	case "default":
 		disk.Cache = "writeback"
 	default:
-		r.note("disk %s: cache is %s, and becomes none", disk.Name, disk.Cache)
+		r.note("disk %s: cache changes from %s to none", disk.Name, disk.Cache)
 		disk.Cache = "none"
 	}
 	if disk.ReadOnly && disk.Bus == "sata" {
-		r.refuse(at, "is read only on bus sata")
+		r.refuse(at, "is read-only on the sata bus")
 	}
 	for _, a := range e.child("driver").Attrs {
 		if !slices.Contains([]string{"name", "type", "cache", "discard"}, a.Name.Local) {
-			r.note("disk %s: goes without %s=%s", disk.Name, a.Name.Local, a.Value)
+			r.note("disk %s: %s=%s will be removed", disk.Name, a.Name.Local, a.Value)
 		}
 	}
 }
@@ -327,14 +328,14 @@ func (r *foreignReader) readNICs(devices *element) {
 			bridge = x.Source.Bridge
 		}
 		if x.Type != "bridge" && x.Type != "network" || bridge == "" {
-			r.refuse(at, "is of type %s and on no bridge that is known", x.Type).Do("plug it into a bridge")
+			r.refuse(at, "is of type %s and is not on a known bridge", x.Type).Do("attach it to a bridge")
 		}
 		nic := api.NIC{MAC: strings.ToLower(x.mac()), BootOrder: 0}
 		if x.Model != nil {
 			nic.Model = x.Model.Type
 		}
 		if !slices.Contains([]string{api.NICVirtio, api.NICE1000, api.NICRTL}, nic.Model) {
-			r.refuse(at+".model", "is %q", nic.Model).Allow("%s, %s, %s", api.NICVirtio, api.NICE1000, api.NICRTL)
+			r.refuse(at+".model", "invalid value %q", nic.Model).Allow("%s, %s, %s", api.NICVirtio, api.NICE1000, api.NICRTL)
 		}
 		if x.MTU != nil {
 			nic.MTU = x.MTU.Size
@@ -360,16 +361,17 @@ func (r *foreignReader) readDevices(devices *element) {
 	if t := is.TPM; t != nil {
 		vm.TPM = true
 		if t.Model != "tpm-crb" || t.Backend.Type != "emulator" || t.Backend.Version != "2.0" {
-			r.refuse("devices.tpm", "is %s of %s, version %s", t.Model, t.Backend.Type, t.Backend.Version).Allow("tpm-crb of an emulator, version 2.0")
+			r.refuse("devices.tpm", "is %s with backend %s, version %s", t.Model, t.Backend.Type, t.Backend.Version).
+				Allow("tpm-crb with backend emulator, version 2.0")
 		}
 	}
 	if devices.child("tpm", "backend", "encryption") != nil || devices.child("tpm", "backend", "source") != nil {
-		_ = r.refuse("devices.tpm", "has encrypted state or a path of its own, so the guest would lose the keys in it")
+		_ = r.refuse("devices.tpm", "has encrypted state or a custom state path, so the guest would lose its keys")
 	}
 	vm.Graphics, vm.Video = api.GraphicsNone, api.VideoNone
 	if len(is.Graphics) > 0 {
 		vm.Graphics, vm.Video = api.GraphicsVNC, api.VideoVGA
-		r.note("graphics: is %s, and becomes vnc that only debvisor reaches", is.Graphics[0].Type)
+		r.note("graphics: changes from %s to vnc, accessible only through debvisor", is.Graphics[0].Type)
 	}
 	if len(is.Videos) > 0 {
 		switch model := is.Videos[0].Model.Type; model {
@@ -377,24 +379,24 @@ func (r *foreignReader) readDevices(devices *element) {
 			vm.Video = model
 		default:
 			vm.Video = api.VideoVGA
-			r.note("video: is %s, and becomes vga", model)
+			r.note("video: changes from %s to vga", model)
 		}
 	}
 	if vm.Graphics == api.GraphicsVNC && vm.Video == api.VideoNone {
 		vm.Graphics = api.GraphicsNone
 	}
 	if len(is.Serials) > 1 {
-		r.note("serial: one of %d lines stays", len(is.Serials))
+		r.note("serial: only one of %d ports is kept", len(is.Serials))
 	}
 	for _, c := range is.Channels {
 		if c.Target == nil || c.Target.Name != agentChannel {
-			r.note("channel: the guest goes without %s", c.Type)
+			r.note("channel: %s will be removed", c.Type)
 		}
 	}
 	for _, c := range devices.Children {
 		if name := c.XMLName.Local; name == "controller" {
 			if kind := c.attr("type"); kind != nil && !slices.Contains([]string{"pci", "usb", "sata", "ide", "scsi", "virtio-serial", "fdc", "ccid"}, *kind) {
-				r.refuse("devices.controller", "is of type %s, which a VM does not have", *kind)
+				r.refuse("devices.controller", "is of type %s, which debvisor does not support", *kind)
 			}
 		}
 	}

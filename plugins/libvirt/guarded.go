@@ -66,9 +66,9 @@ func (h *Hypervisor) makeReach(ctx context.Context, c *conn, spec plugins.Domain
 	path := h.Reach(spec.ID, spec.Gen).Monitor
 	switch {
 	case h.config.LeaseDir == "":
-		return api.Errorf(api.CodeConflict, "this node has no supervisor, and was given a guest to be run under its lease").On(api.KindVM, spec.Name)
+		return api.Errorf(api.CodeConflict, "this node has no supervisor, so it cannot run a VM with lease-based HA").On(api.KindVM, spec.Name)
 	case len(path) > socketPathMax:
-		return api.Invalid("run_dir", "makes the name of a socket %d bytes long", len(path)).Allow("at most %d", socketPathMax)
+		return api.Invalid("run_dir", "results in a socket path of %d bytes", len(path)).Allow("at most %d", socketPathMax)
 	}
 	h.forgetCells()
 	dir := filepath.Dir(path)
@@ -77,11 +77,11 @@ func (h *Hypervisor) makeReach(ctx context.Context, c *conn, spec plugins.Domain
 		dir, err = linkSocketDir(dir, profilePrefix+filepath.Base(dir))
 	}
 	if err != nil {
-		return fmt.Errorf("make a place for the guest's monitor: %w", err)
+		return fmt.Errorf("create the directory for the QEMU monitor: %w", err)
 	}
 	if uid, gid, ok := qemuUser(ctx, c); ok {
 		if err := os.Chown(dir, uid, gid); err != nil {
-			return fmt.Errorf("give QEMU a place for its monitor: %w", err)
+			return fmt.Errorf("give QEMU access to the monitor directory: %w", err)
 		}
 	}
 	return nil
@@ -101,7 +101,7 @@ func (h *Hypervisor) enclose(id string, gen uint64) error {
 		return err == nil && bytes.Contains(raw, []byte(strings.ReplaceAll(reach.Monitor, ",", ",,")))
 	}
 	if !is(pid) {
-		return errors.New("another process has the guest's monitor")
+		return errors.New("another process owns the VM's QEMU monitor")
 	}
 	if err := cgroup.Enclose(reach.Cell, fmt.Sprintf("%s.%d", id, gen), pid, is); err != nil {
 		return err
@@ -131,7 +131,7 @@ func (h *Hypervisor) encloseSoon(id string, gen uint64) (outcome func() error) {
 func listener(path string) (pid int, err error) {
 	conn, err := net.DialTimeout("unix", path, monitorTimeout)
 	if err != nil {
-		return 0, fmt.Errorf("reach the guest's monitor: %w", err)
+		return 0, fmt.Errorf("connect to the QEMU monitor: %w", err)
 	}
 	defer func() { _ = conn.Close() }()
 	raw, err := conn.(*net.UnixConn).SyscallConn()
@@ -142,7 +142,7 @@ func listener(path string) (pid int, err error) {
 	var asked error
 	err = raw.Control(func(fd uintptr) { peer, asked = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED) })
 	if err := errors.Join(err, asked); err != nil {
-		return 0, fmt.Errorf("look at the guest's monitor: %w", err)
+		return 0, fmt.Errorf("inspect the QEMU monitor socket: %w", err)
 	}
 	return int(peer.Pid), nil
 }
@@ -156,7 +156,7 @@ func settled(ctx context.Context, c *conn, f *found) error {
 		return err
 	})
 	if err == nil && job != int32(libvirt.DomainJobNone) {
-		err = api.Errorf(api.CodeUnavailable, "libvirt is not done with its migration").On(api.KindVM, f.xml.Name)
+		err = api.Errorf(api.CodeUnavailable, "libvirt has not finished its migration").On(api.KindVM, f.xml.Name)
 	}
 	return err
 }
@@ -188,7 +188,7 @@ func (h *Hypervisor) settleGuarded(ctx context.Context, c *conn, f *found) error
 	if err == nil || ctx.Err() != nil {
 		return err
 	}
-	h.config.Logger.Warn("ending a guest that its supervisor could not end", "id", f.xml.UUID, "error", err)
+	h.config.Logger.Warn("force stopping a VM that its supervisor could not stop", "id", f.xml.UUID, "error", err)
 	err = h.destroy(ctx, c, f)
 	if code := api.CodeOf(err); code == api.CodeNotFound || code == api.CodeConflict {
 		return nil // it had ended by itself
@@ -238,7 +238,7 @@ func (h *Hypervisor) forgetCells() {
 			}
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			h.config.Logger.Warn("what is left of a guest stays", "path", path, "error", err)
+			h.config.Logger.Warn("cannot remove leftover VM files", "path", path, "error", err)
 		}
 	}
 }

@@ -21,7 +21,7 @@ func (g *guards) add(id string, start func() (*guard, error)) (*guard, error) {
 	}
 	if _, taken := g.byID[id]; taken {
 		g.mu.Unlock()
-		return nil, api.Errorf(api.CodeConflict, "its file systems are frozen already").Do("wait until they thaw, or thaw them")
+		return nil, api.Errorf(api.CodeConflict, "its file systems are already frozen").Do("wait until they thaw, or thaw them")
 	}
 	g.byID[id] = nil
 	g.mu.Unlock()

@@ -47,9 +47,10 @@ func (h *Hypervisor) onAgent(ctx context.Context, id string, ask func(c *conn, f
 	case err != nil:
 		return err
 	case f == nil || !f.executing():
-		return api.Errorf(api.CodeConflict, "the guest does not run").Do("start it first")
+		return api.Errorf(api.CodeConflict, "the VM is not running").Do("start it first")
 	case !f.xml.agentConnected():
-		return api.Errorf(api.CodeUnavailable, "no agent answers in the guest").Do("install qemu-guest-agent in it and start it, or wait until it has booted")
+		return api.Errorf(api.CodeUnavailable, "the guest agent is not responding").
+			Do("install and start qemu-guest-agent in the guest, or wait until it has booted")
 	}
 	return ask(c, f)
 }
@@ -110,7 +111,7 @@ func guestInfo(params []libvirt.TypedParam) api.GuestInfo {
 // thaws the guest when the limit is over or this process has ended.
 func (h *Hypervisor) FreezeGuest(ctx context.Context, id string, limit time.Duration) (frozen int, err error) {
 	if len(h.config.Guard) == 0 {
-		return 0, api.Errorf(api.CodeConflict, "this node has no guard to thaw guests")
+		return 0, api.Errorf(api.CodeConflict, "this node has no thaw helper, so it cannot freeze guests safely")
 	}
 	err = h.onAgent(ctx, id, func(_ *conn, f *found) error {
 		var guardErr error
@@ -162,7 +163,8 @@ func (h *Hypervisor) SetGuestPassword(ctx context.Context, id string, set api.Gu
 			return err
 		}
 		// What libvirt says may hold what it sent: it is not passed on.
-		return api.Invalid("account", "the guest refuses to set the password of %q", set.Account).Do("see whether the account exists in the guest")
+		return api.Invalid("account", "the guest agent cannot set the password of %q", set.Account).
+			Do("check that the account exists in the guest")
 	})
 }
 
@@ -190,14 +192,14 @@ func (h *Hypervisor) startGuard(ctx context.Context, id string, limit time.Durat
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	input, err := cmd.StdinPipe()
 	if err != nil {
-		return nil, fmt.Errorf("start the guard: %w", err)
+		return nil, fmt.Errorf("start thaw helper: %w", err)
 	}
 	output, err := cmd.StdoutPipe()
 	if err != nil {
-		return nil, fmt.Errorf("start the guard: %w", err)
+		return nil, fmt.Errorf("start thaw helper: %w", err)
 	}
 	if err := cmd.Start(); err != nil {
-		return nil, fmt.Errorf("start the guard: %w", err)
+		return nil, fmt.Errorf("start thaw helper: %w", err)
 	}
 	g := &guard{input: input, ended: make(chan struct{})}
 	ready := make(chan string, 1)
@@ -219,7 +221,7 @@ func (h *Hypervisor) startGuard(ctx context.Context, id string, limit time.Durat
 	}
 	if said != guardReady {
 		_ = input.Close()
-		return nil, api.Errorf(api.CodeUnavailable, "the guard that is to thaw the guest did not start: %s", api.CleanText(said, api.NameLengthMax)).Do("try again")
+		return nil, api.Errorf(api.CodeUnavailable, "the thaw helper did not start: %s", api.CleanText(said, api.NameLengthMax)).Do("retry")
 	}
 	return g, nil
 }

@@ -79,7 +79,7 @@ func (h *Hypervisor) SendHostState(ctx context.Context, id string, w io.Writer) 
 		return errors.Join(s.readIn(h.guestDir(id), ofFirmware), s.readIn(filepath.Join(tpm, id), ofTPM))
 	})
 	if err != nil {
-		return fmt.Errorf("read what the guest's TPM and UEFI have stored: %w", err)
+		return fmt.Errorf("read the VM's TPM and UEFI state: %w", err)
 	}
 	memories, err := h.memories(id)
 	if err != nil {
@@ -112,7 +112,8 @@ func readHostState(lengths map[string]int64, r io.Reader) (map[string][]byte, er
 	for _, name := range slices.Sorted(maps.Keys(lengths)) {
 		n := lengths[name]
 		if !ofFirmware(name) && !ofTPM(name) || n < 0 || n > left || len(files) == keptFilesMax {
-			return nil, api.Invalid("files", "have %.64q, of %d bytes", name, n).Allow("at most %d of a TPM and a UEFI, of %s in all", keptFilesMax, api.FormatSize(hostStateMax))
+			return nil, api.Invalid("files", "invalid file %.64q of %d bytes", name, n).Allow("at most %d TPM and UEFI files, %s in total",
+				keptFilesMax, api.FormatSize(hostStateMax))
 		}
 		files[name], left = make([]byte, n), left-n
 		if _, err := io.ReadFull(r, files[name]); err != nil {
@@ -181,7 +182,7 @@ func (h *Hypervisor) checkVariables(sizeBytes int) error {
 	}
 	info, err := os.Stat(f.vars)
 	if err == nil && info.Size() != int64(sizeBytes) {
-		return api.Errorf(api.CodeConflict, "the variables of its UEFI have %d bytes, those of this node's have %d", sizeBytes, info.Size()).
+		return api.Errorf(api.CodeConflict, "its UEFI variables have %d bytes, but this node's firmware expects %d", sizeBytes, info.Size()).
 			Do("install the same version of the Debian package ovmf on all nodes")
 	}
 	return err
@@ -199,7 +200,7 @@ func (h *Hypervisor) writeHostState(spec plugins.DomainSpec, files map[string][]
 	}
 	dir := filepath.Join(all, spec.ID, tpmFolder)
 	if err := errors.Join(os.RemoveAll(dir), os.MkdirAll(dir, 0o711)); err != nil { // #nosec G301 -- swtpm, as another user, passes through
-		return fmt.Errorf("make the directory of the guest's TPM: %w", err)
+		return fmt.Errorf("create TPM state directory: %w", err)
 	}
 	return errors.Join(writeFilesIn(dir, files, ofTPM), syncFolders(all, filepath.Dir(all)))
 }

@@ -49,7 +49,7 @@ func (h *Hypervisor) look(ctx context.Context, c *conn, id string) (*found, erro
 		return nil, err
 	}
 	if f.mark == nil {
-		return nil, api.Errorf(api.CodeConflict, "the machine has a domain %s with this ID that debvisor does not manage", f.handle.Name).
+		return nil, api.Errorf(api.CodeConflict, "this host has an unmanaged domain %s with the same ID", f.handle.Name).
 			On(api.KindVM, id).Do("remove that domain, or give the VM another ID")
 	}
 	return &f, nil
@@ -96,7 +96,7 @@ func (h *Hypervisor) Start(ctx context.Context, spec plugins.DomainSpec) error {
 			if old.mark.Gen == spec.Gen && old.mark.Guarded == spec.Guarded {
 				return nil
 			}
-			return api.Errorf(api.CodeConflict, "the domain executes with gen %d, not %d", old.mark.Gen, spec.Gen).
+			return api.Errorf(api.CodeConflict, "the domain is running with generation %d, not %d", old.mark.Gen, spec.Gen).
 				On(api.KindVM, spec.Name).Do("stop it first")
 		}
 		text, err := h.prepare(ctx, c, spec)
@@ -134,7 +134,7 @@ func (h *Hypervisor) prepare(ctx context.Context, c *conn, spec plugins.DomainSp
 		return "", err
 	}
 	if err := os.MkdirAll(m.dir, 0o711); err != nil { // #nosec G301 -- QEMU, as another user, passes through
-		return "", fmt.Errorf("make the guest's directory: %w", err)
+		return "", fmt.Errorf("create VM directory: %w", err)
 	}
 	if err := errors.Join(trimLog(filepath.Join(m.dir, consoleFile)), h.forgetStill(spec.ID)); err != nil {
 		return "", err
@@ -163,7 +163,7 @@ func (h *Hypervisor) machine(ctx context.Context, c *conn, spec plugins.DomainSp
 		return machine{}, err
 	}
 	if spec.TPM && !accel.tpm {
-		return machine{}, api.Errorf(api.CodeUnavailable, "this node cannot give a guest a TPM: swtpm is missing").
+		return machine{}, api.Errorf(api.CodeUnavailable, "this node cannot provide a TPM: swtpm is not installed").
 			On(api.KindVM, spec.Name).Do("install it: apt install swtpm swtpm-tools; systemctl restart libvirtd")
 	}
 	if spec.Firmware == "uefi" {
@@ -195,9 +195,9 @@ func localPaths(spec plugins.DomainSpec) []string {
 func checkFiles(spec plugins.DomainSpec) error {
 	for _, path := range localPaths(spec) {
 		if _, err := os.Stat(path); errors.Is(err, os.ErrNotExist) {
-			return api.Errorf(api.CodeNotFound, "a file of the guest is missing: %s", path).On(api.KindVM, spec.Name)
+			return api.Errorf(api.CodeNotFound, "a file of the VM is missing: %s", path).On(api.KindVM, spec.Name)
 		} else if err != nil {
-			return fmt.Errorf("look for %s: %w", path, err)
+			return fmt.Errorf("stat %s: %w", path, err)
 		}
 	}
 	return nil
@@ -243,7 +243,7 @@ func (h *Hypervisor) define(ctx context.Context, c *conn, spec plugins.DomainSpe
 			return err
 		}
 		if err := ctx.Err(); err != nil {
-			return api.Errorf(api.CodeUnavailable, "the start was given up before the guest ran: %v", err)
+			return api.Errorf(api.CodeUnavailable, "the start was aborted before the VM ran: %v", err)
 		}
 		_, err = l.DomainCreateWithFlags(domain, uint32(flags))
 		return err
@@ -251,7 +251,7 @@ func (h *Hypervisor) define(ctx context.Context, c *conn, spec plugins.DomainSpe
 	if err == nil && spec.Guarded {
 		if err = h.enclose(spec.ID, spec.Gen); err != nil {
 			ended := c.call(held, func(l *libvirt.Libvirt) error { return l.DomainDestroyFlags(domain, 0) })
-			err = errors.Join(fmt.Errorf("put the guest where its supervisor can end it: %w", err), ended)
+			err = errors.Join(fmt.Errorf("move the VM into its supervised cgroup: %w", err), ended)
 		}
 	}
 	if err != nil {
@@ -260,7 +260,7 @@ func (h *Hypervisor) define(ctx context.Context, c *conn, spec plugins.DomainSpe
 		}
 		return err
 	}
-	h.config.Logger.Info("guest started", "id", spec.ID, "name", spec.Name, "gen", spec.Gen)
+	h.config.Logger.Info("VM started", "id", spec.ID, "name", spec.Name, "gen", spec.Gen)
 	return nil
 }
 
@@ -279,7 +279,7 @@ func (h *Hypervisor) Remove(ctx context.Context, id string) error {
 			return ignoreForeign(err)
 		}
 		if f != nil && f.executing() {
-			return api.Errorf(api.CodeConflict, "the domain executes").On(api.KindVM, f.xml.Name).Do("stop it first")
+			return api.Errorf(api.CodeConflict, "the VM is running").On(api.KindVM, f.xml.Name).Do("stop it first")
 		}
 		if f != nil {
 			err := c.call(context.WithoutCancel(ctx), func(l *libvirt.Libvirt) error {
@@ -291,9 +291,9 @@ func (h *Hypervisor) Remove(ctx context.Context, id string) error {
 			}
 		}
 		if err := os.RemoveAll(filepath.Join(h.config.StateDir, id)); err != nil {
-			return fmt.Errorf("remove the guest's files: %w", err)
+			return fmt.Errorf("remove the VM's files: %w", err)
 		}
-		h.config.Logger.Info("guest removed", "id", id)
+		h.config.Logger.Info("VM removed", "id", id)
 		return nil
 	})
 }

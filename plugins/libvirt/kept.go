@@ -49,7 +49,7 @@ func (h *Hypervisor) setAside(id string) error {
 		s.readIn(h.guestDir(id), func(name string) bool { return name == nvramFile }),
 		s.readIn(filepath.Join(tpm, id), func(name string) bool { return path.Base(name) != ".lock" }))
 	if err != nil {
-		return api.Errorf(api.CodeUnavailable, "what the TPM and the UEFI of the VM have stored on this node cannot be set aside: %v", err).
+		return api.Errorf(api.CodeUnavailable, "cannot archive the VM's old TPM and UEFI state on this node: %v", err).
 			Do("run the agent as root, or migrate the VM to another node")
 	}
 	if len(s.files) == 0 {
@@ -64,9 +64,9 @@ func (h *Hypervisor) setAside(id string) error {
 		err = h.thinOut(filepath.Dir(dir))
 	}
 	if err != nil {
-		return fmt.Errorf("set aside what a guest has stored: %w", err)
+		return fmt.Errorf("archive TPM and UEFI state: %w", err)
 	}
-	h.config.Logger.Warn("a guest comes back: what its TPM and its UEFI had stored here is set aside", "id", id, "dir", dir)
+	h.config.Logger.Warn("VM returned to this node; archived its old TPM and UEFI state", "id", id, "dir", dir)
 	return nil
 }
 
@@ -144,7 +144,7 @@ func (h *Hypervisor) thinOut(dir string) error {
 	}
 	for i := 1; i <= len(times)-keptTimesMax; i++ {
 		old := times[i]
-		h.config.Logger.Warn("what a guest's TPM and UEFI had stored is removed: much was set aside since", "dir", filepath.Join(dir, old.Name()))
+		h.config.Logger.Warn("removed the oldest archived TPM and UEFI state of a VM", "dir", filepath.Join(dir, old.Name()))
 		if err := os.RemoveAll(filepath.Join(dir, old.Name())); err != nil {
 			return err
 		}
@@ -188,7 +188,7 @@ func (h *Hypervisor) makeRoom(ctx context.Context, c *conn, id, definition strin
 func (h *Hypervisor) Kept(context.Context) ([]string, error) {
 	entries, err := os.ReadDir(filepath.Join(h.config.StateDir, keptDir))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("list what was set aside of guests: %w", err)
+		return nil, fmt.Errorf("list archived TPM and UEFI state: %w", err)
 	}
 	var out []string
 	for _, e := range entries {
@@ -205,7 +205,7 @@ func (h *Hypervisor) DropKept(_ context.Context, id string) error {
 		return err
 	}
 	if err := os.RemoveAll(filepath.Join(h.config.StateDir, keptDir, id)); err != nil {
-		return fmt.Errorf("remove what was set aside of a guest: %w", err)
+		return fmt.Errorf("remove archived TPM and UEFI state: %w", err)
 	}
 	return nil
 }

@@ -101,17 +101,17 @@ func Open(config Config) (*Hypervisor, error) {
 	}
 	switch {
 	case config.Accel != AccelAuto && config.Accel != AccelKVM && config.Accel != AccelTCG:
-		return nil, api.Invalid("accel", "is %q", config.Accel).Allow("auto, kvm, tcg")
+		return nil, api.Invalid("accel", "invalid value %q", config.Accel).Allow("auto, kvm, tcg")
 	case config.ClusterID == "":
-		return nil, api.Invalid("cluster_id", "is missing").Allow("the cluster's UUID")
+		return nil, api.Invalid("cluster_id", "is required").Allow("the cluster's UUID")
 	case !filepath.IsAbs(config.Socket):
-		return nil, api.Invalid("socket", "is %q", config.Socket).Allow("an absolute path")
+		return nil, api.Invalid("socket", "invalid value %q", config.Socket).Allow("an absolute path")
 	case !filepath.IsAbs(config.StateDir):
-		return nil, api.Invalid("state_dir", "is %q", config.StateDir).Allow("an absolute directory")
+		return nil, api.Invalid("state_dir", "invalid value %q", config.StateDir).Allow("an absolute directory path")
 	}
 	// QEMU runs as another user and has to reach the files by name; it cannot list them.
 	if err := os.MkdirAll(config.StateDir, 0o711); err != nil { // #nosec G301 -- QEMU, as another user, passes through
-		return nil, fmt.Errorf("make state directory: %w", err)
+		return nil, fmt.Errorf("create state directory: %w", err)
 	}
 	disks := plugins.SnapshotKinds{plugins.SourceFile: images{}, sourceVariables: variables{}}
 	maps.Copy(disks, config.Snapshots)

@@ -39,7 +39,7 @@ func (h *Hypervisor) ConsoleLog(ctx context.Context, id string, since time.Time)
 		}
 	}
 	if len(log.files) == 0 {
-		return nil, api.Errorf(api.CodeNotFound, "the guest has no console log on this node").Do("start the VM")
+		return nil, api.Errorf(api.CodeNotFound, "the VM has no console log on this node").Do("start the VM")
 	}
 	return struct {
 		io.Reader

@@ -41,7 +41,7 @@ func readTimes(log string, size int64) ([]logTime, error) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read times of console log: %w", err)
+		return nil, fmt.Errorf("read console log timestamps: %w", err)
 	}
 	var out []logTime
 	rotated := rotatedAt(log)
@@ -71,7 +71,7 @@ func writeTimes(log string, times []logTime) error {
 	}
 	temp := timesOf(log) + ".new"
 	if err := errors.Join(os.WriteFile(temp, raw, 0o600), os.Rename(temp, timesOf(log))); err != nil {
-		return fmt.Errorf("note time of console log: %w", err)
+		return fmt.Errorf("write console log timestamp: %w", err)
 	}
 	return nil
 }
@@ -83,16 +83,16 @@ func stampLog(log string, now time.Time) error {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("note time of console log: %w", err)
+		return fmt.Errorf("write console log timestamp: %w", err)
 	}
 	f, err := os.OpenFile(timesOf(log), os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o600)
 	if err != nil {
-		return fmt.Errorf("note time of console log: %w", err)
+		return fmt.Errorf("write console log timestamp: %w", err)
 	}
 	defer func() { _ = f.Close() }()
 	length, err := f.Seek(0, io.SeekEnd)
 	if err != nil {
-		return fmt.Errorf("note time of console log: %w", err)
+		return fmt.Errorf("write console log timestamp: %w", err)
 	}
 	note, last := logTime{stat.Size(), now}, make([]byte, logTimeBytes)
 	if _, err := f.ReadAt(last, length-logTimeBytes); err == nil && decodeTime(last).at.After(rotatedAt(log)) {
@@ -108,7 +108,7 @@ func stampLog(log string, now time.Time) error {
 		return thinTimes(log, note)
 	}
 	if _, err := f.Write(note.encode(nil)); err != nil {
-		return fmt.Errorf("note time of console log: %w", err)
+		return fmt.Errorf("write console log timestamp: %w", err)
 	}
 	return nil
 }

@@ -32,7 +32,7 @@ func readMachine(root string) (plugins.NodeCounters, error) {
 	} {
 		raw, err := fs.ReadFile(files, name)
 		if err != nil {
-			errs = append(errs, fmt.Errorf("read counters of the machine: %w", err))
+			errs = append(errs, fmt.Errorf("read host counters: %w", err))
 			continue
 		}
 		for line := range bytes.Lines(raw) {

@@ -183,15 +183,15 @@ func (d *domainXML) drift(m *mark, prefix string) []string {
 		}
 	}
 	if m.Wanted.hash() != m.Hash {
-		add("mark: was edited")
+		add("metadata: was edited outside debvisor")
 	}
 	found := d.essentials()
 	if !sameMemory(found.MemoryKiB, m.Wanted.MemoryKiB) && !d.deflated(m) {
 		have, want := distinctSizes(found.MemoryKiB, m.Wanted.MemoryKiB)
-		add("memory_bytes: %s, wanted %s", have, want)
+		add("memory_bytes: actual %s, desired %s", have, want)
 	}
 	if found.CPUs != m.Wanted.CPUs {
-		add("cpus: %d, wanted %d", found.CPUs, m.Wanted.CPUs)
+		add("cpus: actual %d, desired %d", found.CPUs, m.Wanted.CPUs)
 	}
 	for _, disk := range m.Wanted.Disks {
 		i := slices.IndexFunc(found.Disks, func(f wantedDisk) bool { return f.Dev == disk.Dev })
@@ -199,12 +199,12 @@ func (d *domainXML) drift(m *mark, prefix string) []string {
 		case i < 0:
 			add("disks: %s is detached", disk.Dev)
 		case found.Disks[i] != disk:
-			add("disks: %s is another one", disk.Dev)
+			add("disks: %s was replaced", disk.Dev)
 		}
 	}
 	for _, disk := range found.Disks {
 		if !slices.ContainsFunc(m.Wanted.Disks, func(w wantedDisk) bool { return w.Dev == disk.Dev }) && !m.awaits(d.aliasOf(disk.Dev)) {
-			add("disks: %s is attached, not wanted", disk.Dev)
+			add("disks: %s is attached but not configured", disk.Dev)
 		}
 	}
 	for _, nic := range m.Wanted.NICs {
@@ -214,7 +214,7 @@ func (d *domainXML) drift(m *mark, prefix string) []string {
 	}
 	for _, nic := range found.NICs {
 		if !slices.Contains(m.Wanted.NICs, nic) && !m.awaits(nic.MAC) {
-			add("nics: %s on %q is not wanted", nic.MAC, nic.Bridge)
+			add("nics: %s on %q is attached but not configured", nic.MAC, nic.Bridge)
 		}
 	}
 	return out
@@ -282,7 +282,7 @@ func (d *domainXML) pending(m *mark) (texts []string, retry, holding bool) {
 		retry, holding = retry || p.Retry, holding || disk != nil
 	}
 	if d.deflated(m) && len(texts) < api.PendingMax {
-		texts = append(texts, fmt.Sprintf("memory_bytes: %s, the guest holds %s and gives the rest back when its balloon driver runs",
+		texts = append(texts, fmt.Sprintf("memory_bytes: %s; the guest still holds %s, and releases the rest when its balloon driver runs",
 			api.FormatSize(m.Wanted.MemoryKiB*api.KiB), api.FormatSize(d.essentials().MemoryKiB*api.KiB)))
 	}
 	return texts, retry, holding

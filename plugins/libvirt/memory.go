@@ -43,7 +43,7 @@ func (h *Hypervisor) memorySize(id, snapshot string) (int64, error) {
 		return 0, nil
 	}
 	if err != nil {
-		return 0, fmt.Errorf("look for the memory of a snapshot: %w", err)
+		return 0, fmt.Errorf("find snapshot memory file: %w", err)
 	}
 	return found.Size(), nil
 }
@@ -56,8 +56,8 @@ func (h *Hypervisor) hasMemory(spec plugins.SnapshotSpec) error {
 	}
 	size, err := h.memorySize(spec.DomainID, spec.ID)
 	if err == nil && size == 0 {
-		err = api.Errorf(api.CodeNotFound, "the guest's memory of that time is not on this machine").On(api.KindSnapshot, spec.ID).
-			Do("make a clone of what the disks were: debvisor vm clone VM NAME --snapshot SNAPSHOT")
+		err = api.Errorf(api.CodeNotFound, "its saved memory is not on this node").On(api.KindSnapshot, spec.ID).
+			Do("clone its disks instead: debvisor vm clone VM NAME --snapshot SNAPSHOT")
 	}
 	return err
 }
@@ -66,7 +66,7 @@ func (h *Hypervisor) dropMemory(id, snapshot string) error {
 	path := h.memoryPath(id, snapshot)
 	for _, name := range []string{path, path + ".part"} {
 		if err := os.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("remove the memory of a snapshot: %w", err)
+			return fmt.Errorf("remove snapshot memory file: %w", err)
 		}
 	}
 	return nil
@@ -94,7 +94,7 @@ func (h *Hypervisor) saveMemory(ctx context.Context, m *monitor, f *found, snaps
 		err = os.Rename(path+".part", path)
 	}
 	if err != nil {
-		return fmt.Errorf("write the guest's memory: %w", err)
+		return fmt.Errorf("save the VM's memory: %w", err)
 	}
 	return nil
 }
@@ -103,11 +103,11 @@ func (h *Hypervisor) saveMemory(ctx context.Context, m *monitor, f *found, snaps
 func roomFor(dir string, bytes int64) error {
 	var stat syscall.Statfs_t
 	if err := syscall.Statfs(dir, &stat); err != nil {
-		return fmt.Errorf("look for room for a guest's memory: %w", err)
+		return fmt.Errorf("check free space for the VM's memory: %w", err)
 	}
 	if free := int64(stat.Bavail) * stat.Bsize; free < bytes+memorySpare {
-		return api.Errorf(api.CodeLimit, "%s has %s free for the guest's memory", dir, api.FormatSize(free)).At("memory").
-			Allow("%s or more", api.FormatSize(bytes+memorySpare)).Do("make room there, or leave memory out")
+		return api.Errorf(api.CodeLimit, "%s has only %s free for the VM's memory", dir, api.FormatSize(free)).At("memory").
+			Allow("%s or more", api.FormatSize(bytes+memorySpare)).Do("free space there, or omit memory")
 	}
 	return nil
 }
@@ -167,9 +167,9 @@ func (h *Hypervisor) restore(ctx context.Context, c *conn, domain plugins.Domain
 		return l.DomainRestoreFlags(h.memoryPath(domain.ID, snapshot), libvirt.OptString{text}, uint32(flags))
 	})
 	if err = cmp.Or(err, enclosed()); err != nil { // the next listing ends one that is not enclosed
-		return fmt.Errorf("restore the guest's memory: %w", err)
+		return fmt.Errorf("restore the VM's memory: %w", err)
 	}
-	h.config.Logger.Info("guest goes on from a snapshot", "id", domain.ID, "name", domain.Name, "snapshot", snapshot)
+	h.config.Logger.Info("VM resumed from snapshot", "id", domain.ID, "name", domain.Name, "snapshot", snapshot)
 	return nil
 }
 
@@ -177,7 +177,7 @@ func (h *Hypervisor) restore(ctx context.Context, c *conn, domain plugins.Domain
 func (h *Hypervisor) memories(id string) (map[string]int64, error) {
 	entries, err := os.ReadDir(h.guestDir(id))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("look for the memory of snapshots: %w", err)
+		return nil, fmt.Errorf("list snapshot memory files: %w", err)
 	}
 	out := map[string]int64{}
 	for _, e := range entries {
@@ -208,7 +208,7 @@ func (h *Hypervisor) receiveMemories(ctx context.Context, id string, lengths map
 	for _, snapshot := range slices.Sorted(maps.Keys(lengths)) {
 		n := lengths[snapshot]
 		if plugins.CheckID(snapshot) != nil || n < 0 || n > 2*api.MemoryMax || len(lengths) > keptFilesMax {
-			return api.Invalid("memories", "have %.64q, of %d bytes", snapshot, n).Allow("at most %d, by the IDs of snapshots", keptFilesMax)
+			return api.Invalid("memories", "invalid entry %.64q of %d bytes", snapshot, n).Allow("at most %d, named by snapshot ID", keptFilesMax)
 		}
 		if err := errors.Join(h.dropMemory(id, snapshot), roomFor(h.guestDir(id), n)); err != nil {
 			return err

@@ -53,7 +53,8 @@ func (h *Hypervisor) Describe(ctx context.Context, id string) (plugins.GuestUse,
 		}
 	}
 	if found := immovable(d); len(found) > 0 {
-		return use, api.Errorf(api.CodeConflict, "it has devices that cannot move: %s", strings.Join(found, ", ")).On(api.KindVM, f.xml.Name).
+		return use, api.Errorf(api.CodeConflict, "it has devices that cannot be migrated: %s", strings.Join(found, ", ")).
+			On(api.KindVM, f.xml.Name).
 			Do("detach them first")
 	}
 	return use, nil
@@ -79,7 +80,8 @@ func (h *Hypervisor) Admit(ctx context.Context, use plugins.GuestUse) error {
 	return c.call(ctx, func(l *libvirt.Libvirt) error {
 		_, err := l.ConnectGetDomainCapabilities(libvirt.OptString{accel.emulator}, libvirt.OptString{accel.arch}, libvirt.OptString{use.Machine}, libvirt.OptString{accel.virtType}, 0)
 		if e, said := errors.AsType[libvirt.Error](err); said && libvirt.ErrorNumber(e.Code) == libvirt.ErrInvalidArg {
-			return api.Errorf(api.CodeConflict, "QEMU there does not know the machine %s, as which the guest was started", api.CleanText(use.Machine, api.NameLengthMax)).
+			return api.Errorf(api.CodeConflict, "QEMU on the target node does not support the VM's machine type %s", api.CleanText(use.Machine,
+				api.NameLengthMax)).
 				Do("upgrade QEMU on that node, or choose another one")
 		}
 		return err
@@ -102,7 +104,7 @@ func (h *Hypervisor) leaving(ctx context.Context, id string) (*conn, *found, str
 		return nil, nil, "", err
 	}
 	if f == nil || f.state != libvirt.DomainRunning && f.state != libvirt.DomainBlocked {
-		return nil, nil, "", api.Errorf(api.CodeConflict, "the guest does not run, or is paused").On(api.KindVM, id).Do("start or resume it first")
+		return nil, nil, "", api.Errorf(api.CodeConflict, "the VM is stopped or paused").On(api.KindVM, id).Do("start or resume it first")
 	}
 	if err := f.moves(); err != nil {
 		return nil, nil, "", err
@@ -140,7 +142,7 @@ func (h *Hypervisor) Send(ctx context.Context, out plugins.Departure) error {
 		return err
 	}
 	if f.mark.Gen != out.Gen {
-		return api.Errorf(api.CodeConflict, "the guest executes with gen %d, not %d", f.mark.Gen, out.Gen).On(api.KindVM, f.xml.Name)
+		return api.Errorf(api.CodeConflict, "the VM is running with generation %d, not %d", f.mark.Gen, out.Gen).On(api.KindVM, f.xml.Name)
 	}
 	if err := h.exclusive(ctx, out.ID, func(ctx context.Context) error { return h.endTracking(ctx, f, everyDisk) }); err != nil {
 		return err
@@ -287,7 +289,7 @@ func (s *departure) abort() {
 	ctx, cancel := context.WithTimeout(context.Background(), abortWait)
 	defer cancel()
 	if err := s.shared.call(ctx, func(l *libvirt.Libvirt) error { return l.DomainAbortJob(s.domain) }); err != nil {
-		s.h.config.Logger.Debug("migration not aborted", "id", s.out.ID, "error", err)
+		s.h.config.Logger.Debug("cannot abort migration", "id", s.out.ID, "error", err)
 	}
 }
 
@@ -335,7 +337,7 @@ func (s *departure) confirm(cookie []byte, why error, cancelled ...bool) error {
 		return l.DomainMigrateConfirm3Params(s.domain, s.params, cookie, uint32(s.flags), stays)
 	})
 	if err != nil {
-		s.h.config.Logger.Warn("end of a migration not confirmed", "id", s.out.ID, "stays", stays == 1, "error", err)
+		s.h.config.Logger.Warn("cannot confirm the end of a migration", "id", s.out.ID, "stays", stays == 1, "error", err)
 	}
 	if why == nil && stays == 0 {
 		return nil // it is the other machine's; what is left here is removed
@@ -351,7 +353,7 @@ func (s *departure) cutShort(ctx context.Context, err error) error {
 	if _, ok := errors.AsType[*api.Error](err); ok {
 		return err
 	}
-	return api.Errorf(api.CodeUnavailable, "the migration broke off: %v", err).Do("it is tried again")
+	return api.Errorf(api.CodeUnavailable, "the migration was interrupted: %v", err).Do("it will be retried automatically")
 }
 
 // sockets are the private sockets of one migration, which the daemon and QEMU
@@ -368,16 +370,16 @@ func (h *Hypervisor) socketDir(ctx context.Context, c *conn, id string) (*socket
 	s := &sockets{link: filepath.Join(h.config.StateDir, "m-"+id[:8])}
 	s.memory, s.disks = filepath.Join(s.link, channelMemory), filepath.Join(s.link, channelDisks)
 	if len(s.memory) > socketPathMax {
-		return nil, api.Errorf(api.CodeLimit, "the path of a socket would have %d bytes", len(s.memory)).Allow("at most %d", socketPathMax).
+		return nil, api.Errorf(api.CodeLimit, "a socket path would be %d bytes long", len(s.memory)).Allow("at most %d", socketPathMax).
 			Do("give the node a data directory with a shorter path")
 	}
 	var err error
 	if s.dir, err = linkSocketDir(s.link, "m-"+profilePrefix+id); err != nil {
-		return nil, fmt.Errorf("make the sockets' directory: %w", err)
+		return nil, fmt.Errorf("create socket directory: %w", err)
 	}
 	if uid, gid, ok := qemuUser(ctx, c); ok {
 		if err := os.Chown(s.dir, uid, gid); err != nil {
-			return nil, errors.Join(fmt.Errorf("give the sockets' directory to QEMU: %w", err), os.RemoveAll(s.dir), os.Remove(s.link))
+			return nil, errors.Join(fmt.Errorf("give QEMU access to the socket directory: %w", err), os.RemoveAll(s.dir), os.Remove(s.link))
 		}
 	}
 	return s, nil
@@ -420,7 +422,7 @@ func (h *Hypervisor) carry(ctx context.Context, l net.Listener, dial func(contex
 		go func() {
 			remote, err := dial(ctx)
 			if err != nil {
-				h.config.Logger.Warn("stream of a migration not opened", "error", err)
+				h.config.Logger.Warn("cannot open migration stream", "error", err)
 				_ = local.Close()
 				return
 			}

@@ -83,24 +83,24 @@ func immovable(d *element) []string {
 	for _, c := range devices.Children {
 		switch c.XMLName.Local {
 		case "hostdev":
-			out = append(out, "a device of the host that is passed through (hostdev)")
+			out = append(out, "a passed-through host device (hostdev)")
 		case "filesystem", "redirdev", "shmem", "nvdimm", "lease", "parallel":
 			out = append(out, c.XMLName.Local)
 		case "serial", "console":
 			if kind := c.attr("type"); kind == nil || *kind != "pty" {
-				out = append(out, c.XMLName.Local+" that leads to something of the host")
+				out = append(out, c.XMLName.Local+" connected to a host resource")
 			}
 		case "memory":
 			if model := c.attr("model"); model == nil || *model != "dimm" || c.child("source") != nil {
-				out = append(out, "memory that is no plain module")
+				out = append(out, "a memory device that is not a plain DIMM")
 			}
 		case "disk":
 			if !movable(c) {
-				out = append(out, "disk that is no file, block device or image of Ceph")
+				out = append(out, "a disk that is not a file, block device or Ceph image")
 			}
 		case "interface":
 			if kind := c.attr("type"); kind == nil || *kind != "bridge" {
-				out = append(out, "interface that is on no bridge")
+				out = append(out, "a NIC that is not on a bridge")
 			}
 		}
 	}
@@ -187,7 +187,7 @@ func pathOf(disk *element) string {
 func setSource(disk *element, source plugins.Source) error {
 	kind, x := sourceXML(source)
 	if have := disk.attr("type"); have == nil || *have != kind {
-		return errors.New("a disk of it is of another type here")
+		return errors.New("one of its disks has a different type on this node")
 	}
 	raw, err := xml.Marshal(struct {
 		XMLName xml.Name `xml:"source"`
@@ -244,12 +244,12 @@ func (h here) rewrite(text string) (string, error) {
 	old := typed.markOf(h.in.ClusterID)
 	switch {
 	case d.XMLName.Local != "domain" || typed.UUID != h.in.ID || old == nil:
-		return "", wrong("another guest was sent")
+		return "", wrong("the source sent a different VM")
 	case typed.Type != h.virtType:
-		return "", wrong("the guest runs on %q, this machine has %q", typed.Type, h.virtType)
+		return "", wrong("the VM runs on %q, but this node uses %q", typed.Type, h.virtType)
 	}
 	if found := immovable(d); len(found) > 0 {
-		return "", wrong("it has devices that cannot move: %s", strings.Join(found, ", "))
+		return "", wrong("it has devices that cannot be migrated: %s", strings.Join(found, ", "))
 	}
 	if e := d.child("devices", "emulator"); e != nil {
 		e.Text = h.emulator

@@ -82,7 +82,7 @@ func decodeAnswer(command, text string, into any) error {
 		} `json:"error"`
 	}
 	if err := json.Unmarshal([]byte(text), &out); err != nil {
-		return api.Errorf(api.CodeUnavailable, "QEMU's answer to %s is not understood: %v", command, err)
+		return api.Errorf(api.CodeUnavailable, "cannot parse QEMU's response to %s: %v", command, err)
 	}
 	switch {
 	case out.Error != nil:
@@ -91,7 +91,7 @@ func decodeAnswer(command, text string, into any) error {
 		return nil
 	}
 	if err := json.Unmarshal(out.Return, into); err != nil {
-		return api.Errorf(api.CodeUnavailable, "QEMU's answer to %s is not understood: %v", command, err)
+		return api.Errorf(api.CodeUnavailable, "cannot parse QEMU's response to %s: %v", command, err)
 	}
 	return nil
 }

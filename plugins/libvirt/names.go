@@ -46,10 +46,10 @@ func (h *Hypervisor) claimName(ctx context.Context, c *conn, name, id string, ol
 
 // giveNameUp renames a domain of ours that does not execute.
 func (h *Hypervisor) giveNameUp(ctx context.Context, c *conn, name, id string) error {
-	taken := api.Errorf(api.CodeConflict, "the name belongs to domain %s of this machine", id).On(api.KindVM, name)
+	taken := api.Errorf(api.CodeConflict, "the name is used by domain %s on this host", id).On(api.KindVM, name)
 	release := h.locks.try(id)
 	if release == nil {
-		return taken.Do("try again once that domain is not being started or stopped")
+		return taken.Do("retry when that domain has finished starting or stopping")
 	}
 	defer release()
 	f, err := h.look(ctx, c, id)
@@ -64,7 +64,7 @@ func (h *Hypervisor) giveNameUp(ctx context.Context, c *conn, name, id string) e
 	if err := rename(ctx, c, f.handle, name+nameMark+id); err != nil {
 		return err
 	}
-	h.config.Logger.Info("a domain that does not run has given its name up", "id", id, "name", name)
+	h.config.Logger.Info("freed the name of a stopped domain", "id", id, "name", name)
 	return nil
 }
 

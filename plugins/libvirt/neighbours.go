@@ -26,7 +26,7 @@ func (h *Hypervisor) newAddressing(inTime context.Context, c *conn) addressing {
 	return addressing{inTime, sync.OnceValue(func() map[neighbour][]libvirt.DomainIPAddr {
 		all, err := readNeighbours(c)
 		if err != nil {
-			h.config.Logger.Debug("table of ARP not read", "error", err)
+			h.config.Logger.Debug("cannot read ARP table", "error", err)
 		}
 		return all
 	})}

@@ -26,7 +26,7 @@ func NetNS(socket string) (string, error) {
 	}
 	b, err := os.Stat("/proc/self/ns/net")
 	if err != nil {
-		return "", fmt.Errorf("look at the own network namespace: %w", err)
+		return "", fmt.Errorf("inspect own network namespace: %w", err)
 	}
 	if os.SameFile(a, b) {
 		return "", nil
@@ -46,12 +46,12 @@ func daemonOf(socket string) (pid int32, err error) {
 	defer func() { _ = c.Close() }()
 	raw, err := c.(*net.UnixConn).SyscallConn()
 	if err != nil {
-		return 0, fmt.Errorf("look at libvirt's socket: %w", err)
+		return 0, fmt.Errorf("inspect libvirt's socket: %w", err)
 	}
 	var peer *unix.Ucred
 	var peerErr error
 	if err := raw.Control(func(fd uintptr) { peer, peerErr = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED) }); err != nil || peerErr != nil {
-		return 0, fmt.Errorf("look at libvirt's socket: %w", errors.Join(err, peerErr))
+		return 0, fmt.Errorf("inspect libvirt's socket: %w", errors.Join(err, peerErr))
 	}
 	return peer.Pid, nil
 }

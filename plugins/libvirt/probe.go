@@ -111,9 +111,9 @@ func (h *Hypervisor) acceleration(ctx context.Context, c *conn) (*acceleration, 
 	switch {
 	case known != nil && known.name == accel.name && known.reason == accel.reason:
 	case accel.name == "tcg":
-		h.config.Logger.Warn("guests run in software emulation, some ten times slower than with KVM", "reason", accel.reason)
+		h.config.Logger.Warn("VMs run in software emulation, about ten times slower than with KVM", "reason", accel.reason)
 	default:
-		h.config.Logger.Info("guests run with KVM", "emulator", accel.emulator)
+		h.config.Logger.Info("VMs run with KVM", "emulator", accel.emulator)
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -138,7 +138,7 @@ func (h *Hypervisor) chooseAcceleration(ctx context.Context, c *conn) (*accelera
 		return nil, err
 	}
 	if h.config.Accel == AccelKVM {
-		return nil, api.Errorf(api.CodeUnavailable, "KVM is configured and does not work here: %v", kvmErr).
+		return nil, api.Errorf(api.CodeUnavailable, "KVM is configured but does not work on this node: %v", kvmErr).
 			Do("enable virtualization in the firmware and load the module kvm_intel or kvm_amd, or set accel = \"auto\"")
 	}
 	a, err := domainCapabilities(ctx, c, "qemu")
@@ -155,7 +155,7 @@ func (h *Hypervisor) chooseAcceleration(ctx context.Context, c *conn) (*accelera
 	return a, nil
 }
 
-var errNoVirtualization = errors.New("the CPU shows neither vmx nor svm")
+var errNoVirtualization = errors.New("the CPU has neither the vmx nor the svm flag")
 
 // tryKVM believes in KVM only if the CPU has it, libvirt offers it and a guest
 // starts: /dev/kvm can be there and of no use.
@@ -169,11 +169,11 @@ func (h *Hypervisor) tryKVM(ctx context.Context, c *conn) (*acceleration, error)
 	}
 	a, err := domainCapabilities(ctx, c, "kvm")
 	if err != nil {
-		return nil, fmt.Errorf("libvirt offers no KVM: %w", err)
+		return nil, fmt.Errorf("libvirt does not offer KVM: %w", err)
 	}
 	a.name = "kvm"
 	if err := h.try(ctx, c, a); err != nil {
-		return nil, fmt.Errorf("a KVM guest does not start: %w", err)
+		return nil, fmt.Errorf("cannot start a KVM test VM: %w", err)
 	}
 	return a, nil
 }
@@ -226,7 +226,7 @@ func domainCapabilities(ctx context.Context, c *conn, virtType string) (*acceler
 		return nil, fmt.Errorf("read libvirt's capabilities: %w", err)
 	}
 	if caps.Domain != virtType || caps.Path == "" {
-		return nil, fmt.Errorf("libvirt answers %q for domain type %s", caps.Domain, virtType)
+		return nil, fmt.Errorf("libvirt returned %q for domain type %s", caps.Domain, virtType)
 	}
 	a := &acceleration{virtType: virtType, emulator: caps.Path, arch: caps.Arch}
 	for _, e := range caps.TPM.Enums {

@@ -30,7 +30,7 @@ func (i images) run(ctx context.Context, args ...string) ([]byte, error) {
 	case err == nil || ctx.Err() != nil:
 		return out, err
 	case strings.Contains(text, "lock"):
-		return nil, api.Errorf(api.CodeConflict, "a guest has the disk open: %s", text).Do("stop it first")
+		return nil, api.Errorf(api.CodeConflict, "the disk is in use by a VM: %s", text).Do("stop it first")
 	}
 	return nil, api.Errorf(api.CodeUnavailable, "%s: %v", args[0], err)
 }
@@ -64,7 +64,7 @@ func (i images) SnapshotNames(ctx context.Context, disk plugins.DiskSpec) ([]str
 		Snapshots []imageSnapshot `json:"snapshots"`
 	}
 	if err := json.Unmarshal(raw, &info); err != nil {
-		return nil, fmt.Errorf("read what qemu-img says of disk %s: %w", disk.Name, err)
+		return nil, fmt.Errorf("parse qemu-img output for disk %s: %w", disk.Name, err)
 	}
 	var names []string
 	for _, s := range info.Snapshots {

@@ -52,12 +52,12 @@ func checkScreen(spec plugins.DomainSpec) error {
 	switch spec.Graphics {
 	case "", api.GraphicsNone, api.GraphicsVNC:
 	default:
-		return wrongSpec(spec, "graphics", "is %q", spec.Graphics).Allow("%s, %s", api.GraphicsVNC, api.GraphicsNone)
+		return wrongSpec(spec, "graphics", "invalid value %q", spec.Graphics).Allow("%s, %s", api.GraphicsVNC, api.GraphicsNone)
 	}
 	switch spec.Video {
 	case "", api.VideoNone, api.VideoVirtio, api.VideoVGA:
 	default:
-		return wrongSpec(spec, "video", "is %q", spec.Video).Allow("%s, %s, %s", api.VideoVirtio, api.VideoVGA, api.VideoNone)
+		return wrongSpec(spec, "video", "invalid value %q", spec.Video).Allow("%s, %s, %s", api.VideoVirtio, api.VideoVGA, api.VideoNone)
 	}
 	return nil
 }
@@ -94,10 +94,11 @@ func (h *Hypervisor) screenOf(ctx context.Context, id string, shows func(devices
 	case f == nil:
 		return nil, nil, api.Errorf(api.CodeNotFound, "no domain %s", id)
 	case !f.executing():
-		return nil, nil, api.Errorf(api.CodeConflict, "the domain does not execute").On(api.KindVM, f.xml.Name).Do("start the VM, then look at its display")
+		return nil, nil, api.Errorf(api.CodeConflict, "the VM is not running").On(api.KindVM, f.xml.Name).
+			Do("start the VM, then open its console")
 	case !shows(f.xml.Devices):
-		return nil, nil, api.Errorf(api.CodeConflict, "the guest runs without a display").On(api.KindVM, f.xml.Name).
-			Do(`set graphics = "vnc", then stop and start the VM; its serial console is there`)
+		return nil, nil, api.Errorf(api.CodeConflict, "the VM is running without a display").On(api.KindVM, f.xml.Name).
+			Do(`set graphics = "vnc", then stop and start the VM; or use the serial console`)
 	}
 	return c, f, nil
 }
@@ -143,7 +144,7 @@ func (h *Hypervisor) OpenDisplay(ctx context.Context, id string) (io.ReadWriteCl
 	case <-c.raw.dead:
 		return nil, lost(nil)
 	case <-time.After(descriptorTimeout):
-		return nil, api.Errorf(api.CodeUnavailable, "libvirt handed no display over").Do("look at: journalctl -u libvirtd")
+		return nil, api.Errorf(api.CodeUnavailable, "libvirt did not provide a display connection").Do("check: journalctl -u libvirtd")
 	}
 }
 
@@ -222,7 +223,7 @@ func (h *Hypervisor) Screenshot(ctx context.Context, id string) ([]byte, error) 
 			return out, nil
 		}
 	}
-	return nil, api.Errorf(api.CodeUnavailable, "the picture of the display was not usable %d times: %v", picturesMax, err).On(api.KindVM, f.xml.Name).Do("try again")
+	return nil, api.Errorf(api.CodeUnavailable, "the screenshot failed %d times: %v", picturesMax, err).On(api.KindVM, f.xml.Name).Do("retry")
 }
 
 // picture asks the daemon for a picture of a domain's display. It may come
@@ -276,7 +277,7 @@ const pictureBytesMax = 3*screenPixelsMax + 64
 // as PNG. A picture that was cut short is an error.
 func toPNG(raw []byte) ([]byte, error) {
 	if len(raw) == 0 {
-		return nil, errors.New("it came empty")
+		return nil, errors.New("it is empty")
 	}
 	var picture image.Image
 	var err error
@@ -323,7 +324,7 @@ func decodePPM(raw []byte) (image.Image, error) {
 	picture, line := image.NewRGBA(image.Rect(0, 0, width, height)), make([]byte, 3*width)
 	for y := range height {
 		if _, err := io.ReadFull(reader, line); err != nil {
-			return nil, fmt.Errorf("it ends in line %d of %d", y, height)
+			return nil, fmt.Errorf("it ends at row %d of %d", y, height)
 		}
 		row := picture.Pix[y*picture.Stride:]
 		for x := range width {

@@ -37,7 +37,7 @@ func (h *Hypervisor) onSnapshot(ctx context.Context, spec plugins.SnapshotSpec, 
 			return err
 		}
 		if d.Source.File() && d.Source.Format != api.FormatQCOW2 || d.Source.Path == "" {
-			return api.Invalid("disks", "%s is %s, which cannot hold snapshots", d.Name, d.Source.Format).Allow(api.FormatQCOW2)
+			return api.Invalid("disks", "%s has format %s, which does not support snapshots", d.Name, d.Source.Format).Allow(api.FormatQCOW2)
 		}
 	}
 	return h.onGuest(ctx, spec.DomainID, func(ctx context.Context, c *conn, f *found) (err error) {
@@ -60,7 +60,7 @@ func (h *Hypervisor) Snapshot(ctx context.Context, spec plugins.SnapshotSpec) (t
 			}
 			taken, err = h.snapshotRunning(ctx, f, spec)
 		case spec.Memory:
-			err = api.Errorf(api.CodeConflict, "the guest does not execute, so it has no memory").On(api.KindVM, spec.DomainID)
+			err = api.Errorf(api.CodeConflict, "the VM is not running, so it has no memory to save").On(api.KindVM, spec.DomainID)
 		default:
 			err = plugins.SnapshotDisks(ctx, h.disks, spec.Disks, spec.ID)
 		}
@@ -105,7 +105,7 @@ func (h *Hypervisor) snapshotRunning(ctx context.Context, f *found, spec plugins
 		taken.Machine, err = replaceChildren(taken.Machine, map[string]string{"commandline": " "})
 	}
 	if err == nil && len(taken.Machine) > api.SnapshotMachineMax {
-		err = api.Errorf(api.CodeLimit, "the guest's description has %d bytes", len(taken.Machine)).Allow("at most %d", api.SnapshotMachineMax)
+		err = api.Errorf(api.CodeLimit, "the VM's definition has %d bytes", len(taken.Machine)).Allow("at most %d", api.SnapshotMachineMax)
 	}
 	return taken, err
 }
@@ -161,8 +161,8 @@ func (m *monitor) nodes(ctx context.Context, spec plugins.SnapshotSpec) (names [
 }
 
 func notAttached(d plugins.DiskSpec) error {
-	return api.Errorf(api.CodeConflict, "disk %s is not attached to the running guest, or not for writing", d.Name).
-		Do("restart the VM, so that it runs with the disks that it should have")
+	return api.Errorf(api.CodeConflict, "disk %s is not attached to the running VM, or is read-only", d.Name).
+		Do("restart the VM to apply its disk changes")
 }
 
 func (m *monitor) take(ctx context.Context, nodes []string, spec plugins.SnapshotSpec) error {
@@ -205,7 +205,7 @@ func (m *monitor) drop(ctx context.Context, spec plugins.SnapshotSpec) error {
 // idle refuses work that a guest which executes forbids.
 func idle(f *found) error {
 	if f != nil && f.executing() {
-		return api.Errorf(api.CodeConflict, "the domain executes").On(api.KindVM, f.xml.Name).Do("stop it first")
+		return api.Errorf(api.CodeConflict, "the VM is running").On(api.KindVM, f.xml.Name).Do("stop it first")
 	}
 	return nil
 }
@@ -359,11 +359,11 @@ func (h *Hypervisor) resume(ctx context.Context, c *conn, domain plugins.DomainS
 		err = c.call(context.WithoutCancel(ctx), func(l *libvirt.Libvirt) error { return l.DomainResume(f.handle) })
 	}
 	if err == nil {
-		h.config.Logger.Info("guest goes on from a snapshot", "id", domain.ID, "name", domain.Name, "snapshot", spec.ID)
+		h.config.Logger.Info("VM resumed from snapshot", "id", domain.ID, "name", domain.Name, "snapshot", spec.ID)
 		return nil
 	}
 	ended := c.call(context.WithoutCancel(ctx), func(l *libvirt.Libvirt) error { return l.DomainDestroyFlags(f.handle, 0) })
-	return errors.Join(fmt.Errorf("restore the guest's memory: %w", err), ended)
+	return errors.Join(fmt.Errorf("restore the VM's memory: %w", err), ended)
 }
 
 func (h *Hypervisor) load(ctx context.Context, f *found, spec plugins.SnapshotSpec) error {
@@ -377,7 +377,7 @@ func (h *Hypervisor) load(ctx context.Context, f *found, spec plugins.SnapshotSp
 		return err
 	}
 	if have < len(nodes) {
-		return api.Errorf(api.CodeNotFound, "%d of %d disks have the snapshot", have, len(nodes))
+		return api.Errorf(api.CodeNotFound, "only %d of %d disks have the snapshot", have, len(nodes))
 	}
 	err = m.ask(ctx, "snapshot-load", map[string]any{"job-id": jobID(spec.ID), "tag": spec.ID, "vmstate": nodes[0], "devices": nodes}, nil)
 	if err != nil {
@@ -391,10 +391,10 @@ func (h *Hypervisor) load(ctx context.Context, f *found, spec plugins.SnapshotSp
 func remade(machine string, domain plugins.DomainSpec, now time.Time) (string, error) {
 	d, err := decodeDomain(machine)
 	if err != nil {
-		return "", api.Invalid("machine", "is no description of a guest: %v", err)
+		return "", api.Invalid("machine", "is not a valid domain definition: %v", err)
 	}
 	if d.UUID != domain.ID {
-		return "", api.Invalid("machine", "describes guest %s, not %s", d.UUID, domain.ID)
+		return "", api.Invalid("machine", "describes VM %s, not %s", d.UUID, domain.ID)
 	}
 	w := d.essentials()
 	body := markBody{Cluster: domain.ClusterID, ID: domain.ID, Gen: domain.Gen, Revision: domain.SpecRevision,

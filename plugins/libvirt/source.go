@@ -160,7 +160,7 @@ func secretXML(a plugins.CephAccess) (string, error) {
 func readKey(path, user string) ([]byte, error) {
 	refuse := func(format string, args ...any) error {
 		return api.Errorf(api.CodeUnavailable, "keyring %s %s", path, fmt.Sprintf(format, args...)).
-			Do("write it anew, readable by root alone: ceph auth get client.%s -o %s", user, path)
+			Do("recreate it, readable only by root: ceph auth get client.%s -o %s", user, path)
 	}
 	f, err := os.Open(path)
 	if err != nil {
@@ -169,7 +169,7 @@ func readKey(path, user string) ([]byte, error) {
 	defer func() { _ = f.Close() }()
 	raw, err := io.ReadAll(io.LimitReader(f, keyringMax+1))
 	if err != nil || len(raw) > keyringMax {
-		return nil, refuse("cannot be read, or has more than %d bytes", keyringMax)
+		return nil, refuse("cannot be read, or is larger than %d bytes", keyringMax)
 	}
 	key, err := findKey(string(raw), user)
 	if err != nil {
@@ -193,11 +193,11 @@ func findKey(text, user string) ([]byte, error) {
 		}
 		key, err := base64.StdEncoding.DecodeString(strings.TrimSpace(value))
 		if err != nil || len(key) == 0 {
-			return nil, fmt.Errorf("has a key of client.%s that is no base64", user)
+			return nil, fmt.Errorf("has a key for client.%s that is not valid base64", user)
 		}
 		return key, nil
 	}
-	return nil, fmt.Errorf("has no key of client.%s", user)
+	return nil, fmt.Errorf("has no key for client.%s", user)
 }
 
 // sourcesOf is every source of a spec.
@@ -227,7 +227,7 @@ func reachable(ctx context.Context, c *conn, s plugins.Source) error {
 	return c.call(ctx, func(l *libvirt.Libvirt) error {
 		version, err := l.ConnectGetLibVersion()
 		if err == nil && version < namespacesSince {
-			return api.Errorf(api.CodeConflict, "a disk lies in the namespace %s of Ceph, and this node's libvirt knows no namespaces", namespace).
+			return api.Errorf(api.CodeConflict, "a disk is in Ceph namespace %s, but this node's libvirt does not support namespaces", namespace).
 				Do("move the volume to a pool without one, or install libvirt 11.6 or newer")
 		}
 		return err

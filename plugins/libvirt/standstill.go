@@ -65,7 +65,7 @@ func (h *Hypervisor) suspend(ctx context.Context, f *found, note string) error {
 		err = writeFile(note, []byte("\n"))
 	}
 	if err != nil {
-		return fmt.Errorf("note that a guest stands still: %w", err)
+		return fmt.Errorf("record that the VM is paused: %w", err)
 	}
 	return c.call(ctx, func(l *libvirt.Libvirt) error { return l.DomainSuspend(f.handle) })
 }
@@ -91,7 +91,7 @@ func (h *Hypervisor) goOn(ctx context.Context, handle libvirt.Domain, id string)
 		return err
 	})
 	if err != nil && api.CodeOf(err) != api.CodeNotFound {
-		return fmt.Errorf("let the guest go on: %w", err)
+		return fmt.Errorf("resume VM: %w", err)
 	}
 	return h.forgetStill(id)
 }
@@ -101,7 +101,7 @@ func (h *Hypervisor) goOn(ctx context.Context, handle libvirt.Domain, id string)
 func (h *Hypervisor) forgetStill(id string) error {
 	for _, note := range []string{h.stillPath(id), h.heldPath(id)} {
 		if err := os.Remove(note); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("note that a guest goes on: %w", err)
+			return fmt.Errorf("record that the VM has resumed: %w", err)
 		}
 	}
 	return nil
@@ -145,10 +145,10 @@ func (h *Hypervisor) wake(ctx context.Context, f *found) (momentary bool) {
 	}
 	defer release()
 	if err := h.goOn(ctx, f.handle, id); err != nil {
-		h.config.Logger.Warn("guest stands still", "id", id, "error", err)
+		h.config.Logger.Warn("cannot resume VM after a snapshot; it stays paused", "id", id, "error", err)
 		return false
 	}
-	h.config.Logger.Info("guest goes on after an interrupted snapshot", "id", id)
+	h.config.Logger.Info("VM resumed after an interrupted snapshot", "id", id)
 	return true
 }
 

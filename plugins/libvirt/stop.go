@@ -162,7 +162,7 @@ func (r *request) askAgent(ctx context.Context) error {
 		return l.DomainShutdownFlags(r.f.handle, libvirt.DomainShutdownGuestAgent)
 	})
 	if err != nil && ctx.Err() == nil {
-		r.h.config.Logger.Debug("the guest's agent does not shut it down", "id", r.f.xml.UUID, "error", err)
+		r.h.config.Logger.Debug("cannot shut down through the guest agent", "id", r.f.xml.UUID, "error", err)
 	}
 	return err
 }

@@ -86,7 +86,7 @@ func readPacket(r io.Reader, bytesMax int) ([]byte, error) {
 	}
 	length := int(binary.BigEndian.Uint32(packet))
 	if length < headBytes || length > bytesMax {
-		return nil, fmt.Errorf("libvirt sent a packet of %d bytes, where %d to %d are taken", length, headBytes, bytesMax)
+		return nil, fmt.Errorf("libvirt sent a packet of %d bytes; expected %d to %d", length, headBytes, bytesMax)
 	}
 	packet = append(packet, make([]byte, length-headBytes)...)
 	_, err := io.ReadFull(r, packet[headBytes:])

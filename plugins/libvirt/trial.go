@@ -16,7 +16,7 @@ const (
 )
 
 // errUndecided is what whoever asked hears of a trial that goes on.
-var errUndecided = errors.New("none has done anything yet, it is still tried")
+var errUndecided = errors.New("no test VM has run yet; still trying")
 
 // trial is a guest that shows whether KVM works. A busy machine may take long over
 // it, so it goes on when whoever asked has no more time.
@@ -121,7 +121,7 @@ func probeGuest(ctx context.Context, c *conn, a *acceleration) error {
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("its CPU did nothing: %w", ctx.Err())
+			return fmt.Errorf("its vCPU made no progress: %w", ctx.Err())
 		case <-tick.C:
 		}
 	}

@@ -40,9 +40,9 @@ func (h *Hypervisor) Update(ctx context.Context, spec plugins.DomainSpec) error 
 		case f == nil:
 			return api.Errorf(api.CodeNotFound, "no such domain").On(api.KindVM, spec.Name)
 		case !f.executing():
-			return api.Errorf(api.CodeConflict, "the domain does not execute").On(api.KindVM, spec.Name).Do("start it")
+			return api.Errorf(api.CodeConflict, "the VM is not running").On(api.KindVM, spec.Name).Do("start it")
 		case f.mark.Gen != spec.Gen:
-			return api.Errorf(api.CodeConflict, "the domain executes with gen %d, not %d", f.mark.Gen, spec.Gen).On(api.KindVM, spec.Name)
+			return api.Errorf(api.CodeConflict, "the domain is running with generation %d, not %d", f.mark.Gen, spec.Gen).On(api.KindVM, spec.Name)
 		}
 		if err := checkFiles(spec); err != nil {
 			return err
@@ -98,7 +98,7 @@ func (u *update) run(ctx context.Context) error {
 		return err
 	}
 	if u.f.mark == nil {
-		return api.Errorf(api.CodeConflict, "the domain lost its mark meanwhile").On(api.KindVM, u.spec.Name)
+		return api.Errorf(api.CodeConflict, "the domain lost debvisor's metadata during the update").On(api.KindVM, u.spec.Name)
 	}
 	text, err := u.want.encode()
 	if err != nil {
@@ -118,7 +118,7 @@ func (u *update) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	u.h.config.Logger.Info("guest updated", "id", u.spec.ID, "name", u.spec.Name, "revision", u.spec.SpecRevision, "pending", len(u.pending))
+	u.h.config.Logger.Info("VM updated", "id", u.spec.ID, "name", u.spec.Name, "revision", u.spec.SpecRevision, "pending", len(u.pending))
 	return nil
 }
 
@@ -132,7 +132,7 @@ func (u *update) attempt(ctx context.Context, field, what string, change func(*l
 	if !u.c.alive() {
 		return false, err
 	}
-	u.h.config.Logger.Warn("a change of a running guest waits", "id", u.spec.ID, "field", field, "error", err)
+	u.h.config.Logger.Warn("cannot apply a change to a running VM yet", "id", u.spec.ID, "field", field, "error", err)
 	u.wait(pendingEdit{Text: fmt.Sprintf("%s: %s did not work while the guest runs (%v); tried again, and made at the next start", field, what, err), Retry: true})
 	return false, nil
 }

@@ -46,7 +46,7 @@ func keptVariables(snapshot string) string { return variablesPrefix + snapshot +
 func (variables) SnapshotNames(_ context.Context, disk plugins.DiskSpec) ([]string, error) {
 	entries, err := os.ReadDir(disk.Source.Path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("its variables: %w", err)
+		return nil, fmt.Errorf("its UEFI variables: %w", err)
 	}
 	var names []string
 	for _, e := range entries {
@@ -100,7 +100,7 @@ func inVariables(disk plugins.DiskSpec, do func(dir *os.Root) error) error {
 		err = errors.Join(do(dir), dir.Close())
 	}
 	if err != nil {
-		return fmt.Errorf("its variables: %w", err)
+		return fmt.Errorf("its UEFI variables: %w", err)
 	}
 	return nil
 }

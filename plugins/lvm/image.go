@@ -22,7 +22,7 @@ func (s *Storage) ImportImage(ctx context.Context, spec plugins.PoolSpec, image 
 		return none, err
 	}
 	if image.SizeBytes < 1 || image.SizeBytes > api.ImageSizeMax {
-		return none, api.Invalid("size_bytes", "is %d", image.SizeBytes).Allow("1 to %d", api.ImageSizeMax).On(api.KindImage, image.ID)
+		return none, api.Invalid("size_bytes", "invalid value %d", image.SizeBytes).Allow("1 to %d", api.ImageSizeMax).On(api.KindImage, image.ID)
 	}
 	p, release, err := s.claim(ctx, spec, image.ID)
 	if err != nil {
@@ -50,7 +50,7 @@ func (s *Storage) ImportImage(ctx context.Context, spec plugins.PoolSpec, image 
 // takeIn receives the file of an image and makes a disk of it.
 func (p *pool) takeIn(ctx context.Context, c content, image plugins.ImageSpec, r io.Reader) error {
 	if err := os.MkdirAll(p.s.config.Dir, 0o700); err != nil {
-		return fmt.Errorf("make the directory of thin pools: %w", err)
+		return fmt.Errorf("create the state directory for thin pools: %w", err)
 	}
 	f, err := os.CreateTemp(p.s.config.Dir, plugins.ReceivedFiles)
 	if err != nil {
@@ -60,7 +60,8 @@ func (p *pool) takeIn(ctx context.Context, c content, image plugins.ImageSpec, r
 	defer func() { _ = os.Remove(f.Name()) }()
 	virtual, err := p.s.img.ReceiveImage(ctx, f, image, r)
 	if errors.Is(err, syscall.ENOSPC) {
-		return api.Errorf(api.CodeLimit, "the file system of %s has no room to judge it", p.s.config.Dir).Do("free %s on this node", api.FormatSize(image.SizeBytes))
+		return api.Errorf(api.CodeLimit, "the file system of %s has no space to validate the image", p.s.config.Dir).
+			Do("free %s on this node", api.FormatSize(image.SizeBytes))
 	}
 	if err != nil {
 		return err
@@ -79,7 +80,7 @@ func (s *Storage) OpenImage(_ context.Context, spec plugins.PoolSpec, id string)
 	if err := checkID(id); err != nil {
 		return nil, err
 	}
-	return nil, api.Errorf(api.CodeNotFound, "pool %s keeps disks, not the files of images", spec.Name).On(api.KindImage, id)
+	return nil, api.Errorf(api.CodeNotFound, "pool %s stores disks, not image files", spec.Name).On(api.KindImage, id)
 }
 
 // DeleteImage implements plugins.Storage. LVM would let it go while clones live;

@@ -102,7 +102,7 @@ func (s *Storage) open(ctx context.Context, spec plugins.PoolSpec) (*pool, error
 		return nil, err
 	}
 	if spec.LVM == nil || spec.LVM.VolumeGroup == "" || spec.LVM.ThinPool == "" {
-		return nil, api.Invalid("lvm", "is missing").Allow("volume_group and thin_pool").On(api.KindPool, spec.Name)
+		return nil, api.Invalid("lvm", "is required").Allow("volume_group and thin_pool").On(api.KindPool, spec.Name)
 	}
 	return &pool{PoolSpec: spec, s: s, group: spec.LVM.VolumeGroup, thin: spec.LVM.ThinPool}, nil
 }
@@ -174,7 +174,7 @@ func readContent(raw []byte, thin string) (content, error) {
 		} `json:"report"`
 	}
 	if err := json.Unmarshal(raw, &answer); err != nil {
-		return content{}, fmt.Errorf("read what lvm says: %w", err)
+		return content{}, fmt.Errorf("parse lvm output: %w", err)
 	}
 	c, found := content{volumes: map[string]logical{}}, false
 	for _, report := range answer.Report {
@@ -184,7 +184,7 @@ func readContent(raw []byte, thin string) (content, error) {
 				err = strconv.ErrRange
 			}
 			if err != nil {
-				return c, fmt.Errorf("read what lvm says of %q: %w", lv.Name, err)
+				return c, fmt.Errorf("parse lvm output for %q: %w", lv.Name, err)
 			}
 			seconds, _ := strconv.ParseInt(lv.Time, 10, 64) // without one it is as old as can be, and only leftovers are judged by it
 			switch {
@@ -200,7 +200,8 @@ func readContent(raw []byte, thin string) (content, error) {
 		}
 	}
 	if !found && thin != "" {
-		return c, api.Errorf(api.CodeUnavailable, "this node's volume group has no thin pool %s", thin).Do("make it: lvcreate --type thin-pool -l 95%%FREE -n %s GROUP", thin)
+		return c, api.Errorf(api.CodeUnavailable, "this node's volume group has no thin pool %s", thin).
+			Do("create it: lvcreate --type thin-pool -l 95%%FREE -n %s GROUP", thin)
 	}
 	return c, nil
 }
@@ -241,7 +242,7 @@ func (s *Storage) Status(ctx context.Context, spec plugins.PoolSpec) (api.PoolSt
 	status.TotalBytes, status.FreeBytes = c.total, c.free
 	for _, name := range c.leftovers(time.Now(), s.making.Abandoned) {
 		if err := p.sweep(ctx, name); err != nil {
-			s.logger.Debug("a leftover stays", "pool", p.Name, "volume", name, "error", err)
+			s.logger.Debug("cannot remove leftover", "pool", p.Name, "volume", name, "error", err)
 		}
 	}
 	return status, nil
@@ -250,7 +251,7 @@ func (s *Storage) Status(ctx context.Context, spec plugins.PoolSpec) (api.PoolSt
 // checkSpace refuses what would take the pool's reserve.
 func (p *pool) checkSpace(c content, need int64) error {
 	if c.free-need < p.ReserveBytes {
-		return api.Errorf(api.CodeLimit, "%s are free, %s are needed and %s are kept in reserve", api.FormatSize(c.free), api.FormatSize(need),
+		return api.Errorf(api.CodeLimit, "not enough space: %s free, %s needed, %s reserved", api.FormatSize(c.free), api.FormatSize(need),
 			api.FormatSize(p.ReserveBytes)).On(api.KindPool, p.Name).Do("extend the thin pool, free space, use another pool or lower reserve_bytes")
 	}
 	return nil
@@ -278,7 +279,7 @@ func (s *Storage) List(ctx context.Context, spec plugins.PoolSpec) ([]plugins.St
 			continue
 		}
 		if err := p.activate(ctx, name, c.volumes[name]); err != nil {
-			s.logger.Warn("snapshot of a volume not activated", "pool", p.Name, "snapshot", name, "error", err)
+			s.logger.Warn("cannot activate volume snapshot", "pool", p.Name, "snapshot", name, "error", err)
 		}
 	}
 	out := []plugins.Stored{}
@@ -334,25 +335,25 @@ func (p *pool) find(ctx context.Context, kind, id string) (plugins.Stored, conte
 	}
 	lv, ok := c.volumes[prefixOf(kind)+id]
 	if whole, torn := c.torn()[id]; torn && kind == api.KindVolume { // look could not give it its name
-		return plugins.Stored{}, c, api.Errorf(api.CodeUnavailable, "is %s, which cannot be renamed", p.at(whole)).On(kind, id).
-			Do("see why: lvrename %s %s %s", p.group, whole, volumePrefix+id)
+		return plugins.Stored{}, c, api.Errorf(api.CodeUnavailable, "is stored as %s, which cannot be renamed", p.at(whole)).On(kind, id).
+			Do("to see why, run: lvrename %s %s %s", p.group, whole, volumePrefix+id)
 	}
 	if !ok {
-		return plugins.Stored{}, c, api.Errorf(api.CodeNotFound, "is not in pool %s of this node", p.Name).On(kind, id)
+		return plugins.Stored{}, c, api.Errorf(api.CodeNotFound, "is not in pool %s on this node", p.Name).On(kind, id)
 	}
 	return p.stored(kind, id, lv), c, p.activate(ctx, prefixOf(kind)+id, lv)
 }
 
 func checkID(id string) error {
 	if parsed, err := uuid.Parse(id); err != nil || parsed.String() != id {
-		return api.Invalid("id", "is %q", id).Allow("a UUID in lower case")
+		return api.Invalid("id", "invalid value %q", id).Allow("a UUID in lower case")
 	}
 	return nil
 }
 
 func checkFormat(format string) error {
 	if format != api.FormatQCOW2 && format != api.FormatRaw {
-		return api.Invalid("format", "is %q", format).Allow("qcow2, raw")
+		return api.Invalid("format", "invalid value %q", format).Allow("qcow2, raw")
 	}
 	return nil
 }
@@ -367,8 +368,9 @@ func missing(err error) bool { return err != nil && api.CodeOf(err) == api.CodeN
 // goes first: the caller holds the lock of the ID, and has seen c since.
 func (p *pool) make(ctx context.Context, c content, kind, id string, fill func(ctx context.Context, name string) error) error {
 	if !c.zeroes { // copies leave zeros out, and guests of several tenants share the pool
-		return api.Errorf(api.CodeUnavailable, "thin pool %s does not zero new chunks: a volume would show what deleted ones held", p.at(p.thin)).
-			On(api.KindPool, p.Name).Do("switch that on: lvchange --zero y %s", p.at(p.thin))
+		return api.Errorf(api.CodeUnavailable, "thin pool %s does not zero new chunks, so volumes could expose data from deleted volumes",
+			p.at(p.thin)).
+			On(api.KindPool, p.Name).Do("enable zeroing: lvchange --zero y %s", p.at(p.thin))
 	}
 	err := p.dropLeftovers(ctx, c, id)
 	if err != nil {

@@ -72,13 +72,14 @@ func (p *pool) explain(err error) error {
 	}
 	switch {
 	case says("Volume group \"" + p.group + "\" not found"):
-		return on(api.CodeUnavailable, "this node has no volume group %s", p.group).Do("make it: vgcreate %s DEVICE; or leave the node out of the pool's nodes", p.group)
+		return on(api.CodeUnavailable, "this node has no volume group %s", p.group).
+			Do("create it: vgcreate %s DEVICE; or remove the node from the pool's nodes", p.group)
 	case says("Failed to find logical volume", "not found in volume group"):
 		return on(api.CodeNotFound, "%s", text)
 	case says("already exists"):
 		return on(api.CodeConflict, "%s", text)
 	case says("in use", "is used by another device"):
-		return on(api.CodeConflict, "%s", text).Do("end what has the device open: lsof shows it")
+		return on(api.CodeConflict, "%s", text).Do("stop the process that has the device open (see lsof)")
 	case says("nsufficient free space", "reached threshold", "No space left", "out of data space", "out of metadata space"):
 		return on(api.CodeLimit, "the thin pool is full: %s", text).Do("extend it: lvextend -l +100%%FREE %s/%s; or free space", p.group, p.thin)
 	case says("thin_check", "dm-thin", "Required device-mapper target", "/dev/mapper/control"):

@@ -23,7 +23,7 @@ func (s *Storage) volumeAt(ctx context.Context, disk plugins.DiskSpec) (*pool, c
 	id, ours := strings.CutPrefix(name, volumePrefix)
 	group, device := strings.CutPrefix(filepath.Clean(dir), "/dev/")
 	if disk.Source.Kind != plugins.SourceBlock || !ours || !device || checkID(id) != nil || strings.Contains(group, "/") {
-		return nil, content{}, "", api.Invalid("disks", "%s is %s, no volume of a thin pool", disk.Name, disk.Source.Path)
+		return nil, content{}, "", api.Invalid("disks", "%s is %s, which is not a thin pool volume", disk.Name, disk.Source.Path)
 	}
 	p := &pool{PoolSpec: plugins.PoolSpec{Name: group}, s: s, group: group}
 	c, err := p.look(ctx)
@@ -197,7 +197,7 @@ func (p *pool) sweep(ctx context.Context, name string) error {
 		return err
 	}
 	p.s.making.Forget(name)
-	p.s.logger.Info("leftover of an interrupted write removed", "pool", p.Name, "volume", name)
+	p.s.logger.Info("removed leftover of an interrupted write", "pool", p.Name, "volume", name)
 	return nil
 }
 

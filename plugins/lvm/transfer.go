@@ -81,8 +81,8 @@ func (s *Storage) ReceiveVolume(ctx context.Context, spec plugins.PoolSpec, id s
 	}
 	misnamed := slices.ContainsFunc(m.Moments, func(name string) bool { return plugins.CheckSnapshotName(name) != nil })
 	if misnamed || len(m.Moments) > momentsMax || m.SizeBytes < 1 || m.SizeBytes > volume.SizeBytes {
-		return api.Invalid("manifest", "names %d snapshots of %d bytes", len(m.Moments), m.SizeBytes).
-			Allow("at most %d, by their IDs, of at most %d bytes", momentsMax, volume.SizeBytes)
+		return api.Invalid("manifest", "lists %d snapshots of %d bytes", len(m.Moments), m.SizeBytes).
+			Allow("at most %d snapshot IDs, and at most %d bytes", momentsMax, volume.SizeBytes)
 	}
 	for _, name := range m.Moments {
 		if err := p.receiveExtents(ctx, volume, r); err != nil {

@@ -40,7 +40,7 @@ func (s *Storage) CloneVolume(ctx context.Context, spec plugins.PoolSpec, source
 		return plugins.Stored{}, err
 	}
 	if volume.ID == source {
-		return plugins.Stored{}, api.Invalid("id", "is the source's").Allow("another volume").On(api.KindVolume, volume.ID)
+		return plugins.Stored{}, api.Invalid("id", "is the ID of the source").Allow("another volume").On(api.KindVolume, volume.ID)
 	}
 	return s.build(ctx, spec, volume, source, func(p *pool, c content) (plugins.VolumeSpec, func(context.Context, string) error, error) {
 		from, _, err := p.find(ctx, api.KindVolume, source)
@@ -112,9 +112,9 @@ func (s *Storage) build(ctx context.Context, spec plugins.PoolSpec, volume plugi
 		return none, err
 	}
 	if err := p.make(ctx, c, api.KindVolume, volume.ID, fill); err != nil {
-		return none, fmt.Errorf("make volume %s: %w", volume.ID, err)
+		return none, fmt.Errorf("create volume %s: %w", volume.ID, err)
 	}
-	s.logger.Info("volume made", "id", volume.ID, "pool", p.Name, "size_bytes", sized.SizeBytes, "image", volume.Image)
+	s.logger.Info("volume created", "id", volume.ID, "pool", p.Name, "size_bytes", sized.SizeBytes, "image", volume.Image)
 	found, _, err = p.find(ctx, api.KindVolume, volume.ID)
 	return found, err
 }
@@ -126,13 +126,13 @@ func sizeOf(volume plugins.VolumeSpec, from *plugins.Stored) (plugins.VolumeSpec
 	if from != nil {
 		have := roundUp(from.SizeBytes)
 		if size != 0 && size < have {
-			return volume, api.Invalid("size_bytes", "is %d, less than its %s has", size, from.Kind).
-				Allow("%d or more, or nothing for its own size", have).On(api.KindVolume, volume.ID)
+			return volume, api.Invalid("size_bytes", "%d is smaller than its %s", size, from.Kind).
+				Allow("%d or more, or omit it to use the source's size", have).On(api.KindVolume, volume.ID)
 		}
 		size = max(size, have)
 	}
 	if size < 1 || size > api.VolumeSizeMax {
-		return volume, api.Invalid("size_bytes", "is %d", size).Allow("1 to %d", api.VolumeSizeMax).On(api.KindVolume, volume.ID)
+		return volume, api.Invalid("size_bytes", "invalid value %d", size).Allow("1 to %d", api.VolumeSizeMax).On(api.KindVolume, volume.ID)
 	}
 	volume.SizeBytes = roundUp(size)
 	return volume, nil
@@ -143,7 +143,7 @@ func sizeOf(volume plugins.VolumeSpec, from *plugins.Stored) (plugins.VolumeSpec
 func (s *Storage) GrowVolume(ctx context.Context, spec plugins.PoolSpec, id string, sizeBytes int64) (plugins.Stored, error) {
 	var none plugins.Stored
 	if sizeBytes < 1 || sizeBytes > api.VolumeSizeMax {
-		return none, api.Invalid("size_bytes", "is %d", sizeBytes).Allow("1 to %d", api.VolumeSizeMax).On(api.KindVolume, id)
+		return none, api.Invalid("size_bytes", "invalid value %d", sizeBytes).Allow("1 to %d", api.VolumeSizeMax).On(api.KindVolume, id)
 	}
 	p, release, err := s.claim(ctx, spec, id)
 	if err != nil {
@@ -158,9 +158,9 @@ func (s *Storage) GrowVolume(ctx context.Context, spec plugins.PoolSpec, id stri
 		return none, err
 	}
 	if err := p.extend(ctx, volumePrefix+id, roundUp(sizeBytes)); err != nil {
-		return none, fmt.Errorf("grow volume %s: %w", id, err)
+		return none, fmt.Errorf("resize volume %s: %w", id, err)
 	}
-	s.logger.Info("volume grown", "id", id, "pool", p.Name, "size_bytes", sizeBytes)
+	s.logger.Info("volume resized", "id", id, "pool", p.Name, "size_bytes", sizeBytes)
 	have, _, err = p.find(ctx, api.KindVolume, id)
 	return have, err
 }

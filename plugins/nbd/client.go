@@ -132,7 +132,7 @@ func (c *Client) Size() int64 { return c.size }
 // ReadAt implements io.ReaderAt. It blocks until the server replies or the client is closed.
 func (c *Client) ReadAt(p []byte, off int64) (int, error) {
 	if off < 0 {
-		return 0, api.Invalid("offset", "is %d", off)
+		return 0, api.Invalid("offset", "invalid value %d", off)
 	}
 	n, err := c.transfer(cmdRead, p[:max(0, min(int64(len(p)), c.size-off))], off)
 	if err == nil && n < len(p) {

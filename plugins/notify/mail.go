@@ -40,7 +40,7 @@ func (s Sender) mail(ctx context.Context, r *api.Receiver, to *url.URL, password
 	client, err := mail.NewClient(to.Hostname(), options...)
 	letter := mail.NewMsg()
 	if err = errors.Join(err, letter.From(r.From), letter.To(r.To...)); err != nil {
-		return api.Invalid("url", "or an address cannot be used: %v", err)
+		return api.Invalid("url", "the URL or an email address is invalid: %v", err)
 	}
 	letter.Subject(m.Title())
 	letter.SetMessageIDWithValue(m.ID + "@debvisor.invalid")

@@ -126,7 +126,7 @@ func (s Sender) Send(ctx context.Context, r *api.Receiver, m Message) error {
 func (s Sender) post(ctx context.Context, r *api.Receiver, to *url.URL, secret string, p payload) error {
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, to.String(), bytes.NewReader(p.body))
 	if err != nil {
-		return api.Invalid("url", "cannot be called")
+		return api.Invalid("url", "is not a valid URL")
 	}
 	request.Header = p.header
 	switch {
@@ -150,9 +150,9 @@ func (s Sender) post(ctx context.Context, r *api.Receiver, to *url.URL, secret s
 	case status/100 == 2:
 		return nil
 	case status == http.StatusRequestTimeout, status == http.StatusTooManyRequests, status >= 500:
-		return api.Errorf(api.CodeUnavailable, "the receiver answers with HTTP %d", status)
+		return api.Errorf(api.CodeUnavailable, "the receiver returned HTTP %d", status)
 	default:
-		return api.Errorf(api.CodeInvalid, "the receiver answers with HTTP %d", status).Do("check its url and secret")
+		return api.Errorf(api.CodeInvalid, "the receiver returned HTTP %d", status).Do("check its url and secret")
 	}
 }
 

@@ -118,12 +118,12 @@ func (r *Relying) discover(ctx context.Context, p *api.OIDCProvider) (*gooidc.Pr
 	// The provider keeps its context, to fetch keys later.
 	provider, err := gooidc.NewProvider(gooidc.ClientContext(context.WithoutCancel(ctx), r.client), p.Issuer)
 	if err != nil {
-		return nil, unavailable(p, "says nothing useful of itself", err)
+		return nil, unavailable(p, "returned no usable discovery document", err)
 	}
 	endpoint := provider.Endpoint()
 	for what, text := range map[string]string{"authorization_endpoint": endpoint.AuthURL, "token_endpoint": endpoint.TokenURL} {
 		if u, err := url.Parse(text); err != nil || u.Scheme != "https" || u.Host == "" || u.User != nil {
-			return nil, unavailable(p, "has no https URL as "+what, nil)
+			return nil, unavailable(p, "has no https URL for "+what, nil)
 		}
 	}
 	r.mu.Lock()
@@ -163,7 +163,7 @@ func (r *Relying) settleWith(ctx context.Context, p *api.OIDCProvider, secret st
 // Begin implements plugins.OIDC.
 func (r *Relying) Begin(ctx context.Context, p *api.OIDCProvider) (*plugins.OIDCBegun, error) {
 	if p.RedirectURL == "" {
-		return nil, api.Errorf(api.CodeConflict, "has no redirect_url, so no browser can come back").On(api.KindOIDC, p.Name).
+		return nil, api.Errorf(api.CodeConflict, "has no redirect_url, which browser sign-in requires").On(api.KindOIDC, p.Name).
 			Do("set it, or sign in with: debvisor login --oidc %s", p.Name)
 	}
 	ctx, cancel := r.within(ctx)
@@ -180,7 +180,7 @@ func (r *Relying) Begin(ctx context.Context, p *api.OIDCProvider) (*plugins.OIDC
 // Finish implements plugins.OIDC.
 func (r *Relying) Finish(ctx context.Context, p *api.OIDCProvider, code string, begun plugins.OIDCBegun) (*plugins.OIDCPerson, error) {
 	if code == "" || begun.Nonce == "" || begun.Verifier == "" {
-		return nil, api.Errorf(api.CodeUnauthenticated, "the sign-in lacks what it began with").Do("begin again")
+		return nil, api.Errorf(api.CodeUnauthenticated, "the sign-in is missing its code, nonce or verifier").Do("sign in again")
 	}
 	ctx, cancel := r.within(ctx)
 	defer cancel()
@@ -204,7 +204,8 @@ func (r *Relying) BeginDevice(ctx context.Context, p *api.OIDCProvider) (*api.De
 		return nil, err
 	}
 	if provider.Endpoint().DeviceAuthURL == "" {
-		return nil, api.Errorf(api.CodeConflict, "its provider lets no devices sign in").On(api.KindOIDC, p.Name).Do("sign in with a browser at the panel")
+		return nil, api.Errorf(api.CodeConflict, "its provider does not support device sign-in").On(api.KindOIDC, p.Name).
+			Do("sign in to the web panel instead")
 	}
 	var proof []oauth2.AuthCodeOption
 	if settings.ClientSecret != "" { // DeviceAuth does not send it by itself
@@ -221,14 +222,14 @@ func (r *Relying) BeginDevice(ctx context.Context, p *api.OIDCProvider) (*api.De
 		IntervalSeconds: int(device.Interval), ExpiresSeconds: int(device.Expiry.Sub(r.now()) / time.Second)}
 	for _, text := range []string{out.URL, out.URLWithCode} {
 		if u, err := url.Parse(text); err != nil || text != "" && (u.Scheme != "https" || u.Host == "") {
-			return nil, unavailable(p, "sends people to an address that is not https", nil)
+			return nil, unavailable(p, "returned a verification URL that is not https", nil)
 		}
 	}
 	if out.Code == "" || out.DeviceCode == "" || out.URL == "" {
-		return nil, unavailable(p, "began no sign-in", nil)
+		return nil, unavailable(p, "returned an incomplete device authorization", nil)
 	}
 	if out.ExpiresSeconds > int(DeviceLifeMax/time.Second) || out.IntervalSeconds > out.ExpiresSeconds { // terminals wait as long as it says
-		return nil, unavailable(p, "began a sign-in that nobody can finish in its time", nil)
+		return nil, unavailable(p, "returned an unusable expiry or polling interval", nil)
 	}
 	return out, nil
 }
@@ -236,7 +237,7 @@ func (r *Relying) BeginDevice(ctx context.Context, p *api.OIDCProvider) (*api.De
 // FinishDevice implements plugins.OIDC.
 func (r *Relying) FinishDevice(ctx context.Context, p *api.OIDCProvider, deviceCode string) (*plugins.OIDCPerson, error) {
 	if deviceCode == "" {
-		return nil, api.Invalid("device_code", "is missing").Allow("what the sign-in began with")
+		return nil, api.Invalid("device_code", "is required").Allow("the device code from the start of the sign-in")
 	}
 	ctx, cancel := r.within(ctx)
 	defer cancel()
@@ -281,13 +282,13 @@ func (r *Relying) person(ctx context.Context, p *api.OIDCProvider, provider *goo
 	now := r.now()
 	switch {
 	case nonce != id.Nonce:
-		return nil, unproven(p, errors.New("the nonce is another one"))
+		return nil, unproven(p, errors.New("the nonce does not match"))
 	case id.Subject == "" || len(id.Subject) > 255:
-		return nil, unproven(p, errors.New("it names no subject"))
+		return nil, unproven(p, errors.New("it has no subject"))
 	case !now.Before(id.Expiry.Add(Skew)):
 		return nil, unproven(p, errors.New("the token has expired"))
 	case id.IssuedAt.After(now.Add(Skew)) || time.Unix(int64(more.NotBefore), 0).After(now.Add(Skew)):
-		return nil, unproven(p, errors.New("the token is of a time to come; compare the clocks"))
+		return nil, unproven(p, errors.New("the token is not valid yet; check the clocks"))
 	case len(id.Audience) > 1 && more.AuthorizedParty != p.ClientID, more.AuthorizedParty != "" && more.AuthorizedParty != p.ClientID:
 		return nil, unproven(p, errors.New("the token is for another client"))
 	}
@@ -352,14 +353,14 @@ func refusal(p *api.OIDCProvider, err error) error {
 		case "slow_down":
 			return plugins.ErrOIDCSlowDown
 		case "invalid_grant", "access_denied", "expired_token":
-			return api.Errorf(api.CodeUnauthenticated, "refused the sign-in: %s", e.ErrorCode).On(api.KindOIDC, p.Name).Do("begin again")
+			return api.Errorf(api.CodeUnauthenticated, "refused the sign-in: %s", e.ErrorCode).On(api.KindOIDC, p.Name).Do("sign in again")
 		case "invalid_client", "unauthorized_client", "unsupported_grant_type", "invalid_scope", "invalid_request":
-			return api.Errorf(api.CodeUnavailable, "does not take this cluster's request: %s", e.ErrorCode).On(api.KindOIDC, p.Name).
-				Do("compare client_id, redirect_url and scopes with what is registered there")
+			return api.Errorf(api.CodeUnavailable, "rejected this cluster's request: %s", e.ErrorCode).On(api.KindOIDC, p.Name).
+				Do("check that client_id, redirect_url and scopes match the provider's settings")
 		}
-		return unavailable(p, fmt.Sprintf("answered with status %d", e.Response.StatusCode), nil)
+		return unavailable(p, fmt.Sprintf("returned HTTP %d", e.Response.StatusCode), nil)
 	}
-	return unavailable(p, "gives no answer", err)
+	return unavailable(p, "is not responding", err)
 }
 
 func unavailable(p *api.OIDCProvider, what string, err error) error {
@@ -367,9 +368,11 @@ func unavailable(p *api.OIDCProvider, what string, err error) error {
 	if err != nil {
 		text += ": " + api.CleanText(strings.ReplaceAll(err.Error(), "\n", " "), api.NameLengthMax)
 	}
-	return api.Errorf(api.CodeUnavailable, "%s", text).On(api.KindOIDC, p.Name).Do("look whether %s answers, and whether the issuer is written as there", p.Issuer)
+	return api.Errorf(api.CodeUnavailable, "%s", text).On(api.KindOIDC, p.Name).
+		Do("check that %s is reachable and matches the provider's issuer exactly", p.Issuer)
 }
 
 func unproven(p *api.OIDCProvider, err error) error {
-	return api.Errorf(api.CodeUnauthenticated, "its provider's token does not hold: %s", api.CleanText(err.Error(), api.NameLengthMax)).On(api.KindOIDC, p.Name).Do("begin again")
+	return api.Errorf(api.CodeUnauthenticated, "its provider's token is invalid: %s", api.CleanText(err.Error(), api.NameLengthMax)).
+		On(api.KindOIDC, p.Name).Do("sign in again")
 }

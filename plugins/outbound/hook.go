@@ -40,7 +40,7 @@ func Tell(ctx context.Context, client *http.Client, url string, body, key []byte
 	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(body))
 	if err != nil {
-		return api.Invalid("url", "cannot be called")
+		return api.Invalid("url", "is not a valid URL")
 	}
 	request.Header.Set("Content-Type", "application/json")
 	Sign(request.Header, body, key, now)
@@ -52,7 +52,8 @@ func Tell(ctx context.Context, client *http.Client, url string, body, key []byte
 		return ours
 	}
 	if err != nil {
-		return api.Errorf(api.CodeUnavailable, "the receiver does not answer").Do("see whether it runs, and whether nodes may go there (outbound_allow)")
+		return api.Errorf(api.CodeUnavailable, "the receiver is not responding").
+			Do("check that it is running, and that outbound_allow permits its address")
 	}
 	defer response.Body.Close()
 	_, _ = io.Copy(io.Discard, io.LimitReader(response.Body, hookAnswerMax)) // so that the connection can be used again
@@ -60,8 +61,9 @@ func Tell(ctx context.Context, client *http.Client, url string, body, key []byte
 	case status >= 200 && status < 300:
 		return nil
 	case status == http.StatusRequestTimeout, status == http.StatusTooEarly, status == http.StatusTooManyRequests, status >= 500:
-		return api.Errorf(api.CodeUnavailable, "the receiver answers with HTTP %d", status)
+		return api.Errorf(api.CodeUnavailable, "the receiver returned HTTP %d", status)
 	default:
-		return api.Errorf(api.CodeInvalid, "the receiver answers with HTTP %d", status).Allow("200 to 299").Do("see url of the hook, and the log of the receiver")
+		return api.Errorf(api.CodeInvalid, "the receiver returned HTTP %d", status).Allow("200 to 299").
+			Do("check the webhook's url and the receiver's log")
 	}
 }

@@ -117,8 +117,8 @@ func (c Config) tls() *tls.Config {
 	out.InsecureSkipVerify = true // #nosec G402 -- the certificate itself is compared
 	out.VerifyConnection = func(state tls.ConnectionState) error {
 		if shown := sha256.Sum256(state.PeerCertificates[0].Raw); !bytes.Equal(shown[:], c.Fingerprint) {
-			return api.Errorf(api.CodeForbidden, "the certificate has the fingerprint %x, which is not the one that was registered", shown).
-				Do("if the certificate was changed on purpose, register the new fingerprint")
+			return api.Errorf(api.CodeForbidden, "the certificate's fingerprint %x does not match the configured one", shown).
+				Do("if the certificate was replaced on purpose, update the fingerprint")
 		}
 		return nil
 	}
@@ -152,13 +152,13 @@ func (g *guard) checkURL(u *url.URL) error {
 	refuse := func(format string, args ...any) *api.Error { return api.Invalid("url", format, args...) }
 	switch {
 	case u.Scheme == "http" && !g.AllowHTTP:
-		return refuse("is not encrypted").Allow("https").Do("use https, or set outbound_http in the configuration of the nodes")
+		return refuse("is not encrypted").Allow("https").Do("use https, or set outbound_http in the nodes' configuration")
 	case u.Scheme != "https" && u.Scheme != "http":
-		return refuse("has the scheme %q", u.Scheme).Allow("https")
+		return refuse("unsupported scheme %q", u.Scheme).Allow("https")
 	case u.User != nil:
-		return refuse("holds a user name or password").Do("take them out of the URL")
+		return refuse("contains a username or password").Do("remove them from the URL")
 	case u.Opaque != "" || u.Hostname() == "":
-		return refuse("names no host")
+		return refuse("has no host")
 	}
 	host := strings.TrimSuffix(u.Hostname(), ".")
 	ip, err := netip.ParseAddr(host)
@@ -166,7 +166,7 @@ func (g *guard) checkURL(u *url.URL) error {
 	case err == nil:
 		return g.checkAddr(netip.AddrPortFrom(ip, portOf(u)))
 	case !isName(host):
-		return refuse("has the host %q", host).Allow("a DNS name, or an IP address in its usual form")
+		return refuse("invalid host %q", host).Allow("a DNS name, or an IP address in standard notation")
 	}
 	return nil
 }
@@ -219,7 +219,7 @@ func (g *guard) dial(ctx context.Context, network, hostPort string) (net.Conn, e
 	for _, ip := range addrs {
 		to, err := netip.ParseAddrPort(net.JoinHostPort(ip.String(), port))
 		if err != nil {
-			return nil, api.Invalid("url", "has the port %q", port).Allow("1 to 65535")
+			return nil, api.Invalid("url", "invalid port %q", port).Allow("1 to 65535")
 		}
 		if err := g.checkAddr(to); err != nil {
 			return nil, err
@@ -246,7 +246,7 @@ func (g *guard) resolve(ctx context.Context, host string) ([]netip.Addr, error) 
 		return []netip.Addr{ip}, nil
 	}
 	if !isName(host) {
-		return nil, api.Invalid("url", "has the host %q", host).Allow("a DNS name, or an IP address in its usual form")
+		return nil, api.Invalid("url", "invalid host %q", host).Allow("a DNS name, or an IP address in standard notation")
 	}
 	ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
 	defer cancel()
@@ -278,17 +278,18 @@ func (g *guard) control(_, address string, _ syscall.RawConn) error {
 func (g *guard) checkAddr(to netip.AddrPort) error {
 	ip := to.Addr()
 	refuse := func(what string) *api.Error {
-		return api.Invalid("url", "leads to %s, %s", ip, what).Do("use a public address, or list its network in outbound_allow of the nodes' configuration")
+		return api.Invalid("url", "points to %s, %s", ip, what).
+			Do("use a public address, or add its network to outbound_allow in the nodes' configuration")
 	}
 	if to.Port() == 0 {
 		return api.Invalid("url", "has no valid port").Allow("1 to 65535")
 	}
 	if g.Own != nil && g.Own(netip.AddrPortFrom(ip.Unmap(), to.Port())) {
-		return api.Invalid("url", "leads to %s, a node of this cluster", to)
+		return api.Invalid("url", "points to %s, a node of this cluster", to)
 	}
 	if g.Only.IsValid() {
 		if to != g.Only {
-			return api.Invalid("url", "leads to %s", to).Allow("%s alone", g.Only)
+			return api.Invalid("url", "points to %s", to).Allow("only %s", g.Only)
 		}
 		return nil
 	}
@@ -300,12 +301,12 @@ func (g *guard) checkAddr(to netip.AddrPort) error {
 	}
 	own, err := g.interfaces()
 	if err != nil {
-		return fmt.Errorf("list the addresses of this machine: %w", err)
+		return fmt.Errorf("list host addresses: %w", err)
 	}
 	for _, a := range own {
 		if n, ok := a.(*net.IPNet); ok {
 			if mine, ok := netip.AddrFromSlice(n.IP); ok && mine.Unmap() == ip {
-				return refuse("an address of this machine")
+				return refuse("an address of this host")
 			}
 		}
 	}
@@ -316,9 +317,9 @@ func (g *guard) checkAddr(to netip.AddrPort) error {
 func reserved(ip netip.Addr) string {
 	switch {
 	case !ip.IsValid() || ip.Zone() != "":
-		return "an address of one link"
+		return "a link-scoped address"
 	case ip.Is4In6():
-		return "an IPv4 address in disguise"
+		return "an IPv4-mapped IPv6 address"
 	case ip.Is6() && !netip.MustParsePrefix(api.PublicIPv6).Contains(ip):
 		return "which is not a public address"
 	}
@@ -339,7 +340,8 @@ func ParseAllow(texts []string) ([]netip.Prefix, error) {
 			p, err = netip.PrefixFrom(ip, ip.BitLen()), nil
 		}
 		if err != nil || p != p.Masked() || p.Addr().Is4In6() {
-			return nil, api.Invalid(fmt.Sprintf("outbound_allow[%d]", i), "is %q", s).Allow("a network as 10.1.0.0/16, or an address")
+			return nil, api.Invalid(fmt.Sprintf("outbound_allow[%d]", i), "invalid value %q", s).
+				Allow("a CIDR such as 10.1.0.0/16, or an IP address")
 		}
 		out = append(out, p)
 	}

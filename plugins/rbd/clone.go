@@ -23,7 +23,7 @@ func (s *Storage) CloneVolume(ctx context.Context, spec plugins.PoolSpec, source
 		return none, err
 	}
 	if volume.ID == source {
-		return none, api.Invalid("id", "is the source's").Allow("another volume").On(api.KindVolume, volume.ID)
+		return none, api.Invalid("id", "is the ID of the source").Allow("another volume").On(api.KindVolume, volume.ID)
 	}
 	p, err := s.open(ctx, spec)
 	if err != nil {
@@ -142,7 +142,7 @@ func (p *pool) clones(ctx context.Context, name, snapshot string) ([]string, err
 		if err := p.remove(ctx, child); err != nil {
 			return nil, err
 		}
-		p.s.logger.Info("leftover of an interrupted write removed", "pool", p.Name, "image", child)
+		p.s.logger.Info("removed leftover of an interrupted write", "pool", p.Name, "image", child)
 	}
 	return stay, nil
 }
@@ -268,8 +268,9 @@ func (p *pool) bare(ctx context.Context, name string) (needed bool, err error) {
 	for _, found := range snapshots {
 		snapshot := found.Name
 		if snapshot != baseSnapshot && !strings.HasPrefix(snapshot, clonePrefix) && !strings.HasPrefix(snapshot, plugins.MomentPrefix) {
-			return false, api.Errorf(api.CodeConflict, "%s has a snapshot %q that others made", p.at(name), snapshot).On(api.KindPool, p.Name).
-				Do("if nobody needs it: rbd snap rm %s@%s", p.at(name), snapshot)
+			return false, api.Errorf(api.CodeConflict, "%s has a snapshot %q that debvisor did not create", p.at(name), snapshot).
+				On(api.KindPool, p.Name).
+				Do("if it is not needed, run: rbd snap rm %s@%s", p.at(name), snapshot)
 		}
 		children, err := p.children(ctx, name, snapshot)
 		if err != nil && !missing(err) {

@@ -173,12 +173,12 @@ func (s *Storage) ShutOut(ctx context.Context, spec plugins.PoolSpec, volumes, h
 			return err
 		}
 		if len(left) == 0 {
-			s.logger.Info("clients of Ceph are shut out", "pool", p.Name, "volumes", volumes, "clients", holders)
+			s.logger.Info("fenced Ceph clients", "pool", p.Name, "volumes", volumes, "clients", holders)
 			return nil
 		}
 		select {
 		case <-ctx.Done():
-			return api.Errorf(api.CodeUnavailable, "its stores do not know yet that %v are shut out", left).On(api.KindPool, p.Name)
+			return api.Errorf(api.CodeUnavailable, "its OSDs have not received the blocklist entries for %v yet", left).On(api.KindPool, p.Name)
 		case <-time.After(shutOutAgain):
 		}
 	}
@@ -207,7 +207,7 @@ func (p *pool) block(ctx context.Context, clients []string) error {
 	seconds := strconv.Itoa(int(shutOutFor / time.Second))
 	err := each(ctx, clients, func(ctx context.Context, address string) error {
 		if !clientAddress.MatchString(address) {
-			return api.Invalid("holders", "has %q", address).Allow("addresses of clients of Ceph").On(api.KindPool, p.Name)
+			return api.Invalid("holders", "invalid value %q", address).Allow("Ceph client addresses").On(api.KindPool, p.Name)
 		}
 		_, err := p.ceph(ctx, "osd", "blocklist", "add", address, seconds)
 		return err
@@ -230,8 +230,9 @@ func (p *pool) block(ctx context.Context, clients []string) error {
 				On(api.KindPool, p.Name).Do("check the output of: ceph osd blocklist ls")
 		}
 		if time.Until(end) < shutOutMin {
-			return api.Errorf(api.CodeUnavailable, "Ceph shuts client %s out until %s only: somebody else did it before", address, end.Format(time.RFC3339)).
-				On(api.KindPool, p.Name).Do("take that back, and it is shut out for good: ceph osd blocklist rm %s", address)
+			return api.Errorf(api.CodeUnavailable, "client %s is on the Ceph blocklist only until %s, because of an entry added outside debvisor",
+				address, end.Format(time.RFC3339)).
+				On(api.KindPool, p.Name).Do("remove that entry so that debvisor can fence the client permanently: ceph osd blocklist rm %s", address)
 		}
 	}
 	return nil
@@ -241,13 +242,13 @@ func (p *pool) block(ctx context.Context, clients []string) error {
 func readBlocklist(raw []byte) (map[string]time.Time, error) {
 	entries, err := blocklistEntries(raw)
 	if err != nil {
-		return nil, fmt.Errorf("read the blocklist of Ceph: %w", err)
+		return nil, fmt.Errorf("read Ceph blocklist: %w", err)
 	}
 	out := map[string]time.Time{}
 	for _, e := range entries {
 		until, err := time.Parse("2006-01-02T15:04:05.999999-0700", e.Until)
 		if err != nil {
-			return nil, fmt.Errorf("read the blocklist of Ceph: %w", err)
+			return nil, fmt.Errorf("read Ceph blocklist: %w", err)
 		}
 		out[e.Addr] = until
 	}

@@ -23,7 +23,7 @@ func (s *Storage) ImportImage(ctx context.Context, spec plugins.PoolSpec, image 
 		return none, err
 	}
 	if image.SizeBytes < 1 || image.SizeBytes > api.ImageSizeMax {
-		return none, api.Invalid("size_bytes", "is %d", image.SizeBytes).Allow("1 to %d", api.ImageSizeMax).On(api.KindImage, image.ID)
+		return none, api.Invalid("size_bytes", "invalid value %d", image.SizeBytes).Allow("1 to %d", api.ImageSizeMax).On(api.KindImage, image.ID)
 	}
 	p, err := s.open(ctx, spec)
 	if err != nil {
@@ -60,7 +60,8 @@ func (p *pool) takeIn(ctx context.Context, image plugins.ImageSpec, r io.Reader)
 	defer func() { _ = os.Remove(f.Name()) }()
 	virtual, err := p.s.img.ReceiveImage(ctx, f, image, r)
 	if errors.Is(err, syscall.ENOSPC) {
-		return api.Errorf(api.CodeLimit, "the file system of %s has no room to judge it", p.s.config.Dir).Do("free %s on this node", api.FormatSize(image.SizeBytes))
+		return api.Errorf(api.CodeLimit, "the file system of %s has no space to validate the image", p.s.config.Dir).
+			Do("free %s on this node", api.FormatSize(image.SizeBytes))
 	}
 	if err != nil {
 		return err
@@ -124,7 +125,7 @@ func (s *Storage) OpenImage(_ context.Context, spec plugins.PoolSpec, id string)
 	if err := plugins.CheckID(id); err != nil {
 		return nil, err
 	}
-	return nil, api.Errorf(api.CodeNotFound, "pool %s keeps disks, not the files of images", spec.Name).On(api.KindImage, id)
+	return nil, api.Errorf(api.CodeNotFound, "pool %s stores disks, not image files", spec.Name).On(api.KindImage, id)
 }
 
 // DeleteImage implements plugins.Storage.

@@ -54,7 +54,8 @@ func (p *pool) explain(err error) error {
 		return api.Errorf(code, format, args...).On(api.KindPool, p.Name)
 	}
 	silent := func(text string) error {
-		return on(api.CodeUnavailable, "Ceph does not answer at %s%s", p.host(), text).Do("look at it: ceph -s; the monitors of the pool are %s", p.access.Monitors)
+		return on(api.CodeUnavailable, "Ceph is not responding at %s%s", p.host(), text).Do("run: ceph -s; the pool's monitors are %s",
+			p.access.Monitors)
 	}
 	if errors.Is(err, context.DeadlineExceeded) {
 		return silent("")
@@ -67,7 +68,8 @@ func (p *pool) explain(err error) error {
 	switch number := syscall.Errno(max(said.Exit, 0)); {
 	case number == syscall.ENOENT && (strings.Contains(said.Text, "opening pool") || strings.Contains(said.Text, "namespace")):
 		return on(api.CodeUnavailable, "Ceph has no pool %s: %s", p.in, text).
-			Do("make it: ceph osd pool create %s; rbd pool init %s; rbd namespace create, where one is named", p.RBD.CephPool, p.RBD.CephPool)
+			Do("create it: ceph osd pool create %s; rbd pool init %s; and rbd namespace create if the pool uses a namespace", p.RBD.CephPool,
+				p.RBD.CephPool)
 	case number == syscall.ENOENT:
 		return on(api.CodeNotFound, "%s", text)
 	case number == syscall.EEXIST || number == syscall.EBUSY || number == syscall.ENOTEMPTY:
@@ -75,8 +77,8 @@ func (p *pool) explain(err error) error {
 	case number == syscall.ENOSPC || number == syscall.EDQUOT || strings.Contains(said.Text, "No space left"):
 		return on(api.CodeLimit, "Ceph is full: %s", text).Do("free space, add disks to Ceph, or use another pool")
 	case number == syscall.EACCES || number == syscall.EPERM || strings.Contains(said.Text, "RADOS permission"):
-		return on(api.CodeUnavailable, "Ceph does not let client.%s in, or not into pool %s: %s", p.access.User, p.in, text).
-			Do("look at its rights: ceph auth get client.%s; profile rbd is needed on the monitors and on the pool", p.access.User)
+		return on(api.CodeUnavailable, "Ceph denied client.%s access to the cluster or to pool %s: %s", p.access.User, p.in, text).
+			Do("check its capabilities: ceph auth get client.%s; it needs profile rbd on the monitors and on the pool", p.access.User)
 	case number == syscall.ETIMEDOUT || said.Exit < 0 || strings.Contains(said.Text, "connect to the cluster") || strings.Contains(said.Text, "error connecting"):
 		return silent(": " + text)
 	}

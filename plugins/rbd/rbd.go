@@ -120,7 +120,7 @@ func (s *Storage) open(ctx context.Context, spec plugins.PoolSpec) (*pool, error
 		return nil, err
 	}
 	if spec.RBD == nil || len(spec.RBD.Monitors) == 0 || spec.RBD.CephPool == "" {
-		return nil, api.Invalid("rbd", "is missing").Allow("monitors and ceph_pool").On(api.KindPool, spec.Name)
+		return nil, api.Invalid("rbd", "is required").Allow("monitors and ceph_pool").On(api.KindPool, spec.Name)
 	}
 	r := spec.RBD
 	p := &pool{PoolSpec: spec, s: s, in: strings.TrimSuffix(r.CephPool+"/"+r.Namespace, "/")}
@@ -133,7 +133,7 @@ func (s *Storage) open(ctx context.Context, spec plugins.PoolSpec) (*pool, error
 	if r.User != "" {
 		if stat, err := os.Stat(p.access.Keyring); err != nil || !stat.Mode().IsRegular() {
 			return nil, api.Errorf(api.CodeUnavailable, "this node has no keyring %s", p.access.Keyring).On(api.KindPool, spec.Name).
-				Do("put the key there, readable by root alone: ceph auth get client.%s -o %s", r.User, p.access.Keyring)
+				Do("create it, readable only by root: ceph auth get client.%s -o %s", r.User, p.access.Keyring)
 		}
 	}
 	return p, p.configure()
@@ -156,7 +156,7 @@ func (p *pool) configure() error {
 		return nil
 	}
 	if err := os.MkdirAll(p.s.config.Dir, 0o700); err != nil {
-		return fmt.Errorf("make the directory of rbd pools: %w", err)
+		return fmt.Errorf("create the state directory for rbd pools: %w", err)
 	}
 	temp := p.access.Config + ".new"
 	err := os.WriteFile(temp, []byte(b.String()), 0o600)
@@ -222,7 +222,7 @@ func readSpace(raw []byte, name string) (measure, error) {
 		} `json:"pools"`
 	}
 	if err := json.Unmarshal(raw, &answer); err != nil {
-		return measure{}, fmt.Errorf("read what ceph says: %w", err)
+		return measure{}, fmt.Errorf("parse ceph output: %w", err)
 	}
 	for _, found := range answer.Pools {
 		if found.Name != name {
@@ -231,14 +231,15 @@ func readSpace(raw []byte, name string) (measure, error) {
 		s := found.Stats
 		m := measure{total: s.Stored + s.MaxAvail, free: s.MaxAvail}
 		if min(s.Stored, s.MaxAvail, m.total) < 0 {
-			return measure{}, fmt.Errorf("read what ceph says: %d bytes are stored and %d free", s.Stored, s.MaxAvail)
+			return measure{}, fmt.Errorf("parse ceph output: %d bytes stored and %d free", s.Stored, s.MaxAvail)
 		}
 		if s.QuotaBytes > 0 {
 			m.total, m.free = min(m.total, s.QuotaBytes), max(0, min(m.free, s.QuotaBytes-s.Stored))
 		}
 		return m, nil
 	}
-	return measure{}, api.Errorf(api.CodeUnavailable, "Ceph tells of no pool %s; one that was made just now shows within seconds", name).Do("make it: ceph osd pool create %s; rbd pool init %s", name, name)
+	return measure{}, api.Errorf(api.CodeUnavailable, "Ceph reports no pool %s; a new pool can take a few seconds to appear", name).
+		Do("create it: ceph osd pool create %s; rbd pool init %s", name, name)
 }
 
 // checkSpace refuses what would take the pool's reserve.
@@ -248,7 +249,7 @@ func (p *pool) checkSpace(ctx context.Context, need int64) error {
 		return err
 	}
 	if m.free-need < p.ReserveBytes {
-		return api.Errorf(api.CodeLimit, "%s are free, %s are needed and %s are kept in reserve", api.FormatSize(m.free), api.FormatSize(need),
+		return api.Errorf(api.CodeLimit, "not enough space: %s free, %s needed, %s reserved", api.FormatSize(m.free), api.FormatSize(need),
 			api.FormatSize(p.ReserveBytes)).On(api.KindPool, p.Name).Do("free space, use another pool or lower reserve_bytes")
 	}
 	return nil
@@ -302,7 +303,7 @@ func (p *pool) entries(ctx context.Context) ([]entry, error) {
 // readAnswer reads what rbd says in JSON.
 func readAnswer[T any](out []byte) (answer T, err error) {
 	if err := json.Unmarshal(out, &answer); err != nil {
-		return answer, fmt.Errorf("read what rbd says: %w", err)
+		return answer, fmt.Errorf("parse rbd output: %w", err)
 	}
 	return answer, nil
 }
@@ -319,7 +320,7 @@ func (p *pool) describe(names []string, sizes map[string]int64) []plugins.Stored
 			size, opens := sizes[name]
 			stored := p.stored(kind, id, size)
 			if !opens {
-				stored.Damage = "Ceph does not open it: look at it with rbd info " + p.in + "/" + name
+				stored.Damage = "Ceph cannot open it; run: rbd info " + p.in + "/" + name
 			}
 			out = append(out, stored)
 		}

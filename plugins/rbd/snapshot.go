@@ -21,7 +21,7 @@ func (s *Storage) volumeAt(disk plugins.DiskSpec) (*pool, string, error) {
 	in, namespace, image := disk.Source.RBDImage()
 	id, ours := strings.CutPrefix(image, volumePrefix)
 	if disk.Source.Kind != plugins.SourceRBD || !ours || plugins.CheckID(id) != nil || disk.Source.Ceph.Config == "" {
-		return nil, "", api.Invalid("disks", "%s is %s, no volume of a pool of Ceph", disk.Name, disk.Source.Path)
+		return nil, "", api.Invalid("disks", "%s is %s, which is not a Ceph volume", disk.Name, disk.Source.Path)
 	}
 	file := filepath.Base(disk.Source.Ceph.Config)
 	name := strings.TrimSuffix(strings.TrimPrefix(file, configPrefix), configSuffix)

@@ -31,7 +31,7 @@ func (p *pool) sweep(ctx context.Context) {
 			continue
 		}
 		if err := p.sweepOne(ctx, name); err != nil {
-			p.s.logger.Debug("a leftover stays", "pool", p.Name, "image", name, "error", err)
+			p.s.logger.Debug("cannot remove leftover", "pool", p.Name, "image", name, "error", err)
 			if !strings.HasPrefix(name, basePrefix) {
 				p.sweepIn(sweepAgain)
 			}
@@ -65,7 +65,7 @@ func (p *pool) sweepSnapshots(ctx context.Context, names []string) {
 			continue
 		}
 		if err := p.sweepSnapshot(ctx, e.Image, e.Snapshot); err != nil {
-			p.s.logger.Debug("a leftover stays", "pool", p.Name, "image", e.Image, "snapshot", e.Snapshot, "error", err)
+			p.s.logger.Debug("cannot remove leftover", "pool", p.Name, "image", e.Image, "snapshot", e.Snapshot, "error", err)
 		}
 	}
 }
@@ -79,7 +79,7 @@ func (p *pool) sweepSnapshot(ctx context.Context, image, snapshot string) error 
 	if err := p.dropSnapshot(ctx, image, snapshot); err != nil {
 		return err
 	}
-	p.s.logger.Info("leftover of an interrupted deletion removed", "pool", p.Name, "image", image, "snapshot", snapshot)
+	p.s.logger.Info("removed leftover of an interrupted deletion", "pool", p.Name, "image", image, "snapshot", snapshot)
 	return nil
 }
 
@@ -116,7 +116,7 @@ func (p *pool) sweepOne(ctx context.Context, name string) error {
 	}
 	if strings.HasPrefix(name, newPrefix) {
 		p.s.making.Forget(name)
-		p.s.logger.Info("leftover of an interrupted write removed", "pool", p.Name, "image", name)
+		p.s.logger.Info("removed leftover of an interrupted write", "pool", p.Name, "image", name)
 	}
 	return nil
 }

@@ -49,9 +49,9 @@ func (s *Storage) CreateVolume(ctx context.Context, spec plugins.PoolSpec, volum
 		return p.clone(ctx, imagePrefix+volume.Image, baseSnapshot, name, image.SizeBytes, volume.SizeBytes)
 	})
 	if err != nil {
-		return none, fmt.Errorf("make volume %s: %w", volume.ID, err)
+		return none, fmt.Errorf("create volume %s: %w", volume.ID, err)
 	}
-	s.logger.Info("volume made", "id", volume.ID, "pool", p.Name, "size_bytes", volume.SizeBytes, "image", volume.Image)
+	s.logger.Info("volume created", "id", volume.ID, "pool", p.Name, "size_bytes", volume.SizeBytes, "image", volume.Image)
 	return p.settled(ctx, volume, ours)
 }
 
@@ -75,13 +75,13 @@ func sizeOf(volume plugins.VolumeSpec, from *plugins.Stored) (int64, error) {
 	if from != nil {
 		have := roundUp(from.SizeBytes)
 		if size != 0 && size < have {
-			return 0, api.Invalid("size_bytes", "is %d, less than its %s has", size, from.Kind).
-				Allow("%d or more, or nothing for its own size", have).On(api.KindVolume, volume.ID)
+			return 0, api.Invalid("size_bytes", "%d is smaller than its %s", size, from.Kind).
+				Allow("%d or more, or omit it to use the source's size", have).On(api.KindVolume, volume.ID)
 		}
 		size = max(size, have)
 	}
 	if size < 1 || size > api.VolumeSizeMax {
-		return 0, api.Invalid("size_bytes", "is %d", size).Allow("1 to %d", api.VolumeSizeMax).On(api.KindVolume, volume.ID)
+		return 0, api.Invalid("size_bytes", "invalid value %d", size).Allow("1 to %d", api.VolumeSizeMax).On(api.KindVolume, volume.ID)
 	}
 	return roundUp(size), nil
 }
@@ -112,9 +112,9 @@ func (s *Storage) GrowVolume(ctx context.Context, spec plugins.PoolSpec, id stri
 		return none, err
 	}
 	if err := p.resize(ctx, volumePrefix+id, roundUp(sizeBytes)); err != nil {
-		return none, fmt.Errorf("grow volume %s: %w", id, err)
+		return none, fmt.Errorf("resize volume %s: %w", id, err)
 	}
-	s.logger.Info("volume grown", "id", id, "pool", p.Name, "size_bytes", sizeBytes)
+	s.logger.Info("volume resized", "id", id, "pool", p.Name, "size_bytes", sizeBytes)
 	return p.find(ctx, api.KindVolume, id)
 }
 

@@ -110,7 +110,7 @@ var resetTypes = map[string][]string{
 func (b *Board) Switch(ctx context.Context, action string) error {
 	types, ok := resetTypes[action]
 	if !ok {
-		return api.Invalid("action", "is %q", action)
+		return api.Invalid("action", "invalid value %q", action)
 	}
 	s, err := b.find(ctx)
 	if err != nil {
@@ -123,19 +123,19 @@ func (b *Board) Switch(ctx context.Context, action string) error {
 	case have == action && s.PowerState != "PoweringOff": // on and off are named alike
 		return nil
 	case have == api.PowerOff && action == api.BoardReset:
-		return api.Errorf(api.CodeConflict, "the machine is off").Do("switch it on instead")
+		return api.Errorf(api.CodeConflict, "the host is powered off").Do("power it on instead")
 	}
 	reset := s.Actions.Reset
 	how := types[0]
 	if len(reset.Allowed) > 0 {
 		at := slices.IndexFunc(types, func(t string) bool { return slices.Contains(reset.Allowed, t) })
 		if at < 0 {
-			return api.Errorf(api.CodeInvalid, "the board cannot do that: it has no %s", strings.Join(types, " or "))
+			return api.Errorf(api.CodeInvalid, "the BMC does not support this action: it offers no %s", strings.Join(types, " or "))
 		}
 		how = types[at]
 	}
 	if reset.Target == "" {
-		return api.Errorf(api.CodeInvalid, "the board offers no way to switch its machine").Do("see whether the user may do that there (role Operator)")
+		return api.Errorf(api.CodeInvalid, "the BMC offers no power control for this host").Do("check that the BMC user has the Operator role")
 	}
 	body, err := json.Marshal(map[string]string{"ResetType": how})
 	if err != nil {
@@ -155,7 +155,8 @@ func (b *Board) find(ctx context.Context) (*system, error) {
 		return nil, err
 	}
 	if b.config.System == "" && len(all.Members) != 1 {
-		return nil, api.Errorf(api.CodeInvalid, "the board has %d machines", len(all.Members)).At("system").Do("name the one of the node: system of the board")
+		return nil, api.Errorf(api.CodeInvalid, "the BMC manages %d systems", len(all.Members)).At("system").
+			Do("set system to the one that belongs to this node")
 	}
 	for _, member := range all.Members[:min(len(all.Members), systemsMax)] {
 		s := &system{}
@@ -166,7 +167,7 @@ func (b *Board) find(ctx context.Context) (*system, error) {
 			return s, nil
 		}
 	}
-	return nil, api.Errorf(api.CodeInvalid, "the board has no machine %s", b.config.System).At("system").Do("see /redfish/v1/Systems there")
+	return nil, api.Errorf(api.CodeInvalid, "the BMC has no system %s", b.config.System).At("system").Do("see /redfish/v1/Systems on the BMC")
 }
 
 // call asks the board for one resource. A link can lead nowhere else: it is a path there.
@@ -203,9 +204,10 @@ func (b *Board) call(ctx context.Context, method, path string, body []byte, into
 	}
 	switch status := response.StatusCode; {
 	case status == http.StatusUnauthorized, status == http.StatusForbidden:
-		return api.Errorf(api.CodeForbidden, "the board refuses the name or the password").Do("look at user and secret of the board; the user needs the role Operator there")
+		return api.Errorf(api.CodeForbidden, "the BMC rejected the username or password").
+			Do("check the BMC's user and secret; the user needs the Operator role")
 	case status < 200 || status > 299:
-		return api.Errorf(api.CodeUnavailable, "the board answers with HTTP %d", status).Do("look at the log of the board")
+		return api.Errorf(api.CodeUnavailable, "the BMC returned HTTP %d", status).Do("check the BMC's log")
 	case into == nil:
 		return nil
 	case len(raw) > answerMax || json.Unmarshal(raw, into) != nil:
@@ -215,7 +217,7 @@ func (b *Board) call(ctx context.Context, method, path string, body []byte, into
 }
 
 func senseless() error {
-	return api.Errorf(api.CodeUnavailable, "the board answers what makes no sense").Do("see whether it speaks Redfish, and restart the board")
+	return api.Errorf(api.CodeUnavailable, "the BMC sent an invalid response").Do("check that it supports Redfish, and restart the BMC")
 }
 
 // explain turns what the client says into an error for people.
@@ -230,10 +232,11 @@ func explain(err error) error {
 		return handshake
 	}
 	if strings.Contains(err.Error(), "x509:") || strings.Contains(err.Error(), "tls: failed to verify") {
-		return api.Errorf(api.CodeForbidden, "the certificate of the board is not trusted").
-			Do("register its fingerprint; it is printed by: openssl s_client -connect IP:443 </dev/null | openssl x509 -noout -fingerprint -sha256")
+		return api.Errorf(api.CodeForbidden, "the BMC's certificate is not trusted").
+			Do("set its fingerprint, which this command prints: openssl s_client -connect IP:443 </dev/null | openssl x509 -noout " +
+				"-fingerprint -sha256")
 	}
-	return api.Errorf(api.CodeUnavailable, "the board does not answer").Do("see whether this node reaches its address, and restart the board")
+	return api.Errorf(api.CodeUnavailable, "the BMC is not responding").Do("check that this node can reach its address, and restart the BMC")
 }
 
 // explainHandshake describes the TLS failures that neither a fingerprint nor a restart of the BMC fixes, and returns nil

@@ -61,5 +61,5 @@ func (b *Board) readWatts(ctx context.Context, path string) (float64, error) {
 }
 
 func noReading() error {
-	return api.Errorf(api.CodeInvalid, "the BMC reports no power reading for the machine's chassis")
+	return api.Errorf(api.CodeInvalid, "the BMC reports no power reading for the host's chassis")
 }

@@ -224,7 +224,7 @@ func (r *Runner) List() (ids []string, err error) {
 // Forget implements plugins.Runner.
 func (r *Runner) Forget(id string) error {
 	if !validID.MatchString(id) {
-		return fmt.Errorf("%q is no ID of a command", id)
+		return fmt.Errorf("%q is not a valid command ID", id)
 	}
 	if held, ok := r.pipes.LoadAndDelete(id); ok {
 		_ = held.(*os.File).Close()

@@ -50,7 +50,7 @@ const AllRegistrants = 7
 
 // What a device answers that callers go by.
 var (
-	ErrConflict = errors.New("the device refuses it: reservation conflict")
+	ErrConflict = errors.New("the device reports a reservation conflict")
 	ErrInUse    = errors.New("the device is in use on this host") // by a mounted file system, LVM or a multipath map
 )
 
@@ -59,7 +59,8 @@ func (s State) foreign() error {
 	if s.Type == 0 || s.Type == AllRegistrants {
 		return nil
 	}
-	return fmt.Errorf("somebody else has reserved it (type %d), such as fence_scsi: have that end its reservation, and keep it off this disk", s.Type)
+	return fmt.Errorf("other software, such as fence_scsi, has reserved it (type %d); release that reservation and stop that "+
+		"software from using this disk", s.Type)
 }
 
 func (s State) has(key uint64) bool { return slices.Contains(s.Keys, key) }

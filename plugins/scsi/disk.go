@@ -77,7 +77,7 @@ func OpenDisk(path string, alone bool) (Device, error) {
 	d := &disk{file: f, preempt: requestPreempt}
 	info, err := f.Stat()
 	if err == nil && info.Mode()&(os.ModeDevice|os.ModeCharDevice) != os.ModeDevice {
-		err = errors.New("is no block device")
+		err = errors.New("is not a block device")
 	}
 	if err == nil {
 		d.id, err = d.identify()
@@ -112,12 +112,12 @@ func (d *disk) Holds(path string) (bool, error) {
 func (d *disk) identify() (string, error) {
 	page, err := d.ask([]byte{0x12, 1, 0x83, 0, 255, 0}, 255)
 	if err != nil {
-		return "", fmt.Errorf("it does not say which disk it is: %w", err)
+		return "", fmt.Errorf("it does not report a device ID: %w", err)
 	}
 	if id := identity(page); id != "" {
 		return id, nil
 	}
-	return "", errors.New("it does not say which disk it is")
+	return "", errors.New("it does not report a device ID")
 }
 
 // identity finds the best name of the disk itself: others in the page are of the path to it.
@@ -140,14 +140,14 @@ func identity(page []byte) string {
 func (d *disk) able() error {
 	raw, err := d.reserveIn(2, 8)
 	if err != nil {
-		return fmt.Errorf("it knows no persistent reservations of SCSI-3: %w", err)
+		return fmt.Errorf("it does not support SCSI-3 persistent reservations: %w", err)
 	}
 	const keepsThem, saysWhich, allRegistrants = 1, 0x80, 0x80
 	if len(raw) < 8 || raw[3]&saysWhich == 0 || raw[4]&allRegistrants == 0 {
 		return errors.New(`it does not offer reservations of type "write exclusive, all registrants"`)
 	}
 	if raw[2]&keepsThem == 0 {
-		return errors.New("it forgets reservations when it loses power")
+		return errors.New("it does not keep reservations through a power loss (APTPL)")
 	}
 	return nil
 }
@@ -173,7 +173,7 @@ func (d *disk) State() (State, error) {
 func readKeys(raw []byte) (State, error) {
 	var s State
 	if len(raw) < 8 || int64(binary.BigEndian.Uint32(raw[4:])) > int64(len(raw)-8) {
-		return s, errors.New("read keys: the answer of the device is cut off")
+		return s, errors.New("read keys: the device's response is truncated")
 	}
 	for keys := raw[8 : 8+binary.BigEndian.Uint32(raw[4:])]; len(keys) >= 8; keys = keys[8:] {
 		s.Keys = append(s.Keys, binary.BigEndian.Uint64(keys))
@@ -276,7 +276,7 @@ func (d *disk) request(what string, request uintptr, about unsafe.Pointer) error
 		case status&0xff == statusConflict:
 			return fmt.Errorf("%s: %w", what, ErrConflict)
 		case status != statusCheck || try == scsiTries:
-			return fmt.Errorf("%s: the device answers with status %#x", what, status)
+			return fmt.Errorf("%s: the device returned status %#x", what, status)
 		}
 	}
 }
@@ -313,14 +313,14 @@ func (d *disk) ask(block []byte, length int) ([]byte, error) {
 		c := &command{kind: 'S', direction: fromDevice, length: uint8(len(block)), senseMax: senseBytes, timeout: scsiTimeoutMS,
 			answerLength: uint32(length), answer: unsafe.Pointer(&answer[0]), block: unsafe.Pointer(&block[0]), sense: unsafe.Pointer(&sense[0])} // #nosec G103 -- the kernel is given pointers
 		if _, _, errno := unix.Syscall(unix.SYS_IOCTL, d.file.Fd(), sgIO, uintptr(unsafe.Pointer(c))); errno != 0 { // #nosec G103 -- the kernel is given pointers
-			return nil, fmt.Errorf("it takes no commands of SCSI: %w", errno)
+			return nil, fmt.Errorf("it does not accept SCSI commands: %w", errno)
 		}
 		switch {
 		case c.status == 0 && c.host == 0 && c.driver == 0:
 			return answer[:length-min(length, max(0, int(c.left)))], nil
 		case c.status == statusCheck && sense[2]&0xf == senseAttention && try < scsiTries:
 		default:
-			return nil, fmt.Errorf("the device answers with status %#x, sense %#x, and its host with %#x", c.status, sense[2]&0xf, c.host)
+			return nil, fmt.Errorf("the device returned status %#x, sense %#x, host status %#x", c.status, sense[2]&0xf, c.host)
 		}
 	}
 }

@@ -68,7 +68,7 @@ func New(config Config) *Fence {
 }
 
 // errShutOut is of a host whose key was taken.
-var errShutOut = errors.New("was shut out")
+var errShutOut = errors.New("was fenced")
 
 // Enter implements plugins.DeviceFencing.
 func (f *Fence) Enter(ctx context.Context, pool plugins.PoolSpec) error {
@@ -79,8 +79,9 @@ func (f *Fence) Enter(ctx context.Context, pool plugins.PoolSpec) error {
 	if !errors.Is(err, errShutOut) {
 		return nil
 	}
-	return api.Errorf(api.CodeUnavailable, "this node was shut out of %s, which its file system still uses", pool.Device).On(api.KindPool, pool.Name).
-		Do("restart the machine, or unmount the file system, wait a minute and mount it again")
+	return api.Errorf(api.CodeUnavailable, "this node was fenced from %s, but its file system is still mounted", pool.Device).
+		On(api.KindPool, pool.Name).
+		Do("reboot the host; or unmount the file system, wait a minute and mount it again")
 }
 
 // CheckFencing implements plugins.Fencing.
@@ -103,11 +104,11 @@ func (f *Fence) with(ctx context.Context, pool plugins.PoolSpec, work func(d Dev
 		}
 		held, err := d.Holds(pool.Path)
 		if err != nil {
-			return fmt.Errorf("look at %s: %w", pool.Path, err)
+			return fmt.Errorf("stat %s: %w", pool.Path, err)
 		}
 		if !held {
-			return api.Errorf(api.CodeUnavailable, "the file system at %s does not lie on device %s", pool.Path, pool.Device).On(api.KindPool, pool.Name).
-				Do("name the whole disk, or the multipath map, that the file system was made on")
+			return api.Errorf(api.CodeUnavailable, "the file system at %s is not on device %s", pool.Path, pool.Device).On(api.KindPool, pool.Name).
+				Do("specify the whole disk or multipath map that holds the file system")
 		}
 		return work(d, mine)
 	})
@@ -118,7 +119,7 @@ func refused(pool plugins.PoolSpec, err error) error {
 	if err == nil {
 		return nil
 	}
-	return api.Errorf(api.CodeUnavailable, "hosts cannot be shut out of device %s: %v", pool.Device, err).On(api.KindPool, pool.Name)
+	return api.Errorf(api.CodeUnavailable, "device %s cannot be used for fencing: %v", pool.Device, err).On(api.KindPool, pool.Name)
 }
 
 // on opens the device below a pool and works on it, alone in this process. Whoever asked may go
@@ -138,8 +139,8 @@ func (f *Fence) on(ctx context.Context, pool plugins.PoolSpec, work func(d Devic
 		defer release()
 		d, err := f.config.Open(pool.Device, false)
 		if err != nil {
-			done <- api.Errorf(api.CodeUnavailable, "hosts cannot be shut out of device %s: %v", pool.Device, err).On(api.KindPool, pool.Name).
-				Do("name a disk of SCSI that all nodes of the pool see, and that knows persistent reservations")
+			done <- api.Errorf(api.CodeUnavailable, "device %s cannot be used for fencing: %v", pool.Device, err).On(api.KindPool, pool.Name).
+				Do("specify a SCSI disk that supports persistent reservations and is visible to all nodes of the pool")
 			return
 		}
 		done <- errors.Join(work(d), d.Close())
@@ -153,7 +154,7 @@ func (f *Fence) on(ctx context.Context, pool plugins.PoolSpec, work func(d Devic
 }
 
 func unanswered(pool plugins.PoolSpec) error {
-	return api.Errorf(api.CodeUnavailable, "device %s does not answer", pool.Device).On(api.KindPool, pool.Name)
+	return api.Errorf(api.CodeUnavailable, "device %s is not responding", pool.Device).On(api.KindPool, pool.Name)
 }
 
 // holder is a process that has a volume open: the disk knows it by the key of its host.
@@ -170,7 +171,7 @@ var holderName = regexp.MustCompile(`^([0-9a-f]{16})\.([0-9a-f]{8})\.([0-9a-f-]{
 func parseHolder(name string) (holder, error) {
 	parts := holderName.FindStringSubmatch(name)
 	if parts == nil {
-		return holder{}, api.Invalid("holders", "has %q", name).Allow("names that the device gave")
+		return holder{}, api.Invalid("holders", "has %q", name).Allow("names reported by the device")
 	}
 	key, err := strconv.ParseUint(parts[1], 16, 64)
 	return holder{key: key, disk: parts[2], process: parts[3]}, err
@@ -194,7 +195,7 @@ func (f *Fence) Holders(ctx context.Context, pool plugins.PoolSpec, volumes []st
 			}
 			using, err := f.config.Processes.Using(volume.Source.Path)
 			if err != nil {
-				return fmt.Errorf("look for who has volume %s open: %w", id, err)
+				return fmt.Errorf("find the clients of volume %s: %w", id, err)
 			}
 			out[id] = nil
 			for _, process := range using {
@@ -234,9 +235,10 @@ func (f *Fence) ShutOut(ctx context.Context, pool plugins.PoolSpec, _, holders [
 		return err // keys may be written to yet
 	}
 	if err := f.outlast(ctx, keys); err != nil {
-		return api.Errorf(api.CodeUnavailable, "another node has shut the host out of device %s, and its last writes may be under way", pool.Device).On(api.KindPool, pool.Name)
+		return api.Errorf(api.CodeUnavailable, "another node has fenced the host from device %s, and its last writes may still be in flight",
+			pool.Device).On(api.KindPool, pool.Name)
 	}
-	f.config.Logger.Info("hosts are shut out of a shared disk", "pool", pool.Name, "device", pool.Device, "holders", holders)
+	f.config.Logger.Info("fenced hosts from shared disk", "pool", pool.Name, "device", pool.Device, "holders", holders)
 	return nil
 }
 
@@ -266,11 +268,11 @@ func (f *Fence) keysOf(all []holder, disk string, mine uint64) ([]uint64, error)
 	for _, h := range all {
 		switch {
 		case h.disk != disk:
-			return nil, errors.New("it is another disk than the one that the lost guest had open")
+			return nil, errors.New("it is not the disk that the failed VM had open")
 		case h.key != mine:
 			keys = append(keys, h.key)
 		case f.config.Processes.Lives(h.process):
-			return nil, errors.New("the guest lives on this very node, which cannot shut itself out")
+			return nil, errors.New("the VM is running on this node, which cannot fence itself")
 		}
 	}
 	slices.Sort(keys)
@@ -316,11 +318,11 @@ func (f *Fence) preempt(ctx context.Context, d Device, mine uint64, keys []uint6
 	left := slices.DeleteFunc(slices.Clone(keys), func(key uint64) bool { return !s.has(key) })
 	switch {
 	case !s.has(mine):
-		return errors.New("this node was shut out itself")
+		return errors.New("this node has itself been fenced")
 	case s.Type != AllRegistrants:
 		return errors.New("its reservation is gone")
 	case len(left) > 0:
-		return fmt.Errorf("%d hosts are registered that were to be shut out", len(left))
+		return fmt.Errorf("%d hosts are still registered after fencing", len(left))
 	}
 	return nil
 }

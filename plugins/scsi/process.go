@@ -85,7 +85,7 @@ func (p HostProcesses) Lives(name string) bool {
 func (p HostProcesses) Boot() (string, error) {
 	boot, err := os.ReadFile(filepath.Join(string(p), "sys/kernel/random/boot_id"))
 	if err == nil && len(boot) < 8 {
-		err = errors.New("the kernel does not say which boot this is")
+		err = errors.New("the kernel does not report a boot ID")
 	}
 	if err != nil {
 		return "", err

@@ -76,7 +76,7 @@ func (f *Fence) known(ctx context.Context, d Device, path string, mine registere
 		return key, err
 	}
 	if key, err = f.renew(path, d.ID()); errors.Is(err, ErrInUse) {
-		err = errors.New("something else than debvisor has registered this node there: end that, and unmount the file system once")
+		err = errors.New("other software has registered this node with the device; stop it, then unmount the file system once")
 	}
 	return key, err
 }
@@ -94,9 +94,9 @@ func (f *Fence) confirm(d Device, path string, s State, key uint64, booted bool)
 	case !errors.Is(err, ErrInUse):
 		return err
 	case s.Type != 0:
-		return fmt.Errorf("this node %w on one of its paths at least, and its file system is still mounted here", errShutOut)
+		return fmt.Errorf("this node %w on at least one path, and its file system is still mounted here", errShutOut)
 	}
-	return errors.New("it does not know this node by one of its paths, which is new: unmount the file system once, or restart the machine")
+	return errors.New("this node is not registered on one of its paths, which is new; unmount the file system once, or reboot the host")
 }
 
 // renew gives this host a new key while nothing here uses the disk.
@@ -115,7 +115,7 @@ func (f *Fence) alone(path, id string, work func(d Device) error) error {
 		return err
 	}
 	if d.ID() != id {
-		return errors.Join(errors.New("another disk has taken its place just now"), d.Close())
+		return errors.Join(errors.New("it was just replaced by a different disk"), d.Close())
 	}
 	return errors.Join(work(d), d.Close())
 }
@@ -134,7 +134,7 @@ func (f *Fence) register(d Device, replace bool) (uint64, error) {
 	if err := d.Register(mine.Key, replace); err != nil {
 		return 0, err
 	}
-	f.config.Logger.Info("this host is registered with a shared disk", "disk", d.ID(), "key", fmt.Sprintf("%016x", mine.Key))
+	f.config.Logger.Info("registered this host with a shared disk", "disk", d.ID(), "key", fmt.Sprintf("%016x", mine.Key))
 	return mine.Key, nil
 }
 
@@ -150,7 +150,7 @@ func (f *Fence) remembered(d Device) (registered, error) {
 		err = json.Unmarshal(raw, &mine)
 	}
 	if err != nil {
-		return mine, fmt.Errorf("read the key of this host: %w", err)
+		return mine, fmt.Errorf("read this host's reservation key: %w", err)
 	}
 	return mine, nil
 }
@@ -171,7 +171,7 @@ func (f *Fence) remember(d Device, mine registered) error {
 		return err
 	}
 	if err := errors.Join(plugins.ReplaceFile(root, diskName(d)+".json", raw), root.Close()); err != nil {
-		return fmt.Errorf("remember the key of this host: %w", err)
+		return fmt.Errorf("save this host's reservation key: %w", err)
 	}
 	return nil
 }

@@ -186,7 +186,7 @@ func (v *diskView) Untracked() string { return v.untracked }
 
 func (v *diskView) ReadAt(p []byte, off int64) (int, error) {
 	if off < 0 {
-		return 0, api.Invalid("offset", "is %d", off)
+		return 0, api.Invalid("offset", "invalid value %d", off)
 	}
 	n := int(max(0, min(int64(len(p)), v.size-off)))
 	if err := v.now.read(p[:n], off); err != nil {

@@ -31,7 +31,7 @@ func (h *Hypervisor) Console(ctx context.Context, id string, replay bool) (io.Re
 	}
 	r := d.record.Load()
 	if r == nil || !r.executing() {
-		return nil, api.Errorf(api.CodeConflict, "the domain does not execute").Do("start the VM, then open its console")
+		return nil, api.Errorf(api.CodeConflict, "the VM is not running").Do("start the VM, then open its console")
 	}
 	c := &console{hypervisor: h, domain: d, record: r, closed: make(chan struct{}), boot: bootText(r, h.config)}
 	c.skip(time.Now(), replay)

@@ -63,7 +63,8 @@ func (h *Hypervisor) CopyDisk(ctx context.Context, id string, from, to plugins.S
 		if c.To == to {
 			return nil
 		}
-		return api.Errorf(api.CodeConflict, "the disk is being copied elsewhere").On(api.KindVM, id).Do("wait for that copy, or cancel its task")
+		return api.Errorf(api.CodeConflict, "the disk is already being copied to another location").On(api.KindVM, id).
+			Do("wait for that copy, or cancel its task")
 	}
 	r.Copies = append(slices.Clone(r.Copies), diskCopy{From: from, To: to, BegunAt: time.Now().UTC()})
 	return h.save(d, &r, "copy begun")

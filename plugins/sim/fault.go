@@ -35,7 +35,7 @@ func (h *Hypervisor) Tamper(id string, memoryBytes int64) error {
 		out := r.with(r.State, r.Reason)
 		out.Drift = nil
 		if memoryBytes != r.Spec.MemoryBytes {
-			out.Drift = []string{fmt.Sprintf("memory_bytes: %s, wanted %s", api.FormatSize(memoryBytes), api.FormatSize(r.Spec.MemoryBytes))}
+			out.Drift = []string{fmt.Sprintf("memory_bytes: actual %s, desired %s", api.FormatSize(memoryBytes), api.FormatSize(r.Spec.MemoryBytes))}
 		}
 		return out
 	})
@@ -63,13 +63,13 @@ func (h *Hypervisor) Heal() {
 func (h *Hypervisor) alter(id, change string, with func(*record) *record) error {
 	d := h.find(id)
 	if d == nil {
-		return api.Errorf(api.CodeNotFound, "no simulated guest %s", id)
+		return api.Errorf(api.CodeNotFound, "no simulated VM %s", id)
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	r := d.record.Load()
 	if r == nil || !r.executing() {
-		return api.Errorf(api.CodeNotFound, "simulated guest %s does not execute", id)
+		return api.Errorf(api.CodeNotFound, "simulated VM %s is not running", id)
 	}
 	return h.save(d, with(r), change)
 }

@@ -44,7 +44,7 @@ func AddForeign(dir string, d api.ForeignDomain) error {
 			err = os.WriteFile(disk.Path, raw, 0o600)
 		}
 		if err != nil {
-			return fmt.Errorf("make the disk of a simulated guest: %w", err)
+			return fmt.Errorf("create simulated disk: %w", err)
 		}
 	}
 	return records.put(d.ID, d)
@@ -101,18 +101,19 @@ func (h *Hypervisor) ForeignGuest(ctx context.Context, domain string) (plugins.F
 		}
 	}
 	if h.find(domain) != nil {
-		return g, api.Errorf(api.CodeConflict, "domain %s is debvisor's already", domain)
+		return g, api.Errorf(api.CodeConflict, "domain %s is already managed by debvisor", domain)
 	}
-	return g, api.Errorf(api.CodeNotFound, "there is no domain %q on this node", api.CleanText(domain, api.NameLengthMax)).Do("list them: debvisor node domains NODE")
+	return g, api.Errorf(api.CodeNotFound, "domain %q does not exist on this node", api.CleanText(domain, api.NameLengthMax)).
+		Do("run: debvisor node domains NODE")
 }
 
 func describeForeign(d api.ForeignDomain) plugins.ForeignGuest {
 	g := plugins.ForeignGuest{ID: d.ID, Name: d.Name, Running: d.State == api.InstanceRunning,
 		VM:      api.VM{Meta: api.Meta{ID: d.ID}, CPUs: d.CPUs, MemoryBytes: d.MemoryBytes, Graphics: api.GraphicsNone},
-		Changes: []string{"cpu: is the hypervisor's default, and becomes the cluster's baseline"}}
+		Changes: []string{"cpu: changes from the hypervisor's default to the cluster baseline"}}
 	for _, disk := range d.Disks {
 		if disk.Path == "" {
-			g.Refusals = append(g.Refusals, api.Errorf(api.CodeConflict, "is no file").At("devices.disk "+disk.Device))
+			g.Refusals = append(g.Refusals, api.Errorf(api.CodeConflict, "is not a file").At("devices.disk "+disk.Device))
 		}
 		g.VM.Disks = append(g.VM.Disks, api.Disk{Name: disk.Device})
 		g.Files = append(g.Files, plugins.Source{Path: disk.Path, Format: disk.Format})
@@ -140,7 +141,7 @@ func (h *Hypervisor) Adopt(ctx context.Context, spec plugins.DomainSpec) error {
 	}
 	if old := d.record.Load(); old != nil {
 		if old.Spec.Gen != spec.Gen {
-			return api.Errorf(api.CodeConflict, "the domain has gen %d, not %d", old.Spec.Gen, spec.Gen).On(api.KindVM, spec.Name)
+			return api.Errorf(api.CodeConflict, "the domain has generation %d, not %d", old.Spec.Gen, spec.Gen).On(api.KindVM, spec.Name)
 		}
 		return records.drop(spec.ID)
 	}
@@ -186,14 +187,14 @@ func (s *Storage) linkable(ctx context.Context, pool plugins.PoolSpec, file plug
 	}
 	info, err := os.Lstat(file.Path)
 	if err != nil || !info.Mode().IsRegular() {
-		return v, api.Errorf(api.CodeConflict, "%s is no regular file", file.Path)
+		return v, api.Errorf(api.CodeConflict, "%s is not a regular file", file.Path)
 	}
 	raw, err := os.ReadFile(file.Path)
 	if err == nil {
 		err = json.Unmarshal(raw, &v)
 	}
 	if err != nil || v.Format != file.Format || v.Source != "" || v.Image != "" {
-		return v, api.Errorf(api.CodeConflict, "%s cannot become a volume: it is no %s disk that stands on its own", file.Path, file.Format)
+		return v, api.Errorf(api.CodeConflict, "%s cannot become a volume: it is not a standalone %s disk", file.Path, file.Format)
 	}
 	return v, nil
 }
@@ -216,7 +217,7 @@ func (s *Storage) LinkVolume(ctx context.Context, pool plugins.PoolSpec, id stri
 	defer s.makes.lock(pool.Path, id)()
 	if have, err := findVolume(root, pool, id); err == nil {
 		if was, err := readVolume(root, filepath.Base(have.Source.Path)); err != nil || was.Data != v.Data || was.SizeBytes != v.SizeBytes {
-			return plugins.Stored{}, api.Errorf(api.CodeConflict, "another file is that volume").On(api.KindVolume, id)
+			return plugins.Stored{}, api.Errorf(api.CodeConflict, "already exists with a different file").On(api.KindVolume, id)
 		}
 		return have, nil
 	}

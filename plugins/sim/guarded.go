@@ -104,7 +104,7 @@ func (h *Hypervisor) spawn(ctx context.Context, spec plugins.DomainSpec) error {
 	go func() {
 		line, err := bufio.NewReader(out).ReadString('\n')
 		if err == nil && line != guestReady {
-			err = fmt.Errorf("it says %q", line)
+			err = fmt.Errorf("unexpected output %q", line)
 		}
 		ready <- err
 		_ = cmd.Wait() // whenever it ends
@@ -117,7 +117,7 @@ func (h *Hypervisor) spawn(ctx context.Context, spec plugins.DomainSpec) error {
 	if err != nil {
 		_ = cmd.Process.Kill()
 		if errors.Is(err, io.EOF) {
-			err = errors.New("it ended at once")
+			err = errors.New("it exited immediately")
 		}
 		return fmt.Errorf("start the process of guest %s: %w", spec.Name, err)
 	}
@@ -128,7 +128,7 @@ func (h *Hypervisor) spawn(ctx context.Context, spec plugins.DomainSpec) error {
 func (h *Hypervisor) tell(id string, gen uint64, command string) error {
 	conn, err := net.DialTimeout("unix", h.cell(id, gen)+ownMonitorSuffix, ownMonitorWait)
 	if err != nil {
-		return fmt.Errorf("reach guest %s: %w", id, err)
+		return fmt.Errorf("connect to VM %s: %w", id, err)
 	}
 	defer func() { _ = conn.Close() }()
 	_ = conn.SetDeadline(time.Now().Add(ownMonitorWait))
@@ -141,10 +141,10 @@ func (h *Hypervisor) tell(id string, gen uint64, command string) error {
 		line, err = in.ReadString('\n')
 	}
 	if err == nil && !strings.Contains(line, `"return"`) {
-		err = fmt.Errorf("it answers %s", strings.TrimSpace(line))
+		err = fmt.Errorf("unexpected response %s", strings.TrimSpace(line))
 	}
 	if err != nil {
-		return fmt.Errorf("tell guest %s %s: %w", id, command, err)
+		return fmt.Errorf("VM %s: send %s: %w", id, command, err)
 	}
 	return nil
 }
@@ -181,7 +181,7 @@ func endProcess(ctx context.Context, cell string) error {
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("the process in %s does not end: %w", cell, ctx.Err())
+			return fmt.Errorf("the process in %s did not exit: %w", cell, ctx.Err())
 		case <-poll.C:
 		}
 	}

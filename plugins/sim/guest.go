@@ -21,16 +21,16 @@ func (h *Hypervisor) onGuest(ctx context.Context, id string, do func(d *domain, 
 	}
 	d := h.find(id)
 	if d == nil {
-		return api.Errorf(api.CodeConflict, "the guest does not run").On(api.KindVM, id).Do("start it first")
+		return api.Errorf(api.CodeConflict, "the VM is not running").On(api.KindVM, id).Do("start it first")
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	r := d.record.Load()
 	switch {
 	case r == nil || !r.executing():
-		return api.Errorf(api.CodeConflict, "the guest does not run").On(api.KindVM, id).Do("start it first")
+		return api.Errorf(api.CodeConflict, "the VM is not running").On(api.KindVM, id).Do("start it first")
 	case !r.booted(h.config.BootTime):
-		return api.Errorf(api.CodeUnavailable, "the guest's agent does not answer yet").On(api.KindVM, id).Do("wait until it has booted")
+		return api.Errorf(api.CodeUnavailable, "the guest agent is not responding yet").On(api.KindVM, id).Do("wait until it has booted")
 	}
 	return do(d, r)
 }
@@ -54,7 +54,7 @@ func (h *Hypervisor) FreezeGuest(ctx context.Context, id string, limit time.Dura
 	err := h.onGuest(ctx, id, func(d *domain, r *record) error {
 		now := time.Now().UTC()
 		if r.frozen(now) {
-			return api.Errorf(api.CodeConflict, "its file systems are frozen already").On(api.KindVM, id)
+			return api.Errorf(api.CodeConflict, "its file systems are already frozen").On(api.KindVM, id)
 		}
 		frozen := r.with(r.State, r.Reason)
 		frozen.FrozenUntil = now.Add(limit)
@@ -88,7 +88,7 @@ func (h *Hypervisor) SetGuestPassword(ctx context.Context, id string, set api.Gu
 	}
 	return h.onGuest(ctx, id, func(*domain, *record) error {
 		if set.Account != "root" {
-			return api.Invalid("account", "the guest refuses %q", set.Account).Allow("an account of the guest")
+			return api.Invalid("account", "the guest agent rejected %q", set.Account).Allow("an existing guest account")
 		}
 		return nil
 	})

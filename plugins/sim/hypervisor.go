@@ -80,7 +80,7 @@ func OpenHypervisor(config Config) (*Hypervisor, error) {
 	}
 	if config.HostDir != "" {
 		if err := os.MkdirAll(filepath.Join(config.HostDir, guestsDir), 0o700); err != nil {
-			return nil, fmt.Errorf("make the simulated host's directory: %w", err)
+			return nil, fmt.Errorf("create the simulated host's directory: %w", err)
 		}
 		h.watching.Go(h.watchCells)
 	}
@@ -136,7 +136,7 @@ func (h *Hypervisor) Start(ctx context.Context, spec plugins.DomainSpec) error {
 		if old.Spec.Gen == spec.Gen {
 			return nil
 		}
-		return api.Errorf(api.CodeConflict, "the domain executes with gen %d, not %d", old.Spec.Gen, spec.Gen).
+		return api.Errorf(api.CodeConflict, "the domain is running with generation %d, not %d", old.Spec.Gen, spec.Gen).
 			On(api.KindVM, spec.Name).Do("stop it first")
 	}
 	if err := h.takeName(spec.Name, spec.ID); err != nil {
@@ -225,7 +225,7 @@ func (h *Hypervisor) Remove(ctx context.Context, id string) error {
 		return nil
 	}
 	if r.executing() {
-		return api.Errorf(api.CodeConflict, "the domain executes").On(api.KindVM, r.Spec.Name).Do("stop it first")
+		return api.Errorf(api.CodeConflict, "the VM is running").On(api.KindVM, r.Spec.Name).Do("stop it first")
 	}
 	if err := h.records.drop(id); err != nil {
 		return err
@@ -271,8 +271,8 @@ func (h *Hypervisor) usable(ctx context.Context) error {
 		return api.Errorf(api.CodeUnavailable, "the simulated hypervisor is closed")
 	}
 	if h.broken != nil {
-		return api.Errorf(api.CodeUnavailable, "the simulated hypervisor cannot be reached: %v", h.broken).
-			Do("heal the simulated fault")
+		return api.Errorf(api.CodeUnavailable, "the simulated hypervisor is unreachable: %v", h.broken).
+			Do("clear the simulated fault")
 	}
 	return nil
 }
@@ -283,16 +283,16 @@ func (h *Hypervisor) check(spec plugins.DomainSpec) error {
 		return err
 	}
 	if spec.ClusterID != h.config.ClusterID {
-		return api.Invalid("cluster_id", "is %q", spec.ClusterID).Allow("%s", h.config.ClusterID)
+		return api.Invalid("cluster_id", "invalid value %q", spec.ClusterID).Allow("%s", h.config.ClusterID)
 	}
 	if spec.Name == "" {
-		return api.Invalid("name", "is missing").Allow("a name that is unique on the machine")
+		return api.Invalid("name", "is required").Allow("a name that is unique on the host")
 	}
 	if spec.CPUs < 1 {
-		return api.Invalid("cpus", "is %d", spec.CPUs).Allow("1 or more")
+		return api.Invalid("cpus", "invalid value %d", spec.CPUs).Allow("1 or more")
 	}
 	if spec.MemoryBytes < 1 {
-		return api.Invalid("memory_bytes", "is %d", spec.MemoryBytes).Allow("more than 0")
+		return api.Invalid("memory_bytes", "invalid value %d", spec.MemoryBytes).Allow("more than 0")
 	}
 	files := []string{}
 	for _, d := range spec.Disks {
@@ -311,9 +311,9 @@ func (h *Hypervisor) check(spec plugins.DomainSpec) error {
 	}
 	for _, path := range files {
 		if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
-			return api.Errorf(api.CodeNotFound, "a file of the guest is missing: %s", path).On(api.KindVM, spec.Name)
+			return api.Errorf(api.CodeNotFound, "a file of the VM is missing: %s", path).On(api.KindVM, spec.Name)
 		} else if err != nil {
-			return fmt.Errorf("look for %s: %w", path, err)
+			return fmt.Errorf("stat %s: %w", path, err)
 		}
 	}
 	return nil
@@ -362,7 +362,7 @@ func (h *Hypervisor) takeName(name, id string) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if other := h.domains[h.names[name]]; other != nil && other.id != id && !h.idle(other) {
-		return api.Errorf(api.CodeConflict, "the name belongs to domain %s", other.id).On(api.KindVM, name).Do("stop that domain first")
+		return api.Errorf(api.CodeConflict, "the name is used by domain %s", other.id).On(api.KindVM, name).Do("stop that domain first")
 	}
 	h.names[name] = id
 	return nil

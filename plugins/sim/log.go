@@ -27,7 +27,7 @@ func (h *Hypervisor) ConsoleLog(ctx context.Context, id string, since time.Time)
 	}
 	r := d.record.Load()
 	if r == nil || !r.executing() && r.Printed == "" {
-		return nil, api.Errorf(api.CodeNotFound, "the simulated guest has printed nothing yet").Do("start the VM")
+		return nil, api.Errorf(api.CodeNotFound, "the simulated VM has no console output yet").Do("start the VM")
 	}
 	earlier, now := r.Printed, time.Now()
 	switch {

@@ -41,7 +41,7 @@ func (h *Hypervisor) Describe(ctx context.Context, id string) (plugins.GuestUse,
 		return plugins.GuestUse{}, err
 	}
 	if r.State != api.InstanceRunning {
-		return plugins.GuestUse{}, api.Errorf(api.CodeConflict, "the guest is %s", r.State).On(api.KindVM, r.Spec.Name).Do("resume it first")
+		return plugins.GuestUse{}, api.Errorf(api.CodeConflict, "the VM is %s", r.State).On(api.KindVM, r.Spec.Name).Do("resume it first")
 	}
 	use := plugins.GuestUse{Gen: r.Spec.Gen, SpecRevision: r.Spec.SpecRevision, NICs: r.Spec.NICs}
 	for _, d := range r.Spec.Disks {
@@ -73,7 +73,7 @@ func (h *Hypervisor) executingGuest(ctx context.Context, id string) (*record, er
 			return r, nil
 		}
 	}
-	return nil, api.Errorf(api.CodeConflict, "no simulated guest %s executes", id)
+	return nil, api.Errorf(api.CodeConflict, "simulated VM %s is not running", id)
 }
 
 // Send implements plugins.Migrator.
@@ -83,7 +83,7 @@ func (h *Hypervisor) Send(ctx context.Context, out plugins.Departure) error {
 		return err
 	}
 	if r.Spec.Gen != out.Gen {
-		return api.Errorf(api.CodeConflict, "the guest executes with gen %d, not %d", r.Spec.Gen, out.Gen).On(api.KindVM, r.Spec.Name)
+		return api.Errorf(api.CodeConflict, "the VM is running with generation %d, not %d", r.Spec.Gen, out.Gen).On(api.KindVM, r.Spec.Name)
 	}
 	stop := context.AfterFunc(ctx, func() { _ = out.Control.SetDeadline(time.Unix(1, 0)) })
 	defer stop()
@@ -128,7 +128,7 @@ func cutShort(ctx context.Context, err error) error {
 	if _, ok := errors.AsType[*api.Error](err); ok || errors.Is(err, plugins.ErrUndecided) {
 		return err
 	}
-	return api.Errorf(api.CodeUnavailable, "the stream of the migration broke: %v", err).Do("it is tried again")
+	return api.Errorf(api.CodeUnavailable, "the migration stream failed: %v", err).Do("it will be retried automatically")
 }
 
 // sendMemory sends a byte for each MiB of the guest, as fast as it may.
@@ -177,13 +177,13 @@ func (zeroes) Read(p []byte) (int, error) { clear(p); return len(p), nil }
 func (h *Hypervisor) swap(id string, gen uint64, command string, with func(*record) *record) (*record, error) {
 	d := h.find(id)
 	if d == nil {
-		return nil, api.Errorf(api.CodeConflict, "simulated guest %s is gone", id)
+		return nil, api.Errorf(api.CodeConflict, "simulated VM %s no longer exists", id)
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	r := h.asIs(d.record.Load())
 	if r == nil || !r.executing() || r.Spec.Gen != gen {
-		return nil, api.Errorf(api.CodeConflict, "simulated guest %s does not execute with gen %d", id, gen)
+		return nil, api.Errorf(api.CodeConflict, "simulated VM %s is not running with generation %d", id, gen)
 	}
 	if r.Spec.Guarded && command != "" {
 		if err := h.tell(id, gen, command); err != nil {
@@ -234,11 +234,11 @@ func (h *Hypervisor) Receive(ctx context.Context, in plugins.Arrival, conn net.C
 // checkArrival refuses a guest that could not be here.
 func (h *Hypervisor) checkArrival(in plugins.Arrival, guest *record) error {
 	if guest == nil || guest.Spec.ID != in.ID {
-		return api.Errorf(api.CodeInvalid, "another guest was sent").On(api.KindVM, in.Name)
+		return api.Errorf(api.CodeInvalid, "the source sent a different VM").On(api.KindVM, in.Name)
 	}
 	if d := h.find(in.ID); d != nil {
 		if r := h.asIs(d.record.Load()); r != nil && r.executing() {
-			return api.Errorf(api.CodeConflict, "the machine executes a guest of this ID already").On(api.KindVM, in.Name)
+			return api.Errorf(api.CodeConflict, "this host is already running a VM with this ID").On(api.KindVM, in.Name)
 		}
 	}
 	_, err := arrived(in, guest)
@@ -254,7 +254,7 @@ func arrived(in plugins.Arrival, guest *record) (*record, error) {
 	here := func(path string) (plugins.Source, error) {
 		source, ok := in.Files[path]
 		if !ok {
-			return source, api.Errorf(api.CodeInvalid, "the guest uses a file that was not announced").On(api.KindVM, in.Name)
+			return source, api.Errorf(api.CodeInvalid, "the VM uses a file that the source did not announce").On(api.KindVM, in.Name)
 		}
 		return source, nil
 	}
@@ -295,7 +295,7 @@ func arrived(in plugins.Arrival, guest *record) (*record, error) {
 // arrive stores the guest, paused.
 func (h *Hypervisor) arrive(ctx context.Context, in plugins.Arrival, guest *record) error {
 	if guest == nil {
-		return api.Errorf(api.CodeInvalid, "no guest was sent").On(api.KindVM, in.Name)
+		return api.Errorf(api.CodeInvalid, "the source sent no VM").On(api.KindVM, in.Name)
 	}
 	if err := h.usable(ctx); err != nil {
 		return err
@@ -316,7 +316,7 @@ func (h *Hypervisor) house(ctx context.Context, r *record) error {
 	defer h.release(d)
 	old := h.asIs(d.record.Load())
 	if old != nil && old.executing() {
-		return api.Errorf(api.CodeConflict, "the machine executes a guest of this ID already").On(api.KindVM, r.Spec.Name)
+		return api.Errorf(api.CodeConflict, "this host is already running a VM with this ID").On(api.KindVM, r.Spec.Name)
 	}
 	if old != nil && old.stores() {
 		if err := h.kept.put(r.Spec.ID, old); err != nil {
@@ -345,7 +345,7 @@ func (h *Hypervisor) expect(id string) (leave func(), err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.arriving[id] {
-		return nil, api.Errorf(api.CodeConflict, "simulated guest %s is being received already", id)
+		return nil, api.Errorf(api.CodeConflict, "simulated VM %s is already being received", id)
 	}
 	if h.arriving == nil {
 		h.arriving = map[string]bool{}
@@ -365,7 +365,7 @@ func (h *Hypervisor) Join(ctx context.Context, id, channel string, conn net.Conn
 	expected := h.arriving[id]
 	h.mu.Unlock()
 	if !expected || channel != memoryChannel {
-		return api.Errorf(api.CodeConflict, "nobody waits for stream %q of simulated guest %s", channel, id)
+		return api.Errorf(api.CodeConflict, "unexpected stream %q for simulated VM %s", channel, id)
 	}
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	defer stop()
@@ -419,7 +419,7 @@ func (t *talk) hear() (message, error) {
 		return m, err
 	}
 	if err := json.Unmarshal(line, &m); err != nil {
-		return m, api.Errorf(api.CodeInvalid, "the other machine sent no message: %v", err)
+		return m, api.Errorf(api.CodeInvalid, "the other node sent an invalid message: %v", err)
 	}
 	if m.Error != nil {
 		return m, m.Error
@@ -434,7 +434,7 @@ func (t *talk) ask(m message, right func(message) bool) error {
 	}
 	answer, err := t.hear()
 	if err == nil && !right(answer) {
-		err = api.Errorf(api.CodeInvalid, "the other machine gave another answer than expected")
+		err = api.Errorf(api.CodeInvalid, "the other node sent an unexpected response")
 	}
 	return err
 }

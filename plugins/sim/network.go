@@ -98,7 +98,7 @@ func checkBridge(name string) error {
 	if name == "" || len(name) > bridgeNameMax || name[0] == '.' || strings.ContainsFunc(name, func(r rune) bool {
 		return r <= ' ' || r >= 0x7f || strings.ContainsRune("/:;\\", r)
 	}) {
-		return api.Invalid("bridge", "is %q", name).Allow("1 to %d printable characters without / : ; \\", bridgeNameMax)
+		return api.Invalid("bridge", "invalid value %q", name).Allow("1 to %d printable characters without / : ; \\", bridgeNameMax)
 	}
 	return nil
 }
@@ -114,11 +114,14 @@ func (n *Network) Ensure(ctx context.Context, spec plugins.NetworkSpec, try bool
 	}
 	switch {
 	case spec.Bridge == simCard:
-		return false, api.Errorf(api.CodeConflict, "the machine has a device %s that is no bridge but a network card", simCard).On(api.KindNetwork, spec.Bridge)
+		return false, api.Errorf(api.CodeConflict, "device %s on this host is not a bridge but a physical NIC", simCard).
+			On(api.KindNetwork, spec.Bridge)
 	case spec.Private && spec.Bridge == simBridge:
-		return false, api.Errorf(api.CodeConflict, "bridge %s was made by others, and this network needs one for itself", simBridge).On(api.KindNetwork, spec.Bridge)
+		return false, api.Errorf(api.CodeConflict, "bridge %s was not created by debvisor, and this network needs its own bridge", simBridge).
+			On(api.KindNetwork, spec.Bridge)
 	case spec.VLAN != 0 && spec.Carrier != simBridge:
-		return false, api.Errorf(api.CodeUnavailable, "this node has no bridge %s that could carry VLAN %d", spec.Carrier, spec.VLAN).On(api.KindNetwork, spec.Bridge)
+		return false, api.Errorf(api.CodeUnavailable, "this node has no bridge %s to carry VLAN %d", spec.Carrier, spec.VLAN).
+			On(api.KindNetwork, spec.Bridge)
 	case spec.Uplink && spec.VLAN == 0 && spec.Bridge != simBridge:
 		return false, api.Errorf(api.CodeUnavailable, "this node has no bridge %s", spec.Bridge).On(api.KindNetwork, spec.Bridge)
 	}
@@ -141,10 +144,11 @@ func (n *Network) Ensure(ctx context.Context, spec plugins.NetworkSpec, try bool
 	m := n.memory()
 	switch {
 	case m.Reverted[spec.Bridge] == spec.Revision && spec.Revision != 0:
-		return false, api.Errorf(api.CodeConflict, "its change on bridge %s was taken back: this node could not reach the cluster with it", spec.Bridge).
-			Do("correct the network, or repeat its change, to have it tried again")
+		return false, api.Errorf(api.CodeConflict, "the change to bridge %s was rolled back, because it disconnected this node from the cluster",
+			spec.Bridge).
+			Do("correct the network, or apply the change again to retry")
 	case m.Trial != "":
-		return false, api.Errorf(api.CodeUnavailable, "another change of the network is on trial")
+		return false, api.Errorf(api.CodeUnavailable, "another network change is being tested")
 	case !try:
 		return true, nil
 	}

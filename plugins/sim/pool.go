@@ -60,11 +60,11 @@ func openPool(ctx context.Context, pool plugins.PoolSpec) (*os.Root, error) {
 		return nil, err
 	}
 	if !filepath.IsAbs(pool.Path) {
-		return nil, api.Invalid("path", "is %q", pool.Path).Allow("an absolute directory").On(api.KindPool, pool.Name)
+		return nil, api.Invalid("path", "invalid value %q", pool.Path).Allow("an absolute directory path").On(api.KindPool, pool.Name)
 	}
 	for _, dir := range []string{imagesDir, volumesDir} {
 		if err := os.MkdirAll(filepath.Join(pool.Path, dir), 0o750); err != nil {
-			return nil, api.Errorf(api.CodeUnavailable, "its directory cannot be made: %v", err).On(api.KindPool, pool.Name)
+			return nil, api.Errorf(api.CodeUnavailable, "cannot create its directory: %v", err).On(api.KindPool, pool.Name)
 		}
 	}
 	root, err := os.OpenRoot(pool.Path)
@@ -198,10 +198,10 @@ func receive(ctx context.Context, root *os.Root, temp string, image plugins.Imag
 		if n > image.SizeBytes {
 			found = "more"
 		}
-		return api.Invalid("size_bytes", "the image was to have %d bytes and has %s", image.SizeBytes, found).On(api.KindImage, image.ID)
+		return api.Invalid("size_bytes", "size mismatch: expected %d bytes, got %s", image.SizeBytes, found).On(api.KindImage, image.ID)
 	}
 	if got := hex.EncodeToString(sum.Sum(nil)); got != image.SHA256 {
-		return api.Invalid("sha256", "the image was to have %s and has %s", image.SHA256, got).On(api.KindImage, image.ID)
+		return api.Invalid("sha256", "checksum mismatch: expected %s, got %s", image.SHA256, got).On(api.KindImage, image.ID)
 	}
 	if _, err := plugins.InspectImage(f, n, image.Format); err != nil {
 		return err

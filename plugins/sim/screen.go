@@ -59,10 +59,10 @@ func (h *Hypervisor) screenOf(ctx context.Context, id string, shows func(plugins
 	r := d.record.Load()
 	switch {
 	case r == nil || !r.executing():
-		return nil, nil, api.Errorf(api.CodeConflict, "the domain does not execute").Do("start the VM, then look at its display")
+		return nil, nil, api.Errorf(api.CodeConflict, "the VM is not running").Do("start the VM, then open its console")
 	case !shows(r.Spec):
-		return nil, nil, api.Errorf(api.CodeConflict, "the guest runs without a display").On(api.KindVM, r.Spec.Name).
-			Do(`set graphics = "vnc", then stop and start the VM; its serial console is there`)
+		return nil, nil, api.Errorf(api.CodeConflict, "the VM is running without a display").On(api.KindVM, r.Spec.Name).
+			Do(`set graphics = "vnc", then stop and start the VM; or use the serial console`)
 	}
 	return d, r, nil
 }

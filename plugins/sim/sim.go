@@ -48,7 +48,7 @@ type Config struct {
 
 func (c Config) withDefaults() (Config, error) {
 	if !filepath.IsAbs(c.Dir) {
-		return c, api.Invalid("dir", "is %q", c.Dir).Allow("an absolute directory")
+		return c, api.Invalid("dir", "invalid value %q", c.Dir).Allow("an absolute directory path")
 	}
 	if c.CPUs == 0 {
 		c.CPUs = defaultCPUs
@@ -74,7 +74,7 @@ const (
 func openDrawer(dir, name string) (*drawer, error) {
 	full := filepath.Join(dir, name)
 	if err := os.MkdirAll(full, 0o700); err != nil {
-		return nil, fmt.Errorf("make %s: %w", full, err)
+		return nil, fmt.Errorf("create %s: %w", full, err)
 	}
 	root, err := os.OpenRoot(full)
 	if err != nil {

@@ -108,7 +108,7 @@ func (diskFiles) SnapshotNames(_ context.Context, disk plugins.DiskSpec) (names 
 // TakeDisk implements plugins.DiskSnapshots.
 func (diskFiles) TakeDisk(_ context.Context, disk plugins.DiskSpec, name string) error {
 	if disk.Source.File() && disk.Source.Format != api.FormatQCOW2 {
-		return api.Invalid("disks", "%s is %s, which cannot hold snapshots", disk.Name, disk.Source.Format).Allow("qcow2")
+		return api.Invalid("disks", "%s has format %s, which does not support snapshots", disk.Name, disk.Source.Format).Allow("qcow2")
 	}
 	return alterVolume(disk.Source.Path, func(v *volumeRecord) error {
 		v.Snapshots = append(v.Snapshots, volumeSnapshot{Name: name, content: v.content})
@@ -167,7 +167,7 @@ func (h *Hypervisor) withDomain(ctx context.Context, spec plugins.SnapshotSpec, 
 func (h *Hypervisor) Snapshot(ctx context.Context, spec plugins.SnapshotSpec) (taken plugins.SnapshotTaken, err error) {
 	err = h.withDomain(ctx, spec, func(_ *domain, r *record) error {
 		if spec.Memory && (r == nil || !r.executing()) {
-			return api.Errorf(api.CodeConflict, "the guest does not execute, so it has no memory").On(api.KindVM, spec.DomainID)
+			return api.Errorf(api.CodeConflict, "the VM is not running, so it has no memory to save").On(api.KindVM, spec.DomainID)
 		}
 		if spec.Memory {
 			raw, err := json.Marshal(machineState{r.Spec, r.Memory})
@@ -189,7 +189,7 @@ func (h *Hypervisor) Snapshot(ctx context.Context, spec plugins.SnapshotSpec) (t
 // idle refuses work that a guest which executes forbids.
 func idle(r *record) error {
 	if r != nil && r.executing() {
-		return api.Errorf(api.CodeConflict, "the domain executes").On(api.KindVM, r.Spec.Name).Do("stop it first")
+		return api.Errorf(api.CodeConflict, "the VM is running").On(api.KindVM, r.Spec.Name).Do("stop it first")
 	}
 	return nil
 }
@@ -221,7 +221,7 @@ func (h *Hypervisor) StartSnapshot(ctx context.Context, spec plugins.DomainSpec,
 	}
 	var state machineState
 	if err := json.Unmarshal([]byte(snapshot.Machine), &state); err != nil {
-		return api.Invalid("machine", "is no guest of this simulator: %v", err)
+		return api.Invalid("machine", "is not a simulated VM: %v", err)
 	}
 	return h.withDomain(ctx, snapshot, func(d *domain, r *record) error {
 		if r != nil && r.executing() {

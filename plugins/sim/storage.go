@@ -119,7 +119,7 @@ func (s *Storage) CreateVolume(ctx context.Context, pool plugins.PoolSpec, volum
 	if err := putVolume(root, record); err != nil {
 		return none, err
 	}
-	s.logger.Debug("simulated volume made", "id", volume.ID, "pool", pool.Name)
+	s.logger.Debug("simulated volume created", "id", volume.ID, "pool", pool.Name)
 	return findVolume(root, pool, volume.ID)
 }
 
@@ -260,7 +260,7 @@ func (s *Storage) checkSpace(ctx context.Context, pool plugins.PoolSpec, need in
 		return err
 	}
 	if status.FreeBytes-need < pool.ReserveBytes {
-		return api.Errorf(api.CodeLimit, "%s are free, %s needed, and %s are kept in reserve", api.FormatSize(status.FreeBytes),
+		return api.Errorf(api.CodeLimit, "not enough space: %s free, %s needed, %s reserved", api.FormatSize(status.FreeBytes),
 			api.FormatSize(need), api.FormatSize(pool.ReserveBytes)).On(api.KindPool, pool.Name).Do("free space, or lower reserve_bytes")
 	}
 	return nil

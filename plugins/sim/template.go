@@ -43,10 +43,10 @@ func (s *Storage) MakeImage(ctx context.Context, pool plugins.PoolSpec, of plugi
 		progress(50)
 		temp := filepath.Join(imagesDir, tempPrefix+uuid.NewString())
 		if err := writeSynced(root, temp, emptyQCOW2(volume.SizeBytes)); err != nil {
-			return none, fmt.Errorf("make image %s: %w", imageID, err)
+			return none, fmt.Errorf("create image %s: %w", imageID, err)
 		}
 		if err := root.Rename(temp, filepath.Join(imagesDir, imageID+"."+api.FormatQCOW2)); err != nil {
-			return none, fmt.Errorf("make image %s: %w", imageID, err)
+			return none, fmt.Errorf("create image %s: %w", imageID, err)
 		}
 		if err := syncDir(root, imagesDir); err != nil {
 			return none, err

@@ -31,9 +31,9 @@ func (h *Hypervisor) Update(ctx context.Context, spec plugins.DomainSpec) error 
 	case old == nil:
 		return api.Errorf(api.CodeNotFound, "no such domain").On(api.KindVM, spec.Name)
 	case !old.executing():
-		return api.Errorf(api.CodeConflict, "the domain does not execute").On(api.KindVM, spec.Name).Do("start it")
+		return api.Errorf(api.CodeConflict, "the VM is not running").On(api.KindVM, spec.Name).Do("start it")
 	case old.Spec.Gen != spec.Gen:
-		return api.Errorf(api.CodeConflict, "the domain executes with gen %d, not %d", old.Spec.Gen, spec.Gen).On(api.KindVM, spec.Name)
+		return api.Errorf(api.CodeConflict, "the domain is running with generation %d, not %d", old.Spec.Gen, spec.Gen).On(api.KindVM, spec.Name)
 	}
 	return h.save(d, old.updated(spec, old.booted(h.config.BootTime)), "updated")
 }

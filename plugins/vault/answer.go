@@ -17,7 +17,7 @@ import (
 )
 
 // notAllowed is what a policy says to a node that was let in.
-const notAllowed = "does not let this node read that"
+const notAllowed = "denied this node read access"
 
 // errRedirect says that a store sends us elsewhere. A token goes where it was
 // meant to go.
@@ -66,7 +66,7 @@ func (s *Store) fail(code api.Code, format string, args ...any) *api.Error {
 }
 
 func (s *Store) nonsense(what string) *api.Error {
-	return s.fail(api.CodeUnavailable, "answers with %s", what)
+	return s.fail(api.CodeUnavailable, "returned %s", what)
 }
 
 // problem puts into our words what went wrong. Those of the other end may be
@@ -83,25 +83,26 @@ func (s *Store) problem(err error) error {
 	case errors.As(err, &status):
 		return s.statusProblem(status.StatusCode)
 	case errors.Is(err, errRedirect):
-		return s.fail(api.CodeUnavailable, "sends this node elsewhere").Do("name the address of the active one, or have the others forward requests")
+		return s.fail(api.CodeUnavailable, "redirected the request").Do("use the address of the active Vault node, or enable request forwarding")
 	case errors.As(err, &ours): // of the guarded client
-		out := s.fail(api.CodeUnavailable, "cannot be asked: the address %s", ours.Message)
+		out := s.fail(api.CodeUnavailable, "is not accessible: the address %s", ours.Message)
 		if ours.Next != "" {
 			out = out.Do("%s", ours.Next)
 		}
 		return out
 	case errors.As(err, &certificate), errors.As(err, &unknown):
-		return s.fail(api.CodeUnavailable, "shows a certificate that is not trusted").Do("see ca and address of the store")
+		return s.fail(api.CodeUnavailable, "presented an untrusted certificate").Do("check the store's ca and address")
 	case errors.As(err, &long):
 		return s.nonsense(fmt.Sprintf("more than %d bytes", AnswerBytesMax))
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled), errors.As(err, &network) && network.Timeout():
-		return s.fail(api.CodeUnavailable, "gives no answer in time").Do("see whether it runs, and is reached from this node")
+		return s.fail(api.CodeUnavailable, "timed out").Do("check that it is running and reachable from this node")
 	case errors.As(err, &dial):
-		return s.fail(api.CodeUnavailable, "cannot be reached").Do("see whether it runs at %s, and whether this node may go there (outbound_allow)", s.row.Address)
+		return s.fail(api.CodeUnavailable, "is unreachable").Do("check that it is running at %s, and that outbound_allow permits that address",
+			s.row.Address)
 	case isSyntax(err):
-		return s.nonsense("what makes no sense").Do("see whether the address is that of a Vault or OpenBao")
+		return s.nonsense("an invalid response").Do("check that the address points to Vault or OpenBao")
 	}
-	return s.fail(api.CodeUnavailable, "cannot be asked, or breaks off").Do("see whether it runs at %s", s.row.Address)
+	return s.fail(api.CodeUnavailable, "the request failed or was interrupted").Do("check that it is running at %s", s.row.Address)
 }
 
 func isSyntax(err error) bool {
@@ -113,16 +114,16 @@ func isSyntax(err error) bool {
 func (s *Store) statusProblem(status int) *api.Error {
 	switch {
 	case status == http.StatusForbidden || status == http.StatusUnauthorized:
-		return s.fail(api.CodeForbidden, notAllowed).Do("see the policy of its role: read on %s/data/… and %s/metadata/… below %s",
+		return s.fail(api.CodeForbidden, notAllowed).Do("check its role's policy: it needs read on %s/data/… and %s/metadata/… under %s",
 			s.row.MountPath(), s.row.MountPath(), s.row.PathOf("TENANT", ""))
 	case status == http.StatusNotFound:
-		return s.fail(api.CodeNotFound, "has nothing there")
+		return s.fail(api.CodeNotFound, "has no secret at that path")
 	case status == http.StatusTooManyRequests:
-		return s.fail(api.CodeUnavailable, "has been asked too much")
+		return s.fail(api.CodeUnavailable, "is rate limiting requests")
 	case status == http.StatusServiceUnavailable:
-		return s.fail(api.CodeUnavailable, "is sealed, or being maintained").Do("unseal it")
+		return s.fail(api.CodeUnavailable, "is sealed or under maintenance").Do("unseal it")
 	case status == http.StatusNotImplemented:
 		return s.fail(api.CodeUnavailable, "is not initialized")
 	}
-	return s.fail(api.CodeUnavailable, "answers with HTTP %d", status)
+	return s.fail(api.CodeUnavailable, "returned HTTP %d", status)
 }

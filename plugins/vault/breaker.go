@@ -34,8 +34,8 @@ func (b *breaker) begin(now time.Time, s *Store) (probe bool, err error) {
 		return false, nil
 	}
 	if left := b.until.Sub(now); left > 0 || b.probing {
-		return false, s.fail(api.CodeUnavailable, "is left alone after %d failures, the last one: %s", b.failures, b.last).
-			Do("it is asked again in %v", max(time.Second, left.Round(time.Second)))
+		return false, s.fail(api.CodeUnavailable, "requests are paused after %d failures; last error: %s", b.failures, b.last).
+			Do("they resume in %v", max(time.Second, left.Round(time.Second)))
 	}
 	b.probing = true
 	return true, nil

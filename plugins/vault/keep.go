@@ -22,7 +22,7 @@ func (s *Store) Put(ctx context.Context, at plugins.SecretPlace, value plugins.S
 		return 0, err
 	}
 	if version != value.Version {
-		return 0, s.fail(api.CodeConflict, "has version %d at %s, and not %d any more", version, at.Path, value.Version)
+		return 0, s.fail(api.CodeConflict, "now has version %d at %s, not %d", version, at.Path, value.Version)
 	}
 	fields := map[string]any{}
 	maps.Copy(fields, have)
@@ -35,8 +35,8 @@ func (s *Store) Put(ctx context.Context, at plugins.SecretPlace, value plugins.S
 	}
 	answer, err := s.ask(ctx, s.row.MountPath()+"/data/"+path, map[string]any{"options": map[string]any{"cas": version}, "data": fields})
 	if api.CodeOf(err) == api.CodeForbidden && api.AsError(err).Message == notAllowed {
-		return 0, s.fail(api.CodeForbidden, "does not let this node write at %s", at.Path).
-			Do("see the policy of its role: create, read and update on %s/data/%s", s.row.MountPath(), path)
+		return 0, s.fail(api.CodeForbidden, "denied this node write access to %s", at.Path).
+			Do("check its role's policy: it needs create, read and update on %s/data/%s", s.row.MountPath(), path)
 	}
 	if err != nil {
 		return 0, err
@@ -66,7 +66,7 @@ func (s *Store) fields(ctx context.Context, at plugins.SecretPlace) (map[string]
 	about, _ := data["metadata"].(map[string]any)
 	version, ok := number(about["version"])
 	if !ok || version < 1 {
-		return nil, 0, s.nonsense("a value without a version").Do("is the mount %s a KV engine of version 2?", s.row.MountPath())
+		return nil, 0, s.nonsense("a value without a version").Do("check that mount %s is a KV version 2 engine", s.row.MountPath())
 	}
 	return fields, uint64(version), nil
 }

@@ -75,9 +75,11 @@ func (p *PKI) Close(ctx context.Context) error { return p.store.Close(ctx) }
 func (p *PKI) allowed(err error, need string) error {
 	switch said := api.AsError(err); {
 	case said.Code == api.CodeForbidden && said.Message == notAllowed:
-		return p.store.fail(api.CodeForbidden, "does not let this node have certificates signed").Do("see the policy of its role: %s", need)
+		return p.store.fail(api.CodeForbidden, "denied this node permission to sign certificates").
+			Do("check its role's policy: it needs %s", need)
 	case said.Code == api.CodeUnavailable && strings.HasSuffix(said.Message, "HTTP 400"):
-		return p.store.fail(api.CodeUnavailable, "refuses to sign what a node needs").Do("see the log of the store, and the roles of its engine at %s", p.mount)
+		return p.store.fail(api.CodeUnavailable, "refused to sign the certificate").
+			Do("check the store's log, and the roles of the PKI engine at %s", p.mount)
 	}
 	return err
 }
@@ -91,5 +93,5 @@ func (p *PKI) certificateIn(answer map[string]any) (*x509.Certificate, error) {
 			}
 		}
 	}
-	return nil, p.store.nonsense("something else than a certificate")
+	return nil, p.store.nonsense("an invalid certificate")
 }

@@ -31,7 +31,7 @@ type session struct {
 // reports whether that is too new to be replaced.
 func (s *Store) token(ctx context.Context, bad string) (token string, fresh bool, err error) {
 	if err := take(ctx, s.gate); err != nil {
-		return "", false, s.fail(api.CodeUnavailable, "gives no answer in time")
+		return "", false, s.fail(api.CodeUnavailable, "timed out")
 	}
 	defer func() { <-s.gate }()
 	if s.keep(ctx, bad) {
@@ -94,7 +94,8 @@ func (s *Store) signIn(ctx context.Context, bad string) (session, error) {
 	}
 	text := strings.TrimSpace(string(credential))
 	if text == "" || len(text) > credentialMax || strings.ContainsFunc(text, func(c rune) bool { return c <= ' ' || c > '~' }) {
-		return session{}, s.fail(api.CodeInvalid, "cannot be asked: what this node proves itself with is no token, secret ID or JWT").Allow("1 to %d printable characters", credentialMax)
+		return session{}, s.fail(api.CodeInvalid, "this node's credential is not a valid token, secret ID or JWT").
+			Allow("1 to %d printable characters", credentialMax)
 	}
 	auth := &s.row.Auth
 	var body map[string]any
@@ -123,8 +124,8 @@ const wrongSecretID = "invalid secret id"
 func (s *Store) refused(err error) error {
 	var status *vaultapi.ResponseError
 	if errors.As(err, &status) && (status.StatusCode == 400 || status.StatusCode == 403 || status.StatusCode == 404 || slices.Contains(status.Errors, wrongSecretID)) {
-		return &loginError{s.fail(api.CodeForbidden, "refuses what this node proves itself with (HTTP %d)", status.StatusCode).
-			Do("see the method, its mount and role in auth of the store, whether the credential has expired, and the log of the store")}
+		return &loginError{s.fail(api.CodeForbidden, "rejected this node's credential (HTTP %d)", status.StatusCode).
+			Do("check the method, mount and role in the store's auth, the credential's expiry, and the store's log")}
 	}
 	return s.problem(err)
 }
@@ -149,11 +150,11 @@ func (s *Store) lookUp(ctx context.Context, token, bad string) (session, error) 
 		return session{}, s.refused(err)
 	}
 	if answer == nil {
-		return session{}, s.nonsense("nothing about a token")
+		return session{}, s.nonsense("no token information")
 	}
 	seconds, ok := number(answer.Data["ttl"])
 	if !ok || seconds < 0 || seconds > leaseMax {
-		return session{}, s.nonsense("a token that is good for no time")
+		return session{}, s.nonsense("a token with an invalid TTL")
 	}
 	renewable, _ := answer.Data["renewable"].(bool)
 	return s.lasting(session{token: token, renewable: renewable}, seconds), nil
@@ -166,10 +167,10 @@ func (s *Store) granted(answer *vaultapi.Secret) (session, error) {
 	}
 	token := answer.Auth.ClientToken
 	if token == "" || len(token) > tokenBytesMax || strings.ContainsFunc(token, func(c rune) bool { return c <= ' ' || c > '~' }) {
-		return session{}, s.nonsense("something else than a token")
+		return session{}, s.nonsense("an invalid token")
 	}
 	if n := answer.Auth.LeaseDuration; n < 0 || n > leaseMax {
-		return session{}, s.nonsense("a token that is good for no time")
+		return session{}, s.nonsense("a token with an invalid TTL")
 	}
 	return s.lasting(session{token: token, renewable: answer.Auth.Renewable}, int64(answer.Auth.LeaseDuration)), nil
 }

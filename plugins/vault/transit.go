@@ -29,7 +29,7 @@ func NewTransit(c Config, mount, key string) (*Transit, error) {
 func (t *Transit) Wrap(ctx context.Context, key []byte) (string, error) {
 	wrapped, err := t.ask(ctx, "encrypt", "plaintext", base64.StdEncoding.EncodeToString(key), "ciphertext")
 	if err == nil && (len(wrapped) > wrappedMax || !strings.HasPrefix(wrapped, "vault:v")) {
-		return "", t.store.nonsense("something else than an encrypted key")
+		return "", t.store.nonsense("an invalid encrypted key")
 	}
 	return wrapped, err
 }
@@ -42,7 +42,7 @@ func (t *Transit) Unwrap(ctx context.Context, wrapped string) ([]byte, error) {
 	}
 	key, err := base64.StdEncoding.DecodeString(text)
 	if err != nil || len(key) == 0 {
-		return nil, t.store.nonsense("something else than a key")
+		return nil, t.store.nonsense("an invalid key")
 	}
 	return key, nil
 }
@@ -53,15 +53,15 @@ func (t *Transit) Close(ctx context.Context) error { return t.store.Close(ctx) }
 func (t *Transit) ask(ctx context.Context, verb, field, value, wanted string) (string, error) {
 	answer, err := t.store.ask(ctx, t.mount+"/"+verb+"/"+t.key, map[string]any{field: value})
 	if api.CodeOf(err) == api.CodeForbidden && api.AsError(err).Message == notAllowed {
-		return "", t.store.fail(api.CodeForbidden, "does not let this node use the key %s", t.key).
-			Do("see the policy of its role: update on %s/encrypt/%s and %s/decrypt/%s", t.mount, t.key, t.mount, t.key)
+		return "", t.store.fail(api.CodeForbidden, "denied this node access to key %s", t.key).
+			Do("check its role's policy: it needs update on %s/encrypt/%s and %s/decrypt/%s", t.mount, t.key, t.mount, t.key)
 	}
 	if err != nil {
 		return "", err
 	}
 	text, _ := answer[wanted].(string)
 	if text == "" {
-		return "", t.store.nonsense("nothing that was asked for")
+		return "", t.store.nonsense("an empty result")
 	}
 	return text, nil
 }

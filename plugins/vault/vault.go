@@ -78,7 +78,8 @@ func (s *Store) newClient(guarded *http.Client) (*vaultapi.Client, error) {
 	within.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	client, err := vaultapi.NewClient(&vaultapi.Config{Address: s.row.Address, HttpClient: &within, MaxRetries: 0, DisableRedirects: true})
 	if err != nil {
-		return nil, s.fail(api.CodeUnavailable, "cannot be asked from this node: its environment has VAULT_ variables that make no sense").Do("take them out of the environment of the agent")
+		return nil, s.fail(api.CodeUnavailable, "is not accessible from this node: the agent's environment has invalid VAULT_ variables").
+			Do("remove them from the agent's environment")
 	}
 	client.ClearToken()
 	client.SetHeaders(http.Header{vaultapi.RequestHeaderName: {"true"}})
@@ -105,12 +106,13 @@ func (s *Store) Read(ctx context.Context, at plugins.SecretPlace) (plugins.Secre
 func (s *Store) valueIn(data map[string]any, at plugins.SecretPlace) (plugins.SecretValue, error) {
 	fields, ok := data["data"].(map[string]any)
 	if !ok {
-		return plugins.SecretValue{}, s.fail(api.CodeNotFound, "has nothing at %s any more: the newest version was deleted", at.Path)
+		return plugins.SecretValue{}, s.fail(api.CodeNotFound, "has no secret at %s: the latest version was deleted", at.Path)
 	}
 	about, _ := data["metadata"].(map[string]any)
 	version, ok := number(about["version"])
 	if !ok || version < 1 {
-		return plugins.SecretValue{}, s.nonsense("a value without a version").Do("is the mount %s a KV engine of version 2?", s.row.MountPath())
+		return plugins.SecretValue{}, s.nonsense("a value without a version").Do("check that mount %s is a KV version 2 engine",
+			s.row.MountPath())
 	}
 	switch value := fields[at.Field].(type) {
 	case nil:
@@ -121,7 +123,8 @@ func (s *Store) valueIn(data map[string]any, at plugins.SecretPlace) (plugins.Se
 		}
 		return plugins.SecretValue{Value: []byte(value), Version: uint64(version)}, nil
 	}
-	return plugins.SecretValue{}, s.fail(api.CodeInvalid, "has no text in field %s at %s", at.Field, at.Path).Allow("a text; numbers in quotes")
+	return plugins.SecretValue{}, s.fail(api.CodeInvalid, "has a non-string value in field %s at %s", at.Field, at.Path).
+		Allow("a string; quote numbers")
 }
 
 // Version implements plugins.SecretStore.
@@ -172,7 +175,7 @@ func (s *Store) ask(ctx context.Context, path string, body map[string]any) (map[
 	within, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
 	if err := take(within, s.calls); err != nil {
-		return nil, s.fail(api.CodeUnavailable, "has not answered those who asked before")
+		return nil, s.fail(api.CodeUnavailable, "is still busy with earlier requests")
 	}
 	defer func() { <-s.calls }()
 	probe, err := s.breaker.begin(s.now(), s)
@@ -211,7 +214,7 @@ func (s *Store) call(ctx context.Context, path string, body map[string]any) (map
 		return nil, s.problem(err)
 	}
 	if answer == nil || answer.Data == nil {
-		return nil, s.fail(api.CodeNotFound, "has nothing there")
+		return nil, s.fail(api.CodeNotFound, "has no secret at that path")
 	}
 	return answer.Data, nil
 }

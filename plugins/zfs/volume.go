@@ -193,7 +193,7 @@ func (s *Storage) GrowVolume(ctx context.Context, spec plugins.PoolSpec, id stri
 		return plugins.Stored{}, err
 	}
 	if err := p.resize(ctx, volumePrefix+id, sizeBytes); err != nil {
-		return plugins.Stored{}, fmt.Errorf("grow volume %s: %w", id, err)
+		return plugins.Stored{}, fmt.Errorf("resize volume %s: %w", id, err)
 	}
 	return p.usable(ctx, api.KindVolume, id)
 }

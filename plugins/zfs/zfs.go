@@ -91,7 +91,7 @@ type pool struct {
 
 func (s *Storage) open(spec plugins.PoolSpec) (*pool, error) {
 	if spec.ZFS == nil {
-		return nil, api.Invalid("zfs", "is missing").Allow("a block with dataset").On(api.KindPool, spec.Name)
+		return nil, api.Invalid("zfs", "is required").Allow("a block with dataset").On(api.KindPool, spec.Name)
 	}
 	if err := spec.ZFS.Check(); err != nil {
 		return nil, err.On(api.KindPool, spec.Name)

@@ -41,7 +41,7 @@ func (c Config) run(ctx context.Context, l control.Leader) error {
 				view = c.State.Read()
 				for _, e := range rules.Evaluate(ctx, view, l.Now(view)) {
 					if _, err := l.Propose(ctx, e); err != nil && ctx.Err() == nil && api.CodeOf(err) != api.CodeConflict {
-						l.Log().Warn("alerts were not updated", "error", err)
+						l.Log().Warn("cannot update alerts", "error", err)
 					}
 				}
 			}

@@ -44,7 +44,7 @@ func (p *pass) observe(ctx context.Context, event string) (out observations) {
 		for s := range fsm.JobStates.All(p.view) {
 			if api.RunWentWrong(s.LastResult) {
 				key := api.Key(s.Tenant, s.Name)
-				out.add(analysis.Active, api.KindJob, key, "the last run of job %s ended as %s", key, s.LastResult)
+				out.add(analysis.Active, api.KindJob, key, "the last run of job %s ended with result %s", key, s.LastResult)
 			}
 		}
 	case api.EventBackupFailed, api.EventBackupOverdue:
@@ -96,7 +96,7 @@ func (p *pass) vms(out *observations) {
 		case states[i.Owner] != analysis.Clear: // the alert of its node covers it
 			out.add(analysis.Unchanged, api.KindVM, key, "")
 		case i.State != api.InstanceRunning:
-			if o := out.add(analysis.Active, api.KindVM, key, "vm %s should be running and is %s", key, i.State); i.Reason != "" {
+			if o := out.add(analysis.Active, api.KindVM, key, "vm %s should be running but is %s", key, i.State); i.Reason != "" {
 				o.Summary += ": " + i.Reason
 			}
 		}

@@ -17,7 +17,7 @@ func (p *pass) licenses(out *observations, event string) {
 				out.add(analysis.Active, api.KindSoftwareLicense, l.Name, "software license %s: %d units used, %d owned", l.Name, used, l.Owned)
 			}
 		} else if fsm.SoftwareLicenseExpiring(l, now) {
-			out.add(analysis.Active, api.KindSoftwareLicense, l.Name, "the last day of software license %s is %s", l.Name, l.Expires)
+			out.add(analysis.Active, api.KindSoftwareLicense, l.Name, "software license %s is valid through %s", l.Name, l.Expires)
 		}
 	}
 	if event != api.EventLicenseExpiring {

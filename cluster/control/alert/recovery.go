@@ -21,7 +21,7 @@ func (p *pass) recoveryPlans(out *observations, event string) {
 		case event == api.EventRPOMissed && lag > plan.RPOLimit():
 			text := "it has no recovery point"
 			if point := recovery.Newest(rep); point != nil {
-				text = "its newest point is from " + timeText(point.Time)
+				text = "its newest recovery point is from " + timeText(point.Time)
 			}
 			add(analysis.Active, append([]string{"the RPO of " + api.TimeSpan(plan.RPOLimit()) + " is missed", text}, recovery.Errors(rep)...)...)
 		case event == api.EventFailoverFailed && run.Running():

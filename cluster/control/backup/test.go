@@ -63,9 +63,9 @@ func (c Config) look(ctx context.Context, t *api.Task) (percent int, step string
 	case fsm.Restoring(view, vm):
 		return 10, "restoring the disks", 0, nil
 	case i.State == api.InstanceFailed || i.Restarts > 0:
-		return 0, "", 0, api.Errorf(api.CodeConflict, "the guest failed: %s", i.Reason)
+		return 0, "", 0, api.Errorf(api.CodeConflict, "the VM failed: %s", i.Reason)
 	case i.State != api.InstanceRunning:
-		return 70, "starting the guest: " + i.State, bootMax, nil
+		return 70, "starting the VM: " + i.State, bootMax, nil
 	case !b.Quiesced:
 		return 100, "restored and started; the boot is unconfirmed, because no guest agent answered during the backup", 0, nil
 	}

@@ -30,7 +30,7 @@ func New(metrics series.Querier) control.Service {
 				return err
 			})
 			if err != nil && ctx.Err() == nil {
-				l.Log().Warn("baselines were not updated", "error", err)
+				l.Log().Warn("cannot update baselines", "error", err)
 			}
 		}
 		return nil

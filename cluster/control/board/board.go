@@ -114,7 +114,7 @@ func (c loop) askBoard(ctx context.Context, view *fsm.View, node string, args ap
 		if off {
 			_, err := c.Propose(ctx, fsm.ConfirmOffNode.Entry(fsm.NodeConfirmOff{Node: node, Epoch: args.Epoch, Seq: args.Seq, Task: last.Name}))
 			if err == nil {
-				c.Log().Warn("node is off, as its board says: its VMs are placed anew", "node", node, "epoch", args.Epoch, "task", last.Name)
+				c.Log().Warn("BMC confirms that the node is off; failing over its VMs", "node", node, "epoch", args.Epoch, "task", last.Name)
 			}
 			return
 		}
@@ -140,12 +140,12 @@ func lastAsked(view *fsm.View, node string) (last *api.Task, args api.BoardArgs)
 func (c loop) submitBoard(ctx context.Context, view *fsm.View, node string, args api.BoardArgs) {
 	raw, err := json.Marshal(args)
 	if err != nil {
-		c.Log().Error("arguments not encoded", "error", err)
+		c.Log().Error("cannot encode task arguments", "error", err)
 		return
 	}
 	e := fsm.SubmitTask.Entry(fsm.TaskSubmit{Name: "power-" + strings.ToLower(rand.Text()), Verb: api.TaskPower, Kind: api.KindNode, Object: node, Args: raw})
 	if out, err := c.Propose(ctx, e); err != nil && out.Err == nil {
-		c.Log().Warn("management board not asked", "node", node, "error", err)
+		c.Log().Warn("cannot submit BMC task", "node", node, "error", err)
 	}
 }
 

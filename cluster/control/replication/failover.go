@@ -49,7 +49,7 @@ func (l *look) drive(rep *api.Replication, plan *api.RecoveryPlan) {
 	base := fsm.FailoverAdvance{PlanKey: about(rep), Failover: run.Name, Seq: run.Seq}
 	if run.Driver() != fsm.ClusterID(l.view) {
 		if run.Seq == 1 && s.age > patience {
-			base.Error = "region " + fsm.RegionName(l.view, run.Driver()) + " has not taken on the request; it is busy or unreachable"
+			base.Error = "region " + fsm.RegionName(l.view, run.Driver()) + " has not accepted the request; it is busy or unreachable"
 			l.start(name, base, idle, func(ctx context.Context) error { return l.commit(ctx, fsm.AdvanceFailover.Entry(base)) })
 		}
 		return
@@ -94,7 +94,7 @@ func (s step) check(ctx context.Context) fsm.FailoverAdvance {
 		return s.started(ctx)
 	case api.PhaseHook:
 		if err := s.callHook(ctx); err != nil {
-			return fsm.FailoverAdvance{Failure: "the VMs run, but the hook failed: " + err.Error()}
+			return fsm.FailoverAdvance{Failure: "the VMs are running, but the webhook failed: " + err.Error()}
 		}
 	case api.PhaseClean:
 		if s.rep.Clones != nil {
@@ -102,7 +102,7 @@ func (s step) check(ctx context.Context) fsm.FailoverAdvance {
 				s.takeScreenshots(ctx)
 			}
 			if err := s.commit(ctx, fsm.RemoveClones.Entry(about(s.rep))); err != nil {
-				return fsm.FailoverAdvance{Failure: "the clones were not removed yet: " + err.Error()}
+				return fsm.FailoverAdvance{Failure: "the clones have not been removed yet: " + err.Error()}
 			}
 			return waitFor("")
 		}

@@ -37,7 +37,7 @@ func (s *Service) fit(region string, in fsm.Arrivals) (out api.FailoverPreview) 
 		if !on {
 			p.Power = api.PowerOff
 		} else if p.Node == "" {
-			out.Problem = cmp.Or(out.Problem, "no room for vm "+vm.Name+": "+decision.Summary)
+			out.Problem = cmp.Or(out.Problem, "no capacity for vm "+vm.Name+": "+decision.Summary)
 		}
 		for _, d := range vm.Disks {
 			p.Pools = append(p.Pools, fsm.Volumes.Get(view, api.Key(vm.Tenant, d.Volume)).Pool)
@@ -226,8 +226,9 @@ func (s *Service) previewTo(ctx context.Context, view *fsm.View, rep *api.Replic
 		ctx, cancel := context.WithTimeout(ctx, askLimit)
 		defer cancel()
 		if err := persist(ctx, askLimit/4, func() error { return s.call(ctx, rep.OwnerRegion, ServiceClaims, Claims{}, &Claims{}) }); err != nil {
-			return p, api.Errorf(api.CodeConflict, "its owner, region %s, does not answer: %v", rep.OwnerRegion, api.AsError(err).Message).
-				On(api.KindRecoveryPlan, q.Plan).Do("if that region is down, repeat with --force; the VMs run twice if it is only cut off")
+			return p, api.Errorf(api.CodeConflict, "its owner, region %s, is not responding: %v", rep.OwnerRegion, api.AsError(err).Message).
+				On(api.KindRecoveryPlan, q.Plan).
+				Do("if that region is down, retry with --force; if it is only disconnected, the VMs will run in both regions")
 		}
 		if p.VMs = []api.PreviewedVM{}; rep.Point(0) != nil { // the failover sends a point, and checks it before it stops anything
 			p = s.fitPoint(view, rep, 0)

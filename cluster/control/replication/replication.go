@@ -87,7 +87,7 @@ func (s *Service) call(ctx context.Context, region, service string, in, out any)
 // Storable refuses what a peer has sent if it cannot be encoded again, like a time with an offset of 24 hours.
 func Storable(decoded any) error {
 	if _, err := json.Marshal(decoded); err != nil {
-		return api.Invalid("argument", "is not understood: %v", err)
+		return api.Invalid("argument", "cannot be parsed: %v", err)
 	}
 	return nil
 }

@@ -140,7 +140,7 @@ func (l *look) retire(rep *api.Replication) {
 		saved = false
 		newest := append(fsm.BackupsOf(l.view, vm.Tenant, vm.ID), &api.Backup{})[0]
 		if liveInstance(l.view, vm) == nil && l.now.Sub(vm.ModifiedAt) > patience {
-			failure = fmt.Sprintf("vm %s has no running node to save its disks; delete the VM to go on without them", vm.Name)
+			failure = fmt.Sprintf("vm %s has no running node to save its disks; delete the VM to continue without them", vm.Name)
 		} else if newest.State == api.BackupFailed && newest.Created > rep.Since {
 			failure = fmt.Sprintf("the disks of vm %s were not saved: %s", vm.Name, newest.Reason)
 		}

@@ -44,14 +44,15 @@ func (c Config) tellHook(ctx context.Context, task *api.Task, _ func(int, string
 	}
 	var args api.HookArgs
 	if err := json.Unmarshal(task.Args, &args); err != nil {
-		return api.Invalid("args", "make no sense")
+		return api.Invalid("args", "cannot be parsed")
 	}
 	key, err := c.Secret(ctx, task, api.Key(hook.Tenant, hook.SignWith))
 	if err != nil {
 		return err
 	}
 	if len(key) < api.HookSecretValueMin {
-		return api.Invalid("sign_with", "has a value of %d bytes", len(key)).Allow("at least %d", api.HookSecretValueMin).Do("make one: debvisor secret rotate %s", api.WrittenSecret(hook.SignWith))
+		return api.Invalid("sign_with", "has a value of %d bytes", len(key)).Allow("at least %d", api.HookSecretValueMin).
+			Do("generate one: debvisor secret rotate %s", api.WrittenSecret(hook.SignWith))
 	}
 	body, err := json.Marshal(hookMessage{ID: task.Name, Event: "secret.rotated", Time: task.CreatedAt, Hook: hook.Name, Tenant: hook.Tenant,
 		Secret: api.WrittenSecret(args.Secret), Version: args.Version})

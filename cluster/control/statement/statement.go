@@ -26,7 +26,7 @@ func New() control.Service {
 				}
 			}
 			if err != nil && ctx.Err() == nil {
-				l.Log().Warn("a metered month was not closed", "error", err)
+				l.Log().Warn("cannot close billing month", "error", err)
 			}
 		}
 		return nil

@@ -245,22 +245,23 @@ func (s *Service) standBy(ctx context.Context, view *fsm.View, rep *api.Replicat
 	}
 	switch step {
 	case ownership.Refused:
-		return "the owner is unreachable from this region, but the witness still hears it", time.Second, nil
+		return "the owner is unreachable from this region, but the witness can still reach it", time.Second, nil
 	case ownership.TooOld:
 		return fmt.Sprintf("the newest recovery point would lose more than max_loss (%s)%s", spec.LossLimit(), force), ownership.Renew, nil
 	case ownership.RevokeOwn:
 		err = s.config.Propose(ctx, fsm.RevokePlan.Entry(termOf(in)))
 	case ownership.Waiting:
-		note = fmt.Sprintf("region %s is unreachable; this region takes over after %s, when its leases have ended", rep.OwnerRegion,
+		note = fmt.Sprintf("region %s is unreachable; this region takes over after %s, when its leases have expired", rep.OwnerRegion,
 			ownership.Wait)
 	case ownership.Reissue:
 		err = s.config.Propose(ctx, fsm.ReissuePlan.Entry(termOf(in)))
 	case ownership.TakeOver:
 		if run != nil && run.Mode == api.FailoverAutomatic && run.Term == rep.Ownership.Term {
-			return "failover " + run.Name + " failed and is not repeated" + force, 0, nil
+			return "failover " + run.Name + " failed and will not be retried" + force, 0, nil
 		}
 		err = s.config.Propose(ctx, fsm.BeginFailover.Entry(fsm.FailoverRequest{PlanKey: fsm.PlanKey{Plan: in.Plan}, Mode: api.FailoverAutomatic,
-			To: fsm.RegionName(view, fsm.ClusterID(view)), Term: rep.Ownership.Term, Reason: "the standby and the witness lost the owner"}))
+			To: fsm.RegionName(view, fsm.ClusterID(view)), Term: rep.Ownership.Term,
+			Reason: "the owner is unreachable from both the standby and the witness"}))
 	}
 	return note, 0, err
 }

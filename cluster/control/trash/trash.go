@@ -23,7 +23,7 @@ func New() control.Service {
 				continue
 			}
 			if _, err := l.Propose(ctx, fsm.ExpireTrash.Entry(fsm.TrashPurge{Items: keys})); err != nil && ctx.Err() == nil {
-				l.Log().Warn("expired trash was not purged", "error", err)
+				l.Log().Warn("cannot purge expired trash", "error", err)
 			}
 		}
 		return nil

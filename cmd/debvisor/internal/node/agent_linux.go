@@ -266,7 +266,7 @@ func (n *node) announce(ctx context.Context) {
 	}
 	n.logger.Info("ready", "node", n.server.Self().Name, "address", n.server.Self().Address, "cluster", n.server.ClusterID())
 	if err := notifySystemd(n.process.Env, "READY=1"); err != nil {
-		n.logger.Warn("the service manager was not told", "error", err)
+		n.logger.Warn("cannot notify systemd", "error", err)
 	}
 }
 

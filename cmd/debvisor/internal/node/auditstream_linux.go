@@ -20,7 +20,7 @@ import (
 // node, by their names. Without a node no file is read.
 func (c *Config) auditSinks(node string, log hclog.Logger, guarded outbound.Config) (map[string]audit.Sink, error) {
 	if n := len(c.AuditStreams); n > audit.StreamsMax {
-		return nil, api.Invalid("audit_stream", "there are %d", n).Allow("at most %d", audit.StreamsMax)
+		return nil, api.Invalid("audit_stream", "has %d blocks", n).Allow("at most %d", audit.StreamsMax)
 	}
 	out := map[string]audit.Sink{}
 	for _, s := range c.AuditStreams {
@@ -28,7 +28,7 @@ func (c *Config) auditSinks(node string, log hclog.Logger, guarded outbound.Conf
 			return nil, err
 		}
 		if out[s.Name] != nil {
-			return nil, api.Invalid("audit_stream", "%q is there twice", s.Name).Allow("names that differ")
+			return nil, api.Invalid("audit_stream", "duplicate name %q", s.Name).Allow("unique names")
 		}
 		sink, err := s.sink(node, log, guarded)
 		if err != nil {
@@ -41,17 +41,17 @@ func (c *Config) auditSinks(node string, log hclog.Logger, guarded outbound.Conf
 
 func (s *auditStream) sink(node string, log hclog.Logger, guarded outbound.Config) (audit.Sink, error) {
 	if s.Form != "otlp" && s.Headers != "" {
-		return nil, api.Invalid("audit_stream.headers", "is %q", s.Headers).Allow("nothing: only a collector of OpenTelemetry gets headers")
+		return nil, api.Invalid("audit_stream.headers", "invalid value %q", s.Headers).Allow("headers only on an otlp stream")
 	}
 	switch s.Form {
 	case "file":
 		if !filepath.IsAbs(s.Path) || s.Address != "" || s.CA != "" {
-			return nil, api.Invalid("audit_stream.path", "is %q", s.Path).Allow("an absolute path, and nothing else for a file")
+			return nil, api.Invalid("audit_stream.path", "invalid value %q", s.Path).Allow("an absolute path; a file stream has no address or ca")
 		}
 		return audit.NewFileSink(s.Path), nil
 	case "syslog", "otlp":
 		if s.Path != "" {
-			return nil, api.Invalid("audit_stream.path", "is %q", s.Path).Allow("nothing: %s has an address", s.Form)
+			return nil, api.Invalid("audit_stream.path", "invalid value %q", s.Path).Allow("no path; a %s stream uses address", s.Form)
 		}
 		roots, err := s.roots(node)
 		if err != nil {
@@ -65,7 +65,7 @@ func (s *auditStream) sink(node string, log hclog.Logger, guarded outbound.Confi
 		}
 		return s.collector(node, outbound.New(guarded), log)
 	}
-	return nil, api.Invalid("audit_stream", "is a %q%s", s.Form, phrase.DidYouMean(s.Form, []string{"file", "syslog", "otlp"})).
+	return nil, api.Invalid("audit_stream", "unknown type %q%s", s.Form, phrase.DidYouMean(s.Form, []string{"file", "syslog", "otlp"})).
 		Allow("file, syslog, otlp")
 }
 
@@ -88,7 +88,7 @@ func readRoots(field, file string) (*x509.CertPool, error) {
 	}
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM(text) {
-		return nil, api.Invalid(field, "%s holds no certificate", file).Allow("a file with certificates, PEM")
+		return nil, api.Invalid(field, "%s contains no certificate", file).Allow("a PEM file with certificates")
 	}
 	return roots, nil
 }
@@ -109,7 +109,7 @@ func readHeaders(field, file string) (http.Header, error) {
 	for n, line := range strings.Split(strings.TrimSpace(string(text)), "\n") {
 		name, value, ok := strings.Cut(line, ":")
 		if value = strings.TrimSpace(value); !ok || !httpguts.ValidHeaderFieldName(name) || !httpguts.ValidHeaderFieldValue(value) {
-			return nil, api.Invalid(field, "line %d of %s is no header", n+1, file).Allow("NAME: VALUE")
+			return nil, api.Invalid(field, "line %d of %s is not a valid header", n+1, file).Allow("NAME: VALUE")
 		}
 		header.Add(name, value)
 	}
@@ -127,7 +127,7 @@ func (s *auditStream) collector(node string, client *http.Client, log hclog.Logg
 		}
 	}
 	return audit.NewOTLPSink(audit.OTLPConfig{URL: s.Address, Host: node, Header: header, Client: client, Dropped: func(count int64, why string) {
-		log.Error("the collector did not take records of the journal", "stream", s.Name, "count", count, "reason", why)
+		log.Error("the collector rejected audit log records", "stream", s.Name, "count", count, "reason", why)
 	}})
 }
 

@@ -39,7 +39,7 @@ func (n *node) connectBoard(row *api.Board, password func(context.Context) ([]by
 	if row.CA != "" {
 		config.Roots = x509.NewCertPool()
 		if !config.Roots.AppendCertsFromPEM([]byte(row.CA)) {
-			return nil, api.Errorf(api.CodeInvalid, "has no certificate in ca").On(api.KindBoard, row.Name)
+			return nil, api.Errorf(api.CodeInvalid, "its ca contains no certificate").On(api.KindBoard, row.Name)
 		}
 	}
 	return redfish.New(redfish.Config{At: row.At(), User: row.User, System: row.System, Client: outbound.New(config), Password: password}), nil

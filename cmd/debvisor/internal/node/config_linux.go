@@ -162,20 +162,20 @@ func lowerFirst(s string) string {
 // Validate checks what the file and the flags say together.
 func (c *Config) Validate() error {
 	if !filepath.IsAbs(c.DataDir) {
-		return api.Invalid("data_dir", "is %q", c.DataDir).Allow("an absolute directory")
+		return api.Invalid("data_dir", "invalid value %q", c.DataDir).Allow("an absolute directory path")
 	}
 	if c.HostRoot != "" && !filepath.IsAbs(c.HostRoot) {
-		return api.Invalid("host_root", "is %q", c.HostRoot).Allow("an absolute directory")
+		return api.Invalid("host_root", "invalid value %q", c.HostRoot).Allow("an absolute directory path")
 	}
 	if c.AuditArchive != "" && !filepath.IsAbs(c.AuditArchive) {
-		return api.Invalid("audit_archive", "is %q", c.AuditArchive).Allow("an absolute directory")
+		return api.Invalid("audit_archive", "invalid value %q", c.AuditArchive).Allow("an absolute directory path")
 	}
 	if c.Credentials != "" && !filepath.IsAbs(c.Credentials) {
-		return api.Invalid("credentials", "is %q", c.Credentials).Allow("an absolute directory")
+		return api.Invalid("credentials", "invalid value %q", c.Credentials).Allow("an absolute directory path")
 	}
 	for field, address := range map[string]string{"listen": c.Listen, "advertise": c.Advertise} {
 		if _, _, err := net.SplitHostPort(address); err != nil && address != "" {
-			return api.Invalid(field, "is %q", address).Allow("host:port, as 10.0.0.1:7443")
+			return api.Invalid(field, "invalid value %q", address).Allow("host:port, e.g. 10.0.0.1:7443")
 		}
 	}
 	for _, f := range []struct {
@@ -190,20 +190,21 @@ func (c *Config) Validate() error {
 		{"timing", c.Timing, []string{timingFast, timingSlow}},
 	} {
 		if !slices.Contains(f.allowed, f.value) {
-			return api.Invalid(f.field, "is %q%s", f.value, phrase.DidYouMean(f.value, f.allowed)).Allow("%s", strings.Join(f.allowed, ", "))
+			return api.Invalid(f.field, "invalid value %q%s", f.value, phrase.DidYouMean(f.value, f.allowed)).
+				Allow("%s", strings.Join(f.allowed, ", "))
 		}
 	}
 	if err := errors.Join(c.settleRunDir(), c.Watchdog.validate(), c.Seal.validate(), c.PKI.validate(), c.Raft.into(&cluster.Config{}), c.checkTimes()); err != nil {
 		return err
 	}
 	if c.Watchdog != nil && c.Hypervisor == HypervisorSim {
-		return api.Invalid("watchdog", "is for real guests").Allow(`watchdog = "3s" in the block sim`)
+		return api.Invalid("watchdog", "cannot be used with the simulated hypervisor").Allow(`watchdog = "3s" in the sim block`)
 	}
 	if (c.TLSCert == "") != (c.TLSKey == "") {
-		return api.Invalid("tls_cert", "and tls_key go together, and one of them is missing").Allow("both, or neither")
+		return api.Invalid("tls_cert", "must be set together with tls_key").Allow("both, or neither")
 	}
 	if c.Share < 0 || c.Share > shareMax {
-		return api.Invalid("share", "is %d", c.Share).Allow("0 (the machine is this node's alone) to %d", shareMax)
+		return api.Invalid("share", "invalid value %d", c.Share).Allow("0 (the host is dedicated to this node) to %d", shareMax)
 	}
 	if _, err := outbound.ParseAllow(c.OutboundAllow); err != nil {
 		return err
@@ -241,14 +242,14 @@ func (c *Config) machine() (simulated, error) {
 		to           *time.Duration
 	}{{"sim.boot_time", c.Sim.BootTime, &s.bootTime}, {"sim.copy_time", c.Sim.CopyTime, &s.copyTime}} {
 		if *f.to, err = time.ParseDuration(cmp.Or(f.value, "0s")); err != nil || *f.to < 0 {
-			return simulated{}, api.Invalid(f.field, "is %q", f.value).Allow(`a duration, as "2s"`)
+			return simulated{}, api.Invalid(f.field, "invalid value %q", f.value).Allow(`a duration, e.g. "2s"`)
 		}
 	}
 	if s.watchdog, err = c.Sim.watchdogTimeout(); err != nil {
 		return simulated{}, err
 	}
 	if c.Sim.Beats != "" && !filepath.IsAbs(c.Sim.Beats) {
-		return simulated{}, api.Invalid("sim.beats", "is %q", c.Sim.Beats).Allow("an absolute directory")
+		return simulated{}, api.Invalid("sim.beats", "invalid value %q", c.Sim.Beats).Allow("an absolute directory path")
 	}
 	return s, nil
 }

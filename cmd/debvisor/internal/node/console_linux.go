@@ -61,7 +61,7 @@ func (c consoles) Screenshot(ctx context.Context, vm *api.VM, instance *api.Inst
 		err = io.ErrShortBuffer
 	}
 	if err != nil {
-		return nil, api.Errorf(api.CodeUnavailable, "the picture did not come from node %s: %v", instance.Owner, err).Do("try again")
+		return nil, api.Errorf(api.CodeUnavailable, "cannot get the screenshot from node %s: %v", instance.Owner, err).Do("retry")
 	}
 	return picture, nil
 }
@@ -81,7 +81,7 @@ func (n *node) reply(answer any) func(context.Context, net.Conn) {
 	return func(_ context.Context, conn net.Conn) {
 		_ = conn.SetWriteDeadline(time.Now().Add(guestAnswerWait))
 		if err := tunnel.WriteJSONLine(conn, answer); err != nil {
-			n.logger.Debug("an answer was not taken", "remote", conn.RemoteAddr(), "error", err)
+			n.logger.Debug("cannot send response", "remote", conn.RemoteAddr(), "error", err)
 		}
 	}
 }
@@ -93,14 +93,14 @@ func (n *node) openConsole(ctx context.Context, in consoleRequest) (io.ReadWrite
 	case api.ConsoleVNC:
 		return n.agent.Display(ctx, in.VM)
 	}
-	return nil, api.Invalid("kind", "is %.64q", in.Kind).Allow("%s, %s", api.ConsoleSerial, api.ConsoleVNC)
+	return nil, api.Invalid("kind", "invalid value %.64q", in.Kind).Allow("%s, %s", api.ConsoleSerial, api.ConsoleVNC)
 }
 
 // serveConsole is the tunnel service that opens a console for another node.
 func (n *node) serveConsole(ctx context.Context, _ string, argument json.RawMessage) (func(context.Context, net.Conn), error) {
 	var in consoleRequest
 	if err := json.Unmarshal(argument, &in); err != nil {
-		return nil, api.Invalid("argument", "is no console request")
+		return nil, api.Invalid("argument", "is not a valid console request")
 	}
 	console, err := n.openConsole(ctx, in)
 	if err != nil {
@@ -113,7 +113,7 @@ func (n *node) serveConsole(ctx context.Context, _ string, argument json.RawMess
 func (n *node) serveScreenshot(ctx context.Context, _ string, argument json.RawMessage) (func(context.Context, net.Conn), error) {
 	var id string
 	if err := json.Unmarshal(argument, &id); err != nil {
-		return nil, api.Invalid("argument", "is no VM")
+		return nil, api.Invalid("argument", "is not a valid VM ID")
 	}
 	picture, err := n.agent.Screenshot(ctx, id)
 	if err != nil {
@@ -121,7 +121,7 @@ func (n *node) serveScreenshot(ctx context.Context, _ string, argument json.RawM
 	}
 	return func(_ context.Context, conn net.Conn) {
 		if err := tunnel.SendPieces(conn, bytes.NewReader(picture)); err != nil {
-			n.logger.Debug("a picture was not taken", "vm", id, "error", err)
+			n.logger.Debug("cannot send screenshot", "vm", id, "error", err)
 		}
 	}, nil
 }
@@ -130,7 +130,7 @@ func (n *node) serveScreenshot(ctx context.Context, _ string, argument json.RawM
 func (n *node) serveLog(ctx context.Context, _ string, argument json.RawMessage) (func(context.Context, net.Conn), error) {
 	var in logRequest
 	if err := json.Unmarshal(argument, &in); err != nil {
-		return nil, api.Invalid("argument", "is no log request")
+		return nil, api.Invalid("argument", "is not a valid log request")
 	}
 	log, err := n.agent.ConsoleLog(ctx, in.VM, in.LogQuery)
 	if err != nil {
@@ -150,7 +150,7 @@ func (n *node) redeemTicket(ctx context.Context, node string, claim httpd.Ticket
 func (n *node) serveTicket(_ context.Context, peerID string, argument json.RawMessage) (func(context.Context, net.Conn), error) {
 	var claim httpd.TicketClaim
 	if err := json.Unmarshal(argument, &claim); err != nil {
-		return nil, api.Invalid("argument", "is no ticket")
+		return nil, api.Invalid("argument", "is not a valid ticket")
 	}
 	grant, err := n.api.RedeemTicket(claim, n.server.Member(peerID).Voter)
 	if err != nil {

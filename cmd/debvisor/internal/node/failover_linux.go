@@ -30,7 +30,7 @@ func (c *Config) Times() (t timing.Times, profile string, err error) {
 	profile = cmp.Or(f.Profile, timing.ProfileDefault)
 	t, ok := timing.Profile(profile)
 	if !ok {
-		return t, "", api.Invalid("failover.profile", "is %q%s", profile, phrase.DidYouMean(profile, timing.Profiles())).
+		return t, "", api.Invalid("failover.profile", "invalid value %q%s", profile, phrase.DidYouMean(profile, timing.Profiles())).
 			Allow("%s", strings.Join(timing.Profiles(), ", "))
 	}
 	t.LeaderChange = timing.LeaderChangeFast
@@ -45,7 +45,7 @@ func (c *Config) Times() (t timing.Times, profile string, err error) {
 			continue
 		}
 		if *own.into, err = time.ParseDuration(own.text); err != nil {
-			return t, "", api.Invalid("failover."+own.field, "is %q", own.text).Allow(`a duration, as "5s"`)
+			return t, "", api.Invalid("failover."+own.field, "invalid value %q", own.text).Allow(`a duration, e.g. "5s"`)
 		}
 		profile = ""
 	}
@@ -66,8 +66,8 @@ func (c *Config) checkTimes() error {
 	t, _, err := c.Times()
 	watched := c.Watchdog != nil || c.Sim != nil && c.Sim.Watchdog != ""
 	if err == nil && c.Timing == timingSlow && watched && t.Warning() != "" {
-		return api.Invalid("timing", "is slow, and VMs under a lease would stand still at each change of the leader").
-			Allow("fast, or no watchdog, or a lease above %s in the block failover", t.LeaseMin())
+		return api.Invalid("timing", "is slow, which would freeze VMs with lease-based HA at every leader change").
+			Allow("fast, no watchdog, or a lease above %s in the failover block", t.LeaseMin())
 	}
 	return err
 }

@@ -50,7 +50,7 @@ func (f *fates) of(view *fsm.View, q httpd.FateQuery) ([]api.Fate, error) {
 	if len(q.Lost) > 0 {
 		for _, name := range q.Lost {
 			if fsm.Nodes.Get(view, name) == nil {
-				return nil, api.Errorf(api.CodeNotFound, "is not a member").On(api.KindNode, name)
+				return nil, api.Errorf(api.CodeNotFound, "is not a cluster member").On(api.KindNode, name)
 			}
 		}
 		f.begin(view) // a rehearsal is worth a picture of now
@@ -63,7 +63,7 @@ func (f *fates) of(view *fsm.View, q httpd.FateQuery) ([]api.Fate, error) {
 		return f.ofOne(view, q.VM), nil
 	}
 	if work := fsm.Instances.Len(view) * fsm.Nodes.Len(view); work > place.SurviveWorkMax {
-		return nil, api.Errorf(api.CodeLimit, "there are too many VMs and nodes to judge all at once").Do("name one VM")
+		return nil, api.Errorf(api.CodeLimit, "too many VMs and nodes to simulate failover for all of them at once").Do("specify a single VM")
 	}
 	var all []api.Fate
 	for n := range fsm.Nodes.All(view) {

@@ -69,7 +69,7 @@ func (n *node) Adoption(ctx context.Context, args api.AdoptArgs) (api.Adoption, 
 func (n *node) serveAdoption(ctx context.Context, _ string, argument json.RawMessage) (func(context.Context, net.Conn), error) {
 	var args api.AdoptArgs
 	if err := json.Unmarshal(argument, &args); err != nil {
-		return nil, api.Invalid("argument", "is not understood: %v", err)
+		return nil, api.Invalid("argument", "cannot be parsed: %v", err)
 	}
 	if err := args.Validate(); err != nil {
 		return nil, err

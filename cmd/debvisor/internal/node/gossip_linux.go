@@ -36,9 +36,9 @@ func (g *gossiper) run(ctx context.Context) error {
 	defer ticker.Stop()
 	for {
 		if err := g.round(ctx); err != nil && ctx.Err() == nil {
-			level, what := hclog.Warn, "gossip goes on with the keys that it has"
+			level, what := hclog.Warn, "cannot update gossip keys; keeping the current ones"
 			if g.now.Load() == nil {
-				what = "gossip does not start yet"
+				what = "cannot start gossip yet"
 				if api.CodeOf(err) == api.CodeNoLeader {
 					level = hclog.Debug // Raft says the same, louder
 				}
@@ -80,7 +80,7 @@ func (g *gossiper) round(ctx context.Context) error {
 		}
 	}
 	if _, err := running.Join(missing); err != nil {
-		g.logger.Debug("nobody of the missing answers", "error", err)
+		g.logger.Debug("none of the missing nodes responded", "error", err)
 	}
 	return nil
 }
@@ -140,7 +140,7 @@ func (g *gossiper) suspects(id string) bool {
 // memberReason is why a member does not look healthy from here, or "".
 func (g *gossiper) memberReason(n *api.Node) string {
 	if n.ID != g.server.Self().ID && g.suspects(n.ID) {
-		return "it stopped answering (gossip)"
+		return "it stopped responding (gossip)"
 	}
 	return ""
 }

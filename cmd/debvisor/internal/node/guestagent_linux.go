@@ -46,7 +46,8 @@ func (g guestAgents) Ask(ctx context.Context, vm *api.VM, instance *api.Instance
 		err = json.Unmarshal(raw, &out)
 	}
 	if err != nil {
-		return out, api.Errorf(api.CodeUnknown, "node %s did not say what came of it: %v", instance.Owner, err).Do("look at the guest, then try again")
+		return out, api.Errorf(api.CodeUnknown, "node %s did not report the result: %v", instance.Owner, err).
+			Do("check the guest before you retry")
 	}
 	return out, nil
 }
@@ -55,7 +56,7 @@ func (g guestAgents) Ask(ctx context.Context, vm *api.VM, instance *api.Instance
 func (n *node) serveGuest(ctx context.Context, _ string, argument json.RawMessage) (func(context.Context, net.Conn), error) {
 	var in guestRequest
 	if json.Unmarshal(argument, &in) != nil {
-		return nil, api.Invalid("argument", "is no request to a guest")
+		return nil, api.Invalid("argument", "is not a valid guest agent request")
 	}
 	answer, err := n.agent.AskGuest(ctx, in.VM, in.Request)
 	if err != nil {
@@ -67,7 +68,7 @@ func (n *node) serveGuest(ctx context.Context, _ string, argument json.RawMessag
 	}
 	return func(_ context.Context, conn net.Conn) {
 		if err := tunnel.SendPieces(conn, bytes.NewReader(raw)); err != nil {
-			n.logger.Debug("answer of a guest not sent", "error", err)
+			n.logger.Debug("cannot send guest agent response", "error", err)
 		}
 	}, nil
 }

@@ -56,7 +56,7 @@ func (n *node) readJobLog(ctx context.Context, t *api.JobTarget, offset int64) (
 func (n *node) serveJobLog(_ context.Context, peerID string, argument json.RawMessage) (func(context.Context, net.Conn), error) {
 	var in jobLogRequest
 	if json.Unmarshal(argument, &in) != nil {
-		return nil, api.Invalid("argument", "is no request for a log")
+		return nil, api.Invalid("argument", "is not a valid log request")
 	}
 	if !n.server.Member(peerID).Voter {
 		return nil, api.Errorf(api.CodeUnavailable, "only voters can read logs of other nodes")

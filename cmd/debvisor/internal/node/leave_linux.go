@@ -35,11 +35,11 @@ func (n *node) leave(ctx context.Context) {
 	if !why.leave || ctx.Err() != nil {
 		return
 	}
-	n.logger.Info("leaving: guests are shut down", "all", why.all)
+	n.logger.Info("node is stopping; shutting down VMs", "all", why.all)
 	within, cancel := context.WithTimeout(ctx, leaveTimeout)
 	defer cancel()
 	if err := n.agent.Leave(within, why.all); err != nil {
-		n.logger.Warn("VMs of this node start elsewhere only when its lease has run out", "error", err)
+		n.logger.Warn("this node's VMs can start on other nodes only after its lease expires", "error", err)
 	}
 }
 
@@ -65,7 +65,7 @@ func (n *node) whyStopped(ctx context.Context) stopped {
 	}
 	jobs, err := plugins.RunProgram(ctx, SystemdTimeout, nil, "systemctl", "list-jobs", "--plain", "--no-legend", "--no-pager")
 	if err != nil {
-		n.logger.Warn("systemd does not say why it stops this node: its guests stay, unless on_stop says leave", "error", err)
+		n.logger.Warn("cannot get the stop reason from systemd; VMs keep running unless on_stop is set to leave", "error", err)
 		return stopped{}
 	}
 	return whyByJobs(unitOf(string(raw)), string(jobs))

@@ -43,7 +43,7 @@ func (n *node) serveLocal(ctx context.Context) error {
 	}
 	listener, err := listenLocal(n.config.DataDir)
 	if err != nil {
-		n.logger.Warn("VMs of this node cannot be managed while nobody leads", "error", err)
+		n.logger.Warn("local VM commands will be unavailable while the cluster has no leader", "error", err)
 		return nil
 	}
 	defer os.Remove(filepath.Join(n.config.DataDir, localSocket))
@@ -58,17 +58,17 @@ func (n *node) openLocal(ctx context.Context, _ net.Conn, in tunnel.Request) (fu
 	if in.Service == LocalKey {
 		var name string
 		if err := json.Unmarshal(in.Argument, &name); err != nil {
-			return nil, api.Invalid("argument", "is not understood: %v", err)
+			return nil, api.Invalid("argument", "cannot be parsed: %v", err)
 		}
 		made, err := makeAdminKey(ctx, n.server, name)
 		if err == nil {
-			n.logger.Warn("root of this machine made an admin key", "key", name)
+			n.logger.Warn("local root user created an admin API key", "key", name)
 		}
 		return n.reply(made), err
 	}
 	var vm LocalRequest
 	if err := json.Unmarshal(in.Argument, &vm); err != nil {
-		return nil, api.Invalid("argument", "is not understood: %v", err)
+		return nil, api.Invalid("argument", "cannot be parsed: %v", err)
 	}
 	switch in.Service {
 	case LocalPower:
@@ -77,7 +77,7 @@ func (n *node) openLocal(ctx context.Context, _ net.Conn, in tunnel.Request) (fu
 		console, err := n.agent.LocalConsole(ctx, vm.Tenant, vm.Name, vm.Replay)
 		return func(_ context.Context, conn net.Conn) { tunnel.CopyBoth(conn, console) }, err
 	}
-	return nil, api.Errorf(api.CodeInvalid, "service %.64q is unknown", in.Service).Do("restart the agent: it is older than this command")
+	return nil, api.Errorf(api.CodeInvalid, "unknown service %.64q", in.Service).Do("restart the agent: it is older than this command")
 }
 
 // askPower starts or stops a VM while nobody leads. Without a leader an agent that starts
@@ -87,7 +87,7 @@ func (n *node) askPower(ctx context.Context, vm LocalRequest) error {
 		return err
 	}
 	if err := n.server.Snapshot(ctx); err != nil {
-		n.logger.Warn("should the agent start again before somebody leads, it may not know its newest VMs", "error", err)
+		n.logger.Warn("the agent may not know its newest VMs if it restarts before there is a leader", "error", err)
 	}
 	return nil
 }
@@ -96,20 +96,20 @@ func (n *node) askPower(ctx context.Context, vm LocalRequest) error {
 func listenLocal(dir string) (net.Listener, error) {
 	path := filepath.Join(dir, localSocket)
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("make the agent's socket: %w", err)
+		return nil, fmt.Errorf("create the agent's socket: %w", err)
 	}
 	address, folder, err := SocketIn(dir)
 	if err != nil {
-		return nil, fmt.Errorf("make the agent's socket: %w", err)
+		return nil, fmt.Errorf("create the agent's socket: %w", err)
 	}
 	defer folder.Close()
 	listener, err := net.ListenUnix("unix", address)
 	if err != nil {
-		return nil, fmt.Errorf("make the agent's socket: %w", err)
+		return nil, fmt.Errorf("create the agent's socket: %w", err)
 	}
 	listener.SetUnlinkOnClose(false) // it would look under another name
 	if err := os.Chmod(path, 0o600); err != nil {
-		return nil, errors.Join(fmt.Errorf("make the agent's socket: %w", err), listener.Close())
+		return nil, errors.Join(fmt.Errorf("create the agent's socket: %w", err), listener.Close())
 	}
 	return listener, nil
 }

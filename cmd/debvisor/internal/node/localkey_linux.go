@@ -20,9 +20,10 @@ func makeAdminKey(ctx context.Context, server *cluster.Server, name string) (*ap
 	if !server.IsLeader() {
 		leader, ok := server.Leader()
 		if !ok {
-			return nil, api.Errorf(api.CodeNoLeader, "nobody leads the cluster").Do("bring its voters back first")
+			return nil, api.Errorf(api.CodeNoLeader, "the cluster has no leader").Do("restore quorum first")
 		}
-		return nil, api.Errorf(api.CodeConflict, "node %s leads, and only the leader makes such a key", leader.Name).Do("run the command there, as root")
+		return nil, api.Errorf(api.CodeConflict, "only the leader can create an admin key, and the leader is node %s", leader.Name).
+			Do("run the command as root on that node")
 	}
 	secret, hash := httpd.NewSecret()
 	entry := fsm.CreateKey.Entry(fsm.KeyCreate{Name: name, Hash: hash, Role: api.RoleAdmin,

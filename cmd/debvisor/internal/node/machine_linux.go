@@ -89,7 +89,7 @@ func (n *node) openMachine(services []agent.Service) error {
 		return err
 	}
 	if why := config.Times.Warning(); why != "" && n.config.supervised() {
-		n.logger.Warn("the times of failover are safe, and not calm", "reason", why)
+		n.logger.Warn("failover timings are safe, but a leader change will pause VMs", "reason", why)
 	}
 	config.Sealed, config.OpenStore, config.Credential, config.SecretRead = sealedStore{n.server}, n.openStore, n.storeCredential, n.noteSecret
 	config.Services, config.RegionLease = services, n.askRegionLease
@@ -155,11 +155,11 @@ func (n *node) chooseMachine() (*machine, error) {
 		}
 	}
 	if driver == HypervisorSim {
-		n.logger.Warn("the hypervisor is simulated: no real guest runs on this node")
+		n.logger.Warn("the hypervisor is simulated; this node does not run real VMs")
 		return n.openSimulator()
 	}
 	if err := os.WriteFile(kept, []byte(HypervisorLibvirt), 0o600); err != nil {
-		return nil, fmt.Errorf("keep the hypervisor: %w", err)
+		return nil, fmt.Errorf("record hypervisor type: %w", err)
 	}
 	return n.openLibvirt()
 }
@@ -216,7 +216,7 @@ func (n *node) openLibvirt() (*machine, error) {
 	// QEMU runs as another user and passes through the data directory to its
 	// disks; everything secret in it is readable by this user alone.
 	if err := os.Chmod(n.config.DataDir, 0o711); err != nil { // #nosec G302 -- QEMU, as another user, passes through
-		return nil, fmt.Errorf("let QEMU pass through the data directory: %w", err)
+		return nil, fmt.Errorf("give QEMU access to the data directory: %w", err)
 	}
 	socket := cmp.Or(n.config.LibvirtSocket, libvirt.DefaultSocket)
 	stores, kinds, err := n.openStores()

@@ -57,7 +57,7 @@ func (n *node) nodePower(ctx context.Context, node string) (out cost.NodePower, 
 
 func (g gauges) power(node string, p cost.NodePower) {
 	if p.Watts != nil {
-		g.set("node_power_watts", "Power of this node, from redfish, rapl or an estimate.", *p.Watts, "node", node, "source", p.Source)
+		g.set("node_power_watts", "Power draw of this node, from Redfish, RAPL or an estimate.", *p.Watts, "node", node, "source", p.Source)
 	}
 	if p.Celsius != nil {
 		g.set("node_temperature_celsius", "Temperature of the hottest CPU of this node.", *p.Celsius, "node", node)

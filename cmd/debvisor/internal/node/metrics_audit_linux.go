@@ -7,9 +7,12 @@ import "github.com/prometheus/client_golang/prometheus"
 type auditMetrics struct{ n *node }
 
 func (m *auditMetrics) descs() (accesses, dropped, waiting *prometheus.Desc) {
-	return prometheus.NewDesc("debvisor_audit_accesses_total", "Requests that changed nothing and are kept in the journal, by why.", []string{"why"}, nil),
-		prometheus.NewDesc("debvisor_audit_dropped_total", "Such requests for which there was no room; the journal has their number.", nil, nil),
-		prometheus.NewDesc("debvisor_audit_waiting", "Batches of them that wait on this node, because nothing could be committed.", nil, nil)
+	return prometheus.NewDesc("debvisor_audit_accesses_total",
+			"Denied, unauthenticated and sensitive read requests recorded in the audit log, by reason.", []string{"why"}, nil),
+		prometheus.NewDesc("debvisor_audit_dropped_total", "Access records dropped because the buffer was full; the audit log keeps their count.",
+			nil, nil),
+		prometheus.NewDesc("debvisor_audit_waiting", "Batches of access records queued on this node because they could not be committed.", nil,
+			nil)
 }
 
 // Describe implements prometheus.Collector.

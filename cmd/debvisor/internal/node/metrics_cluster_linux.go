@@ -43,7 +43,7 @@ func (g gauges) each(name, help, label string, counts map[string]int) {
 
 // limit reports how many objects of a kind exceed a limit, and returns how many do not.
 func (g gauges) limit(kind string, objects, most int) int {
-	g.set("metrics_omitted", "Objects that have no series, because there are too many of their kind.", float64(max(0, objects-most)),
+	g.set("metrics_omitted", "Objects omitted from the metrics because there are too many of their kind.", float64(max(0, objects-most)),
 		"kind", kind)
 	return min(objects, most)
 }
@@ -58,11 +58,11 @@ func oneIf(b bool) float64 {
 func (g gauges) cluster(view *fsm.View, status *api.ClusterStatus) {
 	settings := fsm.Settings(view)
 	g.set("cluster_version", "Active cluster version.", float64(view.ClusterVersion()))
-	g.set("pool_warn_ratio", "Share of a pool at which it is filling up.", float64(settings.PoolWarnPercent)/100)
-	g.set("pool_full_ratio", "Share of a pool at which it is nearly full.", float64(settings.PoolFullPercent)/100)
+	g.set("pool_warn_ratio", "Pool usage ratio that triggers the filling-up warning.", float64(settings.PoolWarnPercent)/100)
+	g.set("pool_full_ratio", "Pool usage ratio that triggers the nearly-full warning.", float64(settings.PoolFullPercent)/100)
 	g.set("ha_enabled", "1 unless failover is disarmed.", oneIf(fsm.FailoverOff(view) == ""))
 	if p := status.Protection; p != nil {
-		g.each("ha_vms", "Powered-on VMs, by whether HA protects them, or why it does not.", "protection", map[string]int{
+		g.each("ha_vms", "Powered-on VMs, by HA protection status.", "protection", map[string]int{
 			"protected": p.Protected, "local_disks": p.LocalDisks, "restricted": p.Restricted,
 			"no_fencing": p.VMs - p.Protected - p.LocalDisks - p.Restricted})
 	}
@@ -116,8 +116,9 @@ func (g gauges) vmStates(view *fsm.View, unreachable map[string]bool) {
 	}
 	slices.SortStableFunc(all, func(a, b vmState) int { return cmp.Compare(b.down, a.down) })
 	for _, s := range all[:g.limit(api.KindVM, len(all), metricsVMsMax)] {
-		g.set("vm_state", "1 for the state and the node of a VM.", 1, "tenant", s.vm.Tenant, "vm", s.vm.Name, "node", s.node, "state", s.state)
-		g.set("vm_down", "1 if a VM should be running and is not known to be.", s.down, "tenant", s.vm.Tenant, "vm", s.vm.Name)
+		g.set("vm_state", "Always 1; the labels give the state and node of a VM.", 1, "tenant", s.vm.Tenant, "vm", s.vm.Name, "node", s.node,
+			"state", s.state)
+		g.set("vm_down", "1 if a VM should be running but is not known to be running.", s.down, "tenant", s.vm.Tenant, "vm", s.vm.Name)
 	}
 }
 

@@ -28,7 +28,7 @@ func newCostMetrics(n *node) *costMetrics {
 	desc := func(name, help string) *prometheus.Desc {
 		return prometheus.NewDesc("debvisor_budget_"+name, help, []string{"tenant", "name", "currency"}, nil)
 	}
-	return &costMetrics{n: n, budget: desc("amount", "Monthly amount of a budget."), spent: desc("spent", "Cost in this month so far."),
+	return &costMetrics{n: n, budget: desc("amount", "Monthly amount of a budget."), spent: desc("spent", "Month-to-date cost."),
 		forecast: desc("forecast", "Cost expected at the end of this month."),
 		reached:  desc("reached_percent", "Highest threshold of a budget that the forecast has reached, or 0."),
 		monthly: prometheus.NewDesc("debvisor_cost_monthly", "Cost of a tenant's objects for 720 hours at today's prices.",

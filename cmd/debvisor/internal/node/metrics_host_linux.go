@@ -14,9 +14,10 @@ func (g gauges) host(n *node, view *fsm.View) {
 	name := n.server.Self().Name
 	_, hasLeader := n.server.Leader()
 	_, _, gap := n.server.Journal().Gap()
-	g.set("build_info", "1, with the version of this node.", 1, "node", name, "version", n.process.Version, "goversion", runtime.Version())
+	g.set("build_info", "Always 1; the labels give the version of this node.", 1, "node", name, "version", n.process.Version, "goversion",
+		runtime.Version())
 	g.set("raft_has_leader", "1 while this node knows a leader.", oneIf(hasLeader))
-	g.set("journal_healthy", "1 while this node's audit log is written and has no gap.", oneIf(!gap && n.server.Journal().Healthy() == nil))
+	g.set("journal_healthy", "1 while this node's audit log is writable and has no gaps.", oneIf(!gap && n.server.Journal().Healthy() == nil))
 	if n.agent == nil || n.machine == nil {
 		return
 	}
@@ -62,7 +63,7 @@ func (g gauges) pools(view *fsm.View, node string, usage map[string]api.PoolUsag
 		if pool.SeenByAll() {
 			labels[len(labels)-1] = ""
 		}
-		g.set("pool_size_bytes", "Size of a pool. A shared pool has no node.", float64(u.TotalBytes), labels...)
-		g.set("pool_used_bytes", "Used space of a pool. A shared pool has no node.", float64(u.UsedBytes), labels...)
+		g.set("pool_size_bytes", "Size of a pool. The node label is empty for a shared pool.", float64(u.TotalBytes), labels...)
+		g.set("pool_used_bytes", "Used space of a pool. The node label is empty for a shared pool.", float64(u.UsedBytes), labels...)
 	}
 }

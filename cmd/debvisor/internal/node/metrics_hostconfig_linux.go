@@ -19,7 +19,7 @@ func newHostConfigMetrics(n *node) *hostConfigMetrics {
 	return &hostConfigMetrics{n: n,
 		version: desc("target_version", "Version that the nodes should have, with the state of its rollout.", "state"),
 		nodes:   desc("nodes", "Selected nodes, by state.", "state"),
-		drifted: desc("drifted_nodes", "Nodes that differ from their version.")}
+		drifted: desc("drifted_nodes", "Nodes whose configuration has drifted from their assigned version.")}
 }
 
 // Describe implements prometheus.Collector.

@@ -19,8 +19,8 @@ func newJobMetrics(n *node) *jobMetrics {
 	desc := func(name, help string, labels ...string) *prometheus.Desc {
 		return prometheus.NewDesc("debvisor_job_"+name, help, append([]string{"tenant", "name"}, labels...), nil)
 	}
-	return &jobMetrics{n: n, runs: desc("runs_total", "Runs of a job that have ended, by result.", "result"),
-		missed:  desc("missed_slots_total", "Slots of a job that got no run of their own."),
+	return &jobMetrics{n: n, runs: desc("runs_total", "Finished runs of a job, by result.", "result"),
+		missed:  desc("missed_slots_total", "Scheduled runs of a job that were missed."),
 		failed:  desc("last_run_failed", "1 if the last run of a job failed, timed out or was lost."),
 		waiting: desc("waiting_seconds", "Age of the oldest pending run of a job."),
 		active:  desc("active_runs", "Pending and running runs of a job.")}

@@ -32,7 +32,7 @@ type moveMetrics struct {
 func newMoveMetrics(j *journal.Journal, since time.Time) *moveMetrics {
 	m := &moveMetrics{journal: j, since: since,
 		failovers: prometheus.NewCounter(prometheus.CounterOpts{Name: "debvisor_failovers_total",
-			Help: "VMs of the cluster that got a new node after they lost theirs, without drills."}),
+			Help: "VMs that failed over to another node, excluding failover drills."}),
 		migrations: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "debvisor_migrations_total",
 			Help: "Migrations in the cluster, by result."}, []string{"result"})}
 	m.migrations.WithLabelValues("done")

@@ -14,7 +14,7 @@ type trashMetrics struct {
 
 func newTrashMetrics(n *node) *trashMetrics {
 	return &trashMetrics{n: n, items: prometheus.NewDesc("debvisor_trash_items", "Deleted VMs and volumes in the trash.", nil, nil),
-		bytes: prometheus.NewDesc("debvisor_trash_bytes", "Space that the trash takes in a pool, on all nodes.", []string{"pool"}, nil)}
+		bytes: prometheus.NewDesc("debvisor_trash_bytes", "Space used by the trash in a pool, across all nodes.", []string{"pool"}, nil)}
 }
 
 // Describe implements prometheus.Collector.

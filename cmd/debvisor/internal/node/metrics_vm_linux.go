@@ -32,8 +32,8 @@ type vmFigure struct {
 
 func newVMMetrics(n *node) *vmMetrics {
 	m := &vmMetrics{n: n,
-		took:    prometheus.NewDesc("debvisor_stats_read_seconds", "Time that the last reading of all counters took.", nil, nil),
-		leftOut: prometheus.NewDesc("debvisor_vm_metrics_left_out", "VMs of this node that the metrics do not tell of.", nil, nil),
+		took:    prometheus.NewDesc("debvisor_stats_read_seconds", "Duration of the last metrics collection.", nil, nil),
+		leftOut: prometheus.NewDesc("debvisor_vm_metrics_left_out", "VMs on this node that are omitted from the metrics.", nil, nil),
 	}
 	add := func(name, help string, kind prometheus.ValueType, of func(plugins.DomainCounters) float64) {
 		m.figures = append(m.figures, vmFigure{prometheus.NewDesc("debvisor_vm_"+name, help, []string{"tenant", "vm"}, nil), kind, of})
@@ -45,16 +45,20 @@ func newVMMetrics(n *node) *vmMetrics {
 		return func(d plugins.DomainCounters) float64 { return sum(d.NICs, of) }
 	}
 	const counter, gauge = prometheus.CounterValue, prometheus.GaugeValue
-	add("cpu_seconds_total", "Processor time of the guest.", counter, func(d plugins.DomainCounters) float64 { return d.CPUTime.Seconds() })
-	add("memory_bytes", "Memory that the guest has been given.", gauge, func(d plugins.DomainCounters) float64 { return float64(d.MemoryBytes) })
-	add("memory_rss_bytes", "Memory that the guest takes of the machine's.", gauge, func(d plugins.DomainCounters) float64 { return float64(d.MemoryRSSBytes) })
-	add("disk_read_bytes_total", "Bytes read from the guest's disks.", counter, disks(func(k plugins.DiskCounters) int64 { return k.ReadBytes }))
-	add("disk_write_bytes_total", "Bytes written to the guest's disks.", counter, disks(func(k plugins.DiskCounters) int64 { return k.WriteBytes }))
-	add("disk_reads_total", "Reads of the guest's disks.", counter, disks(func(k plugins.DiskCounters) int64 { return k.Reads }))
-	add("disk_writes_total", "Writes of the guest's disks.", counter, disks(func(k plugins.DiskCounters) int64 { return k.Writes }))
-	add("network_receive_bytes_total", "Bytes that the guest received.", counter, nics(func(k plugins.NICCounters) int64 { return k.ReceivedBytes }))
-	add("network_send_bytes_total", "Bytes that the guest sent.", counter, nics(func(k plugins.NICCounters) int64 { return k.SentBytes }))
-	add("network_drops_total", "Packets of the guest that were dropped.", counter, nics(func(k plugins.NICCounters) int64 { return k.ReceivedDropped + k.SentDropped }))
+	add("cpu_seconds_total", "CPU time used by the VM.", counter, func(d plugins.DomainCounters) float64 { return d.CPUTime.Seconds() })
+	add("memory_bytes", "Memory allocated to the VM.", gauge, func(d plugins.DomainCounters) float64 { return float64(d.MemoryBytes) })
+	add("memory_rss_bytes", "Host memory used by the VM (resident set size).", gauge,
+		func(d plugins.DomainCounters) float64 { return float64(d.MemoryRSSBytes) })
+	add("disk_read_bytes_total", "Bytes read from the VM's disks.", counter, disks(func(k plugins.DiskCounters) int64 { return k.ReadBytes }))
+	add("disk_write_bytes_total", "Bytes written to the VM's disks.", counter,
+		disks(func(k plugins.DiskCounters) int64 { return k.WriteBytes }))
+	add("disk_reads_total", "Read operations on the VM's disks.", counter, disks(func(k plugins.DiskCounters) int64 { return k.Reads }))
+	add("disk_writes_total", "Write operations on the VM's disks.", counter, disks(func(k plugins.DiskCounters) int64 { return k.Writes }))
+	add("network_receive_bytes_total", "Bytes received by the VM.", counter,
+		nics(func(k plugins.NICCounters) int64 { return k.ReceivedBytes }))
+	add("network_send_bytes_total", "Bytes sent by the VM.", counter, nics(func(k plugins.NICCounters) int64 { return k.SentBytes }))
+	add("network_drops_total", "Packets dropped on the VM's NICs.", counter,
+		nics(func(k plugins.NICCounters) int64 { return k.ReceivedDropped + k.SentDropped }))
 	return m
 }
 

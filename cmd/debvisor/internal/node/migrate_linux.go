@@ -22,7 +22,7 @@ func (n *node) openMigration(ctx context.Context, to string, s agent.MigrationSt
 func (n *node) serveMigration(ctx context.Context, peerID string, argument json.RawMessage) (func(context.Context, net.Conn), error) {
 	var s agent.MigrationStream
 	if err := json.Unmarshal(argument, &s); err != nil {
-		return nil, api.Invalid("argument", "is not understood: %v", err)
+		return nil, api.Invalid("argument", "cannot be parsed: %v", err)
 	}
 	return n.agent.Arrive(ctx, peerID, s)
 }
@@ -89,7 +89,8 @@ func unanswered(node string, err error) []*api.Error {
 	if code := api.CodeOf(err); err == nil || code == api.CodeInvalid || code == api.CodeNotFound {
 		return nil
 	}
-	return []*api.Error{api.Errorf(api.CodeUnavailable, "cannot say whether the guest can move: %s", api.AsError(err).Message).On(api.KindNode, node).Do("try again")}
+	return []*api.Error{api.Errorf(api.CodeUnavailable, "cannot check whether the VM can be migrated: %s", api.AsError(err).Message).
+		On(api.KindNode, node).Do("retry")}
 }
 
 func (n *node) moveFrom(ctx context.Context, node, vmID string) (out agent.MoveFrom, err error) {
@@ -104,7 +105,7 @@ func (n *node) moveFrom(ctx context.Context, node, vmID string) (out agent.MoveF
 func (n *node) serveMoveFrom(ctx context.Context, _ string, argument json.RawMessage) (func(context.Context, net.Conn), error) {
 	var id string
 	if err := json.Unmarshal(argument, &id); err != nil {
-		return nil, api.Invalid("argument", "is no VM")
+		return nil, api.Invalid("argument", "is not a valid VM ID")
 	}
 	out, err := n.agent.MoveFrom(ctx, id)
 	if err != nil {
@@ -125,7 +126,7 @@ func (n *node) moveTo(ctx context.Context, node string, in agent.MoveTo) (out []
 func (n *node) serveMoveTo(ctx context.Context, _ string, argument json.RawMessage) (func(context.Context, net.Conn), error) {
 	var in agent.MoveTo
 	if err := json.Unmarshal(argument, &in); err != nil {
-		return nil, api.Invalid("argument", "is not understood: %v", err)
+		return nil, api.Invalid("argument", "cannot be parsed: %v", err)
 	}
 	out, err := n.agent.MoveTo(ctx, in)
 	if err != nil {

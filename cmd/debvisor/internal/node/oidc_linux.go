@@ -34,7 +34,8 @@ func (n *node) clientSecret(_ context.Context, p *api.OIDCProvider) (string, err
 	n.noteSecret(api.Access{Time: time.Now().UTC(), By: "node:" + n.server.Self().Name, Verb: "reveal", Kind: api.KindSecret, Object: key,
 		Reason: "for oidc_provider/" + p.Name, Code: api.CodeOf(err), Count: 1})
 	if api.CodeOf(err) == api.CodeUnavailable {
-		return "", api.Errorf(api.CodeUnavailable, "has a client secret, which this node cannot open").On(api.KindOIDC, p.Name).Do("ask a node that votes: debvisor node list -o wide")
+		return "", api.Errorf(api.CodeUnavailable, "this node cannot decrypt its client secret").On(api.KindOIDC, p.Name).
+			Do("send the request to a voter: debvisor node list -o wide")
 	}
 	if err != nil {
 		return "", err

@@ -51,7 +51,7 @@ func (o *otlpConfig) exporter(c otlp.Config, guarded outbound.Config) (_ *otlp.E
 	c.Name, c.Address, c.Signals = o.Name, o.Address, o.Signals
 	c.Interval, err = time.ParseDuration(cmp.Or(o.MetricsInterval, "60s"))
 	if err != nil || c.Interval < time.Second || c.Interval > time.Hour {
-		return nil, api.Invalid("otlp.metrics_interval", "is %q", o.MetricsInterval).Allow(`"1s" to "1h"`)
+		return nil, api.Invalid("otlp.metrics_interval", "invalid value %q", o.MetricsInterval).Allow(`"1s" to "1h"`)
 	}
 	if c.Node != "" {
 		roots, err := readRoots("otlp.ca", o.CA)

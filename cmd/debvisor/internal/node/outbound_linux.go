@@ -37,7 +37,7 @@ func (n *node) outboundConfig() (outbound.Config, error) {
 			config.Roots = x509.NewCertPool() // this machine trusts nobody else
 		}
 		if !config.Roots.AppendCertsFromPEM(pem) {
-			return config, api.Invalid("outbound_ca", "%s holds no certificate", n.config.OutboundCA).Allow("certificates in PEM form")
+			return config, api.Invalid("outbound_ca", "%s contains no certificate", n.config.OutboundCA).Allow("certificates in PEM format")
 		}
 	}
 	return config, nil

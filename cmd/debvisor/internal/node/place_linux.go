@@ -37,10 +37,10 @@ func (c *Config) SettlePlace() error {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 	case err != nil:
-		return fmt.Errorf("read place: %w", err)
+		return fmt.Errorf("read saved addresses: %w", err)
 	default:
 		if err := json.Unmarshal(raw, &made); err != nil {
-			return api.Errorf(api.CodeUnavailable, "%s is damaged: %v", name, err).Do("delete it, and give --listen and --advertise")
+			return api.Errorf(api.CodeUnavailable, "%s is damaged: %v", name, err).Do("delete the file, and specify --listen and --advertise")
 		}
 	}
 	moved := c.Listen != "" && c.Listen != made.Listen
@@ -59,7 +59,7 @@ func (c *Config) SettlePlace() error {
 	if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
 		host, _, err = net.SplitHostPort(made.Advertise)
 		if err != nil {
-			return api.Invalid("advertise", "is missing").Allow("host:port where other nodes reach this one")
+			return api.Invalid("advertise", "is required").Allow("the host:port at which other nodes reach this node")
 		}
 	}
 	c.Advertise = net.JoinHostPort(host, port)

@@ -36,7 +36,7 @@ func (r *raftConfig) into(c *cluster.Config) error {
 			continue
 		}
 		if *f.entries < raftEntriesMin || *f.entries > raftEntriesMax {
-			return api.Invalid(f.field, "is %d", *f.entries).Allow("%d to %d entries", raftEntriesMin, raftEntriesMax)
+			return api.Invalid(f.field, "invalid value %d", *f.entries).Allow("%d to %d entries", raftEntriesMin, raftEntriesMax)
 		}
 		*f.into = uint64(*f.entries)
 	}
@@ -45,7 +45,8 @@ func (r *raftConfig) into(c *cluster.Config) error {
 	}
 	every, err := time.ParseDuration(r.SnapshotInterval)
 	if err != nil || every < snapshotIntervalMin || every > snapshotIntervalMax {
-		return api.Invalid("raft.snapshot_interval", "is %q", r.SnapshotInterval).Allow(`a duration from %v to %v, as "30s"`, snapshotIntervalMin, snapshotIntervalMax)
+		return api.Invalid("raft.snapshot_interval", "invalid value %q", r.SnapshotInterval).Allow(`a duration from %v to %v, e.g. "30s"`,
+			snapshotIntervalMin, snapshotIntervalMax)
 	}
 	c.SnapshotEvery = every
 	return nil

@@ -76,7 +76,7 @@ func (n *node) serveRegionHealth(_ context.Context, _ string, argument json.RawM
 	err := json.Unmarshal(argument, &name)
 	r := fsm.Regions.Get(n.server.State().Read(), name)
 	if err != nil || r == nil {
-		return nil, api.Invalid("argument", "is no region")
+		return nil, api.Invalid("argument", "is not a valid region name")
 	}
 	return func(ctx context.Context, conn net.Conn) { _ = tunnel.WriteJSONLine(conn, n.regionHealth(ctx, r)) }, nil
 }

@@ -23,8 +23,8 @@ func (r replica) Propose(ctx context.Context, e fsm.Entry) (fsm.Outcome, error) 
 		return out, err
 	}
 	if err := r.WaitIndex(ctx, out.Index); err != nil {
-		return out, api.Errorf(api.CodeUnknown, "the change was carried out at index %d, which this node has not stored yet", out.Index).
-			Do("repeat it with the same request ID, or read with min_index=%d", out.Index)
+		return out, api.Errorf(api.CodeUnknown, "the change was committed at index %d, which this node has not applied yet", out.Index).
+			Do("retry with the same request ID, or read with min_index=%d", out.Index)
 	}
 	return out, nil
 }

@@ -59,7 +59,7 @@ func answerPeer[In, Out any](answer func(context.Context, *api.Region, In) (Out,
 	return func(ctx context.Context, from region.Peer, argument json.RawMessage) (any, stream, error) {
 		var in In
 		if err := cmp.Or(json.Unmarshal(argument, &in), replication.Storable(&in)); err != nil {
-			return nil, nil, api.Invalid("argument", "is not understood: %v", err)
+			return nil, nil, api.Invalid("argument", "cannot be parsed: %v", err)
 		}
 		out, err := answer(ctx, from.Region, in)
 		return out, nil, err
@@ -180,7 +180,7 @@ func (d recoveryDesk) ask(ctx context.Context, q recoveryQuestion) (out recovery
 	leader, known := d.n.server.Leader()
 	switch {
 	case !known:
-		return out, api.Errorf(api.CodeNoLeader, "the cluster has no leader").Do("try again in a moment")
+		return out, api.Errorf(api.CodeNoLeader, "the cluster has no leader").Do("retry shortly")
 	case leader.Name == d.n.server.Self().Name:
 		out = d.answer(ctx, q)
 	default:
@@ -191,7 +191,7 @@ func (d recoveryDesk) ask(ctx context.Context, q recoveryQuestion) (out recovery
 		defer func() { _ = conn.Close() }() // the answer was read
 		defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 		if err := cmp.Or(json.NewEncoder(conn).Encode(q), json.NewDecoder(io.LimitReader(conn, recoveryBytesMax)).Decode(&out)); err != nil {
-			return out, api.Errorf(api.CodeUnavailable, "the leader did not answer: %v", err).Do("try again")
+			return out, api.Errorf(api.CodeUnavailable, "the leader did not answer: %v", err).Do("retry")
 		}
 	}
 	if out.Error != nil {
@@ -204,7 +204,7 @@ func (d recoveryDesk) answer(ctx context.Context, q recoveryQuestion) (out recov
 	var err error
 	switch s := d.n.replication.Load(); {
 	case s == nil:
-		err = api.Errorf(api.CodeUnavailable, "the leader is still starting").Do("try again in a moment")
+		err = api.Errorf(api.CodeUnavailable, "the leader is still starting").Do("retry shortly")
 	case q.Plan != nil:
 		out.Checks, err = s.Check(ctx, q.Plan)
 	default:

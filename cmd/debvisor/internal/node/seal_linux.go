@@ -73,7 +73,7 @@ func (c *Config) vaultOfNode(row *api.SecretStore, ca string) (vault.Config, err
 		}
 		guarded.Roots = x509.NewCertPool()
 		if !guarded.Roots.AppendCertsFromPEM(text) {
-			return vault.Config{}, api.Invalid(row.Name+".ca", "%s holds no certificate", ca).Allow("a file with certificates, PEM")
+			return vault.Config{}, api.Invalid(row.Name+".ca", "%s contains no certificate", ca).Allow("a PEM file with certificates")
 		}
 	}
 	return vault.Config{Store: row, Client: outbound.New(guarded),

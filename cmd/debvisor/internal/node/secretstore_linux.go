@@ -38,7 +38,8 @@ func (s sealedStore) Read(ctx context.Context, at plugins.SecretPlace) (plugins.
 		return plugins.SecretValue{}, err
 	}
 	if !s.belongs(at) {
-		return plugins.SecretValue{}, api.Errorf(api.CodeForbidden, "is not for that VM").On(api.KindSecret, api.Key(at.Tenant, api.SecretName(at.Path)))
+		return plugins.SecretValue{}, api.Errorf(api.CodeForbidden, "is not accessible to that VM").
+			On(api.KindSecret, api.Key(at.Tenant, api.SecretName(at.Path)))
 	}
 	out, err := s.server.VMSecret(ctx, at.VM, api.SecretName(at.Path))
 	if err == nil {
@@ -83,7 +84,8 @@ func (sealedStore) key(at plugins.SecretPlace) (string, error) {
 		return "", err
 	}
 	if at.Field != "" {
-		return "", api.Invalid("secret", "has the field %q", api.CleanText(at.Field, api.NameLengthMax)).Allow("none: a secret of the cluster is one value")
+		return "", api.Invalid("secret", "cannot select field %q", api.CleanText(at.Field, api.NameLengthMax)).
+			Allow("no field; a cluster secret has a single value")
 	}
 	return api.Key(at.Tenant, name), nil
 }
@@ -103,7 +105,7 @@ func (n *node) openVault(row *api.SecretStore, credential func(ctx context.Conte
 	if row.CA != "" {
 		config.Roots = x509.NewCertPool()
 		if !config.Roots.AppendCertsFromPEM([]byte(row.CA)) {
-			return nil, api.Errorf(api.CodeUnavailable, "has no certificate in ca").On(api.KindSecretStore, row.Name)
+			return nil, api.Errorf(api.CodeUnavailable, "its ca contains no certificate").On(api.KindSecretStore, row.Name)
 		}
 	}
 	store, err := vault.New(vault.Config{Store: row, Client: outbound.New(config), Credential: credential})
@@ -132,8 +134,9 @@ func readCredential(dir string, row *api.SecretStore) ([]byte, error) {
 		dir = credentialsDefault
 	}
 	problem := func(why string) error {
-		return api.Errorf(api.CodeUnavailable, "cannot be asked from this node: the file %s in %s %s", row.Auth.File, dir, why).On(api.KindSecretStore, row.Name).
-			Do("put there what the node proves itself with, readable for the agent alone")
+		return api.Errorf(api.CodeUnavailable, "is not accessible from this node: the file %s in %s %s", row.Auth.File, dir, why).
+			On(api.KindSecretStore, row.Name).
+			Do("store the node's credential in that file, readable only by the agent")
 	}
 	root, err := os.OpenRoot(dir)
 	if err != nil {
@@ -145,9 +148,9 @@ func readCredential(dir string, row *api.SecretStore) ([]byte, error) {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, problem("does not exist")
 	case err != nil || !info.Mode().IsRegular():
-		return nil, problem("is no file there")
+		return nil, problem("is not a regular file")
 	case info.Mode().Perm()&0o022 != 0:
-		return nil, problem(fmt.Sprintf("may be written by others (mode %04o)", info.Mode().Perm()))
+		return nil, problem(fmt.Sprintf("is writable by other users (mode %04o)", info.Mode().Perm()))
 	}
 	f, err := root.Open(row.Auth.File)
 	if err != nil {
@@ -156,7 +159,7 @@ func readCredential(dir string, row *api.SecretStore) ([]byte, error) {
 	defer f.Close()
 	raw, err := io.ReadAll(io.LimitReader(f, credentialBytesMax+1))
 	if err != nil || len(raw) > credentialBytesMax {
-		return nil, problem(fmt.Sprintf("cannot be read, or has more than %d bytes", credentialBytesMax))
+		return nil, problem(fmt.Sprintf("cannot be read, or is larger than %d bytes", credentialBytesMax))
 	}
 	if raw, err = api.DecodeText(raw); err != nil {
 		return nil, problem(api.AsError(err).Message)

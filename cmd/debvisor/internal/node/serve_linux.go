@@ -155,8 +155,8 @@ func (s imageStore) OpenImage(ctx context.Context, image *api.Image, offset int6
 	if err == nil || api.CodeOf(err) != api.CodeNotFound {
 		return r, size, err
 	}
-	err = api.Errorf(api.CodeUnavailable, "no node that is up has its bytes").On(api.KindImage, api.Key(image.Tenant, image.Name)).
-		Do("bring a node back that has them, or upload them")
+	err = api.Errorf(api.CodeUnavailable, "no reachable node has a copy").On(api.KindImage, api.Key(image.Tenant, image.Name)).
+		Do("start a node that has the image, or upload it")
 	for replica := range fsm.Replicas.By(view, "of_id", image.ID) {
 		peer := fsm.Nodes.Get(view, replica.Node)
 		if replica.Node == self || replica.State != api.ReplicaReady || peer == nil || peer.Lease != api.NodeLive {
@@ -196,7 +196,7 @@ func (n *node) fetchImageAt(ctx context.Context, from string, in imageRequest) (
 func (n *node) serveImage(ctx context.Context, _ string, argument json.RawMessage) (func(context.Context, net.Conn), error) {
 	var in imageRequest
 	if err := json.Unmarshal(argument, &in); err != nil || in.Offset < 0 {
-		return nil, api.Invalid("argument", "is no image")
+		return nil, api.Invalid("argument", "is not a valid image request")
 	}
 	image, _, err := n.agent.OpenImageAt(ctx, in.ID, in.Offset)
 	if err != nil {
@@ -205,7 +205,7 @@ func (n *node) serveImage(ctx context.Context, _ string, argument json.RawMessag
 	return func(_ context.Context, conn net.Conn) {
 		defer image.Close()
 		if err := tunnel.SendPieces(conn, image); err != nil {
-			n.logger.Warn("an image was not sent to its end", "image", in.ID, "error", err)
+			n.logger.Warn("image transfer was interrupted", "image", in.ID, "error", err)
 		}
 	}, nil
 }
@@ -214,7 +214,7 @@ func (n *node) serveImage(ctx context.Context, _ string, argument json.RawMessag
 func (n *node) unready() []string {
 	reasons := n.server.Unready()
 	if !n.caughtUp.Load() {
-		reasons = append(reasons, "the node has not caught up with the leader since its start")
+		reasons = append(reasons, "the node has not caught up with the leader since it started")
 	}
 	select {
 	case <-n.stopping:

@@ -39,11 +39,11 @@ func (n *node) prove(ctx context.Context, in httpd.Proof) (*httpd.Proven, error)
 func (n *node) deskFor(from string) (*signin.Desk, netip.Addr, error) {
 	address, err := netip.ParseAddr(from)
 	if err != nil {
-		return nil, address, api.Invalid("from", "is no address")
+		return nil, address, api.Invalid("from", "is not a valid address")
 	}
 	desk := n.desk.Load()
 	if desk == nil {
-		return nil, address, api.Errorf(api.CodeUnavailable, "this node is starting").Do("try again in a moment")
+		return nil, address, api.Errorf(api.CodeUnavailable, "this node is starting").Do("retry shortly")
 	}
 	return desk, address, nil
 }

@@ -78,7 +78,7 @@ func (s nodeStatistics) ask(ctx context.Context, node string, in statsRequest, o
 func (n *node) serveStats(ctx context.Context, _ string, argument json.RawMessage) (func(context.Context, net.Conn), error) {
 	var in statsRequest
 	if err := json.Unmarshal(argument, &in); err != nil {
-		return nil, api.Invalid("argument", "is no request for statistics")
+		return nil, api.Invalid("argument", "is not a valid metrics request")
 	}
 	var out any
 	var err error

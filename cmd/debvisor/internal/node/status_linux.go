@@ -51,7 +51,7 @@ func (n *node) askStatus(ctx context.Context, leader cluster.Peer) (*api.Cluster
 func (n *node) serveStatus(context.Context, string, json.RawMessage) (func(context.Context, net.Conn), error) {
 	return func(_ context.Context, conn net.Conn) {
 		if err := tunnel.WriteJSONLine(conn, n.localStatus()); err != nil {
-			n.logger.Debug("status was not taken", "error", err)
+			n.logger.Debug("cannot send status", "error", err)
 		}
 	}, nil
 }
@@ -86,7 +86,7 @@ func (n *node) localStatus() *api.ClusterStatus {
 		status.Members = append(status.Members, m)
 		for _, p := range row.Pools {
 			if p.Warning != "" {
-				status.Warnings = append(status.Warnings, fmt.Sprintf("pool %s of %s is %s", p.Pool, row.Name, p.Warning))
+				status.Warnings = append(status.Warnings, fmt.Sprintf("pool %s on %s is %s", p.Pool, row.Name, p.Warning))
 			}
 		}
 	}
@@ -101,19 +101,19 @@ func (n *node) memberReason(row *api.Node, h cluster.PeerHealth, member bool, st
 	leading := stats.Leader.ID == stats.Self.ID
 	switch {
 	case !member:
-		return "it does not get the log yet"
+		return "it is not replicating the Raft log yet"
 	case h.Reason != "":
 		return h.Reason
 	case leading && row.ID != stats.Self.ID && !h.LastContact.IsZero() && time.Since(h.LastContact) > contactLate:
-		return "it was not heard for " + phrase.Duration(time.Since(h.LastContact))
+		return "unreachable for " + phrase.Duration(time.Since(h.LastContact))
 	case h.Locked:
-		return "its seal keys are locked, and what opens them has not answered yet"
+		return "its seal keys are locked, and the external key service has not responded yet"
 	case h.Moved:
-		return "its new address is not in Raft's configuration yet"
+		return "its new address is not in the Raft configuration yet"
 	case row.Lease == api.NodeFenced && row.Epoch == 0:
 		return "it has not registered yet"
 	case row.Lease == api.NodeFenced:
-		return "its lease ended"
+		return "its lease expired"
 	}
 	return n.gossip.memberReason(row)
 }
@@ -130,8 +130,8 @@ func summarise(s *api.ClusterStatus) {
 		}
 	}
 	s.Healthy = s.Leader != "" && healthy == len(s.Members)
-	s.Summary = fmt.Sprintf("%d of %d nodes healthy, %d vote", healthy, len(s.Members), voters)
+	s.Summary = fmt.Sprintf("%d of %d nodes healthy, voters: %d", healthy, len(s.Members), voters)
 	if s.Leader == "" {
-		s.Summary += "; nobody leads"
+		s.Summary += "; no leader"
 	}
 }

@@ -23,8 +23,8 @@ const DirLease = "guests"
 // CheckSupervised refuses a node that has nothing to supervise.
 func (c *Config) CheckSupervised() error {
 	if !c.supervised() {
-		return api.Invalid("watchdog", "is missing, so that no guest of this node runs under a lease").
-			Allow(`a block watchdog {}; for simulated guests: watchdog = "3s" in the block sim`)
+		return api.Invalid("watchdog", "is not configured, so this node cannot run VMs with lease-based HA").
+			Allow(`a watchdog {} block; for simulated VMs, watchdog = "3s" in the sim block`)
 	}
 	return nil
 }
@@ -62,7 +62,7 @@ func (n *node) superviseReal(config *libvirt.Config) (*supervision, error) {
 	}
 	// QEMU runs as another user, and makes its monitor below.
 	if err := os.Chmod(n.config.RunDir, 0o711); err != nil { // #nosec G302 -- QEMU, as another user, passes through
-		return nil, errors.Join(fmt.Errorf("let QEMU pass through the supervisor's directory: %w", err), claim.Close())
+		return nil, errors.Join(fmt.Errorf("give QEMU access to the supervisor's directory: %w", err), claim.Close())
 	}
 	config.LeaseDir = filepath.Join(n.config.RunDir, DirLease)
 	return &supervision{supervise.NewClient(filepath.Join(n.config.RunDir, supervise.SocketName)), claim}, nil
@@ -88,7 +88,7 @@ func (s *simMachine) watchdogTimeout() (time.Duration, error) {
 	}
 	timeout, err := time.ParseDuration(s.Watchdog)
 	if err != nil {
-		return 0, api.Invalid("sim.watchdog", "is %q", s.Watchdog).Allow(`a duration, as "3s"`)
+		return 0, api.Invalid("sim.watchdog", "invalid value %q", s.Watchdog).Allow(`a duration, e.g. "3s"`)
 	}
 	return timeout, checkSimulated("sim.watchdog", timeout)
 }
@@ -97,7 +97,7 @@ func (s *simMachine) watchdogTimeout() (time.Duration, error) {
 func (c *Config) settleRunDir() error {
 	c.RunDir = cmp.Or(c.RunDir, runDirDefault)
 	if !filepath.IsAbs(c.RunDir) {
-		return api.Invalid("run_dir", "is %q", c.RunDir).Allow("an absolute directory in memory")
+		return api.Invalid("run_dir", "invalid value %q", c.RunDir).Allow("an absolute path on tmpfs")
 	}
 	return nil
 }

@@ -35,7 +35,7 @@ func aboutPlan(answer func(context.Context, *api.Region, ownership.Request) (any
 	return func(ctx context.Context, from region.Peer, argument json.RawMessage) (any, func(context.Context, net.Conn), error) {
 		var in ownership.Request
 		if err := json.Unmarshal(argument, &in); err != nil {
-			return nil, nil, api.Invalid("argument", "is not understood: %v", err)
+			return nil, nil, api.Invalid("argument", "cannot be parsed: %v", err)
 		}
 		if from.Plan != "" && from.Plan != in.Plan {
 			return nil, nil, api.Errorf(api.CodeForbidden, "the host's certificate is for another recovery plan")

@@ -170,7 +170,7 @@ func (n *node) announceTraces(ctx context.Context) error {
 				ctx, cancel := context.WithTimeout(ctx, telemetryWait)
 				defer cancel()
 				if err := n.tunnels.Ask(ctx, row.Name, tunnelTraceKeep, batch, 64, &struct{}{}); err != nil {
-					n.logger.Debug("a node was not told to keep traces", "node", row.Name, "error", err)
+					n.logger.Debug("cannot notify a node to keep traces", "node", row.Name, "error", err)
 				}
 			})
 		}

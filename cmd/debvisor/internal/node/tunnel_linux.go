@@ -71,7 +71,7 @@ func (n *node) tunnelServices() map[string]tunnelService {
 func usersOfConsole(argument json.RawMessage) (*tunnel.Errand, error) {
 	var in consoleRequest
 	if err := json.Unmarshal(argument, &in); err != nil {
-		return nil, api.Invalid("argument", "is no console request")
+		return nil, api.Invalid("argument", "is not a valid console request")
 	}
 	if in.Kind == api.ConsoleVNC {
 		return tunnel.UsersOf("/v1/vms/{name}/vnc")(argument)

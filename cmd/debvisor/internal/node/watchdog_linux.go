@@ -23,20 +23,20 @@ func (c *watchdogConfig) validate() error {
 		return nil
 	}
 	if c.Device != "" && !filepath.IsAbs(c.Device) {
-		return api.Invalid("watchdog.device", "is %q", c.Device).Allow("an absolute path, as /dev/watchdog0")
+		return api.Invalid("watchdog.device", "invalid value %q", c.Device).Allow("an absolute path, e.g. /dev/watchdog0")
 	}
 	if (c.Simulated == "") != (c.Ends == "") {
-		return api.Invalid("watchdog.simulated", "and ends go together, and one of them is missing").Allow("both, or neither")
+		return api.Invalid("watchdog.simulated", "must be set together with watchdog.ends").Allow("both, or neither")
 	}
 	if c.Simulated == "" {
 		return nil
 	}
 	if !filepath.IsAbs(c.Ends) || filepath.Dir(c.Ends) == "/" {
-		return api.Invalid("watchdog.ends", "is %q", c.Ends).Allow("the absolute directory of a control group")
+		return api.Invalid("watchdog.ends", "invalid value %q", c.Ends).Allow("the absolute path of a cgroup")
 	}
 	timeout, err := time.ParseDuration(c.Simulated)
 	if err != nil {
-		return api.Invalid("watchdog.simulated", "is %q", c.Simulated).Allow(`a duration, as "3s"`)
+		return api.Invalid("watchdog.simulated", "invalid value %q", c.Simulated).Allow(`a duration, e.g. "3s"`)
 	}
 	return checkSimulated("watchdog.simulated", timeout)
 }
