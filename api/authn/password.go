@@ -73,7 +73,7 @@ func CheckPassword(password, hash string) bool {
 }
 
 func decode(hash string) (c Cost, salt, sum []byte, err error) {
-	bad := errors.New("not a hash of Argon2id, version 19")
+	bad := errors.New("not an Argon2id version 19 hash")
 	rest, ok := strings.CutPrefix(hash, phcPrefix)
 	parts := strings.Split(rest, "$")
 	if !ok || len(parts) != 3 {
@@ -110,15 +110,15 @@ func CheckStrength(password string, known ...string) *api.Error {
 		return api.Invalid("password", "has %d bytes", len(password)).Allow("at most %d", api.PasswordLengthMax)
 	}
 	if !utf8.ValidString(password) {
-		return api.Invalid("password", "is not UTF-8")
+		return api.Invalid("password", "is not valid UTF-8")
 	}
 	judged := password
 	if r := []rune(password); len(r) > guessedMax {
 		judged = string(r[:guessedMax])
 	}
 	if zxcvbn.PasswordStrength(judged, append(known, "debvisor")).Score < strongMin {
-		return api.Invalid("password", "is easily guessed").Allow("what takes more than 10^8 guesses").
-			Do("use several unrelated words, or a password manager's choice")
+		return api.Invalid("password", "is too easy to guess").Allow("a password that takes more than 10^8 guesses").
+			Do("use several unrelated words, or generate one with a password manager")
 	}
 	return nil
 }

@@ -107,23 +107,23 @@ type Right struct {
 // without a permission check cannot exist.
 func (r Right) Check() error {
 	if !r.Verb.Known() {
-		return fmt.Errorf("right %q on %q: no such verb", r.Verb, r.Kind)
+		return fmt.Errorf("permission %q on %q: unknown verb", r.Verb, r.Kind)
 	}
 	kind, known := api.LookupKind(r.Kind)
 	switch {
 	case known && kind.Name == r.Kind:
 	case r.Kind == KindCluster, r.Kind == KindEvent, r.Kind == KindJournal, r.Kind == KindMetrics, r.Kind == KindSchema, r.Kind == KindHealth:
 	default:
-		return fmt.Errorf("right %q on %q: no such kind", r.Verb, r.Kind)
+		return fmt.Errorf("permission %q on %q: unknown kind", r.Verb, r.Kind)
 	}
 	switch r.Scope {
 	case ScopePublic, ScopeSelf, ScopeCluster:
 		if kind.TenantScope {
-			return fmt.Errorf("right %q on %q: scope %q, and the kind belongs to tenants", r.Verb, r.Kind, r.Scope)
+			return fmt.Errorf("permission %q on %q: scope %q is invalid for a tenant-scoped kind", r.Verb, r.Kind, r.Scope)
 		}
 	case ScopeTenant:
 	default:
-		return fmt.Errorf("right %q on %q: no such scope %q", r.Verb, r.Kind, r.Scope)
+		return fmt.Errorf("permission %q on %q: unknown scope %q", r.Verb, r.Kind, r.Scope)
 	}
 	return nil
 }

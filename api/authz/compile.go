@@ -95,7 +95,7 @@ func Compile(rules []Rule) (*Policies, error) { return compile(rules, api.Kinds(
 
 func compile(rules []Rule, kinds []api.Kind) (*Policies, error) {
 	if len(rules) > RulesMax {
-		return nil, api.Errorf(api.CodeLimit, "%d rules", len(rules)).Allow("at most %d", RulesMax)
+		return nil, api.Errorf(api.CodeLimit, "too many rules: %d", len(rules)).Allow("at most %d", RulesMax)
 	}
 	names := map[string]bool{}
 	for i := range rules {
@@ -147,9 +147,9 @@ func rank(e Effect) int {
 func (p *Policies) index(i int) {
 	r := &p.rules[i]
 	if r.Effect == Deny {
-		p.reasons = append(p.reasons, fmt.Sprintf("rule %s denies it", r.Name))
+		p.reasons = append(p.reasons, fmt.Sprintf("denied by rule %s", r.Name))
 	} else {
-		p.reasons = append(p.reasons, fmt.Sprintf("rule %s allows it", r.Name))
+		p.reasons = append(p.reasons, fmt.Sprintf("allowed by rule %s", r.Name))
 		p.allowing.put(i)
 	}
 	indexList(&p.roles, p.words, i, r.Roles, Any)
@@ -201,7 +201,7 @@ func indexList[T comparable](d *dimension[T], words, rule int, values []T, every
 const nameMax = 256
 
 // WithNewLabels ends the reason of what an object's new labels stand against.
-const WithNewLabels = ", with the labels that it would have"
+const WithNewLabels = ", given the object's new labels"
 
 // Allow answers q. A change that gives the object other labels has to be allowed with
 // those that it has and with those that it gets, so that nobody takes an object out of
@@ -236,16 +236,16 @@ func (p *Policies) Asked(labels map[string]string) map[string]string {
 
 func (p *Policies) allow(q *Request) Decision {
 	if q.Principal == "" {
-		return Decision{Reason: "nobody is signed in"}
+		return Decision{Reason: "not signed in"}
 	}
 	if !q.Verb.Known() {
-		return Decision{Reason: "there is no such verb"}
+		return Decision{Reason: "unknown verb"}
 	}
 	if q.Tenant == ClusterTenant {
-		return Decision{Reason: "there is no such tenant"}
+		return Decision{Reason: "unknown tenant"}
 	}
 	if len(q.Roles) > RolesMax || len(q.Labels) > api.LabelsMax || len(q.Name) > nameMax {
-		return Decision{Reason: "the request has too many roles or labels, or too long a name"}
+		return Decision{Reason: "the request has too many roles or labels, or the name is too long"}
 	}
 	var roles [RolesMax]set
 	for i, role := range q.Roles {
@@ -307,7 +307,7 @@ func (p *Policies) AllowBoth(q *Request, owner string, roles []string) Decision 
 	theirs := *q
 	theirs.Principal, theirs.Roles = owner, roles
 	if d := p.Allow(&theirs); !d.Allowed {
-		d.Reason = "its owner may not: " + d.Reason
+		d.Reason = "the key's owner lacks the permission: " + d.Reason
 		return d
 	}
 	return own

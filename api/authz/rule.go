@@ -66,11 +66,11 @@ func (r *Rule) validate() *api.Error {
 		return err
 	}
 	if r.Effect != Allow && r.Effect != Deny {
-		return api.Invalid("effect", "is %q", r.Effect).Allow("%s, %s", Allow, Deny)
+		return api.Invalid("effect", "invalid value %q", r.Effect).Allow("%s, %s", Allow, Deny)
 	}
 	for _, v := range r.Verbs {
 		if v != Any && !v.Known() {
-			return api.Invalid("verbs", "has %q", v).Allow("%v, or %s", Verbs(), Any)
+			return api.Invalid("verbs", "unknown verb %q", v).Allow("%v, or %s", Verbs(), Any)
 		}
 	}
 	for _, l := range []struct {
@@ -83,7 +83,7 @@ func (r *Rule) validate() *api.Error {
 		{"windows", len(r.Windows), false},
 	} {
 		if l.required && l.size == 0 {
-			return api.Invalid(l.field, "is missing").Allow("a list, or [%q] for all", Any)
+			return api.Invalid(l.field, "is required").Allow("a list, or [%q] for all", Any)
 		}
 		if l.size > ListMax && l.field != "roles" {
 			return api.Invalid(l.field, "has %d entries", l.size).Allow("at most %d", ListMax)
@@ -91,16 +91,16 @@ func (r *Rule) validate() *api.Error {
 	}
 	for _, n := range r.Names {
 		if n == "" || strings.Contains(strings.TrimSuffix(n, Any), Any) {
-			return api.Invalid("names", "has %q", n).Allow("a name, or the start of one followed by %s", Any)
+			return api.Invalid("names", "invalid name %q", n).Allow("a name, or a prefix followed by %s", Any)
 		}
 	}
 	for _, p := range r.Addresses {
 		if !p.IsValid() {
-			return api.Invalid("addresses", "has an empty entry").Allow("networks, as 10.0.0.0/8")
+			return api.Invalid("addresses", "has an empty entry").Allow("networks in CIDR notation, e.g. 10.0.0.0/8")
 		}
 	}
 	if r.Factor != "" && r.Factor != FactorPresent && r.Factor != FactorAbsent {
-		return api.Invalid("second_factor", "is %q", r.Factor).Allow("%s, %s", FactorPresent, FactorAbsent)
+		return api.Invalid("second_factor", "invalid value %q", r.Factor).Allow("%s, %s", FactorPresent, FactorAbsent)
 	}
 	return nil
 }

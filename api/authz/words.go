@@ -39,7 +39,7 @@ func checkWords(field string, words, known []string) *api.Error {
 		if near := api.Nearest(word, known); near != "" {
 			meant = fmt.Sprintf("; did you mean %q?", near)
 		}
-		return api.Invalid(field, "has %q, which no request has%s", word, meant).Allow("%s, or %s for all", strings.Join(known, ", "), Any)
+		return api.Invalid(field, "unknown value %q%s", word, meant).Allow("%s, or %s for all", strings.Join(known, ", "), Any)
 	}
 	return nil
 }

@@ -21,7 +21,7 @@ func (c *Client) BackupFiles(ctx context.Context, tenant, name, path string) (*a
 	list := &api.BackupFiles{}
 	err := c.stream(ctx, backupFileCall(tenant, name, "/files", path), func(resp *http.Response) error {
 		if err := json.NewDecoder(resp.Body).Decode(list); err != nil {
-			return api.Errorf(api.CodeUnavailable, "the listing was cut short: %v", err).Do("try again")
+			return api.Errorf(api.CodeUnavailable, "the listing was interrupted: %v", err).Do("try again")
 		}
 		return nil
 	})
@@ -39,7 +39,7 @@ func (c *Client) ReadBackupFile(ctx context.Context, tenant, name, path string, 
 			err = io.ErrUnexpectedEOF
 		}
 		if err != nil {
-			return api.Errorf(api.CodeUnavailable, "the download was cut short: %v", err).
+			return api.Errorf(api.CodeUnavailable, "the download was interrupted: %v", err).
 				Do("try again; if the node could not read the file, its log has the reason")
 		}
 		return nil

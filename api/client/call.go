@@ -196,7 +196,7 @@ func (c *Client) request(ctx context.Context, address string, call *call, body i
 	}
 	req, err := http.NewRequestWithContext(ctx, call.method, target, body)
 	if err != nil {
-		return nil, api.Errorf(api.CodeInvalid, "the request cannot be made: %v", err)
+		return nil, api.Errorf(api.CodeInvalid, "cannot build the request: %v", err)
 	}
 	for k, v := range call.header {
 		req.Header[k] = v
@@ -220,7 +220,7 @@ func (c *Client) send(ctx context.Context, address string, call *call, body []by
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	giveUp := func(after time.Duration) *time.Timer {
-		return time.AfterFunc(after, func() { cancel(&failure{fmt.Errorf("did not answer within %v", after), address}) })
+		return time.AfterFunc(after, func() { cancel(&failure{fmt.Errorf("did not respond within %v", after), address}) })
 	}
 	limit, connect := attemptMax+call.wait, attemptMax+call.wait
 	if call.hurry {
@@ -253,10 +253,11 @@ func (c *Client) send(ctx context.Context, address string, call *call, body []by
 		return answer, &failure{err, address}
 	}
 	if len(raw) > AnswerBytesMax {
-		return answer, api.Errorf(api.CodeLimit, "the answer is larger than %s", api.FormatSize(AnswerBytesMax)).Do("ask for pages")
+		return answer, api.Errorf(api.CodeLimit, "the response is larger than %s", api.FormatSize(AnswerBytesMax)).
+			Do("request smaller pages with limit")
 	}
 	if err := json.Unmarshal(raw, into); err != nil {
-		return answer, fmt.Errorf("answer of %s: %w", call.path, err)
+		return answer, fmt.Errorf("decode the response of %s: %w", call.path, err)
 	}
 	return answer, nil
 }
@@ -287,7 +288,8 @@ func problem(resp *http.Response, address string) error {
 	out := &api.Error{}
 	if !strings.HasPrefix(resp.Header.Get("Content-Type"), "application/problem+json") || json.Unmarshal(raw, out) != nil || out.Code == "" {
 		// No node wrote this: a proxy, or another program on that port.
-		out = api.Errorf(codeOfStatus(resp.StatusCode), "%s answered %s", address, resp.Status).Do("check that the address is a node of the cluster")
+		out = api.Errorf(codeOfStatus(resp.StatusCode), "%s returned %s", address, resp.Status).
+			Do("check that the address is a node of the cluster")
 	}
 	if out.RequestID == "" {
 		out.RequestID = resp.Header.Get("X-Request-Id")

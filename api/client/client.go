@@ -71,7 +71,8 @@ type Client struct {
 // that is wrong.
 func New(cfg Config) (*Client, error) {
 	if len(cfg.Addresses) == 0 || len(cfg.Addresses) > AddressesMax {
-		return nil, api.Invalid("addresses", "has %d", len(cfg.Addresses)).Allow("1 to %d", AddressesMax).Do("set --addr or DEBVISOR_ADDR to host:port of a node")
+		return nil, api.Invalid("addresses", "has %d entries", len(cfg.Addresses)).Allow("1 to %d", AddressesMax).
+			Do("set --addr or DEBVISOR_ADDR to host:port of a node")
 	}
 	c := &Client{cfg: cfg}
 	if c.cfg.Timeout <= 0 {
@@ -151,7 +152,7 @@ func baseURL(address string) (string, error) {
 	}
 	u, err := url.Parse(text)
 	if err != nil || u.Scheme != "https" || u.Host == "" || u.Path != "" && u.Path != "/" || u.User != nil || u.RawQuery != "" {
-		return "", api.Invalid("addresses", "%q is no address", address).Allow("host:port or https://host:port")
+		return "", api.Invalid("addresses", "invalid address %q", address).Allow("host:port or https://host:port")
 	}
 	return "https://" + u.Host, nil
 }
@@ -169,7 +170,7 @@ func readRoots(cfg Config) (*x509.CertPool, error) {
 	}
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM(pem) {
-		return nil, api.Invalid("ca_cert", "holds no certificate").Allow("certificates in PEM form")
+		return nil, api.Invalid("ca_cert", "contains no certificate").Allow("PEM certificates")
 	}
 	return roots, nil
 }
@@ -187,7 +188,8 @@ func clientCertificate(cfg Config) (func(*tls.CertificateRequestInfo) (*tls.Cert
 			pair, err = tls.X509KeyPair(pem, pem)
 		}
 		if err != nil {
-			return nil, api.Invalid("cert_file", "is of no use: %v", err).Do("set DEBVISOR_CERT to the file that debvisor certificate create wrote")
+			return nil, api.Invalid("cert_file", "cannot be loaded: %v", err).
+				Do("set DEBVISOR_CERT to the file that debvisor certificate create wrote")
 		}
 		return &pair, nil
 	}
@@ -213,14 +215,14 @@ func final(err error, requestID string, sent bool) error {
 	if errors.As(err, &answered) && !sent {
 		return answered
 	}
-	code, next := api.CodeUnavailable, "check the addresses and that a node runs there"
+	code, next := api.CodeUnavailable, "check the address, and that the node is running"
 	if sent {
-		code, next = api.CodeUnknown, "look whether it happened, or repeat it with the same request ID"
+		code, next = api.CodeUnknown, "check whether the change was applied, or retry with the same request ID"
 	}
 	if isForeign(err) {
-		next = "check the CA certificate: it is not the one of this cluster, or the address is not in the node's certificate"
+		next = "check the CA certificate: it belongs to another cluster, or the node's certificate does not include this address"
 	}
-	out := api.Errorf(code, "no answer: %v", cause(err)).Do("%s", next)
+	out := api.Errorf(code, "no response: %v", cause(err)).Do("%s", next)
 	if answered != nil {
 		out = api.Errorf(code, "%s", answered.Message).Do("%s", next)
 	}
@@ -235,7 +237,7 @@ func cause(err error) error {
 		return &failure{err: u.Err, address: f.address}
 	}
 	if errors.Is(err, context.DeadlineExceeded) {
-		return errors.New("the time is over")
+		return errors.New("timed out")
 	}
 	return err
 }

@@ -77,7 +77,7 @@ func (c *Client) Screenshot(ctx context.Context, tenant, name string) ([]byte, e
 	err := c.stream(ctx, &call{method: http.MethodGet, path: vmPath(name, "screenshot"), query: tenantQuery(tenant)}, func(resp *http.Response) error {
 		var err error
 		if picture, err = io.ReadAll(io.LimitReader(resp.Body, pictureBytesMax)); err != nil || resp.ContentLength >= 0 && int64(len(picture)) != resp.ContentLength {
-			return api.Errorf(api.CodeUnavailable, "the picture was cut short").Do("try again")
+			return api.Errorf(api.CodeUnavailable, "the screenshot download was interrupted").Do("try again")
 		}
 		return nil
 	})

@@ -52,7 +52,7 @@ func (c *Client) ExportCosts(ctx context.Context, tenant, month string, w io.Wri
 			err = io.ErrUnexpectedEOF
 		}
 		if err != nil {
-			return api.Errorf(api.CodeUnavailable, "the export was cut short: %v", err).Do("try again")
+			return api.Errorf(api.CodeUnavailable, "the export was interrupted: %v", err).Do("try again")
 		}
 		return nil
 	})

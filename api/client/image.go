@@ -147,11 +147,11 @@ func (c *Client) upload(ctx context.Context, address, tenant, name string, offse
 func (c *Client) DownloadImage(ctx context.Context, image *api.Image, file io.ReadWriteSeeker, progress func(doneBytes, totalBytes int64)) error {
 	sum := sha256.New()
 	if _, err := file.Seek(0, io.SeekStart); err != nil {
-		return fmt.Errorf("read what was downloaded: %w", err)
+		return fmt.Errorf("read the downloaded file: %w", err)
 	}
 	offset, err := io.Copy(sum, file)
 	if err != nil {
-		return fmt.Errorf("read what was downloaded: %w", err)
+		return fmt.Errorf("read the downloaded file: %w", err)
 	}
 	for failures := 0; ; {
 		var n int64
@@ -181,7 +181,8 @@ func (c *Client) DownloadImage(ctx context.Context, image *api.Image, file io.Re
 }
 
 func errWrongContent(got string, image *api.Image) error {
-	return api.Invalid("sha256", "the file has %s and was to have %s", got, image.SHA256).On(api.KindImage, api.Key(image.Tenant, image.Name)).Do("delete the file and repeat it")
+	return api.Invalid("sha256", "checksum mismatch: got %s, expected %s", got, image.SHA256).
+		On(api.KindImage, api.Key(image.Tenant, image.Name)).Do("delete the file and retry")
 }
 
 // download appends what follows offset, and returns how much came.
@@ -199,7 +200,8 @@ func (c *Client) download(ctx context.Context, image *api.Image, offset int64, t
 	}
 	defer func() { _ = resp.Body.Close() }()
 	if offset > 0 && resp.StatusCode != http.StatusPartialContent {
-		return 0, api.Errorf(api.CodeConflict, "holds something else than was begun").On(api.KindImage, api.Key(image.Tenant, image.Name)).Do("delete the file and repeat it")
+		return 0, api.Errorf(api.CodeConflict, "has changed since the download started").On(api.KindImage, api.Key(image.Tenant, image.Name)).
+			Do("delete the file and retry")
 	}
 	total, done := offset+resp.ContentLength, int64(0)
 	n, err := io.Copy(to, &counted{r: resp.Body, report: func(n int64) {

@@ -185,7 +185,7 @@ func (e *event) record() (*api.Record, error) {
 	case "problem":
 		p := &api.Error{}
 		if err := json.Unmarshal([]byte(e.data), p); err != nil {
-			return nil, fmt.Errorf("problem in the event stream: %w", err)
+			return nil, fmt.Errorf("decode an error in the event stream: %w", err)
 		}
 		return nil, p
 	}
@@ -200,7 +200,7 @@ func (c *Client) VerifyAudit(ctx context.Context, progress func(api.AuditReport)
 		for d := json.NewDecoder(resp.Body); !last.Done; {
 			last = api.AuditReport{}
 			if err := d.Decode(&last); err != nil {
-				return api.Errorf(api.CodeUnavailable, "the verification was cut short: %v", err).Do("repeat it")
+				return api.Errorf(api.CodeUnavailable, "the verification was interrupted: %v", err).Do("try again")
 			}
 			if progress != nil {
 				progress(last)

@@ -79,7 +79,7 @@ func (c *Client) promQL(ctx context.Context, path string, q url.Values) (*QueryR
 		Values []promPoint
 	}
 	if err := json.Unmarshal(data.Result, &found); err != nil {
-		return nil, fmt.Errorf("answer of %s: %w", path, err)
+		return nil, fmt.Errorf("decode the response of %s: %w", path, err)
 	}
 	out := &QueryResult{Series: make([]series.Series, len(found)), Warnings: warnings}
 	for i, one := range found {

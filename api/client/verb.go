@@ -181,10 +181,10 @@ func (c *Client) Activate(ctx context.Context, version uint32, options ...Option
 func (c *Client) Backup(ctx context.Context, passphrase string, w io.Writer) error {
 	return c.stream(ctx, &call{method: http.MethodPost, path: "/v1/cluster/backup", in: map[string]string{"passphrase": passphrase}}, func(resp *http.Response) error {
 		if _, err := io.Copy(w, resp.Body); err != nil {
-			return api.Errorf(api.CodeUnavailable, "the backup was cut short: %v", err).Do("throw the file away and repeat it")
+			return api.Errorf(api.CodeUnavailable, "the backup was interrupted: %v", err).Do("delete the file and retry")
 		}
 		if resp.Trailer.Get("X-Debvisor-Complete") != "true" {
-			return api.Errorf(api.CodeUnavailable, "the backup was cut short").Do("throw the file away and repeat it")
+			return api.Errorf(api.CodeUnavailable, "the backup was interrupted").Do("delete the file and retry")
 		}
 		return nil
 	})
@@ -327,7 +327,7 @@ func (c *Client) CanIEach(ctx context.Context, questions []api.Question) ([]api.
 		return nil, err
 	}
 	if len(out.Answers) != len(questions) {
-		return nil, api.Errorf(api.CodeInternal, "%d answers to %d questions", len(out.Answers), len(questions))
+		return nil, api.Errorf(api.CodeInternal, "got %d results for %d permission checks", len(out.Answers), len(questions))
 	}
 	return out.Answers, nil
 }

@@ -93,9 +93,11 @@ func (s *Server) request(ctx context.Context, c *call, t *target) (_ *answer, er
 	c.note(ctx, a)
 	switch {
 	case a.crowded:
-		return nil, api.Errorf(api.CodeLimit, "this node is making answers of %d bytes in all", s.answers.max).Do("wait a moment and repeat it, or ask another node")
+		return nil, api.Errorf(api.CodeLimit, "this node has reached its limit of %d bytes for responses in progress", s.answers.max).
+			Do("retry shortly, or use another node")
 	case a.over:
-		return nil, api.Errorf(api.CodeLimit, "the answer is longer than %d bytes", AnswerBytesMax).Do("ask for fewer objects with limit, or use the HTTP API")
+		return nil, api.Errorf(api.CodeLimit, "the response is larger than %d bytes", AnswerBytesMax).
+			Do("request fewer objects with limit, or use the HTTP API")
 	case a.status >= http.StatusBadRequest || a.status == 0:
 		if ctx.Err() != nil && !c.method.change {
 			return nil, context.Cause(ctx)
@@ -138,7 +140,7 @@ func (a *answer) release() {
 	a.taken, a.body = 0, bytes.Buffer{}
 }
 
-var errAnswerTooLong = errors.New("the answer is too long")
+var errAnswerTooLong = errors.New("the response is too large")
 
 // serve lets the API answer. A handler that gives up in the middle of its answer
 // leaves one that is no success.

@@ -88,7 +88,7 @@ func (m *method) bodyOf(rest map[string]any) ([]byte, error) {
 func (t *target) ask(field protoreflect.FieldDescriptor, v protoreflect.Value) error {
 	name := string(field.Name())
 	if name == "limit" && (v.Int() < 0 || v.Int() > PageMax) {
-		return api.Invalid(name, "is %d", v.Int()).Allow("1 to %d, or 0 for 100", PageMax)
+		return api.Invalid(name, "invalid value %d", v.Int()).Allow("1 to %d, or 0 for 100", PageMax)
 	}
 	if !field.IsList() {
 		t.query.Set(name, v.String())
@@ -104,8 +104,8 @@ func (t *target) ask(field protoreflect.FieldDescriptor, v protoreflect.Value) e
 // would do something else than was asked for.
 func refuseUnknown(msg protoreflect.Message) error {
 	if len(msg.GetUnknown()) > 0 {
-		return api.Errorf(api.CodeInvalid, "the request has fields that %s of this node has not", msg.Descriptor().Name()).
-			Do("compare the versions of client and node, or ask a node that is newer")
+		return api.Errorf(api.CodeInvalid, "the request has fields that this node's %s does not define", msg.Descriptor().Name()).
+			Do("compare the client and node versions, or use a newer node")
 	}
 	var err error
 	msg.Range(func(field protoreflect.FieldDescriptor, v protoreflect.Value) bool {
@@ -164,14 +164,14 @@ func valueJSON(field protoreflect.FieldDescriptor, v protoreflect.Value) (any, e
 	case protoreflect.MessageKind:
 		return messageJSON(v.Message())
 	}
-	return nil, fmt.Errorf("field %s: the HTTP API has nothing of kind %v", field.FullName(), field.Kind())
+	return nil, fmt.Errorf("field %s: the HTTP API has no equivalent of kind %v", field.FullName(), field.Kind())
 }
 
 func messageJSON(msg protoreflect.Message) (any, error) {
 	if msg.Descriptor().ParentFile().Package() == "google.protobuf" { // times and free-form objects
 		raw, err := protojson.Marshal(msg.Interface())
 		if err != nil {
-			return nil, api.Errorf(api.CodeInvalid, "%s is not understood", msg.Descriptor().Name())
+			return nil, api.Errorf(api.CodeInvalid, "cannot decode %s", msg.Descriptor().Name())
 		}
 		return json.RawMessage(raw), nil
 	}

@@ -22,7 +22,7 @@ func follow[O proto.Message](ctx context.Context, s *Server, in proto.Message, f
 			return err
 		}
 		if index == 0 {
-			return errors.New("the route tells no index to wait from") // it would be asked again at once, for ever
+			return errors.New("the route returned no index for a blocking query") // it would be asked again at once, for ever
 		}
 		last, err := send(out, index)
 		if err != nil || last {

@@ -23,7 +23,8 @@ func newGate(name string, limit int64) gate {
 func (g gate) enter() (leave func(), err error) {
 	if g.open.Add(1) > g.max {
 		g.open.Add(-1)
-		return nil, api.Errorf(api.CodeLimit, "this node serves %d %s at once", g.max, g.name).Do("wait a moment and repeat it, or ask another node")
+		return nil, api.Errorf(api.CodeLimit, "this node has reached its limit of %d concurrent %s", g.max, g.name).
+			Do("retry shortly, or use another node")
 	}
 	return func() { g.open.Add(-1) }, nil
 }
@@ -55,10 +56,10 @@ func nameless(r *http.Request) bool {
 // through all the same, the headers that a page cannot leave out tell.
 func checkCall(r *http.Request) error {
 	if r.Header.Get("Origin") != "" || r.Header.Get("Sec-Fetch-Site") != "" || r.Header.Get("Sec-Fetch-Mode") != "" {
-		return api.Errorf(api.CodeForbidden, "pages may not call gRPC services").Do("use the HTTP API")
+		return api.Errorf(api.CodeForbidden, "browsers may not call gRPC services").Do("use the HTTP API")
 	}
 	if len(r.Header) > MetadataMax {
-		return api.Errorf(api.CodeInvalid, "the call has %d keys of metadata", len(r.Header)).Allow("at most %d", MetadataMax)
+		return api.Errorf(api.CodeInvalid, "the call has %d metadata keys", len(r.Header)).Allow("at most %d", MetadataMax)
 	}
 	return nil
 }

@@ -85,7 +85,7 @@ type Server struct {
 // declares another one than its route demands.
 func New(cfg Config) (*Server, error) {
 	if cfg.API == nil || cfg.Right == nil || cfg.Ready == nil {
-		return nil, errors.New("grpc: a part of its configuration is missing")
+		return nil, errors.New("grpc: incomplete configuration")
 	}
 	if cfg.Logger == nil {
 		cfg.Logger = hclog.NewNullLogger()

@@ -75,7 +75,7 @@ func (s *Server) begin(ctx context.Context, name string) (context.Context, *call
 
 // errUnasked is a bug: a handler that answers without having asked the API
 // whether the caller may know.
-var errUnasked = errors.New("the method answers without asking for the caller's right")
+var errUnasked = errors.New("the method responded without a permission check")
 
 // mayAnswer reports whether the caller was let in.
 func (c *call) mayAnswer() bool {

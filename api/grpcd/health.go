@@ -40,7 +40,7 @@ func (h *health) known(service string) bool {
 // Check implements healthv1.HealthServer.
 func (h *health) Check(ctx context.Context, in *healthv1.HealthCheckRequest) (*healthv1.HealthCheckResponse, error) {
 	if !h.known(in.GetService()) {
-		return nil, api.Errorf(api.CodeNotFound, "there is no such service").At("service").Do("leave the service out, for all of them")
+		return nil, api.Errorf(api.CodeNotFound, "unknown service").At("service").Do("omit the service to check all of them")
 	}
 	state, err := h.state(ctx)
 	return &healthv1.HealthCheckResponse{Status: state}, err
@@ -81,7 +81,7 @@ func (h *health) next(ctx context.Context, last healthv1.HealthCheckResponse_Ser
 		select {
 		case <-tick:
 		case <-h.s.cfg.Shutdown:
-			return last, api.Errorf(api.CodeUnavailable, "this node is shutting down").Do("ask another node")
+			return last, api.Errorf(api.CodeUnavailable, "this node is shutting down").Do("use another node")
 		case <-ctx.Done():
 			return last, context.Cause(ctx)
 		}

@@ -86,12 +86,12 @@ func (s *Server) describe(service, name string) (*method, error) {
 	}
 	described, ok := d.(protoreflect.MethodDescriptor)
 	if !ok {
-		return nil, errors.New("is no method")
+		return nil, errors.New("is not a method")
 	}
 	option, _ := proto.GetExtension(d.Options(), debvisorv1.E_Method).(*debvisorv1.Method)
 	verb, path, ok := strings.Cut(option.GetRoute(), " ")
 	if !ok {
-		return nil, errors.New("declares no right and no route")
+		return nil, errors.New("declares no permission and no route")
 	}
 	m := &method{name: "/" + service + "/" + name, verb: verb, path: path, inPath: braced(path), change: option.GetChange(), plans: option.GetPlans(),
 		right: authz.Right{Verb: authz.Verb(option.GetVerb()), Kind: option.GetKind(), Scope: authz.Scope(option.GetScope())},
@@ -104,21 +104,21 @@ func (s *Server) describe(service, name string) (*method, error) {
 func (m *method) checkFields(d protoreflect.MethodDescriptor) error {
 	in, out := d.Input().Fields(), d.Output().Fields()
 	if d.IsStreamingClient() {
-		return errors.New("takes a stream")
+		return errors.New("uses client streaming, which is not supported")
 	}
 	for _, name := range m.inPath {
 		if f := in.ByName(protoreflect.Name(name)); f == nil || f.Kind() != protoreflect.StringKind {
-			return fmt.Errorf("its request has no text %q for the path", name)
+			return fmt.Errorf("its request has no string field %q for the path", name)
 		}
 	}
 	if m.body != "" && in.ByName(m.body) == nil || m.answer != "" && out.ByName(m.answer) == nil {
-		return errors.New("its body or answer is no field")
+		return errors.New("its body or answer does not name a field")
 	}
 	if plan := in.ByName("plan"); m.change != (plan != nil && plan.Kind() == protoreflect.BoolKind || m.plans) {
-		return errors.New("a change, and nothing else, takes plan")
+		return errors.New("mutating methods, and no others, must have a plan field")
 	}
 	if m.change && out.ByName("plan") == nil {
-		return errors.New("its response has no place for a plan")
+		return errors.New("its response has no plan field")
 	}
 	return nil
 }
@@ -130,10 +130,10 @@ func (s *Server) checkRight(m *method) error {
 	}
 	demanded, ok := s.cfg.Right(m.verb, m.path)
 	if !ok {
-		return fmt.Errorf("there is no route %s %s", m.verb, m.path)
+		return fmt.Errorf("route %s %s does not exist", m.verb, m.path)
 	}
 	if demanded != m.right {
-		return fmt.Errorf("declares %v, and its route demands %v", m.right, demanded)
+		return fmt.Errorf("declares %v, but its route requires %v", m.right, demanded)
 	}
 	return nil
 }

@@ -16,8 +16,10 @@ type metrics struct {
 
 func newMetrics(to prometheus.Registerer, gates ...gate) (*metrics, error) {
 	m := &metrics{
-		calls: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "debvisor_grpc_calls_total", Help: "gRPC calls that ended, by method and code."}, []string{"method", "code"}),
-		took: prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "debvisor_grpc_call_seconds", Help: "How long gRPC calls took, by method.",
+		calls: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "debvisor_grpc_calls_total",
+			Help: "Completed gRPC calls, by method and code."}, []string{"method", "code"}),
+		took: prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "debvisor_grpc_call_seconds",
+			Help:    "Duration of gRPC calls in seconds, by method.",
 			Buckets: prometheus.ExponentialBuckets(0.001, 4, 8)}, []string{"method"}),
 	}
 	if to == nil {
@@ -25,7 +27,7 @@ func newMetrics(to prometheus.Registerer, gates ...gate) (*metrics, error) {
 	}
 	all := []error{to.Register(m.calls), to.Register(m.took)}
 	for _, g := range gates {
-		all = append(all, to.Register(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "debvisor_grpc_open", Help: "gRPC calls that are open, by sort.",
+		all = append(all, to.Register(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "debvisor_grpc_open", Help: "Open gRPC calls, by type.",
 			ConstLabels: prometheus.Labels{"sort": g.name}}, func() float64 { return float64(g.open.Load()) })))
 	}
 	return m, errors.Join(all...)

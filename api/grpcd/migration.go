@@ -35,7 +35,7 @@ func (n *migrations) WatchMigration(in *debvisorv1.WatchMigrationRequest, out gr
 	return follow(out.Context(), n.s, in, func() *debvisorv1.WatchMigrationResponse { return &debvisorv1.WatchMigrationResponse{} },
 		func(r *debvisorv1.WatchMigrationResponse, index uint64) (last bool, err error) {
 			if verb := r.GetTask().GetVerb(); verb != api.TaskMigrate {
-				return true, api.Invalid("name", "is a task of verb %s", verb).Allow("a task of verb %s", api.TaskMigrate).Do("follow it with TaskService.WatchTask")
+				return true, api.Invalid("name", "is a %s task", verb).Allow("a %s task", api.TaskMigrate).Do("follow it with TaskService.WatchTask")
 			}
 			r.Index = index
 			return ended(r.GetTask()), out.Send(r)

@@ -25,7 +25,7 @@ import (
 const detailBytesMax = 4 << 10
 
 // errTooLong is why a call was ended that lasted too long.
-var errTooLong = api.Errorf(api.CodeUnavailable, "the call lasted as long as this node allows").Do("call again")
+var errTooLong = api.Errorf(api.CodeUnavailable, "the call reached this node's time limit").Do("try again")
 
 // codeOf maps a code to gRPC's.
 func codeOf(code api.Code) codes.Code {

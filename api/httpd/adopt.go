@@ -12,8 +12,9 @@ import (
 
 func (s *Server) registerAdoption() error {
 	return handle(s, route{method: http.MethodPost, path: "/v1/nodes/{name}/adopt", right: authz.Right{Verb: authz.Update, Kind: api.KindNode, Scope: authz.ScopeCluster},
-		change: true, body: api.AdoptArgs{}, bytes: VerbBytesMax, answer: api.Action{}, summary: "Make a guest that others made a VM, where it is",
-		about: "Its disks become volumes in place. A guest that runs goes on. What cannot be a VM is refused with every reason, before anything is touched."}, (*exchange).adopt)
+		change: true, body: api.AdoptArgs{}, bytes: VerbBytesMax, answer: api.Action{}, summary: "Adopt an existing libvirt domain in place",
+		about: "Its disks become volumes without being copied, and a running domain keeps running. If it cannot be adopted, nothing " +
+			"is changed and the error lists every reason."}, (*exchange).adopt)
 }
 
 func (x *exchange) adopt(in *namedInput) error {
@@ -37,7 +38,7 @@ func (x *exchange) adopt(in *namedInput) error {
 		return api.Errorf(api.CodeNotFound, "does not exist").On(api.KindNode, in.Name)
 	}
 	if x.s.cfg.Adoption == nil {
-		return api.Errorf(api.CodeUnavailable, "this node cannot ask others").On(api.KindNode, in.Name)
+		return api.Errorf(api.CodeUnavailable, "this node cannot query other nodes").On(api.KindNode, in.Name)
 	}
 	if err := x.allowedAs(authz.Create, api.KindVM, args.Tenant, args.Name, unreadDraft()); err != nil {
 		return err

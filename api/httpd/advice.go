@@ -26,7 +26,7 @@ func (s *Server) registerAdvice() error {
 		handle(s, route{method: http.MethodGet, path: "/v1/cost/power", answer: []cost.NodePower{},
 			right:   authz.Right{Verb: authz.List, Kind: api.KindNode, Scope: authz.ScopeCluster},
 			summary: "Show the current power and temperature of each node",
-			about:   "A node that does not answer within 2 seconds has no values."}, (*exchange).listPower))
+			about:   "A node that does not respond within 2 seconds has no values."}, (*exchange).listPower))
 }
 
 func (x *exchange) listFindings(in *findingsInput) error {

@@ -23,7 +23,7 @@ type alertChangeInput struct {
 }
 
 type onCallInput struct {
-	At string `query:"time" maxLength:"40" doc:"in RFC 3339; default: now"`
+	At string `query:"time" maxLength:"40" doc:"time for which to show who is on call, in RFC 3339; default: now"`
 }
 
 func (s *Server) registerAlerts() error {
@@ -45,7 +45,7 @@ func (s *Server) registerAlerts() error {
 			})
 	}
 	return errors.Join(
-		change("ack", "Acknowledge an alert, which stops its repetition and escalation", fsm.AckAlert),
+		change("ack", "Acknowledge an alert, which stops repeated messages and escalation", fsm.AckAlert),
 		change("resolve", "Resolve an alert; it fires again if its condition holds", fsm.ResolveAlert),
 		handle(s, route{method: http.MethodGet, path: "/v1/alerting", right: right(authz.List, api.KindAlert), answer: series.Alerting{},
 			summary: "Show the firing alerts, all rules, failing receivers and who is on call"}, (*exchange).alerting),
@@ -60,7 +60,7 @@ func (x *exchange) alerting(in *onCallInput) error {
 	at, err := x.now(), error(nil)
 	if in.At != "" {
 		if at, err = time.Parse(time.RFC3339, in.At); err != nil || at.Year() < 2000 || at.Year() > 2200 {
-			return api.Invalid("time", "is %q", bounded(in.At)).Allow("a time from 2000 to 2200 in RFC 3339")
+			return api.Invalid("time", "invalid value %q", bounded(in.At)).Allow("a time from 2000 to 2200 in RFC 3339")
 		}
 	}
 	out := series.Alerting{Firing: []api.AlertStatus{}, Rules: []*api.AlertRule{}, OnCall: []api.OnCall{}, Failures: []*api.ReceiverFailure{}}
@@ -111,12 +111,12 @@ func (x *exchange) explainAlertRules(plan *api.Plan, after *fsm.View) {
 		switch past, err := x.analyzer(after).Backtest(x.ctx(), rule); {
 		case past == nil:
 		case err != nil:
-			plan.Notes = append(plan.Notes, fmt.Sprintf("alert_rule %s could not be tried on the history: %v", c.Key, err))
+			plan.Notes = append(plan.Notes, fmt.Sprintf("alert_rule %s could not be tested against the metric history: %v", c.Key, err))
 		case past.Series == 0 && rule.Metric != "":
 			plan.Notes = append(plan.Notes, fmt.Sprintf("alert_rule %s: no matching history of %s in the last week; see: debvisor metric list",
 				c.Key, rule.Metric))
 		default:
-			plan.Notes = append(plan.Notes, fmt.Sprintf("alert_rule %s: alerts that it would have fired in the last week: %d, on %d series",
+			plan.Notes = append(plan.Notes, fmt.Sprintf("alert_rule %s would have fired %d alerts on %d series in the last week",
 				c.Key, past.Fired, past.Subjects))
 		}
 	}

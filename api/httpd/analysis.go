@@ -79,7 +79,7 @@ func (x *exchange) analyzed(kind, key string) (a analysis.Analyzer, err error) {
 func (x *exchange) objectMetrics(in *objectMetricsInput) error {
 	span, err := api.ParseTimeSpan(cmp.Or(in.Range, "24h"))
 	if err != nil || span < time.Hour || span > analysis.RangeMax {
-		return api.Invalid("range", "is %q", bounded(in.Range)).Allow("1h to 400d")
+		return api.Invalid("range", "invalid value %q", bounded(in.Range)).Allow("1h to 400d")
 	}
 	kind, _ := api.LookupKind(x.kind.Name)
 	key := kind.Key(x.tenant, in.Name)
@@ -123,7 +123,7 @@ func (x *exchange) trends(in *trendsInput) error {
 	if in.Object != "" {
 		kind, key, _ := strings.Cut(in.Object, "/")
 		if !slices.Contains([]string{api.KindVM, api.KindNode, api.KindPool}, kind) || key == "" {
-			return api.Invalid("object", "is %q", bounded(in.Object)).Allow("vm/TENANT/NAME, node/NAME or pool/NAME")
+			return api.Invalid("object", "invalid value %q", bounded(in.Object)).Allow("vm/TENANT/NAME, node/NAME or pool/NAME")
 		}
 		metrics, labels = analysis.Learned(kind), analysis.LabelsOf(kind, key)
 	}

@@ -24,8 +24,9 @@ const (
 
 func (s *Server) registerApply() error {
 	return handle(s, route{method: http.MethodPost, path: "/v1/apply", right: authz.Right{Verb: authz.Update, Kind: authz.KindCluster, Scope: authz.ScopeSelf},
-		change: true, body: api.Apply{}, bytes: ApplyBytesMax, answer: api.Applied{}, summary: "Make many changes at once",
-		about: "Up to 256 KiB they are one entry, all or nothing. More answers 202 with a task: parts are carried out one after the other, each all or nothing."},
+		change: true, body: api.Apply{}, bytes: ApplyBytesMax, answer: api.Applied{}, summary: "Apply multiple changes in one request",
+		about: "A request of up to 256 KiB is applied atomically. A larger one returns 202 with a task, which applies it in parts, " +
+			"each of them atomic."},
 		(*exchange).apply)
 }
 
@@ -60,7 +61,7 @@ func (x *exchange) apply(in *clusterCreateInput) error {
 		})
 	}
 	if len(x.renamed) > 0 {
-		return api.Errorf(api.CodeLimit, "renames cannot be part of an apply that is too large for one entry").
+		return api.Errorf(api.CodeLimit, "an apply that is too large to be atomic cannot include renames").
 			Do("rename first, with debvisor vm rename or debvisor vm disk rename, and apply again")
 	}
 	return x.applyParts(in.Plan, split(&body))
@@ -86,7 +87,7 @@ func (x *exchange) checkOperation(o *api.Operation) error {
 	kind, verb, _ := strings.Cut(o.Op, ".")
 	res, known := x.s.resources[kind]
 	if !known || !res.kind().UserEdits || verb != "put" && verb != "delete" {
-		return api.Invalid("op", "is %q", bounded(o.Op)).Allow("KIND.put or KIND.delete of a kind that users edit, or vm.rename")
+		return api.Invalid("op", "invalid value %q", bounded(o.Op)).Allow("KIND.put or KIND.delete for a user-editable kind, or vm.rename")
 	}
 	if verb == "delete" {
 		var d fsm.Deletion
@@ -97,7 +98,7 @@ func (x *exchange) checkOperation(o *api.Operation) error {
 			return err
 		}
 		if d.Modified == 0 {
-			return api.Invalid("modified", "is missing").Allow("the revision to be deleted")
+			return api.Invalid("modified", "is required").Allow("the revision to delete")
 		}
 		if _, err := x.hear(d.Modified); err != nil {
 			return err
@@ -159,7 +160,7 @@ func (x *exchange) checkRevisions(revisions map[string]uint64) (map[string]uint6
 		name, key, ok := strings.Cut(ref, "/")
 		kind, known := api.LookupKind(name)
 		if !ok || !known || kind.Name != name || key == "" {
-			return nil, api.Invalid("revisions", "has %q", bounded(ref)).Allow("KIND/KEY")
+			return nil, api.Invalid("revisions", "invalid key %q", bounded(ref)).Allow("KIND/KEY")
 		}
 		if kind.UserEdits && x.sees(name, key) {
 			if kept == nil {
@@ -263,8 +264,8 @@ func (x *exchange) applyParts(plan bool, parts []api.Apply) error {
 			return err
 		}
 		if len(args) > api.TaskArgsMax {
-			return withStatus(http.StatusRequestEntityTooLarge, api.Errorf(api.CodeLimit, "an object of a large apply has %d bytes", len(args)).
-				Allow("at most %d", partBytesMax).Do("apply that object by itself"))
+			return withStatus(http.StatusRequestEntityTooLarge, api.Errorf(api.CodeLimit, "an object in a large apply has %d bytes", len(args)).
+				Allow("at most %d", partBytesMax).Do("apply that object separately"))
 		}
 		entry := fsm.SubmitTask.Entry(fsm.TaskSubmit{Name: api.PartName(set, i), Verb: api.TaskApply, Args: args})
 		entry.RequestID = x.requestID + "/" + strconv.Itoa(i)
@@ -330,8 +331,8 @@ func awaitParts(ctx context.Context, state *fsm.FSM, part *api.ApplyPart) error 
 			task := fsm.Tasks.Get(view, before)
 			switch {
 			case task == nil || task.Ended() && task.State != api.TaskDone:
-				return api.Errorf(api.CodeConflict, "part %d of %d was not carried out", part.Part, part.Parts).On(api.KindTask, before).
-					Do("see why, then plan and apply again: what is done already will not be repeated")
+				return api.Errorf(api.CodeConflict, "part %d of %d was not applied", part.Part, part.Parts).On(api.KindTask, before).
+					Do("check that task, then plan and apply again; completed changes are not repeated")
 			case task.Ended():
 				return nil
 			}

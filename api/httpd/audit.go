@@ -24,54 +24,54 @@ const (
 )
 
 type auditInput struct {
-	From      uint64 `query:"from" doc:"records after this index; left out: from the oldest"`
-	Limit     int    `query:"limit" minimum:"1" maximum:"1000" default:"50" doc:"records of this page at most"`
-	Since     string `query:"since" maxLength:"40" example:"2h" doc:"records after this: a time (RFC 3339), or a duration before now"`
-	Actor     string `query:"actor" maxLength:"256" doc:"only what this principal did, as user:ada, key:ci or ada"`
-	Verb      string `query:"verb" maxLength:"63" doc:"only this verb of a request, or operation, as console, put or vm.put"`
-	Kind      string `query:"kind" maxLength:"63" doc:"only what was about an object of this kind"`
-	Object    string `query:"object" maxLength:"256" doc:"only what was about the object with this key; with kind"`
+	From      uint64 `query:"from" doc:"records after this index; default: from the oldest"`
+	Limit     int    `query:"limit" minimum:"1" maximum:"1000" default:"50" doc:"maximum number of records per page"`
+	Since     string `query:"since" maxLength:"40" example:"2h" doc:"records after this time (RFC 3339) or duration before now"`
+	Actor     string `query:"actor" maxLength:"256" doc:"only records of this principal, e.g. user:ada, key:ci or ada"`
+	Verb      string `query:"verb" maxLength:"63" doc:"only this verb or operation, e.g. console, put or vm.put"`
+	Kind      string `query:"kind" maxLength:"63" doc:"only records about objects of this kind"`
+	Object    string `query:"object" maxLength:"256" doc:"only records about the object with this key; requires kind"`
 	Outcome   string `query:"outcome" maxLength:"63" doc:"done, refused, or a code such as forbidden"`
-	RequestID string `query:"request_id" maxLength:"128" doc:"only what this request did"`
-	Control   string `query:"control" maxLength:"63" doc:"only what is evidence for this control, as pci-dss:10.2.1.5"`
+	RequestID string `query:"request_id" maxLength:"128" doc:"only records of this request ID"`
+	Control   string `query:"control" maxLength:"63" doc:"only evidence for this compliance control, e.g. pci-dss:10.2.1.5"`
 }
 
 type requestInput struct {
-	ID string `path:"id" maxLength:"128" doc:"ID of a request, as its answer has it, or the index of a record"`
+	ID string `path:"id" maxLength:"128" doc:"request ID from a response, or the index of a record"`
 }
 
 func (s *Server) registerAudit(journal authz.Right) error {
 	return errors.Join(
 		handle(s, route{method: http.MethodGet, path: "/v1/audit", right: journal, answer: pageOf{api.TaggedRecord{}},
-			summary: "List records of the journal, oldest first",
-			about:   "A page may be empty and have a next one: a request looks at so many records at most."}, (*exchange).audit),
+			summary: "List audit log records, oldest first",
+			about:   "Each request scans a limited number of records, so a page may be empty and still have a next page."}, (*exchange).audit),
 		handle(s, route{method: http.MethodGet, path: "/v1/audit/export", right: journal, class: classExport, noted: true, media: "application/x-ndjson",
-			summary: "Take records of the journal out, as a file that anybody can verify",
-			about:   "One JSON object a line. A file without its last line, which has end, is not whole."}, (*exchange).exportAudit),
+			summary: "Export the audit log as a file that can be verified offline",
+			about:   "One JSON object per line. The file is complete only if its last line has the field end."}, (*exchange).exportAudit),
 		handle(s, route{method: http.MethodGet, path: "/v1/audit/records/{id}", right: journal, class: classExport,
 			answer:  pageOf{api.TaggedRecord{}},
-			summary: "Show what the journal has of a request"}, (*exchange).auditRequest),
+			summary: "Show the audit log records of a request"}, (*exchange).auditRequest),
 		handle(s, route{method: http.MethodGet, path: "/v1/why-denied/{id}", right: authz.Right{Verb: authz.Read, Kind: api.KindRole, Scope: authz.ScopeSelf}, class: classExport, answer: api.Denial{},
-			summary: "Tell why a request was refused",
-			about:   "For whoever sent it, and for those who may read the journal."}, (*exchange).whyDenied))
+			summary: "Explain why a request was denied",
+			about:   "Available to the sender of the request and to callers who may read the audit log."}, (*exchange).whyDenied))
 }
 
 func (in *auditInput) query() (api.AuditQuery, error) {
 	q := api.AuditQuery{Actor: in.Actor, Verb: in.Verb, Kind: in.Kind, Object: in.Object, Outcome: in.Outcome, RequestID: in.RequestID, Control: in.Control}
 	if known := api.Controls(); in.Control != "" && !slices.Contains(known, in.Control) {
-		return q, api.Invalid("control", "is %q", bounded(in.Control)).Allow("%s", strings.Join(known, ", "))
+		return q, api.Invalid("control", "invalid value %q", bounded(in.Control)).Allow("%s", strings.Join(known, ", "))
 	}
 	if in.Kind != "" {
 		if kind, known := api.LookupKind(in.Kind); known {
 			q.Kind = kind.Name
 		}
 	} else if in.Object != "" {
-		return q, api.Invalid("object", "names no kind").Do("say the kind as well")
+		return q, api.Invalid("object", "requires kind").Do("also set kind")
 	}
 	outcomes := []string{api.OutcomeDone, api.OutcomeRefused, string(api.CodeInvalid), string(api.CodeNotFound), string(api.CodeConflict), string(api.CodeForbidden),
 		string(api.CodeUnauthenticated), string(api.CodeLimit), string(api.CodeUnknown), string(api.CodeUnavailable)}
 	if in.Outcome != "" && !slices.Contains(outcomes, in.Outcome) {
-		return q, api.Invalid("outcome", "is %q", bounded(in.Outcome)).Allow("%s", strings.Join(outcomes, ", "))
+		return q, api.Invalid("outcome", "invalid value %q", bounded(in.Outcome)).Allow("%s", strings.Join(outcomes, ", "))
 	}
 	return q, nil
 }
@@ -109,7 +109,8 @@ func (x *exchange) audit(in *auditInput) error {
 func (x *exchange) since(view *fsm.View, text string) (uint64, error) {
 	at, err := ParsePoint(text, view.Time())
 	if err != nil {
-		return 0, api.Invalid("since", "is %q", bounded(text)).Allow("a time as 2026-01-02T15:04:05Z, or a duration before now as 2h")
+		return 0, api.Invalid("since", "invalid value %q", bounded(text)).
+			Allow("a time, e.g. 2026-01-02T15:04:05Z, or a duration before now, e.g. 2h")
 	}
 	index, err := x.indexAt(view, at.Add(-time.Nanosecond))
 	if api.CodeOf(err) == api.CodeGone {
@@ -151,8 +152,8 @@ func (x *exchange) scan(out *page[api.TaggedRecord], q api.AuditQuery, from uint
 }
 
 type exportInput struct {
-	From uint64 `query:"from" doc:"records after this index; left out: from the oldest"`
-	To   uint64 `query:"to" doc:"records up to this index; left out: to the newest"`
+	From uint64 `query:"from" doc:"records after this index; default: from the oldest"`
+	To   uint64 `query:"to" doc:"records up to this index; default: to the newest"`
 }
 
 // exportAudit sends records of the journal as a file.
@@ -163,13 +164,13 @@ func (x *exchange) exportAudit(in *exportInput) error {
 	}
 	floor := x.s.cfg.Journal.Floor()
 	if in.From != 0 && in.From < floor {
-		return api.Errorf(api.CodeGone, "history up to index %d was dropped", floor).Allow("an index from %d on", floor)
+		return api.Errorf(api.CodeGone, "history up to index %d is no longer retained", floor).Allow("index %d or later", floor)
 	}
 	if in.To == 0 || in.To > view.Index() {
 		in.To = view.Index()
 	}
 	if in.From = max(in.From, floor); in.From > in.To {
-		return api.Invalid("from", "is %d, after the end at %d", in.From, in.To).Allow("%d to %d", floor, in.To)
+		return api.Invalid("from", "%d is past the last index, %d", in.From, in.To).Allow("%d to %d", floor, in.To)
 	}
 	x.leaveSlot()
 	leave, err := x.s.uploads.enter()
@@ -186,7 +187,7 @@ func (x *exchange) exportAudit(in *exportInput) error {
 func requestID(r *http.Request) (string, error) {
 	id := mux.Vars(r)["id"]
 	if id == "" || len(id) > fsm.RequestIDLengthMax || strings.Trim(id, requestIDChars) != "" {
-		return "", api.Invalid("id", "is no request ID").Allow("1 to %d of letters, digits and -._~:+/=", fsm.RequestIDLengthMax)
+		return "", api.Invalid("id", "is not a valid request ID").Allow("1 to %d letters, digits or -._~:+/=", fsm.RequestIDLengthMax)
 	}
 	return id, nil
 }
@@ -236,8 +237,9 @@ func (x *exchange) recordsOf(id string) ([]api.TaggedRecord, error) {
 }
 
 func (x *exchange) noSuchRequest(id string) error {
-	return api.Errorf(api.CodeNotFound, "nothing of request %s is in the journal, or you may not see it", bounded(id)).
-		Do("what changed nothing reaches the journal after some seconds, a sign-in that failed after a minute, and only if it was refused for lack of a right or showed what is sensitive")
+	return api.Errorf(api.CodeNotFound, "request %s is not in the audit log, or you may not see it", bounded(id)).
+		Do("retry shortly: denied requests and sensitive reads are logged after a few seconds, failed sign-ins after a minute; other " +
+			"requests that change nothing are not logged")
 }
 
 // whyDenied tells why a request was refused: its sender, and those who may read
@@ -280,7 +282,7 @@ func (x *exchange) refusals(id string) ([]api.Denial, error) {
 		r := &records[i]
 		if r.Code != "" {
 			out = append(out, api.Denial{Index: r.Index, Access: api.Access{Time: r.Time, By: r.By, Verb: r.Op, Object: r.Message, Code: r.Code,
-				Reason: "the cluster's state stood against it", Count: 1}})
+				Reason: "rejected because of the cluster's state", Count: 1}})
 		}
 		if r.Access == nil {
 			continue
@@ -307,16 +309,16 @@ func (x *exchange) explain(d *api.Denial) {
 	d.Summary = fmt.Sprintf("%s may not %s: %s", d.By, what, d.Reason)
 	switch {
 	case d.By == "": // nobody was signed in
-		d.Summary = strings.TrimSpace("a sign-in was refused: " + d.Reason)
+		d.Summary = strings.TrimSpace("sign-in failed: " + d.Reason)
 		if d.Object != "" {
-			d.Summary = fmt.Sprintf("a sign-in as %s was refused: %s", d.Object, d.Reason)
+			d.Summary = fmt.Sprintf("sign-in as %s failed: %s", d.Object, d.Reason)
 		}
 		return
 	case d.Code == api.CodeLimit:
 		d.Summary = d.Reason
 		return
 	case d.Kind == "":
-		d.Summary = fmt.Sprintf("%s was refused (%s) when it was to be applied: %s", what, d.Code, d.Reason)
+		d.Summary = fmt.Sprintf("%s failed (%s): %s", what, d.Code, d.Reason)
 		return
 	case d.Code != api.CodeForbidden:
 		return

@@ -59,7 +59,7 @@ func (x *exchange) principalOfKey(view *fsm.View, key *api.APIKey, hash string) 
 	if !x.from(key) {
 		x.suspect = fsm.KeyPrincipal(key.Name)
 		return principal{}, api.Errorf(api.CodeForbidden, "the key may not be used from this address").On(api.KindAPIKey, key.Name).
-			Do("use it from one of the networks that it was made for")
+			Do("use it from one of its allowed networks")
 	}
 	p := principal{key: key, hash: hash, name: key.Name, by: fsm.KeyPrincipal(key.Name), roles: []string{key.Role}, tenants: key.Tenants, auth: fsm.Auth{Key: key.Name, Revision: key.Modified}}
 	if key.Owner == "" {
@@ -71,15 +71,16 @@ func (x *exchange) principalOfKey(view *fsm.View, key *api.APIKey, hash string) 
 	}
 	if len(user.Addresses) > 0 && !within(x.peer(), user.Addresses) {
 		x.suspect = fsm.KeyPrincipal(key.Name)
-		return principal{}, api.Errorf(api.CodeForbidden, "whom the key belongs to may not come from this address").On(api.KindUser, user.Name)
+		return principal{}, api.Errorf(api.CodeForbidden, "the key's owner may not connect from this address").On(api.KindUser, user.Name)
 	}
 	if fsm.FactorRequired(view, user) && fsm.FactorOf(view, user.Name) == nil {
 		return principal{}, mustEnrol()
 	}
 	common, ok := fsm.CommonTenants(key.Tenants, user.Tenants)
 	if !ok {
-		return principal{}, api.Errorf(api.CodeForbidden, "the key has no tenant in common with %s, whom it belongs to", user.Name).On(api.KindAPIKey, key.Name).
-			Do("make another key")
+		return principal{}, api.Errorf(api.CodeForbidden, "the key has no tenant in common with its owner %s", user.Name).
+			On(api.KindAPIKey, key.Name).
+			Do("create another key")
 	}
 	p.tenants, p.owner = common, &owner{name: user.Name, roles: user.Roles}
 	return p, nil
@@ -118,10 +119,10 @@ func (x *exchange) authenticate() (err error) {
 		return err
 	}
 	if how == fromCookie && x.nodeOrigin() && !x.sameOrigin() {
-		return api.Errorf(api.CodeForbidden, "cookies do not count for pages of another node").Do("send a token as Authorization: Bearer")
+		return api.Errorf(api.CodeForbidden, "cookies are not accepted from another node's panel").Do("send a token as Authorization: Bearer")
 	}
 	if how == fromProtocol && !x.ownOrigin() && !x.nodeOrigin() {
-		return api.Errorf(api.CodeForbidden, "pages of this origin may not open streams").Do("open the panel of this cluster")
+		return api.Errorf(api.CodeForbidden, "this origin is not allowed to open streams").Do("use this cluster's panel")
 	}
 	if name, hash, ok := cutCredential(given, sessionPrefix); ok {
 		x.doubtful = true
@@ -156,7 +157,8 @@ func (x *exchange) authenticate() (err error) {
 // Right after its start a node may not know one that is good.
 func (x *exchange) unknownCredential() error {
 	if x.s.cfg.LeaderContact() > StaleLimit {
-		return api.Errorf(api.CodeUnavailable, "this node has not heard from the leader and cannot check the key").Do("ask another node, or try again in a moment")
+		return api.Errorf(api.CodeUnavailable, "this node has lost contact with the leader and cannot verify the key").
+			Do("use another node, or try again in a moment")
 	}
 	return badKey()
 }
@@ -240,7 +242,7 @@ func givenCredential(r *http.Request) (given string, how carrier, err error) {
 	return "", fromHeader, errNoCredential
 }
 
-var errNoCredential = errors.New("the request carries no credential")
+var errNoCredential = errors.New("the request has no credentials")
 
 // stillIn reports whether the key or session that the request came with is
 // still good in a view.
@@ -347,5 +349,6 @@ func (x *exchange) checkOrigin() error {
 	if x.r.Header.Get("Origin") == "" && len(x.r.Header.Values("Origin")) == 0 || x.ownOrigin() || !x.who.cookie && x.nodeOrigin() {
 		return nil
 	}
-	return withStatus(http.StatusForbidden, api.Errorf(api.CodeForbidden, "pages of this origin may not open streams").Do("open the panel of this cluster"))
+	return withStatus(http.StatusForbidden, api.Errorf(api.CodeForbidden, "this origin is not allowed to open streams").
+		Do("use this cluster's panel"))
 }

@@ -59,10 +59,10 @@ func (s *Server) registerBackups() error {
 			return x.change(in.Plan, fsm.DropBackups.Entry(fsm.BackupDrop{Backups: []string{api.Key(x.tenant, in.Name)}}), x.nothing)
 		}),
 		handle(s, post("/v1/backup_prune", api.KindBackup, authz.Delete, api.PruneBackupsArgs{}, api.PrunedBackups{},
-			"Delete the backups that no rule of retention keeps"), (*exchange).pruneBackups),
+			"Delete the backups that no retention rule keeps"), (*exchange).pruneBackups),
 		handle(s, route{method: http.MethodGet, path: "/v1/backup_status", answer: api.BackupStatus{},
 			right:   authz.Right{Verb: authz.List, Kind: api.KindBackup, Scope: authz.ScopeTenant},
-			summary: "Show how well VMs are protected, and the size of the stores"}, (*exchange).backupStatus),
+			summary: "Show the backup status of VMs and the size of the stores"}, (*exchange).backupStatus),
 		handle(s, attach, (*exchange).attachStore),
 		handle(s, post(store+"/maintain", api.KindBackupStore, authz.Update, api.MaintainArgs{}, api.Action{},
 			"Scrub a backup store, collect its garbage, or rotate its keys"), func(x *exchange, in *namedInput) error {
@@ -172,7 +172,7 @@ func (x *exchange) pruneBackups(in *tenantChangeInput) error {
 		return err
 	}
 	if body.Retention == (api.Retention{}) {
-		return api.Invalid("keep_last", "no rule says which backups to keep").Allow("at least one of the keep rules")
+		return api.Invalid("keep_last", "no retention rule is set").Allow("at least one of the keep rules")
 	}
 	view, err := x.barrier(ReadOptions{})
 	if err != nil {
@@ -227,7 +227,7 @@ func (x *exchange) attachStore(in *namedInput) error {
 	sealed := fsm.SecretStore{Ciphertext: []byte("?"), DataKey: []byte("?"), KeyID: "?"}
 	if !in.Plan {
 		if x.s.cfg.Secrets == nil {
-			return api.Errorf(api.CodeUnavailable, "this node cannot seal secrets")
+			return api.Errorf(api.CodeUnavailable, "this node cannot encrypt secrets")
 		}
 		ctx, cancel := context.WithTimeout(x.ctx(), ProposeTimeout)
 		defer cancel()
@@ -252,8 +252,8 @@ func explainBackups(plan *api.Plan, after *fsm.View) {
 	for _, c := range plan.Changes {
 		switch b, p := fsm.Backups.Get(after, c.Key), fsm.BackupPolicies.Get(after, c.Key); {
 		case c.Kind == api.KindBackupStore && c.Action() == "delete":
-			plan.Notes = append(plan.Notes, api.PlanWarning+"the cluster forgets the keys and backups of store "+c.Key+
-				"; its data stays, and opens only with the recovery key")
+			plan.Notes = append(plan.Notes, api.PlanWarning+"the cluster removes its keys and backup records for store "+c.Key+
+				"; the data stays in the store and can be opened only with the recovery key")
 		case c.Kind == api.KindBackup && b != nil && b.State == api.BackupDeleting:
 			plan.Notes = append(plan.Notes, "backup "+c.Key+" is deleted permanently")
 		case c.Kind == api.KindBackupPolicy && p != nil && !p.Disabled:

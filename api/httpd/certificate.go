@@ -24,8 +24,8 @@ type SignedCertificate struct {
 }
 
 type certificateBody struct {
-	Request     string `json:"request" maxLength:"8192" doc:"certificate request (PKCS #10) in PEM, with a key of ECDSA on P-256; of what it says only the key counts"`
-	LifeSeconds int64  `json:"life_seconds,omitempty" minimum:"60" maximum:"7776000" doc:"left out: 7 days"`
+	Request     string `json:"request" maxLength:"8192" doc:"PEM certificate request (PKCS #10) with an ECDSA P-256 key; only the key is used"`
+	LifeSeconds int64  `json:"life_seconds,omitempty" minimum:"60" maximum:"7776000" doc:"TTL in seconds; default: 7 days"`
 }
 
 type revokeBody struct {
@@ -38,19 +38,23 @@ func (s *Server) registerCertificates() error {
 	}
 	return errors.Join(
 		handle(s, route{method: http.MethodPost, path: "/v1/nodes/{name}/renew", right: authz.Right{Verb: authz.Update, Kind: api.KindNode, Scope: authz.ScopeCluster}, change: true,
-			answer: api.Action{}, summary: "Give a node another certificate at once", about: "Nodes renew theirs by themselves; this is for when the key may be known to others."},
+			answer: api.Action{}, summary: "Renew a node's certificate now",
+			about: "Nodes renew their certificates automatically. Use this if the key may be compromised."},
 			func(x *exchange, in *namedInput) error {
 				return x.submitTask(in.Plan, api.TaskRenew, api.KindNode, in.Name, api.RenewArgs{Node: in.Name})
 			}),
 		handle(s, route{method: http.MethodPost, path: "/v1/certificate", right: right(authz.Create, authz.ScopeSelf), change: true,
 			body: certificateBody{}, bytes: CertificateBytesMax, answer: api.IssuedCertificate{}, status: http.StatusCreated,
-			summary: "Get a certificate for oneself", about: "For users, who can then open connections with it instead of signing in."}, (*exchange).ownCertificate),
+			summary: "Create a client certificate for the current user",
+			about:   "The user can then authenticate with the certificate instead of signing in."}, (*exchange).ownCertificate),
 		handle(s, route{method: http.MethodPost, path: "/v1/users/{name}/certificate", right: right(authz.Create, authz.ScopeCluster), change: true,
 			body: certificateBody{}, bytes: CertificateBytesMax, answer: api.IssuedCertificate{}, status: http.StatusCreated,
-			summary: "Make a certificate for a user", about: "Whoever holds its key can do what the user can."}, (*exchange).makeCertificate),
+			summary: "Create a client certificate for a user", about: "Anyone who holds its private key has the user's permissions."}, (*exchange).
+			makeCertificate),
 		handle(s, route{method: http.MethodPost, path: "/v1/certificates/{name}/revoke", right: right(authz.Delete, authz.ScopeCluster), change: true,
 			body: revokeBody{}, bytes: VerbBytesMax, answer: api.Certificate{}, summary: "Revoke a certificate",
-			about: "From the answer on it changes nothing; its streams end within a second."}, (*exchange).revokeCertificate))
+			about: "The certificate can no longer make changes once this returns. Its streams close within a second."}, (*exchange).
+			revokeCertificate))
 }
 
 // CertificateBytesMax bounds the body of a request for a certificate.
@@ -68,7 +72,7 @@ func (x *exchange) certified() (known bool, refused error) {
 		return false, nil
 	}
 	if len(x.r.Header.Values("Sec-Fetch-Site")) > 0 || len(x.r.Header.Values("Origin")) > 0 || len(x.r.Header.Values("Sec-Fetch-Mode")) > 0 {
-		return true, api.Errorf(api.CodeUnauthenticated, "certificates are for programs, not for browsers").Do("sign in")
+		return true, api.Errorf(api.CodeUnauthenticated, "client certificates are not accepted from browsers").Do("sign in")
 	}
 	x.doubtful = true
 	view := x.s.cfg.Cluster.State().Read()
@@ -84,8 +88,9 @@ func (x *exchange) certified() (known bool, refused error) {
 }
 
 func badCertificate(serial string) *api.Error {
-	return api.Errorf(api.CodeUnauthenticated, "the certificate was revoked, has expired, or its user may not come in").On(api.KindCertificate, serial).
-		Do("ask for another one: debvisor certificate create")
+	return api.Errorf(api.CodeUnauthenticated, "the certificate is revoked or expired, or its user may not sign in").
+		On(api.KindCertificate, serial).
+		Do("create a new one: debvisor certificate create")
 }
 
 // principalOfCertificate is the user of a certificate that is good now and here.
@@ -95,7 +100,7 @@ func (x *exchange) principalOfCertificate(view *fsm.View, c *api.Certificate) (p
 		return principal{}, badCertificate(c.Name)
 	}
 	if len(user.Addresses) > 0 && !within(x.peer(), user.Addresses) {
-		return principal{}, api.Errorf(api.CodeForbidden, "the user may not come from this address").On(api.KindUser, user.Name)
+		return principal{}, api.Errorf(api.CodeForbidden, "the user may not connect from this address").On(api.KindUser, user.Name)
 	}
 	if fsm.FactorRequired(view, user) && fsm.FactorOf(view, user.Name) == nil {
 		return principal{}, mustEnrol()
@@ -106,7 +111,7 @@ func (x *exchange) principalOfCertificate(view *fsm.View, c *api.Certificate) (p
 
 func (x *exchange) ownCertificate(in *WriteOptions) error {
 	if x.who.auth.Key != "" {
-		return api.Errorf(api.CodeInvalid, "the request came with an API key, which is no user").Do("sign in first: debvisor login")
+		return api.Errorf(api.CodeInvalid, "this requires a user, but the request used an API key").Do("sign in first: debvisor login")
 	}
 	return x.issueCertificate(in.Plan, x.who.name)
 }
@@ -127,17 +132,18 @@ func (x *exchange) issueCertificate(plan bool, user string) error {
 	}
 	block, rest := pem.Decode([]byte(body.Request))
 	if block == nil || block.Type != "CERTIFICATE REQUEST" || strings.TrimSpace(string(rest)) != "" {
-		return api.Invalid("request", "is no certificate request").Allow("one PEM block CERTIFICATE REQUEST")
+		return api.Invalid("request", "is not a certificate request").Allow("one CERTIFICATE REQUEST block in PEM format")
 	}
 	life := api.UserCertificateLife
 	if body.LifeSeconds != 0 {
 		life = time.Duration(body.LifeSeconds) * time.Second
 	}
 	if body.LifeSeconds < 0 || life < api.UserCertificateLifeMin || life > api.UserCertificateLifeMax {
-		return api.Invalid("life_seconds", "is %d", body.LifeSeconds).Allow("%d to %d", int64(api.UserCertificateLifeMin/time.Second), int64(api.UserCertificateLifeMax/time.Second))
+		return api.Invalid("life_seconds", "invalid value %d", body.LifeSeconds).Allow("%d to %d", int64(api.UserCertificateLifeMin/time.Second),
+			int64(api.UserCertificateLifeMax/time.Second))
 	}
 	if x.s.cfg.SignCertificate == nil {
-		return api.Errorf(api.CodeUnavailable, "this node cannot have certificates signed")
+		return api.Errorf(api.CodeUnavailable, "this node cannot issue certificates")
 	}
 	ctx, cancel := context.WithTimeout(x.ctx(), signTimeout)
 	defer cancel()

@@ -18,11 +18,11 @@ const PassphraseMin = 12
 type noInput struct{}
 
 type backupBody struct {
-	Passphrase string `json:"passphrase" minLength:"12" doc:"opens the backup again; nobody can restore it"`
+	Passphrase string `json:"passphrase" minLength:"12" doc:"passphrase that encrypts the backup; it cannot be recovered if lost"`
 }
 
 type activateBody struct {
-	Version uint32 `json:"version" doc:"cluster version to activate; there is no way back"`
+	Version uint32 `json:"version" doc:"cluster version to activate; this cannot be undone"`
 }
 
 func (s *Server) registerCluster() error {
@@ -31,7 +31,7 @@ func (s *Server) registerCluster() error {
 	}
 	return errors.Join(
 		handle(s, route{method: http.MethodGet, path: "/v1/cluster", right: right(authz.Read), answer: api.ClusterStatus{},
-			summary: "Show the cluster as this node sees it", about: "It answers without a leader, too."},
+			summary: "Show the cluster status as seen by this node", about: "Works even if the cluster has no leader."},
 			func(x *exchange, _ *noInput) error {
 				status, err := s.cfg.Status(x.ctx())
 				if err != nil {
@@ -54,19 +54,19 @@ func (s *Server) registerCluster() error {
 				return x.change(in.Plan, fsm.ActivateVersion.Entry(fsm.VersionActivate{Version: body.Version}), x.nothing)
 			}),
 		handle(s, route{method: http.MethodPost, path: "/v1/cluster/backup", right: right(authz.Backup), body: backupBody{}, bytes: VerbBytesMax,
-			media: "application/octet-stream", summary: "Back up the whole replicated state",
-			about: "The file is complete only if the trailer X-Debvisor-Complete says true."}, (*exchange).backup),
+			media: "application/octet-stream", summary: "Back up the cluster state",
+			about: "The file is complete only if the trailer X-Debvisor-Complete is true."}, (*exchange).backup),
 		handle(s, route{method: http.MethodGet, path: "/v1/version", right: authz.Right{Verb: authz.Read, Kind: authz.KindCluster, Scope: authz.ScopeSelf},
-			answer: api.Version{}, summary: "Show what this node runs"},
+			answer: api.Version{}, summary: "Show this node's version"},
 			func(x *exchange, _ *noInput) error {
 				return x.answer(http.StatusOK, api.Version{Version: s.cfg.Version, API: apiVersion, Node: s.cfg.Node,
 					ClusterVersion: s.cfg.Cluster.State().Read().ClusterVersion()})
 			}),
 		handle(s, route{method: http.MethodGet, path: "/v1/openapi.json", right: authz.Right{Verb: authz.Read, Kind: authz.KindSchema, Scope: authz.ScopeSelf},
-			media: "application/json", summary: "Describe this API (OpenAPI 3.1)"},
+			media: "application/json", summary: "Get the OpenAPI 3.1 description of this API"},
 			func(x *exchange, _ *noInput) error { return x.send(http.StatusOK, s.document) }),
 		handle(s, route{method: http.MethodGet, path: "/metrics", right: authz.Right{Verb: authz.Read, Kind: authz.KindMetrics, Scope: authz.ScopeCluster},
-			media: "text/plain", summary: "Metrics of this node, for Prometheus"},
+			media: "text/plain", summary: "Get this node's Prometheus metrics"},
 			func(x *exchange, _ *noInput) error { s.metricsHandler().ServeHTTP(x.w, x.r); return nil }))
 }
 
@@ -124,9 +124,11 @@ type healthAnswer struct {
 func (s *Server) registerHealth() error {
 	right := authz.Right{Verb: authz.Read, Kind: authz.KindHealth, Scope: authz.ScopePublic}
 	return errors.Join(
-		handle(s, route{method: http.MethodGet, path: "/health/live", right: right, answer: healthAnswer{}, summary: "Whether the process answers"},
+		handle(s, route{method: http.MethodGet, path: "/health/live", right: right, answer: healthAnswer{},
+			summary: "Check that the process is alive"},
 			func(x *exchange, _ *noInput) error { return x.answer(http.StatusOK, healthAnswer{"live"}) }),
-		handle(s, route{method: http.MethodGet, path: "/health/ready", right: right, answer: healthAnswer{}, summary: "Whether the node serves, or why not"},
+		handle(s, route{method: http.MethodGet, path: "/health/ready", right: right, answer: healthAnswer{},
+			summary: "Check that the node is ready, and list the reasons if it is not"},
 			func(x *exchange, _ *noInput) error {
 				reasons := s.cfg.Ready()
 				if len(reasons) == 0 {

@@ -21,15 +21,15 @@ const displayProtocol = "binary"
 
 type consoleInput struct {
 	Name   string `path:"name" maxLength:"63" doc:"name of the VM"`
-	Tenant string `query:"tenant" maxLength:"63" doc:"of the VM; default when left out"`
-	Replay bool   `query:"replay" doc:"send first what the guest printed before"`
-	Ticket string `query:"ticket" maxLength:"192" doc:"a console ticket instead of a key; better sent as the subprotocol debvisor.ticket.TICKET"`
+	Tenant string `query:"tenant" maxLength:"63" doc:"tenant of the VM; default: default"`
+	Replay bool   `query:"replay" doc:"replay the guest's earlier output first"`
+	Ticket string `query:"ticket" maxLength:"192" doc:"console ticket, instead of a key; prefer the subprotocol debvisor.ticket.TICKET"`
 }
 
 type displayInput struct {
 	Name   string `path:"name" maxLength:"63" doc:"name of the VM"`
-	Tenant string `query:"tenant" maxLength:"63" doc:"of the VM; default when left out"`
-	Ticket string `query:"ticket" maxLength:"192" doc:"a console ticket instead of a key; better sent as the subprotocol debvisor.ticket.TICKET"`
+	Tenant string `query:"tenant" maxLength:"63" doc:"tenant of the VM; default: default"`
+	Ticket string `query:"ticket" maxLength:"192" doc:"console ticket, instead of a key; prefer the subprotocol debvisor.ticket.TICKET"`
 }
 
 // placedVM finds a VM that has a host.
@@ -44,7 +44,8 @@ func (x *exchange) placedVM(name string) (*api.VM, *api.Instance, error) {
 	}
 	instance := fsm.Instances.Get(view, vm.ID)
 	if instance == nil || instance.Owner == "" {
-		return nil, nil, api.Errorf(api.CodeConflict, "has no host, so there is nothing to see").On(api.KindVM, key).Do("see why with: debvisor why vm/%s", name)
+		return nil, nil, api.Errorf(api.CodeConflict, "has no console, because it is not placed on a node").On(api.KindVM, key).
+			Do("see why: debvisor why vm/%s", name)
 	}
 	return vm, instance, nil
 }
@@ -63,7 +64,8 @@ func (x *exchange) display(in *displayInput) error {
 // taken away, or the node shuts down.
 func (x *exchange) openConsole(name string, o ConsoleOptions, protocols ...string) error {
 	if !upgrade(x.r) {
-		return withStatus(http.StatusUpgradeRequired, api.Errorf(api.CodeInvalid, "this route is a WebSocket").Do("use: debvisor vm console NAME"))
+		return withStatus(http.StatusUpgradeRequired, api.Errorf(api.CodeInvalid, "this route requires a WebSocket").
+			Do("use: debvisor vm console NAME"))
 	}
 	if err := x.checkOrigin(); err != nil {
 		return err
@@ -174,11 +176,11 @@ func (x *exchange) untilCut(ended context.Context, instance *api.Instance) (webs
 		case api.CodeOf(err) == api.CodeUnauthenticated:
 			return websocket.StatusPolicyViolation, "the key was revoked or has expired"
 		case err != nil:
-			return websocket.StatusPolicyViolation, "the right to this console was taken away"
+			return websocket.StatusPolicyViolation, "the permission for this console was revoked"
 		case now != nil && now.Owner != "" && now.Owner != instance.Owner:
 			return api.ConsoleMoved, "the VM moved to node " + now.Owner
 		case over:
-			return websocket.StatusNormalClosure, "the console ended"
+			return websocket.StatusNormalClosure, "the console was closed"
 		}
 		select {
 		case <-ended.Done():

@@ -76,7 +76,7 @@ func (x *exchange) costMonth(name string) (*billing.Month, billing.Visible, erro
 	}
 	m, err := billing.Open(view, name, x.now())
 	if err == nil && !m.Known() {
-		err = api.Errorf(api.CodeNotFound, "%s was before metering began, or is older than keep_months", m.Name).At("month")
+		err = api.Errorf(api.CodeNotFound, "%s is before metering started, or older than keep_months", m.Name).At("month")
 	}
 	former, known := x.seesCosts(""), map[[2]string][2]bool{}
 	return m, func(kind string, f *api.Footprint) bool {

@@ -35,7 +35,7 @@ func (x *exchange) diff(in *diffInput) error {
 		return err
 	}
 	if before == nil && after == nil {
-		return api.Errorf(api.CodeNotFound, "existed at neither index %d nor %d", out.From, out.To).On(out.Kind, key)
+		return api.Errorf(api.CodeNotFound, "did not exist at index %d or %d", out.From, out.To).On(out.Kind, key)
 	}
 	if out.Fields, err = Fields(res.show(before), res.show(after)); err != nil {
 		return err
@@ -92,7 +92,7 @@ func flatten(into map[string]json.RawMessage, path string, raw json.RawMessage, 
 		return nil
 	}
 	if depth > JSONDepthMax {
-		return fmt.Errorf("object is nested deeper than %d", JSONDepthMax)
+		return fmt.Errorf("object is nested more than %d levels deep", JSONDepthMax)
 	}
 	switch raw[0] {
 	case '{':

@@ -12,8 +12,9 @@ import (
 
 func (s *Server) registerErase() error {
 	return handle(s, route{method: http.MethodPost, path: "/v1/tenants/{name}/erase", right: authz.Right{Verb: authz.Delete, Kind: api.KindTenant, Scope: authz.ScopeCluster},
-		change: true, status: http.StatusNoContent, summary: "Delete a tenant with all that belongs to it",
-		about: "All or nothing, and each object as it was when the request came. The plan lists what goes. Tenants below it, providers of OpenID Connect, and users, keys and roles that are elsewhere as well, have to leave it before."},
+		change: true, status: http.StatusNoContent, summary: "Delete a tenant and all its objects",
+		about: "The deletion is atomic, and fails if an object changes during the request. The plan lists the objects. Child tenants, " +
+			"OIDC providers, and users, keys and roles that are shared with other tenants must be removed from the tenant first."},
 		(*exchange).eraseTenant)
 }
 

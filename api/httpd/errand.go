@@ -41,14 +41,15 @@ func (c *Caller) credential() string {
 }
 
 // askVoters is what to do where a node cannot prove who asks it.
-const askVoters = "ask a node that votes (debvisor node list -o wide)"
+const askVoters = "send the request to a voter (see: debvisor node list -o wide)"
 
 // CallerOf is who sent the request with this context. It is CodeUnavailable where nothing can
 // be passed on that proves it, as with a client certificate.
 func CallerOf(ctx context.Context) (*Caller, error) {
 	x := exchangeOf(ctx)
 	if x == nil || x.who.shown == "" && x.passOn == "" {
-		return nil, api.Errorf(api.CodeUnavailable, "this node does not vote, and cannot prove to others who asks").Do(askVoters + ", or sign in")
+		return nil, api.Errorf(api.CodeUnavailable, "this node is a non-voter and cannot prove the caller's identity to other nodes").
+			Do(askVoters + ", or sign in")
 	}
 	return &Caller{Key: x.who.auth.Key, Session: x.who.auth.Session, Secret: x.who.shown, Ticket: x.passOn, From: x.peer(), Request: x.requestID}, nil
 }
@@ -60,11 +61,12 @@ func CallerOf(ctx context.Context) (*Caller, error) {
 func (s *Server) Admit(ctx context.Context, node string, c *Caller, e Errand) (while func(serve func(context.Context)), err error) {
 	if c == nil {
 		x := s.errand(ctx, node, &Caller{}, e)
-		x.noteRefused(api.Errorf(api.CodeForbidden, "nobody had shown that node who asks"))
-		return nil, api.Errorf(api.CodeUnavailable, "node %s does not vote, and did not prove who asks", node).Do(askVoters)
+		x.noteRefused(api.Errorf(api.CodeForbidden, "the forwarding node supplied no credentials for the caller"))
+		return nil, api.Errorf(api.CodeUnavailable, "node %s is a non-voter and did not prove the caller's identity", node).Do(askVoters)
 	}
 	if s.catchUp(ctx) != nil {
-		return nil, api.Errorf(api.CodeUnavailable, "this node could not ask the leader whether the key or session is good").Do("try again in a moment")
+		return nil, api.Errorf(api.CodeUnavailable, "this node could not reach the leader to verify the key or session").
+			Do("try again in a moment")
 	}
 	x := s.errand(ctx, node, c, e)
 	if err := x.admitErrand(c, e); err != nil {
@@ -108,7 +110,7 @@ func (s *Server) errand(ctx context.Context, node string, c *Caller, e Errand) *
 // admitErrand finds out who asks, and asks the rules.
 func (x *exchange) admitErrand(c *Caller, e Errand) (err error) {
 	if x.route == nil || mux.Vars(x.r)["name"] == "" {
-		return api.Errorf(api.CodeNotFound, "does not run").On(api.KindInstance, e.VM)
+		return api.Errorf(api.CodeNotFound, "is not running").On(api.KindInstance, e.VM)
 	}
 	if c.Ticket == "" {
 		x.r.Header.Set("Authorization", "Bearer "+c.credential())

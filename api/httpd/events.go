@@ -21,12 +21,12 @@ import (
 const eventBatchMax = 256
 
 type eventInput struct {
-	Index  uint64   `query:"index" doc:"events after this index; left out: from now on"`
+	Index  uint64   `query:"index" doc:"events after this index; default: only new events"`
 	Kind   []string `query:"kind,explode" maxItems:"32" doc:"only changes of these kinds; may be repeated"`
 	Tenant string   `query:"tenant" maxLength:"63" doc:"only changes of this tenant's objects"`
-	Label  []string `query:"label,explode" maxItems:"16" doc:"only changes of objects that carry this label, before or after"`
-	Figure []string `query:"figures,explode" maxItems:"8" example:"/v1/stats/nodes" doc:"path of figures of nodes, VMs or pools, with its query: its answer comes along now and every 10 s; may be repeated"`
-	LastID string   `header:"Last-Event-ID" maxLength:"20" doc:"as index, from a browser that connects again"`
+	Label  []string `query:"label,explode" maxItems:"16" doc:"only objects with this label before or after the change"`
+	Figure []string `query:"figures,explode" maxItems:"8" example:"/v1/stats/nodes" doc:"stats path of nodes, VMs or pools, with its query; its response is sent immediately and every 10 s; may be repeated"`
+	LastID string   `header:"Last-Event-ID" maxLength:"20" doc:"same as index; sent by browsers when they reconnect"`
 }
 
 // event is a message of a WebSocket stream.
@@ -40,8 +40,10 @@ type event struct {
 
 func (s *Server) registerEvents() error {
 	return handle(s, route{method: http.MethodGet, path: "/v1/events", right: authz.Right{Verb: authz.Watch, Kind: authz.KindEvent, Scope: authz.ScopeCluster},
-		media: "text/event-stream", summary: "Follow what changes",
-		about: "Server-sent events named change, whose id is the index to resume from; or the same as messages of a WebSocket. A line beat comes every 10 s, and with it what figures asks for, as events named figures with the path, the status and the body of an answer."},
+		media: "text/event-stream", summary: "Stream change events",
+		about: "Sends server-sent events named change, or the same as WebSocket messages. An event's id is the index to resume from. " +
+			"A heartbeat line (beat) is sent every 10 s, along with the metrics requested with the figures parameter: events named " +
+			"figures, each with a path, a status and a response body."},
 		(*exchange).events)
 }
 
@@ -75,7 +77,7 @@ func (x *exchange) events(in *eventInput) error {
 	from := view.Index()
 	if in.LastID != "" {
 		if in.Index, err = strconv.ParseUint(in.LastID, 10, 64); err != nil {
-			return api.Invalid("Last-Event-ID", "is %q", in.LastID).Allow("the id of an event")
+			return api.Invalid("Last-Event-ID", "invalid value %q", in.LastID).Allow("the id of an event")
 		}
 	}
 	if in.Index != 0 {
@@ -115,7 +117,7 @@ func (x *exchange) newFilter(in *eventInput) (*filter, error) {
 	for i, name := range in.Kind {
 		k, ok := api.LookupKind(name)
 		if !ok {
-			return nil, api.Invalid("kind", "there is no kind %q", bounded(name)).Do("see /v1/openapi.json")
+			return nil, api.Invalid("kind", "unknown kind %q", bounded(name)).Do("see /v1/openapi.json")
 		}
 		in.Kind[i] = k.Name
 	}
@@ -261,7 +263,7 @@ func (x *exchange) follow(ctx context.Context, f *filter, at uint64, out sink) {
 				return
 			}
 		case <-x.s.cfg.Shutdown:
-			out.problem(problemOf(api.Errorf(api.CodeUnavailable, "this node is shutting down").Do("go on at another node"), x.requestID))
+			out.problem(problemOf(api.Errorf(api.CodeUnavailable, "this node is shutting down").Do("reconnect to another node"), x.requestID))
 			return
 		case <-ctx.Done():
 			return

@@ -117,7 +117,7 @@ func (w *recorder) Write(p []byte) (int, error) {
 // Unwrap lets http.ResponseController reach what is below.
 func (w *recorder) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-var errBrokenOff = errors.New("the answer was broken off")
+var errBrokenOff = errors.New("the response was aborted")
 
 // breakOff ends what reads the body or writes the answer, and whatever begins to. It
 // may be called meanwhile.
@@ -228,7 +228,8 @@ func (x *exchange) identify() error {
 	}
 	id := values[0]
 	if len(values) > 1 || id == "" || len(id) > fsm.RequestIDLengthMax-requestIDSpare || strings.Trim(id, requestIDChars) != "" {
-		return api.Invalid("Idempotency-Key", "is no request ID").Allow("once, 1 to %d of letters, digits and -._~:+/=", fsm.RequestIDLengthMax-requestIDSpare)
+		return api.Invalid("Idempotency-Key", "is not a valid request ID").Allow("one value of 1 to %d letters, digits or -._~:+/=",
+			fsm.RequestIDLengthMax-requestIDSpare)
 	}
 	x.requestID, x.idempotent = id, true
 	return nil
@@ -243,15 +244,16 @@ const (
 func checkTarget(r *http.Request) error {
 	raw := r.URL.EscapedPath()
 	if strings.ContainsAny(raw, "%\\") || strings.Contains(raw, "//") || raw != "/" && strings.HasSuffix(raw, "/") {
-		return api.Errorf(api.CodeInvalid, "the path is not canonical").Allow("names are plain: a-z, 0-9 and '-'").Do("send no escapes, no empty parts, and no slash at the end")
+		return api.Errorf(api.CodeInvalid, "the path is not canonical").Allow("names of a-z, 0-9 and '-'").
+			Do("remove escapes, empty segments and any trailing slash")
 	}
 	for part := range strings.SplitSeq(raw, "/") {
 		if part == "." || part == ".." || strings.ContainsFunc(part, func(c rune) bool { return c <= ' ' || c >= 0x7f }) {
-			return api.Errorf(api.CodeInvalid, "the path is not canonical").Allow("names are plain: a-z, 0-9 and '-'")
+			return api.Errorf(api.CodeInvalid, "the path is not canonical").Allow("names of a-z, 0-9 and '-'")
 		}
 	}
 	if enc := r.Header.Get("Content-Encoding"); enc != "" && enc != "identity" {
-		return withStatus(http.StatusUnsupportedMediaType, api.Invalid("Content-Encoding", "is %q", enc).Allow("bodies that are not compressed"))
+		return withStatus(http.StatusUnsupportedMediaType, api.Invalid("Content-Encoding", "invalid value %q", enc).Allow("uncompressed bodies"))
 	}
 	query, err := url.ParseQuery(r.URL.RawQuery)
 	if err != nil {
@@ -266,7 +268,7 @@ func checkTarget(r *http.Request) error {
 		}
 		for _, v := range values {
 			if v == "" {
-				return api.Invalid(name, "has no value").Allow("%s=VALUE, or leave it out", name)
+				return api.Invalid(name, "has no value").Allow("%s=VALUE, or omit it", name)
 			}
 		}
 	}

@@ -31,16 +31,16 @@ type Proven struct {
 }
 
 type factorBody struct {
-	Password string `json:"password" maxLength:"128" doc:"the present one"`
+	Password string `json:"password" maxLength:"128" doc:"current password"`
 }
 
 type codeBody struct {
-	Code string `json:"code" maxLength:"64" doc:"six digits that the device shows, or a recovery code"`
+	Code string `json:"code" maxLength:"64" doc:"six-digit TOTP code or a recovery code"`
 }
 
 type disableBody struct {
-	Password string `json:"password" maxLength:"128" doc:"the present one"`
-	Code     string `json:"code" maxLength:"64" doc:"six digits that the device shows, or a recovery code"`
+	Password string `json:"password" maxLength:"128" doc:"current password"`
+	Code     string `json:"code" maxLength:"64" doc:"six-digit TOTP code or a recovery code"`
 }
 
 func (s *Server) registerFactors() error {
@@ -49,19 +49,21 @@ func (s *Server) registerFactors() error {
 	}
 	return errors.Join(
 		handle(s, route{method: http.MethodPost, path: "/v1/factor", right: right(authz.Create, authz.ScopeSelf), change: true,
-			body: factorBody{}, bytes: VerbBytesMax, answer: api.FactorSecret{}, status: http.StatusCreated, summary: "Begin to turn one's own second factor on",
-			about: "The secret is shown once. It counts once it is confirmed, within 15 minutes."}, (*exchange).enableFactor),
+			body: factorBody{}, bytes: VerbBytesMax, answer: api.FactorSecret{}, status: http.StatusCreated,
+			summary: "Start TOTP enrollment (MFA) for the current user",
+			about:   "The secret is shown once. Confirm it within 15 minutes to enable MFA."}, (*exchange).enableFactor),
 		handle(s, route{method: http.MethodPost, path: "/v1/factor/confirm", right: right(authz.Update, authz.ScopeSelf), change: true,
-			body: codeBody{}, bytes: VerbBytesMax, answer: api.RecoveryCodes{}, summary: "Turn one's own second factor on with a code",
-			about: "The recovery codes are shown once. The user's other sessions end."}, (*exchange).confirmFactor),
+			body: codeBody{}, bytes: VerbBytesMax, answer: api.RecoveryCodes{}, summary: "Confirm TOTP enrollment with a code, which enables MFA",
+			about: "The recovery codes are shown once. The user's other sessions are signed out."}, (*exchange).confirmFactor),
 		handle(s, route{method: http.MethodPost, path: "/v1/factor/codes", right: right(authz.Update, authz.ScopeSelf), change: true,
-			body: codeBody{}, bytes: VerbBytesMax, answer: api.RecoveryCodes{}, summary: "Replace one's own recovery codes",
-			about: "They are shown once; those before are of no use any more."}, (*exchange).renewCodes),
+			body: codeBody{}, bytes: VerbBytesMax, answer: api.RecoveryCodes{}, summary: "Regenerate the current user's recovery codes",
+			about: "The new codes are shown once. The previous codes stop working."}, (*exchange).renewCodes),
 		handle(s, route{method: http.MethodPost, path: "/v1/factor/disable", right: right(authz.Delete, authz.ScopeSelf), change: true,
-			body: disableBody{}, bytes: VerbBytesMax, status: http.StatusNoContent, summary: "Turn one's own second factor off",
-			about: "The user's other sessions end."}, (*exchange).disableFactor),
+			body: disableBody{}, bytes: VerbBytesMax, status: http.StatusNoContent, summary: "Disable MFA for the current user",
+			about: "The user's other sessions are signed out."}, (*exchange).disableFactor),
 		handle(s, route{method: http.MethodDelete, path: "/v1/factors/{name}", right: right(authz.Delete, authz.ScopeCluster), change: true,
-			status: http.StatusNoContent, summary: "Take the second factor of a user away, who has lost it", about: "Every session of the user ends."},
+			status: http.StatusNoContent, summary: "Reset a user's MFA, e.g. after a lost device",
+			about: "All of the user's sessions are signed out."},
 			func(x *exchange, in *namedInput) error {
 				return x.change(in.Plan, fsm.ResetFactor.Entry(fsm.Named{Name: in.Name}), x.nothing)
 			}))
@@ -69,14 +71,14 @@ func (s *Server) registerFactors() error {
 
 // mustEnrol is what somebody gets who has to have a second factor and has none.
 func mustEnrol() *api.Error {
-	return api.Errorf(api.CodeForbidden, "you have to have a second factor").Do("turn one on first: debvisor factor enable")
+	return api.Errorf(api.CodeForbidden, "your account requires MFA").Do("enable it first: debvisor mfa enable")
 }
 
 // prove lets the leader check what the caller shows. When it returns, this node
 // knows what came of it.
 func (x *exchange) prove(p Proof) (*Proven, error) {
 	if x.who.auth.Session == "" {
-		return nil, api.Errorf(api.CodeInvalid, "the request came with an API key, which has neither password nor second factor").Do("sign in as the user")
+		return nil, api.Errorf(api.CodeInvalid, "the request used an API key, which has no password or MFA").Do("sign in as the user")
 	}
 	for _, f := range []struct {
 		field, text string
@@ -91,7 +93,7 @@ func (x *exchange) prove(p Proof) (*Proven, error) {
 		}
 	}
 	if x.s.cfg.Prove == nil {
-		return nil, api.Errorf(api.CodeUnavailable, "nobody can prove anything at this node")
+		return nil, api.Errorf(api.CodeUnavailable, "this node cannot verify passwords or MFA codes")
 	}
 	p.User, p.Session, p.Revision, p.From, p.RequestID = x.who.name, x.who.auth.Session, x.who.auth.Revision, x.peer(), x.requestID
 	if err := x.changes(); err != nil {
@@ -107,7 +109,7 @@ func (x *exchange) prove(p Proof) (*Proven, error) {
 		return nil, tooMany(err)
 	}
 	if _, err := x.barrier(ReadOptions{}); err != nil { // it has happened, and what is shown once is shown
-		x.s.log.Warn("this node lags behind what a user has changed", "request_id", x.requestID, "error", err)
+		x.s.log.Warn("this node has not yet applied a user's change", "request_id", x.requestID, "error", err)
 	}
 	return out, nil
 }
@@ -116,7 +118,7 @@ func (x *exchange) prove(p Proof) (*Proven, error) {
 // not shown in any case, and so need not be made.
 func (x *exchange) planFactor(entry fsm.Entry) error {
 	if x.who.auth.Session == "" {
-		return api.Errorf(api.CodeInvalid, "the request came with an API key, which has no second factor").Do("sign in as the user")
+		return api.Errorf(api.CodeInvalid, "the request used an API key, which has no MFA").Do("sign in as the user")
 	}
 	return x.plan(entry)
 }
@@ -167,8 +169,9 @@ func (x *exchange) giveCodes(in *WriteOptions, what string, planned func(fsm.Fac
 	}
 	out, err := x.prove(Proof{For: what, Code: body.Code})
 	if err != nil && x.wasCarriedOut(what) {
-		return api.Errorf(api.CodeConflict, "this request was carried out before, and its recovery codes are shown once").On(api.KindFactor, x.who.name).
-			Do("make others, with the next code: debvisor factor codes")
+		return api.Errorf(api.CodeConflict, "this request was already processed, and its recovery codes are shown only once").
+			On(api.KindFactor, x.who.name).
+			Do("generate new ones with your next TOTP code: debvisor mfa codes")
 	}
 	if err != nil {
 		return err

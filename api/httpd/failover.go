@@ -49,7 +49,7 @@ func (s *Server) registerFailovers() error {
 	}
 	return errors.Join(
 		handle(s, route{method: http.MethodPost, path: plan + "check", right: right(authz.Plan), body: api.RecoveryPlan{},
-			bytes: ObjectBytesMax, answer: []api.FailoverPreview{}, summary: "Ask the targets of a plan whether its VMs could start there",
+			bytes: ObjectBytesMax, answer: []api.FailoverPreview{}, summary: "Check whether a recovery plan's VMs could start in its target regions",
 			about: "The plan in the body need not be stored."}, (*exchange).checkRecoveryPlan),
 		handle(s, route{method: http.MethodPost, path: plan + "preview", right: right(authz.Plan), body: api.FailoverArgs{},
 			bytes: VerbBytesMax, answer: api.FailoverPreview{}, summary: "Show what a failover would do"}, (*exchange).previewFailover),
@@ -209,7 +209,7 @@ func (x *exchange) beginFailover(in *recoveryChangeInput) error {
 	switch {
 	case p.At != "":
 		return api.Errorf(api.CodeConflict, "this failover has to be started in region %s", p.At).On(api.KindRecoveryPlan, key).
-			Do("repeat it there, e.g. with --region %s", p.At)
+			Do("retry there, e.g. with --region %s", p.At)
 	case p.Problem != "":
 		return api.Errorf(api.CodeConflict, "cannot fail over to region %s: %s", p.To, p.Problem).On(api.KindRecoveryPlan, key)
 	case p.Mode == api.FailoverForced && args.Confirm != p.From && !in.Plan:
@@ -245,7 +245,7 @@ func (x *exchange) failoverScreen(in *failoverScreenInput) error {
 	screen := fsm.FailoverScreens.Get(view, key+"/"+in.VM)
 	if screen == nil {
 		return api.Errorf(api.CodeNotFound, "has no screenshot of vm %s in this region", in.VM).On(api.KindRecoveryPlan, key).
-			Do("ask the region in which the last test ran")
+			Do("send the request to the region where the last test ran")
 	}
 	x.w.Header().Set("Content-Type", "image/jpeg")
 	x.w.WriteHeader(http.StatusOK)

@@ -10,11 +10,11 @@ import (
 )
 
 type fatesInput struct {
-	Tenant string `query:"tenant" maxLength:"63" doc:"of the VMs; default when left out, * for all"`
+	Tenant string `query:"tenant" maxLength:"63" doc:"tenant of the VMs, or * for all; default: default"`
 	VM     string `query:"vm" maxLength:"63" doc:"only this VM of the tenant"`
 
-	Lost      string `query:"lost" maxLength:"4096" doc:"nodes that are lost together, with commas: only their VMs, in the order in which they come back"`
-	Confirmed bool   `query:"confirmed" doc:"with lost: an operator confirms that the machines have no power"`
+	Lost      string `query:"lost" maxLength:"4096" doc:"comma-separated nodes that fail together; lists only their VMs, in restart order"`
+	Confirmed bool   `query:"confirmed" doc:"with lost: assume that an operator confirms that the nodes are powered off"`
 }
 
 // FateQuery says whose fate is asked for.
@@ -27,14 +27,15 @@ type FateQuery struct {
 
 // fatesList is what becomes of VMs.
 type fatesList struct {
-	Index uint64     `json:"index" doc:"of the state that it was computed on"`
+	Index uint64     `json:"index" doc:"index of the state that was simulated"`
 	Items []api.Fate `json:"items"`
 }
 
 func (s *Server) registerFates() error {
 	return handle(s, route{method: http.MethodGet, path: "/v1/fates", right: authz.Right{Verb: authz.List, Kind: api.KindVM, Scope: authz.ScopeTenant},
-		answer: fatesList{}, summary: "Tell of each VM whether it would survive the loss of its host",
-		about: "Each is judged as if its own host were lost and no other, unless lost names some. VMs that are off, or have no host, are left out."},
+		answer: fatesList{}, summary: "Simulate failover: show whether each VM would survive the loss of its node",
+		about: "By default, each VM is evaluated as if only its own node failed. Set lost to simulate the failure of specific nodes. " +
+			"VMs that are off or not placed on a node are omitted."},
 		func(x *exchange, in *fatesInput) error {
 			view, err := x.barrier(ReadOptions{})
 			if err != nil {

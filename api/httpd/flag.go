@@ -25,11 +25,11 @@ func isOFREP(path string) bool { return strings.HasPrefix(path, "/ofrep/") }
 
 type flagInput struct {
 	Name   string `path:"name" maxLength:"63" doc:"name of the flag"`
-	Tenant string `query:"tenant" maxLength:"63" doc:"of the flag; if omitted, the caller's only tenant, otherwise default"`
+	Tenant string `query:"tenant" maxLength:"63" doc:"tenant of the flag; default: the caller's tenant if it has only one, otherwise default"`
 }
 
 type flagsInput struct {
-	Tenant      string `query:"tenant" maxLength:"63" doc:"of the flags; if omitted, the caller's only tenant, otherwise default"`
+	Tenant      string `query:"tenant" maxLength:"63" doc:"tenant of the flags; default: the caller's tenant if it has only one, otherwise default"`
 	IfNoneMatch string `header:"If-None-Match" maxLength:"1024" doc:"ETag of an earlier response; 304 if the results are the same"`
 }
 

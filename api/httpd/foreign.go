@@ -14,8 +14,8 @@ type nodeInput struct {
 
 func (s *Server) registerForeign() error {
 	return handle(s, route{method: http.MethodGet, path: "/v1/nodes/{name}/domains", right: authz.Right{Verb: authz.Update, Kind: api.KindNode, Scope: authz.ScopeCluster},
-		answer: api.ForeignDomains{}, summary: "List the guests of a node that debvisor does not manage",
-		about: "Whoever may change the node sees them: their names and paths belong to others."}, (*exchange).foreign)
+		answer: api.ForeignDomains{}, summary: "List a node's unmanaged VMs (libvirt domains)",
+		about: "Requires the permission to update the node, because the names and paths may be sensitive."}, (*exchange).foreign)
 }
 
 func (x *exchange) foreign(in *nodeInput) error {
@@ -27,7 +27,7 @@ func (x *exchange) foreign(in *nodeInput) error {
 		return api.Errorf(api.CodeNotFound, "does not exist").On(api.KindNode, in.Name)
 	}
 	if x.s.cfg.Foreign == nil {
-		return api.Errorf(api.CodeUnavailable, "this node cannot ask others").On(api.KindNode, in.Name)
+		return api.Errorf(api.CodeUnavailable, "this node cannot query other nodes").On(api.KindNode, in.Name)
 	}
 	out, err := x.s.cfg.Foreign(x.ctx(), in.Name)
 	if err != nil {

@@ -62,7 +62,7 @@ func (x *exchange) standsForFresh(grant *TicketGrant) (principal, error) {
 }
 
 // errAlone says that there is nobody from whom this node could hear more.
-var errAlone = errors.New("this node has not heard from the leader")
+var errAlone = errors.New("this node has lost contact with the leader")
 
 // confirm is catchUp for the sake of a refusal.
 func (x *exchange) confirm() error {
@@ -75,7 +75,8 @@ func (x *exchange) confirm() error {
 	}
 	defer leave()
 	if x.s.catchUp(x.ctx()) != nil {
-		return api.Errorf(api.CodeUnavailable, "this node could not ask the leader whether the key or session is good").Do("ask another node, or try again in a moment")
+		return api.Errorf(api.CodeUnavailable, "this node could not reach the leader to verify the key or session").
+			Do("use another node, or try again in a moment")
 	}
 	return nil
 }

@@ -27,8 +27,9 @@ type room struct{ used atomic.Int64 }
 func (x *exchange) hold(n int64) error {
 	if x.s.bodies.used.Add(n) > BodiesBytesMax {
 		x.s.bodies.used.Add(-n)
-		return &statusError{http.StatusTooManyRequests, api.Errorf(api.CodeLimit, "the requests to this node hold %d MiB together", BodiesBytesMax>>20).
-			Do("wait a moment and repeat it, or ask another node")}
+		return &statusError{http.StatusTooManyRequests, api.Errorf(api.CodeLimit,
+			"this node has reached its limit of %d MiB for requests in progress", BodiesBytesMax>>20).
+			Do("retry shortly, or use another node")}
 	}
 	x.held += n
 	return nil
@@ -69,7 +70,7 @@ func (x *exchange) holdObject(raw []byte) error {
 	weight := weigh(raw)
 	if weight > BodyWeightMax {
 		return withStatus(http.StatusRequestEntityTooLarge, api.Errorf(api.CodeLimit, "the object has too many fields and values").
-			Allow("at most what takes %d MiB in memory", BodyWeightMax>>20))
+			Allow("at most %d MiB when decoded", BodyWeightMax>>20))
 	}
 	return x.hold(weight)
 }
@@ -78,8 +79,9 @@ func (x *exchange) holdObject(raw []byte) error {
 func (g gate) enter() (leave func(), err error) {
 	if g.open.Add(1) > g.max {
 		g.open.Add(-1)
-		return nil, &statusError{http.StatusTooManyRequests, api.Errorf(api.CodeLimit, "this node serves %d %s at once", g.max, g.name).
-			Do("wait a moment and repeat it, or ask another node")}
+		return nil, &statusError{http.StatusTooManyRequests, api.Errorf(api.CodeLimit, "this node has reached its limit of %d concurrent %s",
+			g.max, g.name).
+			Do("retry shortly, or use another node")}
 	}
 	return func() { g.open.Add(-1) }, nil
 }

@@ -30,30 +30,35 @@ type Consoles interface {
 
 type logInput struct {
 	Name   string    `path:"name" maxLength:"63" doc:"name of the VM"`
-	Tenant string    `query:"tenant" maxLength:"63" doc:"of the VM; default when left out"`
-	Tail   int       `query:"tail" minimum:"1" maximum:"10000" default:"100" doc:"the last lines that match, at most this many"`
-	Grep   string    `query:"grep" maxLength:"512" doc:"a pattern that a line must match, as RE2 has it"`
-	Since  time.Time `query:"since" doc:"leave out what is known to have been printed before this time"`
+	Tenant string    `query:"tenant" maxLength:"63" doc:"tenant of the VM; default: default"`
+	Tail   int       `query:"tail" minimum:"1" maximum:"10000" default:"100" doc:"maximum number of matching lines, counted from the end"`
+	Grep   string    `query:"grep" maxLength:"512" doc:"regular expression (RE2) that lines must match"`
+	Since  time.Time `query:"since" doc:"omit output known to be older than this time"`
 }
 
 func (s *Server) registerConsoles() error {
 	right := authz.Right{Verb: authz.Console, Kind: api.KindVM, Scope: authz.ScopeTenant}
 	return errors.Join(
 		handle(s, route{method: http.MethodGet, path: "/v1/vms/{name}/console", right: right, console: api.ConsoleSerial,
-			media: "application/octet-stream", status: http.StatusSwitchingProtocols, summary: "Talk to a VM's serial console",
-			about: "A WebSocket whose binary messages are the bytes of the console. It is closed with status 4001 when the VM runs on another node from now on: open it again."},
+			media: "application/octet-stream", status: http.StatusSwitchingProtocols, summary: "Connect to a VM's serial console",
+			about: "A WebSocket whose binary messages carry the console's bytes. It closes with status 4001 when the VM moves to another " +
+				"node; reconnect to continue."},
 			(*exchange).console),
 		handle(s, route{method: http.MethodGet, path: "/v1/vms/{name}/vnc", right: right, console: api.ConsoleVNC,
-			media: "application/octet-stream", status: http.StatusSwitchingProtocols, summary: "See a VM's display",
-			about: "A WebSocket whose binary messages are RFB (RFC 6143) without authentication, as noVNC speaks it; subprotocol binary. It is closed with status 4001 when the VM runs on another node from now on."},
+			media: "application/octet-stream", status: http.StatusSwitchingProtocols, summary: "Connect to a VM's display (VNC)",
+			about: "A WebSocket whose binary messages carry RFB (RFC 6143) without authentication, compatible with noVNC. The " +
+				"subprotocol is binary. It closes with status 4001 when the VM moves to another node."},
 			(*exchange).display),
 		handle(s, route{method: http.MethodPost, path: "/v1/vms/{name}/console-ticket", right: right, body: ticketBody{}, bytes: VerbBytesMax,
-			answer: api.ConsoleTicket{}, status: http.StatusCreated, summary: "Make a ticket that opens one console, once",
-			about: "For browsers, which then open the console on any node without a key. Nothing of it is stored or logged: the issuing node keeps a hash in memory for 30 seconds."},
+			answer: api.ConsoleTicket{}, status: http.StatusCreated, summary: "Create a single-use console ticket",
+			about: "Lets a browser open the console on any node without a key. The ticket is not stored or logged: the issuing node " +
+				"keeps its hash in memory for 30 seconds."},
 			(*exchange).issueTicket),
-		handle(s, route{method: http.MethodGet, path: "/v1/vms/{name}/screenshot", right: right, media: "image/png", summary: "See a picture of a VM's display"},
+		handle(s, route{method: http.MethodGet, path: "/v1/vms/{name}/screenshot", right: right, media: "image/png",
+			summary: "Take a screenshot of a VM's display"},
 			(*exchange).screenshot),
-		handle(s, route{method: http.MethodGet, path: "/v1/vms/{name}/log", right: right, answer: api.ConsoleLog{}, summary: "Search what a VM's serial console has printed"},
+		handle(s, route{method: http.MethodGet, path: "/v1/vms/{name}/log", right: right, answer: api.ConsoleLog{},
+			summary: "Search a VM's serial console log"},
 			(*exchange).consoleLog))
 }
 

@@ -18,7 +18,7 @@ type Guests interface {
 
 // freezeBody asks for a freeze.
 type freezeBody struct {
-	Limit time.Duration `json:"limit_ns,omitempty" doc:"nanoseconds until the file systems thaw by themselves; 30 s when left out"`
+	Limit time.Duration `json:"limit_ns,omitempty" doc:"nanoseconds until the file systems thaw automatically; default: 30 s"`
 }
 
 func (s *Server) registerGuests() error {
@@ -28,7 +28,8 @@ func (s *Server) registerGuests() error {
 			answer: api.GuestAnswer{}, summary: summary}
 	}
 	return errors.Join(
-		handle(s, route{method: http.MethodGet, path: "/v1/vms/{name}/guest", right: right, answer: api.GuestInfo{}, summary: "Ask the agent in a VM's guest about it"}, (*exchange).guestInfo),
+		handle(s, route{method: http.MethodGet, path: "/v1/vms/{name}/guest", right: right, answer: api.GuestInfo{},
+			summary: "Get information from a VM's guest agent"}, (*exchange).guestInfo),
 		handle(s, verb("password", "Set a password in a VM's guest", api.GuestPasswordSet{}), func(x *exchange, in *vmInput) error {
 			var body api.GuestPasswordSet
 			if err := x.decode(&body); err != nil {
@@ -39,20 +40,20 @@ func (s *Server) registerGuests() error {
 			}
 			return x.askGuest(in, api.GuestRequest{Call: api.GuestPassword, Password: &body}, body.Account)
 		}),
-		handle(s, verb("freeze", "Freeze the file systems of a VM's guest for a while", freezeBody{}), func(x *exchange, in *vmInput) error {
+		handle(s, verb("freeze", "Temporarily freeze the guest's file systems", freezeBody{}), func(x *exchange, in *vmInput) error {
 			body := freezeBody{Limit: api.GuestFreezeDefault}
 			if err := x.decodeOptional(&body); err != nil {
 				return err
 			}
 			if body.Limit < time.Second || body.Limit > api.GuestFreezeMax {
-				return api.Invalid("limit_ns", "is %v", body.Limit).Allow("1s to %v", api.GuestFreezeMax)
+				return api.Invalid("limit_ns", "invalid value %v", body.Limit).Allow("1s to %v", api.GuestFreezeMax)
 			}
 			return x.askGuest(in, api.GuestRequest{Call: api.GuestFreeze, Limit: body.Limit}, "")
 		}),
-		handle(s, verb("thaw", "Thaw the file systems of a VM's guest", nil), func(x *exchange, in *vmInput) error {
+		handle(s, verb("thaw", "Thaw the guest's file systems", nil), func(x *exchange, in *vmInput) error {
 			return x.plainCall(in, api.GuestThaw)
 		}),
-		handle(s, verb("time", "Set the clock of a VM's guest to its host's", nil), func(x *exchange, in *vmInput) error {
+		handle(s, verb("time", "Set the guest's clock to the host's time", nil), func(x *exchange, in *vmInput) error {
 			return x.plainCall(in, api.GuestTime)
 		}))
 }
@@ -97,10 +98,11 @@ func (x *exchange) guest(view *fsm.View, name string, request api.GuestRequest) 
 	}
 	instance := fsm.Instances.Get(view, vm.ID)
 	if instance == nil || instance.Owner == "" {
-		return api.GuestAnswer{}, api.Errorf(api.CodeConflict, "is on no node").On(api.KindVM, key).Do("see why with: debvisor why vm/%s", name)
+		return api.GuestAnswer{}, api.Errorf(api.CodeConflict, "is not placed on a node").On(api.KindVM, key).
+			Do("see why: debvisor why vm/%s", name)
 	}
 	if x.s.cfg.Guests == nil {
-		return api.GuestAnswer{}, api.Errorf(api.CodeUnavailable, "this node does not reach guests' agents")
+		return api.GuestAnswer{}, api.Errorf(api.CodeUnavailable, "this node cannot reach guest agents")
 	}
 	return x.s.cfg.Guests.Ask(x.ctx(), vm, instance, request)
 }

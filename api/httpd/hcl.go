@@ -9,7 +9,7 @@ import (
 )
 
 type hclInput struct {
-	Kind string `path:"kind" maxLength:"32" doc:"kind of the object, as vm"`
+	Kind string `path:"kind" maxLength:"32" doc:"kind of the object, e.g. vm"`
 }
 
 // What is written as HCL costs many times its JSON. A firewall whose rules are all
@@ -21,22 +21,22 @@ const (
 
 // hclText is an object as a file declares it.
 type hclText struct {
-	Text string `json:"text" doc:"HCL that debvisor apply takes"`
+	Text string `json:"text" doc:"HCL for debvisor apply"`
 }
 
 func (s *Server) registerHCL() error {
 	return handle(s, route{method: http.MethodPost, path: "/v1/hcl/{kind}", right: authz.Right{Verb: authz.Read, Kind: authz.KindSchema, Scope: authz.ScopeSelf},
-		class: classRead, body: map[string]any{}, bytes: ObjectBytesMax, answer: hclText{}, summary: "Write an object as a file declares it",
-		about: "The object need not exist, nor be complete. Nothing changes."}, (*exchange).hcl)
+		class: classRead, body: map[string]any{}, bytes: ObjectBytesMax, answer: hclText{}, summary: "Render an object as HCL",
+		about: "The object does not have to exist or be complete. Nothing is changed."}, (*exchange).hcl)
 }
 
 func (x *exchange) hcl(in *hclInput) error {
 	kind, known := api.LookupKind(in.Kind)
 	if !known {
-		return api.Errorf(api.CodeNotFound, "there is no kind %q", bounded(in.Kind)).Do("see /v1/openapi.json")
+		return api.Errorf(api.CodeNotFound, "unknown kind %q", bounded(in.Kind)).Do("see /v1/openapi.json")
 	}
 	if x.s.cfg.HCL == nil {
-		return api.Errorf(api.CodeUnavailable, "this node writes no HCL")
+		return api.Errorf(api.CodeUnavailable, "this node cannot render HCL")
 	}
 	raw, err := x.body()
 	if err != nil {
@@ -44,8 +44,9 @@ func (x *exchange) hcl(in *hclInput) error {
 	}
 	parts, values := sizeOfJSON(raw)
 	if parts += bytes.Count(raw, []byte("${")) + bytes.Count(raw, []byte("%{")); parts > HCLPartsMax || values > HCLValuesMax {
-		return withStatus(http.StatusRequestEntityTooLarge, api.Errorf(api.CodeLimit, "the object has %d fields and %d values, too many to be written as a file declares them", parts, values).
-			Allow("at most %d and %d", HCLPartsMax, HCLValuesMax))
+		return withStatus(http.StatusRequestEntityTooLarge, api.Errorf(api.CodeLimit,
+			"the object is too large to render as HCL: %d fields and %d values", parts, values).
+			Allow("at most %d fields and %d values", HCLPartsMax, HCLValuesMax))
 	}
 	object, err := x.s.resources[kind.Name].decode(orEmpty(raw))
 	if err != nil {

@@ -14,31 +14,31 @@ import (
 
 // PastInput are the parameters of what tells about an object's past.
 type PastInput struct {
-	Kind   string `path:"kind" maxLength:"32" doc:"kind of the object, as vm"`
+	Kind   string `path:"kind" maxLength:"32" doc:"kind of the object, e.g. vm"`
 	Name   string `path:"name" maxLength:"127" doc:"name of the object"`
-	Tenant string `query:"tenant" maxLength:"63" doc:"of the object; default when left out"`
+	Tenant string `query:"tenant" maxLength:"63" doc:"tenant of the object; default: default"`
 }
 
 type historyInput struct {
 	PastInput
-	Limit  int    `query:"limit" minimum:"1" maximum:"1000" default:"50" doc:"changes of this page at most"`
-	Before uint64 `query:"before" doc:"only changes below this index"`
+	Limit  int    `query:"limit" minimum:"1" maximum:"1000" default:"50" doc:"maximum number of changes per page"`
+	Before uint64 `query:"before" doc:"only changes before this index"`
 }
 
 type diffInput struct {
 	PastInput
-	From string `query:"from" required:"true" maxLength:"40" example:"2h" doc:"an index, a time (RFC 3339), or a duration before now"`
-	To   string `query:"to" maxLength:"40" doc:"the same; left out: now"`
+	From string `query:"from" required:"true" maxLength:"40" example:"2h" doc:"start: an index, a time (RFC 3339), or a duration before now"`
+	To   string `query:"to" maxLength:"40" doc:"end, in the same formats as from; default: now"`
 }
 
 type revertInput struct {
 	WriteOptions
 	PastInput
-	IfMatch string `header:"If-Match" maxLength:"32" doc:"index of the object's last change, in quotes as in an ETag: nothing is done if there was another one since; left out or *: whatever was done to it"`
+	IfMatch string `header:"If-Match" maxLength:"32" doc:"index of the object's last change, quoted like an ETag; the revert fails if it has changed since; omit or * to skip the check"`
 }
 
 type revertBody struct {
-	To uint64 `json:"to" doc:"index at which the object was as it shall be again"`
+	To uint64 `json:"to" doc:"index to revert to"`
 }
 
 func (s *Server) registerHistory() error {
@@ -48,18 +48,19 @@ func (s *Server) registerHistory() error {
 		handle(s, route{method: http.MethodGet, path: "/v1/history/{kind}/{name}", right: past, answer: pageOf{api.HistoryItem{}},
 			summary: "List the changes of an object, newest first"}, (*exchange).history),
 		handle(s, route{method: http.MethodGet, path: "/v1/why/{kind}/{name}", right: past, answer: api.Explanation{},
-			summary: "Explain why an object is as it is"}, (*exchange).why),
+			summary: "Explain an object's current state"}, (*exchange).why),
 		handle(s, route{method: http.MethodGet, path: "/v1/diff/{kind}/{name}", right: past, answer: api.Diff{},
 			summary: "Compare an object between two points in time"}, (*exchange).diff),
 		handle(s, route{method: http.MethodPost, path: "/v1/revert/{kind}/{name}", right: authz.Right{Verb: authz.Update, Kind: authz.KindJournal, Scope: authz.ScopeTenant},
-			change: true, body: revertBody{}, bytes: VerbBytesMax, answer: api.Applied{}, summary: "Make an object what it was at an index",
-			about: "It is changed back, created again, or deleted. Deleted disks come back with their data while they are in the trash. " +
-				"To undo one change alone: give the index before it, and its own in If-Match."},
+			change: true, body: revertBody{}, bytes: VerbBytesMax, answer: api.Applied{}, summary: "Revert an object to its state at an index",
+			about: "The object is updated, recreated or deleted as needed. Deleted disks are restored with their data if they are still " +
+				"in the trash. To undo a single change, revert to the index before it and send its own index in If-Match."},
 			(*exchange).revert),
 		s.registerAudit(journal),
 		handle(s, route{method: http.MethodGet, path: "/v1/audit/verify", right: authz.Right{Verb: authz.Verify, Kind: authz.KindJournal, Scope: authz.ScopeCluster},
-			media: "application/x-ndjson", summary: "Verify this node's journal",
-			about: "One JSON object a line; the last has done, and error names the first bad record."}, (*exchange).verify))
+			media: "application/x-ndjson", summary: "Verify this node's audit log",
+			about: "One JSON object per line. The last line has the field done, and error identifies the first invalid record."}, (*exchange).
+			verify))
 }
 
 // past finds the kind that the path names and the object's key.
@@ -85,7 +86,7 @@ func (x *exchange) history(in *historyInput) error {
 		}
 	}
 	if len(out.Items) == 0 && in.Before == 0 && res.row(view, key) == nil {
-		return api.Errorf(api.CodeNotFound, "neither exists nor has a history").On(res.kind().Name, key)
+		return api.Errorf(api.CodeNotFound, "does not exist and has no history").On(res.kind().Name, key)
 	}
 	if len(out.Items) == in.Limit {
 		out.Next = strconv.FormatUint(records[len(records)-1].Index, 10)
@@ -137,7 +138,7 @@ func (x *exchange) verify(*noInput) error {
 	}
 	if report.Done = true; err != nil {
 		report.Error = api.AsError(err)
-		x.s.log.Error("journal verification failed", "request_id", x.requestID, "error", err)
+		x.s.log.Error("audit log verification failed", "request_id", x.requestID, "error", err)
 	}
 	say(report)
 	return nil
@@ -157,7 +158,8 @@ func (x *exchange) point(view *fsm.View, field, text string) (uint64, error) {
 	}
 	at, err := ParsePoint(text, view.Time())
 	if err != nil {
-		return 0, api.Invalid(field, "is %q", text).Allow("an index, a time as 2026-01-02T15:04:05Z, or a duration before now as 2h")
+		return 0, api.Invalid(field, "invalid value %q", text).
+			Allow("an index, a time, e.g. 2026-01-02T15:04:05Z, or a duration before now, e.g. 2h")
 	}
 	return x.indexAt(view, at)
 }
@@ -192,7 +194,8 @@ func (x *exchange) indexAt(view *fsm.View, at time.Time) (uint64, error) {
 		found, low = records[0].Index, records[0].Index
 	}
 	if found == floor && floor > 0 {
-		return 0, api.Errorf(api.CodeGone, "history at %s was dropped", at.UTC().Format(time.RFC3339)).Allow("a time after that of index %d", floor)
+		return 0, api.Errorf(api.CodeGone, "history at %s is no longer retained", at.UTC().Format(time.RFC3339)).
+			Allow("a time after index %d", floor)
 	}
 	return found, nil
 }

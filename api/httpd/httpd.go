@@ -247,7 +247,7 @@ type fixedHeaders struct{ version, sniff, strict, cache, policy []string }
 func New(cfg Config) (*Server, error) {
 	if cfg.Cluster == nil || cfg.Journal == nil || cfg.Consoles == nil || cfg.Stats == nil || cfg.Images == nil || cfg.Status == nil ||
 		cfg.Ready == nil || cfg.Placements == nil || cfg.Balance == nil || cfg.Fates == nil || cfg.Backup == nil || cfg.Token == nil {
-		return nil, errors.New("http api: a part of its configuration is missing")
+		return nil, errors.New("http api: incomplete configuration")
 	}
 	if cfg.Logger == nil {
 		cfg.Logger = hclog.NewNullLogger()

@@ -18,8 +18,8 @@ func (s *Server) registerIdentity() error {
 	}
 	rename, clone := verb("rename", authz.Update), verb("clone", authz.Read)
 	rename.body, rename.summary = api.RenameArgs{}, "Rename a VM or its disks"
-	rename.about = "Its own volumes and its snapshots follow. " +
-		"A new VM name needs the permissions to delete the old name and to create the new one."
+	rename.about = "The VM's own volumes and its snapshots are renamed with it. A new VM name needs the permissions to delete the " +
+		"old name and to create the new one."
 	clone.body, clone.summary, clone.status = api.CloneArgs{}, "Clone a VM", http.StatusCreated
 	clone.about = "The clone gets its own ID, MACs, addresses and host name. " +
 		"Needs the permissions to create it and to read the source's volumes."

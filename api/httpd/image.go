@@ -18,31 +18,31 @@ import (
 
 type imageInput struct {
 	Name   string `path:"name" maxLength:"63" doc:"name of the image"`
-	Tenant string `query:"tenant" maxLength:"63" doc:"of the image; default when left out"`
+	Tenant string `query:"tenant" maxLength:"63" doc:"tenant of the image; default: default"`
 }
 
 type uploadInput struct {
 	Name         string `path:"name" maxLength:"63" doc:"name of the image"`
-	Tenant       string `query:"tenant" maxLength:"63" doc:"of the image; default when left out"`
-	ContentRange string `header:"Content-Range" maxLength:"100" doc:"of an upload that goes on: bytes FROM-TO/SIZE"`
+	Tenant       string `query:"tenant" maxLength:"63" doc:"tenant of the image; default: default"`
+	ContentRange string `header:"Content-Range" maxLength:"100" doc:"resumes an upload: bytes FROM-TO/SIZE"`
 }
 
 type contentInput struct {
 	Name    string `path:"name" maxLength:"63" doc:"name of the image"`
-	Tenant  string `query:"tenant" maxLength:"63" doc:"of the image; default when left out"`
-	Range   string `header:"Range" maxLength:"100" doc:"one range of bytes"`
-	IfRange string `header:"If-Range" maxLength:"100" doc:"ETag of the content that the range is of"`
+	Tenant  string `query:"tenant" maxLength:"63" doc:"tenant of the image; default: default"`
+	Range   string `header:"Range" maxLength:"100" doc:"a single byte range"`
+	IfRange string `header:"If-Range" maxLength:"100" doc:"ETag of the content that the range refers to"`
 }
 
 type imageVerbInput struct {
 	WriteOptions
 	Name   string `path:"name" maxLength:"63" doc:"name of the image"`
-	Tenant string `query:"tenant" maxLength:"63" doc:"of the image; default when left out"`
+	Tenant string `query:"tenant" maxLength:"63" doc:"tenant of the image; default: default"`
 }
 
 // fetchBody is the body of fetch.
 type fetchBody struct {
-	Node string `json:"node,omitempty" maxLength:"63" doc:"that fetches; left out: the cluster chooses"`
+	Node string `json:"node,omitempty" maxLength:"63" doc:"node that downloads the image; default: chosen automatically"`
 }
 
 func (s *Server) registerImages() error {
@@ -51,20 +51,20 @@ func (s *Server) registerImages() error {
 	}
 	return errors.Join(
 		handle(s, route{method: http.MethodPut, path: "/v1/images/{name}/content", right: right(authz.Upload),
-			binary: true, answer: api.Image{}, summary: "Upload the bytes of an image",
-			about: "The image must be in the catalogue; size and checksum are verified against it. " +
-				"Unless its format is raw, the file is unpacked and converted. " +
-				"The bytes land on the node that is asked; the others fetch them from there. " +
-				"What has arrived when an upload breaks off stays on that node for a day: ask it for the upload, and go on with a Content-Range."},
+			binary: true, answer: api.Image{}, summary: "Upload an image file",
+			about: "The image must already exist; the file is verified against its size and checksum. Unless its format is raw, the file " +
+				"is unpacked and converted. It is stored on the node that receives the request, and other nodes fetch it from there. That " +
+				"node keeps an interrupted upload for a day: get the upload's progress from it, then resume with Content-Range."},
 			(*exchange).upload),
 		handle(s, route{method: http.MethodGet, path: "/v1/images/{name}/upload", right: right(authz.Upload),
-			answer: api.Upload{}, summary: "How much of an image has arrived at the node that is asked"}, (*exchange).arrived),
+			answer: api.Upload{}, summary: "Show the progress of an image upload to this node"}, (*exchange).arrived),
 		handle(s, route{method: http.MethodGet, path: "/v1/images/{name}/content", right: right(authz.Read),
-			media: "application/octet-stream", summary: "Download the bytes of an image",
-			about: "From whichever node has them. The ETag is the checksum of the whole; a Range is answered with a part."}, (*exchange).content),
+			media: "application/octet-stream", summary: "Download an image file",
+			about: "The file is served from any node that has it. The ETag is the checksum of the whole file. Range requests are supported."},
+			(*exchange).content),
 		handle(s, route{method: http.MethodPost, path: "/v1/images/{name}/fetch", right: right(authz.Upload), change: true, body: fetchBody{}, bytes: VerbBytesMax,
 			answer: api.Task{}, summary: "Fetch an image from its URL",
-			about: "Asked for by itself when an image with a URL is created; needed again only when that failed."}, (*exchange).fetch))
+			about: "Runs automatically when an image is created with a URL. Call it to retry a failed download."}, (*exchange).fetch))
 }
 
 // imageOf finds the image of a request.
@@ -88,7 +88,8 @@ func (x *exchange) upload(in *uploadInput) error {
 	}
 	key := api.Key(x.tenant, in.Name)
 	if media, _, err := mime.ParseMediaType(x.r.Header.Get("Content-Type")); err != nil || media != "application/octet-stream" {
-		return withStatus(http.StatusUnsupportedMediaType, api.Invalid("Content-Type", "is %.100q", x.r.Header.Get("Content-Type")).Allow("application/octet-stream"))
+		return withStatus(http.StatusUnsupportedMediaType, api.Invalid("Content-Type", "invalid value %.100q", x.r.Header.Get("Content-Type")).
+			Allow("application/octet-stream"))
 	}
 	size := image.UploadSize()
 	if _, total, ok := strings.Cut(in.ContentRange, "/"); ok && size == 0 && image.Checksum != "" {
@@ -104,7 +105,7 @@ func (x *exchange) upload(in *uploadInput) error {
 	}
 	if n := x.r.ContentLength; n >= 0 && size > 0 && n != size-offset {
 		return api.Invalid("size_bytes", "the body has %d bytes", n).On(api.KindImage, key).
-			Allow("%d, as the catalogue says", size-offset).Do("upload the right file, or create another image")
+			Allow("%d, according to the image's size", size-offset).Do("upload the right file, or create another image")
 	}
 	x.leaveSlot()
 	leave, err := x.s.uploads.enter()
@@ -131,7 +132,7 @@ func uploadOffset(header string, sizeBytes int64) (int64, error) {
 	if header == "" {
 		return 0, nil
 	}
-	wrong := api.Invalid("Content-Range", "is %.100q", header).Allow("bytes FROM-%d/%d", sizeBytes-1, sizeBytes)
+	wrong := api.Invalid("Content-Range", "invalid value %.100q", header).Allow("bytes FROM-%d/%d", sizeBytes-1, sizeBytes)
 	span, total, ok := strings.Cut(strings.TrimPrefix(header, "bytes "), "/")
 	from, to, dash := strings.Cut(span, "-")
 	offset, err := strconv.ParseUint(from, 10, 62)
@@ -213,7 +214,7 @@ func (f *remoteFile) Seek(offset int64, whence int) (int64, error) {
 		offset += f.size
 	}
 	if offset < 0 {
-		return 0, errors.New("seek before the beginning")
+		return 0, errors.New("seek to a negative offset")
 	}
 	f.at = offset
 	return offset, nil
@@ -282,7 +283,7 @@ func (p *persistent) Read(b []byte) (int, error) {
 		_ = http.NewResponseController(p.x.w).SetReadDeadline(time.Time{})
 	}
 	if err != nil && err != io.EOF { //nolint:errorlint // io.Reader returns io.EOF itself
-		err = api.Errorf(api.CodeInvalid, "the upload broke off: %v", err).Do("repeat it")
+		err = api.Errorf(api.CodeInvalid, "the upload was interrupted: %v", err).Do("try again")
 	}
 	return n, err
 }

@@ -43,8 +43,8 @@ type jobLogInput struct {
 	JobInput
 	Number int    `query:"number" minimum:"0" doc:"number of the run; default: the newest that was not skipped"`
 	Target string `query:"target" maxLength:"63" doc:"node or VM; default: the first"`
-	Offset int64  `query:"offset" minimum:"0" doc:"offset from the previous answer"`
-	Node   string `query:"node" maxLength:"63" doc:"node from the previous answer; the log starts again if a retry ran elsewhere"`
+	Offset int64  `query:"offset" minimum:"0" doc:"offset from the previous response"`
+	Node   string `query:"node" maxLength:"63" doc:"node from the previous response; the log starts again if a retry ran elsewhere"`
 }
 
 func (s *Server) registerJobs() error {
@@ -71,7 +71,7 @@ func (s *Server) registerJobs() error {
 				}
 				return x.requestRun(in, fsm.ExecuteJob, fsm.JobRequest{Force: body.Force})
 			}),
-		handle(s, post("retry", authz.Execute, api.JobRunArgs{}, api.JobRun{}, "Repeat a run on the targets that did not succeed"),
+		handle(s, post("retry", authz.Execute, api.JobRunArgs{}, api.JobRun{}, "Retry a run on the targets that did not succeed"),
 			func(x *exchange, in *jobChangeInput) error {
 				var body api.JobRunArgs
 				if err := x.decodeOptional(&body); err != nil {
@@ -135,7 +135,7 @@ func (x *exchange) jobNext(in *jobNextInput) error {
 	from := x.now()
 	if in.From != "" {
 		if from, err = time.Parse(time.RFC3339, in.From); err != nil || from.Year() < 1970 || from.Year() > 2200 {
-			return api.Invalid("from", "is %q", bounded(in.From)).Allow("a time from 1970 to 2200 in RFC 3339, e.g. 2027-03-28T00:00:00Z")
+			return api.Invalid("from", "invalid value %q", bounded(in.From)).Allow("a time from 1970 to 2200 in RFC 3339, e.g. 2027-03-28T00:00:00Z")
 		}
 	}
 	schedule, err := job.Schedule()

@@ -14,14 +14,14 @@ import (
 
 // AuthorizeJob returns an error unless the owner of a job may do its work now. A job has no client address.
 func (s *Server) AuthorizeJob(view *fsm.View, job *api.Job) error {
-	const takeOver = "save the job as somebody who has the permission: debvisor job enable %s"
+	const takeOver = "save the job as a user who has the permission: debvisor job enable %s"
 	state := fsm.JobStates.Get(view, api.Key(job.Tenant, job.Name))
 	who, ok := ownerOfJob(view, state, s.cfg.Cluster.Time())
 	if !ok {
 		return api.Errorf(api.CodeForbidden, "its owner %s was deleted or disabled, or has expired", state.Owner).Do(takeOver, job.Name)
 	}
 	if err := s.mayRunJob(who, netip.Addr{}, view, job); err != nil {
-		return api.Errorf(api.CodeForbidden, "its owner %s is refused: %s", state.Owner, api.AsError(err).Where()).Do(takeOver, job.Name)
+		return api.Errorf(api.CodeForbidden, "its owner %s lacks a permission: %s", state.Owner, api.AsError(err).Where()).Do(takeOver, job.Name)
 	}
 	return nil
 }

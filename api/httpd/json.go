@@ -26,7 +26,8 @@ func (x *exchange) body() ([]byte, error) {
 	}
 	media, params, err := mime.ParseMediaType(x.r.Header.Get("Content-Type"))
 	if charset := params["charset"]; err != nil || media != "application/json" || charset != "" && !strings.EqualFold(charset, "utf-8") {
-		return nil, withStatus(http.StatusUnsupportedMediaType, api.Invalid("Content-Type", "is %.100q", x.r.Header.Get("Content-Type")).Allow("application/json"))
+		return nil, withStatus(http.StatusUnsupportedMediaType, api.Invalid("Content-Type", "invalid value %.100q",
+			x.r.Header.Get("Content-Type")).Allow("application/json"))
 	}
 	_ = http.NewResponseController(x.w).SetReadDeadline(time.Now().Add(BodyTimeout))
 	defer func() { _ = http.NewResponseController(x.w).SetReadDeadline(time.Time{}) }()
@@ -41,7 +42,7 @@ func (x *exchange) body() ([]byte, error) {
 	case errors.As(err, &over):
 		return nil, tooLarge(limit)
 	case err != nil:
-		return nil, withStatus(http.StatusRequestTimeout, api.Errorf(api.CodeInvalid, "the body did not arrive whole within %v", BodyTimeout))
+		return nil, withStatus(http.StatusRequestTimeout, api.Errorf(api.CodeInvalid, "the body was not fully received within %v", BodyTimeout))
 	}
 	if raw = bytes.TrimPrefix(raw, []byte(api.ByteOrderMark)); len(raw) == 0 { // RFC 8259, section 8.1
 		return nil, nil
@@ -90,15 +91,15 @@ func decodeStrict(raw []byte, v any) error {
 	}
 	var wrong *json.UnmarshalTypeError
 	if errors.As(err, &wrong) {
-		return api.Invalid(wrong.Field, "is a JSON %s", wrong.Value).Allow("%s", wrong.Type.String())
+		return api.Invalid(wrong.Field, "cannot be a JSON %s", wrong.Value).Allow("%s", wrong.Type.String())
 	}
 	if name, ok := strings.CutPrefix(err.Error(), `json: unknown field "`); ok {
-		return api.Invalid(strings.TrimSuffix(name, `"`), "is no field of this object").Do("see /v1/openapi.json for its fields")
+		return api.Invalid(strings.TrimSuffix(name, `"`), "unknown field").Do("see /v1/openapi.json for the valid fields")
 	}
 	if e, ok := errors.AsType[*api.Error](err); ok {
 		return e
 	}
-	return api.Errorf(api.CodeInvalid, "the body is not understood: %s", strings.TrimPrefix(err.Error(), "json: "))
+	return api.Errorf(api.CodeInvalid, "cannot parse the body: %s", strings.TrimPrefix(err.Error(), "json: "))
 }
 
 // CheckJSON refuses a body that two decoders could read differently: duplicate
@@ -107,7 +108,7 @@ func decodeStrict(raw []byte, v any) error {
 // nesting beyond JSONDepthMax. The errors are *api.Error.
 func CheckJSON(raw []byte) error {
 	if !utf8.Valid(raw) {
-		return api.Errorf(api.CodeInvalid, "the body is not UTF-8")
+		return api.Errorf(api.CodeInvalid, "the body is not valid UTF-8")
 	}
 	if json.Valid(raw) && plain(raw) {
 		return nil
@@ -121,7 +122,7 @@ func CheckJSON(raw []byte) error {
 			return api.Errorf(api.CodeInvalid, "the body is empty").Allow("a JSON object")
 		}
 		if err != nil {
-			return api.Errorf(api.CodeInvalid, "the body is not JSON, at byte %d", d.InputOffset()).Allow("one JSON object in UTF-8")
+			return api.Errorf(api.CodeInvalid, "the body is not valid JSON at byte %d", d.InputOffset()).Allow("one JSON object in UTF-8")
 		}
 		if open, err = descend(open, token); err != nil {
 			return err
@@ -130,7 +131,7 @@ func CheckJSON(raw []byte) error {
 			continue
 		}
 		if _, err := d.Token(); !errors.Is(err, io.EOF) {
-			return api.Errorf(api.CodeInvalid, "the body has data after its value, at byte %d", d.InputOffset()).Allow("one JSON object")
+			return api.Errorf(api.CodeInvalid, "the body has trailing data at byte %d", d.InputOffset()).Allow("one JSON object")
 		}
 		return nil
 	}
@@ -175,7 +176,7 @@ func descend(open []*level, token json.Token) ([]*level, error) {
 		return open, api.Errorf(api.CodeInvalid, "the body is a JSON array").Allow("a JSON object")
 	}
 	if len(open) == JSONDepthMax {
-		return open, api.Errorf(api.CodeInvalid, "the body is nested deeper than %d", JSONDepthMax)
+		return open, api.Errorf(api.CodeInvalid, "the body is nested more than %d levels deep", JSONDepthMax)
 	}
 	l := &level{object: delim == '{'}
 	if n := len(open); n > 0 {
@@ -192,7 +193,7 @@ func (l *level) add(key string) error {
 		return api.Invalid(bounded(key), "is given twice").Allow("each key once")
 	}
 	if !l.free && key != strings.ToLower(key) {
-		return api.Invalid(bounded(key), "is no field of this object").Allow("keys in lower case")
+		return api.Invalid(bounded(key), "unknown field").Allow("lowercase keys")
 	}
 	l.keys[key], l.key = struct{}{}, key
 	return nil

@@ -38,7 +38,7 @@ func DeliverKey(ctx context.Context, seal Secrets, key *api.APIKey, requestID st
 func (x *exchange) intoSecret(body *keyBody) (string, error) {
 	if body.Into == "" {
 		if body.IntoOf != "" {
-			return "", api.Invalid("into_tenant", "stands without into").Allow("the tenant of the secret that into names")
+			return "", api.Invalid("into_tenant", "requires into").Allow("the tenant of the secret named by into")
 		}
 		return "", nil
 	}
@@ -55,7 +55,7 @@ func (x *exchange) intoSecret(body *keyBody) (string, error) {
 			return "", err
 		}
 		if x.s.cfg.Secrets == nil {
-			return "", api.Errorf(api.CodeUnavailable, "this node seals no secrets")
+			return "", api.Errorf(api.CodeUnavailable, "this node cannot encrypt secrets")
 		}
 	}
 	if err := x.allowed(authz.Create, api.KindSecret, tenant, name); err != nil {
@@ -69,7 +69,7 @@ func (x *exchange) intoSecret(body *keyBody) (string, error) {
 func (x *exchange) deliverFirst(name string) error {
 	key := fsm.APIKeys.Get(x.s.cfg.Cluster.State().Read(), name)
 	if key == nil {
-		return api.Errorf(api.CodeNotFound, "was deleted meanwhile").On(api.KindAPIKey, name)
+		return api.Errorf(api.CodeNotFound, "was deleted during the request").On(api.KindAPIKey, name)
 	}
 	if _, _, stored := key.Outside(); stored {
 		return x.answer(http.StatusCreated, api.ShownSecret{Name: name, Into: key.Into}) // the leader puts it there
@@ -82,7 +82,8 @@ func (x *exchange) deliverFirst(name string) error {
 			_, err = x.propose(e)
 		}
 		if err != nil && api.CodeOf(err) != api.CodeConflict {
-			x.s.log.Warn("a new key is not in its secret yet; the leader goes on with it", "request_id", x.requestID, "key", name, "error", err)
+			x.s.log.Warn("the new API key is not stored in its secret yet; the leader will retry", "request_id", x.requestID, "key", name, "error",
+				err)
 		}
 	}
 	return x.answer(http.StatusCreated, api.ShownSecret{Name: name, Into: key.Into})
@@ -97,7 +98,7 @@ func (x *exchange) redeliver(plan bool, key *api.APIKey, overlap time.Duration) 
 		return x.change(plan, fsm.RenewKey.Entry(fsm.KeyRenew{Name: key.Name, Overlap: int64(overlap), Revision: key.Modified}), shown)
 	}
 	if x.s.cfg.Secrets == nil {
-		return api.Errorf(api.CodeUnavailable, "this node seals no secrets")
+		return api.Errorf(api.CodeUnavailable, "this node cannot encrypt secrets")
 	}
 	ctx, cancel := context.WithTimeout(x.ctx(), ProposeTimeout)
 	defer cancel()

@@ -19,9 +19,9 @@ func (s *Server) registerResources() error {
 		}
 		right := func(v authz.Verb) authz.Right { return authz.Right{Verb: v, Kind: k.Name, Scope: scope} }
 		list := route{method: http.MethodGet, path: "/v1/" + k.Plural, right: right(authz.List), answer: pageOf{res.zero()},
-			summary: "List objects of kind " + k.Name, about: "With index, the answer waits until the kind changes."}
+			summary: "List objects of kind " + k.Name, about: "With index, the request blocks until an object of this kind changes."}
 		read := route{method: http.MethodGet, path: "/v1/" + k.Plural + "/{name}", right: right(authz.Read), answer: res.zero(),
-			summary: "Show one object of kind " + k.Name, about: "With index, the answer waits until the object changes."}
+			summary: "Show one object of kind " + k.Name, about: "With index, the request blocks until the object changes."}
 		switch {
 		case res.owned():
 			all = append(all, handle(s, list, s.serveList(res)))
@@ -50,9 +50,11 @@ func (s *Server) registerChanges(res resourceOf, right func(authz.Verb) authz.Ri
 		body: res.zero(), bytes: ObjectBytesMax, answer: res.zero(), summary: "Create an object of kind " + k.Name}
 	put := route{method: http.MethodPut, path: "/v1/" + k.Plural + "/{name}", right: right(authz.Update), change: true, makes: true,
 		body: res.zero(), bytes: ObjectBytesMax, answer: res.zero(), summary: "Create or replace an object of kind " + k.Name,
-		about: "Replacing needs the revision that was read, in If-Match or as modified; without one an existing object answers 428. What is not there yet takes the right to create instead."}
+		about: "To replace an object, send its current revision in If-Match or as modified; without it, the response is 428. If the " +
+			"object does not exist yet, the create permission is required instead."}
 	remove := route{method: http.MethodDelete, path: "/v1/" + k.Plural + "/{name}", right: right(authz.Delete), change: true,
-		status: http.StatusNoContent, summary: "Delete an object of kind " + k.Name, about: "If-Match names the revision, or * for any."}
+		status: http.StatusNoContent, summary: "Delete an object of kind " + k.Name,
+		about: "Set If-Match to the revision to delete, or to * for any."}
 	if k.TenantScope {
 		var removed error
 		if k.Name == api.KindVM || k.Name == api.KindVolume {

@@ -18,13 +18,13 @@ import (
 const licenseFlagPrefix = "license-"
 
 type licensingInput struct {
-	Tenant string `query:"tenant" maxLength:"63" doc:"default if omitted; * for all"`
+	Tenant string `query:"tenant" maxLength:"63" doc:"name of the tenant, or * for all; default: default"`
 }
 
 type revokeLicenseInput struct{ WriteOptions }
 
 type softwareReportInput struct {
-	Month string `query:"month" maxLength:"63" doc:"e.g. 2027-01; default: the current one"`
+	Month string `query:"month" maxLength:"63" doc:"e.g. 2027-01; default: the current month"`
 }
 
 func (s *Server) registerLicenses() error {

@@ -44,11 +44,11 @@ type limits struct {
 func newLimits(m *metrics) *limits {
 	l := &limits{strangers: rate.New(rate.AddressesMax), callers: rate.New(rate.CallersMax),
 		refused: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "debvisor_http_limited_total",
-			Help: "Requests refused because their caller had sent too many within a minute, by sort of caller and class."}, []string{"caller", "class"})}
+			Help: "Requests rejected by the per-minute rate limit, by caller type and request class."}, []string{"caller", "class"})}
 	m.registry.MustRegister(l.refused)
 	for name, limiter := range map[string]*rate.Limiter{"address": l.strangers, "known": l.callers} {
 		m.registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "debvisor_http_counted_callers",
-			Help: "Callers whose requests are counted, by sort of caller.", ConstLabels: prometheus.Labels{"caller": name}},
+			Help: "Callers tracked by the rate limiter, by caller type.", ConstLabels: prometheus.Labels{"caller": name}},
 			func() float64 { return float64(limiter.Len()) }))
 	}
 	return l
@@ -185,11 +185,12 @@ func (x *exchange) heed() error {
 		return nil
 	}
 	x.s.limits.refused.WithLabelValues(caller, class).Inc()
-	e := api.Errorf(api.CodeLimit, "%s has sent this node too many requests of the class %s", x.who.by, class).Allow("%d within a minute", limit)
+	e := api.Errorf(api.CodeLimit, "rate limit exceeded: %s has sent this node too many %s requests", x.who.by, class).
+		Allow("%d per minute", limit)
 	if field == "" {
-		e = e.Do("wait %v; the key was made with a rate of its own, %d", roundUp(wait), x.who.key.Rate)
+		e = e.Do("wait %v; this key has its own rate limit of %d", roundUp(wait), x.who.key.Rate)
 	} else {
-		e = e.Do("wait %v; an administrator can raise %s in the cluster's config", roundUp(wait), field)
+		e = e.Do("wait %v; an administrator can raise %s in the cluster configuration", roundUp(wait), field)
 	}
 	return limited(e, wait)
 }
@@ -209,8 +210,8 @@ func (x *exchange) stranger(err error, class string) error {
 		return err
 	}
 	x.s.limits.refused.WithLabelValues("address", class).Inc()
-	e := api.Errorf(api.CodeLimit, "your address has sent this node too many requests without a good key or session").
-		Allow("%d within a minute", limit).Do("wait %v, and send a good key: those who have one are counted by it", roundUp(wait))
+	e := api.Errorf(api.CodeLimit, "rate limit exceeded: too many unauthenticated requests from your address").
+		Allow("%d per minute", limit).Do("wait %v, then send a valid API key, which has its own limit", roundUp(wait))
 	return limited(e, wait)
 }
 

@@ -17,47 +17,47 @@ import (
 // listInput are the parameters of a list.
 type listInput struct {
 	ReadOptions
-	Tenant string   `query:"tenant" maxLength:"63" doc:"of the objects; default when left out, * for all"`
-	Label  []string `query:"label,explode" maxItems:"16" example:"role=web" doc:"only objects that carry this label, as KEY=VALUE; may be repeated"`
+	Tenant string   `query:"tenant" maxLength:"63" doc:"tenant of the objects, or * for all; default: default"`
+	Label  []string `query:"label,explode" maxItems:"16" example:"role=web" doc:"only objects with this label, as KEY=VALUE; may be repeated"`
 	Search string   `query:"search" maxLength:"100" doc:"only objects that have each of these words in their name, tenant, ID or a label"`
-	Limit  int      `query:"limit" minimum:"1" maximum:"50000" default:"100" doc:"objects of this page at most"`
-	After  string   `query:"after" maxLength:"200" doc:"cursor: next of the page before"`
-	At     uint64   `query:"at" doc:"as it was at this index"`
+	Limit  int      `query:"limit" minimum:"1" maximum:"50000" default:"100" doc:"maximum number of objects per page"`
+	After  string   `query:"after" maxLength:"200" doc:"cursor: the field next of the previous page"`
+	At     uint64   `query:"at" doc:"read the state as of this index"`
 }
 
 // objectInput are the parameters of a read of one object.
 type objectInput struct {
 	ReadOptions
 	Name   string `path:"name" maxLength:"127" doc:"name of the object"`
-	Tenant string `query:"tenant" maxLength:"63" doc:"of the object; default when left out"`
-	At     uint64 `query:"at" doc:"as it was at this index"`
+	Tenant string `query:"tenant" maxLength:"63" doc:"tenant of the object; default: default"`
+	At     uint64 `query:"at" doc:"read the state as of this index"`
 }
 
 // clusterListInput and clusterObjectInput are those of kinds without a tenant.
 type clusterListInput struct {
 	ReadOptions
-	Label  []string `query:"label,explode" maxItems:"16" example:"role=web" doc:"only objects that carry this label, as KEY=VALUE; may be repeated"`
+	Label  []string `query:"label,explode" maxItems:"16" example:"role=web" doc:"only objects with this label, as KEY=VALUE; may be repeated"`
 	Search string   `query:"search" maxLength:"100" doc:"only objects that have each of these words in their name, tenant, ID or a label"`
-	Limit  int      `query:"limit" minimum:"1" maximum:"50000" default:"100" doc:"objects of this page at most"`
-	After  string   `query:"after" maxLength:"200" doc:"cursor: next of the page before"`
-	At     uint64   `query:"at" doc:"as it was at this index"`
+	Limit  int      `query:"limit" minimum:"1" maximum:"50000" default:"100" doc:"maximum number of objects per page"`
+	After  string   `query:"after" maxLength:"200" doc:"cursor: the field next of the previous page"`
+	At     uint64   `query:"at" doc:"read the state as of this index"`
 }
 
 // keyListInput are the parameters of the list of API keys.
 type keyListInput struct {
 	ReadOptions
-	Label  []string `query:"label,explode" maxItems:"16" example:"role=web" doc:"only objects that carry this label, as KEY=VALUE; may be repeated"`
+	Label  []string `query:"label,explode" maxItems:"16" example:"role=web" doc:"only objects with this label, as KEY=VALUE; may be repeated"`
 	Search string   `query:"search" maxLength:"100" doc:"only objects that have each of these words in their name, tenant, ID or a label"`
-	Limit  int      `query:"limit" minimum:"1" maximum:"50000" default:"100" doc:"objects of this page at most"`
-	After  string   `query:"after" maxLength:"200" doc:"cursor: next of the page before"`
-	At     uint64   `query:"at" doc:"as it was at this index"`
+	Limit  int      `query:"limit" minimum:"1" maximum:"50000" default:"100" doc:"maximum number of objects per page"`
+	After  string   `query:"after" maxLength:"200" doc:"cursor: the field next of the previous page"`
+	At     uint64   `query:"at" doc:"read the state as of this index"`
 	Owner  string   `query:"owner" maxLength:"63" doc:"only keys that belong to this user or service account"`
 }
 
 type clusterObjectInput struct {
 	ReadOptions
 	Name string `path:"name" maxLength:"127" doc:"name of the object"`
-	At   uint64 `query:"at" doc:"as it was at this index"`
+	At   uint64 `query:"at" doc:"read the state as of this index"`
 }
 
 // page is the shape of a list, for the document.
@@ -66,7 +66,7 @@ type page[T any] struct {
 	Index uint64 `json:"index" doc:"index of the state that was read"`
 	Next  string `json:"next,omitzero" doc:"cursor of the next page; absent on the last"`
 	Stale bool   `json:"stale,omitzero"`
-	AgeMS int64  `json:"age_ms,omitzero" doc:"age of a stale answer in milliseconds"`
+	AgeMS int64  `json:"age_ms,omitzero" doc:"age of a stale response in milliseconds"`
 }
 
 func (s *Server) serveList(res resourceOf) func(*exchange, *listInput) error {
@@ -169,7 +169,7 @@ func (x *exchange) list(res resourceOf, in *listInput) error {
 	}
 	sel.words = strings.Fields(strings.ToLower(in.Search))
 	if in.After != "" && res.kind().TenantScope && sel.tenant != "" && !strings.HasPrefix(in.After, sel.tenant+"/") || strings.ContainsRune(in.After, 0) {
-		return api.Invalid("after", "is no cursor of this list").Allow("next of the page before, with the same tenant")
+		return api.Invalid("after", "is not a valid cursor for this list").Allow("the field next of the previous page, with the same tenant")
 	}
 	view, err := x.read(in.ReadOptions, x.s.kindSubject(res))
 	if err != nil {
@@ -302,7 +302,8 @@ func (x *exchange) rowsAt(res resourceOf, view *fsm.View, at uint64) (map[string
 			break
 		}
 		if seen += len(records); seen > ListAtRecordsMax {
-			return nil, api.Invalid("at", "lies more than %d records back", ListAtRecordsMax).Do("ask for single objects, or for a later index")
+			return nil, api.Invalid("at", "is more than %d records in the past", ListAtRecordsMax).
+				Do("request individual objects, or use a later index")
 		}
 		for i := range records {
 			for _, c := range records[i].Changes {

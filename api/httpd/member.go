@@ -56,7 +56,7 @@ func (x *exchange) admitMember(verb authz.Verb, kind, member, name string, d *dr
 		return nil
 	}
 	return &denial{error: api.Errorf(api.CodeNotFound, "does not exist").On(member, name), request: x.question(verb, kind, "", name),
-		decision: authz.Decision{Reason: "there is none that acts in the caller's tenants alone"}}
+		decision: authz.Decision{Reason: "it does not exist, or is not limited to the caller's tenants"}}
 }
 
 // allowedIn asks the rules about what acts in a tenant but belongs to none.
@@ -193,18 +193,20 @@ func (g *governor) putUser(in *api.User) error {
 	before := fsm.Users.Get(g.view, in.Name)
 	switch {
 	case before != nil && in.Modified == 0:
-		return api.Errorf(api.CodeConflict, "exists already").On(api.KindUser, in.Name).Do("choose another name, or change what is there")
+		return api.Errorf(api.CodeConflict, "exists already").On(api.KindUser, in.Name).Do("choose another name, or update the existing user")
 	case before != nil:
 		if err := g.user(in.Name, in.Modified); err != nil {
 			return err
 		}
 	case in.Provider != "":
-		return api.Errorf(api.CodeForbidden, "%s cannot say who comes from a provider: only an admin of everything may", g.x.who.name).On(api.KindUser, in.Name).At("provider").
-			Do("leave it out, or ask an administrator")
+		return api.Errorf(api.CodeForbidden, "%s cannot set a user's SSO provider: only a cluster-wide admin can", g.x.who.name).
+			On(api.KindUser, in.Name).At("provider").
+			Do("omit it, or ask an administrator")
 	}
 	if !g.x.covers(in.Tenants) {
-		return api.Errorf(api.CodeForbidden, "%s cannot make somebody act outside its own tenants", g.x.who.name).On(api.KindUser, in.Name).At("tenants").
-			Allow("some of %v", g.x.who.tenants)
+		return api.Errorf(api.CodeForbidden, "%s cannot grant access outside its own tenants", g.x.who.name).On(api.KindUser, in.Name).
+			At("tenants").
+			Allow("a subset of %v", g.x.who.tenants)
 	}
 	return g.x.mayGive("roles", in.Roles)
 }
@@ -215,15 +217,16 @@ func (g *governor) putUser(in *api.User) error {
 func (g *governor) putRole(in *api.Role) error {
 	switch before := fsm.Roles.Get(g.view, in.Name); {
 	case before != nil && in.Modified == 0:
-		return api.Errorf(api.CodeConflict, "exists already").On(api.KindRole, in.Name).Do("choose another name, or change what is there")
+		return api.Errorf(api.CodeConflict, "exists already").On(api.KindRole, in.Name).Do("choose another name, or update the existing role")
 	case before != nil:
 		if err := g.role(in.Name, in.Modified); err != nil {
 			return err
 		}
 	}
 	if !g.x.covers(in.Tenants) {
-		return api.Errorf(api.CodeForbidden, "%s cannot make a role outside its own tenants", g.x.who.name).On(api.KindRole, in.Name).At("tenants").
-			Allow("some of %v", g.x.who.tenants)
+		return api.Errorf(api.CodeForbidden, "%s cannot create a role outside its own tenants", g.x.who.name).On(api.KindRole, in.Name).
+			At("tenants").
+			Allow("a subset of %v", g.x.who.tenants)
 	}
 	return g.x.keepsDenials("inherits", in.Inherits)
 }
@@ -240,7 +243,8 @@ func (g *governor) role(name string, revision uint64) error {
 	}
 	for _, mine := range g.x.mine() {
 		if fsm.Inherits(g.view, mine, name) {
-			return api.Errorf(api.CodeForbidden, "%s has this role itself", g.x.who.name).On(api.KindRole, name).Do("ask an administrator who does not have it")
+			return api.Errorf(api.CodeForbidden, "%s cannot change a role that it holds", g.x.who.name).On(api.KindRole, name).
+				Do("ask an administrator who does not hold this role")
 		}
 	}
 	return nil
@@ -293,7 +297,8 @@ func unchanged(kind string, have *api.Meta, revision uint64) error {
 	if revision == 0 || revision == have.Modified {
 		return nil
 	}
-	return api.Errorf(api.CodeConflict, "is at revision %d, the change was made for %d", have.Modified, revision).On(kind, have.Name).Do("read it again and repeat the change")
+	return api.Errorf(api.CodeConflict, "is at revision %d, but the change is based on revision %d", have.Modified, revision).
+		On(kind, have.Name).Do("read it again and retry")
 }
 
 // reachOfKey is the tenants in which a key acts; empty: everywhere.
@@ -322,7 +327,7 @@ func (x *exchange) has(role string) error {
 	if x.who.has(role) || x.who.has(api.RoleAdmin) {
 		return nil
 	}
-	return api.Errorf(api.CodeForbidden, "%s cannot give a role that it does not have", x.who.name).At("role").Do("ask an administrator")
+	return api.Errorf(api.CodeForbidden, "%s cannot grant a role that it does not hold", x.who.name).At("role").Do("ask an administrator")
 }
 
 // mayGive refuses roles with which somebody could do what the caller may not.
@@ -356,8 +361,9 @@ func (x *exchange) keepsDenials(field string, roles []string) error {
 	view := x.s.cfg.Cluster.State().Read()
 	for _, role := range x.mine() {
 		if r.denying[role] && !slices.ContainsFunc(roles, func(given string) bool { return fsm.Inherits(view, given, role) }) {
-			return api.Errorf(api.CodeForbidden, "role %s denies %s something, and would not deny it to others", role, x.who.name).At(field).
-				Do("give role %s as well, or ask an administrator", role)
+			return api.Errorf(api.CodeForbidden, "cannot grant access that bypasses the deny rules of role %s, which %s holds", role, x.who.name).
+				At(field).
+				Do("also grant role %s, or ask an administrator", role)
 		}
 	}
 	return nil

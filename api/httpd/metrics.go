@@ -21,9 +21,9 @@ func newMetrics() *metrics {
 	m := &metrics{
 		registry: prometheus.NewRegistry(),
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "debvisor_http_requests_total",
-			Help: "Requests answered, by method, route and status."}, []string{"method", "route", "status"}),
+			Help: "Completed HTTP requests, by method, route and status."}, []string{"method", "route", "status"}),
 		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "debvisor_http_request_seconds",
-			Help:    "Time from the first header to the end of the answer, in seconds; waits and streams included.",
+			Help:    "Time from the first header to the end of the response, in seconds, including blocking queries and streams.",
 			Buckets: []float64{.001, .003, .01, .03, .1, .3, 1, 3, 10, 60}}, []string{"method"}),
 		latency: prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "debvisor_http_latency_seconds",
 			Help:    "Duration of requests, by class: read or write. Blocking queries, streams and transfers are omitted.",
@@ -35,7 +35,8 @@ func newMetrics() *metrics {
 
 // watchGate shows how many requests are inside a gate.
 func (m *metrics) watchGate(g gate) {
-	m.registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "debvisor_http_open", Help: "Requests being answered, by the limit that they count against.",
+	m.registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "debvisor_http_open",
+		Help:        "HTTP requests in progress, by the concurrency limit that they count against.",
 		ConstLabels: prometheus.Labels{"limit": g.name}}, func() float64 { return float64(g.open.Load()) }))
 }
 

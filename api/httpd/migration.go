@@ -15,7 +15,7 @@ import (
 func (s *Server) registerMigration() error {
 	return handle(s, route{method: http.MethodPost, path: "/v1/vms/{name}/migrate", right: authz.Right{Verb: authz.Migrate, Kind: api.KindVM, Scope: authz.ScopeTenant},
 		change: true, body: api.MigrateArgs{}, bytes: VerbBytesMax, answer: api.Action{}, summary: "Migrate a VM to another node",
-		about: "A guest that runs goes on executing while it is copied. Everything that keeps it from moving is answered at once, before anything moves."},
+		about: "A running VM is migrated live. All checks run before the migration starts, and the error lists every obstacle."},
 		(*exchange).migrate)
 }
 
@@ -94,7 +94,7 @@ func (x *exchange) moveEnds(vm *api.VM, args *api.MigrateArgs, decision *api.Dec
 	}
 	node, reasons := x.s.cfg.MoveEnds(x.ctx(), vm, to)
 	if args.Node == "" && decision != nil && node != "" && node != decision.Node {
-		decision.Summary = fmt.Sprintf("migrates to %s: the machine of %s does not take the guest", node, decision.Node)
+		decision.Summary = fmt.Sprintf("migrates to %s: the host of %s cannot run this VM", node, decision.Node)
 		args.Node, decision.Node = node, node
 	}
 	return slices.DeleteFunc(reasons, func(e *api.Error) bool { return e.Code == api.CodeUnavailable })

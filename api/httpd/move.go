@@ -11,7 +11,7 @@ import (
 
 type balanceInput struct {
 	ReadOptions
-	Moves int `query:"moves" minimum:"0" maximum:"50" doc:"how many moves are proposed at most; 0: 50"`
+	Moves int `query:"moves" minimum:"0" maximum:"50" doc:"maximum number of migrations to propose; default: 50"`
 }
 
 type planInput struct{ WriteOptions }
@@ -23,8 +23,8 @@ func (s *Server) registerMoves() error {
 	node := authz.Right{Verb: authz.Drain, Kind: api.KindNode, Scope: authz.ScopeCluster}
 	return errors.Join(
 		handle(s, route{method: http.MethodPost, path: "/v1/nodes/{name}/drain", right: node, change: true, body: api.DrainArgs{}, bytes: VerbBytesMax,
-			answer: api.Action{}, summary: "Move every VM off a node",
-			about: "The node takes no new VMs from the same log entry on, until it is opened again with schedule."},
+			answer: api.Action{}, summary: "Drain a node: migrate all its VMs to other nodes",
+			about: "The node is cordoned in the same step. It accepts no new VMs until it is uncordoned with the schedule route."},
 			func(x *exchange, in *namedInput) error {
 				var args api.DrainArgs
 				if err := x.decodeOptional(&args); err != nil {
@@ -33,9 +33,10 @@ func (s *Server) registerMoves() error {
 				return x.submitTask(in.Plan, api.TaskDrain, api.KindNode, in.Name, args)
 			}),
 		handle(s, route{method: http.MethodGet, path: "/v1/balance", right: cluster(authz.Read), answer: api.Balance{},
-			summary: "Propose moves that even out how full the nodes are", about: "Each move is explained. Nothing is changed."}, (*exchange).proposeBalance),
+			summary: "Propose migrations that rebalance the nodes", about: "Each migration includes its reason. Nothing is changed."}, (*exchange).
+			proposeBalance),
 		handle(s, route{method: http.MethodPost, path: "/v1/balance", right: cluster(authz.Balance), change: true, body: api.BalanceArgs{}, bytes: balanceBytesMax,
-			answer: api.Action{}, summary: "Carry out moves that were proposed"},
+			answer: api.Action{}, summary: "Run the proposed rebalancing migrations"},
 			func(x *exchange, in *planInput) error {
 				var args api.BalanceArgs
 				if err := x.decode(&args); err != nil {

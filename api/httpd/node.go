@@ -11,21 +11,21 @@ import (
 )
 
 type scheduleBody struct {
-	Unschedulable bool              `json:"unschedulable" doc:"take no new VMs"`
-	Maintenance   string            `json:"maintenance,omitempty" maxLength:"1024" doc:"why the node is in maintenance; left out: it is not"`
-	Labels        map[string]string `json:"labels,omitempty" doc:"the node's labels from now on; left out: as they are"`
+	Unschedulable bool              `json:"unschedulable" doc:"cordon the node, so that it accepts no new VMs"`
+	Maintenance   string            `json:"maintenance,omitempty" maxLength:"1024" doc:"maintenance reason; omit if the node is not in maintenance"`
+	Labels        map[string]string `json:"labels,omitempty" doc:"replaces the node's labels; default: unchanged"`
 }
 
 type confirmOffBody struct {
-	Epoch  uint64 `json:"epoch" doc:"the node's epoch as it was seen when its machine was found off"`
+	Epoch  uint64 `json:"epoch" doc:"the node's epoch at the time it was found powered off"`
 	Reason string `json:"reason,omitempty"`
 }
 
 type removeNodeInput struct {
 	WriteOptions
 	Name   string `path:"name" maxLength:"63" doc:"name of the node"`
-	Reason string `query:"reason" maxLength:"1024" doc:"for the journal, and for the removed node's own log"`
-	Force  bool   `query:"force" doc:"although it has the only copies of volumes: they are lost"`
+	Reason string `query:"reason" maxLength:"1024" doc:"reason, recorded in the audit log and in the removed node's log"`
+	Force  bool   `query:"force" doc:"remove the node even if it holds the only copy of a volume, which is then lost"`
 }
 
 func (s *Server) registerNodes() error {
@@ -34,7 +34,7 @@ func (s *Server) registerNodes() error {
 	}
 	return errors.Join(
 		handle(s, route{method: http.MethodPost, path: "/v1/nodes/{name}/schedule", right: right(authz.Update), change: true,
-			body: scheduleBody{}, bytes: VerbBytesMax, answer: api.Node{}, summary: "Set whether a node takes new VMs, and its labels"},
+			body: scheduleBody{}, bytes: VerbBytesMax, answer: api.Node{}, summary: "Cordon or uncordon a node, and set its labels"},
 			func(x *exchange, in *namedInput) error {
 				var body scheduleBody
 				if err := x.decode(&body); err != nil {
@@ -54,8 +54,10 @@ func (s *Server) registerNodes() error {
 				return x.change(in.Plan, entry, func(out fsm.Outcome) error { return x.stored(http.StatusOK, s.resources[api.KindNode], in.Name, out) })
 			}),
 		handle(s, route{method: http.MethodPost, path: "/v1/nodes/{name}/confirm-off", right: right(authz.Stop), change: true,
-			body: confirmOffBody{}, bytes: VerbBytesMax, answer: api.Node{}, summary: "Say that a node's machine has no power",
-			about: "Its VMs then start elsewhere. Of a node that is not fenced yet it takes a moment: one that renews its lease meanwhile is on, and is not given up. If the machine runs after all without being heard, VMs may run twice."},
+			body: confirmOffBody{}, bytes: VerbBytesMax, answer: api.Node{}, summary: "Confirm that a node is powered off",
+			about: "Its VMs then restart on other nodes. If the node's lease has not expired yet, there is a short wait; a node that " +
+				"renews its lease in that time is running and is not declared lost. If the node is in fact running but unreachable, VMs may " +
+				"run twice."},
 			func(x *exchange, in *namedInput) error {
 				var body confirmOffBody
 				if err := x.decode(&body); err != nil {
@@ -63,12 +65,12 @@ func (s *Server) registerNodes() error {
 				}
 				return s.confirmOff(x, in, fsm.NodeConfirmOff{Node: in.Name, Epoch: body.Epoch, Reason: body.Reason})
 			}),
-		s.switches(api.BoardStatus, authz.Update, "Have a node's management board say whether the machine is on"),
-		s.switches(api.BoardOn, authz.Start, "Switch a node's machine on by its management board"),
-		s.switches(api.BoardOff, authz.Stop, "Switch a node's machine off by its management board, at once: its guests end"),
-		s.switches(api.BoardReset, authz.Restart, "Reset a node's machine by its management board, at once: its guests end"),
+		s.switches(api.BoardStatus, authz.Update, "Query a node's power state through its BMC"),
+		s.switches(api.BoardOn, authz.Start, "Power on a node through its BMC"),
+		s.switches(api.BoardOff, authz.Stop, "Power off a node through its BMC, which stops its VMs immediately"),
+		s.switches(api.BoardReset, authz.Restart, "Reset a node through its BMC, which stops its VMs immediately"),
 		handle(s, route{method: http.MethodDelete, path: "/v1/nodes/{name}", right: right(authz.Delete), change: true,
-			status: http.StatusNoContent, summary: "Remove a node for good"},
+			status: http.StatusNoContent, summary: "Remove a node permanently"},
 			func(x *exchange, in *removeNodeInput) error {
 				entry := fsm.RemoveNode.Entry(fsm.NodeRemove{Node: in.Name, Reason: in.Reason, Force: in.Force})
 				return x.change(in.Plan, entry, x.nothing)
@@ -78,7 +80,8 @@ func (s *Server) registerNodes() error {
 // switches is the route for one thing that a management board can do.
 func (s *Server) switches(action string, verb authz.Verb, summary string) error {
 	return handle(s, route{method: http.MethodPost, path: "/v1/nodes/{name}/power/" + action, right: authz.Right{Verb: verb, Kind: api.KindNode, Scope: authz.ScopeCluster},
-		change: true, answer: api.Action{}, summary: summary, about: "Another node asks the board: the task in the answer tells what it said. Unproven on hardware."},
+		change: true, answer: api.Action{}, summary: summary,
+		about: "Another node contacts the BMC, and the returned task reports the result. Not tested on real hardware."},
 		func(x *exchange, in *namedInput) error {
 			return x.submitTask(in.Plan, api.TaskPower, api.KindNode, in.Name, api.BoardArgs{Action: action})
 		})

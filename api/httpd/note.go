@@ -83,7 +83,7 @@ func (x *exchange) noteShown() {
 // keep has the journal keep an access, with the node that asked in the caller's name.
 func (x *exchange) keep(a api.Access) {
 	if x.through != "" {
-		a.Reason = strings.TrimSpace(a.Reason + " (through node " + x.through + ", which does not vote)")
+		a.Reason = strings.TrimSpace(a.Reason + " (through node " + x.through + ", a non-voter)")
 	}
 	x.s.cfg.Audit.Note(a)
 }

@@ -13,11 +13,11 @@ import (
 
 type noticesInput struct {
 	ReadOptions
-	Limit int `query:"limit" minimum:"1" maximum:"200" default:"50" doc:"notices at most"`
+	Limit int `query:"limit" minimum:"1" maximum:"200" default:"50" doc:"maximum number of notifications"`
 }
 
 type noticesReadBody struct {
-	Index uint64 `json:"index" doc:"index of the notices that were read"`
+	Index uint64 `json:"index" doc:"mark notifications up to this index as read"`
 }
 
 func (s *Server) registerNotices() error {
@@ -26,11 +26,13 @@ func (s *Server) registerNotices() error {
 	}
 	return errors.Join(
 		handle(s, route{method: http.MethodGet, path: "/v1/notifications", right: right(authz.Read), answer: api.Notices{},
-			summary: "See what became of what concerns the caller",
-			about: "Tasks that the caller asked for, VMs that lost their host, nodes, pools that fill up, rights, keys and certificates that end; newest first, as far as the caller may see what they are about. " +
-				"With index, the answer waits until there is something new."}, (*exchange).notices),
+			summary: "List your notifications",
+			about: "Covers your tasks, VMs whose node failed, node status, pools that are filling up, permission changes, and expiring " +
+				"keys and certificates. Lists the newest first, and only for objects that you may see. With index, the request blocks until " +
+				"there is a new notification."}, (*exchange).notices),
 		handle(s, route{method: http.MethodPost, path: "/v1/notifications/read", right: right(authz.Update), change: true, body: noticesReadBody{}, bytes: VerbBytesMax,
-			status: http.StatusNoContent, summary: "Mark notifications as read", about: "All up to an index; it never goes back."}, (*exchange).readNotices))
+			status: http.StatusNoContent, summary: "Mark notifications as read",
+			about: "Marks all notifications up to an index. They cannot be marked as unread again."}, (*exchange).readNotices))
 }
 
 func (x *exchange) notices(in *noticesInput) error {
@@ -68,11 +70,13 @@ func (x *exchange) readNotices(in *clusterCreateInput) error {
 		return err
 	}
 	if body.Index == 0 {
-		return api.Invalid("index", "is missing").Allow("that of the notices that were read")
+		return api.Invalid("index", "is required").Allow("the index returned with the notifications that you read")
 	}
 	if x.lesser() {
-		return api.Errorf(api.CodeForbidden, "the key may less than %s, whom it belongs to, and is not shown all that would be marked", x.who.owner.name).On(api.KindAPIKey, x.who.name).
-			Do("sign in as %s, or use a key that belongs to nobody", x.who.owner.name)
+		return api.Errorf(api.CodeForbidden,
+			"the key has fewer permissions than its owner %s and cannot see all notifications that would be marked", x.who.owner.name).
+			On(api.KindAPIKey, x.who.name).
+			Do("sign in as %s, or use a key without an owner", x.who.owner.name)
 	}
 	at, err := x.changeTime(body.Index)
 	if err != nil {
@@ -80,7 +84,7 @@ func (x *exchange) readNotices(in *clusterCreateInput) error {
 	}
 	entry := fsm.SetPreferences.Entry(fsm.PreferencesSet{Of: x.self(), Read: &api.NoticeMark{Index: body.Index, Time: at}})
 	if in.Plan {
-		return x.planNoted([]string{"your notifications up to there would be marked as read"}, entry)
+		return x.planNoted([]string{"your notifications up to this index would be marked as read"}, entry)
 	}
 	return x.change(false, entry, x.nothing)
 }

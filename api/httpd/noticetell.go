@@ -110,7 +110,7 @@ func taskEnded(before, after *api.Task) []*told {
 		if unfinished || n.to == "" { // nobody waits for it
 			return nil
 		}
-		n.Text = what + " is done"
+		n.Text = what + " completed"
 		return []*told{n}
 	}
 	n.Event, n.Level, n.Text, n.Next = api.NoticeTaskFailed, api.NoticeError, what+" failed", "see why: debvisor task show "+after.Name
@@ -132,10 +132,12 @@ func hostOfVM(before, after *api.Instance) []*told {
 	case after.Drill != nil || before.Drill != nil:
 		return nil // its task tells
 	case lost != nil && was == nil:
-		n.Event, n.Level, n.Text = api.NoticeVMLostHost, api.NoticeWarning, fmt.Sprintf("vm %s lost its host %s and waits for another one", after.VM, lost.From)
-		n.Next = "see what it waits for: debvisor why vm/" + nameOfKey(after.VM)
+		n.Event, n.Level, n.Text = api.NoticeVMLostHost, api.NoticeWarning, fmt.Sprintf("vm %s lost its node %s and is waiting for another",
+			after.VM, lost.From)
+		n.Next = "see why: debvisor why vm/" + nameOfKey(after.VM)
 	case lost == nil && was != nil && after.Owner != "":
-		n.Event, n.Level, n.Text = api.NoticeVMRecovered, api.NoticeInfo, fmt.Sprintf("vm %s starts on %s, since it lost its host %s", after.VM, after.Owner, was.From)
+		n.Event, n.Level, n.Text = api.NoticeVMRecovered, api.NoticeInfo, fmt.Sprintf("vm %s is restarting on %s after losing its node %s",
+			after.VM, after.Owner, was.From)
 	default:
 		return nil
 	}
@@ -146,10 +148,11 @@ func leaseOfNode(before, after *api.Node) []*told {
 	if before == nil || after == nil || before.Lease == after.Lease || before.Epoch == 0 {
 		return nil
 	}
-	n := &told{Notice: api.Notice{Kind: api.KindNode, Object: after.Name, Event: api.NoticeNodeBack, Level: api.NoticeInfo, Text: "node " + after.Name + " is back"}}
+	n := &told{Notice: api.Notice{Kind: api.KindNode, Object: after.Name, Event: api.NoticeNodeBack, Level: api.NoticeInfo,
+		Text: "node " + after.Name + " is back online"}}
 	if after.Lease != api.NodeLive {
-		n.Event, n.Level, n.Text = api.NoticeNodeLost, api.NoticeError, "node "+after.Name+" is lost, or was shut down"
-		n.Next = "see what became of its VMs: debvisor why node/" + after.Name
+		n.Event, n.Level, n.Text = api.NoticeNodeLost, api.NoticeError, "node "+after.Name+" is unreachable or was shut down"
+		n.Next = "check its VMs: debvisor why node/" + after.Name
 	}
 	return []*told{n}
 }
@@ -171,7 +174,7 @@ func poolsOfNode(view *fsm.View, before, after *api.Node) (out []*told) {
 			where = ""
 		}
 		out = append(out, &told{Notice: api.Notice{Kind: api.KindPool, Object: p.Pool, Event: api.NoticePoolFilling, Level: api.NoticeWarning,
-			Text: fmt.Sprintf("pool %s%s is %s", p.Pool, where, p.Warning), Next: "see what fills it: debvisor pool stats " + p.Pool}})
+			Text: fmt.Sprintf("pool %s%s is %s", p.Pool, where, p.Warning), Next: "check its usage: debvisor pool stats " + p.Pool}})
 	}
 	return out
 }
@@ -186,14 +189,14 @@ func rightsOfUser(before, after *api.User) []*told {
 			parts = append(parts, fmt.Sprintf(format, strings.Join(names, ", ")))
 		}
 	}
-	say("you have the role %s now", without(after.Roles, before.Roles))
-	say("you do not have the role %s any more", without(before.Roles, after.Roles))
+	say("you were granted the role %s", without(after.Roles, before.Roles))
+	say("you no longer have the role %s", without(before.Roles, after.Roles))
 	switch {
 	case slices.Equal(before.Tenants, after.Tenants):
 	case len(after.Tenants) == 0:
-		parts = append(parts, "your roles count in all tenants now")
+		parts = append(parts, "your roles now apply in all tenants")
 	default:
-		say("your roles count in %s only now", after.Tenants)
+		say("your roles now apply only in %s", after.Tenants)
 	}
 	if len(parts) == 0 {
 		return nil
@@ -228,14 +231,14 @@ func rulesOfRole(before, after *api.Role) []*told {
 	if bytes.Equal(rules(before), rules(after)) {
 		return nil
 	}
-	n := ownRight("", api.KindRole, after.Name, "the role "+after.Name+", which you have, was changed")
+	n := ownRight("", api.KindRole, after.Name, "your role "+after.Name+" was changed")
 	n.role = after.Name
 	return []*told{n}
 }
 
 // keyOfUser tells whom a key belongs to that somebody else made or revoked it.
 func keyOfUser(by string, before, after *api.APIKey) []*told {
-	key, text := after, "made a key in your name"
+	key, text := after, "created a key in your name"
 	if before != nil && after == nil {
 		key, text = before, "revoked your key"
 	} else if before != nil {
@@ -255,7 +258,8 @@ func endingKeys(view *fsm.View) (out []*told) {
 			continue
 		}
 		n := &told{to: fsm.UserPrincipal(k.Owner), own: true, Notice: api.Notice{Time: k.Expires.Add(-api.KeyWarning), Event: api.NoticeKeyEnds, Level: api.NoticeWarning, Kind: api.KindAPIKey,
-			Object: k.Name, Text: "key " + k.Name + " ends " + k.Expires.UTC().Format(time.RFC3339), Next: "give it a new secret: debvisor key rotate " + k.Name}}
+			Object: k.Name, Text: "key " + k.Name + " expires " + k.Expires.UTC().Format(time.RFC3339), Next: "rotate it: debvisor key rotate " +
+				k.Name}}
 		if k.Owner == "" {
 			n.to, n.public = fsm.KeyPrincipal(k.Name), true
 		}
@@ -282,11 +286,12 @@ func endingCertificates(view *fsm.View) (out []*told) {
 	}
 	for _, c := range newest {
 		n := &told{Notice: api.Notice{Time: c.NotAfter.Add(-c.NotAfter.Sub(c.CreatedAt) / 5), Event: api.NoticeCertificateEnd, Level: api.NoticeWarning, Kind: api.KindCertificate, Object: c.Name}}
-		ends := " ends " + c.NotAfter.UTC().Format(time.RFC3339)
+		ends := " expires " + c.NotAfter.UTC().Format(time.RFC3339)
 		if c.Role == api.CertificateUser {
-			n.to, n.own, n.Text, n.Next = fsm.UserPrincipal(c.Subject), true, "your certificate"+ends, "get another one: debvisor certificate renew"
+			n.to, n.own, n.Text, n.Next = fsm.UserPrincipal(c.Subject), true, "your certificate"+ends, "renew it: debvisor certificate renew"
 		} else {
-			n.Text, n.Next = "the certificate of node "+c.Node+ends+" and was not renewed", "debvisor node renew "+c.Node+", and see the log of the node"
+			n.Text, n.Next = "the certificate of node "+c.Node+ends+" and was not renewed",
+				"debvisor node renew "+c.Node+", and check the node's log"
 		}
 		out = append(out, n)
 	}

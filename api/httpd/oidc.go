@@ -59,11 +59,11 @@ type NewFederated struct {
 }
 
 type deviceBody struct {
-	DeviceCode string `json:"device_code" maxLength:"2048" doc:"what the sign-in began with"`
+	DeviceCode string `json:"device_code" maxLength:"2048" doc:"device code returned when the sign-in started"`
 }
 
 type oidcInput struct {
-	Name string `path:"name" maxLength:"63" doc:"of the provider"`
+	Name string `path:"name" maxLength:"63" doc:"name of the OIDC provider"`
 }
 
 // callbackInput is what providers send browsers back with.
@@ -85,15 +85,18 @@ func (s *Server) registerOIDC() error {
 	right := authz.Right{Verb: authz.Create, Kind: api.KindSession, Scope: authz.ScopePublic}
 	return errors.Join(
 		handle(s, route{method: http.MethodGet, path: "/v1/oidc", right: right, answer: api.SignInWays{},
-			summary: "Where people can sign in"}, (*exchange).signInWays),
+			summary: "List the available sign-in methods"}, (*exchange).signInWays),
 		handle(s, route{method: http.MethodGet, path: "/v1/oidc/{name}/login", right: right, status: http.StatusFound,
-			summary: "Send a browser to a provider", about: "It comes back to /v1/oidc/callback."}, (*exchange).oidcLogin),
+			summary: "Redirect a browser to an OIDC provider for SSO", about: "The provider redirects back to /v1/oidc/callback."}, (*exchange).
+			oidcLogin),
 		handle(s, route{method: http.MethodGet, path: api.OIDCCallbackPath, right: right, status: http.StatusFound,
-			summary: "Where a provider sends a browser back to", about: "The session comes as a cookie."}, (*exchange).oidcCallback),
+			summary: "Complete an SSO sign-in (OIDC redirect URI)", about: "The session is returned as a cookie."}, (*exchange).oidcCallback),
 		handle(s, route{method: http.MethodPost, path: "/v1/oidc/{name}/device", right: right, answer: api.DeviceSignIn{},
-			summary: "Begin to sign in with a browser elsewhere", about: "For terminals (RFC 8628)."}, (*exchange).oidcDevice),
+			summary: "Start an SSO sign-in with the device flow", about: "For terminals (RFC 8628)."}, (*exchange).oidcDevice),
 		handle(s, route{method: http.MethodPost, path: "/v1/oidc/{name}/device/session", right: right, body: deviceBody{}, bytes: VerbBytesMax, answer: api.SignedIn{}, status: http.StatusCreated,
-			summary: "Ask whether the person has signed in", about: "202 says: not yet. The token is shown once and is sent like an API key."}, (*exchange).oidcDeviceSession))
+			summary: "Poll for the result of a device flow sign-in",
+			about:   "Status 202 means that the sign-in is still pending. The token is shown once and is sent like an API key."}, (*exchange).
+			oidcDeviceSession))
 }
 
 // provider finds the provider of a request.
@@ -102,7 +105,7 @@ func (x *exchange) provider(name string) (*api.OIDCProvider, error) {
 		return nil, err
 	}
 	if x.s.cfg.OIDC == nil {
-		return nil, api.Errorf(api.CodeUnavailable, "nobody can sign in at this node")
+		return nil, api.Errorf(api.CodeUnavailable, "sign-in is not available on this node")
 	}
 	p := fsm.OIDCProviders.Get(x.s.cfg.Cluster.State().Read(), name)
 	if p == nil {
@@ -158,7 +161,8 @@ func (x *exchange) oidcCallback(in *callbackInput) error {
 	sent, ok := x.sentAway()
 	http.SetCookie(x.w, oidcCookieOf("", -1)) // good for one attempt
 	if !ok || in.State == "" || subtle.ConstantTimeCompare([]byte(in.State), []byte(sent.State)) != 1 {
-		return api.Errorf(api.CodeUnauthenticated, "this browser did not begin this sign-in, or more than %v ago", oidcCookieLife).Do("begin again")
+		return api.Errorf(api.CodeUnauthenticated, "this sign-in was started in another browser, or more than %v ago", oidcCookieLife).
+			Do("sign in again")
 	}
 	p, err := x.provider(sent.Provider)
 	if err != nil {
@@ -166,18 +170,19 @@ func (x *exchange) oidcCallback(in *callbackInput) error {
 	}
 	switch {
 	case in.Issuer != "" && in.Issuer != p.Issuer:
-		return api.Errorf(api.CodeUnauthenticated, "another provider answered than was asked").On(api.KindOIDC, p.Name).Do("begin again")
+		return api.Errorf(api.CodeUnauthenticated, "the response came from a different provider").On(api.KindOIDC, p.Name).Do("sign in again")
 	case in.Error != "":
-		return api.Errorf(api.CodeUnauthenticated, "let nobody in: %s", api.CleanText(in.Error, api.NameLengthMax)).On(api.KindOIDC, p.Name).Do("begin again, or ask who runs the provider")
+		return api.Errorf(api.CodeUnauthenticated, "rejected the sign-in: %s", api.CleanText(in.Error, api.NameLengthMax)).
+			On(api.KindOIDC, p.Name).Do("sign in again, or contact the provider's administrator")
 	case in.Code == "":
-		return api.Invalid("code", "is missing").Allow("what the provider gives")
+		return api.Invalid("code", "is required").Allow("the authorization code from the provider")
 	}
 	made, err := x.federate(Federated{Provider: p.Name, Code: in.Code, Nonce: sent.Nonce, Verifier: sent.Verifier})
 	if err != nil {
 		return err
 	}
 	if made.Pending {
-		return api.Errorf(api.CodeUnavailable, "the sign-in is not finished").On(api.KindOIDC, p.Name).Do("begin again")
+		return api.Errorf(api.CodeUnavailable, "the sign-in is not finished").On(api.KindOIDC, p.Name).Do("sign in again")
 	}
 	had := x.inCookie()
 	if had == (former{}) {
@@ -225,7 +230,7 @@ func (x *exchange) oidcDeviceSession(in *oidcInput) error {
 		return err
 	}
 	if body.DeviceCode == "" {
-		return api.Invalid("device_code", "is missing").Allow("what the sign-in began with")
+		return api.Invalid("device_code", "is required").Allow("the device code returned when the sign-in started")
 	}
 	made, err := x.federate(Federated{Provider: p.Name, DeviceCode: body.DeviceCode})
 	if err != nil {

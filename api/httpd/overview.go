@@ -62,7 +62,8 @@ func (x *exchange) overview(s *api.ClusterStatus) {
 
 func membersInTrouble(s *api.ClusterStatus, guests map[string]nodeGuests) (out []api.Attention) {
 	if s.Leader == "" {
-		out = append(out, api.Attention{Level: api.NoticeError, Kind: authz.KindCluster, Text: "nobody leads: nothing can be changed", Next: "start most of the voters, and see debvisor doctor"})
+		out = append(out, api.Attention{Level: api.NoticeError, Kind: authz.KindCluster,
+			Text: "the cluster has no leader, so changes are not possible", Next: "start a majority of the voters, then run: debvisor doctor"})
 	}
 	for _, m := range s.Members {
 		if !m.Healthy && m.Reason != "" {
@@ -70,7 +71,8 @@ func membersInTrouble(s *api.ClusterStatus, guests map[string]nodeGuests) (out [
 			if n := guests[m.Name].running; n > 0 && m.Unreachable() {
 				text += fmt.Sprintf("; VMs that ran there: %d", n)
 			}
-			out = append(out, api.Attention{Level: api.NoticeError, Kind: api.KindNode, Object: m.Name, Text: text, Next: "see debvisor why node/" + m.Name})
+			out = append(out, api.Attention{Level: api.NoticeError, Kind: api.KindNode, Object: m.Name, Text: text, Next: "run: debvisor why node/" +
+				m.Name})
 		}
 	}
 	if len(s.Members) < 2 || len(s.Survival) == 0 {
@@ -81,7 +83,7 @@ func membersInTrouble(s *api.ClusterStatus, guests map[string]nodeGuests) (out [
 	}
 	one := s.Survival[:1]
 	if !one[0].Quorum {
-		warn("quorum is "+api.QuorumText(one), "bring the missing voters back, or add nodes until three vote")
+		warn("quorum is "+api.QuorumText(one), "bring the missing voters back online, or add nodes until there are three voters")
 	}
 	if one[0].NoRoom > 0 {
 		warn(api.CapacityText(one), "add a node, or stop some VMs")
@@ -104,7 +106,8 @@ func failoverOff(view *fsm.View) []api.Attention {
 	if why == "" {
 		return nil
 	}
-	return []api.Attention{{Level: api.NoticeWarning, Kind: authz.KindCluster, Text: "failover is off: " + why + ". VMs of a host that is lost stay down", Next: "switch it on: debvisor cluster arm"}}
+	return []api.Attention{{Level: api.NoticeWarning, Kind: authz.KindCluster, Text: "HA failover is disabled: " + why +
+		". VMs on a failed node are not restarted", Next: "enable it: debvisor cluster arm"}}
 }
 
 // vmsInTrouble are those that should run and do not.
@@ -114,7 +117,8 @@ func vmsInTrouble(view *fsm.View) (out []api.Attention) {
 		if vm == nil || !vm.On() || i.Recovery == nil && i.State != api.InstanceFailed && (i.State != api.InstancePending || i.Decision == nil) {
 			continue // it runs, or the leader has yet to look at it
 		}
-		a := api.Attention{Level: api.NoticeError, Kind: api.KindVM, Object: i.VM, Text: "vm " + i.VM + " does not run", Next: "see debvisor why vm/" + vm.Name}
+		a := api.Attention{Level: api.NoticeError, Kind: api.KindVM, Object: i.VM, Text: "vm " + i.VM + " is not running",
+			Next: "run: debvisor why vm/" + vm.Name}
 		if why := i.Reason; why != "" {
 			a.Text += ": " + why
 		} else if i.Decision != nil {
@@ -134,9 +138,10 @@ func poolsInTrouble(view *fsm.View) (out []api.Attention) {
 				continue
 			}
 			seen[p.Pool] = true
-			a := api.Attention{Level: api.NoticeWarning, Kind: api.KindPool, Object: p.Pool, Text: fmt.Sprintf("pool %s of %s is %s", p.Pool, n.Name, p.Warning), Next: "see debvisor pool stats " + p.Pool}
+			a := api.Attention{Level: api.NoticeWarning, Kind: api.KindPool, Object: p.Pool, Text: fmt.Sprintf("pool %s on %s is %s", p.Pool, n.Name,
+				p.Warning), Next: "run: debvisor pool stats " + p.Pool}
 			if p.Reason != "" {
-				a.Level, a.Text = api.NoticeError, fmt.Sprintf("pool %s of %s cannot be used: %s", p.Pool, n.Name, p.Reason)
+				a.Level, a.Text = api.NoticeError, fmt.Sprintf("pool %s on %s is unavailable: %s", p.Pool, n.Name, p.Reason)
 			}
 			out = append(out, a)
 		}

@@ -111,7 +111,8 @@ func (x *exchange) mayLookBack(res resourceOf) error {
 	if !x.bounded() || !res.acts() {
 		return nil
 	}
-	return api.Errorf(api.CodeForbidden, "%s sees this kind as it is now only", x.who.name).On(res.kind().Name, "").At("at").Do("leave it out, or ask an administrator")
+	return api.Errorf(api.CodeForbidden, "%s may not read past states of this kind", x.who.name).On(res.kind().Name, "").At("at").
+		Do("omit it, or ask an administrator")
 }
 
 // sees reports whether the caller may read an object that a request names beside what it

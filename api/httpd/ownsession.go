@@ -24,7 +24,7 @@ func (x *exchange) ownSessions(q *authz.Request) (d authz.Decision, ok bool) {
 		s := fsm.Sessions.Get(x.s.cfg.Cluster.State().Read(), q.Name)
 		ok = s != nil && s.User == x.who.name
 	}
-	return authz.Decision{Allowed: ok, Reason: "everybody may do that with their own sessions"}, ok
+	return authz.Decision{Allowed: ok, Reason: "users may always manage their own sessions"}, ok
 }
 
 // endedOwn reports whether a change is that one of the caller's sessions ended:

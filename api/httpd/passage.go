@@ -47,8 +47,8 @@ type passage struct {
 }
 
 type arrivalBody struct {
-	Token string `json:"token" doc:"one that POST /v1/session/passages gave for this node"`
-	Path  string `json:"path,omitempty" doc:"of the page that is shown then; left out: /"`
+	Token string `json:"token" doc:"token for this node from POST /v1/session/passages"`
+	Path  string `json:"path,omitempty" doc:"panel page to open; default: /"`
 }
 
 func (s *Server) registerPassages() error {
@@ -57,16 +57,20 @@ func (s *Server) registerPassages() error {
 	}
 	return errors.Join(
 		handle(s, route{method: http.MethodPost, path: "/v1/session/passages", right: right(authz.ScopeSelf), class: classRead, answer: api.Passages{}, status: http.StatusCreated,
-			summary: "Prepare to go on at another node", about: "For a browser that holds its session in a cookie. Each token is good once, at one node, for ten minutes."}, (*exchange).preparePassages),
+			summary: "Create tokens that hand a session over to other nodes",
+			about:   "For browsers with a session cookie. Each token can be used once, on one node, within ten minutes."}, (*exchange).
+			preparePassages),
 		handle(s, route{method: http.MethodPost, path: "/v1/session/arrival", right: right(authz.ScopePublic), body: arrivalBody{}, bytes: passageBytesMax, form: true, status: http.StatusSeeOther,
-			summary: "Go on at this node with the session of another one's page", about: "A form that a page of another node sends. Whoever's token is not good is shown where to sign in."}, (*exchange).arrive))
+			summary: "Resume a session from another node's panel",
+			about:   "Receives a form from another node's panel. If the token is invalid, the sign-in page is shown."}, (*exchange).arrive))
 }
 
 // preparePassages seals the caller's session for the other nodes.
 func (x *exchange) preparePassages(*struct{}) error {
 	given, how, err := givenCredential(x.r)
 	if err != nil || how != fromCookie {
-		return api.Errorf(api.CodeInvalid, "this is for browsers, which hold their session in a cookie").Do("send the token or key to whichever node answers")
+		return api.Errorf(api.CodeInvalid, "this route is only for browsers with a session cookie").
+			Do("send your token or key to any reachable node")
 	}
 	name, hash, _ := cutCredential(given, sessionPrefix)
 	if name == "" {
@@ -107,14 +111,14 @@ func passageSeal(hash, node string) (cipher.AEAD, error) {
 }
 
 func badPassage() *api.Error {
-	return api.Errorf(api.CodeUnauthenticated, "the passage is unknown, used or expired").Do("sign in")
+	return api.Errorf(api.CodeUnauthenticated, "the handover token is unknown, used or expired").Do("sign in")
 }
 
 // arrive gives the browser its cookie for this node, and then the page that it
 // looked at.
 func (x *exchange) arrive(*struct{}) error {
 	if !x.nodeOrigin() && !x.ownOrigin() {
-		return api.Errorf(api.CodeForbidden, "pages of this origin may not sign in").Do("open the panel of this cluster")
+		return api.Errorf(api.CodeForbidden, "this origin is not allowed to sign in").Do("use this cluster's panel")
 	}
 	form, err := x.readForm()
 	if err != nil {
@@ -136,7 +140,8 @@ func (x *exchange) arrive(*struct{}) error {
 
 func (x *exchange) readForm() (url.Values, error) {
 	if media, _, err := mime.ParseMediaType(x.r.Header.Get("Content-Type")); err != nil || media != formMedia {
-		return nil, withStatus(http.StatusUnsupportedMediaType, api.Invalid("Content-Type", "is %.100q", x.r.Header.Get("Content-Type")).Allow(formMedia))
+		return nil, withStatus(http.StatusUnsupportedMediaType, api.Invalid("Content-Type", "invalid value %.100q",
+			x.r.Header.Get("Content-Type")).Allow(formMedia))
 	}
 	_ = http.NewResponseController(x.w).SetReadDeadline(time.Now().Add(BodyTimeout))
 	defer func() { _ = http.NewResponseController(x.w).SetReadDeadline(time.Time{}) }()
@@ -250,7 +255,8 @@ func (p *passages) use(hash string, expires, now time.Time) error {
 		}
 	}
 	if len(p.used) >= passagesUsedMax {
-		return withStatus(http.StatusTooManyRequests, api.Errorf(api.CodeLimit, "%d pages have come to this node in the last %v", len(p.used), api.PassageLife).Do("sign in"))
+		return withStatus(http.StatusTooManyRequests, api.Errorf(api.CodeLimit,
+			"too many sessions were handed over to this node: %d in the last %v", len(p.used), api.PassageLife).Do("sign in"))
 	}
 	p.used[hash] = expires
 	return nil

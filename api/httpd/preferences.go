@@ -16,9 +16,9 @@ type ownReadInput struct {
 
 type ownPutInput struct {
 	WriteOptions
-	IfMatch string `header:"If-Match" maxLength:"32" doc:"ETag of the revision to be replaced; left out: whatever is there"`
+	IfMatch string `header:"If-Match" maxLength:"32" doc:"ETag of the revision to replace; default: any"`
 
-	IfNoneMatch string `header:"If-None-Match" maxLength:"32" doc:"* where nothing is kept yet"`
+	IfNoneMatch string `header:"If-None-Match" maxLength:"32" doc:"* to store the preferences only if none exist"`
 }
 
 // preferences is the document as the description of the API has it.
@@ -30,9 +30,12 @@ func (s *Server) registerPreferences() error {
 	}
 	return errors.Join(
 		handle(s, route{method: http.MethodGet, path: "/v1/preferences", right: right(authz.Read), answer: preferences{},
-			summary: "Show what the caller keeps for itself", about: "A JSON object; an empty one where nothing is kept. With index, the answer waits until it changes."}, (*exchange).preferences),
+			summary: "Show your preferences",
+			about:   "Returns a JSON object, which is empty if nothing is stored. With index, the request blocks until it changes."}, (*exchange).
+			preferences),
 		handle(s, route{method: http.MethodPut, path: "/v1/preferences", right: right(authz.Update), change: true, body: preferences{}, bytes: api.PreferencesBytesMax, answer: preferences{},
-			summary: "Replace what the caller keeps for itself", about: "Any JSON object, such as how lists look; every node has it, and nobody else sees it. It belongs to the user, also when one of the user's keys asks."},
+			summary: "Replace your preferences", about: "Accepts any JSON object, e.g. table layouts. It is available on every node and " +
+				"visible only to you. A user's API keys share the user's preferences."},
 			(*exchange).setPreferences))
 }
 
@@ -72,7 +75,7 @@ func (x *exchange) setPreferences(in *ownPutInput) error {
 	set := fsm.PreferencesSet{Of: x.self()}
 	if in.IfNoneMatch != "" {
 		if in.IfNoneMatch != "*" || in.IfMatch != "" {
-			return api.Invalid("If-None-Match", "does not go with this").Allow("* alone, to keep the first ones")
+			return api.Invalid("If-None-Match", "is invalid for this request").Allow("* without If-Match, to store the first preferences")
 		}
 		set.New = true
 	}

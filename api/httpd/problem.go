@@ -16,22 +16,22 @@ import (
 // Problem is an error as RFC 9457 has it, with the fields of api.Error.
 type Problem struct {
 	Type   string `json:"type" doc:"urn:debvisor:error:CODE"`
-	Title  string `json:"title" doc:"the status in words"`
+	Title  string `json:"title" doc:"HTTP status text"`
 	Status int    `json:"status" doc:"the HTTP status"`
-	Detail string `json:"detail" doc:"the whole error in one line, for people"`
+	Detail string `json:"detail" doc:"the complete error as one human-readable line"`
 
-	Code      api.Code     `json:"code" doc:"what kind of failure it is; part of the API"`
-	Message   string       `json:"message" doc:"what is wrong"`
+	Code      api.Code     `json:"code" doc:"stable error code"`
+	Message   string       `json:"message" doc:"error message"`
 	Kind      string       `json:"kind,omitzero" doc:"kind of the object"`
 	Key       string       `json:"key,omitzero" doc:"key of the object"`
-	Field     string       `json:"field,omitzero" doc:"the field that is wrong"`
-	Allowed   string       `json:"allowed,omitzero" doc:"what would be accepted"`
-	Next      string       `json:"next,omitzero" doc:"what to do about it"`
-	Details   []*api.Error `json:"details,omitzero" doc:"when more than one thing is wrong"`
+	Field     string       `json:"field,omitzero" doc:"the invalid field"`
+	Allowed   string       `json:"allowed,omitzero" doc:"accepted values"`
+	Next      string       `json:"next,omitzero" doc:"suggested next step"`
+	Details   []*api.Error `json:"details,omitzero" doc:"individual errors, if there are several"`
 	RequestID string       `json:"request_id"`
 	Reasons   []string     `json:"reasons,omitzero" doc:"why the node is not ready"`
 
-	RetryAfter int `json:"retry_after,omitzero" doc:"seconds until it is worth another try"`
+	RetryAfter int `json:"retry_after,omitzero" doc:"seconds to wait before retrying"`
 }
 
 // statusError carries a status that does not follow from the code.
@@ -92,13 +92,13 @@ func (x *exchange) fail(err error) {
 	}
 	if x.w.status != 0 {
 		if !errors.Is(context.Cause(x.ctx()), context.Canceled) { // else the client has gone
-			x.s.log.Warn("answer cut short", "request_id", x.requestID, "path", x.r.URL.Path, "error", err)
+			x.s.log.Warn("response interrupted", "request_id", x.requestID, "path", x.r.URL.Path, "error", err)
 		}
 		x.noteRefused(err)
 		panic(http.ErrAbortHandler)
 	}
 	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) {
-		err = api.Errorf(api.CodeUnavailable, "there was no answer in time").Do("try again, or ask another node")
+		err = api.Errorf(api.CodeUnavailable, "the request timed out").Do("try again, or use another node")
 	}
 	if api.CodeOf(err) == api.CodeInternal {
 		x.s.log.Error("request failed", "request_id", x.requestID, "method", x.r.Method, "path", x.r.URL.Path, "error", err)

@@ -136,7 +136,7 @@ func (x *exchange) prometheus(serve func(*prometheusRequest) (any, error)) error
 	if text := p.form.Get("limit"); text != "" {
 		var err error
 		if p.limit, err = strconv.Atoi(text); err != nil || p.limit < 0 {
-			return api.Invalid("limit", "is %.32q", text).Allow("a number, or 0 for all")
+			return api.Invalid("limit", "invalid value %.32q", text).Allow("a number, or 0 for all")
 		}
 	}
 	if p.form.Get("timeout") != "" {
@@ -190,7 +190,7 @@ func (p *prometheusRequest) time(name string, fallback time.Time) (time.Time, er
 	if t, err := time.Parse(time.RFC3339Nano, text); err == nil && math.Abs(float64(t.Unix())) < unixSecondsMax {
 		return t, nil
 	}
-	return time.Time{}, api.Invalid(name, "is %.40q", text).Allow("a time in RFC 3339 or Unix seconds, before the year 2242")
+	return time.Time{}, api.Invalid(name, "invalid value %.40q", text).Allow("a time in RFC 3339 or Unix seconds, before the year 2242")
 }
 
 func (p *prometheusRequest) duration(name string) (time.Duration, error) {
@@ -201,7 +201,7 @@ func (p *prometheusRequest) duration(name string) (time.Duration, error) {
 	if d, err := model.ParseDuration(text); err == nil && d > 0 {
 		return time.Duration(d), nil
 	}
-	return 0, api.Invalid(name, "is %.40q", text).Allow("a duration above zero, e.g. 5m, or a number of seconds")
+	return 0, api.Invalid(name, "invalid value %.40q", text).Allow("a duration above zero, e.g. 5m, or a number of seconds")
 }
 
 func (p *prometheusRequest) query() (any, error) {
@@ -247,7 +247,7 @@ func (p *prometheusRequest) matching() ([]map[string]string, error) {
 
 func (p *prometheusRequest) series() (any, error) {
 	if len(p.form["match[]"]) == 0 {
-		return nil, api.Invalid("match[]", "is missing").Allow("a series selector, e.g. vm_cpu_percent")
+		return nil, api.Invalid("match[]", "is required").Allow("a series selector, e.g. vm_cpu_percent")
 	}
 	sets, err := p.matching()
 	return truncated(p, sets), err
@@ -271,7 +271,7 @@ func (p *prometheusRequest) labels(label string) (any, error) {
 
 func (p *prometheusRequest) warnOf(missing []string) {
 	for _, node := range missing {
-		p.warnings = append(p.warnings, "node "+node+" did not answer; some data may be missing")
+		p.warnings = append(p.warnings, "node "+node+" did not respond; some data may be missing")
 	}
 }
 

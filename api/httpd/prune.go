@@ -18,8 +18,8 @@ const PrunedMax = 16
 
 func (s *Server) registerPruning() error {
 	return handle(s, route{method: http.MethodPost, path: "/v1/vms/{name}/snapshots/prune", right: authz.Right{Verb: authz.Snapshot, Kind: api.KindVM, Scope: authz.ScopeTenant},
-		change: true, body: api.SnapshotPrune{}, bytes: VerbBytesMax, answer: api.Pruned{}, summary: "Delete the older snapshots of a VM",
-		about: "Each is deleted by a task of its own. Snapshots that descend from them stay."}, (*exchange).pruneSnapshots)
+		change: true, body: api.SnapshotPrune{}, bytes: VerbBytesMax, answer: api.Pruned{}, summary: "Prune a VM's older snapshots",
+		about: "Each snapshot is deleted by a separate task. Child snapshots are kept."}, (*exchange).pruneSnapshots)
 }
 
 // pruneSnapshots asks for the end of each snapshot that the body selects. A
@@ -64,7 +64,7 @@ func (x *exchange) pruneSnapshots(in *vmInput) error {
 				return err
 			}
 			e := *api.AsError(err)
-			e.Message = chosen[i].OwnName() + " is not deleted, those before it are: " + e.Message
+			e.Message = chosen[i].OwnName() + " was not deleted, but the preceding snapshots were: " + e.Message
 			return &e
 		}
 		x.index(done.Index)
@@ -76,7 +76,7 @@ func (x *exchange) pruneSnapshots(in *vmInput) error {
 func (s *Server) registerReplicas() error {
 	return errors.Join(
 		handle(s, route{method: http.MethodGet, path: "/v1/volumes/{name}/replicas", right: authz.Right{Verb: authz.Read, Kind: api.KindVolume, Scope: authz.ScopeTenant},
-			answer: pageOf{api.Replica{}}, summary: "List the copies of a volume, and how each is"}, (*exchange).replicas))
+			answer: pageOf{api.Replica{}}, summary: "List a volume's copies and their state"}, (*exchange).replicas))
 }
 
 // replicas lists which nodes have a copy of a volume.

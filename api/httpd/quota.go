@@ -10,12 +10,12 @@ import (
 
 type usageInput struct {
 	ReadOptions
-	Tenant string `query:"tenant" maxLength:"63" doc:"default when left out"`
+	Tenant string `query:"tenant" maxLength:"63" doc:"name of the tenant; default: default"`
 }
 
 func (s *Server) registerUsage() error {
 	return handle(s, route{method: http.MethodGet, path: "/v1/usage", right: authz.Right{Verb: authz.Read, Kind: api.KindTenant, Scope: authz.ScopeTenant},
-		answer: api.TenantUsage{}, summary: "Show what a tenant has, and what it may have"}, (*exchange).usage)
+		answer: api.TenantUsage{}, summary: "Show a tenant's usage and quota"}, (*exchange).usage)
 }
 
 func (x *exchange) usage(in *usageInput) error {

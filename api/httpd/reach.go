@@ -136,7 +136,7 @@ func (x *exchange) mayPlugIn(n *api.Network) error {
 	if n.Bridge == "" {
 		return x.mayTake(n)
 	}
-	return x.looksAfterHosts("bridge", "names a device of the hosts", "no bridge, on networks of driver isolated or nat")
+	return x.looksAfterHosts("bridge", "uses a host network device", "an isolated or nat network without a bridge")
 }
 
 // mayPretend refuses an interface whose guest could take the addresses of others on
@@ -148,7 +148,7 @@ func (x *exchange) mayPretend(before, vm *api.VM) error {
 	if before != nil {
 		id = before.ID
 	} else if id != "" && !x.reverts { // with some tries it leads to any MAC that the cluster may choose
-		if err := x.looksAfterHosts("id", "chooses the ID of a new VM, and so the MACs of its interfaces", "no id"); err != nil {
+		if err := x.looksAfterHosts("id", "sets the ID of a new VM, and therefore its MAC addresses", "no id"); err != nil {
 			return err
 		}
 	}
@@ -165,7 +165,8 @@ func (x *exchange) mayPretend(before, vm *api.VM) error {
 			}) {
 				continue
 			}
-			if err := x.looksAfterHosts(fmt.Sprintf("nics[%d]", i), does, "what the network says, and no mac: the cluster chooses one"); err != nil {
+			if err := x.looksAfterHosts(fmt.Sprintf("nics[%d]", i), does,
+				"the network's own settings and an automatically assigned MAC"); err != nil {
 				return err
 			}
 		}
@@ -178,10 +179,10 @@ func (x *exchange) mayPretend(before, vm *api.VM) error {
 func pretences(network *api.Network, nic *api.NIC, id string) []string {
 	var out []string
 	if nic.AntiSpoof == api.SwitchOff {
-		out = append(out, "lets the guest take addresses of others on a device of the hosts")
+		out = append(out, "disables anti-spoofing on a host network device")
 	}
 	if nic.MAC != "" && !fsm.DrewMAC(id, nic.MAC) {
-		out = append(out, "chooses the MAC "+nic.MAC+" on a device of the hosts")
+		out = append(out, "sets the MAC "+nic.MAC+" on a host network device")
 	}
 	for _, text := range nic.Addresses {
 		ip, err := netip.ParseAddr(text)
@@ -190,7 +191,7 @@ func pretences(network *api.Network, nic *api.NIC, id string) []string {
 		}) {
 			continue // Apply refuses what is in no subnet
 		}
-		out = append(out, "takes "+ip.String()+", which the network does not give out")
+		out = append(out, "uses "+ip.String()+", which is outside the network's address ranges")
 	}
 	return out
 }
@@ -203,7 +204,7 @@ func (x *exchange) looksAfterHosts(field, does, allowed string) error {
 	if err != nil || decision.Allowed {
 		return err
 	}
-	refusal := api.Errorf(api.CodeForbidden, "%s, which takes the right to update nodes", does).At(field).Allow("%s", allowed).
-		Do("have an operator do it in your tenant")
+	refusal := api.Errorf(api.CodeForbidden, "%s; this requires the permission to update nodes", does).At(field).Allow("%s", allowed).
+		Do("ask an operator to do it in your tenant")
 	return &denial{error: refusal, decision: decision, request: x.question(authz.Update, api.KindNode, "", "")}
 }

@@ -13,16 +13,17 @@ import (
 
 // ReadOptions say which state a read sees, and whether it waits for a change.
 type ReadOptions struct {
-	Stale    bool   `query:"stale" doc:"this node's own state, without asking the leader; the answer has its age"`
+	Stale    bool   `query:"stale" doc:"read this node's local state without contacting the leader; the response includes its age"`
 	MinIndex uint64 `query:"min_index" doc:"wait until this node has applied this index"`
-	Index    uint64 `query:"index" doc:"blocking query: answer once what is read changed after this index"`
-	Wait     string `query:"wait" maxLength:"20" example:"5m" doc:"longest time of a blocking query, 10m at most; a random part of up to a sixteenth is added"`
+	Index    uint64 `query:"index" doc:"blocking query: respond when the data has changed after this index"`
+	Wait     string `query:"wait" maxLength:"20" example:"5m" doc:"timeout of a blocking query, at most 10m; up to 1/16 is added as jitter"`
 }
 
 // cutOff is why this node's state is too old to be shown; nil: it is not.
 func (s *Server) cutOff() error {
 	if age := s.cfg.LeaderContact(); age > StaleLimit {
-		return api.Errorf(api.CodeUnavailable, "this node has not heard from the leader for %v", age.Round(time.Second)).Do("ask another node")
+		return api.Errorf(api.CodeUnavailable, "this node has had no contact with the leader for %v", age.Round(time.Second)).
+			Do("use another node")
 	}
 	return nil
 }
@@ -54,7 +55,8 @@ func (x *exchange) barrier(o ReadOptions) (*fsm.View, error) {
 			if x.ctx().Err() != nil {
 				return nil, err
 			}
-			return nil, api.Errorf(api.CodeUnavailable, "this node is at index %d and did not reach %d in time", state.Index(), target).Do("try again, or ask another node")
+			return nil, api.Errorf(api.CodeUnavailable, "this node is at index %d and did not reach %d in time", state.Index(), target).
+				Do("try again, or use another node")
 		}
 	}
 	view := state.Read()
@@ -142,7 +144,7 @@ func (x *exchange) sleep(view *fsm.View, changed, advanced <-chan struct{}, time
 		case <-timeout:
 			return true, nil
 		case <-x.s.cfg.Shutdown:
-			return false, api.Errorf(api.CodeUnavailable, "this node is shutting down").Do("ask another node")
+			return false, api.Errorf(api.CodeUnavailable, "this node is shutting down").Do("use another node")
 		case <-x.ctx().Done():
 			return false, x.ctx().Err()
 		}
@@ -183,11 +185,11 @@ func (o ReadOptions) wait() (time.Duration, error) {
 		return WaitDefault, nil
 	}
 	if o.Index == 0 {
-		return 0, api.Invalid("wait", "needs an index").Allow("index=N of an earlier answer, with wait=DURATION")
+		return 0, api.Invalid("wait", "requires index").Allow("index=N from an earlier response, with wait=DURATION")
 	}
 	d, err := time.ParseDuration(o.Wait)
 	if err != nil || d <= 0 || d > WaitMax {
-		return 0, api.Invalid("wait", "is %q", o.Wait).Allow("a duration up to %v, as 5m", WaitMax)
+		return 0, api.Invalid("wait", "invalid value %q", o.Wait).Allow("a duration of up to %v, e.g. 5m", WaitMax)
 	}
 	return d, nil
 }
@@ -204,7 +206,7 @@ func ParseLabels(pairs []string) (map[string]string, error) {
 	for _, p := range pairs {
 		k, v, ok := strings.Cut(p, "=")
 		if !ok || k == "" || len(k) > api.LabelKeyLengthMax || len(v) > api.LabelValueLengthMax {
-			return nil, api.Invalid("label", "is %q", bounded(p)).Allow("KEY=VALUE")
+			return nil, api.Invalid("label", "invalid value %q", bounded(p)).Allow("KEY=VALUE")
 		}
 		if _, twice := labels[k]; twice {
 			return nil, api.Invalid("label", "%q is given twice", k).Allow("each key once")
@@ -224,7 +226,7 @@ func ParseRevision(header, value string) (revision uint64, any bool, err error) 
 	inner, end := strings.CutSuffix(inner, `"`)
 	revision, bad := strconv.ParseUint(inner, 10, 64)
 	if !ok || !end || bad != nil || revision == 0 || inner[0] == '+' {
-		return 0, false, api.Invalid(header, "is %q", bounded(value)).Allow(`the ETag of an earlier answer, as "123", or *`)
+		return 0, false, api.Invalid(header, "invalid value %q", bounded(value)).Allow(`the ETag of an earlier response, e.g. "123", or *`)
 	}
 	return revision, false, nil
 }

@@ -29,12 +29,12 @@ type Regions interface {
 }
 
 type regionInput struct {
-	Name string `path:"name" maxLength:"63" doc:"Name of the region"`
+	Name string `path:"name" maxLength:"63" doc:"name of the region"`
 }
 
 type regionChangeInput struct {
 	WriteOptions
-	Name string `path:"name" maxLength:"63" doc:"Name of the region"`
+	Name string `path:"name" maxLength:"63" doc:"name of the region"`
 }
 
 func (s *Server) registerRegions() error {

@@ -206,8 +206,8 @@ func (x *exchange) peerFailure(peer *api.Region, err error, changes bool) error 
 	case api.CodeOf(err) != api.CodeInternal: // no connection was opened
 		return api.AsError(err).OnMissing(api.KindRegion, peer.Name)
 	case changes:
-		return api.Errorf(api.CodeUnknown, "did not answer, and the outcome of the change is unknown").On(api.KindRegion, peer.Name).
-			Do("repeat it with Idempotency-Key: %s", x.requestID)
+		return api.Errorf(api.CodeUnknown, "did not respond, and the outcome of the change is unknown").On(api.KindRegion, peer.Name).
+			Do("retry with Idempotency-Key: %s", x.requestID)
 	}
-	return api.Errorf(api.CodeUnavailable, "does not answer").On(api.KindRegion, peer.Name).Do("see: debvisor region health")
+	return api.Errorf(api.CodeUnavailable, "is unreachable").On(api.KindRegion, peer.Name).Do("see: debvisor region health")
 }

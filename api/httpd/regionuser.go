@@ -65,7 +65,7 @@ func (c *singleConn) Close() error {
 func (x *exchange) fromPeer() bool { return x.ctx().Value(peerKey{}) != nil }
 
 func errNotTransitive() error {
-	return api.Errorf(api.CodeForbidden, "a region does not pass requests on to its own peers").
+	return api.Errorf(api.CodeForbidden, "a region does not forward requests to its own peers").
 		Do("pair the two regions directly: debvisor region invite")
 }
 
@@ -82,7 +82,7 @@ func (x *exchange) peerPrincipal(view *fsm.View) (principal, error) {
 	kind, name, _ := strings.Cut(user.By, ":")
 	if err != nil || peer == nil || kind != "user" && kind != "key" || name == "" || name != api.CleanText(name, api.NameLengthMax) ||
 		!slices.Contains(peerRoles(), user.Role) {
-		return principal{}, api.Errorf(api.CodeForbidden, "the request names no user of a peer")
+		return principal{}, api.Errorf(api.CodeForbidden, "the request does not identify a user of a peer region")
 	}
 	x.suspect = user.By + "@" + peer.Name
 	tenants, common := fsm.CommonTenants(user.Tenants, peer.Tenants)

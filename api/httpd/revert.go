@@ -20,10 +20,10 @@ func (x *exchange) revert(in *revertInput) error {
 	res, key := x.past(&in.PastInput)
 	k := res.kind()
 	if !k.UserEdits {
-		return api.Errorf(api.CodeInvalid, "is reported by the cluster and cannot be reverted").On(k.Name, key).Allow("kinds that users edit")
+		return api.Errorf(api.CodeInvalid, "is managed by the cluster and cannot be reverted").On(k.Name, key).Allow("user-editable kinds")
 	}
 	if body.To == 0 {
-		return api.Invalid("to", "is missing").Allow("an index; see the object's history")
+		return api.Invalid("to", "is required").Allow("an index; see the object's history")
 	}
 	view, err := x.barrier(ReadOptions{})
 	if err != nil {
@@ -37,7 +37,7 @@ func (x *exchange) revert(in *revertInput) error {
 	var entry fsm.Entry
 	switch {
 	case past == nil && now == nil:
-		return api.Errorf(api.CodeNotFound, "exists neither now nor at index %d", body.To).On(k.Name, key)
+		return api.Errorf(api.CodeNotFound, "does not exist and did not exist at index %d", body.To).On(k.Name, key)
 	case past == nil:
 		if err := x.allowed(authz.Delete, k.Name, x.tenant, in.Name); err != nil {
 			return err
@@ -110,8 +110,9 @@ func (x *exchange) unchangedSince(ifMatch string, res resourceOf, key string, he
 	if last == revision {
 		return nil
 	}
-	return api.Errorf(api.CodeConflict, "names the change of index %d, and there was another one since", revision).On(res.kind().Name, key).At("If-Match").
-		Allow("%s, that of its last change", etag(last)).Do("see its history; without If-Match all that came after is undone as well")
+	return api.Errorf(api.CodeConflict, "refers to the change at index %d, but the object has changed since", revision).
+		On(res.kind().Name, key).At("If-Match").
+		Allow("%s, the index of its last change", etag(last)).Do("check its history; omit If-Match to undo all later changes too")
 }
 
 // revertCreation refuses to delete an object that did exist at the index, under another name or in the trash.
@@ -132,8 +133,9 @@ func revertAdoption(view *fsm.View, kind, key, id string) error {
 	if i := fsm.Instances.Get(view, id); i == nil || !i.Adopting && !i.AsAdopted {
 		return nil
 	}
-	return api.Errorf(api.CodeConflict, "was adopted and runs as others started it: going back to before that would delete the VM and so end its guest").On(kind, key).
-		Do("to be rid of debvisor: stop the VM, delete it (its volumes stay), define the domain anew with its files")
+	return api.Errorf(api.CodeConflict,
+		"was adopted and has not been restarted since; reverting the adoption would delete the VM and stop the running guest").On(kind, key).
+		Do("to stop managing it: stop the VM, delete it (its volumes are kept), then define the libvirt domain again with the same files")
 }
 
 // restore makes the entry that puts a row of the past in the place of what is
@@ -170,9 +172,9 @@ func reviveVM(view *fsm.View, vm *api.VM, to uint64) (lost []string) {
 		switch {
 		case volume == nil && (d.SizeBytes > 0 || d.Image != ""):
 			d.Volume = ""
-			lost = append(lost, "disk "+d.Name+" is made anew, "+madeFrom(d.Image, d.Source)+": what was on it is not back")
+			lost = append(lost, "disk "+d.Name+" is recreated "+madeFrom(d.Image, d.Source)+": its previous data is not restored")
 		case volume != nil && volume.Created > to:
-			lost = append(lost, fmt.Sprintf("disk %s was made anew after %d: what was on it then is not back", d.Name, to))
+			lost = append(lost, fmt.Sprintf("disk %s was recreated after index %d: its earlier data is not restored", d.Name, to))
 		}
 	}
 	vm.Disks = disks
@@ -183,9 +185,9 @@ func reviveVM(view *fsm.View, vm *api.VM, to uint64) (lost []string) {
 func reviveVolume(view *fsm.View, v *api.Volume, to uint64) []string {
 	switch now := fsm.Volumes.Get(view, api.Key(v.Tenant, v.Name)); {
 	case now == nil:
-		return []string{"the volume is made anew, " + madeFrom(v.Image, v.Source) + ": what was on it is not back"}
+		return []string{"the volume is recreated " + madeFrom(v.Image, v.Source) + ": its previous data is not restored"}
 	case now.Created > to:
-		return []string{fmt.Sprintf("the volume was made anew after %d: what was on it then is not back", to)}
+		return []string{fmt.Sprintf("the volume was recreated after index %d: its earlier data is not restored", to)}
 	}
 	return nil
 }
@@ -195,7 +197,7 @@ func reviveImage(view *fsm.View, i *api.Image, _ uint64) []string {
 	if i.URL != "" || fsm.Images.Get(view, api.Key(i.Tenant, i.Name)) != nil {
 		return nil
 	}
-	return []string{"the image's file is not back: upload it again with debvisor image upload " + i.Name}
+	return []string{"the image file is not restored: upload it again with debvisor image upload " + i.Name}
 }
 
 func madeFrom(image, source string) string {

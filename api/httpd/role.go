@@ -47,7 +47,7 @@ func (b *ruleBook) at(state *fsm.FSM, log hclog.Logger) (*rules, error) {
 	roles := slices.Collect(fsm.Roles.All(view))
 	made, err := compile(roles, b.extra)
 	if err != nil {
-		log.Error("the roles cannot be compiled: some are left out", "error", err)
+		log.Error("some roles cannot be compiled and are ignored", "error", err)
 		made, err = b.withoutSome(roles)
 	}
 	if err != nil {
@@ -93,7 +93,7 @@ func compile(roles []*api.Role, extra []authz.Rule) (*rules, error) {
 func (x *exchange) rules() (*rules, error) {
 	r, err := x.s.book.at(x.s.cfg.Cluster.State(), x.s.log)
 	if err != nil {
-		x.s.log.Error("the roles cannot be compiled: nothing is allowed", "error", err)
+		x.s.log.Error("the roles cannot be compiled: all requests are denied", "error", err)
 		return nil, api.Errorf(api.CodeUnavailable, "the roles of this cluster cannot be read")
 	}
 	return r, nil
@@ -166,7 +166,7 @@ func (x *exchange) grants(role string, tenants []string) error {
 	if !x.bounded() && x.who.has(role) || x.covers(tenants) && x.has(role) == nil {
 		return nil
 	}
-	return api.Errorf(api.CodeForbidden, "%s cannot give a role that it does not have, or in tenants where it does not have it", x.who.name).
+	return api.Errorf(api.CodeForbidden, "%s cannot grant a role that it does not hold in those tenants", x.who.name).
 		At("role").Do("ask an administrator")
 }
 
@@ -180,18 +180,18 @@ func (x *exchange) grantsAs(name string) error {
 }
 
 type canInput struct {
-	Verb   string   `query:"verb" required:"true" maxLength:"63" doc:"what is to be done"`
-	Kind   string   `query:"kind" required:"true" maxLength:"63" doc:"of the object"`
-	Name   string   `query:"name" maxLength:"63" doc:"of the object; left out: any, or a new one"`
-	Tenant string   `query:"tenant" maxLength:"63" doc:"of the object; default when left out"`
-	User   string   `query:"user" maxLength:"63" doc:"who would do it, from the caller's address and with a second factor if there is one; left out: the caller"`
-	Label  []string `query:"label,explode" maxItems:"16" doc:"that the object gets, as KEY=VALUE, or has where none is named; left out: it keeps its own, and a new one may have any"`
+	Verb   string   `query:"verb" required:"true" maxLength:"63" doc:"action to check, e.g. start"`
+	Kind   string   `query:"kind" required:"true" maxLength:"63" doc:"kind of the object"`
+	Name   string   `query:"name" maxLength:"63" doc:"name of the object; default: any object, or a new one"`
+	Tenant string   `query:"tenant" maxLength:"63" doc:"tenant of the object; default: default"`
+	User   string   `query:"user" maxLength:"63" doc:"user to check, assuming the caller's address and MFA if the user has it; default: the caller"`
+	Label  []string `query:"label,explode" maxItems:"16" doc:"labels to assume for the object, as KEY=VALUE; default: its current labels, or any labels for a new object"`
 }
 
 func (s *Server) registerRoles() error {
 	return errors.Join(
 		handle(s, route{method: http.MethodGet, path: "/v1/can-i", right: authz.Right{Verb: authz.Read, Kind: api.KindRole, Scope: authz.ScopeSelf},
-			answer: api.Permission{}, summary: "Whether the caller may do something, and which rule says so"}, func(x *exchange, in *canInput) error {
+			answer: api.Permission{}, summary: "Check a permission and show the RBAC rule that decides it"}, func(x *exchange, in *canInput) error {
 			labels, err := ParseLabels(in.Label)
 			if err != nil {
 				return err
@@ -203,7 +203,8 @@ func (s *Server) registerRoles() error {
 			return x.answer(http.StatusOK, p)
 		}),
 		handle(s, route{method: http.MethodPost, path: "/v1/can-i", right: authz.Right{Verb: authz.Read, Kind: api.KindRole, Scope: authz.ScopeSelf},
-			body: questions{}, bytes: ObjectBytesMax, answer: permissions{}, summary: "Whether the caller may do each of many things", about: "The answers are in the order of the questions. Nothing changes."},
+			body: questions{}, bytes: ObjectBytesMax, answer: permissions{}, summary: "Check multiple permissions",
+			about: "The results are in the order of the questions. Nothing is changed."},
 			(*exchange).canIEach))
 }
 
@@ -221,7 +222,7 @@ func (x *exchange) canIEach(*noInput) error {
 		return err
 	}
 	if n := len(body.Questions); n == 0 || n > api.QuestionsMax {
-		return api.Invalid("questions", "has %d", n).Allow("1 to %d", api.QuestionsMax)
+		return api.Invalid("questions", "has %d entries", n).Allow("1 to %d", api.QuestionsMax)
 	}
 	out := permissions{}
 	for i, q := range body.Questions {
@@ -269,14 +270,14 @@ func (x *exchange) may(in api.Question) (*api.Permission, error) {
 	}
 	verb := authz.Verb(in.Verb)
 	if !verb.Known() {
-		return nil, api.Invalid("verb", "is %q", bounded(in.Verb)).Allow("%v", authz.Verbs())
+		return nil, api.Invalid("verb", "invalid value %q", bounded(in.Verb)).Allow("%v", authz.Verbs())
 	}
 	right := authz.Right{Verb: verb, Kind: in.Kind, Scope: authz.ScopeTenant}
 	if kind, known := api.LookupKind(in.Kind); known {
 		right.Kind = kind.Name
 	}
 	if err := right.Check(); err != nil {
-		return nil, api.Invalid("kind", "is %q", bounded(in.Kind)).Allow("a kind of object, or one of the API's description")
+		return nil, api.Invalid("kind", "invalid value %q", bounded(in.Kind)).Allow("an object kind, or another kind listed in /v1/openapi.json")
 	}
 	tenant := x.tenantToAsk(verb, right.Kind, in.Name)
 	if kind, _ := api.LookupKind(right.Kind); kind.TenantScope {
@@ -333,7 +334,7 @@ func (x *exchange) foretell(asker principal, q authz.Request, labels map[string]
 	}
 	if decision.Allowed {
 		if q.Draft = false; d != nil && d.unread && !x.judge(r, &q).Allowed {
-			decision.Reason += ", with some names or labels only"
+			decision.Reason += ", but only for some names or labels"
 		}
 	}
 	return decision, nil

@@ -54,7 +54,7 @@ func handle[I any](s *Server, r route, serve func(x *exchange, in *I) error) err
 		return fmt.Errorf("route %s: %w", name, err)
 	}
 	if signIn := r.right.Kind == api.KindSession && r.right.Verb == authz.Create; r.right.Scope == authz.ScopePublic && r.right.Kind != authz.KindHealth && !signIn {
-		return fmt.Errorf("route %s: only health and signing in answer without a key", name)
+		return fmt.Errorf("route %s: only health and sign-in routes may be public", name)
 	}
 	r.deprecated = s.cfg.Deprecations[name]
 	s.routes = append(s.routes, &r)
@@ -147,7 +147,7 @@ func (s *Server) register() error {
 	}
 	for name := range s.cfg.Deprecations {
 		if !slices.ContainsFunc(s.routes, func(r *route) bool { return r.method+" "+r.path == name }) {
-			all = append(all, fmt.Errorf("deprecation of %q: there is no such route", name))
+			all = append(all, fmt.Errorf("deprecation of %q: unknown route", name))
 		}
 	}
 	return errors.Join(all...)
@@ -158,7 +158,8 @@ func (s *Server) humaConfig() huma.Config {
 		OpenAPI: &huma.OpenAPI{
 			OpenAPI: "3.1.0",
 			Info: &huma.Info{Title: "debvisor", Version: apiVersion,
-				Description: "One cloud of Debian machines. Every change can be planned with plan=true, is idempotent under Idempotency-Key, and is journaled."},
+				Description: "Manage a debvisor cluster. Every change supports a dry run with plan=true, can be retried safely with an " +
+					"Idempotency-Key, and is recorded in the audit log."},
 			Components: &huma.Components{
 				Schemas:         huma.NewMapRegistry("#/components/schemas/", huma.DefaultSchemaNamer),
 				SecuritySchemes: map[string]*huma.SecurityScheme{"key": {Type: "http", Scheme: "bearer", Description: "an API key"}},
@@ -246,8 +247,8 @@ func (p pageOf) schema(schemas huma.Registry) *huma.Schema {
 
 // WriteOptions are the parameters of every change.
 type WriteOptions struct {
-	Plan           bool   `query:"plan" doc:"change nothing; answer with what would change"`
-	IdempotencyKey string `header:"Idempotency-Key" maxLength:"112" doc:"request ID: a repetition with the same one gets the first answer"`
+	Plan           bool   `query:"plan" doc:"dry run: return the planned changes without applying them"`
+	IdempotencyKey string `header:"Idempotency-Key" maxLength:"112" doc:"request ID: a retry with the same ID returns the first response"`
 }
 
 // admit checks the key and asks for the right of the route.
@@ -354,11 +355,11 @@ func (x *exchange) locate() error {
 	if named, ok := mux.Vars(x.r)["kind"]; ok {
 		kind, known := api.LookupKind(named)
 		if !known {
-			return api.Errorf(api.CodeNotFound, "there is no kind %q", bounded(named)).Do("see /v1/openapi.json")
+			return api.Errorf(api.CodeNotFound, "unknown kind %q", bounded(named)).Do("see /v1/openapi.json")
 		}
 		if x.kind = kind; !kind.TenantScope {
 			if given != "" {
-				return api.Invalid("tenant", "kind %s belongs to no tenant", kind.Name).Allow("leave it out")
+				return api.Invalid("tenant", "kind %s is not tenant-scoped", kind.Name).Allow("omit it")
 			}
 			return nil
 		}
@@ -467,10 +468,11 @@ func (x *exchange) decide(verb authz.Verb, kind, tenant, name string) (authz.Dec
 
 func (s *Server) notFound(_ http.ResponseWriter, r *http.Request) {
 	x := exchangeOf(r.Context())
-	x.fail(x.refuse(api.Errorf(api.CodeNotFound, "there is no such route").Do("see /v1/openapi.json"), nil))
+	x.fail(x.refuse(api.Errorf(api.CodeNotFound, "unknown route").Do("see /v1/openapi.json"), nil))
 }
 
 func (s *Server) methodNotAllowed(_ http.ResponseWriter, r *http.Request) {
 	x := exchangeOf(r.Context())
-	x.fail(x.refuse(withStatus(http.StatusMethodNotAllowed, api.Errorf(api.CodeInvalid, "this route has no %s", r.Method).Do("see /v1/openapi.json")), nil))
+	x.fail(x.refuse(withStatus(http.StatusMethodNotAllowed, api.Errorf(api.CodeInvalid, "this route does not support %s", r.Method).
+		Do("see /v1/openapi.json")), nil))
 }

@@ -17,42 +17,42 @@ import (
 )
 
 type tokenBody struct {
-	Witness bool `json:"witness,omitempty" doc:"admit a voter that runs no VMs only"`
+	Witness bool `json:"witness,omitempty" doc:"the token admits only a witness (a voter that runs no VMs)"`
 }
 
 type keyBody struct {
 	Name      string    `json:"name" maxLength:"63"`
-	Owner     string    `json:"owner,omitempty" maxLength:"63" doc:"user or service account whom it belongs to, and who must be allowed what the key may do; left out: whoever makes it"`
-	NoOwner   bool      `json:"no_owner,omitempty" doc:"it belongs to the cluster itself, whatever becomes of whoever makes it; only an admin may"`
-	Role      string    `json:"role" maxLength:"63" doc:"a built-in role, or one of your own"`
-	Tenants   []string  `json:"tenants,omitempty" maxItems:"64" doc:"in which the role counts; left out: in those of whoever makes it or owns it, and where these have none in all, and in what belongs to none"`
-	Addresses []string  `json:"addresses,omitempty" maxItems:"64" doc:"networks from which the key may be used, as 10.0.0.0/8; left out: from everywhere"`
-	Expires   time.Time `json:"expires,omitzero" doc:"left out: 90 days from now"`
+	Owner     string    `json:"owner,omitempty" maxLength:"63" doc:"user or service account that owns the key and limits its permissions; default: the caller"`
+	NoOwner   bool      `json:"no_owner,omitempty" doc:"the cluster owns the key, so it outlives its creator; only for admins"`
+	Role      string    `json:"role" maxLength:"63" doc:"a built-in or custom role"`
+	Tenants   []string  `json:"tenants,omitempty" maxItems:"64" doc:"tenants in which the role applies; default: those of the creator or owner, or cluster-wide if they are not limited to tenants"`
+	Addresses []string  `json:"addresses,omitempty" maxItems:"64" doc:"networks from which the key may be used, e.g. 10.0.0.0/8; default: any"`
+	Expires   time.Time `json:"expires,omitzero" doc:"expiry time; default: 90 days from now"`
 	Forever   bool      `json:"forever,omitempty" doc:"the key does not expire"`
-	Into      string    `json:"into,omitempty" maxLength:"256" doc:"secret of the cluster into which the key is put instead of being shown, as ops/ci, or a place in a store outside, as vault/ops/ci#key; it gets a new one there in time by itself"`
-	IntoOf    string    `json:"into_tenant,omitempty" maxLength:"63" doc:"tenant of that secret; left out: default"`
-	Rate      int       `json:"rate,omitempty" minimum:"0" doc:"reads that the key may send a node in a minute, and half as many changes; counts where it is less than key_rate of the cluster's config"`
+	Into      string    `json:"into,omitempty" maxLength:"256" doc:"store the key in this secret instead of showing it, e.g. ops/ci, or vault/ops/ci#key in an external secret store; it is then rotated automatically"`
+	IntoOf    string    `json:"into_tenant,omitempty" maxLength:"63" doc:"tenant of the secret named by into; default: default"`
+	Rate      int       `json:"rate,omitempty" minimum:"0" doc:"rate limit in reads per minute per node, and half as many writes; applies if lower than the cluster's key_rate"`
 }
 
 type rotateBody struct {
-	OverlapSeconds *int64    `json:"overlap_seconds,omitempty" minimum:"0" maximum:"604800" doc:"how long the old secret works on; left out: 7 days"`
-	Expires        time.Time `json:"expires,omitzero" doc:"of the key from now on; left out: 90 days from now, and never for a key that does not expire"`
+	OverlapSeconds *int64    `json:"overlap_seconds,omitempty" minimum:"0" maximum:"604800" doc:"seconds for which the old secret stays valid; default: 7 days"`
+	Expires        time.Time `json:"expires,omitzero" doc:"new expiry time; default: 90 days from now, or never if the key does not expire"`
 	Forever        bool      `json:"forever,omitempty" doc:"the key does not expire"`
 }
 
 // keyReach is what may be changed of an API key; what is left out stays as it is.
 type keyReach struct {
-	Role      string    `json:"role,omitempty" maxLength:"63" doc:"a built-in role, or one of your own"`
-	Tenants   *[]string `json:"tenants,omitempty" maxItems:"64" doc:"in which the role counts; empty: in all, and in what belongs to none"`
-	Addresses *[]string `json:"addresses,omitempty" maxItems:"64" doc:"networks from which the key may be used, as 10.0.0.0/8; empty: from everywhere"`
-	Rate      *int      `json:"rate,omitempty" minimum:"0" doc:"requests a minute, where that is less than the cluster allows; 0: as the cluster"`
-	Modified  uint64    `json:"modified,omitempty" doc:"revision to be changed, unless If-Match names it"`
+	Role      string    `json:"role,omitempty" maxLength:"63" doc:"a built-in or custom role"`
+	Tenants   *[]string `json:"tenants,omitempty" maxItems:"64" doc:"tenants in which the role applies; empty: cluster-wide"`
+	Addresses *[]string `json:"addresses,omitempty" maxItems:"64" doc:"networks from which the key may be used, e.g. 10.0.0.0/8; empty: any"`
+	Rate      *int      `json:"rate,omitempty" minimum:"0" doc:"rate limit in requests per minute, if lower than the cluster's; 0: the cluster's limit"`
+	Modified  uint64    `json:"modified,omitempty" doc:"revision to update, unless If-Match is set"`
 }
 
 type keyReachInput struct {
 	WriteOptions
 	Name    string `path:"name" maxLength:"63" doc:"name of the key"`
-	IfMatch string `header:"If-Match" maxLength:"32" doc:"ETag of the revision to be changed"`
+	IfMatch string `header:"If-Match" maxLength:"32" doc:"ETag of the revision to update"`
 }
 
 func (s *Server) registerSecrets() error {
@@ -61,24 +61,28 @@ func (s *Server) registerSecrets() error {
 	}
 	return errors.Join(
 		handle(s, route{method: http.MethodPost, path: "/v1/join_tokens", right: right(authz.Create, api.KindToken), change: true,
-			body: tokenBody{}, bytes: VerbBytesMax, answer: api.ShownSecret{}, status: http.StatusCreated, summary: "Make a token that admits one node",
-			about: "The token is shown once and is good for 15 minutes."}, (*exchange).createToken),
+			body: tokenBody{}, bytes: VerbBytesMax, answer: api.ShownSecret{}, status: http.StatusCreated,
+			summary: "Create a join token for one node",
+			about:   "The token is shown once and is valid for 15 minutes."}, (*exchange).createToken),
 		handle(s, route{method: http.MethodPost, path: "/v1/api_keys", right: right(authz.Create, api.KindAPIKey), change: true, drafts: true,
-			body: keyBody{}, bytes: VerbBytesMax, answer: api.ShownSecret{}, status: http.StatusCreated, summary: "Make an API key",
+			body: keyBody{}, bytes: VerbBytesMax, answer: api.ShownSecret{}, status: http.StatusCreated, summary: "Create an API key",
 			about: "The key is shown once."}, (*exchange).createKey),
 		handle(s, route{method: http.MethodPut, path: "/v1/api_keys/{name}", right: right(authz.Update, api.KindAPIKey), change: true,
-			body: keyReach{}, bytes: VerbBytesMax, answer: api.APIKey{}, summary: "Change what an API key may do, and from where",
-			about: "What is left out stays as it is, and so does the secret. It counts at once; whoever changes a key gives it no more than a new one could have, and no key changes itself. It needs the revision that was read, in If-Match or as modified; without one it answers 428."}, (*exchange).changeKey),
+			body: keyReach{}, bytes: VerbBytesMax, answer: api.APIKey{}, summary: "Update an API key's permissions and allowed networks",
+			about: "Omitted fields and the secret are unchanged. The update takes effect immediately. The caller cannot grant more than " +
+				"it could to a new key, and a key cannot update itself. Send the current revision in If-Match or as modified; without it, " +
+				"the response is 428."}, (*exchange).changeKey),
 		handle(s, route{method: http.MethodPost, path: "/v1/api_keys/{name}/rotate", right: right(authz.Update, api.KindAPIKey), change: true,
-			body: rotateBody{}, bytes: VerbBytesMax, answer: api.ShownSecret{}, summary: "Give an API key a new secret",
-			about: "The key is shown once. The old secret works on for seven days unless said otherwise."}, (*exchange).rotateKey),
+			body: rotateBody{}, bytes: VerbBytesMax, answer: api.ShownSecret{}, summary: "Rotate an API key's secret",
+			about: "The key is shown once. By default, the old secret stays valid for seven days."}, (*exchange).rotateKey),
 		handle(s, route{method: http.MethodDelete, path: "/v1/join_tokens/{name}", right: right(authz.Delete, api.KindToken), change: true,
-			status: http.StatusNoContent, summary: "Withdraw a join token"},
+			status: http.StatusNoContent, summary: "Revoke a join token"},
 			func(x *exchange, in *namedInput) error {
 				return x.change(in.Plan, fsm.DeleteToken.Entry(fsm.Named{Name: in.Name}), x.nothing)
 			}),
 		handle(s, route{method: http.MethodDelete, path: "/v1/api_keys/{name}", right: right(authz.Delete, api.KindAPIKey), change: true,
-			status: http.StatusNoContent, summary: "Revoke an API key", about: "From the answer on it changes nothing, and its streams end within a second."},
+			status: http.StatusNoContent, summary: "Revoke an API key",
+			about: "The key can no longer make changes once this returns. Its streams close within a second."},
 			func(x *exchange, in *namedInput) error {
 				if err := x.grantsAs(in.Name); err != nil {
 					return err
@@ -183,7 +187,7 @@ func (x *exchange) keyOwner(body *keyBody) (string, error) {
 	}
 	switch {
 	case body.NoOwner && body.Owner != "":
-		return "", api.Invalid("owner", "does not go with no_owner").Allow("one of the two")
+		return "", api.Invalid("owner", "cannot be combined with no_owner").Allow("one of the two")
 	case !body.NoOwner && (body.Owner == "" || body.Owner == own):
 		return own, nil
 	case body.NoOwner && own == "":
@@ -191,7 +195,8 @@ func (x *exchange) keyOwner(body *keyBody) (string, error) {
 	case body.Owner != "" && x.tenantAdmin():
 		return body.Owner, x.ownsFor(body.Owner)
 	case !x.who.admin():
-		return "", api.Errorf(api.CodeForbidden, "%s cannot make a key that belongs to others: only an admin may", x.who.name).At("owner").Do("leave the owner out, or ask an administrator")
+		return "", api.Errorf(api.CodeForbidden, "%s cannot create a key for another owner: only an admin can", x.who.name).At("owner").
+			Do("omit the owner, or ask an administrator")
 	}
 	return body.Owner, nil
 }
@@ -200,13 +205,13 @@ func (x *exchange) keyOwner(body *keyBody) (string, error) {
 func keyEnd(asked, now time.Time, forever bool) (time.Time, error) {
 	switch {
 	case forever && !asked.IsZero():
-		return asked, api.Invalid("expires", "does not go with forever").Allow("one of the two")
+		return asked, api.Invalid("expires", "cannot be combined with forever").Allow("one of the two")
 	case forever:
 		return time.Time{}, nil
 	case asked.IsZero():
 		return now.Add(api.KeyLife).UTC().Truncate(time.Second), nil
 	case !asked.After(now):
-		return asked, api.Invalid("expires", "has passed").Allow("a time to come, or nothing")
+		return asked, api.Invalid("expires", "is in the past").Allow("a future time, or omit it")
 	}
 	return asked.UTC(), nil
 }
@@ -232,7 +237,7 @@ func (x *exchange) rotateKey(in *namedInput) error {
 	overlap := int64(api.KeyOverlap)
 	if body.OverlapSeconds != nil {
 		if *body.OverlapSeconds < 0 || *body.OverlapSeconds > int64(api.KeyOverlap/time.Second) {
-			return api.Invalid("overlap_seconds", "is %d", *body.OverlapSeconds).Allow("0 to %d", int64(api.KeyOverlap/time.Second))
+			return api.Invalid("overlap_seconds", "invalid value %d", *body.OverlapSeconds).Allow("0 to %d", int64(api.KeyOverlap/time.Second))
 		}
 		overlap = *body.OverlapSeconds * int64(time.Second)
 	}
@@ -259,7 +264,8 @@ func (x *exchange) changeKey(in *keyReachInput) error {
 		return err
 	}
 	if in.Name == x.who.auth.Key {
-		return api.Errorf(api.CodeForbidden, "a key cannot change what it may do itself").On(api.KindAPIKey, in.Name).Do("sign in, or use another key")
+		return api.Errorf(api.CodeForbidden, "a key cannot change its own permissions").On(api.KindAPIKey, in.Name).
+			Do("sign in, or use another key")
 	}
 	view, err := x.barrier(ReadOptions{})
 	if err != nil {

@@ -53,13 +53,13 @@ type NewSession struct {
 type signInBody struct {
 	User     string `json:"user" maxLength:"63"`
 	Password string `json:"password" maxLength:"128"`
-	Code     string `json:"code,omitempty" maxLength:"64" doc:"of the second factor, where the user has one: six digits, or a recovery code"`
-	Cookie   bool   `json:"cookie,omitempty" doc:"a browser asks: the session comes as a cookie, not in the answer"`
+	Code     string `json:"code,omitempty" maxLength:"64" doc:"six-digit TOTP code or a recovery code, if the user has MFA enabled"`
+	Cookie   bool   `json:"cookie,omitempty" doc:"for browsers: return the session as a cookie instead of in the body"`
 }
 
 type passwordBody struct {
-	Password string `json:"password" maxLength:"128" doc:"the new one"`
-	Current  string `json:"current,omitempty" maxLength:"128" doc:"the present one; needed for one's own password"`
+	Password string `json:"password" maxLength:"128" doc:"new password"`
+	Current  string `json:"current,omitempty" maxLength:"128" doc:"current password; required to change your own password"`
 }
 
 // FormatSession is a session as its user holds it.
@@ -72,31 +72,39 @@ func (s *Server) registerSessions() error {
 	return errors.Join(
 		handle(s, route{method: http.MethodPost, path: "/v1/sessions", right: right(authz.Create, api.KindSession, authz.ScopePublic),
 			body: signInBody{}, bytes: VerbBytesMax, answer: api.SignedIn{}, status: http.StatusCreated, summary: "Sign in with a password",
-			about: "The token is shown once and is sent like an API key. Failed attempts make the address and the account wait. A 401 whose field is code asks for a code of the second factor."}, (*exchange).signIn),
+			about: "The token is shown once and is sent like an API key. Failed attempts are throttled per address and per account. A " +
+				"401 response whose field is code means that an MFA code is required."}, (*exchange).signIn),
 		handle(s, route{method: http.MethodGet, path: "/v1/session", right: right(authz.Read, api.KindSession, authz.ScopeSelf),
-			answer: api.Identity{}, summary: "Who the caller is", about: "A browser that holds its session in a cookie gets the token here that its changes must carry."}, (*exchange).whoAmI),
+			answer: api.Identity{}, summary: "Show the caller's identity",
+			about: "For a browser with a session cookie, the response includes the CSRF token that changes require."}, (*exchange).whoAmI),
 		handle(s, route{method: http.MethodPost, path: "/v1/session", right: right(authz.Create, api.KindSession, authz.ScopeSelf), status: http.StatusNoContent,
-			summary: "Keep the caller's API key in a cookie", about: "For the panel: no script can read it there, and it goes when the browser is closed or signs out."}, (*exchange).keepKey),
+			summary: "Store the caller's API key in a cookie",
+			about:   "For the panel. Scripts cannot read the cookie, and it is deleted on sign-out or when the browser closes."}, (*exchange).
+			keepKey),
 		handle(s, route{method: http.MethodDelete, path: "/v1/session", right: right(authz.Delete, api.KindSession, authz.ScopeSelf), change: true,
-			status: http.StatusNoContent, summary: "Sign out: end the caller's own session", about: "Of a browser that holds an API key, it takes the key away; the key stays good."}, (*exchange).signOut),
+			status: http.StatusNoContent, summary: "Sign out of the current session",
+			about: "If the browser holds an API key, its cookie is deleted; the key stays valid."}, (*exchange).signOut),
 		handle(s, route{method: http.MethodDelete, path: "/v1/sessions/{name}", right: right(authz.Delete, api.KindSession, authz.ScopeCluster), change: true,
-			status: http.StatusNoContent, summary: "End a session", about: "Its streams end within a second."},
+			status: http.StatusNoContent, summary: "Sign out a session", about: "Its streams close within a second."},
 			func(x *exchange, in *namedInput) error {
 				return x.change(in.Plan, fsm.EndSession.Entry(fsm.Named{Name: in.Name}), x.nothing)
 			}),
 		handle(s, route{method: http.MethodPost, path: "/v1/users/{name}/sign-out", member: api.KindUser, right: right(authz.Delete, api.KindSession, authz.ScopeCluster), change: true,
-			status: http.StatusNoContent, summary: "End every session of a user"},
+			status: http.StatusNoContent, summary: "Sign out all sessions of a user"},
 			func(x *exchange, in *namedInput) error {
 				return x.change(in.Plan, fsm.EndSessions.Entry(fsm.Named{Name: in.Name}), x.nothing)
 			}),
 		handle(s, route{method: http.MethodPost, path: "/v1/sessions/sign-out", right: right(authz.Delete, api.KindSession, authz.ScopeCluster), change: true,
-			status: http.StatusNoContent, summary: "Sign everybody out: end every session of every user", about: "The caller's own included. The users' certificates are revoked; API keys go on. Only an admin may."},
+			status: http.StatusNoContent, summary: "Sign out all users",
+			about: "Includes the caller's session. User certificates are revoked; API keys stay valid. Only for admins."},
 			(*exchange).signEverybodyOut),
 		handle(s, route{method: http.MethodPost, path: "/v1/users/{name}/password", right: right(authz.Update, api.KindUser, authz.ScopeCluster), change: true,
-			body: passwordBody{}, bytes: VerbBytesMax, status: http.StatusNoContent, summary: "Give a user a password", about: "Every session of the user ends."},
+			body: passwordBody{}, bytes: VerbBytesMax, status: http.StatusNoContent, summary: "Set a user's password",
+			about: "All of the user's sessions are signed out."},
 			(*exchange).setPassword),
 		handle(s, route{method: http.MethodPost, path: "/v1/password", right: right(authz.Update, api.KindUser, authz.ScopeSelf), change: true,
-			body: passwordBody{}, bytes: VerbBytesMax, status: http.StatusNoContent, summary: "Change one's own password", about: "The user's other sessions end."},
+			body: passwordBody{}, bytes: VerbBytesMax, status: http.StatusNoContent, summary: "Change your password",
+			about: "Your other sessions are signed out."},
 			(*exchange).changePassword))
 }
 
@@ -125,7 +133,7 @@ func (x *exchange) principalOfSession(view *fsm.View, s *api.Session) (principal
 	}
 	if len(user.Addresses) > 0 && !within(x.peer(), user.Addresses) {
 		x.suspect = fsm.UserPrincipal(user.Name)
-		return principal{}, api.Errorf(api.CodeForbidden, "the user may not come from this address").On(api.KindUser, user.Name)
+		return principal{}, api.Errorf(api.CodeForbidden, "the user may not connect from this address").On(api.KindUser, user.Name)
 	}
 	return principal{name: user.Name, by: fsm.UserPrincipal(user.Name), roles: user.Roles, tenants: user.Tenants,
 		first: s.First, enrol: !s.SecondFactor && fsm.FactorRequired(view, user), factor: s.SecondFactor, auth: fsm.Auth{Session: s.Name, Revision: s.Modified}}, nil
@@ -144,7 +152,7 @@ func (x *exchange) mayOnlyChoose() error {
 	case !x.who.first:
 		return mustEnrol()
 	}
-	return api.Errorf(api.CodeForbidden, "somebody else has set your password").Do("choose another one first: debvisor password")
+	return api.Errorf(api.CodeForbidden, "your password is temporary").Do("change it first: debvisor password")
 }
 
 // heedCookie refuses what a foreign page made the browser send: changes without
@@ -164,7 +172,7 @@ func (x *exchange) heedCookie(how carrier, hash string) error {
 
 func (x *exchange) checkCookie(token string) error {
 	if upgrade(x.r) && !x.sameOrigin() {
-		return api.Errorf(api.CodeForbidden, "pages of this origin may not open streams").Do("open the panel of this cluster")
+		return api.Errorf(api.CodeForbidden, "this origin is not allowed to open streams").Do("use this cluster's panel")
 	}
 	if x.r.Method == http.MethodGet || x.r.Method == http.MethodHead {
 		return nil
@@ -173,7 +181,7 @@ func (x *exchange) checkCookie(token string) error {
 	if subtle.ConstantTimeCompare([]byte(given), []byte(token)) == 1 {
 		return nil
 	}
-	return api.Errorf(api.CodeForbidden, "the change lacks the token of this session").Allow("%s: what GET /v1/session answers", headerCSRF)
+	return api.Errorf(api.CodeForbidden, "the request lacks this session's CSRF token").Allow("%s: the token from GET /v1/session", headerCSRF)
 }
 
 // csrfToken follows from what only the cluster knows of the session or key, and
@@ -183,7 +191,7 @@ func csrfToken(hash string) string { return HashSecret("csrf\x00" + hash)[:32] }
 func (x *exchange) signIn(_ *struct{}) error {
 	if len(x.r.Header.Values("Sec-Fetch-Site")) > 0 || x.r.Header.Get("Origin") != "" {
 		if !x.ownOrigin() {
-			return api.Errorf(api.CodeForbidden, "pages of this origin may not sign in").Do("open the panel of this cluster")
+			return api.Errorf(api.CodeForbidden, "this origin is not allowed to sign in").Do("use this cluster's panel")
 		}
 	}
 	var body signInBody
@@ -201,7 +209,7 @@ func (x *exchange) signIn(_ *struct{}) error {
 		return api.Invalid("code", "has %d bytes", len(body.Code)).Allow("at most %d", api.CodeLengthMax)
 	}
 	if x.s.cfg.SignIn == nil {
-		return api.Errorf(api.CodeUnavailable, "nobody can sign in at this node")
+		return api.Errorf(api.CodeUnavailable, "sign-in is not available on this node")
 	}
 	ctx, cancel := context.WithTimeout(x.ctx(), signInTimeout)
 	defer cancel()
@@ -281,7 +289,7 @@ func (x *exchange) endFormer(f former, made *NewSession) {
 		_, err = x.propose(fsm.EndSession.Entry(fsm.Named{Name: s.Name}))
 	}
 	if err != nil {
-		x.s.log.Warn("a session goes on beside the one that takes its place", "session", s.Name, "request", x.requestID, "error", err)
+		x.s.log.Warn("could not end the session that a new sign-in replaced", "session", s.Name, "request", x.requestID, "error", err)
 	}
 }
 
@@ -320,10 +328,10 @@ func (x *exchange) whoAmI(_ *struct{}) error {
 // keepKey puts the caller's API key where no script of a page can read it.
 func (x *exchange) keepKey(_ *struct{}) error {
 	if x.who.key == nil || x.who.cookie || x.r.Header.Get("Origin") == "" {
-		return api.Errorf(api.CodeInvalid, "this is for browsers, which send their API key in a header").Do("open the panel of this cluster")
+		return api.Errorf(api.CodeInvalid, "this route is only for browsers that send an API key in a header").Do("use this cluster's panel")
 	}
 	if !x.sameOrigin() {
-		return api.Errorf(api.CodeForbidden, "pages of this origin may not sign in").Do("open the panel of this cluster")
+		return api.Errorf(api.CodeForbidden, "this origin is not allowed to sign in").Do("use this cluster's panel")
 	}
 	given, _, err := givenCredential(x.r)
 	if err != nil {
@@ -347,7 +355,7 @@ func (x *exchange) signOut(in *WriteOptions) error {
 		return nil
 	}
 	if x.who.auth.Session == "" {
-		return api.Errorf(api.CodeInvalid, "the request came with an API key, which has no session").Do("revoke the key instead, if that is meant")
+		return api.Errorf(api.CodeInvalid, "the request used an API key, which has no session").Do("to invalidate the key, revoke it")
 	}
 	return x.change(in.Plan, fsm.EndSession.Entry(fsm.Named{Name: x.who.auth.Session}), func(out fsm.Outcome) error {
 		if x.who.cookie {
@@ -361,7 +369,8 @@ func (x *exchange) signOut(in *WriteOptions) error {
 // may end sessions ends those of one user at a time.
 func (x *exchange) signEverybodyOut(in *clusterCreateInput) error {
 	if !x.who.admin() {
-		return api.Errorf(api.CodeForbidden, "%s may not sign everybody out: only an admin may", x.who.name).On(api.KindSession, "").Do("ask an administrator")
+		return api.Errorf(api.CodeForbidden, "%s may not sign out all users: only an admin may", x.who.name).On(api.KindSession, "").
+			Do("ask an administrator")
 	}
 	view, err := x.barrier(ReadOptions{})
 	if err != nil {
@@ -393,14 +402,15 @@ func (x *exchange) setPassword(in *namedInput) error {
 		return err
 	}
 	if body.Current != "" {
-		return api.Invalid("current", "is for one's own password only").Allow("POST /v1/password")
+		return api.Invalid("current", "is only for changing your own password").Allow("POST /v1/password")
 	}
 	return x.storePassword(in.Plan, body.Password, x.requestID+"/"+rand.Text()[:8], fsm.PasswordSet{User: in.Name, First: true, Revision: x.revisionFor(api.KindUser, in.Name)})
 }
 
 func (x *exchange) changePassword(in *WriteOptions) error {
 	if x.who.auth.Session == "" {
-		return api.Errorf(api.CodeInvalid, "the request came with an API key, which has no password").Do("sign in as the user, or set it as an administrator")
+		return api.Errorf(api.CodeInvalid, "the request used an API key, which has no password").
+			Do("sign in as the user, or set it as an administrator")
 	}
 	var body passwordBody
 	if err := x.decode(&body); err != nil {

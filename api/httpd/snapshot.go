@@ -12,29 +12,29 @@ import (
 
 // snapshotBody asks for a snapshot.
 type snapshotBody struct {
-	Name    string `json:"name" doc:"its own, unique among those of the VM"`
-	Memory  bool   `json:"memory,omitempty" doc:"with the memory of the guest, which must run"`
-	Quiesce bool   `json:"quiesce,omitempty" doc:"let the guest's agent freeze its file systems meanwhile"`
+	Name    string `json:"name" doc:"snapshot name, unique within the VM"`
+	Memory  bool   `json:"memory,omitempty" doc:"include the guest's memory; the VM must be running"`
+	Quiesce bool   `json:"quiesce,omitempty" doc:"freeze the guest's file systems through the guest agent (fsfreeze)"`
 }
 
 // putBackBody asks for a revert.
 type putBackBody struct {
-	Safety string `json:"safety,omitempty" doc:"own name of a snapshot of the disks that is taken before; empty: none"`
+	Safety string `json:"safety,omitempty" doc:"name of a disk snapshot to take before rolling back; default: none"`
 }
 
 // snapshotInput are the parameters of a verb on a snapshot of a VM.
 type snapshotInput struct {
 	WriteOptions
 	Name     string `path:"name" maxLength:"63" doc:"name of the VM"`
-	Snapshot string `path:"snapshot" maxLength:"63" doc:"own name of the snapshot"`
-	Tenant   string `query:"tenant" maxLength:"63" doc:"of the VM; default when left out"`
+	Snapshot string `path:"snapshot" maxLength:"63" doc:"name of the snapshot, without the VM's name"`
+	Tenant   string `query:"tenant" maxLength:"63" doc:"tenant of the VM; default: default"`
 }
 
 // snapshotsInput are the parameters of a list of the snapshots of a VM.
 type snapshotsInput struct {
 	Name   string `path:"name" maxLength:"63" doc:"name of the VM"`
-	Tenant string `query:"tenant" maxLength:"63" doc:"of the VM; default when left out"`
-	Stale  bool   `query:"stale" doc:"this node's own state, without asking the leader"`
+	Tenant string `query:"tenant" maxLength:"63" doc:"tenant of the VM; default: default"`
+	Stale  bool   `query:"stale" doc:"read this node's local state without contacting the leader"`
 }
 
 func (s *Server) registerSnapshots() error {
@@ -48,10 +48,12 @@ func (s *Server) registerSnapshots() error {
 		handle(s, route{method: http.MethodPost, path: path, right: right(authz.Snapshot), change: true, body: snapshotBody{}, bytes: VerbBytesMax,
 			answer: api.Action{}, summary: "Take a snapshot of a VM"}, (*exchange).takeSnapshot),
 		handle(s, route{method: http.MethodPost, path: path + "/{snapshot}/revert", right: right(authz.Revert), change: true, body: putBackBody{}, bytes: VerbBytesMax,
-			answer: api.Action{}, summary: "Put a VM back to a snapshot", about: "Disks and definition become what they were; a guest whose memory was kept goes on from there. What was written since is lost, unless safety names a snapshot that is taken before."},
+			answer: api.Action{}, summary: "Roll a VM back to a snapshot", about: "Restores the disks and the definition. If the " +
+				"snapshot includes memory, the guest resumes from that point. Data written since the snapshot is lost, unless safety names " +
+				"a snapshot to take first."},
 			(*exchange).revertSnapshot),
 		handle(s, route{method: http.MethodDelete, path: path + "/{snapshot}", right: right(authz.Snapshot), change: true, bytes: VerbBytesMax,
-			answer: api.Action{}, summary: "Delete a snapshot of a VM", about: "Snapshots that descend from it stay."}, (*exchange).deleteSnapshot))
+			answer: api.Action{}, summary: "Delete a snapshot of a VM", about: "Child snapshots are kept."}, (*exchange).deleteSnapshot))
 }
 
 func (x *exchange) snapshots(in *snapshotsInput) error {

@@ -29,21 +29,21 @@ type Stats interface {
 
 type windowInput struct {
 	Name   string `path:"name" maxLength:"63" doc:"name of the object"`
-	Window string `query:"window" maxLength:"16" example:"1h" doc:"of the points, up to now, at most 1h; left out: no points"`
-	Step   string `query:"step" maxLength:"16" example:"1m" doc:"that a point covers, at least 10s; left out: a sixtieth of the window"`
+	Window string `query:"window" maxLength:"16" example:"1h" doc:"time range of the data points, ending now, at most 1h; default: no data points"`
+	Step   string `query:"step" maxLength:"16" example:"1m" doc:"interval per data point, at least 10s; default: 1/60 of the window"`
 }
 
 type tenantWindowInput struct {
 	Name   string `path:"name" maxLength:"63" doc:"name of the VM"`
-	Window string `query:"window" maxLength:"16" example:"1h" doc:"of the points, up to now, at most 1h; left out: no points"`
-	Step   string `query:"step" maxLength:"16" example:"1m" doc:"that a point covers, at least 10s; left out: a sixtieth of the window"`
-	Tenant string `query:"tenant" maxLength:"63" doc:"of the VM; default when left out"`
+	Window string `query:"window" maxLength:"16" example:"1h" doc:"time range of the data points, ending now, at most 1h; default: no data points"`
+	Step   string `query:"step" maxLength:"16" example:"1m" doc:"interval per data point, at least 10s; default: 1/60 of the window"`
+	Tenant string `query:"tenant" maxLength:"63" doc:"tenant of the VM; default: default"`
 }
 
 type poolWindowInput struct {
 	Name   string `path:"name" maxLength:"63" doc:"name of the pool"`
-	Window string `query:"window" maxLength:"16" example:"1h" doc:"of the points, up to now, at most 1h; left out: no points"`
-	Step   string `query:"step" maxLength:"16" example:"1m" doc:"that a point covers, at least 20s; left out: a sixtieth of the window"`
+	Window string `query:"window" maxLength:"16" example:"1h" doc:"time range of the data points, ending now, at most 1h; default: no data points"`
+	Step   string `query:"step" maxLength:"16" example:"1m" doc:"interval per data point, at least 20s; default: 1/60 of the window"`
 }
 
 type nodesStatsInput struct{}
@@ -51,41 +51,44 @@ type nodesStatsInput struct{}
 type poolsStatsInput struct{}
 
 type statsInput struct {
-	Tenant string `query:"tenant" maxLength:"63" doc:"of the VMs; default when left out, * for all"`
+	Tenant string `query:"tenant" maxLength:"63" doc:"tenant of the VMs, or * for all; default: default"`
 }
 
 type vmsStatsInput struct {
-	Tenant string `query:"tenant" maxLength:"63" doc:"of the VMs; default when left out, * for all"`
-	Node   string `query:"node" maxLength:"63" doc:"only VMs of this node"`
+	Tenant string `query:"tenant" maxLength:"63" doc:"tenant of the VMs, or * for all; default: default"`
+	Node   string `query:"node" maxLength:"63" doc:"only VMs on this node"`
 }
 
 // statsList is what several nodes said.
 type statsList[T any] struct {
 	Items   []T               `json:"items"`
-	Missing []api.MissingNode `json:"missing" doc:"nodes that gave no answer in time, and why"`
+	Missing []api.MissingNode `json:"missing" doc:"nodes that did not respond in time, with the reason"`
 }
 
 func (s *Server) registerStats() error {
 	right := func(v authz.Verb, kind string, scope authz.Scope) authz.Right {
 		return authz.Right{Verb: v, Kind: kind, Scope: scope}
 	}
-	const about = "Each node is asked, for at most 2 seconds; the answer says which ones it lacks. Rates are of the last 5 seconds."
-	const aboutPools = "Nodes measure their pools every 15 seconds. Each is asked, for at most 2 seconds; of one that does not answer the figures are those that it reported last, without a time."
+	const about = "Each node is queried with a 2-second timeout, and the response lists those that did not respond. Rates cover " +
+		"the last 5 seconds."
+	const aboutPools = "Nodes measure their pools every 15 seconds. Each node is queried with a 2-second timeout; if it does not " +
+		"respond, its last reported values are returned without a timestamp."
 	return errors.Join(
 		handle(s, route{method: http.MethodGet, path: "/v1/stats", right: right(authz.List, api.KindVM, authz.ScopeTenant),
-			answer: api.ClusterStats{}, summary: "See what nodes, VMs and pools do now, in one answer", about: about + " Nodes and pools are left out where the caller may not list them."}, (*exchange).stats),
+			answer: api.ClusterStats{}, summary: "Show current metrics of nodes, VMs and pools",
+			about: about + " Nodes and pools are omitted if the caller may not list them."}, (*exchange).stats),
 		handle(s, route{method: http.MethodGet, path: "/v1/stats/pools", right: right(authz.List, api.KindPool, authz.ScopeCluster),
-			answer: statsList[api.PoolStats]{}, summary: "See how full every pool is", about: aboutPools}, (*exchange).poolsStats),
+			answer: statsList[api.PoolStats]{}, summary: "Show the usage of all pools", about: aboutPools}, (*exchange).poolsStats),
 		handle(s, route{method: http.MethodGet, path: "/v1/stats/nodes", right: right(authz.List, api.KindNode, authz.ScopeCluster),
-			answer: statsList[api.NodeStats]{}, summary: "See what every node does now", about: about}, (*exchange).nodesStats),
+			answer: statsList[api.NodeStats]{}, summary: "Show current metrics of all nodes", about: about}, (*exchange).nodesStats),
 		handle(s, route{method: http.MethodGet, path: "/v1/stats/vms", right: right(authz.List, api.KindVM, authz.ScopeTenant),
-			answer: statsList[api.VMStats]{}, summary: "See what every VM does now", about: about}, (*exchange).vmsStats),
+			answer: statsList[api.VMStats]{}, summary: "Show current metrics of all VMs", about: about}, (*exchange).vmsStats),
 		handle(s, route{method: http.MethodGet, path: "/v1/nodes/{name}/stats", right: right(authz.Read, api.KindNode, authz.ScopeCluster),
-			answer: api.NodeStats{}, summary: "See what a node does, and did in the last hour"}, (*exchange).nodeStats),
+			answer: api.NodeStats{}, summary: "Show a node's metrics, now and over the last hour"}, (*exchange).nodeStats),
 		handle(s, route{method: http.MethodGet, path: "/v1/vms/{name}/stats", right: right(authz.Read, api.KindVM, authz.ScopeTenant),
-			answer: api.VMStats{}, summary: "See what a VM does, and did in the last hour"}, (*exchange).vmStats),
+			answer: api.VMStats{}, summary: "Show a VM's metrics, now and over the last hour"}, (*exchange).vmStats),
 		handle(s, route{method: http.MethodGet, path: "/v1/pools/{name}/stats", right: right(authz.Read, api.KindPool, authz.ScopeCluster),
-			answer: api.PoolStats{}, summary: "See how full a pool is, and was in the last hour", about: aboutPools}, (*exchange).poolStats))
+			answer: api.PoolStats{}, summary: "Show a pool's usage, now and over the last hour", about: aboutPools}, (*exchange).poolStats))
 }
 
 // statsNodes are the nodes that run guests, ordered by name.
@@ -132,7 +135,7 @@ func askNodes[T any](ctx context.Context, nodes []string, ask func(ctx context.C
 // missingReason is an error as far as a client may see it.
 func missingReason(err error) string {
 	if errors.Is(err, context.DeadlineExceeded) {
-		return "it did not answer within " + api.StatsNodeTimeout.String()
+		return "no response within " + api.StatsNodeTimeout.String()
 	}
 	return api.AsError(err).Message
 }
@@ -154,7 +157,7 @@ func (x *exchange) vmsStats(in *vmsStatsInput) error {
 	nodes := statsNodes(view)
 	if in.Node != "" {
 		if !slices.Contains(nodes, in.Node) {
-			return api.Errorf(api.CodeNotFound, "is no member that runs VMs").On(api.KindNode, bounded(in.Node))
+			return api.Errorf(api.CodeNotFound, "is not a cluster member that runs VMs").On(api.KindNode, bounded(in.Node))
 		}
 		nodes = []string{in.Node}
 	}

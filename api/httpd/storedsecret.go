@@ -27,13 +27,15 @@ func (s *Server) registerStoredSecrets() error {
 	}
 	return errors.Join(
 		handle(s, route{method: http.MethodPut, path: "/v1/secrets/{name}/value", right: right(authz.Update), change: true, makes: true, body: api.SecretPut{}, bytes: secretBytesMax,
-			answer: api.Secret{}, summary: "Give a secret a value",
-			about: "Only ciphertext is stored. If-Match names the revision that is replaced, If-None-Match: * creates; without either whatever is there gets another value. A secret that is not there yet takes the right to create instead."},
+			answer: api.Secret{}, summary: "Set the value of a secret",
+			about: "Only ciphertext is stored. Use If-Match to replace a specific revision, or If-None-Match: * to create only; without " +
+				"either, any existing value is replaced. If the secret does not exist yet, the create permission is required instead."},
 			(*exchange).putSecret),
 		handle(s, route{method: http.MethodGet, path: "/v1/secrets/{name}/value", right: right(authz.Reveal), answer: api.SecretValue{}, noted: true,
-			summary: "Show the value of a secret", about: "The journal keeps who was shown it. Only nodes that vote can."}, (*exchange).revealSecret),
+			summary: "Show the value of a secret", about: "The access is recorded in the audit log. Only voters can decrypt secrets."}, (*exchange).
+			revealSecret),
 		handle(s, route{method: http.MethodDelete, path: "/v1/secrets/{name}", right: right(authz.Delete), change: true, status: http.StatusNoContent,
-			summary: "Delete a secret", about: "It is refused while a VM refers to it."}, (*exchange).dropSecret))
+			summary: "Delete a secret", about: "Fails while a VM refers to the secret."}, (*exchange).dropSecret))
 }
 
 func (x *exchange) putSecret(in *putInput) error {
@@ -60,7 +62,7 @@ func (x *exchange) putSecret(in *putInput) error {
 	sealed := fsm.SecretStore{Ciphertext: []byte("?"), DataKey: []byte("?"), KeyID: "?"}
 	if !in.Plan { // nobody sees what a plan would seal
 		if x.s.cfg.Secrets == nil {
-			return api.Errorf(api.CodeUnavailable, "this node seals no secrets")
+			return api.Errorf(api.CodeUnavailable, "this node cannot encrypt secrets")
 		}
 		ctx, cancel := context.WithTimeout(x.ctx(), ProposeTimeout)
 		defer cancel()
@@ -115,11 +117,13 @@ func (x *exchange) revealSecret(in *snapshotsInput) error {
 		return api.Errorf(api.CodeNotFound, "does not exist").On(api.KindSecret, key)
 	}
 	if x.s.cfg.Secrets == nil {
-		return api.Errorf(api.CodeUnavailable, "this node opens no secrets").Do("ask a node that votes: debvisor node list -o wide")
+		return api.Errorf(api.CodeUnavailable, "this node cannot decrypt secrets").
+			Do("send the request to a voter; see: debvisor node list -o wide")
 	}
 	value, version, err := x.s.cfg.Secrets.Open(key)
 	if api.CodeOf(err) == api.CodeUnavailable {
-		return api.Errorf(api.CodeUnavailable, "this node holds no key of secrets").On(api.KindSecret, key).Do("ask a node that votes: debvisor node list -o wide")
+		return api.Errorf(api.CodeUnavailable, "this node does not have the key that decrypts secrets").On(api.KindSecret, key).
+			Do("send the request to a voter; see: debvisor node list -o wide")
 	}
 	if err != nil {
 		return err

@@ -31,13 +31,13 @@ func (x *exchange) mayTake(n *api.Network) error {
 		does := ""
 		switch {
 		case !slices.ContainsFunc(tenantSubnets(), func(private string) bool { return partOf(subnet, netip.MustParsePrefix(private)) }):
-			does = fmt.Sprintf("has nodes look for %s among guests", subnet)
+			does = fmt.Sprintf("would route the nodes' traffic for %s to VMs", subnet)
 		case slices.ContainsFunc(addressesOfHosts(view), subnet.Contains):
-			does = fmt.Sprintf("has nodes look among guests for a node, a management board or a pool's server in %s", subnet)
+			does = fmt.Sprintf("would route traffic for a node, BMC or storage server in %s to VMs", subnet)
 		default:
 			continue
 		}
-		allowed := fmt.Sprintf("subnets of %s, without addresses of hosts", strings.Join(tenantSubnets(), ", "))
+		allowed := fmt.Sprintf("subnets of %s that contain no host addresses", strings.Join(tenantSubnets(), ", "))
 		if err := x.looksAfterHosts(fmt.Sprintf("subnets[%d]", i), does, allowed); err != nil {
 			return err
 		}

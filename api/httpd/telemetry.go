@@ -132,11 +132,11 @@ func (s *Server) registerTelemetry() error {
 	auditors := right(authz.History, authz.KindJournal) // traces name the users and objects of all tenants
 	return errors.Join(
 		handle(s, route{method: http.MethodGet, path: "/v1/traces", right: auditors, answer: telemetry.TraceList{},
-			summary: "List the kept traces of all nodes, newest first"}, withTelemetry((*exchange).listTraces)),
+			summary: "List the retained traces of all nodes, newest first"}, withTelemetry((*exchange).listTraces)),
 		handle(s, route{method: http.MethodGet, path: "/v1/traces/{id}", right: auditors, answer: telemetry.Trace{},
-			summary: "Show a kept or recent trace"}, withTelemetry((*exchange).showTrace)),
+			summary: "Show a retained or recent trace"}, withTelemetry((*exchange).showTrace)),
 		handle(s, route{method: http.MethodGet, path: "/v1/integrations", right: right(authz.Read, authz.KindMetrics),
-			answer: telemetry.IntegrationList{}, summary: "Show the health of outside systems",
+			answer: telemetry.IntegrationList{}, summary: "Show the health of external systems",
 			about: "Systems that are objects are listed only for callers who may read them."}, withTelemetry((*exchange).integrations)),
 		handle(s, route{method: http.MethodGet, path: "/v1/nodes/{name}/log-levels", right: right(authz.Read, api.KindNode),
 			answer: telemetry.LogLevels{}, summary: "Show the log level of each component of a node"},
@@ -158,7 +158,7 @@ func withTelemetry[I any](serve func(*exchange, *I) error) func(*exchange, *I) e
 func (x *exchange) listTraces(in *tracesInput) error {
 	least, err := time.ParseDuration(cmp.Or(in.MinDuration, "0s"))
 	if err != nil || least < 0 {
-		return api.Invalid("min_duration", "is %q", in.MinDuration).Allow("a duration, e.g. 500ms")
+		return api.Invalid("min_duration", "invalid value %q", in.MinDuration).Allow("a duration, e.g. 500ms")
 	}
 	list := x.s.cfg.Telemetry.Traces(x.ctx())
 	list.Items = slices.DeleteFunc(list.Items, func(t telemetry.TraceSummary) bool {
@@ -171,7 +171,7 @@ func (x *exchange) listTraces(in *tracesInput) error {
 func (x *exchange) showTrace(in *traceInput) error {
 	id, ok := trace.ParseID(strings.ToLower(in.ID))
 	if !ok {
-		return api.Invalid("id", "is %q", in.ID).Allow("32 hexadecimal digits")
+		return api.Invalid("id", "invalid value %q", in.ID).Allow("32 hexadecimal digits")
 	}
 	found := x.s.cfg.Telemetry.Trace(x.ctx(), id)
 	if len(found.Spans) == 0 && len(found.Silent) == 0 {

@@ -9,8 +9,8 @@ import (
 
 func (s *Server) registerTemplates() error {
 	return handle(s, route{method: http.MethodPost, path: "/v1/vms/{name}/template", right: authz.Right{Verb: authz.Submit, Kind: api.KindVM, Scope: authz.ScopeTenant},
-		change: true, body: api.TemplateArgs{}, bytes: VerbBytesMax, answer: api.Task{}, summary: "Make an image of a disk",
-		about: "The VM must be off. The image appears in the catalogue when its bytes are complete."}, (*exchange).template)
+		change: true, body: api.TemplateArgs{}, bytes: VerbBytesMax, answer: api.Task{}, summary: "Create an image from a VM's disk",
+		about: "The VM must be off. The image is listed once the copy is complete."}, (*exchange).template)
 }
 
 func (x *exchange) template(in *vmInput) error {

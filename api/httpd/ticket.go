@@ -110,7 +110,7 @@ func (t *tickets) issue(k ticket, now time.Time) (string, error) {
 	}
 	if len(t.live) >= TicketsMax || mine >= TicketsPerKeyMax {
 		return "", withStatus(http.StatusTooManyRequests, api.Errorf(api.CodeLimit, "there are too many unused tickets").
-			Allow("%d of a key, %d of a node", TicketsPerKeyMax, TicketsMax).Do("use them, or wait %v", api.TicketLife))
+			Allow("%d per key, %d per node", TicketsPerKeyMax, TicketsMax).Do("use them, or wait %v", api.TicketLife))
 	}
 	secret := rand.Text() + rand.Text()
 	t.live[hashTicket(secret)] = k
@@ -118,11 +118,12 @@ func (t *tickets) issue(k ticket, now time.Time) (string, error) {
 }
 
 func badTicket() *api.Error {
-	return api.Errorf(api.CodeUnauthenticated, "the ticket is unknown, used or expired").Do("ask for another one: a ticket is good once, for %v", api.TicketLife)
+	return api.Errorf(api.CodeUnauthenticated, "the ticket is unknown, used or expired").
+		Do("request a new one: a ticket can be used once, within %v", api.TicketLife)
 }
 
 func foreignTicket() *api.Error {
-	return api.Errorf(api.CodeForbidden, "the ticket is for another console").Do("ask for a ticket for this VM and this kind of console")
+	return api.Errorf(api.CodeForbidden, "the ticket is for another console").Do("request a ticket for this VM and console type")
 }
 
 // redeem uses a ticket up, also where it is shown at the wrong door.
@@ -145,7 +146,7 @@ func (t *tickets) hears(from netip.Addr, now time.Time) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if g := t.guesses[t.guesser(from)]; g.count >= GuessesMax && now.Sub(g.since) < GuessWindow {
-		return withStatus(http.StatusTooManyRequests, api.Errorf(api.CodeLimit, "%d bad tickets came from this address", g.count).
+		return withStatus(http.StatusTooManyRequests, api.Errorf(api.CodeLimit, "%d invalid tickets were sent from this address", g.count).
 			Allow("%d in %v", GuessesMax, GuessWindow).Do("wait %v", GuessWindow))
 	}
 	return nil
@@ -213,11 +214,11 @@ func (s *Server) votes(node string) bool { return s.cfg.Votes == nil || s.cfg.Vo
 
 type ticketInput struct {
 	Name   string `path:"name" maxLength:"63" doc:"name of the VM"`
-	Tenant string `query:"tenant" maxLength:"63" doc:"of the VM; default when left out"`
+	Tenant string `query:"tenant" maxLength:"63" doc:"tenant of the VM; default: default"`
 }
 
 type ticketBody struct {
-	Kind string `json:"kind" enum:"serial,vnc" doc:"of console: serial or vnc"`
+	Kind string `json:"kind" enum:"serial,vnc" doc:"console type: serial or vnc"`
 }
 
 // issueTicket answers with a ticket for a console that the caller may open.
@@ -228,7 +229,7 @@ func (x *exchange) issueTicket(in *ticketInput) error {
 	}
 	paths := map[string]string{api.ConsoleSerial: "console", api.ConsoleVNC: "vnc"}
 	if paths[body.Kind] == "" {
-		return api.Invalid("kind", "is %.64q", body.Kind).Allow("%s, %s", api.ConsoleSerial, api.ConsoleVNC)
+		return api.Invalid("kind", "invalid value %.64q", body.Kind).Allow("%s, %s", api.ConsoleSerial, api.ConsoleVNC)
 	}
 	vm, _, err := x.placedVM(in.Name)
 	if err != nil {
@@ -288,7 +289,8 @@ func (x *exchange) admitTicket(text string) error {
 	asked := grant.auth()
 	if x.who.name != "" && (x.who.auth.Key != asked.Key || x.who.auth.Session != asked.Session || x.who.auth.Certificate != asked.Certificate) {
 		x.s.tickets.guessed(x.peer(), now)
-		return api.Errorf(api.CodeForbidden, "the ticket is of another key").Do("open the console with the ticket alone, or with a ticket of this key")
+		return api.Errorf(api.CodeForbidden, "the ticket belongs to another key").
+			Do("open the console with the ticket alone, or with a ticket of this key")
 	}
 	if x.who, err = x.standsForFresh(&grant); err != nil {
 		return err
@@ -315,7 +317,7 @@ func (x *exchange) standsFor(grant *TicketGrant) (principal, error) {
 	view, auth := x.s.cfg.Cluster.State().Read(), grant.auth()
 	if auth.Certificate != "" {
 		if grant.doubted {
-			return principal{}, api.Errorf(api.CodeUnavailable, "the ticket was made with a certificate, by a node that does not vote").Do(askVoters)
+			return principal{}, api.Errorf(api.CodeUnavailable, "the ticket was issued by a non-voter to a certificate user").Do(askVoters)
 		}
 		c := fsm.Certificates.Get(view, auth.Certificate)
 		if c == nil || c.Modified != auth.Revision {
@@ -366,7 +368,8 @@ func (x *exchange) redeem(text string) (TicketGrant, error) {
 	}
 	doubted := !x.s.votes(node)
 	if doubted && !x.s.votes(x.s.cfg.Node) {
-		return TicketGrant{}, api.Errorf(api.CodeUnavailable, "neither this node votes nor node %s, which made the ticket", node).Do("open the console there, or " + askVoters)
+		return TicketGrant{}, api.Errorf(api.CodeUnavailable, "this node and node %s, which issued the ticket, are both non-voters", node).
+			Do("open the console on the issuing node, or " + askVoters)
 	}
 	ctx, cancel := context.WithTimeout(x.ctx(), redeemTimeout)
 	defer cancel()

@@ -18,16 +18,16 @@ import (
 // trashInput are the parameters of a verb on an item of the trash.
 type trashInput struct {
 	WriteOptions
-	Name   string `path:"name" maxLength:"127" doc:"name of the item, as the list of the trash shows it"`
-	Tenant string `query:"tenant" maxLength:"63" doc:"of the item; default when left out"`
+	Name   string `path:"name" maxLength:"127" doc:"name of the item, as shown in the trash list"`
+	Tenant string `query:"tenant" maxLength:"63" doc:"tenant of the item; default: default"`
 }
 
 // purgeInput are the parameters of the deletion of a VM or volume.
 type purgeInput struct {
 	WriteOptions
 	Name        string `path:"name" maxLength:"63" doc:"name of the object"`
-	Tenant      string `query:"tenant" maxLength:"63" doc:"of the object; default when left out"`
-	IfMatch     string `header:"If-Match" maxLength:"32" doc:"ETag of the revision to be deleted; * for any"`
+	Tenant      string `query:"tenant" maxLength:"63" doc:"tenant of the object; default: default"`
+	IfMatch     string `header:"If-Match" maxLength:"32" doc:"ETag of the revision to delete; * for any"`
 	IfNoneMatch string `header:"If-None-Match" maxLength:"32" doc:"ignored"`
 	Purge       bool   `query:"purge" doc:"delete the data at once instead of keeping it in the trash"`
 }
@@ -41,8 +41,8 @@ func (s *Server) registerTrash() error {
 			body: api.RestoreArgs{}, bytes: VerbBytesMax, answer: api.Applied{}, summary: "Restore a deleted VM or volume with its data",
 			about: "Also needs the permissions to read and to create the VM or volume."}, (*exchange).restoreTrash),
 		handle(s, route{method: http.MethodDelete, path: "/v1/trash/{name}", right: right(authz.Delete), change: true,
-			status: http.StatusNoContent, summary: "Delete an item of the trash permanently",
-			about: "A VM takes its volumes along. Also needs the permission to delete the VM or volume."}, (*exchange).purgeTrash))
+			status: http.StatusNoContent, summary: "Delete an item from the trash permanently",
+			about: "A VM's volumes are deleted with it. Also needs the permission to delete the VM or volume."}, (*exchange).purgeTrash))
 }
 
 // trashItem finds an item, and checks the caller's permissions on the object that it holds.
@@ -313,7 +313,7 @@ func evicted(before, after *api.TrashItem) []*told {
 	return []*told{{tenant: before.Tenant, Notice: api.Notice{Event: api.NoticeTrashEvicted, Level: api.NoticeWarning,
 		Kind: api.KindVolume, Object: key,
 		Text: fmt.Sprintf("deleted volume %s was purged from the trash early, because pool %s is full", key, before.Volume.Pool),
-		Next: "see what fills it: debvisor pool stats " + before.Volume.Pool}}}
+		Next: "check its usage: debvisor pool stats " + before.Volume.Pool}}}
 }
 
 // deletionText says in a history what became of a deleted object.

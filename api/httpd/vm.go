@@ -14,12 +14,12 @@ import (
 type vmInput struct {
 	WriteOptions
 	Name   string `path:"name" maxLength:"63" doc:"name of the VM"`
-	Tenant string `query:"tenant" maxLength:"63" doc:"of the VM; default when left out"`
+	Tenant string `query:"tenant" maxLength:"63" doc:"tenant of the VM; default: default"`
 }
 
 // forceBody is the body of stop and restart.
 type forceBody struct {
-	Force bool `json:"force,omitempty" doc:"end the guest at once instead of asking it to shut down"`
+	Force bool `json:"force,omitempty" doc:"force stop the VM instead of shutting it down gracefully"`
 }
 
 func (s *Server) registerVMs() error {
@@ -32,8 +32,8 @@ func (s *Server) registerVMs() error {
 		handle(s, verb("stop", authz.Stop, "Stop a VM"), func(x *exchange, in *vmInput) error { return x.power(in, api.PowerOff) }),
 		handle(s, verb("restart", authz.Restart, "Restart a VM"), (*exchange).restart),
 		handle(s, route{method: http.MethodPost, path: "/v1/vms/{name}/drill", right: authz.Right{Verb: authz.Restart, Kind: api.KindVM, Scope: authz.ScopeTenant},
-			change: true, answer: api.Action{}, summary: "Rehearse the loss of a VM's host",
-			about: "The guest is ended without a warning and started elsewhere, as if its host were lost. Refused for a VM that would stay down."},
+			change: true, answer: api.Action{}, summary: "Run a failover drill for a VM",
+			about: "Force-stops the VM and restarts it on another node, as if its node had failed. Rejected if the VM would not be restarted."},
 			(*exchange).drill))
 }
 
@@ -67,11 +67,11 @@ func (x *exchange) drill(in *vmInput) error {
 	}
 	at := slices.IndexFunc(fates, func(f api.Fate) bool { return f.VM == key })
 	if at < 0 {
-		return api.Errorf(api.CodeUnavailable, "came to its host just now").On(api.KindVM, key).Do("try again")
+		return api.Errorf(api.CodeUnavailable, "was only just placed on its node").On(api.KindVM, key).Do("try again")
 	}
 	fate := fates[at]
 	if !fate.Survives {
-		return api.Errorf(api.CodeConflict, "would stay down with its host: %s", fate.Reason).On(api.KindVM, key)
+		return api.Errorf(api.CodeConflict, "would not be restarted if its node failed: %s", fate.Reason).On(api.KindVM, key)
 	}
 	return x.vmTask(in, api.TaskDrill, api.DrillArgs{To: fate.To, After: fate.After, Notice: fate.Notice})
 }
@@ -87,7 +87,7 @@ func (x *exchange) power(in *vmInput, power string) error {
 		return x.vmTask(in, api.TaskStop, body)
 	}
 	if body.Force {
-		return api.Invalid("force", "does not go with start").Allow("leave it out")
+		return api.Invalid("force", "is not valid for start").Allow("omit it")
 	}
 	return x.change(in.Plan, fsm.PowerVM.Entry(fsm.VMPower{Tenant: x.tenant, Name: in.Name, Power: power}), func(fsm.Outcome) error {
 		return x.answer(http.StatusOK, api.Action{VM: fsm.VMs.Get(x.s.cfg.Cluster.State().Read(), api.Key(x.tenant, in.Name))})

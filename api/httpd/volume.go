@@ -13,19 +13,20 @@ import (
 type volumeInput struct {
 	WriteOptions
 	Name   string `path:"name" maxLength:"63" doc:"name of the volume"`
-	Tenant string `query:"tenant" maxLength:"63" doc:"of the volume; default when left out"`
+	Tenant string `query:"tenant" maxLength:"63" doc:"tenant of the volume; default: default"`
 }
 
 // moveVolumeBody is the body of a volume's move.
 type moveVolumeBody struct {
-	Pool string `json:"pool" doc:"name of the pool where it is to lie"`
+	Pool string `json:"pool" doc:"name of the target pool"`
 }
 
 func (s *Server) registerVolumes() error {
 	return handle(s, route{method: http.MethodPost, path: "/v1/volumes/{name}/move",
 		right:  authz.Right{Verb: authz.Update, Kind: api.KindVolume, Scope: authz.ScopeTenant},
 		change: true, body: moveVolumeBody{}, bytes: VerbBytesMax, answer: api.Task{}, summary: "Move a volume to another pool",
-		about: "The answer is the task that does it, under the guest if one runs. Cancelling the task leaves the volume where it was."}, (*exchange).moveVolume)
+		about: "Returns the task that moves the volume. A running VM keeps running. If the task is canceled, the volume stays in its " +
+			"original pool."}, (*exchange).moveVolume)
 }
 
 func (x *exchange) moveVolume(in *volumeInput) error {

@@ -43,7 +43,7 @@ func (x *exchange) why(in *PastInput) error {
 	}
 	row := res.row(view, key)
 	if row == nil && len(own) == 0 && s.standby(res.kind().Name, key) == nil {
-		return api.Errorf(api.CodeNotFound, "neither exists nor has a history").On(res.kind().Name, key)
+		return api.Errorf(api.CodeNotFound, "does not exist and has no history").On(res.kind().Name, key)
 	}
 	id := s.idOf(res, key, own)
 	if err := s.others(res.kind().Name, key, id); err != nil {
@@ -264,30 +264,30 @@ func (s *story) instance(r *api.Record, c *api.Change) {
 	was, is := sides[api.Instance](c)
 	switch {
 	case len(c.After) == 0:
-		s.add(r, "the guest was removed from %s", cmp.Or(was.Owner, "no host"))
+		s.add(r, "the VM was removed from %s", cmp.Or(was.Owner, "no node"))
 	case was.Migration != nil && is.Owner == was.Migration.To && is.Gen != was.Gen:
-		s.add(r, "migrated from %s to %s: what runs is the same guest", was.Owner, is.Owner)
+		s.add(r, "live-migrated from %s to %s", was.Owner, is.Owner)
 	case is.Owner != "" && is.Gen != was.Gen:
 		s.add(r, "placed on %s: %s", is.Owner, summaryOf(is.Decision))
 	case is.Owner == "" && was.Owner != "":
-		s.add(r, "taken from %s: %s", was.Owner, cmp.Or(is.Reason, "no reason was given"))
+		s.add(r, "unassigned from %s: %s", was.Owner, cmp.Or(is.Reason, "no reason was given"))
 	case is.Owner == "" && is.State == api.InstancePending:
-		s.add(r, "waits for a place: %s", summaryOf(is.Decision))
+		s.add(r, "waiting for placement: %s", summaryOf(is.Decision))
 	case is.Migration != nil && was.Migration == nil:
-		s.add(r, "began to migrate from %s to %s (task %s): %s", is.Owner, is.Migration.To, is.Migration.Task, summaryOf(is.Migration.Decision))
+		s.add(r, "started migrating from %s to %s (task %s): %s", is.Owner, is.Migration.To, is.Migration.Task, summaryOf(is.Migration.Decision))
 	case is.Migration == nil && was.Migration != nil && is.Owner == was.Owner:
-		s.add(r, "stays on %s: %s", is.Owner, cmp.Or(is.MigrationNote, "the migration to "+was.Migration.To+" was given up"))
+		s.add(r, "stays on %s: %s", is.Owner, cmp.Or(is.MigrationNote, "the migration to "+was.Migration.To+" was aborted"))
 	case is.State != was.State || is.Reason != was.Reason:
 		s.add(r, "%s reports %s%s", is.Owner, is.State, reasonText(is.Reason))
 	}
 	if is.Restarts > was.Restarts {
-		s.add(r, "%s started the guest again after it ended by itself (%d times so far)", is.Owner, is.Restarts)
+		s.add(r, "%s restarted the VM after it stopped unexpectedly (restarts so far: %d)", is.Owner, is.Restarts)
 	}
 	if is.AsAdopted && !was.AsAdopted {
-		s.add(r, "%s adopted it, and it runs as others started it until its next start: no live migration, no snapshots with memory", is.Owner)
+		s.add(r, "%s adopted the running domain; live migration and memory snapshots are unavailable until its next start", is.Owner)
 	}
 	if len(is.Drift) > 0 && !slices.Equal(was.Drift, is.Drift) {
-		s.add(r, "%s found a difference: %s", is.Owner, strings.Join(is.Drift, "; "))
+		s.add(r, "%s detected drift: %s", is.Owner, strings.Join(is.Drift, "; "))
 	}
 }
 
@@ -324,12 +324,12 @@ func (s *story) task(r *api.Record, c *api.Change) {
 	switch is.State {
 	case api.TaskPending:
 		if len(c.Before) == 0 {
-			s.add(r, "%s was asked for %s (task %s)", what, byText(r), is.Name)
+			s.add(r, "%s was requested %s (task %s)", what, byText(r), is.Name)
 			return
 		}
-		s.add(r, "%s will be tried again (task %s)%s", what, is.Name, errorText(is.Error))
+		s.add(r, "%s will be retried (task %s)%s", what, is.Name, errorText(is.Error))
 	case api.TaskRunning:
-		s.add(r, "%s began on %s (task %s, attempt %d)", what, cmp.Or(is.Node, "the leader"), is.Name, is.Attempt)
+		s.add(r, "%s started on %s (task %s, attempt %d)", what, cmp.Or(is.Node, "the leader"), is.Name, is.Attempt)
 	default:
 		s.add(r, "%s is %s (task %s)%s", what, is.State, is.Name, errorText(is.Error))
 	}
@@ -376,16 +376,16 @@ func (s *story) present(res resourceOf, key, id string, own []api.Record) (strin
 		return s.presentFlag(key), nil
 	case api.KindInstance:
 		i := fsm.Instances.Get(s.view, key)
-		return fmt.Sprintf("the guest of vm %s is %s%s%s", i.VM, i.State, onNode(i.Owner), reasonText(i.Reason)), i.Decision
+		return fmt.Sprintf("vm %s is %s%s%s", i.VM, i.State, onNode(i.Owner), reasonText(i.Reason)), i.Decision
 	case api.KindNode:
 		n := fsm.Nodes.Get(s.view, key)
-		return fmt.Sprintf("%s is %s at epoch %d%s", key, n.Lease, n.Epoch, nodeText(n)), nil
+		return fmt.Sprintf("%s is %s at epoch %d%s", key, either(n.Lost, "unreachable", n.Lease), n.Epoch, nodeText(n)), nil
 	case api.KindTask:
 		t := fsm.Tasks.Get(s.view, key)
 		return fmt.Sprintf("task %s (%s) is %s%s%s", key, t.Verb, t.State, onNode(t.Node), errorText(t.Error)) + s.waits(t), nil
 	}
 	head := res.head(s.view, key)
-	return fmt.Sprintf("%s %s is as it was written at index %d, %s", kind, key, head.Modified, head.ModifiedAt.Format(time.RFC3339)), nil
+	return fmt.Sprintf("%s %s was last changed at index %d, %s", kind, key, head.Modified, head.ModifiedAt.Format(time.RFC3339)), nil
 }
 
 func onNode(node string) string {
@@ -400,9 +400,9 @@ func nodeText(n *api.Node) string {
 	case n.Witness:
 		return ", a witness that runs no VMs"
 	case n.Unschedulable:
-		return ", takes no new VMs"
+		return ", cordoned"
 	case !n.Hypervisor.Healthy:
-		return ", its hypervisor is not healthy" + reasonText(n.Hypervisor.Reason)
+		return ", hypervisor unhealthy" + reasonText(n.Hypervisor.Reason)
 	}
 	return ""
 }
@@ -414,18 +414,19 @@ func (s *story) presentVM(key, id string) (string, *api.Decision) {
 		want = "off"
 	}
 	if i == nil {
-		return fmt.Sprintf("vm %s is to be %s; the cluster has not decided where it runs", key, want), nil
+		return fmt.Sprintf("vm %s is not placed on a node yet (desired: %s)", key, want), nil
 	}
 	if i.Owner == "" {
-		return fmt.Sprintf("vm %s is to be %s and has no host%s", key, want, reasonText(cmp.Or(i.Reason, summaryOf(i.Decision)))), i.Decision
+		return fmt.Sprintf("vm %s is not placed on a node (desired: %s)%s", key, want, reasonText(cmp.Or(i.Reason, summaryOf(i.Decision)))),
+			i.Decision
 	}
 	since := ""
 	if !i.StartedAt.IsZero() && i.State == api.InstanceRunning {
 		since = " since " + i.StartedAt.Format(time.RFC3339)
 	}
-	text := fmt.Sprintf("vm %s is to be %s and is %s on %s%s%s", key, want, i.State, i.Owner, since, reasonText(i.Reason))
+	text := fmt.Sprintf("vm %s: desired: %s, actual: %s on %s%s%s", key, want, i.State, i.Owner, since, reasonText(i.Reason))
 	if i.Migration != nil {
-		text += fmt.Sprintf("; it migrates to %s (task %s)", i.Migration.To, i.Migration.Task)
+		text += fmt.Sprintf("; migrating to %s (task %s)", i.Migration.To, i.Migration.Task)
 	}
 	return text + s.unheard(vm, i.Owner), i.Decision
 }
@@ -444,7 +445,7 @@ func (s *story) unheard(vm *api.VM, host string) string {
 	if at < 0 || !status.Members[at].Unreachable() {
 		return ""
 	}
-	text := fmt.Sprintf("; that is the last word of %s, of which nothing is heard (%s)", host, status.Members[at].Reason)
+	text := fmt.Sprintf("; this is the last report from %s, which is unreachable (%s)", host, status.Members[at].Reason)
 	key := api.Key(vm.Tenant, vm.Name)
 	fates, err := s.x.s.cfg.Fates(s.view, FateQuery{VM: key, Now: true})
 	at = slices.IndexFunc(fates, func(f api.Fate) bool { return f.VM == key })
@@ -452,7 +453,7 @@ func (s *story) unheard(vm *api.VM, host string) string {
 	case err != nil || at < 0:
 		return text
 	case fates[at].Survives:
-		return text + "; once that is given up the VM starts elsewhere"
+		return text + "; the VM restarts on another node once this one is declared lost"
 	}
-	return text + "; the VM does not start elsewhere: " + fates[at].Reason
+	return text + "; the VM will not restart on another node: " + fates[at].Reason
 }

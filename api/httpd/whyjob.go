@@ -17,13 +17,13 @@ func explained(view *fsm.View, row *api.JobRun, now time.Time) *api.JobRun {
 	switch {
 	case run.State == api.RunPending:
 		run.Reason = cmp.Or(fsm.RunObstacle(view, row, now),
-			fmt.Sprintf("waits for its turn; a tenant runs at most %d jobs at a time, by priority", api.JobRunsRunningMax))
+			fmt.Sprintf("queued by priority; a tenant runs at most %d jobs at a time", api.JobRunsRunningMax))
 	case run.State == api.RunRunning && run.Cancel:
-		run.Reason = "is being cancelled: " + run.Reason
+		run.Reason = "is being canceled: " + run.Reason
 	case run.State == api.RunRunning:
 		for t := range fsm.JobTargets.By(view, "active", api.Key(run.Tenant, run.Name)) {
 			if t.State == api.RunAssigned {
-				run.Reason = "waits for node " + t.Node + " to start the command"
+				run.Reason = "waiting for node " + t.Node + " to start the command"
 			} else if t.State == api.RunPending && t.Attempt > 1 {
 				run.Reason = fmt.Sprintf("%s: attempt %d starts at %s, after: %s", t.Label(), t.Attempt,
 					t.NotBefore.Format(time.RFC3339), t.Reason)

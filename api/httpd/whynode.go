@@ -47,15 +47,15 @@ func nodeLife(was, is *api.Node) (said []string) {
 	case is.Epoch != was.Epoch:
 		text := fmt.Sprintf("registered at %s (epoch %d)", is.Address, is.Epoch)
 		if is.Failover.Expiry > 0 && !is.Witness {
-			text += fmt.Sprintf(": it is given up after %s of silence", spanText(is.Failover.Expiry))
+			text += fmt.Sprintf(": it is declared lost after %s without contact", spanText(is.Failover.Expiry))
 		}
 		said = append(said, text)
 	case is.Lost && !was.Lost:
-		said = append(said, "was given up: nothing was heard of it")
+		said = append(said, "was declared lost: it is unreachable")
 	case is.Lease != was.Lease && is.Lease != api.NodeLive:
-		said = append(said, "has ended")
+		said = append(said, "went offline")
 	case was.Lost && !is.Lost:
-		said = append(said, "is known to be off")
+		said = append(said, "was confirmed powered off")
 	}
 	if is.Version != was.Version {
 		said = append(said, "runs version "+is.Version)
@@ -67,12 +67,12 @@ func nodeLife(was, is *api.Node) (said []string) {
 func nodeDuty(was, is *api.Node) (said []string) {
 	switch {
 	case is.Voter != was.Voter:
-		said = append(said, either(is.Voter, "votes", "votes no longer"))
+		said = append(said, either(is.Voter, "became a voter", "became a non-voter"))
 	case is.Voter && is.Unheard != was.Unheard:
-		said = append(said, either(is.Unheard, "is not heard by the leader", "is heard by the leader"))
+		said = append(said, either(is.Unheard, "is unreachable from the leader", "is reachable from the leader"))
 	}
 	if is.Unschedulable != was.Unschedulable || is.Maintenance != was.Maintenance {
-		said = append(said, either(is.Unschedulable, "takes no new VMs", "takes new VMs")+reasonText(is.Maintenance))
+		said = append(said, either(is.Unschedulable, "was cordoned", "was uncordoned")+reasonText(is.Maintenance))
 	}
 	return said
 }
@@ -89,17 +89,18 @@ func nodeMachine(was, is *api.Node) (said []string) {
 		said = append(said, "has a different hardware fingerprint")
 	}
 	if now, before := is.Hypervisor, was.Hypervisor; now.Healthy != before.Healthy || now.Reason != before.Reason {
-		said = append(said, either(now.Healthy, "has a hypervisor that works", "has a hypervisor that does not work")+reasonText(now.Reason))
+		said = append(said, either(now.Healthy, "has a healthy hypervisor", "has an unhealthy hypervisor")+reasonText(now.Reason))
 	}
 	if class := cmp.Or(is.HostClass, api.HostClassD); class != cmp.Or(was.HostClass, api.HostClassD) || is.HostClassText != was.HostClassText {
-		said = append(said, "is of host class "+class+reasonText(is.HostClassText))
+		said = append(said, "has fencing class "+class+reasonText(is.HostClassText))
 	}
 	if is.Network.Reason != was.Network.Reason {
-		said = append(said, either(is.Network.Reason == "", "has all that networks need", "lacks something for networks")+reasonText(is.Network.Reason))
+		said = append(said, either(is.Network.Reason == "", "meets the networking requirements", "does not meet the networking requirements")+
+			reasonText(is.Network.Reason))
 	}
 	for _, one := range is.Network.Problems {
 		if !slices.Contains(was.Network.Problems, one) {
-			said = append(said, "cannot offer the network "+one.Network+reasonText(one.Reason))
+			said = append(said, "cannot provide network "+one.Network+reasonText(one.Reason))
 		}
 	}
 	for _, pool := range is.Pools {
@@ -109,11 +110,12 @@ func nodeMachine(was, is *api.Node) (said []string) {
 			before = cmp.Or(was.Pools[at].Reason, was.Pools[at].Warning)
 		}
 		if now != before {
-			said = append(said, "has the pool "+pool.Pool+", which is "+cmp.Or(now, "well again"))
+			said = append(said, "reports pool "+pool.Pool+" as "+cmp.Or(now, "healthy again"))
 		}
 	}
 	if is.Board != was.Board && !is.Board.At.IsZero() {
-		said = append(said, "has a management board that "+either(is.Board.Reason == "", "says: the machine is "+is.Board.Power, "does not answer"+reasonText(is.Board.Reason)))
+		said = append(said, "has a BMC that "+either(is.Board.Reason == "", "reports power "+is.Board.Power,
+			"is unreachable"+reasonText(is.Board.Reason)))
 	}
 	return said
 }

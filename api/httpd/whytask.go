@@ -25,17 +25,17 @@ func (s *story) waits(t *api.Task) string {
 	n := fsm.Nodes.Get(s.view, node)
 	switch {
 	case object != nil:
-		return fmt.Sprintf("; it waits for task %s, which does the same to %s %s", object.Name, t.Kind, t.Object)
+		return fmt.Sprintf("; waiting for task %s, which runs the same operation on %s %s", object.Name, t.Kind, t.Object)
 	case !known:
-		return "; it waits until a node has the " + t.Kind
+		return "; waiting until a node has the " + t.Kind
 	case node != "" && (n == nil || n.Lease != api.NodeLive):
-		return fmt.Sprintf("; it waits until node %s is back", node)
+		return fmt.Sprintf("; waiting for node %s to come back online", node)
 	case t.NotBefore.After(s.view.Time()):
-		return "; it is tried again at " + t.NotBefore.Format(time.RFC3339)
+		return "; next retry at " + t.NotBefore.Format(time.RFC3339)
 	case busy[node] >= limit && node == "":
-		return fmt.Sprintf("; it waits for its turn: the leader carries out %d tasks, the limit is tasks_per_node = %d", busy[node], limit)
+		return fmt.Sprintf("; queued: the leader is running %d tasks, and the limit is tasks_per_node = %d", busy[node], limit)
 	case busy[node] >= limit:
-		return fmt.Sprintf("; it waits for its turn: node %s carries out %d tasks, the limit is tasks_per_node = %d", node, busy[node], limit)
+		return fmt.Sprintf("; queued: node %s is running %d tasks, and the limit is tasks_per_node = %d", node, busy[node], limit)
 	}
 	return ""
 }

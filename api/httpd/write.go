@@ -16,15 +16,15 @@ import (
 // object; the cluster variants are those of kinds without a tenant.
 type createInput struct {
 	WriteOptions
-	Tenant string `query:"tenant" maxLength:"63" doc:"of the object; default when left out"`
+	Tenant string `query:"tenant" maxLength:"63" doc:"tenant of the object; default: default"`
 }
 
 type putInput struct {
 	WriteOptions
 	Name        string `path:"name" maxLength:"63" doc:"name of the object"`
-	Tenant      string `query:"tenant" maxLength:"63" doc:"of the object; default when left out"`
-	IfMatch     string `header:"If-Match" maxLength:"32" doc:"ETag of the revision to be replaced; * for any in a DELETE"`
-	IfNoneMatch string `header:"If-None-Match" maxLength:"32" doc:"* to create, never replace"`
+	Tenant      string `query:"tenant" maxLength:"63" doc:"tenant of the object; default: default"`
+	IfMatch     string `header:"If-Match" maxLength:"32" doc:"ETag of the revision to replace or delete; DELETE accepts * for any"`
+	IfNoneMatch string `header:"If-None-Match" maxLength:"32" doc:"* to create the object only if it does not exist"`
 }
 
 type clusterCreateInput struct {
@@ -34,8 +34,8 @@ type clusterCreateInput struct {
 type clusterPutInput struct {
 	WriteOptions
 	Name        string `path:"name" maxLength:"63" doc:"name of the object"`
-	IfMatch     string `header:"If-Match" maxLength:"32" doc:"ETag of the revision to be replaced; * for any in a DELETE"`
-	IfNoneMatch string `header:"If-None-Match" maxLength:"32" doc:"* to create, never replace"`
+	IfMatch     string `header:"If-Match" maxLength:"32" doc:"ETag of the revision to replace or delete; DELETE accepts * for any"`
+	IfNoneMatch string `header:"If-None-Match" maxLength:"32" doc:"* to create the object only if it does not exist"`
 }
 
 // change plans the entries, or proposes the only one, and answers with what
@@ -105,7 +105,8 @@ func (x *exchange) propose(entry fsm.Entry) (fsm.Outcome, error) {
 		out, err = x.s.cfg.Cluster.Propose(ctx, entry)
 	}
 	if err != nil && api.CodeOf(err) == api.CodeInternal && ctx.Err() != nil {
-		return out, api.Errorf(api.CodeUnknown, "the change was sent and its outcome is not known").Do("repeat it with Idempotency-Key: %s", x.requestID)
+		return out, api.Errorf(api.CodeUnknown, "the change was submitted, but its outcome is unknown").
+			Do("retry with Idempotency-Key: %s", x.requestID)
 	}
 	return out, err
 }
@@ -163,7 +164,7 @@ func (x *exchange) planWith(more *api.Plan, entries ...fsm.Entry) error {
 	}
 	plan.Placements, plan.Notes = append(plan.Placements, more.Placements...), more.Notes
 	if x.barred != nil {
-		plan.Notes = append(plan.Notes, "You may not carry this out: "+api.AsError(x.barred).Error())
+		plan.Notes = append(plan.Notes, "You do not have permission to apply this plan: "+api.AsError(x.barred).Error())
 	}
 	plan.Effects = effects(x.s.cfg.Cluster.State().Read(), after, plan.Changes)
 	plan.Costs = x.plannedCosts(plan, x.s.cfg.Cluster.State().Read(), after)
@@ -184,16 +185,16 @@ func (x *exchange) planWith(more *api.Plan, entries ...fsm.Entry) error {
 func (x *exchange) settle(k api.Kind, name, tenant string, match func(*api.Meta) error) func(*api.Meta) error {
 	return func(m *api.Meta) error {
 		if name != "" && m.Name != "" && m.Name != name {
-			return api.Invalid("name", "is %q", bounded(m.Name)).Allow("%q as in the path, or leave it out", name)
+			return api.Invalid("name", "invalid value %q", bounded(m.Name)).Allow("%q as in the path, or omit it", name)
 		}
 		if name != "" {
 			m.Name = name
 		}
 		if !k.TenantScope && m.Tenant != "" {
-			return api.Invalid("tenant", "this kind belongs to no tenant").Allow("leave it out")
+			return api.Invalid("tenant", "this kind is not tenant-scoped").Allow("omit it")
 		}
 		if k.TenantScope && m.Tenant != "" && m.Tenant != tenant {
-			return api.Invalid("tenant", "is %q", bounded(m.Tenant)).Allow("%q as in the query, or leave it out", tenant)
+			return api.Invalid("tenant", "invalid value %q", bounded(m.Tenant)).Allow("%q as in the query, or omit it", tenant)
 		}
 		m.Tenant = tenant
 		// The kernel's own fields: what a client read and sends back is dropped.
@@ -210,7 +211,8 @@ func (x *exchange) create(res resourceOf, o WriteOptions) error {
 	var made *api.Meta
 	entry, key, err := x.putEntry(res, orEmpty(raw), x.settle(res.kind(), "", x.tenant, func(m *api.Meta) error {
 		if made = m; m.Modified != 0 {
-			return api.Invalid("modified", "is %d", m.Modified).Allow("nothing: POST creates").Do("use PUT to change an object")
+			return api.Invalid("modified", "invalid value %d", m.Modified).Allow("no revision, because POST creates an object").
+				Do("use PUT to change an object")
 		}
 		return nil
 	}))
@@ -326,7 +328,7 @@ func (x *exchange) put(res resourceOf, in *putInput) error {
 }
 
 func revisionMissing(k api.Kind, key string, head *api.Meta) error {
-	return withStatus(http.StatusPreconditionRequired, api.Errorf(api.CodeConflict, "exists; the revision to be changed is missing").
+	return withStatus(http.StatusPreconditionRequired, api.Errorf(api.CodeConflict, "already exists; an update requires its current revision").
 		On(k.Name, key).Allow("If-Match: %s", etag(head.Modified)).Do("read it, then send If-Match with its ETag"))
 }
 
@@ -334,7 +336,7 @@ func revisionMissing(k api.Kind, key string, head *api.Meta) error {
 func (x *exchange) wanted(in *putInput, m *api.Meta) (uint64, error) {
 	if in.IfNoneMatch != "" {
 		if in.IfNoneMatch != "*" || in.IfMatch != "" || m.Modified != 0 {
-			return 0, api.Invalid("If-None-Match", "does not go with this").Allow("* alone, to create")
+			return 0, api.Invalid("If-None-Match", "is invalid for this request").Allow("* without a revision, to create the object")
 		}
 		return 0, nil
 	}
@@ -346,7 +348,7 @@ func (x *exchange) wanted(in *putInput, m *api.Meta) (uint64, error) {
 		return 0, err
 	}
 	if any || m.Modified != 0 && m.Modified != revision {
-		return 0, api.Invalid("If-Match", "does not agree with the body").Allow("one revision, in the header or as modified")
+		return 0, api.Invalid("If-Match", "does not match the body").Allow("one revision, in the header or as modified")
 	}
 	return revision, nil
 }

@@ -54,7 +54,7 @@ func Check(o api.Object, c Cluster) error {
 	case 1:
 		return list[0]
 	}
-	return &api.Error{Code: api.CodeInvalid, Message: fmt.Sprintf("%d fields are wrong", len(list)), Details: list}
+	return &api.Error{Code: api.CodeInvalid, Message: fmt.Sprintf("%d fields are invalid", len(list)), Details: list}
 }
 
 // finding is a problem and the value that has it. The value holds no list index, because items move.

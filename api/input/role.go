@@ -18,8 +18,8 @@ func (f *findings) rule(at string, r *api.RoleRule, c Cluster) {
 		f.add(checkRuleName(at+"names", name, r, c), "name", effect, name)
 	}
 	if len(r.Names) > 0 && !slices.ContainsFunc(r.Verbs, func(verb string) bool { return verb != "list" }) {
-		f.add(api.Invalid(at+"names", "never match the verb list, which is about no single object").
-			Do("use the verb read: lists leave out what may not be read"), "list", effect, r.Names)
+		f.add(api.Invalid(at+"names", "never match the verb list, which does not apply to individual objects").
+			Do("use the verb read: lists omit the objects that the caller may not read"), "list", effect, r.Names)
 	}
 	if !r.NotBefore.IsZero() && !r.NotAfter.IsZero() && r.NotAfter.Before(r.NotBefore) {
 		f.add(api.Invalid(at+"not_after", "is earlier than not_before, so the rule never applies"),
@@ -48,12 +48,12 @@ func checkRuleName(field, pattern string, r *api.RoleRule, c Cluster) *api.Error
 		(r.Effect != "deny" || c.HasSecretStore(store) || slices.Contains(r.Names, dotted)):
 		return nil
 	case slashed:
-		return api.Invalid(field, "%q matches no secret of the cluster, nor of a secret store that exists", pattern).
+		return api.Invalid(field, "%q matches no secret in the cluster or in an existing external secret store", pattern).
 			Do("in rules, write the names of secrets with dots and without the tenant: %s", strings.ToLower(dotted))
 	case stem != strings.ToLower(stem):
-		return never.Allow("names in lower case").Do("write %s", strings.ToLower(pattern))
+		return never.Allow("lowercase names").Do("write %s", strings.ToLower(pattern))
 	case strings.ContainsAny(stem, "_#") || stem[0] == '-' || stem[0] == '.' || !slices.ContainsFunc(r.Kinds, hasDottedNames):
-		return never.Allow("a name of a-z, 0-9 and '-', or the start of one followed by *")
+		return never.Allow("a name of a-z, 0-9 and '-', or a prefix followed by *")
 	}
 	return nil
 }

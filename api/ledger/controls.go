@@ -67,7 +67,7 @@ func (t tags) digest(clusterID, nodeID string, end *api.Checkpoint) []byte {
 func (t tags) sign(s *Signer, end *api.Checkpoint) ([]byte, error) {
 	signature, err := s.Key.Sign(rand.Reader, t.digest(s.ClusterID, s.NodeID, end), crypto.SHA256)
 	if err != nil {
-		return nil, fmt.Errorf("sign the controls: %w", err)
+		return nil, fmt.Errorf("sign the control tags: %w", err)
 	}
 	return signature, nil
 }

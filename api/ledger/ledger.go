@@ -72,7 +72,7 @@ func (s *Signer) Sign(index uint64, hash api.Hash, now time.Time) (api.Checkpoin
 	sum := sha256.Sum256(c.Message(s.ClusterID, s.NodeID))
 	var err error
 	if c.Signature, err = s.Key.Sign(rand.Reader, sum[:], crypto.SHA256); err != nil {
-		return c, fmt.Errorf("sign the journal: %w", err)
+		return c, fmt.Errorf("sign the audit log: %w", err)
 	}
 	return c, nil
 }
@@ -150,7 +150,7 @@ func (w *Writer) Close(now time.Time) error {
 func splitRecord(line []byte) (index uint64, hash api.Hash, canonical []byte, err error) {
 	const prefix = `{"index":`
 	if !bytes.HasPrefix(line, []byte(prefix)) || len(line) < len(prefix)+len(hashTail) {
-		return 0, hash, nil, errors.New("is no record")
+		return 0, hash, nil, errors.New("is not a record")
 	}
 	for _, c := range line[len(prefix):] {
 		if c == ',' {

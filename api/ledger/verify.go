@@ -66,7 +66,7 @@ func (v *Verifier) Verify(ctx context.Context, r io.Reader) error {
 	for line := 1; ; line++ {
 		text, err := readLine(in, &buffer)
 		if errors.Is(err, io.EOF) {
-			return broken(line, 0, "is missing: the file was cut off after index %d", v.report.Last)
+			return broken(line, 0, "is missing: the file is truncated after index %d", v.report.Last)
 		}
 		if err != nil {
 			return broken(line, 0, "cannot be read: %v", err)
@@ -83,7 +83,7 @@ func (v *Verifier) Verify(ctx context.Context, r io.Reader) error {
 				return err
 			}
 			if _, err := in.ReadByte(); !errors.Is(err, io.EOF) {
-				return broken(line+1, 0, "comes after the end")
+				return broken(line+1, 0, "follows the end marker")
 			}
 			v.report.Files++
 			return nil
@@ -133,21 +133,21 @@ func readLine(in *bufio.Reader, buffer *[]byte) ([]byte, error) {
 func (v *Verifier) begin(text []byte) error {
 	var h Header
 	if err := json.Unmarshal(text, &h); err != nil || h.Format == 0 {
-		return broken(1, 0, "is not the beginning of a journal")
+		return broken(1, 0, "is not an audit log header")
 	}
 	if h.Format < 0 || h.Format > format {
-		return broken(1, 0, "is of format %d, which this program does not know", h.Format)
+		return broken(1, 0, "has format %d, which this version does not support", h.Format)
 	}
 	v.format, v.tags = h.Format, newTags()
 	ca, err := x509.ParseCertificate(h.CA)
 	if err != nil {
-		return broken(1, 0, "holds no certificate of a CA")
+		return broken(1, 0, "contains no CA certificate")
 	}
 	if v.ca == nil {
 		v.ca = ca
 	}
 	if !ca.Equal(v.ca) && (!bytes.Equal(ca.RawSubjectPublicKeyInfo, v.ca.RawSubjectPublicKeyInfo) || ca.CheckSignatureFrom(v.ca) != nil) {
-		return broken(1, 0, "names another CA than the one that signatures are judged by")
+		return broken(1, 0, "names a different CA than the one used for verification")
 	}
 	if ca.NotAfter.After(v.ca.NotAfter) { // the same one, whose certificate was renewed
 		v.ca = ca
@@ -158,10 +158,12 @@ func (v *Verifier) begin(text []byte) error {
 		return nil
 	}
 	if h.ClusterID != v.report.ClusterID {
-		return broken(1, 0, "is of cluster %s, the file before of %s", api.CleanText(h.ClusterID, api.NameLengthMax), v.report.ClusterID)
+		return broken(1, 0, "belongs to cluster %s, but the previous file belongs to %s", api.CleanText(h.ClusterID, api.NameLengthMax),
+			v.report.ClusterID)
 	}
 	if h.After != v.report.Last || h.AfterHash != v.report.Head {
-		return broken(1, 0, "continues from index %d, the file before ends at index %d: records in between are missing, or the order of the files is another one", h.After, v.report.Last)
+		return broken(1, 0, "continues from index %d, but the previous file ends at index %d: records are missing, or the files are out of order",
+			h.After, v.report.Last)
 	}
 	return nil
 }
@@ -176,10 +178,10 @@ func (v *Verifier) record(line int, text []byte) error {
 		return broken(line, 0, "%v", err)
 	}
 	if index <= v.report.Last {
-		return broken(line, index, "comes after the one at index %d", v.report.Last)
+		return broken(line, index, "is out of order: it follows index %d", v.report.Last)
 	}
 	if api.ChainHash(v.report.Head, canonical) != hash {
-		return broken(line, index, "does not follow from the one before it: one of them was altered, or records in between are missing")
+		return broken(line, index, "breaks the hash chain: it or the previous record was altered, or records between them are missing")
 	}
 	v.report.Last, v.report.Head = index, hash
 	v.report.Records++
@@ -201,7 +203,7 @@ func (v *Verifier) record(line int, text []byte) error {
 			return broken(line, index, "cannot be read: %v", err)
 		}
 		if _, _, err := v.checkpoint(&c); err != nil {
-			return broken(line, index, "holds a checkpoint that %v", err)
+			return broken(line, index, "contains a checkpoint that %v", err)
 		}
 	}
 	return nil
@@ -226,9 +228,9 @@ func (v *Verifier) checkpoint(c *api.Checkpoint) (node string, key *ecdsa.Public
 	hash, known := v.hashes[c.Index]
 	switch {
 	case known && hash != c.Hash:
-		return "", nil, fmt.Errorf("names another hash for index %d than what stands there", c.Index)
+		return "", nil, fmt.Errorf("does not match the hash of the record at index %d", c.Index)
 	case !known && c.Index > v.report.After && len(v.recent) > 0 && c.Index > v.recent[0]:
-		return "", nil, fmt.Errorf("covers index %d, where no record is", c.Index)
+		return "", nil, fmt.Errorf("covers index %d, which has no record", c.Index)
 	}
 	v.report.Checkpoints++
 	v.signed[node] = max(v.signed[node], c.Index)
@@ -239,12 +241,13 @@ func (v *Verifier) checkpoint(c *api.Checkpoint) (node string, key *ecdsa.Public
 func (v *Verifier) signer(c *api.Checkpoint) (string, *ecdsa.PublicKey, error) {
 	cert, err := x509.ParseCertificate(c.Certificate)
 	if err != nil {
-		return "", nil, errors.New("has no certificate that can be read")
+		return "", nil, errors.New("has no readable certificate")
 	}
 	pool := x509.NewCertPool()
 	pool.AddCert(v.ca)
 	if _, err := cert.Verify(x509.VerifyOptions{Roots: pool, CurrentTime: c.Time, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}); err != nil {
-		return "", nil, fmt.Errorf("is signed with a certificate that the CA did not issue, or not for %s", c.Time.UTC().Format(time.RFC3339))
+		return "", nil, fmt.Errorf("is signed with a certificate that the CA did not issue, or that was not valid at %s", c.Time.UTC().
+			Format(time.RFC3339))
 	}
 	if len(cert.URIs) != 1 || cert.URIs[0].Scheme != "debvisor" || cert.URIs[0].Host != v.report.ClusterID || cert.IsCA {
 		return "", nil, errors.New("is not signed by a node of this cluster")
@@ -256,7 +259,7 @@ func (v *Verifier) signer(c *api.Checkpoint) (string, *ecdsa.PublicKey, error) {
 	}
 	sum := sha256.Sum256(c.Message(v.report.ClusterID, id))
 	if !ecdsa.VerifyASN1(key, sum[:], c.Signature) {
-		return "", nil, errors.New("has a signature that does not fit")
+		return "", nil, errors.New("has an invalid signature")
 	}
 	return id, key, nil
 }
@@ -264,18 +267,19 @@ func (v *Verifier) signer(c *api.Checkpoint) (string, *ecdsa.PublicKey, error) {
 func (v *Verifier) end(line int, text []byte, records uint64) error {
 	var e endLine
 	if err := json.Unmarshal(text, &e); err != nil || e.End == nil {
-		return broken(line, 0, "is no end of a journal")
+		return broken(line, 0, "is not a valid end marker")
 	}
 	c := &e.End.Checkpoint
 	if e.End.Records != records || c.Index != v.report.Last || c.Hash != v.report.Head {
-		return broken(line, 0, "tells of %d records up to index %d, and here are %d up to index %d: records were cut off", e.End.Records, c.Index, records, v.report.Last)
+		return broken(line, 0, "declares %d records up to index %d, but the file has %d up to index %d: records are missing", e.End.Records,
+			c.Index, records, v.report.Last)
 	}
 	node, key, err := v.checkpoint(c)
 	if err != nil {
-		return broken(line, 0, "is an end that %v", err)
+		return broken(line, 0, "is an end marker that %v", err)
 	}
 	if v.format >= formatControls && !v.tags.signed(v.report.ClusterID, node, key, e.End) {
-		return broken(line, 0, "has a signature for other controls than stand with the records: some were altered, added or left out")
+		return broken(line, 0, "has a signature that does not match the records' control tags: tags were altered, added or removed")
 	}
 	return nil
 }

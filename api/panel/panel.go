@@ -124,13 +124,13 @@ func (p *Panel) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.Set("Permissions-Policy", "camera=(), geolocation=(), microphone=(), payment=(), usb=()")
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
 		h.Set("Allow", "GET, HEAD")
-		http.Error(w, "the panel is only read; the API is at /v1", http.StatusMethodNotAllowed)
+		http.Error(w, "the panel supports only GET and HEAD; the API is at /v1", http.StatusMethodNotAllowed)
 		return
 	}
 	f := p.files[r.URL.Path]
 	if f == nil && strings.HasPrefix(r.URL.Path, "/"+assets) {
 		h.Set("Cache-Control", "no-store") // a node with another version may have it
-		http.Error(w, "this version of the panel has no such file", http.StatusNotFound)
+		http.Error(w, "file not found in this version of the panel", http.StatusNotFound)
 		return
 	}
 	if page := p.files["/"+index]; f == nil || f == page {
@@ -156,7 +156,7 @@ func (f *file) serve(w http.ResponseWriter, r *http.Request) {
 	} else {
 		var err error
 		if content, err = unpack(f.packed); err != nil {
-			http.Error(w, "this file of the panel cannot be read", http.StatusInternalServerError)
+			http.Error(w, "cannot read this panel file", http.StatusInternalServerError)
 			return
 		}
 	}

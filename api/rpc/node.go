@@ -370,7 +370,7 @@ func unary(name string, request func() any, handle func(ctx context.Context, imp
 		Handler: func(impl any, ctx context.Context, decode func(any) error, _ grpc.UnaryServerInterceptor) (any, error) {
 			in := request()
 			if err := decode(in); err != nil {
-				return nil, encodeError(api.Errorf(api.CodeInvalid, "the request is not readable"))
+				return nil, encodeError(api.Errorf(api.CodeInvalid, "cannot decode the request"))
 			}
 			out, err := handle(ctx, impl, in)
 			if err != nil {

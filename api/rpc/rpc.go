@@ -139,7 +139,7 @@ func (accepted) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInfo, 
 }
 
 func (accepted) ClientHandshake(context.Context, string, net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	return nil, nil, errors.New("accepted connections are a server's")
+	return nil, nil, errors.New("accepted connections support only the server handshake")
 }
 
 func (accepted) Info() credentials.ProtocolInfo {
@@ -220,7 +220,7 @@ func decodeError(method string, err error) error {
 			return &Unsent{api.Errorf(api.CodeUnknown, "call %s: %s", method, s.Message())}
 		}
 	case codes.Unimplemented:
-		return api.Errorf(api.CodeUnavailable, "the other node does not know the call %s", method).Do("upgrade that node")
+		return api.Errorf(api.CodeUnavailable, "the other node does not support the call %s", method).Do("upgrade that node")
 	}
 	return api.Errorf(api.CodeUnknown, "call %s: %s", method, s.Message())
 }

@@ -18,8 +18,8 @@ func ParseCloudInit(file File) (*api.CloudInit, error) {
 	p := &parser{scope: newScope()}
 	p.scope.problems = &p.problems
 	if text, err := api.DecodeText(file.Data); err == nil && api.UserDataFormat(string(text)) != "" && !hasCloudInitBlock.Match(text) {
-		_ = p.problems.addf(hcl.Range{Filename: file.Name, Start: hcl.InitialPos}, "is a document of cloud-init itself").
-			Allow("a block cloud_init { ... }, as in the file of a vm").Do("pass it with --user-data")
+		_ = p.problems.addf(hcl.Range{Filename: file.Name, Start: hcl.InitialPos}, "is cloud-init user-data, not HCL").
+			Allow("a cloud_init { ... } block, as in a vm block").Do("pass it with --user-data")
 		return nil, p.problems.err()
 	}
 	var vm api.VM
@@ -31,7 +31,7 @@ func ParseCloudInit(file File) (*api.CloudInit, error) {
 		switch {
 		case d.failed:
 		case len(body.Blocks) == 0:
-			p.problems.addf(body.SrcRange, "holds no block %s", name)
+			p.problems.addf(body.SrcRange, "contains no %s block", name)
 		default:
 			d.into(t, &vm, body.Blocks[0])
 		}

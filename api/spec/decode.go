@@ -36,7 +36,7 @@ var meta = []string{"for_each", "name"}
 // expand makes the objects of a block: one, or one an element of its for_each.
 func (p *parser) expand(b *hclsyntax.Block) {
 	if len(b.Labels) != 1 {
-		p.problems.addf(b.TypeRange, "%s needs one name, as %s \"web\"", b.Type, b.Type)
+		p.problems.addf(b.TypeRange, `%s needs exactly one name, e.g. %s "web"`, b.Type, b.Type)
 		return
 	}
 	list := []*each{nil}
@@ -75,7 +75,7 @@ func elementsOf(v cty.Value) ([]*each, error) {
 		return nil, nil // the mistake is reported where it was made
 	}
 	if v.IsNull() || !v.CanIterateElements() {
-		return nil, errors.New("must be a map, or a list of texts")
+		return nil, errors.New("must be a map or a list of strings")
 	}
 	var out []*each
 	keyed := v.Type().IsMapType() || v.Type().IsObjectType()
@@ -90,10 +90,10 @@ func elementsOf(v cty.Value) ([]*each, error) {
 		}
 		name, err := decodeText(key)
 		if err != nil {
-			return nil, fmt.Errorf("an element of the list is no text; give a map to make objects from richer values")
+			return nil, fmt.Errorf("a list element is not a string; use a map for complex values")
 		}
 		if seen[name] {
-			return nil, fmt.Errorf("%q is twice in the list", name)
+			return nil, fmt.Errorf("%q appears twice in the list", name)
 		}
 		seen[name] = true
 		out = append(out, &each{key: name, value: value})
@@ -163,7 +163,8 @@ func (p *parser) mark(head *api.Meta, at hcl.Range) bool {
 		return true
 	}
 	if have, ok := head.Labels[ManagedLabel]; ok && have != p.set {
-		p.problems.addf(at, "the label %q is %q, and the set is %q", ManagedLabel, have, p.set).Do("leave the label out, or write set = %q", clean(have))
+		p.problems.addf(at, "the label %q is %q, but the set is %q", ManagedLabel, have, p.set).
+			Do("remove the label, or write set = %q", clean(have))
 		return false
 	}
 	if head.Labels == nil {
@@ -258,7 +259,7 @@ func (d *decoder) block(b *hclsyntax.Block, as *block, path string, t tree) {
 	} else {
 		if t[as.field] != nil {
 			d.failed = true
-			d.problems.addf(b.TypeRange, "a second block %q; first at %s", b.Type, position(d.ranges[at]))
+			d.problems.addf(b.TypeRange, "duplicate block %q; first at %s", b.Type, position(d.ranges[at]))
 			return
 		}
 		t[as.field] = inner
@@ -267,10 +268,10 @@ func (d *decoder) block(b *hclsyntax.Block, as *block, path string, t tree) {
 	switch {
 	case as.label == "" && len(b.Labels) > 0:
 		d.failed = true
-		d.problems.addf(b.LabelRanges[0], "the block %q has no name", b.Type)
+		d.problems.addf(b.LabelRanges[0], "the block %q does not take a name", b.Type)
 	case as.label != "" && len(b.Labels) != 1:
 		d.failed = true
-		d.problems.addf(b.TypeRange, "%s needs one %s, as %s %q", b.Type, as.label, b.Type, "root")
+		d.problems.addf(b.TypeRange, "%s needs exactly one %s, e.g. %s %q", b.Type, as.label, b.Type, "root")
 	case as.label != "":
 		inner[as.label] = b.Labels[0]
 		d.ranges[at+"."+as.label] = b.LabelRanges[0]
@@ -359,7 +360,7 @@ func (s shape) decode(v cty.Value) (any, error) {
 func decodeText(v cty.Value) (string, error) {
 	out, err := convert.Convert(v, cty.String)
 	if err != nil || out.IsNull() || !out.IsKnown() {
-		return "", errors.New("must be a text")
+		return "", errors.New("must be a string")
 	}
 	return out.AsString(), nil
 }
@@ -395,7 +396,7 @@ func decodeSize(v cty.Value) (any, error) {
 	if v.Type() != cty.String {
 		n, err := decodeInteger(v)
 		if err != nil {
-			return nil, fmt.Errorf("%w of bytes, or a text as \"512MiB\"", err)
+			return nil, fmt.Errorf(`%w of bytes, or a string such as "512MiB"`, err)
 		}
 		return n, nil
 	}
@@ -419,7 +420,7 @@ func decodeDuration(v cty.Value) (any, error) {
 	}
 	d, err := time.ParseDuration(s)
 	if err != nil {
-		return nil, fmt.Errorf("is %q; it must be a time span as \"36h\" or \"7d\"", s)
+		return nil, fmt.Errorf(`invalid value %q; must be a duration such as "36h" or "7d"`, s)
 	}
 	return int64(d), nil
 }
@@ -427,7 +428,7 @@ func decodeDuration(v cty.Value) (any, error) {
 func decodeLabels(v cty.Value) (any, error) {
 	out, err := convert.Convert(v, cty.Map(cty.String))
 	if err != nil {
-		return nil, errors.New("must be a map of texts, as { app = \"web\" }")
+		return nil, errors.New(`must be a map of strings, e.g. { app = "web" }`)
 	}
 	m := tree{}
 	for k, e := range out.AsValueMap() {
@@ -468,12 +469,12 @@ func decodeIntegers(v cty.Value) (any, error) {
 func decodeTexts(v cty.Value) (any, error) {
 	out, err := convert.Convert(v, cty.List(cty.String))
 	if err != nil {
-		return nil, errors.New("must be a list of texts, as [\"a\", \"b\"]")
+		return nil, errors.New(`must be a list of strings, e.g. ["a", "b"]`)
 	}
 	var list []any
 	for _, e := range out.AsValueSlice() {
 		if e.IsNull() {
-			return nil, errors.New("has an element without a value")
+			return nil, errors.New("has a null element")
 		}
 		list = append(list, e.AsString())
 	}
@@ -484,7 +485,7 @@ func decodeTexts(v cty.Value) (any, error) {
 }
 
 func decodeArgvs(v cty.Value) (any, error) {
-	wrong := errors.New("must be a list of commands, each a list of texts, as [[\"systemctl\", \"restart\", \"nginx\"]]")
+	wrong := errors.New(`must be a list of commands, each a list of strings, e.g. [["systemctl", "restart", "nginx"]]`)
 	if t := v.Type(); !t.IsTupleType() && !t.IsListType() && !t.IsSetType() {
 		return nil, wrong
 	}

@@ -21,7 +21,7 @@ import (
 func Format(kind string, o api.Object) ([]byte, error) {
 	schema := kindBlocks[kind]
 	if schema == nil {
-		return nil, api.Errorf(api.CodeInvalid, "%s objects are not written as HCL", kind)
+		return nil, api.Errorf(api.CodeInvalid, "%s objects cannot be rendered as HCL", kind)
 	}
 	t := treeOf(o)
 	head := o.Head()

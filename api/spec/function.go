@@ -48,13 +48,13 @@ func Functions() []string { return slices.Sorted(maps.Keys(functions)) }
 var wideVerb = regexp.MustCompile(`%[-+ #0]*(\d{3}|\*|\d*\.(\d{3}|\*))|%\[`)
 
 var safeFormat = function.New(&function.Spec{
-	Description: "format(text, values...) fills in values as fmt does",
+	Description: "format(text, values...) formats values like printf",
 	Params:      []function.Parameter{{Name: "format", Type: cty.String}},
 	VarParam:    &function.Parameter{Name: "args", Type: cty.DynamicPseudoType, AllowNull: true},
 	Type:        function.StaticReturnType(cty.String),
 	Impl: func(args []cty.Value, _ cty.Type) (cty.Value, error) {
 		if bad := wideVerb.FindString(args[0].AsString()); bad != "" {
-			return cty.NilVal, function.NewArgErrorf(0, "%q: a width or precision has at most two digits", bad)
+			return cty.NilVal, function.NewArgErrorf(0, "%q: a width or precision may have at most two digits", bad)
 		}
 		if formatsHugeNumber(args[0].AsString(), args[1:]) {
 			return cty.NilVal, errors.New(hugeNumber)
@@ -64,17 +64,17 @@ var safeFormat = function.New(&function.Spec{
 })
 
 var cidrHost = function.New(&function.Spec{
-	Description: "cidrhost(prefix, n) is address n of a network",
+	Description: "cidrhost(prefix, n) returns address number n of a network",
 	Params:      []function.Parameter{{Name: "prefix", Type: cty.String}, {Name: "n", Type: cty.Number}},
 	Type:        function.StaticReturnType(cty.String),
 	Impl: func(args []cty.Value, _ cty.Type) (cty.Value, error) {
 		prefix, err := netip.ParsePrefix(args[0].AsString())
 		if err != nil {
-			return cty.NilVal, function.NewArgErrorf(0, "%q is not a network, as 10.0.0.0/24", args[0].AsString())
+			return cty.NilVal, function.NewArgErrorf(0, "%q is not a network in CIDR notation, e.g. 10.0.0.0/24", args[0].AsString())
 		}
 		n, whole := args[1].AsBigFloat().Int64()
 		if whole != 0 || n < 0 {
-			return cty.NilVal, function.NewArgErrorf(1, "must be a whole number from 0 on")
+			return cty.NilVal, function.NewArgErrorf(1, "must be a whole number of at least 0")
 		}
 		address, err := hostAddress(prefix, uint64(n))
 		if err != nil {

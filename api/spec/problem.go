@@ -89,7 +89,7 @@ func (p *problems) addf(at hcl.Range, format string, args ...any) *api.Error {
 
 func (p *problems) limit(at Position, format string, args ...any) {
 	p.tooMuch = true
-	p.add(at, api.Errorf(api.CodeLimit, format, args...).Do("split the files, or declare less"))
+	p.add(at, api.Errorf(api.CodeLimit, format, args...).Do("split the files, or declare fewer objects"))
 }
 
 // diagnostics takes over what the HCL library found. It reports whether there

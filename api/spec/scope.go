@@ -59,7 +59,7 @@ func (s *scope) setVariables(blocks []*hclsyntax.Block, given map[string]string)
 	at := map[string]hcl.Range{}
 	for _, b := range blocks {
 		if len(b.Labels) != 1 {
-			s.problems.addf(b.TypeRange, `a variable needs one name, as variable "size"`)
+			s.problems.addf(b.TypeRange, `a variable needs exactly one name, e.g. variable "size"`)
 			continue
 		}
 		name := b.Labels[0]
@@ -86,7 +86,7 @@ func (s *scope) variable(b *hclsyntax.Block, given map[string]string) (cty.Value
 	known := []string{"type", "default", "description"}
 	bad := false
 	for _, inner := range b.Body.Blocks {
-		s.problems.addf(inner.TypeRange, "a variable holds no blocks")
+		s.problems.addf(inner.TypeRange, "a variable cannot contain blocks")
 		bad = true
 	}
 	for _, a := range ordered(b.Body.Attributes) {
@@ -110,7 +110,7 @@ func (s *scope) variable(b *hclsyntax.Block, given map[string]string) (cty.Value
 	if raw, ok := given[name]; ok {
 		v, err := fromText(raw, want)
 		if err != nil {
-			s.problems.addf(at, "the value given for variable %q is wrong: %s", name, clean(err.Error()))
+			s.problems.addf(at, "invalid value for variable %q: %s", name, clean(err.Error()))
 			return cty.NilVal, false
 		}
 		value = v
@@ -121,7 +121,7 @@ func (s *scope) variable(b *hclsyntax.Block, given map[string]string) (cty.Value
 		}
 		value, at = v, a.Expr.Range()
 	} else {
-		s.problems.addf(at, "variable %q has no default and was given no value", name).Do("give it one, as --var %s=VALUE", clean(name))
+		s.problems.addf(at, "variable %q has no default and was given no value", name).Do("set it with --var %s=VALUE", clean(name))
 		return cty.NilVal, false
 	}
 	// A set writes out its numbers to compare them.
@@ -183,7 +183,7 @@ func (s *scope) local(name string) cty.Value {
 		return l.value
 	case underway:
 		circle := append(slices.Clone(s.path[slices.Index(s.path, name):]), name)
-		s.problems.addf(l.attr.NameRange, "locals refer to one another in a circle: local.%s", strings.Join(circle, " -> local."))
+		s.problems.addf(l.attr.NameRange, "locals form a cycle: local.%s", strings.Join(circle, " -> local."))
 		return cty.DynamicVal
 	}
 	l.state, l.value = underway, cty.DynamicVal
@@ -210,7 +210,7 @@ func (s *scope) eval(e hclsyntax.Expression, of *each) (cty.Value, bool) {
 		}
 		name, ok := second(t)
 		if !ok {
-			s.problems.addf(t.SourceRange(), "%s must be followed by a name, as %s.size", root, root)
+			s.problems.addf(t.SourceRange(), "%s must be followed by a name, e.g. %s.size", root, root)
 			return cty.NilVal, false
 		}
 		if !s.reference(t, root, name, vars, locals) {
@@ -241,14 +241,14 @@ func (s *scope) reference(t hcl.Traversal, root, name string, vars, locals map[s
 	if root == "var" {
 		v, ok := s.vars[name]
 		if !ok {
-			suggest(s.problems.addf(t.SourceRange(), "there is no variable %q", name), name, slices.Sorted(maps.Keys(s.vars)))
+			suggest(s.problems.addf(t.SourceRange(), "unknown variable %q", name), name, slices.Sorted(maps.Keys(s.vars)))
 			return false
 		}
 		vars[name] = v
 		return true
 	}
 	if s.locals[name] == nil {
-		suggest(s.problems.addf(t.SourceRange(), "there is no local %q", name), name, slices.Sorted(maps.Keys(s.locals)))
+		suggest(s.problems.addf(t.SourceRange(), "unknown local %q", name), name, slices.Sorted(maps.Keys(s.locals)))
 		return false
 	}
 	locals[name] = s.local(name)

@@ -21,19 +21,19 @@ type secretName struct{ name string }
 var secretType = cty.Capsule("secret", reflect.TypeFor[secretName]())
 
 var secretFunc = function.New(&function.Spec{
-	Description: "secret(name) refers to a secret, whose value only the VM's node gets",
+	Description: "secret(name) refers to a secret; only the VM's node receives its value",
 	Params:      []function.Parameter{{Name: "name", Type: cty.String}},
 	Type:        function.StaticReturnType(secretType),
 	Impl: func(args []cty.Value, _ cty.Type) (cty.Value, error) {
 		name := api.SecretName(args[0].AsString())
 		if strings.Contains(name, "#") {
 			if _, err := api.ParseStoredSecret("name", name); err != nil {
-				return cty.NilVal, function.NewArgErrorf(0, "%q is no place in a store of secrets: %s", name, err.Allowed)
+				return cty.NilVal, function.NewArgErrorf(0, "%q is not a valid path in an external secret store: %s", name, err.Allowed)
 			}
 			return cty.CapsuleVal(secretType, &secretName{name}), nil
 		}
 		if err := api.CheckSecretName("name", name); err != nil {
-			return cty.NilVal, function.NewArgErrorf(0, "%q is no name of a secret: %s", args[0].AsString(), err.Allowed)
+			return cty.NilVal, function.NewArgErrorf(0, "%q is not a valid secret name: %s", args[0].AsString(), err.Allowed)
 		}
 		return cty.CapsuleVal(secretType, &secretName{name}), nil
 	},

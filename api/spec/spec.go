@@ -92,7 +92,7 @@ func parse(files []File, o Options, stop <-chan struct{}) (*Set, error) {
 	p := &parser{options: o, scope: newScope(), set: o.Set, seen: map[string]Position{}}
 	p.scope.meter.stop = stop
 	if len(files) > FilesMax {
-		p.problems.limit(Position{File: files[FilesMax].Name}, "%d files are too many (FilesMax: %d)", len(files), FilesMax)
+		p.problems.limit(Position{File: files[FilesMax].Name}, "too many files: %d (FilesMax: %d)", len(files), FilesMax)
 		return nil, p.problems.err()
 	}
 	for _, f := range files {

@@ -127,10 +127,10 @@ type LogLevelArgs struct {
 // Validate checks everything but whether the node has the component.
 func (a *LogLevelArgs) Validate() error {
 	if !slices.Contains(LevelNames(), a.Level) {
-		return api.Invalid("level", "is %q", api.CleanText(a.Level, api.NameLengthMax)).Allow("%s", strings.Join(LevelNames(), ", "))
+		return api.Invalid("level", "invalid value %q", api.CleanText(a.Level, api.NameLengthMax)).Allow("%s", strings.Join(LevelNames(), ", "))
 	}
 	if a.For < 0 || a.For > LogLevelForMax {
-		return api.Invalid("for_ns", "is %v", a.For).Allow("at most 168h")
+		return api.Invalid("for_ns", "invalid value %v", a.For).Allow("at most 168h")
 	}
 	if a.Component != "" {
 		if err := api.CheckName("component", a.Component); err != nil {

@@ -24,7 +24,7 @@ func Read(name string, sizeMax int64) ([]byte, error) {
 		return nil, err
 	}
 	if int64(len(raw)) > sizeMax {
-		return nil, fmt.Errorf("%s is too large: at most %s are read", name, api.FormatSize(sizeMax))
+		return nil, fmt.Errorf("%s is too large: the limit is %s", name, api.FormatSize(sizeMax))
 	}
 	text, err := api.DecodeText(raw)
 	if err != nil {

@@ -80,7 +80,7 @@ func (p *Pool) Invoke(ctx context.Context, method string, in, out any, options .
 
 // errNone is what a call gets while no connection takes one.
 func errNone() error {
-	return status.Error(codes.Unavailable, "no node of the cluster answers; see Connections of the pool for the reasons")
+	return status.Error(codes.Unavailable, "no cluster node is reachable; see the pool's Connections for the reasons")
 }
 
 func (p *Pool) attempt(ctx context.Context, tried map[*connection]bool, repeatable bool, method string, in, out any, options []grpc.CallOption) error {

@@ -48,7 +48,7 @@ func (c *connection) ask(ctx context.Context) bool {
 	case err != nil:
 		reason = status.Convert(err).Message()
 	case got.GetStatus() != healthv1.HealthCheckResponse_SERVING:
-		reason = "the node does not serve"
+		reason = "the node is not ready"
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -83,13 +83,13 @@ var _ grpc.ClientConnInterface = (*Pool)(nil)
 // that is wrong.
 func New(cfg Config) (*Pool, error) {
 	if len(cfg.Addresses) == 0 || len(cfg.Addresses) > AddressesMax {
-		return nil, api.Invalid("addresses", "has %d", len(cfg.Addresses)).Allow("1 to %d", AddressesMax)
+		return nil, api.Invalid("addresses", "has %d entries", len(cfg.Addresses)).Allow("1 to %d", AddressesMax)
 	}
 	if cfg.Connections == 0 {
 		cfg.Connections = min(max(len(cfg.Addresses), ConnectionsMin), ConnectionsMax)
 	}
 	if cfg.Connections < ConnectionsMin || cfg.Connections > ConnectionsMax {
-		return nil, api.Invalid("connections", "is %d", cfg.Connections).Allow("%d to %d, or 0", ConnectionsMin, ConnectionsMax)
+		return nil, api.Invalid("connections", "invalid value %d", cfg.Connections).Allow("%d to %d, or 0", ConnectionsMin, ConnectionsMax)
 	}
 	if cfg.Timeout <= 0 {
 		cfg.Timeout = DefaultTimeout
@@ -145,7 +145,7 @@ func (p *Pool) Connections() []Connection {
 
 func (p *Pool) connect(address string, secure *tls.Config) (*connection, error) {
 	if _, _, err := net.SplitHostPort(address); err != nil {
-		return nil, api.Invalid("addresses", "has %q", address).Allow("host:port of nodes")
+		return nil, api.Invalid("addresses", "invalid address %q", address).Allow("host:port of a node")
 	}
 	options := []grpc.DialOption{
 		grpc.WithTransportCredentials(credentials.NewTLS(secure.Clone())),
@@ -184,7 +184,7 @@ func tlsConfig(cfg *Config) (*tls.Config, error) {
 		return c, nil
 	}
 	if c.RootCAs = x509.NewCertPool(); !c.RootCAs.AppendCertsFromPEM(pem) {
-		return nil, api.Invalid("ca_cert", "has no certificate").Allow("certificates in PEM")
+		return nil, api.Invalid("ca_cert", "contains no certificate").Allow("PEM certificates")
 	}
 	c.NextProtos = []string{"h2", api.ProtocolTrustsCA}
 	return c, nil
