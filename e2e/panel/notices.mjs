@@ -29,21 +29,21 @@ async function failOver(page) {
   await until('the node is lost', async () => (await node()).lease !== 'live')
   await ask(page, 'POST', `/v1/nodes/${host}/confirm-off`, { epoch: (await node()).epoch })
   await until('the VM runs elsewhere', async () => ![undefined, host].includes(await owner()))
-  expect(`node ${host} is lost, or was shut down`)
-  expect(`vm default/web lost its host ${host} and waits for another one`)
-  expect(`vm default/web starts on ${await owner()}, since it lost its host ${host}`)
+  expect(`node ${host} is unreachable or was shut down`)
+  expect(`vm default/web lost its node ${host} and is waiting for another`)
+  expect(`vm default/web is restarting on ${await owner()} after losing its node ${host}`)
 }
 
 /** happen does what she has to be told of. */
 async function happen(page) {
   await give(page, ['viewer', 'auditor'])
-  expect('you have the role auditor now')
+  expect('you were granted the role auditor')
   await give(page, ['viewer'])
-  expect('you do not have the role auditor any more')
+  expect('you no longer have the role auditor')
   await ask(page, 'POST', '/v1/api_keys', { name: 'ci', role: 'viewer', owner: 'ada', expires: new Date(Date.now() + 3 * 24 * 3_600_000).toISOString() })
-  expect('key ci ends ')
+  expect('key ci expires ')
   await failOver(page)
-  expect('your certificate ends ') // it was made for a minute
+  expect('your certificate expires ') // it was made for a minute
 }
 
 const bell = (page) => page.getByRole('button', { name: /^Notifications/ })

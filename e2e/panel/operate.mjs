@@ -4,13 +4,13 @@ import { ask, button, confirm, go, home, until } from './parts.mjs'
 /** emptyNode moves the VMs of a node away, and opens it again. */
 export async function emptyNode(page) {
   await go(page, '/nodes/node2/guests')
-  await button(page, 'Empty').click()
-  await confirm(page, 'Empty')
-  await page.locator('.toast', { hasText: 'The node is empty.' }).waitFor()
-  await page.getByText('No VM runs here.').waitFor()
-  await button(page, 'Open again').click()
-  await confirm(page, 'Open again')
-  await button(page, 'Keep new VMs away').waitFor()
+  await button(page, 'Drain').click()
+  await confirm(page, 'Drain')
+  await page.locator('.toast', { hasText: 'Node drained.' }).waitFor()
+  await page.getByText('No VMs on this node.').waitFor()
+  await button(page, 'Uncordon').click()
+  await confirm(page, 'Uncordon')
+  await button(page, 'Cordon').waitFor()
 }
 
 /** letNodeJoin makes a token, and is shown the command for the new machine, however often one wants to leave before the answer. */
@@ -21,14 +21,14 @@ export async function letNodeJoin(page) {
   const wait = new Promise((resolve) => (answer = resolve))
   await page.route(making, (route) => wait.then(() => route.continue()))
   await go(page, '/cluster/join')
-  await button(page, 'Let a node join').click()
-  await confirm(page, 'Let a node join')
-  await dialog.getByRole('status').getByText('At work').waitFor()
+  await button(page, 'Create join token').click()
+  await confirm(page, 'Create join token')
+  await dialog.getByRole('status').getByText('In progress').waitFor()
   for (let times = 0; times < 3; times++) await page.keyboard.press('Escape')
   answer()
   await dialog.getByText(/^debvisor join \S+@\S+$/).waitFor()
   await page.unroute(making)
-  await button(page, 'I have kept it').click()
+  await button(page, 'I have saved it').click()
 }
 
 /** planned fills in the dialog of a button, sees its plan, and carries it out. */
@@ -36,7 +36,7 @@ async function planned(page, opens, fill, verb = opens) {
   const dialog = page.getByRole('dialog')
   await button(page, opens).click()
   await fill(dialog)
-  await dialog.getByRole('button', { name: 'Show the plan' }).click()
+  await dialog.getByRole('button', { name: 'Show plan' }).click()
   await dialog.last().getByRole('button', { name: verb, exact: true }).and(page.locator(':not([aria-disabled])')).click()
 }
 
@@ -53,7 +53,7 @@ export async function narrowRole(page) {
     await dialog.getByLabel('Name', { exact: true }).fill('caretaker-of-all')
     await dialog.getByLabel('south').uncheck()
   }
-  await planned(page, 'Make another like it', another, 'New role')
+  await planned(page, 'Duplicate', another, 'New role')
   await page.waitForURL('**/roles/caretaker-of-all')
   await page.getByText('Allows restart on vm').waitFor()
   if (await tenants('caretaker-of-all')) throw new Error('the other role is not everywhere')
@@ -69,9 +69,9 @@ export async function changeKey(page) {
   await planned(page, 'Edit', () => dialog.getByLabel('Role', { exact: true }).selectOption('viewer'), 'Save')
   await page.locator('main dd').getByText('viewer', { exact: true }).waitFor()
   if ((await may(key, 'POST', '/v1/vms')) || !(await may(key, 'GET', '/v1/vms'))) throw new Error('the key may more or less than it says')
-  await planned(page, 'Rotate', () => dialog.getByLabel('The old secret works on for').selectOption('No longer'))
+  await planned(page, 'Rotate', () => dialog.getByLabel('Grace period for the old secret').selectOption('None'))
   const fresh = await dialog.locator('pre').textContent()
-  await button(page, 'I have kept it').click()
+  await button(page, 'I have saved it').click()
   const status = async (key) => (await page.context().request.get(`${home}/v1/vms`, { headers: { Authorization: `Bearer ${key}` } })).status()
   if ((await status(fresh)) !== 200 || (await status(key)) !== 401) throw new Error('the new secret does not work, or the old one does')
 }
@@ -79,9 +79,9 @@ export async function changeKey(page) {
 /** tryOut asks what somebody may who has lost a right. */
 export async function tryOut(page) {
   await go(page, '/roles')
-  await page.getByLabel('May', { exact: true }).selectOption('ada')
-  await page.getByLabel('do', { exact: true }).selectOption('stop')
-  await button(page, 'Ask').first().click()
+  await page.getByLabel('User', { exact: true }).selectOption('ada')
+  await page.getByLabel('Verb', { exact: true }).selectOption('stop')
+  await button(page, 'Check').first().click()
   await page.getByRole('status').getByText('No', { exact: true }).waitFor()
 }
 
@@ -91,7 +91,7 @@ export async function audit(page) {
   await page.locator('main td', { hasText: 'made-here' }).first().waitFor()
   await go(page, '/audit/verify')
   await button(page, 'Verify now').click()
-  await page.getByText(/^All [\d,]+ records are good\.$/).waitFor()
+  await page.getByText(/^All [\d,]+ records are intact\.$/).waitFor()
 }
 
 /** seeFigures waits for the graphs of an object. The stream of events brings them: the page asks for none. */
@@ -113,15 +113,15 @@ export async function cancelMove(page, path) {
   const before = await owner()
   await go(page, path)
   await ask(page, 'POST', `/v1/vms/${name}/migrate`, { copy_storage: true, bandwidth_bytes_max: 32 << 20 }) // a minute for 2 GiB
-  const line = page.locator('main li', { hasText: 'Move a VM' }).filter({ has: page.getByRole('progressbar') })
+  const line = page.locator('main li', { hasText: 'Migrate VM' }).filter({ has: page.getByRole('progressbar') })
   const share = async (place) => Number((await place.getByText(/^\d+ %$/).textContent()).split(' ')[0])
   const first = await share(line)
   await until('it gets on', async () => (await share(line)) > first)
-  await line.getByRole('link', { name: 'Move a VM' }).click()
+  await line.getByRole('link', { name: 'Migrate VM' }).click()
   if (!((await share(page.locator('main'))) >= first)) throw new Error('the task says less than the VM did')
-  await button(page, 'Cancel the task').click()
-  await confirm(page, 'Cancel the task')
-  await page.locator('main header').getByText('Cancelled', { exact: true }).waitFor()
+  await button(page, 'Cancel task').click()
+  await confirm(page, 'Cancel task')
+  await page.locator('main header').getByText('Canceled', { exact: true }).waitFor()
   if ((await owner()) !== before) throw new Error('the VM has moved all the same')
 }
 
@@ -133,17 +133,17 @@ export async function declareBoard(page) {
   await page.getByLabel('Node', { exact: true }).selectOption('node3')
   await page.getByLabel('IP address').fill(PANEL_BOARD)
   await page.getByLabel('User', { exact: true }).fill('operator')
-  await page.getByLabel('Fingerprint of its certificate').fill(PANEL_BOARD_FINGERPRINT)
-  await page.getByLabel('UUID of the machine').fill(PANEL_BOARD_UUID)
+  await page.getByLabel('Certificate fingerprint').fill(PANEL_BOARD_FINGERPRINT)
+  await page.getByLabel('System UUID').fill(PANEL_BOARD_UUID)
   await page.getByLabel('Password', { exact: true }).selectOption('default/boards.ops')
-  await page.getByText('board node3').waitFor() // in the plan
+  await page.getByText('BMC node3').waitFor() // in the plan
   await button(page, 'Create').click()
-  await page.locator('main header').getByText('The machine is on', { exact: true }).waitFor()
+  await page.locator('main header').getByText('Powered on', { exact: true }).waitFor()
   await button(page, 'More').click()
   await button(page, 'Reset').click()
   await dialog.getByLabel('Type node3 to confirm').fill('node3')
   await confirm(page, 'Reset')
-  await page.locator('.toast', { hasText: 'The machine was reset.' }).waitFor()
+  await page.locator('.toast', { hasText: 'Node reset.' }).waitFor()
   await page.getByRole('link', { name: 'Edit', exact: true }).click()
   await page.getByLabel('Description', { exact: true }).fill('in rack 7')
   await button(page, 'Save').click()
@@ -151,7 +151,7 @@ export async function declareBoard(page) {
   await button(page, 'More').click()
   await button(page, 'Delete').click()
   await confirm(page, 'Delete')
-  await page.getByText('No node has a management board yet.').waitFor()
+  await page.getByText('No BMCs are configured.').waitFor()
   await page.locator('.toast', { hasText: 'Deleted.' }).getByRole('button', { name: 'Undo' }).click()
   await page.locator('main td a[href="/boards/node3"]').waitFor()
 }
@@ -159,7 +159,7 @@ export async function declareBoard(page) {
 /** seeWhy reads what became of a node: in words, without names of fields. */
 export async function seeWhy(page) {
   await go(page, '/nodes/node1/why')
-  await page.getByText('it is given up after 9 s of silence').first().waitFor()
+  await page.getByText('it is declared lost after 9 s without contact').first().waitFor()
   const text = await page.locator('main').textContent()
   if (/_ns|_bytes|\d{9}/.test(text)) throw new Error(`the page says ${text}`)
 }

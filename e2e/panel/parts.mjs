@@ -67,21 +67,21 @@ export async function typed(page, line, answer) {
 
 /** move migrates the VM whose page is open to any other node. */
 async function move(page) {
-  await button(page, 'Move').click()
-  await page.getByRole('dialog').getByRole('button', { name: 'Move', exact: true }).click()
-  await page.locator('.toast', { hasText: 'Moving.' }).waitFor()
+  await button(page, 'Migrate').click()
+  await page.getByRole('dialog').getByRole('button', { name: 'Migrate', exact: true }).click()
+  await page.locator('.toast', { hasText: 'Migration started.' }).waitFor()
 }
 
 /** goBack takes a snapshot of the VM, and goes back to it. */
 export async function goBack(page, path) {
   await go(page, `${path}/snapshots`)
-  await button(page, 'Take a snapshot').click()
+  await button(page, 'Take snapshot').click()
   const dialog = page.getByRole('dialog')
   await dialog.getByLabel('Name').fill('first')
-  await dialog.getByRole('button', { name: 'Take a snapshot', exact: true }).click()
-  await page.locator('main li', { hasText: 'first' }).getByRole('button', { name: 'Go back to this' }).click()
-  await dialog.getByRole('button', { name: 'Go back to this', exact: true }).click()
-  await page.locator('.toast', { hasText: 'Going back.' }).waitFor()
+  await dialog.getByRole('button', { name: 'Take snapshot', exact: true }).click()
+  await page.locator('main li', { hasText: 'first' }).getByRole('button', { name: 'Roll back' }).click()
+  await dialog.getByRole('button', { name: 'Roll back', exact: true }).click()
+  await page.locator('.toast', { hasText: 'Rollback started.' }).waitFor()
 }
 
 /** keepConsole types on the serial console of a VM before and after it moves to another node, each time over one connection. */

@@ -6,20 +6,20 @@ const password = 'canary violin harbour mosaic'
 /** enter signs in with the first password, or with the one that was chosen and the code of a second factor. */
 export async function enter(page, code, user = 'ada') {
   await page.goto('/')
-  await page.getByLabel('User').fill(user)
+  await page.getByLabel('Username').fill(user)
   await page.getByLabel('Password').fill(code ? password : process.env.PANEL_FIRST)
   await button(page, 'Sign in').click()
   if (!code) return
-  await page.getByLabel('Code of your second factor').fill(code)
+  await page.getByLabel('MFA code').fill(code)
   await button(page, 'Sign in').click()
   await page.locator('#page h1').waitFor()
 }
 
 /** choose replaces the password that somebody else has set. */
 export async function choose(page) {
-  await page.getByLabel('Present password').fill(process.env.PANEL_FIRST)
+  await page.getByLabel('Current password').fill(process.env.PANEL_FIRST)
   await page.getByLabel('New password').fill(password)
-  await button(page, 'Set the password').click()
+  await button(page, 'Set password').click()
 }
 
 /**
@@ -37,7 +37,7 @@ export async function kimComes(browser) {
   await page.getByRole('link', { name: 'VMs', exact: true }).click()
   await button(page, 'New VM').or(page.getByRole('link', { name: 'New VM' })).first().click()
   await page.getByLabel('Name', { exact: true }).fill('kims')
-  await page.getByText('What will happen').waitFor()
+  await page.getByText('Planned changes').waitFor()
   await page.getByText('8 of 8', { exact: true }).waitFor() // what is left of the quota
   await button(page, 'Create').click()
   await page.waitForURL('**/vms/shop/kims')
@@ -52,9 +52,9 @@ export async function kimComes(browser) {
   await thief.context().request.post(`${new URL(page.url()).origin}/v1/sessions`, { data: { user: 'kim', password } })
   await thief.context().close()
   await page.getByRole('link', { name: 'My account' }).click()
-  const lines = page.locator('main li', { has: page.getByRole('button', { name: 'End the session' }) })
+  const lines = page.locator('main li', { has: page.getByRole('button', { name: 'End session' }) })
   await lines.nth(1).waitFor()
-  await lines.filter({ hasNotText: 'This one' }).first().getByRole('button').click()
+  await lines.filter({ hasNotText: 'Current' }).first().getByRole('button').click()
   await confirm(page, 'End')
   await lines.nth(1).waitFor({ state: 'detached' })
   await page.context().close()
@@ -65,14 +65,14 @@ export async function adaComes(browser) {
   const page = await open(browser)
   await enter(page)
   await choose(page)
-  await page.getByRole('heading', { name: 'Turn on a second factor' }).waitFor()
+  await page.getByRole('heading', { name: 'Set up MFA' }).waitFor()
   await page.getByLabel('Password').fill(password)
-  await button(page, 'Begin').click()
+  await button(page, 'Continue').click()
   const secret = await page.locator('.secret code').textContent()
-  await page.getByLabel('Code of your second factor').fill(codeOf(secret))
-  await button(page, 'Turn on').click()
+  await page.getByLabel('MFA code').fill(codeOf(secret))
+  await button(page, 'Enable').click()
   const codes = (await page.locator('pre').textContent()).split('\n')
-  await button(page, 'I have kept them').click()
+  await button(page, 'I have saved them').click()
   await page.getByRole('link', { name: 'VMs', exact: true }).waitFor()
   await button(page, 'Account').click()
   await page.getByText('Sign out', { exact: true }).click()
@@ -84,7 +84,7 @@ export async function adaComes(browser) {
 /** loseRight takes a right away from her while a page that uses it is open. */
 export async function loseRight(page) {
   await page.goto('/vms/default/web')
-  const stop = page.getByRole('button', { name: /^Stop/ })
+  const stop = page.getByRole('button', { name: /^Shut down/ })
   await stop.and(page.locator(':not([aria-disabled])')).waitFor()
   const user = await ask(page, 'GET', '/v1/users/ada')
   await ask(page, 'PUT', '/v1/users/ada', { ...(await user.json()), roles: ['viewer'] }, { 'If-Match': user.headers().etag })

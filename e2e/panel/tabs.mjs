@@ -23,8 +23,8 @@ async function shareViews(pages) {
   const views = (page) => page.getByRole('button', { name: 'Views', exact: true })
   for (const [i, page] of pages.entries()) {
     await views(page).click()
-    await page.getByLabel('Name of the view').fill(`Of tab ${i}`)
-    await page.getByRole('button', { name: 'Save this view' }).click()
+    await page.getByLabel('View name').fill(`Of tab ${i}`)
+    await page.getByRole('button', { name: 'Save view' }).click()
     await page.getByRole('link', { name: `Of tab ${i}` }).waitFor()
     await page.keyboard.press('Escape')
   }

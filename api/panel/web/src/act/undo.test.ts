@@ -35,7 +35,7 @@ it('takes back that change, and no later one', async () => {
 it('says what does not come back', async () => {
   answer({}, ['disk root is made anew, blank: what was on it is not back'])
   await undo([web])
-  expect(acting.toasts.map(({ text, bad }) => [text, bad])).toEqual([['Not all is back. web: disk root is made anew, blank: what was on it is not back.', true]])
+  expect(acting.toasts.map(({ text, bad }) => [text, bad])).toEqual([['Only partly undone. web: disk root is made anew, blank: what was on it is not back.', true]])
 })
 
 it('asks before it takes back what came after', async () => {

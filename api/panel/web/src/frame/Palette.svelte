@@ -42,7 +42,8 @@
     const words = query.toLowerCase().split(/\s+/).filter(Boolean)
     return lists.flatMap(({ object }, i) =>
       (object.deeds ?? []).flatMap((deed) => {
-        const name = words.filter((word) => !deed.title.toLowerCase().startsWith(word))
+        const verbs = `${deed.title} ${deed.synonyms ?? ''}`.toLowerCase().split(' ')
+        const name = words.filter((word) => !verbs.some((verb) => verb.startsWith(word)))
         if (!name.length) return []
         const named = name.length < words.length
         const found = finder.find(entries[i] ?? [], name.join(' ')) as (typeof entries)[number]

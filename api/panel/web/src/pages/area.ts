@@ -21,6 +21,7 @@ export interface Command {
 /** Deed is something that the palette offers to do with an object. */
 export interface Deed {
   title: string
+  synonyms?: string // other words that find it in the search, separated by spaces
   icon: IconName
   fits?: (name: string, tenant: string) => boolean // as the object is now; left out: always
   run: (name: string, tenant: string) => void

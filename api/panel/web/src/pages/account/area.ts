@@ -1,3 +1,4 @@
+import { route } from '../../route.svelte'
 import areas from '../../texts/en/areas'
 import type { Area } from '../area'
 
@@ -10,4 +11,5 @@ export default {
   icon: 'user',
   href: '/account',
   pages: [{ path: '/account', load: () => import('./AccountPage.svelte') }],
+  commands: [{ title: t.mfa, run: () => route.go('/account') }],
 } satisfies Area

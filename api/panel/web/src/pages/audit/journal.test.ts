@@ -9,7 +9,7 @@ it('tells of a change in one line, and of refused requests in one each', () => {
   const items = [{ time: record.time, by: 'user:eve', verb: 'create', kind: 'tenant', requests: ['r'], count: 3, code: 'forbidden' }]
   expect(linesOf({ ...record, op: 'audit.note', access: { node: 'n', items, strangers: [{ class: 'password', count: 2 }] } })).toMatchObject([
     { what: 'tenant.create × 3', outcome: 'forbidden' },
-    { what: 'password × 2', by: 'strangers' },
+    { what: 'password × 2', by: 'unauthenticated clients' },
   ])
 })
 

@@ -16,9 +16,9 @@ it('takes the secret of a board to the form and back', () => {
 it('tells a board that does not answer from one that has not been asked', () => {
   const at = '2026-01-02T03:04:05Z'
   expect([undefined, { at, reason: 'no route' }, { at, power: 'off' }, { at, power: 'on', warning: 'no UUID' }].map((said) => [answerOf(said).tone, answerOf(said).text])).toEqual([
-    ['idle', 'Not asked yet'],
-    ['bad', 'Does not answer'],
-    ['good', 'The machine is off'],
-    ['warn', 'The machine is on'],
+    ['idle', 'Not checked yet'],
+    ['bad', 'Unreachable'],
+    ['good', 'Powered off'],
+    ['warn', 'Powered on'],
   ])
 })

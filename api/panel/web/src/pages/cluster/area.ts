@@ -15,6 +15,7 @@ export default {
   commands: [
     { title: t.join, icon: 'plus', run: () => route.go('/cluster/join') },
     { title: t.edit, icon: 'edit', run: () => route.go('/cluster/settings') },
+    { title: t.ha, run: () => route.go('/cluster/settings') },
   ],
   objects: [
     { kind: 'config', href: () => '/cluster/settings' },

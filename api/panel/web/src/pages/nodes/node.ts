@@ -9,7 +9,7 @@ import t from '../../texts/en/nodes'
 type Node = Objects['Node']
 
 export function stateOf(node: Node): { tone: Tone; text: string; title?: string } {
-  if (node.lease !== 'live') return { tone: 'bad', text: t.states.fenced }
+  if (node.lease !== 'live') return { tone: 'bad', text: node.lost ? t.states.unreachable : t.states.fenced }
   if (unreachable.nodes.has(node.name)) return { tone: 'bad', text: t.states.unreachable }
   if (node.hypervisor?.healthy === false) return { tone: 'bad', text: t.states.sick, title: node.hypervisor.reason }
   if (node.maintenance) return { tone: 'warn', text: t.states.maintenance, title: node.maintenance }

@@ -43,7 +43,7 @@ it('puts first what is worst, and leaves out what is long over', () => {
 it('says once what fails again and again, and leads to the last time', () => {
   const task = (name: string, created: number) => ({ name, created, verb: 'node.power', object: 'node3', state: 'failed', ended_at: '2026-01-01T20:00:00Z', error: { message: 'no answer' } }) as Objects['Task']
   const found = attention(undefined, [], [], [task('first', 1), task('last', 3), task('second', 2)], Date.parse('2026-01-02T00:00:00Z'))
-  expect(found.map(({ name, text }) => [name, text])).toEqual([['last', 'Ask a management board (node3): no answer']])
+  expect(found.map(({ name, text }) => [name, text])).toEqual([['last', 'BMC power command (node3): no answer']])
 })
 
 /** journal answers as the API does: the oldest records first, which changes of the cluster itself are but for some. */

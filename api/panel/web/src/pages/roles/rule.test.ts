@@ -5,7 +5,7 @@ import { wordsOf } from './words'
 it('says a rule in words', () => {
   expect(sentence({ verbs: ['restart', 'console'], kinds: ['vm'], names: ['web-*'] })).toBe('Allows restart, console on vm, named web-*')
   expect(sentence({ verbs: ['*'], kinds: ['vm'], windows: ['Mon-Fri 08:00-18:00', 'Sat 10:00-12:00'] })).toBe('Allows everything on vm, during Mon-Fri 08:00-18:00 or Sat 10:00-12:00 UTC')
-  expect(sentence({ effect: 'deny', verbs: ['*'], kinds: ['secret'], second_factor: 'absent' })).toBe('Denies everything on secret, without a second factor')
+  expect(sentence({ effect: 'deny', verbs: ['*'], kinds: ['secret'], second_factor: 'absent' })).toBe('Denies everything on secret, without MFA')
 })
 
 it('finds the words of rules in the description of the API', () => {

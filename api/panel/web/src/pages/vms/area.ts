@@ -13,7 +13,7 @@ function deed(title: string, icon: Deed['icon'], what: 'startVMs' | 'stopVMs' | 
     const vm = live.list('vm').get(`${tenant}/${name}`)
     if (vm) (await import('./actions'))[what]([vm])
   }
-  return { title, icon, fits, run: (name, tenant) => void run(name, tenant) }
+  return { title, synonyms: t.synonyms[what], icon, fits, run: (name, tenant) => void run(name, tenant) }
 }
 
 const deeds: Deed[] = [

@@ -2,8 +2,12 @@
 export default {
   create: 'Create',
   save: 'Save',
-  created: (name: string) => `${name} was made.`,
-  saved: (name: string) => `${name} was changed.`,
-  not: { number: 'Not a number.', size: 'Not a size, such as 64 GiB.', span: 'Not a time, such as 90d or 12h.' } as Record<string, string>,
-  first: 'Once the form is filled in, what will happen stands here.',
+  created: (name: string) => `Created ${name}.`,
+  saved: (name: string) => `Saved ${name}.`,
+  not: {
+    number: 'Enter a number.',
+    size: 'Enter a size, e.g. 64 GiB.',
+    span: 'Enter a duration, e.g. 90d or 12h.',
+  } as Record<string, string>,
+  first: 'The plan appears here once the form is complete.',
 }

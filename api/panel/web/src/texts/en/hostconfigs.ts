@@ -43,5 +43,10 @@ export default {
     rollback: 'Undoes a running rollout, or rolls out an earlier version.',
     scan: 'The nodes compare their files, sysctls and packages with their version.',
   },
-  done: { promote: 'The rollout is running.', pause: 'The rollout is paused.', rollback: 'The rollback has started.', scan: 'The check has started.' },
+  done: {
+    promote: 'The rollout is running.',
+    pause: 'The rollout is paused.',
+    rollback: 'The rollback has started.',
+    scan: 'The check has started.',
+  },
 }

@@ -29,7 +29,7 @@ export default {
     done: 'Succeeded',
     failed: 'Failed',
     timed_out: 'Timed out',
-    cancelled: 'Cancelled',
+    cancelled: 'Canceled',
     skipped: 'Skipped',
     lost: 'Lost',
     active: 'Active',

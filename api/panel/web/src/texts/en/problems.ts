@@ -1,10 +1,10 @@
 /** What keeps the panel from getting an answer. */
 export default {
-  silent: 'The node does not answer.',
-  silentNext: 'Check the connection. The panel goes on by itself once it is back.',
-  lost: 'The node did not answer. Whether the change happened is not known.',
-  lostNext: 'Try again: it happens once.',
-  status: (status: number, text: string) => `The node answered ${status} ${text}.`,
+  silent: 'The node is not responding.',
+  silentNext: 'Check the connection. The panel reconnects automatically.',
+  lost: 'The node did not respond. The change may or may not have been applied.',
+  lostNext: 'It is safe to retry: the change is applied only once.',
+  status: (status: number, text: string) => `The node returned ${status} ${text}.`,
   allowed: (message: string, allowed: string) => `${message} (allowed: ${allowed})`,
   ended: 'The stream ended.',
 }

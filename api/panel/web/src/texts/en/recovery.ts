@@ -35,7 +35,12 @@ export default {
   failovers: 'Failovers and tests',
   noFailovers: 'No failover or test yet.',
   mode: 'Mode',
-  modes: { graceful: 'Graceful failover', forced: 'Forced failover', automatic: 'Automatic failover', test: 'Test' } as Record<string, string>,
+  modes: {
+    graceful: 'Graceful failover',
+    forced: 'Forced failover',
+    automatic: 'Automatic failover',
+    test: 'Test',
+  } as Record<string, string>,
   direction: 'Direction',
   fromTo: (from: string, to: string) => `${from} to ${to}`,
   by: 'Started by',
@@ -62,5 +67,6 @@ export default {
   started: 'Started.',
   synced: 'Every target has a new recovery point.',
   kept: 'The plan stays in this region.',
-  forceWarning: (owner: string) => `Writes since the recovery point. If region ${owner} is only cut off, the VMs run in two regions until the link returns.`,
+  forceWarning: (owner: string) =>
+    `Writes since the recovery point. If region ${owner} is only cut off, the VMs run in two regions until the link returns.`,
 }

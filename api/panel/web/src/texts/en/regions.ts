@@ -6,7 +6,7 @@ export default {
   local: 'local',
   location: 'Location',
   latency: 'Latency',
-  allow: 'Permissions of the peer',
+  allow: 'Peer permissions',
   tenants: 'Tenants',
   tenantsHint: 'Leave empty to allow all tenants.',
   sync: 'Copy from the peer',
