@@ -1,48 +1,48 @@
-# /etc/debvisor/agent.hcl: what the agent of one node is told. Every line may
-# be left out; what stands here is the default, or an example where there is
-# none. Flags of the same name win: debvisor agent --help.
+# /etc/debvisor/agent.hcl: the configuration of one node's agent. Every setting is
+# optional. The values shown are defaults, or examples where there is no default.
+# Flags with the same name take precedence; see debvisor agent --help.
 
-data_dir   = "/var/lib/debvisor" # made by debvisor init or debvisor join
-hypervisor = "auto"              # libvirt where it is installed, else sim
+data_dir   = "/var/lib/debvisor" # created by debvisor init or debvisor join
+hypervisor = "auto"              # libvirt if it is installed, otherwise sim
 log_level  = "info"              # trace, debug, info, warn, error
 log_format = "text"              # or json
 
-# As the node was made, unless said here:
+# These default to the values given to debvisor init or debvisor join.
 # listen    = "0.0.0.0:7443"   # TCP for everything, UDP for gossip
-# advertise = "10.0.0.1:7443"  # where other nodes reach this one
-# witness   = true             # votes, runs no guests
+# advertise = "10.0.0.1:7443"  # the address that other nodes connect to
+# witness   = true             # votes, but runs no VMs
 
-# How soon the nodes notice that their leader is gone, the same on all of them: "slow" (3 s, not 0.5 s) is for slow disks
-# and for links between cities.
+# How quickly nodes detect a failed leader. Use the same value on all nodes.
+# "slow" (3 s instead of 0.5 s) suits slow disks and WAN links.
 # timing = "fast"
 
-# How long this node's log gets. Fewer entries make its start quicker, and cost more snapshots;
-# a node that lags by more than trailing_logs is sent the whole state. A log that takes more than 10 s
-# to read at a start costs the guests under the lease a pause, or their place.
+# The length of the Raft log. A shorter log speeds up the start, but needs more snapshots.
+# A node that lags by more than trailing_logs receives the whole state. If reading the log
+# at startup takes more than 10 s, HA VMs pause or fail over.
 # raft {
 #   snapshot_threshold = 16384 # entries between two snapshots
-#   snapshot_interval  = "30s" # how often it looks whether one is due
-#   trailing_logs      = 10240 # entries that are kept behind a snapshot
+#   snapshot_interval  = "30s" # how often to check whether a snapshot is due
+#   trailing_logs      = 10240 # entries to keep after a snapshot
 # }
 
-# A certificate that browsers know, for those who ask for a host in it (see the guide, certificates):
+# A browser-trusted certificate, served for the host names in it (see docs/guide/certificates.md).
 # tls_cert = "/etc/debvisor/panel.pem"
 # tls_key  = "/etc/debvisor/panel-key.pem"
 
 # libvirt_socket = "/run/libvirt/libvirt-sock"
-# audit_archive  = "/srv/audit" # what the retention of the journal drops is written there first
-# share          = 3           # so many nodes share this machine: each offers its part
+# audit_archive  = "/srv/audit" # expired audit log records are archived here
+# share          = 3           # number of nodes on this host; each offers its share of the capacity
 
-# Let jobs and host configurations run commands on this host, as root. Whoever may
-# write them then controls the host.
+# Let jobs and host configurations run commands on this host, as root. Users who may
+# edit them then control the host.
 # host_commands = true
 
-# Images are fetched from public https addresses, and besides from:
-# outbound_allow = ["10.20.0.0/16"]            # private networks
-# outbound_http  = false                       # true: http:// as well
-# outbound_ca    = "/etc/debvisor/mirror.pem"  # servers with these certificates
+# By default, images are downloaded only from public HTTPS addresses.
+# outbound_allow = ["10.20.0.0/16"]            # allowed private networks
+# outbound_http  = false                       # true also allows http://
+# outbound_ca    = "/etc/debvisor/mirror.pem"  # additional trusted certificates
 
-# Send traces, logs and metrics to an OpenTelemetry collector (see the guide, tracing):
+# Send traces, logs and metrics to an OpenTelemetry collector (see docs/guide/tracing.md).
 # otlp "main" {
 #   address          = "https://10.20.0.9:4318"
 #   signals          = ["traces", "logs", "metrics"]
@@ -51,22 +51,21 @@ log_format = "text"              # or json
 #   metrics_interval = "60s"
 # }
 
-# What this node proves itself with to stores of secrets (Vault, OpenBao) whose
-# auth names a file.
+# The directory of credential files for external secret stores (Vault, OpenBao).
 # credentials = "/etc/debvisor/credentials"
 
-# The keys that open the cluster's secrets lie on the disks of voters. A key in
-# the transit engine of a Vault or OpenBao locks them there (see the guide, secrets):
+# Voters store the seal keys for the cluster's secrets on disk. Encrypt them with a key
+# in the transit engine of Vault or OpenBao (see docs/guide/secrets.md).
 # seal {
 #   address = "https://vault.example.com:8200"
 #   key     = "debvisor"
 #   auth    = "approle" # or token, or jwt
 #   role    = "3f1c6a52-7a43-4c7e-9d6e-0c6d0f6f9b11"
-#   file    = "seal"    # in the directory of credentials
+#   file    = "seal"    # in the credentials directory
 # }
 
-# The PKI engine of a Vault signs the certificates of a cluster that was made with
-# debvisor init --pki (see the guide, certificates):
+# The Vault PKI engine that signs the certificates of a cluster created with
+# debvisor init --pki (see docs/guide/certificates.md).
 # pki {
 #   address = "https://vault.example.com:8200"
 #   auth    = "approle"
@@ -74,33 +73,33 @@ log_format = "text"              # or json
 #   file    = "pki"
 # }
 
-# VMs under a lease start elsewhere by themselves when this host is lost. That
-# needs debvisor-supervisor.service beside the agent, and a watchdog. Unproven on
-# real hardware: pull a plug before you rely on it.
+# High availability (HA) restarts VMs elsewhere if this host fails. It needs a watchdog
+# and debvisor-supervisor.service. It is unproven on real hardware, so test it by
+# cutting the power before you rely on it.
 # watchdog {
-#   device = "/dev/watchdog0" # default: the first that the machine has
-#   soft   = false            # true: one that the kernel imitates will do
+#   device = "/dev/watchdog0" # default: the host's first watchdog
+#   soft   = false            # true also accepts a software watchdog
 # }
 
-# How soon this host is given up, and how long its guests may go on when it is cut
-# off (see the guide, failover). Restart debvisor-supervisor and then debvisor after a change.
+# How soon this host counts as failed, and how long its HA VMs keep running when it is cut off
+# (see docs/guide/high-availability.md). After a change, restart debvisor-supervisor, then debvisor.
 # failover {
 #   profile = "default" # or fast, watchdog-5s, slow
 # }
 
-# The machine that the simulated hypervisor pretends to be:
+# The host that the simulated hypervisor reports.
 # sim {
 #   cpus      = 16
 #   memory    = "64GiB"
 #   boot_time = "1s"
-#   copy_time = "1s"  # that moving the disk of a running guest takes
-#   watchdog  = "3s"  # with it, and with debvisor supervisor beside the agent, VMs with ha = "lease" fail over
-#   beats     = "/srv/beats" # such VMs write there while they run
+#   copy_time = "1s"  # time to move a running VM's disk
+#   watchdog  = "3s"  # enables HA failover, together with debvisor supervisor
+#   beats     = "/srv/beats" # running HA VMs write heartbeats here
 # }
-# on_stop = "auto" # guests under a lease leave when the agent is stopped, unless systemd restarts it; leave: always, stay: never
-# run_dir = "/run/debvisor" # in memory: what this machine has forgotten once it was reset
+# on_stop = "auto" # HA VMs leave when the agent stops, except for a systemd restart; leave: always, stay: never
+# run_dir = "/run/debvisor" # runtime state; must be in memory, so that a reboot clears it
 
-# The journal is sent elsewhere as it grows:
+# Stream the audit log to a file or a syslog server.
 # audit_stream "file" "local" {
 #   path = "/var/log/debvisor/audit.jsonl"
 # }

@@ -1,5 +1,4 @@
-# A VM that sets itself up at its first start. Its image needs cloud-init, as those
-# have that distributions make for clouds.
+# A VM that configures itself at its first start. It needs a cloud image with cloud-init.
 #   debvisor apply -f docs/examples/cloud-init.hcl
 
 variable "image" {
@@ -40,7 +39,7 @@ vm "shop" {
       mode    = "0444"
     }
 
-    # A network-config of cloud-init. Without one the guest asks for its addresses.
+    # A cloud-init network configuration. Without one, the guest uses DHCP.
     network = <<-EOT
       version: 2
       ethernets:

@@ -1,8 +1,8 @@
 # A small shop: three web servers that never share a node, a database with a
-# disk of its own, and a network between them. It expects an image "debian".
+# separate volume, and a network between them. It expects an image "debian".
 #   debvisor apply -f docs/examples/shop.hcl --var web_memory=1GiB
 
-set = "shop" # objects are labelled managed-by=shop; --prune goes by that
+set = "shop" # objects are labeled managed-by=shop, which --prune uses
 
 variable "web_memory" {
   type        = string
@@ -38,7 +38,7 @@ volume "orders" {
 }
 
 vm "web" {
-  for_each = local.webs # makes web-1, web-2 and web-3
+  for_each = local.webs # creates web-1, web-2 and web-3
   tenant   = local.tenant
   labels   = merge(local.labels, { app = "web", number = each.key })
   cpus     = 2
@@ -75,7 +75,7 @@ vm "web" {
     anti_affinity = { app = "web" } # never two of them on one node
   }
 
-  ha = "lease" # what shall happen when its node is lost; kept, not acted upon yet
+  ha = "lease" # restart elsewhere if the node fails; needs a watchdog and disks in a shared pool
 }
 
 vm "db" {
@@ -83,7 +83,7 @@ vm "db" {
   labels   = merge(local.labels, { app = "db" })
   cpus     = 2
   memory   = "2GiB"
-  priority = 100 # before the web servers when nodes are scarce
+  priority = 100 # placed before the web servers when capacity is short
 
   disk "root" {
     image = "debian"
