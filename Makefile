@@ -54,9 +54,9 @@ build: check-go panel ## build bin/debvisor with the panel in it, static and str
 
 # The panel is built where its sources are newer than what the binary would take in.
 WEB := api/panel/web
-panel: ## build the web panel, which bin/debvisor holds
+panel: ## build the web panel, which bin/debvisor embeds
 	@if e2e/setup/node.sh true; then $(MAKE) api/panel/dist/index.html.gz; \
-	  else echo "make: the panel is left out: it needs Node 20.19 or newer, with npm"; fi
+	  else echo "make: building without the panel: it needs Node 20.19 or newer, with npm"; fi
 
 api/panel/dist/index.html.gz: $(WEB)/node_modules/.package-lock.json $(shell find $(WEB) -path $(WEB)/node_modules -prune -o -type f -print)
 	cd $(WEB) && $(CURDIR)/e2e/setup/node.sh npm run --silent build -- --logLevel warn
@@ -118,13 +118,13 @@ scripts: setup-test
 # Left out, since each names dozens of places that are right, see docs/security/scanners.md:
 # G115, whole numbers that may not fit: they are bounded before.
 # G304, files that are named by variables: by users of the command line, or below the node's own folders.
-gosec: check-go ## look for holes in the code itself; docs/security/scanners.md says what is left out and why
+gosec: check-go ## scan the code for vulnerabilities; docs/security/scanners.md lists the disabled rules
 	go run github.com/securego/gosec/v2/cmd/gosec@v2.30.0 -quiet -exclude-generated -exclude=G115,G304 \
 	  -exclude-dir=e2e -exclude-dir=ha/hatest -exclude-dir=fsm/fsmtest -exclude-dir=plugins/plugintest ./...
 
-holes: check-go $(WEB)/node_modules/.package-lock.json ## compare modules and the Go release with the newest lists of known holes; before a release
+holes: check-go $(WEB)/node_modules/.package-lock.json ## check the dependencies and Go for known vulnerabilities; run it before a release
 	@cd $(WEB) && if said=$$($(CURDIR)/e2e/setup/node.sh npm audit 2>&1); then echo "$$said"; \
-	  elif grep -q 'audit endpoint returned an error' <<<"$$said"; then echo "make: npm's list of holes cannot be reached from here: the modules of the panel were not compared"; \
+	  elif grep -q 'audit endpoint returned an error' <<<"$$said"; then echo "make: npm's advisory database is unreachable; the panel's dependencies were not checked"; \
 	  else echo "$$said"; exit 1; fi
 	DEBVISOR_HOLES=latest go test -count=1 -v -run TestNoModuleHasAHoleThatIsMended ./e2e/lint
 
@@ -148,8 +148,9 @@ prove: setup-lab build guest build/tier ## run the failover trials and print the
 	DEBVISOR_SOAK_HOURS=400 DEBVISOR_PLUGS=10 DEBVISOR_REAL_PLUGS=10 DEBVISOR_REAL_OTHERS=10 DEBVISOR_REAL_LEADERS=30 \
 	DEBVISOR_OFFS=5 DEBVISOR_KILLS=30 DEBVISOR_PAUSES=30 $(TIER) prove
 
-generate: check-go $(WEB)/node_modules/.package-lock.json ## write docs/objects.md from the comments in api, Go from the .proto files, and the types of the panel
+generate: check-go $(WEB)/node_modules/.package-lock.json ## write the references in docs, Go from the .proto files, and the types of the panel
 	go run ./e2e/gen
+	go test -vet=off ./cmd/debvisor/internal/cli -run TestCLIReferenceIsFresh -update
 	go run ./e2e/gen -protos
 	mkdir -p build
 	go build -o build/openapi ./e2e/openapi
@@ -158,7 +159,7 @@ generate: check-go $(WEB)/node_modules/.package-lock.json ## write docs/objects.
 	(build/openapi -header; cat build/schema.d.ts) >$(WEB)/src/api/schema.d.ts
 	build/openapi -kinds >$(WEB)/src/api/kinds.ts
 
-guest: bin/guest/tiny.qcow2 ## make the tiny guest of the demo and the tests in bin/guest
+guest: bin/guest/tiny.qcow2 ## build the tiny guest of the demo and the tests in bin/guest
 
 bin/guest/tiny.qcow2: $(wildcard e2e/lab/*.go e2e/lab/*.sh e2e/lab/cmd/guest/*.go) | setup
 	go run ./e2e/lab/cmd/guest -out bin/guest

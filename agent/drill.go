@@ -12,7 +12,7 @@ import (
 // away as if this host were lost. The log ends the task, when the VM runs elsewhere.
 func (a *Agent) drill(ctx context.Context, o *operation) error {
 	if err := fsm.DrillObstacle(o.view, o.vm); err != nil {
-		return err
+		return err.Reworded()
 	}
 	if o.executing() {
 		o.step(ctx, 10, "force stopping the VM")

@@ -78,7 +78,7 @@ func (a *Agent) departingOff(ctx context.Context, view *fsm.View, vm *api.VM) (d
 // The entry that does so ends the task.
 func (a *Agent) moveStopped(ctx context.Context, o *operation) error {
 	if why := fsm.StoppedObstacle(o.view, o.vm); why != nil {
-		return why
+		return why.Reworded()
 	}
 	epoch := a.epoch()
 	to, err := destination(o)

@@ -170,7 +170,7 @@ func (a *Agent) pendingOf(s *sight) []string {
 	if s.domain.SpecRevision != s.vm.Modified {
 		switch {
 		case a.config.Updater == nil:
-			out = append(out, "the VM was edited; at the next start")
+			out = append(out, "the VM was edited; applied at the next start")
 		case s.guest.updateError != "":
 			out = append(out, printable("the VM was edited: "+s.guest.updateError))
 		}

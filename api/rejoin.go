@@ -4,7 +4,7 @@ package api
 // so no advice may ask to empty it.
 const (
 	// AdviceRejoin is for a node that is no member.
-	AdviceRejoin = "run debvisor reset on that machine, which keeps its volumes, and join again"
+	AdviceRejoin = "run debvisor reset on that host, which keeps its volumes, and join again"
 	// AdviceReplace is for a node that is still a member.
 	AdviceReplace = "remove the node from the cluster, " + AdviceRejoin
 )

@@ -19,8 +19,8 @@ func TestRewordKeepsValuesAndOtherText(t *testing.T) {
 		"is -5m":            "invalid value -5m",
 		"is running":        "is running",
 		"has 3 bytes":       "has 3 bytes",
-		"is off, and its volume web-root lies on this node only":                 "is stopped, and its volume web-root is on local storage",
-		"vm web has the address 10.0.0.5, which would no longer fit: it is gone": "the address 10.0.0.5 of vm web would become invalid: it is gone",
+		"is off, and its volume web-root lies on this node only":     "is stopped, and its volume web-root is on local storage",
+		"vm web has the address ::5, which would no longer fit: why": "the address ::5 of vm web would become invalid: why",
 	} {
 		if got := api.Reword(stored); got != want {
 			t.Errorf("Reword(%q) = %q, want %q", stored, got, want)

@@ -63,9 +63,9 @@ func lastingDisk(d DiskSpec) Lasting {
 // started with was.
 func (l Lasting) Waits(was Lasting) string {
 	if was.Value == l.Value {
-		return l.Field + ": changed; at the next start"
+		return l.Field + ": changed; applied at the next start"
 	}
-	return fmt.Sprintf("%s: %s, the guest has %s; at the next start", l.Field, l.Value, was.Value)
+	return fmt.Sprintf("%s: %s, the guest has %s; applied at the next start", l.Field, l.Value, was.Value)
 }
 
 // CPUText names the CPU that a guest is given, for people.

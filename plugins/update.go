@@ -32,10 +32,11 @@ func KeepDiskNames(wanted []DiskSpec, open map[string]string) (disks []DiskSpec,
 		name, isOpen := open[d.Source.Path]
 		switch {
 		case isOpen && name != d.Name:
-			pending = append(pending, fmt.Sprintf("disks.%s: the running guest keeps this name for disk %s; at the next start", name, d.Name))
+			pending = append(pending, fmt.Sprintf("disks.%s: the running VM still uses this name for disk %s; applied at the next start", name,
+				d.Name))
 			d.Name = name
 		case !isOpen && slices.ContainsFunc(wanted, func(other DiskSpec) bool { return open[other.Source.Path] == d.Name }):
-			pending = append(pending, fmt.Sprintf("disks.%s: the running guest has another disk under this name; at the next start", d.Name))
+			pending = append(pending, fmt.Sprintf("disks.%s: the running VM has another disk with this name; applied at the next start", d.Name))
 			continue
 		}
 		disks = append(disks, d)

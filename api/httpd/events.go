@@ -25,7 +25,7 @@ type eventInput struct {
 	Kind   []string `query:"kind,explode" maxItems:"32" doc:"only changes of these kinds; may be repeated"`
 	Tenant string   `query:"tenant" maxLength:"63" doc:"only changes of this tenant's objects"`
 	Label  []string `query:"label,explode" maxItems:"16" doc:"only objects with this label before or after the change"`
-	Figure []string `query:"figures,explode" maxItems:"8" example:"/v1/stats/nodes" doc:"stats path of nodes, VMs or pools, with its query; its response is sent immediately and every 10 s; may be repeated"`
+	Figure []string `query:"figures,explode" maxItems:"8" example:"/v1/stats/nodes" doc:"stats path to send every 10 s"`
 	LastID string   `header:"Last-Event-ID" maxLength:"20" doc:"same as index; sent by browsers when they reconnect"`
 }
 

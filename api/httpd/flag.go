@@ -29,7 +29,7 @@ type flagInput struct {
 }
 
 type flagsInput struct {
-	Tenant      string `query:"tenant" maxLength:"63" doc:"tenant of the flags; default: the caller's tenant if it has only one, otherwise default"`
+	Tenant      string `query:"tenant" maxLength:"63" doc:"tenant of the flags; default: the caller's only tenant, otherwise default"`
 	IfNoneMatch string `header:"If-None-Match" maxLength:"1024" doc:"ETag of an earlier response; 304 if the results are the same"`
 }
 

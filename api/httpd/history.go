@@ -34,7 +34,7 @@ type diffInput struct {
 type revertInput struct {
 	WriteOptions
 	PastInput
-	IfMatch string `header:"If-Match" maxLength:"32" doc:"index of the object's last change, quoted like an ETag; the revert fails if it has changed since; omit or * to skip the check"`
+	IfMatch string `header:"If-Match" maxLength:"32" doc:"fail if the object has changed since this index (an ETag); * skips the check"`
 }
 
 type revertBody struct {

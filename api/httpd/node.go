@@ -12,7 +12,7 @@ import (
 
 type scheduleBody struct {
 	Unschedulable bool              `json:"unschedulable" doc:"cordon the node, so that it accepts no new VMs"`
-	Maintenance   string            `json:"maintenance,omitempty" maxLength:"1024" doc:"maintenance reason; omit if the node is not in maintenance"`
+	Maintenance   string            `json:"maintenance,omitempty" maxLength:"1024" doc:"maintenance reason; omit it to end maintenance"`
 	Labels        map[string]string `json:"labels,omitempty" doc:"replaces the node's labels; default: unchanged"`
 }
 

@@ -144,7 +144,7 @@ func (x *exchange) exists(kind, key string, more error) error {
 }
 
 // existsAlready begins what Apply says of a name that is taken.
-const existsAlready = "exists already"
+const existsAlready = "already exists"
 
 // unlessSeen is the error of a change, without the revision of what stood in its way
 // where the caller may not read that.
@@ -152,7 +152,7 @@ func (x *exchange) unlessSeen(err error) error {
 	if api.CodeOf(err) != api.CodeConflict {
 		return err
 	}
-	if e := api.AsError(err); e.Kind != "" && strings.HasPrefix(e.Message, existsAlready) {
+	if e := api.AsError(err); e.Kind != "" && strings.HasPrefix(api.Reword(e.Message), existsAlready) {
 		return x.exists(e.Kind, e.Key, err)
 	}
 	return err

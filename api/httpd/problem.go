@@ -78,6 +78,7 @@ func problemOf(err error, requestID string) *Problem {
 	if errors.As(err, &s) {
 		status, e = s.status, s.err
 	}
+	e = e.Reworded()
 	return &Problem{Type: "urn:debvisor:error:" + string(e.Code), Title: http.StatusText(status), Status: status, Detail: e.Error(),
 		Code: e.Code, Message: e.Message, Kind: e.Kind, Key: e.Key, Field: e.Field, Allowed: e.Allowed, Next: e.Next,
 		Details: e.Details, RequestID: requestID, RetryAfter: e.RetryAfter}

@@ -184,8 +184,8 @@ type canInput struct {
 	Kind   string   `query:"kind" required:"true" maxLength:"63" doc:"kind of the object"`
 	Name   string   `query:"name" maxLength:"63" doc:"name of the object; default: any object, or a new one"`
 	Tenant string   `query:"tenant" maxLength:"63" doc:"tenant of the object; default: default"`
-	User   string   `query:"user" maxLength:"63" doc:"user to check, assuming the caller's address and MFA if the user has it; default: the caller"`
-	Label  []string `query:"label,explode" maxItems:"16" doc:"labels to assume for the object, as KEY=VALUE; default: its current labels, or any labels for a new object"`
+	User   string   `query:"user" maxLength:"63" doc:"user to check, with the caller's address and the user's MFA; default: the caller"`
+	Label  []string `query:"label,explode" maxItems:"16" doc:"labels to assume, as KEY=VALUE; default: its own, or any for a new object"`
 }
 
 func (s *Server) registerRoles() error {

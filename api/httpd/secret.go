@@ -22,20 +22,20 @@ type tokenBody struct {
 
 type keyBody struct {
 	Name      string    `json:"name" maxLength:"63"`
-	Owner     string    `json:"owner,omitempty" maxLength:"63" doc:"user or service account that owns the key and limits its permissions; default: the caller"`
+	Owner     string    `json:"owner,omitempty" maxLength:"63" doc:"owning user, who limits its permissions; default: the caller"`
 	NoOwner   bool      `json:"no_owner,omitempty" doc:"the cluster owns the key, so it outlives its creator; only for admins"`
 	Role      string    `json:"role" maxLength:"63" doc:"a built-in or custom role"`
-	Tenants   []string  `json:"tenants,omitempty" maxItems:"64" doc:"tenants in which the role applies; default: those of the creator or owner, or cluster-wide if they are not limited to tenants"`
+	Tenants   []string  `json:"tenants,omitempty" maxItems:"64" doc:"tenants in which the role applies; default: the creator's or owner's"`
 	Addresses []string  `json:"addresses,omitempty" maxItems:"64" doc:"networks from which the key may be used, e.g. 10.0.0.0/8; default: any"`
 	Expires   time.Time `json:"expires,omitzero" doc:"expiry time; default: 90 days from now"`
 	Forever   bool      `json:"forever,omitempty" doc:"the key does not expire"`
-	Into      string    `json:"into,omitempty" maxLength:"256" doc:"store the key in this secret instead of showing it, e.g. ops/ci, or vault/ops/ci#key in an external secret store; it is then rotated automatically"`
+	Into      string    `json:"into,omitempty" maxLength:"256" doc:"secret that stores the auto-rotated key, e.g. ops/ci or vault/ops/ci#key"`
 	IntoOf    string    `json:"into_tenant,omitempty" maxLength:"63" doc:"tenant of the secret named by into; default: default"`
-	Rate      int       `json:"rate,omitempty" minimum:"0" doc:"rate limit in reads per minute per node, and half as many writes; applies if lower than the cluster's key_rate"`
+	Rate      int       `json:"rate,omitempty" minimum:"0" doc:"reads per minute and node (writes: half), if lower than key_rate"`
 }
 
 type rotateBody struct {
-	OverlapSeconds *int64    `json:"overlap_seconds,omitempty" minimum:"0" maximum:"604800" doc:"seconds for which the old secret stays valid; default: 7 days"`
+	OverlapSeconds *int64    `json:"overlap_seconds,omitempty" minimum:"0" maximum:"604800" doc:"validity of the old secret; default: 7 days"`
 	Expires        time.Time `json:"expires,omitzero" doc:"new expiry time; default: 90 days from now, or never if the key does not expire"`
 	Forever        bool      `json:"forever,omitempty" doc:"the key does not expire"`
 }
@@ -45,7 +45,7 @@ type keyReach struct {
 	Role      string    `json:"role,omitempty" maxLength:"63" doc:"a built-in or custom role"`
 	Tenants   *[]string `json:"tenants,omitempty" maxItems:"64" doc:"tenants in which the role applies; empty: cluster-wide"`
 	Addresses *[]string `json:"addresses,omitempty" maxItems:"64" doc:"networks from which the key may be used, e.g. 10.0.0.0/8; empty: any"`
-	Rate      *int      `json:"rate,omitempty" minimum:"0" doc:"rate limit in requests per minute, if lower than the cluster's; 0: the cluster's limit"`
+	Rate      *int      `json:"rate,omitempty" minimum:"0" doc:"requests per minute, if lower than the cluster's limit; 0: that limit"`
 	Modified  uint64    `json:"modified,omitempty" doc:"revision to update, unless If-Match is set"`
 }
 

@@ -29,20 +29,20 @@ type Stats interface {
 
 type windowInput struct {
 	Name   string `path:"name" maxLength:"63" doc:"name of the object"`
-	Window string `query:"window" maxLength:"16" example:"1h" doc:"time range of the data points, ending now, at most 1h; default: no data points"`
+	Window string `query:"window" maxLength:"16" example:"1h" doc:"time range of the data points, up to 1h before now; default: none"`
 	Step   string `query:"step" maxLength:"16" example:"1m" doc:"interval per data point, at least 10s; default: 1/60 of the window"`
 }
 
 type tenantWindowInput struct {
 	Name   string `path:"name" maxLength:"63" doc:"name of the VM"`
-	Window string `query:"window" maxLength:"16" example:"1h" doc:"time range of the data points, ending now, at most 1h; default: no data points"`
+	Window string `query:"window" maxLength:"16" example:"1h" doc:"time range of the data points, up to 1h before now; default: none"`
 	Step   string `query:"step" maxLength:"16" example:"1m" doc:"interval per data point, at least 10s; default: 1/60 of the window"`
 	Tenant string `query:"tenant" maxLength:"63" doc:"tenant of the VM; default: default"`
 }
 
 type poolWindowInput struct {
 	Name   string `path:"name" maxLength:"63" doc:"name of the pool"`
-	Window string `query:"window" maxLength:"16" example:"1h" doc:"time range of the data points, ending now, at most 1h; default: no data points"`
+	Window string `query:"window" maxLength:"16" example:"1h" doc:"time range of the data points, up to 1h before now; default: none"`
 	Step   string `query:"step" maxLength:"16" example:"1m" doc:"interval per data point, at least 20s; default: 1/60 of the window"`
 }
 

@@ -297,6 +297,7 @@ func (d *decoder) into(t tree, value api.Object, b *hclsyntax.Block) bool {
 // invalid reports what Validate found, each at the place where the field was
 // written, or at the block that lacks it.
 func (d *decoder) invalid(b *hclsyntax.Block, key string, err *api.Error) {
+	err = err.Reworded()
 	list := err.Details
 	if len(list) == 0 {
 		list = []*api.Error{err}

@@ -39,7 +39,7 @@ func TestGuideCommandsWork(t *testing.T) {
 				t.Fatalf("%s shows no command", page)
 			}
 			c, folder := harness.Start(t, harness.Options{Args: []string{"--host-commands"}}), guideFolder(t)
-			if filepath.Base(page) == "foreign.md" {
+			if filepath.Base(page) == "adopt.md" {
 				haveGuestsOfOthers(t, c.Nodes[0])
 			}
 			session := readmeShell(t, c, folder)

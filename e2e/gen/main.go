@@ -1,11 +1,12 @@
-// Command gen writes docs/objects.md, the reference of all objects, from the
-// declarations and comments in package api, and with -protos the Go of the
+// Command gen writes the references of all objects, of the agent's configuration and
+// of the metrics from declarations and comments, and with -protos the Go of the
 // .proto files in api/rpc instead. With -check it writes nothing and fails if a
 // file is not what it would write.
 package main
 
 import (
 	"bytes"
+	"errors"
 	"flag"
 	"fmt"
 	"os"
@@ -33,16 +34,27 @@ func run(check, protos bool, name string) error {
 	if protos {
 		return checkProtos(root, name, check)
 	}
+	if name != "" {
+		return write(objectsPage, root, name, check)
+	}
+	return errors.Join(write(objectsPage, root, filepath.Join(root, "docs/objects.md"), check),
+		write(agentPage, root, filepath.Join(root, "docs/reference/agent.md"), check),
+		write(metricsPage, root, filepath.Join(root, "docs/reference/metrics.md"), check))
+}
+
+func objectsPage(root string) ([]byte, error) {
 	source, err := readAPI(filepath.Join(root, "api"))
 	if err != nil {
-		return err
+		return nil, err
 	}
-	page, err := source.page()
+	return source.page()
+}
+
+// write stores a page in the named file, or with check compares them.
+func write(generate func(root string) ([]byte, error), root, name string, check bool) error {
+	page, err := generate(root)
 	if err != nil {
 		return err
-	}
-	if name == "" {
-		name = filepath.Join(root, "docs", "objects.md")
 	}
 	if !check {
 		return os.WriteFile(name, page, 0o644)
@@ -52,7 +64,7 @@ func run(check, protos bool, name string) error {
 		return err
 	}
 	if !bytes.Equal(stored, page) {
-		return fmt.Errorf("%s is not what the comments in api say; run make generate and commit it", name)
+		return fmt.Errorf("%s is out of date; run make generate and commit it", name)
 	}
 	return nil
 }

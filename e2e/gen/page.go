@@ -59,7 +59,7 @@ func (s *source) add(decl *ast.GenDecl) {
 		switch spec := spec.(type) {
 		case *ast.TypeSpec:
 			fields, ok := spec.Type.(*ast.StructType)
-			if !ok || !spec.Name.IsExported() {
+			if !ok {
 				continue
 			}
 			doc := spec.Doc
@@ -85,9 +85,9 @@ func (s *source) add(decl *ast.GenDecl) {
 func (s *source) page() ([]byte, error) {
 	var b bytes.Buffer
 	b.WriteString("<!-- Written by make generate from the comments in api; do not edit. -->\n\n# Objects\n\n" +
-		"Every kind of object that the HTTP API, HCL files and the command line know, in the order in\n" +
-		"which a file that declares several of them is applied. Fields have the names they have in JSON.\n")
-	b.WriteString("\n| kind | path | key | users may edit it |\n|---|---|---|---|\n")
+		"All kinds of objects in the HTTP API, HCL files and the CLI, in the order in which they are applied.\n" +
+		"Fields are listed by their JSON names.\n")
+	b.WriteString("\n| Kind | Path | Key | Editable |\n|---|---|---|---|\n")
 	for _, kind := range api.Kinds() {
 		fmt.Fprintf(&b, "| [%s](#%s) | `/v1/%s` | %s | %s |\n", kind.Name, kind.Name, kind.Plural, keyOf(kind), yes(kind.UserEdits))
 	}
@@ -113,7 +113,7 @@ func (s *source) page() ([]byte, error) {
 	}
 	fmt.Fprintf(&b, "\n## Errors\n\n%s\n", s.docs["Error"])
 	s.table(&b, "Error")
-	b.WriteString("\n| code | what it tells a client |\n|---|---|\n")
+	b.WriteString("\n| Code | Meaning |\n|---|---|\n")
 	for _, v := range s.values {
 		if v.typ == "Code" {
 			fmt.Fprintf(&b, "| `%s` | %s |\n", v.value, v.comment)
@@ -134,7 +134,7 @@ func (s *source) typeOf(kind api.Kind) (string, error) {
 
 // table lists the fields of a struct; those of Meta are described once.
 func (s *source) table(b *bytes.Buffer, name string) {
-	b.WriteString("| field | type | |\n|---|---|---|\n")
+	b.WriteString("| Field | Type | Description |\n|---|---|---|\n")
 	for _, field := range s.types[name].Fields.List {
 		if len(field.Names) == 0 || field.Tag == nil {
 			continue

@@ -27,7 +27,7 @@ func repositoryRoot(t *testing.T) string {
 func TestTopLevelHoldsTheProjectOnly(t *testing.T) {
 	t.Parallel()
 	belongs := []string{"LICENSE", "Makefile", "README.md", "agent", "api", "cluster", "cmd", "docs", "e2e", "fsm", "go.mod", "go.sum", "ha", "plugins"}
-	belongs = append(belongs, "packaging")
+	belongs = append(belongs, "packaging", "CONTRIBUTING.md", "SECURITY.md")
 	built := []string{"bin", "build"}
 	entries, err := os.ReadDir(repositoryRoot(t))
 	if err != nil {
@@ -115,12 +115,12 @@ func TestArchitectureMapNamesEveryPackage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, heading := range []string{"## How a write goes", "## How a read goes", "## A map of the house", "## Words"} {
+	for _, heading := range []string{"## The write path", "## The read path", "## Packages", "## Glossary"} {
 		if !bytes.Contains(page, []byte("\n"+heading+"\n")) {
 			t.Errorf("docs/architecture.md has no part %q", heading)
 		}
 	}
-	_, rest, _ := strings.Cut(string(page), "## A map of the house")
+	_, rest, _ := strings.Cut(string(page), "## Packages")
 	plan, _, _ := strings.Cut(rest, "\n## ")
 	packages, err := lint.Packages(root)
 	if err != nil {

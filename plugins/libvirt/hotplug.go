@@ -97,7 +97,7 @@ func (h *Hypervisor) unplugs(virtType string) bool { return virtType == "kvm" ||
 // libvirt waits a few seconds for it. One that does not waits for its next start.
 func (u *update) changeCPUs(ctx context.Context) error {
 	have, want := u.f.xml.essentials().CPUs, u.spec.CPUs
-	what := fmt.Sprintf("adding up to %d", want)
+	what := fmt.Sprintf("increasing to %d", want)
 	switch {
 	case want == have:
 		return nil
@@ -105,7 +105,7 @@ func (u *update) changeCPUs(ctx context.Context) error {
 		u.waitStart("cpus", "%d, the guest has %d of at most %d", want, have, u.f.xml.VCPU.Value)
 		return nil
 	case want < have:
-		what = fmt.Sprintf("taking away all but %d", want)
+		what = fmt.Sprintf("reducing to %d", want)
 	}
 	_, err := u.attempt(ctx, "cpus", what, func(l *libvirt.Libvirt) error {
 		return l.DomainSetVcpusFlags(u.f.handle, uint32(want), uint32(libvirt.DomainVCPULive))
@@ -123,7 +123,8 @@ func (u *update) plugMemory(ctx context.Context, want int64) (done bool, err err
 		u.waitStart("memory_bytes", "%s, the guest has %s", api.FormatSize(want*api.KiB), api.FormatSize(have*api.KiB))
 		return false, nil
 	case len(u.f.xml.Devices.Modules) >= most.Slots:
-		u.waitStart("memory_bytes", "%s, the guest has %s, and all its %d slots for memory are taken", api.FormatSize(want*api.KiB), api.FormatSize(have*api.KiB), most.Slots)
+		u.waitStart("memory_bytes", "%s, the guest has %s, and all %d memory slots are in use", api.FormatSize(want*api.KiB),
+			api.FormatSize(have*api.KiB), most.Slots)
 		return false, nil
 	}
 	module := struct {
@@ -134,7 +135,7 @@ func (u *update) plugMemory(ctx context.Context, want int64) (done bool, err err
 	if err != nil {
 		return false, fmt.Errorf("encode memory module: %w", err)
 	}
-	done, err = u.attempt(ctx, "memory_bytes", "plugging in "+api.FormatSize(module.Target.Size.Value*api.KiB), func(l *libvirt.Libvirt) error {
+	done, err = u.attempt(ctx, "memory_bytes", "adding "+api.FormatSize(module.Target.Size.Value*api.KiB), func(l *libvirt.Libvirt) error {
 		return l.DomainAttachDeviceFlags(u.f.handle, string(text), uint32(libvirt.DomainDeviceModifyLive))
 	})
 	if !done || err != nil {

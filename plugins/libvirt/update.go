@@ -133,7 +133,8 @@ func (u *update) attempt(ctx context.Context, field, what string, change func(*l
 		return false, err
 	}
 	u.h.config.Logger.Warn("cannot apply a change to a running VM yet", "id", u.spec.ID, "field", field, "error", err)
-	u.wait(pendingEdit{Text: fmt.Sprintf("%s: %s did not work while the guest runs (%v); tried again, and made at the next start", field, what, err), Retry: true})
+	u.wait(pendingEdit{Text: fmt.Sprintf("%s: %s failed on the running VM (%v); it is retried, and applied at the next start otherwise", field,
+		what, err), Retry: true})
 	return false, nil
 }
 
@@ -145,7 +146,7 @@ func (u *update) wait(p pendingEdit) {
 }
 
 func (u *update) waitStart(field, format string, args ...any) {
-	u.wait(pendingEdit{Text: field + ": " + fmt.Sprintf(format, args...) + "; at the next start"})
+	u.wait(pendingEdit{Text: field + ": " + fmt.Sprintf(format, args...) + "; applied at the next start"})
 }
 
 // newMark is the mark of the guest as it is now.

@@ -74,10 +74,10 @@ func (u *update) removeDisks(ctx context.Context) error {
 		field := fieldOf(x)
 		switch {
 		case x.alias() == boot:
-			u.wait(pendingEdit{Text: field + ": the guest has booted from it and keeps it; at the next start", Alias: x.alias()})
+			u.wait(pendingEdit{Text: field + ": the boot disk cannot be detached from a running VM; applied at the next start", Alias: x.alias()})
 			continue
 		case x.Target.Bus == "sata":
-			u.wait(pendingEdit{Text: field + ": bus sata lets go of nothing while the guest runs; at the next start", Alias: x.alias()})
+			u.wait(pendingEdit{Text: field + ": bus sata does not support hot-unplug; applied at the next start", Alias: x.alias()})
 			continue
 		}
 		text, err := xml.Marshal(struct {
@@ -87,7 +87,7 @@ func (u *update) removeDisks(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("encode disk: %w", err)
 		}
-		done, err := u.attempt(ctx, field, "taking it away", func(l *libvirt.Libvirt) error {
+		done, err := u.attempt(ctx, field, "detaching", func(l *libvirt.Libvirt) error {
 			return l.DomainDetachDeviceFlags(u.f.handle, string(text), uint32(libvirt.DomainDeviceModifyLive))
 		})
 		if err != nil {
@@ -108,7 +108,7 @@ func (u *update) removeDisks(ctx context.Context) error {
 			continue
 		}
 		if want := u.want.byAlias(x.alias()); want == nil || want.path() != x.path() {
-			u.wait(pendingEdit{Text: fieldOf(x) + ": the guest was asked for it and has not let go of it yet", Alias: x.alias(), Retry: true})
+			u.wait(pendingEdit{Text: fieldOf(x) + ": waiting for the guest to release it", Alias: x.alias(), Retry: true})
 		}
 	}
 	return nil
@@ -139,15 +139,15 @@ func (u *update) addDisks(ctx context.Context) error {
 		field := fieldOf(&x)
 		switch {
 		case u.spec.OpensNoDisk:
-			u.waitStart(field, "its storage knows the guest by the disks that it has open")
+			u.waitStart(field, "storage fencing does not allow hot-plug")
 			continue
 		case x.Target.Bus == "sata":
-			u.waitStart(field, "bus sata takes nothing while the guest runs")
+			u.waitStart(field, "bus sata does not support hot-plug")
 			continue
 		}
 		x.Boot = nil // an order is for the start
 		if !u.f.xml.findPlace(&x) {
-			u.waitStart(field, "every place on bus %s is taken", x.Target.Bus)
+			u.waitStart(field, "bus %s has no free slot", x.Target.Bus)
 			continue
 		}
 		text, err := xml.Marshal(struct {
@@ -157,7 +157,7 @@ func (u *update) addDisks(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("encode disk: %w", err)
 		}
-		done, err := u.attempt(ctx, field, "plugging it in", func(l *libvirt.Libvirt) error {
+		done, err := u.attempt(ctx, field, "attaching", func(l *libvirt.Libvirt) error {
 			return l.DomainAttachDeviceFlags(u.f.handle, string(text), uint32(libvirt.DomainDeviceModifyLive))
 		})
 		if err != nil {
@@ -223,7 +223,7 @@ func (u *update) limitDisks(ctx context.Context) error {
 		} {
 			params = append(params, libvirt.TypedParam{Field: p.name, Value: *libvirt.NewTypedParamValueUllong(uint64(p.value))})
 		}
-		_, err := u.attempt(ctx, fieldOf(want), "changing its limits", func(l *libvirt.Libvirt) error {
+		_, err := u.attempt(ctx, fieldOf(want), "changing the I/O limits", func(l *libvirt.Libvirt) error {
 			return l.DomainSetBlockIOTune(u.f.handle, have.Target.Dev, params, uint32(libvirt.DomainAffectLive))
 		})
 		if err != nil {
@@ -239,7 +239,7 @@ func (u *update) changeDiscs(ctx context.Context) error {
 	for i := range u.f.xml.Devices.Disks {
 		x := &u.f.xml.Devices.Disks[i]
 		if name, ours := cdromName(x); ours && u.want.byAlias(x.alias()) == nil {
-			u.waitStart("cdroms."+name, "the drive goes")
+			u.waitStart("cdroms."+name, "the drive is removed")
 			if x.path() == "" {
 				continue
 			}
@@ -257,7 +257,7 @@ func (u *update) changeDiscs(ctx context.Context) error {
 		have := u.f.xml.byAlias(want.alias())
 		switch {
 		case have == nil:
-			u.waitStart("cdroms."+name, "the drive comes")
+			u.waitStart("cdroms."+name, "the drive is added")
 		case have.path() != want.path():
 			if err := u.putDisc(ctx, *have, *want, name); err != nil {
 				return err
@@ -287,7 +287,7 @@ func (u *update) putDisc(ctx context.Context, drive, disc diskXML, name string) 
 	if err != nil {
 		return fmt.Errorf("encode drive: %w", err)
 	}
-	_, err = u.attempt(ctx, "cdroms."+name, "changing the disc", func(l *libvirt.Libvirt) error {
+	_, err = u.attempt(ctx, "cdroms."+name, "changing the ISO", func(l *libvirt.Libvirt) error {
 		// By force: a guest that locked its drive cannot keep a disc.
 		return l.DomainUpdateDeviceFlags(u.f.handle, string(text), libvirt.DomainDeviceModifyLive|libvirt.DomainDeviceModifyForce)
 	})

@@ -46,7 +46,7 @@ func (u *update) changeNICs(ctx context.Context) error {
 		if u.want.byMAC(x.mac()) != nil || !u.f.mark.hasNIC(x.mac()) {
 			continue
 		}
-		if err := u.nic(ctx, x, "taking it away", func(l *libvirt.Libvirt, text string) error {
+		if err := u.nic(ctx, x, "detaching", func(l *libvirt.Libvirt, text string) error {
 			return l.DomainDetachDeviceFlags(u.f.handle, text, uint32(libvirt.DomainDeviceModifyLive))
 		}); err != nil {
 			return err
@@ -55,13 +55,13 @@ func (u *update) changeNICs(ctx context.Context) error {
 	for i := range u.want.Devices.Interfaces {
 		want := u.want.Devices.Interfaces[i]
 		have := u.f.xml.byMAC(want.mac())
-		change, what := (*libvirt.Libvirt).DomainAttachDeviceFlags, "plugging it in"
+		change, what := (*libvirt.Libvirt).DomainAttachDeviceFlags, "attaching"
 		want.Boot = nil // an order is for the start
 		if have != nil {
 			if sameNIC(have, &want) {
 				continue
 			}
-			want.Boot, what = have.Boot, "changing it"
+			want.Boot, what = have.Boot, "updating"
 			want.Target, want.Model, want.MTU = have.Target, have.Model, have.MTU // fixed while it is plugged in
 			change = func(l *libvirt.Libvirt, d libvirt.Domain, text string, flags uint32) error {
 				return l.DomainUpdateDeviceFlags(d, text, libvirt.DomainDeviceModifyFlags(flags))
@@ -108,7 +108,7 @@ func (u *update) awaitNICs(ctx context.Context) error {
 	for i := range u.f.xml.Devices.Interfaces {
 		mac := u.f.xml.Devices.Interfaces[i].mac()
 		if u.want.byMAC(mac) == nil && u.f.mark.hasNIC(mac) && !u.holds(mac) {
-			u.wait(pendingEdit{Text: "nics." + mac + ": the guest was asked for it and has not let go of it yet", Alias: mac, Retry: true})
+			u.wait(pendingEdit{Text: "nics." + mac + ": waiting for the guest to release it", Alias: mac, Retry: true})
 		}
 	}
 	return nil

@@ -93,9 +93,9 @@ func (r *record) keepDisks(now *plugins.DomainSpec, before *record, booted bool,
 			disks[i].Limits = limits
 			continue
 		case d.Name == before.Boot:
-			wait("disks.%s: the guest has booted from it and keeps it; at the next start", d.Name)
+			wait("disks.%s: the boot disk cannot be detached from a running VM; applied at the next start", d.Name)
 		case !booted:
-			wait("disks.%s: the guest was asked for it and has not let go of it yet", d.Name)
+			wait("disks.%s: waiting for the guest to release it", d.Name)
 			r.Retry = true
 		default:
 			continue
@@ -115,7 +115,7 @@ func keepOpen(wanted, open []plugins.DiskSpec, wait func(string, ...any)) []plug
 	var out []plugins.DiskSpec
 	for _, w := range wanted {
 		if !slices.ContainsFunc(open, func(d plugins.DiskSpec) bool { return d.Source == w.Source }) {
-			wait("disks.%s: its storage knows the guest by the disks that it has open; at the next start", w.Name)
+			wait("disks.%s: storage fencing does not allow hot-plug; applied at the next start", w.Name)
 			continue
 		}
 		out = append(out, w)
@@ -128,14 +128,14 @@ func keepOpen(wanted, open []plugins.DiskSpec, wait func(string, ...any)) []plug
 func (r *record) keepSize(now, have *plugins.DomainSpec, booted bool, wait func(string, ...any)) {
 	switch most := have.MostCPUs(); {
 	case now.CPUs > most:
-		wait("cpus: %d, the guest has %d of at most %d; at the next start", now.CPUs, have.CPUs, most)
+		wait("cpus: %d, the guest has %d of at most %d; applied at the next start", now.CPUs, have.CPUs, most)
 		now.CPUs = have.CPUs
 	case now.CPUs < have.CPUs && !booted:
-		wait("cpus: taking away all but %d did not work while the guest runs (it boots); tried again, and made at the next start", now.CPUs)
+		wait("cpus: reducing to %d failed on the running VM (it is booting); it is retried, and applied at the next start otherwise", now.CPUs)
 		now.CPUs, r.Retry = have.CPUs, true
 	}
 	if now.MemoryBytes > have.MostMemory() {
-		wait("memory_bytes: %s, the guest has %s; at the next start", api.FormatSize(now.MemoryBytes), api.FormatSize(have.MemoryBytes))
+		wait("memory_bytes: %s, the guest has %s; applied at the next start", api.FormatSize(now.MemoryBytes), api.FormatSize(have.MemoryBytes))
 		now.MemoryBytes = have.MemoryBytes
 	}
 }

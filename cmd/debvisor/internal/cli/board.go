@@ -120,7 +120,7 @@ func (a *app) checkBoards(ctx context.Context) (out []check) {
 		if n.Board.At.IsZero() {
 			continue
 		}
-		c := check{Name: "BMC of " + n.Name, State: checkOK, Detail: boardText(&n.Board) + "; checked " +
+		c := check{Name: "board of " + n.Name, State: checkOK, Detail: "BMC " + boardText(&n.Board) + "; checked " +
 			phrase.Duration(a.now().Sub(n.Board.At)) + " ago"}
 		if n.Board.Reason != "" || n.Board.Warning != "" {
 			c.State, c.Next = checkWarning, "fix the problem, then check again: debvisor node power "+n.Name

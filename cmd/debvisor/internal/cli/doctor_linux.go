@@ -74,7 +74,7 @@ func (e *examination) settle() (node.Config, []check) {
 	c.Listen = cmp.Or(e.listen, c.Listen)
 	c.Witness = c.Witness || e.witness
 	if err := c.SettlePlace(); err != nil {
-		checks = append(checks, check{Name: "node settings", State: checkFailed, Detail: err.Error(), Next: "fix the reported problem"})
+		checks = append(checks, check{Name: "place", State: checkFailed, Detail: err.Error(), Next: "fix the reported problem"})
 	}
 	return c, checks
 }

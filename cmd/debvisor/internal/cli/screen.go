@@ -54,7 +54,7 @@ func logCommand(a *app) *cobra.Command {
 		Use: "log NAME", Short: "Show or search a VM's serial console log",
 		Long: `Shows the last lines of a VM's serial console log, even if the VM is stopped.
 --grep filters them with an RE2 regular expression. The node keeps the last
-1 MiB of each VM's output.`,
+1 to 4 MiB of each VM's output.`,
 		Example: "  debvisor vm log web --tail 20\n  debvisor vm log web --since 10m --grep '(?i)error|panic'",
 		Args:    exactly("NAME"), ValidArgsFunction: a.completeArgs(vms()),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) (err error) {

@@ -103,17 +103,21 @@ func statusOf(err error) int {
 // describe renders an error for a terminal: what a cluster sent may hold
 // characters that would change what surrounds it.
 func describe(err error) string {
-	lines := strings.Split(err.Error(), "\n")
+	text := err.Error()
+	if e, ok := errors.AsType[*api.Error](err); ok { // it may come from local validation, a task or an older node
+		text = strings.Replace(text, e.Error(), e.Reworded().Error(), 1)
+	}
+	lines := strings.Split(text, "\n")
 	for i, line := range lines {
 		lines[i] = clean(line)
 	}
 	// Cluster version 1 stores this advice with its refusals. Following it would delete volumes.
-	text := strings.NewReplacer("empty its data directory and join again", api.AdviceRejoin,
+	text = strings.NewReplacer("empty its data directory and join again", api.AdviceRejoin,
 		"empty its data directory, and join it again", api.AdviceRejoin).Replace(strings.Join(lines, "\n"))
 	// A node cannot know where a command takes its key from.
 	if e, ok := errors.AsType[*api.Error](err); ok && (e.Next == "" || e.Code == api.CodeUnauthenticated) {
 		if next := nextStep(e.Code); next != "" {
-			text = strings.TrimSuffix(text, "; "+clean(e.Next)) + "; " + next
+			text = strings.TrimSuffix(text, "; "+clean(api.Reword(e.Next))) + "; " + next
 		}
 	}
 	return text + requestNote(err)

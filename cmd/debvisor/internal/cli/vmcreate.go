@@ -59,7 +59,7 @@ func (a *app) warnOfFate(ctx context.Context, c *client.Client, row *vmRow) {
 	}
 	if !rows[0].Fate.Survives {
 		a.notef("this VM would not restart after a host failure: %s", clean(rows[0].Fate.Reason))
-	} else if kept := row.HostState(); kept != "" {
+	} else if kept := api.Reword(row.HostState()); kept != "" {
 		a.notef("after a host failure, this VM would restart on another node without %s", kept)
 	}
 }

@@ -46,60 +46,67 @@ const (
 // Config is what the agent of one node is told: by its configuration file,
 // and by flags, which win. Who the node is stands in its data directory.
 type Config struct {
-	DataDir       string        `hcl:"data_dir,optional"`
-	Listen        string        `hcl:"listen,optional"`    // host:port; TCP for everything, UDP for gossip; empty: as it was made
-	Advertise     string        `hcl:"advertise,optional"` // host:port where others reach this node; empty: as it was made
-	TLSCert       string        `hcl:"tls_cert,optional"`  // file with a certificate that browsers know, PEM; empty: none
-	TLSKey        string        `hcl:"tls_key,optional"`   // file with its key, PEM
-	Hypervisor    string        `hcl:"hypervisor,optional"`
-	LibvirtSocket string        `hcl:"libvirt_socket,optional"`
-	LogLevel      string        `hcl:"log_level,optional"`
-	LogFormat     string        `hcl:"log_format,optional"`     // text or json
-	Timing        string        `hcl:"timing,optional"`         // how soon the loss of a leader is noticed: fast or slow
-	LogStore      string        `hcl:"log_store,optional"`      // wal or boltdb; empty: what the data directory has
-	Witness       bool          `hcl:"witness,optional"`        // votes, runs no guests
-	Share         int           `hcl:"share,optional"`          // so many nodes share this machine: each offers its part
-	OutboundAllow []string      `hcl:"outbound_allow,optional"` // private networks where images may be fetched from, as 10.1.0.0/16
-	OutboundHTTP  bool          `hcl:"outbound_http,optional"`  // http:// as well as https://
-	OutboundCA    string        `hcl:"outbound_ca,optional"`    // file of further certificates to trust there, PEM
-	Credentials   string        `hcl:"credentials,optional"`    // directory with what this node proves itself with to secret stores; empty: /etc/debvisor/credentials
-	AuditArchive  string        `hcl:"audit_archive,optional"`  // directory for what the journal's retention drops; empty: it is dropped
-	AuditStreams  []auditStream `hcl:"audit_stream,block"`      // where the journal is sent
-	OnStop        string        `hcl:"on_stop,optional"`        // whether guests leave when the agent is stopped: auto, leave or stay
-	Seal          *sealConfig   `hcl:"seal,block"`              // what locks this node's seal keys; none: they lie on its disk in the open
-	PKI           *pkiConfig    `hcl:"pki,block"`               // what signs the certificates of a cluster that was made with it
-	RunDir        string        `hcl:"run_dir,optional"`        // in memory: what this machine has forgotten once it was reset
-	Sim           *simMachine   `hcl:"sim,block"`
+	DataDir       string `hcl:"data_dir,optional"`       // data directory; default /var/lib/debvisor
+	Listen        string `hcl:"listen,optional"`         // HOST:PORT to listen on (TCP and UDP); default: as set by init or join
+	Advertise     string `hcl:"advertise,optional"`      // HOST:PORT where other nodes reach this one; default: as set by init or join
+	TLSCert       string `hcl:"tls_cert,optional"`       // file with a certificate for browsers (PEM)
+	TLSKey        string `hcl:"tls_key,optional"`        // file with its private key (PEM)
+	Hypervisor    string `hcl:"hypervisor,optional"`     // auto (default: libvirt if it is installed, else sim), libvirt or sim
+	LibvirtSocket string `hcl:"libvirt_socket,optional"` // default /run/libvirt/libvirt-sock
+	LogLevel      string `hcl:"log_level,optional"`      // trace, debug, info (default), warn or error
+	LogFormat     string `hcl:"log_format,optional"`     // text (default) or json
+	// leader failure detection, the same on all nodes: fast (default), or slow for slow disks and WAN links
+	Timing   string `hcl:"timing,optional"`
+	LogStore string `hcl:"log_store,optional"` // Raft log store: wal or boltdb; default: what the data directory uses
+	Witness  bool   `hcl:"witness,optional"`   // vote, but run no VMs
+	// number of nodes that share this host; each offers its share of CPUs and memory
+	Share         int      `hcl:"share,optional"`
+	OutboundAllow []string `hcl:"outbound_allow,optional"` // private networks that the node may connect to, e.g. 10.1.0.0/16
+	OutboundHTTP  bool     `hcl:"outbound_http,optional"`  // also allow http:// URLs
+	OutboundCA    string   `hcl:"outbound_ca,optional"`    // file with additional CA certificates for those connections (PEM)
+	// directory with credentials for secret stores; default /etc/debvisor/credentials
+	Credentials  string        `hcl:"credentials,optional"`
+	AuditArchive string        `hcl:"audit_archive,optional"` // directory for audit records past their retention; default: they are deleted
+	AuditStreams []auditStream `hcl:"audit_stream,block"`     // sends the audit log to a file, syslog or an OTLP collector; repeatable
+	// whether HA VMs leave when the agent stops: auto (default: unless systemd restarts it), leave or stay
+	OnStop string `hcl:"on_stop,optional"`
+	// encrypts this node's seal keys with Vault's transit engine; without it they are stored unencrypted
+	Seal *sealConfig `hcl:"seal,block"`
+	// lets Vault's PKI engine sign the certificates of a cluster that was created with init --pki
+	PKI *pkiConfig `hcl:"pki,block"`
+	// directory in memory for state that a reboot must clear; default /run/debvisor
+	RunDir string      `hcl:"run_dir,optional"`
+	Sim    *simMachine `hcl:"sim,block"` // configures the simulated hypervisor
 
-	OTLP []otlpConfig `hcl:"otlp,block"` // collectors that get traces, logs and metrics
+	OTLP []otlpConfig `hcl:"otlp,block"` // sends traces, logs and metrics to an OpenTelemetry collector; repeatable
 
 	HostCommands bool   `hcl:"host_commands,optional"` // jobs and host configurations may run commands on this host
 	HostRoot     string `hcl:"host_root,optional"`     // for development: host configurations write only below this directory
 
-	Raft     *raftConfig     `hcl:"raft,block"`     // how long the log gets; none: the defaults
-	Failover *failoverConfig `hcl:"failover,block"` // how soon this host is given up; none: after the times of the default profile
-	Watchdog *watchdogConfig `hcl:"watchdog,block"` // with it and a supervisor, VMs of this node fail over; none: an operator moves them
+	Raft     *raftConfig     `hcl:"raft,block"`     // sets the length of the Raft log
+	Failover *failoverConfig `hcl:"failover,block"` // sets the HA timings of this host; each time that is set overrides the profile
+	Watchdog *watchdogConfig `hcl:"watchdog,block"` // enables watchdog fencing, which VMs with ha = "lease" need, together with the supervisor
 }
 
 // auditStream is somewhere where the journal is sent.
 type auditStream struct {
-	Form    string `hcl:"form,label"` // file, syslog or otlp
-	Name    string `hcl:"name,label"`
-	Path    string `hcl:"path,optional"`    // of a file
-	Address string `hcl:"address,optional"` // of a receiver, as tls://10.0.0.9:6514 or https://10.0.0.9:4318/v1/logs
-	CA      string `hcl:"ca,optional"`      // file with the CA of its certificate, PEM
-	Headers string `hcl:"headers,optional"` // file with headers for an OpenTelemetry collector, NAME: VALUE a line
+	Form    string `hcl:"form,label"`       // file, syslog or otlp
+	Name    string `hcl:"name,label"`       // unique name of the stream
+	Path    string `hcl:"path,optional"`    // destination of a file stream
+	Address string `hcl:"address,optional"` // receiver, e.g. tls://10.0.0.9:6514 or https://10.0.0.9:4318/v1/logs
+	CA      string `hcl:"ca,optional"`      // file with the receiver's CA certificate (PEM)
+	Headers string `hcl:"headers,optional"` // file with OTLP headers, one NAME: VALUE on each line
 }
 
 // simMachine is the machine that the simulated hypervisor pretends to be.
 type simMachine struct {
-	CPUs     int    `hcl:"cpus,optional"`
-	Memory   string `hcl:"memory,optional"`
-	BootTime string `hcl:"boot_time,optional"` // as "2s"
-	CopyTime string `hcl:"copy_time,optional"` // that moving the disk of a running guest takes, as "2s"
-	Watchdog string `hcl:"watchdog,optional"`  // as "3s": with it and a supervisor, VMs of this node fail over; empty: none
-	Beats    string `hcl:"beats,optional"`     // directory where guests under a lease write while they run; empty: nowhere
-	UUID     string `hcl:"uuid,optional"`      // of the machine, as its firmware would tell it; empty: none
+	CPUs     int    `hcl:"cpus,optional"`      // number of simulated CPUs
+	Memory   string `hcl:"memory,optional"`    // simulated memory, e.g. "64GiB"
+	BootTime string `hcl:"boot_time,optional"` // time that a VM takes to boot, e.g. "2s"
+	CopyTime string `hcl:"copy_time,optional"` // time that a live disk move takes, e.g. "2s"
+	Watchdog string `hcl:"watchdog,optional"`  // timeout of a simulated watchdog, e.g. "3s"; enables HA with the supervisor
+	Beats    string `hcl:"beats,optional"`     // directory to which VMs under a lease write heartbeats
+	UUID     string `hcl:"uuid,optional"`      // simulated system UUID
 }
 
 // DefaultConfig is the configuration of a node without a file and flags.

@@ -100,7 +100,7 @@ func TestTimesOfFailover(t *testing.T) {
 // TestTheGuidesTimesOfFailoverAreRead reads what people copy.
 func TestTheGuidesTimesOfFailoverAreRead(t *testing.T) {
 	t.Parallel()
-	raw, err := os.ReadFile("../../../../docs/guide/failover.md")
+	raw, err := os.ReadFile("../../../../docs/guide/high-availability.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -14,10 +14,10 @@ import (
 // of its own, each of which replaces the profile's.
 type failoverConfig struct {
 	Profile  string `hcl:"profile,optional"`  // default, fast, watchdog-5s or slow
-	Renew    string `hcl:"renew,optional"`    // between two renewals of the lease
-	Lease    string `hcl:"lease,optional"`    // that a renewal is good for
-	Watchdog string `hcl:"watchdog,optional"` // from the last pet to the reset
-	Expiry   string `hcl:"expiry,optional"`   // of silence, until the host is given up; empty: the least that is safe
+	Renew    string `hcl:"renew,optional"`    // interval between lease renewals
+	Lease    string `hcl:"lease,optional"`    // duration of a lease
+	Watchdog string `hcl:"watchdog,optional"` // watchdog timeout
+	Expiry   string `hcl:"expiry,optional"`   // time without a renewal until the node is declared lost; default: the safe minimum
 }
 
 // Times are those of failover that this node goes by, and the profile that they are of;

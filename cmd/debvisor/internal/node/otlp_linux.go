@@ -16,9 +16,9 @@ const collectorsMax = 4
 
 // otlpConfig is an OpenTelemetry collector that gets this node's traces, logs and metrics.
 type otlpConfig struct {
-	Name            string   `hcl:"name,label"`
+	Name            string   `hcl:"name,label"`                // unique name of the collector
 	Address         string   `hcl:"address"`                   // base URL, e.g. https://collector:4318
-	Signals         []string `hcl:"signals,optional"`          // of traces, logs and metrics; default: all
+	Signals         []string `hcl:"signals,optional"`          // any of traces, logs and metrics; default: all
 	CA              string   `hcl:"ca,optional"`               // file with the CA of its certificate, PEM
 	Headers         string   `hcl:"headers,optional"`          // file with one NAME: VALUE on each line
 	MetricsInterval string   `hcl:"metrics_interval,optional"` // default "60s"

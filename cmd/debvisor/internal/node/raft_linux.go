@@ -17,9 +17,9 @@ const (
 
 // raftConfig is how long this node's log gets. What is left out is as cluster.Config says.
 type raftConfig struct {
-	SnapshotThreshold *int64 `hcl:"snapshot_threshold,optional"` // entries between two snapshots
-	SnapshotInterval  string `hcl:"snapshot_interval,optional"`  // between two looks whether one is due
-	TrailingLogs      *int64 `hcl:"trailing_logs,optional"`      // entries kept behind a snapshot, for nodes that lag
+	SnapshotThreshold *int64 `hcl:"snapshot_threshold,optional"` // log entries between two snapshots; default 16384
+	SnapshotInterval  string `hcl:"snapshot_interval,optional"`  // how often to check whether a snapshot is due; default "30s"
+	TrailingLogs      *int64 `hcl:"trailing_logs,optional"`      // entries kept after a snapshot, for nodes that lag; default 10240
 }
 
 // into sets what the block says, if there is one, or tells what is wrong with it.

@@ -15,16 +15,16 @@ import (
 // sealConfig is a key in the transit engine of a Vault or OpenBao, which locks
 // the seal keys of this node.
 type sealConfig struct {
-	Address   string `hcl:"address"`
-	CA        string `hcl:"ca,optional"` // file with certificates that it has to show one of, PEM; empty: those that the node trusts
-	Namespace string `hcl:"namespace,optional"`
-	Mount     string `hcl:"mount,optional"` // of the engine; empty: transit
-	Key       string `hcl:"key"`
-	Auth      string `hcl:"auth"`                // token, approle or jwt
-	AuthMount string `hcl:"auth_mount,optional"` // of the method; empty: as the method is named
-	Role      string `hcl:"role,optional"`       // of approle its role ID, of jwt the role's name
-	File      string `hcl:"file"`                // in the directory of credentials: the token, the secret ID or the JWT
-	Off       bool   `hcl:"off,optional"`        // the keys are to lie in the open again
+	Address   string `hcl:"address"`             // URL of the Vault or OpenBao server
+	CA        string `hcl:"ca,optional"`         // file with its CA certificates (PEM); default: the node's trust store
+	Namespace string `hcl:"namespace,optional"`  // Vault namespace; default: the root
+	Mount     string `hcl:"mount,optional"`      // mount path of the transit engine; default transit
+	Key       string `hcl:"key"`                 // name of the transit key
+	Auth      string `hcl:"auth"`                // auth method: token, approle or jwt
+	AuthMount string `hcl:"auth_mount,optional"` // mount path of the auth method; default: the method's name
+	Role      string `hcl:"role,optional"`       // role ID for approle, or role name for jwt
+	File      string `hcl:"file"`                // file in the credentials directory that holds the token, secret ID or JWT
+	Off       bool   `hcl:"off,optional"`        // decrypt the seal keys, so that this block can be removed
 }
 
 // store is the block in the form that clients of a Vault take.

@@ -12,10 +12,10 @@ import (
 // watchdogConfig is what resets a host with real guests when its supervisor does
 // not answer for them any more.
 type watchdogConfig struct {
-	Device    string `hcl:"device,optional"`    // as /dev/watchdog0; empty: the first that there is
-	Soft      bool   `hcl:"soft,optional"`      // one that the kernel imitates counts as well
-	Simulated string `hcl:"simulated,optional"` // as "3s": no device, for labs; Ends ends instead of the machine
-	Ends      string `hcl:"ends,optional"`      // control group that has every process of the simulated machine
+	Device    string `hcl:"device,optional"`    // e.g. /dev/watchdog0; default: the first device
+	Soft      bool   `hcl:"soft,optional"`      // also accept a software watchdog (softdog)
+	Simulated string `hcl:"simulated,optional"` // for labs: timeout of a simulated watchdog, e.g. "3s"; requires ends
+	Ends      string `hcl:"ends,optional"`      // for labs: control group that the simulated watchdog kills
 }
 
 func (c *watchdogConfig) validate() error {

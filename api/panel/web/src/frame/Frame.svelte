@@ -175,6 +175,7 @@
   }
   select {
     height: var(--control);
+    min-width: 0;
     max-width: 160px;
     padding: 0 8px;
     border: 1px solid var(--line);

@@ -27,6 +27,7 @@
 <style>
   select {
     height: var(--control);
+    min-width: 0;
     max-width: 124px;
     padding: 0 8px;
     border: 1px solid var(--line);

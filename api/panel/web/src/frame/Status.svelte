@@ -55,5 +55,8 @@
     .short {
       display: block;
     }
+    .status {
+      min-width: 32px;
+    }
   }
 </style>

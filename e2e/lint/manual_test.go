@@ -1,0 +1,91 @@
+package lint_test
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+var (
+	codeBlock = regexp.MustCompile("(?ms)^ *```.*?^ *```$")
+	pageLink  = regexp.MustCompile(`\]\(([^)\s:]*?)(?:#([^)\s]*))?\)`)
+	heading   = regexp.MustCompile(`(?m)^#+ (.*)$`)
+)
+
+// manual returns the pages at the top level and below docs, by their paths in the repository.
+func manual(t *testing.T) map[string]string {
+	t.Helper()
+	pages, root := map[string]string{}, os.DirFS(repositoryRoot(t))
+	read := func(name string, d fs.DirEntry, err error) error {
+		if err != nil || d.IsDir() || path.Ext(name) != ".md" {
+			return err
+		}
+		raw, err := fs.ReadFile(root, name)
+		pages[name] = string(raw)
+		return err
+	}
+	for _, top := range []string{"README.md", "CONTRIBUTING.md", "SECURITY.md", "docs"} {
+		if err := fs.WalkDir(root, top, read); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return pages
+}
+
+func hasAnchor(page, anchor string) bool {
+	dropped := regexp.MustCompile(`[^a-z0-9_ -]`)
+	for _, h := range heading.FindAllStringSubmatch(page, -1) {
+		if strings.ReplaceAll(dropped.ReplaceAllString(strings.ToLower(h[1]), ""), " ", "-") == anchor {
+			return true
+		}
+	}
+	return false
+}
+
+func TestLinksOfTheManualResolveAndTheReadmeListsEveryGuide(t *testing.T) {
+	t.Parallel()
+	pages, root := manual(t), repositoryRoot(t)
+	for name, text := range pages {
+		for _, link := range pageLink.FindAllStringSubmatch(codeBlock.ReplaceAllString(text, ""), -1) {
+			target, anchor := name, link[2]
+			if link[1] != "" {
+				target = path.Join(path.Dir(name), link[1])
+			}
+			if _, err := os.Stat(path.Join(root, target)); errors.Is(err, fs.ErrNotExist) || anchor != "" && !hasAnchor(pages[target], anchor) {
+				t.Errorf("%s has a broken link: %s", name, link[0])
+			}
+		}
+		if path.Dir(name) == "docs/guide" && !strings.Contains(pages["README.md"], "("+name+")") {
+			t.Errorf("README.md does not list %s", name)
+		}
+	}
+}
+
+func TestManualNamesNoTests(t *testing.T) {
+	t.Parallel()
+	test := regexp.MustCompile(`\bTest[A-Z][a-z]*[A-Z]\w+|\]\([^)]*_test\.go`)
+	for name, text := range manual(t) {
+		if found := test.FindString(text); found != "" {
+			t.Errorf("%s names a test: %s", name, found)
+		}
+	}
+}
+
+// The standard term leads to its guide, and to its command.
+func TestAdministratorsFindTheirWords(t *testing.T) {
+	t.Parallel()
+	pages := manual(t)
+	for word, guide := range map[string]string{"HA": "high-availability", "MFA": "mfa", "BMC": "bmc", "RBAC": "rbac", "SSO": "oidc"} {
+		title, _, _ := strings.Cut(pages["docs/guide/"+guide+".md"], "\n")
+		summaries, _, _ := strings.Cut(pages["docs/reference/cli.md"], "\n## ")
+		for where, text := range map[string]string{"the README": pages["README.md"], "its guide's title": title, "debvisor --help": summaries} {
+			if !strings.Contains(text, word) {
+				t.Errorf("%s is not in %s", word, where)
+			}
+		}
+	}
+}
