@@ -38,7 +38,7 @@ func (b *Budget) Validate() error {
 	}
 	for _, percent := range b.Warn {
 		if percent < 1 || percent > 10*PercentMax {
-			_ = p.add("warn", "has %d", percent).Allow("percentages from 1 to 1000")
+			_ = p.add("warn", "invalid value %d", percent).Allow("percentages from 1 to 1000")
 		}
 	}
 	return p.err()

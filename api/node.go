@@ -151,7 +151,7 @@ func (s *PoolStatus) Pressure(c Config, before string) string {
 	case s.TotalBytes <= 0 || used < c.PoolWarnPercent-calm:
 		return ""
 	case used >= c.PoolFullPercent:
-		return fmt.Sprintf("nearly full (over %d %%): VMs will pause", c.PoolFullPercent)
+		return fmt.Sprintf("nearly full (over %d %%): guests will pause", c.PoolFullPercent)
 	}
 	return fmt.Sprintf("filling up (over %d %%): free some space", c.PoolWarnPercent)
 }

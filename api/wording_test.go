@@ -58,7 +58,8 @@ func TestEveryWordingIsReachedOnceAndIsInTheSource(t *testing.T) {
 	}
 	source, verb := strings.ReplaceAll(read("*.go")+read("../fsm/*.go"), `\"`, `"`), regexp.MustCompile(`%(\[\d\])?[sdq]`)
 	sample := func(format string) string {
-		return strings.NewReplacer("%d", "7", "%q", strconv.Quote("x")).Replace(regexp.MustCompile(`%(\[\d\])?s`).ReplaceAllString(format, "x"))
+		return strings.NewReplacer("%.0s", "", "%d", "7", "%q", strconv.Quote("x")).Replace(regexp.MustCompile(`%(\[\d\])?s`).
+			ReplaceAllString(format, "x"))
 	}
 	for line := range strings.Lines(read("wording.txt")) {
 		if strings.HasPrefix(line, "#") {

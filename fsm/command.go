@@ -297,7 +297,7 @@ func (b *batch) apply(c Committed, e *Entry) (Outcome, *Yield, error) {
 		tx.undo()
 		out = nil
 	}
-	outcome := Outcome{Index: c.Index, Err: refusal.Reworded()}
+	outcome := Outcome{Index: c.Index, Err: b.displayed(refusal)}
 	if res, ok := out.(result); ok {
 		outcome.Kind, outcome.Key, outcome.Row = res.kind, res.key, res.row
 	}
@@ -418,8 +418,16 @@ func (b *batch) replay(first *request, digest [16]byte) Outcome {
 		return Outcome{Index: first.Index, Replayed: true,
 			Err: api.Invalid("request_id", "was used for another change").Do("use a new request ID for each change")}
 	}
-	out := Outcome{Index: first.Index, Err: first.Err.Reworded(), Kind: first.Kind, Key: first.Key, Replayed: true}
+	out := Outcome{Index: first.Index, Err: b.displayed(first.Err), Kind: first.Kind, Key: first.Key, Replayed: true}
 	return out
+}
+
+// displayed is a refusal as its proposer gets it. In version 1 that may be an older node, which matches on the stored text.
+func (b *batch) displayed(refusal *api.Error) *api.Error {
+	if b.sys.ClusterVersion < 2 {
+		return refusal
+	}
+	return refusal.Reworded()
 }
 
 func bodyDigest(e *Entry) (d [16]byte) {

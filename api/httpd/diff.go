@@ -35,7 +35,7 @@ func (x *exchange) diff(in *diffInput) error {
 		return err
 	}
 	if before == nil && after == nil {
-		return api.Errorf(api.CodeNotFound, "did not exist at index %d or %d", out.From, out.To).On(out.Kind, key)
+		return api.Errorf(api.CodeNotFound, "did not exist at either point in time (revisions %d and %d)", out.From, out.To).On(out.Kind, key)
 	}
 	if out.Fields, err = Fields(res.show(before), res.show(after)); err != nil {
 		return err

@@ -122,7 +122,11 @@ func (p *parser) sort(body *hclsyntax.Body) {
 					known = append(known, k.Name)
 				}
 			}
-			suggest(p.problems.addf(b.TypeRange, "unknown block %q", b.Type), b.Type, known)
+			meant := b.Type
+			if meant == "bmc" {
+				meant = api.KindBoard
+			}
+			suggest(p.problems.addf(b.TypeRange, "unknown block %q", b.Type), meant, known)
 		}
 	}
 }

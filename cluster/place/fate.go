@@ -81,6 +81,8 @@ func (c *Cluster) unguarded(g *guest, from *host) string {
 		return c.unfencedDisk(g.vm, from)
 	case mode == api.HAStorage && from.row.Guard(mode) == "":
 		return "none of its host's storage supports fencing"
+	case mode == api.HALease && from.row.Guard(mode) != "": // only an assignment or a migration puts a VM under the lease
+		return "the VM was placed on its node without HA protection; migrate it to enable protection"
 	case from.row.Guard(mode) != "":
 		return "the VM was started without HA protection; restart it to enable protection"
 	case from.row.HostClassText != "":

@@ -123,7 +123,7 @@ func (r *request) moveReasons(from, h *host, m Move) []string {
 		out = append(out, fmt.Sprintf("CPU model: the VM runs with %s until its next start, which this node's CPU does not support", m.CPUModel))
 	}
 	if !m.CopyStorage && !hasVolumes(r, h) {
-		out = append(out, "the VM has local disks; set copy_storage (--copy-storage) to copy them")
+		out = append(out, "the VM has local disks; add --copy-storage to copy them")
 	}
 	return out
 }

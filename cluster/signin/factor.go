@@ -97,7 +97,7 @@ func (d *Desk) checkFactor(view *fsm.View, a *Attempt) (*fsm.FactorUse, error) {
 	}
 	if a.Code == "" {
 		return nil, api.Errorf(api.CodeUnauthenticated, "an MFA code is required").At("code").
-			Do("enter the six-digit code from your authenticator app, or a recovery code")
+			Do("give the code from your authenticator app, or a recovery code; scripts use --code-file")
 	}
 	return d.checkCode(f, a)
 }

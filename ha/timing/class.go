@@ -22,7 +22,7 @@ func (t Times) Class(h Host) (class, why string) {
 	found.Watchdog = h.Watchdog
 	switch {
 	case !h.Supervised:
-		why = "nothing stops the VMs of an isolated node; that requires the supervisor and a watchdog"
+		why = "no watchdog fencing; set up a watchdog and debvisor-supervisor"
 	case h.Unguarded != "":
 		why = "its VMs cannot be protected by a lease: " + h.Unguarded
 	case h.Watchdog <= 0:

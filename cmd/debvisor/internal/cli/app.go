@@ -60,6 +60,8 @@ type app struct {
 	tenant string // --tenant
 	addr   string // --addr
 	region string // --region
+
+	command *cobra.Command // the one that ran, for its errors
 }
 
 func newApp(in io.Reader, out, errOut io.Writer, env func(string) string) *app {

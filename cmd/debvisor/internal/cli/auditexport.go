@@ -125,8 +125,11 @@ func (a *app) verifyFiles(ctx context.Context, files []string, caFile string) er
 		return a.emit(r)
 	}
 	a.printf("the files are intact: %d records, index %d to %d\nhead %s\n", r.Records, r.After+1, r.Last, r.Head)
-	a.say(2, fmt.Sprintf("%d valid signatures from %d nodes; the signatures cover the records up to index %d", r.Checkpoints, len(r.Signers),
-		r.Covered))
+	signed := "the records are signed"
+	if len(r.Signers) > 1 {
+		signed = "at least two nodes have signed the records"
+	}
+	a.say(2, fmt.Sprintf("%d valid signatures from %d nodes; %s up to index %d", r.Checkpoints, len(r.Signers), signed, r.Covered))
 	if !r.CAGiven {
 		a.say(2, "verified with the CA certificate embedded in the files, SHA-256 "+r.CA.String()+
 			"; compare it with the cluster's CA, or use --ca ca.pem")

@@ -116,7 +116,7 @@ func planSummary(changes []api.Change) string {
 	for i := range changes {
 		count[changes[i].Action()]++
 	}
-	return fmt.Sprintf("plan: %d to create, %d to change, %d to delete", count["create"], count["update"], count["delete"])
+	return fmt.Sprintf("plan: %d to create, %d to update, %d to delete", count["create"], count["update"], count["delete"])
 }
 
 // Colours of a diff (ECMA-48 SGR).

@@ -197,7 +197,8 @@ func costExportCommand(a *app) *cobra.Command {
 }
 
 func costPricingCommand(a *app) *cobra.Command {
-	return &cobra.Command{Use: "pricing", Short: "Show today's prices of each tenant", Example: "  debvisor cost pricing", Args: exactly(),
+	return &cobra.Command{Use: "pricing", Short: "Show the current prices for each tenant", Example: "  debvisor cost pricing",
+		Args: exactly(),
 		RunE: a.with(func(ctx context.Context, c *client.Client, _ []string) error {
 			all, err := c.Pricing(ctx, a.tenant)
 			if err != nil {

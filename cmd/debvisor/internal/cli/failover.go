@@ -278,7 +278,7 @@ func failoverHistoryCommand(a *app) *cobra.Command {
 func showFailoverCommand(a *app) *cobra.Command {
 	n := failovers()
 	return &cobra.Command{Use: "show NAME", Short: "Show a failover with its steps",
-		Long:    "Shows a failover with its steps. Given a plan, it shows its newest failover.",
+		Long:    "Shows a failover with its steps. If NAME is a recovery plan, it shows that\nplan's latest failover.",
 		Example: "  debvisor failover show shop", Args: exactly("NAME"), ValidArgsFunction: a.completeArgs(n),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
 			name := args[0]

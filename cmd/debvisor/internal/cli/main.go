@@ -36,5 +36,6 @@ func run(ctx context.Context, a *app, args []string) int {
 	if err != nil && strings.HasPrefix(err.Error(), "required flag(s)") {
 		err = usage(cmd, "%w", err) // cobra gives this error no type
 	}
+	a.command = cmd
 	return a.finish(err)
 }

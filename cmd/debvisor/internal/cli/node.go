@@ -225,6 +225,9 @@ func (a *app) scheduleNode(ctx context.Context, c *client.Client, ch *change, na
 	if err != nil || planned {
 		return err
 	}
+	if len(node.Labels) == 0 {
+		return a.result(node, "node %s is %s", node.Name, nodeState(node))
+	}
 	return a.result(node, "node %s is %s; labels %s", node.Name, nodeState(node), clean(labelText(node.Labels)))
 }
 

@@ -178,7 +178,7 @@ func whyCommand(a *app) *cobra.Command {
 			if a.structured() {
 				return a.emit(why)
 			}
-			a.say(2, fmt.Sprintf("%s/%s: %s", why.Kind, why.Key, why.Summary))
+			a.say(2, fmt.Sprintf("%s/%s: %s", why.Kind, why.Key, strings.TrimPrefix(why.Summary, why.Kind+" "+why.Key+": ")))
 			for _, f := range why.Facts {
 				by := ""
 				if f.By != "" {
@@ -311,7 +311,10 @@ func revertCommand(a *app) *cobra.Command {
 		Long: `Reverts the definition of an object to an earlier revision (log index). Deleted
 disks are restored with their data if they are still in the trash. Otherwise
 they are recreated without it, which the plan shows. To roll back the contents
-of existing disks, use "debvisor vm snapshot revert".`,
+of existing disks, use "debvisor vm snapshot revert".
+
+Revisions count all changes in the cluster; "debvisor history" lists those of an
+object. Reverting to a revision before its creation deletes the object.`,
 		Example: "  debvisor history vm/web\n  debvisor revert vm/web --to 1200 --plan\n  debvisor revert vm/web --to 1200",
 		Args:    exactly("KIND/NAME"), ValidArgsFunction: a.completeReferences(),
 		RunE: a.about(func(ctx context.Context, c *client.Client, r reference) error {
@@ -332,6 +335,9 @@ of existing disks, use "debvisor vm snapshot revert".`,
 			}
 			if applied.Changed == 0 {
 				return a.result(applied, "nothing to do: %s/%s already matches revision %d", r.kind.Name, clean(r.name), to)
+			}
+			if _, err := c.Diff(ctx, r.kind.Name, r.tenant, r.name, fmt.Sprint(to), ""); api.CodeOf(err) == api.CodeNotFound {
+				return a.result(applied, "%s/%s was deleted, because it did not exist at revision %d", r.kind.Name, clean(r.name), to)
 			}
 			return a.result(applied, "%s/%s was reverted to revision %d", r.kind.Name, clean(r.name), to)
 		}),

@@ -140,6 +140,7 @@ func (o ownNames) names(ctx context.Context, c *client.Client, tenant func(api.K
 // settleSnapshot waits for the task of a verb, if that was asked for.
 func (a *app) settleSnapshot(ctx context.Context, c *client.Client, w *waiting, action *api.Action, format string, args ...any) error {
 	if !w.wait {
+		format = strings.NewReplacer(" created", " is being created", " deleted", " is being deleted").Replace(format)
 		return a.result(action, "task %s: "+format, append([]any{action.Task.Name}, args...)...)
 	}
 	ctx, cancel := context.WithTimeout(ctx, w.timeout)
@@ -175,7 +176,7 @@ guest. NAME defaults to a name based on the current time.`,
 			if err != nil || planned {
 				return err
 			}
-			return a.settleSnapshot(ctx, c, &w, action, "snapshot %s of vm %s", clean(args.Name), clean(given[0]))
+			return a.settleSnapshot(ctx, c, &w, action, "snapshot %s of vm %s created", clean(args.Name), clean(given[0]))
 		}),
 	}
 	cmd.Flags().BoolVar(&args.Memory, "memory", false, "include the RAM; the VM must be running")

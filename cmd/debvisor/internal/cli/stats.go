@@ -24,7 +24,7 @@ type courseFlags struct{ window, step time.Duration }
 
 func (f *courseFlags) flags(cmd *cobra.Command) {
 	cmd.Flags().DurationVar(&f.window, "window", 10*time.Minute, "length of the history to graph, at most 1h")
-	cmd.Flags().DurationVar(&f.step, "step", 0, "time per bar of the graph, at least 10s (default: fit the line)")
+	cmd.Flags().DurationVar(&f.step, "step", 0, "time per bar of the graph, at least 10s (default: the graph fills one line)")
 }
 
 // settle gives the line as many points as it has places.

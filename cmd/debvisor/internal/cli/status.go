@@ -1,9 +1,12 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -64,7 +67,7 @@ func (a *app) finish(err error) int {
 	if exit, ok := errors.AsType[*exitError](err); ok && exit.err == nil {
 		return status
 	}
-	fmt.Fprintln(a.errOut, "error: "+describe(err))
+	fmt.Fprintln(a.errOut, "error: "+nameFlags(describe(err), err, a.command))
 	if usage, ok := errors.AsType[*usageError](err); ok && usage.cmd != nil {
 		fmt.Fprintf(a.errOut, "usage: %s\nhelp:  %s --help\n", usage.cmd.UseLine(), usage.cmd.CommandPath())
 	}
@@ -115,12 +118,35 @@ func describe(err error) string {
 	text = strings.NewReplacer("empty its data directory and join again", api.AdviceRejoin,
 		"empty its data directory, and join it again", api.AdviceRejoin).Replace(strings.Join(lines, "\n"))
 	// A node cannot know where a command takes its key from.
-	if e, ok := errors.AsType[*api.Error](err); ok && (e.Next == "" || e.Code == api.CodeUnauthenticated) {
+	if e, ok := errors.AsType[*api.Error](err); ok && (e.Next == "" || e.Code == api.CodeUnauthenticated && e.Field != "code") {
 		if next := nextStep(e.Code); next != "" {
 			text = strings.TrimSuffix(text, "; "+clean(api.Reword(e.Next))) + "; " + next
 		}
 	}
 	return text + requestNote(err)
+}
+
+// nameFlags rewrites the fields in an error's text as the command's flags: memory_bytes becomes --memory. It also drops the
+// slash after a kind that has no key.
+func nameFlags(text string, err error, cmd *cobra.Command) string {
+	e, ok := errors.AsType[*api.Error](err)
+	if !ok || cmd == nil {
+		return text
+	}
+	if e.Kind != "" && e.Key == "" {
+		text = strings.Replace(text, e.Kind+"/: ", "", 1)
+	}
+	if cmd.Flags().ShorthandLookup("f") != nil { // its fields are those of a file
+		return text
+	}
+	for _, e := range append([]*api.Error{e}, e.Details...) {
+		name := strings.ReplaceAll(strings.TrimSuffix(strings.TrimSuffix(e.Field, "_bytes"), "_ns"), "_", "-")
+		if cmd.LocalNonPersistentFlags().Lookup(name) != nil {
+			field := regexp.MustCompile(`(?m)(^|: |^  )` + regexp.QuoteMeta(e.Field) + ": ")
+			text = field.ReplaceAllString(text, "${1}--"+name+": ")
+		}
+	}
+	return text
 }
 
 // nextStep is what to do about an error that does not say it itself.
@@ -172,7 +198,16 @@ func group(cmd *cobra.Command, args []string) error {
 	return unknownCommand(cmd, args[0])
 }
 
+// topics are words that people try as commands, with the commands that they are looking for.
+var topics = map[string]string{
+	"ha":   "vm set --ha, cluster status, simulate and drill",
+	"rbac": "role, user and can-i", "sso": "oidc and login", "2fa": "mfa", "ipmi": "bmc", "storage": "pool and volume",
+}
+
 func unknownCommand(cmd *cobra.Command, name string) error {
+	if see := topics[strings.ToLower(name)]; see != "" && !cmd.HasParent() {
+		return usage(cmd, "unknown command %q for %q; see %s", name, cmd.CommandPath(), see)
+	}
 	var names []string
 	for _, sub := range cmd.Commands() {
 		if sub.IsAvailableCommand() {
@@ -195,6 +230,10 @@ func flagError(cmd *cobra.Command, err error) error {
 		if near := phrase.Nearest(unknown.GetSpecifiedName(), names); near != "" {
 			return usage(cmd, "%w; did you mean --%s?", err, near)
 		}
+	}
+	if bad, ok := errors.AsType[*pflag.InvalidValueError](err); ok && errors.Is(err, strconv.ErrSyntax) {
+		want := map[string]string{"bool": "true or false", "float64": "a number"}[bad.GetFlag().Value.Type()]
+		return usage(cmd, "--%s: invalid value %q (allowed: %s)", bad.GetFlag().Name, bad.GetValue(), cmp.Or(want, "a whole number"))
 	}
 	return usage(cmd, "%w", err)
 }

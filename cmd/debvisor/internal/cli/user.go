@@ -190,7 +190,7 @@ func userPasswordCommand(a *app) *cobra.Command {
 			}
 			planned, err := ch.do(a, func(o ...client.Option) error { return c.SetPassword(ctx, args[0], password, o...) })
 			if err == nil && !planned {
-				a.notef("user %s has a new password", clean(args[0]))
+				a.notef("user %s has a temporary password, and must change it within 72 hours", clean(args[0]))
 			}
 			return err
 		}),

@@ -99,7 +99,7 @@ func vms() *noun[vmRow] {
 		}},
 		{title: "NOTE", value: func(_ *app, r *vmRow) string { return r.note() }},
 		{title: "PROTECTED", wide: true, value: func(_ *app, r *vmRow) string { return yesNo(r.Protected) }},
-		{title: "LAST SNAPSHOT", wide: true, value: func(a *app, r *vmRow) string { last, _ := snapshotTimes(r, a.now()); return last }},
+		{title: "LAST AUTO SNAPSHOT", wide: true, value: func(a *app, r *vmRow) string { last, _ := snapshotTimes(r, a.now()); return last }},
 		{title: "NEXT SNAPSHOT", wide: true, value: func(a *app, r *vmRow) string { _, next := snapshotTimes(r, a.now()); return next }},
 		{title: "PENDING", wide: true, value: of(func(i *api.Instance) string { return strings.Join(i.Pending, "; ") })},
 		{title: "DRIFT", wide: true, value: of(func(i *api.Instance) string { return strings.Join(i.Drift, "; ") })},
@@ -246,7 +246,7 @@ func powerCommand(a *app, p power) *cobra.Command {
 	ch.flags(cmd)
 	w.flags(cmd)
 	if p.canForce {
-		cmd.Flags().BoolVar(&force, "force", false, "force stop the VM without a guest shutdown")
+		cmd.Flags().BoolVar(&force, "force", false, "do not wait for the guest to shut down; it loses unwritten data")
 	}
 	return cmd
 }

@@ -83,7 +83,7 @@ func (f *vmFlags) flags(a *app, cmd *cobra.Command) {
 	s.StringSliceVar(&f.firewalls, "firewall", nil, "firewall to apply to the VM's interfaces; may be repeated")
 	s.StringVar(&f.vm.Firmware, "firmware", "", "firmware: bios (default) or uefi")
 	s.StringVar(&f.vm.HA, "ha", "", "high availability (HA) mode: none (default), lease (watchdog fencing) or storage (storage "+
-		"fencing); both are untested on real hardware")
+		"fencing); fencing is untested on real hardware")
 	s.StringVar(&f.vm.Placement.Node, "node", "", "pin the VM to this node")
 	s.BoolVar(&f.off, "off", false, "create the VM without starting it")
 	f.seed.flags(cmd)

@@ -103,6 +103,9 @@ func attachDiskCommand(a *app) *cobra.Command {
 			return api.Errorf(api.CodeConflict, "already has a disk named %s", d.Name).On(api.KindVM, api.Key(vm.Tenant, vm.Name)).
 				Do("run: debvisor vm disk list %s", vm.Name)
 		}
+		if size == "" && d.Image == "" && d.Volume == "" {
+			return api.Invalid("--size", "is required without --image or --volume")
+		}
 		if d.SizeBytes, err = sizeFlag("size", size); err != nil {
 			return err
 		}

@@ -14,8 +14,8 @@ type haFlags struct {
 
 func (f *haFlags) flags(cmd *cobra.Command) {
 	s := cmd.Flags()
-	s.StringVar(&f.ha, "ha", "", "high availability (HA) mode, applied at the next start: none (default), lease (watchdog fencing) "+
-		"or storage (storage fencing); both are untested on real hardware")
+	s.StringVar(&f.ha, "ha", "", "high availability (HA) mode: none (default), lease (watchdog fencing) "+
+		"or storage (storage fencing); lease takes effect at the next migration, and storage at the next start")
 	s.StringVar(&f.group, "group", "", "HA group; after a host failure, its VMs restart one at a time, highest priority first")
 	s.IntVar(&f.restart.Attempts, "restart-attempts", 0,
 		"maximum consecutive restarts after the guest stops unexpectedly; 0 for unlimited, -1 for none")

@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -28,6 +29,12 @@ func growVolumeCommand(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if strings.HasPrefix(strings.TrimSpace(size), "+") {
+				if v.SizeBytes == 0 {
+					return &usageError{err: api.Invalid("--size", "must be a total size, because the volume has the size of its image")}
+				}
+				bytes += v.SizeBytes
+			}
 			v.SizeBytes = bytes
 			var grown *api.Volume
 			planned, err := ch.do(a, func(o ...client.Option) (err error) {
@@ -42,7 +49,7 @@ func growVolumeCommand(a *app) *cobra.Command {
 	}
 	ch.flags(cmd)
 	w.flags(cmd)
-	cmd.Flags().StringVar(&size, "size", "", "new total size, e.g. 40GiB")
+	cmd.Flags().StringVar(&size, "size", "", "new total size, e.g. 40GiB, or an increase, e.g. +10GiB")
 	_ = cmd.MarkFlagRequired("size")
 	return cmd
 }
