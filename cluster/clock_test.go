@@ -94,11 +94,11 @@ func TestOfTwoClocksNeitherIsCalledWrong(t *testing.T) {
 	n := start(t, 1, nil).waitLeader()
 	ahead := time.Now().Add(time.Hour)
 	n.SeesClocks(ahead)
-	if text := n.SaysOfClock(ahead); !strings.Contains(text, "either may be wrong") {
+	if text := n.SaysOfClock(ahead); !strings.Contains(text, "the only other known clock; correct the wrong one") {
 		t.Errorf("of the one that is ahead of the only other one: %q", text)
 	}
 	n.SeesClocks(ahead, time.Now())
-	if text := n.SaysOfClock(ahead); !strings.Contains(text, "ahead of those of most nodes") {
+	if text := n.SaysOfClock(ahead); !strings.Contains(text, "ahead of most other nodes") {
 		t.Errorf("of one that is ahead of two: %q", text)
 	}
 	if text := n.SaysOfClock(time.Now()); text != "" {
@@ -115,7 +115,7 @@ func TestNoCertificateIsSignedThatIsOver(t *testing.T) {
 	before := serialOf(n.Certificate())
 	behind := time.Now().Add(-cluster.CertificateLife - time.Hour)
 	n.SeesClocks(behind, behind)
-	if err := n.RenewCertificate(t.Context()); api.CodeOf(err) != api.CodeUnavailable || !strings.Contains(err.Error(), "set the clock") {
+	if err := n.RenewCertificate(t.Context()); api.CodeOf(err) != api.CodeUnavailable || !strings.Contains(err.Error(), "check the clocks") {
 		t.Errorf("renewing it answers: %v", err)
 	}
 	if leaf := n.Certificate().Leaf; serialOf(n.Certificate()) != before {
@@ -154,7 +154,7 @@ func TestAClockFromBeforeTheClusterIsTold(t *testing.T) {
 	n := start(t, 1, nil).nodes[0]
 	n.kill()
 	synctest.Test(t, func(t *testing.T) { // where it is the year 2000
-		if err := refusesToStart(t, n, "a clock that is behind"); !strings.Contains(err.Error(), "set the clock") {
+		if err := refusesToStart(t, n, "a clock that is behind"); !strings.Contains(err.Error(), "correct the clock") {
 			t.Errorf("it says: %v", err)
 		}
 	})

@@ -56,7 +56,7 @@ func TestOnlyWhoVotesIsFollowed(t *testing.T) {
 			"a snapshot": trans.InstallSnapshot(id, address, &raft.InstallSnapshotRequest{RPCHeader: own, SnapshotVersion: 1, Term: term + 5, Size: 4},
 				&raft.InstallSnapshotResponse{}, strings.NewReader("junk")),
 		} {
-			if err == nil || !strings.Contains(err.Error(), "does not vote") {
+			if err == nil || !strings.Contains(err.Error(), "from a non-voter") {
 				t.Errorf("%s for %s from a node without a vote: got %v", what, victim.name, err)
 			}
 		}
@@ -82,7 +82,7 @@ func TestRaftMessagesClaimTheNodeOfTheirConnection(t *testing.T) {
 	forged := raft.RPCHeader{ProtocolVersion: 3, ID: []byte(l.Self().ID), Addr: []byte(address)}
 	refused := func(what string, err error) {
 		t.Helper()
-		if err == nil || !strings.Contains(err.Error(), "claims another node") {
+		if err == nil || !strings.Contains(err.Error(), "sender does not match the connection's certificate") {
 			t.Errorf("%s in another's name: got %v", what, err)
 		}
 	}

@@ -132,19 +132,21 @@ func TestACAOutsideMayBeAwayOrLie(t *testing.T) {
 		t.Fatal(err)
 	}
 	for what, lie := range map[string]func(*x509.Certificate){
-		"for somebody else": func(c *x509.Certificate) {
+		"for a different identity": func(c *x509.Certificate) {
 			c.URIs = []*url.URL{{Scheme: "debvisor", Host: c.URIs[0].Host, Path: "/node/other"}}
 		},
-		"another cluster":          func(c *x509.Certificate) { c.URIs = []*url.URL{{Scheme: "debvisor", Host: "x", Path: c.URIs[0].Path}} },
-		"names no node":            func(c *x509.Certificate) { c.URIs = nil },
-		"is not a node's":          func(c *x509.Certificate) { c.Subject.OrganizationalUnit = []string{"user"} },
-		"for another key":          func(c *x509.Certificate) { c.PublicKey = other.Public() },
-		"should for 10m0s":         func(c *x509.Certificate) { c.NotAfter = time.Now().Add(5 * time.Minute) },
-		"longer than was asked":    func(c *x509.Certificate) { c.NotAfter = c.NotAfter.Add(time.Hour) },
-		"without the name":         func(c *x509.Certificate) { c.DNSNames = nil },
-		"without the address":      func(c *x509.Certificate) { c.IPAddresses = c.IPAddresses[:1] },
-		"is not of this cluster":   func(c *x509.Certificate) { c.NotBefore = time.Now().Add(time.Hour) },
-		"names no node at all, CA": func(c *x509.Certificate) { c.IsCA, c.BasicConstraintsValid = true, true },
+		"another cluster": func(c *x509.Certificate) {
+			c.URIs = []*url.URL{{Scheme: "debvisor", Host: "x", Path: c.URIs[0].Path}}
+		},
+		"does not identify a node":            func(c *x509.Certificate) { c.URIs = nil },
+		"is not a node certificate":           func(c *x509.Certificate) { c.Subject.OrganizationalUnit = []string{"user"} },
+		"for a different key":                 func(c *x509.Certificate) { c.PublicKey = other.Public() },
+		"the minimum is 10m0s":                func(c *x509.Certificate) { c.NotAfter = time.Now().Add(5 * time.Minute) },
+		"longer than requested":               func(c *x509.Certificate) { c.NotAfter = c.NotAfter.Add(time.Hour) },
+		"without the name":                    func(c *x509.Certificate) { c.DNSNames = nil },
+		"without the address":                 func(c *x509.Certificate) { c.IPAddresses = c.IPAddresses[:1] },
+		"was not issued by this cluster":      func(c *x509.Certificate) { c.NotBefore = time.Now().Add(time.Hour) },
+		"does not identify a node at all, CA": func(c *x509.Certificate) { c.IsCA, c.BasicConstraintsValid = true, true },
 	} {
 		ca.set(nil, lie)
 		what, _, _ = strings.Cut(what, " at all")
@@ -172,7 +174,7 @@ func TestACAOutsideMayBeAwayOrLie(t *testing.T) {
 	n.cfg.Issuer = nil
 	n.restart()
 	c.waitLeader()
-	if err := n.RenewCertificate(t.Context()); err == nil || !strings.Contains(err.Error(), "block pki") {
+	if err := n.RenewCertificate(t.Context()); err == nil || !strings.Contains(err.Error(), "pki block") {
 		t.Errorf("a node that cannot ask it: %v", err)
 	}
 }

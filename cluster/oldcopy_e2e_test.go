@@ -45,7 +45,7 @@ func TestAnOlderCopyOfANodeIsRefused(t *testing.T) {
 	n.cfg.DataDir = older
 	refused := func(what string) {
 		t.Helper()
-		if err := refusesToStart(t, n, what); api.CodeOf(err) != api.CodeConflict || !strings.Contains(err.Error(), "older copy") {
+		if err := refusesToStart(t, n, what); api.CodeOf(err) != api.CodeConflict || !strings.Contains(err.Error(), "is an old copy") {
 			t.Errorf("%s: %v", what, err)
 		}
 	}

@@ -22,7 +22,7 @@ func TestACopyOfANodeThatRunsIsRefused(t *testing.T) {
 	}
 	n.restart()
 	c.ready(n)
-	own, runs := copied.cfg.Advertise, "runs already, at "+n.cfg.Advertise
+	own, runs := copied.cfg.Advertise, "is already running at "+n.cfg.Advertise
 	for _, copied.cfg.Advertise = range []string{n.cfg.Advertise, own} { // the setting may have been copied too
 		if err := refusesToStart(t, copied, "a copy"); api.CodeOf(err) != api.CodeConflict || !strings.Contains(err.Error(), runs) {
 			t.Errorf("got %v", err)
@@ -52,7 +52,7 @@ func TestASnapshotOfAnotherClusterIsRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	copyInto(t, a.cfg.DataDir, b.cfg.DataDir, "snapshots")
-	if err := refusesToStart(t, a, "another cluster's snapshot"); !strings.Contains(err.Error(), "not one of cluster "+a.ClusterID()) {
+	if err := refusesToStart(t, a, "another cluster's snapshot"); !strings.Contains(err.Error(), "does not belong to cluster "+a.ClusterID()) {
 		t.Errorf("got %v", err)
 	}
 }

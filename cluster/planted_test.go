@@ -16,11 +16,11 @@ var plantedBugs = []struct{ bug, test, says string }{
 	{"a read is not confirmed", "VirtualRow02", "misses"},
 	{"old answers confirm a read", "VirtualRow02", "misses"},
 	{"a read does not wait for its index", "VirtualNodes", "misses"},
-	{"a repetition is another request", "VirtualNodes", "exists already|changed at"},
+	{"a repetition is another request", "VirtualNodes", "already exists|changed at"},
 	{"heartbeats pass the main loop by", "VirtualRow01", "says that it is of term"},
 	{"votes are forgotten", "VirtualNodes", "lead in term|log not found|another state|is lost"},
 	{"votes are forgotten", "PowerLossAtAnyWrite", "is back in|is forgotten|the votes"},
-	{lyingDisk, "VirtualNodes", "the journal has records|older copy|is lost|another state|misses"},
+	{lyingDisk, "VirtualNodes", "the audit log has records|an old copy|is lost|another state|misses"},
 	{"a conflicting tail is kept", "VirtualRow03", "does not follow|no write"},
 	{"a leader that commits nothing goes on", "VirtualRow06", "no write got through"},
 }

@@ -61,7 +61,7 @@ func TestALogThatIsGoneIsRefused(t *testing.T) {
 	if err := os.RemoveAll(n.cfg.DataDir + "/raft-wal"); err != nil {
 		t.Fatal(err)
 	}
-	if err := refusesToStart(t, n, "a log that is gone"); !strings.Contains(err.Error(), "the journal has records") {
+	if err := refusesToStart(t, n, "a log that is gone"); !strings.Contains(err.Error(), "the audit log has records") {
 		t.Errorf("the error does not say how it is known: %v", err)
 	}
 }

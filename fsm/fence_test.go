@@ -64,7 +64,7 @@ func TestWhatAGuestHasOpenDecidesWhatGuardsIt(t *testing.T) {
 	}{
 		{api.PoolStatus{Fences: true}, api.HAStorage, ""},
 		{api.PoolStatus{FencesText: "its user may not"}, "", "its user may not"},
-		{api.PoolStatus{}, "", "disk data lies in pool local"},
+		{api.PoolStatus{}, "", "disk data is in pool local"},
 	} {
 		g.reportPools("node1", c.status)
 		if err := g.open(g.row().Gen, "10.0.0.1:0/7"); err != nil {
@@ -245,7 +245,8 @@ func TestAVMWithoutADiskStaysWithItsHost(t *testing.T) {
 		t.Errorf("after the loss of its host: %+v", i)
 	}
 	view := g.f.Read()
-	if err := fsm.UnfencedDisk(view, fsm.Nodes.Get(view, "node1"), fsm.VMs.Get(view, "default/disc")); err == nil || !strings.Contains(err.Message, "has no disk") {
+	if err := fsm.UnfencedDisk(view, fsm.Nodes.Get(view, "node1"), fsm.VMs.Get(view, "default/disc")); err == nil ||
+		!strings.Contains(err.Message, "has no writable disk") {
 		t.Errorf("got %v, want why", err)
 	}
 }

@@ -331,7 +331,7 @@ func TestVersionsAreBoundedAndGoWithTheirConfiguration(t *testing.T) {
 func TestANewSecretValueReachesNoHostUntilItIsPromoted(t *testing.T) {
 	h := newHosts(t, 1, 1)
 	h.config.Files = []api.HostFile{{Path: "/etc/key", ContentSecret: "key"}}
-	h.refuses(h.tryWrite("a"), "there is no secret")
+	h.refuses(h.tryWrite("a"), `secret "default/key" does not exist`)
 	store := fsm.StoreSecret.Entry(fsm.SecretStore{Tenant: api.DefaultTenant, Name: "key", SizeBytes: 1,
 		Ciphertext: []byte("c"), DataKey: []byte("d"), KeyID: "k1"})
 	h.do(store)

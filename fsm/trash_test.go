@@ -211,7 +211,7 @@ func TestTheTrashBlocksNoDeletion(t *testing.T) {
 	b.must(b.remove(api.KindTenant, "team"))
 	b.must(b.remove(api.KindVM, "default/web"))
 	b.must(b.remove(api.KindNetwork, "default/lan"))
-	b.refused(b.restore("web", ""), `no network "lan"`)
+	b.refused(b.restore("web", ""), `network "lan" does not exist`)
 	moved := *fsm.Pools.Get(b.f.Read(), "local")
 	moved.Path = "/mnt/elsewhere"
 	b.refused(put(b.cluster, fsm.Pools.Put, moved), "trash purge web-")
@@ -283,7 +283,7 @@ func TestARenameKeepsEveryID(t *testing.T) {
 		return b.propose(fsm.RenameVM.Entry(fsm.VMRename{Tenant: "default", Name: "web", RenameArgs: args}))
 	}
 	b.must(put(b.cluster, fsm.Volumes.Put, api.Volume{Meta: named("taken-root"), Pool: "local", SizeBytes: api.GiB}))
-	b.refused(rename(api.RenameArgs{To: "taken"}), "taken-root: exists")
+	b.refused(rename(api.RenameArgs{To: "taken"}), "taken-root: already exists")
 	b.refused(rename(api.RenameArgs{To: strings.Repeat("x", 60)}), "characters")
 	b.refused(rename(api.RenameArgs{Disks: map[string]string{"data": "root"}}), "twice")
 	b.must(rename(api.RenameArgs{To: "shop", Disks: map[string]string{"root": "data", "data": "root"}}))

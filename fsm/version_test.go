@@ -174,7 +174,7 @@ func TestADeclaredReferenceHoldsItsTarget(t *testing.T) {
 	t.Parallel()
 	g := newRig(t)
 	g.activate()
-	g.refused(entry("widget.put", `{"name":"w","pool":"fast"}`), `there is no pool "fast"`)
+	g.refused(entry("widget.put", `{"name":"w","pool":"fast"}`), `pool "fast" does not exist`)
 	g.must(entry("pool.put", `{"name":"fast","driver":"dir"}`))
 	remove := Pools.Delete("", "fast", g.Index())
 	g.must(entry("widget.put", `{"name":"w","pool":"fast"}`))

@@ -47,7 +47,7 @@ func TestAdminMayDoEverythingAndOthersNothing(t *testing.T) {
 	for _, verb := range authz.Verbs() {
 		for _, kind := range api.Kinds() {
 			q := request(func(q *authz.Request) { q.Verb, q.Kind, q.Roles = verb, kind.Name, []string{api.RoleAdmin} })
-			if d := p.Allow(q); !d.Allowed || d.Rule != "admin" || d.Reason != "rule admin allows it" {
+			if d := p.Allow(q); !d.Allowed || d.Rule != "admin" || d.Reason != "allowed by rule admin" {
 				t.Errorf("admin %s %s: %+v", verb, kind.Name, d)
 			}
 			q.Roles = []string{"dev"}
@@ -90,7 +90,7 @@ func TestDenyWinsWhateverTheOrder(t *testing.T) {
 	deny := rule("no-prod", func(r *authz.Rule) { r.Effect = authz.Deny; r.Labels = map[string]string{"app": "web"} })
 	for _, rules := range [][]authz.Rule{{rule("all"), deny}, {deny, rule("all")}} {
 		d := compile(t, rules...).Allow(request())
-		if d.Allowed || d.Rule != "no-prod" || d.Reason != "rule no-prod denies it" {
+		if d.Allowed || d.Rule != "no-prod" || d.Reason != "denied by rule no-prod" {
 			t.Errorf("got %+v", d)
 		}
 	}

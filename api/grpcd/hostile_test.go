@@ -436,7 +436,7 @@ func TestACallThatLastsTooLongIsToldSo(t *testing.T) {
 	s := c.serve()
 	s.grpc.SetCallTime(time.Second)
 	nodes := v1.NewNodeServiceClient(s.root())
-	if e := wantCode(t, second(nodes.ListNodes(context.Background(), &v1.ListNodesRequest{})), codes.Unavailable); e.GetNext() != "call again" {
+	if e := wantCode(t, second(nodes.ListNodes(context.Background(), &v1.ListNodesRequest{})), codes.Unavailable); e.GetNext() != "try again" {
 		t.Errorf("a read: %v", e)
 	}
 	if e := wantCode(t, second(nodes.DrainNode(context.Background(), &v1.DrainNodeRequest{Name: "node1"})), codes.DeadlineExceeded); e.GetCode() != "unknown" {

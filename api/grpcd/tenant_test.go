@@ -85,7 +85,7 @@ func TestAStreamEndsAfterItsLife(t *testing.T) {
 	for err == nil {
 		_, err = beats.Recv()
 	}
-	if e := wantCode(t, err, codes.Unavailable); e.GetNext() != "call again" {
+	if e := wantCode(t, err, codes.Unavailable); e.GetNext() != "try again" {
 		t.Fatalf("got %v", err)
 	}
 }

@@ -66,7 +66,8 @@ func TestWhatAnAdoptedGuestCannotDoYetIsToldByPlanWhyAndError(t *testing.T) {
 	for _, plan := range []string{"", "?plan=true"} {
 		for path, body := range map[string]string{"migrate": "", "snapshots": `{"name":"one","memory":true}`} {
 			p := s.want(409, "POST", "/v1/vms/web/"+path+plan, body)
-			if text := string(p.body); !strings.Contains(text, "runs as others started it") || !strings.Contains(text, "debvisor vm restart web") {
+			if text := string(p.body); !strings.Contains(text, "still runs with its original libvirt definition") || !strings.Contains(text,
+				"debvisor vm restart web") {
 				t.Errorf("%s%s: %s", path, plan, text)
 			}
 		}
@@ -74,7 +75,7 @@ func TestWhatAnAdoptedGuestCannotDoYetIsToldByPlanWhyAndError(t *testing.T) {
 	s.want(200, "POST", "/v1/vms/web/snapshots?plan=true", `{"name":"one"}`)
 	before := fmt.Sprintf(`{"to":%d}`, vm.Created-1)
 	for _, plan := range []string{"", "?plan=true"} {
-		if p := s.want(409, "POST", "/v1/revert/vm/web"+plan, before); !strings.Contains(string(p.body), "end its guest") {
+		if p := s.want(409, "POST", "/v1/revert/vm/web"+plan, before); !strings.Contains(string(p.body), "stop the running guest") {
 			t.Errorf("revert%s: %s", plan, p.body)
 		}
 	}
@@ -82,7 +83,7 @@ func TestWhatAnAdoptedGuestCannotDoYetIsToldByPlanWhyAndError(t *testing.T) {
 	s.want(200, "GET", "/v1/why/vm/web", "").into(t, &e)
 	told := false
 	for _, f := range e.Facts {
-		told = told || strings.Contains(f.Text, "no live migration, no snapshots with memory")
+		told = told || strings.Contains(f.Text, "live migration and memory snapshots are unavailable")
 	}
 	if !told {
 		t.Errorf("why does not tell it: %+v", e.Facts)

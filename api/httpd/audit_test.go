@@ -96,7 +96,8 @@ func TestRefusalsAreKeptWithTheRuleAndStrangersAreCounted(t *testing.T) {
 	// A rule that denies is named, and what is hidden from the caller is not hidden from the journal.
 	s.want(201, "PUT", "/v1/roles/strict", `{"name":"strict","inherits":["viewer"],"rules":[{"effect":"deny","verbs":["*"],"kinds":["vm"],"names":["web"]}]}`)
 	got = n.last(t, s.want(404, "GET", "/v1/vms/web", "", "Authorization", s.key(t, "st", "strict")))
-	if got.Rule != "strict-0" || got.Code != api.CodeForbidden || got.Reason != "rule strict-0 denies it" || got.Object != "default/web" || got.Verb != "read" {
+	if got.Rule != "strict-0" || got.Code != api.CodeForbidden || got.Reason != "denied by rule strict-0" || got.Object != "default/web" ||
+		got.Verb != "read" {
 		t.Errorf("what a rule denies: %+v", got)
 	}
 	// A good key from where it may not be used is somebody's.
@@ -167,12 +168,14 @@ func TestASignInIsFoundByItsRequest(t *testing.T) {
 	for name, object := range map[string]string{"ada": "ada", "tramway-olive": ""} {
 		a := s.want(401, "POST", "/v1/sessions", signInBody(name, "wrong password"), "Authorization", "")
 		got := n.last(t, a)
-		if got.By != "" || got.Verb != "sign-in" || got.Kind != api.KindUser || got.Object != object || got.Code != api.CodeUnauthenticated || got.From != "127.0.0.1" || !strings.Contains(got.Reason, "do not fit") {
+		if got.By != "" || got.Verb != "sign-in" || got.Kind != api.KindUser || got.Object != object || got.Code != api.CodeUnauthenticated ||
+			got.From != "127.0.0.1" || !strings.Contains(got.Reason, "incorrect username or password") {
 			t.Errorf("%s was refused: %+v", name, got)
 		}
 		var why api.Denial
 		s.want(200, "GET", "/v1/why-denied/"+a.header.Get("X-Request-Id"), "").into(t, &why)
-		if !strings.HasPrefix(why.Summary, strings.TrimSpace("a sign-in as "+object)) && object != "" || !strings.Contains(why.Summary, "was refused: ") {
+		if !strings.HasPrefix(why.Summary, strings.TrimSpace("sign-in as "+object)) && object != "" || !strings.Contains(why.Summary,
+			"failed: ") {
 			t.Errorf("it is explained with %q", why.Summary)
 		}
 		n.tell(s.fake)

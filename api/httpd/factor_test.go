@@ -274,7 +274,7 @@ func TestARepeatedRequestAboutASecondFactorSaysWhatBecameOfTheFirst(t *testing.T
 	code := d.next()
 	s.want(200, "POST", "/v1/factor/codes", text("code", code), "Authorization", ada, "Idempotency-Key", "codes")
 	a := s.want(409, "POST", "/v1/factor/codes", text("code", code), "Authorization", ada, "Idempotency-Key", "codes")
-	if !strings.Contains(string(a.body), "debvisor factor codes") {
+	if !strings.Contains(string(a.body), "debvisor mfa codes") {
 		t.Errorf("it does not say how to get codes: %s", a.body)
 	}
 	s.want(403, "POST", "/v1/factor/disable", text("password", adasPassword, "code", "000000"), "Authorization", ada, "Idempotency-Key", "off")

@@ -177,17 +177,17 @@ func TestWhyTellsTheStory(t *testing.T) {
 		}
 		return e, all
 	}
-	if e, _ := why("vm/web"); !strings.Contains(e.Summary, "has not decided") {
+	if e, _ := why("vm/web"); !strings.Contains(e.Summary, "is not placed on a node yet") {
 		t.Errorf("got %q", e.Summary)
 	}
 	s.runOn("default/web")
 	s.want(200, "POST", "/v1/vms/web/restart", "")
 	e, all := why("vm/web")
-	if e.Summary != "vm default/web is to be on and is running on node1" || e.Decision == nil || e.Decision.Node != "node1" {
+	if e.Summary != "vm default/web: desired: on, actual: running on node1" || e.Decision == nil || e.Decision.Node != "node1" {
 		t.Errorf("got %q, %+v", e.Summary, e.Decision)
 	}
 	for i, want := range []string{"vm default/web was created by root", "placed on node1: the only node that fits", "the copy of volume default/web-root on node1 is pending",
-		"node1 reports running", "the restart was asked for by root"} {
+		"node1 reports running", "the restart was requested by root"} {
 		if !strings.Contains(all, want) {
 			t.Errorf("fact %d is missing: %q in\n%s", i, want, all)
 		}
@@ -252,15 +252,16 @@ func TestARevertSaysWhatItDoesNotBringBack(t *testing.T) {
 	s.want(204, "DELETE", "/v1/vms/web?purge=true", "", "If-Match", "*")
 	s.want(204, "DELETE", "/v1/volumes/spare?purge=true", "", "If-Match", "*")
 	for _, c := range []struct{ object, query, want string }{
-		{"vm/web", "?plan=true", "is made anew"}, {"vm/web", "", "is made anew"}, {"vm/web", "", "was made anew after " + u(at[2])},
-		{"volume/spare", "?plan=true", "is made anew, blank"}, {"volume/spare", "", "is made anew, blank"}, {"volume/spare", "", "was made anew after " + u(at[2])},
+		{"vm/web", "?plan=true", "is recreated"}, {"vm/web", "", "is recreated"}, {"vm/web", "", "was recreated after index " + u(at[2])},
+		{"volume/spare", "?plan=true", "is recreated blank"}, {"volume/spare", "", "is recreated blank"},
+		{"volume/spare", "", "was recreated after index " + u(at[2])},
 	} {
 		to := at[2]
 		if c.object == "volume/spare" {
 			to = spare
 			c.want = strings.Replace(c.want, u(at[2]), u(spare), 1)
 		}
-		if got := revert(c.object, c.query, to); !strings.Contains(got, c.want) || !strings.Contains(got, "not back") {
+		if got := revert(c.object, c.query, to); !strings.Contains(got, c.want) || !strings.Contains(got, "not restored") {
 			t.Errorf("%s%s says %q, want %q", c.object, c.query, got, c.want)
 		}
 	}

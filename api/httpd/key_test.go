@@ -86,7 +86,8 @@ func TestNoChangeOfAKeyOverwritesAnother(t *testing.T) {
 		}
 		once := append([]string{"Idempotency-Key", "once-" + name}, seen...)
 		first := send(200, "PUT", path, `{"addresses":["127.0.0.0/8"]}`, once...)
-		if p := send(409, "PUT", path, `{"rate":7}`, seen...).problem(t); !strings.Contains(p.Detail, "is at revision") || !strings.Contains(p.Next, "read it again") {
+		if p := send(409, "PUT", path, `{"rate":7}`, seen...).problem(t); !strings.Contains(p.Detail, "is at revision") ||
+			!strings.Contains(p.Next, "reload it") {
 			t.Errorf("got %+v", p)
 		}
 		send(409, "PUT", path+"?plan=true", `{"rate":7}`, seen...)
@@ -164,7 +165,7 @@ func TestAKeyCanHaveARateOfItsOwn(t *testing.T) {
 	for range 12 {
 		s.want(200, "GET", "/v1/vms", "", "Authorization", "Bearer "+slow.Key)
 	}
-	s.limited(s.call("GET", "/v1/vms", "", "Authorization", "Bearer "+slow.Key), "12 within a minute")
+	s.limited(s.call("GET", "/v1/vms", "", "Authorization", "Bearer "+slow.Key), "12 per minute")
 	s.want(200, "GET", "/v1/vms", "") // others go on
 	s.set(func(c *api.Config) { c.KeyRate = 10 })
 	var wide api.ShownSecret
@@ -172,7 +173,7 @@ func TestAKeyCanHaveARateOfItsOwn(t *testing.T) {
 	for range 10 {
 		s.want(200, "GET", "/v1/vms", "", "Authorization", "Bearer "+wide.Key)
 	}
-	s.limited(s.call("GET", "/v1/vms", "", "Authorization", "Bearer "+wide.Key), "10 within a minute")
+	s.limited(s.call("GET", "/v1/vms", "", "Authorization", "Bearer "+wide.Key), "10 per minute")
 }
 
 // TestAKeyThatDoesNotExpireStaysSo when it gets a new secret, unless somebody says otherwise.

@@ -54,7 +54,7 @@ func TestLabelsOfWhatIsMadeCount(t *testing.T) {
 				send(403, "POST", "/v1/apply", inApply("new", "", 0)), send(403, "PUT", "/v1/secrets/new/value", `{"value":"c2VjcmV0"}`))
 		}
 		for _, a := range refused {
-			if p := a.problem(t); !strings.Contains(p.Message, "may not create ") || !strings.HasSuffix(p.Message, "with the labels that it would have") {
+			if p := a.problem(t); !strings.Contains(p.Message, "may not create ") || !strings.HasSuffix(p.Message, "given the object's new labels") {
 				t.Errorf("%s: %s", role, p.Detail)
 			}
 		}
@@ -232,7 +232,7 @@ func TestCanIKnowsLabels(t *testing.T) {
 		if send(200, "GET", "/v1/can-i?kind=network&"+query, "").into(t, &may); may.Allowed != want {
 			t.Errorf("%s: got %+v", query, may)
 		}
-		if some := strings.HasSuffix(may.Reason, "with some names or labels only"); some != (query == "verb=create") {
+		if some := strings.HasSuffix(may.Reason, "but only for some names or labels"); some != (query == "verb=create") {
 			t.Errorf("%s: got %+v", query, may)
 		}
 	}

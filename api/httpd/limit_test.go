@@ -74,7 +74,7 @@ func TestStrangersAreHeardAHundredTimesAMinute(t *testing.T) {
 	}
 	for i, way := range ways {
 		if a := way(); i != 7 {
-			s.limited(a, "100 within a minute")
+			s.limited(a, "100 per minute")
 		}
 	}
 	// Whoever has a key is not counted with them, and neither is who looks after the node.
@@ -85,8 +85,8 @@ func TestStrangersAreHeardAHundredTimesAMinute(t *testing.T) {
 	for range 400 {
 		s.call("GET", "/", "", "Authorization", "")
 	}
-	s.limited(s.call("GET", "/", "", "Authorization", ""), "600 within a minute")
-	s.limited(s.call("GET", "/health/live", "", "Authorization", ""), "600 within a minute")
+	s.limited(s.call("GET", "/", "", "Authorization", ""), "600 per minute")
+	s.limited(s.call("GET", "/health/live", "", "Authorization", ""), "600 per minute")
 	if body := string(s.want(200, "GET", "/metrics", "").body); !strings.Contains(body, `debvisor_http_limited_total{caller="address",class="probe"} 2`) ||
 		!strings.Contains(body, `debvisor_http_counted_callers{caller="address"} 2`) || !strings.Contains(body, `debvisor_http_counted_callers{caller="known"}`) {
 		t.Errorf("the metrics tell something else:\n%s", body)
@@ -101,19 +101,19 @@ func TestEveryClassOfAKeyHasALimitOfItsOwn(t *testing.T) {
 		s.want(200, "GET", "/v1/vms", "")
 	}
 	a := s.call("GET", "/v1/vms", "")
-	s.limited(a, "10 within a minute")
+	s.limited(a, "10 per minute")
 	if p := a.problem(t); !strings.Contains(p.Message, "key:root") || !strings.Contains(p.Next, "key_rate") {
 		t.Errorf("the problem does not say who and how: %s", a.body)
 	}
-	s.limited(s.call("GET", "/v1//vms", ""), "10 within a minute") // what is refused early counts as well
+	s.limited(s.call("GET", "/v1//vms", ""), "10 per minute") // what is refused early counts as well
 	for i := range 5 {
 		s.want(201, "PUT", "/v1/vms/v"+u(uint64(i)), vmBody("v"+u(uint64(i))))
 	}
-	s.limited(s.call("PUT", "/v1/vms/v9", vmBody("v9")), "5 within a minute")
+	s.limited(s.call("PUT", "/v1/vms/v9", vmBody("v9")), "5 per minute")
 	if a := s.call("POST", "/v1/cluster/backup", `{"passphrase":"canary correct horse battery"}`); a.status == 429 {
 		t.Errorf("the first export: %s", a.body)
 	}
-	s.limited(s.call("GET", "/v1/audit/verify", ""), "1 within a minute")
+	s.limited(s.call("GET", "/v1/audit/verify", ""), "1 per minute")
 	conn, _, err := s.socket(t.Context(), "/v1/events", "")
 	if err != nil {
 		t.Fatal(err)
@@ -150,7 +150,7 @@ func TestUsersAreCountedByName(t *testing.T) {
 		if got := s.call("GET", "/v1/vms", "", "Authorization", token); got.status == 200 {
 			read++
 		} else {
-			s.limited(got, "10 within a minute")
+			s.limited(got, "10 per minute")
 		}
 	}
 	if read != 10 {
@@ -199,7 +199,7 @@ func TestAStrangerBehindAProxyIsNotTheProxy(t *testing.T) {
 		if want := 401; i < 10 && a.status != want {
 			t.Errorf("request %d: got %d, want %d", i, a.status, want)
 		} else if i >= 10 {
-			s.limited(a, "10 within a minute")
+			s.limited(a, "10 per minute")
 		}
 	}
 	s.want(401, "GET", "/v1/vms", "", "Authorization", "", "X-Forwarded-For", "2001:db8:0:1::1")

@@ -81,7 +81,8 @@ func TestARefusedMigrationNamesEveryReason(t *testing.T) {
 	}
 	s.want(200, "POST", "/v1/vms/web/stop", "")
 	p := s.want(409, "POST", "/v1/vms/web/migrate", "").problem(t)
-	if !strings.Contains(p.Detail, "is off") || !strings.Contains(p.Detail, "none of 2 nodes takes it") || len(p.Details) != 3 {
+	if !strings.Contains(p.Detail, "is still shutting down on node1") || !strings.Contains(p.Detail, "none of 2 nodes takes it") ||
+		len(p.Details) != 3 {
 		t.Errorf("an obstacle of the VM and one of placement: %+v", p)
 	}
 	for task := range fsm.Tasks.All(s.f.Read()) {
@@ -109,7 +110,7 @@ func TestAMigrationWithBadArgumentsIsRefused(t *testing.T) {
 	if p := s.want(404, "POST", "/v1/vms/web/migrate", `{"node":"node9"}`).problem(t); p.Kind != api.KindNode || p.Key != "node9" {
 		t.Errorf("to a stranger: %+v", p)
 	}
-	if p := s.want(409, "POST", "/v1/vms/web/migrate", `{"node":"node1"}`).problem(t); !strings.Contains(p.Detail, "there already") {
+	if p := s.want(409, "POST", "/v1/vms/web/migrate", `{"node":"node1"}`).problem(t); !strings.Contains(p.Detail, "already on this node") {
 		t.Errorf("to its own node: %+v", p)
 	}
 }

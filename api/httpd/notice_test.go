@@ -168,7 +168,8 @@ func TestNoticesAreReadUpToAnIndex(t *testing.T) {
 	}
 	s.account("bot", `"roles":["admin"]`)
 	read(204, 1) // another window, which lags behind
-	if _, all = bot.told(t); all.Unread != 1 || !all.Items[0].Unread || !strings.Contains(all.Items[0].Text, "not have the role auditor any more") {
+	if _, all = bot.told(t); all.Unread != 1 || !all.Items[0].Unread || !strings.Contains(all.Items[0].Text,
+		"no longer have the role auditor") {
 		t.Errorf("after another change: %+v", all)
 	}
 }

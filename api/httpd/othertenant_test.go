@@ -130,7 +130,7 @@ func TestWhatIsHiddenByALabelIsNotTold(t *testing.T) {
 		send(409, "PUT", "/v1/networks/there", networkBody), send(409, "POST", "/v1/networks", `{"name":"there","driver":"isolated"}`),
 		send(409, "POST", "/v1/apply", inApply("there", "", 0)),
 	} {
-		if p := a.problem(t); strings.Contains(p.Detail, "revision") || !strings.Contains(p.Message, "exists already") {
+		if p := a.problem(t); strings.Contains(p.Detail, "revision") || !strings.Contains(p.Message, "already exists") {
 			t.Errorf("got %s", p.Detail)
 		}
 	}

@@ -19,9 +19,9 @@ func TestSnapshotsAreTakenPlannedAndRefused(t *testing.T) {
 		}
 	}
 	const path = "/v1/vms/web/snapshots"
-	refused(path, `{"name":"one"}`, api.CodeConflict, "on no node")
+	refused(path, `{"name":"one"}`, api.CodeConflict, "not assigned to a node")
 	s.runOn("default/web")
-	refused(path, `{"name":"One"}`, api.CodeInvalid, "DNS label")
+	refused(path, `{"name":"One"}`, api.CodeInvalid, "not a valid name")
 	refused(path, `{"name":"one","memory":true,"quiesce":true}`, api.CodeInvalid, "quiesce")
 	refused(path, `{"name":"one","slot":"2026-01-01T00:00:00Z"}`, api.CodeInvalid, "slot")
 	refused(path+"/one/revert", `{}`, api.CodeNotFound, "web.one")
@@ -31,7 +31,7 @@ func TestSnapshotsAreTakenPlannedAndRefused(t *testing.T) {
 	if a := s.call("POST", path, `{"name":"one"}`); a.status != 200 || !strings.Contains(string(a.body), api.TaskSnapshot) {
 		t.Fatalf("got %d %s", a.status, a.body)
 	}
-	refused(path, `{"name":"one"}`, api.CodeConflict, "exists already")
+	refused(path, `{"name":"one"}`, api.CodeConflict, "already exists")
 	refused(path+"/one/revert", `{}`, api.CodeConflict, "creating")
 	if a := s.call("GET", path, ""); !strings.Contains(string(a.body), `"web.one"`) {
 		t.Errorf("the list: %s", a.body)

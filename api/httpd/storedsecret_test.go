@@ -70,7 +70,7 @@ func TestTheValueOfASecretIsShownWhereItIsAskedForAndNowhereElse(t *testing.T) {
 		t.Error("the journal does not learn who was shown the value")
 	}
 	v.closed = true
-	if p := s.want(503, "GET", "/v1/secrets/db.root/value", "").problem(t); !strings.Contains(p.Next, "votes") {
+	if p := s.want(503, "GET", "/v1/secrets/db.root/value", "").problem(t); !strings.Contains(p.Next, "voter") {
 		t.Errorf("on a node without keys: %+v", p)
 	}
 	for _, wrong := range []string{`{}`, `{"value":""}`, `{"value":"?"}`, `{"value":"eA==","tenant":"x"}`, `{"value":"` + base64.StdEncoding.EncodeToString([]byte(strings.Repeat("x", api.SecretValueMax+1))) + `"}`} {

@@ -392,7 +392,8 @@ func TestWhatIsOpenEndsWithTheRight(t *testing.T) {
 	s.want(200, "PUT", "/v1/roles/night", `{"rules":[{"verbs":["read"],"kinds":["vm"]}]}`, "If-Match", tagOfRole(s, "night"))
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	if _, _, err := conn.Read(ctx); websocket.CloseStatus(err) != websocket.StatusPolicyViolation || !strings.Contains(err.Error(), "right") {
+	if _, _, err := conn.Read(ctx); websocket.CloseStatus(err) != websocket.StatusPolicyViolation || !strings.Contains(err.Error(),
+		"permission") {
 		t.Errorf("the console: got %v, want a close for policy", err)
 	}
 	if e := next(t, stream); !strings.HasPrefix(e, "problem ") || !strings.Contains(e, "forbidden") {

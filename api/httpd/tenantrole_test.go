@@ -148,7 +148,8 @@ func TestRolesOfATenantHaveTheDenialsOfWhoMakesThem(t *testing.T) {
 	chief := s.as("chief", `"role":"admin","owner":"chief"`)
 	chief(403, "PUT", "/v1/roles/free", `{"tenants":["shop"],"inherits":["admin"]}`)
 	for _, role := range []string{"base", "no-nets"} {
-		if got := chief(403, "PUT", "/v1/roles/"+role, `{"tenants":["shop"],"inherits":["viewer"]}`, "If-Match", tagOfRole(s, role)).problem(t); !strings.Contains(got.Detail, "has this role itself") {
+		if got := chief(403, "PUT", "/v1/roles/"+role, `{"tenants":["shop"],"inherits":["viewer"]}`, "If-Match", tagOfRole(s, role)).
+			problem(t); !strings.Contains(got.Detail, "cannot change a role that it holds") {
 			t.Errorf("%s: %+v", role, got)
 		}
 		chief(403, "DELETE", "/v1/roles/"+role, "", "If-Match", "*")

@@ -41,7 +41,7 @@ func TestWhyNamesTheLimitThatATaskWaitsFor(t *testing.T) {
 			t.Errorf("task %s: got %q, want it to end with %q", task, got, want)
 		}
 	}
-	wants("of-web", "; it waits until a node has the vm")
+	wants("of-web", "; waiting until a node has the vm")
 	s.runOn("default/web")
 	assigned := s.do(fsm.AssignInstance.Entry(fsm.Assignment{VM: fsm.VMs.Get(s.f.Read(), "default/mail").ID, Node: "node1", Epoch: 1}))
 	if assigned.Err != nil {
@@ -49,9 +49,9 @@ func TestWhyNamesTheLimitThatATaskWaitsFor(t *testing.T) {
 	}
 	wants("of-web", "is pending")
 	s.do(fsm.DispatchTask.Entry(fsm.TaskDispatch{Name: "of-web", Node: "node1", Epoch: 1}))
-	wants("of-mail", "; it waits for its turn: node node1 carries out 1 tasks, the limit is tasks_per_node = 1")
+	wants("of-mail", "; queued: node node1 is running 1 tasks, and the limit is tasks_per_node = 1")
 	s.do(fsm.SubmitTask.Entry(fsm.TaskSubmit{Name: "again", Verb: api.TaskRestart, Kind: api.KindVM, Object: "default/web"}))
-	wants("again", "; it waits for task of-web, which does the same to vm default/web")
+	wants("again", "; waiting for task of-web, which runs the same operation on vm default/web")
 	s.do(fsm.FinishTask.Entry(fsm.TaskReport{Name: "of-web", Node: "node1", Epoch: 1, Attempt: 1, State: api.TaskDone}))
 	wants("of-web", "is done on node1")
 }
@@ -75,7 +75,7 @@ func TestWhyTellsOfMigrations(t *testing.T) {
 	}
 	begin("first")
 	summary, _ := s.why("vm/web")
-	if !strings.HasSuffix(summary, "; it migrates to node2 (task first)") {
+	if !strings.HasSuffix(summary, "; migrating to node2 (task first)") {
 		t.Errorf("a VM that migrates: got %q", summary)
 	}
 	s.do(fsm.AbortMigration.Entry(fsm.MigrationAbort{VM: vm.ID, Gen: row().Gen, Node: "node1", Epoch: 1, Reason: "the line broke"}))
@@ -84,9 +84,9 @@ func TestWhyTellsOfMigrations(t *testing.T) {
 	s.do(fsm.CommitMigration.Entry(fsm.MigrationCommit{VM: vm.ID, Gen: row().Gen, Node: "node1", Epoch: 1, To: "node2", ToEpoch: 1}))
 	_, facts := s.why("vm/web")
 	at := 0
-	for _, want := range []string{"placed on node1", "began to migrate from node1 to node2 (task first): it has more room",
-		"stays on node1: the move to node2 was given up: the line broke", "began to migrate from node1 to node2 (task second)",
-		"migrated from node1 to node2: what runs is the same guest"} {
+	for _, want := range []string{"placed on node1", "started migrating from node1 to node2 (task first): it has more room",
+		"stays on node1: the migration to node2 was aborted: the line broke", "started migrating from node1 to node2 (task second)",
+		"live-migrated from node1 to node2"} {
 		next := strings.Index(facts[at:], want)
 		if next < 0 {
 			t.Fatalf("%q is missing, or not in its turn, in\n%s", want, facts)
@@ -102,11 +102,12 @@ func TestWhyTellsThatAHostIsNotHeard(t *testing.T) {
 	s := newServer(t)
 	s.want(201, "POST", "/v1/vms", vmBody("web"))
 	s.runOn("default/web")
-	if summary, _ := s.why("vm/web"); !strings.Contains(summary, "is running on node1") || strings.Contains(summary, "last word") {
+	if summary, _ := s.why("vm/web"); !strings.Contains(summary, "actual: running on node1") || strings.Contains(summary, "last report") {
 		t.Errorf("while its host is well: got %q", summary)
 	}
 	s.trouble = "it was not heard for 12 s"
-	if summary, _ := s.why("vm/web"); !strings.HasSuffix(summary, "; that is the last word of node1, of which nothing is heard (it was not heard for 12 s); the VM does not start elsewhere: the fake has one node") {
+	if summary, _ := s.why("vm/web"); !strings.HasSuffix(summary, "; this is the last report from node1, which is unreachable (it "+
+		"was not heard for 12 s); the VM will not restart on another node: the fake has one node") {
 		t.Errorf("once nothing is heard of it: got %q", summary)
 	}
 }
@@ -125,8 +126,10 @@ func TestWhyTellsOfNodesInWords(t *testing.T) {
 	s.do(fsm.ScheduleNode.Entry(fsm.NodeSchedule{Node: "node1", Unschedulable: true, Maintenance: "new memory", Labels: map[string]string{"rack": "7"}}))
 	_, facts := s.why("node/node1")
 	at := 0
-	for _, want := range []string{"node1 joined the cluster", "node1 registered at 127.0.0.1:7443 (epoch 1): it is given up after 9 s of silence", "node1 has 16 CPUs and 64 GiB of memory",
-		"node1 has a hypervisor that works", "node1 has a hypervisor that does not work: libvirtd is gone", "node1 takes no new VMs: new memory", `labels.rack from nothing to "7"`} {
+	for _, want := range []string{"node1 joined the cluster",
+		"node1 registered at 127.0.0.1:7443 (epoch 1): it is declared lost after 9 s without contact", "node1 has 16 CPUs and 64 GiB of memory",
+		"node1 has a healthy hypervisor", "node1 has an unhealthy hypervisor: libvirtd is gone", "node1 was cordoned: new memory",
+		`labels.rack from nothing to "7"`} {
 		next := strings.Index(facts[at:], want)
 		if next < 0 {
 			t.Fatalf("%q is missing, or not in its turn, in\n%s", want, facts)

@@ -199,21 +199,21 @@ func TestEveryTamperingIsFoundAndNamed(t *testing.T) {
 	other.grow(t, 40, foreign)
 	forged := strings.Replace(other.file(t, foreign, evil.cert, 0, 40), ledgerCA(t, evil.cert), ledgerCA(t, a.cert), 1)
 	for name, test := range map[string]struct{ file, want string }{
-		"altered":          {strings.Replace(good, `"request_id":"r7"`, `"request_id":"r8"`, 1), "index 15 (line 9) does not follow"},
+		"altered":          {strings.Replace(good, `"request_id":"r7"`, `"request_id":"r8"`, 1), "index 15 (line 9) breaks the hash chain"},
 		"a hash altered":   {strings.Replace(good, c.records[7].Hash.String(), c.records[8].Hash.String(), 1), "index 15 (line 9)"},
 		"left out":         {join(lines[:8]...) + join(lines[9:]...), "index 17 (line 9)"},
 		"two exchanged":    {join(swap...), "index 11 (line 6)"},
-		"said twice":       {join(lines[:8]...) + join(lines[7:]...), "comes after the one at index 13"},
-		"cut off":          {join(lines[:20]...), "was cut off after index 37"},
-		"cut in a line":    {good[:len(good)/2], "was cut off"},
-		"shortened":        {join(lines[:20]...) + lines[len(lines)-1] + "\n", "records were cut off"},
-		"lengthened":       {good + lines[5], "comes after the end"},
+		"said twice":       {join(lines[:8]...) + join(lines[7:]...), "is out of order: it follows index 13"},
+		"cut off":          {join(lines[:20]...), "is truncated after index 37"},
+		"cut in a line":    {good[:len(good)/2], "is truncated"},
+		"shortened":        {join(lines[:20]...) + lines[len(lines)-1] + "\n", "up to index 37: records are missing"},
+		"lengthened":       {good + lines[5], "follows the end marker"},
 		"begun later":      {lines[0] + join(lines[5:]...), "index 9 (line 2)"},
-		"no beginning":     {join(lines[1:]...), "is not the beginning"},
-		"of another CA":    {other.file(t, foreign, evil.cert, 0, 40), "another CA"},
+		"no beginning":     {join(lines[1:]...), "is not an audit log header"},
+		"of another CA":    {other.file(t, foreign, evil.cert, 0, 40), "a different CA"},
 		"its CA exchanged": {forged, "the CA did not issue"},
 		"empty":            {"", "line 1 is missing"},
-		"nonsense":         {"hello\n", "is not the beginning"},
+		"nonsense":         {"hello\n", "is not an audit log header"},
 		"a future format":  {strings.Replace(good, `"debvisor_journal":2`, `"debvisor_journal":3`, 1), "format 3"},
 		"by a user":        {c.file(t, a.signer("user", clusterID, "one"), a.cert, 0, 5), "not signed by a node"},
 		"by another one's": {c.file(t, a.signer("node", "22222222-2222-4222-8222-222222222222", "one"), a.cert, 0, 5), "not signed by a node of this cluster"},
@@ -224,7 +224,8 @@ func TestEveryTamperingIsFoundAndNamed(t *testing.T) {
 		}
 	}
 	first, second := c.file(t, one, a.cert, 0, 10), c.file(t, one, a.cert, 20, 40)
-	if _, err := verify(a.cert, first, second); err == nil || !strings.Contains(err.Error(), "continues from index 39, the file before ends at index 19") {
+	if _, err := verify(a.cert, first, second); err == nil || !strings.Contains(err.Error(),
+		"continues from index 39, but the previous file ends at index 19") {
 		t.Errorf("a file in between is missing: %v", err)
 	}
 	// Whoever rewrites the whole chain, and has one node's key, meets the others'.
@@ -240,7 +241,8 @@ func TestEveryTamperingIsFoundAndNamed(t *testing.T) {
 		rewritten.head = r.Hash
 		rewritten.records = append(rewritten.records, r)
 	}
-	if _, err := verify(a.cert, rewritten.file(t, one, a.cert, 0, 40)); err == nil || !strings.Contains(err.Error(), "names another hash for index 13") {
+	if _, err := verify(a.cert, rewritten.file(t, one, a.cert, 0, 40)); err == nil || !strings.Contains(err.Error(),
+		"does not match the hash of the record at index 13") {
 		t.Errorf("a chain that was computed anew: %v", err)
 	}
 }
@@ -269,7 +271,8 @@ func TestEachRecordIsWrittenWithItsControls(t *testing.T) {
 		"of all":       strings.ReplaceAll(good, some, ""),
 		"unsigned":     good[:strings.LastIndex(good, `,"controls":"`)] + "}}\n",
 	} {
-		if _, err := verify(a.cert, file); file == good || err == nil || !strings.Contains(err.Error(), "other controls") {
+		if _, err := verify(a.cert, file); file == good || err == nil || !strings.Contains(err.Error(),
+			"does not match the records' control tags") {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

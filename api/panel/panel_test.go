@@ -57,7 +57,7 @@ func TestPathsThatNameNoFileArePages(t *testing.T) {
 		{"/README", "<title>page</title>", "text/html; charset=utf-8", "no-cache", 200},
 		{"/assets/main-1a2b.js", "run()", "text/javascript; charset=utf-8", "public, max-age=31536000, immutable", 200},
 		{"/icon.svg", "<svg/>", "image/svg+xml", "no-cache", 200},
-		{"/assets/main-of-yesterday.js", "this version of the panel has no such file\n", "text/plain; charset=utf-8", "no-store", 404},
+		{"/assets/main-of-yesterday.js", "file not found in this version of the panel\n", "text/plain; charset=utf-8", "no-store", 404},
 	} {
 		got := get(p, "GET", tt.path)
 		if got.Code != tt.status || got.Body.String() != tt.body || got.Header().Get("Content-Type") != tt.kind || got.Header().Get("Cache-Control") != tt.cache {

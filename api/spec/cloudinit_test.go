@@ -21,13 +21,13 @@ func TestABlockOfCloudInitIsReadAlone(t *testing.T) {
 		t.Errorf("an empty block: got %+v, %v", got, err)
 	}
 	for text, want := range map[string]string{
-		"":                               "seed.hcl:1:1: holds no block",
+		"":                               "seed.hcl:1:1: contains no cloud_init block",
 		"hostname = \"shop\"\n":          "seed.hcl:1:1: unknown attribute",
 		"\nvm \"web\" {}\n":              "seed.hcl:2:1: unknown block",
-		"cloud_init {}\ncloud_init {}\n": "seed.hcl:2:1: a second block",
+		"cloud_init {}\ncloud_init {}\n": "seed.hcl:2:1: duplicate block",
 		"cloud_init {\n user \"a\" {\n  sudo = var.x\n }\n}\n": "seed.hcl:3:10",
 		"cloud_init {":                          "seed.hcl:1:",
-		"#cloud-config\nusers: []\n":            "seed.hcl:1:1: is a document of cloud-init",
+		"#cloud-config\nusers: []\n":            "seed.hcl:1:1: is cloud-init user-data",
 		strings.Repeat("#", spec.FileSizeMax+1): "FileSizeMax",
 	} {
 		if got, err := read(text); err == nil || got != nil || !strings.Contains(err.Error(), want) {

@@ -421,7 +421,7 @@ func decodeDuration(v cty.Value) (any, error) {
 	}
 	d, err := time.ParseDuration(s)
 	if err != nil {
-		return nil, fmt.Errorf(`invalid value %q; must be a duration such as "36h" or "7d"`, s)
+		return nil, fmt.Errorf(`must be a duration such as "36h" or "7d", not %q`, s)
 	}
 	return int64(d), nil
 }

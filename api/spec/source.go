@@ -172,6 +172,6 @@ func (p *parser) checkSet() {
 		return
 	}
 	if err := api.CheckName("set", p.set); err != nil {
-		p.problems.add(position(at), err)
+		p.problems.add(position(at), err.Reworded())
 	}
 }

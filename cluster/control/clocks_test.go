@@ -35,7 +35,7 @@ func TestAHostWhoseClockRunsWrongFailsOverNoMore(t *testing.T) {
 		}
 		for n := 1; n <= len(rates); n++ {
 			node := c.node(n)
-			if wrong := n == 2; (node.Class() == api.HostClassD) != wrong || strings.Contains(node.HostClassText, "runs 10 % slow") != wrong {
+			if wrong := n == 2; (node.Class() == api.HostClassD) != wrong || strings.Contains(node.HostClassText, "runs 10% slow") != wrong {
 				t.Errorf("%s, whose clock runs at %v, is of class %s: %q", node.Name, rates[node.Name], node.Class(), node.HostClassText)
 			}
 		}

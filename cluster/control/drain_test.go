@@ -156,7 +156,7 @@ func TestADrainMovesTheImportantFirstAndFewAtATime(t *testing.T) {
 		submitDrain(c, "drain", "node2", `{"parallel":2}`)
 		m.until(l, "the drain is done", func() bool { return c.task("drain").Ended() })
 		task := c.task("drain")
-		if task.State != api.TaskDone || !strings.Contains(task.Step, "0 VMs left, 0 moving; 1 is off and stays") {
+		if task.State != api.TaskDone || !strings.Contains(task.Step, "0 VMs remaining, 0 migrating; 1 stopped VM stays on the node") {
 			t.Fatalf("got %+v", task)
 		}
 		if got := m.most["node2"]; got != 2 {
@@ -190,7 +190,7 @@ func TestADrainNamesWhatCannotLeave(t *testing.T) {
 		if task.State != api.TaskFailed || !strings.Contains(task.Error.Error(), "vm/default/stuck: its device cannot move") || task.Error.Next == "" {
 			t.Fatalf("got %+v, %v", task, task.Error)
 		}
-		if want := "1 VM left, 0 moving, 1 cannot leave"; task.Step != want {
+		if want := "1 VM remaining, 0 migrating, 1 cannot be migrated"; task.Step != want {
 			t.Errorf("it says %q, want %q", task.Step, want)
 		}
 		if c.owner("a") == "node2" || c.owner("stuck") != "node2" {
@@ -375,7 +375,7 @@ func TestADrainEndsWhenTheNodeIsOpened(t *testing.T) {
 		m.until(l, "one VM has left", func() bool { return owned(c.f.Read(), "node2") == 3 })
 		c.do(fsm.ScheduleNode.Entry(fsm.NodeSchedule{Node: "node2"}))
 		m.until(l, "the drain has ended", func() bool { return c.task("drain").Ended() })
-		if task := c.task("drain"); task.State != api.TaskFailed || !strings.Contains(task.Error.Message, "opened") {
+		if task := c.task("drain"); task.State != api.TaskFailed || !strings.Contains(task.Error.Message, "uncordoned") {
 			t.Fatalf("got %+v", task)
 		}
 	})
@@ -403,7 +403,8 @@ func TestBalanceCarriesOutWhatStillHolds(t *testing.T) {
 		c.do(fsm.SubmitTask.Entry(fsm.TaskSubmit{Name: "balance", Verb: api.TaskBalance, Args: raw}))
 		m.until(l, "it has ended", func() bool { return c.task("balance").Ended() })
 		task := c.task("balance")
-		if task.State != api.TaskFailed || !strings.Contains(fmt.Sprint(task.Error), "default/c") || !strings.Contains(task.Step, "2 moved, 1 left out") {
+		if task.State != api.TaskFailed || !strings.Contains(fmt.Sprint(task.Error), "default/c") || !strings.Contains(task.Step,
+			"2 migrated, 1 skipped") {
 			t.Fatalf("got %+v %v", task, task.Error)
 		}
 		if c.owner("a") != "node2" || c.owner("b") != "node3" || c.owner("moved") != "node1" || m.most["node1"] > 2 {

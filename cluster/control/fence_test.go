@@ -76,7 +76,7 @@ func TestStorageShutsALostHostOutBeforeItsVMGoesOn(t *testing.T) {
 		}
 		l.pass(timing.Default.Expiry+3*time.Second, 1)
 		first := c.fencing(t)
-		if i := c.instance("db"); i.Owner != "" || !strings.Contains(i.Reason, "shut node1 out") {
+		if i := c.instance("db"); i.Owner != "" || !strings.Contains(i.Reason, "node1 to be fenced from storage") {
 			t.Fatalf("before it was shut out: %+v", i)
 		}
 		var args api.FenceArgs
@@ -118,7 +118,7 @@ func TestAVMWaitsForANodeThatSeesItsStorage(t *testing.T) {
 		c.do(fsm.OpenInstance.Entry(fsm.InstanceOpen{VM: i.Name, Gen: i.Gen, Node: "node1", Epoch: 1, Holders: []api.StorageHolder{{Pool: fsm.DefaultPool, Name: "10.0.0.1:0/1"}}}))
 		c.register(2, 10)
 		l.pass(timing.Default.Expiry+20*time.Second, 1)
-		if i := c.instance("db"); i.Owner != "" || !strings.Contains(i.Reason, "no live node can shut hosts out of pool local") {
+		if i := c.instance("db"); i.Owner != "" || !strings.Contains(i.Reason, "no reachable node can fence hosts from pool local") {
 			t.Fatalf("without such a node: %+v", i)
 		}
 		c.fences(2)

@@ -70,7 +70,7 @@ func TestAMigrationThatNoNodeTakesFails(t *testing.T) {
 
 func TestAMigrationOfAVMThatDoesNotRunFails(t *testing.T) {
 	t.Parallel()
-	for state, want := range map[string]string{api.InstanceFailed: "is failed on node1", api.PowerOff: "is off"} {
+	for state, want := range map[string]string{api.InstanceFailed: "is failed on node1", api.PowerOff: "is still shutting down on node1"} {
 		t.Run(state, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {

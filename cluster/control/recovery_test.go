@@ -61,7 +61,7 @@ func TestALostHostsVMsComeBackInOrderAndAtAPace(t *testing.T) {
 				want := n < placed+recovery.StartsPerNodeMax
 				if i := c.instance(name); (i.Owner != "") != want {
 					t.Fatalf("round %d: %s is on %q, with %d that run", round, name, i.Owner, placed)
-				} else if !want && !strings.Contains(i.Reason, "waits for its turn") {
+				} else if !want && !strings.Contains(i.Reason, "queued, because it is already starting") {
 					t.Fatalf("round %d: %s says %q", round, name, i.Reason)
 				}
 			}
@@ -113,7 +113,8 @@ func TestAGroupComesBackOneAfterTheOther(t *testing.T) {
 		c.do(fsm.ConfirmOffNode.Entry(fsm.NodeConfirmOff{Node: "node1", Epoch: lease.Epoch, Seq: lease.Seq}))
 		for _, step := range []struct{ begins, waits string }{{"db", "app"}, {"app", "web"}} {
 			l.pass(8*time.Second, 1)
-			if c.owner(step.begins) != "node2" || c.owner(step.waits) != "" || !strings.Contains(c.instance(step.waits).Reason, "waits until vm "+step.begins) {
+			if c.owner(step.begins) != "node2" || c.owner(step.waits) != "" || !strings.Contains(c.instance(step.waits).
+				Reason, "waiting for vm "+step.begins) {
 				t.Fatalf("%s is on %q, %s on %q: %s", step.begins, c.owner(step.begins), step.waits, c.owner(step.waits), c.instance(step.waits).Reason)
 			}
 			if step.begins == "db" {

@@ -249,7 +249,7 @@ func TestAnAlteredRecordIsNamed(t *testing.T) {
 	}
 	_ = db.Close()
 	j = open(t, path)
-	if _, err := j.Verify(t.Context(), 0, nil); err == nil || !strings.Contains(err.Error(), "index 200 ") {
+	if _, err := j.Verify(t.Context(), 0, nil); err == nil || !strings.Contains(err.Error(), "index 200;") {
 		t.Fatalf("verify: %v", err)
 	}
 	j.Append(entries[99:100]) // the log gives the true one

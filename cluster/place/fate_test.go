@@ -44,7 +44,7 @@ func TestFatesTellWhatStaysBehind(t *testing.T) {
 	}
 	fates := place.New(in).Fates([]string{"n1"}, false, place.Pace{Start: time.Second, PerNode: 4})
 	for _, f := range fates {
-		if !f.Survives || strings.Contains(f.Reason, "without the contents of its TPM, which n1 keeps") != (f.VM == "default/sealed") {
+		if !f.Survives || strings.Contains(f.Reason, "without its TPM state (stored on n1)") != (f.VM == "default/sealed") {
 			t.Errorf("got %+v", f)
 		}
 	}
@@ -88,10 +88,10 @@ func TestFatesTellWhoComesBackAndWhyOthersDoNot(t *testing.T) {
 		after  time.Duration
 		reason string
 	}{
-		"db": {1, 10 * time.Second, "fewest VMs"}, "web": {2, 11 * time.Second, "fewest VMs"}, "plain": {reason: "it is to stay down"},
-		"older": {reason: "without a guard: restart it"}, "bound": {reason: "not where a local volume lies"},
-		"held": {reason: "its disk data lies in pool local, which cannot shut a lost host out"},
-		"disc": {reason: "it has no disk"},
+		"db": {1, 10 * time.Second, "fewest VMs"}, "web": {2, 11 * time.Second, "fewest VMs"}, "plain": {reason: "the VM stays down"},
+		"older": {reason: "without HA protection; migrate it"}, "bound": {reason: "lack a local volume"},
+		"held": {reason: "its disk data is in pool local, which does not support storage fencing"},
+		"disc": {reason: "it has no writable disk"},
 	} {
 		f := got[name]
 		if f.Survives != (want.order > 0) || f.Order != want.order || f.After != want.after || f.From != "n1" || !strings.Contains(f.Reason, want.reason) {

@@ -34,12 +34,13 @@ func TestNodesThatCannotGiveTheHardwareAreRefusedWithTheReason(t *testing.T) {
 		node     string // "": both fit
 		reason   string // of n1
 	}{
-		"nothing asked":             {"", func(*api.VM) {}, "", ""},
-		"a level that both have":    {"", func(v *api.VM) { v.CPUModel = api.CPULevel2 }, "", ""},
-		"whatever the host has":     {api.CPULevel4, func(v *api.VM) { v.CPUModel = api.CPUHost }, "", ""},
-		"a level of the newer":      {"", func(v *api.VM) { v.CPUModel = api.CPULevel3 }, "n2", "CPU model: x86-64-v3 (the VM's) is more than its CPU has, which gives up to x86-64-v2"},
+		"nothing asked":          {"", func(*api.VM) {}, "", ""},
+		"a level that both have": {"", func(v *api.VM) { v.CPUModel = api.CPULevel2 }, "", ""},
+		"whatever the host has":  {api.CPULevel4, func(v *api.VM) { v.CPUModel = api.CPUHost }, "", ""},
+		"a level of the newer": {"", func(v *api.VM) { v.CPUModel = api.CPULevel3 }, "n2",
+			"CPU model: x86-64-v3 (set on the VM) is not supported; the node's CPU supports up to x86-64-v2"},
 		"a model by name":           {"", func(v *api.VM) { v.CPUModel = "EPYC" }, "n2", "EPYC"},
-		"a baseline above the node": {api.CPULevel4, func(*api.VM) {}, "n2", "the cluster's baseline"},
+		"a baseline above the node": {api.CPULevel4, func(*api.VM) {}, "n2", "(cluster baseline)"},
 		"a TPM":                     {"", func(v *api.VM) { v.TPM = true }, "n2", "swtpm is not installed"},
 		"UEFI":                      {"", func(v *api.VM) { v.Firmware = "uefi" }, "n2", "ovmf is not installed"},
 	} {

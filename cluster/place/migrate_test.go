@@ -52,16 +52,19 @@ func TestAMoveNamesEveryReasonAgainstANode(t *testing.T) {
 		t.Fatalf("got %+v", d)
 	}
 	all := strings.Join(d.Candidates[0].Reasons, "\n")
-	for _, want := range []string{"hypervisor: libvirt on a, sim here", "acceleration: kvm on a", "CPU model: EPYC on a", "architecture: x86_64 on a", "unschedulable", "memory:", "CPU: 64 vCPUs needed", "pool local: 10 GiB needed",
+	for _, want := range []string{"hypervisor: libvirt on a, sim here", "acceleration: kvm on a", "CPU model: EPYC on a",
+		"architecture: x86_64 on a", "cordoned", "memory:", "CPU: 64 vCPUs needed", "pool local: 10 GiB needed",
 		"TPM:", "pool logs:", "pool data:", "network lan: the node has no bridge br0", "network office: the node has no bridge br1", "network wire: device eth1"} {
 		if strings.Count(all, want) != 1 {
 			t.Errorf("%q is not there, or more than once, in\n%s", want, all)
 		}
 	}
-	if d := New(in).DecideMove(vm, Move{From: "a", To: "a"}, time.Now()); d.Node != "" || !strings.Contains(d.Candidates[0].Reasons[0], "there already") {
+	if d := New(in).DecideMove(vm, Move{From: "a", To: "a"}, time.Now()); d.Node != "" || !strings.Contains(d.Candidates[0].Reasons[0],
+		"already on this node") {
 		t.Errorf("to its own node: %+v", d)
 	}
-	if d := New(in).DecideMove(vm, Move{From: "a", To: "z"}, time.Now()); d.Node != "" || !strings.Contains(d.Summary, "z is not a member") {
+	if d := New(in).DecideMove(vm, Move{From: "a", To: "z"}, time.Now()); d.Node != "" || !strings.Contains(d.Summary,
+		"z is not a cluster member") {
 		t.Errorf("to nowhere: %+v", d)
 	}
 }
@@ -70,7 +73,10 @@ func TestLocalDisksMoveOnlyWhenTheyAreCopied(t *testing.T) {
 	t.Parallel()
 	in, vm := moveInput(moveNode("b"), moveNode("c", func(n *api.Node) { n.Pools = nil }))
 	stays := New(in).DecideMove(vm, Move{From: "a"}, time.Now())
-	if stays.Node != "" || !slices.ContainsFunc(stays.Candidates, func(c api.Candidate) bool { return strings.Contains(strings.Join(c.Reasons, ""), "copy_storage") }) {
+	if stays.Node != "" || !slices.ContainsFunc(stays.Candidates, func(c api.Candidate) bool {
+		return strings.Contains(strings.Join(c.Reasons,
+			""), "--copy-storage")
+	}) {
 		t.Errorf("without copying: %+v", stays)
 	}
 	moves := New(in).DecideMove(vm, Move{From: "a", CopyStorage: true}, time.Now())
@@ -106,7 +112,7 @@ func TestAGuestMovesWithTheCPUThatItRunsWith(t *testing.T) {
 	for name, c := range map[string]struct{ wants, runs, there, refusal string }{
 		"as it would be started":                         {"x86-64-v2", "x86-64-v2", "Xeon", ""},
 		"with less than the node gives":                  {"x86-64-v2", "x86-64-v1", "Xeon", ""},
-		"with more than the node gives":                  {"x86-64-v2", "x86-64-v3", "Xeon", "the guest runs with x86-64-v3"},
+		"with more than the node gives":                  {"x86-64-v2", "x86-64-v3", "Xeon", "the VM runs with x86-64-v3"},
 		"with its machine's own":                         {"x86-64-v2", api.CPUHost, "Xeon", "CPU model: EPYC on a, Xeon here"},
 		"with its machine's own, to an untold one":       {"x86-64-v2", api.CPUHost, "", ""},
 		"with one that is not known":                     {api.CPUHost, "", "Xeon", "CPU model: EPYC on a, Xeon here"},

@@ -20,11 +20,12 @@ func TestNodesWithoutTheNetworkAreLeftOut(t *testing.T) {
 		b       api.NodeNetwork
 		why     string
 	}{
-		{"vlan", api.Network{Driver: api.NetworkVLAN, Bridge: "br0", VLAN: 5}, api.NIC{}, api.NodeNetwork{}, "no bridge br0 that could carry VLAN 5"},
+		{"vlan", api.Network{Driver: api.NetworkVLAN, Bridge: "br0", VLAN: 5}, api.NIC{}, api.NodeNetwork{}, "no bridge br0 to carry VLAN 5"},
 		{"uplink", api.Network{Driver: api.NetworkBridge, Bridge: "br0", Uplink: true}, api.NIC{},
-			api.NodeNetwork{Bridges: []api.BridgeStatus{{Name: "br0"}}}, "bridge br0 of the node has no port"},
+			api.NodeNetwork{Bridges: []api.BridgeStatus{{Name: "br0"}}}, "bridge br0 on the node has no uplink"},
 		{"no bridge", api.Network{Driver: api.NetworkBridge, Bridge: "br0", Uplink: true}, api.NIC{}, api.NodeNetwork{}, "the node has no bridge br0"},
-		{"the uplink itself", api.Network{Driver: api.NetworkBridge, Bridge: "br0"}, api.NIC{}, api.NodeNetwork{Devices: []string{"br0"}}, "device br0 of the node is no bridge"},
+		{"the uplink itself", api.Network{Driver: api.NetworkBridge, Bridge: "br0"}, api.NIC{}, api.NodeNetwork{Devices: []string{"br0"}},
+			"device br0 on the node is not a bridge"},
 		{"firewall", api.Network{Driver: api.NetworkBridge, Bridge: "br0"}, api.NIC{Firewalls: []string{"web"}},
 			api.NodeNetwork{Reason: "the kernel lacks nf_conntrack_bridge"}, "firewall web: the kernel lacks"},
 		{"reverted", api.Network{Driver: api.NetworkBridge, Bridge: "br0"}, api.NIC{},

@@ -83,14 +83,17 @@ func refusals() []refusal {
 		return &api.Volume{Meta: api.Meta{Name: "data", Tenant: "default"}, Pool: pool, SizeBytes: 95 * api.GiB, Node: wanted}
 	}
 	return []refusal{
-		{"fenced", func(n *api.Node) { n.Lease = api.NodeFenced }, nil, nil, "1 is fenced", "its lease ended"},
-		{"unregistered", func(n *api.Node) { n.Lease = "" }, nil, nil, "1 is fenced", "has not registered yet"},
-		{"witness", func(n *api.Node) { n.Witness = true }, nil, nil, "1 is a witness", "runs no VMs"},
-		{"unschedulable", func(n *api.Node) { n.Unschedulable = true }, nil, nil, "1 takes no new VMs", "unschedulable"},
-		{"unhealthy", func(n *api.Node) { n.Hypervisor = api.HypervisorInfo{Reason: "libvirtd is down"} }, nil, nil, "no healthy hypervisor", "libvirtd is down"},
-		{"unhealthy without a reason", func(n *api.Node) { n.Hypervisor = api.HypervisorInfo{} }, nil, nil, "no healthy hypervisor", "no reason"},
-		{"named", nil, []func(*api.VM){func(v *api.VM) { v.Placement.Node = "n7" }}, nil, "not the node that the VM names", "node n7 only"},
-		{"labels", nil, []func(*api.VM){func(v *api.VM) { v.Placement.Nodes = map[string]string{"gpu": "yes", "arch": "arm"} }}, nil, "lacks the wanted labels", "arch=arm, gpu=yes"},
+		{"fenced", func(n *api.Node) { n.Lease = api.NodeFenced }, nil, nil, "1 is unreachable", "its lease expired"},
+		{"unregistered", func(n *api.Node) { n.Lease = "" }, nil, nil, "1 is unreachable", "has not registered yet"},
+		{"witness", func(n *api.Node) { n.Witness = true }, nil, nil, "1 is a witness", "does not run VMs"},
+		{"unschedulable", func(n *api.Node) { n.Unschedulable = true }, nil, nil, "1 is cordoned", "cordoned: it does not accept new VMs"},
+		{"unhealthy", func(n *api.Node) { n.Hypervisor = api.HypervisorInfo{Reason: "libvirtd is down"} }, nil, nil, "an unhealthy hypervisor",
+			"libvirtd is down"},
+		{"unhealthy without a reason", func(n *api.Node) { n.Hypervisor = api.HypervisorInfo{} }, nil, nil, "an unhealthy hypervisor",
+			"no reason"},
+		{"named", nil, []func(*api.VM){func(v *api.VM) { v.Placement.Node = "n7" }}, nil, "not the VM's pinned node", "pinned to node n7"},
+		{"labels", nil, []func(*api.VM){func(v *api.VM) { v.Placement.Nodes = map[string]string{"gpu": "yes", "arch": "arm"} }}, nil,
+			"lacks the required labels", "arch=arm, gpu=yes"},
 		{"memory", nil, nil, func(in *place.Input) {
 			in.VMs = []place.Placed{{VM: vm("big", func(v *api.VM) { v.MemoryBytes = 15 * api.GiB / 2 }), Node: "n1"}}
 		}, "1 is full (memory)", "memory: 1 GiB needed, 512 MiB free of 8 GiB"},
@@ -99,11 +102,12 @@ func refusals() []refusal {
 		}, "1 is full (CPU)", "CPU: 1 vCPU needed, 0 free of 16"},
 		{"anti-affinity of the newcomer", nil, []func(*api.VM){apart("app", "db")}, func(in *place.Input) {
 			in.VMs = []place.Placed{{VM: vm("db", labelled("app", "db")), Node: "n1"}}
-		}, "must be apart from", "VM db with app=db is here"},
+		}, "violates anti-affinity", "VM db with app=db is on this node"},
 		{"anti-affinity of one there", nil, []func(*api.VM){labelled("app", "web")}, func(in *place.Input) {
 			in.VMs = []place.Placed{{VM: vm("db", apart("app", "web")), Node: "n1"}}
-		}, "must be apart from", "VM db here refuses app=web"},
-		{"pool not on node", nil, []func(*api.VM){disk(api.Disk{Name: "d", SizeBytes: api.GiB})}, func(in *place.Input) { in.Pools["local"].Nodes = []string{"n2"} }, "lacks a pool", "pool local is not on this node"},
+		}, "violates anti-affinity", "VM db on this node excludes app=web"},
+		{"pool not on node", nil, []func(*api.VM){disk(api.Disk{Name: "d", SizeBytes: api.GiB})},
+			func(in *place.Input) { in.Pools["local"].Nodes = []string{"n2"} }, "lacks a pool", "pool local is not available on this node"},
 		{"pool not reported", func(n *api.Node) { n.Pools = nil }, []func(*api.VM){disk(api.Disk{Name: "d", SizeBytes: api.GiB})}, nil, "lacks a pool", "not reported it yet"},
 		{"pool broken", func(n *api.Node) { n.Pools[0].Reason = "read-only file system" }, []func(*api.VM){disk(api.Disk{Name: "d", SizeBytes: api.GiB})}, nil, "lacks a pool", "read-only file system"},
 		{"pool missing", nil, []func(*api.VM){disk(api.Disk{Name: "d", Pool: "fast", SizeBytes: api.GiB})}, nil, "pool fast does not exist", "pool fast does not exist"},
@@ -111,18 +115,21 @@ func refusals() []refusal {
 		{"volume elsewhere", nil, []func(*api.VM){disk(api.Disk{Name: "d", Volume: "data"})}, func(in *place.Input) {
 			volume(in, data("local", ""))
 			in.Replicas = []*api.Replica{{Kind: api.KindVolume, Of: "default/data", Node: "n9", Pool: "local", State: api.ReplicaReady}}
-		}, "not where a local volume lies", "local volume data lies on n9"},
-		{"volume wanted elsewhere", nil, []func(*api.VM){disk(api.Disk{Name: "d", Volume: "data"})}, func(in *place.Input) { volume(in, data("local", "n9")) }, "not where a local volume lies", "data is wanted on n9"},
+		}, "lacks a local volume", "local volume data is stored on n9"},
+		{"volume wanted elsewhere", nil, []func(*api.VM){disk(api.Disk{Name: "d", Volume: "data"})},
+			func(in *place.Input) { volume(in, data("local", "n9")) }, "lacks a local volume", "data is assigned to n9"},
 		{"overcommit", func(n *api.Node) { n.Pools[0].TotalBytes = 100 * api.GiB }, []func(*api.VM){disk(api.Disk{Name: "a", SizeBytes: 60 * api.GiB})},
-			func(in *place.Input) { in.Pools["local"].Overcommit = 0.5 }, "too little space", "pool local: 60 GiB needed, 50 GiB free"},
-		{"space", nil, []func(*api.VM){disk(api.Disk{Name: "a", SizeBytes: 60 * api.GiB}), disk(api.Disk{Name: "b", SizeBytes: 40 * api.GiB})}, nil, "too little space", "pool local: 100 GiB needed, 90 GiB free"},
+			func(in *place.Input) { in.Pools["local"].Overcommit = 0.5 }, "insufficient pool space", "pool local: 60 GiB needed, 50 GiB free"},
+		{"space", nil, []func(*api.VM){disk(api.Disk{Name: "a", SizeBytes: 60 * api.GiB}), disk(api.Disk{Name: "b", SizeBytes: 40 * api.GiB})},
+			nil, "insufficient pool space", "pool local: 100 GiB needed, 90 GiB free"},
 		{"space of a pending volume", nil, []func(*api.VM){disk(api.Disk{Name: "a", SizeBytes: 60 * api.GiB})}, func(in *place.Input) {
 			in.Replicas = []*api.Replica{{Kind: api.KindVolume, Of: "default/x", Node: "n1", Pool: "local", State: api.ReplicaPending, SizeBytes: 50 * api.GiB}}
-		}, "too little space", "pool local: 60 GiB needed, 40 GiB free"},
+		}, "insufficient pool space", "pool local: 60 GiB needed, 40 GiB free"},
 		{"space for an image", nil, []func(*api.VM){disk(api.Disk{Name: "a", Image: "huge"})}, func(in *place.Input) {
 			in.Images["default/huge"] = &api.Image{SizeBytes: 91 * api.GiB}
-		}, "too little space", "pool local: 91 GiB needed"},
-		{"space of an unmade volume", nil, []func(*api.VM){disk(api.Disk{Name: "d", Volume: "data"})}, func(in *place.Input) { volume(in, data("local", "n1")) }, "too little space", "95 GiB needed"},
+		}, "insufficient pool space", "pool local: 91 GiB needed"},
+		{"space of an unmade volume", nil, []func(*api.VM){disk(api.Disk{Name: "d", Volume: "data"})},
+			func(in *place.Input) { volume(in, data("local", "n1")) }, "insufficient pool space", "95 GiB needed"},
 	}
 }
 
@@ -143,7 +150,7 @@ func TestEachFilterRefusesWithItsReason(t *testing.T) {
 			if d.Node != "" {
 				t.Fatalf("placed on %s, want nowhere", d.Node)
 			}
-			if !strings.Contains(d.Summary, c.summary) || !strings.HasPrefix(d.Summary, "no node fits: ") {
+			if !strings.Contains(d.Summary, c.summary) || !strings.HasPrefix(d.Summary, "no eligible node: ") {
 				t.Errorf("summary %q, want %q in it", d.Summary, c.summary)
 			}
 			if got := strings.Join(d.Candidates[0].Reasons, " | "); !strings.Contains(got, c.reason) {
@@ -160,13 +167,13 @@ func TestSummaryCountsReasons(t *testing.T) {
 		in.VMs = append(in.VMs, place.Placed{VM: vm("big-"+n, func(v *api.VM) { v.MemoryBytes = 8 * api.GiB }), Node: n})
 	}
 	d := place.New(in).Decide(vm("new"), noon)
-	if want := "no node fits: 2 are full (memory), 1 is fenced"; d.Summary != want {
+	if want := "no eligible node: 2 are full (memory), 1 is unreachable"; d.Summary != want {
 		t.Errorf("summary %q, want %q", d.Summary, want)
 	}
 	if d := place.New(input([]*api.Node{}...)).Decide(vm("new"), noon); d.Considered != 3 {
 		t.Errorf("considered %d, want 3", d.Considered)
 	}
-	if d := place.New(place.Input{}).Decide(vm("new"), noon); d.Summary != "no node fits: the cluster has no nodes" {
+	if d := place.New(place.Input{}).Decide(vm("new"), noon); d.Summary != "no eligible node: the cluster has no nodes" {
 		t.Errorf("summary %q", d.Summary)
 	}
 }
@@ -178,16 +185,16 @@ func TestVMLargerThanAnyNodeNamesTheLargest(t *testing.T) {
 	in.Config.MemoryReserve = api.GiB
 	c := place.New(in)
 	d := c.Decide(vm("new", func(v *api.VM) { v.MemoryBytes = 64 * api.GiB }), noon)
-	if want := "the VM is larger than any node: it needs 64 GiB of memory; the largest, n2, can give 15 GiB"; d.Summary != want {
+	if want := "the VM is too large for any node: it needs 64 GiB of memory; the largest, n2, offers 15 GiB"; d.Summary != want {
 		t.Errorf("summary %q, want %q", d.Summary, want)
 	}
 	d = c.Decide(vm("new", func(v *api.VM) { v.CPUs = 100 }), noon)
-	if !strings.Contains(d.Summary, "it needs 100 vCPUs; the largest, n1, can give 16") {
+	if !strings.Contains(d.Summary, "it needs 100 vCPUs; the largest, n1, offers 16") {
 		t.Errorf("summary %q", d.Summary)
 	}
 	in.Nodes[0].Capacity.CPUs = 32
 	d = place.New(in).Decide(vm("new", func(v *api.VM) { v.CPUs, v.MemoryBytes = 100, 15*api.GiB }), noon)
-	if !strings.Contains(d.Summary, "none can give both 100 vCPUs and 15 GiB") {
+	if !strings.Contains(d.Summary, "none offers both 100 vCPUs and 15 GiB") {
 		t.Errorf("summary %q", d.Summary)
 	}
 }
@@ -205,7 +212,7 @@ func TestSpreadTakesFewestVMsAndPackTheFullest(t *testing.T) {
 	if spread.Strategy != api.StrategySpread || packed.Strategy != api.StrategyPack || !spread.At.Equal(noon) {
 		t.Errorf("strategies %q and %q at %v", spread.Strategy, packed.Strategy, spread.At)
 	}
-	if spread.Summary != "n2 has the fewest VMs (0) of 3 nodes that fit" || packed.Summary != "n1 is the fullest of 3 nodes that fit" {
+	if spread.Summary != "n2 has the fewest VMs (0) of 3 eligible nodes" || packed.Summary != "n1 is the fullest of 3 eligible nodes" {
 		t.Errorf("summaries %q and %q", spread.Summary, packed.Summary)
 	}
 	in.Config.PlacementStrategy = api.StrategyPack
@@ -242,7 +249,7 @@ func TestAffinityHoldsOnlyWhileSomeoneRuns(t *testing.T) {
 		t.Errorf("with no friend: %s, want n1", d.Node)
 	}
 	in.VMs = []place.Placed{{VM: vm("db", labelled("app", "db")), Node: "n3"}}
-	if d := place.New(in).Decide(vm("new", friend), noon); d.Node != "n3" || d.Summary != "n3 is the only one of 3 nodes that fits" {
+	if d := place.New(in).Decide(vm("new", friend), noon); d.Node != "n3" || d.Summary != "n3 is the only eligible node out of 3 nodes" {
 		t.Errorf("with a friend on n3: %q, %s", d.Node, d.Summary)
 	}
 	in.Nodes[2].Lease = api.NodeFenced
@@ -302,7 +309,7 @@ func TestVolumesPinAndPromiseSpace(t *testing.T) {
 	}
 	c.Place(vm("s", disk(api.Disk{Name: "d", Volume: "share"})), "n1")
 	shared := vm("t", disk(api.Disk{Name: "d", Pool: "nfs", SizeBytes: 50 * api.GiB}))
-	if d := c.Decide(shared, noon); d.Node != "" || !strings.Contains(d.Summary, "3 have too little space") {
+	if d := c.Decide(shared, noon); d.Node != "" || !strings.Contains(d.Summary, "3 have insufficient pool space") {
 		t.Errorf("a shared pool has its space once, not on every node: %q, %s", d.Node, d.Summary)
 	}
 	if d := c.Decide(vm("u", disk(api.Disk{Name: "d", Volume: "share"})), noon); d.Node == "" {

@@ -145,7 +145,8 @@ func TestBalanceMovesNothingThatIsBoundOrWorthNothing(t *testing.T) {
 		{VM: vm("bound", disk(api.Disk{Volume: "data"}), func(v *api.VM) { v.MemoryBytes = 4 * api.GiB }), Node: "n1"},
 		{VM: vm("pinned", func(v *api.VM) { v.Placement.Node = "n1" }), Node: "n1"},
 	}
-	if b := place.New(in).Balance(noon, 10); len(b.Moves) != 0 || b.Before == 0 || !strings.Contains(b.Summary, "no move pays off") {
+	if b := place.New(in).Balance(noon, 10); len(b.Moves) != 0 || b.Before == 0 || !strings.Contains(b.Summary,
+		"no migration would improve that enough") {
 		t.Fatalf("got %+v", b)
 	}
 	level := input()

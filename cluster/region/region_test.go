@@ -104,7 +104,7 @@ func TestATokenWorksOnceAndOnlyWhereItIsFrom(t *testing.T) {
 	good, foreign := invite(t, east, peering.Grant{}), invite(t, third, peering.Grant{})
 	refused(t, add(t, west, good[:len(good)-9], "east"), api.CodeInvalid, "not a complete region token")
 	refused(t, add(t, east, good, "east"), api.CodeInvalid, "is from this cluster")
-	refused(t, add(t, west, good, ""), api.CodeConflict, "the name is taken")
+	refused(t, add(t, west, good, ""), api.CodeConflict, "the name is already in use")
 	refused(t, add(t, west, altered(t, good, func(c *token) { c.Secret = "other" }), "east"), api.CodeInvalid, "is not from that region")
 	misdirected := altered(t, foreign, func(c *token) { c.Addresses = east.status(nil).Addresses })
 	refused(t, add(t, west, misdirected, "east"), api.CodeUnavailable, "not a voter of that cluster")
@@ -141,7 +141,7 @@ func TestAHostCertificateOpensOnlyServicesForHosts(t *testing.T) {
 		t.Errorf("the caller is %q until %v", caller, cert.Leaf.NotAfter)
 	}
 	for _, service := range []string{"voters", serviceProbe, servicePair} {
-		refused(t, host.Call(t.Context(), "east", service, nil, nil), api.CodeForbidden, "a host's certificate")
+		refused(t, host.Call(t.Context(), "east", service, nil, nil), api.CodeForbidden, "a host certificate does not grant access")
 	}
 }
 

@@ -213,16 +213,16 @@ func TestCustomMetrics(t *testing.T) {
 	w.is("queue", "[1.5]")
 	w.is("histogram_quantile(0.625, wait_bucket)", "[1.5]")
 	for want, m := range map[string]series.MetricSample{
-		"custom_series is 7": {Name: "queue", Labels: map[string]string{"user": "ada"}},
-		"is NaN":             {Name: "queue", Value: math.NaN()},
-		"is +Inf":            {Name: "queue", Value: math.Inf(1)},
-		"in the future":      {Name: "queue", Time: w.now.Add(time.Hour)},
-		"reserved prefix":    {Name: "vm_cpu_percent"},
-		"reserved name vm":   {Name: "queue", Labels: map[string]string{"vm": "web"}},
-		"not a metric name":  {Name: "queue:max"},
-		"0 or more":          {Name: "orders_total", Type: series.Counter, Value: -1},
-		"another type":       {Name: "orders_total"},
-		"other buckets":      {Name: "wait", Type: series.Histogram},
+		"custom_series is 7":  {Name: "queue", Labels: map[string]string{"user": "ada"}},
+		"invalid value NaN":   {Name: "queue", Value: math.NaN()},
+		"invalid value +Inf":  {Name: "queue", Value: math.Inf(1)},
+		"in the future":       {Name: "queue", Time: w.now.Add(time.Hour)},
+		"reserved prefix":     {Name: "vm_cpu_percent"},
+		"name vm is reserved": {Name: "queue", Labels: map[string]string{"vm": "web"}},
+		"not a metric name":   {Name: "queue:max"},
+		"0 or more":           {Name: "orders_total", Type: series.Counter, Value: -1},
+		"another type":        {Name: "orders_total"},
+		"other buckets":       {Name: "wait", Type: series.Histogram},
 	} {
 		w.refuses(push("n2", "", order, m), want)
 	}
@@ -298,7 +298,7 @@ func TestAYearIsImportedQueriedAndExported(t *testing.T) {
 	}
 	blocks[0].Labels = map[string]string{"tenant": "shop"}
 	_, err = s.Import(t.Context(), blocks[:1])
-	w.refuses(err, "reserved name tenant")
+	w.refuses(err, "name tenant is reserved")
 }
 
 func TestQueriesThatWouldExhaustMemoryAreRefused(t *testing.T) {

@@ -173,7 +173,7 @@ func TestTheStandbyTakesOverAfterBothRevocationsAndTheWait(t *testing.T) {
 	w.west.must(fsm.AdvanceFailover.Entry(fsm.FailoverAdvance{PlanKey: fsm.PlanKey{Plan: plan}, Failover: run.Name, Seq: run.Seq,
 		Error: "full"}))
 	w.pass(5 * time.Minute)
-	w.notes(run.Name + " failed and is not repeated")
+	w.notes(run.Name + " failed and will not be retried")
 }
 
 func TestANewLeaderBeginsTheWaitAgain(t *testing.T) {
@@ -205,7 +205,7 @@ func TestWhatKeepsAStandbyFromTakingOver(t *testing.T) {
 		"the point is old":           {func(w *world) { w.pass(3*time.Minute, w.west) }, "max_loss"},
 		"only the witness heard the owner after the point": {func(w *world) {
 			w.pass(3*time.Minute, w.third)
-			w.notes("the witness still hears it")
+			w.notes("the witness can still reach it")
 		}, "max_loss"},
 		"the owner says that it needs no leases": {func(w *world) { w.west.must(w.word("east", func(p *fsm.PlanWord) { p.Witness = "" })) }, ""},
 		"it is unconfirmed":                      {func(w *world) { w.west.must(fsm.CheckPlans.Entry(fsm.PlansCheck{Cold: true})) }, ""},
