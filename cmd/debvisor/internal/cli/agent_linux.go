@@ -63,7 +63,7 @@ func agentConfig(cmd *cobra.Command, file string, flags *node.Config) (node.Conf
 	if file != "" {
 		var err error
 		if config, err = node.LoadConfig(file); err != nil {
-			return config, err
+			return config, fileError{err}
 		}
 	}
 	cmd.Flags().Visit(func(f *pflag.Flag) {

@@ -354,7 +354,7 @@ func (p *placeFlags) settleIssuer() error {
 	}
 	c, err := node.LoadConfig(p.pki)
 	if err != nil {
-		return err
+		return fileError{err}
 	}
 	if c.PKI == nil {
 		return api.Invalid("pki", "%s has no pki block", p.pki).Allow("a file with a pki block that configures Vault; see the certificates guide")

@@ -42,6 +42,11 @@ type usageError struct {
 func (e *usageError) Error() string { return e.err.Error() }
 func (e *usageError) Unwrap() error { return e.err }
 
+// fileError is a mistake in a configuration file: its fields are attributes of the file, even if flags have the same names.
+type fileError struct{ error }
+
+func (e fileError) Unwrap() error { return e.error }
+
 // exitError ends the command with a status after it has said everything.
 type exitError struct {
 	status int
@@ -136,7 +141,7 @@ func nameFlags(text string, err error, cmd *cobra.Command) string {
 	if e.Kind != "" && e.Key == "" {
 		text = strings.Replace(text, e.Kind+"/: ", "", 1)
 	}
-	if cmd.Flags().ShorthandLookup("f") != nil { // its fields are those of a file
+	if errors.As(err, new(fileError)) || cmd.Flags().ShorthandLookup("f") != nil { // its fields are those of a file
 		return text
 	}
 	for _, e := range append([]*api.Error{e}, e.Details...) {
