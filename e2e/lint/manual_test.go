@@ -11,7 +11,7 @@ import (
 )
 
 var (
-	codeBlock = regexp.MustCompile("(?ms)^ *```.*?^ *```$")
+	codeBlock = regexp.MustCompile("(?ms)^ *```.*?^ *```$|`[^`\n]+`")
 	pageLink  = regexp.MustCompile(`\]\(([^)\s:]*?)(?:#([^)\s]*))?\)`)
 	heading   = regexp.MustCompile(`(?m)^#+ (.*)$`)
 )

@@ -39,7 +39,7 @@ func overview() dashboard {
 
 func vms() dashboard {
 	top := func(metric string) string {
-		return "topk(20, sum by (tenant, vm) (rate(debvisor_vm_" + metric + "_total[5m])))"
+		return "topk(20, sum by (tenant, vm) (rate(" + metric + "[5m])))"
 	}
 	return dashboard{"vms", "VMs", []panel{
 		{"Powered on", count, "", `sum(cluster:debvisor_vms{power="on"})`},
@@ -48,12 +48,12 @@ func vms() dashboard {
 		{"Migrations, 24 hours", count, "", `round(sum(max by (job) (increase(debvisor_migrations_total{result="done"}[1d]))))`},
 		{"VMs by state", count, "{{state}}", `cluster:debvisor_instances`},
 		{"VMs by node", count, byNode, `count by (node) (cluster:debvisor_vm_state)`},
-		{"CPUs used, top 20", count, byVM, top("cpu_seconds")},
+		{"CPUs used, top 20", count, byVM, top("debvisor_vm_cpu_seconds_total")},
 		{"Host memory used, top 20", size, byVM, `topk(20, max by (tenant, vm) (debvisor_vm_memory_rss_bytes))`},
-		{"Disk reads, top 20", throughput, byVM, top("disk_read_bytes")},
-		{"Disk writes, top 20", throughput, byVM, top("disk_write_bytes")},
-		{"Network received, top 20", throughput, byVM, top("network_receive_bytes")},
-		{"Network sent, top 20", throughput, byVM, top("network_send_bytes")},
+		{"Disk reads, top 20", throughput, byVM, top("debvisor_vm_disk_read_bytes_total")},
+		{"Disk writes, top 20", throughput, byVM, top("debvisor_vm_disk_write_bytes_total")},
+		{"Network received, top 20", throughput, byVM, top("debvisor_vm_network_receive_bytes_total")},
+		{"Network sent, top 20", throughput, byVM, top("debvisor_vm_network_send_bytes_total")},
 	}}
 }
 
