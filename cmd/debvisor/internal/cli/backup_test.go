@@ -71,7 +71,7 @@ func TestBackupsAreRestoredEqual(t *testing.T) {
 	u.says("backup create web --store vault --name first --plan", "backup")
 	u.says("backup create web --store vault --name first", "added 2")
 	u.says("backup create web --name unchanged", "read 0")
-	u.fails("backup create web --name first", "exists already")
+	u.fails("backup create web --name first", "already exists")
 	u.holdsDisk("first", "key")
 	u.says("backup status", "unprotected", "no policy covers it")
 
@@ -79,7 +79,7 @@ func TestBackupsAreRestoredEqual(t *testing.T) {
 	u.says("backup restore first --name copy --start", "vm copy is restored and running")
 	u.must("backup create copy --name of-copy")
 	u.holdsDisk("of-copy", "key")
-	u.says("backup restore first --name live --live", "its disks are still being filled")
+	u.says("backup restore first --name live --live", "its disks are still being restored")
 	u.must("backup create live --name of-live")
 	u.holdsDisk("of-live", "key")
 	u.must("vm delete live --purge")

@@ -39,5 +39,5 @@ func (u backupUser) survivesTheCluster() {
 	next.must("backup create web --name healed")
 	next.says("backup verify unchanged", "is intact")
 	next.says("backup-store show vault", "/vault")
-	next.says("backup-store delete vault --plan", "its data stays")
+	next.says("backup-store delete vault --plan", "the data stays in the store")
 }

@@ -100,16 +100,16 @@ func TestNobodyIsLockedOutByAMistake(t *testing.T) {
 		args []string
 		want string
 	}{
-		{[]string{"--user", "ada"}, "nobody could sign in as ada"},
+		{[]string{"--user", "ada"}, "account ada has no credentials"},
 		{[]string{"--ssh-key", private}, "id.pub"},
 		{[]string{"--ssh-key", "ssh-ed25519 AAAA ada"}, "neither a public key"},
 		{[]string{"--ssh-key", writeIn(t, dir, "odd", adasKey+"\nhello\n")}, "line 2"},
-		{[]string{"--ssh-key", writeIn(t, dir, "none", "\n")}, "holds no public key"},
+		{[]string{"--ssh-key", writeIn(t, dir, "none", "\n")}, "contains no public key"},
 		{[]string{"--password-file", writeIn(t, dir, "empty", "\n")}, "is empty"},
 		{[]string{"--password-file", writeIn(t, dir, "long", strings.Repeat("x", 73))}, "72 bytes"},
 		{[]string{"--ask-password"}, "--password-file"},
 		{[]string{"--ask-password", "--password-file", private}, "ask-password"},
-		{[]string{"--cloud-init", t.TempDir()}, "holds no file"},
+		{[]string{"--cloud-init", t.TempDir()}, "contains no .hcl files"},
 		{[]string{"--cloud-init", writeIn(t, dir, "user-data", "#cloud-config\npackages: [vim]\n")}, "cloud_init { ... }"},
 		{[]string{"--cloud-init", writeIn(t, dir, "vm.hcl", "cloud_init {\n  hostnam = \"x\"\n}\n")}, "vm.hcl:2:3"},
 	} {

@@ -30,41 +30,46 @@ func TestMistakesInTheConfigurationAreNamed(t *testing.T) {
 		{"twice", "listen = \"a:1\"\nlisten = \"b:1\"\n", "agent.hcl:2:1: attribute redefined"},
 		{"wrong type", "witness = \"perhaps\"\n", "agent.hcl:1:12: unsuitable value type: Unsuitable value: a bool is required"},
 		{"syntax", "data_dir = \n", "agent.hcl:1:12"},
-		{"hypervisor", "hypervisor = \"libvrt\"\n", `hypervisor: is "libvrt"; did you mean "libvirt"? (allowed: auto, libvirt, sim)`},
+		{"hypervisor", "hypervisor = \"libvrt\"\n",
+			`agent.hcl: hypervisor: invalid value "libvrt"; did you mean "libvirt"? (allowed: auto, libvirt, sim)`},
 		{"log level", "log_level = \"loud\"\n", "allowed: trace, debug, info, warn, error"},
-		{"relative directory", "data_dir = \"here\"\n", `data_dir: is "here" (allowed: an absolute directory)`},
+		{"relative directory", "data_dir = \"here\"\n", `agent.hcl: data_dir: invalid value "here" (allowed: an absolute directory path)`},
 		{"address", "listen = \"7443\"\n", "host:port"},
-		{"timing", "timing = \"slwo\"\n", `timing: is "slwo"; did you mean "slow"? (allowed: fast, slow)`},
-		{"slow timing under a lease", "timing = \"slow\"\nwatchdog {}\n", `timing: is slow, and VMs under a lease`},
-		{"profile", "failover {\n  profile = \"slwo\"\n}\n", `failover.profile: is "slwo"; did you mean "slow"? (allowed: default, fast, watchdog-5s, slow)`},
+		{"timing", "timing = \"slwo\"\n", `timing: invalid value "slwo"; did you mean "slow"? (allowed: fast, slow)`},
+		{"slow timing under a lease", "timing = \"slow\"\nwatchdog {}\n", `timing: is slow, which would freeze VMs with lease-based HA`},
+		{"profile", "failover {\n  profile = \"slwo\"\n}\n",
+			`failover.profile: invalid value "slwo"; did you mean "slow"? (allowed: default, fast, watchdog-5s, slow)`},
 		{"times at which a VM could run twice", "failover {\n  expiry = \"7500ms\"\n}\n", `failover: is not safe: expiry is 7.5s; allowed: at least 8.67s`},
 		{"watchdog that the profile does not wait for", "failover {\n  profile = \"slow\"\n  watchdog = \"1m\"\n  expiry = \"20s\"\n}\n", `allowed: at least 1m`},
-		{"lease without a duration", "failover {\n  lease = \"5\"\n}\n", `failover.lease: is "5"`},
+		{"lease without a duration", "failover {\n  lease = \"5\"\n}\n", `failover.lease: invalid value "5"`},
 		{"size", "sim {\n  memory = \"64 elephants\"\n}\n", `sim.memory: "64 elephants" is not a size`},
-		{"watchdog of a simulated machine", "hypervisor = \"sim\"\nwatchdog {}\n", `watchdog: is for real guests`},
-		{"watchdog by a number", "watchdog {\n  device = \"0\"\n}\n", `watchdog.device: is "0"`},
-		{"watchdog that ends nothing", "watchdog {\n  simulated = \"3s\"\n}\n", `watchdog.simulated: and ends go together`},
-		{"watchdog that ends everything", "watchdog {\n  simulated = \"3s\"\n  ends = \"/sys\"\n}\n", `watchdog.ends: is "/sys"`},
-		{"watchdog that never bites", "watchdog {\n  simulated = \"3h\"\n  ends = \"/sys/fs/cgroup/lab\"\n}\n", `watchdog.simulated: is 3h`},
-		{"duration", "sim {\n  boot_time = \"-2s\"\n}\n", `sim.boot_time: is "-2s"`},
-		{"another duration", "sim {\n  copy_time = \"2\"\n}\n", `sim.copy_time: is "2"`},
-		{"snapshots at every entry", "raft {\n  snapshot_threshold = 0\n}\n", "raft.snapshot_threshold: is 0 (allowed: 16 to 1000000 entries)"},
-		{"log without an end", "raft {\n  trailing_logs = 1e9\n}\n", "raft.trailing_logs: is 1000000000"},
-		{"interval without a unit", "raft {\n  snapshot_interval = \"30\"\n}\n", `raft.snapshot_interval: is "30"`},
-		{"share", "share = 100\n", "share: is 100"},
-		{"archive", "audit_archive = \"here\"\n", `audit_archive: is "here" (allowed: an absolute directory)`},
+		{"watchdog of a simulated machine", "hypervisor = \"sim\"\nwatchdog {}\n", `watchdog: cannot be used with the simulated hypervisor`},
+		{"watchdog by a number", "watchdog {\n  device = \"0\"\n}\n", `watchdog.device: invalid value "0"`},
+		{"watchdog that ends nothing", "watchdog {\n  simulated = \"3s\"\n}\n", `watchdog.simulated: must be set together with watchdog.ends`},
+		{"watchdog that ends everything", "watchdog {\n  simulated = \"3s\"\n  ends = \"/sys\"\n}\n", `watchdog.ends: invalid value "/sys"`},
+		{"watchdog that never bites", "watchdog {\n  simulated = \"3h\"\n  ends = \"/sys/fs/cgroup/lab\"\n}\n",
+			`watchdog.simulated: invalid value 3h`},
+		{"duration", "sim {\n  boot_time = \"-2s\"\n}\n", `sim.boot_time: invalid value "-2s"`},
+		{"another duration", "sim {\n  copy_time = \"2\"\n}\n", `sim.copy_time: invalid value "2"`},
+		{"snapshots at every entry", "raft {\n  snapshot_threshold = 0\n}\n",
+			"raft.snapshot_threshold: invalid value 0 (allowed: 16 to 1000000 entries)"},
+		{"log without an end", "raft {\n  trailing_logs = 1e9\n}\n", "raft.trailing_logs: invalid value 1000000000"},
+		{"interval without a unit", "raft {\n  snapshot_interval = \"30\"\n}\n", `raft.snapshot_interval: invalid value "30"`},
+		{"share", "share = 100\n", "share: invalid value 100"},
+		{"archive", "audit_archive = \"here\"\n", `audit_archive: invalid value "here" (allowed: an absolute directory path)`},
 		{"form of a stream", "audit_stream \"syslg\" \"a\" {}\n", `did you mean "syslog"?`},
-		{"file of a stream", "audit_stream \"file\" \"a\" {\n  path = \"log\"\n}\n", `audit_stream.path: is "log"`},
+		{"file of a stream", "audit_stream \"file\" \"a\" {\n  path = \"log\"\n}\n", `audit_stream.path: invalid value "log"`},
 		{"receiver of a stream", "audit_stream \"syslog\" \"a\" {\n  address = \"10.0.0.9\"\n}\n", "tls://HOST:PORT"},
 		{"collector of a stream", "audit_stream \"otlp\" \"a\" {\n  address = \"collector:4318\"\n}\n", "https://HOST:4318/v1/logs"},
 		{"headers of a file", "audit_stream \"syslog\" \"a\" {\n  address = \"udp://h:514\"\n  headers = \"/x\"\n}\n", "audit_stream.headers"},
-		{"streams of one name", strings.Repeat("audit_stream \"file\" \"a\" {\n  path = \"/x\"\n}\n", 2), `"a" is there twice`},
+		{"streams of one name", strings.Repeat("audit_stream \"file\" \"a\" {\n  path = \"/x\"\n}\n", 2), `duplicate name "a"`},
 		{"too many streams", strings.Repeat("audit_stream \"file\" \"a\" {\n  path = \"/x\"\n}\n", 9), "at most 8"},
-		{"seal without TLS", "seal {\n  address = \"http://vault:8200\"\n  key = \"k\"\n  auth = \"token\"\n  file = \"t\"\n}\n", "address: is"},
-		{"pki without TLS", "pki {\n  address = \"http://vault:8200\"\n  auth = \"token\"\n  file = \"t\"\n}\n", "address: is"},
+		{"seal without TLS", "seal {\n  address = \"http://vault:8200\"\n  key = \"k\"\n  auth = \"token\"\n  file = \"t\"\n}\n",
+			"address: invalid value"},
+		{"pki without TLS", "pki {\n  address = \"http://vault:8200\"\n  auth = \"token\"\n  file = \"t\"\n}\n", "address: invalid value"},
 		{"roles of a pki", "pki {\n  address = \"https://vault:8200\"\n  roles = \"../x\"\n  auth = \"token\"\n  file = \"t\"\n}\n", `pki.roles: "../x" is not`},
 		{"seal without a proof", "seal {\n  address = \"https://vault:8200\"\n  key = \"k\"\n  auth = \"token\"\n}\n", `The argument "file" is required`},
-		{"too long", strings.Repeat("# x\n", node.ConfigSizeMax/4+1), "at most"},
+		{"too long", strings.Repeat("# x\n", node.ConfigSizeMax/4+1), "the limit is 1 MiB"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -119,7 +124,7 @@ func TestDevWritesAConfigurationThatTheAgentReads(t *testing.T) {
 		}
 	}
 	_, err = openDev(a, devOptions{dir: dir, nodes: 2, hypervisor: node.HypervisorSim, logLevel: "info"})
-	if err == nil || !strings.Contains(err.Error(), "another debvisor dev runs in") {
+	if err == nil || !strings.Contains(err.Error(), "another debvisor dev is running in") {
 		t.Errorf("a second dev on the same directory: %v", err)
 	}
 }
@@ -162,7 +167,8 @@ func TestDevKeepsItsAddressesAndHypervisor(t *testing.T) {
 	if len(again.nodes) != 3 || again.nodes[2].address != first.nodes[2].address || again.state.Hypervisor != node.HypervisorSim {
 		t.Errorf("the second run has %d nodes at %v on %s, want those of the first", len(again.nodes), again.addresses(), again.state.Hypervisor)
 	}
-	if _, err := open(devOptions{nodes: 3, hypervisor: node.HypervisorLibvirt}); err == nil || !strings.Contains(err.Error(), "runs on sim") {
+	if _, err := open(devOptions{nodes: 3, hypervisor: node.HypervisorLibvirt}); err == nil || !strings.Contains(err.Error(),
+		"uses the sim hypervisor") {
 		t.Errorf("another hypervisor on the same directory: %v", err)
 	}
 	if _, err := open(devOptions{nodes: 3, hypervisor: "xen"}); err == nil {

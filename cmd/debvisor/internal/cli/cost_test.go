@@ -38,12 +38,12 @@ vm "secret-plan" {
 func TestCostsArePlannedReportedAndKeptApart(t *testing.T) {
 	t.Parallel()
 	u := userOfDev(t, t.TempDir())
-	u.says("cost report", "does not meter yet")
+	u.says("cost report", "Metering is not enabled")
 	file := " -f " + writeIn(t, t.TempDir(), "shop.hcl", shopWithPrices)
 	u.says("apply"+file, "+15.12 EUR a month for tenant shop", "Budget shop/monthly is exceeded by 15.12", "stopped_percent = 0")
 	u.says("apply"+file, "nothing to do")
 	u.says("vm stop web --tenant shop --plan", "-15.12 EUR a month")
-	u.says("tenant usage shop", "0.021 EUR an hour, 15.12 EUR in 30 days")
+	u.says("tenant usage shop", "0.021 EUR per hour, 15.12 EUR per 30 days")
 	u.says("cost pricing", "15.12 EUR", "cpu_hour=0.01 memory_gib_hour=0.004 stopped_percent=0")
 	u.must("cost node-cost create all --month 310")
 	u.eventually("both VMs are in the export", func() bool {
@@ -69,13 +69,13 @@ func TestCostsArePlannedReportedAndKeptApart(t *testing.T) {
 	customer.refuses(map[string]string{"cost report --tenant rival": "may not", "cost node-cost list": "may not"})
 	u.refuses(map[string]string{
 		"cost report --month 2027-13":                           "a year and a month",
-		"cost report --month 9999-01":                           "has not begun",
+		"cost report --month 9999-01":                           "is in the future",
 		"cost report --by colour":                               "label:KEY",
 		"cost report --tenant shpo":                             "does not exist",
 		"cost export --format pdf":                              "only format",
 		"cost price-book create us --currency USD":              "one currency",
 		"cost price-book create x --currency EUR --cpu-hour -1": "cpu",
-		"cost price-book assign none":                           "no price_book",
+		"cost price-book assign none":                           `price_book "none" does not exist`,
 	})
 
 	u.must("tenant erase shop --yes")

@@ -23,7 +23,9 @@ import (
 func reading() map[string]string {
 	return map[string]string{
 		"audit list": "--limit 20", "audit show": "FIRST", "audit verify": "", "why-denied": "denied-once", "policy test": "CASES", "can-i": "restart vm/web", "cluster status": "", "diff": "vm/web --from 2h",
-		"balance": "", "board list": "", "board show": "node2", "certificate list": "", "certificate show": "CERTIFICATE", "doctor": "--client", "events": "--after 1 --limit 1", "factor list": "", "factor show": "eve", "firewall list": "", "firewall show": "fw", "history": "vm/web", "image list": "",
+		"balance": "", "bmc list": "", "bmc show": "node2", "certificate list": "", "certificate show": "CERTIFICATE", "doctor": "--client",
+		"events": "--after 1 --limit 1", "mfa list": "", "mfa show": "eve", "firewall list": "", "firewall show": "fw", "history": "vm/web",
+		"image list": "",
 		"image show": "tiny", "key list": "", "key show": "admin", "network list": "", "oidc list": "", "oidc show": "corp", "network show": "lan", "notifications list": "", "node domains": "node1", "node list": "",
 		"node show": "node1", "node stats": "node1", "plan": "-f ../../../../docs/examples/first-vm.hcl", "pool list": "", "pool show": "local",
 		"pool stats": "local", "preferences show": "", "secret list": "", "secret show": "db/root", "secret get": "db/root", "secret-store list": "", "secret-hook list": "", "secret-hook show": "told", "secret-store show": "vault", "role list": "", "role show": "night", "session list": "", "session show": "SESSION", "simulate": "--kill node1", "drill": "", "task list": "", "task show": "TASK", "task wait": "TASK", "tenant list": "",
@@ -41,10 +43,11 @@ func changing() map[string]string {
 	return map[string]string{
 		"apply": "-f FILE", "balance": "--run", "certificate create": "ada --out CERTFILE", "certificate revoke": "CERTIFICATE",
 		"cluster activate": "--to 99", "cluster arm": "", "cluster disarm": "maintenance",
-		"destroy": "-f ../../../../docs/examples/first-vm.hcl", "factor reset": "eve", "firewall create": "other",
+		"destroy": "-f ../../../../docs/examples/first-vm.hcl", "mfa reset": "eve", "firewall create": "other",
 		"firewall delete": "fw", "image create": "new --file PICTURE --format raw", "image delete": "spare", "image fetch": "far", "key create": "new --role viewer",
 		"key delete": "ci", "key rotate": "ci", "key set": "ci --role viewer --tenant-only default", "network create": "dmz --bridge br7", "network delete": "spare", "notifications read": "", "oidc delete": "corp", "node confirm-off": "node1",
-		"node cordon": "node1", "node drain": "node1", "node renew": "node1", "node power": "node2 off", "board delete": "node2", "node label": "node1 rack=a", "node remove": "node2", "node token": "",
+		"node cordon": "node1", "node drain": "node1", "node renew": "node1", "node power": "node2 off", "bmc delete": "node2",
+		"node label": "node1 rack=a", "node remove": "node2", "node token": "",
 		"node uncordon": "node1", "pool create": "fast", "pool delete": "slow", "preferences set": "theme=dark", "secret put": "db/other --file SECRET", "secret rotate": "db/root", "secret delete": "db/root", "secret-store delete": "vault", "secret-hook delete": "told", "revert": "vm/web --to FIRST", "role delete": "night", "session delete": "SESSION", "task cancel": "TASK",
 		"tenant create": "shop", "tenant delete": "team", "tenant erase": "team", "user create": "new --role viewer", "user delete": "ada",
 		"user password": "ada --password-file PASSWORD", "user set": "ada --disabled", "user sign-out": "ada", "vm cdrom eject": "web", "vm cdrom insert": "web other --boot-order 2", "vm clone": "idle copy",
@@ -62,7 +65,9 @@ func changing() map[string]string {
 // elsewhere are commands that neither show nor change what a cluster holds, or
 // that run for as long as they are let; each has tests of its own.
 func elsewhere() []string {
-	return []string{"agent", "factor codes", "factor confirm", "factor disable", "factor enable", "audit export", "certificate renew", "cluster backup", "cluster restore", "dev", "image export", "image upload", "init", "join", "local key create", "local vm console", "local vm list", "local vm start", "local vm stop", "login", "logout", "password", "recover", "supervisor",
+	return []string{"agent", "mfa codes", "mfa confirm", "mfa disable", "mfa enable", "audit export", "certificate renew", "cluster backup",
+		"cluster restore", "dev", "image export", "image upload", "init", "join", "local key create", "local vm console", "local vm list",
+		"local vm start", "local vm stop", "login", "logout", "password", "recover", "supervisor",
 		"reset", "vm adopt", "vm replicate", "vm console", "vm export", "vm screenshot"}
 }
 
@@ -225,7 +230,7 @@ func (u *user) enrolEve(first, own string) {
 	eve.env["XDG_CONFIG_HOME"] = u.t.TempDir()
 	eve.must("login eve --password-file " + first)
 	eve.must("password --current-file " + first + " --password-file " + own)
-	if out := eve.must("factor enable --password-file " + own).out; !strings.Contains(out, "otpauth://totp/") {
+	if out := eve.must("mfa enable --password-file " + own).out; !strings.Contains(out, "otpauth://totp/") {
 		u.t.Fatalf("got %s", out)
 	}
 }
@@ -370,7 +375,7 @@ func (u *user) several(t *testing.T) {
 // waits gives up waiting for a task, which is told apart from nodes that do not answer.
 func (u *user) waits(t *testing.T) {
 	got := u.run(t, "image", "create", "beyond", "--url", "https://mirror.invalid/beyond.qcow2", "--sha256", strings.Repeat("cd", 32), "--timeout", "2s")
-	if got.status != statusUnavailable || !strings.Contains(got.err, "has not ended") || !strings.Contains(got.err, "debvisor task wait ") {
+	if got.status != statusUnavailable || !strings.Contains(got.err, "has not finished") || !strings.Contains(got.err, "debvisor task wait ") {
 		t.Errorf("status %d: %s", got.status, got.err)
 	}
 }
@@ -387,7 +392,9 @@ func decodeJSON(t *testing.T, got outputOf, into any) {
 func (u *user) completes(t *testing.T) {
 	task := u.words[slices.Index(u.words, "TASK")+1]
 	names := map[string]string{
-		"vm": "web", "image": "tiny", "network": "lan", "firewall": "fw", "pool": "slow", "volume": "data", "tenant": "team", "key": "ci", "role": "night", "task": task, "user": "ada", "session": sessionOf(u), "certificate": u.words[1], "oidc": "corp", "secret-store": "vault", "secret-hook": "told", "board": "node2",
+		"vm": "web", "image": "tiny", "network": "lan", "firewall": "fw", "pool": "slow", "volume": "data", "tenant": "team", "key": "ci",
+		"role": "night", "task": task, "user": "ada", "session": sessionOf(u), "certificate": u.words[1], "oidc": "corp", "secret-store": "vault",
+		"secret-hook": "told", "bmc": "node2",
 		"node": "node2",
 	}
 	asked := 0

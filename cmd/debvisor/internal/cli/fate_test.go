@@ -17,8 +17,8 @@ func TestWhoConfirmsThatAMachineIsOffIsToldWhatFollows(t *testing.T) {
 		fates any
 		want  string
 	}{
-		"one starts":     {list(stays, starts), "run twice if it has power: default/web\n"},
-		"none does":      {list(stays), "no VM that runs there would start elsewhere\n"},
+		"one starts":     {list(stays, starts), "run twice if the node is still on: default/web\n"},
+		"none does":      {list(stays), "no VMs on this node would restart on other nodes\n"},
 		"nobody can say": {api.Errorf(api.CodeForbidden, "may not list VMs"), "may not list VMs"},
 	} {
 		f := newFakeCluster(t, map[string]any{"GET /v1/nodes/node1": api.Node{Meta: meta("node1", ""), Epoch: 3}, "GET /v1/fates": tt.fates})
@@ -27,7 +27,8 @@ func TestWhoConfirmsThatAMachineIsOffIsToldWhatFollows(t *testing.T) {
 		a := newApp(strings.NewReader("n\n"), &out, &asked, func(name string) string { return env[name] })
 		a.asking = true
 		status := run(t.Context(), a, []string{"node", "confirm-off", "node1"})
-		if got := asked.String(); status != statusUsage || !strings.Contains(got, tt.want) || !strings.Contains(got, "really without power? [y/N]") {
+		if got := asked.String(); status != statusUsage || !strings.Contains(got, tt.want) || !strings.Contains(got,
+			"really powered off? [y/N]") {
 			t.Errorf("%s: status %d, asked %q, want %q", name, status, got, tt.want)
 		}
 	}
@@ -61,7 +62,8 @@ func TestWhoCreatesAVMIsToldWhatWouldStayBehind(t *testing.T) {
 			"PUT /v1/vms/web": web, "GET /v1/vms/web": web, "GET /v1/instances": list(i), "GET /v1/instances/" + web.ID: i,
 			"GET /v1/fates": list(api.Fate{VM: "default/web", From: "node1", To: "node2", Survives: true}),
 		})
-		if got := f.command(t, "vm", "create", "web", "--ha", api.HALease); got.status != statusDone || strings.Contains(got.err, "without the contents of its TPM") != tpm {
+		if got := f.command(t, "vm", "create", "web", "--ha", api.HALease); got.status != statusDone || strings.Contains(got.err,
+			"without its TPM state") != tpm {
 			t.Errorf("tpm %v: status %d, it says %q", tpm, got.status, got.err)
 		}
 	}

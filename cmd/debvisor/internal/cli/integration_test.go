@@ -12,7 +12,7 @@ func TestIntegrationStatusListsOutsideSystems(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	u := userOfDev(t, t.TempDir())
-	u.says("integration status", "no outside system is configured")
+	u.says("integration status", "no external systems are configured")
 	u.must("apply -f " + writeIn(t, t.TempDir(), "outside.hcl", `
 secret_store "vault" {
   address = "https://127.0.0.1:1"

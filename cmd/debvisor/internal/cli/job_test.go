@@ -83,7 +83,7 @@ func TestJobsRunCommandsAndActions(t *testing.T) {
 	u.must("job delete tick --yes")
 
 	for args, want := range map[string]string{
-		"schedule x --time-zone Mars/Olympus -- true":  `time_zone: "Mars/Olympus" is not a known time zone`,
+		"schedule x --time-zone Mars/Olympus -- true":  `--time-zone: "Mars/Olympus" is not a known time zone`,
 		"schedule x --at 2020-01-01T00:00:00Z -- true": "is in the past",
 		"schedule x --requires none -- true":           "requires",
 		"schedule x --action stop --on each":           "--on does not apply to an action",
@@ -125,7 +125,7 @@ func (u *user) jobsActAsTheirOwner() {
 	ops.env["DEBVISOR_KEY"] = key.Key
 	ops.says("job execute mine", "error: ", "web")
 	ops.must("job enable mine")
-	u.says("job execute mine --wait", "its owner key:careful is refused")
+	u.says("job execute mine --wait", "its owner key:careful lacks a permission")
 	u.must("vm snapshot create web old")
 	u.must("job schedule mine --action snapshot.revert --arg name=old --vms env=test")
 	u.must("job execute mine --wait")

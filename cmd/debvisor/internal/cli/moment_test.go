@@ -19,8 +19,8 @@ func TestACopyThatIsBrokenOffLeavesNoSnapshot(t *testing.T) {
 		refuse *api.Error
 		want   string
 	}{
-		"while it is taken":       {want: "deleting snapshot copy-"},
-		"before its task is told": {lost: true, want: "deleting snapshot copy-"},
+		"while it is taken":       {want: "deleting temporary snapshot copy-"},
+		"before its task is told": {lost: true, want: "deleting temporary snapshot copy-"},
 		"and cannot be deleted":   {refuse: api.Errorf(api.CodeConflict, "the VM is migrating"), want: "delete it with: debvisor vm snapshot delete web copy-"},
 	} {
 		t.Run(name, func(t *testing.T) {

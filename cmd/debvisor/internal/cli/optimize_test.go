@@ -32,7 +32,7 @@ func TestAFindingIsPlannedAppliedRevertedAndDismissed(t *testing.T) {
 	}
 	u.says("cost optimize --plan "+id, "cpus: 4 -> 2")
 	applied := strings.ReplaceAll(u.must("cost optimize --apply "+id).out, "\\\n", "")
-	u.refuses(map[string]string{"cost optimize " + id: "no finding", "cost optimize --tenant none": "does not exist",
+	u.refuses(map[string]string{"cost optimize " + id: `finding "` + id + `" does not exist`, "cost optimize --tenant none": "does not exist",
 		"cost optimize --dismiss " + id: "--until", "cost optimize --until 2020-01-01 --dismiss " + id: "a future date"})
 	commands := regexp.MustCompile(`debvisor (.*)`).FindAllStringSubmatch(applied, -1)
 	if len(commands) != 2 {
@@ -41,7 +41,7 @@ func TestAFindingIsPlannedAppliedRevertedAndDismissed(t *testing.T) {
 	u.must(commands[1][1])
 	u.must(commands[0][1])
 	u.says("cost optimize --until 2099-01-01 --dismiss "+id, "dismissed until 2099-01-01")
-	u.refuses(map[string]string{"cost optimize " + id: "no finding"})
+	u.refuses(map[string]string{"cost optimize " + id: `finding "` + id + `" does not exist`})
 }
 
 // These findings take weeks to appear, so the test supplies them.

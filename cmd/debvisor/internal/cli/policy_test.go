@@ -118,7 +118,7 @@ func TestCasesThatMakeNoSenseSayWhy(t *testing.T) {
 		`expect = "alow"`:                   `did you mean "allow"?`,
 		"expect = \"deny\"\nwho = \"x\"":    "cases.hcl:10:1",
 		"":                                  `"expect"`,
-		"expect = \"deny\"\nuser = \"ada\"": "one of them",
+		"expect = \"deny\"\nuser = \"ada\"": "exactly one",
 	} {
 		if got := runPolicy(t, policyCases(more)); got.status == statusDone || !strings.Contains(got.err, want) {
 			t.Errorf("%q: status %d, %s; want %q", more, got.status, got.err, want)
@@ -126,7 +126,7 @@ func TestCasesThatMakeNoSenseSayWhy(t *testing.T) {
 	}
 	for change, want := range map[string]string{
 		`verb = "restrat"`: `did you mean "restart"?`, `kind = "vn"`: `did you mean "vm"?`, `roles = ["nigth"]`: `did you mean "night"?`,
-		`from = "home"`: "an address", `at = "noon"`: "a time", `user = "ada"`: "known to a cluster only",
+		`from = "home"`: "an IP address", `at = "noon"`: "a time", `user = "ada"`: "users and keys exist only in a cluster",
 	} {
 		name, _, _ := strings.Cut(change, " ")
 		if name == "user" {

@@ -52,7 +52,7 @@ func TestUsersOfAPeerGetNoMoreThanItIsAllowed(t *testing.T) {
 	for _, command := range []string{"key list", "key create k --role viewer", "tenant create t", "region invite", "region remove west -y",
 		"region update west --allow witness", "node drain node1", "region health west", "audit list"} {
 		if got := west.run(t, strings.Fields("--region east "+command)...); !strings.Contains(got.err, "may not") &&
-			!strings.Contains(got.err, "does not pass requests on") {
+			!strings.Contains(got.err, "does not forward requests") {
 			t.Errorf("%s in the peer: %s%s", command, got.out, got.err)
 		}
 	}
@@ -70,7 +70,7 @@ func TestUsersOfAPeerGetNoMoreThanItIsAllowed(t *testing.T) {
 	west.says("--region east vm stop till --tenant shop", "does not exist")
 	east.must("region remove west -y")
 	west.says("vm list --all-regions", "region east is omitted", "home")
-	west.says("--region east logout", "does not take --region")
+	west.says("--region east logout", "does not accept --region")
 	west.says("--region nowhere vm list", "does not exist")
 }
 

@@ -14,12 +14,13 @@ func TestARevertClaimsNoMoreThanItDid(t *testing.T) {
 		answer     api.Applied
 		want, wont string
 	}{
-		{api.Applied{Changed: 1}, "vm/web is what it was at 12", "not"},
-		{api.Applied{}, "nothing to do: vm/web is what it was at 12", "not back"},
-		{api.Applied{Changed: 1, Lost: []string{lost}}, lost, "is what it was"},
-		{api.Applied{Lost: []string{lost}}, lost, "is what it was"},
+		{api.Applied{Changed: 1}, "vm/web was reverted to revision 12\n", "not"},
+		{api.Applied{}, "nothing to do: vm/web already matches revision 12", "not be restored"},
+		{api.Applied{Changed: 1, Lost: []string{lost}}, lost, "revision 12\n"},
+		{api.Applied{Lost: []string{lost}}, lost, "revision 12\n"},
 	} {
-		got := newFakeCluster(t, map[string]any{"POST /v1/revert/vm/web": c.answer}).command(t, "revert", "vm/web", "--to", "12")
+		f := newFakeCluster(t, map[string]any{"POST /v1/revert/vm/web": c.answer, "GET /v1/diff/vm/web": api.Diff{Action: "none"}})
+		got := f.command(t, "revert", "vm/web", "--to", "12")
 		if got.status != statusDone || !strings.Contains(got.out, c.want) || strings.Contains(got.out, c.wont) {
 			t.Errorf("%+v: status %d, want %q and not %q: %s%s", c.answer, got.status, c.want, c.wont, got.out, got.err)
 		}

@@ -29,7 +29,7 @@ func TestAServiceAccountWorksFromTheCommandLine(t *testing.T) {
 	}
 	delete(bot.env, "DEBVISOR_KEY_FILE")
 	bot.env["DEBVISOR_KEY"] = strings.TrimSpace(shown.out)
-	if got := bot.must("whoami"); !strings.Contains(got.out+got.err, "as far as bot may") {
+	if got := bot.must("whoami"); !strings.Contains(got.out+got.err, "limited to the permissions of the key's owner (bot)") {
 		t.Errorf("whoami says %s%s", got.out, got.err)
 	}
 	if out := u.must("key list --owner bot").out; !strings.Contains(out, "ci") || strings.Contains(out, "theirs") {

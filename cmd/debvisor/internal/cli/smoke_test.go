@@ -114,7 +114,7 @@ func TestAFileBecomesARunningVM(t *testing.T) {
 	must("nothing to do", "apply", "-f", file)
 	must("GUEST-READY", "vm", "console", "web", "--replay", "--no-input", "--until", "GUEST-READY", "--timeout", "3m")
 	must("running on node1", "why", "vm/web")
-	must("the journal is whole", "audit", "verify")
+	must("the audit log is intact", "audit", "verify")
 	must("ok", "doctor", "--client")
 	must("vm web is stopped", "vm", "stop", "web")
 	if status, _, errOut := program(t, env, "vm", "create", "web"); status != statusConflict {
@@ -159,13 +159,15 @@ func TestNodesAreMadeOnce(t *testing.T) {
 	if info, err := os.Stat(keyFile); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("the key file: %v, %v", info, err)
 	}
-	if status, _, errOut := program(t, nil, append([]string{"init"}, place...)...); status != statusConflict || !strings.Contains(errOut, "holds a node already") {
+	if status, _, errOut := program(t, nil, append([]string{"init"}, place...)...); status != statusConflict || !strings.Contains(errOut,
+		"already contains a node") {
 		t.Errorf("a second init: status %d: %s", status, errOut)
 	}
 	if status, _, errOut := program(t, nil, append([]string{"join", "nonsense@127.0.0.1"}, place...)...); status != statusError || !strings.Contains(errOut, "is not a join token") {
 		t.Errorf("a wrong token: status %d: %s", status, errOut)
 	}
-	if status, _, errOut := program(t, nil, "agent", "--data-dir", t.TempDir()); status != statusNotFound || !strings.Contains(errOut, "belongs to no cluster") {
+	if status, _, errOut := program(t, nil, "agent", "--data-dir", t.TempDir()); status != statusNotFound || !strings.Contains(errOut,
+		"does not belong to a cluster") {
 		t.Errorf("an agent without a node: status %d: %s", status, errOut)
 	}
 }

@@ -80,18 +80,18 @@ func TestWrongCommandLinesSayWhatWasMeant(t *testing.T) {
 		{"vn list", `did you mean "vm"?`},
 		{"vm lst", `did you mean "list"?`},
 		{"vm list --lable a=b", "did you mean --label?"},
-		{"vm list --label a", `label "a" is not key=value`},
-		{"vm list extra", `"extra" is one argument too many`},
-		{"vm show", "NAME is missing"},
+		{"vm list --label a", `invalid label "a": expected key=value`},
+		{"vm list extra", `unexpected argument "extra"`},
+		{"vm show", "missing argument NAME"},
 		{"vm list -o jsn", `did you mean "json"?`},
-		{"why vm", `"vm" is not KIND/NAME`},
+		{"why vm", `invalid object "vm": expected KIND/NAME`},
 		{"why vn/web", `did you mean "vm"?`},
-		{"network create lan", `a network of driver bridge needs --bridge`},
+		{"network create lan", `the bridge driver requires --bridge`},
 		{"vm create web --memory 1XB", `"1XB" is not a size`},
-		{"vm create web --pool fast", "there is no disk to put there"},
+		{"vm create web --pool fast", "--pool fast requires --image or --disk"},
 		{"events --kind vmm", `did you mean "vm"?`},
 		{"plan", `required flag(s) "file" not set`},
-		{"node confirm-off", "NAME is missing"},
+		{"node confirm-off", "missing argument NAME"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.args, func(t *testing.T) {
@@ -122,7 +122,7 @@ func TestEveryCommandHasHelpWithAnExampleAndExitStatuses(t *testing.T) {
 		if cmd.Example == "" || cmd.Short == "" {
 			t.Errorf("%s has no example or no short help", cmd.CommandPath())
 		}
-		if !strings.Contains(cmd.Long, "Exit status: 0 done, 1 error, 2 usage, 3 not found, 4 conflict") {
+		if !strings.Contains(cmd.Long, "Exit status: 0 success, 1 error, 2 usage, 3 not found, 4 conflict") {
 			t.Errorf("the help of %s does not tell its exit statuses", cmd.CommandPath())
 		}
 		if strings.HasSuffix(cmd.Short, ".") || strings.Contains(cmd.Short, "\n") {

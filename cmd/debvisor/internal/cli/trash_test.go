@@ -79,7 +79,7 @@ func TestDeletedDataComesBack(t *testing.T) {
 	data, before := u.idOf("volume", "web-data"), u.lastChange("vm/web")
 
 	u.says("apply"+apply("web", "db", ""), "- volume default/web-data\n    goes to the trash", "1 to delete", "done")
-	u.says(fmt.Sprint("revert vm/web --to ", before), "is what it was")
+	u.says(fmt.Sprint("revert vm/web --to ", before), fmt.Sprint("was reverted to revision ", before, "\n"))
 	moved := "moved {\n from = vm.web\n to = vm.shop\n}\nmoved {\n from = vm.shop.disk.data\n to = vm.shop.disk.db\n}\n"
 	u.says("apply --prune"+apply("shop", "db", moved), "1 to rename", "0 to delete", "done")
 	u.says("apply --prune"+apply("shop", "db", moved), "nothing to do")
@@ -91,7 +91,7 @@ func TestDeletedDataComesBack(t *testing.T) {
 	u.must("vm delete shop")
 	u.says("trash restore vm/shop", "restored and running")
 	u.must("vm delete shop")
-	u.says(fmt.Sprint("revert vm/shop --to ", before), "is what it was")
+	u.says(fmt.Sprint("revert vm/shop --to ", before), fmt.Sprint("was reverted to revision ", before, "\n"))
 	u.must("vm start shop")
 	u.must("vm snapshot revert shop one --yes")
 	if got := u.idOf("volume", "shop-db"); got != data || !stored(data) {

@@ -192,7 +192,8 @@ func TestAnImportThatFailsIsTakenBackAndAnInterruptedOneGoesOn(t *testing.T) {
 		})
 	}
 	im := &importing{made: []*api.Image{&image}} // and no client with which it could delete any
-	if err := im.takeBack(t.Context(), api.Errorf(api.CodeNoLeader, "nobody leads")); !strings.Contains(err.Error(), "repeat the command to go on") {
+	if err := im.takeBack(t.Context(), api.Errorf(api.CodeNoLeader, "nobody leads")); !strings.Contains(err.Error(),
+		"run the command again to resume") {
 		t.Errorf("an import that was interrupted says %v", err)
 	}
 }

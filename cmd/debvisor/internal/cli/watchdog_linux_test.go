@@ -20,8 +20,8 @@ func TestAWatchdogThatNobodyUsesIsOffered(t *testing.T) {
 		found error
 		want  []string // in what is to be done next
 	}{
-		{"there is one", nil, []string{"/dev/watchdog0", "add watchdog {} to the configuration", "unproven on hardware"}},
-		{"there is none", errors.New("this machine has no watchdog device"), []string{"only if", "no watchdog device"}},
+		{"there is one", nil, []string{"/dev/watchdog0", "add watchdog {} to the configuration", "untested on real hardware"}},
+		{"there is none", errors.New("this machine has no watchdog device"), []string{"to enable HA:", "no watchdog device"}},
 	} {
 		config := node.DefaultConfig()
 		got := checkFailover(&config, func(asked watchdog.Config) (string, error) {
@@ -30,7 +30,7 @@ func TestAWatchdogThatNobodyUsesIsOffered(t *testing.T) {
 			}
 			return "/dev/watchdog0", c.found
 		})
-		if got.State != checkSkipped || !strings.Contains(got.Detail, "an operator moves its VMs") {
+		if got.State != checkSkipped || !strings.Contains(got.Detail, "no automatic HA failover if this host fails") {
 			t.Errorf("%s: got %+v", c.name, got)
 		}
 		for _, want := range c.want {

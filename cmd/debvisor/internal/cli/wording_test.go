@@ -16,7 +16,7 @@ func TestMessagesUseTheWordsThatWereTyped(t *testing.T) {
 		{"ha", "see vm set --ha"},
 		{"board list --help", "debvisor bmc list"},
 		{"factor enable --help", "debvisor mfa enable"},
-		{"volume grow web-root --size +16MiB --plan", "32 MiB"},
+		{"volume grow web-root --size +16MiB --plan", "size_bytes: 16777216 -> 33554432"},
 		{"revert vm/web --to 1", "vm/web was deleted, because it did not exist at revision 1"},
 	} {
 		u.says(c[0], c[1])

@@ -80,7 +80,7 @@ func TestTimesOfFailover(t *testing.T) {
 	}{
 		"":                                      {"default", "", 5 * time.Second, 9 * time.Second},
 		"failover {\n  profile = \"slow\"\n}\n": {"slow", "", 8 * time.Second, 20 * time.Second},
-		"failover {\n  profile = \"fast\"\n}\n": {"fast", "freezes guests for a moment", 4 * time.Second, 7 * time.Second},
+		"failover {\n  profile = \"fast\"\n}\n": {"fast", "briefly pauses VMs", 4 * time.Second, 7 * time.Second},
 		"failover {\n  lease = \"6s\"\n}\n":     {"", "", 6 * time.Second, 9690 * time.Millisecond},
 		"failover {\n  lease = \"6s\"\n  expiry = \"12s\"\n}\n":              {"", "", 6 * time.Second, 12 * time.Second},
 		"timing = \"slow\"\nwatchdog {}\nfailover {\n  lease = \"12s\"\n}\n": {"", "", 12 * time.Second, 15810 * time.Millisecond},

@@ -132,7 +132,9 @@ func TestCredentialsAreReadFromTheirDirectoryOnly(t *testing.T) {
 	if got, err := read(dir, "token"); err != nil || got != "hvs.mine" {
 		t.Errorf("token: %q, %v", got, err)
 	}
-	for name, says := range map[string]string{"none": "does not exist", "open": "may be written by others (mode 0666)", "huge": "more than 16384 bytes", "link": "no file there", "relative": "no file there", "folder": "no file there", elsewhere: "no file there"} {
+	for name, says := range map[string]string{"none": "does not exist", "open": "is writable by other users (mode 0666)",
+		"huge": "larger than 16384 bytes", "link": "is not a regular file", "relative": "is not a regular file",
+		"folder": "is not a regular file", elsewhere: "is not a regular file"} {
 		if got, err := read(dir, name); api.CodeOf(err) != api.CodeUnavailable || !strings.Contains(err.Error(), says) || strings.Contains(err.Error(), "canary-") || got != "" {
 			t.Errorf("%s: %q, %v; want %q", name, got, err, says)
 		}

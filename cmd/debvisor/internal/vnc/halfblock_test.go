@@ -197,10 +197,10 @@ func TestABrokenDisplayIsRefused(t *testing.T) {
 		said []byte
 		want string
 	}{
-		"no screen":              {serverInit(0, 2, 0), "0 x 2 pixels"},
+		"no screen":              {serverInit(0, 2, 0), "screen size 0 x 2"},
 		"a huge screen":          {serverInit(8192, 8192, 0), "8192 x 8192"},
-		"a long name":            {serverInit(2, 2, 1<<31), "name has"},
-		"an unknown message":     {append(slices.Clone(good), 9), "message 9"},
+		"a long name":            {serverInit(2, 2, 1<<31), "name is too long"},
+		"an unknown message":     {append(slices.Clone(good), 9), "message type 9"},
 		"an unknown encoding":    {update(rectangle(0, 0, 1, 1, 7, nil)), "encoding 7"},
 		"beyond the screen":      {update(rectangle(1, 1, 2, 1, rfbRaw, make([]byte, 8))), "2 x 1 pixels at 1, 1"},
 		"beyond it after resize": {update(rectangle(0, 0, 1, 1, rfbDesktopSize, nil), rectangle(1, 0, 1, 1, rfbRaw, make([]byte, 4))), "of 1 x 1"},
