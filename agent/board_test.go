@@ -104,7 +104,8 @@ func TestABoardOfAnotherMachineIsRefused(t *testing.T) {
 	t.Parallel()
 	for _, action := range []string{api.BoardStatus, api.BoardOff, api.BoardWatch, api.BoardFence} {
 		b := &board{uuid: strings.Replace(machineUUID, "4c", "5c", 1), says: []string{api.PowerOff}}
-		if task := asks(t, b, action); task.State != api.TaskFailed || !strings.Contains(task.Error.Error(), "belongs to another machine") || task.Board != nil || len(b.switched) > 0 {
+		if task := asks(t, b, action); task.State != api.TaskFailed || !strings.Contains(task.Error.Error(), "belongs to a different host") ||
+			task.Board != nil || len(b.switched) > 0 {
 			t.Errorf("%s: %s with %v, said %+v, switched %q", action, task.State, task.Error, task.Board, b.switched)
 		}
 	}
@@ -125,7 +126,8 @@ func TestALostHostIsSwitchedOffOnce(t *testing.T) {
 	t.Parallel()
 	b := &board{says: []string{api.PowerOn}}
 	task := asks(t, b, api.BoardFence)
-	if task.State != api.TaskDone || task.Board.Power != api.PowerOff || !task.Board.Switched || len(b.switched) != 1 || !strings.Contains(task.Board.Warning, "not known whether") {
+	if task.State != api.TaskDone || task.Board.Power != api.PowerOff || !task.Board.Switched || len(b.switched) != 1 ||
+		!strings.Contains(task.Board.Warning, "cannot verify that the BMC belongs") {
 		t.Errorf("%s (%v), said %+v, switched %q", task.State, task.Error, task.Board, b.switched)
 	}
 }

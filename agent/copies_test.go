@@ -36,7 +36,7 @@ func TestCopiesTakeTurns(t *testing.T) {
 			order <- tenant
 			release()
 		})
-		if why := <-told; !strings.Contains(why, "2 of 2 copies run on pool a") {
+		if why := <-told; !strings.Contains(why, "2 of 2 allowed copies are running in pool a") {
 			t.Errorf("told %q", why)
 		}
 	}
@@ -46,7 +46,7 @@ func TestCopiesTakeTurns(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := c.take(ctx, "b", "busy", limits, func(why string) {
-		if !strings.Contains(why, "3 of 3 copies run on this node") {
+		if !strings.Contains(why, "3 of 3 allowed copies are running on this node") {
 			t.Errorf("told %q", why)
 		}
 	}); err == nil {

@@ -120,7 +120,9 @@ func TestADeadMountIsSaidAndHoldsUpNoReport(t *testing.T) {
 	measured := func(s api.PoolStatus) bool { return s.Reason == "" && s.TotalBytes > 0 }
 	h.until("the pool is measured", reported(dead.pool, measured))
 	dead.dead.Store(true)
-	h.until("the node says that it is dead", reported(dead.pool, func(s api.PoolStatus) bool { return strings.Contains(s.Reason, "does not answer") }))
+	h.until("the node says that it is dead", reported(dead.pool, func(s api.PoolStatus) bool {
+		return strings.Contains(s.Reason, "timed out")
+	}))
 	put(h, fsm.Pools.Put, api.Pool{Meta: api.Meta{Name: "other"}, Driver: api.PoolDir, Path: t.TempDir()})
 	h.until("a pool that has come since is measured", reported("other", measured))
 	dead.dead.Store(false)

@@ -43,7 +43,7 @@ func TestEverythingThatKeepsAGuestAtItsMachineIsToldAtOnce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	wants := []string{"hostdev", "sdc uses a file that is in no pool of node node1", "52:54:00:00:00:99 is on bridge"}
+	wants := []string{"hostdev", "sdc uses a file outside the pools of node node1", "52:54:00:00:00:99 is on bridge"}
 	told := fsm.MigrationRefusal(from.vm("web"), says.Reasons, nil)
 	for _, want := range wants {
 		if told == nil || len(told.Details) != len(wants) || !strings.Contains(told.Error(), want) {
@@ -62,7 +62,7 @@ func TestEverythingThatKeepsAGuestAtItsMachineIsToldAtOnce(t *testing.T) {
 		return fsm.Tasks.Get(v, "t1").State == api.TaskFailed
 	})
 	failure := fsm.Tasks.Get(from.log.f.Read(), "t1").Error
-	for _, want := range append(wants, "copy_storage") {
+	for _, want := range append(wants, "--copy-storage") {
 		if !strings.Contains(failure.Error(), want) {
 			t.Errorf("%q is missing in %v", want, failure)
 		}
@@ -110,7 +110,7 @@ func TestAMigrationWaitsForWhatTheDestinationWaitsFor(t *testing.T) {
 		to.leadMoves(v, "t1")
 		return false
 	})
-	if task := fsm.Tasks.Get(from.log.f.Read(), "t1"); task.Ended() || !strings.Contains(task.Error.Error(), "cannot be had: ") {
+	if task := fsm.Tasks.Get(from.log.f.Read(), "t1"); task.Ended() || !strings.Contains(task.Error.Error(), "is unavailable: ") {
 		t.Fatalf("the task is %s: %v", task.State, task.Error)
 	}
 	heard.Store(true)

@@ -112,7 +112,7 @@ func TestAVMOnASharedDiskComesBackOnceItsHostHasNoKey(t *testing.T) {
 
 	lost.timings.Measure = 50 * time.Millisecond
 	lost.start()
-	lost.until("it says that it was shut out", func(v *fsm.View) bool { return strings.Contains(poolOf(v, "node1").Reason, "was shut out") })
+	lost.until("it says that it was shut out", func(v *fsm.View) bool { return strings.Contains(poolOf(v, "node1").Reason, "was fenced") })
 	lost.until("the old guest is gone", func(*fsm.View) bool { _, here := lost.domain(id); return !here })
 	disk.Mount("node1", false)
 	lost.until("it may use the disk again", func(v *fsm.View) bool { return poolOf(v, "node1").Fences })

@@ -105,7 +105,7 @@ func TestAGuestExecutesOnceItIsKnownWhomToShutOut(t *testing.T) {
 	id := h.create(stored("web"))
 	h.until("its start fails", func(v *fsm.View) bool {
 		i := fsm.Instances.Get(v, id)
-		return i.State == api.InstanceFailed && strings.Contains(i.Reason, "does not see")
+		return i.State == api.InstanceFailed && strings.Contains(i.Reason, "does not report the VM as a client")
 	})
 	if i := h.instance(id); len(i.Holders) != 0 {
 		t.Errorf("a guest that did not start is %v", i.Holders)
@@ -137,7 +137,7 @@ func TestWhoHadADiskBeforeIsNotTakenForItsGuest(t *testing.T) {
 	id := h.create(stored("web"))
 	h.until("its start fails", func(v *fsm.View) bool {
 		i := fsm.Instances.Get(v, id)
-		return i.State == api.InstanceFailed && strings.Contains(i.Reason, "does not see")
+		return i.State == api.InstanceFailed && strings.Contains(i.Reason, "does not report the VM as a client")
 	})
 	f.hush(false)
 	h.untilState(id, api.InstanceRunning)

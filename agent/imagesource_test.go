@@ -49,7 +49,7 @@ func TestAPublishedImageIsUnpackedOnceAndReachesOtherNodes(t *testing.T) {
 	}
 
 	for i, c := range []struct{ url, want string }{
-		{m.URL + "/moved.raw.gz", "was to have"}, {m.URL + "/unknown.gz", "does not list"}, {page.URL + "/disk.raw.gz", "an HTML page"},
+		{m.URL + "/moved.raw.gz", "checksum mismatch"}, {m.URL + "/unknown.gz", "does not list"}, {page.URL + "/disk.raw.gz", "an HTML page"},
 	} {
 		_, task := h.fromURL(fmt.Sprint("bad", i), api.Image{URL: c.url, Checksum: sums.URL})
 		h.untilTask(task, api.TaskFailed)

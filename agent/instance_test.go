@@ -82,7 +82,7 @@ func TestGuestDestroyedFromOutsideIsStartedAgain(t *testing.T) {
 	records, _ := h.log.f.Recent(0, 8000)
 	for _, r := range records {
 		for _, c := range r.Changes {
-			shown = shown || c.Key == id && strings.Contains(string(c.After), "destroyed outside debvisor, wanted running")
+			shown = shown || c.Key == id && strings.Contains(string(c.After), "destroyed outside debvisor, desired running")
 		}
 	}
 	if !shown {
@@ -179,7 +179,7 @@ func TestStartThatFailsIsReportedAndTriedAgain(t *testing.T) {
 	id := h.create(v)
 	h.until("the failure has a reason", func(v *fsm.View) bool {
 		i := fsm.Instances.Get(v, id)
-		return i.State == api.InstanceFailed && strings.Contains(i.Reason, "no node that is up has a copy")
+		return i.State == api.InstanceFailed && strings.Contains(i.Reason, "no reachable node has a copy")
 	})
 	h.upload(image)
 	h.untilState(id, api.InstanceRunning)

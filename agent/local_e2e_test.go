@@ -57,5 +57,5 @@ func TestAVMWithoutDisksIsNotStartedAlone(t *testing.T) {
 	h.until("the lease is over", func(*fsm.View) bool { return h.local("live").Note != "" })
 	h.askHere("live", api.PowerOff, false)
 	h.untilGuest(id, api.InstanceStopped)
-	h.startsNotAlone("live", "it has no disk that only this node has")
+	h.startsNotAlone("live", "it has no local disk")
 }

@@ -231,10 +231,10 @@ func TestWhatAnotherNodeMayHaveIsNotManagedAlone(t *testing.T) {
 			t.Errorf("the console of %s opens", name)
 		}
 	}
-	refused("own", "the cluster has a leader")
+	refused("own", "disabled while the cluster has a leader")
 	l.broken.Store(true)
-	refused("leased", "it is under failover (ha = lease)")
-	refused("other", "belongs to node node2")
+	refused("leased", "it has HA enabled (ha = lease)")
+	refused("other", "is assigned to node node2")
 	refused("nobody", "is not known to this node")
 	h.askHere("own", api.PowerOff, true)
 	h.untilGuest(h.vm("own").ID, api.InstanceStopped)
@@ -253,7 +253,7 @@ func (h *host) onShared(name string) api.VM {
 	return v
 }
 
-const seesItsDisk = "other nodes see its disk root"
+const seesItsDisk = "its disk root is on shared storage"
 
 // startsNotAlone checks that a VM is not started without a leader, and that its node says why.
 func (h *host) startsNotAlone(name, why string) {
@@ -261,7 +261,7 @@ func (h *host) startsNotAlone(name, why string) {
 	if err := h.agent.AskPower(h.t.Context(), api.DefaultTenant, name, api.PowerOn, false); err == nil || !strings.Contains(err.Error(), why) {
 		h.t.Errorf("%s is started: %v, want %q", name, err, why)
 	}
-	if note := h.local(name).Note; !strings.Contains(note, "not started here") || !strings.Contains(note, why) {
+	if note := h.local(name).Note; !strings.Contains(note, "cannot start on this node") || !strings.Contains(note, why) {
 		h.t.Errorf("its node says %q of %s", note, name)
 	}
 }

@@ -159,7 +159,7 @@ func TestAGuestWithLocalDisksStaysUnlessTheyAreCopied(t *testing.T) {
 		return fsm.Tasks.Get(v, "t1").State == api.TaskFailed
 	})
 	task := fsm.Tasks.Get(from.log.f.Read(), "t1")
-	if !strings.Contains(task.Error.Error(), "copy_storage") {
+	if !strings.Contains(task.Error.Error(), "--copy-storage") {
 		t.Errorf("the error is %v", task.Error)
 	}
 	if i := from.instance(id); i.Owner != "node1" || i.Migration != nil || i.State != api.InstanceRunning {
@@ -187,7 +187,7 @@ func TestACancelledMigrationLeavesTheGuestWhereItWas(t *testing.T) {
 		return fsm.Tasks.Get(v, "t1").State == api.TaskCancelled && i.Migration == nil && i.State == api.InstanceRunning &&
 			here && d.State == api.InstanceRunning && !there && len(copiesOn(v, "node2")) == 0
 	})
-	if note := from.instance(id).MigrationNote; note != "the move to node2 was given up: it was cancelled" {
+	if note := from.instance(id).MigrationNote; note != "the move to node2 was given up: it was canceled" {
 		t.Errorf("the note is %q: whichever end was faster, it has to say what happened", note)
 	}
 }

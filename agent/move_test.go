@@ -110,7 +110,10 @@ func TestCancelledMoveLeavesTheDiskWhereItWas(t *testing.T) {
 	id := h.run(vm("web"))
 	h.move("t1", "web-root", "fast")
 	h.dispatch("t1")
-	h.until("the copy is under way", func(v *fsm.View) bool { return strings.Contains(fsm.Tasks.Get(v, "t1").Step, "while the guest runs") })
+	h.until("the copy is under way", func(v *fsm.View) bool {
+		return strings.Contains(fsm.Tasks.Get(v, "t1").
+			Step, "while the VM is running")
+	})
 	h.log.must(t, fsm.CancelTask.Entry(fsm.TaskName{Name: "t1"}))
 	h.untilTask("t1", api.TaskCancelled)
 	h.wantMoved("web-root", fsm.DefaultPool)
@@ -126,7 +129,9 @@ func TestStoppedVMIsMovedOnceItIsOff(t *testing.T) {
 	id := h.run(vm("web"))
 	h.move("t1", "web-root", "fast")
 	h.dispatch("t1")
-	h.until("the copy is under way", func(v *fsm.View) bool { return strings.Contains(fsm.Tasks.Get(v, "t1").Step, "while the guest runs") })
+	h.until("the copy is under way", func(v *fsm.View) bool {
+		return strings.Contains(fsm.Tasks.Get(v, "t1").Step, "while the VM is running")
+	})
 	h.power("web", api.PowerOff)
 	h.untilState(id, api.InstanceStopped)
 	if task := h.leadTask("t1"); task.State != api.TaskDone {
@@ -142,7 +147,9 @@ func TestTaskThatEndsWhileTheAgentIsAwayIsUndone(t *testing.T) {
 	h.run(vm("web"))
 	h.move("t1", "web-root", "fast")
 	h.dispatch("t1")
-	h.until("the copy is under way", func(v *fsm.View) bool { return strings.Contains(fsm.Tasks.Get(v, "t1").Step, "while the guest runs") })
+	h.until("the copy is under way", func(v *fsm.View) bool {
+		return strings.Contains(fsm.Tasks.Get(v, "t1").Step, "while the VM is running")
+	})
 	h.end()
 	task := fsm.Tasks.Get(h.log.f.Read(), "t1")
 	h.log.must(t, fsm.FinishTask.Entry(fsm.TaskReport{Name: "t1", Node: task.Node, Epoch: task.Epoch, Attempt: task.Attempt, State: api.TaskFailed}))

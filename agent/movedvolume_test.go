@@ -40,7 +40,7 @@ func TestTwoPoolsInOnePlaceLoseNoVolume(t *testing.T) {
 	refuse := func(task string) {
 		t.Helper()
 		h.move(task, "web-root", "again")
-		if task := h.leadTask(task); task.State != api.TaskFailed || !strings.Contains(task.Error.Error(), "same place") {
+		if task := h.leadTask(task); task.State != api.TaskFailed || !strings.Contains(task.Error.Error(), "same storage") {
 			t.Errorf("a move to the place where the volume is: %+v", task)
 		}
 		if h.files("web-root") != fsm.DefaultPool || h.read("web-root") != "kept" || h.volume("web-root").Pool != fsm.DefaultPool {

@@ -19,7 +19,7 @@ func TestAChangeThatCutsTheNodeOffIsTakenBackAndReported(t *testing.T) {
 	h.create(v)
 	h.until("the change is taken back and the node says so", func(view *fsm.View) bool {
 		problems := fsm.Nodes.Get(view, h.name).Network.Problems
-		return len(problems) == 1 && problems[0].Network == "default/inside" && strings.Contains(problems[0].Reason, "taken back")
+		return len(problems) == 1 && problems[0].Network == "default/inside" && strings.Contains(problems[0].Reason, "rolled back")
 	})
 	h.network.CutWhenTried(nil)
 	n := *fsm.Networks.Get(h.log.f.Read(), "default/inside")
@@ -54,7 +54,8 @@ func TestALeaderMissingByChanceRefusesNoNetwork(t *testing.T) {
 			t.Errorf("trial %d began with renewal %d, the one before with %d", i+1, seqs[i], seqs[i-1])
 		}
 	}
-	if problems := fsm.Nodes.Get(h.log.f.Read(), h.name).Network.Problems; len(problems) != 0 && strings.Contains(problems[0].Reason, "taken back") {
+	if problems := fsm.Nodes.Get(h.log.f.Read(), h.name).Network.Problems; len(problems) != 0 && strings.Contains(problems[0].Reason,
+		"rolled back") {
 		t.Errorf("the node says of a network that it has: %+v", problems)
 	}
 }

@@ -119,7 +119,7 @@ func TestATrialEndsInTimeWhateverHangs(t *testing.T) {
 	h.create(v)
 	h.until("the node says that it was taken back", func(view *fsm.View) bool {
 		problems := fsm.Nodes.Get(view, h.name).Network.Problems
-		return len(problems) == 1 && strings.Contains(problems[0].Reason, "taken back")
+		return len(problems) == 1 && strings.Contains(problems[0].Reason, "rolled back")
 	})
 	if got := trials.Load(); got != 3 {
 		t.Errorf("the change was tried %d times, want 3", got)

@@ -31,7 +31,7 @@ func TestAGuestThatEndsTooOftenIsGivenUp(t *testing.T) {
 	crash()
 	givenUp := func(v *fsm.View) bool {
 		i := fsm.Instances.Get(v, id)
-		return i.GivenUp != nil && i.State == api.InstanceFailed && strings.Contains(i.Reason, "crashed, again after it was started once more")
+		return i.GivenUp != nil && i.State == api.InstanceFailed && strings.Contains(i.Reason, "crashed; giving up after 1 restart")
 	}
 	h.until("it is given up", givenUp)
 	h.end()

@@ -57,7 +57,8 @@ func TestAGuestStartsWithSecretsAndTellsOfThoseThatChanged(t *testing.T) {
 	id := h.create(secretVM("web"))
 	h.until("the reason names field, secret and remedy, and not the value", func(v *fsm.View) bool {
 		i := fsm.Instances.Get(v, id)
-		return strings.Contains(i.Reason, "cloud_init.users[0].password_hash") && strings.Contains(i.Reason, "db/root holds no hash") &&
+		return strings.Contains(i.Reason, "cloud_init.users[0].password_hash") &&
+			strings.Contains(i.Reason, "db/root does not contain a password hash") &&
 			strings.Contains(i.Reason, "debvisor secret put db/root") && !strings.Contains(i.Reason, "not a hash")
 	})
 	h.putSecret("db.root", "$6$salt$hash\n")
@@ -65,7 +66,7 @@ func TestAGuestStartsWithSecretsAndTellsOfThoseThatChanged(t *testing.T) {
 	if p := h.instance(id).Pending; len(p) != 0 {
 		t.Errorf("pending %q", p)
 	}
-	changed := "the secret tls was changed; at the next start"
+	changed := "secret tls has changed; applied at the next start"
 	h.putSecret("tls", "ANOTHER KEY")
 	h.until("the change is told of", func(v *fsm.View) bool { return slices.Contains(fsm.Instances.Get(v, id).Pending, changed) })
 	h.end()
@@ -94,6 +95,6 @@ func TestAGuestWaitsForASecretThatCannotBeHad(t *testing.T) {
 	id := h.create(secretVM("web"))
 	h.until("the reason says so", func(v *fsm.View) bool {
 		i := fsm.Instances.Get(v, id)
-		return i.State != api.InstanceRunning && strings.Contains(i.Reason, "this node cannot ask for secrets")
+		return i.State != api.InstanceRunning && strings.Contains(i.Reason, "this node cannot read secrets")
 	})
 }

@@ -112,11 +112,12 @@ func TestAGuestStartsWithAValueOfAStoreOutsideAndTellsWhenItWasReplaced(t *testi
 	id := h.create(storedVM("web"))
 	h.until("the reason names secret and field", func(v *fsm.View) bool {
 		i := fsm.Instances.Get(v, id)
-		return strings.Contains(i.Reason, "cloud_init.users[0].password_hash") && strings.Contains(i.Reason, "the secret vault/db/root#hash cannot be had") && strings.Contains(i.Reason, "has nothing there")
+		return strings.Contains(i.Reason, "cloud_init.users[0].password_hash") &&
+			strings.Contains(i.Reason, "secret vault/db/root#hash is unavailable") && strings.Contains(i.Reason, "has nothing there")
 	})
 	o.put("default/db/root#hash", "$6$salt$canary", 7)
 	h.untilState(id, api.InstanceRunning)
-	changed := "the secret vault/db/root#hash was changed; at the next start"
+	changed := "secret vault/db/root#hash has changed; applied at the next start"
 	o.put("default/db/root#hash", "$6$salt$canarytwo", 8)
 	h.until("the change is told of", func(v *fsm.View) bool { return slices.Contains(fsm.Instances.Get(v, id).Pending, changed) })
 	h.until("its row has the version, for hooks to follow", func(v *fsm.View) bool {

@@ -390,7 +390,7 @@ func TestAbandonedRevertIsSettledBeforeTheGuestStarts(t *testing.T) {
 	h.write("web-root", "old")
 	started := h.instance(id).StartedAt
 	h.start()
-	h.until("the guest waits", func(v *fsm.View) bool { return strings.Contains(fsm.Instances.Get(v, id).Reason, "being reverted") })
+	h.until("the guest waits", func(v *fsm.View) bool { return strings.Contains(fsm.Instances.Get(v, id).Reason, "being rolled back") })
 	if d, _ := h.domain(id); d.State == api.InstanceRunning {
 		t.Fatal("the guest runs on disks at different times")
 	}

@@ -68,7 +68,7 @@ func TestPeerThatSendsRubbishIsPassedOver(t *testing.T) {
 	h.until("the reason is shown", func(v *fsm.View) bool {
 		for r := range fsm.Replicas.By(v, "node", h.name) {
 			return r.State == api.ReplicaFailed && strings.Contains(r.Reason, "image from node1") &&
-				strings.Contains(fsm.Instances.Get(v, id).Reason, "could not be made")
+				strings.Contains(fsm.Instances.Get(v, id).Reason, "could not be created")
 		}
 		return false
 	})

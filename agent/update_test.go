@@ -52,7 +52,8 @@ func TestEditsReachARunningGuest(t *testing.T) {
 	}
 	h.edit("web", func(v *api.VM) { v.RNG = api.Off; v.MemoryBytes *= 2 })
 	i := h.untilUpdated("web", 3)
-	if all := strings.Join(i.Pending, "\n"); !strings.Contains(all, "memory_bytes: 128 MiB, the guest has 64 MiB; at the next start") || !strings.Contains(all, "rng: off") {
+	if all := strings.Join(i.Pending, "\n"); !strings.Contains(all, "rng: off") ||
+		!strings.Contains(all, "memory_bytes: 128 MiB, the guest has 64 MiB; applied at the next start") {
 		t.Errorf("the instance does not say what waits: %q", i.Pending)
 	}
 	h.edit("web", func(v *api.VM) { v.Disks = v.Disks[:1] })

@@ -103,7 +103,7 @@ func TestAGuardIsRefusedWithTheReason(t *testing.T) {
 		t.Errorf("got %v without a lease", err)
 	}
 	r.lease(7, 500*time.Millisecond)
-	if err := r.guard("b", 7); err == nil || !strings.Contains(err.Error(), "about to end") {
+	if err := r.guard("b", 7); err == nil || !strings.Contains(err.Error(), "about to expire") {
 		t.Errorf("got %v with a lease that ends", err)
 	}
 }
@@ -129,7 +129,7 @@ func TestTheEndOfAnEarlierRunIsNoProof(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	g := r.run("a", 7)
-	if err := r.guard("a", 7); err == nil || !strings.Contains(err.Error(), "not gone yet") {
+	if err := r.guard("a", 7); err == nil || !strings.Contains(err.Error(), "has not stopped yet") {
 		t.Errorf("beside a run that is there: %v", err)
 	}
 	r.client.Tell(supervisor.Release{VM: "a", Gen: 1})

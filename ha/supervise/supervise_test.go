@@ -305,7 +305,7 @@ func TestADirectoryIsChecked(t *testing.T) {
 		t.Errorf("got %v for times that are not safe", err)
 	}
 	config.Dir, config.Times = t.TempDir(), r.times
-	if _, err := supervise.New(config); err != nil && !strings.Contains(err.Error(), "lies on a disk") {
+	if _, err := supervise.New(config); err != nil && !strings.Contains(err.Error(), "is on a disk") {
 		t.Errorf("got %v for a directory on a disk", err)
 	}
 }

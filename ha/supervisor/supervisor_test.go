@@ -85,8 +85,8 @@ func TestAGuestNeedsTheWatchdogThatWasRegistered(t *testing.T) {
 	}{
 		"the one that was registered": {s(3), s(3), "accept web"},
 		"a quicker one":               {s(2), s(3), "accept web"},
-		"one that bites later":        {s(4), s(3), "refuse web: the watchdog bites later than this node has registered, or not at all"},
-		"none":                        {0, s(3), "refuse web: the watchdog bites later than this node has registered, or not at all"},
+		"one that bites later":        {s(4), s(3), "refuse web: the watchdog is inactive, or its timeout is longer than this node registered"},
+		"none":                        {0, s(3), "refuse web: the watchdog is inactive, or its timeout is longer than this node registered"},
 		"none was registered":         {0, 0, "accept web"},
 	} {
 		sup := supervisor.New(config)
@@ -206,7 +206,7 @@ func ends() map[string][]step {
 			{s(20.1), lease(1, s(25)), ""},
 			{s(20.2), gone{"web", 1, true}, ""},
 			{s(20.3), tick{}, "pet"},
-			{s(20.4), guard{guest{"db", 2, false}, 1, 0}, "refuse db: the epoch is not that of the lease"},
+			{s(20.4), guard{guest{"db", 2, false}, 1, 0}, "refuse db: the epoch does not match the lease"},
 			{s(21), lease(2, s(26)), ""},
 			{s(21), guard{guest{"db", 2, false}, 2, 0}, "accept db"},
 		}...),
@@ -231,16 +231,16 @@ func ends() map[string][]step {
 	}
 }
 
-const notThisEpoch = "refuse web: the epoch is not that of the lease"
+const notThisEpoch = "refuse web: the epoch does not match the lease"
 
 // starts is which guests come under the lease at all.
 func starts() map[string][]step {
 	return map[string][]step{
 		"no guard without a lease":    {{0, guard{web, 0, 0}, notThisEpoch}, {0, guard{web, 1, 0}, notThisEpoch}},
 		"no guard of another epoch":   {{0, lease(2, s(5)), ""}, {0, guard{web, 1, 0}, notThisEpoch}, {0, guard{web, 3, 0}, notThisEpoch}},
-		"no guard in the last second": {{0, lease(1, s(5)), ""}, {s(4.1), guard{web, 1, 0}, "refuse web: the lease is about to end"}},
+		"no guard in the last second": {{0, lease(1, s(5)), ""}, {s(4.1), guard{web, 1, 0}, "refuse web: the lease is about to expire"}},
 		"no guard beside an earlier run": append(begin(web), []step{
-			{s(2), guard{guest{"web", 2, false}, 1, 0}, "refuse web: an earlier run of the VM is not gone yet"}}...),
+			{s(2), guard{guest{"web", 2, false}, 1, 0}, "refuse web: a previous instance of the VM has not stopped yet"}}...),
 		"a guest that nobody guards does not run": {{0, lease(1, s(5)), ""}, {s(1), started{"web", 1}, "kill web"}},
 		"a start that stood still past the end does not run": {
 			{0, lease(1, s(5)), ""}, {s(1), guard{web, 1, 0}, "accept web"},

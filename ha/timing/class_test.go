@@ -15,8 +15,8 @@ func TestAHostsClassFollowsFromWhatIsFound(t *testing.T) {
 		want string
 		why  string
 	}{
-		"nothing":                 {timing.Host{}, "D", "nothing ends the guests"},
-		"a watchdog alone":        {timing.Host{Watchdog: 3 * time.Second}, "D", "nothing ends the guests"},
+		"nothing":                 {timing.Host{}, "D", "no watchdog fencing"},
+		"a watchdog alone":        {timing.Host{Watchdog: 3 * time.Second}, "D", "no watchdog fencing"},
 		"a supervisor alone":      {timing.Host{Supervised: true}, "D", "no watchdog was found"},
 		"no device":               {timing.Host{Supervised: true, Problem: "no such device"}, "D", "no such device"},
 		"both":                    {timing.Host{Supervised: true, Watchdog: 3 * time.Second}, "B", ""},

@@ -42,7 +42,7 @@ func TestWatchdogsOfDebiansKernelAreOpened(t *testing.T) {
 			t.Errorf("%s is %q, %v; want %q", name, got, err, want)
 		}
 	}
-	if _, err := watchdog.Open(config); err == nil || !strings.Contains(err.Error(), "used by another program") {
+	if _, err := watchdog.Open(config); err == nil || !strings.Contains(err.Error(), "in use by another program") {
 		t.Errorf("opened twice: %v", err)
 	}
 	if err := w.Pet(); err != nil {

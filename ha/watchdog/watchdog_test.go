@@ -49,7 +49,7 @@ func TestAWatchdogIsChosenOrSaysWhyNot(t *testing.T) {
 		"hardware before the kernel": {[]string{soft, hard}, watchdog.Config{Soft: true}, nil, "/dev/watchdog1"},
 		"the one that is named":      {[]string{hard, hard}, watchdog.Config{Device: "/dev/watchdog1"}, nil, "/dev/watchdog1"},
 		"the old name":               {[]string{hard, hard}, watchdog.Config{Device: "/dev/watchdog"}, nil, "/dev/watchdog0"},
-		"one that is not there":      {[]string{hard}, watchdog.Config{Device: "/dev/watchdog7"}, nil, "there are: watchdog0"},
+		"one that is not there":      {[]string{hard}, watchdog.Config{Device: "/dev/watchdog7"}, nil, "available: watchdog0"},
 		"imitated":                   {[]string{soft}, watchdog.Config{}, nil, "set soft = true"},
 		"imitated, and wanted":       {[]string{soft}, watchdog.Config{Soft: true}, nil, "/dev/watchdog0 (soft)"},
 		"in use":                     {[]string{hard}, watchdog.Config{}, unix.EBUSY, "RuntimeWatchdogSec=off"},

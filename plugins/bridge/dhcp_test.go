@@ -179,7 +179,7 @@ func TestSubnetsThatTheMachineReachesElsewhereAreRefused(t *testing.T) {
 	w.address(t, "wan", "10.80.0.5/16")
 	spec := plugins.NetworkSpec{Bridge: "inside", Private: true, Gateways: []netip.Prefix{netip.MustParsePrefix("10.80.0.1/24")}}
 	_, err := n.Ensure(t.Context(), spec, true)
-	if err == nil || !strings.Contains(err.Error(), "10.80.0.0/16, which this node reaches by wan") {
+	if err == nil || !strings.Contains(err.Error(), "10.80.0.0/16, which this node routes through wan") {
 		t.Errorf("got %v", err)
 	}
 }

@@ -137,7 +137,8 @@ func TestServersThatCouldReadNothingAreNotStarted(t *testing.T) {
 	n := w.open(t)
 	check(t, os.Chmod(closed, 0o700))
 	_, err := n.Ensure(t.Context(), servedNetwork(), true)
-	if api.CodeOf(err) != api.CodeUnavailable || !strings.Contains(err.Error(), closed+" is closed") || !strings.Contains(err.Error(), "chmod o+x "+closed) {
+	if api.CodeOf(err) != api.CodeUnavailable || !strings.Contains(err.Error(), closed+" is not accessible to other users") ||
+		!strings.Contains(err.Error(), "chmod o+x "+closed) {
 		t.Errorf("got %v", err)
 	}
 	h := w.handle(t)

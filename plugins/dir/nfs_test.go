@@ -427,7 +427,7 @@ func (s *sharing) away(t *testing.T) {
 		"Delete": func() error { return s.there.DeleteVolume(t.Context(), s.two, made.ID) },
 	} {
 		all.Go(func() {
-			if err := ask(); api.CodeOf(err) != api.CodeUnavailable || !strings.Contains(err.Error(), "does not answer") {
+			if err := ask(); api.CodeOf(err) != api.CodeUnavailable || !strings.Contains(err.Error(), "is not responding") {
 				t.Errorf("%s: got %v", name, err)
 			}
 		})

@@ -113,7 +113,7 @@ func TestImagesThatAreIncompleteOrNeedOtherFilesAreRefused(t *testing.T) {
 		`to vdi; printf '\004' | dd of=out bs=1 seek=76 conv=notrunc`:            "has a parent",
 		vhdxParent: "has a parent",
 		"qemu-img create -f qcow2 -b $PWD/disk.raw -F raw in; zstd <in >out": "backing file",
-		"qemu-img create -f qcow2 -o data_file=data in 1M; gzip <in >out":    "in another file",
+		"qemu-img create -f qcow2 -o data_file=data in 1M; gzip <in >out":    "in an external file",
 		"to vmdk; truncate -s -100K out":                                     "cannot be converted",
 		"to vmdk -o subformat=streamOptimized; truncate -s -100K out":        "cannot be converted",
 		"to vdi; truncate -s -100K out":                                      "incomplete",

@@ -62,8 +62,8 @@ func TestCipherSuite3DoesNotFollowOtherFailures(t *testing.T) {
 	for complaint, want := range map[string]string{
 		"> RAKP 2 HMAC is invalid" + noSession:                                      "password",
 		"RAKP 2 message indicates an error : unauthorized name" + noSession:         "password",
-		"Error issuing Get Channel Authentication Capabilities request" + noSession: "does not answer",
-		"Unable to send RAW command (channel=0x0 netfn=0x0 lun=0x0 cmd=0x1)":        "refuses it",
+		"Error issuing Get Channel Authentication Capabilities request" + noSession: "is not responding",
+		"Unable to send RAW command (channel=0x0 netfn=0x0 lun=0x0 cmd=0x1)":        "rejected the command",
 	} {
 		if tried, err := powerWith(t, "17", complaint); err == nil || !strings.Contains(err.Error(), want) || tried != "17" {
 			t.Errorf("%s: tried %s: %v", complaint, tried, err)

@@ -127,7 +127,7 @@ func TestADiskThatIsALibvirtVolumeIsAdopted(t *testing.T) {
 		t.Fatal(err)
 	}
 	twin := m.define(t, "", rawDisk("file", fmt.Sprintf("file=%q", path), "vda", "virtio"))
-	refusedFor(twin, "has the same file")
+	refusedFor(twin, "uses the same file")
 	if err := c.DomainUndefine(m.domain(t, c, twin)); err != nil {
 		t.Fatal(err)
 	}

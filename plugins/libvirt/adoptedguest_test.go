@@ -161,7 +161,7 @@ func TestAnAdoptedGuestWithoutAPortOfItsOwnSaysSo(t *testing.T) {
 	out := filepath.Join(filepath.Dir(m.config.StateDir), "serial.out")
 	for _, c := range []struct{ name, serial, why string }{
 		{"none", "", "no serial port"},
-		{"file", `<serial type="file"><source path="` + out + `"/></serial>`, "leads to a file"},
+		{"file", `<serial type="file"><source path="` + out + `"/></serial>`, "is connected to a file"},
 	} {
 		id, _ := m.makeForeignFrom(t, unlogged(c.serial), c.name, "")
 		m.adoptForeign(t, h, id)

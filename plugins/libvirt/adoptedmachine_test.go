@@ -50,7 +50,7 @@ func TestAnAdoptedGuestWithoutDisksIsSeenAsAdopted(t *testing.T) {
 		}
 	}
 	_, err = h.Describe(t.Context(), id)
-	refusedUntilRestart(t, err, "another machine")
+	refusedUntilRestart(t, err, "cannot reproduce its original virtual hardware")
 	_, err = h.Snapshot(t.Context(), plugins.SnapshotSpec{ID: uuid.NewString(), DomainID: id, Memory: true})
 	refusedUntilRestart(t, err, "memory")
 	if now := m.pidOf(t, id); now != pid {

@@ -176,7 +176,7 @@ func (g *blockGuest) reads(t *testing.T) {
 func (g *blockGuest) keeps(t *testing.T) {
 	for _, memory := range []bool{false, true} {
 		_, err := g.h.Snapshot(t.Context(), plugins.SnapshotSpec{ID: g.spec.ID, DomainID: g.spec.ID, Disks: g.spec.Disks, Memory: memory})
-		if api.CodeOf(err) != api.CodeInvalid || !strings.Contains(err.Error(), "root is a source of kind block") {
+		if api.CodeOf(err) != api.CodeInvalid || !strings.Contains(err.Error(), "root has source kind block") {
 			t.Errorf("memory %t: %v, want CodeInvalid that names the first disk: nothing keeps snapshots of devices here", memory, err)
 		}
 	}

@@ -94,10 +94,10 @@ func TestDriftNamesTheDifference(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, test := range map[string]struct{ old, new, want string }{
-		"memory": {`unit="KiB">262144<`, `unit="KiB">524288<`, "memory_bytes: 512 MiB, wanted 256 MiB"},
-		"cpus":   {`>2</vcpu>`, `>4</vcpu>`, "cpus: 4, wanted 2"},
+		"memory": {`unit="KiB">262144<`, `unit="KiB">524288<`, "memory_bytes: actual 512 MiB, desired 256 MiB"},
+		"cpus":   {`>2</vcpu>`, `>4</vcpu>`, "cpus: actual 4, desired 2"},
 		"bridge": {`<source bridge="br0">`, `<source bridge="br9">`, "nics: 52:54:00:00:00:01 on br0 is missing"},
-		"mark":   {`cpus="2"`, `cpus="3"`, "mark: was edited"},
+		"mark":   {`cpus="2"`, `cpus="3"`, "metadata: was edited"},
 		"disk":   {`target dev="vda"`, `target dev="vdzz"`, "disks: vda is detached"},
 	} {
 		edited := strings.ReplaceAll(text, test.old, test.new)

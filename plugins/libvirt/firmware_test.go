@@ -32,8 +32,8 @@ func TestGuestsArriveWithTheFirmwareOfTheirNode(t *testing.T) {
 	for _, test := range []struct{ loader, variables, says string }{
 		{"/theirs/OVMF_CODE_4M.fd", "/state/nvram.fd", ""},
 		{"/theirs/OVMF_CODE_4M.fd", "/etc/passwd", ""},
-		{"/theirs/OVMF_CODE.fd", "/state/nvram.fd", "has no OVMF_CODE.fd"},
-		{"/etc/shadow", "/state/nvram.fd", "has no shadow"},
+		{"/theirs/OVMF_CODE.fd", "/state/nvram.fd", "does not have OVMF_CODE.fd"},
+		{"/etc/shadow", "/state/nvram.fd", "does not have shadow"},
 	} {
 		is := variablesElement.ReplaceAllString(strings.Replace(sent, "/fw/code", test.loader, 1), "<nvram template=\"/theirs/vars\">"+test.variables+"</nvram>")
 		out, err := libvirt.Rewrite(in, "/state", dir, is)

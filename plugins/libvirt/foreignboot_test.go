@@ -77,7 +77,7 @@ func TestRoundingOfMemoryIsNoDrift(t *testing.T) {
 		{195584, 195316, decimal, "190.7 MiB", ""},
 		{195584, 195584, decimal, "190.7 MiB", ""},
 		{195584, 195584, 131072, "190.7 MiB", ""}, // the balloon driver does not run yet
-		{4 << 20, 4<<20 - 2048, 4 << 20, "4 GiB", "4094 MiB, wanted 4096 MiB"},
+		{4 << 20, 4<<20 - 2048, 4 << 20, "4 GiB", "actual 4094 MiB, desired 4096 MiB"},
 	} {
 		d := &domainXML{Memory: memoryXML{Value: c.most}, CurrentMemory: &memoryXML{Value: c.have}}
 		m := &mark{markBody: markBody{Wanted: wanted{MemoryKiB: c.want}, Fixed: []fixed{{Field: "memory_max_bytes", Value: c.max}}}}

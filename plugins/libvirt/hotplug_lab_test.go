@@ -95,7 +95,7 @@ func TestAGuestIsAskedForItsCPUs(t *testing.T) {
 	if err != nil || len(all) != 1 || all[0].SpecRevision != spec.SpecRevision || len(all[0].Drift) > 0 || len(all[0].Pending) > 1 {
 		t.Errorf("got %+v, %v; want the edit recorded, without drift", all, err)
 	}
-	if len(all[0].Pending) == 1 && (!strings.HasPrefix(all[0].Pending[0], "cpus: taking away all but 1 did not work") || !all[0].Unsettled) {
+	if len(all[0].Pending) == 1 && (!strings.HasPrefix(all[0].Pending[0], "cpus: reducing to 1 failed") || !all[0].Unsettled) {
 		t.Errorf("what waits is %q, unsettled %v; want the CPU, to be tried again", all[0].Pending, all[0].Unsettled)
 	}
 }

@@ -471,7 +471,7 @@ func (s *hypervisorSuite) drift(t *testing.T) {
 	s.Tamper(t, spec.ID)
 	awaitEvent(t, events, spec.ID)
 	d := await(t, h, spec.ID, "drifted", func(d *plugins.Domain) bool { return d != nil && len(d.Drift) > 0 })
-	if !strings.Contains(d.Drift[0], "memory_bytes") || !strings.Contains(d.Drift[0], "wanted") {
+	if !strings.Contains(d.Drift[0], "memory_bytes") || !strings.Contains(d.Drift[0], "desired") {
 		t.Errorf("drift does not say what and what was wanted: %q", d.Drift)
 	}
 	if _, err := h.Stop(t.Context(), spec.ID, 0); err != nil {

@@ -149,7 +149,10 @@ func TestAHostThatStartsWithAnotherPortWritesOn(t *testing.T) {
 			shutOut()
 		}
 		disk.Reconnect("healthy")
-		want := "one of its paths"
+		want := "not registered on one of its paths"
+		if reserved {
+			want = "was fenced on at least one path"
+		}
 		if err := healthy.CheckFencing(t.Context(), pool); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("reserved %v: its guest could lose the disk: got %v, want %q", reserved, err, want)
 		}

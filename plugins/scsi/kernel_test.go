@@ -227,7 +227,7 @@ func understands(t *testing.T, path string) {
 
 // comesBack has a host that was shut out let go of the disk.
 func comesBack(t *testing.T, lost *scsi.Fence, pool plugins.PoolSpec, guest *exec.Cmd, paths []string) {
-	if e := api.AsError(lost.Enter(t.Context(), pool)); e == nil || !strings.Contains(e.Message, "shut out") {
+	if e := api.AsError(lost.Enter(t.Context(), pool)); e == nil || !strings.Contains(e.Message, "was fenced") {
 		t.Errorf("a host that was shut out and has its file system mounted: %v", e)
 	}
 	_ = guest.Process.Kill()
@@ -247,7 +247,7 @@ func comesBack(t *testing.T, lost *scsi.Fence, pool plugins.PoolSpec, guest *exe
 	}
 	run(t, "umount", pool.Path)
 	pool.Device = "/dev/vda"
-	if err := lost.CheckFencing(t.Context(), pool); err == nil || !strings.Contains(err.Error(), "no commands of SCSI") {
+	if err := lost.CheckFencing(t.Context(), pool); err == nil || !strings.Contains(err.Error(), "does not accept SCSI commands") {
 		t.Errorf("a disk that is none of SCSI: %v", err)
 	}
 }

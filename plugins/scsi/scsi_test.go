@@ -156,7 +156,8 @@ func TestAHostThatWasShutOutComesBackOnceItHasLetGo(t *testing.T) {
 	shutOut(t, s, pool, lost, other)
 	was := disk.Keys()
 	for range 2 {
-		if e := api.AsError(lost.Enter(t.Context(), pool)); e == nil || !strings.Contains(e.Message, "shut out") || !strings.Contains(e.Next, "unmount") {
+		if e := api.AsError(lost.Enter(t.Context(), pool)); e == nil || !strings.Contains(e.Message, "was fenced") ||
+			!strings.Contains(e.Next, "unmount") {
 			t.Errorf("a host that was shut out: %v", e)
 		}
 		if err := lost.CheckFencing(t.Context(), pool); err == nil {
@@ -226,17 +227,17 @@ func TestWhatCannotShutHostsOutIsRefusedInWords(t *testing.T) {
 	}
 	elsewhere := pool
 	elsewhere.Path = t.TempDir()
-	want("does not lie on", h.CheckFencing(t.Context(), elsewhere))
+	want("is not on device", h.CheckFencing(t.Context(), elsewhere))
 	if err := h.CheckFencing(t.Context(), pool); err != nil {
 		t.Fatal(err)
 	}
 	foreign := "00000000000000aa.00000000.12345678.1.1"
-	want("another disk", h.ShutOut(t.Context(), pool, nil, []string{foreign}))
+	want("is not the disk", h.ShutOut(t.Context(), pool, nil, []string{foreign}))
 	if err := h.ShutOut(t.Context(), pool, nil, []string{"; rm"}); api.CodeOf(err) != api.CodeInvalid {
 		t.Errorf("what is no name: %v", err)
 	}
 	disk.Reserve("other", scsitest.RegistrantsOnly)
-	want("somebody else has reserved it", h.CheckFencing(t.Context(), pool))
+	want("other software, such as fence_scsi, has reserved it", h.CheckFencing(t.Context(), pool))
 	lost := s.on(t, "lost", t.TempDir())
 	want("still mounted", lost.CheckFencing(t.Context(), pool))
 	disk.Silence(true)
@@ -249,5 +250,5 @@ func TestWhatCannotShutHostsOutIsRefusedInWords(t *testing.T) {
 	if err := os.WriteFile(file.Device, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	want("no block device", scsi.New(scsi.Config{}).CheckFencing(t.Context(), file))
+	want("not a block device", scsi.New(scsi.Config{}).CheckFencing(t.Context(), file))
 }

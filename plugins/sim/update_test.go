@@ -110,7 +110,8 @@ func TestMemoryIsPluggedIntoASimulatedGuest(t *testing.T) {
 		t.Fatal(err)
 	}
 	all, err := h.Domains(t.Context())
-	if err != nil || len(all[0].Pending) != 1 || all[0].Pending[0] != "memory_growth: balloon, the guest has hotplug; at the next start" {
+	if err != nil || len(all[0].Pending) != 1 ||
+		all[0].Pending[0] != "memory_growth: balloon, the guest has hotplug; applied at the next start" {
 		t.Errorf("memory that is to come otherwise: got %+v, %v", all, err)
 	}
 }

@@ -57,38 +57,41 @@ func TestAStoreMaySayAnything(t *testing.T) {
 		code    api.Code
 		words   string
 	}{
-		"no JSON":                  {says("canary <html>"), api.CodeUnavailable, ""},
-		"cut off":                  {says(`{"data":{"data":{"password":"canary`), api.CodeUnavailable, ""},
-		"nothing":                  {says(``), api.CodeNotFound, ""},
-		"null":                     {says(`null`), api.CodeNotFound, ""},
-		"a list":                   {says(`["canary"]`), api.CodeUnavailable, ""},
-		"depth":                    {says(deep), api.CodeUnavailable, ""},
-		"no version":               {says(`{"data":{"data":{"password":"canary"}}}`), api.CodeUnavailable, "KV engine of version 2"},
-		"version of KV 1":          {says(`{"data":{"password":"canary"}}`), api.CodeNotFound, ""},
-		"version 0":                {says(`{"data":{"data":{"password":"canary"},"metadata":{"version":0}}}`), api.CodeUnavailable, ""},
-		"negative version":         {says(`{"data":{"data":{"password":"canary"},"metadata":{"version":-3}}}`), api.CodeUnavailable, ""},
-		"version 1e400":            {says(`{"data":{"data":{"password":"canary"},"metadata":{"version":1e400}}}`), api.CodeUnavailable, ""},
-		"version as text":          {says(`{"data":{"data":{"password":"canary"},"metadata":{"version":"1"}}}`), api.CodeUnavailable, ""},
-		"a number":                 {says(`{"data":{"data":{"password":12345},"metadata":{"version":1}}}`), api.CodeInvalid, "no text"},
-		"an object":                {says(`{"data":{"data":{"password":{"canary":1}},"metadata":{"version":1}}}`), api.CodeInvalid, "no text"},
+		"no JSON":          {says("canary <html>"), api.CodeUnavailable, ""},
+		"cut off":          {says(`{"data":{"data":{"password":"canary`), api.CodeUnavailable, ""},
+		"nothing":          {says(``), api.CodeNotFound, ""},
+		"null":             {says(`null`), api.CodeNotFound, ""},
+		"a list":           {says(`["canary"]`), api.CodeUnavailable, ""},
+		"depth":            {says(deep), api.CodeUnavailable, ""},
+		"no version":       {says(`{"data":{"data":{"password":"canary"}}}`), api.CodeUnavailable, "KV version 2 engine"},
+		"version of KV 1":  {says(`{"data":{"password":"canary"}}`), api.CodeNotFound, ""},
+		"version 0":        {says(`{"data":{"data":{"password":"canary"},"metadata":{"version":0}}}`), api.CodeUnavailable, ""},
+		"negative version": {says(`{"data":{"data":{"password":"canary"},"metadata":{"version":-3}}}`), api.CodeUnavailable, ""},
+		"version 1e400":    {says(`{"data":{"data":{"password":"canary"},"metadata":{"version":1e400}}}`), api.CodeUnavailable, ""},
+		"version as text":  {says(`{"data":{"data":{"password":"canary"},"metadata":{"version":"1"}}}`), api.CodeUnavailable, ""},
+		"a number":         {says(`{"data":{"data":{"password":12345},"metadata":{"version":1}}}`), api.CodeInvalid, "non-string value"},
+		"an object": {says(`{"data":{"data":{"password":{"canary":1}},"metadata":{"version":1}}}`), api.CodeInvalid,
+			"non-string value"},
 		"an empty value":           {says(`{"data":{"data":{"password":""},"metadata":{"version":1}}}`), api.CodeInvalid, "0 bytes"},
 		"a value that is too long": {says(`{"data":{"data":{"password":"` + strings.Repeat("c", api.SecretValueMax+1) + `"},"metadata":{"version":1}}}`), api.CodeInvalid, "32769 bytes"},
 		"another field":            {says(`{"data":{"data":{"canary":"x"},"metadata":{"version":1}}}`), api.CodeNotFound, "no field password"},
 		"no token":                 {login(`{}`), api.CodeUnavailable, "no token"},
-		"an empty token":           {login(`{"auth":{"client_token":""}}`), api.CodeUnavailable, "else than a token"},
-		"a token of two lines":     {login(`{"auth":{"client_token":"canary\nX-Evil: 1"}}`), api.CodeUnavailable, "else than a token"},
-		"a huge token":             {login(`{"auth":{"client_token":"` + strings.Repeat("c", 9<<10) + `"}}`), api.CodeUnavailable, "else than a token"},
-		"a negative lease":         {login(`{"auth":{"client_token":"canary","lease_duration":-1}}`), api.CodeUnavailable, "no time"},
-		"an endless lease":         {login(`{"auth":{"client_token":"canary","lease_duration":9223372036854775807}}`), api.CodeUnavailable, "no time"},
-		"sealed":                   {status(503, `{"errors":["Vault is sealed: canary"]}`), api.CodeUnavailable, "sealed"},
-		"not initialized":          {status(501, `canary`), api.CodeUnavailable, "not initialized"},
-		"too many questions":       {status(429, `canary`), api.CodeUnavailable, "too much"},
-		"a teapot":                 {status(418, `canary`), api.CodeUnavailable, "HTTP 418"},
-		"a status of its own":      {status(999, `canary`), api.CodeUnavailable, ""},
-		"no way in":                {status(400, `{"errors":["canary"]}`), api.CodeForbidden, "refuses what this node proves itself with"},
-		"a wrong secret ID":        {status(500, `{"errors":["invalid secret id"]}`), api.CodeForbidden, "refuses what this node proves itself with"},
-		"trouble of its own":       {status(500, `{"errors":["canary"]}`), api.CodeUnavailable, "HTTP 500"},
-		"no such method":           {status(404, `{"errors":["canary"]}`), api.CodeForbidden, "refuses what this node proves itself with"},
+		"an empty token":           {login(`{"auth":{"client_token":""}}`), api.CodeUnavailable, "an invalid token"},
+		"a token of two lines":     {login(`{"auth":{"client_token":"canary\nX-Evil: 1"}}`), api.CodeUnavailable, "an invalid token"},
+		"a huge token": {login(`{"auth":{"client_token":"` + strings.Repeat("c", 9<<10) + `"}}`), api.CodeUnavailable,
+			"an invalid token"},
+		"a negative lease": {login(`{"auth":{"client_token":"canary","lease_duration":-1}}`), api.CodeUnavailable, "invalid TTL"},
+		"an endless lease": {login(`{"auth":{"client_token":"canary","lease_duration":9223372036854775807}}`), api.CodeUnavailable,
+			"invalid TTL"},
+		"sealed":              {status(503, `{"errors":["Vault is sealed: canary"]}`), api.CodeUnavailable, "sealed"},
+		"not initialized":     {status(501, `canary`), api.CodeUnavailable, "not initialized"},
+		"too many questions":  {status(429, `canary`), api.CodeUnavailable, "rate limiting"},
+		"a teapot":            {status(418, `canary`), api.CodeUnavailable, "HTTP 418"},
+		"a status of its own": {status(999, `canary`), api.CodeUnavailable, ""},
+		"no way in":           {status(400, `{"errors":["canary"]}`), api.CodeForbidden, "rejected this node's credential"},
+		"a wrong secret ID":   {status(500, `{"errors":["invalid secret id"]}`), api.CodeForbidden, "rejected this node's credential"},
+		"trouble of its own":  {status(500, `{"errors":["canary"]}`), api.CodeUnavailable, "HTTP 500"},
+		"no such method":      {status(404, `{"errors":["canary"]}`), api.CodeForbidden, "rejected this node's credential"},
 	} {
 		t.Run(what, func(t *testing.T) {
 			t.Parallel()
@@ -139,7 +142,7 @@ func TestAnAnswerThatNeverEndsIsCutOff(t *testing.T) {
 	})
 	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 	defer cancel()
-	if _, err := open(t, f, options{}).Read(ctx, place()); err == nil || !strings.Contains(err.Error(), "no answer in time") {
+	if _, err := open(t, f, options{}).Read(ctx, place()); err == nil || !strings.Contains(err.Error(), "timed out") {
 		t.Errorf("without a rest: %v", err)
 	}
 }
@@ -167,7 +170,7 @@ func TestAnAnswerThatBreaksOffAtTheDeadlineIsLate(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
 	s := open(t, fakevault.Start(t), options{client: &http.Client{Transport: torn{}}})
-	if _, err := s.Read(ctx, place()); err == nil || !strings.Contains(err.Error(), "no answer in time") {
+	if _, err := s.Read(ctx, place()); err == nil || !strings.Contains(err.Error(), "timed out") {
 		t.Errorf("got %v", err)
 	}
 }
@@ -184,7 +187,7 @@ func TestATokenGoesNowhereElse(t *testing.T) {
 		f.Set(func() {
 			f.Strange = func(w http.ResponseWriter, r *http.Request) { http.Redirect(w, r, elsewhere.URL+r.URL.Path, code) }
 		})
-		if _, err := open(t, f, options{}).Read(t.Context(), place()); err == nil || !strings.Contains(err.Error(), "sends this node elsewhere") {
+		if _, err := open(t, f, options{}).Read(t.Context(), place()); err == nil || !strings.Contains(err.Error(), "redirected the request") {
 			t.Errorf("HTTP %d: %v", code, err)
 		}
 	}
@@ -196,7 +199,8 @@ func TestAStoreAtAnAddressOfOursIsNotAsked(t *testing.T) {
 	f := fakevault.Start(t)
 	f.Set(func() { f.Strange = func(http.ResponseWriter, *http.Request) { t.Error("it was asked") } })
 	s := open(t, f, options{client: outbound.New(outbound.Config{})})
-	if _, err := s.Read(t.Context(), place()); api.CodeOf(err) != api.CodeUnavailable || !strings.Contains(err.Error(), "cannot be asked: the address") {
+	if _, err := s.Read(t.Context(), place()); api.CodeOf(err) != api.CodeUnavailable ||
+		!strings.Contains(err.Error(), "is not accessible: the address") {
 		t.Errorf("%v", err)
 	}
 }

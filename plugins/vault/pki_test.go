@@ -73,11 +73,13 @@ func TestAVaultSignsCertificates(t *testing.T) {
 		t.Fatal(err)
 	}
 	signs(t, pki)
-	if _, err := pki.Issue(t.Context(), nil, &x509.Certificate{}); err == nil || !strings.Contains(err.Error(), "roles of its engine") || strings.Contains(err.Error(), "canary") {
+	if _, err := pki.Issue(t.Context(), nil, &x509.Certificate{}); err == nil || !strings.Contains(err.Error(), "roles of the PKI engine") ||
+		strings.Contains(err.Error(), "canary") {
 		t.Errorf("what it refuses: %v", err)
 	}
-	for text, words := range map[string]string{`{"data":{"certificate":"canary"}}`: "else than a certificate", `{"data":{"certificate":5}}`: "else than a certificate", `{}`: "nothing there",
-		`{"data":{"certificate":"-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----"}}`: "else than a certificate"} {
+	for text, words := range map[string]string{`{"data":{"certificate":"canary"}}`: "an invalid certificate",
+		`{"data":{"certificate":5}}`: "an invalid certificate", `{}`: "no secret at that path",
+		`{"data":{"certificate":"-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----"}}`: "an invalid certificate"} {
 		f.Set(func() { f.Strange = says(text) })
 		if _, err := pki.CA(t.Context()); err == nil || !strings.Contains(err.Error(), words) || strings.Contains(fmt.Sprint(err), "canary") {
 			t.Errorf("%s: %v", text, err)

@@ -93,7 +93,7 @@ func TestARealVaultLetsNodesInAndOut(t *testing.T) {
 		}
 	}
 	_, err := openReal(t, v, api.SecretStoreAuth{Method: api.StoreAuthAppRole, Role: role}, "wrong").Read(t.Context(), place())
-	if api.CodeOf(err) != api.CodeForbidden || !strings.Contains(err.Error(), "refuses what this node proves itself with") {
+	if api.CodeOf(err) != api.CodeForbidden || !strings.Contains(err.Error(), "rejected this node's credential") {
 		t.Errorf("a wrong secret ID: %v", err)
 	}
 

@@ -138,7 +138,7 @@ func TestRenewalOutlastsAnOutageAndReportsItOnce(t *testing.T) {
 func TestRenewalReportsATokenThatItCannotKeep(t *testing.T) {
 	t.Parallel()
 	for want, change := range map[string]func(e *expiring){
-		"refuses": func(e *expiring) { clear(e.Tokens) },
+		"rejected": func(e *expiring) { clear(e.Tokens) },
 		"not renewable": func(e *expiring) {
 			e.Strange = func(w http.ResponseWriter, _ *http.Request) {
 				fakevault.Answer(w, http.StatusOK, map[string]any{"data": map[string]any{"ttl": 3600, "renewable": false}})

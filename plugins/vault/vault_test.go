@@ -126,7 +126,7 @@ func TestTheEnvironmentSaysNothingAboutStores(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := open(t, f, options{client: outbound.New(outbound.Config{Allow: mustAllow(t)})})
-	if _, err := s.Read(t.Context(), place()); err == nil || !strings.Contains(err.Error(), "certificate that is not trusted") {
+	if _, err := s.Read(t.Context(), place()); err == nil || !strings.Contains(err.Error(), "untrusted certificate") {
 		t.Errorf("an unknown certificate: %v", err)
 	}
 }
@@ -162,15 +162,15 @@ func TestAStoreThatIsAwayIsLeftAlone(t *testing.T) {
 		})
 	}
 	for range vault.FailuresMax {
-		fails("answers with HTTP 500")
+		fails("returned HTTP 500")
 	}
 	for range 100 {
-		fails("is left alone after 3 failures, the last one: answers with HTTP 500")
+		fails("requests are paused after 3 failures; last error: returned HTTP 500")
 	}
 	arrivals(vault.FailuresMax)
 	c.pass(vault.PauseMin * 2)
-	fails("answers with HTTP 500")
-	fails("is left alone after 4 failures")
+	fails("returned HTTP 500")
+	fails("requests are paused after 4 failures")
 	arrivals(vault.FailuresMax + 1)
 	f.Set(func() { f.Strange = nil })
 	c.pass(vault.PauseMax * 2)
