@@ -331,7 +331,7 @@ func (s *story) task(r *api.Record, c *api.Change) {
 	case api.TaskRunning:
 		s.add(r, "%s started on %s (task %s, attempt %d)", what, cmp.Or(is.Node, "the leader"), is.Name, is.Attempt)
 	default:
-		s.add(r, "%s is %s (task %s)%s", what, is.State, is.Name, errorText(is.Error))
+		s.add(r, "%s %s (task %s)%s", what, either(is.State == api.TaskFailed, "failed", "is "+is.State), is.Name, errorText(is.Error))
 	}
 }
 

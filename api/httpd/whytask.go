@@ -33,9 +33,9 @@ func (s *story) waits(t *api.Task) string {
 	case t.NotBefore.After(s.view.Time()):
 		return "; next retry at " + t.NotBefore.Format(time.RFC3339)
 	case busy[node] >= limit && node == "":
-		return fmt.Sprintf("; queued: the leader is running %d tasks, and the limit is tasks_per_node = %d", busy[node], limit)
+		return fmt.Sprintf("; queued: the leader has reached its task limit (%d running, tasks_per_node = %d)", busy[node], limit)
 	case busy[node] >= limit:
-		return fmt.Sprintf("; queued: node %s is running %d tasks, and the limit is tasks_per_node = %d", node, busy[node], limit)
+		return fmt.Sprintf("; queued: node %s has reached its task limit (%d running, tasks_per_node = %d)", node, busy[node], limit)
 	}
 	return ""
 }

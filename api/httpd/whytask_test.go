@@ -49,7 +49,7 @@ func TestWhyNamesTheLimitThatATaskWaitsFor(t *testing.T) {
 	}
 	wants("of-web", "is pending")
 	s.do(fsm.DispatchTask.Entry(fsm.TaskDispatch{Name: "of-web", Node: "node1", Epoch: 1}))
-	wants("of-mail", "; queued: node node1 is running 1 tasks, and the limit is tasks_per_node = 1")
+	wants("of-mail", "; queued: node node1 has reached its task limit (1 running, tasks_per_node = 1)")
 	s.do(fsm.SubmitTask.Entry(fsm.TaskSubmit{Name: "again", Verb: api.TaskRestart, Kind: api.KindVM, Object: "default/web"}))
 	wants("again", "; waiting for task of-web, which runs the same operation on vm default/web")
 	s.do(fsm.FinishTask.Entry(fsm.TaskReport{Name: "of-web", Node: "node1", Epoch: 1, Attempt: 1, State: api.TaskDone}))

@@ -35,7 +35,7 @@ type Node struct {
 	Modified   uint64                 `protobuf:"varint,6,opt,name=modified,proto3" json:"modified,omitempty"`
 	CreatedAt  *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	ModifiedAt *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=modified_at,json=modifiedAt,proto3" json:"modified_at,omitempty"`
-	// host:port of its one port.
+	// The host:port that it listens on.
 	Address string `protobuf:"bytes,9,opt,name=address,proto3" json:"address,omitempty"`
 	// Grows with every registration.
 	Epoch uint64 `protobuf:"varint,10,opt,name=epoch,proto3" json:"epoch,omitempty"`
@@ -54,19 +54,19 @@ type Node struct {
 	Pools          []*PoolStatus          `protobuf:"bytes,22,rep,name=pools,proto3" json:"pools,omitempty"`
 	Network        *NodeNetwork           `protobuf:"bytes,23,opt,name=network,proto3" json:"network,omitempty"`
 	RegisteredAt   *timestamppb.Timestamp `protobuf:"bytes,24,opt,name=registered_at,json=registeredAt,proto3" json:"registered_at,omitempty"`
-	// A, B, C or D: whether its VMs can start elsewhere by themselves when it is lost.
+	// Fencing class A, B, C or D, which decides whether its VMs fail over automatically.
 	HostClass string `protobuf:"bytes,25,opt,name=host_class,json=hostClass,proto3" json:"host_class,omitempty"`
-	// Why it is not better, for people.
+	// Why the class is not higher.
 	HostClassReason string `protobuf:"bytes,26,opt,name=host_class_reason,json=hostClassReason,proto3" json:"host_class_reason,omitempty"`
-	// Why the cluster once went on with this node alone; empty: it did not.
+	// Reason given when the cluster was recovered from this node alone; empty: never.
 	Recovered string `protobuf:"bytes,27,opt,name=recovered,proto3" json:"recovered,omitempty"`
-	// It was fenced because nothing was heard of it, and may still run.
+	// The node was declared lost because it was unreachable; it may still be running.
 	Lost bool `protobuf:"varint,28,opt,name=lost,proto3" json:"lost,omitempty"`
-	// What its management board said last.
+	// The last result from its BMC.
 	Board *BoardAnswer `protobuf:"bytes,29,opt,name=board,proto3" json:"board,omitempty"`
-	// The times of failover that it has registered with; fixed for an epoch.
+	// The failover timings that it registered with; fixed for an epoch.
 	Failover *FailoverTimes `protobuf:"bytes,30,opt,name=failover,proto3" json:"failover,omitempty"`
-	// Of a voter: it does not vote yet, or the leader does not hear it.
+	// The voter is unreachable from the leader, or does not vote yet.
 	Unheard bool `protobuf:"varint,31,opt,name=unheard,proto3" json:"unheard,omitempty"`
 	// CPU features that it can add to a level of x86-64.
 	CpuFeatures   []string      `protobuf:"bytes,32,rep,name=cpu_features,json=cpuFeatures,proto3" json:"cpu_features,omitempty"`
@@ -399,21 +399,21 @@ func (x *NodeHardware) GetFingerprint() string {
 	return ""
 }
 
-// FailoverTimes are how long the guests of a node may go on when nobody hears of it. None of
-// them: those of the profile "default".
+// FailoverTimes determine how long a node's VMs may run while it is unreachable. If all are unset, the
+// profile "default" applies.
 type FailoverTimes struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Whose times they are: default, fast, watchdog-5s or slow; empty: the node's own.
+	// The timing profile: default, fast, watchdog-5s or slow; empty: custom timings.
 	Profile string `protobuf:"bytes,1,opt,name=profile,proto3" json:"profile,omitempty"`
-	// Between two renewals of its lease.
+	// Interval between lease renewals.
 	RenewNs int64 `protobuf:"varint,2,opt,name=renew_ns,json=renewNs,proto3" json:"renew_ns,omitempty"`
-	// That a renewal is good for.
+	// Duration of a lease.
 	LeaseNs int64 `protobuf:"varint,3,opt,name=lease_ns,json=leaseNs,proto3" json:"lease_ns,omitempty"`
-	// After which a host that stands still is reset; 0: no watchdog.
+	// Watchdog timeout; 0: no watchdog.
 	WatchdogNs int64 `protobuf:"varint,4,opt,name=watchdog_ns,json=watchdogNs,proto3" json:"watchdog_ns,omitempty"`
-	// Of silence, until it is given up.
+	// Time without a renewal after which the node is declared lost.
 	ExpiryNs int64 `protobuf:"varint,5,opt,name=expiry_ns,json=expiryNs,proto3" json:"expiry_ns,omitempty"`
-	// What is safe and not calm.
+	// Set if the timings are safe but can pause VMs unnecessarily.
 	Warning       string `protobuf:"bytes,6,opt,name=warning,proto3" json:"warning,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -491,7 +491,7 @@ func (x *FailoverTimes) GetWarning() string {
 	return ""
 }
 
-// Hypervisor is what a node found on its machine.
+// Hypervisor describes a node's hypervisor and hardware.
 type Hypervisor struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
 	Driver       string                 `protobuf:"bytes,1,opt,name=driver,proto3" json:"driver,omitempty"`
@@ -503,7 +503,7 @@ type Hypervisor struct {
 	Healthy      bool                   `protobuf:"varint,7,opt,name=healthy,proto3" json:"healthy,omitempty"`
 	Tpm          bool                   `protobuf:"varint,8,opt,name=tpm,proto3" json:"tpm,omitempty"`
 	Reason       string                 `protobuf:"bytes,9,opt,name=reason,proto3" json:"reason,omitempty"`
-	// That the machine's firmware tells; empty: none.
+	// System UUID from the firmware; empty: none.
 	MachineUuid   string `protobuf:"bytes,10,opt,name=machine_uuid,json=machineUuid,proto3" json:"machine_uuid,omitempty"`
 	Uefi          bool   `protobuf:"varint,11,opt,name=uefi,proto3" json:"uefi,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -617,7 +617,7 @@ func (x *Hypervisor) GetUefi() bool {
 	return false
 }
 
-// Capacity is what a machine has in all.
+// Capacity is the total capacity of a host.
 type Capacity struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Cpus          int32                  `protobuf:"varint,1,opt,name=cpus,proto3" json:"cpus,omitempty"`
@@ -763,7 +763,7 @@ func (x *PoolStatus) GetFencesReason() string {
 	return ""
 }
 
-// NodeNetwork is what a node found of its network.
+// NodeNetwork describes the network devices of a node.
 type NodeNetwork struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Bridges       []*Bridge              `protobuf:"bytes,1,rep,name=bridges,proto3" json:"bridges,omitempty"`
@@ -999,9 +999,9 @@ func (x *RegisterNodeRequest) GetPlan() bool {
 
 type RegisterNodeResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Of the token, by which it is withdrawn.
+	// Name of the token, which is needed to revoke it.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// Shown once; good for one node, for 15 minutes.
+	// Shown only once; valid for one node, for 15 minutes.
 	Token         string `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"`
 	Plan          *Plan  `protobuf:"bytes,3,opt,name=plan,proto3" json:"plan,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1417,7 +1417,7 @@ type ScheduleNodeRequest struct {
 	Unschedulable bool                   `protobuf:"varint,2,opt,name=unschedulable,proto3" json:"unschedulable,omitempty"`
 	// Why the node is in maintenance; empty: it is not.
 	Maintenance string `protobuf:"bytes,3,opt,name=maintenance,proto3" json:"maintenance,omitempty"`
-	// Its labels from now on; none: as they are.
+	// Its new labels; none: unchanged.
 	Labels        map[string]string `protobuf:"bytes,4,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	Plan          bool              `protobuf:"varint,5,opt,name=plan,proto3" json:"plan,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1546,7 +1546,7 @@ type DrainNodeRequest struct {
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// Shown with the node while it is in maintenance.
 	Reason string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
-	// Guests that move at a time; 0: as the cluster has it.
+	// Concurrent migrations; 0: the cluster's default.
 	Parallel      int32 `protobuf:"varint,3,opt,name=parallel,proto3" json:"parallel,omitempty"`
 	Plan          bool  `protobuf:"varint,4,opt,name=plan,proto3" json:"plan,omitempty"`
 	unknownFields protoimpl.UnknownFields

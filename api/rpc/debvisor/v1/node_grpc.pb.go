@@ -33,23 +33,21 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// NodeService is about the machines.
+// NodeService manages nodes.
 type NodeServiceClient interface {
-	// RegisterNode makes the token with which one machine joins: debvisor join
-	// TOKEN@HOST. The node appears in the list when it has joined.
+	// RegisterNode creates a token with which one host can join: debvisor join TOKEN@HOST. The node is
+	// listed once it has joined.
 	RegisterNode(ctx context.Context, in *RegisterNodeRequest, opts ...grpc.CallOption) (*RegisterNodeResponse, error)
-	// Heartbeat tells whether a node is alive: at once, with every change, and at
-	// least every 10 s. It renews nothing: a lease is renewed by its own node
-	// only, over the protocol between nodes.
+	// Heartbeat reports whether a node is alive: immediately, on every change, and at least every 10 s. It
+	// does not renew the lease; only the node itself can do that.
 	Heartbeat(ctx context.Context, in *HeartbeatRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[HeartbeatResponse], error)
 	// GetNode shows one node.
 	GetNode(ctx context.Context, in *GetNodeRequest, opts ...grpc.CallOption) (*GetNodeResponse, error)
 	// ListNodes lists nodes.
 	ListNodes(ctx context.Context, in *ListNodesRequest, opts ...grpc.CallOption) (*ListNodesResponse, error)
-	// ScheduleNode sets whether a node takes new VMs, and its labels.
+	// ScheduleNode cordons or uncordons a node, and sets its labels.
 	ScheduleNode(ctx context.Context, in *ScheduleNodeRequest, opts ...grpc.CallOption) (*ScheduleNodeResponse, error)
-	// DrainNode moves every running VM off a node. It takes no new VMs from then
-	// on, until ScheduleNode opens it again.
+	// DrainNode migrates all running VMs off a node, and cordons it until ScheduleNode uncordons it.
 	DrainNode(ctx context.Context, in *DrainNodeRequest, opts ...grpc.CallOption) (*DrainNodeResponse, error)
 }
 
@@ -134,23 +132,21 @@ func (c *nodeServiceClient) DrainNode(ctx context.Context, in *DrainNodeRequest,
 // All implementations must embed UnimplementedNodeServiceServer
 // for forward compatibility.
 //
-// NodeService is about the machines.
+// NodeService manages nodes.
 type NodeServiceServer interface {
-	// RegisterNode makes the token with which one machine joins: debvisor join
-	// TOKEN@HOST. The node appears in the list when it has joined.
+	// RegisterNode creates a token with which one host can join: debvisor join TOKEN@HOST. The node is
+	// listed once it has joined.
 	RegisterNode(context.Context, *RegisterNodeRequest) (*RegisterNodeResponse, error)
-	// Heartbeat tells whether a node is alive: at once, with every change, and at
-	// least every 10 s. It renews nothing: a lease is renewed by its own node
-	// only, over the protocol between nodes.
+	// Heartbeat reports whether a node is alive: immediately, on every change, and at least every 10 s. It
+	// does not renew the lease; only the node itself can do that.
 	Heartbeat(*HeartbeatRequest, grpc.ServerStreamingServer[HeartbeatResponse]) error
 	// GetNode shows one node.
 	GetNode(context.Context, *GetNodeRequest) (*GetNodeResponse, error)
 	// ListNodes lists nodes.
 	ListNodes(context.Context, *ListNodesRequest) (*ListNodesResponse, error)
-	// ScheduleNode sets whether a node takes new VMs, and its labels.
+	// ScheduleNode cordons or uncordons a node, and sets its labels.
 	ScheduleNode(context.Context, *ScheduleNodeRequest) (*ScheduleNodeResponse, error)
-	// DrainNode moves every running VM off a node. It takes no new VMs from then
-	// on, until ScheduleNode opens it again.
+	// DrainNode migrates all running VMs off a node, and cordons it until ScheduleNode uncordons it.
 	DrainNode(context.Context, *DrainNodeRequest) (*DrainNodeResponse, error)
 	mustEmbedUnimplementedNodeServiceServer()
 }

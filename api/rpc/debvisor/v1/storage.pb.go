@@ -25,11 +25,11 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Snapshot is a state of a VM that it can be put back to.
+// Snapshot is a saved state of a VM that it can be rolled back to.
 type Snapshot struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// Of the VM and its own, joined by a dot.
+	// VM.NAME.
 	Name       string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	Tenant     string                 `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	Labels     map[string]string      `protobuf:"bytes,4,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
@@ -359,16 +359,16 @@ type Volume struct {
 	SizeBytes int64  `protobuf:"varint,10,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
 	Format    string `protobuf:"bytes,11,opt,name=format,proto3" json:"format,omitempty"`
 	Image     string `protobuf:"bytes,12,opt,name=image,proto3" json:"image,omitempty"`
-	// Made as a clone of this volume of the same tenant.
+	// The volume of the same tenant that this one was cloned from.
 	Source string `protobuf:"bytes,13,opt,name=source,proto3" json:"source,omitempty"`
 	// With a source: full or linked.
 	Clone string `protobuf:"bytes,14,opt,name=clone,proto3" json:"clone,omitempty"`
 	// With a source: as it was at this snapshot, VM.NAME.
 	Snapshot string `protobuf:"bytes,15,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
-	// Wanted place in a pool that is not shared.
+	// Node for a volume in a local pool.
 	Node    string `protobuf:"bytes,16,opt,name=node,proto3" json:"node,omitempty"`
 	OwnerVm string `protobuf:"bytes,17,opt,name=owner_vm,json=ownerVm,proto3" json:"owner_vm,omitempty"`
-	// It was copied to another place, and needs neither its image nor its source.
+	// It has been copied in full, and does not depend on its image or source.
 	Whole bool `protobuf:"varint,18,opt,name=whole,proto3" json:"whole,omitempty"`
 	// The volume cannot be deleted.
 	Protected     bool `protobuf:"varint,19,opt,name=protected,proto3" json:"protected,omitempty"`
@@ -755,14 +755,14 @@ func (x *Replica) GetMissing() bool {
 	return false
 }
 
-// SnapshotSpec asks for a snapshot.
+// SnapshotSpec describes a snapshot to take.
 type SnapshotSpec struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Its own, unique among those of the VM.
+	// Unique among the snapshots of the VM.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// With the memory of the guest, which must run.
+	// Include the memory; the VM must be running.
 	Memory bool `protobuf:"varint,2,opt,name=memory,proto3" json:"memory,omitempty"`
-	// Let the guest's agent freeze its file systems meanwhile.
+	// Freeze the guest's file systems through the guest agent (fsfreeze).
 	Quiesce       bool `protobuf:"varint,3,opt,name=quiesce,proto3" json:"quiesce,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -821,7 +821,7 @@ func (x *SnapshotSpec) GetQuiesce() bool {
 
 type ListSnapshotsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Of the VM.
+	// Name of the VM.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// Empty: default.
 	Tenant        string `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -935,7 +935,7 @@ func (x *ListSnapshotsResponse) GetIndex() uint64 {
 
 type CreateSnapshotRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Of the VM.
+	// Name of the VM.
 	Name          string        `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Tenant        string        `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	Snapshot      *SnapshotSpec `protobuf:"bytes,3,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
@@ -1056,10 +1056,10 @@ func (x *CreateSnapshotResponse) GetPlan() *Plan {
 
 type RevertSnapshotRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Of the VM.
+	// Name of the VM.
 	Name   string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Tenant string `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// Own name of the snapshot.
+	// Name of the snapshot, without the VM's.
 	Snapshot      string `protobuf:"bytes,3,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
 	Safety        string `protobuf:"bytes,4,opt,name=safety,proto3" json:"safety,omitempty"`
 	Plan          bool   `protobuf:"varint,5,opt,name=plan,proto3" json:"plan,omitempty"`
@@ -1186,10 +1186,10 @@ func (x *RevertSnapshotResponse) GetPlan() *Plan {
 
 type DeleteSnapshotRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Of the VM.
+	// Name of the VM.
 	Name   string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Tenant string `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// Own name of the snapshot.
+	// Name of the snapshot, without the VM's.
 	Snapshot      string `protobuf:"bytes,3,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
 	Plan          bool   `protobuf:"varint,4,opt,name=plan,proto3" json:"plan,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1308,14 +1308,14 @@ func (x *DeleteSnapshotResponse) GetPlan() *Plan {
 
 type PruneSnapshotsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Of the VM.
+	// Name of the VM.
 	Name   string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Tenant string `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// The newest that stay.
+	// Keep the newest N snapshots.
 	KeepLast int32 `protobuf:"varint,3,opt,name=keep_last,json=keepLast,proto3" json:"keep_last,omitempty"`
-	// Only those that were taken longer ago than this stay no longer; 0: any age.
+	// Delete only snapshots older than this; 0: any age.
 	OlderThanSeconds int64 `protobuf:"varint,4,opt,name=older_than_seconds,json=olderThanSeconds,proto3" json:"older_than_seconds,omitempty"`
-	// Of these only: user, schedule, safety; none: user.
+	// Delete only snapshots of these origins: user, schedule, safety; none: user.
 	Why           []string `protobuf:"bytes,5,rep,name=why,proto3" json:"why,omitempty"`
 	Plan          bool     `protobuf:"varint,6,opt,name=plan,proto3" json:"plan,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1396,9 +1396,9 @@ func (x *PruneSnapshotsRequest) GetPlan() bool {
 
 type PruneSnapshotsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// One for each snapshot that goes, oldest first.
+	// One task for each deleted snapshot, oldest first.
 	Tasks []*Task `protobuf:"bytes,1,rep,name=tasks,proto3" json:"tasks,omitempty"`
-	// How many more there were than one call deletes.
+	// Number of matching snapshots that remain for another call.
 	Left          int32 `protobuf:"varint,2,opt,name=left,proto3" json:"left,omitempty"`
 	Plan          *Plan `protobuf:"bytes,3,opt,name=plan,proto3" json:"plan,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2205,14 +2205,14 @@ func (x *MoveVolumeResponse) GetPlan() *Plan {
 
 type CreateTemplateRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Of the VM.
+	// Name of the VM.
 	Name   string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Tenant string `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// Name of the image to be made.
+	// Name of the new image.
 	Image string `protobuf:"bytes,3,opt,name=image,proto3" json:"image,omitempty"`
 	// Of the VM; empty: its first.
 	Disk string `protobuf:"bytes,4,opt,name=disk,proto3" json:"disk,omitempty"`
-	// Own name of a snapshot of the VM, which may run then.
+	// Name of a snapshot to copy from; with it, the VM may be running.
 	Snapshot      string            `protobuf:"bytes,5,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
 	Description   string            `protobuf:"bytes,6,opt,name=description,proto3" json:"description,omitempty"`
 	Labels        map[string]string `protobuf:"bytes,7,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
@@ -2362,13 +2362,13 @@ func (x *CreateTemplateResponse) GetPlan() *Plan {
 type CloneTemplateRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// Of the volume to be made.
+	// Name of the new volume.
 	Name  string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	Image string `protobuf:"bytes,3,opt,name=image,proto3" json:"image,omitempty"`
 	Pool  string `protobuf:"bytes,4,opt,name=pool,proto3" json:"pool,omitempty"`
 	// 0: that of the image.
 	SizeBytes int64 `protobuf:"varint,5,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
-	// Wanted place in a pool that is not shared.
+	// Node for a volume in a local pool.
 	Node          string            `protobuf:"bytes,6,opt,name=node,proto3" json:"node,omitempty"`
 	Labels        map[string]string `protobuf:"bytes,7,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	Plan          bool              `protobuf:"varint,8,opt,name=plan,proto3" json:"plan,omitempty"`
@@ -2516,7 +2516,7 @@ func (x *CloneTemplateResponse) GetPlan() *Plan {
 
 type ReplicationStatusRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Of the volume.
+	// Name of the volume.
 	Name          string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Tenant        string `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	Stale         bool   `protobuf:"varint,3,opt,name=stale,proto3" json:"stale,omitempty"`

@@ -41,16 +41,16 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// StorageService is about what is kept.
+// StorageService manages volumes, snapshots and templates.
 type StorageServiceClient interface {
 	// ListSnapshots lists the snapshots of a VM.
 	ListSnapshots(ctx context.Context, in *ListSnapshotsRequest, opts ...grpc.CallOption) (*ListSnapshotsResponse, error)
 	// CreateSnapshot takes a snapshot of a VM.
 	CreateSnapshot(ctx context.Context, in *CreateSnapshotRequest, opts ...grpc.CallOption) (*CreateSnapshotResponse, error)
-	// RevertSnapshot puts a VM back to a snapshot. What was written since is lost,
-	// unless safety names a snapshot that is taken before.
+	// RevertSnapshot rolls a VM back to a snapshot. Later writes are lost, unless safety names a snapshot
+	// to take first.
 	RevertSnapshot(ctx context.Context, in *RevertSnapshotRequest, opts ...grpc.CallOption) (*RevertSnapshotResponse, error)
-	// DeleteSnapshot deletes one. Those that descend from it stay.
+	// DeleteSnapshot deletes a snapshot, and keeps its descendants.
 	DeleteSnapshot(ctx context.Context, in *DeleteSnapshotRequest, opts ...grpc.CallOption) (*DeleteSnapshotResponse, error)
 	// PruneSnapshots deletes the older snapshots of a VM.
 	PruneSnapshots(ctx context.Context, in *PruneSnapshotsRequest, opts ...grpc.CallOption) (*PruneSnapshotsResponse, error)
@@ -58,21 +58,19 @@ type StorageServiceClient interface {
 	GetVolume(ctx context.Context, in *GetVolumeRequest, opts ...grpc.CallOption) (*GetVolumeResponse, error)
 	// ListVolumes lists volumes that the caller may see.
 	ListVolumes(ctx context.Context, in *ListVolumesRequest, opts ...grpc.CallOption) (*ListVolumesResponse, error)
-	// CreateVolume makes a volume.
+	// CreateVolume creates a volume.
 	CreateVolume(ctx context.Context, in *CreateVolumeRequest, opts ...grpc.CallOption) (*CreateVolumeResponse, error)
-	// UpdateVolume replaces the revision that volume.modified names, as one that
-	// is larger.
+	// UpdateVolume replaces the revision that volume.modified names, e.g. to resize the volume.
 	UpdateVolume(ctx context.Context, in *UpdateVolumeRequest, opts ...grpc.CallOption) (*UpdateVolumeResponse, error)
 	// DeleteVolume deletes the revision that is named.
 	DeleteVolume(ctx context.Context, in *DeleteVolumeRequest, opts ...grpc.CallOption) (*DeleteVolumeResponse, error)
-	// MoveVolume moves a volume to another pool, under its guest if one runs.
+	// MoveVolume moves a volume to another pool, even while its VM runs.
 	MoveVolume(ctx context.Context, in *MoveVolumeRequest, opts ...grpc.CallOption) (*MoveVolumeResponse, error)
-	// CreateTemplate makes an image of a disk of a VM.
+	// CreateTemplate creates an image from a disk of a VM.
 	CreateTemplate(ctx context.Context, in *CreateTemplateRequest, opts ...grpc.CallOption) (*CreateTemplateResponse, error)
-	// CloneTemplate makes a volume that is a linked clone of an image.
+	// CloneTemplate creates a volume as a linked clone of an image.
 	CloneTemplate(ctx context.Context, in *CloneTemplateRequest, opts ...grpc.CallOption) (*CloneTemplateResponse, error)
-	// ReplicationStatus tells which nodes have a copy of a volume, and how each
-	// copy is.
+	// ReplicationStatus lists the copies of a volume, with their nodes and states.
 	ReplicationStatus(ctx context.Context, in *ReplicationStatusRequest, opts ...grpc.CallOption) (*ReplicationStatusResponse, error)
 }
 
@@ -228,16 +226,16 @@ func (c *storageServiceClient) ReplicationStatus(ctx context.Context, in *Replic
 // All implementations must embed UnimplementedStorageServiceServer
 // for forward compatibility.
 //
-// StorageService is about what is kept.
+// StorageService manages volumes, snapshots and templates.
 type StorageServiceServer interface {
 	// ListSnapshots lists the snapshots of a VM.
 	ListSnapshots(context.Context, *ListSnapshotsRequest) (*ListSnapshotsResponse, error)
 	// CreateSnapshot takes a snapshot of a VM.
 	CreateSnapshot(context.Context, *CreateSnapshotRequest) (*CreateSnapshotResponse, error)
-	// RevertSnapshot puts a VM back to a snapshot. What was written since is lost,
-	// unless safety names a snapshot that is taken before.
+	// RevertSnapshot rolls a VM back to a snapshot. Later writes are lost, unless safety names a snapshot
+	// to take first.
 	RevertSnapshot(context.Context, *RevertSnapshotRequest) (*RevertSnapshotResponse, error)
-	// DeleteSnapshot deletes one. Those that descend from it stay.
+	// DeleteSnapshot deletes a snapshot, and keeps its descendants.
 	DeleteSnapshot(context.Context, *DeleteSnapshotRequest) (*DeleteSnapshotResponse, error)
 	// PruneSnapshots deletes the older snapshots of a VM.
 	PruneSnapshots(context.Context, *PruneSnapshotsRequest) (*PruneSnapshotsResponse, error)
@@ -245,21 +243,19 @@ type StorageServiceServer interface {
 	GetVolume(context.Context, *GetVolumeRequest) (*GetVolumeResponse, error)
 	// ListVolumes lists volumes that the caller may see.
 	ListVolumes(context.Context, *ListVolumesRequest) (*ListVolumesResponse, error)
-	// CreateVolume makes a volume.
+	// CreateVolume creates a volume.
 	CreateVolume(context.Context, *CreateVolumeRequest) (*CreateVolumeResponse, error)
-	// UpdateVolume replaces the revision that volume.modified names, as one that
-	// is larger.
+	// UpdateVolume replaces the revision that volume.modified names, e.g. to resize the volume.
 	UpdateVolume(context.Context, *UpdateVolumeRequest) (*UpdateVolumeResponse, error)
 	// DeleteVolume deletes the revision that is named.
 	DeleteVolume(context.Context, *DeleteVolumeRequest) (*DeleteVolumeResponse, error)
-	// MoveVolume moves a volume to another pool, under its guest if one runs.
+	// MoveVolume moves a volume to another pool, even while its VM runs.
 	MoveVolume(context.Context, *MoveVolumeRequest) (*MoveVolumeResponse, error)
-	// CreateTemplate makes an image of a disk of a VM.
+	// CreateTemplate creates an image from a disk of a VM.
 	CreateTemplate(context.Context, *CreateTemplateRequest) (*CreateTemplateResponse, error)
-	// CloneTemplate makes a volume that is a linked clone of an image.
+	// CloneTemplate creates a volume as a linked clone of an image.
 	CloneTemplate(context.Context, *CloneTemplateRequest) (*CloneTemplateResponse, error)
-	// ReplicationStatus tells which nodes have a copy of a volume, and how each
-	// copy is.
+	// ReplicationStatus lists the copies of a volume, with their nodes and states.
 	ReplicationStatus(context.Context, *ReplicationStatusRequest) (*ReplicationStatusResponse, error)
 	mustEmbedUnimplementedStorageServiceServer()
 }
