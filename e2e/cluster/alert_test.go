@@ -129,7 +129,7 @@ func TestARealAlertmanagerAndMailServerAcceptAlerts(t *testing.T) {
 			return strings.Contains(string(body), `"app_io_team":"db"`) == want && strings.Contains(smtp.Log(), subject), string(body) + smtp.Log()
 		})
 	}
-	active(true, "warning: vector(1) holds")
+	active(true, "warning: vector(1) is true")
 	c.Must("alert", "rule", "delete", "always", "--yes")
 	active(false, "Subject: [RESOLVED]")
 }

@@ -64,7 +64,7 @@ func TestRefusalsOutliveALostQuorum(t *testing.T) {
 	for i, n := range c.Nodes[:2] {
 		file := filepath.Join(dir, fmt.Sprint("export", i, ".jsonl"))
 		c.Must("--addr", n.Address, "audit", "export", file)
-		if r := c.Must("audit", "verify", file); !strings.Contains(r.Stdout, "the files are whole") {
+		if r := c.Must("audit", "verify", file); !strings.Contains(r.Stdout, "the files are intact") {
 			t.Errorf("the export of %s: %v", n.Name, r)
 		}
 	}

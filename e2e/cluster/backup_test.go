@@ -38,7 +38,7 @@ func TestBackupBecomesANewCluster(t *testing.T) {
 	key := c.Key()
 	c.Shutdown()
 
-	contains(t, c.Must("cluster", "restore", backup, "--verify", "--passphrase-file", right), "a whole backup")
+	contains(t, c.Must("cluster", "restore", backup, "--verify", "--passphrase-file", right), "valid backup of cluster")
 	refuseBackups(t, c, backup, right, wrong)
 
 	home := t.TempDir()
@@ -97,7 +97,7 @@ func restoredIsWhole(t *testing.T, c *harness.Cluster, audit harness.Result) {
 	}
 	contains(t, c.Must("vm", "list"), "guest", "idle")
 	contains(t, c.Must("tenant", "show", "shop"), "the web shop")
-	contains(t, c.Must("audit", "verify"), "the journal is whole")
+	contains(t, c.Must("audit", "verify"), "the audit log is intact")
 	contains(t, c.Must("history", "vm/guest"), "create")
 	var was, is []api.Record
 	decode(t, audit, &was)

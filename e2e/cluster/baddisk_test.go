@@ -183,7 +183,7 @@ func (b *badDisks) hangsBeside() {
 	since := b.logged(n)
 	b.disks[n].Hang()
 	b.t.Logf("the disk of another node hung: no write was acknowledged for %v", b.writes(50, n))
-	b.says(n, since, "the disk hangs")
+	b.says(n, since, "the disk is hung")
 	harness.Until(b.t, time.Minute, "the others miss "+n.Name, func() (bool, string) {
 		status, err := b.Leader(b.Others(n)...).Status(5 * time.Second)
 		if err != nil {
@@ -263,7 +263,8 @@ func (b *badDisks) readOnly(n *harness.Node) {
 	b.t.Logf("the disk of %s could only be read: no write was acknowledged for %v", n.Name, took)
 	p := b.start(n)
 	status := p.Exit(b.t, time.Minute)
-	if said := b.said(n, b.began[n]); status == 0 || !strings.Contains(said, "read-only file system") || !strings.Contains(said, "mounted for writing") {
+	if said := b.said(n, b.began[n]); status == 0 || !strings.Contains(said, "read-only file system") || !strings.Contains(said,
+		"remount it read-write") {
 		b.t.Errorf("a node that can write nothing ends with status %d and does not say what to do: %s", status, said)
 	}
 	b.disks[n].Heal()
@@ -355,7 +356,9 @@ func (b *badDisks) lies() (liar *harness.Node, acked map[string]uint64) {
 	acked = b.load.Stop()
 	n.Append(`timing = "slow"`) // which gives the others time to say what they know of it
 	p := b.start(n)
-	untold := func() bool { return strings.Contains(b.said(n, b.began[n]), "not all others have told in time") }
+	untold := func() bool {
+		return strings.Contains(b.said(n, b.began[n]), "did not report this node's last log index in time")
+	}
 	harness.Until(b.t, time.Minute, n.Name+" does not go on", func() (bool, string) {
 		select {
 		case <-p.Ended():
@@ -372,7 +375,7 @@ func (b *badDisks) lies() (liar *harness.Node, acked map[string]uint64) {
 	status := p.Exit(b.t, time.Minute)
 	said := b.said(n, b.began[n])
 	b.t.Logf("a node whose disk lied ends with status %d: %.400s", status, said)
-	if status == 0 || !strings.Contains(said, "damaged") && !strings.Contains(said, "older copy") {
+	if status == 0 || !strings.Contains(said, "damaged") && !strings.Contains(said, "corrupt") && !strings.Contains(said, "old copy") {
 		b.t.Errorf("it does not say that data is missing")
 	}
 	return n, acked

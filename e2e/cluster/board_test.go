@@ -75,11 +75,11 @@ func (s *boarded) wrongBoard() {
 	i := s.follower()
 	s.boards[i].Pretend(machineUUID(i + 7))
 	r := s.Run("node", "power", s.Nodes[i].Name, "off", "--yes")
-	if r.Status == 0 || !strings.Contains(r.Stderr, "belongs to another machine") || s.boards[i].Machine.Asked() > 0 {
+	if r.Status == 0 || !strings.Contains(r.Stderr, "belongs to a different host") || s.boards[i].Machine.Asked() > 0 {
 		s.t.Fatalf("a machine was switched by the board of another:\n%v", r)
 	}
 	s.boards[i].Pretend(machineUUID(i))
-	if r := s.Must("node", "power", s.Nodes[i].Name); !strings.Contains(r.Stdout, "the machine is on") {
+	if r := s.Must("node", "power", s.Nodes[i].Name); !strings.Contains(r.Stdout, "host power is on") {
 		s.t.Fatalf("the board says:\n%v", r)
 	}
 }
@@ -146,7 +146,7 @@ func (s *boarded) losesPower() {
 	if s.boards[i].Machine.Asked() > 0 {
 		s.t.Fatal("a host that was off was switched")
 	}
-	s.tells("plain", "its host "+s.Nodes[i].Name+" is off, says its board")
+	s.tells("plain", "its host "+s.Nodes[i].Name+" is off, confirmed by its BMC")
 	s.boards[i].Machine.Set(api.PowerOn)
 	s.restore(i)
 	s.back(i, epoch)
@@ -165,7 +165,7 @@ func (s *boarded) hangs() {
 	if s.boards[i].Machine.Power() != api.PowerOff {
 		s.t.Fatal("the VM left a host that is on")
 	}
-	s.tells("stuck", "its host "+s.Nodes[i].Name+" is off, switched off by its board")
+	s.tells("stuck", "its host "+s.Nodes[i].Name+" is off, powered off by its BMC")
 	s.heal(i)
 	s.Nodes[i].Gone(time.Minute)
 	s.Must("node", "power", s.Nodes[i].Name, "on")

@@ -85,7 +85,7 @@ func clockIsWrong(t *testing.T, c *harness.Cluster, n *harness.Node, wrong bool)
 			return false, err.Error()
 		}
 		at := slices.IndexFunc(status.Members, func(m api.Member) bool { return m.Name == n.Name })
-		return at >= 0 && strings.Contains(status.Members[at].Reason, "its clock is") == wrong, fmt.Sprintf("%+v", status.Members)
+		return at >= 0 && strings.Contains(status.Members[at].Reason, "its clock ") == wrong, fmt.Sprintf("%+v", status.Members)
 	})
 }
 

@@ -126,7 +126,7 @@ func TestConsolesFollowTheirVM(t *testing.T) {
 	}
 	select {
 	case err := <-ended:
-		if err != nil || !strings.Contains(notes.String(), "moved to another node") {
+		if err != nil || !strings.Contains(notes.String(), "migrated to another node") {
 			t.Errorf("the console that was open: %v\n%s\n%s", err, out.String(), notes.String())
 		}
 	case <-time.After(2 * time.Minute):

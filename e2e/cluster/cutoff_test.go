@@ -175,7 +175,8 @@ func (s *routedSite) sitsOut(epoch uint64) {
 		if err != nil {
 			return false, err.Error()
 		}
-		return cut == 0 && len(row.Network.Problems) > 0 && strings.Contains(row.Network.Problems[0].Reason, "taken back"), fmt.Sprintf("%+v", row.Network)
+		return cut == 0 && len(row.Network.Problems) > 0 && strings.Contains(row.Network.Problems[0].Reason, "rolled back"),
+			fmt.Sprintf("%+v", row.Network)
 	})
 	s.t.Logf("the node was cut off for at most %v; looks were at most %v apart", longest.Round(time.Millisecond), blind.Round(time.Millisecond))
 	if longest == 0 {
@@ -195,7 +196,7 @@ func (s *routedSite) staysBack() {
 	s.follows(time.Minute)
 	harness.Until(s.t, time.Minute, "the node says that it remembers", func() (bool, string) {
 		r := s.Run("node", "show", n.Name, "-o", "json")
-		return strings.Contains(r.Stdout, "could not reach the cluster with it"), r.String()
+		return strings.Contains(r.Stdout, "it disconnected this node from the cluster"), r.String()
 	})
 	s.byCable(true, time.Second)
 }
@@ -230,7 +231,7 @@ func TestANetworkThatCutsItsNodeOffIsTakenBack(t *testing.T) {
 		for _, where := range [][]string{{"node", "show", n.Name, "-o", "json"}, {"vm", "show", "web"}} {
 			harness.Until(t, time.Minute, strings.Join(where, " ")+" says why", func() (bool, string) {
 				r := s.Run(where...)
-				return strings.Contains(r.Stdout, "taken back"), r.String()
+				return strings.Contains(r.Stdout, "rolled back"), r.String()
 			})
 		}
 		s.staysBack()

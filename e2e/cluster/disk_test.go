@@ -63,7 +63,7 @@ func fillDisk(t *testing.T, c *harness.Cluster, n *harness.Node, load *harness.L
 	took := load.Grow(50, 30*time.Second)
 	t.Logf("no write was acknowledged for %v", took)
 	_, err := tenants(c.Client(30*time.Second, n)).Put(t.Context(), &api.Tenant{Meta: api.Meta{Name: "refused"}})
-	if err != nil && n.Alive() && !strings.Contains(err.Error(), "journal") && !strings.Contains(err.Error(), "space") {
+	if err != nil && n.Alive() && !strings.Contains(err.Error(), "audit log") && !strings.Contains(err.Error(), "space") {
 		t.Errorf("a write to the full node was refused with %v, which does not say why", err)
 	}
 	harness.Until(t, time.Minute, "the log of "+n.Name+" says that its disk is full", func() (bool, string) {

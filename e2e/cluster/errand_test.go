@@ -68,14 +68,15 @@ func TestHostsWithoutAVoteProveWhoAsks(t *testing.T) {
 	decode(t, c.Must("vm", "show", "web", "-o", "json"), &vm)
 	for _, to := range []*harness.Node{hosts[0], voter} {
 		for service, argument := range map[string]string{"console": `{"vm":%q}`, "screenshot": `%q`, "console-log": `{"vm":%q}`, "guest": `{"vm":%q,"request":{}}`} {
-			if err := bareTunnel(t, c, hosts[1], to, service, fmt.Sprintf(argument, vm.ID)); err == nil || err.Code != api.CodeUnavailable || !strings.Contains(err.Message, "did not prove who asks") {
+			if err := bareTunnel(t, c, hosts[1], to, service, fmt.Sprintf(argument, vm.ID)); err == nil || err.Code != api.CodeUnavailable ||
+				!strings.Contains(err.Message, "did not prove the caller's identity") {
 				t.Errorf("%s of %s with the certificate of %s alone: got %v", service, to.Name, hosts[1].Name, err)
 			}
 		}
 	}
 	harness.Until(t, time.Minute, "the journal has the refusals", func() (bool, string) {
 		r := c.Run("audit", "list", "--actor", "node:"+hosts[1].Name, "--outcome", "refused", "-o", "json")
-		return strings.Contains(r.Stdout, "nobody had shown") && strings.Contains(r.Stdout, "default/web"), r.String()
+		return strings.Contains(r.Stdout, "supplied no credentials for the caller") && strings.Contains(r.Stdout, "default/web"), r.String()
 	})
 }
 

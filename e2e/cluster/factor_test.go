@@ -50,7 +50,8 @@ func TestACodeLetsAPersonInOnceWhicheverNodeIsAsked(t *testing.T) {
 	as(0, "password", "--current-file", first, "--password-file", own)
 	as(5, "vm", "list") // nothing before the second factor is on
 	var made api.FactorSecret
-	if err := json.Unmarshal([]byte(as(0, "--addr", follower.Address, "factor", "enable", "--password-file", own, "-o", "json").Stdout), &made); err != nil {
+	if err := json.Unmarshal([]byte(as(0, "--addr", follower.Address, "mfa", "enable", "--password-file", own, "-o", "json").Stdout),
+		&made); err != nil {
 		t.Fatal(err)
 	}
 	used := map[string]bool{}
@@ -66,7 +67,8 @@ func TestACodeLetsAPersonInOnceWhicheverNodeIsAsked(t *testing.T) {
 		return write("code", code)
 	}
 	var codes api.RecoveryCodes
-	if err := json.Unmarshal([]byte(as(0, "factor", "confirm", "--code-file", next(), "-o", "json").Stdout), &codes); err != nil || len(codes.Codes) != api.RecoveryCodesNew {
+	if err := json.Unmarshal([]byte(as(0, "mfa", "confirm", "--code-file", next(), "-o", "json").Stdout), &codes); err != nil ||
+		len(codes.Codes) != api.RecoveryCodesNew {
 		t.Fatalf("got %d codes, %v", len(codes.Codes), err)
 	}
 	as(0, "vm", "list")
@@ -84,7 +86,7 @@ func TestACodeLetsAPersonInOnceWhicheverNodeIsAsked(t *testing.T) {
 	as(0, "login", "ada", "--password-file", own, "--code-file", write("code", codes.Codes[0]))
 	as(5, "login", "ada", "--password-file", own, "--code-file", write("code", codes.Codes[0]))
 	as(0, "vm", "list")
-	c.Must("factor", "reset", "ada")
+	c.Must("mfa", "reset", "ada")
 	as(5, "vm", "list")
 	nowhere(t, c, made.Secret, codes.Codes)
 }

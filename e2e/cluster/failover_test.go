@@ -384,7 +384,8 @@ func (s *supervised) patientHostIsLost() {
 	if got := s.node(patientHost).Failover; got.Profile != "watchdog-5s" || got.Expiry != patientExpiry || got.Watchdog != 5*time.Second {
 		s.t.Fatalf("%s has registered %+v", victim.Name, got)
 	}
-	if r := s.Must("node", "show", victim.Name); !strings.Contains(r.Stdout, "given up after 11s (profile watchdog-5s)") {
+	r := s.Must("node", "show", victim.Name)
+	if !strings.Contains(strings.Join(strings.Fields(r.Stdout), " "), "ha timeout 11s (profile watchdog-5s)") {
 		s.t.Fatalf("want its profile:\n%v", r)
 	}
 	was := s.runOn(victim, "patient")

@@ -407,7 +407,7 @@ recovery_plan "shop" {
 		t.Fatalf("the hook has got %d signed calls", len(heard))
 	}
 	hasText(t, <-heard, `"event":"failover"`, `"to":"west"`, `"name":"db"`)
-	hasText(t, west.Run("replication", "delete", "shop", "--yes").Stderr, "has not heard of the failover")
+	hasText(t, west.Run("replication", "delete", "shop", "--yes").Stderr, "does not know about the failover")
 	west.Must("failover", "keep", "shop", "--yes")
 	west.Must("replication", "delete", "shop", "--yes")
 	west.Must("region", "remove", "east", "--yes")

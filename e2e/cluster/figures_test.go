@@ -255,7 +255,7 @@ func (s *supervised) spares(y *figures, all *[]float64, load *harness.Load, exec
 	s.t.Helper()
 	c := s.Client(10 * time.Second)
 	was := waitRunning(s.t, c, "web", time.Minute)
-	const freezes, kills = "freezing a guest", "killing a guest"
+	const freezes, kills = "freezing VM", "killing VM"
 	frozen, killed, lost := s.logged(freezes, was), s.logged(kills, was), 0
 	defer func() { // also of a trial that ends the test, and what the last one has brought about late
 		lost = max(lost, min(1, s.logged(kills, was)-killed))

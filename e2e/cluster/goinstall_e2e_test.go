@@ -44,7 +44,7 @@ func TestGoInstallGivesAWorkingBinary(t *testing.T) {
 	must("go", "install", "-modcacherw", module+"/cmd/debvisor@"+version)
 
 	binary := filepath.Join(dir, "debvisor")
-	hasText(t, must(binary, "version"), "debvisor "+version, "the web panel", "the small supervisor")
+	hasText(t, must(binary, "version"), "debvisor "+version, "the web panel", "the standalone supervisor")
 	hasText(t, must(binary, "doctor", "--witness", "--data-dir", dir, "--listen", "127.0.0.1:0", "-o", "json"), "built without the web panel")
 	c := harness.Start(t, harness.Options{Nodes: 1, Program: []string{binary}})
 	c.Must("vm", "create", "web", "--memory", "64MiB")

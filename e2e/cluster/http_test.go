@@ -56,7 +56,7 @@ func badRequests() []request {
 		{"a key in capitals", "POST", "/v1/tenants", `{"Name":"made"}`, nil, 400, api.CodeInvalid, "Name"},
 		{"an unknown field", "POST", "/v1/tenants", `{"name":"made","colour":"red"}`, nil, 400, api.CodeInvalid, "colour"},
 		{"a field of another type", "POST", "/v1/tenants", `{"name":7}`, nil, 400, api.CodeInvalid, "name"},
-		{"data behind the body", "POST", "/v1/tenants", tenant + tenant, nil, 400, api.CodeInvalid, "after"},
+		{"data behind the body", "POST", "/v1/tenants", tenant + tenant, nil, 400, api.CodeInvalid, "trailing data"},
 		{"text that is not UTF-8", "POST", "/v1/tenants", "{\"name\":\"m\xff\"}", nil, 400, api.CodeInvalid, "UTF-8"},
 		{"control characters", "POST", "/v1/tenants", `{"name":"made","description":"a\u001b[2Jb"}`, nil, 400, api.CodeInvalid, "description"},
 		{"deep nesting", "POST", "/v1/tenants", strings.Repeat(`{"a":`, 100) + "1" + strings.Repeat("}", 100), nil, 400, api.CodeInvalid, "nested"},

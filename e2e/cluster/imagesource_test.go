@@ -70,7 +70,7 @@ func TestPublishedImagesArriveByFileURLAndHCL(t *testing.T) {
 	}
 	for args, want := range map[string]string{
 		"--plan --file " + path("page.qcow2"):                                    "an HTML page",
-		"--file " + path("disk.raw") + " --checksum " + strings.Repeat("0", 128): "was to have",
+		"--file " + path("disk.raw") + " --checksum " + strings.Repeat("0", 128): "checksum mismatch",
 	} {
 		if r := c.Run(strings.Fields("image create bad " + args)...); r.Status == 0 || !strings.Contains(r.Stderr, want) {
 			t.Errorf("want it refused with %q:\n%v", want, r)

@@ -150,7 +150,7 @@ func (in *installation) adopt() {
 	h.write("old.xml", strings.NewReader(domain))
 	h.must("qemu-img create -f qcow2 /var/lib/libvirt/images/old.qcow2 64M && virsh define old.xml")
 	h.must("mount --bind /var/lib/libvirt/images /var/lib/libvirt/images")
-	hasText(in.t, h.must("! debvisor vm adopt host1/old --plan -o json"), "another mount")
+	hasText(in.t, h.must("! debvisor vm adopt host1/old --plan -o json"), "a different mount")
 	h.must("umount /var/lib/libvirt/images")
 	h.must("debvisor vm adopt host1/old")
 }
@@ -167,7 +167,7 @@ func (in *installation) reportDyingServer() {
 	h.must(`mv /usr/sbin/dnsmasq . && printf '#!/bin/sh\necho out of order >&2\nexit 1\n' | install /dev/stdin /usr/sbin/dnsmasq`)
 	h.must("kill $(cat /var/lib/debvisor/networks/*.pid)")
 	h.until("debvisor network show inside -o json | grep 'host1: .*keeps exiting.*out of order'")
-	hasText(in.t, h.must("debvisor doctor -o json || true"), "is not running on dv", "out of order")
+	hasText(in.t, h.must("debvisor doctor -o json || true"), "not running on dv", "out of order")
 	h.must("mv dnsmasq /usr/sbin")
 	h.until("debvisor network show inside -o json >network && ! grep -q exiting network")
 }

@@ -99,7 +99,7 @@ func TestARealDomainIsAdoptedThroughTheCLI(t *testing.T) {
 	}
 	contains(t, g.Must("vm", "adopt", "node2/Web_1", "--name", "web", "--plan"), "web-vda", "web-vdb")
 	contains(t, g.Must("node", "domains", "node2"), "Web_1") // neither has touched it
-	contains(t, g.Must("vm", "adopt", "node2/Web_1", "--name", "web"), "domain Web_1 is vm web now, running on node2")
+	contains(t, g.Must("vm", "adopt", "node2/Web_1", "--name", "web"), "domain Web_1 was adopted as vm web, running on node2")
 	g.vm = waitRunning(t, g.conn, "web", 4*time.Minute)
 	if !g.vm.AsAdopted || g.vm.Owner != "node2" || g.qemu() != pid {
 		t.Fatalf("process %d became %d: %+v", pid, g.qemu(), g.vm)

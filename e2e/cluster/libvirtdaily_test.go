@@ -91,7 +91,8 @@ func (g *guests) mirror(t *testing.T) (url, sum string) {
 func (g *guests) discs(t *testing.T) {
 	url, sum := g.mirror(t)
 	for _, test := range []struct{ path, size, says string }{
-		{"inside", "1MiB", "169.254.169.254"}, {"endless", "", "does not say how long"}, {"endless", "1MiB", "sends more than"}, {"tiny.qcow2", "1MiB", "sends "},
+		{"inside", "1MiB", "169.254.169.254"}, {"endless", "", "does not report the file size"}, {"endless", "1MiB", "sent more than"},
+		{"tiny.qcow2", "1MiB", "reports a size of "},
 	} {
 		args := []string{"image", "create", fmt.Sprint("bad", time.Now().UnixNano()), "--url", url + "/" + test.path, "--sha256", sum}
 		if test.size != "" {

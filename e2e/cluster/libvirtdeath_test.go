@@ -207,9 +207,9 @@ func (g *counting) cannot(t *testing.T) {
 		to, want string
 		options  []string
 	}{
-		{g.vm.Owner, "there already", []string{"--copy-storage"}},
+		{g.vm.Owner, "already on this node", []string{"--copy-storage"}},
 		{"node3", "the node has no bridge " + lanBridge, []string{"--copy-storage"}},
-		{g.away(), "copy_storage", nil},
+		{g.away(), "--copy-storage", nil},
 		{"node9", "node9", []string{"--copy-storage"}},
 	} {
 		r := g.Run(append([]string{"vm", "migrate", "web", "--to", test.to}, test.options...)...)
@@ -221,7 +221,7 @@ func (g *counting) cannot(t *testing.T) {
 	g.Must("vm", "create", "lost", "--memory", "32MiB", "--network", "card", "--node", g.vm.Owner, "--no-wait")
 	harness.Until(t, time.Minute, "a VM on a card of the node has no place, and why", func() (bool, string) {
 		r := g.Run("why", "vm/lost")
-		return strings.Contains(r.Stdout, "uplink0 of the node is no bridge"), r.String()
+		return strings.Contains(r.Stdout, "uplink0 on the node is not a bridge"), r.String()
 	})
 	g.Must("vm", "delete", "lost", "--yes")
 	if states := g.runner.states(); len(states) != 1 {

@@ -62,11 +62,11 @@ func (g *guests) refuses(t *testing.T) {
 	g.Must("vm", "disk", "detach", "web", "extra", "--delete")
 	for _, test := range []struct{ args, says string }{
 		{"volume create huge --node node1 --size 200TiB", "above its reserve"},
-		{"volume grow web-root --size 1MiB", "shrinking"},
-		{"vm disk detach web root --delete", "booted"},
+		{"volume grow web-root --size 1MiB", "cannot shrink"},
+		{"vm disk detach web root --delete", "is the boot disk"},
 		{"image create bad --format qcow2 --file " + filepath.Join(dir, "backed"), "backing file"},
-		{"image create bad --format qcow2 --file " + filepath.Join(dir, "parted"), "keeps its data in another file"},
-		{"image create bad --format qcow2 --file " + raw, "claims to be qcow2"},
+		{"image create bad --format qcow2 --file " + filepath.Join(dir, "parted"), "stores its data in an external file"},
+		{"image create bad --format qcow2 --file " + raw, "is declared as qcow2"},
 		{"apply -f " + file("mac.hcl", fmt.Sprintf(twoAlike, `mac = "52:54:00:00:00:07"`)), "52:54:00:00:00:07"},
 		{"apply -f " + file("address.hcl", fmt.Sprintf(twoAlike, `addresses = ["10.81.0.7"]`)), "10.81.0.7"},
 		{"apply -f " + file("lines.hcl", "vm \"ada\" {\n  cpus = 1\n  memory = \"64MiB\"\n  cloud_init {\n    hostname = \"a\\nusers: []\"\n  }\n}\n"), "hostname"},

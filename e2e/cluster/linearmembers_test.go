@@ -179,7 +179,7 @@ func (m *members) refuses(n *harness.Node) bool {
 	harness.Until(m.t, time.Minute, n.Name+" ends or serves", func() (bool, string) {
 		select {
 		case <-p.Ended():
-			refused = strings.Contains(p.Log(), "an older copy")
+			refused = strings.Contains(p.Log(), "an old copy")
 			return true, ""
 		default:
 		}
@@ -203,7 +203,7 @@ func (m *members) leave(n *harness.Node, reason string) {
 		if r.Status == 0 {
 			return true, ""
 		}
-		if r.Status != 4 || !strings.Contains(r.Stderr, "repeat it in some seconds") {
+		if r.Status != 4 || !strings.Contains(r.Stderr, "retry in a few seconds") {
 			m.t.Fatalf("%s cannot be removed: %v", n.Name, r)
 		}
 		m.met["a removal is refused and repeated"]++

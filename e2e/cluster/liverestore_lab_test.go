@@ -56,7 +56,7 @@ func (g *restoredLive) restore() {
 	g.t.Helper()
 	began := time.Now()
 	contains(g.t, g.Must("backup", "restore", "b1", "--replace", "--no-safety-backup", "--yes", "--live", "--node", g.vm.Owner),
-		"still being filled")
+		"still being restored")
 	returned := time.Since(began)
 	g.prompt()
 	g.t.Logf("live restore: the command returned after %v, the prompt came after %v", returned, time.Since(began))
@@ -64,7 +64,7 @@ func (g *restoredLive) restore() {
 }
 
 func (g *restoredLive) filling() bool {
-	return strings.Contains(g.Must("volume", "list").Stdout, "is being restored")
+	return strings.Contains(g.Must("volume", "list").Stdout, "restoring")
 }
 
 // finishes waits for the end of the restore, and checks that the disk has the old data and the new lines.

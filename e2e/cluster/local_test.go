@@ -65,7 +65,8 @@ func TestVMsAreManagedWithoutAMajority(t *testing.T) {
 			return vm.On() == (want == api.PowerOn) && r.Status == 0, r.String()
 		})
 	}
-	contains(t, c.Must("audit", "list", "--verb", "instance.power", "-o", "json"), "stopped on "+last.Name+" at ", "started on "+last.Name+" at ", "while nobody led")
+	contains(t, c.Must("audit", "list", "--verb", "instance.power", "-o", "json"), "stopped on "+last.Name+" at ",
+		"started on "+last.Name+" at ", "while the cluster had no leader")
 	waitRunning(t, c.Client(20*time.Second), "db", time.Minute)
 	copiesThatWaitSayForWhat(t, c)
 }
@@ -77,7 +78,7 @@ func figuresNameANodeThatHangs(t *testing.T, c *harness.Cluster, n *harness.Node
 	n.Stop()
 	defer n.Ready(harness.ReadyTimeout)
 	defer n.Continue()
-	want := []string{"missing: " + n.Name + ": ", "did not answer within 2s"}
+	want := []string{"no data from " + n.Name + ": ", "did not answer within 2s"}
 	for _, other := range c.Others(n) {
 		want = append(want, "\n"+other.Name+" ")
 	}
@@ -94,7 +95,8 @@ func copiesThatWaitSayForWhat(t *testing.T, c *harness.Cluster) {
 	c.Must("volume", "move", "db-root", "--pool", "narrow", "--no-wait")
 	shows(t, c, "the first copy is under way", []string{"copying to pool narrow"}, "task", "list", "-o", "json")
 	c.Must("volume", "clone", "web-root", "twin", "--pool", "narrow", "--no-wait")
-	shows(t, c, "the second one says what it waits for", []string{"twin", "waits for a place: 1 of 1 copies run on pool narrow"}, "volume", "list", "-o", "wide")
+	shows(t, c, "the second one says what it waits for", []string{"twin", "queued: 1 of 1 allowed copies are running in pool narrow"},
+		"volume", "list", "-o", "wide")
 }
 
 // shows runs a command until it shows all of the words.

@@ -45,13 +45,13 @@ func TestAVMMigratesInALoopUnderLoad(t *testing.T) {
 	was := waitRunning(t, conn, "web", time.Minute)
 	load := harness.StartLoad(t, c, 2)
 	at := was.Owner
-	if r := c.Run("vm", "migrate", "web", "--to", at); r.Status == 0 || !strings.Contains(r.Stderr, "there already") {
+	if r := c.Run("vm", "migrate", "web", "--to", at); r.Status == 0 || !strings.Contains(r.Stderr, "already on this node") {
 		t.Errorf("to its own node: %v", r)
 	}
-	if r := c.Run("vm", "migrate", "web"); r.Status == 0 || !strings.Contains(r.Stderr, "copy_storage") {
+	if r := c.Run("vm", "migrate", "web"); r.Status == 0 || !strings.Contains(r.Stderr, "--copy-storage") {
 		t.Errorf("without its disk: %v", r)
 	}
-	if r := c.Must("vm", "migrate", "web", "--copy-storage", "--plan"); !strings.Contains(r.Stdout, "migrates from "+at) {
+	if r := c.Must("vm", "migrate", "web", "--copy-storage", "--plan"); !strings.Contains(r.Stdout, "migrating from "+at) {
 		t.Errorf("the plan is %v", r)
 	}
 	for range 6 {
@@ -79,7 +79,7 @@ func TestAVMMigratesInALoopUnderLoad(t *testing.T) {
 			return len(running) == 1 && len(present) == 1 && len(disks) == 1 && disks[0] == at, fmt.Sprintf("the guest is on %v, its disk on %v", present, disks)
 		})
 	}
-	if r := c.Must("why", "vm/web"); !strings.Contains(r.Stdout, "migrates from") {
+	if r := c.Must("why", "vm/web"); !strings.Contains(r.Stdout, "migrating from") {
 		t.Errorf("why does not tell of it: %s", r.Stdout)
 	}
 	load.Stop()
@@ -92,7 +92,7 @@ const awayTries = 10
 // awayTooLong reports whether a migration was given up because its destination
 // was fenced before it came back.
 func awayTooLong(task *api.Task) bool {
-	return task.State == api.TaskFailed && task.Error != nil && strings.Contains(task.Error.Error(), "its lease ended")
+	return task.State == api.TaskFailed && task.Error != nil && strings.Contains(task.Error.Error(), "its lease expired")
 }
 
 // TestAMigrationSurvivesTheDeathOfAnyNode kills the source, the destination and

@@ -135,7 +135,7 @@ func (s *supervised) hostIsLost() {
 		crowd, first, took[first-1].Round(10*time.Millisecond), failoverWithin, measure.Verdict(took[first-1] <= failoverWithin),
 		took[crowd-1].Round(10*time.Millisecond))
 	s.cameInOrder(s.running(names))
-	s.tells(names[0], "placed on "+victim.Name, "taken from "+victim.Name, "its host "+victim.Name+" was lost")
+	s.tells(names[0], "placed on "+victim.Name, "unassigned from "+victim.Name, "its host "+victim.Name+" was lost")
 	s.restore(i)
 	s.back(i, epoch)
 }
@@ -179,8 +179,10 @@ func (s *supervised) cutWhileDisarmed(name, plain string) {
 	s.isolate(i)
 	count := s.silent(was.Name, time.Minute)
 	harness.Pause(before.Failover.Expiry + 3*time.Second - time.Since(began))
-	s.says(s.Must("cluster", "status"), "failover is off: "+reason, "node "+s.Nodes[i].Name+": does not answer; VMs that ran there: ")
-	s.tells(name, "last word of "+s.Nodes[i].Name+", of which nothing is heard", "the VM does not start elsewhere: failover is off: "+reason)
+	s.says(s.Must("cluster", "status"), "HA failover is disabled: "+reason,
+		"node "+s.Nodes[i].Name+": is not responding; VMs that ran there: ")
+	s.tells(name, "last report from "+s.Nodes[i].Name+", which is unreachable",
+		"the VM will not restart on another node: failover is disabled: "+reason)
 	if n := s.node(i); n.Lease != api.NodeLive || len(s.written(was.Name)) != count {
 		s.t.Fatalf("failover is off, and %s is %s, and its VM wrote %d times more", n.Name, n.Lease, len(s.written(was.Name))-count)
 	}
@@ -188,7 +190,7 @@ func (s *supervised) cutWhileDisarmed(name, plain string) {
 	armed := time.Now()
 	b := s.writes(was.Name, was.Gen+1, "")
 	s.t.Logf("failover was switched on again: the VM of a host that is cut off runs on %s after %v", b.host, time.Since(armed).Round(10*time.Millisecond))
-	s.tells(plain, "the VM does not start elsewhere: it is to stay down (ha = none)")
+	s.tells(plain, "the VM will not restart on another node: HA is off (ha = none)")
 	harness.Pause(10 * time.Second)
 	s.heal(i)
 	s.back(i, before.Epoch)

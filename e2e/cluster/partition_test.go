@@ -212,7 +212,7 @@ func (s *site) leaderIsCutOff(load *harness.Load) time.Duration {
 	took := load.Grow(20, 20*time.Second)
 	s.t.Logf("leader %s isolated: the majority acknowledged nothing for %v", leader.Name, took)
 	r := s.inside(i, 6, "tenant", "create", "minority", "--addr", leader.Address)
-	contains(s.t, r, "nobody leads") // and not that it may have happened
+	contains(s.t, r, "the cluster has no leader") // and not that it may have happened
 	s.t.Logf("the minority refused after %v: %s", r.Took.Round(time.Millisecond), strings.TrimSpace(r.Stderr))
 	s.inside(i, 6, "cluster", "status", "--addr", leader.Address)
 	if len(s.Others(leader)) != 2 || s.Leader(s.Others(leader)...) == leader {

@@ -157,7 +157,7 @@ func memoryOfAnObject(t *testing.T, c *harness.Cluster) {
 
 	contains(t, c.Must("events", "--after", "1", "--kind", "vm", "--limit", "2"), "create vm/default/web")
 	for _, n := range c.Nodes {
-		contains(t, c.Must("audit", "verify", "--addr", n.Address), "the journal is whole")
+		contains(t, c.Must("audit", "verify", "--addr", n.Address), "the audit log is intact")
 	}
 	c.Must("task", "list")
 	contains(t, c.Must("audit", "list", "--limit", "5"), "INDEX")
@@ -224,12 +224,12 @@ func exitStatuses(t *testing.T, c *harness.Cluster) {
 		says   string
 	}{
 		{1, "a VM without CPUs", c.Env, []string{"vm", "create", "none", "--cpus", "0"}, "cpus"},
-		{1, "a name that is no label", c.Env, []string{"vm", "create", "Not_A_Label"}, "DNS label"},
+		{1, "a name that is no label", c.Env, []string{"vm", "create", "Not_A_Label"}, "is not a valid name"},
 		{1, "a VM larger than any node", c.Env, []string{"vm", "create", "huge", "--memory", "60TiB"}, "node"},
 		{2, "a misspelt verb", c.Env, []string{"vm", "lst"}, `did you mean "list"`},
 		{2, "a misspelt flag", c.Env, []string{"vm", "list", "--wacth"}, "--watch"},
 		{2, "an unknown format", c.Env, []string{"vm", "list", "-o", "xml"}, "allowed"},
-		{2, "a missing name", c.Env, []string{"vm", "show"}, "NAME is missing"},
+		{2, "a missing name", c.Env, []string{"vm", "show"}, "missing argument NAME"},
 		{3, "an absent VM", c.Env, []string{"vm", "show", "nobody"}, "nobody"},
 		{4, "a VM that exists", c.Env, []string{"vm", "create", "web", "--cpus", "1"}, "exists"},
 		{5, "a wrong key", without("DEBVISOR_KEY", "dvk_admin_"+strings.Repeat("a", 52)), []string{"vm", "list"}, "key"},

@@ -29,7 +29,7 @@ func TestReadmeCommandsWork(t *testing.T) {
 		`^debvisor apply `:          `vm web is running on node\d`,
 		`^debvisor vm list$`:        `web +running`,
 		`^debvisor why vm/web$`:     `node\d`,
-		`^debvisor audit verify$`:   `the journal is whole`,
+		`^debvisor audit verify$`:   `the audit log is intact`,
 		`^debvisor history `:        `create`,
 		`^debvisor vm stop web$`:    `web is stopped`,
 		`^debvisor vm start web$`:   `web is running`,

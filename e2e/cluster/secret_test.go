@@ -74,11 +74,11 @@ func TestTheValuesOfSecretsAreNowhereButInTheSeed(t *testing.T) {
 	do(0, "apply", "-f", file, "--yes")
 	shows("the guest runs", `"running"`)
 	do(0, "secret", "put", "db/tls", "--file", write("next", next))
-	shows("the change is pending", "the secret db/tls was changed")
+	shows("the change is pending", "secret db/tls has changed")
 	do(0, "secret", "put", "db/root", "--file", write("nohash", lost))
 	do(0, "vm", "stop", "db")
 	do(0, "vm", "start", "db", "--no-wait")
-	shows("a value that is no hash is refused", "db/root holds no hash")
+	shows("a value that is no hash is refused", "db/root does not contain a password hash")
 	do(0, "secret", "put", "db/root", "--file", write("hash", hash))
 	do(4, "secret", "delete", "db/root", "--yes")
 	do(0, "secret", "delete", "db/gone", "--yes")
@@ -89,7 +89,8 @@ func TestTheValuesOfSecretsAreNowhereButInTheSeed(t *testing.T) {
 		return strings.Contains(out, `"reveal"`) && strings.Contains(out, "for vm/default/db") && strings.Contains(out, "default/db.root"), out
 	})
 	for _, args := range [][]string{{"secret", "list", "-o", "json"}, {"secret", "show", "db/root", "-o", "yaml"}, {"history", "secret/db.tls"}, {"history", "vm/db"}, {"why", "vm/db"}, {"events", "--kind", "secret", "--after", "1", "--limit", "6", "-o", "json"}, {"events", "--after", "1", "--limit", "10"}, {"task", "list", "-o", "json"},
-		{"user", "list", "-o", "json"}, {"key", "list", "-o", "json"}, {"session", "list", "-o", "json"}, {"factor", "list", "-o", "json"}, {"doctor", "--client"}} {
+		{"user", "list", "-o", "json"}, {"key", "list", "-o", "json"}, {"session", "list", "-o", "json"}, {"mfa", "list", "-o", "json"},
+		{"doctor", "--client"}} {
 		do(0, args...)
 	}
 	said.WriteString(metricsOf(t, c) + argumentsOf(t, c))
@@ -145,7 +146,7 @@ func whatOpens(t *testing.T, c *harness.Cluster, n *harness.Node, write func(nam
 	as("login", user, "--password-file", write("first", first))
 	as("password", "--current-file", write("first", first), "--password-file", write("own", own))
 	var factor api.FactorSecret
-	if err := json.Unmarshal([]byte(as("factor", "enable", "--password-file", write("own", own), "-o", "json")), &factor); err != nil {
+	if err := json.Unmarshal([]byte(as("mfa", "enable", "--password-file", write("own", own), "-o", "json")), &factor); err != nil {
 		t.Fatal(err)
 	}
 	out := []string{first, own, factor.Secret}

@@ -84,7 +84,7 @@ func TestWhoNeedsASecretHearsOfItsNextValue(t *testing.T) {
 		}
 		return false, out
 	})
-	if out := c.Must("vm", "show", "db", "-o", "json").Stdout; strings.Contains(out, "was changed") {
+	if out := c.Must("vm", "show", "db", "-o", "json").Stdout; strings.Contains(out, "has changed") {
 		t.Errorf("the guest has the former value: %s", out)
 	}
 }

@@ -58,7 +58,7 @@ func TestTheValuesOfAStoreOutsideAreNowhereButInTheSeed(t *testing.T) {
 	vault.Set(func() { vault.Sealed = true })
 	do(0, "vm", "stop", "db")
 	do(0, "vm", "start", "db", "--no-wait")
-	shows("the store is sealed", "is sealed, or being maintained")
+	shows("the store is sealed", "is sealed or under maintenance")
 	vault.Set(func() { vault.Sealed = false })
 	shows("the guest runs again", `"running"`)
 	keys := keysIn(t, c, vault, do)
