@@ -62,7 +62,7 @@ func (a *Agent) adoption(ctx context.Context, args api.AdoptArgs, by string) (ap
 		vm.Name = guest.Name
 	}
 	if err := api.CheckName("name", vm.Name); err != nil {
-		w.refuse("name", "%q is not a valid VM name", api.CleanText(vm.Name, api.NameLengthMax)).Do("choose one with --name")
+		_ = w.refuse("name", "%q is not a valid VM name", api.CleanText(vm.Name, api.NameLengthMax)).Do("choose one with --name")
 		vm.Name = "adopted"
 	}
 	w.placeDisks(ctx, by)
@@ -107,7 +107,7 @@ func (w *adopting) placeDisks(ctx context.Context, by string) {
 		}
 		pool, found, why := w.poolFor(ctx, file)
 		if pool == "" {
-			w.refuse("devices.disk "+d.Name, "%s", why).
+			_ = w.refuse("devices.disk "+d.Name, "%s", why).
 				Do("create a pool on its file system: debvisor pool create NAME --path DIRECTORY --node %s; or copy the file into a pool",
 					w.a.config.Name)
 			continue
@@ -170,7 +170,7 @@ func (w *adopting) plugIn() {
 	}
 	for key := range w.args.Networks {
 		if !used[key] {
-			w.refuse("networks", "the domain has no interface %q", api.CleanText(key, api.NameLengthMax)).
+			_ = w.refuse("networks", "the domain has no interface %q", api.CleanText(key, api.NameLengthMax)).
 				Allow("eth0, eth1 and so on, or a MAC address")
 		}
 	}
@@ -189,12 +189,12 @@ func (w *adopting) noNetwork(eth, bridge, named string, suited []*api.Network) {
 	}
 	switch {
 	case named != "":
-		w.refuse("networks", "%s: network %q does not exist", eth, named)
+		_ = w.refuse("networks", "%s: network %q does not exist", eth, named)
 	case len(names) > 1:
-		w.refuse("networks", "%s is on %s, which several networks use", eth, bridge).Allow("%s", strings.Join(names, ", ")).
+		_ = w.refuse("networks", "%s is on %s, which several networks use", eth, bridge).Allow("%s", strings.Join(names, ", ")).
 			Do("choose one: --network %s=%s", eth, names[0])
 	default:
-		w.refuse("networks", "%s is on %s, which no network uses", eth, orElse(bridge, "no bridge")).
+		_ = w.refuse("networks", "%s is on %s, which no network uses", eth, orElse(bridge, "no bridge")).
 			Do("create one: debvisor network create NAME --driver bridge --bridge %s; or choose one: --network %s=NAME", orElse(bridge, "BRIDGE"),
 				eth)
 	}
@@ -231,7 +231,7 @@ func (w *adopting) boot(ctx context.Context) error {
 			}
 		}
 		if *f.name == "" {
-			w.refuse("os."+f.what, "%s is not registered as an image", f.path).Do("import it: debvisor image create %s --format raw --file %s",
+			_ = w.refuse("os."+f.what, "%s is not registered as an image", f.path).Do("import it: debvisor image create %s --format raw --file %s",
 				f.what, f.path)
 			*f.name = "unknown"
 		}

@@ -21,7 +21,7 @@ func (x *exchange) alsoMay(verb authz.Verb, kind, tenant, name string) error {
 		x.decision = own
 	}
 	if e, ok := errors.AsType[*api.Error](err); ok && e.Code == api.CodeNotFound && e.Next == "" { // whether it exists or not
-		e.Do("check the name; if it is correct, ask for the permission to %s it", verb)
+		_ = e.Do("check the name; if it is correct, ask for the permission to %s it", verb)
 	}
 	return err
 }

@@ -31,7 +31,7 @@ func ParseCloudInit(file File) (*api.CloudInit, error) {
 		switch {
 		case d.failed:
 		case len(body.Blocks) == 0:
-			p.problems.addf(body.SrcRange, "contains no %s block", name)
+			_ = p.problems.addf(body.SrcRange, "contains no %s block", name)
 		default:
 			d.into(t, &vm, body.Blocks[0])
 		}

@@ -36,7 +36,7 @@ var meta = []string{"for_each", "name"}
 // expand makes the objects of a block: one, or one an element of its for_each.
 func (p *parser) expand(b *hclsyntax.Block) {
 	if len(b.Labels) != 1 {
-		p.problems.addf(b.TypeRange, `%s needs exactly one name, e.g. %s "web"`, b.Type, b.Type)
+		_ = p.problems.addf(b.TypeRange, `%s needs exactly one name, e.g. %s "web"`, b.Type, b.Type)
 		return
 	}
 	list := []*each{nil}
@@ -163,7 +163,7 @@ func (p *parser) mark(head *api.Meta, at hcl.Range) bool {
 		return true
 	}
 	if have, ok := head.Labels[ManagedLabel]; ok && have != p.set {
-		p.problems.addf(at, "the label %q is %q, but the set is %q", ManagedLabel, have, p.set).
+		_ = p.problems.addf(at, "the label %q is %q, but the set is %q", ManagedLabel, have, p.set).
 			Do("remove the label, or write set = %q", clean(have))
 		return false
 	}
@@ -259,7 +259,7 @@ func (d *decoder) block(b *hclsyntax.Block, as *block, path string, t tree) {
 	} else {
 		if t[as.field] != nil {
 			d.failed = true
-			d.problems.addf(b.TypeRange, "duplicate block %q; first at %s", b.Type, position(d.ranges[at]))
+			_ = d.problems.addf(b.TypeRange, "duplicate block %q; first at %s", b.Type, position(d.ranges[at]))
 			return
 		}
 		t[as.field] = inner
@@ -268,10 +268,10 @@ func (d *decoder) block(b *hclsyntax.Block, as *block, path string, t tree) {
 	switch {
 	case as.label == "" && len(b.Labels) > 0:
 		d.failed = true
-		d.problems.addf(b.LabelRanges[0], "the block %q does not take a name", b.Type)
+		_ = d.problems.addf(b.LabelRanges[0], "the block %q does not take a name", b.Type)
 	case as.label != "" && len(b.Labels) != 1:
 		d.failed = true
-		d.problems.addf(b.TypeRange, "%s needs exactly one %s, e.g. %s %q", b.Type, as.label, b.Type, "root")
+		_ = d.problems.addf(b.TypeRange, "%s needs exactly one %s, e.g. %s %q", b.Type, as.label, b.Type, "root")
 	case as.label != "":
 		inner[as.label] = b.Labels[0]
 		d.ranges[at+"."+as.label] = b.LabelRanges[0]

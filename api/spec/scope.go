@@ -59,7 +59,7 @@ func (s *scope) setVariables(blocks []*hclsyntax.Block, given map[string]string)
 	at := map[string]hcl.Range{}
 	for _, b := range blocks {
 		if len(b.Labels) != 1 {
-			s.problems.addf(b.TypeRange, `a variable needs exactly one name, e.g. variable "size"`)
+			_ = s.problems.addf(b.TypeRange, `a variable needs exactly one name, e.g. variable "size"`)
 			continue
 		}
 		name := b.Labels[0]
@@ -86,7 +86,7 @@ func (s *scope) variable(b *hclsyntax.Block, given map[string]string) (cty.Value
 	known := []string{"type", "default", "description"}
 	bad := false
 	for _, inner := range b.Body.Blocks {
-		s.problems.addf(inner.TypeRange, "a variable cannot contain blocks")
+		_ = s.problems.addf(inner.TypeRange, "a variable cannot contain blocks")
 		bad = true
 	}
 	for _, a := range ordered(b.Body.Attributes) {
@@ -110,7 +110,7 @@ func (s *scope) variable(b *hclsyntax.Block, given map[string]string) (cty.Value
 	if raw, ok := given[name]; ok {
 		v, err := fromText(raw, want)
 		if err != nil {
-			s.problems.addf(at, "invalid value for variable %q: %s", name, clean(err.Error()))
+			_ = s.problems.addf(at, "invalid value for variable %q: %s", name, clean(err.Error()))
 			return cty.NilVal, false
 		}
 		value = v
@@ -121,7 +121,7 @@ func (s *scope) variable(b *hclsyntax.Block, given map[string]string) (cty.Value
 		}
 		value, at = v, a.Expr.Range()
 	} else {
-		s.problems.addf(at, "variable %q has no default and was given no value", name).Do("set it with --var %s=VALUE", clean(name))
+		_ = s.problems.addf(at, "variable %q has no default and was given no value", name).Do("set it with --var %s=VALUE", clean(name))
 		return cty.NilVal, false
 	}
 	// A set writes out its numbers to compare them.
@@ -183,7 +183,7 @@ func (s *scope) local(name string) cty.Value {
 		return l.value
 	case underway:
 		circle := append(slices.Clone(s.path[slices.Index(s.path, name):]), name)
-		s.problems.addf(l.attr.NameRange, "locals form a cycle: local.%s", strings.Join(circle, " -> local."))
+		_ = s.problems.addf(l.attr.NameRange, "locals form a cycle: local.%s", strings.Join(circle, " -> local."))
 		return cty.DynamicVal
 	}
 	l.state, l.value = underway, cty.DynamicVal
@@ -210,7 +210,7 @@ func (s *scope) eval(e hclsyntax.Expression, of *each) (cty.Value, bool) {
 		}
 		name, ok := second(t)
 		if !ok {
-			s.problems.addf(t.SourceRange(), "%s must be followed by a name, e.g. %s.size", root, root)
+			_ = s.problems.addf(t.SourceRange(), "%s must be followed by a name, e.g. %s.size", root, root)
 			return cty.NilVal, false
 		}
 		if !s.reference(t, root, name, vars, locals) {

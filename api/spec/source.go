@@ -133,10 +133,10 @@ func (p *parser) sort(body *hclsyntax.Body) {
 
 func (p *parser) addLocals(b *hclsyntax.Block) {
 	if len(b.Labels) > 0 {
-		p.problems.addf(b.LabelRanges[0], "a locals block does not take a name")
+		_ = p.problems.addf(b.LabelRanges[0], "a locals block does not take a name")
 	}
 	for _, inner := range b.Body.Blocks {
-		p.problems.addf(inner.TypeRange, "a locals block may contain only name = value lines, not the block %q", inner.Type)
+		_ = p.problems.addf(inner.TypeRange, "a locals block may contain only name = value lines, not the block %q", inner.Type)
 	}
 	for _, a := range ordered(b.Body.Attributes) {
 		if have := p.scope.locals[a.Name]; have != nil {

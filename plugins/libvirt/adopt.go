@@ -102,7 +102,7 @@ func (k *foreignLook) refuse(field, format string, args ...any) *api.Error {
 
 func (k *foreignLook) state(ctx context.Context) error {
 	if state, reason := stateOf(k.f.state, k.f.reason); k.f.executing() && state != api.InstanceRunning {
-		k.refuse("state", "is %s (%s)", state, reason).Do("resume it: virsh resume %s", k.f.xml.Name)
+		_ = k.refuse("state", "is %s (%s)", state, reason).Do("resume it: virsh resume %s", k.f.xml.Name)
 	}
 	return k.c.call(ctx, func(l *libvirt.Libvirt) error {
 		snapshots, err := l.DomainSnapshotNum(k.f.handle, 0)
@@ -110,14 +110,15 @@ func (k *foreignLook) state(ctx context.Context) error {
 			return err
 		}
 		if snapshots > 0 {
-			k.refuse("snapshots", "the domain has %d libvirt snapshots", snapshots).Do("delete them: virsh snapshot-delete")
+			_ = k.refuse("snapshots", "the domain has %d libvirt snapshots", snapshots).Do("delete them: virsh snapshot-delete")
 		}
 		if _, n, err := l.DomainListAllCheckpoints(k.f.handle, 1, 0); err == nil && n > 0 {
-			k.refuse("checkpoints", "the domain has %d libvirt checkpoints", n).Do("delete them: virsh checkpoint-delete")
+			_ = k.refuse("checkpoints", "the domain has %d libvirt checkpoints", n).Do("delete them: virsh checkpoint-delete")
 		}
 		saved, err := l.DomainHasManagedSaveImage(k.f.handle, 0)
 		if err == nil && saved != 0 {
-			k.refuse("state", "the domain has a managed save image").Do("start it, or remove the image: virsh managedsave-remove %s", k.f.xml.Name)
+			_ = k.refuse("state", "the domain has a managed save image").Do("start it, or remove the image: virsh managedsave-remove %s",
+				k.f.xml.Name)
 		}
 		return err
 	})
@@ -188,7 +189,7 @@ func (k *foreignLook) files(ctx context.Context) error {
 			path := other.xml.Devices.Disks[i].path()
 			for n, file := range k.g.Files {
 				if path != "" && sameFile(path, file.Path) {
-					k.refuse("devices.disk "+k.g.VM.Disks[n].Name, "domain %s uses the same file", api.CleanText(other.xml.Name, api.NameLengthMax))
+					_ = k.refuse("devices.disk "+k.g.VM.Disks[n].Name, "domain %s uses the same file", api.CleanText(other.xml.Name, api.NameLengthMax))
 				}
 			}
 		}
@@ -215,10 +216,10 @@ func (k *foreignLook) firmware(context.Context) error {
 	}
 	is := k.f.xml.OS
 	if is.Loader.Path != ours.code {
-		k.refuse("os.loader", "unsupported loader %s", is.Loader.Path).Allow("%s", ours.code)
+		_ = k.refuse("os.loader", "unsupported loader %s", is.Loader.Path).Allow("%s", ours.code)
 	}
 	if is.NVRAM == nil || is.NVRAM.Path == "" {
-		k.refuse("os.nvram", "is not a file")
+		_ = k.refuse("os.nvram", "is not a file")
 	} else if info, err := os.Lstat(is.NVRAM.Path); err != nil || !info.Mode().IsRegular() {
 		_ = k.refuse("os.nvram", "%s is not a regular file", is.NVRAM.Path).Do("start the domain once, so that libvirt creates it")
 	} else if !sameDevice(info, k.h.config.StateDir) {

@@ -73,7 +73,7 @@ func (r *foreignReader) readFirmware(d *element) {
 	named := r.typed.OS.Loader != nil && r.typed.OS.Loader.Path != ""
 	switch {
 	case loader.value("secure") == "yes":
-		r.refuse("os.loader", "uses Secure Boot, which debvisor does not support")
+		_ = r.refuse("os.loader", "uses Secure Boot, which debvisor does not support")
 	case chosen == "efi" && !named:
 		_ = r.refuse("os.firmware",
 			"is efi, so libvirt chooses the UEFI build at start, possibly with Secure Boot, which debvisor does not support").

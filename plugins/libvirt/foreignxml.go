@@ -111,7 +111,7 @@ func (r *foreignReader) sift(at string, e *element, known map[string]string) {
 		case fateNoted:
 			r.note("%s%s: is not supported and will be removed", at, name)
 		default:
-			r.refuse(at+name, "is not supported by debvisor").Do("remove it with virsh edit, then stop and start the domain")
+			_ = r.refuse(at+name, "is not supported by debvisor").Do("remove it with virsh edit, then stop and start the domain")
 		}
 		seen[name] = true
 	}
@@ -120,7 +120,7 @@ func (r *foreignReader) sift(at string, e *element, known map[string]string) {
 func (r *foreignReader) readSystem(d *element) {
 	vm, is := &r.guest.VM, r.typed
 	if is.Type != r.virtType {
-		r.refuse("type", "is %q, but VMs on this node use type %q", is.Type, r.virtType)
+		_ = r.refuse("type", "is %q, but VMs on this node use type %q", is.Type, r.virtType)
 	}
 	if t := is.OS.Type; t.Value != "hvm" || t.Arch != "" && t.Arch != r.arch {
 		r.refuse("os.type", "is %q for %q", t.Value, t.Arch).Allow("hvm for %s", r.arch)
@@ -131,7 +131,7 @@ func (r *foreignReader) readSystem(d *element) {
 	case kind == "pc" || strings.HasPrefix(kind, "pc-i440fx"):
 		vm.Machine = api.MachineI440FX
 	default:
-		r.refuse("os.type.machine", "invalid value %q", kind).Allow("a q35 or i440fx machine type")
+		_ = r.refuse("os.type.machine", "invalid value %q", kind).Allow("a q35 or i440fx machine type")
 	}
 	vm.MemoryBytes = is.Memory.kib() * api.KiB
 	if c := is.CurrentMemory; c != nil && c.kib() < is.Memory.kib() {
@@ -174,7 +174,7 @@ func (r *foreignReader) siftSystem(e *element) {
 		switch c.XMLName.Local {
 		case "type", "loader", "nvram", "kernel", "initrd", "cmdline", "firmware", "bootmenu", "bios", "boot":
 		default:
-			r.refuse("os."+c.XMLName.Local, "is not supported by debvisor")
+			_ = r.refuse("os."+c.XMLName.Local, "is not supported by debvisor")
 		}
 	}
 }
@@ -205,7 +205,7 @@ func (r *foreignReader) readCPU(d *element) {
 		switch name := part.XMLName.Local; name {
 		case "model", "topology", "feature", "vendor":
 		case "numa":
-			r.refuse("cpu.numa", "is not supported by debvisor")
+			_ = r.refuse("cpu.numa", "is not supported by debvisor")
 		default:
 			r.note("cpu.%s: is not supported and will be removed", name)
 		}
@@ -239,11 +239,11 @@ func (r *foreignReader) readDisk(e *element, x diskXML) {
 		_ = r.refuse(at+".model", "is %s, which a guest with old drivers may need to boot", model).Allow("virtio")
 	}
 	if !isFile {
-		r.refuse(at, "is of type %s and device %s", x.Type, x.Device).Allow("a file-backed disk").
+		_ = r.refuse(at, "is of type %s and device %s", x.Type, x.Device).Allow("a file-backed disk").
 			Do("copy it into a file and change the domain: qemu-img convert")
 	}
 	if b := e.child("backingStore", "source"); b != nil {
-		r.refuse(at, "has a backing file").Do("flatten it: virsh blockpull %s %s --wait", r.typed.Name, dev)
+		_ = r.refuse(at, "has a backing file").Do("flatten it: virsh blockpull %s %s --wait", r.typed.Name, dev)
 	}
 	if s := e.child("source"); s != nil {
 		r.sift(at+".source.", s, fates("", "seclabel privateData", ""))
@@ -255,7 +255,7 @@ func (r *foreignReader) readDisk(e *element, x diskXML) {
 			r.refuse(at, "is on a SCSI controller that is not virtio-scsi")
 		}
 	default:
-		r.refuse(at, "is on bus %s", x.Target.Bus).Allow("virtio, scsi, sata").Do("change its bus, and check that the guest still boots")
+		_ = r.refuse(at, "is on bus %s", x.Target.Bus).Allow("virtio, scsi, sata").Do("change its bus, and check that the guest still boots")
 	}
 	disk := api.Disk{Name: dev, Bus: x.Target.Bus, ReadOnly: x.ReadOnly != nil}
 	r.readDriver(at, e, x, &disk)
@@ -291,7 +291,7 @@ func (r *foreignReader) virtioSCSI() bool {
 // then.
 func (r *foreignReader) readDriver(at string, e *element, x diskXML, disk *api.Disk) {
 	if x.Driver == nil || x.Driver.Type != api.FormatQCOW2 && x.Driver.Type != api.FormatRaw {
-		r.refuse(at+".driver", "has an unsupported format").Allow("qcow2, raw")
+		_ = r.refuse(at+".driver", "has an unsupported format").Allow("qcow2, raw")
 		return
 	}
 	disk.Cache, disk.Discard = cmp.Or(x.Driver.Cache, "writeback"), cmp.Or(x.Driver.Discard, "ignore")
@@ -304,7 +304,7 @@ func (r *foreignReader) readDriver(at string, e *element, x diskXML, disk *api.D
 		disk.Cache = "none"
 	}
 	if disk.ReadOnly && disk.Bus == "sata" {
-		r.refuse(at, "is read-only on the sata bus")
+		_ = r.refuse(at, "is read-only on the sata bus")
 	}
 	for _, a := range e.child("driver").Attrs {
 		if !slices.Contains([]string{"name", "type", "cache", "discard"}, a.Name.Local) {
@@ -328,14 +328,14 @@ func (r *foreignReader) readNICs(devices *element) {
 			bridge = x.Source.Bridge
 		}
 		if x.Type != "bridge" && x.Type != "network" || bridge == "" {
-			r.refuse(at, "is of type %s and is not on a known bridge", x.Type).Do("attach it to a bridge")
+			_ = r.refuse(at, "is of type %s and is not on a known bridge", x.Type).Do("attach it to a bridge")
 		}
 		nic := api.NIC{MAC: strings.ToLower(x.mac()), BootOrder: 0}
 		if x.Model != nil {
 			nic.Model = x.Model.Type
 		}
 		if !slices.Contains([]string{api.NICVirtio, api.NICE1000, api.NICRTL}, nic.Model) {
-			r.refuse(at+".model", "invalid value %q", nic.Model).Allow("%s, %s, %s", api.NICVirtio, api.NICE1000, api.NICRTL)
+			_ = r.refuse(at+".model", "invalid value %q", nic.Model).Allow("%s, %s, %s", api.NICVirtio, api.NICE1000, api.NICRTL)
 		}
 		if x.MTU != nil {
 			nic.MTU = x.MTU.Size
@@ -361,7 +361,7 @@ func (r *foreignReader) readDevices(devices *element) {
 	if t := is.TPM; t != nil {
 		vm.TPM = true
 		if t.Model != "tpm-crb" || t.Backend.Type != "emulator" || t.Backend.Version != "2.0" {
-			r.refuse("devices.tpm", "is %s with backend %s, version %s", t.Model, t.Backend.Type, t.Backend.Version).
+			_ = r.refuse("devices.tpm", "is %s with backend %s, version %s", t.Model, t.Backend.Type, t.Backend.Version).
 				Allow("tpm-crb with backend emulator, version 2.0")
 		}
 	}
@@ -396,7 +396,7 @@ func (r *foreignReader) readDevices(devices *element) {
 	for _, c := range devices.Children {
 		if name := c.XMLName.Local; name == "controller" {
 			if kind := c.attr("type"); kind != nil && !slices.Contains([]string{"pci", "usb", "sata", "ide", "scsi", "virtio-serial", "fdc", "ccid"}, *kind) {
-				r.refuse("devices.controller", "is of type %s, which debvisor does not support", *kind)
+				_ = r.refuse("devices.controller", "is of type %s, which debvisor does not support", *kind)
 			}
 		}
 	}
