@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -28,6 +29,7 @@ const nodeID = "00000000-0000-4000-8000-000000000100"
 // host is a node in virtual time, which begins at a full hour. Its two VMs have the same size. Only "busy" uses CPU time and sends.
 type host struct {
 	t       *testing.T
+	mu      sync.Mutex // guards machine and booted, which the test changes while the loop waits for a timer
 	machine *fsmtest.Machine
 	config  meter.Config
 	booted  time.Time // of the guests
@@ -54,6 +56,8 @@ func (h *host) Propose(_ context.Context, e fsm.Entry) (fsm.Outcome, error) {
 
 func (h *host) must(e fsm.Entry, err error) {
 	h.t.Helper()
+	h.mu.Lock()
+	defer h.mu.Unlock()
 	e.Time, e.By = time.Now().UTC(), "node:n0"
 	if out, _, failed := h.machine.Append(e); err != nil || failed != nil || out.Err != nil {
 		h.t.Errorf("%s: %v, %v, %v", e.Op, err, failed, out.Err)
@@ -76,7 +80,9 @@ func newHost(t *testing.T) *host {
 func vmID(i int) string { return fmt.Sprintf("00000000-0000-4000-8000-%012d", i+1) }
 
 func (h *host) usage() (*api.NodeStats, map[string]plugins.DomainCounters) {
+	h.mu.Lock()
 	up := time.Since(h.booted)
+	h.mu.Unlock()
 	if h.hung.Load() {
 		up = 0
 	}
@@ -125,7 +131,9 @@ func TestTheLoopReportsEachHourOnceAndSurvivesRestartsOfGuests(t *testing.T) {
 		pass(time.Minute)
 		h.hung.Store(false)
 		pass(time.Minute)
+		h.mu.Lock()
 		h.booted = time.Now()
+		h.mu.Unlock()
 		h.lossy.Store(true) // the report of the first hour is repeated
 		pass(100 * time.Minute)
 		h.lossy.Store(false)
@@ -164,12 +172,13 @@ func TestSharesOfRAPLAndTheBMCAddUp(t *testing.T) {
 	root, board := t.TempDir(), fakeboard.StartRedfish(t, fakeboard.NewMachine(nil))
 	board.Draw(240, nil)
 	synctest.Test(t, func(t *testing.T) {
-		h, opened, requests, password := newHost(t), 0, 0, fakeboard.Password
+		h, opened, requests, password := newHost(t), 0, 0, new(atomic.Value)
+		password.Store(fakeboard.Password)
 		h.config.Sensors = rapl{power.New(root), root + "/class/powercap/intel-rapl:0"}
 		h.config.OpenBMC = func(context.Context, *api.Board) (meter.BMC, error) {
 			opened++
 			return redfish.New(redfish.Config{At: board.At(), User: fakeboard.User, Client: board.InMemory(),
-				Password: func(context.Context) ([]byte, error) { requests++; return []byte(password), nil }}), nil
+				Password: func(context.Context) ([]byte, error) { requests++; return []byte(password.Load().(string)), nil }}), nil
 		}
 		h.must(fsm.CostConfigs.Put(&api.CostConfig{Meta: api.Meta{Name: api.ConfigName}, BMCPower: true}))
 		m, stop := h.run()
@@ -186,7 +195,7 @@ func TestSharesOfRAPLAndTheBMCAddUp(t *testing.T) {
 			t.Errorf("during a task: %+v after %d requests", now, requests)
 		}
 		h.must(fsm.CancelTask.Entry(fsm.TaskName{Name: "look"}), nil)
-		password = "wrong"
+		password.Store("wrong")
 		pass(10 * time.Minute)
 		if stop(); requests != 3+10+1 {
 			t.Errorf("%d requests after a rejected password", requests)
