@@ -16,7 +16,7 @@ type Disk struct {
 	Clone     string `json:"clone,omitzero"`      // with a source: full (default) or linked
 	Snapshot  string `json:"snapshot,omitzero"`   // with a source: clone its state at this snapshot (VM.NAME); its VM may be running
 	SizeBytes int64  `json:"size_bytes,omitzero"` // size of the new volume; increase it to resize the volume
-	Bus       string `json:"bus,omitzero"`        // virtio (default), scsi (virtio-scsi) or sata
+	Bus       string `json:"bus,omitzero"`        // virtio (default), scsi (virtio-scsi), sata, or ide with machine i440fx
 	Cache     string `json:"cache,omitzero"`      // none (default), writeback, writethrough
 	Discard   string `json:"discard,omitzero"`    // handling of discard (TRIM) requests: unmap (default) or ignore
 	Serial    string `json:"serial,omitzero"`     // serial number that the guest sees in /dev/disk/by-id
@@ -38,7 +38,7 @@ type IOLimits struct {
 type CDROM struct {
 	Name      string `json:"name"`
 	Image     string `json:"image,omitzero"`      // ISO image (raw format); empty: no media
-	Bus       string `json:"bus,omitzero"`        // sata (default) or scsi (virtio-scsi)
+	Bus       string `json:"bus,omitzero"`        // sata (default), scsi (virtio-scsi), or ide with machine i440fx
 	BootOrder int    `json:"boot_order,omitzero"` // 1 first
 }
 
@@ -66,7 +66,7 @@ func (v *VM) checkDisks(p *problems) {
 			p.add(at("name"), "%q is used twice", d.Name)
 		}
 		names[d.Name] = true
-		checkOneOf(p, at("bus"), d.Bus, "", "virtio", "scsi", "sata")
+		checkOneOf(p, at("bus"), d.Bus, "", "virtio", "scsi", "sata", BusIDE)
 		checkOneOf(p, at("cache"), d.Cache, "", "none", "writeback", "writethrough")
 		checkOneOf(p, at("discard"), d.Discard, "", "unmap", "ignore")
 		if len(d.Serial) > SerialLengthMax || strings.Trim(d.Serial, serialChars) != "" {
@@ -126,6 +126,6 @@ func (v *VM) checkCDROMs(p *problems) {
 		if c.Image != "" {
 			p.addErr(CheckName(at("image"), c.Image))
 		}
-		checkOneOf(p, at("bus"), c.Bus, "", "sata", "scsi")
+		checkOneOf(p, at("bus"), c.Bus, "", "sata", "scsi", BusIDE)
 	}
 }

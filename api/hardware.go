@@ -76,9 +76,6 @@ func (v *VM) checkHardware(p *problems) {
 	checkOneOf(p, "machine", v.Machine, "", MachineQ35, MachineI440FX)
 	checkOneOf(p, "firmware", v.Firmware, "", "bios", "uefi")
 	checkOneOf(p, "rng", v.RNG, "", On, Off)
-	if v.Machine == MachineI440FX && v.TPM {
-		p.add("tpm", "does not go with machine i440fx").Allow("machine q35 with tpm")
-	}
 }
 
 // CheckCPUModel refuses what cannot be the name of a CPU model.

@@ -27,6 +27,8 @@ type Image struct {
 	// unless format is raw. The import then fills in format, sha256 and size_bytes, which describe the stored file.
 	Checksum    string `json:"checksum,omitzero" since:"2"`
 	SourceBytes int64  `json:"source_bytes,omitzero" since:"2"` // length of the published file, with checksum; 0: any
+
+	Shared bool `json:"shared,omitzero" since:"2"` // every tenant may use the image by its name; only cluster admins can set this
 }
 
 // Validate implements Object.

@@ -57,6 +57,8 @@ type Instance struct {
 	// 2: one socket and the nodes' shared CPU features by default; 0: an older or adopted VM
 	HardwareVersion int `json:"hardware_version,omitzero" since:"2"`
 
+	Pause *Pause `json:"pause,omitzero" since:"2"` // set while a user has paused the VM
+
 	Guard    string          `json:"guard,omitzero"`     // fencing method that protects the VM: lease, storage, or empty for none
 	Holders  []StorageHolder `json:"holders,omitzero"`   // identities of the VM on storage that supports fencing
 	Recovery *Recovery       `json:"recovery,omitzero"`  // set while the VM waits for a new node after a host failure
@@ -73,6 +75,12 @@ type Instance struct {
 
 	SnapshotSlot time.Time  `json:"snapshot_slot,omitzero"` // last slot of the VM's schedule of snapshots that fired
 	GuestCall    *GuestCall `json:"guest_call,omitzero"`    // last guest agent call
+}
+
+// Pause is a user's request to keep a running VM paused. It ends with a resume, or when the guest stops.
+type Pause struct {
+	By string    `json:"by,omitzero"`
+	At time.Time `json:"at"`
 }
 
 // Asked is a start or stop that was requested on the VM's node while the cluster had no leader, and reported later.

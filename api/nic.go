@@ -34,7 +34,7 @@ type NIC struct {
 	Addresses []string `json:"addresses,omitzero"`
 	Firewalls []string `json:"firewalls,omitzero"`  // firewall names; if there are any, incoming traffic must match one of their rules
 	AntiSpoof string   `json:"anti_spoof,omitzero"` // on or off; empty: the network's
-	Model     string   `json:"model,omitzero"`      // virtio (default), e1000e or rtl8139
+	Model     string   `json:"model,omitzero"`      // virtio (default), e1000e, e1000 or rtl8139
 	MTU       int      `json:"mtu,omitzero"`        // MTU advertised to the guest; 0: the network's
 	Link      string   `json:"link,omitzero"`       // link state: up (default) or down
 	BootOrder int      `json:"boot_order,omitzero"` // position of network (PXE) boot in the boot order; 1 is first
@@ -70,7 +70,7 @@ func (v *VM) checkNICs(p *problems) {
 
 func (n *NIC) checkOptions(p *problems, field string) {
 	checkOneOf(p, field+"anti_spoof", n.AntiSpoof, "", SwitchOn, SwitchOff)
-	checkOneOf(p, field+"model", n.Model, "", NICVirtio, NICE1000, NICRTL)
+	checkOneOf(p, field+"model", n.Model, "", NICVirtio, NICE1000, NICE1000PCI, NICRTL)
 	checkOneOf(p, field+"link", n.Link, "", LinkUp, LinkDown)
 	if n.MTU != 0 && (n.MTU < MTUMin || n.MTU > MTUMax) {
 		p.add(field+"mtu", "is %d", n.MTU).Allow("%d to %d", MTUMin, MTUMax)

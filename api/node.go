@@ -62,6 +62,8 @@ type HypervisorInfo struct {
 	UEFI         bool   `json:"uefi,omitzero"`         // UEFI firmware is installed
 	MachineUUID  string `json:"machine_uuid,omitzero"` // system UUID from the firmware; empty: none
 	Reason       string `json:"reason,omitzero"`       // why it is not healthy
+
+	SecureBoot bool `json:"secure_boot,omitzero" since:"2"` // UEFI firmware with Secure Boot keys is installed
 }
 
 // NodeNetwork describes the network devices of a node.

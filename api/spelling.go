@@ -48,7 +48,11 @@ func checkVersion1(p *problems, o Object) {
 		checkText(p, "description", *text, TextLengthMax)
 	}
 	vm, ok := o.(*VM)
-	if !ok || vm.CloudInit == nil {
+	if !ok {
+		return
+	}
+	vm.checkDevicesVersion1(p)
+	if vm.CloudInit == nil {
 		return
 	}
 	c := vm.CloudInit

@@ -67,6 +67,10 @@ type VM struct {
 	Snapshots *SnapshotSchedule `json:"snapshots,omitzero"` // schedule of automatic snapshots
 
 	Protected bool `json:"protected,omitzero" since:"2"` // neither the VM nor its own volumes can be deleted
+
+	// guest operating system: linux (default) or windows, which adds Hyper-V enlightenments, a local-time clock and other defaults
+	OS         string `json:"os,omitzero" since:"2"`
+	SecureBoot string `json:"secure_boot,omitzero" since:"2"` // UEFI Secure Boot with Microsoft's keys: on or off (default)
 }
 
 // DirectBoot starts a kernel without a boot loader.
@@ -116,6 +120,7 @@ func (v *VM) Validate() error {
 		p.add("memory_bytes", "is %d", v.MemoryBytes).Allow("%d (16 MiB) to %d (64 TiB)", MemoryMin, MemoryMax)
 	}
 	v.checkHardware(&p)
+	v.checkOS(&p)
 	v.checkScreen(&p)
 	checkOneOf(&p, "ha", v.HA, "", HANone, HALease, HAStorage)
 	if v.Priority < -1000 || v.Priority > 1000 {

@@ -13,12 +13,17 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
+	"github.com/debvisor/debvisor/api/catalog"
 	"github.com/debvisor/debvisor/fsm"
 )
 
 type imageInput struct {
 	Name   string `path:"name" maxLength:"63" doc:"name of the image"`
 	Tenant string `query:"tenant" maxLength:"63" doc:"tenant of the image; default: default"`
+}
+
+type catalogInput struct {
+	Tenant string `query:"tenant" maxLength:"63" doc:"tenant whose images the caller may list; default: default"`
 }
 
 type uploadInput struct {
@@ -50,6 +55,11 @@ func (s *Server) registerImages() error {
 		return authz.Right{Verb: v, Kind: api.KindImage, Scope: authz.ScopeTenant}
 	}
 	return errors.Join(
+		handle(s, route{method: http.MethodGet, path: "/v1/image-catalog", right: right(authz.List), answer: catalog.Catalog{},
+			summary: "List the built-in cloud images"},
+			func(x *exchange, _ *catalogInput) error {
+				return x.answer(http.StatusOK, catalog.Catalog{Items: catalog.All()})
+			}),
 		handle(s, route{method: http.MethodPut, path: "/v1/images/{name}/content", right: right(authz.Upload),
 			binary: true, answer: api.Image{}, summary: "Upload an image file",
 			about: "The image must already exist; the file is verified against its size and checksum. Unless its format is raw, the file " +

@@ -5,6 +5,7 @@
 package input
 
 import (
+	"cmp"
 	"encoding/hex"
 	"net"
 	"net/netip"
@@ -13,8 +14,9 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
-// Normalize rewrites an object in place. It only rewrites values that Validate refuses, and the line endings of
-// user-data, so a stored object passes through unchanged. What it does not recognize is left for Validate.
+// Normalize rewrites an object in place. It only rewrites values that Validate refuses, the line endings of
+// user-data and the defaults of a Windows VM, so a stored object passes through unchanged. What it does not recognize
+// is left for Validate.
 func Normalize(o api.Object) {
 	if text := api.DescriptionOf(o); text != nil {
 		*text = api.UnixLines(*text)
@@ -91,6 +93,32 @@ func normalizeVM(vm *api.VM) {
 	}
 	if vm.CloudInit != nil {
 		normalizeCloudInit(vm.CloudInit)
+	}
+	if lower(&vm.OS, &vm.SecureBoot); vm.OS == api.OSWindows {
+		windowsDefaults(vm)
+	}
+}
+
+// windowsDefaults fills omitted settings with what Windows 11 requires, and with devices that its installer has drivers for.
+func windowsDefaults(vm *api.VM) {
+	vm.Firmware = cmp.Or(vm.Firmware, "uefi")
+	bus := "sata"
+	if vm.Machine == api.MachineI440FX {
+		bus = api.BusIDE
+	} else if vm.Firmware == "uefi" {
+		vm.SecureBoot = cmp.Or(vm.SecureBoot, api.On)
+	}
+	vm.TPM = vm.TPM || vm.SecureBoot == api.On
+	if vm.Graphics != api.GraphicsNone {
+		vm.Video = cmp.Or(vm.Video, api.VideoVGA)
+	}
+	for i := range vm.Disks {
+		if d := &vm.Disks[i]; !d.ReadOnly {
+			d.Bus = cmp.Or(d.Bus, bus)
+		}
+	}
+	for i := range vm.NICs {
+		vm.NICs[i].Model = cmp.Or(vm.NICs[i].Model, api.NICE1000)
 	}
 }
 
