@@ -76,6 +76,7 @@ type Config struct {
 	Cluster    Cluster
 	Hypervisor plugins.Hypervisor
 	Updater    plugins.Updater              // nil: an edit of a VM waits for its guest's next start
+	Pauser     plugins.Pauser               // nil: only VMs with lease-based HA can be paused
 	Storage    map[string]plugins.Storage   // by driver of the pool
 	Volumes    map[string]plugins.Volumes   // of the same drivers; one that is missing makes volumes and changes none
 	Fencing    map[string]plugins.Fencing   // of the same drivers; one that is missing cannot take volumes from a lost host

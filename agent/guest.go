@@ -38,6 +38,8 @@ type guest struct {
 	updateAfter time.Time // the next one, unless the VM is edited
 	updateOf    uint64    // revision that it is about
 	updateError string    // of the last one
+
+	pauseError string // why the last pause or resume failed
 }
 
 // guests is every guest that the agent has looked at.

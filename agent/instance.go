@@ -19,7 +19,7 @@ import (
 const (
 	unreachablePrefix = "the hypervisor cannot be reached: "
 	driftSelfOff      = "power: desired on, but the guest shut itself down; it stays off until you run: debvisor vm start"
-	driftPaused       = "state: desired running, but paused outside debvisor; resume it there, or restart the VM"
+	driftPaused       = "state: desired running, but paused outside debvisor; resume it with: debvisor vm resume"
 	reasonShutdown    = "shutdown" // as every hypervisor names a guest's own end
 )
 
@@ -312,6 +312,9 @@ func (a *Agent) askToStop(ctx context.Context, j job, s *sight, grace time.Durat
 	if !a.still(s) {
 		return errAgain
 	}
+	if left > 0 && s.vm != nil {
+		a.resumeForShutdown(ctx, s)
+	}
 	a.log.Info("stopping VM", "vm", s.row.VM, "id", s.id, "grace", left)
 	within, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -417,13 +420,17 @@ func (a *Agent) runGuest(ctx context.Context, j job, s *sight) verdict {
 	if s.executing() {
 		s.guest.runs(s.vm, s.domain.StartedAt, now)
 		a.tellLocks(s)
+		again, err := a.settlePause(ctx, s)
+		if err != nil {
+			return verdict{err: err}
+		}
 		if v, busy := a.updateGuest(ctx, s); busy {
 			return v
 		}
-		if err := a.report(ctx, s.row, a.runningReport(s)); err != nil {
-			return verdict{err: err}
+		if err := a.report(ctx, s.row, a.runningReport(s)); err != nil || again > 0 {
+			return verdict{err: err, after: again}
 		}
-		if !waitsForSpace(s) {
+		if !waitsForSpace(s) || s.pauseWanted() {
 			return verdict{after: a.reopen(ctx, s)}
 		}
 		return verdict{err: a.resumeGuest(ctx, s), after: resumeAgain}
@@ -515,7 +522,9 @@ func (a *Agent) runningReport(s *sight) fsm.InstanceReport {
 		r.Drift = append(r.Drift, printable(drift))
 	}
 	r.Pending, r.StoredSecrets = a.pendingOf(s), a.storedVersions(s)
-	switch {
+	switch reason := a.pauseReason(s); {
+	case reason != "":
+		r.Reason = reason
 	case s.frozen():
 		r.Reason = a.whyFrozen(s)
 	case d.State == api.InstancePaused:

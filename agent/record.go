@@ -44,6 +44,8 @@ type record struct {
 
 	Held bool `json:"held,omitzero"` // see holdGuarded
 
+	Paused bool `json:"paused,omitzero"` // the guest was paused for a user, or was about to be, and has not run since
+
 	Captured bool `json:"captured,omitzero"` // a backup may have left something attached to the running guest
 
 	Loads  string `json:"loads,omitzero"`  // the task that starts the guest from the memory of a snapshot

@@ -167,6 +167,9 @@ func (a *Agent) pendingOf(s *sight) []string {
 		out = append(out, printable(p))
 	}
 	out = append(out, a.changedSecrets(s)...)
+	if s.guest.pauseError != "" {
+		out = append(out, printable(s.guest.pauseError))
+	}
 	if s.domain.SpecRevision != s.vm.Modified {
 		switch {
 		case a.config.Updater == nil:

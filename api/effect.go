@@ -30,6 +30,8 @@ func (v *VM) EffectOn(after *VM, emulated bool) (online, nextStart []string) {
 	add("memory_growth", cmp.Or(v.MemoryGrowth, GrowthBalloon) != cmp.Or(after.MemoryGrowth, GrowthBalloon), false)
 	add("machine", cmp.Or(v.Machine, MachineQ35) != cmp.Or(after.Machine, MachineQ35), false)
 	add("firmware", cmp.Or(v.Firmware, "bios") != cmp.Or(after.Firmware, "bios"), false)
+	add("secure_boot", cmp.Or(v.SecureBoot, Off) != cmp.Or(after.SecureBoot, Off), false)
+	add("os", cmp.Or(v.OS, OSLinux) != cmp.Or(after.OS, OSLinux), false)
 	add("tpm", v.TPM != after.TPM, false)
 	add("rng", cmp.Or(v.RNG, On) != cmp.Or(after.RNG, On), false)
 	graphics, video := v.Screen()
@@ -54,7 +56,7 @@ func sameJSON(a, b any) bool {
 func equalPointers[T comparable](a, b *T) bool { return a == b || a != nil && b != nil && *a == *b }
 
 func (v *VM) effectOnDisks(after *VM, add func(field string, changed, now bool)) {
-	online := func(d *Disk) bool { return d.Bus != "sata" }
+	online := func(d *Disk) bool { return d.Bus != "sata" && d.Bus != BusIDE }
 	for i := range after.Disks {
 		d := &after.Disks[i]
 		field := "disks." + d.Name

@@ -57,7 +57,8 @@ type Instance struct {
 	// 2: one socket and the nodes' shared CPU features by default; 0: an older or adopted VM
 	HardwareVersion int `json:"hardware_version,omitzero" since:"2"`
 
-	Pause *Pause `json:"pause,omitzero" since:"2"` // set while a user has paused the VM
+	Pause    *Pause `json:"pause,omitzero" since:"2"`    // set while a user has paused the VM
+	Resuming bool   `json:"resuming,omitzero" since:"2"` // a user has resumed the VM, and its node still reports it as paused
 
 	Guard    string          `json:"guard,omitzero"`     // fencing method that protects the VM: lease, storage, or empty for none
 	Holders  []StorageHolder `json:"holders,omitzero"`   // identities of the VM on storage that supports fencing

@@ -178,6 +178,7 @@ var ReportInstance = transition("instance.report", Instances, func(tx *Tx, in In
 		return nil, api.AsError(err).OnMissing(api.KindInstance, in.VM)
 	}
 	endDrill(tx, &i)
+	settlePause(have, &i)
 	if vm != nil && !maps.Equal(i.StoredSecrets, have.StoredSecrets) {
 		followStored(tx, vm, i.StoredSecrets, !i.StartedAt.Equal(have.StartedAt))
 	}

@@ -156,7 +156,7 @@ func transitions() []erasable {
 		EnrolFactor, ConfirmFactor, RenewCodes, DropFactor, ResetFactor,
 		JoinNode, RegisterNode, ReportNode, RenewNodes, ExpireNode, ReleaseNode, DemoteNode, ConfirmOffNode, ScheduleNode, SetVoter, RemoveNode, RetireNode,
 		PowerVM, AssignInstance, OpenInstance, FenceInstance, HoldInstance, ReportInstance, ForgetInstance, YieldInstance, DrillInstance, PowerInstance,
-		BeginMigration, CommitMigration, AbortMigration,
+		BeginMigration, CommitMigration, AbortMigration, PauseInstance, ResumeInstance,
 		ReportReplica, CheckReplica, SizeReplica, MoveVolume, ForgetReplica,
 		MakeImage, ImportImage, AdoptVM,
 		SubmitTask, DispatchTask, ReportTask, ReleaseTask, FinishTask, CancelTask, ExpireTask, TrimTasks,

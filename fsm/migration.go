@@ -34,7 +34,9 @@ func MigrationObstacles(r Reader, vm *api.VM) []*api.Error {
 	if m := i.Migration; m != nil {
 		add("migrates from %s to %s already", i.Owner, m.To).Do("wait for task %s, or cancel it", m.Task)
 	}
-	if i.State != api.InstanceRunning {
+	if i.Pause != nil {
+		_ = add("is paused").Do("resume it first: debvisor vm resume %s", vm.Name)
+	} else if i.State != api.InstanceRunning {
 		add("is %s on %s", i.State, i.Owner).Allow("a VM that is running").Do("wait until it runs: debvisor why vm/%s", vm.Name)
 	}
 	if i.Adopting || i.AsAdopted {
@@ -483,6 +485,7 @@ func orWord(s, otherwise string) string {
 // ownerless is the instance once its owner is known not to run it any more.
 func ownerless(i api.Instance, reason string) api.Instance {
 	i.Owner, i.OwnerEpoch, i.State, i.Reason, i.Addresses, i.Migration, i.Guard = "", 0, api.InstancePending, reason, nil, nil, ""
+	i.Pause, i.Resuming = nil, false
 	return i
 }
 

@@ -57,6 +57,18 @@ func (c *Client) RestartVM(ctx context.Context, tenant, name string, force bool,
 	return c.power(ctx, tenant, name, "restart", force, options)
 }
 
+// PauseVM asks the VM's node to pause the guest. It returns before the instance's state is paused.
+func (c *Client) PauseVM(ctx context.Context, tenant, name string, options ...Option) (*api.Action, error) {
+	return result[api.Action](ctx, c, &call{method: http.MethodPost, path: "/v1/vms/" + url.PathEscape(name) + "/pause",
+		query: tenantQuery(tenant)}, options)
+}
+
+// ResumeVM asks the VM's node to resume a paused guest. It returns before the instance's state is running.
+func (c *Client) ResumeVM(ctx context.Context, tenant, name string, options ...Option) (*api.Action, error) {
+	return result[api.Action](ctx, c, &call{method: http.MethodPost, path: "/v1/vms/" + url.PathEscape(name) + "/resume",
+		query: tenantQuery(tenant)}, options)
+}
+
 // MigrateVM moves the running guest to another node, by the task in the answer.
 func (c *Client) MigrateVM(ctx context.Context, tenant, name string, args api.MigrateArgs, options ...Option) (*api.Action, error) {
 	return result[api.Action](ctx, c, &call{method: http.MethodPost, path: "/v1/vms/" + url.PathEscape(name) + "/migrate",

@@ -27,7 +27,20 @@ func (s *Server) registerVMs() error {
 		return route{method: http.MethodPost, path: "/v1/vms/{name}/" + name, right: authz.Right{Verb: v, Kind: api.KindVM, Scope: authz.ScopeTenant},
 			change: true, body: forceBody{}, bytes: VerbBytesMax, answer: api.Action{}, summary: summary}
 	}
+	pause := func(name string, v authz.Verb, summary, about string, command fsm.Command[fsm.VMPause]) error {
+		r := verb(name, v, summary)
+		r.body, r.about = nil, about
+		return handle(s, r, func(x *exchange, in *vmInput) error {
+			key := api.Key(x.tenant, in.Name)
+			return x.change(in.Plan, command.Entry(fsm.VMPause{VM: key}), func(fsm.Outcome) error {
+				return x.answer(http.StatusOK, api.Action{VM: fsm.VMs.Get(x.s.cfg.Cluster.State().Read(), key)})
+			})
+		})
+	}
 	return errors.Join(
+		pause("pause", authz.Stop, "Pause a VM", "Stops the vCPUs and keeps the memory. The instance's state becomes paused.", fsm.PauseInstance),
+		pause("resume", authz.Start, "Resume a paused VM", "A VM that its lease froze stays frozen until the lease is renewed.",
+			fsm.ResumeInstance),
 		handle(s, verb("start", authz.Start, "Start a VM"), func(x *exchange, in *vmInput) error { return x.power(in, api.PowerOn) }),
 		handle(s, verb("stop", authz.Stop, "Stop a VM"), func(x *exchange, in *vmInput) error { return x.power(in, api.PowerOff) }),
 		handle(s, verb("restart", authz.Restart, "Restart a VM"), (*exchange).restart),

@@ -277,6 +277,10 @@ func (s *story) instance(r *api.Record, c *api.Change) {
 		s.add(r, "started migrating from %s to %s (task %s): %s", is.Owner, is.Migration.To, is.Migration.Task, summaryOf(is.Migration.Decision))
 	case is.Migration == nil && was.Migration != nil && is.Owner == was.Owner:
 		s.add(r, "stays on %s: %s", is.Owner, cmp.Or(is.MigrationNote, "the migration to "+was.Migration.To+" was aborted"))
+	case is.Pause != nil && was.Pause == nil:
+		s.add(r, "a pause was requested %s", byText(r))
+	case is.ReportedAt.Equal(was.ReportedAt) && (is.Pause == nil && was.Pause != nil || is.Resuming && !was.Resuming):
+		s.add(r, "a resume was requested %s", byText(r))
 	case is.State != was.State || is.Reason != was.Reason:
 		s.add(r, "%s reports %s%s", is.Owner, is.State, reasonText(is.Reason))
 	}

@@ -197,6 +197,8 @@ func (g *Generator) expire() fsm.Entry {
 func workMakers() map[string]func(*Generator) fsm.Entry {
 	return map[string]func(*Generator) fsm.Entry{
 		fsm.PowerVM.Op():        (*Generator).power,
+		fsm.PauseInstance.Op():  func(g *Generator) fsm.Entry { return fsm.PauseInstance.Entry(g.pause()) },
+		fsm.ResumeInstance.Op(): func(g *Generator) fsm.Entry { return fsm.ResumeInstance.Entry(g.pause()) },
 		fsm.AssignInstance.Op(): (*Generator).assign,
 		fsm.FenceInstance.Op():  (*Generator).fence,
 		fsm.OpenInstance.Op():   (*Generator).openInstance,

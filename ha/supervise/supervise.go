@@ -449,7 +449,11 @@ func (p *Process) carryOut(ctx context.Context, decided time.Duration, effect su
 	case supervisor.Refused:
 		p.session.answer(answer{VM: e.VM, Gen: e.Gen, Reason: e.Reason})
 	case supervisor.Freeze:
-		p.config.Log.Warn("freezing VM: the lease is about to expire", "vm", e.VM, "gen", e.Gen)
+		if slices.ContainsFunc(p.written, func(g supervisor.Leftover) bool { return g.VM == e.VM && g.Paused }) {
+			p.config.Log.Info("pausing VM for a user", "vm", e.VM, "gen", e.Gen)
+		} else {
+			p.config.Log.Warn("freezing VM: the lease is about to expire", "vm", e.VM, "gen", e.Gen)
+		}
 		p.monitor(ctx, key{e.VM, e.Gen}).do(order{want: freeze, try: e.Try})
 	case supervisor.Settle:
 		p.monitor(ctx, key{e.VM, e.Gen}).do(order{want: settle, try: e.Try})
@@ -541,7 +545,7 @@ func (p *Process) untilEmpty(ctx context.Context, k key, cell string) {
 
 func (p *Process) status() supervisor.Status {
 	s := supervisor.Status{Epoch: p.core.Epoch(), Length: p.core.Length(), Guests: p.core.Guests(), Watchdog: supervisor.Watchdog{Problem: p.problem}, Ending: p.ending}
-	s.Limits = true
+	s.Limits, s.Pauses = true, true
 	if w := p.watchdog; w != nil && p.problem == "" {
 		s.Watchdog = supervisor.Watchdog{Name: w.Name(), Timeout: w.Timeout()}
 	}

@@ -53,6 +53,7 @@ const (
 	kindJob     = "job"
 	kindLimit   = "limit"
 	kindUnlimit = "unlimit"
+	kindPause   = "pause"
 )
 
 // encode is the message of an event; false: an agent has nothing to do with it.
@@ -73,6 +74,8 @@ func encode(e supervisor.Event) (message, bool) {
 		return message{Kind: kindUnlimit, Guest: run(e.VM, e.Gen)}, true
 	case supervisor.Unpause:
 		return message{Kind: kindUnpause, Guest: run(e.VM, e.Gen)}, true
+	case supervisor.UserPause:
+		return message{Kind: kindPause, Guest: run(e.VM, e.Gen), Running: !e.Paused}, true
 	case supervisor.Locks:
 		return message{Kind: kindLocks, Guest: run(e.VM, e.Gen)}, true
 	case supervisor.Release:
@@ -118,6 +121,8 @@ func decode(line []byte) (in input, err error) {
 			in.event = supervisor.Unlimit{VM: g.VM, Gen: g.Gen}
 		case kindUnpause:
 			in.event = supervisor.Unpause{VM: g.VM, Gen: g.Gen}
+		case kindPause:
+			in.event = supervisor.UserPause{VM: g.VM, Gen: g.Gen, Paused: !m.Running}
 		case kindLocks:
 			in.event = supervisor.Locks{VM: g.VM, Gen: g.Gen}
 		case kindRelease:

@@ -59,6 +59,16 @@ type Unpause struct {
 	Gen uint64
 }
 
+// UserPause sets or clears a user's pause. While it is set the guest is kept frozen, whatever the lease. Clearing it
+// resumes the guest only under a valid lease.
+type UserPause struct {
+	VM     string
+	Gen    uint64
+	Paused bool
+}
+
+func (UserPause) event() {}
+
 // Release says that a guest is not wanted any more. Of one that never started
 // it promises that nothing will start; any other is killed.
 type Release struct {

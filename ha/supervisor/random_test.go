@@ -18,6 +18,7 @@ type account struct {
 type observed struct {
 	gen, epoch uint64
 	runs, job  bool
+	paused     bool
 	try        uint64
 	quiet      time.Duration // when it was confirmed frozen, -1: it is not
 }
@@ -71,6 +72,11 @@ func check(t *testing.T, seed uint64) {
 			if g != nil {
 				e = unpause{vm, g.gen}
 			}
+		case 9:
+			if g != nil && r.IntN(2) == 0 {
+				g.paused = !g.paused
+				e = supervisor.UserPause{VM: vm, Gen: g.gen, Paused: g.paused}
+			}
 		}
 		a.judge(t, seed, now, sup.Step(now, e), e)
 	}
@@ -88,6 +94,9 @@ func (a *account) judge(t *testing.T, seed uint64, now time.Duration, effects []
 			g := a.guests[effect.VM]
 			if !valid || now >= a.end-config.FreezeBefore || g == nil || g.gen != effect.Gen || g.epoch != a.epoch {
 				t.Fatalf("seed %d: at %s a guest goes on outside its lease, which ends at %s", seed, now, a.end)
+			}
+			if g.paused {
+				t.Fatalf("seed %d: at %s a guest resumes during a user's pause", seed, now)
 			}
 			g.runs, g.quiet = true, -1
 		case supervisor.Freeze:

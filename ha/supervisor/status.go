@@ -10,6 +10,7 @@ type Status struct {
 	Watchdog Watchdog      `json:"watchdog"`
 	Ending   bool          `json:"ending,omitzero"` // in order: it guards nothing more, and waits for what it guards to end
 	Limits   bool          `json:"limits,omitzero"` // it knows Limit and Unlimit; an older one ends the connection on them
+	Pauses   bool          `json:"pauses,omitzero"` // the same for UserPause
 }
 
 // Watchdog is what resets the host unless it is petted.

@@ -53,6 +53,7 @@ type Leftover struct {
 	// told to it before can let it go on here later.
 	Leaving bool `json:"leaving,omitzero"`
 	Limited bool `json:"limited,omitzero"` // it has a second deadline
+	Paused  bool `json:"paused,omitzero"`  // by a user
 }
 
 type guarded struct {
@@ -66,6 +67,8 @@ type guarded struct {
 	safe   bool          // while killing: it was confirmed frozen before
 	killed time.Duration // when that began
 	again  time.Duration // when it was last attempted
+
+	paused bool // by a user
 
 	limited bool
 	limit   time.Duration // the second deadline
@@ -118,7 +121,7 @@ func (s *Supervisor) End() time.Duration { return s.end }
 func (s *Supervisor) Guests() []Leftover {
 	out := slices.Grow([]Leftover(nil), len(s.guests))
 	for _, g := range s.guests {
-		out = append(out, Leftover{Guest: g.Guest, Unborn: g.unborn, Leaving: g.state == leaving && g.done, Limited: g.limited})
+		out = append(out, Leftover{Guest: g.Guest, Unborn: g.unborn, Leaving: g.state == leaving && g.done, Limited: g.limited, Paused: g.paused})
 	}
 	return out
 }
@@ -177,8 +180,12 @@ func (s *Supervisor) take(now time.Duration, e Event) []Effect {
 	case Started:
 		return s.started(e)
 	case Unpause:
-		if g := s.find(e.VM, e.Gen); g != nil && g.state == running && s.mayRun(now, g) {
+		if g := s.find(e.VM, e.Gen); g != nil && g.state == running && !g.paused && s.mayRun(now, g) {
 			return []Effect{Resume(e)}
+		}
+	case UserPause:
+		if g := s.find(e.VM, e.Gen); g != nil {
+			g.paused = e.Paused
 		}
 	case Limit:
 		if g := s.find(e.VM, e.Gen); g != nil {
@@ -273,7 +280,7 @@ func (s *Supervisor) started(e Started) []Effect {
 func (s *Supervisor) move(now time.Duration, e Event) []Effect {
 	switch e := e.(type) {
 	case Leave:
-		if g := s.find(e.VM, e.Gen); g != nil && g.state == running && s.mayRun(now, g) {
+		if g := s.find(e.VM, e.Gen); g != nil && g.mayLeave() && s.mayRun(now, g) {
 			g.state, g.done = leaving, false
 			g.try++
 			return []Effect{Settle{g.VM, g.Gen, g.try}}
@@ -285,7 +292,7 @@ func (s *Supervisor) move(now time.Duration, e Event) []Effect {
 	case Stay:
 		if g := s.find(e.VM, e.Gen); g != nil && g.state == leaving {
 			g.state = running // look freezes it if it is time
-			if s.mayRun(now, g) {
+			if s.mayRun(now, g) && !g.paused {
 				return []Effect{Resume(e)}
 			}
 		}
@@ -307,7 +314,7 @@ func (s *Supervisor) look(now time.Duration, g *guarded) []Effect {
 		s.kill(now, g)
 		g.again = now
 		return []Effect{Kill{g.VM, g.Gen}}
-	case !s.mayRun(now, g):
+	case !s.mayRun(now, g) || g.paused:
 		if g.state != running || g.job {
 			return nil
 		}
@@ -321,6 +328,11 @@ func (s *Supervisor) look(now time.Duration, g *guarded) []Effect {
 		return []Effect{Resume{g.VM, g.Gen}}
 	}
 	return nil
+}
+
+// mayLeave reports whether the guest runs, or would without a user's pause. Snapshots and backups of a paused guest need that.
+func (g *guarded) mayLeave() bool {
+	return g.state == running || g.paused && (g.state == freezing || g.state == frozen)
 }
 
 // quiet reports whether the guest neither executes nor writes.

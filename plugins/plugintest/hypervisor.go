@@ -68,6 +68,7 @@ func Hypervisor(t *testing.T, m Hypervisors) {
 		{"NamesBelongToThoseThatRun", s.names},
 		{"StartsAreOneStart", s.parallelStarts},
 		{"ConsoleShowsAndTypes", s.console},
+		{"GuestPausesAndResumes", s.pause},
 		{"DeathIsNoticed", s.death},
 		{"DriftIsNoticed", s.drift},
 		{"GuestsSurviveTheAdapter", s.reopen},

@@ -95,7 +95,7 @@ func (p *pass) vms(out *observations) {
 		case !vm.On() || i == nil || vm.Temporary():
 		case states[i.Owner] != analysis.Clear: // the alert of its node covers it
 			out.add(analysis.Unchanged, api.KindVM, key, "")
-		case i.State != api.InstanceRunning:
+		case i.State != api.InstanceRunning && i.Pause == nil:
 			if o := out.add(analysis.Active, api.KindVM, key, "vm %s should be running but is %s", key, i.State); i.Reason != "" {
 				o.Summary += ": " + i.Reason
 			}

@@ -106,6 +106,7 @@ func (n *node) openMachine(services []agent.Service) error {
 		}
 		config.Screens, config.Logs, config.Meter = m.screens, m.logs, m.meter
 		config.Snapshots, config.Guests = m.snapshots, m.guests
+		config.Pauser, _ = m.updater.(plugins.Pauser)
 		config.Changes, _ = m.snapshots.(plugins.Changes)
 		if m.supervisor != nil {
 			config.Supervisor, config.Guarding = m.supervisor, m.guarding

@@ -105,13 +105,14 @@ func (g gauges) vmStates(view *fsm.View, unreachable map[string]bool) {
 	var all []vmState
 	for vm := range fsm.VMs.All(view) {
 		s := vmState{vm: vm, state: api.InstancePending}
+		userPaused := false
 		if i := fsm.Instances.Get(view, vm.ID); i != nil {
-			s.node, s.state = i.Owner, i.State
+			s.node, s.state, userPaused = i.Owner, i.State, i.Pause != nil && !unreachable[i.Owner]
 		}
 		if unreachable[s.node] {
 			s.state = api.StateUnknown
 		}
-		s.down = oneIf(vm.On() && s.state != api.InstanceRunning)
+		s.down = oneIf(vm.On() && s.state != api.InstanceRunning && !userPaused)
 		all = append(all, s)
 	}
 	slices.SortStableFunc(all, func(a, b vmState) int { return cmp.Compare(b.down, a.down) })
