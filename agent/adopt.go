@@ -65,16 +65,31 @@ func (a *Agent) adoption(ctx context.Context, args api.AdoptArgs, by string) (ap
 		_ = w.refuse("name", "%q is not a valid VM name", api.CleanText(vm.Name, api.NameLengthMax)).Do("choose one with --name")
 		vm.Name = "adopted"
 	}
+	if w.view.ClusterVersion() == fsm.VersionMin {
+		w.fitVersion1()
+	}
 	w.placeDisks(ctx, by)
 	w.plugIn()
 	if err := w.boot(ctx); err != nil {
 		return w.out, err
 	}
-	if err := vm.Validate(); err != nil {
+	if err := api.ValidateAt(vm, w.view.ClusterVersion()); err != nil {
 		e := api.AsError(err)
 		w.refusals = append(w.refusals, detailsOf(e)...)
 	}
 	return w.out, onEach(api.Refusal(api.CodeConflict, "the domain cannot be adopted", w.refusals), guest.Name)
+}
+
+// fitVersion1 removes the settings that cluster version 1 cannot store.
+func (w *adopting) fitVersion1() {
+	vm := &w.out.VM
+	if vm.SecureBoot == api.On {
+		_ = w.refuse("secure_boot", "needs cluster version 2").Do("upgrade every node, then run: debvisor upgrade activate")
+	}
+	if vm.OS == api.OSWindows {
+		w.change("os: %s needs cluster version 2; the clock changes to utc, and Hyper-V enlightenments will be removed", vm.OS)
+	}
+	vm.OS, vm.SecureBoot = "", ""
 }
 
 // detailsOf is the problems that an error is made of.

@@ -190,3 +190,33 @@ func (h *host) wireAdoption(n int64) {
 		}
 	}
 }
+
+// windowsAdopter describes every domain as Windows with that Secure Boot setting.
+type windowsAdopter struct {
+	plugins.Adopter
+	secureBoot string
+}
+
+func (a windowsAdopter) ForeignGuest(ctx context.Context, domain string) (plugins.ForeignGuest, error) {
+	g, err := a.Adopter.ForeignGuest(ctx, domain)
+	g.VM.OS, g.VM.Firmware, g.VM.SecureBoot = api.OSWindows, "uefi", a.secureBoot
+	return g, err
+}
+
+func TestAWindowsDomainIsAdoptedAsTheClusterVersionAllows(t *testing.T) {
+	t.Parallel()
+	for _, secureBoot := range []string{api.On, api.Off} {
+		h := one(t, func(h *host) { h.change = func(c *agent.Config) { c.Adopter = windowsAdopter{c.Adopter, secureBoot} } })
+		_ = h.foreign("mail", api.InstanceRunning)
+		a, _ := h.process()
+		args := api.AdoptArgs{Node: h.name, Domain: "mail", Tenant: api.DefaultTenant}
+		plan, err := a.Adoption(t.Context(), args)
+		if (err != nil) != (secureBoot == api.On) || plan.VM.OS != "" || !strings.Contains(strings.Join(plan.Changes, ""), "changes to utc") {
+			t.Errorf("secure_boot %s at version 1: %+v, %v", secureBoot, plan, err)
+		}
+		h.activateVersion2()
+		if plan, err = a.Adoption(t.Context(), args); err != nil || plan.VM.OS != api.OSWindows || plan.VM.SecureBoot != secureBoot {
+			t.Errorf("secure_boot %s at version 2: %+v, %v", secureBoot, plan, err)
+		}
+	}
+}

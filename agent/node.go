@@ -250,8 +250,9 @@ func (a *Agent) nodeReport(ctx context.Context, row *api.Node, epoch uint64) (re
 	probe, lost := a.domains.machine()
 	if probe.Info.Driver != "" {
 		report.Hypervisor, report.Capacity, report.CPUModels = probe.Info, probe.Capacity, probe.CPUModels
+		report.Hypervisor.SecureBoot = false
 		if a.view().ClusterVersion() > fsm.VersionMin {
-			report.CPUFeatures = probe.CPUFeatures
+			report.CPUFeatures, report.Hypervisor.SecureBoot = probe.CPUFeatures, probe.Info.SecureBoot
 			if a.config.Hardware != nil {
 				report.Hardware = a.config.Hardware(probe.Capacity.CPUs)
 			}

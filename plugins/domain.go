@@ -20,6 +20,8 @@ type DomainSpec struct {
 	MemoryHotplug  bool   // memory beyond MemoryBytes is plugged in by Update; else the guest is started with MemoryMaxBytes
 	Machine        string // q35 (or empty) or i440fx
 	Firmware       string // bios or uefi
+	SecureBoot     bool   // with uefi and q35
+	Windows        bool   // local-time clock, and Hyper-V enlightenments with KVM
 	TPM            bool
 	NoRNG          bool
 	Boot           *BootSpec
@@ -52,7 +54,7 @@ type BootSpec struct {
 type DiskSpec struct {
 	Name      string // unique among the disks; a disk keeps its name while its guest runs
 	Source    Source
-	Bus       string // virtio (or empty), scsi or sata
+	Bus       string // virtio (or empty), scsi, sata or ide
 	Cache     string // none (or empty), writeback or writethrough
 	Discard   string // unmap (or empty) or ignore
 	Serial    string
@@ -65,7 +67,7 @@ type DiskSpec struct {
 type CDROMSpec struct {
 	Name      string // unique among the drives
 	Source    Source // zero: no disc
-	Bus       string // sata (or empty) or scsi
+	Bus       string // sata (or empty), scsi or ide
 	BootOrder int
 }
 

@@ -31,6 +31,8 @@ func LastingOf(spec DomainSpec) []Lasting {
 		{Field: "memory_growth", Value: map[bool]string{false: api.GrowthBalloon, true: api.GrowthHotplug}[spec.MemoryHotplug]},
 		{Field: "machine", Value: cmp.Or(spec.Machine, api.MachineQ35)},
 		{Field: "firmware", Value: cmp.Or(spec.Firmware, "bios")},
+		{Field: "secure_boot", Value: map[bool]string{false: api.Off, true: api.On}[spec.SecureBoot]},
+		{Field: "os", Value: map[bool]string{false: api.OSLinux, true: api.OSWindows}[spec.Windows]},
 		{Field: "tpm", Value: fmt.Sprint(spec.TPM)},
 		{Field: "rng", Value: map[bool]string{false: api.On, true: api.Off}[spec.NoRNG]},
 		{Field: "graphics", Value: cmp.Or(spec.Graphics, "none")},

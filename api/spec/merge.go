@@ -117,6 +117,8 @@ func spellOut(o api.Object) api.Object {
 		}
 		or(&out.Power, api.PowerOn)
 		or(&out.Firmware, "bios")
+		unsaid(&out.OS, api.OSLinux)
+		unsaid(&out.SecureBoot, api.Off)
 		or(&out.HA, api.HANone)
 		for i := range out.Disks {
 			or(&out.Disks[i].Bus, "virtio")

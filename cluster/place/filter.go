@@ -16,7 +16,7 @@ type filter struct {
 	many   string                       // for the summary, after a number
 }
 
-const filterCount = 21
+const filterCount = 22
 
 // filters come in the order in which a node's first reason is looked for: what
 // an operator must mend first, then what the VM asks, then room.
@@ -37,6 +37,7 @@ var filters = [filterCount]filter{
 	{passes: givesCPU, why: whyCPUModel, one: "lacks the VM's CPU model", many: "lack the VM's CPU model"},
 	{passes: givesTPM, why: whyTPM, one: "has no TPM support", many: "have no TPM support"},
 	{passes: givesUEFI, why: whyUEFI, one: "has no UEFI firmware", many: "have no UEFI firmware"},
+	{passes: givesSecureBoot, why: whySecureBoot, one: "has no Secure Boot firmware", many: "have no Secure Boot firmware"},
 	{passes: keepsLease, why: whyNoLease, one: "has no watchdog", many: "have no watchdog"},
 	{passes: isLicensed, why: whyUnlicensed, one: "would exceed a software license", many: "would exceed a software license"},
 	{passes: hasMemory, why: whyMemory, one: "is full (memory)", many: "are full (memory)"},
@@ -272,6 +273,14 @@ func givesUEFI(r *request, h *host) bool { return r.vm.Firmware != "uefi" || h.r
 
 func whyUEFI(*request, *host) string {
 	return "UEFI: the VM requires it, but the Debian package ovmf is not installed on the node"
+}
+
+func givesSecureBoot(r *request, h *host) bool {
+	return r.vm.SecureBoot != api.On || h.row.Hypervisor.SecureBoot
+}
+
+func whySecureBoot(*request, *host) string {
+	return "Secure Boot: the VM requires it, but the node lacks the Secure Boot firmware of the Debian package ovmf"
 }
 
 func hasMemory(r *request, h *host) bool { return h.memory+r.memory <= h.memoryLimit }

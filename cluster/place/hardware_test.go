@@ -15,6 +15,7 @@ func TestNodesThatCannotGiveTheHardwareAreRefusedWithTheReason(t *testing.T) {
 		n.CPUModels = models
 	}
 	new.Hypervisor.TPM, new.Hypervisor.UEFI = true, true
+	new.Hypervisor.SecureBoot = true
 	picture := func(baseline string) *place.Cluster {
 		in := input(old, new)
 		in.Config.CPUBaseline = baseline
@@ -42,6 +43,7 @@ func TestNodesThatCannotGiveTheHardwareAreRefusedWithTheReason(t *testing.T) {
 		"a model by name":           {"", func(v *api.VM) { v.CPUModel = "EPYC" }, "n2", "EPYC"},
 		"a baseline above the node": {api.CPULevel4, func(*api.VM) {}, "n2", "(cluster baseline)"},
 		"a TPM":                     {"", func(v *api.VM) { v.TPM = true }, "n2", "swtpm is not installed"},
+		"Secure Boot":               {"", func(v *api.VM) { v.SecureBoot = api.On }, "n2", "lacks the Secure Boot firmware"},
 		"UEFI":                      {"", func(v *api.VM) { v.Firmware = "uefi" }, "n2", "ovmf is not installed"},
 	} {
 		v := vm("new")

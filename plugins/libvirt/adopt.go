@@ -53,6 +53,9 @@ func (h *Hypervisor) ForeignGuest(ctx context.Context, domain string) (plugins.F
 			return g, err
 		}
 	}
+	if g.VM.TPM && !accel.tpm {
+		_ = look.refuse("devices.tpm", "needs swtpm, which is not installed").Do("apt install swtpm swtpm-tools; systemctl restart libvirtd")
+	}
 	return g, nil
 }
 
@@ -215,8 +218,9 @@ func (k *foreignLook) firmware(context.Context) error {
 		return nil
 	}
 	is := k.f.xml.OS
-	if is.Loader.Path != ours.code {
-		_ = k.refuse("os.loader", "unsupported loader %s", is.Loader.Path).Allow("%s", ours.code)
+	secure := filepath.Join(k.h.config.FirmwareDir, secureCode)
+	if is.Loader.Path != ours.code && !sameFile(is.Loader.Path, secure) {
+		_ = k.refuse("os.loader", "unsupported loader %s", is.Loader.Path).Allow("%s, %s", ours.code, secure)
 	}
 	if is.NVRAM == nil || is.NVRAM.Path == "" {
 		_ = k.refuse("os.nvram", "is not a file")
@@ -225,6 +229,8 @@ func (k *foreignLook) firmware(context.Context) error {
 	} else if !sameDevice(info, k.h.config.StateDir) {
 		_ = k.refuse("os.nvram", "%s is not on the file system of the node's data directory", is.NVRAM.Path).
 			Do("stop the domain, move the file there and update the domain: virsh edit")
+	} else {
+		k.secureBoot(is.NVRAM.Path)
 	}
 	return nil
 }

@@ -53,6 +53,8 @@ func checkSpec(spec plugins.DomainSpec, clusterID string) error {
 		return wrong("machine", "invalid value %q", spec.Machine).Allow("q35, i440fx")
 	case spec.Firmware != "" && spec.Firmware != "bios" && spec.Firmware != "uefi":
 		return wrong("firmware", "invalid value %q", spec.Firmware).Allow("bios, uefi")
+	case spec.SecureBoot && (spec.Firmware != "uefi" || spec.Machine == api.MachineI440FX):
+		return wrong("secure_boot", "requires firmware uefi and machine q35")
 	}
 	if b := spec.Boot; b != nil {
 		if !filepath.IsAbs(b.Kernel) || b.Initrd != "" && !filepath.IsAbs(b.Initrd) {
@@ -98,12 +100,16 @@ func buildDomain(spec plugins.DomainSpec, m machine) *domainXML {
 	if f := m.firmware; f != nil {
 		d.OS.Loader = &loaderXML{ReadOnly: "yes", Type: "pflash", Path: f.code}
 		d.OS.NVRAM = &nvramXML{Template: f.vars, Path: filepath.Join(m.dir, nvramFile)}
+		if spec.SecureBoot { // only code in System Management Mode may then write the variables
+			d.OS.Loader.Secure, d.Features.SMM = "yes", &stateXML{State: "on"}
+		}
 	}
 	if b := spec.Boot; b != nil {
 		d.OS.Kernel, d.OS.Initrd, d.OS.Cmdline = b.Kernel, b.Initrd, b.Args
 	}
 	for _, add := range []func(plugins.DomainSpec, machine){
 		d.addHotplug, d.addBus, d.addDisks, d.addCDROMs, d.addSeed, d.addNICs, d.addSerial, d.addAgent, d.addBalloon, d.addTPM, d.addRNG, d.addScreen,
+		d.addWindows,
 	} {
 		add(spec, m)
 	}

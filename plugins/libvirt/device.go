@@ -82,8 +82,15 @@ func (d *domainXML) addBalloon(plugins.DomainSpec, machine) {
 // stored in it under the domain's UUID until the domain is removed.
 func (d *domainXML) addTPM(spec plugins.DomainSpec, _ machine) {
 	if spec.TPM {
-		d.Devices.TPM = &tpmXML{Model: "tpm-crb", Backend: tpmBackendXML{Type: "emulator", Version: "2.0"}}
+		d.Devices.TPM = &tpmXML{Model: tpmModel(spec.Machine), Backend: tpmBackendXML{Type: "emulator", Version: "2.0"}}
 	}
+}
+
+func tpmModel(machine string) string {
+	if machine == api.MachineI440FX {
+		return "tpm-tis"
+	}
+	return "tpm-crb"
 }
 
 // addRNG feeds the guest's random numbers from the machine's.

@@ -120,7 +120,7 @@ func diskAlias(name string) string  { return "ua-disk-" + name }
 func cdromAlias(name string) string { return "ua-cdrom-" + name }
 
 // drives deals out names and addresses of drives as Linux numbers them.
-type drives struct{ virtio, sd, scsi, sata int }
+type drives struct{ virtio, sd, scsi, sata, ide int }
 
 func (n *drives) place(x *diskXML, bus string) {
 	if bus == "" {
@@ -134,6 +134,11 @@ func (n *drives) place(x *diskXML, bus string) {
 	case "sata":
 		x.Address = &addressXML{Type: "drive", Controller: n.sata / sataPorts, Bus: "0", Target: "0", Unit: n.sata % sataPorts}
 		n.sata++
+	case api.BusIDE: // two channels of two drives
+		x.Address = &addressXML{Type: "drive", Bus: fmt.Sprint(n.ide / 2), Target: "0", Unit: n.ide % 2}
+		x.Target.Dev = devName("hd", n.ide)
+		n.ide++
+		return
 	default:
 		x.Target.Dev = devName("vd", n.virtio)
 		n.virtio++

@@ -30,6 +30,7 @@ type domainXML struct {
 	OnPoweroff    string        `xml:"on_poweroff,omitempty"`
 	OnReboot      string        `xml:"on_reboot,omitempty"`
 	OnCrash       string        `xml:"on_crash,omitempty"`
+	PM            *pmXML        `xml:"pm"`
 	Devices       devicesXML    `xml:"devices"`
 	Arguments     *argumentsXML `xml:"http://libvirt.org/schemas/domain/qemu/1.0 commandline"`
 
@@ -79,6 +80,7 @@ type osTypeXML struct {
 
 type loaderXML struct {
 	ReadOnly string `xml:"readonly,attr,omitempty"`
+	Secure   string `xml:"secure,attr,omitempty"`
 	Type     string `xml:"type,attr,omitempty"`
 	Path     string `xml:",chardata"`
 }
@@ -91,10 +93,14 @@ type nvramXML struct {
 type featuresXML struct {
 	ACPI *struct{} `xml:"acpi"`
 	APIC *struct{} `xml:"apic"`
+
+	HyperV *hypervXML `xml:"hyperv"`
+	SMM    *stateXML  `xml:"smm"`
 }
 
 type clockXML struct {
-	Offset string `xml:"offset,attr,omitempty"`
+	Offset string     `xml:"offset,attr,omitempty"`
+	Timers []timerXML `xml:"timer"`
 }
 
 type devicesXML struct {

@@ -179,3 +179,6 @@ var BroughtHome = broughtHome
 
 // ChownChain sets the owner of a shared disk and its backing files.
 var ChownChain = chownChain
+
+// TPMDir is where libvirt keeps the state of TPMs.
+func (h *Hypervisor) TPMDir() (string, error) { return h.tpmDir() }

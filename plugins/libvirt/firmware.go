@@ -18,8 +18,8 @@ type firmware struct{ code, vars string }
 // of a file of code it looks for that build alone: those of another size cannot go on
 // with a guest's variables, or with a guest that runs.
 func findFirmware(dir, code string) (*firmware, error) {
-	for _, pair := range [][2]string{{"OVMF_CODE_4M.fd", "OVMF_VARS_4M.fd"}, {"OVMF_CODE.fd", "OVMF_VARS.fd"}} {
-		if code != "" && code != pair[0] {
+	for _, pair := range [][2]string{{"OVMF_CODE_4M.fd", "OVMF_VARS_4M.fd"}, {"OVMF_CODE.fd", "OVMF_VARS.fd"}, {secureCode, secureVars}} {
+		if code != pair[0] && (code != "" || pair[0] == secureCode) {
 			continue
 		}
 		f := firmware{code: filepath.Join(dir, pair[0]), vars: filepath.Join(dir, pair[1])}

@@ -49,3 +49,25 @@ func TestGuestsArriveWithTheFirmwareOfTheirNode(t *testing.T) {
 		}
 	}
 }
+
+func TestASecureBootGuestArrivesWithSecureBootFirmware(t *testing.T) {
+	t.Parallel()
+	dir, spec := t.TempDir(), fullSpec()
+	spec.Disks, spec.Boot, spec.SecureBoot, spec.Windows, spec.Machine = nil, nil, true, true, ""
+	for _, name := range []string{"OVMF_CODE_4M.ms.fd", "OVMF_VARS_4M.ms.fd"} {
+		if err := os.WriteFile(filepath.Join(dir, name), nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	sent, err := libvirt.Render(spec, "qemu")
+	if err != nil {
+		t.Fatal(err)
+	}
+	in := plugins.Arrival{ID: spec.ID, ClusterID: spec.ClusterID, Name: spec.Name, Gen: spec.Gen + 1}
+	out, err := libvirt.Rewrite(in, "/state", dir, strings.Replace(sent, "/fw/code", "/theirs/OVMF_CODE_4M.ms.fd", 1))
+	for _, want := range []string{dir + "/OVMF_CODE_4M.ms.fd", dir + "/OVMF_VARS_4M.ms.fd", `secure="yes"`, `<smm state="on"`, "localtime"} {
+		if err != nil || !strings.Contains(out, want) {
+			t.Errorf("%v, want %s in %s", err, want, out)
+		}
+	}
+}

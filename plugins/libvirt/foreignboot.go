@@ -72,16 +72,17 @@ func (r *foreignReader) readFirmware(d *element) {
 	loader, chosen := d.child("os", "loader"), d.child("os").value("firmware")
 	named := r.typed.OS.Loader != nil && r.typed.OS.Loader.Path != ""
 	switch {
-	case loader.value("secure") == "yes":
-		_ = r.refuse("os.loader", "uses Secure Boot, which debvisor does not support")
 	case chosen == "efi" && !named:
 		_ = r.refuse("os.firmware",
-			"is efi, so libvirt chooses the UEFI build at start, possibly with Secure Boot, which debvisor does not support").
+			"is efi, so libvirt chooses the UEFI build at start, and it is not known yet").
 			Do("start the domain and adopt it while it runs, or set its loader and nvram: virsh edit %s", r.typed.Name)
 	case cmp.Or(d.child("os", "nvram").value("format"), api.FormatRaw) != api.FormatRaw:
 		_ = r.refuse("os.nvram", "has format %s", d.child("os", "nvram").value("format")).Allow("raw")
 	case named && chosen != "bios":
 		r.guest.VM.Firmware = "uefi"
+		if loader.value("secure") == "yes" {
+			r.guest.VM.SecureBoot = api.On // foreignLook.secureBoot checks the keys
+		}
 	}
 }
 

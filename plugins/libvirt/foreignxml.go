@@ -142,18 +142,12 @@ func (r *foreignReader) readSystem(d *element) {
 		vm.CPUs, vm.CPUsMax = is.VCPU.Current, is.VCPU.Value
 	}
 	r.readBoot(d)
-	if c := is.Clock; c != nil && c.Offset != "" && c.Offset != "utc" {
-		r.note("clock: changes from %s to utc", c.Offset)
-	}
+	r.readOS(d)
 	if d.child("features", "acpi") == nil {
 		r.note("features.acpi: changes from off to on")
 	}
 	if f := d.child("features"); f != nil {
-		for _, c := range f.Children {
-			if name := c.XMLName.Local; name != "acpi" && name != "apic" && name != "vmport" {
-				r.note("features.%s: is not supported and will be removed", name)
-			}
-		}
+		r.readFeatures(f)
 	}
 }
 
@@ -250,12 +244,17 @@ func (r *foreignReader) readDisk(e *element, x diskXML) {
 	}
 	switch x.Target.Bus {
 	case "virtio", "sata":
+	case api.BusIDE:
+		if r.guest.VM.Machine != api.MachineI440FX {
+			_ = r.refuse(at, "is on bus ide, which requires machine i440fx")
+		}
 	case "scsi":
 		if !r.virtioSCSI() {
 			r.refuse(at, "is on a SCSI controller that is not virtio-scsi")
 		}
 	default:
-		_ = r.refuse(at, "is on bus %s", x.Target.Bus).Allow("virtio, scsi, sata").Do("change its bus, and check that the guest still boots")
+		_ = r.refuse(at, "is on bus %s", x.Target.Bus).Allow("virtio, scsi, sata, ide").
+			Do("change its bus, and check that the guest still boots")
 	}
 	disk := api.Disk{Name: dev, Bus: x.Target.Bus, ReadOnly: x.ReadOnly != nil}
 	r.readDriver(at, e, x, &disk)
@@ -334,8 +333,8 @@ func (r *foreignReader) readNICs(devices *element) {
 		if x.Model != nil {
 			nic.Model = x.Model.Type
 		}
-		if !slices.Contains([]string{api.NICVirtio, api.NICE1000, api.NICRTL}, nic.Model) {
-			_ = r.refuse(at+".model", "invalid value %q", nic.Model).Allow("%s, %s, %s", api.NICVirtio, api.NICE1000, api.NICRTL)
+		if !slices.Contains(nicModels(), nic.Model) {
+			_ = r.refuse(at+".model", "invalid value %q", nic.Model).Allow("%s", strings.Join(nicModels(), ", "))
 		}
 		if x.MTU != nil {
 			nic.MTU = x.MTU.Size
@@ -360,9 +359,11 @@ func (r *foreignReader) readDevices(devices *element) {
 	}
 	if t := is.TPM; t != nil {
 		vm.TPM = true
-		if t.Model != "tpm-crb" || t.Backend.Type != "emulator" || t.Backend.Version != "2.0" {
+		if t.Model != "tpm-crb" && t.Model != "tpm-tis" || t.Backend.Type != "emulator" || t.Backend.Version != "2.0" {
 			_ = r.refuse("devices.tpm", "is %s with backend %s, version %s", t.Model, t.Backend.Type, t.Backend.Version).
-				Allow("tpm-crb with backend emulator, version 2.0")
+				Allow("tpm-crb or tpm-tis with backend emulator, version 2.0")
+		} else if model := tpmModel(vm.Machine); t.Model != model {
+			r.note("tpm: changes from %s to %s and keeps its contents", t.Model, model)
 		}
 	}
 	if devices.child("tpm", "backend", "encryption") != nil || devices.child("tpm", "backend", "source") != nil {

@@ -14,7 +14,7 @@ func theirs(more string) string {
 	return `<domain type='kvm' id='7'><name>mail</name><uuid>6f1c6a53-8f0e-4b62-9e52-3f7f3f8a7a10</uuid><title>post</title>
 <memory unit='GiB'>4</memory><currentMemory unit='GiB'>2</currentMemory><vcpu placement='static' current='2'>4</vcpu>
 <os><type arch='x86_64' machine='pc-q35-9.2'>hvm</type><boot dev='hd'/></os><features><acpi/><apic/><hyperv mode='custom'><relaxed state='on'/></hyperv></features>
-<cpu mode='host-passthrough' check='none'><topology sockets='1' dies='1' cores='4' threads='1'/></cpu><clock offset='localtime'/>
+<cpu mode='host-passthrough' check='none'><topology sockets='1' dies='1' cores='4' threads='1'/></cpu><clock offset='variable'/>
 <devices><emulator>/usr/bin/qemu-system-x86_64</emulator>
 <disk type='file' device='disk'><driver name='qemu' type='qcow2' cache='unsafe' io='native'/><source file='/srv/b.qcow2' index='1'/><backingStore/><target dev='vdb' bus='virtio'/><serial>DATA</serial><alias name='virtio-disk1'/></disk>
 <disk type='file' device='disk'><driver name='qemu' type='raw'/><source file='/srv/a.raw'/><target dev='vda' bus='virtio'/><boot order='1'/><iotune><total_iops_sec>5</total_iops_sec><read_iops_sec>9</read_iops_sec></iotune></disk>

@@ -106,6 +106,9 @@ func (h *Hypervisor) Start(ctx context.Context, spec plugins.DomainSpec) error {
 		if err := h.grantAccess(ctx, c, sourcesOf(spec)...); err != nil {
 			return err
 		}
+		if err := h.switchVariables(spec); err != nil {
+			return err
+		}
 		h.endOfflineFills(spec)
 		return h.define(ctx, c, spec, old, text)
 	})
@@ -167,7 +170,7 @@ func (h *Hypervisor) machine(ctx context.Context, c *conn, spec plugins.DomainSp
 			On(api.KindVM, spec.Name).Do("install it: apt install swtpm swtpm-tools; systemctl restart libvirtd")
 	}
 	if spec.Firmware == "uefi" {
-		if m.firmware, err = findFirmware(h.config.FirmwareDir, ""); err != nil {
+		if m.firmware, err = firmwareFor(h.config.FirmwareDir, spec.SecureBoot); err != nil {
 			return machine{}, err
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
@@ -46,6 +47,8 @@ type modelTypeXML struct {
 	Type string `xml:"type,attr"`
 }
 
+func nicModels() []string { return []string{api.NICVirtio, api.NICE1000, api.NICE1000PCI, api.NICRTL} }
+
 func checkNICs(spec plugins.DomainSpec) error {
 	if len(spec.NICs) > api.NICsMax {
 		return wrongSpec(spec, "nics", "has %d interfaces", len(spec.NICs)).Allow("at most %d", api.NICsMax)
@@ -59,8 +62,8 @@ func checkNICs(spec plugins.DomainSpec) error {
 		if len(n.Device) > nicDeviceMax || strings.HasPrefix(n.Device, "vnet") {
 			return wrongSpec(spec, fmt.Sprintf("nics[%d]", i), "has the device %q", n.Device).Allow("at most %d bytes, not beginning with vnet", nicDeviceMax)
 		}
-		if n.Model != "" && n.Model != api.NICVirtio && n.Model != api.NICE1000 && n.Model != api.NICRTL {
-			return wrongSpec(spec, fmt.Sprintf("nics[%d]", i), "has the model %q", n.Model).Allow("%s, %s, %s", api.NICVirtio, api.NICE1000, api.NICRTL)
+		if n.Model != "" && !slices.Contains(nicModels(), n.Model) {
+			return wrongSpec(spec, fmt.Sprintf("nics[%d]", i), "has the model %q", n.Model).Allow("%s", strings.Join(nicModels(), ", "))
 		}
 	}
 	return nil

@@ -66,10 +66,12 @@ func (h *Hypervisor) Probe(ctx context.Context) (plugins.Probe, error) {
 		return plugins.Probe{}, err
 	}
 	_, noUEFI := findFirmware(h.config.FirmwareDir, "")
+	_, noSecureBoot := firmwareFor(h.config.FirmwareDir, true)
 	return plugins.Probe{
 		Info: api.HypervisorInfo{
 			Driver: "libvirt", Version: fmt.Sprintf("libvirt %s, QEMU %s", version(library), version(qemu)),
 			Acceleration: accel.name, Healthy: true, Reason: accel.reason, TPM: accel.tpm, UEFI: noUEFI == nil, Architecture: accel.arch, CPUModel: accel.cpu,
+			SecureBoot: noSecureBoot == nil,
 		},
 		Capacity:  api.Capacity{CPUs: int(cpus), MemoryBytes: int64(memoryKiB) * api.KiB},
 		CPUModels: accel.models, CPUFeatures: accel.features,

@@ -180,14 +180,16 @@ func (u *update) newMark() (string, error) {
 // adds to the mark's pending edits those that are asked for otherwise now.
 func (u *update) lasting(m *mark) []fixed {
 	now := fixedOf(u.spec)
+	// The mark of a guest that an older release started lacks these two.
+	started := slices.Concat(u.f.mark.Fixed, []fixed{{Field: "secure_boot", Value: api.Off}, {Field: "os", Value: api.OSLinux}})
 	var out []fixed
 	for _, want := range now {
-		i := slices.IndexFunc(u.f.mark.Fixed, func(f fixed) bool { return f.Field == want.Field })
+		i := slices.IndexFunc(started, func(f fixed) bool { return f.Field == want.Field })
 		if i < 0 || u.changed[want.Field] {
 			out = append(out, want)
 			continue
 		}
-		was := u.f.mark.Fixed[i]
+		was := started[i]
 		out = append(out, was)
 		if was == want || len(m.Pending) >= api.PendingMax {
 			continue

@@ -76,8 +76,9 @@ func (u *update) removeDisks(ctx context.Context) error {
 		case x.alias() == boot:
 			u.wait(pendingEdit{Text: field + ": the boot disk cannot be detached from a running VM; applied at the next start", Alias: x.alias()})
 			continue
-		case x.Target.Bus == "sata":
-			u.wait(pendingEdit{Text: field + ": bus sata does not support hot-unplug; applied at the next start", Alias: x.alias()})
+		case x.Target.Bus == "sata" || x.Target.Bus == api.BusIDE:
+			u.wait(pendingEdit{Text: field + ": bus " + x.Target.Bus + " does not support hot-unplug; applied at the next start",
+				Alias: x.alias()})
 			continue
 		}
 		text, err := xml.Marshal(struct {
@@ -141,8 +142,8 @@ func (u *update) addDisks(ctx context.Context) error {
 		case u.spec.OpensNoDisk:
 			u.waitStart(field, "storage fencing does not allow hot-plug")
 			continue
-		case x.Target.Bus == "sata":
-			u.waitStart(field, "bus sata does not support hot-plug")
+		case x.Target.Bus == "sata" || x.Target.Bus == api.BusIDE:
+			u.waitStart(field, "bus %s does not support hot-plug", x.Target.Bus)
 			continue
 		}
 		x.Boot = nil // an order is for the start

@@ -94,7 +94,8 @@ func (h *Hypervisor) Probe(ctx context.Context) (plugins.Probe, error) {
 		return plugins.Probe{}, err
 	}
 	return plugins.Probe{
-		Info:      api.HypervisorInfo{Driver: driver, Version: "simulated", Acceleration: "none", Simulated: true, Healthy: true, TPM: true, UEFI: true},
+		Info: api.HypervisorInfo{Driver: driver, Version: "simulated", Acceleration: "none", Simulated: true, Healthy: true,
+			TPM: true, UEFI: true, SecureBoot: true},
 		Capacity:  api.Capacity{CPUs: h.config.CPUs, MemoryBytes: h.config.MemoryBytes},
 		CPUModels: api.CPULevels(),
 	}, nil

@@ -504,8 +504,10 @@ type Hypervisor struct {
 	Tpm          bool                   `protobuf:"varint,8,opt,name=tpm,proto3" json:"tpm,omitempty"`
 	Reason       string                 `protobuf:"bytes,9,opt,name=reason,proto3" json:"reason,omitempty"`
 	// System UUID from the firmware; empty: none.
-	MachineUuid   string `protobuf:"bytes,10,opt,name=machine_uuid,json=machineUuid,proto3" json:"machine_uuid,omitempty"`
-	Uefi          bool   `protobuf:"varint,11,opt,name=uefi,proto3" json:"uefi,omitempty"`
+	MachineUuid string `protobuf:"bytes,10,opt,name=machine_uuid,json=machineUuid,proto3" json:"machine_uuid,omitempty"`
+	Uefi        bool   `protobuf:"varint,11,opt,name=uefi,proto3" json:"uefi,omitempty"`
+	// UEFI firmware with Secure Boot keys is installed.
+	SecureBoot    bool `protobuf:"varint,12,opt,name=secure_boot,json=secureBoot,proto3" json:"secure_boot,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -613,6 +615,13 @@ func (x *Hypervisor) GetMachineUuid() string {
 func (x *Hypervisor) GetUefi() bool {
 	if x != nil {
 		return x.Uefi
+	}
+	return false
+}
+
+func (x *Hypervisor) GetSecureBoot() bool {
+	if x != nil {
+		return x.SecureBoot
 	}
 	return false
 }
@@ -1723,7 +1732,7 @@ const file_debvisor_v1_node_proto_rawDesc = "" +
 	"\vwatchdog_ns\x18\x04 \x01(\x03R\n" +
 	"watchdogNs\x12\x1b\n" +
 	"\texpiry_ns\x18\x05 \x01(\x03R\bexpiryNs\x12\x18\n" +
-	"\awarning\x18\x06 \x01(\tR\awarning\"\xbc\x02\n" +
+	"\awarning\x18\x06 \x01(\tR\awarning\"\xdd\x02\n" +
 	"\n" +
 	"Hypervisor\x12\x16\n" +
 	"\x06driver\x18\x01 \x01(\tR\x06driver\x12\x18\n" +
@@ -1737,7 +1746,9 @@ const file_debvisor_v1_node_proto_rawDesc = "" +
 	"\x06reason\x18\t \x01(\tR\x06reason\x12!\n" +
 	"\fmachine_uuid\x18\n" +
 	" \x01(\tR\vmachineUuid\x12\x12\n" +
-	"\x04uefi\x18\v \x01(\bR\x04uefi\"A\n" +
+	"\x04uefi\x18\v \x01(\bR\x04uefi\x12\x1f\n" +
+	"\vsecure_boot\x18\f \x01(\bR\n" +
+	"secureBoot\"A\n" +
 	"\bCapacity\x12\x12\n" +
 	"\x04cpus\x18\x01 \x01(\x05R\x04cpus\x12!\n" +
 	"\fmemory_bytes\x18\x02 \x01(\x03R\vmemoryBytes\"\xcf\x01\n" +

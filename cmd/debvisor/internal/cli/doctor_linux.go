@@ -85,6 +85,7 @@ func checkGuests(ctx context.Context, c *node.Config) []check {
 		checkProgram("qemu-system-x86_64", "qemu-system-x86"), checkProgram("qemu-img", "qemu-utils"), checkLibvirt(ctx, c.LibvirtSocket), checkKVM(),
 		checkProgram("nft", "nftables"),
 		checkOptional("swtpm", "swtpm swtpm-tools", "VMs cannot have a TPM; to enable that, run: "),
+		checkFirmware(),
 	}
 	checks = append(append(checks, checkPools()...), checkFailover(c, watchdog.Find))
 	for _, m := range []struct{ name, module, use string }{
@@ -101,6 +102,14 @@ func checkProgram(name, debianPackage string) check {
 		return check{Name: name, State: checkFailed, Detail: "not installed", Next: "apt install " + debianPackage}
 	}
 	return check{Name: name, State: checkOK, Detail: path}
+}
+
+func checkFirmware() check {
+	if !libvirt.HasSecureBoot() {
+		return check{Name: "ovmf", State: checkWarning, Detail: "the UEFI firmware with Secure Boot keys is not installed",
+			Next: "VMs cannot use Secure Boot; to enable that, run: apt install ovmf"}
+	}
+	return check{Name: "ovmf", State: checkOK, Detail: "UEFI firmware with Secure Boot keys is installed"}
 }
 
 // checkOptional is checkProgram for one that some guests do without.
