@@ -39,6 +39,8 @@ func upperRules() []Rule {
 		{"cmd/debvisor/internal/cli", 6, []string{"*"}, nil, "commands start the daemon, and only main imports them"},
 		{"cmd/debvisor/internal/node", 5, []string{"*"}, nil, "the daemon wires the parts of a node and knows nothing of the command line"},
 		{"cmd/debvisor/internal/promexport", 5, []string{"api"}, nil, "files for Prometheus and Grafana are generated without a cluster"},
+		{"cmd/debvisor/internal/vmsource", 5, []string{"api", "api/input", "plugins", "plugins/imagefile"}, nothing,
+			"files of other hypervisors are read without a cluster"},
 		{"cmd/debvisor/internal/vnc", 5, []string{"api"}, nothing, "the VNC client is given a connection and needs no cluster"},
 
 		{"cmd/supervisor", 5, []string{"ha/guardian"}, nothing, "all of it is locked in memory, so it has nothing that it does not need"},

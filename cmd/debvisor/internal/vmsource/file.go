@@ -1,0 +1,79 @@
+package vmsource
+
+import (
+	"cmp"
+	"crypto/sha1" //nolint:gosec // OVF 1.0 manifests use it
+	"crypto/sha256"
+	"crypto/sha512"
+	"encoding/hex"
+	"fmt"
+	"hash"
+	"io"
+	"maps"
+	"slices"
+
+	"github.com/debvisor/debvisor/api"
+)
+
+// File is a file of a VM, or a member of its archive.
+type File struct {
+	*io.SectionReader
+	Name   string
+	Format string // raw or qcow2 if it is stored unchanged; empty: a node unpacks and converts it
+	SHA256 string // set by Verify
+
+	algorithm, digest string // from the manifest
+}
+
+// Reader reads the file from its start.
+func (f *File) Reader() *io.SectionReader { return io.NewSectionReader(f, 0, f.Size()) }
+
+func (f *File) text() (string, error) {
+	raw, err := io.ReadAll(io.LimitReader(f.Reader(), DescriptorBytesMax+1))
+	if err == nil && len(raw) > DescriptorBytesMax {
+		return "", refuse(f.Name, "is not an OVA, or a descriptor of at most %s", api.FormatSize(DescriptorBytesMax)).
+			Do("unpack a compressed OVA first; to import a disk, use debvisor image create --file")
+	}
+	if err == nil {
+		raw, err = api.DecodeText(raw)
+	}
+	if err != nil {
+		return "", about(f.Name, err)
+	}
+	return string(raw), nil
+}
+
+// Verify compares files with the package's manifest, if it has one. With all, it also computes the SHA256 of the other disks.
+// watch wraps each reader, e.g. to show progress.
+func (s *Source) Verify(all bool, watch func(f *File, r io.Reader) io.Reader) error {
+	files := slices.Clone(s.listed)
+	if all {
+		files = slices.AppendSeq(files, maps.Values(s.Files))
+	}
+	slices.SortFunc(files, func(a, b *File) int { return cmp.Compare(a.Size(), b.Size()) })
+	for _, f := range files {
+		if f.SHA256 == "" {
+			if err := f.verify(watch(f, f.Reader())); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (f *File) verify(r io.Reader) error {
+	own := sha256.New()
+	listed, to := own, io.Writer(own)
+	if other := map[string]func() hash.Hash{"SHA1": sha1.New, "SHA512": sha512.New}[f.algorithm]; other != nil {
+		listed = other()
+		to = io.MultiWriter(own, listed)
+	}
+	if _, err := io.CopyN(to, r, f.Size()); err != nil {
+		return fmt.Errorf("read %s: %w", f.Name, err)
+	}
+	if f.digest != "" && f.digest != hex.EncodeToString(listed.Sum(nil)) {
+		return refuse(f.Name, "does not match its %s checksum in the manifest", f.algorithm).Do("copy or export the package again")
+	}
+	f.SHA256 = hex.EncodeToString(own.Sum(nil))
+	return nil
+}
