@@ -27,20 +27,31 @@ const (
 
 func importVMCommand(a *app) *cobra.Command {
 	im := &importing{a: a}
+	var foreign foreignFlags
 	cmd := &cobra.Command{
-		Use: "import DIR", Short: "Import a VM from an export directory",
-		Long: `Imports a VM from a directory written by "debvisor vm export". It verifies every
-file against the manifest, uploads the files that the cluster lacks, and creates
-the VM without starting it. A failed import is rolled back. To resume an
-interrupted import, run the command again.`,
-		Example: "  debvisor vm import web.export --name web2 --new-macs",
-		Args:    exactly("DIR"),
+		Use: "import SOURCE", Short: "Import a VM from VMware, VirtualBox, Proxmox VE or an export",
+		Long: `Imports a VM from an .ova or .ovf file, from a Proxmox VE configuration file, or
+from a directory written by "debvisor vm export". It verifies the files, uploads
+the disks, and creates the VM without starting it. --plan lists what is kept,
+changed and dropped. A failed import is rolled back. To resume an interrupted
+import, run the command again.
+
+Shut a Proxmox VE VM down first. Its disks are found next to the configuration
+file, in --disk-dir, or with pvesm if you run the command on its host.`,
+		Example: "  debvisor vm import appliance.ova --network 'VM Network=lan' --plan\n" +
+			"  debvisor vm import /etc/pve/qemu-server/100.conf\n  debvisor vm import web.export --name web2 --new-macs",
+		Args: exactly("SOURCE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var err error
 			if im.c, err = a.clientWith(uploadTimeout); err != nil {
 				return err
 			}
 			im.tenant = a.tenantName()
+			if info, err := os.Stat(args[0]); err == nil && !info.IsDir() {
+				return im.runForeign(cmd.Context(), args[0], &foreign)
+			} else if err == nil && slices.ContainsFunc([]string{"network", "disk", "disk-dir"}, cmd.Flags().Changed) {
+				return usage(cmd, "--network, --disk and --disk-dir require an OVA, OVF or Proxmox VE configuration file")
+			}
 			return im.run(cmd.Context(), args[0])
 		},
 	}
@@ -48,6 +59,10 @@ interrupted import, run the command again.`,
 	f.StringVar(&im.name, "name", "", "name of the VM (default: its original name)")
 	f.StringVar(&im.pool, "pool", "", "storage pool for the VM's disks (default local)")
 	f.BoolVar(&im.newMACs, "new-macs", false, "assign new MAC addresses; use this if the original VM still exists")
+	f.StringArrayVar(&foreign.networks, "network", nil, "network for all NICs, or OLD=NEW for those of one port group or bridge, e.g. "+
+		"vmbr0.20=lan; none drops the NICs (default: the network with the same bridge or name, else the default network)")
+	f.StringArrayVar(&foreign.disks, "disk", nil, "file of a Proxmox VE disk, e.g. scsi0=web.qcow2, or scsi1=none to omit it; may be repeated")
+	f.StringVar(&foreign.diskDir, "disk-dir", "", "directory with the disks of a Proxmox VE VM")
 	f.BoolVar(&im.plan, "plan", false, "dry run: verify the files and show the objects to create")
 	return cmd
 }
@@ -70,7 +85,7 @@ type importing struct {
 func (im *importing) run(ctx context.Context, dir string) error {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
-		return fmt.Errorf("open export: %w", err)
+		return err
 	}
 	defer func() { _ = root.Close() }() // it was only read
 	im.root = root
