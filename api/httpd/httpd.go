@@ -155,6 +155,8 @@ type Config struct {
 	// that is told once a migration was accepted, before anything moves.
 	MoveEnds func(ctx context.Context, vm *api.VM, to []string) (node string, reasons []*api.Error)
 	Balance  func(view *fsm.View, now time.Time, movesMax int) api.Balance
+	// Drain predicts the migrations of a drain; nil: plans do not list them.
+	Drain func(view *fsm.View, node string) (moves []api.PlannedPlacement, notes []string)
 	// Fates tells of VMs what the loss of hosts would do to them.
 	Fates  func(view *fsm.View, q FateQuery) ([]api.Fate, error)
 	Backup func(ctx context.Context, w io.Writer, passphrase string) error

@@ -1,12 +1,14 @@
 package httpd
 
 import (
+	"encoding/json"
 	"errors"
 	"net/http"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
+	"github.com/debvisor/debvisor/fsm"
 )
 
 type balanceInput struct {
@@ -29,6 +31,9 @@ func (s *Server) registerMoves() error {
 				var args api.DrainArgs
 				if err := x.decodeOptional(&args); err != nil {
 					return err
+				}
+				if in.Plan && s.cfg.Drain != nil {
+					return x.planDrain(in.Name, args)
 				}
 				return x.submitTask(in.Plan, api.TaskDrain, api.KindNode, in.Name, args)
 			}),
@@ -62,4 +67,22 @@ func (x *exchange) proposeBalance(in *balanceInput) error {
 	b.Index = view.Index()
 	x.index(b.Index)
 	return x.answer(http.StatusOK, b)
+}
+
+// planDrain plans a drain, with the migrations that it would start if the caller may list all VMs.
+func (x *exchange) planDrain(node string, args api.DrainArgs) error {
+	view, err := x.barrier(ReadOptions{})
+	if err != nil {
+		return err
+	}
+	raw, err := json.Marshal(args)
+	if err != nil {
+		return err
+	}
+	var more api.Plan
+	if x.maySee(api.KindVM, "") {
+		more.Placements, more.Notes = x.s.cfg.Drain(view, node)
+	}
+	return x.planWith(&more,
+		fsm.SubmitTask.Entry(fsm.TaskSubmit{Name: x.derivedName("task"), Verb: api.TaskDrain, Kind: api.KindNode, Object: node, Args: raw}))
 }

@@ -139,7 +139,7 @@ func (s *Server) register() error {
 		s.registerApply, s.registerHCL,
 		s.registerHistory,
 		s.registerEvents,
-		s.registerTemplates, s.registerForeign, s.registerAdoption, s.registerImages,
+		s.registerTemplates, s.registerForeign, s.registerAdoption, s.registerImages, s.registerNodeSystem,
 		s.registerCluster,
 		s.registerHealth,
 	} {

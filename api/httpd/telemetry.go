@@ -36,6 +36,9 @@ type Telemetry interface {
 	Integrations(ctx context.Context) telemetry.IntegrationList
 	// LogLevels returns the levels of a node, after a change if set is not nil.
 	LogLevels(ctx context.Context, node string, set *telemetry.LogLevelArgs) (telemetry.LogLevels, error)
+	System(ctx context.Context, node string) (*api.NodeSystem, error)
+	// Log returns the last lines of a node's log.
+	Log(ctx context.Context, node string, lines int) ([]string, error)
 }
 
 // Metrics gathers everything that /metrics shows.

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
@@ -173,4 +174,36 @@ func guestsOf(view *fsm.View, node string) (moving []*api.VM, leaving, off int) 
 	slices.SortFunc(running, important)
 	slices.SortFunc(resting, important)
 	return append(running, resting...), leaving, off
+}
+
+// PlanDrain predicts where a drain would migrate each VM. The notes name the local disks that it copies and the VMs that stay.
+func PlanDrain(view *fsm.View, round Round, node string, now time.Time) (moves []api.PlannedPlacement, notes []string) {
+	moving, leaving, off := guestsOf(view, node)
+	for _, vm := range moving {
+		key := api.Key(vm.Tenant, vm.Name)
+		if reasons := fsm.MigrationObstacles(view, vm); len(reasons) > 0 {
+			notes = append(notes, fmt.Sprintf("vm %s cannot be migrated: %s", key, reasons[0].Reworded().Message))
+			continue
+		}
+		decision := round.Move(vm, node, api.MigrateArgs{CopyStorage: true}, now)
+		moves = append(moves, api.PlannedPlacement{VM: key, Decision: decision})
+		var local []string
+		for _, d := range vm.Disks {
+			if v := fsm.Volumes.Get(view, api.Key(vm.Tenant, d.Volume)); v != nil {
+				if pool := fsm.Pools.Get(view, v.Pool); pool != nil && !pool.SeenByAll() {
+					local = append(local, d.Name)
+				}
+			}
+		}
+		if len(local) > 0 && decision.Node != "" {
+			notes = append(notes, fmt.Sprintf("vm %s has local disks, which are copied to %s: %s", key, decision.Node, strings.Join(local, ", ")))
+		}
+	}
+	if leaving > 0 {
+		notes = append(notes, fmt.Sprintf("stopped VMs that get a node at their next start: %d", leaving))
+	}
+	if off > 0 {
+		notes = append(notes, fmt.Sprintf("VMs that are not running and stay on the node: %d", off))
+	}
+	return moves, notes
 }

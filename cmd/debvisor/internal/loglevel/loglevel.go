@@ -2,6 +2,7 @@
 package loglevel
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -21,6 +22,7 @@ const rootComponent = "node"
 type Logger struct {
 	hclog.Logger
 	options hclog.LoggerOptions
+	recent  *recent
 
 	mu         sync.Mutex
 	components map[string]*component
@@ -36,8 +38,10 @@ type component struct {
 // New returns a logger whose components start at options.Level.
 func New(options hclog.LoggerOptions) *Logger {
 	options.Mutex = &sync.Mutex{} // all components write to one output
+	kept := &recent{next: cmp.Or(options.Output, hclog.DefaultOutput)}
+	options.Output = kept
 	root := &component{InterceptLogger: hclog.NewInterceptLogger(&options)}
-	return &Logger{Logger: root.InterceptLogger, options: options, components: map[string]*component{rootComponent: root}}
+	return &Logger{Logger: root.InterceptLogger, options: options, recent: kept, components: map[string]*component{rootComponent: root}}
 }
 
 // Named implements hclog.Logger.

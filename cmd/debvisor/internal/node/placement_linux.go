@@ -133,6 +133,10 @@ func decidedMove(view *fsm.View, vm *api.VM, args api.MigrateArgs) api.Decision 
 	return placer{}.Begin(view).Move(vm, from, args, time.Now().UTC())
 }
 
+func plannedDrain(view *fsm.View, node string) ([]api.PlannedPlacement, []string) {
+	return control.PlanDrain(view, placer{}.Begin(view), node, time.Now().UTC())
+}
+
 // proposedBalance proposes moves in the cluster as the view shows it.
 func proposedBalance(view *fsm.View, now time.Time, movesMax int) api.Balance {
 	return place.New(pictureOf(view)).Balance(now, movesMax)

@@ -58,6 +58,7 @@ func (n *node) newAPI(registry *prometheus.Registry) (*httpd.Server, error) {
 		Ready:             n.unready,
 		Placements:        plannedPlacements,
 		Moves:             decidedMove,
+		Drain:             plannedDrain,
 		MoveEnds:          n.moveEnds,
 		Balance:           proposedBalance,
 		Fates:             n.fates.of,

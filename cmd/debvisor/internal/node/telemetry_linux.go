@@ -32,6 +32,8 @@ type telemetryRequest struct {
 	Trace        string                  `json:"trace,omitzero"`
 	Integrations bool                    `json:"integrations,omitzero"`
 	Set          *telemetry.LogLevelArgs `json:"set,omitzero"`
+	System       bool                    `json:"system,omitzero"`
+	LogLines     int                     `json:"log_lines,omitzero"`
 }
 
 type telemetryAnswer struct {
@@ -39,6 +41,8 @@ type telemetryAnswer struct {
 	Trace        telemetry.Trace          `json:"trace,omitzero"`
 	Integrations []telemetry.Integration  `json:"integrations,omitzero"`
 	Levels       telemetry.LogLevels      `json:"levels"`
+	System       *api.NodeSystem          `json:"system,omitzero"`
+	Log          []string                 `json:"log,omitzero"`
 }
 
 // applied runs after each batch of entries. Tasks in a log that is replayed at the start ended long ago, and get no spans.
@@ -65,7 +69,10 @@ func (n *node) answerTelemetry(in telemetryRequest) (out telemetryAnswer, err er
 		}
 		n.logger.Info("log level changed", "component", cmp.Or(in.Set.Component, "all"), "level", in.Set.Level, "for", in.Set.For)
 	}
-	out.Levels = n.levels.Levels()
+	if in.System {
+		out.System = n.system()
+	}
+	out.Levels, out.Log = n.levels.Levels(), n.levels.Recent(in.LogLines)
 	return out, nil
 }
 

@@ -1,0 +1,19 @@
+package client
+
+import (
+	"context"
+	"net/url"
+	"strconv"
+
+	"github.com/debvisor/debvisor/api"
+)
+
+// NodeSystem describes the host of a node.
+func (c *Client) NodeSystem(ctx context.Context, node string) (*api.NodeSystem, error) {
+	return read[api.NodeSystem](ctx, c, "/v1/nodes/"+url.PathEscape(node)+"/system", nil)
+}
+
+// NodeLog returns the last lines of a node's log.
+func (c *Client) NodeLog(ctx context.Context, node string, tail int) (*api.NodeLog, error) {
+	return read[api.NodeLog](ctx, c, "/v1/nodes/"+url.PathEscape(node)+"/log", url.Values{"tail": {strconv.Itoa(tail)}})
+}
