@@ -359,6 +359,6 @@ func backupPolicyCommand(a *app) *cobra.Command {
 	n := backupPolicies()
 	cmd := n.command(a, n.deleteCommand(a, " (backups are kept)"))
 	cmd.Short = "Manage backup schedules and retention"
-	cmd.Long = "Lists and deletes backup policies. Declare a policy as a backup_policy block,\nand run \"debvisor apply\"."
+	cmd.Long = "Manages backup policies, which back up VMs on a schedule and expire old backups."
 	return cmd
 }

@@ -40,9 +40,8 @@ func boardCommand(a *app) *cobra.Command {
 Redfish. A BMC powers a host on and off even if its operating system is down, so
 the cluster can use it for fencing. BMC support is untested on real hardware.
 
-Declare a BMC in HCL as a board block with the name of its node, and run
-"debvisor apply". "debvisor node show NODE" shows its last status, and
-"debvisor node power" controls the power.`
+A BMC has the name of its node; in HCL it is a board block. "debvisor node show"
+shows its last status, and "debvisor node power" controls the power.`
 	return cmd
 }
 

@@ -32,7 +32,7 @@ func reading() map[string]string {
 		"tenant show": "default", "tenant usage": "default", "top": "", "user list": "", "user show": "ada", "whoami": "", "version": "--server", "vm disk list": "web", "vm nic list": "web", "vm guest info": "web",
 		"vm list": "-A", "vm log": "web", "vm show": "web", "vm snapshot list": "web", "vm snapshot show": "web one", "vm stats": "web",
 		"volume list": "", "volume show": "data", "why": "vm/web", "upgrade status": "", "upgrade activate": "",
-		"node log-level": "node1", "integration status": "",
+		"node log-level": "node1", "node info": "node2", "integration status": "",
 		"cost optimize": "", "cost power": "",
 		"trash list": "", "trash show": "volume/gone",
 	}
@@ -58,6 +58,14 @@ func changing() map[string]string {
 		"vm start": "web idle", "vm stop": "web idle", "volume clone": "data twin", "volume create": "other --size 1MiB", "volume delete": "data",
 		"volume grow": "data --size 64MiB", "volume move": "data --pool slow", "volume protect": "data", "volume unprotect": "data",
 		"vm rename": "idle other", "vm disk rename": "idle root system", "vm protect": "web", "vm unprotect": "web",
+		"vm pause": "web", "vm resume": "web", "vm label": "web env=test", "vm disk resize": "web root --size +1GiB",
+		"cluster set": "--cpu-overcommit 2", "network set": "spare --mtu 9000", "firewall set": "fw --add-ingress tcp/22",
+		"pool set": "slow --copies 2", "tenant set": "team --quota-vms 3", "role set": "night --inherits viewer",
+		"role create": "day --inherits viewer", "bmc set": "node2 --user root", "oidc set": "corp --scopes email",
+		"bmc create":          "node1 --driver redfish --address 127.0.0.1:10 --user ops --password-secret boards/ops",
+		"secret-store set":    "vault --mount kv",
+		"secret-store create": "bao --address https://bao.invalid --auth-method token --auth-file bao",
+		"secret-hook create":  "db --secrets db/* --restart-vms", "secret-hook set": "told --secrets web/*",
 		"trash restore": "volume/gone", "trash purge": "volume/gone",
 	}
 }
@@ -68,7 +76,7 @@ func elsewhere() []string {
 	return []string{"agent", "mfa codes", "mfa confirm", "mfa disable", "mfa enable", "audit export", "certificate renew", "cluster backup",
 		"cluster restore", "dev", "image export", "image upload", "init", "join", "local key create", "local vm console", "local vm list",
 		"local vm start", "local vm stop", "login", "logout", "password", "recover", "supervisor",
-		"reset", "vm adopt", "vm replicate", "vm console", "vm export", "vm screenshot"}
+		"node log", "oidc create", "reset", "vm adopt", "vm replicate", "vm console", "vm export", "vm screenshot"}
 }
 
 // TestEveryCommandSpeaksEveryFormat runs every command against a real cluster:
@@ -94,6 +102,12 @@ func TestEveryCommandSpeaksEveryFormat(t *testing.T) {
 	if after := u.mine(); after != before {
 		t.Errorf("plans made %d entries in the journal", after-before)
 	}
+	t.Run("drain-plan", func(*testing.T) {
+		u.must("vm create mover --memory 64MiB --image tiny")
+		var mover vmRow
+		decodeJSON(t, u.must("vm show mover -o json"), &mover)
+		u.says("node drain "+mover.node()+" --plan", "vm default/mover would run on", "vm default/mover has local disks")
+	})
 	t.Run("examples", u.plansExamples)
 	t.Run("watch", u.watches)
 	t.Run("impatience", u.waits)

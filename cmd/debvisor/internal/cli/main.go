@@ -31,6 +31,9 @@ func Main(linked string) int {
 func run(ctx context.Context, a *app, args []string) int {
 	a.ended = ctx.Done()
 	root := rootCommand(a)
+	if err := checkSubcommand(root, args); err != nil {
+		return a.finish(err)
+	}
 	root.SetArgs(expandDays(root, args))
 	cmd, err := root.ExecuteContextC(ctx)
 	if err != nil && strings.HasPrefix(err.Error(), "required flag(s)") {

@@ -43,6 +43,8 @@ type noun[R any] struct {
 	// more adds to rows as they are now what wide tables and programs see
 	// besides; nil: nothing.
 	more func(ctx context.Context, c *client.Client, tenant string, rows []R) error
+	// details renders what show prints below the fields; nil: nothing.
+	details func(ctx context.Context, a *app, c *client.Client, row *R, o client.ReadOptions) string
 }
 
 // object ties a struct to the methods of its pointer.
@@ -369,7 +371,11 @@ func (n *noun[R]) showCommand(a *app) *cobra.Command {
 			if a.structured() {
 				return a.emit(row)
 			}
-			a.printf("%s", n.describe(a, row)+a.simulated(ctx, c))
+			text := n.describe(a, row)
+			if n.details != nil {
+				text += n.details(ctx, a, c, row, o)
+			}
+			a.printf("%s", text+a.simulated(ctx, c))
 			return nil
 		}),
 	}

@@ -40,9 +40,9 @@ func oidcCommand(a *app) *cobra.Command {
 	n := providers()
 	cmd := n.command(a, n.deleteCommand(a, " (their users are signed out)"))
 	cmd.Short = "Manage single sign-on (SSO) providers (OIDC)"
-	cmd.Long = `Manages OpenID Connect (OIDC) providers for single sign-on (SSO). Declare a
-provider in HCL as an oidc_provider block, and run "debvisor apply". To sign in,
-run "debvisor login --oidc NAME".`
+	cmd.Long = `Manages OpenID Connect (OIDC) providers for single sign-on (SSO). In HCL, a
+provider is an oidc_provider block. To sign in, run
+"debvisor login --oidc NAME".`
 	return cmd
 }
 

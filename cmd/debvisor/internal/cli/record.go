@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -305,6 +306,7 @@ func fieldColor(f api.FieldChange) string {
 
 func revertCommand(a *app) *cobra.Command {
 	var to uint64
+	var yes bool
 	var ch change
 	cmd := &cobra.Command{
 		Use: "revert KIND/NAME --to INDEX", Short: "Revert an object to an earlier revision",
@@ -318,6 +320,17 @@ object. Reverting to a revision before its creation deletes the object.`,
 		Example: "  debvisor history vm/web\n  debvisor revert vm/web --to 1200 --plan\n  debvisor revert vm/web --to 1200",
 		Args:    exactly("KIND/NAME"), ValidArgsFunction: a.completeReferences(),
 		RunE: a.about(func(ctx context.Context, c *client.Client, r reference) error {
+			if a.asking && !ch.plan && !yes {
+				var plan api.Plan
+				_, err := c.Revert(ctx, r.kind.Name, r.tenant, r.name, to, client.AsPlan(&plan))
+				if err == nil && slices.ContainsFunc(plan.Changes, func(c api.Change) bool { return c.Action() == "delete" }) {
+					if err := a.showPlan(&plan); err != nil {
+						return err
+					} else if ok, err := a.confirm("this deletes objects; continue?", true); err != nil || !ok {
+						return err
+					}
+				}
+			}
 			var applied *api.Applied
 			planned, err := ch.do(a, func(o ...client.Option) (err error) {
 				applied, err = c.Revert(ctx, r.kind.Name, r.tenant, r.name, to, o...)
@@ -343,6 +356,7 @@ object. Reverting to a revision before its creation deletes the object.`,
 		}),
 	}
 	ch.flags(cmd)
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask before deleting objects")
 	cmd.Flags().Uint64Var(&to, "to", 0, `revision to revert to; see the INDEX column of "debvisor history"`)
 	_ = cmd.MarkFlagRequired("to")
 	return cmd

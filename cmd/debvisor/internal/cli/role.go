@@ -25,10 +25,18 @@ func roles() *noun[api.Role] {
 
 func roleCommand(a *app) *cobra.Command {
 	n := roles()
+	get := n.get
+	n.get = func(ctx context.Context, c *client.Client, tenant, name string, o client.ReadOptions) (*api.Role, error) {
+		if slices.Contains(api.BuiltInRoles(), name) {
+			return nil, api.Errorf(api.CodeNotFound, "is a built-in role, which has no editable rules").On(api.KindRole, name).
+				Do("see the RBAC guide, or check a user with: debvisor can-i VERB KIND --user NAME")
+		}
+		return get(ctx, c, tenant, name, o)
+	}
 	cmd := n.command(a, n.deleteCommand(a, ""))
 	cmd.Short = "Manage custom roles and their permissions (RBAC)"
-	cmd.Long = `Manages custom roles for role-based access control (RBAC). Declare a role in HCL
-and run "debvisor apply". The list omits the built-in roles:
+	cmd.Long = `Manages custom roles for role-based access control (RBAC). The list omits the
+built-in roles, which cannot be changed:
   ` + strings.Join(api.BuiltInRoles(), ", ") + "."
 	return cmd
 }

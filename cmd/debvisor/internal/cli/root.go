@@ -101,11 +101,17 @@ func rootCommand(a *app) *cobra.Command {
 	inGroup(root, groupNode, devCommand(a), initCommand(a), joinCommand(a), agentCommand(a), localCommand(a),
 		recoverCommand(a), resetCommand(a), supervisorCommand(a), doctorCommand(a))
 	root.AddCommand(versionCommand(a), manualCommand())
+	finishRoot(a, root)
+	root.SetUsageTemplate(wrapUsage(root.UsageTemplate(), a.width))
+	return root
+}
+
+func finishRoot(a *app, root *cobra.Command) {
+	settingsCommands(a, root)
+	addHabitAliases(root)
 	root.InitDefaultHelpCmd()
 	root.InitDefaultCompletionCmd()
 	finishCommands(root)
-	root.SetUsageTemplate(wrapUsage(root.UsageTemplate(), a.width))
-	return root
 }
 
 // wrapUsage changes cobra's usage template so that it wraps the flags, and breaks its last sentence
@@ -155,7 +161,7 @@ func finishCommands(cmd *cobra.Command) {
 		}
 		sub.Long += "\n\n" + statusHelp
 		if sub.HasSubCommands() && sub.RunE == nil {
-			sub.RunE, sub.Args = group, cobra.ArbitraryArgs
+			sub.RunE, sub.Args, sub.Annotations = group, cobra.ArbitraryArgs, map[string]string{groupAnnotation: "true"}
 		}
 		finishCommands(sub)
 	}

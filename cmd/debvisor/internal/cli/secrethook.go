@@ -32,7 +32,7 @@ func secretHookCommand(a *app) *cobra.Command {
 	cmd := n.command(a, n.deleteCommand(a, ""))
 	cmd.Short = "Call a webhook or restart VMs when a secret changes"
 	cmd.Long = `Manages secret hooks. When a secret changes, a hook calls a webhook or restarts
-the VMs that use the secret. Declare a hook in HCL as a secret_hook block. Each
-run of a hook is a task; see "debvisor task list".`
+the VMs that use the secret. Each run of a hook is a task; see
+"debvisor task list".`
 	return cmd
 }

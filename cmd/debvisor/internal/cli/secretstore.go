@@ -35,8 +35,7 @@ func secretStoreCommand(a *app) *cobra.Command {
 	n := secretStores()
 	cmd := n.command(a, n.deleteCommand(a, ""))
 	cmd.Short = "Manage external secret stores (Vault, OpenBao)"
-	cmd.Long = `Manages external secret stores: HashiCorp Vault or OpenBao. Declare a store in
-HCL as a secret_store block, and refer to a value in it as
-secret("STORE/PATH#FIELD").`
+	cmd.Long = `Manages external secret stores: HashiCorp Vault or OpenBao. In HCL, refer to a
+value in a store as secret("STORE/PATH#FIELD").`
 	return cmd
 }

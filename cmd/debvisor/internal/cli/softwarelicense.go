@@ -35,8 +35,7 @@ func softwareLicenseCommand(a *app) *cobra.Command {
 		wide("DESCRIPTION", func(l *license) string { return l.Description }))
 	cmd := n.command(a, softwareReportCommand(a), n.deleteCommand(a, ""))
 	cmd.Aliases, cmd.Short = []string{"software-licence"}, "Manage the licenses of software in guests"
-	cmd.Long = "Manages the licenses that you own for software in guests, e.g. Windows Server.\n" +
-		"Define them in HCL, as software_license blocks."
+	cmd.Long = "Manages the licenses that you own for software in guests, e.g. Windows Server."
 	return cmd
 }
 

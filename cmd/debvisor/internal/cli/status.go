@@ -112,8 +112,14 @@ func statusOf(err error) int {
 // characters that would change what surrounds it.
 func describe(err error) string {
 	text := err.Error()
-	if e, ok := errors.AsType[*api.Error](err); ok { // it may come from local validation, a task or an older node
-		text = strings.Replace(text, e.Error(), e.Reworded().Error(), 1)
+	errs := []error{err}
+	if joined, ok := err.(interface{ Unwrap() []error }); ok {
+		errs = joined.Unwrap()
+	}
+	for _, err := range errs {
+		if e, ok := errors.AsType[*api.Error](err); ok { // it may come from local validation, a task or an older node
+			text = strings.Replace(text, e.Error(), e.Reworded().Error(), 1)
+		}
 	}
 	lines := strings.Split(text, "\n")
 	for i, line := range lines {
@@ -203,14 +209,8 @@ func group(cmd *cobra.Command, args []string) error {
 	return unknownCommand(cmd, args[0])
 }
 
-// topics are words that people try as commands, with the commands that they are looking for.
-var topics = map[string]string{
-	"ha":   "vm set --ha, cluster status, simulate and drill",
-	"rbac": "role, user and can-i", "sso": "oidc and login", "2fa": "mfa", "ipmi": "bmc", "storage": "pool and volume",
-}
-
 func unknownCommand(cmd *cobra.Command, name string) error {
-	if see := topics[strings.ToLower(name)]; see != "" && !cmd.HasParent() {
+	if see := topics[strings.TrimPrefix(cmd.CommandPath()+" "+strings.ToLower(name), "debvisor ")]; see != "" {
 		return usage(cmd, "unknown command %q for %q; see %s", name, cmd.CommandPath(), see)
 	}
 	var names []string

@@ -63,7 +63,7 @@ func vms() *noun[vmRow] {
 	n.watches = []string{api.KindVM, api.KindInstance, api.KindNode}
 	n.head = func(row *vmRow) *api.Meta { return &row.Meta }
 	n.list, n.get = listVMs, getVM
-	n.more = fatesOf
+	n.more, n.details = fatesOf, vmDevices
 	n.remove = func(ctx context.Context, c *client.Client, tenant, name string, o ...client.Option) error {
 		return client.Resource[api.VM](c, api.KindVM).Delete(ctx, tenant, name, 0, o...)
 	}
@@ -87,6 +87,10 @@ func vms() *noun[vmRow] {
 				return "-"
 			}
 			return age(a.now(), r.Instance.StartedAt)
+		}},
+		{title: "OS", wide: true, value: func(_ *app, r *vmRow) string { return cmp.Or(r.OS, api.OSLinux) }},
+		{title: "FIRMWARE", wide: true, value: func(_ *app, r *vmRow) string {
+			return cmp.Or(r.Firmware, "bios") + map[string]string{api.On: ", Secure Boot"}[r.SecureBoot] + map[bool]string{true: ", TPM"}[r.TPM]
 		}},
 		{title: "ACCELERATION", wide: true, value: of(func(i *api.Instance) string { return i.Acceleration })},
 		{title: "CPU MODEL", wide: true, value: of(func(i *api.Instance) string { return i.CPUModel })},
@@ -190,96 +194,16 @@ func vmCommand(a *app) *cobra.Command {
 	protect := protectCommands(a, api.KindVM, n, func(v *api.VM) *bool { return &v.Protected })
 	cmd := n.command(a, createVMCommand(a), setVMCommand(a), diskCommand(a), nicCommand(a), cdromCommand(a), cloneVMCommand(a),
 		exportVMCommand(a), importVMCommand(a), adoptVMCommand(a), replicateVMCommand(a),
-		powerCommand(a, power{
-			verb: "start", short: "Start VMs", wants: api.InstanceRunning,
-			do: func(ctx context.Context, c *client.Client, name string, _ bool, o ...client.Option) (*api.Action, error) {
-				return c.StartVM(ctx, a.tenantName(), name, o...)
-			},
-		}),
-		powerCommand(a, power{
-			verb: "stop", short: "Shut down VMs, or force stop them with --force", wants: api.InstanceStopped, canForce: true,
-			do: func(ctx context.Context, c *client.Client, name string, force bool, o ...client.Option) (*api.Action, error) {
-				return c.StopVM(ctx, a.tenantName(), name, force, o...)
-			},
-		}),
-		powerCommand(a, power{
-			verb: "restart", short: "Restart VMs", wants: api.InstanceRunning, canForce: true,
-			do: func(ctx context.Context, c *client.Client, name string, force bool, o ...client.Option) (*api.Action, error) {
-				return c.RestartVM(ctx, a.tenantName(), name, force, o...)
-			},
-		}),
 		migrateCommand(a), trashingDelete(a, n, " with their own disks and snapshots"), renameVMCommand(a), protect[0], protect[1],
 		snapshotCommand(a), guestCommand(a), consoleCommand(a), logCommand(a), screenshotCommand(a), vmStatsCommand(a))
+	cmd.AddCommand(append(powerCommands(a), labelVMCommand(a))...)
+	for _, path := range []string{"start", "stop", "restart", "pause", "resume", "delete", "set", "label", "migrate", "protect",
+		"unprotect", "snapshot create"} {
+		sub, _, _ := cmd.Find(strings.Fields(path)) // they were all added above
+		selectable(a, sub)
+	}
 	cmd.Short = "Manage VMs: power, live migration, snapshots, HA, console"
 	return cmd
-}
-
-// power is one of the verbs that change whether a guest executes.
-type power struct {
-	verb, short string
-	wants       string // state in which the wait ends
-	canForce    bool
-	do          func(ctx context.Context, c *client.Client, name string, force bool, o ...client.Option) (*api.Action, error)
-}
-
-func powerCommand(a *app, p power) *cobra.Command {
-	var ch change
-	var force bool
-	var w waiting
-	cmd := &cobra.Command{
-		Use: p.verb + " NAME...", Short: p.short, Example: "  debvisor vm " + p.verb + " web",
-		Args: atLeastOne("NAME"), ValidArgsFunction: a.completeArgs(vms()),
-		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
-			return a.forEach(args, func(name string) error {
-				var action *api.Action
-				planned, err := ch.do(a, func(o ...client.Option) (err error) {
-					action, err = p.do(ctx, c, name, force, o...)
-					return err
-				})
-				if err != nil || planned {
-					return err
-				}
-				return a.afterAction(ctx, c, &w, name, action, p.wants)
-			})
-		}),
-	}
-	ch.flags(cmd)
-	w.flags(cmd)
-	if p.canForce {
-		cmd.Flags().BoolVar(&force, "force", false, "do not wait for the guest to shut down; it loses unwritten data")
-	}
-	return cmd
-}
-
-// afterAction waits for the task of a verb, and for the state that it leads to.
-func (a *app) afterAction(ctx context.Context, c *client.Client, w *waiting, name string, action *api.Action, state string) error {
-	if !w.wait {
-		if action.Task != nil {
-			return a.result(action, "vm %s: task %s", clean(name), action.Task.Name)
-		}
-		return a.result(action, "vm %s: power %s", clean(name), cmp.Or(action.VM.Power, api.PowerOn))
-	}
-	ctx, cancel := context.WithTimeout(ctx, w.timeout)
-	defer cancel()
-	how := ""
-	if action.Task != nil {
-		task, err := a.waitTask(ctx, c, action.Task.Name)
-		if err != nil {
-			return err
-		}
-		how = task.Step
-	}
-	row, err := a.waitVM(ctx, c, a.tenantName(), name, state)
-	if err != nil {
-		return err
-	}
-	if state == api.InstanceStopped && how == "" {
-		how = row.reason()
-	}
-	if how != "" {
-		how = ": " + clean(how)
-	}
-	return a.result(row, "vm %s is %s%s%s", clean(name), row.state(), onNode(row), how)
 }
 
 func onNode(r *vmRow) string {

@@ -22,7 +22,8 @@ func deviceCommand(name, short, example string, commands ...*cobra.Command) *cob
 
 func diskCommand(a *app) *cobra.Command {
 	return deviceCommand("disk", "Manage the disks of a VM", "attach web data --size 20GiB",
-		attachDiskCommand(a), setDiskCommand(a), detachDiskCommand(a), renameDiskCommand(a), limitDiskCommand(a), listDisksCommand(a))
+		attachDiskCommand(a), setDiskCommand(a), detachDiskCommand(a), renameDiskCommand(a), limitDiskCommand(a), listDisksCommand(a),
+		resizeDiskCommand(a))
 }
 
 // limitFlags are the bounds of a disk's speed.
@@ -87,7 +88,7 @@ func attachDiskCommand(a *app) *cobra.Command {
 			s.StringVar(&size, "size", "", "size of the new volume, e.g. 20GiB")
 			s.StringVar(&d.Pool, "pool", "", "storage pool of the new volume (default local)")
 			s.StringVar(&d.Image, "image", "", "image to create the new volume from")
-			s.StringVar(&d.Bus, "bus", "", "disk bus: virtio (default), scsi or sata")
+			s.StringVar(&d.Bus, "bus", "", "disk bus: virtio (default), scsi, sata (default for Windows) or ide")
 			s.StringVar(&d.Serial, "serial", "", "serial number shown to the guest")
 			diskUseFlags(cmd, &d)
 			s.BoolVar(&d.ReadOnly, "read-only", false, "attach the disk read-only")
@@ -200,6 +201,9 @@ func diskAt(vm *api.VM, name string) (int, error) {
 }
 
 func missingDevice(vm *api.VM, what, name string, have []string) error {
+	if len(have) == 0 {
+		return api.Errorf(api.CodeNotFound, "has no %ss", what).On(api.KindVM, api.Key(vm.Tenant, vm.Name))
+	}
 	return api.Errorf(api.CodeNotFound, "has no %s %s", what, name).On(api.KindVM, api.Key(vm.Tenant, vm.Name)).
 		Allow("%s", dash(strings.Join(have, ", ")))
 }
@@ -244,9 +248,53 @@ func (a *app) showDisks(ctx context.Context, c *client.Client, vm *api.VM, watch
 		}
 		return emit(map[string]any{"disks": items(vm.Disks), "cdroms": items(vm.CDROMs)})
 	}
-	t := table{titles: []string{"NAME", "KIND", "VOLUME OR IMAGE", "BUS", "BOOT", "LIMITS"}, rows: diskRows(vm)}
-	a.printf("%s", t.render(a.limit())+a.simulated(ctx, c))
+	a.printf("%s", a.diskTable(ctx, c, vm, client.ReadOptions{})+a.simulated(ctx, c))
 	return nil
+}
+
+// diskTable lists disks and drives. A size is that of the volume if the user may read it, since it may have been resized.
+func (a *app) diskTable(ctx context.Context, c *client.Client, vm *api.VM, o client.ReadOptions) string {
+	t := table{titles: []string{"NAME", "KIND", "VOLUME OR IMAGE", "BUS", "BOOT", "LIMITS", "SIZE"}, rows: diskRows(vm)}
+	for i := range t.rows {
+		size := "-"
+		if i < len(vm.Disks) {
+			if v, err := getVolume(ctx, c, vm.Tenant, vm.Disks[i].Volume, o); err == nil {
+				size = v.size()
+			}
+		}
+		t.rows[i] = append(t.rows[i], size)
+	}
+	return t.render(a.limit())
+}
+
+// vmDevices renders the disks and NICs for vm show.
+func vmDevices(ctx context.Context, a *app, c *client.Client, row *vmRow, o client.ReadOptions) (text string) {
+	if len(row.Disks)+len(row.CDROMs) > 0 {
+		text += "\n" + a.diskTable(ctx, c, &row.VM, o)
+	}
+	if len(row.NICs) > 0 {
+		text += "\n" + a.nicTable(&row.VM)
+	}
+	return text
+}
+
+func resizeDiskCommand(a *app) *cobra.Command {
+	return growCommand(a, &cobra.Command{
+		Use: "resize VM DISK", Short: "Enlarge a VM's disk, even while the VM runs",
+		Long:    "Enlarges a VM's disk, even while the VM runs. Afterward, grow the partition and\nfile system in the guest.",
+		Example: "  debvisor vm disk resize web root --size 40GiB\n  debvisor vm disk resize web root --size +10GiB",
+		Args:    exactly("VM", "DISK"), ValidArgsFunction: a.completeArgs(vms()),
+	}, func(ctx context.Context, c *client.Client, args []string) (string, error) {
+		vm, _, err := client.Resource[api.VM](c, api.KindVM).Get(ctx, a.tenantName(), args[0], client.ReadOptions{})
+		if err != nil {
+			return "", err
+		}
+		i, err := diskAt(vm, args[1])
+		if err != nil {
+			return "", err
+		}
+		return vm.Disks[i].Volume, nil
+	})
 }
 
 func diskRows(vm *api.VM) [][]string {

@@ -132,13 +132,17 @@ func (a *app) showNICs(ctx context.Context, c *client.Client, vm *api.VM, watch 
 		}
 		return emit(map[string]any{"nics": items(vm.NICs)})
 	}
+	a.printf("%s", a.nicTable(vm)+a.simulated(ctx, c))
+	return nil
+}
+
+func (a *app) nicTable(vm *api.VM) string {
 	t := table{titles: []string{"MAC", "NETWORK", "ADDRESSES", "FIREWALLS", "MODEL", "LINK"}}
 	for _, n := range vm.NICs {
 		t.rows = append(t.rows, []string{n.MAC, n.Network, dash(strings.Join(n.Addresses, ",")), dash(strings.Join(n.Firewalls, ",")),
 			cmp.Or(n.Model, api.NICVirtio), cmp.Or(n.Link, api.LinkUp)})
 	}
-	a.printf("%s", t.render(a.limit())+a.simulated(ctx, c))
-	return nil
+	return t.render(a.limit())
 }
 
 // nicAt finds an interface by its MAC or by its network.

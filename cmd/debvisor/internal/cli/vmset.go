@@ -49,6 +49,9 @@ func (e *vmEdit) command(a *app) *cobra.Command {
 			if err := e.edit(ctx, cmd, c, vm, args); err != nil {
 				return err
 			}
+			if cmd.Name() == "set" && cmd.Flags().NFlag() == 0 {
+				return a.result(vm, "vm %s is unchanged: no setting was given; see --help", clean(vm.Name))
+			}
 			input.Normalize(vm)
 			if err := vm.Validate(); err != nil {
 				return api.AsError(err).OnMissing(api.KindVM, api.Key(vm.Tenant, vm.Name))
@@ -149,6 +152,9 @@ func setVMCommand(a *app) *cobra.Command {
 			s.StringVar(&set.Machine, "machine", "", "machine type: q35 (default) or i440fx")
 			s.StringVar(&set.Firmware, "firmware", "", "firmware: bios (default) or uefi")
 			s.BoolVar(&set.TPM, "tpm", false, "add a virtual TPM 2.0")
+			s.StringVar(&set.SecureBoot, "secure-boot", "", "UEFI Secure Boot: on or off")
+			s.StringVar(&set.OS, "os", "", "guest operating system: linux (default) or windows; existing devices and firmware stay")
+			s.StringVar(&set.Video, "video", "", "display adapter: virtio (default), vga or none")
 			s.StringVar(&set.RNG, "rng", "", "virtual random number generator: on (default) or off")
 			s.StringVar(&set.Description, "description", "", "description of the VM")
 			s.IntVar(&set.Priority, "priority", 0, "priority from -1000 to 1000; higher goes first when capacity is short")
@@ -165,7 +171,7 @@ func setVMCommand(a *app) *cobra.Command {
 	}
 	e.edit = func(_ context.Context, cmd *cobra.Command, _ *client.Client, vm *api.VM, _ []string) error {
 		given := func(flag string) bool { return cmd.Flags().Changed(flag) }
-		var errs [4]error
+		var errs [5]error
 		errs[3] = schedule.edit(cmd, vm)
 		ha.edit(cmd, vm)
 		if given("memory") {
@@ -177,23 +183,52 @@ func setVMCommand(a *app) *cobra.Command {
 		if given("cpu-topology") {
 			vm.CPUTopology, errs[2] = parseTopology(topology)
 		}
-		for _, f := range []struct {
-			flag string
-			set  func()
-		}{
-			{"cpus", func() { vm.CPUs = set.CPUs }}, {"cpus-max", func() { vm.CPUsMax = set.CPUsMax }},
-			{"memory-growth", func() { vm.MemoryGrowth = set.MemoryGrowth }},
-			{"cpu-model", func() { vm.CPUModel = set.CPUModel }}, {"machine", func() { vm.Machine = set.Machine }},
-			{"firmware", func() { vm.Firmware = set.Firmware }}, {"tpm", func() { vm.TPM = set.TPM }}, {"rng", func() { vm.RNG = set.RNG }},
-			{"description", func() { vm.Description = set.Description }}, {"priority", func() { vm.Priority = set.Priority }},
-		} {
-			if given(f.flag) {
-				f.set()
-			}
-		}
+		errs[4] = copySettings(given, &set, vm)
 		return errors.Join(errs[:]...)
 	}
 	return e.command(a)
+}
+
+// copySettings copies the fields whose flags were given.
+func copySettings(given func(flag string) bool, set, vm *api.VM) error {
+	if given("os") && !strings.EqualFold(set.OS, cmp.Or(vm.OS, api.OSLinux)) {
+		stateDefaults(vm)
+	}
+	for _, f := range []struct {
+		flag string
+		set  func()
+	}{
+		{"cpus", func() { vm.CPUs = set.CPUs }}, {"cpus-max", func() { vm.CPUsMax = set.CPUsMax }},
+		{"memory-growth", func() { vm.MemoryGrowth = set.MemoryGrowth }},
+		{"cpu-model", func() { vm.CPUModel = set.CPUModel }}, {"machine", func() { vm.Machine = set.Machine }},
+		{"firmware", func() { vm.Firmware = set.Firmware }}, {"tpm", func() { vm.TPM = set.TPM }}, {"rng", func() { vm.RNG = set.RNG }},
+		{"description", func() { vm.Description = set.Description }}, {"priority", func() { vm.Priority = set.Priority }},
+		{"secure-boot", func() { vm.SecureBoot = set.SecureBoot }}, {"os", func() { vm.OS = set.OS }},
+		{"video", func() { vm.Video = set.Video }},
+	} {
+		if given(f.flag) {
+			f.set()
+		}
+	}
+	if given("firmware") && !given("secure-boot") && !strings.EqualFold(vm.Firmware, "uefi") {
+		vm.SecureBoot = ""
+	}
+	if given("tpm") && !vm.TPM && vm.OS == api.OSWindows && vm.SecureBoot == api.On {
+		return api.Invalid("tpm", "is required for Windows with Secure Boot").Do("add --secure-boot off")
+	}
+	return nil
+}
+
+// stateDefaults writes out the settings whose defaults depend on the operating system, so that the guest still boots.
+func stateDefaults(vm *api.VM) {
+	vm.Firmware, vm.SecureBoot = cmp.Or(vm.Firmware, "bios"), cmp.Or(vm.SecureBoot, api.Off)
+	_, vm.Video = vm.Screen()
+	for i := range vm.Disks {
+		vm.Disks[i].Bus = cmp.Or(vm.Disks[i].Bus, "virtio")
+	}
+	for i := range vm.NICs {
+		vm.NICs[i].Model = cmp.Or(vm.NICs[i].Model, api.NICVirtio)
+	}
 }
 
 func parseTopology(text string) (t api.CPUTopology, err error) {

@@ -13,40 +13,50 @@ import (
 )
 
 func growVolumeCommand(a *app) *cobra.Command {
+	return growCommand(a, &cobra.Command{
+		Use: "grow NAME", Short: "Resize a volume to a larger size, even while it is in use", Example: "  debvisor volume grow data --size 40GiB",
+		Args: exactly("NAME"), ValidArgsFunction: a.completeArgs(volumes()),
+	}, func(_ context.Context, _ *client.Client, args []string) (string, error) { return args[0], nil })
+}
+
+// growCommand completes a command that enlarges the volume whose name find returns.
+func growCommand(a *app, cmd *cobra.Command, find func(context.Context, *client.Client, []string) (string, error)) *cobra.Command {
 	var ch change
 	var w waiting
 	var size string
-	cmd := &cobra.Command{
-		Use: "grow NAME", Short: "Resize a volume to a larger size, even while it is in use", Example: "  debvisor volume grow data --size 40GiB",
-		Args: exactly("NAME"), ValidArgsFunction: a.completeArgs(volumes()),
-		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
-			bytes, err := sizeFlag("size", size)
-			if err != nil {
-				return err
+	cmd.RunE = a.with(func(ctx context.Context, c *client.Client, args []string) error {
+		bytes, err := sizeFlag("size", size)
+		if err != nil {
+			return err
+		}
+		name, err := find(ctx, c, args)
+		if err != nil {
+			return err
+		}
+		v, err := getVolume(ctx, c, a.tenantName(), name, client.ReadOptions{})
+		if err != nil {
+			return err
+		}
+		if strings.HasPrefix(strings.TrimSpace(size), "+") {
+			if v.SizeBytes == 0 && v.Replica != nil {
+				v.SizeBytes = v.Replica.SizeBytes
 			}
-			all := client.Resource[api.Volume](c, api.KindVolume)
-			v, _, err := all.Get(ctx, a.tenantName(), args[0], client.ReadOptions{})
-			if err != nil {
-				return err
+			if v.SizeBytes == 0 {
+				return &usageError{err: api.Invalid("--size", "must be a total size, because the volume has the size of its image")}
 			}
-			if strings.HasPrefix(strings.TrimSpace(size), "+") {
-				if v.SizeBytes == 0 {
-					return &usageError{err: api.Invalid("--size", "must be a total size, because the volume has the size of its image")}
-				}
-				bytes += v.SizeBytes
-			}
-			v.SizeBytes = bytes
-			var grown *api.Volume
-			planned, err := ch.do(a, func(o ...client.Option) (err error) {
-				grown, err = all.Put(ctx, v, o...)
-				return err
-			})
-			if err != nil || planned {
-				return err
-			}
-			return a.afterVolume(ctx, c, &w, grown)
-		}),
-	}
+			bytes += v.SizeBytes
+		}
+		v.SizeBytes = bytes
+		var grown *api.Volume
+		planned, err := ch.do(a, func(o ...client.Option) (err error) {
+			grown, err = client.Resource[api.Volume](c, api.KindVolume).Put(ctx, &v.Volume, o...)
+			return err
+		})
+		if err != nil || planned {
+			return err
+		}
+		return a.afterVolume(ctx, c, &w, grown)
+	})
 	ch.flags(cmd)
 	w.flags(cmd)
 	cmd.Flags().StringVar(&size, "size", "", "new total size, e.g. 40GiB, or an increase, e.g. +10GiB")

@@ -1,0 +1,62 @@
+package cli
+
+import (
+	"strings"
+
+	"github.com/spf13/cobra"
+)
+
+// habitAliases are names from other hypervisors that mean the same as a command.
+var habitAliases = map[string][]string{
+	"vm stop": {"shutdown"}, "vm restart": {"reboot"}, "vm pause": {"suspend"}, "vm resume": {"unpause"}, "vm label": {"tag"},
+	"vm show": {"info", "status", "config"}, "vm console": {"terminal"}, "vm clone": {"copy"}, "vm snapshot revert": {"rollback", "restore"},
+	"vm disk resize": {"grow"}, "volume grow": {"resize"}, "vm disk attach": {"add"}, "vm nic attach": {"add"}, "pool": {"storage"},
+	"node drain": {"evacuate"},
+}
+
+// topics are words that people try as commands, with the commands that they are looking for.
+var topics = map[string]string{
+	"ha":   "vm set --ha, cluster status, simulate and drill",
+	"rbac": "role, user and can-i", "sso": "oidc and login", "2fa": "mfa", "ipmi": "bmc",
+	"qm": "vm", "pvecm": "cluster and node", "pvesm": "pool", "vzdump": "backup create", "host": "node", "status": "cluster status",
+	"launch": "vm create", "list": "vm list", "start": "vm start", "stop": "vm stop", "ssh": "vm ssh", "console": "vm console",
+	"snapshot": "vm snapshot", "disk": "vm disk and volume", "iso": "image create --file and vm create --cdrom", "import": "vm import",
+	"migrate": "vm migrate", "quota": "tenant set and tenant usage", "project": "tenant", "template": "image create --from-vm",
+
+	"vm template": "image create NAME --from-vm VM", "vm resize": "vm disk resize VM DISK --size SIZE, and vm set --memory",
+	"vm rollback": "vm snapshot revert", "vm backup": "backup create", "vm restore": "backup restore and trash restore",
+	"vm destroy": "vm delete, and vm stop --force", "vm kill": "vm stop --force", "vm poweroff": "vm stop --force",
+	"vm reset": "vm restart --force", "vm edit": "vm set", "vm update": "vm set", "vm move": "vm migrate", "vm exec": "vm ssh",
+	"vm vnc": "vm console", "vm disk move": "volume move", "vm disk import": "image create --file, then vm disk attach --image",
+	"vm disk delete": "vm disk detach --delete", "vm disk remove": "vm disk detach", "vm nic remove": "vm nic detach",
+
+	"node add": joinHint, "node create": joinHint, "node join": joinHint, "cluster add": joinHint, "cluster join": joinHint,
+	"cluster create": "init", "cluster init": "init", "node maintenance": "node drain and node uncordon",
+	"node reboot": "node drain, then reboot the host", "node shutdown": "node drain, then shut down the host",
+	"pool add": "pool create", "pool status": "pool list", "network add": "network create", "user add": "user create",
+	"image import": "image create", "image download": "image create --url, and image catalog",
+}
+
+const joinHint = `node token, then run "debvisor join" on the new host`
+
+// addHabitAliases adds the aliases to the commands below root.
+func addHabitAliases(root *cobra.Command) {
+	for path, aliases := range habitAliases {
+		if cmd, rest, err := root.Find(strings.Fields(path)); err == nil && len(rest) == 0 {
+			cmd.Aliases = append(cmd.Aliases, aliases...)
+		}
+	}
+}
+
+// groupAnnotation marks a command that only has subcommands.
+const groupAnnotation = "group"
+
+// checkSubcommand refuses an unknown subcommand before its flags, including --help, are looked at.
+func checkSubcommand(root *cobra.Command, args []string) error {
+	cmd, rest, _ := root.Find(args)
+	isGroup := cmd == root || cmd.Annotations[groupAnnotation] != ""
+	if !isGroup || len(rest) == 0 || strings.HasPrefix(rest[0], "-") || strings.HasPrefix(rest[0], cobra.ShellCompRequestCmd) {
+		return nil
+	}
+	return unknownCommand(cmd, rest[0])
+}
