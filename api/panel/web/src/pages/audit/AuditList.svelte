@@ -14,7 +14,7 @@
   import type { Column } from '$/parts/table'
   import { route } from '$/route.svelte'
   import t from '$/texts/en/audit'
-  import { type Line, askedOf, controls, linesOf, toneOf } from './journal'
+  import { type Line, askedOf, controls, isRoutine, linesOf, toneOf } from './journal'
 
   const keptMax = 5000 // lines; the newest stay
   const page = 1000
@@ -30,6 +30,7 @@
     { field: 'object', label: t.object, shown: (draft) => !!draft.kind },
     { field: 'outcome', label: t.outcome, type: 'choice', options: options(t.outcomes) },
     { field: 'control', label: t.control, hint: t.controlHint, suggest: controls },
+    { field: 'internal', label: t.internal, type: 'choice', options: options(t.internals) },
   ]
 
   // What is looked for is in the address, so that it can be kept and passed on.
@@ -48,11 +49,12 @@
 
   async function read(query: Record<string, string>, stop: AbortSignal): Promise<void> {
     reading = true
-    const filter = Object.fromEntries(Object.entries(query).filter(([name, value]) => value && name !== 'since'))
+    const filter = Object.fromEntries(Object.entries(query).filter(([name, value]) => value && name !== 'since' && name !== 'internal'))
+    const routine = query.internal === 'yes' || Object.keys(filter).length > 0 // a search finds everything
     try {
       for (let more = true; more && !stop.aborted; ) {
         const answer: Objects['PageTaggedRecord'] = await data(api.GET('/v1/audit', { params: { query: { ...filter, limit: page, ...(last ? { from: last } : { since: query.since }) } }, signal: stop }))
-        const found = (answer.items ?? []).flatMap(linesOf)
+        const found = (answer.items ?? []).flatMap(linesOf).filter((line) => routine || !isRoutine(line))
         cut ||= lines.length + found.length > keptMax
         if (found.length) lines = [...found.reverse(), ...lines].slice(0, keptMax)
         last = answer.next ? Number(answer.next) : answer.index

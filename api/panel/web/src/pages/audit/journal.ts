@@ -43,6 +43,9 @@ export function linesOf(record: Record_): Line[] {
   return [{ key: String(index), index, time, by: record.by ?? '', what: record.op, on: on.join(', '), outcome: record.code ?? 'done', from: record.origin?.from ?? '' }]
 }
 
+/** isRoutine reports whether a line is the cluster's own successful work, such as a node's report. */
+export const isRoutine = ({ by, outcome }: Line): boolean => outcome === 'done' && (!by || by === 'control' || by.startsWith('node:'))
+
 export function toneOf(outcome: string): Tone {
   return outcome === 'done' ? 'good' : outcome === 'forbidden' || outcome === 'refused' || outcome === 'unauthenticated' ? 'bad' : 'warn'
 }

@@ -5,6 +5,7 @@
   import Page from '$/parts/Page.svelte'
   import parts from '$/texts/en/parts'
   import t from '$/texts/en/cluster'
+  import Backup from './Backup.svelte'
   import Certificates from './Certificates.svelte'
   import Join from './Join.svelte'
   import Members from './Members.svelte'
@@ -17,6 +18,7 @@
     { id: 'join', title: t.join },
     { id: 'certificates', title: t.certificates },
     { id: 'settings', title: t.settings },
+    { id: 'backup', title: t.backup.tab },
     { id: 'history', title: parts.history.title },
   ]
 </script>
@@ -29,6 +31,8 @@
     <Certificates />
   {:else if tab === 'settings'}
     <Settings />
+  {:else if tab === 'backup'}
+    <Backup />
   {:else if tab === 'history'}
     <Card><History kind="config" name="cluster" /></Card>
   {:else}

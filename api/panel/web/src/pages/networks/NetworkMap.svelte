@@ -19,6 +19,8 @@
   const plugs = $derived(plugsOf(vms.items, (id) => instances.get(id), settings.tenant))
   const picture = $derived(pictureOf(plugs, shown.map((network) => `${network.tenant}/${network.name}`), m.count))
 
+  const local = $derived(new Set(shown.filter(({ driver }) => driver === 'nat' || driver === 'isolated').map((n) => `${n.tenant}/${n.name}`)))
+
   const rowsMax = 500
   const rows = $derived(
     plugs.slice(0, rowsMax).map((plug) => {
@@ -39,7 +41,8 @@
   {:else if plugs.length}
     <Card>
       {#if picture.many}<p class="soft">{m.many}</p>{/if}
-      <Topology {picture} />
+      <Topology {picture} {local} />
+      {#if local.size}<p class="soft">{m.local}</p>{/if}
     </Card>
     <Card title={m.table}><Rows heads={[m.vm, m.network, t.network.node, t.network.addresses]} {rows} empty={m.none} /></Card>
   {/if}

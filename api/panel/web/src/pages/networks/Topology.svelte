@@ -5,7 +5,8 @@
   import type { Column, Picture } from './topology'
 
   // Networks are lines from left to right; VMs hang from those that they are plugged into.
-  let { picture }: { picture: Picture } = $props()
+  // A local network is a separate segment on each node.
+  let { picture, local }: { picture: Picture; local: ReadonlySet<string> } = $props()
 
   const m = t.map
   const short = (key: string): string => key.replace(/^default\//, '')
@@ -53,7 +54,9 @@
     {/each}
     {#each picture.networks as network, i (network)}
       {@const href = hrefOfKey('network', network)}
-      <line class="network series{i % 4}" x1={left - 8} x2={width - 8} y1={yOf(network)} y2={yOf(network)} />
+      {#each local.has(network) ? groups : [{ from: left - 8, width: width - left }] as part (part.from)}
+        <line class="network series{i % 4}" x1={part.from} x2={part.from + part.width} y1={yOf(network)} y2={yOf(network)} />
+      {/each}
       <a {href} onclick={(event) => follow(event, href)}><text x={left - 18} y={yOf(network) + 4} text-anchor="end">{short(network).slice(0, letters)}<title>{network}</title></text></a>
     {/each}
     {#each groups as node (node.name)}

@@ -22,6 +22,8 @@
   import ConfirmOff from './ConfirmOff.svelte'
   import NodeForeign from './NodeForeign.svelte'
   import NodeGraphs from './NodeGraphs.svelte'
+  import NodeHost from './NodeHost.svelte'
+  import NodeLog from './NodeLog.svelte'
   import NodeLoss from './NodeLoss.svelte'
   import { close, drain, failoverOf, hypervisorOf, open, remove, roleOf, stateOf } from './node'
 
@@ -51,6 +53,8 @@
   fixed
   tabs={[
     { id: 'guests', title: t.tabs.guests, count: guests.length },
+    { id: 'devices', title: t.host.tab },
+    { id: 'log', title: t.log.tab },
     ...(node?.witness ? [] : [{ id: 'loss', title: t.tabs.loss }]),
     { id: 'foreign', title: t.tabs.foreign },
   ]}
@@ -111,6 +115,10 @@
           empty={t.guestsNone}
         />
       </Card>
+    {:else if tab === 'devices'}
+      <NodeHost {name} devices />
+    {:else if tab === 'log'}
+      <NodeLog {name} />
     {:else if tab === 'loss'}
       <Card><NodeLoss {name} guests={guests.length} /></Card>
     {:else if tab === 'foreign'}
@@ -141,6 +149,7 @@
             ]}
           />
         </Card>
+        {#if node.lease === 'live'}<NodeHost {name} />{/if}
         <Card title={t.pools}>
           <ul class="pools">
             {#each node.pools ?? [] as pool (pool.pool)}

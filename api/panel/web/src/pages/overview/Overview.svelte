@@ -18,16 +18,20 @@
   import TaskLines from '$/pages/tasks/TaskLines.svelte'
   import { ended } from '$/pages/tasks/task'
   import TenantUsage from '$/pages/tenants/TenantUsage.svelte'
+  import { Guests, stateOf } from '$/pages/vms/guest'
   import { refusal } from '$/session/can.svelte'
   import { session } from '$/session/session.svelte'
   import t from '$/texts/en/overview'
-  import { attention, byPeople, capacity, loadOf, recent } from './summary'
+  import Counts from './Counts.svelte'
+  import Usage from './Usage.svelte'
+  import { attention, byPeople, capacity, changeText, loadOf, recent } from './summary'
 
   const nodes = follow('node')
   const instances = follow('instance')
   const vms = follow('vm')
   const tasks = follow('task')
   const pools = follow('pool')
+  const alerts = follow('alert')
 
   const stats = figures<{ items: Objects['NodeStats'][] }>(() => (session.tenants.length ? undefined : '/v1/stats/nodes'))
   const load = $derived(loadOf(stats.now?.items ?? []))
@@ -36,6 +40,25 @@
   const whole = $derived(capacity(nodes.items, pools.items, vms.items, instances.items))
   const worries = $derived(attention(status, nodes.items, instances.items, tasks.items))
   const running = $derived(tasks.items.filter((task) => !ended(task)).sort((a, b) => (b.created ?? 0) - (a.created ?? 0)))
+
+  const firing = $derived(alerts.items.filter((alert) => alert.state === 'firing'))
+  const joined = new Guests()
+  const states = $derived(joined.join(vms.items, (id) => instances.get(id)).map((guest) => stateOf(guest)))
+  const counts = $derived.by(() => {
+    const count = (...wanted: string[]): number => states.filter((state) => wanted.includes(state)).length
+    const [up, stopped] = [count('running', 'migrating'), count('stopped')]
+    const other = states.length - up - stopped
+    const online = nodes.items.filter((node) => node.lease === 'live' && !unreachable.nodes.has(node.name)).length
+    const all = nodes.items.length
+    return [
+      { label: t.counts.running, value: number(up), href: '/vms?q=running', tone: 'good' as const },
+      { label: t.counts.stopped, value: number(stopped), href: '/vms?q=stopped', tone: 'idle' as const },
+      { label: t.counts.other, value: number(other), href: '/vms', tone: other ? ('warn' as const) : ('idle' as const) },
+      ...(all ? [{ label: t.counts.nodes, value: t.of(number(online), number(all)), href: '/nodes', tone: toneOf(online === all) }] : []),
+      ...(alerts.problem ? [] : [{ label: t.counts.alerts, value: number(firing.length), href: '/alerts', tone: toneOf(!firing.length) }]),
+    ]
+  })
+  const toneOf = (fine: boolean): 'good' | 'bad' => (fine ? 'good' : 'bad')
 
   const linesMax = 8
   const changesMax = 12
@@ -49,16 +72,23 @@
   $effect(() => {
     recent(changesMax, (query) => data(api.GET('/v1/audit', { params: { query: { ...query, outcome: 'done' } } }))).then(add, () => {}) // not everybody may read the journal
   })
-
-  const didOf = ({ changes }: Objects['TaggedRecord']): string => {
-    const { kind = '', before, after } = changes?.[0] ?? {}
-    return t.did(!before ? 'create' : !after ? 'delete' : 'update', kind)
-  }
-  const nameOf = (key: string): string => key.split('/').pop() ?? key
 </script>
 
 <Page title={status?.region ? `${t.title}: ${status.region}` : t.title}>
   {#snippet about()}{status?.leader ? t.led(status.leader) : ''}{/snippet}
+
+  <Counts {counts} />
+
+  {#if firing.length}
+    <Card title={t.counts.alerts}>
+      <ul class="worries">
+        {#each firing.slice(0, linesMax) as alert (alert.name)}
+          <li><State tone={alert.severity === 'critical' ? 'bad' : 'warn'} text="" /><a href={hrefOf('alert', alert.name)}>{alert.summary}</a></li>
+        {/each}
+      </ul>
+      {#if firing.length > linesMax}<p class="soft">{t.more(firing.length - linesMax)}</p>{/if}
+    </Card>
+  {/if}
 
   {#if worries.length}
     <Card title={t.attention}>
@@ -79,6 +109,7 @@
   {/if}
 
   <div class="grid">
+    {#if vms.items.length}<Usage memory={whole.memory} />{/if}
     {#each session.tenants as tenant (tenant)}<TenantUsage name={tenant} title={tenant} />{/each}
     {#if !session.tenants.length}
       <Card title={t.capacity}>
@@ -131,10 +162,11 @@
       {#if !changes.length}<p class="soft">{t.changesNone}</p>{/if}
       <ul class="changes">
         {#each changes as record (record.index)}
+          {@const change = changeText(record)}
           <li>
             <span class="soft"><Time at={record.time} /></span>
             <span>{actorOf(record.by)}</span>
-            <a href="/audit/{record.index}">{didOf(record)} <strong>{nameOf(record.changes?.[0]?.key ?? '')}</strong>{#if (record.changes?.length ?? 0) > 1}{' '}{t.others(record.changes!.length - 1)}{/if}</a>
+            <a href="/audit/{record.index}">{change.did} <strong>{change.name}</strong>{#if change.more}{' '}{t.others(change.more)}{/if}</a>
           </li>
         {/each}
       </ul>

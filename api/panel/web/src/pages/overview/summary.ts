@@ -158,3 +158,13 @@ export function attention(status: Objects['ClusterStatus'] | undefined, nodes: r
   for (const worry of found) if (!once.has(worry.text)) once.set(worry.text, worry)
   return [...once.values()].sort((a, b) => rank[a.tone] - rank[b.tone])
 }
+
+/** changeText says what a record changed. A task stands for what it does to its object. */
+export function changeText(record: Objects['TaggedRecord']): { did: string; name: string; more: number } {
+  const changes = record.changes ?? []
+  const short = (key = ''): string => key.split('/').pop() ?? key
+  const task = changes.find(({ kind, before }) => kind === 'task' && !before)?.after as Task | undefined
+  if (record.op === 'task.submit' && task) return { did: t.requested(taskTexts.verbs[task.verb] ?? task.verb), name: short(task.object), more: 0 }
+  const { kind = '', key, before, after } = changes[0] ?? {}
+  return { did: t.did(!before ? 'create' : !after ? 'delete' : 'update', kind), name: short(key), more: Math.max(0, changes.length - 1) }
+}

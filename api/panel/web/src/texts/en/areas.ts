@@ -33,6 +33,7 @@ export default {
   tenants: { title: 'Tenants', create: 'New tenant' },
   flags: { title: 'Feature flags' },
   secrets: { title: 'Secrets', create: 'New secret' },
+  sso: { title: 'Single sign-on' },
   cost: { title: 'Cost' },
   regions: { title: 'Regions' },
   audit: { title: 'Audit log' },

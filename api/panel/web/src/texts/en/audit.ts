@@ -33,6 +33,8 @@ export default {
   } as Record<string, string>,
   control: 'Compliance control',
   controlHint: 'E.g. pci-dss:10.2.1.5',
+  internal: 'Cluster activity',
+  internals: { '': 'Only in searches', yes: 'Always shown' } as Record<string, string>,
   time: 'Time',
   what: 'Action',
   on: 'Object',

@@ -82,6 +82,7 @@ export default {
     off: 'Off',
     count: (n: number) => (n === 1 ? '1 VM' : `${n} VMs`),
     many: 'There are too many VMs to show individually, so each column represents one node.',
+    local: 'A line with gaps is a NAT or isolated network: its VMs on different nodes cannot reach each other.',
     table: 'Show as a table',
     vm: 'VM',
     network: 'Network',

@@ -1,0 +1,15 @@
+import { expect, it } from 'vitest'
+import type { Objects } from '../../api/client'
+import { busiest, lineOf } from './usage'
+
+it('shows a minute without data as a gap', () => {
+  const line = lineOf({ data: { result: [{ values: [[60, '1'], [180, '3']] }] } }, 'used')
+  expect(line).toEqual({ times: [60, 120, 180], series: [{ label: 'used', values: [1, null, 3] }] })
+  expect(lineOf({}, '').times).toEqual([])
+})
+
+it('lists the eight VMs that use the most', () => {
+  const vms = Array.from({ length: 20 }, (_, i) => ({ i, now: { cpu_percent: i, memory_rss_bytes: -i } as Objects['VMUsage'] }))
+  expect(busiest(vms, 'cpu').map(({ i }) => i)).toEqual([19, 18, 17, 16, 15, 14, 13, 12])
+  expect(busiest(vms, 'memory')[0]!.i).toBe(0)
+})

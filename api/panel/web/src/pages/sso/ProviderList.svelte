@@ -1,0 +1,63 @@
+<script lang="ts">
+  import { act } from '$/act/act.svelte'
+  import type { Objects } from '$/api/client'
+  import { follow } from '$/live/store.svelte'
+  import { where } from '$/pages/access'
+  import Button from '$/parts/Button.svelte'
+  import Card from '$/parts/Card.svelte'
+  import Facts from '$/parts/Facts.svelte'
+  import Page from '$/parts/Page.svelte'
+  import ProblemView from '$/parts/ProblemView.svelte'
+  import { refusal } from '$/session/can.svelte'
+  import t from '$/texts/en/sso'
+  import ProviderForm from './ProviderForm.svelte'
+
+  type Provider = Objects['OIDCProvider']
+  const kind = 'oidc_provider'
+  const providers = follow(kind)
+  let form = $state.raw<{ provider?: Provider }>()
+
+  function remove({ name, modified }: Provider): void {
+    act({
+      title: t.deleteTitle(name),
+      about: t.deleteAbout,
+      verb: t.delete,
+      done: t.deleted(name),
+      danger: true,
+      steps: [{ name, change: { method: 'DELETE', path: `/v1/oidc_providers/${name}`, ifMatch: `"${modified}"` }, undo: { kind, name } }],
+      command: () => ['oidc', 'delete', name],
+    })
+  }
+</script>
+
+<Page title={t.title}>
+  {#snippet about()}{t.about}{/snippet}
+  {#snippet actions()}
+    <Button icon="plus" look="primary" reason={refusal('create', kind)} onclick={() => (form = {})}>{t.create}</Button>
+  {/snippet}
+  {#if providers.problem}<ProblemView problem={providers.problem} retry={() => providers.read()} />{/if}
+  {#each providers.items as provider (provider.name)}
+    <Card title={provider.name}>
+      {#snippet more()}
+        <div>
+          <Button icon="edit" reason={refusal('update', kind)} onclick={() => (form = { provider })}>{t.edit}</Button>
+          <Button icon="delete" reason={refusal('delete', kind)} onclick={() => remove(provider)}>{t.delete}</Button>
+        </div>
+      {/snippet}
+      <Facts
+        facts={[
+          { name: t.issuer, value: provider.issuer },
+          { name: t.client, value: provider.client_id },
+          { name: t.redirect, value: provider.redirect_url ?? t.redirectNone },
+          ...(provider.grants ?? []).map((grant, i) => ({
+            name: t.grant(i + 1),
+            value: t.granted(grant.group, (grant.roles ?? []).join(', '), where(grant.tenants)),
+          })),
+        ]}
+      />
+    </Card>
+  {:else}
+    {#if providers.loaded && !providers.problem}<Card><p class="soft">{t.none}</p></Card>{/if}
+  {/each}
+</Page>
+{#if form}<ProviderForm {...form} close={() => (form = undefined)} />{/if}
