@@ -8,10 +8,12 @@ export interface Settings {
   tenant: string // of the switch; empty: all that one may see
   columns: Record<string, string[]> // hidden, by table
   views: Record<string, { name: string; query: string }[]> // by table
+  tree: { shown: boolean; by: 'node' | 'tenant' | 'label'; open: Record<string, boolean> }
 }
 
 export const place = 'debvisor.settings' // in the browser's storage
-const standard: Settings = { theme: 'system', tenant: '', columns: {}, views: {} }
+const wide = matchMedia('(min-width: 1600px)').matches // the tree fits beside the full menu
+const standard: Settings = { theme: 'system', tenant: '', columns: {}, views: {}, tree: { shown: wide, by: 'node', open: {} } }
 
 function stored(): Settings {
   try {

@@ -9,6 +9,7 @@
   import PlanView from './PlanView.svelte'
   import Same from './Same.svelte'
   import { type Act, type Chosen, type Outcome, type Plan, type Step, acting, atOnce, inTurn, taskIn, toast } from './act.svelte'
+  import { naming } from './naming'
   import { standOf } from './stand'
   import { undo } from './undo'
 
@@ -50,6 +51,7 @@
     problem = undefined
     const made: Plan[] = []
     inTurn(steps, atOnce, async (change) => {
+      await act.check?.($state.snapshot(chosen))
       made.push((await send<Plan>(change, { plan: true })).answer)
     }).then(
       () => current && (plans = made),
@@ -96,9 +98,10 @@
 
   function finish(): void {
     const changes = outcomes.flatMap(({ step, index, task }) => (step.undo && index && !task ? [{ ...step.undo, index }] : []))
-    const { done, then } = act
+    const { done, steps, then } = act
     acting.act = undefined
-    toast(done, changes.length ? { undo: () => undo(changes) } : {})
+    const message = typeof done === 'string' ? done : done(chosen)
+    toast(naming(message, steps.map(({ name }) => name)), changes.length ? { undo: () => undo(changes) } : {})
     then?.(outcomes.map(({ answer }) => answer), $state.snapshot(chosen))
   }
 

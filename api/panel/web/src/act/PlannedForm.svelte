@@ -95,7 +95,7 @@
 <style>
   .sides {
     display: grid;
-    grid-template-columns: minmax(0, 1fr) minmax(0, 440px);
+    grid-template-columns: minmax(0, 1fr) min(440px, 42%);
     align-items: start;
     gap: var(--space-4);
   }
@@ -107,13 +107,26 @@
   }
   form :global(.fields) {
     display: grid;
-    grid-template-columns: repeat(auto-fit, minmax(min(100%, 240px), 1fr));
+    grid-template-columns: repeat(auto-fit, minmax(min(100%, 210px), 1fr));
     align-items: start;
     gap: var(--space-4);
   }
   .buttons {
+    position: sticky;
+    bottom: 0;
     display: flex;
     gap: var(--space-2);
+    padding: var(--space-2) 0;
+    background: var(--page);
+  }
+  form :global(:is(input, select, textarea, summary)) {
+    scroll-margin-block: var(--top) calc(2 * var(--control)); /* a focused field is not covered by the header or the buttons */
+  }
+  @media (min-width: 1001px) {
+    aside {
+      position: sticky;
+      top: calc(var(--top) + var(--space-4));
+    }
   }
   @media (max-width: 1000px) {
     .sides {

@@ -38,11 +38,12 @@ export interface Act {
   title: string
   about?: string
   verb: string // on the button
-  done: string // when it is
+  done: string | ((chosen: Chosen) => string) // when it is; the toast puts the names of the steps before it
   danger?: boolean
   steps: Step[]
   /** Arguments of the command that does the same for a step, without "debvisor"; left out where none does. */
-  command?: (step: Step, chosen: Chosen) => string[]
+  command?: (step: Step, chosen: Chosen) => string[] | undefined
+  check?: (chosen: Chosen) => Promise<unknown> // runs with the plan, and throws a Problem if the choices cannot work
   lost?: string[] // beside what the plan deletes
   choices?: Choice[]
   confirm?: string // that has to be typed, where much is lost
@@ -64,16 +65,16 @@ export function act(what: Act): void {
   acting.act = what
 }
 
-const shownFor = 12_000 // ms
+const shownFor = 5_000 // ms
 const toastsMax = 4 // at once: more would cover the page
-const undoneWithin = 60_000 // ms that something can be taken back from where it is said
+const usableFor = 20_000 // ms, for an error or an offer to undo
 let last = 0
 
 /** toast says something that needs no answer. */
 export function toast(text: string, more: Partial<Toast> = {}): void {
   const id = ++last
   acting.toasts = [...acting.toasts, { id, text, ...more }].slice(-toastsMax)
-  fade(id, more.undo ? undoneWithin : shownFor)
+  fade(id, more.undo || more.bad ? usableFor : shownFor)
 }
 
 /** fade takes it away after a while, but not from under a pointer or the keyboard. */

@@ -28,7 +28,7 @@ it('takes back that change, and no later one', async () => {
   answer()
   await undo([web])
   expect(sent).toEqual([{ path: '/v1/revert/vm/web?tenant=shop', to: 6, ifMatch: '"7"' }])
-  expect(acting.toasts.map(({ text }) => text)).toEqual(['Undone.'])
+  expect(acting.toasts.map(({ text }) => text)).toEqual(['web: Undone.'])
   expect(acting.act).toBeUndefined()
 })
 

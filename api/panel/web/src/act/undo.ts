@@ -1,6 +1,7 @@
 import { type Change, type Objects, type Problem, problemOf, send } from '../api/client'
 import t from '../texts/en/parts'
 import { tenantFlag } from './flags'
+import { naming } from './naming'
 import { type Act, type Kept, act, atOnce, inTurn, toast } from './act.svelte'
 
 /** back is the change that makes an object what it was at an index, with ifMatch only if nothing came after that. */
@@ -39,5 +40,5 @@ export async function undo(changes: readonly (Kept & { index: number })[]): Prom
   if (since.length) goBack(since, { title: t.history.revertTitle(names), about: t.act.changedSince(names), verb: t.act.undo, done: t.act.undone })
   if (problem) throw problem
   if (lost.length) toast(t.act.undoneInPart(lost.join('; ')), { bad: true })
-  else if (!since.length) toast(t.act.undone)
+  else if (!since.length) toast(naming(t.act.undone, changes.map(({ name }) => name)))
 }

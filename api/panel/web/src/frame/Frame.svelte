@@ -33,7 +33,7 @@
   $effect(() => health.watch())
   $effect(() => untrack(keepPreferences))
   $effect(() => {
-    void route.path
+    void [route.path, route.query]
     open = false
   })
   $effect(() => {
@@ -65,9 +65,12 @@
 <a class="skip" href="#page" onclick={(event) => { event.preventDefault(); document.getElementById('page')?.focus() }}>{t.skip}</a>
 <div class="frame" class:open>
   <aside>
-    <a class="name" href="/"><img src="/icon.svg" alt="" width="20" height="20" />{t.name}</a>
-    <Navigation />
-    <Survival />
+    <div class="pages" class:rail={settings.tree.shown}>
+      <a class="name" href="/" aria-label={t.name}><img src="/icon.svg" alt="" width="20" height="20" /><span>{t.name}</span></a>
+      <Navigation />
+      <Survival />
+    </div>
+    {#if settings.tree.shown}{#await import('./Tree.svelte') then { default: Tree }}<Tree />{/await}{/if}
   </aside>
   <button class="shade" aria-label={t.menu} tabindex="-1" onclick={() => (open = false)}></button>
   <div class="side">
@@ -108,19 +111,24 @@
   .frame {
     --top: 48px;
     display: grid;
-    grid-template-columns: 212px minmax(0, 1fr);
+    grid-template-columns: auto minmax(0, 1fr);
     min-height: 100dvh;
   }
   aside {
     position: sticky;
     top: 0;
     display: flex;
-    flex-direction: column;
     height: 100dvh;
-    padding: 0 var(--space-2) var(--space-4);
     border-right: 1px solid var(--line);
     background: var(--sunk);
-    overflow-y: auto;
+  }
+  .pages {
+    display: flex;
+    flex-direction: column;
+    width: 204px;
+    padding: 0 var(--space-2) var(--space-3);
+    container-type: inline-size;
+    overflow: hidden auto;
   }
   .name {
     display: flex;
@@ -203,6 +211,15 @@
   .skip:focus {
     transform: none;
   }
+  @media (max-width: 1599px) {
+    .rail {
+      width: 52px; /* icons only, to leave room for the tree */
+    }
+    .rail .name span,
+    .rail :global(.survival) {
+      display: none;
+    }
+  }
   @media (max-width: 900px) {
     kbd {
       display: none;
@@ -236,7 +253,6 @@
       position: fixed;
       z-index: 41;
       left: 0;
-      width: 240px;
       visibility: hidden;
       transform: translateX(-100%);
       transition: transform 140ms;

@@ -1,63 +1,35 @@
 <script lang="ts">
   import { type Kind, follow } from '$/live/store.svelte'
   import Icon from '$/parts/Icon.svelte'
-  import type { IconName } from '$/parts/icons'
-  import { Finder } from '$/parts/table'
   import { areas } from '$/pages/registry'
   import { route } from '$/route.svelte'
   import t from '$/texts/en/panel'
+  import synonyms from '$/texts/en/search'
+  import { type Entry, search } from './search'
 
   let { close }: { close: () => void } = $props()
 
-  interface Entry {
-    group: string
-    title: string
-    about: string
-    icon: IconName
-    run: () => void
-  }
-
-  const shownMax = 12 // of each group
-  const namedMax = 4 // to which a deed is offered that is named
   let query = $state('')
   let at = $state(0)
 
-  const fixed: Entry[] = areas.flatMap((area) => [
-    ...(area.commands ?? []).map((command) => ({ group: t.searchActions, title: command.title, about: area.title, icon: command.icon ?? area.icon, run: command.run })),
-    { group: t.searchPages, title: area.title, about: '', icon: area.icon, run: () => route.go(area.href) },
-  ])
+  const fixed: Entry[] = [
+    ...areas.map(({ title, icon, href }) => ({ group: t.searchPages, title, about: '', words: synonyms[href], icon, run: () => route.go(href) })),
+    ...areas.flatMap((area) => (area.commands ?? []).map((command) => ({ group: t.searchActions, about: area.title, icon: area.icon, ...command }))),
+  ]
+  follow('instance') // the state and the addresses of VMs
   const lists = areas.flatMap((area) => (area.objects ?? []).filter((object) => !object.apart).map((object) => ({ area, object, list: follow(object.kind as Kind) })))
-  const entries = $derived(
-    lists.map(({ area, object, list }) =>
-      list.items.map((row) => {
+  const sources = $derived(
+    lists.map(({ area, object, list }) => ({
+      deeds: object.deeds ?? [],
+      entries: list.items.map((row): Entry => {
         const tenant = 'tenant' in row ? row.tenant : undefined
-        return { group: t.searchObjects, title: row.name, about: tenant ? `${area.title} · ${tenant}` : area.title, icon: area.icon, run: () => route.go(object.href(row.name, tenant)), tenant: tenant ?? '' }
+        const words = object.addresses?.(row.name, tenant ?? '').join(' ')
+        const about = tenant ? `${area.title} · ${tenant}` : area.title
+        return { group: t.searchObjects, title: row.name, about, words, tenant, icon: area.icon, run: () => route.go(object.href(row.name, tenant)) }
       }),
-    ),
+    })),
   )
-  const objects = $derived(entries.flat())
-
-  /** What can be done to the object that is found first, or with "stop web" to those that are named. */
-  const deeds = $derived.by((): Entry[] => {
-    const words = query.toLowerCase().split(/\s+/).filter(Boolean)
-    return lists.flatMap(({ object }, i) =>
-      (object.deeds ?? []).flatMap((deed) => {
-        const verbs = `${deed.title} ${deed.synonyms ?? ''}`.toLowerCase().split(' ')
-        const name = words.filter((word) => !verbs.some((verb) => verb.startsWith(word)))
-        if (!name.length) return []
-        const named = name.length < words.length
-        const found = finder.find(entries[i] ?? [], name.join(' ')) as (typeof entries)[number]
-        const shown = found.slice(0, named ? namedMax : 1).filter((one) => deed.fits?.(one.title, one.tenant) ?? true)
-        return shown.map((one) => ({ ...one, group: t.searchActions, title: `${deed.title} ${one.title}`, icon: deed.icon, run: () => deed.run(one.title, one.tenant) }))
-      }),
-    )
-  })
-  const finder = new Finder<Entry>((entry) => `${entry.title} ${entry.about}`)
-  const found = $derived([
-    ...(query ? finder.find(objects, query).slice(0, shownMax) : []),
-    ...deeds,
-    ...finder.find(fixed, query).toSorted((a, b) => a.group.localeCompare(b.group)),
-  ])
+  const found = $derived(search(query, sources, fixed))
   const id = $props.id()
 
   function shown(dialog: HTMLDialogElement): void {

@@ -1,8 +1,8 @@
 import type { Component } from 'svelte'
 import type { IconName } from '../parts/icons'
 
-/** Section groups pages in the navigation. */
-export type Section = 'cluster' | 'compute' | 'resources' | 'access' | 'system'
+/** Section orders pages in the navigation. The first three are always visible; the others are collapsible groups. */
+export type Section = 'cluster' | 'compute' | 'resources' | 'operations' | 'access' | 'system'
 
 /** PageRoute is one page: its path, with names such as :name, and what draws it. */
 export interface PageRoute {
@@ -42,5 +42,11 @@ export interface Area {
   pages: PageRoute[]
   commands?: Command[]
   /** Where an object of this kind is shown, for the palette and for links. */
-  objects?: { kind: string; href: (name: string, tenant?: string) => string; deeds?: Deed[]; apart?: boolean }[] // apart: the palette has none of them
+  objects?: {
+    kind: string
+    href: (name: string, tenant?: string) => string
+    deeds?: Deed[]
+    addresses?: (name: string, tenant: string) => (string | undefined)[] // IP and MAC addresses that find it in the palette
+    apart?: boolean // the palette has none of them
+  }[]
 }

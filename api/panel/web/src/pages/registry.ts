@@ -1,7 +1,7 @@
 import { match } from '../route.svelte'
 import type { Area, PageRoute } from './area'
 
-const sections = ['cluster', 'compute', 'resources', 'access', 'system']
+const sections = ['cluster', 'compute', 'resources', 'operations', 'access', 'system']
 
 /** areas are all that the folders beside this file declare, in the order of the navigation. */
 export const areas: Area[] = Object.values(import.meta.glob<{ default: Area }>('./*/area.ts', { eager: true }))

@@ -9,12 +9,24 @@
     text?: string
     look?: 'plain' | 'quiet'
     end?: boolean // open towards the left
+    row?: string // key of the object that it acts on: it floats above tables, stays in the window, and closes when the object changes
+    tabindex?: number
     children: Snippet<[() => void]>
   }
-  let { label, icon, text, look = 'quiet', end = false, children }: Props = $props()
+  let { label, icon, text, look = 'quiet', end = false, row, tabindex, children }: Props = $props()
 
-  let open = $state(false)
+  const owner = $derived(row)
+  let open = $derived.by(() => (void owner, false))
   let root: HTMLElement
+
+  function float(panel: HTMLElement): void {
+    if (!row) return
+    panel.popover = 'manual'
+    panel.showPopover()
+    const { top, bottom, right } = root.getBoundingClientRect()
+    panel.style.left = `${Math.max(0, right - panel.offsetWidth)}px`
+    panel.style.top = `${bottom + panel.offsetHeight < innerHeight ? bottom : Math.max(0, top - panel.offsetHeight)}px`
+  }
 
   function leave(event: FocusEvent): void {
     if (!root.contains(event.relatedTarget as Node | null)) open = false
@@ -41,10 +53,10 @@
   {#if text}
     <Button {look} {icon} aria-expanded={open} onclick={() => (open = !open)}>{text}</Button>
   {:else}
-    <Button {look} {icon} {label} aria-expanded={open} onclick={() => (open = !open)} />
+    <Button {look} {icon} {label} {tabindex} aria-expanded={open} onclick={() => (open = !open)} />
   {/if}
   {#if open}
-    <div class="panel" class:end role="group" aria-label={label} tabindex="-1">{@render children(() => (open = false))}</div>
+    <div class="panel" class:end role="group" aria-label={label} tabindex="-1" {@attach float}>{@render children(() => (open = false))}</div>
   {/if}
 </div>
 
@@ -70,6 +82,11 @@
   .end {
     right: 0;
     left: auto;
+  }
+  .panel:popover-open {
+    position: fixed;
+    inset: auto;
+    margin: 0;
   }
   .panel :global(button.item),
   .panel :global(a.item),

@@ -25,8 +25,9 @@
     empty?: Snippet
     tools?: Snippet // beside the filter
     bulk?: Snippet<[T[], () => void]> // actions on what is selected; none: nothing can be selected
+    actions?: Snippet<[T, number]> // up to three icon buttons at the end of a row, and their tabindex
   }
-  let { name, label, rows, columns, keyOf, href, textOf, order: first = '', loaded = true, empty, tools, bulk }: Props = $props()
+  let { name, label, rows, columns, keyOf, href, textOf, order: first = '', loaded = true, empty, tools, bulk, actions }: Props = $props()
 
   const query = $derived(route.query.get('q') ?? '')
   const order = $derived(route.query.get('sort') || first)
@@ -35,11 +36,11 @@
 
   const nameMin = 140 // px of the first column, where it takes a share of the rest
   const shareMin = 88 // px of any other that does
-  const widthMin = $derived(shownColumns.reduce((sum, column, i) => sum + (column.roomy ? 0 : (column.width ?? (i ? shareMin : nameMin))), bulk ? 40 : 0))
+  const widthMin = $derived(shownColumns.reduce((sum, column, i) => sum + (column.roomy ? 0 : (column.width ?? (i ? shareMin : nameMin))), (bulk ? 40 : 0) + (actions ? 104 : 0)))
 
   const looks = $derived(new Map(columns.map((column) => [column, [column.end && 'end number', column.minor && 'minor', column.roomy && 'roomy'].filter(Boolean).join(' ')])))
 
-  const finder = new Finder<T>((row) => columns.map((column) => column.value(row) ?? '').join(' ') + ' ' + (textOf?.(row) ?? ''))
+  const finder = new Finder<T>((row) => columns.map((column) => (column.measured ? '' : (column.value(row) ?? ''))).join(' ') + ' ' + (textOf?.(row) ?? ''))
   $effect(() => (loaded ? finder.prepare(untrack(() => rows)) : undefined))
   const sortedBy = $derived(columns.find((column) => column.id === order.replace(/^-/, '')) ?? columns[0])
   const down = $derived(order.startsWith('-'))
@@ -56,7 +57,7 @@
   let body: HTMLElement | undefined = $state()
   let rowHeight = $state(36)
   let active = $state(-1)
-  const part = $derived(windowOf(found.length, rowHeight, scrolled, view))
+  const part = $derived(windowOf(found.length, rowHeight, scrolled, view, 6))
 
   function measured(element: HTMLElement): void {
     rowHeight = parseFloat(getComputedStyle(element).getPropertyValue('--row')) || 36
@@ -99,7 +100,7 @@
   }
 
   function open(event: MouseEvent, row: T): void {
-    if (!href || (event.target as Element).closest('a, button, input, label') || getSelection()?.toString()) return
+    if (!href || (event.target as Element).closest('a, button, input, label, td.actions') || getSelection()?.toString()) return
     if (event.metaKey || event.ctrlKey) window.open(href(row), '_blank', 'noopener')
     else route.go(href(row))
   }
@@ -139,6 +140,7 @@
       <colgroup>
         {#if bulk}<col class="box" />{/if}
         {#each shownColumns as column (column.id)}<col class:minor={column.minor} class:roomy={column.roomy} style:width={column.width ? `${column.width}px` : undefined} />{/each}
+        {#if actions}<col class="actions" />{/if}
       </colgroup>
       <thead bind:this={head}>
         <tr>
@@ -150,6 +152,7 @@
               <button type="button" onclick={() => sort(column)}>{column.title}{#if sortedBy === column}<Icon name={down ? 'down' : 'up'} size={12} />{/if}</button>
             </th>
           {/each}
+          {#if actions}<th><span class="unseen">{t.table.actions}</span></th>{/if}
         </tr>
       </thead>
       <tbody>
@@ -176,6 +179,7 @@
                 {#if c === 0 && href}<a href={href(row)} tabindex="-1">{#if column.cell}{@render column.cell(row)}{:else}{@render text(column.value(row))}{/if}</a>{:else if column.cell}{@render column.cell(row)}{:else}{@render text(column.value(row))}{/if}
               </td>
             {/each}
+            {#if actions}<td class="actions"><div>{@render actions(row, at === reached(active, part) ? 0 : -1)}</div></td>{/if}
           </tr>
         {/each}
         {#if part.to < found.length}<tr class="gap" aria-hidden="true" style:height="{(found.length - part.to) * rowHeight}px"></tr>{/if}
@@ -313,6 +317,16 @@
     padding: 0 0 0 14px;
     text-overflow: clip;
   }
+  col.actions {
+    width: calc(3 * var(--control) + 8px);
+  }
+  td.actions {
+    padding: 0 4px;
+  }
+  td.actions div {
+    display: flex;
+    justify-content: end;
+  }
   input[type='checkbox'] {
     width: 15px;
     height: 15px;
@@ -355,12 +369,18 @@
     .minor {
       display: none;
     }
-    col:not(.box) {
+    col:not(.box, .actions) {
       width: auto !important; /* the widths are for wide screens, and would leave nothing to the other columns */
     }
     col:first-child:not(.box),
-    .box + col {
+    .box + col:not(.actions) {
       width: 37% !important; /* names are what one looks for */
+    }
+    col.actions {
+      width: calc(var(--control) + 12px);
+    }
+    td.actions div > :global(:not(:last-child)) {
+      display: none; /* the last button is a menu that has them all */
     }
     th,
     td {

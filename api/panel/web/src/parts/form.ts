@@ -14,6 +14,8 @@ export interface Input {
   present?: boolean // a password that is there, which the browser may fill in
   value?: string | boolean | string[] // at first, where nothing is edited
   shown?: (draft: Draft) => boolean
+  /** Converts between the API's value and the text, instead of type. parse throws a sentence for a text that it cannot read. */
+  codec?: { format: (value: any) => string; parse: (text: string) => unknown }
 }
 
 export type Draft = Record<string, string | boolean | string[]>
@@ -78,6 +80,7 @@ function textOf(input: Input, value: unknown): Draft[string] {
   if (input.type === 'check') return value === true
   if (input.type === 'some') return [...((value as string[] | undefined) ?? [])]
   if (value === undefined || value === null) return ''
+  if (input.codec) return input.codec.format(value)
   if (input.type === 'list' || input.type === 'phrases') return (value as string[]).join(', ')
   if (input.type === 'labels') return Object.entries(value as Record<string, string>).map(([name, one]) => `${name}=${one}`).join(', ')
   if (input.type === 'size') return sizeOf(value as number)
@@ -98,6 +101,7 @@ function valueOf(input: Input, value: Draft[string]): unknown {
   if (input.type === 'password' || input.type === 'secret') return value
   const text = value.trim()
   if (!text) return undefined
+  if (input.codec) return input.codec.parse(value)
   let read: unknown = text
   if (input.type === 'list') read = words(text)
   if (input.type === 'phrases') read = text.split(',').map((one) => one.trim()).filter(Boolean)
@@ -124,6 +128,11 @@ export function bodyOf(inputs: readonly Input[], draft: Draft, from?: object): {
     }
   }
   return { body, errors }
+}
+
+/** changedIn returns the inputs whose value differs from the one that the form started with. */
+export function changedIn(inputs: readonly Input[], draft: Draft, start: Draft): Input[] {
+  return inputs.filter(({ field }) => draft[field] !== start[field])
 }
 
 function put(body: Body, [name, ...rest]: string[], value: unknown): void {

@@ -61,3 +61,10 @@ it('has the keyboard always lead to one of the rows that are drawn', () => {
   expect(reached(50, { from: 40, to: 80 })).toBe(50)
   expect(reached(50, { from: 60, to: 80 })).toBe(60)
 })
+
+it('matches a quoted term as a whole word', () => {
+  const labeled = [{ text: 'env=prod a' }, { text: 'b env=production' }, { text: 'c env=prod' }]
+  const finder = new Finder<{ text: string }>(({ text }) => text)
+  expect(finder.find(labeled, '"env=prod"')).toEqual([labeled[0], labeled[2]])
+  expect(finder.find(labeled, '"env=prod')).toEqual(labeled)
+})

@@ -12,6 +12,7 @@ export interface Column<T> {
   minor?: boolean // left out on a phone
   roomy?: boolean // left out but on a wide screen, so that names stand there whole
   hidden?: boolean // until somebody chooses it
+  measured?: boolean // its value changes while the row stays the same, so the filter ignores it
 }
 
 const collator = new Intl.Collator('en', { numeric: true, sensitivity: 'base' })
@@ -35,6 +36,11 @@ function compare(a: string, b: string): number {
   return collator.compare(a, b)
 }
 
+/** termsOf splits a filter into terms. A term in quotes matches whole words only: "env=prod" does not find env=production. */
+function termsOf(query: string): string[] {
+  return [...query.toLowerCase().matchAll(/"([^"\n]+)"|[^\s"]+/g)].map(([term, quoted]) => (quoted ? ` ${quoted} ` : term))
+}
+
 /**
  * Finder finds rows by words, each of which has to be somewhere in the row. It
  * keeps the text of each row, which never changes, and all of them as one: to
@@ -49,7 +55,7 @@ export class Finder<T extends object> {
   private read(row: T): string {
     let text = this.texts.get(row)
     if (text === undefined) {
-      text = this.textOf(row).toLowerCase()
+      text = ` ${this.textOf(row).toLowerCase()} `
       this.texts.set(row, text)
     }
     return text
@@ -62,7 +68,7 @@ export class Finder<T extends object> {
   }
 
   find(rows: readonly T[], query: string): readonly T[] {
-    const [first, ...others] = query.toLowerCase().split(/\s+/).filter(Boolean).sort((a, b) => b.length - a.length) // the longest is the rarest
+    const [first, ...others] = termsOf(query).sort((a, b) => b.length - a.length) // the longest is the rarest
     if (!first) return rows
     if (rows !== this.all.rows) this.join(rows)
     const { text, ends } = this.all

@@ -10,6 +10,7 @@ export default {
   title: t.title,
   icon: 'user',
   href: '/account',
+  unlisted: true, // the account menu links to it
   pages: [{ path: '/account', load: () => import('./AccountPage.svelte') }],
   commands: [{ title: t.mfa, run: () => route.go('/account') }],
 } satisfies Area

@@ -5,7 +5,7 @@ import type { Area } from '../area'
 const t = areas.boards
 
 export default {
-  section: 'compute',
+  section: 'operations',
   order: 15,
   title: t.title,
   icon: 'power',

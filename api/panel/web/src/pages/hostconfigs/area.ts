@@ -2,7 +2,7 @@ import areas from '../../texts/en/areas'
 import type { Area } from '../area'
 
 export default {
-  section: 'compute',
+  section: 'operations',
   order: 17,
   title: areas.hostConfigs.title,
   icon: 'node',

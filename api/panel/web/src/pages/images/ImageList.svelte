@@ -1,5 +1,6 @@
 <script lang="ts">
   import { bytes } from '$/format'
+  import { polled } from '$/live/polled.svelte'
   import { follow } from '$/live/store.svelte'
   import Button from '$/parts/Button.svelte'
   import Page from '$/parts/Page.svelte'
@@ -12,13 +13,16 @@
   import { session } from '$/session/session.svelte'
   import { settings } from '$/settings.svelte'
   import t from '$/texts/en/images'
-  import { deleteImages, fetchOf, makeOfVM, placesOf, stateOf } from './image'
+  import { addFromCatalog, deleteImages, fetchOf, makeOfVM, placesOf, stateOf } from './image'
+  import type { CatalogEntry } from './media'
 
   const images = follow('image')
   const replicas = follow('replica')
   const tasks = follow('task')
   const vms = follow('vm')
   const tenant = $derived(session.tenant)
+  const catalog = polled<{ items: CatalogEntry[] }>(() => `/v1/image-catalog?tenant=${tenant}`)
+  const addable = $derived(catalog.now?.items.filter(({ name }) => !images.get(`${tenant}/${name}`)) ?? [])
   const ofTenant = $derived(vms.items.filter((vm) => vm.tenant === tenant && vm.disks?.length))
   const files = $derived(replicas.items.filter((replica) => replica.kind === 'image'))
 
@@ -41,6 +45,7 @@
     { id: 'state', title: t.state, value: (row) => row.state.text, cell: state, width: 180 },
     { id: 'description', title: t.description, value: ({ image }) => image.description, minor: true },
     { id: 'format', title: t.format, value: ({ image }) => image.format, width: 90, minor: true },
+    { id: 'shared', title: t.shared, value: ({ image }) => (image.shared ? t.sharedWith : ''), width: 130, minor: true },
     { id: 'size', title: t.size, value: (row) => row.size, cell: size, width: 100, end: true, minor: true },
     { id: 'tenant', title: t.tenant, value: ({ image }) => image.tenant, width: 120, minor: true, hidden: true },
     { id: 'made', title: t.made, value: ({ image }) => new Date(image.created_at ?? 0).getTime(), cell: made, width: 120, minor: true },
@@ -54,6 +59,7 @@
 <Page title={t.title} fill>
   {#snippet actions()}
     <Button icon="vm" reason={ofTenant.length ? refusal('create', 'image', tenant) : t.templateNone} onclick={() => makeOfVM(ofTenant, tenant)}>{t.template}</Button>
+    <Button icon="plus" reason={addable.length ? refusal('create', 'image', tenant) : t.catalogNone} onclick={() => addFromCatalog(addable, tenant)}>{t.catalog}</Button>
     <Button icon="download" href="/images/fetch" reason={refusal('create', 'image', tenant)}>{t.fetch}</Button>
     <Button icon="upload" look="primary" href="/images/upload" reason={refusal('upload', 'image', tenant)}>{t.upload}</Button>
   {/snippet}

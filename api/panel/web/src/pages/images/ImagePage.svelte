@@ -11,9 +11,10 @@
   import State from '$/parts/State.svelte'
   import { route } from '$/route.svelte'
   import { refusal } from '$/session/can.svelte'
+  import { session } from '$/session/session.svelte'
   import t from '$/texts/en/images'
   import ImageProgress from './ImageProgress.svelte'
-  import { deleteImages, fetchAgain, fetchOf, placesOf, stateOf } from './image'
+  import { deleteImages, fetchAgain, fetchOf, placesOf, stateOf, toggleSharing } from './image'
 
   let { tenant, name, tab = '' }: { tenant: string; name: string; tab?: string } = $props()
 
@@ -33,6 +34,9 @@
   {#snippet actions(image)}
     {#if image.url && !ready.length}<Button icon="restart" reason={refusal('upload', 'image', tenant, name)} onclick={() => fetchAgain(image)}>{t.again}</Button>{/if}
     <Button icon="download" href={inRegion(`/v1/images/${name}/content?tenant=${tenant}`)} reason={ready.length ? refusal('read', 'image', tenant, name) : t.missing}>{t.export}</Button>
+    <Button icon="tenant" reason={session.tenants.length ? t.shareRefused : refusal('update', 'image', tenant, name)} onclick={() => toggleSharing(image)}>
+      {image.shared ? t.unshare.verb : t.share.verb}
+    </Button>
     <Button icon="delete" reason={refusal('delete', 'image', tenant, name)} onclick={() => deleteImages([image], () => route.go('/images'))}>{t.delete}</Button>
   {/snippet}
   {#snippet children(image)}
@@ -51,6 +55,7 @@
             { name: t.made, value: moment(image.created_at) },
             { name: t.disks, value: used },
             { name: t.tenant, value: tenant, hidden: tenant === 'default' },
+            { name: t.shared, value: t.sharedWith, hidden: !image.shared },
             { name: t.labels, value: Object.entries(image.labels ?? {}).map((pair) => pair.join('=')).join(', '), hidden: !image.labels },
           ]}
         />

@@ -1,9 +1,11 @@
-import { act } from '../../act/act.svelte'
+import { type Chosen, act } from '../../act/act.svelte'
 import { flags, tenantFlag } from '../../act/flags'
 import type { Objects } from '../../api/client'
 import type { Input } from '../../parts/form'
 import type { Tone } from '../../parts/tone'
+import { route } from '../../route.svelte'
 import t from '../../texts/en/images'
+import type { CatalogEntry } from './media'
 import { uploads } from './upload.svelte'
 
 type Image = Objects['Image']
@@ -65,6 +67,40 @@ export function fetchAgain(image: Image): void {
   })
 }
 
+/** toggleSharing lets every tenant use an image, or ends that. */
+export function toggleSharing(image: Image): void {
+  const { name, tenant = 'default' } = image
+  const verb = image.shared ? 'unshare' : 'share'
+  const body = { ...image, shared: !image.shared }
+  act({
+    title: `${t[verb].verb} ${name}`,
+    ...t[verb],
+    steps: [{ name, change: { method: 'PUT', path: `/v1/images/${name}`, query: { tenant }, body, ifMatch: `"${image.modified}"` } }],
+    command: () => ['image', verb, name, ...tenantFlag(tenant)],
+  })
+}
+
+/** addFromCatalog imports one of the catalog's entries into a tenant. */
+export function addFromCatalog(entries: readonly CatalogEntry[], tenant: string): void {
+  const imageOf = (chosen: Chosen) => {
+    const { name, url, checksum, title } = entries.find((entry) => entry.name === chosen.name) ?? entries[0]!
+    return { name, url, checksum, description: title }
+  }
+  act({
+    title: t.catalog,
+    about: t.catalogAbout,
+    verb: t.add,
+    done: ({ name }) => t.adding(String(name)),
+    choices: [{ name: 'name', label: t.catalogImage, value: entries[0]?.name, options: entries.map(({ name, title }) => ({ value: name, label: title })) }],
+    steps: [{ name: '', change: (chosen) => ({ method: 'POST', path: '/v1/images', query: { tenant }, body: imageOf(chosen) }) }],
+    command: (_, chosen) => {
+      const { name, ...rest } = imageOf(chosen)
+      return ['image', 'create', name, ...flags(rest), ...tenantFlag(tenant)]
+    },
+    then: (_, { name }) => route.go(`/images/${tenant}/${name}`),
+  })
+}
+
 /** makeOfVM makes an image of the first disk of a VM. */
 export function makeOfVM(vms: Objects['VM'][], tenant: string): void {
   const names = vms.map((vm) => vm.name)
@@ -72,13 +108,13 @@ export function makeOfVM(vms: Objects['VM'][], tenant: string): void {
     title: t.template,
     about: t.templateAbout,
     verb: t.template,
-    done: t.templated,
+    done: ({ image }) => `${image}: ${t.templated}`,
     choices: [
       { name: 'vm', label: t.vm, value: names[0] ?? '', options: names.map((name) => ({ value: name, label: name })) },
       { name: 'image', label: t.image, value: `${names[0]}-image` },
       { name: 'snapshot', label: t.snapshot, hint: t.snapshotHint, value: '' },
     ],
-    steps: [{ name: t.image, change: (chosen) => ({ method: 'POST', path: `/v1/vms/${chosen.vm}/template`, query: { tenant }, body: { image: chosen.image, snapshot: chosen.snapshot || undefined } }) }],
+    steps: [{ name: '', change: (chosen) => ({ method: 'POST', path: `/v1/vms/${chosen.vm}/template`, query: { tenant }, body: { image: chosen.image, snapshot: chosen.snapshot || undefined } }) }],
     command: (_, chosen) => ['image', 'create', String(chosen.image), '--from-vm', String(chosen.vm), ...flags({ snapshot: chosen.snapshot }), ...tenantFlag(tenant)],
   })
 }

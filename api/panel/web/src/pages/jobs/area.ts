@@ -2,7 +2,7 @@ import areas from '../../texts/en/areas'
 import type { Area } from '../area'
 
 export default {
-  section: 'compute',
+  section: 'operations',
   order: 30,
   title: areas.jobs.title,
   icon: 'clock',

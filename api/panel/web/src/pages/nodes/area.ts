@@ -1,8 +1,25 @@
+import { live } from '../../live/store.svelte'
 import { route } from '../../route.svelte'
 import areas from '../../texts/en/areas'
-import type { Area } from '../area'
+import type { Area, Deed } from '../area'
 
 const t = areas.nodes
+
+const nodeOf = (name: string) => live.list('node').get(name)
+
+function deed(what: 'drain' | 'close' | 'open', icon: Deed['icon'], fits?: Deed['fits']): Deed {
+  const run = async (name: string): Promise<void> => {
+    const node = nodeOf(name)
+    if (node) (await import('./node'))[what](node)
+  }
+  return { title: t[what], synonyms: t.synonyms[what], icon, fits, run: (name) => void run(name) }
+}
+
+const deeds = [
+  deed('drain', 'move'),
+  deed('close', 'stop', (name) => !nodeOf(name)?.unschedulable),
+  deed('open', 'play', (name) => !!nodeOf(name)?.unschedulable),
+]
 
 export default {
   section: 'compute',
@@ -17,5 +34,5 @@ export default {
     { path: '/balance', load: () => import('./NodeBalance.svelte') },
   ],
   commands: [{ title: t.balance, icon: 'move', run: () => route.go('/balance') }],
-  objects: [{ kind: 'node', href: (name) => `/nodes/${name}` }],
+  objects: [{ kind: 'node', href: (name) => `/nodes/${name}`, deeds, addresses: (name) => [nodeOf(name)?.address?.replace(/^\[|\]?:\d+$/g, '')] }],
 } satisfies Area

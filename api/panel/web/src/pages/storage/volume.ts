@@ -67,11 +67,11 @@ export function deleteVolumes(volumes: Volume[], then?: () => void): void {
   })
 }
 
-export function growVolume(volume: Volume, size: number): void {
+export function growVolume(volume: Volume, size: number, verb = v.grow): void {
   act({
     title: v.growTitle(volume.name),
     about: v.growAbout,
-    verb: v.grow,
+    verb,
     done: v.grown,
     choices: [{ name: 'size_bytes', label: v.newSize, value: sizeOf(size) }],
     steps: [

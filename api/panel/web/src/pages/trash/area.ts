@@ -2,7 +2,7 @@ import areas from '../../texts/en/areas'
 import type { Area } from '../area'
 
 export default {
-  section: 'resources',
+  section: 'operations',
   order: 5,
   title: areas.trash.title,
   icon: 'delete',

@@ -4,12 +4,13 @@
   import { follow } from '$/live/store.svelte'
   import Button from '$/parts/Button.svelte'
   import Card from '$/parts/Card.svelte'
-  import Rows from '$/parts/Rows.svelte'
+  import Rows, { type Cell } from '$/parts/Rows.svelte'
+  import { offersOf } from '$/pages/images/offers.svelte'
   import { hrefOf } from '$/pages/registry'
-  import { Copies } from '$/pages/storage/volume'
+  import { Copies, growVolume } from '$/pages/storage/volume'
   import { refusal } from '$/session/can.svelte'
   import { devices as d, one } from '$/texts/en/vms'
-  import { addDisk, removeDisk } from './devices'
+  import { addDisk, addDrive, eject, insert, removeDisk, removeDrive, setDisk, setDrive } from './devices'
 
   let { vm }: { vm: Objects['VM'] } = $props()
 
@@ -17,6 +18,9 @@
   const volumes = follow('volume')
   const pools = follow('pool')
   const replicas = follow('replica')
+  const tenant = $derived(vm.tenant ?? 'default')
+  const offers = offersOf(() => tenant)
+  const isos = $derived(offers.all.filter(({ medium }) => medium === 'iso').map(({ name, label }) => ({ value: name, label })))
   const copies = $derived(new Copies([], replicas.items))
   const reason = $derived(refusal('update', 'vm', vm.tenant, vm.name))
 
@@ -25,24 +29,53 @@
     const free = volumes.items.filter((volume) => volume.tenant === vm.tenant && !used.has(`${volume.tenant}/${volume.name}`))
     addDisk(vm, pools.items.map((pool) => pool.name), free.map((volume) => volume.name))
   }
+
+  function diskRow(disk: Objects['Disk']): Cell[] {
+    const volume = volumes.get(`${tenant}/${disk.volume}`)
+    const size = volume ? copies.sizeOf(volume) : disk.size_bytes
+    const owned = volume ? volume.owner_vm === vm.id : disk.volume === `${vm.name}-${disk.name}`
+    const noResize = volume ? refusal('update', 'volume', tenant, volume.name) : d.noVolume
+    return [
+      { text: disk.name },
+      { text: disk.volume, href: disk.volume && hrefOf('volume', disk.volume, vm.tenant) },
+      { text: bytes(size) },
+      { text: volume?.pool ?? disk.pool },
+      { text: disk.image },
+      { text: disk.bus || 'virtio' },
+      { text: disk.boot_order },
+      {
+        acts: [
+          { icon: 'resize', label: `${d.resize} ${disk.name}`, reason: noResize, run: () => volume && growVolume(volume, size ?? 0, d.resize) },
+          { icon: 'edit', label: `${d.edit} ${disk.name}`, reason, run: () => setDisk(vm, disk) },
+          { icon: owned ? 'delete' : 'out', label: `${owned ? d.deleteDisk : d.detachDisk} ${disk.name}`, reason, run: () => removeDisk(vm, disk, owned) },
+        ],
+      },
+    ]
+  }
+
+  function driveRow(drive: Objects['CDROM']): Cell[] {
+    return [
+      { text: drive.name },
+      { text: drive.image || d.empty },
+      { text: drive.bus || 'sata' },
+      { text: drive.boot_order },
+      {
+        acts: [
+          { icon: 'disc', label: d.insertInto(drive.name), reason: reason ?? (isos.length ? undefined : d.noISO), run: () => insert(vm, drive, isos) },
+          { icon: 'eject', label: `${d.eject} ${drive.name}`, reason: drive.image ? reason : d.isEmpty, run: () => eject(vm, drive) },
+          { icon: 'edit', label: `${d.edit} ${drive.name}`, reason, run: () => setDrive(vm, drive) },
+          { icon: 'delete', label: `${d.removeDrive} ${drive.name}`, reason, run: () => removeDrive(vm, drive) },
+        ],
+      },
+    ]
+  }
 </script>
 
 <Card title={one.tabs.disks}>
   {#snippet more()}<Button icon="plus" {reason} onclick={add}>{d.addDisk}</Button>{/snippet}
-  <Rows
-    heads={[one.disk, one.volume, one.size, one.pool, one.image, one.bus, '']}
-    rows={(vm.disks ?? []).map((disk) => {
-      const volume = volumes.get(`${vm.tenant}/${disk.volume}`)
-      return [
-        { text: disk.name },
-        { text: disk.volume, href: disk.volume && hrefOf('volume', disk.volume, vm.tenant) },
-        { text: bytes(volume ? copies.sizeOf(volume) : disk.size_bytes) },
-        { text: volume?.pool ?? disk.pool },
-        { text: disk.image },
-        { text: disk.bus || 'virtio' },
-        { acts: [{ icon: 'delete', label: `${d.removeDisk} ${disk.name}`, reason, run: () => removeDisk(vm, disk, !!volume?.owner_vm) }] },
-      ]
-    })}
-    empty={one.noDisks}
-  />
+  <Rows heads={[one.disk, one.volume, one.size, one.pool, one.image, one.bus, d.bootOrder, '']} rows={(vm.disks ?? []).map(diskRow)} empty={one.noDisks} />
+</Card>
+<Card title={d.drives}>
+  {#snippet more()}<Button icon="plus" {reason} busy={!offers.loaded} onclick={() => addDrive(vm, isos)}>{d.addDrive}</Button>{/snippet}
+  <Rows heads={[d.drive, d.iso, one.bus, d.bootOrder, '']} rows={(vm.cdroms ?? []).map(driveRow)} empty={d.noDrives} />
 </Card>

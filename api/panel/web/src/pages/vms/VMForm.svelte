@@ -1,215 +1,190 @@
 <script lang="ts">
+  import { untrack } from 'svelte'
   import PlannedForm from '$/act/PlannedForm.svelte'
   import { toast } from '$/act/act.svelte'
   import { undo } from '$/act/undo'
-  import { type Change, type Objects, api, data } from '$/api/client'
-  import { bytes, number, parseBytes } from '$/format'
   import { follow } from '$/live/store.svelte'
+  import { type Medium, preselected } from '$/pages/images/media'
+  import { offersOf } from '$/pages/images/offers.svelte'
   import Card from '$/parts/Card.svelte'
-  import Copy from '$/parts/Copy.svelte'
-  import Facts from '$/parts/Facts.svelte'
   import Field from '$/parts/Field.svelte'
+  import Inputs from '$/parts/Inputs.svelte'
+  import State from '$/parts/State.svelte'
   import { route } from '$/route.svelte'
   import { session } from '$/session/session.svelte'
   import t, { form as f } from '$/texts/en/vms'
-  import { type Draft, draftOf, emptyDisk, lacksUser, newDraft, noDisk, vmOf } from './draft'
+  import VMFile from './VMFile.svelte'
+  import VMSections from './VMSections.svelte'
+  import { type Setup, baseOf, diskSizeOf, errorsOf, implied, rebased, warningsOf, withSetup } from './draft'
+  import { edited, general, sectionsOf, startOf, userData, withoutHidden } from './settings'
 
-  // With a name it changes that VM; without, it makes one.
-  let { tenant: given, name }: { tenant?: string; name?: string } = $props()
-
-  const pause = 250 // ms without a change, after which it is written as HCL
-  const tenant = $derived(given ?? session.tenant)
-  const vms = follow('vm')
-  const images = follow('image')
+  const tenants = follow('tenant')
   const pools = follow('pool')
   const networks = follow('network')
   const firewalls = follow('firewall')
   const nodes = follow('node')
 
-  const ofTenant = <T extends { tenant?: string; name: string }>(items: T[]): T[] => items.filter((item) => item.tenant === tenant)
+  let name = $state('')
+  let on = $state(true)
+  let tenant = $derived(session.tenant)
+  const tenantNames = $derived(session.tenants.length ? session.tenants : tenants.items.map((one) => one.name))
+  const offers = offersOf(() => tenant)
+  const namesOf = (items: { tenant?: string; name: string }[]): string[] => items.filter((one) => one.tenant === tenant).map((one) => one.name)
 
-  let before = $state.raw<Objects['VM'] | undefined>()
-  let draft = $state<Draft>(newDraft())
-  let touched = false
+  const essential = general.slice(0, 3)
+  const sections = $derived([{ title: f.about, inputs: general.slice(3) }, ...sectionsOf(nodes.items.map((node) => node.name))])
+  const inputs = $derived([...essential, userData, ...sections.flatMap((section) => section.inputs)])
+  const defaultsOf = (os: unknown) => untrack(() => startOf(inputs, { ...baseOf(os), ...implied(os) }))
+  let start = $state.raw(defaultsOf('linux'))
+  let draft = $state(defaultsOf('linux'))
 
-  // The VM is taken as it is when the form opens: its revision guards the change.
   $effect.pre(() => {
-    const vm = name ? vms.get(`${tenant}/${name}`) : undefined
-    if (!vm || before) return
-    before = vm
-    draft = draftOf(vm)
+    if (draft.os === start.os) return
+    const next = defaultsOf(draft.os)
+    draft = rebased(draft, start, next)
+    start = next
   })
-  // The newest image is what most people want.
+
+  // What the user has not picked follows the tenant, the source and the operating system.
+  let picked = $state<Partial<Setup>>({})
   $effect.pre(() => {
-    const newest = ofTenant(images.items).sort((a, b) => (b.created ?? 0) - (a.created ?? 0))[0]
-    if (!name && !touched && newest) {
-      touched = true
-      draft.image = newest.name
+    void tenant
+    for (const field of ['image', 'iso', 'drivers', 'network', 'firewall'] as const) untrack(() => delete picked[field])
+  })
+  const defaultUser = $derived(offers.catalog.find((entry) => entry.name === (picked.image ?? preselected(offers.all, 'disk')))?.user ?? '')
+  const setup = $derived.by((): Setup => {
+    const source = picked.source ?? (draft.os === 'windows' ? 'iso' : 'image')
+    return {
+      source,
+      image: preselected(offers.all, 'disk'),
+      iso: '',
+      drivers: '',
+      diskSize: diskSizeOf(source, draft.os),
+      pool: pools.get('local') ? 'local' : (pools.items[0]?.name ?? 'local'),
+      network: networks.get(`${tenant}/default`) ? 'default' : '',
+      firewall: '',
+      user: defaultUser,
+      keys: '',
+      ...picked,
     }
   })
 
-  const vm = $derived(vmOf(draft, before))
-  const change = $derived<Change>(
-    before
-      ? { method: 'PUT', path: `/v1/vms/${before.name}`, query: { tenant }, body: vm, ifMatch: `"${before.modified}"` }
-      : { method: 'POST', path: '/v1/vms', query: { tenant }, body: vm },
-  )
-
-  let usage = $state.raw<Objects['TenantUsage'] | undefined>()
-  let text = $state('')
-
-  $effect(() => {
-    const body = { ...vm, tenant }
-    if (!draft.name) return
-    let current = true
-    const timer = setTimeout(() => {
-      data(api.POST('/v1/hcl/{kind}', { params: { path: { kind: 'vm' } }, body })).then(
-        (file) => current && (text = file.text),
-        () => current && (text = ''), // the plan says what is wrong
-      )
-    }, pause)
-    return () => {
-      current = false
-      clearTimeout(timer)
-    }
-  })
-  $effect(() => {
-    data(api.GET('/v1/usage', { params: { query: { tenant } } })).then(
-      (answer) => (usage = answer),
-      () => (usage = undefined), // not everybody may see it
-    )
-  })
-
-  const bounds = $derived.by(() => {
-    const quota = (usage?.quota ?? {}) as Record<string, number | undefined>
-    const total = (usage?.total ?? {}) as Record<string, number | undefined>
-    return Object.entries(quota).flatMap(([field, whole]) => {
-      if (typeof whole !== 'number') return []
-      const show = field.endsWith('_bytes') ? (n: number) => bytes(n) : (n: number) => number(n)
-      return [{ name: field.replace('_bytes', ''), value: f.left(show(Math.max(0, whole - (total[field] ?? 0))), show(whole)) }]
-    })
-  })
-  const memoryError = $derived(parseBytes(draft.memory) === undefined ? f.notASize : undefined)
-  const userError = $derived(lacksUser(draft) ? f.userMissing : undefined)
-  const sizeError = $derived(draft.diskSize && parseBytes(draft.diskSize) === undefined ? f.notASize : undefined)
+  const made = $derived(edited(inputs, draft, baseOf(start.os), start))
+  const vm = $derived(withSetup({ ...withoutHidden(made.object, draft), name, power: on ? undefined : 'off' }, setup))
+  const errors = $derived(errorsOf(setup))
+  const loaded = $derived(offers.loaded && networks.loaded && pools.loaded)
+  const waits = $derived(loaded ? Object.values({ ...errors, ...made.errors })[0] : undefined)
+  const ready = $derived(loaded && !!name && !waits)
 
   function done(index: number): void {
-    toast(before ? f.saved : f.created(vm.name), { undo: () => undo([{ kind: 'vm', name: vm.name, tenant, index }]) })
-    route.go(`/vms/${tenant}/${vm.name}`)
+    const created = { kind: 'vm', name, tenant, index }
+    toast(f.created(name), { undo: () => undo([created]) })
+    route.go(`/vms/${tenant}/${name}${setup.source === 'iso' && on ? '/console' : ''}`)
   }
 </script>
 
-{#snippet choice(attributes: object, field: 'image' | 'pool' | 'network' | 'firewall' | 'node', options: [string, string][])}
-  <select {...attributes} bind:value={draft[field]}>
-    {#each options as [value, label] (value)}<option {value}>{label}</option>{/each}
-  </select>
+{#snippet choice(field: 'pool' | 'network' | 'firewall', names: string[])}
+  <Field label={f[field]}>
+    {#snippet children(attributes)}
+      <select {...attributes} value={setup[field]} onchange={(event) => (picked[field] = event.currentTarget.value)}>
+        {#if field !== 'pool'}<option value="">{f.none}</option>{/if}
+        {#each names as one (one)}<option>{one}</option>{/each}
+      </select>
+    {/snippet}
+  </Field>
+{/snippet}
+
+{#snippet media(field: 'image' | 'iso' | 'drivers', medium: Medium, hint?: string)}
+  <Field label={f[field]} {hint}>
+    {#snippet children(attributes)}
+      <select {...attributes} value={setup[field]} onchange={(event) => (picked[field] = event.currentTarget.value)}>
+        <option value="">{field === 'drivers' ? f.none : f.choose}</option>
+        {#each Object.entries(f.origins) as [origin, label] (origin)}
+          {@const group = offers.all.filter((offer) => offer.origin === origin && offer.medium === medium)}
+          {#if group.length}
+            <optgroup {label}>{#each group as offer (offer.name)}<option value={offer.name}>{offer.label}</option>{/each}</optgroup>
+          {/if}
+        {/each}
+      </select>
+    {/snippet}
+  </Field>
 {/snippet}
 
 <PlannedForm
-  title={name ? f.editTitle(name) : f.title}
-  above={name ? { title: name, href: `/vms/${tenant}/${name}` } : { title: t.title, href: '/vms' }}
-  {change}
-  ready={!!draft.name && !memoryError && !sizeError && !userError}
-  fields={['name', 'cpus', 'memory_bytes', 'description', 'labels', ...(before ? [] : ['cloud_init.user_data'])]}
-  verb={before ? f.save : f.create}
+  title={f.title}
+  above={{ title: t.title, href: '/vms' }}
+  change={{ method: 'POST', path: '/v1/vms', query: { tenant }, body: vm }}
+  {ready}
+  {waits}
+  fields={['name', ...inputs.map(({ field }) => field)]}
+  verb={f.create}
   {done}
 >
   {#snippet children(problem)}
     <Card title={f.machine}>
       <div class="fields">
-        {#if !before}
-          <Field label={f.name} hint={f.nameHint} field="name" {problem}>
-            <!-- svelte-ignore a11y_autofocus -->
-            {#snippet children(attributes)}<input {...attributes} required maxlength="63" autocomplete="off" autocapitalize="none" spellcheck="false" autofocus bind:value={draft.name} />{/snippet}
-          </Field>
-        {/if}
-        <Field label={f.description} field="description" {problem}>
+        <Field label={f.name} hint={f.nameHint} field="name" {problem}>
           {#snippet children(attributes)}
-            <textarea {...attributes} rows="2" maxlength="1024" bind:value={draft.description}></textarea>
+            <!-- svelte-ignore a11y_autofocus -->
+            <input {...attributes} required maxlength="63" autocomplete="off" autocapitalize="none" spellcheck="false" autofocus bind:value={name} />
           {/snippet}
         </Field>
-        <Field label={f.cpus} field="cpus" {problem}>
-          {#snippet children(attributes)}<input {...attributes} type="number" min="1" max="1024" required bind:value={draft.cpus} />{/snippet}
+        <Field label={t.tenant}>
+          {#snippet children(attributes)}
+            <select {...attributes} bind:value={tenant}>{#each new Set([...tenantNames, tenant]) as one (one)}<option>{one}</option>{/each}</select>
+          {/snippet}
         </Field>
-        <Field label={f.memory} field="memory_bytes" {problem} error={memoryError}>
-          {#snippet children(attributes)}<input {...attributes} required bind:value={draft.memory} />{/snippet}
-        </Field>
+        <Inputs inputs={essential} bind:draft errors={made.errors} {problem} />
+        <label class="tick"><input type="checkbox" bind:checked={on} />{f.power}</label>
       </div>
     </Card>
-    {#if !before}
-      <Card title={f.storage}>
-        <div class="fields">
-          <Field label={f.image}>
-            {#snippet children(attributes)}{@render choice(attributes, 'image', [...ofTenant(images.items).map((image): [string, string] => [image.name, image.name]), [emptyDisk, f.empty], [noDisk, f.noDisk]])}{/snippet}
-          </Field>
-          {#if draft.image !== noDisk}
-            <Field label={f.diskSize} hint={draft.image === emptyDisk ? undefined : f.diskSizeHint} error={sizeError}>
-              {#snippet children(attributes)}<input {...attributes} placeholder={draft.image === emptyDisk ? '10 GiB' : ''} bind:value={draft.diskSize} />{/snippet}
-            </Field>
-            {#if pools.items.length}
-              <Field label={f.pool}>
-                {#snippet children(attributes)}{@render choice(attributes, 'pool', pools.items.map((pool) => [pool.name, pool.name]))}{/snippet}
-              </Field>
-            {/if}
-          {/if}
-          <Field label={f.network}>
-            {#snippet children(attributes)}{@render choice(attributes, 'network', [['', f.none], ...ofTenant(networks.items).map((network): [string, string] => [network.name, network.name])])}{/snippet}
-          </Field>
-          {#if draft.network}
-            <Field label={f.firewall}>
-              {#snippet children(attributes)}{@render choice(attributes, 'firewall', [['', f.none], ...ofTenant(firewalls.items).map((firewall): [string, string] => [firewall.name, firewall.name])])}{/snippet}
-            </Field>
-          {/if}
-        </div>
-      </Card>
+    <Card title={f.storage}>
+      <div class="sources" role="radiogroup" aria-label={f.source}>
+        {#each ['image', 'iso', 'none'] as const as source (source)}
+          <label class="tick">
+            <input type="radio" name="source" checked={setup.source === source} onchange={() => (picked.source = source)} />{f.sources[source]}
+          </label>
+        {/each}
+      </div>
+      <div class="fields">
+        {#if setup.source === 'image'}{@render media('image', 'disk', f.imageHint)}{/if}
+        {#if setup.source === 'iso'}
+          {@render media('iso', 'iso', f.isoHint)}
+          {#if draft.os === 'windows'}{@render media('drivers', 'iso', f.driversHint)}{/if}
+        {/if}
+        <Field label={f.diskSize} hint={f.diskSizeHints[setup.source]} error={errors.diskSize}>
+          {#snippet children(attributes)}<input {...attributes} bind:value={() => setup.diskSize, (value) => (picked.diskSize = value)} />{/snippet}
+        </Field>
+        {#if pools.items.length && vm.disks}{@render choice('pool', pools.items.map((pool) => pool.name))}{/if}
+        {@render choice('network', namesOf(networks.items))}
+        {#if setup.network}{@render choice('firewall', namesOf(firewalls.items))}{/if}
+      </div>
+    </Card>
+    {#if setup.source === 'image'}
       <Card title={f.access}>
         <div class="fields">
-          <Field label={f.user} hint={f.userHint} error={userError}>
-            {#snippet children(attributes)}<input {...attributes} autocomplete="off" autocapitalize="none" spellcheck="false" bind:value={draft.user} />{/snippet}
-          </Field>
-          <Field label={f.keys}>
-            {#snippet children(attributes)}<textarea {...attributes} rows="2" spellcheck="false" bind:value={draft.keys}></textarea>{/snippet}
-          </Field>
-          <Field label={f.userData} hint={f.userDataHint} field="cloud_init.user_data" {problem}>
+          <Field label={f.user} hint={f.userHint} error={errors.user}>
             {#snippet children(attributes)}
-              <textarea {...attributes} rows="4" spellcheck="false" bind:value={draft.userData}></textarea>
+              <input {...attributes} autocomplete="off" autocapitalize="none" spellcheck="false" bind:value={() => setup.user, (value) => (picked.user = value)} />
             {/snippet}
           </Field>
+          <Field label={f.keys}>
+            {#snippet children(attributes)}
+              <textarea {...attributes} rows="2" spellcheck="false" bind:value={() => setup.keys, (value) => (picked.keys = value)}></textarea>
+            {/snippet}
+          </Field>
+          <Inputs inputs={[userData]} bind:draft {problem} />
         </div>
       </Card>
     {/if}
-    <Card title={f.more}>
-      <div class="fields">
-        {#if nodes.items.length}
-          <Field label={f.node}>
-            {#snippet children(attributes)}{@render choice(attributes, 'node', [['', f.anywhere], ...nodes.items.map((node): [string, string] => [node.name, node.name])])}{/snippet}
-          </Field>
-        {/if}
-        <Field label={f.ha}>
-          {#snippet children(attributes)}
-            <select {...attributes} bind:value={draft.ha}>{#each Object.entries(t.has) as [value, label] (value)}<option {value}>{label}</option>{/each}</select>
-          {/snippet}
-        </Field>
-        <Field label={f.firmware}>
-          {#snippet children(attributes)}<select {...attributes} bind:value={draft.firmware}>{#each Object.entries(f.firmwares) as [value, label] (value)}<option {value}>{label}</option>{/each}</select>{/snippet}
-        </Field>
-        <Field label={f.labels} hint={f.labelsHint} field="labels" {problem}>
-          {#snippet children(attributes)}<textarea {...attributes} rows="2" spellcheck="false" bind:value={draft.labels}></textarea>{/snippet}
-        </Field>
-        {#if !before}<label class="tick"><input type="checkbox" bind:checked={draft.on} />{f.power}</label>{/if}
-      </div>
-    </Card>
+    <VMSections {sections} bind:draft errors={made.errors} {problem} />
   {/snippet}
   {#snippet side()}
-    {#if bounds.length}<Card title={f.quota}><Facts facts={bounds} /></Card>{/if}
-    {#if text && draft.name}
-      <Card title={f.hcl}>
-        {#snippet more()}<Copy {text} />{/snippet}
-        <!-- svelte-ignore a11y_no_noninteractive_tabindex -->
-        <pre tabindex="0">{text}</pre>
-        <p class="soft small">{f.hclHint}</p>
-      </Card>
+    {@const warnings = loaded ? warningsOf(vm) : []}
+    {#if warnings.length}
+      <Card title={f.unreachable}>{#each warnings as text (text)}<p><State tone="warn" {text} long /></p>{/each}</Card>
     {/if}
+    <VMFile vm={ready ? vm : undefined} {tenant} />
   {/snippet}
 </PlannedForm>
 
@@ -217,17 +192,14 @@
   .tick {
     display: flex;
     align-items: center;
+    align-self: end;
     gap: var(--space-2);
+    min-height: var(--control);
   }
-  pre {
-    padding: var(--space-3);
-    border-radius: var(--radius);
-    background: var(--sunk);
-    font-size: var(--type-small);
-    overflow-x: auto;
-  }
-  .small {
-    margin-top: var(--space-2);
-    font-size: var(--type-small);
+  .sources {
+    display: flex;
+    flex-wrap: wrap;
+    gap: 0 var(--space-5);
+    margin-bottom: var(--space-3);
   }
 </style>

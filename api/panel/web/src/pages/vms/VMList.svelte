@@ -1,52 +1,126 @@
 <script lang="ts">
-  import { bytes } from '$/format'
+  import type { Objects } from '$/api/client'
+  import { bytes, number, percent } from '$/format'
+  import { figures } from '$/live/figures.svelte'
   import { follow } from '$/live/store.svelte'
   import Button from '$/parts/Button.svelte'
+  import Icon from '$/parts/Icon.svelte'
+  import Menu from '$/parts/Menu.svelte'
+  import Meter from '$/parts/Meter.svelte'
   import Page from '$/parts/Page.svelte'
   import ProblemView from '$/parts/ProblemView.svelte'
   import State from '$/parts/State.svelte'
   import Table from '$/parts/Table.svelte'
   import Time from '$/parts/Time.svelte'
   import type { Column } from '$/parts/table'
-  import { can } from '$/session/can.svelte'
+  import { route } from '$/route.svelte'
+  import { can, refusal } from '$/session/can.svelte'
   import { session } from '$/session/session.svelte'
   import { settings } from '$/settings.svelte'
-  import t from '$/texts/en/vms'
-  import { deleteVMs, restartVMs, startVMs, stopVMs } from './actions'
-  import { type Guest, Guests, stateOf, toneOf } from './guest'
+  import t, { one } from '$/texts/en/vms'
+  import Labels from './Labels.svelte'
+  import VMMenu from './VMMenu.svelte'
+  import { deleteVMs, powerActions, restartVMs, rowActions, startVMs, stopVMs } from './actions'
+  import { type Guest, Guests, hrefOf, labelsOf, stateOf, stateText, toneOf } from './guest'
 
   const vms = follow('vm')
   const instances = follow('instance')
   const guests = new Guests()
   const rows = $derived(guests.join(vms.items, (id) => instances.get(id), settings.tenant))
 
-  const labels = ({ vm }: Guest): string => Object.entries(vm.labels ?? {}).map(([key, value]) => `${key}=${value}`).join(' ')
+  const tenants = follow('tenant')
+  const manyTenants = $derived(!settings.tenant && (session.tenants.length || tenants.items.length) > 1)
+  let width = $state(innerWidth)
 
-  const columns: Column<Guest>[] = [
+  const usageMax = 2000 // running VMs; the usage of each takes about 1 KiB every 10 s
+  const running = $derived(rows.reduce((sum, { instance }) => sum + Number(instance?.state === 'running'), 0))
+  const tooMany = $derived(running > usageMax)
+  const statsPath = $derived(running && !tooMany && vms.loaded && instances.loaded ? `/v1/stats/vms?tenant=${settings.tenant || '*'}` : undefined)
+  const stats = figures<{ items: Objects['VMStats'][] }>(() => statsPath)
+  const usage = $derived(new Map(statsPath && !stats.problem ? stats.now?.items.map((vm) => [vm.id, vm]) : []))
+  const usageOf = ({ vm, instance }: Guest) => (['running', 'paused'].includes(instance?.state ?? '') ? usage.get(vm.id ?? '') : undefined)
+
+  function cpuShare(guest: Guest): number | undefined {
+    const used = usageOf(guest)
+    return used && Math.min(1, used.now.cpu_percent / 100 / (used.cpus || guest.vm.cpus))
+  }
+
+  function memoryShare(guest: Guest): number | undefined {
+    const used = usageOf(guest)
+    return used && Math.min(1, used.now.memory_rss_bytes / (used.now.memory_bytes || guest.vm.memory_bytes))
+  }
+
+  function filter(label: string): void {
+    const query = route.query.get('q') ?? ''
+    if (!query.includes(`"${label}"`)) route.set('q', `${query} "${label}"`.trim())
+  }
+
+  const all: Column<Guest>[] = [
     { id: 'name', title: t.name, value: ({ vm }) => vm.name },
-    { id: 'state', title: t.state, value: (guest) => t.states[stateOf(guest)] ?? stateOf(guest), cell: state, width: 130 },
-    { id: 'node', title: t.node, value: ({ instance }) => instance?.owner, width: 100, minor: true },
-    { id: 'cpus', title: t.cpus, value: ({ vm }) => vm.cpus, width: 60, end: true, minor: true },
-    { id: 'memory', title: t.memory, value: ({ vm }) => vm.memory_bytes, cell: memory, width: 100, end: true },
-    { id: 'addresses', title: t.addresses, value: ({ instance }) => instance?.addresses?.join(', '), width: 150, minor: true },
-    { id: 'labels', title: t.labels, value: labels, roomy: true },
-    { id: 'tenant', title: t.tenant, value: ({ vm }) => vm.tenant, width: 120, minor: true, hidden: true },
+    { id: 'state', title: t.state, value: stateText, cell: state, width: 104 },
+    { id: 'tenant', title: t.tenant, value: ({ vm }) => vm.tenant, width: 80, minor: true },
+    { id: 'node', title: t.node, value: ({ instance }) => instance?.owner, width: 76, minor: true },
+    { id: 'cpu-usage', title: t.cpuUsage, value: cpuShare, cell: cpuUsage, width: 88, minor: true, measured: true },
+    { id: 'memory-usage', title: t.memoryUsage, value: memoryShare, cell: memoryUsage, width: 120, minor: true, measured: true },
+    { id: 'cpus', title: t.cpus, value: ({ vm }) => vm.cpus, width: 60, end: true, minor: true, hidden: true },
+    { id: 'memory', title: t.memory, value: ({ vm }) => vm.memory_bytes, cell: memory, width: 100, end: true, minor: true, hidden: true },
+    { id: 'addresses', title: t.addresses, value: ({ instance }) => instance?.addresses?.join(', '), cell: addresses, width: 120, minor: true },
+    { id: 'labels', title: t.labels, value: ({ vm }) => labelsOf(vm).join(' '), cell: labels, minor: true },
     { id: 'ha', title: t.ha, value: ({ vm }) => t.has[vm.ha || 'none'], width: 170, minor: true, hidden: true },
-    { id: 'since', title: t.since, value: ({ instance }) => instance?.started_at, cell: since, width: 110, roomy: true },
+    { id: 'since', title: t.since, value: ({ instance }) => instance?.started_at, cell: since, width: 110, minor: true, hidden: true },
   ]
+  const columns = $derived(
+    all.filter(({ id }) => id !== 'tenant' || manyTenants).map((one) => (one.id === 'addresses' ? { ...one, roomy: settings.tree.shown } : one)),
+  )
   const textOf = (guest: Guest): string => `state:${stateOf(guest)} node:${guest.instance?.owner ?? ''} tenant:${guest.vm.tenant} ${guest.vm.description ?? ''}`
   const may = $derived(can('create', 'vm', session.tenant))
   const chosen = (guests: Guest[]) => guests.map(({ vm }) => vm)
 </script>
 
-{#snippet state(guest: Guest)}<State tone={toneOf(guest)} text={t.states[stateOf(guest)] ?? stateOf(guest)} title={guest.instance?.reason} />{/snippet}
+<svelte:window bind:innerWidth={width} />
+
+{#snippet state(guest: Guest)}<State tone={toneOf(guest)} text={stateText(guest)} title={guest.instance?.reason} />{/snippet}
 {#snippet memory({ vm }: Guest)}{bytes(vm.memory_bytes)}{/snippet}
+{#snippet gauge(label: string, share: number | undefined, whole: string)}
+  {#if share === undefined}
+    <span class="soft">{whole}</span>
+  {:else}
+    {@const text = t.usageOf(percent(share, 1), whole)}
+    <span class="small number">{text}</span><Meter {label} used={share} whole={1} {text} bare calm />
+  {/if}
+{/snippet}
+{#snippet cpuUsage(guest: Guest)}
+  {@const share = cpuShare(guest)}
+  {@render gauge(t.cpuUsage, share, share === undefined ? t.cpuCount(guest.vm.cpus) : String(guest.vm.cpus))}
+{/snippet}
+{#snippet memoryUsage(guest: Guest)}{@render gauge(t.memoryUsage, memoryShare(guest), bytes(guest.vm.memory_bytes))}{/snippet}
+{#snippet addresses({ instance }: Guest)}
+  {@const text = instance?.addresses?.join(', ')}
+  <span class="small" title={text}>{text}</span>
+{/snippet}
+{#snippet labels({ vm }: Guest)}<Labels labels={labelsOf(vm)} max={width < 1800 ? 2 : 4} {filter} />{/snippet}
 {#snippet since(guest: Guest)}{#if ['running', 'migrating'].includes(stateOf(guest))}<Time at={guest.instance?.started_at} />{/if}{/snippet}
 
 <Page title={t.title} fill>
   {#snippet actions()}<Button icon="plus" look="primary" href="/vms/new" reason={may.allowed ? undefined : may.reason}>{t.create}</Button>{/snippet}
   {#if vms.problem}<ProblemView problem={vms.problem} retry={() => vms.read()} />{/if}
-  <Table name="vms" label={t.title} {rows} {columns} {textOf} loaded={vms.loaded} keyOf={({ vm }) => `${vm.tenant}/${vm.name}`} href={({ vm }) => `/vms/${vm.tenant}/${vm.name}`}>
+  {#if tooMany}<p class="soft">{t.usageOff(number(usageMax))}</p>{/if}
+  <Table name="vms" label={t.title} {rows} {columns} {textOf} loaded={vms.loaded} keyOf={({ vm }) => `${vm.tenant}/${vm.name}`} href={({ vm }) => hrefOf(vm)}>
+    {#snippet actions(guest, tabindex)}
+      {@const { name, tenant, id } = guest.vm}
+      {@const power = powerActions(guest)[0]}
+      {@const refused = refusal(power.verb, 'vm', tenant, name)}
+      <!-- Plain elements, because every keystroke in the filter updates all rows. -->
+      <a class="action" title={one.tabs.console} aria-label="{one.tabs.console} {name}" href="{hrefOf(guest.vm)}/console" {tabindex}>
+        <Icon name="console" />
+      </a>
+      <button class="action" title={refused ?? power.title} aria-label="{power.title} {name}" disabled={!!refused} onclick={power.run} {tabindex}>
+        <Icon name={power.icon} />
+      </button>
+      <Menu label={t.actionsOf(name)} icon="more" row={id} {tabindex}>
+        {#snippet children(close)}<VMMenu {guest} actions={rowActions(guest)} {close} />{/snippet}
+      </Menu>
+    {/snippet}
     {#snippet empty()}<p>{t.none}</p><Button icon="plus" href="/vms/new">{t.create}</Button>{/snippet}
     {#snippet bulk(guests, clear)}
       <Button icon="play" onclick={() => startVMs(chosen(guests), clear)}>{t.start}</Button>
@@ -56,3 +130,28 @@
     {/snippet}
   </Table>
 </Page>
+
+<style>
+  .action {
+    display: grid;
+    place-content: center;
+    width: var(--control);
+    height: var(--control);
+    padding: 0;
+    border: 0;
+    border-radius: var(--radius);
+    background: none;
+    color: var(--text-soft);
+    cursor: pointer;
+  }
+  .action:hover {
+    color: var(--accent);
+  }
+  .action:disabled {
+    cursor: not-allowed;
+    opacity: 0.55;
+  }
+  .small {
+    font-size: var(--type-small);
+  }
+</style>

@@ -23,16 +23,17 @@
     <Button icon="plus" reason={reason ?? (namesOf(networks.items).length ? undefined : d.noNetwork)} onclick={() => plugIn(vm, namesOf(networks.items), namesOf(firewalls.items))}>{d.plugIn}</Button>
   {/snippet}
   <Rows
-    heads={[one.network, t.addresses, one.mac, one.firewalls, one.link, '']}
+    heads={[one.network, t.addresses, one.mac, one.model, one.firewalls, one.link, '']}
     rows={(vm.nics ?? []).map((nic) => [
       { text: nic.network, href: hrefOf('network', nic.network, vm.tenant) },
       { text: (nic.addresses ?? (vm.nics?.length === 1 ? guest.instance?.addresses : undefined))?.join(', ') },
       { text: nic.mac },
+      { text: nic.model || 'virtio' },
       { text: nic.firewalls?.join(', ') },
       { text: nic.link || 'up' },
       {
         acts: [
-          { icon: 'edit', label: `${d.setNIC} ${nic.network}`, reason, run: () => setNIC(vm, nic) },
+          { icon: 'edit', label: `${d.edit} ${nic.network}`, reason, run: () => setNIC(vm, nic, namesOf(networks.items)) },
           { icon: 'delete', label: `${d.unplug} ${nic.network}`, reason, run: () => unplug(vm, nic) },
         ],
       },

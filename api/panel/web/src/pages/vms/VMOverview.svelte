@@ -8,10 +8,12 @@
   import Time from '$/parts/Time.svelte'
   import { hrefOf } from '$/pages/registry'
   import TaskLines from '$/pages/tasks/TaskLines.svelte'
-  import t, { form, one } from '$/texts/en/vms'
+  import { route } from '$/route.svelte'
+  import t, { form, one, settings } from '$/texts/en/vms'
+  import Labels from './Labels.svelte'
   import VMGraphs from './VMGraphs.svelte'
   import { type Fate, fateOf, fates } from './fate'
-  import type { Guest } from './guest'
+  import { type Guest, labelsOf } from './guest'
 
   let { guest }: { guest: Guest } = $props()
 
@@ -34,7 +36,9 @@
     if (host) fates({ tenant: vm.tenant ?? 'default', vm: vm.name }).then(show, () => show([]))
     return () => (current = false)
   })
-  const labels = $derived(Object.entries(vm.labels ?? {}))
+  const labels = $derived(labelsOf(vm))
+  const listWith = (label: string): void => route.go(`/vms?${new URLSearchParams({ q: `"${label}"` })}`)
+  const firmware = $derived([form.firmwares[vm.firmware === 'uefi' ? 'uefi' : 'bios'], vm.secure_boot === 'on' && one.secureBoot, vm.tpm && one.tpm])
 </script>
 
 {#snippet node()}
@@ -42,12 +46,13 @@
   {#if instance?.owner && href}<a {href}>{instance.owner}</a>{:else}{instance?.owner ?? '–'}{/if}
 {/snippet}
 {#snippet lost()}{#if fate}<State {...fateOf(fate)} long /> <span class="soft">{fate.reason}</span>{/if}{/snippet}
-{#snippet tags()}{#each labels as [key, value] (key)}<code class="tag">{key}={value}</code>{:else}–{/each}{/snippet}
+{#snippet tags()}{#if labels.length}<Labels {labels} filter={listWith} />{:else}–{/if}{/snippet}
 {#snippet since()}<Time at={instance?.started_at} />{/snippet}
 
-{#if instance?.reason || instance?.migration || instance?.migration_note || instance?.pending?.length || instance?.drift?.length}
+{#if instance?.pause || instance?.reason || instance?.migration || instance?.migration_note || instance?.pending?.length || instance?.drift?.length}
   <Card>
     <ul class="notes">
+      {#if instance.pause}<li><State tone="warn" text={one.pausedBy(instance.pause.by)} /><Time at={instance.pause.at} /></li>{/if}
       {#if instance.reason}<li><State tone={instance.state === 'failed' ? 'bad' : 'warn'} text={instance.reason} /></li>{/if}
       {#if instance.migration}<li><State tone="busy" text={one.moving(instance.migration.to)} /></li>{/if}
       {#if instance.migration_note}<li><State tone="warn" text={one.moveFailed} /><span class="soft">{instance.migration_note}</span></li>{/if}
@@ -67,7 +72,8 @@
         { name: t.cpus, value: vm.cpus_max ? `${vm.cpus} / ${vm.cpus_max}` : vm.cpus },
         { name: t.memory, value: bytes(vm.memory_bytes) },
         { name: one.wanted, value: t.has[vm.ha || 'none'] },
-        { name: one.firmware, value: form.firmwares[vm.firmware === 'uefi' ? 'uefi' : 'bios'] },
+        { name: one.os, value: settings.values[vm.os || 'linux'] },
+        { name: one.firmware, value: firmware.filter(Boolean).join(', ') },
         { name: t.labels, show: tags },
         { name: one.created, value: moment(vm.created_at) },
         { name: one.id, value: vm.id },
@@ -104,11 +110,5 @@
     display: flex;
     flex-wrap: wrap;
     gap: var(--space-2);
-  }
-  .tag {
-    margin-right: 6px;
-    padding: 1px 6px;
-    border-radius: 4px;
-    background: var(--sunk);
   }
 </style>

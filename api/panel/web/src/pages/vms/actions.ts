@@ -2,8 +2,13 @@ import { type Act, type Chosen, type Step, act } from '../../act/act.svelte'
 import { tenantFlag } from '../../act/flags'
 import type { Objects } from '../../api/client'
 import { live } from '../../live/store.svelte'
+import type { IconName } from '../../parts/icons'
+import { route } from '../../route.svelte'
+import trash from '../../texts/en/trash'
 import t, { one } from '../../texts/en/vms'
-import { deleteQuery, purgeChoice } from '../trash/trash'
+import { deleteQuery, purgeChoice, toggleProtection } from '../trash/trash'
+import { cloneVM } from './clone.svelte'
+import { type Guest, hrefOf, stateOf } from './guest'
 
 type VM = Objects['VM']
 
@@ -38,6 +43,14 @@ export function restartVMs(vms: VM[], then?: () => void): void {
   open('restart', t.restart, vms, { done: t.restarted, choices: [force], steps: steps(vms, (vm) => (chosen) => post(vm, 'restart', { force: !!chosen.force })) }, then)
 }
 
+export function pauseVMs(vms: VM[]): void {
+  open('pause', t.pause, vms, { about: t.pauseAbout, done: t.paused, steps: vms.map((vm) => ({ name: vm.name, change: post(vm, 'pause') })) })
+}
+
+export function resumeVMs(vms: VM[]): void {
+  open('resume', t.resume, vms, { done: t.resumed, steps: vms.map((vm) => ({ name: vm.name, change: post(vm, 'resume') })) })
+}
+
 export function deleteVMs(vms: VM[], then?: () => void): void {
   const confirm = vms.length === 1 ? vms[0]!.name : String(vms.length)
   open(
@@ -61,7 +74,7 @@ export function moveVMs([vm]: VM[]): void {
   if (vm) migrateVM(vm, live.list('node').items.map((node) => node.name).filter((node) => node !== owner))
 }
 
-export function migrateVM(vm: VM, nodes: string[]): void {
+function migrateVM(vm: VM, nodes: string[]): void {
   const tenant = vm.tenant && vm.tenant !== 'default' ? ['--tenant', vm.tenant] : []
   open('migrate', one.migrate, [vm], {
     about: one.migrateAbout,
@@ -76,7 +89,7 @@ export function migrateVM(vm: VM, nodes: string[]): void {
 }
 
 /** renameVM calls then with the new name. */
-export function renameVM(vm: VM, then: (name: string) => void): void {
+function renameVM(vm: VM, then: (name: string) => void): void {
   open('rename', one.rename, [vm], {
     done: one.renamed,
     choices: [{ name: 'to', label: one.newName, value: vm.name }],
@@ -86,15 +99,55 @@ export function renameVM(vm: VM, then: (name: string) => void): void {
   })
 }
 
-export function cloneVM(vm: VM): void {
-  const tenant = vm.tenant && vm.tenant !== 'default' ? ['--tenant', vm.tenant] : []
-  open('clone', one.clone, [vm], {
-    done: one.cloned,
-    choices: [
-      { name: 'name', label: one.cloneName, value: `${vm.name}-copy` },
-      { name: 'linked', label: one.linked, hint: one.linkedHint },
-    ],
-    steps: [{ name: vm.name, change: (chosen) => post(vm, 'clone', { name: chosen.name, clone: chosen.linked ? 'linked' : 'full' }) }],
-    command: (_, chosen) => ['vm', 'clone', vm.name, String(chosen.name), ...(chosen.linked ? ['--linked'] : []), ...tenant],
-  })
+/** cloneVMs clones the one VM that it is given. */
+export function cloneVMs([vm]: VM[]): void {
+  if (vm) void cloneVM(vm)
+}
+
+/** Action is something to do with one VM. */
+export interface Action {
+  title: string
+  icon: IconName
+  verb: string // the permission that it needs
+  reason?: string // why the VM's state rules it out
+  run: () => void
+}
+
+/** powerActions returns the power changes that fit a VM's state, the likeliest first. */
+export function powerActions({ vm, instance }: Guest): [Action, ...Action[]] {
+  if (vm.power === 'off') return [{ title: t.start, icon: 'play', verb: 'start', run: () => startVMs([vm]) }]
+  const stop: Action = { title: t.stop, icon: 'stop', verb: 'stop', run: () => stopVMs([vm]) }
+  if (instance?.pause) return [{ title: t.resume, icon: 'play', verb: 'start', run: () => resumeVMs([vm]) }, stop]
+  const restart: Action = { title: t.restart, icon: 'restart', verb: 'restart', run: () => restartVMs([vm]) }
+  if (instance?.state !== 'running') return [stop, restart]
+  return [stop, restart, { title: t.pause, icon: 'pause', verb: 'stop', run: () => pauseVMs([vm]) }]
+}
+
+/** mainActions have a button of their own on the VM's page. */
+export function mainActions(guest: Guest): Action[] {
+  const reason = ['running', 'stopped'].includes(stateOf(guest)) ? undefined : one.migrateOff
+  return [...powerActions(guest), { title: one.migrate, icon: 'move', verb: 'migrate', reason, run: () => moveVMs([guest.vm]) }]
+}
+
+/** moreActions are in a menu. On the VM's own page, a rename or a deletion also leaves the page. */
+export function moreActions({ vm }: Guest, onPage: boolean): Action[] {
+  const leave = (to: string): void => void (onPage && route.go(to))
+  return [
+    { title: one.clone, icon: 'copy', verb: 'read', run: () => cloneVMs([vm]) },
+    { title: one.rename, icon: 'edit', verb: 'update', run: () => renameVM(vm, (name) => leave(hrefOf({ ...vm, name }))) },
+    { title: vm.protected ? trash.unprotect : trash.protect, icon: 'secret', verb: 'update', run: () => toggleProtection('vm', vm) },
+    { title: t.delete, icon: 'delete', verb: 'delete', run: () => deleteVMs([vm], () => leave('/vms')) },
+  ]
+}
+
+/** rowActions are all that the list offers for a VM. */
+export function rowActions(guest: Guest): Action[] {
+  const visit = (tab: string) => () => route.go(`${hrefOf(guest.vm)}/${tab}`)
+  return [
+    { title: one.tabs.console, icon: 'console', verb: 'console', run: visit('console') },
+    ...mainActions(guest),
+    { title: one.tabs.snapshots, icon: 'snapshot', verb: 'read', run: visit('snapshots') },
+    { title: one.edit, icon: 'edit', verb: 'update', run: visit('edit') },
+    ...moreActions(guest, false),
+  ]
 }

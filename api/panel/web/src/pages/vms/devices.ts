@@ -1,16 +1,18 @@
-import { type Act, type Chosen, act } from '../../act/act.svelte'
+import { type Act, type Choice, type Chosen, act } from '../../act/act.svelte'
 import { flags, tenantFlag } from '../../act/flags'
 import type { Objects } from '../../api/client'
-import { words } from '../../parts/form'
+import { type Input, changedIn } from '../../parts/form'
 import { devices as t } from '../../texts/en/vms'
 import { diskOf, nextName } from './disk'
+import * as settings from './settings'
 
 type VM = Objects['VM']
 type Disk = NonNullable<VM['disks']>[number]
+type Drive = Objects['CDROM']
 type NIC = NonNullable<VM['nics']>[number]
 
 /** change opens the dialog for one change of what a VM has, which its running guest gets as well. */
-function change(vm: VM, verb: string, next: (chosen: Chosen) => Partial<VM>, command: (chosen: Chosen) => string[], more: Partial<Act> = {}): void {
+function change(vm: VM, verb: string, next: (chosen: Chosen) => Partial<VM>, command: (chosen: Chosen) => string[] | undefined, more: Partial<Act> = {}): void {
   const tenant = vm.tenant ?? 'default'
   act({
     title: t.title(verb, vm.name),
@@ -23,7 +25,10 @@ function change(vm: VM, verb: string, next: (chosen: Chosen) => Partial<VM>, com
         undo: { kind: 'vm', name: vm.name, tenant },
       },
     ],
-    command: (_, chosen) => ['vm', ...command(chosen), ...tenantFlag(tenant)],
+    command: (_, chosen) => {
+      const words = command(chosen)
+      return words && ['vm', ...words, ...tenantFlag(tenant)]
+    },
     ...more,
   })
 }
@@ -55,11 +60,86 @@ export function addDisk(vm: VM, pools: string[], free: string[]): void {
 export function removeDisk(vm: VM, disk: Disk, owned: boolean): void {
   change(
     vm,
-    t.removeDisk,
+    owned ? t.deleteDisk : t.detachDisk,
     () => ({ disks: vm.disks?.filter((one) => one.name !== disk.name) }),
     () => ['disk', 'detach', vm.name, disk.name, ...(owned ? ['--delete'] : [])],
-    { title: t.removeTitle(disk.name, vm.name), danger: true, ...(owned ? { lost: [t.diskLost], confirm: disk.name } : {}) },
+    owned
+      ? { title: t.deleteTitle(disk.name, vm.name), about: t.deleteAbout, danger: true, confirm: disk.name }
+      : { title: t.detachTitle(disk.name, vm.name), about: t.detachAbout },
   )
+}
+
+/** Editor describes the dialog for the options of a device. */
+interface Editor {
+  title: string
+  list: 'disks' | 'cdroms' | 'nics'
+  inputs: Input[]
+  command?: string[] // after "vm", without flags
+  flagOf?: Record<string, string> // by field; a change to any other field has no command
+}
+
+function editDevice(vm: VM, device: Disk | Drive | NIC, { title, list, inputs, command, flagOf = {} }: Editor): void {
+  const start = settings.startOf(inputs, device)
+  const next = (chosen: Chosen): Partial<VM> => {
+    const { object, errors } = settings.edited(inputs, chosen, device)
+    // Unreadable input goes out as it is, and the API says what it takes.
+    const edited = { ...object, ...Object.fromEntries(Object.keys(errors).map((field) => [field, chosen[field]])) }
+    return settings.pinned({ ...vm, [list]: vm[list]?.map((one) => (one === device ? edited : one)) })
+  }
+  const commandOf = (chosen: Chosen): string[] | undefined => {
+    const fields = changedIn(inputs, chosen, start).map(({ field }) => field)
+    if (!command || !fields.length || fields.some((field) => !flagOf[field] || !chosen[field])) return undefined
+    return [...command, ...fields.flatMap((field) => [`--${flagOf[field]}`, String(chosen[field]).replace(/,\s*/g, ',').replaceAll(' ', '')])]
+  }
+  const choices = inputs.map(({ field, label, hint, options }) => ({ name: field, label, hint, value: start[field], options }) as Choice)
+  change(vm, t.save, next, commandOf, { title, choices })
+}
+
+export function setDisk(vm: VM, disk: Disk): void {
+  const flagOf = {
+    cache: 'cache', discard: 'discard', read_iops_max: 'read-iops-max', write_iops_max: 'write-iops-max',
+    read_bytes_per_second_max: 'read-bytes-max', write_bytes_per_second_max: 'write-bytes-max',
+  }
+  const command = ['disk', 'set', vm.name, disk.name]
+  editDevice(vm, disk, { title: t.editTitle(disk.name, vm.name), list: 'disks', inputs: settings.disk, command, flagOf })
+}
+
+export function setDrive(vm: VM, drive: Drive): void {
+  editDevice(vm, drive, { title: t.editTitle(drive.name, vm.name), list: 'cdroms', inputs: settings.drive })
+}
+
+type Options = NonNullable<Choice['options']>
+
+const withISO = (vm: VM, drive: Drive, image?: string) => ({ cdroms: vm.cdroms?.map((one) => (one === drive ? { ...one, image } : one)) })
+
+export function addDrive(vm: VM, isos: Options): void {
+  const name = nextName(vm.cdroms ?? [], 'cd')
+  change(
+    vm,
+    t.addDrive,
+    ({ image }) => ({ cdroms: [...(vm.cdroms ?? []), { name, image: String(image) || undefined }] }),
+    ({ image }) => (image ? ['cdrom', 'insert', vm.name, String(image), '--drive', name] : undefined),
+    { about: t.addDriveAbout, choices: [{ name: 'image', label: t.iso, value: '', options: [{ value: '', label: t.empty }, ...isos] }] },
+  )
+}
+
+export function insert(vm: VM, drive: Drive, isos: Options): void {
+  change(
+    vm,
+    t.insert,
+    ({ image }) => withISO(vm, drive, String(image)),
+    ({ image }) => ['cdrom', 'insert', vm.name, String(image), '--drive', drive.name],
+    { choices: [{ name: 'image', label: t.iso, value: isos[0]?.value ?? '', options: isos }] },
+  )
+}
+
+export function eject(vm: VM, drive: Drive): void {
+  change(vm, t.eject, () => withISO(vm, drive), () => ['cdrom', 'eject', vm.name, '--drive', drive.name])
+}
+
+export function removeDrive(vm: VM, drive: Drive): void {
+  const cdroms = vm.cdroms?.filter((one) => one !== drive)
+  change(vm, t.removeDrive, () => ({ cdroms }), () => undefined, { title: t.removeDriveTitle(drive.name, vm.name) })
 }
 
 /** plugIn connects a VM to one more network. */
@@ -79,22 +159,12 @@ export function plugIn(vm: VM, networks: string[], firewalls: string[]): void {
   )
 }
 
-/** setNIC changes the cable and the firewalls of an interface. */
-export function setNIC(vm: VM, nic: NIC): void {
-  const listed = (chosen: Chosen): string[] => words(String(chosen.firewalls))
-  change(
-    vm,
-    t.setNIC,
-    (chosen) => ({ nics: vm.nics?.map((one) => (one.mac === nic.mac ? { ...one, link: chosen.down ? 'down' : one.link === 'down' ? undefined : one.link, firewalls: listed(chosen).length ? listed(chosen) : undefined } : one)) }),
-    (chosen) => ['nic', 'set', vm.name, nic.mac ?? nic.network, '--link', chosen.down ? 'down' : 'up', '--firewall', listed(chosen).join()],
-    {
-      title: t.setTitle(nic.network, vm.name),
-      choices: [
-        { name: 'firewalls', label: t.firewalls, hint: t.firewallsHint, value: nic.firewalls?.join(', ') ?? '' },
-        { name: 'down', label: t.down, hint: t.downHint, value: nic.link === 'down' },
-      ],
-    },
-  )
+/** setNIC changes the options of an interface. */
+export function setNIC(vm: VM, nic: NIC, networks: string[]): void {
+  const flagOf = { link: 'link', firewalls: 'firewall', model: 'model', addresses: 'address', mtu: 'mtu', anti_spoof: 'anti-spoof' }
+  const command = ['nic', 'set', vm.name, nic.mac ?? nic.network]
+  const inputs = settings.nic([...new Set([nic.network, ...networks])])
+  editDevice(vm, nic, { title: t.setTitle(nic.network, vm.name), list: 'nics', inputs, command, flagOf })
 }
 
 /** unplug takes an interface from a VM. */

@@ -12,10 +12,10 @@ export function diskOf(chosen: Record<string, unknown>): Disk {
   return { name, size_bytes: parseBytes(size) ?? (size as unknown as number), pool: chosen.pool === 'local' ? undefined : String(chosen.pool) }
 }
 
-/** nextName is the first of data, data2, data3 that no disk of the VM has. */
-export function nextName(disks: readonly Disk[]): string {
+/** nextName is the first of data, data2, data3 that no device in the list has. */
+export function nextName(disks: readonly { name: string }[], stem = 'data'): string {
   for (let n = 1; ; n++) {
-    const name = n === 1 ? 'data' : `data${n}`
+    const name = n === 1 ? stem : `${stem}${n}`
     if (!disks.some((disk) => disk.name === name)) return name
   }
 }

@@ -1,113 +1,79 @@
 import type { Objects } from '../../api/client'
-import { bytes, parseBytes } from '../../format'
+import { parseBytes } from '../../format'
+import type { Draft } from '../../parts/form'
+import { form as t } from '../../texts/en/vms'
+import { keysOf } from './settings'
 
 type VM = Objects['VM']
 
-/** Draft is a VM as the form holds it: sizes and lists are texts. */
-export interface Draft {
-  name: string
-  description: string
-  cpus: number
-  memory: string
-  image: string // emptyDisk, noDisk, or the name of an image
+const GiB = 2 ** 30
+
+/** Setup holds what only the create form asks: the source of the system, the network and the first account. */
+export interface Setup {
+  source: 'image' | 'iso' | 'none'
+  image: string
+  iso: string
+  drivers: string // ISO in a second CD-ROM drive
   diskSize: string
   pool: string
   network: string
   firewall: string
   user: string
   keys: string
-  userData: string
-  labels: string
-  node: string
-  ha: string
-  firmware: string
-  on: boolean
 }
 
-export const noDisk = ''
-export const emptyDisk = '*' // no image has this name
+/** baseOf is a new VM for an operating system. */
+export function baseOf(os: unknown): VM {
+  return os === 'windows' ? { name: '', os, cpus: 4, memory_bytes: 8 * GiB, tpm: true } : { name: '', cpus: 2, memory_bytes: 2 * GiB }
+}
 
-const GiB = 2 ** 30
+/** implied holds what the server fills in for an operating system, so that the form can show it. */
+export function implied(os: unknown): Partial<VM> {
+  return os === 'windows' ? { firmware: 'uefi', secure_boot: 'on', video: 'vga' } : {}
+}
 
-export function newDraft(): Draft {
+/** diskSizeOf is the default size of the first disk. Empty means the size of the image, or no disk. */
+export function diskSizeOf(source: Setup['source'], os: unknown): string {
+  if (source !== 'iso') return ''
+  return os === 'windows' ? '64 GiB' : '20 GiB'
+}
+
+/** rebased moves a draft to other defaults, and keeps what the user changed. */
+export function rebased(draft: Draft, from: Draft, to: Draft): Draft {
+  return Object.fromEntries(Object.entries(draft).map(([field, value]) => [field, value === from[field] ? to[field]! : value]))
+}
+
+/** errorsOf returns what keeps a setup from being planned. */
+export function errorsOf({ source, image, iso, diskSize, user, keys }: Setup): Partial<Record<keyof Setup, string>> {
   return {
-    name: '', description: '', cpus: 2, memory: '2 GiB', image: noDisk, diskSize: '', pool: 'local', network: '', firewall: '',
-    user: '', keys: '', userData: '', labels: '', node: '', ha: 'none', firmware: 'bios', on: true,
+    ...(source === 'image' && !image && { image: t.imageMissing }),
+    ...(source === 'iso' && !iso && { iso: t.isoMissing }),
+    ...((diskSize || source === 'iso') && parseBytes(diskSize) === undefined && { diskSize: t.notASize }),
+    ...(source === 'image' && !user.trim() && keysOf(keys).length > 0 && { user: t.userMissing }),
   }
 }
 
-/** draftOf is the draft of a VM that exists. Its disks, networks and accounts are changed elsewhere. */
-export function draftOf(vm: VM): Draft {
-  return {
-    ...newDraft(),
-    name: vm.name,
-    description: vm.description ?? '',
-    cpus: vm.cpus,
-    memory: bytes(vm.memory_bytes, 2),
-    labels: Object.entries(vm.labels ?? {})
-      .map(([key, value]) => `${key}=${value}`)
-      .join('\n'),
-    node: vm.placement?.node ?? '',
-    ha: vm.ha || 'none',
-    firmware: vm.firmware || 'bios',
-    on: vm.power !== 'off',
-  }
-}
-
-function lines(text: string): string[] {
-  return text
-    .split('\n')
-    .map((line) => line.trim())
-    .filter(Boolean)
-}
-
-/** keysOf drops the comments of an authorized_keys file. A key that PuTTY saved has several lines, and the server converts it. */
-function keysOf(text: string): string[] {
-  return text.includes('---- BEGIN SSH2 PUBLIC KEY') ? [text] : lines(text).filter((line) => !line.startsWith('#'))
-}
-
-/** lacksUser tells keys that nobody could use: they belong to the first account. */
-export function lacksUser({ user, keys }: Pick<Draft, 'user' | 'keys'>): boolean {
-  return !user && lines(keys).length > 0
-}
-
-function labelsOf(text: string): Record<string, string> | undefined {
-  const all = lines(text).map((line) => {
-    const cut = line.indexOf('=')
-    return cut < 0 ? [line, ''] : [line.slice(0, cut).trim(), line.slice(cut + 1).trim()]
-  })
-  return all.length ? Object.fromEntries(all) : undefined
-}
-
-/** written is how a choice stands in the VM: what is so anyway is left out, unless somebody wrote it down. */
-function written(now: string, anyway: string, before: string | undefined): string | undefined {
-  if (now === (before || anyway)) return before
-  return now === anyway ? undefined : now
-}
-
-/** vmOf is the VM that a draft describes, on top of one that exists. */
-export function vmOf(draft: Draft, before?: VM): VM {
-  const memory = parseBytes(draft.memory) ?? 0
-  const vm: VM = {
-    ...before,
-    name: draft.name,
-    description: draft.description || undefined,
-    cpus: draft.cpus,
-    // What was shown rounded and not touched stays as it was.
-    memory_bytes: before && draft.memory === bytes(before.memory_bytes, 2) ? before.memory_bytes : memory,
-    labels: labelsOf(draft.labels),
-    placement: draft.node || before?.placement ? { ...before?.placement, node: draft.node || undefined } : undefined,
-    ha: written(draft.ha, 'none', before?.ha),
-    firmware: written(draft.firmware, 'bios', before?.firmware),
-    power: written(draft.on ? 'on' : 'off', 'on', before?.power),
-  }
-  if (before) return vm
-  if (draft.image !== noDisk) {
-    const size = parseBytes(draft.diskSize) ?? (draft.image === emptyDisk ? 10 * GiB : undefined)
-    vm.disks = [{ name: 'root', image: draft.image === emptyDisk ? undefined : draft.image, size_bytes: size, pool: draft.pool && draft.pool !== 'local' ? draft.pool : undefined }]
-  }
-  if (draft.network) vm.nics = [{ network: draft.network, firewalls: draft.firewall ? [draft.firewall] : undefined }]
-  if (draft.user) vm.cloud_init = { users: [{ name: draft.user.trim(), ssh_keys: keysOf(draft.keys), sudo: true }] }
-  if (draft.userData.trim()) vm.cloud_init = { ...vm.cloud_init, user_data: draft.userData }
+/** withSetup adds the devices and the account of a setup to a new VM. */
+export function withSetup(base: VM, setup: Setup): VM {
+  const vm = { ...base }
+  const { source, network, firewall } = setup
+  const root = { name: 'root', size_bytes: parseBytes(setup.diskSize), pool: setup.pool === 'local' ? undefined : setup.pool }
+  if (source === 'iso') {
+    // The empty disk cannot boot, so the installer starts. After the installation, the disk boots.
+    vm.disks = [{ ...root, boot_order: 1 }]
+    vm.cdroms = [{ name: 'cd', image: setup.iso, boot_order: 2 }]
+    if (vm.os === 'windows' && setup.drivers) vm.cdroms.push({ name: 'drivers', image: setup.drivers })
+  } else if (source === 'image') vm.disks = [{ ...root, image: setup.image }]
+  else if (root.size_bytes) vm.disks = [root]
+  if (network) vm.nics = [{ network, firewalls: firewall ? [firewall] : undefined }]
+  if (source !== 'image') delete vm.cloud_init
+  else if (setup.user.trim()) vm.cloud_init = { ...vm.cloud_init, users: [{ name: setup.user.trim(), ssh_keys: keysOf(setup.keys), sudo: true }] }
   return vm
+}
+
+/** warningsOf says why nobody could reach a new VM. */
+export function warningsOf(vm: VM): string[] {
+  const { users, user_data } = vm.cloud_init ?? {}
+  const locked = vm.disks?.[0]?.image && !user_data && !users?.some((user) => user.ssh_keys?.length)
+  return [...(vm.nics?.length ? [] : [t.noNetwork]), ...(locked ? [t.noLogin] : [])]
 }

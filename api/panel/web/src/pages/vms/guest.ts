@@ -1,6 +1,7 @@
 import type { Objects } from '../../api/client'
 import { unreachable } from '../../frame/unreachable.svelte'
 import type { Tone } from '../../parts/tone'
+import t from '../../texts/en/states'
 
 type VM = Objects['VM']
 type Instance = Objects['Instance']
@@ -34,6 +35,17 @@ export function stateOf({ vm, instance }: Guest, silent = unreachable.nodes): st
   if (silent.has(instance?.owner ?? '')) return 'unknown'
   if (instance?.migration) return 'migrating'
   return instance?.state ?? (vm.power === 'off' ? 'stopped' : 'pending')
+}
+
+export function stateText(guest: Guest): string {
+  return t[stateOf(guest)] ?? stateOf(guest)
+}
+
+export const hrefOf = (vm: VM): string => `/vms/${vm.tenant}/${vm.name}`
+
+/** labelsOf returns the labels of a VM as key=value. */
+export function labelsOf(vm: VM): string[] {
+  return Object.entries(vm.labels ?? {}).map(([key, value]) => `${key}=${value}`)
 }
 
 export function toneOf(guest: Guest): Tone {

@@ -1,0 +1,122 @@
+<script lang="ts">
+  import { untrack } from 'svelte'
+  import PlannedForm from '$/act/PlannedForm.svelte'
+  import { toast } from '$/act/act.svelte'
+  import { undo } from '$/act/undo'
+  import type { Objects, Problem } from '$/api/client'
+  import { follow } from '$/live/store.svelte'
+  import Button from '$/parts/Button.svelte'
+  import Card from '$/parts/Card.svelte'
+  import Inputs from '$/parts/Inputs.svelte'
+  import type { Input } from '$/parts/form'
+  import { route } from '$/route.svelte'
+  import { form as f, settings as s } from '$/texts/en/vms'
+  import Advanced from './Advanced.svelte'
+  import VMFile from './VMFile.svelte'
+  import VMSections from './VMSections.svelte'
+  import { hrefOf } from './guest'
+  import * as settings from './settings'
+
+  let { current }: { current: Objects['VM'] } = $props()
+
+  // The VM is taken as it is when the form opens: its revision guards the change.
+  const before = untrack(() => current)
+  const { name, tenant = 'default' } = before
+  const nodes = follow('node')
+  const sections = $derived(settings.sectionsOf(nodes.items.map((node) => node.name)))
+  const inputs = [...settings.general, ...settings.cloudInit, ...settings.sectionsOf([]).flatMap((section) => section.inputs)]
+  const devices = settings.bootDevices(before)
+
+  let draft = $state(settings.startOf(inputs, before))
+  let order = $state(settings.bootOrderOf(before))
+  const users = $state(settings.itemsOf(settings.user, before.cloud_init?.users))
+  const files = $state(settings.itemsOf(settings.file, before.cloud_init?.files))
+
+  const made = $derived(settings.edited(inputs, draft, before))
+  const vm = $derived.by(() => {
+    const listed = settings.withItems(settings.withoutHidden(made.object, draft), $state.snapshot(users), $state.snapshot(files))
+    return settings.pinned(settings.withBootOrder(listed, order))
+  })
+  const waits = $derived(Object.values(made.errors)[0])
+  const ordered = $derived([...order.map((id) => devices.find((one) => one.id === id)!), ...devices.filter(({ id }) => !order.includes(id))])
+
+  function toggle(id: string): void {
+    order = order.includes(id) ? order.filter((other) => other !== id) : [...order, id]
+  }
+
+  function done(index: number): void {
+    toast(f.saved(name), { undo: () => undo([{ kind: 'vm', name, tenant, index }]) })
+    route.go(hrefOf(before))
+  }
+</script>
+
+{#snippet list(field: 'users' | 'files', items: settings.Item<object>[], inputs: Input[], problem: Problem | undefined)}
+  {#each items as item, i (item)}
+    <fieldset>
+      <legend>{s[field].title(i + 1)}</legend>
+      <div class="fields"><Inputs {inputs} bind:draft={item.draft} {problem} within="cloud_init.{field}[{i}]." /></div>
+      <Button look="quiet" icon="delete" onclick={() => items.splice(i, 1)}>{s[field].remove}</Button>
+    </fieldset>
+  {/each}
+  <p><Button icon="plus" onclick={() => items.push(...settings.itemsOf(inputs, [{}]))}>{s[field].add}</Button></p>
+{/snippet}
+
+<PlannedForm
+  title={f.editTitle(name)}
+  above={{ title: name, href: hrefOf(before) }}
+  change={{ method: 'PUT', path: `/v1/vms/${name}`, query: { tenant }, body: vm, ifMatch: `"${before.modified}"` }}
+  ready={!waits}
+  {waits}
+  fields={inputs.map(({ field }) => field)}
+  verb={f.save}
+  {done}
+>
+  {#snippet children(problem)}
+    <Card title={f.machine}>
+      <div class="fields"><Inputs inputs={settings.general} bind:draft errors={made.errors} {problem} /></div>
+    </Card>
+    {#if devices.length}
+      <Advanced title={s.boot.title}>
+        <p class="soft">{s.boot.hint}</p>
+        <ol>
+          {#each ordered as { id, label }, i (id)}
+            <li>
+              <span class="soft number">{i < order.length ? i + 1 : '–'}</span>
+              <label><input type="checkbox" checked={i < order.length} onchange={() => toggle(id)} />{label}</label>
+              {#if i > 0 && i < order.length}
+                <Button look="quiet" icon="up" label={s.boot.earlier(label)} onclick={() => order.splice(i - 1, 2, id, order[i - 1]!)} />
+              {/if}
+            </li>
+          {/each}
+        </ol>
+      </Advanced>
+    {/if}
+    <Advanced title={s.sections.cloudInit} wrong={Object.keys({ ...problem?.fields, ...made.errors }).some((field) => field.startsWith('cloud_init'))}>
+      <p class="soft">{s.cloudInitHint}</p>
+      {@render list('users', users, settings.user, problem)}
+      <div class="fields"><Inputs inputs={settings.cloudInit} bind:draft errors={made.errors} {problem} /></div>
+      {@render list('files', files, settings.file, problem)}
+    </Advanced>
+    <VMSections {sections} bind:draft errors={made.errors} {problem} />
+  {/snippet}
+  {#snippet side()}<VMFile vm={waits ? undefined : vm} {tenant} />{/snippet}
+</PlannedForm>
+
+<style>
+  li,
+  li label {
+    display: flex;
+    align-items: center;
+    gap: var(--space-2);
+    min-height: var(--control);
+  }
+  li span {
+    width: var(--space-4);
+  }
+  fieldset {
+    min-width: 0;
+    margin: 0;
+    border: 1px solid var(--line);
+    border-radius: var(--radius);
+  }
+</style>

@@ -1,0 +1,104 @@
+import { tick } from 'svelte'
+import { type Chosen, act, taskIn, toast } from '../../act/act.svelte'
+import { flags, tenantFlag } from '../../act/flags'
+import { type Change, type Objects, api, data, problemOf, send } from '../../api/client'
+import { type Kind, live } from '../../live/store.svelte'
+import { one, snapshots } from '../../texts/en/vms'
+
+type VM = Objects['VM']
+
+const waitMax = 6 * 3_600_000 // ms for a snapshot or a copy
+
+/** temporaryName matches api.CopySnapshotName, so the cluster deletes the snapshot if this tab cannot. */
+async function temporaryName(): Promise<string> {
+  const random = crypto.getRandomValues(new Uint8Array(5))
+  const sum = new Uint8Array(await crypto.subtle.digest('SHA-256', random))
+  return `copy-${[...random, ...sum.subarray(0, 3)].map((byte) => byte.toString(16).padStart(2, '0')).join('')}`
+}
+
+/** until waits for a condition on a live list. */
+async function until(kind: Kind, holds: () => boolean): Promise<void> {
+  await tick() // an effect that is created while the dialog closes would never run
+  const release = live.hold(kind)
+  let stop = (): void => {}
+  let timer: ReturnType<typeof setTimeout>
+  return new Promise<void>((resolve, reject) => {
+    timer = setTimeout(() => reject(new Error(one.cloneTimeout)), waitMax)
+    stop = $effect.root(() => {
+      $effect(() => {
+        const { problem } = live.list(kind)
+        if (problem?.status === 403) reject(problem)
+        else if (holds()) resolve()
+      })
+    })
+  }).finally(() => {
+    clearTimeout(timer)
+    stop()
+    release()
+  })
+}
+
+/** cloneFrom waits for the task that takes a snapshot, clones the VM from it, and deletes it once the disks are copied. */
+async function cloneFrom(taken: string, clone: Change, drop: Change): Promise<void> {
+  const task = () => live.list('task').get(taken)
+  await until('task', () => ['done', 'failed', 'cancelled'].includes(task()?.state ?? ''))
+  if (task()?.state !== 'done') throw new Error(task()?.error?.message ?? one.cloneCanceled)
+  let copy: VM
+  try {
+    copy = (await send<VM>(clone)).answer
+    const filesOf = (volume?: string) => live.list('replica').items.filter(({ kind, of }) => kind === 'volume' && of === `${copy.tenant}/${volume}`)
+    const files = () => (copy.disks ?? []).map(({ volume }) => filesOf(volume))
+    const failed = () => files().flat().find(({ state }) => state === 'failed')
+    await until('replica', () => !!failed() || files().every((all) => all.some(({ state }) => state === 'ready')))
+    if (failed()) throw new Error(failed()?.reason)
+  } catch (cause) {
+    await send(drop).catch(() => {}) // the first error is the one to report
+    throw cause
+  }
+  toast(one.cloned(copy.name))
+  await send(drop)
+}
+
+/** cloneVM clones a VM. The disks of a running VM are copied from a snapshot: an existing one, or a temporary one. */
+export async function cloneVM(vm: VM): Promise<void> {
+  const query = { tenant: vm.tenant ?? 'default' }
+  const path = `/v1/vms/${vm.name}`
+  const temporary = await temporaryName()
+  const listed = await data(api.GET('/v1/vms/{name}/snapshots', { params: { path: { name: vm.name }, query } })).catch(() => undefined)
+  const names = (listed?.items ?? []).filter(({ state }) => state === 'ready').map(({ name }) => name.slice(name.indexOf('.') + 1))
+  const running = vm.power !== 'off' && !!vm.disks?.length
+  const needsSnapshot = (chosen: Chosen): boolean => running && !chosen.snapshot
+  const clone = ({ name, linked, start }: Chosen, snapshot: unknown): Change => {
+    const body = { name, clone: linked ? 'linked' : 'full', snapshot: snapshot || undefined, start }
+    return { method: 'POST', path: `${path}/clone`, query, body }
+  }
+  const take = ({ quiesce }: Chosen): Change => ({ method: 'POST', path: `${path}/snapshots`, query, body: { name: temporary, quiesce } })
+  const options = [{ value: '', label: one.cloneNow }, ...names.map((value) => ({ value, label: value }))]
+  act({
+    title: `${one.clone} ${vm.name}`,
+    about: running ? one.cloneRunning : undefined,
+    verb: one.clone,
+    done: ({ name }) => one.cloning(vm.name, String(name)),
+    others: true,
+    choices: [
+      { name: 'name', label: one.cloneName, value: `${vm.name}-copy` },
+      ...(names.length ? [{ name: 'snapshot', label: one.cloneFrom, value: '', options }] : []),
+      { name: 'linked', label: one.linked, hint: one.linkedHint },
+      ...(running ? [{ name: 'quiesce', label: snapshots.quiesce, hint: snapshots.quiesceHint }] : []),
+      { name: 'start', label: one.cloneStart },
+    ],
+    // The clone itself cannot be planned before its snapshot exists, but its name can be checked.
+    check: async (chosen) => {
+      const body = { name: chosen.name, labels: vm.labels, cpus: vm.cpus, memory_bytes: vm.memory_bytes, power: 'off' }
+      if (needsSnapshot(chosen)) await send({ method: 'POST', path: '/v1/vms', query, body }, { plan: true })
+    },
+    steps: [{ name: vm.name, change: (chosen) => (needsSnapshot(chosen) ? take(chosen) : clone(chosen, chosen.snapshot)) }],
+    command: (_, { name, snapshot, linked, start }) => ['vm', 'clone', vm.name, String(name), ...flags({ snapshot, linked, start }), ...tenantFlag(vm.tenant)],
+    then: ([answer], chosen) => {
+      const task = needsSnapshot(chosen) ? taskIn(answer) : undefined
+      if (!task) return
+      const drop: Change = { method: 'DELETE', path: `${path}/snapshots/${temporary}`, query }
+      cloneFrom(task.name, clone(chosen, temporary), drop).catch((cause) => toast(`${chosen.name}: ${problemOf(cause).message}`, { bad: true }))
+    },
+  })
+}
