@@ -39,6 +39,26 @@ async function restartByKeys(page, path) {
   await typed(page, 'ls /tmp/kept || echo forgotten-$((40+2))', 'forgotten-42')
 }
 
+/** install creates a VM from an ISO, runs the installer on the console that opens, and sees the guest boot from its disk. */
+async function install(page) {
+  await go(page, '/vms/new')
+  await page.getByLabel('Install from ISO').check()
+  await page.getByLabel('Installation ISO').selectOption('installer')
+  await page.getByLabel('Disk size').fill('64 MiB')
+  await page.getByLabel('Memory').fill('256 MiB')
+  await page.getByLabel('Network', { exact: true }).selectOption('')
+  await page.getByLabel('Name', { exact: true }).fill('installed')
+  await page.getByText('Planned changes').waitFor()
+  await button(page, 'Create').click()
+  await page.waitForURL('**/vms/default/installed/console')
+  await until('the display shows the boot', async () => (await drawn(page)) > 100)
+  await button(page, 'Serial console').click()
+  await page.locator('.xterm-rows').filter({ hasText: 'INSTALLER-READY' }).waitFor()
+  await page.locator('.xterm-helper-textarea').pressSequentially('install\n') // only once: a key would interrupt the boot loader
+  await page.locator('.xterm-rows').filter({ hasText: 'GUEST-READY' }).waitFor() // only the installed system prints this
+  await page.screenshot({ path: join(shots, 'installed.png') })
+}
+
 const browser = await launch()
 const page = await open(browser)
 const faults = watch(page)
@@ -47,6 +67,7 @@ try {
   await go(page, '/vms/new')
   await page.getByLabel('Name', { exact: true }).fill('real')
   await page.getByLabel('Memory').fill('128 MiB')
+  await page.getByLabel('Network', { exact: true }).selectOption('')
   await page.getByText('Planned changes').waitFor()
   await button(page, 'Create').click()
   await page.waitForURL('**/vms/default/real')
@@ -56,6 +77,7 @@ try {
   await watchDisplay(page, '/vms/default/real')
   await restartByKeys(page, '/vms/default/real')
   await goBack(page, '/vms/default/real')
+  await install(page)
 } catch (cause) {
   faults.add(page.url(), cause.stack)
   await page.screenshot({ path: join(shots, 'real-guest-failed.png') }).catch(() => {})

@@ -57,6 +57,14 @@ func TestPanelWorksInABrowser(t *testing.T) {
 	}
 }
 
+// TestDailyVMWorkInABrowser uses the tree, the row actions, the create and edit forms, the devices, a clone of a
+// running VM, a shared image and the command palette.
+func TestDailyVMWorkInABrowser(t *testing.T) {
+	t.Parallel()
+	needs(t)
+	browse(t, harness.Start(t, harness.Options{Nodes: 1}), "daily.mjs", shots(t, "daily"))
+}
+
 // shots is the empty folder for the pictures of a test.
 func shots(t *testing.T, name string) string {
 	t.Helper()

@@ -37,6 +37,7 @@ export async function kimComes(browser) {
   await page.getByRole('link', { name: 'VMs', exact: true }).click()
   await button(page, 'New VM').or(page.getByRole('link', { name: 'New VM' })).first().click()
   await page.getByLabel('Name', { exact: true }).fill('kims')
+  await page.getByLabel('Nothing').check()
   await page.getByText('Planned changes').waitFor()
   await page.getByText('8 of 8', { exact: true }).waitFor() // what is left of the quota
   await button(page, 'Create').click()
@@ -51,6 +52,7 @@ export async function kimComes(browser) {
   const thief = await open(browser)
   await thief.context().request.post(`${new URL(page.url()).origin}/v1/sessions`, { data: { user: 'kim', password } })
   await thief.context().close()
+  await button(page, 'Account').click()
   await page.getByRole('link', { name: 'My account' }).click()
   const lines = page.locator('main li', { has: page.getByRole('button', { name: 'End session' }) })
   await lines.nth(1).waitFor()
