@@ -17,6 +17,7 @@ export default {
   '/recovery': 'disaster dr failover replication',
   '/roles': 'rbac permission acl',
   '/secrets': 'vault credential',
+  '/sso': 'oidc openid provider login',
   '/storage': 'disk volume pool datastore ceph nfs lvm zfs',
   '/tenants': 'project quota namespace',
   '/trash': 'deleted undelete recycle',
