@@ -149,9 +149,12 @@ async function editSettings() {
   await section('Cloud-init')
   await field('Allow sudo without a password').check()
   await section('Snapshot schedule')
+  faults.deaf = true // the plan of a half-typed schedule is refused
   await field('Interval').fill('6h')
   await field('Keep last').fill('4')
   await page.locator('pre', { hasText: 'keep_last' }).waitFor()
+  await faults.settled()
+  faults.deaf = false
   await submit('Save', '**/vms/default/web-2')
   const after = await read('/v1/vms/web-2')
   assert.deepEqual(after, {
