@@ -348,19 +348,6 @@ func (a *Agent) askToStop(ctx context.Context, j job, s *sight, grace time.Durat
 	return err
 }
 
-// endingText tells people how a guest was ended.
-func endingText(ending plugins.Ending, grace time.Duration) string {
-	switch {
-	case ending == plugins.EndedByAgent:
-		return "shut down through the guest agent"
-	case ending == plugins.EndedByACPI:
-		return "shut down through ACPI: the guest agent did not respond in time"
-	case grace > 0:
-		return fmt.Sprintf("force stopped: it did not shut down within %v", grace)
-	}
-	return "force stopped"
-}
-
 func (a *Agent) stop(ctx context.Context, id string, grace time.Duration) (plugins.Ending, error) {
 	within, cancel := context.WithTimeout(ctx, grace+actTimeout)
 	defer cancel()

@@ -141,15 +141,15 @@ func (a *Agent) setPaused(ctx context.Context, s *sight, paused bool) error {
 func (a *Agent) resumeForShutdown(ctx context.Context, s *sight) {
 	ctx, cancel := context.WithTimeout(ctx, resumeWait)
 	defer cancel()
-	for now := *s; now.executing(); {
+	for seen := *s; seen.executing(); {
 		if one, _ := a.records.find(s.id); !one.Paused {
 			return
 		}
-		err := a.endPause(ctx, &now)
+		err := a.endPause(ctx, &seen)
 		if !errors.Is(err, errAgain) && !errors.Is(err, errPausePending) || !wait(ctx, settledAgain) || a.fresh(ctx) != nil {
 			return
 		}
-		if now.domain, now.here, err = a.domains.find(s.id); err != nil {
+		if seen.domain, seen.here, err = a.domains.find(s.id); err != nil {
 			return
 		}
 	}
