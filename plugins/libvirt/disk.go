@@ -194,7 +194,7 @@ func ioTune(l api.IOLimits) *ioTuneXML {
 // addCDROMs gives the guest its drives for discs. On SATA, where every system
 // that is installed from a disc looks for it.
 func (d *domainXML) addCDROMs(spec plugins.DomainSpec, _ machine) {
-	for _, c := range spec.CDROMs {
+	for i, c := range spec.CDROMs {
 		x := diskXML{Type: "file", Device: "cdrom", Driver: &diskDriverXML{Name: "qemu", Type: api.FormatRaw},
 			ReadOnly: &struct{}{}, Alias: &aliasXML{Name: cdromAlias(c.Name)}}
 		if c.Source.Path != "" {
@@ -202,6 +202,8 @@ func (d *domainXML) addCDROMs(spec plugins.DomainSpec, _ machine) {
 		}
 		if c.BootOrder > 0 {
 			x.Boot = &bootOrderXML{Order: c.BootOrder}
+		} else if spec.Boot == nil && !spec.Ordered() { // after the disks, so an ISO boots while they are empty
+			x.Boot = &bootOrderXML{Order: len(spec.Disks) + i + 1}
 		}
 		d.drives.place(&x, cmp.Or(c.Bus, "sata"))
 		d.Devices.Disks = append(d.Devices.Disks, x)
