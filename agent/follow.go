@@ -140,8 +140,8 @@ func (a *Agent) addReplica(name string) {
 			}
 		}
 	}
-	if r := fsm.Replicas.Get(a.view(), name); r != nil && r.Kind == api.KindImage && r.State == api.ReplicaReady && node != a.config.Name {
-		a.addWaiting() // for an image of another node
+	if r := fsm.Replicas.Get(a.view(), name); r != nil && r.Kind == api.KindImage && r.State == api.ReplicaReady {
+		a.addWaiting() // for an image that another node has, or that was downloaded
 	}
 	for _, id := range a.guests.waiting(ofID) {
 		a.queue.add(keyInstance + id)

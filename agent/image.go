@@ -249,6 +249,9 @@ func (a *Agent) importThrough(ctx context.Context, image *api.Image, storage plu
 	return storage.ImportImage(ctx, spec, want, lazy)
 }
 
+// beingDownloaded marks the reason of a volume that only waits for its image.
+const beingDownloaded = "is being downloaded by task"
+
 // importFromURL gets an image that no node has, unless a task is at it, or was
 // in vain: whoever wants it tried again says so.
 func (a *Agent) importFromURL(ctx context.Context, image *api.Image, pool string) (plugins.Stored, error) {
@@ -262,14 +265,14 @@ func (a *Agent) importFromURL(ctx context.Context, image *api.Image, pool string
 	switch {
 	case last == nil || last.State == api.TaskDone: // and lost since
 	case !last.Ended():
-		return plugins.Stored{}, api.Errorf(api.CodeUnavailable, "is being downloaded by task %s", last.Name).On(api.KindImage, key)
+		return plugins.Stored{}, api.Errorf(api.CodeUnavailable, beingDownloaded+" %s", last.Name).On(api.KindImage, key)
 	default:
 		why := "was canceled"
 		if last.Error != nil {
 			why = last.Error.Error()
 		}
 		return plugins.Stored{}, api.Errorf(api.CodeUnavailable, "download failed: %s", why).On(api.KindImage, key).
-			Do("run: debvisor image fetch %s", image.Name)
+			Do("run: debvisor image fetch %s; or import a copy under another name: debvisor image create NAME --file FILE", image.Name)
 	}
 	stored, err := a.download(ctx, image, pool, func(int64, int64) {})
 	if err != nil {

@@ -119,7 +119,7 @@ func (a *Agent) makeVolume(ctx context.Context, view *fsm.View, r *api.Replica) 
 	}
 	if volume.Image != "" && r.From == "" {
 		key := api.Key(volume.Tenant, volume.Image)
-		image := fsm.Images.Get(view, key)
+		image := fsm.ImageFor(view, volume.Tenant, volume.Image)
 		if image == nil {
 			return plugins.Stored{}, api.Errorf(api.CodeNotFound, "does not exist").On(api.KindImage, key)
 		}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
@@ -379,6 +380,8 @@ func (a *Agent) diskSource(ctx context.Context, s *sight, d api.Disk) (plugins.S
 	switch {
 	case here == nil:
 		return plugins.Source{}, "", &waitingError{fmt.Sprintf("volume %s has no copy on this node", key)}
+	case here.State == api.ReplicaFailed && strings.Contains(here.Reason, beingDownloaded):
+		return plugins.Source{}, "", &waitingError{here.Reason}
 	case here.State == api.ReplicaFailed:
 		return plugins.Source{}, "", &waitingError{fmt.Sprintf("volume %s could not be created: %s", key, here.Reason)}
 	case here.State == api.ReplicaLost:
@@ -417,7 +420,7 @@ func (a *Agent) bootSpec(ctx context.Context, s *sight) (*plugins.BootSpec, erro
 // bringImage brings an image of the VM's tenant to this node.
 func (a *Agent) bringImage(ctx context.Context, s *sight, name string) (plugins.Stored, error) {
 	key := api.Key(s.vm.Tenant, name)
-	image := fsm.Images.Get(s.view, key)
+	image := fsm.ImageFor(s.view, s.vm.Tenant, name)
 	if image == nil {
 		return plugins.Stored{}, &waitingError{fmt.Sprintf("image %s does not exist", key)}
 	}

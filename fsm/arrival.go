@@ -28,7 +28,7 @@ func arriving(r Reader, plan *api.RecoveryPlan, vm api.VM, former *api.VM, note 
 		if at := slices.IndexFunc(former.CDROMs, func(f api.CDROM) bool { return f.Name == c.Name }); at >= 0 && c.Image == "" {
 			c.Image = former.CDROMs[at].Image
 		}
-		if vm.CDROMs[i].Image = c.Image; c.Image != "" && Images.Get(r, api.Key(vm.Tenant, c.Image)) == nil {
+		if vm.CDROMs[i].Image = c.Image; c.Image != "" && ImageFor(r, vm.Tenant, c.Image) == nil {
 			note("vm %s: drive %s is empty, because the target has no image %s", vm.Name, c.Name, c.Image)
 			vm.CDROMs[i].Image = ""
 		}

@@ -152,7 +152,7 @@ func (p *restorePlanner) vm() (*api.VM, *api.Error) {
 		}
 	}
 	for i, c := range vm.CDROMs {
-		if c.Image != "" && Images.Get(p.r, api.Key(vm.Tenant, c.Image)) == nil {
+		if c.Image != "" && ImageFor(p.r, vm.Tenant, c.Image) == nil {
 			p.note("drive %s is empty, because image %s does not exist", c.Name, c.Image)
 			vm.CDROMs[i].Image = ""
 		}

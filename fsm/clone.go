@@ -191,7 +191,7 @@ func cloned(v *api.Volume) bool { return v.Image != "" || v.Clone == api.CloneLi
 // basisExists reports whether there still is what a linked clone was made of.
 func basisExists(tx *Tx, v *api.Volume) bool {
 	if v.Image != "" {
-		return Images.Get(tx, api.Key(v.Tenant, v.Image)) != nil
+		return ImageFor(tx, v.Tenant, v.Image) != nil
 	}
 	return Volumes.Get(tx, api.Key(v.Tenant, v.Source)) != nil
 }

@@ -18,7 +18,7 @@ func checkHardware(tx *Tx, after *api.VM) *api.Error {
 			continue
 		}
 		field := fmt.Sprintf("cdroms[%d].image", i)
-		image := Images.Get(tx, api.Key(after.Tenant, c.Image))
+		image := ImageFor(tx, after.Tenant, c.Image)
 		if image == nil {
 			return missing(field, api.KindImage, c.Image)
 		}

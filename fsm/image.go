@@ -3,6 +3,9 @@ package fsm
 import "github.com/debvisor/debvisor/api"
 
 func checkImage(tx *Tx, before, after *api.Image) *api.Error {
+	if err := checkSharing(tx, before, after); err != nil {
+		return err
+	}
 	if after == nil {
 		return dropImage(tx, before)
 	}

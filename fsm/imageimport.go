@@ -39,6 +39,9 @@ func importImage(tx *Tx, in ImageImport) (*api.Image, *api.Error) {
 		return nil, api.Invalid("format", "the file is a %s disk, but vm %s uses the image as an ISO, kernel or initrd", in.Format, vm.Name).
 			On(api.KindImage, key).Do("change the VM, then import the image again")
 	}
+	if err := checkBorrowedFormat(tx, have, in.Format); err != nil {
+		return nil, err
+	}
 	image := *have
 	image.Checksum, image.SourceBytes = have.SourceChecksum(), have.SourceSize()
 	image.Format, image.SHA256, image.SizeBytes = in.Format, in.SHA256, in.FileBytes

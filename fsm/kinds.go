@@ -13,7 +13,8 @@ var (
 	Pools    = table[api.Pool](api.KindPool)
 	Networks = table[api.Network](api.KindNetwork,
 		indexed("device", func(n *api.Network) []string { return []string{n.Device()} }))
-	Images  = table[api.Image](api.KindImage, indexed("id_of", func(i *api.Image) []string { return []string{i.ID} }))
+	Images = table[api.Image](api.KindImage, indexed("id_of", func(i *api.Image) []string { return []string{i.ID} }),
+		indexed("shared", sharedName))
 	Volumes = table[api.Volume](api.KindVolume,
 		indexed("id_of", func(v *api.Volume) []string { return []string{v.ID} }),
 		indexed("pool", func(v *api.Volume) []string { return []string{v.Pool} }),

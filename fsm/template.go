@@ -30,6 +30,9 @@ func checkTemplate(tx *Tx, t *api.Task) *api.Error {
 	if Images.Get(tx, api.Key(vm.Tenant, args.Image)) != nil {
 		return api.Errorf(api.CodeConflict, "exists already").On(api.KindImage, api.Key(vm.Tenant, args.Image)).Do("choose another name")
 	}
+	if err := checkShadowing(tx, vm.Tenant, args.Image); err != nil {
+		return err
+	}
 	disk, ok := vm.Disk(args.Disk)
 	if !ok {
 		return api.Invalid("disk", "%q is no disk of the VM", args.Disk).Do("see its disks: debvisor vm show %s", vm.Name)

@@ -66,7 +66,7 @@ func trashVolume(tx *Tx, v *api.Volume) *api.Error {
 
 // basisID is the ID of the image or volume that the volume names as its origin; empty: there is none.
 func basisID(tx *Tx, v *api.Volume) string {
-	if image := Images.Get(tx, api.Key(v.Tenant, v.Image)); image != nil {
+	if image := ImageFor(tx, v.Tenant, v.Image); image != nil {
 		return image.ID
 	}
 	if source := Volumes.Get(tx, api.Key(v.Tenant, v.Source)); source != nil && source.Pool == v.Pool {

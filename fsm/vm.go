@@ -135,10 +135,10 @@ func checkVMBoot(tx *Tx, vm *api.VM) *api.Error {
 	if vm.Boot == nil {
 		return nil
 	}
-	if Images.Get(tx, api.Key(vm.Tenant, vm.Boot.Kernel)) == nil {
+	if ImageFor(tx, vm.Tenant, vm.Boot.Kernel) == nil {
 		return missing("boot.kernel", api.KindImage, vm.Boot.Kernel)
 	}
-	if vm.Boot.Initrd != "" && Images.Get(tx, api.Key(vm.Tenant, vm.Boot.Initrd)) == nil {
+	if vm.Boot.Initrd != "" && ImageFor(tx, vm.Tenant, vm.Boot.Initrd) == nil {
 		return missing("boot.initrd", api.KindImage, vm.Boot.Initrd)
 	}
 	return nil

@@ -19,7 +19,7 @@ func checkVolume(tx *Tx, before, after *api.Volume) *api.Error {
 	if pool == nil {
 		return missing("pool", api.KindPool, after.Pool)
 	}
-	if after.Image != "" && Images.Get(tx, api.Key(after.Tenant, after.Image)) == nil {
+	if after.Image != "" && ImageFor(tx, after.Tenant, after.Image) == nil {
 		return missing("image", api.KindImage, after.Image)
 	}
 	if after.OwnerVM != "" && !tx.making {

@@ -1,6 +1,15 @@
 // Package catalog lists the official cloud images that a VM can name without importing them first.
 package catalog
 
+import (
+	"cmp"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/debvisor/debvisor/api"
+)
+
 // Entry is a cloud image for x86-64, as its publisher offers it.
 type Entry struct {
 	Name     string `json:"name"`     // e.g. debian-13
@@ -8,6 +17,9 @@ type Entry struct {
 	User     string `json:"user"`     // the image's default account
 	URL      string `json:"url"`      // of the image
 	Checksum string `json:"checksum"` // URL of the publisher's checksum file
+
+	MemoryBytes int64 `json:"-"` // default of vm create
+	DiskBytes   int64 `json:"-"` // default of vm create; larger than the image's own disk
 }
 
 // Catalog is the list of built-in images.
@@ -15,8 +27,82 @@ type Catalog struct {
 	Items []Entry `json:"items"`
 }
 
-// All returns every entry.
+// All returns every entry, with the newest release of each distribution first.
 func All() []Entry {
-	const debian = "https://cloud.debian.org/images/cloud/trixie/latest/"
-	return []Entry{{"debian-13", "Debian 13 (trixie)", "debian", debian + "debian-13-generic-amd64.qcow2", debian + "SHA512SUMS"}}
+	return []Entry{
+		debian("13", "trixie"), debian("12", "bookworm"),
+		ubuntu("26.04", "resolute"), ubuntu("24.04", "noble"), ubuntu("22.04", "jammy"),
+		rocky("10"), rocky("9"), alma("10"), alma("9"),
+	}
+}
+
+func debian(version, codename string) Entry {
+	dir := "https://cloud.debian.org/images/cloud/" + codename + "/latest/"
+	return Entry{Name: "debian-" + version, Title: "Debian " + version + " (" + codename + ")", User: "debian",
+		URL: dir + "debian-" + version + "-generic-amd64.qcow2", Checksum: dir + "SHA512SUMS", MemoryBytes: api.GiB, DiskBytes: 10 * api.GiB}
+}
+
+func ubuntu(version, codename string) Entry {
+	dir := "https://cloud-images.ubuntu.com/releases/" + codename + "/release/"
+	return Entry{Name: hyphenated("ubuntu-" + version), Title: "Ubuntu " + version + " LTS (" + codename + ")", User: "ubuntu",
+		URL: dir + "ubuntu-" + version + "-server-cloudimg-amd64.img", Checksum: dir + "SHA256SUMS",
+		MemoryBytes: 2 * api.GiB, DiskBytes: 10 * api.GiB}
+}
+
+func rocky(version string) Entry {
+	dir := "https://dl.rockylinux.org/pub/rocky/" + version + "/images/x86_64/"
+	return Entry{Name: "rocky-" + version, Title: "Rocky Linux " + version, User: "rocky",
+		URL: dir + "Rocky-" + version + "-GenericCloud-Base.latest.x86_64.qcow2", Checksum: dir + "CHECKSUM",
+		MemoryBytes: 2 * api.GiB, DiskBytes: 16 * api.GiB}
+}
+
+func alma(version string) Entry {
+	dir := "https://repo.almalinux.org/almalinux/" + version + "/cloud/x86_64/images/"
+	return Entry{Name: "alma-" + version, Title: "AlmaLinux " + version, User: "almalinux",
+		URL: dir + "AlmaLinux-" + version + "-GenericCloud-latest.x86_64.qcow2", Checksum: dir + "CHECKSUM",
+		MemoryBytes: 2 * api.GiB, DiskBytes: 16 * api.GiB}
+}
+
+func hyphenated(name string) string { return strings.ReplaceAll(name, ".", "-") }
+
+// Find returns the entry with that name.
+func Find(name string) (Entry, bool) {
+	all := All()
+	if at := slices.IndexFunc(all, func(e Entry) bool { return e.Name == name }); at >= 0 {
+		return all[at], true
+	}
+	return Entry{}, false
+}
+
+// Canonical turns a catalog name that is written with a dot, such as ubuntu-24.04, into the image name ubuntu-24-04.
+// It returns any other name unchanged.
+func Canonical(name string) string {
+	if !strings.Contains(name, ".") {
+		return name
+	}
+	e, _ := Find(hyphenated(name))
+	return cmp.Or(e.Name, name)
+}
+
+// Of returns the entry that an image was imported from. An image that only has the same name is not from the catalog.
+func Of(image *api.Image) (Entry, bool) {
+	e, ok := Find(image.Name)
+	if !ok || image.SourceName() != path.Base(e.URL) || path.Base(image.Checksum) != path.Base(e.Checksum) {
+		return Entry{}, false
+	}
+	return e, true
+}
+
+// From returns the entry as a mirror serves it, at MIRROR/HOST/PATH. An empty mirror changes nothing.
+func (e Entry) From(mirror string) Entry {
+	if mirror != "" {
+		base := strings.TrimRight(mirror, "/") + "/"
+		e.URL, e.Checksum = base+strings.TrimPrefix(e.URL, "https://"), base+strings.TrimPrefix(e.Checksum, "https://")
+	}
+	return e
+}
+
+// Image declares the entry as an image of a tenant.
+func (e Entry) Image(tenant string) *api.Image {
+	return &api.Image{Meta: api.Meta{Name: e.Name, Tenant: tenant}, URL: e.URL, Checksum: e.Checksum, Description: e.Title}
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/catalog"
 )
 
 // Limits of moving images.
@@ -246,4 +247,22 @@ func (c *counted) Read(p []byte) (int, error) {
 		c.report(c.sent)
 	}
 	return n, err
+}
+
+// ImageCatalog lists the built-in cloud images, with the URLs that this cluster downloads them from.
+func (c *Client) ImageCatalog(ctx context.Context, tenant string) ([]catalog.Entry, error) {
+	list, err := result[catalog.Catalog](ctx, c, &call{method: http.MethodGet, path: "/v1/image-catalog", query: tenantQuery(tenant)}, nil)
+	if err != nil {
+		return nil, err
+	}
+	return list.Items, nil
+}
+
+// SharedImages lists the images of other tenants that a tenant can use by name.
+func (c *Client) SharedImages(ctx context.Context, tenant string) ([]api.Image, error) {
+	list, err := result[List[api.Image]](ctx, c, &call{method: http.MethodGet, path: "/v1/shared-images", query: tenantQuery(tenant)}, nil)
+	if err != nil {
+		return nil, err
+	}
+	return list.Items, nil
 }

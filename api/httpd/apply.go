@@ -55,6 +55,9 @@ func (x *exchange) apply(in *clusterCreateInput) error {
 		return err
 	}
 	body.Revisions = revisions
+	if err := x.importIntoNewTenants(&body); err != nil {
+		return err
+	}
 	if entry, fits := x.oneEntry(&body); fits {
 		return x.change(in.Plan, entry, func(out fsm.Outcome) error {
 			return x.answer(http.StatusOK, api.Applied{Index: out.Index, Changed: len(body.Operations)})
@@ -110,7 +113,10 @@ func (x *exchange) checkOperation(o *api.Operation) error {
 		if o.Body = entry.Body; x.bounded() && res.acts() {
 			return x.mayChangeMember(authz.Delete, &entry, kind, d.Name, nil)
 		}
-		return x.allowed(authz.Delete, kind, d.Tenant, d.Name)
+		if err := x.allowed(authz.Delete, kind, d.Tenant, d.Name); err != nil {
+			return err
+		}
+		return x.mayReach(&entry)
 	}
 	if len(o.Body) > ObjectBytesMax {
 		return tooLarge(ObjectBytesMax)
@@ -255,6 +261,9 @@ func (x *exchange) applyParts(plan bool, parts []api.Apply) error {
 	}
 	if plan {
 		return x.plan(entries...)
+	}
+	if err := x.importFirst(entries...); err != nil {
+		return err
 	}
 	set := x.derivedName("apply")
 	var out fsm.Outcome

@@ -160,6 +160,8 @@ type Config struct {
 	// Fates tells of VMs what the loss of hosts would do to them.
 	Fates  func(view *fsm.View, q FateQuery) ([]api.Fate, error)
 	Backup func(ctx context.Context, w io.Writer, passphrase string) error
+	// CatalogMirror replaces the publishers of catalog images; see catalog.Entry.From.
+	CatalogMirror string
 	// Recovery previews failovers; nil: they are unavailable.
 	Recovery Recovery
 	// JobLog reads the output of a target from its node; nil: only the replicated end is shown.

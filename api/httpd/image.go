@@ -57,9 +57,10 @@ func (s *Server) registerImages() error {
 	return errors.Join(
 		handle(s, route{method: http.MethodGet, path: "/v1/image-catalog", right: right(authz.List), answer: catalog.Catalog{},
 			summary: "List the built-in cloud images"},
-			func(x *exchange, _ *catalogInput) error {
-				return x.answer(http.StatusOK, catalog.Catalog{Items: catalog.All()})
-			}),
+			(*exchange).listCatalog),
+		handle(s, route{method: http.MethodGet, path: "/v1/shared-images", right: right(authz.List), answer: sharedImages{},
+			summary: "List the images that other tenants share",
+			about:   "A shared image is omitted if the tenant has its own image with that name."}, (*exchange).listSharedImages),
 		handle(s, route{method: http.MethodPut, path: "/v1/images/{name}/content", right: right(authz.Upload),
 			binary: true, answer: api.Image{}, summary: "Upload an image file",
 			about: "The image must already exist; the file is verified against its size and checksum. Unless its format is raw, the file " +
@@ -166,7 +167,7 @@ func (x *exchange) arrived(in *imageInput) error {
 
 // content sends an image, or a part of it.
 func (x *exchange) content(in *contentInput) error {
-	image, err := x.imageOf(in.Name)
+	image, err := x.readableImage(in.Name)
 	if err != nil {
 		return err
 	}

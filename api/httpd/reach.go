@@ -67,6 +67,18 @@ func (x *exchange) mayReachBy(op string, body []byte) error {
 			return err
 		}
 		return x.mayCopy(volume.Tenant, copied{volume.Image, volume.Source, volume.Snapshot})
+	case api.KindImage + ".put":
+		var image api.Image
+		if err := json.Unmarshal(body, &image); err != nil {
+			return err
+		}
+		return x.mayChangeShared(image.Tenant, image.Name, image.Modified, image.Shared)
+	case api.KindImage + ".delete":
+		var d fsm.Deletion
+		if err := json.Unmarshal(body, &d); err != nil {
+			return err
+		}
+		return x.mayChangeShared(d.Tenant, d.Name, d.Modified, false)
 	case api.KindRecoveryPlan + ".put":
 		var plan api.RecoveryPlan
 		if err := json.Unmarshal(body, &plan); err != nil {

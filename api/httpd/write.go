@@ -50,9 +50,12 @@ func (x *exchange) change(plan bool, entry fsm.Entry, done func(fsm.Outcome) err
 	if plan {
 		return x.planNoted(x.lost, entry)
 	}
+	if err := x.importFirst(entry); err != nil {
+		return err
+	}
 	out, err := x.propose(entry)
 	if err != nil {
-		return x.unlessSeen(err)
+		return x.suggestImage(x.unlessSeen(err))
 	}
 	x.index(out.Index)
 	return done(out)
@@ -147,9 +150,13 @@ func (x *exchange) planWith(more *api.Plan, entries ...fsm.Entry) error {
 	if _, err := x.barrier(ReadOptions{}); err != nil {
 		return err
 	}
-	plan, after, err := x.s.cfg.Cluster.State().Plan(x.stamped(entries))
+	imports, err := x.catalogImports(entries)
 	if err != nil {
-		return x.unlessSeen(err)
+		return err
+	}
+	plan, after, err := x.s.cfg.Cluster.State().Plan(x.stamped(append(imports, entries...)))
+	if err != nil {
+		return x.suggestImage(x.unlessSeen(err))
 	}
 	var vms []*api.VM
 	for _, c := range plan.Changes {
@@ -174,6 +181,8 @@ func (x *exchange) planWith(more *api.Plan, entries ...fsm.Entry) error {
 	explainHostConfigs(plan, after)
 	explainBackups(plan, after)
 	explainRecovery(plan)
+	explainImports(plan, after)
+	x.warnOfUnreachableVMs(plan, after, entries)
 	x.explainAlertRules(plan, after)
 	plan.Changes = x.s.showChanges(plan.Changes)
 	x.index(plan.Index)

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/catalog"
 )
 
 // Normalize rewrites an object in place. It only rewrites values that Validate refuses, the line endings of
@@ -29,6 +30,7 @@ func Normalize(o api.Object) {
 		}
 	case *api.Volume:
 		lower(&o.Format, &o.Clone)
+		o.Image = catalog.Canonical(o.Image)
 	case *api.Image:
 		o.Normalize()
 	case *api.Pool:
@@ -81,6 +83,7 @@ func normalizeVM(vm *api.VM) {
 	for i := range vm.Disks {
 		d := &vm.Disks[i]
 		lower(&d.Bus, &d.Cache, &d.Discard, &d.Clone)
+		d.Image = catalog.Canonical(d.Image)
 	}
 	for i := range vm.CDROMs {
 		lower(&vm.CDROMs[i].Bus)

@@ -140,6 +140,7 @@ var kindBlocks = withDerived(map[string]*block{
 		attribute{name: "url"},
 		attribute{name: "checksum"},
 		attribute{name: "source_size", field: "source_bytes", shape: size},
+		attribute{name: "shared", shape: boolean},
 		attribute{name: "description"}),
 	api.KindVolume: kindBlock(api.KindVolume,
 		attribute{name: "pool"},

@@ -127,7 +127,7 @@ func (s *Sync) serveObjects(_ context.Context, from Peer, argument json.RawMessa
 func portable(o api.Object) api.Object {
 	if image, ok := o.(*api.Image); ok {
 		plain := *image
-		plain.URL, plain.Checksum, plain.SourceBytes = "", "", 0
+		plain.URL, plain.Checksum, plain.SourceBytes, plain.Shared = "", "", 0, false
 		return &plain
 	}
 	return o
@@ -274,6 +274,9 @@ func (p *puller) store(ctx context.Context, kind, key string, o api.Object) erro
 	}
 	if image, ok := o.(*api.Image); ok && image.SHA256 == "" {
 		return api.Errorf(api.CodeUnavailable, "the other region has not imported it yet")
+	}
+	if local, ok := have.(*api.Image); ok && local != nil { // each region decides what it shares
+		o.(*api.Image).Shared = local.Shared
 	}
 	meta.Labels = map[string]string{}
 	maps.Copy(meta.Labels, head.Labels)

@@ -42,6 +42,16 @@ log_format = "text"              # or json
 # outbound_http  = false                       # true also allows http://
 # outbound_ca    = "/etc/debvisor/mirror.pem"  # additional trusted certificates
 
+# Download images through an HTTP proxy, or the catalog from a mirror (see docs/guide/images.md).
+# image_mirror = "https://mirror.example.com/images"
+# download_proxy {
+#   url           = "http://10.20.0.3:3128"
+#   user          = "debvisor"
+#   password_file = "/etc/debvisor/proxy-password"
+#   bypass        = ["mirror.example.com"]
+#   remote_dns    = false
+# }
+
 # Send traces, logs and metrics to an OpenTelemetry collector (see docs/guide/tracing.md).
 # otlp "main" {
 #   address          = "https://10.20.0.9:4318"

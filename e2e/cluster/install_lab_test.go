@@ -99,12 +99,12 @@ func (in *installation) startGuest(guest lab.Guest) {
 		h.must("debvisor image create " + name + " --format raw --file " + name)
 	}
 	boot := "  boot {\n    kernel = \"vmlinuz\"\n    initrd = \"initrd\"\n    args = \"" + lab.KernelArgs + "\"\n  }\n  disk "
-	h.write("first.hcl", strings.NewReader(strings.Replace(in.block("The first VM", "hcl", 0), "  disk ", boot, 1)))
+	h.write("first.hcl", strings.NewReader(strings.Replace(in.block("A VM from files", "hcl", 0), "  disk ", boot, 1)))
 	h.must("debvisor node cordon host2") // booting under two layers of emulation would take too long
-	h.must(in.block("The first VM", "sh", 1))
+	h.must(in.block("A VM from files", "sh", 1))
 	h.must("debvisor node uncordon host2")
-	in.login = strings.TrimSuffix(strings.TrimSpace(in.block("The first VM", "sh", 2)), "hostname")
-	h.until(in.block("The first VM", "sh", 2) + "test $(" + in.login + "hostname) = web")
+	in.login = strings.TrimSuffix(strings.TrimSpace(in.block("A VM from files", "sh", 2)), "hostname")
+	h.until(in.block("A VM from files", "sh", 2) + "test $(" + in.login + "hostname) = web")
 	in.bootID = h.must(in.login + "cat /proc/sys/kernel/random/boot_id")
 }
 

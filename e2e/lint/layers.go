@@ -149,7 +149,7 @@ func lowerRules() []Rule {
 		{"api/rate", 1, []string{}, nothing, "counting requests needs to know of whom, and nothing else"},
 		{"api/authn", 1, []string{"api"}, nil, "passwords and guessing are judged without a cluster"},
 		{"api/textfile", 1, []string{"api"}, nothing, "clients and nodes read files alike, and package api reads none"},
-		{"api/input", 1, []string{"api"}, nil, "spellings and checks of input change between releases, so Apply must not reach them"},
+		{"api/input", 1, []string{"api", "api/catalog"}, nil, "input checks change between releases, so Apply must not reach them"},
 		{"api/authz", 1, []string{"api"}, nil, "a decision depends on policies and request only"},
 
 		{"cmd/debvisor/internal/phrase", 0, []string{}, nothing, "the command line and the daemon share it, so it depends on neither"},

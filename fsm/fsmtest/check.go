@@ -176,8 +176,8 @@ func checkVMs(view *fsm.View) error {
 				return fmt.Errorf("vm %s: %w", key, err)
 			}
 		}
-		if b := vm.Boot; b != nil && (fsm.Images.Get(view, api.Key(vm.Tenant, b.Kernel)) == nil ||
-			b.Initrd != "" && fsm.Images.Get(view, api.Key(vm.Tenant, b.Initrd)) == nil) {
+		if b := vm.Boot; b != nil && (fsm.ImageFor(view, vm.Tenant, b.Kernel) == nil ||
+			b.Initrd != "" && fsm.ImageFor(view, vm.Tenant, b.Initrd) == nil) {
 			return fmt.Errorf("vm %s boots from a missing image: %+v", key, *b)
 		}
 	}
@@ -256,7 +256,7 @@ func checkVolumes(view *fsm.View) error {
 		if fsm.Pools.Get(view, v.Pool) == nil {
 			return fmt.Errorf("volume %s lies in the missing pool %q", key, v.Pool)
 		}
-		if v.Image != "" && !v.Whole && fsm.Images.Get(view, api.Key(v.Tenant, v.Image)) == nil {
+		if v.Image != "" && !v.Whole && fsm.ImageFor(view, v.Tenant, v.Image) == nil {
 			return fmt.Errorf("volume %s is made from the missing image %q", key, v.Image)
 		}
 		if v.OwnerVM == "" || fsm.Standbys.Get(view, v.OwnerVM) != nil {

@@ -45,6 +45,7 @@ type Config struct {
 	Allow     []netip.Prefix // networks that are reachable although they are private
 	AllowHTTP bool           // http:// as well as https://
 	Roots     *x509.CertPool // nil: the system's
+	Proxy     *Proxy         // nil: none
 
 	// Only is the one address and port that is reachable, private or not: that of a
 	// management board, which an admin has registered for a node. The zero value: as above.
@@ -81,7 +82,7 @@ func Dialer(config Config) func(ctx context.Context, network, address string) (n
 	return newGuard(config).dial
 }
 
-// New makes a client. It follows at most RedirectsMax redirects, uses no proxy,
+// New makes a client. It follows at most RedirectsMax redirects, uses no proxy but config's,
 // whatever the environment says, and asks for no compression. It has no timeout
 // of its own for bodies: give each request a context.
 func New(config Config) *http.Client {
@@ -96,7 +97,11 @@ func New(config Config) *http.Client {
 		MaxResponseHeaderBytes: HeaderBytesMax,
 		DisableCompression:     true, // a body is what it is long
 	}
-	return &http.Client{Transport: &checked{guard: g, next: transport}, CheckRedirect: func(req *http.Request, via []*http.Request) error {
+	guarded := &checked{guard: g, next: transport}
+	if config.Proxy != nil {
+		guarded.proxied = config.Proxy.transport(transport)
+	}
+	return &http.Client{Transport: guarded, CheckRedirect: func(req *http.Request, via []*http.Request) error {
 		if len(via) > RedirectsMax {
 			return api.Invalid("url", "redirects more than %d times", RedirectsMax)
 		}
@@ -135,17 +140,23 @@ func (c Config) Check(to netip.AddrPort) error {
 type checked struct {
 	guard *guard
 	next  http.RoundTripper
+
+	proxied http.RoundTripper
 }
 
 // RoundTrip implements http.RoundTripper.
 func (c *checked) RoundTrip(req *http.Request) (*http.Response, error) {
-	if err := c.guard.checkURL(req.URL); err != nil {
+	next, err := c.next, c.guard.checkURL(req.URL)
+	if err == nil && c.guard.Proxy.carries(req.URL) {
+		next, err = c.proxied, c.guard.checkProxied(req)
+	}
+	if err != nil {
 		if req.Body != nil {
 			_ = req.Body.Close()
 		}
 		return nil, err
 	}
-	return c.next.RoundTrip(req)
+	return next.RoundTrip(req)
 }
 
 func (g *guard) checkURL(u *url.URL) error {

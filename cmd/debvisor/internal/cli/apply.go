@@ -130,7 +130,7 @@ type proposal struct {
 	Effects     []api.PlannedEffect    `json:"effects,omitzero"`
 	Costs       []api.PlannedCost      `json:"costs,omitzero"`
 	Warnings    []string               `json:"warnings,omitzero"`
-	Schedules   []string               `json:"schedules,omitzero"` // the next slots of each changed job
+	Schedules   []string               `json:"schedules,omitzero"` // the next slots of each changed job, and downloads
 	apply       api.Apply
 	late        api.Apply // after it: pools whose volumes have to be gone before
 	desired     []spec.Object
@@ -186,7 +186,8 @@ func (a *app) plan(cmd *cobra.Command, c *client.Client, f *fileFlags, destroy b
 	for _, note := range plan.Notes {
 		if strings.HasPrefix(note, api.PlanWarning) {
 			p.Warnings = append(p.Warnings, note)
-		} else if strings.HasPrefix(note, api.KindJob+" ") || strings.HasPrefix(note, api.KindBackupPolicy+" ") {
+		} else if strings.HasPrefix(note, api.KindJob+" ") || strings.HasPrefix(note, api.KindBackupPolicy+" ") ||
+			strings.HasPrefix(note, api.KindImage+" ") {
 			p.Schedules = append(p.Schedules, note)
 		}
 	}
@@ -387,6 +388,9 @@ func (a *app) carryOut(cmd *cobra.Command, f *applyFlags, destroy bool) error {
 		return err
 	}
 	if len(p.apply.Operations) == 0 && !f.plan {
+		if err := f.awaitDownloads(cmd, a, c, p); err != nil {
+			return err
+		}
 		return a.result(outcome{Changed: 0}, "nothing to do")
 	}
 	if f.plan || !a.structured() {
@@ -408,6 +412,9 @@ func (a *app) carryOut(cmd *cobra.Command, f *applyFlags, destroy bool) error {
 	}
 	applied, err := c.Apply(ctx, &p.apply, options...)
 	if err != nil {
+		return err
+	}
+	if err := f.awaitDownloads(cmd, a, c, p); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, f.timeout)

@@ -27,11 +27,13 @@ type seedFlags struct {
 	userData, network                  string
 	keys, packages                     []string
 	ask                                bool
+	defaultUser                        string // of the catalog image; empty: seedUser
 }
 
 func (f *seedFlags) flags(cmd *cobra.Command) {
 	s := cmd.Flags()
-	s.StringVar(&f.user, "user", "", "user account that cloud-init creates, with sudo access (default "+seedUser+")")
+	s.StringVar(&f.user, "user", "",
+		"user account that cloud-init creates, with sudo access (default: a catalog image's own, or "+seedUser+")")
 	s.StringArrayVar(&f.keys, "ssh-key", nil, "SSH public key for the account, or a file of keys; may be repeated")
 	s.BoolVar(&f.ask, "ask-password", false, "prompt for the account's password")
 	s.StringVar(&f.passwordFile, "password-file", "", "file with the account's password, or - for standard input")
@@ -97,7 +99,7 @@ func (f *seedFlags) documents(a *app, seed *api.CloudInit) (err error) {
 
 // account adds to the account of the seed, or makes it.
 func (f *seedFlags) account(a *app, seed *api.CloudInit) error {
-	name := cmp.Or(f.user, seedUser)
+	name := cmp.Or(f.user, f.defaultUser, seedUser)
 	i := slices.IndexFunc(seed.Users, func(u api.CloudInitUser) bool { return u.Name == name })
 	if i < 0 {
 		i, seed.Users = len(seed.Users), append(seed.Users, api.CloudInitUser{Name: name, Sudo: true})

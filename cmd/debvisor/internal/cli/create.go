@@ -16,6 +16,7 @@ type creation[T any, P object[T]] struct {
 	example string
 	flags   func(cmd *cobra.Command)
 	build   func(ctx context.Context, cmd *cobra.Command, c *client.Client) (*T, error) // from the flags; name, tenant and labels are set after
+	before  func(ctx context.Context, c *client.Client, v *T) error                     // runs first, unless it is a plan; may be nil
 	then    func(ctx context.Context, c *client.Client, made *T) (shown any, err error) // nil: nothing follows
 }
 
@@ -56,6 +57,11 @@ func createCommand[T any, P object[T]](a *app, cr *creation[T, P]) *cobra.Comman
 
 // make puts the object, says so, and does what follows.
 func (cr *creation[T, P]) make(ctx context.Context, a *app, c *client.Client, ch *change, v *T) error {
+	if cr.before != nil && !ch.plan {
+		if err := cr.before(ctx, c, v); err != nil {
+			return err
+		}
+	}
 	var made *T
 	planned, err := ch.do(a, func(o ...client.Option) (err error) {
 		made, err = client.Resource[T, P](c, cr.kind).Put(ctx, v, o...)

@@ -37,6 +37,7 @@ type devOptions struct {
 	images     []string // NAME=FILE
 	logLevel   string
 	region     string
+	network    string // --default-network
 	respawn    bool
 
 	hostCommands bool
@@ -96,6 +97,7 @@ hypervisor, their hardware is simulated too.`,
 	f.BoolVar(&o.respawn, "respawn", false, "restart nodes that exit")
 	f.BoolVar(&o.hostCommands, "host-commands", false, "allow jobs and host configurations to run commands on this host")
 	f.BoolVar(&o.demoData, "demo-data", false, "create simulated VMs and a pool with a month of synthetic history")
+	defaultNetworkFlag(cmd, &o.network, "only with the simulated hypervisor")
 	_ = cmd.MarkFlagRequired("dir")
 	_ = cmd.RegisterFlagCompletionFunc("hypervisor", cobra.FixedCompletions(
 		[]string{node.HypervisorAuto, node.HypervisorLibvirt, node.HypervisorSim}, cobra.ShellCompDirectiveNoFileComp))
@@ -140,6 +142,7 @@ func (d *dev) run(ctx context.Context) error {
 func (d *dev) start(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, devReadyTimeout+time.Duration(len(d.nodes))*devReadyEach)
 	defer cancel()
+	fresh := !d.nodes[0].member()
 	if err := d.initFirst(); err != nil {
 		return err
 	}
@@ -170,6 +173,11 @@ func (d *dev) start(ctx context.Context) error {
 	}
 	if err := d.waitNodes(ctx, c); err != nil {
 		return err
+	}
+	if fresh {
+		if err := d.provideNetwork(ctx, c); err != nil {
+			return fmt.Errorf("default network: %w", err)
+		}
 	}
 	if err := d.provideImages(ctx, c); err != nil {
 		return err
@@ -336,15 +344,6 @@ func (d *dev) writeEnv() error {
 	text := fmt.Sprintf("export DEBVISOR_ADDR=%s\nexport DEBVISOR_CACERT=%s\nexport DEBVISOR_KEY=%s\n",
 		strings.Join(d.addresses(), ","), shellQuote(d.caFile()), strings.TrimSpace(string(key)))
 	return writeSecret(d.file("env"), text)
-}
-
-// shellQuote makes s one word of a shell.
-func shellQuote(s string) string {
-	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_./:,@%+="
-	if strings.Trim(s, plain) == "" && s != "" {
-		return s
-	}
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 }
 
 // watch reports nodes that die until ctx ends.

@@ -34,6 +34,7 @@ func reading() map[string]string {
 		"volume list": "", "volume show": "data", "why": "vm/web", "upgrade status": "", "upgrade activate": "",
 		"node log-level": "node1", "node info": "node2", "integration status": "",
 		"cost optimize": "", "cost power": "",
+		"image catalog": "", "vm ip": "web",
 		"trash list": "", "trash show": "volume/gone",
 	}
 }
@@ -58,6 +59,7 @@ func changing() map[string]string {
 		"vm start": "web idle", "vm stop": "web idle", "volume clone": "data twin", "volume create": "other --size 1MiB", "volume delete": "data",
 		"volume grow": "data --size 64MiB", "volume move": "data --pool slow", "volume protect": "data", "volume unprotect": "data",
 		"vm rename": "idle other", "vm disk rename": "idle root system", "vm protect": "web", "vm unprotect": "web",
+		"image share": "spare", "image unshare": "spare",
 		"vm pause": "web", "vm resume": "web", "vm label": "web env=test", "vm disk resize": "web root --size +1GiB",
 		"cluster set": "--cpu-overcommit 2", "network set": "spare --mtu 9000", "firewall set": "fw --add-ingress tcp/22",
 		"pool set": "slow --copies 2", "tenant set": "team --quota-vms 3", "role set": "night --inherits viewer",
@@ -76,6 +78,7 @@ func elsewhere() []string {
 	return []string{"agent", "mfa codes", "mfa confirm", "mfa disable", "mfa enable", "audit export", "certificate renew", "cluster backup",
 		"cluster restore", "dev", "image export", "image upload", "init", "join", "local key create", "local vm console", "local vm list",
 		"local vm start", "local vm stop", "login", "logout", "password", "recover", "supervisor",
+		"vm ssh",
 		"node log", "oidc create", "reset", "vm adopt", "vm replicate", "vm console", "vm export", "vm screenshot"}
 }
 

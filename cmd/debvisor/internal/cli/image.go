@@ -22,6 +22,7 @@ type imageRow struct {
 	api.Image
 	Nodes     []string `json:"nodes"`
 	FileBytes int64    `json:"file_bytes,omitzero"` // as the nodes found it
+	borrowed  bool     // another tenant shares it
 }
 
 func dashSize(n int64) string {
@@ -35,8 +36,8 @@ func images() *noun[imageRow] {
 	kind, _ := api.LookupKind(api.KindImage)
 	n := &noun[imageRow]{kind: kind, word: kind.Name, many: "images", watches: []string{api.KindImage, api.KindReplica}}
 	n.head = func(row *imageRow) *api.Meta { return &row.Meta }
-	n.list = listImages
-	n.get = getImage
+	n.list = listUsableImages
+	n.get = getUsableImage
 	n.remove = func(ctx context.Context, c *client.Client, tenant, name string, o ...client.Option) error {
 		return client.Resource[api.Image](c, api.KindImage).Delete(ctx, tenant, name, 0, o...)
 	}
@@ -45,6 +46,8 @@ func images() *noun[imageRow] {
 		{title: "SIZE", keep: true, value: func(_ *app, i *imageRow) string { return dashSize(cmp.Or(i.SizeBytes, i.FileBytes)) }},
 		{title: "NODES", value: func(_ *app, i *imageRow) string {
 			switch {
+			case i.borrowed:
+				return "shared by " + i.Tenant
 			case len(i.Nodes) == 0 && i.URL != "":
 				return "none yet (see: debvisor task list)"
 			case len(i.Nodes) == 0:
@@ -53,6 +56,7 @@ func images() *noun[imageRow] {
 			return joinNames(i.Nodes)
 		}},
 		{title: "SHA256", value: func(_ *app, i *imageRow) string { return dash(i.SHA256) }},
+		{title: "SHARED", wide: true, value: func(_ *app, i *imageRow) string { return yesNo(i.Shared) }},
 		{title: "CHECKSUM", wide: true, value: func(_ *app, i *imageRow) string { return dash(i.Checksum) }},
 		{title: "DESCRIPTION", wide: true, value: func(_ *app, i *imageRow) string { return dash(i.Description) }},
 	}, metaColumns(n.head))
@@ -122,6 +126,7 @@ func imageNodes(ctx context.Context, c *client.Client, o client.ReadOptions) (ma
 func imageCommand(a *app) *cobra.Command {
 	n := images()
 	cmd := n.command(a, createImageCommand(a), uploadImageCommand(a), fetchImageCommand(a), exportImageCommand(a), n.deleteCommand(a, ""))
+	cmd.AddCommand(imageCatalogCommand(a), shareImageCommand(a, true), shareImageCommand(a, false))
 	cmd.Short = "Manage disk images and ISOs"
 	return cmd
 }
@@ -130,7 +135,7 @@ func uploadImageCommand(a *app) *cobra.Command {
 	var file string
 	cmd := &cobra.Command{
 		Use: "upload NAME", Short: "Upload the file of an existing image",
-		Long: "Uploads the file of an image that is already in the catalog, e.g. after you\napplied an HCL file that declares it, " +
+		Long: "Uploads the file of an image that is already declared, e.g. after you\napplied an HCL file that declares it, " +
 			"or when no node has a copy any more.",
 		Example: "  debvisor image upload debian --file debian-12-genericcloud-amd64.qcow2",
 		Args:    exactly("NAME"), ValidArgsFunction: a.completeArgs(images()),

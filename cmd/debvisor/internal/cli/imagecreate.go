@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"os"
@@ -9,7 +10,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/catalog"
 	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/cmd/debvisor/internal/phrase"
 )
 
 // imageSource is where a new image comes from: one of these.
@@ -24,13 +27,15 @@ type imageSource struct {
 	image  api.Image
 
 	checksum, sha256 string // as typed
+	catalog          string // name in the catalog, if no source was given
 }
 
 func createImageCommand(a *app) *cobra.Command {
 	var s imageSource
 	cmd := createCommand(a, &creation[api.Image, *api.Image]{
 		kind: api.KindImage,
-		example: `  debvisor image create debian --file debian-12-genericcloud-amd64.qcow2
+		example: `  debvisor image create debian-13 --shared
+  debvisor image create debian --file debian-12-genericcloud-amd64.qcow2
   debvisor image create appliance --file appliance.vmdk.gz
   debvisor image create debian --url https://example.com/x.raw.xz --checksum SUM
   debvisor image create debian --url https://example.com/x.qcow2 \
@@ -45,7 +50,14 @@ func createImageCommand(a *app) *cobra.Command {
 			return s.build(ctx, a, cmd, c)
 		},
 		then: func(ctx context.Context, c *client.Client, made *api.Image) (any, error) {
-			if s.url != "" {
+			if s.catalog != "" && s.wait.wait {
+				waiting, cancel := context.WithTimeout(ctx, s.wait.timeout)
+				defer cancel()
+				if err := a.awaitNewCatalogImage(waiting, c, made); err != nil {
+					return nil, err
+				}
+			}
+			if made.URL != "" {
 				return made, s.fetched(ctx, a, c, made)
 			}
 			return made, a.uploadImage(ctx, made, func() (io.ReadSeekCloser, error) { return os.Open(s.file) })
@@ -56,8 +68,17 @@ func createImageCommand(a *app) *cobra.Command {
 		if s.fromVM != "" {
 			return s.template(cmd, a, args[0])
 		}
+		if s.file == "" && s.url == "" {
+			s.catalog = catalog.Canonical(args[0])
+			if _, listed := catalog.Find(s.catalog); !listed {
+				return usage(cmd, "one of --file, --url and --from-vm is required, because %q is not in the image catalog%s",
+					args[0], phrase.DidYouMean(args[0], catalogNames()))
+			}
+			args = []string{s.catalog}
+		}
 		return create(cmd, args)
 	}
+	cmd.ValidArgsFunction = cobra.FixedCompletions(catalogNames(), cobra.ShellCompDirectiveNoFileComp)
 	return cmd
 }
 
@@ -75,7 +96,8 @@ func (s *imageSource) flags(cmd *cobra.Command) {
 	f.StringVar(&s.image.Description, "description", "", "description of the image")
 	s.wait.flags(cmd)
 	s.wait.timeout = uploadTimeout
-	cmd.MarkFlagsOneRequired("file", "url", "from-vm")
+	f.BoolVar(&s.image.Shared, "shared", false, "let every tenant use the image (cluster admins only)")
+	cmd.MarkFlagsMutuallyExclusive("shared", "from-vm")
 	cmd.MarkFlagsMutuallyExclusive("file", "url", "from-vm")
 	cmd.MarkFlagsMutuallyExclusive("checksum", "sha256")
 	cmd.MarkFlagsMutuallyExclusive("checksum", "from-vm")
@@ -86,6 +108,9 @@ func (s *imageSource) flags(cmd *cobra.Command) {
 func (s *imageSource) build(ctx context.Context, a *app, cmd *cobra.Command, c *client.Client) (*api.Image, error) {
 	if s.disk != "" {
 		return nil, usage(cmd, "--disk requires --from-vm")
+	}
+	if s.catalog != "" {
+		return s.fromCatalog(ctx, a, cmd, c)
 	}
 	if d, _ := api.ParseDigest(s.sha256); s.sha256 != "" && d.Algorithm != api.DigestSHA256 {
 		return nil, api.Invalid("sha256", "invalid value %q", s.sha256).Allow("64 hexadecimal digits").
@@ -116,18 +141,22 @@ func (s *imageSource) build(ctx context.Context, a *app, cmd *cobra.Command, c *
 	return &s.image, nil
 }
 
+func (s *imageSource) fromCatalog(ctx context.Context, a *app, cmd *cobra.Command, c *client.Client) (*api.Image, error) {
+	if cmp.Or(s.checksum, s.sha256, s.size, s.image.Format) != "" {
+		return nil, usage(cmd, "--checksum, --sha256, --size and --format require --file or --url")
+	}
+	image, err := catalogImage(ctx, c, a.tenantName(), s.catalog)
+	if err == nil {
+		image.Shared, image.Description = s.image.Shared, cmp.Or(s.image.Description, image.Description)
+	}
+	return image, err
+}
+
 // fetched waits until a node has fetched the image, and updates image with what the import recorded.
 func (s *imageSource) fetched(ctx context.Context, a *app, c *client.Client, image *api.Image) error {
-	tasks, err := client.Resource[api.Task](c, api.KindTask).All(ctx, client.ListOptions{})
+	last, err := lastDownload(ctx, c, image)
 	if err != nil {
 		return err
-	}
-	var last *api.Task
-	for i := range tasks.Items {
-		t := &tasks.Items[i]
-		if t.Verb == api.TaskFetch && t.Object == api.Key(image.Tenant, image.Name) && (last == nil || t.Created > last.Created) {
-			last = t
-		}
 	}
 	if last == nil {
 		return api.Errorf(api.CodeInternal, "no download was started").On(api.KindImage, image.Name).

@@ -29,7 +29,7 @@ FILE` + partSuffix + " when you run the command again.",
 			if err != nil {
 				return err
 			}
-			image, _, err := client.Resource[api.Image](c, api.KindImage).Get(cmd.Context(), a.tenantName(), args[0], client.ReadOptions{})
+			image, err := exportableImage(cmd.Context(), c, a.tenantName(), args[0])
 			if err != nil {
 				return err
 			}

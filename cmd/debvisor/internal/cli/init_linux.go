@@ -100,7 +100,7 @@ func (p *placeFlags) config(a *app) cluster.Config {
 
 func initCommand(a *app) *cobra.Command {
 	var p placeFlags
-	var region, keyFile string
+	var region, keyFile, subnet string
 	var start bool
 	cmd := &cobra.Command{
 		Use: "init", Short: "Create a new cluster with this host as its first node",
@@ -115,14 +115,22 @@ The key and the token are shown only once. The token is valid for 15 minutes;
 			if err := p.settle(); err != nil {
 				return err
 			}
+			network, err := a.offerDefaultNetwork(subnet)
+			if err != nil {
+				return err
+			}
 			key, err := p.init(a, region)
 			if err != nil {
 				return err
 			}
 			a.notef("created a new cluster with node %s in %s", p.name, p.dataDir)
 			f := founded{Node: p.name, Address: p.advertise, CAFile: cluster.CAFile(p.dataDir), Key: key}
-			if f.Token, err = p.firstToken(cmd.Context(), a); err != nil {
+			if f.Token, err = p.firstToken(cmd.Context(), a, network); err != nil {
 				a.notef("could not create a join token: %s; once the node is running, run: debvisor node token", describe(err))
+				network = nil
+			}
+			if subnet != noNetwork {
+				a.showDefaultNetwork(network)
 			}
 			if err := a.showFounded(&f, keyFile); err != nil || !start {
 				return err
@@ -132,6 +140,7 @@ The key and the token are shown only once. The token is valid for 15 minutes;
 	}
 	p.flags(cmd)
 	p.pkiFlag(cmd)
+	defaultNetworkFlag(cmd, &subnet, "ask on a terminal, otherwise none")
 	cmd.Flags().StringVar(&region, "region", "main", "name of the cluster's region")
 	cmd.Flags().StringVar(&keyFile, "key-file", "", "write the admin key to this new file (mode 0600) instead of showing it")
 	cmd.Flags().BoolVar(&start, "start", false, "run the agent immediately afterwards")
@@ -163,8 +172,8 @@ type founded struct {
 
 const firstTokenWait = 30 * time.Second
 
-// firstToken runs the new node for a moment, so that it can make a join token.
-func (p *placeFlags) firstToken(ctx context.Context, a *app) (_ string, err error) {
+// firstToken runs the new node for a moment, so that it can make a join token, and the network unless that is nil.
+func (p *placeFlags) firstToken(ctx context.Context, a *app, network *api.Network) (_ string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, firstTokenWait)
 	defer cancel()
 	fatal := make(chan cluster.Fatal, 1)
@@ -192,7 +201,13 @@ func (p *placeFlags) firstToken(ctx context.Context, a *app) (_ string, err erro
 		return "", err
 	}
 	entry.By = "node:" + p.name
-	_, err = node.Propose(ctx, server, entry)
+	if _, err = node.Propose(ctx, server, entry); err != nil || network == nil {
+		return token, err
+	}
+	if entry, err = fsm.Networks.Put(network); err == nil {
+		entry.By = "node:" + p.name
+		_, err = node.Propose(ctx, server, entry)
+	}
 	return token, err
 }
 

@@ -196,6 +196,7 @@ func vmCommand(a *app) *cobra.Command {
 		exportVMCommand(a), importVMCommand(a), adoptVMCommand(a), replicateVMCommand(a),
 		migrateCommand(a), trashingDelete(a, n, " with their own disks and snapshots"), renameVMCommand(a), protect[0], protect[1],
 		snapshotCommand(a), guestCommand(a), consoleCommand(a), logCommand(a), screenshotCommand(a), vmStatsCommand(a))
+	cmd.AddCommand(vmIPCommand(a), vmSSHCommand(a))
 	cmd.AddCommand(append(powerCommands(a), labelVMCommand(a))...)
 	for _, path := range []string{"start", "stop", "restart", "pause", "resume", "delete", "set", "label", "migrate", "protect",
 		"unprotect", "snapshot create"} {

@@ -3,11 +3,12 @@ package cli
 import (
 	"context"
 	"fmt"
-	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/catalog"
 	"github.com/debvisor/debvisor/api/client"
 )
 
@@ -23,16 +24,38 @@ type vmFlags struct {
 	seed      seedFlags
 	off       bool
 	wait      waiting
+
+	cdroms          []string
+	secureBoot      bool
+	catalog         catalog.Entry // of --image; zero for any other image
+	offline         bool          // --network none
+	downloadTimeout time.Duration // 0: --timeout
+	warnings        []string      // from the plan
 }
 
 func createVMCommand(a *app) *cobra.Command {
 	f := &vmFlags{}
 	return createCommand(a, &creation[api.VM, *api.VM]{
-		kind:    api.KindVM,
-		example: "  debvisor vm create web --cpus 2 --memory 1GiB --image debian --network lan \\\n    --user ada --ssh-key ~/.ssh/id_ed25519.pub\n  debvisor vm create idle --cpus 1 --memory 256MiB --off",
-		flags:   func(cmd *cobra.Command) { f.flags(a, cmd) },
-		build:   func(context.Context, *cobra.Command, *client.Client) (*api.VM, error) { return f.build(a) },
+		kind: api.KindVM,
+		example: `  debvisor vm create web --image debian-13 --ssh-key ~/.ssh/id_ed25519.pub
+  debvisor vm create db --cpus 2 --memory 4GiB --image rocky-10 --disk 50GiB \
+    --network lan --user ada --ssh-key ada.pub
+  debvisor vm create desktop --os windows --cdrom win11 --cdrom virtio-win
+  debvisor vm create idle --cpus 1 --memory 256MiB --off`,
+		flags: func(cmd *cobra.Command) { f.flags(a, cmd) },
+		build: func(ctx context.Context, cmd *cobra.Command, c *client.Client) (*api.VM, error) {
+			if err := f.fillDefaults(ctx, cmd, c, a.tenantName()); err != nil {
+				return nil, err
+			}
+			vm, err := f.build(a)
+			if err != nil {
+				return nil, err
+			}
+			return vm, f.connect(ctx, cmd, c, a.tenantName(), vm)
+		},
+		before: func(ctx context.Context, c *client.Client, vm *api.VM) error { return f.prepare(ctx, a, c, vm) },
 		then: func(ctx context.Context, c *client.Client, made *api.VM) (any, error) {
+			f.advise(a, made)
 			if f.off || !f.wait.wait {
 				return made, nil
 			}
@@ -73,13 +96,18 @@ func simulatedNote(r *vmRow) string {
 
 func (f *vmFlags) flags(a *app, cmd *cobra.Command) {
 	s := cmd.Flags()
-	s.IntVar(&f.vm.CPUs, "cpus", 1, "number of vCPUs")
-	s.StringVar(&f.memory, "memory", "512MiB", "memory size, e.g. 512MiB or 2GiB")
+	s.IntVar(&f.vm.CPUs, "cpus", 1, "number of vCPUs; Windows gets 2")
+	s.StringVar(&f.memory, "memory", "512MiB", "memory size, e.g. 2GiB; catalog images, installers and Windows get more")
 	s.StringVar(&f.vm.Description, "description", "", "description of the VM")
-	s.StringVar(&f.image, "image", "", "image to create the first disk from")
-	s.StringVar(&f.disk, "disk", "", "size of the first disk, e.g. 10GiB (default: the image's size)")
+	s.StringVar(&f.image, "image", "", "image to create the first disk from; see: debvisor image catalog")
+	s.StringArrayVar(&f.cdroms, "cdrom", nil, "ISO image to insert; the first one boots while the disk is empty; may be repeated")
+	s.StringVar(&f.vm.OS, "os", "", "guest operating system: linux (default) or windows")
+	s.BoolVar(&f.secureBoot, "secure-boot", false, "enable UEFI Secure Boot (default for Windows)")
+	s.BoolVar(&f.vm.TPM, "tpm", false, "add a virtual TPM 2.0 (default for Windows)")
+	s.StringVar(&f.disk, "disk", "",
+		"size of the first disk (default: the image's size, or more for a catalog image; 32GiB with --cdrom, 64GiB for Windows)")
 	s.StringVar(&f.pool, "pool", "", "storage pool of the first disk (default local)")
-	s.StringSliceVar(&f.networks, "network", nil, "network to connect to; may be repeated")
+	s.StringSliceVar(&f.networks, "network", nil, "network to connect to, or none; may be repeated (default: the default network)")
 	s.StringSliceVar(&f.firewalls, "firewall", nil, "firewall to apply to the VM's interfaces; may be repeated")
 	s.StringVar(&f.vm.Firmware, "firmware", "", "firmware: bios (default) or uefi")
 	s.StringVar(&f.vm.HA, "ha", "", "high availability (HA) mode: none (default), lease (watchdog fencing) or storage (storage "+
@@ -88,7 +116,9 @@ func (f *vmFlags) flags(a *app, cmd *cobra.Command) {
 	s.BoolVar(&f.off, "off", false, "create the VM without starting it")
 	f.seed.flags(cmd)
 	f.wait.flags(cmd)
-	_ = cmd.RegisterFlagCompletionFunc("image", a.completeNames(images()))
+	_ = cmd.RegisterFlagCompletionFunc("image", a.completeNames(diskImages{}))
+	_ = cmd.RegisterFlagCompletionFunc("cdrom", a.completeNames(images()))
+	_ = cmd.RegisterFlagCompletionFunc("os", cobra.FixedCompletions([]string{api.OSLinux, api.OSWindows}, cobra.ShellCompDirectiveNoFileComp))
 	_ = cmd.RegisterFlagCompletionFunc("pool", a.completeNames(pools()))
 	_ = cmd.RegisterFlagCompletionFunc("network", a.completeNames(networks()))
 	_ = cmd.RegisterFlagCompletionFunc("firewall", a.completeNames(firewalls()))
@@ -112,9 +142,7 @@ func (f *vmFlags) build(a *app) (*api.VM, error) {
 	} else if f.pool != "" {
 		return nil, &usageError{err: fmt.Errorf("--pool %s requires --image or --disk", f.pool)}
 	}
-	for _, n := range f.networks {
-		vm.NICs = append(vm.NICs, api.NIC{Network: strings.TrimSpace(n), Firewalls: f.firewalls})
-	}
+	f.addCDROMs(&vm)
 	if f.off {
 		vm.Power = api.PowerOff
 	}

@@ -95,7 +95,7 @@ func attachDiskCommand(a *app) *cobra.Command {
 			limits.flags(cmd)
 			_ = cmd.RegisterFlagCompletionFunc("volume", a.completeNames(volumes()))
 			_ = cmd.RegisterFlagCompletionFunc("pool", a.completeNames(pools()))
-			_ = cmd.RegisterFlagCompletionFunc("image", a.completeNames(images()))
+			_ = cmd.RegisterFlagCompletionFunc("image", a.completeNames(diskImages{}))
 		},
 	}
 	e.edit = func(_ context.Context, cmd *cobra.Command, _ *client.Client, vm *api.VM, args []string) (err error) {

@@ -104,7 +104,7 @@ func (e *exporting) run(ctx context.Context) error {
 		}
 	}
 	for _, name := range bootImages(&e.out.VM) {
-		image, _, err := client.Resource[api.Image](e.c, api.KindImage).Get(ctx, e.vm.Tenant, name, client.ReadOptions{})
+		image, err := exportableImage(ctx, e.c, e.vm.Tenant, name)
 		if err == nil {
 			err = e.file(ctx, image, image.Name)
 		}

@@ -163,7 +163,7 @@ func createVolumeCommand(a *app) *cobra.Command {
 			f.StringVar(&v.Format, "format", "", "disk format: qcow2 (default) or raw")
 			f.StringVar(&v.Node, "node", "", "node to store the volume on (default: the node of its first VM)")
 			_ = cmd.RegisterFlagCompletionFunc("pool", a.completeNames(pools()))
-			_ = cmd.RegisterFlagCompletionFunc("image", a.completeNames(images()))
+			_ = cmd.RegisterFlagCompletionFunc("image", a.completeNames(diskImages{}))
 			_ = cmd.RegisterFlagCompletionFunc("node", a.completeNames(nodes()))
 		},
 		build: func(context.Context, *cobra.Command, *client.Client) (*api.Volume, error) {

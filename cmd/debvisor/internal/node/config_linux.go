@@ -64,6 +64,9 @@ type Config struct {
 	OutboundAllow []string `hcl:"outbound_allow,optional"` // private networks that the node may connect to, e.g. 10.1.0.0/16
 	OutboundHTTP  bool     `hcl:"outbound_http,optional"`  // also allow http:// URLs
 	OutboundCA    string   `hcl:"outbound_ca,optional"`    // file with additional CA certificates for those connections (PEM)
+	// base URL of a mirror of the image catalog, which serves each file at URL/HOST/PATH; default: the publishers
+	ImageMirror   string       `hcl:"image_mirror,optional"`
+	DownloadProxy *proxyConfig `hcl:"download_proxy,block"` // sends HTTPS downloads of images through an HTTP proxy
 	// directory with credentials for secret stores; default /etc/debvisor/credentials
 	Credentials  string        `hcl:"credentials,optional"`
 	AuditArchive string        `hcl:"audit_archive,optional"` // directory for audit records past their retention; default: they are deleted
@@ -214,6 +217,9 @@ func (c *Config) Validate() error {
 		return api.Invalid("share", "invalid value %d", c.Share).Allow("0 (the host is dedicated to this node) to %d", shareMax)
 	}
 	if _, err := outbound.ParseAllow(c.OutboundAllow); err != nil {
+		return err
+	}
+	if err := c.checkDownloads(); err != nil {
 		return err
 	}
 	if _, err := c.auditSinks("", hclog.NewNullLogger(), outbound.Config{}); err != nil {

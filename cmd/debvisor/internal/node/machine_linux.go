@@ -134,7 +134,7 @@ func (n *node) openMachine(services []agent.Service) error {
 			config.Stagers = map[string]plugins.Stager{api.PoolDir: images}
 			config.Templates = map[string]plugins.Templates{api.PoolDir: images}
 		}
-		if config.Outbound, err = n.newOutbound(); err != nil {
+		if config.Outbound, err = n.newDownloader(); err != nil {
 			return errors.Join(err, m.close())
 		}
 	}

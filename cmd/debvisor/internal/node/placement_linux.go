@@ -81,6 +81,11 @@ func pictureOf(view *fsm.View) place.Input {
 	for i := range fsm.Images.All(view) {
 		in.Images[api.Key(i.Tenant, i.Name)] = i
 	}
+	for t := range fsm.Tenants.All(view) {
+		for i := range fsm.SharedImages(view, t.Name) {
+			in.Images[api.Key(t.Name, i.Name)] = i
+		}
+	}
 	for n := range fsm.Networks.All(view) {
 		in.Networks[api.Key(n.Tenant, n.Name)] = n
 	}

@@ -52,6 +52,7 @@ func (n *node) newAPI(registry *prometheus.Registry) (*httpd.Server, error) {
 		Regions:           peers{n.regions, n},
 		Votes:             n.votes,
 		Images:            imageStore{n},
+		CatalogMirror:     n.config.ImageMirror,
 		Foreign:           n.ForeignDomains,
 		Adoption:          n.Adoption,
 		Status:            n.clusterStatus,

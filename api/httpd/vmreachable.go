@@ -1,0 +1,60 @@
+package httpd
+
+import (
+	"slices"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/catalog"
+	"github.com/debvisor/debvisor/fsm"
+)
+
+// warnOfUnreachableVMs notes why nobody could connect or log in to a new VM. An adopted or restored VM stays as it was.
+func (x *exchange) warnOfUnreachableVMs(plan *api.Plan, after *fsm.View, entries []fsm.Entry) {
+	if !slices.ContainsFunc(operationsIn(entries), func(o fsm.Operation) bool { return o.Op == api.KindVM+".put" }) {
+		return
+	}
+	for _, c := range plan.Changes {
+		vm := fsm.VMs.Get(after, c.Key)
+		if c.Kind != api.KindVM || len(c.Before) > 0 || vm == nil {
+			continue
+		}
+		warn := func(text string) { plan.Notes = append(plan.Notes, api.PlanWarning+"vm "+vm.Name+" "+text) }
+		if len(vm.NICs) == 0 {
+			warn("has no network interface; add one with: debvisor vm nic attach " + vm.Name + " NETWORK")
+		} else if !slices.ContainsFunc(vm.NICs, func(n api.NIC) bool { return x.admitsTraffic(after, vm.Tenant, n) }) {
+			warn("accepts no connections, because its firewalls have no ingress rule")
+		}
+		if bootsCloudImage(after, vm) && !hasLogin(vm.CloudInit) {
+			warn("has no login, because cloud images have no password; give it an SSH key, a password or user-data")
+		}
+	}
+}
+
+// admitsTraffic reports whether any connection could pass the firewalls of a NIC. It assumes so of a firewall that the caller cannot read.
+func (x *exchange) admitsTraffic(view *fsm.View, tenant string, nic api.NIC) bool {
+	return len(nic.Firewalls) == 0 || slices.ContainsFunc(nic.Firewalls, func(name string) bool {
+		f := fsm.Firewalls.Get(view, api.Key(tenant, name))
+		return f == nil || !x.sees(api.KindFirewall, api.Key(tenant, name)) ||
+			slices.ContainsFunc(f.Rules, func(r api.FirewallRule) bool { return r.Direction == api.Ingress })
+	})
+}
+
+func bootsCloudImage(view *fsm.View, vm *api.VM) (cloud bool) {
+	if disk := vm.BootDisk(); disk != nil {
+		if image := fsm.ImageFor(view, vm.Tenant, disk.Image); image != nil {
+			_, cloud = catalog.Of(image)
+		}
+	}
+	return cloud
+}
+
+// hasLogin reports whether a seed has credentials, or content that could set some up.
+func hasLogin(seed *api.CloudInit) bool {
+	if seed == nil {
+		return false
+	}
+	return seed.UserData != "" || seed.UserDataSecret != "" || len(seed.Commands)+len(seed.Files) > 0 ||
+		slices.ContainsFunc(seed.Users, func(u api.CloudInitUser) bool {
+			return len(u.SSHKeys) > 0 || u.PasswordHash != "" || u.PasswordHashSecret != ""
+		})
+}
