@@ -32,7 +32,7 @@ func All() []Entry {
 	return []Entry{
 		debian("13", "trixie"), debian("12", "bookworm"),
 		ubuntu("26.04", "resolute"), ubuntu("24.04", "noble"), ubuntu("22.04", "jammy"),
-		rocky("10"), rocky("9"), alma("10"), alma("9"),
+		rocky("10"), rocky("9"), alma("10"), alma("9"), alpine("3.24", "1"),
 	}
 }
 
@@ -61,6 +61,14 @@ func alma(version string) Entry {
 	return Entry{Name: "alma-" + version, Title: "AlmaLinux " + version, User: "almalinux",
 		URL: dir + "AlmaLinux-" + version + "-GenericCloud-latest.x86_64.qcow2", Checksum: dir + "CHECKSUM",
 		MemoryBytes: 2 * api.GiB, DiskBytes: 16 * api.GiB}
+}
+
+// alpine names a point release, because Alpine publishes no file for the latest one.
+func alpine(version, patch string) Entry {
+	url := "https://dl-cdn.alpinelinux.org/alpine/v" + version + "/releases/cloud/generic_alpine-" + version + "." + patch +
+		"-x86_64-bios-cloudinit-r0.qcow2"
+	return Entry{Name: hyphenated("alpine-" + version), Title: "Alpine Linux " + version, User: "alpine", URL: url, Checksum: url + ".sha512",
+		MemoryBytes: 512 * api.MiB, DiskBytes: 4 * api.GiB}
 }
 
 func hyphenated(name string) string { return strings.ReplaceAll(name, ".", "-") }

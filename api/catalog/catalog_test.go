@@ -29,6 +29,10 @@ func TestEveryEntryIsFoundInItsPublishersChecksumFormat(t *testing.T) {
 		f := formats[publisher]
 		want := strings.Repeat("a", f.digits)
 		file := fmt.Sprintf(f.line, strings.Repeat("b", f.digits), "other.qcow2") + fmt.Sprintf(f.line, want, image.SourceName())
+		if publisher == "alpine" { // one file for each image, without a name
+			want = strings.Repeat("a", 128)
+			file = want + "\n"
+		}
 		if got, err := api.FindDigests([]byte(file), image.SourceName()); err != nil || len(got) != 1 || got[0].Hex != want {
 			t.Errorf("%s: got %v, %v", e.Name, got, err)
 		}

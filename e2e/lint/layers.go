@@ -30,19 +30,23 @@ const FloorOfTests = 8
 var nothing = []string{}
 
 // Rules is the house as a table, highest floor first.
-func Rules() []Rule { return slices.Concat(upperRules(), alertRules(), lowerRules()) }
+func Rules() []Rule { return slices.Concat(commandRules(), upperRules(), alertRules(), lowerRules()) }
 
-func upperRules() []Rule {
+func commandRules() []Rule {
 	return []Rule{
-		{"e2e", FloorOfTests, []string{"*"}, nil, "harnesses see everything; nothing that ships may depend on them"},
-		{"cmd/debvisor", 7, []string{"*"}, nil, "main wires everything together and is imported by nobody"},
 		{"cmd/debvisor/internal/cli", 6, []string{"*"}, nil, "commands start the daemon, and only main imports them"},
 		{"cmd/debvisor/internal/node", 5, []string{"*"}, nil, "the daemon wires the parts of a node and knows nothing of the command line"},
 		{"cmd/debvisor/internal/promexport", 5, []string{"api"}, nil, "files for Prometheus and Grafana are generated without a cluster"},
 		{"cmd/debvisor/internal/vmsource", 5, []string{"api", "api/input", "plugins", "plugins/imagefile"}, nothing,
 			"files of other hypervisors are read without a cluster"},
 		{"cmd/debvisor/internal/vnc", 5, []string{"api"}, nothing, "the VNC client is given a connection and needs no cluster"},
+	}
+}
 
+func upperRules() []Rule {
+	return []Rule{
+		{"e2e", FloorOfTests, []string{"*"}, nil, "harnesses see everything; nothing that ships may depend on them"},
+		{"cmd/debvisor", 7, []string{"*"}, nil, "main wires everything together and is imported by nobody"},
 		{"cmd/supervisor", 5, []string{"ha/guardian"}, nothing, "all of it is locked in memory, so it has nothing that it does not need"},
 
 		{"api/httpd", 4, []string{"fsm", "api", "api/authn", "api/authz", "api/input", "api/rate", "cluster/analysis", "api/series",

@@ -34,7 +34,8 @@ func (f *nicFlags) flags(a *app, cmd *cobra.Command) {
 	s.StringVar(&f.nic.AntiSpoof, "anti-spoof", "", "anti-spoofing filter: on or off (default: the network's setting)")
 	s.IntVar(&f.nic.BootOrder, "boot-order", 0, "position in the boot order for network boot, starting at 1")
 	for flag, values := range map[string][]string{
-		"link": {api.LinkUp, api.LinkDown}, "model": {api.NICVirtio, api.NICE1000, api.NICRTL}, "anti-spoof": {api.SwitchOn, api.SwitchOff},
+		"link": {api.LinkUp, api.LinkDown}, "model": {api.NICVirtio, api.NICE1000, api.NICE1000PCI, api.NICRTL},
+		"anti-spoof": {api.SwitchOn, api.SwitchOff},
 	} {
 		_ = cmd.RegisterFlagCompletionFunc(flag, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp))
 	}

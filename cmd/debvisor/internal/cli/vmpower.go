@@ -108,6 +108,9 @@ func (a *app) afterAction(ctx context.Context, c *client.Client, w *waiting, nam
 		if action.Task != nil {
 			return a.result(action, "vm %s: task %s", clean(name), action.Task.Name)
 		}
+		if state == api.InstancePaused {
+			return a.result(action, "vm %s: pause requested", clean(name))
+		}
 		return a.result(action, "vm %s: power %s", clean(name), cmp.Or(action.VM.Power, api.PowerOn))
 	}
 	ctx, cancel := context.WithTimeout(ctx, w.timeout)

@@ -62,6 +62,9 @@ func (a *app) waitVM(ctx context.Context, c *client.Client, tenant, name, state 
 			return row, nil
 		}
 		reason := row.reason()
+		if state == api.InstancePaused && row.Instance != nil && len(row.Instance.Pending) > 0 { // why the node cannot pause it yet
+			reason = strings.Join(row.Instance.Pending, "; ")
+		}
 		p.step("vm %s: %s", name, stateText(row, reason))
 		patience := patienceOf(row)
 		switch {
