@@ -35,6 +35,8 @@ func (a *Agent) settlePause(ctx context.Context, s *sight) (again time.Duration,
 	verb := "pause"
 	if one, _ := a.records.find(s.id); s.pauseWanted() {
 		err = a.pauseGuest(ctx, s)
+	} else if one.Paused && !a.isSynced() { // the replica may be older than the pause
+		return pauseAgain, nil
 	} else if one.Paused || s.resumeWanted() {
 		verb, err = "resume", a.endPause(ctx, s)
 	}
@@ -52,7 +54,12 @@ func (a *Agent) pauseGuest(ctx context.Context, s *sight) error {
 		return err
 	}
 	if s.domain.Guarded {
-		return a.tellPause(s, true)
+		err := a.tellPause(s, true)
+		if err == nil && s.domain.State == api.InstanceRunning { // it was resumed outside debvisor
+			a.config.Supervisor.Tell(supervisor.UserPause{VM: s.id, Gen: s.domain.Gen, Paused: true})
+			return errPausePending
+		}
+		return err
 	}
 	if s.domain.State == api.InstancePaused {
 		return nil
@@ -112,7 +119,7 @@ func (a *Agent) tellPause(s *sight, paused bool) error {
 	case is == paused:
 		return nil
 	case !status.Pauses:
-		return errors.New("the node's supervisor is from an older release; drain the node and restart its supervisor")
+		return errors.New("the node's supervisor is from an older release; resume the VM, then drain and reboot the node")
 	default:
 		a.config.Supervisor.Tell(supervisor.UserPause{VM: s.id, Gen: s.domain.Gen, Paused: paused})
 	}

@@ -14,12 +14,15 @@ func TestAUsersPause(t *testing.T) {
 	for name, steps := range map[string][]step{
 		"it outlasts the end and the renewal of the lease": slices.Concat(paused, []step{
 			{s(2), unpause{"web", 1}, ""},
+			{s(4), tick{}, "freeze web 2, pet"},
+			{s(4.1), frozen{"web", 1, 2}, ""},
 			{s(6), tick{}, "pet"},
 			{s(7), lease(1, s(12)), ""},
 			{s(8), resume, "resume web"},
 		}),
 		"its end does not thaw a guest without a lease": slices.Concat(paused, []step{
-			{s(4.5), resume, ""},
+			{s(4.5), resume, "freeze web 2"},
+			{s(4.5), frozen{"web", 1, 2}, ""},
 			{s(4.5), unpause{"web", 1}, ""},
 			{s(7), lease(1, s(12)), "resume web"},
 		}),
@@ -28,6 +31,12 @@ func TestAUsersPause(t *testing.T) {
 			{s(4.1), pause, ""},
 			{s(4.5), lease(1, s(9)), ""},
 		}...),
+		"a guest that may have been resumed outside debvisor is not trusted to be frozen": slices.Concat(paused, []step{
+			{s(2), pause, "freeze web 2"},
+			{s(2.1), frozen{"web", 1, 2}, ""},
+			{s(4), tick{}, "freeze web 3, pet"},
+			{s(5), tick{}, "kill web"},
+		}),
 		"it outlasts a snapshot": slices.Concat(paused, []step{
 			{s(2), leave{"web", 1}, "settle web 2"},
 			{s(2.5), stay{"web", 1}, "freeze web 3"},

@@ -69,6 +69,9 @@ type guarded struct {
 	again  time.Duration // when it was last attempted
 
 	paused bool // by a user
+	// frozen for a user while the lease was valid. Someone may have resumed it since, e.g. with virsh, so it is frozen again
+	// before the lease ends.
+	unsure bool
 
 	limited bool
 	limit   time.Duration // the second deadline
@@ -185,6 +188,9 @@ func (s *Supervisor) take(now time.Duration, e Event) []Effect {
 		}
 	case UserPause:
 		if g := s.find(e.VM, e.Gen); g != nil {
+			if e.Paused && g.unsure && g.state == frozen {
+				g.state = running // the agent has seen it run; look freezes it again
+			}
 			g.paused = e.Paused
 		}
 	case Limit:
@@ -315,16 +321,18 @@ func (s *Supervisor) look(now time.Duration, g *guarded) []Effect {
 		g.again = now
 		return []Effect{Kill{g.VM, g.Gen}}
 	case !s.mayRun(now, g) || g.paused:
-		if g.state != running || g.job {
+		early, halted := s.mayRun(now, g), g.state == frozen || g.state == freezing
+		g.unsure = g.unsure || early
+		if again := halted && g.unsure && !early; g.state != running && !again || g.job {
 			return nil
 		}
-		g.state = freezing
+		g.state, g.unsure = freezing, early
 		g.try++
 		return []Effect{Freeze{g.VM, g.Gen, g.try}}
 	case g.state == frozen || g.state == freezing:
 		// What was frozen for the former end goes on; an answer to that freeze
 		// that is still on its way counts no more.
-		g.state = running
+		g.state, g.unsure = running, false
 		return []Effect{Resume{g.VM, g.Gen}}
 	}
 	return nil
@@ -336,7 +344,7 @@ func (g *guarded) mayLeave() bool {
 }
 
 // quiet reports whether the guest neither executes nor writes.
-func (g *guarded) quiet() bool { return g.state == frozen && !g.job }
+func (g *guarded) quiet() bool { return g.state == frozen && !g.job && !g.unsure }
 
 func (s *Supervisor) kill(now time.Duration, g *guarded) {
 	if g.state == killing {
