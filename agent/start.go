@@ -306,6 +306,7 @@ func (a *Agent) resolve(ctx context.Context, s *sight) (plugins.DomainSpec, []st
 		CPUs: vm.CPUs, CPUsMax: vm.CPUsMax, CPU: plugins.CPUSpec{Model: vm.GuestCPU(a.baseline(s.view))}, Topology: vm.CPUTopology,
 		MemoryBytes: vm.MemoryBytes, MemoryMaxBytes: vm.MemoryMax, MemoryHotplug: vm.MemoryGrowth == api.GrowthHotplug, Machine: vm.Machine, TPM: vm.TPM, NoRNG: vm.RNG == api.Off,
 		Firmware: orElse(vm.Firmware, "bios"), SecureBoot: vm.SecureBoot == api.On, Windows: vm.OS == api.OSWindows, SeedID: vm.ID,
+		KeepKeys: vm.SecureBoot == "",
 	}
 	spec.Graphics, spec.Video = vm.Screen()
 	a.setHardwareVersion(&spec, s)

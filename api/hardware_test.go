@@ -31,7 +31,7 @@ func TestHardwareOutOfBoundsIsRefused(t *testing.T) {
 		"cpu_topology":                       func(v *api.VM) { v.CPUTopology.Threads = 1 },
 		"cpu_topology.cores":                 func(v *api.VM) { v.CPUTopology.Cores = -2 },
 		"machine":                            func(v *api.VM) { v.Machine = "pc-q35-7.2" },
-		"tpm":                                func(v *api.VM) { v.Machine = api.MachineI440FX },
+		"secure_boot":                        func(v *api.VM) { v.Machine, v.SecureBoot = api.MachineI440FX, api.On },
 		"rng":                                func(v *api.VM) { v.RNG = "maybe" },
 		"disks[0].bus":                       func(v *api.VM) { v.Disks[0].Bus = "ide" },
 		"disks[0].discard":                   func(v *api.VM) { v.Disks[0].Discard = "always" },
@@ -112,5 +112,13 @@ func TestEffectsSayWhatWaits(t *testing.T) {
 		if !slices.Equal(online, test.online) || !slices.Equal(nextStart, test.nextStart) {
 			t.Errorf("%s: got %q online and %q at the next start, want %q and %q", name, online, nextStart, test.online, test.nextStart)
 		}
+	}
+}
+
+func TestATPMOnI440FXNeedsClusterVersion2(t *testing.T) {
+	v := goodVM()
+	v.Machine = api.MachineI440FX
+	if old, now := api.AsError(api.ValidateAt(&v, 1)), api.ValidateAt(&v, 2); old == nil || old.Field != "tpm" || now != nil {
+		t.Errorf("version 1: %v; version 2: %v", old, now)
 	}
 }

@@ -52,6 +52,10 @@ func restoreVolume(tx *Tx, item *api.TrashItem, name, owner string) *api.Error {
 	}
 	Trash.delete(tx, api.Key(item.Tenant, item.Name))
 	if item.Empty { // a node may still be removing what it began under the old ID
+		if shared := ImageFor(tx, v.Tenant, v.Image); shared != nil && shared.Tenant != v.Tenant && shared.ID != item.BasisID {
+			return api.Errorf(api.CodeConflict, "was based on an image that has been deleted; %s is now a shared image", v.Image).
+				On(api.KindVolume, api.Key(v.Tenant, name)).Do("create an image with that name in the tenant, then restore again")
+		}
 		v.ID, tx.making = "", true
 		_, err := Volumes.applyPut(tx, v)
 		tx.making = false

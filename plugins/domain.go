@@ -21,6 +21,7 @@ type DomainSpec struct {
 	Machine        string // q35 (or empty) or i440fx
 	Firmware       string // bios or uefi
 	SecureBoot     bool   // with uefi and q35
+	KeepKeys       bool   // without SecureBoot: Secure Boot keys in its UEFI variables stay, as an adopted guest may have them
 	Windows        bool   // local-time clock, and Hyper-V enlightenments with KVM
 	TPM            bool
 	NoRNG          bool

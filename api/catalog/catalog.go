@@ -18,8 +18,8 @@ type Entry struct {
 	URL      string `json:"url"`      // of the image
 	Checksum string `json:"checksum"` // URL of the publisher's checksum file
 
-	MemoryBytes int64 `json:"-"` // default of vm create
-	DiskBytes   int64 `json:"-"` // default of vm create; larger than the image's own disk
+	MemoryBytes int64 `json:"memory_bytes"` // default of vm create
+	DiskBytes   int64 `json:"disk_bytes"`   // default of vm create; larger than the image's own disk
 }
 
 // Catalog is the list of built-in images.

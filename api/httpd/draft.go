@@ -31,6 +31,11 @@ func (x *exchange) about(verb authz.Verb, kind, tenant, name string, d *draft) a
 		return q
 	}
 	if res, ok := x.s.resources[kind]; ok && name != "" {
+		if kind == api.KindImage && verb == authz.Read { // looked up in any case, so that timing does not reveal a hidden image
+			if shared := fsm.ImageFor(x.s.cfg.Cluster.State().Read(), "", name); shared != nil {
+				q.Labels = shared.Labels
+			}
+		}
 		if head := res.head(x.s.cfg.Cluster.State().Read(), res.kind().Key(tenant, name)); head != nil {
 			q.Labels = head.Labels
 		}

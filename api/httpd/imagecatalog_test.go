@@ -110,3 +110,26 @@ func TestEveryTenantUsesASharedImageAndOnlyAdminsChangeIt(t *testing.T) {
 	shop(409, "DELETE", iso+"?tenant=shop", "", "If-Match", "*")
 	s.want(204, "DELETE", iso, "", "If-Match", "*")
 }
+
+func TestASharedImageKeepsItsLabelsAndIsNotRestoredInPlaceOfAnother(t *testing.T) {
+	t.Parallel()
+	s := newDisks(t)
+	image, iso := `{"format":"raw","sha256":"`+strings.Repeat("0", 64)+`","size_bytes":1048576`, "/v1/images/iso"
+	shop := s.as("dev", `"role":"admin","tenants":["shop"]`)
+	shop(201, "PUT", iso+"?tenant=shop", image+"}")
+	shop(201, "PUT", "/v1/vms/old?tenant=shop", diskFrom("iso"))
+	shop(204, "DELETE", "/v1/vms/old?tenant=shop", "", "If-Match", "*")
+	shop(204, "DELETE", iso+"?tenant=shop", "", "If-Match", "*")
+	s.want(201, "PUT", iso, image+`,"shared":true,"labels":{"licensed":"true"}}`)
+	for item := range fsm.Trash.All(s.f.Read()) {
+		if item.VM != nil {
+			mentions(t, shop(409, "POST", "/v1/trash/"+item.Name+"/restore?tenant=shop", "{}"), "is now a shared image")
+		}
+	}
+	s.want(404, "GET", "/v1/vms/old?tenant=shop", "")
+
+	s.want(201, "PUT", "/v1/roles/unlicensed",
+		`{"inherits":["developer"],"rules":[{"effect":"deny","verbs":["read"],"kinds":["image"],"labels":{"licensed":"true"}}]}`)
+	limited := s.as("limited", `"role":"unlicensed","tenants":["shop"]`)
+	mentions(t, limited(200, "GET", "/v1/shared-images?tenant=shop", ""), `"items":[]`)
+}

@@ -53,7 +53,11 @@ func (x *exchange) mayChangeShared(tenant, name string, revision uint64, shares 
 		return err
 	}
 	key := api.Key(cmp.Or(tenant, api.DefaultTenant), name)
-	if have := fsm.Images.Get(view, key); !shares && (have == nil || !have.Shared || revision == 0) {
+	have := fsm.Images.Get(view, key)
+	if !shares && (have == nil || !have.Shared || revision == 0) {
+		return nil
+	}
+	if x.who.region != nil && shares && have != nil && have.Shared { // a synced copy that an admin has shared here
 		return nil
 	}
 	return api.Errorf(api.CodeForbidden, "only a cluster admin can share an image, or change or delete a shared one").

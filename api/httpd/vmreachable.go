@@ -20,9 +20,17 @@ func (x *exchange) warnOfUnreachableVMs(plan *api.Plan, after *fsm.View, entries
 		}
 		warn := func(text string) { plan.Notes = append(plan.Notes, api.PlanWarning+"vm "+vm.Name+" "+text) }
 		if len(vm.NICs) == 0 {
-			warn("has no network interface; add one with: debvisor vm nic attach " + vm.Name + " NETWORK")
+			command := "debvisor vm nic attach " + vm.Name + " NETWORK"
+			if vm.Tenant != api.DefaultTenant {
+				command += " --tenant " + vm.Tenant
+			}
+			warn("has no network interface; add one with: " + command)
 		} else if !slices.ContainsFunc(vm.NICs, func(n api.NIC) bool { return x.admitsTraffic(after, vm.Tenant, n) }) {
 			warn("accepts no connections, because its firewalls have no ingress rule")
+		}
+		fromNetwork := slices.ContainsFunc(vm.NICs, func(n api.NIC) bool { return n.BootOrder > 0 })
+		if vm.CloudInit != nil && len(vm.Disks)+len(vm.CDROMs) == 0 && vm.Boot == nil && !fromNetwork {
+			warn("has nothing to boot; give it an image or an ISO")
 		}
 		if bootsCloudImage(after, vm) && !hasLogin(vm.CloudInit) {
 			warn("has no login, because cloud images have no password; give it an SSH key, a password or user-data")

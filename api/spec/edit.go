@@ -21,8 +21,12 @@ type Setting struct {
 
 	fields []string // the path in JSON
 	shape  shape
+	secret bool // the value names a secret
 	block  *block
 }
+
+// Size reports whether the setting is a number of bytes.
+func (s Setting) Size() bool { return s.shape == size }
 
 // Settings lists the settings of a kind, without its tenant and labels.
 func Settings(kind string) []Setting {
@@ -34,7 +38,7 @@ func Settings(kind string) []Setting {
 
 func settingsOf(b *block, prefix string, fields []string) (out []Setting) {
 	for _, a := range b.attrs {
-		out = append(out, Setting{Path: prefix + a.name, Boolean: a.shape == boolean, shape: a.shape,
+		out = append(out, Setting{Path: prefix + a.name, Boolean: a.shape == boolean, shape: a.shape, secret: a.reference == a.json(),
 			List: a.shape == texts || a.shape == integers || a.shape == labels, fields: append(slices.Clone(fields), a.json())})
 	}
 	for i := range b.blocks {
@@ -100,7 +104,9 @@ func (s Setting) parse(values []string) (any, error) {
 	if len(values) == 0 {
 		return nil, nil
 	}
-	if !s.Block {
+	if s.secret {
+		return api.SecretName(values[0]), nil
+	} else if !s.Block {
 		return s.shape.fromText(strings.Join(values, ","))
 	}
 	var list []any

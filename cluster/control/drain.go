@@ -182,7 +182,8 @@ func PlanDrain(view *fsm.View, round Round, node string, now time.Time) (moves [
 	for _, vm := range moving {
 		key := api.Key(vm.Tenant, vm.Name)
 		if reasons := fsm.MigrationObstacles(view, vm); len(reasons) > 0 {
-			notes = append(notes, fmt.Sprintf("vm %s cannot be migrated: %s", key, reasons[0].Reworded().Message))
+			why := reasons[0].Reworded()
+			notes = append(notes, strings.TrimSuffix(fmt.Sprintf("vm %s cannot be migrated: %s; %s", key, why.Message, why.Next), "; "))
 			continue
 		}
 		decision := round.Move(vm, node, api.MigrateArgs{CopyStorage: true}, now)

@@ -259,7 +259,7 @@ func behind(view *fsm.View, vm *api.VM, lost *api.Recovery, now time.Time) strin
 	var group []recovery.Member
 	for other := range fsm.VMs.By(view, "group", api.Key(vm.Tenant, vm.Group)) {
 		i := fsm.Instances.Get(view, other.ID)
-		if other.On() && i != nil && i.GivenUp == nil {
+		if other.On() && i != nil && i.GivenUp == nil && i.Pause == nil {
 			group = append(group, recovery.Member{Name: other.Name, Priority: other.Priority, Runs: i.State == api.InstanceRunning})
 		}
 	}

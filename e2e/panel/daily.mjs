@@ -2,6 +2,7 @@
 // It never submits a catalog image, because the node would download it from its publisher.
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
+import { statSync } from 'node:fs'
 import { join } from 'node:path'
 import { watch } from './faults.mjs'
 import { ask, button, confirm, go, launch, open, shots, signInWithKey, until } from './parts.mjs'
@@ -46,7 +47,7 @@ async function upload(name, { iso = false } = {}) {
 async function furnish() {
   await ask(page, 'POST', '/v1/tenants', { name: 'shop' })
   if (!(await read('/v1/networks')).items?.some(({ name }) => name === 'default')) {
-    await ask(page, 'POST', '/v1/networks', { name: 'default', driver: 'isolated' })
+    await ask(page, 'POST', '/v1/networks', { name: 'default', driver: 'isolated', labels: { default: 'true' } })
   }
   await upload('base')
   await upload('installer', { iso: true })
@@ -182,6 +183,29 @@ async function shareImage() {
   assert.equal((await read('/v1/vms/from-shared?tenant=shop')).disks[0].image, 'base')
 }
 
+async function administer() {
+  await go(page, '/')
+  await page.locator('main section', { hasText: 'Top consumers' }).getByRole('link', { name: 'web-1' }).waitFor()
+  await go(page, '/nodes/node1/log')
+  await field('Filter lines').fill('starting VM')
+  await page.locator('pre', { hasText: 'starting VM' }).waitFor()
+
+  await go(page, '/sso')
+  await button(page, 'New provider').click()
+  const provider = { Name: 'corp', 'Issuer URL': 'https://login.invalid', 'Client ID': 'debvisor', Group: 'Domain Admins', Roles: 'admin' }
+  for (const [label, text] of Object.entries(provider)) await dialog.getByLabel(label, { exact: true }).fill(text)
+  await shot('sso-form')
+  await dialog.locator('button[type=submit]').click()
+  await confirm(page, 'Save')
+  await page.getByText('Group Domain Admins: admin').waitFor()
+  await shot('sso')
+
+  await go(page, '/cluster/backup')
+  for (const label of ['Passphrase', 'Repeat the passphrase']) await field(label).fill('canary tramway olive')
+  const [file] = await Promise.all([page.waitForEvent('download'), button(page, 'Download backup').click()])
+  assert.ok(statSync(await file.path()).size > 1000)
+}
+
 async function usePalette() {
   const { mac } = (await read('/v1/vms/web-1')).nics[0]
   const searches = [['migrate web-1', 'Migrate web-1'], ['reboot web', 'Restart web-1'], [mac, 'web-1'], ['2fa', 'My account'], ['drain node1', 'Drain node1']]
@@ -196,7 +220,7 @@ async function usePalette() {
 
 try {
   await signInWithKey(page)
-  for (const step of [furnish, navigate, useList, createWindows, changeDevices, cloneRunning, editSettings, shareImage, usePalette]) {
+  for (const step of [furnish, navigate, useList, createWindows, changeDevices, cloneRunning, editSettings, shareImage, administer, usePalette]) {
     await step()
     console.log(step.name)
   }

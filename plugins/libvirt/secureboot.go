@@ -89,7 +89,7 @@ func (h *Hypervisor) isStockKey(key []byte) bool {
 // enforced. Variables of the other setting are set aside, and return with that setting; libvirt creates missing ones from the
 // template. Keys that the guest enrolled itself stay with either setting.
 func (h *Hypervisor) switchVariables(spec plugins.DomainSpec) error {
-	if spec.Firmware != "uefi" {
+	if spec.Firmware != "uefi" || spec.KeepKeys {
 		return nil
 	}
 	dir := h.guestDir(spec.ID)

@@ -88,6 +88,8 @@ func TestSecureBootRunsOnlySignedLoadersAndCanBeSwitched(t *testing.T) {
 		spec.SecureBoot, spec.Disks = step.secure, []plugins.DiskSpec{{Name: "root", Source: step.disk, Cache: "writeback"}}
 		m.bootsTo(t, h, spec, step.want)
 	}
+	spec.SecureBoot, spec.KeepKeys = false, true // as a guest that an older release adopted with its keys
+	m.bootsTo(t, h, spec, "Access Denied")
 }
 
 func TestWindowsHardwareStarts(t *testing.T) {

@@ -74,7 +74,7 @@ func newDefaultNetwork(subnet string) *api.Network {
 
 // offerDefaultNetwork returns the network that init is to create, or nil. Without the flag it asks, if there is a terminal.
 func (a *app) offerDefaultNetwork(flag string) (*api.Network, error) {
-	if flag == noNetwork || flag == "" && !a.asking {
+	if flag == noNetwork || flag == "" && (!a.asking || a.structured()) {
 		return nil, nil
 	}
 	if flag != "" {

@@ -32,7 +32,7 @@ func reading() map[string]string {
 		"tenant show": "default", "tenant usage": "default", "top": "", "user list": "", "user show": "ada", "whoami": "", "version": "--server", "vm disk list": "web", "vm nic list": "web", "vm guest info": "web",
 		"vm list": "-A", "vm log": "web", "vm show": "web", "vm snapshot list": "web", "vm snapshot show": "web one", "vm stats": "web",
 		"volume list": "", "volume show": "data", "why": "vm/web", "upgrade status": "", "upgrade activate": "",
-		"node log-level": "node1", "node info": "node2", "integration status": "",
+		"node log-level": "node1", "node info": "node2", "cluster show": "", "integration status": "",
 		"cost optimize": "", "cost power": "",
 		"image catalog": "", "vm ip": "web",
 		"trash list": "", "trash show": "volume/gone",

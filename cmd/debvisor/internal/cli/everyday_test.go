@@ -39,10 +39,11 @@ func TestEverydayVMCommands(t *testing.T) {
 	}
 	u.must("vm protect a")
 	u.refuses(map[string]string{
-		"vm delete -l env=": "requires a key and a value", "vm stop -l env=prod": "no VM of tenant default matches env=prod",
+		"vm delete -y -l env=": "requires a key and a value", "vm stop -l env=prod": "no VM of tenant default matches env=prod",
 		"vm stop c -l env=test": "either names or --label", "vm stop -l env=a,env=b": "names a key twice", "vm label c": "KEY=VALUE",
 		"vm disk resize c data --size 3GiB": "has no disk data", "vm disk resize c root --size 1GiB": "--size",
-		"vm delete -l env=test": "protected",
+		"vm delete -y -l env=test": "protected", "vm delete -l env=test": "use --yes", "vm list -l env!=test": "only key=value",
+		"vm create x --cdrom ./x.iso": "image create x --file ./x.iso", "vm create x --os windows --tpm=false": "--secure-boot=false",
 	})
 	u.says("vm set c", "unchanged")
 	u.must("node log-level node1 info")
@@ -108,6 +109,7 @@ func TestSetAndCreateChangeOnlyWhatIsGiven(t *testing.T) {
 		"network set lan --mtu 1": "--mtu: ", "network set gone --mtu 1500": "does not exist", "role create night": "exists",
 		"role set night --rule verb=start": `attribute "verb"`, "role set night --rule start": "expected ATTRIBUTE=VALUE",
 		"firewall set web --remove-ingress tcp/81": "there is no rule tcp/81", "role show admin": "built-in",
+		"tenant set shop --quota-memory 4096": "needs a unit", "bmc create node1": "--password-secret: ",
 	})
 }
 

@@ -118,7 +118,7 @@ network "granted" {
 firewall "web" {}
 
 image "granted" {
-  for_each = { tiny = "raw", debian = "qcow2", vmlinuz = "raw", initrd = "raw", installer = "raw" }
+  for_each = { tiny = "raw", debian = "qcow2", vmlinuz = "raw", initrd = "raw", installer = "raw", win11 = "raw", virtio-win = "raw" }
   name     = each.key
   format   = each.value
   sha256   = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"

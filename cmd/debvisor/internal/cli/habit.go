@@ -27,6 +27,7 @@ var topics = map[string]string{
 	"vm rollback": "vm snapshot revert", "vm backup": "backup create", "vm restore": "backup restore and trash restore",
 	"vm destroy": "vm delete, and vm stop --force", "vm kill": "vm stop --force", "vm poweroff": "vm stop --force",
 	"vm reset": "vm restart --force", "vm edit": "vm set", "vm update": "vm set", "vm move": "vm migrate", "vm exec": "vm ssh",
+	"vm move-disk": "volume move", "firewall add": "firewall set --add-ingress", "network edit": "network set",
 	"vm vnc": "vm console", "vm disk move": "volume move", "vm disk import": "image create --file, then vm disk attach --image",
 	"vm disk delete": "vm disk detach --delete", "vm disk remove": "vm disk detach", "vm nic remove": "vm nic detach",
 
@@ -36,6 +37,19 @@ var topics = map[string]string{
 	"pool add": "pool create", "pool status": "pool list", "network add": "network create", "user add": "user create",
 	"image import": "image create", "image download": "image create --url, and image catalog",
 }
+
+// flagHints are flags that people try, by command, with what they are looking for.
+var flagHints = map[string]string{
+	"vm create --iso": "--cdrom", "vm create --cores": "--cpus", "vm create --tags": "--label", "vm set --cores": "--cpus",
+	"vm set --tags": "vm label", "vm set --name": "vm rename", "vm set --cdrom": "vm cdrom insert", "vm set --firewall": "vm nic set",
+	"vm set --protection": "vm protect", "vm migrate --target": "--to", "backup-store create --dir": "--url",
+	"tenant create --quota-vms": "tenant set", "tenant create --quota-cpus": "tenant set", "tenant create --quota-memory": "tenant set",
+}
+
+// argumentHints are for commands that take as a flag what qm takes as one more argument.
+var argumentHints = map[string]string{"vm disk resize": "--size", "vm migrate": "--to"}
+
+func shortPath(cmd *cobra.Command) string { return strings.TrimPrefix(cmd.CommandPath(), "debvisor ") }
 
 const joinHint = `node token, then run "debvisor join" on the new host`
 

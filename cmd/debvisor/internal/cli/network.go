@@ -156,6 +156,9 @@ func createNetworkCommand(a *app) *cobra.Command {
 			_ = cmd.RegisterFlagCompletionFunc("anti-spoof", cobra.FixedCompletions([]string{api.SwitchOn, api.SwitchOff}, cobra.ShellCompDirectiveNoFileComp))
 		},
 		build: func(_ context.Context, cmd *cobra.Command, _ *client.Client) (*api.Network, error) {
+			if v.VLAN != 0 && !cmd.Flags().Changed("driver") {
+				v.Driver = api.NetworkVLAN
+			}
 			if v.Bridge == "" && !v.Local() {
 				return nil, usage(cmd, "the %s driver requires --bridge", v.Driver)
 			}

@@ -157,6 +157,9 @@ func parseLabels(cmd *cobra.Command, pairs []string) (map[string]string, error) 
 		if !ok || k == "" {
 			return nil, usage(cmd, "invalid label %q: expected key=value", p)
 		}
+		if strings.HasSuffix(k, "!") {
+			return nil, usage(cmd, "invalid label %q: only key=value is supported", p)
+		}
 		labels[k] = v
 	}
 	return labels, nil

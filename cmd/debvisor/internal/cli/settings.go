@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -73,6 +74,9 @@ func putSettings[T any, P object[T]](ctx context.Context, a *app, c *client.Clie
 			return err
 		}
 	}
+	if policy, ok := any(v).(*api.BackupPolicy); ok {
+		clearAlternatives(cmd, policy)
+	}
 	for _, f := range flags {
 		values, err := cmd.Flags().GetStringArray(f.name)
 		if flag := cmd.Flags().Lookup(f.name); err != nil {
@@ -88,7 +92,7 @@ func putSettings[T any, P object[T]](ctx context.Context, a *app, c *client.Clie
 	}
 	input.Normalize(P(v))
 	if err := P(v).Validate(); err != nil {
-		return api.AsError(err).OnMissing(kind.Name, kind.Key(a.scope(kind), name))
+		return withFlagNames(api.AsError(err), cmd).OnMissing(kind.Name, kind.Key(a.scope(kind), name))
 	}
 	planned, err := ch.edit(a, func(o ...client.Option) error {
 		stored, err := all.Put(ctx, v, o...)
@@ -100,6 +104,9 @@ func putSettings[T any, P object[T]](ctx context.Context, a *app, c *client.Clie
 	}
 	if set := P(v).Head().Labels[api.ManagedLabel]; set != "" {
 		a.notef("the files of set %s declare this object: change them too, or the next apply reverts this", clean(set))
+	}
+	if kind.Name == api.KindConfig {
+		name = "settings"
 	}
 	return a.result(v, "%s %s %s", cmd.Parent().Name(), clean(name), done)
 }
@@ -137,6 +144,9 @@ func (s *settable) register(a *app, cmd, create *cobra.Command, kind string) []s
 					return nil, err
 				}
 			}
+			if _, err := strconv.ParseUint(values[0], 10, 24); err == nil && setting.Size() && values[0] != "0" {
+				return nil, fmt.Errorf("%s needs a unit, e.g. %[1]sMiB", values[0])
+			}
 			return setting.Edit(kind, o, values, false)
 		}})
 		if setting.Block && cmd.Name() == "set" {
@@ -147,9 +157,51 @@ func (s *settable) register(a *app, cmd, create *cobra.Command, kind string) []s
 		}
 	}
 	if kind == api.KindFirewall {
-		flags = append(flags, firewallRuleFlags(cmd)...)
+		flags = append(flags, firewallRuleFlags(a, cmd)...)
 	}
 	return flags
+}
+
+// withFlagNames renames the fields whose flags are called otherwise.
+func withFlagNames(e *api.Error, cmd *cobra.Command) *api.Error {
+	flags := map[string]string{"secret": "password-secret", "grants": "grant", "rules": "rule", "subnets": "subnet", "ca": "ca-file"}
+	e = e.Reworded()
+	for _, one := range append([]*api.Error{e}, e.Details...) {
+		if name := flags[one.Field]; cmd.Flags().Lookup(name) != nil {
+			one.Field = name
+		}
+	}
+	return e
+}
+
+// clearAlternatives lets a flag replace the setting that excludes it.
+func clearAlternatives(cmd *cobra.Command, p *api.BackupPolicy) {
+	if cmd.Flags().Changed("every") || cmd.Flags().Changed("cron") {
+		p.Every, p.Cron = 0, ""
+	}
+	if cmd.Flags().Changed("vms") || cmd.Flags().Changed("all-vms") {
+		p.VMs, p.AllVMs = nil, false
+	}
+}
+
+// showClusterCommand shows what "cluster set" changes.
+func showClusterCommand(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use: "show", Aliases: []string{"config"}, Short: "Show the cluster's settings", Example: "  debvisor cluster show", Args: exactly(),
+		RunE: a.with(func(ctx context.Context, c *client.Client, _ []string) error {
+			stored, _, err := client.Resource[api.Config](c, api.KindConfig).Get(ctx, "", api.ConfigName, client.ReadOptions{})
+			if err != nil {
+				return err
+			}
+			config, retention := stored.WithDefaults(), stored.TrashFor()
+			config.TrashRetention = &retention
+			text, err := spec.Format(api.KindConfig, &config)
+			if err != nil {
+				return err
+			}
+			return a.result(config, "%s", strings.TrimSpace(string(text)))
+		}),
+	}
 }
 
 func withoutArticle(text string) string {
@@ -169,7 +221,7 @@ func editLabels(cmd *cobra.Command, head *api.Meta, pairs []string) error {
 }
 
 // firewallRuleFlags replace, add and remove the rules of each direction.
-func firewallRuleFlags(cmd *cobra.Command) (flags []settingFlag) {
+func firewallRuleFlags(a *app, cmd *cobra.Command) (flags []settingFlag) {
 	for _, direction := range []string{api.Ingress, api.Egress} {
 		for _, op := range []struct{ prefix, help string }{
 			{"", "replace all %s rules, e.g. with tcp/80,443@10.0.0.0/8; may be repeated"},
@@ -179,7 +231,15 @@ func firewallRuleFlags(cmd *cobra.Command) (flags []settingFlag) {
 			cmd.Flags().StringArray(op.prefix+direction, nil, fmt.Sprintf(op.help, direction))
 			flags = append(flags, settingFlag{op.prefix + direction, func(o api.Object, values []string) (api.Object, error) {
 				f, _ := o.(*api.Firewall)
-				return f, editRules(f, op.prefix, direction, values)
+				open := func() bool { return ruleTexts(f, api.Egress, "") == "" }
+				was := open()
+				err := editRules(f, op.prefix, direction, values)
+				if err == nil && was && !open() {
+					a.notef("with its first egress rule, the firewall blocks all other outbound traffic")
+				} else if err == nil && !was && open() {
+					a.notef("without egress rules, the firewall allows all outbound traffic")
+				}
+				return f, err
 			}})
 		}
 	}

@@ -184,6 +184,8 @@ func exactly(names ...string) cobra.PositionalArgs {
 		switch {
 		case len(args) < len(names):
 			return usage(cmd, "missing argument %s", names[len(args)])
+		case len(args) > len(names) && argumentHints[shortPath(cmd)] != "":
+			return usage(cmd, "unexpected argument %q; did you mean %s %s?", args[len(names)], argumentHints[shortPath(cmd)], args[len(names)])
 		case len(args) > len(names):
 			return usage(cmd, "unexpected argument %q", args[len(names)])
 		}
@@ -220,7 +222,11 @@ func unknownCommand(cmd *cobra.Command, name string) error {
 			names = append(names, sub.Aliases...)
 		}
 	}
-	return usage(cmd, "unknown command %q for %q%s", name, cmd.CommandPath(), phrase.DidYouMean(name, names))
+	hint := phrase.DidYouMean(name, names)
+	if shortPath(cmd) == "vm snapshot" && (hint == "" || len(name) < 3) { // qm snapshot VM NAME
+		hint = "; to take a snapshot, run: debvisor vm snapshot create VM [NAME]"
+	}
+	return usage(cmd, "unknown command %q for %q%s", name, cmd.CommandPath(), hint)
 }
 
 // flagError adds the nearest flag to the error about an unknown one.
@@ -232,6 +238,9 @@ func flagError(cmd *cobra.Command, err error) error {
 		}
 	})
 	if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok {
+		if hint := flagHints[shortPath(cmd)+" --"+unknown.GetSpecifiedName()]; hint != "" {
+			return usage(cmd, "%w; use %s", err, hint)
+		}
 		if near := phrase.Nearest(unknown.GetSpecifiedName(), names); near != "" {
 			return usage(cmd, "%w; did you mean --%s?", err, near)
 		}

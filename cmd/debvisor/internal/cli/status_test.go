@@ -91,6 +91,9 @@ func TestWrongCommandLinesSayWhatWasMeant(t *testing.T) {
 		{"vm create web --pool fast", "--pool fast requires --image or --disk"},
 		{"events --kind vmm", `did you mean "vm"?`},
 		{"plan", `required flag(s) "file" not set`},
+		{"vm create web --iso x", "use --cdrom"},
+		{"vm disk resize web root +1G", "did you mean --size +1G?"},
+		{"vm snapshot web before", "vm snapshot create VM"},
 		{"node confirm-off", "missing argument NAME"},
 	}
 	for _, tt := range tests {

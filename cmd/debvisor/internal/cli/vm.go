@@ -29,12 +29,19 @@ func (r *vmRow) state() string {
 	switch {
 	case r.State != "":
 		return r.State
+	case r.unplacedAndOff():
+		return api.InstanceStopped
 	case r.Instance == nil:
 		return api.InstancePending
 	case r.Instance.Migration != nil:
 		return stateMigrating
 	}
 	return r.Instance.State
+}
+
+// unplacedAndOff reports whether the VM needs no node until it is started.
+func (r *vmRow) unplacedAndOff() bool {
+	return !r.On() && (r.Instance == nil || r.Instance.State == api.InstancePending && r.Instance.Recovery == nil)
 }
 
 func (r *vmRow) node() string {
@@ -47,6 +54,8 @@ func (r *vmRow) node() string {
 // reason is why the VM is not what its user wants, or "".
 func (r *vmRow) reason() string {
 	switch {
+	case r.unplacedAndOff():
+		return ""
 	case r.Instance == nil:
 		return "waiting for placement"
 	case r.State == api.StateUnknown:

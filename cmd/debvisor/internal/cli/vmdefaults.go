@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/catalog"
 	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/cmd/debvisor/internal/vmsource"
 )
 
 // The default network has this name and the label default=true. A network that only has the name may predate the feature.
@@ -31,6 +33,12 @@ const (
 
 // fillDefaults sets the omitted flags to what the image, the installer or the operating system needs.
 func (f *vmFlags) fillDefaults(ctx context.Context, cmd *cobra.Command, c *client.Client, tenant string) (err error) {
+	for _, image := range append([]string{f.image}, f.cdroms...) {
+		if ext := filepath.Ext(image); strings.ContainsAny(image, `/\`) || ext == ".iso" || ext == ".qcow2" || ext == ".img" {
+			return usage(cmd, "%q is a file, not an image; upload it first: debvisor image create %s --file %s", image,
+				vmsource.Name(strings.TrimSuffix(filepath.Base(image), ext)), shellQuote(image))
+		}
+	}
 	if f.catalog, err = catalogEntry(ctx, c, tenant, f.image); err != nil {
 		return err
 	}
@@ -59,6 +67,10 @@ func (f *vmFlags) fillDefaults(ctx context.Context, cmd *cobra.Command, c *clien
 		f.vm.SecureBoot, f.vm.Firmware = api.On, cmp.Or(f.vm.Firmware, "uefi")
 	} else if cmd.Flags().Changed("secure-boot") {
 		f.vm.SecureBoot = api.Off
+	}
+	if cmd.Flags().Changed("tpm") && !f.vm.TPM && strings.EqualFold(f.vm.OS, api.OSWindows) && f.vm.SecureBoot != api.Off &&
+		f.vm.Firmware != "bios" {
+		return usage(cmd, "Windows with Secure Boot requires a TPM; add --secure-boot=false")
 	}
 	if !cmd.Flags().Changed("timeout") {
 		f.downloadTimeout = uploadTimeout

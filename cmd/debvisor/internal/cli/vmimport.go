@@ -29,7 +29,7 @@ func importVMCommand(a *app) *cobra.Command {
 	im := &importing{a: a}
 	var foreign foreignFlags
 	cmd := &cobra.Command{
-		Use: "import SOURCE", Short: "Import a VM from VMware, VirtualBox, Proxmox VE or an export",
+		Use: "import PATH", Short: "Import a VM from VMware, VirtualBox, Proxmox VE or an export",
 		Long: `Imports a VM from an .ova or .ovf file, from a Proxmox VE configuration file, or
 from a directory written by "debvisor vm export". It verifies the files, uploads
 the disks, and creates the VM without starting it. --plan lists what is kept,
@@ -40,7 +40,7 @@ Shut a Proxmox VE VM down first. Its disks are found next to the configuration
 file, in --disk-dir, or with pvesm if you run the command on its host.`,
 		Example: "  debvisor vm import appliance.ova --network 'VM Network=lan' --plan\n" +
 			"  debvisor vm import /etc/pve/qemu-server/100.conf\n  debvisor vm import web.export --name web2 --new-macs",
-		Args: exactly("SOURCE"),
+		Args: exactly("PATH"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var err error
 			if im.c, err = a.clientWith(uploadTimeout); err != nil {

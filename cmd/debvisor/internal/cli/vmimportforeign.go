@@ -44,6 +44,7 @@ func (im *importing) runForeign(ctx context.Context, file string, flags *foreign
 	defer src.Close()
 	im.in.VM = src.VM
 	im.settle()
+	im.in.VM.Protected = src.VM.Protected
 	if err := im.connect(ctx, src, flags.networks); err != nil {
 		return err
 	}
@@ -128,7 +129,7 @@ func matchingNetwork(have []api.Network, from vmsource.Network) (name string) {
 // fallbackNetwork is the tenant's default network, or its only one.
 func fallbackNetwork(have []api.Network) string {
 	for _, n := range have {
-		if n.Name == "default" || len(have) == 1 {
+		if n.Name == defaultNetwork || len(have) == 1 {
 			return n.Name
 		}
 	}

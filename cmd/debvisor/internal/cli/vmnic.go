@@ -27,7 +27,7 @@ func (f *nicFlags) flags(a *app, cmd *cobra.Command) {
 	s := cmd.Flags()
 	s.StringVar(&f.nic.Link, "link", "", "link state: up (default) or down")
 	s.IntVar(&f.nic.MTU, "mtu", 0, "MTU advertised to the guest, in bytes (default: the network's)")
-	s.StringVar(&f.nic.Model, "model", "", "device model: virtio (default), e1000e or rtl8139")
+	s.StringVar(&f.nic.Model, "model", "", "device model: virtio (default), e1000e (default for Windows), e1000 or rtl8139")
 	s.StringSliceVar(&f.nic.Addresses, "address", nil,
 		"static IPv4 or IPv6 address in the network's subnets; may be repeated (default: assigned automatically and kept)")
 	s.StringSliceVar(&f.nic.Firewalls, "firewall", nil, "firewall to apply to the interface; may be repeated")

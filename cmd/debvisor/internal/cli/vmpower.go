@@ -74,7 +74,7 @@ func powerCommand(a *app, p power) *cobra.Command {
 				if err != nil || ch.plan {
 					return err
 				}
-				return a.afterAction(ctx, c, &w, name, action, p.wants)
+				return a.afterAction(ctx, c, &w, name, action, p)
 			}
 			switch {
 			case !cmd.Flags().Changed("label"), p.verb == "restart": // a rolling restart stops at the first failure
@@ -90,7 +90,7 @@ func powerCommand(a *app, p power) *cobra.Command {
 				if errs[name] != nil {
 					return errs[name]
 				}
-				return a.afterAction(ctx, c, &w, name, actions[name], p.wants)
+				return a.afterAction(ctx, c, &w, name, actions[name], p)
 			})
 		}),
 	}
@@ -103,13 +103,14 @@ func powerCommand(a *app, p power) *cobra.Command {
 }
 
 // afterAction waits for the task of a verb, and for the state that it leads to.
-func (a *app) afterAction(ctx context.Context, c *client.Client, w *waiting, name string, action *api.Action, state string) error {
+func (a *app) afterAction(ctx context.Context, c *client.Client, w *waiting, name string, action *api.Action, p power) error {
+	state := p.wants
 	if !w.wait {
 		if action.Task != nil {
 			return a.result(action, "vm %s: task %s", clean(name), action.Task.Name)
 		}
-		if state == api.InstancePaused {
-			return a.result(action, "vm %s: pause requested", clean(name))
+		if p.verb == "pause" || p.verb == "resume" {
+			return a.result(action, "vm %s: %s requested", clean(name), p.verb)
 		}
 		return a.result(action, "vm %s: power %s", clean(name), cmp.Or(action.VM.Power, api.PowerOn))
 	}

@@ -191,7 +191,7 @@ func setVMCommand(a *app) *cobra.Command {
 
 // copySettings copies the fields whose flags were given.
 func copySettings(given func(flag string) bool, set, vm *api.VM) error {
-	if given("os") && !strings.EqualFold(set.OS, cmp.Or(vm.OS, api.OSLinux)) {
+	if vm.OS == api.OSWindows || given("os") && !strings.EqualFold(set.OS, api.OSLinux) {
 		stateDefaults(vm)
 	}
 	for _, f := range []struct {
@@ -210,8 +210,8 @@ func copySettings(given func(flag string) bool, set, vm *api.VM) error {
 			f.set()
 		}
 	}
-	if given("firmware") && !given("secure-boot") && !strings.EqualFold(vm.Firmware, "uefi") {
-		vm.SecureBoot = ""
+	if given("firmware") && !given("secure-boot") && !strings.EqualFold(vm.Firmware, "uefi") && vm.SecureBoot == api.On {
+		vm.SecureBoot = api.Off
 	}
 	if given("tpm") && !vm.TPM && vm.OS == api.OSWindows && vm.SecureBoot == api.On {
 		return api.Invalid("tpm", "is required for Windows with Secure Boot").Do("add --secure-boot off")

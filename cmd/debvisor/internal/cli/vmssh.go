@@ -200,7 +200,9 @@ func (f *sshFlags) arguments(ctx context.Context, a *app, c *client.Client, targ
 		if !sshJumpPattern.MatchString(jump) {
 			return nil, api.Invalid("jump", "invalid value %q", jump).Allow("[USER@]HOST[:PORT], or none")
 		}
-		argv = append(argv, "-J", jump)
+		if argv = append(argv, "-J", jump); !f.print && a.now().Sub(row.Instance.StartedAt) < bootPeriod {
+			awaitSSH(ctx, jump, addresses[0].Address)
+		}
 	}
 	if user := cmp.Or(target[:max(at, 0)], loginOf(&row.VM)); sshUserPattern.MatchString(user) {
 		argv = append(argv, "-l", user)
@@ -208,6 +210,24 @@ func (f *sshFlags) arguments(ctx context.Context, a *app, c *client.Client, targ
 		return nil, api.Invalid("user", "invalid value %q", user).Allow("letters, digits and _.@-, not starting with punctuation")
 	}
 	return append(argv, "--", addresses[0].Address.String()), nil
+}
+
+// awaitSSH waits until the jump host can connect to the guest's sshd; ConnectionAttempts applies only to direct connections.
+// Any other failure is left to the session itself.
+func awaitSSH(ctx context.Context, jump string, guest netip.Addr) {
+	ctx, cancel := context.WithTimeout(ctx, sshAttempts*time.Second)
+	defer cancel()
+	for ctx.Err() == nil {
+		// #nosec G204 -- jump matches sshJumpPattern
+		probe := exec.CommandContext(ctx, "ssh", "-o", "BatchMode=yes", "-W", netip.AddrPortFrom(guest, 22).String(), "ssh://"+jump)
+		if out, _ := probe.CombinedOutput(); !strings.Contains(string(out), "stdio forwarding failed") {
+			return
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(time.Second):
+		}
+	}
 }
 
 // loginOf returns the first cloud-init user with an SSH key, or else the first at all, or else the account of the catalog image.

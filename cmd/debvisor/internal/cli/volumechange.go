@@ -199,7 +199,7 @@ func (a *app) waitVolume(ctx context.Context, c *client.Client, tenant, name str
 		if ready && row.Replica.SizeBytes >= row.SizeBytes {
 			return row, nil
 		}
-		p.step("volume %s: %s, %s: %s", name, row.state(), row.size(), row.note())
+		p.step("volume %s: %s, %s%s", name, row.state(), row.size(), strings.TrimSuffix(": "+row.note(), ": -"))
 		stuck := row.state() == api.ReplicaFailed || ready && row.Replica.Reason != ""
 		if ctx.Err() != nil || stuck && a.now().Sub(began) > failedWait {
 			return nil, api.Errorf(api.CodeInternal, "is %s (size %s): %s", row.state(), row.size(), row.note()).

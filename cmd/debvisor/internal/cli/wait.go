@@ -58,6 +58,9 @@ func (a *app) waitVM(ctx context.Context, c *client.Client, tenant, name, state 
 		if err != nil {
 			return nil, err
 		}
+		if row.state() == api.InstancePaused && row.Instance.Pause != nil && state == api.InstanceRunning {
+			return row, nil // a user wants it so
+		}
 		if row.state() == state || state == api.InstanceRunning && row.state() == stateMigrating || state == api.InstanceStopped && row.node() == "" {
 			return row, nil
 		}

@@ -31,6 +31,7 @@ func localName(name string) (string, error) {
 // readOVA indexes the members of a tar archive.
 func (s *Source) readOVA(archive *File) error {
 	members, descriptors, r := map[string]*File{}, []*File{}, archive.Reader()
+	var manifest *File
 	entries := tar.NewReader(r)
 	for count := 0; ; count++ {
 		h, err := entries.Next()
@@ -56,6 +57,8 @@ func (s *Source) readOVA(archive *File) error {
 		members[name] = &File{Name: name, SectionReader: io.NewSectionReader(archive, offset, h.Size)}
 		if strings.EqualFold(path.Ext(name), ".ovf") {
 			descriptors = append(descriptors, members[name])
+		} else if strings.EqualFold(path.Ext(name), ".mf") {
+			manifest = members[name]
 		}
 	}
 	if len(descriptors) != 1 {
@@ -64,6 +67,8 @@ func (s *Source) readOVA(archive *File) error {
 	return s.readPackage(descriptors[0], path.Base(descriptors[0].Name), func(name string) (*File, error) {
 		if f := members[path.Join(path.Dir(descriptors[0].Name), name)]; f != nil {
 			return f, nil
+		} else if name == manifestOf(path.Base(descriptors[0].Name)) && manifest != nil { // under another name
+			return manifest, nil
 		}
 		return nil, fs.ErrNotExist
 	})
@@ -109,13 +114,18 @@ func (s *Source) readPackage(descriptor *File, name string, find finder) error {
 	if err := s.readOVF(descriptor, need); err != nil {
 		return err
 	}
-	manifest, err := find(strings.TrimSuffix(name, path.Ext(name)) + ".mf")
+	manifest, err := find(manifestOf(name))
 	if errors.Is(err, fs.ErrNotExist) {
+		s.Note(Kept, "package", "not verified, because it has no manifest")
 		return nil
 	} else if err != nil {
 		return err
 	}
 	return s.readManifest(manifest, need)
+}
+
+func manifestOf(descriptor string) string {
+	return strings.TrimSuffix(descriptor, path.Ext(descriptor)) + ".mf"
 }
 
 var manifestLine = regexp.MustCompile(`(?i)^(SHA1|SHA2?-?256|SHA2?-?512) ?\((.+)\) ?= ?([0-9a-f]+)$`)

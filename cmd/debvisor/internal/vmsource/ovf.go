@@ -50,7 +50,7 @@ type system struct {
 		OSType      string
 	} `xml:"OperatingSystemSection"`
 	Hardware []struct {
-		Config []struct {
+		Config, ExtraConfig []struct {
 			Key   string `xml:"key,attr"`
 			Value string `xml:"value,attr"`
 		}
@@ -191,11 +191,11 @@ func (o *ovf) readSettings() {
 		vm.OS = api.OSWindows
 	}
 	config := map[string]string{}
-	for _, c := range sys.Hardware[0].Config {
+	for _, c := range slices.Concat(sys.Hardware[0].ExtraConfig, sys.Hardware[0].Config) {
 		config[c.Key] = strings.ToLower(c.Value)
 	}
 	if config["firmware"] == "efi" || strings.HasPrefix(sys.VirtualBox.Firmware.Type, "EFI") {
-		if vm.Firmware = "uefi"; config["bootOptions.efiSecureBootEnabled"] == "true" {
+		if vm.Firmware = "uefi"; config["bootOptions.efiSecureBootEnabled"] == "true" || config["uefi.secureBoot.enabled"] == "true" {
 			vm.SecureBoot = api.On
 		}
 	}
@@ -237,7 +237,7 @@ func (o *ovf) readItem(it item) (err error) {
 		return o.readDisk(it, title)
 	case kind == typeCD, kind == typeDVD:
 		o.names[it.InstanceID] = fmt.Sprint("cd", len(vm.CDROMs))
-		if o.addCDROM(o.names[it.InstanceID]); it.HostResource != "" {
+		if o.addCDROM(o.names[it.InstanceID], o.parent(it).ResourceType == typeIDE); it.HostResource != "" {
 			o.Note(Dropped, title, "its ISO; upload it with debvisor image create")
 		}
 	case strings.Contains(strings.ToLower(it.ResourceSubType), "tpm"):

@@ -20,9 +20,10 @@ import (
 const optionsMax = 1024
 
 var (
-	optionLine = regexp.MustCompile(`^([a-z][a-z0-9_-]*):\s*(.*)$`)
-	deviceKey  = regexp.MustCompile(`^(ide|sata|scsi|virtio|net)([0-9]{1,2})$`)
-	volumeID   = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9._-]*:[^\s\\]+$`)
+	optionLine     = regexp.MustCompile(`^([a-z][a-z0-9_-]*):\s*(.*)$`)
+	deviceKey      = regexp.MustCompile(`^(ide|sata|scsi|virtio|net)([0-9]{1,2})$`)
+	cloudInitDrive = regexp.MustCompile(`(:|vm-[0-9]+-)cloudinit(\.[a-z0-9]+)?$`)
+	volumeID       = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9._-]*:[^\s\\]+$`)
 )
 
 // proxmox converts a qm.conf(5). Each option is removed when it has been read, so that the rest can be reported.
@@ -31,10 +32,11 @@ type proxmox struct {
 	Options
 	file    string
 	options map[string]string
+	users   map[string]string // disks by their file
 }
 
 func (s *Source) readProxmox(file, text string, o Options) error {
-	p := &proxmox{Source: s, Options: o, file: file, options: map[string]string{}}
+	p := &proxmox{Source: s, Options: o, file: file, options: map[string]string{}, users: map[string]string{}}
 	p.DiskDir = cmp.Or(o.DiskDir, filepath.Dir(file))
 	if err := p.parse(text); err != nil {
 		return err
@@ -83,6 +85,8 @@ func (p *proxmox) parse(text string) error {
 		return refuse(p.file, "describes no VM")
 	case p.options["rootfs"] != "":
 		return refuse(p.file, "describes an LXC container; only VMs can be imported")
+	case !slices.Contains([]string{"", "seabios", "ovmf"}, p.options["bios"]):
+		return refuse(p.file, "has the invalid bios %.40q", p.options["bios"]).Allow("seabios or ovmf")
 	case arch != "" && arch != "x86_64":
 		return refuse(p.file, "has the architecture %.40q", arch).Allow("x86_64")
 	}
@@ -190,10 +194,10 @@ func (p *proxmox) readDevice(bus, key string) error {
 	case text == "":
 	case bus == "net":
 		return p.readNIC(key, properties(text, "model"))
-	case strings.Contains(volume, "cloudinit"):
+	case cloudInitDrive.MatchString(volume):
 		p.Note(Dropped, key, "cloud-init drive; the guest keeps its current configuration")
 	case props["media"] == "cdrom" || volume == "none" || volume == "cdrom":
-		if p.addCDROM(key); volume != "none" {
+		if p.addCDROM(key, bus == api.BusIDE); volume != "none" {
 			p.Note(Dropped, key, "its ISO %s; upload it with debvisor image create", volume)
 		}
 	case p.Disks[key] == NoDisk:
@@ -215,11 +219,17 @@ func (p *proxmox) readDisk(bus, key, volume string, props map[string]string) err
 		d.Bus = "sata"
 	}
 	read := []string{"file", "volume", "size", "format", "media", "serial", "ro", "discard"}
+	if !isOn(props["discard"]) {
+		d.Discard = "ignore"
+	}
 	if cache := props["cache"]; cache == "none" || cache == "writeback" || cache == "writethrough" {
 		d.Cache, read = cache, append(read, "cache")
 	}
-	name := cmp.Or(p.Disks[key], p.findVolume(volume))
-	if name == "" {
+	name := cmp.Or(p.Disks[key], p.findVolume(key, volume))
+	if other := p.users[filepath.Clean(name)]; other != "" {
+		return refuse("disk "+key, "would get the file of disk %s, %s", other, name).Do("name each file with --disk DEVICE=PATH")
+	}
+	if p.users[filepath.Clean(name)] = key; name == "" {
 		return refuse("disk "+key, "(%s) is not in %s", api.CleanText(volume, 255), p.DiskDir).
 			Do("copy it there, or name its file with --disk %s=PATH; to omit it, use --disk %s=%s", key, key, NoDisk)
 	}
@@ -241,14 +251,15 @@ func (p *proxmox) readDisk(bus, key, volume string, props map[string]string) err
 }
 
 // findVolume returns the path of a volume such as local-lvm:vm-100-disk-0 or local:100/vm-100-disk-0.qcow2, or "".
-func (p *proxmox) findVolume(volume string) string {
+func (p *proxmox) findVolume(key, volume string) string {
 	_, name, _ := strings.Cut(volume, ":")
 	name = path.Base(name)
 	if !volumeID.MatchString(volume) || !strings.HasPrefix(name, "vm-") && !strings.HasPrefix(name, "base-") {
 		return "" // a configuration from elsewhere must not choose which files are uploaded
 	}
 	stem := strings.TrimSuffix(name, path.Ext(name))
-	for _, candidate := range []string{name, stem + ".raw", stem + ".qcow2", stem + ".vmdk", stem + ".img"} {
+	extracted := "disk-drive-" + key + ".raw" // by vma extract
+	for _, candidate := range []string{name, stem + ".raw", stem + ".qcow2", stem + ".vmdk", stem + ".img", extracted} {
 		if _, err := os.Stat(filepath.Join(p.DiskDir, candidate)); err == nil {
 			return filepath.Join(p.DiskDir, candidate)
 		}
@@ -319,12 +330,13 @@ func (p *proxmox) reportRest() {
 		"smbios": "the VM gets a new UUID, so Windows may need to be activated again", "vmstate": "saved memory; the guest boots instead",
 		"onboot": "a VM that was running starts with its node", "startup": "use priority and group", "template": "becomes an ordinary VM",
 		"ciuser": cloudInit, "cipassword": cloudInit, "citype": cloudInit, "cicustom": cloudInit, "ciupgrade": cloudInit,
+		"balloon": "the guest keeps all its memory",
 		"ipconfig": cloudInit, "sshkeys": cloudInit, "nameserver": cloudInit, "searchdomain": cloudInit,
 	}
 	// Bookkeeping, and devices that every VM has.
-	silent := []string{"digest", "meta", "parent", "vmgenid", "scsihw", "agent", "serial0", "rng0", "tablet", "balloon", "hotplug"}
+	silent := []string{"digest", "meta", "parent", "vmgenid", "scsihw", "agent", "serial0", "rng0", "tablet", "hotplug"}
 	for _, key := range slices.Sorted(maps.Keys(p.options)) {
-		if !slices.Contains(silent, key) && (key != "numa" && key != "onboot" || p.options[key] != "0") {
+		if !slices.Contains(silent, key) && (p.options[key] != "0" || key == "kvm" || key == "acpi" || key == "localtime") {
 			p.Note(Dropped, key, "%s", cmp.Or(reasons[strings.TrimRight(key, "0123456789")], "has no equivalent"))
 		}
 	}

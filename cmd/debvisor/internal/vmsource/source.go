@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -94,8 +95,11 @@ func (s *Source) read(path string, o Options) error {
 	}
 	isTar, text := bytes.HasPrefix(head[257:], []byte("ustar")), ""
 	switch {
-	case bytes.HasPrefix(head, []byte("VMA\x00")), strings.Contains(path, ".vma."):
+	case bytes.HasPrefix(head, []byte("VMA\x00")), strings.Contains(filepath.Base(path), ".vma."):
 		return refuse(path, "is a Proxmox VE backup").Do("unpack it with vma extract, then import its qemu-server.conf")
+	case !isTar && bytes.IndexByte(head[:min(f.Size(), 512)], 0) >= 0 && head[0] < 0xfe && head[0] != 0x1f: // not UTF-16 or gzip
+		return refuse(path, "is not an OVA, OVF or Proxmox VE configuration").
+			Do("to import a disk, run debvisor image create NAME --file FILE, then debvisor vm create NAME --image NAME")
 	case !isTar:
 		if text, err = f.text(); err != nil {
 			return err
@@ -207,12 +211,16 @@ func (s *Source) addDisk(d api.Disk, was string, f *File) error {
 	return nil
 }
 
-func (s *Source) addCDROM(name string) {
+func (s *Source) addCDROM(name string, onIDE bool) {
 	if len(s.VM.CDROMs) == api.CDROMsMax {
 		s.Note(Dropped, "CD-ROM "+name, "a VM has at most %d drives", api.CDROMsMax)
 		return
 	}
-	s.VM.CDROMs = append(s.VM.CDROMs, api.CDROM{Name: name})
+	drive := api.CDROM{Name: name}
+	if onIDE && s.VM.Machine == api.MachineI440FX {
+		drive.Bus = api.BusIDE
+	}
+	s.VM.CDROMs = append(s.VM.CDROMs, drive)
 	s.Note(Kept, "CD-ROM "+name, "empty")
 }
 

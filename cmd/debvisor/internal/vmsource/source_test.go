@@ -116,7 +116,8 @@ func TestVirtualBoxKeepsMACFirmwareAndBootOrder(t *testing.T) {
 	s, err := open(t, vmsource.Options{}, "a.ova", ova(t, "./a.ovf", sample(t, "virtualbox.ovf"), "./disk1.vmdk", vmdk(16<<20)))
 	expect(t, s, err, api.VM{Meta: api.Meta{Name: "debian-test"}, CPUs: 1, MemoryBytes: 128 << 20, Firmware: "uefi", SecureBoot: "off",
 		Machine: "i440fx", Disks: []api.Disk{{Name: "disk0", Bus: "ide", SizeBytes: 16 << 20, BootOrder: 2}},
-		CDROMs: []api.CDROM{{Name: "cd0", BootOrder: 1}}, NICs: []api.NIC{{MAC: "08:00:27:ab:cd:ef", Model: "e1000"}}}, "dropped sound")
+		CDROMs: []api.CDROM{{Name: "cd0", Bus: "ide", BootOrder: 1}},
+		NICs:   []api.NIC{{MAC: "08:00:27:ab:cd:ef", Model: "e1000"}}}, "dropped sound")
 }
 
 func TestProxmoxKeepsMACFirmwareAndBootOrder(t *testing.T) {
@@ -137,8 +138,9 @@ func TestOldProxmoxWindowsKeepsItsBIOSAndDevices(t *testing.T) {
 	conf := "boot: dc\nbootdisk: ide1\nostype: win7\nide0: a:vm-7-disk-0\nide1: a:7/vm-7-disk-1.raw\nide2: none,media=cdrom\nscsi0: a:vm-7-x\n"
 	s, err := open(t, vmsource.Options{Disks: map[string]string{"ide0": "none"}}, "7.conf", conf, "vm-7-disk-1.raw", "x", "vm-7-x.img", "x")
 	expect(t, s, err, api.VM{Meta: api.Meta{Name: "vm-7"}, CPUs: 1, MemoryBytes: 512 << 20, Firmware: "bios", OS: "windows", Machine: "i440fx",
-		Disks:  []api.Disk{{Name: "scsi0", Bus: "sata", SizeBytes: 1 << 20}, {Name: "ide1", Bus: "ide", SizeBytes: 1 << 20, BootOrder: 2}},
-		CDROMs: []api.CDROM{{Name: "ide2", BootOrder: 1}}}, "lsi becomes sata", "dropped disk ide0")
+		Disks: []api.Disk{{Name: "scsi0", Bus: "sata", SizeBytes: 1 << 20, Discard: "ignore"},
+			{Name: "ide1", Bus: "ide", SizeBytes: 1 << 20, Discard: "ignore", BootOrder: 2}},
+		CDROMs: []api.CDROM{{Name: "ide2", Bus: "ide", BootOrder: 1}}}, "lsi becomes sata", "dropped disk ide0")
 }
 
 func TestBadSourcesAreRefused(t *testing.T) {
@@ -158,6 +160,8 @@ func TestBadSourcesAreRefused(t *testing.T) {
 		{with()[:len(with())-2048], "damaged or incomplete"},
 		{with("a.mf", "SHA256(disk1.vmdk)= 00"), "does not match its SHA256"},
 		{with("a.mf", fmt.Sprintf("SHA256(a.ovf)= %x", sha256.Sum256([]byte(ovf)))), "not listed in the manifest"},
+		{with("renamed.MF", "SHA256(disk1.vmdk)= 00"), "does not match its SHA256"},
+		{"scsi0: a:vm-1-disk-9\nscsi1: cloudinit-tank:vm-1-disk-9\n", "would get the file of disk scsi0"},
 		{with("a.mf", "SHA256(other)= 00"), "other is missing"},
 		{with("a.mf", "MD5(disk1.vmdk)= 00"), "invalid line 1"},
 		{edited(`"disk1.vmdk"`, `"../disk1.vmdk"`), "outside the package"},
@@ -173,13 +177,16 @@ func TestBadSourcesAreRefused(t *testing.T) {
 		{ova(t, "a.ovf", ovf), "disk1.vmdk is missing"},
 		{"\x1f\x8b\x08", "unpack it first"},
 		{"", "describes no VM"},
+		{disk, "to import a disk"},
+		{"bios: OVMF\n", "invalid bios"},
 		{"hello world", "line 1 is not KEY: VALUE"},
 		{"rootfs: local:1\n", "LXC container"},
 		{"cores: many\n", "invalid cores"},
 		{"scsi0: local:vm-1-disk-0\n", "--disk scsi0=PATH"},
 		{"scsi0: local:source\n", "--disk scsi0=PATH"},
 	} {
-		if _, err := open(t, vmsource.Options{}, "source", c.file); api.CodeOf(err) != api.CodeInvalid || !strings.Contains(err.Error(), c.want) {
+		_, err := open(t, vmsource.Options{}, "source", c.file, "vm-1-disk-9", "x")
+		if api.CodeOf(err) != api.CodeInvalid || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("case %d: got %v, want %q", i, err, c.want)
 		}
 	}

@@ -13,11 +13,11 @@ const inspectWithin = 10_000 // ms
 const media = new SvelteMap<string, Medium | 'reading'>() // of raw images, by checksum
 
 /** inspect reads the start of a raw image. One that cannot be read counts as an ISO, so that no ISO becomes a hard disk. */
-async function inspect(image: Image): Promise<void> {
+async function inspect(image: Image, tenant: string): Promise<void> {
   media.set(image.sha256, 'reading')
   const request = { headers: { Range: `bytes=0-${headBytes - 1}` }, signal: AbortSignal.timeout(inspectWithin) }
   try {
-    const response = await fetch(inRegion(`/v1/images/${image.name}/content?tenant=${image.tenant}`), request)
+    const response = await fetch(inRegion(`/v1/images/${image.name}/content?tenant=${tenant}`), request)
     media.set(image.sha256, response.status === 206 ? mediumOf(new Uint8Array(await response.arrayBuffer())) : 'iso')
   } catch {
     media.set(image.sha256, 'iso')
@@ -36,10 +36,10 @@ export function offersOf(tenant: () => string): { readonly all: Offer[]; readonl
   const usable = $derived([...images.items.filter((image) => image.tenant === tenant()), ...(shared.now?.items ?? [])])
   const isListed = (image: Image): boolean => !!images.get(`${image.tenant}/${image.name}`)
   const isReady = (image: Image): boolean => placesOf(image, files).some((file) => file.state === 'ready')
-  const raw = $derived(usable.filter((image) => image.format === 'raw' && isListed(image) && isReady(image)).slice(0, inspectedMax))
+  const raw = $derived(usable.filter((image) => image.format === 'raw' && (!isListed(image) || isReady(image))).slice(0, inspectedMax))
 
   $effect(() => {
-    for (const image of raw) if (!media.has(image.sha256)) void inspect(image)
+    for (const image of raw) if (!media.has(image.sha256)) void inspect(image, tenant())
   })
 
   function offerOf(image: Image): Offer {

@@ -51,8 +51,8 @@
     const online = nodes.items.filter((node) => node.lease === 'live' && !unreachable.nodes.has(node.name)).length
     const all = nodes.items.length
     return [
-      { label: t.counts.running, value: number(up), href: '/vms?q=running', tone: 'good' as const },
-      { label: t.counts.stopped, value: number(stopped), href: '/vms?q=stopped', tone: 'idle' as const },
+      { label: t.counts.running, value: number(up), href: '/vms?q=state:running', tone: 'good' as const },
+      { label: t.counts.stopped, value: number(stopped), href: '/vms?q=state:stopped', tone: 'idle' as const },
       { label: t.counts.other, value: number(other), href: '/vms', tone: other ? ('warn' as const) : ('idle' as const) },
       ...(all ? [{ label: t.counts.nodes, value: t.of(number(online), number(all)), href: '/nodes', tone: toneOf(online === all) }] : []),
       ...(alerts.problem ? [] : [{ label: t.counts.alerts, value: number(firing.length), href: '/alerts', tone: toneOf(!firing.length) }]),

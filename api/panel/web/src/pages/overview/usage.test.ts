@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest'
 import type { Objects } from '../../api/client'
+import { changeText } from './summary'
 import { busiest, lineOf } from './usage'
 
 it('shows a minute without data as a gap', () => {
@@ -12,4 +13,10 @@ it('lists the eight VMs that use the most', () => {
   const vms = Array.from({ length: 20 }, (_, i) => ({ i, now: { cpu_percent: i, memory_rss_bytes: -i } as Objects['VMUsage'] }))
   expect(busiest(vms, 'cpu').map(({ i }) => i)).toEqual([19, 18, 17, 16, 15, 14, 13, 12])
   expect(busiest(vms, 'memory')[0]!.i).toBe(0)
+})
+
+it('names a task by what it does to its object', () => {
+  const changes = [{ kind: 'task', key: 'task-c1b5', after: { verb: 'vm.migrate', object: 'default/web' } }]
+  const record = { op: 'task.submit', changes } as unknown as Objects['TaggedRecord']
+  expect(changeText(record)).toEqual({ did: 'requested “Migrate VM” for', name: 'web', more: 0 })
 })

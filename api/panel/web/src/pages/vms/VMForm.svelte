@@ -54,14 +54,16 @@
   const defaultUser = $derived(offers.catalog.find((entry) => entry.name === (picked.image ?? preselected(offers.all, 'disk')))?.user ?? '')
   const setup = $derived.by((): Setup => {
     const source = picked.source ?? (draft.os === 'windows' ? 'iso' : 'image')
+    const image = picked.image ?? preselected(offers.all, 'disk')
+    const fromCatalog = offers.all.some((offer) => offer.name === image && offer.origin === 'catalog')
     return {
       source,
-      image: preselected(offers.all, 'disk'),
+      image,
       iso: '',
       drivers: '',
-      diskSize: diskSizeOf(source, draft.os),
+      diskSize: diskSizeOf(source, draft.os, fromCatalog ? offers.catalog.find(({ name }) => name === image)?.disk_bytes : 0),
       pool: pools.get('local') ? 'local' : (pools.items[0]?.name ?? 'local'),
-      network: networks.get(`${tenant}/default`) ? 'default' : '',
+      network: networks.get(`${tenant}/default`)?.labels?.default === 'true' ? 'default' : '',
       firewall: '',
       user: defaultUser,
       keys: '',

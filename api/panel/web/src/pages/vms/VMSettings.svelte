@@ -34,7 +34,7 @@
 
   const made = $derived(settings.edited(inputs, draft, before))
   const vm = $derived.by(() => {
-    const listed = settings.withItems(settings.withoutHidden(made.object, draft), $state.snapshot(users), $state.snapshot(files))
+    const listed = settings.withItems(settings.withoutHidden(made.object, draft, before), $state.snapshot(users), $state.snapshot(files))
     return settings.pinned(settings.withBootOrder(listed, order))
   })
   const waits = $derived(Object.values(made.errors)[0])

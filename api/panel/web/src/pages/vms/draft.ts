@@ -33,9 +33,9 @@ export function implied(os: unknown): Partial<VM> {
 }
 
 /** diskSizeOf is the default size of the first disk. Empty means the size of the image, or no disk. */
-export function diskSizeOf(source: Setup['source'], os: unknown): string {
-  if (source !== 'iso') return ''
-  return os === 'windows' ? '64 GiB' : '20 GiB'
+export function diskSizeOf(source: Setup['source'], os: unknown, catalogBytes = 0): string {
+  if (source !== 'iso') return source === 'image' && catalogBytes ? `${catalogBytes / GiB} GiB` : ''
+  return os === 'windows' ? '64 GiB' : '32 GiB'
 }
 
 /** rebased moves a draft to other defaults, and keeps what the user changed. */

@@ -159,9 +159,10 @@ export function edited<T extends object>(inputs: readonly Input[], draft: Draft,
 }
 
 /** withoutHidden drops the settings that the form hides because another choice rules them out. */
-export function withoutHidden(vm: VM, draft: Draft): VM {
-  const secure_boot = vm.secure_boot === 'on' && !allowsSecureBoot(draft) ? undefined : vm.secure_boot
-  return { ...vm, secure_boot, video: draft.graphics === 'none' && vm.video !== 'none' ? undefined : vm.video }
+export function withoutHidden(vm: VM, draft: Draft, before?: VM): VM {
+  const secure_boot = vm.secure_boot === 'on' && !allowsSecureBoot(draft) ? 'off' : vm.secure_boot
+  const hidden = draft.graphics === 'none' && before?.graphics !== 'none'
+  return { ...vm, secure_boot, video: hidden && vm.video !== 'none' ? undefined : vm.video }
 }
 
 /** pinned states the hardware of an existing Windows VM. The server would fill omitted settings with other devices. */
@@ -170,7 +171,7 @@ export function pinned(vm: VM): VM {
   return {
     ...vm,
     firmware: vm.firmware || 'bios',
-    secure_boot: vm.secure_boot || (allowsSecureBoot(vm) ? 'off' : undefined),
+    secure_boot: vm.secure_boot || 'off',
     video: vm.video || (vm.graphics === 'none' ? undefined : 'virtio'),
     disks: vm.disks?.map((one) => (one.bus || one.read_only ? one : { ...one, bus: 'virtio' })),
     nics: vm.nics?.map((one) => ({ ...one, model: one.model || 'virtio' })),
