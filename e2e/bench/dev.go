@@ -52,7 +52,7 @@ func (b *bench) startNodes(ctx context.Context, name string, nodes int, args ...
 	}
 	defer log.Close()
 	if len(args) == 0 {
-		args = []string{"--hypervisor", "sim", "--default-network=none"}
+		args = []string{"--hypervisor", "sim"}
 	}
 	d.cmd = exec.Command(b.binary, append([]string{"dev", "--nodes", strconv.Itoa(nodes), "--dir", d.dir, "--respawn"}, args...)...)
 	d.cmd.Stdout, d.cmd.Stderr = log, log

@@ -160,7 +160,7 @@ async function editSettings() {
   const after = await read('/v1/vms/web-2')
   assert.deepEqual(after, {
     ...before, modified: after.modified, ...(after.modified_at && { modified_at: after.modified_at }),
-    os: 'windows', firmware: 'bios', video: 'virtio', snapshots: { every_ns: 21_600e9, keep_last: 4 },
+    os: 'windows', firmware: 'bios', secure_boot: 'off', video: 'virtio', snapshots: { every_ns: 21_600e9, keep_last: 4 },
     disks: [{ ...before.disks[0], bus: 'virtio', boot_order: 2 }], nics: [{ ...before.nics[0], model: 'virtio', boot_order: 1 }],
     cloud_init: { users: [{ ...before.cloud_init.users[0], sudo: true }] },
   })

@@ -74,7 +74,6 @@ func Start(t testing.TB, o Options) *Cluster {
 	began := time.Now()
 	if o.Program == nil {
 		o.Program = []string{Binary(t)}
-		args = slices.Insert(args, 1, "--default-network=none") // tests create the networks that they need
 	}
 	c.startDev(append(slices.Clone(o.Program), args...)...)
 	for i := range o.Nodes {

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -105,19 +104,17 @@ func (a *app) showDefaultNetwork(network *api.Network) {
 		defaultNetwork, subnet, defaultNetworkLabel)
 }
 
-// provideNetwork gives a new development cluster its default network. With libvirt that changes the host's routes and firewall,
-// so it needs the flag.
+// provideNetwork gives a new development cluster a default network, if the flag asks for one.
 func (d *dev) provideNetwork(ctx context.Context, c *client.Client) error {
 	if d.options.network == noNetwork {
 		return nil
 	}
-	simulated := d.state.Hypervisor == node.HypervisorSim
-	if d.options.network == "" && !simulated {
+	if d.options.network == "" {
 		d.a.showDefaultNetwork(nil)
 		return nil
 	}
-	subnet, err := chooseSubnet(cmp.Or(d.options.network, autoSubnet), nil)
-	if !simulated {
+	subnet, err := chooseSubnet(d.options.network, nil)
+	if d.state.Hypervisor != node.HypervisorSim {
 		subnet, err = freeSubnet(d.options.network)
 	}
 	if err == nil {

@@ -97,7 +97,7 @@ hypervisor, their hardware is simulated too.`,
 	f.BoolVar(&o.respawn, "respawn", false, "restart nodes that exit")
 	f.BoolVar(&o.hostCommands, "host-commands", false, "allow jobs and host configurations to run commands on this host")
 	f.BoolVar(&o.demoData, "demo-data", false, "create simulated VMs and a pool with a month of synthetic history")
-	defaultNetworkFlag(cmd, &o.network, "only with the simulated hypervisor")
+	defaultNetworkFlag(cmd, &o.network, "none")
 	_ = cmd.MarkFlagRequired("dir")
 	_ = cmd.RegisterFlagCompletionFunc("hypervisor", cobra.FixedCompletions(
 		[]string{node.HypervisorAuto, node.HypervisorLibvirt, node.HypervisorSim}, cobra.ShellCompDirectiveNoFileComp))

@@ -15,7 +15,7 @@ import (
 // Catalog images are only planned here, so nothing is downloaded.
 func TestVMCreateFillsInWhatTheGuestNeeds(t *testing.T) {
 	t.Parallel()
-	u := userOfDev(t, t.TempDir())
+	u := userOfDev(t, t.TempDir(), "--default-network")
 	key, iso := writeIn(t, t.TempDir(), "ada.pub", adasKey), writeIn(t, t.TempDir(), "iso", strings.Repeat("x", 4096))
 	u.says("vm create web --image ubuntu-24.04 --plan --ssh-key "+key, "+ image default/ubuntu-24-04", `users[0].name: "ubuntu"`,
 		"memory_bytes: 2147483648", "size_bytes: 10737418240", `nics[0].network: "default"`)
@@ -49,7 +49,7 @@ func TestVMCreateFillsInWhatTheGuestNeeds(t *testing.T) {
 
 func TestANetworkThatIsOnlyNamedDefaultIsNotUsed(t *testing.T) {
 	t.Parallel()
-	u := userOfDev(t, t.TempDir(), "--default-network=none")
+	u := userOfDev(t, t.TempDir())
 	u.must("network create default --driver nat --subnet 10.80.0.0/24")
 	u.says("vm create web --plan", "has no network interface")
 }

@@ -77,6 +77,9 @@
   div {
     margin-left: var(--space-4);
   }
+  div a {
+    height: calc(var(--control) - 7px);
+  }
   hr {
     margin: 6px var(--space-2);
     border: 0;

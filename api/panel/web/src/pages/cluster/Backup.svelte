@@ -39,7 +39,7 @@
 
 <Card title={t.title}>
   <form onsubmit={download}>
-    <p>{t.about} <a href="/backups">{t.disks}</a></p>
+    <p>{t.about}</p>
     <Inputs {inputs} bind:draft {problem} />
     {#if problem && !Object.keys(problem.fields).length}<ProblemView {problem} />{/if}
     <div><Button type="submit" look="primary" icon="download" reason={refusal('backup', 'cluster')}>{t.download}</Button></div>

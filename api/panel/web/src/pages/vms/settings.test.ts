@@ -47,12 +47,12 @@ it('keeps the password hash of a user whose keys change', () => {
 
 it('states the current hardware of a VM that becomes a Windows VM', () => {
   const hardware = { os: 'windows', video: 'virtio', disks: [{ ...vm.disks[0], bus: 'virtio' }], nics: [{ network: 'lan', model: 'virtio' }] }
-  expect(edit({ os: 'windows' })).toEqual({ ...vm, ...hardware, firmware: 'bios' })
+  expect(edit({ os: 'windows' })).toEqual({ ...vm, ...hardware, firmware: 'bios', secure_boot: 'off' })
   expect(edit({ os: 'windows' }, { ...vm, firmware: 'uefi' })).toEqual({ ...vm, ...hardware, firmware: 'uefi', secure_boot: 'off' })
 })
 
 it('turns Secure Boot off with UEFI', () => {
-  expect(edit({ firmware: 'bios' }, { ...vm, firmware: 'uefi', secure_boot: 'on' })).toEqual({ ...vm, firmware: 'bios' })
+  expect(edit({ firmware: 'bios' }, { ...vm, firmware: 'uefi', secure_boot: 'on' })).toEqual({ ...vm, firmware: 'bios', secure_boot: 'off' })
 })
 
 it('numbers the boot devices', () => {

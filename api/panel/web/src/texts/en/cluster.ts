@@ -9,8 +9,7 @@ export default {
   backup: {
     tab: 'Backup',
     title: 'Back up the cluster state',
-    about: 'The encrypted file holds all definitions, secrets, the certificate authority and the audit log.',
-    disks: 'VM disks are backed up separately.',
+    about: 'The encrypted file holds all definitions, secrets, the certificate authority and the audit log, but no VM disks.',
     passphrase: 'Passphrase',
     passphraseHint: 'At least 12 characters. The backup cannot be restored without it.',
     again: 'Repeat the passphrase',
