@@ -33,7 +33,9 @@
 
   function make(fields: Body, was?: Provider): Act {
     const name = String(fields.name)
-    const body = { ...fields, grants: grants.map(({ draft }) => bodyOf(grantInputs, $state.snapshot(draft)).body) }
+    const secret = fields.client_secret as string | undefined // stored names have dots instead of slashes
+    const client_secret = secret?.includes('#') ? secret : secret?.replaceAll('/', '.')
+    const body = { ...fields, client_secret, grants: grants.map(({ draft }) => bodyOf(grantInputs, $state.snapshot(draft)).body) }
     const change: Change = was
       ? { method: 'PUT', path: `/v1/oidc_providers/${name}`, body, ifMatch: `"${was.modified}"` }
       : { method: 'POST', path: '/v1/oidc_providers', body }
