@@ -110,7 +110,7 @@ if (process.argv[2] === 'small') {
   say('usable', median(loads.map((one) => one.usable)))
   await go(page, '/vms')
   const seen = []
-  for (let i = 0; i < 3 * turns; i++) seen.push(await shown(`watched-${i}`))
+  for (let i = 0; i < 3 * turns; i++) seen.push(await shown(`watched-${99 - i}`)) // each sorts first, so it is on the screen
   say('shown', median(seen))
 } else {
   await go(page, '/vms')

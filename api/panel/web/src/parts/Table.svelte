@@ -58,6 +58,8 @@
   let rowHeight = $state(36)
   let active = $state(-1)
   const part = $derived(windowOf(found.length, rowHeight, scrolled, view, 6))
+  // A line that scrolls out is reused for one that scrolls in.
+  const slots = $derived(Math.max(Math.ceil(view / rowHeight) + 12, part.to - part.from))
 
   function measured(element: HTMLElement): void {
     rowHeight = parseFloat(getComputedStyle(element).getPropertyValue('--row')) || 36
@@ -158,7 +160,7 @@
       <tbody>
         {#if part.from > 0}<tr class="gap" aria-hidden="true" style:height="{part.from * rowHeight}px"></tr>{/if}
         <!-- Lines are kept by their place: another filter writes into those that are there, which is quicker than making new ones. -->
-        {#each found.slice(part.from, part.to) as row, i (part.from + i)}
+        {#each found.slice(part.from, part.to) as row, i ((part.from + i) % slots)}
           {@const at = part.from + i}
           {@const key = keyOf(row)}
           <!-- svelte-ignore a11y_click_events_have_key_events -->
@@ -326,6 +328,8 @@
   td.actions div {
     display: flex;
     justify-content: end;
+    height: var(--control);
+    contain: size layout; /* changing it does not lay out the table again */
   }
   input[type='checkbox'] {
     width: 15px;

@@ -44,6 +44,9 @@
     grid-template-rows: auto auto;
     justify-items: start;
     gap: 1px var(--space-1);
+    align-content: center;
+    height: 33px;
+    contain: size layout;
   }
   .row button {
     padding-block: 0;
