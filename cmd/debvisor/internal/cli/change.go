@@ -89,7 +89,11 @@ func (a *app) showPlan(plan *api.Plan) error {
 		a.say(4, fmt.Sprintf("  vm %s would run on %s: %s", p.VM, where, p.Decision.Summary))
 	}
 	for _, note := range plan.Notes {
-		a.printf("  %s\n", clean(note))
+		if strings.HasPrefix(note, api.PlanWarning) {
+			a.say(4, "  "+note)
+		} else {
+			a.printf("  %s\n", clean(note))
+		}
 	}
 	a.showCosts(plan.Costs)
 	a.printf("%s\n", planSummary(plan.Changes))

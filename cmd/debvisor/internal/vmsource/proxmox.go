@@ -330,7 +330,7 @@ func (p *proxmox) reportRest() {
 		"smbios": "the VM gets a new UUID, so Windows may need to be activated again", "vmstate": "saved memory; the guest boots instead",
 		"onboot": "a VM that was running starts with its node", "startup": "use priority and group", "template": "becomes an ordinary VM",
 		"ciuser": cloudInit, "cipassword": cloudInit, "citype": cloudInit, "cicustom": cloudInit, "ciupgrade": cloudInit,
-		"balloon": "the guest keeps all its memory",
+		"balloon":  "the guest keeps all its memory",
 		"ipconfig": cloudInit, "sshkeys": cloudInit, "nameserver": cloudInit, "searchdomain": cloudInit,
 	}
 	// Bookkeeping, and devices that every VM has.
