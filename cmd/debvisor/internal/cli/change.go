@@ -89,7 +89,7 @@ func (a *app) showPlan(plan *api.Plan) error {
 		a.say(4, fmt.Sprintf("  vm %s would run on %s: %s", p.VM, where, p.Decision.Summary))
 	}
 	for _, note := range plan.Notes {
-		if strings.HasPrefix(note, api.PlanWarning) {
+		if strings.HasPrefix(note, api.PlanWarning+api.KindVM+" ") {
 			a.say(4, "  "+note)
 		} else {
 			a.printf("  %s\n", clean(note))
