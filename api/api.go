@@ -91,7 +91,7 @@ var descriptors = []descriptor{
 	secretHookKind,
 	trashKind,
 	jobKind, jobStateKind, jobRunKind,
-	hostConfigKind, configVersionKind, hostRolloutKind, hostStateKind,
+	hostConfigKind, configVersionKind, hostRolloutKind, hostStateKind, hostNetworkKind,
 	backupStoreKind, backupStoreStateKind, backupPolicyKind, backupKind,
 	recoveryPlanKind, replicationKind, failoverKind,
 	monitoringConfigKind, receiverKind, rotationKind, onCallOverrideKind, alertRuleKind, alertRouteKind, silenceKind, alertKind, baselineKind,

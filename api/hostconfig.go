@@ -104,7 +104,8 @@ type HostContent struct {
 	Check        []string          `json:"check,omitzero"`
 	Watch        time.Duration     `json:"watch_ns,omitzero"`
 	SecretTenant string            `json:"secret_tenant,omitzero"`
-	Secrets      map[string]uint64 `json:"secrets,omitzero"` // revision of each secret by its key; a node gets no other revision
+	Secrets      map[string]uint64 `json:"secrets,omitzero"`    // revision of each secret by its key; a node gets no other revision
+	Interfaces   []HostInterface   `json:"interfaces,omitzero"` // of a host_network
 }
 
 // Content is the versioned part, without the revisions of its secrets.
@@ -121,11 +122,16 @@ func (c *HostContent) SecretOf(f *HostFile) string {
 	return Key(cmp.Or(c.SecretTenant, DefaultTenant), f.ContentSecret)
 }
 
-// SecretKeys lists the secrets that the files refer to.
+// SecretKeys lists the secrets that the files and interfaces refer to.
 func (c *HostContent) SecretKeys() (keys []string) {
 	for i := range c.Files {
 		if key := c.SecretOf(&c.Files[i]); key != "" {
 			keys = append(keys, key)
+		}
+	}
+	for i := range c.Interfaces {
+		if name := c.Interfaces[i].PassphraseSecret; name != "" {
+			keys = append(keys, Key(DefaultTenant, name))
 		}
 	}
 	return keys
@@ -157,6 +163,9 @@ func (c *HostConfig) RequiredPermissions() []RequiredPermission {
 
 // Selects reports whether the configuration is for a node, which may be nil.
 func (c *HostConfig) Selects(n *Node) bool {
+	if node, ok := HostNetworkNode(c.Name); ok && n != nil && n.Name != node {
+		return false
+	}
 	return n != nil && !n.Witness && MatchLabels(n.Labels, c.Nodes)
 }
 

@@ -128,6 +128,9 @@ func (s *HostState) Validate() error { return nil }
 // Begun reports whether the node is changing its host.
 func (s *HostState) Begun() bool { return s.State == HostApplying || s.State == HostWatching }
 
+// NeedsConfirmation reports whether a network change reverts unless a user confirms it.
+func (s *HostState) NeedsConfirmation() bool { return s.State == HostWatching && s.Reason != "" }
+
 // Busy reports whether the node is in the current batch.
 func (s *HostState) Busy() bool { return s.State == HostAssigned || s.Begun() }
 

@@ -246,6 +246,8 @@ type Plan struct {
 	Trashed []string `json:"trashed,omitzero"` // "kind/key" of the deleted VMs and volumes that go to the trash
 
 	Costs []PlannedCost `json:"costs,omitzero"` // of the tenants whose monthly cost changes
+
+	HostNetworks []HostNetworkPlan `json:"host_networks,omitzero"` // of the nodes whose network changes
 }
 
 // PlannedEffect is when an edit of a VM reaches its guest, which runs.

@@ -48,13 +48,7 @@ func HostStatesOf(r Reader, config string) (out []api.HostState) {
 // checkHostConfig creates a version and starts its rollout when the content has changed.
 func checkHostConfig(tx *Tx, before, after *api.HostConfig) *api.Error {
 	if after == nil {
-		for _, v := range slices.Collect(ConfigVersions.Prefix(tx, before.Name+".")) {
-			ConfigVersions.delete(tx, v.Name)
-		}
-		for _, s := range HostStatesOf(tx, before.Name) {
-			HostStates.delete(tx, s.Name)
-		}
-		HostRollouts.delete(tx, before.Name)
+		deleteRollout(tx, before.Name)
 		return nil
 	}
 	if before == nil && HostConfigs.Len(tx) >= api.HostConfigsMax {
@@ -66,7 +60,7 @@ func checkHostConfig(tx *Tx, before, after *api.HostConfig) *api.Error {
 			return r.commit(tx) // a snapshot would roll out the secrets that have changed
 		}
 	}
-	created, err := r.snapshot(tx)
+	created, err := r.snapshot(tx, after.Content())
 	if err != nil {
 		return err
 	}
@@ -76,9 +70,18 @@ func checkHostConfig(tx *Tx, before, after *api.HostConfig) *api.Error {
 	return r.commit(tx)
 }
 
+func deleteRollout(tx *Tx, name string) {
+	for _, v := range slices.Collect(ConfigVersions.Prefix(tx, name+".")) {
+		ConfigVersions.delete(tx, v.Name)
+	}
+	for _, s := range HostStatesOf(tx, name) {
+		HostStates.delete(tx, s.Name)
+	}
+	HostRollouts.delete(tx, name)
+}
+
 // snapshot creates a version unless the latest one has the same content and secrets.
-func (r *rollout) snapshot(tx *Tx) (created bool, err *api.Error) {
-	content := r.config.Content()
+func (r *rollout) snapshot(tx *Tx, content api.HostContent) (created bool, err *api.Error) {
 	for _, key := range content.SecretKeys() {
 		secret := Secrets.Get(tx, key)
 		if secret == nil {
@@ -213,7 +216,7 @@ func promoteRollout(tx *Tx, r *rollout, _ uint64) *api.Error {
 		r.Paused = false
 		return nil
 	}
-	if _, err := r.snapshot(tx); err != nil {
+	if _, err := r.snapshot(tx, r.config.Content()); err != nil {
 		return err
 	}
 	if r.Target == r.Latest && !r.has(r.failedAtTarget) {
@@ -279,7 +282,7 @@ var ReportHostConfig = effect("host_config.report", func(tx *Tx, in HostReport) 
 	}
 	HostStates.put(tx, in.applyTo(*have))
 	if in.State == api.HostFailed {
-		r := loadRollout(tx, HostConfigs.Get(tx, in.Config), tx.Index)
+		r := loadRollout(tx, RolloutConfig(tx, in.Config), tx.Index)
 		r.abortOnFailure()
 		r.save(tx)
 	}

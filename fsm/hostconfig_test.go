@@ -70,7 +70,7 @@ func (h *hosts) state(node string) *api.HostState {
 // batch lets the leader act, and returns the nodes whose turn it is.
 func (h *hosts) batch() (nodes []string) {
 	h.tb.Helper()
-	for fsm.HostStepDue(h.f.Read(), fsm.HostConfigs.Get(h.f.Read(), h.config.Name), "node1", h.now) {
+	for fsm.HostStepDue(h.f.Read(), fsm.RolloutConfig(h.f.Read(), h.config.Name), "node1", h.now) {
 		h.do(fsm.StepHostConfig.Entry(fsm.HostStep{Config: h.config.Name, Leader: "node1"}))
 	}
 	if err := fsmtest.CheckState(h.f.Read()); err != nil {

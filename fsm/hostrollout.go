@@ -33,6 +33,11 @@ func loadRollout(r Reader, config *api.HostConfig, index uint64) *rollout {
 	return out
 }
 
+func (r *rollout) isNetwork() bool {
+	_, is := api.HostNetworkNode(r.Name)
+	return is
+}
+
 func (r *rollout) has(match func(*api.HostState) bool) bool {
 	return slices.ContainsFunc(r.nodes, match)
 }
@@ -122,7 +127,7 @@ type HostStep struct {
 
 // StepHostConfig moves a rollout on. It is refused if there is nothing to do.
 var StepHostConfig = effect("host_config.step", func(tx *Tx, in HostStep) *api.Error {
-	config := HostConfigs.Get(tx, in.Config)
+	config := RolloutConfig(tx, in.Config)
 	if config == nil {
 		return HostConfigs.conflict(in.Config, 0, 0)
 	}
@@ -211,6 +216,7 @@ func (r *rollout) refresh(in Reader, s *api.HostState, now time.Time) {
 			s.State, s.Reason = api.HostFailed, "the node became unreachable during the change"
 		}
 	case s.State == api.HostPending || s.State == api.HostSkipped || r.Target == 0 || r.failedAtTarget(s):
+	case r.isNetwork(): // only users start a change that interrupts traffic
 	case s.Version != r.Target || len(s.Drift) > 0 && r.config.Drift == api.DriftRepair:
 		s.State = api.HostPending
 	}
@@ -221,8 +227,11 @@ func (r *rollout) refresh(in Reader, s *api.HostState, now time.Time) {
 	}
 }
 
-// assignBatch assigns up to size nodes: non-voters first, and the leader alone at the end.
+// assignBatch assigns up to size nodes: non-voters first, and the leader alone at the end. Networks change on one node at a time.
 func (r *rollout) assignBatch(in Reader, waiting []*api.HostState, size int, leader string) {
+	if r.isNetwork() && len(waiting) > 0 && networkChanging(in) {
+		return
+	}
 	if len(waiting) > 1 {
 		waiting = slices.DeleteFunc(waiting, func(s *api.HostState) bool { return s.Node == leader })
 	}

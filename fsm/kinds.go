@@ -128,6 +128,7 @@ func services() []service {
 		costService(),
 		regionService(),
 		recoveryPlanService(),
+		hostNetworkService(),
 	}
 }
 

@@ -529,6 +529,7 @@ func removeNode(tx *Tx, name, reason string, keepBoard bool) *api.Error {
 	if !keepBoard && Boards.Get(tx, name) != nil {
 		Boards.delete(tx, name)
 	}
+	deleteHostNetwork(tx, name)
 	return nil
 }
 

@@ -29,7 +29,9 @@ recommends:
   - swtpm-tools
   - systemd-timesyncd | time-daemon
 suggests:
+  - bridge-utils
   - ceph-common
+  - ifenslave
   - ipmitool
   - linux-image-amd64 | linux-image-cloud-amd64 # not recommended: that would add a kernel to hosts that run another
   - nfs-common

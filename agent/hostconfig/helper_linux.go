@@ -43,6 +43,11 @@ func (r *request) serve(ctx context.Context) error {
 	if err := errors.Join(os.MkdirAll(r.Dir, 0o700), os.MkdirAll(cmp.Or(r.Root, "/"), 0o750), r.syncDir()); err != nil {
 		return err
 	}
+	unlock, err := r.excludeLocal()
+	if err != nil {
+		return err
+	}
+	defer unlock()
 	lock, err := r.lock(syscall.LOCK_EX)
 	if err != nil {
 		return err
@@ -92,6 +97,9 @@ type change struct {
 // apply records each step in Undo before it takes it.
 func (c *change) apply(ctx context.Context) (err error) {
 	content, u := &c.Wanted.Content, c.rec.Undo
+	if len(content.Interfaces) > 0 {
+		return c.applyNetwork(ctx)
+	}
 	var missing []string
 	if missing, u.Packages, err = c.missingPackages(ctx, content.Packages); err != nil {
 		return err
@@ -356,7 +364,7 @@ func (c *change) await(ctx context.Context, state string, d time.Duration) (comm
 		case signal{c.ID, c.Attempt, state}:
 			return true, nil
 		case signal{c.ID, c.Attempt, api.HostFailed}:
-			return false, errors.New("the cluster withdrew the change")
+			return false, errors.New("the cluster or a user withdrew the change")
 		}
 		if !time.Now().Before(deadline) {
 			return false, nil
@@ -422,7 +430,7 @@ func (c *change) revert(ctx context.Context, cause error) error {
 				back[name] = f
 			}
 		}
-		failure = errors.Join(failure, c.writeFiles(back))
+		warning = c.revertNetwork(ctx, func() { failure = errors.Join(failure, c.writeFiles(back)) })
 		for _, key := range slices.Sorted(maps.Keys(u.Sysctl)) {
 			warning = errors.Join(warning, c.writeSysctl(key, u.Sysctl[key]))
 		}
@@ -438,7 +446,9 @@ func (c *change) revert(ctx context.Context, cause error) error {
 		cause = fmt.Errorf("%w; while reverting: %w", cause, err)
 	}
 	if c.rec.State, c.rec.Reason = api.HostFailed, c.explain(cause); failure == nil {
-		c.rec.Undo = nil
+		if c.rec.Undo = nil; u.Network != nil {
+			defer c.disarmBoot()
+		}
 	}
 	return errors.Join(failure, c.save(c.ID, c.rec))
 }
@@ -477,7 +487,7 @@ func (c *change) explain(err error) string {
 
 // drift lists how the host differs from its version. It never shows content.
 func (c *change) drift(ctx context.Context) (found []string) {
-	current := &c.rec.Current
+	current, found := &c.rec.Current, c.networkDrift(ctx)
 	for _, declared := range current.files(c.rec.Config) {
 		have, err := c.read(declared.Path)
 		switch want := desired(&declared, have); {

@@ -36,6 +36,8 @@ type Config struct {
 	Runner plugins.Runner // nil: the node does not allow host commands
 	Helper []string       // the command that calls Helper
 	Secret func(ctx context.Context, config, key string) ([]byte, error)
+
+	Previews *Previews
 }
 
 // New returns the service.
@@ -80,7 +82,7 @@ func Recover(ctx context.Context, config Config) (err error) {
 }
 
 func (c *Config) command(req request) plugins.Command {
-	req.Host = c.Host
+	req.Host, req.Helper = c.Host, c.Helper
 	input, _ := json.Marshal(req) // texts and numbers always encode
 	return plugins.Command{ID: commandPrefix + rand.Text(), Argv: c.Helper, Stdin: input, Timeout: helperTimeout}
 }
@@ -208,7 +210,7 @@ func (l *loop) tend(ctx context.Context, view *fsm.View, s *api.HostState) error
 
 // apply commits that the node begins before it changes anything. From then on the leader takes its silence for a failure.
 func (l *loop) apply(ctx context.Context, view *fsm.View, s *api.HostState, rec *record) error {
-	req := request{Op: opApply, ID: s.ID, Config: s.Config, Attempt: s.Attempt, Rollback: s.Rollback}
+	req := request{Op: opApply, ID: s.ID, Config: s.Config, Attempt: s.Attempt, Rollback: s.Rollback, Shown: l.Previews.list()}
 	var err error
 	if req.Wanted, err = l.resolve(ctx, view, s, rec); api.CodeOf(err) == api.CodeGone || err != nil && l.overdue(s, l.node.Now()) {
 		return l.fail(ctx, s, rec.Current.Number, err.Error())
@@ -343,9 +345,16 @@ func (l *loop) relay(ctx context.Context) error {
 			continue
 		}
 		if s.Begun() && s.State != asked.State {
-			if err := l.report(ctx, s, fsm.HostReport{State: asked.State}); err != nil {
+			in := fsm.HostReport{State: asked.State}
+			if _, network := api.HostNetworkNode(s.Config); network && fsm.IsOnlyVoter(l.node.State().Read(), s.Node) {
+				in.Reason = "the change waits for confirmation"
+			}
+			if err := l.report(ctx, s, in); err != nil || in.Reason != "" {
 				return err
 			}
+		}
+		if s.NeedsConfirmation() {
+			return nil
 		}
 		verdict = asked
 	}

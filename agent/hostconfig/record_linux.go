@@ -1,4 +1,4 @@
-// Package hostconfig applies host configurations on a node.
+// Package hostconfig applies host configurations and host networks on a node.
 //
 // The agent's sandbox cannot write /etc, so every change is made by a helper: the debvisor binary, started through
 // plugins.Runner. The helper writes a record of how to undo the change, makes it, and keeps it only if the agent
@@ -15,9 +15,11 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/plugins"
+	"github.com/debvisor/debvisor/plugins/hostnet"
 )
 
 // Host says where a node keeps its records and what it may change.
@@ -32,6 +34,7 @@ const (
 	opApply   = "apply"
 	opScan    = "scan"
 	opRecover = "recover"
+	opBoot    = "boot" // like opRecover, before the network has started
 )
 
 // request is the input of a helper.
@@ -44,6 +47,8 @@ type request struct {
 	Rollback bool // the version is known to work: skip validation, checks and confirmation
 	Wanted   version
 	Keep     []string // packages that other configurations need
+	Shown    []string // digests of the network plans that users have seen
+	Helper   []string // the command that runs a helper
 }
 
 // version is a version with the values of its secrets.
@@ -88,6 +93,9 @@ type undo struct {
 	Packages []string // that were not installed
 	Inactive []string // units that were not running
 	Written  bool     // validation has passed, and files may have been replaced
+
+	Network  *hostnet.Switch
+	Deadline time.Time // of the confirmation of Network
 }
 
 const recordSuffix = ".json"

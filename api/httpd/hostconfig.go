@@ -92,7 +92,7 @@ func explainHostConfigs(plan *api.Plan, after *fsm.View) {
 	}
 	for i := range plan.Changes {
 		c := &plan.Changes[i]
-		if c.Kind != api.KindHostRollout {
+		if _, network := api.HostNetworkNode(c.Key); c.Kind != api.KindHostRollout || network {
 			continue
 		}
 		was, is := sides[api.HostRollout](c)
@@ -124,6 +124,10 @@ func explainHostConfigs(plan *api.Plan, after *fsm.View) {
 func hostConfigFailed(before, after *api.HostState) []*told {
 	if before == nil || after == nil || after.State != api.HostFailed || before.State == api.HostFailed {
 		return nil
+	}
+	if node, ok := api.HostNetworkNode(after.Config); ok {
+		return []*told{{Notice: api.Notice{Event: api.NoticeRolloutFailed, Level: api.NoticeError, Kind: api.KindHostNetwork, Object: node,
+			Text: "the network change on " + node + " failed", Next: "see why: debvisor host-network show " + node}}}
 	}
 	return []*told{{Notice: api.Notice{Event: api.NoticeRolloutFailed, Level: api.NoticeError, Kind: api.KindHostConfig, Object: after.Config,
 		Text: fmt.Sprintf("version %d of host_config %s failed on %s", after.Wanted, after.Config, after.Node),

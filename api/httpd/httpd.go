@@ -201,6 +201,7 @@ type Config struct {
 	Deprecations  map[string]Deprecation // by "METHOD path", as in the OpenAPI document
 	Tracer        *trace.Tracer          // nil: requests are not traced
 	Telemetry     Telemetry              // nil: traces, log levels and integrations cannot be queried
+	HostNetworks  HostNetworks           // nil: the networks of hosts cannot be inspected
 	Node          string                 // name of this node
 	Version       string                 // of the binary
 	Shutdown      <-chan struct{}        // closes when streams and waits must end; nil: never

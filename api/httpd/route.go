@@ -119,7 +119,7 @@ func (s *Server) register() error {
 		s.registerMigration, s.registerIdentity, s.registerTrash,
 		s.registerSnapshots, s.registerPruning,
 		s.registerGuests,
-		s.registerHostConfigs,
+		s.registerHostConfigs, s.registerHostNetworks,
 		s.registerConsoles,
 		s.registerStats, s.registerPrometheus, s.registerTimeSeries,
 		s.registerNodes, s.registerRegions,

@@ -111,6 +111,9 @@ func (s *story) others(kind, key, id string) error {
 	if kind == api.KindHostConfig {
 		return s.hostConfig(key)
 	}
+	if kind == api.KindHostNetwork {
+		return s.hostConfig(api.HostNetworkConfig(key))
+	}
 	if kind == api.KindRecoveryPlan {
 		s.failovers(key)
 	}
@@ -358,6 +361,8 @@ func (s *story) present(res resourceOf, key, id string, own []api.Record) (strin
 			deletionText(&own[0], changeOf(&own[0], kind, key)), own[0].Index), nil
 	}
 	switch kind {
+	case api.KindHostNetwork:
+		return s.presentHostNetwork(key), nil
 	case api.KindHostConfig:
 		return s.presentHostConfig(key), nil
 	case api.KindVM:

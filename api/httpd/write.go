@@ -179,6 +179,9 @@ func (x *exchange) planWith(more *api.Plan, entries ...fsm.Entry) error {
 	explainTrash(plan, x.s.cfg.Cluster.State().Read(), after)
 	explainJobs(plan, after, x.now())
 	explainHostConfigs(plan, after)
+	if err := x.explainHostNetworks(plan, after); err != nil {
+		return err
+	}
 	explainBackups(plan, after)
 	explainRecovery(plan)
 	explainImports(plan, after)

@@ -25,6 +25,12 @@ var (
 	stockRoot string
 	//go:embed stock-boot.sh
 	stockBoot string
+	//go:embed stock-network-root.sh
+	networkRoot string
+	//go:embed stock-network-boot.sh
+	networkBoot string
+	//go:embed stock-network-container.sh
+	networkContainer string
 )
 
 // StockHost is a Debian 13 machine with systemd as process 1 and Debian's own settings.
@@ -44,28 +50,49 @@ type StockHost struct {
 // and a watchdog. It has those packages installed, and an empty disk /dev/vdb.
 func StartStockHosts(t testing.TB, relations string) (container, machine *StockHost) {
 	t.Helper()
+	host := startStock(t, stockRoot, stockBoot, relations)
+	return host(1), host(2)
+}
+
+// StartNetworkHost boots an emulated machine that has every network backend installed, and can reboot. Its NICs eth1 to eth3
+// are unconfigured, on a switch whose address 10.0.1.254 serves DHCP.
+func StartNetworkHost(t testing.TB) *StockHost {
+	t.Helper()
+	return startStock(t, networkRoot, networkBoot, "")(2)
+}
+
+// StartNetworkContainer boots that host as a container. It runs at full speed, but has only eth1, and may lack bonds and VLANs.
+func StartNetworkContainer(t testing.TB) *StockHost {
+	t.Helper()
+	return startStock(t, networkRoot, networkContainer, "")(2)
+}
+
+// Beside returns the words that run a command on the host's switch.
+func (h *StockHost) Beside() []string { return []string{"nsenter", "--net=" + h.network} }
+
+func startStock(t testing.TB, build, boot, relations string) func(n int) *StockHost {
+	t.Helper()
 	Require(t)
-	sum := sha256.Sum256([]byte(stockRoot + relations))
+	sum := sha256.Sum256([]byte(build + relations))
 	roots, err := unpackedOnce(t.Context(), fmt.Sprintf("stock-%x", sum[:6]), func(ctx context.Context, work string) (string, error) {
 		out := filepath.Join(work, "roots")
-		return out, run(ctx, work, "bash", "-c", stockRoot, "stock-root", out, relations)
+		return out, run(ctx, work, "bash", "-c", build, "stock-root", out, relations)
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	work := t.TempDir()
-	pid := bootStockHosts(t, roots, work)
-	host := func(n int) *StockHost {
+	pid := bootStockHosts(t, boot, roots, work)
+	return func(n int) *StockHost {
 		return &StockHost{
 			Name: fmt.Sprint("host", n), Address: fmt.Sprint("10.0.0.", n),
 			network: fmt.Sprintf("/proc/%d/ns/net", pid), key: filepath.Join(roots, "key"), control: filepath.Join(work, fmt.Sprint(n)),
 		}
 	}
-	return host(1), host(2)
 }
 
 // bootStockHosts returns the ID of the process that holds the hosts' namespaces.
-func bootStockHosts(t testing.TB, roots, work string) int {
+func bootStockHosts(t testing.TB, boot, roots, work string) int {
 	t.Helper()
 	group, err := stockCgroup()
 	if err != nil {
@@ -77,7 +104,7 @@ func bootStockHosts(t testing.TB, roots, work string) int {
 		}
 	})
 	var output bytes.Buffer
-	cmd := exec.Command("unshare", "--cgroup", "bash", "-c", stockBoot, "stock-boot", roots, work)
+	cmd := exec.Command("unshare", "--cgroup", "bash", "-c", boot, "stock-boot", roots, work)
 	cmd.Stdout, cmd.Stderr = &output, &output
 	cmd.SysProcAttr = &syscall.SysProcAttr{
 		Cloneflags: syscall.CLONE_NEWPID | syscall.CLONE_NEWNS | syscall.CLONE_NEWNET, UseCgroupFD: true, CgroupFD: int(group.Fd()),

@@ -30,7 +30,7 @@ const FloorOfTests = 8
 var nothing = []string{}
 
 // Rules is the house as a table, highest floor first.
-func Rules() []Rule { return slices.Concat(commandRules(), upperRules(), alertRules(), lowerRules()) }
+func Rules() []Rule { return slices.Concat(commandRules(), hostRules(), upperRules(), alertRules(), lowerRules()) }
 
 func commandRules() []Rule {
 	return []Rule{
@@ -43,6 +43,16 @@ func commandRules() []Rule {
 	}
 }
 
+func hostRules() []Rule {
+	return []Rule{
+		{"cmd/debvisor/internal/netedit", 5, []string{"api"}, nil, "the editor is given interfaces, and changes no host"},
+		{"agent/hostconfig", 3, []string{"agent", "fsm", "api", "plugins", "plugins/hostnet"}, nothing,
+			"one helper changes and reverts both files and networks"},
+		{"plugins/hostnet", 2, []string{"api", "api/linediff"}, nil, "a host's network is planned without a cluster, on any system"},
+		{"api/linediff", 0, []string{}, nothing, "the API and hosts show diffs in the same way"},
+	}
+}
+
 func upperRules() []Rule {
 	return []Rule{
 		{"e2e", FloorOfTests, []string{"*"}, nil, "harnesses see everything; nothing that ships may depend on them"},
@@ -50,7 +60,7 @@ func upperRules() []Rule {
 		{"cmd/supervisor", 5, []string{"ha/guardian"}, nothing, "all of it is locked in memory, so it has nothing that it does not need"},
 
 		{"api/httpd", 4, []string{"fsm", "api", "api/authn", "api/authz", "api/input", "api/rate", "cluster/analysis", "api/series",
-			"api/cost", "cluster/billing", "api/peering", "api/catalog",
+			"api/cost", "cluster/billing", "api/peering", "api/catalog", "api/linediff",
 			"api/telemetry", "api/trace", "cluster/advice", "api/recovery"}, nil,
 			"the HTTP API reaches the cluster through interfaces that it declares, so it can be tested without one"},
 		{"api/grpcd", 4, []string{"api", "api/rpc/debvisor/v1", "api/authz"}, nil, "the gRPC services reach the cluster through the HTTP API, as a handler, so that they have no path of their own to it"},

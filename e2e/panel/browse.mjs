@@ -201,6 +201,19 @@ async function seeRollout() {
   await page.locator('main').getByText('Complete', { exact: true }).first().waitFor()
 }
 
+/** editHostNetwork puts a NIC of a simulated host into a bridge. */
+async function editHostNetwork() {
+  await go('/host-networks/node2/edit')
+  await button(page, 'Manage eth0').click()
+  await button(page, 'Add bridge').click()
+  await page.getByRole('checkbox', { name: 'eth0' }).check()
+  await page.getByLabel('Addresses').fill('192.0.2.10/24')
+  await page.getByText('bridge_ports eth0').waitFor()
+  await button(page, 'Apply').click()
+  await page.locator('main').getByText('Applied', { exact: true }).waitFor()
+  await page.getByRole('cell', { name: '192.0.2.10/24' }).waitFor()
+}
+
 /** useTrash renames a VM, deletes it, and restores its disk from the trash. */
 async function useTrash() {
   const submit = (verb) => page.getByRole('dialog').getByRole('button', { name: verb, exact: true }).click()
@@ -477,6 +490,7 @@ try {
   await step('saw what the API made', seeOthersWork)
   await step('deleted it, and took that back', deleteAndUndo)
   await step('saw a rollout to the hosts', seeRollout)
+  await step('changed the network of a host', editHostNetwork)
   await step('ran a job', useJobs)
   await step('backed a VM up, and restored a copy', useBackups)
   await step('tested a failover to another region', useRecovery)

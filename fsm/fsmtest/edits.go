@@ -25,6 +25,7 @@ func makers() map[string]func(*Generator) fsm.Entry {
 	maps.Copy(m, regionMakers())
 	maps.Copy(m, jobMakers())
 	maps.Copy(m, hostConfigMakers())
+	maps.Copy(m, hostNetworkMakers())
 	maps.Copy(m, backupMakers())
 	maps.Copy(m, alertMakers())
 	maps.Copy(m, costMakers())

@@ -38,7 +38,7 @@ func (g *Generator) hostConfig() api.HostConfig {
 }
 
 func (g *Generator) hostConfigName() string {
-	if c := row(g, list(fsm.HostConfigs, g.view)); c != nil && !g.chance(10) {
+	if c := row(g, list(fsm.HostRollouts, g.view)); c != nil && !g.chance(10) {
 		return c.Name
 	}
 	return g.name("h", 3)
@@ -82,7 +82,7 @@ func checkHostConfigs(view *fsm.View) error {
 		}
 	}
 	for v := range fsm.ConfigVersions.All(view) {
-		if fsm.HostConfigs.Get(view, v.Config) == nil || v.Modified != v.Created || v.SHA256 != v.Content.Checksum() {
+		if fsm.RolloutConfig(view, v.Config) == nil || v.Modified != v.Created || v.SHA256 != v.Content.Checksum() {
 			return fmt.Errorf("config_version %s was changed or orphaned", v.Name)
 		}
 	}

@@ -20,8 +20,8 @@ func New(node string) control.Service {
 	return control.Service{Run: func(ctx context.Context, l control.Leader) error {
 		for ctx.Err() == nil {
 			view := l.State().Read()
-			if fsm.HostConfigs.Len(view) == 0 {
-				l.Wait(ctx, -1, fsm.HostConfigs.Watch(view))
+			if fsm.HostRollouts.Len(view) == 0 {
+				l.Wait(ctx, -1, fsm.HostRollouts.Watch(view))
 				continue
 			}
 			if !step(ctx, l, node) {
@@ -43,9 +43,10 @@ func New(node string) control.Service {
 // step proposes the steps that are due, and reports whether all were accepted.
 func step(ctx context.Context, l control.Leader, node string) (accepted bool) {
 	accepted = true
-	for config := range fsm.HostConfigs.All(l.State().Read()) {
+	for rollout := range fsm.HostRollouts.All(l.State().Read()) {
 		view := l.State().Read() // a step of one configuration can make the next one wait
-		if config = fsm.HostConfigs.Get(view, config.Name); config == nil || !fsm.HostStepDue(view, config, node, l.Now(view)) {
+		config := fsm.RolloutConfig(view, rollout.Name)
+		if config == nil || !fsm.HostStepDue(view, config, node, l.Now(view)) {
 			continue
 		}
 		_, err := l.Propose(ctx, fsm.StepHostConfig.Entry(fsm.HostStep{Config: config.Name, Leader: node}))

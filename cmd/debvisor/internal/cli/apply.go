@@ -129,6 +129,7 @@ type proposal struct {
 	Placements  []api.PlannedPlacement `json:"placements"`
 	Effects     []api.PlannedEffect    `json:"effects,omitzero"`
 	Costs       []api.PlannedCost      `json:"costs,omitzero"`
+	Networks    []api.HostNetworkPlan  `json:"host_networks,omitzero"`
 	Warnings    []string               `json:"warnings,omitzero"`
 	Schedules   []string               `json:"schedules,omitzero"` // the next slots of each changed job, and downloads
 	apply       api.Apply
@@ -182,7 +183,7 @@ func (a *app) plan(cmd *cobra.Command, c *client.Client, f *fileFlags, destroy b
 	if err != nil {
 		return nil, err
 	}
-	p.Placements, p.Effects, p.Costs = plan.Placements, plan.Effects, plan.Costs
+	p.Placements, p.Effects, p.Costs, p.Networks = plan.Placements, plan.Effects, plan.Costs, plan.HostNetworks
 	for _, note := range plan.Notes {
 		if strings.HasPrefix(note, api.PlanWarning) {
 			p.Warnings = append(p.Warnings, note)
@@ -359,6 +360,7 @@ func (a *app) showProposal(p *proposal) error {
 		render = spec.RenderDiffUncut
 	}
 	a.printf("%s", render(p.Differences, a.color()))
+	a.showNetworkPlans(p.Networks...)
 	for _, warning := range slices.Concat(p.Schedules, p.Warnings) {
 		a.say(2, warning)
 	}
@@ -397,6 +399,9 @@ func (a *app) carryOut(cmd *cobra.Command, f *applyFlags, destroy bool) error {
 		if err := a.showProposal(p); err != nil || f.plan {
 			return err
 		}
+	}
+	if a.structured() {
+		a.asText(func() { a.showNetworkPlans(p.Networks...) })
 	}
 	if err := p.mayLoseDisks(a, f.yes); err != nil {
 		return err
@@ -445,6 +450,9 @@ type outcome struct {
 // afterApply waits for the VMs that changed, and tells what became of them.
 func (a *app) afterApply(ctx context.Context, c *client.Client, p *proposal, wait bool) error {
 	done := outcome{Changed: len(p.apply.Operations) + len(p.late.Operations)}
+	for _, n := range p.Networks {
+		a.notef("the network of %s is changing; see: debvisor host-network show %[1]s", clean(n.Node))
+	}
 	var problems []error
 	for _, d := range p.Differences {
 		vm, ok := d.After.(*api.VM)

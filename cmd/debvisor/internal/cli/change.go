@@ -88,6 +88,7 @@ func (a *app) showPlan(plan *api.Plan) error {
 		}
 		a.say(4, fmt.Sprintf("  vm %s would run on %s: %s", p.VM, where, p.Decision.Summary))
 	}
+	a.showNetworkPlans(plan.HostNetworks...)
 	for _, note := range plan.Notes {
 		if strings.HasPrefix(note, api.PlanWarning+api.KindVM+" ") {
 			a.say(4, "  "+note)

@@ -88,7 +88,7 @@ func elsewhere() []string {
 func TestEveryCommandSpeaksEveryFormat(t *testing.T) {
 	t.Parallel()
 	checkEveryCommandIsNamed(t)
-	lines, _ := startDev(t, t.TempDir(), 2)
+	lines, _ := startDev(t, t.TempDir(), 2, "--host-commands")
 	u := &user{t: t, env: map[string]string{}}
 	for _, line := range lines {
 		name, value, _ := strings.Cut(line, "=")

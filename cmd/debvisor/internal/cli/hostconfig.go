@@ -287,21 +287,25 @@ func hostDiffCommand(a *app) *cobra.Command {
 			return a.result(diff, "versions %d and %d do not differ", diff.From, diff.To)
 		}
 		a.printf("--- version %d\n+++ version %d\n", diff.From, diff.To)
-		for _, part := range diff.Parts {
-			a.printf("\n%s\n", clean(part.Name))
-			for _, line := range part.Lines {
-				text := clean(strings.ReplaceAll(line, "\t", "    "))
-				if color := map[byte]string{'+': colorCreate, '-': colorDelete}[line[0]]; color != "" && a.color() {
-					text = color + text + colorEnd
-				}
-				a.printf("%s\n", text)
-			}
-		}
+		a.showDiffParts(diff.Parts)
 		return nil
 	})
 	cmd.Flags().Uint64Var(&from, "from", 0, "compare from version N (default: the one before --to)")
 	cmd.Flags().Uint64Var(&to, "to", 0, "compare to version N (default: the latest)")
 	return cmd
+}
+
+func (a *app) showDiffParts(parts []api.HostDiffPart) {
+	for _, part := range parts {
+		a.printf("\n%s\n", clean(part.Name))
+		for _, line := range part.Lines {
+			text := clean(strings.ReplaceAll(line, "\t", "    "))
+			if color := map[byte]string{'+': colorCreate, '-': colorDelete}[line[0]]; color != "" && a.color() {
+				text = color + text + colorEnd
+			}
+			a.printf("%s\n", text)
+		}
+	}
 }
 
 func hostDriftCommand(a *app) *cobra.Command {

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/debvisor/debvisor/agent"
+	"github.com/debvisor/debvisor/agent/hostconfig"
 	"github.com/debvisor/debvisor/agent/meter"
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/httpd"
@@ -79,6 +80,7 @@ type node struct {
 	taskSpans *tasktrace.Watcher
 	exporters exporters
 	contacts  contacts
+	previews  hostconfig.Previews
 
 	vaults map[string]vault.Renewer // clients of the seal and pki blocks, by the name of the block
 }

@@ -34,7 +34,7 @@ func (c *Config) hostConfig() hostconfig.Config {
 
 func (n *node) hostConfigService() service {
 	config := n.config.hostConfig()
-	config.Runner, config.Secret = n.hostRunner(), n.server.HostSecret
+	config.Runner, config.Secret, config.Previews = n.hostRunner(), n.server.HostSecret, &n.previews
 	return service{leader: rollout.New(n.server.Self().Name), agent: hostconfig.New(config)}
 }
 

@@ -69,6 +69,7 @@ func (n *node) newAPI(registry *prometheus.Registry) (*httpd.Server, error) {
 		Token:             n.server.NewToken,
 		Tracer:            n.tracer,
 		Telemetry:         clusterTelemetry{n},
+		HostNetworks:      hostNetworks{n},
 		Registry:          registry,
 		LeaderContact:     n.leaderContact,
 		Node:              n.server.Self().Name,

@@ -61,6 +61,7 @@ func (n *node) tunnelServices() map[string]tunnelService {
 		tunnelBackupStore: {tunnel.BetweenNodes, n.serveBackupStore},
 		tunnelRecovery:    {tunnel.BetweenNodes, n.serveRecovery},
 		tunnelGuestPort:   {tunnel.BetweenNodes, n.serveGuestPort},
+		tunnelHostNetwork: {tunnel.BetweenNodes, n.serveHostNetwork},
 
 		tunnelTelemetry: {tunnel.BetweenNodes, n.serveTelemetry},
 		tunnelTraceKeep: {tunnel.BetweenNodes, n.serveTraceKeep},

@@ -1,6 +1,7 @@
 <script lang="ts">
   import { money } from '$/format'
   import Diff from '$/parts/Diff.svelte'
+  import FileDiffs from '$/parts/FileDiffs.svelte'
   import Icon from '$/parts/Icon.svelte'
   import { diff } from '$/parts/diff'
   import { wordsOf } from '$/parts/fields'
@@ -68,6 +69,14 @@
       </ul>
     </section>
   {/if}
+  {#each plans.flatMap((plan) => plan.host_networks ?? []) as host (host.node)}
+    <section>
+      {#each ['restarts', 'removed', 'foreign'] as const as list (list)}
+        {#if host[list]}<p>{t.act.network[list]}: {host[list].join(', ')}</p>{/if}
+      {/each}
+      <FileDiffs parts={host.files ?? []} />
+    </section>
+  {/each}
   {#each costs as cost, i (i)}
     <p>
       <strong>{t.act.cost(money(cost.change, cost.currency, true))}</strong>

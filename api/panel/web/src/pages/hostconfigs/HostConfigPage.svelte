@@ -4,6 +4,7 @@
   import Ref from '$/pages/Ref.svelte'
   import Button from '$/parts/Button.svelte'
   import Card from '$/parts/Card.svelte'
+  import FileDiffs from '$/parts/FileDiffs.svelte'
   import Meter from '$/parts/Meter.svelte'
   import ObjectPage from '$/parts/ObjectPage.svelte'
   import ProblemView from '$/parts/ProblemView.svelte'
@@ -61,10 +62,7 @@
   </Card>
   <Card title={t.changes(to)}>
     {#await diff then answer}
-      {#each answer?.parts ?? [] as part (part.name)}
-        <h3>{part.name}</h3>
-        <pre>{#each part.lines ?? [] as line, i (i)}<span class:added={line[0] === '+'} class:removed={line[0] === '-'}>{line}</span>{/each}</pre>
-      {:else}<p>{t.noChanges}</p>{/each}
+      {#if answer?.parts?.length}<FileDiffs parts={answer.parts} />{:else}<p>{t.noChanges}</p>{/if}
     {:catch cause}<ProblemView problem={problemOf(cause)} />{/await}
   </Card>
   <Card title={t.versions}>
@@ -108,23 +106,8 @@
       overflow-x: auto;
     }
   }
-  p,
-  h3 {
+  p {
     margin: var(--space-3) 0 var(--space-2);
     overflow-wrap: anywhere;
-  }
-  pre span {
-    display: block;
-    font-family: var(--mono);
-    white-space: pre-wrap;
-    overflow-wrap: anywhere;
-  }
-  .added {
-    background: var(--good-soft);
-    color: var(--good);
-  }
-  .removed {
-    background: var(--bad-soft);
-    color: var(--bad);
   }
 </style>

@@ -41,6 +41,7 @@ export default {
     synonyms: { drain: 'maintenance evacuate', close: 'maintenance', open: 'maintenance' },
   },
   boards: { title: 'BMCs', create: 'New BMC' },
+  hostNetworks: { title: 'Host networks' },
   hostConfigs: { title: 'Host configuration' },
   licenses: { title: 'Licenses' },
   tasks: { title: 'Tasks' },

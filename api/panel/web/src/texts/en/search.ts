@@ -8,6 +8,7 @@ export default {
   '/boards': 'ipmi redfish idrac ilo power',
   '/cluster': 'quorum join certificate tls acme settings ha fencing',
   '/cost': 'billing budget price chargeback',
+  '/host-networks': 'bond lacp bridge vlan interfaces mtu wifi',
   '/host-configs': 'rollout packages sysctl',
   '/images': 'iso template cdrom cd-rom cloud catalog qcow2 installer',
   '/jobs': 'cron schedule automation',

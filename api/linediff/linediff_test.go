@@ -1,4 +1,4 @@
-package httpd
+package linediff
 
 import (
 	"slices"

@@ -1,0 +1,23 @@
+package fsmtest
+
+import (
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+)
+
+func hostNetworkMakers() map[string]func(*Generator) fsm.Entry {
+	m := map[string]func(*Generator) fsm.Entry{}
+	for _, c := range []fsm.Command[fsm.HostNetworkChange]{fsm.RetryHostNetwork, fsm.ConfirmHostNetwork} {
+		m[c.Op()] = func(g *Generator) fsm.Entry {
+			if n := row(g, list(fsm.HostNetworks, g.view)); n != nil && !g.chance(10) {
+				return c.Entry(fsm.HostNetworkChange{Node: n.Name})
+			}
+			return c.Entry(fsm.HostNetworkChange{Node: g.node()})
+		}
+	}
+	edited(m, fsm.HostNetworks, func(g *Generator) api.HostNetwork {
+		return api.HostNetwork{Meta: api.Meta{Name: g.node()}, Interfaces: []api.HostInterface{{Name: "eth0"},
+			{Name: "br0", Type: api.InterfaceBridge, Ports: []string{"eth0"}, Addresses: []string{g.name("192.0.2.1", 8) + "/24"}}}}
+	})
+	return m
+}
