@@ -175,6 +175,7 @@ setup-race: check-go
 
 setup-e2e: check-go
 	e2e/setup/install.sh e2e/setup/e2e-packages.txt
+	e2e/setup/sshd.sh
 
 setup-lab: setup setup-e2e
 	e2e/setup/install.sh e2e/lab/packages.txt

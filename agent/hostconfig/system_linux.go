@@ -49,7 +49,11 @@ func (h Host) run(ctx context.Context, timeout time.Duration, argv ...string) (s
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("timed out after %v", timeout))
 	defer cancel()
 	output := &plugins.Beginning{Room: outputBytesMax}
-	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...) // #nosec G204 -- its author may run commands on hosts
+	program := argv[0]
+	if program == "debvisor" { // the agent's own binary, which need not be in PATH
+		program = "/proc/self/exe"
+	}
+	cmd := exec.CommandContext(ctx, program, argv[1:]...) // #nosec G204 -- its author may run commands on hosts
 	cmd.Dir, cmd.Stdout, cmd.Stderr, cmd.WaitDelay = cmp.Or(h.Root, "/"), output, output, time.Second
 	cmd.Env = append(os.Environ(), "DEBIAN_FRONTEND=noninteractive", "NEEDRESTART_SUSPEND=1", "DEBVISOR_HOST_ROOT="+h.Root)
 	if argv[0] == "dpkg" {

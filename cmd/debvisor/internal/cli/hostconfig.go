@@ -160,7 +160,8 @@ func hostConfigCommand(a *app) *cobra.Command {
 	rollback.Flags().Uint64Var(&to, "to", 0, "return to version N (default: the one before the current or last rollout)")
 	cmd := n.command(a, n.deleteCommand(a, ""), hostStatusCommand(a), hostVersionsCommand(a), hostDiffCommand(a), hostDriftCommand(a),
 		steerCommand(a, "promote", "Resume a rollout, retry it, or roll out changed secrets", (*client.Client).PromoteHostConfig),
-		steerCommand(a, "pause", "Pause a rollout after its current batch", (*client.Client).PauseHostConfig), rollback)
+		steerCommand(a, "pause", "Pause a rollout after its current batch", (*client.Client).PauseHostConfig), rollback,
+		hostProfileCommand(a), checkSSHCommand(a))
 	cmd.Short = "Manage the files, sysctls and packages of hosts"
 	cmd.Long = `Manages the files, sysctls and packages of hosts. Declare a host_config in a
 file and apply it. Each change becomes a version, which goes to its canaries

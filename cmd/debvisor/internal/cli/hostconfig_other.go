@@ -9,3 +9,7 @@ func hostHelperCommand() *cobra.Command {
 	cmd.Hidden = true
 	return cmd
 }
+
+func checkSSHCommand(*app) *cobra.Command {
+	return linuxOnly("check-ssh [FILE]", "Check SSH access to this host")
+}

@@ -1,0 +1,30 @@
+package cli
+
+import (
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/debvisor/debvisor/plugins/sshd"
+)
+
+func hostProfileCommand(a *app) *cobra.Command {
+	var totp bool
+	cmd := &cobra.Command{
+		Use: "profile NAME", Short: "Print a built-in host configuration (SSH hardening)",
+		Long: `Prints a built-in host configuration as HCL, to review and apply. The profile
+"ssh" disables root login, password login and outdated algorithms. A host
+refuses it if nobody could sign in afterwards.`,
+		Example: "  debvisor host-config profile ssh >ssh.hcl\n  debvisor host-config profile ssh --totp",
+		Args:    exactly("NAME"), ValidArgsFunction: cobra.FixedCompletions([]string{"ssh"}, cobra.ShellCompDirectiveNoFileComp),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if !strings.EqualFold(args[0], "ssh") {
+				return usage(cmd, "unknown profile %q; available: ssh", args[0])
+			}
+			text := sshd.Profile(totp)
+			return a.result(map[string]string{"hcl": text}, "%s", strings.TrimSpace(text))
+		},
+	}
+	cmd.Flags().BoolVar(&totp, "totp", false, "require a TOTP code in addition to the SSH key")
+	return cmd
+}
