@@ -46,6 +46,8 @@ type Config struct {
 	// Dial connects to Serve of another node.
 	Dial   func(ctx context.Context, node string) (net.Conn, error)
 	Logger hclog.Logger
+	// Passive records nothing. The node still stores what is sent to it, and answers queries.
+	Passive bool
 }
 
 // Service implements series.History.
@@ -83,8 +85,10 @@ func (s *Service) view() *fsm.View { return s.config.State.Read() }
 func (s *Service) Run(ctx context.Context) error {
 	s.trim()
 	var loops sync.WaitGroup
-	loops.Go(func() { every(ctx, recordEvery, s.Record) })
-	loops.Go(func() { every(ctx, tenantsEvery, func() { s.RecordTenants(ctx) }) })
+	if !s.config.Passive {
+		loops.Go(func() { every(ctx, recordEvery, s.Record) })
+		loops.Go(func() { every(ctx, tenantsEvery, func() { s.RecordTenants(ctx) }) })
+	}
 	loops.Go(func() { every(ctx, tenantsEvery, s.trim) })
 	loops.Go(func() { every(ctx, flushEvery, func() { s.Flush(ctx) }) })
 	loops.Wait()

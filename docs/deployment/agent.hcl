@@ -37,6 +37,12 @@ log_format = "text"              # or json
 # edit them then control the host.
 # host_commands = true
 
+# Optional features. These override /etc/debvisor-addons.conf (see docs/guide/profiles.md).
+# rpc_service      = true # the public gRPC API
+# web_panel        = true
+# vnc_console      = true
+# monitoring_stack = true # /metrics and the recording of metric history
+
 # By default, images are downloaded only from public HTTPS addresses.
 # outbound_allow = ["10.20.0.0/16"]            # allowed private networks
 # outbound_http  = false                       # true also allows http://

@@ -102,6 +102,9 @@ func (a *app) process() node.Process {
 
 // runAgent runs a node and gives its error an exit status.
 func (a *app) runAgent(ctx context.Context, config node.Config) error {
+	if err := a.loadAddons(&config); err != nil {
+		return err
+	}
 	fatal, err := node.Run(ctx, a.process(), config)
 	if fatal != nil {
 		return fatalError(*fatal)

@@ -69,6 +69,9 @@ func (e *examination) settle() (node.Config, []check) {
 			c = read
 		}
 	}
+	if _, err := c.LoadAddons(node.AddonsFile); err != nil {
+		checks = append(checks, check{Name: "add-ons", State: checkFailed, Detail: err.Error(), Next: "fix the file, or the agent cannot start"})
+	}
 	c.DataDir = cmp.Or(e.dataDir, c.DataDir)
 	c.LibvirtSocket = cmp.Or(e.socket, c.LibvirtSocket, libvirt.DefaultSocket)
 	c.Listen = cmp.Or(e.listen, c.Listen)

@@ -100,6 +100,7 @@ func (p *placeFlags) config(a *app) cluster.Config {
 
 func initCommand(a *app) *cobra.Command {
 	var p placeFlags
+	profile := storageProfile{probe: probeStorage}
 	var region, keyFile, subnet string
 	var start bool
 	cmd := &cobra.Command{
@@ -108,11 +109,17 @@ func initCommand(a *app) *cobra.Command {
 node's certificate, the first admin API key and a join token for the next host.
 The key and the token are shown only once. The token is valid for 15 minutes;
 "debvisor node token" creates more. Afterwards, run "debvisor agent", or use
---start to run it immediately.`,
+--start to run it immediately.
+
+--profile adds pools on existing ZFS or Ceph storage. It never formats a disk.`,
 		Example: "  debvisor init --key-file admin.key\n  debvisor init --name node1 --advertise 10.0.0.1:7443 --start",
 		Args:    exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := p.settle(); err != nil {
+				return err
+			}
+			pools, err := profile.pools(cmd.Context(), node.ProfileFile)
+			if err := cmp.Or(err, a.loadAddons(&node.Config{})); err != nil {
 				return err
 			}
 			network, err := a.offerDefaultNetwork(subnet)
@@ -125,9 +132,11 @@ The key and the token are shown only once. The token is valid for 15 minutes;
 			}
 			a.notef("created a new cluster with node %s in %s", p.name, p.dataDir)
 			f := founded{Node: p.name, Address: p.advertise, CAFile: cluster.CAFile(p.dataDir), Key: key}
-			if f.Token, err = p.firstToken(cmd.Context(), a, network); err != nil {
+			if f.Token, err = p.firstToken(cmd.Context(), a, network, pools); err != nil {
 				a.notef("could not create a join token: %s; once the node is running, run: debvisor node token", describe(err))
-				network = nil
+				if network = nil; len(pools) > 0 {
+					a.notef("the profile's pools may be missing too; add them with: debvisor pool create")
+				}
 			}
 			if subnet != noNetwork {
 				a.showDefaultNetwork(network)
@@ -140,6 +149,7 @@ The key and the token are shown only once. The token is valid for 15 minutes;
 	}
 	p.flags(cmd)
 	p.pkiFlag(cmd)
+	profile.flags(cmd)
 	defaultNetworkFlag(cmd, &subnet, "ask on a terminal, otherwise none")
 	cmd.Flags().StringVar(&region, "region", "main", "name of the cluster's region")
 	cmd.Flags().StringVar(&keyFile, "key-file", "", "write the admin key to this new file (mode 0600) instead of showing it")
@@ -172,8 +182,8 @@ type founded struct {
 
 const firstTokenWait = 30 * time.Second
 
-// firstToken runs the new node for a moment, so that it can make a join token, and the network unless that is nil.
-func (p *placeFlags) firstToken(ctx context.Context, a *app, network *api.Network) (_ string, err error) {
+// firstToken runs the new node for a moment, so that it can make a join token, the pools, and the network unless that is nil.
+func (p *placeFlags) firstToken(ctx context.Context, a *app, network *api.Network, pools []*api.Pool) (_ string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, firstTokenWait)
 	defer cancel()
 	fatal := make(chan cluster.Fatal, 1)
@@ -195,6 +205,17 @@ func (p *placeFlags) firstToken(ctx context.Context, a *app, network *api.Networ
 		default:
 			return "", err
 		}
+	}
+	for _, pool := range pools {
+		entry, err := fsm.Pools.Put(pool)
+		if err == nil {
+			entry.By = "node:" + p.name
+			_, err = node.Propose(ctx, server, entry)
+		}
+		if err != nil {
+			return "", fmt.Errorf("create pool %s: %w", pool.Name, err)
+		}
+		a.notef("created the pool %s on %s", pool.Name, pool.Place())
 	}
 	entry, token, err := server.NewToken(api.JoinTokenLife, false)
 	if err != nil {

@@ -22,6 +22,9 @@ const (
 	defaultNetworkLabel = "default"
 )
 
+// defaultPoolLabel, set to true, marks the pool for the disks of new VMs.
+const defaultPoolLabel = "default"
+
 // Default sizes of vm create. Those for Windows are the minimum requirements of Windows 11.
 const (
 	installerMemoryBytes = 2 * api.GiB
@@ -63,6 +66,11 @@ func (f *vmFlags) fillDefaults(ctx context.Context, cmd *cobra.Command, c *clien
 	if disk > 0 && f.disk == "" {
 		f.disk = api.FormatSize(disk)
 	}
+	if f.image != "" || f.disk != "" {
+		if f.pool, err = choosePool(ctx, c, f.pool); err != nil {
+			return err
+		}
+	}
 	if f.secureBoot {
 		f.vm.SecureBoot, f.vm.Firmware = api.On, cmp.Or(f.vm.Firmware, "uefi")
 	} else if cmd.Flags().Changed("secure-boot") {
@@ -76,6 +84,25 @@ func (f *vmFlags) fillDefaults(ctx context.Context, cmd *cobra.Command, c *clien
 		f.downloadTimeout = uploadTimeout
 	}
 	return nil
+}
+
+// choosePool resolves an omitted --pool. Without a labeled pool it stays empty, which means local.
+func choosePool(ctx context.Context, c *client.Client, flag string) (string, error) {
+	if flag != "" {
+		return flag, nil
+	}
+	list, err := client.Resource[api.Pool](c, api.KindPool).All(ctx, client.ListOptions{})
+	if api.CodeOf(err) == api.CodeForbidden {
+		return "", nil
+	} else if err != nil {
+		return "", err
+	}
+	for _, p := range list.Items {
+		if p.Labels[defaultPoolLabel] == "true" {
+			return p.Name, nil
+		}
+	}
+	return "", nil
 }
 
 // connect gives the VM its NICs.

@@ -46,6 +46,9 @@ file, in --disk-dir, or with pvesm if you run the command on its host.`,
 			if im.c, err = a.clientWith(uploadTimeout); err != nil {
 				return err
 			}
+			if im.pool, err = choosePool(cmd.Context(), im.c, im.pool); err != nil {
+				return err
+			}
 			im.tenant = a.tenantName()
 			if info, err := os.Stat(args[0]); err == nil && !info.IsDir() {
 				return im.runForeign(cmd.Context(), args[0], &foreign)
@@ -57,7 +60,7 @@ file, in --disk-dir, or with pvesm if you run the command on its host.`,
 	}
 	f := cmd.Flags()
 	f.StringVar(&im.name, "name", "", "name of the VM (default: its original name)")
-	f.StringVar(&im.pool, "pool", "", "storage pool for the VM's disks (default local)")
+	f.StringVar(&im.pool, "pool", "", "storage pool for the VM's disks (default: the pool labeled default=true, otherwise local)")
 	f.BoolVar(&im.newMACs, "new-macs", false, "assign new MAC addresses; use this if the original VM still exists")
 	f.StringArrayVar(&foreign.networks, "network", nil, "network for all NICs, or OLD=NEW for those of one port group or bridge, e.g. "+
 		"vmbr0.20=lan; none drops the NICs (default: the network with the same bridge or name, else the default network)")

@@ -203,7 +203,7 @@ func (n *node) assemble() error {
 		return err
 	}
 	n.api = handler
-	n.http = httpd.NewServer(services.Beside(handler), n.logger.Named("http"))
+	n.http = httpd.NewServer(n.config.withoutDisabled(services.Beside(handler)), n.logger.Named("http"))
 	return nil
 }
 

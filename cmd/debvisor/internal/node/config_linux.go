@@ -86,6 +86,12 @@ type Config struct {
 	HostCommands bool   `hcl:"host_commands,optional"` // jobs and host configurations may run commands on this host
 	HostRoot     string `hcl:"host_root,optional"`     // for development: host configurations write only below this directory
 
+	// serve the public gRPC API; default: as in /etc/debvisor-addons.conf, otherwise true
+	RPCService      *bool `hcl:"rpc_service,optional"`
+	WebPanel        *bool `hcl:"web_panel,optional"`        // serve the web panel; default as for rpc_service
+	VNCConsole      *bool `hcl:"vnc_console,optional"`      // allow graphical consoles and screenshots; default as for rpc_service
+	MonitoringStack *bool `hcl:"monitoring_stack,optional"` // serve /metrics and record metric history; default as for rpc_service
+
 	Raft     *raftConfig     `hcl:"raft,block"`     // sets the length of the Raft log
 	Failover *failoverConfig `hcl:"failover,block"` // sets the HA timings of this host; each time that is set overrides the profile
 	Watchdog *watchdogConfig `hcl:"watchdog,block"` // enables watchdog fencing, which VMs with ha = "lease" need, together with the supervisor

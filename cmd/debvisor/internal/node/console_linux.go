@@ -38,6 +38,9 @@ type consoles struct{ n *node }
 
 // Open implements httpd.Consoles.
 func (c consoles) Open(ctx context.Context, vm *api.VM, instance *api.Instance, o httpd.ConsoleOptions) (io.ReadWriteCloser, error) {
+	if err := c.n.checkConsole(o.Kind); err != nil {
+		return nil, err
+	}
 	in := consoleRequest{VM: vm.ID, Kind: o.Kind, Replay: o.Replay}
 	if instance.Owner == c.n.server.Self().Name {
 		return c.n.openConsole(ctx, in)
@@ -47,6 +50,9 @@ func (c consoles) Open(ctx context.Context, vm *api.VM, instance *api.Instance, 
 
 // Screenshot implements httpd.Consoles.
 func (c consoles) Screenshot(ctx context.Context, vm *api.VM, instance *api.Instance) ([]byte, error) {
+	if err := c.n.checkConsole(api.ConsoleVNC); err != nil {
+		return nil, err
+	}
 	if instance.Owner == c.n.server.Self().Name {
 		return c.n.agent.Screenshot(ctx, vm.ID)
 	}
@@ -87,6 +93,9 @@ func (n *node) reply(answer any) func(context.Context, net.Conn) {
 }
 
 func (n *node) openConsole(ctx context.Context, in consoleRequest) (io.ReadWriteCloser, error) {
+	if err := n.checkConsole(in.Kind); err != nil {
+		return nil, err
+	}
 	switch in.Kind {
 	case "", api.ConsoleSerial:
 		return n.agent.Console(ctx, in.VM, in.Replay)
@@ -114,6 +123,9 @@ func (n *node) serveScreenshot(ctx context.Context, _ string, argument json.RawM
 	var id string
 	if err := json.Unmarshal(argument, &id); err != nil {
 		return nil, api.Invalid("argument", "is not a valid VM ID")
+	}
+	if err := n.checkConsole(api.ConsoleVNC); err != nil {
+		return nil, err
 	}
 	picture, err := n.agent.Screenshot(ctx, id)
 	if err != nil {

@@ -77,7 +77,9 @@ func (n *node) newAPI(registry *prometheus.Registry) (*httpd.Server, error) {
 		Shutdown:          n.stopping,
 		Logger:            n.logger.Named("http"),
 	}
-	if pages != nil {
+	if disabled(n.config.WebPanel) {
+		cfg.Panel = addonDisabled("The web panel", "WEB_PANEL")
+	} else if pages != nil {
 		pages.Nodes = func() []string { return httpd.NodeOrigins(n.server.State().Read()) }
 		cfg.Panel = pages
 	}

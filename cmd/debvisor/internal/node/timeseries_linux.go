@@ -22,7 +22,7 @@ func (n *node) newTimeSeries() *timeseries.Service {
 	return timeseries.New(timeseries.Config{
 		Node: n.server.Self().Name, Dir: filepath.Join(n.config.DataDir, metricsDir), State: n.server.State(), Now: n.server.Time,
 		Journal: n.server.Journal().Range, Logger: n.logger.Named("history"),
-		Readings: n.readings,
+		Readings: n.readings, Passive: disabled(n.config.MonitoringStack),
 		Dial: func(ctx context.Context, node string) (net.Conn, error) {
 			return n.tunnels.Dial(ctx, node, tunnelMetrics, nil)
 		},

@@ -62,7 +62,7 @@
       iso: '',
       drivers: '',
       diskSize: diskSizeOf(source, draft.os, fromCatalog ? offers.catalog.find(({ name }) => name === image)?.disk_bytes : 0),
-      pool: pools.get('local') ? 'local' : (pools.items[0]?.name ?? 'local'),
+      pool: (pools.items.find((pool) => pool.labels?.default === 'true') ?? pools.get('local') ?? pools.items[0])?.name ?? 'local',
       network: networks.get(`${tenant}/default`)?.labels?.default === 'true' ? 'default' : '',
       firewall: '',
       user: defaultUser,
