@@ -24,6 +24,10 @@ it('preselects the newest own disk that is ready', () => {
   expect(preselected([...unusable, offer('old', {}), offer('new', { created: 2 }), offer('theirs', { origin: 'shared', created: 3 })], 'disk')).toBe('new')
 })
 
+it('does not preselect the disk of an imported VM', () => {
+  expect(preselected([offer('base', {}), offer('files-disk0', { imported: true, created: 2 })], 'disk')).toBe('base')
+})
+
 it('hides a catalog entry behind an image of the same name', () => {
   expect(visible([offer('debian-13', {}), offer('debian-13', { origin: 'catalog' })]).map(({ origin }) => origin)).toEqual(['own'])
 })

@@ -25,6 +25,7 @@ export interface Offer {
   medium: Medium | undefined // undefined while its import has not determined the format
   ready: boolean // a node is known to have the file
   created: number
+  imported?: boolean // the disk of an imported VM, with that VM's data and identity
 }
 
 /** visible applies the server's precedence: of several offers with one name, the first wins. */
@@ -34,6 +35,6 @@ export function visible(offers: readonly Offer[]): Offer[] {
 
 /** preselected is the newest image that is ready, preferring the tenant's own. It never starts a download. */
 export function preselected(offers: readonly Offer[], medium: Medium): string {
-  const usable = offers.filter((offer) => offer.ready && offer.medium === medium)
+  const usable = offers.filter((offer) => offer.ready && !offer.imported && offer.medium === medium)
   return usable.sort((a, b) => Number(b.origin === 'own') - Number(a.origin === 'own') || b.created - a.created)[0]?.name ?? ''
 }

@@ -49,7 +49,8 @@ export function offersOf(tenant: () => string): { readonly all: Offer[]; readonl
     const isDisk = format === 'qcow2' || (!format && catalog.some((entry) => entry.name === name))
     const medium = isDisk ? 'disk' : format === 'raw' && read !== 'reading' ? read : undefined
     const label = ready || !isListed(image) ? name : `${name} (${stateOf(image, [], fetchOf(image, tasks.items)).text.toLowerCase()})`
-    return { name, origin: image.tenant === tenant() ? 'own' : 'shared', label, medium, ready, created }
+    const imported = image.description?.startsWith('imported with vm ')
+    return { name, origin: image.tenant === tenant() ? 'own' : 'shared', label, medium, ready, created, imported }
   }
 
   const entryOffer = ({ name, title }: CatalogEntry): Offer => ({ name, origin: 'catalog', label: title, medium: 'disk', ready: false, created: 0 })
