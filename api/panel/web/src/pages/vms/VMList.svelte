@@ -21,7 +21,7 @@
   import Labels from './Labels.svelte'
   import VMMenu from './VMMenu.svelte'
   import { deleteVMs, powerActions, restartVMs, rowActions, startVMs, stopVMs } from './actions'
-  import { type Guest, Guests, hrefOf, labelsOf, stateOf, stateText, toneOf } from './guest'
+  import { type Guest, Guests, addressesOf, hrefOf, labelsOf, stateOf, stateText, toneOf } from './guest'
 
   const vms = follow('vm')
   const instances = follow('instance')
@@ -64,7 +64,7 @@
     { id: 'memory-usage', title: t.memoryUsage, value: memoryShare, cell: memoryUsage, width: 120, minor: true, measured: true },
     { id: 'cpus', title: t.cpus, value: ({ vm }) => vm.cpus, width: 60, end: true, minor: true, hidden: true },
     { id: 'memory', title: t.memory, value: ({ vm }) => vm.memory_bytes, cell: memory, width: 100, end: true, minor: true, hidden: true },
-    { id: 'addresses', title: t.addresses, value: ({ instance }) => instance?.addresses?.join(', '), cell: addresses, width: 120, minor: true },
+    { id: 'addresses', title: t.addresses, value: addressesOf, cell: addresses, width: 120, minor: true },
     { id: 'labels', title: t.labels, value: ({ vm }) => labelsOf(vm).join(' '), cell: labels, minor: true },
     { id: 'ha', title: t.ha, value: ({ vm }) => t.has[vm.ha || 'none'], width: 170, minor: true, hidden: true },
     { id: 'since', title: t.since, value: ({ instance }) => instance?.started_at, cell: since, width: 110, minor: true, hidden: true },
@@ -94,8 +94,8 @@
   {@render gauge(t.cpuUsage, share, share === undefined ? t.cpuCount(guest.vm.cpus) : String(guest.vm.cpus))}
 {/snippet}
 {#snippet memoryUsage(guest: Guest)}{@render gauge(t.memoryUsage, memoryShare(guest), bytes(guest.vm.memory_bytes))}{/snippet}
-{#snippet addresses({ instance }: Guest)}
-  {@const text = instance?.addresses?.join(', ')}
+{#snippet addresses(guest: Guest)}
+  {@const text = addressesOf(guest)}
   <span class="small" title={text}>{text}</span>
 {/snippet}
 {#snippet labels({ vm }: Guest)}<Labels labels={labelsOf(vm)} max={width < 1800 ? 2 : 4} {filter} />{/snippet}

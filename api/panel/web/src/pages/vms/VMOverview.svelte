@@ -13,7 +13,7 @@
   import Labels from './Labels.svelte'
   import VMGraphs from './VMGraphs.svelte'
   import { type Fate, fateOf, fates } from './fate'
-  import { type Guest, labelsOf } from './guest'
+  import { type Guest, addressesOf, labelsOf } from './guest'
 
   let { guest }: { guest: Guest } = $props()
 
@@ -87,7 +87,7 @@
         { name: one.whyThere, value: instance?.decision?.summary, hidden: !instance?.decision },
         { name: one.ifLost(host ?? ''), show: lost, hidden: !host || !fate },
         { name: t.since, show: since, hidden: instance?.state !== 'running' },
-        { name: t.addresses, value: instance?.addresses?.join(', ') },
+        { name: t.addresses, value: addressesOf(guest) },
         { name: one.acceleration, value: instance?.simulated ? one.simulated : instance?.acceleration, hidden: !instance },
         { name: one.restarts, value: instance?.restarts, hidden: !instance?.restarts },
       ]}

@@ -1,8 +1,14 @@
 import { expect, it } from 'vitest'
-import { Guests, stateOf, toneOf } from './guest'
+import { Guests, addressesOf, stateOf, toneOf } from './guest'
 
 const vm = (name: string, more = {}) => ({ id: `id-${name}`, name, tenant: 'default', cpus: 1, memory_bytes: 1, ...more })
 const instance = (state: string, more = {}) => ({ name: 'x', vm: 'x', state, ...more })
+
+it('lists assigned addresses first, also before the guest reports any', () => {
+  const web = vm('web', { nics: [{ network: 'default', addresses: ['10.213.0.5'] }] })
+  expect(addressesOf({ vm: web, instance: undefined })).toBe('10.213.0.5')
+  expect(addressesOf({ vm: web, instance: instance('running', { addresses: ['10.0.3.1', '10.213.0.5'] }) })).toBe('10.213.0.5, 10.0.3.1')
+})
 
 it('keeps the rows of guests that did not change', () => {
   const guests = new Guests()

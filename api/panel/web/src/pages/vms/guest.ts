@@ -12,6 +12,12 @@ export interface Guest {
   instance: Instance | undefined
 }
 
+/** addressesOf lists the addresses that the cluster assigned, and then any others that the guest reports. */
+export function addressesOf({ vm, instance }: Guest): string | undefined {
+  const assigned = vm.nics?.flatMap((nic) => nic.addresses ?? []) ?? []
+  return [...new Set(assigned.concat(instance?.addresses ?? []))].join(', ') || undefined
+}
+
 /** Guests joins VMs and instances. A row stays the same object until one of the two changes. */
 export class Guests {
   private known = new Map<string, Guest>()
