@@ -128,6 +128,8 @@ type Config struct {
 	MachineUUID string
 	// Hardware returns the sockets, cores and fingerprint of this machine, given its number of CPUs; nil: they are unknown.
 	Hardware func(cpus int) api.NodeHardware
+	// ScanDevices lists the devices for passthrough; nil: there are none.
+	ScanDevices plugins.DeviceScanner
 	// Supervisor ends the guests that run under this node's lease, and Guarding
 	// tells it where they are. nil: none are run, and the host is of class D.
 	Supervisor Supervisor

@@ -79,7 +79,7 @@ func (a *Agent) tryStart(ctx context.Context, s *sight, start func(context.Conte
 	if err := a.mayStart(ctx, s); err != nil {
 		return err
 	}
-	spec, volumes, err := a.resolve(ctx, s)
+	spec, volumes, err := a.resolveStart(ctx, s)
 	if err != nil {
 		return err
 	}
@@ -295,6 +295,15 @@ func union(a, b []string) []string {
 		}
 	}
 	return out
+}
+
+// resolveStart is resolve with the passthrough devices, which a guest gets only at its start.
+func (a *Agent) resolveStart(ctx context.Context, s *sight) (plugins.DomainSpec, []string, error) {
+	spec, volumes, err := a.resolve(ctx, s)
+	if err == nil {
+		spec.Devices, err = a.hostDevices(s)
+	}
+	return spec, volumes, err
 }
 
 // resolve turns the rows of a VM into what the hypervisor is told, and makes

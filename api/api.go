@@ -81,6 +81,7 @@ var descriptors = []descriptor{
 	describe[Region](Kind{Name: KindRegion, Plural: "regions", Access: AccessInfrastructure}),
 	describe[Node](Kind{Name: KindNode, Plural: "nodes", Access: AccessInfrastructure}),
 	boardKind,
+	devicePoolKind, deviceInventoryKind,
 	describe[Pool](Kind{Name: KindPool, Plural: "pools", UserEdits: true, Access: AccessInfrastructure}),
 	describe[Network](Kind{Name: KindNetwork, Plural: "networks", UserEdits: true, TenantScope: true, Access: AccessWorkload}),
 	describe[Firewall](Kind{Name: KindFirewall, Plural: "firewalls", UserEdits: true, TenantScope: true, Access: AccessWorkload}),

@@ -57,6 +57,8 @@ type Instance struct {
 	// 2: one socket and the nodes' shared CPU features by default; 0: an older or adopted VM
 	HardwareVersion int `json:"hardware_version,omitzero" since:"2"`
 
+	Devices []DeviceClaim `json:"devices,omitzero" since:"2"` // passthrough devices that are reserved for the VM on its node
+
 	Pause    *Pause `json:"pause,omitzero" since:"2"`    // set while a user has paused the VM
 	Resuming bool   `json:"resuming,omitzero" since:"2"` // a user has resumed the VM, and its node still reports it as paused
 

@@ -71,6 +71,8 @@ type VM struct {
 	// guest operating system: linux (default) or windows, which adds Hyper-V enlightenments, a local-time clock and other defaults
 	OS         string `json:"os,omitzero" since:"2"`
 	SecureBoot string `json:"secure_boot,omitzero" since:"2"` // UEFI Secure Boot with Microsoft's keys: on or off (default)
+
+	Devices []string `json:"devices,omitzero" since:"2"` // device pools; each entry passes one PCI or USB device through
 }
 
 // DirectBoot starts a kernel without a boot loader.
@@ -134,6 +136,7 @@ func (v *VM) Validate() error {
 	v.checkDisks(&p)
 	v.checkCDROMs(&p)
 	v.checkNICs(&p)
+	v.checkDevices(&p)
 	v.checkBootOrder(&p)
 	v.checkCloudInit(&p)
 	v.checkPlacement(&p)

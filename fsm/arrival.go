@@ -24,6 +24,10 @@ func arriving(r Reader, plan *api.RecoveryPlan, vm api.VM, former *api.VM, note 
 		vm.Placement.Node = ""
 	}
 	vm.Disks, vm.NICs, vm.CDROMs = slices.Clone(vm.Disks), slices.Clone(vm.NICs), slices.Clone(vm.CDROMs)
+	if len(vm.Devices) == 0 && (vm.Snapshots == nil || !vm.Snapshots.Memory) { // the other region may have lacked the pools
+		vm.Devices = former.Devices
+	}
+	vm.Devices = usableDevices(r, &vm, note)
 	for i, c := range vm.CDROMs {
 		if at := slices.IndexFunc(former.CDROMs, func(f api.CDROM) bool { return f.Name == c.Name }); at >= 0 && c.Image == "" {
 			c.Image = former.CDROMs[at].Image
@@ -287,6 +291,7 @@ func cloneForTest(tx *Tx, rep *api.Replication, run *api.Failover, note func(str
 		vm.Meta = api.Meta{Tenant: vm.Tenant, Name: cloneName(tx, vm.Name), Labels: map[string]string{api.LabelFailoverTest: b.VMID}}
 		vm.Description = "Temporary clone of vm " + b.VM + " for failover test " + run.Name
 		vm.HA, vm.Group, vm.Snapshots, vm.Protected, vm.Placement = "", "", nil, false, api.Placement{Node: node}
+		vm.Devices = nil // a NIC or disk would break the isolation of the test
 		for i := range vm.NICs {
 			if err := isolateNIC(tx, rep, &vm.NICs[i]); err != nil {
 				return err

@@ -170,6 +170,10 @@ func (p *restorePlanner) vm() (*api.VM, *api.Error) {
 			vm.CloudInit = nil
 		}
 	}
+	if vm.Devices = p.devices(&vm, have); have != nil && len(vm.Devices) > 0 && vm.Snapshots != nil && vm.Snapshots.Memory {
+		p.note("the VM keeps its snapshot schedule, because memory cannot be saved with passthrough devices")
+		vm.Snapshots = have.Snapshots
+	}
 	return &vm, p.interfaces(&vm)
 }
 

@@ -60,6 +60,10 @@ func assignInstance(tx *Tx, in Assignment) (*api.Instance, *api.Error) {
 			}
 		}
 	}
+	devices, err := claimDevices(tx, vm, in.Node, nil)
+	if err != nil {
+		return nil, err
+	}
 	decision := in.Decision
 	decision.At = tx.Time
 	gen := i.Gen + 2 // what migrates arrives with the next one, and may be left where it was to go
@@ -76,7 +80,7 @@ func assignInstance(tx *Tx, in Assignment) (*api.Instance, *api.Error) {
 	return Instances.put(tx, api.Instance{
 		Meta: api.Meta{Name: in.VM, ID: in.VM}, VM: api.Key(vm.Tenant, vm.Name), Gen: gen,
 		Owner: in.Node, OwnerEpoch: in.Epoch, Decision: &decision, AssignedAt: tx.Time,
-		Guard: GuardOn(tx, node, vm), HardwareVersion: i.HardwareVersion,
+		Guard: GuardOn(tx, node, vm), HardwareVersion: i.HardwareVersion, Devices: devices,
 		State: api.InstanceAssigned, Restarts: i.Restarts, SnapshotSlot: i.SnapshotSlot, GivenUp: tried, Drill: i.Drill, StoredSecrets: i.StoredSecrets,
 	}), nil
 }

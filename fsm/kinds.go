@@ -31,6 +31,7 @@ var (
 		indexed("address", addressesOf),
 		indexed("firewall", firewallsOf),
 		indexed("image", imagesOf),
+		refers("devices", api.KindDevicePool, func(v *api.VM) []string { return v.Devices }),
 		refers("secret", api.KindSecret, secretsOf),
 		inUseText[api.VM]("is used by vm %s", always("take it out of the VM first")),
 		indexed("secret_store", storesOf))
@@ -129,6 +130,7 @@ func services() []service {
 		regionService(),
 		recoveryPlanService(),
 		hostNetworkService(),
+		deviceService(),
 	}
 }
 

@@ -11,6 +11,9 @@ import (
 // MigrationObstacles lists, all at once, what keeps a VM from moving wherever it
 // should go; nothing when it may. Placement tells the rest.
 func MigrationObstacles(r Reader, vm *api.VM) []*api.Error {
+	if len(vm.Devices) > 0 {
+		return []*api.Error{deviceConflict(vm, "which cannot move to another node")}
+	}
 	if err := disksComplete(r, vm, nil); err != nil {
 		return []*api.Error{err.On(api.KindVM, api.Key(vm.Tenant, vm.Name))}
 	}
@@ -485,7 +488,7 @@ func orWord(s, otherwise string) string {
 // ownerless is the instance once its owner is known not to run it any more.
 func ownerless(i api.Instance, reason string) api.Instance {
 	i.Owner, i.OwnerEpoch, i.State, i.Reason, i.Addresses, i.Migration, i.Guard = "", 0, api.InstancePending, reason, nil, nil, ""
-	i.Pause, i.Resuming = nil, false
+	i.Pause, i.Resuming, i.Devices = nil, false, nil
 	return i
 }
 

@@ -526,6 +526,7 @@ func removeNode(tx *Tx, name, reason string, keepBoard bool) *api.Error {
 	RemovedNodes.put(tx, removed)
 	Nodes.delete(tx, name)
 	Leases.delete(tx, name)
+	DeviceInventories.delete(tx, name)
 	if !keepBoard && Boards.Get(tx, name) != nil {
 		Boards.delete(tx, name)
 	}

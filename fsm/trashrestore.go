@@ -108,6 +108,9 @@ func restoreVM(tx *Tx, in VMRevert) *api.Error {
 	}
 	yieldAddresses(tx, &vm)
 	item := TrashOf(tx, api.KindVM, vm.Tenant, vm.ID)
+	if have == nil && item != nil {
+		vm.Devices = devicesAfterTrash(tx, vm, item)
+	}
 	tx.reviving = have != nil || item != nil
 	_, err = VMs.applyPut(tx, vm)
 	tx.reviving = false

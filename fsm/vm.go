@@ -53,6 +53,9 @@ func checkVM(tx *Tx, before, after *api.VM) *api.Error {
 	if err := checkHardware(tx, after); err != nil {
 		return err
 	}
+	if err := settleDevices(tx, before, after); err != nil {
+		return err
+	}
 	if err := settleNICs(tx, before, after); err != nil {
 		return err
 	}

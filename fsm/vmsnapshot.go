@@ -44,6 +44,8 @@ func submitSnapshot(tx *Tx, t *api.Task) *api.Error {
 		return api.Invalid("quiesce", "does not go with memory: the guest would be restored with its file systems frozen").Allow("one of both")
 	case in.Memory && !vm.On():
 		return api.Invalid("memory", "the VM is off, so there is none").Do("leave memory out, or start the VM")
+	case in.Memory && len(vm.Devices) > 0:
+		return deviceConflict(vm, "whose state cannot be saved").Do("take the snapshot without memory")
 	case in.Quiesce && !vm.On():
 		return api.Invalid("quiesce", "the VM is off, so its file systems are at rest").Do("leave quiesce out")
 	}
@@ -171,6 +173,9 @@ func submitRevert(tx *Tx, t *api.Task) *api.Error {
 	if err := sameDisks(tx, vm, s); err != nil {
 		return err.On(api.KindSnapshot, api.Key(s.Tenant, s.Name))
 	}
+	if s.Memory && len(vm.Devices) > 0 {
+		return deviceConflict(vm, "which the snapshot's saved memory lacks")
+	}
 	after := Restored(vm, s)
 	if err := tx.trial(func(tx *Tx) *api.Error {
 		if err := checkVM(tx, vm, &after); err != nil {
@@ -195,7 +200,7 @@ func Restored(vm *api.VM, s *api.Snapshot) api.VM {
 	after := *s.Definition
 	after.Meta = vm.Meta
 	after.Labels, after.Power, after.Snapshots = s.Definition.Labels, vm.Power, vm.Snapshots
-	after.Protected = vm.Protected
+	after.Protected, after.Devices = vm.Protected, vm.Devices
 	if s.Memory {
 		after.Power = api.PowerOn
 	}

@@ -29,6 +29,7 @@ type DomainSpec struct {
 	Disks          []DiskSpec
 	CDROMs         []CDROMSpec
 	NICs           []NICSpec
+	Devices        []HostDevice   // passed through by Start; Update leaves them as they are
 	Graphics       string         // api.GraphicsVNC, or none when empty
 	Video          string         // api.VideoVirtio, VideoVGA, or none when empty
 	Seed           *api.CloudInit // nil: no seed

@@ -66,7 +66,7 @@ func (x *exchange) movable(view *fsm.View, vm *api.VM, args *api.MigrateArgs) (*
 	var decision *api.Decision
 	i := fsm.Instances.Get(view, vm.ID)
 	possible := args.Node == "" || i != nil && args.Node != i.Owner && fsm.Nodes.Get(view, args.Node) != nil
-	if i != nil && i.Owner != "" && possible {
+	if i != nil && i.Owner != "" && possible && len(vm.Devices) == 0 {
 		if x.s.cfg.Moves != nil {
 			d := x.s.cfg.Moves(view, vm, *args)
 			decision = &d

@@ -137,8 +137,10 @@ func (r *resource[T]) needs(body []byte) (needs []api.RequiredPermission, err er
 
 // guards reports whether needs covers a reference. The caller's own tenants bound the
 // references to tenants, and mayRefer checks the secrets of a VM. Every tenant may use a backup store, like a pool.
+// A device pool names its tenants itself.
 func (r *resource[T]) guards(ref fsm.Reference) bool {
-	return ref.Kind != api.KindTenant && ref.Kind != api.KindBackupStore && (r.k.Name != api.KindVM || ref.Field != "secret")
+	return ref.Kind != api.KindTenant && ref.Kind != api.KindBackupStore && ref.Kind != api.KindDevicePool &&
+		(r.k.Name != api.KindVM || ref.Field != "secret")
 }
 
 // mayPlugIn refuses a network on a bridge of the hosts, where other tenants and the

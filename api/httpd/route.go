@@ -124,6 +124,7 @@ func (s *Server) register() error {
 		s.registerStats, s.registerPrometheus, s.registerTimeSeries,
 		s.registerNodes, s.registerRegions,
 		s.registerAdvice,
+		s.registerDevices,
 		s.registerTelemetry,
 		s.registerRoles, s.registerSessions, s.registerPassages, s.registerCertificates, s.registerOIDC, s.registerFactors,
 		s.registerPreferences, s.registerNotices,

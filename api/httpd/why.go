@@ -381,6 +381,8 @@ func (s *story) present(res resourceOf, key, id string, own []api.Record) (strin
 		return s.presentAlert(key), nil
 	case api.KindRegion:
 		return s.presentRegion(key), nil
+	case api.KindDevicePool:
+		return s.presentDevicePool(key), nil
 	case api.KindFlag:
 		return s.presentFlag(key), nil
 	case api.KindInstance:

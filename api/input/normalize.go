@@ -33,6 +33,9 @@ func Normalize(o api.Object) {
 		o.Image = catalog.Canonical(o.Image)
 	case *api.Image:
 		o.Normalize()
+	case *api.DevicePool:
+		each(o.Models, strings.ToLower)
+		each(o.Addresses, strings.ToLower)
 	case *api.Pool:
 		lower(&o.Driver)
 	case *api.Network:

@@ -229,6 +229,7 @@ func vmBlock() *block {
 		attribute{name: "rng"},
 		attribute{name: "graphics"},
 		attribute{name: "video"},
+		attribute{name: "devices", shape: texts},
 		attribute{name: "ha"},
 		attribute{name: "priority", shape: integer},
 		attribute{name: "group"})

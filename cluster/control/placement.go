@@ -167,7 +167,8 @@ func (p *placement) noteRecord(view *fsm.View, r *api.Record) {
 				continue
 			}
 			p.moved = true
-		case api.KindPool, api.KindVolume, api.KindImage, api.KindNetwork, api.KindConfig, api.KindSoftwareLicense:
+		case api.KindPool, api.KindVolume, api.KindImage, api.KindNetwork, api.KindConfig, api.KindSoftwareLicense,
+			api.KindDevicePool, api.KindDeviceInventory:
 			p.moved = true
 		}
 	}

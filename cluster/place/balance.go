@@ -72,7 +72,7 @@ func (c *Cluster) bestMove(moved map[*guest]bool, imbalance float64) (*guest, *h
 	}
 	var candidates []*guest
 	for g := range full.guests {
-		if g.vm.On() && !moved[g] {
+		if g.vm.On() && !moved[g] && len(g.vm.Devices) == 0 {
 			candidates = append(candidates, g)
 		}
 	}

@@ -16,7 +16,7 @@ type filter struct {
 	many   string                       // for the summary, after a number
 }
 
-const filterCount = 22
+const filterCount = 23
 
 // filters come in the order in which a node's first reason is looked for: what
 // an operator must mend first, then what the VM asks, then room.
@@ -38,6 +38,7 @@ var filters = [filterCount]filter{
 	{passes: givesTPM, why: whyTPM, one: "has no TPM support", many: "have no TPM support"},
 	{passes: givesUEFI, why: whyUEFI, one: "has no UEFI firmware", many: "have no UEFI firmware"},
 	{passes: givesSecureBoot, why: whySecureBoot, one: "has no Secure Boot firmware", many: "have no Secure Boot firmware"},
+	{passes: hasDevices, why: whyDevices, one: "has no free passthrough device", many: "have no free passthrough device"},
 	{passes: keepsLease, why: whyNoLease, one: "has no watchdog", many: "have no watchdog"},
 	{passes: isLicensed, why: whyUnlicensed, one: "would exceed a software license", many: "would exceed a software license"},
 	{passes: hasMemory, why: whyMemory, one: "is full (memory)", many: "are full (memory)"},

@@ -47,6 +47,7 @@ type Input struct {
 	GivenUp  map[string][]string     // by ID of a VM, the nodes where its guest ended too often
 	Drilled  map[string]string       // by ID of a VM, the node that counts as lost for it, for a drill
 
+	Devices    Devices
 	Licenses   []License
 	Recovering map[string]bool // IDs of the VMs that lost their host or are being restored
 	Witnessed  map[string]bool // IDs of the VMs whose recovery plan has a witness
@@ -74,6 +75,7 @@ type Cluster struct {
 	drilled  map[string]string   // by ID of a VM
 	labels   labelIndex
 
+	devices    Devices
 	licenses   []*licenseUse
 	recovering map[string]bool
 	witnessed  map[string]bool
@@ -100,6 +102,8 @@ type guest struct {
 	claims []*claim
 
 	arriving bool // it holds a place for a migration
+
+	devices []api.DeviceClaim // on its host
 }
 
 // New builds the picture. It costs time in proportion to the input.
@@ -132,7 +136,7 @@ func New(in Input) *Cluster {
 		h.index = i
 	}
 	c.locate(in.Replicas)
-	c.recovering, c.witnessed = in.Recovering, in.Witnessed
+	c.recovering, c.witnessed, c.devices = in.Recovering, in.Witnessed, in.Devices
 	c.addLicenses(in.Licenses)
 	for _, p := range in.VMs {
 		c.Place(p.VM, p.Node)
@@ -220,6 +224,7 @@ func (c *Cluster) decide(vm *api.VM, now time.Time) api.Decision {
 }
 
 func (c *Cluster) attach(g *guest) {
+	g.devices, _ = c.allocate(g.vm, g.host)
 	g.host.cpus += int64(g.vm.CPUs)
 	g.host.memory += g.vm.MostMemory()
 	g.host.guests[g] = struct{}{}

@@ -40,6 +40,8 @@ type Host struct {
 	Files     map[string][]byte // by absolute path; "/etc/passwd" has root and nobody without one of yours
 	DiskBytes []int64           // empty disks of these sizes: /dev/vda, /dev/vdb, …
 	ZFS       bool              // it has the modules and programs of ZFS, and systemd-udevd, which the program has to start
+	IOMMU     bool              // it has an emulated Intel IOMMU
+	QEMUArgs  []string          // more arguments, e.g. for devices
 	MemoryMiB int               // 0: 512
 	Timeout   time.Duration     // from power on to power off; 0: 5 minutes
 }
@@ -79,7 +81,11 @@ func (h Host) Run(ctx context.Context, progress io.Writer, program string, args 
 	if err != nil {
 		return HostResult{}, err
 	}
-	return h.boot(ctx, work, progress, append(h.machine(work, base.kernel, initrd), disks...))
+	var iommu []string
+	if h.IOMMU { // QEMU needs it before all PCI devices
+		iommu = []string{"-device", "intel-iommu,intremap=on"}
+	}
+	return h.boot(ctx, work, progress, slices.Concat(iommu, h.machine(work, base.kernel, initrd), disks, h.QEMUArgs))
 }
 
 func (h Host) timeout() time.Duration {

@@ -138,6 +138,16 @@ async function useAlerts() {
   await page.getByText('Still learning').waitFor()
 }
 
+/** useDevices creates a device pool from a device of the list. */
+async function useDevices() {
+  await go('/devices')
+  await page.getByText('the host uses disk nvme0n1').first().waitFor()
+  await page.locator('main tr', { hasText: 'Simulated dongle' }).first().getByRole('button').click()
+  await page.getByLabel('Name', { exact: true }).fill('dongle')
+  await button(page, 'Create').click()
+  await page.locator('main tr', { hasText: 'usb-1-2' }).first().getByText('Free').waitFor()
+}
+
 /** useLicenses installs a license by pasting it, and looks at a software license. */
 async function useLicenses() {
   const { publicKey, privateKey } = generateKeyPairSync('ed25519')
@@ -498,6 +508,7 @@ try {
   await step('acknowledged and silenced an alert', useAlerts)
   await step('created a budget', useCost)
   await step('installed a license', useLicenses)
+  await step('created a device pool', useDevices)
   await step('renamed a VM, and restored its disk from the trash', useTrash)
   await step('stopped and started two VMs at once', stopMany)
   await step('went back to what a VM was before', revertTo)

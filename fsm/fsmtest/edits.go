@@ -30,6 +30,7 @@ func makers() map[string]func(*Generator) fsm.Entry {
 	maps.Copy(m, alertMakers())
 	maps.Copy(m, costMakers())
 	maps.Copy(m, recoveryPlanMakers())
+	maps.Copy(m, deviceMakers())
 	return m
 }
 
@@ -55,7 +56,7 @@ func edits() map[string]func(*Generator) fsm.Entry {
 		return api.Image{Meta: g.meta("img", 3), Format: pick(g, api.FormatQCOW2, api.FormatRaw), SHA256: hash(g.source.IntN(2)), SizeBytes: api.MiB, Description: g.text()}
 	})
 	edited(m, fsm.Volumes, (*Generator).volume)
-	edited(m, fsm.VMs, (*Generator).vm)
+	edited(m, fsm.VMs, func(g *Generator) api.VM { return g.withDevices(g.vm()) })
 	edited(m, fsm.Flags, (*Generator).flag)
 	edited(m, fsm.SecretHooks, (*Generator).hook)
 	edited(m, fsm.Boards, (*Generator).board)

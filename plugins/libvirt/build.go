@@ -73,6 +73,9 @@ func checkSpec(spec plugins.DomainSpec, clusterID string) error {
 	if err := checkScreen(spec); err != nil {
 		return err
 	}
+	if err := checkHostDevices(spec); err != nil {
+		return err
+	}
 	return checkNICs(spec)
 }
 
@@ -109,7 +112,7 @@ func buildDomain(spec plugins.DomainSpec, m machine) *domainXML {
 	}
 	for _, add := range []func(plugins.DomainSpec, machine){
 		d.addHotplug, d.addBus, d.addDisks, d.addCDROMs, d.addSeed, d.addNICs, d.addSerial, d.addAgent, d.addBalloon, d.addTPM, d.addRNG, d.addScreen,
-		d.addWindows,
+		d.addWindows, d.addHostDevices,
 	} {
 		add(spec, m)
 	}

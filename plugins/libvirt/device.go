@@ -62,7 +62,7 @@ func (d *domainXML) addBus(spec plugins.DomainSpec, _ machine) {
 		return
 	}
 	d.Devices.Controllers = append(d.Devices.Controllers, controllerXML{Type: "pci", Model: "pcie-root"})
-	for i := range len(spec.Disks) + len(spec.NICs) + portsOfDevices + portsSpare {
+	for i := range len(spec.Disks) + len(spec.NICs) + len(spec.Devices) + portsOfDevices + portsSpare {
 		d.Devices.Controllers = append(d.Devices.Controllers, controllerXML{Type: "pci", Index: i + 1, Model: "pcie-root-port"})
 	}
 }

@@ -77,6 +77,7 @@ type addressXML struct {
 type controllerXML struct {
 	Type  string `xml:"type,attr"`
 	Index int    `xml:"index,attr"`
+	Ports int    `xml:"ports,attr,omitempty"`
 	Model string `xml:"model,attr,omitempty"`
 }
 

@@ -117,6 +117,7 @@ type devicesXML struct {
 	Graphics    []graphicsXML   `xml:"graphics"`
 	Videos      []videoXML      `xml:"video"`
 	Modules     []moduleXML     `xml:"memory"`
+	Hostdevs    []hostdevXML    `xml:"hostdev"`
 }
 
 // encode renders the domain and reads it back. What does not survive, such as

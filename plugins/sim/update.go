@@ -63,7 +63,7 @@ func (r *record) updated(spec plugins.DomainSpec, booted bool) *record {
 	now.CPUsMax, now.CPU, now.Topology, now.MemoryMaxBytes = have.MostCPUs(), have.CPU, have.Topology, have.MostMemory()
 	now.MemoryHotplug, now.Guarded = have.MemoryHotplug, have.Guarded
 	now.Machine, now.Firmware, now.TPM, now.NoRNG = have.Machine, have.Firmware, have.TPM, have.NoRNG
-	now.SecureBoot, now.Windows = have.SecureBoot, have.Windows
+	now.SecureBoot, now.Windows, now.Devices = have.SecureBoot, have.Windows, have.Devices
 	now.Graphics, now.Video, now.Boot, now.Seed = have.Graphics, have.Video, have.Boot, have.Seed
 	out.Spec = now
 	return out

@@ -32,6 +32,8 @@ func settingsCommands(a *app, root *cobra.Command) {
 		"db --vms app=db --metric vcpu --owned 16", softwareLicenseSettings})
 	addSettings[api.BackupStore](a, root, api.KindBackupStore, settable{"backup-store", "a backup store", "main --parallel 8", "",
 		"parallel number of concurrent scheduled backups (default 4)\ncompression zstd level, 1 to 19 (default 3)"})
+	addSettings[api.DevicePool](a, root, api.KindDevicePool, settable{"device-pool", "a device pool", "gpu --tenants default,shop",
+		"gpu --model 10de:27b8", devicePoolSettings})
 	addSettings[api.Budget](a, root, api.KindBudget, settable{"budget", "a budget", "monthly --month 800", "", ""})
 	addSettings[api.AlertRule](a, root, api.KindAlertRule, settable{"alert rule", "an alert rule", "busy --above 95", "",
 		"disabled stop evaluating the rule"})

@@ -101,6 +101,7 @@ func vms() *noun[vmRow] {
 		{title: "FIRMWARE", wide: true, value: func(_ *app, r *vmRow) string {
 			return cmp.Or(r.Firmware, "bios") + map[string]string{api.On: ", Secure Boot"}[r.SecureBoot] + map[bool]string{true: ", TPM"}[r.TPM]
 		}},
+		wideColumn("DEVICES", devicesText),
 		{title: "ACCELERATION", wide: true, value: of(func(i *api.Instance) string { return i.Acceleration })},
 		{title: "CPU MODEL", wide: true, value: of(func(i *api.Instance) string { return i.CPUModel })},
 		{title: "RESTARTS", wide: true, value: of(func(i *api.Instance) string { return strconv.FormatUint(i.Restarts, 10) })},

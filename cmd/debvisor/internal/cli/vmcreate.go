@@ -104,6 +104,7 @@ func (f *vmFlags) flags(a *app, cmd *cobra.Command) {
 	s.StringVar(&f.vm.OS, "os", "", "guest operating system: linux (default) or windows")
 	s.BoolVar(&f.secureBoot, "secure-boot", false, "enable UEFI Secure Boot (default for Windows)")
 	s.BoolVar(&f.vm.TPM, "tpm", false, "add a virtual TPM 2.0 (default for Windows)")
+	deviceFlag(a, cmd, &f.vm.Devices, "")
 	s.StringVar(&f.disk, "disk", "",
 		"size of the first disk (default: the image's size, or more for a catalog image; 32GiB with --cdrom, 64GiB for Windows)")
 	s.StringVar(&f.pool, "pool", "", "storage pool of the first disk (default: the pool labeled default=true, otherwise local)")

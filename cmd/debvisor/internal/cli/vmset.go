@@ -153,6 +153,7 @@ func setVMCommand(a *app) *cobra.Command {
 			s.StringVar(&set.Firmware, "firmware", "", "firmware: bios (default) or uefi")
 			s.BoolVar(&set.TPM, "tpm", false, "add a virtual TPM 2.0")
 			s.StringVar(&set.SecureBoot, "secure-boot", "", "UEFI Secure Boot: on or off")
+			deviceFlag(a, cmd, &set.Devices, ". Replaces the list of a stopped VM; '' removes all")
 			s.StringVar(&set.OS, "os", "", "guest operating system: linux (default) or windows; existing devices and firmware stay")
 			s.StringVar(&set.Video, "video", "", "display adapter: virtio (default), vga or none")
 			s.StringVar(&set.RNG, "rng", "", "virtual random number generator: on (default) or off")
@@ -204,6 +205,7 @@ func copySettings(given func(flag string) bool, set, vm *api.VM) error {
 		{"firmware", func() { vm.Firmware = set.Firmware }}, {"tpm", func() { vm.TPM = set.TPM }}, {"rng", func() { vm.RNG = set.RNG }},
 		{"description", func() { vm.Description = set.Description }}, {"priority", func() { vm.Priority = set.Priority }},
 		{"secure-boot", func() { vm.SecureBoot = set.SecureBoot }}, {"os", func() { vm.OS = set.OS }},
+		{"device", func() { vm.Devices = append([]string(nil), set.Devices...) }},
 		{"video", func() { vm.Video = set.Video }},
 	} {
 		if given(f.flag) {

@@ -100,6 +100,7 @@ func (n *node) openMachine(services []agent.Service) error {
 			return err
 		}
 		n.machine, config.Hardware = m, m.hardware(self.ID)
+		config.ScanDevices = m.scanDevices
 		config.Hypervisor, config.Updater, config.Network = m.hypervisor, m.updater, m.network
 		if m.migrator != nil {
 			config.Migrator, config.HostStates, config.Peer = m.migrator, m.migrator, n.openMigration

@@ -45,6 +45,7 @@ func newRegistry(n *node) *prometheus.Registry {
 		tasks:       d("tasks", "Tasks by state.", "state"),
 	})
 	registry.MustRegister(newLicenseMetrics(n))
+	registry.MustRegister(newDeviceMetrics(n))
 	registry.MustRegister(newRegionMetrics(n))
 	registry.MustRegister(newVMMetrics(n), &auditMetrics{n: n}, newTrashMetrics(n), newJobMetrics(n),
 		newBackupMetrics(n), newRecoveryMetrics(n), newHostConfigMetrics(n), newMoveMetrics(n.server.Journal(), time.Now()))

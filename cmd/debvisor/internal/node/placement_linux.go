@@ -110,7 +110,7 @@ func pictureOf(view *fsm.View) place.Input {
 			in.Recovering[vm.ID] = true
 		}
 	}
-	in.Arriving = arrivingIn(view)
+	in.Arriving, in.Devices = arrivingIn(view), devicesIn(view)
 	return in
 }
 
@@ -181,7 +181,8 @@ const survivalPause = 2 * time.Second
 func (m *memo) take(view *fsm.View) {
 	m.at = time.Now()
 	m.changed = []<-chan struct{}{fsm.Nodes.Watch(view), fsm.VMs.Watch(view), fsm.Instances.Watch(view), fsm.Replicas.Watch(view),
-		fsm.Volumes.Watch(view), fsm.Pools.Watch(view), fsm.Configs.Watch(view), fsm.SoftwareLicenses.Watch(view)}
+		fsm.Volumes.Watch(view), fsm.Pools.Watch(view), fsm.Configs.Watch(view), fsm.SoftwareLicenses.Watch(view),
+		fsm.DevicePools.Watch(view), fsm.DeviceInventories.Watch(view)}
 }
 
 func (m *memo) fresh() bool {

@@ -2,6 +2,7 @@ package node
 
 import (
 	"github.com/debvisor/debvisor/agent"
+	"github.com/debvisor/debvisor/agent/device"
 	"github.com/debvisor/debvisor/agent/trash"
 	"github.com/debvisor/debvisor/cluster/control"
 	"github.com/debvisor/debvisor/cluster/control/alert"
@@ -31,6 +32,7 @@ func (n *node) services() (leader []control.Service, agents []agent.Service) {
 		{leader: alert.New(n.alertConfig())},
 		{leader: baseline.New(n.metricQuerier())},
 		{leader: statement.New()},
+		{agent: device.New()},
 		{leader: expiry.New(), agent: trash.New()},
 	} {
 		leader, agents = append(leader, s.leader), append(agents, s.agent)

@@ -325,7 +325,7 @@ func (p *proxmox) readBootOrder() {
 func (p *proxmox) reportRest() {
 	const cloudInit = "cloud-init setting"
 	reasons := map[string]string{
-		"hostpci": "PCI passthrough is not supported", "usb": "USB passthrough is not supported", "audio": "sound is not supported",
+		"hostpci": "PCI passthrough needs a device pool", "usb": "USB passthrough needs a device pool", "audio": "sound is not supported",
 		"unused": "unused disk", "virtiofs": "shared directories are not supported", "args": "QEMU arguments are not supported",
 		"smbios": "the VM gets a new UUID, so Windows may need to be activated again", "vmstate": "saved memory; the guest boots instead",
 		"onboot": "a VM that was running starts with its node", "startup": "use priority and group", "template": "becomes an ordinary VM",

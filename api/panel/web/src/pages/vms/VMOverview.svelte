@@ -39,6 +39,7 @@
   const labels = $derived(labelsOf(vm))
   const listWith = (label: string): void => route.go(`/vms?${new URLSearchParams({ q: `"${label}"` })}`)
   const firmware = $derived([form.firmwares[vm.firmware === 'uefi' ? 'uefi' : 'bios'], vm.secure_boot === 'on' && one.secureBoot, vm.tpm && one.tpm])
+  const devices = $derived(instance?.devices?.map(({ pool, address }) => `${pool} (${address})`) ?? vm.devices ?? [])
 </script>
 
 {#snippet node()}
@@ -74,6 +75,7 @@
         { name: one.wanted, value: t.has[vm.ha || 'none'] },
         { name: one.os, value: settings.values[vm.os || 'linux'] },
         { name: one.firmware, value: firmware.filter(Boolean).join(', ') },
+        { name: one.devices, value: devices.join(', '), hidden: !devices.length },
         { name: t.labels, show: tags },
         { name: one.created, value: moment(vm.created_at) },
         { name: one.id, value: vm.id },

@@ -114,6 +114,7 @@ export function sectionsOf(nodes: readonly string[]): Section[] {
       choice('graphics', ['vnc', 'none']),
       choice('video', ['virtio', 'vga', 'none'], { shown: ({ graphics }) => graphics !== 'none' }),
       choice('rng', ['on', 'off']),
+      input('devices', 'list'),
       input('tpm', 'check'),
     ],
     cpu: [

@@ -42,6 +42,7 @@ export default {
   },
   boards: { title: 'BMCs', create: 'New BMC' },
   hostNetworks: { title: 'Host networks' },
+  devices: { title: 'Devices', create: 'New device pool' },
   hostConfigs: { title: 'Host configuration' },
   licenses: { title: 'Licenses' },
   tasks: { title: 'Tasks' },
