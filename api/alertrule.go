@@ -40,6 +40,7 @@ const (
 	EventPoolFull            = "pool_full"
 	EventPoolUnavailable     = "pool_unavailable"
 	EventCertificateExpiring = "certificate_expiring"
+	EventCertificateFailed   = "certificate_failed"
 	EventJobFailed           = "job_failed"
 	EventBackupFailed        = "backup_failed"
 	EventBackupOverdue       = "backup_overdue"
@@ -89,6 +90,7 @@ func BuiltinAlertRules() []AlertRule {
 		rule("pool-full", EventPoolFull, SeverityCritical, 0, "A pool has reached pool_full_percent."),
 		rule("pool-unavailable", EventPoolUnavailable, SeverityCritical, 2*time.Minute, "A node cannot use a pool."),
 		rule("certificate-expiring", EventCertificateExpiring, SeverityWarning, 0, "A certificate was not renewed in time."),
+		rule("certificate-failed", EventCertificateFailed, SeverityWarning, 0, "An ACME order or the rotation of a service certificate failed."),
 		rule("job-failed", EventJobFailed, SeverityWarning, 0, "The last run of a job failed."),
 		rule("backup-failed", EventBackupFailed, SeverityWarning, 0, "A backup, a restore test or the maintenance of a store failed."),
 		rule("backup-overdue", EventBackupOverdue, SeverityWarning, 0, "The newest backup of a VM is older than its RPO."),

@@ -93,6 +93,7 @@ var descriptors = []descriptor{
 	trashKind,
 	jobKind, jobStateKind, jobRunKind,
 	hostConfigKind, configVersionKind, hostRolloutKind, hostStateKind, hostNetworkKind,
+	acmeCertificateKind, serviceCertificateKind, certificateStateKind,
 	backupStoreKind, backupStoreStateKind, backupPolicyKind, backupKind,
 	recoveryPlanKind, replicationKind, failoverKind,
 	monitoringConfigKind, receiverKind, rotationKind, onCallOverrideKind, alertRuleKind, alertRouteKind, silenceKind, alertKind, baselineKind,

@@ -59,6 +59,7 @@ type mux struct {
 
 	// forClients is the certificate that a client of the API gets.
 	forClients func(*tls.ClientHelloInfo) (*tls.Certificate, error)
+	acme       atomic.Pointer[ACMEResponder] // nil: ACME is not served yet
 
 	regionPort atomic.Pointer[regionPort] // nil: other regions are not served
 	regions    atomic.Int64               // their connections
@@ -237,9 +238,11 @@ func (m *mux) serverConfig() *tls.Config {
 			return m.regionConfig()
 		case slices.Contains(hello.SupportedProtos, ProtocolJoin):
 			return base(ProtocolJoin), nil
+		case slices.Contains(hello.SupportedProtos, protocolACME) && m.acme.Load() != nil:
+			return (*m.acme.Load()).Challenge(hello)
 		}
 		c := base(ProtocolHTTP2, ProtocolHTTP1)
-		c.GetCertificate = m.forClients
+		c.GetCertificate, c.VerifyConnection = m.forClients, api.RefuseServiceCertificate
 		c.ClientAuth, c.ClientCAs = tls.VerifyClientCertIfGiven, m.trust.pool()
 		return c, nil
 	}

@@ -118,6 +118,11 @@ func (s *Server) certificateFor(hello *tls.ClientHelloInfo) (*tls.Certificate, e
 			return pair, nil
 		}
 	}
+	if !slices.Contains(hello.SupportedProtos, api.ProtocolTrustsCA) {
+		if pair := s.acmeCertificate(hello.ServerName); pair != nil {
+			return pair, nil
+		}
+	}
 	return s.cert.Load(), nil
 }
 

@@ -201,6 +201,9 @@ func (s *Server) openFor(node string, in *rpc.SecretWanted) (*rpc.SecretOpened, 
 	if in.BackupStore != "" {
 		return s.openForBackup(view, node, in.BackupStore, in.Tenant)
 	}
+	if name := in.ACMECertificate; name != "" {
+		return s.give(node, fsm.ACMEPairSecret(name), "for "+api.KindACMECertificate+"/"+name)
+	}
 	if in.JobTarget != "" {
 		return s.openForJob(view, node, in)
 	}

@@ -139,6 +139,9 @@ func dialPinned(ctx context.Context, tcp tcpDialer, address string, want [32]byt
 			if ca == nil {
 				return errWrongCA
 			}
+			if err := api.RefuseServiceCertificate(state); err != nil {
+				return err
+			}
 			pool := x509.NewCertPool()
 			pool.AddCert(ca)
 			_, err := state.PeerCertificates[0].Verify(x509.VerifyOptions{Roots: pool, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}})

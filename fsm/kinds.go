@@ -131,6 +131,7 @@ func services() []service {
 		recoveryPlanService(),
 		hostNetworkService(),
 		deviceService(),
+		certificateService(),
 	}
 }
 

@@ -36,6 +36,9 @@ func Helper(ctx context.Context, input io.Reader) error {
 	if err := json.NewDecoder(input).Decode(&req); err != nil {
 		return fmt.Errorf("read the request: %w", err)
 	}
+	if req.Certificate != nil {
+		return req.writeCertificate(req.Certificate)
+	}
 	return req.serve(ctx)
 }
 

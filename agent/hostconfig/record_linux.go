@@ -49,6 +49,8 @@ type request struct {
 	Keep     []string // packages that other configurations need
 	Shown    []string // digests of the network plans that users have seen
 	Helper   []string // the command that runs a helper
+
+	Certificate *CertificateFiles // if set, the helper only writes these
 }
 
 // version is a version with the values of its secrets.

@@ -93,6 +93,7 @@ func New(cfg Config) (*Client, error) {
 		return nil, err
 	}
 	config := &tls.Config{MinVersion: tls.VersionTLS13, RootCAs: roots, ServerName: cfg.ServerName}
+	config.VerifyConnection = api.RefuseServiceCertificate
 	if config.GetClientCertificate, err = clientCertificate(cfg); err != nil {
 		return nil, err
 	}

@@ -67,7 +67,7 @@ func TestRoutesRolesAndTenants(t *testing.T) {
 				}
 				if (right.Kind == api.KindHostConfig || right.Kind == api.KindHostNetwork) && (method == http.MethodPut ||
 					strings.HasSuffix(path, "/retry") || strings.HasSuffix(path, "/confirm") ||
-					strings.HasSuffix(path, "/promote") || strings.HasSuffix(path, "/rollback")) {
+					strings.HasSuffix(path, "/promote") || strings.HasSuffix(path, "/rollback")) || path == "/v1/service_certificates/{name}/renew" {
 					want = want && role == api.RoleAdmin // no other role here may execute host_command
 				}
 				want = want && (right.Kind != api.KindRegion || method == http.MethodGet || role == api.RoleAdmin)

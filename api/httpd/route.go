@@ -120,6 +120,7 @@ func (s *Server) register() error {
 		s.registerSnapshots, s.registerPruning,
 		s.registerGuests,
 		s.registerHostConfigs, s.registerHostNetworks,
+		s.registerCertificateRenewals,
 		s.registerConsoles,
 		s.registerStats, s.registerPrometheus, s.registerTimeSeries,
 		s.registerNodes, s.registerRegions,
@@ -402,7 +403,7 @@ func (x *exchange) name() (string, error) {
 		parts = strings.SplitN(name, ".", 2) // ID.node, VM.snapshot, JOB.NUMBER
 	} else if x.kind.Name == api.KindTrash || x.kind.Name == api.KindBaseline {
 		parts = strings.SplitN(name, ".", 3) // NAME.KIND.INDEX, vm.TENANT.NAME
-	} else if x.kind.Name == api.KindConfigVersion || x.kind.Name == api.KindHostState {
+	} else if x.kind.Name == api.KindConfigVersion || x.kind.Name == api.KindHostState || x.kind.Name == api.KindCertificateState {
 		parts = strings.SplitN(name, ".", 2) // CONFIG.NUMBER, CONFIG.NODE
 	}
 	for _, p := range parts {

@@ -114,6 +114,9 @@ func (s *story) others(kind, key, id string) error {
 	if kind == api.KindHostNetwork {
 		return s.hostConfig(api.HostNetworkConfig(key))
 	}
+	if kind == api.KindACMECertificate || kind == api.KindServiceCertificate {
+		return s.renewals(kind, key)
+	}
 	if kind == api.KindRecoveryPlan {
 		s.failovers(key)
 	}
@@ -385,6 +388,8 @@ func (s *story) present(res resourceOf, key, id string, own []api.Record) (strin
 		return s.presentDevicePool(key), nil
 	case api.KindFlag:
 		return s.presentFlag(key), nil
+	case api.KindACMECertificate, api.KindServiceCertificate:
+		return s.presentRenewals(kind, key), nil
 	case api.KindInstance:
 		i := fsm.Instances.Get(s.view, key)
 		return fmt.Sprintf("vm %s is %s%s%s", i.VM, i.State, onNode(i.Owner), reasonText(i.Reason)), i.Decision

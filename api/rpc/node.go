@@ -82,6 +82,12 @@ type Sign struct {
 	Address string `json:"address"` // host:port where the caller listens now
 }
 
+// SignService asks for the calling node's certificate of a service_certificate.
+type SignService struct {
+	Name    string `json:"name"`
+	Request []byte `json:"request"` // DER
+}
+
 // SignUser asks for a certificate of a user.
 type SignUser struct {
 	User    string    `json:"user"`
@@ -254,6 +260,8 @@ type SecretWanted struct {
 
 	BackupStore string `json:"backup_store,omitzero"` // in which the caller has work; the value is an api.BackupGrant
 	Tenant      string `json:"tenant,omitzero"`       // whose keys of that store it needs; empty: all
+
+	ACMECertificate string `json:"acme_certificate,omitzero"` // whose chain and private key the caller serves
 }
 
 // SecretOpened is a value.
@@ -278,6 +286,7 @@ type NodeServer interface {
 	Join(ctx context.Context, in *Joining) (*Joined, error)
 	SignIn(ctx context.Context, in *SigningIn) (*SignedIn, error)
 	SignUser(ctx context.Context, in *SignUser) (*Signed, error)
+	SignService(ctx context.Context, in *SignService) (*Signed, error)
 	Federate(ctx context.Context, in *Federating) (*Federated, error)
 	Prove(ctx context.Context, in *Proving) (*Proven, error)
 	SealSecret(ctx context.Context, in *SecretSealing) (*SecretSealed, error)
@@ -333,6 +342,9 @@ func RegisterNode(s *grpc.Server, impl NodeServer) {
 			}),
 			unary("Federate", func() any { return new(Federating) }, func(ctx context.Context, s, in any) (any, error) {
 				return s.(NodeServer).Federate(ctx, in.(*Federating))
+			}),
+			unary("SignService", func() any { return new(SignService) }, func(ctx context.Context, s, in any) (any, error) {
+				return s.(NodeServer).SignService(ctx, in.(*SignService))
 			}),
 			unary("SignUser", func() any { return new(SignUser) }, func(ctx context.Context, s, in any) (any, error) {
 				return s.(NodeServer).SignUser(ctx, in.(*SignUser))
@@ -482,6 +494,12 @@ func (c *NodeClient) SignIn(ctx context.Context, in *SigningIn) (*SignedIn, erro
 func (c *NodeClient) Federate(ctx context.Context, in *Federating) (*Federated, error) {
 	out := new(Federated)
 	return out, c.call(ctx, "Federate", in, out)
+}
+
+// SignService asks the leader for a service certificate.
+func (c *NodeClient) SignService(ctx context.Context, in *SignService) (*Signed, error) {
+	out := new(Signed)
+	return out, c.call(ctx, "SignService", in, out)
 }
 
 // SignUser asks the leader for a certificate of a user.

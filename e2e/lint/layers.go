@@ -124,6 +124,12 @@ func alertRules() []Rule {
 	return []Rule{
 		{"cluster/control/alert", 3, []string{"cluster/control", "cluster/analysis", "fsm", "api", "api/series", "plugins/notify",
 			"api/cost", "api/recovery", "cluster/billing"}, nothing, "it decides which messages are due, and is given a function that sends them"},
+		{"cluster/control/certificate", 3, []string{"cluster/control", "fsm", "api", "api/rpc", "plugins/acme"}, nothing,
+			"it decides when to order, and is given the network and the sealed secrets"},
+		{"plugins/acme", 2, []string{"api"}, nil, "it is given the guarded transport and dialer, and knows no cluster"},
+		{"agent/hostconfig", 3, []string{"agent", "fsm", "api", "plugins"}, nil, "it changes the host through the runner that it is given"},
+		{"agent/hostconfig/servicecert", 3, []string{"agent", "agent/hostconfig", "fsm", "api", "plugins"}, nothing,
+			"one helper writes all files outside the sandbox"},
 		{"cluster/control/baseline", 3, []string{"cluster/control", "cluster/analysis", "fsm", "api", "api/series"}, nothing,
 			"it reads history through an interface, and proposes"},
 		{"cluster/control/replication", 3, []string{"cluster/control", "fsm", "api", "plugins/backupstore"}, nothing,

@@ -209,6 +209,9 @@ async function seeRollout() {
   await ask(page, 'POST', '/v1/host_configs', { name: 'motd', files: [{ path: '/etc/motd', content: 'hello\n' }] })
   await go('/host-configs/motd')
   await page.locator('main').getByText('Complete', { exact: true }).first().waitFor()
+  await ask(page, 'POST', '/v1/service_certificates', { name: 'web', names: ['{node}.web.test'], directory: '/etc/web' })
+  await go('/tls/service/web')
+  await page.locator('main').getByText('Valid', { exact: true }).first().waitFor()
 }
 
 /** editHostNetwork puts a NIC of a simulated host into a bridge. */

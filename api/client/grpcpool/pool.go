@@ -168,7 +168,7 @@ func (p *Pool) connect(address string, secure *tls.Config) (*connection, error) 
 }
 
 func tlsConfig(cfg *Config) (*tls.Config, error) {
-	c := &tls.Config{MinVersion: tls.VersionTLS13, ServerName: cfg.ServerName}
+	c := &tls.Config{MinVersion: tls.VersionTLS13, ServerName: cfg.ServerName, VerifyConnection: api.RefuseServiceCertificate}
 	if cfg.Certificate != nil {
 		c.Certificates = []tls.Certificate{*cfg.Certificate}
 	}

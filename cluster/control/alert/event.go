@@ -36,6 +36,8 @@ func (p *pass) observe(ctx context.Context, event string) (out observations) {
 		p.pools(&out, event)
 	case api.EventCertificateExpiring:
 		p.certificates(ctx, &out)
+	case api.EventCertificateFailed:
+		p.renewals(&out)
 	case api.EventBudgetReached:
 		p.budgets(&out)
 	case api.EventLicenseExpiring, api.EventLicenseExceeded:
@@ -157,6 +159,17 @@ func (p *pass) certificates(ctx context.Context, out *observations) {
 			if _, known := p.ends[n.Name]; !known {
 				out.add(analysis.Unchanged, api.KindNode, n.Name, "")
 			}
+		}
+	}
+}
+
+// renewals finds ACME and service certificates whose last attempt failed. One node speaks for a service certificate.
+func (p *pass) renewals(out *observations) {
+	seen := map[string]bool{}
+	for s := range fsm.CertificateStates.All(p.view) {
+		if name := s.CertificateKind() + " " + s.Certificate; s.Failures > 0 && !seen[name] {
+			seen[name] = true
+			out.add(analysis.Active, s.CertificateKind(), s.Certificate, "%s: %s", name, s.Summary(p.now))
 		}
 	}
 }

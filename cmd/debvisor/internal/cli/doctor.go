@@ -142,7 +142,8 @@ func (a *app) checkNode(ctx context.Context, address string) check {
 	}
 	dialer := tls.Dialer{
 		NetDialer: &net.Dialer{Timeout: dialTimeout},
-		Config:    &tls.Config{RootCAs: roots, ServerName: host, MinVersion: tls.VersionTLS13, NextProtos: nextProtocols(roots)},
+		Config: &tls.Config{RootCAs: roots, ServerName: host, MinVersion: tls.VersionTLS13, NextProtos: nextProtocols(roots),
+			VerifyConnection: api.RefuseServiceCertificate},
 	}
 	conn, err := dialer.DialContext(ctx, "tcp", address)
 	if err != nil {

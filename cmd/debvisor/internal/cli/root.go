@@ -94,6 +94,7 @@ func rootCommand(a *app) *cobra.Command {
 	inGroup(root, groupCluster, upgradeCommand(a), costCommand(a), budgetCommand(a))
 	inGroup(root, groupCluster, hostConfigCommand(a), hostNetworkCommand(a))
 	inGroup(root, groupObjects, hostDeviceCommand(a), devicePoolCommand(a))
+	inGroup(root, groupCluster, acmeCertificateCommand(a), serviceCertificateCommand(a))
 	inGroup(root, groupObjects, licenseCommand(a), softwareLicenseCommand(a))
 	inGroup(root, groupCluster, anomalyCommand(a), monitoringCommand(a))
 	inGroup(root, groupCluster, metricCommand(a), systemCommand(a))

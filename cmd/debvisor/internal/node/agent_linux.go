@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/debvisor/debvisor/agent"
+	"github.com/debvisor/debvisor/agent/acme"
 	"github.com/debvisor/debvisor/agent/hostconfig"
 	"github.com/debvisor/debvisor/agent/meter"
 	"github.com/debvisor/debvisor/api"
@@ -83,6 +84,8 @@ type node struct {
 	previews  hostconfig.Previews
 
 	vaults map[string]vault.Renewer // clients of the seal and pki blocks, by the name of the block
+
+	acme *acme.Responder
 }
 
 // auditDir is where in a data directory waits what was refused or shown.
@@ -221,7 +224,7 @@ func (n *node) run(ctx context.Context) (*cluster.Fatal, error) {
 	group.Go(func() error { return n.renewVaultTokens(loops) })
 	for _, loop := range []func(context.Context) error{
 		n.tunnels.Accept, n.gossip.run, n.stamps.Run, n.audit.Run, n.lead, n.runGuests, n.serveLocal,
-		n.taskSpans.Run, n.announceTraces, n.regions.Run,
+		n.taskSpans.Run, n.announceTraces, n.regions.Run, n.acme.Run,
 	} {
 		group.Go(func() error { return loop(loops) })
 	}

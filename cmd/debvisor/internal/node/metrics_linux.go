@@ -46,6 +46,7 @@ func newRegistry(n *node) *prometheus.Registry {
 	})
 	registry.MustRegister(newLicenseMetrics(n))
 	registry.MustRegister(newDeviceMetrics(n))
+	registry.MustRegister(newCertificateMetrics(n))
 	registry.MustRegister(newRegionMetrics(n))
 	registry.MustRegister(newVMMetrics(n), &auditMetrics{n: n}, newTrashMetrics(n), newJobMetrics(n),
 		newBackupMetrics(n), newRecoveryMetrics(n), newHostConfigMetrics(n), newMoveMetrics(n.server.Journal(), time.Now()))

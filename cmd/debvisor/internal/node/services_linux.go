@@ -27,6 +27,8 @@ func (n *node) services() (leader []control.Service, agents []agent.Service) {
 		n.meterService(),
 		n.jobService(),
 		n.hostConfigService(),
+		n.acmeService(),
+		n.serviceCertificateService(),
 		n.backupService(),
 		n.replicationService(),
 		{leader: alert.New(n.alertConfig())},

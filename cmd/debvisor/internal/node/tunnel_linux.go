@@ -46,6 +46,7 @@ func (n *node) tunnelServices() map[string]tunnelService {
 		tunnelStatus:  {tunnel.BetweenNodes, n.serveStatus},
 
 		tunnelCertificateEnd: {tunnel.BetweenNodes, n.serveCertificateEnd},
+		tunnelACMEReady:      {tunnel.BetweenNodes, n.serveACMEReady},
 		tunnelRegionHealth:   {tunnel.BetweenNodes, n.serveRegionHealth},
 
 		tunnelForeign:  {tunnel.BetweenNodes, n.serveForeign},

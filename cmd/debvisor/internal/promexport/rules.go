@@ -80,6 +80,8 @@ func conditions() map[string]condition {
 		"certificate-expiring": {`debvisor_certificate_end_timestamp_seconds - time() < 6 * 86400 ` +
 			`or debvisor_own_certificate_end_timestamp_seconds - time() < 14 * 86400`, "instance=node1",
 			[]input{{"certificate_end_timestamp_seconds", "", "400000", "2000000"}}},
+		"certificate-failed": {`cluster:debvisor_managed_certificate_failures > 0`, "kind=acme_certificate,name=panel",
+			[]input{{"managed_certificate_failures", "", "1", "0"}}},
 		"budget-reached": {`cluster:debvisor_budget_reached_percent > 0`, "tenant=default,name=monthly",
 			[]input{{"budget_reached_percent", "", "80", "0"}}},
 		"license-expiring": {`cluster:debvisor_license_expiring == 1 or cluster:debvisor_software_license_expiring == 1`,

@@ -44,6 +44,7 @@ export default {
   hostNetworks: { title: 'Host networks' },
   devices: { title: 'Devices', create: 'New device pool' },
   hostConfigs: { title: 'Host configuration' },
+  tls: { title: 'TLS certificates' },
   licenses: { title: 'Licenses' },
   tasks: { title: 'Tasks' },
   storage: { title: 'Storage', createVolume: 'New volume', createPool: 'New pool' },
