@@ -24,5 +24,6 @@ func (c *Client) RetryHostNetwork(ctx context.Context, node string, options ...O
 
 // ConfirmHostNetwork keeps a change that waits for confirmation.
 func (c *Client) ConfirmHostNetwork(ctx context.Context, node string, options ...Option) (*api.HostNetwork, error) {
-	return result[api.HostNetwork](ctx, c, &call{method: http.MethodPost, path: hostNetworkPath(node, "confirm"), query: url.Values{}}, options)
+	return result[api.HostNetwork](ctx, c,
+		&call{method: http.MethodPost, path: hostNetworkPath(node, "confirm"), query: url.Values{}}, options)
 }

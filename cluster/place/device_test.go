@@ -13,8 +13,9 @@ func TestPlacementCountsDevices(t *testing.T) {
 	t.Parallel()
 	two := &api.DeviceInventory{Devices: []api.HostDevice{{Address: "0000:01:00.0"}, {Address: "0000:02:00.0"}}}
 	in, gpu := input(), func(v *api.VM) { v.Devices = []string{"gpu"} }
-	in.Devices = place.Devices{Pools: map[string]*api.DevicePool{"gpu": {}}, Inventories: map[string]*api.DeviceInventory{"n2": two, "n3": two},
-		Claims: map[string]map[string][]api.DeviceClaim{"n3": {"deleted": {{Address: "0000:01:00.0"}}}}}
+	in.Devices = place.Devices{Pools: map[string]*api.DevicePool{"gpu": {}},
+		Inventories: map[string]*api.DeviceInventory{"n2": two, "n3": two},
+		Claims:      map[string]map[string][]api.DeviceClaim{"n3": {"deleted": {{Address: "0000:01:00.0"}}}}}
 	c := place.New(in)
 	c.Place(vm("a", gpu), "n2")
 	c.Place(vm("b", gpu), "n2")

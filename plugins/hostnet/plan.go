@@ -140,7 +140,8 @@ func checkLinks(live []link, was, next config) error {
 		}
 		for _, i := range next.Interfaces {
 			for _, address := range slices.Concat(l.Addresses, l.Dynamic) {
-				if ip, _, _ := strings.Cut(address, "/"); slices.ContainsFunc(i.Addresses, func(a string) bool { return strings.HasPrefix(a, ip+"/") }) {
+				ip, _, _ := strings.Cut(address, "/")
+				if slices.ContainsFunc(i.Addresses, func(a string) bool { return strings.HasPrefix(a, ip+"/") }) {
 					return refuse("the address %s is used twice, by %s and %s", ip, l.Name, i.Name)
 				}
 			}
@@ -241,7 +242,8 @@ func (h Host) resolver(c config) Files {
 	if len(search) == 0 {
 		search = oldSearch
 	}
-	if _, err := os.Readlink(filepath.Join(h.Root, resolvConf)); err == nil || slices.Equal(servers, oldServers) && slices.Equal(search, oldSearch) {
+	_, err := os.Readlink(filepath.Join(h.Root, resolvConf))
+	if err == nil || slices.Equal(servers, oldServers) && slices.Equal(search, oldSearch) {
 		return nil
 	}
 	var t text

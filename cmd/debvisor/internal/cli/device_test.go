@@ -34,7 +34,7 @@ func TestPassthroughFromPoolToRestore(t *testing.T) {
 	u.withKeyOfRole("operator").refuses(map[string]string{"device-pool set gpu --tenants default,shop": "admin"})
 	u.must("device-pool set gpu --tenants default,shop")
 	u.withNewKey("shop --role developer --tenant-only shop").must("vm create two --tenant shop --memory 64MiB --device gpu --wait=false")
-	u.eventually("it waits", func() bool { return strings.Contains(u.must("why vm/two --tenant shop").out, "are reserved") })
+	u.eventually("it waits", func() bool { return strings.Contains(u.must("why vm/two --tenant shop -o json").out, "are reserved") })
 
 	u.must("backup-store create vault --url " + dir + "/vault --recovery-key-out " + dir + "/key")
 	u.must("backup create one --store vault --name monday")

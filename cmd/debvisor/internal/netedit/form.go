@@ -96,7 +96,8 @@ func fieldsOf(i *api.HostInterface, isNew, local bool) (fields []field) {
 	case api.InterfaceBridge:
 		fields = append(fields, ports, switchField("STP", &i.STP), mac)
 	case api.InterfaceVLAN:
-		fields = append(fields, textField("Parent", "The interface that carries the VLAN", &i.Parent), numberField("VLAN ID", "1 to 4094", &i.VLAN))
+		fields = append(fields, textField("Parent", "The interface that carries the VLAN", &i.Parent),
+			numberField("VLAN ID", "1 to 4094", &i.VLAN))
 	case api.InterfaceWiFi:
 		security := textField("Secret", "Name of the secret with the WPA2 passphrase. Empty: an open network", &i.PassphraseSecret)
 		if local {

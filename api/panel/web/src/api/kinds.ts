@@ -19,6 +19,8 @@ export interface Kinds {
   region: Objects['Region']
   node: Objects['Node']
   board: Objects['Board']
+  device_pool: Objects['DevicePool']
+  device_inventory: Objects['DeviceInventory']
   pool: Objects['Pool']
   network: Objects['Network']
   firewall: Objects['Firewall']
@@ -35,6 +37,10 @@ export interface Kinds {
   config_version: Objects['ConfigVersion']
   host_rollout: Objects['HostRollout']
   host_state: Objects['HostState']
+  host_network: Objects['HostNetwork']
+  acme_certificate: Objects['ACMECertificate']
+  service_certificate: Objects['ServiceCertificate']
+  certificate_state: Objects['CertificateState']
   backup_store: Objects['BackupStore']
   backup_store_state: Objects['BackupStoreState']
   backup_policy: Objects['BackupPolicy']
@@ -80,6 +86,8 @@ export const kinds: Record<keyof Kinds, { plural: string; tenantScope: boolean }
   region: { plural: 'regions', tenantScope: false },
   node: { plural: 'nodes', tenantScope: false },
   board: { plural: 'boards', tenantScope: false },
+  device_pool: { plural: 'device_pools', tenantScope: false },
+  device_inventory: { plural: 'device_inventories', tenantScope: false },
   pool: { plural: 'pools', tenantScope: false },
   network: { plural: 'networks', tenantScope: true },
   firewall: { plural: 'firewalls', tenantScope: true },
@@ -96,6 +104,10 @@ export const kinds: Record<keyof Kinds, { plural: string; tenantScope: boolean }
   config_version: { plural: 'config_versions', tenantScope: false },
   host_rollout: { plural: 'host_rollouts', tenantScope: false },
   host_state: { plural: 'host_states', tenantScope: false },
+  host_network: { plural: 'host_networks', tenantScope: false },
+  acme_certificate: { plural: 'acme_certificates', tenantScope: false },
+  service_certificate: { plural: 'service_certificates', tenantScope: false },
+  certificate_state: { plural: 'certificate_states', tenantScope: false },
   backup_store: { plural: 'backup_stores', tenantScope: false },
   backup_store_state: { plural: 'backup_store_states', tenantScope: false },
   backup_policy: { plural: 'backup_policies', tenantScope: true },
