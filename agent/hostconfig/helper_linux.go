@@ -424,7 +424,7 @@ func (c *change) revert(ctx context.Context, cause error) error {
 	if u.Written {
 		back := map[string]file{}
 		for name, f := range u.Files {
-			if have, err := c.read(name); err == nil && have.equal(f) {
+			if have, err := c.read(name); err == nil && have.equal(f) && name != resolvConf {
 				continue
 			}
 			if err := c.stage(name, f); err != nil {

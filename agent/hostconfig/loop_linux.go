@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -211,6 +212,9 @@ func (l *loop) tend(ctx context.Context, view *fsm.View, s *api.HostState) error
 // apply commits that the node begins before it changes anything. From then on the leader takes its silence for a failure.
 func (l *loop) apply(ctx context.Context, view *fsm.View, s *api.HostState, rec *record) error {
 	req := request{Op: opApply, ID: s.ID, Config: s.Config, Attempt: s.Attempt, Rollback: s.Rollback, Shown: l.Previews.list()}
+	if self := fsm.Nodes.Get(view, s.Node); self != nil {
+		req.Address, _, _ = net.SplitHostPort(self.Address)
+	}
 	var err error
 	if req.Wanted, err = l.resolve(ctx, view, s, rec); api.CodeOf(err) == api.CodeGone || err != nil && l.overdue(s, l.node.Now()) {
 		return l.fail(ctx, s, rec.Current.Number, err.Error())
@@ -253,8 +257,12 @@ func (l *loop) resolve(ctx context.Context, view *fsm.View, s *api.HostState, re
 			continue
 		}
 		if secret := fsm.Secrets.Get(view, key); secret == nil || secret.Modified != content.Secrets[key] {
+			command := "host-config promote " + s.Config
+			if len(content.Interfaces) > 0 {
+				command = "host-network retry " + s.Node
+			}
 			return v, api.Errorf(api.CodeGone, "secret %s has changed since version %d was created", key, s.Wanted).
-				Do("roll out its current value: debvisor host-config promote %s", s.Config)
+				Do("roll out its current value: debvisor %s", command)
 		}
 		if v.Secrets[secretID(content, key)], err = l.Secret(ctx, s.Config, key); err != nil {
 			return v, fmt.Errorf("read secret %s: %w", key, err)
@@ -346,10 +354,11 @@ func (l *loop) relay(ctx context.Context) error {
 		}
 		if s.Begun() && s.State != asked.State {
 			in := fsm.HostReport{State: asked.State}
-			if _, network := api.HostNetworkNode(s.Config); network && fsm.IsOnlyVoter(l.node.State().Read(), s.Node) {
+			_, network := api.HostNetworkNode(s.Config)
+			if network && fsm.IsOnlyVoter(l.node.State().Read(), s.Node) {
 				in.Reason = "the change waits for confirmation"
 			}
-			if err := l.report(ctx, s, in); err != nil || in.Reason != "" {
+			if err := l.report(ctx, s, in); err != nil || network { // a network works only if the entry also comes back
 				return err
 			}
 		}

@@ -27,6 +27,9 @@ const (
 	bootUnit     = "/etc/systemd/system/debvisor-network-revert.service"
 	bootUnitLink = "/etc/systemd/system/sysinit.target.wants/debvisor-network-revert.service"
 
+	// resolvConf is written after the interfaces stop even if it is unchanged, because a stopping DHCP client empties it.
+	resolvConf = "/etc/resolv.conf"
+
 	networkStopTimeout = 30 * time.Second
 	previewsMax        = 64
 )
@@ -98,6 +101,7 @@ func (c *change) applyNetwork(ctx context.Context) error {
 	if plan.Digest != "" && !slices.Contains(c.Shown, plan.Digest) {
 		return fmt.Errorf("debvisor did not write %s, and no plan has shown this change of it", plan.Foreign[0])
 	}
+	advertised := network.HasAddress(ctx, c.Address)
 	files, err := c.prepareNetwork(plan)
 	if err != nil {
 		return err
@@ -114,6 +118,9 @@ func (c *change) applyNetwork(ctx context.Context) error {
 	}
 	if err := network.Start(limited, u.Network); err != nil {
 		return err
+	}
+	if advertised && !network.HasAddress(ctx, c.Address) {
+		return fmt.Errorf("the change removed %s, at which the other nodes reach this one, and was reverted", c.Address)
 	}
 	// Not "applied": a report that a cut link holds back is committed after the revert.
 	if err := c.send(progressFile, signal{c.ID, c.Attempt, api.HostWatching}); err != nil {
@@ -134,6 +141,9 @@ func (c *change) prepareNetwork(plan *hostnet.Change) (map[string]file, error) {
 	u, files, saved := c.rec.Undo, map[string]file{}, map[string]file{}
 	u.snapshot = newSnapshot()
 	backup := path.Join(networkDir, "saved", time.Now().UTC().Format("20060102-150405.000"))
+	if have, err := c.read(resolvConf); err == nil && have.Exists && plan.Backend == hostnet.Ifupdown {
+		u.Files[resolvConf], files[resolvConf] = have, have
+	}
 	for name, f := range plan.Write {
 		have, err := c.read(name)
 		if err != nil {

@@ -91,3 +91,15 @@ func TestAForeignFileChangesOnlyAsItsPlanShowed(t *testing.T) {
 		t.Errorf("the drift is %q", drift)
 	}
 }
+
+func TestANodeKeepsItsAdvertisedAddress(t *testing.T) {
+	t.Parallel()
+	h, req := networkRequest(t)
+	req.Address = "192.0.2.2"
+	h.must(h.send(verdictFile, signal{"id", 1, api.HostWatching}))
+	h.ended(h.serve(t.Context(), req), api.HostApplied, "")
+	before := h.tree()
+	req.Wanted.Content.Interfaces[0].Addresses[0] = "192.0.2.3/24"
+	h.ended(h.serve(t.Context(), req), api.HostFailed, "removed 192.0.2.2")
+	h.wantTree(before)
+}

@@ -47,6 +47,7 @@ type request struct {
 	Rollback bool // the version is known to work: skip validation, checks and confirmation
 	Wanted   version
 	Keep     []string // packages that other configurations need
+	Address  string   // that the node advertises; a network change must keep it
 	Shown    []string // digests of the network plans that users have seen
 	Helper   []string // the command that runs a helper
 

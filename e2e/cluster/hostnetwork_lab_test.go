@@ -66,7 +66,7 @@ rm -rf /etc/debvisor/*.json /var/lib/debvisor-network`
   interface "br0" {
     type      = "bridge"
     ports     = ["eth1"]
-    addresses = ["%s/24"]
+    addresses = [%q]
   }
 }`
 	wifiSettings = `host_network "host2" {
@@ -186,8 +186,8 @@ func TestANodeThatCutsItselfOffReturns(t *testing.T) {
 		}
 		return cli("host-network apply -f " + dir + "/net.hcl")
 	}
-	hasText(t, apply("10.0.9.2", "5s"), "failed") // no backend knows the address that it returns to
-	for _, backend := range labBackends[:3] {     // netplan needs udev
+	hasText(t, apply("10.0.1.3/24", "20s"), "failed") // no backend knows the address that it returns to
+	for _, backend := range labBackends[:3] {         // netplan needs udev
 		t.Run(backend.name, func(t *testing.T) {
 			h := stockHost{h.StockHost, t}
 			defer h.logNetworkOnFailure()
@@ -196,9 +196,9 @@ func TestANodeThatCutsItselfOffReturns(t *testing.T) {
 				out := cli("host-network show host2")
 				return strings.Contains(out, "backend: "+backend.name), out
 			})
-			hasText(t, apply("10.0.1.2", "1m"), "saved first", "the network of host2 is applied")
+			hasText(t, apply("10.0.1.2/24", "1m"), "saved first", "the network of host2 is applied")
 			h.must("systemd-run --unit=watch --property=StandardOutput=truncate:/root/events ip -tshort -oneline -4 monitor address")
-			hasText(t, apply("10.0.9.2", "15s"), "was not confirmed within 15s, and was reverted\n")
+			hasText(t, apply("10.0.1.2/32", "15s"), "was not confirmed within 15s, and was reverted\n")
 			reported := time.Now()
 			events := strings.Fields(h.must(`systemctl stop watch; grep 10.0.1.2/24 events | sed 's/^.//; s/].*//' | date -f - -u -Ins`))
 			lost, _ := time.Parse(time.RFC3339, events[0])

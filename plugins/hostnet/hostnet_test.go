@@ -208,3 +208,19 @@ func FuzzForeignFiles(f *testing.F) {
 		_, _ = editDefinitions(text, func(id string, _ *yaml.Node) bool { return id == "eth0" })
 	})
 }
+
+func TestANetplanWildcardIsRefused(t *testing.T) {
+	h := Host{Root: t.TempDir()}
+	h.write(t, Files{"/etc/netplan/90.yaml": {Text: `network: {ethernets: {all-en: {match: {name: "en*"}, dhcp4: true}}}`}})
+	if _, err := (netplan{}).release(h, []string{"ens3"}); err == nil || !strings.Contains(err.Error(), "all-en also configures ens3") {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestAnotherGatewayIsDrift(t *testing.T) {
+	for gateway, want := range map[string]int{"192.0.2.1": 0, "192.0.2.9": 1} {
+		if c := networkdHost(t).apply(t, strings.TrimSuffix(bridged, "}")+`,"gateway4":"`+gateway+`"}`); len(c.Mismatches) != want {
+			t.Errorf("%s: got %q", gateway, c.Mismatches)
+		}
+	}
+}

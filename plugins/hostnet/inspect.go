@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -95,7 +96,8 @@ func (in *ipLink) link() link {
 			l.Type = api.InterfaceEthernet
 		}
 	}
-	l.Guest = strings.HasPrefix(l.Alias, "debvisor:") || in.LinkType != "ether" || !l.Virtual() && l.Type != api.InterfaceEthernet
+	l.Guest = strings.HasPrefix(l.Alias, "debvisor:") || strings.HasPrefix(l.Name, "virbr") || l.Name == "docker0" ||
+		in.LinkType != "ether" || !l.Virtual() && l.Type != api.InterfaceEthernet
 	for _, a := range in.Addresses {
 		switch address := fmt.Sprintf("%s/%d", a.Local, a.Prefixlen); {
 		case a.Scope == "link" || a.Local == "":
@@ -239,6 +241,15 @@ func (h Host) backend(ctx context.Context) string {
 		return Ifupdown
 	}
 	return ""
+}
+
+// HasAddress reports whether an interface has that IP address.
+func (h Host) HasAddress(ctx context.Context, address string) bool {
+	links, _ := h.links(ctx) // unknown: no
+	ip, _ := netip.ParseAddr(address)
+	return slices.ContainsFunc(links, func(l link) bool {
+		return slices.ContainsFunc(slices.Concat(l.Addresses, l.Dynamic), func(a string) bool { return prefixOf(a).Addr() == ip })
+	})
 }
 
 // Status describes the host's network.

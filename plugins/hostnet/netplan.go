@@ -2,6 +2,8 @@ package hostnet
 
 import (
 	"errors"
+	"fmt"
+	"path"
 	"slices"
 	"strings"
 
@@ -106,9 +108,10 @@ func (netplan) used(h Host) (used bool) {
 // release removes the settings of the interfaces, because netplan merges its files. What gives a NIC its name stays.
 func (netplan) release(h Host, names []string) (Files, error) {
 	return h.editAll(h.glob("/etc/netplan/*.yaml"), func(text string) (string, error) {
-		changed := false
+		changed, shadowed := false, error(nil)
 		out, err := editDefinitions(text, func(id string, settings *yaml.Node) bool {
 			if !slices.Contains(names, id) {
+				shadowed = errors.Join(shadowed, checkShadow(id, settings, names))
 				return false
 			}
 			before := len(settings.Content)
@@ -116,11 +119,26 @@ func (netplan) release(h Host, names []string) (Files, error) {
 			changed = changed || len(settings.Content) < before || before == 0
 			return len(settings.Content) == 0
 		})
-		if !changed {
-			return text, err
+		if !changed || shadowed != nil {
+			return text, errors.Join(err, shadowed)
 		}
 		return out, err
 	})
+}
+
+// checkShadow refuses a definition that selects one of the interfaces under another ID. It could take precedence.
+func checkShadow(id string, settings *yaml.Node, names []string) error {
+	var s struct {
+		Match   struct{ Name string }
+		SetName string `yaml:"set-name"`
+	}
+	_ = settings.Decode(&s) // what is not a definition selects nothing
+	for _, name := range names {
+		if matches, _ := path.Match(s.Match.Name, name); matches || s.SetName == name {
+			return fmt.Errorf("its definition %s also configures %s; change it to one named %[2]s that matches only that NIC", id, name)
+		}
+	}
+	return nil
 }
 
 func (netplan) stop([]link) [][]string { return nil }

@@ -91,6 +91,9 @@ func (h Host) checkPrograms(backend string, c config) error {
 	}
 	var missing []string
 	for _, i := range c.Interfaces {
+		if i.DHCP6 && backend == Ifupdown && !h.has("dhclient") {
+			missing = append(missing, "isc-dhcp-client")
+		}
 		switch {
 		case i.Type == api.InterfaceWiFi && !h.has("wpa_supplicant"):
 			missing = append(missing, "wpasupplicant")
@@ -152,18 +155,19 @@ func checkLinks(live []link, was, next config) error {
 
 // keepMACs gives bridges and bonds the address that the host is known by, for DHCP servers and providers that filter.
 func (c config) keepMACs(live []link, was config) {
-	macs := map[string]string{}
+	macs, shrunk := map[string]string{}, map[string]bool{}
 	for at := range c.Interfaces {
 		i := &c.Interfaces[at]
 		l := cmp.Or(findLink(live, i.Name), &link{})
 		before := cmp.Or(api.FindInterface(was.Interfaces, i.Name), &api.HostInterface{Ports: l.Ports, MAC: l.CurrentMAC})
 		switch {
 		case i.Type == api.InterfaceVLAN:
-			macs[i.Name] = macs[i.Parent]
+			macs[i.Name], shrunk[i.Name] = macs[i.Parent], shrunk[i.Parent]
 		case !i.Virtual():
 			macs[i.Name] = l.PermanentMAC
 		case len(i.Ports) > 0:
-			if len(before.Ports) > 0 && len(except(before.Ports, i.Ports)) == 0 { // a removed port may take the address with it
+			shrunk[i.Name] = len(except(before.Ports, i.Ports)) > 0 || slices.ContainsFunc(i.Ports, func(port string) bool { return shrunk[port] })
+			if len(before.Ports) > 0 && !shrunk[i.Name] { // a removed port may take the address with it
 				i.MAC = cmp.Or(i.MAC, before.MAC)
 			}
 			i.MAC = cmp.Or(i.MAC, macs[i.Ports[0]])

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -165,6 +166,9 @@ func reattach(guests, live []link) (commands [][]string) {
 		if have == nil && findLink(live, g.Parent) != nil { // the trunk of a VLAN network
 			have, commands = &link{}, append(append(commands, configure([]link{g})...), setLink(g.Name, "alias", g.Alias))
 		}
+		if parent := findLink(live, g.Parent); parent != nil && have.MTU < g.MTU && parent.MTU >= g.MTU { // it only shrinks with its parent
+			commands = append(commands, setLink(g.Name, "mtu", strconv.Itoa(g.MTU)))
+		}
 		if have != nil && have.Master == "" && findLink(live, g.Master) != nil {
 			commands = append(commands, setLink(g.Name, "master", g.Master))
 		}
@@ -209,7 +213,7 @@ func mismatch(have, want *link) string {
 		return fmt.Sprintf("%s is a port of %s, not of %s", want.Name, cmp.Or(have.Master, "nothing"), cmp.Or(want.Master, "nothing"))
 	case want.MTU != 0 && cmp.Or(have.MTU, defaultMTU) != want.MTU && have.Guests == 0: // a guest can lower its bridge's
 		return fmt.Sprintf("%s has the MTU %d, not %d", want.Name, cmp.Or(have.MTU, defaultMTU), want.MTU)
-	case want.DHCP4 && !have.HasFamily(false):
+	case want.DHCP4 && !have.DHCP4 && len(family(except(have.Addresses, want.Addresses), false)) == 0: // an endless lease looks static
 		return want.Name + " has no address from DHCP"
 	}
 	for _, address := range except(want.Addresses, have.Addresses) {
@@ -218,7 +222,9 @@ func mismatch(have, want *link) string {
 		}
 	}
 	for _, r := range want.AllRoutes() {
-		same := func(o api.HostRoute) bool { return prefixOf(o.To) == prefixOf(r.To) }
+		same := func(o api.HostRoute) bool {
+			return prefixOf(o.To) == prefixOf(r.To) && net.ParseIP(o.Via).Equal(net.ParseIP(r.Via))
+		}
 		if !slices.ContainsFunc(have.AllRoutes(), same) && have.State == linkUp && (!have.DHCP4 || !strings.HasSuffix(r.To, "/0")) {
 			return want.Name + " lacks the route to " + r.To
 		}
