@@ -43,6 +43,9 @@ func sameFields(t *testing.T, d protoreflect.MessageDescriptor, object reflect.T
 		if name == "deleted_pool" { // the API hides it
 			continue
 		}
+		if name == "host_networks" { // no gRPC method changes one
+			continue
+		}
 		got := d.Fields().ByName(protoreflect.Name(name))
 		if got == nil {
 			t.Errorf("%s has no field %s", d.Name(), name)

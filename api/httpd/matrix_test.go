@@ -65,7 +65,8 @@ func TestRoutesRolesAndTenants(t *testing.T) {
 				if admins && right.Scope == authz.ScopeTenant && len(reach) > 0 {
 					want = false // the admin of a tenant is not enough
 				}
-				if (right.Kind == api.KindHostConfig || right.Kind == api.KindHostNetwork) && (method == http.MethodPut ||
+				if (right.Kind == api.KindHostConfig || right.Kind == api.KindHostNetwork) && (method == http.MethodPut &&
+					right.Kind == api.KindHostConfig || // an empty host_network is invalid before its permissions are known
 					strings.HasSuffix(path, "/retry") || strings.HasSuffix(path, "/confirm") ||
 					strings.HasSuffix(path, "/promote") || strings.HasSuffix(path, "/rollback")) || path == "/v1/service_certificates/{name}/renew" {
 					want = want && role == api.RoleAdmin // no other role here may execute host_command
