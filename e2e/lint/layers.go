@@ -30,7 +30,9 @@ const FloorOfTests = 8
 var nothing = []string{}
 
 // Rules is the house as a table, highest floor first.
-func Rules() []Rule { return slices.Concat(commandRules(), hostRules(), upperRules(), alertRules(), lowerRules()) }
+func Rules() []Rule {
+	return slices.Concat(commandRules(), hostRules(), upperRules(), alertRules(), lowerRules())
+}
 
 func commandRules() []Rule {
 	return []Rule{

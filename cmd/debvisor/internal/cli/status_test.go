@@ -185,7 +185,9 @@ func unplanned() map[string]string {
 		"license keygen": "writes files here",
 		"license issue":  "writes a file here",
 
-		"local key create": "acts for root alone, when nobody has a key to ask for a plan with",
+		"host-network confirm": "keeps a change whose plan was shown",
+		"host-network cancel":  "reverts a change whose plan was shown",
+		"local key create":     "acts for root alone, when nobody has a key to ask for a plan with",
 	}
 }
 
@@ -213,6 +215,7 @@ func TestChangesCanBePlannedAndListsWatched(t *testing.T) {
 		if planned == (shows || unplanned()[name] != "") {
 			t.Errorf("%s: has --plan: %v", cmd.CommandPath(), planned)
 		}
+		computed = computed || name == "device list" // from scans on request
 		lists := cmd.Name() == "list" && name != "local vm list" && !computed || cmd.Name() == "top" || name == "cluster status"
 		if lists != (cmd.Flags().Lookup("watch") != nil) {
 			t.Errorf("%s: a list: %v, has --watch: %v", cmd.CommandPath(), lists, !lists)
