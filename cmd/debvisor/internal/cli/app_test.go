@@ -33,7 +33,9 @@ func newFakeCluster(t *testing.T, answers map[string]any) *fakeCluster {
 	f := &fakeCluster{caFile: filepath.Join(t.TempDir(), "ca.pem")}
 	f.Server = httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		answer, ok := answers[r.Method+" "+r.URL.Path]
-		if !ok {
+		if !ok && r.Method == http.MethodGet && r.URL.Path == "/v1/pools" { // new VMs look for a default pool
+			answer = list()
+		} else if !ok {
 			answer = api.Errorf(api.CodeNotFound, "does not exist")
 		}
 		if asked, ok := answer.(func([]byte) any); ok {
