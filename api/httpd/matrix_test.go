@@ -65,10 +65,7 @@ func TestRoutesRolesAndTenants(t *testing.T) {
 				if admins && right.Scope == authz.ScopeTenant && len(reach) > 0 {
 					want = false // the admin of a tenant is not enough
 				}
-				if (right.Kind == api.KindHostConfig || right.Kind == api.KindHostNetwork) && (method == http.MethodPut &&
-					right.Kind == api.KindHostConfig || // an empty host_network is invalid before its permissions are known
-					strings.HasSuffix(path, "/retry") || strings.HasSuffix(path, "/confirm") ||
-					strings.HasSuffix(path, "/promote") || strings.HasSuffix(path, "/rollback")) || path == "/v1/service_certificates/{name}/renew" {
+				if needsHostCommand(right.Kind, method, path) {
 					want = want && role == api.RoleAdmin // no other role here may execute host_command
 				}
 				want = want && (right.Kind != api.KindRegion || method == http.MethodGet || role == api.RoleAdmin)
@@ -132,4 +129,11 @@ func mayAsk(policies *authz.Policies, path string, right authz.Right, role strin
 		q.Roles = []string{role}
 	}
 	return policies.Allow(&q).Allowed
+}
+
+// needsHostCommand omits the PUT of kinds whose empty body is invalid before its permissions are known.
+func needsHostCommand(kind, method, path string) bool {
+	verb := path[strings.LastIndex(path, "/")+1:]
+	return kind == api.KindHostConfig && (method == http.MethodPut || verb == "promote" || verb == "rollback") ||
+		kind == api.KindHostNetwork && (verb == "retry" || verb == "confirm") || kind == api.KindServiceCertificate && verb == "renew"
 }
