@@ -45,7 +45,7 @@ endif
 .PHONY: generate guest setup setup-test setup-race setup-e2e setup-lab setup-zfs setup-browser setup-vault setup-s3 setup-bench check-go clean build/tier
 
 help: ## list the targets
-	@grep -E '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z0-9-]+):.*## (.*)/  make \1\t\2/' | expand -t 24
+	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z0-9-]+):.*## (.*)/  make \1\t\2/' | expand -t 24
 
 build: check-go panel ## build bin/debvisor with the panel in it, static and stripped
 	$(BUILD) -o build/supervisor ./cmd/supervisor
@@ -101,9 +101,11 @@ test-all: setup-lab setup-zfs setup-race setup-browser setup-vault setup-s3 buil
 
 lint: lint-go check-panel scripts ## run golangci-lint, the panel's type check and shellcheck
 
+GOLANGCI := go tool -modfile=e2e/tools/lint/go.mod golangci-lint run --issues-exit-code=0 --show-stats=false \
+  --output.json.path=build/lint.json
 lint-go: check-go
 	@mkdir -p build
-	go tool -modfile=e2e/tools/lint/go.mod golangci-lint run --issues-exit-code=0 --show-stats=false --output.json.path=build/lint.json
+	$(GOLANGCI)
 	go run ./e2e/newcode $(LINT_SINCE) build/lint.json
 
 .PHONY: check-panel
@@ -119,8 +121,10 @@ scripts: setup-test
 # G115, whole numbers that may not fit: they are bounded before.
 # G304, files that are named by variables: by users of the command line, or below the node's own folders.
 gosec: check-go ## scan the code for vulnerabilities; docs/security/scanners.md lists the disabled rules
-	go run github.com/securego/gosec/v2/cmd/gosec@v2.30.0 -quiet -exclude-generated -exclude=G115,G304 \
-	  -exclude-dir=e2e -exclude-dir=ha/hatest -exclude-dir=fsm/fsmtest -exclude-dir=plugins/plugintest ./...
+	@mkdir -p build/reports
+	go run github.com/securego/gosec/v2/cmd/gosec@v2.30.0 -exclude-generated -exclude=G115,G304 \
+	  -log=build/gosec.log -fmt=sarif -out=build/reports/gosec.sarif -stdout -verbose=text \
+	  -exclude-dir=e2e -exclude-dir=ha/hatest -exclude-dir=fsm/fsmtest -exclude-dir=plugins/plugintest $(or $(PKG),./...)
 
 holes: check-go $(WEB)/node_modules/.package-lock.json ## check the dependencies and Go for known vulnerabilities; run it before a release
 	@cd $(WEB) && if said=$$($(CURDIR)/e2e/setup/node.sh npm audit 2>&1); then echo "$$said"; \
@@ -206,3 +210,5 @@ check-go:
 
 build/tier: check-go
 	@go build -o $@ ./e2e/tier
+
+include packaging/release.mk

@@ -70,7 +70,7 @@ func runTiers(ctx context.Context, gotestsum string, names []string, f filter) e
 			if args != nil {
 				log := filepath.Join(logDir, name+"-"+s.name+".json")
 				fmt.Printf("\n== %s: %s (log: %s)\n", name, s.name, log)
-				runStep(ctx, gotestsum, os.Stdout, log, args, sum)
+				runStep(ctx, gotestsum, os.Stdout, log, withCoverage(args), sum)
 			}
 		}
 		fmt.Printf("\n== %s took %s\n", name, time.Since(began).Round(time.Second))
@@ -79,6 +79,17 @@ func runTiers(ctx context.Context, gotestsum string, names []string, f filter) e
 		return errFailed
 	}
 	return nil
+}
+
+// withCoverage instruments the packages that make coverage names. go test would replace GOCOVERDIR with a temporary
+// directory, and discard the counters of the processes that the tests start.
+func withCoverage(args []string) []string {
+	packages, dir := os.Getenv("DEBVISOR_COVER"), os.Getenv("GOCOVERDIR")
+	if packages == "" {
+		return args
+	}
+	cover := []string{"-covermode=atomic", "-coverpkg=" + packages, "-exec=env 'GOCOVERDIR=" + dir + "'"}
+	return slices.Concat(cover, args, []string{"-args", "-test.gocoverdir=" + dir})
 }
 
 // runStep runs go test with args and adds its results to the summary.

@@ -43,6 +43,9 @@ func RunProgram(t testing.TB, env []string, program string, args ...string) Resu
 	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Dir = Root(t)
 	cmd.Env = slices.Concat([]string{"PATH=" + os.Getenv("PATH"), "HOME=" + t.TempDir(), "LC_ALL=C.UTF-8", "TZ=UTC", "DEBVISOR_TIMEOUT=1m"}, env) // the machine may be busy
+	if os.Getenv(coverEnv) != "" {
+		cmd.Env = append(cmd.Env, "GOCOVERDIR="+os.Getenv("GOCOVERDIR"))
+	}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	var stdout, stderr bytes.Buffer

@@ -19,12 +19,16 @@ import (
 // BinaryEnv names the environment variable with the binary under test.
 const BinaryEnv = "DEBVISOR_BINARY"
 
+// coverEnv names the environment variable with the packages that make coverage measures.
+const coverEnv = "DEBVISOR_COVER"
+
 // Limits of the harness.
 const (
-	ReadyTimeout   = patience        // until a cluster answers
-	CommandTimeout = 3 * time.Minute // of one command
-	StopTimeout    = patience        // of a cluster that is told to end
-	patience       = 4 * time.Minute // that each wait has at least: see Until
+	ReadyTimeout   = patience         // until a cluster answers
+	CommandTimeout = 3 * time.Minute  // of one command
+	StopTimeout    = patience         // of a cluster that is told to end
+	patience       = 4 * time.Minute  // that each wait has at least: see Until
+	coverGrace     = 15 * time.Second // for a process to exit and write its coverage counters
 	pollEvery      = 20 * time.Millisecond
 	logTailBytes   = 8 << 10 // of each log, when a test fails
 	logReadBytes   = 1 << 20 // of which so much is looked at
@@ -60,7 +64,12 @@ func build(binary string) error {
 		return err
 	}
 	// With -trimpath, as "make build" has it: what that has compiled is not compiled again.
-	cmd := exec.Command("go", "build", "-trimpath", "-buildvcs=false", "-o", binary, "./cmd/debvisor")
+	args := []string{"build", "-trimpath", "-buildvcs=false", "-o", binary}
+	if packages := os.Getenv(coverEnv); packages != "" {
+		// A program writes its counters only if its main package is instrumented.
+		args = append(args, "-covermode=atomic", "-coverpkg=./cmd/debvisor,"+packages)
+	}
+	cmd := exec.Command("go", append(args, "./cmd/debvisor")...)
 	cmd.Dir = root
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := cmd.CombinedOutput(); err != nil {

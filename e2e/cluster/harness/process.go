@@ -29,7 +29,22 @@ func StartProcess(t testing.TB, logName string, env []string, program string, ar
 		t.Fatalf("start %s: %v", program, err)
 	}
 	t.Cleanup(p.Kill)
+	if os.Getenv(coverEnv) != "" {
+		t.Cleanup(p.saveCoverage)
+	}
 	return p
+}
+
+// saveCoverage lets the process exit normally, because a killed process writes no coverage counters.
+func (p *Process) saveCoverage() {
+	if p.cmd.Process.Signal(syscall.SIGTERM) != nil {
+		return // it has exited
+	}
+	select {
+	case <-p.ended:
+		_ = syscall.Kill(-p.PID(), syscall.SIGKILL) // the rest of its group, if any
+	case <-time.After(coverGrace):
+	}
 }
 
 func startProcess(logName string, env []string, program string, args ...string) (*Process, error) {

@@ -1,0 +1,61 @@
+# Releases, and the checks that precede them (docs/releasing.md). The Makefile includes this file.
+
+.PHONY: coverage mutation lint-sarif secrets audit-actions bench-compare release image image-scan setup-release setup-jq
+
+# The newest tag before this commit; a release candidate sorts before its release.
+EARLIER_TAGS = $(shell git -c versionsort.suffix=- tag --list 'v[0-9]*' --merged HEAD --no-contains HEAD --sort=-version:refname)
+LAST_RELEASE = $(firstword $(EARLIER_TAGS) 5d6e580)
+
+# Omits test support, generated code and the example plugin.
+PRODUCT = $(shell go list ./... | grep -Ev '/e2e/|/(fsm|ha|plugin|scsi)test$$|/api/rpc/debvisor/|/sdk/example$$')
+
+TIERS := test e2e lab
+COVER_PKG = $(PRODUCT)
+COVER_MIN := 85
+coverage: check-go ## measure the coverage of the product in TIERS (test e2e lab); fails below 85 %
+	@packaging/coverage.sh $(COVER_MIN) '$(COVER_PKG)' $(TIERS) PKG='$(or $(PKG),./...)'
+
+# Gremlins derives its timeout from one run of the tests, so that run must not come from the cache.
+mutation: check-go ## run mutation tests on fsm and api/authz, or on PKG
+	@mkdir -p build/reports
+	for pkg in $(patsubst ./%,%,$(or $(PKG),api/authz fsm)); do \
+	  GOFLAGS="$$GOFLAGS -count=1" RAPID_SEED=1 go run github.com/go-gremlins/gremlins/cmd/gremlins@v0.6.0 unleash "./$$pkg" \
+	    --exclude-files=fsmtest/ --timeout-coefficient=10 --output-statuses=lct --output="build/reports/mutation-$${pkg//\//-}.json"; \
+	done
+
+lint-sarif: setup-jq ## run golangci-lint and write build/reports/lint.sarif
+	@mkdir -p build/reports
+	$(GOLANGCI) --output.sarif.path=build/lint-all.sarif $(PKG)
+	status=0; go run ./e2e/newcode $(LINT_SINCE) build/lint.json | tee build/lint.txt || status=$$?; \
+	  jq --rawfile counted build/lint.txt -f packaging/lint-sarif.jq build/lint-all.sarif >build/reports/lint.sarif; exit $$status
+
+secrets: check-go ## scan the git history for secrets
+	@mkdir -p build/reports
+	go run github.com/zricethezav/gitleaks/v8@v8.30.1 git --log-opts=HEAD --no-banner --redact --verbose \
+	  --report-format=sarif --report-path=build/reports/secrets.sarif
+
+audit-actions: setup-test ## check the GitHub workflows and the versions of their actions
+	e2e/setup/tool.sh actionlint 1.7.12
+	e2e/setup/tool.sh zizmor 1.23.1 --strict-collection .github
+
+BENCH_FLAGS := -count=6
+bench-compare: check-go ## compare the Go benchmarks with the last release, and report those above 110 %
+	packaging/bench-compare.sh $(LAST_RELEASE) '$(or $(PKG),./...)' -bench='$(or $(value RUN),.)' $(BENCH_FLAGS)
+
+# make build tolerates a missing panel; a release does not.
+PLATFORMS := linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64
+release: setup-release api/panel/dist/index.html.gz build ## build a release in build/release; GPG_KEY=ID signs it
+	packaging/release.sh $(LAST_RELEASE) $(PLATFORMS)
+
+IMAGE := debvisor:local
+image: build ## build the container image of the client and the witness with Docker
+	tar -c packaging/Dockerfile bin/debvisor | docker build --pull --file packaging/Dockerfile --tag $(IMAGE) -
+
+image-scan: image ## scan the container image; fails on a severe vulnerability that has a fix
+	e2e/setup/tool.sh grype 0.110.0 docker:$(IMAGE) --only-fixed --fail-on high
+
+setup-jq: check-go
+	e2e/setup/install.sh <(echo jq)
+
+setup-release: setup-jq
+	$(if $(GPG_KEY),e2e/setup/install.sh <(printf '%s\n' gpg gpg-agent))
