@@ -1,7 +1,7 @@
 // Command gen writes the references of all objects, of the agent's configuration and
-// of the metrics from declarations and comments, and with -protos the Go of the
-// .proto files in api/rpc instead. With -check it writes nothing and fails if a
-// file is not what it would write.
+// of the metrics, and the OpenAPI descriptions, from declarations and comments. With
+// -protos it writes the Go of the .proto files in api/rpc instead. With -check it
+// writes nothing and fails if a file is not what it would write.
 package main
 
 import (
@@ -39,6 +39,7 @@ func run(check, protos bool, name string) error {
 	}
 	return errors.Join(write(objectsPage, root, filepath.Join(root, "docs/objects.md"), check),
 		write(agentPage, root, filepath.Join(root, "docs/reference/agent.md"), check),
+		write(commentTable, root, filepath.Join(root, "api/openapi/comments.txt"), check),
 		write(metricsPage, root, filepath.Join(root, "docs/reference/metrics.md"), check))
 }
 

@@ -76,7 +76,7 @@ func upperRules() []Rule {
 
 		{"api/httpd", 4, []string{"fsm", "api", "api/authn", "api/authz", "api/input", "api/rate", "cluster/analysis", "api/series",
 			"api/cost", "cluster/billing", "api/peering", "api/catalog", "api/linediff", "api/personal", "cluster/privacy",
-			"api/telemetry", "api/trace", "cluster/advice", "cluster/compliance", "api/recovery"}, nil,
+			"api/telemetry", "api/trace", "cluster/advice", "cluster/compliance", "api/recovery", "api/openapi"}, nil,
 			"the HTTP API reaches the cluster through interfaces that it declares, so it can be tested without one"},
 		{"api/grpcd", 4, []string{"api", "api/rpc/debvisor/v1", "api/authz"}, nil, "the gRPC services reach the cluster through the HTTP API, as a handler, so that they have no path of their own to it"},
 		{"api/panel", 4, []string{}, nil, "the panel uses the public HTTP API only, so whatever it can do a script can do"},
@@ -188,6 +188,7 @@ func lowerRules() []Rule {
 		{"api/authn", 1, []string{"api"}, nil, "passwords and guessing are judged without a cluster"},
 		{"api/textfile", 1, []string{"api"}, nothing, "clients and nodes read files alike, and package api reads none"},
 		{"api/input", 1, []string{"api", "api/catalog"}, nil, "input checks change between releases, so Apply must not reach them"},
+		{"api/openapi", 2, []string{"api", "api/authz"}, nothing, "the document is completed as JSON, without a server"},
 		{"api/authz", 1, []string{"api"}, nil, "a decision depends on policies and request only"},
 
 		{"cmd/debvisor/internal/phrase", 0, []string{}, nothing, "the command line and the daemon share it, so it depends on neither"},
