@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/e2e/cluster/harness"
 )
 
 // backedUp is a guest that writes numbered lines to its disk, each in a block of its own behind its file system.
@@ -63,6 +64,13 @@ func TestARealGuestIsBackedUpAndRestored(t *testing.T) {
 	g.Must("vm", "stop", "web")
 	g.backUp(true)
 	ready := func() {
+		harness.Until(t, time.Minute, "the console opens", func() (bool, string) { // a rollback returns before the VM boots
+			console, err := g.conn.Console(t.Context(), api.DefaultTenant, "web", false)
+			if err == nil {
+				_ = console.Close()
+			}
+			return err == nil, fmt.Sprint(err)
+		})
 		g.talk("", "tick ") // booted would see the previous boot, and the boot loader swallows input
 		g.asks("echo up-$((1+1))", "up-2")
 	}
