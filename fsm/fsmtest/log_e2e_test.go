@@ -3,6 +3,7 @@
 package fsmtest_test
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/debvisor/debvisor/fsm"
@@ -13,9 +14,17 @@ import (
 // met every operation both carried out and refused.
 func TestRandomLogsKeepEveryPromise(t *testing.T) {
 	t.Parallel()
-	const logs, long = 24, 1400
+	const logs, logsMax, long = 24, 96, 1400
 	accepted, refused := map[string]int{}, map[string]int{}
-	for seed := range uint64(logs) {
+	never := map[string]bool{ // by their nature
+		"accepted " + fsm.ActivateVersion.Op():       true, // a new cluster has the newest version
+		"accepted " + fsm.Configs.Kind() + ".delete": true,
+		"refused " + fsm.RenewNodes.Op():             true, // what does not hold is passed over
+	}
+	unseen := func(op string) bool {
+		return accepted[op] == 0 && !never["accepted "+op] || refused[op] == 0 && !never["refused "+op]
+	}
+	for seed := uint64(0); seed < logs || seed < logsMax && slices.ContainsFunc(fsm.Ops(), unseen); seed++ {
 		grow(t, newGenerator(t, seeded(seed)), long, func(m *fsmtest.Machine, before *fsm.View, e fsm.Entry, out fsm.Outcome, y *fsm.Yield) {
 			if out.Err == nil {
 				accepted[e.Op]++
@@ -26,11 +35,6 @@ func TestRandomLogsKeepEveryPromise(t *testing.T) {
 				t.Fatalf("seed %d, entry %d, %s %s: %v", seed, m.FSM.Index(), e.Op, e.Body, err)
 			}
 		})
-	}
-	never := map[string]bool{ // by their nature
-		"accepted " + fsm.ActivateVersion.Op():       true, // a new cluster has the newest version
-		"accepted " + fsm.Configs.Kind() + ".delete": true,
-		"refused " + fsm.RenewNodes.Op():             true, // what does not hold is passed over
 	}
 	for _, op := range fsm.Ops() {
 		if accepted[op] == 0 && !never["accepted "+op] {
