@@ -64,7 +64,7 @@ func (s *Server) registerCluster() error {
 			}),
 		handle(s, route{method: http.MethodGet, path: "/v1/openapi.json", right: authz.Right{Verb: authz.Read, Kind: authz.KindSchema, Scope: authz.ScopeSelf},
 			media: "application/json", summary: "Get the OpenAPI 3.1 description of this API"},
-			func(x *exchange, _ *noInput) error { return x.send(http.StatusOK, s.document) }),
+			func(x *exchange, _ *noInput) error { return x.send(http.StatusOK, s.Document()) }),
 		handle(s, route{method: http.MethodGet, path: "/metrics", right: authz.Right{Verb: authz.Read, Kind: authz.KindMetrics, Scope: authz.ScopeCluster},
 			media: "text/plain", summary: "Get this node's Prometheus metrics"},
 			func(x *exchange, _ *noInput) error { s.metricsHandler().ServeHTTP(x.w, x.r); return nil }))

@@ -327,9 +327,13 @@ func (x *exchange) logAccess() {
 		name = x.route.path
 	}
 	x.s.metrics.observe(x.r.Method, name, x.w.status, took)
+	read := (x.r.Method == http.MethodGet || isOFREP(x.r.URL.Path) || isPrometheus(x.r.URL.Path)) && x.w.status < 500
+	if read && !x.s.log.IsDebug() {
+		return
+	}
 	args := []any{"request_id", x.requestID, "method", x.r.Method, "path", x.r.URL.Path, "status", x.w.status, "bytes", x.w.bytes,
 		"took_ms", float64(took.Microseconds()) / 1000, "by", x.who.by, "peer", x.peer().String()}
-	if (x.r.Method == http.MethodGet || isOFREP(x.r.URL.Path) || isPrometheus(x.r.URL.Path)) && x.w.status < 500 {
+	if read {
 		x.s.log.Debug("request", args...)
 		return
 	}

@@ -16,11 +16,9 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"sync"
 	"time"
 
-	"github.com/danielgtaylor/huma/v2"
-	"github.com/danielgtaylor/huma/v2/adapters/humamux"
-	"github.com/gorilla/mux"
 	"github.com/hashicorp/go-hclog"
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -220,12 +218,11 @@ type Server struct {
 	cfg       Config
 	book      *ruleBook
 	log       hclog.Logger
-	router    *mux.Router
-	api       huma.API
+	router    routers
 	routes    []*route
 	resources map[string]resourceOf // by kind
 	metrics   *metrics
-	document  []byte // OpenAPI
+	document  func() []byte // OpenAPI
 	fixed     fixedHeaders
 	tickets   *tickets
 	passages  *passages
@@ -273,7 +270,7 @@ func New(cfg Config) (*Server, error) {
 	if _, err := compile(nil, cfg.Rules); err != nil {
 		return nil, fmt.Errorf("http api: %w", err)
 	}
-	s := &Server{cfg: cfg, book: book, log: cfg.Logger, router: mux.NewRouter().SkipClean(true), resources: resources(),
+	s := &Server{cfg: cfg, book: book, log: cfg.Logger, resources: resources(),
 		metrics: newMetrics(), tickets: newTickets(), passages: newPassages(cfg.Now()), requests: newGate("requests", RequestsMax), waits: newGate("blocking queries", WaitsMax),
 		streams: newGate("streams", StreamsMax), uploads: newGate("uploads and backups", UploadsMax), applies: newGate("large applies", AppliesMax),
 		hashes: newGate("new passwords", HashesMax), confirms: newGate("requests of unknown callers", ConfirmsMax)}
@@ -285,39 +282,12 @@ func New(cfg Config) (*Server, error) {
 	for _, g := range []gate{s.requests, s.waits, s.streams, s.uploads, s.applies, s.hashes, s.confirms} {
 		s.metrics.watchGate(g)
 	}
-	s.api = humamux.New(s.router, s.humaConfig())
 	if err := s.register(); err != nil {
 		return nil, fmt.Errorf("http api: %w", err)
 	}
-	var err error
-	if s.document, err = json.Marshal(s.api.OpenAPI()); err != nil {
-		return nil, fmt.Errorf("http api: encode openapi: %w", err)
-	}
-	s.router.NotFoundHandler = http.HandlerFunc(s.notFound)
-	s.router.MethodNotAllowedHandler = http.HandlerFunc(s.methodNotAllowed)
+	s.router, s.document = s.newRouters(), sync.OnceValue(s.buildDocument)
 	return s, nil
 }
-
-// Walk calls visit for every route of the router, as methods and path.
-func (s *Server) Walk(visit func(method, path string)) error {
-	return s.router.Walk(func(r *mux.Route, _ *mux.Router, _ []*mux.Route) error {
-		path, err := r.GetPathTemplate()
-		if err != nil {
-			return fmt.Errorf("route without a path: %w", err)
-		}
-		methods, err := r.GetMethods()
-		if err != nil {
-			return fmt.Errorf("route %s without methods: %w", path, err)
-		}
-		for _, m := range methods {
-			visit(m, path)
-		}
-		return nil
-	})
-}
-
-// Document describes the API (OpenAPI 3.1).
-func (s *Server) Document() []byte { return s.document }
 
 // Right is what a route demands, and whether such a route exists.
 func (s *Server) Right(method, path string) (authz.Right, bool) {

@@ -25,6 +25,9 @@ func (x *exchange) body() ([]byte, error) {
 		return nil, tooLarge(limit)
 	}
 	media, params, err := mime.ParseMediaType(x.r.Header.Get("Content-Type"))
+	if media == mergePatchMedia && x.r.Method == http.MethodPatch {
+		media = "application/json"
+	}
 	if charset := params["charset"]; err != nil || media != "application/json" || charset != "" && !strings.EqualFold(charset, "utf-8") {
 		return nil, withStatus(http.StatusUnsupportedMediaType, api.Invalid("Content-Type", "invalid value %.100q",
 			x.r.Header.Get("Content-Type")).Allow("application/json"))

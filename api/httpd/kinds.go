@@ -38,7 +38,7 @@ func (s *Server) registerResources() error {
 			}))
 		}
 		if k.UserEdits {
-			all = append(all, s.registerChanges(res, right))
+			all = append(all, s.registerChanges(res, right), s.registerPatch(res, right(authz.Update)))
 		}
 	}
 	return errors.Join(all...)

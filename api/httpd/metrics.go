@@ -42,7 +42,7 @@ func (m *metrics) watchGate(g gate) {
 
 func (m *metrics) observe(method, route string, status int, took time.Duration) {
 	switch method {
-	case http.MethodGet, http.MethodPut, http.MethodPost, http.MethodDelete:
+	case http.MethodGet, http.MethodPut, http.MethodPost, http.MethodPatch, http.MethodDelete:
 	default:
 		method = "other"
 	}

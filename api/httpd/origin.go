@@ -21,7 +21,7 @@ import (
 // node's address and a certificate for it, and could as well ask for the token
 // there. A node that is removed is shut out with its row; one that is lost is not.
 const (
-	corsMethods = "GET, PUT, POST, DELETE"
+	corsMethods = "GET, PUT, POST, PATCH, DELETE"
 	corsSend    = "Authorization, Content-Type, Idempotency-Key, If-Match, If-None-Match, Traceparent"
 	corsSee     = "ETag, Retry-After, X-Debvisor-Index, X-Debvisor-Key-Expires, X-Request-Id, X-Trace-Id"
 	corsAge     = "600" // seconds for which a browser remembers the answer

@@ -43,12 +43,25 @@ type route struct {
 	drafts  bool   // it makes what the body says, and asks for the right again once that is read
 
 	deprecated Deprecation
+	mount      func(huma.API) // adds it to a router or a document
 }
 
 // handle registers a route. It is the only way to do so: without a right that
 // holds together the API is not built. The key is checked and the right asked
 // for before serve runs, and as long as it runs.
 func handle[I any](s *Server, r route, serve func(x *exchange, in *I) error) error {
+	r.mount = func(a huma.API) {
+		huma.Register(a, s.guarded(&r), func(_ context.Context, in *I) (*huma.StreamResponse, error) {
+			return &huma.StreamResponse{Body: func(hc huma.Context) {
+				x := exchangeOf(hc.Context())
+				x.whileAllowed(func() error { return serve(x, in) })
+			}}, nil
+		})
+	}
+	return s.addRoute(&r)
+}
+
+func (s *Server) addRoute(r *route) error {
 	name := r.method + " " + r.path
 	if err := r.right.Check(); err != nil {
 		return fmt.Errorf("route %s: %w", name, err)
@@ -57,11 +70,16 @@ func handle[I any](s *Server, r route, serve func(x *exchange, in *I) error) err
 		return fmt.Errorf("route %s: only health and sign-in routes may be public", name)
 	}
 	r.deprecated = s.cfg.Deprecations[name]
-	s.routes = append(s.routes, &r)
-	op := s.operation(&r)
+	s.routes = append(s.routes, r)
+	return nil
+}
+
+// guarded is the operation of a route, which admits a request before its parameters are read.
+func (s *Server) guarded(r *route) huma.Operation {
+	op := s.operation(r)
 	op.Middlewares = huma.Middlewares{func(hc huma.Context, next func(huma.Context)) {
 		x := exchangeOf(hc.Context())
-		x.route = &r
+		x.route = r
 		x.r, _ = humamux.Unwrap(hc) // the router's, with the names in the path
 		r.deprecated.announce(x.w.Header())
 		if err := x.admit(); err != nil {
@@ -70,14 +88,7 @@ func handle[I any](s *Server, r route, serve func(x *exchange, in *I) error) err
 		}
 		next(parameterContext{hc})
 	}}
-	huma.Register(s.api, op, func(_ context.Context, in *I) (*huma.StreamResponse, error) {
-		return &huma.StreamResponse{Body: func(hc huma.Context) {
-			x := exchangeOf(hc.Context())
-			x.whileAllowed(func() error { return serve(x, in) })
-		}}, nil
-	})
-	s.describe(&r, &op)
-	return nil
+	return op
 }
 
 // parameterContext reports bad parameters as 400: 422 means a request ID that
@@ -201,22 +212,25 @@ func (s *Server) operation(r *route) huma.Operation {
 
 // describe adds bodies and answers to the document. The handler reads bodies
 // itself, more strictly than huma would.
-func (s *Server) describe(r *route, op *huma.Operation) {
-	item := s.api.OpenAPI().Paths[r.path]
+func describe(document *huma.OpenAPI, r *route) {
+	item := document.Paths[r.path]
 	doc := map[string]*huma.Operation{
 		http.MethodGet: item.Get, http.MethodPut: item.Put, http.MethodPost: item.Post, http.MethodDelete: item.Delete,
+		http.MethodPatch: item.Patch,
 	}[r.method]
-	schemas := s.api.OpenAPI().Components.Schemas
+	schemas := document.Components.Schemas
 	schema := func(v any) *huma.Schema {
 		if p, ok := v.(pageOf); ok {
 			return p.schema(schemas)
 		}
-		return schemas.Schema(reflect.TypeOf(v), true, op.OperationID)
+		return schemas.Schema(reflect.TypeOf(v), true, doc.OperationID)
 	}
 	if r.body != nil {
 		media := "application/json"
 		if r.form {
 			media = formMedia
+		} else if r.method == http.MethodPatch {
+			media = mergePatchMedia
 		}
 		doc.RequestBody = &huma.RequestBody{Content: map[string]*huma.MediaType{media: {Schema: schema(r.body)}},
 			Description: fmt.Sprintf("at most %d bytes", r.bytes)}
@@ -225,7 +239,7 @@ func (s *Server) describe(r *route, op *huma.Operation) {
 		doc.RequestBody = &huma.RequestBody{Required: true, Content: map[string]*huma.MediaType{
 			"application/octet-stream": {Schema: &huma.Schema{Type: "string", Format: "binary"}}}}
 	}
-	good := doc.Responses[strconv.Itoa(op.DefaultStatus)]
+	good := doc.Responses[strconv.Itoa(doc.DefaultStatus)]
 	switch {
 	case r.media != "":
 		good.Content = map[string]*huma.MediaType{r.media: {}}

@@ -461,7 +461,9 @@ func (x *exchange) object(res resourceOf, in *objectInput) error {
 	var head struct {
 		Modified uint64 `json:"modified"`
 	}
-	if err := json.Unmarshal(row, &head); err != nil {
+	if in.At == 0 {
+		head.Modified = res.head(view, key).Modified
+	} else if err := json.Unmarshal(row, &head); err != nil {
 		return err
 	}
 	if err := x.mayRead(res, view, key, in.Name); err != nil {

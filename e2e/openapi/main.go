@@ -100,5 +100,5 @@ func describe() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return s.Document(), nil
+	return s.BaseDocument(), nil
 }
