@@ -95,6 +95,7 @@ func New(cfg Config) (*Server, error) {
 	s.grpc = grpc.NewServer(grpc.MaxRecvMsgSize(MessageBytesMax), grpc.MaxSendMsgSize(AnswerBytesMax),
 		grpc.UnaryInterceptor(s.unary), grpc.StreamInterceptor(s.stream))
 	debvisorv1.RegisterNodeServiceServer(s.grpc, &nodes{s: s})
+	debvisorv1.RegisterVMServiceServer(s.grpc, &vms{s: s})
 	debvisorv1.RegisterStorageServiceServer(s.grpc, &storage{s: s})
 	debvisorv1.RegisterMigrationServiceServer(s.grpc, &migrations{s: s})
 	debvisorv1.RegisterTaskServiceServer(s.grpc, &tasks{s: s})

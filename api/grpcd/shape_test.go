@@ -18,6 +18,7 @@ import (
 func TestMessagesHaveEveryField(t *testing.T) {
 	t.Parallel()
 	for message, object := range map[proto.Message]any{
+		&v1.VM{}: api.VM{}, &v1.StopVMResponse{}: api.Action{},
 		&v1.Node{}: api.Node{}, &v1.Task{}: api.Task{}, &v1.Volume{}: api.Volume{}, &v1.Snapshot{}: api.Snapshot{}, &v1.Replica{}: api.Replica{},
 		&v1.Plan{}: api.Plan{}, &v1.Error{}: api.Error{}, &v1.PruneSnapshotsRequest{}: api.SnapshotPrune{}, &v1.PruneSnapshotsResponse{}: api.Pruned{},
 		&v1.MigrateVMRequest{}: api.MigrateArgs{}, &v1.PrepareMigrationRequest{}: api.MigrateArgs{}, &v1.DrainNodeRequest{}: api.DrainArgs{},
