@@ -48,3 +48,8 @@ func TestRealGuest(t *testing.T) {
 		}
 	}
 }
+
+func TestDoctorSmokeBootsARealGuest(t *testing.T) {
+	t.Parallel()
+	contains(t, startGuests(t).Must("doctor", "--client", "--smoke"), "the guest wrote to its serial console")
+}

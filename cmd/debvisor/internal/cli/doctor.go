@@ -56,7 +56,7 @@ type examination struct {
 
 func doctorCommand(a *app) *cobra.Command {
 	var e examination
-	var client bool
+	var client, smoke bool
 	cmd := &cobra.Command{
 		Use:   "doctor",
 		Short: "Diagnose problems with this host and its cluster connection",
@@ -64,7 +64,10 @@ func doctorCommand(a *app) *cobra.Command {
 it also checks that the agent is running and can reach the other nodes. If an
 address or API key is set, it checks the cluster's nodes too. Each problem comes
 with a suggested fix. It exits with status 1 if a check fails, but not for
-warnings.`,
+warnings.
+
+--smoke also tests a deployment: it uploads a 1 MiB boot disk, starts a VM from
+it, waits for its console output, and deletes both. It downloads nothing.`,
 		Example: "  debvisor doctor\n  debvisor doctor --witness   # for a host that will run no VMs\n  debvisor doctor --client    # " +
 			"only the connection to the cluster",
 		Args: exactly(),
@@ -74,6 +77,9 @@ warnings.`,
 				checks = checkHost(cmd.Context(), e)
 			}
 			checks = append(checks, a.checkCluster(cmd.Context())...)
+			if smoke && !slices.ContainsFunc(checks, func(c check) bool { return c.Name == "cluster" && c.State == checkFailed }) {
+				checks = append(checks, a.smokeTest(cmd.Context())...)
+			}
 			return a.diagnosis(checks)
 		},
 	}
@@ -82,6 +88,7 @@ warnings.`,
 	cmd.Flags().StringVar(&e.socket, "libvirt-socket", "", "path of the libvirtd socket")
 	cmd.Flags().StringVar(&e.listen, "listen", "", "listen address of the agent (default 0.0.0.0:7443)")
 	cmd.Flags().BoolVar(&e.witness, "witness", false, "check the host as a witness, which votes but runs no VMs")
+	cmd.Flags().BoolVar(&smoke, "smoke", false, "also create, boot and delete a small VM")
 	cmd.Flags().BoolVar(&client, "client", false, "check only the connection to the cluster")
 	return cmd
 }
