@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/digitalocean/go-libvirt"
@@ -133,6 +134,9 @@ type departure struct {
 	flags   libvirt.DomainMigrateFlags
 	params  []libvirt.TypedParam
 	began   time.Time // of the guest's pause, as far as is known
+
+	limit     atomic.Int64 // of the downtime, as it was last set; 0: it was not
+	lateLooks atomic.Int64 // readings of the statistics after the first pass
 }
 
 // Send implements plugins.Migrator.
@@ -174,6 +178,7 @@ func (h *Hypervisor) Send(ctx context.Context, out plugins.Departure) error {
 	}
 	defer s.sockets.close()
 	s.prepareParams(answer.Accepted, targetsOf(d, out.Copy))
+	s.aimLow(ctx, f.xml.Type == "kvm")
 	cookie, err := s.cross(ctx, answer.Accepted)
 	if err != nil {
 		return s.cutShort(ctx, err)
@@ -259,7 +264,7 @@ func (s *departure) perform(ctx context.Context, cookie []byte) (out []byte, err
 	}()
 	tick := time.NewTicker(statsEvery)
 	defer tick.Stop()
-	ended, limited := ctx.Done(), false
+	ended := ctx.Done()
 	var give <-chan time.Time
 	for {
 		select {
@@ -279,7 +284,7 @@ func (s *departure) perform(ctx context.Context, cookie []byte) (out []byte, err
 		case <-give:
 			s.own.close() // which gives it up as well
 		case <-tick.C:
-			s.look(ctx, &limited)
+			s.look(ctx)
 		}
 	}
 }
@@ -295,15 +300,13 @@ func (s *departure) abort() {
 
 // look reads how far the migration is, and sets the limit of the downtime once
 // it has begun.
-func (s *departure) look(ctx context.Context, limited *bool) {
+func (s *departure) look(ctx context.Context) {
 	within, cancel := context.WithTimeout(ctx, statsEvery)
 	defer cancel()
 	var stats []libvirt.TypedParam
 	err := s.shared.call(within, func(l *libvirt.Libvirt) (err error) {
-		if !*limited && s.out.DowntimeLimit > 0 {
-			*limited = l.DomainMigrateSetMaxDowntime(s.domain, uint64(max(1, s.out.DowntimeLimit.Milliseconds())), 0) == nil
-		}
 		_, stats, err = l.DomainGetJobStats(s.domain, 0)
+		s.raiseDowntime(l, stats)
 		return err
 	})
 	if err != nil {

@@ -1,0 +1,51 @@
+package libvirt
+
+import (
+	"context"
+	"time"
+
+	"github.com/digitalocean/go-libvirt"
+)
+
+// QEMU pauses a guest as soon as it expects to send the rest within the downtime limit, so it tends to use all of it.
+// A migration therefore starts with a fraction of the limit, and gets the whole limit if that does not converge.
+const (
+	firstDowntimeDivisor = 30
+	shortLooksMax        = 3 // readings of the statistics with the lower limit, after the first pass over the memory
+	// Without KVM, older versions of QEMU can lose memory writes in each extra pass.
+	qemuWithSafePasses = 9_000_000
+)
+
+// aimLow sets the lower limit, where extra passes are safe. With auto-converge, they could throttle the guest needlessly.
+func (s *departure) aimLow(ctx context.Context, kvm bool) {
+	err := s.shared.call(ctx, func(l *libvirt.Libvirt) error {
+		qemu, err := l.ConnectGetVersion()
+		if err != nil || s.out.DowntimeLimit <= 0 || s.out.AutoConverge || !kvm && qemu < qemuWithSafePasses {
+			return err
+		}
+		return s.limitDowntime(l, s.out.DowntimeLimit/firstDowntimeDivisor)
+	})
+	if err != nil {
+		s.h.config.Logger.Debug("cannot lower the downtime limit", "id", s.out.ID, "error", err)
+	}
+}
+
+func (s *departure) limitDowntime(l *libvirt.Libvirt, limit time.Duration) error {
+	err := l.DomainMigrateSetMaxDowntime(s.domain, uint64(max(1, limit.Milliseconds())), 0)
+	if err == nil {
+		s.limit.Store(int64(limit))
+	}
+	return err
+}
+
+// raiseDowntime sets the whole limit, unless the lower one is set and has time left.
+func (s *departure) raiseDowntime(l *libvirt.Libvirt, stats []libvirt.TypedParam) {
+	for _, v := range stats {
+		if pass, _ := v.Value.I.(uint64); v.Field == "memory_iteration" && pass > 1 {
+			s.lateLooks.Add(1)
+		}
+	}
+	if limit := time.Duration(s.limit.Load()); limit < s.out.DowntimeLimit && (limit == 0 || s.lateLooks.Load() >= shortLooksMax) {
+		_ = s.limitDowntime(l, s.out.DowntimeLimit) // it is tried again with the next statistics
+	}
+}
