@@ -16,20 +16,19 @@ type Protection struct {
 	r   Reader
 	now time.Time
 	rpo map[*api.BackupPolicy]time.Duration
+
+	policies PolicyIndex
 }
 
 // NewProtection returns a Protection for one state and time.
 func NewProtection(r Reader, now time.Time) *Protection {
-	return &Protection{r, now, map[*api.BackupPolicy]time.Duration{}}
+	return &Protection{r, now, map[*api.BackupPolicy]time.Duration{}, NewPolicyIndex(r)}
 }
 
 // Of says how well a VM is protected. Of several policies, the strictest targets count.
 func (p *Protection) Of(vm *api.VM) api.VMBackupStatus {
 	s := api.VMBackupStatus{Tenant: vm.Tenant, VM: vm.Name}
-	for policy := range BackupPolicies.Prefix(p.r, vm.Tenant+"/") {
-		if policy.Disabled || !policy.Covers(vm) {
-			continue
-		}
+	for _, policy := range p.policies.Covering(vm) {
 		if p.rpo[policy] == 0 {
 			p.rpo[policy] = policy.TargetRPO(p.now)
 		}

@@ -57,9 +57,13 @@ func Selects(view *fsm.View, r *api.AlertRule, labels map[string]string) bool {
 		node != "" && fsm.Nodes.Get(view, node) == nil {
 		return false
 	}
-	vm, node := fsm.VMs.Get(view, api.Key(labels["tenant"], labels["vm"])), fsm.Nodes.Get(view, labels["node"])
-	return (len(r.VMs) == 0 || vm != nil && api.MatchLabels(vm.Labels, r.VMs)) &&
-		(len(r.Nodes) == 0 || node != nil && api.MatchLabels(node.Labels, r.Nodes))
+	node := fsm.Nodes.Get(view, labels["node"])
+	return (len(r.VMs) == 0 || selectsVM(view, r, labels)) && (len(r.Nodes) == 0 || node != nil && api.MatchLabels(node.Labels, r.Nodes))
+}
+
+func selectsVM(view *fsm.View, r *api.AlertRule, labels map[string]string) bool {
+	vm := fsm.VMs.Get(view, api.Key(labels["tenant"], labels["vm"]))
+	return vm != nil && api.MatchLabels(vm.Labels, r.VMs)
 }
 
 // Evaluator evaluates one revision of a rule about metrics again and again.
@@ -100,6 +104,9 @@ func (e *Evaluator) Evaluate(ctx context.Context, a Analyzer) (Evaluation, error
 		all, err = a.Metrics.Query(ctx, nil, operand, a.Now)
 	}
 	for i, s := range slices.Concat(now.Series, all.Series) { // the first observation of a subject counts
+		if len(r.VMs) > 0 && s.Labels["vm"] != "" && !selectsVM(a.View, r, s.Labels) {
+			continue
+		}
 		o := Observation{Labels: s.Labels}
 		if i < len(now.Series) {
 			o.State, o.Summary = judge(r, s.Points[0].V)

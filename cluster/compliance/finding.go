@@ -20,11 +20,12 @@ func Violations(view *fsm.View, rules ...*api.ComplianceRule) iter.Seq2[*api.VM,
 		if len(rules) == 0 {
 			return
 		}
+		policies := fsm.NewPolicyIndex(view)
 		for vm := range fsm.VMs.All(view) {
 			if fsm.IsTestVM(view, vm) {
 				continue
 			}
-			backedUp := fsm.HasBackupPolicy(view, vm)
+			backedUp := len(policies.Covering(vm)) > 0
 			for _, r := range rules {
 				if r.Covers(vm) && len(r.Missing(vm, backedUp)) > 0 && !yield(vm, r) {
 					return

@@ -21,16 +21,20 @@ const (
 	clusterSignIns = "cluster_sign_ins_total"
 )
 
-const recordsPerRead = 200
+const (
+	recordsPerRead = 200
+	ownersPerRead  = 1000
+)
 
 // RecordTenants records the usage and all counters of the tenants whose home is this node.
+// A tenant has no series until it uses something.
 func (s *Service) RecordTenants(ctx context.Context) {
 	view, t := s.view(), &s.totals
 	nodes, home := liveNodes(view), map[string]string{} // owners by the name of the tenant; the cluster has none
 	for _, kind := range []string{api.KindTenant, kindCluster} {
 		for o := range owners(view, kind) {
-			if len(nodes) > 0 && rank(o.id(), nodes)[0] == s.config.Node {
-				home[o.key()] = o.id()
+			if id := o.id(); homeOf(id, nodes) == s.config.Node {
+				home[o.key()] = id
 			}
 		}
 	}
@@ -42,13 +46,18 @@ func (s *Service) RecordTenants(ctx context.Context) {
 	now := s.config.Now().Unix()
 	count := func(tenant, metric string, n float64) {
 		if id, ours := home[tenant]; ours {
-			s.apply(id, change{seriesName(metric, nil), history.Counter, now, n})
+			name := seriesName(metric, nil)
+			if t.of[id][name] == nil && n > 0 { // increase needs a point before the first event
+				s.apply(id, change{name, history.Counter, now - history.Minutes.Step(), 0})
+			}
+			s.apply(id, change{name, history.Counter, now, n})
 		}
 	}
-	if len(home) > 0 {
+	if len(home) > 0 && (t.changed == nil || slices.ContainsFunc(t.changed, closed)) {
 		s.countJournal(ctx, view, count)
 	}
 	t.index = view.Index()
+	t.changed = []<-chan struct{}{fsm.VMs.Watch(view), fsm.Instances.Watch(view), fsm.Backups.Watch(view), fsm.Sessions.Watch(view)}
 	count("", clusterSignIns, 0)
 	for tenant, id := range home {
 		for name, one := range t.of[id] {
@@ -56,17 +65,26 @@ func (s *Service) RecordTenants(ctx context.Context) {
 				s.apply(id, change{name, history.Counter, now, 0})
 			}
 		}
-		if tenant == "" {
+		u := fsm.OwnUsage(view, tenant)
+		if tenant == "" || len(t.of[id]) == 0 && u == (api.Usage{}) {
 			continue
 		}
 		for _, metric := range []string{vmsCreated, failovers, backups, backupsFailed, signIns} {
 			count(tenant, metric, 0)
 		}
-		u := fsm.OwnUsage(view, tenant)
 		for metric, v := range map[string]int64{"tenant_vms": u.VMs, "tenant_cpus": u.CPUs, "tenant_memory_bytes": u.MemoryBytes,
 			"tenant_disk_bytes": u.DiskBytes} {
 			s.apply(id, change{seriesName(metric, nil), history.Exact, now, float64(v)})
 		}
+	}
+}
+
+func closed(ch <-chan struct{}) bool {
+	select {
+	case <-ch:
+		return true
+	default:
+		return false
 	}
 }
 

@@ -38,6 +38,7 @@ type totals struct {
 	of       map[string]map[string]*total // by owner and series name
 	requests []string                     // of the latest pushes, oldest first
 	index    uint64                       // up to which the journal was counted
+	changed  []<-chan struct{}            // one closes when a kind that is counted changes after index
 }
 
 type total struct {
@@ -77,7 +78,7 @@ func (s *Service) Push(ctx context.Context, tenant, requestID string, samples []
 	case len(nodes) == 0:
 		return api.Errorf(api.CodeUnavailable, "no node can record metrics now").Do("retry")
 	}
-	return s.call(ctx, rank(ownerID(api.KindTenant, t.ID), nodes)[0], &request{Push: &push{t.ID, requestID, samples}}, nil)
+	return s.call(ctx, homeOf(ownerID(api.KindTenant, t.ID), nodes), &request{Push: &push{t.ID, requestID, samples}}, nil)
 }
 
 func (s *Service) pushOwn(ctx context.Context, in *push) error {
@@ -132,25 +133,35 @@ func (s *Service) loadTotals(ctx context.Context, ids []string) error {
 	if t.of == nil || nodes != t.nodes { // another node may have been the home meanwhile
 		t.nodes, t.of = nodes, map[string]map[string]*total{}
 	}
-	for _, id := range ids {
-		if t.of[id] != nil {
+	ids = slices.DeleteFunc(ids, func(id string) bool { return t.of[id] != nil })
+	for size := ownersPerRead; len(ids) > 0; {
+		query := s.allTime("", history.Query{Last: true})
+		query.Owners = ids[:min(size, len(ids))]
+		r.samples, r.series = 0, -api.CustomSeriesMax // a tenant's quota may be above the limit of a query
+		found, err := r.read(ctx, selection{Query: query})
+		if err != nil && api.CodeOf(err) == api.CodeLimit && len(query.Owners) > 1 {
+			size = len(query.Owners) / 2
 			continue
 		}
-		r.samples, r.series = 0, -api.CustomSeriesMax // a tenant's quota may be above the limit of a query
-		found, err := r.read(ctx, selection{Query: s.allTime(id, history.Query{Last: true})})
 		if err != nil {
 			return err
 		}
 		if i := slices.IndexFunc(r.missing, func(node string) bool { return slices.Contains(live, node) }); i >= 0 {
 			return api.Errorf(api.CodeUnavailable, "node %s may have the newest totals and did not answer", r.missing[i]).Do("retry")
 		}
-		t.of[id] = map[string]*total{}
+		for _, id := range query.Owners {
+			t.of[id] = map[string]*total{}
+		}
 		for _, one := range found {
-			t.of[id][one.Name] = &total{kind: one.Kind}
+			sum := &total{kind: one.Kind}
 			for _, p := range one.Points {
-				t.of[id][one.Name].value = max(t.of[id][one.Name].value, p.Max)
+				sum.value = max(sum.value, p.Max)
+			}
+			if slices.Contains(query.Owners, one.Owner) {
+				t.of[one.Owner][one.Name] = sum
 			}
 		}
+		ids = ids[len(query.Owners):]
 	}
 	return nil
 }

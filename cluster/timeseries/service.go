@@ -193,10 +193,25 @@ func (s *Service) distribute(ctx context.Context, batch []history.Series, nodes 
 func rank(owner string, nodes []string) []string {
 	weights := make(map[string]uint64, len(nodes))
 	for _, node := range nodes {
-		sum := sha256.Sum256([]byte(owner + " " + node))
-		weights[node] = binary.BigEndian.Uint64(sum[:])
+		weights[node] = weight(owner, node)
 	}
 	return slices.SortedFunc(slices.Values(nodes), func(a, b string) int { return cmp.Compare(weights[a], weights[b]) })
+}
+
+// homeOf is the first node of rank, or empty if there are no nodes.
+func homeOf(owner string, nodes []string) (home string) {
+	var least uint64
+	for i, node := range nodes {
+		if w := weight(owner, node); i == 0 || w < least {
+			home, least = node, w
+		}
+	}
+	return home
+}
+
+func weight(owner, node string) uint64 {
+	sum := sha256.Sum256([]byte(owner + " " + node))
+	return binary.BigEndian.Uint64(sum[:])
 }
 
 // keepsHistory is false for witnesses, and for nodes of the first release.

@@ -8,6 +8,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -30,6 +31,7 @@ type world struct {
 	down    map[string]bool
 	cpu     map[string]map[string]float64 // by node and VM ID
 	journal []api.Record
+	dials   atomic.Int64
 }
 
 func newWorld(t *testing.T) *world {
@@ -65,7 +67,7 @@ func (w *world) start(node string) {
 			return slices.DeleteFunc(slices.Clone(w.journal), func(r api.Record) bool { return r.Index <= after }), nil
 		},
 		Dial: func(ctx context.Context, to string) (net.Conn, error) {
-			if w.down[to] {
+			if w.dials.Add(1); w.down[to] {
 				return nil, errors.New("down")
 			}
 			here, there := net.Pipe()
@@ -311,4 +313,19 @@ func TestQueriesThatWouldExhaustMemoryAreRefused(t *testing.T) {
 		w.refuses(err, "limit")
 	}
 	w.is(`count(count_values("v", `+grow("vector(1)")+`))`, "[1]")
+}
+
+func TestTenantsAreLoadedTogetherAndRecordedFromTheirFirstUse(t *testing.T) {
+	w := newWorld(t)
+	for i := range 200 {
+		w.apply(fsm.Tenants.Put(&api.Tenant{Meta: api.Meta{Name: fmt.Sprint("t", i)}}))
+	}
+	if w.pass(2 * time.Minute); w.dials.Load() > 12 {
+		t.Errorf("four nodes opened %d connections, want one to each other node", w.dials.Load())
+	}
+	w.is("tenant_vms", "[]")
+	w.vm("t7", "web")
+	w.pass(2 * time.Minute)
+	w.is("tenant_vms", "[1]")
+	w.is("changes(tenant_vms_created_total[10m])", "[1]")
 }

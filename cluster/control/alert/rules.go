@@ -14,6 +14,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/cost"
+	"github.com/debvisor/debvisor/api/series"
 	"github.com/debvisor/debvisor/cluster/analysis"
 	"github.com/debvisor/debvisor/fsm"
 )
@@ -58,6 +59,7 @@ type pass struct {
 	firing  int
 	changes []fsm.AlertChanges
 	bytes   int
+	metrics series.Querier
 }
 
 // Evaluate returns the entries that fire and resolve alerts.
@@ -66,6 +68,7 @@ func (r *Rules) Evaluate(ctx context.Context, view *fsm.View, now time.Time) (en
 		return nil
 	}
 	p := &pass{Rules: r, view: view, now: now, before: r.since, flaps: map[[2]string]int{}, bytes: entryBytesMax}
+	p.metrics = &sharedQueries{Querier: r.c.Metrics, now: now, results: map[string]series.Result{}}
 	for a := range fsm.Alerts.Ordered(view, "resolved") {
 		if now.Sub(a.ResolvedAt) < flapWindow && a.ResolvedBy == "" {
 			p.flaps[[2]string{a.Rule, a.Subject}]++
@@ -103,7 +106,7 @@ func (r *Rules) Evaluate(ctx context.Context, view *fsm.View, now time.Time) (en
 
 // evaluate applies a rule about metrics. If its query was replaced, the alerts of the old one end.
 func (p *pass) evaluate(ctx context.Context, e *analysis.Evaluator, replaced bool) {
-	result, err := e.Evaluate(ctx, analysis.Analyzer{Metrics: p.c.Metrics, View: p.view, Now: p.now})
+	result, err := e.Evaluate(ctx, analysis.Analyzer{Metrics: p.metrics, View: p.view, Now: p.now})
 	failure := analysis.Observation{Labels: map[string]string{"evaluation": "failed"}}
 	if err != nil {
 		result, failure.State, failure.Summary = analysis.Evaluation{}, analysis.Active, "the rule cannot be evaluated: "+err.Error()

@@ -98,9 +98,15 @@ func Due(view *fsm.View, now time.Time, skip func(about string) bool) []Work {
 	for state := range fsm.BackupStoreStates.All(view) {
 		r.maintain(state)
 	}
+	policies, covered := fsm.NewPolicyIndex(view), map[*api.BackupPolicy][]*api.VM{}
+	for vm := range fsm.VMs.All(view) {
+		for _, policy := range policies.Covering(vm) {
+			covered[policy] = append(covered[policy], vm)
+		}
+	}
 	for policy := range fsm.BackupPolicies.All(view) {
 		if !policy.Disabled {
-			r.apply(policy)
+			r.apply(policy, covered[policy])
 		}
 	}
 	for vm := range fsm.VMs.All(view) {
@@ -182,13 +188,11 @@ func (r *round) blocked(s series, store string) bool {
 	}) != nil || r.writers["store/"+store] >= fsm.BackupStores.Get(r.view, store).Slots()
 }
 
-func (r *round) apply(p *api.BackupPolicy) {
+func (r *round) apply(p *api.BackupPolicy, vms []*api.VM) {
 	var all []series
-	for vm := range fsm.VMs.Prefix(r.view, p.Tenant+"/") {
-		if p.Covers(vm) {
-			all = append(all, series{vm, slices.DeleteFunc(fsm.BackupsOf(r.view, vm.Tenant, vm.ID),
-				func(b *api.Backup) bool { return b.Policy != p.Name })})
-		}
+	for _, vm := range vms {
+		all = append(all, series{vm, slices.DeleteFunc(fsm.BackupsOf(r.view, vm.Tenant, vm.ID),
+			func(b *api.Backup) bool { return b.Policy != p.Name })})
 	}
 	last := func(s series) (t time.Time) {
 		if b := s.newest(p.Store, (*api.Backup).Good); b != nil {
