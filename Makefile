@@ -8,7 +8,12 @@ MAKEFLAGS += --no-print-directory
 # Builds, linters and tests share these settings, so that the dependencies are compiled once.
 # VCS stamping is off: git refuses to answer in a checkout that belongs to another user.
 export CGO_ENABLED := 0
-export GOFLAGS := $(sort $(GOFLAGS) -trimpath -buildvcs=false)
+# The project's own packages instantiate many generics. Without inlining, debug information and long type names in their
+# symbols, they compile about three times faster into a smaller binary. Go and the dependencies are compiled as usual.
+export GOFLAGS := $(strip $(GOFLAGS) $(filter-out $(GOFLAGS),-trimpath -buildvcs=false))
+ifeq ($(findstring -gcflags,$(GOFLAGS)),)
+GOFLAGS += '-gcflags=github.com/debvisor/debvisor/...=-l -dwarf=false -d=maxshapelen=64'
+endif
 
 VERSION := $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
 BUILD := go build -ldflags '-s -w -X main.version=$(VERSION)'

@@ -53,6 +53,7 @@ type generation struct {
 	db       *memdb.MemDB
 	requests *requests
 	sums     sums
+	latest   atomic.Pointer[View] // shared by all readers; nil before the first batch and during a commit
 }
 
 // Committed is an entry as the log holds it. Data is nil for entries that are
@@ -117,6 +118,9 @@ func (f *FSM) Read() *View {
 }
 
 func (g *generation) view() *View {
+	if v := g.latest.Load(); v != nil {
+		return v
+	}
 	txn := g.db.Txn(false)
 	return &View{txn: txn, sys: readSystem(txn), gen: g}
 }

@@ -52,6 +52,10 @@ type anyRow interface {
 // Table is the typed access to the rows of one kind. Tables are declared in
 // kinds.go and hold no rows themselves.
 type Table[T any, P object[T]] struct {
+	*tableSchema[T] // a pointer, because every call copies the table
+}
+
+type tableSchema[T any] struct {
 	kind    string
 	key     func(*T) string
 	indexes []index[T]
@@ -102,8 +106,8 @@ func table[T any, P object[T]](kind string, options ...option[T]) Table[T, P] {
 	for _, o := range options {
 		o(&d)
 	}
-	return Table[T, P]{kind: kind, key: d.key, indexes: d.indexes, edits: k.UserEdits,
-		since: d.since, tenantScope: k.TenantScope, references: d.references}
+	return Table[T, P]{&tableSchema[T]{kind: kind, key: d.key, indexes: d.indexes, edits: k.UserEdits,
+		since: d.since, tenantScope: k.TenantScope, references: d.references}}
 }
 
 // Kind is the kind's name.

@@ -72,7 +72,9 @@ func newBatch(r *registry, gen *generation) *batch {
 func (b *batch) commit() {
 	sys := b.sys
 	b.insert(systemTable, &sys)
+	b.gen.latest.Store(nil) // Commit wakes watchers, and they must see the new state
 	b.txn.Commit()
+	b.gen.latest.Store(b.gen.view())
 }
 
 func (b *batch) insert(table string, raw any) {

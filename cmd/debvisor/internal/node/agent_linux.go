@@ -97,8 +97,8 @@ type node struct {
 const auditDir = "audit"
 
 // gcPercent lets the heap grow to three times of what lives before it is
-// collected: under load that saves a tenth of the processor, and an idle node
-// still takes less than 64 MiB. GOGC in the environment wins.
+// collected: under load that saves a tenth of the processor.
+// GOGC in the environment wins.
 const gcPercent = 200
 
 // Run is the life of a node: construct, wire, run, and stop in order. It blocks until ctx ends or a loop fails.
@@ -106,6 +106,11 @@ const gcPercent = 200
 func Run(ctx context.Context, process Process, config Config) (*cluster.Fatal, error) {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)
+		var trimming sync.WaitGroup
+		defer trimming.Wait()
+		running, stop := context.WithCancel(ctx)
+		defer stop()
+		trimming.Go(func() { trimMemory(running) })
 	}
 	recoverHostConfig(ctx, process, &config)
 	n, err := openNode(process, config)
