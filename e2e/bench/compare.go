@@ -42,7 +42,7 @@ func writes(ctx context.Context, b *bench) error {
 	for _, goal := range []struct {
 		clients    int
 		raft, etcd float64
-	}{{1, 0.7, 0}, {16, 0.7, 0}, {64, 0.25, 0.5}, {256, 0.25, 0.5}} {
+	}{{1, 0.7, 1}, {16, 0.7, 0}, {64, 0.25, 1}, {256, 0.25, 1}} {
 		rates, ratios, err := b.compare(ctx, goal.clients, systems, &n)
 		if err != nil {
 			return err
@@ -52,7 +52,8 @@ func writes(ctx context.Context, b *bench) error {
 		}
 		b.add(fmt.Sprintf("puts, %d clients, ratio to bare Raft", goal.clients), fmt.Sprintf("%.2f", ratios[1]), fmt.Sprintf("%.2f", goal.raft), ratios[1] >= goal.raft)
 		if other != nil && goal.etcd > 0 {
-			b.add(fmt.Sprintf("puts, %d clients, ratio to etcd", goal.clients), fmt.Sprintf("%.2f", ratios[2]), fmt.Sprintf("%.2f (1.00 the aim)", goal.etcd), ratios[2] >= goal.etcd)
+			b.add(fmt.Sprintf("puts, %d clients, ratio to etcd", goal.clients), fmt.Sprintf("%.2f", ratios[2]),
+				fmt.Sprintf("%.2f", goal.etcd), ratios[2] >= goal.etcd)
 		}
 	}
 	return nil
@@ -81,9 +82,9 @@ func reads(ctx context.Context, b *bench) error {
 	defer l.close()
 	var n atomic.Uint64
 	for _, level := range []struct {
-		name, path string
-		stale      bool
-	}{{"linearizable", "/v1/tenants/default", false}, {"stale", "/v1/tenants/default?stale=true", true}} {
+		name, path, goal string
+		stale            bool
+	}{{"linearizable", "/v1/tenants/default", "1.5", false}, {"stale", "/v1/tenants/default?stale=true", "", true}} {
 		systems := []system{{"debvisor", l.get(level.path)}}
 		if other != nil {
 			systems = append(systems, system{"etcd", other.get(level.stale)})
@@ -96,7 +97,7 @@ func reads(ctx context.Context, b *bench) error {
 			b.add(fmt.Sprintf("%s reads, 64 clients, %s", level.name, s.name), fmt.Sprintf("%.0f/s", rates[i]), "", false)
 		}
 		if other != nil {
-			b.add(level.name+" reads, ratio to etcd", fmt.Sprintf("%.2f", ratios[1]), "", false)
+			b.add(level.name+" reads, ratio to etcd", fmt.Sprintf("%.2f", ratios[1]), level.goal, ratios[1] >= 1.5)
 		}
 	}
 	return nil

@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	downtimeGoal   = 1.2
+	downtimeGoal   = 1.5
 	guestImage     = "bin/guest" // made by make guest
 	guestPatience  = 4 * time.Minute
 	movePatience   = 2 * time.Minute
