@@ -19,7 +19,9 @@ benchstat() {
   go run golang.org/x/perf/cmd/benchstat@v0.0.0-20260908200009-22c9c6c9d4da "$@" "old=$report-old.txt" "new=$report-new.txt"
 }
 
-measure "$old" "${@:3}" | tee "$report-old.txt"
+# Each side is compiled with the flags of its own Makefile.
+flags=$(env -u GOFLAGS -u MAKEFLAGS make -sC "$old" --no-print-directory --eval 'flags: ; @printenv GOFLAGS || true' flags)
+GOFLAGS=$flags measure "$old" "${@:3}" | tee "$report-old.txt"
 measure . "${@:3}" | tee "$report-new.txt"
 benchstat | tee "$report.txt"
 # A row ends in: old, interval, new, interval, change ("~" if it is not significant), p-value. For rates, lower is worse.

@@ -2,8 +2,8 @@
 
 .PHONY: coverage mutation lint-sarif secrets audit-actions bench-compare release image image-scan setup-release setup-jq
 
-# The newest tag before this commit; a release candidate sorts before its release.
-EARLIER_TAGS = $(shell git -c versionsort.suffix=- tag --list 'v[0-9]*' --merged HEAD --no-contains HEAD --sort=-version:refname)
+# The newest tag before this commit, except for release candidates.
+EARLIER_TAGS = $(shell git tag --list 'v[0-9]*' --merged HEAD --no-contains HEAD --sort=-version:refname | grep -v -e -)
 LAST_RELEASE = $(firstword $(EARLIER_TAGS) 5d6e580)
 
 # Omits test support, generated code and the example plugin.
