@@ -46,7 +46,7 @@ func (s *server) known(t *testing.T) []described {
 	var document struct {
 		Paths map[string]map[string]described `json:"paths"`
 	}
-	if err := json.Unmarshal(s.api.Document(), &document); err != nil {
+	if err := json.Unmarshal(s.api.BaseDocument(), &document); err != nil {
 		t.Fatal(err)
 	}
 	var all []described

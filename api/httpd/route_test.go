@@ -79,8 +79,8 @@ func TestEveryRouteDemandsAKeyAndARight(t *testing.T) {
 		s.want(401, "GET", path, "", "Authorization", "")
 		s.want(404, "GET", path, "")
 	}
-	s.want(401, "PATCH", "/v1/vms/web", "", "Authorization", "")
-	s.want(405, "PATCH", "/v1/vms/web", "")
+	s.want(401, "PATCH", "/v1/vms", "", "Authorization", "")
+	s.want(405, "PATCH", "/v1/vms", "")
 }
 
 func TestTheDocumentHasEveryRouteWithItsRight(t *testing.T) {
