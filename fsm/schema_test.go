@@ -48,23 +48,28 @@ func storedAt(version uint32) []string {
 	return out
 }
 
-// TestEverythingNewDeclaresItsClusterVersion compares version 1 with the list that was frozen for it.
+// TestEverythingNewDeclaresItsClusterVersion compares each version with the list that was frozen for it.
 func TestEverythingNewDeclaresItsClusterVersion(t *testing.T) {
 	t.Parallel()
-	raw, err := os.ReadFile("testdata/v1.schema")
+	checkFrozenSchema(t, 1)
+	checkFrozenSchema(t, 2)
+}
+
+func checkFrozenSchema(t *testing.T, version uint32) {
+	raw, err := os.ReadFile(fmt.Sprintf("testdata/v%d.schema", version))
 	if err != nil {
 		t.Fatal(err)
 	}
-	frozen, now := strings.Split(strings.TrimSpace(string(raw)), "\n"), storedAt(1)
+	frozen, now := strings.Split(strings.TrimSpace(string(raw)), "\n"), storedAt(version)
 	for _, line := range frozen {
 		if !slices.Contains(now, line) {
-			t.Errorf("%s is gone, and version 1 stores it", line)
+			t.Errorf("%s is gone, and version %d stores it", line, version)
 		}
 	}
 	for _, line := range now {
 		// No cluster exists yet when cluster.init is checked.
 		if !slices.Contains(frozen, line) && line != "field fsm.ClusterInit.versioned bool" {
-			t.Errorf("%s is not part of version 1: declare its version (docs/checklists/new-kind.md)", line)
+			t.Errorf("%s is not part of version %d: declare its version (docs/checklists/new-kind.md)", line, version)
 		}
 	}
 }

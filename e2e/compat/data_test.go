@@ -22,40 +22,49 @@ import (
 
 const passphrase = "frozen test passphrase"
 
-func TestVersion1SnapshotIsReadAndWrittenUnchanged(t *testing.T) {
+func TestStoredDataOfEveryVersionOpens(t *testing.T) {
 	t.Parallel()
-	packed, err := gzip.NewReader(open(t, "snapshot.gz"))
+	for _, r := range []release{version1, version2} {
+		t.Run(fmt.Sprint("Version", r, "SnapshotIsReadAndWrittenUnchanged"), r.checkSnapshotIsReadAndWrittenUnchanged)
+		t.Run(fmt.Sprint("Version", r, "DataDirectoryOpens"), r.checkDataDirectoryOpens)
+		t.Run(fmt.Sprint("Version", r, "BackupIsRestored"), r.checkBackupIsRestored)
+	}
+}
+
+func (r release) checkSnapshotIsReadAndWrittenUnchanged(t *testing.T) {
+	t.Parallel()
+	packed, err := gzip.NewReader(r.open(t, "snapshot.gz"))
 	check(t, err)
 	raw, err := io.ReadAll(packed)
 	check(t, err)
 	state := fsm.New()
 	check(t, state.Restore(bytes.NewReader(raw)))
 	view := state.Read()
-	checkHashes(t, "snapshot.txt", view.Index(), view.StateHash(), view.Chain())
-	checkObjects(t, view)
+	r.checkHashes(t, "snapshot.txt", view.Index(), view.StateHash(), view.Chain())
+	r.checkObjects(t, view)
 
 	var written bytes.Buffer
 	_, err = state.Snapshot().WriteTo(&written)
 	check(t, err)
 	if !bytes.Equal(written.Bytes(), raw) {
-		t.Error("the state of a version 1 cluster is written differently now; nodes of the old release may refuse it")
+		t.Error("the state is written differently now; nodes of the old release may refuse it")
 	}
 }
 
-func TestVersion1DataDirectoryOpens(t *testing.T) {
+func (r release) checkDataDirectoryOpens(t *testing.T) {
 	t.Parallel()
 	atFixedDate(t, func(t *testing.T, cfg cluster.Config) {
-		unpack := exec.Command("tar", "--no-same-owner", "-xzf", frozen("data.tar.gz"), "-C", cfg.DataDir)
+		unpack := exec.Command("tar", "--no-same-owner", "-xzf", r.frozen("data.tar.gz"), "-C", cfg.DataDir)
 		if out, err := unpack.CombinedOutput(); err != nil {
 			t.Fatalf("unpack the data directory: %v\n%s", err, out)
 		}
 		last, err := cluster.Recover(cfg, "", true) // only reports where the log ends
 		check(t, err)
-		s := checkNode(t, cfg, "second value")
+		s := r.checkNode(t, cfg, "second value")
 		state, _ := s.State().HashAt(last.Index)
 		chain, err := s.Journal().HashUpTo(last.Index)
 		check(t, err)
-		checkHashes(t, "data.txt", last.Index, state, chain)
+		r.checkHashes(t, "data.txt", last.Index, state, chain)
 		if fsm.Boards.Get(s.State().Read(), "node1") == nil {
 			t.Error("the frozen board is missing")
 		}
@@ -65,17 +74,17 @@ func TestVersion1DataDirectoryOpens(t *testing.T) {
 	})
 }
 
-func TestVersion1BackupIsRestored(t *testing.T) {
+func (r release) checkBackupIsRestored(t *testing.T) {
 	t.Parallel()
-	_, err := cluster.VerifyBackup(open(t, "cluster.backup"), passphrase)
+	_, err := cluster.VerifyBackup(r.open(t, "cluster.backup"), passphrase)
 	check(t, err)
 	atFixedDate(t, func(t *testing.T, cfg cluster.Config) {
-		info, err := cluster.RestoreBackup(t.Context(), cfg, open(t, "cluster.backup"), passphrase, cluster.RestoreOptions{Name: "node1"})
+		info, err := cluster.RestoreBackup(t.Context(), cfg, r.open(t, "cluster.backup"), passphrase, cluster.RestoreOptions{Name: "node1"})
 		check(t, err)
-		s := checkNode(t, cfg, "first value")
+		s := r.checkNode(t, cfg, "first value")
 		chain, err := s.Journal().HashUpTo(info.Index)
 		check(t, err)
-		checkHashes(t, "snapshot.txt", info.Index, info.StateHash, chain)
+		r.checkHashes(t, "snapshot.txt", info.Index, info.StateHash, chain)
 	})
 }
 
@@ -90,7 +99,7 @@ func atFixedDate(t *testing.T, test func(*testing.T, cluster.Config)) {
 }
 
 // checkNode starts a node and checks its journal, its objects and a secret. The node stops when the test ends.
-func checkNode(t *testing.T, cfg cluster.Config, secret string) *cluster.Server {
+func (r release) checkNode(t *testing.T, cfg cluster.Config, secret string) *cluster.Server {
 	t.Helper()
 	closed := make(chan struct{})
 	cfg.Listener = idleListener{closed, sync.OnceFunc(func() { close(closed) })}
@@ -104,7 +113,7 @@ func checkNode(t *testing.T, cfg cluster.Config, secret string) *cluster.Server 
 	check(t, err)
 	_, err = s.VerifyJournal(ctx, nil) // also compares the stored chain with that of the replayed state
 	check(t, err)
-	checkObjects(t, s.State().Read())
+	r.checkObjects(t, s.State().Read())
 	opened, err := s.Secret("default/db.root")
 	check(t, err)
 	if string(opened.Value) != secret {
@@ -113,18 +122,18 @@ func checkNode(t *testing.T, cfg cluster.Config, secret string) *cluster.Server 
 	return s
 }
 
-func checkHashes(t *testing.T, name string, index uint64, state, chain api.Hash) {
+func (r release) checkHashes(t *testing.T, name string, index uint64, state, chain api.Hash) {
 	t.Helper()
 	got := fmt.Sprintf("index %d\nstate %s\nchain %s\n", index, state, chain)
-	if want := expected(t, name, func() string { return got }); got != want {
+	if want := r.expected(t, name, func() string { return got }); got != want {
 		t.Errorf("today's code computes\n%sbut the release computed\n%s", got, want)
 	}
 }
 
-func checkObjects(t *testing.T, v *fsm.View) {
+func (r release) checkObjects(t *testing.T, v *fsm.View) {
 	t.Helper()
-	if v.ClusterVersion() != 1 {
-		t.Errorf("cluster version is %d; it must stay 1 until an administrator activates another", v.ClusterVersion())
+	if v.ClusterVersion() != uint32(r) {
+		t.Errorf("cluster version is %d; it must stay %d until an administrator activates another", v.ClusterVersion(), r)
 	}
 	if vm := fsm.VMs.Get(v, "default/web"); vm == nil || vm.Labels["tier"] != "gold" || vm.MemoryBytes != 64<<20 {
 		t.Fatalf("vm web is %+v", vm)
@@ -141,6 +150,9 @@ func checkObjects(t *testing.T, v *fsm.View) {
 		api.KindVolume:     fsm.Volumes.Get(v, "default/scratch") != nil,
 		api.KindSecretHook: fsm.SecretHooks.Get(v, "default/database") != nil,
 		api.KindSnapshot:   len(slices.Collect(fsm.Snapshots.All(v))) > 0,
+		api.KindJob:        r == version1 || fsm.Jobs.Get(v, "default/report") != nil,
+		api.KindBackup:     r == version1 || fsm.Backups.Get(v, "default/monday") != nil,
+		api.KindTrash:      r == version1 || fsm.Trash.Len(v) > 0,
 		api.KindTask:       len(slices.Collect(fsm.Tasks.All(v))) > 0,
 	} {
 		if !found {
@@ -149,9 +161,9 @@ func checkObjects(t *testing.T, v *fsm.View) {
 	}
 }
 
-func open(t *testing.T, name string) io.Reader {
+func (r release) open(t *testing.T, name string) io.Reader {
 	t.Helper()
-	raw, err := os.ReadFile(frozen(name))
+	raw, err := os.ReadFile(r.frozen(name))
 	check(t, err)
 	return bytes.NewReader(raw)
 }

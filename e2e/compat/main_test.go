@@ -3,6 +3,7 @@ package compat_test
 
 import (
 	"flag"
+	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
@@ -14,16 +15,23 @@ var freeze = flag.Bool("freeze", false, "write the missing files of expected res
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
-// frozen returns the path of a file that the release of cluster version 1 wrote.
-func frozen(name string) string { return filepath.Join("testdata", "v1", name) }
+// release is a cluster version whose data is frozen.
+type release uint32
+
+const version1, version2 release = 1, 2
+
+// frozen returns the path of a file that the release wrote.
+func (r release) frozen(name string) string {
+	return filepath.Join("testdata", fmt.Sprint("v", r), name)
+}
 
 // expected reads a frozen result. With -freeze, it first writes the file if it does not exist.
-func expected(t *testing.T, name string, compute func() string) string {
+func (r release) expected(t *testing.T, name string, compute func() string) string {
 	t.Helper()
-	if _, err := os.Stat(frozen(name)); *freeze && os.IsNotExist(err) {
-		check(t, os.WriteFile(frozen(name), []byte(compute()), 0o644))
+	if _, err := os.Stat(r.frozen(name)); *freeze && os.IsNotExist(err) {
+		check(t, os.WriteFile(r.frozen(name), []byte(compute()), 0o644))
 	}
-	raw, err := os.ReadFile(frozen(name))
+	raw, err := os.ReadFile(r.frozen(name))
 	check(t, err)
 	return string(raw)
 }

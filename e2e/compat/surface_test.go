@@ -55,7 +55,7 @@ func TestNothingOfVersion1IsRemoved(t *testing.T) {
 	for _, p := range compiledPackages(t, lint.Module+"/api", lint.Module+"/api/client") {
 		s.addGo(p)
 	}
-	list := strings.Split(strings.TrimSpace(expected(t, "surface.txt", func() string {
+	list := strings.Split(strings.TrimSpace(version1.expected(t, "surface.txt", func() string {
 		s.addAllCommands(t, "debvisor")
 		return strings.Join(slices.Sorted(maps.Keys(s)), "\n") + "\n"
 	})), "\n")

@@ -2,9 +2,11 @@ package fsmtest_test
 
 import (
 	"bytes"
+	"compress/gzip"
 	"encoding/json"
 	"errors"
 	"flag"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -50,7 +52,7 @@ func TestGoldenLogsLeadToTheRecordedState(t *testing.T) {
 	if *update {
 		writeGolden(t)
 	}
-	logs, err := filepath.Glob(filepath.Join(goldenDir, "*.log"))
+	logs, err := filepath.Glob(filepath.Join(goldenDir, "*.log*"))
 	if err != nil || len(logs) == 0 {
 		t.Fatalf("no golden log: %v", err)
 	}
@@ -59,7 +61,14 @@ func TestGoldenLogsLeadToTheRecordedState(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		log, err := fsmtest.ReadLog(bytes.NewReader(raw))
+		var text io.Reader = bytes.NewReader(raw)
+		path, compressed := strings.CutSuffix(path, ".gz") // longer logs, in which rare operations are accepted too
+		if compressed {
+			if text, err = gzip.NewReader(text); err != nil {
+				t.Fatal(err)
+			}
+		}
+		log, err := fsmtest.ReadLog(text)
 		if err != nil {
 			t.Fatalf("%s: %v", path, err)
 		}
