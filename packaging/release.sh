@@ -15,7 +15,7 @@ trap 'rm -rf "$work"' EXIT
 rm -rf "$out"
 mkdir -p "$out"
 
-# sbom REVISION omits the time and the random serial number, so that its output is reproducible.
+# sbom REVISION omits the time and the random IDs, so that its output is reproducible.
 sbom() {
   local dir
   dir=$(mktemp -dp "$work")
@@ -24,7 +24,7 @@ sbom() {
   SYFT_JAVASCRIPT_INCLUDE_DEV_DEPENDENCIES=true SYFT_GOLANG_USE_PACKAGES_LIB=false SYFT_GOLANG_SEARCH_LOCAL_MOD_CACHE_LICENSES=false \
     SYFT_FILE_METADATA_SELECTION=none SYFT_CHECK_FOR_APP_UPDATE=false \
     e2e/setup/tool.sh syft 1.44.0 scan "dir:$dir" --source-name debvisor --source-version "$version" --output cyclonedx-json |
-    jq 'del(.serialNumber, .metadata.timestamp)'
+    jq 'del(.serialNumber, .metadata.timestamp) | .metadata.component["bom-ref"] = "debvisor"'
 }
 components() { jq -r '[.components[].purl // empty] | unique[]'; }
 
