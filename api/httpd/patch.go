@@ -83,7 +83,11 @@ func (x *exchange) patch(res resourceOf, in *PatchOptions) error {
 		if err == nil || api.CodeOf(err) != api.CodeConflict || wanted != 0 || attempt == patchAttemptsMax {
 			return err
 		}
-		if head := res.head(x.s.cfg.Cluster.State().Read(), key); head == nil || head.Modified == revision {
+		view, failed := x.barrier(ReadOptions{}) // a follower learns of a refusal before it applies what caused it
+		if failed != nil {
+			return failed
+		}
+		if head := res.head(view, key); head == nil || head.Modified == revision {
 			return err
 		}
 		x.requestID += patchRetryID

@@ -1,10 +1,12 @@
 package httpd_test
 
 import (
+	"context"
 	"maps"
 	"testing"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/httpd"
 	"github.com/debvisor/debvisor/fsm"
 )
 
@@ -77,4 +79,37 @@ func TestPatchNeedsThePermissionsToUpdateAndToRead(t *testing.T) {
 	blind(404, "PATCH", patchedVM+"?plan=true", `{}`)
 	s.asRole("creator", makes)(403, "PATCH", patchedVM, `{"cpus":2}`)
 	s.asRole("editor", mends)(200, "PATCH", patchedVM, `{"cpus":2}`)
+}
+
+// overtakenFollower refuses the first entry because of a change that it applies only with the next read.
+type overtakenFollower struct {
+	httpd.Cluster
+	refused bool
+	missed  func()
+}
+
+func (f *overtakenFollower) Propose(ctx context.Context, e fsm.Entry) (fsm.Outcome, error) {
+	if f.refused {
+		return f.Cluster.Propose(ctx, e)
+	}
+	f.refused = true
+	return fsm.Outcome{}, api.Errorf(api.CodeConflict, "was changed")
+}
+
+func (f *overtakenFollower) ReadIndex(ctx context.Context) (uint64, error) {
+	if f.refused && f.missed != nil {
+		f.missed()
+		f.missed = nil
+	}
+	return f.Cluster.ReadIndex(ctx)
+}
+
+func TestPatchOnAFollowerWaitsForTheChangeThatOvertookIt(t *testing.T) {
+	t.Parallel()
+	leader, stored := newPatchServer(t)
+	stop := func() { leader.do(fsm.PowerVM.Entry(fsm.VMPower{Tenant: "default", Name: "web", Power: api.PowerOff})) }
+	follower := leader.serve(func(c *httpd.Config) { c.Cluster = &overtakenFollower{Cluster: c.Cluster, missed: stop} })
+	if follower.want(200, "PATCH", patchedVM, `{"cpus":2}`); stored().CPUs != 2 || stored().On() {
+		t.Errorf("stored %+v", stored())
+	}
 }
