@@ -32,8 +32,9 @@ func SoftwareReport(view *fsm.View, month string, now time.Time) (*cost.Software
 	})
 	out := &cost.SoftwareReport{Month: m.Name, Licenses: []cost.SoftwareUse{}}
 	for i, l := range m.Licenses {
+		loads := fsm.LicenseLoads(view, l, now)
 		use := cost.SoftwareUse{Name: l.Name, Metric: l.Metric, Owned: l.Owned, Expires: l.Expires,
-			Now: fsm.LicenseUnits(view, l, fsm.LicenseLoads(view, l, now)), Reachable: reachableUnits(view, l, now)}
+			Now: fsm.LicenseUnits(view, l, loads), Reachable: reachableUnits(view, l, maps.Clone(loads))}
 		use.Peak, use.PeakDay = tallies[i].peak()
 		use.Runs = slices.AppendSeq([]cost.SoftwareRun{}, maps.Values(tallies[i].runs))
 		slices.SortFunc(use.Runs, func(a, b cost.SoftwareRun) int { return cmp.Or(cmp.Compare(a.VM, b.VM), cmp.Compare(a.Node, b.Node)) })
@@ -91,8 +92,7 @@ func (t *softwareTally) peak() (units int, day string) {
 }
 
 // reachableUnits counts every node that the placement rules of some VM allow. Only a strict license keeps a failover to its own nodes.
-func reachableUnits(view *fsm.View, l *api.SoftwareLicense, now time.Time) int {
-	loads := fsm.LicenseLoads(view, l, now)
+func reachableUnits(view *fsm.View, l *api.SoftwareLicense, loads map[string]api.LicenseLoad) int {
 	vms := slices.DeleteFunc(slices.Collect(fsm.VMs.All(view)), func(vm *api.VM) bool { return !l.Covers(vm.Labels) })
 	for n := range fsm.Nodes.All(view) {
 		allows := func(vm *api.VM) bool {
