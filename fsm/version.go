@@ -106,6 +106,9 @@ func newerField(t reflect.Type, value any, active uint32) (path string, since ui
 		}
 	case reflect.Struct:
 		for _, f := range fieldsOf(t) {
+			if max(f.since, newest(f.typ)) <= active {
+				continue
+			}
 			for _, key := range keys {
 				if !strings.EqualFold(key, f.name) { // as encoding/json matches names
 					continue
@@ -129,7 +132,13 @@ type field struct {
 	since uint32
 }
 
+// knownFields caches fieldsOf.
+var knownFields sync.Map // reflect.Type to []field
+
 func fieldsOf(t reflect.Type) []field {
+	if known, ok := knownFields.Load(t); ok {
+		return known.([]field)
+	}
 	var out []field
 	for _, f := range reflect.VisibleFields(t) {
 		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
@@ -142,6 +151,7 @@ func fieldsOf(t reflect.Type) []field {
 		}
 		out = append(out, field{cmp.Or(name, f.Name), f.Type, uint32(since)})
 	}
+	knownFields.Store(t, out)
 	return out
 }
 

@@ -72,8 +72,25 @@ func kernelVM(n int) api.VM {
 }
 
 func kernel(_ context.Context, b *bench) error {
-	m := &machine{f: fsm.New(), now: time.Now().UTC()}
-	err := m.add(fsm.InitCluster.Entry(fsm.ClusterInit{ClusterID: kernelCluster, Region: "bench", Version: fsm.VersionMin,
+	var m *machine
+	for version := fsm.VersionMin; version <= fsm.VersionMax; version++ {
+		m = &machine{f: fsm.New(), now: time.Now().UTC()}
+		if err := m.fill(version); err != nil {
+			return err
+		}
+		if err := b.applyPuts(m, version); err != nil {
+			return err
+		}
+	}
+	if err := b.restore(m); err != nil {
+		return err
+	}
+	return b.place()
+}
+
+// fill creates a cluster with kernelRows VMs.
+func (m *machine) fill(version uint32) error {
+	err := m.add(fsm.InitCluster.Entry(fsm.ClusterInit{ClusterID: kernelCluster, Region: "bench", Version: version,
 		Node: fsm.NodeJoin{ID: kernelCluster, Name: "node1", Address: "127.0.0.1:1"},
 		Key:  fsm.KeyCreate{Name: "root", Hash: fmt.Sprintf("%064d", 0), Role: api.RoleAdmin}}))
 	if err != nil {
@@ -89,20 +106,11 @@ func kernel(_ context.Context, b *bench) error {
 			return err
 		}
 	}
-	if err := m.flush(); err != nil {
-		return err
-	}
-	if err := b.applyPuts(m); err != nil {
-		return err
-	}
-	if err := b.restore(m); err != nil {
-		return err
-	}
-	return b.place()
+	return m.flush()
 }
 
 // applyPuts runs on one core, with everything encoded beforehand.
-func (b *bench) applyPuts(m *machine) error {
+func (b *bench) applyPuts(m *machine, version uint32) error {
 	entries := make([][]byte, kernelPuts)
 	for i := range entries {
 		v := *fsm.VMs.Get(m.f.Read(), api.Key(api.DefaultTenant, fmt.Sprintf("vm-%06d", (i*7919)%kernelRows)))
@@ -124,7 +132,8 @@ func (b *bench) applyPuts(m *machine) error {
 		}
 	}
 	each := time.Since(from) / kernelPuts
-	b.add("Apply of a put, 100,000 VMs, one core", each.Round(100*time.Nanosecond).String(), "60µs (20µs the aim)", each <= 60*time.Microsecond)
+	b.add(fmt.Sprintf("Apply of a put, 100,000 VMs, one core, cluster version %d", version),
+		each.Round(100*time.Nanosecond).String(), "60µs (20µs the aim)", each <= 60*time.Microsecond)
 	return m.flush()
 }
 
