@@ -11,6 +11,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"os"
@@ -114,6 +115,7 @@ func (b *bench) all(ctx context.Context, only, out string) error {
 	}
 	defer os.RemoveAll(dir)
 	b.dir = dir
+	var failed error
 	for _, s := range sections() {
 		if only != "" && !strings.Contains(","+only+",", ","+s.name+",") {
 			continue
@@ -121,7 +123,11 @@ func (b *bench) all(ctx context.Context, only, out string) error {
 		fmt.Printf("%s: %s\n", s.name, s.what)
 		from := len(b.rows)
 		if err := s.run(ctx, b); err != nil {
-			return fmt.Errorf("%s: %w", s.name, err)
+			failed = errors.Join(failed, fmt.Errorf("%s: %w", s.name, err))
+			if ctx.Err() != nil {
+				return failed
+			}
+			fmt.Println("  failed:", err)
 		}
 		for i := range b.rows[from:] {
 			r := &b.rows[from+i]
@@ -129,8 +135,8 @@ func (b *bench) all(ctx context.Context, only, out string) error {
 			fmt.Printf("  %-44s %-34s %s %s\n", r.figure, r.measured, r.goal, r.verdict)
 		}
 	}
-	if out == "" {
-		return nil
+	if out == "" || failed != nil {
+		return failed
 	}
 	return os.WriteFile(out, []byte(b.markdown()+notes(out)), 0o644)
 }
