@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"cmp"
+	"iter"
 	"slices"
 	"time"
 
@@ -39,20 +40,36 @@ func HeldNodes(r Reader, l *api.SoftwareLicense, now time.Time) (nodes []string)
 
 // LicenseLoads returns the use of a license by node. A migrating VM counts on both nodes.
 func LicenseLoads(r Reader, l *api.SoftwareLicense, now time.Time) map[string]api.LicenseLoad {
-	return licenseLoads(r, l, now, nil, false)
+	return licenseLoads(r, l, now, VMs.All(r), false)
 }
 
-// licenseLoads counts the VMs in instead, by ID, in place of the stored ones; nil omits one. With arrived, migrations count as done.
-func licenseLoads(r Reader, l *api.SoftwareLicense, now time.Time, instead map[string]*api.VM, arrived bool) map[string]api.LicenseLoad {
+// LicenseLoadsOf is LicenseLoads for a caller that already knows the license's VMs.
+func LicenseLoadsOf(r Reader, l *api.SoftwareLicense, now time.Time, vms []*api.VM) map[string]api.LicenseLoad {
+	return licenseLoads(r, l, now, slices.Values(vms), false)
+}
+
+// vmsWith yields the VMs in instead, by ID, in place of the stored ones; nil omits one.
+func vmsWith(r Reader, instead map[string]*api.VM) iter.Seq[*api.VM] {
+	return func(yield func(*api.VM) bool) {
+		for vm := range VMs.All(r) {
+			if other, ok := instead[vm.ID]; ok {
+				vm = other
+			}
+			if vm != nil && !yield(vm) {
+				return
+			}
+		}
+	}
+}
+
+// licenseLoads counts those of vms that the license covers. With arrived, migrations count as done.
+func licenseLoads(r Reader, l *api.SoftwareLicense, now time.Time, vms iter.Seq[*api.VM], arrived bool) map[string]api.LicenseLoad {
 	loads := map[string]api.LicenseLoad{}
 	for _, node := range HeldNodes(r, l, now) {
 		loads[node] = api.LicenseLoad{Held: true}
 	}
-	for vm := range VMs.All(r) {
-		if other, ok := instead[vm.ID]; ok {
-			vm = other
-		}
-		if vm == nil || !l.Covers(vm.Labels) {
+	for vm := range vms {
+		if !l.Covers(vm.Labels) {
 			continue
 		}
 		i := Instances.Get(r, vm.ID)
@@ -109,13 +126,13 @@ func checkLicensedNode(tx *Tx, vm *api.VM, from, to string) *api.Error {
 		if !l.Covers(vm.Labels) || l.Enforce == api.EnforceReport || recovering && l.Enforce != api.EnforceStrict {
 			continue
 		}
-		after := licenseLoads(tx, l, tx.Time, map[string]*api.VM{vm.ID: nil}, false)
+		after := licenseLoads(tx, l, tx.Time, vmsWith(tx, map[string]*api.VM{vm.ID: nil}), false)
 		if left := after[from]; from != "" && l.ReassignAfter > 0 {
 			left.Held = true
 			after[from] = left
 		}
 		addLoad(after, to, vm)
-		if err := cmp.Or(allowsNode(tx, l, vm, to), checkUnits(tx, l, licenseLoads(tx, l, tx.Time, nil, true), after)); err != nil {
+		if err := cmp.Or(allowsNode(tx, l, vm, to), checkUnits(tx, l, licenseLoads(tx, l, tx.Time, VMs.All(tx), true), after)); err != nil {
 			return err
 		}
 	}
@@ -171,7 +188,7 @@ func checkLicensedEdits(tx *Tx) *api.Error {
 			}
 		}
 		if grows {
-			if err := checkUnits(tx, l, licenseLoads(tx, l, tx.Time, former, false), LicenseLoads(tx, l, tx.Time)); err != nil {
+			if err := checkUnits(tx, l, licenseLoads(tx, l, tx.Time, vmsWith(tx, former), false), LicenseLoads(tx, l, tx.Time)); err != nil {
 				return err
 			}
 		}

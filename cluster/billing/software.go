@@ -17,24 +17,30 @@ func SoftwareReport(view *fsm.View, month string, now time.Time) (*cost.Software
 	if err != nil {
 		return nil, err
 	}
-	tallies := make([]softwareTally, len(m.Licenses))
+	tallies, index := make([]softwareTally, len(m.Licenses)), tallyIndex{}
 	for i, l := range m.Licenses {
 		tallies[i] = softwareTally{SoftwareLicense: l, month: m, runs: map[[2]string]cost.SoftwareRun{}}
+		index.add(&tallies[i])
+	}
+	for vm := range fsm.VMs.All(view) {
+		for _, t := range index.covering(vm.Labels) {
+			t.vms = append(t.vms, vm)
+		}
 	}
 	err = m.Each(func(meter *api.Meter) {
 		for i := range meter.Uses {
-			for j := range tallies {
-				if use := &meter.Uses[i]; meter.Kind == api.KindVM && use.Node != "" && tallies[j].Covers(use.Labels) {
-					tallies[j].add(meter.ID, use)
+			if use := &meter.Uses[i]; meter.Kind == api.KindVM && use.Node != "" {
+				for _, t := range index.covering(use.Labels) {
+					t.add(meter.ID, use)
 				}
 			}
 		}
 	})
 	out := &cost.SoftwareReport{Month: m.Name, Licenses: []cost.SoftwareUse{}}
 	for i, l := range m.Licenses {
-		loads := fsm.LicenseLoads(view, l, now)
+		loads := fsm.LicenseLoadsOf(view, l, now, tallies[i].vms)
 		use := cost.SoftwareUse{Name: l.Name, Metric: l.Metric, Owned: l.Owned, Expires: l.Expires,
-			Now: fsm.LicenseUnits(view, l, loads), Reachable: reachableUnits(view, l, maps.Clone(loads))}
+			Now: fsm.LicenseUnits(view, l, loads), Reachable: reachableUnits(view, l, tallies[i].vms, maps.Clone(loads))}
 		use.Peak, use.PeakDay = tallies[i].peak()
 		use.Runs = slices.AppendSeq([]cost.SoftwareRun{}, maps.Values(tallies[i].runs))
 		slices.SortFunc(use.Runs, func(a, b cost.SoftwareRun) int { return cmp.Or(cmp.Compare(a.VM, b.VM), cmp.Compare(a.Node, b.Node)) })
@@ -43,10 +49,33 @@ func SoftwareReport(view *fsm.View, month string, now time.Time) (*cost.Software
 	return out, err
 }
 
+// tallyIndex files each license under one label that it requires, or under the zero key, so that a VM is compared with few licenses.
+type tallyIndex map[[2]string][]*softwareTally
+
+func (x tallyIndex) add(t *softwareTally) {
+	var rarest [2]string
+	for key, value := range t.VMs {
+		// An empty value also matches a VM without that label.
+		if label := [2]string{key, value}; value != "" && (rarest[1] == "" || len(x[label]) < len(x[rarest])) {
+			rarest = label
+		}
+	}
+	x[rarest] = append(x[rarest], t)
+}
+
+func (x tallyIndex) covering(labels map[string]string) []*softwareTally {
+	found := slices.Clone(x[[2]string{}])
+	for key, value := range labels {
+		found = append(found, x[[2]string{key, value}]...)
+	}
+	return slices.DeleteFunc(found, func(t *softwareTally) bool { return !t.Covers(labels) })
+}
+
 // softwareTally collects where the VMs of one license ran.
 type softwareTally struct {
 	*api.SoftwareLicense
 	month *Month
+	vms   []*api.VM                      // that it covers now
 	runs  map[[2]string]cost.SoftwareRun // by key of the VM and node
 	days  [31]map[[2]string]int          // most vCPUs by ID of the VM and node
 }
@@ -92,8 +121,7 @@ func (t *softwareTally) peak() (units int, day string) {
 }
 
 // reachableUnits counts every node that the placement rules of some VM allow. Only a strict license keeps a failover to its own nodes.
-func reachableUnits(view *fsm.View, l *api.SoftwareLicense, loads map[string]api.LicenseLoad) int {
-	vms := slices.DeleteFunc(slices.Collect(fsm.VMs.All(view)), func(vm *api.VM) bool { return !l.Covers(vm.Labels) })
+func reachableUnits(view *fsm.View, l *api.SoftwareLicense, vms []*api.VM, loads map[string]api.LicenseLoad) int {
 	for n := range fsm.Nodes.All(view) {
 		allows := func(vm *api.VM) bool {
 			return cmp.Or(vm.Placement.Node, n.Name) == n.Name && api.MatchLabels(n.Labels, vm.Placement.Nodes)
