@@ -37,7 +37,7 @@ func New(metrics series.Querier) control.Service {
 	}}
 }
 
-// Learn proposes the baselines that are from before today, or from before a resize. An object gets its first after a day of history.
+// Learn proposes the baselines that are from before today, or from before a resize. An object's first needs a day of age and history.
 func Learn(ctx context.Context, a analysis.Analyzer, propose func(fsm.Entry) error) error {
 	if a.View.ClusterVersion() == fsm.VersionMin {
 		return nil
@@ -66,6 +66,9 @@ func Learn(ctx context.Context, a analysis.Analyzer, propose func(fsm.Entry) err
 func due(a analysis.Analyzer) (out []api.Baseline) {
 	consider := func(kind, key string) {
 		b, have := a.Baseline(kind, key), fsm.BaselineOf(a.View, kind, key)
+		if have == nil && a.Now.Sub(fsm.BaselineSubject(a.View, kind, key).Head().CreatedAt) < day {
+			return // too little history, and reading it asks every node
+		}
 		if row := fsm.Baselines.Get(a.View, api.BaselineName(kind, key)); row != nil {
 			b.Modified = row.Modified
 		}
