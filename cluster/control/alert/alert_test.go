@@ -272,15 +272,15 @@ func TestAnomaliesTrendsAndBaselinesComeFromHistory(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if b := fsm.BaselineOf(w.view(), api.KindVM, "default/vm0"); entries != 3 || b.Metrics[0].P99 != 99 {
-		t.Errorf("%d entries on the three days after the first, and %+v", entries, b)
+	if b := fsm.BaselineOf(w.view(), api.KindVM, "default/vm0"); entries != 4 || b.Metrics[0].P99 != 99 {
+		t.Errorf("%d entries on four days, and %+v", entries, b)
 	}
 }
 
 func TestTheHistoryOfANewVMIsNotReadForABaseline(t *testing.T) {
 	t.Parallel()
 	w, read := newWorld(t, 1), false
-	w.metrics["vm_cpu_percent"] = func(time.Time) float64 { read = true; return 20 }
+	w.metrics["vm_memory_used_bytes"] = func(time.Time) float64 { read = true; return 20 }
 	for _, age := range []time.Duration{23 * time.Hour, 25 * time.Hour} {
 		a := analysis.Analyzer{Metrics: w, View: w.view(), Now: fsm.VMs.Get(w.view(), "default/vm0").CreatedAt.Add(age)}
 		if err := baseline.Learn(t.Context(), a, func(fsm.Entry) error { return nil }); err != nil || read != (age > day) {

@@ -4,6 +4,7 @@ package baseline
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
@@ -37,13 +38,13 @@ func New(metrics series.Querier) control.Service {
 	}}
 }
 
-// Learn proposes the baselines that are from before today, or from before a resize. An object's first needs a day of age and history.
+// Learn proposes the baselines that are from before today, or from before a resize. An object gets its first after a day of history.
 func Learn(ctx context.Context, a analysis.Analyzer, propose func(fsm.Entry) error) error {
 	if a.View.ClusterVersion() == fsm.VersionMin {
 		return nil
 	}
 	var items []api.Baseline
-	for _, b := range due(a) {
+	for _, b := range due(ctx, a) {
 		if err := a.Learn(ctx, &b); err != nil {
 			return err
 		}
@@ -63,10 +64,25 @@ func Learn(ctx context.Context, a analysis.Analyzer, propose func(fsm.Entry) err
 	return nil
 }
 
-func due(a analysis.Analyzer) (out []api.Baseline) {
+// recordedYesterday finds the objects that have history from a day ago, by the name of their baseline. For a new object it is imported.
+func recordedYesterday(ctx context.Context, a analysis.Analyzer) map[string]bool {
+	found, at := map[string]bool{}, a.Now.Add(-day).Truncate(analysis.Step)
+	for _, kind := range []string{api.KindVM, api.KindNode, api.KindPool} {
+		// After an error, new objects wait for a later round, or until they are a day old.
+		result, _ := a.Metrics.QueryRange(ctx, a.Visible, analysis.Learned(kind)[0], at, at, analysis.Step)
+		for _, s := range result.Series {
+			found[api.BaselineName(analysis.ObjectOf(s.Labels))] = true
+		}
+	}
+	return found
+}
+
+func due(ctx context.Context, a analysis.Analyzer) (out []api.Baseline) {
+	recorded := sync.OnceValue(func() map[string]bool { return recordedYesterday(ctx, a) })
 	consider := func(kind, key string) {
 		b, have := a.Baseline(kind, key), fsm.BaselineOf(a.View, kind, key)
-		if have == nil && a.Now.Sub(fsm.BaselineSubject(a.View, kind, key).Head().CreatedAt) < day {
+		age := a.Now.Sub(fsm.BaselineSubject(a.View, kind, key).Head().CreatedAt)
+		if have == nil && age < day && !recorded()[api.BaselineName(kind, key)] {
 			return // too little history, and reading it asks every node
 		}
 		if row := fsm.Baselines.Get(a.View, api.BaselineName(kind, key)); row != nil {
