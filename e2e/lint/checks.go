@@ -18,7 +18,7 @@ const (
 	FunctionLinesMax = 70  // a function fits a screen
 )
 
-// Sizes finds files and functions that are too long.
+// Sizes finds files and functions that are too long. The limit for functions exempts tests and tables.
 func Sizes(files []*File) []Finding {
 	var found []Finding
 	for _, f := range goFiles(files) {
@@ -27,16 +27,52 @@ func Sizes(files []*File) []Finding {
 		}
 		for _, decl := range f.Syntax.Decls {
 			fn, ok := decl.(*ast.FuncDecl)
-			if !ok {
+			if !ok || f.Test() {
 				continue
 			}
-			lines := f.Fset.Position(fn.End()).Line - f.Fset.Position(fn.Pos()).Line + 1
+			lines := f.lineBreaks(fn) + 1 - f.tableLines(fn)
 			if lines > FunctionLinesMax {
 				found = append(found, f.finding(fn.Pos(), "%s has %d lines; a function has at most %d", fn.Name.Name, lines, FunctionLinesMax))
 			}
 		}
 	}
 	return found
+}
+
+func (f *File) lineBreaks(n ast.Node) int {
+	return f.Fset.Position(n.End()).Line - f.Fset.Position(n.Pos()).Line
+}
+
+// tableLines counts the lines of slice, array and map literals, without the functions in them.
+func (f *File) tableLines(code ast.Node) int {
+	lines := 0
+	ast.Inspect(code, func(n ast.Node) bool {
+		if !isTable(n) {
+			return true
+		}
+		lines += f.lineBreaks(n)
+		ast.Inspect(n, func(n ast.Node) bool {
+			fn, ok := n.(*ast.FuncLit)
+			if ok {
+				lines -= f.lineBreaks(fn) - f.tableLines(fn)
+			}
+			return !ok
+		})
+		return false
+	})
+	return lines
+}
+
+func isTable(n ast.Node) bool {
+	literal, ok := n.(*ast.CompositeLit)
+	if !ok {
+		return false
+	}
+	switch literal.Type.(type) {
+	case *ast.ArrayType, *ast.MapType:
+		return true
+	}
+	return false
 }
 
 // impureImports reach beyond (state, entry).

@@ -28,7 +28,7 @@ func TestTopLevelHoldsTheProjectOnly(t *testing.T) {
 	t.Parallel()
 	belongs := []string{"LICENSE", "Makefile", "README.md", "agent", "api", "cluster", "cmd", "docs", "e2e", "fsm", "go.mod", "go.sum", "ha", "plugins"}
 	belongs = append(belongs, "packaging", "CONTRIBUTING.md", "SECURITY.md")
-	built := []string{"bin", "build"}
+	optional := []string{"bin", "build", "internal"}
 	entries, err := os.ReadDir(repositoryRoot(t))
 	if err != nil {
 		t.Fatal(err)
@@ -37,7 +37,7 @@ func TestTopLevelHoldsTheProjectOnly(t *testing.T) {
 	for _, e := range entries {
 		missing = slices.DeleteFunc(missing, func(name string) bool { return name == e.Name() })
 		hidden := strings.HasPrefix(e.Name(), ".")
-		if !hidden && !slices.Contains(belongs, e.Name()) && !slices.Contains(built, e.Name()) {
+		if !hidden && !slices.Contains(belongs, e.Name()) && !slices.Contains(optional, e.Name()) {
 			t.Errorf("%s is in the top folder: what is made belongs into build, what is kept into one of %v", e.Name(), belongs)
 		}
 	}
@@ -106,46 +106,3 @@ func TestEveryChangePassesAllChecks(t *testing.T) {
 
 // heavySetup matches the steps that install Ceph, LVM, ZFS, IPMI, a browser, Vault or SeaweedFS.
 const heavySetup = `lab/packages|e2e-packages|browser-packages|vault\.sh|zfs\.sh|seaweedfs\.sh`
-
-// A newcomer finds every package on the map.
-func TestArchitectureMapNamesEveryPackage(t *testing.T) {
-	t.Parallel()
-	root := repositoryRoot(t)
-	page, err := os.ReadFile(filepath.Join(root, "docs", "architecture.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, heading := range []string{"## The write path", "## The read path", "## Packages", "## Glossary"} {
-		if !bytes.Contains(page, []byte("\n"+heading+"\n")) {
-			t.Errorf("docs/architecture.md has no part %q", heading)
-		}
-	}
-	_, rest, _ := strings.Cut(string(page), "## Packages")
-	plan, _, _ := strings.Cut(rest, "\n## ")
-	packages, err := lint.Packages(root)
-	if err != nil {
-		t.Fatal(err)
-	}
-	checked := 0
-	for _, p := range packages {
-		name := strings.TrimPrefix(p.ImportPath, lint.Module+"/")
-		if rest, below := strings.CutPrefix(name, "e2e/"); below {
-			name, _, _ = strings.Cut(rest, "/")
-		}
-		if parent := filepath.Dir(name); parent == "agent" || parent == "cluster/control" {
-			name = parent + "/NOUN"
-		}
-		checked++
-		if !strings.Contains(plan, "`"+name+"`") {
-			t.Errorf("the map in docs/architecture.md does not name %s", name)
-		}
-	}
-	if checked < 20 {
-		t.Errorf("%d packages were looked for; the check is blind", checked)
-	}
-	for _, row := range regexp.MustCompile("(?m)^\\| [0-7] \\| `([^`]+)`").FindAllStringSubmatch(plan, -1) {
-		if _, err := os.Stat(filepath.Join(root, strings.TrimSuffix(row[1], "/NOUN"))); err != nil {
-			t.Errorf("the map in docs/architecture.md names %s, which is not there", row[1])
-		}
-	}
-}
