@@ -34,7 +34,8 @@ var InitCluster = effect("cluster.init", func(tx *Tx, in ClusterInit) *api.Error
 		return api.Errorf(api.CodeConflict, "the cluster exists already").Do("join it instead")
 	}
 	if in.Version < VersionMin { // at a version above VersionMax, ApplyBatch stops the node
-		return api.Invalid("version", "is %d", in.Version).Allow("%d to %d", VersionMin, VersionMax)
+		// The refusal is hashed into the journal, so its text cannot follow VersionMax.
+		return api.Invalid("version", "is %d", in.Version).Allow("1 to 2")
 	}
 	if err := api.CheckName("region", in.Region); err != nil {
 		return err

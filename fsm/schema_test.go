@@ -51,8 +51,9 @@ func storedAt(version uint32) []string {
 // TestEverythingNewDeclaresItsClusterVersion compares each version with the list that was frozen for it.
 func TestEverythingNewDeclaresItsClusterVersion(t *testing.T) {
 	t.Parallel()
-	checkFrozenSchema(t, 1)
-	checkFrozenSchema(t, 2)
+	for version := VersionMin; version < VersionMax; version++ { // VersionMax is open
+		checkFrozenSchema(t, version)
+	}
 }
 
 func checkFrozenSchema(t *testing.T, version uint32) {

@@ -150,6 +150,28 @@ func TestNothingOfAVersionIsStoredBeforeItsActivation(t *testing.T) {
 	}
 }
 
+func TestVersion3IsActivatedFromEachOlderVersion(t *testing.T) {
+	t.Parallel()
+	for _, from := range []uint32{1, 2} {
+		g := newRig(t)
+		if from == 2 {
+			g.activate()
+		}
+		put := entry("widget.put", `{"name":"w","parts":[{"colour":"red"}]}`)
+		if err := g.Check(&put); api.CodeOf(err) != api.CodeUnavailable {
+			t.Errorf("a field of version 3 would reach the log of version %d: %v", from, err)
+		}
+		g.refused(put, "debvisor upgrade activate")
+
+		activate := ActivateVersion.Entry(VersionActivate{Version: 3})
+		g.must(RegisterNode.Entry(NodeRegister{ID: rigNode, PrevEpoch: 1, Address: "127.0.0.1:1", ClusterVersion: 2}))
+		g.refused(activate, "cluster version 3")
+		g.must(RegisterNode.Entry(NodeRegister{ID: rigNode, PrevEpoch: 2, Address: "127.0.0.1:1", ClusterVersion: 3}))
+		g.must(activate)
+		g.must(put)
+	}
+}
+
 func TestANewFieldIsFoundAtAnyDepth(t *testing.T) {
 	t.Parallel()
 	check := func(raw string) *api.Error {
