@@ -3,21 +3,20 @@ package region
 import (
 	"context"
 	"crypto/tls"
-	"encoding/json"
 	"errors"
 	"maps"
-	"net"
 	"slices"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/cluster/tunnel"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/nodecall"
 )
 
-const (
-	tunnelCertificate = "region-certificate" // argument: signing; answer: the certificate, DER
+// certificateCall asks a voter for a host's certificate, in DER. The voter checks that the caller hosts a VM of the plan.
+var certificateCall = nodecall.New[signing, []byte]("region-certificate", nodecall.AnyNode, pairingBytesMax)
 
+const (
 	renewCheck   = 15 * time.Second
 	signTimeout  = 5 * time.Second // for each voter
 	expiryMargin = 5 * time.Second
@@ -85,7 +84,7 @@ func (l *Link) askVoters(ctx context.Context, in signing) (der []byte, err error
 	leader, _ := l.server.Leader()
 	for _, voter := range preferring(voters, leader.Name, false) {
 		within, cancel := context.WithTimeout(ctx, signTimeout)
-		err = l.tunnels.Ask(within, voter, tunnelCertificate, in, pairingBytesMax, &der)
+		der, err = certificateCall.Ask(within, l.calls, voter, in)
 		cancel()
 		if err == nil || api.CodeOf(err) == api.CodeForbidden {
 			return der, err
@@ -94,13 +93,8 @@ func (l *Link) askVoters(ctx context.Context, in signing) (der []byte, err error
 	return nil, api.Errorf(api.CodeUnavailable, "no voter has signed a certificate for this host: %v", err).On(api.KindRecoveryPlan, in.Plan)
 }
 
-func (l *Link) serveCertificate(ctx context.Context, nodeID string, argument json.RawMessage) (func(context.Context, net.Conn), error) {
-	var in signing
-	if err := json.Unmarshal(argument, &in); err != nil {
-		return nil, api.Invalid("argument", "is not a valid certificate request")
-	}
-	der, err := l.signFor(ctx, nodeID, in)
-	return func(_ context.Context, conn net.Conn) { _ = tunnel.WriteJSONLine(conn, der) }, err
+func (l *Link) serveCertificate(ctx context.Context, from nodecall.Caller, in signing) ([]byte, error) {
+	return l.signFor(ctx, from.ID, in)
 }
 
 // signFor signs for a node that owns one of the plan's VMs, or receives one and so needs the plan's lease.

@@ -22,6 +22,7 @@ import (
 	"github.com/debvisor/debvisor/cluster"
 	"github.com/debvisor/debvisor/cluster/tunnel"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/nodecall"
 )
 
 // Limits of the link.
@@ -63,7 +64,7 @@ type Config struct {
 type Link struct {
 	*Caller
 	server   *cluster.Server
-	tunnels  *tunnel.Tunnels
+	calls    *nodecall.Router
 	logger   hclog.Logger
 	listener net.Listener
 
@@ -78,11 +79,12 @@ type Link struct {
 
 // New returns a Link, and registers its tunnel service. It starts nothing.
 func New(c Config) *Link {
-	l := &Link{server: c.Cluster, tunnels: c.Tunnels, logger: c.Logger, services: map[string]service{}, callers: map[string]*Caller{},
+	l := &Link{server: c.Cluster, logger: c.Logger, services: map[string]service{}, callers: map[string]*Caller{},
 		open: map[*conn]struct{}{}, leaders: map[string]string{}}
 	l.Caller = l.ForPlan("")
 	l.listener = c.Cluster.ListenRegions(l.certificate)
-	c.Tunnels.Handle(tunnelCertificate, tunnel.BetweenNodes, l.serveCertificate)
+	l.calls = nodecall.NewRouter(c.Tunnels, c.Cluster, c.Logger)
+	l.calls.Register(certificateCall.Handle(l.serveCertificate))
 	l.Handle(serviceProbe, false, l.serveProbe)
 	l.Handle(serviceStats, false, l.serveStats)
 	return l

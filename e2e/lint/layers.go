@@ -71,7 +71,7 @@ var layers = []layer{
 		"a controller reads state and proposes; it never touches a machine"},
 	{"Agent", "agent/...", basics + "fsm Library Failover plugins plugins/sdk", anyLibrary,
 		"an agent knows contracts, not adapters, and never decides placement"},
-	{"Transport", "cluster/tunnel cluster/renew cluster/region internal/nodecall/...", basics + "fsm api/rpc cluster cluster/tunnel",
+	{"Transport", "cluster/tunnel cluster/renew cluster/region internal/nodecall/...", basics + "fsm api/rpc cluster Transport",
 		anyLibrary, "it carries calls for services that register themselves"},
 	{"Raft", "cluster", basics + "fsm api/rpc cluster/journal", anyLibrary, "Raft carries entries and does not know what they mean"},
 	{"Stateless", "cluster/gossip cluster/journal cluster/place", basics, anyLibrary, "it is given its input, and cannot reach the state"},
