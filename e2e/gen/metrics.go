@@ -13,15 +13,20 @@ import (
 
 var (
 	// A metric is declared by its name and then its help, which is a sentence. Most collectors add a prefix to their names.
-	metricDeclaration = regexp.MustCompile(`(g\.set\(|g\.each\(|HistogramOpts\{Name: )?"([a-z0-9_]+)"[,:]\s+(?:Help:\s+)?"(\w[^"]*\.)"`)
+	metricDeclaration = regexp.MustCompile(`(g\.Set\(|g\.Each\(|HistogramOpts\{Name: )?"([a-z0-9_]+)"[,:]\s+(?:Help:\s+)?"(\w[^"]*\.)"`)
 	metricPrefix      = regexp.MustCompile(`"(debvisor_\w*)"\s*\+`)
 	stringJoint       = regexp.MustCompile(`"\s*\+\s*"`)
 )
 
+// metricSources match the files that declare metrics, including those of any service and its engines.
+var metricSources = []string{
+	nodePackage + "/*.go", "api/httpd/*.go", "api/grpcd/*.go", "internal/service/*/*.go", "internal/service/*/*/*.go",
+}
+
 // metricsPage lists the metrics of /metrics from their declarations. A scrape would miss those of unused services.
 func metricsPage(root string) ([]byte, error) {
 	rows := map[string]string{}
-	for _, pattern := range []string{nodePackage + "/*.go", "api/httpd/*.go", "api/grpcd/*.go"} {
+	for _, pattern := range metricSources {
 		names, _ := filepath.Glob(filepath.Join(root, pattern))
 		for _, name := range names {
 			text, err := os.ReadFile(name)

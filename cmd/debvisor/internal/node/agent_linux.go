@@ -15,25 +15,22 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/debvisor/debvisor/agent"
-	"github.com/debvisor/debvisor/agent/acme"
 	"github.com/debvisor/debvisor/agent/hostconfig"
-	"github.com/debvisor/debvisor/agent/meter"
-	"github.com/debvisor/debvisor/agent/plugin"
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/httpd"
 	"github.com/debvisor/debvisor/api/trace"
 	"github.com/debvisor/debvisor/cluster"
 	"github.com/debvisor/debvisor/cluster/audit"
 	"github.com/debvisor/debvisor/cluster/control"
-	"github.com/debvisor/debvisor/cluster/control/replication"
-	"github.com/debvisor/debvisor/cluster/control/takeover"
-	"github.com/debvisor/debvisor/cluster/region"
 	"github.com/debvisor/debvisor/cluster/renew"
 	"github.com/debvisor/debvisor/cluster/signin"
 	"github.com/debvisor/debvisor/cluster/tasktrace"
-	"github.com/debvisor/debvisor/cluster/timeseries"
 	"github.com/debvisor/debvisor/cluster/tunnel"
 	"github.com/debvisor/debvisor/cmd/debvisor/internal/loglevel"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/nodecall"
+	auditdaemon "github.com/debvisor/debvisor/internal/service/audit/daemon"
+	"github.com/debvisor/debvisor/internal/service/daemon"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/vault"
 )
@@ -45,56 +42,43 @@ const (
 
 // node is a running agent, with all its parts.
 type node struct {
-	process Process
-	config  Config
-	logger  hclog.Logger
-	server  *cluster.Server
-	tunnels *tunnel.Tunnels
-	regions *region.Link
+	process  Process
+	config   Config
+	logger   hclog.Logger
+	server   *cluster.Server
+	tunnels  *tunnel.Tunnels
+	calls    *nodecall.Router
+	services daemon.Services
 
-	replication atomic.Pointer[replication.Service]
-	gossip      *gossiper
-	stamps      *control.Stamps
-	control     *control.Control
-	renewals    *renew.Renewals
-	takeover    *takeover.Service
-	machine     *machine // nil on a witness
-	agent       *agent.Agent
-	api         *httpd.Server
-	http        *http.Server
-	survival    survival
-	fates       fates
-	audit       *audit.Keeper
-	auditor     atomic.Pointer[audit.Keeper] // the same, for calls of other nodes
-	streams     []*audit.Stream              // of the journal to elsewhere
-	desk        atomic.Pointer[signin.Desk]  // nil while the node starts
-	oidc        plugins.OIDC
-	hold        func(context.Context) // renews the lease of a former process; nil: there is none
-	caughtUp    atomic.Bool           // once since the start the state was the leader's
-	stopping    chan struct{}         // closed when streams and waits must end
-	fatal       chan cluster.Fatal
-
-	timeSeries *timeseries.Service
-	meter      *meter.Meter
-	regionSync *region.Sync
+	gossip   *gossiper
+	stamps   *control.Stamps
+	control  *control.Control
+	renewals *renew.Renewals
+	machine  *machine // nil on a witness
+	agent    *agent.Agent
+	api      *httpd.Server
+	http     *http.Server
+	survival survival
+	fates    fates
+	audit    *audit.Keeper
+	auditor  atomic.Pointer[audit.Keeper] // the same, for calls of other nodes
+	desk     atomic.Pointer[signin.Desk]  // nil while the node starts
+	oidc     plugins.OIDC
+	hold     func(context.Context) // renews the lease of a former process; nil: there is none
+	caughtUp atomic.Bool           // once since the start the state was the leader's
+	stopping chan struct{}         // closed when streams and waits must end
+	fatal    chan cluster.Fatal
 
 	levels    *loglevel.Logger // the same as logger
 	tracer    *trace.Tracer
 	taskSpans *tasktrace.Watcher
 	exporters exporters
-	contacts  contacts
+	contacts  daemon.Contacts
 	previews  hostconfig.Previews
 
 	vaults map[string]vault.Renewer // clients of the seal and pki blocks, by the name of the block
 
-	acme *acme.Responder
-
-	pluginHost *plugin.Host
-	pluginScan sync.Mutex // listing plugin files hashes them, so one request does it at a time
 }
-
-// auditDir is where in a data directory waits what was refused or shown.
-const auditDir = "audit"
 
 // gcPercent lets the heap grow to three times of what lives before it is
 // collected: under load that saves a tenth of the processor.
@@ -170,9 +154,7 @@ func openNode(process Process, config Config) (*node, error) {
 // assemble makes the parts that need the server.
 func (n *node) assemble() error {
 	n.tunnels = tunnel.New(tunnel.Config{Cluster: n.server, Admit: n.admit, CallerOf: callerOf, Logger: n.logger.Named("tunnel")})
-	n.openRegions()
-	n.timeSeries = n.newTimeSeries()
-	n.pluginHost = n.newPluginHost()
+	n.calls = nodecall.NewRouter(n.tunnels, n.server, n.logger.Named("tunnel"))
 	n.gossip = &gossiper{server: n.server, logger: n.logger.Named("gossip"), version: n.process.Version}
 	n.taskSpans = tasktrace.New(tasktrace.Config{Tracer: n.tracer, Node: n.server.Self().Name, Leads: n.server.IsLeader})
 	if err := n.openExporters(); err != nil {
@@ -187,26 +169,27 @@ func (n *node) assemble() error {
 		return err
 	}
 	n.desk.Store(desk)
-	onLeader, onAgent := n.services()
+	sinks, err := n.openAuditSinks()
+	if err != nil {
+		return err
+	}
+	n.services = n.listServices(sinks)
 	applyParts := httpd.ApplyParts(replica{n.server}, history{n.server.Journal(), n.server})
-	if err := n.newControl(map[string]control.Doer{api.TaskApply: applyParts}, onLeader); err != nil {
+	if err := n.newControl(map[string]control.Doer{api.TaskApply: applyParts}); err != nil {
 		return err
 	}
 	n.renewals = renew.New(renew.Config{Cluster: n.server, Control: n.control})
-	for name, service := range n.tunnelServices() {
-		n.tunnels.Handle(name, service.whom, service.serve)
-	}
-	if err := n.openMachine(onAgent); err != nil {
+	n.calls.Register(n.callHandlers()...)
+	if err := n.openMachine(); err != nil {
 		return err
 	}
 	defer n.holdLeaseAgain()()
-	if n.audit, err = audit.New(audit.Config{Cluster: n.server, Node: n.server.Self().Name, Dir: filepath.Join(n.config.DataDir, auditDir), Logger: n.logger.Named("audit")}); err != nil {
+	n.audit, err = audit.New(audit.Config{Cluster: n.server, Node: n.server.Self().Name,
+		Dir: filepath.Join(n.config.DataDir, auditdaemon.Dir), Logger: n.logger.Named("audit")})
+	if err != nil {
 		return err
 	}
 	n.auditor.Store(n.audit)
-	if n.streams, err = n.auditStreams(); err != nil {
-		return err
-	}
 	registry := newRegistry(n)
 	handler, err := n.newAPI(registry)
 	if err != nil {
@@ -221,6 +204,16 @@ func (n *node) assemble() error {
 	return nil
 }
 
+// forServices returns the parts of this node that every service receives.
+func (n *node) forServices() daemon.Node {
+	return daemon.Node{
+		Name: n.server.Self().Name, DataDir: n.config.DataDir, Cluster: n.server, Calls: n.calls, Contacts: &n.contacts,
+		Logger: n.logger, Outbound: n.outboundConfig,
+		Agent: func() *agent.Agent { return n.agent },
+		API:   func() *httpd.Server { return n.api },
+	}
+}
+
 // run serves until ctx ends, and then ends what it started. It returns at once
 // when the process must end, and why.
 func (n *node) run(ctx context.Context) (*cluster.Fatal, error) {
@@ -229,21 +222,17 @@ func (n *node) run(ctx context.Context) (*cluster.Fatal, error) {
 	group, loops := errgroup.WithContext(context.WithoutCancel(ctx))
 	loops, endLoops := context.WithCancel(loops)
 	defer endLoops()
-	group.Go(func() error { return n.watchQuorum(loops) })
 	group.Go(n.serveAPI)
-	group.Go(func() error { return n.timeSeries.Run(loops) })
-	group.Go(func() error { return n.renewVaultTokens(loops) })
 	for _, loop := range []func(context.Context) error{
 		n.tunnels.Accept, n.gossip.run, n.stamps.Run, n.audit.Run, n.lead, n.runGuests, n.serveLocal,
-		n.taskSpans.Run, n.announceTraces, n.regions.Run, n.acme.Run,
+		n.taskSpans.Run,
 	} {
 		group.Go(func() error { return loop(loops) })
 	}
-	for _, e := range n.exporters {
-		group.Go(func() error { return e.Run(loops, n.api.Metrics()) })
-	}
-	for _, s := range n.streams {
-		group.Go(func() error { return s.Run(loops) })
+	for _, s := range n.services {
+		for _, loop := range s.Loops {
+			group.Go(func() error { return loop(loops) })
+		}
 	}
 	group.Go(func() error {
 		n.announce(ctx)
@@ -302,5 +291,20 @@ func (n *node) drain() {
 func (n *node) stop() error {
 	ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)
 	defer cancel()
-	return errors.Join(n.machine.close(), n.timeSeries.Close(), n.server.Shutdown(ctx))
+	return errors.Join(n.machine.close(), n.services.Close(), n.server.Shutdown(ctx))
+}
+
+// applied runs after each batch of entries. Tasks in a log that is replayed at the start ended long ago, and get no spans.
+func (n *node) applied(view *fsm.View) {
+	n.tracer.Configure(fsm.Monitoring(view))
+	if n.caughtUp.Load() {
+		n.taskSpans.Applied(view)
+	}
+}
+
+// noteSecret has the journal keep that a secret was opened for a VM.
+func (n *node) noteSecret(a api.Access) {
+	if keeper := n.auditor.Load(); keeper != nil {
+		keeper.Note(a)
+	}
 }

@@ -131,20 +131,11 @@ func (s *auditStream) collector(node string, client *http.Client, log hclog.Logg
 	}})
 }
 
-// auditStreams are the streams that the configuration asks for.
-func (n *node) auditStreams() ([]*audit.Stream, error) {
+// openAuditSinks returns the destinations of the configured streams, by name.
+func (n *node) openAuditSinks() (map[string]audit.Sink, error) {
 	guarded, err := n.outboundConfig()
 	if err != nil {
 		return nil, err
 	}
-	sinks, err := n.config.auditSinks(n.server.Self().Name, n.logger.Named("audit"), guarded)
-	if err != nil {
-		return nil, err
-	}
-	var out []*audit.Stream
-	for name, sink := range sinks {
-		out = append(out, &audit.Stream{Name: name, Journal: n.server.Journal(), Sink: watchedSink{sink, &n.contacts, name},
-			Dir: filepath.Join(n.config.DataDir, auditDir), Logger: n.logger.Named("audit")})
-	}
-	return out, nil
+	return n.config.auditSinks(n.server.Self().Name, n.logger.Named("audit"), guarded)
 }

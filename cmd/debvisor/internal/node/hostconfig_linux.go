@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/agent/hostconfig"
-	rollout "github.com/debvisor/debvisor/cluster/control/hostconfig"
 	"github.com/debvisor/debvisor/plugins/runner"
 )
 
@@ -32,12 +31,6 @@ func (c *Config) hostConfig() hostconfig.Config {
 	return hostconfig.Config{Host: host, Helper: []string{program, HostHelperWord}}
 }
 
-func (n *node) hostConfigService() service {
-	config := n.config.hostConfig()
-	config.Runner, config.Secret, config.Previews = n.hostRunner(), n.server.HostSecret, &n.previews
-	return service{leader: rollout.New(n.server.Self().Name), agent: hostconfig.New(config)}
-}
-
 // recoverHostConfig runs before the data directory is opened, so it cannot use the node's own runner.
 func recoverHostConfig(ctx context.Context, process Process, c *Config) {
 	if !c.HostCommands {
@@ -50,4 +43,19 @@ func recoverHostConfig(ctx context.Context, process Process, c *Config) {
 	if err := hostconfig.Recover(ctx, config); err != nil {
 		c.Logger(process).Warn("an unconfirmed host configuration is not reverted yet", "error", err)
 	}
+}
+
+// LocalNetwork changes this host's network without a cluster. With a root, the host is simulated below that directory.
+func LocalNetwork(root string) *hostconfig.Config {
+	program, _ := os.Executable() // without it, the helper fails to start and says so
+	return &hostconfig.Config{Host: hostconfig.LocalHost(root), Helper: []string{program, HostHelperWord},
+		Runner: runner.New(runner.Config{Dir: filepath.Join(root, "/run/debvisor-network"), Systemd: root == ""})}
+}
+
+// hostAccess returns what a service needs to change this host.
+func (n *node) hostAccess() hostconfig.Config {
+	config := n.config.hostConfig()
+	config.Runner = n.hostRunner()
+	config.Previews = &n.previews
+	return config
 }

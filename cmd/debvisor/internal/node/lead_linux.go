@@ -74,14 +74,15 @@ func (n *node) lead(ctx context.Context) error {
 }
 
 // newControl makes the leader's loops.
-func (n *node) newControl(doers map[string]control.Doer, services []control.Service) error {
+func (n *node) newControl(doers map[string]control.Doer) error {
 	n.stamps = control.NewStamps(n.server.State(), nil)
+	config := control.Config{
+		Cluster: n.server, Self: n.server.Self().Name, ID: n.server.Self().ID, Placer: placer{}, Membership: membership{n.server},
+		Secrets: n.server, Stamps: n.stamps, Logger: n.logger, Doers: doers,
+	}
+	n.services.ConfigureLeader(&config)
 	var err error
-	n.control, err = control.New(control.Config{
-		Renewer: n.renewKey, KeyStores: keyStores{n},
-		Cluster: n.server, Self: n.server.Self().Name, ID: n.server.Self().ID, Placer: placer{}, Membership: membership{n.server}, Secrets: n.server, MoveEnds: n.moveEnds,
-		Stamps: n.stamps, Logger: n.logger, Doers: doers, Services: services,
-	})
+	n.control, err = control.New(config)
 	if err != nil {
 		return fmt.Errorf("prepare the leader's loops: %w", err)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/debvisor/debvisor/cluster"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service/daemon/daemontest"
 )
 
 // silentSafe never answers.
@@ -22,9 +23,9 @@ func (silentSafe) Unwrap(context.Context, string) ([]byte, error) { return nil, 
 // TestANodeWhoseSealKeysAreLockedIsNotReadyForAVote, and its leader says why.
 func TestANodeWhoseSealKeysAreLockedIsNotReadyForAVote(t *testing.T) {
 	t.Parallel()
-	leader, _ := oneNode(t)
+	leader, _ := daemontest.OneNode(t)
 	e, token, err := leader.NewToken(0, false)
-	propose(t, leader, e, err)
+	daemontest.Propose(t, leader, e, err)
 	l, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cluster/tunnel"
+	"github.com/debvisor/debvisor/internal/nodecall"
 )
 
 // localSocket is where root of this machine reaches its agent, in the data directory.
@@ -25,6 +26,9 @@ const (
 	LocalConsole = "console" // argument: LocalRequest
 	LocalKey     = "key"     // argument: name of an admin key; the answer is an api.ShownSecret
 )
+
+// LogAnswerBytes limits an answer on localSocket.
+const LogAnswerBytes = 8 << 20
 
 // LocalRequest is about one VM.
 type LocalRequest struct {
@@ -53,7 +57,7 @@ func (n *node) serveLocal(ctx context.Context) error {
 func (n *node) openLocal(ctx context.Context, _ net.Conn, in tunnel.Request) (func(context.Context, net.Conn), error) {
 	if in.Service == LocalList {
 		vms, err := n.agent.LocalVMs()
-		return n.reply(vms), err
+		return nodecall.Reply(n.logger, vms), err
 	}
 	if in.Service == LocalKey {
 		var name string
@@ -64,7 +68,7 @@ func (n *node) openLocal(ctx context.Context, _ net.Conn, in tunnel.Request) (fu
 		if err == nil {
 			n.logger.Warn("local root user created an admin API key", "key", name)
 		}
-		return n.reply(made), err
+		return nodecall.Reply(n.logger, made), err
 	}
 	var vm LocalRequest
 	if err := json.Unmarshal(in.Argument, &vm); err != nil {

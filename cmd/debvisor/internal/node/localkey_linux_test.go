@@ -6,13 +6,14 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service/daemon/daemontest"
 )
 
 // TestRootOfTheLeaderGetsBackIn with a key that opens everything, ends, and says in the
 // state who made it.
 func TestRootOfTheLeaderGetsBackIn(t *testing.T) {
 	t.Parallel()
-	server, _ := oneNode(t)
+	server, _ := daemontest.OneNode(t)
 	made, err := makeAdminKey(t.Context(), server, "rescue")
 	if err != nil {
 		t.Fatal(err)

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -76,12 +77,12 @@ type imageMaker interface {
 }
 
 // openMachine opens the adapters and makes the agent on them.
-func (n *node) openMachine(services []agent.Service) error {
+func (n *node) openMachine() error {
 	self := n.server.Self()
 	config := agent.Config{
 		ID: self.ID, Name: self.Name, DataDir: n.config.DataDir, Address: self.Address, Version: n.process.Version,
 		Witness: n.config.Witness,
-		Cluster: replica{n.server}, Fetch: n.fetchImage, Renew: n.renewLease, Elapsed: supervise.Boottime,
+		Cluster: replica{n.server}, Renew: n.renewals.Renew, Elapsed: supervise.Boottime,
 		Certificate: n.server.Renew, Logger: n.logger.Named("agent"),
 	}
 	var err error
@@ -91,19 +92,16 @@ func (n *node) openMachine(services []agent.Service) error {
 	if why := config.Times.Warning(); why != "" && n.config.supervised() {
 		n.logger.Warn("failover timings are safe, but a leader change will pause VMs", "reason", why)
 	}
-	config.Sealed, config.OpenStore, config.Credential, config.SecretRead = sealedStore{n.server}, n.openStore, n.storeCredential, n.noteSecret
-	config.Services, config.RegionLease = services, n.askRegionLease
 	if !config.Witness {
 		config.MachineUUID = n.config.machineUUID()
 		m, err := n.chooseMachine()
 		if err != nil {
 			return err
 		}
-		n.machine, config.Hardware = m, m.hardware(self.ID)
-		config.ScanDevices = m.scanDevices
+		n.machine = m
 		config.Hypervisor, config.Updater, config.Network = m.hypervisor, m.updater, m.network
 		if m.migrator != nil {
-			config.Migrator, config.HostStates, config.Peer = m.migrator, m.migrator, n.openMigration
+			config.Migrator, config.HostStates = m.migrator, m.migrator
 		}
 		config.Screens, config.Logs, config.Meter = m.screens, m.logs, m.meter
 		config.Snapshots, config.Guests = m.snapshots, m.guests
@@ -139,6 +137,7 @@ func (n *node) openMachine(services []agent.Service) error {
 			return errors.Join(err, m.close())
 		}
 	}
+	n.services.ConfigureAgent(&config)
 	if n.agent, err = agent.New(config); err != nil {
 		return errors.Join(fmt.Errorf("prepare the agent: %w", err), n.machine.close())
 	}
@@ -370,4 +369,34 @@ func LibvirtAnswers(socket string) bool {
 	}
 	_ = conn.Close()
 	return true
+}
+
+// foreign is the machine's view of guests that others made, and what adopts
+// them; nil: it has none.
+func (m *machine) foreign() (plugins.Foreign, plugins.Adopter) {
+	hypervisor := m.hypervisor
+	if s, ok := hypervisor.(shared); ok {
+		hypervisor = s.Hypervisor
+	}
+	f, _ := hypervisor.(plugins.Foreign)
+	adopter, _ := hypervisor.(plugins.Adopter)
+	return f, adopter
+}
+
+// machineUUIDFile is where the kernel shows root what the firmware tells.
+const machineUUIDFile = "/sys/class/dmi/id/product_uuid"
+
+// machineUUID is what the firmware of this machine tells; empty: nothing.
+func (c *Config) machineUUID() string {
+	if c.Hypervisor == HypervisorSim {
+		if c.Sim == nil {
+			return ""
+		}
+		return c.Sim.UUID
+	}
+	raw, err := os.ReadFile(machineUUIDFile)
+	if err != nil {
+		return ""
+	}
+	return strings.TrimSpace(string(raw))
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service/daemon"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -14,38 +15,38 @@ func (g gauges) host(n *node, view *fsm.View) {
 	name := n.server.Self().Name
 	_, hasLeader := n.server.Leader()
 	_, _, gap := n.server.Journal().Gap()
-	g.set("build_info", "Always 1; the labels give the version of this node.", 1, "node", name, "version", n.process.Version, "goversion",
+	g.Set("build_info", "Always 1; the labels give the version of this node.", 1, "node", name, "version", n.process.Version, "goversion",
 		runtime.Version())
-	g.set("raft_has_leader", "1 while this node knows a leader.", oneIf(hasLeader))
-	g.set("journal_healthy", "1 while this node's audit log is writable and has no gaps.", oneIf(!gap && n.server.Journal().Healthy() == nil))
+	g.Set("raft_has_leader", "1 while this node knows a leader.", daemon.OneIf(hasLeader))
+	g.Set("journal_healthy", "1 while this node's audit log is writable and has no gaps.",
+		daemon.OneIf(!gap && n.server.Journal().Healthy() == nil))
 	if n.agent == nil || n.machine == nil {
 		return
 	}
 	if s, err := n.agent.NodeStats(api.StatsQuery{}); err == nil { // otherwise the series have a gap
-		g.set("node_cpus", "CPUs of this node.", float64(s.CPUs), "node", name)
-		g.set("node_cpu_usage_ratio", "CPU usage of this node; 1 is all of its CPUs.", s.Now.CPUPercent/100, "node", name)
-		g.set("node_load1", "Load average of this node over one minute.", s.Now.Load, "node", name)
-		g.set("node_memory_bytes", "Memory of this node.", float64(s.MemoryBytes), "node", name)
-		g.set("node_memory_used_bytes", "Memory of this node that is in use.", float64(s.Now.MemoryUsedBytes), "node", name)
+		g.Set("node_cpus", "CPUs of this node.", float64(s.CPUs), "node", name)
+		g.Set("node_cpu_usage_ratio", "CPU usage of this node; 1 is all of its CPUs.", s.Now.CPUPercent/100, "node", name)
+		g.Set("node_load1", "Load average of this node over one minute.", s.Now.Load, "node", name)
+		g.Set("node_memory_bytes", "Memory of this node.", float64(s.MemoryBytes), "node", name)
+		g.Set("node_memory_used_bytes", "Memory of this node that is in use.", float64(s.Now.MemoryUsedBytes), "node", name)
 	}
-	g.power(name, n.meter.Current())
 	var cpus, memory float64
 	for i := range fsm.Instances.All(view) {
 		if vm := fsm.VMs.Get(view, i.VM); i.Owner == name && vm != nil && vm.On() {
 			cpus, memory = cpus+float64(vm.CPUs), memory+float64(vm.MemoryBytes)
 		}
 	}
-	g.set("node_vcpus_allocated", "vCPUs of the powered-on VMs of this node.", cpus, "node", name)
-	g.set("node_memory_allocated_bytes", "Memory of the powered-on VMs of this node.", memory, "node", name)
+	g.Set("node_vcpus_allocated", "vCPUs of the powered-on VMs of this node.", cpus, "node", name)
+	g.Set("node_memory_allocated_bytes", "Memory of the powered-on VMs of this node.", memory, "node", name)
 	g.pools(view, name, n.agent.PoolStats("", api.StatsQuery{}))
 	if leases, err := n.machine.network.Leases(context.Background()); err == nil { // it reads local files
-		g.set("dhcp_leases", "Active DHCP leases on this node.", float64(len(leases)), "node", name)
+		g.Set("dhcp_leases", "Active DHCP leases on this node.", float64(len(leases)), "node", name)
 	}
 	failing := 0
 	if monitor, ok := n.machine.network.(plugins.ServerMonitor); ok {
 		failing = len(monitor.FailingServers())
 	}
-	g.set("dhcp_servers_failing", "DNS and DHCP servers of this node that keep exiting.", float64(failing), "node", name)
+	g.Set("dhcp_servers_failing", "DNS and DHCP servers of this node that keep exiting.", float64(failing), "node", name)
 }
 
 // pools reports the space of a shared pool without a node, so that the series of all nodes differ only by their scrape target.
@@ -55,7 +56,7 @@ func (g gauges) pools(view *fsm.View, node string, usage map[string]api.PoolUsag
 		if pool == nil {
 			continue
 		}
-		g.set("pool_available", "1 if this node can use a pool.", oneIf(u.Reason == ""), "pool", name, "driver", pool.Driver, "node", node)
+		g.Set("pool_available", "1 if this node can use a pool.", daemon.OneIf(u.Reason == ""), "pool", name, "driver", pool.Driver, "node", node)
 		if u.TotalBytes == 0 {
 			continue
 		}
@@ -63,7 +64,7 @@ func (g gauges) pools(view *fsm.View, node string, usage map[string]api.PoolUsag
 		if pool.SeenByAll() {
 			labels[len(labels)-1] = ""
 		}
-		g.set("pool_size_bytes", "Size of a pool. The node label is empty for a shared pool.", float64(u.TotalBytes), labels...)
-		g.set("pool_used_bytes", "Used space of a pool. The node label is empty for a shared pool.", float64(u.UsedBytes), labels...)
+		g.Set("pool_size_bytes", "Size of a pool. The node label is empty for a shared pool.", float64(u.TotalBytes), labels...)
+		g.Set("pool_used_bytes", "Used space of a pool. The node label is empty for a shared pool.", float64(u.UsedBytes), labels...)
 	}
 }

@@ -2,13 +2,14 @@ package node
 
 import (
 	"context"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service/daemon"
+	vmdaemon "github.com/debvisor/debvisor/internal/service/vm/daemon"
 )
 
 // nodeMetrics reads the figures of a node when somebody asks for them.
@@ -44,14 +45,9 @@ func newRegistry(n *node) *prometheus.Registry {
 		reachable:   d("node_reachable", "1 while the node is reachable and holds its lease.", "node"),
 		tasks:       d("tasks", "Tasks by state.", "state"),
 	})
-	registry.MustRegister(newLicenseMetrics(n))
-	registry.MustRegister(newDeviceMetrics(n))
-	registry.MustRegister(newCertificateMetrics(n))
-	registry.MustRegister(newRegionMetrics(n))
-	registry.MustRegister(newVMMetrics(n), &auditMetrics{n: n}, newTrashMetrics(n), newJobMetrics(n),
-		newPluginMetrics(n),
-		newBackupMetrics(n), newRecoveryMetrics(n), newHostConfigMetrics(n), newMoveMetrics(n.server.Journal(), time.Now()))
-	registry.MustRegister(newCostMetrics(n))
+	for _, s := range n.services {
+		registry.MustRegister(s.Collectors...)
+	}
 	return registry
 }
 
@@ -64,7 +60,7 @@ func (m *nodeMetrics) Collect(out chan<- prometheus.Metric) {
 	gauge := func(d *prometheus.Desc, v float64, labels ...string) {
 		out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
 	}
-	gauge(m.leads, oneIf(stats.Leader.ID == stats.Self.ID))
+	gauge(m.leads, daemon.OneIf(stats.Leader.ID == stats.Self.ID))
 	gauge(m.term, float64(stats.Term))
 	gauge(m.commit, float64(stats.Commit))
 	gauge(m.applied, float64(stats.Applied))
@@ -82,12 +78,11 @@ func (m *nodeMetrics) Collect(out chan<- prometheus.Metric) {
 		status = m.n.localStatus()
 	}
 	unreachable, reachable := status.Unreachable(), map[string]int{}
-	g := gauges{out, map[string]*prometheus.Desc{}}
+	g := gauges{daemon.NewGauges(out)}
 	g.host(m.n, view)
 	g.cluster(view, status)
-	g.vmStates(view, unreachable)
+	vmdaemon.CollectStates(g.Gauges, view, unreachable)
 	g.networks(view)
-	g.compliance(view)
 	g.access(view, m.n.server.Time())
 	leases, power, tasks := map[string]int{}, map[string]int{"on": 0, "off": 0}, map[string]int{}
 	states := map[string]int{api.InstanceRunning: 0, api.StateUnknown: 0}

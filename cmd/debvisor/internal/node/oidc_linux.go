@@ -10,6 +10,7 @@ import (
 	"github.com/debvisor/debvisor/api/httpd"
 	"github.com/debvisor/debvisor/api/rpc"
 	"github.com/debvisor/debvisor/cluster/signin"
+	"github.com/debvisor/debvisor/internal/service/daemon"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/oidc"
 )
@@ -90,4 +91,37 @@ func (n *node) letFederatedIn(ctx context.Context, in *rpc.Federating) (*rpc.Fed
 		return nil, err
 	}
 	return &rpc.Federated{User: user, Session: s.Name, Secret: s.Secret, Expires: s.Expires}, nil
+}
+
+// watchedOIDC records the results of providers. A sign-in that is refused or still pending says nothing about their health.
+type watchedOIDC struct {
+	plugins.OIDC
+	contacts *daemon.Contacts
+}
+
+func (o watchedOIDC) note(ctx context.Context, p *api.OIDCProvider, part string, err error) error {
+	if err == nil || api.CodeOf(err) == api.CodeUnavailable {
+		o.contacts.Note(ctx, daemon.Contact{Kind: api.KindOIDC, Name: p.Name, ID: p.ID, Part: part}, err)
+	}
+	return err
+}
+
+func (o watchedOIDC) Begin(ctx context.Context, p *api.OIDCProvider) (*plugins.OIDCBegun, error) {
+	begun, err := o.OIDC.Begin(ctx, p)
+	return begun, o.note(ctx, p, "authorization", err)
+}
+
+func (o watchedOIDC) BeginDevice(ctx context.Context, p *api.OIDCProvider) (*api.DeviceSignIn, error) {
+	begun, err := o.OIDC.BeginDevice(ctx, p)
+	return begun, o.note(ctx, p, "authorization", err)
+}
+
+func (o watchedOIDC) Finish(ctx context.Context, p *api.OIDCProvider, code string, begun plugins.OIDCBegun) (*plugins.OIDCPerson, error) {
+	person, err := o.OIDC.Finish(ctx, p, code, begun)
+	return person, o.note(ctx, p, "token", err)
+}
+
+func (o watchedOIDC) FinishDevice(ctx context.Context, p *api.OIDCProvider, deviceCode string) (*plugins.OIDCPerson, error) {
+	person, err := o.OIDC.FinishDevice(ctx, p, deviceCode)
+	return person, o.note(ctx, p, "token", err)
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/debvisor/debvisor/cluster/control"
 	"github.com/debvisor/debvisor/cluster/place"
 	"github.com/debvisor/debvisor/fsm"
+	licensedaemon "github.com/debvisor/debvisor/internal/service/license/daemon"
 )
 
 // placer lets the leader's loop and plans ask package place, which knows no
@@ -67,7 +68,7 @@ func pictureOf(view *fsm.View) place.Input {
 		}
 	}
 	for l := range fsm.SoftwareLicenses.All(view) {
-		in.Licenses = append(in.Licenses, place.License{SoftwareLicense: l, Held: fsm.HeldNodes(view, l, licenseTime(view))})
+		in.Licenses = append(in.Licenses, place.License{SoftwareLicense: l, Held: fsm.HeldNodes(view, l, licensedaemon.Time(view))})
 	}
 	for n := range fsm.Nodes.All(view) {
 		in.Nodes = append(in.Nodes, n)
@@ -214,4 +215,25 @@ func plannedPlacements(view *fsm.View, vms []*api.VM) []api.PlannedPlacement {
 		out = append(out, api.PlannedPlacement{VM: api.Key(vm.Tenant, vm.Name), Decision: round.Decide(vm, time.Now().UTC())})
 	}
 	return out
+}
+
+// devicesIn collects the devices for placement.
+func devicesIn(view *fsm.View) place.Devices {
+	if fsm.DevicePools.Len(view) == 0 {
+		return place.Devices{}
+	}
+	d := place.Devices{Pools: map[string]*api.DevicePool{}, Inventories: map[string]*api.DeviceInventory{},
+		Claims: map[string]map[string][]api.DeviceClaim{}}
+	for pool := range fsm.DevicePools.All(view) {
+		d.Pools[pool.Name] = pool
+	}
+	for inventory := range fsm.DeviceInventories.All(view) {
+		d.Inventories[inventory.Name], d.Claims[inventory.Name] = inventory, map[string][]api.DeviceClaim{}
+		for i := range fsm.Instances.By(view, "owner", inventory.Name) {
+			if len(i.Devices) > 0 {
+				d.Claims[i.Owner][i.Name] = i.Devices
+			}
+		}
+	}
+	return d
 }

@@ -17,3 +17,9 @@ func (n *node) hostRunner() plugins.Runner {
 	}
 	return runner.New(runner.Config{Dir: filepath.Join(n.config.DataDir, "commands")})
 }
+
+// guestCommands returns a runner for commands in guests; nil if the hypervisor has none.
+func (n *node) guestCommands() plugins.GuestCommands {
+	guests, _ := n.machine.guests.(plugins.GuestCommands)
+	return guests
+}

@@ -8,6 +8,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/textfile"
 	"github.com/debvisor/debvisor/cluster"
+	secretdaemon "github.com/debvisor/debvisor/internal/service/secret/daemon"
 	"github.com/debvisor/debvisor/plugins/outbound"
 	"github.com/debvisor/debvisor/plugins/vault"
 )
@@ -77,5 +78,17 @@ func (c *Config) vaultOfNode(row *api.SecretStore, ca string) (vault.Config, err
 		}
 	}
 	return vault.Config{Store: row, Client: outbound.New(guarded),
-		Credential: func(context.Context) ([]byte, error) { return readCredential(c.Credentials, row) }}, nil
+		Credential: func(context.Context) ([]byte, error) { return secretdaemon.ReadCredential(c.Credentials, row) }}, nil
+}
+
+// nodeVaults returns the Vault clients of the seal and pki blocks that are in use, by the name of the block.
+func nodeVaults(config Config, safe, issuer any) map[string]vault.Renewer {
+	clients := map[string]vault.Renewer{}
+	if client, ok := safe.(vault.Renewer); ok && !config.Seal.Off {
+		clients["seal"] = client
+	}
+	if client, ok := issuer.(vault.Renewer); ok {
+		clients["pki"] = client
+	}
+	return clients
 }

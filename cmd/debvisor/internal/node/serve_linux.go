@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -20,7 +19,6 @@ import (
 	"github.com/debvisor/debvisor/api/spec"
 	"github.com/debvisor/debvisor/cluster"
 	"github.com/debvisor/debvisor/cluster/journal"
-	"github.com/debvisor/debvisor/cluster/tunnel"
 	"github.com/debvisor/debvisor/fsm"
 )
 
@@ -33,44 +31,25 @@ func (n *node) newAPI(registry *prometheus.Registry) (*httpd.Server, error) {
 	cfg := httpd.Config{
 		Cluster:           replica{n.server},
 		Journal:           history{n.server.Journal(), n.server},
-		Consoles:          consoles{n},
-		Guests:            guestAgents{n},
-		Recovery:          recoveryDesk{n},
-		JobLog:            n.readJobLog,
-		PluginFiles:       n.pluginFiles,
-		Stats:             nodeStatistics{n},
-		Metrics:           n.metricQuerier(),
-		Power:             n.nodePower,
-		History:           n.timeSeries,
 		SignIn:            n.signIn,
 		Prove:             n.prove,
-		Secrets:           secretDesk{n},
 		Audit:             n.audit,
 		ClientCertificate: n.server.UserOf,
 		SignCertificate:   n.signCertificate,
 		OIDC:              singleSignOn{n, n.oidc},
-		Redeem:            n.redeemTicket,
-		Regions:           peers{n.regions, n},
-		Votes:             n.votes,
-		Images:            imageStore{n},
+		Votes:             n.forServices().Votes,
 		CatalogMirror:     n.config.ImageMirror,
-		Foreign:           n.ForeignDomains,
-		Adoption:          n.Adoption,
 		Status:            n.clusterStatus,
 		Ready:             n.unready,
 		Placements:        plannedPlacements,
 		Moves:             decidedMove,
 		Drain:             plannedDrain,
-		MoveEnds:          n.moveEnds,
 		Balance:           proposedBalance,
 		Fates:             n.fates.of,
 		Backup:            n.server.Backup,
-		BackupFiles:       n.newBackupFiles(),
 		HCL:               spec.Format,
 		Token:             n.server.NewToken,
 		Tracer:            n.tracer,
-		Telemetry:         clusterTelemetry{n},
-		HostNetworks:      hostNetworks{n},
 		Registry:          registry,
 		LeaderContact:     n.leaderContact,
 		Node:              n.server.Self().Name,
@@ -84,6 +63,7 @@ func (n *node) newAPI(registry *prometheus.Registry) (*httpd.Server, error) {
 		pages.Nodes = func() []string { return httpd.NodeOrigins(n.server.State().Read()) }
 		cfg.Panel = pages
 	}
+	n.services.ConfigureAPI(&cfg)
 	s, err := httpd.New(cfg)
 	if err != nil {
 		return nil, fmt.Errorf("prepare the API: %w", err)
@@ -139,81 +119,6 @@ func (h history) Export(ctx context.Context, w io.Writer, after, through uint64)
 func (h history) Verify(ctx context.Context, progress func(records uint64)) (api.AuditReport, error) {
 	v, err := h.server.VerifyJournal(ctx, progress)
 	return api.AuditReport{Records: v.Records, Done: err == nil, First: v.First, Last: v.Last, Head: v.Head}, err
-}
-
-// imageStore stores uploaded images on this node.
-type imageStore struct{ n *node }
-
-// Import implements httpd.Images.
-func (s imageStore) Import(ctx context.Context, image *api.Image, offset int64, r io.Reader) error {
-	return s.n.agent.ImportImage(ctx, image, offset, r)
-}
-
-// Arrived implements httpd.Images.
-func (s imageStore) Arrived(ctx context.Context, image *api.Image) (int64, error) {
-	return s.n.agent.ArrivedImage(ctx, image)
-}
-
-// OpenImage implements httpd.Images: here, or on a peer that has it.
-func (s imageStore) OpenImage(ctx context.Context, image *api.Image, offset int64) (io.ReadCloser, int64, error) {
-	self, view := s.n.server.Self().Name, s.n.server.State().Read()
-	r, size, err := s.n.agent.OpenImageAt(ctx, image.ID, offset)
-	if err == nil || api.CodeOf(err) != api.CodeNotFound {
-		return r, size, err
-	}
-	err = api.Errorf(api.CodeUnavailable, "no reachable node has a copy").On(api.KindImage, api.Key(image.Tenant, image.Name)).
-		Do("start a node that has the image, or upload it")
-	for replica := range fsm.Replicas.By(view, "of_id", image.ID) {
-		peer := fsm.Nodes.Get(view, replica.Node)
-		if replica.Node == self || replica.State != api.ReplicaReady || peer == nil || peer.Lease != api.NodeLive {
-			continue
-		}
-		if size = cmp.Or(image.SizeBytes, replica.FileBytes); size == 0 {
-			continue
-		}
-		if r, err = s.n.fetchImageAt(ctx, replica.Node, imageRequest{ID: image.ID, Offset: offset}); err == nil {
-			return r, size, nil
-		}
-	}
-	return nil, 0, err
-}
-
-// imageRequest is the argument of tunnelImage.
-type imageRequest struct {
-	ID     string `json:"id"`
-	Offset int64  `json:"offset,omitzero"`
-}
-
-// fetchImage reads an image from the node of that name. The reader fails when
-// that node has not sent all.
-func (n *node) fetchImage(ctx context.Context, from, imageID string) (io.ReadCloser, error) {
-	return n.fetchImageAt(ctx, from, imageRequest{ID: imageID})
-}
-
-func (n *node) fetchImageAt(ctx context.Context, from string, in imageRequest) (io.ReadCloser, error) {
-	conn, err := n.tunnels.Dial(ctx, from, tunnelImage, in)
-	if err != nil {
-		return nil, err
-	}
-	return tunnel.ReadPieces(ctx, conn), nil
-}
-
-// serveImage is the tunnel service that sends an image to another node.
-func (n *node) serveImage(ctx context.Context, _ string, argument json.RawMessage) (func(context.Context, net.Conn), error) {
-	var in imageRequest
-	if err := json.Unmarshal(argument, &in); err != nil || in.Offset < 0 {
-		return nil, api.Invalid("argument", "is not a valid image request")
-	}
-	image, _, err := n.agent.OpenImageAt(ctx, in.ID, in.Offset)
-	if err != nil {
-		return nil, err
-	}
-	return func(_ context.Context, conn net.Conn) {
-		defer image.Close()
-		if err := tunnel.SendPieces(conn, image); err != nil {
-			n.logger.Warn("image transfer was interrupted", "image", in.ID, "error", err)
-		}
-	}, nil
 }
 
 // unready is why this node should get no requests, if it should not.

@@ -1,45 +1,83 @@
 package node
 
 import (
-	"github.com/debvisor/debvisor/agent"
-	"github.com/debvisor/debvisor/agent/device"
-	"github.com/debvisor/debvisor/agent/trash"
-	"github.com/debvisor/debvisor/cluster/control"
-	"github.com/debvisor/debvisor/cluster/control/alert"
-	"github.com/debvisor/debvisor/cluster/control/baseline"
-	"github.com/debvisor/debvisor/cluster/control/statement"
-	expiry "github.com/debvisor/debvisor/cluster/control/trash"
+	"maps"
+	"slices"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/cluster/audit"
+	"github.com/debvisor/debvisor/cluster/region"
+	alertdaemon "github.com/debvisor/debvisor/internal/service/alert/daemon"
+	auditdaemon "github.com/debvisor/debvisor/internal/service/audit/daemon"
+	backupdaemon "github.com/debvisor/debvisor/internal/service/backup/daemon"
+	bmcdaemon "github.com/debvisor/debvisor/internal/service/bmc/daemon"
+	certificatedaemon "github.com/debvisor/debvisor/internal/service/certificate/daemon"
+	compliancedaemon "github.com/debvisor/debvisor/internal/service/compliance/daemon"
+	costdaemon "github.com/debvisor/debvisor/internal/service/cost/daemon"
+	"github.com/debvisor/debvisor/internal/service/daemon"
+	devicedaemon "github.com/debvisor/debvisor/internal/service/device/daemon"
+	historydaemon "github.com/debvisor/debvisor/internal/service/history/daemon"
+	hostconfigdaemon "github.com/debvisor/debvisor/internal/service/hostconfig/daemon"
+	hostnetworkdaemon "github.com/debvisor/debvisor/internal/service/hostnetwork/daemon"
+	imagedaemon "github.com/debvisor/debvisor/internal/service/image/daemon"
+	jobdaemon "github.com/debvisor/debvisor/internal/service/job/daemon"
+	licensedaemon "github.com/debvisor/debvisor/internal/service/license/daemon"
+	migrationdaemon "github.com/debvisor/debvisor/internal/service/migration/daemon"
+	plugindaemon "github.com/debvisor/debvisor/internal/service/plugin/daemon"
+	recoverydaemon "github.com/debvisor/debvisor/internal/service/recovery/daemon"
+	regiondaemon "github.com/debvisor/debvisor/internal/service/region/daemon"
+	secretdaemon "github.com/debvisor/debvisor/internal/service/secret/daemon"
+	telemetrydaemon "github.com/debvisor/debvisor/internal/service/telemetry/daemon"
+	trashdaemon "github.com/debvisor/debvisor/internal/service/trash/daemon"
+	vmdaemon "github.com/debvisor/debvisor/internal/service/vm/daemon"
 )
 
-// service is one feature's work on the leader and on every node. Either may be zero.
-type service struct {
-	leader control.Service
-	agent  agent.Service
-}
+// listServices returns the services of a node. A new service adds its line to the list, and nothing else to this package.
+func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
+	self := n.forServices()
+	config := n.config
 
-// services lists the features of a node, and returns their work for the leader and for the agent.
-func (n *node) services() (leader []control.Service, agents []agent.Service) {
-	for _, s := range []service{
-		n.secretHookService(),
-		n.boardService(),
-		n.regionService(),
-		n.takeoverService(),
-		n.meterService(),
-		n.complianceService(),
-		n.jobService(),
-		n.hostConfigService(),
-		n.acmeService(),
-		n.serviceCertificateService(),
-		n.backupService(),
-		n.replicationService(),
-		{leader: alert.New(n.alertConfig())},
-		{leader: baseline.New(n.metricQuerier())},
-		{leader: statement.New()},
-		{agent: n.pluginHost.Service()},
-		{agent: device.New()},
-		{leader: expiry.New(), agent: trash.New()},
-	} {
-		leader, agents = append(leader, s.leader), append(agents, s.agent)
+	// Other services use these.
+	regions := region.New(region.Config{Cluster: n.server, Tunnels: n.tunnels, Logger: n.logger.Named("region")})
+	images := imagedaemon.New(self)
+	secrets := secretdaemon.New(self, secretdaemon.Config{Credentials: config.Credentials, Vaults: n.vaults, Audit: n.noteSecret})
+	bmcs := bmcdaemon.New(self, bmcdaemon.Config{IsMember: n.isMember})
+	costs := costdaemon.New(self, costdaemon.Config{
+		OpenBMC: bmcs.OpenOwn, Simulated: config.Hypervisor == HypervisorSim, Witness: config.Witness})
+	metrics := historydaemon.New(self, historydaemon.Config{HostReadings: costs.Meter.Readings, Passive: disabled(config.MonitoringStack)})
+	programs := plugindaemon.New(self, plugindaemon.Config{Dir: config.PluginDir, User: config.PluginUser, History: metrics.Series})
+	vms := vmdaemon.New(self, vmdaemon.Config{CheckConsole: n.checkConsole, Power: costs.Meter.Current, Witness: config.Witness})
+	backups := backupdaemon.New(self, backupdaemon.Config{
+		Guests: vms.Guests(), Secrets: secrets, PeerStore: recoverydaemon.PeerStore(regions), Shutdown: n.stopping})
+
+	return daemon.Services{
+		images.Service(),
+		secrets.Service(),
+		bmcs.Service(),
+		costs.Service(),
+		metrics.Service(),
+		programs.Service(),
+		vms.Service(),
+		backups.Service(),
+		alertdaemon.New(self, alertdaemon.Config{
+			Metrics: metrics.Series, SendToPlugin: programs.SendAlert, Members: func() []api.Member { return n.localStatus().Members }}),
+		alertdaemon.NewBaselines(metrics.Series),
+		auditdaemon.New(self, auditdaemon.Config{Sinks: auditSinks, Keeper: n.auditor.Load}),
+		certificatedaemon.New(self, n.hostAccess()),
+		certificatedaemon.NewACME(self),
+		compliancedaemon.New(self, history{n.server.Journal(), n.server}),
+		devicedaemon.New(self),
+		hostconfigdaemon.New(self, n.hostAccess()),
+		hostnetworkdaemon.New(self, n.hostAccess()),
+		jobdaemon.New(self, jobdaemon.Config{Runner: n.hostRunner(), Guests: n.guestCommands, Plugins: programs.Host}),
+		licensedaemon.New(self),
+		migrationdaemon.New(self),
+		recoverydaemon.New(self, recoverydaemon.Config{Regions: regions, Placer: placer{}, Guests: vms.Guests(), Consoles: vms.Consoles(),
+			Secrets: secrets, CacheDir: backups.CacheDir(), OpenStore: backups.OpenStoreForPeer}),
+		recoverydaemon.NewTakeover(self, regions, replica{n.server}.Propose),
+		regiondaemon.New(self, regions, images),
+		telemetrydaemon.New(self, telemetrydaemon.Config{Tracer: n.tracer, Log: n.levels, Exporters: n.exporters,
+			AuditStreams: slices.Sorted(maps.Keys(auditSinks)), SimulatedHost: config.HostRoot != ""}),
+		trashdaemon.New(self),
 	}
-	return leader, agents
 }

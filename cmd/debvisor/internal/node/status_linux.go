@@ -2,22 +2,24 @@ package node
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
-	"net"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cluster"
-	"github.com/debvisor/debvisor/cluster/tunnel"
 	"github.com/debvisor/debvisor/cmd/debvisor/internal/phrase"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/nodecall"
 )
 
 const (
-	contactLate  = 5 * time.Second // without an answer a member is not healthy
-	askLeaderFor = time.Second
+	contactLate    = 5 * time.Second // without an answer a member is not healthy
+	askLeaderFor   = time.Second
+	statusBytesMax = 16 << 20
 )
+
+// statusCall returns the cluster as the called node sees it.
+var statusCall = nodecall.New[nodecall.None, *api.ClusterStatus]("status", nodecall.AnyNode, statusBytesMax)
 
 // clusterStatus tells how the cluster looks: as its leader sees it, which
 // knows when it last heard of whom, or else as this node does.
@@ -34,26 +36,11 @@ func (n *node) clusterStatus(ctx context.Context) (*api.ClusterStatus, error) {
 func (n *node) askStatus(ctx context.Context, leader cluster.Peer) (*api.ClusterStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, askLeaderFor)
 	defer cancel()
-	conn, err := n.tunnels.Dial(ctx, leader.Name, tunnelStatus, nil)
-	if err != nil {
-		return nil, err
-	}
-	defer conn.Close()
-	_ = conn.SetReadDeadline(time.Now().Add(askLeaderFor))
-	status := &api.ClusterStatus{}
-	if err := json.NewDecoder(conn).Decode(status); err != nil {
-		return nil, fmt.Errorf("read status: %w", err)
-	}
-	return status, nil
+	return statusCall.Ask(ctx, n.calls, leader.Name, nodecall.None{})
 }
 
-// serveStatus is the tunnel service of askStatus.
-func (n *node) serveStatus(context.Context, string, json.RawMessage) (func(context.Context, net.Conn), error) {
-	return func(_ context.Context, conn net.Conn) {
-		if err := tunnel.WriteJSONLine(conn, n.localStatus()); err != nil {
-			n.logger.Debug("cannot send status", "error", err)
-		}
-	}, nil
+func (n *node) serveStatus(context.Context, nodecall.Caller, nodecall.None) (*api.ClusterStatus, error) {
+	return n.localStatus(), nil
 }
 
 // localStatus is the cluster as this node sees it.

@@ -1,29 +1,58 @@
 package node
 
 import (
-	"encoding/json"
-	"slices"
 	"testing"
 
-	"github.com/debvisor/debvisor/api"
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/debvisor/debvisor/cluster/tunnel"
+	"github.com/debvisor/debvisor/internal/service/daemon/daemontest"
 )
 
-// TestEveryTunnelSaysWhomItServes: what only a user may have of a VM is an errand, under the
-// right that the API asks for.
-func TestEveryTunnelSaysWhomItServes(t *testing.T) {
+// Nodes of earlier releases make these calls. A new call needs no entry.
+var releasedCalls = map[string]string{
+	"acme-ready":      "any node",
+	"adoption":        "any node",
+	"backup-store":    "any node",
+	"certificate-end": "any node",
+	"console":         "users of the argument's route",
+	"console-log":     "users of /v1/vms/{name}/log",
+	"console-ticket":  "any node",
+	"foreign":         "any node",
+	"guest":           "users of /v1/vms/{name}/guest",
+	"guest-port":      "voters",
+	"host-network":    "voters",
+	"image":           "any node",
+	"job-log":         "voters",
+	"metric-history":  "any node",
+	"migrate":         "any node",
+	"move-from":       "any node",
+	"move-to":         "any node",
+	"plugin-alert":    "voters",
+	"plugin-files":    "any node",
+	"recovery":        "any node",
+	"region-health":   "any node",
+	"renew":           "any node",
+	"screenshot":      "users of /v1/vms/{name}/screenshot",
+	"stats":           "any node",
+	"status":          "any node",
+	"telemetry":       "voters",
+	"trace-keep":      "any node",
+}
+
+func TestReleasedCallsKeepTheirNamesAndCallers(t *testing.T) {
 	t.Parallel()
-	errands := []string{tunnelConsole, tunnelScreen, tunnelLog, tunnelGuest}
-	for name, service := range (&node{}).tunnelServices() {
-		if service.whom == nil || service.serve == nil {
-			t.Errorf("service %s: got %+v", name, service)
-			continue
-		}
-		errand, err := service.whom(json.RawMessage(`{"vm":"v1"}`))
-		if err != nil || (errand != nil) != slices.Contains(errands, name) || errand != nil && errand.VM != "v1" {
-			t.Errorf("service %s: got the errand %+v, %v", name, errand, err)
-		}
-		if _, err := service.whom(json.RawMessage(`{}`)); errand != nil && api.CodeOf(err) != api.CodeInvalid {
-			t.Errorf("service %s of no VM: got %v", name, err)
+	server, _ := daemontest.OneNode(t)
+	n := &node{config: Config{DataDir: t.TempDir(), Hypervisor: HypervisorSim}, server: server, logger: hclog.NewNullLogger(),
+		tunnels: tunnel.New(tunnel.Config{Cluster: server})}
+	n.services = n.listServices(nil)
+	got := map[string]string{}
+	for _, h := range n.callHandlers() {
+		got[h.Name()] = h.Callers().String()
+	}
+	for name, want := range releasedCalls {
+		if got[name] != want {
+			t.Errorf("call %s permits %q, want %q", name, got[name], want)
 		}
 	}
 }

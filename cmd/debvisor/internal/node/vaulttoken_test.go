@@ -15,6 +15,8 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/e2e/fakevault"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service/daemon/daemontest"
+	secretdaemon "github.com/debvisor/debvisor/internal/service/secret/daemon"
 )
 
 // renewingVault starts a Vault that accepts every token, and sends the renewed ones to the channel.
@@ -36,7 +38,7 @@ func renewingVault(t *testing.T) (*fakevault.Vault, <-chan string) {
 
 func TestNodeRenewsEveryConfiguredVaultToken(t *testing.T) {
 	t.Parallel()
-	server, _ := oneNode(t)
+	server, _ := daemontest.OneNode(t)
 	f, renewed := renewingVault(t)
 	dir := t.TempDir()
 	for name, text := range map[string]string{"seal": "of-seal", "pki": "of-pki", "store": "in-file", "ca": f.CA()} {
@@ -54,9 +56,10 @@ func TestNodeRenewsEveryConfiguredVaultToken(t *testing.T) {
 		t.Fatal(safeErr, issuerErr)
 	}
 	n := &node{config: config, server: server, logger: hclog.NewNullLogger(), vaults: nodeVaults(config, safe, issuer)}
+	secrets := secretdaemon.New(n.forServices(), secretdaemon.Config{Credentials: dir, Vaults: n.vaults, Audit: n.noteSecret})
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	done := make(chan error, 1)
-	go func() { done <- n.renewVaultTokens(ctx) }()
+	go func() { done <- secrets.Service().Loops[0](ctx) }()
 	defer func() {
 		cancel()
 		if err := <-done; err != nil {
@@ -64,12 +67,12 @@ func TestNodeRenewsEveryConfiguredVaultToken(t *testing.T) {
 		}
 	}()
 
-	storeSecret(t, server, "default/token", []byte("in-secret"))
+	daemontest.StoreSecret(t, server, "default/token", []byte("in-secret"))
 	for name, auth := range map[string]api.SecretStoreAuth{
 		"one": {Method: api.StoreAuthToken, File: "store"}, "two": {Method: api.StoreAuthToken, Secret: "token"},
 	} {
 		e, err := fsm.SecretStores.Put(&api.SecretStore{Meta: api.Meta{Name: name}, Address: f.URL, CA: f.CA(), Auth: auth})
-		propose(t, server, e, err)
+		daemontest.Propose(t, server, e, err)
 	}
 	missing := map[string]bool{"of-seal": true, "of-pki": true, "in-file": true, "in-secret": true}
 	for len(missing) > 0 {

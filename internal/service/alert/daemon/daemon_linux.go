@@ -1,0 +1,97 @@
+// Package daemon evaluates and delivers alerts, learns baselines, and serves the metrics of alerts.
+package daemon
+
+import (
+	"context"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/series"
+	"github.com/debvisor/debvisor/cluster/control/alert"
+	"github.com/debvisor/debvisor/cluster/control/baseline"
+	"github.com/debvisor/debvisor/internal/nodecall"
+	"github.com/debvisor/debvisor/internal/service/daemon"
+	"github.com/debvisor/debvisor/plugins/notify"
+	"github.com/debvisor/debvisor/plugins/outbound"
+)
+
+const certificateEndBytes = 1 << 10
+
+// certificateEndCall returns the expiry time of a node's browser certificate, or zero if it has none.
+var certificateEndCall = nodecall.New[nodecall.None, time.Time]("certificate-end", nodecall.AnyNode, certificateEndBytes)
+
+// Config holds the dependencies of alerts.
+type Config struct {
+	Metrics      series.Querier
+	Members      func() []api.Member // as this node sees them
+	SendToPlugin func(ctx context.Context, r *api.Receiver, m notify.Message) error
+}
+
+type service struct {
+	node   daemon.Node
+	config Config
+}
+
+// New returns the alert service.
+func New(node daemon.Node, config Config) daemon.Service {
+	d := &service{node: node, config: config}
+	return daemon.Service{
+		Leader:     alert.New(d.alertConfig()),
+		Loops:      []daemon.Loop{d.watchQuorum},
+		Calls:      []nodecall.Handler{certificateEndCall.Handle(d.serveCertificateEnd)},
+		Collectors: []prometheus.Collector{daemon.GaugeFunc(d.collect)},
+	}
+}
+
+// NewBaselines returns the service that learns baselines from metric history.
+func NewBaselines(metrics series.Querier) daemon.Service {
+	return daemon.Service{Leader: baseline.New(metrics)}
+}
+
+func (d *service) alertConfig() alert.Config {
+	return alert.Config{State: d.node.Cluster.State(), Metrics: d.config.Metrics, Send: d.sendAlert, CertificateEnd: d.certificateEnd,
+		Members: d.config.Members}
+}
+
+// watchQuorum runs on every node, because without a quorum there is no leader to report it.
+func (d *service) watchQuorum(ctx context.Context) error {
+	return alert.NewQuorumWatch(d.alertConfig(), d.node.Name).Run(ctx, func() bool {
+		_, led := d.node.Cluster.Leader()
+		return !led && d.node.Cluster.Member(d.node.Cluster.Self().ID).Voter
+	})
+}
+
+func (d *service) sendAlert(ctx context.Context, r *api.Receiver, m notify.Message) error {
+	if r.Type == api.ReceiverPlugin {
+		return d.config.SendToPlugin(ctx, r, m)
+	}
+	config, err := d.node.Outbound()
+	if err != nil {
+		return err
+	}
+	client := outbound.New(config)
+	defer client.CloseIdleConnections()
+	return notify.Sender{Client: client, Dial: outbound.Dialer(config), Roots: config.Roots, Sign: outbound.Sign,
+		Secret: func(name string) ([]byte, error) {
+			opened, err := d.node.Cluster.Secret(api.Key(api.DefaultTenant, name))
+			if err != nil {
+				return nil, err
+			}
+			return opened.Value, nil
+		}}.Send(ctx, r, m)
+}
+
+func (d *service) certificateEnd(ctx context.Context, node string) (time.Time, error) {
+	ctx, cancel := context.WithTimeout(ctx, api.StatsNodeTimeout)
+	defer cancel()
+	return certificateEndCall.Ask(ctx, d.node.Calls, node, nodecall.None{})
+}
+
+func (d *service) serveCertificateEnd(context.Context, nodecall.Caller, nodecall.None) (time.Time, error) {
+	if own := d.node.Cluster.OwnCertificate(); own != nil {
+		return own.NotAfter, nil
+	}
+	return time.Time{}, nil
+}

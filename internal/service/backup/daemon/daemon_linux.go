@@ -1,0 +1,137 @@
+// Package daemon runs backups on a node, connects to their stores, and serves their files and metrics.
+package daemon
+
+import (
+	"context"
+	"crypto/rand"
+	"net"
+	"net/http"
+	"path/filepath"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/debvisor/debvisor/agent/backup"
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/httpd"
+	scheduler "github.com/debvisor/debvisor/cluster/control/backup"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/nodecall"
+	"github.com/debvisor/debvisor/internal/service/daemon"
+	"github.com/debvisor/debvisor/plugins/backupstore"
+	"github.com/debvisor/debvisor/plugins/outbound"
+)
+
+// storeCall serves a directory store to a node that lacks the directory. Its argument is the name of the store.
+var storeCall = nodecall.NewStream[string]("backup-store", nodecall.AnyNode)
+
+// Config holds the dependencies of backups.
+type Config struct {
+	Guests  httpd.Guests
+	Secrets httpd.Secrets
+	// PeerStore connects to the store in which another region expects the next point of a recovery plan.
+	PeerStore func(ctx context.Context, target, plan string) (backupstore.Config, error)
+	Shutdown  <-chan struct{} // closed when the node stops
+}
+
+// Daemon is the backup service on one node.
+type Daemon struct {
+	node   daemon.Node
+	config Config
+}
+
+// New returns a Daemon. It starts nothing.
+func New(node daemon.Node, config Config) *Daemon { return &Daemon{node: node, config: config} }
+
+// Service returns the parts that the node runs.
+func (d *Daemon) Service() daemon.Service {
+	return daemon.Service{
+		Leader: scheduler.New(scheduler.Config{State: d.node.Cluster.State(), PingGuest: d.pingGuest}),
+		Agent: backup.New(backup.Config{CacheDir: d.CacheDir(), Grant: d.node.Cluster.BackupGrant, Connect: d.connectBackupStore,
+			BackUpCluster: d.node.Cluster.Backup, Peer: d.config.PeerStore, VMSecret: d.vmSecret, Seal: d.seal}),
+		Calls:        []nodecall.Handler{storeCall.Handle(d.serveBackupStore)},
+		Collectors:   []prometheus.Collector{newBackupMetrics(d.node.Cluster)},
+		ConfigureAPI: func(c *httpd.Config) { c.BackupFiles = d.newBackupFiles() },
+	}
+}
+
+// CacheDir returns the directory in which this node caches the indexes of stores.
+func (d *Daemon) CacheDir() string { return filepath.Join(d.node.DataDir, "backup-cache") }
+
+// OpenStoreForPeer opens a store on the leader, with the keys of one tenant.
+func (d *Daemon) OpenStoreForPeer(ctx context.Context, name, tenant string) (backupstore.Backend, api.BackupKeyring, error) {
+	view := d.node.Cluster.State().Read()
+	grant, err := d.node.Cluster.LeaderGrant(view, name, tenant)
+	if err != nil {
+		return nil, grant.Keys, err
+	}
+	backend, err := d.connectBackupStore(ctx, fsm.BackupStores.Get(view, name), fsm.BackupStoreStates.Get(view, name), grant.Credential)
+	return backend, grant.Keys, err
+}
+
+func (d *Daemon) pingGuest(ctx context.Context, vm *api.VM, i *api.Instance) error {
+	_, err := d.config.Guests.Ask(ctx, vm, i, api.GuestRequest{})
+	return err
+}
+
+func (d *Daemon) vmSecret(ctx context.Context, vmID, name string) ([]byte, error) {
+	out, err := d.node.Cluster.VMSecret(ctx, vmID, name)
+	if err != nil {
+		return nil, err
+	}
+	return out.Value, nil
+}
+
+func (d *Daemon) seal(ctx context.Context, key string, value []byte) (fsm.Sealed, error) {
+	out, err := d.config.Secrets.Seal(ctx, key, rand.Text(), value)
+	return fsm.Sealed{Ciphertext: out.Ciphertext, DataKey: out.DataKey, KeyID: out.KeyID}, err
+}
+
+func (d *Daemon) connectBackupStore(ctx context.Context, store *api.BackupStore, state *api.BackupStoreState, credential string) (
+	backupstore.Backend, error) {
+	var client *http.Client
+	if !store.Directory() {
+		config, err := d.node.Outbound()
+		if err != nil {
+			return nil, err
+		}
+		config.AllowHTTP = true // only an admin can name an s3+http URL, and the data is encrypted
+		client = outbound.New(config)
+	}
+	local, err := backupstore.Connect(backupstore.Location{URL: store.URL, Region: store.Region, Credential: credential, Client: client})
+	if err != nil || !store.Directory() || state.Node == "" || state.Node == d.node.Name {
+		return local, err
+	}
+	if info, err := backupstore.Stat(ctx, local); err == nil && info.ID == state.StoreID {
+		return local, nil
+	}
+	return backupstore.Remote(func(ctx context.Context) (net.Conn, error) {
+		return storeCall.Dial(ctx, d.node.Calls, state.Node, store.Name)
+	}), nil
+}
+
+// serveBackupStore serves nodes that have work in the store, and voters, which read files from backups. Only its maintenance may delete.
+func (d *Daemon) serveBackupStore(_ context.Context, from nodecall.Caller, name string) (nodecall.Serve, error) {
+	store := fsm.BackupStores.Get(d.node.Cluster.State().Read(), name)
+	if store == nil || !store.Directory() {
+		return nil, api.Errorf(api.CodeNotFound, "is not a directory of this node").On(api.KindBackupStore, name)
+	}
+	directory, err := backupstore.Connect(backupstore.Location{URL: store.URL})
+	if err != nil {
+		return nil, err
+	}
+	peer := from.Name
+	allowed := func(deletes bool) bool {
+		uses, maintenance := fsm.BackupAccess(d.node.Cluster.State().Read(), peer, name, "")
+		return (uses || d.node.Votes(peer)) && (!deletes || maintenance != nil)
+	}
+	return func(ctx context.Context, conn net.Conn) {
+		backupstore.Serve(ctx, conn, directory, func(ctx context.Context, deletes bool) error {
+			if !allowed(deletes) { // this node may be behind
+				if err := d.node.CatchUp(ctx); err != nil || !allowed(deletes) {
+					return api.Errorf(api.CodeUnavailable, "node %s has no work that needs this access", peer).On(api.KindBackupStore, name)
+				}
+			}
+			return nil
+		})
+	}, nil
+}

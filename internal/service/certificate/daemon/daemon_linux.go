@@ -1,0 +1,99 @@
+// Package daemon orders ACME certificates, installs service certificates, and serves the metrics of both.
+package daemon
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/debvisor/debvisor/agent/acme"
+	"github.com/debvisor/debvisor/agent/hostconfig"
+	"github.com/debvisor/debvisor/agent/hostconfig/servicecert"
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/cluster/control/certificate"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/nodecall"
+	"github.com/debvisor/debvisor/internal/service/daemon"
+	"github.com/debvisor/debvisor/plugins/outbound"
+)
+
+const (
+	acmeReadyTimeout = 10 * time.Second
+	acmeReadyAtOnce  = 64 // nodes
+)
+
+// acmeReadyCall returns once a node answers the challenges that were stored at an index.
+var acmeReadyCall = nodecall.New[uint64, bool]("acme-ready", nodecall.AnyNode, api.TextLengthMax)
+
+type service struct {
+	node daemon.Node
+	acme *acme.Responder
+}
+
+// NewACME returns the service for ACME certificates, and lets the node's port answer challenges.
+func NewACME(node daemon.Node) daemon.Service {
+	d := &service{node: node}
+	d.acme = acme.New(acme.Config{State: node.Cluster.State(), Listen: node.Cluster.ListenAddress(), Pair: node.Cluster.ACMEPair,
+		Logger: node.Logger.Named("acme")})
+	node.Cluster.ServeACME(d.acme)
+	return daemon.Service{
+		Leader: certificate.NewACME(certificate.Config{Secrets: node.Cluster, Network: d.acmeNetwork, Ready: d.acmeReady}),
+		Loops:  []daemon.Loop{d.acme.Run},
+		Calls:  []nodecall.Handler{acmeReadyCall.Handle(d.serveACMEReady)},
+	}
+}
+
+// New returns the service for service certificates. Its metrics include ACME certificates.
+func New(node daemon.Node, host hostconfig.Config) daemon.Service {
+	return daemon.Service{
+		Leader: certificate.NewAssigner(),
+		Agent: servicecert.New(servicecert.Config{
+			Host: host.Host, Helper: host.Helper, Runner: host.Runner, Issue: node.Cluster.ServiceCertificate, Now: node.Cluster.Time}),
+		Collectors: []prometheus.Collector{newCertificateMetrics(node.Cluster)},
+	}
+}
+
+func (d *service) acmeNetwork() (certificate.Network, error) {
+	config, err := d.node.Outbound()
+	if err != nil {
+		return certificate.Network{}, err
+	}
+	config.AllowHTTP = false
+	return certificate.Network{Transport: outbound.New(config).Transport, Dial: outbound.Dialer(config)}, nil
+}
+
+// acmeReady asks every node, because the CA may connect to any of them.
+func (d *service) acmeReady(ctx context.Context, index uint64) error {
+	ctx, cancel := context.WithTimeout(ctx, acmeReadyTimeout)
+	defer cancel()
+	var group errgroup.Group
+	group.SetLimit(acmeReadyAtOnce)
+	for row := range fsm.Nodes.All(d.node.Cluster.State().Read()) {
+		group.Go(func() error {
+			if _, err := acmeReadyCall.Ask(ctx, d.node.Calls, row.Name, index); err != nil {
+				return fmt.Errorf("node %s could not answer: %w", row.Name, err)
+			}
+			return nil
+		})
+	}
+	return group.Wait()
+}
+
+func (d *service) serveACMEReady(ctx context.Context, _ nodecall.Caller, index uint64) (bool, error) {
+	if err := d.answerChallenges(ctx, index); err != nil {
+		return false, api.Errorf(api.CodeUnavailable, "%v", err)
+	}
+	return true, nil
+}
+
+func (d *service) answerChallenges(ctx context.Context, index uint64) error {
+	ctx, cancel := context.WithTimeout(ctx, acmeReadyTimeout)
+	defer cancel()
+	if err := d.node.Cluster.State().Wait(ctx, index); err != nil {
+		return err
+	}
+	return d.acme.Listen()
+}

@@ -1,0 +1,20 @@
+// Package daemon rolls out host configurations, and serves their metrics.
+package daemon
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/debvisor/debvisor/agent/hostconfig"
+	rollout "github.com/debvisor/debvisor/cluster/control/hostconfig"
+	"github.com/debvisor/debvisor/internal/service/daemon"
+)
+
+// New returns the host configuration service. It adds the cluster's secrets to host.
+func New(node daemon.Node, host hostconfig.Config) daemon.Service {
+	host.Secret = node.Cluster.HostSecret
+	return daemon.Service{
+		Leader:     rollout.New(node.Name),
+		Agent:      hostconfig.New(host),
+		Collectors: []prometheus.Collector{newHostConfigMetrics(node.Cluster)},
+	}
+}

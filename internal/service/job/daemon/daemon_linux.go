@@ -1,0 +1,69 @@
+// Package daemon runs jobs on a node, and serves their logs and metrics.
+package daemon
+
+import (
+	"context"
+	"path/filepath"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/debvisor/debvisor/agent/job"
+	"github.com/debvisor/debvisor/agent/plugin"
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/httpd"
+	scheduler "github.com/debvisor/debvisor/cluster/control/job"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/nodecall"
+	"github.com/debvisor/debvisor/internal/service/daemon"
+	"github.com/debvisor/debvisor/plugins"
+)
+
+var logCall = nodecall.New[jobLogRequest, api.JobLog]("job-log", nodecall.Voters, api.JobLogBytesMax)
+
+type jobLogRequest struct {
+	ID     string `json:"id"`
+	Offset int64  `json:"offset"`
+}
+
+// Config holds the places where jobs run.
+type Config struct {
+	Runner  plugins.Runner // nil: the node allows no host commands
+	Guests  func() plugins.GuestCommands
+	Plugins *plugin.Host
+}
+
+type service struct {
+	node daemon.Node
+	logs job.Logs
+}
+
+// New returns the job service.
+func New(node daemon.Node, config Config) daemon.Service {
+	d := &service{node: node, logs: job.Logs(filepath.Join(node.DataDir, "job-logs"))}
+	return daemon.Service{
+		Leader: scheduler.New(scheduler.Config{State: node.Cluster.State(), Secret: node.TaskSecret, Send: node.SendWebhook,
+			Authorize: func(view *fsm.View, j *api.Job) error { return node.API().AuthorizeJob(view, j) }}),
+		Agent: job.New(job.Config{Runner: config.Runner, Logs: d.logs, Secret: d.jobSecret, Plugin: config.Plugins.Call,
+			Guests: config.Guests}),
+		Calls:        []nodecall.Handler{logCall.Handle(d.serveLog)},
+		Collectors:   []prometheus.Collector{newJobMetrics(node.Cluster)},
+		ConfigureAPI: func(c *httpd.Config) { c.JobLog = d.readLog },
+	}
+}
+
+func (d *service) jobSecret(ctx context.Context, target, key string) ([]byte, error) {
+	out, err := d.node.Cluster.JobSecret(ctx, target, key)
+	if err != nil {
+		return nil, err
+	}
+	return out.Value, nil
+}
+
+// readLog reads the output of a target from the node that has it.
+func (d *service) readLog(ctx context.Context, t *api.JobTarget, offset int64) (api.JobLog, error) {
+	return logCall.Ask(ctx, d.node.Calls, t.LogNode, jobLogRequest{t.ID, offset})
+}
+
+func (d *service) serveLog(_ context.Context, _ nodecall.Caller, in jobLogRequest) (api.JobLog, error) {
+	return d.logs.Read(in.ID, in.Offset)
+}

@@ -1,0 +1,56 @@
+// Package daemon runs replication, failover and automatic takeover between regions.
+package daemon
+
+import (
+	"context"
+	"crypto/rand"
+	"path/filepath"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/httpd"
+	"github.com/debvisor/debvisor/cluster/control"
+	"github.com/debvisor/debvisor/cluster/control/replication"
+	"github.com/debvisor/debvisor/cluster/region"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/nodecall"
+	"github.com/debvisor/debvisor/internal/service/daemon"
+	"github.com/debvisor/debvisor/plugins/backupstore"
+)
+
+// Config holds the dependencies of replication.
+type Config struct {
+	Regions   *region.Link
+	Placer    control.Placer
+	Guests    httpd.Guests
+	Consoles  httpd.Consoles
+	Secrets   httpd.Secrets
+	CacheDir  string // of backup stores
+	OpenStore func(ctx context.Context, name, tenant string) (backupstore.Backend, api.BackupKeyring, error)
+}
+
+type service struct {
+	node        daemon.Node
+	config      Config
+	replication *replication.Service
+}
+
+// New returns the service that replicates recovery plans and fails them over. It registers its calls between regions.
+func New(node daemon.Node, config Config) daemon.Service {
+	d := &service{node: node, config: config}
+	d.replication = replication.New(replication.Config{
+		State: node.Cluster.State(), Call: config.Regions.Call, Place: config.Placer.Begin, Barrier: node.CatchUp,
+		StoreDir: filepath.Join(node.DataDir, "recovery-points"), CacheDir: config.CacheDir, OpenStore: config.OpenStore,
+		Secret: node.Cluster.LeaderSecret, Probe: d.probeGuest, Screenshot: config.Consoles.Screenshot, Send: node.SendWebhook,
+		Seal: func(ctx context.Context, key string, value []byte) (fsm.SecretStore, error) {
+			return config.Secrets.Seal(ctx, key, rand.Text(), value)
+		}})
+	servePeers(config.Regions, d.replication)
+	return daemon.Service{
+		Leader:       d.replication.Control(),
+		Calls:        []nodecall.Handler{previewCall.Handle(d.servePreview), guestPortCall.Handle(d.serveGuestPort)},
+		Collectors:   []prometheus.Collector{newRecoveryMetrics(node.Cluster)},
+		ConfigureAPI: func(c *httpd.Config) { c.Recovery = d },
+	}
+}

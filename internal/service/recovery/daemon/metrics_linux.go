@@ -1,0 +1,88 @@
+package daemon
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/recovery"
+	"github.com/debvisor/debvisor/cluster"
+	"github.com/debvisor/debvisor/fsm"
+)
+
+// recoveryMetrics report the state of recovery plans in this region.
+type recoveryMetrics struct {
+	server *cluster.Server
+	descs  map[string]*prometheus.Desc
+}
+
+func newRecoveryMetrics(server *cluster.Server) *recoveryMetrics {
+	m := &recoveryMetrics{server, map[string]*prometheus.Desc{}}
+	for name, help := range map[string]string{
+		"role":             "1 for the role of this region in a recovery plan: owner, standby or witness.",
+		"lag_seconds":      "Age of the newest recovery point; at the owner, that of the slowest target.",
+		"rpo_seconds":      "Maximum age that the plan allows for its newest recovery point.",
+		"sent_bytes":       "Bytes that were sent for the newest recovery point.",
+		"ready":            "1 unless the plan is unconfirmed, or its VMs could not start at a target.",
+		"armed":            "1 if the target could take over automatically.",
+		"failover_failed":  "1 if the last failover or test failed.",
+		"test_age_seconds": "Time since the last test failover ended.",
+		"test_failed":      "1 if the last test failover failed.",
+		"rto_seconds":      "Measured RTO of the last successful failover or test.",
+	} {
+		labels := []string{"tenant", "name"}
+		if name == "role" {
+			labels = append(labels, "role")
+		}
+		m.descs[name] = prometheus.NewDesc("debvisor_replication_"+name, help, labels, nil)
+	}
+	return m
+}
+
+// Describe implements prometheus.Collector.
+func (m *recoveryMetrics) Describe(out chan<- *prometheus.Desc) {
+	for _, d := range m.descs {
+		out <- d
+	}
+}
+
+// Collect implements prometheus.Collector.
+func (m *recoveryMetrics) Collect(out chan<- prometheus.Metric) {
+	view, now, one := m.server.State().Read(), m.server.Time(), map[bool]float64{true: 1}
+	for rep := range fsm.Replications.All(view) {
+		emit := func(name string, value float64, more ...string) {
+			out <- prometheus.MustNewConstMetric(m.descs[name], prometheus.GaugeValue, value, append([]string{rep.Tenant, rep.Name}, more...)...)
+		}
+		key := api.Key(rep.Tenant, rep.Name)
+		emit("role", 1, rep.Role)
+		plan := fsm.RecoveryPlans.Get(view, key)
+		if plan == nil {
+			continue
+		}
+		lag, _ := rep.Lag(now)
+		run := fsm.FailoverOf(view, rep)
+		emit("lag_seconds", lag.Seconds())
+		emit("rpo_seconds", plan.RPOLimit().Seconds())
+		emit("ready", one[len(recovery.Problems(rep)) == 0])
+		emit("armed", one[recovery.Armed(rep)])
+		emit("failover_failed", one[run != nil && run.State == api.TaskFailed])
+		if point := recovery.Newest(rep); point != nil {
+			emit("sent_bytes", float64(point.SentBytes))
+		}
+		if test := lastFailover(view, key, func(f *api.Failover) bool { return f.Mode == api.FailoverTest && !f.Running() }); test != nil {
+			emit("test_age_seconds", now.Sub(test.EndedAt).Seconds())
+			emit("test_failed", one[test.State == api.TaskFailed])
+		}
+		if done := lastFailover(view, key, func(f *api.Failover) bool { return f.State == api.TaskDone }); done != nil {
+			emit("rto_seconds", done.Took.Seconds())
+		}
+	}
+}
+
+func lastFailover(view *fsm.View, plan string, match func(*api.Failover) bool) (last *api.Failover) {
+	for f := range fsm.Failovers.By(view, "plan", plan) {
+		if match(f) && (last == nil || f.Created > last.Created) {
+			last = f
+		}
+	}
+	return last
+}

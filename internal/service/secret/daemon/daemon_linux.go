@@ -1,0 +1,69 @@
+// Package daemon seals and opens secrets, calls their webhooks, connects to external secret stores, and delivers API keys.
+package daemon
+
+import (
+	"context"
+
+	"github.com/debvisor/debvisor/agent"
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/httpd"
+	"github.com/debvisor/debvisor/api/rpc"
+	"github.com/debvisor/debvisor/cluster/control"
+	"github.com/debvisor/debvisor/cluster/control/secrethook"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service/daemon"
+	"github.com/debvisor/debvisor/plugins/vault"
+)
+
+// Config holds the settings and dependencies of secrets.
+type Config struct {
+	Credentials string                   // directory with the credentials for stores; empty: the default
+	Vaults      map[string]vault.Renewer // the node's own clients, by the name of their block in its configuration
+	Audit       func(api.Access)         // records that a secret was opened
+}
+
+// Daemon is the secret service on one node.
+type Daemon struct {
+	node   daemon.Node
+	config Config
+}
+
+// New returns a Daemon. It starts nothing.
+func New(node daemon.Node, config Config) *Daemon { return &Daemon{node: node, config: config} }
+
+// Service returns the parts that the node runs.
+func (d *Daemon) Service() daemon.Service {
+	return daemon.Service{
+		Leader:       secrethook.New(secrethook.Config{State: d.node.Cluster.State(), Secret: d.node.TaskSecret, Send: d.node.SendWebhook}),
+		Loops:        []daemon.Loop{d.renewVaultTokens},
+		ConfigureAPI: func(c *httpd.Config) { c.Secrets = d },
+		ConfigureAgent: func(c *agent.Config) {
+			c.Sealed = sealedStore{d.node.Cluster}
+			c.OpenStore = d.openStore
+			c.Credential = d.storeCredential
+			c.SecretRead = d.config.Audit
+		},
+		ConfigureLeader: func(c *control.Config) {
+			c.Renewer = d.renewKey
+			c.KeyStores = keyStores{d}
+		},
+	}
+}
+
+// Seal implements httpd.Secrets.
+func (d *Daemon) Seal(ctx context.Context, key, requestID string, value []byte) (fsm.SecretStore, error) {
+	out, err := d.node.Cluster.SealSecret(ctx, &rpc.SecretSealing{Key: key, RequestID: requestID, Value: value})
+	if err != nil {
+		return fsm.SecretStore{}, err
+	}
+	return fsm.SecretStore{Ciphertext: out.Ciphertext, DataKey: out.DataKey, KeyID: out.KeyID}, nil
+}
+
+// Open implements httpd.Secrets.
+func (d *Daemon) Open(key string) ([]byte, uint64, error) {
+	out, err := d.node.Cluster.Secret(key)
+	if err != nil {
+		return nil, 0, err
+	}
+	return out.Value, out.Version, nil
+}

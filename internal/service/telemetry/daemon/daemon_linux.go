@@ -1,0 +1,48 @@
+// Package daemon gathers traces, logs, host details and the health of integrations from all nodes, and runs the exporters.
+package daemon
+
+import (
+	"context"
+
+	"github.com/debvisor/debvisor/api/httpd"
+	"github.com/debvisor/debvisor/api/telemetry"
+	"github.com/debvisor/debvisor/api/trace"
+	"github.com/debvisor/debvisor/cluster/otlp"
+	"github.com/debvisor/debvisor/internal/nodecall"
+	"github.com/debvisor/debvisor/internal/service/daemon"
+)
+
+// Log is the log of this process.
+type Log interface {
+	Levels() telemetry.LogLevels
+	Set(telemetry.LogLevelArgs) error
+	Recent(lines int) []string
+}
+
+// Config holds the sources and destinations of a node's telemetry.
+type Config struct {
+	Tracer        *trace.Tracer
+	Log           Log
+	Exporters     []*otlp.Exporter
+	AuditStreams  []string // names
+	SimulatedHost bool     // the host's SSH server is not inspected
+}
+
+type service struct {
+	node   daemon.Node
+	config Config
+}
+
+// New returns the telemetry service.
+func New(node daemon.Node, config Config) daemon.Service {
+	d := &service{node: node, config: config}
+	loops := []daemon.Loop{d.announceTraces}
+	for _, e := range config.Exporters {
+		loops = append(loops, func(ctx context.Context) error { return e.Run(ctx, node.API().Metrics()) })
+	}
+	return daemon.Service{
+		Loops:        loops,
+		Calls:        []nodecall.Handler{telemetryCall.Handle(d.serveTelemetry), traceKeepCall.Handle(d.serveTraceKeep)},
+		ConfigureAPI: func(c *httpd.Config) { c.Telemetry = d },
+	}
+}

@@ -1,0 +1,98 @@
+package daemon
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/telemetry"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service/daemon"
+)
+
+// localIntegrations lists what this node knows, and forgets deleted objects.
+func (d *service) localIntegrations() (out []telemetry.Integration) {
+	view := d.node.Cluster.State().Read()
+	for _, e := range d.config.Exporters {
+		out = append(out, e.Status()...)
+	}
+	contacts := d.node.Contacts.All()
+	for _, name := range d.config.AuditStreams {
+		if _, sent := contacts[daemon.Contact{Kind: telemetry.TypeAuditStream, Name: name}]; !sent {
+			out = append(out, telemetry.Integration{Type: telemetry.TypeAuditStream, Name: name, State: telemetry.StateUnknown,
+				Detail: "nothing sent yet"})
+		}
+	}
+	for c, row := range contacts {
+		store, provider := fsm.SecretStores.Get(view, c.Name), fsm.OIDCProviders.Get(view, c.Name)
+		deletable := c.Kind == api.KindSecretStore || c.Kind == api.KindOIDC
+		if !deletable || store != nil && store.ID == c.ID || provider != nil && provider.ID == c.ID {
+			out = append(out, row)
+		} else {
+			d.node.Contacts.Forget(c)
+		}
+	}
+	for i := range out {
+		out[i].Node = d.node.Name
+	}
+	return out
+}
+
+func (d *service) Integrations(ctx context.Context) telemetry.IntegrationList {
+	items := []telemetry.Integration{}
+	silent := d.gatherTelemetry(ctx, telemetryRequest{Integrations: true}, func(a *telemetryAnswer) {
+		items = append(items, a.Integrations...)
+	})
+	view := d.node.Cluster.State().Read()
+	unused := func(kind, name string) {
+		if !slices.ContainsFunc(items, func(i telemetry.Integration) bool { return i.Type == kind && i.Name == name }) {
+			items = append(items, telemetry.Integration{Type: kind, Name: name, State: telemetry.StateUnknown,
+				Detail: "not used since the agents started"})
+		}
+	}
+	for s := range fsm.SecretStores.All(view) {
+		unused(api.KindSecretStore, s.Name)
+	}
+	for p := range fsm.OIDCProviders.All(view) {
+		unused(api.KindOIDC, p.Name)
+	}
+	items = append(items, storedIntegrations(view)...)
+	slices.SortFunc(items, func(a, b telemetry.Integration) int {
+		return cmp.Or(cmp.Compare(a.Type, b.Type), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Part, b.Part), cmp.Compare(a.Node, b.Node))
+	})
+	return telemetry.IntegrationList{Items: items, Silent: silent}
+}
+
+// storedIntegrations are the systems whose health is in the replicated state.
+func storedIntegrations(view *fsm.View) (out []telemetry.Integration) {
+	add := func(kind, name, node, failure, note string, at time.Time) {
+		row := telemetry.Integration{Type: kind, Name: name, Node: node, State: telemetry.StateOK, Detail: note, At: at}
+		if failure != "" {
+			row.State, row.Detail = telemetry.StateFailing, failure
+		} else if at.IsZero() && kind != api.KindReceiver {
+			row.State, row.Detail = telemetry.StateUnknown, "not checked yet"
+		}
+		out = append(out, row)
+	}
+	for s := range fsm.BackupStores.All(view) {
+		state := cmp.Or(fsm.BackupStoreStates.Get(view, s.Name), &api.BackupStoreState{})
+		at := state.ModifiedAt
+		if state.Error != "" {
+			at = state.FailedAt
+		} else if state.Generation == 0 {
+			at = time.Time{}
+		}
+		add(api.KindBackupStore, s.Name, state.Node, state.Error, "", at)
+	}
+	for b := range fsm.Boards.All(view) {
+		said := cmp.Or(fsm.Nodes.Get(view, b.Name), &api.Node{}).Board
+		add(api.KindBoard, b.Name, said.Node, said.Reason, said.Warning, said.At)
+	}
+	for r := range fsm.Receivers.All(view) {
+		failure := cmp.Or(fsm.ReceiverFailures.Get(view, r.Name), &api.ReceiverFailure{})
+		add(api.KindReceiver, r.Name, "", failure.Error, "no failed delivery", failure.ModifiedAt)
+	}
+	return out
+}
