@@ -18,6 +18,7 @@ import (
 	"github.com/debvisor/debvisor/agent"
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/ha/supervise"
+	"github.com/debvisor/debvisor/internal/atomicfile"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/bridge"
 	"github.com/debvisor/debvisor/plugins/dir"
@@ -149,9 +150,11 @@ func (n *node) openMachine() error {
 // must not turn the guests of this host into simulated ones.
 func (n *node) chooseMachine() (*machine, error) {
 	driver, kept := n.config.Hypervisor, filepath.Join(n.config.DataDir, fileHypervisor)
+	raw, err := os.ReadFile(kept)
+	recorded := err == nil && string(raw) == HypervisorLibvirt
 	if driver == HypervisorAuto {
 		driver = HypervisorSim
-		if raw, err := os.ReadFile(kept); err == nil && string(raw) == HypervisorLibvirt || n.hasLibvirt() {
+		if recorded || n.hasLibvirt() {
 			driver = HypervisorLibvirt
 		}
 	}
@@ -159,8 +162,10 @@ func (n *node) chooseMachine() (*machine, error) {
 		n.logger.Warn("the hypervisor is simulated; this node does not run real VMs")
 		return n.openSimulator()
 	}
-	if err := os.WriteFile(kept, []byte(HypervisorLibvirt), 0o600); err != nil {
-		return nil, fmt.Errorf("record hypervisor type: %w", err)
+	if !recorded {
+		if err := atomicfile.Write(kept, []byte(HypervisorLibvirt), 0o600); err != nil {
+			return nil, fmt.Errorf("record hypervisor type: %w", err)
+		}
 	}
 	return n.openLibvirt()
 }
