@@ -28,6 +28,7 @@ import (
 	"github.com/debvisor/debvisor/cluster/tunnel"
 	"github.com/debvisor/debvisor/cmd/debvisor/internal/loglevel"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/backoff"
 	"github.com/debvisor/debvisor/internal/nodecall"
 	auditdaemon "github.com/debvisor/debvisor/internal/service/audit/daemon"
 	"github.com/debvisor/debvisor/internal/service/daemon"
@@ -35,10 +36,10 @@ import (
 	"github.com/debvisor/debvisor/plugins/vault"
 )
 
-const (
-	catchUpPause = 100 * time.Millisecond
-	drainTimeout = 30 * time.Second // for requests in progress when the node stops
-)
+const drainTimeout = 30 * time.Second // for requests in progress when the node stops
+
+// catchUpBackoff stays short, because the node is not ready until it has reached the leader.
+var catchUpBackoff = backoff.Policy{First: 25 * time.Millisecond, Max: 100 * time.Millisecond}
 
 // node is a running agent, with all its parts.
 type node struct {
@@ -255,7 +256,7 @@ func (n *node) run(ctx context.Context) (*cluster.Fatal, error) {
 
 // announce says that the node serves, once it has the leader's state.
 func (n *node) announce(ctx context.Context) {
-	for !n.caughtUp.Load() {
+	for attempt := 1; !n.caughtUp.Load(); attempt++ {
 		if err := n.server.WaitReady(ctx); err != nil {
 			return // it is stopping
 		}
@@ -263,10 +264,8 @@ func (n *node) announce(ctx context.Context) {
 			n.caughtUp.Store(true)
 			break
 		}
-		select {
-		case <-ctx.Done():
+		if err := catchUpBackoff.Wait(ctx, attempt); err != nil {
 			return
-		case <-time.After(catchUpPause):
 		}
 	}
 	n.logger.Info("ready", "node", n.server.Self().Name, "address", n.server.Self().Address, "cluster", n.server.ClusterID())
