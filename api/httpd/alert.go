@@ -2,7 +2,6 @@ package httpd
 
 import (
 	"errors"
-	"fmt"
 	"net/http"
 	"slices"
 	"time"
@@ -13,9 +12,6 @@ import (
 	"github.com/debvisor/debvisor/cluster/analysis"
 	"github.com/debvisor/debvisor/fsm"
 )
-
-// backtestsMax is the number of rules that one plan tries on the history.
-const backtestsMax = 10
 
 type alertChangeInput struct {
 	WriteOptions
@@ -99,29 +95,6 @@ func (x *exchange) alerting(in *onCallInput) error {
 	return x.answer(http.StatusOK, out)
 }
 
-// explainAlertRules tells how often the rules of a plan would have fired.
-func (x *exchange) explainAlertRules(plan *api.Plan, after *fsm.View) {
-	tried := 0
-	for _, c := range plan.Changes {
-		rule := fsm.AlertRules.Get(after, c.Key)
-		if c.Kind != api.KindAlertRule || rule == nil || x.s.cfg.Metrics == nil || tried == backtestsMax {
-			continue
-		}
-		tried++
-		switch past, err := x.analyzer(after).Backtest(x.ctx(), rule); {
-		case past == nil:
-		case err != nil:
-			plan.Notes = append(plan.Notes, fmt.Sprintf("alert_rule %s could not be tested against the metric history: %v", c.Key, err))
-		case past.Series == 0 && rule.Metric != "":
-			plan.Notes = append(plan.Notes, fmt.Sprintf("alert_rule %s: no matching history of %s in the last week; see: debvisor metric list",
-				c.Key, rule.Metric))
-		default:
-			plan.Notes = append(plan.Notes, fmt.Sprintf("alert_rule %s would have fired %d alerts on %d series in the last week",
-				c.Key, past.Fired, past.Subjects))
-		}
-	}
-}
-
 func alertChanged(before, after *api.Alert) []*told {
 	if after == nil || before != nil && before.State == after.State {
 		return nil
@@ -134,22 +107,4 @@ func alertChanged(before, after *api.Alert) []*told {
 			api.SeverityCritical: api.NoticeError}[after.Severity]
 	}
 	return []*told{{Notice: n}}
-}
-
-// presentAlert says why an alert fires, and who was told.
-func (s *story) presentAlert(name string) string {
-	a := fsm.Alerts.Get(s.view, name)
-	text := fmt.Sprintf("alert %s of rule %s is %s: %s", name, a.Rule, a.State, a.Summary)
-	if by := fsm.AlertMutedBy(s.view, a, s.x.now()); by != "" && a.State == api.AlertFiring {
-		text += "; muted by " + by
-	} else if len(a.Deliveries) == 0 {
-		text += "; no message was delivered"
-	}
-	for _, d := range a.Deliveries {
-		text += fmt.Sprintf("; sent to %s by route %s", d.Receiver, d.Route)
-	}
-	if a.AckedBy != "" {
-		text += "; acknowledged by " + a.AckedBy
-	}
-	return text
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/debvisor/debvisor/api/series"
 	"github.com/debvisor/debvisor/cluster/analysis"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
 )
 
 const (
@@ -104,7 +105,7 @@ func (x *exchange) addPriorChanges(anomalies []series.Anomaly, kind, key string,
 	if kind == api.KindVM {
 		moves, _ := x.s.cfg.Journal.History(x.ctx(), api.KindInstance, head.ID, 0, priorRecordsMax)
 		records = append(records, slices.DeleteFunc(moves, func(r api.Record) bool {
-			before, after := sides[api.Instance](changeOf(&r, api.KindInstance, head.ID))
+			before, after := service.Sides[api.Instance](changeOf(&r, api.KindInstance, head.ID))
 			return before.Owner == "" || before.Owner == after.Owner
 		})...)
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"slices"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
@@ -244,20 +243,22 @@ func (x *exchange) attachStore(in *namedInput) error {
 	})
 }
 
-// explainBackups says in a plan what becomes of backups, and removes the cluster's own records from it.
-func explainBackups(plan *api.Plan, after *fsm.View) {
-	plan.Changes = slices.DeleteFunc(plan.Changes, func(c api.Change) bool {
-		return c.Kind == api.KindBackupStoreState || c.Kind == fsm.VolumeRestores.Kind() || c.Kind == fsm.BackupDefinitions.Kind()
-	})
-	for _, c := range plan.Changes {
-		switch b, p := fsm.Backups.Get(after, c.Key), fsm.BackupPolicies.Get(after, c.Key); {
-		case c.Kind == api.KindBackupStore && c.Action() == "delete":
-			plan.Notes = append(plan.Notes, api.PlanWarning+"the cluster removes its keys and backup records for store "+c.Key+
-				"; the data stays in the store and can be opened only with the recovery key")
-		case c.Kind == api.KindBackup && b != nil && b.State == api.BackupDeleting:
-			plan.Notes = append(plan.Notes, "backup "+c.Key+" is deleted permanently")
-		case c.Kind == api.KindBackupPolicy && p != nil && !p.Disabled:
-			plan.Notes = append(plan.Notes, "backup_policy "+c.Key+" "+policyText(after, p, after.Time()))
-		}
+// backupWentWrong notifies the tenant of a backup that failed, is damaged, or did not pass its restore test.
+func backupWentWrong(before, after *api.Backup) []*told {
+	var text string
+	switch {
+	case before == nil || after == nil:
+		return nil
+	case after.State == api.BackupFailed && before.State != after.State && after.Policy != "": // a user hears of their own task
+		text = "failed: " + after.Reason
+	case after.Damage != "" && before.Damage == "":
+		text = "is damaged: " + after.Damage
+	case after.Test != nil && !after.Test.Passed && (before.Test == nil || !before.Test.Time.Equal(after.Test.Time)):
+		text = "failed its restore test: " + after.Test.Detail
+	default:
+		return nil
 	}
+	key := api.Key(after.Tenant, after.Name)
+	return []*told{{tenant: after.Tenant, Notice: api.Notice{Event: api.NoticeBackupFailed, Level: api.NoticeError, Kind: api.KindBackup,
+		Object: key, Text: "backup " + key + " " + text, Next: "see: debvisor backup status"}}}
 }

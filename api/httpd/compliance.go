@@ -103,22 +103,6 @@ func (x *exchange) complianceFindings(in *complianceFindingsInput) error {
 	return x.answer(http.StatusOK, out)
 }
 
-// explainComplianceRules counts VMs of all tenants, so it does nothing for a caller who is limited to some.
-func (x *exchange) explainComplianceRules(plan *api.Plan, after *fsm.View) {
-	for _, c := range plan.Changes {
-		if c.Kind == api.KindComplianceRule && len(c.After) > 0 && !x.bounded() {
-			plan.Notes = append(plan.Notes, compliance.Summary(after, fsm.ComplianceRules.Get(after, c.Key)))
-		}
-	}
-}
-
-func (s *story) presentComplianceRule(key string) string {
-	if s.x.bounded() {
-		return "compliance rule " + key + " is active; see: debvisor compliance findings"
-	}
-	return compliance.Summary(s.view, fsm.ComplianceRules.Get(s.view, key))
-}
-
 // complianceRules deletes the rules of this tenant alone. Without the tenant, they would apply to all others.
 func (e *erasure) complianceRules() error {
 	for r := range fsm.ComplianceRules.By(e.view, "tenants", e.tenant) {

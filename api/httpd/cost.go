@@ -13,6 +13,7 @@ import (
 	"github.com/debvisor/debvisor/api/cost"
 	"github.com/debvisor/debvisor/cluster/billing"
 	"github.com/debvisor/debvisor/fsm"
+	costs "github.com/debvisor/debvisor/internal/service/cost"
 )
 
 type costInput struct {
@@ -48,8 +49,7 @@ func (s *Server) registerCosts() error {
 }
 
 func (x *exchange) seesCosts(tenant string) bool {
-	d, err := x.decide(authz.List, api.KindBudget, tenant, "")
-	return err == nil && d.Allowed
+	return costs.Visible(caller{x}, tenant)
 }
 
 // costTenants returns the state, and which tenants the request includes. A deleted tenant can still be named.
@@ -204,30 +204,6 @@ func (x *exchange) costBudgets(*costInput) error {
 	return x.answer(http.StatusOK, slices.DeleteFunc(all, func(s cost.BudgetStatus) bool {
 		return !includes(s.Tenant) || !x.sees(api.KindBudget, api.Key(s.Tenant, s.Name))
 	}))
-}
-
-// plannedCosts is the change in monthly cost of the tenants that a plan touches.
-func (x *exchange) plannedCosts(plan *api.Plan, before, after *fsm.View) []api.PlannedCost {
-	var tenants []string
-	for _, c := range plan.Changes {
-		switch tenant, _ := api.SplitKey(c.Key); c.Kind {
-		case api.KindVM, api.KindVolume, api.KindSnapshot:
-			tenants = append(tenants, tenant)
-		case api.KindTask:
-			if t := fsm.Tasks.Get(after, c.Key); t != nil && t.Verb == api.TaskMoveVolume {
-				tenants = append(tenants, t.Tenant)
-			}
-		case api.KindTenant:
-			tenants = append(tenants, fsm.Subtree(after, c.Key)...)
-		case api.KindPriceBook:
-			for t := range fsm.Tenants.By(after, "price_book", c.Key) {
-				tenants = append(tenants, fsm.Subtree(after, t.Name)...)
-			}
-		}
-	}
-	slices.Sort(tenants)
-	tenants = slices.DeleteFunc(slices.Compact(tenants), func(tenant string) bool { return !x.seesCosts(tenant) })
-	return billing.PlannedCosts(before, after, tenants, x.now(), x.seesCosts)
 }
 
 // bookCost is the cost in the usage of a tenant that has a price book; nil: it has none.

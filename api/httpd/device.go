@@ -1,12 +1,10 @@
 package httpd
 
 import (
-	"fmt"
 	"net/http"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
-	"github.com/debvisor/debvisor/fsm"
 )
 
 func (s *Server) registerDevices() error {
@@ -16,9 +14,4 @@ func (s *Server) registerDevices() error {
 		summary: "Refresh the PCI and USB devices of a node"}, func(x *exchange, in *namedInput) error {
 		return x.submitTask(in.Plan, api.TaskScanDevices, api.KindNode, in.Name, api.RenewArgs{Node: in.Name})
 	})
-}
-
-func (s *story) presentDevicePool(key string) string {
-	reserved, free := fsm.DevicePoolUse(s.view, fsm.DevicePools.Get(s.view, key))
-	return fmt.Sprintf("device pool %s has %d reserved and %d free devices", key, reserved, free)
 }

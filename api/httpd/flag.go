@@ -16,6 +16,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service/flag"
 )
 
 // ofrepFlags is where the OpenFeature Remote Evaluation Protocol 0.3.0 evaluates flags.
@@ -37,9 +38,7 @@ type flagsInput struct {
 type flagEvaluator struct{ evaluations *prometheus.CounterVec }
 
 func (s *Server) registerFlags() error {
-	e := flagEvaluator{prometheus.NewCounterVec(prometheus.CounterOpts{Name: "debvisor_flag_evaluations_total",
-		Help: "Feature flags evaluated by this node, by reason."}, []string{"reason"})}
-	s.metrics.registry.MustRegister(e.evaluations, s.flagGauge("enabled", true), s.flagGauge("disabled", false))
+	e := flagEvaluator{flag.RegisterMetrics(s.metrics.registry, func() *fsm.View { return s.cfg.Cluster.State().Read() })}
 	evaluation := func(path string, verb authz.Verb, answer any, summary string) route {
 		return route{method: http.MethodPost, path: path, right: authz.Right{Verb: verb, Kind: api.KindFlag, Scope: authz.ScopeTenant},
 			class: classRead, body: api.FlagRequest{}, bytes: VerbBytesMax, answer: answer, summary: summary,
@@ -49,18 +48,6 @@ func (s *Server) registerFlags() error {
 	return errors.Join(
 		handle(s, evaluation(ofrepFlags+"/{name}", authz.Read, api.FlagResult{}, "Evaluate a feature flag"), e.single),
 		handle(s, evaluation(ofrepFlags, authz.List, api.FlagResults{}, "Evaluate all feature flags of a tenant"), e.bulk))
-}
-
-func (s *Server) flagGauge(state string, enabled bool) prometheus.Collector {
-	opts := prometheus.GaugeOpts{Name: "debvisor_flags", Help: "Feature flags, by state.", ConstLabels: prometheus.Labels{"state": state}}
-	return prometheus.NewGaugeFunc(opts, func() (count float64) {
-		for f := range fsm.Flags.All(s.cfg.Cluster.State().Read()) {
-			if f.Enabled == enabled {
-				count++
-			}
-		}
-		return count
-	})
 }
 
 func (e flagEvaluator) single(x *exchange, in *flagInput) error {

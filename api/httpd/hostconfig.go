@@ -10,6 +10,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service/hostconfig"
 )
 
 type hostDiffInput struct {
@@ -80,44 +81,9 @@ func (x *exchange) diffHostConfig(in *hostDiffInput) error {
 				Do("see: debvisor host-config versions %s", in.Name)
 		}
 	}
-	out.Parts = diffHostContent(fsm.HostContentOf(view, in.Name, out.From), fsm.HostContentOf(view, in.Name, out.To))
+	out.Parts = hostconfig.Diff(fsm.HostContentOf(view, in.Name, out.From), fsm.HostContentOf(view, in.Name, out.To))
 	x.index(view.Index())
 	return x.answer(http.StatusOK, out)
-}
-
-// explainHostConfigs adds to a plan what the rows do not say about a rollout.
-func explainHostConfigs(plan *api.Plan, after *fsm.View) {
-	note := func(name, format string, args ...any) {
-		plan.Notes = append(plan.Notes, api.PlanWarning+api.KindHostConfig+" "+name+": "+fmt.Sprintf(format, args...))
-	}
-	for i := range plan.Changes {
-		c := &plan.Changes[i]
-		if _, network := api.HostNetworkNode(c.Key); c.Kind != api.KindHostRollout || network {
-			continue
-		}
-		was, is := sides[api.HostRollout](c)
-		if len(c.After) == 0 {
-			note(c.Key, "its files, sysctls and packages stay on the nodes")
-			continue
-		}
-		if was.Target == is.Target {
-			continue
-		}
-		config, nodes := fsm.HostConfigs.Get(after, c.Key), 0
-		for n := range fsm.Nodes.All(after) {
-			if config.Selects(n) {
-				nodes++
-			}
-		}
-		if is.State == api.RolloutRunning {
-			note(c.Key, "version %d changes hosts as root (nodes: %d, canaries: %d, batch: %d)", is.Target, nodes,
-				min(nodes, max(1, config.Rollout.Canary)), min(nodes, config.Rollout.BatchSize(nodes)))
-		}
-		if old := fsm.HostContentOf(after, c.Key, was.Target); len(fsm.HostContentOf(after, c.Key, is.Target).Packages) > 0 ||
-			old != nil && len(old.Packages) > 0 {
-			note(c.Key, "a rollback removes only the packages that the rollout installed, and never downgrades one")
-		}
-	}
 }
 
 // hostConfigFailed notifies of a node on which a version failed.

@@ -29,6 +29,8 @@ import (
 	"github.com/debvisor/debvisor/api/series"
 	"github.com/debvisor/debvisor/api/trace"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
+	"github.com/debvisor/debvisor/internal/service/all"
 )
 
 // Limits of the API.
@@ -211,6 +213,9 @@ type Config struct {
 	BackupFiles   BackupFiles      // nil: files cannot be read from backups
 
 	Power func(ctx context.Context, node string) (cost.NodePower, error) // asks a node for its readings; nil: they are unknown
+
+	// Backends are the daemon's parts of further services, which find theirs by its type.
+	Backends []any
 }
 
 // Server is the API as a handler.
@@ -221,6 +226,7 @@ type Server struct {
 	router    routers
 	routes    []*route
 	resources map[string]resourceOf // by kind
+	services  service.List
 	metrics   *metrics
 	document  func() []byte // OpenAPI
 	fixed     fixedHeaders
@@ -270,7 +276,7 @@ func New(cfg Config) (*Server, error) {
 	if _, err := compile(nil, cfg.Rules); err != nil {
 		return nil, fmt.Errorf("http api: %w", err)
 	}
-	s := &Server{cfg: cfg, book: book, log: cfg.Logger, resources: resources(),
+	s := &Server{cfg: cfg, book: book, log: cfg.Logger, resources: resources(), services: all.Services(),
 		metrics: newMetrics(), tickets: newTickets(), passages: newPassages(cfg.Now()), requests: newGate("requests", RequestsMax), waits: newGate("blocking queries", WaitsMax),
 		streams: newGate("streams", StreamsMax), uploads: newGate("uploads and backups", UploadsMax), applies: newGate("large applies", AppliesMax),
 		hashes: newGate("new passwords", HashesMax), confirms: newGate("requests of unknown callers", ConfirmsMax)}

@@ -8,6 +8,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
 )
 
 func (s *Server) registerIdentity() error {
@@ -119,7 +120,7 @@ func byIdentity(changes []api.Change) []api.Change {
 			out = append(out, c)
 			continue
 		}
-		was, is := sides[api.Meta](&c)
+		was, is := service.Sides[api.Meta](&c)
 		if len(c.Before) > 0 {
 			of(&c, was.ID).Before = c.Before
 		}

@@ -186,20 +186,6 @@ func (x *exchange) importIntoNewTenants(body *api.Apply) error {
 	return nil
 }
 
-// explainImports notes the downloads from the catalog. Their revisions are dropped, because the import precedes the apply that pins them.
-func explainImports(plan *api.Plan, after *fsm.View) {
-	for _, c := range plan.Changes {
-		image := fsm.Images.Get(after, c.Key)
-		if c.Kind != api.KindImage || len(c.Before) > 0 || image == nil {
-			continue
-		}
-		if e, ok := catalog.Of(image); ok {
-			plan.Notes = append(plan.Notes, fmt.Sprintf("%s %s: %s would be downloaded from %s", api.KindImage, c.Key, e.Title, image.URL))
-			delete(plan.Revisions, c.Kind+"/"+c.Key)
-		}
-	}
-}
-
 // suggestImage adds the nearest known name to the refusal of an image that does not exist.
 func (x *exchange) suggestImage(err error) error {
 	var name string

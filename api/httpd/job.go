@@ -5,11 +5,14 @@ import (
 	"errors"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
+	jobs "github.com/debvisor/debvisor/internal/service/job"
 )
 
 // JobInput are the parameters that name a job.
@@ -124,7 +127,7 @@ func (x *exchange) jobStatus(in *JobInput) error {
 	if err != nil {
 		return err
 	}
-	return x.answer(http.StatusOK, statusOfJob(view, job, x.now()))
+	return x.answer(http.StatusOK, jobs.Status(view, job, x.now()))
 }
 
 func (x *exchange) jobNext(in *jobNextInput) error {
@@ -158,7 +161,7 @@ func (x *exchange) jobHistory(in *jobHistoryInput) error {
 			return err
 		}
 		if run != nil {
-			runs = append(runs, explained(view, run, x.now()))
+			runs = append(runs, jobs.Explained(view, run, x.now()))
 		}
 	}
 	return x.answer(http.StatusOK, runs)
@@ -173,7 +176,7 @@ func (x *exchange) runOf(view *fsm.View, job *api.Job, number int) (*api.JobRun,
 	records, err := x.s.cfg.Journal.History(x.ctx(), api.KindJobRun, key, 0, 2) // its deletion, and its end
 	for i := range records {
 		if c := changeOf(&records[i], api.KindJobRun, key); c != nil && len(c.Before) > 0 {
-			if run, _ := sides[api.JobRun](c); run.JobID == job.ID && api.RunEnded(run.State) {
+			if run, _ := service.Sides[api.JobRun](c); run.JobID == job.ID && api.RunEnded(run.State) {
 				return &run, nil
 			}
 		}
@@ -201,7 +204,7 @@ func (x *exchange) jobRun(in *jobRunInput) error {
 	if err != nil {
 		return err
 	}
-	detail := api.JobRunDetail{Run: explained(view, run, x.now()), Targets: []*api.JobTarget{}}
+	detail := api.JobRunDetail{Run: jobs.Explained(view, run, x.now()), Targets: []*api.JobTarget{}}
 	for _, t := range fsm.TargetsOf(view, run) {
 		shown := *t
 		shown.Tail = nil
@@ -243,4 +246,24 @@ func (x *exchange) jobLog(in *jobLogInput) error {
 	}
 	log.Node, log.Data = t.LogNode, append([]byte{}, log.Data...)
 	return x.answer(http.StatusOK, log)
+}
+
+// jobRunEnded notifies the tenant of failed runs and missed slots.
+func jobRunEnded(before, after *api.JobRun) []*told {
+	if after == nil {
+		return nil
+	}
+	key := api.Key(after.Tenant, after.Job)
+	notice := api.Notice{Kind: api.KindJob, Object: key, Text: "job " + key + ": " + jobs.RunText(after),
+		Next: "see: debvisor why job/" + after.Job}
+	switch {
+	case api.RunWentWrong(after.State) && (before == nil || !api.RunEnded(before.State)):
+		notice.Event, notice.Level = api.NoticeJobFailed, api.NoticeError
+	case before == nil && after.Missed > 0,
+		before != nil && after.State == api.RunSkipped && strings.HasPrefix(after.Reason, fsm.RequirementTimedOut):
+		notice.Event, notice.Level = api.NoticeJobMissed, api.NoticeWarning
+	default:
+		return nil
+	}
+	return []*told{{tenant: after.Tenant, Notice: notice}}
 }

@@ -2,9 +2,7 @@ package httpd
 
 import (
 	"errors"
-	"fmt"
 	"net/http"
-	"strings"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
@@ -53,33 +51,4 @@ func (x *exchange) testPlugin(in *namedInput) error {
 		return api.Invalid("node", "%q is not a reachable node of this plugin", bounded(args.Node)).Do("see: debvisor plugin show %s", p.Name)
 	}
 	return x.submitTask(in.Plan, api.TaskPluginTest, api.KindPlugin, in.Name, args)
-}
-
-// plugin adds the reports of a plugin's nodes.
-func (s *story) plugin(name string) error {
-	states := fsm.PluginStatus(s.view, fsm.Plugins.Get(s.view, name))
-	for _, state := range states[:min(len(states), whyRecordsMax)] {
-		_, err := s.tell(api.KindPluginState, state.Name, func(r *api.Record, c *api.Change) {
-			if _, is := sides[api.PluginState](c); len(c.After) > 0 {
-				s.add(r, "%s on %s%s", is.State, is.Node, reasonText(is.Reason))
-			}
-		})
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// presentPlugin says where a plugin works, and why it does not elsewhere.
-func (s *story) presentPlugin(name string) string {
-	p := fsm.Plugins.Get(s.view, name)
-	var parts []string
-	for _, state := range fsm.PluginStatus(s.view, p) {
-		parts = append(parts, state.State+" on "+state.Node+reasonText(state.Reason))
-	}
-	if len(parts) == 0 {
-		parts = []string{either(p.Enabled, "enabled, but selects no node", "disabled")}
-	}
-	return fmt.Sprintf("plugin %s is %s", name, strings.Join(parts, "; "))
 }

@@ -1,14 +1,12 @@
 package httpd
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
 	"net"
 	"net/http"
-	"strings"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
@@ -167,14 +165,4 @@ func askRegion[T any](x *exchange, name string, ask func(Regions, context.Contex
 		return err
 	}
 	return x.answer(http.StatusOK, answer)
-}
-
-// presentRegion says whether a region can be reached, and what it may do here.
-func (s *story) presentRegion(name string) string {
-	r := fsm.Regions.Get(s.view, name)
-	if r.ClusterID == "" {
-		return fmt.Sprintf("region %s is this cluster", name)
-	}
-	return fmt.Sprintf("region %s is a peer with the permissions %s; it is %s%s", name, cmp.Or(strings.Join(r.Allow, ", "), "none"), r.State,
-		reasonText(r.Reason))
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/api/series"
+	"github.com/debvisor/debvisor/internal/service"
 )
 
 // route is one operation of the API as data.
@@ -157,6 +158,7 @@ func (s *Server) register() error {
 		s.registerTemplates, s.registerForeign, s.registerAdoption, s.registerImages, s.registerNodeSystem,
 		s.registerCluster,
 		s.registerHealth,
+		s.registerServices,
 	} {
 		all = append(all, part())
 	}
@@ -264,10 +266,7 @@ func (p pageOf) schema(schemas huma.Registry) *huma.Schema {
 }
 
 // WriteOptions are the parameters of every change.
-type WriteOptions struct {
-	Plan           bool   `query:"plan" doc:"dry run: return the planned changes without applying them"`
-	IdempotencyKey string `header:"Idempotency-Key" maxLength:"112" doc:"request ID: a retry with the same ID returns the first response"`
-}
+type WriteOptions service.WriteOptions
 
 // admit checks the key and asks for the right of the route.
 func (x *exchange) admit() error {

@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
@@ -253,57 +252,6 @@ func hideTrashed(t *api.TrashItem) {
 	}
 }
 
-// explainTrash replaces the bookkeeping rows of the trash in a plan with what becomes of the data.
-func explainTrash(plan *api.Plan, before, after *fsm.View) {
-	plan.Changes = slices.DeleteFunc(plan.Changes, func(c api.Change) bool {
-		switch c.Kind {
-		case api.KindReplica:
-			was, is := fsm.Replicas.Get(before, c.Key), fsm.Replicas.Get(after, c.Key)
-			return was != nil && is != nil && !is.Delete && was.Trashed != is.Trashed
-		case api.KindTrash:
-			was := fsm.Trash.Get(before, c.Key)
-			return c.Action() != "delete" || was != nil && exists(after, was.Kind, was.OfID)
-		}
-		return false
-	})
-	for _, c := range plan.Changes {
-		was, _ := sides[api.Meta](&c)
-		if c.Kind != api.KindVM && c.Kind != api.KindVolume || len(c.After) > 0 {
-			continue
-		}
-		if item := fsm.TrashOf(after, c.Kind, was.Tenant, was.ID); item != nil {
-			plan.Trashed = append(plan.Trashed, c.Kind+"/"+c.Key)
-			plan.Notes = append(plan.Notes, fmt.Sprintf("%s %s stays in the trash until %s", c.Kind, c.Key, item.Expires.Format(time.RFC3339)))
-			if warning := fullPool(after, item); warning != "" && !slices.Contains(plan.Notes, warning) {
-				plan.Notes = append(plan.Notes, warning)
-			}
-		} else if c.Kind == api.KindVolume {
-			plan.Notes = append(plan.Notes, fmt.Sprintf("the data of volume %s is deleted permanently", c.Key))
-		}
-	}
-}
-
-// fullPool warns of an item whose pool is so full that it is purged early; empty: there is space.
-func fullPool(view *fsm.View, item *api.TrashItem) string {
-	for r := range fsm.Replicas.By(view, "of_id", item.OfID) {
-		if n := fsm.Nodes.Get(view, r.Node); n != nil && slices.ContainsFunc(n.Pools, func(s api.PoolStatus) bool {
-			return s.Pool == r.Pool && s.TotalBytes > 0 &&
-				(s.UsedPercent() >= fsm.Settings(view).PoolFullPercent || s.FreeBytes <= fsm.Pools.Get(view, r.Pool).ReserveBytes)
-		}) {
-			return api.PlanWarning + "pool " + r.Pool + " is full, so its trash may be purged at once"
-		}
-	}
-	return ""
-}
-
-// exists reports whether there is a VM or volume with that ID, under any name.
-func exists(view *fsm.View, kind, id string) bool {
-	if kind == api.KindVM {
-		return len(slices.Collect(fsm.VMs.By(view, "id_of", id))) > 0
-	}
-	return len(slices.Collect(fsm.Volumes.By(view, "id_of", id))) > 0
-}
-
 // evicted notifies a tenant of a deleted volume that was purged early.
 func evicted(before, after *api.TrashItem) []*told {
 	if before == nil || after != nil || before.Volume == nil {
@@ -314,27 +262,4 @@ func evicted(before, after *api.TrashItem) []*told {
 		Kind: api.KindVolume, Object: key,
 		Text: fmt.Sprintf("deleted volume %s was purged from the trash early, because pool %s is full", key, before.Volume.Pool),
 		Next: "check its usage: debvisor pool stats " + before.Volume.Pool}}}
-}
-
-// deletionText says in a history what became of a deleted object.
-func deletionText(r *api.Record, c *api.Change) string {
-	was, _ := sides[api.Meta](c)
-	switch {
-	case c.Kind == api.KindTrash && r.Op == fsm.EvictTrash.Op():
-		return "was purged because its pool was full"
-	case c.Kind == api.KindTrash && r.Op == fsm.ExpireTrash.Op():
-		return "expired and was purged"
-	case c.Kind == api.KindTrash && (r.Op == fsm.RestoreTrash.Op() || r.Op == fsm.RevertVM.Op()):
-		return "was restored " + byText(r)
-	}
-	for i := range r.Changes {
-		other := &r.Changes[i]
-		switch _, is := sides[api.TrashItem](other); {
-		case other.Kind == c.Kind && is.ID == was.ID:
-			return "was renamed to " + is.Name + " " + byText(r)
-		case other.Kind == api.KindTrash && is.OfID == was.ID:
-			return "was moved to the trash as " + is.Name + " " + byText(r)
-		}
-	}
-	return "was deleted " + byText(r)
 }

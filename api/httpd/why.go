@@ -11,15 +11,16 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/api/recovery"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
+	"github.com/debvisor/debvisor/internal/service/trash"
 )
 
 // Bounds of an explanation.
 const (
-	whyRecordsMax = 50  // of each object that it looks at
-	whyFactsMax   = 200 // the newest are kept
-	whyFieldsMax  = 6   // changed fields in one sentence
+	whyRecordsMax = service.RecordsMax // of each object that it looks at
+	whyFactsMax   = 200                // the newest are kept
+	whyFieldsMax  = 6                  // changed fields in one sentence
 )
 
 // story gathers the facts of an explanation.
@@ -28,6 +29,7 @@ type story struct {
 	view  *fsm.View
 	facts []api.Fact
 	seen  map[string]bool
+	why   service.Why // of the kind
 }
 
 func (x *exchange) why(in *PastInput) error {
@@ -36,13 +38,13 @@ func (x *exchange) why(in *PastInput) error {
 	if err != nil {
 		return err
 	}
-	s := &story{x: x, view: view, seen: map[string]bool{}}
+	s := &story{x: x, view: view, seen: map[string]bool{}, why: x.s.services.Why(res.kind().Name)}
 	own, err := s.own(res, key)
 	if err != nil {
 		return err
 	}
 	row := res.row(view, key)
-	if row == nil && len(own) == 0 && s.standby(res.kind().Name, key) == nil {
+	if row == nil && len(own) == 0 && s.elsewhere(key) == "" {
 		return api.Errorf(api.CodeNotFound, "does not exist and has no history").On(res.kind().Name, key)
 	}
 	id := s.idOf(res, key, own)
@@ -73,6 +75,10 @@ func (s *story) add(r *api.Record, format string, args ...any) {
 func (s *story) own(res resourceOf, key string) ([]api.Record, error) {
 	kind := res.kind().Name
 	return s.tell(kind, key, func(r *api.Record, c *api.Change) {
+		if s.why.Change != nil {
+			s.why.Change(s.forService(), r, c)
+			return
+		}
 		switch kind {
 		case api.KindInstance:
 			s.instance(r, c)
@@ -82,8 +88,6 @@ func (s *story) own(res resourceOf, key string) ([]api.Record, error) {
 			s.task(r, c)
 		case api.KindNode:
 			s.node(r, res, c)
-		case api.KindFailover, api.KindReplication:
-			s.recovery(r, res, c)
 		default:
 			s.change(r, res, c)
 		}
@@ -108,20 +112,10 @@ func (s *story) tell(kind, key string, say func(*api.Record, *api.Change)) ([]ap
 
 // others tells of what the cluster did for the object.
 func (s *story) others(kind, key, id string) error {
-	if kind == api.KindPlugin {
-		return s.plugin(key)
-	}
-	if kind == api.KindHostConfig {
-		return s.hostConfig(key)
-	}
-	if kind == api.KindHostNetwork {
-		return s.hostConfig(api.HostNetworkConfig(key))
-	}
-	if kind == api.KindACMECertificate || kind == api.KindServiceCertificate {
-		return s.renewals(kind, key)
-	}
-	if kind == api.KindRecoveryPlan {
-		s.failovers(key)
+	if s.why.Related != nil {
+		if err := s.why.Related(s.forService(), key); err != nil {
+			return err
+		}
 	}
 	if kind == api.KindVM && id != "" {
 		if _, err := s.tell(api.KindInstance, id, s.instance); err != nil {
@@ -184,38 +178,24 @@ func (s *story) idOf(res resourceOf, key string, own []api.Record) string {
 	return ""
 }
 
-// byText names who did it in a sentence.
-func byText(r *api.Record) string {
-	kind, name, found := strings.Cut(r.By, ":")
-	switch {
-	case r.By == "" || r.By == "control":
-		return "by the cluster"
-	case kind == api.KindToken:
-		return "with a join token"
-	case found:
-		return "by " + name
-	}
-	return "by " + r.By
-}
-
 // change tells of a change by its fields.
 func (s *story) change(r *api.Record, res resourceOf, c *api.Change) {
 	name := c.Kind + " " + c.Key
 	switch c.Action() {
 	case "create":
-		if _, is := sides[api.Meta](c); is.Created != 0 && is.Created < r.Index {
-			s.add(r, "%s got this name by a rename or a restore %s", name, byText(r))
+		if _, is := service.Sides[api.Meta](c); is.Created != 0 && is.Created < r.Index {
+			s.add(r, "%s got this name by a rename or a restore %s", name, service.ByText(r))
 			return
 		}
-		s.add(r, "%s was created %s", name, byText(r))
+		s.add(r, "%s was created %s", name, service.ByText(r))
 	case "delete":
-		s.add(r, "%s %s", name, deletionText(r, c))
+		s.add(r, "%s %s", name, trash.DeletionText(r, c))
 	default:
 		fields, err := Fields(res.show(c.Before), res.show(c.After))
 		if err != nil || len(fields) == 0 {
 			return
 		}
-		s.add(r, "%s was changed %s: %s", name, byText(r), fieldsText(fields))
+		s.add(r, "%s was changed %s: %s", name, service.ByText(r), fieldsText(fields))
 	}
 }
 
@@ -262,15 +242,8 @@ func spanText(d time.Duration) string {
 	return d.String()
 }
 
-// sides decodes both sides of a change.
-func sides[T any](c *api.Change) (before, after T) {
-	_ = json.Unmarshal(orEmpty(c.Before), &before)
-	_ = json.Unmarshal(orEmpty(c.After), &after)
-	return before, after
-}
-
 func (s *story) instance(r *api.Record, c *api.Change) {
-	was, is := sides[api.Instance](c)
+	was, is := service.Sides[api.Instance](c)
 	switch {
 	case len(c.After) == 0:
 		s.add(r, "the VM was removed from %s", cmp.Or(was.Owner, "no node"))
@@ -287,11 +260,11 @@ func (s *story) instance(r *api.Record, c *api.Change) {
 	case is.Migration == nil && was.Migration != nil && is.Owner == was.Owner:
 		s.add(r, "stays on %s: %s", is.Owner, cmp.Or(is.MigrationNote, "the migration to "+was.Migration.To+" was aborted"))
 	case is.Pause != nil && was.Pause == nil:
-		s.add(r, "a pause was requested %s", byText(r))
+		s.add(r, "a pause was requested %s", service.ByText(r))
 	case is.ReportedAt.Equal(was.ReportedAt) && (is.Pause == nil && was.Pause != nil || is.Resuming && !was.Resuming):
-		s.add(r, "a resume was requested %s", byText(r))
+		s.add(r, "a resume was requested %s", service.ByText(r))
 	case is.State != was.State || is.Reason != was.Reason:
-		s.add(r, "%s reports %s%s", is.Owner, is.State, reasonText(is.Reason))
+		s.add(r, "%s reports %s%s", is.Owner, is.State, service.ReasonText(is.Reason))
 	}
 	if is.Restarts > was.Restarts {
 		s.add(r, "%s restarted the VM after it stopped unexpectedly (restarts so far: %d)", is.Owner, is.Restarts)
@@ -311,25 +284,18 @@ func summaryOf(d *api.Decision) string {
 	return d.Summary
 }
 
-func reasonText(reason string) string {
-	if reason == "" {
-		return ""
-	}
-	return ": " + reason
-}
-
 func (s *story) replica(r *api.Record, c *api.Change) {
-	was, is := sides[api.Replica](c)
+	was, is := service.Sides[api.Replica](c)
 	switch {
 	case len(c.After) == 0:
 		s.add(r, "the copy of %s %s on %s was removed", was.Kind, was.Of, was.Node)
 	case is.State != was.State || is.Reason != was.Reason:
-		s.add(r, "the copy of %s %s on %s is %s%s", is.Kind, is.Of, is.Node, is.State, reasonText(is.Reason))
+		s.add(r, "the copy of %s %s on %s is %s%s", is.Kind, is.Of, is.Node, is.State, service.ReasonText(is.Reason))
 	}
 }
 
 func (s *story) task(r *api.Record, c *api.Change) {
-	was, is := sides[api.Task](c)
+	was, is := service.Sides[api.Task](c)
 	if len(c.After) == 0 || is.State == was.State {
 		return
 	}
@@ -337,7 +303,7 @@ func (s *story) task(r *api.Record, c *api.Change) {
 	switch is.State {
 	case api.TaskPending:
 		if len(c.Before) == 0 {
-			s.add(r, "%s was requested %s (task %s)", what, byText(r), is.Name)
+			s.add(r, "%s was requested %s (task %s)", what, service.ByText(r), is.Name)
 			return
 		}
 		s.add(r, "%s will be retried (task %s)%s", what, is.Name, errorText(is.Error))
@@ -359,63 +325,31 @@ func errorText(err *api.Error) string {
 func (s *story) present(res resourceOf, key, id string, own []api.Record) (string, *api.Decision) {
 	kind := res.kind().Name
 	row := res.row(s.view, key)
-	if standby := s.standby(kind, key); standby != nil {
-		return "vm " + key + " is a standby here and cannot start: " + s.presentRecovery(standby.Plan), nil
+	if text := s.elsewhere(key); text != "" {
+		return text, nil
 	}
 	if row == nil {
 		return fmt.Sprintf("%s %s does not exist: it %s at index %d", kind, key,
-			deletionText(&own[0], changeOf(&own[0], kind, key)), own[0].Index), nil
+			trash.DeletionText(&own[0], changeOf(&own[0], kind, key)), own[0].Index), nil
+	}
+	if s.why.Summary != nil {
+		return s.why.Summary(s.forService(), key), nil
 	}
 	switch kind {
-	case api.KindHostNetwork:
-		return s.presentHostNetwork(key), nil
-	case api.KindPlugin:
-		return s.presentPlugin(key), nil
-	case api.KindHostConfig:
-		return s.presentHostConfig(key), nil
 	case api.KindVM:
 		return s.presentVM(key, id)
-	case api.KindJob, api.KindJobState:
-		return s.presentJob(key), nil
-	case api.KindJobRun:
-		return runText(explained(s.view, fsm.JobRuns.Get(s.view, key), s.x.now())), nil
-	case api.KindBackup, api.KindBackupPolicy, api.KindBackupStore, api.KindBackupStoreState:
-		return s.presentBackups(kind, key), nil
-	case api.KindRecoveryPlan, api.KindReplication:
-		return s.presentRecovery(key), nil
-	case api.KindFailover:
-		return recovery.Outcome(fsm.Failovers.Get(s.view, key)), nil
-	case api.KindComplianceRule:
-		return s.presentComplianceRule(key), nil
-	case api.KindAlert:
-		return s.presentAlert(key), nil
-	case api.KindRegion:
-		return s.presentRegion(key), nil
-	case api.KindDevicePool:
-		return s.presentDevicePool(key), nil
-	case api.KindFlag:
-		return s.presentFlag(key), nil
-	case api.KindACMECertificate, api.KindServiceCertificate:
-		return s.presentRenewals(kind, key), nil
 	case api.KindInstance:
 		i := fsm.Instances.Get(s.view, key)
-		return fmt.Sprintf("vm %s is %s%s%s", i.VM, i.State, onNode(i.Owner), reasonText(i.Reason)), i.Decision
+		return fmt.Sprintf("vm %s is %s%s%s", i.VM, i.State, service.OnNode(i.Owner), service.ReasonText(i.Reason)), i.Decision
 	case api.KindNode:
 		n := fsm.Nodes.Get(s.view, key)
 		return fmt.Sprintf("%s is %s at epoch %d%s", key, either(n.Lost, "unreachable", n.Lease), n.Epoch, nodeText(n)), nil
 	case api.KindTask:
 		t := fsm.Tasks.Get(s.view, key)
-		return fmt.Sprintf("task %s (%s) is %s%s%s", key, t.Verb, t.State, onNode(t.Node), errorText(t.Error)) + s.waits(t), nil
+		return fmt.Sprintf("task %s (%s) is %s%s%s", key, t.Verb, t.State, service.OnNode(t.Node), errorText(t.Error)) + s.waits(t), nil
 	}
 	head := res.head(s.view, key)
 	return fmt.Sprintf("%s %s was last changed at index %d, %s", kind, key, head.Modified, head.ModifiedAt.Format(time.RFC3339)), nil
-}
-
-func onNode(node string) string {
-	if node == "" {
-		return ""
-	}
-	return " on " + node
 }
 
 func nodeText(n *api.Node) string {
@@ -425,7 +359,7 @@ func nodeText(n *api.Node) string {
 	case n.Unschedulable:
 		return ", cordoned"
 	case !n.Hypervisor.Healthy:
-		return ", hypervisor unhealthy" + reasonText(n.Hypervisor.Reason)
+		return ", hypervisor unhealthy" + service.ReasonText(n.Hypervisor.Reason)
 	}
 	return ""
 }
@@ -440,14 +374,14 @@ func (s *story) presentVM(key, id string) (string, *api.Decision) {
 		return fmt.Sprintf("vm %s is not placed on a node yet (desired: %s)", key, want), nil
 	}
 	if i.Owner == "" {
-		return fmt.Sprintf("vm %s is not placed on a node (desired: %s)%s", key, want, reasonText(cmp.Or(i.Reason, summaryOf(i.Decision)))),
+		return fmt.Sprintf("vm %s is not placed on a node (desired: %s)%s", key, want, service.ReasonText(cmp.Or(i.Reason, summaryOf(i.Decision)))),
 			i.Decision
 	}
 	since := ""
 	if !i.StartedAt.IsZero() && i.State == api.InstanceRunning {
 		since = " since " + i.StartedAt.Format(time.RFC3339)
 	}
-	text := fmt.Sprintf("vm %s: desired: %s, actual: %s on %s%s%s", key, want, i.State, i.Owner, since, reasonText(i.Reason))
+	text := fmt.Sprintf("vm %s: desired: %s, actual: %s on %s%s%s", key, want, i.State, i.Owner, since, service.ReasonText(i.Reason))
 	if i.Migration != nil {
 		text += fmt.Sprintf("; migrating to %s (task %s)", i.Migration.To, i.Migration.Task)
 	}

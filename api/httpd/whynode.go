@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/service"
 )
 
 // nodeTold are the fields of a node whose changes are told in words, with all that is below
@@ -25,7 +26,7 @@ func (s *story) node(r *api.Record, res resourceOf, c *api.Change) {
 		s.change(r, res, c)
 		return
 	}
-	was, is := sides[api.Node](c)
+	was, is := service.Sides[api.Node](c)
 	said := slices.Concat(nodeLife(&was, &is), nodeDuty(&was, &is), nodeMachine(&was, &is))
 	if fields, err := Fields(res.show(c.Before), res.show(c.After)); err == nil {
 		fields = slices.DeleteFunc(fields, func(f api.FieldChange) bool {
@@ -33,7 +34,7 @@ func (s *story) node(r *api.Record, res resourceOf, c *api.Change) {
 			return slices.Contains(nodeTold, f.Field[:end])
 		})
 		if len(fields) > 0 {
-			said = append(said, "was changed "+byText(r)+": "+fieldsText(fields))
+			said = append(said, "was changed "+service.ByText(r)+": "+fieldsText(fields))
 		}
 	}
 	for _, text := range said {
@@ -72,7 +73,7 @@ func nodeDuty(was, is *api.Node) (said []string) {
 		said = append(said, either(is.Unheard, "is unreachable from the leader", "is reachable from the leader"))
 	}
 	if is.Unschedulable != was.Unschedulable || is.Maintenance != was.Maintenance {
-		said = append(said, either(is.Unschedulable, "was cordoned", "was uncordoned")+reasonText(is.Maintenance))
+		said = append(said, either(is.Unschedulable, "was cordoned", "was uncordoned")+service.ReasonText(is.Maintenance))
 	}
 	return said
 }
@@ -89,18 +90,18 @@ func nodeMachine(was, is *api.Node) (said []string) {
 		said = append(said, "has a different hardware fingerprint")
 	}
 	if now, before := is.Hypervisor, was.Hypervisor; now.Healthy != before.Healthy || now.Reason != before.Reason {
-		said = append(said, either(now.Healthy, "has a healthy hypervisor", "has an unhealthy hypervisor")+reasonText(now.Reason))
+		said = append(said, either(now.Healthy, "has a healthy hypervisor", "has an unhealthy hypervisor")+service.ReasonText(now.Reason))
 	}
 	if class := cmp.Or(is.HostClass, api.HostClassD); class != cmp.Or(was.HostClass, api.HostClassD) || is.HostClassText != was.HostClassText {
-		said = append(said, "has fencing class "+class+reasonText(is.HostClassText))
+		said = append(said, "has fencing class "+class+service.ReasonText(is.HostClassText))
 	}
 	if is.Network.Reason != was.Network.Reason {
 		said = append(said, either(is.Network.Reason == "", "meets the networking requirements", "does not meet the networking requirements")+
-			reasonText(is.Network.Reason))
+			service.ReasonText(is.Network.Reason))
 	}
 	for _, one := range is.Network.Problems {
 		if !slices.Contains(was.Network.Problems, one) {
-			said = append(said, "cannot provide network "+one.Network+reasonText(one.Reason))
+			said = append(said, "cannot provide network "+one.Network+service.ReasonText(one.Reason))
 		}
 	}
 	for _, pool := range is.Pools {
@@ -115,7 +116,7 @@ func nodeMachine(was, is *api.Node) (said []string) {
 	}
 	if is.Board != was.Board && !is.Board.At.IsZero() {
 		said = append(said, "has a BMC that "+either(is.Board.Reason == "", "reports power "+is.Board.Power,
-			"is unreachable"+reasonText(is.Board.Reason)))
+			"is unreachable"+service.ReasonText(is.Board.Reason)))
 	}
 	return said
 }

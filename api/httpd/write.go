@@ -10,6 +10,7 @@ import (
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/api/trace"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
 )
 
 // createInput, putInput and deleteInput are the parameters of changes of one
@@ -173,21 +174,13 @@ func (x *exchange) planWith(more *api.Plan, entries ...fsm.Entry) error {
 	if x.barred != nil {
 		plan.Notes = append(plan.Notes, "You do not have permission to apply this plan: "+api.AsError(x.barred).Error())
 	}
-	plan.Effects = effects(x.s.cfg.Cluster.State().Read(), after, plan.Changes)
-	plan.Costs = x.plannedCosts(plan, x.s.cfg.Cluster.State().Read(), after)
+	before := x.s.cfg.Cluster.State().Read()
+	plan.Effects = effects(before, after, plan.Changes)
 	plan.Changes = byIdentity(plan.Changes)
-	explainTrash(plan, x.s.cfg.Cluster.State().Read(), after)
-	explainJobs(plan, after, x.now())
-	explainHostConfigs(plan, after)
-	if err := x.explainHostNetworks(plan, after); err != nil {
+	noted := &service.Plan{Plan: plan, Before: before, After: after, Operations: operationsIn(entries), Applicable: x.barred == nil}
+	if err := x.s.services.PlanNotes(caller{x}, noted); err != nil {
 		return err
 	}
-	explainBackups(plan, after)
-	explainRecovery(plan)
-	x.explainComplianceRules(plan, after)
-	explainImports(plan, after)
-	x.warnOfUnreachableVMs(plan, after, entries)
-	x.explainAlertRules(plan, after)
 	plan.Changes = x.s.showChanges(plan.Changes)
 	x.index(plan.Index)
 	return x.answer(http.StatusOK, plan)

@@ -63,7 +63,7 @@ var layers = []layer{
 
 	{"Contract", "internal/service", basics + "fsm", anyLibrary, "the contract knows none of its services"},
 	{"ServiceList", "internal/service/all", basics + "fsm Contract Service", "", "the HTTP API imports the list, so it has no wiring"},
-	{"Service", "internal/service/*", stateful + "Contract Controller Loop", anyLibrary,
+	{"Service", "internal/service/*", stateful + "Contract Service Controller Loop", anyLibrary,
 		"the rules of a service need no HTTP server, Raft or daemon"},
 	{"Loop", "internal/service/*/...", stateful + "Contract Controller Agent Loop", anyLibrary, "loops are given their adapters"},
 

@@ -1,4 +1,4 @@
-package httpd
+package hostconfig
 
 import (
 	"fmt"
@@ -10,7 +10,8 @@ import (
 	"github.com/debvisor/debvisor/api/linediff"
 )
 
-func diffHostContent(from, to *api.HostContent) []api.HostDiffPart {
+// Diff compares two versions of a host configuration.
+func Diff(from, to *api.HostContent) []api.HostDiffPart {
 	was, is := hostParts(from), hostParts(to)
 	names := maps.Clone(was)
 	maps.Copy(names, is)

@@ -1,4 +1,4 @@
-package httpd
+package job
 
 import (
 	"cmp"
@@ -9,10 +9,11 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
 )
 
-// explained returns a run whose reason says what it waits for, if it is active.
-func explained(view *fsm.View, row *api.JobRun, now time.Time) *api.JobRun {
+// Explained returns a run whose reason says what it waits for, if it is active.
+func Explained(view *fsm.View, row *api.JobRun, now time.Time) *api.JobRun {
 	run := *row
 	switch {
 	case run.State == api.RunPending:
@@ -33,7 +34,8 @@ func explained(view *fsm.View, row *api.JobRun, now time.Time) *api.JobRun {
 	return &run
 }
 
-func runText(run *api.JobRun) string {
+// RunText says in one sentence how a run is.
+func RunText(run *api.JobRun) string {
 	state := map[string]string{api.RunDone: "succeeded", api.RunFailed: "failed", api.RunTimedOut: "timed out",
 		api.RunPending: "is pending", api.RunRunning: "is running"}[run.State]
 	text := fmt.Sprintf("run %d (slot %s) %s", run.Number, run.Slot.Format(time.RFC3339), cmp.Or(state, "was "+run.State))
@@ -46,14 +48,15 @@ func runText(run *api.JobRun) string {
 	return text
 }
 
-func statusOfJob(view *fsm.View, job *api.Job, now time.Time) api.JobStatus {
+// Status is a job with its recent runs and statistics.
+func Status(view *fsm.View, job *api.Job, now time.Time) api.JobStatus {
 	status := api.JobStatus{Job: job, State: fsm.JobStates.Get(view, api.Key(job.Tenant, job.Name)), Next: []time.Time{},
 		Runs: []*api.JobRun{}}
 	var parts []string
 	for _, run := range fsm.RunsOf(view, job) {
-		run = explained(view, run, now)
-		if status.Runs = append(status.Runs, run); len(parts) == 0 || !api.RunEnded(run.State) && len(parts) < whyFieldsMax {
-			parts = append(parts, runText(run))
+		run = Explained(view, run, now)
+		if status.Runs = append(status.Runs, run); len(parts) == 0 || !api.RunEnded(run.State) && len(parts) < service.NamesMax {
+			parts = append(parts, RunText(run))
 		}
 	}
 	schedule, err := job.Schedule()
@@ -102,23 +105,27 @@ func statsOfJob(state *api.JobState, runs []*api.JobRun) (stats api.JobStats) {
 }
 
 // presentJob adds the ended runs to the story, and says what the job waits for.
-func (s *story) presentJob(key string) string {
-	status := statusOfJob(s.view, fsm.Jobs.Get(s.view, key), s.x.now())
+func presentJob(s *service.Story, key string) string {
+	status := Status(s.View, fsm.Jobs.Get(s.View, key), s.Caller.Now())
 	for _, run := range slices.Backward(status.Runs) {
 		if api.RunEnded(run.State) {
-			s.add(&api.Record{Index: run.Modified, Time: run.EndedAt, By: run.By}, "%s", runText(run))
+			s.Add(&api.Record{Index: run.Modified, Time: run.EndedAt, By: run.By}, "%s", RunText(run))
 		}
 	}
 	return status.Summary
 }
 
-// explainJobs adds the next slots of each changed job to a plan, and removes the cluster's own records from it.
-func explainJobs(plan *api.Plan, after *fsm.View, now time.Time) {
+func presentRun(s *service.Story, key string) string {
+	return RunText(Explained(s.View, fsm.JobRuns.Get(s.View, key), s.Caller.Now()))
+}
+
+// planNotes adds the next slots of each changed job to a plan, and removes the cluster's own records from it.
+func planNotes(caller service.Caller, plan *service.Plan) error {
 	plan.Changes = slices.DeleteFunc(plan.Changes, func(c api.Change) bool {
 		return c.Kind == api.KindJobState || c.Kind == api.KindJobRun && c.Action() == "delete"
 	})
 	for _, c := range plan.Changes {
-		job := fsm.Jobs.Get(after, c.Key)
+		job := fsm.Jobs.Get(plan.After, c.Key)
 		if c.Kind != api.KindJob || job == nil || job.Disabled {
 			continue
 		}
@@ -131,7 +138,7 @@ func explainJobs(plan *api.Plan, after *fsm.View, now time.Time) {
 			continue
 		}
 		var slots []string
-		for _, slot := range schedule.Upcoming(now, api.JobNextSlotsDefault) {
+		for _, slot := range schedule.Upcoming(caller.Now(), api.JobNextSlotsDefault) {
 			slots = append(slots, slot.Format(time.RFC3339))
 		}
 		if undecided.Spread != job.Spread && len(slots) > 0 {
@@ -141,24 +148,5 @@ func explainJobs(plan *api.Plan, after *fsm.View, now time.Time) {
 			plan.Notes = append(plan.Notes, fmt.Sprintf("job %s runs next at %s", c.Key, strings.Join(slots, ", ")))
 		}
 	}
-}
-
-// jobRunEnded notifies the tenant of failed runs and missed slots.
-func jobRunEnded(before, after *api.JobRun) []*told {
-	if after == nil {
-		return nil
-	}
-	key := api.Key(after.Tenant, after.Job)
-	notice := api.Notice{Kind: api.KindJob, Object: key, Text: "job " + key + ": " + runText(after),
-		Next: "see: debvisor why job/" + after.Job}
-	switch {
-	case api.RunWentWrong(after.State) && (before == nil || !api.RunEnded(before.State)):
-		notice.Event, notice.Level = api.NoticeJobFailed, api.NoticeError
-	case before == nil && after.Missed > 0,
-		before != nil && after.State == api.RunSkipped && strings.HasPrefix(after.Reason, fsm.RequirementTimedOut):
-		notice.Event, notice.Level = api.NoticeJobMissed, api.NoticeWarning
-	default:
-		return nil
-	}
-	return []*told{{tenant: after.Tenant, Notice: notice}}
+	return nil
 }

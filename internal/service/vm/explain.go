@@ -1,4 +1,4 @@
-package httpd
+package vm
 
 import (
 	"slices"
@@ -6,15 +6,16 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/catalog"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
 )
 
-// warnOfUnreachableVMs notes why nobody could connect or log in to a new VM. An adopted or restored VM stays as it was.
-func (x *exchange) warnOfUnreachableVMs(plan *api.Plan, after *fsm.View, entries []fsm.Entry) {
-	if !slices.ContainsFunc(operationsIn(entries), func(o fsm.Operation) bool { return o.Op == api.KindVM+".put" }) {
-		return
+// planNotes notes why nobody could connect or log in to a new VM. An adopted or restored VM stays as it was.
+func planNotes(caller service.Caller, plan *service.Plan) error {
+	if !slices.ContainsFunc(plan.Operations, func(o fsm.Operation) bool { return o.Op == api.KindVM+".put" }) {
+		return nil
 	}
 	for _, c := range plan.Changes {
-		vm := fsm.VMs.Get(after, c.Key)
+		vm := fsm.VMs.Get(plan.After, c.Key)
 		if c.Kind != api.KindVM || len(c.Before) > 0 || vm == nil {
 			continue
 		}
@@ -25,24 +26,25 @@ func (x *exchange) warnOfUnreachableVMs(plan *api.Plan, after *fsm.View, entries
 				command += " --tenant " + vm.Tenant
 			}
 			warn("has no network interface; add one with: " + command)
-		} else if !slices.ContainsFunc(vm.NICs, func(n api.NIC) bool { return x.admitsTraffic(after, vm.Tenant, n) }) {
+		} else if !slices.ContainsFunc(vm.NICs, func(n api.NIC) bool { return admitsTraffic(caller, plan.After, vm.Tenant, n) }) {
 			warn("accepts no connections, because its firewalls have no ingress rule")
 		}
 		fromNetwork := slices.ContainsFunc(vm.NICs, func(n api.NIC) bool { return n.BootOrder > 0 })
 		if vm.CloudInit != nil && len(vm.Disks)+len(vm.CDROMs) == 0 && vm.Boot == nil && !fromNetwork {
 			warn("has nothing to boot; give it an image or an ISO")
 		}
-		if bootsCloudImage(after, vm) && !hasLogin(vm.CloudInit) {
+		if bootsCloudImage(plan.After, vm) && !hasLogin(vm.CloudInit) {
 			warn("has no login, because cloud images have no password; give it an SSH key, a password or user-data")
 		}
 	}
+	return nil
 }
 
 // admitsTraffic reports whether any connection could pass the firewalls of a NIC. It assumes so of a firewall that the caller cannot read.
-func (x *exchange) admitsTraffic(view *fsm.View, tenant string, nic api.NIC) bool {
+func admitsTraffic(caller service.Caller, view *fsm.View, tenant string, nic api.NIC) bool {
 	return len(nic.Firewalls) == 0 || slices.ContainsFunc(nic.Firewalls, func(name string) bool {
 		f := fsm.Firewalls.Get(view, api.Key(tenant, name))
-		return f == nil || !x.sees(api.KindFirewall, api.Key(tenant, name)) ||
+		return f == nil || !caller.Sees(api.KindFirewall, api.Key(tenant, name)) ||
 			slices.ContainsFunc(f.Rules, func(r api.FirewallRule) bool { return r.Direction == api.Ingress })
 	})
 }

@@ -1,15 +1,16 @@
-package httpd
+package flag
 
 import (
 	"fmt"
 	"strings"
 
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
 )
 
 // presentFlag says which variant a flag serves to whom.
-func (s *story) presentFlag(key string) string {
-	f := fsm.Flags.Get(s.view, key)
+func presentFlag(s *service.Story, key string) string {
+	f := fsm.Flags.Get(s.View, key)
 	switch {
 	case !f.Enabled && len(f.Variants) == 0:
 		return fmt.Sprintf("flag %s is disabled and serves off to everyone", key)

@@ -1,0 +1,44 @@
+// Package all lists the services.
+package all
+
+import (
+	"github.com/debvisor/debvisor/internal/service"
+	"github.com/debvisor/debvisor/internal/service/alert"
+	"github.com/debvisor/debvisor/internal/service/backup"
+	"github.com/debvisor/debvisor/internal/service/certificate"
+	"github.com/debvisor/debvisor/internal/service/compliance"
+	"github.com/debvisor/debvisor/internal/service/cost"
+	"github.com/debvisor/debvisor/internal/service/device"
+	"github.com/debvisor/debvisor/internal/service/flag"
+	"github.com/debvisor/debvisor/internal/service/hostconfig"
+	"github.com/debvisor/debvisor/internal/service/hostnetwork"
+	"github.com/debvisor/debvisor/internal/service/image"
+	"github.com/debvisor/debvisor/internal/service/job"
+	"github.com/debvisor/debvisor/internal/service/plugin"
+	"github.com/debvisor/debvisor/internal/service/recovery"
+	"github.com/debvisor/debvisor/internal/service/region"
+	"github.com/debvisor/debvisor/internal/service/trash"
+	"github.com/debvisor/debvisor/internal/service/vm"
+)
+
+// Services returns every service that has a part in the API.
+func Services() service.List {
+	return service.List{
+		cost.Service(),
+		trash.Service(),
+		job.Service(),
+		hostconfig.Service(),
+		hostnetwork.Service(),
+		backup.Service(),
+		recovery.Service(),
+		compliance.Service(),
+		image.Service(),
+		vm.Service(),
+		alert.Service(),
+		certificate.Service(),
+		device.Service(),
+		flag.Service(),
+		plugin.Service(),
+		region.Service(),
+	}
+}

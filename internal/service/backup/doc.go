@@ -1,0 +1,3 @@
+// Package backup backs up and restores VMs. The leader (cluster/control/backup) submits the tasks that policies make due,
+// and applies retention; nodes (agent/backup) read the disks into a store (plugins/backupstore). See docs/guide/backups.md.
+package backup

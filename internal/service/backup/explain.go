@@ -1,0 +1,76 @@
+package backup
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
+)
+
+// policyText says which VMs a policy covers, and which backups its retention deletes now.
+func policyText(view *fsm.View, p *api.BackupPolicy, now time.Time) string {
+	var names []string
+	for vm := range fsm.VMs.Prefix(view, p.Tenant+"/") {
+		if p.Covers(vm) {
+			names = append(names, vm.Name)
+		}
+	}
+	text := "covers no VM"
+	if len(names) > 0 {
+		text = "covers " + service.FirstOf(names)
+	}
+	if expired := fsm.ExpiredByPolicy(view, p, now); len(expired) > 0 {
+		text += ", and permanently deletes the backups " + service.FirstOf(expired)
+	}
+	return text
+}
+
+func presentBackup(s *service.Story, key string) string {
+	b := fsm.Backups.Get(s.View, key)
+	return fmt.Sprintf("backup %s of vm %s from %s in store %s is %s%s%s", key, b.VM, b.Time.UTC().Format(time.RFC3339), b.Store,
+		b.StateText(), service.ReasonText(b.Reason), service.ReasonText(b.Damage))
+}
+
+func presentPolicy(s *service.Story, key string) string {
+	p := fsm.BackupPolicies.Get(s.View, key)
+	if p.Disabled {
+		return "backup_policy " + key + " is disabled"
+	}
+	now := s.Caller.Now()
+	text := fmt.Sprintf("backup_policy %s %s; its next slot is %s", key, policyText(s.View, p, now),
+		p.Schedule().Next(now).Format(time.RFC3339))
+	if !p.InWindow(now) {
+		text += "; backups wait for its window, " + p.Window
+	}
+	if err := fsm.WritableStore(s.View, p.Store); err != nil {
+		text += "; no backup starts: " + err.Error()
+	}
+	return text
+}
+
+func presentStore(s *service.Story, key string) string {
+	state := fsm.BackupStoreStates.Get(s.View, key)
+	return fmt.Sprintf("backup_store %s is in state %s%s", key, state.Text(), service.ReasonText(state.Error))
+}
+
+// planNotes says in a plan what becomes of backups, and removes the cluster's own records from it.
+func planNotes(_ service.Caller, plan *service.Plan) error {
+	plan.Changes = slices.DeleteFunc(plan.Changes, func(c api.Change) bool {
+		return c.Kind == api.KindBackupStoreState || c.Kind == fsm.VolumeRestores.Kind() || c.Kind == fsm.BackupDefinitions.Kind()
+	})
+	for _, c := range plan.Changes {
+		switch b, p := fsm.Backups.Get(plan.After, c.Key), fsm.BackupPolicies.Get(plan.After, c.Key); {
+		case c.Kind == api.KindBackupStore && c.Action() == "delete":
+			plan.Notes = append(plan.Notes, api.PlanWarning+"the cluster removes its keys and backup records for store "+c.Key+
+				"; the data stays in the store and can be opened only with the recovery key")
+		case c.Kind == api.KindBackup && b != nil && b.State == api.BackupDeleting:
+			plan.Notes = append(plan.Notes, "backup "+c.Key+" is deleted permanently")
+		case c.Kind == api.KindBackupPolicy && p != nil && !p.Disabled:
+			plan.Notes = append(plan.Notes, "backup_policy "+c.Key+" "+policyText(plan.After, p, plan.After.Time()))
+		}
+	}
+	return nil
+}

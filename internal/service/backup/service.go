@@ -1,0 +1,19 @@
+package backup
+
+import (
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/service"
+)
+
+// Service returns the service's part of the API.
+func Service() service.Service {
+	return service.Service{
+		PlanNotes: planNotes,
+		Why: map[string]service.Why{
+			api.KindBackup:           {Summary: presentBackup},
+			api.KindBackupPolicy:     {Summary: presentPolicy},
+			api.KindBackupStore:      {Summary: presentStore},
+			api.KindBackupStoreState: {Summary: presentStore},
+		},
+	}
+}

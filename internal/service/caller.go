@@ -1,0 +1,46 @@
+package service
+
+import (
+	"context"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/authz"
+	"github.com/debvisor/debvisor/api/series"
+)
+
+// Caller is the user or API key on whose behalf something is checked. It need not have sent a request.
+type Caller interface {
+	Context() context.Context
+	// Now is the cluster's time.
+	Now() time.Time
+
+	// Require returns the API's refusal unless the caller has the permission.
+	Require(need api.RequiredPermission) error
+	// Decide asks the rules about an object with that tenant, name and labels. It need not be stored.
+	Decide(verb authz.Verb, kind string, object *api.Meta) authz.Decision
+	// Sees reports whether the caller may read a stored object.
+	Sees(kind, key string) bool
+	// VisibleSeries selects the metrics that the caller may read.
+	VisibleSeries() series.Visible
+	// CheckTask checks what the arguments of a task on a VM refer to, as the task's own route does.
+	CheckTask(verb string, vm *api.VM, args map[string]string) error
+
+	// TenantBound reports whether the caller's roles count in some tenants only.
+	TenantBound() bool
+	// Peer is the region whose user the caller is; nil for a user of this cluster.
+	Peer() *api.Region
+
+	// Backends are the parts that the daemon provides; see Backend.
+	Backends() []any
+}
+
+// Backend finds the daemon's part that implements the interface T. There is none if the API is served without a daemon.
+func Backend[T any](c Caller) (backend T, ok bool) {
+	for _, candidate := range c.Backends() {
+		if found, ok := candidate.(T); ok {
+			return found, true
+		}
+	}
+	return backend, false
+}

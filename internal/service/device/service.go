@@ -1,0 +1,15 @@
+package device
+
+import (
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/service"
+)
+
+// Service returns the service's part of the API.
+func Service() service.Service {
+	return service.Service{
+		Why: map[string]service.Why{
+			api.KindDevicePool: {Summary: presentDevicePool},
+		},
+	}
+}

@@ -1,0 +1,16 @@
+package hostnetwork
+
+import (
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/service"
+)
+
+// Service returns the service's part of the API.
+func Service() service.Service {
+	return service.Service{
+		PlanNotes: planNotes,
+		Why: map[string]service.Why{
+			api.KindHostNetwork: {Summary: presentHostNetwork, Related: addRollouts},
+		},
+	}
+}

@@ -1,0 +1,19 @@
+package recovery
+
+import (
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/service"
+)
+
+// Service returns the service's part of the API.
+func Service() service.Service {
+	return service.Service{
+		PlanNotes: planNotes,
+		Why: map[string]service.Why{
+			api.KindVM:           {Elsewhere: presentStandby},
+			api.KindRecoveryPlan: {Summary: presentRecovery, Related: failovers},
+			api.KindReplication:  {Summary: presentRecovery, Change: addChange},
+			api.KindFailover:     {Summary: presentFailover, Change: addChange},
+		},
+	}
+}

@@ -1,0 +1,57 @@
+package service
+
+import (
+	"context"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/debvisor/debvisor/api/authz"
+	"github.com/debvisor/debvisor/fsm"
+)
+
+// Route is an operation of the HTTP API. Build it with Handle. The API checks Right before the handler runs, and does not
+// start if a route lacks one.
+type Route struct {
+	Method, Path string
+	Right        authz.Right
+	Summary      string
+	Description  string
+	Change       bool // its parameters embed WriteOptions
+	Body, Answer any  // zero values of the JSON bodies; nil: none
+
+	// Register is set by Handle. It adds the operation to a router, and passes each request to run.
+	Register func(router huma.API, op huma.Operation, run func(huma.Context, func(Request) error))
+}
+
+// Handle gives a route its handler. The fields of In are its parameters, with huma's tags.
+func Handle[In any](route Route, serve func(Request, *In) error) Route {
+	route.Register = func(router huma.API, op huma.Operation, run func(huma.Context, func(Request) error)) {
+		huma.Register(router, op, func(_ context.Context, in *In) (*huma.StreamResponse, error) {
+			return &huma.StreamResponse{Body: func(ctx huma.Context) {
+				run(ctx, func(r Request) error { return serve(r, in) })
+			}}, nil
+		})
+	}
+	return route
+}
+
+// WriteOptions are the parameters of every change.
+type WriteOptions struct {
+	Plan           bool   `query:"plan" doc:"dry run: return the planned changes without applying them"`
+	IdempotencyKey string `header:"Idempotency-Key" maxLength:"112" doc:"request ID: a retry with the same ID returns the first response"`
+}
+
+// Request is an authorized request to a Route.
+type Request interface {
+	Caller
+	// Tenant is the tenant of a route with authz.ScopeTenant.
+	Tenant() string
+	// Read returns a state that has every acknowledged write.
+	Read() (*fsm.View, error)
+	// Decode reads the JSON body strictly.
+	Decode(body any) error
+	// Answer sends JSON with status 200.
+	Answer(body any) error
+	// Change admits an entry, and then answers with its plan, or commits it and calls done.
+	Change(options WriteOptions, entry fsm.Entry, done func(fsm.Outcome) error) error
+}

@@ -1,0 +1,53 @@
+// Package service is the contract between the API and a feature such as jobs or backups, with the admission rules that hold
+// for all of them. Each feature has a package below this one, and package all lists them. Package daemon has the contract for
+// their loops, node calls and metrics.
+package service
+
+import (
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+)
+
+// Service is what one feature adds to the API. Every field may be zero. The maps have kinds as their keys.
+type Service struct {
+	// Admit has the checks before an object is saved that do not follow from its descriptor. before is nil for a new object.
+	Admit map[string]func(c Caller, view *fsm.View, before, after api.Object) error
+	// PlanNotes adds to every plan what its rows do not say. An error refuses the plan.
+	PlanNotes func(c Caller, plan *Plan) error
+	Why       map[string]Why
+	Routes    []Route
+}
+
+// List is all services, in the order in which their notes appear in a plan.
+type List []Service
+
+// Plan is a plan of changes with the states that it leads from and to.
+type Plan struct {
+	*api.Plan
+	Before, After *fsm.View
+	Operations    []fsm.Operation
+	Applicable    bool // the caller may also apply it
+}
+
+// PlanNotes lets every service complete a plan.
+func (l List) PlanNotes(c Caller, plan *Plan) error {
+	for _, s := range l {
+		if s.PlanNotes == nil {
+			continue
+		}
+		if err := s.PlanNotes(c, plan); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Why is how a kind is explained; zero if no service explains it.
+func (l List) Why(kind string) Why {
+	for _, s := range l {
+		if why, ok := s.Why[kind]; ok {
+			return why
+		}
+	}
+	return Why{}
+}

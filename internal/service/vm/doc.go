@@ -1,0 +1,3 @@
+// Package vm has the API's rules and notes about VMs, and below it their consoles, guest agents and metrics. Placement
+// (cluster/control) and running a guest (agent) belong to the kernel. See docs/guide/vms.md.
+package vm

@@ -1,0 +1,90 @@
+package service
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+)
+
+// Limits of an explanation.
+const (
+	RecordsMax = 50 // of each object, and related objects of each kind
+	NamesMax   = 6  // in one sentence
+)
+
+// Why explains the objects of one kind. Every field may be nil.
+type Why struct {
+	// Summary says in one sentence how an existing object is now.
+	Summary func(s *Story, key string) string
+	// Related adds facts about other objects. The object itself may have been deleted.
+	Related func(s *Story, key string) error
+	// Change adds one change of the object, instead of the list of its changed fields.
+	Change func(s *Story, r *api.Record, c *api.Change)
+	// Elsewhere replaces Summary for an object that another region has; it returns "" for any other.
+	Elsewhere func(s *Story, key string) string
+}
+
+// Story is the answer to one request for an explanation.
+type Story struct {
+	Facts
+	Caller Caller
+	View   *fsm.View
+}
+
+// Facts collects the sentences of a Story.
+type Facts interface {
+	// Add adds a sentence with the time, index and author of a record.
+	Add(r *api.Record, format string, args ...any)
+	// AddChange adds the standard sentence about a change.
+	AddChange(r *api.Record, c *api.Change)
+	// EachChange visits the last RecordsMax changes of an object.
+	EachChange(kind, key string, visit func(*Story, *api.Record, *api.Change)) error
+}
+
+// Sides decodes both sides of a change. An absent side is zero.
+func Sides[T any](c *api.Change) (before, after T) {
+	_ = json.Unmarshal(c.Before, &before)
+	_ = json.Unmarshal(c.After, &after)
+	return before, after
+}
+
+// ByText names who did it in a sentence.
+func ByText(r *api.Record) string {
+	kind, name, found := strings.Cut(r.By, ":")
+	switch {
+	case r.By == "" || r.By == "control":
+		return "by the cluster"
+	case kind == api.KindToken:
+		return "with a join token"
+	case found:
+		return "by " + name
+	}
+	return "by " + r.By
+}
+
+// ReasonText is a reason as the end of a sentence; empty if there is none.
+func ReasonText(reason string) string {
+	if reason == "" {
+		return ""
+	}
+	return ": " + reason
+}
+
+// OnNode names a node in a sentence; empty if there is none.
+func OnNode(node string) string {
+	if node == "" {
+		return ""
+	}
+	return " on " + node
+}
+
+// FirstOf lists NamesMax names, and counts the others.
+func FirstOf(names []string) string {
+	if len(names) > NamesMax {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:NamesMax], ", "), len(names)-NamesMax)
+	}
+	return strings.Join(names, ", ")
+}
