@@ -34,6 +34,9 @@ func (all Services) ConfigureAgent(c *agent.Config) {
 // ConfigureAPI adds the services to the configuration of the HTTP API.
 func (all Services) ConfigureAPI(c *httpd.Config) {
 	for _, s := range all {
+		if s.Backend != nil {
+			c.Backends = append(c.Backends, s.Backend)
+		}
 		if s.ConfigureAPI != nil {
 			s.ConfigureAPI(c)
 		}
