@@ -124,6 +124,10 @@ type Config struct {
 	SecretRead func(a api.Access)
 	// Services are the features beside the agent's own work.
 	Services []Service
+	// Board connects to the BMC of another node. It is ignored if one of Services handles api.TaskPower.
+	//
+	// Deprecated: Add the service of package agent/board to Services.
+	Board func(row *api.Board) (plugins.Board, error)
 	// MachineUUID is what the firmware of this machine tells; empty: nothing.
 	MachineUUID string
 	// Hardware returns the sockets, cores and fingerprint of this machine, given its number of CPUs; nil: they are unknown.

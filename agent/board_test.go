@@ -58,10 +58,19 @@ func asks(t *testing.T, b *board, action string) *api.Task {
 // asking is node1 with that task; twist is what becomes of its proposals.
 func asking(t *testing.T, b *board, action string, twist func(fsm.Entry) (bool, error)) *host {
 	t.Helper()
+	return askingWith(t, b.asService, action, twist)
+}
+
+func (b *board) asService(c *agent.Config) {
+	open := func(*api.Task, *api.Board) (plugins.Board, error) { return b, nil }
+	c.Services = []agent.Service{boards.New(boards.Config{Open: open})}
+}
+
+func askingWith(t *testing.T, configure func(*agent.Config), action string, twist func(fsm.Entry) (bool, error)) *host {
+	t.Helper()
 	l, hosts := newLog(t, "node1", "node2")
 	h := hosts["node1"]
-	open := func(*api.Task, *api.Board) (plugins.Board, error) { return b, nil }
-	h.change = func(c *agent.Config) { c.Services = []agent.Service{boards.New(boards.Config{Open: open})} }
+	h.change = configure
 	h.start()
 	l.must(t, fsm.RegisterNode.Entry(fsm.NodeRegister{ID: hosts["node2"].id, Address: "127.0.0.1:1"}))
 	l.must(t, fsm.ReportNode.Entry(fsm.NodeReport{Node: "node2", Epoch: 1, Hypervisor: api.HypervisorInfo{MachineUUID: machineUUID}}))
@@ -97,6 +106,27 @@ func (l *log) power(t *testing.T, name, node string, args api.BoardArgs) {
 	}
 	l.must(t, fsm.SubmitTask.Entry(fsm.TaskSubmit{Name: name, Verb: api.TaskPower, Kind: api.KindNode, Object: "node2", Args: raw}))
 	l.must(t, fsm.DispatchTask.Entry(fsm.TaskDispatch{Name: name, Node: node, Epoch: fsm.Nodes.Get(l.f.Read(), node).Epoch}))
+}
+
+func TestConfigBoardSwitchesPowerUnlessAServiceDoes(t *testing.T) {
+	t.Parallel()
+	for _, withService := range []bool{false, true} {
+		ofField := &board{uuid: machineUUID, says: []string{api.PowerOn, api.PowerOff}}
+		ofService := &board{uuid: machineUUID, says: []string{api.PowerOn, api.PowerOff}}
+		h := askingWith(t, func(c *agent.Config) {
+			c.Board = func(*api.Board) (plugins.Board, error) { return ofField, nil }
+			if withService {
+				ofService.asService(c)
+			}
+		}, api.BoardFence, nil)
+		h.until("the task has ended", func(v *fsm.View) bool { return fsm.Tasks.Get(v, "power").Ended() })
+		if task := fsm.Tasks.Get(h.log.f.Read(), "power"); task.State != api.TaskDone || task.Board.Power != api.PowerOff {
+			t.Errorf("with a service: %t; the task is %+v", withService, task)
+		}
+		if (len(ofField.switched) == 1) == withService || (len(ofService.switched) == 1) != withService {
+			t.Errorf("with a service: %t; Config.Board switched %q, and the service %q", withService, ofField.switched, ofService.switched)
+		}
+	}
 }
 
 // TestABoardOfAnotherMachineIsRefused: what it says would be taken for the node's.

@@ -151,6 +151,13 @@ func (s *Server) TaskSecret(ctx context.Context, task *api.Task, key string) (*r
 	return s.askVoters(ctx, in)
 }
 
+// BoardPassword returns the BMC password of a node. Voters give it while this node runs a power task for that node.
+//
+// Deprecated: Use [Server.TaskSecret].
+func (s *Server) BoardPassword(ctx context.Context, node string) (*rpc.SecretOpened, error) {
+	return s.askVoters(ctx, &rpc.SecretWanted{Board: node})
+}
+
 // OwnBoardSecret is the password of this node's Redfish BMC. Voters give it only while cost_config has bmc_power.
 func (s *Server) OwnBoardSecret(ctx context.Context) (*rpc.SecretOpened, error) {
 	return s.askVoters(ctx, &rpc.SecretWanted{Board: s.identity.Name})

@@ -69,7 +69,7 @@ var layers = []layer{
 
 	{"Controller", "cluster/control/...", basics + "fsm Engine Library Failover Contract api/rpc", anyLibrary,
 		"a controller reads state and proposes; it never touches a machine"},
-	{"Agent", "agent/...", basics + "fsm Library Failover plugins plugins/sdk", anyLibrary,
+	{"Agent", "agent/...", basics + "fsm Library Failover plugins plugins/sdk agent/internal/...", anyLibrary,
 		"an agent knows contracts, not adapters, and never decides placement"},
 	{"Transport", "cluster/tunnel cluster/renew cluster/region internal/nodecall/...", basics + "fsm api/rpc cluster Transport",
 		anyLibrary, "it carries calls for services that register themselves"},
