@@ -24,7 +24,7 @@ const passphrase = "frozen test passphrase"
 
 func TestStoredDataOfEveryVersionOpens(t *testing.T) {
 	t.Parallel()
-	for _, r := range []release{version1, version2} {
+	for _, r := range releases {
 		t.Run(fmt.Sprint("Version", r, "SnapshotIsReadAndWrittenUnchanged"), r.checkSnapshotIsReadAndWrittenUnchanged)
 		t.Run(fmt.Sprint("Version", r, "DataDirectoryOpens"), r.checkDataDirectoryOpens)
 		t.Run(fmt.Sprint("Version", r, "BackupIsRestored"), r.checkBackupIsRestored)

@@ -20,6 +20,8 @@ type release uint32
 
 const version1, version2 release = 1, 2
 
+var releases = []release{version1, version2}
+
 // frozen returns the path of a file that the release wrote.
 func (r release) frozen(name string) string {
 	return filepath.Join("testdata", fmt.Sprint("v", r), name)

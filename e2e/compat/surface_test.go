@@ -42,7 +42,7 @@ func (s surface) missing(list []string) []string {
 	return slices.DeleteFunc(slices.Clone(list), func(line string) bool { return s[line] })
 }
 
-func TestNothingOfVersion1IsRemoved(t *testing.T) {
+func TestNothingThatWasReleasedIsRemoved(t *testing.T) {
 	t.Parallel()
 	s := surface{}
 	s.addHTTP(t, goCommand(t, "run", "./e2e/openapi"))
@@ -55,13 +55,19 @@ func TestNothingOfVersion1IsRemoved(t *testing.T) {
 	for _, p := range compiledPackages(t, lint.Module+"/api", lint.Module+"/api/client") {
 		s.addGo(p)
 	}
-	list := strings.Split(strings.TrimSpace(version1.expected(t, "surface.txt", func() string {
-		s.addAllCommands(t, "debvisor")
-		return strings.Join(slices.Sorted(maps.Keys(s)), "\n") + "\n"
-	})), "\n")
+	var list []string
+	for _, r := range releases {
+		text := r.expected(t, "surface.txt", func() string {
+			s.addAllCommands(t, "debvisor")
+			return strings.Join(slices.Sorted(maps.Keys(s)), "\n") + "\n"
+		})
+		list = append(list, strings.Split(strings.TrimSpace(text), "\n")...)
+	}
+	slices.Sort(list)
+	list = slices.Compact(list)
 	s.addCommands(t, list)
 	for _, line := range s.missing(list) {
-		t.Errorf("removed or changed since the release: %s", line)
+		t.Errorf("removed or changed since a release: %s", line)
 	}
 }
 
