@@ -26,25 +26,33 @@ import (
 )
 
 const (
-	// firstRelease is the commit that was released as cluster version 1.
-	firstRelease = "5d6e580"
 	// frequentSnapshots makes a leader drop the entries that a stopped node lacks within writesPerSnapshot writes.
 	frequentSnapshots = "raft {\n  snapshot_threshold = 32\n  snapshot_interval = \"200ms\"\n  trailing_logs = 32\n}\n"
 	writesPerSnapshot = 200
 	backupPassphrase  = "canary upgrade passphrase"
 )
 
-// upgrade is a cluster under a write load whose nodes run either the first release or the binary under test.
+// upgrade is a cluster under a write load whose nodes run either an older release or the binary under test.
 type upgrade struct {
 	*harness.Cluster
-	t    *testing.T
-	old  string // path of the first release
-	load *harness.Load
+	t       *testing.T
+	release string // commit of the older release
+	old     string // path of its binary
+	load    *harness.Load
 }
 
 func TestRollingUpgradeFromVersion1(t *testing.T) {
 	t.Parallel()
-	u := &upgrade{t: t, old: buildRelease(t, firstRelease)}
+	checkRollingUpgrade(t, "5d6e580")
+}
+
+func TestRollingUpgradeFromVersion2(t *testing.T) {
+	t.Parallel()
+	checkRollingUpgrade(t, "d94af1b2")
+}
+
+func checkRollingUpgrade(t *testing.T, release string) {
+	u := &upgrade{t: t, release: release, old: buildRelease(t, release)}
 	u.Cluster = harness.Start(t, harness.Options{Program: []string{u.old}})
 	u.Must("vm", "create", "guest", "--cpus", "1", "--memory", "64MiB")
 	for _, n := range u.Nodes {
@@ -138,7 +146,7 @@ func (u *upgrade) start(n *harness.Node, old bool) {
 	u.launch(n, old)
 	n.Ready(time.Minute)
 	for _, asked := range u.Nodes {
-		u.awaitMember(asked, n, "healthy", func(m api.Member) bool { return m.Healthy && (m.Version == firstRelease) == old })
+		u.awaitMember(asked, n, "healthy", func(m api.Member) bool { return m.Healthy && (m.Version == u.release) == old })
 	}
 }
 
@@ -217,7 +225,7 @@ func (u *upgrade) activate(n *harness.Node) {
 	})
 }
 
-// oldBinaryExits starts the first release on a stopped node of the activated cluster. It must exit and change nothing.
+// oldBinaryExits starts the older release on a stopped node of the activated cluster. It must exit and change nothing.
 // Then the node is started with the new binary again.
 func (u *upgrade) oldBinaryExits(n *harness.Node) {
 	before, logged := checksums(u.t, n.DataDir()), len(fileBytes(u.t, n.LogFile()))
