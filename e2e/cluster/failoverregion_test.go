@@ -262,18 +262,21 @@ func TestAPlannedFailoverSurvivesAFaultAfterEachStep(t *testing.T) {
 		from, to := startDC(t, "east", 3), startDC(t, "west", 3)
 		link := newWire(t, from, to)
 		startShop(t, from, to)
-		for step := 1; step <= 7; step++ { // sync, two stops, flush, prepare, two starts
+		previous := ""
+		for step := 1; step <= len(shopPhases); step++ {
 			for _, fault := range []string{"owner", "target", "link"} {
 				record := fmt.Sprint("record ", step, " ", fault)
 				from.write("db-root", record)
-				before, leaders := from.run("shop").Name, map[string]*harness.Node{"owner": from.Leader(), "target": to.Leader()}
+				leaders := map[string]*harness.Node{"owner": from.Leader(), "target": to.Leader()}
 				var command sync.WaitGroup
 				command.Go(func() { from.Run("failover", "execute", "shop", "--to", to.name, "--yes") })
-				for began := time.Now(); time.Since(began) < time.Minute; {
-					if run := from.run("shop"); run.Name != before && (len(run.Steps) >= step || !run.Running()) {
-						break
-					}
+				run, err := awaitFailoverStep(previous, step, from, to)
+				if err != nil {
+					command.Wait()
+					t.Fatalf("%s: %v", record, err)
 				}
+				previous = run.Name
+				t.Logf("%s: the failover is %s at step %d", record, run.State, len(run.Steps))
 				if leader := leaders[fault]; leader != nil {
 					leader.Kill()
 					leader.Start()
@@ -292,6 +295,31 @@ func TestAPlannedFailoverSurvivesAFaultAfterEachStep(t *testing.T) {
 			}
 		}
 	})
+}
+
+// shopPhases has the phase of each step of a planned failover of shopPlan.
+var shopPhases = []string{api.PhaseSync, api.PhaseStop, api.PhaseStop, api.PhaseFlush, api.PhasePrepare, api.PhaseStart, api.PhaseStart}
+
+// awaitFailoverStep waits until the failover after previous has reached a step, counted from 1. Steps are short, so it
+// polls without a pause, and asks both regions, because each learns of the other's steps late.
+func awaitFailoverStep(previous string, step int, regions ...*dcRegion) (*api.Failover, error) {
+	var last *api.Failover
+	for began := time.Now(); time.Since(began) < 2*time.Minute; {
+		for _, r := range regions {
+			run := r.run("shop")
+			if run.Name == "" || run.Name == previous {
+				continue
+			}
+			if len(run.Steps) >= step && run.Steps[step-1].Phase == shopPhases[step-1] {
+				return run, nil
+			}
+			if !run.Running() {
+				return nil, fmt.Errorf("the failover ended without step %d (%s): %+v", step, shopPhases[step-1], run)
+			}
+			last = run
+		}
+	}
+	return nil, fmt.Errorf("no failover reached step %d; last seen: %+v", step, last)
 }
 
 // settleFailover waits until one region runs both guests, and reports whether that is the target. They never both run one.
