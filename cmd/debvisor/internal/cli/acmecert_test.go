@@ -22,7 +22,7 @@ func TestAnACMECertificateFromAPrivateAddressNeedsOutboundAllow(t *testing.T) {
 	}
 	text := fmt.Sprintf("acme_certificate \"panel\" {\nnames = [\"panel.test\"]\ndirectory = %q\naccept_terms = true\n}\n", ca.URL)
 	u.must("apply -f " + writeIn(t, t.TempDir(), "panel.hcl", text))
-	u.says("acme-cert status panel --wait -o wide", "failed", "outbound_allow", "is not ready")
+	u.exits(statusError, "acme-cert status panel --wait -o wide", "failed", "outbound_allow", "is not ready")
 	u.says("acme-cert list", "panel.test", "http-01")
 	u.must("acme-cert renew panel")
 	u.says("why acme_certificate/panel -o json", "the renewal failed", "a renewal was requested")

@@ -48,6 +48,6 @@ func TestReplayNeedsNoClusterAndNeverLooksAhead(t *testing.T) {
 	}
 	u.says("anomaly replay "+writeIn(t, dir, "cpu.csv", text), "EXPECTED", "2026-03-03T10:20:00Z")
 	u.says("anomaly replay -o json "+writeIn(t, dir, "short.csv", lines[0]), "[]\n", "still learning")
-	u.says("anomaly replay "+writeIn(t, dir, "bad.csv", lines[0]+"2026-03-02,Inf\n"), "line 2")
-	u.says("anomaly replay cpu.csv --detector magic", "envelope, zscore")
+	u.exits(statusError, "anomaly replay "+writeIn(t, dir, "bad.csv", lines[0]+"2026-03-02,Inf\n"), "line 2")
+	u.exits(statusUsage, "anomaly replay cpu.csv --detector magic", "envelope, zscore")
 }

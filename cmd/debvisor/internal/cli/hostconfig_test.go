@@ -47,9 +47,9 @@ func TestAHostConfigIsRolledOutAndBack(t *testing.T) {
 		raw, _ := os.ReadFile(filepath.Join(etc, name))
 		return string(raw)
 	}
-	settles := func(conf, key string, status ...string) {
+	settles := func(exit int, conf, key string, status ...string) {
 		t.Helper()
-		u.says("host-config status site --wait --timeout 2m -o wide", status...)
+		u.exits(exit, "host-config status site --wait --timeout 2m -o wide", status...)
 		if read("site.conf") != conf+"\n" || read("site.key") != key {
 			t.Fatalf("the host has %q and %q, want %q and %q", read("site.conf"), read("site.key"), conf, key)
 		}
@@ -57,13 +57,13 @@ func TestAHostConfigIsRolledOutAndBack(t *testing.T) {
 	u.must("secret put site/key --file " + writeIn(t, t.TempDir(), "key", "hidden-one"))
 	u.says("plan"+file("pool a", "report"), "never downgrades", `secret("site/key")`)
 	u.must("apply" + file("pool a", "report"))
-	settles("pool a", "hidden-one", "complete: 1 of 1 nodes have version 1")
+	settles(statusDone, "pool a", "hidden-one", "complete: 1 of 1 nodes have version 1")
 	u.says("apply"+file("pool a", "report"), "nothing to do")
 
 	u.must("apply" + file("nonsense", "report"))
-	settles("pool a", "hidden-one", "rolled back", "validation", "is not complete")
+	settles(statusError, "pool a", "hidden-one", "rolled back", "validation", "is not complete")
 	u.must("apply" + file("pool broken", "report"))
-	settles("pool a", "hidden-one", "rolled back", "the check failed")
+	settles(statusError, "pool a", "hidden-one", "rolled back", "the check failed")
 	u.says("notifications list -o wide", "version 3 of host_config site failed on node1")
 	u.says("host-config diff site --from 1", "file /etc/site.conf\n-pool a\n+pool broken")
 
@@ -71,13 +71,13 @@ func TestAHostConfigIsRolledOutAndBack(t *testing.T) {
 	u.must("apply" + file("pool b", "report"))
 	u.says("host-config list", "running,paused")
 	u.must("host-config promote site")
-	settles("pool b", "hidden-one", "version 4")
+	settles(statusDone, "pool b", "hidden-one", "version 4")
 	u.must("secret put site/key --file " + writeIn(t, t.TempDir(), "key", "hidden-two"))
 	u.says("why host_config/site -o json", "the rollback began", "has a new value")
 	u.must("host-config promote site")
-	settles("pool b", "hidden-two", "version 5")
+	settles(statusDone, "pool b", "hidden-two", "version 5")
 	u.must("host-config rollback site")
-	settles("pool b", "hidden-one", "complete: 1 of 1 nodes have version 4")
+	settles(statusDone, "pool b", "hidden-one", "complete: 1 of 1 nodes have version 4")
 
 	writeIn(t, etc, "site.conf", "edited")
 	u.says("host-config drift site", "file /etc/site.conf has different content")

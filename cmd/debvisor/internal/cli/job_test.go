@@ -82,17 +82,20 @@ func TestJobsRunCommandsAndActions(t *testing.T) {
 	u.says("job enable tick", "runs next at")
 	u.must("job delete tick --yes")
 
-	for args, want := range map[string]string{
-		"schedule x --time-zone Mars/Olympus -- true":  `--time-zone: "Mars/Olympus" is not a known time zone`,
-		"schedule x --at 2020-01-01T00:00:00Z -- true": "is in the past",
-		"schedule x --requires none -- true":           "requires",
-		"schedule x --action stop --on each":           "--on does not apply to an action",
-		"schedule x true":                              "after NAME and --",
-		"schedule prepare --requires dump":             "cycle: prepare -> dump -> prepare",
-		"delete prepare --yes":                         "is named in requires of job dump",
-		"retry prepare":                                "has no such run",
+	for _, c := range []struct {
+		status     int
+		args, want string
+	}{
+		{statusError, "schedule x --time-zone Mars/Olympus -- true", `--time-zone: "Mars/Olympus" is not a known time zone`},
+		{statusError, "schedule x --at 2020-01-01T00:00:00Z -- true", "is in the past"},
+		{statusError, "schedule x --requires none -- true", "requires"},
+		{statusUsage, "schedule x --action stop --on each", "--on does not apply to an action"},
+		{statusUsage, "schedule x true", "after NAME and --"},
+		{statusError, "schedule prepare --requires dump", "cycle: prepare -> dump -> prepare"},
+		{statusConflict, "delete prepare --yes", "is named in requires of job dump"},
+		{statusConflict, "retry prepare", "has no such run"},
 	} {
-		u.says("job "+args, "error: ", want)
+		u.exits(c.status, "job "+c.args, "error: ", c.want)
 	}
 	u.jobsActAsTheirOwner()
 }
@@ -104,11 +107,11 @@ func (u *user) jobsActAsTheirOwner() {
 	delete(ops.env, "DEBVISOR_KEY_FILE")
 	ops.env["DEBVISOR_KEY"] = key.Key
 	for _, args := range []string{"schedule mine -- id", "execute prepare", "logs dump", "disable prepare"} {
-		ops.says("job "+args, "error: ", "host_command")
+		ops.exits(statusForbidden, "job "+args, "error: ", "host_command")
 	}
 	ops.must("job schedule mine --action stop --vms env=test")
 	u.must("key delete ops --yes")
-	u.says("job execute mine --wait", "its owner key:ops was deleted")
+	u.exits(statusError, "job execute mine --wait", "its owner key:ops was deleted")
 	u.must("job enable mine")
 	u.must("job execute mine --wait")
 
@@ -123,9 +126,9 @@ func (u *user) jobsActAsTheirOwner() {
 	}`))
 	decodeJSON(u.t, u.must("key create careful --role careful -o json"), &key)
 	ops.env["DEBVISOR_KEY"] = key.Key
-	ops.says("job execute mine", "error: ", "web")
+	ops.exits(statusForbidden, "job execute mine", "error: ", "web")
 	ops.must("job enable mine")
-	u.says("job execute mine --wait", "its owner key:careful lacks a permission")
+	u.exits(statusError, "job execute mine --wait", "its owner key:careful lacks a permission")
 	u.must("vm snapshot create web old")
 	u.must("job schedule mine --action snapshot.revert --arg name=old --vms env=test")
 	u.must("job execute mine --wait")

@@ -53,10 +53,10 @@ func TestMetricsArePushedQueriedAndKeptApart(t *testing.T) {
 	shop.must("metric add orders_total 3 --type counter --label shelf=books --tenant shop")
 	shop.says("metric get orders_total --tenant shop", "shelf=books,tenant=shop  5")
 	shop.says("metric list --tenant shop", "orders_total", "custom")
-	shop.says("metric add orders_total 1", "may not")
-	u.says("metric add queue NaN", "finite")
-	u.says("metric add queue 1 --at 2099-01-01T00:00:00Z", "in the future")
-	u.says("metric query sum(", "parse error")
+	shop.exits(statusForbidden, "metric add orders_total 1", "may not")
+	u.exits(statusUsage, "metric add queue NaN", "finite")
+	u.exits(statusError, "metric add queue 1 --at 2099-01-01T00:00:00Z", "in the future")
+	u.exits(statusError, "metric query sum(", "parse error")
 
 	u.must("apply --yes -f " + writeIn(t, t.TempDir(), "role.hcl", `role "db" {
 		rule {
@@ -94,7 +94,7 @@ func TestMetricsArePushedQueriedAndKeptApart(t *testing.T) {
 			t.Errorf("%s %s:\n got %s\nwant %s", c.path, c.form, got, c.want)
 		}
 	}
-	shop.says("system export "+t.TempDir()+"/all", "may not")
+	shop.exits(statusForbidden, "system export "+t.TempDir()+"/all", "may not")
 	shop.says("metric delete orders_total --tenant shop", "deleted")
 	shop.says("metric get orders_total --tenant shop", "no data")
 	u.says("system stats", "node1", "Synthetic:      5 VMs and pools")

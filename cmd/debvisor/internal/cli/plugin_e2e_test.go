@@ -67,7 +67,7 @@ func TestThePluginOfTheGuideServesJobsAlertsAndMetrics(t *testing.T) {
 	}
 	u.must("plugin enable logbook --sha256 " + sum)
 	shows("plugin list", "2 idle")
-	u.says("plugin test logbook -o json", "the setting path is missing")
+	u.exits(statusError, "plugin test logbook -o json", "the setting path is missing")
 	u.must("job schedule note --plugin logbook --action note --arg text=hello")
 	u.must("alert receiver create book --plugin logbook")
 	for _, name := range []string{"node1", "node2"} { // one of them is not the leader
@@ -88,7 +88,7 @@ func TestThePluginOfTheGuideServesJobsAlertsAndMetrics(t *testing.T) {
 	if err := errors.Join(os.Rename(file, file+"-old"), os.WriteFile(file, []byte("other"), 0o755)); err != nil {
 		t.Fatal(err)
 	}
-	u.says("plugin test logbook -o json", "checksum mismatch")
+	u.exits(statusError, "plugin test logbook -o json", "checksum mismatch")
 	u.must("plugin reload logbook")
 	shows("why plugin/logbook -o json", "is failed on node2: checksum mismatch")
 	if err := os.Rename(file+"-old", file); err != nil {

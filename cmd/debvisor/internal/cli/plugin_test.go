@@ -22,7 +22,7 @@ func TestAPluginIsDeclaredGuardedAndExplained(t *testing.T) {
 	u.says("apply"+file, "nothing to do")
 	u.must("job schedule j --plugin p --action stop")
 	u.must("alert receiver create r --plugin p")
-	u.says("plugin test p -o json", "install the plugin on this node", "failed its test")
+	u.exits(statusError, "plugin test p -o json", "install the plugin on this node", "failed its test")
 	u.refuses(map[string]string{
 		"plugin enable q":                                     "needs --sha256",
 		"plugin enable q --sha256 abc":                        "64 hexadecimal",

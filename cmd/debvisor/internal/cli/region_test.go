@@ -56,22 +56,22 @@ func TestUsersOfAPeerGetNoMoreThanItIsAllowed(t *testing.T) {
 			t.Errorf("%s in the peer: %s%s", command, got.out, got.err)
 		}
 	}
-	west.says("--region east can-i reveal secret", "no")
+	west.exits(statusForbidden, "--region east can-i reveal secret", "no")
 	viewer := west.withKeyOfRole(api.RoleViewer)
 	viewer.says("--region east vm list", "web")
-	viewer.says("--region east vm stop web", "viewer@west may not")
-	west.withKeyOfRole(api.RoleOperator).says("region invite", "only an admin")
-	east.says("--region west vm stop home", "admin@east may not")
+	viewer.exits(statusForbidden, "--region east vm stop web", "viewer@west may not")
+	west.withKeyOfRole(api.RoleOperator).exits(statusForbidden, "region invite", "only an admin")
+	east.exits(statusForbidden, "--region west vm stop home", "admin@east may not")
 
 	east.must("region update west --tenants default")
 	if got := west.must("--region east vm list -A").out; strings.Contains(got, "till") || !strings.Contains(got, "web") {
 		t.Errorf("with one tenant allowed:\n%s", got)
 	}
-	west.says("--region east vm stop till --tenant shop", "does not exist")
+	west.exits(statusNotFound, "--region east vm stop till --tenant shop", "does not exist")
 	east.must("region remove west -y")
 	west.says("vm list --all-regions", "region east is omitted", "home")
-	west.says("--region east logout", "does not accept --region")
-	west.says("--region nowhere vm list", "does not exist")
+	west.exits(statusUsage, "--region east logout", "does not accept --region")
+	west.exits(statusNotFound, "--region nowhere vm list", "does not exist")
 }
 
 func TestSyncCopiesWithoutReplacingOrLooping(t *testing.T) {
@@ -105,5 +105,5 @@ role "boss" { inherits = ["admin"] }
 	west.must("region update east --allow replicate")
 	east.must("network delete lan -y")
 	round(east, "west", "network")
-	east.says("network show lan", "does not exist")
+	east.exits(statusNotFound, "network show lan", "does not exist")
 }

@@ -41,8 +41,8 @@ func TestSecurityScanFindsWeakSettingsAndItsRemediesWork(t *testing.T) {
 	if got := u.scanned("high", 1); got[scan.Failed] != weak || u.mine() != changes {
 		t.Errorf("want no changes, and the failures %s: %v", weak, got)
 	}
-	u.says("security scan", "firewall/shop/web: rule 1 admits tcp/22", "debvisor key rotate ci", "not judged")
-	u.says("security scan -o sarif", `"ruleId": "mfa"`)
+	u.exits(statusError, "security scan", "firewall/shop/web: rule 1 admits tcp/22", "debvisor key rotate ci", "not judged")
+	u.exits(statusError, "security scan -o sarif", `"ruleId": "mfa"`)
 	u.must("cluster set --trusted-proxies 192.0.2.1/32")
 	u.must("firewall set web --tenant shop --ingress tcp/22@10.0.0.0/8")
 	u.must("user set ada --disabled")

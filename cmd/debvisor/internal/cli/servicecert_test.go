@@ -44,9 +44,9 @@ func TestAServiceCertificateIsDeliveredAndRotated(t *testing.T) {
 		raw, _ := os.ReadFile(filepath.Join(web, name))
 		return raw
 	}
-	settles := func(status ...string) tls.Certificate {
+	settles := func(exit int, status ...string) tls.Certificate {
 		t.Helper()
-		u.says("service-cert status web --wait -o wide", status...)
+		u.exits(exit, "service-cert status web --wait -o wide", status...)
 		pair, err := tls.X509KeyPair(read("loaded"), read("key.pem"))
 		if info, _ := os.Stat(web + "/key.pem"); err != nil || info.Mode() != 0o600 {
 			t.Fatalf("the reload command saw another certificate, or the key is not private: %v", err)
@@ -54,13 +54,13 @@ func TestAServiceCertificateIsDeliveredAndRotated(t *testing.T) {
 		return pair
 	}
 	u.must(apply("/etc/web"))
-	first := settles("valid on node1")
+	first := settles(statusDone, "valid on node1")
 	u.says(apply("/etc/web"), "nothing to do")
 	servesOnlyItsService(t, first, read("ca.pem"))
 
 	writeIn(t, web, "broken", "")
 	u.must("service-cert renew web")
-	if settles("failed on node1", "reload: exit status 1", "is not ready").Leaf.Equal(first.Leaf) {
+	if settles(statusError, "failed on node1", "reload: exit status 1", "is not ready").Leaf.Equal(first.Leaf) {
 		t.Error("the certificate was not replaced")
 	}
 	for _, args := range []string{"why service_certificate/web", "history certificate_state/web.node1"} {
@@ -75,7 +75,7 @@ func TestAServiceCertificateIsDeliveredAndRotated(t *testing.T) {
 	writeIn(t, web, "own/key.pem", "precious")
 	for to, refusal := range map[string]string{"/etc/web/own": "move it away", "/etc/web/link": "symbolic link"} {
 		u.must(apply(to))
-		if settles(refusal); string(read("own/key.pem")) != "precious" {
+		if settles(statusError, refusal); string(read("own/key.pem")) != "precious" {
 			t.Errorf("%s: a file was overwritten", to)
 		}
 	}

@@ -15,7 +15,7 @@ func TestMonitoringIsExportedAndImported(t *testing.T) {
 	u.must("metric add queue 7 --at 5m")
 	u.must("metric add queue 8 --tenant shop")
 	u.must("system export " + file)
-	u.says("system export "+file, "already exists")
+	u.exits(statusConflict, "system export "+file, "already exists")
 	u.must("metric delete queue")
 	u.must("tenant delete shop --yes")
 	raw, err := os.ReadFile(file)
@@ -24,7 +24,7 @@ func TestMonitoringIsExportedAndImported(t *testing.T) {
 	}
 	const end = `{"end":true}` + "\n"
 	cut := string(raw[:len(raw)-len(end)])
-	u.says("system import "+writeIn(t, t.TempDir(), "cut", cut), "incomplete")
+	u.exits(statusError, "system import "+writeIn(t, t.TempDir(), "cut", cut), "incomplete")
 	u.says("metric get queue --since 1h", "no data")
 	file = writeIn(t, t.TempDir(), "more", cut+`{"alert_rule":{"name":"busy","expr":"queue > 5","severity":"warning"}}`+"\n"+end)
 	for range 2 {

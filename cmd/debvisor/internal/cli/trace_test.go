@@ -64,10 +64,10 @@ func TestKeptTracesAreWholeAcrossThreeNodes(t *testing.T) {
 	})
 
 	u.says("node log-level node3 raft debug --for 1h", "raft", "debug")
-	u.says("node log-level node3 rafts debug", "allowed: acme, agent, ")
-	u.says("node log-level node3 raft loud", "allowed: trace, ")
+	u.exits(statusError, "node log-level node3 rafts debug", "allowed: acme, agent, ")
+	u.exits(statusUsage, "node log-level node3 raft loud", "allowed: trace, ")
 	u.eventually("the change is audited", func() bool {
 		return strings.Contains(u.must("audit list -o json").out, "set the log level of raft to debug for 1h")
 	})
-	u.says("trace show abc", "32 hexadecimal digits")
+	u.exits(statusError, "trace show abc", "32 hexadecimal digits")
 }

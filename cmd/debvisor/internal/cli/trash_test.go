@@ -25,9 +25,19 @@ func userOfDev(t *testing.T, dir string, flags ...string) *user {
 	return u
 }
 
+// says runs a command that must succeed and print each of the texts.
 func (u *user) says(args string, want ...string) {
 	u.t.Helper()
+	u.exits(statusDone, args, want...)
+}
+
+// exits runs a command that must end with the status and print each of the texts.
+func (u *user) exits(status int, args string, want ...string) {
+	u.t.Helper()
 	got := u.run(u.t, strings.Fields(args)...)
+	if got.status != status {
+		u.t.Fatalf("debvisor %s: status %d, want %d:\n%s%s", args, got.status, status, got.out, got.err)
+	}
 	for _, text := range want {
 		if !strings.Contains(got.out+got.err, text) {
 			u.t.Fatalf("debvisor %s: no %q in:\n%s%s", args, text, got.out, got.err)
@@ -83,7 +93,7 @@ func TestDeletedDataComesBack(t *testing.T) {
 	moved := "moved {\n from = vm.web\n to = vm.shop\n}\nmoved {\n from = vm.shop.disk.data\n to = vm.shop.disk.db\n}\n"
 	u.says("apply --prune"+apply("shop", "db", moved), "1 to rename", "0 to delete", "done")
 	u.says("apply --prune"+apply("shop", "db", moved), "nothing to do")
-	u.says(fmt.Sprint("revert vm/shop --to ", before), "had another name")
+	u.exits(statusConflict, fmt.Sprint("revert vm/shop --to ", before), "had another name")
 	u.says("why vm/web", "was renamed to shop")
 
 	before = u.lastChange("vm/shop")
@@ -107,7 +117,7 @@ func TestDeletedDataComesBack(t *testing.T) {
 	u.says("vm start shop", "running")
 
 	u.must("vm protect shop")
-	u.says("destroy"+apply("shop", "db", ""), "is protected")
+	u.exits(statusConflict, "destroy"+apply("shop", "db", ""), "is protected")
 	u.must("vm unprotect shop")
 	u.must("vm delete shop")
 	u.must("apply -f " + writeIn(t, t.TempDir(), "pool.hcl", "pool \"local\" {\n driver = \"dir\"\n reserve = \"1000TiB\"\n}\n"))
