@@ -97,8 +97,15 @@ race: setup-race setup-e2e setup-vault setup-s3 build/tier $(if $(value RUN)$(PK
 e2e: setup-e2e setup-browser setup-vault setup-s3 build build/tier ## run slow tests, real processes, the browser, Vault and S3
 	@$(TIER) e2e
 
-lab: setup-lab setup-zfs setup-race setup-browser build guest build/tier ## run tests on real libvirt, QEMU, Ceph, LVM, ZFS and NFS
-	@$(TIER) lab
+LAB_PARTS := lab-libvirt lab-storage lab-guests lab-hosts
+.PHONY: $(LAB_PARTS)
+lab: setup-race setup-zfs setup-browser ## run all four parts of the lab
+lab-libvirt: setup-race ## test the libvirt adapter on real libvirt and QEMU
+lab-storage: setup-zfs ## test pools on real Ceph, LVM, ZFS, NFS and SCSI
+lab-guests: setup-browser ## test clusters with real guests
+lab-hosts: ## test the package, networks and watchdogs on stock Debian hosts
+lab $(LAB_PARTS): setup-lab build guest build/tier
+	@$(TIER) $@
 
 test-all: setup-lab setup-zfs setup-race setup-browser setup-vault setup-s3 build ## run test, race, e2e and lab
 	@$(MAKE) guest build/tier $(if $(value RUN)$(PKG),,lint build-clients)

@@ -9,7 +9,7 @@ on:
       target:
         description: Make target
         type: choice
-        options: [test, race, e2e, lab, coverage, bench-compare, mutation, prove, soak, fuzz]
+        options: [test, race, e2e, lab-libvirt, lab-storage, lab-guests, lab-hosts, coverage, bench-compare, mutation, prove, soak, fuzz]
 permissions: { contents: read }
 jobs:
   make:
@@ -18,7 +18,8 @@ jobs:
       matrix:
         target: >-
           ${{ fromJSON(inputs.target && format('["{0}"]', inputs.target)
-          || github.event_name == 'schedule' && '["race", "e2e", "lab", "coverage", "bench-compare"]' || '["test"]') }}
+          || github.event_name == 'schedule'
+          && '["race", "e2e", "lab-libvirt", "lab-storage", "lab-guests", "lab-hosts", "coverage", "bench-compare"]' || '["test"]') }}
     runs-on: ubuntu-24.04
     # The tests need Debian, and root for namespaces and guests.
     container: { image: "buildpack-deps:bookworm", options: --privileged --init }

@@ -56,10 +56,10 @@ func runTiers(ctx context.Context, gotestsum string, names []string, f filter) e
 		return err
 	}
 	sum := &summary{}
-	for _, name := range names {
+	for _, name := range expand(names...) {
 		steps, ok := tiers[name]
 		if !ok {
-			return fmt.Errorf("unknown tier %q; the tiers are %s", name, strings.Join(slices.Sorted(maps.Keys(tiers)), ", "))
+			return fmt.Errorf("unknown tier %q; the tiers are lab, %s", name, strings.Join(slices.Sorted(maps.Keys(tiers)), ", "))
 		}
 		began := time.Now()
 		for _, s := range steps {

@@ -77,7 +77,9 @@ func (s step) tests(f testFile) []string {
 	if s.requires != "" && f.builds(without(s.tags, s.requires)) {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(f.tests), func(name string) bool { return s.only != nil && !s.only.MatchString(name) })
+	return slices.DeleteFunc(slices.Clone(f.tests), func(name string) bool {
+		return s.only != nil && !s.only.MatchString(name) || s.skip != nil && s.skip.MatchString(name)
+	})
 }
 
 func without(tags []string, tag string) []string {
@@ -125,7 +127,7 @@ func (s step) arguments(files []testFile, f filter) ([]string, error) {
 	}
 	// A tag only adds files, so a step that omits some of them has to name its tests.
 	run := f.run
-	if s.requires != "" || s.only != nil {
+	if s.requires != "" || s.only != nil || s.skip != nil {
 		run = "^(" + strings.Join(slices.Sorted(maps.Keys(names)), "|") + ")$"
 		if nested {
 			run += "/" + subtests

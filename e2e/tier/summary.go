@@ -2,9 +2,11 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -16,16 +18,26 @@ import (
 const (
 	skipWord = "requires" // a skipped test names what the machine lacks with this word
 	noteMark = "NOTE: "   // starts a log line that is shown even if the test passes
+
+	slowestShown = 10
 )
 
 // summary holds the results of all steps. Subtests count as tests.
 type summary struct {
 	passed, skipped int
 	failed, notes   []string
+	seconds         map[string]float64 // by name, of top-level tests
 }
 
 // event is one line of go test -json.
-type event struct{ Action, Package, Test, Output string }
+type event struct {
+	Action, Package, Test, Output string
+	Elapsed                       float64 // seconds
+}
+
+func (e event) name() string {
+	return strings.TrimSpace(strings.TrimPrefix(e.Package, lint.Module+"/") + " " + e.Test)
+}
 
 // read adds the results in a log of go test -json.
 func (s *summary) read(log string) error {
@@ -47,11 +59,12 @@ func (s *summary) read(log string) error {
 		outputs[key] = append(outputs[key], e.Output...)
 		if slices.Contains([]string{"pass", "fail", "skip"}, e.Action) {
 			results[key] = e.Action
+			s.addDuration(e)
 		}
 	}
 	secrets := leaks.New()
 	for _, key := range order {
-		name := strings.TrimSpace(strings.TrimPrefix(key.Package, lint.Module+"/") + " " + key.Test)
+		name := key.name()
 		if secret := secrets.Find(outputs[key]); secret != "" {
 			s.failed = append(s.failed, name+" printed "+secret)
 		} else if key.Test != "" {
@@ -85,11 +98,32 @@ func (s *summary) add(name, result, output string) {
 	}
 }
 
+// addDuration keeps the longest time of a test and its subtests, because go test omits parallel subtests from their parent's time.
+func (s *summary) addDuration(e event) {
+	if e.Test == "" || e.Elapsed < 1 {
+		return
+	}
+	if s.seconds == nil {
+		s.seconds = map[string]float64{}
+	}
+	e.Test, _, _ = strings.Cut(e.Test, "/")
+	s.seconds[e.name()] = max(s.seconds[e.name()], e.Elapsed)
+}
+
+func (s *summary) printSlowest(out io.Writer) {
+	names := slices.Sorted(maps.Keys(s.seconds))
+	slices.SortStableFunc(names, func(a, b string) int { return cmp.Compare(s.seconds[b], s.seconds[a]) })
+	for _, name := range names[:min(slowestShown, len(names))] {
+		fmt.Fprintf(out, "SLOW %4.0fs %s\n", s.seconds[name], name)
+	}
+}
+
 // print writes the closing lines and reports whether the tier passed.
 func (s *summary) print(out io.Writer) bool {
 	if s.passed == 0 && len(s.failed) == 0 {
 		s.failed = append(s.failed, "no test ran; check RUN, PKG and the tier")
 	}
+	s.printSlowest(out)
 	for _, note := range s.notes {
 		fmt.Fprintln(out, "NOTE", note)
 	}

@@ -18,7 +18,7 @@ func orphans(t *testing.T, root string) (names []string, total int) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	steps := slices.Concat(tiers["test"], tiers["race"], tiers["e2e"], tiers["lab"])
+	steps := stepsOf("test", "race", "e2e", "lab")
 	steps = append(steps, slices.DeleteFunc(slices.Clone(tiers["soak"]), func(s step) bool { return s.requires == "" })...)
 	for _, f := range files {
 		for _, name := range f.tests {
@@ -29,6 +29,13 @@ func orphans(t *testing.T, root string) (names []string, total int) {
 		}
 	}
 	return names, total
+}
+
+func stepsOf(names ...string) (steps []step) {
+	for _, name := range expand(names...) {
+		steps = append(steps, tiers[name]...)
+	}
+	return steps
 }
 
 func moduleRoot(t *testing.T) string {
@@ -47,6 +54,54 @@ func TestEveryTestBelongsToATier(t *testing.T) {
 	}
 	if total < 1000 {
 		t.Errorf("found only %d tests", total)
+	}
+}
+
+func TestEveryLabTestRunsInExactlyOneStep(t *testing.T) {
+	files, err := findTestFiles(moduleRoot(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	runs := map[string]int{}
+	for _, s := range stepsOf("lab") {
+		before := len(runs)
+		for _, f := range files {
+			for _, name := range s.tests(f) {
+				runs[f.path+" "+name]++
+			}
+		}
+		if len(runs) == before {
+			t.Errorf("step %s has no test of its own", s.name)
+		}
+	}
+	whole := step{tags: labTags, requires: "lab"}
+	for _, f := range files {
+		for _, name := range whole.tests(f) {
+			if n := runs[f.path+" "+name]; n != 1 {
+				t.Errorf("%s %s runs in %d steps", f.path, name, n)
+			}
+		}
+	}
+}
+
+func TestTheSlowestTestsArePrinted(t *testing.T) {
+	const events = `{"Action":"pass","Package":"p","Test":"TestA","Elapsed":2}
+{"Action":"pass","Package":"p","Test":"TestB/parallel","Elapsed":30}
+{"Action":"pass","Package":"p","Test":"TestB","Elapsed":1}
+{"Action":"pass","Package":"p","Test":"TestQuick","Elapsed":0.1}
+{"Action":"pass","Package":"p","Elapsed":33}`
+	log := filepath.Join(t.TempDir(), "log.json")
+	if err := os.WriteFile(log, []byte(events), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	var sum summary
+	if err := sum.read(log); err != nil {
+		t.Fatal(err)
+	}
+	var out strings.Builder
+	sum.print(&out)
+	if want := "SLOW   30s p TestB\nSLOW    2s p TestA\n4 passed, 0 failed, 0 skipped\n"; out.String() != want {
+		t.Errorf("got %q, want %q", out.String(), want)
 	}
 }
 

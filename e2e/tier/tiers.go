@@ -3,6 +3,7 @@ package main
 import (
 	"regexp"
 	"slices"
+	"strings"
 )
 
 // step is one run of go test.
@@ -13,6 +14,7 @@ type step struct {
 	packages []string       // patterns such as ./api/...; empty: all packages
 	except   []string       // patterns of packages to omit
 	only     *regexp.Regexp // names of tests; nil: all
+	skip     *regexp.Regexp // names of tests to omit; nil: none
 	flags    []string       // for go test
 }
 
@@ -29,11 +31,28 @@ var (
 	// racePackages share memory between goroutines. ./ha/... is omitted: under the race detector it
 	// needs more than eight minutes on two cores.
 	racePackages = []string{"./fsm", "./cluster/...", "./agent/...", "./api/...", "./plugins/..."}
-	// libvirtPackages need the lab and share memory, so the lab runs them under the race detector.
-	libvirtPackages = []string{"./plugins/libvirt"}
 
 	serial = []string{"-p=1", "-parallel=1"}
 )
+
+// The lab is divided by package and by name. A test that none of these matches belongs to lab-guests.
+var (
+	libvirtPackages  = []string{"./plugins/libvirt"}
+	storagePackages  = []string{"./plugins/dir", "./plugins/lvm", "./plugins/rbd", "./plugins/scsi", "./plugins/zfs"}
+	hostPackages     = []string{"./e2e/lab", "./ha/...", "./plugins/bridge"}
+	assignedPackages = slices.Concat(libvirtPackages, storagePackages, hostPackages)
+
+	storageTests = "Ceph|StorageShuts|SingleFiles"
+	hostTests    = "OnDebian|NetworkBackend|ThatCuts"
+	// concurrentTests call the libvirt adapter from several goroutines, so they run under the race detector.
+	concurrentTests = "AtOnce|HungDaemon|StreamDrops|(Hypervisor|Migrator)KeepsItsContract"
+
+	labSerial = append([]string{"-timeout=70m"}, serial...)
+	labPairs  = []string{"-timeout=70m", "-parallel=2"}
+)
+
+// labParts are the tiers that the name "lab" stands for.
+var labParts = []string{"lab-libvirt", "lab-storage", "lab-guests", "lab-hosts"}
 
 // tiers are named after their make targets.
 var tiers = map[string][]step{
@@ -50,10 +69,24 @@ var tiers = map[string][]step{
 		{name: "clusters", tags: []string{"e2e"}, requires: "e2e", packages: []string{"./e2e/..."},
 			flags: []string{"-p=1", "-parallel=3", "-timeout=40m"}},
 	},
-	"lab": {
-		{name: "libvirt", tags: append([]string{"race"}, labTags...), requires: "lab", packages: libvirtPackages,
-			flags: append([]string{"-race", "-timeout=60m"}, serial...)},
-		{name: "hosts", tags: labTags, requires: "lab", except: libvirtPackages, flags: append([]string{"-timeout=150m"}, serial...)},
+	"lab-libvirt": {
+		{name: "adapter", tags: labTags, requires: "lab", packages: libvirtPackages,
+			skip: anyOf(storageTests, concurrentTests), flags: labPairs},
+		{name: "race", tags: append([]string{"race"}, labTags...), requires: "lab", packages: libvirtPackages,
+			only: anyOf(concurrentTests), skip: anyOf(storageTests), flags: append([]string{"-race"}, labPairs...)},
+	},
+	"lab-storage": {
+		{name: "pools", tags: labTags, requires: "lab", packages: storagePackages, flags: labSerial},
+		{name: "guests", tags: labTags, requires: "lab", except: slices.Concat(storagePackages, hostPackages),
+			only: anyOf(storageTests), flags: labSerial},
+	},
+	"lab-guests": {
+		{name: "clusters", tags: labTags, requires: "lab", except: assignedPackages, skip: anyOf(storageTests, hostTests), flags: labSerial},
+	},
+	"lab-hosts": {
+		{name: "kernel", tags: labTags, requires: "lab", packages: hostPackages, flags: labSerial},
+		{name: "debian", tags: labTags, requires: "lab", except: assignedPackages,
+			only: anyOf(hostTests), skip: anyOf(storageTests), flags: labSerial},
 	},
 	"soak": {
 		long("simulation", "./ha/hatest", "NoVMRunsTwice"),
@@ -70,6 +103,20 @@ var tiers = map[string][]step{
 			"BoardsBringVMsBack|RealGuestsFailOver|StorageShutsARealGuestOut|GuestsUnderTheLeaseMove|RealGuestMigrates"),
 	},
 }
+
+// expand replaces "lab" with its parts.
+func expand(names ...string) (expanded []string) {
+	for _, name := range names {
+		if name == "lab" {
+			expanded = append(expanded, labParts...)
+		} else {
+			expanded = append(expanded, name)
+		}
+	}
+	return expanded
+}
+
+func anyOf(patterns ...string) *regexp.Regexp { return regexp.MustCompile(strings.Join(patterns, "|")) }
 
 // long is a step that runs tests of other tiers without a timeout; the Makefile raises their trial counts.
 func long(name, pkg, prefixes string) step {
