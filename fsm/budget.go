@@ -14,13 +14,17 @@ import (
 // Budgets is the table of api.Budget.
 var Budgets = table[api.Budget](api.KindBudget)
 
-// checkNewUse runs at the end of a user's entry. Budgets and licenses never refuse a restore.
+// checkNewUse runs at the end of a user's entry. Budgets and licenses never refuse a restore, but what a revert
+// changes beside restoring is an edit.
 func checkNewUse(tx *Tx, op string) *api.Error {
 	if tx.ClusterVersion() == VersionMin {
 		return nil
 	}
 	if err := checkCurrencies(tx); err != nil {
 		return err
+	}
+	if op == "vm.revert" && tx.ClusterVersion() >= 3 {
+		return checkNewUse(withoutRestored(tx), api.KindVM+".put")
 	}
 	if op == "trash.restore" || op == "backup.restore" || op == "vm.revert" {
 		return nil
@@ -35,6 +39,33 @@ func checkNewUse(tx *Tx, op string) *api.Error {
 		return err
 	}
 	return checkLicensedEdits(tx)
+}
+
+// withoutRestored returns tx, for reading only, as if what it took from the trash had never been deleted.
+func withoutRestored(tx *Tx) *Tx {
+	var restored []*api.TrashItem
+	for _, c := range tx.changes {
+		if item, after := sides[api.TrashItem](c); item != nil && after == nil {
+			restored = append(restored, item)
+		}
+	}
+	edit := *tx
+	edit.changes = slices.Clone(tx.changes)
+	for i, c := range tx.changes {
+		_, vm := sides[api.VM](c)
+		_, volume := sides[api.Volume](c)
+		_, snapshot := sides[api.Snapshot](c)
+		for _, item := range restored {
+			switch {
+			case vm != nil && item.VM != nil && item.OfID == vm.ID:
+				edit.changes[i].before = &row[api.VM]{value: *item.VM}
+			case volume != nil && (item.OfID == volume.ID || item.Empty && item.Of == volume.Name), // an empty one gets a new ID
+				snapshot != nil && item.OfID == snapshot.VMID:
+				edit.changes[i].after = nil
+			}
+		}
+	}
+	return &edit
 }
 
 // BudgetLeft is a budget less the monthly cost of its tenant and those below it, in millionths. See MonthlyCost.
