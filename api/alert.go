@@ -10,7 +10,7 @@ const (
 
 var (
 	alertKind   = describe[Alert](Kind{Name: KindAlert, Plural: "alerts", Access: AccessInfrastructure, Since: 2})
-	silenceKind = describe[Silence](alertingKind(KindSilence, "silences"))
+	silenceKind = describe[Silence](alertingKind(KindSilence, "silences")).selects("match").owned()
 )
 
 // Limits of alerts.

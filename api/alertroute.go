@@ -9,7 +9,7 @@ import (
 // KindAlertRoute is the kind of AlertRoute.
 const KindAlertRoute = "alert_route"
 
-var alertRouteKind = describe[AlertRoute](alertingKind(KindAlertRoute, "alert_routes"))
+var alertRouteKind = describe[AlertRoute](alertingKind(KindAlertRoute, "alert_routes")).selects("match").owned()
 
 // Limits of routes.
 const (

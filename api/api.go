@@ -9,6 +9,8 @@
 // omitzero, and its zero value means "as before".
 package api
 
+import "slices"
+
 // The kinds of object, as they appear in paths, log operations and "KIND/NAME".
 const (
 	KindTenant      = "tenant"
@@ -55,6 +57,9 @@ type descriptor struct {
 	Kind
 	new   func() Object
 	verbs []TaskVerb
+
+	selectors []string
+	hasOwner  bool
 }
 
 // describe declares the kind whose objects are of type T, and the task verbs that it brings.
@@ -65,7 +70,20 @@ func describe[T any, P interface {
 	for i := range verbs {
 		verbs[i].Since = max(verbs[i].Since, k.Since)
 	}
-	return descriptor{k, func() Object { return P(new(T)) }, verbs}
+	return descriptor{Kind: k, new: func() Object { return P(new(T)) }, verbs: verbs}
+}
+
+// selects names the fields that select other objects by their labels, as JSON paths without list indexes.
+func (d descriptor) selects(fields ...string) descriptor {
+	d.selectors = fields
+	return d
+}
+
+// owned declares that an object acts on others with the permissions of whoever saved it last. Apply records that from
+// cluster version 3 on, so adding it to a kind that a frozen version has needs a new version.
+func (d descriptor) owned() descriptor {
+	d.hasOwner = true
+	return d
 }
 
 // descriptors has every kind, in the order of Kinds: a kind comes after those that it refers to.
@@ -87,7 +105,8 @@ var descriptors = []descriptor{
 	describe[Firewall](Kind{Name: KindFirewall, Plural: "firewalls", UserEdits: true, TenantScope: true, Access: AccessWorkload}),
 	describe[Image](Kind{Name: KindImage, Plural: "images", UserEdits: true, TenantScope: true, Access: AccessWorkload}),
 	describe[Volume](Kind{Name: KindVolume, Plural: "volumes", UserEdits: true, TenantScope: true, Access: AccessWorkload}),
-	describe[VM](Kind{Name: KindVM, Plural: "vms", UserEdits: true, TenantScope: true, Access: AccessWorkload}),
+	describe[VM](Kind{Name: KindVM, Plural: "vms", UserEdits: true, TenantScope: true, Access: AccessWorkload}).
+		selects("placement.nodes", "placement.affinity", "placement.anti_affinity"),
 	flagKind,
 	secretHookKind,
 	trashKind,
@@ -139,6 +158,21 @@ func (k Kind) New() Object {
 		}
 	}
 	return nil
+}
+
+// Selectors lists the fields that select other objects by their labels, as JSON paths without list indexes.
+func (k Kind) Selectors() []string { return slices.Clone(k.descriptor().selectors) }
+
+// HasOwner reports whether objects of the kind act on others with the permissions of an Owner.
+func (k Kind) HasOwner() bool { return k.descriptor().hasOwner }
+
+func (k Kind) descriptor() descriptor {
+	for i := range descriptors {
+		if descriptors[i].Name == k.Name {
+			return descriptors[i]
+		}
+	}
+	return descriptor{}
 }
 
 // Key is the table key of an object of this kind: "tenant/name" for kinds that

@@ -279,6 +279,8 @@ const (
 type BackupStatus struct {
 	VMs    []VMBackupStatus    `json:"vms"`
 	Stores []StoreBackupStatus `json:"stores"`
+
+	Warnings []string `json:"warnings,omitzero"` // about policies, e.g. that retention is suspended
 }
 
 // VMBackupStatus is the protection of one VM.

@@ -11,7 +11,7 @@ import (
 const KindBackupPolicy = "backup_policy"
 
 var backupPolicyKind = describe[BackupPolicy](Kind{Name: KindBackupPolicy, Plural: "backup_policies", UserEdits: true,
-	TenantScope: true, Access: AccessWorkload, Since: 2})
+	TenantScope: true, Access: AccessWorkload, Since: 2}).selects("vms").owned()
 
 // Limits of backup policies.
 const (

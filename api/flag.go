@@ -32,7 +32,8 @@ const (
 	FlagOff = "off"
 )
 
-var flagKind = describe[Flag](Kind{Name: KindFlag, Plural: "flags", UserEdits: true, TenantScope: true, Access: AccessWorkload, Since: 2})
+var flagKind = describe[Flag](Kind{Name: KindFlag, Plural: "flags", UserEdits: true, TenantScope: true, Access: AccessWorkload, Since: 2}).
+	selects("rules.attributes")
 
 // Flag is a feature flag that applications evaluate over OFREP. It has no effect on the cluster itself.
 type Flag struct {

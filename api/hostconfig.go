@@ -45,7 +45,8 @@ const hostConfigAccess = OperatorsRead | AuditorsRead | CustomRolesWrite
 
 var (
 	hostConfigKind = describe[HostConfig](
-		Kind{Name: KindHostConfig, Plural: "host_configs", UserEdits: true, Access: hostConfigAccess, Since: 2})
+		Kind{Name: KindHostConfig, Plural: "host_configs", UserEdits: true, Access: hostConfigAccess, Since: 2}).
+		selects("nodes").owned()
 	configVersionKind = describe[ConfigVersion](Kind{Name: KindConfigVersion, Plural: "config_versions", Access: hostConfigAccess, Since: 2})
 	hostRolloutKind   = describe[HostRollout](Kind{Name: KindHostRollout, Plural: "host_rollouts", Access: hostConfigAccess, Since: 2})
 	hostStateKind     = describe[HostState](Kind{Name: KindHostState, Plural: "host_states", Access: hostConfigAccess, Since: 2})

@@ -10,6 +10,9 @@ import (
 // ManagedLabel marks an object with the name of the set of HCL files that declares it.
 const ManagedLabel = "managed-by"
 
+// ReservedLabels lists the labels that only the cluster sets. Users can remove them.
+func ReservedLabels() []string { return []string{LabelRestoreTest, LabelFailoverTest, LabelFromRegion} }
+
 // RenameArgs is the body of a VM's rename.
 type RenameArgs struct {
 	To    string            `json:"to,omitzero"`    // new name of the VM; empty: it keeps its name
@@ -39,10 +42,13 @@ func (v *VM) CloneAs(name, clone string) VM {
 	return out
 }
 
-// Unmanage removes what says how the original of a copy is kept: the set that declares it, and its protection.
+// Unmanage removes what says how the original of a copy is kept: the set that declares it, reserved labels, and its protection.
 func (v *VM) Unmanage() {
 	v.Labels, v.Protected = maps.Clone(v.Labels), false
 	delete(v.Labels, ManagedLabel)
+	for _, label := range ReservedLabels() {
+		delete(v.Labels, label)
+	}
 }
 
 // staticNetwork finds a MAC or a static address in a cloud-init network configuration of version 1 or 2.

@@ -14,7 +14,7 @@ const KindJob = "job"
 
 var jobKind = describe[Job](Kind{Name: KindJob, Plural: "jobs", UserEdits: true, TenantScope: true, Access: AccessWorkload, Since: 2},
 	TaskVerb{Name: TaskJobWebhook, Text: "the webhook call", Kind: KindJob, At: TaskAtLeader, Attempts: 1,
-		Args: (*JobWebhookArgs)(nil), SecretsOf: KindJob})
+		Args: (*JobWebhookArgs)(nil), SecretsOf: KindJob}).selects("host.nodes", "guest.vms", "action.vms").owned()
 
 // Limits of jobs.
 const (

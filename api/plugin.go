@@ -19,7 +19,7 @@ const TaskPluginTest = "plugin.test"
 var (
 	pluginKind = describe[Plugin](Kind{Name: KindPlugin, Plural: "plugins", UserEdits: true, Access: AccessPublic, Since: 2},
 		TaskVerb{Name: TaskPluginTest, Text: "the plugin test", Kind: KindPlugin, At: TaskAtNode, Attempts: 1, Deadline: 2 * time.Minute,
-			Args: (*PluginTestArgs)(nil)})
+			Args: (*PluginTestArgs)(nil)}).selects("nodes").owned()
 	pluginStateKind = describe[PluginState](Kind{Name: KindPluginState, Plural: "plugin_states", Access: AccessPublic, Since: 2})
 )
 

@@ -21,7 +21,7 @@ const (
 
 var (
 	priceBookKind  = describe[PriceBook](providerKind(KindPriceBook, "price_books"))
-	nodeCostKind   = describe[NodeCost](providerKind(KindNodeCost, "node_costs"))
+	nodeCostKind   = describe[NodeCost](providerKind(KindNodeCost, "node_costs")).selects("nodes")
 	costConfigKind = describe[CostConfig](providerKind(KindCostConfig, "cost_config"))
 )
 

@@ -18,7 +18,7 @@ const TaskReplicate = "recovery_plan.sync"
 
 var recoveryPlanKind = describe[RecoveryPlan](Kind{Name: KindRecoveryPlan, Plural: "recovery_plans", UserEdits: true, TenantScope: true,
 	Access: AccessInfrastructure, Since: 2}, TaskVerb{Name: TaskReplicate, Text: "the replication", Kind: KindRecoveryPlan,
-	At: TaskAtLeader, Deadline: BackupDeadline, DeadlineMax: BackupDeadline})
+	At: TaskAtLeader, Deadline: BackupDeadline, DeadlineMax: BackupDeadline}).selects("selector").owned()
 
 // The strategies of a recovery plan.
 const (

@@ -51,6 +51,8 @@ type Replication struct {
 	Wanted  uint64              `json:"wanted,omitzero"`  // index of the last request for a new point
 	Targets []ReplicationTarget `json:"targets,omitzero"`
 
+	Omitted []string `json:"omitted,omitzero" since:"3"` // IDs of selected VMs that are denied to whoever saved the plan
+
 	Order     []string        `json:"order,omitzero"`     // cluster IDs of the owner's targets
 	Receiving *RecoveryPoint  `json:"receiving,omitzero"` // the point that the owner is sending
 	Points    []RecoveryPoint `json:"points,omitzero"`    // stored here, newest first

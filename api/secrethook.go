@@ -16,7 +16,7 @@ var secretHookKind = describe[SecretHook](
 	Kind{Name: KindSecretHook, Plural: "secret_hooks", UserEdits: true, TenantScope: true, Access: AccessWorkload},
 	TaskVerb{Name: TaskSecretHook, Text: "the webhook call", Kind: KindSecretHook, At: TaskAtLeader, Deadline: time.Hour,
 		Pause: 5 * time.Second, // all attempts take some 40 minutes
-		Args:  (*HookArgs)(nil), SecretsOf: KindSecretHook})
+		Args:  (*HookArgs)(nil), SecretsOf: KindSecretHook}).owned()
 
 // Bounds of hooks of secrets.
 const (

@@ -14,7 +14,8 @@ import (
 const KindServiceCertificate = "service_certificate"
 
 var serviceCertificateKind = describe[ServiceCertificate](
-	Kind{Name: KindServiceCertificate, Plural: "service_certificates", UserEdits: true, Access: hostConfigAccess, Since: 2})
+	Kind{Name: KindServiceCertificate, Plural: "service_certificates", UserEdits: true, Access: hostConfigAccess, Since: 2}).
+	selects("nodes").owned()
 
 // CertificateService is the organizational unit in the subject of a service certificate.
 const CertificateService = "service"

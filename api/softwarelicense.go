@@ -8,7 +8,8 @@ import (
 // KindSoftwareLicense is the kind of SoftwareLicense.
 const KindSoftwareLicense = "software_license"
 
-var softwareLicenseKind = describe[SoftwareLicense](providerKind(KindSoftwareLicense, "software_licenses"))
+var softwareLicenseKind = describe[SoftwareLicense](providerKind(KindSoftwareLicense, "software_licenses")).
+	selects("vms", "nodes")
 
 // What a software license counts.
 const (

@@ -121,8 +121,13 @@ func AllAlertRules(r Reader) []*api.AlertRule {
 // AlertMutedBy names what stops the messages about an alert: a silence, or a node in maintenance, or a node whose own alert
 // explains this one. Empty: nothing does.
 func AlertMutedBy(r Reader, a *api.Alert, now time.Time) string {
+	return AlertMutedByPermitted(r, a, now, func(*api.Silence) bool { return true })
+}
+
+// AlertMutedByPermitted is AlertMutedBy with only the silences that may mute the alert.
+func AlertMutedByPermitted(r Reader, a *api.Alert, now time.Time, permitted func(*api.Silence) bool) string {
 	for s := range Silences.All(r) {
-		if s.Mutes(a.Labels, now) {
+		if s.Mutes(a.Labels, now) && permitted(s) {
 			return api.KindSilence + "/" + s.Name
 		}
 	}

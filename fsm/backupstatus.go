@@ -28,7 +28,7 @@ func NewProtection(r Reader, now time.Time) *Protection {
 // Of says how well a VM is protected. Of several policies, the strictest targets count.
 func (p *Protection) Of(vm *api.VM) api.VMBackupStatus {
 	s := api.VMBackupStatus{Tenant: vm.Tenant, VM: vm.Name}
-	for _, policy := range p.policies.Covering(vm) {
+	for _, policy := range p.policies.Covering(Selectable(p.r, vm)) {
 		if p.rpo[policy] == 0 {
 			p.rpo[policy] = policy.TargetRPO(p.now)
 		}

@@ -134,7 +134,11 @@ func (t Table[T, P]) applyPut(tx *Tx, after T) (any, *api.Error) {
 	if err := t.checkReferences(tx, &after); err != nil {
 		return nil, err.OnMissing(t.kind, key)
 	}
-	return result{t.kind, key, t.put(tx, after)}, nil
+	stored := t.put(tx, after)
+	if t.hasOwner {
+		recordOwner(tx, t.kind, key)
+	}
+	return result{t.kind, key, stored}, nil
 }
 
 // check runs the kind's rule, if it has one.

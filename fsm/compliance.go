@@ -3,6 +3,7 @@ package fsm
 import (
 	"fmt"
 	"iter"
+	"maps"
 	"slices"
 	"strings"
 
@@ -47,7 +48,8 @@ var SaveComplianceReport = effect("compliance_report.save", func(tx *Tx, r api.C
 	return nil
 }).from(2)
 
-// IsTestVM reports whether a restore test or a test failover created the VM. Its label alone is no proof, since users can set it.
+// IsTestVM reports whether a restore test or a test failover created the VM. Its label alone is no proof, since users of
+// earlier releases could set it.
 func IsTestVM(r Reader, vm *api.VM) bool {
 	if !vm.Temporary() {
 		return false
@@ -59,6 +61,18 @@ func IsTestVM(r Reader, vm *api.VM) bool {
 	}
 	task := Tasks.Get(r, vm.Labels[api.LabelRestoreTest])
 	return task != nil && task.Verb == api.TaskTestBackup && task.Created == vm.Created
+}
+
+// Selectable returns a VM as backup policies and recovery plans must see it: without the labels of a test, unless a test created it.
+func Selectable(r Reader, vm *api.VM) *api.VM {
+	if !vm.Temporary() || IsTestVM(r, vm) {
+		return vm
+	}
+	plain := *vm
+	plain.Labels = maps.Clone(vm.Labels)
+	delete(plain.Labels, api.LabelRestoreTest)
+	delete(plain.Labels, api.LabelFailoverTest)
+	return &plain
 }
 
 // HasBackupPolicy reports whether an enabled backup policy covers a VM.

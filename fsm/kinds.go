@@ -134,6 +134,7 @@ func services() []service {
 		certificateService(),
 		complianceService(),
 		pluginService(),
+		ownerService(),
 	}
 }
 

@@ -41,7 +41,8 @@ var (
 
 func recoveryPlanService() service {
 	return service{tables: []anyTable{RecoveryPlans, Replications, Transfers, Standbys, Failovers, FailoverScreens},
-		transitions: []erasable{HearRegion, CheckPlans, KeepPlan, RevokePlan, ReissuePlan, NotePlan, OpenRound, ReportTransfer, CloseRound,
+		transitions: []erasable{HearRegion, CheckPlans, KeepPlan, RevokePlan, ReissuePlan, NotePlan, OmitVMs,
+			OpenRound, ReportTransfer, CloseRound,
 			ExpectPoint, AcceptPoint, StageStandbys, RetireVMs, BeginFailover, AdvanceFailover, StoreScreen, RemoveClones},
 		rules: map[string]any{api.KindRecoveryPlan: rule[api.RecoveryPlan](checkRecoveryPlan)},
 		tasks: map[string]taskHooks{api.TaskReplicate: {submit: submitReplication}}}
@@ -143,6 +144,7 @@ func checkRecoveryPlan(tx *Tx, before, after *api.RecoveryPlan) *api.Error {
 	case after.Strategy == api.PlanAutomatic && !rep.Home:
 		return api.Invalid("strategy", "a failback is never automatic")
 	}
+	rep.Omitted = nil // whoever saves a plan needs the permissions for all its VMs
 	if err := cmp.Or(checkPlanVMs(tx, before, after), followPlan(tx, rep, after), coverVMs(tx, rep, after)); err != nil {
 		return err
 	}
@@ -166,7 +168,7 @@ func checkPlanVMs(tx *Tx, before, after *api.RecoveryPlan) *api.Error {
 		}
 	}
 	for vm := range VMs.Prefix(tx, after.Tenant+"/") {
-		if !after.Covers(vm) {
+		if !planSelects(tx, after, vm) {
 			continue
 		}
 		if other := ReplicationOf(tx, vm.ID); other != nil && other.Name != after.Name {
@@ -218,19 +220,51 @@ func including(list []string, value string) []string {
 	return append(slices.Clip(list), value)
 }
 
-// CoveredVMs lists the VMs that a plan selects and that no other plan has.
-func CoveredVMs(r Reader, plan *api.RecoveryPlan) (vms []*api.VM) {
+// planSelects reports whether a plan selects a VM. Before cluster version 3, the label of a test hides any VM from it.
+func planSelects(r Reader, plan *api.RecoveryPlan, vm *api.VM) bool {
+	if r.ClusterVersion() >= 3 {
+		vm = Selectable(r, vm)
+	}
+	return plan.Covers(vm)
+}
+
+// SelectedVMs lists the VMs that a plan selects and that no other plan has.
+func SelectedVMs(r Reader, plan *api.RecoveryPlan) (vms []*api.VM) {
 	for vm := range VMs.Prefix(r, plan.Tenant+"/") {
-		if plan.Covers(vm) && cmp.Or(ReplicationOf(r, vm.ID), &api.Replication{Meta: plan.Meta}).Name == plan.Name {
+		if planSelects(r, plan, vm) && cmp.Or(ReplicationOf(r, vm.ID), &api.Replication{Meta: plan.Meta}).Name == plan.Name {
 			vms = append(vms, vm)
 		}
 	}
 	return vms
 }
 
+// CoveredVMs is SelectedVMs without those that the plan omits.
+func CoveredVMs(r Reader, plan *api.RecoveryPlan) []*api.VM {
+	return withoutOmitted(SelectedVMs(r, plan), Replications.Get(r, keyOf(&plan.Meta)))
+}
+
+// withoutOmitted keeps a VM that is already replicated. rep may be nil.
+func withoutOmitted(vms []*api.VM, rep *api.Replication) []*api.VM {
+	return slices.DeleteFunc(vms, func(vm *api.VM) bool {
+		return rep != nil && slices.Contains(rep.Omitted, vm.ID) && !slices.Contains(rep.VMs, vm.ID)
+	})
+}
+
+// Omission is the body of replication.omit.
+type Omission struct {
+	PlanKey
+	VMs []string `json:"vms,omitzero"` // IDs
+}
+
+// OmitVMs sets the VMs that a plan must not begin to replicate. The leader finds them, because Apply evaluates no roles.
+var OmitVMs = planEffect("replication.omit", func(_ *Tx, rep *api.Replication, in Omission) *api.Error {
+	rep.Omitted = in.VMs
+	return notOwner(rep)
+}).from(3)
+
 // coverVMs updates the plan's VMs. While the target may take over by itself, a VM leaves only with a point that lacks it.
 func coverVMs(tx *Tx, rep *api.Replication, plan *api.RecoveryPlan) *api.Error {
-	vms := CoveredVMs(tx, plan)
+	vms := withoutOmitted(SelectedVMs(tx, plan), rep)
 	if len(vms) > api.PlanVMsMax {
 		return api.Errorf(api.CodeLimit, "selects %d VMs", len(vms)).Allow("at most %d", api.PlanVMsMax)
 	}

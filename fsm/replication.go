@@ -51,7 +51,7 @@ var OpenRound = planEffect("replication.open", func(tx *Tx, rep *api.Replication
 		}
 	}
 	for _, vm := range PlanVMs(tx, rep) {
-		if !plan.Covers(vm) {
+		if !planSelects(tx, plan, vm) {
 			continue
 		}
 		x := api.Transfer{Meta: api.Meta{Name: vm.ID + "." + in.Region}, Plan: in.Plan, Region: in.Region, VM: vm.ID, Round: in.Number,
@@ -113,7 +113,7 @@ var CloseRound = planEffect("replication.close", func(tx *Tx, rep *api.Replicati
 	if plan := RecoveryPlans.Get(tx, in.Plan); rep.Witness != "" {
 		rep.VMs = slices.DeleteFunc(rep.VMs, func(id string) bool {
 			vm := first(VMs.By(tx, "id_of", id))
-			return !slices.Contains(sent, id) && (vm == nil || !plan.Covers(vm))
+			return !slices.Contains(sent, id) && (vm == nil || !planSelects(tx, plan, vm))
 		})
 		if !t.Armed {
 			rep.Witness = ""

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/debvisor/debvisor/api"
 )
@@ -68,7 +69,7 @@ func followSecret(tx *Tx, tenant, secret string, version uint64, fresh string) *
 	number := 0
 	for _, task := range follow {
 		for task.Name = ""; task.Name == "" || Tasks.Get(tx, task.Name) != nil; number++ { // an entry may change several
-			task.Name = fmt.Sprintf("hook-%d-%d", tx.Index, number)
+			task.Name = fmt.Sprintf("%s%d-%d", hookTaskPrefix, tx.Index, number)
 		}
 		if _, err := submitTask(tx, task); err != nil {
 			return err
@@ -76,6 +77,11 @@ func followSecret(tx *Tx, tenant, secret string, version uint64, fresh string) *
 	}
 	return nil
 }
+
+const hookTaskPrefix = "hook-"
+
+// IsHookTask reports whether a secret hook submitted a task. Users cannot choose the names of tasks.
+func IsHookTask(t *api.Task) bool { return strings.HasPrefix(t.Name, hookTaskPrefix) }
 
 // referrers are the VMs of a tenant that refer to a secret, of the cluster or of a store.
 func referrers(r Reader, tenant, secret string) []*api.VM {

@@ -19,6 +19,7 @@ const indexID = "id"
 
 // Reader is a View or, inside a command, the *Tx.
 type Reader interface {
+	ClusterVersion() uint32
 	reader() *memdb.Txn
 	row(table, key string) any
 	counted(what string) int
@@ -63,6 +64,7 @@ type tableSchema[T any] struct {
 
 	since       uint32
 	tenantScope bool
+	hasOwner    bool
 	references  []reference[T]
 }
 
@@ -107,7 +109,7 @@ func table[T any, P object[T]](kind string, options ...option[T]) Table[T, P] {
 		o(&d)
 	}
 	return Table[T, P]{&tableSchema[T]{kind: kind, key: d.key, indexes: d.indexes, edits: k.UserEdits,
-		since: d.since, tenantScope: k.TenantScope, references: d.references}}
+		since: d.since, tenantScope: k.TenantScope, hasOwner: k.HasOwner(), references: d.references}}
 }
 
 // Kind is the kind's name.

@@ -155,6 +155,9 @@ func (t Table[T, P]) delete(tx *Tx, key string) {
 	if tx.row(t.kind, key) != nil {
 		tx.write(t, key, nil)
 	}
+	if t.hasOwner {
+		dropOwner(tx, t.kind, key)
+	}
 }
 
 // write puts a row (or with nil deletes it), keeping what is needed to undo it.

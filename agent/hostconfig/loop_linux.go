@@ -39,6 +39,8 @@ type Config struct {
 	Secret func(ctx context.Context, config, key string) ([]byte, error)
 
 	Previews *Previews
+	// Authorize returns why a configuration must not change this node. It may be nil.
+	Authorize func(view *fsm.View, config string) error
 }
 
 // New returns the service.
@@ -185,7 +187,15 @@ func (l *loop) fail(ctx context.Context, s *api.HostState, version uint64, reaso
 }
 
 func (l *loop) tend(ctx context.Context, view *fsm.View, s *api.HostState) error {
+	var denied error
+	if l.Authorize != nil && !s.Rollback {
+		denied = l.Authorize(view, s.Config)
+	}
 	switch {
+	case denied != nil && s.State == api.HostAssigned:
+		return l.report(ctx, s, fsm.HostReport{State: api.HostSkipped, Reason: api.CleanText(denied.Error(), api.TextLengthMax)})
+	case denied != nil && s.State == api.HostSkipped:
+		return nil
 	case l.Runner == nil && s.Busy():
 		return l.report(ctx, s, fsm.HostReport{State: api.HostSkipped, Reason: "the node's configuration does not set host_commands = true"})
 	case l.Runner == nil:

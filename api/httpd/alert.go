@@ -11,6 +11,7 @@ import (
 	"github.com/debvisor/debvisor/api/series"
 	"github.com/debvisor/debvisor/cluster/analysis"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service/alert"
 )
 
 type alertChangeInput struct {
@@ -72,7 +73,7 @@ func (x *exchange) alerting(in *onCallInput) error {
 	}
 	for a := range fsm.Alerts.Ordered(view, "firing") {
 		if may(api.KindAlert, a.Name) {
-			out.Firing = append(out.Firing, api.AlertStatus{Alert: *a, MutedBy: fsm.AlertMutedBy(view, a, x.now())})
+			out.Firing = append(out.Firing, api.AlertStatus{Alert: *a, MutedBy: alert.MutedBy(x.s, view, a, x.now())})
 		}
 	}
 	severities := []string{api.SeverityCritical, api.SeverityWarning, api.SeverityInfo}

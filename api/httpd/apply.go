@@ -58,6 +58,9 @@ func (x *exchange) apply(in *clusterCreateInput) error {
 	if err := x.importIntoNewTenants(&body); err != nil {
 		return err
 	}
+	if err := x.admitTogether(&body); err != nil {
+		return err
+	}
 	if entry, fits := x.oneEntry(&body); fits {
 		return x.change(in.Plan, entry, func(out fsm.Outcome) error {
 			return x.answer(http.StatusOK, api.Applied{Index: out.Index, Changed: len(body.Operations)})

@@ -9,6 +9,7 @@ import (
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/api/input"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service/backup"
 )
 
 // recoveryKeyMax is the size of a recovery key file.
@@ -84,6 +85,11 @@ func (x *exchange) backUpVM(in *vmInput) error {
 	}
 	if body.Policy != "" { // it would push the policy's own backups out of retention
 		if err := x.alsoMay(x.verb(authz.Update), api.KindBackupPolicy, x.tenant, body.Policy); err != nil {
+			return err
+		}
+		view := x.s.cfg.Cluster.State().Read()
+		policy := fsm.BackupPolicies.Get(view, api.Key(x.tenant, body.Policy))
+		if err := backup.MayAddTo(caller{x}, view, policy, fsm.VMs.Get(view, api.Key(x.tenant, in.Name))); err != nil {
 			return err
 		}
 	}
@@ -196,19 +202,8 @@ func (x *exchange) backupStatus(*backupStatusInput) error {
 	if err != nil {
 		return err
 	}
-	status, protection := api.BackupStatus{VMs: []api.VMBackupStatus{}, Stores: []api.StoreBackupStatus{}}, fsm.NewProtection(view, x.now())
-	for vm := range fsm.VMs.All(view) {
-		if (x.tenant == vm.Tenant || x.tenant == allTenants) && !vm.Temporary() &&
-			x.permitted(authz.Read, api.KindVM, vm.Tenant, vm.Name) && x.permitted(authz.List, api.KindBackup, vm.Tenant, "") {
-			status.VMs = append(status.VMs, protection.Of(vm))
-		}
-	}
-	for state := range fsm.BackupStoreStates.All(view) {
-		if !x.bounded() && x.permitted(authz.Read, api.KindBackupStoreState, "", state.Name) { // the sums include all tenants
-			status.Stores = append(status.Stores, fsm.StoreStatus(view, state, x.now()))
-		}
-	}
-	return x.answer(http.StatusOK, status)
+	includes := func(tenant string) bool { return x.tenant == tenant || x.tenant == allTenants }
+	return x.answer(http.StatusOK, backup.Status(caller{x}, view, includes))
 }
 
 func (x *exchange) attachStore(in *namedInput) error {
@@ -222,6 +217,9 @@ func (x *exchange) attachStore(in *namedInput) error {
 	if body.Store != nil {
 		body.Store.Name = in.Name
 		input.Normalize(body.Store)
+		if err := x.checkLabels(api.KindBackupStore, in.Name, body.Store.Labels); err != nil {
+			return err
+		}
 	}
 	sealed := fsm.SecretStore{Ciphertext: []byte("?"), DataKey: []byte("?"), KeyID: "?"}
 	if !in.Plan {

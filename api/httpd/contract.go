@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+	"slices"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -80,6 +81,21 @@ func (c caller) CheckTask(verb string, vm *api.VM, args map[string]string) error
 		return x.mayCopyOut(vm.Name, args["disk"])
 	}
 	return nil
+}
+
+func (c caller) Services() service.List { return c.x.s.services }
+
+func (c caller) CurrentOwner(view *fsm.View, row *api.Owner) service.Caller {
+	return c.x.s.CurrentOwner(view, row)
+}
+
+func (c caller) RecordedOwner(view *fsm.View, row *api.Owner) service.Caller {
+	return c.x.s.RecordedOwner(view, row)
+}
+
+func (c caller) HasDenyRules() bool {
+	rules, err := c.x.rules()
+	return err != nil || rules.denying[authz.Any] || slices.ContainsFunc(c.x.mine(), func(role string) bool { return rules.denying[role] })
 }
 
 func (c caller) TenantBound() bool { return c.x.bounded() }

@@ -57,7 +57,8 @@ type exchange struct {
 	span      trace.Span    // of the request; zero: it is not traced
 	receiving time.Duration // spent waiting for the body, which the caller controls
 
-	asOf *fsm.View // of a permission check without a request: barrier returns it
+	asOf   *fsm.View // of a permission check without a request: barrier returns it
+	copies bool      // it stores an object of a peer, with the label that says so
 }
 
 type exchangeKey struct{}

@@ -11,6 +11,7 @@ import (
 	"github.com/debvisor/debvisor/api/input"
 	"github.com/debvisor/debvisor/api/recovery"
 	"github.com/debvisor/debvisor/fsm"
+	plans "github.com/debvisor/debvisor/internal/service/recovery"
 )
 
 // Recovery asks the regions of a recovery plan.
@@ -88,7 +89,7 @@ func (x *exchange) mayRecover(name string, planOnly bool) (string, error) {
 		return "", api.Errorf(api.CodeNotFound, "does not exist").On(api.KindRecoveryPlan, key).Do("see: debvisor replication status")
 	}
 	if !planOnly {
-		return key, x.mayReplicate(plan)
+		return key, plans.MayRun(caller{x}, view, plan)
 	}
 	for _, vm := range fsm.CoveredVMs(view, plan) {
 		if err := x.alsoMay(authz.Plan, api.KindVM, x.tenant, vm.Name); err != nil {
@@ -96,32 +97,6 @@ func (x *exchange) mayRecover(name string, planOnly bool) (string, error) {
 		}
 	}
 	return key, x.alsoMay(authz.Plan, api.KindVM, x.tenant, "")
-}
-
-// mayDefine checks a plan that the caller has written. A user of a peer can name no region but that peer.
-func (x *exchange) mayDefine(plan *api.RecoveryPlan) error {
-	if peer := x.who.region; peer != nil && (plan.Witness != "" || len(plan.To) != 1 || plan.To[0] != peer.Name) {
-		return errNotTransitive()
-	}
-	return x.mayReplicate(plan)
-}
-
-// mayReplicate checks the permissions of a plan on the tenant's VMs, and on each of its own, which a rule may deny by name or label.
-func (x *exchange) mayReplicate(plan *api.RecoveryPlan) error {
-	view, names := x.s.cfg.Cluster.State().Read(), append([]string{""}, plan.VMs...)
-	if len(plan.Selector) > 0 {
-		for _, vm := range fsm.CoveredVMs(view, plan) {
-			names = append(names, vm.Name)
-		}
-	}
-	for _, name := range names[:min(len(names), api.PlanVMsMax+1)] { // Apply refuses more
-		for _, need := range plan.RequiredPermissions() {
-			if err := x.alsoMay(authz.Verb(need.Verb), need.Kind, need.Tenant, name); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
 }
 
 func noRecovery() error {
@@ -138,7 +113,10 @@ func (x *exchange) checkRecoveryPlan(in *RecoveryPlanInput) error {
 	if err := plan.Validate(); err != nil {
 		return err
 	}
-	if err := x.mayDefine(&plan); err != nil { // the targets get the definitions of the VMs
+	if err := x.checkInput(x.s.resources[api.KindRecoveryPlan], &plan, x.now()); err != nil {
+		return err
+	}
+	if err := x.admitObject(x.s.resources[api.KindRecoveryPlan], &plan); err != nil { // the targets get the definitions of the VMs
 		return err
 	}
 	if x.s.cfg.Recovery == nil {

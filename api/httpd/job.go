@@ -104,7 +104,7 @@ func (x *exchange) requestRun(in *jobChangeInput, command fsm.Command[fsm.JobReq
 	if err != nil {
 		return err
 	}
-	if err := x.s.mayRunJob(x.who, x.peer(), view, job); err != nil {
+	if err := jobs.MayRun(caller{x}, view, job); err != nil {
 		return err
 	}
 	request.Job, request.Revision = api.Key(x.tenant, in.Name), job.Modified
@@ -127,7 +127,9 @@ func (x *exchange) jobStatus(in *JobInput) error {
 	if err != nil {
 		return err
 	}
-	return x.answer(http.StatusOK, jobs.Status(view, job, x.now()))
+	status := jobs.Status(view, job, x.now())
+	status.Summary += service.WarningText(caller{x}, view, api.KindJob, job)
+	return x.answer(http.StatusOK, status)
 }
 
 func (x *exchange) jobNext(in *jobNextInput) error {
@@ -205,7 +207,7 @@ func (x *exchange) jobRun(in *jobRunInput) error {
 		return err
 	}
 	detail := api.JobRunDetail{Run: jobs.Explained(view, run, x.now()), Targets: []*api.JobTarget{}}
-	for _, t := range fsm.TargetsOf(view, run) {
+	for _, t := range jobs.VisibleTargets(caller{x}, view, run) {
 		shown := *t
 		shown.Tail = nil
 		detail.Targets = append(detail.Targets, &shown)
@@ -223,7 +225,7 @@ func (x *exchange) jobLog(in *jobLogInput) error {
 			return err
 		}
 	}
-	targets := fsm.TargetsOf(view, run)
+	targets := jobs.VisibleTargets(caller{x}, view, run)
 	at := slices.IndexFunc(targets, func(t *api.JobTarget) bool { return in.Target == "" || in.Target == t.Target })
 	if at < 0 {
 		return api.Errorf(api.CodeNotFound, "has no output for this target; output is kept for the last %d runs", api.JobRunsKept).

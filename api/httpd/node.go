@@ -50,6 +50,9 @@ func (s *Server) registerNodes() error {
 				if err := x.mayDo(authz.Update, in.Name, d); err != nil {
 					return err
 				}
+				if err := x.checkLabels(api.KindNode, in.Name, body.Labels); err != nil {
+					return err
+				}
 				entry := fsm.ScheduleNode.Entry(fsm.NodeSchedule{Node: in.Name, Unschedulable: body.Unschedulable, Maintenance: body.Maintenance, Labels: body.Labels})
 				return x.change(in.Plan, entry, func(out fsm.Outcome) error { return x.stored(http.StatusOK, s.resources[api.KindNode], in.Name, out) })
 			}),

@@ -21,22 +21,9 @@ func (x *exchange) putEntry(res resourceOf, raw []byte, settle func(*api.Meta) e
 		return fsm.Entry{}, "", err
 	}
 	kind := res.kind()
-	key, view := kind.Key(o.Head().Tenant, o.Head().Name), x.s.cfg.Cluster.State().Read()
+	key := kind.Key(o.Head().Tenant, o.Head().Name)
 	if err = o.Validate(); err == nil {
-		err = input.Check(o, input.Cluster{
-			Version: view.ClusterVersion(),
-			Now:     x.now(),
-			Stored: func() api.Object {
-				if vm := x.renamed[key]; vm != nil && kind.Name == api.KindVM {
-					return vm
-				}
-				if !x.sees(kind.Name, key) { // the answer would tell what the object holds
-					return nil
-				}
-				return res.object(view, key)
-			},
-			HasSecretStore: func(name string) bool { return fsm.SecretStores.Get(view, name) != nil },
-		})
+		err = x.checkInput(res, o, x.now())
 	}
 	if err != nil {
 		e := *api.AsError(err)

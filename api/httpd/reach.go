@@ -79,12 +79,6 @@ func (x *exchange) mayReachBy(op string, body []byte) error {
 			return err
 		}
 		return x.mayChangeShared(d.Tenant, d.Name, d.Modified, false)
-	case api.KindRecoveryPlan + ".put":
-		var plan api.RecoveryPlan
-		if err := json.Unmarshal(body, &plan); err != nil {
-			return err
-		}
-		return x.mayDefine(&plan)
 	case api.KindNetwork + ".put":
 		var network api.Network
 		if err := json.Unmarshal(body, &network); err != nil {
@@ -93,54 +87,6 @@ func (x *exchange) mayReachBy(op string, body []byte) error {
 		return x.mayPlugIn(&network)
 	}
 	return nil
-}
-
-// mayUse refuses an object that needs permissions which the caller lacks.
-func (x *exchange) mayUse(res resourceOf, body []byte) error {
-	needs, err := res.needs(body)
-	for _, need := range needs {
-		if err := x.allowed(authz.Verb(need.Verb), need.Kind, need.Tenant, need.Name); err != nil {
-			return err
-		}
-	}
-	return err
-}
-
-// needs lists the permissions for saving an object: those that it acts with, and the right to read
-// what it refers to. A secret needs the right to reveal it, since its use could leak it.
-func (r *resource[T]) needs(body []byte) (needs []api.RequiredPermission, err error) {
-	o := r.k.New()
-	actor, acts := o.(api.Actor)
-	if authz.AdminsOnly(authz.Update, r.k.Name) || !acts && !slices.ContainsFunc(r.table.ReferenceFields(), r.guards) {
-		return nil, nil
-	}
-	if err := json.Unmarshal(body, o); err != nil {
-		return nil, err
-	}
-	for _, ref := range r.table.References(o) {
-		need := api.RequiredPermission{Verb: string(authz.Read), Kind: ref.Kind, Name: ref.Key}
-		if k, _ := api.LookupKind(ref.Kind); k.TenantScope {
-			need.Tenant, need.Name = api.SplitKey(ref.Key)
-		}
-		if ref.Kind == api.KindSecret {
-			need.Verb = string(authz.Reveal)
-		}
-		if r.guards(ref) {
-			needs = append(needs, need)
-		}
-	}
-	if acts {
-		needs = append(needs, actor.RequiredPermissions()...)
-	}
-	return needs, nil
-}
-
-// guards reports whether needs covers a reference. The caller's own tenants bound the
-// references to tenants, and mayRefer checks the secrets of a VM. Every tenant may use a backup store, like a pool.
-// A device pool names its tenants itself.
-func (r *resource[T]) guards(ref fsm.Reference) bool {
-	return ref.Kind != api.KindTenant && ref.Kind != api.KindBackupStore && ref.Kind != api.KindDevicePool &&
-		(r.k.Name != api.KindVM || ref.Field != "secret")
 }
 
 // mayPlugIn refuses a network on a bridge of the hosts, where other tenants and the

@@ -12,6 +12,7 @@ import (
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/api/peering"
 	"github.com/debvisor/debvisor/fsm"
+	regions "github.com/debvisor/debvisor/internal/service/region"
 )
 
 // Regions reaches other regions.
@@ -156,7 +157,7 @@ func askRegion[T any](x *exchange, name string, ask func(Regions, context.Contex
 	case region == nil:
 		return api.Errorf(api.CodeNotFound, "does not exist").On(api.KindRegion, name).Do("see: debvisor region list")
 	case region.ClusterID != "" && x.who.region != nil:
-		return errNotTransitive()
+		return regions.NotTransitive()
 	case x.s.cfg.Regions == nil:
 		return errNoRegions()
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	regions "github.com/debvisor/debvisor/internal/service/region"
 )
 
 // peerKey marks the context of a peer's connection. Its value is the ID of the region's row.
@@ -64,11 +65,6 @@ func (c *singleConn) Close() error {
 
 func (x *exchange) fromPeer() bool { return x.ctx().Value(peerKey{}) != nil }
 
-func errNotTransitive() error {
-	return api.Errorf(api.CodeForbidden, "a region does not forward requests to its own peers").
-		Do("pair the two regions directly: debvisor region invite")
-}
-
 // peerPrincipal is the user whom a peer names, with no more than this region allows that peer.
 func (x *exchange) peerPrincipal(view *fsm.View) (principal, error) {
 	var peer *api.Region
@@ -113,7 +109,7 @@ func (x *exchange) peerMayUse() error {
 	case r.path == "/v1/session" && r.method == http.MethodGet, r.right.Kind == authz.KindHealth:
 		return nil
 	case strings.HasPrefix(r.path, "/v1/regions/{name}/api"):
-		return errNotTransitive()
+		return regions.NotTransitive()
 	case strings.Contains(r.path, "ticket"), r.right.Scope == authz.ScopePublic,
 		r.right.Scope == authz.ScopeSelf && r.path != "/v1/apply" && (r.right.Verb != authz.Read || r.right.Kind == api.KindUser):
 		return api.Errorf(api.CodeForbidden, "this route is not available through another region").Do("sign in to that region")
@@ -140,7 +136,7 @@ func peerMay(q *authz.Request) bool {
 // CheckCopy checks an object from a peer as if one of its operators had sent it, and returns the entry that stores it.
 func (s *Server) CheckCopy(ctx context.Context, peer *api.Region, kind string, object []byte) (fsm.Entry, error) {
 	view, res := s.cfg.Cluster.State().Read(), s.resources[kind]
-	x := &exchange{s: s, r: (&http.Request{URL: &url.URL{}}).WithContext(ctx), asOf: view, kind: res.kind(),
+	x := &exchange{s: s, r: (&http.Request{URL: &url.URL{}}).WithContext(ctx), asOf: view, copies: true, kind: res.kind(),
 		who:   principal{name: "region " + peer.Name, roles: []string{api.RoleOperator}, tenants: peer.Tenants, region: peer},
 		route: &route{right: authz.Right{Kind: kind, Scope: authz.ScopeTenant}}}
 	entry, _, err := x.putEntry(res, object, func(m *api.Meta) error {

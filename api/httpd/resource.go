@@ -26,7 +26,6 @@ type resourceOf interface {
 	watchKey(view *fsm.View, key string) <-chan struct{}
 	show(row json.RawMessage) json.RawMessage
 	showNow(view *fsm.View, row json.RawMessage) json.RawMessage // of what is there now
-	needs(body []byte) ([]api.RequiredPermission, error)
 	decode(raw []byte) (api.Object, error)
 	object(view *fsm.View, key string) api.Object
 	entry(o api.Object) (fsm.Entry, error)

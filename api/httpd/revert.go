@@ -47,11 +47,10 @@ func (x *exchange) revert(in *revertInput) error {
 		}
 		entry = res.remove(x.tenant, in.Name, head.Modified)
 	default:
-		var was api.Meta
-		if err := json.Unmarshal(past, &was); err != nil {
+		if err := x.mayBringBack(in.Name, now != nil, past); err != nil {
 			return err
 		}
-		if err := x.mayBringBack(in.Name, now != nil, was.Labels); err != nil {
+		if err := x.checkFormer(res, key, past, now != nil); err != nil {
 			return err
 		}
 		fields, err := Fields(now, past)
@@ -81,12 +80,16 @@ func (x *exchange) revert(in *revertInput) error {
 
 // mayBringBack asks for the right to give an object the labels that it had, or to make it
 // anew with them.
-func (x *exchange) mayBringBack(name string, there bool, labels map[string]string) error {
+func (x *exchange) mayBringBack(name string, there bool, past json.RawMessage) error {
+	var was api.Meta
+	if err := json.Unmarshal(past, &was); err != nil {
+		return err
+	}
 	verb := authz.Update
 	if !there {
 		verb = authz.Create
 	}
-	return x.mayDo(verb, name, &draft{makes: !there, labels: labels})
+	return x.mayDo(verb, name, &draft{makes: !there, labels: was.Labels})
 }
 
 // unchangedSince refuses to undo more than the change that If-Match names. The

@@ -257,7 +257,7 @@ func TestEveryRouteAsksTheRoles(t *testing.T) {
 		"GET /v1/version", "GET /v1/openapi.json", "GET /v1/can-i", "POST /v1/can-i", "GET /v1/why-denied/{id}", "POST /v1/apply",
 		"POST /v1/hcl/{kind}",
 		"GET /v1/session", "POST /v1/session", "POST /v1/session/passages", "DELETE /v1/session", "POST /v1/password", "POST /v1/certificate",
-		"GET /v1/cost/findings", "GET /v1/compliance/findings",
+		"GET /v1/cost/findings", "GET /v1/compliance/findings", "GET /v1/owners",
 		"GET /v1/preferences", "PUT /v1/preferences", "GET /v1/notifications", "POST /v1/notifications/read",
 		"POST /v1/factor", "POST /v1/factor/confirm", "POST /v1/factor/codes", "POST /v1/factor/disable"}
 	asked := 0

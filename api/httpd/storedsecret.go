@@ -56,6 +56,9 @@ func (x *exchange) putSecret(in *putInput) error {
 	if err := x.maySeal(in, key, &to, body.Labels); err != nil {
 		return err
 	}
+	if err := x.checkLabels(api.KindSecret, key, body.Labels); err != nil {
+		return err
+	}
 	if n := len(body.Value); n == 0 || n > api.SecretValueMax {
 		return api.Invalid("value", "has %d bytes", n).Allow("1 to %d", api.SecretValueMax).On(api.KindSecret, key)
 	}

@@ -24,6 +24,9 @@ func (x *exchange) template(in *vmInput) error {
 	if err := x.allowedAs(authz.Create, api.KindImage, x.tenant, body.Image, &draft{makes: true, labels: body.Labels}); err != nil {
 		return err
 	}
+	if err := x.checkLabels(api.KindImage, api.Key(x.tenant, body.Image), body.Labels); err != nil {
+		return err
+	}
 	if err := x.mayCopyOut(in.Name, body.Disk); err != nil {
 		return err
 	}

@@ -53,6 +53,9 @@ func (x *exchange) why(in *PastInput) error {
 	}
 	out := api.Explanation{Kind: res.kind().Name, Key: key, Index: view.Index()}
 	out.Summary, out.Decision = s.present(res, key, id, own)
+	if row != nil {
+		out.Summary += service.WarningText(caller{x}, view, out.Kind, res.object(view, key))
+	}
 	slices.SortStableFunc(s.facts, func(a, b api.Fact) int { return cmp.Compare(a.Index, b.Index) })
 	if over := len(s.facts) - whyFactsMax; over > 0 {
 		s.facts = s.facts[over:]

@@ -36,6 +36,9 @@ func Problems(rep *api.Replication) (texts []string) {
 	if rep.Error != "" {
 		texts = append(texts, rep.Error)
 	}
+	if n := len(rep.Omitted); n > 0 && rep.Role == api.RoleOwner {
+		texts = append(texts, fmt.Sprintf("selected VMs that are not replicated, because they are denied to whoever saved the plan: %d", n))
+	}
 	for _, t := range rep.Targets {
 		if t.Problem != "" {
 			texts = append(texts, "the VMs could not start in region "+t.Region+": "+t.Problem)

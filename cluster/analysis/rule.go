@@ -89,7 +89,7 @@ func (e *Evaluator) Evaluate(ctx context.Context, a Analyzer) (Evaluation, error
 	if r.FullWithin != 0 {
 		return e.fullWithin(ctx, a)
 	}
-	now, err := a.Metrics.Query(ctx, nil, cmp.Or(r.Expr, r.Metric), a.Now)
+	now, err := a.Metrics.Query(ctx, a.Visible, cmp.Or(r.Expr, r.Metric), a.Now)
 	switch {
 	case err != nil:
 		return Evaluation{}, err
@@ -101,7 +101,7 @@ func (e *Evaluator) Evaluate(ctx context.Context, a Analyzer) (Evaluation, error
 	operand, vanishes := dissect(r)
 	out, all := Evaluation{Exhaustive: vanishes && len(now.Missing) == 0}, series.Result{}
 	if operand != "" {
-		all, err = a.Metrics.Query(ctx, nil, operand, a.Now)
+		all, err = a.Metrics.Query(ctx, a.Visible, operand, a.Now)
 	}
 	for i, s := range slices.Concat(now.Series, all.Series) { // the first observation of a subject counts
 		if len(r.VMs) > 0 && s.Labels["vm"] != "" && !selectsVM(a.View, r, s.Labels) {

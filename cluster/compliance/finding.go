@@ -25,7 +25,7 @@ func Violations(view *fsm.View, rules ...*api.ComplianceRule) iter.Seq2[*api.VM,
 			if fsm.IsTestVM(view, vm) {
 				continue
 			}
-			backedUp := len(policies.Covering(vm)) > 0
+			backedUp := len(policies.Covering(fsm.Selectable(view, vm))) > 0
 			for _, r := range rules {
 				if r.Covers(vm) && len(r.Missing(vm, backedUp)) > 0 && !yield(vm, r) {
 					return

@@ -20,6 +20,20 @@ type Service struct {
 	BeforeRenewals func(ctx context.Context, l Leader) error
 	// Tasks carry out the verbs that are declared with api.TaskAtLeader.
 	Tasks map[string]Doer
+	// CheckTask is asked about every pending task. An error fails the task before it starts. It may be nil.
+	CheckTask func(view *fsm.View, task *api.Task) error
+}
+
+func (c *Control) checkTask(view *fsm.View, task *api.Task) error {
+	for _, s := range c.services {
+		if s.CheckTask == nil {
+			continue
+		}
+		if err := s.CheckTask(view, task); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // Leader is what a service's loop works with.

@@ -240,6 +240,9 @@ type route struct {
 // route tells who should do a pending task.
 func (t *tasks) route(s *survey, task *api.Task) route {
 	view := s.view
+	if err := t.c.checkTask(view, task); err != nil {
+		return route{end: api.TaskFailed, err: api.AsError(err)}
+	}
 	verb, known := api.LookupTaskVerb(task.Verb)
 	switch {
 	case task.Verb == api.TaskMigrate:

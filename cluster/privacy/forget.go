@@ -105,6 +105,8 @@ func keptUntil(kind string, config *api.Config) string {
 		return "the item is purged from the trash"
 	case api.KindJobState:
 		return "another user saves or deletes the job"
+	case fsm.Owners.Kind():
+		return "another user saves, takes over or deletes the object"
 	case fsm.RemovedNodes.Kind():
 		return "the cluster is dismantled"
 	}

@@ -28,6 +28,15 @@ func recoveryPlanMakers() map[string]func(*Generator) fsm.Entry {
 		fsm.KeepPlan.Op():     func(_ *Generator, _ *api.Replication, key fsm.PlanKey) fsm.Entry { return fsm.KeepPlan.Entry(key) },
 		fsm.RetireVMs.Op():    (*Generator).retire,
 		fsm.RemoveClones.Op(): func(_ *Generator, _ *api.Replication, key fsm.PlanKey) fsm.Entry { return fsm.RemoveClones.Entry(key) },
+		fsm.OmitVMs.Op(): func(g *Generator, _ *api.Replication, key fsm.PlanKey) fsm.Entry {
+			in := fsm.Omission{PlanKey: key}
+			for vm := range fsm.VMs.All(g.view) {
+				if g.chance(3) {
+					in.VMs = append(in.VMs, vm.ID)
+				}
+			}
+			return fsm.OmitVMs.Entry(in)
+		},
 		fsm.NotePlan.Op(): func(g *Generator, _ *api.Replication, key fsm.PlanKey) fsm.Entry {
 			return fsm.NotePlan.Entry(fsm.PlanNote{PlanKey: key, Error: g.text()})
 		},

@@ -7,10 +7,12 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/api/series"
+	"github.com/debvisor/debvisor/fsm"
 )
 
 // Caller is the user or API key on whose behalf something is checked. It need not have sent a request.
 type Caller interface {
+	Authority
 	Context() context.Context
 	// Now is the cluster's time.
 	Now() time.Time
@@ -26,6 +28,8 @@ type Caller interface {
 	// CheckTask checks what the arguments of a task on a VM refer to, as the task's own route does.
 	CheckTask(verb string, vm *api.VM, args map[string]string) error
 
+	// HasDenyRules reports whether one of the caller's roles denies anything.
+	HasDenyRules() bool
 	// TenantBound reports whether the caller's roles count in some tenants only.
 	TenantBound() bool
 	// Peer is the region whose user the caller is; nil for a user of this cluster.
@@ -33,6 +37,16 @@ type Caller interface {
 
 	// Backends are the parts that the daemon provides; see Backend.
 	Backends() []any
+}
+
+// Authority checks permissions without a request. The HTTP server implements it.
+type Authority interface {
+	// CurrentOwner returns an owner as it is now, without a client address; nil if it was deleted or disabled, or has expired.
+	CurrentOwner(view *fsm.View, owner *api.Owner) Caller
+	// RecordedOwner returns an owner with the roles that it had when it saved the object.
+	RecordedOwner(view *fsm.View, owner *api.Owner) Caller
+	// Services lists the services of the API.
+	Services() List
 }
 
 // Backend finds the daemon's part that implements the interface T. There is none if the API is served without a daemon.

@@ -10,13 +10,18 @@ import (
 
 // Service is what one feature adds to the API. Every field may be zero. The maps have kinds as their keys.
 type Service struct {
-	// Admit has the checks before an object is saved that do not follow from its descriptor. before is nil for a new object.
-	Admit map[string]func(c Caller, view *fsm.View, before, after api.Object) error
+	// Actors describes the kinds that act on other objects.
+	Actors map[string]Actor
+	// Admit has the checks before an object is saved that do not follow from its descriptor.
+	Admit map[string]Admit
 	// PlanNotes adds to every plan what its rows do not say. An error refuses the plan.
 	PlanNotes func(c Caller, plan *Plan) error
 	Why       map[string]Why
 	Routes    []Route
 }
+
+// Admit refuses an object that the caller may not save. before is nil for a new object.
+type Admit func(c Caller, view *fsm.View, before, after api.Object) error
 
 // List is all services, in the order in which their notes appear in a plan.
 type List []Service

@@ -24,6 +24,11 @@ type Config struct {
 	CertificateEnd func(ctx context.Context, node string) (time.Time, error)
 	// Send delivers a message. It returns within a bounded time.
 	Send func(ctx context.Context, r *api.Receiver, m notify.Message) error
+
+	// These limit rules, routes and silences to what their owners may do. Each may be nil.
+	VisibleSeries func(view *fsm.View, rule *api.AlertRule) series.Visible
+	MayRoute      func(view *fsm.View, route *api.AlertRoute, a *api.Alert) bool
+	MutedBy       func(view *fsm.View, a *api.Alert, now time.Time) string
 }
 
 // New returns the leader's service.

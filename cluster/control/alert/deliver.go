@@ -51,7 +51,7 @@ func (o *Outbox) Round(ctx context.Context, now time.Time, load func(*fsm.View) 
 	}
 	view, due := o.State.Read(), map[string][]Outgoing{}
 	alerts := load(view)
-	for _, m := range Due(view, alerts, now) {
+	for _, m := range o.due(view, alerts, now) {
 		due[m.Record.Receiver] = append(due[m.Record.Receiver], m)
 	}
 	o.lines = lines

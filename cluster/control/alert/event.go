@@ -94,7 +94,7 @@ func (p *pass) vms(out *observations) {
 	for vm := range fsm.VMs.All(p.view) {
 		i, key := fsm.Instances.Get(p.view, vm.ID), api.Key(vm.Tenant, vm.Name)
 		switch {
-		case !vm.On() || i == nil || vm.Temporary():
+		case !vm.On() || i == nil || fsm.IsTestVM(p.view, vm):
 		case states[i.Owner] != analysis.Clear: // the alert of its node covers it
 			out.add(analysis.Unchanged, api.KindVM, key, "")
 		case i.State != api.InstanceRunning && i.Pause == nil:
@@ -187,7 +187,7 @@ func (p *pass) backups(out *observations, event string) {
 			return b.State != api.BackupReady && b.State != api.BackupFailed
 		})
 		switch {
-		case vm.Temporary():
+		case fsm.IsTestVM(p.view, vm):
 		case event == api.EventBackupOverdue:
 			if s.Protection == api.ProtectionOverdue {
 				out.add(analysis.Active, api.KindVM, key, "the newest backup of vm %s is from %s, older than its RPO", key, timeText(s.NewestAt))

@@ -41,16 +41,30 @@ type group struct {
 
 // Due lists the messages that receivers should get now. It depends only on its arguments, so a new leader continues where the
 // last one stopped, with the same message IDs.
-func Due(view *fsm.View, alerts []*api.Alert, now time.Time) (out []Outgoing) {
+func Due(view *fsm.View, alerts []*api.Alert, now time.Time) []Outgoing {
+	return Config{}.due(view, alerts, now)
+}
+
+func (c Config) muted(view *fsm.View, a *api.Alert, now time.Time) bool {
+	if c.MutedBy == nil {
+		return fsm.AlertMutedBy(view, a, now) != ""
+	}
+	return c.MutedBy(view, a, now) != ""
+}
+
+func (c Config) due(view *fsm.View, alerts []*api.Alert, now time.Time) (out []Outgoing) {
 	groups := map[groupKey]*group{}
 	alerts = slices.DeleteFunc(slices.Clone(alerts), func(a *api.Alert) bool {
 		return a.State == api.AlertResolved && now.Sub(a.ResolvedAt) > fsm.ResolvedPatience ||
-			a.State == api.AlertFiring && fsm.AlertMutedBy(view, a, now) != ""
+			a.State == api.AlertFiring && c.muted(view, a, now)
 	})
 	for _, route := range routes(view, alerts) {
 		steps := recipients(view, route, now)
 		for _, a := range alerts {
 			pending(route, steps, a, now, func(step int, receiver string, ready time.Time) {
+				if c.MayRoute != nil && !c.MayRoute(view, route, a) {
+					return
+				}
 				key := groupKey{route.Name, step, receiver, groupOf(route, a)}
 				g := cmp.Or(groups[key], &group{ready: ready})
 				if groups[key], g.alerts, g.seed = g, append(g.alerts, a), g.seed+ready.Unix(); ready.Before(g.ready) {

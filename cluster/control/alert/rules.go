@@ -106,7 +106,11 @@ func (r *Rules) Evaluate(ctx context.Context, view *fsm.View, now time.Time) (en
 
 // evaluate applies a rule about metrics. If its query was replaced, the alerts of the old one end.
 func (p *pass) evaluate(ctx context.Context, e *analysis.Evaluator, replaced bool) {
-	result, err := e.Evaluate(ctx, analysis.Analyzer{Metrics: p.metrics, View: p.view, Now: p.now})
+	analyzer := analysis.Analyzer{Metrics: p.metrics, View: p.view, Now: p.now}
+	if p.c.VisibleSeries != nil {
+		analyzer.Visible = p.c.VisibleSeries(p.view, e.Rule)
+	}
+	result, err := e.Evaluate(ctx, analyzer)
 	failure := analysis.Observation{Labels: map[string]string{"evaluation": "failed"}}
 	if err != nil {
 		result, failure.State, failure.Summary = analysis.Evaluation{}, analysis.Active, "the rule cannot be evaluated: "+err.Error()

@@ -28,14 +28,36 @@ type Config struct {
 	State *fsm.FSM
 	// PingGuest returns nil if the agent in a running guest answers.
 	PingGuest func(ctx context.Context, vm *api.VM, instance *api.Instance) error
+	// Permissions returns what a policy may do now; nil: everything.
+	Permissions func(view *fsm.View, p *api.BackupPolicy) Permissions
+}
+
+// Permissions limit a policy to what its owner may do.
+type Permissions interface {
+	BackUp(vm *api.VM) bool
+	Test(b *api.Backup) bool
+	Delete(b *api.Backup) bool
+}
+
+type unrestricted struct{}
+
+func (unrestricted) BackUp(*api.VM) bool     { return true }
+func (unrestricted) Test(*api.Backup) bool   { return true }
+func (unrestricted) Delete(*api.Backup) bool { return true }
+
+func (c Config) permissions(view *fsm.View, p *api.BackupPolicy) Permissions {
+	if c.Permissions == nil {
+		return unrestricted{}
+	}
+	return c.Permissions(view, p)
 }
 
 // New returns the service.
 func New(c Config) control.Service {
-	return control.Service{Run: run, Tasks: map[string]control.Doer{api.TaskTestBackup: c.test}}
+	return control.Service{Run: c.run, Tasks: map[string]control.Doer{api.TaskTestBackup: c.test}}
 }
 
-func run(ctx context.Context, l control.Leader) error {
+func (c Config) run(ctx context.Context, l control.Leader) error {
 	refused := map[string]time.Time{} // e.g. a restore test that exceeds a quota
 	for {
 		advanced, view := l.State().Advanced(), l.State().Read()
@@ -46,7 +68,7 @@ func run(ctx context.Context, l control.Leader) error {
 			continue
 		}
 		began, now := time.Now(), l.Now(view)
-		due := Due(view, now, func(about string) bool { return now.Before(refused[about]) })
+		due := c.Due(view, now, func(about string) bool { return now.Before(refused[about]) })
 		rest := max(pause, restShare*time.Since(began))
 		for about, until := range refused {
 			if now.After(until) {
@@ -81,8 +103,13 @@ type round struct {
 	writers map[string]int  // backups and copies under way, by "store/NAME" and "node/NAME"
 }
 
-// Due lists the work that should start now, except what skip selects.
+// Due is Config.Due without a check of permissions.
 func Due(view *fsm.View, now time.Time, skip func(about string) bool) []Work {
+	return Config{}.Due(view, now, skip)
+}
+
+// Due lists the work that should start now, except what skip selects.
+func (c Config) Due(view *fsm.View, now time.Time, skip func(about string) bool) []Work {
 	r := &round{view: view, now: now, skip: skip, active: map[string]bool{}, writers: map[string]int{}}
 	for _, state := range []string{api.TaskPending, api.TaskRunning} {
 		for t := range fsm.Tasks.By(view, "state", state) {
@@ -100,13 +127,13 @@ func Due(view *fsm.View, now time.Time, skip func(about string) bool) []Work {
 	}
 	policies, covered := fsm.NewPolicyIndex(view), map[*api.BackupPolicy][]*api.VM{}
 	for vm := range fsm.VMs.All(view) {
-		for _, policy := range policies.Covering(vm) {
+		for _, policy := range policies.Covering(fsm.Selectable(view, vm)) {
 			covered[policy] = append(covered[policy], vm)
 		}
 	}
 	for policy := range fsm.BackupPolicies.All(view) {
 		if !policy.Disabled {
-			r.apply(policy, covered[policy])
+			r.apply(policy, c.permissions(view, policy), covered[policy])
 		}
 	}
 	for vm := range fsm.VMs.All(view) {
@@ -188,9 +215,12 @@ func (r *round) blocked(s series, store string) bool {
 	}) != nil || r.writers["store/"+store] >= fsm.BackupStores.Get(r.view, store).Slots()
 }
 
-func (r *round) apply(p *api.BackupPolicy, vms []*api.VM) {
+func (r *round) apply(p *api.BackupPolicy, may Permissions, vms []*api.VM) {
 	var all []series
 	for _, vm := range vms {
+		if !may.BackUp(vm) {
+			continue
+		}
 		all = append(all, series{vm, slices.DeleteFunc(fsm.BackupsOf(r.view, vm.Tenant, vm.ID),
 			func(b *api.Backup) bool { return b.Policy != p.Name })})
 	}
@@ -212,10 +242,15 @@ func (r *round) apply(p *api.BackupPolicy, vms []*api.VM) {
 		}
 		if b := s.newest(p.Store, (*api.Backup).Good); b != nil {
 			r.copy(p, s, b)
-			r.test(p, s, b)
+			if may.Test(b) {
+				r.test(p, s, b)
+			}
 		}
 	}
-	if expired := fsm.ExpiredByPolicy(r.view, p, r.now); len(expired) > 0 {
+	expired := slices.DeleteFunc(fsm.ExpiredByPolicy(r.view, p, r.now), func(key string) bool {
+		return !may.Delete(fsm.Backups.Get(r.view, key))
+	})
+	if len(expired) > 0 {
 		r.add("prune "+p.ID, fsm.DropBackups.Entry(fsm.BackupDrop{Backups: expired[:min(len(expired), fsm.OperationsMax)], Retention: true}))
 	}
 }

@@ -19,17 +19,19 @@ const (
 	remediesMax = 200 // per interval
 )
 
-// Config is what a report needs.
+// Config connects the service to the cluster.
 type Config struct {
 	State   *fsm.FSM
 	Now     func() time.Time
 	Verify  compliance.Verifier
 	Propose func(context.Context, fsm.Entry) (fsm.Outcome, error)
+	// MayRemedy reports whether a rule may edit a VM; nil: always.
+	MayRemedy func(view *fsm.View, rule *api.ComplianceRule, before, after *api.VM) bool
 }
 
 // New returns the service.
 func New(c Config) control.Service {
-	return control.Service{Run: run, Tasks: map[string]control.Doer{api.TaskComplianceReport: c.saveReport}}
+	return control.Service{Run: c.run, Tasks: map[string]control.Doer{api.TaskComplianceReport: c.saveReport}}
 }
 
 func (c Config) saveReport(ctx context.Context, task *api.Task, _ func(int, string)) error {
@@ -51,13 +53,13 @@ func (c Config) saveReport(ctx context.Context, task *api.Task, _ func(int, stri
 	return control.SetResult(ctx, map[string]string{"report": report.Name})
 }
 
-func run(ctx context.Context, l control.Leader) error {
+func (c Config) run(ctx context.Context, l control.Leader) error {
 	for {
 		view, pause := l.State().Read(), time.Duration(-1)
 		rules := slices.DeleteFunc(compliance.Rules(view), func(r *api.ComplianceRule) bool { return !r.AutoRemedy })
 		if len(rules) > 0 {
 			pause = interval
-			remedy(ctx, l, view, rules)
+			c.remedy(ctx, l, view, rules)
 		}
 		if !l.Wait(ctx, pause, fsm.ComplianceRules.Watch(view)) {
 			return nil
@@ -67,14 +69,18 @@ func run(ctx context.Context, l control.Leader) error {
 
 // remedy edits VMs as a user would, so licenses and other rules apply. It plans each edit first: a refused one would
 // otherwise add an audit record in every round.
-func remedy(ctx context.Context, l control.Leader, view *fsm.View, rules []*api.ComplianceRule) {
+func (c Config) remedy(ctx context.Context, l control.Leader, view *fsm.View, rules []*api.ComplianceRule) {
 	left := remediesMax
 	for vm, rule := range compliance.Violations(view, rules...) {
 		edit := compliance.AutomaticRemedy(view, vm, rule)
 		if edit == nil || fsm.ComplianceRules.Get(l.State().Read(), rule.Name) != rule {
 			continue
 		}
-		entry, err := fsm.VMs.Put(edit.Applied(*vm))
+		after := edit.Applied(*vm)
+		if c.MayRemedy != nil && !c.MayRemedy(view, rule, vm, after) {
+			continue
+		}
+		entry, err := fsm.VMs.Put(after)
 		entry.RequestID = fmt.Sprintf("remedy:%s/%s.%d", rule.Name, vm.ID, view.Index())
 		if err == nil {
 			_, _, err = l.State().Plan([]fsm.Entry{entry})

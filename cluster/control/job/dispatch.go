@@ -10,6 +10,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cluster/control"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
 )
 
 const (
@@ -69,7 +70,10 @@ func (c Config) Steps(view *fsm.View, now time.Time) (steps []fsm.JobStep, activ
 func (p *pass) start(run *api.JobRun) (started bool) {
 	job := fsm.Jobs.Get(p.view, api.Key(run.Tenant, run.Job))
 	start, work := &fsm.RunStart{Run: api.Key(run.Tenant, run.Name), Revision: job.Modified}, job.Work()
-	if name := fsm.UnmetRequirement(p.view, job); name != "" && !run.Force && p.now.Sub(run.CreatedAt) > work.Timeout {
+	if empty := service.EmptySelectors(api.KindJob, job); len(empty) > 0 {
+		start.State = api.RunSkipped
+		start.Reason = empty[0].String()
+	} else if name := fsm.UnmetRequirement(p.view, job); name != "" && !run.Force && p.now.Sub(run.CreatedAt) > work.Timeout {
 		start.State = api.RunSkipped
 		start.Reason = fmt.Sprintf("%s: waited %s for %s", fsm.RequirementTimedOut, api.TimeSpan(work.Timeout), name)
 	} else if fsm.RunObstacle(p.view, run, p.now) != "" {
@@ -108,6 +112,13 @@ func (p *pass) targets(job *api.Job, run *api.JobRun) (targets []fsm.TargetName,
 		targets = []fsm.TargetName{{Name: api.JobTargetAny}}
 	}
 	targets = slices.DeleteFunc(targets, func(t fsm.TargetName) bool { return slices.Contains(run.Except, t.Name) })
+	if p.Omitted != nil && len(targets) > 0 {
+		omitted := p.Omitted(p.view, job)
+		targets = slices.DeleteFunc(targets, func(t fsm.TargetName) bool { return slices.Contains(omitted, t.VMID) })
+		if len(targets) == 0 {
+			return nil, api.Errorf(api.CodeForbidden, "every selected VM is denied to the job's owner")
+		}
+	}
 	if len(targets) > api.JobTargetsMax {
 		return nil, api.Errorf(api.CodeLimit, "the labels select %d targets", len(targets)).Allow("at most %d", api.JobTargetsMax)
 	}

@@ -18,6 +18,8 @@ type Config struct {
 	State *fsm.FSM
 	// Authorize returns an error unless the owner of a job may do its work now.
 	Authorize func(view *fsm.View, job *api.Job) error
+	// Omitted lists the IDs of the selected VMs that a run leaves out. It may be nil.
+	Omitted func(view *fsm.View, job *api.Job) []string
 	// Secret returns the value of a secret that a task needs.
 	Secret func(ctx context.Context, task *api.Task, key string) ([]byte, error)
 	// Send posts a body that is signed with key.

@@ -230,3 +230,14 @@ func TestARestoredClusterRepeatsNoSlot(t *testing.T) {
 	w.after(time.Minute)
 	w.want("a", "cancelled")
 }
+
+func TestAStoredJobWithAnEmptySelectorValueIsSkipped(t *testing.T) {
+	w := newWorld(t)
+	w.must(fsm.Entry{Op: "job.put", Body: []byte(`{"tenant":"default","name":"old","host":{"command":["true"],"nodes":{"scratch":""}}}`)})
+	w.request(fsm.ExecuteJob, "old")
+	w.after(0)
+	w.want("old", "skipped")
+	if run := fsm.JobRuns.Get(w.view(), "default/old.1"); !strings.Contains(run.Reason, "scratch") {
+		t.Errorf("the reason does not name the label: %q", run.Reason)
+	}
+}

@@ -33,6 +33,9 @@ type Config struct {
 	Call  func(ctx context.Context, region, service string, in, out any) error
 	Place func(view *fsm.View) control.Round
 
+	// Omitted lists the IDs of the selected VMs that a plan must not begin to replicate, sorted. It may be nil.
+	Omitted func(view *fsm.View, plan *api.RecoveryPlan) []string
+
 	StoreDir string // for the stores that are created for peers
 	CacheDir string // for the indexes of stores
 	// OpenStore connects to a backup store, and returns a tenant's keys.

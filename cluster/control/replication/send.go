@@ -3,6 +3,7 @@ package replication
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
@@ -35,13 +36,33 @@ func (l *look) replicate(rep *api.Replication, plan *api.RecoveryPlan, t *api.Re
 				return err
 			}
 		}
+		if _, err := l.omitDenied(ctx, rep, plan); err != nil { // labels may have changed while the target answered
+			return err
+		}
 		return l.commit(ctx, fsm.OpenRound.Entry(round))
 	})
 }
 
+// omitDenied records the VMs that the next round must not add to a plan, and returns how many VMs remain.
+func (l *look) omitDenied(ctx context.Context, rep *api.Replication, plan *api.RecoveryPlan) (remaining int, err error) {
+	view := l.State.Read()
+	var omitted []string
+	if l.Omitted != nil {
+		omitted = l.Omitted(view, plan)
+	}
+	if now := fsm.Replications.Get(view, keyOf(rep)); now != nil && !slices.Equal(now.Omitted, omitted) {
+		err = l.commit(ctx, fsm.OmitVMs.Entry(fsm.Omission{PlanKey: about(rep), VMs: omitted}))
+	}
+	return len(fsm.SelectedVMs(view, plan)) - len(omitted), err
+}
+
 // offer asks the target to expect a point, and fills in the round.
 func (l *look) offer(ctx context.Context, rep *api.Replication, plan *api.RecoveryPlan, round *fsm.Round) error {
-	if n := len(fsm.CoveredVMs(l.view, plan)); n == 0 || n > api.PlanVMsMax {
+	n, err := l.omitDenied(ctx, rep, plan)
+	if err != nil {
+		return err
+	}
+	if n == 0 || n > api.PlanVMsMax {
 		return api.Errorf(api.CodeConflict, "the plan selects %d VMs", n).Allow("1 to %d", api.PlanVMsMax)
 	}
 	peer := fsm.Regions.Get(l.view, round.Region)
@@ -62,7 +83,7 @@ func (l *look) offer(ctx context.Context, rep *api.Replication, plan *api.Recove
 		offer.HookVersion = fsm.Secrets.Get(l.view, api.Key(plan.Tenant, plan.Hook.SignWith)).Version
 	}
 	var answer Expected
-	err := l.call(ctx, peer.Name, ServiceExpect, offer, &answer)
+	err = l.call(ctx, peer.Name, ServiceExpect, offer, &answer)
 	if err == nil && answer.WantsHookSecret && plan.Hook != nil {
 		offer.HookSecret, offer.HookVersion, err = l.Secret(api.Key(plan.Tenant, plan.Hook.SignWith), "for region "+peer.Name)
 		if answer = (Expected{}); err == nil {

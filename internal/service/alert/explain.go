@@ -46,7 +46,7 @@ func planNotes(caller service.Caller, plan *service.Plan) error {
 func presentAlert(s *service.Story, name string) string {
 	a := fsm.Alerts.Get(s.View, name)
 	text := fmt.Sprintf("alert %s of rule %s is %s: %s", name, a.Rule, a.State, a.Summary)
-	if by := fsm.AlertMutedBy(s.View, a, s.Caller.Now()); by != "" && a.State == api.AlertFiring {
+	if by := MutedBy(s.Caller, s.View, a, s.Caller.Now()); by != "" && a.State == api.AlertFiring {
 		text += "; muted by " + by
 	} else if len(a.Deliveries) == 0 {
 		text += "; no message was delivered"

@@ -8,6 +8,11 @@ import (
 // Service returns the service's part of the API.
 func Service() service.Service {
 	return service.Service{
+		Actors: map[string]service.Actor{
+			api.KindAlertRule:  {Targets: ruleTargets},
+			api.KindAlertRoute: {Targets: routeTargets},
+			api.KindSilence:    {Targets: silenceTargets},
+		},
 		PlanNotes: planNotes,
 		Why: map[string]service.Why{
 			api.KindAlert: {Summary: presentAlert},

@@ -14,9 +14,12 @@ import (
 	"github.com/debvisor/debvisor/internal/service/hostnetwork"
 	"github.com/debvisor/debvisor/internal/service/image"
 	"github.com/debvisor/debvisor/internal/service/job"
+	"github.com/debvisor/debvisor/internal/service/license"
+	"github.com/debvisor/debvisor/internal/service/owner"
 	"github.com/debvisor/debvisor/internal/service/plugin"
 	"github.com/debvisor/debvisor/internal/service/recovery"
 	"github.com/debvisor/debvisor/internal/service/region"
+	"github.com/debvisor/debvisor/internal/service/secret"
 	"github.com/debvisor/debvisor/internal/service/trash"
 	"github.com/debvisor/debvisor/internal/service/vm"
 )
@@ -24,6 +27,7 @@ import (
 // Services returns every service that has a part in the API.
 func Services() service.List {
 	return service.List{
+		owner.Service(),
 		cost.Service(),
 		trash.Service(),
 		job.Service(),
@@ -40,5 +44,7 @@ func Services() service.List {
 		flag.Service(),
 		plugin.Service(),
 		region.Service(),
+		secret.Service(),
+		license.Service(),
 	}
 }

@@ -3,30 +3,14 @@ package backup
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/service"
 )
-
-// policyText says which VMs a policy covers, and which backups its retention deletes now.
-func policyText(view *fsm.View, p *api.BackupPolicy, now time.Time) string {
-	var names []string
-	for vm := range fsm.VMs.Prefix(view, p.Tenant+"/") {
-		if p.Covers(vm) {
-			names = append(names, vm.Name)
-		}
-	}
-	text := "covers no VM"
-	if len(names) > 0 {
-		text = "covers " + service.FirstOf(names)
-	}
-	if expired := fsm.ExpiredByPolicy(view, p, now); len(expired) > 0 {
-		text += ", and permanently deletes the backups " + service.FirstOf(expired)
-	}
-	return text
-}
 
 func presentBackup(s *service.Story, key string) string {
 	b := fsm.Backups.Get(s.View, key)
@@ -40,7 +24,7 @@ func presentPolicy(s *service.Story, key string) string {
 		return "backup_policy " + key + " is disabled"
 	}
 	now := s.Caller.Now()
-	text := fmt.Sprintf("backup_policy %s %s; its next slot is %s", key, policyText(s.View, p, now),
+	text := fmt.Sprintf("backup_policy %s %s; its next slot is %s", key, policyText(s.Caller, s.View, p, now),
 		p.Schedule().Next(now).Format(time.RFC3339))
 	if !p.InWindow(now) {
 		text += "; backups wait for its window, " + p.Window
@@ -57,7 +41,7 @@ func presentStore(s *service.Story, key string) string {
 }
 
 // planNotes says in a plan what becomes of backups, and removes the cluster's own records from it.
-func planNotes(_ service.Caller, plan *service.Plan) error {
+func planNotes(caller service.Caller, plan *service.Plan) error {
 	plan.Changes = slices.DeleteFunc(plan.Changes, func(c api.Change) bool {
 		return c.Kind == api.KindBackupStoreState || c.Kind == fsm.VolumeRestores.Kind() || c.Kind == fsm.BackupDefinitions.Kind()
 	})
@@ -69,8 +53,47 @@ func planNotes(_ service.Caller, plan *service.Plan) error {
 		case c.Kind == api.KindBackup && b != nil && b.State == api.BackupDeleting:
 			plan.Notes = append(plan.Notes, "backup "+c.Key+" is deleted permanently")
 		case c.Kind == api.KindBackupPolicy && p != nil && !p.Disabled:
-			plan.Notes = append(plan.Notes, "backup_policy "+c.Key+" "+policyText(plan.After, p, plan.After.Time()))
+			plan.Notes = append(plan.Notes, "backup_policy "+c.Key+" "+policyText(caller, plan.After, p, plan.After.Time()))
 		}
 	}
 	return nil
+}
+
+// policyText says which VMs a policy covers, and which backups its retention deletes now.
+func policyText(reader service.Caller, view *fsm.View, p *api.BackupPolicy, now time.Time) string {
+	may := PermissionsOf(reader, view, p)
+	var covered, expired []*api.Meta
+	for _, vm := range coveredVMs(view, p) {
+		if may.BackUp(vm) {
+			covered = append(covered, &vm.Meta)
+		}
+	}
+	for _, key := range fsm.ExpiredByPolicy(view, p, now) {
+		if b := fsm.Backups.Get(view, key); may.Delete(b) {
+			expired = append(expired, &b.Meta)
+		}
+	}
+	text := "covers no VM"
+	if len(covered) > 0 {
+		text = "covers " + visibleNames(reader, api.KindVM, "", covered)
+	}
+	if len(expired) > 0 {
+		text += ", and permanently deletes the backups " + visibleNames(reader, api.KindBackup, p.Tenant+"/", expired)
+	}
+	return text
+}
+
+// visibleNames names the objects that the reader may see, and counts the others.
+func visibleNames(reader service.Caller, kind, prefix string, objects []*api.Meta) string {
+	var names []string
+	for _, o := range objects {
+		if reader.Decide(authz.Read, kind, o).Allowed {
+			names = append(names, prefix+o.Name)
+		}
+	}
+	hidden := len(objects) - len(names)
+	if hidden == 0 {
+		return service.FirstOf(names)
+	}
+	return strings.TrimSpace(fmt.Sprintf("%s (%d hidden)", service.FirstOf(names), hidden))
 }

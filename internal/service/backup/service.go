@@ -8,6 +8,10 @@ import (
 // Service returns the service's part of the API.
 func Service() service.Service {
 	return service.Service{
+		Actors: map[string]service.Actor{
+			api.KindBackupPolicy: {Targets: targets, Unattended: unattended},
+		},
+		Admit:     map[string]service.Admit{api.KindBackupPolicy: admit},
 		PlanNotes: planNotes,
 		Why: map[string]service.Why{
 			api.KindBackup:           {Summary: presentBackup},

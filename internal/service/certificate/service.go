@@ -8,6 +8,7 @@ import (
 // Service returns the service's part of the API.
 func Service() service.Service {
 	return service.Service{
+		Actors: map[string]service.Actor{api.KindServiceCertificate: service.NodeActor((*api.ServiceCertificate).Selects)},
 		Why: map[string]service.Why{
 			api.KindACMECertificate:    why(api.KindACMECertificate),
 			api.KindServiceCertificate: why(api.KindServiceCertificate),

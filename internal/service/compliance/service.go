@@ -8,6 +8,9 @@ import (
 // Service returns the service's part of the API.
 func Service() service.Service {
 	return service.Service{
+		Actors: map[string]service.Actor{
+			api.KindComplianceRule: {Targets: targets},
+		},
 		PlanNotes: planNotes,
 		Why: map[string]service.Why{
 			api.KindComplianceRule: {Summary: presentComplianceRule},

@@ -8,9 +8,13 @@ import (
 // Service returns the service's part of the API.
 func Service() service.Service {
 	return service.Service{
+		Actors:    map[string]service.Actor{api.KindHostNetwork: service.NodeActor(configures)},
 		PlanNotes: planNotes,
 		Why: map[string]service.Why{
 			api.KindHostNetwork: {Summary: presentHostNetwork, Related: addRollouts},
 		},
 	}
 }
+
+// configures names one node, which changes only at a user's request. A host network therefore needs no owner.
+func configures(network *api.HostNetwork, node *api.Node) bool { return network.Name == node.Name }

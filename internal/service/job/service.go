@@ -8,6 +8,9 @@ import (
 // Service returns the service's part of the API.
 func Service() service.Service {
 	return service.Service{
+		Actors: map[string]service.Actor{
+			api.KindJob: {Targets: scheduledTargets, Unattended: unattended},
+		},
 		PlanNotes: planNotes,
 		Why: map[string]service.Why{
 			api.KindJob:      {Summary: presentJob},

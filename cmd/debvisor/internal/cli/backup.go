@@ -322,6 +322,7 @@ func (a *app) printBackupStatus(status *api.BackupStatus, tenants bool) {
 	if len(t.rows) > 0 {
 		a.printf("\n%s", t.render(a.limit()))
 	}
+	problems = append(problems, status.Warnings...)
 	if len(problems) > 0 {
 		a.printf("\n")
 	}

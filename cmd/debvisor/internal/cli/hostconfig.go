@@ -49,7 +49,7 @@ func (s *hostStatus) stuck(waited time.Duration) string {
 	case len(s.Nodes) == 0 && waited >= selectWait:
 		return "its nodes attribute selects no node; see the labels with: debvisor node list -o wide"
 	case len(s.Nodes) > 0 && s.count(func(n *api.HostState) bool { return n.State == api.HostSkipped }) == len(s.Nodes):
-		return "all selected nodes are skipped; set host_commands = true in their configuration"
+		return "all selected nodes are skipped; " + s.Nodes[0].Node + ": " + s.Nodes[0].Reason
 	}
 	return ""
 }

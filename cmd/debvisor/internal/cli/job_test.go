@@ -127,7 +127,8 @@ func (u *user) jobsActAsTheirOwner() {
 	decodeJSON(u.t, u.must("key create careful --role careful -o json"), &key)
 	ops.env["DEBVISOR_KEY"] = key.Key
 	ops.exits(statusForbidden, "job execute mine", "error: ", "web")
-	ops.must("job enable mine")
+	ops.exits(statusForbidden, "job enable mine", "web")
+	ops.must("job disable mine") // it makes that key the owner
 	u.exits(statusError, "job execute mine --wait", "its owner key:careful lacks a permission")
 	u.must("vm snapshot create web old")
 	u.must("job schedule mine --action snapshot.revert --arg name=old --vms env=test")

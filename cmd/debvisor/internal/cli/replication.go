@@ -243,6 +243,7 @@ type replicationRow struct {
 	Status      string            `json:"status"`
 	Unconfirmed bool              `json:"unconfirmed"`
 	Armed       bool              `json:"armed"`
+	Warnings    []string          `json:"warnings,omitzero"`
 }
 
 func (a *app) replicationRow(rep api.Replication, plans []api.RecoveryPlan) replicationRow {
@@ -280,10 +281,16 @@ func replicationStatusCommand(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			warnings, err := ownerWarnings(ctx, c, tenantOf(o), api.KindRecoveryPlan)
+			if err != nil {
+				return err
+			}
 			rows := []replicationRow{}
 			for _, rep := range states.Items {
 				if len(args) == 0 || rep.Name == args[0] {
-					rows = append(rows, a.replicationRow(rep, plans.Items))
+					row := a.replicationRow(rep, plans.Items)
+					row.Warnings = warnings[api.Key(rep.Tenant, rep.Name)]
+					rows = append(rows, row)
 				}
 			}
 			switch {
@@ -369,7 +376,7 @@ func (a *app) printPoints(rep *api.Replication) {
 func (a *app) printReplicationProblems(rows []replicationRow) {
 	gap := "\n"
 	for _, r := range rows {
-		for _, text := range append(recovery.Problems(&r.Replication), recovery.Errors(&r.Replication)...) {
+		for _, text := range slices.Concat(recovery.Problems(&r.Replication), recovery.Errors(&r.Replication), r.Warnings) {
 			a.printf("%s", gap)
 			a.say(2, r.Name+": "+text)
 			gap = ""

@@ -23,6 +23,7 @@ import (
 	jobdaemon "github.com/debvisor/debvisor/internal/service/job/daemon"
 	licensedaemon "github.com/debvisor/debvisor/internal/service/license/daemon"
 	migrationdaemon "github.com/debvisor/debvisor/internal/service/migration/daemon"
+	ownerdaemon "github.com/debvisor/debvisor/internal/service/owner/daemon"
 	plugindaemon "github.com/debvisor/debvisor/internal/service/plugin/daemon"
 	recoverydaemon "github.com/debvisor/debvisor/internal/service/recovery/daemon"
 	regiondaemon "github.com/debvisor/debvisor/internal/service/region/daemon"
@@ -72,6 +73,7 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 		jobdaemon.New(self, jobdaemon.Config{Runner: n.hostRunner(), Guests: n.guestCommands, Plugins: programs.Host}),
 		licensedaemon.New(self),
 		migrationdaemon.New(self),
+		ownerdaemon.New(self),
 		recoverydaemon.New(self, recoverydaemon.Config{Regions: regions, Placer: placer{}, Guests: vms.Guests(), Consoles: vms.Consoles(),
 			Secrets: secrets, CacheDir: backups.CacheDir(), OpenStore: backups.OpenStoreForPeer}),
 		recoverydaemon.NewTakeover(self, regions, replica{n.server}.Propose),

@@ -11,7 +11,9 @@ import (
 	"github.com/debvisor/debvisor/api/series"
 	"github.com/debvisor/debvisor/cluster/control/alert"
 	"github.com/debvisor/debvisor/cluster/control/baseline"
+	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/nodecall"
+	rules "github.com/debvisor/debvisor/internal/service/alert"
 	"github.com/debvisor/debvisor/internal/service/daemon"
 	"github.com/debvisor/debvisor/plugins/notify"
 	"github.com/debvisor/debvisor/plugins/outbound"
@@ -52,7 +54,17 @@ func NewBaselines(metrics series.Querier) daemon.Service {
 
 func (d *service) alertConfig() alert.Config {
 	return alert.Config{State: d.node.Cluster.State(), Metrics: d.config.Metrics, Send: d.sendAlert, CertificateEnd: d.certificateEnd,
-		Members: d.config.Members}
+		Members: d.config.Members,
+		VisibleSeries: func(view *fsm.View, rule *api.AlertRule) series.Visible {
+			return rules.VisibleSeries(d.node.API(), view, rule)
+		},
+		MayRoute: func(view *fsm.View, route *api.AlertRoute, a *api.Alert) bool {
+			return rules.MayRoute(d.node.API(), view, route, a)
+		},
+		MutedBy: func(view *fsm.View, a *api.Alert, now time.Time) string {
+			return rules.MutedBy(d.node.API(), view, a, now)
+		},
+	}
 }
 
 // watchQuorum runs on every node, because without a quorum there is no leader to report it.

@@ -16,6 +16,7 @@ import (
 	scheduler "github.com/debvisor/debvisor/cluster/control/backup"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/nodecall"
+	rules "github.com/debvisor/debvisor/internal/service/backup"
 	"github.com/debvisor/debvisor/internal/service/daemon"
 	"github.com/debvisor/debvisor/plugins/backupstore"
 	"github.com/debvisor/debvisor/plugins/outbound"
@@ -45,7 +46,7 @@ func New(node daemon.Node, config Config) *Daemon { return &Daemon{node: node, c
 // Service returns the parts that the node runs.
 func (d *Daemon) Service() daemon.Service {
 	return daemon.Service{
-		Leader: scheduler.New(scheduler.Config{State: d.node.Cluster.State(), PingGuest: d.pingGuest}),
+		Leader: scheduler.New(scheduler.Config{State: d.node.Cluster.State(), PingGuest: d.pingGuest, Permissions: d.permissions}),
 		Agent: backup.New(backup.Config{CacheDir: d.CacheDir(), Grant: d.node.Cluster.BackupGrant, Connect: d.connectBackupStore,
 			BackUpCluster: d.node.Cluster.Backup, Peer: d.config.PeerStore, VMSecret: d.vmSecret, Seal: d.seal}),
 		Calls:        []nodecall.Handler{storeCall.Handle(d.serveBackupStore)},
@@ -134,4 +135,8 @@ func (d *Daemon) serveBackupStore(_ context.Context, from nodecall.Caller, name 
 			return nil
 		})
 	}, nil
+}
+
+func (d *Daemon) permissions(view *fsm.View, p *api.BackupPolicy) scheduler.Permissions {
+	return rules.PermissionsOf(d.node.API(), view, p)
 }

@@ -61,7 +61,7 @@ func (m *backupMetrics) Collect(out chan<- prometheus.Metric) {
 	}
 	protection := fsm.NewProtection(view, now)
 	for vm := range fsm.VMs.All(view) {
-		if vm.Temporary() {
+		if fsm.IsTestVM(view, vm) {
 			continue
 		}
 		s := protection.Of(vm)

@@ -3,6 +3,7 @@ package daemon
 
 import (
 	"context"
+	"crypto/tls"
 	"fmt"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 	"github.com/debvisor/debvisor/cluster/control/certificate"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/nodecall"
+	rules "github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/daemon"
 	"github.com/debvisor/debvisor/plugins/outbound"
 )
@@ -48,10 +50,18 @@ func NewACME(node daemon.Node) daemon.Service {
 
 // New returns the service for service certificates. Its metrics include ACME certificates.
 func New(node daemon.Node, host hostconfig.Config) daemon.Service {
+	issue := func(ctx context.Context, name string) (*tls.Certificate, error) {
+		view := node.Cluster.State().Read()
+		spec := fsm.ServiceCertificates.Object(view, name)
+		if err := rules.CheckNode(node.API(), view, api.KindServiceCertificate, spec, node.Name); err != nil {
+			return nil, err
+		}
+		return node.Cluster.ServiceCertificate(ctx, name)
+	}
 	return daemon.Service{
 		Leader: certificate.NewAssigner(),
 		Agent: servicecert.New(servicecert.Config{
-			Host: host.Host, Helper: host.Helper, Runner: host.Runner, Issue: node.Cluster.ServiceCertificate, Now: node.Cluster.Time}),
+			Host: host.Host, Helper: host.Helper, Runner: host.Runner, Issue: issue, Now: node.Cluster.Time}),
 		Collectors: []prometheus.Collector{newCertificateMetrics(node.Cluster)},
 	}
 }

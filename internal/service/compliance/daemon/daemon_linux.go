@@ -11,6 +11,7 @@ import (
 	"github.com/debvisor/debvisor/cluster/compliance"
 	leader "github.com/debvisor/debvisor/cluster/control/compliance"
 	"github.com/debvisor/debvisor/fsm"
+	rules "github.com/debvisor/debvisor/internal/service/compliance"
 	"github.com/debvisor/debvisor/internal/service/daemon"
 )
 
@@ -18,7 +19,10 @@ import (
 func New(node daemon.Node, auditLog httpd.Journal) daemon.Service {
 	state := node.Cluster.State()
 	return daemon.Service{
-		Leader:     leader.New(leader.Config{State: state, Now: node.Cluster.Time, Propose: node.Cluster.Propose, Verify: auditLog.Verify}),
+		Leader: leader.New(leader.Config{State: state, Now: node.Cluster.Time, Propose: node.Cluster.Propose, Verify: auditLog.Verify,
+			MayRemedy: func(view *fsm.View, rule *api.ComplianceRule, before, after *api.VM) bool {
+				return rules.MayRemedy(node.API(), view, rule, before, after)
+			}}),
 		Collectors: []prometheus.Collector{daemon.GaugeFunc(func(g daemon.Gauges) { collect(g, state.Read()) })},
 	}
 }

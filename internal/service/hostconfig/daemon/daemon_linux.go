@@ -5,13 +5,19 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/debvisor/debvisor/agent/hostconfig"
+	"github.com/debvisor/debvisor/api"
 	rollout "github.com/debvisor/debvisor/cluster/control/hostconfig"
+	"github.com/debvisor/debvisor/fsm"
+	rules "github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/daemon"
 )
 
 // New returns the host configuration service. It adds the cluster's secrets to host.
 func New(node daemon.Node, host hostconfig.Config) daemon.Service {
 	host.Secret = node.Cluster.HostSecret
+	host.Authorize = func(view *fsm.View, config string) error {
+		return rules.CheckNode(node.API(), view, api.KindHostConfig, fsm.HostConfigs.Object(view, config), node.Name)
+	}
 	return daemon.Service{
 		Leader:     rollout.New(node.Name),
 		Agent:      hostconfig.New(host),

@@ -15,6 +15,7 @@ import (
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/nodecall"
 	"github.com/debvisor/debvisor/internal/service/daemon"
+	rules "github.com/debvisor/debvisor/internal/service/job"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -42,7 +43,8 @@ func New(node daemon.Node, config Config) daemon.Service {
 	d := &service{node: node, logs: job.Logs(filepath.Join(node.DataDir, "job-logs"))}
 	return daemon.Service{
 		Leader: scheduler.New(scheduler.Config{State: node.Cluster.State(), Secret: node.TaskSecret, Send: node.SendWebhook,
-			Authorize: func(view *fsm.View, j *api.Job) error { return node.API().AuthorizeJob(view, j) }}),
+			Authorize: func(view *fsm.View, j *api.Job) error { return node.API().AuthorizeJob(view, j) },
+			Omitted:   func(view *fsm.View, j *api.Job) []string { return rules.Omitted(node.API(), view, j) }}),
 		Agent: job.New(job.Config{Runner: config.Runner, Logs: d.logs, Secret: d.jobSecret, Plugin: config.Plugins.Call,
 			Guests: config.Guests}),
 		Calls:        []nodecall.Handler{logCall.Handle(d.serveLog)},

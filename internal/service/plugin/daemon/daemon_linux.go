@@ -17,6 +17,7 @@ import (
 	"github.com/debvisor/debvisor/cluster/timeseries"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/nodecall"
+	rules "github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/daemon"
 	"github.com/debvisor/debvisor/plugins/external"
 	"github.com/debvisor/debvisor/plugins/notify"
@@ -56,7 +57,13 @@ type Daemon struct {
 func New(node daemon.Node, config Config) *Daemon {
 	dir := external.Directory(cmp.Or(config.Dir, pluginDirDefault))
 	programs := external.Config{Dir: dir, User: cmp.Or(config.User, pluginUserDefault), Log: node.Logger.Named("agent")}
-	host := plugin.New(plugin.Config{Verify: dir.Verify, Secret: node.Cluster.PluginSecret, Push: config.History.Push,
+	verify := func(p *api.Plugin) error {
+		if err := rules.CheckNode(node.API(), node.Cluster.State().Read(), api.KindPlugin, p, node.Name); err != nil {
+			return err
+		}
+		return dir.Verify(p)
+	}
+	host := plugin.New(plugin.Config{Verify: verify, Secret: node.Cluster.PluginSecret, Push: config.History.Push,
 		Start: func(ctx context.Context, p *api.Plugin, secrets []string) (plugin.Process, error) {
 			return programs.Start(ctx, p, secrets)
 		}})

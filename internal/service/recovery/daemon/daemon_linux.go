@@ -16,6 +16,7 @@ import (
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/nodecall"
 	"github.com/debvisor/debvisor/internal/service/daemon"
+	rules "github.com/debvisor/debvisor/internal/service/recovery"
 	"github.com/debvisor/debvisor/plugins/backupstore"
 )
 
@@ -43,6 +44,7 @@ func New(node daemon.Node, config Config) daemon.Service {
 		State: node.Cluster.State(), Call: config.Regions.Call, Place: config.Placer.Begin, Barrier: node.CatchUp,
 		StoreDir: filepath.Join(node.DataDir, "recovery-points"), CacheDir: config.CacheDir, OpenStore: config.OpenStore,
 		Secret: node.Cluster.LeaderSecret, Probe: d.probeGuest, Screenshot: config.Consoles.Screenshot, Send: node.SendWebhook,
+		Omitted: func(view *fsm.View, plan *api.RecoveryPlan) []string { return rules.Omitted(node.API(), view, plan) },
 		Seal: func(ctx context.Context, key string, value []byte) (fsm.SecretStore, error) {
 			return config.Secrets.Seal(ctx, key, rand.Text(), value)
 		}})

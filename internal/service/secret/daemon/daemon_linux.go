@@ -12,6 +12,7 @@ import (
 	"github.com/debvisor/debvisor/cluster/control/secrethook"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/service/daemon"
+	rules "github.com/debvisor/debvisor/internal/service/secret"
 	"github.com/debvisor/debvisor/plugins/vault"
 )
 
@@ -33,8 +34,10 @@ func New(node daemon.Node, config Config) *Daemon { return &Daemon{node: node, c
 
 // Service returns the parts that the node runs.
 func (d *Daemon) Service() daemon.Service {
+	hooks := secrethook.New(secrethook.Config{State: d.node.Cluster.State(), Secret: d.node.TaskSecret, Send: d.node.SendWebhook})
+	hooks.CheckTask = func(view *fsm.View, task *api.Task) error { return rules.CheckTask(d.node.API(), view, task) }
 	return daemon.Service{
-		Leader:       secrethook.New(secrethook.Config{State: d.node.Cluster.State(), Secret: d.node.TaskSecret, Send: d.node.SendWebhook}),
+		Leader:       hooks,
 		Loops:        []daemon.Loop{d.renewVaultTokens},
 		ConfigureAPI: func(c *httpd.Config) { c.Secrets = d },
 		ConfigureAgent: func(c *agent.Config) {

@@ -1,0 +1,3 @@
+// Package license limits tenants and guest software by licenses. Apply verifies and enforces them, and cluster/billing
+// reports their use. See docs/guide/licenses.md.
+package license

@@ -1,0 +1,15 @@
+package license
+
+import (
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/service"
+)
+
+// Service returns the service's part of the API.
+func Service() service.Service {
+	return service.Service{
+		Actors: map[string]service.Actor{
+			api.KindSoftwareLicense: {Targets: targets},
+		},
+	}
+}

@@ -1,0 +1,71 @@
+package recovery
+
+import (
+	"cmp"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/authz"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
+	"github.com/debvisor/debvisor/internal/service/backup"
+	"github.com/debvisor/debvisor/internal/service/region"
+)
+
+func targets(view *fsm.View, o api.Object) []service.Target {
+	plan := o.(*api.RecoveryPlan)
+	return targetsAmong(view, plan, fsm.SelectedVMs(view, plan))
+}
+
+func targetsAmong(view *fsm.View, plan *api.RecoveryPlan, vms []*api.VM) (all []service.Target) {
+	add := func(vm *api.Meta, mode service.Mode) {
+		for _, need := range plan.RequiredPermissions() {
+			all = append(all, service.Target{Verb: authz.Verb(need.Verb), Kind: need.Kind, Object: vm, Mode: mode})
+		}
+	}
+	for _, vm := range vms {
+		add(&vm.Meta, service.Protection(fsm.ReplicationOf(view, vm.ID) != nil))
+	}
+	for _, name := range plan.VMs {
+		vm := fsm.VMs.Get(view, api.Key(plan.Tenant, name))
+		if vm == nil { // it may be in another region
+			add(&api.Meta{Tenant: plan.Tenant, Name: name}, service.Established)
+		} else if other := fsm.ReplicationOf(view, vm.ID); other != nil && other.Name != plan.Name {
+			add(&vm.Meta, service.Established)
+		}
+	}
+	return all
+}
+
+func unattended(api.Object) string { return "replication and failover continue" }
+
+// admit lets a user of a peer name no region but that peer. Keeping fewer recovery points deletes backups.
+func admit(c service.Caller, view *fsm.View, before, after api.Object) error {
+	plan := after.(*api.RecoveryPlan)
+	if peer := c.Peer(); peer != nil && (plan.Witness != "" || len(plan.To) != 1 || plan.To[0] != peer.Name) {
+		return region.NotTransitive()
+	}
+	was, ok := before.(*api.RecoveryPlan)
+	if !ok || cmp.Or(plan.Keep, api.PointsDefault) >= cmp.Or(was.Keep, api.PointsDefault) {
+		return nil
+	}
+	for _, vm := range fsm.CoveredVMs(view, was) {
+		point := service.Target{Verb: authz.Delete, Kind: api.KindBackup, Object: &backup.Next(c, vm).Meta, Mode: service.Unattended}
+		if err := service.CheckTargets(c, point); err != nil {
+			return api.AsError(err).At("keep")
+		}
+	}
+	return nil
+}
+
+// MayRun checks that the caller may do to each VM of a stored plan what a sync or a failover does.
+func MayRun(c service.Caller, view *fsm.View, plan *api.RecoveryPlan) error {
+	if err := service.RequireAll(c, plan.RequiredPermissions()); err != nil {
+		return err
+	}
+	return service.CheckTargets(c, targetsAmong(view, plan, fsm.CoveredVMs(view, plan))...)
+}
+
+// Omitted lists the IDs of the selected VMs that a plan must not begin to replicate, sorted.
+func Omitted(authority service.Authority, view *fsm.View, plan *api.RecoveryPlan) []string {
+	return service.OwnerOf(authority, view, api.KindRecoveryPlan, plan).Omitted(targets(view, plan))
+}
