@@ -1,11 +1,13 @@
 <script lang="ts" generics="T">
   import type { Snippet } from 'svelte'
   import type { Problem } from '$/api/client'
+  import { type Kinds, kinds } from '$/api/kinds'
   import { hrefOf } from '$/pages/registry'
   import t from '$/texts/en/parts'
   import Card from './Card.svelte'
   import History from './History.svelte'
   import Missing from './Missing.svelte'
+  import OwnerWarnings from './OwnerWarnings.svelte'
   import Page from './Page.svelte'
   import Why from './Why.svelte'
 
@@ -47,5 +49,8 @@
   {#if tab === 'history'}<Card><History {kind} {name} {tenant} {fixed} /></Card>
   {:else if !object}<Missing loaded={list.loaded} problem={list.problem} />
   {:else if tab === 'why'}<Card><Why {kind} {name} {tenant} /></Card>
-  {:else}{@render children(object)}{/if}
+  {:else}
+    {#if !tab && kinds[kind as keyof Kinds]?.hasOwner}<OwnerWarnings {kind} {name} {tenant} />{/if}
+    {@render children(object)}
+  {/if}
 </Page>

@@ -9,6 +9,7 @@
   import State from '$/parts/State.svelte'
   import Table from '$/parts/Table.svelte'
   import Time from '$/parts/Time.svelte'
+  import Warnings from '$/parts/Warnings.svelte'
   import type { Column } from '$/parts/table'
   import { settings } from '$/settings.svelte'
   import t from '$/texts/en/backups'
@@ -83,6 +84,7 @@
   tabs={[{ id: '', title: t.protection }, { id: 'all', title: t.title, count: rows.length }, { id: 'settings', title: t.settings }]}
 >
   {#if problem}<ProblemView {problem} />{/if}
+  <Warnings warnings={status?.warnings ?? []} />
   {#if tab === 'all'}
     <Table name="backups" label={t.title} {rows} {columns} loaded={backups.loaded} {keyOf} href={(b) => `/backups/${keyOf(b)}`}>
       {#snippet empty()}<p>{t.none}</p>{/snippet}

@@ -44,7 +44,8 @@ export function lagOf(rep: Replication, now: number): string {
 
 export function problemsOf(rep: Replication): string[] {
   const targets = (rep.targets ?? []).flatMap(({ region, problem, error }) => [problem && t.cannotStart(region, problem), error && t.cannotSend(region, error)])
-  return [rep.awaited?.length ? t.unconfirmed : '', rep.error, ...targets].filter((text): text is string => !!text)
+  const omitted = rep.role === 'owner' && rep.omitted?.length ? t.omitted(rep.omitted.length) : ''
+  return [rep.awaited?.length ? t.unconfirmed : '', rep.error, omitted, ...targets].filter((text): text is string => !!text)
 }
 
 export function stateOf(rep: Replication, plan: Plan | undefined, now: number): string {

@@ -97,6 +97,8 @@ export default {
     older: 'Show older changes',
     actions: { create: 'Created', update: 'Changed', delete: 'Deleted' } as Record<string, string>,
   },
+  warnings: 'Warnings',
+  owner: { take: 'Take over', taken: 'You are now the owner' },
   why: {
     title: 'Why',
     nodes: 'Nodes considered',

@@ -22,6 +22,7 @@ export default {
   notArmed: 'Not armed',
   problem: 'Problem',
   unconfirmed: 'The VMs do not start until the other regions have confirmed the owner.',
+  omitted: (count: number) => `Selected VMs that are not replicated, because they are denied to whoever saved the plan: ${count}`,
   cannotStart: (region: string, why: string) => `The VMs could not start in region ${region}: ${why}`,
   cannotSend: (region: string, why: string) => `The replication to region ${region} failed: ${why}`,
   points: 'Recovery points',
