@@ -106,3 +106,29 @@ func TestEveryChangePassesAllChecks(t *testing.T) {
 
 // heavySetup matches the steps that install Ceph, LVM, ZFS, IPMI, a browser, Vault or SeaweedFS.
 const heavySetup = `lab/packages|e2e-packages|browser-packages|vault\.sh|zfs\.sh|seaweedfs\.sh`
+
+func TestEveryServiceIsInTheMapAndSaysHowItWorks(t *testing.T) {
+	t.Parallel()
+	root := repositoryRoot(t)
+	page, err := os.ReadFile(filepath.Join(root, "docs", "architecture.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	services := filepath.Join(root, "internal", "service")
+	entries, err := os.ReadDir(services)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, entry := range entries {
+		name := entry.Name()
+		if !entry.IsDir() || name == "all" || name == "daemon" {
+			continue
+		}
+		if !bytes.Contains(page, []byte("\n| `"+name+"` |")) {
+			t.Errorf("docs/architecture.md has no row for the service %s", name)
+		}
+		if _, err := os.Stat(filepath.Join(services, name, "doc.go")); err != nil {
+			t.Error(err)
+		}
+	}
+}
