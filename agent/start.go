@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -112,7 +111,7 @@ func (a *Agent) tryStart(ctx context.Context, s *sight, start func(context.Conte
 	if !a.still(s) || !a.volumesKept(s.view, volumes) {
 		return errAgain // the record stays until the domain is removed
 	}
-	if err := cmp.Or(a.protect(ctx), a.confirmPlan(ctx, s)); err != nil {
+	if err := a.clearToStart(ctx, s); err != nil {
 		return err
 	}
 	a.log.Info("starting VM", "vm", s.row.VM, "id", s.id, "gen", s.row.Gen)
@@ -448,4 +447,12 @@ func (a *Agent) baseline(view *fsm.View) string {
 		nodes = append(nodes, n)
 	}
 	return api.CPUBaseline(fsm.Configs.Get(view, api.ConfigName), nodes)
+}
+
+// clearToStart makes the last checks before a guest runs.
+func (a *Agent) clearToStart(ctx context.Context, s *sight) error {
+	if err := a.protect(ctx); err != nil {
+		return err
+	}
+	return a.confirmPlan(ctx, s)
 }

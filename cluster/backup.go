@@ -338,13 +338,19 @@ func (b *backupReader) parts(sink backupSink) error {
 	if b.kind != frameInfo || json.Unmarshal(b.body, &info) != nil {
 		return errors.New("its header is missing")
 	}
-	if err := errors.Join(sink.info(info), b.advance()); err != nil {
+	if err := sink.info(info); err != nil {
+		return err
+	}
+	if err := b.advance(); err != nil {
 		return err
 	}
 	if b.kind != frameAuthority {
 		return errors.New("it contains no CA")
 	}
-	if err := errors.Join(sink.authority(b.body), b.advance()); err != nil {
+	if err := sink.authority(b.body); err != nil {
+		return err
+	}
+	if err := b.advance(); err != nil {
 		return err
 	}
 	if b.kind != frameSnapshot {
@@ -372,10 +378,16 @@ func (b *backupReader) parts(sink backupSink) error {
 		}
 	}
 	if b.err == nil && b.kind == frameFactors {
-		b.err = errors.Join(sink.ring(sealFactors, b.body), b.advance())
+		b.err = sink.ring(sealFactors, b.body)
+		if b.err == nil {
+			b.err = b.advance()
+		}
 	}
 	if b.err == nil && b.kind == frameSecrets {
-		b.err = errors.Join(sink.ring(sealSecrets, b.body), b.advance())
+		b.err = sink.ring(sealSecrets, b.body)
+		if b.err == nil {
+			b.err = b.advance()
+		}
 	}
 	if b.err != nil {
 		return b.err

@@ -500,7 +500,10 @@ func (m *maintenance) backUpCluster(ctx context.Context) error {
 		if err == nil {
 			err = m.report(ctx, fsm.BackupWork{Store: &fsm.StoreUpdate{ClusterBackup: true}})
 		}
-		return cmp.Or(err, pruneClusterBackups(ctx, repo, now))
+		if err != nil {
+			return err
+		}
+		return pruneClusterBackups(ctx, repo, now)
 	})
 }
 

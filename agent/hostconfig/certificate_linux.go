@@ -43,7 +43,10 @@ func (h Host) writeCertificate(c *CertificateFiles) (err error) {
 		key.Mode = 0o640
 	}
 	names := []string{path.Join(c.Directory, "cert.pem"), path.Join(c.Directory, "key.pem"), path.Join(c.Directory, "ca.pem")}
-	if err := cmp.Or(os.MkdirAll(cmp.Or(h.Root, "/"), 0o750), h.checkReplaceable(names)); err != nil {
+	if err := os.MkdirAll(cmp.Or(h.Root, "/"), 0o750); err != nil {
+		return err
+	}
+	if err := h.checkReplaceable(names); err != nil {
 		return err
 	}
 	defer func() {

@@ -55,7 +55,11 @@ func (h Host) openDir(name string, create bool) (*os.Root, error) {
 	base := path.Base(name)
 	info, err := parent.Lstat(base)
 	if create && errors.Is(err, fs.ErrNotExist) {
-		if err = errors.Join(parent.Mkdir(base, 0o755), plugins.SyncFolder(parent)); err == nil {
+		err = parent.Mkdir(base, 0o755)
+		if err == nil {
+			err = plugins.SyncFolder(parent)
+		}
+		if err == nil {
 			info, err = parent.Lstat(base)
 		}
 	}
@@ -148,7 +152,16 @@ func (h Host) stage(name string, f file) error {
 			return err
 		}
 		_, err = out.Write(f.Content)
-		return errors.Join(err, out.Chown(f.UID, f.GID), out.Chmod(f.Mode), out.Sync(), out.Close())
+		if err == nil {
+			err = out.Chown(f.UID, f.GID)
+		}
+		if err == nil {
+			err = out.Chmod(f.Mode)
+		}
+		if err == nil {
+			err = out.Sync()
+		}
+		return errors.Join(err, out.Close())
 	})
 }
 
@@ -158,7 +171,10 @@ func (h Host) install(name string, f file) error {
 		return h.remove(name)
 	}
 	return h.inDir(name, false, func(dir *os.Root) error {
-		return errors.Join(dir.Rename(stagedName(name), path.Base(name)), plugins.SyncFolder(dir))
+		if err := dir.Rename(stagedName(name), path.Base(name)); err != nil {
+			return err
+		}
+		return plugins.SyncFolder(dir)
 	})
 }
 
@@ -205,5 +221,8 @@ func (h Host) writeSysctl(key, value string) error {
 
 // simulate writes a file below Root that stands for a part of the host.
 func (h Host) simulate(name, content string) error {
-	return errors.Join(os.MkdirAll(filepath.Dir(name), 0o750), os.WriteFile(name, []byte(content), 0o600))
+	if err := os.MkdirAll(filepath.Dir(name), 0o750); err != nil {
+		return err
+	}
+	return os.WriteFile(name, []byte(content), 0o600)
 }

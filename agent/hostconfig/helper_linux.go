@@ -43,7 +43,13 @@ func Helper(ctx context.Context, input io.Reader) error {
 }
 
 func (r *request) serve(ctx context.Context) error {
-	if err := errors.Join(os.MkdirAll(r.Dir, 0o700), os.MkdirAll(cmp.Or(r.Root, "/"), 0o750), r.syncDir()); err != nil {
+	if err := os.MkdirAll(r.Dir, 0o700); err != nil {
+		return err
+	}
+	if err := os.MkdirAll(cmp.Or(r.Root, "/"), 0o750); err != nil {
+		return err
+	}
+	if err := r.syncDir(); err != nil {
 		return err
 	}
 	unlock, err := r.excludeLocal()

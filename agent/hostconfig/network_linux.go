@@ -81,7 +81,10 @@ func (r *request) excludeLocal() (unlock func(), err error) {
 }
 
 func (h Host) lockNetwork() (*os.File, error) {
-	if err := errors.Join(os.MkdirAll(filepath.Dir(h.Dir), 0o750), os.MkdirAll(h.Dir, 0o700)); err != nil {
+	if err := os.MkdirAll(filepath.Dir(h.Dir), 0o750); err != nil {
+		return nil, err
+	}
+	if err := os.MkdirAll(h.Dir, 0o700); err != nil {
 		return nil, err
 	}
 	lock, err := h.lock(syscall.LOCK_EX | syscall.LOCK_NB)

@@ -209,7 +209,10 @@ func (x *exchange) revertData(view *fsm.View, kind string, past json.RawMessage,
 	for i, d := range vm.Disks {
 		var then api.Meta
 		row, err := x.rowAt(x.s.resources[api.KindVolume], view, api.Key(vm.Tenant, d.Volume), to)
-		if err = cmp.Or(err, json.Unmarshal(orEmpty(row), &then)); err != nil {
+		if err != nil {
+			return entry, false, err
+		}
+		if err := json.Unmarshal(orEmpty(row), &then); err != nil {
 			return entry, false, err
 		}
 		live := slices.Collect(fsm.Volumes.By(view, "id_of", then.ID))

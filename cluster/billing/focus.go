@@ -129,7 +129,10 @@ func (m *Month) Export(w io.Writer, visible Visible) error {
 			}
 		}
 	})
-	return cmp.Or(err, out.Flush())
+	if err != nil {
+		return err
+	}
+	return out.Flush()
 }
 
 func energyCells(e energy) string {

@@ -82,7 +82,10 @@ func (l *Link) Pair(ctx context.Context, in peering.Pairing, plan bool) (entry f
 	}
 	peer := api.Region{Meta: api.Meta{Name: cmp.Or(in.As, t.Region)}, ClusterID: t.ClusterID, Addresses: t.Addresses, CA: "unknown",
 		Allow: in.Allow, Tenants: in.Tenants}
-	if err := cmp.Or(l.sameKey(t.ClusterID, t.CAKey), l.try(fsm.AddRegion.Entry(peer))); err != nil {
+	if err := l.sameKey(t.ClusterID, t.CAKey); err != nil {
+		return entry, out, err
+	}
+	if err := l.try(fsm.AddRegion.Entry(peer)); err != nil {
 		return entry, out, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, pairTimeout)
@@ -135,8 +138,12 @@ func (l *Link) servePair(c *cluster.RegionConn) Handler {
 		peer := api.Region{Meta: api.Meta{Name: freeName(view, in.Self.Name)}, ClusterID: c.ClusterID, CA: c.CA,
 			Addresses: in.Self.Addresses, Location: in.Self.Location}
 		entry := fsm.AcceptRegion.Entry(fsm.RegionAccept{Invite: in.Invite, Hash: invite.Hash, Region: peer})
-		if err := cmp.Or(l.sameKey(c.ClusterID, c.CAKey), l.try(entry)); err != nil {
-			return nil, nil, api.Errorf(api.CodeConflict, "the inviting region rejected the request: %v", err)
+		refusal := l.sameKey(c.ClusterID, c.CAKey)
+		if refusal == nil {
+			refusal = l.try(entry)
+		}
+		if refusal != nil {
+			return nil, nil, api.Errorf(api.CodeConflict, "the inviting region rejected the request: %v", refusal)
 		}
 		if in.Check {
 			peer.Name, peer.Allow = cmp.Or(invite.As, peer.Name), invite.Allow

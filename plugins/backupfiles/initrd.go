@@ -190,11 +190,14 @@ func writeBootFiles(ctx context.Context, dir, settings string) error {
 	a.add("init", modeRegular, initScript)
 	a.add("etc/settings", modeRegular, []byte(settings))
 	for _, name := range []string{"busybox", "blkid", "lvm", "ntfs-3g"} {
-		if file := findProgram(name); file != "" {
-			err = cmp.Or(err, a.addProgram(ctx, file))
+		if file := findProgram(name); file != "" && err == nil {
+			err = a.addProgram(ctx, file)
 		}
 	}
-	if err = cmp.Or(err, a.addModules(moduleDir)); err != nil {
+	if err != nil {
+		return err
+	}
+	if err := a.addModules(moduleDir); err != nil {
 		return err
 	}
 	a.add("TRAILER!!!", 0, nil)
@@ -203,6 +206,8 @@ func writeBootFiles(ctx context.Context, dir, settings string) error {
 		return err
 	}
 	// #nosec G306 G703 -- QEMU runs as another user, and only it can enter dir
-	return cmp.Or(os.WriteFile(filepath.Join(dir, "kernel"), image, 0o644),
-		os.WriteFile(filepath.Join(dir, "initrd"), a.data.Bytes(), 0o644))
+	if err := os.WriteFile(filepath.Join(dir, "kernel"), image, 0o644); err != nil {
+		return err
+	}
+	return os.WriteFile(filepath.Join(dir, "initrd"), a.data.Bytes(), 0o644) // #nosec G306 G703 -- as above
 }

@@ -175,9 +175,17 @@ func (m *machine) prepare(ctx context.Context, dir string, disks []Disk) ([]net.
 	}
 	files, err := os.ReadDir(dir)
 	for _, f := range files {
-		err = cmp.Or(err, os.Chown(filepath.Join(dir, f.Name()), m.user, m.user))
+		if err == nil {
+			err = os.Chown(filepath.Join(dir, f.Name()), m.user, m.user)
+		}
 	}
-	return listeners[1:], cmp.Or(err, os.Chown(dir, 0, m.user), os.Chmod(dir, 0o710)) // #nosec G302 -- only QEMU has that group
+	if err != nil {
+		return listeners[1:], err
+	}
+	if err := os.Chown(dir, 0, m.user); err != nil {
+		return listeners[1:], err
+	}
+	return listeners[1:], os.Chmod(dir, 0o710) // #nosec G302 -- only QEMU has that group
 }
 
 // confinement is the start of QEMU's command line: programs of util-linux that limit it and drop root.

@@ -49,7 +49,10 @@ func (d *directory) Put(ctx context.Context, name string, data []byte, lockUntil
 		} else if err := d.present(); err != nil {
 			return nil, err
 		}
-		if err := errors.Join(d.mkdir(temporaryDir), d.mkdir(path.Dir(name))); err != nil {
+		if err := d.mkdir(temporaryDir); err != nil {
+			return nil, err
+		}
+		if err := d.mkdir(path.Dir(name)); err != nil {
 			return nil, err
 		}
 		return nil, d.create(file, data)

@@ -164,7 +164,10 @@ func (r *Repo) Manifests(ctx context.Context) (ids []string, err error) {
 
 // Delete removes a backup; garbage collection frees its data. A missing one is no error, a locked one is CodeForbidden.
 func (r *Repo) Delete(ctx context.Context, id string) error {
-	if err := cmp.Or(checkManifestID(id), r.checkEpoch(ctx)); err != nil {
+	if err := checkManifestID(id); err != nil {
+		return err
+	}
+	if err := r.checkEpoch(ctx); err != nil {
 		return err
 	}
 	all, err := r.listManifests(ctx, id)

@@ -81,7 +81,11 @@ func Open(config Config) (*Network, error) {
 	if err := n.connect(config); err != nil {
 		return nil, err
 	}
-	if err := errors.Join(n.load(), n.recover()); err != nil {
+	if err := n.load(); err != nil {
+		n.Close()
+		return nil, err
+	}
+	if err := n.recover(); err != nil {
 		n.Close()
 		return nil, err
 	}

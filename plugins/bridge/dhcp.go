@@ -174,7 +174,10 @@ func (n *Network) writeFile(name, content string) error {
 	if err := n.root.WriteFile(temp, []byte(content), 0o644); err != nil {
 		return fmt.Errorf("write %s: %w", name, err)
 	}
-	if err := errors.Join(n.root.Chmod(temp, 0o644), n.root.Rename(temp, name)); err != nil {
+	if err := n.root.Chmod(temp, 0o644); err != nil {
+		return fmt.Errorf("write %s: %w", name, err)
+	}
+	if err := n.root.Rename(temp, name); err != nil {
 		return fmt.Errorf("write %s: %w", name, err)
 	}
 	return nil

@@ -317,8 +317,14 @@ func (n *Network) makeTrunk(spec plugins.NetworkSpec, carrier, bridge netlink.Li
 	if err != nil || trunk == nil {
 		return errors.Join(err, fmt.Errorf("create VLAN %d on %s: it disappeared immediately", spec.VLAN, spec.Carrier))
 	}
-	return denied2(errors.Join(n.handle.LinkSetAlias(trunk, n.alias), n.handle.LinkSetMaster(trunk, bridge), n.handle.LinkSetUp(trunk)),
-		"attach VLAN device", spec.Trunk)
+	err = n.handle.LinkSetAlias(trunk, n.alias)
+	if err == nil {
+		err = n.handle.LinkSetMaster(trunk, bridge)
+	}
+	if err == nil {
+		err = n.handle.LinkSetUp(trunk)
+	}
+	return denied2(err, "attach VLAN device", spec.Trunk)
 }
 
 // planPassage lets a VLAN through a carrier that filters them.

@@ -222,7 +222,10 @@ func (s *Storage) receiveLayer(ctx context.Context, p *pool, l *layerFile, torn 
 	if err := s.img.Compare(ctx, path, l.diskBytes); err != nil || !torn {
 		return err
 	}
-	if err := errors.Join(clearTorn(f, l.FileBytes), bitmaps.Invalidate(f)); err != nil {
+	if err := clearTorn(f, l.FileBytes); err != nil {
+		return err
+	}
+	if err := bitmaps.Invalidate(f); err != nil {
 		return err
 	}
 	_, err = s.img.Run(ctx, repairTimeout, nil, "check", "-q", "-r", "all", "-f", l.Format, path)
@@ -264,7 +267,10 @@ func (p *pool) publishLayers(ctx context.Context, layers []layerFile) error {
 		return err
 	}
 	defer unlock()
-	if err := errors.Join(p.root.Remove(layers[0].name), p.syncDir(volumesDir)); err != nil {
+	if err := p.root.Remove(layers[0].name); err != nil {
+		return err
+	}
+	if err := p.syncDir(volumesDir); err != nil {
 		return err
 	}
 	for i := len(layers) - 1; i >= 0; i-- {

@@ -257,7 +257,11 @@ func (f *file) compact() error {
 	if err := errors.Join(bolt.Compact(to, f.db, 4<<20), to.Close()); err != nil {
 		return err
 	}
-	return errors.Join(f.close(), os.Rename(name, f.path()), f.open())
+	err = f.close()
+	if err == nil {
+		err = os.Rename(name, f.path())
+	}
+	return errors.Join(err, f.open()) // after a failure, the old file stays in use
 }
 
 // deletePrefix deletes the keys with a prefix whose remainder matches; nil matches all.

@@ -155,7 +155,10 @@ func (h Host) links(ctx context.Context) (links []link, err error) {
 		return n
 	}
 	links = slices.SortedStableFunc(slices.Values(links), func(a, b link) int { return depth(&a) - depth(&b) })
-	return links, cmp.Or(h.addRoutes(ctx, links, false), h.addRoutes(ctx, links, true))
+	if err := h.addRoutes(ctx, links, false); err != nil {
+		return links, err
+	}
+	return links, h.addRoutes(ctx, links, true)
 }
 
 // addRoutes adds the static routes of the main table.

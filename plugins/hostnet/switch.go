@@ -182,7 +182,9 @@ func (h Host) settle(ctx context.Context, guests, wanted []link) error {
 	for since := time.Now(); ; {
 		began := time.Now()
 		live, err := h.links(ctx)
-		err = cmp.Or(err, h.runAll(ctx, reattach(guests, live)...))
+		if err == nil {
+			err = h.runAll(ctx, reattach(guests, live)...)
+		}
 		for _, l := range wanted {
 			if text := mismatch(findLink(live, l.Name), &l); text != "" && err == nil {
 				err = errors.New(text)

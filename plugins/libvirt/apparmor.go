@@ -3,7 +3,6 @@ package libvirt
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -28,7 +27,16 @@ const (
 // AppArmor judges the resolved path, while the length limit of a socket's path applies to the short link.
 func linkSocketDir(link, name string) (dir string, err error) {
 	dir = filepath.Join(filepath.Dir(link), name)
-	return dir, errors.Join(os.RemoveAll(link), os.RemoveAll(dir), os.Mkdir(dir, 0o700), os.Symlink(name, link))
+	if err := os.RemoveAll(link); err != nil {
+		return dir, err
+	}
+	if err := os.RemoveAll(dir); err != nil {
+		return dir, err
+	}
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		return dir, err
+	}
+	return dir, os.Symlink(name, link)
 }
 
 // dropDynamicLabels removes the security labels that libvirt generated on another machine. This machine's libvirt

@@ -253,7 +253,10 @@ func (h *Hypervisor) forgetCell(cell, base string, info fs.FileInfo) error {
 			return err
 		}
 		now := time.Now()
-		return errors.Join(os.Chtimes(cell, now, now), os.Chmod(cell, ended))
+		if err := os.Chtimes(cell, now, now); err != nil {
+			return err
+		}
+		return os.Chmod(cell, ended)
 	}
 	if time.Since(info.ModTime()) < cellsKept {
 		return nil

@@ -199,10 +199,16 @@ func (h *Hypervisor) writeHostState(spec plugins.DomainSpec, files map[string][]
 		return err
 	}
 	dir := filepath.Join(all, spec.ID, tpmFolder)
-	if err := errors.Join(os.RemoveAll(dir), os.MkdirAll(dir, 0o711)); err != nil { // #nosec G301 -- swtpm, as another user, passes through
+	if err := os.RemoveAll(dir); err != nil {
 		return fmt.Errorf("create TPM state directory: %w", err)
 	}
-	return errors.Join(writeFilesIn(dir, files, ofTPM), syncFolders(all, filepath.Dir(all)))
+	if err := os.MkdirAll(dir, 0o711); err != nil { // #nosec G301 -- swtpm, as another user, passes through
+		return fmt.Errorf("create TPM state directory: %w", err)
+	}
+	if err := writeFilesIn(dir, files, ofTPM); err != nil {
+		return err
+	}
+	return syncFolders(all, filepath.Dir(all))
 }
 
 func writeFilesIn(dir string, files map[string][]byte, wanted func(name string) bool) error {

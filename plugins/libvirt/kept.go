@@ -121,7 +121,10 @@ func (s *stored) write(dir string) error {
 	folders := []string{temp}
 	for name, raw := range s.files {
 		file := filepath.Join(temp, name)
-		if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), writeFile(file, raw)); err != nil {
+		if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
+			return err
+		}
+		if err := writeFile(file, raw); err != nil {
 			return err
 		}
 		folders = append(folders, filepath.Dir(file))

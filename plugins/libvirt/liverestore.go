@@ -100,7 +100,10 @@ func (h *Hypervisor) MarkUnfilled(source plugins.Source) error {
 	if !source.Sound() || !source.File() || source.Format != api.FormatQCOW2 || source.SharedDir != "" {
 		return api.Errorf(api.CodeInvalid, "a live restore needs a qcow2 file in a local directory pool")
 	}
-	return errors.Join(writeFile(source.Path+unfilledSuffix, nil), syncPath(filepath.Dir(source.Path)))
+	if err := writeFile(source.Path+unfilledSuffix, nil); err != nil {
+		return err
+	}
+	return syncPath(filepath.Dir(source.Path))
 }
 
 // Unfilled reports whether a disk still needs its backing store.
@@ -120,7 +123,10 @@ func markFilled(source plugins.Source) error {
 	if err := syncPath(source.Path); err != nil {
 		return err
 	}
-	return errors.Join(os.Remove(source.Path+unfilledSuffix), syncPath(filepath.Dir(source.Path)))
+	if err := os.Remove(source.Path + unfilledSuffix); err != nil {
+		return err
+	}
+	return syncPath(filepath.Dir(source.Path))
 }
 
 func syncPath(path string) error {

@@ -70,7 +70,10 @@ func writeTimes(log string, times []logTime) error {
 		raw = t.encode(raw)
 	}
 	temp := timesOf(log) + ".new"
-	if err := errors.Join(os.WriteFile(temp, raw, 0o600), os.Rename(temp, timesOf(log))); err != nil {
+	if err := os.WriteFile(temp, raw, 0o600); err != nil {
+		return fmt.Errorf("write console log timestamp: %w", err)
+	}
+	if err := os.Rename(temp, timesOf(log)); err != nil {
 		return fmt.Errorf("write console log timestamp: %w", err)
 	}
 	return nil

@@ -210,7 +210,10 @@ func (h *Hypervisor) receiveMemories(ctx context.Context, id string, lengths map
 		if plugins.CheckID(snapshot) != nil || n < 0 || n > 2*api.MemoryMax || len(lengths) > keptFilesMax {
 			return api.Invalid("memories", "invalid entry %.64q of %d bytes", snapshot, n).Allow("at most %d, named by snapshot ID", keptFilesMax)
 		}
-		if err := errors.Join(h.dropMemory(id, snapshot), roomFor(h.guestDir(id), n)); err != nil {
+		if err := h.dropMemory(id, snapshot); err != nil {
+			return err
+		}
+		if err := roomFor(h.guestDir(id), n); err != nil {
 			return err
 		}
 		path := h.memoryPath(id, snapshot)
@@ -218,7 +221,14 @@ func (h *Hypervisor) receiveMemories(ctx context.Context, id string, lengths map
 		if err != nil {
 			return err
 		}
-		if err := errors.Join(plugins.ReadExtents(ctx, r, f, n), f.Truncate(n), f.Sync(), f.Close()); err != nil {
+		err = plugins.ReadExtents(ctx, r, f, n)
+		if err == nil {
+			err = f.Truncate(n)
+		}
+		if err == nil {
+			err = f.Sync()
+		}
+		if err := errors.Join(err, f.Close()); err != nil {
 			return err
 		}
 		if err := os.Rename(path+".part", path); err != nil {

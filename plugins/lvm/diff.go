@@ -106,7 +106,11 @@ func (p *pool) thinDelta(ctx context.Context, from, to string) (out []byte, err 
 	}
 	if message("reserve_metadata_snap") != nil {
 		// A killed process left its snapshot. That must not be read: device IDs are reused.
-		if err := errors.Join(message("release_metadata_snap"), message("reserve_metadata_snap")); err != nil {
+		err := message("release_metadata_snap")
+		if err == nil {
+			err = message("reserve_metadata_snap")
+		}
+		if err != nil {
 			return nil, api.Errorf(api.CodeUnavailable, "cannot snapshot the metadata of thin pool %s: %v", p.at(p.thin), err)
 		}
 	}

@@ -61,8 +61,13 @@ func (r *Runner) Start(ctx context.Context, c plugins.Command) error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(os.MkdirAll(filepath.Dir(r.config.Dir), 0o711), os.MkdirAll(r.config.Dir, 0o700),
-		os.Mkdir(r.path(c.ID), 0o700)); err != nil {
+	if err := os.MkdirAll(filepath.Dir(r.config.Dir), 0o711); err != nil {
+		return fmt.Errorf("start command: %w", err)
+	}
+	if err := os.MkdirAll(r.config.Dir, 0o700); err != nil {
+		return fmt.Errorf("start command: %w", err)
+	}
+	if err := os.Mkdir(r.path(c.ID), 0o700); err != nil {
 		return fmt.Errorf("start command: %w", err)
 	}
 	if err := r.start(ctx, c, text); err != nil {
@@ -73,8 +78,13 @@ func (r *Runner) Start(ctx context.Context, c plugins.Command) error {
 
 func (r *Runner) start(ctx context.Context, c plugins.Command, text string) error {
 	pipe := r.path(c.ID, outputFile)
-	if err := errors.Join(os.WriteFile(r.path(c.ID, scriptFile), []byte(text), 0o600),
-		os.WriteFile(r.path(c.ID, stdinFile), c.Stdin, 0o600), syscall.Mkfifo(pipe, 0o600)); err != nil {
+	if err := os.WriteFile(r.path(c.ID, scriptFile), []byte(text), 0o600); err != nil {
+		return err
+	}
+	if err := os.WriteFile(r.path(c.ID, stdinFile), c.Stdin, 0o600); err != nil {
+		return err
+	}
+	if err := syscall.Mkfifo(pipe, 0o600); err != nil {
 		return err
 	}
 	writer, err := os.OpenFile(pipe, os.O_RDWR, 0) // #nosec G304 -- below the runner's directory

@@ -109,7 +109,10 @@ func adoptContent(path string, c content, file string) (content, error) {
 	if err != nil {
 		return c, err
 	}
-	return c, errors.Join(f.Sync(), f.Close(), os.Rename(f.Name(), to))
+	if err := errors.Join(f.Sync(), f.Close()); err != nil {
+		return c, err
+	}
+	return c, os.Rename(f.Name(), to)
 }
 
 // draftContent creates a temporary file for the volume at path, as a sparse copy of another file unless from is empty.

@@ -127,7 +127,10 @@ func (s *Service) ask(ctx context.Context, region string, q Question) api.Failov
 
 // Check asks each target of a plan, which may not be stored yet, whether the VMs could start there.
 func (s *Service) Check(ctx context.Context, plan *api.RecoveryPlan) (out []api.FailoverPreview, err error) {
-	if err := cmp.Or(plan.Validate(), s.Barrier(ctx)); err != nil {
+	if err := plan.Validate(); err != nil {
+		return nil, err
+	}
+	if err := s.Barrier(ctx); err != nil {
 		return nil, err
 	}
 	view := s.State.Read()

@@ -1,7 +1,6 @@
 package replication
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"maps"
@@ -52,7 +51,10 @@ func (s *Service) Expect(ctx context.Context, peer *api.Region, in Offer) (out E
 	if err := fsm.MayReplicate(s.State.Read(), peer, in.Plan.Tenant); err != nil {
 		return out, err
 	}
-	if err := cmp.Or(in.Plan.Validate(), s.Barrier(ctx)); err != nil {
+	if err := in.Plan.Validate(); err != nil {
+		return out, err
+	}
+	if err := s.Barrier(ctx); err != nil {
 		return out, err
 	}
 	offer := fsm.PointOffer{Region: peer.Name, Word: in.Word, Plan: in.Plan, Order: in.Order, Witness: in.Witness}
@@ -214,7 +216,10 @@ func (s *Service) receiving(peer *api.Region, plan string) error {
 
 func (s *Service) storeFor(ctx context.Context, peer *api.Region, plan string) (config backupstore.Config, err error) {
 	if s.receiving(peer, plan) != nil { // a new leader may not have applied it yet
-		if err := cmp.Or(s.Barrier(ctx), s.receiving(peer, plan)); err != nil {
+		if err := s.Barrier(ctx); err != nil {
+			return config, err
+		}
+		if err := s.receiving(peer, plan); err != nil {
 			return config, err
 		}
 	}

@@ -76,7 +76,10 @@ func (a *app) exportAudit(ctx context.Context, c *client.Client, name string, af
 	if err := v.Verify(ctx, f); err != nil {
 		return api.LedgerReport{}, fmt.Errorf("verify the downloaded file %s: %w", f.Name(), err)
 	}
-	return v.Report(), errors.Join(f.Sync(), f.Close(), os.Rename(f.Name(), name))
+	if err := errors.Join(f.Sync(), f.Close()); err != nil {
+		return api.LedgerReport{}, err
+	}
+	return v.Report(), os.Rename(f.Name(), name)
 }
 
 // auditCA is the CA by which signatures are judged: that of a file, or of the

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -133,7 +132,10 @@ func chooseStored(all []storedBackup, name string) (storedBackup, error) {
 // write creates the files of a backup. After a failure, it removes the incomplete one.
 func (e *extraction) write(ctx context.Context, a *app, b storedBackup) error {
 	var meta api.BackupMetadata
-	if err := errors.Join(json.Unmarshal(b.manifest.Metadata, &meta), os.MkdirAll(e.out, 0o700)); err != nil {
+	if err := json.Unmarshal(b.manifest.Metadata, &meta); err != nil {
+		return err
+	}
+	if err := os.MkdirAll(e.out, 0o700); err != nil {
 		return err
 	}
 	p := a.progress()
@@ -145,7 +147,11 @@ func (e *extraction) write(ctx context.Context, a *app, b storedBackup) error {
 		if err != nil {
 			return fmt.Errorf("%w; choose another directory with --out", err)
 		}
-		if err := cmp.Or(fill(f), f.Sync(), f.Close()); err != nil {
+		err = fill(f)
+		if err == nil {
+			err = f.Sync()
+		}
+		if err := errors.Join(err, f.Close()); err != nil {
 			return errors.Join(err, os.Remove(path))
 		}
 		written = append(written, path)
@@ -153,9 +159,12 @@ func (e *extraction) write(ctx context.Context, a *app, b storedBackup) error {
 	}
 	disk := func(name string, d backupstore.Disk) error {
 		return create(name, func(f *os.File) error {
-			return cmp.Or(f.Truncate(d.SizeBytes), b.repo.ReadDisk(ctx, d).CopyTo(ctx, f, func(done int64) {
+			if err := f.Truncate(d.SizeBytes); err != nil {
+				return err
+			}
+			return b.repo.ReadDisk(ctx, d).CopyTo(ctx, f, func(done int64) {
 				p.step("%s: %d %%", name, 10*(10*done/max(1, d.SizeBytes)))
-			}))
+			})
 		})
 	}
 	var err error

@@ -79,7 +79,11 @@ func (a *app) download(out string, read func(io.Writer) error) error {
 	if err != nil {
 		return err
 	}
-	if err := cmp.Or(reserved.Close(), os.Rename(f.Name(), out)); err != nil {
+	if err := reserved.Close(); err != nil {
+		_ = os.Remove(out)
+		return err
+	}
+	if err := os.Rename(f.Name(), out); err != nil {
 		_ = os.Remove(out)
 		return err
 	}

@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -117,8 +116,10 @@ func (d *dev) demoVM(ctx context.Context, c *client.Client, one demoVM) (vm *api
 		vm.ID = demoOversizedID
 	}
 	network := &api.Network{Meta: demoMeta("demo"), Driver: "isolated"}
-	if err := errors.Join(unlessExists(client.Resource[api.Network](c, api.KindNetwork).Put(ctx, network)),
-		unlessExists(vms.Put(ctx, vm))); err != nil {
+	if err := unlessExists(client.Resource[api.Network](c, api.KindNetwork).Put(ctx, network)); err != nil {
+		return nil, "", err
+	}
+	if err := unlessExists(vms.Put(ctx, vm)); err != nil {
 		return nil, "", err
 	}
 	if vm, _, err = vms.Get(ctx, api.DefaultTenant, one.name, client.ReadOptions{}); err != nil {
@@ -142,8 +143,16 @@ func (d *dev) demoVM(ctx context.Context, c *client.Client, one demoVM) (vm *api
 func (g *demo) pool(ctx context.Context, c *client.Client, path string) error {
 	space := sim.Space{SizeBytes: 2000 * api.GiB, UsedBytes: 1400 * api.GiB, At: time.Unix(g.now, 0), BytesPerDay: 30 * api.GiB}
 	raw, err := json.Marshal(space)
-	if err := errors.Join(err, os.MkdirAll(path, 0o750), os.WriteFile(filepath.Join(path, dir.SharedMark), nil, 0o600),
-		os.WriteFile(filepath.Join(path, sim.SpaceFile), raw, 0o600)); err != nil {
+	if err != nil {
+		return err
+	}
+	if err := os.MkdirAll(path, 0o750); err != nil {
+		return err
+	}
+	if err := os.WriteFile(filepath.Join(path, dir.SharedMark), nil, 0o600); err != nil {
+		return err
+	}
+	if err := os.WriteFile(filepath.Join(path, sim.SpaceFile), raw, 0o600); err != nil {
 		return err
 	}
 	g.add(api.KindPool, demoPool, "pool_size_bytes", 0, func(int64) float64 { return float64(space.SizeBytes) })

@@ -299,7 +299,13 @@ func (o *networkOptions) writeBackend(n *api.HostNetwork, backend, dir string) e
 	var written []string
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		f, name := files[name], filepath.Join(dir, name)
-		if err := cmp.Or(os.MkdirAll(filepath.Dir(name), 0o750), os.WriteFile(name, []byte(f.Text), f.Mode), os.Chmod(name, f.Mode)); err != nil {
+		if err := os.MkdirAll(filepath.Dir(name), 0o750); err != nil {
+			return err
+		}
+		if err := os.WriteFile(name, []byte(f.Text), f.Mode); err != nil {
+			return err
+		}
+		if err := os.Chmod(name, f.Mode); err != nil {
 			return err
 		}
 		written = append(written, name)

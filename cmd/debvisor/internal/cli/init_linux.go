@@ -119,7 +119,10 @@ The key and the token are shown only once. The token is valid for 15 minutes;
 				return err
 			}
 			pools, err := profile.pools(cmd.Context(), node.ProfileFile)
-			if err := cmp.Or(err, a.loadAddons(&node.Config{})); err != nil {
+			if err != nil {
+				return err
+			}
+			if err := a.loadAddons(&node.Config{}); err != nil {
 				return err
 			}
 			network, err := a.offerDefaultNetwork(subnet)

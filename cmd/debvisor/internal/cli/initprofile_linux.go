@@ -138,7 +138,10 @@ func (s *storageProfile) findCeph(ctx context.Context) error {
 		}
 	}
 	out, err := s.probe(ctx, append([]string{"ceph", "mon", "dump", "--format=json"}, access...)...)
-	if err := cmp.Or(err, json.Unmarshal([]byte(out), &dump)); err != nil {
+	if err == nil {
+		err = json.Unmarshal([]byte(out), &dump)
+	}
+	if err != nil {
 		return fmt.Errorf("cannot list the Ceph monitors: %w; name them with --monitor", err)
 	}
 	for _, mon := range dump.Mons {

@@ -50,7 +50,10 @@ with all its options. The job then acts with your permissions.`,
 		if err != nil {
 			return err
 		}
-		if err := cmp.Or(e.applySettings(cmd, job), e.applyWork(cmd, job, args[1:])); err != nil {
+		if err := e.applySettings(cmd, job); err != nil {
+			return err
+		}
+		if err := e.applyWork(cmd, job, args[1:]); err != nil {
 			return err
 		}
 		return a.saveJob(ctx, c, &ch, job)

@@ -87,7 +87,10 @@ func (p *planFlags) apply(cmd *cobra.Command, plan *api.RecoveryPlan) (err error
 	if len(plan.To) == 0 {
 		return usage(cmd, "--to is required; \"debvisor region list\" shows the regions")
 	}
-	return cmp.Or(err, p.mapNetworks(cmd, plan))
+	if err != nil {
+		return err
+	}
+	return p.mapNetworks(cmd, plan)
 }
 
 func (p *planFlags) mapNetworks(cmd *cobra.Command, plan *api.RecoveryPlan) error {

@@ -167,7 +167,11 @@ func listenPrivate(ctx context.Context, path string) (net.Listener, error) {
 		return nil, fmt.Errorf("listen for viewers: %w", err)
 	}
 	listener.(*net.UnixListener).SetUnlinkOnClose(false) // it would look under the old name
-	if err := errors.Join(os.Chmod(hidden, 0o600), os.Rename(hidden, path)); err != nil {
+	err = os.Chmod(hidden, 0o600)
+	if err == nil {
+		err = os.Rename(hidden, path)
+	}
+	if err != nil {
 		return nil, errors.Join(fmt.Errorf("listen for viewers: %w", err), listener.Close(), os.Remove(hidden))
 	}
 	return &privateListener{Listener: listener, path: path}, nil

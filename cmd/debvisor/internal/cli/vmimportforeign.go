@@ -154,7 +154,10 @@ func (im *importing) rehearse(ctx context.Context) error {
 	if err != nil && strings.HasSuffix(api.AsError(err).Field, ".mac") {
 		return api.AsError(err).Do("to assign new MAC addresses, add --new-macs")
 	}
-	return cmp.Or(err, im.allowed(ctx))
+	if err != nil {
+		return err
+	}
+	return im.allowed(ctx)
 }
 
 // transfer reports the findings and, unless this is a plan, uploads the disks and creates the VM.
