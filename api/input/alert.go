@@ -7,6 +7,7 @@ import (
 	"github.com/prometheus/prometheus/promql/parser"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/querylimit"
 )
 
 func normalizeAlerting(o api.Object) {
@@ -41,11 +42,17 @@ func (f *findings) alertRule(r *api.AlertRule) {
 	if r.Expr == "" || len(r.Expr) > api.AlertExprMax {
 		return
 	}
+	if err := querylimit.CheckText("expr", r.Expr); err != nil {
+		f.add(api.AsError(err).At("expr"), "expr", r.Expr)
+		return
+	}
 	expr, err := parser.NewParser(parser.Options{}).ParseExpr(r.Expr)
 	if err != nil {
 		f.add(api.Invalid("expr", "is not PromQL: %s", api.CleanText(err.Error(), api.LabelValueLengthMax)), "expr", r.Expr)
 	} else if t := expr.Type(); t != parser.ValueTypeVector && t != parser.ValueTypeScalar {
 		f.add(api.Invalid("expr", "returns a %s", parser.DocumentedType(t)).Allow("an instant vector, e.g. avg_over_time(vm_cpu_percent[10m])"),
 			"expr", r.Expr)
+	} else if err := querylimit.Check(&parser.EvalStmt{Expr: expr}); err != nil {
+		f.add(api.AsError(err).At("expr"), "expr", r.Expr)
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/series"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/querylimit"
 	"github.com/debvisor/debvisor/plugins/history"
 )
 
@@ -141,7 +142,7 @@ func (s *Service) readOwn(ctx context.Context, in *selection, send func(*reply) 
 		return send(&reply{Series: &one})
 	})
 	if errors.Is(err, history.ErrTooMany) {
-		return tooManySamples()
+		return querylimit.TooManySamples()
 	}
 	return cmp.Or(err, ctx.Err())
 }
@@ -260,7 +261,7 @@ func (r *reader) read(ctx context.Context, in selection) (out []*history.Series,
 			r.series++
 		}
 		if r.samples += len(found[key].Points); r.samples > series.SamplesMax {
-			return tooManySamples()
+			return querylimit.TooManySamples()
 		}
 		if r.series > series.SeriesMax {
 			return api.Errorf(api.CodeLimit, "the query reads more than the limit of %d series", series.SeriesMax).Do("select fewer series")
@@ -271,9 +272,4 @@ func (r *reader) read(ctx context.Context, in selection) (out []*history.Series,
 		out = append(out, found[key])
 	}
 	return out, err
-}
-
-func tooManySamples() error {
-	return api.Errorf(api.CodeLimit, "the query needs more than the limit of %d samples", series.SamplesMax).
-		Do("select fewer series, a shorter time range or a longer step")
 }

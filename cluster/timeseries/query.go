@@ -1,7 +1,6 @@
 package timeseries
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -19,6 +18,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/series"
+	"github.com/debvisor/debvisor/internal/querylimit"
 	"github.com/debvisor/debvisor/plugins/history"
 )
 
@@ -41,7 +41,8 @@ const (
 func newEngine() *promql.Engine {
 	return promql.NewEngine(promql.EngineOpts{MaxSamples: series.SamplesMax, Timeout: series.QueryTimeout,
 		LookbackDelta: engineLookback * time.Second, EnableAtModifier: true, EnableNegativeOffset: true,
-		Parser: parser.NewParser(parser.Options{}), NoStepSubqueryIntervalFn: func(int64) int64 { return time.Minute.Milliseconds() }})
+		Parser:                   parser.NewParser(parser.Options{}),
+		NoStepSubqueryIntervalFn: func(int64) int64 { return querylimit.DefaultStep.Milliseconds() }})
 }
 
 // Query implements series.Querier. visible is asked once for each object, with only the labels that name it.
@@ -80,7 +81,7 @@ func (s *Service) QueryRange(ctx context.Context, visible series.Visible, expr s
 func (s *Service) Series(ctx context.Context, visible series.Visible, selectors []string, start, end time.Time) (series.Result, error) {
 	out := series.Result{Series: []series.Series{}}
 	// The lexer stops at an error, and so does the parser.
-	if err := checkText("match[]", strings.Join(selectors, "\n")); err != nil {
+	if err := querylimit.CheckText("match[]", strings.Join(selectors, "\n")); err != nil {
 		return out, err
 	}
 	sets, err := parser.NewParser(parser.Options{}).ParseMetricSelectors(selectors)
@@ -138,7 +139,7 @@ func (s *Service) limited(parent context.Context, visible series.Visible, work f
 
 func (s *Service) run(ctx context.Context, visible series.Visible, expr string,
 	prepare func(*querier) (promql.Query, error)) (kind string, out series.Result, err error) {
-	if err := checkText("query", expr); err != nil {
+	if err := querylimit.CheckText("query", expr); err != nil {
 		return "", out, err
 	}
 	q := &querier{reader: reader{s: s}, visible: visible}
@@ -149,12 +150,12 @@ func (s *Service) run(ctx context.Context, visible series.Visible, expr string,
 		}
 		defer query.Close()
 		statement := query.Statement().(*parser.EvalStmt)
-		if err := cmp.Or(checkSubqueries(statement), checkLabels(statement)); err != nil {
+		if err := querylimit.Check(statement); err != nil {
 			return err
 		}
 		result := query.Exec(ctx)
 		if _, tooMany := errors.AsType[promql.ErrTooManySamples](result.Err); tooMany {
-			return tooManySamples()
+			return querylimit.TooManySamples()
 		} else if result.Err != nil {
 			return invalidQuery("query", result.Err)
 		}

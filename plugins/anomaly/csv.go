@@ -12,7 +12,45 @@ import (
 	"github.com/debvisor/debvisor/api/series"
 )
 
-const titleRowsMax = 50 // before the first row of data
+const (
+	titleRowsMax  = 50        // before the first row of data
+	rowBytesMax   = 64 << 10  // the CSV parser needs about 50 bytes of memory for each cell
+	rowsMax       = 4_000_000 // more than a year at intervals of 10 s
+	separatorsMax = 4         // bytes after sep=
+)
+
+var errLongRow = fmt.Errorf("the row is longer than the limit of %d bytes; check its quotes, and remove unused columns", rowBytesMax)
+
+// rowReader gives a CSV parser one line at a time, and fails when a row is too long. A row with quotes can span lines.
+type rowReader struct {
+	rest     string
+	lines    int // read completely
+	rowBytes int // read since the last row
+}
+
+// Read implements io.Reader.
+func (r *rowReader) Read(p []byte) (int, error) {
+	if r.rest == "" {
+		return 0, io.EOF
+	}
+	part := r.rest[:min(len(p), len(r.rest))]
+	if end := strings.IndexByte(part, '\n'); end >= 0 {
+		part = part[:end+1]
+	}
+	complete := strings.HasSuffix(part, "\n")
+	skipped := r.rowBytes == 0 && complete && (part[0] == '#' || part[0] == '\n')
+	if !skipped {
+		r.rowBytes += len(part)
+	}
+	if r.rowBytes > rowBytesMax {
+		return 0, fmt.Errorf("line %d: %w", r.lines+1, errLongRow)
+	}
+	if complete {
+		r.lines++
+	}
+	r.rest = r.rest[len(part):]
+	return copy(p, part), nil
+}
 
 // row is the two cells of a line that matter.
 type row struct {
@@ -27,7 +65,7 @@ func ReadCSV(text string) (points []series.Point, notes []string, err error) {
 	if first, rest, _ := strings.Cut(text, "\n"); strings.HasPrefix(strings.ToLower(strings.Trim(first, `"`)), "sep=") {
 		separators, text = cmp.Or(strings.Trim(first, `"`)[len("sep="):], separators), "\n"+rest
 	}
-	rows, separator, err := findRows(text, separators)
+	rows, separator, err := findRows(text, separators[:min(len(separators), separatorsMax)])
 	if err != nil {
 		return nil, nil, err
 	}
@@ -57,21 +95,30 @@ func missing(value string) bool {
 
 // findRows uses the first separator with which the text has a row of data.
 func findRows(text, separators string) ([]row, rune, error) {
+	var tooLong error
 	for _, separator := range separators {
-		if rows, err := splitRows(text, separator); err != nil || len(rows) > 0 {
+		rows, err := splitRows(text, separator)
+		if errors.Is(err, errLongRow) { // with the wrong separator, a quoted cell may never end
+			tooLong = err
+		} else if err != nil || len(rows) > 0 {
 			return rows, separator, err
 		}
+	}
+	if tooLong != nil {
+		return nil, 0, tooLong
 	}
 	return nil, 0, errors.New(`found no rows of a timestamp and a value, e.g. "2026-01-31 14:05:00,42.5"`)
 }
 
 // splitRows returns nothing if no row of data follows the titles and the header.
 func splitRows(text string, separator rune) (rows []row, err error) {
-	r := csv.NewReader(strings.NewReader(text))
+	source := &rowReader{rest: text}
+	r := csv.NewReader(source)
 	r.Comma, r.Comment, r.FieldsPerRecord, r.LazyQuotes, r.TrimLeadingSpace = separator, '#', -1, true, separator > ' '
 	var header []string
 	timeAt, valueAt, width := -1, -1, 0
 	for titles := 0; titles <= titleRowsMax; {
+		source.rowBytes = 0
 		cells, err := r.Read()
 		if errors.Is(err, io.EOF) {
 			break
@@ -98,13 +145,24 @@ func splitRows(text string, separator rune) (rows []row, err error) {
 		if len(cells) > width {
 			return nil, fmt.Errorf("line %d has %d columns instead of %d; quote values that contain %q", line, len(cells), width, separator)
 		}
-		cells = append(cells, make([]string, width-len(cells))...)
-		if missing(cells[valueAt]) && !isTime(cells[timeAt]) {
-			return nil, fmt.Errorf("line %d: %.40q is not a timestamp and a value", line, strings.Join(trimCells(cells), string(separator)))
+		next := row{line, cellAt(cells, timeAt), cellAt(cells, valueAt)}
+		if missing(next.value) && !isTime(next.time) {
+			return nil, fmt.Errorf("line %d: %.40q is not a timestamp and a value", line, strings.Join(cells, string(separator)))
 		}
-		rows = append(rows, row{line, cells[timeAt], cells[valueAt]})
+		if len(rows) == rowsMax {
+			return nil, fmt.Errorf("line %d: the file has more than the limit of %d rows", line, rowsMax)
+		}
+		rows = append(rows, next)
 	}
 	return rows, nil
+}
+
+// cellAt returns an empty cell beyond the end of a row.
+func cellAt(cells []string, at int) string {
+	if at >= len(cells) {
+		return ""
+	}
+	return cells[at]
 }
 
 // trimCells removes spaces around cells, and empty cells at the end.

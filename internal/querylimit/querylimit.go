@@ -1,4 +1,6 @@
-package timeseries
+// Package querylimit bounds the cost of a PromQL query before it runs. The engine counts only the samples that it holds,
+// and notices a timeout or a cancellation only between two series.
+package querylimit
 
 import (
 	"regexp/syntax"
@@ -20,8 +22,22 @@ const (
 	labelTextMax   = 512                     // bytes of the names and texts that they add
 )
 
-// checkText bounds a query before it is parsed, because parsing compiles its regular expressions.
-func checkText(field, expr string) error {
+// Check refuses a parsed query that is too expensive for its time range. The error has the code api.CodeLimit.
+func Check(statement *parser.EvalStmt) error {
+	if err := checkSteps(statement); err != nil {
+		return err
+	}
+	return checkLabels(statement)
+}
+
+// TooManySamples is the error of a query that exceeds series.SamplesMax.
+func TooManySamples() error {
+	return api.Errorf(api.CodeLimit, "the query needs more than the limit of %d samples", series.SamplesMax).
+		Do("select fewer series, a shorter time range or a longer step")
+}
+
+// CheckText bounds a query before it is parsed, because parsing compiles its regular expressions.
+func CheckText(field, expr string) error {
 	if len(expr) > series.ExprBytesMax {
 		return api.Invalid(field, "has %d bytes", len(expr)).Allow("at most %d", series.ExprBytesMax)
 	}
@@ -88,26 +104,5 @@ func checkLabels(statement *parser.EvalStmt) (err error) {
 			Allow("%d calls of label_replace, label_join and count_values, which add %d bytes and repeat a label %d times", labelCallsMax,
 				labelTextMax, labelGrowthMax)
 	}
-	return err
-}
-
-// checkSubqueries bounds the steps of subqueries, for which the engine allocates memory before it counts samples.
-func checkSubqueries(statement *parser.EvalStmt) (err error) {
-	parser.Inspect(statement.Expr, func(node parser.Node, path []parser.Node) error {
-		sub, ok := node.(*parser.SubqueryExpr)
-		if !ok {
-			return nil
-		}
-		seconds := statement.End.Sub(statement.Start).Seconds() + sub.Range.Seconds()
-		for _, outer := range path {
-			if outer, ok := outer.(*parser.SubqueryExpr); ok {
-				seconds += outer.Range.Seconds()
-			}
-		}
-		if step := sub.Step.Seconds(); step > 0 && seconds/step > series.SamplesMax || step == 0 && seconds/60 > series.SamplesMax {
-			err = tooManySamples()
-		}
-		return nil
-	})
 	return err
 }
