@@ -249,23 +249,35 @@ func (a *Agent) importThrough(ctx context.Context, image *api.Image, storage plu
 	return storage.ImportImage(ctx, spec, want, lazy)
 }
 
-// beingDownloaded marks the reason of a volume that only waits for its image.
-const beingDownloaded = "is being downloaded by task"
+// lastDownload is the newest task that downloads an image, or nil.
+func lastDownload(view *fsm.View, imageKey string) (last *api.Task) {
+	for t := range fsm.Tasks.By(view, "object", api.KindImage+"/"+imageKey) {
+		if t.Verb == api.TaskFetch && (last == nil || t.Created > last.Created) {
+			last = t
+		}
+	}
+	return last
+}
+
+// awaitsDownload reports whether the image of a volume is being downloaded, or has arrived since the replica last failed.
+func awaitsDownload(view *fsm.View, volume *api.Volume, r *api.Replica) bool {
+	image := fsm.ImageFor(view, volume.Tenant, volume.Image)
+	if image == nil {
+		return false
+	}
+	last := lastDownload(view, api.Key(image.Tenant, image.Name))
+	return last != nil && (!last.Ended() || last.State == api.TaskDone && last.Modified > r.Modified)
+}
 
 // importFromURL gets an image that no node has, unless a task is at it, or was
 // in vain: whoever wants it tried again says so.
 func (a *Agent) importFromURL(ctx context.Context, image *api.Image, pool string) (plugins.Stored, error) {
 	key := api.Key(image.Tenant, image.Name)
-	var last *api.Task
-	for t := range fsm.Tasks.By(a.view(), "object", api.KindImage+"/"+key) {
-		if t.Verb == api.TaskFetch && (last == nil || t.Created > last.Created) {
-			last = t
-		}
-	}
+	last := lastDownload(a.view(), key)
 	switch {
 	case last == nil || last.State == api.TaskDone: // and lost since
 	case !last.Ended():
-		return plugins.Stored{}, api.Errorf(api.CodeUnavailable, beingDownloaded+" %s", last.Name).On(api.KindImage, key)
+		return plugins.Stored{}, api.Errorf(api.CodeUnavailable, "is being downloaded by task %s", last.Name).On(api.KindImage, key)
 	default:
 		why := "was canceled"
 		if last.Error != nil {

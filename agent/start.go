@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
@@ -389,7 +388,7 @@ func (a *Agent) diskSource(ctx context.Context, s *sight, d api.Disk) (plugins.S
 	switch {
 	case here == nil:
 		return plugins.Source{}, "", &waitingError{fmt.Sprintf("volume %s has no copy on this node", key)}
-	case here.State == api.ReplicaFailed && strings.Contains(here.Reason, beingDownloaded):
+	case here.State == api.ReplicaFailed && awaitsDownload(s.view, volume, here):
 		return plugins.Source{}, "", &waitingError{here.Reason}
 	case here.State == api.ReplicaFailed:
 		return plugins.Source{}, "", &waitingError{fmt.Sprintf("volume %s could not be created: %s", key, here.Reason)}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"strings"
 	"sync"
 	"time"
 
@@ -36,6 +35,7 @@ type status struct {
 	api.PluginState
 	process Process       // while it runs
 	starts  int           // attempts to start that have ended
+	failing string        // the activity of this process whose failure Reason shows
 	changed chan struct{} // closed by the next update
 }
 
@@ -64,6 +64,9 @@ func (i *instance) update(change func(*status)) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	change(&i.status)
+	if i.status.process == nil {
+		i.status.failing = ""
+	}
 	i.status.Reason = api.CleanText(i.status.Reason, api.TextLengthMax)
 	close(i.status.changed)
 	i.status.changed = make(chan struct{})
@@ -72,13 +75,15 @@ func (i *instance) update(change func(*status)) {
 
 // note shows or clears a problem of a running plugin. Only the first of a series is shown, so that a changing
 // error text does not fill the Raft log.
-func (i *instance) note(prefix string, err error) {
+func (i *instance) note(activity string, err error) {
 	i.update(func(s *status) {
-		switch shown := strings.HasPrefix(s.Reason, prefix); {
+		switch shown := s.failing == activity; {
 		case s.process == nil:
 		case err != nil && !shown:
-			s.Reason = prefix + err.Error()
+			s.failing = activity
+			s.Reason = activity + " failed: " + err.Error()
 		case err == nil && shown:
+			s.failing = ""
 			s.Reason = ""
 		}
 	})
@@ -225,7 +230,7 @@ func provides(info sdk.Reply) (list []string) {
 
 // collect records the plugin's gauges as custom metrics of the default tenant.
 func (i *instance) collect(ctx context.Context, p Process) (err error) {
-	defer func() { i.note("metrics failed: ", err) }()
+	defer func() { i.note("metrics", err) }()
 	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
 	defer cancel()
 	reply, err := p.Call(ctx, sdk.MethodCollect, nil)

@@ -211,7 +211,7 @@ func (h *Host) Test(ctx context.Context, name string) error {
 	if err = h.config.Verify(i.spec); err == nil {
 		_, err = p.Call(ctx, sdk.MethodCheck, nil)
 	}
-	if i.note("test failed: ", err); err == nil && i.spec.CollectEvery > 0 {
+	if i.note("test", err); err == nil && i.spec.CollectEvery > 0 {
 		err = i.collect(ctx, p)
 	}
 	return err

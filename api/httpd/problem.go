@@ -49,7 +49,7 @@ func withStatus(status int, err *api.Error) error { return &statusError{status, 
 func statusOf(err *api.Error) int {
 	switch err.Code {
 	case api.CodeInvalid:
-		if err.Field == "request_id" && strings.Contains(err.Message, "another change") {
+		if err.Field == "request_id" { // it was used for another change; a malformed one is refused as a header
 			return http.StatusUnprocessableEntity
 		}
 		return http.StatusBadRequest

@@ -68,7 +68,10 @@ func (c *Caller) call(ctx context.Context, region, service string, in, out any) 
 	}
 	direct = got.Self == conn.address
 	c.release(conn)
-	return direct, got.decode(out)
+	if err := got.decode(out); err != nil {
+		return direct, replyError{err}
+	}
+	return direct, nil
 }
 
 // Dial opens the stream of a service, on a TCP connection of its own. It ends with Close, not with ctx.
@@ -136,6 +139,18 @@ func (t target) unavailable(format string, args ...any) error {
 	return api.Errorf(api.CodeUnavailable, format, args...).On(api.KindRegion, t.name).Do("see: debvisor region health")
 }
 
+// noLeaderError marks a call that reached a region in which no node leads.
+type noLeaderError struct{ error }
+
+// Unwrap returns the error that users see.
+func (e noLeaderError) Unwrap() error { return e.error }
+
+// replyError marks an error that the other region returned.
+type replyError struct{ error }
+
+// Unwrap returns the error of the other region.
+func (e replyError) Unwrap() error { return e.error }
+
 // send finds the leader and returns its reply, with the connection that the caller must release or close.
 func (c *Caller) send(ctx context.Context, to target, in request, argument any) (_ *conn, _ *reply, err error) {
 	if in.Argument, err = encode(argument); err != nil {
@@ -177,7 +192,7 @@ func (c *Caller) send(ctx context.Context, to target, in request, argument any) 
 			left = preferring(left, got.Redirect.Leader, got.Self == conn.address && !slices.Contains(asked, got.Redirect.Leader))
 		}
 	}
-	return nil, nil, to.unavailable(noLeader)
+	return nil, nil, noLeaderError{to.unavailable(noLeader)}
 }
 
 func (l *Link) remember(clusterID, address string) {

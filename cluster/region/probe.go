@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"net"
 	"slices"
 	"sync"
@@ -65,6 +66,13 @@ func (l *Link) serveProbe(ctx context.Context, from Peer, _ json.RawMessage) (an
 	return l.status(from.Region), nil, nil
 }
 
+// lacksQuorum reports whether a probe found no leader, or one that could not confirm its term.
+func lacksQuorum(err error) bool {
+	_, leaderless := errors.AsType[noLeaderError](err)
+	_, replied := errors.AsType[replyError](err)
+	return leaderless || replied && api.CodeOf(err) == api.CodeUnavailable
+}
+
 // result is the outcome of one probe.
 type result struct {
 	state, reason string
@@ -78,7 +86,7 @@ func (l *Link) probe(ctx context.Context, region string) (r result) {
 	began := time.Now()
 	direct, err := l.call(ctx, region, serviceProbe, nil, &r.status)
 	if err != nil {
-		if api.AsError(err).Message == noLeader {
+		if lacksQuorum(err) {
 			return result{state: api.RegionDegraded, reason: "it has no quorum"}
 		}
 		return result{state: api.RegionUnreachable, reason: api.AsError(err).Message}

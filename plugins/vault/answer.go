@@ -10,14 +10,32 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"slices"
 
 	vaultapi "github.com/hashicorp/vault/api"
 
 	"github.com/debvisor/debvisor/api"
 )
 
-// notAllowed is what a policy says to a node that was let in.
-const notAllowed = "denied this node read access"
+// statusError is a problem with the HTTP status that caused it.
+type statusError struct {
+	error
+	status int
+}
+
+// Unwrap returns the problem that users see.
+func (e statusError) Unwrap() error { return e.error }
+
+// hasStatus reports whether the store answered with one of the statuses.
+func hasStatus(err error, statuses ...int) bool {
+	e, ok := errors.AsType[statusError](err)
+	return ok && slices.Contains(statuses, e.status)
+}
+
+// deniedByPolicy reports whether the store refused a request of a node that is signed in.
+func deniedByPolicy(err error) bool {
+	return hasStatus(err, http.StatusForbidden, http.StatusUnauthorized)
+}
 
 // errRedirect says that a store sends us elsewhere. A token goes where it was
 // meant to go.
@@ -81,7 +99,7 @@ func (s *Store) problem(err error) error {
 	var dial *net.OpError
 	switch {
 	case errors.As(err, &status):
-		return s.statusProblem(status.StatusCode)
+		return statusError{s.statusProblem(status.StatusCode), status.StatusCode}
 	case errors.Is(err, errRedirect):
 		return s.fail(api.CodeUnavailable, "redirected the request").Do("use the address of the active Vault node, or enable request forwarding")
 	case errors.As(err, &ours): // of the guarded client
@@ -114,8 +132,9 @@ func isSyntax(err error) bool {
 func (s *Store) statusProblem(status int) *api.Error {
 	switch {
 	case status == http.StatusForbidden || status == http.StatusUnauthorized:
-		return s.fail(api.CodeForbidden, notAllowed).Do("check its role's policy: it needs read on %s/data/… and %s/metadata/… under %s",
-			s.row.MountPath(), s.row.MountPath(), s.row.PathOf("TENANT", ""))
+		return s.fail(api.CodeForbidden, "denied this node read access").
+			Do("check its role's policy: it needs read on %s/data/… and %s/metadata/… under %s",
+				s.row.MountPath(), s.row.MountPath(), s.row.PathOf("TENANT", ""))
 	case status == http.StatusNotFound:
 		return s.fail(api.CodeNotFound, "has no secret at that path")
 	case status == http.StatusTooManyRequests:

@@ -34,7 +34,7 @@ func (s *Store) Put(ctx context.Context, at plugins.SecretPlace, value plugins.S
 		return 0, err
 	}
 	answer, err := s.ask(ctx, s.row.MountPath()+"/data/"+path, map[string]any{"options": map[string]any{"cas": version}, "data": fields})
-	if api.CodeOf(err) == api.CodeForbidden && api.AsError(err).Message == notAllowed {
+	if deniedByPolicy(err) {
 		return 0, s.fail(api.CodeForbidden, "denied this node write access to %s", at.Path).
 			Do("check its role's policy: it needs create, read and update on %s/data/%s", s.row.MountPath(), path)
 	}

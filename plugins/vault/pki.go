@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/x509"
 	"encoding/pem"
+	"net/http"
 	"strings"
 	"time"
 
@@ -73,11 +74,11 @@ func (p *PKI) Close(ctx context.Context) error { return p.store.Close(ctx) }
 
 // allowed says what the role of this node needs, where that is what is wrong.
 func (p *PKI) allowed(err error, need string) error {
-	switch said := api.AsError(err); {
-	case said.Code == api.CodeForbidden && said.Message == notAllowed:
+	switch {
+	case deniedByPolicy(err):
 		return p.store.fail(api.CodeForbidden, "denied this node permission to sign certificates").
 			Do("check its role's policy: it needs %s", need)
-	case said.Code == api.CodeUnavailable && strings.HasSuffix(said.Message, "HTTP 400"):
+	case hasStatus(err, http.StatusBadRequest):
 		return p.store.fail(api.CodeUnavailable, "refused to sign the certificate").
 			Do("check the store's log, and the roles of the PKI engine at %s", p.mount)
 	}

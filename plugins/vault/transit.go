@@ -52,7 +52,7 @@ func (t *Transit) Close(ctx context.Context) error { return t.store.Close(ctx) }
 
 func (t *Transit) ask(ctx context.Context, verb, field, value, wanted string) (string, error) {
 	answer, err := t.store.ask(ctx, t.mount+"/"+verb+"/"+t.key, map[string]any{field: value})
-	if api.CodeOf(err) == api.CodeForbidden && api.AsError(err).Message == notAllowed {
+	if deniedByPolicy(err) {
 		return "", t.store.fail(api.CodeForbidden, "denied this node access to key %s", t.key).
 			Do("check its role's policy: it needs update on %s/encrypt/%s and %s/decrypt/%s", t.mount, t.key, t.mount, t.key)
 	}
