@@ -110,7 +110,7 @@ func (x *exchange) events(in *eventInput) error {
 }
 
 func (x *exchange) newFilter(in *eventInput) (*filter, error) {
-	labels, err := ParseLabels(in.Label)
+	labels, err := parseSelector(in.Label)
 	if err != nil {
 		return nil, err
 	}

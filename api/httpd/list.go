@@ -105,7 +105,7 @@ type selection struct {
 func (x *exchange) selection(res resourceOf, tenant string, labels []string) (*selection, error) {
 	sel := &selection{res: res, owner: x.ofOwner}
 	var err error
-	if sel.labels, err = ParseLabels(labels); err != nil {
+	if sel.labels, err = parseSelector(labels); err != nil {
 		return nil, err
 	}
 	if tenant != allTenants {
@@ -113,6 +113,16 @@ func (x *exchange) selection(res resourceOf, tenant string, labels []string) (*s
 	}
 	sel.asks = !x.maySee(res.kind().Name, sel.tenant)
 	return sel, nil
+}
+
+// parseSelector reads the labels that filter a list or a stream.
+func parseSelector(pairs []string) (map[string]string, error) {
+	for _, pair := range pairs {
+		if key, value, ok := strings.Cut(pair, "="); ok && value == "" {
+			return nil, api.Invalid("label", "%q has no value, which would match every object without that label", bounded(key)).Allow("KEY=VALUE")
+		}
+	}
+	return ParseLabels(pairs)
 }
 
 // shows reports whether an object belongs to the list.

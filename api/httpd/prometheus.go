@@ -132,6 +132,11 @@ func (x *exchange) prometheus(serve func(*prometheusRequest) (any, error)) error
 		return api.Errorf(api.CodeInvalid, "the form cannot be read").Allow("%s, at most %d bytes", formMedia, prometheusBytesMax)
 	}
 	_ = control.SetReadDeadline(time.Time{})
+	for name, values := range x.r.Form {
+		if name != "match[]" && slices.Min(values) != slices.Max(values) { // a client may send one value in both the URL and the form
+			return api.Invalid(bounded(name), "is given %d times", len(values)).Allow("once")
+		}
+	}
 	p := &prometheusRequest{x: x, ctx: x.ctx(), form: x.r.Form}
 	if text := p.form.Get("limit"); text != "" {
 		var err error

@@ -74,6 +74,7 @@ func (f *findings) add(err *api.Error, parts ...any) {
 
 func findProblems(o api.Object, c Cluster) findings {
 	var f findings
+	f.emptyFilters(o)
 	switch o := o.(type) {
 	case *api.VM:
 		f.add(o.CheckCPUCount(nil), "cpus", fmt.Sprint(o.MostCPUs()))

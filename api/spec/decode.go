@@ -13,6 +13,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/input"
+	"github.com/debvisor/debvisor/internal/emptyfilter"
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/zclconf/go-cty/cty"
@@ -25,6 +26,7 @@ type tree = map[string]any
 // decoder makes one object.
 type decoder struct {
 	*parser
+	kind   string
 	each   *each
 	ranges map[string]hcl.Range // where each field of the tree was written, by its JSON path
 	failed bool
@@ -102,7 +104,7 @@ func elementsOf(v cty.Value) ([]*each, error) {
 }
 
 func (p *parser) object(b *hclsyntax.Block, of *each) {
-	d := &decoder{parser: p, each: of, ranges: map[string]hcl.Range{}}
+	d := &decoder{parser: p, kind: b.Type, each: of, ranges: map[string]hcl.Range{}}
 	schema := kindBlocks[b.Type]
 	t := tree{"name": d.name(b, of)}
 	kind, _ := api.LookupKind(b.Type)
@@ -115,6 +117,7 @@ func (p *parser) object(b *hclsyntax.Block, of *each) {
 		return
 	}
 	input.Normalize(value)
+	d.warnOfEmptyFilters(b, value)
 	head := value.Head()
 	key := kind.Key(head.Tenant, head.Name)
 	if !p.mark(head, d.at("labels", b)) {
@@ -132,6 +135,20 @@ func (p *parser) object(b *hclsyntax.Block, of *each) {
 	at := position(b.DefRange())
 	p.seen[id] = at
 	p.objects = append(p.objects, Object{Kind: b.Type, Key: key, Value: value, At: at})
+}
+
+// warnOfEmptyFilters also warns of those that the server refuses, because it never sees an object that is unchanged.
+func (d *decoder) warnOfEmptyFilters(b *hclsyntax.Block, o api.Object) {
+	for _, filter := range emptyfilter.Find(o) {
+		if filter.Allowed {
+			filter.Omit()
+		}
+		name, _ := inHCL(b.Type, filter.Field)
+		if len(d.warnings) < ProblemsMax {
+			d.warnings = append(d.warnings, fmt.Sprintf("%s: %s of %s %q is empty, which matches everything",
+				position(d.at(filter.Field, b)), name, b.Type, o.Head().Name))
+		}
+	}
 }
 
 // name is the name attribute, else the label, with the key of a for_each.
@@ -244,6 +261,9 @@ func (d *decoder) attribute(a *hclsyntax.Attribute, as *attribute, path string, 
 		d.failed = true
 		d.problems.addf(a.Expr.Range(), "%s %s", a.Name, clean(err.Error()))
 		return
+	}
+	if out == nil && emptyfilter.IsFilter(d.kind, path+as.json()) { // the server must see that it is empty
+		out = map[shape]any{texts: []any{}, labels: tree{}}[as.shape]
 	}
 	if out != nil {
 		t[as.json()] = out

@@ -131,6 +131,9 @@ func (s shape) fromText(text string) (any, error) {
 		if s == labels && !ok {
 			return nil, fmt.Errorf("expected KEY=VALUE, got %q", part)
 		}
+		if first, twice := pairs[key]; s == labels && twice && first.AsString() != value {
+			return nil, fmt.Errorf("has two values for %q; a key can have only one", key)
+		}
 		list, pairs[key] = append(list, cty.StringVal(strings.TrimSpace(part))), cty.StringVal(value)
 	}
 	if s == labels {

@@ -167,6 +167,8 @@ func (p *parser) guard(root hclsyntax.Node) bool {
 			for i := range e.Args {
 				wrap(&e.Args[i], takesNumber(e.Name, i))
 			}
+		case *hclsyntax.ObjectConsExpr:
+			guardKeys(e)
 		case *hclsyntax.ForExpr:
 			wrap(&e.ValExpr, false)
 			wrap(&e.CondExpr, false)

@@ -77,6 +77,8 @@ type Set struct {
 	Name    string   // value of ManagedLabel; empty: objects are not marked
 	Objects []Object // in the order in which they are applied: api.Kinds, then as written
 	Moves   []Move   // as written
+
+	Warnings []string // about valid values that may not be what was meant; at most ProblemsMax
 }
 
 // Parse reads files that belong together. It reports all problems that it
@@ -118,7 +120,7 @@ func parse(files []File, o Options, stop <-chan struct{}) (*Set, error) {
 	if err := p.problems.err(); err != nil {
 		return nil, err
 	}
-	set := &Set{Name: p.set, Objects: sorted(p.objects), Moves: p.moves()}
+	set := &Set{Name: p.set, Objects: sorted(p.objects), Moves: p.moves(), Warnings: p.warnings}
 	if err := p.problems.err(); err != nil {
 		return nil, err
 	}
@@ -162,6 +164,7 @@ func sorted(objects []Object) []Object {
 type parser struct {
 	options   Options
 	problems  problems
+	warnings  []string
 	scope     *scope
 	variables []*hclsyntax.Block
 	blocks    []*hclsyntax.Block // of objects

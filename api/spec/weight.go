@@ -36,6 +36,8 @@ func (w *weigher) of(e hclsyntax.Expression) int64 {
 		return w.of(e.Source)
 	case *hclsyntax.ParenthesesExpr:
 		return w.of(e.Expression)
+	case *uniqueKey:
+		return w.of(e.Expression)
 	case *guarded:
 		return w.of(e.Expression)
 	case *hclsyntax.TemplateExpr:

@@ -143,7 +143,7 @@ func alertHistoryCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{Use: "history", Short: "List firing and resolved alerts, newest first", Args: exactly(),
 		Example: "  debvisor alert history\n  debvisor alert history -l rule=node-down -o wide"}
 	cmd.RunE = a.with(func(ctx context.Context, c *client.Client, _ []string) error {
-		match, err := parseLabels(cmd, labels)
+		match, err := parseLabelFilter(cmd, labels)
 		if err != nil {
 			return err
 		}

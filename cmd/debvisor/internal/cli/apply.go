@@ -163,6 +163,9 @@ func (a *app) plan(cmd *cobra.Command, c *client.Client, f *fileFlags, destroy b
 	if destroy {
 		p.desired, p.Differences = nil, spec.Destroy(set.Objects, have.current)
 	} else {
+		for _, warning := range set.Warnings {
+			a.notef("%s%s", api.PlanWarning, clean(warning))
+		}
 		if err := p.rename(cmd.Context(), c, set, have); err != nil {
 			return nil, err
 		}
@@ -204,6 +207,9 @@ func (a *app) plan(cmd *cobra.Command, c *client.Client, f *fileFlags, destroy b
 // readFiles parses the files that belong together.
 func (a *app) readFiles(cmd *cobra.Command, f *fileFlags) (*spec.Set, error) {
 	o := spec.Options{Vars: map[string]string{}, Tenant: a.tenantName(), Set: f.set}
+	if err := checkKeys(cmd, f.vars); err != nil {
+		return nil, err
+	}
 	for _, v := range f.vars {
 		name, value, ok := strings.Cut(v, "=")
 		if !ok {

@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
@@ -50,6 +51,9 @@ func (d *dev) wantedImages() ([]*devImage, error) {
 		name, file, ok := strings.Cut(text, "=")
 		if !ok || name == "" || file == "" {
 			return nil, &usageError{err: fmt.Errorf("--image %q is not NAME=FILE", text)}
+		}
+		if slices.ContainsFunc(out, func(w *devImage) bool { return w.image.Name == name }) {
+			return nil, &usageError{err: fmt.Errorf("--image names %q twice", name)}
 		}
 		w, err := d.imageFile(name, file)
 		if err != nil {

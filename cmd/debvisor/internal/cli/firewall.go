@@ -57,19 +57,19 @@ func formatRule(r *api.FirewallRule) string {
 	return text
 }
 
-// parseRule reads PROTOCOL[/PORT,...][@OTHER,...].
+// parseRule reads PROTOCOL[/PORT,...][@OTHER,...]. An empty list becomes an empty entry, which is invalid.
 func parseRule(direction, text string) api.FirewallRule {
-	what, others, _ := strings.Cut(text, "@")
-	protocol, which, _ := strings.Cut(strings.ToLower(what), "/")
+	what, others, hasOthers := strings.Cut(text, "@")
+	protocol, which, hasPorts := strings.Cut(strings.ToLower(what), "/")
 	r := api.FirewallRule{Direction: direction, Protocol: protocol}
-	if which != "" {
+	if hasPorts {
 		if list := strings.Split(which, ","); protocol == api.ProtocolICMP || protocol == api.ProtocolICMPv6 {
 			r.ICMPTypes = list
 		} else {
 			r.Ports = list
 		}
 	}
-	if others == "" {
+	if !hasOthers {
 		return r
 	}
 	for o := range strings.SplitSeq(others, ",") {
@@ -100,7 +100,10 @@ func createFirewallCommand(a *app) *cobra.Command {
 			f.StringArrayVar(&egress, "egress", nil, "allow outbound traffic, in the format of --ingress; may be repeated (default: allow all)")
 			f.StringVar(&v.Description, "description", "", "description of the firewall")
 		},
-		build: func(context.Context, *cobra.Command, *client.Client) (*api.Firewall, error) {
+		build: func(_ context.Context, cmd *cobra.Command, _ *client.Client) (*api.Firewall, error) {
+			if slices.Contains(ingress, "") || slices.Contains(egress, "") {
+				return nil, usage(cmd, "--ingress or --egress is empty; to allow all traffic, write: any")
+			}
 			for _, text := range ingress {
 				v.Rules = append(v.Rules, parseRule(api.Ingress, text))
 			}

@@ -172,6 +172,9 @@ func (e *flagEdit) applyVariants(cmd *cobra.Command, f *api.Flag) error {
 		}
 		delete(variants, name)
 	}
+	if err := checkKeys(cmd, e.variants); err != nil {
+		return err
+	}
 	for _, pair := range e.variants {
 		name, text, ok := strings.Cut(pair, "=")
 		if !ok {
@@ -232,6 +235,9 @@ func flagEvalCommand(a *app) *cobra.Command {
 			return usage(cmd, "name one flag, or none to evaluate all")
 		}
 		of := api.FlagContext{api.FlagTargetingKey: user}
+		if err := checkKeys(cmd, attributes); err != nil {
+			return err
+		}
 		for _, pair := range attributes {
 			name, value, ok := strings.Cut(pair, "=")
 			if !ok || name == "" {

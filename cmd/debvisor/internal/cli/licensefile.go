@@ -138,6 +138,9 @@ func parseLimits(cmd *cobra.Command, pairs []string) (*api.Quota, error) {
 	if len(pairs) == 0 {
 		return nil, nil
 	}
+	if err := checkKeys(cmd, pairs); err != nil {
+		return nil, err
+	}
 	q := &api.Quota{}
 	fields := map[string]**int64{"vms": &q.VMs, "cpus": &q.CPUs, "memory": &q.MemoryBytes, "disk": &q.DiskBytes, "volumes": &q.Volumes,
 		"snapshots": &q.Snapshots, "keys": &q.Keys, "addresses": &q.Addresses}

@@ -34,6 +34,7 @@ func run(ctx context.Context, a *app, args []string) int {
 	if err := checkSubcommand(root, args); err != nil {
 		return a.finish(err)
 	}
+	a.guardFlags(root, args)
 	root.SetArgs(expandDays(root, args))
 	cmd, err := root.ExecuteContextC(ctx)
 	if err != nil && strings.HasPrefix(err.Error(), "required flag(s)") {

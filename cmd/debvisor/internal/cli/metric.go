@@ -200,7 +200,7 @@ NAME gives the mean of each step; NAME:min and NAME:max give the extremes.`,
 		Args:    exactly("NAME"),
 	}
 	cmd.RunE = a.with(func(ctx context.Context, c *client.Client, args []string) error {
-		labels, err := parseLabels(cmd, pairs)
+		labels, err := parseLabelFilter(cmd, pairs)
 		if err != nil {
 			return err
 		}

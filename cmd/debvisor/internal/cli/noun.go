@@ -139,7 +139,7 @@ func (s *selection) options(cmd *cobra.Command, tenant string) (client.ListOptio
 	if s.everywhere && (s.watch || s.at != 0 || cmd.Flags().Changed("region")) {
 		return client.ListOptions{}, usage(cmd, "--all-regions cannot be combined with --watch, --at or --region")
 	}
-	labels, err := parseLabels(cmd, s.labels)
+	labels, err := parseLabelFilter(cmd, s.labels)
 	return client.ListOptions{
 		ReadOptions: client.ReadOptions{Stale: s.stale, At: s.at},
 		Tenant:      tenant, All: s.all, Labels: labels, Search: s.search,
@@ -162,7 +162,7 @@ func parseLabels(cmd *cobra.Command, pairs []string) (map[string]string, error) 
 		}
 		labels[k] = v
 	}
-	return labels, nil
+	return labels, checkKeys(cmd, pairs)
 }
 
 func (n *noun[R]) listCommand(a *app) *cobra.Command {

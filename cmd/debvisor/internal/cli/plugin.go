@@ -195,6 +195,9 @@ func (e *pluginEdit) apply(cmd *cobra.Command, p *api.Plugin) (err error) {
 		delete(plain, name)
 		delete(secrets, name)
 	}
+	if err := checkKeys(cmd, slices.Concat(e.settings, e.secrets)); err != nil {
+		return err
+	}
 	for i, pair := range slices.Concat(e.settings, e.secrets) {
 		switch name, value, ok := strings.Cut(pair, "="); {
 		case !ok:
@@ -220,6 +223,9 @@ func (e *pluginEdit) apply(cmd *cobra.Command, p *api.Plugin) (err error) {
 	}
 	if given("collect-every") {
 		p.CollectEvery = e.every
+	}
+	if given("nodes") && len(e.nodes) == 0 && p.Modified == 0 {
+		return emptyFlag(cmd, "nodes")
 	}
 	if given("nodes") {
 		p.Nodes, err = parseLabels(cmd, e.nodes)

@@ -60,6 +60,9 @@ func setPreferencesCommand(a *app) *cobra.Command {
 		Example: "  debvisor preferences set theme=dark\n  debvisor preferences set 'columns=[\"name\",\"state\"]' theme=",
 		Args:    cobra.MinimumNArgs(1), ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := checkKeys(cmd, args); err != nil {
+				return err
+			}
 			set := map[string]json.RawMessage{}
 			for _, arg := range args {
 				name, value, ok := strings.Cut(arg, "=")

@@ -105,7 +105,7 @@ after an index; use it to resume interrupted output.`,
 		Args:    exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var err error
-			if o.Labels, err = parseLabels(cmd, labels); err != nil {
+			if o.Labels, err = parseLabelFilter(cmd, labels); err != nil {
 				return err
 			}
 			for _, k := range o.Kinds {

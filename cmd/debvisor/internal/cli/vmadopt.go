@@ -31,6 +31,9 @@ resulting VM, and the settings that will change at its next start.`,
 			return usage(cmd, "specify the domain as NODE/DOMAIN")
 		}
 		args.Domain, args.Tenant, args.Networks = domain, a.tenantName(), map[string]string{}
+		if err := checkKeys(cmd, networks); err != nil {
+			return err
+		}
 		for _, n := range networks {
 			nic, network, ok := strings.Cut(n, "=")
 			if !ok {

@@ -33,6 +33,9 @@ func (im *importing) runForeign(ctx context.Context, file string, flags *foreign
 	}}
 	for _, pair := range flags.disks {
 		device, path, _ := strings.Cut(pair, "=")
+		if _, twice := o.Disks[device]; twice {
+			return &usageError{err: api.Invalid("--disk", "names %q twice", device)}
+		}
 		if o.Disks[device] = path; path == "" {
 			return &usageError{err: api.Invalid("--disk", "invalid value %q", pair).Allow("DEVICE=PATH, e.g. scsi0=web.qcow2")}
 		}
@@ -82,6 +85,10 @@ func (im *importing) connect(ctx context.Context, src *vmsource.Source, pairs []
 		from := pair[:max(at, 0)]
 		if from != "" && !slices.ContainsFunc(src.Networks, func(n vmsource.Network) bool { return n.String() == from }) {
 			return &usageError{err: api.Invalid("--network", "the VM is not connected to %q", from).Allow("one of %q", src.Networks)}
+		}
+		if first, twice := chosen[from]; twice && first != pair[at+1:] {
+			return &usageError{err: api.Invalid("--network", "connects the same NICs to both %q and %q", first, pair[at+1:]).
+				Allow("one OLD=NEW for each network of the source")}
 		}
 		chosen[from] = pair[at+1:]
 	}

@@ -3,8 +3,6 @@ package cli
 import (
 	"context"
 	"errors"
-	"maps"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -49,15 +47,9 @@ func selectable(a *app, cmd *cobra.Command) {
 }
 
 func (a *app) selectVMs(cmd *cobra.Command, pairs []string) (names []string, err error) {
-	labels, err := parseLabels(cmd, pairs)
+	labels, err := parseLabelFilter(cmd, pairs)
 	if err != nil {
 		return nil, err
-	}
-	// An empty value, as from an unset shell variable, would match every VM without the label.
-	if len(labels) == 0 || slices.Contains(slices.Collect(maps.Values(labels)), "") {
-		return nil, usage(cmd, "--label requires a key and a value, e.g. env=test")
-	} else if len(labels) < len(pairs) {
-		return nil, usage(cmd, "--label names a key twice; a VM must match all given labels")
 	}
 	c, err := a.client()
 	if err != nil {

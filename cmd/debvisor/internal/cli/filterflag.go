@@ -1,0 +1,120 @@
+package cli
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/debvisor/debvisor/api"
+)
+
+// The server cannot see a flag that was repeated or left empty, so the checks of this file belong to the client.
+
+// selectorFlags name the objects that a command shows or acts on. Where one takes a single value, a second is refused.
+var selectorFlags = strings.Fields(`action actor cluster control copy-to device disk dismiss event expr from from-vm grep group image
+	kept metric network node object outcome owner plugin pool region request role rotation rule search severity snapshot standard
+	store target tenant to type user verb volume witness`)
+
+// filterFlags are lists that restrict a command or an object, and match everything if they are omitted.
+var filterFlags = strings.Fields("addresses fingerprint from kind limit match model node nodes range selector tenant-only tenants vms")
+
+// narrowingFlags are the selector flags without which a command changes more objects.
+var narrowingFlags = []string{"backup prune --store", "backup restore --disk", "compliance fix --rule", "compliance fix --tenant",
+	"cost optimize --tenant"}
+
+// editVerbs are the commands in which an empty filter flag removes a stored filter.
+var editVerbs = []string{"enable", "schedule", "set", "update"}
+
+// recordedValue remembers each text that a flag was given.
+type recordedValue struct {
+	pflag.Value
+	texts []string
+}
+
+// Set implements pflag.Value.
+func (r *recordedValue) Set(text string) error {
+	r.texts = append(r.texts, text)
+	return r.Value.Set(text)
+}
+
+// guardFlags makes the command of a command line check its flags before it runs.
+func (a *app) guardFlags(root *cobra.Command, args []string) {
+	cmd, _, err := root.Find(args)
+	if err != nil || cmd.RunE == nil {
+		return
+	}
+	cmd.Flags().AddFlagSet(cmd.InheritedFlags())
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		if kind := f.Value.Type(); kind == "stringToString" || kind == "string" && slices.Contains(selectorFlags, f.Name) {
+			f.Value = &recordedValue{Value: f.Value}
+		}
+	})
+	run := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		var given []*pflag.Flag
+		cmd.Flags().Visit(func(f *pflag.Flag) { given = append(given, f) })
+		for _, f := range given {
+			if err := a.checkFlag(cmd, f); err != nil {
+				return err
+			}
+		}
+		return run(cmd, args)
+	}
+}
+
+func (a *app) checkFlag(cmd *cobra.Command, f *pflag.Flag) error {
+	switch v := f.Value.(type) {
+	case *recordedValue:
+		if v.Type() == "stringToString" {
+			return checkKeys(cmd, strings.Split(strings.Join(v.texts, ","), ","))
+		}
+		if len(slices.Compact(v.texts)) > 1 {
+			return usage(cmd, "--%s is given more than once, but takes only one value", f.Name)
+		}
+		if v.String() == "" && slices.Contains(narrowingFlags, shortPath(cmd)+" --"+f.Name) {
+			return emptyFlag(cmd, f.Name)
+		}
+	case pflag.SliceValue:
+		if !slices.Contains(filterFlags, f.Name) || strings.Join(v.GetSlice(), "") != "" {
+			return nil
+		}
+		if !slices.Contains(editVerbs, cmd.Name()) {
+			return emptyFlag(cmd, f.Name)
+		}
+		a.notef("%s--%s is empty, which clears this filter", api.PlanWarning, f.Name)
+	}
+	return nil
+}
+
+// emptyFlag refuses a filter without a value, as an unset shell variable leaves it.
+func emptyFlag(cmd *cobra.Command, name string) error {
+	return usage(cmd, "--%s is empty; give it a value, or omit it", name)
+}
+
+// checkKeys refuses KEY=VALUE pairs that give one key two values. It shows no value, which may be a secret.
+func checkKeys(cmd *cobra.Command, pairs []string) error {
+	values := map[string]string{}
+	for _, pair := range pairs {
+		key, value, _ := strings.Cut(pair, "=")
+		if first, twice := values[key]; twice && first != value {
+			return usage(cmd, "the command names a key twice: %q can have only one value", key)
+		}
+		values[key] = value
+	}
+	return nil
+}
+
+// parseLabelFilter reads a --label flag that selects objects. An empty value would match every object without the label.
+func parseLabelFilter(cmd *cobra.Command, pairs []string) (map[string]string, error) {
+	labels, err := parseLabels(cmd, pairs)
+	if err != nil {
+		return nil, err
+	}
+	if cmd.Flags().Changed("label") && len(labels) == 0 || slices.Contains(slices.Collect(maps.Values(labels)), "") {
+		return nil, usage(cmd, "--label requires a key and a value, e.g. env=test")
+	}
+	return labels, nil
+}
