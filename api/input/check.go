@@ -92,6 +92,8 @@ func findProblems(o api.Object, c Cluster) findings {
 		f.zone("time_zone", o.TimeZone)
 	case *api.Job:
 		f.job(o, c.Now)
+	case *api.License:
+		f.add(CheckLicense(o.Token), "token", strings.Join(strings.Fields(o.Token), ""))
 	case *api.Role:
 		for i := range o.Rules {
 			f.rule(fmt.Sprintf("rules[%d].", i), &o.Rules[i], c)

@@ -19,6 +19,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/cost"
+	"github.com/debvisor/debvisor/api/input"
 	"github.com/debvisor/debvisor/api/textfile"
 )
 
@@ -114,6 +115,8 @@ func (o *licenseOrder) complete(cmd *cobra.Command, tenant string, now time.Time
 	switch {
 	case tenant == "":
 		return usage(cmd, "--tenant is missing: name the tenant that gets the license")
+	case cmd.Flags().Changed("cluster") && o.Cluster == "":
+		return emptyFlag(cmd, "cluster")
 	case span < time.Second || now.Add(span).After(now.AddDate(yearsMax, 0, 0)):
 		return usage(cmd, "--valid is %q; allowed: 1s to %dy, e.g. 720h, 30d or 1y", o.valid, yearsMax)
 	case o.grace < 0 || o.grace%day != 0 || o.grace > api.LicenseGraceDaysMax*day:
@@ -222,9 +225,12 @@ func licenseVerifyCommand(a *app) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		_, token, err := readLicense(args[0])
+		text, token, err := readLicense(args[0])
 		if err != nil {
 			return err
+		}
+		if refusal := input.CheckLicense(text); refusal != nil {
+			return refusal.At(args[0])
 		}
 		s := cost.StatusOf(&token.LicenseClaims, nil, api.Usage{}, a.now())
 		switch {
