@@ -3,8 +3,6 @@ package cli
 import (
 	"cmp"
 	"context"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -32,8 +30,13 @@ func jobScheduleCommand(a *app) *cobra.Command {
 		Use: "schedule NAME [-- COMMAND...]", Aliases: []string{"create"}, Short: "Create or change a job",
 		Long: `Creates a job, or changes the given settings of an existing one. The command
 after -- runs on hosts, or with --vms in guests; no shell reads it. --action
-runs a built-in action instead. A new command or action replaces the old one
-with all its options. The job then acts with your permissions.`,
+runs a built-in action instead. The job then acts with your permissions.
+
+A new command runs where the old one did, with the same options. To move a job,
+give the command with --vms (guests), or with --on or --nodes (hosts).
+
+--label, --env, --secret-env and --arg change only the given keys. An empty
+flag, such as --env "", removes all keys first.`,
 		Example: `  debvisor job schedule trim --cron @weekly --on each -- fstrim -a
   debvisor job schedule dump --every 6h --vms app=db -- /usr/local/bin/dump
   debvisor job schedule night --cron '0 20 * * *' --action stop --vms env=test`,
@@ -74,7 +77,7 @@ func (e *jobEdit) flags(cmd *cobra.Command) {
 	f.StringVar(&e.job.Description, "description", "", "description of the job")
 	f.StringArrayVar(&e.env, "env", nil, "variable of the command as NAME=VALUE; may be repeated")
 	f.DurationVar(&e.job.Every, "every", 0, "run at this interval, at least 1s")
-	f.StringSliceVar(&e.labels, "label", nil, "labels of the job as key=value")
+	f.StringSliceVar(&e.labels, "label", nil, "set a label, as key=value, or remove it, as key=")
 	f.BoolVar(&e.manual, "manual", false, "remove the schedule")
 	f.StringVar(&e.job.Misfire, "misfire", "", "how to handle missed runs: once (default), skip or all")
 	f.StringSliceVar(&e.nodes, "nodes", nil, "labels of the nodes as key=value (default: all nodes)")
@@ -117,7 +120,7 @@ func (e *jobEdit) applySettings(cmd *cobra.Command, job *api.Job) (err error) {
 		"retry-lost":  func() { retry.OnLost = e.retry.OnLost },
 		"conflicts":   func() { job.Conflicts = e.job.Conflicts },
 		"description": func() { job.Description = e.job.Description },
-		"label":       func() { job.Labels, err = parseLabels(cmd, e.labels) },
+		"label":       func() { err = e.applyLabels(cmd, job) },
 		"misfire":     func() { job.Misfire = e.job.Misfire },
 		"overlap":     func() { job.Overlap = e.job.Overlap },
 		"priority":    func() { job.Priority = e.job.Priority },
@@ -136,42 +139,12 @@ func (e *jobEdit) applySettings(cmd *cobra.Command, job *api.Job) (err error) {
 	return err
 }
 
-func (e *jobEdit) applyWork(cmd *cobra.Command, job *api.Job, argv []string) (err error) {
-	pairs := func(flag string, list []string) map[string]string {
-		parsed, wrong := parseLabels(cmd, list)
-		if wrong != nil {
-			err = usage(cmd, "--%s needs NAME=VALUE", flag)
-		}
-		return parsed
+func (e *jobEdit) applyLabels(cmd *cobra.Command, job *api.Job) error {
+	if len(e.labels) == 0 {
+		job.Labels = nil
+		return nil
 	}
-	vms, env, secrets := pairs("vms", e.vms), pairs("env", e.env), pairs("secret-env", e.secrets)
-	for name, secret := range secrets {
-		secrets[name] = api.SecretName(secret)
-	}
-	kind, accepted := "a job whose command or action is not given again", ""
-	switch {
-	case len(argv) > 0 && e.action.Verb != "", len(argv) == 0 && e.action.Verb == "" && job.Modified == 0:
-		return usage(cmd, "give either a command after -- or --action")
-	case e.action.Verb != "":
-		kind, accepted = "an action", "vms arg url sign-with parallel plugin"
-		e.action.VMs, e.action.Args, e.action.Parallel = vms, pairs("arg", e.args), e.host.Parallel
-		e.action.SignWith = api.SecretName(e.action.SignWith)
-		job.Host, job.Guest, job.Action = nil, nil, &e.action
-	case len(argv) > 0 && cmd.Flags().Changed("vms"):
-		kind, accepted = "a guest command", "vms env secret-env parallel"
-		job.Host, job.Action = nil, nil
-		job.Guest = &api.JobGuest{VMs: vms, Command: argv, Env: env, EnvSecrets: secrets, Parallel: e.host.Parallel}
-	case len(argv) > 0:
-		kind, accepted = "a host command", "nodes on user env secret-env parallel"
-		e.host.Nodes, e.host.Command, e.host.Env, e.host.EnvSecrets = pairs("nodes", e.nodes), argv, env, secrets
-		job.Host, job.Guest, job.Action = &e.host, nil, nil
-	}
-	for flag := range strings.FieldsSeq("vms arg url sign-with parallel plugin nodes on user env secret-env") {
-		if cmd.Flags().Changed(flag) && !slices.Contains(strings.Fields(accepted), flag) {
-			return usage(cmd, "--%s does not apply to %s", flag, kind)
-		}
-	}
-	return err
+	return editLabels(cmd, &job.Meta, e.labels)
 }
 
 func (a *app) saveJob(ctx context.Context, c *client.Client, ch *change, job *api.Job) error {

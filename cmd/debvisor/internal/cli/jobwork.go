@@ -1,0 +1,149 @@
+package cli
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/debvisor/debvisor/api"
+)
+
+// applyWork changes what a job runs. The job moves between hosts, guests and actions only if a flag says so.
+func (e *jobEdit) applyWork(cmd *cobra.Command, job *api.Job, argv []string) error {
+	given := cmd.Flags().Changed
+	hasCommand := len(argv) > 0
+	hasAction := e.action.Verb != ""
+	switch {
+	case hasCommand && hasAction, !hasCommand && !hasAction && job.Modified == 0:
+		return usage(cmd, "give either a command after -- or --action")
+	case hasAction, !hasCommand && job.Action != nil:
+		return e.applyAction(cmd, job)
+	case hasCommand && given("vms"):
+		return e.applyGuest(cmd, job, argv)
+	case hasCommand && (e.host.On != "" || len(e.nodes) > 0):
+		return e.applyHost(cmd, job, argv)
+	case job.Guest != nil:
+		return e.applyGuest(cmd, job, argv)
+	case job.Action != nil:
+		return usage(cmd, "job %s runs an action; to run a command instead, add --vms for guests, or --on for hosts", job.Name)
+	}
+	return e.applyHost(cmd, job, argv)
+}
+
+func (e *jobEdit) applyHost(cmd *cobra.Command, job *api.Job, argv []string) error {
+	if err := refuseFlags(cmd, "a host command", "vms arg url sign-with plugin"); err != nil {
+		return err
+	}
+	if job.Host == nil && cmd.Flags().Changed("nodes") && len(e.nodes) == 0 {
+		return emptyFlag(cmd, "nodes")
+	}
+	host := cmp.Or(job.Host, &api.JobHost{})
+	job.Host, job.Guest, job.Action = host, nil, nil
+	if len(argv) > 0 {
+		host.Command = argv
+	}
+	setIfGiven(cmd.Flags(), "on", &host.On, e.host.On)
+	setIfGiven(cmd.Flags(), "user", &host.User, e.host.User)
+	setIfGiven(cmd.Flags(), "parallel", &host.Parallel, e.host.Parallel)
+	if err := replacePairs(cmd, "nodes", &host.Nodes, e.nodes); err != nil {
+		return err
+	}
+	return e.applyEnv(cmd, &host.Env, &host.EnvSecrets)
+}
+
+func (e *jobEdit) applyGuest(cmd *cobra.Command, job *api.Job, argv []string) error {
+	if err := refuseFlags(cmd, "a guest command", "arg url sign-with plugin nodes on user"); err != nil {
+		return err
+	}
+	guest := cmp.Or(job.Guest, &api.JobGuest{})
+	job.Host, job.Guest, job.Action = nil, guest, nil
+	if len(argv) > 0 {
+		guest.Command = argv
+	}
+	setIfGiven(cmd.Flags(), "parallel", &guest.Parallel, e.host.Parallel)
+	if err := replacePairs(cmd, "vms", &guest.VMs, e.vms); err != nil {
+		return err
+	}
+	return e.applyEnv(cmd, &guest.Env, &guest.EnvSecrets)
+}
+
+func (e *jobEdit) applyAction(cmd *cobra.Command, job *api.Job) error {
+	if err := refuseFlags(cmd, "an action", "nodes on user env secret-env"); err != nil {
+		return err
+	}
+	action := cmp.Or(job.Action, &api.JobAction{})
+	if job.Guest != nil {
+		action = &api.JobAction{VMs: job.Guest.VMs, Parallel: job.Guest.Parallel}
+	}
+	if verb := e.action.Verb; verb != "" && !strings.EqualFold(verb, action.Verb) { // the other options belong to the old verb
+		action = &api.JobAction{Verb: verb, VMs: action.VMs, Parallel: action.Parallel}
+	}
+	job.Host, job.Guest, job.Action = nil, nil, action
+	setIfGiven(cmd.Flags(), "plugin", &action.Plugin, e.action.Plugin)
+	setIfGiven(cmd.Flags(), "url", &action.URL, e.action.URL)
+	setIfGiven(cmd.Flags(), "sign-with", &action.SignWith, api.SecretName(e.action.SignWith))
+	setIfGiven(cmd.Flags(), "parallel", &action.Parallel, e.host.Parallel)
+	if err := replacePairs(cmd, "vms", &action.VMs, e.vms); err != nil {
+		return err
+	}
+	return mergePairs(cmd, "arg", &action.Args, e.args)
+}
+
+// applyEnv sets the given variables. A plain value replaces a secret of the same name, and the reverse.
+func (e *jobEdit) applyEnv(cmd *cobra.Command, plain, secrets *map[string]string) error {
+	for _, pair := range slices.Concat(e.env, e.secrets) {
+		name, _, _ := strings.Cut(pair, "=")
+		delete(*plain, name)
+		delete(*secrets, name)
+	}
+	if err := mergePairs(cmd, "env", plain, e.env); err != nil {
+		return err
+	}
+	if err := mergePairs(cmd, "secret-env", secrets, e.secrets); err != nil {
+		return err
+	}
+	for name, secret := range *secrets {
+		(*secrets)[name] = api.SecretName(secret)
+	}
+	return nil
+}
+
+// refuseFlags fails if one of the flags, which are separated by spaces, was given.
+func refuseFlags(cmd *cobra.Command, work, flags string) error {
+	for flag := range strings.FieldsSeq(flags) {
+		if cmd.Flags().Changed(flag) {
+			return usage(cmd, "--%s does not apply to %s", flag, work)
+		}
+	}
+	return nil
+}
+
+// replacePairs replaces a map if its flag was given.
+func replacePairs(cmd *cobra.Command, flag string, into *map[string]string, pairs []string) error {
+	setIfGiven(cmd.Flags(), flag, into, nil)
+	return mergePairs(cmd, flag, into, pairs)
+}
+
+// mergePairs adds NAME=VALUE pairs to a map. An empty pair clears the map first.
+func mergePairs(cmd *cobra.Command, flag string, into *map[string]string, pairs []string) error {
+	merged := map[string]string{}
+	if !slices.Contains(pairs, "") {
+		maps.Copy(merged, *into)
+	}
+	for _, pair := range pairs {
+		name, value, ok := strings.Cut(pair, "=")
+		if ok && name != "" {
+			merged[name] = value
+		} else if pair != "" {
+			return usage(cmd, "--%s needs NAME=VALUE", flag)
+		}
+	}
+	if len(merged) == 0 {
+		merged = nil
+	}
+	*into = merged
+	return checkKeys(cmd, pairs)
+}
