@@ -15,7 +15,7 @@
     inputs: Input[]
     groups?: Record<string, string> // headings, by the field that they stand above
     from?: T // what is edited
-    make: (body: Body, was?: T) => Act // what is done once it is filled in, and what was edited then; its plan is shown first
+    make: (body: Body, was?: T) => Act // what is done once it is filled in, and what was edited then; its plan is shown first. It may throw
     close: () => void
     wide?: boolean
     more?: Snippet<[Problem | undefined]> // below the inputs
@@ -38,10 +38,10 @@
     errors = made.errors
     problem = undefined
     if (Object.keys(errors).length) return
-    const what = make(made.body, was)
     busy = true
     try {
-      // What the API would refuse is said here, beside the field.
+      const what = make(made.body, was)
+// What the API would refuse is said here, beside the field.
       for (const step of what.steps) await send(typeof step.change === 'function' ? step.change({}) : step.change, { plan: true })
       act({
         ...what,

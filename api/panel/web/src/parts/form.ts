@@ -71,6 +71,20 @@ export function words(text: string): string[] {
   return text.split(/[\s,]+/).filter(Boolean)
 }
 
+/** mapOf builds a map from pairs. It throws a sentence if a key has two values. */
+export function mapOf(pairs: [string, string][]): Record<string, string> {
+  const map = Object.fromEntries(pairs)
+  const lost = pairs.find(([key, value]) => map[key] !== value)
+  if (lost) throw new Error(t.repeatedKey(lost[0]))
+  return map
+}
+
+/** parseLabels reads key=value pairs. A value with spaces or commas is in double quotes. */
+function parseLabels(text: string): Record<string, string> {
+  const found = text.matchAll(/(?=[^\s,])([^\s,=]*)(?:=(?:("(?:[^"\\]|\\["\\nt])*")|([^\s,]*)))?/g)
+  return mapOf([...found].map(([, key = '', quoted, plain = '']) => [key, quoted ? JSON.parse(quoted) : plain]))
+}
+
 /** draftOf is what a form shows at first: an object that is edited, or nothing yet. */
 export function draftOf(inputs: readonly Input[], from?: object): Draft {
   return Object.fromEntries(inputs.map((input) => [input.field, from ? textOf(input, at(from, input.field)) : (input.value ?? textOf(input, undefined))]))
@@ -82,7 +96,7 @@ function textOf(input: Input, value: unknown): Draft[string] {
   if (value === undefined || value === null) return ''
   if (input.codec) return input.codec.format(value)
   if (input.type === 'list' || input.type === 'phrases') return (value as string[]).join(', ')
-  if (input.type === 'labels') return Object.entries(value as Record<string, string>).map(([name, one]) => `${name}=${one}`).join(', ')
+  if (input.type === 'labels') return Object.entries(value as Record<string, string>).map(([name, one]) => `${name}=${/[\s,"]/.test(one) ? JSON.stringify(one) : one}`).join(', ')
   if (input.type === 'size') return sizeOf(value as number)
   if (input.type === 'span') return spanOf((value as number) / nanoseconds)
   if (input.type === 'moment') return localOf(new Date(value as string))
@@ -105,7 +119,7 @@ function valueOf(input: Input, value: Draft[string]): unknown {
   let read: unknown = text
   if (input.type === 'list') read = words(text)
   if (input.type === 'phrases') read = text.split(',').map((one) => one.trim()).filter(Boolean)
-  if (input.type === 'labels') read = Object.fromEntries(words(text).map((one) => [one.split('=')[0], one.split('=').slice(1).join('=')]))
+  if (input.type === 'labels') read = parseLabels(text)
   if (input.type === 'number') read = parseNumber(text)
   if (input.type === 'size') read = parseBytes(text)
   if (input.type === 'span') read = parseSpan(text)
@@ -114,13 +128,14 @@ function valueOf(input: Input, value: Draft[string]): unknown {
   return input.type === 'span' ? (read as number) * nanoseconds : read
 }
 
-/** bodyOf makes what the API gets of a draft, on top of the object that is edited. */
+/** bodyOf makes what the API gets of a draft, on top of the object that is edited. Untouched fields keep their exact value. */
 export function bodyOf(inputs: readonly Input[], draft: Draft, from?: object): { body: Body; errors: Record<string, string> } {
   const body = structuredClone(from ?? {}) as Body
   for (const name of bookkeeping) delete body[name]
   const errors: Record<string, string> = {}
   for (const input of inputs) {
     if (input.shown && !input.shown(draft)) continue
+    if (from && draft[input.field] === textOf(input, at(from, input.field))) continue
     try {
       put(body, input.field.split('.'), valueOf(input, draft[input.field] ?? ''))
     } catch (cause) {

@@ -22,11 +22,16 @@
   const inputs = $derived(ruleInputs(known))
   let last = 0
   const blank = ruleInputs({ verbs: [], kinds: [] })
-  const rule = (from?: object): { id: number; draft: Draft } => ({ id: ++last, draft: draftOf(blank, from) })
+  const rule = (from?: object): { id: number; draft: Draft; from?: object } => ({ id: ++last, draft: draftOf(blank, from), from })
   let rules = $state(untrack(() => (role || like ? ((role ?? like)?.rules ?? []).map(rule) : [rule()])))
 
   function ruled(body: Record<string, unknown>): Record<string, unknown> {
-    const made = rules.map(({ draft }) => bodyOf(inputs, $state.snapshot(draft)).body)
+    const made = $state.snapshot(rules).map(({ draft, from }, i) => {
+      const one = bodyOf(inputs, draft, from)
+      const [error] = Object.values(one.errors)
+      if (error) throw new Error(`${t.rule(i + 1)}: ${error}`) // without the field, the rule would match more
+      return one.body
+    })
     return { ...body, rules: made.length ? made : undefined }
   }
 </script>

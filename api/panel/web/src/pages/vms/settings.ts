@@ -1,5 +1,5 @@
 import type { Objects } from '../../api/client'
-import { type Body, type Draft, type Input, bodyOf, changedIn, draftOf } from '../../parts/form'
+import { type Body, type Draft, type Input, bodyOf, changedIn, draftOf, mapOf } from '../../parts/form'
 import t, { settings as s } from '../../texts/en/vms'
 
 type VM = Objects['VM']
@@ -33,7 +33,7 @@ const verbatim: Codec = { format: String, parse: String }
 const keys: Codec = { format: (all: string[]) => all.join('\n'), parse: keysOf }
 const pairs: Codec = {
   format: (all: Record<string, string>) => Object.entries(all).map((pair) => pair.join('=')).join('\n'),
-  parse: (text) => Object.fromEntries(lines(text).map(pairOf)),
+  parse: (text) => mapOf(lines(text).map(pairOf)),
 }
 const commands: Codec = { format: (all: string[][]) => all.map((argv) => JSON.stringify(argv)).join('\n'), parse: (text) => lines(text).map(commandOf) }
 

@@ -9,5 +9,6 @@ export default {
     size: 'Enter a size, e.g. 64 GiB.',
     span: 'Enter a duration, e.g. 90d or 12h.',
   } as Record<string, string>,
+  repeatedKey: (key: string) => `The key ${key} is given twice. A key can have only one value.`,
   first: 'The plan appears here once the form is complete.',
 }
