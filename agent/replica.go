@@ -54,6 +54,7 @@ func (a *Agent) reconcileReplica(ctx context.Context, name string) error {
 	}
 	if err != nil {
 		report.State, report.Reason = api.ReplicaFailed, printable(err.Error())
+		report.NoSpace = lacksSpace(err) && view.ClusterVersion() >= fsm.VersionNoSpace
 	}
 	if reported := a.reportReplica(ctx, r, report); reported != nil {
 		return reported
@@ -61,12 +62,17 @@ func (a *Agent) reconcileReplica(ctx context.Context, name string) error {
 	return err
 }
 
+// lacksSpace reports whether a pool refused data because it is full or would use its reserve.
+func lacksSpace(err error) bool {
+	return api.CodeOf(err) == api.CodeLimit && api.AsError(err).Kind == api.KindPool
+}
+
 // reportReplica proposes what is stored, if the row says otherwise.
 func (a *Agent) reportReplica(ctx context.Context, r *api.Replica, report fsm.ReplicaReport) error {
 	if now := fsm.Replicas.Get(a.view(), r.Name); now != nil {
 		r = now
 	}
-	if r.State == report.State && r.Reason == report.Reason {
+	if r.State == report.State && r.Reason == report.Reason && r.NoSpace == report.NoSpace {
 		return nil
 	}
 	report.Node, report.Epoch = a.config.Name, a.epoch()

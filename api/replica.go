@@ -31,6 +31,8 @@ type Replica struct {
 	DeletedPool *Pool `json:"deleted_pool,omitzero" since:"2"` // where its node still has to remove it, after the pool was deleted
 
 	Missing bool `json:"missing,omitzero" since:"2"` // it is lost because its node found no usable file
+
+	NoSpace bool `json:"no_space,omitzero" since:"3"` // it failed because its pool has too little space
 }
 
 // ReplicaName is the name of the replica of an object on a node.

@@ -19,7 +19,12 @@ type ReplicaReport struct {
 	Filled bool `json:"filled,omitzero" since:"2"` // ends a live restore, whose replica is ready before that
 
 	Restore uint64 `json:"restore,omitzero" since:"2"` // revision of the volume_restore that the node has written
+
+	NoSpace bool `json:"no_space,omitzero" since:"3"` // it failed because the pool has too little space
 }
+
+// VersionNoSpace is the cluster version from which a report may set NoSpace.
+const VersionNoSpace = 3
 
 // ReportReplica records what a node has stored.
 var ReportReplica = transition("replica.report", Replicas, func(tx *Tx, in ReplicaReport) (*api.Replica, *api.Error) {
@@ -52,6 +57,7 @@ var ReportReplica = transition("replica.report", Replicas, func(tx *Tx, in Repli
 		in.State = api.ReplicaDeleting
 	}
 	r.State, r.Reason = in.State, api.CleanText(in.Reason, api.TextLengthMax)
+	r.NoSpace = in.NoSpace && r.State == api.ReplicaFailed
 	r.SizeBytes, r.UsedBytes, r.FileBytes = max(0, in.SizeBytes), max(0, in.UsedBytes), max(0, in.FileBytes)
 	if err := r.Validate(); err != nil {
 		return nil, api.AsError(err).OnMissing(api.KindReplica, name)

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/debvisor/debvisor/agent"
@@ -71,7 +70,7 @@ func (l loop) tend(ctx context.Context, view *fsm.View, pool *api.Pool) error {
 		return err
 	}
 	in := fsm.TrashPurge{Node: l.Name(), Epoch: l.Epoch()}
-	short := l.shortfall(view, pool, status)
+	short := shortfall(view, l.Name(), pool, status)
 	for _, t := range trashed {
 		if short <= 0 || t.replica.Node != l.Name() || len(in.Items) == fsm.OperationsMax {
 			break
@@ -93,17 +92,17 @@ type stored struct {
 	replica *api.Replica
 }
 
-// sharesSpace reports whether a copy takes from the space that this node sees, and can be removed now.
-func (l loop) sharesSpace(view *fsm.View, pool *api.Pool, r *api.Replica) bool {
+// sharesSpace reports whether a copy takes from the space that a node sees, and can be removed now.
+func sharesSpace(view *fsm.View, node string, pool *api.Pool, r *api.Replica) bool {
 	n := fsm.Nodes.Get(view, r.Node)
-	return r.Node == l.Name() || pool.SeenByAll() && n != nil && n.Lease == api.NodeLive
+	return r.Node == node || pool.SeenByAll() && n != nil && n.Lease == api.NodeLive
 }
 
 // trashed lists the deleted volumes in this node's part of a pool, oldest first.
 func (l loop) trashed(view *fsm.View, pool *api.Pool) (out []stored) {
 	for item := range fsm.Trash.By(view, "pool", pool.Name) {
 		for r := range fsm.Replicas.By(view, "of_id", item.OfID) {
-			if r.Trashed && r.State == api.ReplicaReady && l.sharesSpace(view, pool, r) {
+			if r.Trashed && r.State == api.ReplicaReady && sharesSpace(view, l.Name(), pool, r) {
 				out = append(out, stored{item, r})
 			}
 		}
@@ -130,7 +129,7 @@ func (l loop) measure(ctx context.Context, pool *api.Pool, trashed []stored) err
 // removing reports whether space is about to become free anyway.
 func (l loop) removing(view *fsm.View, pool *api.Pool) bool {
 	for r := range fsm.Replicas.By(view, "pool", pool.Name) {
-		if r.Delete && l.sharesSpace(view, pool, r) && l.Now().Sub(r.ModifiedAt) < removalWait {
+		if r.Delete && sharesSpace(view, l.Name(), pool, r) && l.Now().Sub(r.ModifiedAt) < removalWait {
 			return true
 		}
 	}
@@ -139,13 +138,13 @@ func (l loop) removing(view *fsm.View, pool *api.Pool) bool {
 
 // shortfall is how many bytes must be freed so that the pool is below pool_full_percent, keeps its
 // reserve, and takes the volume or image that it has refused for lack of space.
-func (l loop) shortfall(view *fsm.View, pool *api.Pool, s api.PoolStatus) int64 {
+func shortfall(view *fsm.View, node string, pool *api.Pool, s api.PoolStatus) int64 {
 	if s.TotalBytes <= 0 || s.Reason != "" {
 		return 0
 	}
 	wanted := min(headroomBytes, s.TotalBytes/api.PercentMax)
 	for r := range fsm.Replicas.By(view, "pool", pool.Name) {
-		if r.State != api.ReplicaFailed || !strings.Contains(r.Reason, "reserve") || !l.sharesSpace(view, pool, r) {
+		if r.State != api.ReplicaFailed || !r.NoSpace || !sharesSpace(view, node, pool, r) {
 			continue
 		}
 		var size int64
@@ -154,7 +153,7 @@ func (l loop) shortfall(view *fsm.View, pool *api.Pool, s api.PoolStatus) int64 
 		} else if image := fsm.Images.Get(view, r.Of); image != nil {
 			size = image.SizeBytes
 		}
-		if size <= s.FreeBytes+fsm.TrashBytes(view, pool, l.Name())-pool.ReserveBytes { // otherwise purging would not help
+		if size <= s.FreeBytes+fsm.TrashBytes(view, pool, node)-pool.ReserveBytes { // otherwise purging would not help
 			wanted = max(wanted, size)
 		}
 	}

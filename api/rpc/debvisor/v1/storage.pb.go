@@ -566,7 +566,9 @@ type Replica struct {
 	// Its volume is in the trash.
 	Trashed bool `protobuf:"varint,21,opt,name=trashed,proto3" json:"trashed,omitempty"`
 	// It is lost because its node found no usable file.
-	Missing       bool `protobuf:"varint,22,opt,name=missing,proto3" json:"missing,omitempty"`
+	Missing bool `protobuf:"varint,22,opt,name=missing,proto3" json:"missing,omitempty"`
+	// It failed because its pool has too little space.
+	NoSpace       bool `protobuf:"varint,23,opt,name=no_space,json=noSpace,proto3" json:"no_space,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -751,6 +753,13 @@ func (x *Replica) GetTrashed() bool {
 func (x *Replica) GetMissing() bool {
 	if x != nil {
 		return x.Missing
+	}
+	return false
+}
+
+func (x *Replica) GetNoSpace() bool {
+	if x != nil {
+		return x.NoSpace
 	}
 	return false
 }
@@ -2700,7 +2709,7 @@ const file_debvisor_v1_storage_proto_rawDesc = "" +
 	"\tprotected\x18\x13 \x01(\bR\tprotected\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb4\x05\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xcf\x05\n" +
 	"\aReplica\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -2729,7 +2738,8 @@ const file_debvisor_v1_storage_proto_rawDesc = "" +
 	"\n" +
 	"file_bytes\x18\x14 \x01(\x03R\tfileBytes\x12\x18\n" +
 	"\atrashed\x18\x15 \x01(\bR\atrashed\x12\x18\n" +
-	"\amissing\x18\x16 \x01(\bR\amissing\x1a9\n" +
+	"\amissing\x18\x16 \x01(\bR\amissing\x12\x19\n" +
+	"\bno_space\x18\x17 \x01(\bR\anoSpace\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"T\n" +
