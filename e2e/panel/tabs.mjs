@@ -4,6 +4,10 @@ import { ask, open, signInWithKey, until } from './parts.mjs'
 const row = (page, name) => page.locator(`main a[href="/vms/default/${name}"]`)
 const make = (page, name) => ask(page, 'POST', '/v1/vms', { name, cpus: 1, memory_bytes: 64 << 20, power: 'off' })
 
+// The streams of the browser that signed in earlier. One reading cannot tell this number: while a page reopens its stream for
+// other kinds, the node briefly counts both the old and the new one.
+const earlier = 1
+
 /** streams is how many the node serves. */
 async function streams(page) {
   const text = await (await ask(page, 'GET', '/metrics')).text()
@@ -44,14 +48,13 @@ async function shareViews(pages) {
 export async function shareStream(browser) {
   const first = await open(browser)
   const context = first.context()
-  await until('the page that signed in earlier has its stream', async () => (await streams(first)) > 0)
-  const before = await streams(first)
+  await until('the page that signed in earlier has its stream', async () => (await streams(first)) === earlier)
   await signInWithKey(first)
   const second = await another(context)
   const third = await another(context)
   await make(first, 'in-all-tabs')
   for (const page of [second, third]) await row(page, 'in-all-tabs').waitFor()
-  await until('one stream serves three tabs', async () => (await streams(first)) === before + 1)
+  await until('one stream serves three tabs', async () => (await streams(first)) === earlier + 1)
 
   const read = []
   for (const page of [second, third]) page.on('request', (request) => /\/v1\/(vm|instance)s\?/.test(request.url()) && read.push(request.url()))
@@ -62,7 +65,7 @@ export async function shareStream(browser) {
   await first.close()
   await made
   for (const page of [second, third]) for (const name of names) await row(page, name).waitFor()
-  await until('one stream serves the others', async () => (await streams(second)) === before + 1)
+  await until('one stream serves the others', async () => (await streams(second)) === earlier + 1)
 
   const devtools = await context.newCDPSession(second)
   await devtools.send('Page.setWebLifecycleState', { state: 'frozen' })
@@ -86,11 +89,10 @@ export async function keepApart(browser) {
   const first = await open(browser)
   const context = first.context()
   await context.addInitScript(() => delete Navigator.prototype.locks)
-  await until('the page that signed in earlier has its stream', async () => (await streams(first)) > 0)
-  const before = await streams(first)
+  await until('the page that signed in earlier has its stream', async () => (await streams(first)) === earlier)
   await signInWithKey(first)
   const second = await another(context)
-  await until('each of two tabs has a stream', async () => (await streams(first)) === before + 2)
+  await until('each of two tabs has a stream', async () => (await streams(first)) === earlier + 2)
   await make(first, 'in-both-tabs')
   await row(second, 'in-both-tabs').waitFor()
   await context.close()
