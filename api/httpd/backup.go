@@ -108,6 +108,9 @@ func (x *exchange) planRestore(name string, args api.RestoreBackupArgs) (plan fs
 		}
 	}
 	plan, notes, refusal := fsm.PlanRestore(view, api.Key(x.tenant, name), args)
+	if plan.VM != nil {
+		plan.VM.Labels = fsm.Selectable(view, plan.VM).Labels
+	}
 	switch {
 	case refusal != nil:
 		return plan, nil, refusal

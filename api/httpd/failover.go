@@ -91,12 +91,7 @@ func (x *exchange) mayRecover(name string, planOnly bool) (string, error) {
 	if !planOnly {
 		return key, plans.MayRun(caller{x}, view, plan)
 	}
-	for _, vm := range fsm.CoveredVMs(view, plan) {
-		if err := x.alsoMay(authz.Plan, api.KindVM, x.tenant, vm.Name); err != nil {
-			return "", err
-		}
-	}
-	return key, x.alsoMay(authz.Plan, api.KindVM, x.tenant, "")
+	return key, plans.MayPreview(caller{x}, view, plan)
 }
 
 func noRecovery() error {

@@ -28,7 +28,9 @@ func (s *Server) CurrentOwner(view *fsm.View, row *api.Owner) service.Caller {
 // RecordedOwner implements service.Authority, for the daemon.
 func (s *Server) RecordedOwner(view *fsm.View, row *api.Owner) service.Caller {
 	_, name, _ := strings.Cut(row.Principal, ":")
-	return caller{s.withoutRequest(principal{name: name, by: row.Principal, roles: row.Roles}, view)}
+	// The MFA of a deleted user is gone too. A rule that asks for it must not keep new VMs from being protected.
+	isUser := row.Principal == fsm.UserPrincipal(name)
+	return caller{s.withoutRequest(principal{name: name, by: row.Principal, roles: row.Roles, factor: isUser}, view)}
 }
 
 func principalOfOwner(view *fsm.View, row *api.Owner, now time.Time) (p principal, ok bool) {

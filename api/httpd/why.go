@@ -377,8 +377,8 @@ func (s *story) presentVM(key, id string) (string, *api.Decision) {
 		return fmt.Sprintf("vm %s is not placed on a node yet (desired: %s)", key, want), nil
 	}
 	if i.Owner == "" {
-		return fmt.Sprintf("vm %s is not placed on a node (desired: %s)%s", key, want, service.ReasonText(cmp.Or(i.Reason, summaryOf(i.Decision)))),
-			i.Decision
+		return fmt.Sprintf("vm %s is not placed on a node (desired: %s)%s", key, want,
+			service.ReasonText(cmp.Or(i.Reason, summaryOf(i.Decision)))), i.Decision
 	}
 	since := ""
 	if !i.StartedAt.IsZero() && i.State == api.InstanceRunning {

@@ -1,8 +1,6 @@
 package service
 
 import (
-	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -26,17 +24,31 @@ func OwnerOf(authority Authority, view *fsm.View, kind string, o api.Object) *Ow
 		return nil
 	}
 	owner := &Owner{Name: row.Principal, Caller: authority.CurrentOwner(view, row)}
-	if owner.Caller == nil {
-		owner.Problem = api.Errorf(api.CodeForbidden, "its owner %s was deleted or disabled, or has expired", owner.Name)
-	} else if actor, ok := o.(api.Actor); ok {
-		if err := RequireAll(owner.Caller, actor.RequiredPermissions()); err != nil {
-			owner.Problem = api.Errorf(api.CodeForbidden, "its owner %s lacks a permission: %s", owner.Name, api.AsError(err).Where())
-		}
-	}
+	owner.Problem = problemOf(view, row, owner.Caller, o)
 	if owner.Problem != nil {
 		owner.Caller = authority.RecordedOwner(view, row)
 	}
 	return owner
+}
+
+func problemOf(view *fsm.View, row *api.Owner, current Caller, o api.Object) error {
+	if fsm.PrincipalID(view, row.Principal) != row.PrincipalID {
+		return api.Errorf(api.CodeForbidden, "its owner %s was deleted", row.Principal)
+	}
+	if current == nil {
+		return api.Errorf(api.CodeForbidden, "its owner %s is disabled or has expired", row.Principal)
+	}
+	actor, ok := o.(api.Actor)
+	if !ok {
+		return nil
+	}
+	for _, need := range actor.RequiredPermissions() {
+		if current.Require(need) != nil {
+			return api.Errorf(api.CodeForbidden, "its owner %s lacks the permission %q on %s", row.Principal, need.Verb,
+				strings.TrimSpace(need.Kind+" "+need.Name))
+		}
+	}
+	return nil
 }
 
 // Restricted reports whether a deny rule could apply to one of the object's targets.
@@ -79,64 +91,4 @@ func CheckNode(authority Authority, view *fsm.View, kind string, o api.Object, n
 		return nil
 	}
 	return OwnerOf(authority, view, kind, o).Check(HostTargets(authz.Update, row, Unattended)...)
-}
-
-// Warnings lists where a stored object does not do what it says. They name only the targets that the reader may see.
-func Warnings(reader Caller, view *fsm.View, kind string, o api.Object) (warnings []string) {
-	for _, empty := range EmptySelectors(kind, o) {
-		warnings = append(warnings, empty.String())
-	}
-	owner := OwnerOf(reader, view, kind, o)
-	if owner == nil {
-		return warnings
-	}
-	var problems []string
-	actor := reader.Services().Actor(kind)
-	if owner.Problem != nil && actor.Unattended != nil && actor.Unattended(o) != "" {
-		problems = append(problems, api.AsError(owner.Problem).Message+"; "+actor.Unattended(o))
-	}
-	if owner.Restricted() {
-		problems = append(problems, owner.denials(reader, actor.Targets(view, o))...)
-	}
-	if len(problems) > 0 {
-		warnings = append(warnings, strings.Join(problems, "; ")+"; "+TakeOverAdvice(kind, o))
-	}
-	return warnings
-}
-
-// WarningText is Warnings as the end of a summary.
-func WarningText(reader Caller, view *fsm.View, kind string, o api.Object) (text string) {
-	for _, warning := range Warnings(reader, view, kind, o) {
-		text += "; warning: " + warning
-	}
-	return text
-}
-
-// denials describes the targets that deny rules apply to, by permission.
-func (o *Owner) denials(reader Caller, targets []Target) (texts []string) {
-	names := map[string][]string{} // by the start of their sentence
-	for _, t := range targets {
-		if t.denial(o.Caller) == nil {
-			continue
-		}
-		start := fmt.Sprintf("because its owner %s is denied %q, it skips that for ", o.Name, t.Verb)
-		if t.Mode == Established {
-			start = fmt.Sprintf("although its owner %s is denied %q, it keeps protecting ", o.Name, t.Verb)
-		}
-		names[start] = append(names[start], t.text(reader))
-	}
-	for _, start := range slices.Sorted(maps.Keys(names)) {
-		slices.Sort(names[start])
-		texts = append(texts, start+FirstOf(slices.Compact(names[start])))
-	}
-	return texts
-}
-
-// TakeOverAdvice names the command that gives an object a new owner.
-func TakeOverAdvice(kind string, o api.Object) string {
-	text := "take it over with: debvisor owner take " + kind + "/" + o.Head().Name
-	if tenant := o.Head().Tenant; tenant != "" && tenant != api.DefaultTenant {
-		text += " --tenant " + tenant
-	}
-	return text
 }

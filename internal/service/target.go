@@ -10,6 +10,13 @@ import (
 type Actor struct {
 	// Targets lists what an object would do now, and to what.
 	Targets func(view *fsm.View, o api.Object) []Target
+
+	// The other fields only word the warnings of an object, and may be zero.
+
+	// AllOrNothing reports whether a denied target fails a whole run, instead of being skipped.
+	AllOrNothing func(o api.Object) bool
+	// EmptySelector says what becomes of a stored object with an empty selector value, if it does not keep running.
+	EmptySelector string
 	// Unattended says what becomes of an object's work while its owner is gone or demoted. nil or empty: it needs no warning.
 	Unattended func(o api.Object) string
 }

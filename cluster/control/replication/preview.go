@@ -3,6 +3,7 @@ package replication
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -177,6 +178,10 @@ func (s *Service) Preview(ctx context.Context, key string, args api.FailoverArgs
 		}
 	}
 	out.Plan, out.From = rep.Name, rep.OwnerRegion
+	if n := len(rep.Omitted); n > 0 && rep.Role == api.RoleOwner {
+		out.Notes = append(out.Notes, fmt.Sprintf("%sselected VMs that stay in this region, because they are not replicated: %d",
+			api.PlanWarning, n))
+	}
 	return out, nil
 }
 

@@ -24,8 +24,11 @@ func presentPolicy(s *service.Story, key string) string {
 		return "backup_policy " + key + " is disabled"
 	}
 	now := s.Caller.Now()
-	text := fmt.Sprintf("backup_policy %s %s; its next slot is %s", key, policyText(s.Caller, s.View, p, now),
+	text := fmt.Sprintf("backup_policy %s %s; its next slot is %s", key, coverageText(s.Caller, s.View, p),
 		p.Schedule().Next(now).Format(time.RFC3339))
+	if deletes := retentionText(s.Caller, s.View, p); deletes != "" {
+		text += "; it " + deletes
+	}
 	if !p.InWindow(now) {
 		text += "; backups wait for its window, " + p.Window
 	}
@@ -53,34 +56,43 @@ func planNotes(caller service.Caller, plan *service.Plan) error {
 		case c.Kind == api.KindBackup && b != nil && b.State == api.BackupDeleting:
 			plan.Notes = append(plan.Notes, "backup "+c.Key+" is deleted permanently")
 		case c.Kind == api.KindBackupPolicy && p != nil && !p.Disabled:
-			plan.Notes = append(plan.Notes, "backup_policy "+c.Key+" "+policyText(caller, plan.After, p, plan.After.Time()))
+			plan.Notes = append(plan.Notes, "backup_policy "+c.Key+" "+coverageText(caller, plan.After, p))
+			if deletes := retentionText(caller, plan.After, p); deletes != "" {
+				plan.Notes = append(plan.Notes, api.PlanWarning+"backup_policy "+c.Key+" "+deletes)
+			}
 		}
 	}
 	return nil
 }
 
-// policyText says which VMs a policy covers, and which backups its retention deletes now.
-func policyText(reader service.Caller, view *fsm.View, p *api.BackupPolicy, now time.Time) string {
+// coverageText says which VMs a policy backs up.
+func coverageText(reader service.Caller, view *fsm.View, p *api.BackupPolicy) string {
 	may := PermissionsOf(reader, view, p)
-	var covered, expired []*api.Meta
+	var covered []*api.Meta
 	for _, vm := range coveredVMs(view, p) {
 		if may.BackUp(vm) {
 			covered = append(covered, &vm.Meta)
 		}
 	}
-	for _, key := range fsm.ExpiredByPolicy(view, p, now) {
+	if len(covered) == 0 {
+		return "covers no VM"
+	}
+	return "covers " + visibleNames(reader, api.KindVM, "", covered)
+}
+
+// retentionText says which backups a policy deletes now; empty if none.
+func retentionText(reader service.Caller, view *fsm.View, p *api.BackupPolicy) string {
+	may := PermissionsOf(reader, view, p)
+	var expired []*api.Meta
+	for _, key := range fsm.ExpiredByPolicy(view, p, reader.Now()) {
 		if b := fsm.Backups.Get(view, key); may.Delete(b) {
 			expired = append(expired, &b.Meta)
 		}
 	}
-	text := "covers no VM"
-	if len(covered) > 0 {
-		text = "covers " + visibleNames(reader, api.KindVM, "", covered)
+	if len(expired) == 0 {
+		return ""
 	}
-	if len(expired) > 0 {
-		text += ", and permanently deletes the backups " + visibleNames(reader, api.KindBackup, p.Tenant+"/", expired)
-	}
-	return text
+	return "permanently deletes the backups " + visibleNames(reader, api.KindBackup, p.Tenant+"/", expired)
 }
 
 // visibleNames names the objects that the reader may see, and counts the others.

@@ -75,6 +75,8 @@ func protectedVMs(view *fsm.View, job *api.Job) map[string]bool {
 	return ids
 }
 
+func allOrNothing(o api.Object) bool { return !backsUp(o.(*api.Job)) }
+
 func unattended(o api.Object) string {
 	if backsUp(o.(*api.Job)) {
 		return "its backups continue"
@@ -112,7 +114,9 @@ func Authorize(authority service.Authority, view *fsm.View, job *api.Job) error 
 		return api.AsError(owner.Problem).Do("%s", advice)
 	}
 	if err := MayRun(owner.Caller, view, job); err != nil {
-		return api.Errorf(api.CodeForbidden, "its owner %s lacks a permission: %s", owner.Name, api.AsError(err).Where()).Do("%s", advice)
+		cause := *api.AsError(err)
+		cause.Next = "" // that advice is for a caller
+		return api.Errorf(api.CodeForbidden, "its owner %s lacks a permission: %v", owner.Name, &cause).Do("%s", advice)
 	}
 	return nil
 }

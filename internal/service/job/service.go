@@ -9,7 +9,8 @@ import (
 func Service() service.Service {
 	return service.Service{
 		Actors: map[string]service.Actor{
-			api.KindJob: {Targets: scheduledTargets, Unattended: unattended},
+			api.KindJob: {Targets: scheduledTargets, Unattended: unattended, AllOrNothing: allOrNothing,
+				EmptySelector: "its runs are skipped until the label has a value"},
 		},
 		PlanNotes: planNotes,
 		Why: map[string]service.Why{

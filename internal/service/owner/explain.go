@@ -19,9 +19,18 @@ func planNotes(c service.Caller, plan *service.Plan) error {
 	changesOwners := false
 	for _, change := range plan.Changes {
 		changesOwners = changesOwners || (change.Kind == api.KindUser || change.Kind == api.KindAPIKey) && len(change.Before) > 0
+		if change.Kind == api.KindRole && len(change.After) == 0 {
+			noteLiftedRules(c, plan, change.Key)
+		}
 		o := tables()[change.Kind].Object(plan.After, change.Key)
 		if o == nil {
 			continue
+		}
+		was := fsm.OwnerOf(plan.Before, change.Kind, change.Key)
+		is := fsm.OwnerOf(plan.After, change.Kind, change.Key)
+		if was != nil && is != nil && was.PrincipalID != is.PrincipalID {
+			plan.Notes = append(plan.Notes, fmt.Sprintf("%s %s gets the owner %s instead of %s", change.Kind, change.Key, is.Principal,
+				was.Principal))
 		}
 		for _, warning := range service.Warnings(c, plan.After, change.Kind, o) {
 			plan.Notes = append(plan.Notes, api.PlanWarning+change.Kind+" "+change.Key+": "+warning)
@@ -53,5 +62,23 @@ func noteOrphans(c service.Caller, plan *service.Plan) {
 	if count > orphansMax {
 		plan.Notes = append(plan.Notes, fmt.Sprintf("%s%d more objects lose their owner's permissions; see: debvisor owner list -A",
 			api.PlanWarning, count-orphansMax))
+	}
+}
+
+// noteLiftedRules names the objects without a current owner that only the deny rules of a deleted role still limit.
+func noteLiftedRules(c service.Caller, plan *service.Plan, role string) {
+	var names []string
+	for kind, o := range Objects(plan.After) {
+		key := kind.Key(o.Head().Tenant, o.Head().Name)
+		row := fsm.OwnerOf(plan.After, kind.Name, key)
+		if row == nil || !slices.Contains(row.Roles, role) || !c.Sees(kind.Name, key) {
+			continue
+		}
+		if owner := service.OwnerOf(c, plan.After, kind.Name, o); owner.Problem != nil && owner.Restricted() {
+			names = append(names, kind.Name+" "+key)
+		}
+	}
+	if len(names) > 0 {
+		plan.Notes = append(plan.Notes, api.PlanWarning+"the deny rules of role "+role+" stop limiting "+service.FirstOf(names))
 	}
 }

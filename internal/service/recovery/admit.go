@@ -65,6 +65,16 @@ func MayRun(c service.Caller, view *fsm.View, plan *api.RecoveryPlan) error {
 	return service.CheckTargets(c, targetsAmong(view, plan, fsm.CoveredVMs(view, plan))...)
 }
 
+// MayPreview checks that the caller may plan changes of each VM of a stored plan.
+func MayPreview(c service.Caller, view *fsm.View, plan *api.RecoveryPlan) error {
+	for _, vm := range fsm.CoveredVMs(view, plan) {
+		if err := service.CheckTargets(c, service.Target{Verb: authz.Plan, Kind: api.KindVM, Object: &vm.Meta}); err != nil {
+			return err
+		}
+	}
+	return c.Require(api.RequiredPermission{Verb: string(authz.Plan), Kind: api.KindVM, Tenant: plan.Tenant})
+}
+
 // Omitted lists the IDs of the selected VMs that a plan must not begin to replicate, sorted.
 func Omitted(authority service.Authority, view *fsm.View, plan *api.RecoveryPlan) []string {
 	return service.OwnerOf(authority, view, api.KindRecoveryPlan, plan).Omitted(targets(view, plan))

@@ -129,7 +129,7 @@ func (u *user) jobsActAsTheirOwner() {
 	ops.exits(statusForbidden, "job execute mine", "error: ", "web")
 	ops.exits(statusForbidden, "job enable mine", "web")
 	ops.must("job disable mine") // it makes that key the owner
-	u.exits(statusError, "job execute mine --wait", "its owner key:careful lacks a permission")
+	u.exits(statusError, "job execute mine --wait", "its owner key:careful lacks a permission", "careful-0")
 	u.must("vm snapshot create web old")
 	u.must("job schedule mine --action snapshot.revert --arg name=old --vms env=test")
 	u.must("job execute mine --wait")

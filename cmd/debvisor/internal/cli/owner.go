@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -54,13 +55,19 @@ func (a *app) printOwners(items []api.OwnedObject) {
 
 func ownerTakeCommand(a *app) *cobra.Command {
 	var ch change
+	var yes bool
 	cmd := &cobra.Command{Use: "take KIND/NAME", Short: "Become the owner of a job, policy or similar object",
 		Long: `Saves the object unchanged, so that it acts with your permissions from now on.
-Suspended work resumes at once; --plan lists the backups that a policy then
-deletes.`,
+Suspended work resumes at once. If a policy would then delete backups, the
+command lists them and asks first.`,
 		Example: "  debvisor owner take backup_policy/nightly --plan\n  debvisor owner take backup_policy/nightly",
 		Args:    exactly("KIND/NAME"), ValidArgsFunction: a.completeReferences(),
 		RunE: a.about(func(ctx context.Context, c *client.Client, r reference) error {
+			if !ch.plan && !yes {
+				if err := a.confirmTakeOver(ctx, c, r); err != nil {
+					return err
+				}
+			}
 			var applied *api.Applied
 			planned, err := ch.do(a, func(o ...client.Option) (err error) {
 				applied, err = c.TakeOver(ctx, r.kind.Name, r.tenant, r.name, o...)
@@ -72,7 +79,31 @@ deletes.`,
 			return a.result(applied, "you now own %s/%s", r.kind.Name, clean(r.name))
 		})}
 	ch.flags(cmd)
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask, even if backups are deleted as a result")
 	return cmd
+}
+
+// confirmTakeOver asks if the plan has a warning. Without a terminal, the answer is no.
+func (a *app) confirmTakeOver(ctx context.Context, c *client.Client, r reference) error {
+	var plan api.Plan
+	if _, err := c.TakeOver(ctx, r.kind.Name, r.tenant, r.name, client.AsPlan(&plan)); err != nil {
+		return err
+	}
+	warned := false
+	for _, note := range plan.Notes {
+		if strings.HasPrefix(note, api.PlanWarning) {
+			fmt.Fprintln(a.errOut, clean(note))
+			warned = true
+		}
+	}
+	if !warned {
+		return nil
+	}
+	confirmed, err := a.confirm("take it over?", false)
+	if err != nil || confirmed {
+		return err
+	}
+	return api.Errorf(api.CodeConflict, "was not taken over").On(r.kind.Name, r.name).Do("confirm the warning with --yes")
 }
 
 // ownerWarnings returns the warnings of the objects of a kind, by key. A node of an earlier release has none.

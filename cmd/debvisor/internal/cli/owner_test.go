@@ -65,6 +65,7 @@ func TestBackupsOutliveTheirOwnerButNotItsDenyRules(t *testing.T) {
 		t.Fatalf("got %+v\n%s", status, u.must("backup list").out)
 	}
 	u.says("backup status", "retention is suspended")
+	u.says("role delete no-prod --plan", "backup_policy default/nightly")
 	u.says("owner list", "backup_policy/nightly", "key:ada", "ledger")
 	u.must("owner take backup_policy/nightly")
 	u.eventually("the policy backs up ledger", func() bool { return u.goodBackups("ledger") == 1 })
@@ -123,6 +124,11 @@ func TestReplicationOutlivesItsOwnerButNotItsDenyRules(t *testing.T) {
 	if west.goodBackups("web") == 0 || west.goodBackups("ledger") != 0 || row.Status == "ok" || len(row.Warnings) != 1 {
 		t.Fatalf("got %+v\n%s", row, west.must("backup list").out)
 	}
+	east.says("failover execute shop --to west --plan", "stay in this region")
+	east.must("failover execute shop --to west --yes")
+	west.must("replication sync shop")
+	east.says("vm show ledger", "running")
+	east.must("failover back shop --yes")
 	east.must("owner take recovery_plan/shop")
 	east.must("replication sync shop")
 	if west.goodBackups("ledger") == 0 {
@@ -195,7 +201,8 @@ func TestRetentionDeletesOnlyWhatItsOwnerMay(t *testing.T) {
 	if u.goodBackups("ledger") != 2 || u.goodBackups("web") != 2 {
 		t.Fatalf("retention has deleted a backup:\n%s", u.must("backup list").out)
 	}
-	u.says("owner take backup_policy/nightly --plan", "permanently deletes")
-	u.must("owner take backup_policy/nightly")
+	u.says("owner take backup_policy/nightly --plan", "permanently deletes", "key:ada")
+	u.refuses(map[string]string{"owner take backup_policy/nightly": "--yes"})
+	u.must("owner take backup_policy/nightly --yes")
 	u.eventually("retention resumes", func() bool { return u.goodBackups("ledger") == 1 && u.goodBackups("web") == 1 })
 }

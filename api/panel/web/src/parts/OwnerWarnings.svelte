@@ -37,6 +37,7 @@
       title: `${t.owner.take}: ${name}`,
       verb: t.owner.take,
       done: t.owner.taken,
+      danger: true, // suspended deletions resume
       steps: [{ name, change: { method: 'POST', path: `/v1/owners/${kind}/${name}`, query: tenant ? { tenant } : {} } }],
       command: () => ['owner', 'take', `${kind}/${name}`, ...(tenant ? tenantFlag(tenant) : [])],
     })

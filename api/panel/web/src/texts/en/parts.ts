@@ -98,6 +98,7 @@ export default {
     actions: { create: 'Created', update: 'Changed', delete: 'Deleted' } as Record<string, string>,
   },
   warnings: 'Warnings',
+  moreWarnings: (count: number) => `${count} more`,
   owner: { take: 'Take over', taken: 'You are now the owner' },
   why: {
     title: 'Why',
