@@ -22,6 +22,8 @@ type Round struct {
 	Point   *api.RecoveryPoint `json:"point,omitzero"`   // close: what the target has committed
 	Problem string             `json:"problem,omitzero"` // close: why the VMs could not start there
 	Error   string             `json:"error,omitzero"`
+
+	Checked uint64 `json:"checked,omitzero" since:"3"` // open: index at which the leader checked which VMs to omit
 }
 
 // RoundTransfers lists the transfers of a target's open round.
@@ -46,6 +48,9 @@ var OpenRound = planEffect("replication.open", func(tx *Tx, rep *api.Replication
 		rep.Witness = cmp.Or(rep.Witness, in.Witness)
 	}
 	if run := FailoverOf(tx, rep); !run.Running() || run.Released() || run.Phase == api.PhaseSync {
+		if err := checkNewcomers(tx, rep, plan, in.Checked); err != nil {
+			return err
+		}
 		if err := coverVMs(tx, rep, plan); err != nil {
 			return err
 		}
@@ -64,6 +69,19 @@ var OpenRound = planEffect("replication.open", func(tx *Tx, rep *api.Replication
 	dropTransfers(tx, rep, func(x *api.Transfer) bool { return x.Region == in.Region && x.Round != in.Number })
 	return nil
 })
+
+// checkNewcomers refuses to add a VM to a plan if it has changed since the leader checked it: once added, it would stay.
+func checkNewcomers(tx *Tx, rep *api.Replication, plan *api.RecoveryPlan, checked uint64) *api.Error {
+	if checked == 0 {
+		return nil
+	}
+	for _, vm := range CoveredVMs(tx, plan) {
+		if vm.Modified > checked && !slices.Contains(rep.VMs, vm.ID) {
+			return api.Errorf(api.CodeConflict, "is older than a VM that the plan selects").At("checked")
+		}
+	}
+	return nil
+}
 
 // TransferReport is the body of replication.sent.
 type TransferReport struct {

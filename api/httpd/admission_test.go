@@ -308,3 +308,19 @@ func TestARevertIsAnEditExceptForTheDataThatItRestores(t *testing.T) {
 	revert(large, false)
 	revert(restored, true)
 }
+
+func TestARoundAddsNoVMThatTheLeaderHasNotChecked(t *testing.T) {
+	t.Parallel()
+	s := newRecovery(t, previews{})
+	s.want(200, "PATCH", planPath, `{"vms":null,"selector":{"app":"shop"}}`)
+	round := fsm.Round{PlanKey: fsm.PlanKey{Plan: "default/shop"}, Region: "west", Number: 1, Checked: s.f.Index()}
+	s.want(200, "PATCH", "/v1/vms/web", `{"labels":{"app":"shop"}}`)
+	if out, _ := s.apply(fsm.OpenRound.Entry(round)); out.Err == nil || out.Err.Field != "checked" {
+		t.Fatalf("got %+v", out)
+	}
+	round.Checked = s.f.Index()
+	s.do(fsm.OpenRound.Entry(round))
+	if rep := fsm.Replications.Get(s.f.Read(), round.Plan); len(rep.VMs) != 1 {
+		t.Errorf("the plan has the VMs %v", rep.VMs)
+	}
+}

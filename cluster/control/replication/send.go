@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -36,16 +37,33 @@ func (l *look) replicate(rep *api.Replication, plan *api.RecoveryPlan, t *api.Re
 				return err
 			}
 		}
-		if _, err := l.omitDenied(ctx, rep, plan); err != nil { // labels may have changed while the target answered
+		return l.openRound(ctx, rep, plan, round)
+	})
+}
+
+// openAttemptsMax limits how often in a row a new VM can overtake the start of a round.
+const openAttemptsMax = 5
+
+// openRound checks the VMs again, because labels may have changed while the target answered.
+func (l *look) openRound(ctx context.Context, rep *api.Replication, plan *api.RecoveryPlan, round fsm.Round) error {
+	for attempt := 1; ; attempt++ {
+		if view := l.State.Read(); view.ClusterVersion() >= fsm.Owners.Since() {
+			round.Checked = view.Index()
+		}
+		if _, err := l.omitDenied(ctx, rep, plan); err != nil {
 			return err
 		}
-		return l.commit(ctx, fsm.OpenRound.Entry(round))
-	})
+		err := l.commit(ctx, fsm.OpenRound.Entry(round))
+		if err == nil || api.AsError(err).Field != "checked" || attempt == openAttemptsMax {
+			return err
+		}
+	}
 }
 
 // omitDenied records the VMs that the next round must not add to a plan, and returns how many VMs remain.
 func (l *look) omitDenied(ctx context.Context, rep *api.Replication, plan *api.RecoveryPlan) (remaining int, err error) {
 	view := l.State.Read()
+	plan = cmp.Or(fsm.RecoveryPlans.Get(view, keyOf(rep)), plan)
 	var omitted []string
 	if l.Omitted != nil {
 		omitted = l.Omitted(view, plan)
