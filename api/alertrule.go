@@ -10,7 +10,8 @@ import (
 // KindAlertRule is the kind of AlertRule.
 const KindAlertRule = "alert_rule"
 
-var alertRuleKind = describe[AlertRule](alertingKind(KindAlertRule, "alert_rules")).selects("vms", "nodes").owned()
+var alertRuleKind = describe[AlertRule](alertingKind(KindAlertRule, "alert_rules")).
+	filtersBy("vms", "nodes").selects("vms", "nodes").owned()
 
 func alertingKind(name, plural string) Kind {
 	return Kind{Name: name, Plural: plural, UserEdits: true, Access: AccessInfrastructure, Since: 2}

@@ -59,6 +59,7 @@ type descriptor struct {
 	verbs []TaskVerb
 
 	selectors []string
+	filters   []string
 	hasOwner  bool
 }
 
@@ -79,6 +80,13 @@ func (d descriptor) selects(fields ...string) descriptor {
 	return d
 }
 
+// filtersBy names the optional lists and maps that match everything if they are omitted, as JSON paths without list indexes.
+// The server refuses one that is present and empty.
+func (d descriptor) filtersBy(fields ...string) descriptor {
+	d.filters = fields
+	return d
+}
+
 // owned declares that an object acts on others with the permissions of whoever saved it last. Apply records that from
 // cluster version 3 on, so adding it to a kind that a frozen version has needs a new version.
 func (d descriptor) owned() descriptor {
@@ -92,7 +100,8 @@ var descriptors = []descriptor{
 	costConfigKind, priceBookKind, nodeCostKind, softwareLicenseKind, licenseIssuerKind,
 	describe[Tenant](Kind{Name: KindTenant, Plural: "tenants", UserEdits: true, Access: AccessSetting}),
 	budgetKind, licenseKind,
-	describe[Role](Kind{Name: KindRole, Plural: "roles", UserEdits: true, Access: AccessPublic &^ DevelopersRead}),
+	describe[Role](Kind{Name: KindRole, Plural: "roles", UserEdits: true, Access: AccessPublic &^ DevelopersRead}).
+		filtersBy("rules.names", "rules.labels", "rules.addresses"),
 	describe[User](Kind{Name: KindUser, Plural: "users", UserEdits: true, Access: AuditorsRead}),
 	describe[OIDCProvider](Kind{Name: KindOIDC, Plural: "oidc_providers", UserEdits: true, Access: AccessPublic &^ OperatorsRead}),
 	describe[SecretStore](Kind{Name: KindSecretStore, Plural: "secret_stores", UserEdits: true, Access: AccessPublic}),
@@ -102,7 +111,8 @@ var descriptors = []descriptor{
 	devicePoolKind, deviceInventoryKind,
 	describe[Pool](Kind{Name: KindPool, Plural: "pools", UserEdits: true, Access: AccessInfrastructure}),
 	describe[Network](Kind{Name: KindNetwork, Plural: "networks", UserEdits: true, TenantScope: true, Access: AccessWorkload}),
-	describe[Firewall](Kind{Name: KindFirewall, Plural: "firewalls", UserEdits: true, TenantScope: true, Access: AccessWorkload}),
+	describe[Firewall](Kind{Name: KindFirewall, Plural: "firewalls", UserEdits: true, TenantScope: true, Access: AccessWorkload}).
+		filtersBy("rules.cidrs", "rules.groups"),
 	describe[Image](Kind{Name: KindImage, Plural: "images", UserEdits: true, TenantScope: true, Access: AccessWorkload}),
 	describe[Volume](Kind{Name: KindVolume, Plural: "volumes", UserEdits: true, TenantScope: true, Access: AccessWorkload}),
 	describe[VM](Kind{Name: KindVM, Plural: "vms", UserEdits: true, TenantScope: true, Access: AccessWorkload}).
@@ -162,6 +172,9 @@ func (k Kind) New() Object {
 
 // Selectors lists the fields that select other objects by their labels, as JSON paths without list indexes.
 func (k Kind) Selectors() []string { return slices.Clone(k.descriptor().selectors) }
+
+// Filters lists the optional fields that must not be present and empty, as JSON paths without list indexes.
+func (k Kind) Filters() []string { return slices.Clone(k.descriptor().filters) }
 
 // HasOwner reports whether objects of the kind act on others with the permissions of an Owner.
 func (k Kind) HasOwner() bool { return k.descriptor().hasOwner }

@@ -11,7 +11,8 @@ const KindComplianceRule = "compliance_rule"
 
 // Only admins write rules, because an automatic remedy edits the VMs of every tenant.
 var complianceRuleKind = describe[ComplianceRule](Kind{Name: KindComplianceRule, Plural: "compliance_rules", UserEdits: true,
-	Access: AccessPublic, Since: 2}).selects("vms", "except").owned()
+	Access: AccessPublic, Since: 2}).
+	filtersBy("tenants").selects("vms", "except").owned()
 
 // Limits of compliance rules.
 const (

@@ -18,7 +18,8 @@ const (
 
 var (
 	devicePoolKind = describe[DevicePool](
-		Kind{Name: KindDevicePool, Plural: "device_pools", UserEdits: true, Access: AccessPublic, Since: 2})
+		Kind{Name: KindDevicePool, Plural: "device_pools", UserEdits: true, Access: AccessPublic, Since: 2}).
+		filtersBy("models", "addresses")
 	deviceInventoryKind = describe[DeviceInventory](
 		Kind{Name: KindDeviceInventory, Plural: "device_inventories", Access: AccessPublic, Since: 2},
 		TaskVerb{Name: TaskScanDevices, Text: "the device scan", Kind: KindNode, At: TaskAtNode, Deadline: time.Minute,

@@ -33,6 +33,7 @@ const (
 )
 
 var flagKind = describe[Flag](Kind{Name: KindFlag, Plural: "flags", UserEdits: true, TenantScope: true, Access: AccessWorkload, Since: 2}).
+	filtersBy("rules.tenants", "rules.users", "rules.attributes").
 	selects("rules.attributes")
 
 // Flag is a feature flag that applications evaluate over OFREP. It has no effect on the cluster itself.

@@ -20,8 +20,9 @@ const (
 )
 
 var (
-	priceBookKind  = describe[PriceBook](providerKind(KindPriceBook, "price_books"))
-	nodeCostKind   = describe[NodeCost](providerKind(KindNodeCost, "node_costs")).selects("nodes")
+	priceBookKind = describe[PriceBook](providerKind(KindPriceBook, "price_books"))
+	nodeCostKind  = describe[NodeCost](providerKind(KindNodeCost, "node_costs")).
+			filtersBy("nodes").selects("nodes")
 	costConfigKind = describe[CostConfig](providerKind(KindCostConfig, "cost_config"))
 )
 

@@ -9,6 +9,7 @@ import (
 const KindSoftwareLicense = "software_license"
 
 var softwareLicenseKind = describe[SoftwareLicense](providerKind(KindSoftwareLicense, "software_licenses")).
+	filtersBy("nodes").
 	selects("vms", "nodes")
 
 // What a software license counts.

@@ -1,5 +1,5 @@
 // Package emptyfilter finds lists and maps that restrict a rule, but were written without entries. The cluster reads such a
-// filter as if it were omitted, so the rule applies to everything.
+// filter as if it were omitted, so the rule applies to everything. A label without a value widens a selector in the same way.
 package emptyfilter
 
 import (
@@ -12,27 +12,26 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
-// filters has the JSON paths of each kind's filters, without list indexes. Those that Validate requires need no entry.
-var filters = map[string]struct{ refused, allowed []string }{
-	api.KindAlertRoute:     {allowed: []string{"match"}},
-	api.KindAlertRule:      {refused: []string{"vms", "nodes"}},
-	api.KindComplianceRule: {refused: []string{"tenants"}},
-	api.KindDevicePool:     {refused: []string{"models", "addresses"}},
-	api.KindFirewall:       {refused: []string{"rules.cidrs", "rules.groups"}, allowed: []string{"rules.ports", "rules.icmp_types"}},
-	api.KindFlag:           {refused: []string{"rules.tenants", "rules.users", "rules.attributes"}},
-	api.KindHostConfig:     {allowed: []string{"nodes"}},
-	api.KindJob:            {allowed: []string{"host.nodes"}},
-	api.KindNetwork:        {allowed: []string{"ranges"}},
-	api.KindNodeCost:       {refused: []string{"nodes"}},
-	api.KindOIDC:           {allowed: []string{"grants.tenants"}},
-	api.KindPlugin:         {allowed: []string{"nodes"}},
-	api.KindPool:           {allowed: []string{"nodes"}},
-	api.KindRole: {refused: []string{"rules.names", "rules.labels", "rules.addresses"},
-		allowed: []string{"tenants", "rules.windows"}},
-	api.KindServiceCertificate: {allowed: []string{"nodes"}},
-	api.KindSoftwareLicense:    {refused: []string{"nodes"}},
-	api.KindUser:               {allowed: []string{"tenants", "addresses"}},
-	api.KindVM:                 {allowed: []string{"placement.nodes"}},
+// allowed has the filters whose empty form a release has documented to mean all. A kind's descriptor names the others.
+var allowed = map[string][]string{
+	api.KindAlertRoute:         {"match"},
+	api.KindFirewall:           {"rules.ports", "rules.icmp_types"},
+	api.KindHostConfig:         {"nodes"},
+	api.KindJob:                {"host.nodes"},
+	api.KindNetwork:            {"ranges"},
+	api.KindOIDC:               {"grants.tenants"},
+	api.KindPlugin:             {"nodes"},
+	api.KindPool:               {"nodes"},
+	api.KindRole:               {"tenants", "rules.windows"},
+	api.KindServiceCertificate: {"nodes"},
+	api.KindUser:               {"tenants", "addresses"},
+	api.KindVM:                 {"placement.nodes"},
+}
+
+// filtersOf lists the JSON paths of a kind's filters, without list indexes.
+func filtersOf(name string) []string {
+	kind, _ := api.LookupKind(name)
+	return append(kind.Filters(), allowed[name]...)
 }
 
 var listIndex = regexp.MustCompile(`\[\d+\]`)
@@ -40,7 +39,7 @@ var listIndex = regexp.MustCompile(`\[\d+\]`)
 // IsFilter reports whether a field of a kind, e.g. rules[0].users, is a filter.
 func IsFilter(kind, field string) bool {
 	path := listIndex.ReplaceAllString(field, "")
-	return slices.Contains(filters[kind].refused, path) || slices.Contains(filters[kind].allowed, path)
+	return slices.Contains(filtersOf(kind), path)
 }
 
 // Filter is a filter that is present and has no entries.
@@ -58,21 +57,33 @@ func (f Filter) Omit() { f.value.SetZero() }
 // Find lists the empty filters of an object.
 func Find(o api.Object) (found []Filter) {
 	kind := kindOfType[reflect.TypeOf(o)]
-	for _, path := range slices.Concat(filters[kind].refused, filters[kind].allowed) {
+	for _, path := range filtersOf(kind) {
 		walk(reflect.ValueOf(o), path, "", func(field string, value reflect.Value) {
 			if !value.IsNil() && value.Len() == 0 {
-				found = append(found, Filter{field, path, slices.Contains(filters[kind].allowed, path), value})
+				found = append(found, Filter{field, path, slices.Contains(allowed[kind], path), value})
 			}
 		})
 	}
 	return found
 }
 
+// Labels lists the labels without a value in the selectors at a JSON path of an object, sorted. o may be nil.
+func Labels(o api.Object, path string) (labels []string) {
+	walk(reflect.ValueOf(o), path, "", func(_ string, selector reflect.Value) {
+		for label, value := range selector.Seq2() {
+			if value.IsZero() {
+				labels = append(labels, label.String())
+			}
+		}
+	})
+	slices.Sort(labels)
+	return labels
+}
+
 var kindOfType = func() map[reflect.Type]string {
 	kinds := map[reflect.Type]string{}
-	for name := range filters {
-		kind, _ := api.LookupKind(name)
-		kinds[reflect.TypeOf(kind.New())] = name
+	for _, kind := range api.Kinds() {
+		kinds[reflect.TypeOf(kind.New())] = kind.Name
 	}
 	return kinds
 }()

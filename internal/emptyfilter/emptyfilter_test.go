@@ -30,8 +30,8 @@ func fill(v reflect.Value) {
 }
 
 func TestEveryListedFilterIsFoundUntilItIsOmitted(t *testing.T) {
-	for name, listed := range filters {
-		kind, _ := api.LookupKind(name)
+	for _, kind := range api.Kinds() {
+		name := kind.Name
 		o := kind.New()
 		fill(reflect.ValueOf(o).Elem())
 		var paths []string
@@ -41,7 +41,7 @@ func TestEveryListedFilterIsFoundUntilItIsOmitted(t *testing.T) {
 			}
 			f.Omit()
 		}
-		if want := slices.Concat(listed.refused, listed.allowed); !slices.Equal(paths, want) || len(Find(o)) > 0 {
+		if want := filtersOf(name); !slices.Equal(paths, want) || len(Find(o)) > 0 {
 			t.Errorf("%s: found %v and then %v, want %v and then nothing", name, paths, Find(o), want)
 		}
 	}

@@ -2,12 +2,10 @@ package service
 
 import (
 	"fmt"
-	"maps"
-	"reflect"
 	"slices"
-	"strings"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/emptyfilter"
 )
 
 // EmptySelector is a label without a value in a selector. api.MatchLabels takes it for every object that lacks the label.
@@ -22,34 +20,8 @@ func (e EmptySelector) String() string {
 func EmptySelectors(kind string, o api.Object) (found []EmptySelector) {
 	k, _ := api.LookupKind(kind)
 	for _, field := range k.Selectors() {
-		for _, selector := range selectorsAt(reflect.ValueOf(o), field) {
-			for _, label := range slices.Sorted(maps.Keys(selector)) {
-				if selector[label] == "" {
-					found = append(found, EmptySelector{field, label})
-				}
-			}
-		}
-	}
-	return found
-}
-
-// selectorsAt follows a JSON path through structs, pointers and lists.
-func selectorsAt(v reflect.Value, path string) (found []map[string]string) {
-	switch v.Kind() {
-	case reflect.Map:
-		return []map[string]string{v.Interface().(map[string]string)}
-	case reflect.Pointer:
-		return selectorsAt(v.Elem(), path)
-	case reflect.Slice:
-		for i := range v.Len() {
-			found = append(found, selectorsAt(v.Index(i), path)...)
-		}
-	case reflect.Struct:
-		first, rest, _ := strings.Cut(path, ".")
-		for field, value := range v.Fields() {
-			if name, _, _ := strings.Cut(field.Tag.Get("json"), ","); name == first {
-				return selectorsAt(value, rest)
-			}
+		for _, label := range emptyfilter.Labels(o, field) {
+			found = append(found, EmptySelector{field, label})
 		}
 	}
 	return found
