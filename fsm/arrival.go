@@ -85,19 +85,25 @@ func createArrived(tx *Tx, vm api.VM, hardware int, note func(string, ...any)) (
 
 // NotReady says what a failover still waits for before it can use a point; empty: nothing.
 func NotReady(r Reader, rep *api.Replication, point uint64) string {
+	why, _ := PointObstacle(r, rep, point)
+	return why
+}
+
+// PointObstacle is NotReady, and also reports whether volumes are being written, which has no time limit.
+func PointObstacle(r Reader, rep *api.Replication, point uint64) (why string, writing bool) {
 	if rep.Clones != nil {
-		return "removing the clones of a test"
+		return "removing the clones of a test", false
 	}
 	for _, b := range PointBackups(r, rep, point) {
 		s := Standbys.Get(r, b.VMID)
 		if s == nil || s.Backup != keyOf(&b.Meta) || !StandbyIdle(r, s) || Stranded(r, s, b) {
-			return "writing the volumes of vm " + b.VM
+			return "writing the volumes of vm " + b.VM, true
 		}
 		if Instances.Get(r, b.VMID) != nil {
-			return "removing the former guest of vm " + b.VM
+			return "removing the former guest of vm " + b.VM, false
 		}
 	}
-	return ""
+	return "", false
 }
 
 // arrive turns the standbys of a point into VMs. Those that were running are noted as stopped, to be started step by step.

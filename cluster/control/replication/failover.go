@@ -149,14 +149,14 @@ func (s step) prepared() fsm.FailoverAdvance {
 	if point == nil {
 		return fsm.FailoverAdvance{} // Apply knows whether it can do without one
 	}
-	why := fsm.NotReady(s.view, s.rep, point.Number)
+	why, writing := fsm.PointObstacle(s.view, s.rep, point.Number)
 	failure, failing := strings.CutPrefix(s.rep.Error, notePrefix)
 	switch {
 	case why == "":
 		return fsm.FailoverAdvance{}
 	case failing && s.age > patience:
 		return fsm.FailoverAdvance{Error: "the volumes could not be prepared: " + failure}
-	case !strings.HasPrefix(why, "writing") && s.age > stopLimit:
+	case !writing && s.age > stopLimit:
 		return fsm.FailoverAdvance{Error: "gave up " + why}
 	}
 	return waitFor("%s", why)
