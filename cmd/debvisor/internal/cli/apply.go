@@ -207,8 +207,8 @@ func (a *app) plan(cmd *cobra.Command, c *client.Client, f *fileFlags, destroy b
 // readFiles parses the files that belong together.
 func (a *app) readFiles(cmd *cobra.Command, f *fileFlags) (*spec.Set, error) {
 	o := spec.Options{Vars: map[string]string{}, Tenant: a.tenantName(), Set: f.set}
-	if err := checkKeys(cmd, f.vars); err != nil {
-		return nil, err
+	if checkKeys(cmd, f.vars) != nil { // scripts override their defaults in this way
+		a.notef("%s--var sets a variable more than once; the last value counts", api.PlanWarning)
 	}
 	for _, v := range f.vars {
 		name, value, ok := strings.Cut(v, "=")

@@ -18,6 +18,9 @@ var selectorFlags = strings.Fields(`action actor cluster control copy-to device 
 	kept metric network node object outcome owner plugin pool region request role rotation rule search severity snapshot standard
 	store target tenant to type user verb volume witness`)
 
+// contextFlags are the selector flags that an alias or a wrapper script sets and its caller overrides, so the last one counts.
+var contextFlags = []string{"cluster", "region", "tenant"}
+
 // filterFlags are lists that restrict a command or an object, and match everything if they are omitted.
 var filterFlags = strings.Fields("addresses fingerprint from kind limit match model node nodes range selector tenant-only tenants vms")
 
@@ -71,7 +74,10 @@ func (a *app) checkFlag(cmd *cobra.Command, f *pflag.Flag) error {
 		if v.Type() == "stringToString" {
 			return checkKeys(cmd, strings.Split(strings.Join(v.texts, ","), ","))
 		}
-		if len(slices.Compact(v.texts)) > 1 {
+		repeated := len(slices.Compact(v.texts)) > 1
+		if repeated && slices.Contains(contextFlags, f.Name) {
+			a.notef("%s--%s is given more than once; the last value counts", api.PlanWarning, f.Name)
+		} else if repeated {
 			return usage(cmd, "--%s is given more than once, but takes only one value", f.Name)
 		}
 		if v.String() == "" && slices.Contains(narrowingFlags, shortPath(cmd)+" --"+f.Name) {

@@ -38,7 +38,6 @@ func TestAnEmptyOrRepeatedFilterWidensNothing(t *testing.T) {
 		"backup restore b --disk=":                                     "--disk",
 		"vm list --label=":                                             "--label",
 		"vm list -l env=":                                              "--label",
-		"--tenant a vm list --tenant b":                                "--tenant",
 	} {
 		u.failsWith(statusUsage, args, culprit)
 	}
@@ -46,6 +45,9 @@ func TestAnEmptyOrRepeatedFilterWidensNothing(t *testing.T) {
 	u.failsWith(statusError, "firewall create f --ingress tcp/", "ports")
 	if got := u.must("alert route set all --match="); !strings.Contains(got.err, "--match") {
 		t.Errorf("clearing a filter gave no warning: %+v", got)
+	}
+	if got := u.must("--tenant other vm list --tenant default"); !strings.Contains(got.err, "--tenant") {
+		t.Errorf("overriding the tenant gave no warning: %+v", got)
 	}
 	checkEmptyFiltersInFiles(u)
 }
