@@ -259,6 +259,10 @@ func (h *Hypervisor) OpenDisk(ctx context.Context, source plugins.Source) (plugi
 	if err := h.usable(ctx); err != nil {
 		return nil, err
 	}
+	return openWriter(source)
+}
+
+func openWriter(source plugins.Source) (plugins.DiskWriter, error) {
 	var v volumeRecord
 	if err := look(source.Path, func(found *volumeRecord) { v = *found }); err != nil {
 		return nil, err

@@ -204,3 +204,28 @@ func receiveContent(ctx context.Context, r io.Reader, path string, sizeBytes int
 	err = plugins.ReadExtents(ctx, r, f, sizeBytes)
 	return f.Name(), errors.Join(err, f.Sync(), f.Close())
 }
+
+// WriteBytes plays a guest that writes to the disk at path.
+func WriteBytes(path string, offset int64, data []byte) error {
+	w, err := openWriter(plugins.Source{Path: path})
+	if err != nil {
+		return err
+	}
+	_, err = w.WriteAt(data, offset)
+	return errors.Join(err, w.Close())
+}
+
+// ReadBytes returns the whole content of the disk at path, which must fit into memory.
+func ReadBytes(path string) ([]byte, error) {
+	var v volumeRecord
+	if err := look(path, func(found *volumeRecord) { v = *found }); err != nil {
+		return nil, err
+	}
+	disk, err := openBytes(v.file(path, v.content), v.Data)
+	if err != nil {
+		return nil, err
+	}
+	defer disk.close()
+	data := make([]byte, v.SizeBytes)
+	return data, disk.read(data, 0)
+}

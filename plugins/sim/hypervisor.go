@@ -33,7 +33,7 @@ type Hypervisor struct {
 	names    map[string]string // name to ID of who took it last
 	readers  map[*reader]struct{}
 	broken   error
-	arriving map[string]bool // guests that Receive waits for
+	arriving map[string]*plugins.Arrival // guests that Receive waits for
 	closed   bool
 
 	ended    chan struct{}  // closed by Close, which waits for …

@@ -32,6 +32,7 @@ type message struct {
 	Ready   bool       `json:"ready,omitzero"`   // the answer to the first
 	Arrived bool       `json:"arrived,omitzero"` // the answer to the second
 	Error   *api.Error `json:"error,omitzero"`   // instead of either
+	Disks   bool       `json:"disks,omitzero"`   // with Ready: the target accepts diskChannel
 }
 
 // Describe implements plugins.Migrator.
@@ -88,7 +89,12 @@ func (h *Hypervisor) Send(ctx context.Context, out plugins.Departure) error {
 	stop := context.AfterFunc(ctx, func() { _ = out.Control.SetDeadline(time.Unix(1, 0)) })
 	defer stop()
 	control := newTalk(out.Control)
-	if err := control.ask(message{Guest: r}, func(m message) bool { return m.Ready }); err != nil {
+	acceptsDisks := false
+	ready := func(m message) bool {
+		acceptsDisks = m.Disks
+		return m.Ready
+	}
+	if err := control.ask(message{Guest: r}, ready); err != nil {
 		return cutShort(ctx, err)
 	}
 	if err := sendMemory(ctx, r, out); err != nil {
@@ -99,7 +105,12 @@ func (h *Hypervisor) Send(ctx context.Context, out plugins.Departure) error {
 	if err != nil {
 		return err
 	}
-	err = control.ask(message{Guest: paused}, func(m message) bool { return m.Arrived })
+	if acceptsDisks {
+		err = sendDisks(ctx, out)
+	}
+	if err == nil {
+		err = control.ask(message{Guest: paused}, func(m message) bool { return m.Arrived })
+	}
 	if err == nil && !stop() {
 		err = ctx.Err()
 	}
@@ -199,7 +210,7 @@ func (h *Hypervisor) Receive(ctx context.Context, in plugins.Arrival, conn net.C
 	if err := h.usable(ctx); err != nil {
 		return err
 	}
-	leave, err := h.expect(in.ID)
+	leave, err := h.expect(in.ID, &in)
 	if err != nil {
 		return err
 	}
@@ -215,7 +226,7 @@ func (h *Hypervisor) Receive(ctx context.Context, in plugins.Arrival, conn net.C
 		_ = control.say(message{Error: api.AsError(err)})
 		return err
 	}
-	if err := control.say(message{Ready: true}); err != nil {
+	if err := control.say(message{Ready: true, Disks: true}); err != nil {
 		return cutShort(ctx, err)
 	}
 	last, err := control.hear()
@@ -341,16 +352,16 @@ func (h *Hypervisor) house(ctx context.Context, r *record) error {
 }
 
 // expect notes that the guest is being received, until leave is called.
-func (h *Hypervisor) expect(id string) (leave func(), err error) {
+func (h *Hypervisor) expect(id string, in *plugins.Arrival) (leave func(), err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.arriving[id] {
+	if h.arriving[id] != nil {
 		return nil, api.Errorf(api.CodeConflict, "simulated VM %s is already being received", id)
 	}
 	if h.arriving == nil {
-		h.arriving = map[string]bool{}
+		h.arriving = map[string]*plugins.Arrival{}
 	}
-	h.arriving[id] = true
+	h.arriving[id] = in
 	return func() {
 		h.mu.Lock()
 		defer h.mu.Unlock()
@@ -364,11 +375,14 @@ func (h *Hypervisor) Join(ctx context.Context, id, channel string, conn net.Conn
 	h.mu.Lock()
 	expected := h.arriving[id]
 	h.mu.Unlock()
-	if !expected || channel != memoryChannel {
+	if expected == nil || channel != memoryChannel && channel != diskChannel {
 		return api.Errorf(api.CodeConflict, "unexpected stream %q for simulated VM %s", channel, id)
 	}
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	defer stop()
+	if channel == diskChannel {
+		return receiveDisk(ctx, expected, conn)
+	}
 	_, err := io.Copy(io.Discard, conn)
 	return err
 }
