@@ -46,7 +46,7 @@ ifeq ($(shell uname -s)-$(shell id -u),Linux-0)
 export DEBVISOR_REQUIRE_LIBVIRT ?= 1
 endif
 
-.PHONY: help panel build build-clients deb demo test test-all race e2e lab lint lint-go gosec holes fmt bench fuzz soak prove
+.PHONY: help panel build build-clients deb demo test test-all race e2e lab lint lint-go gosec holes fmt bench fuzz soak prove lifecycle
 .PHONY: generate guest setup setup-test setup-race setup-e2e setup-lab setup-zfs setup-browser setup-vault setup-s3 setup-bench check-go clean build/tier
 
 help: ## list the targets
@@ -96,6 +96,11 @@ race: setup-race setup-e2e setup-vault setup-s3 build/tier $(if $(value RUN)$(PK
 
 e2e: setup-e2e setup-browser setup-vault setup-s3 build build/tier ## run slow tests, real processes, the browser, Vault and S3
 	@$(TIER) e2e
+
+TIME := 20m
+lifecycle: build ## play random administrator scenarios for TIME (20m); SEED=N or STEPS='...' repeats one
+	DEBVISOR_BINARY=$(CURDIR)/bin/debvisor go test -vet=off -count=1 -timeout=0 -v ./e2e/lifecycle \
+	  -lifecycle.time=$(TIME) -lifecycle.seed=$(or $(SEED),0) -lifecycle.steps='$(STEPS)'
 
 LAB_PARTS := lab-libvirt lab-storage lab-guests lab-hosts
 .PHONY: $(LAB_PARTS)

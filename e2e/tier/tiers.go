@@ -27,7 +27,7 @@ var (
 
 var (
 	// smokePackages start real processes in the gate.
-	smokePackages = []string{"./e2e/cluster", "./e2e/demo"}
+	smokePackages = []string{"./e2e/cluster", "./e2e/demo", "./e2e/lifecycle"}
 	// racePackages share memory between goroutines. ./ha/... is omitted: under the race detector it
 	// needs more than eight minutes on two cores.
 	racePackages = []string{"./fsm", "./cluster/...", "./agent/...", "./api/...", "./plugins/..."}

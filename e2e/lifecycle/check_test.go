@@ -1,0 +1,221 @@
+package lifecycle_test
+
+import (
+	"bytes"
+	"errors"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/e2e/cluster/harness"
+	"github.com/debvisor/debvisor/plugins"
+	"github.com/debvisor/debvisor/plugins/sim"
+)
+
+// check compares the product with the model.
+func (w *world) check() {
+	eventually(w.checkIdle)
+	for _, g := range w.guests {
+		w.checkDisks(g)
+		w.checkPolicy(g)
+		if g.file != "" {
+			w.checkPlan(g.region, w.save(g.file, g.hcl()))
+		}
+	}
+	w.checkNothingIsGone()
+	w.checkPlan(w.east, w.path("stores.hcl"))
+	if result := w.extract(); result.Status != 0 {
+		fail("the newest recovery key does not open the store", "%v", result)
+	}
+}
+
+func (w *world) checkIdle() {
+	for _, r := range w.regions() {
+		for _, task := range list[api.Task](r, "tasks") {
+			if !task.Ended() {
+				fail("a task does not end", "%s of %s in %s is %s: %s", task.Verb, task.Object, r.name, task.State, task.Step)
+			}
+		}
+	}
+}
+
+func (w *world) checkDisks(g *guest) {
+	var files map[string]diskFile
+	eventually(func() { files = w.locate(g) })
+	if names := slices.Sorted(maps.Keys(files)); !slices.Equal(names, g.disks.names()) {
+		fail("a VM has other disks", "vm %s has %v, want %v", g.name, names, g.disks.names())
+	}
+	for name, file := range files {
+		got, err := sim.ReadBytes(file.path)
+		check(err)
+		compare("a disk has other bytes", "disk "+name+" of vm "+g.name, got, g.disks[name])
+	}
+}
+
+func compare(rule, subject string, got, want []byte) {
+	if bytes.Equal(got, want) {
+		return
+	}
+	at := 0
+	for at < min(len(got), len(want)) && got[at] == want[at] {
+		at++
+	}
+	fail(rule, "%s has %d bytes, want %d; the first difference is at %d", subject, len(got), len(want), at)
+}
+
+// diskFile is where the simulator stores a disk.
+type diskFile struct {
+	path string
+	host *harness.Node
+}
+
+// locate finds the disks of a guest, and checks that the hosts use exactly those.
+func (w *world) locate(g *guest) map[string]diskFile {
+	vm := g.vm()
+	files := map[string]diskFile{}
+	replicas := list[api.Replica](g.region, "replicas")
+	for _, d := range vm.Disks {
+		id := get[api.Meta](g.region, "volumes/"+d.Volume).ID
+		copies := filter(replicas, func(r api.Replica) bool { return r.OfID == id && !r.Delete })
+		if len(copies) != 1 || copies[0].State != api.ReplicaReady {
+			fail("a disk is not ready", "volume %s: %+v", d.Volume, copies)
+		}
+		host := g.region.Node(copies[0].Node)
+		files[d.Name] = diskFile{filepath.Join(host.DataDir(), "pools/local/volumes", id+".qcow2"), host}
+	}
+	running := w.runningDomains(vm.ID)
+	if len(running) > 1 || g.running != (len(running) == 1) {
+		fail("a VM runs on the wrong number of hosts", "vm %s runs on %d; expected to run: %t", g.name, len(running), g.running)
+	}
+	for _, domain := range running {
+		for _, d := range domain.Disks {
+			if d.Source.Path != files[d.Name].path {
+				fail("a guest uses another volume", "disk %s of vm %s is %s, want %s", d.Name, g.name, d.Source.Path, files[d.Name].path)
+			}
+		}
+	}
+	return files
+}
+
+// runningDomains reads the records of the simulated hypervisors in both regions.
+func (w *world) runningDomains(id string) (running []plugins.DomainSpec) {
+	type record struct {
+		Spec  plugins.DomainSpec
+		State string
+	}
+	for _, host := range slices.Concat(w.east.hosts, w.west.hosts) {
+		raw, err := os.ReadFile(filepath.Join(host.DataDir(), "sim/domains", id+".json"))
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		check(err)
+		if domain := decode[record](string(raw)); domain.State == api.InstanceRunning {
+			running = append(running, domain.Spec)
+		}
+	}
+	return running
+}
+
+// checkPolicy checks that the policy selects the guest, and has backed it up.
+func (w *world) checkPolicy(g *guest) {
+	if !g.gold || g.region != w.east {
+		return
+	}
+	vm := g.vm()
+	if vm.Labels["tier"] != "gold" {
+		fail("a VM has left its policy", "vm %s has the labels %v", g.name, vm.Labels)
+	}
+	covers := func(b api.Backup) bool { return b.VMID == vm.ID && b.Policy == "gold" && b.Good() }
+	eventually(func() {
+		if !slices.ContainsFunc(list[api.Backup](w.east, "backups"), covers) {
+			fail("a policy skips a VM", "vm %s has no backup of the policy", g.name)
+		}
+	})
+}
+
+// dataField matches the fields of a plan that decide about data or keys.
+var dataField = regexp.MustCompile(`^(disks|recovery_keys|size_bytes|pool|image|source|owner_vm)`)
+
+func (w *world) checkPlan(r *region, file string) {
+	type change struct {
+		Action string
+		Fields []struct{ Field string }
+	}
+	result := r.Run("plan", "--prune", "-o", "json", "-f", file)
+	if result.Status != 0 {
+		fail("the unchanged file is refused", "in %s: %v", r.name, result)
+	}
+	for _, c := range decode[struct{ Changes []change }](result.Stdout).Changes {
+		harmful := c.Action == "create" || c.Action == "delete"
+		for _, f := range c.Fields {
+			harmful = harmful || dataField.MatchString(f.Field)
+		}
+		if harmful {
+			fail("the unchanged file changes data or keys", "in %s: %v", r.name, r.Run("plan", "--prune", "-f", file))
+		}
+	}
+}
+
+// item identifies an object that holds data.
+type item struct{ region, kind, id string }
+
+// checkNothingIsGone checks that the plans of this step have named every object that it removed.
+func (w *world) checkNothingIsGone() {
+	now := map[item]string{}
+	for _, r := range w.regions() {
+		for _, b := range list[api.Backup](r, "backups") {
+			if b.State == api.BackupReady && (b.Diverged || !strings.HasPrefix(b.Store, "from-")) { // recovery points expire
+				now[item{r.name, "backup", b.Name}] = b.Name
+			}
+		}
+	}
+	for _, g := range w.guests {
+		vm := g.vm()
+		for _, d := range vm.Disks {
+			volume := get[api.Meta](g.region, "volumes/"+d.Volume)
+			now[item{g.region.name, "volume", volume.ID}] = d.Volume
+		}
+		for _, s := range list[api.Snapshot](g.region, "snapshots") {
+			if _, name, _ := strings.Cut(s.Name, "."); s.VMID == vm.ID && strings.HasPrefix(name, "snap") {
+				now[item{g.region.name, "snapshot", name}] = name
+			}
+		}
+	}
+	for was, name := range w.inventory {
+		if now[was] == "" && !strings.Contains(w.plans, name) {
+			fail("data is gone that no plan named", "%s %s in %s; the plans were:\n%s", was.kind, name, was.region, w.plans)
+		}
+	}
+	w.inventory = now
+	w.backups = filter(w.backups, func(b *backup) bool { return now[item{b.region.name, "backup", b.name}] != "" })
+}
+
+// extract reads the store "vault" without the cluster.
+func (w *world) extract(args ...string) harness.Result {
+	return w.east.Run(append([]string{"backup", "extract", "--url", w.path("vault"), "--recovery-key", w.keyFile}, args...)...)
+}
+
+func (w *world) checkBackups() {
+	for _, b := range w.backups {
+		if !b.diverged {
+			w.checkBackup(b)
+		}
+	}
+}
+
+func (w *world) checkBackup(b *backup) {
+	out := filepath.Join(w.t.TempDir(), "disks")
+	if result := w.extract(b.name, "--out", out); result.Status != 0 {
+		fail("a backup cannot be read", "%v", result)
+	}
+	for name, want := range b.disks {
+		got, err := os.ReadFile(filepath.Join(out, name+".raw"))
+		check(err)
+		compare("a backup has other bytes", "disk "+name+" of backup "+b.name, got, want)
+	}
+}

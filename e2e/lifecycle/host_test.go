@@ -1,0 +1,54 @@
+package lifecycle_test
+
+import (
+	"os"
+	"time"
+
+	"github.com/debvisor/debvisor/e2e/cluster/harness"
+)
+
+func (w *world) hostOf(g *guest) *harness.Node { return w.locate(g)[g.disks.names()[0]].host }
+
+func (w *world) drain() {
+	g := pick(w, w.guests)
+	host := w.hostOf(g)
+	w.run(g.region, "node drain %s", host.Name)
+	w.run(g.region, "node undrain %s", host.Name)
+}
+
+func (w *world) crashAgent() {
+	r := pick(w, w.regions())
+	host := pick(w, r.hosts)
+	w.note("# the agent of %s in %s crashes and restarts", host.Name, r.name)
+	host.Kill()
+	host.Start()
+	host.Ready(time.Minute)
+	eventually(func() { succeeded(r.Run("cluster", "status")) })
+}
+
+// loseHost destroys a host with its disks, and restores its VMs. The first node stays, because it has the stores.
+func (w *world) loseHost() {
+	r := pick(w, w.regions(), func(r *region) bool { return len(r.hosts) == 3 })
+	if r == nil {
+		return
+	}
+	host := pick(w, r.hosts[1:])
+	victims := filter(w.guests, func(g *guest) bool { return w.hostOf(g) == host })
+	if r == w.west && len(victims) > 0 {
+		return // they have no backups
+	}
+	var backups []*backup
+	for _, g := range victims {
+		backups = append(backups, w.backUpGuest(g))
+	}
+	w.note("# %s in %s is destroyed, and confirmed to be off", host.Name, r.name)
+	host.Kill()
+	check(os.RemoveAll(host.DataDir()))
+	r.hosts = filter(r.hosts, func(n *harness.Node) bool { return n != host })
+	eventually(func() { succeeded(r.Run("node", "confirm-off", host.Name, "--reason", "destroyed", "--yes")) })
+	for _, b := range backups {
+		w.setPower(b.of, false)
+		w.replace(b)
+	}
+	w.confirm(r, "node remove %s --force", host.Name)
+}

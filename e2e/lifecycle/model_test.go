@@ -1,0 +1,76 @@
+package lifecycle_test
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+)
+
+// model is what the administrator expects. It shares no code with the product.
+type model struct {
+	guests  []*guest
+	backups []*backup
+	owner   *region // of the recovery plan; nil: there is no plan
+	points  []point // since the last failover
+	keyFile string  // newest recovery key of the store "vault"
+}
+
+// disks are the bytes of a VM's disks, by name. A slice is never written to, so copies of the map share them.
+type disks map[string][]byte
+
+func (d disks) names() []string { return slices.Sorted(maps.Keys(d)) }
+
+type guest struct {
+	name       string
+	file       string // name of the HCL file that declares it; empty: none does
+	region     *region
+	disks      disks
+	running    bool
+	gold       bool // it has the label that the policy selects
+	replicated bool
+	snapshots  []snapshot
+}
+
+type snapshot struct {
+	name   string
+	region *region
+	disks  disks
+}
+
+type backup struct {
+	name     string
+	region   *region
+	of       *guest
+	disks    disks
+	diverged bool
+	kept     bool
+}
+
+// point is a recovery point, with the replicated guests as they were.
+type point struct {
+	number uint64
+	guests map[*guest]guest
+}
+
+// hcl declares the guest. The disk "root" comes from an image, and "data" is a separate volume. The text changes only when
+// the administrator has changed something that it says.
+func (g *guest) hcl() string {
+	text := fmt.Sprintf("vm %q {\n  cpus = 1\n  memory = \"64MiB\"\n", g.name)
+	if g.gold {
+		text += "  labels = { tier = \"gold\" }\n"
+	}
+	volumes := ""
+	for _, name := range g.disks.names() {
+		size := fmt.Sprintf("size = \"%dMiB\"", len(g.disks[name])/mib)
+		switch name {
+		case "root":
+			text += fmt.Sprintf("  disk %q {\n    image = \"base\"\n    %s\n  }\n", name, size)
+		case "data":
+			text += fmt.Sprintf("  disk %q { volume = \"ledger\" }\n", name)
+			volumes = fmt.Sprintf("volume \"ledger\" {\n  pool = \"local\"\n  %s\n}\n", size)
+		default:
+			text += fmt.Sprintf("  disk %q { %s }\n", name, size)
+		}
+	}
+	return volumes + text + "}\n"
+}

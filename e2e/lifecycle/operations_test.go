@@ -1,0 +1,46 @@
+package lifecycle_test
+
+type operation struct {
+	run    func(*world)
+	weight int  // occurrences in a scenario
+	slow   bool // it waits for a lease to expire, so the gate omits it
+}
+
+var operations = map[string]operation{
+	"write":    {run: (*world).write, weight: 14},
+	"power":    {run: (*world).togglePower, weight: 3},
+	"rename":   {run: (*world).rename, weight: 2},
+	"relabel":  {run: (*world).relabel, weight: 3},
+	"clone":    {run: (*world).clone, weight: 2},
+	"migrate":  {run: (*world).migrate, weight: 3},
+	"add-disk": {run: (*world).addDisk, weight: 2},
+	"grow":     {run: (*world).growDisk, weight: 3},
+	"snapshot": {run: (*world).snapshot, weight: 3},
+	"rollback": {run: (*world).rollBack, weight: 3},
+	"trash":    {run: (*world).trashAndRestore, weight: 2},
+	"delete":   {run: (*world).deleteCopy, weight: 1},
+	"edit":     {run: (*world).editAndRevert, weight: 1},
+	"apply":    {run: (*world).applyFiles, weight: 2},
+
+	"backup":          {run: (*world).backUp, weight: 7},
+	"restore-replace": {run: (*world).restoreInPlace, weight: 4},
+	"restore-copy":    {run: (*world).restoreCopy, weight: 2},
+	"restore-deleted": {run: (*world).restoreDeleted, weight: 2},
+	"prune":           {run: (*world).prune, weight: 2},
+	"rotate-key":      {run: (*world).rotateKey, weight: 2},
+	"damage":          {run: (*world).damageBlock, weight: 1},
+	"store-outage":    {run: (*world).storeOutage, weight: 1},
+	"lose-owner":      {run: (*world).loseOwner, weight: 1},
+	"full-quota":      {run: (*world).fillQuota, weight: 1},
+
+	"replicate":       {run: (*world).replicate, weight: 4},
+	"sync":            {run: (*world).sync, weight: 3},
+	"failover":        {run: (*world).failOver, weight: 4},
+	"forced-failover": {run: (*world).forceFailover, weight: 2},
+	"test-failover":   {run: (*world).testFailover, weight: 1},
+	"delete-plan":     {run: (*world).deletePlan, weight: 1},
+
+	"drain":     {run: (*world).drain, weight: 1},
+	"crash":     {run: (*world).crashAgent, weight: 1, slow: true},
+	"lose-host": {run: (*world).loseHost, weight: 1, slow: true},
+}

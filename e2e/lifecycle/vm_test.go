@@ -1,0 +1,197 @@
+package lifecycle_test
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/debvisor/debvisor/plugins/sim"
+)
+
+func running(g *guest) bool      { return g.running }
+func replicated(g *guest) bool   { return g.replicated }
+func unreplicated(g *guest) bool { return !g.replicated }
+func declared(g *guest) bool     { return g.file != "" }
+
+func (w *world) atHome(g *guest) bool { return g.region == w.east }
+
+func (w *world) write() {
+	g := pick(w, w.guests, running)
+	if g == nil {
+		return
+	}
+	data := w.noise(1 + w.random.IntN(mib/2))
+	if w.random.IntN(5) == 0 {
+		clear(data) // a restore must not skip these zeros
+	}
+	w.writeTo(g, data)
+}
+
+func (w *world) writeTo(g *guest, data []byte) {
+	name := pick(w, g.disks.names())
+	content := slices.Clone(g.disks[name])
+	offset := w.random.IntN(len(content) - len(data) + 1)
+	w.note("# vm %s writes %d bytes to disk %s at %d", g.name, len(data), name, offset)
+	check(sim.WriteBytes(w.locate(g)[name].path, int64(offset), data))
+	copy(content[offset:], data)
+	g.disks[name] = content
+}
+
+func (w *world) togglePower() {
+	g := pick(w, w.guests)
+	w.setPower(g, !g.running)
+}
+
+func (w *world) setPower(g *guest, on bool) {
+	if on && !g.running {
+		w.run(g.region, "vm start %s", g.name)
+	} else if !on && g.running {
+		w.run(g.region, "vm stop %s --force", g.name)
+	}
+	g.running = on
+}
+
+func (w *world) rename() {
+	g := pick(w, w.guests, unreplicated)
+	if g == nil {
+		return
+	}
+	name := w.newName("vm")
+	w.run(g.region, "vm rename %s %s", g.name, name)
+	g.name = name
+}
+
+func (w *world) relabel() {
+	g := pick(w, w.guests)
+	g.gold = !g.gold
+	if g.gold {
+		w.run(g.region, "vm label %s tier=gold", g.name)
+	} else {
+		w.run(g.region, "vm label %s tier=", g.name)
+	}
+}
+
+// clone leaves a VM that has never been started.
+func (w *world) clone() {
+	if len(w.guests) == guestsMax {
+		return
+	}
+	source := pick(w, w.guests)
+	name := w.newName("clone")
+	w.run(source.region, "vm clone %s %s", source.name, name)
+	w.addGuest(&guest{name: name, region: source.region, disks: maps.Clone(source.disks)})
+}
+
+func (w *world) addGuest(g *guest) {
+	g.readLabel()
+	w.guests = append(w.guests, g)
+}
+
+// readLabel follows the product where a VM gets the labels of its source.
+func (g *guest) readLabel() { g.gold = g.vm().Labels["tier"] == "gold" }
+
+func (w *world) migrate() {
+	g := pick(w, w.guests)
+	w.run(g.region, "vm migrate %s --copy-storage", g.name)
+}
+
+func (w *world) addDisk() {
+	g := pick(w, w.guests, running)
+	if g == nil {
+		return
+	}
+	name := w.newName("x") // sorts last, as the file lists it
+	g.disks[name] = make([]byte, mib)
+	if declared(g) && w.coin() {
+		w.apply(g)
+	} else {
+		w.run(g.region, "vm disk attach %s %s --size 1MiB", g.name, name)
+	}
+}
+
+func (w *world) growDisk() {
+	g := pick(w, w.guests)
+	name := pick(w, g.disks.names())
+	w.run(g.region, "vm disk resize %s %s --size +1MiB", g.name, name)
+	g.disks[name] = slices.Concat(g.disks[name], make([]byte, mib))
+}
+
+func (w *world) snapshot() {
+	g := pick(w, w.guests, running)
+	if g == nil {
+		return
+	}
+	name := w.newName("snap")
+	w.run(g.region, "vm snapshot create %s %s", g.name, name)
+	g.snapshots = append(g.snapshots, snapshot{name, g.region, maps.Clone(g.disks)})
+}
+
+func (w *world) rollBack() {
+	exists := func(s snapshot) bool { return w.inventory[item{s.region.name, "snapshot", s.name}] != "" }
+	g := pick(w, w.guests, func(g *guest) bool { return slices.ContainsFunc(g.snapshots, exists) })
+	if g == nil {
+		return
+	}
+	s := pick(w, g.snapshots, exists)
+	w.confirm(g.region, "vm snapshot revert %s %s", g.name, s.name)
+	w.rewind(g, s.disks)
+}
+
+// rewind returns a guest to earlier contents. A disk that has grown since may keep its size. One that was added since
+// either keeps its data, or is removed, which checkNothingIsGone judges.
+func (w *world) rewind(g *guest, earlier disks) {
+	var files map[string]diskFile
+	eventually(func() { files = w.locate(g) })
+	later := g.disks
+	g.disks = maps.Clone(earlier)
+	for name, file := range files {
+		got, err := sim.ReadBytes(file.path)
+		check(err)
+		if earlier[name] == nil {
+			g.disks[name] = later[name]
+		} else if grown := len(got) - len(earlier[name]); grown > 0 {
+			g.disks[name] = slices.Concat(earlier[name], make([]byte, grown))
+		}
+	}
+}
+
+func (w *world) trashAndRestore() {
+	g := pick(w, w.guests, unreplicated)
+	if g == nil {
+		return
+	}
+	revision := g.vm().Modified
+	w.run(g.region, "vm delete %s --yes", g.name) // without a plan, because everything must return
+	if w.coin() {
+		w.run(g.region, "trash restore vm/%s", g.name)
+	} else {
+		w.run(g.region, "revert vm/%s --to %d", g.name, revision)
+	}
+}
+
+func (w *world) deleteCopy() {
+	g := pick(w, w.guests, unreplicated, func(g *guest) bool { return !declared(g) })
+	if g == nil {
+		return
+	}
+	w.confirm(g.region, "vm delete %s", g.name)
+	w.guests = filter(w.guests, func(other *guest) bool { return other != g })
+}
+
+func (w *world) editAndRevert() {
+	g := pick(w, w.guests)
+	revision := g.vm().Modified
+	w.run(g.region, "vm set %s --description %s", g.name, w.newName("edit"))
+	w.run(g.region, "revert vm/%s --to %d", g.name, revision)
+}
+
+func (w *world) applyFiles() {
+	w.run(w.east, "apply --prune --yes -f %s", w.path("stores.hcl"))
+	for _, g := range filter(w.guests, declared) {
+		w.apply(g)
+	}
+}
+
+func (w *world) apply(g *guest) {
+	w.run(g.region, "apply --prune --yes -f %s", w.save(g.file, g.hcl()))
+	g.running = true
+}

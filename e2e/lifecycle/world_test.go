@@ -1,0 +1,188 @@
+package lifecycle_test
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/e2e/cluster/harness"
+)
+
+const (
+	mib       = 1 << 20
+	guestsMax = 4
+)
+
+// world is two running regions, and the model of what they must hold.
+type world struct {
+	model
+	t          *testing.T
+	dir        string
+	east, west *region // east has the stores and the policy
+	random     *rand.Rand
+	serial     int             // of the last generated name
+	commands   []string        // for the report of a failure
+	plans      string          // that the current step has shown
+	inventory  map[item]string // names of the objects with data after the previous step
+}
+
+type region struct {
+	*harness.Cluster
+	name   string
+	client *client.Client
+	hosts  []*harness.Node // without lost ones
+}
+
+func newWorld(t *testing.T) *world {
+	start := func(name string) *region {
+		c := harness.Start(t, harness.Options{Args: []string{"--region", name}})
+		return &region{Cluster: c, name: name, client: c.Client(time.Minute), hosts: c.Nodes}
+	}
+	return &world{t: t, dir: t.TempDir(), east: start("east"), west: start("west"), random: rand.New(rand.NewPCG(0, 0))}
+}
+
+func (w *world) setUp() {
+	const allowed = "view,operate,replicate"
+	invitation := decode[struct{ Token string }](w.run(w.east, "region invite --allow %s -o json", allowed))
+	w.run(w.west, "region add --token-file %s --allow %s", w.save("token", invitation.Token), allowed)
+	image := w.noise(mib)
+	for _, r := range w.regions() {
+		w.run(r, "image create base --file %s --format raw", w.save("base.raw", string(image)))
+	}
+
+	for _, name := range []string{"vault", "offsite"} {
+		w.run(w.east, "backup-store create %s --node node1 --url %s --recovery-key-out %[2]s.key", name, w.path(name))
+	}
+	w.keyFile = w.path("vault.key")
+	store := get[api.BackupStore](w.east, "backup_stores/vault")
+	const stores = "backup_store \"vault\" {\n  url = %q\n  node = \"node1\"\n  recovery_keys = %q\n}\n"
+	w.run(w.east, "apply --yes -f %s", w.save("stores.hcl", fmt.Sprintf(stores, store.URL, store.RecoveryKeys)))
+	w.run(w.east, "backup-policy create gold --store offsite --vms tier=gold --every 24h")
+
+	w.guests = []*guest{
+		{name: "web", file: "web.hcl", region: w.east, running: true, disks: disks{"root": image}},
+		{name: "db", file: "db.hcl", region: w.east, running: true, disks: disks{"data": make([]byte, mib), "log": make([]byte, mib)}},
+	}
+	for _, g := range w.guests {
+		w.apply(g)
+	}
+	w.check()
+}
+
+// perform runs a step, checks the result, and reports whether the step applied.
+func (w *world) perform(s step) bool {
+	w.random = rand.New(rand.NewPCG(s.choice, 1))
+	w.plans = ""
+	before := len(w.commands)
+	operations[s.name].run(w)
+	if len(w.commands) == before {
+		return false
+	}
+	w.check()
+	return true
+}
+
+func (w *world) regions() []*region { return []*region{w.east, w.west} }
+
+func (w *world) other(r *region) *region {
+	if r == w.east {
+		return w.west
+	}
+	return w.east
+}
+
+// note adds a line to the report.
+func (w *world) note(format string, args ...any) {
+	w.commands = append(w.commands, strings.ReplaceAll(fmt.Sprintf(format, args...), w.dir+"/", ""))
+}
+
+// try runs a command that may fail.
+func (w *world) try(r *region, format string, args ...any) harness.Result {
+	line := fmt.Sprintf(format, args...)
+	w.note("%s$ debvisor %s", r.name, line)
+	return r.Run(strings.Fields(line)...)
+}
+
+// run runs a command that must succeed, and returns its output.
+func (w *world) run(r *region, format string, args ...any) string {
+	return succeeded(w.try(r, format, args...)).Stdout
+}
+
+// confirm reads the plan of a command, and then runs it. Only such a command may remove data.
+func (w *world) confirm(r *region, format string, args ...any) {
+	line := fmt.Sprintf(format, args...)
+	plan := succeeded(r.Run(append(strings.Fields(line), "--plan")...))
+	w.plans += plan.Stdout + plan.Stderr
+	w.run(r, "%s --yes", line)
+}
+
+func succeeded(result harness.Result) harness.Result {
+	if result.Status != 0 {
+		fail("a valid command fails: "+strings.Join(result.Args[:2], " "), "%v", result)
+	}
+	return result
+}
+
+func (w *world) path(name string) string { return filepath.Join(w.dir, name) }
+
+func (w *world) save(name, text string) string {
+	check(os.WriteFile(w.path(name), []byte(text), 0o600))
+	return w.path(name)
+}
+
+func (w *world) newName(prefix string) string {
+	w.serial++
+	return fmt.Sprintf("%s%03d", prefix, w.serial)
+}
+
+func (w *world) noise(size int) []byte {
+	data := make([]byte, size)
+	for i := range data {
+		data[i] = byte(w.random.Uint32())
+	}
+	return data
+}
+
+func (w *world) coin() bool { return w.random.IntN(2) == 0 }
+
+// pick chooses a candidate that meets all conditions, or returns the zero value.
+func pick[T any](w *world, candidates []T, conditions ...func(T) bool) (chosen T) {
+	for _, meets := range conditions {
+		candidates = filter(candidates, meets)
+	}
+	if len(candidates) == 0 {
+		return chosen
+	}
+	return candidates[w.random.IntN(len(candidates))]
+}
+
+func filter[T any](all []T, keep func(T) bool) []T {
+	return slices.DeleteFunc(slices.Clone(all), func(v T) bool { return !keep(v) })
+}
+
+func decode[T any](text string) (v T) {
+	check(json.Unmarshal([]byte(text), &v))
+	return v
+}
+
+func get[T any](r *region, path string) (v T) {
+	_, err := r.client.Call(context.Background(), http.MethodGet, "/v1/"+path, nil, nil, &v)
+	check(err)
+	return v
+}
+
+func list[T any](r *region, plural string) []T {
+	return get[struct{ Items []T }](r, plural).Items
+}
+
+func (g *guest) vm() api.VM { return get[api.VM](g.region, "vms/"+g.name) }
