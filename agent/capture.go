@@ -181,7 +181,7 @@ func volumeFailed(s *sight, d api.Disk) bool {
 }
 
 func (a *Agent) describeDisks(ctx context.Context, s *sight) (c Captured, disks []plugins.DiskSpec, err error) {
-	c.Definition = api.BackupDefinition{VM: *s.vm, HardwareVersion: s.row.HardwareVersion}
+	c.Definition = fsm.DefinitionOf(s.view, s.vm, s.row.HardwareVersion)
 	c.Content.Stopped = !s.executing()
 	for _, d := range s.vm.Disks {
 		source, id, err := a.diskSource(ctx, s, d)
@@ -194,7 +194,7 @@ func (a *Agent) describeDisks(ctx context.Context, s *sight) (c Captured, disks 
 	return c, disks, nil
 }
 
-// capture fixes the disks. A running guest's file systems are frozen meanwhile if its agent answers.
+// capture fixes the disks. A running guest's file systems are frozen meanwhile if its agent answers and the VM allows it.
 func (a *Agent) capture(ctx context.Context, s *sight, r *reader, disks []plugins.DiskSpec) (err error) {
 	r.spec.DomainID, r.spec.Disks = s.id, disks
 	take := func() (err error) {
@@ -225,7 +225,7 @@ func (a *Agent) capture(ctx context.Context, s *sight, r *reader, disks []plugin
 	if err := a.records.put(s.id, one); err != nil {
 		return err
 	}
-	if a.config.Guests != nil {
+	if a.config.Guests != nil && s.vm.Freezes() {
 		var frozen int
 		if a.apart(func() { frozen, err = a.freeze(ctx, s.id) }); err == nil {
 			defer func() {

@@ -32,7 +32,7 @@ func (a *Agent) retryClone(ctx context.Context, view *fsm.View, r *api.Replica) 
 		return false, nil
 	}
 	volume := volumeByID(view, r.OfID)
-	if volume == nil || volume.Source == "" {
+	if volume == nil || volume.Source == "" || volume.Restored() {
 		return false, nil
 	}
 	if source := fsm.Volumes.Get(view, api.Key(volume.Tenant, volume.Source)); source == nil || volume.Snapshot == "" && fsm.VolumeUser(view, source) != nil {

@@ -262,7 +262,7 @@ func lastDownload(view *fsm.View, imageKey string) (last *api.Task) {
 // awaitsDownload reports whether the image of a volume is being downloaded, or has arrived since the replica last failed.
 func awaitsDownload(view *fsm.View, volume *api.Volume, r *api.Replica) bool {
 	image := fsm.ImageFor(view, volume.Tenant, volume.Image)
-	if image == nil {
+	if image == nil || volume.Restored() {
 		return false
 	}
 	last := lastDownload(view, api.Key(image.Tenant, image.Name))

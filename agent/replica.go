@@ -116,14 +116,14 @@ func (a *Agent) makeVolume(ctx context.Context, view *fsm.View, r *api.Replica) 
 		}
 		return a.fillVolume(ctx, r, volume, pool, stored)
 	}
-	if volume.Source != "" && r.From == "" {
+	if volume.Source != "" && r.From == "" && !volume.Restored() {
 		stored, err := a.cloneVolume(ctx, view, r, volume, pool, spec)
 		if err != nil || restore == nil {
 			return stored, err
 		}
 		return a.fillVolume(ctx, r, volume, pool, stored)
 	}
-	if volume.Image != "" && r.From == "" {
+	if volume.Image != "" && r.From == "" && !volume.Restored() {
 		key := api.Key(volume.Tenant, volume.Image)
 		image := fsm.ImageFor(view, volume.Tenant, volume.Image)
 		if image == nil {

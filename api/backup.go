@@ -71,6 +71,10 @@ type Backup struct {
 	Point    uint64 `json:"point,omitzero"`    // number of its recovery point
 	PowerOn  bool   `json:"power_on,omitzero"` // a failover to that point starts the VM
 	Diverged bool   `json:"diverged,omitzero"` // it has the writes that a forced failover left behind, and is kept until a user deletes it
+
+	Kept          bool     `json:"kept,omitzero" since:"3"`           // nothing deletes it until a user releases it
+	Note          string   `json:"note,omitzero" since:"3"`           // why it is kept
+	ExcludedDisks []string `json:"excluded_disks,omitzero" since:"3"` // disks of the VM that it does not hold
 }
 
 // BackupContent describes what was written to the store.
@@ -153,10 +157,18 @@ type BackupDefinition struct {
 	Meta
 	VM              VM  `json:"vm"`
 	HardwareVersion int `json:"hardware_version,omitzero"`
+
+	Volumes   []Volume       `json:"volumes,omitzero" since:"3"`   // of all disks
+	Firewalls []Firewall     `json:"firewalls,omitzero" since:"3"` // of the interfaces, and those that their rules name
+	Excluded  []ExcludedDisk `json:"excluded,omitzero" since:"3"`  // disks without data in the backup; vm does not list them
 }
 
 // Validate implements Object.
-func (d *BackupDefinition) Validate() error { return d.VM.Validate() }
+func (d *BackupDefinition) Validate() error {
+	vm := d.VM
+	vm.Disks = d.AllDisks()
+	return vm.Validate()
+}
 
 // BackupMetadata is what an encrypted manifest holds besides the disks. It is part of the format of stores.
 type BackupMetadata struct {
@@ -202,6 +214,9 @@ type RestoreBackupArgs struct {
 	NoNetwork bool   `json:"no_network,omitzero"` // omit all interfaces
 	Start     bool   `json:"start,omitzero"`      // start the VM once its disks are restored
 	Live      bool   `json:"live,omitzero"`       // start the VM at once, and restore its disks while it runs
+
+	// take damaged blocks from a copy in another store, or else write zeros and list them
+	Salvage bool `json:"salvage,omitzero" since:"3"`
 }
 
 // Restored is the answer to a restore. The disks are filled afterwards; their replicas show the progress.
@@ -221,6 +236,8 @@ type VolumeRestore struct {
 	Stale     bool   `json:"stale,omitzero"`      // the cluster was restored since, so the volume may have been used
 	Since     string `json:"since,omitzero"`      // key of a backup that the volume holds already; only the differences are written
 	Update    bool   `json:"update,omitzero"`     // the volume exists
+
+	Salvage bool `json:"salvage,omitzero" since:"3"` // damaged blocks do not fail the restore
 }
 
 // Validate implements Object.
@@ -296,6 +313,9 @@ type VMBackupStatus struct {
 	RTO         time.Duration `json:"rto_ns,omitzero"`
 	Test        *RestoreTest  `json:"test,omitzero"`
 	DailyChange int64         `json:"daily_change_bytes,omitzero"` // new data per day, over the recent backups
+
+	ExcludedFrom  []string `json:"excluded_from,omitzero"`  // policies that select the VM, and skip it because it is excluded
+	ExcludedDisks []string `json:"excluded_disks,omitzero"` // disks that policies omit
 }
 
 // StoreBackupStatus is the size of one store.

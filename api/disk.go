@@ -23,6 +23,8 @@ type Disk struct {
 	BootOrder int    `json:"boot_order,omitzero"` // 1 boots first; if no device has a boot order, the disks are tried in order
 	ReadOnly  bool   `json:"read_only,omitzero"`
 	IOLimits
+
+	ExcludeFromBackup bool `json:"exclude_from_backup,omitzero" since:"3"` // backup policies omit this disk
 }
 
 // IOLimits bounds how fast a guest may use one disk; 0: no limit. They can be

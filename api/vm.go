@@ -73,6 +73,11 @@ type VM struct {
 	SecureBoot string `json:"secure_boot,omitzero" since:"2"` // UEFI Secure Boot with Microsoft's keys: on or off (default)
 
 	Devices []string `json:"devices,omitzero" since:"2"` // device pools; each entry passes one PCI or USB device through
+
+	// freeze the guest's file systems (fsfreeze, VSS) for backups, replication and quiesced snapshots: on (default) or off
+	Freeze string `json:"freeze,omitzero" since:"3"`
+	// names of the backup policies that skip this VM, or * for all
+	ExcludeFromBackup []string `json:"exclude_from_backup,omitzero" since:"3"`
 }
 
 // DirectBoot starts a kernel without a boot loader.
@@ -140,6 +145,7 @@ func (v *VM) Validate() error {
 	v.checkBootOrder(&p)
 	v.checkCloudInit(&p)
 	v.checkPlacement(&p)
+	v.checkBackup(&p)
 	v.Snapshots.check(&p, "snapshots")
 	return p.err()
 }

@@ -38,6 +38,30 @@ type Volume struct {
 	Whole bool `json:"whole,omitzero"`
 
 	Protected bool `json:"protected,omitzero" since:"2"` // the volume cannot be deleted
+
+	// ID of the first volume that held this disk, if a restore or a failover created this one. Its image, source and node then only
+	// record how it was declared, and need not exist; set by the cluster
+	RestoredFrom string `json:"restored_from,omitzero" since:"3"`
+	// pool that it was declared in, if it was restored to another one; set by the cluster
+	DeclaredPool string `json:"declared_pool,omitzero" since:"3"`
+}
+
+// Restored reports whether a restore or a failover created the volume. It then shares no data with its image or source.
+func (v *Volume) Restored() bool { return v.RestoredFrom != "" }
+
+// KeepRestored copies what a restore has recorded in the stored volume, and a declaration does not say.
+func (v *Volume) KeepRestored(stored *Volume) {
+	v.RestoredFrom = stored.RestoredFrom
+	v.DeclaredPool = stored.DeclaredPool
+	if !stored.Restored() {
+		return
+	}
+	if v.Pool == stored.DeclaredPool {
+		v.Pool = stored.Pool
+	}
+	if v.SizeBytes == 0 {
+		v.SizeBytes = stored.SizeBytes
+	}
 }
 
 // VolumeMove is the argument of a task of verb TaskMoveVolume.

@@ -137,9 +137,13 @@ func submitVerify(tx *Tx, t *api.Task) *api.Error {
 	return err
 }
 
-// BackupInUse says why a backup cannot be deleted now; nil: nothing reads or writes it.
+// BackupInUse says why a backup cannot be deleted now; nil: nothing reads or writes it, and no user keeps it.
 func BackupInUse(r Reader, b *api.Backup) *api.Error {
 	key, task := api.Key(b.Tenant, b.Name), b.Task
+	if b.Kept {
+		return api.Errorf(api.CodeConflict, "is marked to be kept").On(api.KindBackup, key).
+			Do("release it first: debvisor backup release %s", b.Name)
+	}
 	for t := range Tasks.By(r, "object", api.KindBackup+"/"+key) {
 		if !t.Ended() {
 			task = t.Name
@@ -300,7 +304,8 @@ func putBackup(tx *Tx, b api.Backup, d *api.BackupDefinition) *api.Error {
 	if b.Definition == "" {
 		vm := d.VM
 		vm.Meta, vm.Power = api.Meta{ID: vm.ID, Name: vm.Name, Tenant: vm.Tenant, Labels: vm.Labels}, ""
-		row := api.BackupDefinition{VM: vm, HardwareVersion: d.HardwareVersion}
+		row := api.BackupDefinition{VM: vm, HardwareVersion: d.HardwareVersion, Volumes: d.Volumes, Firewalls: d.Firewalls,
+			Excluded: d.Excluded}
 		if err := row.Validate(); err != nil {
 			return api.AsError(err)
 		}
@@ -309,6 +314,10 @@ func putBackup(tx *Tx, b api.Backup, d *api.BackupDefinition) *api.Error {
 			BackupDefinitions.put(tx, row)
 		}
 		b.Definition = row.Name
+	}
+	b.ExcludedDisks = nil
+	for _, excluded := range BackupDefinitions.Get(tx, b.Definition).Excluded {
+		b.ExcludedDisks = append(b.ExcludedDisks, excluded.Disk.Name)
 	}
 	Backups.put(tx, b)
 	return nil

@@ -58,6 +58,8 @@ type BackupRestore struct {
 	Volume *api.Volume `json:"volume,omitzero"` // or one new volume
 	Disk   string      `json:"disk,omitzero"`   // for that volume
 	Live   bool        `json:"live,omitzero"`
+
+	Salvage bool `json:"salvage,omitzero" since:"3"`
 }
 
 // PlanRestore turns a request into the objects to create. notes says what differs from the backup.
@@ -70,7 +72,7 @@ func PlanRestore(r Reader, key string, args api.RestoreBackupArgs) (plan BackupR
 		notes = append(notes, api.PlanWarning+"the backup is damaged: "+b.Damage)
 	}
 	p := restorePlanner{r: r, b: b, args: args, notes: notes}
-	plan = BackupRestore{Backup: key, Disk: args.Disk, Live: args.Live}
+	plan = BackupRestore{Backup: key, Disk: args.Disk, Live: args.Live, Salvage: args.Salvage}
 	if args.Disk != "" {
 		plan.Volume, err = p.volume()
 	} else {
@@ -220,7 +222,8 @@ func restoreBackup(tx *Tx, in BackupRestore) *api.Error {
 		if err := checkLivePool(tx, v.Pool); err != nil && in.Live {
 			return err
 		}
-		VolumeRestores.put(tx, api.VolumeRestore{Meta: api.Meta{Name: v.ID}, Backup: in.Backup, Disk: disk, HostState: hostState, Live: live})
+		VolumeRestores.put(tx, api.VolumeRestore{Meta: api.Meta{Name: v.ID}, Backup: in.Backup, Disk: disk, HostState: hostState, Live: live,
+			Salvage: in.Salvage})
 		return nil
 	}
 	if in.VM == nil && in.Volume != nil && in.Volume.Tenant == b.Tenant {

@@ -186,7 +186,9 @@ func dependent(tx Reader, source *api.Volume) *api.Volume {
 }
 
 // cloned reports whether the volume was made as a linked clone.
-func cloned(v *api.Volume) bool { return v.Image != "" || v.Clone == api.CloneLinked }
+func cloned(v *api.Volume) bool {
+	return !v.Restored() && (v.Image != "" || v.Clone == api.CloneLinked)
+}
 
 // basisExists reports whether there still is what a linked clone was made of.
 func basisExists(tx *Tx, v *api.Volume) bool {

@@ -18,8 +18,8 @@ var (
 	Volumes = table[api.Volume](api.KindVolume,
 		indexed("id_of", func(v *api.Volume) []string { return []string{v.ID} }),
 		indexed("pool", func(v *api.Volume) []string { return []string{v.Pool} }),
-		indexed("image", func(v *api.Volume) []string { return keyIn(v.Tenant, v.Image) }),
-		indexed("source", func(v *api.Volume) []string { return keyIn(v.Tenant, v.Source) }),
+		indexed("image", func(v *api.Volume) []string { return basisKey(v, v.Image) }),
+		indexed("source", func(v *api.Volume) []string { return basisKey(v, v.Source) }),
 		indexed("owner_vm", func(v *api.Volume) []string { return []string{v.OwnerVM} }))
 	VMs = table[api.VM](api.KindVM,
 		indexed("id_of", func(v *api.VM) []string { return []string{v.ID} }),

@@ -10,7 +10,8 @@ func checkVolume(tx *Tx, before, after *api.Volume) *api.Error {
 		return err
 	}
 	if before != nil {
-		return keepVolume(tx, before, after)
+		after.KeepRestored(before)
+		return keepVolume(tx, redeclared(before, after), after)
 	}
 	if err := wantNewID(tx, after.ID); err != nil {
 		return err
@@ -19,6 +20,10 @@ func checkVolume(tx *Tx, before, after *api.Volume) *api.Error {
 	if pool == nil {
 		return missing("pool", api.KindPool, after.Pool)
 	}
+	if after.Restored() && tx.making {
+		return checkPoolSize(tx, pool, after.SizeBytes)
+	}
+	after.KeepRestored(&api.Volume{}) // a user may have copied the definition of a restored volume
 	if after.Image != "" && ImageFor(tx, after.Tenant, after.Image) == nil {
 		return missing("image", api.KindImage, after.Image)
 	}

@@ -96,6 +96,7 @@ func closeRepo(t agent.Node, repo *backupstore.Repo) {
 func report(ctx context.Context, t agent.Task, work fsm.BackupWork) error {
 	row := t.Row()
 	work.Task, work.Node, work.Epoch, work.Attempt = row.Name, row.Node, row.Epoch, row.Attempt
+	work.Definition = work.Definition.ForVersion(t.View().ClusterVersion())
 	_, err := t.Propose(ctx, fsm.ReportBackupWork.Entry(work))
 	return err
 }

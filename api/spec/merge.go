@@ -29,6 +29,7 @@ func Merge(desired, current api.Object) api.Object {
 	case *api.Volume:
 		if current, ok := current.(*api.Volume); ok {
 			out.OwnerVM, out.Whole = current.OwnerVM, current.Whole
+			out.KeepRestored(current)
 		}
 	case *api.VM:
 		if current, ok := current.(*api.VM); ok {
@@ -119,6 +120,7 @@ func spellOut(o api.Object) api.Object {
 		or(&out.Firmware, "bios")
 		unsaid(&out.OS, api.OSLinux)
 		unsaid(&out.SecureBoot, api.Off)
+		unsaid(&out.Freeze, api.On)
 		or(&out.HA, api.HANone)
 		for i := range out.Disks {
 			or(&out.Disks[i].Bus, "virtio")

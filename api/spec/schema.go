@@ -227,6 +227,8 @@ func vmBlock() *block {
 		attribute{name: "secure_boot"},
 		attribute{name: "tpm", shape: boolean},
 		attribute{name: "rng"},
+		attribute{name: "freeze"},
+		attribute{name: "exclude_from_backup", shape: texts},
 		attribute{name: "graphics"},
 		attribute{name: "video"},
 		attribute{name: "devices", shape: texts},
@@ -241,6 +243,7 @@ func vmBlock() *block {
 		{name: "disk", field: "disks", label: "name", many: true, attrs: []attribute{
 			{name: "volume"}, {name: "pool"}, {name: "image"}, {name: "source"}, {name: "clone"}, {name: "snapshot"}, {name: "size", field: "size_bytes", shape: size},
 			{name: "bus"}, {name: "cache"}, {name: "discard"}, {name: "serial"}, {name: "boot_order", shape: integer},
+			{name: "exclude_from_backup", shape: boolean},
 			{name: "read_only", shape: boolean}, {name: "read_iops_max", shape: integer}, {name: "write_iops_max", shape: integer},
 			{name: "read_bytes_per_second_max", shape: size}, {name: "write_bytes_per_second_max", shape: size}}},
 		{name: "cdrom", field: "cdroms", label: "name", many: true, attrs: []attribute{

@@ -257,7 +257,7 @@ func checkVolumes(view *fsm.View) error {
 		if fsm.Pools.Get(view, v.Pool) == nil {
 			return fmt.Errorf("volume %s lies in the missing pool %q", key, v.Pool)
 		}
-		if v.Image != "" && !v.Whole && fsm.ImageFor(view, v.Tenant, v.Image) == nil {
+		if v.Image != "" && !v.Whole && !v.Restored() && fsm.ImageFor(view, v.Tenant, v.Image) == nil {
 			return fmt.Errorf("volume %s is made from the missing image %q", key, v.Image)
 		}
 		if v.OwnerVM == "" || fsm.Standbys.Get(view, v.OwnerVM) != nil {

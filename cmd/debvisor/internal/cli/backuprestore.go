@@ -45,6 +45,7 @@ volumes with "debvisor volume move".`,
 	f.StringVar(&r.args.Node, "node", "", "pin the VM, or put the volume, on this node")
 	f.StringVar(&r.args.Pool, "pool", "", "put all disks in this pool (default: their former pools)")
 	f.BoolVar(&r.args.Replace, "replace", false, "replace the disks and definition of the existing VM")
+	f.BoolVar(&r.args.Salvage, "salvage", false, "take damaged blocks from another store's copy, or else write zeros and list them")
 	f.BoolVar(&r.args.Start, "start", false, "start the VM once its disks are restored")
 	f.BoolVarP(&r.yes, "yes", "y", false, "do not ask for confirmation")
 	cmd.MarkFlagsMutuallyExclusive("network", "no-network")
