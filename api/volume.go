@@ -39,11 +39,13 @@ type Volume struct {
 
 	Protected bool `json:"protected,omitzero" since:"2"` // the volume cannot be deleted
 
-	// ID of the first volume that held this disk, if a restore or a failover created this one. Its image, source and node then only
+	// ID of the first volume that held this disk, if a restore or a failover created this one. Its image and source then only
 	// record how it was declared, and need not exist; set by the cluster
 	RestoredFrom string `json:"restored_from,omitzero" since:"3"`
 	// pool that it was declared in, if it was restored to another one; set by the cluster
 	DeclaredPool string `json:"declared_pool,omitzero" since:"3"`
+	// node that it was declared on, if it was restored without that pin; set by the cluster
+	DeclaredNode string `json:"declared_node,omitzero" since:"3"`
 }
 
 // Restored reports whether a restore or a failover created the volume. It then shares no data with its image or source.
@@ -53,11 +55,15 @@ func (v *Volume) Restored() bool { return v.RestoredFrom != "" }
 func (v *Volume) KeepRestored(stored *Volume) {
 	v.RestoredFrom = stored.RestoredFrom
 	v.DeclaredPool = stored.DeclaredPool
+	v.DeclaredNode = stored.DeclaredNode
 	if !stored.Restored() {
 		return
 	}
 	if v.Pool == stored.DeclaredPool {
 		v.Pool = stored.Pool
+	}
+	if v.Node == stored.DeclaredNode {
+		v.Node = stored.Node
 	}
 	if v.SizeBytes == 0 {
 		v.SizeBytes = stored.SizeBytes

@@ -74,11 +74,13 @@ func ownVolume(vm *api.VM, d api.Disk) api.Volume {
 		Image: d.Image, Source: d.Source, Clone: d.Clone, Snapshot: d.Snapshot}
 }
 
-// successor is a new volume that is declared like v, and has at least that size.
+// successor is a new volume that is declared like v, has at least that size, and is pinned to no node.
 func successor(v api.Volume, sizeBytes int64, pool string) api.Volume {
 	v.RestoredFrom = lineage(&v)
 	v.Meta = declaredMeta(v.Meta)
 	v.Whole = false
+	v.DeclaredNode = cmp.Or(v.Node, v.DeclaredNode)
+	v.Node = ""
 	v.SizeBytes = max(v.SizeBytes, sizeBytes, api.VolumeSizeMin)
 	if v.Pool != pool {
 		v.DeclaredPool = cmp.Or(v.DeclaredPool, v.Pool)
@@ -90,7 +92,7 @@ func successor(v api.Volume, sizeBytes int64, pool string) api.Volume {
 	return v
 }
 
-// createRestored creates a blank volume, on no node yet. Its image, source and node need not exist.
+// createRestored creates a blank volume, on no node yet. Its image or source need not exist.
 func createRestored(tx *Tx, v api.Volume) (*api.Volume, *api.Error) {
 	key := keyOf(&v.Meta)
 	v.Meta = declaredMeta(v.Meta)
@@ -114,14 +116,17 @@ func basisKey(v *api.Volume, name string) []string {
 	return keyIn(v.Tenant, name)
 }
 
-// redeclared is a restored volume with the records that an edit may correct: its node, an origin that its backup did not
+// redeclared is a restored volume with the records that an edit may correct: a node or origin that its backup did not
 // record, and the name of its source, which a rename does not update.
 func redeclared(before, after *api.Volume) *api.Volume {
 	if !before.Restored() {
 		return before
 	}
 	v := *before
-	v.Node = after.Node
+	if v.Node == "" && v.DeclaredNode == "" { // the volume has its place already
+		after.DeclaredNode = after.Node
+		after.Node = ""
+	}
 	if v.Image == "" && (v.Source == "" || after.Source != "") {
 		copyOrigin(&v, after)
 	}
