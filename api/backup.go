@@ -75,6 +75,7 @@ type Backup struct {
 	Kept          bool     `json:"kept,omitzero" since:"3"`           // nothing deletes it until a user releases it
 	Note          string   `json:"note,omitzero" since:"3"`           // why it is kept
 	ExcludedDisks []string `json:"excluded_disks,omitzero" since:"3"` // disks of the VM that it does not hold
+	Safety        bool     `json:"safety,omitzero" since:"3"`         // it holds what a restore was about to replace
 }
 
 // BackupContent describes what was written to the store.
@@ -141,6 +142,7 @@ func (b *Backup) Validate() error {
 	for _, text := range []string{b.Policy, b.CopyOf, b.FullRead, b.Plan} {
 		checkText(&p, "full_read", text, TextLengthMax)
 	}
+	checkText(&p, "note", b.Note, TextLengthMax)
 	if len(b.Disks) > DisksMax {
 		_ = p.add("disks", "has %d disks", len(b.Disks)).Allow("at most %d", DisksMax)
 		return p.err()
@@ -190,6 +192,8 @@ type BackupArgs struct {
 	Full      bool   `json:"full,omitzero"`            // read all blocks, not only changed ones
 	Bandwidth int64  `json:"bandwidth_bytes,omitzero"` // per second; default: no limit
 	Policy    string `json:"policy,omitzero"`          // count it as a backup of this policy
+
+	Safety bool `json:"safety,omitzero" since:"3"` // a restore is about to replace the VM, so this does not count as its newest backup
 }
 
 // Validate checks the arguments on their own.
@@ -207,7 +211,7 @@ func (a *BackupArgs) Validate() error {
 type RestoreBackupArgs struct {
 	Name      string `json:"name,omitzero"`       // of the VM, or with disk of the new volume; default: the VM's former name
 	Disk      string `json:"disk,omitzero"`       // restore only this disk, to a new volume
-	Replace   bool   `json:"replace,omitzero"`    // replace the disks and definition of the stopped VM of that name
+	Replace   bool   `json:"replace,omitzero"`    // replace the disks and definition of the backup's VM, or of the VM in name
 	Pool      string `json:"pool,omitzero"`       // for all disks; default: their former pools
 	Node      string `json:"node,omitzero"`       // default: chosen by the cluster
 	Network   string `json:"network,omitzero"`    // for all interfaces; default: their former networks
@@ -217,6 +221,40 @@ type RestoreBackupArgs struct {
 
 	// take damaged blocks from a copy in another store, or else write zeros and list them
 	Salvage bool `json:"salvage,omitzero" since:"3"`
+}
+
+// KeepBackupArgs say why a backup is kept.
+type KeepBackupArgs struct {
+	Note string `json:"note,omitzero"`
+}
+
+// CopyBackupArgs say where a backup is copied to.
+type CopyBackupArgs struct {
+	Store     string `json:"store"`
+	Bandwidth int64  `json:"bandwidth_bytes,omitzero"` // per second; default: no limit
+}
+
+// BackupSelection selects VMs, also deleted ones, in order to restore them. A VM must match all fields that are set.
+type BackupSelection struct {
+	VM      string
+	Labels  map[string]string
+	Lost    bool   // VMs with a disk on a node that was confirmed off or removed
+	Missing bool   // VMs that do not exist
+	Store   string // use only the backups in this store
+	Damaged bool   // also use damaged backups
+}
+
+// NewestBackups lists the backup to restore for each selected VM, highest priority first.
+type NewestBackups struct {
+	VMs []NewestBackup `json:"vms"`
+}
+
+// NewestBackup is the newest usable backup of one VM.
+type NewestBackup struct {
+	VM     string `json:"vm"`              // current or last name
+	Backup string `json:"backup,omitzero"` // empty: it has none
+	Exists bool   `json:"exists,omitzero"` // the VM exists, so a restore has to replace it
+	Reason string `json:"reason,omitzero"` // why it has none, or why a newer one was skipped
 }
 
 // Restored is the answer to a restore. The disks are filled afterwards; their replicas show the progress.

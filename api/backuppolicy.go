@@ -113,9 +113,9 @@ func (b *BackupPolicy) Retention() Retention {
 	return Retention{b.KeepLast, b.KeepHourly, b.KeepDaily, b.KeepWeekly, b.KeepMonthly, b.KeepYearly}
 }
 
-// Covers reports whether the policy selects a VM of its tenant.
+// Covers reports whether the policy selects a VM of its tenant that is not excluded from it.
 func (b *BackupPolicy) Covers(vm *VM) bool {
-	return !vm.Temporary() && MatchLabels(vm.Labels, b.VMs)
+	return !vm.Temporary() && MatchLabels(vm.Labels, b.VMs) && !vm.ExcludedFrom(b.Name)
 }
 
 // Schedule computes the slots. It loads a time zone, so Apply must never call it.

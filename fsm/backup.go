@@ -65,7 +65,8 @@ func submitBackup(tx *Tx, t *api.Task) *api.Error {
 	if Restoring(tx, vm) {
 		return api.Errorf(api.CodeConflict, "is still being restored").Do("wait until its disks are ready: debvisor volume list")
 	}
-	b := api.Backup{Meta: api.Meta{Tenant: vm.Tenant, Labels: vm.Labels}, VM: vm.Name, VMID: vm.ID, Policy: args.Policy}
+	b := api.Backup{Meta: api.Meta{Tenant: vm.Tenant, Labels: vm.Labels}, VM: vm.Name, VMID: vm.ID, Policy: args.Policy,
+		Safety: args.Safety}
 	b.Time = tx.Time
 	return beginBackup(tx, t, b, args, vm.Name, tx.Time.UTC().Format("-20060102-150405"))
 }
@@ -85,7 +86,12 @@ func submitCopy(tx *Tx, t *api.Task) *api.Error {
 		}
 	}
 	b := api.Backup{Meta: api.Meta{Tenant: from.Tenant, Labels: from.Labels}, VM: from.VM, VMID: from.VMID, Policy: from.Policy,
-		CopyOf: from.Name, BackupContent: from.BackupContent, Definition: from.Definition}
+		CopyOf: from.Name, BackupContent: from.BackupContent, Definition: from.Definition, Safety: from.Safety}
+	if tx.ClusterVersion() >= VersionDeclaredForm {
+		b.Diverged = from.Diverged
+		b.Kept = from.Kept
+		b.Note = from.Note
+	}
 	b.AddedBytes, b.LockedUntil = 0, time.Time{}
 	return beginBackup(tx, t, b, args, from.Name, "-"+args.Store)
 }
@@ -140,7 +146,7 @@ func submitVerify(tx *Tx, t *api.Task) *api.Error {
 // BackupInUse says why a backup cannot be deleted now; nil: nothing reads or writes it, and no user keeps it.
 func BackupInUse(r Reader, b *api.Backup) *api.Error {
 	key, task := api.Key(b.Tenant, b.Name), b.Task
-	if b.Kept {
+	if b.Kept && b.State == api.BackupReady {
 		return api.Errorf(api.CodeConflict, "is marked to be kept").On(api.KindBackup, key).
 			Do("release it first: debvisor backup release %s", b.Name)
 	}
@@ -210,6 +216,31 @@ var DropBackups = effect("backup.drop", func(tx *Tx, in BackupDrop) *api.Error {
 	}
 	return nil
 }).forUsers().from(2)
+
+// BackupKeep is the body of backup.keep.
+type BackupKeep struct {
+	Backup string `json:"backup"`        // key
+	Keep   bool   `json:"keep,omitzero"` // false releases it
+	Note   string `json:"note,omitzero"`
+}
+
+// KeepBackup marks a backup so that nothing deletes it, or removes that mark.
+var KeepBackup = transition("backup.keep", Backups, func(tx *Tx, in BackupKeep) (*api.Backup, *api.Error) {
+	row, err := readyBackup(tx, in.Backup)
+	if err != nil {
+		return nil, err
+	}
+	b := *row
+	b.Kept = in.Keep
+	b.Note = ""
+	if in.Keep {
+		b.Note = cmp.Or(in.Note, row.Note)
+	}
+	if err := b.Validate(); err != nil {
+		return nil, api.AsError(err).OnMissing(api.KindBackup, in.Backup)
+	}
+	return Backups.put(tx, b), nil
+}).forUsers().from(3)
 
 // BackupWork is the body of backup.report: what an attempt at a task has done in a store.
 type BackupWork struct {
@@ -289,7 +320,8 @@ func importBackup(tx *Tx, store string, found api.Backup, definition *api.Backup
 	}
 	return putBackup(tx, api.Backup{Meta: api.Meta{Tenant: found.Tenant, Name: freeBackupName(tx, found.Tenant, found.Name, ""),
 		Labels: found.Labels}, VM: found.VM, VMID: found.VMID, Store: store, Policy: found.Policy, State: api.BackupReady,
-		Plan: found.Plan, BackupContent: found.BackupContent, Damage: api.CleanText(found.Damage, api.TextLengthMax)}, definition)
+		Plan: found.Plan, Safety: found.Safety, BackupContent: found.BackupContent,
+		Damage: api.CleanText(found.Damage, api.TextLengthMax)}, definition)
 }
 
 // putBackup stores a ready backup, and its definition unless it has one.

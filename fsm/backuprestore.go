@@ -59,11 +59,17 @@ type BackupRestore struct {
 	Disk   string      `json:"disk,omitzero"`   // for that volume
 	Live   bool        `json:"live,omitzero"`
 
-	Salvage bool `json:"salvage,omitzero" since:"3"`
+	Salvage bool         `json:"salvage,omitzero" since:"3"`
+	Form    *RestoreForm `json:"form,omitzero" since:"3"` // the VM's disks then name their volumes
 }
 
 // PlanRestore turns a request into the objects to create. notes says what differs from the backup.
 func PlanRestore(r Reader, key string, args api.RestoreBackupArgs) (plan BackupRestore, notes []string, err *api.Error) {
+	return planRestore(r, key, args, false)
+}
+
+// planRestore runs inside Apply for a test, so what it then returns must not change within a cluster version.
+func planRestore(r Reader, key string, args api.RestoreBackupArgs, test bool) (plan BackupRestore, notes []string, err *api.Error) {
 	b, err := readyBackup(r, key)
 	if err != nil {
 		return plan, nil, err
@@ -71,8 +77,11 @@ func PlanRestore(r Reader, key string, args api.RestoreBackupArgs) (plan BackupR
 	if b.Damage != "" {
 		notes = append(notes, api.PlanWarning+"the backup is damaged: "+b.Damage)
 	}
-	p := restorePlanner{r: r, b: b, args: args, notes: notes}
-	plan = BackupRestore{Backup: key, Disk: args.Disk, Live: args.Live, Salvage: args.Salvage}
+	p := restorePlanner{r: r, b: b, def: BackupDefinitions.Get(r, b.Definition), args: args, test: test, notes: notes}
+	if r.ClusterVersion() >= VersionDeclaredForm && args.Disk == "" {
+		p.form = &RestoreForm{}
+	}
+	plan = BackupRestore{Backup: key, Disk: args.Disk, Live: args.Live, Salvage: args.Salvage, Form: p.form}
 	if args.Disk != "" {
 		plan.Volume, err = p.volume()
 	} else {
@@ -85,7 +94,13 @@ type restorePlanner struct {
 	r     Reader
 	b     *api.Backup
 	args  api.RestoreBackupArgs
+	def   *api.BackupDefinition
+	test  bool
 	notes []string
+
+	form     *RestoreForm // nil before VersionDeclaredForm
+	replaced *api.VM      // nil: the restore creates a VM
+	copy     bool         // the result is another VM than that of the backup
 }
 
 func (p *restorePlanner) note(format string, args ...any) {
@@ -95,6 +110,11 @@ func (p *restorePlanner) note(format string, args ...any) {
 func (p *restorePlanner) pool(d *api.BackupDisk) string {
 	if p.args.Pool == "" && Pools.Get(p.r, d.Pool) == nil {
 		p.note("disk %s goes to pool %s, because pool %s does not exist", d.Name, DefaultPool, d.Pool)
+		return DefaultPool
+	}
+	if p.args.Pool == "" && p.form != nil && d.Pool != DefaultPool &&
+		!p.anyNode(func(n *api.Node) bool { return Pools.Get(p.r, d.Pool).On(n.Name) }) {
+		p.note("disk %s goes to pool %s, because no reachable node has pool %s", d.Name, DefaultPool, d.Pool)
 		return DefaultPool
 	}
 	return cmp.Or(p.args.Pool, d.Pool)
@@ -121,88 +141,6 @@ func (p *restorePlanner) volume() (*api.Volume, *api.Error) {
 		}
 	}
 	return v, nil
-}
-
-func (p *restorePlanner) vm() (*api.VM, *api.Error) {
-	vm := BackupDefinitions.Get(p.r, p.b.Definition).VM
-	vm.Name, vm.Power = cmp.Or(p.args.Name, vm.Name), api.PowerOff
-	if p.args.Start || p.args.Live {
-		vm.Power = api.PowerOn
-	}
-	have := VMs.Get(p.r, api.Key(vm.Tenant, vm.Name))
-	switch taken := first(VMs.By(p.r, "id_of", vm.ID)) != nil || Instances.Get(p.r, vm.ID) != nil; {
-	case have != nil && !p.args.Replace:
-		return nil, nameTaken(api.KindVM, vm.Tenant, vm.Name).Do("restore to a new VM with --name, or replace its disks with --replace")
-	case have != nil:
-		if vm.ID, vm.Modified = have.ID, have.Modified; p.b.HostState {
-			p.note("the UEFI variables and TPM state of vm %s are replaced too, and do not go to the trash", vm.Name)
-		}
-	case taken || vm.Name != p.b.VM || first(Trash.By(p.r, "of_id", vm.ID)) != nil:
-		vm.ID = ""
-	}
-	if vm.Name != p.b.VM { // no file declares the copy, so the next apply --prune would delete it
-		vm.Labels = maps.Clone(vm.Labels)
-		delete(vm.Labels, api.ManagedLabel)
-	}
-	vm.Disks, vm.CDROMs = slices.Clone(vm.Disks), slices.Clone(vm.CDROMs)
-	for i := range vm.Disks {
-		d, was := &vm.Disks[i], p.b.Disk(vm.Disks[i].Name)
-		d.Volume, d.Image, d.Source, d.Clone, d.Snapshot = "", "", "", "", ""
-		d.Pool, d.SizeBytes = p.pool(was), max(was.SizeBytes, api.VolumeSizeMin)
-		if err := checkLivePool(p.r, d.Pool); err != nil && p.args.Live {
-			return nil, err
-		}
-	}
-	for i, c := range vm.CDROMs {
-		if c.Image != "" && ImageFor(p.r, vm.Tenant, c.Image) == nil {
-			p.note("drive %s is empty, because image %s does not exist", c.Name, c.Image)
-			vm.CDROMs[i].Image = ""
-		}
-	}
-	if node := vm.Placement.Node; p.args.Node != "" {
-		vm.Placement.Node = p.args.Node
-	} else if node != "" && Nodes.Get(p.r, node) == nil {
-		p.note("the VM is no longer pinned to node %s, which does not exist", node)
-		vm.Placement.Node = ""
-	}
-	for _, ref := range vm.SecretRefs() {
-		at, stored := api.AsStoredSecret(ref.Secret)
-		if stored && SecretStores.Get(p.r, at.Store) == nil || !stored && Secrets.Get(p.r, api.Key(vm.Tenant, ref.Secret)) == nil {
-			p.note("cloud-init is omitted, because secret %s is not available", api.WrittenSecret(ref.Secret))
-			vm.CloudInit = nil
-		}
-	}
-	if vm.Devices = p.devices(&vm, have); have != nil && len(vm.Devices) > 0 && vm.Snapshots != nil && vm.Snapshots.Memory {
-		p.note("the VM keeps its snapshot schedule, because memory cannot be saved with passthrough devices")
-		vm.Snapshots = have.Snapshots
-	}
-	return &vm, p.interfaces(&vm)
-}
-
-// interfaces keeps MACs and addresses only for the VM that had them.
-func (p *restorePlanner) interfaces(vm *api.VM) *api.Error {
-	if vm.NICs = slices.Clone(vm.NICs); p.args.NoNetwork {
-		vm.NICs = nil
-	}
-	original := first(VMs.By(p.r, "id_of", p.b.VMID))
-	copied := vm.Name != p.b.VM && vm.ID != p.b.VMID || original != nil && original.ID != vm.ID
-	for i := range vm.NICs {
-		n := &vm.NICs[i]
-		moved := p.args.Network != "" && p.args.Network != n.Network
-		if n.Network = cmp.Or(p.args.Network, n.Network); Networks.Get(p.r, api.Key(vm.Tenant, n.Network)) == nil {
-			return missing("network", api.KindNetwork, n.Network).Do("create it, or restore with --network or --no-network")
-		}
-		if copied {
-			n.MAC = ""
-		}
-		if copied || moved {
-			n.Addresses = nil
-		}
-	}
-	if copied && len(vm.NICs) > 0 {
-		p.note("the interfaces get new MACs and addresses, because this is a copy of vm %s", p.b.VM)
-	}
-	return nil
 }
 
 // RestoreBackup creates a VM or volume whose node then fills it from a backup. Replacing a VM overwrites no data: its
@@ -235,6 +173,9 @@ func restoreBackup(tx *Tx, in BackupRestore) *api.Error {
 	if in.VM == nil || in.VM.Tenant != b.Tenant {
 		return api.Invalid("vm", "must belong to the backup's tenant")
 	}
+	if in.Form != nil {
+		return restoreDeclared(tx, b, in)
+	}
 	vm := *in.VM
 	if err := detachForRestore(tx, &vm); err != nil {
 		return err
@@ -250,11 +191,16 @@ func restoreBackup(tx *Tx, in BackupRestore) *api.Error {
 			return err
 		}
 	}
-	if Instances.Get(tx, vm.ID) == nil { // the guest gets the virtual hardware that it had
+	restoreHardware(tx, b, &vm)
+	return nil
+}
+
+// restoreHardware gives a new guest the virtual hardware that it had.
+func restoreHardware(tx *Tx, b *api.Backup, vm *api.VM) {
+	if Instances.Get(tx, vm.ID) == nil {
 		Instances.put(tx, api.Instance{Meta: api.Meta{Name: vm.ID, ID: vm.ID}, VM: api.Key(vm.Tenant, vm.Name), Gen: tx.Index,
 			State: api.InstancePending, HardwareVersion: BackupDefinitions.Get(tx, b.Definition).HardwareVersion})
 	}
-	return nil
 }
 
 // detachForRestore removes the disks of the stopped VM that a restore replaces.
@@ -284,7 +230,7 @@ func RestoreTestVM(t *api.Task) string {
 // submitRestoreTest restores the backup to a VM that can disturb nothing: it has no network, labels or schedules.
 func submitRestoreTest(tx *Tx, t *api.Task) *api.Error {
 	_, name := api.SplitKey(RestoreTestVM(t))
-	plan, _, err := PlanRestore(tx, t.Object, api.RestoreBackupArgs{Name: name, NoNetwork: true, Start: true})
+	plan, _, err := planRestore(tx, t.Object, api.RestoreBackupArgs{Name: name, NoNetwork: true, Start: true}, true)
 	if err != nil {
 		return err
 	}

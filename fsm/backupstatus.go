@@ -3,6 +3,7 @@ package fsm
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
@@ -35,6 +36,8 @@ func (p *Protection) Of(vm *api.VM) api.VMBackupStatus {
 		s.Policies, s.RPO = append(s.Policies, policy.Name), min(cmp.Or(s.RPO, p.rpo[policy]), p.rpo[policy])
 		s.RTO = min(cmp.Or(s.RTO, policy.RTO), cmp.Or(policy.RTO, s.RTO))
 	}
+	s.ExcludedFrom = p.excluding(vm)
+	s.ExcludedDisks = vm.ExcludedDisks()
 	var series []*api.Backup // good backups in the store of the newest
 	for _, b := range BackupsOf(p.r, vm.Tenant, vm.ID) {
 		if b.Test != nil && (s.Test == nil || b.Test.Time.After(s.Test.Time)) {
@@ -63,9 +66,21 @@ func (p *Protection) Of(vm *api.VM) api.VMBackupStatus {
 	return s
 }
 
+// excluding names the policies that would cover a VM if it were not excluded.
+func (p *Protection) excluding(vm *api.VM) (names []string) {
+	for _, policy := range p.policies.Covering(&api.VM{Meta: Selectable(p.r, vm).Meta}) {
+		if vm.ExcludedFrom(policy.Name) {
+			names = append(names, policy.Name)
+		}
+	}
+	return names
+}
+
 func (p *Protection) judge(s *api.VMBackupStatus) {
 	reason := ""
 	switch age := p.now.Sub(s.NewestAt); {
+	case len(s.Policies) == 0 && len(s.ExcludedFrom) > 0:
+		s.Protection, reason = api.ProtectionNone, "it is excluded from policy "+strings.Join(s.ExcludedFrom, ", ")
 	case len(s.Policies) == 0:
 		s.Protection, reason = api.ProtectionNone, "no policy covers it"
 	case s.Newest == "":
@@ -105,22 +120,39 @@ func StoreStatus(r Reader, state *api.BackupStoreState, now time.Time) api.Store
 	return s
 }
 
-// ExpiredBackups applies retention to the selected backups of a tenant, separately for each VM and store. It omits
-// backups that are locked or in use.
+// ExpiredBackups applies retention to the selected backups of a tenant, separately for each VM and store. It omits backups
+// that are locked, kept, diverged or in use, and the last good one that holds a disk.
 func ExpiredBackups(r Reader, tenant string, keep api.Retention, now time.Time, selected func(*api.Backup) bool) (keys []string) {
 	seen := map[[2]string]bool{}
 	for b := range Backups.Prefix(r, tenant+"/") {
-		if group := [2]string{b.VMID, b.Store}; selected(b) && !seen[group] {
-			seen[group] = true
-			series := slices.DeleteFunc(BackupsOf(r, tenant, b.VMID), func(o *api.Backup) bool { return o.Store != b.Store || !selected(o) })
-			for _, old := range keep.Expired(series) {
-				if BackupHeld(r, old, now) == nil {
-					keys = append(keys, api.Key(tenant, old.Name))
-				}
+		group := [2]string{b.VMID, b.Store}
+		if seen[group] || !selected(b) {
+			continue
+		}
+		seen[group] = true
+		stored := slices.DeleteFunc(BackupsOf(r, tenant, b.VMID), func(o *api.Backup) bool { return o.Store != b.Store || o.Diverged })
+		expired := keep.Expired(slices.DeleteFunc(slices.Clone(stored), func(o *api.Backup) bool { return !selected(o) }))
+		staying := slices.DeleteFunc(stored, func(o *api.Backup) bool { return slices.Contains(expired, o) })
+		for _, old := range expired {
+			if BackupHeld(r, old, now) != nil || len(DisksOnlyIn(old, staying)) > 0 {
+				staying = append(staying, old)
+			} else {
+				keys = append(keys, api.Key(tenant, old.Name))
 			}
 		}
 	}
 	return keys
+}
+
+// DisksOnlyIn names the disks of a backup that no good one among other backups of its VM holds.
+func DisksOnlyIn(b *api.Backup, others []*api.Backup) (names []string) {
+	for _, d := range b.Disks {
+		same := func(o api.BackupDisk) bool { return o.Name == d.Name || o.VolumeID != "" && o.VolumeID == d.VolumeID }
+		if !slices.ContainsFunc(others, func(o *api.Backup) bool { return o.Good() && slices.ContainsFunc(o.Disks, same) }) {
+			names = append(names, d.Name)
+		}
+	}
+	return names
 }
 
 // ExpiredByPolicy lists the backups that a policy deletes. One with restore tests keeps the last tested backup of each VM,

@@ -27,7 +27,7 @@ var (
 
 func backupService() service {
 	return service{tables: []anyTable{BackupStores, BackupStoreStates, BackupPolicies, Backups, BackupDefinitions, VolumeRestores},
-		transitions: []erasable{AttachBackupStore, ReportBackupWork, DropBackups, RestoreBackup},
+		transitions: []erasable{AttachBackupStore, ReportBackupWork, DropBackups, RestoreBackup, KeepBackup},
 		rules: map[string]any{api.KindBackupStore: rule[api.BackupStore](checkBackupStore),
 			api.KindBackupPolicy: rule[api.BackupPolicy](checkBackupPolicy)},
 		tasks: map[string]taskHooks{

@@ -92,6 +92,9 @@ func growDisk(tx *Tx, before, vm *api.VM, d *api.Disk) *api.Error {
 	if v == nil || v.OwnerVM != vm.ID || d.SizeBytes == 0 || d.SizeBytes == v.SizeBytes || before == nil {
 		return nil
 	}
+	if v.Restored() && v.Created == tx.Index { // it has the size of its backup
+		return nil
+	}
 	for _, had := range before.Disks {
 		if had.Name == d.Name && had.SizeBytes == d.SizeBytes {
 			return nil

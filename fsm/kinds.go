@@ -20,6 +20,7 @@ var (
 		indexed("pool", func(v *api.Volume) []string { return []string{v.Pool} }),
 		indexed("image", func(v *api.Volume) []string { return basisKey(v, v.Image) }),
 		indexed("source", func(v *api.Volume) []string { return basisKey(v, v.Source) }),
+		indexed("restored_from", func(v *api.Volume) []string { return nameOrNone(v.RestoredFrom) }),
 		indexed("owner_vm", func(v *api.Volume) []string { return []string{v.OwnerVM} }))
 	VMs = table[api.VM](api.KindVM,
 		indexed("id_of", func(v *api.VM) []string { return []string{v.ID} }),

@@ -59,6 +59,15 @@ func checkVM(tx *Tx, before, after *api.VM) *api.Error {
 	if err := settleNICs(tx, before, after); err != nil {
 		return err
 	}
+	return settleStorage(tx, before, after)
+}
+
+// settleStorage gives the disks of a VM their volumes and places them.
+func settleStorage(tx *Tx, before, after *api.VM) *api.Error {
+	before, err := regainForms(tx, before, after)
+	if err != nil {
+		return err
+	}
 	had := disksSeenByAll(tx, before) // those that were made for the VM go with the next step
 	if err := settleDisks(tx, before, after); err != nil {
 		return err
@@ -396,6 +405,9 @@ func keepOrigin(tx *Tx, before, vm *api.VM, d *api.Disk) *api.Error {
 		err := api.Invalid(f.field, "is %q for disk %s, and cannot change to %q", f.is, d.Name, f.wanted)
 		if f.field == "pool" {
 			return err.Do("move the volume first: debvisor volume move %s --pool %s", v.Name, f.wanted)
+		}
+		if v.Restored() {
+			return err.Do("the disk holds restored data; keep it with %s = %q", f.field, f.is)
 		}
 		return err.Do("give the disk another name to replace it; its data is then deleted")
 	}

@@ -201,6 +201,7 @@ func Restored(vm *api.VM, s *api.Snapshot) api.VM {
 	after.Meta = vm.Meta
 	after.Labels, after.Power, after.Snapshots = s.Definition.Labels, vm.Power, vm.Snapshots
 	after.Protected, after.Devices = vm.Protected, vm.Devices
+	keepBackupSettings(&after, vm)
 	if s.Memory {
 		after.Power = api.PowerOn
 	}

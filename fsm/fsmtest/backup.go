@@ -16,6 +16,9 @@ func backupMakers() map[string]func(*Generator) fsm.Entry {
 		fsm.DropBackups.Op(): func(g *Generator) fsm.Entry {
 			return fsm.DropBackups.Entry(fsm.BackupDrop{Backups: []string{g.backupKey()}, Retention: g.chance(3)})
 		},
+		fsm.KeepBackup.Op(): func(g *Generator) fsm.Entry {
+			return fsm.KeepBackup.Entry(fsm.BackupKeep{Backup: g.backupKey(), Keep: g.chance(2), Note: g.text()})
+		},
 		fsm.RestoreBackup.Op(): func(g *Generator) fsm.Entry {
 			plan, _, _ := fsm.PlanRestore(g.view, g.backupKey(), api.RestoreBackupArgs{Name: pick(g, "", "restored"), Replace: g.chance(2),
 				Disk: pick(g, "", "", "root"), NoNetwork: true, Live: g.chance(3)})
