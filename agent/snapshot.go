@@ -107,6 +107,10 @@ func (a *Agent) keepState(ctx context.Context, o *operation, row *api.Snapshot) 
 		}
 		report.Memory, report.Quiesced, report.Reason, spec.Memory = false, false, "the VM was not running", false
 	}
+	if report.Quiesced && !o.vm.Freezes() {
+		report.Quiesced = false
+		report.Reason = `not quiesced: the VM has freeze = "off"`
+	}
 	o.step(ctx, 10, "taking the snapshot")
 	if report.Quiesced {
 		err = a.quiesced(ctx, o, spec, &report, lenient)

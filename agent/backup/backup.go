@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/google/uuid"
@@ -97,6 +98,9 @@ func report(ctx context.Context, t agent.Task, work fsm.BackupWork) error {
 	row := t.Row()
 	work.Task, work.Node, work.Epoch, work.Attempt = row.Name, row.Node, row.Epoch, row.Attempt
 	work.Definition = work.Definition.ForVersion(t.View().ClusterVersion())
+	if work.Found != nil && t.View().ClusterVersion() < fsm.VersionDeclaredForm {
+		work.Found.Safety = false
+	}
 	_, err := t.Propose(ctx, fsm.ReportBackupWork.Entry(work))
 	return err
 }
@@ -149,6 +153,9 @@ func (c Config) backUp(ctx context.Context, t agent.Task) (err error) {
 	err = t.ReadVM(ctx, row.VMID, spec, func(ctx context.Context, vm *agent.Captured) error {
 		b.BackupContent, w.meta.Definition = vm.Content, &vm.Definition
 		b.Manifest, w.manifest.Time = w.manifest.ID, b.Time
+		if b.Policy != "" {
+			w.omitExcluded()
+		}
 		if err := w.writeDisks(ctx, vm); err != nil {
 			return err
 		}
@@ -169,6 +176,29 @@ func (c Config) backUp(ctx context.Context, t agent.Task) (err error) {
 		task.Step = fmt.Sprintf("read %s, added %s", api.FormatSize(b.ReadBytes), api.FormatSize(b.AddedBytes))
 	})
 	return report(ctx, t, fsm.BackupWork{Written: &b.BackupContent, Definition: w.meta.Definition})
+}
+
+// omitExcluded takes the excluded disks out of the backup. They are still captured, so that their change tracking continues.
+func (w *writer) omitExcluded() {
+	b, def := &w.meta.Backup, w.meta.Definition
+	if len(def.VM.ExcludedDisks()) == len(def.VM.Disks) { // a backup without data would displace good ones
+		return
+	}
+	disks, captured := def.VM.Disks, b.Disks
+	def.VM.Disks = nil
+	b.Disks = nil
+	for i, d := range disks {
+		if !d.ExcludeFromBackup {
+			def.VM.Disks = append(def.VM.Disks, d)
+			b.Disks = append(b.Disks, captured[i])
+			continue
+		}
+		excluded := api.ExcludedDisk{Position: i, Disk: d}
+		for replica := range fsm.Replicas.By(w.node.State().Read(), "of_id", captured[i].VolumeID) {
+			excluded.SizeBytes = max(excluded.SizeBytes, replica.SizeBytes)
+		}
+		def.Excluded = append(def.Excluded, excluded)
+	}
 }
 
 // lastManifest is that of the VM's last backup in the store; empty: it has none.
@@ -218,7 +248,7 @@ func (w *writer) writeDisks(ctx context.Context, vm *agent.Captured) error {
 	}
 	for i := range b.Disks {
 		d := &b.Disks[i]
-		view, err := vm.Disk(ctx, i)
+		view, err := vm.Disk(ctx, slices.IndexFunc(vm.Content.Disks, func(captured api.BackupDisk) bool { return captured.Name == d.Name }))
 		if err != nil {
 			return err
 		}

@@ -119,6 +119,9 @@ func (c Config) Due(view *fsm.View, now time.Time, skip func(about string) bool)
 			} else if b != nil && r.owner(b.VMID) != "" { // one that waits for a lost node takes no slot
 				r.writers["store/"+b.Store]++
 				r.writers["node/"+r.owner(b.VMID)]++
+			} else if b != nil && now.Sub(t.CreatedAt) < idle { // its VM is about to get a node
+				r.writers["store/"+b.Store]++
+				r.writers["node/"]++
 			}
 		}
 	}
@@ -257,7 +260,10 @@ func (r *round) apply(p *api.BackupPolicy, may Permissions, vms []*api.VM) {
 
 func (r *round) backUp(p *api.BackupPolicy, s series) {
 	node := r.owner(s.vm.ID)
-	if node == "" || r.blocked(s, p.Store) || r.writers["node/"+node] >= api.BackupsPerNode || fsm.Restoring(r.view, s.vm) {
+	if node == "" && !r.placeable(s.vm) {
+		return
+	}
+	if r.blocked(s, p.Store) || r.writers["node/"+node] >= api.BackupsPerNode || fsm.Restoring(r.view, s.vm) {
 		return
 	}
 	if r.submit(api.TaskBackup, api.KindVM, api.Key(p.Tenant, s.vm.Name), api.BackupArgs{Store: p.Store, Bandwidth: p.Bandwidth,
@@ -265,6 +271,23 @@ func (r *round) backUp(p *api.BackupPolicy, s series) {
 		r.writers["store/"+p.Store]++
 		r.writers["node/"+node]++
 	}
+}
+
+// placeable reports whether a VM without a node has data that a node could read. Its backup then gets it a node.
+func (r *round) placeable(vm *api.VM) bool {
+	if i := fsm.Instances.Get(r.view, vm.ID); i != nil && i.Owner != "" || fsm.UnreachableDisk(r.view, vm) != "" {
+		return false
+	}
+	for _, d := range vm.Disks {
+		v := fsm.Volumes.Get(r.view, api.Key(vm.Tenant, d.Volume))
+		if v.Image != "" { // e.g. the disk of an imported VM
+			return true
+		}
+		for range fsm.Replicas.By(r.view, "of_id", v.ID) {
+			return true
+		}
+	}
+	return false
 }
 
 // copy copies the newest backup only, so a second store that was away catches up at once.

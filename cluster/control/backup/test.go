@@ -66,6 +66,8 @@ func (c Config) look(ctx context.Context, t *api.Task) (percent int, step string
 		return 0, "", 0, api.Errorf(api.CodeConflict, "the VM failed: %s", i.Reason)
 	case i.State != api.InstanceRunning:
 		return 70, "starting the VM: " + i.State, bootMax, nil
+	case !b.Quiesced && !vm.Freezes():
+		return 100, "restored and started; the boot is unconfirmed, because the VM's backups do not use the guest agent", 0, nil
 	case !b.Quiesced:
 		return 100, "restored and started; the boot is unconfirmed, because no guest agent answered during the backup", 0, nil
 	}
