@@ -35,6 +35,40 @@ func (c *Client) TestBackup(ctx context.Context, tenant, name string, options ..
 	return postIn[api.Action](ctx, c, tenant, backupPath(name)+"/test", nil, options)
 }
 
+// KeepBackup marks a backup so that nothing deletes it.
+func (c *Client) KeepBackup(ctx context.Context, tenant, name string, args api.KeepBackupArgs, options ...Option) (*api.Backup, error) {
+	return postIn[api.Backup](ctx, c, tenant, backupPath(name)+"/keep", args, options)
+}
+
+// ReleaseBackup allows a kept backup to be deleted again.
+func (c *Client) ReleaseBackup(ctx context.Context, tenant, name string, options ...Option) (*api.Backup, error) {
+	return postIn[api.Backup](ctx, c, tenant, backupPath(name)+"/release", nil, options)
+}
+
+// CopyBackup starts a task that copies a backup to another store. The task's arguments name the copy.
+func (c *Client) CopyBackup(ctx context.Context, tenant, name string, args api.CopyBackupArgs, options ...Option) (*api.Action, error) {
+	return postIn[api.Action](ctx, c, tenant, backupPath(name)+"/copy", args, options)
+}
+
+// NewestBackups chooses the newest usable backup of each selected VM.
+func (c *Client) NewestBackups(ctx context.Context, tenant string, s api.BackupSelection) (*api.NewestBackups, error) {
+	query := url.Values{}
+	for name, value := range map[string]string{"tenant": tenant, "vm": s.VM, "store": s.Store} {
+		if value != "" {
+			query.Set(name, value)
+		}
+	}
+	for name, set := range map[string]bool{"lost": s.Lost, "missing": s.Missing, "damaged": s.Damaged} {
+		if set {
+			query.Set(name, "true")
+		}
+	}
+	for key, value := range s.Labels {
+		query.Add("label", key+"="+value)
+	}
+	return result[api.NewestBackups](ctx, c, &call{method: http.MethodGet, path: "/v1/backup_newest", query: query}, nil)
+}
+
 // DeleteBackup marks a backup for deletion.
 func (c *Client) DeleteBackup(ctx context.Context, tenant, name string, options ...Option) error {
 	_, err := c.do(ctx, &call{method: http.MethodDelete, path: backupPath(name), query: tenantQuery(tenant)}, options...)

@@ -63,6 +63,15 @@ func (s *Server) registerBackups() error {
 		handle(s, route{method: http.MethodGet, path: "/v1/backup_status", answer: api.BackupStatus{},
 			right:   authz.Right{Verb: authz.List, Kind: api.KindBackup, Scope: authz.ScopeTenant},
 			summary: "Show the backup status of VMs and the size of the stores"}, (*exchange).backupStatus),
+		handle(s, post(one+"/keep", api.KindBackup, authz.Delete, api.KeepBackupArgs{}, api.Backup{}, "Mark a backup so that nothing deletes it"),
+			(*exchange).keepBackup),
+		handle(s, post(one+"/release", api.KindBackup, authz.Delete, nil, api.Backup{}, "Allow a kept backup to be deleted again"),
+			func(x *exchange, in *backupInput) error { return x.markBackup(in, fsm.BackupKeep{}) }),
+		handle(s, post(one+"/copy", api.KindBackup, authz.Restore, api.CopyBackupArgs{}, api.Action{}, "Copy a backup to another store"),
+			(*exchange).copyBackup),
+		handle(s, route{method: http.MethodGet, path: "/v1/backup_newest", answer: api.NewestBackups{},
+			right:   authz.Right{Verb: authz.List, Kind: api.KindBackup, Scope: authz.ScopeTenant},
+			summary: "Choose the newest usable backup of each selected VM"}, (*exchange).newestBackups),
 		handle(s, attach, (*exchange).attachStore),
 		handle(s, post(store+"/maintain", api.KindBackupStore, authz.Update, api.MaintainArgs{}, api.Action{},
 			"Scrub a backup store, collect its garbage, or rotate its keys"), func(x *exchange, in *namedInput) error {
@@ -83,11 +92,18 @@ func (x *exchange) backUpVM(in *vmInput) error {
 	if err := body.Validate(); err != nil {
 		return err
 	}
+	view, err := x.barrier(ReadOptions{})
+	if err != nil {
+		return err
+	}
+	if vm := fsm.VMs.Get(view, api.Key(x.tenant, in.Name)); vm != nil && fsm.LostWithHost(view, vm) {
+		return api.Errorf(api.CodeConflict, "disk %s is lost, or its node is unreachable", fsm.UnreachableDisk(view, vm)).
+			On(api.KindVM, api.Key(x.tenant, in.Name)).Do("see: debvisor why vm/%s", in.Name)
+	}
 	if body.Policy != "" { // it would push the policy's own backups out of retention
 		if err := x.alsoMay(x.verb(authz.Update), api.KindBackupPolicy, x.tenant, body.Policy); err != nil {
 			return err
 		}
-		view := x.s.cfg.Cluster.State().Read()
 		policy := fsm.BackupPolicies.Get(view, api.Key(x.tenant, body.Policy))
 		if err := backup.MayAddTo(caller{x}, view, policy, fsm.VMs.Get(view, api.Key(x.tenant, in.Name))); err != nil {
 			return err
@@ -125,6 +141,9 @@ func (x *exchange) planRestore(name string, args api.RestoreBackupArgs) (plan fs
 		return plan, nil, err
 	}
 	vm := *plan.VM
+	if err := x.mayCreateForm(view, plan.Form, &vm); err != nil {
+		return plan, nil, err
+	}
 	if vm.ID == "" { // the MACs that the cluster chose for it are checked against its former ID
 		vm.ID = fsm.Backups.Get(view, plan.Backup).VMID
 	}
@@ -186,11 +205,18 @@ func (x *exchange) pruneBackups(in *tenantChangeInput) error {
 	if err != nil {
 		return err
 	}
+	named := func(b *api.Backup) bool { return body.VM == "" || b.VM == body.VM }
+	if vm := fsm.VMs.Get(view, api.Key(x.tenant, body.VM)); vm != nil { // not those of another VM that had its name
+		named = func(b *api.Backup) bool { return fsm.VMOfBackup(view, b) == vm }
+	}
 	keys := fsm.ExpiredBackups(view, x.tenant, body.Retention, x.now(), func(b *api.Backup) bool {
-		return (body.VM == "" || b.VM == body.VM) && (body.Store == "" || b.Store == body.Store) &&
+		return named(b) && (body.Store == "" || b.Store == body.Store) &&
 			x.permitted(x.verb(authz.Delete), api.KindBackup, b.Tenant, b.Name)
 	})
 	done := api.PrunedBackups{Backups: []string{}, More: len(keys) > fsm.OperationsMax}
+	for _, key := range keys[min(len(keys), fsm.OperationsMax):] {
+		x.lost = append(x.lost, "backup "+key+" is deleted permanently, by a further request")
+	}
 	keys = keys[:min(len(keys), fsm.OperationsMax)]
 	for _, key := range keys {
 		_, name := api.SplitKey(key)

@@ -39,6 +39,45 @@ func admit(c service.Caller, view *fsm.View, _, after api.Object) error {
 	return nil
 }
 
+// admitVM lets only those exclude a VM or disk from policies who may back it up.
+func admitVM(c service.Caller, view *fsm.View, before, after api.Object) error {
+	vm := after.(*api.VM)
+	was, exists := before.(*api.VM)
+	if !exists {
+		was = &api.VM{}
+	}
+	if err := keepRecoveredDisks(view, was, vm); err != nil {
+		return err
+	}
+	if !grows(was.ExcludeFromBackup, vm.ExcludeFromBackup) && !grows(was.ExcludedDisks(), vm.ExcludedDisks()) {
+		return nil
+	}
+	err := service.CheckTargets(c, service.Target{Verb: authz.Backup, Kind: api.KindVM, Object: &vm.Meta, Mode: service.Unattended})
+	if err != nil {
+		return api.AsError(err).At("exclude_from_backup")
+	}
+	return nil
+}
+
+func grows(before, after []string) bool {
+	return slices.ContainsFunc(after, func(name string) bool { return !slices.Contains(before, name) })
+}
+
+// keepRecoveredDisks refuses a file that cluster version 2 would answer by deleting a recovered disk, or by advising that.
+func keepRecoveredDisks(view *fsm.View, was, vm *api.VM) error {
+	if view.ClusterVersion() != fsm.VersionDeclaredForm-1 {
+		return nil
+	}
+	for _, d := range vm.Disks {
+		if v := fsm.LostForm(view, was, d); v != nil {
+			return api.Errorf(api.CodeConflict, "disk %s holds recovered data in volume %s, and can take this form from cluster version %d",
+				d.Name, v.Name, fsm.VersionDeclaredForm).On(api.KindVM, api.Key(vm.Tenant, vm.Name)).
+				Do("run debvisor upgrade activate and apply again, or describe the disk with only volume = %q", v.Name)
+		}
+	}
+	return nil
+}
+
 // Next is a backup with the name and the labels that one of the VM would get now.
 func Next(c service.Caller, vm *api.VM) *api.Backup {
 	name := vm.Name + c.Now().UTC().Format("-20060102-150405")

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -55,6 +56,9 @@ func planNotes(caller service.Caller, plan *service.Plan) error {
 				"; the data stays in the store and can be opened only with the recovery key")
 		case c.Kind == api.KindBackup && b != nil && b.State == api.BackupDeleting:
 			plan.Notes = append(plan.Notes, "backup "+c.Key+" is deleted permanently")
+			plan.Notes = append(plan.Notes, onlyCopyWarnings(plan.After, b)...)
+		case c.Kind == api.KindVM:
+			plan.Notes = append(plan.Notes, vmNotes(plan, c.Key)...)
 		case c.Kind == api.KindBackupPolicy && p != nil && !p.Disabled:
 			plan.Notes = append(plan.Notes, "backup_policy "+c.Key+" "+coverageText(caller, plan.After, p))
 			if deletes := retentionText(caller, plan.After, p); deletes != "" {
@@ -63,6 +67,62 @@ func planNotes(caller service.Caller, plan *service.Plan) error {
 		}
 	}
 	return nil
+}
+
+// onlyCopyWarnings says what no other backup holds once one is deleted.
+func onlyCopyWarnings(after *fsm.View, b *api.Backup) (warnings []string) {
+	subject := api.PlanWarning + "backup " + api.Key(b.Tenant, b.Name)
+	if b.Diverged {
+		warnings = append(warnings, subject+" holds the writes that a forced failover left behind")
+	}
+	others := fsm.BackupsOf(after, b.Tenant, b.VMID)
+	if !slices.ContainsFunc(others, (*api.Backup).Good) {
+		return append(warnings, subject+" is the last backup of vm "+b.VM)
+	}
+	for _, disk := range fsm.DisksOnlyIn(b, others) {
+		warnings = append(warnings, subject+" is the last backup of disk "+disk+" of vm "+b.VM)
+	}
+	return warnings
+}
+
+// vmNotes reports new exclusions, and recovered disks that get their declared form back.
+func vmNotes(plan *service.Plan, key string) (notes []string) {
+	was, is := cmp.Or(fsm.VMs.Get(plan.Before, key), &api.VM{}), fsm.VMs.Get(plan.After, key)
+	if is == nil {
+		return nil
+	}
+	for _, name := range is.ExcludeFromBackup {
+		switch {
+		case slices.Contains(was.ExcludeFromBackup, name):
+		case name == api.AllPolicies:
+			notes = append(notes, "no backup policy backs up vm "+key)
+		case fsm.BackupPolicies.Get(plan.After, api.Key(is.Tenant, name)) == nil:
+			notes = append(notes, api.PlanWarning+"vm "+key+" is excluded from backup policy "+name+", which does not exist")
+		default:
+			notes = append(notes, "backup policy "+name+" skips vm "+key)
+		}
+	}
+	for _, d := range is.Disks {
+		if d.ExcludeFromBackup && !slices.Contains(was.ExcludedDisks(), d.Name) {
+			notes = append(notes, "backup policies omit disk "+d.Name+" of vm "+key)
+		}
+		if v := fsm.LostForm(plan.Before, was, d); v != nil && v.ID == fsm.Volumes.Get(plan.After, api.Key(is.Tenant, d.Volume)).ID {
+			notes = append(notes, fmt.Sprintf("%sdisk %s of vm %s keeps its recovered data, in volume %s; only its declaration changes%s",
+				api.PlanWarning, d.Name, key, d.Volume, setAsideText(plan, api.Key(is.Tenant, d.Volume))))
+		}
+	}
+	return notes
+}
+
+func setAsideText(plan *service.Plan, key string) string {
+	if was := fsm.Volumes.Get(plan.Before, key); was != nil {
+		for is := range fsm.Volumes.By(plan.After, "id_of", was.ID) {
+			if is.Name != was.Name {
+				return "; the volume that had this name is kept as " + is.Name
+			}
+		}
+	}
+	return ""
 }
 
 // coverageText says which VMs a policy backs up.
@@ -77,7 +137,7 @@ func coverageText(reader service.Caller, view *fsm.View, p *api.BackupPolicy) st
 	if len(covered) == 0 {
 		return "covers no VM"
 	}
-	return "covers " + visibleNames(reader, api.KindVM, "", covered)
+	return "covers " + visibleNames(reader, api.KindVM, "", covered, service.FirstOf)
 }
 
 // retentionText says which backups a policy deletes now; empty if none.
@@ -92,11 +152,12 @@ func retentionText(reader service.Caller, view *fsm.View, p *api.BackupPolicy) s
 	if len(expired) == 0 {
 		return ""
 	}
-	return "permanently deletes the backups " + visibleNames(reader, api.KindBackup, p.Tenant+"/", expired)
+	all := func(names []string) string { return strings.Join(names, ", ") }
+	return "permanently deletes the backups " + visibleNames(reader, api.KindBackup, p.Tenant+"/", expired, all)
 }
 
 // visibleNames names the objects that the reader may see, and counts the others.
-func visibleNames(reader service.Caller, kind, prefix string, objects []*api.Meta) string {
+func visibleNames(reader service.Caller, kind, prefix string, objects []*api.Meta, join func([]string) string) string {
 	var names []string
 	for _, o := range objects {
 		if reader.Decide(authz.Read, kind, o).Allowed {
@@ -105,7 +166,7 @@ func visibleNames(reader service.Caller, kind, prefix string, objects []*api.Met
 	}
 	hidden := len(objects) - len(names)
 	if hidden == 0 {
-		return service.FirstOf(names)
+		return join(names)
 	}
-	return strings.TrimSpace(fmt.Sprintf("%s (%d hidden)", service.FirstOf(names), hidden))
+	return strings.TrimSpace(fmt.Sprintf("%s (%d hidden)", join(names), hidden))
 }

@@ -11,7 +11,7 @@ func Service() service.Service {
 		Actors: map[string]service.Actor{
 			api.KindBackupPolicy: {Targets: targets, Unattended: unattended},
 		},
-		Admit:     map[string]service.Admit{api.KindBackupPolicy: admit},
+		Admit:     map[string]service.Admit{api.KindBackupPolicy: admit, api.KindVM: admitVM},
 		PlanNotes: planNotes,
 		Why: map[string]service.Why{
 			api.KindBackup:           {Summary: presentBackup},

@@ -22,17 +22,21 @@ func backups() *noun[api.Backup] {
 		return column[api.Backup]{title: title, wide: wide, keep: !wide, value: func(_ *app, b *api.Backup) string { return dash(value(b)) }}
 	}
 	n := nounOf[api.Backup](api.KindBackup, "backups")
-	n.remove = func(ctx context.Context, c *client.Client, tenant, name string, o ...client.Option) error {
-		return c.DeleteBackup(ctx, tenant, name, o...)
-	}
 	n.columns = []column[api.Backup]{nameColumn(n.head),
 		{title: "VM", value: func(_ *app, b *api.Backup) string { return b.VM }},
 		{title: "STORE", value: func(_ *app, b *api.Backup) string { return b.Store }},
 		text("STATE", false, func(b *api.Backup) string {
+			state := b.StateText()
 			if b.Diverged {
-				return b.StateText() + ", diverged"
+				state += ", diverged"
 			}
-			return b.StateText()
+			if b.Safety {
+				state += ", safety"
+			}
+			if b.Kept {
+				state += ", kept"
+			}
+			return state
 		}),
 		text("DATA", false, func(b *api.Backup) string { return api.FormatSize(b.DataBytes) }),
 		text("ADDED", false, func(b *api.Backup) string { return api.FormatSize(b.AddedBytes) }),
@@ -48,6 +52,8 @@ func backups() *noun[api.Backup] {
 			}
 			return strings.Join(disks, ", ")
 		}),
+		text("EXCLUDED DISKS", true, func(b *api.Backup) string { return strings.Join(b.ExcludedDisks, ", ") }),
+		text("NOTE", true, func(b *api.Backup) string { return b.Note }),
 		text("CONSISTENCY", true, consistencyText),
 		text("READ", true, func(b *api.Backup) string { return api.FormatSize(b.ReadBytes) + " in " + elapsedText(b.Duration) }),
 		text("FULL READ", true, func(b *api.Backup) string { return b.FullRead }),
@@ -91,7 +97,8 @@ func restoreTestText(t *api.RestoreTest) string {
 func vmBackupCommand(a *app) *cobra.Command {
 	n := backups()
 	cmd := n.command(a, createBackupCommand(a), restoreBackupCommand(a), extractCommand(a), pruneBackupsCommand(a), backupStatusCommand(a),
-		n.deleteCommand(a, " permanently"), backupFilesCommand(a),
+		deleteBackupsCommand(a), backupFilesCommand(a), keepBackupCommand(a), releaseBackupCommand(a), copyBackupsCommand(a),
+		excludeCommand(a, true), excludeCommand(a, false),
 		backupTaskCommand(a, "verify", "Read and check all blocks of a backup", "is intact", (*client.Client).VerifyBackup),
 		backupTaskCommand(a, "test", "Restore a backup to a temporary VM without network, and boot it", "passed", (*client.Client).TestBackup))
 	cmd.Short = "Manage VM backups and restore from them"
@@ -225,7 +232,8 @@ func pruneBackupsCommand(a *app) *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{Use: "prune [VM]", Short: "Delete backups according to retention rules",
 		Long: `Applies retention rules to the backups of one VM, or of every VM of the tenant,
-in each store. The newest good backup and locked backups are always kept.
+in each store. It never deletes the newest good backup, the last backup of a
+disk, or a backup that is locked, kept or diverged.
 Policies prune their own backups. Garbage collection frees the space.`,
 		Example: "  debvisor backup prune web --keep-last 3 --keep-daily 7 --plan",
 		Args:    cobra.MaximumNArgs(1), ValidArgsFunction: a.completeArgs(vms())}
@@ -233,8 +241,12 @@ Policies prune their own backups. Garbage collection frees the space.`,
 		if in.VM = strings.Join(args, ""); in.Retention == (api.Retention{}) {
 			return usage(cmd, "give at least one --keep rule, e.g. --keep-last 3")
 		}
-		if !yes && !ch.plan {
-			if ok, err := a.confirm("permanently delete all backups that these rules do not keep?", true); err != nil || !ok {
+		if !yes && !ch.plan && a.asking {
+			var plan api.Plan
+			if _, err := c.PruneBackups(ctx, a.tenantName(), in, client.AsPlan(&plan)); err != nil {
+				return err
+			}
+			if ok, err := a.confirmNotes(plan.Notes, "permanently delete all backups that these rules do not keep?"); err != nil || !ok {
 				return err
 			}
 		}
@@ -302,6 +314,12 @@ func (a *app) printBackupStatus(status *api.BackupStatus, tenants bool) {
 			dash(restoreTestText(s.Test)), span(s.RTO)})
 		if s.Reason != "" {
 			problems = append(problems, "vm "+s.VM+": "+s.Reason)
+		}
+		if len(s.ExcludedFrom) > 0 && len(s.Policies) > 0 {
+			problems = append(problems, "vm "+s.VM+": it is excluded from policy "+strings.Join(s.ExcludedFrom, ", "))
+		}
+		if len(s.ExcludedDisks) > 0 {
+			problems = append(problems, "vm "+s.VM+": disks excluded from policies: "+strings.Join(s.ExcludedDisks, ", "))
 		}
 	}
 	a.printf("%s", t.render(a.limit()))

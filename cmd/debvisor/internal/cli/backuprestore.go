@@ -3,7 +3,9 @@ package cli
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -16,24 +18,42 @@ type restoring struct {
 	taskFlags
 	args          api.RestoreBackupArgs
 	yes, noSafety bool
+
+	selection api.BackupSelection
+	labels    []string
 }
 
 func restoreBackupCommand(a *app) *cobra.Command {
 	var r restoring
-	cmd := &cobra.Command{Use: "restore NAME", Short: "Restore a VM or one disk from a backup",
+	cmd := &cobra.Command{Use: "restore [NAME]", Short: "Restore VMs or one disk from backups",
 		Long: `Restores a backup to a new VM, which stays stopped unless you give --start.
 If the original still exists, the copy gets new MAC and IP addresses.
 
---replace restores in place. The VM must be stopped. It is backed up first, and
-its current disks go to the trash.
+Instead of a backup, you can select VMs with --vm, --vms, --lost or --missing.
+Each is restored from its newest good backup, and those that fail are listed.
+
+--replace restores in place, also after a rename. The VM must be stopped, or
+lost with its host. It is backed up first if possible, and the replaced disks go
+to the trash. It keeps its labels, and the disks that the backup does not hold.
 
 --live starts the VM immediately and restores its disks while it runs. It needs
 a local directory pool. For another pool, restore with --pool and then move the
 volumes with "debvisor volume move".`,
 		Example: "  debvisor backup restore web-20270104-020000 --name web-copy --start\n" +
-			"  debvisor backup restore web-20270104-020000 --replace\n  debvisor backup restore web-20270104-020000 --disk data",
-		Args: exactly("NAME"), ValidArgsFunction: a.completeArgs(backups()),
-		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error { return r.run(ctx, a, c, args[0]) })}
+			"  debvisor backup restore web-20270104-020000 --replace\n  debvisor backup restore web-20270104-020000 --disk data\n" +
+			"  debvisor backup restore --vm web --replace --start\n  debvisor backup restore --vms tier=gold --missing --start",
+		Args: r.checkArgs, ValidArgsFunction: a.completeArgs(backups())}
+	cmd.RunE = a.with(func(ctx context.Context, c *client.Client, args []string) error {
+		if len(args) == 0 {
+			return r.runNewest(ctx, a, c)
+		}
+		done, err := r.start(ctx, a, c, args[0])
+		if err != nil || done == nil {
+			return err
+		}
+		return r.finish(ctx, a, c, done)
+	})
+	r.selectionFlags(a, cmd)
 	r.flags(cmd)
 	f := cmd.Flags()
 	f.StringVar(&r.args.Disk, "disk", "", "restore only this disk, to a new volume")
@@ -55,23 +75,28 @@ volumes with "debvisor volume move".`,
 	return cmd
 }
 
-func (r *restoring) run(ctx context.Context, a *app, c *client.Client, name string) error {
-	if r.args.Replace && !r.plan {
-		if ok, err := r.prepareReplace(ctx, a, c, name); err != nil || !ok {
-			return err
+// start begins a restore. It returns nil if that was only planned, or declined.
+func (r *restoring) start(ctx context.Context, a *app, c *client.Client, name string) (done *api.Restored, err error) {
+	if !r.plan && (r.args.Replace || a.asking && !r.yes) {
+		if ok, err := r.prepare(ctx, a, c, name); err != nil || !ok {
+			return nil, err
 		}
 	}
-	var done *api.Restored
 	planned, err := r.do(a, func(o ...client.Option) (err error) {
 		done, err = c.RestoreBackup(ctx, a.tenantName(), name, r.args, o...)
 		return err
 	})
 	if err != nil || planned {
-		return err
+		return nil, err
 	}
 	for _, note := range done.Notes {
 		a.notef("%s", clean(note))
 	}
+	return done, nil
+}
+
+// finish waits for a restore, and reports its result.
+func (r *restoring) finish(ctx context.Context, a *app, c *client.Client, done *api.Restored) error {
 	what := "volume " + cmp.Or(append(done.Volumes, "")...)
 	if done.VM != nil {
 		what = "vm " + done.VM.Name
@@ -119,32 +144,56 @@ func (a *app) waitPlaced(ctx context.Context, c *client.Client, vm *api.VM) erro
 	}
 }
 
-// prepareReplace asks for consent, and takes the safety backup. It reports whether to continue.
-func (r *restoring) prepareReplace(ctx context.Context, a *app, c *client.Client, name string) (bool, error) {
-	if _, err := c.RestoreBackup(ctx, a.tenantName(), name, r.args, client.AsPlan(&api.Plan{})); err != nil {
+// prepare asks for consent if the restore replaces anything, and takes the safety backup. It reports whether to continue.
+func (r *restoring) prepare(ctx context.Context, a *app, c *client.Client, name string) (bool, error) {
+	var plan api.Plan
+	if _, err := c.RestoreBackup(ctx, a.tenantName(), name, r.args, client.AsPlan(&plan)); err != nil {
 		return false, err
 	}
 	b, err := backups().get(ctx, c, a.tenantName(), name, client.ReadOptions{})
 	if err != nil {
 		return false, err
 	}
-	vm := cmp.Or(r.args.Name, b.VM)
-	if _, err := getVM(ctx, c, a.tenantName(), vm, client.ReadOptions{}); api.CodeOf(err) == api.CodeNotFound {
-		return true, nil
+	vm, question := "", "replace these volumes"
+	for _, change := range plan.Changes {
+		if change.Kind == api.KindVM && len(change.Before) > 0 {
+			_, vm = api.SplitKey(change.Key)
+			question = "replace the disks of vm " + clean(vm)
+		}
 	}
-	if !r.yes {
-		if ok, err := a.confirm(fmt.Sprintf("replace the disks of vm %s with those of %s?", clean(vm), slotText(b.Time)),
-			true); err != nil || !ok {
+	if !r.yes && (vm != "" || len(plan.Trashed) > 0) {
+		if ok, err := a.confirmNotes(plan.Notes, question+" with those of "+slotText(b.Time)+"?"); err != nil || !ok {
 			return false, err
 		}
 	}
-	if r.noSafety {
+	if vm == "" || r.noSafety {
 		return true, nil
 	}
-	safety, err := a.backUp(ctx, c, &taskFlags{waiting: r.waiting}, vm, api.BackupArgs{Store: b.Store})
-	if err != nil {
+	return r.saveCurrent(ctx, a, c, vm, b.Store, &plan)
+}
+
+// saveCurrent takes the safety backup. If the disks or the store do not allow one, the restore continues as long as the
+// replaced volumes stay in the cluster.
+func (r *restoring) saveCurrent(ctx context.Context, a *app, c *client.Client, vm, store string, plan *api.Plan) (bool, error) {
+	safety, err := a.backUp(ctx, c, &taskFlags{waiting: r.waiting}, vm, api.BackupArgs{Store: store, Safety: keepsForm(plan)})
+	if err == nil {
+		a.notef("the current state of vm %s was saved in backup %s", vm, safety.Name)
+		return true, nil
+	}
+	if ctx.Err() != nil || api.CodeOf(err) == api.CodeForbidden || !keepsForm(plan) && len(plan.Trashed) == 0 {
 		return false, fmt.Errorf("nothing was restored, because the safety backup failed (skip it with --no-safety-backup): %w", err)
 	}
-	a.notef("the current state of vm %s was saved in backup %s", vm, safety.Name)
-	return true, nil
+	a.notef("%sthe safety backup of vm %s is skipped: %s", api.PlanWarning, vm, clean(err.Error()))
+	if r.yes {
+		return true, nil
+	}
+	return a.confirm("restore without a safety backup?", true)
+}
+
+// keepsForm reports whether a restore is one of cluster version 3, which keeps replaced volumes even without a trash.
+func keepsForm(plan *api.Plan) bool {
+	return slices.ContainsFunc(plan.Changes, func(c api.Change) bool {
+		var v api.Volume
+		return c.Kind == api.KindVolume && json.Unmarshal(c.After, &v) == nil && v.Restored()
+	})
 }

@@ -26,7 +26,7 @@ var filterFlags = strings.Fields("addresses fingerprint from kind limit match mo
 
 // narrowingFlags are the selector flags without which a command changes more objects.
 var narrowingFlags = []string{"backup prune --store", "backup restore --disk", "compliance fix --rule", "compliance fix --tenant",
-	"cost optimize --tenant"}
+	"cost optimize --tenant", "backup copy --store", "backup exclude --disk", "backup restore --store"}
 
 // editVerbs are the commands in which an empty filter flag removes a stored filter.
 var editVerbs = []string{"enable", "schedule", "set", "update"}

@@ -156,6 +156,7 @@ func setVMCommand(a *app) *cobra.Command {
 			deviceFlag(a, cmd, &set.Devices, ". Replaces the list of a stopped VM; '' removes all")
 			s.StringVar(&set.OS, "os", "", "guest operating system: linux (default) or windows; existing devices and firmware stay")
 			s.StringVar(&set.Video, "video", "", "display adapter: virtio (default), vga or none")
+			s.StringVar(&set.Freeze, "freeze", "", "freeze the guest's file systems for backups, replication and snapshots: on (default) or off")
 			s.StringVar(&set.RNG, "rng", "", "virtual random number generator: on (default) or off")
 			s.StringVar(&set.Description, "description", "", "description of the VM")
 			s.IntVar(&set.Priority, "priority", 0, "priority from -1000 to 1000; higher goes first when capacity is short")
@@ -167,6 +168,7 @@ func setVMCommand(a *app) *cobra.Command {
 			_ = cmd.RegisterFlagCompletionFunc("memory-growth", fixed(api.GrowthBalloon, api.GrowthHotplug))
 			_ = cmd.RegisterFlagCompletionFunc("machine", fixed(api.MachineQ35, api.MachineI440FX))
 			_ = cmd.RegisterFlagCompletionFunc("firmware", fixed("bios", "uefi"))
+			_ = cmd.RegisterFlagCompletionFunc("freeze", fixed(api.On, api.Off))
 			_ = cmd.RegisterFlagCompletionFunc("rng", fixed(api.On, api.Off))
 		},
 	}
@@ -202,6 +204,7 @@ func copySettings(given func(flag string) bool, set, vm *api.VM) error {
 		{"cpus", func() { vm.CPUs = set.CPUs }}, {"cpus-max", func() { vm.CPUsMax = set.CPUsMax }},
 		{"memory-growth", func() { vm.MemoryGrowth = set.MemoryGrowth }},
 		{"cpu-model", func() { vm.CPUModel = set.CPUModel }}, {"machine", func() { vm.Machine = set.Machine }},
+		{"freeze", func() { vm.Freeze = set.Freeze }},
 		{"firmware", func() { vm.Firmware = set.Firmware }}, {"tpm", func() { vm.TPM = set.TPM }}, {"rng", func() { vm.RNG = set.RNG }},
 		{"description", func() { vm.Description = set.Description }}, {"priority", func() { vm.Priority = set.Priority }},
 		{"secure-boot", func() { vm.SecureBoot = set.SecureBoot }}, {"os", func() { vm.OS = set.OS }},

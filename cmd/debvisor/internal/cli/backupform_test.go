@@ -1,0 +1,179 @@
+//go:build linux
+
+package cli
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/debvisor/debvisor/api"
+)
+
+const ledgerFile = `
+firewall "front" {}
+network "lan" {
+  driver  = "isolated"
+  subnets = ["10.77.0.0/24"]
+}
+volume "ledger" {
+  pool   = "local"
+  image  = "disk"
+  labels = { holds = "books" }
+}
+vm "db" {
+  cpus   = 1
+  memory = "64MiB"
+  labels = { tier = "gold" }
+  disk "scratch" {
+    size                = "8MiB"
+    exclude_from_backup = true
+  }
+  disk "root" { image = "disk" }
+  disk "data" { volume = "ledger" }
+  nic {
+    network   = "lan"
+    firewalls = ["front"]
+  }
+}`
+
+// withLedger has the VM db of ledgerFile, and its backup "good" in the store "vault".
+func withLedger(t *testing.T) backupUser {
+	t.Parallel()
+	u := backupUser{userOfDev(t, t.TempDir()), t.TempDir(), bytes.Repeat([]byte("ledger, "), int(api.MiB/8))}
+	u.must("image create disk --format raw --file " + writeIn(t, u.dir, "disk.raw", string(u.disk)))
+	u.must("apply -f " + writeIn(t, u.dir, "db.hcl", ledgerFile))
+	u.must("backup-store create vault --url " + u.dir + "/vault --recovery-key-out " + u.dir + "/key")
+	u.must("backup create db --name good")
+	return u
+}
+
+func (u backupUser) volumeID(name string) string {
+	u.t.Helper()
+	var v api.Volume
+	decodeJSON(u.t, u.must("volume show "+name+" -o json"), &v)
+	return v.ID
+}
+
+func (u backupUser) fileIsUnchanged() {
+	u.t.Helper()
+	u.says("plan --prune -f "+u.dir+"/db.hcl", "0 to create, 0 to update, 0 to delete")
+}
+
+func (u backupUser) exits(status int, args string) {
+	u.t.Helper()
+	if got := u.run(u.t, strings.Fields(args)...); got.status != status {
+		u.t.Errorf("%s: got %+v, want status %d", args, got, status)
+	}
+}
+
+func TestRestoresKeepTheDeclaredForm(t *testing.T) {
+	u := withLedger(t)
+	before := u.volumeID("ledger")
+	u.must("vm stop db")
+	var plan api.Plan
+	decodeJSON(t, u.must("backup restore good --replace --plan -o json"), &plan)
+	if !slices.Contains(plan.Trashed, "volume/default/ledger") {
+		t.Errorf("the plan trashes only %v", plan.Trashed)
+	}
+	u.must("backup restore good --replace --start")
+	if u.volumeID("ledger") == before {
+		t.Error("the separate volume was not restored")
+	}
+	u.fileIsUnchanged()
+
+	before = u.volumeID("ledger")
+	u.must("backup restore good --name copy")
+	u.must("vm delete copy --purge")
+	if u.volumeID("ledger") != before {
+		t.Error("a copy replaced the volume of its original")
+	}
+
+	u.must("vm delete db")
+	u.must("firewall delete front")
+	u.must("image delete disk")
+	u.must("backup restore --vm db --live")
+	u.fileIsUnchanged()
+	u.eventually("the disks are filled", func() bool { return u.run(t, "backup", "create", "db", "--name", "again").status == 0 })
+	u.holdsDisk("again", "key")
+
+	u.must("vm stop db")
+	u.must("vm rename db books")
+	u.must("vm label books tier=silver")
+	u.must("vm create db --memory 64MiB --disk 8MiB --off --label tier=silver")
+	other := u.volumeID("db-root")
+	u.says("backup restore good --replace --no-safety-backup", "vm books is restored")
+	before = u.volumeID("books-root")
+	u.fails("backup restore --vms tier=silver --replace --no-safety-backup", "(1 of 2): db")
+	if u.volumeID("books-root") == before {
+		t.Error("a VM without a backup prevented the restore of another")
+	}
+	u.must("vm delete books --purge")
+	u.exits(4, "backup restore good --replace")
+	if u.volumeID("db-root") != other {
+		t.Error("a restore replaced another VM with the old name")
+	}
+	for _, args := range []string{"", "good --vm db", "--vm= --lost", "--vms=", "--vms a=b --name c", "--store vault"} {
+		u.exits(2, "backup restore "+args)
+	}
+	u.fails("backup restore --vms tier=", "label")
+}
+
+func TestExcludedKeptAndCopiedBackups(t *testing.T) {
+	u := withLedger(t)
+	u.must("vm stop db")
+	u.must("vm create skipped --memory 64MiB --image disk --off")
+	u.must("backup exclude skipped")
+	u.must("vm rename skipped idle")
+	u.must("vm clone db archive")
+	u.exits(3, "backup exclude db --policy typo")
+	u.must("backup-policy create daily --store vault --all-vms --every 8000h")
+	u.eventually("the VM and its stopped clone are backed up", func() bool {
+		return len(slices.DeleteFunc(u.backups(), func(b api.Backup) bool { return !b.Good() || len(b.ExcludedDisks) != 1 })) == 2
+	})
+	u.says("backup status", "vm idle: it is excluded from policy daily", "vm db: disks excluded from policies: scratch")
+	scratch := u.volumeID("db-scratch")
+	u.must("backup restore --vm db --replace --no-safety-backup --start")
+	if u.volumeID("db-scratch") != scratch {
+		t.Error("the excluded disk was replaced")
+	}
+	u.fileIsUnchanged()
+	u.says("backup restore --vm db --name copy --plan", "disk scratch is blank")
+	u.says("backup prune db --keep-last 1", "deleted: none")
+	u.says("backup delete good --plan", "last backup of disk scratch")
+
+	u.must("backup create db --name later")
+	u.holdsDisk("later", "key")
+	u.must("backup keep good --note audit")
+	u.must("backup prune db --keep-last 1")
+	u.exits(4, "backup delete good")
+	u.exits(4, "backup-store delete vault")
+	u.says("backup show good", "ready, kept", "audit")
+
+	u.must("backup-store create second --url " + u.dir + "/second --recovery-key-out " + u.dir + "/key2")
+	u.must("backup copy good --to second")
+	u.must("backup copy --vm db --to second")
+	u.says("backup copy --vm db --to second", "already has")
+	u.must("backup verify later-second")
+	u.must("backup release good")
+	u.says("backup prune db --keep-last 1", "deleted: good")
+	u.says("backup show good-second", "ready, kept")
+}
+
+func TestFreezeOffAppliesToBackupsAndSnapshots(t *testing.T) {
+	u := withLedger(t)
+	for _, freeze := range []string{api.On, api.Off} {
+		u.must("vm set db --freeze " + freeze)
+		var b api.Backup
+		var s api.Snapshot
+		u.eventually("the guest agent answers", func() bool {
+			return u.run(t, "vm", "snapshot", "create", "db", freeze, "--quiesce").status == 0
+		})
+		decodeJSON(t, u.must("vm snapshot show db "+freeze+" -o json"), &s)
+		decodeJSON(t, u.must("backup create db -o json"), &b)
+		if want := freeze == api.On; b.Quiesced != want || s.Quiesced != want {
+			t.Errorf("freeze %s: the backup is quiesced: %v, the snapshot: %v", freeze, b.Quiesced, s.Quiesced)
+		}
+	}
+}
