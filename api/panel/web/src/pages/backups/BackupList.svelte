@@ -2,6 +2,7 @@
   import { type Objects, type Problem, api, data, problemOf } from '$/api/client'
   import { bytes } from '$/format'
   import { follow } from '$/live/store.svelte'
+  import Button from '$/parts/Button.svelte'
   import Card from '$/parts/Card.svelte'
   import Page from '$/parts/Page.svelte'
   import ProblemView from '$/parts/ProblemView.svelte'
@@ -11,9 +12,10 @@
   import Time from '$/parts/Time.svelte'
   import Warnings from '$/parts/Warnings.svelte'
   import type { Column } from '$/parts/table'
+  import { refusal } from '$/session/can.svelte'
   import { settings } from '$/settings.svelte'
   import t from '$/texts/en/backups'
-  import { type Backup, keyOf, look, newestFirst, retentionOf, scheduleOf, selectionOf, span, stateOf, testOf } from './backup'
+  import { type Backup, exclusionsOf, keyOf, look, newestFirst, restoreMany, retentionOf, scheduleOf, selectionOf, span, stateOf, testOf } from './backup'
 
   type Protection = Objects['VMBackupStatus']
 
@@ -23,6 +25,8 @@
   const inTenant = (object: { tenant?: string }): boolean => !settings.tenant || object.tenant === settings.tenant
   const rows = $derived(newestFirst(backups.items.filter(inTenant)))
 
+  let label = $state('')
+  const target = $derived(settings.tenant || 'default')
   let status = $state.raw<Objects['BackupStatus']>()
   let problem = $state.raw<Problem>()
   const settle = 250 // ms, so that a burst of changes causes one request
@@ -56,6 +60,7 @@
     { id: 'test', title: t.lastTest, value: (s) => testOf(s.test), width: 120, minor: true },
     { id: 'rto', title: t.rto, value: (s) => span(s.rto_ns), width: 80, minor: true },
     { id: 'change', title: t.change, value: (s) => s.daily_change_bytes, cell: change, width: 130, end: true, minor: true },
+    { id: 'excluded', title: t.excluded, value: exclusionsOf, width: 120, minor: true },
     { id: 'reason', title: t.problem, value: (s) => s.reason, minor: true },
     { id: 'tenant', title: t.tenant, value: (s) => s.tenant, width: 110, minor: true, hidden: true },
   ]
@@ -83,6 +88,14 @@
   fill={tab !== 'settings'}
   tabs={[{ id: '', title: t.protection }, { id: 'all', title: t.title, count: rows.length }, { id: 'settings', title: t.settings }]}
 >
+  {#snippet actions()}
+    {#if tab === 'all'}
+      {@const reason = refusal('restore', 'backup', target)}
+      <input type="text" aria-label={t.labelFilter} title={t.labelFilter} placeholder="tier=gold" bind:value={label} />
+      <Button icon="history" {reason} onclick={() => restoreMany(target, label.trim(), false)}>{t.restoreMissing}</Button>
+      <Button icon="history" {reason} onclick={() => restoreMany(target, label.trim(), true)}>{t.restoreLost}</Button>
+    {/if}
+  {/snippet}
   {#if problem}<ProblemView {problem} />{/if}
   <Warnings warnings={status?.warnings ?? []} />
   {#if tab === 'all'}

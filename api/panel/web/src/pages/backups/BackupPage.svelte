@@ -9,11 +9,11 @@
   import { refusal } from '$/session/can.svelte'
   import t from '$/texts/en/backups'
   import BackupFiles from './BackupFiles.svelte'
-  import { look, perform, restore, span, stateOf, testOf } from './backup'
+  import { copy, keep, look, perform, restore, span, stateOf, testOf } from './backup'
 
   let { tenant, name, tab = '' }: { tenant: string; name: string; tab?: string } = $props()
 
-  const [backups, vms] = [follow('backup'), follow('vm')]
+  const [backups, vms, stores] = [follow('backup'), follow('vm'), follow('backup_store')]
   const backup = $derived(backups.get(`${tenant}/${name}`))
   const reason = (verb: string): string | undefined => refusal(verb, 'backup', tenant, name) ?? (backup?.state === 'ready' ? undefined : t.notReady)
   const above = { title: t.title, href: '/backups/all' }
@@ -25,6 +25,8 @@
     <Button icon="history" reason={reason('restore')} onclick={() => restore(b, !!vms.get(`${tenant}/${b.vm}`))}>{t.restore}</Button>
     <Button icon="play" reason={reason('restore')} onclick={() => perform('test', b)}>{t.verbs.test}</Button>
     <Button icon="check" reason={reason('verify')} onclick={() => perform('verify', b)}>{t.verbs.verify}</Button>
+    <Button reason={reason('restore')} onclick={() => copy(b, stores.items.map((store) => store.name))}>{t.copy}</Button>
+    <Button reason={reason('delete')} onclick={() => (b.kept ? perform('release', b) : keep(b))}>{b.kept ? t.verbs.release : t.keep}</Button>
     <Button icon="delete" reason={refusal('delete', 'backup', tenant, name)} onclick={() => perform('delete', b)}>{t.verbs.delete}</Button>
   {/snippet}
   {#snippet children(b)}
@@ -40,6 +42,8 @@
             { name: t.store, value: b.store },
             { name: t.policy, value: b.policy, hidden: !b.policy },
             { name: t.disks, value: b.disks?.map((d) => `${d.name} (${bytes(d.size_bytes)})`).join(', '), hidden: !b.disks },
+            { name: t.excludedDisks, value: b.excluded_disks?.join(', '), hidden: !b.excluded_disks },
+            { name: t.kept, value: b.note ?? t.keptAbout, hidden: !b.kept },
             { name: t.consistency, value: b.stopped ? t.stopped : b.quiesced ? t.quiesced : t.crashConsistent, hidden: !b.manifest },
             { name: t.data, value: bytes(b.data_bytes ?? 0) },
             { name: t.read, value: bytes(b.read_bytes ?? 0) },

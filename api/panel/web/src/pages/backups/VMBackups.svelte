@@ -7,7 +7,7 @@
   import Rows from '$/parts/Rows.svelte'
   import { refusal } from '$/session/can.svelte'
   import t from '$/texts/en/backups'
-  import { backUp, keyOf, look, newestFirst, restore, stateOf } from './backup'
+  import { backUp, keyOf, look, newestFirst, restore, restoreNewest, stateOf } from './backup'
 
   let { vm }: { vm: Objects['VM'] } = $props()
 
@@ -17,7 +17,10 @@
 </script>
 
 <Card title={t.title}>
-  {#snippet more()}<Button icon="plus" {reason} onclick={() => backUp(vm, names)}>{t.backUp}</Button>{/snippet}
+  {#snippet more()}
+    <Button icon="history" reason={refusal('restore', 'backup', vm.tenant)} onclick={() => restoreNewest(vm, backups.items)}>{t.restoreNewest}</Button>
+    <Button icon="plus" {reason} onclick={() => backUp(vm, names)}>{t.backUp}</Button>
+  {/snippet}
   <Rows
     heads={[t.name, t.state, t.time, t.store, t.added, '']}
     empty={t.none}

@@ -1,6 +1,6 @@
-import { type Chosen, act } from '../../act/act.svelte'
+import { type Chosen, act, toast } from '../../act/act.svelte'
 import { tenantFlag } from '../../act/flags'
-import type { Objects } from '../../api/client'
+import { type Objects, api, data, problemOf } from '../../api/client'
 import { duration } from '../../format'
 import type { Tone } from '../../parts/tone'
 import { route } from '../../route.svelte'
@@ -52,7 +52,10 @@ export function backUp(vm: Objects['VM'], stores: string[]): void {
 /** restore never replaces a VM: that needs a safety backup first, which the command line takes. */
 export function restore(backup: Backup, nameTaken: boolean): void {
   const query = { tenant: backup.tenant ?? 'default' }
-  const body = ({ name, disk, start, no_network }: Chosen) => (disk ? { name, disk } : { name, start: !!start, no_network: !!no_network })
+  const body = ({ name, disk, start, no_network, salvage }: Chosen) => ({
+    ...(disk ? { name, disk } : { name, start: !!start, no_network: !!no_network }),
+    ...(salvage ? { salvage } : {}),
+  })
   const disks = (backup.disks ?? []).map(({ name }) => ({ value: name, label: t.onlyDisk(name) }))
   act({
     title: `${t.restore}: ${backup.name}`,
@@ -64,18 +67,86 @@ export function restore(backup: Backup, nameTaken: boolean): void {
       { name: 'name', label: t.newName, value: nameTaken ? `${backup.vm}-restored` : backup.vm },
       { name: 'start', label: t.start },
       { name: 'no_network', label: t.noNetwork },
+      { name: 'salvage', label: t.salvage, hint: t.salvageHint },
     ],
     steps: [{ name: backup.name, change: (chosen) => ({ method: 'POST', path: `/v1/backups/${backup.name}/restore`, query, body: body(chosen) }) }],
-    command: (_, { name, disk, start, no_network }) => [
+    command: (_, { name, disk, start, no_network, salvage }) => [
       'backup', 'restore', backup.name, '--name', String(name),
       ...(disk ? ['--disk', String(disk)] : [...(start ? ['--start'] : []), ...(no_network ? ['--no-network'] : [])]),
+      ...(salvage ? ['--salvage'] : []),
       ...tenantFlag(backup.tenant),
     ],
     then: (_, { name, disk }) => route.go(`/${disk ? 'volumes' : 'vms'}/${query.tenant}/${name}`),
   })
 }
 
-export function perform(verb: 'verify' | 'test' | 'delete', { name, tenant = 'default' }: Backup): void {
+/** newest asks the server which backups to restore. It returns nothing, and says why, if there are none. */
+async function newest(query: { tenant: string; vm?: string; label?: string[]; lost?: boolean; missing?: boolean }): Promise<Objects['NewestBackup'][]> {
+  try {
+    const vms = (await data(api.GET('/v1/backup_newest', { params: { query } }))).vms ?? []
+    if (vms.some((one) => one.backup)) return vms
+    toast(t.nothingToRestore, { bad: true })
+  } catch (cause) {
+    toast(problemOf(cause).message, { bad: true })
+  }
+  return []
+}
+
+export async function restoreNewest({ name, tenant = 'default' }: Objects['VM'], backups: Backup[]): Promise<void> {
+  const [chosen] = await newest({ tenant, vm: name })
+  const backup = backups.find((b) => b.tenant === tenant && b.name === chosen?.backup)
+  if (backup) restore(backup, true)
+}
+
+/** restoreMany restores deleted VMs, or replaces those whose disks are lost, of which no safety backup can be taken. */
+export async function restoreMany(tenant: string, label: string, lost: boolean): Promise<void> {
+  const vms = await newest({ tenant, label: label ? [label] : undefined, lost, missing: !lost })
+  if (!vms.length) return
+  const without = vms.filter((one) => !one.backup).map((one) => one.vm).join(', ')
+  act({
+    title: lost ? t.restoreLost : t.restoreMissing,
+    about: without ? `${t.restoreManyAbout} ${t.withoutBackup(without)}` : t.restoreManyAbout,
+    verb: t.restore,
+    done: t.restoring,
+    danger: lost,
+    choices: [{ name: 'start', label: t.start }],
+    steps: vms.filter((one) => one.backup).map(({ vm, backup }) => ({
+      name: vm,
+      change: ({ start }) => ({ method: 'POST', path: `/v1/backups/${backup}/restore`, query: { tenant }, body: { name: vm, replace: lost, start: !!start } }),
+    })),
+    command: ({ name }, { start }) => ['backup', 'restore', '--vm', name, ...(lost ? ['--replace'] : []), ...(start ? ['--start'] : []), ...tenantFlag(tenant)],
+  })
+}
+
+export function keep({ name, tenant = 'default' }: Backup): void {
+  act({
+    title: `${t.keep}: ${name}`,
+    about: t.keptAbout,
+    verb: t.keep,
+    done: t.kept,
+    choices: [{ name: 'note', label: t.note, value: '' }],
+    steps: [{ name, change: ({ note }) => ({ method: 'POST', path: `/v1/backups/${name}/keep`, query: { tenant }, body: { note } }) }],
+    command: (_, { note }) => ['backup', 'keep', name, ...(note ? ['--note', String(note)] : []), ...tenantFlag(tenant)],
+  })
+}
+
+export function copy({ name, store: from, tenant = 'default' }: Backup, stores: string[]): void {
+  const others = stores.filter((store) => store !== from).map((value) => ({ value, label: value }))
+  act({
+    title: `${t.copy}: ${name}`,
+    verb: t.copy,
+    done: `${name}: ${t.copied}`,
+    choices: [{ name: 'store', label: t.copyTo, value: others[0]?.value ?? '', options: others.length ? others : undefined }],
+    steps: [{ name, change: ({ store }) => ({ method: 'POST', path: `/v1/backups/${name}/copy`, query: { tenant }, body: { store } }) }],
+    command: (_, { store }) => ['backup', 'copy', name, '--to', String(store), ...tenantFlag(tenant)],
+  })
+}
+
+export function exclusionsOf(status: Objects['VMBackupStatus']): string {
+  return [...(status.excluded_from ?? []).map(t.excludedFrom), ...(status.excluded_disks ?? []).map(t.excludedDisk)].join(', ')
+}
+
+export function perform(verb: 'verify' | 'test' | 'release' | 'delete', { name, tenant = 'default' }: Backup): void {
   const [path, query, deletes] = [`/v1/backups/${name}`, { tenant }, verb === 'delete']
   act({
     title: `${t.verbs[verb]}: ${name}`,

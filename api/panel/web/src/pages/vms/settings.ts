@@ -83,6 +83,7 @@ export const disk = [
   input('read_bytes_per_second_max', 'size'),
   input('write_bytes_per_second_max', 'size'),
   input('read_only', 'check'),
+  input('exclude_from_backup', 'check', { hint: undefined }),
 ]
 
 export const drive = [choice('bus', ['sata', 'scsi', 'ide'])]
@@ -141,6 +142,7 @@ export function sectionsOf(nodes: readonly string[]): Section[] {
       input('snapshots.memory', 'check'),
       input('snapshots.quiesce', 'check'),
     ],
+    backups: [choice('freeze', ['on', 'off']), input('exclude_from_backup', 'list')],
     kernel: [input('boot.kernel'), input('boot.initrd'), input('boot.args')],
   }
   return Object.entries(sections).map(([id, inputs]) => ({ title: s.sections[id as keyof typeof sections], inputs }))
