@@ -6,11 +6,13 @@ import (
 	"crypto/md5" // #nosec G501 -- S3 requires Content-MD5 with object lock
 	"encoding/base64"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"net/url"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/minio/minio-go/v7"
@@ -21,15 +23,21 @@ import (
 )
 
 const (
-	s3AttemptsMax     = 5
-	cachedVersionsMax = 8192
+	s3AttemptsMax     = 5  // of the client itself, within about 2 s
+	pageAttemptsMax   = 30 // for one page of a listing, whose failure discards the earlier pages
+	cachedVersionsMax = 1 << 16
 )
 
 // bucket is a store in S3. Object lock protects versions, not names: anybody who may write can hide a locked object
 // behind a delete marker or a newer version. So an object is the oldest version of its key.
 type bucket struct {
 	client             minio.Core
+	lister             *minio.Client // retries longer
+	transport          *pacedTransport
 	name, prefix, text string
+
+	unversioned   atomic.Bool // the server lacks ListObjectVersions
+	unconditional atomic.Bool // the server refuses If-None-Match on PUT
 
 	mu       sync.Mutex
 	versions map[string]string // version IDs by object name
@@ -50,14 +58,22 @@ func newBucket(u *url.URL, l Location) (Backend, error) {
 	options := &minio.Options{
 		Creds: credentials.NewStaticV4(access, secret, ""), Secure: u.Scheme == "s3", Region: l.Region, MaxRetries: s3AttemptsMax,
 	}
-	if l.Client != nil {
-		options.Transport = l.Client.Transport
+	transport, err := newPacedTransport(l.Client, options.Secure)
+	if err != nil {
+		return nil, err
 	}
+	options.Transport = transport
 	client, err := minio.NewCore(u.Host, options)
 	if err != nil {
 		return nil, invalidURL()
 	}
-	return &bucket{client: *client, name: name, prefix: prefix, text: u.String(), versions: map[string]string{}}, nil
+	options.MaxRetries = pageAttemptsMax
+	lister, err := minio.New(u.Host, options)
+	if err != nil {
+		return nil, invalidURL()
+	}
+	return &bucket{client: *client, lister: lister, transport: transport, name: name, prefix: prefix, text: u.String(),
+		versions: map[string]string{}}, nil
 }
 
 func (b *bucket) Put(ctx context.Context, name string, data []byte, lockUntil time.Time) error {
@@ -68,19 +84,40 @@ func (b *bucket) Put(ctx context.Context, name string, data []byte, lockUntil ti
 		} else if !is(err, api.CodeNotFound) {
 			return err
 		}
-		options := minio.PutObjectOptions{DisableContentSha256: true}
-		options.SetMatchETagExcept("*")
 		if !lockUntil.IsZero() {
 			if err := b.checkLocking(ctx, name); err != nil {
 				return err
 			}
-			options.Mode, options.RetainUntilDate = minio.Compliance, lockUntil
 		}
-		sum := md5.Sum(data) // #nosec G401 -- see the import
-		_, err := b.client.PutObject(ctx, b.name, b.prefix+name, bytes.NewReader(data), int64(len(data)),
-			base64.StdEncoding.EncodeToString(sum[:]), "", options)
+		// Packs have random names, so no large upload is spent on finding out whether the server takes the condition.
+		conditional := !isPack(name) && !b.unconditional.Load()
+		err := b.upload(ctx, name, data, lockUntil, conditional)
+		if conditional && notImplemented(err) {
+			b.unconditional.Store(true)
+			return b.upload(ctx, name, data, lockUntil, false)
+		}
 		return err
 	})
+}
+
+func (b *bucket) upload(ctx context.Context, name string, data []byte, lockUntil time.Time, conditional bool) error {
+	options := minio.PutObjectOptions{DisableContentSha256: true}
+	if conditional {
+		options.SetMatchETagExcept("*")
+	}
+	if !lockUntil.IsZero() {
+		options.Mode = minio.Compliance
+		options.RetainUntilDate = lockUntil
+	}
+	sum := md5.Sum(data) // #nosec G401 -- see the import
+	_, err := b.client.PutObject(ctx, b.name, b.prefix+name, bytes.NewReader(data), int64(len(data)),
+		base64.StdEncoding.EncodeToString(sum[:]), "", options)
+	return err
+}
+
+func notImplemented(err error) bool {
+	response := minio.ToErrorResponse(err)
+	return response.StatusCode == http.StatusNotImplemented || response.Code == "NotImplemented"
 }
 
 func (b *bucket) Get(ctx context.Context, name string, offset, length int64) (data []byte, err error) {
@@ -114,15 +151,19 @@ func (b *bucket) Get(ctx context.Context, name string, offset, length int64) (da
 			return errors.New("the server did not return the requested range")
 		}
 		data = make([]byte, info.Size)
-		_, err = io.ReadFull(body, data)
-		return err
+		if _, err := io.ReadFull(body, data); err != nil {
+			return fmt.Errorf("%w: %w", io.ErrUnexpectedEOF, err)
+		}
+		return nil
 	})
 	return data, err
 }
 
 func (b *bucket) List(ctx context.Context, prefix string) ([]Object, error) {
 	var objects []Object
+	var versions []string
 	err := b.call(ctx, prefix+"*", listTimeout, func(ctx context.Context) error {
+		objects, versions = nil, nil
 		at := map[string]int{}
 		return b.eachVersion(ctx, prefix, func(name string, v minio.ObjectInfo) {
 			if v.IsDeleteMarker || strings.HasSuffix(name, "/") {
@@ -130,14 +171,23 @@ func (b *bucket) List(ctx context.Context, prefix string) ([]Object, error) {
 			}
 			if i, ok := at[name]; ok {
 				objects[i].Size = v.Size
+				versions[i] = v.VersionID
 				return
 			}
 			at[name] = len(objects)
 			objects = append(objects, Object{name, v.Size})
+			versions = append(versions, v.VersionID)
 		})
 	})
 	if err != nil {
 		return nil, err
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for i, o := range objects {
+		if len(b.versions) < cachedVersionsMax {
+			b.versions[o.Name] = versions[i]
+		}
 	}
 	return objects, nil
 }
@@ -150,19 +200,39 @@ func (b *bucket) Delete(ctx context.Context, name string) error {
 				versions = append(versions, v.VersionID)
 			}
 		})
-		for _, version := range versions { // the oldest goes last, so that no other version takes its place
-			if err == nil {
-				err = b.client.RemoveObject(ctx, b.name, b.prefix+name, minio.RemoveObjectOptions{VersionID: version})
-			}
+		if err != nil {
+			return err
 		}
 		b.mu.Lock()
-		defer b.mu.Unlock()
 		delete(b.versions, name)
-		if response := minio.ToErrorResponse(err); response.Code == "AccessDenied" || strings.Contains(response.Message, "WORM") {
-			return api.Errorf(api.CodeForbidden, "cannot delete %s: it is locked, or the credential does not allow deletion", name)
+		b.mu.Unlock()
+		for _, version := range versions { // the oldest goes last, so that no other version takes its place
+			if err := b.client.RemoveObject(ctx, b.name, b.prefix+name, minio.RemoveObjectOptions{VersionID: version}); err != nil {
+				return b.explainDelete(ctx, name, version, err)
+			}
 		}
-		return err
+		return nil
 	})
+}
+
+// explainDelete tells a lock from a missing permission. Garbage collection treats both alike, so packs cost no extra request.
+func (b *bucket) explainDelete(ctx context.Context, name, version string, err error) error {
+	response := minio.ToErrorResponse(err)
+	locked := response.Code == "ObjectLockedByBucketPolicy" || strings.Contains(response.Message, "WORM") ||
+		strings.Contains(strings.ToLower(response.Message), "object lock")
+	if !locked && response.Code != "AccessDenied" {
+		return err
+	}
+	if !isPack(name) {
+		_, until, err := b.client.GetObjectRetention(ctx, b.name, b.prefix+name, version)
+		if err == nil && until != nil && until.After(time.Now()) {
+			return &LockedError{Until: *until}
+		}
+	}
+	if locked {
+		return &LockedError{}
+	}
+	return api.Errorf(api.CodeForbidden, "cannot delete %s: it is locked, or the credential does not allow deletion", name)
 }
 
 func (b *bucket) Retain(ctx context.Context, name string, until time.Time) error {
@@ -193,7 +263,7 @@ func (b *bucket) checkLocking(ctx context.Context, name string) error {
 		return nil
 	}
 	state, _, _, _, err := b.client.GetObjectLockConfig(ctx, b.name)
-	if err == nil && state != "Enabled" || minio.ToErrorResponse(err).Code == "ObjectLockConfigurationNotFoundError" {
+	if err == nil && state != "Enabled" || notImplemented(err) || minio.ToErrorResponse(err).Code == "ObjectLockConfigurationNotFoundError" {
 		return api.Invalid("lock", "bucket %s does not have object lock enabled", b.name).Do("omit lock, or use a bucket with object lock")
 	}
 	return err
@@ -201,8 +271,16 @@ func (b *bucket) checkLocking(ctx context.Context, name string) error {
 
 // eachVersion visits versions and delete markers. Those of one key come newest first.
 func (b *bucket) eachVersion(ctx context.Context, prefix string, visit func(name string, v minio.ObjectInfo)) error {
-	options := minio.ListObjectsOptions{Prefix: b.prefix + prefix, Recursive: true, WithVersions: true}
-	for v := range b.client.ListObjectsIter(ctx, b.name, options) {
+	options := minio.ListObjectsOptions{Prefix: b.prefix + prefix, Recursive: true, WithVersions: !b.unversioned.Load()}
+	client := b.client.Client
+	if b.transport.answered.Load() && (prefix == "" || strings.HasSuffix(prefix, "/")) {
+		client = b.lister
+	}
+	for v := range client.ListObjectsIter(ctx, b.name, options) {
+		if options.WithVersions && notImplemented(v.Err) {
+			b.unversioned.Store(true)
+			return b.eachVersion(ctx, prefix, visit)
+		}
 		if v.Err != nil {
 			return v.Err
 		}
@@ -236,6 +314,9 @@ func (b *bucket) findVersion(ctx context.Context, name string) (version string, 
 
 func (b *bucket) withVersion(ctx context.Context, name string, do func(ctx context.Context, version string) error) error {
 	return b.call(ctx, name, callTimeout, func(ctx context.Context) error {
+		if b.unversioned.Load() {
+			return do(ctx, "")
+		}
 		b.mu.Lock()
 		version, cached := b.versions[name]
 		b.mu.Unlock()
@@ -250,36 +331,4 @@ func (b *bucket) withVersion(ctx context.Context, name string, do func(ctx conte
 		}
 		return do(ctx, version)
 	})
-}
-
-// call runs do with a timeout, and translates its error.
-func (b *bucket) call(ctx context.Context, name string, timeout time.Duration, do func(context.Context) error) error {
-	if err := checkObjectName(name); err != nil {
-		return err
-	}
-	limited, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	err := do(limited)
-	response := minio.ToErrorResponse(err)
-	switch {
-	case err == nil:
-		return nil
-	case ctx.Err() != nil:
-		return ctx.Err()
-	case limited.Err() != nil:
-		return storeSlow(b.text, timeout)
-	case !is(err, api.CodeInternal):
-		return err
-	case response.Code == "NoSuchKey", response.Code == "NoSuchVersion":
-		return objectMissing(name)
-	case response.StatusCode == http.StatusPreconditionFailed:
-		return objectExists(name)
-	case response.StatusCode == http.StatusInsufficientStorage, strings.Contains(response.Code, "QuotaExceeded"):
-		return storeFull(b.text, err)
-	case response.StatusCode == http.StatusForbidden:
-		return api.Errorf(api.CodeForbidden, "the backup store at %s denied access: %v", b.text, err).
-			Do("check the credential and the bucket policy")
-	}
-	return api.Errorf(api.CodeUnavailable, "cannot access the backup store at %s: %v", b.text, err).
-		Do("check the URL, and that the bucket exists")
 }

@@ -96,7 +96,7 @@ func (r *Repo) packsOf(ctx context.Context, m *Manifest) (names []string, err er
 	}
 	packs, seen := map[packID]bool{}, map[blockName]bool{}
 	for _, disk := range m.contents() {
-		err := r.walk(ctx, disk, seen, func(names []blockName) error {
+		err := r.walkWith(ctx, disk, seen, r.cachedLeaf, func(names []blockName) error {
 			for _, name := range names {
 				e, ok, err := r.index.usable(name)
 				if !ok {
@@ -115,25 +115,6 @@ func (r *Repo) packsOf(ctx context.Context, m *Manifest) (names []string, err er
 		names = append(names, r.packName(id))
 	}
 	return names, nil
-}
-
-// retain locks packs, and the objects without which they cannot be restored.
-func (r *Repo) retain(ctx context.Context, packs []string, until time.Time) error {
-	if until.IsZero() {
-		return nil
-	}
-	b := r.cfg.Backend
-	keyFiles, err := listNumbers(ctx, b, keysPrefix)
-	if err != nil {
-		return err
-	}
-	for i, n := range keyFiles {
-		if err := b.Retain(ctx, numbered(keysPrefix, n), until); err != nil && (i == 0 || !is(err, api.CodeNotFound)) {
-			return err // SaveKeys may just have removed an older file, which is no failure
-		}
-	}
-	names := slices.Concat([]string{configName, numbered(epochsPrefix, r.cfg.Epoch)}, r.checkNames(), packs)
-	return parallel(ctx, requestsMax, names, func(ctx context.Context, name string) error { return b.Retain(ctx, name, until) })
 }
 
 // Manifest reads a backup. An unknown ID is CodeNotFound, and an unreadable manifest a *DamageError.

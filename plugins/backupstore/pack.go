@@ -54,6 +54,11 @@ func parsePackID(text string) (packID, bool) {
 	return packID(raw), packID(raw).generation() > 0
 }
 
+func isPack(name string) bool {
+	_, ok := parsePackID(path.Base(name))
+	return ok
+}
+
 func (r *Repo) packName(id packID) string {
 	return path.Join(r.prefix, "packs", hex.EncodeToString(id[4:5]), id.String())
 }
@@ -253,7 +258,7 @@ func (p *packer) upload(ctx context.Context, pack *openPack) error {
 	size := int64(len(data))
 	err := p.r.throttle(ctx, len(data))
 	if err == nil {
-		err = p.r.cfg.Backend.Put(ctx, p.r.packName(pack.id), data, p.r.lockEnd())
+		err = p.r.putPack(ctx, pack.id, data)
 	}
 	if err != nil {
 		data = nil // the backend may still be reading it

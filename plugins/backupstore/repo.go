@@ -40,6 +40,7 @@ type Config struct {
 	Lock            time.Duration     // how long new backups are locked; 0: not at all
 	BandwidthBytes  int64             // of pack data per second, on average; 0: unlimited
 	Now             func() time.Time  // nil: time.Now
+	RecordDamage    bool              // try to write records of damage even without an Epoch
 }
 
 // Repo is one tenant's part of a store, opened for one task. Its methods may be called concurrently, except for
@@ -59,6 +60,13 @@ type Repo struct {
 	reloading sync.Mutex
 	reloads   atomic.Uint64 // counts reloads that have begun
 	reloaded  uint64        // the last that succeeded
+
+	lockCache, lockScope string // see openLockCache
+
+	inspecting sync.Mutex  // held while a pack is checked after a failed read
+	sawLoss    atomic.Bool // a block had no readable copy
+	sawNew     atomic.Bool // a pack had damage that was not recorded yet
+	salvaging  atomic.Bool
 }
 
 // scratch is the memory for working on one block.
@@ -85,6 +93,7 @@ func Open(ctx context.Context, cfg Config) (*Repo, error) {
 	}
 	err := r.allocate()
 	if err == nil {
+		r.openLockCache()
 		_, err = r.reloadAll(ctx)
 	}
 	if err != nil {

@@ -86,6 +86,17 @@ func (r *Repo) readNode(ctx context.Context, name blockName, count int64) ([]blo
 // walk passes the names of a disk's blocks and nodes to visit, in batches and without holes. It skips the leaves in
 // seen, and adds those for which visit succeeds. It continues after damage, and then returns all of it as one error.
 func (r *Repo) walk(ctx context.Context, d Disk, seen map[blockName]bool, visit func([]blockName) error) error {
+	return r.walkWith(ctx, d, seen, r.readLeaf, visit)
+}
+
+// leafReader returns the names in leaf i of a disk.
+type leafReader func(ctx context.Context, d Disk, i int, name blockName) ([]blockName, error)
+
+func (r *Repo) readLeaf(ctx context.Context, d Disk, i int, name blockName) ([]blockName, error) {
+	return r.readNode(ctx, name, d.blocksIn(i))
+}
+
+func (r *Repo) walkWith(ctx context.Context, d Disk, seen map[blockName]bool, read leafReader, visit func([]blockName) error) error {
 	leaves, inner, err := r.readTree(ctx, d)
 	if err != nil {
 		return err
@@ -95,7 +106,7 @@ func (r *Repo) walk(ctx context.Context, d Disk, seen map[blockName]bool, visit 
 		if leaf.hole() || seen[leaf] {
 			continue
 		}
-		names, err := r.readNode(ctx, leaf, d.blocksIn(i))
+		names, err := read(ctx, d, i, leaf)
 		if err == nil {
 			err = visit(append(slices.DeleteFunc(names, blockName.hole), leaf))
 		}

@@ -153,7 +153,7 @@ func (w *diskWriter) writeLeaves(ctx context.Context, disk Disk) (leaves []block
 	for i := range leaves {
 		var parent []blockName
 		if parentLeaves != nil {
-			if parent, err = w.r.readNode(ctx, parentLeaves[i], disk.blocksIn(i)); !unreadableParent(err) && err != nil {
+			if parent, err = w.r.cachedLeaf(ctx, *w.options.Parent, i, parentLeaves[i]); !unreadableParent(err) && err != nil {
 				return nil, err
 			}
 		}
