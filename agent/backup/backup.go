@@ -254,6 +254,7 @@ func (w *writer) writeDisks(ctx context.Context, vm *agent.Captured) error {
 		}
 		source, parent := &watchedView{DiskView: view}, w.parents[d.VolumeID]
 		disk, stats, err := w.repo.WriteDisk(ctx, d.Name, source, backupstore.WriteOptions{Parent: parent, Full: full,
+			DistantStore: b.Plan != "",
 			Progress: func(done int64) {
 				seldom.Do(func() {
 					w.step(ctx, (100*i+int(100*done/max(1, view.Size())))/len(b.Disks),

@@ -45,6 +45,22 @@ func (v *watchedView) Allocated(ctx context.Context, within plugins.Range) ([]pl
 	return ranges, v.note(err)
 }
 
+// MayHoldData implements plugins.IncrementalView.
+func (v *watchedView) MayHoldData(ctx context.Context, within plugins.Range) ([]plugins.Range, error) {
+	view, ok := v.DiskView.(plugins.IncrementalView)
+	if !ok {
+		return []plugins.Range{within}, nil
+	}
+	ranges, err := view.MayHoldData(ctx, within)
+	return ranges, v.note(err)
+}
+
+// ChangesWereRead implements plugins.IncrementalView.
+func (v *watchedView) ChangesWereRead() bool {
+	view, ok := v.DiskView.(plugins.IncrementalView)
+	return ok && view.ChangesWereRead()
+}
+
 // storedDisk is one disk of a backup.
 type storedDisk struct {
 	*backupstore.Reader

@@ -45,6 +45,8 @@ type WriteOptions struct {
 	Parent *Disk
 	// Full reads unchanged blocks too, which checks the change tracking.
 	Full bool
+	// DistantStore says that reading from the store costs more than reading from the disk. It is implied for buckets.
+	DistantStore bool
 	// Progress gets the position in the disk. Calls do not overlap.
 	Progress func(doneBytes int64)
 }
@@ -176,16 +178,11 @@ func unreadableParent(err error) bool { return is(err, api.CodeInvalid) || is(er
 
 // writeBlocks stores the blocks of one leaf. parent has their earlier names, or is nil.
 func (w *diskWriter) writeBlocks(ctx context.Context, within plugins.Range, parent []blockName) ([]blockName, error) {
-	allocated, err := w.view.Allocated(ctx, within)
+	changed, allocated, err := w.rangesOf(ctx, within, parent != nil)
 	if err != nil {
-		return nil, fmt.Errorf("list the allocated ranges of the disk: %w", err)
+		return nil, err
 	}
-	changed := []plugins.Range{within}
-	if parent != nil {
-		if changed, err = w.view.Changed(ctx, within); err != nil {
-			return nil, fmt.Errorf("list the changed ranges of the disk: %w", err)
-		}
-	}
+	patches := parent != nil && w.patches()
 	group, running := errgroup.WithContext(ctx)
 	group.SetLimit(w.r.workers)
 	names := make([]blockName, divideUp(within.Length, blockBytes))
@@ -202,7 +199,11 @@ func (w *diskWriter) writeBlocks(ctx context.Context, within plugins.Range, pare
 		}
 		if !done && err == nil {
 			group.Go(func() (err error) {
-				names[i], err = w.readAndStore(running, block, parts)
+				if patches {
+					names[i], err = w.patchAndStore(running, block, parent[i], overlapping(changed, block), parts)
+				} else {
+					names[i], err = w.readAndStore(running, block, parts)
+				}
 				return err
 			})
 		}
@@ -244,6 +245,14 @@ func (w *diskWriter) readAndStore(ctx context.Context, block plugins.Range, allo
 	s := w.r.scratch.Get().(*scratch)
 	defer w.r.scratch.Put(s)
 	content := s.plain[:block.Length]
+	if err := w.read(content, block, allocated); err != nil {
+		return blockName{}, err
+	}
+	return w.store(ctx, content, 0, s)
+}
+
+// read fills content with a range of the disk, and reads only its allocated parts.
+func (w *diskWriter) read(content []byte, block plugins.Range, allocated []plugins.Range) error {
 	var filled, read int64
 	for _, part := range allocated {
 		from, to := max(filled, part.Offset-block.Offset), min(block.Length, part.Offset+part.Length-block.Offset)
@@ -252,13 +261,13 @@ func (w *diskWriter) readAndStore(ctx context.Context, block plugins.Range, allo
 		}
 		clear(content[filled:from])
 		if n, err := w.view.ReadAt(content[from:to], block.Offset+from); int64(n) < to-from {
-			return blockName{}, fmt.Errorf("read the disk at offset %d: %w", block.Offset+from, cmp.Or(err, io.ErrUnexpectedEOF))
+			return fmt.Errorf("read the disk at offset %d: %w", block.Offset+from, cmp.Or(err, io.ErrUnexpectedEOF))
 		}
 		filled, read = to, read+to-from
 	}
 	clear(content[filled:])
 	w.count(Stats{ReadBytes: read})
-	return w.store(ctx, content, 0, s)
+	return nil
 }
 
 // store names a block, and adds it to a pack unless the store has it.

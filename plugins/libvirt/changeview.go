@@ -21,6 +21,9 @@ type diskView struct {
 	bitmap  string          // the exported bitmap with the changes; empty: they are in changed
 	changed []plugins.Range // as the storage reported them
 
+	byReading bool            // the storage lists ranges by reading them
+	written   []plugins.Range // then: the changed ranges that are not holes
+
 	// allocated asks the storage once which ranges of a snapshot have data; nil: the NBD server knows.
 	allocated func(context.Context) ([]plugins.Range, error)
 }
@@ -33,7 +36,15 @@ func (v *diskView) compare(ctx context.Context, d *capturedDisk, since, mark str
 	}
 	if v.untracked == "" {
 		var err error
-		if v.changed, err = diff(ctx, since); err != nil {
+		if writes, ok := d.diffs.(plugins.SnapshotWrites); ok {
+			err = writes.DiffWrites(ctx, d.DiskSpec, since, mark,
+				func(r plugins.Range) { v.changed = nbd.AppendRange(v.changed, r) },
+				func(r plugins.Range) { v.written = nbd.AppendRange(v.written, r) })
+			v.byReading = err == nil
+		} else {
+			v.changed, err = diff(ctx, since)
+		}
+		if err != nil {
 			v.untracked = api.CleanText("the storage cannot list the changed blocks: "+err.Error(), api.TextLengthMax)
 		}
 	}
@@ -81,6 +92,27 @@ func (v *diskView) Allocated(ctx context.Context, within plugins.Range) ([]plugi
 	}
 	ranges, err := v.Client.Allocated(ctx, within)
 	return ranges, v.explain(err)
+}
+
+var _ plugins.IncrementalView = (*diskView)(nil)
+
+// ChangesWereRead implements plugins.IncrementalView.
+func (v *diskView) ChangesWereRead() bool { return v.byReading }
+
+// MayHoldData implements plugins.IncrementalView.
+func (v *diskView) MayHoldData(ctx context.Context, within plugins.Range) (ranges []plugins.Range, _ error) {
+	if !v.byReading {
+		return v.Allocated(ctx, within)
+	}
+	at := within.Offset
+	for _, changed := range v.clip(v.changed, within) {
+		ranges = nbd.AppendRange(ranges, plugins.Range{Offset: at, Length: changed.Offset - at})
+		for _, written := range v.clip(v.written, changed) {
+			ranges = nbd.AppendRange(ranges, written)
+		}
+		at = changed.Offset + changed.Length
+	}
+	return nbd.AppendRange(ranges, plugins.Range{Offset: at, Length: min(v.Size(), within.Offset+within.Length) - at}), nil
 }
 
 // clip returns the parts of the ranges that are within a range and within the disk.

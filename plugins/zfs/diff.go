@@ -26,6 +26,13 @@ func (s *Storage) SnapshotOptions(ctx context.Context, disk plugins.DiskSpec, na
 // DiffDisk implements plugins.SnapshotDiffs. ZFS reads every block that it reports as written. It does not tell a freed
 // range from one that was never written, so the difference between two snapshots also includes holes that both have.
 func (s *Storage) DiffDisk(ctx context.Context, disk plugins.DiskSpec, from, to string, each func(plugins.Range)) error {
+	return s.DiffWrites(ctx, disk, from, to, each, func(plugins.Range) {})
+}
+
+var _ plugins.SnapshotWrites = (*Storage)(nil)
+
+// DiffWrites implements plugins.SnapshotWrites.
+func (s *Storage) DiffWrites(ctx context.Context, disk plugins.DiskSpec, from, to string, changed, written func(plugins.Range)) error {
 	names := []string{to}
 	if from != "" {
 		names = append(names, from)
@@ -42,14 +49,32 @@ func (s *Storage) DiffDisk(ctx context.Context, disk plugins.DiskSpec, from, to 
 			older, newer = newer, older
 		}
 	}
-	return p.diff(ctx, older, newer, target.sizeBytes, func(r plugins.Range) error {
+	if newer != target.name { // the stream leads away from the target, so a range that it frees has data there
+		return p.diff(ctx, older, newer, target.sizeBytes, func(r plugins.Range) error {
+			changed(r)
+			written(r)
+			return nil
+		})
+	}
+	return p.readSend(ctx, older, newer, func(stream io.Reader) error {
+		return readWrites(stream, target.sizeBytes, older != "", infallible(changed), infallible(written))
+	})
+}
+
+func infallible(each func(plugins.Range)) func(plugins.Range) error {
+	return func(r plugins.Range) error {
 		each(r)
 		return nil
-	})
+	}
 }
 
 // diff reports the ranges within sizeBytes that may differ between two snapshots; without older, those that hold data.
 func (p *pool) diff(ctx context.Context, older, newer string, sizeBytes int64, each func(plugins.Range) error) error {
+	return p.readSend(ctx, older, newer, func(stream io.Reader) error { return readChanges(stream, sizeBytes, older != "", each) })
+}
+
+// readSend passes the output of zfs send to read.
+func (p *pool) readSend(ctx context.Context, older, newer string, read func(io.Reader) error) error {
 	program, err := p.program()
 	if err != nil {
 		return err
@@ -65,7 +90,7 @@ func (p *pool) diff(ctx context.Context, older, newer string, sizeBytes int64, e
 		defer close(done)
 		w.CloseWithError(p.explain(plugins.StreamProgram(ctx, sendTimeout, w, program, append(args, p.full(newer))...)))
 	}()
-	err = readChanges(r, sizeBytes, older != "", each)
+	err = read(r)
 	if err == nil {
 		_, err = io.Copy(io.Discard, r) // waits for the exit status
 	}
@@ -137,12 +162,21 @@ func badStream(format string, args ...any) error {
 // readChanges reads a send stream up to its end record, in constant memory. It reports the written ranges within
 // sizeBytes, and with freed also the freed ones: merged, and in ascending order.
 func readChanges(stream io.Reader, sizeBytes int64, freed bool, each func(plugins.Range) error) error {
+	return readWrites(stream, sizeBytes, freed, each, func(plugins.Range) error { return nil })
+}
+
+// readWrites is readChanges, and also reports the written ranges on their own.
+func readWrites(stream io.Reader, sizeBytes int64, freed bool, each, written func(plugins.Range) error) error {
+	writes := merger{each: written}
 	in, raw := bufio.NewReaderSize(stream, copyBytes), make([]byte, recordBytes)
 	ranges := merger{each: each}
 	size := uint64(sizeBytes)
 	tail := size // everything from here on was freed; ZFS reports that before the writes
 	for first := true; ; first = false {
 		r, err := readRecord(in, raw)
+		if err == nil && r.kind == recordWrite && r.object == dataObject && r.offset < size {
+			err = writes.add(r.offset, r.offset+min(r.length, size-r.offset))
+		}
 		switch {
 		case err != nil:
 			return err
@@ -150,6 +184,9 @@ func readChanges(stream io.Reader, sizeBytes int64, freed bool, each func(plugin
 			return badStream("it does not have exactly one header")
 		case r.kind == recordEnd:
 			if err := ranges.add(tail, size); err != nil {
+				return err
+			}
+			if err := writes.flush(); err != nil {
 				return err
 			}
 			return ranges.flush()
