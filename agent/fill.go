@@ -7,8 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
+	"path/filepath"
 	"sync"
 
+	"github.com/debvisor/debvisor/agent/internal/resume"
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/plugins"
@@ -27,7 +30,7 @@ type RestoreSource interface {
 	HostState(ctx context.Context) ([]byte, error)
 }
 
-// fillVolume restores a new volume from a backup. Repeating it writes the same bytes, and no guest starts on the volume
+// fillVolume restores a new volume from a backup. Repeating it continues at the last checkpoint, and no guest starts on the volume
 // before its replica is ready. For a live restore it only prepares the volume.
 func (a *Agent) fillVolume(ctx context.Context, r *api.Replica, volume *api.Volume, pool plugins.PoolSpec, stored plugins.Stored) (
 	plugins.Stored, error) {
@@ -67,7 +70,7 @@ func (a *Agent) fillVolume(ctx context.Context, r *api.Replica, volume *api.Volu
 
 // liveFiller is what fills the volume behind its guest; nil: it is filled first.
 func (a *Agent) liveFiller(row *api.VolumeRestore) Filler {
-	if row == nil || !row.Live {
+	if row == nil || !row.Live || row.Salvage { // the losses of a salvage are listed before the guest starts
 		return nil
 	}
 	filler, _ := a.config.Changes.(Filler)
@@ -114,21 +117,56 @@ func (a *Agent) copyBackup(ctx context.Context, r *api.Replica, row *api.VolumeR
 			return err
 		}
 	}
-	w, err := a.config.Changes.OpenDisk(ctx, to)
-	if err != nil {
-		return err
-	}
 	var mu sync.Mutex
 	last := int64(-1)
-	return errors.Join(source.CopyTo(ctx, w, func(done int64) {
+	progress := func(done int64) {
 		mu.Lock()
 		defer mu.Unlock()
 		if percent := 100 * done / max(1, source.Size()); percent/10 > last {
 			last = percent / 10
 			a.tellReplica(ctx, r, restoreProgress(int(percent)))
 		}
-	}), w.Close())
+	}
+	open := func() (plugins.DiskWriter, error) { return a.config.Changes.OpenDisk(ctx, to) }
+	parts, resumable := source.(resume.Source)
+	if !resumable {
+		w, err := open()
+		if err != nil {
+			return err
+		}
+		return errors.Join(source.CopyTo(ctx, w, progress), w.Close())
+	}
+	fill := resume.Fill{Source: parts, Open: open, Progress: progress, File: a.checkpointFile(volume.ID),
+		Identity: fmt.Sprintln(row.Backup, row.Modified, r.Created, to.Path)}
+	salvage, err := fill.Run(ctx)
+	if err != nil || !row.Salvage {
+		return err
+	}
+	_, err = a.propose(ctx, fsm.ReportSalvage.Entry(fsm.SalvageReport{Node: a.config.Name, Epoch: a.epoch(), VolumeID: volume.ID,
+		Salvage: salvage.Bounded()}))
+	return err
 }
+
+// checkpointFile records how far the restore of a volume has come.
+func (a *Agent) checkpointFile(volumeID string) string {
+	return filepath.Join(a.config.DataDir, "restore-checkpoints", volumeID+".json")
+}
+
+// checkCheckpoint discards the progress of a restore whose volume has vanished. Call it before the volume is created again.
+func (a *Agent) checkCheckpoint(ctx context.Context, view *fsm.View, volume *api.Volume) error {
+	file := a.checkpointFile(volume.ID)
+	if _, err := os.Stat(file); errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	_, err := a.findStored(ctx, view, volume)
+	if api.CodeOf(err) == api.CodeNotFound {
+		return resume.Reset(file)
+	}
+	return err
+}
+
+// removeCheckpoint follows the end of a restore. A file that stays behind matches no later restore.
+func (a *Agent) removeCheckpoint(volumeID string) { _ = os.Remove(a.checkpointFile(volumeID)) }
 
 // restoreHostState gives the volume's VM the UEFI variables and the TPM state of the backup.
 func (a *Agent) restoreHostState(ctx context.Context, row *api.VolumeRestore, volume *api.Volume, source RestoreSource) error {

@@ -59,6 +59,9 @@ func (a *Agent) reconcileReplica(ctx context.Context, name string) error {
 	if reported := a.reportReplica(ctx, r, report); reported != nil {
 		return reported
 	}
+	if err == nil {
+		a.removeCheckpoint(r.OfID)
+	}
 	return err
 }
 
@@ -107,6 +110,9 @@ func (a *Agent) makeVolume(ctx context.Context, view *fsm.View, r *api.Replica) 
 	spec := plugins.VolumeSpec{ID: volume.ID, SizeBytes: volume.SizeBytes, Format: orElse(volume.Format, api.FormatQCOW2)}
 	if r.From != "" { // a migration fills it, from the first byte to the last
 		spec.SizeBytes = r.SizeBytes
+	}
+	if err := a.checkCheckpoint(ctx, view, volume); err != nil {
+		return plugins.Stored{}, err
 	}
 	restore := fsm.VolumeRestores.Get(view, volume.ID)
 	if restore != nil && restore.Update {
@@ -214,6 +220,7 @@ func (a *Agent) deleteVolume(ctx context.Context, view *fsm.View, r *api.Replica
 		return err
 	}
 	a.stored.drop(r.OfID)
+	a.removeCheckpoint(r.OfID)
 	return storage.DeleteVolume(ctx, pool, r.OfID)
 }
 

@@ -33,6 +33,8 @@ type Replica struct {
 	Missing bool `json:"missing,omitzero" since:"2"` // it is lost because its node found no usable file
 
 	NoSpace bool `json:"no_space,omitzero" since:"3"` // it failed because its pool has too little space
+
+	Salvage *Salvage `json:"salvage,omitzero" since:"3"` // it was restored from a damaged backup
 }
 
 // ReplicaName is the name of the replica of an object on a node.

@@ -27,7 +27,8 @@ var (
 
 func backupService() service {
 	return service{tables: []anyTable{BackupStores, BackupStoreStates, BackupPolicies, Backups, BackupDefinitions, VolumeRestores},
-		transitions: []erasable{AttachBackupStore, ReportBackupWork, DropBackups, RestoreBackup, KeepBackup},
+		transitions: []erasable{AttachBackupStore, ReportBackupWork, DropBackups, RestoreBackup, KeepBackup,
+			ReportBackupDamage, ReportSalvage},
 		rules: map[string]any{api.KindBackupStore: rule[api.BackupStore](checkBackupStore),
 			api.KindBackupPolicy: rule[api.BackupPolicy](checkBackupPolicy)},
 		tasks: map[string]taskHooks{
@@ -321,8 +322,15 @@ func BackupAccess(r Reader, node, store, tenant string) (allowed bool, maintenan
 		}
 	}
 	for v := range VolumeRestores.All(r) {
-		if Replicas.Get(r, api.ReplicaName(v.Name, node)) != nil {
-			uses(Backups.Get(r, v.Backup))
+		b := Backups.Get(r, v.Backup)
+		if b == nil || Replicas.Get(r, api.ReplicaName(v.Name, node)) == nil {
+			continue
+		}
+		uses(b)
+		if v.Salvage {
+			for _, other := range BackupCopies(r, b) {
+				uses(other)
+			}
 		}
 	}
 	return allowed, maintenance

@@ -42,6 +42,8 @@ type Config struct {
 	Seal func(ctx context.Context, key string, value []byte) (fsm.Sealed, error)
 	// BackUpCluster writes a backup of the cluster's state. It works on voters.
 	BackUpCluster func(ctx context.Context, w io.Writer, passphrase string) error
+	// Marks receives the damage that reads find; nil: only the store records it.
+	Marks Marks
 }
 
 // New returns the service.
@@ -145,6 +147,10 @@ func (c Config) backUp(ctx context.Context, t agent.Task) (err error) {
 		return err
 	}
 	defer closeRepo(t.Node, w.repo)
+	finishHealing, err := c.beginHealing(ctx, t, w.repo, row)
+	if err != nil {
+		return err
+	}
 	w.meta.Backup, w.manifest = *row, backupstore.Manifest{ID: uuid.NewString(), Name: row.Name}
 	spec := plugins.CaptureSpec{Series: fsm.BackupStoreStates.Get(t.View(), row.Store).StoreID, Mark: w.manifest.ID,
 		Since: w.useParent(ctx, lastManifest(t.View(), row))}
@@ -171,6 +177,7 @@ func (c Config) backUp(ctx context.Context, t agent.Task) (err error) {
 	if err != nil {
 		return err
 	}
+	finishHealing()
 	b.LockedUntil = w.manifest.LockedUntil
 	t.Amend(func(task *api.Task) {
 		task.Step = fmt.Sprintf("read %s, added %s", api.FormatSize(b.ReadBytes), api.FormatSize(b.AddedBytes))
@@ -320,11 +327,16 @@ func (c Config) copy(ctx context.Context, t agent.Task) error {
 		return err
 	}
 	defer closeRepo(t.Node, from)
+	defer c.recordDamage(ctx, from, original)
 	to, err := c.open(ctx, t.View(), row.Store, row.Tenant, args.Bandwidth)
 	if err != nil {
 		return err
 	}
 	defer closeRepo(t.Node, to)
+	finishHealing, err := c.beginHealing(ctx, t, to, row)
+	if err != nil {
+		return err
+	}
 	content, began := row.BackupContent, t.Now()
 	t.Step(ctx, 0, "copying to store "+row.Store)
 	if _, err = to.Manifest(ctx, row.Manifest); err == nil { // an earlier attempt wrote it
@@ -334,9 +346,12 @@ func (c Config) copy(ctx context.Context, t agent.Task) error {
 		stats, err = to.CopyFrom(ctx, from, row.Manifest)
 		content.AddedBytes = stats.AddedBytes
 	}
-	if err != nil {
+	if isDamage(err) && from.FoundLoss() {
+		return final(original.Store, err)
+	} else if err != nil {
 		return final(row.Store, err)
 	}
+	finishHealing()
 	m, err := to.Manifest(ctx, row.Manifest)
 	if err != nil {
 		return final(row.Store, err)
@@ -361,9 +376,12 @@ func (c Config) verify(ctx context.Context, t agent.Task) error {
 	if err := report(ctx, t, fsm.BackupWork{Checked: []fsm.BackupCheck{check}}); err != nil {
 		return err
 	}
+	if repo.TakeNewDamage() || check.Damage != "" {
+		c.markDamaged(ctx, repo, b)
+	}
 	if check.Gone || check.Damage != "" {
 		return api.Errorf(api.CodeConflict, "is damaged: %s", cmp.Or(check.Damage, "its manifest is missing")).
-			Do("run: debvisor backup-store scrub %s; the next backup of the VM then uploads bad blocks again", b.Store)
+			Do("back up the VM to upload the bad blocks again, or run: debvisor backup restore %s --salvage", b.Name)
 	}
 	t.Amend(func(task *api.Task) { task.Step = "checked " + api.FormatSize(b.DataBytes) })
 	return nil

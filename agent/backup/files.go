@@ -7,24 +7,39 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/backupfiles"
 )
 
-// Files describes the disks of a backup to a backupfiles.Pool. It needs only CacheDir, Grant and Connect.
+// Files describes the disks of a backup to a backupfiles.Pool. It needs only CacheDir, Grant, Connect and Marks.
 func (c Config) Files(view *fsm.View, b *api.Backup) backupfiles.Backup {
 	open := func(ctx context.Context) (disks []backupfiles.Disk, _ io.Closer, _ error) {
-		repo, err := c.open(ctx, view, b.Store, b.Tenant, 0)
-		if err != nil {
+		opened, err := c.openBackup(ctx, view, b)
+		if _, unreadable := errors.AsType[manifestError](err); unreadable {
+			return nil, nil, final(b.Store, err)
+		} else if err != nil {
 			return nil, nil, err
 		}
-		m, err := repo.Manifest(ctx, b.Manifest)
-		if err != nil {
-			return nil, nil, final(b.Store, errors.Join(err, repo.Close()))
+		damaged := func() { c.recordDamage(ctx, opened.repo, b) }
+		for _, d := range opened.manifest.Disks {
+			disks = append(disks, backupfiles.Disk{Name: d.Name, View: browsedDisk{opened.repo.ReadDisk(ctx, d), damaged}})
 		}
-		for _, d := range m.Disks {
-			disks = append(disks, backupfiles.Disk{Name: d.Name, View: repo.ReadDisk(ctx, d)})
-		}
-		return disks, repo, nil
+		return disks, opened.repo, nil
 	}
 	return backupfiles.Backup{Key: b.Store + "/" + b.Tenant + "/" + b.Manifest, Open: open}
+}
+
+// browsedDisk reports damage at once, because a backup stays open for minutes after its files were read.
+type browsedDisk struct {
+	plugins.DiskView
+	damaged func()
+}
+
+// ReadAt implements plugins.DiskView.
+func (d browsedDisk) ReadAt(p []byte, offset int64) (int, error) {
+	n, err := d.DiskView.ReadAt(p, offset)
+	if isDamage(err) {
+		d.damaged()
+	}
+	return n, err
 }

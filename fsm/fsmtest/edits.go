@@ -28,6 +28,7 @@ func makers() map[string]func(*Generator) fsm.Entry {
 	maps.Copy(m, hostNetworkMakers())
 	maps.Copy(m, certificateStateMakers())
 	maps.Copy(m, backupMakers())
+	maps.Copy(m, damageMakers())
 	maps.Copy(m, alertMakers())
 	maps.Copy(m, costMakers())
 	maps.Copy(m, complianceMakers())

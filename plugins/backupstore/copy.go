@@ -116,6 +116,11 @@ func (d difference) Changed(ctx context.Context, within plugins.Range) ([]plugin
 // Update turns a copy of the disk since into a copy of this one, by writing the blocks that differ. since is a disk in the
 // same store; with nil, all blocks are written. Repeating it after a failure is harmless.
 func (d *Reader) Update(ctx context.Context, w io.WriterAt, since *Reader) error {
+	return d.UpdateRange(ctx, w, since, plugins.Range{Length: d.Size()})
+}
+
+// UpdateRange is Update for a part of the disk.
+func (d *Reader) UpdateRange(ctx context.Context, w io.WriterAt, since *Reader, within plugins.Range) error {
 	const window = 16384 * blockBytes
 	var view plugins.DiskView = d
 	if since != nil && since.Size() == d.Size() {
@@ -123,9 +128,12 @@ func (d *Reader) Update(ctx context.Context, w io.WriterAt, since *Reader) error
 			return nil
 		}
 	}
-	buffer := make([]byte, 64*blockBytes)
-	for at := int64(0); at < d.Size(); at += window {
-		ranges, err := view.Changed(ctx, plugins.Range{Offset: at, Length: min(window, d.Size()-at)})
+	s := d.r.scratch.Get().(*scratch)
+	defer d.r.scratch.Put(s)
+	buffer := s.plain[:blockBytes]
+	limit := min(d.Size(), within.Offset+within.Length)
+	for at := within.Offset; at < limit; at += window {
+		ranges, err := view.Changed(ctx, plugins.Range{Offset: at, Length: min(window, limit-at)})
 		if err != nil {
 			return err
 		}

@@ -9,6 +9,7 @@ import (
 	"path"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -84,11 +85,38 @@ func (d *directory) Get(ctx context.Context, name string, offset, length int64) 
 		}
 		data := make([]byte, length)
 		n, err := f.ReadAt(data, offset)
+		if errors.Is(err, syscall.EIO) && isPack(name) {
+			return data, readAroundBadSectors(f, data, offset, d.readable)
+		}
 		if errors.Is(err, io.EOF) {
 			err = nil
 		}
 		return data[:n], err
 	})
+}
+
+// readAroundBadSectors fills data, with zeros where the medium or its checksums fail. The blocks there are then not authentic
+// and count as damage, while the rest of the pack stays usable. online fails if the whole file system is gone.
+func readAroundBadSectors(f io.ReaderAt, data []byte, offset int64, online func() error) error {
+	const pieceBytes = 64 << 10
+	for piece := range slices.Chunk(data, pieceBytes) {
+		n, err := f.ReadAt(piece, offset)
+		if errors.Is(err, syscall.EIO) {
+			clear(piece[n:])
+			err = online()
+		}
+		if err != nil {
+			return err
+		}
+		offset += pieceBytes
+	}
+	return nil
+}
+
+// readable opens the config object, which unlike present makes a network file system ask its server.
+func (d *directory) readable() error {
+	_, err := os.ReadFile(filepath.Join(d.root, configName))
+	return err
 }
 
 func (d *directory) List(ctx context.Context, prefix string) ([]Object, error) {
@@ -179,6 +207,9 @@ func (d *directory) explain(ctx context.Context, name string, err error) error {
 		return objectExists(name)
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
 		return storeFull(d.root, err)
+	case errors.Is(err, syscall.EROFS):
+		return api.Errorf(api.CodeUnavailable, "cannot write to the backup store at %s: %v", d.root, err).
+			Do("mount it read-write; under systemd, the agent cannot write below /etc, /boot and /usr")
 	}
 	return api.Errorf(api.CodeUnavailable, "cannot access the backup store at %s: %v", d.root, err).
 		Do("check that its file system is mounted and that the permissions allow access")

@@ -35,6 +35,14 @@ type Manifest struct {
 	Metadata    json.RawMessage `json:"metadata,omitempty"`    // the caller's, at most 1 MiB; white space is not kept
 }
 
+// Disk finds a disk by its name; nil: the backup has none.
+func (m *Manifest) Disk(name string) *Disk {
+	if i := slices.IndexFunc(m.Disks, func(d Disk) bool { return d.Name == name }); i >= 0 {
+		return &m.Disks[i]
+	}
+	return nil
+}
+
 // contents returns the disks and then the state.
 func (m *Manifest) contents() []Disk {
 	if m.State == nil {
@@ -130,7 +138,11 @@ func (r *Repo) Manifest(ctx context.Context, id string) (*Manifest, error) {
 		if len(all[id]) == 0 {
 			break
 		}
-		if m, err := r.readManifest(ctx, id, all[id]); !is(err, api.CodeNotFound) {
+		m, err := r.readManifest(ctx, id, all[id])
+		if isDamage(err) {
+			r.sawLoss.Store(true)
+		}
+		if !is(err, api.CodeNotFound) {
 			return m, err
 		}
 	}

@@ -31,6 +31,8 @@ type Reader struct {
 	tree   cache[[]blockName]
 	leaves cache[[]blockName]
 	blocks cache[[]byte]
+
+	salvage *salvage // nil: damage is an error
 }
 
 var _ plugins.DiskView = (*Reader)(nil)
@@ -109,7 +111,7 @@ func (d *Reader) block(block int64) ([]byte, error) {
 	return d.blocks.get(block, func() ([]byte, error) {
 		s := d.r.scratch.Get().(*scratch)
 		defer d.r.scratch.Put(s)
-		content, err := d.r.readBlock(d.ctx, name, d.blockLength(block), s)
+		content, err := d.readData(d.ctx, block, name, s)
 		return bytes.Clone(content), err
 	})
 }
@@ -128,18 +130,28 @@ func (d *Reader) leaf(ctx context.Context, leaf int64) ([]blockName, error) {
 			leaves, _, err := d.r.readTree(ctx, d.disk)
 			return leaves, err
 		})
-		if err != nil {
-			return nil, err
+		var names []blockName
+		if err == nil {
+			names, err = d.r.readLeaf(ctx, d.disk, int(leaf), leaves[leaf])
 		}
-		return d.r.readNode(ctx, leaves[leaf], d.disk.blocksIn(int(leaf)))
+		if d.salvage != nil && isDamage(err) {
+			return slices.Repeat([]blockName{unknownBlock}, int(d.disk.blocksIn(int(leaf)))), nil
+		}
+		return names, err
 	})
 }
 
 // CopyTo writes the disk to w, concurrently and in no particular order. It skips holes, so w must read as zeros
 // beforehand, and a file must already have the disk's size. Calls of progress do not overlap; it may be nil.
 func (d *Reader) CopyTo(ctx context.Context, w io.WriterAt, progress func(doneBytes int64)) error {
+	return d.CopyRange(ctx, w, plugins.Range{Length: d.Size()}, progress)
+}
+
+// CopyRange is CopyTo for the blocks that begin within a range. progress counts from the start of the disk.
+func (d *Reader) CopyRange(ctx context.Context, w io.WriterAt, within plugins.Range, progress func(doneBytes int64)) error {
 	var mu sync.Mutex
-	var done int64
+	done := within.Offset
+	end := min(d.Size(), within.Offset+within.Length)
 	advance := func(to func() int64) {
 		mu.Lock()
 		defer mu.Unlock()
@@ -147,8 +159,8 @@ func (d *Reader) CopyTo(ctx context.Context, w io.WriterAt, progress func(doneBy
 			progress(done)
 		}
 	}
-	for leaf := range divideUp(d.Size(), leafBytes) {
-		runs, err := d.planRuns(ctx, leaf)
+	for leaf := within.Offset / leafBytes; leaf < divideUp(end, leafBytes); leaf++ {
+		runs, err := d.planRuns(ctx, leaf, within)
 		if err != nil {
 			return err
 		}
@@ -160,7 +172,7 @@ func (d *Reader) CopyTo(ctx context.Context, w io.WriterAt, progress func(doneBy
 		if err != nil {
 			return err
 		}
-		advance(func() int64 { return min(d.Size(), (leaf+1)*leafBytes) })
+		advance(func() int64 { return min(end, (leaf+1)*leafBytes) })
 	}
 	return ctx.Err()
 }
@@ -172,14 +184,15 @@ type placedBlock struct {
 }
 
 // planRuns groups the blocks of a leaf into runs that are close together in one pack.
-func (d *Reader) planRuns(ctx context.Context, leaf int64) (runs [][]placedBlock, err error) {
+func (d *Reader) planRuns(ctx context.Context, leaf int64, within plugins.Range) (runs [][]placedBlock, err error) {
 	names, err := d.leaf(ctx, leaf)
 	if err != nil {
 		return nil, err
 	}
 	var blocks []placedBlock
 	for i, name := range names {
-		if name.hole() {
+		offset := (leaf*fanout + int64(i)) * blockBytes
+		if name.hole() || offset < within.Offset || offset >= within.Offset+within.Length {
 			continue
 		}
 		copies, err := d.r.index.copies(name)
@@ -229,8 +242,11 @@ func (d *Reader) copyRun(ctx context.Context, run []placedBlock, w io.WriterAt) 
 			content, ok = d.r.unseal(aead, b.entry, data, first.offset, s)
 		}
 		if !ok || int64(len(content)) != d.blockLength(b.block) {
-			if content, err = d.r.readBlock(ctx, b.name, d.blockLength(b.block), s); err != nil {
+			if content, err = d.readData(ctx, b.block, b.name, s); err != nil {
 				return written, err
+			}
+			if bytes.Equal(content, zeros[:len(content)]) { // it was salvaged, and stays a hole
+				continue
 			}
 		}
 		if _, err := w.WriteAt(content, b.block*blockBytes); err != nil {
@@ -256,7 +272,7 @@ func (r *Repo) readBlock(ctx context.Context, name blockName, length int64, s *s
 			return nil, &DamageError{Reason: "a block does not have the length that its disk requires"}
 		case ok:
 			return content, nil
-		case reloads == reloadsMax:
+		case reloads == reloadsMax, r.knownLost(copies):
 			return nil, r.lost(copies)
 		}
 		if err := r.reload(ctx); err != nil {
@@ -281,6 +297,10 @@ func (r *Repo) readAny(ctx context.Context, copies []blockCopy, s *scratch) (con
 		}
 		if content, ok := r.unseal(aead, c.entry, data, c.offset, s); ok {
 			return content, true, nil
+		}
+		if err == nil && c.health != copyDamaged && r.inspectPack(ctx, c.entry, s) {
+			content, err := r.decoder.DecodeAll(s.packed, s.plain[:0])
+			return content, err == nil, nil
 		}
 	}
 	return nil, false, nil

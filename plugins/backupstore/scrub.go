@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -50,6 +51,7 @@ func (r *Repo) lost(copies []blockCopy) error {
 	if newer {
 		return keysRotated()
 	}
+	r.sawLoss.Store(true)
 	damage := &DamageError{Reason: "data is missing or corrupt"}
 	for _, c := range copies {
 		damage.Packs = append(damage.Packs, r.packName(c.pack))
@@ -192,26 +194,11 @@ func (r *Repo) Scrub(ctx context.Context, part, parts int) (report ScrubReport, 
 	if err != nil {
 		return report, err
 	}
-	manifests, err := r.listManifests(ctx, "")
-	if err != nil {
-		return report, err
+	damaged, err := r.Damaged(ctx)
+	report.Damaged = slices.Sorted(maps.Keys(damaged))
+	for _, damage := range damaged {
+		report.BadPacks = union(report.BadPacks, damage.Packs)
 	}
-	if err := r.reload(ctx); err != nil {
-		return report, err
-	}
-	intact, used := map[blockName]bool{}, map[packID]bool{}
-	err = r.eachManifest(ctx, manifests, func(id string, m *Manifest, err error) error {
-		if err == nil {
-			if err = r.checkBlocks(ctx, m, intact, used); isDamage(err) { // it may just have been deleted or moved
-				err = except(r.Verify(ctx, id, false), api.CodeNotFound)
-			}
-		}
-		if damage, ok := errors.AsType[*DamageError](err); ok {
-			report.Damaged, report.BadPacks = append(report.Damaged, id), union(report.BadPacks, damage.Packs)
-			return nil
-		}
-		return err
-	})
 	for id := range r.index.present(r.index.damaged) {
 		report.BadPacks = union(report.BadPacks, []string{r.packName(id)})
 	}
@@ -277,8 +264,9 @@ func (r *Repo) recordDamage(ctx context.Context, id packID, damage damageRecord,
 	if damage.Pack == "" && len(old) == 0 && !r.index.knowsDamage(id) {
 		return nil
 	}
-	r.index.noteDamage(id, damage)
+	r.noteDamage(id, damage)
 	if r.cfg.Epoch == 0 {
+		r.addDamageRecord(ctx, damage)
 		return nil
 	}
 	if err := r.checkEpoch(ctx); err != nil {
@@ -304,10 +292,4 @@ func (x *index) knowsDamage(id packID) bool {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
 	return x.damage[id].Pack != ""
-}
-
-func (x *index) noteDamage(id packID, damage damageRecord) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.damage[id], x.findings[id] = damage, damage
 }

@@ -48,7 +48,7 @@ func (d *Daemon) Service() daemon.Service {
 	return daemon.Service{
 		Leader: scheduler.New(scheduler.Config{State: d.node.Cluster.State(), PingGuest: d.pingGuest, Permissions: d.permissions}),
 		Agent: backup.New(backup.Config{CacheDir: d.CacheDir(), Grant: d.node.Cluster.BackupGrant, Connect: d.connectBackupStore,
-			BackUpCluster: d.node.Cluster.Backup, Peer: d.config.PeerStore, VMSecret: d.vmSecret, Seal: d.seal}),
+			BackUpCluster: d.node.Cluster.Backup, Peer: d.config.PeerStore, VMSecret: d.vmSecret, Seal: d.seal, Marks: marks{d.node}}),
 		Calls:        []nodecall.Handler{storeCall.Handle(d.serveBackupStore)},
 		Collectors:   []prometheus.Collector{newBackupMetrics(d.node.Cluster)},
 		ConfigureAPI: func(c *httpd.Config) { c.BackupFiles = d.newBackupFiles() },

@@ -18,7 +18,7 @@ type backupFiles struct {
 }
 
 func (d *Daemon) newBackupFiles() backupFiles {
-	return backupFiles{d.node.Cluster.State().Read, backup.Config{CacheDir: d.CacheDir(),
+	return backupFiles{d.node.Cluster.State().Read, backup.Config{CacheDir: d.CacheDir(), Marks: marks{d.node},
 		Grant: d.node.Cluster.OwnBackupGrant, Connect: d.connectBackupStore}, &backupfiles.Pool{Shutdown: d.config.Shutdown}}
 }
 

@@ -1,0 +1,101 @@
+package backupstore
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+)
+
+// FoundLoss reports whether this Repo has needed a block or a manifest of which no copy is readable.
+func (r *Repo) FoundLoss() bool { return r.sawLoss.Load() }
+
+// TakeNewDamage reports whether, since the last call, this Repo has found damage of which the store had no record.
+func (r *Repo) TakeNewDamage() bool { return r.sawNew.Swap(false) }
+
+// Damaged returns, by ID, all backups that need a block which is missing or known to be bad. It reads their trees, but no data.
+func (r *Repo) Damaged(ctx context.Context) (map[string]*DamageError, error) {
+	manifests, err := r.listManifests(ctx, "")
+	if err != nil {
+		return nil, err
+	}
+	if err := r.reload(ctx); err != nil {
+		return nil, err
+	}
+	damaged := map[string]*DamageError{}
+	intact, used := map[blockName]bool{}, map[packID]bool{}
+	err = r.eachManifest(ctx, manifests, func(id string, m *Manifest, err error) error {
+		if err == nil {
+			err = r.checkBlocks(ctx, m, intact, used)
+			if isDamage(err) { // it may just have been deleted or moved
+				err = except(r.Verify(ctx, id, false), api.CodeNotFound)
+			}
+		}
+		if damage, ok := errors.AsType[*DamageError](err); ok {
+			damaged[id] = damage
+			return nil
+		}
+		return err
+	})
+	return damaged, err
+}
+
+// inspectPack follows a read of a block that was not authentic. It reads the whole pack and records all its bad blocks, so
+// that no later backup relies on them. It reports whether the block was good this time; s.packed then holds it.
+func (r *Repo) inspectPack(ctx context.Context, e entry, s *scratch) (good bool) {
+	r.inspecting.Lock()
+	defer r.inspecting.Unlock()
+	known := r.index.damageOf(e.pack)
+	if known.covers(e.ordinal) {
+		return false
+	}
+	data, err := r.readPack(ctx, e.pack, 0, -1)
+	var damage damageRecord
+	if err == nil {
+		damage, err = r.checkPack(ctx, e.pack, data)
+	}
+	if err != nil { // the first finding stands
+		damage = damageRecord{Pack: e.pack.String(), Blocks: append(slices.Clone(known.Blocks), e.ordinal)}
+	}
+	if damage.Pack != "" {
+		r.noteDamage(e.pack, damage)
+		r.addDamageRecord(ctx, damage)
+	}
+	aead, err := r.packCipher(e.pack)
+	if err != nil {
+		return false
+	}
+	_, good = r.unseal(aead, e, data, 0, s)
+	return good
+}
+
+// addDamageRecord needs no check of the epoch: a record only makes writers upload a block again. A store that refuses it must
+// not hide the finding, so there is no error. It outlasts ctx, which the failure of another block may just have canceled.
+func (r *Repo) addDamageRecord(ctx context.Context, damage damageRecord) {
+	if damage.Pack == "" || r.cfg.Epoch == 0 && !r.cfg.RecordDamage {
+		return
+	}
+	const timeout = 20 * time.Second
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
+	defer cancel()
+	_, _ = r.putRecord(ctx, damageKind, damage)
+}
+
+func (r *Repo) noteDamage(id packID, damage damageRecord) {
+	x := r.index
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if known := x.damage[id]; damage.Pack != "" && (known.Pack == "" || !slices.Equal(known.Blocks, damage.Blocks)) {
+		r.sawNew.Store(true)
+	}
+	x.damage[id] = damage
+	x.findings[id] = damage
+}
+
+func (x *index) damageOf(id packID) damageRecord {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	return x.damage[id]
+}
