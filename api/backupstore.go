@@ -5,6 +5,7 @@ import (
 	"net/url"
 	"path"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 )
@@ -34,6 +35,7 @@ const (
 	BackupParallelDefault = 4
 	BackupParallelMax     = 256
 	RecoveryKeysMax       = 8
+	RetiredKeysMax        = 256 // the oldest are forgotten
 	BackupGenerationsMax  = 256 // of the keys of one store
 	BackupScrubDays       = 30  // the daily scrub reads every pack once in this time
 	BackupUsageDays       = 31  // daily samples of a store's size
@@ -55,6 +57,9 @@ type BackupStore struct {
 	Lock        time.Duration `json:"lock_ns,omitzero"`     // S3 object lock: backups cannot be deleted for this long
 	Compression int           `json:"compression,omitzero"` // zstd level, 1 to 19; default 3
 	Parallel    int           `json:"parallel,omitzero"`    // scheduled backups at a time; default 4
+
+	// former recovery keys, which cannot return; a change that removes a recovery key must list it here
+	RetiredKeys []string `json:"retired_keys,omitzero" since:"3"`
 }
 
 // Directory reports whether the store is a directory and not a bucket.
@@ -97,6 +102,9 @@ func (s *BackupStore) Validate() error {
 			_ = p.add("recovery_keys", "has a value that is not a public key").Allow("public age keys, which begin with age1")
 			break
 		}
+	}
+	if slices.ContainsFunc(s.RetiredKeys, func(key string) bool { return !IsRecoveryRecipient(key) }) {
+		_ = p.add("retired_keys", "has a value that is not a public key").Allow("public age keys, which begin with age1")
 	}
 	checkSpan(&p, "lock_ns", s.Lock, time.Second, BackupLockMax)
 	if s.Compression < 0 || s.Compression > BackupCompressionMax {
@@ -203,10 +211,22 @@ type MaintainArgs struct {
 	TakeOver bool `json:"take_over,omitzero"` // with attach: become the store's only writer
 
 	Generation int `json:"generation,omitzero"` // that a rotation leads to; set by the cluster
+
+	RecoveryKey string `json:"recovery_key,omitzero" since:"3"` // with rotate: public key that replaces all recovery keys
 }
 
-// Validate has nothing to refuse.
-func (*MaintainArgs) Validate() error { return nil }
+// Validate checks the arguments on their own.
+func (a *MaintainArgs) Validate() error {
+	switch {
+	case a.RecoveryKey == "":
+		return nil
+	case !a.Rotate || a.Attach:
+		return Invalid("recovery_key", "is only for a rotation").Do("also set rotate")
+	case !IsRecoveryRecipient(a.RecoveryKey): // never shown: it may be the private key
+		return Invalid("recovery_key", "is not a public key").Allow("a public age key, which begins with age1")
+	}
+	return nil
+}
 
 // AttachArgs ask to open an existing store.
 type AttachArgs struct {

@@ -76,6 +76,9 @@ func checkBackupStore(tx *Tx, before, after *api.BackupStore) *api.Error {
 			return api.Invalid("node", "%s is not a node that runs guests", after.Node).Do("see: debvisor node list")
 		}
 	}
+	if err := checkRecoveryKeys(tx, before, after); err != nil {
+		return err
+	}
 	state.Node, state.Error, state.FailedAt = cmp.Or(after.Node, state.Node), "", time.Time{}
 	BackupStoreStates.put(tx, state)
 	return nil
@@ -166,6 +169,9 @@ func submitMaintenance(tx *Tx, t *api.Task) *api.Error {
 	if err != nil {
 		return err
 	}
+	if err := checkKeyRotation(tx, t, args.RecoveryKey); err != nil {
+		return err
+	}
 	if args.Attach && SealedSecrets.Get(tx, RecoverySecret(t.Object)) == nil {
 		return api.Invalid("attach", "needs a recovery key").Do("run: debvisor backup-store attach %s", t.Object)
 	}
@@ -225,6 +231,9 @@ type StoreUpdate struct {
 	ClusterBackup bool  `json:"cluster_backup,omitzero"`
 	Collected     bool  `json:"collected,omitzero"`
 	Scrubbed      bool  `json:"scrubbed,omitzero"`
+
+	Retired  []string `json:"retired,omitzero" since:"3"`   // former recovery keys, as the store records them
+	KeySaved bool     `json:"key_saved,omitzero" since:"3"` // the task's new recovery key opens the store, so the others can be retired
 }
 
 func updateStore(tx *Tx, t *api.Task, in *StoreUpdate) *api.Error {
@@ -252,6 +261,7 @@ func updateStore(tx *Tx, t *api.Task, in *StoreUpdate) *api.Error {
 			BackupStores.put(tx, store)
 		}
 	}
+	adoptRecoveryKeys(tx, t, in)
 	if in.UsedBytes > 0 {
 		state.UsedBytes = in.UsedBytes
 		if n := len(state.Usage); n == 0 || tx.Time.Sub(state.Usage[n-1].Time) > 23*time.Hour {

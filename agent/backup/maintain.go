@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"crypto/rand"
@@ -38,6 +37,8 @@ type maintenance struct {
 	grant   api.BackupGrant
 	backend backupstore.Backend
 
+	recipients []string // the recovery keys that the cluster wants
+
 	found, damaged int
 	gc             backupstore.GCStats
 	scrubbed       int64
@@ -51,6 +52,7 @@ func (c Config) maintain(ctx context.Context, t agent.Task) (err error) {
 		return err
 	}
 	m.state = *fsm.BackupStoreStates.Get(t.View(), name)
+	m.recipients = fsm.RecoveryKeysOf(t.View(), m.store)
 	if m.grant, err = c.Grant(ctx, name, ""); err != nil {
 		return err
 	}
@@ -60,7 +62,7 @@ func (c Config) maintain(ctx context.Context, t agent.Task) (err error) {
 	if _, passing := errors.AsType[clusterError](err); passing {
 		return err
 	} else if err != nil {
-		return final(name, err)
+		return m.withKeyAdvice(final(name, err))
 	}
 	if m.args.Scrub && (len(m.badPacks) > 0 || m.damaged > 0) { // the daily share only marks the backups
 		return api.Errorf(api.CodeConflict, "damaged backups: %d; bad packs: %s", m.damaged, cmp.Or(strings.Join(m.badPacks, ", "), "none")).
@@ -136,95 +138,6 @@ func (m *maintenance) summary() string {
 		parts = append(parts, api.FormatSize(m.gc.LockedBytes)+" of garbage is still locked")
 	}
 	return strings.Join(parts, ", ")
-}
-
-// openStore creates or attaches the store, and brings its key file up to date. New keys are sealed in the cluster first,
-// then saved in the store, and only then used, so that both always open all data.
-func (m *maintenance) openStore(ctx context.Context) (err error) {
-	keys, recipients := m.grant.Keys, m.store.RecoveryKeys
-	if len(recipients) == 0 {
-		recipients = m.state.Recipients
-	}
-	switch {
-	case m.args.Attach:
-		return m.attach(ctx)
-	case m.state.Generation > 0 && m.state.Epoch == 0:
-		return nil
-	case len(recipients) == 0:
-		return api.Invalid("recovery_keys", "a new store needs recovery_keys").
-			Do("set them, or open an existing store with: debvisor backup-store attach %s", m.store.Name)
-	case m.grant.KeysVersion == 0:
-		err = m.sealKeys(ctx, backupstore.NewKeyring())
-	case len(keys.Data) < m.args.Generation:
-		err = m.sealKeys(ctx, backupstore.Rotated(keys))
-	}
-	if err != nil {
-		return err
-	}
-	if m.state.Generation == 0 {
-		if err := backupstore.Init(ctx, m.backend, m.state.StoreID, m.grant.Keys, recipients, m.store.Lock); err != nil {
-			return err
-		}
-		return m.opened(ctx, 1, recipients)
-	}
-	info, err := backupstore.Stat(ctx, m.backend)
-	if err != nil {
-		return err
-	}
-	if info.ID != m.state.StoreID || info.Epoch != m.state.Epoch {
-		return api.Errorf(api.CodeConflict, "its location holds a different store, or another cluster has taken it over").
-			Do("check its url; to take it back, run: debvisor backup-store attach %s --take-over", m.store.Name)
-	}
-	if err := backupstore.SaveKeys(ctx, m.backend, m.grant.Keys, recipients, m.store.Lock); err != nil {
-		return err
-	}
-	return m.opened(ctx, m.state.Epoch, recipients)
-}
-
-func (m *maintenance) attach(ctx context.Context) error {
-	info, keys, err := backupstore.Recover(ctx, m.backend, m.grant.RecoveryKey)
-	if err != nil {
-		return err
-	}
-	if m.state.Generation > 0 && info.ID != m.state.StoreID {
-		return api.Errorf(api.CodeConflict, "its location holds a different store").Do("attach that store under a different name")
-	}
-	if saved := m.grant.Keys.Data[:min(len(m.grant.Keys.Data), m.state.Generation)]; len(saved) > len(keys.Data) &&
-		slices.EqualFunc(saved[:len(keys.Data)], keys.Data, bytes.Equal) {
-		keys.Data = saved // a former recovery key opens only the generations of its time
-	}
-	if err := m.sealKeys(ctx, keys); err != nil {
-		return err
-	}
-	epoch := m.state.Epoch
-	if m.args.TakeOver {
-		if epoch, err = backupstore.TakeOver(ctx, m.backend); err != nil {
-			return err
-		}
-	} else if epoch != info.Epoch {
-		epoch = 0
-	}
-	m.state.StoreID = info.ID
-	return m.opened(ctx, epoch, info.Recipients)
-}
-
-func (m *maintenance) sealKeys(ctx context.Context, keys api.BackupKeyring) error {
-	raw, err := json.Marshal(keys)
-	if err != nil {
-		return err
-	}
-	sealed, err := m.Seal(ctx, fsm.KeyringSecret(m.store.Name), raw)
-	if err != nil {
-		return ofCluster(err)
-	}
-	m.grant.Keys = keys
-	return m.report(ctx, fsm.BackupWork{Store: &fsm.StoreUpdate{Keys: &sealed, KeysVersion: m.grant.KeysVersion}})
-}
-
-func (m *maintenance) opened(ctx context.Context, epoch uint64, recipients []string) error {
-	m.state.Generation, m.state.Epoch = len(m.grant.Keys.Data), epoch
-	return m.report(ctx, fsm.BackupWork{Store: &fsm.StoreUpdate{StoreID: m.state.StoreID, Generation: m.state.Generation, Epoch: epoch,
-		Recipients: recipients}})
 }
 
 type tenantStep func(ctx context.Context, tenant string, repo *backupstore.Repo) error

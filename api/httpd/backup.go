@@ -80,6 +80,9 @@ func (s *Server) registerBackups() error {
 				return err
 			}
 			body.Attach, body.TakeOver = false, false
+			if err := backup.CheckMaintenance(x.s.cfg.Cluster.State().Read(), &body); err != nil {
+				return err
+			}
 			return x.submitTask(in.Plan, api.TaskMaintainStore, api.KindBackupStore, in.Name, body)
 		}))
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service/backup"
 )
 
 // resourceOf is the access to the rows of one kind without its type.
@@ -84,13 +85,15 @@ func resources() map[string]resourceOf {
 	trash.hide = hideTrashed
 	replicas.hide = func(r *api.Replica) { r.DeletedPool = nil }
 	replicas.plain = func(row json.RawMessage) bool { return !bytes.Contains(row, []byte(`"deleted_pool"`)) }
+	stores := of[*api.BackupStore](fsm.BackupStores)
+	stores.revive = backup.ReviveStore
 	all := map[string]resourceOf{}
 	for _, table := range fsm.Tables() {
 		if k, shown := api.LookupKind(table.Kind()); shown {
 			all[k.Name] = of[api.Object](table)
 		}
 	}
-	for _, r := range []resourceOf{roles, users, sessions, images, volumes, vms, instances, replicas, tasks, keys, tokens, factors, trash} {
+	for _, r := range []resourceOf{stores, roles, users, sessions, images, volumes, vms, instances, replicas, tasks, keys, tokens, factors, trash} {
 		all[r.kind().Name] = r
 	}
 	return all

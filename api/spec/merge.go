@@ -22,6 +22,10 @@ func Merge(desired, current api.Object) api.Object {
 		if current, ok := current.(*api.Config); ok {
 			out.Region, out.ClusterID = current.Region, current.ClusterID
 		}
+	case *api.BackupStore:
+		if current, ok := current.(*api.BackupStore); ok {
+			out.KeepKeys(current)
+		}
 	case *api.Image:
 		if current, ok := current.(*api.Image); ok {
 			out.KeepImported(current)

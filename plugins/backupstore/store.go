@@ -38,6 +38,7 @@ type Info struct {
 	Version    int
 	Epoch      uint64   // only a writer with this epoch may commit or delete
 	Recipients []string // public halves of the recovery keys
+	Retired    []string // former recipients
 }
 
 type storeConfig struct {
@@ -51,6 +52,7 @@ type keyFile struct {
 	Recipients []string `json:"recipients"`
 	Checks     []string `json:"checks"` // one for each generation
 	Keyring    []byte   `json:"keyring"`
+	Retired    []string `json:"retired,omitempty"`
 }
 
 // NewKeyring returns random keys of generation 1.
@@ -146,6 +148,7 @@ func stat(ctx context.Context, b Backend) (Info, []keyFile, error) {
 	files, _, err := readKeyFiles(ctx, b)
 	if len(files) > 0 {
 		info.Recipients = files[0].Recipients
+		info.Retired = retiredKeys(files, info.Recipients)
 	}
 	return info, files, err
 }
@@ -207,6 +210,7 @@ func SaveKeys(ctx context.Context, b Backend, keys api.BackupKeyring, recipients
 			return wrongKeys()
 		}
 	}
+	file.Retired = retiredKeys(files, recipients)
 	if len(files) > 0 && len(files) == len(numbers) && slices.Equal(files[0].Checks, file.Checks) &&
 		slices.Equal(files[0].Recipients, file.Recipients) {
 		numbers = numbers[1:]
@@ -219,6 +223,14 @@ func SaveKeys(ctx context.Context, b Backend, keys api.BackupKeyring, recipients
 		}
 	}
 	return nil
+}
+
+// retiredKeys lists all former recipients that the key files know of. files has the newest first.
+func retiredKeys(files []keyFile, current []string) (retired []string) {
+	for _, file := range slices.Backward(files) {
+		retired = api.RetireKeys(retired, slices.Concat(file.Retired, file.Recipients), current)
+	}
+	return retired
 }
 
 // TakeOver raises the writer epoch, after which earlier writers can neither commit nor delete. If two callers race for
@@ -364,7 +376,13 @@ func putJSON(ctx context.Context, b Backend, name string, value any, lockUntil t
 	if err != nil {
 		return fmt.Errorf("encode %s: %w", name, err)
 	}
-	return b.Put(ctx, name, raw, lockUntil)
+	err = b.Put(ctx, name, raw, lockUntil)
+	if is(err, api.CodeConflict) { // a request that was retried may have succeeded the first time
+		if stored, failed := b.Get(ctx, name, 0, -1); failed == nil && bytes.Equal(stored, raw) {
+			return nil
+		}
+	}
+	return err
 }
 
 func numbered(prefix string, n uint64) string { return fmt.Sprintf("%s%010d", prefix, n) }

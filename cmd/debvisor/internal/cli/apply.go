@@ -137,6 +137,8 @@ type proposal struct {
 	desired     []spec.Object
 	renamed     []string     // "kind/key" of the rows that the renames change
 	lostDisks   []api.Change // volumes that may have been meant to stay, deleted without a trash
+
+	retiresKeysOf string // a backup store that loses a recovery key
 }
 
 // plannedChange is a difference for programs.
@@ -173,6 +175,9 @@ func (a *app) plan(cmd *cobra.Command, c *client.Client, f *fileFlags, destroy b
 		if f.prune {
 			p.Differences = append(p.Differences, spec.Prune(set.Name, set.Objects, have.list)...)
 		}
+	}
+	if err := p.reviewRecoveryKeys(cmd.Context(), a, c); err != nil {
+		return nil, err
 	}
 	if err := p.operations(f.purge); err != nil || len(p.apply.Operations) == 0 {
 		return p, err
@@ -408,6 +413,9 @@ func (a *app) carryOut(cmd *cobra.Command, f *applyFlags, destroy bool) error {
 	}
 	if a.structured() {
 		a.asText(func() { a.showNetworkPlans(p.Networks...) })
+	}
+	if err := p.mayRetireKeys(a, f.yes); err != nil {
+		return err
 	}
 	if err := p.mayLoseDisks(a, f.yes); err != nil {
 		return err

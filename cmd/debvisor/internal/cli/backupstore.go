@@ -79,7 +79,7 @@ func backupStoreCommand(a *app) *cobra.Command {
 	cmd := n.command(a, createStoreCommand(a), attachStoreCommand(a), n.deleteCommand(a, " from the cluster (data is kept)"),
 		maintainCommand(a, "scrub", "Read and check all data in a store", api.MaintainArgs{Scrub: true}),
 		maintainCommand(a, "gc", "Free the space of deleted backups", api.MaintainArgs{GC: true}),
-		maintainCommand(a, "rotate-key", "Encrypt new data with a new generation of keys", api.MaintainArgs{Rotate: true}))
+		rotateStoreKeyCommand(a))
 	cmd.Short = "Manage the directories and S3 buckets that hold backups"
 	return cmd
 }
@@ -263,40 +263,17 @@ store.`,
 
 func maintainCommand(a *app, verb, short string, in api.MaintainArgs) *cobra.Command {
 	var f taskFlags
-	var keyFile string
 	cmd := &cobra.Command{Use: verb + " NAME", Short: short, Example: "  debvisor backup-store " + verb + " vault",
 		Args: exactly("NAME"), ValidArgsFunction: a.completeArgs(backupStores())}
 	cmd.RunE = a.with(func(ctx context.Context, c *client.Client, args []string) error {
-		start := func(o ...client.Option) (*api.Action, error) { return c.MaintainBackupStore(ctx, args[0], in, o...) }
-		if keyFile != "" && !f.plan {
-			if _, err := start(client.AsPlan(&api.Plan{})); err != nil {
-				return err
-			}
-			if err := a.replaceRecoveryKey(ctx, c, cmd, args[0], keyFile); err != nil {
-				return err
-			}
-		}
-		return f.run(ctx, a, c, "backup store "+clean(args[0]), start)
+		return f.maintain(ctx, a, c, args[0], in)
 	})
 	f.flags(cmd)
-	if in.Rotate {
-		cmd.Flags().StringVar(&keyFile, "recovery-key-out", "", "also replace all recovery keys with a new one, written to this file")
-		cmd.Flags().BoolVar(&in.Rewrite, "rewrite", false, "also re-encrypt all existing data")
-	}
 	return cmd
 }
 
-func (a *app) replaceRecoveryKey(ctx context.Context, c *client.Client, cmd *cobra.Command, name, file string) error {
-	stores := client.Resource[api.BackupStore](c, api.KindBackupStore)
-	s, _, err := stores.Get(ctx, "", name, client.ReadOptions{})
-	if err != nil {
-		return err
-	}
-	secret, public := backupstore.NewRecoveryKey()
-	if err := a.handOverKey(cmd, secret, file); err != nil {
-		return err
-	}
-	s.RecoveryKeys = []string{public}
-	_, err = stores.Put(ctx, s)
-	return err
+func (f *taskFlags) maintain(ctx context.Context, a *app, c *client.Client, store string, in api.MaintainArgs) error {
+	return f.run(ctx, a, c, "backup store "+clean(store), func(o ...client.Option) (*api.Action, error) {
+		return c.MaintainBackupStore(ctx, store, in, o...)
+	})
 }

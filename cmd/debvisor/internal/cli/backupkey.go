@@ -1,0 +1,163 @@
+package cli
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/api/spec"
+	"github.com/debvisor/debvisor/plugins/backupstore"
+)
+
+// retiredKeysVersion is the cluster version from which a cluster records retired recovery keys, and replaces them in a task.
+const retiredKeysVersion = 3
+
+// keyRotation is a rotation of a store's keys from the command line.
+type keyRotation struct {
+	taskFlags
+	args    api.MaintainArgs
+	keyFile string
+	yes     bool
+}
+
+func rotateStoreKeyCommand(a *app) *cobra.Command {
+	r := keyRotation{args: api.MaintainArgs{Rotate: true}}
+	cmd := &cobra.Command{Use: "rotate-key NAME", Short: "Encrypt new data with a new generation of keys",
+		Long: `Encrypts new data with a new generation of keys. The recovery keys stay valid,
+unless you give --recovery-key-out: then a new one replaces all of them, after
+confirmation on a terminal.`,
+		Example: "  debvisor backup-store rotate-key vault\n  debvisor backup-store rotate-key vault --recovery-key-out new.key",
+		Args:    exactly("NAME"), ValidArgsFunction: a.completeArgs(backupStores())}
+	cmd.RunE = a.with(func(ctx context.Context, c *client.Client, args []string) error {
+		if r.keyFile == "" {
+			return r.maintain(ctx, a, c, args[0], r.args)
+		}
+		return r.replaceRecoveryKeys(ctx, a, c, cmd, args[0])
+	})
+	r.flags(cmd)
+	cmd.Flags().StringVar(&r.keyFile, "recovery-key-out", "", "also replace all recovery keys with a new one, written to this file")
+	cmd.Flags().BoolVar(&r.args.Rewrite, "rewrite", false, "also re-encrypt all existing data")
+	cmd.Flags().BoolVarP(&r.yes, "yes", "y", false, "do not ask for confirmation")
+	return cmd
+}
+
+func (r *keyRotation) replaceRecoveryKeys(ctx context.Context, a *app, c *client.Client, cmd *cobra.Command, name string) error {
+	secret, public := backupstore.NewRecoveryKey()
+	plan, edit, err := r.prepare(ctx, c, name, public)
+	if err != nil {
+		return err
+	}
+	if r.plan {
+		return a.showPlan(plan)
+	}
+	for _, note := range plan.Notes {
+		a.notef("%s", clean(note))
+	}
+	if !r.yes {
+		if ok, err := a.confirm("replace all recovery keys of backup store "+clean(name)+"?", true); err != nil || !ok {
+			return err
+		}
+	}
+	if err := a.handOverKey(cmd, secret, r.keyFile); err != nil {
+		return err
+	}
+	if edit != nil {
+		_, err = client.Resource[api.BackupStore](c, api.KindBackupStore).Put(ctx, edit)
+	}
+	if err == nil {
+		err = r.maintain(ctx, a, c, name, r.args)
+	}
+	switch {
+	case err != nil && edit != nil:
+		a.notef("%skeep both recovery keys: the next maintenance may still replace the old one with %s", api.PlanWarning, clean(r.keyFile))
+	case err != nil || !r.wait:
+		a.notef("keep the old recovery key and %s until the task has ended; the valid one is then listed by: debvisor backup-store show %s",
+			clean(r.keyFile), clean(name))
+	default:
+		a.notef("if a file declares this store, set recovery_keys = [%q] in it", public)
+	}
+	return err
+}
+
+// prepare plans the rotation. For a cluster whose tasks cannot replace recovery keys, it also returns the edit that does.
+func (r *keyRotation) prepare(ctx context.Context, c *client.Client, name, public string) (*api.Plan, *api.BackupStore, error) {
+	status, err := c.Status(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	if status.ClusterVersion >= retiredKeysVersion {
+		r.args.RecoveryKey = public
+	}
+	var task, edit api.Plan
+	if _, err := c.MaintainBackupStore(ctx, name, r.args, client.AsPlan(&task)); err != nil || r.args.RecoveryKey != "" {
+		return &task, nil, err
+	}
+	stores := client.Resource[api.BackupStore](c, api.KindBackupStore)
+	store, _, err := stores.Get(ctx, "", name, client.ReadOptions{})
+	if err != nil {
+		return nil, nil, err
+	}
+	store.RecoveryKeys = []string{public}
+	_, err = stores.Put(ctx, store, client.AsPlan(&edit))
+	edit.Changes = append(edit.Changes, task.Changes...)
+	return &edit, store, err
+}
+
+// reviewRecoveryKeys warns of files that name a retired key. Where a file removes a current key, it adds the confirmation that the
+// cluster requires, and mayRetireKeys then asks the user for it.
+func (p *proposal) reviewRecoveryKeys(ctx context.Context, a *app, c *client.Client) error {
+	for _, d := range p.Differences {
+		stored, isStore := d.Before.(*api.BackupStore)
+		wanted, stays := d.After.(*api.BackupStore)
+		if !isStore || !stays {
+			continue
+		}
+		p.warnOfOutdatedKeys(a, stored)
+		if d.Action != spec.Update || len(wanted.RecoveryKeys) == 0 {
+			continue
+		}
+		row, err := backupStores().get(ctx, c, "", stored.Name, client.ReadOptions{})
+		if err != nil {
+			return err
+		}
+		current := stored.RecoveryKeys
+		if len(current) == 0 {
+			current = row.State.Recipients
+		}
+		removed := api.KeysNotIn(current, slices.Concat(wanted.RecoveryKeys, wanted.RetiredKeys))
+		if len(removed) == 0 || row.State.Generation == 0 {
+			continue
+		}
+		p.retiresKeysOf = stored.Name
+		status, err := c.Status(ctx)
+		if err != nil {
+			return err
+		}
+		if status.ClusterVersion >= retiredKeysVersion {
+			wanted.RetiredKeys = slices.Concat(wanted.RetiredKeys, removed)
+		}
+	}
+	return nil
+}
+
+func (p *proposal) warnOfOutdatedKeys(a *app, stored *api.BackupStore) {
+	for _, o := range p.desired {
+		if declared, ok := o.Value.(*api.BackupStore); ok && declared.Name == stored.Name && len(declared.OutdatedKeys(stored)) > 0 {
+			a.notef(`%sthe file is outdated: it names a retired recovery key of backup_store %s, which keeps its current keys; `+
+				`set recovery_keys = ["%s"]`, api.PlanWarning, clean(stored.Name), clean(strings.Join(stored.RecoveryKeys, `", "`)))
+		}
+	}
+}
+
+// mayRetireKeys refuses to retire a recovery key without asking.
+func (p *proposal) mayRetireKeys(a *app, yes bool) error {
+	if yes || a.asking || p.retiresKeysOf == "" {
+		return nil
+	}
+	return api.Errorf(api.CodeConflict, "a recovery key that the file lacks would stop opening the store").
+		On(api.KindBackupStore, p.retiresKeysOf).Do("add the key to recovery_keys, or repeat the command with --yes")
+}

@@ -1,0 +1,91 @@
+package backup
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
+)
+
+// CheckMaintenance refuses arguments that must not reach the log: a private key, or one that older nodes do not understand.
+func CheckMaintenance(view *fsm.View, args *api.MaintainArgs) error {
+	if args.RecoveryKey != "" && view.ClusterVersion() < fsm.VersionStoreReports {
+		return api.Invalid("recovery_key", "needs cluster version %d", fsm.VersionStoreReports).
+			Do("finish the upgrade, or change the store's recovery_keys")
+	}
+	return args.Validate()
+}
+
+// ReviveStore prepares a former definition of a store for a revert, which never changes recovery keys. It lists what does not
+// come back.
+func ReviveStore(view *fsm.View, past *api.BackupStore, _ uint64) (lost []string) {
+	now := fsm.BackupStores.Get(view, past.Name)
+	if now == nil {
+		past.RecoveryKeys = nil // with them, an empty store would be created if the old one is not mounted
+		return []string{"the store's encryption keys and its list of backups are not restored, and no backups run until you attach it: " +
+			"debvisor backup-store attach " + past.Name + " --recovery-key FILE --take-over"}
+	}
+	if len(past.RecoveryKeys) > 0 && !slices.Equal(past.RecoveryKeys, now.RecoveryKeys) {
+		lost = []string{"the recovery keys are not reverted, and the current ones stay valid; to replace them, run: " +
+			"debvisor backup-store rotate-key " + past.Name + " --recovery-key-out FILE"}
+	}
+	past.RecoveryKeys = now.RecoveryKeys
+	past.RetiredKeys = now.RetiredKeys
+	return lost
+}
+
+// keyNotes says what a plan does to recovery keys.
+func keyNotes(plan *service.Plan) (notes []string) {
+	for _, c := range plan.Changes {
+		switch c.Kind {
+		case api.KindBackupStore:
+			before, after := fsm.BackupStores.Get(plan.Before, c.Key), fsm.BackupStores.Get(plan.After, c.Key)
+			if before != nil && after != nil {
+				notes = append(notes, keyChangeNotes(plan.Before, before, fsm.RecoveryKeysOf(plan.After, after))...)
+			} else if before != nil && len(fsm.RecoveryKeysOf(plan.Before, before)) > 0 {
+				notes = append(notes, api.PlanWarning+"to attach backup store "+c.Key+" again, you need the recovery key of "+
+					strings.Join(fsm.BackupStoreStates.Get(plan.Before, c.Key).Recipients, " or "))
+			}
+		case api.KindTask:
+			notes = append(notes, taskKeyNotes(plan.After, fsm.Tasks.Get(plan.After, c.Key))...)
+		}
+	}
+	return notes
+}
+
+func taskKeyNotes(view *fsm.View, t *api.Task) []string {
+	var args api.MaintainArgs
+	if t == nil || t.Verb != api.TaskMaintainStore || t.Ended() || json.Unmarshal(t.Args, &args) != nil {
+		return nil
+	}
+	switch store := fsm.BackupStores.Get(view, t.Object); {
+	case store == nil:
+	case args.RecoveryKey != "":
+		return keyChangeNotes(view, store, []string{args.RecoveryKey})
+	case args.Rotate:
+		return []string{"the recovery keys of backup store " + store.Name + " stay valid"}
+	case args.Attach:
+		return []string{"backup store " + store.Name + " keeps the recovery keys that open it now; they replace its recovery_keys setting"}
+	}
+	return nil
+}
+
+func keyChangeNotes(view *fsm.View, store *api.BackupStore, wanted []string) (notes []string) {
+	current := fsm.RecoveryKeysOf(view, store)
+	retired := api.KeysNotIn(current, wanted)
+	for _, key := range retired {
+		notes = append(notes, api.PlanWarning+"recovery key "+key+" is retired and no longer opens backup store "+store.Name)
+	}
+	if added := api.KeysNotIn(wanted, current); len(added) > 0 {
+		notes = append(notes, api.PlanWarning+"backup store "+store.Name+" gets the recovery key "+strings.Join(added, " and ")+
+			"; keep the private key outside the cluster")
+	}
+	if len(retired) > 0 && store.Lock > 0 {
+		notes = append(notes, api.PlanWarning+"the old key file of backup store "+store.Name+
+			" is locked, so a retired key can still decrypt the key generations that exist now")
+	}
+	return notes
+}
