@@ -58,7 +58,7 @@ type Backup struct {
 	Policy string `json:"policy,omitzero"`  // that created it and applies its retention; empty: a user created it
 	CopyOf string `json:"copy_of,omitzero"` // name of the backup that it was copied from
 	State  string `json:"state"`            // creating, ready, failed or deleting
-	Reason string `json:"reason,omitzero"`  // why it failed
+	Reason string `json:"reason,omitzero"`  // why it failed, or why its deletion waits
 	Task   string `json:"task,omitzero"`    // that is creating it
 	BackupContent
 

@@ -173,6 +173,9 @@ type BackupStoreState struct {
 
 	Error    string    `json:"error,omitzero"` // of the last maintenance task; empty: it succeeded
 	FailedAt time.Time `json:"failed_at,omitzero"`
+
+	Warning         string        `json:"warning,omitzero" since:"3"`             // about its location, as of the last maintenance
+	BucketRetention time.Duration `json:"bucket_retention_ns,omitzero" since:"3"` // for which the bucket itself locks every upload
 }
 
 // UsageSample is the size of a store at one time.

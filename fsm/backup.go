@@ -263,6 +263,8 @@ type BackupCheck struct {
 	Damage   string `json:"damage,omitzero"`
 	Gone     bool   `json:"gone,omitzero"`     // it is not in the store
 	Verified bool   `json:"verified,omitzero"` // all of its blocks were read
+
+	Locked string `json:"locked,omitzero" since:"3"` // why the bucket does not allow its deletion yet
 }
 
 // ReportBackupWork records work in a store. It refuses an attempt that was cancelled or replaced, which garbage
@@ -362,6 +364,11 @@ func noteChecks(tx *Tx, store string, checks []BackupCheck) *api.Error {
 			continue
 		}
 		b := *row
+		if c.Locked != "" && b.State == api.BackupDeleting {
+			b.Reason = api.CleanText(c.Locked, api.TextLengthMax)
+			Backups.put(tx, b)
+			continue
+		}
 		if c.Gone && (b.State == api.BackupDeleting || WritableStore(tx, store) != nil && BackupInUse(tx, row) == nil) {
 			forgetBackup(tx, row)
 			continue

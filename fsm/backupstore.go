@@ -234,6 +234,10 @@ type StoreUpdate struct {
 
 	Retired  []string `json:"retired,omitzero" since:"3"`   // former recovery keys, as the store records them
 	KeySaved bool     `json:"key_saved,omitzero" since:"3"` // the task's new recovery key opens the store, so the others can be retired
+
+	// With a generation, these replace the former values.
+	Warning         string        `json:"warning,omitzero" since:"3"`
+	BucketRetention time.Duration `json:"bucket_retention_ns,omitzero" since:"3"`
 }
 
 func updateStore(tx *Tx, t *api.Task, in *StoreUpdate) *api.Error {
@@ -251,6 +255,8 @@ func updateStore(tx *Tx, t *api.Task, in *StoreUpdate) *api.Error {
 			return api.Errorf(api.CodeConflict, "its location holds another store").On(api.KindBackupStore, t.Object)
 		}
 		state.StoreID, state.Generation, state.Epoch, state.Recipients = in.StoreID, in.Generation, in.Epoch, in.Recipients
+		state.Warning = api.CleanText(in.Warning, api.TextLengthMax)
+		state.BucketRetention = in.BucketRetention
 		store := *BackupStores.Get(tx, t.Object)
 		if store.Directory() && Nodes.Get(tx, state.Node) == nil {
 			state.Node = t.Node

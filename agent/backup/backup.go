@@ -44,6 +44,8 @@ type Config struct {
 	BackUpCluster func(ctx context.Context, w io.Writer, passphrase string) error
 	// Marks receives the damage that reads find; nil: only the store records it.
 	Marks Marks
+	// CheckDirectory says what is wrong with a path of this node as a store, and whether that rules out a new one. It may be nil.
+	CheckDirectory func(path string) (problem string, unsafe bool)
 }
 
 // New returns the service.

@@ -137,6 +137,9 @@ func (m *maintenance) summary() string {
 	if m.gc.LockedBytes > 0 {
 		parts = append(parts, api.FormatSize(m.gc.LockedBytes)+" of garbage is still locked")
 	}
+	if m.state.Warning != "" {
+		parts = append(parts, api.PlanWarning+m.state.Warning)
+	}
 	return strings.Join(parts, ", ")
 }
 
@@ -186,25 +189,49 @@ func (m *maintenance) hasExpired() bool {
 	return false
 }
 
-func (m *maintenance) deleteBackups(ctx context.Context) error {
-	doomed := map[string][]fsm.BackupCheck{}
+// deleteBackups removes the manifests of deleted backups. One that cannot be removed does not stop the others.
+func (m *maintenance) deleteBackups(ctx context.Context) (failed error) {
+	doomed := map[string][]*api.Backup{}
 	for b := range fsm.Backups.By(m.task.View(), "deleting", m.store.Name) {
-		doomed[b.Tenant] = append(doomed[b.Tenant], fsm.BackupCheck{Manifest: b.Manifest, Gone: true})
+		if b.Reason == "" || m.args.Daily || m.args.GC {
+			doomed[b.Tenant] = append(doomed[b.Tenant], b)
+		}
 	}
 	for _, tenant := range slices.Sorted(maps.Keys(doomed)) {
 		err := m.inTenant(ctx, tenant, func(ctx context.Context, _ string, repo *backupstore.Repo) error {
-			for _, check := range doomed[tenant] {
-				if err := repo.Delete(ctx, check.Manifest); err != nil {
-					return err
-				}
-			}
-			return m.reportChecks(ctx, doomed[tenant])
+			checks, err := m.deleteManifests(ctx, repo, doomed[tenant])
+			failed = cmp.Or(failed, err)
+			return m.reportChecks(ctx, checks)
 		})
-		if err != nil {
-			return err
+		failed = cmp.Or(failed, err)
+	}
+	return failed
+}
+
+func (m *maintenance) deleteManifests(ctx context.Context, repo *backupstore.Repo, doomed []*api.Backup) (
+	checks []fsm.BackupCheck, refused error) {
+	for _, b := range doomed {
+		switch err := repo.Delete(ctx, b.Manifest); {
+		case err == nil:
+			checks = append(checks, fsm.BackupCheck{Manifest: b.Manifest, Gone: true})
+		case api.CodeOf(err) != api.CodeForbidden:
+			return checks, err
+		case !isLocked(err):
+			refused = err
+		case m.task.View().ClusterVersion() >= fsm.VersionStoreReports:
+			if reason := api.AsError(err).Message; reason != b.Reason {
+				checks = append(checks, fsm.BackupCheck{Manifest: b.Manifest, Locked: reason})
+			}
+		case m.args == api.MaintainArgs{}: // only a failure keeps the leader from repeating this task at once
+			refused = api.Errorf(api.CodeForbidden, "cannot delete backup %s yet: %v", b.Name, err)
 		}
 	}
-	return nil
+	return checks, refused
+}
+
+func isLocked(err error) bool {
+	_, ok := errors.AsType[*backupstore.LockedError](err)
+	return ok
 }
 
 // readyBackups lists a tenant's backups in the store.

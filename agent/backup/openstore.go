@@ -24,6 +24,11 @@ func (m *maintenance) openStore(ctx context.Context) error {
 		return nil
 	}
 	info, err := backupstore.Stat(ctx, m.backend)
+	if api.CodeOf(err) == api.CodeNotFound {
+		if problem, unsafe := m.checkLocation(); unsafe {
+			return api.Errorf(api.CodeNotFound, "there is no backup store at this location: %s", problem)
+		}
+	}
 	if err != nil {
 		return err
 	}
@@ -56,6 +61,9 @@ func (m *maintenance) create(ctx context.Context) error {
 	case len(m.store.RecoveryKeys) == 0:
 		return api.Invalid("recovery_keys", "a new store needs recovery_keys").
 			Do("set them, or open an existing store with: debvisor backup-store attach %s", m.store.Name)
+	}
+	if problem, unsafe := m.checkLocation(); unsafe {
+		return api.Invalid("url", "%s", problem).Do("use a permanent directory on a mounted disk or share")
 	}
 	if m.grant.KeysVersion == 0 {
 		if err := m.sealKeys(ctx, backupstore.NewKeyring()); err != nil {
@@ -144,8 +152,22 @@ func (m *maintenance) sealKeys(ctx context.Context, keys api.BackupKeyring) erro
 func (m *maintenance) opened(ctx context.Context, epoch uint64, recipients, retired []string) error {
 	m.state.Generation, m.state.Epoch = len(m.grant.Keys.Data), epoch
 	update := fsm.StoreUpdate{StoreID: m.state.StoreID, Generation: m.state.Generation, Epoch: epoch, Recipients: recipients}
+	m.state.Warning, _ = m.checkLocation()
 	if m.task.View().ClusterVersion() >= fsm.VersionStoreReports {
+		update.Warning = m.state.Warning
+		update.BucketRetention = backupstore.DefaultRetention(ctx, m.backend)
 		update.Retired = api.KeysNotIn(retired, m.store.RetiredKeys)
 	}
 	return m.report(ctx, fsm.BackupWork{Store: &update})
+}
+
+// checkLocation judges the directory on the node that has it. Other nodes keep that node's last result.
+func (m *maintenance) checkLocation() (problem string, unsafe bool) {
+	switch {
+	case !m.store.Directory() || m.CheckDirectory == nil:
+		return "", false
+	case m.state.Node != "" && m.state.Node != m.task.Name():
+		return m.state.Warning, false
+	}
+	return m.CheckDirectory(m.store.URL)
 }

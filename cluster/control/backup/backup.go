@@ -183,9 +183,8 @@ func (r *round) submit(verb, kind, object string, args any) bool {
 
 func (r *round) maintain(state *api.BackupStoreState) {
 	keys, deleting := fsm.BackupStores.Get(r.view, state.Name).RecoveryKeys, false
-	for range fsm.Backups.By(r.view, "deleting", state.Name) {
-		deleting = true
-		break
+	for b := range fsm.Backups.By(r.view, "deleting", state.Name) {
+		deleting = deleting || b.Reason == "" // one that the bucket has locked waits for the daily maintenance
 	}
 	daily := state.Generation > 0 && r.now.Sub(state.MaintainedAt) >= day
 	if fsm.BackupStores.Get(r.view, state.Name).Labels[api.LabelFromRegion] != "" && r.now.Sub(state.CreatedAt) < day {

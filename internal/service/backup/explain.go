@@ -41,7 +41,11 @@ func presentPolicy(s *service.Story, key string) string {
 
 func presentStore(s *service.Story, key string) string {
 	state := fsm.BackupStoreStates.Get(s.View, key)
-	return fmt.Sprintf("backup_store %s is in state %s%s", key, state.Text(), service.ReasonText(state.Error))
+	text := fmt.Sprintf("backup_store %s is in state %s%s", key, state.Text(), service.ReasonText(state.Error))
+	if state.Warning != "" {
+		text += "; " + api.PlanWarning + state.Warning
+	}
+	return text
 }
 
 // planNotes says in a plan what becomes of backups, and removes the cluster's own records from it.

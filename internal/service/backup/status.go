@@ -36,6 +36,9 @@ func Status(c service.Caller, view *fsm.View, includes func(tenant string) bool)
 	for state := range fsm.BackupStoreStates.All(view) {
 		if !c.TenantBound() && c.Sees(api.KindBackupStoreState, state.Name) { // the sums include all tenants
 			status.Stores = append(status.Stores, fsm.StoreStatus(view, state, c.Now()))
+			if state.Warning != "" {
+				status.Warnings = append(status.Warnings, api.KindBackupStore+" "+state.Name+": "+state.Warning)
+			}
 		}
 	}
 	return status

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -25,6 +26,24 @@ const recoveryFileMax = 4 << 10
 type storeRow struct {
 	api.BackupStore
 	State api.BackupStoreState `json:"state,omitzero"`
+}
+
+func (r *storeRow) bucketRetention() string {
+	if r.State.BucketRetention == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%dd", r.State.BucketRetention/(24*time.Hour))
+}
+
+// warnOfLocation reports what the node found when it opened the store.
+func (a *app) warnOfLocation(r *storeRow) {
+	if r.State.Warning != "" {
+		a.notef("%s%s", api.PlanWarning, clean(r.State.Warning))
+	}
+	if r.State.BucketRetention > r.Lock {
+		a.notef("%sthe bucket has a default retention of %s, so deleted backups use space for that long; "+
+			"to protect each backup as a whole, also set the store's lock", api.PlanWarning, r.bucketRetention())
+	}
 }
 
 func backupStores() *noun[storeRow] {
@@ -65,6 +84,8 @@ func backupStores() *noun[storeRow] {
 		text("STATE", false, func(r *storeRow) string { return r.State.Text() }),
 		text("USED", false, func(r *storeRow) string { return api.FormatSize(r.State.UsedBytes) }),
 		text("ERROR", true, func(r *storeRow) string { return r.State.Error }),
+		text("WARNING", true, func(r *storeRow) string { return r.State.Warning }),
+		text("BUCKET RETENTION", true, (*storeRow).bucketRetention),
 		text("KEY GENERATION", true, func(r *storeRow) string { return strconv.Itoa(r.State.Generation) }),
 		text("RECOVERY KEYS", true, func(r *storeRow) string { return strings.Join(r.State.Recipients, ",") }),
 		text("CLUSTER BACKUP", true, func(r *storeRow) string { return timeOrNone(r.State.ClusterBackupAt) }),
@@ -158,6 +179,7 @@ cluster, nothing else opens the store.`,
 		if err != nil {
 			return err
 		}
+		a.warnOfLocation(row)
 		return a.result(row, "backup store %s is ready%s; keep its recovery key outside the cluster", s.Name, onNodeNamed(row.State.Node))
 	})
 	f.flags(cmd)

@@ -33,6 +33,13 @@ func (a *app) checkReports(ctx context.Context) (checks []check) {
 			}
 		}
 	}
+	if stores, err := backupStores().list(ctx, conn, client.ListOptions{}); err == nil {
+		for _, s := range stores.Items {
+			if s.State.Warning != "" {
+				warn("backup store "+s.Name, s.State.Warning, "copy its backups to a store on a permanent disk or share of its own")
+			}
+		}
+	}
 	if pools, err := client.Resource[api.Pool](conn, api.KindPool).All(ctx, client.ListOptions{}); err == nil {
 		for _, p := range pools.Items {
 			if strings.HasPrefix(p.Path+"/", "/tmp/") || strings.HasPrefix(p.Path+"/", "/var/tmp/") {

@@ -49,7 +49,8 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 	programs := plugindaemon.New(self, plugindaemon.Config{Dir: config.PluginDir, User: config.PluginUser, History: metrics.Series})
 	vms := vmdaemon.New(self, vmdaemon.Config{CheckConsole: n.checkConsole, Power: costs.Meter.Current, Witness: config.Witness})
 	backups := backupdaemon.New(self, backupdaemon.Config{
-		Guests: vms.Guests(), Secrets: secrets, PeerStore: recoverydaemon.PeerStore(regions), Shutdown: n.stopping})
+		Guests: vms.Guests(), Secrets: secrets, PeerStore: recoverydaemon.PeerStore(regions), Shutdown: n.stopping,
+		Systemd: n.process.Env("NOTIFY_SOCKET") != ""})
 
 	return daemon.Services{
 		images.Service(),

@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"net"
 	"net/http"
+	"os"
 	"path/filepath"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -17,6 +18,7 @@ import (
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/nodecall"
 	rules "github.com/debvisor/debvisor/internal/service/backup"
+	"github.com/debvisor/debvisor/internal/service/backup/location"
 	"github.com/debvisor/debvisor/internal/service/daemon"
 	"github.com/debvisor/debvisor/plugins/backupstore"
 	"github.com/debvisor/debvisor/plugins/outbound"
@@ -32,6 +34,7 @@ type Config struct {
 	// PeerStore connects to the store in which another region expects the next point of a recovery plan.
 	PeerStore func(ctx context.Context, target, plan string) (backupstore.Config, error)
 	Shutdown  <-chan struct{} // closed when the node stops
+	Systemd   bool            // the node is a systemd service, with private temporary directories
 }
 
 // Daemon is the backup service on one node.
@@ -48,7 +51,8 @@ func (d *Daemon) Service() daemon.Service {
 	return daemon.Service{
 		Leader: scheduler.New(scheduler.Config{State: d.node.Cluster.State(), PingGuest: d.pingGuest, Permissions: d.permissions}),
 		Agent: backup.New(backup.Config{CacheDir: d.CacheDir(), Grant: d.node.Cluster.BackupGrant, Connect: d.connectBackupStore,
-			BackUpCluster: d.node.Cluster.Backup, Peer: d.config.PeerStore, VMSecret: d.vmSecret, Seal: d.seal, Marks: marks{d.node}}),
+			BackUpCluster: d.node.Cluster.Backup, Peer: d.config.PeerStore, VMSecret: d.vmSecret, Seal: d.seal, Marks: marks{d.node},
+			CheckDirectory: d.checkDirectory}),
 		Calls:        []nodecall.Handler{storeCall.Handle(d.serveBackupStore)},
 		Collectors:   []prometheus.Collector{newBackupMetrics(d.node.Cluster)},
 		ConfigureAPI: func(c *httpd.Config) { c.BackupFiles = d.newBackupFiles() },
@@ -67,6 +71,16 @@ func (d *Daemon) OpenStoreForPeer(ctx context.Context, name, tenant string) (bac
 	}
 	backend, err := d.connectBackupStore(ctx, fsm.BackupStores.Get(view, name), fsm.BackupStoreStates.Get(view, name), grant.Credential)
 	return backend, grant.Keys, err
+}
+
+func (d *Daemon) checkDirectory(path string) (problem string, unsafe bool) {
+	host := location.Host{Root: os.DirFS("/"), Service: d.config.Systemd, DataDir: d.node.DataDir, Pools: map[string]string{}}
+	for pool := range fsm.Pools.All(d.node.Cluster.State().Read()) {
+		if pool.Path != "" && pool.On(d.node.Name) {
+			host.Pools[pool.Name] = pool.Path
+		}
+	}
+	return host.Check(path)
 }
 
 func (d *Daemon) pingGuest(ctx context.Context, vm *api.VM, i *api.Instance) error {
