@@ -431,6 +431,10 @@ func (m *maintenance) backUpCluster(ctx context.Context) error {
 		_ = r.Close() // ends the writer after a failure
 		<-written
 		manifest := backupstore.Manifest{ID: uuid.NewString(), Name: now.Format("cluster-20060102-150405"), Time: now, State: &disk}
+		if config := fsm.Configs.Get(m.task.View(), api.ConfigName); config != nil {
+			manifest.ClusterID = config.ClusterID
+			manifest.Region = config.Region
+		}
 		if err == nil {
 			manifest.Metadata, err = json.Marshal(meta) // #nosec G117 -- the manifest is encrypted
 		}
@@ -443,22 +447,27 @@ func (m *maintenance) backUpCluster(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		return pruneClusterBackups(ctx, repo, now)
+		return pruneClusterBackups(ctx, repo, manifest.ClusterID, m.state.Epoch, now)
 	})
 }
 
-func pruneClusterBackups(ctx context.Context, repo *backupstore.Repo, now time.Time) error {
+// pruneClusterBackups deletes only this cluster's backups. One without an ID is its own if the store was never taken over.
+func pruneClusterBackups(ctx context.Context, repo *backupstore.Repo, clusterID string, epoch uint64, now time.Time) error {
 	ids, err := repo.Manifests(ctx)
 	var all []*backupstore.Manifest
 	for _, id := range ids {
-		if m, err := repo.Manifest(ctx, id); err == nil { // scrub reports the others
+		m, err := repo.Manifest(ctx, id) // scrub reports those that are unreadable
+		if err == nil && (m.ClusterID == clusterID || m.ClusterID == "" && epoch == 1) {
 			all = append(all, m)
 		}
 	}
 	slices.SortFunc(all, func(a, b *backupstore.Manifest) int { return b.Time.Compare(a.Time) })
 	for _, old := range all[min(len(all), api.ClusterBackupsKept):] {
-		if old.LockedUntil.Before(now) {
-			err = cmp.Or(err, repo.Delete(ctx, old.ID))
+		if old.LockedUntil.After(now) {
+			continue
+		}
+		if failed := repo.Delete(ctx, old.ID); !isLocked(failed) {
+			err = cmp.Or(err, failed)
 		}
 	}
 	return err

@@ -33,6 +33,10 @@ type Manifest struct {
 	State       *Disk           `json:"state,omitzero"`        // UEFI and TPM state
 	LockedUntil time.Time       `json:"locked_until,omitzero"` // set by Commit
 	Metadata    json.RawMessage `json:"metadata,omitempty"`    // the caller's, at most 1 MiB; white space is not kept
+
+	// Only in the backup of a cluster's own state, and not in those of early releases.
+	ClusterID string `json:"cluster_id,omitzero"`
+	Region    string `json:"region,omitzero"`
 }
 
 // Disk finds a disk by its name; nil: the backup has none.

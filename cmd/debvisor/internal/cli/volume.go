@@ -53,6 +53,9 @@ func (r *volumeRow) note() string {
 	if r.Replica == nil {
 		return "created with its first VM"
 	}
+	if r.Replica.Reason == "" && r.Replica.Salvage != nil {
+		return r.Replica.Salvage.Summary()
+	}
 	return dash(r.Replica.Reason)
 }
 
