@@ -1,4 +1,5 @@
 <script lang="ts">
+  import { type Chosen, act } from '$/act/act.svelte'
   import { bytes, moment } from '$/format'
   import { follow } from '$/live/store.svelte'
   import Button from '$/parts/Button.svelte'
@@ -8,6 +9,7 @@
   import State from '$/parts/State.svelte'
   import { refusal } from '$/session/can.svelte'
   import t from '$/texts/en/backups'
+  import texts from '$/texts/en/stores'
   import { look, maintain, span } from './backup'
 
   let { name, tab = '' }: { name: string; tab?: string } = $props()
@@ -16,6 +18,23 @@
   const s = $derived(states.get(name))
   const reason = $derived(refusal('update', 'backup_store', undefined, name))
   const when = (at: string | undefined): string => (at ? moment(at) : t.never)
+
+  function rotate(): void {
+    const body = ({ rewrite, recovery_key }: Chosen) => ({ rotate: true, rewrite: !!rewrite, recovery_key: String(recovery_key ?? '').trim() || undefined })
+    act({
+      title: `${texts.rotate}: ${name}`,
+      about: texts.rotateAbout,
+      verb: texts.rotate,
+      done: `${name}: ${texts.rotated}`,
+      danger: true,
+      choices: [
+        { name: 'rewrite', label: texts.rewrite },
+        { name: 'recovery_key', label: texts.newKey, hint: texts.newKeyHint, value: '' },
+      ],
+      steps: [{ name, change: (chosen) => ({ method: 'POST', path: `/v1/backup_stores/${name}/maintain`, body: body(chosen) }) }],
+      command: (_, { rewrite, recovery_key }) => (recovery_key ? undefined : ['backup-store', 'rotate-key', name, ...(rewrite ? ['--rewrite'] : [])]),
+    })
+  }
 </script>
 
 <ObjectPage kind="backup_store" {name} {tab} above={{ title: t.title, href: '/backups/settings' }} object={stores.get(name)} list={stores} why>
@@ -24,16 +43,21 @@
   {#snippet actions()}
     <Button icon="check" {reason} onclick={() => maintain('scrub', name)}>{t.verbs.scrub}</Button>
     <Button icon="delete" {reason} onclick={() => maintain('gc', name)}>{t.verbs.gc}</Button>
+    <Button icon="secret" {reason} onclick={rotate}>{texts.rotate}</Button>
   {/snippet}
   {#snippet children(store)}
     <Card>
       <Facts
         facts={[
           { name: t.problem, value: s?.error, hidden: !s?.error },
+          { name: texts.warning, value: s?.warning, hidden: !s?.warning },
           { name: t.location, value: store.url },
           { name: t.node, value: s?.node, hidden: !s?.node },
           { name: t.used, value: bytes(s?.used_bytes ?? 0) },
           { name: t.lock, value: span(store.lock_ns), hidden: !store.lock_ns },
+          { name: texts.bucketRetention, value: span(s?.bucket_retention_ns), hidden: !s?.bucket_retention_ns },
+          { name: texts.recoveryKeys, value: s?.recipients?.join(', '), hidden: !s?.recipients },
+          { name: texts.retiredKeys, value: store.retired_keys?.join(', '), hidden: !store.retired_keys },
           { name: t.generation, value: s?.generation },
           { name: t.clusterBackup, value: when(s?.cluster_backup_at) },
           { name: t.scrubbed, value: when(s?.scrubbed_at) },

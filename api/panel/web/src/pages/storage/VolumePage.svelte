@@ -12,6 +12,7 @@
   import t from '$/texts/en/storage'
   import trashTexts from '$/texts/en/trash'
   import { toggleProtection } from '../trash/trash'
+  import Salvage from './Salvage.svelte'
   import { Copies, attachVolume, cloneVolume, deleteVolumes, growVolume, moveVolume } from './volume'
 
   let { tenant, name, tab = '' }: { tenant: string; name: string; tab?: string } = $props()
@@ -77,6 +78,9 @@
           {/each}
         </ul>
       </Card>
+      {#each places as place (place.name)}
+        {#if place.salvage}<Salvage salvage={place.salvage} />{/if}
+      {/each}
     </div>
   {/snippet}
 </ObjectPage>
