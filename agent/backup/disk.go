@@ -44,7 +44,7 @@ func (v *watchedView) Allocated(ctx context.Context, within plugins.Range) ([]pl
 func (v *watchedView) MayHoldData(ctx context.Context, within plugins.Range) ([]plugins.Range, error) {
 	view, ok := v.DiskView.(plugins.IncrementalView)
 	if !ok {
-		return []plugins.Range{within}, nil
+		return v.Allocated(ctx, within)
 	}
 	ranges, err := view.MayHoldData(ctx, within)
 	return ranges, v.note(err)

@@ -92,12 +92,6 @@ type difference struct {
 
 func (difference) Untracked() string { return "" }
 
-func (difference) ChangesWereRead() bool { return false }
-
-func (d difference) MayHoldData(ctx context.Context, within plugins.Range) ([]plugins.Range, error) {
-	return d.Allocated(ctx, within)
-}
-
 func (d difference) Changed(ctx context.Context, within plugins.Range) ([]plugins.Range, error) {
 	ranges, err := d.ranges(within, func(block int64) (bool, error) {
 		now, err := d.name(ctx, block)

@@ -7,7 +7,7 @@ import (
 	"github.com/debvisor/debvisor/plugins"
 )
 
-// rangesOf lists the ranges of a leaf that may have changed, and those that may hold data. An incremental backup does not ask
+// rangesOf lists the ranges of a leaf that may have changed, and those that may hold data. An incremental backup avoids asking
 // for the allocation, which ZFS can only find out by reading the whole volume.
 func (w *diskWriter) rangesOf(ctx context.Context, within plugins.Range, hasParent bool) (changed, allocated []plugins.Range, err error) {
 	changed = []plugins.Range{within}
@@ -17,13 +17,10 @@ func (w *diskWriter) rangesOf(ctx context.Context, within plugins.Range, hasPare
 			return nil, nil, fmt.Errorf("list the changed ranges of the disk: %w", err)
 		}
 	}
-	switch view, incremental := w.view.(plugins.IncrementalView); {
-	case !hasParent || w.options.Full:
-		allocated, err = w.view.Allocated(ctx, within)
-	case incremental:
+	if view, ok := w.view.(plugins.IncrementalView); ok && hasParent && !w.options.Full {
 		allocated, err = view.MayHoldData(ctx, within)
-	default:
-		allocated = []plugins.Range{within}
+	} else {
+		allocated, err = w.view.Allocated(ctx, within)
 	}
 	if err != nil {
 		return nil, nil, fmt.Errorf("list the allocated ranges of the disk: %w", err)

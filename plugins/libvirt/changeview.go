@@ -100,19 +100,24 @@ var _ plugins.IncrementalView = (*diskView)(nil)
 func (v *diskView) ChangesWereRead() bool { return v.byReading }
 
 // MayHoldData implements plugins.IncrementalView.
-func (v *diskView) MayHoldData(ctx context.Context, within plugins.Range) (ranges []plugins.Range, _ error) {
+func (v *diskView) MayHoldData(ctx context.Context, within plugins.Range) ([]plugins.Range, error) {
 	if !v.byReading {
 		return v.Allocated(ctx, within)
 	}
+	return v.clip(withoutFreed(within, v.clip(v.changed, within), v.clip(v.written, within)), within), nil
+}
+
+// withoutFreed removes the parts of a range that have changed without being written. written lies within changed.
+func withoutFreed(within plugins.Range, changed, written []plugins.Range) (ranges []plugins.Range) {
 	at := within.Offset
-	for _, changed := range v.clip(v.changed, within) {
-		ranges = nbd.AppendRange(ranges, plugins.Range{Offset: at, Length: changed.Offset - at})
-		for _, written := range v.clip(v.written, changed) {
-			ranges = nbd.AppendRange(ranges, written)
+	for _, r := range changed {
+		ranges = nbd.AppendRange(ranges, plugins.Range{Offset: at, Length: r.Offset - at})
+		at = r.Offset + r.Length
+		for ; len(written) > 0 && written[0].Offset < at; written = written[1:] {
+			ranges = nbd.AppendRange(ranges, written[0])
 		}
-		at = changed.Offset + changed.Length
 	}
-	return nbd.AppendRange(ranges, plugins.Range{Offset: at, Length: min(v.Size(), within.Offset+within.Length) - at}), nil
+	return nbd.AppendRange(ranges, plugins.Range{Offset: at, Length: within.Offset + within.Length - at})
 }
 
 // clip returns the parts of the ranges that are within a range and within the disk.
