@@ -101,3 +101,13 @@ func FuzzList(f *testing.F) {
 		}
 	})
 }
+
+func TestWrittenRangesExcludeFreedOnes(t *testing.T) {
+	var got []plugins.Range
+	raw := stream(freed(900, math.MaxUint64), written(1, 0, 10), freed(10, 30), written(1, 990, 20), written(2, 0, 10))
+	err := readWrites(bytes.NewReader(raw), 1000, true, infallible(func(plugins.Range) {}),
+		infallible(func(r plugins.Range) { got = append(got, r) }))
+	if want := []plugins.Range{{Length: 10}, {Offset: 990, Length: 10}}; err != nil || !slices.Equal(got, want) {
+		t.Errorf("got %v, %v; want %v", got, err, want)
+	}
+}

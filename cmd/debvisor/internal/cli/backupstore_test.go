@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"github.com/debvisor/debvisor/api"
 )
 
 func (u backupUser) survivesTheCluster() {
@@ -21,7 +23,11 @@ func (u backupUser) survivesTheCluster() {
 	next.must("backup create web --name after")
 	next.holdsDisk("after", "new-key")
 	u.fails("backup create web --store vault", "taken")
-	next.says("backup extract cluster --url "+u.dir+"/vault --recovery-key "+u.dir+"/new-key --out "+u.dir+"/c", "cluster.backup")
+	var lost api.ClusterStatus
+	decodeJSON(u.t, u.must("cluster status -o json"), &lost)
+	extract := "backup extract cluster --url " + u.dir + "/vault --recovery-key " + u.dir + "/new-key --out " + u.dir + "/c"
+	next.must(extract + " --cluster " + lost.ClusterID)
+	next.says("cluster restore "+u.dir+"/c/cluster.backup --verify --passphrase-file "+u.dir+"/c/cluster.passphrase", lost.ClusterID)
 
 	var largest string
 	var size int64

@@ -1,0 +1,78 @@
+//go:build linux
+
+package cli
+
+import (
+	"bytes"
+	"cmp"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/debvisor/debvisor/api"
+)
+
+// corruptOneBlock damages the pack that holds the disk.
+func (u backupUser) corruptOneBlock() {
+	packs, _ := filepath.Glob(u.dir + "/vault/data/default/packs/*/*")
+	for _, pack := range packs {
+		if data, _ := os.ReadFile(pack); len(data) > len(u.disk) {
+			data[100] ^= 1
+			writeIn(u.t, filepath.Dir(pack), filepath.Base(pack), string(data))
+		}
+	}
+}
+
+func (u backupUser) wantDamaged(names ...string) {
+	u.t.Helper()
+	for _, b := range u.backups() {
+		if (b.Damage != "") != slices.Contains(names, b.Name) {
+			u.t.Errorf("backup %s has the damage %q", b.Name, b.Damage)
+		}
+	}
+}
+
+func (u backupUser) salvage(backup, vm string) api.Salvage {
+	u.t.Helper()
+	u.must("backup restore " + backup + " --salvage --name " + vm)
+	var row volumeRow
+	decodeJSON(u.t, u.must("volume show "+vm+"-root -o json"), &row)
+	return *cmp.Or(row.Replica.Salvage, &api.Salvage{})
+}
+
+func TestDamageIsMarkedSalvagedAndHealed(t *testing.T) {
+	t.Parallel()
+	const block = 256 << 10
+	u := withVault(t)
+	u.must("backup create web --name second")
+	u.must("backup-store create far --url " + u.dir + "/far --recovery-key-out " + u.dir + "/far.key")
+	u.must("backup copy second --to far")
+	u.corruptOneBlock()
+	u.fails("backup test first", "--salvage")
+	u.wantDamaged("first", "second")
+
+	extract := "backup extract second --url " + u.dir + "/vault --recovery-key " + u.dir + "/key --out " + u.dir
+	u.fails(extract+"/x", "--salvage")
+	u.says(extract+"/x --salvage", "salvage.json")
+	u.must(extract + "/y --salvage --copy-url " + u.dir + "/far --copy-recovery-key " + u.dir + "/far.key")
+	if got, _ := os.ReadFile(u.dir + "/y/root.raw"); !bytes.Equal(got, u.disk) {
+		t.Error("the copy did not complete the extracted disk")
+	}
+	if got := u.salvage("second", "whole"); got.CopiedBytes != block || got.ZeroedBytes != 0 {
+		t.Errorf("with a copy: %+v", got)
+	}
+	got := u.salvage("first", "partial")
+	if got.ZeroedBytes != block || len(got.Zeroed) != 1 {
+		t.Fatalf("without a copy: %+v", got)
+	}
+
+	u.must("backup create web --store vault")
+	u.wantDamaged()
+	u.holdsDisk("first", "key")
+	u.must("backup create whole --store vault --name whole")
+	u.holdsDisk("whole", "key")
+	clear(u.disk[got.Zeroed[0].OffsetBytes:got.Zeroed[0].End()])
+	u.must("backup create partial --store vault --name partial")
+	u.holdsDisk("partial", "key")
+}

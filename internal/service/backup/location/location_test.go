@@ -1,0 +1,45 @@
+package location_test
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/fstest"
+
+	"github.com/debvisor/debvisor/internal/service/backup/location"
+)
+
+func TestDirectoriesThatLoseBackupsAreFound(t *testing.T) {
+	link := filepath.Join(t.TempDir(), "link")
+	if err := os.Symlink("/dev", link); err != nil {
+		t.Fatal(err)
+	}
+	host := location.Host{DataDir: "/tmp/node", Pools: map[string]string{"fast": "/srv/vms"}, Root: fstest.MapFS{
+		"proc/self/mounts": {Data: []byte("a / ext4\nb /tmp tmpfs\nc /dev devtmpfs\nd /var/tmp/disk xfs\ne /mnt/nas nfs4\nf /srv/auto autofs")},
+		"etc/fstab":        {Data: []byte("a / ext4\ne /mnt/nas nfs4\n#x /srv xfs\ns none swap\ng /srv/usb\\040disk/ ext4\nf /srv/auto nfs4")},
+
+		"etc/systemd/system/srv-unit.mount": {Data: []byte("[Mount]\nWhere=/srv/unit\n")},
+	}}
+	for path, want := range map[string]string{ // under systemd, and in a development cluster
+		"/srv/backups": "ok ok", "/mnt/nas/b": "ok ok", "/var/tmp/disk/b": "ok ok", "/tmp/node/b": "ok ok", "/srv/unit2": "ok ok",
+		"/tmp/b": "unsafe ok", "/var/tmp": "unsafe ok", "/dev/b": "unsafe warning", link + "/new/b": "unsafe warning",
+		"/srv/usb disk/b": "unsafe unsafe", "/srv/unit": "unsafe unsafe", "/srv/auto/b": "unsafe unsafe",
+		"/mnt/other/b": "warning warning", "/srv/vms/b": "warning warning",
+	} {
+		var got []string
+		for _, host.Service = range []bool{true, false} {
+			switch problem, unsafe := host.Check(path); {
+			case unsafe:
+				got = append(got, "unsafe")
+			case problem != "":
+				got = append(got, "warning")
+			default:
+				got = append(got, "ok")
+			}
+		}
+		if strings.Join(got, " ") != want {
+			t.Errorf("%s: got %v, want %s", path, got, want)
+		}
+	}
+}
