@@ -112,9 +112,11 @@ func (r *restoring) finish(ctx context.Context, a *app, c *client.Client, done *
 		}
 	}
 	for _, volume := range done.Volumes {
-		if _, err := a.waitVolume(ctx, c, a.tenantName(), volume); err != nil {
+		row, err := a.waitVolume(ctx, c, a.tenantName(), volume)
+		if err != nil {
 			return fmt.Errorf("%s is not restored yet, and its node keeps trying: %w", what, err)
 		}
+		a.noteSalvage(row)
 	}
 	if done.VM == nil || !done.VM.On() {
 		return a.result(done, "%s is restored", what)
@@ -123,7 +125,7 @@ func (r *restoring) finish(ctx context.Context, a *app, c *client.Client, done *
 	if err != nil {
 		return fmt.Errorf("%s is restored, but not running yet: %w", what, err)
 	}
-	if r.args.Live {
+	if r.args.Live && !r.args.Salvage {
 		return a.result(done, "%s is running%s, and its disks are still being restored; watch them with: debvisor volume list --watch",
 			what, onNode(row)+simulatedNote(row))
 	}
