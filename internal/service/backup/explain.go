@@ -62,6 +62,8 @@ func planNotes(caller service.Caller, plan *service.Plan) error {
 		case c.Kind == api.KindBackup && b != nil && b.State == api.BackupDeleting:
 			plan.Notes = append(plan.Notes, "backup "+c.Key+" is deleted permanently")
 			plan.Notes = append(plan.Notes, onlyCopyWarnings(plan.After, b)...)
+		case c.Kind == api.KindBackup && b != nil && expiresOnRelease(plan, b, caller.Now()):
+			plan.Notes = append(plan.Notes, api.PlanWarning+"backup_policy "+b.Policy+" then permanently deletes backup "+c.Key)
 		case c.Kind == api.KindVM:
 			plan.Notes = append(plan.Notes, vmNotes(plan, c.Key)...)
 		case c.Kind == api.KindBackupPolicy && p != nil && !p.Disabled:
@@ -72,6 +74,13 @@ func planNotes(caller service.Caller, plan *service.Plan) error {
 		}
 	}
 	return nil
+}
+
+// expiresOnRelease reports whether only the mark that a plan removes has kept a backup from its policy's retention.
+func expiresOnRelease(plan *service.Plan, b *api.Backup, now time.Time) bool {
+	key := api.Key(b.Tenant, b.Name)
+	was, p := fsm.Backups.Get(plan.Before, key), fsm.BackupPolicies.Get(plan.After, api.Key(b.Tenant, b.Policy))
+	return was != nil && was.Kept && p != nil && !p.Disabled && slices.Contains(fsm.ExpiredByPolicy(plan.After, p, now), key)
 }
 
 // onlyCopyWarnings says what no other backup holds once one is deleted.

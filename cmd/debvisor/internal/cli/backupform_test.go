@@ -4,6 +4,7 @@ package cli
 
 import (
 	"bytes"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -176,4 +177,27 @@ func TestFreezeOffAppliesToBackupsAndSnapshots(t *testing.T) {
 			t.Errorf("freeze %s: the backup is quiesced: %v, the snapshot: %v", freeze, b.Quiesced, s.Quiesced)
 		}
 	}
+}
+
+func TestARestoreNeedsPermissionsOnSeparateVolumes(t *testing.T) {
+	u := withLedger(t)
+	u.must("vm stop db")
+	u.must("apply -f " + writeIn(t, u.dir, "role.hcl", `
+set = "roles"
+role "careful" {
+  inherits = ["developer"]
+  rule {
+    effect = "deny"
+    verbs  = ["delete", "backup"]
+    kinds  = ["volume", "backup", "vm"]
+  }
+}`))
+	var key api.ShownSecret
+	decodeJSON(t, u.must("key create careful --role careful -o json"), &key)
+	careful := backupUser{user: &user{t: t, env: maps.Clone(u.env)}}
+	careful.env["DEBVISOR_KEY"] = key.Key
+	for _, args := range []string{"restore good --replace --no-safety-backup", "release good", "exclude db", "copy good --to other"} {
+		careful.exits(5, "backup "+args)
+	}
+	careful.must("backup restore good --name copy")
 }
