@@ -78,6 +78,7 @@ export default {
   restoreLost: 'Restore lost VMs',
   restoreManyAbout: 'Restores each VM from its newest good backup.',
   labelFilter: 'Only VMs with the label (KEY=VALUE)',
+  labelExample: 'Label, e.g. tier=gold',
   nothingToRestore: 'No matching VM has a usable backup.',
   withoutBackup: (vms: string) => `These VMs have no usable backup: ${vms}.`,
   kept: 'Kept',
