@@ -1,6 +1,9 @@
 package api
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // KindFailover is the kind of Failover.
 const KindFailover = "failover"
@@ -66,6 +69,11 @@ type Failover struct {
 	Lost    time.Duration `json:"rpo_ns"`           // measured RPO: the age of that point; 0 for a graceful failover
 	Took    time.Duration `json:"rto_ns,omitzero"`  // measured RTO: from the first stop, or else the request, until all guests were up
 	Screens []string      `json:"screens,omitzero"` // VMs of which a test has taken a screenshot, in the target region
+
+	VMs     []string    `json:"vms,omitzero" since:"3"`     // names of the chosen VMs; default: all
+	Waiting []WaitingVM `json:"waiting,omitzero" since:"3"` // VMs that it did not start
+	Retry   bool        `json:"retry,omitzero" since:"3"`   // it starts VMs that an earlier failover left waiting
+	Keep    bool        `json:"keep,omitzero" since:"3"`    // the clones of this test run until a user ends it
 }
 
 // FailoverStep is one step of a failover.
@@ -79,6 +87,17 @@ type FailoverStep struct {
 
 // Running reports whether the failover has not ended.
 func (f *Failover) Running() bool { return f != nil && f.State == TaskRunning }
+
+// Held reports whether a test has started its clones, and waits for a user to end it.
+func (f *Failover) Held() bool { return f.Running() && f.Keep && f.Phase == PhaseClean }
+
+// Preparing reports whether the target has yet to create the VMs. A retry has no PhasePrepare, which would freeze the plan.
+func (f *Failover) Preparing() bool {
+	return f.Running() && (f.Phase == PhasePrepare || f.Retry && len(f.Steps) == 1)
+}
+
+// Chooses reports whether the failover is meant to start the VM with that name.
+func (f *Failover) Chooses(vm string) bool { return len(f.VMs) == 0 || slices.Contains(f.VMs, vm) }
 
 // Released reports whether the owner's phases are over.
 func (f *Failover) Released() bool {
@@ -106,6 +125,13 @@ func (f *Failover) Validate() error {
 		return p.err()
 	}
 	texts := append([]string{f.By, f.Reason, f.Error}, f.Notes...)
+	checkNames(&p, "vms", f.VMs, PlanVMsMax)
+	if len(f.Waiting) > WaitingVMsMax {
+		_ = p.add("waiting", "has %d entries", len(f.Waiting)).Allow("at most %d", WaitingVMsMax)
+	}
+	for _, vm := range f.Waiting {
+		texts = append(texts, vm.ID, vm.Name, vm.Reason, vm.Backup)
+	}
 	for _, s := range f.Steps {
 		texts = append(texts, s.Name, s.Phase, s.Detail)
 	}
@@ -134,6 +160,17 @@ type FailoverArgs struct {
 	Confirm string `json:"confirm,omitzero"` // with force: the name of the owner's region
 	Point   uint64 `json:"point,omitzero"`   // with force or test: number of an older recovery point
 	Reason  string `json:"reason,omitzero"`
+
+	VMs  *[]string `json:"vms,omitzero"`  // start only the VMs with these names; the others wait for a retry
+	Keep bool      `json:"keep,omitzero"` // with test: keep the clones running until the test is ended
+}
+
+// RetryFailoverArgs ask for VMs to start that a failover has left waiting.
+type RetryFailoverArgs struct {
+	VMs    []string `json:"vms,omitzero"`   // names; default: all that wait
+	Point  uint64   `json:"point,omitzero"` // number of another recovery point to start them from
+	Force  bool     `json:"force,omitzero"` // also start VMs that another region may have started since
+	Reason string   `json:"reason,omitzero"`
 }
 
 // FailoverPreview says what a failover would do.
@@ -149,6 +186,8 @@ type FailoverPreview struct {
 	VMs     []PreviewedVM `json:"vms"`         // in the order of their start
 	Notes   []string      `json:"notes,omitzero"`
 	Problem string        `json:"problem,omitzero"` // why the VMs could not start there
+
+	Waiting []WaitingVM `json:"waiting,omitzero"` // VMs that would not start; vms does not list them
 }
 
 // PreviewedVM is a VM as it would be at the target.

@@ -30,19 +30,21 @@ const (
 
 // Limits and defaults of recovery plans.
 const (
-	RecoveryPlansMax = 256
-	PlanVMsMax       = 200
-	PlanTargetsMax   = 4
-	PlanStepsMax     = 16
-	PlanMappingsMax  = 64 // of pools, and of networks
-	RPOMin           = time.Minute
-	RPOMax           = 7 * 24 * time.Hour
-	RPODefault       = 5 * time.Minute
-	PointsDefault    = 12
-	PointsMax        = 100
-	BootWaitDefault  = 10 * time.Minute
-	BootWaitMax      = 6 * time.Hour
-	PlanTestEveryMin = time.Hour
+	RecoveryPlansMax    = 256
+	PlanVMsMax          = 200
+	PlanTargetsMax      = 4
+	PlanStepsMax        = 16
+	PlanMappingsMax     = 64 // of pools, and of networks
+	RPOMin              = time.Minute
+	RPOMax              = 7 * 24 * time.Hour
+	RPODefault          = 5 * time.Minute
+	PointsDefault       = 12
+	PointsMax           = 100 // by one keep rule
+	HourlyPointsDefault = 24
+	DailyPointsDefault  = 7
+	BootWaitDefault     = 10 * time.Minute
+	BootWaitMax         = 6 * time.Hour
+	PlanTestEveryMin    = time.Hour
 )
 
 // RecoveryPlan replicates VMs to other regions, and says how they start there.
@@ -54,8 +56,15 @@ type RecoveryPlan struct {
 	To          []string          `json:"to"`                // regions, in order of preference
 
 	RPO       time.Duration `json:"rpo_ns,omitzero"`          // maximum age of the newest recovery point; default 5m
-	Keep      int           `json:"keep,omitzero"`            // recovery points; default 12
+	Keep      int           `json:"keep,omitzero"`            // newest recovery points to keep; default 12
 	Bandwidth int64         `json:"bandwidth_bytes,omitzero"` // per second and VM; default: no limit
+
+	// keep the newest point of each of the last N hours; default 24 if no keep rule is set
+	KeepHourly int `json:"keep_hourly,omitzero" since:"3"`
+	// keep the newest point of each of the last N days; default 7 if no keep rule is set
+	KeepDaily   int `json:"keep_daily,omitzero" since:"3"`
+	KeepWeekly  int `json:"keep_weekly,omitzero" since:"3"`  // keep the newest point of each of the last N weeks
+	KeepMonthly int `json:"keep_monthly,omitzero" since:"3"` // keep the newest point of each of the last N months
 
 	Strategy string        `json:"strategy,omitzero"`    // graceful, manual (default), automatic or cascading
 	Witness  string        `json:"witness,omitzero"`     // third region, for the automatic strategy
@@ -109,6 +118,20 @@ func (p *RecoveryPlan) RPOLimit() time.Duration { return cmp.Or(p.RPO, RPODefaul
 
 // LossLimit is MaxLoss with its default.
 func (p *RecoveryPlan) LossLimit() time.Duration { return cmp.Or(p.MaxLoss, 2*p.RPOLimit()) }
+
+// Thins reports whether the plan sets a keep rule for hours, days, weeks or months.
+func (p *RecoveryPlan) Thins() bool {
+	return cmp.Or(p.KeepHourly, p.KeepDaily, p.KeepWeekly, p.KeepMonthly) != 0
+}
+
+// Retention returns the plan's keep rules with their defaults. A target at cluster version 2 applies only Last.
+func (p *RecoveryPlan) Retention() Retention {
+	if p.Keep == 0 && !p.Thins() {
+		return Retention{Last: PointsDefault, Hourly: HourlyPointsDefault, Daily: DailyPointsDefault}
+	}
+	return Retention{Last: cmp.Or(p.Keep, PointsDefault), Hourly: p.KeepHourly, Daily: p.KeepDaily, Weekly: p.KeepWeekly,
+		Monthly: p.KeepMonthly}
+}
 
 // Covers reports whether the plan selects a VM of its tenant.
 func (p *RecoveryPlan) Covers(vm *VM) bool {
@@ -215,6 +238,11 @@ func (p *RecoveryPlan) Validate() error {
 	checkBandwidth(&e, p.Bandwidth)
 	if p.Keep < 0 || p.Keep > PointsMax {
 		_ = e.add("keep", "is %d", p.Keep).Allow("1 to %d", PointsMax)
+	}
+	for _, rule := range p.Retention().keeps() {
+		if rule.period != nil && (rule.count < 0 || rule.count > PointsMax) {
+			_ = e.add(rule.field, "is %d", rule.count).Allow("0 to %d", PointsMax)
+		}
 	}
 	checkOneOf(&e, "strategy", p.Strategy, "", PlanGraceful, PlanManual, PlanAutomatic, PlanCascading)
 	switch automatic := p.Strategy == PlanAutomatic; {

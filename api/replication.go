@@ -60,6 +60,9 @@ type Replication struct {
 
 	Pools   map[string]string `json:"pools,omitzero"`   // the owner's mapping, which the reversed plan may have only in part
 	Secrets map[string]uint64 `json:"secrets,omitzero"` // the owner's version of each secret that was copied here
+
+	Waiting []WaitingVM `json:"waiting,omitzero" since:"3"` // VMs that a failover has not started, and whose data this region keeps
+	Tenure  *Tenure     `json:"tenure,omitzero" since:"3"`
 }
 
 // Validate implements Object.
@@ -165,6 +168,9 @@ type Standby struct {
 	// If the VM has run here, a failback brings these back.
 	Former    *VM        `json:"former,omitzero"`
 	Snapshots []Snapshot `json:"snapshots,omitzero"`
+
+	Next  *StandbyUpdate `json:"next,omitzero" since:"3"`
+	Added []AddedDisk    `json:"added,omitzero" since:"3"`
 }
 
 // Validate implements Object.

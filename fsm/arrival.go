@@ -216,19 +216,8 @@ func FirewallsOf(r Reader, vm *api.VM, list []api.Firewall) []api.Firewall {
 func (f *FSM) TryArrival(region string, in Arrivals) (view *View, notes []string, err *api.Error) {
 	note := func(format string, args ...any) { notes = append(notes, fmt.Sprintf(format, args...)) }
 	view, err = f.try(func(tx *Tx) *api.Error {
-		if err := in.Plan.Validate(); err != nil || len(in.VMs) > api.PlanVMsMax {
-			return api.Invalid("plan", "is not valid: %v", err)
-		}
-		if err := cmp.Or(ensureTenant(tx, in.Plan.Tenant), copyFirewalls(tx, region, in.Plan.Tenant, in.Firewalls)); err != nil {
+		if err := prepareTrial(tx, region, in); err != nil {
 			return err
-		}
-		if rep, _ := editPlan(tx, keyOf(&in.Plan.Meta)); rep != nil {
-			_ = removeClones(tx, rep) // a failover ends a test
-		}
-		for _, s := range slices.Collect(Standbys.By(tx, "plan", keyOf(&in.Plan.Meta))) {
-			if !slices.ContainsFunc(in.VMs, func(vm ReceivedVM) bool { return vm.Definition.VM.ID == s.Name }) {
-				_ = dropStandby(tx, s) // it only matters if a VM needs the names of its volumes, which is reported then
-			}
 		}
 		for _, vm := range in.VMs {
 			if err := tryVM(tx, &in.Plan, vm, note); err != nil {
@@ -238,6 +227,27 @@ func (f *FSM) TryArrival(region string, in Arrivals) (view *View, notes []string
 		return checkQuotas(tx)
 	})
 	return view, notes, err
+}
+
+func prepareTrial(tx *Tx, region string, in Arrivals) *api.Error {
+	if err := in.Plan.Validate(); err != nil || len(in.VMs) > api.WaitingVMsMax {
+		return api.Invalid("plan", "is not valid: %v", err)
+	}
+	if err := cmp.Or(ensureTenant(tx, in.Plan.Tenant), copyFirewalls(tx, region, in.Plan.Tenant, in.Firewalls)); err != nil {
+		return err
+	}
+	if rep, _ := editPlan(tx, keyOf(&in.Plan.Meta)); rep != nil {
+		_ = removeClones(tx, rep) // a failover ends a test
+	}
+	if partialFailovers(tx) { // the standbys of other VMs may stay
+		return nil
+	}
+	for _, s := range slices.Collect(Standbys.By(tx, "plan", keyOf(&in.Plan.Meta))) {
+		if !slices.ContainsFunc(in.VMs, func(vm ReceivedVM) bool { return vm.Definition.VM.ID == s.Name }) {
+			_ = dropStandby(tx, s) // it only matters if a VM needs the names of its volumes, which is reported then
+		}
+	}
+	return nil
 }
 
 func tryVM(tx *Tx, plan *api.RecoveryPlan, in ReceivedVM, note func(string, ...any)) *api.Error {
@@ -260,7 +270,11 @@ func tryVM(tx *Tx, plan *api.RecoveryPlan, in ReceivedVM, note func(string, ...a
 		}
 		if v == nil {
 			var err *api.Error
-			if v, err = newStandbyVolume(tx, plan, vm.ID, vm.Name, *d, ""); err != nil {
+			prefix := vm.Name
+			if partialFailovers(tx) { // a volume whose name is taken gets another one
+				prefix = fmt.Sprintf("%.8s", vm.ID)
+			}
+			if v, err = newStandbyVolume(tx, plan, vm.ID, prefix, *d, ""); err != nil {
 				return err
 			}
 		}
@@ -282,50 +296,72 @@ func tryVM(tx *Tx, plan *api.RecoveryPlan, in ReceivedVM, note func(string, ...a
 // cloneForTest creates isolated copies of a point's VMs on one node, because an isolated network does not reach further.
 func cloneForTest(tx *Tx, rep *api.Replication, run *api.Failover, note func(string, ...any)) *api.Error {
 	backups, plan := PointBackups(tx, rep, run.Point), PointArrivals(tx, rep, run.Point).Plan
-	count, node := map[string]int{}, ""
-	for _, b := range backups {
-		if n := Nodes.Get(tx, Standbys.Get(tx, b.VMID).Node); n != nil && n.Lease == api.NodeLive {
-			if count[n.Name]++; count[n.Name] > count[node] {
-				node = n.Name
-			}
-		}
-	}
+	node := testNode(tx, backups)
 	rep.Clones = &api.TestClones{Failover: run.Name, Created: tx.Index}
 	for _, b := range backups {
-		s, def := Standbys.Get(tx, b.VMID), BackupDefinitions.Get(tx, b.Definition)
-		vm := arriving(tx, &plan, def.VM, nil, note)
-		vm.Meta = api.Meta{Tenant: vm.Tenant, Name: cloneName(tx, vm.Name), Labels: map[string]string{api.LabelFailoverTest: b.VMID}}
-		vm.Description = "Temporary clone of vm " + b.VM + " for failover test " + run.Name
-		vm.HA, vm.Group, vm.Snapshots, vm.Protected, vm.Placement = "", "", nil, false, api.Placement{Node: node}
-		vm.Devices = nil // a NIC or disk would break the isolation of the test
-		for i := range vm.NICs {
-			if err := isolateNIC(tx, rep, &vm.NICs[i]); err != nil {
-				return err
-			}
-		}
-		for i := range vm.Disks {
-			d, v := &vm.Disks[i], Volumes.Get(tx, api.Key(vm.Tenant, s.Volumes[vm.Disks[i].Name]))
-			attach(d, v, nil)
-			if d.Volume, d.SizeBytes = "", max(b.Disk(d.Name).SizeBytes, api.VolumeSizeMin); standbyReplica(tx, v).Node == node {
-				if d.Source = v.Name; !Pools.Get(tx, v.Pool).Files() { // a linked file would deepen the standby's chain with every test
-					d.Clone = api.CloneLinked
-				}
-			}
-		}
-		made, err := createArrived(tx, vm, def.HardwareVersion, note)
-		if err != nil {
+		if err := cloneVMForTest(tx, rep, &plan, b, node, note); err != nil {
 			return err
 		}
-		for i, d := range made.Disks {
-			row := api.VolumeRestore{Backup: s.Backup, Disk: d.Name, HostState: i == 0 && b.HostState}
-			if row.Name = Volumes.Get(tx, api.Key(vm.Tenant, d.Volume)).ID; d.Source != "" {
-				row.Since = s.Backup
-			}
-			VolumeRestores.put(tx, row)
-		}
-		rep.Clones.VMs = append(rep.Clones.VMs, made.Name)
 	}
 	return checkQuotas(tx)
+}
+
+// testNode is the live node with the most standbys.
+func testNode(r Reader, backups []*api.Backup) (node string) {
+	count := map[string]int{}
+	for _, b := range backups {
+		if s := Standbys.Get(r, b.VMID); s != nil && nodeIsLive(r, s.Node) {
+			count[s.Node]++
+			if count[s.Node] > count[node] {
+				node = s.Node
+			}
+		}
+	}
+	return node
+}
+
+func cloneVMForTest(tx *Tx, rep *api.Replication, plan *api.RecoveryPlan, b *api.Backup, node string,
+	note func(string, ...any)) *api.Error {
+	s := cmp.Or(Standbys.Get(tx, b.VMID), &api.Standby{})
+	def := BackupDefinitions.Get(tx, b.Definition)
+	vm := arriving(tx, plan, def.VM, nil, note)
+	vm.Meta = api.Meta{Tenant: vm.Tenant, Name: cloneName(tx, vm.Name), Labels: map[string]string{api.LabelFailoverTest: b.VMID}}
+	vm.Description = "Temporary clone of vm " + b.VM + " for failover test " + rep.Clones.Failover
+	vm.HA, vm.Group, vm.Snapshots, vm.Protected, vm.Placement = "", "", nil, false, api.Placement{Node: node}
+	vm.Devices = nil // a NIC or disk would break the isolation of the test
+	for i := range vm.NICs {
+		if err := isolateNIC(tx, rep, &vm.NICs[i]); err != nil {
+			return err
+		}
+	}
+	for i := range vm.Disks {
+		d := &vm.Disks[i]
+		blank := api.Volume{Pool: TargetPool(tx, plan, b.Disk(d.Name).Pool), SizeBytes: max(b.Disk(d.Name).SizeBytes, api.VolumeSizeMin)}
+		if v := standbyVolume(tx, s, s.Volumes[d.Name]); v != nil {
+			blank.Pool = v.Pool
+		}
+		attach(d, &blank, nil)
+		if v := cloneSource(tx, b, d.Name, node); v != nil {
+			d.Source = v.Name
+			if !Pools.Get(tx, v.Pool).Files() { // a linked file would deepen the standby's chain with every test
+				d.Clone = api.CloneLinked
+			}
+		}
+	}
+	made, err := createArrived(tx, vm, def.HardwareVersion, note)
+	if err != nil {
+		return err
+	}
+	for i, d := range made.Disks {
+		row := api.VolumeRestore{Backup: keyOf(&b.Meta), Disk: d.Name, HostState: i == 0 && b.HostState}
+		row.Name = Volumes.Get(tx, api.Key(vm.Tenant, d.Volume)).ID
+		if d.Source != "" {
+			row.Since = row.Backup
+		}
+		VolumeRestores.put(tx, row)
+	}
+	rep.Clones.VMs = append(rep.Clones.VMs, made.Name)
+	return nil
 }
 
 func cloneName(tx *Tx, name string) string {
@@ -378,6 +414,11 @@ func removeClones(tx *Tx, rep *api.Replication) *api.Error {
 	clones := cmp.Or(rep.Clones, &api.TestClones{})
 	for _, name := range clones.VMs {
 		if vm := VMs.Get(tx, api.Key(rep.Tenant, name)); vm != nil && vm.Created == clones.Created {
+			if vm.Protected && partialFailovers(tx) { // a clone must never hold up a real failover
+				unprotected := *vm
+				unprotected.Protected = false
+				vm = VMs.put(tx, unprotected)
+			}
 			if _, err := VMs.applyDelete(tx, Deletion{Tenant: vm.Tenant, Name: name, Modified: vm.Modified, Purge: true}); err != nil {
 				return err
 			}

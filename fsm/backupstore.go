@@ -349,5 +349,8 @@ func BackupAccess(r Reader, node, store, tenant string) (allowed bool, maintenan
 			}
 		}
 	}
+	for _, b := range StandbyReads(r, node) {
+		uses(b)
+	}
 	return allowed, maintenance
 }

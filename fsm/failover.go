@@ -18,6 +18,14 @@ type FailoverRequest struct {
 	Term   uint64 `json:"term,omitzero"`  // that the request was made for; 0: the current one
 	Point  uint64 `json:"point,omitzero"` // 0: the newest
 	Reason string `json:"reason,omitzero"`
+
+	VMs  *[]string `json:"vms,omitzero" since:"3"` // names; nil: all
+	Keep bool      `json:"keep,omitzero" since:"3"`
+}
+
+func newFailoverMeta(tx *Tx, rep *api.Replication) api.Meta {
+	suffix := fmt.Sprintf("%s-%.4s", tx.Time.UTC().Format("-20060102-150405"), tx.NewID(api.KindFailover, keyOf(&rep.Meta)))
+	return api.Meta{Tenant: rep.Tenant, Name: strings.TrimRight(fmt.Sprintf("%.40s", rep.Name), "-") + suffix}
 }
 
 // BeginFailover starts a failover. A graceful one and a test may begin in either region, the others only at the target.
@@ -29,11 +37,16 @@ var BeginFailover = transition("failover.begin", Failovers, func(tx *Tx, in Fail
 	if err != nil {
 		return nil, err.OnMissing(api.KindRecoveryPlan, in.Plan)
 	}
-	suffix := fmt.Sprintf("%s-%.4s", tx.Time.UTC().Format("-20060102-150405"), tx.NewID(api.KindFailover, in.Plan))
-	run := api.Failover{Meta: api.Meta{Tenant: rep.Tenant, Name: strings.TrimRight(fmt.Sprintf("%.40s", rep.Name), "-") + suffix},
+	run := api.Failover{Meta: newFailoverMeta(tx, rep), Keep: in.Keep && in.Mode == api.FailoverTest,
 		Plan: rep.Name, Mode: in.Mode, From: rep.OwnerRegion, FromID: rep.Ownership.Owner, To: in.To,
 		ToID: cmp.Or(Regions.Get(tx, in.To).ClusterID, ClusterID(tx)), Term: rep.Ownership.Term, By: tx.By, Reason: in.Reason,
 		State: api.TaskRunning, BeganAt: tx.Time, Point: in.Point}
+	if in.VMs != nil {
+		run.VMs = *in.VMs
+	}
+	if partialFailovers(tx) {
+		retryStandbys(tx, rep)
+	}
 	if in.Mode == api.FailoverGraceful {
 		rep.Wanted = tx.Index
 		enter(tx, &run, api.PhaseSync, "send a recovery point")
@@ -63,6 +76,8 @@ func checkFailover(tx *Tx, rep *api.Replication, in FailoverRequest) *api.Error 
 	switch point := rep.Point(in.Point); {
 	case rep.Role == api.RoleWitness || in.Term != 0 && in.Term != rep.Ownership.Term:
 		return api.Errorf(api.CodeConflict, "is owned by region %s in term %d", rep.OwnerRegion, rep.Ownership.Term)
+	case current.Held() && in.Mode == api.FailoverTest:
+		return testIsKept(rep)
 	case current.Running() && (current.Mode != api.FailoverTest || in.Mode == api.FailoverTest) && (!takes ||
 		current.Driver() == ClusterID(tx)):
 		return busyPlan(rep)
@@ -157,6 +172,8 @@ type FailoverAdvance struct {
 	Detail   string `json:"detail,omitzero"`
 	Failure  string `json:"failure,omitzero"` // the guests are started all the same, and the failover ends as failed
 	Error    string `json:"error,omitzero"`   // ends the failover now
+
+	Triage *Triage `json:"triage,omitzero" since:"3"`
 }
 
 // AdvanceFailover ends the current step of a failover, and does what begins the next. The leader says when a step is
@@ -170,7 +187,7 @@ var AdvanceFailover = planEffect("failover.advance", func(tx *Tx, rep *api.Repli
 		failFailover(tx, rep, row, in.Error)
 		return nil
 	}
-	a := advance{tx: tx, rep: rep, plan: RecoveryPlans.Get(tx, in.Plan), run: *row}
+	a := advance{tx: tx, rep: rep, plan: RecoveryPlans.Get(tx, in.Plan), run: *row, triage: cmp.Or(in.Triage, &Triage{})}
 	a.run.Steps, a.run.Notes = slices.Clone(row.Steps), slices.Clone(row.Notes)
 	a.run.Steps[len(row.Steps)-1].Detail = api.CleanText(cmp.Or(in.Failure, in.Detail), api.TextLengthMax)
 	a.run.Error = cmp.Or(a.run.Error, api.CleanText(in.Failure, api.TextLengthMax))
@@ -188,6 +205,8 @@ type advance struct {
 	rep  *api.Replication
 	plan *api.RecoveryPlan
 	run  api.Failover
+
+	triage *Triage
 }
 
 func (a *advance) note(format string, args ...any) {
@@ -199,6 +218,9 @@ func (a *advance) note(format string, args ...any) {
 func (a *advance) next() *api.Error {
 	if !a.run.Released() && (a.rep.Role != api.RoleOwner || a.rep.Target(a.run.To) == nil) {
 		return api.Errorf(api.CodeConflict, "this region does not own the plan, or does not replicate it to %s", a.run.To)
+	}
+	if a.run.Retry && a.run.Preparing() {
+		return a.takeWaiting()
 	}
 	switch a.run.Phase {
 	case api.PhaseSync:
@@ -223,7 +245,9 @@ func (a *advance) next() *api.Error {
 func StepVMs(r Reader, rep *api.Replication, run *api.Failover, step int) (vms []*api.VM) {
 	plan := RecoveryPlans.Get(r, keyOf(&rep.Meta))
 	if run.Mode != api.FailoverTest {
-		return slices.DeleteFunc(PlanVMs(r, rep), func(vm *api.VM) bool { return plan.StepOf(vm.Name) != step })
+		return slices.DeleteFunc(PlanVMs(r, rep), func(vm *api.VM) bool {
+			return plan.StepOf(vm.Name) != step || run.Retry && !run.Chooses(vm.Name)
+		})
 	}
 	for _, name := range cmp.Or(rep.Clones, &api.TestClones{}).VMs {
 		if vm := VMs.Get(r, api.Key(rep.Tenant, name)); vm != nil {
@@ -237,6 +261,13 @@ func StepVMs(r Reader, rep *api.Replication, run *api.Failover, step int) (vms [
 
 // ClonedBackup is a backup of the VM that a test has cloned; nil: its standby is gone.
 func ClonedBackup(r Reader, clone *api.VM) *api.Backup {
+	for rep := range Replications.Prefix(r, clone.Tenant+"/") {
+		if run := FailoverOf(r, rep); run != nil && rep.Clones != nil && rep.Clones.Created == clone.Created && partialFailovers(r) {
+			if b := backupOfVM(PointBackups(r, rep, run.Point), clone.Labels[api.LabelFailoverTest]); b != nil {
+				return b
+			}
+		}
+	}
 	return Backups.Get(r, cmp.Or(Standbys.Get(r, clone.Labels[api.LabelFailoverTest]), &api.Standby{}).Backup)
 }
 
@@ -294,7 +325,7 @@ func (a *advance) take() *api.Error {
 		return api.Errorf(api.CodeConflict, "the owner has sent a newer point, or the plan is unconfirmed")
 	case point == nil && (run.Mode != api.FailoverForced || len(rep.VMs) == 0):
 		return api.Errorf(api.CodeConflict, "the target has no such recovery point")
-	case point != nil && NotReady(tx, rep, point.Number) != "":
+	case point != nil && !partialFailovers(tx) && NotReady(tx, rep, point.Number) != "":
 		return api.Errorf(api.CodeUnavailable, "is still %s", NotReady(tx, rep, point.Number))
 	case point != nil:
 		if run.Point, run.PointAt = point.Number, point.Time; !graceful {
@@ -305,6 +336,9 @@ func (a *advance) take() *api.Error {
 	}
 	if run.Mode == api.FailoverTest {
 		enter(tx, run, api.PhaseClone, "clone the volumes")
+		if partialFailovers(tx) {
+			return a.cloneEach()
+		}
 		return cloneForTest(tx, rep, run, a.note)
 	}
 	if run.Mode != api.FailoverGraceful {
@@ -314,7 +348,24 @@ func (a *advance) take() *api.Error {
 		setOwnership(tx, rep, next)
 		rep.Awaited, rep.Unaware, rep.CheckedAt = nil, run.FromID, tx.Time
 	}
-	if err := arrive(tx, rep, run.Point, a.note); err != nil {
+	return a.arriveAndStart()
+}
+
+// takeWaiting creates the VMs of a retry.
+func (a *advance) takeWaiting() *api.Error {
+	if !a.rep.Active() || a.rep.Tenure == nil || a.run.Term != a.rep.Ownership.Term || len(a.rep.Awaited) > 0 {
+		return api.Errorf(api.CodeConflict, "this region is no longer the confirmed owner of the plan")
+	}
+	return a.arriveAndStart()
+}
+
+func (a *advance) arriveAndStart() (err *api.Error) {
+	if partialFailovers(a.tx) {
+		err = a.arriveEach()
+	} else {
+		err = arrive(a.tx, a.rep, a.run.Point, a.note)
+	}
+	if err != nil {
 		return err
 	}
 	a.start(0)
@@ -346,6 +397,11 @@ func (a *advance) start(step int) {
 		}
 	}
 	switch {
+	case a.run.Mode == api.FailoverTest && a.run.Keep:
+		for _, name := range cmp.Or(a.rep.Clones, &api.TestClones{}).VMs {
+			a.note("the test has created vm %s", name)
+		}
+		enter(a.tx, &a.run, api.PhaseClean, "keep the clones until the test is ended")
 	case a.run.Mode == api.FailoverTest:
 		enter(a.tx, &a.run, api.PhaseClean, "take screenshots and remove the clones")
 	case a.plan.Hook != nil:

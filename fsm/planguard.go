@@ -68,6 +68,9 @@ func checkHeld(tx *Tx, byUser bool) *api.Error {
 
 func reservedBy(r Reader, s *api.Standby) *api.Error {
 	rep := Replications.Get(r, s.Plan)
+	if w := rep.WaitingFor(s.Name); w != nil {
+		return waitsForRetry(rep, w.Name)
+	}
 	return api.Errorf(api.CodeConflict, "is reserved for vm %s, which runs in region %s", s.VM, rep.OwnerRegion).
 		Do("fail over with: debvisor failover execute %s", rep.Name)
 }
@@ -86,6 +89,11 @@ func checkHeldVM(tx *Tx, before, after *api.VM) *api.Error {
 		unprotected := *before
 		if unprotected.Meta, unprotected.Protected = after.Meta, false; sameJSON(unprotected, after) {
 			return nil
+		}
+	}
+	if before == nil {
+		if err := checkWaitingName(tx, after); err != nil {
+			return err
 		}
 	}
 	held := []*api.Standby{Standbys.Get(tx, after.ID), first(Standbys.By(tx, "vm", keyOf(&after.Meta)))}
@@ -150,6 +158,9 @@ func checkHeldTask(tx *Tx, t *api.Task) *api.Error {
 func pointInUse(r Reader, b *api.Backup) *api.Error {
 	key := keyOf(&b.Meta)
 	rep := Replications.Get(r, api.Key(b.Tenant, b.Plan))
+	if rep != nil && slices.ContainsFunc(rep.Waiting, func(w api.WaitingVM) bool { return w.Backup == key }) {
+		return waitsForRetry(rep, b.VM).On(api.KindBackup, key)
+	}
 	if rep == nil || first(Standbys.By(r, "backup", key)) == nil && (b.Point == 0 || rep.Point(b.Point) == nil) {
 		return nil
 	}

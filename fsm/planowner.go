@@ -138,6 +138,10 @@ func hearFailover(tx *Tx, rep *api.Replication, peer *api.Region, w PlanWord) {
 	run.Meta, run.Plan = api.Meta{Tenant: rep.Tenant, Name: run.Name}, rep.Name
 	run.From, run.To, run.Steps = RegionName(tx, run.FromID), RegionName(tx, run.ToID), slices.Clone(run.Steps)
 	have := Failovers.Get(tx, keyOf(&run.Meta))
+	if have != nil && have.Plan == rep.Name && have.Keep && !run.Keep && (have.FromID == peer.ClusterID || have.ToID == peer.ClusterID) {
+		have = releaseTest(tx, have) // either region can end a test
+	}
+	run.Keep = run.Keep && (have == nil || have.Keep)
 	if between := run.FromID == self && run.ToID == peer.ClusterID || run.FromID == peer.ClusterID && run.ToID == self; !between ||
 		have != nil && (have.Plan != rep.Name || have.Mode != run.Mode || have.ToID != run.ToID || have.Seq >= run.Seq ||
 			have.Driver() == self) {
@@ -172,7 +176,7 @@ func hearFailover(tx *Tx, rep *api.Replication, peer *api.Region, w PlanWord) {
 // checkRequest checks a failover that a peer has begun and that this region is to continue.
 func checkRequest(tx *Tx, rep *api.Replication, peer *api.Region, run *api.Failover, heard api.Ownership) *api.Error {
 	switch now := ownership.Merge(rep.Ownership, heard); {
-	case run.Term != now.Term || run.Mode != api.FailoverGraceful && run.Mode != api.FailoverTest:
+	case run.Term != now.Term || run.Retry || run.Mode != api.FailoverGraceful && run.Mode != api.FailoverTest:
 		return api.Errorf(api.CodeConflict, "the plan has changed its owner")
 	case run.Phase == api.PhasePrepare && run.Mode == api.FailoverTest && peer.ClusterID == now.Owner,
 		run.Phase == api.PhasePrepare && run.Mode == api.FailoverGraceful && run.ToID == now.Owner && now.Arrived < now.Term:

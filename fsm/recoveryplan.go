@@ -31,8 +31,8 @@ var (
 	Standbys = table[api.Standby]("standby", since[api.Standby](2),
 		indexed("plan", func(s *api.Standby) []string { return []string{s.Plan} }),
 		indexed("vm", func(s *api.Standby) []string { return []string{s.VM} }),
-		indexed("backup", func(s *api.Standby) []string { return []string{s.Backup} }),
-		indexed("volume", standbyVolumes))
+		indexed("backup", reservedBackups),
+		indexed("volume", reservedVolumes))
 	// Failovers is the table of api.Failover.
 	Failovers = table[api.Failover](api.KindFailover, indexed("plan", func(f *api.Failover) []string { return keyIn(f.Tenant, f.Plan) }))
 	// FailoverScreens is the table of api.FailoverScreen.
@@ -42,7 +42,7 @@ var (
 func recoveryPlanService() service {
 	return service{tables: []anyTable{RecoveryPlans, Replications, Transfers, Standbys, Failovers, FailoverScreens},
 		transitions: []erasable{HearRegion, CheckPlans, KeepPlan, RevokePlan, ReissuePlan, NotePlan, OmitVMs,
-			OpenRound, ReportTransfer, CloseRound,
+			OpenRound, ReportTransfer, CloseRound, UpdateStandbys, ReportFetch, RetryFailover, EndTest,
 			ExpectPoint, AcceptPoint, StageStandbys, RetireVMs, BeginFailover, AdvanceFailover, StoreScreen, RemoveClones},
 		rules: map[string]any{api.KindRecoveryPlan: rule[api.RecoveryPlan](checkRecoveryPlan)},
 		tasks: map[string]taskHooks{api.TaskReplicate: {submit: submitReplication}}}
@@ -80,6 +80,10 @@ func editPlan(r Reader, key string) (*api.Replication, *api.Error) {
 	rep.Targets, rep.Points, rep.Secrets = slices.Clone(rep.Targets), slices.Clone(rep.Points), maps.Clone(rep.Secrets)
 	rep.Peers, rep.Awaited, rep.VMs, rep.Stopped = slices.Clone(rep.Peers), slices.Clone(rep.Awaited), slices.Clone(rep.VMs),
 		slices.Clone(rep.Stopped)
+	rep.Waiting = slices.Clone(rep.Waiting)
+	if rep.Tenure != nil {
+		rep.Tenure = new(*rep.Tenure)
+	}
 	return &rep, nil
 }
 
@@ -144,6 +148,7 @@ func checkRecoveryPlan(tx *Tx, before, after *api.RecoveryPlan) *api.Error {
 	case after.Strategy == api.PlanAutomatic && !rep.Home:
 		return api.Invalid("strategy", "a failback is never automatic")
 	}
+	giveUpWaiting(tx, rep, before, after)
 	rep.Omitted = nil // whoever saves a plan needs the permissions for all its VMs
 	if err := cmp.Or(checkPlanVMs(tx, before, after), followPlan(tx, rep, after), coverVMs(tx, rep, after)); err != nil {
 		return err
@@ -158,8 +163,12 @@ func busyPlan(rep *api.Replication) *api.Error {
 
 // checkPlanVMs checks the VMs that a plan begins to name, and that an automatic plan has only VMs that a lease can stop.
 func checkPlanVMs(tx *Tx, before, after *api.RecoveryPlan) *api.Error {
+	waiting := cmp.Or(Replications.Get(tx, keyOf(&after.Meta)), &api.Replication{}).Waiting
 	for _, name := range after.VMs {
 		key := api.Key(after.Tenant, name)
+		if slices.ContainsFunc(waiting, func(w api.WaitingVM) bool { return w.Name == name }) {
+			continue
+		}
 		if s := first(Standbys.By(tx, "vm", key)); s != nil {
 			return api.Invalid("vms", "%s is replicated to this region by plan %s; sending it on would be a replication loop", name, s.Plan)
 		}
@@ -289,6 +298,8 @@ func dropTransfers(tx *Tx, rep *api.Replication, match func(*api.Transfer) bool)
 func dropPlan(tx *Tx, key string) *api.Error {
 	rep, _ := editPlan(tx, key)
 	switch run := FailoverOf(tx, rep); {
+	case run.Held() && run.Driver() == ClusterID(tx):
+		return testIsKept(rep)
 	case run.Running() && (run.Driver() == ClusterID(tx) || run.Mode != api.FailoverTest && run.ToID == rep.Ownership.Owner):
 		return busyPlan(rep)
 	case rep.Role == api.RoleOwner && rep.Witness != "":
@@ -304,18 +315,30 @@ func dropPlan(tx *Tx, key string) *api.Error {
 	if err := removeClones(tx, rep); err != nil {
 		return err
 	}
+	if err := returnLeftBehind(tx, rep); err != nil {
+		return err
+	}
 	for _, s := range slices.Collect(Standbys.By(tx, "plan", key)) {
 		if err := dropStandby(tx, s); err != nil {
 			return err
 		}
 	}
-	for _, f := range slices.Collect(Failovers.By(tx, "plan", key)) {
-		Failovers.delete(tx, keyOf(&f.Meta))
-	}
-	dropScreens(tx, key, "")
+	dropFailovers(tx, key)
 	dropTransfers(tx, rep, nil)
 	Replications.delete(tx, key)
 	return nil
+}
+
+func dropFailovers(tx *Tx, plan string) {
+	for _, f := range slices.Collect(Failovers.By(tx, "plan", plan)) {
+		Failovers.delete(tx, keyOf(&f.Meta))
+	}
+	dropScreens(tx, plan, "")
+}
+
+func testIsKept(rep *api.Replication) *api.Error {
+	return api.Errorf(api.CodeConflict, "test %s keeps its clones running", rep.Failover).
+		Do("end it with: debvisor failover end-test %s", rep.Name)
 }
 
 // leavePlans removes a peer from the plans that it takes part in. No plan names it.

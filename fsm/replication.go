@@ -182,6 +182,8 @@ type PointOffer struct {
 	Order   []string         `json:"order"`            // cluster IDs of its targets
 	Witness string           `json:"witness,omitzero"` // cluster ID
 	Secrets []CopiedSecret   `json:"secrets,omitzero"` // that the plan refers to
+
+	Tenure *api.Tenure `json:"tenure,omitzero" since:"3"`
 }
 
 // MayReplicate refuses a peer that may not store a tenant's recovery points here.
@@ -220,6 +222,7 @@ var ExpectPoint = transition("replication.expect", Replications, func(tx *Tx, in
 		return nil, err
 	}
 	rep.Order, rep.Pools, rep.Peers, rep.Error = in.Order, in.Plan.Pools, nil, ""
+	rep.Tenure = in.Tenure
 	plan, members := mirrorPlan(tx, rep, peer, &in.Plan), []string{peer.ClusterID, in.Witness}
 	for _, name := range plan.To {
 		members = append(members, Regions.Get(tx, name).ClusterID)
@@ -250,6 +253,8 @@ func standbyState(tx *Tx, peer *api.Region, in PointOffer) (*api.Replication, *a
 	case rep == nil:
 		return &api.Replication{Meta: api.Meta{Tenant: in.Plan.Tenant, Name: in.Plan.Name}, PlanID: in.Word.ID, Role: api.RoleStandby,
 			OwnerRegion: peer.Name, Ownership: o, Since: tx.Index, CheckedAt: tx.Time}, nil
+	case rep.PlanID != in.Word.ID && MayRecreate(tx, rep, peer):
+		continuePlan(tx, rep, in.Word)
 	case rep.PlanID != in.Word.ID || rep.Role == api.RoleWitness:
 		return nil, api.Errorf(api.CodeConflict, "the target has another plan with that name").Do("delete that one, or choose another name")
 	case rep.Role == api.RoleStandby && ownership.Beats(o, rep.Ownership) && slices.Contains(rep.Order, peer.ClusterID):
@@ -264,12 +269,36 @@ func standbyState(tx *Tx, peer *api.Region, in PointOffer) (*api.Replication, *a
 	return rep, nil
 }
 
+// MayRecreate reports whether a new plan of a peer may take over the standbys of the plan with its name. The peer owned that
+// one, so it must have deleted it. A plan that this region could take over automatically cannot have been deleted.
+func MayRecreate(r Reader, rep *api.Replication, peer *api.Region) bool {
+	run := FailoverOf(r, rep)
+	armed := rep.Point(0) != nil && rep.Point(0).Witness != ""
+	return partialFailovers(r) && rep.Role == api.RoleStandby && rep.Ownership.Owner == peer.ClusterID && len(rep.VMs) == 0 &&
+		!armed && (!run.Running() || run.Mode == api.FailoverTest)
+}
+
+// continuePlan keeps the points and standbys, which follow the IDs of their VMs. Terms and the history begin again.
+func continuePlan(tx *Tx, rep *api.Replication, w PlanWord) {
+	dropFailovers(tx, keyOf(&rep.Meta))
+	rep.PlanID = w.ID
+	rep.Ownership = w.Ownership
+	rep.Home = false
+	rep.Failover = ""
+}
+
 // mirrorPlan is the reversed plan of the owner. The region that created a plan keeps what reversing loses.
 func mirrorPlan(tx *Tx, rep *api.Replication, peer *api.Region, sent *api.RecoveryPlan) api.RecoveryPlan {
 	plan := sent.Reversed(peer.Name)
 	if have := RecoveryPlans.Get(tx, keyOf(&rep.Meta)); have != nil {
 		if plan.Meta = have.Meta; rep.Home {
 			plan.Strategy, plan.Witness = have.Strategy, have.Witness
+			if rep.Tenure == nil && !sent.Thins() { // an owner at cluster version 2 has lost these rules
+				plan.KeepHourly = have.KeepHourly
+				plan.KeepDaily = have.KeepDaily
+				plan.KeepWeekly = have.KeepWeekly
+				plan.KeepMonthly = have.KeepMonthly
+			}
 			if slices.Contains(have.To, peer.Name) {
 				plan.To = have.To
 			}
@@ -336,7 +365,12 @@ var AcceptPoint = planEffect("replication.accept", func(tx *Tx, rep *api.Replica
 	state.UsedBytes += point.SentBytes
 	BackupStoreStates.put(tx, state)
 	rep.Receiving, rep.Points = nil, slices.Insert(rep.Points, 0, point)
-	expirePoints(tx, rep)
+	if !partialFailovers(tx) {
+		expirePoints(tx, rep)
+		return nil
+	}
+	noteLeftBehind(tx, rep)
+	thinPoints(tx, rep)
 	return nil
 })
 

@@ -34,6 +34,7 @@ func distrustPlans(tx *Tx) {
 	for _, row := range slices.Collect(Standbys.All(tx)) {
 		s := *row
 		s.Stale = true
+		cancelUpdate(tx, &s)
 		Standbys.put(tx, s)
 	}
 }
@@ -91,10 +92,15 @@ type Staging struct {
 }
 
 // StageStandbys starts to bring idle standby volumes to the used point. Their nodes write only the blocks that differ.
+// From cluster version 3 on, leaders propose UpdateStandbys instead.
 var StageStandbys = planEffect("replication.stage", func(tx *Tx, rep *api.Replication, in Staging) *api.Error {
 	point := UsedPoint(tx, rep)
 	if point == nil || len(rep.VMs) > 0 {
 		return api.Errorf(api.CodeConflict, "has no recovery point here")
+	}
+	updated := func(s *api.Standby) bool { return s.Next != nil || len(s.Added) > 0 }
+	if len(rep.Waiting) > 0 || slices.ContainsFunc(slices.Collect(Standbys.By(tx, "plan", in.Plan)), updated) {
+		return api.Errorf(api.CodeConflict, "has standbys of cluster version %d", VersionPartialFailover)
 	}
 	backups := PointBackups(tx, rep, point.Number)
 	for _, s := range slices.Collect(Standbys.By(tx, "plan", in.Plan)) {
@@ -230,6 +236,10 @@ func dropStandbyVolume(tx *Tx, s *api.Standby, v *api.Volume) *api.Error {
 }
 
 func dropStandby(tx *Tx, s *api.Standby) *api.Error {
+	if partialFailovers(tx) {
+		trashStandby(tx, s)
+		return nil
+	}
 	Standbys.delete(tx, s.Name)
 	for _, key := range standbyVolumes(s) {
 		if err := dropStandbyVolume(tx, s, Volumes.Get(tx, key)); err != nil {

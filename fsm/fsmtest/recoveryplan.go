@@ -22,6 +22,10 @@ func recoveryPlanMakers() map[string]func(*Generator) fsm.Entry {
 		fsm.CloseRound.Op(): (*Generator).round, fsm.ExpectPoint.Op(): (*Generator).receive, fsm.AcceptPoint.Op(): (*Generator).receive,
 		fsm.StageStandbys.Op(): (*Generator).stage, fsm.BeginFailover.Op(): (*Generator).failover,
 		fsm.AdvanceFailover.Op(): (*Generator).failover,
+		fsm.UpdateStandbys.Op():  (*Generator).stage,
+		fsm.ReportFetch.Op():     (*Generator).fetch,
+		fsm.RetryFailover.Op():   (*Generator).retryFailover,
+		fsm.EndTest.Op():         func(_ *Generator, _ *api.Replication, key fsm.PlanKey) fsm.Entry { return fsm.EndTest.Entry(key) },
 		fsm.StoreScreen.Op(): func(_ *Generator, _ *api.Replication, key fsm.PlanKey) fsm.Entry {
 			return fsm.StoreScreen.Entry(fsm.Screenshot{PlanKey: key, VM: "remote", JPEG: []byte{1}})
 		},
@@ -66,10 +70,19 @@ func recoveryPlanMakers() map[string]func(*Generator) fsm.Entry {
 func nextOfFailover(view *fsm.View) func(*Generator) fsm.Entry {
 	key := fsm.PlanKey{Plan: "default/theirs"}
 	rep := fsm.Replications.Get(view, key.Plan)
-	if rep == nil || rep.Role != api.RoleStandby {
+	if rep == nil || rep.Role != api.RoleStandby && len(rep.Waiting) == 0 {
 		return nil
 	}
 	return func(g *Generator) fsm.Entry {
+		if rep.Active() {
+			return g.retryFailover(rep, key)
+		}
+		if run := fsm.FailoverOf(g.view, rep); run.Running() && run.Keep {
+			return fsm.EndTest.Entry(key)
+		}
+		if len(rep.Points) == 1 && g.partialFailovers() && g.chance(2) {
+			return g.receive(rep, key)
+		}
 		if rep.Clones != nil && g.chance(2) {
 			return fsm.RemoveClones.Entry(key)
 		}
@@ -144,12 +157,18 @@ func (g *Generator) round(rep *api.Replication, key fsm.PlanKey) fsm.Entry {
 
 func (g *Generator) receive(rep *api.Replication, key fsm.PlanKey) fsm.Entry {
 	vm := api.VM{Meta: api.Meta{ID: g.uuid(78), Name: "remote", Tenant: api.DefaultTenant}, CPUs: 1, MemoryBytes: api.MemoryMin,
-		Disks: []api.Disk{{Name: "root", Volume: "root"}}}
+		Disks: []api.Disk{{Name: "root", Volume: "remote-root", SizeBytes: api.MiB}}}
 	if rep.Receiving != nil {
 		content := api.BackupContent{Manifest: g.uuid(1000 + g.serial), Time: g.view.Time(), HostState: g.chance(4),
 			Disks: []api.BackupDisk{{Name: "root", Pool: "theirs", SizeBytes: pick(g, api.MiB, api.MiB, api.MiB, 2*api.MiB)}}}
+		vms := []fsm.ReceivedVM{{Backup: api.Backup{BackupContent: content}, Definition: api.BackupDefinition{VM: vm}}}
+		if g.partialFailovers() && !g.chance(4) {
+			second := api.VM{Meta: api.Meta{ID: g.uuid(80), Name: "second", Tenant: vm.Tenant}, CPUs: 1, MemoryBytes: api.MemoryMin}
+			empty := api.BackupContent{Manifest: g.uuid(500_000 + g.serial), Time: content.Time}
+			vms = append(vms, fsm.ReceivedVM{Backup: api.Backup{BackupContent: empty}, Definition: api.BackupDefinition{VM: second}})
+		}
 		return fsm.AcceptPoint.Entry(fsm.PointReceipt{PlanKey: key, Region: farRegion, Number: rep.Receiving.Number + pick[uint64](g, 0, 0, 0, 1),
-			VMs: []fsm.ReceivedVM{{Backup: api.Backup{BackupContent: content}, Definition: api.BackupDefinition{VM: vm}}}})
+			VMs: vms})
 	}
 	offer := fsm.PointOffer{Region: farRegion, Plan: api.RecoveryPlan{Meta: api.Meta{Tenant: vm.Tenant, Name: "theirs"},
 		VMs: []string{vm.Name},
@@ -166,6 +185,9 @@ func (g *Generator) stage(rep *api.Replication, key fsm.PlanKey) fsm.Entry {
 		return g.receive(rep, key)
 	}
 	for s := range fsm.Standbys.By(g.view, "plan", key.Plan) {
+		if s.Next != nil && !s.Next.Fetched && !g.chance(4) {
+			return g.fetch(rep, key)
+		}
 		for v := range fsm.Volumes.By(g.view, "owner_vm", s.Name) {
 			if fill, n := fsm.VolumeRestores.Get(g.view, v.ID), fsm.Nodes.Get(g.view, s.Node); fill != nil && n != nil && n.Lease == api.NodeLive {
 				return fsm.ReportReplica.Entry(fsm.ReplicaReport{Kind: api.KindVolume, OfID: v.ID, Node: n.Name, Epoch: n.Epoch, Pool: v.Pool,
@@ -174,7 +196,33 @@ func (g *Generator) stage(rep *api.Replication, key fsm.PlanKey) fsm.Entry {
 		}
 	}
 	node, _ := g.liveNode()
-	return fsm.StageStandbys.Entry(fsm.Staging{PlanKey: key, Nodes: map[string]string{g.uuid(78): node}})
+	staging := fsm.Staging{PlanKey: key, Nodes: map[string]string{g.uuid(78): node, g.uuid(80): node}}
+	if g.partialFailovers() && !g.chance(4) {
+		return fsm.UpdateStandbys.Entry(staging)
+	}
+	return fsm.StageStandbys.Entry(staging)
+}
+
+func (g *Generator) partialFailovers() bool {
+	return g.view.ClusterVersion() >= fsm.VersionPartialFailover
+}
+
+func (g *Generator) fetch(rep *api.Replication, key fsm.PlanKey) fsm.Entry {
+	for s := range fsm.Standbys.All(g.view) {
+		if s.Next != nil && !s.Next.Fetched {
+			n := cmp.Or(fsm.Nodes.Get(g.view, s.Next.Node), &api.Node{})
+			return fsm.ReportFetch.Entry(fsm.FetchReport{VM: s.Name, Attempt: s.Next.Attempt, Node: n.Name, Epoch: n.Epoch,
+				Error: pick(g, "", "", "", "damaged")})
+		}
+	}
+	return g.receive(rep, key)
+}
+
+func (g *Generator) retryFailover(rep *api.Replication, key fsm.PlanKey) fsm.Entry {
+	if fsm.FailoverOf(g.view, rep).Running() {
+		return g.failover(rep, key)
+	}
+	return fsm.RetryFailover.Entry(fsm.FailoverRetry{PlanKey: key})
 }
 
 func (g *Generator) failover(rep *api.Replication, key fsm.PlanKey) fsm.Entry {
@@ -185,8 +233,12 @@ func (g *Generator) failover(rep *api.Replication, key fsm.PlanKey) fsm.Entry {
 	case rep.Role != api.RoleOwner && (rep.Point(0) == nil || fsm.NotReady(g.view, rep, rep.Point(0).Number) != "") && !g.chance(4):
 		return g.stage(rep, key)
 	case !run.Running():
-		return fsm.BeginFailover.Entry(fsm.FailoverRequest{PlanKey: key, Mode: pick(g, api.FailoverTest, api.FailoverTest, api.FailoverForced),
-			To: "here"})
+		in := fsm.FailoverRequest{PlanKey: key, Mode: pick(g, api.FailoverTest, api.FailoverTest, api.FailoverForced), To: "here"}
+		if g.partialFailovers() && !g.chance(4) {
+			in.VMs = &[]string{"remote"}
+			in.Keep = true
+		}
+		return fsm.BeginFailover.Entry(in)
 	}
 	return fsm.AdvanceFailover.Entry(fsm.FailoverAdvance{PlanKey: key, Failover: run.Name, Seq: run.Seq, Error: pick(g, "", "", "", "",
 		"", "no")})

@@ -1,0 +1,39 @@
+package fsm
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/debvisor/debvisor/api"
+)
+
+// thinPoints applies the keep rules of a plan after a new point. They also apply to backups that no point lists any more, such
+// as those from before a failover. The backups of VMs that have left the plan stay.
+func thinPoints(tx *Tx, rep *api.Replication) {
+	rules := RecoveryPlans.Get(tx, keyOf(&rep.Meta)).Retention()
+	newest := PointBackups(tx, rep, rep.Points[0].Number)
+	used := cmp.Or(UsedPoint(tx, rep), &api.RecoveryPoint{}).Number
+	var points []*api.Backup
+	for _, p := range rep.Points {
+		points = append(points, &api.Backup{State: api.BackupReady, Point: p.Number, BackupContent: api.BackupContent{Time: p.Time}})
+	}
+	expired := rules.Expired(points)
+	rep.Points = slices.DeleteFunc(rep.Points, func(p api.RecoveryPoint) bool {
+		one := first(Backups.By(tx, "point", pointKey(rep.Tenant, rep.Name, p.Number)))
+		replaced := one == nil || one.Store != newest[0].Store // a listed point would keep the former store from being deleted
+		return p.Number != used && (replaced || slices.ContainsFunc(expired, func(b *api.Backup) bool { return b.Point == p.Number }))
+	})
+	Replications.put(tx, *rep)
+	for _, current := range newest {
+		backups := slices.DeleteFunc(BackupsOf(tx, rep.Tenant, current.VMID), func(b *api.Backup) bool {
+			return b.Plan != rep.Name || b.Diverged
+		})
+		for _, row := range rules.Expired(backups) {
+			if BackupHeld(tx, row, tx.Time) == nil {
+				b := *row
+				b.State = api.BackupDeleting
+				Backups.put(tx, b)
+			}
+		}
+	}
+}
