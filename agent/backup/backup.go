@@ -50,7 +50,7 @@ type Config struct {
 
 // New returns the service.
 func New(c Config) agent.Service {
-	return agent.Service{Run: c.replicate, Restorer: c.openDisk, LongTasks: map[string]agent.Handler{api.TaskBackup: c.backUp,
+	return agent.Service{Run: c.runRecovery, Restorer: c.openSource, LongTasks: map[string]agent.Handler{api.TaskBackup: c.backUp,
 		api.TaskCopyBackup: c.copy, api.TaskVerifyBackup: c.verify, api.TaskMaintainStore: c.maintain}}
 }
 

@@ -18,10 +18,11 @@ const exchangeEvery = 5 * time.Second
 type Claims struct {
 	Words       []fsm.PlanWord `json:"words"`
 	Unconfirmed []string       `json:"unconfirmed,omitzero"` // IDs of plans for which the sender waits for a peer
+	Version     uint32         `json:"version,omitzero"`     // cluster version of the sender
 }
 
 func (l *look) exchange(peer *api.Region) {
-	var own Claims
+	own := Claims{Version: l.view.ClusterVersion()}
 	rest, shared := exchangeEvery, map[string]*api.Replication{}
 	for rep := range fsm.Replications.All(l.view) {
 		if peer.ClusterID == "" || !slices.Contains(rep.Peers, peer.ClusterID) {
@@ -30,7 +31,7 @@ func (l *look) exchange(peer *api.Region) {
 		own.Words, shared[keyOf(rep)] = append(own.Words, fsm.WordFor(l.view, rep, peer)), rep
 		if slices.Contains(rep.Awaited, peer.ClusterID) {
 			own.Unconfirmed, rest = append(own.Unconfirmed, rep.PlanID), idle
-		} else if fsm.FailoverOf(l.view, rep).Running() {
+		} else if run := fsm.FailoverOf(l.view, rep); run.Running() && !run.Held() {
 			rest = idle
 		}
 	}
@@ -47,15 +48,20 @@ func (l *look) exchange(peer *api.Region) {
 		for _, w := range answer.Words[:min(len(answer.Words), len(own.Words))] {
 			if shared[w.Plan] != nil {
 				l.witnessed.Store(w.ID+peer.Name, !w.Gone && !slices.Contains(answer.Unconfirmed, w.ID))
-				err = cmp.Or(err, l.hear(ctx, peer, w))
+				err = cmp.Or(err, l.hear(ctx, peer, w, answer.Version))
 			}
 		}
 		return err
 	})
 }
 
-func (s *Service) hear(ctx context.Context, peer *api.Region, w fsm.PlanWord) error {
-	if heard := (fsm.Heard{Region: peer.Name, Word: w}); s.State.News(heard) {
+func (s *Service) hear(ctx context.Context, peer *api.Region, w fsm.PlanWord, peerVersion uint32) error {
+	if view := s.State.Read(); w.Failover != nil && peerVersion < fsm.VersionPartialFailover {
+		if have := fsm.Failovers.Get(view, api.Key(w.Failover.Tenant, w.Failover.Name)); have != nil {
+			w.Failover.Keep = have.Keep // the peer has dropped the field, and has not ended the test
+		}
+	}
+	if heard := (fsm.Heard{Region: peer.Name, Word: fsm.WithoutNewer(s.State.Read(), w)}); s.State.News(heard) {
 		return s.commit(ctx, fsm.HearRegion.Entry(heard))
 	}
 	return nil
@@ -70,11 +76,12 @@ func (s *Service) Exchange(ctx context.Context, peer *api.Region, in Claims) (ou
 		return out, err
 	}
 	for _, w := range in.Words {
-		if err := s.hear(ctx, peer, w); err != nil {
+		if err := s.hear(ctx, peer, w, in.Version); err != nil {
 			return out, err
 		}
 	}
 	view := s.State.Read()
+	out.Version = view.ClusterVersion()
 	for _, w := range in.Words {
 		answer := fsm.PlanWord{Plan: w.Plan, ID: w.ID, Gone: true}
 		if rep := fsm.SharedPlan(view, peer, w.Plan, w.ID); rep != nil {
@@ -90,5 +97,5 @@ func (s *Service) Exchange(ctx context.Context, peer *api.Region, in Claims) (ou
 // wordState changes whenever the word does.
 func wordState(w fsm.PlanWord) string {
 	run := cmp.Or(w.Failover, &api.Failover{})
-	return fmt.Sprint(w.ID, w.Ownership, w.Standby, w.Witness, run.Name, run.Seq, run.State)
+	return fmt.Sprint(w.ID, w.Ownership, w.Standby, w.Witness, run.Name, run.Seq, run.State, run.Keep)
 }

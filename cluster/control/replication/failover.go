@@ -42,7 +42,7 @@ func (l *look) drive(rep *api.Replication, plan *api.RecoveryPlan) {
 			return l.commit(ctx, fsm.RemoveClones.Entry(about(rep)))
 		})
 	}
-	if !run.Running() {
+	if !run.Running() || run.Held() {
 		return
 	}
 	s := step{l, rep, plan, run, l.now.Sub(run.Steps[len(run.Steps)-1].BeganAt)}
@@ -75,6 +75,9 @@ func waitFor(format string, args ...any) fsm.FailoverAdvance {
 
 // check says whether the step is complete, goes on, or has failed.
 func (s step) check(ctx context.Context) fsm.FailoverAdvance {
+	if s.run.Preparing() && partial(s.view) {
+		return s.triage()
+	}
 	switch s.run.Phase {
 	case api.PhaseSync, api.PhaseFlush:
 		return s.sent(ctx)
@@ -117,6 +120,11 @@ func (s step) sent(ctx context.Context) fsm.FailoverAdvance {
 		return fsm.FailoverAdvance{Error: "the plan is not replicated to region " + s.run.To}
 	}
 	done, failure := delivered(t, s.rep.Wanted)
+	question := Question{Plan: keyOf(s.rep), ID: s.rep.PlanID}
+	if len(s.run.VMs) > 0 && t.Covers > s.rep.Wanted { // the target's problem may concern another VM
+		question.VMs = &s.run.VMs
+		failure = ""
+	}
 	switch {
 	case !done && s.run.Phase == api.PhaseFlush && s.age > max(stopLimit, 3*s.run.Steps[0].EndedAt.Sub(s.run.BeganAt)):
 		return fsm.FailoverAdvance{Error: "the last changes were not sent in time"}
@@ -125,14 +133,21 @@ func (s step) sent(ctx context.Context) fsm.FailoverAdvance {
 	case failure != "":
 		return fsm.FailoverAdvance{Error: failure}
 	}
+	if len(s.rep.Waiting) > 0 && s.run.Phase == api.PhaseSync { // an older region has not kept its copies of them
+		if err := s.requirePeerVersion(ctx, s.run.To, `a failback before "debvisor failover retry" has started all VMs`); err != nil {
+			return fsm.FailoverAdvance{Error: err.Error()}
+		}
+	}
 	for began := time.Now(); s.run.Phase == api.PhaseSync; {
 		var target Readiness
 		err := persist(ctx, patience, func() error {
-			return s.call(ctx, s.run.To, ServiceReady, Question{Plan: keyOf(s.rep), ID: s.rep.PlanID}, &target)
+			return s.call(ctx, s.run.To, ServiceReady, question, &target)
 		})
 		switch {
 		case err != nil:
 			return fsm.FailoverAdvance{Error: err.Error()}
+		case target.Problem != "":
+			return fsm.FailoverAdvance{Error: "the target could not start the VMs: " + target.Problem}
 		case target.Waiting == "":
 			return fsm.FailoverAdvance{Detail: "sent " + api.FormatSize(t.Point.SentBytes)}
 		case target.Failure != "" && s.age > patience:
@@ -162,18 +177,19 @@ func (s step) prepared() fsm.FailoverAdvance {
 	return waitFor("%s", why)
 }
 
-func (s step) cloned() fsm.FailoverAdvance {
+func (s step) cloned() (next fsm.FailoverAdvance) {
 	for _, name := range cmp.Or(s.rep.Clones, &api.TestClones{}).VMs {
 		vm := fsm.VMs.Get(s.view, api.Key(s.rep.Tenant, name))
 		if vm == nil || !fsm.Restoring(s.view, vm) {
 			continue
 		}
 		if why := s.stuck(vm); why != "" && s.age > patience {
-			return fsm.FailoverAdvance{Error: why}
+			next.Failure = cmp.Or(next.Failure, why) // the other clones are tested all the same
+			continue
 		}
 		return waitFor("writing the volumes of vm %s", name)
 	}
-	return fsm.FailoverAdvance{}
+	return next
 }
 
 // stuck says why a VM makes no progress; empty: it may.
@@ -182,7 +198,8 @@ func (s step) stuck(vm *api.VM) string {
 	if i.State == api.InstanceFailed || liveInstance(s.view, vm) == nil {
 		return "vm " + vm.Name + " did not start: " + cmp.Or(i.Reason, "it has no running node")
 	}
-	for v := range fsm.Volumes.By(s.view, "owner_vm", vm.ID) {
+	for _, d := range vm.Disks {
+		v := fsm.Volumes.Get(s.view, api.Key(vm.Tenant, d.Volume))
 		if r := fsm.Replicas.Get(s.view, api.ReplicaName(v.ID, i.Owner)); r != nil && r.State == api.ReplicaFailed {
 			return "volume " + v.Name + " failed: " + r.Reason
 		}

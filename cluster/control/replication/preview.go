@@ -15,9 +15,9 @@ import (
 // askLimit is how long a preview waits for a peer.
 const askLimit = 10 * time.Second
 
-// fit says how the VMs of a peer would start in this region.
+// fit says how the VMs of a peer would start in this region. Problem is set if any of them would not.
 func (s *Service) fit(region string, in fsm.Arrivals) (out api.FailoverPreview) {
-	view, notes, err := s.State.TryArrival(region, in)
+	view, notes, refused, err := s.State.TryEachArrival(region, in)
 	if out.VMs = []api.PreviewedVM{}; err != nil {
 		out.Problem = err.Error()
 		return out
@@ -29,8 +29,18 @@ func (s *Service) fit(region string, in fsm.Arrivals) (out api.FailoverPreview) 
 		}
 		return in.Plan.StepOf(vm.Definition.VM.Name)
 	}
+	leave := func(vm *api.VM, reason string) {
+		w := fsm.NewWaitingVM(&api.Backup{VM: vm.Name, VMID: vm.ID}, reason)
+		w.Backup = ""
+		out.Waiting = append(out.Waiting, w)
+		out.Problem = cmp.Or(out.Problem, reason)
+	}
 	round := s.Place(view)
 	for _, sent := range slices.SortedStableFunc(slices.Values(in.VMs), func(a, b fsm.ReceivedVM) int { return position(a) - position(b) }) {
+		if reason := refused[sent.Definition.VM.ID]; reason != "" {
+			leave(&sent.Definition.VM, reason)
+			continue
+		}
 		vm, on := *fsm.VMs.Get(view, api.Key(in.Plan.Tenant, sent.Definition.VM.Name)), sent.Definition.VM.On()
 		vm.Power = api.PowerOn
 		decision := round.Decide(&vm, view.Time())
@@ -38,7 +48,8 @@ func (s *Service) fit(region string, in fsm.Arrivals) (out api.FailoverPreview) 
 		if !on {
 			p.Power = api.PowerOff
 		} else if p.Node == "" {
-			out.Problem = cmp.Or(out.Problem, "no capacity for vm "+vm.Name+": "+decision.Summary)
+			leave(&vm, "no capacity for vm "+vm.Name+": "+decision.Summary)
+			continue
 		}
 		for _, d := range vm.Disks {
 			p.Pools = append(p.Pools, fsm.Volumes.Get(view, api.Key(vm.Tenant, d.Volume)).Pool)
@@ -51,16 +62,27 @@ func (s *Service) fit(region string, in fsm.Arrivals) (out api.FailoverPreview) 
 	return out
 }
 
-// fitPoint is fit for a point that this region has stored, or with 0 for the newest.
-func (s *Service) fitPoint(view *fsm.View, rep *api.Replication, number uint64) api.FailoverPreview {
-	point := rep.Point(number)
-	if point == nil && (number != 0 || len(rep.VMs) == 0) {
+// fitPoint is fit for a point that this region has stored.
+func (s *Service) fitPoint(view *fsm.View, rep *api.Replication, q Question) (out api.FailoverPreview) {
+	point := rep.Point(q.Point)
+	if point == nil && (q.Point != 0 || q.VMs != nil || len(rep.VMs) == 0) {
 		return api.FailoverPreview{VMs: []api.PreviewedVM{}, Problem: "the target has no such recovery point yet"}
 	} else if point == nil {
 		return api.FailoverPreview{VMs: []api.PreviewedVM{}, Notes: []string{"the VMs start from the disks that they had in this region"}}
 	}
-	out := s.fit(rep.OwnerRegion, fsm.PointArrivals(view, rep, point.Number))
-	out.Point, out.PointAt, out.AtStake = point.Number, point.Time, max(0, time.Since(point.Time)).Round(time.Second)
+	q.Point = point.Number
+	if partial(view) {
+		out = s.previewPoint(view, rep, q.failover())
+	} else {
+		out = s.fit(rep.OwnerRegion, fsm.PointArrivals(view, rep, point.Number))
+		if newer := fsm.NewerVMs(view, rep, point.Number); len(newer) > 0 && q.Mode == api.FailoverForced {
+			out.Problem = fmt.Sprintf("vm %s is not in recovery point %d, and cluster version 2 would delete it; use a newer point, "+
+				"or first run: debvisor upgrade activate", newer[0].Name, point.Number)
+		}
+	}
+	out.Point = point.Number
+	out.PointAt = point.Time
+	out.AtStake = max(out.AtStake, time.Since(point.Time)).Round(time.Second)
 	return out
 }
 
@@ -70,6 +92,17 @@ type Question struct {
 	Plan     string        `json:"plan"` // key
 	ID       string        `json:"id,omitzero"`
 	Point    uint64        `json:"point,omitzero"`
+	Mode     string        `json:"mode,omitzero"` // of the failover; default graceful
+	VMs      *[]string     `json:"vms,omitzero"`  // names of the chosen VMs; nil: all
+}
+
+// failover is the failover that the question is about.
+func (q Question) failover() *api.Failover {
+	run := &api.Failover{Mode: cmp.Or(q.Mode, api.FailoverGraceful), Point: q.Point}
+	if q.VMs != nil {
+		run.VMs = *q.VMs
+	}
+	return run
 }
 
 // Fit answers a peer's Question.
@@ -80,16 +113,21 @@ func (s *Service) Fit(_ context.Context, peer *api.Region, in Question) (out api
 		if rep == nil || rep.Role != api.RoleStandby {
 			return out, api.Errorf(api.CodeConflict, "the target has no recovery point of this plan yet")
 		}
-		return s.fitPoint(view, rep, in.Point), nil
+		return s.fitPoint(view, rep, in), nil
 	}
 	plan := &in.Arrivals.Plan
 	if err := fsm.MayReplicate(view, peer, plan.Tenant); err != nil {
 		return out, err
 	}
-	if rep == nil && fsm.Replications.Get(view, api.Key(plan.Tenant, plan.Name)) != nil {
+	if have := fsm.Replications.Get(view, api.Key(plan.Tenant, plan.Name)); rep == nil && have != nil && !fsm.MayRecreate(view, have, peer) {
 		return out, api.Errorf(api.CodeConflict, "the target has another plan named %s", plan.Name).Do("delete that one, or choose another name")
 	}
-	if out = s.fit(peer.Name, *in.Arrivals); rep != nil && rep.Point(0) != nil {
+	run := in.failover()
+	chosen := *in.Arrivals
+	chosen.VMs = slices.DeleteFunc(slices.Clone(chosen.VMs), func(vm fsm.ReceivedVM) bool { return !run.Chooses(vm.Definition.VM.Name) })
+	out = s.fit(peer.Name, chosen)
+	noteChoice(&out, run, in.Arrivals.VMs)
+	if rep != nil && rep.Point(0) != nil {
 		out.Point, out.PointAt = rep.Point(0).Number, rep.Point(0).Time
 	}
 	return out, nil
@@ -99,6 +137,7 @@ func (s *Service) Fit(_ context.Context, peer *api.Region, in Question) (out api
 type Readiness struct {
 	Waiting string `json:"waiting,omitzero"`
 	Failure string `json:"failure,omitzero"`
+	Problem string `json:"problem,omitzero"` // why the chosen VMs could not start
 }
 
 // Ready answers an owner that is about to stop its guests.
@@ -108,10 +147,29 @@ func (s *Service) Ready(_ context.Context, peer *api.Region, in Question) (out R
 	if rep == nil || rep.Point(0) == nil {
 		return out, api.Errorf(api.CodeUnavailable, "the target has no recovery point of this plan")
 	}
+	if partial(view) {
+		return s.readiness(view, rep, in), nil
+	}
 	if out.Waiting = fsm.NotReady(view, rep, rep.Point(0).Number); strings.HasPrefix(rep.Error, notePrefix) {
 		out.Failure = strings.TrimPrefix(rep.Error, notePrefix)
 	}
 	return out, nil
+}
+
+func (s *Service) readiness(view *fsm.View, rep *api.Replication, q Question) (out Readiness) {
+	if rep.Clones != nil {
+		out.Waiting = "removing the clones of a test"
+	}
+	for _, b := range fsm.PointBackups(view, rep, rep.Point(0).Number) {
+		if q.failover().Chooses(b.VM) {
+			out.Waiting = cmp.Or(out.Waiting, fsm.ArrivalObstacle(view, b))
+			out.Failure = cmp.Or(out.Failure, s.standbyFailure(view, rep, b))
+		}
+	}
+	if q.VMs != nil && out.Waiting == "" {
+		out.Problem = s.fitPoint(view, rep, q).Problem
+	}
+	return out
 }
 
 func (s *Service) ask(ctx context.Context, region string, q Question) api.FailoverPreview {
@@ -170,10 +228,12 @@ func (s *Service) Preview(ctx context.Context, key string, args api.FailoverArgs
 		if err != nil {
 			return nil, err
 		}
-		if out == nil || p.Problem == "" && (p.Point != 0 || out.Problem != "") {
+		better := out == nil || out.Problem != "" || p.Point != 0 && (out.Point == 0 || len(p.VMs) > len(out.VMs))
+		if out == nil || p.Problem == "" && better {
 			out = &p
 		}
-		if out.Problem == "" && out.Point != 0 {
+		fails := slices.ContainsFunc(out.Waiting, func(w api.WaitingVM) bool { return w.Reason != fsm.NotChosen })
+		if out.Problem == "" && out.Point != 0 && !fails {
 			break
 		}
 	}
@@ -182,7 +242,33 @@ func (s *Service) Preview(ctx context.Context, key string, args api.FailoverArgs
 		out.Notes = append(out.Notes, fmt.Sprintf("%sselected VMs that stay in this region, because they are not replicated: %d",
 			api.PlanWarning, n))
 	}
+	explainPreview(view, rep, out)
+	if err := s.checkPeerVersion(ctx, rep, out, args); err != nil {
+		return nil, err
+	}
 	return out, nil
+}
+
+// explainPreview says what becomes of the VMs that a failover does not start.
+func explainPreview(view *fsm.View, rep *api.Replication, p *api.FailoverPreview) {
+	switch {
+	case p.Mode == api.FailoverForced && !partial(view):
+		p.Notes = append(p.Notes, api.PlanWarning+"at cluster version 2, VMs and disks that were added since the point remain only as backups")
+	case p.Mode != api.FailoverGraceful || !partial(view):
+	case p.Problem != "" && len(p.VMs) > 0:
+		var names []string
+		for _, vm := range p.VMs {
+			names = append(names, vm.Name)
+		}
+		p.Problem += "; to fail over the VMs that can start, use --vms " + strings.Join(names, ",")
+	case len(p.Waiting) > 0:
+		p.Notes = append(p.Notes, api.PlanWarning+"the whole plan moves, so the VMs that were not chosen are shut down too")
+	}
+	for _, w := range rep.Waiting {
+		if p.Mode != api.FailoverTest {
+			p.Notes = append(p.Notes, "vm "+w.Name+" still waits; it returns with its disks when the plan reaches the region where it last ran")
+		}
+	}
 }
 
 func candidates(view *fsm.View, rep *api.Replication, plan *api.RecoveryPlan, args api.FailoverArgs) ([]string, *api.Error) {
@@ -221,6 +307,8 @@ func (s *Service) previewTo(ctx context.Context, view *fsm.View, rep *api.Replic
 	} else if args.Force {
 		mode = api.FailoverForced
 	}
+	q.Mode = mode
+	q.VMs = args.VMs
 	switch here := fsm.Settings(view).Region; {
 	case to != here:
 		if rep.Role == api.RoleOwner && mode == api.FailoverGraceful {
@@ -239,10 +327,10 @@ func (s *Service) previewTo(ctx context.Context, view *fsm.View, rep *api.Replic
 				Do("if that region is down, retry with --force; if it is only disconnected, the VMs will run in both regions")
 		}
 		if p.VMs = []api.PreviewedVM{}; rep.Point(0) != nil { // the failover sends a point, and checks it before it stops anything
-			p = s.fitPoint(view, rep, 0)
+			p = s.fitPoint(view, rep, q)
 		}
 	default:
-		p = s.fitPoint(view, rep, args.Point)
+		p = s.fitPoint(view, rep, q)
 	}
 	if p.Mode, p.To = mode, to; mode != api.FailoverForced {
 		p.AtStake = 0

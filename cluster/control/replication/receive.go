@@ -38,6 +38,7 @@ type Offer struct {
 	Witness     string           `json:"witness,omitzero"`
 	HookVersion uint64           `json:"hook_version,omitzero"`
 	HookSecret  []byte           `json:"hook_secret,omitzero"` // only after the target has asked for it
+	Tenure      *api.Tenure      `json:"tenure,omitzero"`
 }
 
 // Expected answers an Offer.
@@ -57,7 +58,7 @@ func (s *Service) Expect(ctx context.Context, peer *api.Region, in Offer) (out E
 	if err := s.Barrier(ctx); err != nil {
 		return out, err
 	}
-	offer := fsm.PointOffer{Region: peer.Name, Word: in.Word, Plan: in.Plan, Order: in.Order, Witness: in.Witness}
+	offer := fsm.PointOffer{Region: peer.Name, Word: in.Word, Plan: in.Plan, Order: in.Order, Witness: in.Witness, Tenure: in.Tenure}
 	if key, hook := api.Key(in.Plan.Tenant, in.Plan.Name), in.Plan.Hook; hook != nil {
 		if out.WantsHookSecret = in.HookSecret == nil && fsm.WantsSecret(s.State.Read(), key, hook.SignWith,
 			in.HookVersion); out.WantsHookSecret {
@@ -68,10 +69,10 @@ func (s *Service) Expect(ctx context.Context, peer *api.Region, in Offer) (out E
 			return out, err
 		}
 	}
-	if err := s.ensureStore(ctx, peer); err != nil {
+	if err := s.usableStore(ctx, peer, api.Key(in.Plan.Tenant, in.Plan.Name)); err != nil {
 		return out, err
 	}
-	done, err := s.propose(ctx, fsm.ExpectPoint.Entry(offer))
+	done, err := s.propose(ctx, fsm.ExpectPoint.Entry(fsm.WithoutNewer(s.State.Read(), offer)))
 	return Expected{Number: done.Index}, err
 }
 
@@ -150,7 +151,7 @@ func (s *Service) Accept(ctx context.Context, peer *api.Region, in Point) (out A
 	if rep.Point(in.Number) == nil {
 		receipt, err := s.readPoint(ctx, peer, in)
 		if err == nil {
-			err = s.commit(ctx, fsm.AcceptPoint.Entry(receipt))
+			err = s.commit(ctx, receiptEntry(fsm.WithoutNewer(s.State.Read(), receipt)))
 		}
 		if err != nil {
 			return out, err
@@ -170,12 +171,15 @@ func (s *Service) readPoint(ctx context.Context, peer *api.Region, in Point) (fs
 	if err != nil {
 		return receipt, err
 	}
-	config.Epoch, config.CacheDir = 0, filepath.Join(s.CacheDir, config.StoreID)
+	config.CacheDir = filepath.Join(s.CacheDir, config.StoreID)
+	if config.Lock == 0 {
+		config.Epoch = 0 // read-only
+	}
 	repo, err := backupstore.Open(ctx, config)
 	if err != nil {
 		return receipt, err
 	}
-	defer func() { _ = repo.Close() }() // it was only read
+	defer func() { _ = repo.Close() }() // no block was written
 	secrets := api.BackupMetadata{Secrets: map[string][]byte{}, SecretVersions: map[string]uint64{}}
 	for _, id := range in.Manifests {
 		m, err := repo.Manifest(ctx, id)
@@ -199,6 +203,9 @@ func (s *Service) readPoint(ctx context.Context, peer *api.Region, in Point) (fs
 		}
 		maps.Copy(secrets.Secrets, meta.Secrets)
 		maps.Copy(secrets.SecretVersions, meta.SecretVersions)
+	}
+	if err := s.lockPoint(ctx, repo, config.Lock, &receipt); err != nil {
+		return receipt, err
 	}
 	receipt.Secrets, err = s.sealWanted(ctx, in.Plan, secrets)
 	return receipt, err
@@ -230,6 +237,7 @@ func (s *Service) storeFor(ctx context.Context, peer *api.Region, plan string) (
 	state := fsm.BackupStoreStates.Get(view, peer.StoreName())
 	config.Tenant, _ = api.SplitKey(plan)
 	config.StoreID, config.Epoch, config.Level = state.StoreID, state.Epoch, fsm.BackupStores.Get(view, state.Name).Compression
+	config.Lock = fsm.BackupStores.Get(view, state.Name).Lock
 	config.Backend, config.Keys, err = s.OpenStore(ctx, state.Name, config.Tenant)
 	return config, err
 }
@@ -245,7 +253,13 @@ type StoreKeys struct {
 // Keys gives the keys of a plan's tenant to its owner, during a round.
 func (s *Service) Keys(ctx context.Context, peer *api.Region, plan string) (StoreKeys, error) {
 	c, err := s.storeFor(ctx, peer, plan)
-	return StoreKeys{c.StoreID, c.Epoch, c.Level, c.Keys}, err
+	if err != nil {
+		return StoreKeys{}, err
+	}
+	if err := checkStoreExists(ctx, peer, c.Backend); err != nil {
+		return StoreKeys{}, err
+	}
+	return StoreKeys{c.StoreID, c.Epoch, c.Level, c.Keys}, nil
 }
 
 // Store serves the tenant's part of the store during a round. The peer can delete nothing.

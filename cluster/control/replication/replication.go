@@ -55,6 +55,7 @@ type Service struct {
 	Config
 	leader    atomic.Pointer[control.Leader]
 	witnessed sync.Map // by plan ID and region: whether that witness is ready
+	refused   sync.Map // by VM ID: refusedUpdate
 }
 
 // New returns the service.
@@ -144,11 +145,13 @@ func (l *look) all() {
 		if plan == nil { // this region is its witness
 			continue
 		}
-		if rep.Role == api.RoleOwner && rep.Ownership.Arrived == rep.Ownership.Term {
+		if rep.Active() {
 			for i := range rep.Targets {
 				l.replicate(rep, plan, &rep.Targets[i])
 			}
 			l.scheduleTest(rep, plan)
+			l.updateStandbys(rep)
+			l.retryPending(rep)
 		} else {
 			l.keepStandbys(rep)
 		}

@@ -23,7 +23,7 @@ func (l *look) replicate(rep *api.Replication, plan *api.RecoveryPlan, t *api.Re
 		every = retry
 	}
 	run, wanted := fsm.FailoverOf(l.view, rep), rep.Wanted > t.Began
-	moving := run.Running() && (run.Phase == api.PhaseStop || run.Phase == api.PhaseStart && run.Mode != api.FailoverTest)
+	moving := run.Running() && (run.Phase == api.PhaseStop || run.Phase == api.PhaseStart && run.Mode != api.FailoverTest && !run.Retry)
 	if moving || !wanted && l.now.Sub(t.BeganAt) < every {
 		return
 	}
@@ -87,7 +87,7 @@ func (l *look) offer(ctx context.Context, rep *api.Replication, plan *api.Recove
 	if !peer.Reaches(rep.Tenant) {
 		return api.Errorf(api.CodeForbidden, "region %s is not allowed to reach tenant %s", peer.Name, rep.Tenant)
 	}
-	offer := Offer{Word: fsm.WordFor(l.view, rep, peer), Plan: *plan}
+	offer := Offer{Word: fsm.WordFor(l.view, rep, peer), Plan: *plan, Tenure: rep.Tenure}
 	offer.Word.Failover = nil
 	for _, name := range plan.To {
 		offer.Order = append(offer.Order, fsm.Regions.Get(l.view, name).ClusterID)

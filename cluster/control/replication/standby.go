@@ -27,6 +27,10 @@ func (l *look) keepStandbys(rep *api.Replication) {
 		}
 		return
 	}
+	if partial(l.view) {
+		l.updateStandbys(rep)
+		return
+	}
 	point := fsm.UsedPoint(l.view, rep)
 	if point == nil || len(rep.Awaited) > 0 && !fsm.FailoverOf(l.view, rep).Running() {
 		return
@@ -86,22 +90,27 @@ func (l *look) chooseNodes(rep *api.Replication, point uint64, vmIDs []string) (
 		if !slices.Contains(vmIDs, b.VMID) {
 			continue
 		}
-		if i := slices.IndexFunc(fit.VMs, func(p api.PreviewedVM) bool { return p.Name == b.VM }); i >= 0 {
-			nodes[b.VMID] = fit.VMs[i].Node
-		}
-		for n := range fsm.Nodes.All(l.view) {
-			if nodes[b.VMID] == "" && n.Lease == api.NodeLive && !n.Witness && !slices.ContainsFunc(b.Disks, func(d api.BackupDisk) bool {
-				pool := fsm.Pools.Get(l.view, fsm.TargetPool(l.view, &arrivals.Plan, d.Pool))
-				return pool != nil && !pool.On(n.Name)
-			}) {
-				nodes[b.VMID] = n.Name
-			}
-		}
+		nodes[b.VMID] = l.chooseNode(&arrivals.Plan, b, fit)
 		if nodes[b.VMID] == "" {
 			return nil, api.Errorf(api.CodeConflict, "no running node has the pools of vm %s", b.VM)
 		}
 	}
 	return nodes, nil
+}
+
+func (l *look) chooseNode(plan *api.RecoveryPlan, b *api.Backup, fit api.FailoverPreview) string {
+	if i := slices.IndexFunc(fit.VMs, func(p api.PreviewedVM) bool { return p.Name == b.VM && p.Node != "" }); i >= 0 {
+		return fit.VMs[i].Node
+	}
+	for n := range fsm.Nodes.All(l.view) {
+		if n.Lease == api.NodeLive && !n.Witness && !slices.ContainsFunc(b.Disks, func(d api.BackupDisk) bool {
+			pool := fsm.Pools.Get(l.view, fsm.TargetPool(l.view, plan, d.Pool))
+			return pool != nil && !pool.On(n.Name)
+		}) {
+			return n.Name
+		}
+	}
+	return ""
 }
 
 func noteText(failure string) string {
@@ -149,8 +158,11 @@ func (l *look) retire(rep *api.Replication) {
 			unsaved = append(unsaved, vm.Name)
 		}
 	}
-	l.start(name, []any{saved, unsaved, failure}, retry, func(ctx context.Context) error {
-		err := l.ensureStore(ctx, owner)
+	l.start(name, []any{saved, unsaved, failure, owner.Store, rep.Failover}, retry, func(ctx context.Context) error {
+		err := l.usableStore(ctx, owner, keyOf(rep))
+		if err == nil && fsm.StoreUnreachable(l.view, owner.StoreName()) != "" {
+			return nil // the next look sees the new store
+		}
 		for _, vm := range unsaved {
 			if err == nil {
 				err = l.commit(ctx, saveEntry(rep, vm, owner.StoreName(), fsm.Diverged(l.view, rep)))
