@@ -43,14 +43,32 @@ func (c *Client) BeginFailover(ctx context.Context, tenant, plan string, args ap
 	return result[api.Failover](ctx, c, recoveryCall(tenant, plan, "failover", args), options)
 }
 
-// WaitFailover follows a failover until it ends, also while the cluster has no leader. changed, if not nil, sees each state.
-// With an error it returns the last state that it knows.
+// RetryFailover starts VMs that a failover has left waiting. Only the region that owns the plan accepts it.
+func (c *Client) RetryFailover(ctx context.Context, tenant, plan string, args api.RetryFailoverArgs, options ...Option) (
+	*api.Failover, error) {
+	return result[api.Failover](ctx, c, recoveryCall(tenant, plan, "retry", args), options)
+}
+
+// EndFailoverTest lets a test that keeps its clones delete them.
+func (c *Client) EndFailoverTest(ctx context.Context, tenant, plan string, options ...Option) (*api.Failover, error) {
+	return result[api.Failover](ctx, c, recoveryCall(tenant, plan, "end-test", nil), options)
+}
+
+// ReservedNames lists the VMs and volumes of a plan that are in another region or wait for a failover.
+func (c *Client) ReservedNames(ctx context.Context, tenant, plan string) (*api.ReservedNames, error) {
+	get := recoveryCall(tenant, plan, "reserved", nil)
+	get.method = http.MethodGet
+	return result[api.ReservedNames](ctx, c, get, nil)
+}
+
+// WaitFailover follows a failover until it ends or is Held, also while the cluster has no leader. changed, if not nil, sees
+// each state. With an error it returns the last state that it knows.
 func (c *Client) WaitFailover(ctx context.Context, run *api.Failover, changed func(*api.Failover)) (*api.Failover, error) {
 	for {
 		if changed != nil {
 			changed(run)
 		}
-		if !run.Running() {
+		if !run.Running() || run.Held() {
 			return run, nil
 		}
 		next, _, err := Resource[api.Failover](c, api.KindFailover).Get(ctx, run.Tenant, run.Name,

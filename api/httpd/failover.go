@@ -133,6 +133,13 @@ func (x *exchange) failoverArgs(name string, planOnly bool) (key string, args ap
 		err = api.Invalid("to", "cannot be combined with back")
 	case args.Point != 0 && !args.Force && !args.Test:
 		err = api.Invalid("point", "is only for forced failovers and tests")
+	case args.Keep && !args.Test:
+		err = api.Invalid("keep", "is only for tests")
+	case args.VMs != nil && (len(*args.VMs) == 0 || len(*args.VMs) > api.PlanVMsMax):
+		err = api.Invalid("vms", "has %d entries", len(*args.VMs)).Allow("1 to %d names; omit it for all VMs", api.PlanVMsMax)
+	case (args.Keep || args.VMs != nil) && x.s.cfg.Cluster.State().Read().ClusterVersion() < fsm.VersionPartialFailover:
+		err = api.Errorf(api.CodeConflict, "choosing VMs and keeping a test need cluster version %d", fsm.VersionPartialFailover).
+			Do("upgrade every node, then run: debvisor upgrade activate")
 	default:
 		if key, err = x.mayRecover(name, planOnly); err == nil && x.s.cfg.Recovery == nil {
 			err = noRecovery()
@@ -195,7 +202,11 @@ func (x *exchange) beginFailover(in *recoveryChangeInput) error {
 	for _, vm := range p.VMs {
 		x.lost = append(x.lost, fmt.Sprintf("vm %s goes to node %s of region %s, powered %s", vm.Name, vm.Node, p.To, vm.Power))
 	}
-	request := fsm.FailoverRequest{PlanKey: fsm.PlanKey{Plan: key}, Mode: p.Mode, To: p.To, Point: args.Point, Reason: args.Reason}
+	for _, vm := range p.Waiting {
+		x.lost = append(x.lost, api.PlanWarning+"vm "+vm.Name+" does not start: "+vm.Reason)
+	}
+	request := fsm.FailoverRequest{PlanKey: fsm.PlanKey{Plan: key}, Mode: p.Mode, To: p.To, Point: args.Point, Reason: args.Reason,
+		VMs: args.VMs, Keep: args.Keep}
 	return x.change(in.Plan, fsm.BeginFailover.Entry(request), func(out fsm.Outcome) error {
 		return x.stored(http.StatusOK, x.s.resources[api.KindFailover], out.Key, out)
 	})

@@ -78,7 +78,7 @@ func TestAPlanNeedsThePermissionsOfItsVMs(t *testing.T) {
 	s.want(201, "PUT", "/v1/roles/no-stop",
 		`{"inherits":["operator"],"rules":[{"effect":"deny","verbs":["stop","console"],"kinds":["vm"],"names":["web"]}]}`)
 	limited, developer := s.as("limited", `"role":"no-stop"`), s.as("dev", `"role":"developer"`)
-	for _, verb := range []string{"/failover", "/keep", "/sync"} {
+	for _, verb := range []string{"/failover", "/keep", "/sync", "/end-test"} {
 		limited(403, "POST", planPath+verb, "")
 		developer(403, "POST", planPath+verb, "")
 	}

@@ -39,12 +39,26 @@ func Problems(rep *api.Replication) (texts []string) {
 	if n := len(rep.Omitted); n > 0 && rep.Role == api.RoleOwner {
 		texts = append(texts, fmt.Sprintf("selected VMs that are not replicated, because they are denied to whoever saved the plan: %d", n))
 	}
+	for _, w := range rep.Waiting {
+		texts = append(texts, Waiting(w, rep.Name))
+	}
 	for _, t := range rep.Targets {
 		if t.Problem != "" {
 			texts = append(texts, "the VMs could not start in region "+t.Region+": "+t.Problem)
 		}
 	}
 	return texts
+}
+
+// Waiting says why a VM of a plan has not failed over, and how it will start.
+func Waiting(w api.WaitingVM, plan string) string {
+	next := "start it with: debvisor failover retry " + plan
+	if w.LeftBehind {
+		next = "it returns with: debvisor failover back " + plan
+	} else if w.Pending {
+		next = "it starts automatically"
+	}
+	return fmt.Sprintf("vm %s waits: %s; %s", w.Name, w.Reason, next)
 }
 
 // Errors lists why the last point did not reach a target.
@@ -73,6 +87,10 @@ func Outcome(run *api.Failover) string {
 		return text + " failed: " + run.Error
 	case api.TaskDone:
 		return fmt.Sprintf("%s is done: RPO %s, RTO %s", text, Span(run.Lost), Span(run.Took))
+	}
+	if run.Held() {
+		return fmt.Sprintf("%s keeps its clones running: RPO %s, RTO %s; end it with: debvisor failover end-test %s", text, Span(run.Lost),
+			Span(run.Took), run.Plan)
 	}
 	return text + " is running: " + run.Steps[len(run.Steps)-1].Name
 }

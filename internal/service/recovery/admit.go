@@ -45,7 +45,7 @@ func admit(c service.Caller, view *fsm.View, before, after api.Object) error {
 		return region.NotTransitive()
 	}
 	was, ok := before.(*api.RecoveryPlan)
-	if !ok || cmp.Or(plan.Keep, api.PointsDefault) >= cmp.Or(was.Keep, api.PointsDefault) {
+	if !ok || !keepsFewer(view, was, plan) {
 		return nil
 	}
 	for _, vm := range fsm.CoveredVMs(view, was) {
@@ -57,12 +57,31 @@ func admit(c service.Caller, view *fsm.View, before, after api.Object) error {
 	return nil
 }
 
+// keepsFewer reports whether an edit lowers a keep rule.
+func keepsFewer(view *fsm.View, before, after *api.RecoveryPlan) bool {
+	was := before.Retention()
+	is := after.Retention()
+	thinner := is.Hourly < was.Hourly || is.Daily < was.Daily || is.Weekly < was.Weekly || is.Monthly < was.Monthly
+	return is.Last < was.Last || thinner && view.ClusterVersion() >= fsm.VersionPartialFailover
+}
+
+// waitingVMs lists the VMs that a retry could start.
+func waitingVMs(view *fsm.View, plan *api.RecoveryPlan) (vms []*api.VM) {
+	for _, w := range cmp.Or(fsm.Replications.Get(view, api.Key(plan.Tenant, plan.Name)), &api.Replication{}).Waiting {
+		if b := fsm.Backups.Get(view, w.Backup); b != nil {
+			vms = append(vms, &fsm.BackupDefinitions.Get(view, b.Definition).VM)
+		}
+	}
+	return vms
+}
+
 // MayRun checks that the caller may do to each VM of a stored plan what a sync or a failover does.
 func MayRun(c service.Caller, view *fsm.View, plan *api.RecoveryPlan) error {
 	if err := service.RequireAll(c, plan.RequiredPermissions()); err != nil {
 		return err
 	}
-	return service.CheckTargets(c, targetsAmong(view, plan, fsm.CoveredVMs(view, plan))...)
+	vms := append(fsm.CoveredVMs(view, plan), waitingVMs(view, plan)...)
+	return service.CheckTargets(c, targetsAmong(view, plan, vms)...)
 }
 
 // MayPreview checks that the caller may plan changes of each VM of a stored plan.

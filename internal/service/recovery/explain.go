@@ -77,11 +77,3 @@ func addChange(s *service.Story, r *api.Record, c *api.Change) {
 		}
 	}
 }
-
-// planNotes removes the cluster's own record of a recovery plan from a plan of changes.
-func planNotes(_ service.Caller, plan *service.Plan) error {
-	if len(plan.Changes) > 1 {
-		plan.Changes = slices.DeleteFunc(plan.Changes, func(c api.Change) bool { return c.Kind == api.KindReplication })
-	}
-	return nil
-}

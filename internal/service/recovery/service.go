@@ -12,6 +12,7 @@ func Service() service.Service {
 			api.KindRecoveryPlan: {Targets: targets, Unattended: unattended},
 		},
 		Admit:     map[string]service.Admit{api.KindRecoveryPlan: admit},
+		Routes:    routes(),
 		PlanNotes: planNotes,
 		Why: map[string]service.Why{
 			api.KindVM:           {Elsewhere: presentStandby},

@@ -175,6 +175,9 @@ func (a *app) plan(cmd *cobra.Command, c *client.Client, f *fileFlags, destroy b
 		if f.prune {
 			p.Differences = append(p.Differences, spec.Prune(set.Name, set.Objects, have.list)...)
 		}
+		if err := a.skipAway(cmd.Context(), c, p); err != nil {
+			return nil, err
+		}
 	}
 	if err := p.reviewRecoveryKeys(cmd.Context(), a, c); err != nil {
 		return nil, err

@@ -55,17 +55,18 @@ func failoverCommand(a *app) *cobra.Command {
 
 With --force, the VMs start from a recovery point without the owner. Newer
 writes are lost, and if the owner is only cut off, the VMs run in two regions
-until the link returns.`
-	cmd.AddCommand(keepPlanCommand(a), failoverHistoryCommand(a), showFailoverCommand(a),
+until the link returns. VMs that cannot start wait
+for "debvisor failover retry".`
+	cmd.AddCommand(keepPlanCommand(a), failoverHistoryCommand(a), showFailoverCommand(a), retryFailoverCommand(a), endTestCommand(a),
 		beginFailoverCommand(a, api.FailoverArgs{}, &cobra.Command{Use: "execute PLAN", Short: "Fail a recovery plan over to a target",
 			Long:    "Shuts the VMs down, sends their last changes, and starts them at the target." + forced,
-			Example: "  debvisor failover execute shop --to west --plan\n  debvisor failover execute shop --to west --force"}),
+			Example: "  debvisor failover execute shop --to west --plan\n  debvisor failover execute shop --force --vms db,web"}),
 		beginFailoverCommand(a, api.FailoverArgs{Back: true}, &cobra.Command{Use: "back PLAN", Short: "Return a recovery plan to its home region",
 			Long:    "Fails over to the region where the plan was created. Only the blocks that\ndiffer are sent." + forced,
 			Example: "  debvisor failover back shop"}),
 		beginFailoverCommand(a, api.FailoverArgs{Test: true}, &cobra.Command{Use: "test PLAN", Short: "Test a failover on isolated clones",
 			Long:    "Starts clones of the VMs at the target on isolated networks, measures the RTO,\nand removes them. The VMs keep running.",
-			Example: "  debvisor failover test shop --yes"}))
+			Example: "  debvisor failover test shop --yes\n  debvisor failover test shop --keep"}))
 	return cmd
 }
 
@@ -78,12 +79,19 @@ type failoverFlags struct {
 
 func beginFailoverCommand(a *app, args api.FailoverArgs, cmd *cobra.Command) *cobra.Command {
 	f := failoverFlags{args: args}
+	var chosen []string
 	cmd.Args, cmd.ValidArgsFunction = exactly("PLAN"), a.completeArgs(recoveryPlans())
 	cmd.RunE = a.with(func(ctx context.Context, c *client.Client, args []string) error {
+		if cmd.Flags().Changed("vms") {
+			f.args.VMs = &chosen
+		}
 		return a.failOver(ctx, c, cmd, args[0], &f)
 	})
 	f.flags(cmd)
-	if !args.Test {
+	cmd.Flags().StringSliceVar(&chosen, "vms", nil, "start only the VMs with these names (default: all)")
+	if args.Test {
+		cmd.Flags().BoolVar(&f.args.Keep, "keep", false, "keep the clones running until \"debvisor failover end-test\"")
+	} else {
 		cmd.Flags().BoolVar(&f.args.Force, "force", false, "fail over without the owner; the VMs may then run in two regions")
 	}
 	if !args.Back {
@@ -112,6 +120,12 @@ func (a *app) failOver(ctx context.Context, c *client.Client, cmd *cobra.Command
 		err = a.emit(p)
 	} else if !a.structured() && (f.plan || !f.yes) {
 		a.printPreview(p)
+	} else {
+		for _, note := range p.Notes {
+			if strings.HasPrefix(note, api.PlanWarning) {
+				a.notef("%s", clean(note))
+			}
+		}
 	}
 	if p.Problem != "" {
 		return api.Errorf(api.CodeConflict, "cannot fail over to region %s: %s", p.To, p.Problem).On(api.KindRecoveryPlan, plan)
@@ -129,11 +143,19 @@ func (a *app) failOver(ctx context.Context, c *client.Client, cmd *cobra.Command
 	if !f.args.Back {
 		f.args.To = p.To // the target that was confirmed
 	}
+	return a.runFailover(ctx, c, &f.taskFlags, func(o ...client.Option) (*api.Failover, error) {
+		return c.BeginFailover(ctx, a.tenantName(), plan, f.args, o...)
+	})
+}
+
+// runFailover sends a request that starts or continues a failover, or shows its plan, and waits.
+func (a *app) runFailover(ctx context.Context, c *client.Client, f *taskFlags, send func(...client.Option) (*api.Failover, error)) error {
 	var run *api.Failover
-	if _, err := f.do(a, func(o ...client.Option) (err error) {
-		run, err = c.BeginFailover(ctx, a.tenantName(), plan, f.args, o...)
+	planned, err := f.do(a, func(o ...client.Option) (err error) {
+		run, err = send(o...)
 		return err
-	}); err != nil {
+	})
+	if err != nil || planned {
 		return err
 	}
 	if !f.wait {
@@ -154,6 +176,9 @@ func (a *app) printPreview(p *api.FailoverPreview) {
 	a.printf("\n%s\n", t.render(a.limit()))
 	for _, note := range p.Notes {
 		a.say(2, "note: "+note)
+	}
+	for _, vm := range p.Waiting {
+		a.say(2, "vm "+vm.Name+" does not start: "+vm.Reason)
 	}
 	a.say(2, recovery.Stake(p))
 }
@@ -206,10 +231,10 @@ func (a *app) followFailover(ctx context.Context, c *client.Client, run *api.Fai
 	} else if err != nil {
 		return err
 	}
-	for _, note := range run.Notes {
+	for _, note := range failoverNotes(run) {
 		a.notef("note: %s", clean(note))
 	}
-	if run.State == api.TaskDone {
+	if run.State == api.TaskDone || run.Held() && run.Error == "" {
 		return a.result(run, "%s", clean(recovery.Outcome(run)))
 	}
 	if a.structured() {
@@ -298,7 +323,7 @@ func showFailoverCommand(a *app) *cobra.Command {
 				t.rows = append(t.rows, []string{s.Name, recovery.Span(max(0, cmp.Or(s.EndedAt, a.now()).Sub(s.BeganAt))), dash(s.Detail)})
 			}
 			a.printf("%s\n%s", n.describe(a, run), t.render(a.limit()))
-			for _, note := range run.Notes {
+			for _, note := range failoverNotes(run) {
 				a.say(2, "note: "+note)
 			}
 			return nil

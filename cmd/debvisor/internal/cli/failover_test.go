@@ -20,7 +20,10 @@ func TestAPlanFailsOverAndBack(t *testing.T) {
 	east.says("failover execute web --force --plan", "two regions", "recovery point")
 	east.refuses(map[string]string{"failover execute web": "--yes", "failover execute web --force": "--yes", "failover keep web": "--yes",
 		"failover execute web --point 1 --yes": "only for forced", "failover history none": "does not exist"})
-	east.says("failover test web --yes", "step 1", "is done: RPO")
+	east.refuses(map[string]string{"failover execute web --vms none --yes": "no vm none", "failover execute web --vms= --yes": "vms",
+		"failover retry web": "no VMs that wait", "failover retry web --vms=": "vms", "failover end-test web --yes": "no running test"})
+	east.says("failover test web --keep --yes", "step 1", "end-test web")
+	east.says("failover end-test web --yes", "is done: RPO")
 
 	var run api.Failover
 	if decodeJSON(t, east.must("failover execute web --to west --yes -o json"), &run); run.State != api.TaskDone || run.Lost != 0 {

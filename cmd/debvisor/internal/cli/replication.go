@@ -45,6 +45,12 @@ func (p *planFlags) flags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringVar(&p.bandwidth, "bandwidth", "", "send at most this much per second and VM, e.g. 50MiB")
 	f.IntVar(&p.given.Keep, "keep", 0, fmt.Sprintf("keep the last N recovery points (default %d)", api.PointsDefault))
+	f.IntVar(&p.given.KeepDaily, "keep-daily", 0,
+		fmt.Sprintf("keep the last N daily points (default %d if no keep rule is set)", api.DailyPointsDefault))
+	f.IntVar(&p.given.KeepHourly, "keep-hourly", 0,
+		fmt.Sprintf("keep the last N hourly points (default %d if no keep rule is set)", api.HourlyPointsDefault))
+	f.IntVar(&p.given.KeepMonthly, "keep-monthly", 0, "keep the last N monthly points")
+	f.IntVar(&p.given.KeepWeekly, "keep-weekly", 0, "keep the last N weekly points")
 	f.DurationVar(&p.given.MaxLoss, "max-loss", 0, "fail over automatically only if the newest point is younger (default: twice the RPO)")
 	f.StringToStringVar(&p.networks, "network", nil, "use another network at the target, as `HERE=THERE`")
 	f.StringToStringVar(&p.given.Pools, "pool", nil, "use another pool at the target, as `HERE=THERE`")
@@ -64,13 +70,17 @@ func (p *planFlags) apply(cmd *cobra.Command, plan *api.RecoveryPlan) (err error
 	given, pools := cmd.Flags().Changed, map[string]string{}
 	maps.Copy(pools, plan.Pools)
 	for name, set := range map[string]func(){
-		"bandwidth": func() { plan.Bandwidth, err = sizeFlag("bandwidth", strings.TrimSuffix(p.bandwidth, "/s")) },
-		"keep":      func() { plan.Keep = p.given.Keep },
-		"max-loss":  func() { plan.MaxLoss = p.given.MaxLoss },
-		"pool":      func() { maps.Copy(pools, p.given.Pools); plan.Pools = pools },
-		"rpo":       func() { plan.RPO = p.given.RPO },
-		"strategy":  func() { plan.Strategy = p.given.Strategy },
-		"to":        func() { plan.To = p.given.To },
+		"bandwidth":    func() { plan.Bandwidth, err = sizeFlag("bandwidth", strings.TrimSuffix(p.bandwidth, "/s")) },
+		"keep":         func() { plan.Keep = p.given.Keep },
+		"keep-daily":   func() { plan.KeepDaily = p.given.KeepDaily },
+		"keep-hourly":  func() { plan.KeepHourly = p.given.KeepHourly },
+		"keep-monthly": func() { plan.KeepMonthly = p.given.KeepMonthly },
+		"keep-weekly":  func() { plan.KeepWeekly = p.given.KeepWeekly },
+		"max-loss":     func() { plan.MaxLoss = p.given.MaxLoss },
+		"pool":         func() { maps.Copy(pools, p.given.Pools); plan.Pools = pools },
+		"rpo":          func() { plan.RPO = p.given.RPO },
+		"strategy":     func() { plan.Strategy = p.given.Strategy },
+		"to":           func() { plan.To = p.given.To },
 	} {
 		if given(name) {
 			set()
@@ -122,10 +132,16 @@ func (p *planFlags) mapNetworks(cmd *cobra.Command, plan *api.RecoveryPlan) erro
 // save stores a plan, unless this region refuses it or the VMs could not start at a target.
 func (p *planFlags) save(ctx context.Context, a *app, c *client.Client, plan *api.RecoveryPlan, check bool) error {
 	plans := client.Resource[api.RecoveryPlan](c, api.KindRecoveryPlan)
-	if check {
-		if _, err := plans.Put(ctx, plan, client.AsPlan(&api.Plan{})); err != nil && p.requestID == "" {
-			return err
+	var dryRun api.Plan
+	if _, err := plans.Put(ctx, plan, client.AsPlan(&dryRun)); err != nil && check && p.requestID == "" {
+		return err
+	}
+	for _, note := range dryRun.Notes {
+		if strings.HasPrefix(note, api.PlanWarning) && !p.plan {
+			a.notef("%s", clean(note))
 		}
+	}
+	if check {
 		previews, err := c.CheckRecoveryPlan(ctx, plan)
 		if err != nil {
 			return err
@@ -224,11 +240,9 @@ func syncReplicationCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{Use: "sync PLAN", Short: "Send a recovery point now, and wait for it", Example: "  debvisor replication sync shop",
 		Args: exactly("PLAN"), ValidArgsFunction: a.completeArgs(recoveryPlans()),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
-			rep, _, err := client.Resource[api.Replication](c, api.KindReplication).Get(ctx, a.tenantName(), args[0], client.ReadOptions{})
-			if err == nil && rep.Role == api.RoleStandby {
-				if c, err = a.clientFor(c, rep.OwnerRegion); err != nil {
-					return err
-				}
+			c, err := a.ownerClient(ctx, c, args[0])
+			if err != nil {
+				return err
 			}
 			return f.run(ctx, a, c, "recovery plan "+clean(args[0])+" is in sync", func(o ...client.Option) (*api.Action, error) {
 				return c.SyncRecoveryPlan(ctx, a.tenantName(), args[0], o...)
@@ -346,12 +360,18 @@ func replicationRows() *noun[replicationRow] {
 		setting("RPO", false, func(p *api.RecoveryPlan) string { return api.TimeSpan(p.RPOLimit()) }),
 		text("STATUS", false, func(r *replicationRow) string { return r.Status }),
 		setting("VMS", true, func(p *api.RecoveryPlan) string { return cmp.Or(strings.Join(p.VMs, ", "), labelText(p.Selector)) }),
+		setting("KEEP", true, keptPointsText),
 		setting("STRATEGY", true, func(p *api.RecoveryPlan) string { return cmp.Or(p.Strategy, api.PlanManual) }),
 		text("AUTOMATIC", true, func(r *replicationRow) string { return map[bool]string{true: "armed", false: "not armed"}[r.Armed] }),
 		text("TERM", true, func(r *replicationRow) string { return fmt.Sprint(r.Ownership.Term) }),
 		text("LAST FAILOVER", true, func(r *replicationRow) string { return r.Failover }),
 	}
 	return n
+}
+
+func keptPointsText(p *api.RecoveryPlan) string {
+	r := p.Retention()
+	return fmt.Sprintf("last %d, hourly %d, daily %d, weekly %d, monthly %d", r.Last, r.Hourly, r.Daily, r.Weekly, r.Monthly)
 }
 
 // printPoints lists the points of a standby, or the newest point of each target.
@@ -367,7 +387,7 @@ func (a *app) printPoints(rep *api.Replication) {
 		}
 	}
 	for i := range rep.Points {
-		if rep.Role == api.RoleStandby {
+		if rep.Role == api.RoleStandby || len(rep.Waiting) > 0 {
 			add("here", &rep.Points[i])
 		}
 	}
