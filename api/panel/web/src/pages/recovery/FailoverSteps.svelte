@@ -31,6 +31,7 @@
     empty=""
   />
   {#if run.error}<p class="error">{run.error}</p>{/if}
+  {#each run.waiting ?? [] as vm}<p>{t.notStarted(vm.name, vm.reason)}</p>{/each}
   {#each run.notes ?? [] as note (note)}<p class="soft">{note}</p>{/each}
   {#if screens.length && elsewhere}
     <p class="soft">{t.screensThere(run.to)}</p>

@@ -10,7 +10,7 @@
   import { refusal } from '$/session/can.svelte'
   import t from '$/texts/en/recovery'
   import FailoverSteps from './FailoverSteps.svelte'
-  import { type Replication, clock, failOver, keyOf, lagOf, look, measured, newestOf, perform, problemsOf, rpoOf, stateOf } from './recovery.svelte'
+  import { type Replication, clock, endTest, failOver, keyOf, lagOf, look, measured, newestOf, perform, problemsOf, retentionOf, retry, rpoOf, stateOf } from './recovery.svelte'
 
   let { tenant, name, tab = '' }: { tenant: string; name: string; tab?: string } = $props()
 
@@ -18,7 +18,8 @@
   const plan = $derived(plans.get(`${tenant}/${name}`))
   const runs = $derived(failovers.items.filter((run) => run.tenant === tenant && run.plan === name).sort((a, b) => b.created! - a.created!))
   const forbidden = $derived(refusal('update', 'recovery_plan', tenant, name))
-  const reason = $derived(forbidden ?? (runs[0]?.state === 'running' ? t.busy : undefined))
+  const kept = $derived(runs[0]?.state === 'running' && runs[0].keep)
+  const reason = $derived(forbidden ?? (runs[0]?.state === 'running' && !kept ? t.busy : undefined))
   const selection = $derived(plan?.vms ?? Object.entries(plan?.selector ?? {}).map(([key, value]) => `${key}=${value}`))
 
   function pointsOf(rep: Replication) {
@@ -35,7 +36,12 @@
       {@const owns = rep.role === 'owner'}
       {@const move = owns === !!rep.home ? 'execute' : 'back'}
       {#if owns}<Button icon="restart" reason={forbidden} onclick={() => perform('sync', rep)}>{t.verbs.sync}</Button>{/if}
-      <Button icon="play" {reason} onclick={() => failOver('test', rep)}>{t.verbs.test}</Button>
+      {#if owns && rep.waiting?.length}<Button icon="play" {reason} onclick={() => retry(rep)}>{t.verbs.retry}</Button>{/if}
+      {#if kept}
+        <Button icon="stop" reason={forbidden} onclick={() => endTest(rep)}>{t.verbs.endTest}</Button>
+      {:else}
+        <Button icon="play" {reason} onclick={() => failOver('test', rep)}>{t.verbs.test}</Button>
+      {/if}
       <Button icon="move" {reason} onclick={() => failOver(move, rep)}>{t.verbs[move]}</Button>
       {#if !owns && plan.strategy !== 'graceful'}
         <Button icon="warn" reason={forbidden} onclick={() => failOver('force', rep)}>{t.verbs.force}</Button>
@@ -55,12 +61,22 @@
           { name: t.vms, value: selection.join(', '), hidden: !plan },
           { name: t.lag, value: lagOf(rep, time.now) || undefined, hidden: !plan },
           { name: t.rpo, value: rpoOf(plan), hidden: !plan },
+          { name: t.retention, value: plan && retentionOf(plan), hidden: !plan },
           { name: t.strategy, value: plan?.strategy ?? 'manual', hidden: !plan },
           { name: t.automatic, value: newestOf(rep)?.witness ? t.armed : t.notArmed, hidden: !plan },
           { name: t.term, value: rep.ownership.term },
         ]}
       />
     </Card>
+    {#if rep.waiting?.length}
+      <Card title={t.waiting}>
+        <Rows
+          heads={[t.name, t.reason, t.starts]}
+          rows={rep.waiting.map((vm) => [vm.name, vm.reason, t.startsWith[vm.left_behind ? 'failback' : vm.pending ? 'pending' : 'retry']].map((text) => ({ text })))}
+          empty=""
+        />
+      </Card>
+    {/if}
     {#if runs[0]}<FailoverSteps run={runs[0]} />{/if}
     <Card title={t.points}><Rows heads={[t.region, t.point, t.time, t.vms, t.sent]} rows={pointsOf(rep)} empty={t.noPoints} /></Card>
     <Card title={t.failovers}>

@@ -45,7 +45,8 @@ export function lagOf(rep: Replication, now: number): string {
 export function problemsOf(rep: Replication): string[] {
   const targets = (rep.targets ?? []).flatMap(({ region, problem, error }) => [problem && t.cannotStart(region, problem), error && t.cannotSend(region, error)])
   const omitted = rep.role === 'owner' && rep.omitted?.length ? t.omitted(rep.omitted.length) : ''
-  return [rep.awaited?.length ? t.unconfirmed : '', rep.error, omitted, ...targets].filter((text): text is string => !!text)
+  const waiting = rep.waiting?.length ? t.waitingCount(rep.waiting.length) : ''
+  return [rep.awaited?.length ? t.unconfirmed : '', rep.error, omitted, waiting, ...targets].filter((text): text is string => !!text)
 }
 
 export function stateOf(rep: Replication, plan: Plan | undefined, now: number): string {
@@ -69,21 +70,68 @@ export function perform(verb: 'sync' | 'keep', { name, tenant = 'default' }: Rep
   })
 }
 
+export function retentionOf({ keep, keep_hourly, keep_daily, keep_weekly, keep_monthly }: Plan): string {
+  if (!(keep || keep_hourly || keep_daily || keep_weekly || keep_monthly)) return t.keptPoints(12, 24, 7)
+  return t.keptPoints(keep ?? 12, keep_hourly, keep_daily, keep_weekly, keep_monthly)
+}
+
+const vmChoice = (): Choice => ({ name: 'vms', label: t.chosen, hint: t.chosenHint, value: '' })
+const namesOf = (text: Chosen[string] | undefined): string[] | undefined => (text ? String(text).split(/[\s,]+/).filter(Boolean) : undefined)
+
+function pointChoice({ points }: Replication, otherwise: string): Choice {
+  const options = (points ?? []).map(({ number, time }) => ({ value: String(number), label: moment(time) }))
+  return { name: 'point', label: t.point, value: '', options: [{ value: '', label: otherwise }, ...options] }
+}
+
+function flagsOf(chosen: Chosen): string[] {
+  const values: Chosen = { ...chosen, vms: namesOf(chosen.vms)?.join(',') ?? '' }
+  return Object.entries(values).flatMap(([flag, value]) => (value === true ? [`--${flag}`] : value ? [`--${flag}`, value] : []))
+}
+
+/** retry opens the dialog that starts the VMs which a failover has left waiting. */
+export function retry(rep: Replication): void {
+  const { name, tenant = 'default' } = rep
+  const choices = [vmChoice(), pointChoice(rep, t.waitingPoint)]
+  const uncertain = rep.waiting?.some((vm) => vm.uncertain)
+  if (uncertain) choices.push({ name: 'force', label: t.forceRetry, value: false })
+  const body = ({ vms, point, force }: Chosen) => ({ vms: namesOf(vms), point: Number(point) || undefined, force: force || undefined })
+  act({
+    title: `${t.verbs.retry}: ${name}`,
+    verb: t.verbs.retry,
+    done: t.started,
+    choices,
+    confirm: uncertain ? name : undefined,
+    steps: [{ name, change: (chosen) => ({ method: 'POST', path: `/v1/recovery_plans/${name}/retry`, query: { tenant }, body: body(chosen) }) }],
+    command: (_, chosen) => ['failover', 'retry', name, ...flagsOf(chosen), ...tenantFlag(tenant)],
+  })
+}
+
+export function endTest({ name, tenant = 'default' }: Replication): void {
+  act({
+    title: `${t.verbs.endTest}: ${name}`,
+    verb: t.verbs.endTest,
+    done: t.testEnded,
+    danger: true,
+    steps: [{ name, change: { method: 'POST', path: `/v1/recovery_plans/${name}/end-test`, query: { tenant } } }],
+    command: () => ['failover', 'end-test', name, ...tenantFlag(tenant)],
+  })
+}
+
 /** failOver opens the dialog, whose plan is the preview: the order, the placement and the data at stake. */
 export function failOver(verb: 'test' | 'execute' | 'back' | 'force', rep: Replication): void {
   const { name, tenant = 'default', owner_region: owner, targets, points } = rep
   const [test, back, force] = [verb === 'test', verb === 'back', verb === 'force']
-  const choices: Choice[] = [{ name: 'reason', label: t.reason, value: '' }]
+  const choices: Choice[] = [vmChoice(), { name: 'reason', label: t.reason, value: '' }]
+  if (test) choices.push({ name: 'keep', label: t.keepTest, value: false })
   if (!back && targets && targets.length > 1) {
     const options = targets.map(({ region }) => ({ value: region, label: region }))
     choices.unshift({ name: 'to', label: t.target, value: '', options: [{ value: '', label: t.firstHealthy }, ...options] })
   }
   if ((test || force) && rep.role === 'standby' && points) {
-    const options = points.map(({ number, time }) => ({ value: String(number), label: moment(time) }))
-    choices.unshift({ name: 'point', label: t.point, value: '', options: [{ value: '', label: t.newest }, ...options] })
+    choices.unshift(pointChoice(rep, t.newest))
   }
-  const body = ({ to, point, reason }: Chosen) => ({
-    to: to || undefined, point: Number(point) || undefined, reason: reason || undefined,
+  const body = ({ to, point, reason, vms, keep }: Chosen) => ({
+    to: to || undefined, point: Number(point) || undefined, reason: reason || undefined, vms: namesOf(vms), keep: keep || undefined,
     ...(test ? { test } : back ? { back } : force ? { force, confirm: owner } : {}),
   })
   act({
@@ -97,7 +145,7 @@ export function failOver(verb: 'test' | 'execute' | 'back' | 'force', rep: Repli
     steps: [{ name, change: (chosen) => ({ method: 'POST', path: `/v1/recovery_plans/${name}/failover`, query: { tenant }, body: body(chosen) }) }],
     command: (_, chosen) => [
       'failover', ...(force ? ['execute', name, '--force'] : [verb, name]),
-      ...Object.entries(chosen).flatMap(([flag, value]) => (value ? [`--${flag}`, String(value)] : [])),
+      ...flagsOf(chosen),
       ...tenantFlag(tenant),
     ],
   })
