@@ -93,7 +93,8 @@ func resources() map[string]resourceOf {
 			all[k.Name] = of[api.Object](table)
 		}
 	}
-	for _, r := range []resourceOf{stores, roles, users, sessions, images, volumes, vms, instances, replicas, tasks, keys, tokens, factors, trash} {
+	for _, r := range []resourceOf{roles, users, sessions, images, volumes, vms, instances, replicas, tasks, keys, tokens, factors, trash,
+		stores} {
 		all[r.kind().Name] = r
 	}
 	return all
