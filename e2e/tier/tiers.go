@@ -42,7 +42,7 @@ var (
 	hostPackages     = []string{"./e2e/lab", "./ha/...", "./plugins/bridge"}
 	assignedPackages = slices.Concat(libvirtPackages, storagePackages, hostPackages)
 
-	storageTests = "Ceph|StorageShuts|SingleFiles"
+	storageTests = "Ceph|StorageShuts|SingleFiles|IncrementsOnZFS"
 	hostTests    = "OnDebian|NetworkBackend|ThatCuts"
 	// concurrentTests call the libvirt adapter from several goroutines, so they run under the race detector.
 	concurrentTests = "AtOnce|HungDaemon|StreamDrops|(Hypervisor|Migrator)KeepsItsContract"

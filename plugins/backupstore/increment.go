@@ -3,6 +3,7 @@ package backupstore
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/debvisor/debvisor/plugins"
 )
@@ -33,6 +34,13 @@ func (w *diskWriter) patches() bool {
 	view, incremental := w.view.(plugins.IncrementalView)
 	_, billed := w.r.cfg.Backend.(*bucket)
 	return incremental && view.ChangesWereRead() && !w.options.Full && !w.options.DistantStore && !billed
+}
+
+// avoidsPrefetch reports whether the blocks of a leaf are read in descending order. After ascending reads, ZFS prefetches about
+// as much again, which is wasted unless the whole leaf has changed.
+func (w *diskWriter) avoidsPrefetch(within plugins.Range, changed []plugins.Range) bool {
+	view, incremental := w.view.(plugins.IncrementalView)
+	return incremental && view.ChangesWereRead() && !w.options.Full && !slices.Contains(changed, within)
 }
 
 // patchAndStore builds a block from its earlier content and the ranges that changed. If the store cannot supply that

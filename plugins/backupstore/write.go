@@ -187,7 +187,12 @@ func (w *diskWriter) writeBlocks(ctx context.Context, within plugins.Range, pare
 	group.SetLimit(w.r.workers)
 	names := make([]blockName, divideUp(within.Length, blockBytes))
 	unchanged := make([]bool, len(names))
-	for i := 0; i < len(names) && err == nil && running.Err() == nil; i++ {
+	backwards := parent != nil && w.avoidsPrefetch(within, changed)
+	for step := 0; step < len(names) && err == nil && running.Err() == nil; step++ {
+		i := step
+		if backwards {
+			i = len(names) - 1 - step
+		}
 		block := plugins.Range{Offset: within.Offset + int64(i)*blockBytes, Length: min(blockBytes, within.Length-int64(i)*blockBytes)}
 		unchanged[i] = parent != nil && len(overlapping(changed, block)) == 0
 		parts := overlapping(allocated, block)
@@ -207,8 +212,8 @@ func (w *diskWriter) writeBlocks(ctx context.Context, within plugins.Range, pare
 				return err
 			})
 		}
-		if i > 0 && block.Offset%progressBytes == 0 {
-			w.progress(block.Offset)
+		if position := within.Offset + int64(step)*blockBytes; step > 0 && position%progressBytes == 0 {
+			w.progress(position)
 		}
 	}
 	if err := cmp.Or(group.Wait(), err, ctx.Err()); err != nil {

@@ -203,6 +203,7 @@ func (c *capture) open(ctx context.Context, d *capturedDisk) (view *diskView, er
 			return nil, err
 		}
 		view.compare(ctx, d, c.since, c.mark)
+		image.Options = view.readOptions(image.Options)
 	} else if d.untracked == "" {
 		view.bitmap = bitmaps.Prefix + c.since
 		image.Bitmap = view.bitmap

@@ -63,6 +63,14 @@ func (v *diskView) compare(ctx context.Context, d *capturedDisk, since, mark str
 	}
 }
 
+// readOptions completes the image options of a compared snapshot. The page cache would read ahead into unchanged data.
+func (v *diskView) readOptions(options string) string {
+	if v.byReading {
+		return options + ",file.cache.direct=on"
+	}
+	return options
+}
+
 // Untracked implements plugins.DiskView.
 func (v *diskView) Untracked() string { return v.untracked }
 
