@@ -332,7 +332,8 @@ func TestADeletedPlanReplicatesAgainAndUsesTheTrash(t *testing.T) {
 	if west.disk("db-root") != standby {
 		t.Error("the standby was written again")
 	}
-	hasText(t, west.do("replication delete shop --yes").Stderr, "db-root")
+	contains(t, west.do("replication delete shop --plan"), "standby volume db-root")
+	west.do("replication delete shop --yes")
 	for volume, text := range map[string]string{"db-root": "again", "web-root": "web"} {
 		west.do("trash restore volume/" + volume)
 		west.holds(volume, text)
