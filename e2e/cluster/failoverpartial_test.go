@@ -203,6 +203,7 @@ func TestADeadHostWithTheStoreBlocksNeitherFailoverNorFailback(t *testing.T) {
 			intact = append(intact, name)
 		}
 	}
+	west.runs() // a dead node could not report the end of the test's clones
 	dead.Kill()
 	west.check(os.RemoveAll(store))
 	harness.Until(t, time.Minute, "the node is lost", func() (bool, string) {
