@@ -26,12 +26,6 @@ type volumeSnapshot struct {
 	content
 }
 
-// dataAt is what a simulated volume held at a snapshot, or holds now.
-func dataAt(path, moment string) (string, error) {
-	c, _, err := contentAt(path, moment)
-	return c.Data, err
-}
-
 // diskFiles reaches the snapshots in the files of simulated volumes.
 type diskFiles struct{}
 

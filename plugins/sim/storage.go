@@ -100,15 +100,14 @@ func (s *Storage) CreateVolume(ctx context.Context, pool plugins.PoolSpec, volum
 	}
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	var below int64
+	var image plugins.Stored
 	if volume.Image != "" {
-		image, err := findImage(root, pool, volume.Image)
+		image, err = findImage(root, pool, volume.Image)
 		if err != nil {
 			return none, err
 		}
-		below = image.SizeBytes
 	}
-	size, err := volume.SizeOver(below, "image")
+	size, err := volume.SizeOver(image.SizeBytes, "image")
 	if err != nil {
 		return none, err
 	}
@@ -116,6 +115,14 @@ func (s *Storage) CreateVolume(ctx context.Context, pool plugins.PoolSpec, volum
 		return none, err
 	}
 	record := volumeRecord{Note: volumeNote, ID: volume.ID, Format: volume.Format, SizeBytes: size, Image: volume.Image}
+	if image.Source.Format == api.FormatQCOW2 {
+		record.content, err = imageContent(ctx, filepath.Join(pool.Path, volumesDir, volume.ID+"."+volume.Format), image.Source.Path)
+		if errors.Is(err, errors.ErrUnsupported) {
+			s.logger.Debug("the simulated volume is blank, because its image has subclusters", "id", volume.ID)
+		} else if err != nil {
+			return none, err
+		}
+	}
 	if err := putVolume(root, record); err != nil {
 		return none, err
 	}
@@ -217,6 +224,9 @@ func (s *Storage) DeleteImage(ctx context.Context, pool plugins.PoolSpec, id str
 		if v, err := readVolume(root, name); err == nil && v.Image == id {
 			return api.Errorf(api.CodeConflict, "volume %s is a linked clone of it", v.ID).On(api.KindImage, id).Do("delete that volume first")
 		}
+	}
+	if err := root.RemoveAll(filepath.Join(contentsDir, id+"."+api.FormatQCOW2)); err != nil {
+		return fmt.Errorf("delete %s: %w", id, err)
 	}
 	return removeObject(root, imagesDir, id)
 }

@@ -18,8 +18,7 @@ import (
 
 var _ plugins.Templates = (*Storage)(nil)
 
-// MakeImage implements plugins.Templates. The image is an empty one of the
-// volume's size.
+// MakeImage implements plugins.Templates.
 func (s *Storage) MakeImage(ctx context.Context, pool plugins.PoolSpec, of plugins.VolumeAt, imageID string, progress func(int)) (plugins.MadeImage, error) {
 	var none plugins.MadeImage
 	if err := errors.Join(plugins.CheckID(of.ID), plugins.CheckID(imageID)); err != nil {
@@ -37,12 +36,13 @@ func (s *Storage) MakeImage(ctx context.Context, pool plugins.PoolSpec, of plugi
 		if err != nil {
 			return none, err
 		}
-		if _, err := dataAt(volume.Source.Path, of.Moment); err != nil {
+		image, err := imageOf(volume, of.Moment)
+		if err != nil {
 			return none, err
 		}
 		progress(50)
 		temp := filepath.Join(imagesDir, tempPrefix+uuid.NewString())
-		if err := writeSynced(root, temp, emptyQCOW2(volume.SizeBytes)); err != nil {
+		if err := writeSynced(root, temp, image); err != nil {
 			return none, fmt.Errorf("create image %s: %w", imageID, err)
 		}
 		if err := root.Rename(temp, filepath.Join(imagesDir, imageID+"."+api.FormatQCOW2)); err != nil {
@@ -61,6 +61,19 @@ func (s *Storage) MakeImage(ctx context.Context, pool plugins.PoolSpec, of plugi
 	content, err := root.ReadFile(filepath.Join(imagesDir, filepath.Base(found.Source.Path)))
 	sum := sha256.Sum256(content)
 	return plugins.MadeImage{Stored: found, SHA256: hex.EncodeToString(sum[:])}, err
+}
+
+func imageOf(volume plugins.Stored, moment string) ([]byte, error) {
+	held, file, err := contentAt(volume.Source.Path, moment)
+	if err != nil {
+		return nil, err
+	}
+	disk, err := openBytes(file, held.Data)
+	if err != nil {
+		return nil, err
+	}
+	defer disk.close()
+	return encodeQCOW2(&diskView{size: volume.SizeBytes, now: disk})
 }
 
 func volumeAt(root *os.Root, pool plugins.PoolSpec, of plugins.VolumeAt) (plugins.Stored, error) {
