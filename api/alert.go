@@ -131,3 +131,12 @@ type AlertBacktest struct {
 	Subjects int       `json:"subjects"` // series for which it would have fired
 	Series   int       `json:"series"`   // that it was evaluated on
 }
+
+// SilencedVM says which VM a silence means by a name that the VM no longer has. Its own name is SILENCE/TENANT.
+type SilencedVM struct {
+	Meta
+	VMID string `json:"vm_id"`
+}
+
+// Validate implements Object.
+func (*SilencedVM) Validate() error { return nil }

@@ -127,7 +127,7 @@ func AlertMutedBy(r Reader, a *api.Alert, now time.Time) string {
 // AlertMutedByPermitted is AlertMutedBy with only the silences that may mute the alert.
 func AlertMutedByPermitted(r Reader, a *api.Alert, now time.Time, permitted func(*api.Silence) bool) string {
 	for s := range Silences.All(r) {
-		if s.Mutes(a.Labels, now) && permitted(s) {
+		if s.Mutes(labelsForSilence(r, s, a), now) && permitted(s) {
 			return api.KindSilence + "/" + s.Name
 		}
 	}

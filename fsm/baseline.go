@@ -61,6 +61,7 @@ var LearnBaselines = effect("baseline.learn", func(tx *Tx, in LearnedBaselines) 
 	}
 	for _, name := range OrphanBaselines(tx) {
 		Baselines.delete(tx, name)
+		parkedBaselines.delete(tx, name)
 	}
 	return nil
 }).asDigest().from(2)
@@ -70,5 +71,5 @@ func OrphanBaselines(r Reader) (names []string) {
 	for b := range Baselines.All(r) {
 		names = append(names, valueIf(BaselineOf(r, b.Kind, b.Object) == nil, b.Name)...)
 	}
-	return names
+	return append(names, abandonedBaselines(r)...)
 }

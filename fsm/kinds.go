@@ -136,6 +136,7 @@ func services() []service {
 		complianceService(),
 		pluginService(),
 		ownerService(),
+		vmIdentityService(),
 	}
 }
 
