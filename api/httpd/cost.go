@@ -85,7 +85,7 @@ func (x *exchange) costMonth(name string) (*billing.Month, billing.Visible, erro
 			may = [2]bool{x.seesCosts(f.Tenant), x.maySee(kind, f.Tenant)}
 			known[[2]string{kind, f.Tenant}] = may
 		}
-		asked := x.tenant == allTenants || x.tenant == f.Tenant || slices.Contains(f.Parents, x.tenant)
+		asked := x.tenant == allTenants || billing.ChargedTo(view, f, x.tenant)
 		if !asked || !may[0] || !former && !billing.OfLiveTenant(view, f) {
 			return false
 		} else if may[1] {

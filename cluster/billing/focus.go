@@ -108,7 +108,8 @@ func (m *Month) Export(w io.Writer, visible Visible) error {
 		if currency == "" || failed != nil {
 			return
 		}
-		resource := month + cells(u.Tenant, u.Tenant, u.Tenant, u.Tenant, currency, meter.ID, u.Name,
+		account := m.account(&u.Footprint)
+		resource := month + cells(account, account, account, account, currency, meter.ID, u.Name,
 			map[string]string{api.KindVM: "Virtual Machine", api.KindVolume: "Volume"}[meter.Kind], tagsOf(u.Labels))
 		row := func(day int, rest string) {
 			_, _ = out.WriteString(resource)

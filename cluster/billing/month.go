@@ -22,8 +22,9 @@ type Month struct {
 	Start, End time.Time
 	Through    time.Time // use is counted until then
 
-	view  *fsm.View
-	rates map[tariff]*rates
+	view   *fsm.View
+	rates  map[tariff]*rates
+	newest map[string]uint64 // see newestTenants; nil until it is needed
 }
 
 // Open returns a month such as 2027-01, counted until now. An empty name is the current month.

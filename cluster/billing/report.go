@@ -28,16 +28,18 @@ func (m *Month) eachUse(visible Visible, visit func(*api.Meter, *api.MeteredUse)
 }
 
 // grouping returns the function that names the group of a use.
-func grouping(by string) (func(kind string, u *api.MeteredUse) string, error) {
+func (m *Month) grouping(by string) (func(kind string, u *api.MeteredUse) string, error) {
 	switch label, isLabel := strings.CutPrefix(by, "label:"); {
 	case by == api.KindTenant:
-		return func(_ string, u *api.MeteredUse) string { return u.Tenant }, nil
+		return func(_ string, u *api.MeteredUse) string { return m.account(&u.Footprint) }, nil
 	case by == api.KindNode:
 		return func(_ string, u *api.MeteredUse) string { return u.Node }, nil
 	case by == "month":
 		return func(_ string, u *api.MeteredUse) string { return u.Month }, nil
 	case by == api.KindVM:
-		return func(kind string, u *api.MeteredUse) string { return kind + "/" + api.Key(u.Tenant, u.Name) }, nil
+		return func(kind string, u *api.MeteredUse) string {
+			return kind + "/" + api.Key(m.account(&u.Footprint), u.Name)
+		}, nil
 	case isLabel && label != "":
 		return func(_ string, u *api.MeteredUse) string { return u.Labels[label] }, nil
 	}
@@ -59,7 +61,7 @@ func (t *tally) line(g group) cost.Line {
 // Report groups the month's cost and energy. With operator, it adds what the nodes cost.
 func (m *Month) Report(by string, visible Visible, operator bool) (*cost.Report, error) {
 	by = cmp.Or(by, api.KindTenant)
-	keyOf, err := grouping(by)
+	keyOf, err := m.grouping(by)
 	if err != nil {
 		return nil, err
 	}
