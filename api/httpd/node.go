@@ -1,6 +1,7 @@
 package httpd
 
 import (
+	"context"
 	"errors"
 	"net/http"
 	"time"
@@ -76,8 +77,22 @@ func (s *Server) registerNodes() error {
 			status: http.StatusNoContent, summary: "Remove a node permanently"},
 			func(x *exchange, in *removeNodeInput) error {
 				entry := fsm.RemoveNode.Entry(fsm.NodeRemove{Node: in.Name, Reason: in.Reason, Force: in.Force})
+				if err := x.handOverHistory(in); err != nil && !in.Force {
+					return err
+				}
 				return x.change(in.Plan, entry, x.nothing)
 			}))
+}
+
+// handOverHistory saves the metric history of a node that is about to be removed.
+func (x *exchange) handOverHistory(in *removeNodeInput) error {
+	history, ok := x.s.cfg.History.(interface {
+		HandOver(ctx context.Context, node string) error
+	})
+	if !ok || in.Plan {
+		return nil
+	}
+	return history.HandOver(x.ctx(), in.Name)
 }
 
 // switches is the route for one thing that a management board can do.

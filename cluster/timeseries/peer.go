@@ -33,11 +33,12 @@ const (
 
 // request is what one node asks of another; one field is set. It travels as gob, so field names must not change.
 type request struct {
-	Read   *selection
-	Write  []history.Series
-	Push   *push
-	Delete *deletion
-	Stats  bool
+	Read     *selection
+	Write    []history.Series
+	Push     *push
+	Delete   *deletion
+	Stats    bool
+	HandOver bool
 }
 
 // reply is one of the answers to a request. The last one has Done set.
@@ -88,6 +89,8 @@ func (s *Service) handle(ctx context.Context, in *request, send func(*reply) err
 		return s.pushOwn(ctx, in.Push)
 	case in.Delete != nil:
 		return s.deleteOwn(in.Delete)
+	case in.HandOver:
+		return s.handOverOwn(ctx)
 	case in.Stats:
 		stats, err := s.ownStats()
 		return errors.Join(err, send(&reply{Stats: stats}))

@@ -62,6 +62,8 @@ type Service struct {
 	// Users cannot take the slots of the cluster's own queries, which evaluate alert rules.
 	userSlots, ownSlots chan struct{}
 
+	spreading chan struct{} // held by Spread
+
 	silent   sync.Map               // by node name: until when it is not asked, after it timed out
 	problem  atomic.Pointer[string] // why the last flush failed
 	flushing sync.Mutex             // keeps a flush from writing back a metric that is being deleted
@@ -71,7 +73,7 @@ var _ series.History = (*Service)(nil)
 
 // New returns a service that can be queried at once. It starts nothing and opens no file.
 func New(c Config) *Service {
-	s := &Service{config: c, engine: newEngine(), started: c.Now(),
+	s := &Service{config: c, engine: newEngine(), started: c.Now(), spreading: make(chan struct{}, 1),
 		userSlots: make(chan struct{}, series.QueriesAtOnceMax), ownSlots: make(chan struct{}, series.QueriesAtOnceMax)}
 	s.store = history.New(history.Config{Dir: c.Dir, FreeBytes: c.FreeBytes, Now: c.Now,
 		MaxBytes: func() int64 { return fsm.Monitoring(s.view()).HistoryMax },
@@ -91,6 +93,7 @@ func (s *Service) Run(ctx context.Context) error {
 	}
 	loops.Go(func() { every(ctx, tenantsEvery, s.trim) })
 	loops.Go(func() { every(ctx, flushEvery, func() { s.Flush(ctx) }) })
+	loops.Go(func() { s.keepSpread(ctx) })
 	loops.Wait()
 	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastCopyWait)
 	defer cancel()
