@@ -8,6 +8,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service/dependents"
 )
 
 // revert makes an object what it was: by a put, by creating it again, or by
@@ -160,6 +161,9 @@ func (r *resource[T]) restore(view *fsm.View, past json.RawMessage, to uint64) (
 	}
 	if r.revive != nil {
 		lost = r.revive(view, v, to)
+	}
+	if now := r.head(view, key); dependents.Loss(r.k.Name) != "" && (now == nil || now.Created > to) {
+		lost = append(lost, "not restored: "+dependents.Loss(r.k.Name))
 	}
 	entry, err = r.table.PutObject(v)
 	return entry, lost, err

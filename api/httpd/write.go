@@ -11,6 +11,7 @@ import (
 	"github.com/debvisor/debvisor/api/trace"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/service"
+	"github.com/debvisor/debvisor/internal/service/dependents"
 )
 
 // createInput, putInput and deleteInput are the parameters of changes of one
@@ -49,17 +50,32 @@ func (x *exchange) change(plan bool, entry fsm.Entry, done func(fsm.Outcome) err
 		return err
 	}
 	if plan {
-		return x.planNoted(x.lost, entry)
+		return x.withDependents(entry, x.planNoted(x.lost, entry))
 	}
 	if err := x.importFirst(entry); err != nil {
 		return err
 	}
 	out, err := x.propose(entry)
 	if err != nil {
-		return x.suggestImage(x.unlessSeen(err))
+		return x.withDependents(entry, x.suggestImage(x.unlessSeen(err)))
 	}
 	x.index(out.Index)
 	return done(out)
+}
+
+// withDependents completes the refusal of a deletion, which names only the first object in its way.
+func (x *exchange) withDependents(entry fsm.Entry, err error) error {
+	refusal, ok := err.(*api.Error) // a wrapped one has a status of its own, as a wrong revision does
+	if !ok || refusal.Code != api.CodeConflict || entry.Op != refusal.Kind+".delete" {
+		return err
+	}
+	names := dependents.Referrers(caller{x}, x.s.cfg.Cluster.State().Read(), refusal.Kind, refusal.Key)
+	if len(names) < 2 {
+		return err
+	}
+	complete := *refusal
+	complete.Message = api.Reword(refusal.Message) + " (all that use it: " + dependents.List(names) + ")"
+	return &complete
 }
 
 // An entry that was overtaken is tried anew so many times, each under the ID before with

@@ -8,6 +8,7 @@ import (
 	"github.com/debvisor/debvisor/internal/service/certificate"
 	"github.com/debvisor/debvisor/internal/service/compliance"
 	"github.com/debvisor/debvisor/internal/service/cost"
+	"github.com/debvisor/debvisor/internal/service/dependents"
 	"github.com/debvisor/debvisor/internal/service/device"
 	"github.com/debvisor/debvisor/internal/service/flag"
 	"github.com/debvisor/debvisor/internal/service/hostconfig"
@@ -46,5 +47,6 @@ func Services() service.List {
 		region.Service(),
 		secret.Service(),
 		license.Service(),
+		dependents.Service(),
 	}
 }

@@ -92,7 +92,8 @@ func planNotes(_ service.Caller, plan *service.Plan) error {
 		}
 		was, is := service.Sides[api.HostRollout](c)
 		if len(c.After) == 0 {
-			note(c.Key, "its files, sysctls and packages stay on the nodes")
+			note(c.Key, "its files, sysctls and packages stay on the nodes, which forget the original files; "+
+				"to get those back, first roll out an empty configuration")
 			continue
 		}
 		if was.Target == is.Target {

@@ -41,6 +41,19 @@ func (ch *change) do(a *app, f func(o ...client.Option) error) (planned bool, er
 	return true, a.showPlan(&plan)
 }
 
+// warn shows the warnings in the plan of a change that is about to be made. If it is refused, the change itself reports why.
+func (ch *change) warn(a *app, f func(o ...client.Option) error) {
+	var plan api.Plan
+	if ch.plan || f(client.AsPlan(&plan)) != nil {
+		return
+	}
+	for _, note := range plan.Notes {
+		if strings.HasPrefix(note, api.PlanWarning) {
+			a.notef("%s", clean(note))
+		}
+	}
+}
+
 // edit is do for a change that names the revision which was read just before. When it is
 // repeated that is another one, and what had the request ID looks like another change. If
 // nothing is left to be done then it was this one, and f has only planned. The rows have

@@ -180,12 +180,14 @@ cannot be reused. To reuse the host, run "debvisor reset" on it and join again.`
 		Example: "  debvisor node remove node3 --reason 'returned to the vendor'",
 		Args:    exactly("NAME"), ValidArgsFunction: a.completeArgs(nodes()),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
+			remove := func(o ...client.Option) error { return c.RemoveNode(ctx, args[0], reason, force, o...) }
+			ch.warn(a, remove)
 			if !yes && !ch.plan {
 				if ok, err := a.confirm("remove node "+clean(args[0])+" permanently?", true); err != nil || !ok {
 					return err
 				}
 			}
-			planned, err := ch.do(a, func(o ...client.Option) error { return c.RemoveNode(ctx, args[0], reason, force, o...) })
+			planned, err := ch.do(a, remove)
 			if err != nil || planned {
 				return err
 			}

@@ -420,6 +420,9 @@ func (n *noun[R]) deleteCommand(a *app, what string) *cobra.Command {
 		Example: fmt.Sprintf("  debvisor %s delete NAME --plan\n  debvisor %s delete NAME", n.word, n.word),
 		Args:    atLeastOne("NAME"), ValidArgsFunction: a.completeArgs(n),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
+			for _, name := range args {
+				change.warn(a, func(o ...client.Option) error { return n.remove(ctx, c, a.scope(n.kind), name, o...) })
+			}
 			if !yes && !change.plan {
 				ok, err := a.confirm(fmt.Sprintf("delete %s %s%s?", n.word, clean(strings.Join(args, ", ")), what), true)
 				if err != nil || !ok {

@@ -141,10 +141,12 @@ func pluginChange(a *app, verb, short, done string,
 		Args: exactly("NAME"), ValidArgsFunction: a.completeArgs(pluginNoun())}
 	cmd.RunE = a.with(func(ctx context.Context, c *client.Client, args []string) error {
 		var p *api.Plugin
-		planned, err := ch.edit(a, func(o ...client.Option) (err error) {
+		send := func(o ...client.Option) (err error) {
 			p, err = call(c, ctx, args[0], o...)
 			return err
-		})
+		}
+		ch.warn(a, send)
+		planned, err := ch.edit(a, send)
 		if err != nil || planned {
 			return err
 		}

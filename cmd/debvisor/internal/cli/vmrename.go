@@ -37,10 +37,12 @@ func renaming(a *app, cmd *cobra.Command, read func(args []string) (api.RenameAr
 	cmd.RunE = a.with(func(ctx context.Context, c *client.Client, args []string) error {
 		var vm *api.VM
 		request, done := read(args)
-		planned, err := ch.do(a, func(o ...client.Option) (err error) {
+		rename := func(o ...client.Option) (err error) {
 			vm, err = c.RenameVM(ctx, a.tenantName(), args[0], request, o...)
 			return err
-		})
+		}
+		ch.warn(a, rename)
+		planned, err := ch.do(a, rename)
 		if err != nil || planned {
 			return err
 		}
