@@ -65,7 +65,7 @@ func (w *world) restoreDeleted() {
 		w.writeTo(g, w.noise(4096))
 	}
 	w.confirm(w.east, "vm delete %s --purge=%t", g.name, w.coin())
-	w.confirm(w.east, "backup restore %s --start", b.name)
+	w.confirm(w.east, "backup restore --vm %s %s", g.name, pick(w, []string{"--start", "--live"}))
 	g.running = true
 	g.disks = maps.Clone(b.disks)
 	if g.vm().ID != id { // it is a new VM, so the backups are not its own
@@ -73,6 +73,24 @@ func (w *world) restoreDeleted() {
 			old.of = nil
 		}
 	}
+}
+
+func (w *world) keep() {
+	if b := pick(w, w.backups, func(b *backup) bool { return !b.kept }); b != nil {
+		w.run(b.region, "backup keep %s --note audit", b.name)
+		b.kept = true
+	}
+}
+
+// deleteStore deletes the store, and brings its backups back as the plan of the revert says.
+func (w *world) deleteStore() {
+	if slices.ContainsFunc(w.backups, func(b *backup) bool { return b.kept }) {
+		return
+	}
+	revision := get[api.Meta](w.east, "backup_stores/vault").Modified
+	w.run(w.east, "backup-store delete vault --yes") // without a plan, because everything must return
+	w.run(w.east, "revert backup_store/vault --to %d", revision)
+	w.run(w.east, "backup-store attach vault --recovery-key %s --take-over", w.keyFile)
 }
 
 func (w *world) prune() {
@@ -89,7 +107,7 @@ func (w *world) prune() {
 
 func (w *world) rotateKey() {
 	key := w.path(w.newName("key"))
-	w.run(w.east, "backup-store rotate-key vault --recovery-key-out %s --rewrite=%t", key, w.coin())
+	w.run(w.east, "backup-store rotate-key vault --recovery-key-out %s --rewrite=%t --yes", key, w.coin())
 	w.keyFile = key
 }
 
@@ -103,6 +121,10 @@ func (w *world) damageBlock() {
 	w.writeTo(g, w.noise(mib/2))
 	name := w.newName("damaged")
 	w.run(w.east, "backup create %s --store vault --name %s", g.name, name)
+	copied := w.coin()
+	if copied {
+		w.run(w.east, "backup copy %s --to offsite", name)
+	}
 	w.note("# a block of backup %s is damaged", name)
 	for _, pack := range w.packs() {
 		if !slices.Contains(before, pack) {
@@ -111,6 +133,13 @@ func (w *world) damageBlock() {
 	}
 	if result := w.try(w.east, "backup %s %s", pick(w, []string{"test", "verify"}), name); result.Status == 0 {
 		fail("damage is not noticed", "%v", result)
+	}
+	if copied {
+		saved := maps.Clone(g.disks)
+		w.writeTo(g, w.noise(mib/2))
+		w.setPower(g, false)
+		w.confirm(w.east, "backup restore %s --replace --salvage --no-safety-backup", name)
+		g.disks = saved
 	}
 	w.checkBackup(w.backUpGuest(g))
 }
@@ -131,9 +160,10 @@ func flipByte(path string) {
 
 // storeOutage checks that work which has failed is not completed later.
 func (w *world) storeOutage() {
+	key := w.path(w.newName("key"))
 	w.note("# the store is unmounted")
 	check(os.Rename(w.path("vault"), w.path("away")))
-	if result := w.try(w.east, "backup-store rotate-key vault --recovery-key-out %s", w.path(w.newName("key"))); result.Status == 0 {
+	if result := w.try(w.east, "backup-store rotate-key vault --yes --recovery-key-out %s", key); result.Status == 0 {
 		fail("a command succeeds without its store", "%v", result)
 	}
 	w.note("# the store is back")

@@ -37,18 +37,16 @@ func (w *world) loseHost() {
 	if r == w.west && len(victims) > 0 {
 		return // they have no backups
 	}
-	var backups []*backup
 	for _, g := range victims {
-		backups = append(backups, w.backUpGuest(g))
+		w.backUpGuest(g)
 	}
 	w.note("# %s in %s is destroyed, and confirmed to be off", host.Name, r.name)
 	host.Kill()
 	check(os.RemoveAll(host.DataDir()))
 	r.hosts = filter(r.hosts, func(n *harness.Node) bool { return n != host })
 	eventually(func() { succeeded(r.Run("node", "confirm-off", host.Name, "--reason", "destroyed", "--yes")) })
-	for _, b := range backups {
-		w.setPower(b.of, false)
-		w.replace(b)
+	if len(victims) > 0 {
+		w.confirm(r, "backup restore --lost --replace")
 	}
 	w.confirm(r, "node remove %s --force", host.Name)
 }

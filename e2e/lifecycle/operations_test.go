@@ -26,6 +26,8 @@ var operations = map[string]operation{
 	"restore-replace": {run: (*world).restoreInPlace, weight: 4},
 	"restore-copy":    {run: (*world).restoreCopy, weight: 2},
 	"restore-deleted": {run: (*world).restoreDeleted, weight: 2},
+	"keep":            {run: (*world).keep, weight: 1},
+	"delete-store":    {run: (*world).deleteStore, weight: 1},
 	"prune":           {run: (*world).prune, weight: 2},
 	"rotate-key":      {run: (*world).rotateKey, weight: 2},
 	"damage":          {run: (*world).damageBlock, weight: 1},

@@ -111,8 +111,13 @@ func (w *world) addDisk() {
 func (w *world) growDisk() {
 	g := pick(w, w.guests)
 	name := pick(w, g.disks.names())
-	w.run(g.region, "vm disk resize %s %s --size +1MiB", g.name, name)
 	g.disks[name] = slices.Concat(g.disks[name], make([]byte, mib))
+	if !declared(g) || w.coin() {
+		w.run(g.region, "vm disk resize %s %s --size +1MiB", g.name, name)
+		return
+	}
+	w.apply(g)
+	eventually(func() { w.checkDisks(g) })
 }
 
 func (w *world) snapshot() {
@@ -132,6 +137,10 @@ func (w *world) rollBack() {
 		return
 	}
 	s := pick(w, g.snapshots, exists)
+	if !maps.EqualFunc(s.disks, g.disks, func(then, now []byte) bool { return len(then) == len(now) }) &&
+		w.try(g.region, "vm snapshot revert %s %s --plan", g.name, s.name).Status == statusConflict {
+		return // a disk cannot shrink
+	}
 	w.confirm(g.region, "vm snapshot revert %s %s", g.name, s.name)
 	w.rewind(g, s.disks)
 }

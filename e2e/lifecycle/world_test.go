@@ -19,8 +19,9 @@ import (
 )
 
 const (
-	mib       = 1 << 20
-	guestsMax = 4
+	mib            = 1 << 20
+	guestsMax      = 4
+	statusConflict = 4 // exit status
 )
 
 // world is two running regions, and the model of what they must hold.
