@@ -62,6 +62,7 @@ type Replication struct {
 	Secrets map[string]uint64 `json:"secrets,omitzero"` // the owner's version of each secret that was copied here
 
 	Waiting []WaitingVM `json:"waiting,omitzero" since:"3"` // VMs that a failover has not started, and whose data this region keeps
+	Unsent  []UnsentVM  `json:"unsent,omitzero" since:"3"`  // VMs that the owner could not send for some of the stored points
 	Tenure  *Tenure     `json:"tenure,omitzero" since:"3"`
 }
 
@@ -123,6 +124,40 @@ type RecoveryPoint struct {
 	VMs       int       `json:"vms,omitzero"`
 	SentBytes int64     `json:"sent_bytes,omitzero"`
 	Witness   string    `json:"witness,omitzero"` // cluster ID; set if all its guests ran under a lease, which allows an automatic failover
+
+	// set if some VMs could not be sent: instant of the oldest backup of the other VMs
+	PartialAt time.Time `json:"partial_at,omitzero" since:"3"`
+}
+
+// Partial reports whether the owner could not send some VMs for the point.
+func (p *RecoveryPoint) Partial() bool { return !p.PartialAt.IsZero() }
+
+// TakenAt is the instant of the oldest backup that was sent for the point.
+func (p *RecoveryPoint) TakenAt() time.Time { return cmp.Or(p.PartialAt, p.Time) }
+
+// UnsentVM is a VM that the owner could not send for a series of points. Its last backup is a part of each of them.
+type UnsentVM struct {
+	ID     string    `json:"id"`
+	Name   string    `json:"name"`
+	Reason string    `json:"reason"`
+	Backup string    `json:"backup,omitzero"` // key; empty: it was never sent
+	Time   time.Time `json:"time,omitzero"`   // of the last point that it was sent for, or else of the first failure
+	First  uint64    `json:"first,omitzero"`  // number of the first point of the series
+	Last   uint64    `json:"last,omitzero"`   // number of the last one
+}
+
+// Affects reports whether the VM was not sent for a point.
+func (u UnsentVM) Affects(p RecoveryPoint) bool { return u.First <= p.Number && p.Number <= u.Last }
+
+// UnsentFor lists the VMs that were not sent for a stored point, or with 0 for the newest one.
+func (r *Replication) UnsentFor(number uint64) (unsent []UnsentVM) {
+	point := r.Point(number)
+	for _, u := range r.Unsent {
+		if point != nil && u.Affects(*point) {
+			unsent = append(unsent, u)
+		}
+	}
+	return unsent
 }
 
 // TestClones are the temporary objects of a test failover.

@@ -297,7 +297,7 @@ func (a *advance) stop(step int) {
 // release hands the plan over, if every guest is confirmed off and the target has a point that was taken since.
 func (a *advance) release() *api.Error {
 	t := a.rep.Target(a.run.To)
-	if t.Point == nil || t.Covers < a.rep.Wanted || len(a.rep.Awaited) > 0 {
+	if t.Point == nil || t.Point.Partial() || t.Covers < a.rep.Wanted || len(a.rep.Awaited) > 0 {
 		return api.Errorf(api.CodeConflict, "the target lacks the last changes, or the plan is unconfirmed")
 	}
 	for _, vm := range PlanVMs(a.tx, a.rep) {
@@ -328,8 +328,10 @@ func (a *advance) take() *api.Error {
 	case point != nil && !partialFailovers(tx) && NotReady(tx, rep, point.Number) != "":
 		return api.Errorf(api.CodeUnavailable, "is still %s", NotReady(tx, rep, point.Number))
 	case point != nil:
-		if run.Point, run.PointAt = point.Number, point.Time; !graceful {
-			run.Lost = max(0, run.BeganAt.Sub(point.Time))
+		run.Point = point.Number
+		run.PointAt = point.TakenAt()
+		if !graceful {
+			run.Lost = max(0, run.BeganAt.Sub(run.PointAt))
 		}
 	default: // a former owner starts the VMs that it still has
 		run.Point = 0

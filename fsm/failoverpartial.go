@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/debvisor/debvisor/api"
 )
@@ -124,6 +125,12 @@ func (a *advance) arrivals() (backups []*api.Backup, err *api.Error) {
 			a.leaveWaiting(NewWaitingVM(newestPointBackup(a.tx, a.rep, b), NotChosen))
 			continue
 		}
+		if a.exceedsMaxLoss(b) {
+			if err := a.skip(b, "its last backup would lose more than max_loss", false); err != nil {
+				return nil, err
+			}
+			continue
+		}
 		if i := slices.IndexFunc(a.triage.Waiting, func(w api.WaitingVM) bool { return w.ID == b.VMID }); i >= 0 {
 			if err := a.skip(b, a.triage.Waiting[i].Reason, a.triage.Waiting[i].Pending); err != nil {
 				return nil, err
@@ -139,6 +146,11 @@ func (a *advance) arrivals() (backups []*api.Backup, err *api.Error) {
 			return nil, api.Errorf(api.CodeUnavailable, "is still %s", why)
 		}
 		backups = append(backups, b)
+	}
+	age, notes := StaleData(a.rep, &a.run, backups, a.run.BeganAt)
+	a.run.Lost = max(a.run.Lost, age)
+	for _, text := range notes {
+		a.note("%s", text)
 	}
 	return backups, nil
 }
@@ -213,6 +225,7 @@ func (a *advance) arriveEach() *api.Error {
 	rep.Wanted = a.tx.Index
 	if len(rep.Waiting) == 0 {
 		rep.Points = nil
+		rep.Unsent = nil
 	}
 	return nil
 }
@@ -226,6 +239,12 @@ func (a *advance) arriveOne(b *api.Backup) *api.Error {
 	}
 	for _, text := range notes {
 		a.note("%s", text)
+	}
+	if a.run.Retry {
+		a.note("vm %s starts from recovery point %d of %s", vm.Name, b.Point, b.Time.UTC().Format(time.RFC3339))
+		if a.run.PointAt.IsZero() || b.Time.Before(a.run.PointAt) {
+			a.run.PointAt = b.Time
+		}
 	}
 	stopWaiting(rep, vm.ID)
 	rep.Tenure.Arrived = including(rep.Tenure.Arrived, vm.ID)
@@ -364,6 +383,7 @@ func giveUpWaiting(tx *Tx, rep *api.Replication, before, after *api.RecoveryPlan
 		}
 		if len(rep.Waiting) == 0 {
 			rep.Points = nil
+			rep.Unsent = nil
 		}
 	}
 }

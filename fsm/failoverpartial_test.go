@@ -13,6 +13,10 @@ import (
 
 // receive stores a point of VMs that have one disk of that size each.
 func (d *dc) receive(sizeBytes int64, names ...string) {
+	d.do(fsm.AcceptPoint.Entry(d.expect(sizeBytes, names...)))
+}
+
+func (d *dc) expect(sizeBytes int64, names ...string) fsm.PointReceipt {
 	number := d.do(d.peer.offer()).Index
 	receipt := fsm.PointReceipt{PlanKey: shop, Region: d.peer.name, Number: number}
 	for i, name := range names {
@@ -22,7 +26,7 @@ func (d *dc) receive(sizeBytes int64, names ...string) {
 			Disks: []api.BackupDisk{{Name: "root", Pool: "local", SizeBytes: sizeBytes}}}
 		receipt.VMs = append(receipt.VMs, fsm.ReceivedVM{Backup: api.Backup{BackupContent: content}, Definition: api.BackupDefinition{VM: def}})
 	}
-	d.do(fsm.AcceptPoint.Entry(receipt))
+	return receipt
 }
 
 func (d *dc) update() {

@@ -161,7 +161,7 @@ func pointInUse(r Reader, b *api.Backup) *api.Error {
 	if rep != nil && slices.ContainsFunc(rep.Waiting, func(w api.WaitingVM) bool { return w.Backup == key }) {
 		return waitsForRetry(rep, b.VM).On(api.KindBackup, key)
 	}
-	if rep == nil || first(Standbys.By(r, "backup", key)) == nil && (b.Point == 0 || rep.Point(b.Point) == nil) {
+	if rep == nil || first(Standbys.By(r, "backup", key)) == nil && (b.Point == 0 || rep.Point(b.Point) == nil) && !carried(rep, key) {
 		return nil
 	}
 	return api.Errorf(api.CodeConflict, "is a recovery point of plan %s", b.Plan).On(api.KindBackup, key).

@@ -15,7 +15,7 @@ func thinPoints(tx *Tx, rep *api.Replication) {
 	used := cmp.Or(UsedPoint(tx, rep), &api.RecoveryPoint{}).Number
 	var points []*api.Backup
 	for _, p := range rep.Points {
-		points = append(points, &api.Backup{State: api.BackupReady, Point: p.Number, BackupContent: api.BackupContent{Time: p.Time}})
+		points = append(points, &api.Backup{State: api.BackupReady, Point: p.Number, BackupContent: api.BackupContent{Time: p.TakenAt()}})
 	}
 	expired := rules.Expired(points)
 	rep.Points = slices.DeleteFunc(rep.Points, func(p api.RecoveryPoint) bool {
@@ -23,6 +23,7 @@ func thinPoints(tx *Tx, rep *api.Replication) {
 		replaced := one == nil || one.Store != newest[0].Store // a listed point would keep the former store from being deleted
 		return p.Number != used && (replaced || slices.ContainsFunc(expired, func(b *api.Backup) bool { return b.Point == p.Number }))
 	})
+	pruneUnsent(rep)
 	Replications.put(tx, *rep)
 	for _, current := range newest {
 		backups := slices.DeleteFunc(BackupsOf(tx, rep.Tenant, current.VMID), func(b *api.Backup) bool {

@@ -81,6 +81,7 @@ func editPlan(r Reader, key string) (*api.Replication, *api.Error) {
 	rep.Peers, rep.Awaited, rep.VMs, rep.Stopped = slices.Clone(rep.Peers), slices.Clone(rep.Awaited), slices.Clone(rep.VMs),
 		slices.Clone(rep.Stopped)
 	rep.Waiting = slices.Clone(rep.Waiting)
+	rep.Unsent = slices.Clone(rep.Unsent)
 	if rep.Tenure != nil {
 		rep.Tenure = new(*rep.Tenure)
 	}

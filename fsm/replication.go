@@ -325,6 +325,8 @@ type PointReceipt struct {
 	VMs       []ReceivedVM   `json:"vms"`
 	Firewalls []api.Firewall `json:"firewalls,omitzero"`
 	Secrets   []CopiedSecret `json:"secrets,omitzero"`
+
+	Unsent []api.UnsentVM `json:"unsent,omitzero" since:"3"` // only their IDs, names and reasons count
 }
 
 // Receives reports whether a peer may write a point of a plan now. Garbage collection waits for such a writer.
@@ -347,7 +349,7 @@ var AcceptPoint = planEffect("replication.accept", func(tx *Tx, rep *api.Replica
 		return err
 	}
 	point := api.RecoveryPoint{Number: in.Number, Time: tx.Time, VMs: len(in.VMs)}
-	if RegionOf(tx, in.Witness) != nil {
+	if RegionOf(tx, in.Witness) != nil && unsentAreLeased(tx, rep, in.Witness, in.Unsent) {
 		point.Witness = in.Witness
 	}
 	for _, vm := range in.VMs {
@@ -360,6 +362,9 @@ var AcceptPoint = planEffect("replication.accept", func(tx *Tx, rep *api.Replica
 	}
 	if point.Time.Before(rep.Receiving.Time) { // the owner's clock is behind
 		point.Time = rep.Receiving.Time
+	}
+	if err := carryUnsent(tx, rep, &point, in.Unsent); err != nil {
+		return err
 	}
 	state := *BackupStoreStates.Get(tx, peer.StoreName())
 	state.UsedBytes += point.SentBytes
@@ -437,9 +442,15 @@ func copyFirewalls(tx *Tx, region, tenant string, firewalls []api.Firewall) *api
 	return nil
 }
 
-// PointBackups lists the backups of a point.
+// PointBackups lists the backups of a point. The older ones of its unsent VMs come last.
 func PointBackups(r Reader, rep *api.Replication, number uint64) []*api.Backup {
-	return slices.Collect(Backups.By(r, "point", pointKey(rep.Tenant, rep.Name, number)))
+	backups := slices.Collect(Backups.By(r, "point", pointKey(rep.Tenant, rep.Name, number)))
+	for _, u := range rep.UnsentFor(number) {
+		if b := Backups.Get(r, u.Backup); b != nil && number != 0 {
+			backups = append(backups, b)
+		}
+	}
+	return backups
 }
 
 // expirePoints deletes the backups of old and of incomplete points. Those of VMs that have left the plan stay.

@@ -23,6 +23,8 @@ const (
 	transferRetry = 250 * time.Millisecond // at first; it doubles
 	transferTries = 8                      // in a row that fail quickly, which takes about a minute
 	transferLong  = time.Minute            // an attempt that ran this long has made progress
+
+	captureWaitMin = time.Minute
 )
 
 // replicate sends this node's VMs to the targets of their recovery plans, whenever a round is open.
@@ -124,7 +126,7 @@ func (c Config) send(ctx context.Context, n agent.Node, x *api.Transfer) (result
 	defer closeRepo(n, w.repo)
 	w.manifest.ID = uuid.NewString()
 	spec, began := plugins.CaptureSpec{Series: config.StoreID, Mark: w.manifest.ID, Since: w.useParent(ctx, x.Manifest)}, n.Now()
-	err = n.ReadVM(ctx, x.VM, spec, func(ctx context.Context, captured *agent.Captured) error {
+	err = readInTime(ctx, n, x.VM, spec, max(captureWaitMin, plan.RPOLimit()/4), func(ctx context.Context, captured *agent.Captured) error {
 		view, vm, b := n.State().Read(), &captured.Definition.VM, &w.meta.Backup
 		if rep := fsm.Replications.Get(view, x.Plan); rep != nil && slices.Contains(rep.Stopped, vm.ID) {
 			vm.Power = api.PowerOn // the failover has stopped it, and starts it again at the target
@@ -143,4 +145,20 @@ func (c Config) send(ctx context.Context, n agent.Node, x *api.Transfer) (result
 		return w.repo.Commit(ctx, &w.manifest)
 	})
 	return api.TransferResult{Manifest: w.manifest.ID, Stopped: w.meta.Backup.Stopped, Leased: err == nil && n.RegionLeased(x.VM)}, err
+}
+
+// readInTime is ReadVM with a limit on the wait for the disks, e.g. while the hypervisor is down. The other VMs of the plan get
+// their point only once this one is sent or has failed.
+func readInTime(ctx context.Context, n agent.Node, vmID string, spec plugins.CaptureSpec, limit time.Duration,
+	read func(context.Context, *agent.Captured) error) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	late := time.AfterFunc(limit, func() {
+		cancel(api.Errorf(api.CodeConflict, "its disks were not ready on node %s within %s", n.Name(), api.TimeSpan(limit)))
+	})
+	defer late.Stop()
+	return n.ReadVM(ctx, vmID, spec, func(ctx context.Context, captured *agent.Captured) error {
+		late.Stop()
+		return read(ctx, captured)
+	})
 }

@@ -61,11 +61,16 @@ func Waiting(w api.WaitingVM, plan string) string {
 	return fmt.Sprintf("vm %s waits: %s; %s", w.Name, w.Reason, next)
 }
 
-// Errors lists why the last point did not reach a target.
+// Errors lists why the last point, or a VM of it, did not reach a target.
 func Errors(rep *api.Replication) (texts []string) {
 	for _, t := range rep.Targets {
 		if t.Error != "" {
 			texts = append(texts, "the replication to region "+t.Region+" failed: "+t.Error)
+		}
+	}
+	for _, u := range rep.UnsentFor(0) {
+		if rep.Role == api.RoleStandby {
+			texts = append(texts, fmt.Sprintf("region %s could not send vm %s: %s", rep.OwnerRegion, u.Name, u.Reason))
 		}
 	}
 	return texts

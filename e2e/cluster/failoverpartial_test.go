@@ -38,11 +38,13 @@ func (r *dcRegion) do(command string) harness.Result {
 	return r.Must(strings.Fields(command)...)
 }
 
-func (r *dcRegion) fails(command string) {
+func (r *dcRegion) fails(command string) harness.Result {
 	r.t.Helper()
-	if result := r.Run(strings.Fields(command)...); result.Status == 0 {
+	result := r.Run(strings.Fields(command)...)
+	if result.Status == 0 {
 		r.t.Fatalf("%s succeeds in the %s: %v", command, r.name, result)
 	}
+	return result
 }
 
 func (r *dcRegion) createVM(name string) {

@@ -167,8 +167,12 @@ func (g *Generator) receive(rep *api.Replication, key fsm.PlanKey) fsm.Entry {
 			empty := api.BackupContent{Manifest: g.uuid(500_000 + g.serial), Time: content.Time}
 			vms = append(vms, fsm.ReceivedVM{Backup: api.Backup{BackupContent: empty}, Definition: api.BackupDefinition{VM: second}})
 		}
+		var unsent []api.UnsentVM
+		if g.partialFailovers() && len(vms) == 1 && g.serial%2 == 0 {
+			unsent = []api.UnsentVM{{ID: g.uuid(80), Name: "second", Reason: "its node is down"}}
+		}
 		return fsm.AcceptPoint.Entry(fsm.PointReceipt{PlanKey: key, Region: farRegion, Number: rep.Receiving.Number + pick[uint64](g, 0, 0, 0, 1),
-			VMs: vms})
+			VMs: vms, Unsent: unsent})
 	}
 	offer := fsm.PointOffer{Region: farRegion, Plan: api.RecoveryPlan{Meta: api.Meta{Tenant: vm.Tenant, Name: "theirs"},
 		VMs: []string{vm.Name},

@@ -22,6 +22,9 @@ func (p *pass) recoveryPlans(out *observations, event string) {
 			text := "it has no recovery point"
 			if point := recovery.Newest(rep); point != nil {
 				text = "its newest recovery point is from " + timeText(point.Time)
+				if point.Partial() {
+					text = "some of its VMs have not been sent since " + timeText(point.Time)
+				}
 			}
 			add(analysis.Active, append([]string{"the RPO of " + api.TimeSpan(plan.RPOLimit()) + " is missed", text}, recovery.Errors(rep)...)...)
 		case event == api.EventFailoverFailed && run.Running():

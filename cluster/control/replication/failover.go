@@ -76,7 +76,7 @@ func waitFor(format string, args ...any) fsm.FailoverAdvance {
 // check says whether the step is complete, goes on, or has failed.
 func (s step) check(ctx context.Context) fsm.FailoverAdvance {
 	if s.run.Preparing() && partial(s.view) {
-		return s.triage()
+		return s.triage(ctx)
 	}
 	switch s.run.Phase {
 	case api.PhaseSync, api.PhaseFlush:
@@ -119,7 +119,13 @@ func (s step) sent(ctx context.Context) fsm.FailoverAdvance {
 	if t == nil {
 		return fsm.FailoverAdvance{Error: "the plan is not replicated to region " + s.run.To}
 	}
+	if why := handoverObstacle(s.view, s.rep, s.run.To); why != "" && s.run.Phase == api.PhaseSync && s.age > unsentNodeWait {
+		return fsm.FailoverAdvance{Error: why}
+	}
 	done, failure := delivered(t, s.rep.Wanted)
+	if done && lacksVM(s.view, s.rep, t) {
+		return fsm.FailoverAdvance{Error: failure + handoverHint(s.view, s.rep, s.run.To)}
+	}
 	question := Question{Plan: keyOf(s.rep), ID: s.rep.PlanID}
 	if len(s.run.VMs) > 0 && t.Covers > s.rep.Wanted { // the target's problem may concern another VM
 		question.VMs = &s.run.VMs

@@ -17,18 +17,19 @@ const askLimit = 10 * time.Second
 
 // fit says how the VMs of a peer would start in this region. Problem is set if any of them would not.
 func (s *Service) fit(region string, in fsm.Arrivals) (out api.FailoverPreview) {
+	position := func(vm fsm.ReceivedVM) int { // VMs that stay off take no room or quota from the others
+		if !vm.Definition.VM.On() {
+			return api.PlanStepsMax + 1
+		}
+		return in.Plan.StepOf(vm.Definition.VM.Name)
+	}
+	in.VMs = slices.SortedStableFunc(slices.Values(in.VMs), func(a, b fsm.ReceivedVM) int { return position(a) - position(b) })
 	view, notes, refused, err := s.State.TryEachArrival(region, in)
 	if out.VMs = []api.PreviewedVM{}; err != nil {
 		out.Problem = err.Error()
 		return out
 	}
 	out.Notes = notes
-	position := func(vm fsm.ReceivedVM) int { // VMs that stay off take no room from the others
-		if !vm.Definition.VM.On() {
-			return api.PlanStepsMax + 1
-		}
-		return in.Plan.StepOf(vm.Definition.VM.Name)
-	}
 	leave := func(vm *api.VM, reason string) {
 		w := fsm.NewWaitingVM(&api.Backup{VM: vm.Name, VMID: vm.ID}, reason)
 		w.Backup = ""
@@ -36,7 +37,7 @@ func (s *Service) fit(region string, in fsm.Arrivals) (out api.FailoverPreview) 
 		out.Problem = cmp.Or(out.Problem, reason)
 	}
 	round := s.Place(view)
-	for _, sent := range slices.SortedStableFunc(slices.Values(in.VMs), func(a, b fsm.ReceivedVM) int { return position(a) - position(b) }) {
+	for _, sent := range in.VMs {
 		if reason := refused[sent.Definition.VM.ID]; reason != "" {
 			leave(&sent.Definition.VM, reason)
 			continue
@@ -81,8 +82,8 @@ func (s *Service) fitPoint(view *fsm.View, rep *api.Replication, q Question) (ou
 		}
 	}
 	out.Point = point.Number
-	out.PointAt = point.Time
-	out.AtStake = max(out.AtStake, time.Since(point.Time)).Round(time.Second)
+	out.PointAt = point.TakenAt()
+	out.AtStake = max(out.AtStake, time.Since(out.PointAt)).Round(time.Second)
 	return out
 }
 
@@ -243,6 +244,9 @@ func (s *Service) Preview(ctx context.Context, key string, args api.FailoverArgs
 			api.PlanWarning, n))
 	}
 	explainPreview(view, rep, out)
+	if out.Mode == api.FailoverGraceful && rep.Role == api.RoleOwner {
+		out.Problem = cmp.Or(handoverObstacle(view, rep, out.To), out.Problem)
+	}
 	if err := s.checkPeerVersion(ctx, rep, out, args); err != nil {
 		return nil, err
 	}

@@ -131,6 +131,8 @@ type Point struct {
 	Number    uint64   `json:"number"`
 	Witness   string   `json:"witness,omitzero"`
 	Manifests []string `json:"manifests"`
+
+	Unsent []api.UnsentVM `json:"unsent,omitzero"` // only for a target at cluster version 3
 }
 
 // Accepted answers a Point.
@@ -148,6 +150,9 @@ func (s *Service) Accept(ctx context.Context, peer *api.Region, in Point) (out A
 	if rep == nil || rep.Ownership.Owner != peer.ClusterID || in.Number == 0 || len(in.Manifests) > api.PlanVMsMax {
 		return out, api.Errorf(api.CodeConflict, "the target does not expect this point")
 	}
+	if len(in.Unsent) > 0 && !partial(s.State.Read()) {
+		return out, api.Errorf(api.CodeConflict, "a point without some VMs needs cluster version %d at the target", fsm.VersionPartialFailover)
+	}
 	if rep.Point(in.Number) == nil {
 		receipt, err := s.readPoint(ctx, peer, in)
 		if err == nil {
@@ -161,12 +166,14 @@ func (s *Service) Accept(ctx context.Context, peer *api.Region, in Point) (out A
 	if rep = fsm.Replications.Get(view, in.Plan); rep == nil || rep.Point(in.Number) == nil {
 		return out, api.Errorf(api.CodeConflict, "the target has deleted the plan")
 	}
-	return Accepted{*rep.Point(in.Number), s.fit(peer.Name, fsm.PointArrivals(view, rep, in.Number)).Problem}, nil
+	arrivals := fsm.BackupArrivals(view, rep, fsm.PointBackups(view, rep, in.Number))
+	return Accepted{*rep.Point(in.Number), s.fit(peer.Name, arrivals).Problem}, nil
 }
 
 // readPoint reads the definitions from the store itself, so that a point with a missing manifest is never accepted.
 func (s *Service) readPoint(ctx context.Context, peer *api.Region, in Point) (fsm.PointReceipt, error) {
-	receipt := fsm.PointReceipt{PlanKey: fsm.PlanKey{Plan: in.Plan}, Region: peer.Name, Number: in.Number, Witness: in.Witness}
+	receipt := fsm.PointReceipt{PlanKey: fsm.PlanKey{Plan: in.Plan}, Region: peer.Name, Number: in.Number, Witness: in.Witness,
+		Unsent: in.Unsent}
 	config, err := s.storeFor(ctx, peer, in.Plan)
 	if err != nil {
 		return receipt, err

@@ -43,6 +43,8 @@ type Config struct {
 	Secret    func(key, reason string) (value []byte, version uint64, err error)
 	Seal      func(ctx context.Context, key string, value []byte) (fsm.SecretStore, error)
 
+	// Ping returns nil if a node of this region answers. It may be nil.
+	Ping func(ctx context.Context, node string) error
 	// Probe returns nil if the guest's agent answers, or with a port if the guest accepts connections on it.
 	Probe      func(ctx context.Context, vm *api.VM, instance *api.Instance, port int) error
 	Screenshot func(ctx context.Context, vm *api.VM, instance *api.Instance) (png []byte, err error)

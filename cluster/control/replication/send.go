@@ -19,7 +19,9 @@ func (l *look) replicate(rep *api.Replication, plan *api.RecoveryPlan, t *api.Re
 		return
 	}
 	every := plan.RPOLimit() / 2
-	if t.Error != "" {
+	if t.Error != "" && t.Covers == t.Began { // each attempt at an unsent VM adds a point of the others
+		every = max(retry, every/unsentAttempts)
+	} else if t.Error != "" {
 		every = retry
 	}
 	run, wanted := fsm.FailoverOf(l.view, rep), rep.Wanted > t.Began
@@ -112,10 +114,32 @@ func (l *look) offer(ctx context.Context, rep *api.Replication, plan *api.Recove
 	return err
 }
 
-// finishRound has the target accept the point once all VMs are sent, or ends the round when one cannot be.
+// finishRound has the target accept the point once each VM is sent or has failed. A graceful failover needs all VMs, so its
+// rounds end with the first failure.
 func (l *look) finishRound(name string, rep *api.Replication, t *api.ReplicationTarget) {
-	round := fsm.Round{PlanKey: about(rep), Region: t.Region, Number: t.Round}
-	point, waiting := Point{Plan: round.Plan, Number: t.Round}, false
+	run := fsm.FailoverOf(l.view, rep)
+	needsAll := !partial(l.view) || run.Running() && !run.Released()
+	nodeWait := unsentNodeWait
+	if needsAll {
+		nodeWait = patience
+	}
+	point, waiting := l.collectPoint(rep, t, nodeWait)
+	round := fsm.Round{PlanKey: about(rep), Region: t.Region, Number: t.Round, Error: unsentText(point.Unsent)}
+	failed := len(point.Unsent) > 0 && (needsAll || !waiting && len(point.Manifests) == 0)
+	if waiting && !failed {
+		return
+	}
+	l.start(name, round, idle, func(ctx context.Context) error {
+		if !failed {
+			l.deliverPoint(ctx, point, &round)
+		}
+		return l.commit(ctx, fsm.CloseRound.Entry(round))
+	})
+}
+
+// collectPoint sorts the VMs of an open round. waiting is set while some are neither sent nor have failed.
+func (l *look) collectPoint(rep *api.Replication, t *api.ReplicationTarget, nodeWait time.Duration) (point Point, waiting bool) {
+	point = Point{Plan: keyOf(rep), Number: t.Round}
 	if t.Armed {
 		point.Witness = rep.Witness
 	}
@@ -123,37 +147,49 @@ func (l *look) finishRound(name string, rep *api.Replication, t *api.Replication
 	for _, vm := range fsm.PlanVMs(l.view, rep) {
 		vms[vm.ID] = vm
 	}
+	omit := func(vm *api.VM, reason string) {
+		point.Unsent = append(point.Unsent, api.UnsentVM{ID: vm.ID, Name: vm.Name, Reason: api.CleanText(reason, unsentReasonMax)})
+	}
+	age := l.now.Sub(t.BeganAt)
 	for _, x := range fsm.RoundTransfers(l.view, rep, t) {
 		switch vm := vms[x.VM]; {
 		case !x.Open:
-			if point.Manifests = append(point.Manifests, x.Manifest); !x.Leased {
+			point.Manifests = append(point.Manifests, x.Manifest)
+			if !x.Leased {
 				point.Witness = ""
 			}
 		case vm == nil: // deleted meanwhile
 		case x.Error != "":
-			round.Error = "vm " + vm.Name + ": " + x.Error
-		case liveInstance(l.view, vm) == nil && l.now.Sub(t.BeganAt) > patience:
-			round.Error = "vm " + vm.Name + " has no running node"
-		case l.now.Sub(t.BeganAt) > api.BackupDeadline:
-			round.Error = "vm " + vm.Name + " was not sent within " + api.TimeSpan(api.BackupDeadline)
+			omit(vm, x.Error)
+		case age > nodeWait && !l.hasRunningNode(vm):
+			omit(vm, "it has no running node")
+		case age > api.BackupDeadline:
+			omit(vm, "it was not sent within "+api.TimeSpan(api.BackupDeadline))
 		default:
 			waiting = true
 		}
 	}
-	if waiting && round.Error == "" {
+	return point, waiting
+}
+
+// deliverPoint has the target accept a point, and fills in the result of the round.
+func (l *look) deliverPoint(ctx context.Context, point Point, round *fsm.Round) {
+	if len(point.Unsent) > 0 { // an older target would delete their standbys
+		if err := l.requirePeerVersion(ctx, round.Region, "a point of the other VMs"); err != nil {
+			round.Error += "; " + err.Error()
+			return
+		}
+	}
+	var answer Accepted
+	if err := persist(ctx, patience, func() error { return l.call(ctx, round.Region, ServiceAccept, point, &answer) }); err != nil {
+		round.Error = err.Error()
 		return
 	}
-	l.start(name, round, idle, func(ctx context.Context) error {
-		if round.Error == "" {
-			var answer Accepted
-			if err := persist(ctx, patience, func() error { return l.call(ctx, t.Region, ServiceAccept, point, &answer) }); err != nil {
-				round.Error = err.Error()
-			} else {
-				round.Point, round.Problem = &answer.Point, answer.Problem
-			}
-		}
-		return l.commit(ctx, fsm.CloseRound.Entry(round))
-	})
+	round.Point = &answer.Point
+	round.Problem = answer.Problem
+	if answer.Point.Partial() { // a former leader may have delivered the point, before its last VMs were sent
+		round.Error = cmp.Or(round.Error, "some VMs were too late") + "; the other VMs were sent"
+	}
 }
 
 // liveInstance is the instance of a VM on a live node; nil: it has none.
@@ -169,6 +205,8 @@ func liveInstance(view *fsm.View, vm *api.VM) *api.Instance {
 // delivered reports whether a target has a point from a round that began after an index, or why that has failed.
 func delivered(t *api.ReplicationTarget, after uint64) (done bool, failure string) {
 	switch {
+	case t.Covers > after && t.Point.Partial():
+		return true, fmt.Sprintf("replication to region %s is incomplete: %s", t.Region, t.Error)
 	case t.Covers > after && t.Problem != "":
 		return true, fmt.Sprintf("region %s has the recovery point, but could not start the VMs: %s", t.Region, t.Problem)
 	case t.Covers > after:

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
@@ -29,7 +30,7 @@ func (s *Service) assess(view *fsm.View, rep *api.Replication, run *api.Failover
 			continue
 		}
 		failure := s.standbyFailure(view, rep, b)
-		fromStore := run.Mode == api.FailoverTest && b.Point != rep.Point(0).Number
+		fromStore := run.Mode == api.FailoverTest && rep.Point(run.Point) != rep.Point(0)
 		switch held := fsm.Fallback(view, rep, run, b); {
 		case failure != "" && held != nil:
 			a.Fallback = append(a.Fallback, b.VMID)
@@ -47,7 +48,7 @@ func (s *Service) assess(view *fsm.View, rep *api.Replication, run *api.Failover
 
 // triage ends the preparation of a failover once each VM is ready or has failed. After a while, it starts the ready VMs
 // without the slow ones, which then follow automatically.
-func (s step) triage() fsm.FailoverAdvance {
+func (s step) triage(ctx context.Context) fsm.FailoverAdvance {
 	if s.rep.Clones != nil {
 		if s.age > stopLimit {
 			return fsm.FailoverAdvance{Error: "gave up removing the clones of a test"}
@@ -70,10 +71,55 @@ func (s step) triage() fsm.FailoverAdvance {
 	if len(a.Waiting)+len(a.Fallback) > 0 && (s.age < settleTime || handover && s.age < patience) {
 		return waitFor("retrying the volumes that could not be written")
 	}
+	silent := s.silentNodes(ctx, a.ready)
+	if len(silent) > 0 && s.age <= patience { // once its lease has expired, other nodes take its standbys
+		return waitFor("waiting for node %s, which does not answer", silent[0])
+	}
+	for _, b := range a.ready {
+		if node := standbyNode(s.view, b); slices.Contains(silent, node) {
+			a.Waiting = append(a.Waiting, fsm.NewWaitingVM(b, "node "+node+" does not answer"))
+		}
+	}
 	if !handover { // that has checked the room before it stopped the guests
 		a.Waiting = append(a.Waiting, s.fit(s.rep.OwnerRegion, fsm.BackupArrivals(s.view, s.rep, a.ready)).Waiting...)
 	}
 	return fsm.FailoverAdvance{Triage: &a.Triage}
+}
+
+// standbyNode is the node that has the standby of a backup's VM; empty: there is none.
+func standbyNode(view *fsm.View, b *api.Backup) string {
+	if standby := fsm.Standbys.Get(view, b.VMID); standby != nil {
+		return fsm.StandbyNode(view, standby)
+	}
+	return ""
+}
+
+// silentNodes lists the nodes that could get one of these VMs and do not answer. A dead node keeps its lease for some seconds,
+// and a VM that is created there cannot be failed over again.
+func (s step) silentNodes(ctx context.Context, backups []*api.Backup) []string {
+	var homes []string
+	var anywhere bool
+	for _, b := range backups {
+		homes = append(homes, standbyNode(s.view, b))
+		standby := fsm.Standbys.Get(s.view, b.VMID)
+		anywhere = anywhere || standby != nil && fsm.StandbyDeputy(s.view, standby) != ""
+	}
+	ctx, cancel := context.WithTimeout(ctx, probeLimit)
+	defer cancel()
+	nodes := slices.Collect(fsm.Nodes.All(s.view))
+	silent := make([]string, len(nodes))
+	var calls sync.WaitGroup
+	for i, n := range nodes {
+		if s.Ping != nil && n.Lease == api.NodeLive && !n.Witness && (anywhere || slices.Contains(homes, n.Name)) {
+			calls.Go(func() {
+				if s.Ping(ctx, n.Name) != nil {
+					silent[i] = n.Name
+				}
+			})
+		}
+	}
+	calls.Wait()
+	return slices.DeleteFunc(silent, func(name string) bool { return name == "" })
 }
 
 // retryPending continues a failover for the VMs that were too slow for it.
@@ -110,6 +156,11 @@ func (s *Service) previewPoint(view *fsm.View, rep *api.Replication, run *api.Fa
 			out.Notes = append(out.Notes, fmt.Sprintf("vm %s starts from the older recovery point %d, because point %d cannot be read",
 				b.VM, b.Point, run.Point))
 		}
+	}
+	age, notes := fsm.StaleData(rep, run, slices.Concat(a.ready, a.pending), time.Now())
+	out.AtStake = max(out.AtStake, age)
+	for _, text := range notes {
+		out.Notes = append(out.Notes, api.PlanWarning+text)
 	}
 	out.Waiting = append(out.Waiting, fsm.NewerVMs(view, rep, run.Point)...)
 	noteChoice(&out, run, fsm.BackupArrivals(view, rep, all).VMs)

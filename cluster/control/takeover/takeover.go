@@ -228,7 +228,7 @@ func (s *Service) standBy(ctx context.Context, view *fsm.View, rep *api.Replicat
 	state := ownership.Standby{Ownership: rep.Ownership, Confirmed: len(rep.Awaited) == 0}
 	if point != nil && point.Witness != "" {
 		state.Armed = !run.Running() || run.Mode == api.FailoverTest || run.Driver() != fsm.ClusterID(view)
-		state.Overdue = now.Sub(point.Time) - spec.LossLimit()
+		state.Overdue = now.Sub(point.TakenAt()) - spec.LossLimit() // the failover checks each unsent VM
 	}
 	var step ownership.Step
 	s.with(rep.PlanID, func(p *plan, now time.Duration) { step = p.watch.Next(now, state) })

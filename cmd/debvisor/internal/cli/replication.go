@@ -378,7 +378,11 @@ func keptPointsText(p *api.RecoveryPlan) string {
 func (a *app) printPoints(rep *api.Replication) {
 	t := table{titles: []string{"REGION", "POINT", "TIME", "AGE", "VMS", "SENT"}}
 	add := func(region string, p *api.RecoveryPoint) {
-		t.rows = append(t.rows, []string{region, fmt.Sprint(p.Number), slotText(p.Time), age(a.now(), p.Time), strconv.Itoa(p.VMs),
+		vms := strconv.Itoa(p.VMs)
+		if p.Partial() {
+			vms += " (partial)"
+		}
+		t.rows = append(t.rows, []string{region, fmt.Sprint(p.Number), slotText(p.TakenAt()), age(a.now(), p.TakenAt()), vms,
 			api.FormatSize(p.SentBytes)})
 	}
 	for _, target := range rep.Targets {

@@ -44,6 +44,7 @@ func New(node daemon.Node, config Config) daemon.Service {
 		State: node.Cluster.State(), Call: config.Regions.Call, Place: config.Placer.Begin, Barrier: node.CatchUp,
 		StoreDir: filepath.Join(node.DataDir, "recovery-points"), CacheDir: config.CacheDir, OpenStore: config.OpenStore,
 		Secret: node.Cluster.LeaderSecret, Probe: d.probeGuest, Screenshot: config.Consoles.Screenshot, Send: node.SendWebhook,
+		Ping:    d.pingNode,
 		Omitted: func(view *fsm.View, plan *api.RecoveryPlan) []string { return rules.Omitted(node.API(), view, plan) },
 		Seal: func(ctx context.Context, key string, value []byte) (fsm.SecretStore, error) {
 			return config.Secrets.Seal(ctx, key, rand.Text(), value)
@@ -51,7 +52,7 @@ func New(node daemon.Node, config Config) daemon.Service {
 	servePeers(config.Regions, d.replication)
 	return daemon.Service{
 		Leader:       d.replication.Control(),
-		Calls:        []nodecall.Handler{previewCall.Handle(d.servePreview), guestPortCall.Handle(d.serveGuestPort)},
+		Calls:        []nodecall.Handler{previewCall.Handle(d.servePreview), guestPortCall.Handle(d.serveGuestPort), pingCall.Handle(servePing)},
 		Collectors:   []prometheus.Collector{newRecoveryMetrics(node.Cluster)},
 		ConfigureAPI: func(c *httpd.Config) { c.Recovery = d },
 	}

@@ -12,10 +12,20 @@ import (
 	"github.com/debvisor/debvisor/internal/nodecall"
 )
 
-const guestPortAnswerBytes = 16
+const probeAnswerBytes = 16
+
+// pingCall checks that the called node runs. Every node of a cluster at version 3 has it.
+var pingCall = nodecall.New[nodecall.None, bool]("recovery-ping", nodecall.Voters, probeAnswerBytes)
+
+func (d *service) pingNode(ctx context.Context, node string) error {
+	_, err := pingCall.Ask(ctx, d.node.Calls, node, nodecall.None{})
+	return err
+}
+
+func servePing(context.Context, nodecall.Caller, nodecall.None) (bool, error) { return true, nil }
 
 // guestPortCall checks that a guest of the called node accepts connections.
-var guestPortCall = nodecall.New[portRequest, bool]("guest-port", nodecall.Voters, guestPortAnswerBytes)
+var guestPortCall = nodecall.New[portRequest, bool]("guest-port", nodecall.Voters, probeAnswerBytes)
 
 type portRequest struct {
 	VM   string `json:"vm"` // ID

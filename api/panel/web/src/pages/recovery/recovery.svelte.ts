@@ -46,7 +46,9 @@ export function problemsOf(rep: Replication): string[] {
   const targets = (rep.targets ?? []).flatMap(({ region, problem, error }) => [problem && t.cannotStart(region, problem), error && t.cannotSend(region, error)])
   const omitted = rep.role === 'owner' && rep.omitted?.length ? t.omitted(rep.omitted.length) : ''
   const waiting = rep.waiting?.length ? t.waitingCount(rep.waiting.length) : ''
-  return [rep.awaited?.length ? t.unconfirmed : '', rep.error, omitted, waiting, ...targets].filter((text): text is string => !!text)
+  const newest = rep.role === 'standby' ? rep.points?.[0]?.number : undefined
+  const unsent = (rep.unsent ?? []).filter((vm) => vm.last === newest).map((vm) => t.unsent(rep.owner_region, vm.name, vm.reason))
+  return [rep.awaited?.length ? t.unconfirmed : '', rep.error, omitted, waiting, ...unsent, ...targets].filter((text): text is string => !!text)
 }
 
 export function stateOf(rep: Replication, plan: Plan | undefined, now: number): string {
@@ -79,7 +81,7 @@ const vmChoice = (): Choice => ({ name: 'vms', label: t.chosen, hint: t.chosenHi
 const namesOf = (text: Chosen[string] | undefined): string[] | undefined => (text ? String(text).split(/[\s,]+/).filter(Boolean) : undefined)
 
 function pointChoice({ points }: Replication, otherwise: string): Choice {
-  const options = (points ?? []).map(({ number, time }) => ({ value: String(number), label: moment(time) }))
+  const options = (points ?? []).map(({ number, time, partial_at }) => ({ value: String(number), label: moment(partial_at ?? time) }))
   return { name: 'point', label: t.point, value: '', options: [{ value: '', label: otherwise }, ...options] }
 }
 

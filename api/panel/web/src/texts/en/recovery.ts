@@ -24,6 +24,8 @@ export default {
   unconfirmed: 'The VMs do not start until the other regions have confirmed the owner.',
   omitted: (count: number) => `Selected VMs that are not replicated, because they are denied to whoever saved the plan: ${count}`,
   cannotStart: (region: string, why: string) => `The VMs could not start in region ${region}: ${why}`,
+  unsent: (region: string, vm: string, why: string) => `Region ${region} could not send VM ${vm}: ${why}`,
+  partial: (count = 0) => `${count} (partial)`,
   cannotSend: (region: string, why: string) => `The replication to region ${region} failed: ${why}`,
   points: 'Recovery points',
   noPoints: 'No recovery point yet.',
