@@ -130,7 +130,7 @@ func (f *Failover) Validate() error {
 		_ = p.add("waiting", "has %d entries", len(f.Waiting)).Allow("at most %d", WaitingVMsMax)
 	}
 	for _, vm := range f.Waiting {
-		texts = append(texts, vm.ID, vm.Name, vm.Reason, vm.Backup)
+		texts = append(texts, vm.ID, vm.Name, vm.Reason, vm.Backup, vm.Usual)
 	}
 	for _, s := range f.Steps {
 		texts = append(texts, s.Name, s.Phase, s.Detail)

@@ -14,6 +14,7 @@ type WaitingVM struct {
 	Name   string `json:"name"`
 	Reason string `json:"reason"`
 	Backup string `json:"backup,omitzero"` // key of the backup that it will start from
+	Usual  string `json:"usual,omitzero"`  // during a retry from another point: key of the backup to wait with if that fails
 
 	Pending    bool `json:"pending,omitzero"`     // it starts automatically once its volumes are written
 	LeftBehind bool `json:"left_behind,omitzero"` // it last ran in this region, and returns with the plan

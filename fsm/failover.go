@@ -146,7 +146,11 @@ func failFailover(tx *Tx, rep *api.Replication, row *api.Failover, failure strin
 func supersede(tx *Tx, row *api.Failover, by string) {
 	run := *row
 	run.Steps = slices.Clone(run.Steps)
-	closeFailover(tx, &run, "replaced by failover "+by)
+	failure := "replaced by failover " + by
+	if run.Held() { // the test already has its result
+		failure = run.Error
+	}
+	closeFailover(tx, &run, failure)
 	putFailover(tx, run)
 }
 

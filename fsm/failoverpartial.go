@@ -176,6 +176,11 @@ func (a *advance) leaveWaiting(w api.WaitingVM) {
 	}
 	if have := a.rep.WaitingFor(w.ID); have != nil {
 		w.Uncertain = have.Uncertain
+		if w.Pending {
+			w.Usual = have.Usual
+		} else if usual := Backups.Get(a.tx, have.Usual); a.run.Retry && usual != nil && usual.Good() {
+			w.Backup = have.Usual
+		}
 		*have = w
 		return
 	}
@@ -330,6 +335,7 @@ func chooseRetried(tx *Tx, rep *api.Replication, in api.RetryFailoverArgs) (name
 				return nil, api.Invalid("point", "%d has no backup of vm %s", in.Point, w.Name).
 					Do("see: debvisor replication status %s", rep.Name)
 			}
+			w.Usual = cmp.Or(w.Usual, w.Backup)
 			w.Backup = keyOf(&b.Meta)
 		}
 		w.Uncertain = false

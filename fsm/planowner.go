@@ -96,6 +96,9 @@ func hearRegion(tx *Tx, in Heard) *api.Error {
 		return nil
 	case w.Gone && fromOwner:
 		rep.Error, rep.Receiving = cmp.Or(rep.Error, "region "+peer.Name+" has stopped replicating this plan; its recovery points stay"), nil
+		if run := FailoverOf(tx, rep); run.Running() && run.Keep {
+			releaseTest(tx, run)
+		}
 	case !w.Gone:
 		hearFailover(tx, rep, peer, w)
 		setOwnership(tx, rep, ownership.Merge(rep.Ownership, w.Ownership))

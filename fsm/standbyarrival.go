@@ -24,6 +24,7 @@ func promoteStandby(tx *Tx, rep *api.Replication, b *api.Backup, note func(strin
 	def := BackupDefinitions.Get(tx, b.Definition)
 	Standbys.delete(tx, s.Name)
 	cancelUpdate(tx, s)
+	setAsideFormerCopies(tx, s, b, note)
 	declareVolumes(tx, s, true)
 	plan := inboundFor(tx, rep, b)
 	vm := arriving(tx, &plan, def.VM, s.Former, note)
@@ -52,6 +53,25 @@ func promoteStandby(tx *Tx, rep *api.Replication, b *api.Backup, note func(strin
 	}
 	restoreSnapshots(tx, &api.TrashItem{Snapshots: s.Snapshots}, made, volumeIDs)
 	return made, placeWithState(tx, made, b, s.Node)
+}
+
+// setAsideFormerCopies frees the names of arriving volumes from unused copies of them, which a file would attach instead.
+func setAsideFormerCopies(tx *Tx, s *api.Standby, b *api.Backup, note func(string, ...any)) {
+	for _, d := range b.Disks {
+		form := declaredVolume(BackupDefinitions.Get(tx, b.Definition), d, d.Pool)
+		old := standbyVolume(tx, s, form.Name)
+		if old == nil || old.OwnerVM != "" || lineage(old) != form.RestoredFrom {
+			continue
+		}
+		key := keyOf(&old.Meta)
+		if slices.Contains(reservedVolumes(s), key) || first(Standbys.By(tx, "volume", key)) != nil {
+			continue
+		}
+		if !slices.ContainsFunc(slices.Collect(VMs.Prefix(tx, b.Tenant+"/")), func(vm *api.VM) bool { return hasVolume(vm, old.Name) }) {
+			kept := keepSeparately(tx, old)
+			note("the former copy of volume %s in this region stays as volume %s", old.Name, kept.Name)
+		}
+	}
 }
 
 // describeDisk gives an arriving disk its volume, and keeps the description that a file has for it. That is the one which the

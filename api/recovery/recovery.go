@@ -40,6 +40,10 @@ func Problems(rep *api.Replication) (texts []string) {
 		texts = append(texts, fmt.Sprintf("selected VMs that are not replicated, because they are denied to whoever saved the plan: %d", n))
 	}
 	for _, w := range rep.Waiting {
+		if rep.Role == api.RoleStandby && !w.LeftBehind {
+			texts = append(texts, "vm "+w.Name+" never started here, and region "+rep.OwnerRegion+" has not sent it since it took the plan")
+			continue
+		}
 		texts = append(texts, Waiting(w, rep.Name))
 	}
 	for _, t := range rep.Targets {

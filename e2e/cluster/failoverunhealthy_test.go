@@ -111,7 +111,7 @@ func TestAVMWithoutRoomOrQuotaIsRetriedFromAnyPoint(t *testing.T) {
 		limit, lift, data string
 		namesPoint        bool
 	}{
-		"room":         {"vm create filler --memory 40GiB", "vm delete filler --yes", "older", false},
+		"room":         {"vm create filler --memory 40GiB", "vm delete filler --yes", "newer", false},
 		"memory quota": {"tenant set default --quota-memory 1GiB", "tenant set default --quota-memory 100GiB", "newer", true},
 		"VM quota":     {"tenant set default --quota-vms 1", "tenant set default --quota-vms 2", "older", true},
 	} {
@@ -166,3 +166,55 @@ recovery_plan "shop" {
   rpo = "1h"
   step "data" { vms = ["db"] }
 }`
+
+const separateDisk = `
+volume "data" {
+  pool = "local"
+  size = "8MiB"
+}
+vm "db" {
+  cpus   = 1
+  memory = "64MiB"
+  disk "data" { volume = "data" }
+}`
+
+func TestAFileNeverSwapsADiskForTheVolumeThatTookItsName(t *testing.T) {
+	t.Parallel()
+	for _, taker := range []string{"unrelated", "former copy"} {
+		t.Run(taker, func(t *testing.T) {
+			t.Parallel()
+			east, west := replicatedVMs(t, 1, "web")
+			file := t.TempDir() + "/db.hcl"
+			east.check(os.WriteFile(file, []byte(separateDisk), 0o600))
+			east.do("apply --yes -f " + file)
+			east.write("data", "old")
+			if taker == "unrelated" {
+				west.do("volume create data --size 8MiB")
+			}
+			east.do("replication setup shop --vms db,web")
+			east.do("failover execute shop --yes")
+			if taker == "unrelated" {
+				hasText(t, west.fails("apply --yes -f "+file).Stderr, "data-next")
+				return
+			}
+			east.awaitRetired("shop")
+			west.do("replication sync shop")
+			east.do("replication delete shop --yes")
+			west.write("data", "new")
+			west.do("failover back shop --yes")
+			east.do("apply --yes -f " + file)
+			east.holds("data", "new")
+			east.holds("data-kept", "old")
+		})
+	}
+}
+
+func TestAKeptTestIsShownAndEndsWithItsPlan(t *testing.T) {
+	t.Parallel()
+	east, west := replicatedVMs(t, 1, "db")
+	east.do("failover test shop --keep --yes")
+	hasText(t, east.do("replication status").Stdout, "end-test")
+	hasText(t, west.do("failover execute shop --force --plan").String(), west.run("shop").Name)
+	east.do("replication delete shop --yes")
+	west.runs()
+}

@@ -268,6 +268,9 @@ func explainPreview(view *fsm.View, rep *api.Replication, p *api.FailoverPreview
 	case len(p.Waiting) > 0:
 		p.Notes = append(p.Notes, api.PlanWarning+"the whole plan moves, so the VMs that were not chosen are shut down too")
 	}
+	if run := fsm.FailoverOf(view, rep); run.Held() && p.Mode != api.FailoverTest {
+		p.Notes = append(p.Notes, api.PlanWarning+"the clones of test "+run.Name+" are deleted permanently")
+	}
 	for _, w := range rep.Waiting {
 		if p.Mode != api.FailoverTest {
 			p.Notes = append(p.Notes, "vm "+w.Name+" still waits; it returns with its disks when the plan reaches the region where it last ran")

@@ -2,6 +2,8 @@ package recovery
 
 import (
 	"cmp"
+	"fmt"
+	"strings"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
@@ -52,6 +54,27 @@ func admit(c service.Caller, view *fsm.View, before, after api.Object) error {
 		point := service.Target{Verb: authz.Delete, Kind: api.KindBackup, Object: &backup.Next(c, vm).Meta, Mode: service.Unattended}
 		if err := service.CheckTargets(c, point); err != nil {
 			return api.AsError(err).At("keep")
+		}
+	}
+	return nil
+}
+
+// admitVM keeps an unchanged file from replacing a disk that has failed over with the volume that had taken its name.
+func admitVM(_ service.Caller, view *fsm.View, before, after api.Object) error {
+	was, ok := before.(*api.VM)
+	if !ok {
+		return nil
+	}
+	for _, old := range was.Disks {
+		for _, d := range after.(*api.VM).Disks {
+			if d.Name != old.Name || d.Volume == old.Volume || !strings.HasPrefix(old.Volume, fmt.Sprintf("%.50s-next", d.Volume)) {
+				continue
+			}
+			if v := fsm.Volumes.Get(view, api.Key(was.Tenant, old.Volume)); v != nil && v.Restored() {
+				return api.Errorf(api.CodeConflict, "disk %s has its data in volume %s since a failover, and volume %s has other data",
+					d.Name, old.Volume, d.Volume).At("disks").
+					Do("write volume = %q in the file; to replace the disk, first run: debvisor vm disk detach %s %s", old.Volume, was.Name, d.Name)
+			}
 		}
 	}
 	return nil

@@ -87,6 +87,10 @@ func failoverNotes(plan *service.Plan, key string) (notes []string) {
 	before := fsm.Failovers.Get(plan.Before, key)
 	after := fsm.Failovers.Get(plan.After, key)
 	if before.Held() && !after.Held() {
+		if rep := fsm.Replications.Get(plan.After, api.Key(before.Tenant, before.Plan)); rep != nil && rep.Failover != before.Name &&
+			!fsm.FailoverOf(plan.After, rep).Retry {
+			return nil // the preview of the new failover has this warning
+		}
 		return []string{api.PlanWarning + "the clones of test " + before.Name + " are deleted permanently"}
 	}
 	if before != nil || after == nil || !after.Retry {

@@ -11,7 +11,7 @@ func Service() service.Service {
 		Actors: map[string]service.Actor{
 			api.KindRecoveryPlan: {Targets: targets, Unattended: unattended},
 		},
-		Admit:     map[string]service.Admit{api.KindRecoveryPlan: admit},
+		Admit:     map[string]service.Admit{api.KindRecoveryPlan: admit, api.KindVM: admitVM},
 		Routes:    routes(),
 		PlanNotes: planNotes,
 		Why: map[string]service.Why{

@@ -306,7 +306,7 @@ func replicationStatusCommand(a *app) *cobra.Command {
 			for _, rep := range states.Items {
 				if len(args) == 0 || rep.Name == args[0] {
 					row := a.replicationRow(rep, plans.Items)
-					row.Warnings = warnings[api.Key(rep.Tenant, rep.Name)]
+					row.Warnings = append(warnings[api.Key(rep.Tenant, rep.Name)], keptTestWarnings(ctx, c, &rep)...)
 					rows = append(rows, row)
 				}
 			}
@@ -329,6 +329,18 @@ func replicationStatusCommand(a *app) *cobra.Command {
 		})}
 	cmd.Flags().BoolVarP(&all, "all-tenants", "A", false, "show the plans of every tenant")
 	return cmd
+}
+
+// keptTestWarnings reports a test that keeps its clones, if the caller can read it.
+func keptTestWarnings(ctx context.Context, c *client.Client, rep *api.Replication) []string {
+	if rep.Failover == "" {
+		return nil
+	}
+	run, _, err := client.Resource[api.Failover](c, api.KindFailover).Get(ctx, rep.Tenant, rep.Failover, client.ReadOptions{})
+	if err != nil || !run.Held() {
+		return nil
+	}
+	return []string{"scheduled tests are skipped while " + recovery.Outcome(run)}
 }
 
 func replicationRows() *noun[replicationRow] {

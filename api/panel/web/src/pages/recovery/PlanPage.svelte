@@ -23,7 +23,7 @@
   const selection = $derived(plan?.vms ?? Object.entries(plan?.selector ?? {}).map(([key, value]) => `${key}=${value}`))
 
   function pointsOf(rep: Replication) {
-    const all = rep.role === 'owner' ? (rep.targets ?? []) : (rep.points ?? []).map((point) => ({ region: t.here, point }))
+    const all = [...(rep.targets ?? []), ...(rep.points ?? []).map((point) => ({ region: t.here, point }))]
     return all.flatMap(({ region, point: p }) => (p ? [[region, p.number, moment(p.partial_at ?? p.time), p.partial_at ? t.partial(p.vms) : p.vms, bytes(p.sent_bytes ?? 0)].map((text) => ({ text }))] : []))
   }
 </script>
