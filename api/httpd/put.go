@@ -25,6 +25,9 @@ func (x *exchange) putEntry(res resourceOf, raw []byte, settle func(*api.Meta) e
 	if err = o.Validate(); err == nil {
 		err = x.checkInput(res, o, x.now())
 	}
+	if store, ok := o.(*api.BackupStore); ok && err == nil {
+		err = x.reviewRecoveryKeys(store)
+	}
 	if err != nil {
 		e := *api.AsError(err)
 		return fsm.Entry{}, "", e.OnMissing(kind.Name, key)

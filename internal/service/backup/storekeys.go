@@ -19,6 +19,43 @@ func CheckMaintenance(view *fsm.View, args *api.MaintainArgs) error {
 	return args.Validate()
 }
 
+// AddedKeys lists the recovery keys that a definition adds to an open store.
+func AddedKeys(view *fsm.View, store *api.BackupStore) []string {
+	stored := fsm.BackupStores.Get(view, store.Name)
+	if stored == nil || len(fsm.RecoveryKeysOf(view, stored)) == 0 {
+		return nil
+	}
+	return api.KeysNotIn(store.RecoveryKeys, fsm.RecoveryKeysOf(view, stored))
+}
+
+// CheckFormerKeys refuses to add a key that the store had before one of its past changes. Until cluster version 3, only the
+// audit log records retired keys.
+func CheckFormerKeys(view *fsm.View, store *api.BackupStore, past []api.Change) error {
+	stored := fsm.BackupStores.Get(view, store.Name)
+	for _, c := range past {
+		var former api.BackupStore
+		if c.Kind != api.KindBackupStore || json.Unmarshal(c.Before, &former) != nil || former.ID != stored.ID {
+			continue
+		}
+		for _, key := range AddedKeys(view, store) {
+			if slices.Contains(former.RecoveryKeys, key) {
+				return api.Invalid("recovery_keys", "names the retired key %s", key).
+					Do(`omit recovery_keys, or set it to the current keys: ["%s"]`, strings.Join(fsm.RecoveryKeysOf(view, stored), `", "`))
+			}
+		}
+	}
+	return nil
+}
+
+// ConfirmReplacement retires the keys that a definition lacks. It is for an edit of one store that brings a new key, which is
+// how clients of cluster version 2 rotate keys.
+func ConfirmReplacement(view *fsm.View, store *api.BackupStore) {
+	if view.ClusterVersion() >= fsm.VersionStoreReports {
+		current := fsm.RecoveryKeysOf(view, fsm.BackupStores.Get(view, store.Name))
+		store.RetiredKeys = api.RetireKeys(store.RetiredKeys, api.KeysNotIn(current, store.RecoveryKeys), nil)
+	}
+}
+
 // ReviveStore prepares a former definition of a store for a revert, which never changes recovery keys. It lists what does not
 // come back.
 func ReviveStore(view *fsm.View, past *api.BackupStore, _ uint64) (lost []string) {
