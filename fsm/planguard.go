@@ -123,10 +123,23 @@ func checkHeldVolume(tx *Tx, before, after *api.Volume) *api.Error {
 	case before != nil && after != nil && before.Protected && !after.Protected && before.SizeBytes == after.SizeBytes:
 	case before != nil:
 		return heldVolume(tx, keyOf(&before.Meta))
-	case after != nil && after.Source != "":
+	case after != nil && after.Source != "" && readsSource(tx, after):
 		return heldVolume(tx, api.Key(after.Tenant, after.Source))
 	}
 	return nil
+}
+
+// readsSource reports whether a new volume gets its data from its source, and not from a backup or the trash.
+func readsSource(tx *Tx, v *api.Volume) bool {
+	if tx.ClusterVersion() < VersionDeclaredForm {
+		return true
+	}
+	for stored := range Replicas.By(tx, "of_id", v.ID) {
+		if stored.Created < tx.Index {
+			return false
+		}
+	}
+	return !v.Restored()
 }
 
 func heldVolume(tx *Tx, key string) *api.Error {
