@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/debvisor/debvisor/api"
 )
@@ -173,8 +174,13 @@ func (p *restorePlanner) replace(vm, have *api.VM) *api.Error {
 	if p.b.HostState {
 		p.note("the UEFI variables and TPM state of vm %s are replaced too, and do not go to the trash", vm.Name)
 	}
-	if first(Snapshots.By(p.r, "vm_id", have.ID)) != nil {
-		p.note("the snapshots of vm %s belong to the replaced volumes, so it can no longer be rolled back to them", vm.Name)
+	var snapshots []string
+	for s := range Snapshots.By(p.r, "vm_id", have.ID) {
+		snapshots = append(snapshots, s.Name)
+	}
+	if len(snapshots) > 0 {
+		p.note("%svm %s can no longer be rolled back to these snapshots, which belong to the replaced volumes: %s", api.PlanWarning,
+			vm.Name, strings.Join(snapshots, ", "))
 	}
 	return checkHostReachable(p.r, have)
 }

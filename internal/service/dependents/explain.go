@@ -82,6 +82,10 @@ func planNotes(c service.Caller, plan *service.Plan) error {
 		case len(change.Before) == 0:
 		case len(change.After) == 0:
 			noteRemoval(c, plan, change)
+		case change.Kind == api.KindVM:
+			if was, is := service.Sides[api.Meta](change); was.Name != is.Name {
+				noteRemoval(c, plan, &api.Change{Kind: change.Kind, Key: api.Key(was.Tenant, was.Name), Before: change.Before})
+			}
 		case change.Kind == api.KindPlugin:
 			notePlugin(c, plan, change.Key)
 		case change.Kind == api.KindUser:
