@@ -76,6 +76,20 @@ type Backup struct {
 	Note          string   `json:"note,omitzero" since:"3"`           // why it is kept
 	ExcludedDisks []string `json:"excluded_disks,omitzero" since:"3"` // disks of the VM that it does not hold
 	Safety        bool     `json:"safety,omitzero" since:"3"`         // it holds what a restore was about to replace
+
+	StoredHold BackupHold `json:"stored_hold,omitzero" since:"3"` // kept, note and diverged as the store has recorded them
+}
+
+// BackupHold is why retention must not delete a backup. The store records it, so that it outlasts the cluster.
+type BackupHold struct {
+	Kept     bool   `json:"kept,omitzero"`
+	Note     string `json:"note,omitzero"`
+	Diverged bool   `json:"diverged,omitzero"`
+}
+
+// Hold returns the backup's current hold; zero: it has none.
+func (b *Backup) Hold() BackupHold {
+	return BackupHold{Kept: b.Kept, Note: b.Note, Diverged: b.Diverged}
 }
 
 // BackupContent describes what was written to the store.

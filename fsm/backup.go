@@ -22,6 +22,7 @@ var (
 		indexed("definition", func(b *api.Backup) []string { return nameOrNone(b.Definition) }),
 		indexed("point", func(b *api.Backup) []string { return valueIf(b.Point != 0, pointKey(b.Tenant, b.Plan, b.Point)) }),
 		indexed("task", func(b *api.Backup) []string { return nameOrNone(b.Task) }),
+		indexed("unsaved_hold", func(b *api.Backup) []string { return valueIf(hasUnsavedHold(b), b.Store) }),
 		indexed("deleting", func(b *api.Backup) []string { return valueIf(b.State == api.BackupDeleting, b.Store) }))
 	// BackupDefinitions is the table of api.BackupDefinition. The API does not show it, because it holds cloud-init data.
 	BackupDefinitions = table[api.BackupDefinition]("backup_definition", since[api.BackupDefinition](2))
@@ -254,6 +255,7 @@ type BackupWork struct {
 	Definition *api.BackupDefinition `json:"definition,omitzero"` // of what a backup wrote or maintenance found
 	Secret     *SecretStore          `json:"secret,omitzero"`     // that a VM in an attached store used; it replaces none
 	Checked    []BackupCheck         `json:"checked,omitzero"`
+	Hold       *HoldReport           `json:"hold,omitzero" since:"3"`
 	Store      *StoreUpdate          `json:"store,omitzero"`
 }
 
@@ -286,6 +288,9 @@ var ReportBackupWork = effect("backup.report", func(tx *Tx, in BackupWork) *api.
 		return api.Errorf(api.CodeConflict, "has no such work").On(api.KindTask, t.Name)
 	case in.Store != nil:
 		return updateStore(tx, t, in.Store)
+	case in.Hold != nil:
+		noteHold(tx, t.Object, *in.Hold)
+		return nil
 	case in.Found != nil:
 		return importBackup(tx, t.Object, *in.Found, in.Definition)
 	case in.Secret != nil && maintainArgs(t).Attach:

@@ -77,3 +77,13 @@ func TestADeletedBackupWaitsForTheLockOfItsBucket(t *testing.T) {
 		t.Error("the backup outlasts its manifest")
 	}
 }
+
+func TestAHoldThatOnlyTheStoreKnowsCancelsADeletion(t *testing.T) {
+	c, work := withOpenStore(t, fsm.VersionStoreReports)
+	c.do(fsm.DropBackups.Entry(fsm.BackupDrop{Backups: []string{"default/found"}}))
+	work.Hold = &fsm.HoldReport{Manifest: nodeID(8), BackupHold: api.BackupHold{Diverged: true}, Found: true}
+	c.do(fsm.ReportBackupWork.Entry(work))
+	if b := fsm.Backups.Get(c.f.Read(), "default/found"); !b.Good() || !b.Diverged || len(fsm.UnsavedHolds(c.f.Read(), "vault")) > 0 {
+		t.Errorf("got %+v", b)
+	}
+}

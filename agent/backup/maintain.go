@@ -103,6 +103,7 @@ func (m *maintenance) run(ctx context.Context) error {
 	}{
 		{writer && m.hasExpired(), "deleting expired backups", m.deleteBackups},
 		{a.Daily || a.Attach || a.GC || a.Scrub, "listing backups", m.eachTenant(m.scan)},
+		{writer && len(fsm.UnsavedHolds(m.task.View(), m.store.Name)) > 0, "marking kept backups", m.eachTenant(m.saveHolds)},
 		{a.Daily && writer && m.task.Now().Sub(m.state.ClusterBackupAt) > clusterBackupGap, "backing up the cluster", m.backUpCluster},
 		{done.Scrubbed, "reading packs", m.eachTenant(m.scrub)},
 		{collect, "collecting garbage", m.collect},
@@ -210,7 +211,14 @@ func (m *maintenance) deleteBackups(ctx context.Context) (failed error) {
 
 func (m *maintenance) deleteManifests(ctx context.Context, repo *backupstore.Repo, doomed []*api.Backup) (
 	checks []fsm.BackupCheck, refused error) {
+	protected, err := m.readHolds(ctx, repo)
+	if err != nil {
+		return nil, err
+	}
 	for _, b := range doomed {
+		if protected[b.Manifest] {
+			continue
+		}
 		switch err := repo.Delete(ctx, b.Manifest); {
 		case err == nil:
 			checks = append(checks, fsm.BackupCheck{Manifest: b.Manifest, Gone: true})
@@ -266,6 +274,9 @@ func (m *maintenance) scan(ctx context.Context, tenant string, repo *backupstore
 				secrets[name] = &meta
 			}
 		}
+	}
+	if _, err := m.readHolds(ctx, repo); err != nil {
+		return err
 	}
 	for name, meta := range secrets {
 		if err := m.importSecret(ctx, tenant, name, meta.Secrets[name]); err != nil {

@@ -176,7 +176,11 @@ func (r *Repo) Delete(ctx context.Context, id string) error {
 			return err
 		}
 	}
-	return nil
+	holds, err := r.listHolds(ctx, id)
+	if err != nil {
+		return err
+	}
+	return r.deleteHolds(ctx, holds)
 }
 
 func checkManifestID(id string) error {

@@ -190,7 +190,8 @@ func (r *round) maintain(state *api.BackupStoreState) {
 	if fsm.BackupStores.Get(r.view, state.Name).Labels[api.LabelFromRegion] != "" && r.now.Sub(state.CreatedAt) < day {
 		daily = false // a peer is about to fill it, and packs that are collected meanwhile would be sent again
 	}
-	writes := state.Writable() && (deleting || len(keys) > 0 && !slices.Equal(keys, state.Recipients))
+	holds := len(fsm.UnsavedHolds(r.view, state.Name)) > 0
+	writes := state.Writable() && (deleting || holds || len(keys) > 0 && !slices.Equal(keys, state.Recipients))
 	if (daily || writes || state.Generation == 0) && r.now.Sub(state.FailedAt) >= api.BackupRetry {
 		r.submit(api.TaskMaintainStore, api.KindBackupStore, state.Name, api.MaintainArgs{Daily: daily})
 	}

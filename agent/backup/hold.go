@@ -1,0 +1,49 @@
+package backup
+
+import (
+	"context"
+
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/plugins/backupstore"
+)
+
+// saveHolds records in the store which backups are kept or diverged.
+func (m *maintenance) saveHolds(ctx context.Context, tenant string, repo *backupstore.Repo) error {
+	for _, b := range fsm.UnsavedHolds(m.task.State().Read(), m.store.Name) {
+		if b.Tenant != tenant {
+			continue
+		}
+		if err := repo.SetHold(ctx, b.Manifest, b.Hold()); err != nil {
+			return err
+		}
+		if err := m.report(ctx, fsm.BackupWork{Hold: &fsm.HoldReport{Manifest: b.Manifest, BackupHold: b.Hold()}}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// readHolds reports the holds that the cluster does not know, e.g. after its state was restored. It returns the IDs of the
+// manifests that those protect.
+func (m *maintenance) readHolds(ctx context.Context, repo *backupstore.Repo) (protected map[string]bool, err error) {
+	view := m.task.State().Read()
+	if view.ClusterVersion() < fsm.VersionStoreReports {
+		return nil, nil
+	}
+	holds, err := repo.Holds(ctx)
+	if err != nil {
+		return nil, err
+	}
+	protected = map[string]bool{}
+	for id, hold := range holds {
+		b := fsm.BackupOfManifest(view, m.store.Name, id)
+		if b != nil && b.StoredHold.Kept == hold.Kept && b.StoredHold.Diverged == hold.Diverged {
+			continue
+		}
+		if err := m.report(ctx, fsm.BackupWork{Hold: &fsm.HoldReport{Manifest: id, BackupHold: hold, Found: true}}); err != nil {
+			return nil, err
+		}
+		protected[id] = hold.Kept || hold.Diverged
+	}
+	return protected, nil
+}
