@@ -26,12 +26,21 @@ func (w *world) check() {
 		if g.file != "" {
 			w.checkPlan(g.region, w.save(g.file, g.hcl()))
 		}
+		if g.file != "" && !w.atHome(g) {
+			w.checkPlan(w.east, w.path(g.file))
+		}
+		g.snapshots = filter(g.snapshots, func(s snapshot) bool { return !w.warnedOf(s.name) })
 	}
 	w.checkNothingIsGone()
 	w.checkPlan(w.east, w.path("stores.hcl"))
 	if result := w.extract(); result.Status != 0 {
 		fail("the newest recovery key does not open the store", "%v", result)
 	}
+}
+
+// warnedOf reports whether a plan of this step has a warning with that name.
+func (w *world) warnedOf(name string) bool {
+	return regexp.MustCompile(api.PlanWarning + ".*" + name).MatchString(w.plans)
 }
 
 func (w *world) checkIdle() {

@@ -48,5 +48,8 @@ func (w *world) loseHost() {
 	if len(victims) > 0 {
 		w.confirm(r, "backup restore --lost --replace")
 	}
+	if w.owner != r && w.coin() {
+		w.failOver() // to a region that still counts the dead host
+	}
 	w.confirm(r, "node remove %s --force", host.Name)
 }

@@ -38,6 +38,7 @@ var operations = map[string]operation{
 	"replicate":       {run: (*world).replicate, weight: 4},
 	"sync":            {run: (*world).sync, weight: 3},
 	"failover":        {run: (*world).failOver, weight: 4},
+	"failover-some":   {run: (*world).failOverSome, weight: 2},
 	"forced-failover": {run: (*world).forceFailover, weight: 2},
 	"test-failover":   {run: (*world).testFailover, weight: 1},
 	"delete-plan":     {run: (*world).deletePlan, weight: 1},

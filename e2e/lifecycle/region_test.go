@@ -51,6 +51,34 @@ func (w *world) failOver() {
 	w.changeOwner()
 }
 
+// failOverSome starts only one VM at the target. The others follow with a retry, or resume at home with the failback.
+func (w *world) failOverSome() {
+	members := filter(w.guests, replicated)
+	if len(members) < 2 {
+		return
+	}
+	home := w.owner
+	target := w.other(home)
+	chosen := pick(w, members)
+	w.confirm(pick(w, w.regions()), "failover execute shop --to %s --vms %s", target.name, chosen.name)
+	chosen.region = target
+	w.checkDisks(chosen)
+	if chosen.running {
+		w.writeTo(chosen, w.noise(mib/4))
+	}
+	w.changeOwner()
+	if w.coin() {
+		w.failOver()
+		return
+	}
+	w.confirm(target, "failover retry shop")
+	for _, g := range members {
+		g.region = target
+	}
+	w.points = nil
+	w.sync()
+}
+
 // changeOwner waits until the former owner is a standby. Its volumes then follow the new owner's, so they leave the inventory.
 func (w *world) changeOwner() {
 	former := w.owner
@@ -65,7 +93,8 @@ func (w *world) changeOwner() {
 	w.sync()
 }
 
-// forceFailover goes back to a recovery point. Newer writes must survive in diverged backups, and newer VMs where they are.
+// forceFailover goes back to a recovery point. Newer writes must survive in diverged backups. Newer VMs wait for a retry,
+// and then have the data of the newest point.
 func (w *world) forceFailover() {
 	if w.owner == nil {
 		return
@@ -81,8 +110,8 @@ func (w *world) forceFailover() {
 	for _, g := range filter(w.guests, replicated) {
 		earlier, included := p.guests[g]
 		if !included {
-			g.replicated = false
-			continue
+			w.confirm(target, "failover retry shop --vms %s", g.name)
+			earlier = w.points[len(w.points)-1].guests[g]
 		}
 		eventually(func() { w.findDiverged(g) })
 		g.region = target
@@ -103,9 +132,17 @@ func (w *world) findDiverged(g *guest) {
 	fail("a forced failover loses the newer writes", "vm %s has no diverged backup", g.name)
 }
 
+// testFailover may keep the clones running while production writes and replicates.
 func (w *world) testFailover() {
-	if w.owner != nil {
-		w.run(w.other(w.owner), "failover test shop --yes")
+	if w.owner == nil {
+		return
+	}
+	keep := w.coin()
+	w.run(w.other(w.owner), "failover test shop --keep=%t --yes", keep)
+	if keep {
+		w.write()
+		w.sync()
+		w.run(pick(w, w.regions()), "failover end-test shop")
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/plugins/sim"
 )
 
@@ -11,6 +12,12 @@ func running(g *guest) bool      { return g.running }
 func replicated(g *guest) bool   { return g.replicated }
 func unreplicated(g *guest) bool { return !g.replicated }
 func declared(g *guest) bool     { return g.file != "" }
+
+// placed reports whether the guest has a node. A new or undeleted one gets it with its first start.
+func placed(g *guest) bool {
+	id := g.vm().ID
+	return slices.ContainsFunc(list[api.Instance](g.region, "instances"), func(i api.Instance) bool { return i.Name == id && i.Owner != "" })
+}
 
 func (w *world) atHome(g *guest) bool { return g.region == w.east }
 
@@ -90,8 +97,9 @@ func (w *world) addGuest(g *guest) {
 func (g *guest) readLabel() { g.gold = g.vm().Labels["tier"] == "gold" }
 
 func (w *world) migrate() {
-	g := pick(w, w.guests)
-	w.run(g.region, "vm migrate %s --copy-storage", g.name)
+	if g := pick(w, w.guests, placed); g != nil {
+		w.run(g.region, "vm migrate %s --copy-storage", g.name)
+	}
 }
 
 func (w *world) addDisk() {
