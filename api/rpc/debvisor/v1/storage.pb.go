@@ -9,13 +9,14 @@
 package debvisorv1
 
 import (
+	reflect "reflect"
+	sync "sync"
+	unsafe "unsafe"
+
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	structpb "google.golang.org/protobuf/types/known/structpb"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
-	reflect "reflect"
-	sync "sync"
-	unsafe "unsafe"
 )
 
 const (
@@ -371,7 +372,13 @@ type Volume struct {
 	// It has been copied in full, and does not depend on its image or source.
 	Whole bool `protobuf:"varint,18,opt,name=whole,proto3" json:"whole,omitempty"`
 	// The volume cannot be deleted.
-	Protected     bool `protobuf:"varint,19,opt,name=protected,proto3" json:"protected,omitempty"`
+	Protected bool `protobuf:"varint,19,opt,name=protected,proto3" json:"protected,omitempty"`
+	// After a restore or failover: the ID of the first volume that held this disk.
+	RestoredFrom string `protobuf:"bytes,20,opt,name=restored_from,json=restoredFrom,proto3" json:"restored_from,omitempty"`
+	// The pool that it was declared in, if a restore or failover chose another.
+	DeclaredPool string `protobuf:"bytes,21,opt,name=declared_pool,json=declaredPool,proto3" json:"declared_pool,omitempty"`
+	// The node that it was declared on before a restore or failover.
+	DeclaredNode  string `protobuf:"bytes,22,opt,name=declared_node,json=declaredNode,proto3" json:"declared_node,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -539,6 +546,27 @@ func (x *Volume) GetProtected() bool {
 	return false
 }
 
+func (x *Volume) GetRestoredFrom() string {
+	if x != nil {
+		return x.RestoredFrom
+	}
+	return ""
+}
+
+func (x *Volume) GetDeclaredPool() string {
+	if x != nil {
+		return x.DeclaredPool
+	}
+	return ""
+}
+
+func (x *Volume) GetDeclaredNode() string {
+	if x != nil {
+		return x.DeclaredNode
+	}
+	return ""
+}
+
 // Replica is one copy of a volume, on one node.
 type Replica struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
@@ -568,7 +596,9 @@ type Replica struct {
 	// It is lost because its node found no usable file.
 	Missing bool `protobuf:"varint,22,opt,name=missing,proto3" json:"missing,omitempty"`
 	// It failed because its pool has too little space.
-	NoSpace       bool `protobuf:"varint,23,opt,name=no_space,json=noSpace,proto3" json:"no_space,omitempty"`
+	NoSpace bool `protobuf:"varint,23,opt,name=no_space,json=noSpace,proto3" json:"no_space,omitempty"`
+	// It was restored from a damaged backup.
+	Salvage       *Salvage `protobuf:"bytes,24,opt,name=salvage,proto3" json:"salvage,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -764,6 +794,137 @@ func (x *Replica) GetNoSpace() bool {
 	return false
 }
 
+func (x *Replica) GetSalvage() *Salvage {
+	if x != nil {
+		return x.Salvage
+	}
+	return nil
+}
+
+// Salvage says how a disk that was restored from a damaged backup differs from the original.
+type Salvage struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Damaged, and taken from a copy in another store.
+	CopiedBytes int64 `protobuf:"varint,1,opt,name=copied_bytes,json=copiedBytes,proto3" json:"copied_bytes,omitempty"`
+	// Lost, and replaced by zeros.
+	ZeroedBytes   int64        `protobuf:"varint,2,opt,name=zeroed_bytes,json=zeroedBytes,proto3" json:"zeroed_bytes,omitempty"`
+	Zeroed        []*ByteRange `protobuf:"bytes,3,rep,name=zeroed,proto3" json:"zeroed,omitempty"`
+	Note          string       `protobuf:"bytes,4,opt,name=note,proto3" json:"note,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Salvage) Reset() {
+	*x = Salvage{}
+	mi := &file_debvisor_v1_storage_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Salvage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Salvage) ProtoMessage() {}
+
+func (x *Salvage) ProtoReflect() protoreflect.Message {
+	mi := &file_debvisor_v1_storage_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Salvage.ProtoReflect.Descriptor instead.
+func (*Salvage) Descriptor() ([]byte, []int) {
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *Salvage) GetCopiedBytes() int64 {
+	if x != nil {
+		return x.CopiedBytes
+	}
+	return 0
+}
+
+func (x *Salvage) GetZeroedBytes() int64 {
+	if x != nil {
+		return x.ZeroedBytes
+	}
+	return 0
+}
+
+func (x *Salvage) GetZeroed() []*ByteRange {
+	if x != nil {
+		return x.Zeroed
+	}
+	return nil
+}
+
+func (x *Salvage) GetNote() string {
+	if x != nil {
+		return x.Note
+	}
+	return ""
+}
+
+// ByteRange is a part of a disk.
+type ByteRange struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	OffsetBytes   int64                  `protobuf:"varint,1,opt,name=offset_bytes,json=offsetBytes,proto3" json:"offset_bytes,omitempty"`
+	LengthBytes   int64                  `protobuf:"varint,2,opt,name=length_bytes,json=lengthBytes,proto3" json:"length_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ByteRange) Reset() {
+	*x = ByteRange{}
+	mi := &file_debvisor_v1_storage_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ByteRange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ByteRange) ProtoMessage() {}
+
+func (x *ByteRange) ProtoReflect() protoreflect.Message {
+	mi := &file_debvisor_v1_storage_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ByteRange.ProtoReflect.Descriptor instead.
+func (*ByteRange) Descriptor() ([]byte, []int) {
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *ByteRange) GetOffsetBytes() int64 {
+	if x != nil {
+		return x.OffsetBytes
+	}
+	return 0
+}
+
+func (x *ByteRange) GetLengthBytes() int64 {
+	if x != nil {
+		return x.LengthBytes
+	}
+	return 0
+}
+
 // SnapshotSpec describes a snapshot to take.
 type SnapshotSpec struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -779,7 +940,7 @@ type SnapshotSpec struct {
 
 func (x *SnapshotSpec) Reset() {
 	*x = SnapshotSpec{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[4]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -791,7 +952,7 @@ func (x *SnapshotSpec) String() string {
 func (*SnapshotSpec) ProtoMessage() {}
 
 func (x *SnapshotSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[4]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -804,7 +965,7 @@ func (x *SnapshotSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotSpec.ProtoReflect.Descriptor instead.
 func (*SnapshotSpec) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{4}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *SnapshotSpec) GetName() string {
@@ -841,7 +1002,7 @@ type ListSnapshotsRequest struct {
 
 func (x *ListSnapshotsRequest) Reset() {
 	*x = ListSnapshotsRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[5]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -853,7 +1014,7 @@ func (x *ListSnapshotsRequest) String() string {
 func (*ListSnapshotsRequest) ProtoMessage() {}
 
 func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[5]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -866,7 +1027,7 @@ func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{5}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ListSnapshotsRequest) GetName() string {
@@ -900,7 +1061,7 @@ type ListSnapshotsResponse struct {
 
 func (x *ListSnapshotsResponse) Reset() {
 	*x = ListSnapshotsResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[6]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -912,7 +1073,7 @@ func (x *ListSnapshotsResponse) String() string {
 func (*ListSnapshotsResponse) ProtoMessage() {}
 
 func (x *ListSnapshotsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[6]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -925,7 +1086,7 @@ func (x *ListSnapshotsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsResponse.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{6}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ListSnapshotsResponse) GetItems() []*Snapshot {
@@ -955,7 +1116,7 @@ type CreateSnapshotRequest struct {
 
 func (x *CreateSnapshotRequest) Reset() {
 	*x = CreateSnapshotRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[7]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -967,7 +1128,7 @@ func (x *CreateSnapshotRequest) String() string {
 func (*CreateSnapshotRequest) ProtoMessage() {}
 
 func (x *CreateSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[7]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -980,7 +1141,7 @@ func (x *CreateSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*CreateSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{7}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *CreateSnapshotRequest) GetName() string {
@@ -1021,7 +1182,7 @@ type CreateSnapshotResponse struct {
 
 func (x *CreateSnapshotResponse) Reset() {
 	*x = CreateSnapshotResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[8]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1033,7 +1194,7 @@ func (x *CreateSnapshotResponse) String() string {
 func (*CreateSnapshotResponse) ProtoMessage() {}
 
 func (x *CreateSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[8]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1046,7 +1207,7 @@ func (x *CreateSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*CreateSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{8}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *CreateSnapshotResponse) GetTask() *Task {
@@ -1078,7 +1239,7 @@ type RevertSnapshotRequest struct {
 
 func (x *RevertSnapshotRequest) Reset() {
 	*x = RevertSnapshotRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[9]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1090,7 +1251,7 @@ func (x *RevertSnapshotRequest) String() string {
 func (*RevertSnapshotRequest) ProtoMessage() {}
 
 func (x *RevertSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[9]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1103,7 +1264,7 @@ func (x *RevertSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevertSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*RevertSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{9}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *RevertSnapshotRequest) GetName() string {
@@ -1151,7 +1312,7 @@ type RevertSnapshotResponse struct {
 
 func (x *RevertSnapshotResponse) Reset() {
 	*x = RevertSnapshotResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[10]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1163,7 +1324,7 @@ func (x *RevertSnapshotResponse) String() string {
 func (*RevertSnapshotResponse) ProtoMessage() {}
 
 func (x *RevertSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[10]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1176,7 +1337,7 @@ func (x *RevertSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevertSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*RevertSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{10}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *RevertSnapshotResponse) GetTask() *Task {
@@ -1207,7 +1368,7 @@ type DeleteSnapshotRequest struct {
 
 func (x *DeleteSnapshotRequest) Reset() {
 	*x = DeleteSnapshotRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[11]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1219,7 +1380,7 @@ func (x *DeleteSnapshotRequest) String() string {
 func (*DeleteSnapshotRequest) ProtoMessage() {}
 
 func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[11]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1232,7 +1393,7 @@ func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{11}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *DeleteSnapshotRequest) GetName() string {
@@ -1273,7 +1434,7 @@ type DeleteSnapshotResponse struct {
 
 func (x *DeleteSnapshotResponse) Reset() {
 	*x = DeleteSnapshotResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[12]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1285,7 +1446,7 @@ func (x *DeleteSnapshotResponse) String() string {
 func (*DeleteSnapshotResponse) ProtoMessage() {}
 
 func (x *DeleteSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[12]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1298,7 +1459,7 @@ func (x *DeleteSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{12}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *DeleteSnapshotResponse) GetTask() *Task {
@@ -1333,7 +1494,7 @@ type PruneSnapshotsRequest struct {
 
 func (x *PruneSnapshotsRequest) Reset() {
 	*x = PruneSnapshotsRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[13]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1345,7 +1506,7 @@ func (x *PruneSnapshotsRequest) String() string {
 func (*PruneSnapshotsRequest) ProtoMessage() {}
 
 func (x *PruneSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[13]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1358,7 +1519,7 @@ func (x *PruneSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PruneSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*PruneSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{13}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *PruneSnapshotsRequest) GetName() string {
@@ -1416,7 +1577,7 @@ type PruneSnapshotsResponse struct {
 
 func (x *PruneSnapshotsResponse) Reset() {
 	*x = PruneSnapshotsResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[14]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1428,7 +1589,7 @@ func (x *PruneSnapshotsResponse) String() string {
 func (*PruneSnapshotsResponse) ProtoMessage() {}
 
 func (x *PruneSnapshotsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[14]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1441,7 +1602,7 @@ func (x *PruneSnapshotsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PruneSnapshotsResponse.ProtoReflect.Descriptor instead.
 func (*PruneSnapshotsResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{14}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *PruneSnapshotsResponse) GetTasks() []*Task {
@@ -1477,7 +1638,7 @@ type GetVolumeRequest struct {
 
 func (x *GetVolumeRequest) Reset() {
 	*x = GetVolumeRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[15]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1489,7 +1650,7 @@ func (x *GetVolumeRequest) String() string {
 func (*GetVolumeRequest) ProtoMessage() {}
 
 func (x *GetVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[15]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1502,7 +1663,7 @@ func (x *GetVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVolumeRequest.ProtoReflect.Descriptor instead.
 func (*GetVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{15}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *GetVolumeRequest) GetName() string {
@@ -1542,7 +1703,7 @@ type GetVolumeResponse struct {
 
 func (x *GetVolumeResponse) Reset() {
 	*x = GetVolumeResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[16]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1554,7 +1715,7 @@ func (x *GetVolumeResponse) String() string {
 func (*GetVolumeResponse) ProtoMessage() {}
 
 func (x *GetVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[16]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1567,7 +1728,7 @@ func (x *GetVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVolumeResponse.ProtoReflect.Descriptor instead.
 func (*GetVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{16}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *GetVolumeResponse) GetVolume() *Volume {
@@ -1592,7 +1753,7 @@ type ListVolumesRequest struct {
 
 func (x *ListVolumesRequest) Reset() {
 	*x = ListVolumesRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[17]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1604,7 +1765,7 @@ func (x *ListVolumesRequest) String() string {
 func (*ListVolumesRequest) ProtoMessage() {}
 
 func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[17]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1617,7 +1778,7 @@ func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesRequest.ProtoReflect.Descriptor instead.
 func (*ListVolumesRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{17}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ListVolumesRequest) GetTenant() string {
@@ -1675,7 +1836,7 @@ type ListVolumesResponse struct {
 
 func (x *ListVolumesResponse) Reset() {
 	*x = ListVolumesResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[18]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1687,7 +1848,7 @@ func (x *ListVolumesResponse) String() string {
 func (*ListVolumesResponse) ProtoMessage() {}
 
 func (x *ListVolumesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[18]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1700,7 +1861,7 @@ func (x *ListVolumesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesResponse.ProtoReflect.Descriptor instead.
 func (*ListVolumesResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{18}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ListVolumesResponse) GetItems() []*Volume {
@@ -1749,7 +1910,7 @@ type CreateVolumeRequest struct {
 
 func (x *CreateVolumeRequest) Reset() {
 	*x = CreateVolumeRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[19]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1761,7 +1922,7 @@ func (x *CreateVolumeRequest) String() string {
 func (*CreateVolumeRequest) ProtoMessage() {}
 
 func (x *CreateVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[19]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1774,7 +1935,7 @@ func (x *CreateVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVolumeRequest.ProtoReflect.Descriptor instead.
 func (*CreateVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{19}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *CreateVolumeRequest) GetTenant() string {
@@ -1808,7 +1969,7 @@ type CreateVolumeResponse struct {
 
 func (x *CreateVolumeResponse) Reset() {
 	*x = CreateVolumeResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[20]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1820,7 +1981,7 @@ func (x *CreateVolumeResponse) String() string {
 func (*CreateVolumeResponse) ProtoMessage() {}
 
 func (x *CreateVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[20]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1833,7 +1994,7 @@ func (x *CreateVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVolumeResponse.ProtoReflect.Descriptor instead.
 func (*CreateVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{20}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *CreateVolumeResponse) GetVolume() *Volume {
@@ -1862,7 +2023,7 @@ type UpdateVolumeRequest struct {
 
 func (x *UpdateVolumeRequest) Reset() {
 	*x = UpdateVolumeRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[21]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1874,7 +2035,7 @@ func (x *UpdateVolumeRequest) String() string {
 func (*UpdateVolumeRequest) ProtoMessage() {}
 
 func (x *UpdateVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[21]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1887,7 +2048,7 @@ func (x *UpdateVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateVolumeRequest.ProtoReflect.Descriptor instead.
 func (*UpdateVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{21}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *UpdateVolumeRequest) GetName() string {
@@ -1928,7 +2089,7 @@ type UpdateVolumeResponse struct {
 
 func (x *UpdateVolumeResponse) Reset() {
 	*x = UpdateVolumeResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[22]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1940,7 +2101,7 @@ func (x *UpdateVolumeResponse) String() string {
 func (*UpdateVolumeResponse) ProtoMessage() {}
 
 func (x *UpdateVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[22]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1953,7 +2114,7 @@ func (x *UpdateVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateVolumeResponse.ProtoReflect.Descriptor instead.
 func (*UpdateVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{22}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *UpdateVolumeResponse) GetVolume() *Volume {
@@ -1985,7 +2146,7 @@ type DeleteVolumeRequest struct {
 
 func (x *DeleteVolumeRequest) Reset() {
 	*x = DeleteVolumeRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[23]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1997,7 +2158,7 @@ func (x *DeleteVolumeRequest) String() string {
 func (*DeleteVolumeRequest) ProtoMessage() {}
 
 func (x *DeleteVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[23]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2010,7 +2171,7 @@ func (x *DeleteVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteVolumeRequest.ProtoReflect.Descriptor instead.
 func (*DeleteVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{23}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *DeleteVolumeRequest) GetName() string {
@@ -2057,7 +2218,7 @@ type DeleteVolumeResponse struct {
 
 func (x *DeleteVolumeResponse) Reset() {
 	*x = DeleteVolumeResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[24]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2069,7 +2230,7 @@ func (x *DeleteVolumeResponse) String() string {
 func (*DeleteVolumeResponse) ProtoMessage() {}
 
 func (x *DeleteVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[24]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2082,7 +2243,7 @@ func (x *DeleteVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteVolumeResponse.ProtoReflect.Descriptor instead.
 func (*DeleteVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{24}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *DeleteVolumeResponse) GetPlan() *Plan {
@@ -2104,7 +2265,7 @@ type MoveVolumeRequest struct {
 
 func (x *MoveVolumeRequest) Reset() {
 	*x = MoveVolumeRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[25]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2116,7 +2277,7 @@ func (x *MoveVolumeRequest) String() string {
 func (*MoveVolumeRequest) ProtoMessage() {}
 
 func (x *MoveVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[25]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2129,7 +2290,7 @@ func (x *MoveVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveVolumeRequest.ProtoReflect.Descriptor instead.
 func (*MoveVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{25}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *MoveVolumeRequest) GetName() string {
@@ -2170,7 +2331,7 @@ type MoveVolumeResponse struct {
 
 func (x *MoveVolumeResponse) Reset() {
 	*x = MoveVolumeResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[26]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2182,7 +2343,7 @@ func (x *MoveVolumeResponse) String() string {
 func (*MoveVolumeResponse) ProtoMessage() {}
 
 func (x *MoveVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[26]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2195,7 +2356,7 @@ func (x *MoveVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveVolumeResponse.ProtoReflect.Descriptor instead.
 func (*MoveVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{26}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *MoveVolumeResponse) GetTask() *Task {
@@ -2232,7 +2393,7 @@ type CreateTemplateRequest struct {
 
 func (x *CreateTemplateRequest) Reset() {
 	*x = CreateTemplateRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[27]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2244,7 +2405,7 @@ func (x *CreateTemplateRequest) String() string {
 func (*CreateTemplateRequest) ProtoMessage() {}
 
 func (x *CreateTemplateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[27]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2257,7 +2418,7 @@ func (x *CreateTemplateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTemplateRequest.ProtoReflect.Descriptor instead.
 func (*CreateTemplateRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{27}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *CreateTemplateRequest) GetName() string {
@@ -2326,7 +2487,7 @@ type CreateTemplateResponse struct {
 
 func (x *CreateTemplateResponse) Reset() {
 	*x = CreateTemplateResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[28]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2338,7 +2499,7 @@ func (x *CreateTemplateResponse) String() string {
 func (*CreateTemplateResponse) ProtoMessage() {}
 
 func (x *CreateTemplateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[28]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2351,7 +2512,7 @@ func (x *CreateTemplateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTemplateResponse.ProtoReflect.Descriptor instead.
 func (*CreateTemplateResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{28}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *CreateTemplateResponse) GetTask() *Task {
@@ -2387,7 +2548,7 @@ type CloneTemplateRequest struct {
 
 func (x *CloneTemplateRequest) Reset() {
 	*x = CloneTemplateRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[29]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2399,7 +2560,7 @@ func (x *CloneTemplateRequest) String() string {
 func (*CloneTemplateRequest) ProtoMessage() {}
 
 func (x *CloneTemplateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[29]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2412,7 +2573,7 @@ func (x *CloneTemplateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloneTemplateRequest.ProtoReflect.Descriptor instead.
 func (*CloneTemplateRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{29}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *CloneTemplateRequest) GetTenant() string {
@@ -2481,7 +2642,7 @@ type CloneTemplateResponse struct {
 
 func (x *CloneTemplateResponse) Reset() {
 	*x = CloneTemplateResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[30]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2493,7 +2654,7 @@ func (x *CloneTemplateResponse) String() string {
 func (*CloneTemplateResponse) ProtoMessage() {}
 
 func (x *CloneTemplateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[30]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2506,7 +2667,7 @@ func (x *CloneTemplateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloneTemplateResponse.ProtoReflect.Descriptor instead.
 func (*CloneTemplateResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{30}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *CloneTemplateResponse) GetVolume() *Volume {
@@ -2535,7 +2696,7 @@ type ReplicationStatusRequest struct {
 
 func (x *ReplicationStatusRequest) Reset() {
 	*x = ReplicationStatusRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[31]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2547,7 +2708,7 @@ func (x *ReplicationStatusRequest) String() string {
 func (*ReplicationStatusRequest) ProtoMessage() {}
 
 func (x *ReplicationStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[31]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2560,7 +2721,7 @@ func (x *ReplicationStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicationStatusRequest.ProtoReflect.Descriptor instead.
 func (*ReplicationStatusRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{31}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ReplicationStatusRequest) GetName() string {
@@ -2594,7 +2755,7 @@ type ReplicationStatusResponse struct {
 
 func (x *ReplicationStatusResponse) Reset() {
 	*x = ReplicationStatusResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[32]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2606,7 +2767,7 @@ func (x *ReplicationStatusResponse) String() string {
 func (*ReplicationStatusResponse) ProtoMessage() {}
 
 func (x *ReplicationStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[32]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2619,7 +2780,7 @@ func (x *ReplicationStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicationStatusResponse.ProtoReflect.Descriptor instead.
 func (*ReplicationStatusResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{32}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ReplicationStatusResponse) GetItems() []*Replica {
@@ -2682,7 +2843,7 @@ const file_debvisor_v1_storage_proto_rawDesc = "" +
 	"\x06volume\x18\x02 \x01(\tR\x06volume\x12\x1b\n" +
 	"\tvolume_id\x18\x03 \x01(\tR\bvolumeId\x12\x1d\n" +
 	"\n" +
-	"size_bytes\x18\x04 \x01(\x03R\tsizeBytes\"\xf4\x04\n" +
+	"size_bytes\x18\x04 \x01(\x03R\tsizeBytes\"\xe3\x05\n" +
 	"\x06Volume\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -2706,10 +2867,13 @@ const file_debvisor_v1_storage_proto_rawDesc = "" +
 	"\x04node\x18\x10 \x01(\tR\x04node\x12\x19\n" +
 	"\bowner_vm\x18\x11 \x01(\tR\aownerVm\x12\x14\n" +
 	"\x05whole\x18\x12 \x01(\bR\x05whole\x12\x1c\n" +
-	"\tprotected\x18\x13 \x01(\bR\tprotected\x1a9\n" +
+	"\tprotected\x18\x13 \x01(\bR\tprotected\x12#\n" +
+	"\rrestored_from\x18\x14 \x01(\tR\frestoredFrom\x12#\n" +
+	"\rdeclared_pool\x18\x15 \x01(\tR\fdeclaredPool\x12#\n" +
+	"\rdeclared_node\x18\x16 \x01(\tR\fdeclaredNode\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xcf\x05\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xff\x05\n" +
 	"\aReplica\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -2739,10 +2903,19 @@ const file_debvisor_v1_storage_proto_rawDesc = "" +
 	"file_bytes\x18\x14 \x01(\x03R\tfileBytes\x12\x18\n" +
 	"\atrashed\x18\x15 \x01(\bR\atrashed\x12\x18\n" +
 	"\amissing\x18\x16 \x01(\bR\amissing\x12\x19\n" +
-	"\bno_space\x18\x17 \x01(\bR\anoSpace\x1a9\n" +
+	"\bno_space\x18\x17 \x01(\bR\anoSpace\x12.\n" +
+	"\asalvage\x18\x18 \x01(\v2\x14.debvisor.v1.SalvageR\asalvage\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"T\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x93\x01\n" +
+	"\aSalvage\x12!\n" +
+	"\fcopied_bytes\x18\x01 \x01(\x03R\vcopiedBytes\x12!\n" +
+	"\fzeroed_bytes\x18\x02 \x01(\x03R\vzeroedBytes\x12.\n" +
+	"\x06zeroed\x18\x03 \x03(\v2\x16.debvisor.v1.ByteRangeR\x06zeroed\x12\x12\n" +
+	"\x04note\x18\x04 \x01(\tR\x04note\"Q\n" +
+	"\tByteRange\x12!\n" +
+	"\foffset_bytes\x18\x01 \x01(\x03R\voffsetBytes\x12!\n" +
+	"\flength_bytes\x18\x02 \x01(\x03R\vlengthBytes\"T\n" +
 	"\fSnapshotSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06memory\x18\x02 \x01(\bR\x06memory\x12\x18\n" +
@@ -2922,126 +3095,130 @@ func file_debvisor_v1_storage_proto_rawDescGZIP() []byte {
 	return file_debvisor_v1_storage_proto_rawDescData
 }
 
-var file_debvisor_v1_storage_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
+var file_debvisor_v1_storage_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
 var file_debvisor_v1_storage_proto_goTypes = []any{
 	(*Snapshot)(nil),                  // 0: debvisor.v1.Snapshot
 	(*SnapshotDisk)(nil),              // 1: debvisor.v1.SnapshotDisk
 	(*Volume)(nil),                    // 2: debvisor.v1.Volume
 	(*Replica)(nil),                   // 3: debvisor.v1.Replica
-	(*SnapshotSpec)(nil),              // 4: debvisor.v1.SnapshotSpec
-	(*ListSnapshotsRequest)(nil),      // 5: debvisor.v1.ListSnapshotsRequest
-	(*ListSnapshotsResponse)(nil),     // 6: debvisor.v1.ListSnapshotsResponse
-	(*CreateSnapshotRequest)(nil),     // 7: debvisor.v1.CreateSnapshotRequest
-	(*CreateSnapshotResponse)(nil),    // 8: debvisor.v1.CreateSnapshotResponse
-	(*RevertSnapshotRequest)(nil),     // 9: debvisor.v1.RevertSnapshotRequest
-	(*RevertSnapshotResponse)(nil),    // 10: debvisor.v1.RevertSnapshotResponse
-	(*DeleteSnapshotRequest)(nil),     // 11: debvisor.v1.DeleteSnapshotRequest
-	(*DeleteSnapshotResponse)(nil),    // 12: debvisor.v1.DeleteSnapshotResponse
-	(*PruneSnapshotsRequest)(nil),     // 13: debvisor.v1.PruneSnapshotsRequest
-	(*PruneSnapshotsResponse)(nil),    // 14: debvisor.v1.PruneSnapshotsResponse
-	(*GetVolumeRequest)(nil),          // 15: debvisor.v1.GetVolumeRequest
-	(*GetVolumeResponse)(nil),         // 16: debvisor.v1.GetVolumeResponse
-	(*ListVolumesRequest)(nil),        // 17: debvisor.v1.ListVolumesRequest
-	(*ListVolumesResponse)(nil),       // 18: debvisor.v1.ListVolumesResponse
-	(*CreateVolumeRequest)(nil),       // 19: debvisor.v1.CreateVolumeRequest
-	(*CreateVolumeResponse)(nil),      // 20: debvisor.v1.CreateVolumeResponse
-	(*UpdateVolumeRequest)(nil),       // 21: debvisor.v1.UpdateVolumeRequest
-	(*UpdateVolumeResponse)(nil),      // 22: debvisor.v1.UpdateVolumeResponse
-	(*DeleteVolumeRequest)(nil),       // 23: debvisor.v1.DeleteVolumeRequest
-	(*DeleteVolumeResponse)(nil),      // 24: debvisor.v1.DeleteVolumeResponse
-	(*MoveVolumeRequest)(nil),         // 25: debvisor.v1.MoveVolumeRequest
-	(*MoveVolumeResponse)(nil),        // 26: debvisor.v1.MoveVolumeResponse
-	(*CreateTemplateRequest)(nil),     // 27: debvisor.v1.CreateTemplateRequest
-	(*CreateTemplateResponse)(nil),    // 28: debvisor.v1.CreateTemplateResponse
-	(*CloneTemplateRequest)(nil),      // 29: debvisor.v1.CloneTemplateRequest
-	(*CloneTemplateResponse)(nil),     // 30: debvisor.v1.CloneTemplateResponse
-	(*ReplicationStatusRequest)(nil),  // 31: debvisor.v1.ReplicationStatusRequest
-	(*ReplicationStatusResponse)(nil), // 32: debvisor.v1.ReplicationStatusResponse
-	nil,                               // 33: debvisor.v1.Snapshot.LabelsEntry
-	nil,                               // 34: debvisor.v1.Volume.LabelsEntry
-	nil,                               // 35: debvisor.v1.Replica.LabelsEntry
-	nil,                               // 36: debvisor.v1.CreateTemplateRequest.LabelsEntry
-	nil,                               // 37: debvisor.v1.CloneTemplateRequest.LabelsEntry
-	(*timestamppb.Timestamp)(nil),     // 38: google.protobuf.Timestamp
-	(*structpb.Struct)(nil),           // 39: google.protobuf.Struct
-	(*Task)(nil),                      // 40: debvisor.v1.Task
-	(*Plan)(nil),                      // 41: debvisor.v1.Plan
+	(*Salvage)(nil),                   // 4: debvisor.v1.Salvage
+	(*ByteRange)(nil),                 // 5: debvisor.v1.ByteRange
+	(*SnapshotSpec)(nil),              // 6: debvisor.v1.SnapshotSpec
+	(*ListSnapshotsRequest)(nil),      // 7: debvisor.v1.ListSnapshotsRequest
+	(*ListSnapshotsResponse)(nil),     // 8: debvisor.v1.ListSnapshotsResponse
+	(*CreateSnapshotRequest)(nil),     // 9: debvisor.v1.CreateSnapshotRequest
+	(*CreateSnapshotResponse)(nil),    // 10: debvisor.v1.CreateSnapshotResponse
+	(*RevertSnapshotRequest)(nil),     // 11: debvisor.v1.RevertSnapshotRequest
+	(*RevertSnapshotResponse)(nil),    // 12: debvisor.v1.RevertSnapshotResponse
+	(*DeleteSnapshotRequest)(nil),     // 13: debvisor.v1.DeleteSnapshotRequest
+	(*DeleteSnapshotResponse)(nil),    // 14: debvisor.v1.DeleteSnapshotResponse
+	(*PruneSnapshotsRequest)(nil),     // 15: debvisor.v1.PruneSnapshotsRequest
+	(*PruneSnapshotsResponse)(nil),    // 16: debvisor.v1.PruneSnapshotsResponse
+	(*GetVolumeRequest)(nil),          // 17: debvisor.v1.GetVolumeRequest
+	(*GetVolumeResponse)(nil),         // 18: debvisor.v1.GetVolumeResponse
+	(*ListVolumesRequest)(nil),        // 19: debvisor.v1.ListVolumesRequest
+	(*ListVolumesResponse)(nil),       // 20: debvisor.v1.ListVolumesResponse
+	(*CreateVolumeRequest)(nil),       // 21: debvisor.v1.CreateVolumeRequest
+	(*CreateVolumeResponse)(nil),      // 22: debvisor.v1.CreateVolumeResponse
+	(*UpdateVolumeRequest)(nil),       // 23: debvisor.v1.UpdateVolumeRequest
+	(*UpdateVolumeResponse)(nil),      // 24: debvisor.v1.UpdateVolumeResponse
+	(*DeleteVolumeRequest)(nil),       // 25: debvisor.v1.DeleteVolumeRequest
+	(*DeleteVolumeResponse)(nil),      // 26: debvisor.v1.DeleteVolumeResponse
+	(*MoveVolumeRequest)(nil),         // 27: debvisor.v1.MoveVolumeRequest
+	(*MoveVolumeResponse)(nil),        // 28: debvisor.v1.MoveVolumeResponse
+	(*CreateTemplateRequest)(nil),     // 29: debvisor.v1.CreateTemplateRequest
+	(*CreateTemplateResponse)(nil),    // 30: debvisor.v1.CreateTemplateResponse
+	(*CloneTemplateRequest)(nil),      // 31: debvisor.v1.CloneTemplateRequest
+	(*CloneTemplateResponse)(nil),     // 32: debvisor.v1.CloneTemplateResponse
+	(*ReplicationStatusRequest)(nil),  // 33: debvisor.v1.ReplicationStatusRequest
+	(*ReplicationStatusResponse)(nil), // 34: debvisor.v1.ReplicationStatusResponse
+	nil,                               // 35: debvisor.v1.Snapshot.LabelsEntry
+	nil,                               // 36: debvisor.v1.Volume.LabelsEntry
+	nil,                               // 37: debvisor.v1.Replica.LabelsEntry
+	nil,                               // 38: debvisor.v1.CreateTemplateRequest.LabelsEntry
+	nil,                               // 39: debvisor.v1.CloneTemplateRequest.LabelsEntry
+	(*timestamppb.Timestamp)(nil),     // 40: google.protobuf.Timestamp
+	(*structpb.Struct)(nil),           // 41: google.protobuf.Struct
+	(*Task)(nil),                      // 42: debvisor.v1.Task
+	(*Plan)(nil),                      // 43: debvisor.v1.Plan
 }
 var file_debvisor_v1_storage_proto_depIdxs = []int32{
-	33, // 0: debvisor.v1.Snapshot.labels:type_name -> debvisor.v1.Snapshot.LabelsEntry
-	38, // 1: debvisor.v1.Snapshot.created_at:type_name -> google.protobuf.Timestamp
-	38, // 2: debvisor.v1.Snapshot.modified_at:type_name -> google.protobuf.Timestamp
-	38, // 3: debvisor.v1.Snapshot.slot:type_name -> google.protobuf.Timestamp
-	38, // 4: debvisor.v1.Snapshot.taken_at:type_name -> google.protobuf.Timestamp
+	35, // 0: debvisor.v1.Snapshot.labels:type_name -> debvisor.v1.Snapshot.LabelsEntry
+	40, // 1: debvisor.v1.Snapshot.created_at:type_name -> google.protobuf.Timestamp
+	40, // 2: debvisor.v1.Snapshot.modified_at:type_name -> google.protobuf.Timestamp
+	40, // 3: debvisor.v1.Snapshot.slot:type_name -> google.protobuf.Timestamp
+	40, // 4: debvisor.v1.Snapshot.taken_at:type_name -> google.protobuf.Timestamp
 	1,  // 5: debvisor.v1.Snapshot.disks:type_name -> debvisor.v1.SnapshotDisk
-	39, // 6: debvisor.v1.Snapshot.definition:type_name -> google.protobuf.Struct
-	34, // 7: debvisor.v1.Volume.labels:type_name -> debvisor.v1.Volume.LabelsEntry
-	38, // 8: debvisor.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
-	38, // 9: debvisor.v1.Volume.modified_at:type_name -> google.protobuf.Timestamp
-	35, // 10: debvisor.v1.Replica.labels:type_name -> debvisor.v1.Replica.LabelsEntry
-	38, // 11: debvisor.v1.Replica.created_at:type_name -> google.protobuf.Timestamp
-	38, // 12: debvisor.v1.Replica.modified_at:type_name -> google.protobuf.Timestamp
-	0,  // 13: debvisor.v1.ListSnapshotsResponse.items:type_name -> debvisor.v1.Snapshot
-	4,  // 14: debvisor.v1.CreateSnapshotRequest.snapshot:type_name -> debvisor.v1.SnapshotSpec
-	40, // 15: debvisor.v1.CreateSnapshotResponse.task:type_name -> debvisor.v1.Task
-	41, // 16: debvisor.v1.CreateSnapshotResponse.plan:type_name -> debvisor.v1.Plan
-	40, // 17: debvisor.v1.RevertSnapshotResponse.task:type_name -> debvisor.v1.Task
-	41, // 18: debvisor.v1.RevertSnapshotResponse.plan:type_name -> debvisor.v1.Plan
-	40, // 19: debvisor.v1.DeleteSnapshotResponse.task:type_name -> debvisor.v1.Task
-	41, // 20: debvisor.v1.DeleteSnapshotResponse.plan:type_name -> debvisor.v1.Plan
-	40, // 21: debvisor.v1.PruneSnapshotsResponse.tasks:type_name -> debvisor.v1.Task
-	41, // 22: debvisor.v1.PruneSnapshotsResponse.plan:type_name -> debvisor.v1.Plan
-	2,  // 23: debvisor.v1.GetVolumeResponse.volume:type_name -> debvisor.v1.Volume
-	2,  // 24: debvisor.v1.ListVolumesResponse.items:type_name -> debvisor.v1.Volume
-	2,  // 25: debvisor.v1.CreateVolumeRequest.volume:type_name -> debvisor.v1.Volume
-	2,  // 26: debvisor.v1.CreateVolumeResponse.volume:type_name -> debvisor.v1.Volume
-	41, // 27: debvisor.v1.CreateVolumeResponse.plan:type_name -> debvisor.v1.Plan
-	2,  // 28: debvisor.v1.UpdateVolumeRequest.volume:type_name -> debvisor.v1.Volume
-	2,  // 29: debvisor.v1.UpdateVolumeResponse.volume:type_name -> debvisor.v1.Volume
-	41, // 30: debvisor.v1.UpdateVolumeResponse.plan:type_name -> debvisor.v1.Plan
-	41, // 31: debvisor.v1.DeleteVolumeResponse.plan:type_name -> debvisor.v1.Plan
-	40, // 32: debvisor.v1.MoveVolumeResponse.task:type_name -> debvisor.v1.Task
-	41, // 33: debvisor.v1.MoveVolumeResponse.plan:type_name -> debvisor.v1.Plan
-	36, // 34: debvisor.v1.CreateTemplateRequest.labels:type_name -> debvisor.v1.CreateTemplateRequest.LabelsEntry
-	40, // 35: debvisor.v1.CreateTemplateResponse.task:type_name -> debvisor.v1.Task
-	41, // 36: debvisor.v1.CreateTemplateResponse.plan:type_name -> debvisor.v1.Plan
-	37, // 37: debvisor.v1.CloneTemplateRequest.labels:type_name -> debvisor.v1.CloneTemplateRequest.LabelsEntry
-	2,  // 38: debvisor.v1.CloneTemplateResponse.volume:type_name -> debvisor.v1.Volume
-	41, // 39: debvisor.v1.CloneTemplateResponse.plan:type_name -> debvisor.v1.Plan
-	3,  // 40: debvisor.v1.ReplicationStatusResponse.items:type_name -> debvisor.v1.Replica
-	5,  // 41: debvisor.v1.StorageService.ListSnapshots:input_type -> debvisor.v1.ListSnapshotsRequest
-	7,  // 42: debvisor.v1.StorageService.CreateSnapshot:input_type -> debvisor.v1.CreateSnapshotRequest
-	9,  // 43: debvisor.v1.StorageService.RevertSnapshot:input_type -> debvisor.v1.RevertSnapshotRequest
-	11, // 44: debvisor.v1.StorageService.DeleteSnapshot:input_type -> debvisor.v1.DeleteSnapshotRequest
-	13, // 45: debvisor.v1.StorageService.PruneSnapshots:input_type -> debvisor.v1.PruneSnapshotsRequest
-	15, // 46: debvisor.v1.StorageService.GetVolume:input_type -> debvisor.v1.GetVolumeRequest
-	17, // 47: debvisor.v1.StorageService.ListVolumes:input_type -> debvisor.v1.ListVolumesRequest
-	19, // 48: debvisor.v1.StorageService.CreateVolume:input_type -> debvisor.v1.CreateVolumeRequest
-	21, // 49: debvisor.v1.StorageService.UpdateVolume:input_type -> debvisor.v1.UpdateVolumeRequest
-	23, // 50: debvisor.v1.StorageService.DeleteVolume:input_type -> debvisor.v1.DeleteVolumeRequest
-	25, // 51: debvisor.v1.StorageService.MoveVolume:input_type -> debvisor.v1.MoveVolumeRequest
-	27, // 52: debvisor.v1.StorageService.CreateTemplate:input_type -> debvisor.v1.CreateTemplateRequest
-	29, // 53: debvisor.v1.StorageService.CloneTemplate:input_type -> debvisor.v1.CloneTemplateRequest
-	31, // 54: debvisor.v1.StorageService.ReplicationStatus:input_type -> debvisor.v1.ReplicationStatusRequest
-	6,  // 55: debvisor.v1.StorageService.ListSnapshots:output_type -> debvisor.v1.ListSnapshotsResponse
-	8,  // 56: debvisor.v1.StorageService.CreateSnapshot:output_type -> debvisor.v1.CreateSnapshotResponse
-	10, // 57: debvisor.v1.StorageService.RevertSnapshot:output_type -> debvisor.v1.RevertSnapshotResponse
-	12, // 58: debvisor.v1.StorageService.DeleteSnapshot:output_type -> debvisor.v1.DeleteSnapshotResponse
-	14, // 59: debvisor.v1.StorageService.PruneSnapshots:output_type -> debvisor.v1.PruneSnapshotsResponse
-	16, // 60: debvisor.v1.StorageService.GetVolume:output_type -> debvisor.v1.GetVolumeResponse
-	18, // 61: debvisor.v1.StorageService.ListVolumes:output_type -> debvisor.v1.ListVolumesResponse
-	20, // 62: debvisor.v1.StorageService.CreateVolume:output_type -> debvisor.v1.CreateVolumeResponse
-	22, // 63: debvisor.v1.StorageService.UpdateVolume:output_type -> debvisor.v1.UpdateVolumeResponse
-	24, // 64: debvisor.v1.StorageService.DeleteVolume:output_type -> debvisor.v1.DeleteVolumeResponse
-	26, // 65: debvisor.v1.StorageService.MoveVolume:output_type -> debvisor.v1.MoveVolumeResponse
-	28, // 66: debvisor.v1.StorageService.CreateTemplate:output_type -> debvisor.v1.CreateTemplateResponse
-	30, // 67: debvisor.v1.StorageService.CloneTemplate:output_type -> debvisor.v1.CloneTemplateResponse
-	32, // 68: debvisor.v1.StorageService.ReplicationStatus:output_type -> debvisor.v1.ReplicationStatusResponse
-	55, // [55:69] is the sub-list for method output_type
-	41, // [41:55] is the sub-list for method input_type
-	41, // [41:41] is the sub-list for extension type_name
-	41, // [41:41] is the sub-list for extension extendee
-	0,  // [0:41] is the sub-list for field type_name
+	41, // 6: debvisor.v1.Snapshot.definition:type_name -> google.protobuf.Struct
+	36, // 7: debvisor.v1.Volume.labels:type_name -> debvisor.v1.Volume.LabelsEntry
+	40, // 8: debvisor.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
+	40, // 9: debvisor.v1.Volume.modified_at:type_name -> google.protobuf.Timestamp
+	37, // 10: debvisor.v1.Replica.labels:type_name -> debvisor.v1.Replica.LabelsEntry
+	40, // 11: debvisor.v1.Replica.created_at:type_name -> google.protobuf.Timestamp
+	40, // 12: debvisor.v1.Replica.modified_at:type_name -> google.protobuf.Timestamp
+	4,  // 13: debvisor.v1.Replica.salvage:type_name -> debvisor.v1.Salvage
+	5,  // 14: debvisor.v1.Salvage.zeroed:type_name -> debvisor.v1.ByteRange
+	0,  // 15: debvisor.v1.ListSnapshotsResponse.items:type_name -> debvisor.v1.Snapshot
+	6,  // 16: debvisor.v1.CreateSnapshotRequest.snapshot:type_name -> debvisor.v1.SnapshotSpec
+	42, // 17: debvisor.v1.CreateSnapshotResponse.task:type_name -> debvisor.v1.Task
+	43, // 18: debvisor.v1.CreateSnapshotResponse.plan:type_name -> debvisor.v1.Plan
+	42, // 19: debvisor.v1.RevertSnapshotResponse.task:type_name -> debvisor.v1.Task
+	43, // 20: debvisor.v1.RevertSnapshotResponse.plan:type_name -> debvisor.v1.Plan
+	42, // 21: debvisor.v1.DeleteSnapshotResponse.task:type_name -> debvisor.v1.Task
+	43, // 22: debvisor.v1.DeleteSnapshotResponse.plan:type_name -> debvisor.v1.Plan
+	42, // 23: debvisor.v1.PruneSnapshotsResponse.tasks:type_name -> debvisor.v1.Task
+	43, // 24: debvisor.v1.PruneSnapshotsResponse.plan:type_name -> debvisor.v1.Plan
+	2,  // 25: debvisor.v1.GetVolumeResponse.volume:type_name -> debvisor.v1.Volume
+	2,  // 26: debvisor.v1.ListVolumesResponse.items:type_name -> debvisor.v1.Volume
+	2,  // 27: debvisor.v1.CreateVolumeRequest.volume:type_name -> debvisor.v1.Volume
+	2,  // 28: debvisor.v1.CreateVolumeResponse.volume:type_name -> debvisor.v1.Volume
+	43, // 29: debvisor.v1.CreateVolumeResponse.plan:type_name -> debvisor.v1.Plan
+	2,  // 30: debvisor.v1.UpdateVolumeRequest.volume:type_name -> debvisor.v1.Volume
+	2,  // 31: debvisor.v1.UpdateVolumeResponse.volume:type_name -> debvisor.v1.Volume
+	43, // 32: debvisor.v1.UpdateVolumeResponse.plan:type_name -> debvisor.v1.Plan
+	43, // 33: debvisor.v1.DeleteVolumeResponse.plan:type_name -> debvisor.v1.Plan
+	42, // 34: debvisor.v1.MoveVolumeResponse.task:type_name -> debvisor.v1.Task
+	43, // 35: debvisor.v1.MoveVolumeResponse.plan:type_name -> debvisor.v1.Plan
+	38, // 36: debvisor.v1.CreateTemplateRequest.labels:type_name -> debvisor.v1.CreateTemplateRequest.LabelsEntry
+	42, // 37: debvisor.v1.CreateTemplateResponse.task:type_name -> debvisor.v1.Task
+	43, // 38: debvisor.v1.CreateTemplateResponse.plan:type_name -> debvisor.v1.Plan
+	39, // 39: debvisor.v1.CloneTemplateRequest.labels:type_name -> debvisor.v1.CloneTemplateRequest.LabelsEntry
+	2,  // 40: debvisor.v1.CloneTemplateResponse.volume:type_name -> debvisor.v1.Volume
+	43, // 41: debvisor.v1.CloneTemplateResponse.plan:type_name -> debvisor.v1.Plan
+	3,  // 42: debvisor.v1.ReplicationStatusResponse.items:type_name -> debvisor.v1.Replica
+	7,  // 43: debvisor.v1.StorageService.ListSnapshots:input_type -> debvisor.v1.ListSnapshotsRequest
+	9,  // 44: debvisor.v1.StorageService.CreateSnapshot:input_type -> debvisor.v1.CreateSnapshotRequest
+	11, // 45: debvisor.v1.StorageService.RevertSnapshot:input_type -> debvisor.v1.RevertSnapshotRequest
+	13, // 46: debvisor.v1.StorageService.DeleteSnapshot:input_type -> debvisor.v1.DeleteSnapshotRequest
+	15, // 47: debvisor.v1.StorageService.PruneSnapshots:input_type -> debvisor.v1.PruneSnapshotsRequest
+	17, // 48: debvisor.v1.StorageService.GetVolume:input_type -> debvisor.v1.GetVolumeRequest
+	19, // 49: debvisor.v1.StorageService.ListVolumes:input_type -> debvisor.v1.ListVolumesRequest
+	21, // 50: debvisor.v1.StorageService.CreateVolume:input_type -> debvisor.v1.CreateVolumeRequest
+	23, // 51: debvisor.v1.StorageService.UpdateVolume:input_type -> debvisor.v1.UpdateVolumeRequest
+	25, // 52: debvisor.v1.StorageService.DeleteVolume:input_type -> debvisor.v1.DeleteVolumeRequest
+	27, // 53: debvisor.v1.StorageService.MoveVolume:input_type -> debvisor.v1.MoveVolumeRequest
+	29, // 54: debvisor.v1.StorageService.CreateTemplate:input_type -> debvisor.v1.CreateTemplateRequest
+	31, // 55: debvisor.v1.StorageService.CloneTemplate:input_type -> debvisor.v1.CloneTemplateRequest
+	33, // 56: debvisor.v1.StorageService.ReplicationStatus:input_type -> debvisor.v1.ReplicationStatusRequest
+	8,  // 57: debvisor.v1.StorageService.ListSnapshots:output_type -> debvisor.v1.ListSnapshotsResponse
+	10, // 58: debvisor.v1.StorageService.CreateSnapshot:output_type -> debvisor.v1.CreateSnapshotResponse
+	12, // 59: debvisor.v1.StorageService.RevertSnapshot:output_type -> debvisor.v1.RevertSnapshotResponse
+	14, // 60: debvisor.v1.StorageService.DeleteSnapshot:output_type -> debvisor.v1.DeleteSnapshotResponse
+	16, // 61: debvisor.v1.StorageService.PruneSnapshots:output_type -> debvisor.v1.PruneSnapshotsResponse
+	18, // 62: debvisor.v1.StorageService.GetVolume:output_type -> debvisor.v1.GetVolumeResponse
+	20, // 63: debvisor.v1.StorageService.ListVolumes:output_type -> debvisor.v1.ListVolumesResponse
+	22, // 64: debvisor.v1.StorageService.CreateVolume:output_type -> debvisor.v1.CreateVolumeResponse
+	24, // 65: debvisor.v1.StorageService.UpdateVolume:output_type -> debvisor.v1.UpdateVolumeResponse
+	26, // 66: debvisor.v1.StorageService.DeleteVolume:output_type -> debvisor.v1.DeleteVolumeResponse
+	28, // 67: debvisor.v1.StorageService.MoveVolume:output_type -> debvisor.v1.MoveVolumeResponse
+	30, // 68: debvisor.v1.StorageService.CreateTemplate:output_type -> debvisor.v1.CreateTemplateResponse
+	32, // 69: debvisor.v1.StorageService.CloneTemplate:output_type -> debvisor.v1.CloneTemplateResponse
+	34, // 70: debvisor.v1.StorageService.ReplicationStatus:output_type -> debvisor.v1.ReplicationStatusResponse
+	57, // [57:71] is the sub-list for method output_type
+	43, // [43:57] is the sub-list for method input_type
+	43, // [43:43] is the sub-list for extension type_name
+	43, // [43:43] is the sub-list for extension extendee
+	0,  // [0:43] is the sub-list for field type_name
 }
 
 func init() { file_debvisor_v1_storage_proto_init() }
@@ -3057,7 +3234,7 @@ func file_debvisor_v1_storage_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_debvisor_v1_storage_proto_rawDesc), len(file_debvisor_v1_storage_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   38,
+			NumMessages:   40,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -9,13 +9,14 @@
 package debvisorv1
 
 import (
+	reflect "reflect"
+	sync "sync"
+	unsafe "unsafe"
+
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	structpb "google.golang.org/protobuf/types/known/structpb"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
-	reflect "reflect"
-	sync "sync"
-	unsafe "unsafe"
 )
 
 const (
@@ -27,47 +28,49 @@ const (
 
 // VM is the desired state of a virtual machine. docs/objects.md describes its fields and those of its parts.
 type VM struct {
-	state          protoimpl.MessageState `protogen:"open.v1"`
-	Id             string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Name           string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	Tenant         string                 `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	Labels         map[string]string      `protobuf:"bytes,4,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	Created        uint64                 `protobuf:"varint,5,opt,name=created,proto3" json:"created,omitempty"`
-	Modified       uint64                 `protobuf:"varint,6,opt,name=modified,proto3" json:"modified,omitempty"`
-	CreatedAt      *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
-	ModifiedAt     *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=modified_at,json=modifiedAt,proto3" json:"modified_at,omitempty"`
-	Description    string                 `protobuf:"bytes,9,opt,name=description,proto3" json:"description,omitempty"`
-	Power          string                 `protobuf:"bytes,10,opt,name=power,proto3" json:"power,omitempty"`
-	Cpus           int32                  `protobuf:"varint,11,opt,name=cpus,proto3" json:"cpus,omitempty"`
-	CpusMax        int32                  `protobuf:"varint,12,opt,name=cpus_max,json=cpusMax,proto3" json:"cpus_max,omitempty"`
-	CpuModel       string                 `protobuf:"bytes,13,opt,name=cpu_model,json=cpuModel,proto3" json:"cpu_model,omitempty"`
-	CpuTopology    *CPUTopology           `protobuf:"bytes,14,opt,name=cpu_topology,json=cpuTopology,proto3" json:"cpu_topology,omitempty"`
-	MemoryBytes    int64                  `protobuf:"varint,15,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"`
-	MemoryMaxBytes int64                  `protobuf:"varint,16,opt,name=memory_max_bytes,json=memoryMaxBytes,proto3" json:"memory_max_bytes,omitempty"`
-	MemoryGrowth   string                 `protobuf:"bytes,17,opt,name=memory_growth,json=memoryGrowth,proto3" json:"memory_growth,omitempty"`
-	Machine        string                 `protobuf:"bytes,18,opt,name=machine,proto3" json:"machine,omitempty"`
-	Firmware       string                 `protobuf:"bytes,19,opt,name=firmware,proto3" json:"firmware,omitempty"`
-	Tpm            bool                   `protobuf:"varint,20,opt,name=tpm,proto3" json:"tpm,omitempty"`
-	Rng            string                 `protobuf:"bytes,21,opt,name=rng,proto3" json:"rng,omitempty"`
-	Boot           *DirectBoot            `protobuf:"bytes,22,opt,name=boot,proto3" json:"boot,omitempty"`
-	Disks          []*Disk                `protobuf:"bytes,23,rep,name=disks,proto3" json:"disks,omitempty"`
-	Cdroms         []*CDROM               `protobuf:"bytes,24,rep,name=cdroms,proto3" json:"cdroms,omitempty"`
-	Nics           []*NIC                 `protobuf:"bytes,25,rep,name=nics,proto3" json:"nics,omitempty"`
-	CloudInit      *CloudInit             `protobuf:"bytes,26,opt,name=cloud_init,json=cloudInit,proto3" json:"cloud_init,omitempty"`
-	Placement      *Placement             `protobuf:"bytes,27,opt,name=placement,proto3" json:"placement,omitempty"`
-	Graphics       string                 `protobuf:"bytes,28,opt,name=graphics,proto3" json:"graphics,omitempty"`
-	Video          string                 `protobuf:"bytes,29,opt,name=video,proto3" json:"video,omitempty"`
-	Ha             string                 `protobuf:"bytes,30,opt,name=ha,proto3" json:"ha,omitempty"`
-	Priority       int32                  `protobuf:"varint,31,opt,name=priority,proto3" json:"priority,omitempty"`
-	Group          string                 `protobuf:"bytes,32,opt,name=group,proto3" json:"group,omitempty"`
-	Restart        *Restart               `protobuf:"bytes,33,opt,name=restart,proto3" json:"restart,omitempty"`
-	Snapshots      *SnapshotSchedule      `protobuf:"bytes,34,opt,name=snapshots,proto3" json:"snapshots,omitempty"`
-	Protected      bool                   `protobuf:"varint,35,opt,name=protected,proto3" json:"protected,omitempty"`
-	Os             string                 `protobuf:"bytes,36,opt,name=os,proto3" json:"os,omitempty"`
-	SecureBoot     string                 `protobuf:"bytes,37,opt,name=secure_boot,json=secureBoot,proto3" json:"secure_boot,omitempty"`
-	Devices        []string               `protobuf:"bytes,38,rep,name=devices,proto3" json:"devices,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	state             protoimpl.MessageState `protogen:"open.v1"`
+	Id                string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Name              string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Tenant            string                 `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Labels            map[string]string      `protobuf:"bytes,4,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Created           uint64                 `protobuf:"varint,5,opt,name=created,proto3" json:"created,omitempty"`
+	Modified          uint64                 `protobuf:"varint,6,opt,name=modified,proto3" json:"modified,omitempty"`
+	CreatedAt         *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
+	ModifiedAt        *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=modified_at,json=modifiedAt,proto3" json:"modified_at,omitempty"`
+	Description       string                 `protobuf:"bytes,9,opt,name=description,proto3" json:"description,omitempty"`
+	Power             string                 `protobuf:"bytes,10,opt,name=power,proto3" json:"power,omitempty"`
+	Cpus              int32                  `protobuf:"varint,11,opt,name=cpus,proto3" json:"cpus,omitempty"`
+	CpusMax           int32                  `protobuf:"varint,12,opt,name=cpus_max,json=cpusMax,proto3" json:"cpus_max,omitempty"`
+	CpuModel          string                 `protobuf:"bytes,13,opt,name=cpu_model,json=cpuModel,proto3" json:"cpu_model,omitempty"`
+	CpuTopology       *CPUTopology           `protobuf:"bytes,14,opt,name=cpu_topology,json=cpuTopology,proto3" json:"cpu_topology,omitempty"`
+	MemoryBytes       int64                  `protobuf:"varint,15,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"`
+	MemoryMaxBytes    int64                  `protobuf:"varint,16,opt,name=memory_max_bytes,json=memoryMaxBytes,proto3" json:"memory_max_bytes,omitempty"`
+	MemoryGrowth      string                 `protobuf:"bytes,17,opt,name=memory_growth,json=memoryGrowth,proto3" json:"memory_growth,omitempty"`
+	Machine           string                 `protobuf:"bytes,18,opt,name=machine,proto3" json:"machine,omitempty"`
+	Firmware          string                 `protobuf:"bytes,19,opt,name=firmware,proto3" json:"firmware,omitempty"`
+	Tpm               bool                   `protobuf:"varint,20,opt,name=tpm,proto3" json:"tpm,omitempty"`
+	Rng               string                 `protobuf:"bytes,21,opt,name=rng,proto3" json:"rng,omitempty"`
+	Boot              *DirectBoot            `protobuf:"bytes,22,opt,name=boot,proto3" json:"boot,omitempty"`
+	Disks             []*Disk                `protobuf:"bytes,23,rep,name=disks,proto3" json:"disks,omitempty"`
+	Cdroms            []*CDROM               `protobuf:"bytes,24,rep,name=cdroms,proto3" json:"cdroms,omitempty"`
+	Nics              []*NIC                 `protobuf:"bytes,25,rep,name=nics,proto3" json:"nics,omitempty"`
+	CloudInit         *CloudInit             `protobuf:"bytes,26,opt,name=cloud_init,json=cloudInit,proto3" json:"cloud_init,omitempty"`
+	Placement         *Placement             `protobuf:"bytes,27,opt,name=placement,proto3" json:"placement,omitempty"`
+	Graphics          string                 `protobuf:"bytes,28,opt,name=graphics,proto3" json:"graphics,omitempty"`
+	Video             string                 `protobuf:"bytes,29,opt,name=video,proto3" json:"video,omitempty"`
+	Ha                string                 `protobuf:"bytes,30,opt,name=ha,proto3" json:"ha,omitempty"`
+	Priority          int32                  `protobuf:"varint,31,opt,name=priority,proto3" json:"priority,omitempty"`
+	Group             string                 `protobuf:"bytes,32,opt,name=group,proto3" json:"group,omitempty"`
+	Restart           *Restart               `protobuf:"bytes,33,opt,name=restart,proto3" json:"restart,omitempty"`
+	Snapshots         *SnapshotSchedule      `protobuf:"bytes,34,opt,name=snapshots,proto3" json:"snapshots,omitempty"`
+	Protected         bool                   `protobuf:"varint,35,opt,name=protected,proto3" json:"protected,omitempty"`
+	Os                string                 `protobuf:"bytes,36,opt,name=os,proto3" json:"os,omitempty"`
+	SecureBoot        string                 `protobuf:"bytes,37,opt,name=secure_boot,json=secureBoot,proto3" json:"secure_boot,omitempty"`
+	Devices           []string               `protobuf:"bytes,38,rep,name=devices,proto3" json:"devices,omitempty"`
+	Freeze            string                 `protobuf:"bytes,39,opt,name=freeze,proto3" json:"freeze,omitempty"`
+	ExcludeFromBackup []string               `protobuf:"bytes,40,rep,name=exclude_from_backup,json=excludeFromBackup,proto3" json:"exclude_from_backup,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *VM) Reset() {
@@ -366,6 +369,20 @@ func (x *VM) GetDevices() []string {
 	return nil
 }
 
+func (x *VM) GetFreeze() string {
+	if x != nil {
+		return x.Freeze
+	}
+	return ""
+}
+
+func (x *VM) GetExcludeFromBackup() []string {
+	if x != nil {
+		return x.ExcludeFromBackup
+	}
+	return nil
+}
+
 type CPUTopology struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Sockets       int32                  `protobuf:"varint,1,opt,name=sockets,proto3" json:"sockets,omitempty"`
@@ -506,6 +523,7 @@ type Disk struct {
 	WriteIopsMax           int64                  `protobuf:"varint,16,opt,name=write_iops_max,json=writeIopsMax,proto3" json:"write_iops_max,omitempty"`
 	ReadBytesPerSecondMax  int64                  `protobuf:"varint,17,opt,name=read_bytes_per_second_max,json=readBytesPerSecondMax,proto3" json:"read_bytes_per_second_max,omitempty"`
 	WriteBytesPerSecondMax int64                  `protobuf:"varint,18,opt,name=write_bytes_per_second_max,json=writeBytesPerSecondMax,proto3" json:"write_bytes_per_second_max,omitempty"`
+	ExcludeFromBackup      bool                   `protobuf:"varint,19,opt,name=exclude_from_backup,json=excludeFromBackup,proto3" json:"exclude_from_backup,omitempty"`
 	unknownFields          protoimpl.UnknownFields
 	sizeCache              protoimpl.SizeCache
 }
@@ -664,6 +682,13 @@ func (x *Disk) GetWriteBytesPerSecondMax() int64 {
 		return x.WriteBytesPerSecondMax
 	}
 	return 0
+}
+
+func (x *Disk) GetExcludeFromBackup() bool {
+	if x != nil {
+		return x.ExcludeFromBackup
+	}
+	return false
 }
 
 type CDROM struct {
@@ -2099,8 +2124,7 @@ var File_debvisor_v1_vm_proto protoreflect.FileDescriptor
 
 const file_debvisor_v1_vm_proto_rawDesc = "" +
 	"\n" +
-	"\x14debvisor/v1/vm.proto\x12\vdebvisor.v1\x1a\x18debvisor/v1/method.proto\x1a\x16debvisor/v1/task.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xca\n" +
-	"\n" +
+	"\x14debvisor/v1/vm.proto\x12\vdebvisor.v1\x1a\x18debvisor/v1/method.proto\x1a\x16debvisor/v1/task.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x92\v\n" +
 	"\x02VM\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -2144,7 +2168,9 @@ const file_debvisor_v1_vm_proto_rawDesc = "" +
 	"\x02os\x18$ \x01(\tR\x02os\x12\x1f\n" +
 	"\vsecure_boot\x18% \x01(\tR\n" +
 	"secureBoot\x12\x18\n" +
-	"\adevices\x18& \x03(\tR\adevices\x1a9\n" +
+	"\adevices\x18& \x03(\tR\adevices\x12\x16\n" +
+	"\x06freeze\x18' \x01(\tR\x06freeze\x12.\n" +
+	"\x13exclude_from_backup\x18( \x03(\tR\x11excludeFromBackup\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"W\n" +
@@ -2156,7 +2182,7 @@ const file_debvisor_v1_vm_proto_rawDesc = "" +
 	"DirectBoot\x12\x16\n" +
 	"\x06kernel\x18\x01 \x01(\tR\x06kernel\x12\x16\n" +
 	"\x06initrd\x18\x02 \x01(\tR\x06initrd\x12\x12\n" +
-	"\x04args\x18\x03 \x01(\tR\x04args\"\x9b\x04\n" +
+	"\x04args\x18\x03 \x01(\tR\x04args\"\xcb\x04\n" +
 	"\x04Disk\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06volume\x18\x02 \x01(\tR\x06volume\x12\x12\n" +
@@ -2178,7 +2204,8 @@ const file_debvisor_v1_vm_proto_rawDesc = "" +
 	"\rread_iops_max\x18\x0f \x01(\x03R\vreadIopsMax\x12$\n" +
 	"\x0ewrite_iops_max\x18\x10 \x01(\x03R\fwriteIopsMax\x128\n" +
 	"\x19read_bytes_per_second_max\x18\x11 \x01(\x03R\x15readBytesPerSecondMax\x12:\n" +
-	"\x1awrite_bytes_per_second_max\x18\x12 \x01(\x03R\x16writeBytesPerSecondMax\"b\n" +
+	"\x1awrite_bytes_per_second_max\x18\x12 \x01(\x03R\x16writeBytesPerSecondMax\x12.\n" +
+	"\x13exclude_from_backup\x18\x13 \x01(\bR\x11excludeFromBackup\"b\n" +
 	"\x05CDROM\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05image\x18\x02 \x01(\tR\x05image\x12\x10\n" +
