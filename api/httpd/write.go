@@ -66,7 +66,7 @@ func (x *exchange) change(plan bool, entry fsm.Entry, done func(fsm.Outcome) err
 // withDependents completes the refusal of a deletion, which names only the first object in its way.
 func (x *exchange) withDependents(entry fsm.Entry, err error) error {
 	refusal, ok := err.(*api.Error) // a wrapped one has a status of its own, as a wrong revision does
-	if !ok || refusal.Code != api.CodeConflict || entry.Op != refusal.Kind+".delete" {
+	if !ok || refusal.Code != api.CodeConflict || entry.Op != refusal.Kind+".delete" && entry.Op != refusal.Kind+".drop" {
 		return err
 	}
 	names := dependents.Referrers(caller{x}, x.s.cfg.Cluster.State().Read(), refusal.Kind, refusal.Key)
