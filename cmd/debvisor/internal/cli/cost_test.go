@@ -79,8 +79,10 @@ func TestCostsArePlannedReportedAndKeptApart(t *testing.T) {
 	})
 
 	u.must("tenant erase shop --yes")
-	u.must("tenant create shop")
 	u.says("cost report --tenant shop --by vm", "shop/web")
+	u.must("tenant create shop")
+	u.says("cost report --tenant shop --by vm", "no metered use")
+	u.says("cost report --by vm -o json", "vm/shop.deleted-")
 	if got := u.withNewKey("later --role viewer --tenant-only shop").must("cost report --by vm").out; strings.Contains(got, "web") {
 		t.Errorf("a new tenant sees the costs of an earlier one: %s", got)
 	}

@@ -45,6 +45,7 @@ func TestReleasedCallsKeepTheirNamesAndCallers(t *testing.T) {
 	server, _ := daemontest.OneNode(t)
 	n := &node{config: Config{DataDir: t.TempDir(), Hypervisor: HypervisorSim}, server: server, logger: hclog.NewNullLogger(),
 		tunnels: tunnel.New(tunnel.Config{Cluster: server})}
+	n.process.Env = func(string) string { return "" }
 	n.services = n.listServices(nil)
 	got := map[string]string{}
 	for _, h := range n.callHandlers() {
