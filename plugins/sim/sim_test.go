@@ -118,9 +118,10 @@ func TestStorageKeepsItsContract(t *testing.T) {
 	allFiles := kind.Left
 	kind.Left = func(t testing.TB, pool plugins.PoolSpec) []string {
 		files := allFiles(t, pool)
-		// The bytes of an existing volume are part of that volume, and no leftover.
+		// The bytes of an existing volume or image are part of it, and no leftover.
 		return slices.DeleteFunc(slices.Clone(files), func(file string) bool {
-			return slices.Contains(files, filepath.Join(pool.Path, "volumes", filepath.Base(filepath.Dir(file))))
+			owner := filepath.Base(filepath.Dir(file))
+			return slices.ContainsFunc(files, func(other string) bool { return filepath.Base(other) == owner })
 		})
 	}
 	plugintest.Storage(t, kind, func(t testing.TB) plugins.Storage {
