@@ -43,6 +43,19 @@ func BackupOfManifest(r Reader, store, id string) *api.Backup {
 	return first(Backups.By(r, "manifest", store+"/"+id))
 }
 
+// KnowsManifest reports whether a manifest in a store needs no import. The row of a failed or waiting copy does not count:
+// the copy may have been completed after the cluster backup that this state comes from.
+func KnowsManifest(r Reader, store, id string) bool {
+	b := BackupOfManifest(r, store, id)
+	if b == nil || r.ClusterVersion() < VersionStoreReports {
+		return b != nil
+	}
+	if t := Tasks.Get(r, b.Task); t != nil {
+		return t.State == api.TaskRunning
+	}
+	return b.State != api.BackupFailed
+}
+
 // freeBackupName joins a name and a suffix, and adds a number if the tenant has such a backup.
 func freeBackupName(r Reader, tenant, name, suffix string) string {
 	suffix = strings.TrimRight(suffix[:min(len(suffix), api.NameLengthMax/2)], "-")
@@ -317,8 +330,17 @@ func importBackup(tx *Tx, store string, found api.Backup, definition *api.Backup
 	if err := api.CheckName("name", found.Name); err != nil {
 		return err
 	}
-	if BackupOfManifest(tx, store, found.Manifest) != nil || Backups.Len(tx) >= api.BackupsMax {
+	if KnowsManifest(tx, store, found.Manifest) || Backups.Len(tx) >= api.BackupsMax {
 		return api.Errorf(api.CodeConflict, "is already known, or the cluster has %d backups", api.BackupsMax).On(api.KindBackup, found.Name)
+	}
+	if unfinished := BackupOfManifest(tx, store, found.Manifest); unfinished != nil {
+		b := *unfinished
+		b.BackupContent = found.BackupContent
+		b.Damage = api.CleanText(found.Damage, api.TextLengthMax)
+		b.State = api.BackupReady
+		b.Task = ""
+		b.Reason = ""
+		return putBackup(tx, b, definition)
 	}
 	if Tenants.Get(tx, found.Tenant) == nil {
 		if _, err := Tenants.applyPut(tx, api.Tenant{Meta: api.Meta{Name: found.Tenant}}); err != nil {

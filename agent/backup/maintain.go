@@ -37,7 +37,9 @@ type maintenance struct {
 	grant   api.BackupGrant
 	backend backupstore.Backend
 
-	recipients []string // the recovery keys that the cluster wants
+	recipients  []string // the recovery keys that the cluster wants
+	wasWritable bool     // if not, no task of this cluster is about to report a manifest
+	newTenants  []string // tenants that are younger than a backup that they got
 
 	found, damaged int
 	gc             backupstore.GCStats
@@ -52,6 +54,7 @@ func (c Config) maintain(ctx context.Context, t agent.Task) (err error) {
 		return err
 	}
 	m.state = *fsm.BackupStoreStates.Get(t.View(), name)
+	m.wasWritable = m.state.Writable()
 	m.recipients = fsm.RecoveryKeysOf(t.View(), m.store)
 	if m.grant, err = c.Grant(ctx, name, ""); err != nil {
 		return err
@@ -137,6 +140,9 @@ func (m *maintenance) summary() string {
 	}
 	if m.gc.LockedBytes > 0 {
 		parts = append(parts, api.FormatSize(m.gc.LockedBytes)+" of garbage is still locked")
+	}
+	if len(m.newTenants) > 0 {
+		parts = append(parts, api.PlanWarning+"these tenants can now read backups from before their creation: "+strings.Join(m.newTenants, " "))
 	}
 	if m.state.Warning != "" {
 		parts = append(parts, api.PlanWarning+m.state.Warning)
@@ -289,11 +295,11 @@ func (m *maintenance) scan(ctx context.Context, tenant string, repo *backupstore
 // importBackup adds a manifest that the cluster does not know, unless its task is about to report it.
 func (m *maintenance) importBackup(ctx context.Context, tenant string, repo *backupstore.Repo, id string) (none api.BackupMetadata,
 	_ error) {
-	if fsm.BackupOfManifest(m.task.State().Read(), m.store.Name, id) != nil {
+	if fsm.KnowsManifest(m.task.State().Read(), m.store.Name, id) {
 		return none, nil
 	}
 	manifest, meta, err := readManifest(ctx, repo, id)
-	if t := fsm.Tasks.Get(m.task.State().Read(), meta.Backup.Task); err == nil && t != nil && !t.Ended() {
+	if t := fsm.Tasks.Get(m.task.State().Read(), meta.Backup.Task); err == nil && m.wasWritable && t != nil && !t.Ended() {
 		return none, nil
 	}
 	if err == nil {
@@ -307,6 +313,7 @@ func (m *maintenance) importBackup(ctx context.Context, tenant string, repo *bac
 	}
 	if err == nil {
 		m.found++
+		m.noteTenant(&meta.Backup)
 		return meta, nil
 	}
 	if agent.MayPass(err) || ctx.Err() != nil {
@@ -314,6 +321,17 @@ func (m *maintenance) importBackup(ctx context.Context, tenant string, repo *bac
 	}
 	m.task.Log().Warn("a manifest in a backup store cannot be used", "store", m.store.Name, "tenant", tenant, "id", id, "error", err)
 	return none, nil
+}
+
+// noteTenant records a tenant that may only share its name with the one that an attached backup belongs to.
+func (m *maintenance) noteTenant(b *api.Backup) {
+	tenant := fsm.Tenants.Get(m.task.View(), b.Tenant)
+	if !m.args.Attach || tenant == nil || b.Tenant == api.DefaultTenant || slices.Contains(m.newTenants, b.Tenant) {
+		return
+	}
+	if tenant.Created < m.task.Row().Created && tenant.CreatedAt.After(b.Time) {
+		m.newTenants = append(m.newTenants, b.Tenant)
+	}
 }
 
 // importSecret restores a secret that VMs in an attached store need and the cluster lacks.
