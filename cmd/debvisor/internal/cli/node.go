@@ -329,7 +329,7 @@ running and keeps its VMs.`,
 			if err != nil || planned {
 				return err
 			}
-			return a.result(node, "node %s is confirmed off; its VMs will restart on other nodes", clean(args[0]))
+			return a.result(node, "node %s is confirmed off; its VMs restart on nodes that can reach their disks", clean(args[0]))
 		}),
 	}
 	ch.flags(cmd)
