@@ -234,55 +234,6 @@ func (a *app) waitStore(ctx context.Context, c *client.Client, f *taskFlags, nam
 	}
 }
 
-func attachStoreCommand(a *app) *cobra.Command {
-	var f taskFlags
-	var in api.AttachArgs
-	var s api.BackupStore
-	var keyFile string
-	cmd := &cobra.Command{Use: "attach NAME", Short: "Open an existing store with its recovery key",
-		Long: `Adds an existing store to this cluster and lists its backups, so that they can
-be restored. The store is read-only, unless you give --take-over: then its
-former cluster can no longer write to it. Omit --url if this cluster knows the
-store.`,
-		Example: "  debvisor backup-store attach vault --url /srv/backups \\\n    --recovery-key vault.key --take-over",
-		Args:    exactly("NAME"), ValidArgsFunction: a.completeArgs(backupStores())}
-	cmd.RunE = a.with(func(ctx context.Context, c *client.Client, args []string) (err error) {
-		if in.RecoveryKey, err = readRecoveryKey(keyFile); err != nil {
-			return err
-		}
-		s.Name, s.URL = args[0], storeURL(s.URL)
-		switch have, err := backupStores().get(ctx, c, "", s.Name, client.ReadOptions{}); {
-		case err != nil && api.CodeOf(err) != api.CodeNotFound:
-			return err
-		case err != nil && s.URL == "":
-			return usage(cmd, "--url is required, because the cluster has no backup store %s", clean(s.Name))
-		case err != nil || s.URL != "" && s.URL != have.URL:
-			in.Store = &s
-		}
-		var task *api.Task
-		err = f.run(ctx, a, c, "backup store "+clean(s.Name)+" is attached", func(o ...client.Option) (*api.Action, error) {
-			action, err := c.AttachBackupStore(ctx, s.Name, in, o...)
-			if action != nil { // nil in a plan
-				task = action.Task
-			}
-			return action, err
-		})
-		if err != nil && task != nil && in.Store != nil {
-			if row, _ := backupStores().get(ctx, c, "", s.Name, client.ReadOptions{}); row != nil && row.State.Generation == 0 &&
-				row.State.Error != "" {
-				err = errors.Join(err, backupStores().remove(ctx, c, "", s.Name))
-			}
-		}
-		return err
-	})
-	f.flags(cmd)
-	storeFlags(cmd, &s)
-	cmd.Flags().StringVar(&keyFile, "recovery-key", "", "file with the store's recovery key")
-	cmd.Flags().BoolVar(&in.TakeOver, "take-over", false, "take exclusive write access to the store")
-	_ = cmd.MarkFlagRequired("recovery-key")
-	return cmd
-}
-
 func maintainCommand(a *app, verb, short string, in api.MaintainArgs) *cobra.Command {
 	var f taskFlags
 	cmd := &cobra.Command{Use: verb + " NAME", Short: short, Example: "  debvisor backup-store " + verb + " vault",
