@@ -252,7 +252,7 @@ type CopyBackupArgs struct {
 type BackupSelection struct {
 	VM      string
 	Labels  map[string]string
-	Lost    bool   // VMs with a disk on a node that was confirmed off or removed
+	Lost    bool   // VMs with a disk on a node that was confirmed off or removed, or whose restore has failed
 	Missing bool   // VMs that do not exist
 	Store   string // use only the backups in this store
 	Damaged bool   // also use damaged backups
@@ -260,7 +260,8 @@ type BackupSelection struct {
 
 // NewestBackups lists the backup to restore for each selected VM, highest priority first.
 type NewestBackups struct {
-	VMs []NewestBackup `json:"vms"`
+	VMs   []NewestBackup `json:"vms"`
+	Notes []string       `json:"notes,omitzero"` // warnings about VMs that the selection cannot restore
 }
 
 // NewestBackup is the newest usable backup of one VM.
@@ -269,6 +270,8 @@ type NewestBackup struct {
 	Backup string `json:"backup,omitzero"` // empty: it has none
 	Exists bool   `json:"exists,omitzero"` // the VM exists, so a restore has to replace it
 	Reason string `json:"reason,omitzero"` // why it has none, or why a newer one was skipped
+
+	VMIDs []string `json:"vm_ids,omitzero"` // its current ID, and those in its backups
 }
 
 // Restored is the answer to a restore. The disks are filled afterwards; their replicas show the progress.

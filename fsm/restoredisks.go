@@ -316,7 +316,7 @@ func checkReplaceable(tx *Tx, vm *api.VM, form *RestoreForm) *api.Error {
 	if err := disksAwaited(tx, vm); err != nil {
 		return err
 	}
-	if LostWithHost(tx, vm) {
+	if AwaitsRestore(tx, vm) {
 		return nil
 	}
 	if i := Instances.Get(tx, vm.ID); vm.On() || i != nil && i.Owner != "" && (i.State != api.InstanceStopped || i.Migration != nil) {

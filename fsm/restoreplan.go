@@ -9,24 +9,6 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
-// VMOfBackup is the VM that a backup was taken of, also after a rename or a restore that gave it a new ID; nil: it is gone.
-func VMOfBackup(r Reader, b *api.Backup) *api.VM {
-	ids := []string{b.VMID}
-	if def := BackupDefinitions.Get(r, b.Definition); def != nil {
-		for _, d := range b.Disks {
-			for v := range Volumes.By(r, "restored_from", declaredVolume(def, d, d.Pool).RestoredFrom) {
-				ids = append(ids, nameOrNone(v.OwnerVM)...)
-			}
-		}
-	}
-	for _, id := range ids {
-		if vm := first(VMs.By(r, "id_of", id)); vm != nil && vm.Tenant == b.Tenant && !IsTestVM(r, vm) {
-			return vm
-		}
-	}
-	return nil
-}
-
 // volumeUnreachable reports whether a volume is lost, or only on a node that is not live.
 func volumeUnreachable(r Reader, v *api.Volume) bool {
 	for stored := range Replicas.By(r, "of_id", v.ID) {
@@ -60,6 +42,34 @@ func LostWithHost(r Reader, vm *api.VM) bool {
 	i := Instances.Get(r, vm.ID)
 	return (i == nil || i.Owner == "") && UnreachableDisk(r, vm) != ""
 }
+
+// RestoreFailed reports whether a VM cannot have started, because its node has failed to fill a disk from a backup.
+func RestoreFailed(r Reader, vm *api.VM) bool {
+	for _, key := range volumesOf(vm) {
+		v := Volumes.Get(r, key)
+		if v == nil {
+			continue
+		}
+		if row := VolumeRestores.Get(r, v.ID); row == nil || row.Live || row.Stale || row.Update { // a guest may have used these
+			continue
+		}
+		for stored := range Replicas.By(r, "of_id", v.ID) {
+			if stored.State == api.ReplicaFailed {
+				return !guestMayRun(Instances.Get(r, vm.ID))
+			}
+		}
+	}
+	return false
+}
+
+// guestMayRun is true for a guest that was started before it got an unfilled disk.
+func guestMayRun(i *api.Instance) bool {
+	idle := []string{api.InstancePending, api.InstanceAssigned, api.InstanceStarting, api.InstanceStopped, api.InstanceFailed}
+	return i != nil && (i.Migration != nil || !slices.Contains(idle, i.State))
+}
+
+// AwaitsRestore reports whether only a restore can bring a VM back. Such a VM can be replaced without being stopped.
+func AwaitsRestore(r Reader, vm *api.VM) bool { return LostWithHost(r, vm) || RestoreFailed(r, vm) }
 
 // checkHostReachable refuses to replace a VM whose node could not fill the new disks, and may still run its guest.
 func checkHostReachable(r Reader, vm *api.VM) *api.Error {
@@ -132,14 +142,6 @@ func (p *restorePlanner) identity(vm *api.VM) *api.Error {
 	return nil
 }
 
-// LastVMName is the last known name of the deleted VM of a backup.
-func LastVMName(r Reader, b *api.Backup) string {
-	if item := TrashOf(r, api.KindVM, b.Tenant, b.VMID); item != nil {
-		return item.Of
-	}
-	return BackupsOf(r, b.Tenant, b.VMID)[0].VM
-}
-
 // unmanaged is for an object that no file declares, which the next apply --prune would delete otherwise.
 func unmanaged(labels map[string]string) map[string]string {
 	labels = maps.Clone(labels)
@@ -165,7 +167,7 @@ func (p *restorePlanner) replace(vm, have *api.VM) *api.Error {
 	vm.Snapshots = have.Snapshots
 	vm.Placement = have.Placement
 	keepBackupSettings(vm, have)
-	if have.On() && LostWithHost(p.r, have) {
+	if have.On() && AwaitsRestore(p.r, have) {
 		vm.Power = api.PowerOn
 	}
 	if have.Name != p.b.VM && !p.copy {

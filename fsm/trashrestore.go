@@ -181,6 +181,10 @@ func restoreDisks(tx *Tx, vm *api.VM, ids map[string]string) (own []string, err 
 		if d.Volume = item.Of; item.Volume.OwnerVM != "" {
 			d.Volume, owner, own = vm.Name+"-"+d.Name, vm.ID, append(own, id)
 		}
+		if owner == "" && Volumes.Get(tx, api.Key(vm.Tenant, d.Volume)) != nil && tx.ClusterVersion() >= VersionDeclaredForm {
+			return nil, nameTaken(api.KindVolume, vm.Tenant, d.Volume).
+				Do("first restore the VM's former volume under another name: debvisor trash restore %s --as NAME", item.Name)
+		}
 		if err := restoreVolume(tx, item, d.Volume, owner); err != nil {
 			return nil, err
 		}

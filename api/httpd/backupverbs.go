@@ -15,7 +15,7 @@ type newestBackupsInput struct {
 	Tenant  string   `query:"tenant" maxLength:"63" doc:"tenant of the VMs"`
 	VM      string   `query:"vm" maxLength:"63" doc:"only the VM with this name"`
 	Labels  []string `query:"label,explode" maxItems:"64" doc:"only VMs with this label, as KEY=VALUE"`
-	Lost    bool     `query:"lost" doc:"only VMs with a disk on a node that was confirmed off or removed"`
+	Lost    bool     `query:"lost" doc:"only VMs with a disk on a node that was confirmed off or removed, or whose restore has failed"`
 	Missing bool     `query:"missing" doc:"only VMs that do not exist"`
 	Store   string   `query:"store" maxLength:"63" doc:"use only the backups in this store"`
 	Damaged bool     `query:"damaged" doc:"also use damaged backups"`

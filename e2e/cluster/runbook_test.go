@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -54,22 +55,48 @@ func backedUpVMs(t *testing.T, c *harness.Cluster, node, dir string) (disk []byt
 func runWithTheirData(t *testing.T, c *harness.Cluster, dir string, disk []byte) {
 	for _, vm := range []string{"web", "late"} {
 		waitRunning(t, c.Client(10*time.Second), vm, time.Minute)
-		c.Must("backup", "create", vm, "--name", vm+"-after", "--full")
+		c.Must("backup", "create", vm, "--name", vm+"-after", "--full", "--store", "vault")
 		if !bytes.Equal(extracted(t, c.Env, vm+"-after", dir+"/store", dir+"/key"), disk) {
 			t.Errorf("vm %s has other data", vm)
 		}
 	}
 }
 
-func TestRunbookOfALostNode(t *testing.T) {
-	t.Parallel()
-	c, dir := harness.Start(t, harness.Options{}), t.TempDir()
-	disk := backedUpVMs(t, c, "node3", dir)
-	c.Node("node3").Kill()
+func destroyNode(t *testing.T, c *harness.Cluster, node string) {
+	c.Node(node).Kill()
 	harness.Until(t, time.Minute, "the node is unreachable", func() (bool, string) {
 		r := c.Run("vm", "list")
 		return strings.Contains(r.Stdout, api.StateUnknown), r.String()
 	})
+}
+
+func TestRunbookOfALostNodeThatHeldAStore(t *testing.T) {
+	t.Parallel()
+	c, dir := harness.Start(t, harness.Options{}), t.TempDir()
+	disk := backedUpVMs(t, c, "node3", dir)
+	c.Must("backup-store", "create", "near", "--url", dir+"/near", "--node", "node3", "--recovery-key-out", dir+"/near.key")
+	c.Must("backup", "create", "web", "--store", "near")
+	destroyNode(t, c, "node3")
+	if err := os.RemoveAll(dir + "/near"); err != nil {
+		t.Fatal(err)
+	}
+	c.Must("node", "confirm-off", "node3", "--reason", "destroyed", "--yes")
+	plan := strings.Join(strings.Fields(c.Must("node", "remove", "node3", "--force", "--plan").Stdout), " ")
+	if !strings.Contains(plan, "backup store near") || !strings.Contains(plan, "default/late, default/web") {
+		t.Errorf("the plan omits the store or the VMs: %s", plan)
+	}
+	if r := c.Run("backup", "restore", "--lost", "--replace", "--yes"); r.Status == 0 || !strings.Contains(r.Stderr, "--store vault") {
+		t.Errorf("want a failure that names the other store: %s", r)
+	}
+	t.Log(c.Must("backup", "restore", "--lost", "--replace", "--yes", "--store", "vault"))
+	runWithTheirData(t, c, dir, disk)
+}
+
+func TestRunbookOfALostNode(t *testing.T) {
+	t.Parallel()
+	c, dir := harness.Start(t, harness.Options{}), t.TempDir()
+	disk := backedUpVMs(t, c, "node3", dir)
+	destroyNode(t, c, "node3")
 	for _, words := range runbookCommands(t, "node-lost.md", map[string]string{"NODE": "node3"}) {
 		t.Log(c.Must(words[1:]...))
 	}
@@ -80,9 +107,20 @@ func TestRunbookOfALostCluster(t *testing.T) {
 	t.Parallel()
 	lost, dir, home := harness.Start(t, harness.Options{Nodes: 1}), t.TempDir(), t.TempDir()
 	disk := backedUpVMs(t, lost, "node1", dir)
+	// After the cluster backup, web gets a new ID and more memory, and the store moves.
+	lost.Must("vm", "unprotect", "web")
+	lost.Must("vm", "delete", "web")
+	lost.Must("backup", "restore", "--vm", "web")
+	lost.Must("vm", "set", "web", "--memory", "96MiB")
+	lost.Must("backup", "create", "web")
 	address := beside(t, lost, "7")
 	c := harness.Own(t, home, "DEBVISOR_ADDR="+address, "DEBVISOR_KEY="+lost.Key(), "DEBVISOR_CACERT="+home+"/fresh/data/ca.pem")
 	lost.Shutdown()
+	former := dir
+	dir = t.TempDir() + "/mounted"
+	if err := os.Rename(former, dir); err != nil {
+		t.Fatal(err)
+	}
 	host := c.Add("fresh", address)
 	values := map[string]string{"STORE": "vault", "URL": dir + "/store", "KEY": dir + "/key", "WORK": dir + "/rescue"}
 	for _, words := range runbookCommands(t, "cluster-lost.md", values) {
@@ -92,9 +130,18 @@ func TestRunbookOfALostCluster(t *testing.T) {
 			host.Ready(time.Minute)
 		case strings.HasPrefix(line, "debvisor cluster restore "): // the test's host has another directory and address
 			t.Log(c.Must(append(words[1:], place(host)...)...))
+		case strings.HasPrefix(line, "debvisor backup-store attach "):
+			typo := c.Run("backup-store", "attach", "vault", "--url", dir+"/typo", "--recovery-key", dir+"/key")
+			if shown := c.Must("backup-store", "show", "vault", "-o", "json"); typo.Status == 0 || !strings.Contains(shown.Stdout, former+"/store") {
+				t.Errorf("a wrong location must fail and change nothing: %s\n%s", typo, shown)
+			}
+			t.Log(c.Must(words[1:]...))
 		default:
 			t.Log(c.Must(words[1:]...))
 		}
+	}
+	if shown := c.Must("vm", "show", "web", "-o", "json"); !strings.Contains(shown.Stdout, strconv.FormatInt(96*api.MiB, 10)) {
+		t.Errorf("vm web was restored from an older backup: %s", shown)
 	}
 	runWithTheirData(t, c, dir, disk)
 }

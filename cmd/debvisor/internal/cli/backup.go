@@ -58,7 +58,12 @@ func backups() *noun[api.Backup] {
 		text("READ", true, func(b *api.Backup) string { return api.FormatSize(b.ReadBytes) + " in " + elapsedText(b.Duration) }),
 		text("FULL READ", true, func(b *api.Backup) string { return b.FullRead }),
 		text("LOCKED UNTIL", true, func(b *api.Backup) string { return timeOrNone(b.LockedUntil) }),
-		text("VERIFIED", true, func(b *api.Backup) string { return timeOrNone(b.VerifiedAt) }),
+		text("VERIFIED", true, func(b *api.Backup) string {
+			if b.Damage != "" {
+				return ""
+			}
+			return timeOrNone(b.VerifiedAt)
+		}),
 		text("RESTORE TEST", true, func(b *api.Backup) string { return restoreTestText(b.Test) }),
 		text("LABELS", true, func(b *api.Backup) string { return labelText(b.Labels) }),
 	}
@@ -101,6 +106,11 @@ func vmBackupCommand(a *app) *cobra.Command {
 		excludeCommand(a, true), excludeCommand(a, false),
 		backupTaskCommand(a, "verify", "Read and check all blocks of a backup", "is intact", (*client.Client).VerifyBackup),
 		backupTaskCommand(a, "test", "Restore a backup to a temporary VM without network, and boot it", "passed", (*client.Client).TestBackup))
+	for _, sub := range cmd.Commands() {
+		if sub.Name() == "list" {
+			addVMFilter(a, n, sub)
+		}
+	}
 	cmd.Short = "Manage VM backups and restore from them"
 	cmd.Long = "Backs up and restores VMs. For the state of the cluster itself, see\n\"debvisor cluster backup\"."
 	return cmd

@@ -201,3 +201,32 @@ role "careful" {
 	}
 	careful.must("backup restore good --name copy")
 }
+
+func TestBackupsFollowTheirVMAndNotItsName(t *testing.T) {
+	u := withLedger(t)
+	listed := func(vm string) string {
+		var all []api.Backup
+		decodeJSON(t, u.must("backup list -o json --vm "+vm), &all)
+		var names []string
+		for _, b := range all {
+			names = append(names, b.Name)
+		}
+		return strings.Join(names, " ")
+	}
+	u.must("vm delete db")
+	u.must("backup restore good") // with a new ID, because the old one is in the trash
+	u.fails("trash restore vm/db --as former", "trash restore ledger.volume.")
+	u.must("vm rename db books")
+	u.must("backup create books --name later")
+	u.must("vm rename books old")
+	u.must("vm create books --memory 64MiB --disk 8MiB --off")
+	if old, namesake := listed("old"), listed("books"); old != "good later" || namesake != "" {
+		t.Errorf("the renamed VM has %q, and the new one %q", old, namesake)
+	}
+	u.must("vm delete old --purge")
+	got := u.run(t, "backup", "restore", "--missing")
+	if got.status != 0 || !strings.Contains(got.err, "backup restore later --name") || strings.Contains(got.err, "good") {
+		t.Errorf("want the advice for the newest backup, and no restore of the older one: %+v", got)
+	}
+	u.exits(2, "backup list --vm=")
+}

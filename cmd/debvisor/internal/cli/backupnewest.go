@@ -13,7 +13,7 @@ import (
 
 func (r *restoring) selectionFlags(a *app, cmd *cobra.Command) {
 	f := cmd.Flags()
-	f.BoolVar(&r.selection.Lost, "lost", false, "restore the VMs whose disks were lost with a node; needs --replace")
+	f.BoolVar(&r.selection.Lost, "lost", false, "restore the VMs whose disks were lost with a node, or whose restore failed; needs --replace")
 	f.BoolVar(&r.selection.Missing, "missing", false, "restore the VMs that have backups and do not exist")
 	f.StringVar(&r.selection.Store, "store", "", "choose the newest backups only from this store")
 	f.StringVar(&r.selection.VM, "vm", "", "restore the newest backup of this VM")
@@ -46,11 +46,18 @@ func (r *restoring) checkArgs(cmd *cobra.Command, args []string) (err error) {
 func (r *restoring) runNewest(ctx context.Context, a *app, c *client.Client) error {
 	r.selection.Damaged = r.args.Salvage
 	chosen, err := c.NewestBackups(ctx, a.tenantName(), r.selection)
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
+	}
+	for _, note := range chosen.Notes {
+		a.notef("%s%s", api.PlanWarning, clean(note))
+	}
+	switch {
+	case len(chosen.VMs) == 0 && len(chosen.Notes) > 0 && r.selection.VM == "":
+		return a.result([]api.Restored{}, "no other VM of tenant %s needs to be restored", clean(a.tenantName()))
 	case len(chosen.VMs) == 0 && (r.selection.VM != "" || len(r.labels) > 0):
-		return api.Errorf(api.CodeNotFound, "no VM matches, and no backup of a deleted VM").Do("see: debvisor backup list")
+		return api.Errorf(api.CodeNotFound, "no VM matches, and no backup of a deleted VM").
+			Do("a purged VM has the name of its last backup; see: debvisor backup list")
 	case len(chosen.VMs) == 0:
 		return a.result([]api.Restored{}, "no VM of tenant %s needs to be restored", clean(a.tenantName()))
 	}
@@ -91,4 +98,35 @@ func (r *restoring) startNewest(ctx context.Context, a *app, c *client.Client, v
 		one.args.Name = cmp.Or(r.args.Name, vm.VM)
 	}
 	return one.start(ctx, a, c, vm.Backup)
+}
+
+// onlyOfVM keeps the backups of the VM with that name, also those from before a rename or a restore.
+func onlyOfVM(ctx context.Context, c *client.Client, tenant, vm string, all []api.Backup) ([]api.Backup, error) {
+	chosen, err := c.NewestBackups(ctx, tenant, api.BackupSelection{VM: vm})
+	if err != nil {
+		return nil, err
+	}
+	if len(chosen.VMs) == 0 { // e.g. it runs in another region
+		return slices.DeleteFunc(all, func(b api.Backup) bool { return b.VM != vm }), nil
+	}
+	return slices.DeleteFunc(all, func(b api.Backup) bool { return !slices.Contains(chosen.VMs[0].VMIDs, b.VMID) }), nil
+}
+
+// addVMFilter adds --vm to backup list.
+func addVMFilter(a *app, n *noun[api.Backup], cmd *cobra.Command) {
+	vm := cmd.Flags().String("vm", "", "list only the backups of this VM, also under its former names")
+	cmd.MarkFlagsMutuallyExclusive("vm", "all-tenants")
+	_ = cmd.RegisterFlagCompletionFunc("vm", a.completeNames(vms()))
+	unfiltered := n.list
+	n.list = func(ctx context.Context, c *client.Client, o client.ListOptions) (*client.List[api.Backup], error) {
+		if cmd.Flags().Changed("vm") && *vm == "" {
+			return nil, emptyFlag(cmd, "vm")
+		}
+		list, err := unfiltered(ctx, c, o)
+		if err != nil || *vm == "" {
+			return list, err
+		}
+		list.Items, err = onlyOfVM(ctx, c, o.Tenant, *vm, list.Items)
+		return list, err
+	}
 }

@@ -186,20 +186,17 @@ func (a *app) backupsToCopy(ctx context.Context, c *client.Client, vm, from, to 
 	if err != nil {
 		return nil, err
 	}
-	ids, copied := map[string]bool{}, map[string]bool{}
 	if vm != "" {
-		if row, err := getVM(ctx, c, a.tenantName(), vm, client.ReadOptions{}); err == nil {
-			ids[row.ID] = true
-		} else if api.CodeOf(err) != api.CodeNotFound {
+		if all.Items, err = onlyOfVM(ctx, c, a.tenantName(), vm, all.Items); err != nil {
 			return nil, err
 		}
 	}
+	copied := map[string]bool{}
 	for _, b := range all.Items {
-		ids[b.VMID] = ids[b.VMID] || vm == "" || b.VM == vm
 		copied[b.Manifest] = copied[b.Manifest] || b.Store == to && b.Good()
 	}
 	selected := slices.DeleteFunc(all.Items, func(b api.Backup) bool {
-		return b.State != api.BackupReady || !ids[b.VMID] || from != "" && b.Store != from
+		return b.State != api.BackupReady || from != "" && b.Store != from
 	})
 	if len(selected) == 0 {
 		return nil, api.Errorf(api.CodeNotFound, "no backup matches").Do("see: debvisor backup list")
