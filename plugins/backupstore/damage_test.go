@@ -47,7 +47,7 @@ func TestEveryReadRecordsDamage(t *testing.T) {
 			first, pack := backupToPack(f, store, d, nil)
 			second, _ := f.backup(d, first)
 			f.backup(newDisk(block, 9), nil)
-			store.objects[pack][100] ^= 1
+			store.objects[pack][1000] ^= 1
 			store.objects[pack][5000] ^= 1
 			wantCode(t, read(*f, first), api.CodeInvalid)
 			damaged, err := f.open().Damaged(ctx)
@@ -67,7 +67,7 @@ func TestSalvageUsesACopyOrListsZeros(t *testing.T) {
 		damage func(pack []byte) []byte
 		lost   int64
 	}{
-		"one block":  {func(pack []byte) []byte { return slices.Replace(pack, 100, 103, 1, 2, 3) }, block},
+		"one block":  {func(pack []byte) []byte { return slices.Replace(pack, 1000, 1003, 1, 2, 3) }, block},
 		"whole tree": {func([]byte) []byte { return nil }, 4 * block},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -104,4 +104,30 @@ func TestSalvageDoesNotTakeAnOutageForDamage(t *testing.T) {
 	reader.Salvage(func() ([]*backupstore.Reader, error) { return nil, nil })
 	store.fault = func(string, string) error { return api.Errorf(api.CodeUnavailable, "down") }
 	wantCode(t, reader.CopyTo(t.Context(), make(image, block), nil), api.CodeUnavailable)
+}
+
+func TestSalvageReadsAPackUpToItsCut(t *testing.T) {
+	for _, noise := range []int{2000, block} { // compressed and raw zstd blocks
+		for _, cached := range []bool{true, false} {
+			f, store := inMemory(t)
+			d := newDisk(2000*block, 1, 2, 3)
+			d.write(1500, 4) // in a second leaf
+			d.noise = noise
+			m, pack := backupToPack(f, store, d, nil)
+			store.objects[pack] = store.objects[pack][:len(store.objects[pack])-noise/2]
+			if !cached {
+				f.CacheDir = ""
+			}
+			for _, when := range []string{"before", "after"} {
+				reader := f.open().ReadDisk(t.Context(), m.Disks[0])
+				reader.Salvage(func() ([]*backupstore.Reader, error) { return nil, nil })
+				got := &comparer{want: d}
+				check(t, reader.CopyTo(t.Context(), got, nil))
+				if lost := reader.TakeSalvaged().ZeroedBytes; got.written != 3 || lost != block {
+					t.Fatalf("noise %d, cached %v, %s gc: wrote %d blocks and lost %d bytes", noise, cached, when, got.written, lost)
+				}
+				f.collect(backupstore.CondemnOptions{})
+			}
+		}
+	}
 }

@@ -45,6 +45,9 @@ func FuzzPack(f *testing.F) {
 			len(content) > blockBytes {
 			t.Errorf("accepted a block of %d bytes", len(content))
 		}
+		if found := r.scanPack(aead, id, pack); found != nil {
+			t.Errorf("accepted a block under another name: %+v", found)
+		}
 		pack = aead.Seal(pack, nonceAt(int64(len(pack))), trailer, []byte(trailerLabel))
 		pack = binary.BigEndian.AppendUint32(pack, uint32(len(trailer)+tagBytes))
 		for _, e := range parseTrailer(aead, id, pack, int64(len(pack))) {

@@ -234,7 +234,7 @@ func (e *evacuation) move(ctx context.Context, name blockName) error {
 	if err != nil {
 		return err
 	}
-	if !ok || r.nameOf(content, name[nameBytes-1]) != name {
+	if !ok || r.nameOf(content, name.level()) != name {
 		e.packer.unclaim(name)
 		e.note(e.stuck, copies, func() { e.lost = true })
 		return nil

@@ -56,7 +56,7 @@ func TestAnIncrementReadsAtMostTwiceItsChanges(t *testing.T) {
 			changed += int64(copy(z.content[r.Offset:], bytes.Repeat([]byte{7}, int(r.Length))))
 		}
 		if parentDamaged {
-			clear(store.objects[pack][:7*block-4096])
+			clear(store.objects[pack][1000 : 7*block-4096])
 			wantCode(t, f.open().Verify(t.Context(), parent.ID, true), api.CodeInvalid)
 		}
 		r := f.open()

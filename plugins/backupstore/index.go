@@ -34,6 +34,9 @@ type index struct {
 	damage    map[packID]damageRecord
 	findings  map[packID]damageRecord // of this Repo, which override the records in the store
 	newer     bool                    // the store has packs of an unknown key generation
+
+	scanned      map[blockName][]entry // in packs without a valid trailer
+	scannedPacks map[packID]bool
 }
 
 type packState struct {
@@ -65,7 +68,8 @@ type blockCopy struct {
 }
 
 func openIndex(dir string) (*index, error) {
-	x := &index{dir: dir, recent: map[blockName][]entry{}, packs: map[packID]packState{}, findings: map[packID]damageRecord{}}
+	x := &index{dir: dir, recent: map[blockName][]entry{}, packs: map[packID]packState{}, findings: map[packID]damageRecord{},
+		scanned: map[blockName][]entry{}, scannedPacks: map[packID]bool{}}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, cacheFailed(err)
 	}
@@ -173,7 +177,7 @@ func (x *index) compact() error {
 func (x *index) copies(name blockName) (copies []blockCopy, err error) {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
-	entries := slices.Clone(x.recent[name])
+	entries := slices.Concat(x.recent[name], x.scanned[name])
 	for _, s := range x.segments {
 		if entries, err = s.find(name, entries); err != nil {
 			return nil, cacheFailed(err)

@@ -1,6 +1,7 @@
 package backupstore
 
 import (
+	"cmp"
 	"context"
 	"crypto/aes"
 	"crypto/cipher"
@@ -8,6 +9,7 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"path"
+	"slices"
 	"sync"
 
 	"github.com/debvisor/debvisor/api"
@@ -32,6 +34,8 @@ const (
 type blockName [nameBytes]byte
 
 func (n blockName) hole() bool { return n == blockName{} }
+
+func (n blockName) level() byte { return n[nameBytes-1] }
 
 func (r *Repo) nameOf(content []byte, level byte) blockName {
 	name := blockName(mac(r.cfg.Keys.Naming, []byte("block "), content))
@@ -174,11 +178,78 @@ type packer struct {
 	added   int64
 }
 
+// openPack is a pack that is being filled. Its blocks get their offsets, and are encrypted, when it is complete.
 type openPack struct {
 	id      packID
 	aead    cipher.AEAD
-	data    []byte
+	data    []byte // the data blocks, each with room for its tag
 	entries []entry
+
+	nodes     []packedNode
+	nodeBytes int // with their tags
+}
+
+// packedNode is a compressed node of a tree.
+type packedNode struct {
+	name   blockName
+	packed []byte
+}
+
+func (p *openPack) add(name blockName, packed []byte) {
+	length := len(packed) + tagBytes
+	if name.level() > 0 {
+		p.nodes = append(p.nodes, packedNode{name, slices.Clone(packed)})
+		p.nodeBytes += length
+		return
+	}
+	offset := len(p.data)
+	p.extend(length)
+	copy(p.data[offset:], packed)
+	p.entries = append(p.entries, entry{name: name, length: uint32(length)})
+}
+
+func (p *openPack) extend(by int) {
+	need := len(p.data) + by
+	if need > cap(p.data) {
+		size := packBytes + sealedBytesMax + trailerMax
+		if need <= smallPackBytes { // most increments need no full buffer
+			size = min(2*need, smallPackBytes)
+		}
+		p.data = append(make([]byte, 0, size), p.data...)
+	}
+	p.data = p.data[:need]
+}
+
+// prependNodes puts the nodes first, highest level first. Otherwise a truncated pack would lose the positions of its intact blocks.
+func (p *openPack) prependNodes() {
+	p.extend(p.nodeBytes)
+	copy(p.data[p.nodeBytes:], p.data)
+	slices.SortStableFunc(p.nodes, func(a, b packedNode) int { return cmp.Compare(b.name.level(), a.name.level()) })
+	var entries []entry
+	offset := 0
+	for _, node := range p.nodes {
+		length := copy(p.data[offset:], node.packed) + tagBytes
+		entries = append(entries, entry{name: node.name, length: uint32(length)})
+		offset += length
+	}
+	p.entries = append(entries, p.entries...)
+	p.nodes = nil
+}
+
+// seal completes the entries, and returns the encrypted pack.
+func (p *openPack) seal() []byte {
+	p.prependNodes()
+	var trailer []byte
+	var offset uint32
+	for i, e := range p.entries {
+		p.entries[i] = entry{e.name, p.id, offset, e.length, uint32(i)}
+		packed := p.data[offset : offset+e.length-tagBytes]
+		p.aead.Seal(packed[:0], nonceAt(int64(offset)), packed, e.name[:]) // in place
+		trailer = binary.BigEndian.AppendUint32(append(trailer, e.name[:]...), e.length)
+		offset += e.length
+	}
+	data := p.aead.Seal(p.data, nonceAt(int64(offset)), trailer, []byte(trailerLabel))
+	return binary.BigEndian.AppendUint32(data, uint32(len(trailer)+tagBytes))
 }
 
 func (r *Repo) newPacker() *packer { return &packer{r: r, claimed: map[blockName]bool{}} }
@@ -213,17 +284,8 @@ func (p *packer) add(ctx context.Context, name blockName, packed []byte) error {
 		}
 	}
 	pack := p.current
-	offset := len(pack.data)
-	if need := offset + len(packed) + tagBytes; need > cap(pack.data) { // most increments need no full buffer
-		size := packBytes + sealedBytesMax + trailerMax
-		if need <= smallPackBytes {
-			size = min(2*need, smallPackBytes)
-		}
-		pack.data = append(make([]byte, 0, size), pack.data...)
-	}
-	pack.data = pack.aead.Seal(pack.data, nonceAt(int64(offset)), packed, name[:])
-	pack.entries = append(pack.entries, entry{name, pack.id, uint32(offset), uint32(len(pack.data) - offset), uint32(len(pack.entries))})
-	if len(pack.data) < packBytes && len(pack.entries) < packBlocksMax {
+	pack.add(name, packed)
+	if len(pack.data)+pack.nodeBytes < packBytes && len(pack.entries)+len(pack.nodes) < packBlocksMax {
 		p.mu.Unlock()
 		return nil
 	}
@@ -249,12 +311,7 @@ func (p *packer) begin(ctx context.Context) (err error) {
 }
 
 func (p *packer) upload(ctx context.Context, pack *openPack) error {
-	var trailer []byte
-	for _, e := range pack.entries {
-		trailer = binary.BigEndian.AppendUint32(append(trailer, e.name[:]...), e.length)
-	}
-	data := pack.aead.Seal(pack.data, nonceAt(int64(len(pack.data))), trailer, []byte(trailerLabel))
-	data = binary.BigEndian.AppendUint32(data, uint32(len(trailer)+tagBytes))
+	data := pack.seal()
 	size := int64(len(data))
 	err := p.r.throttle(ctx, len(data))
 	if err == nil {

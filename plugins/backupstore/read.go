@@ -257,8 +257,10 @@ func (d *Reader) copyRun(ctx context.Context, run []placedBlock, w io.WriterAt) 
 	return written, nil
 }
 
-// readBlock reads a block of a known length into s, and reloads the index if no copy that it knows can be read.
+// readBlock reads a block of a known length into s. If no known copy can be read, it reloads the index, and then searches the
+// packs without a trailer.
 func (r *Repo) readBlock(ctx context.Context, name blockName, length int64, s *scratch) ([]byte, error) {
+	scanned := false
 	for reloads := 0; ; reloads++ {
 		copies, err := r.index.copies(name)
 		if err != nil {
@@ -272,10 +274,15 @@ func (r *Repo) readBlock(ctx context.Context, name blockName, length int64, s *s
 			return nil, &DamageError{Reason: "a block does not have the length that its disk requires"}
 		case ok:
 			return content, nil
-		case reloads == reloadsMax, r.knownLost(copies):
-			return nil, r.lost(copies)
+		case reloads < reloadsMax && !r.knownLost(copies):
+			err = r.reload(ctx)
+		case !scanned:
+			scanned = true
+			err = r.scanBrokenPacks(ctx)
+		default:
+			err = r.lost(copies)
 		}
-		if err := r.reload(ctx); err != nil {
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -246,7 +246,7 @@ func (r *Repo) checkPack(ctx context.Context, id packID, data []byte) (damage da
 	err = parallel(ctx, r.workers, entries, func(_ context.Context, e entry) error {
 		s := r.scratch.Get().(*scratch)
 		defer r.scratch.Put(s)
-		if content, ok := r.unseal(aead, e, data, 0, s); !ok || r.nameOf(content, e.name[nameBytes-1]) != e.name {
+		if content, ok := r.unseal(aead, e, data, 0, s); !ok || r.nameOf(content, e.name.level()) != e.name {
 			mu.Lock()
 			defer mu.Unlock()
 			damage.Blocks = append(damage.Blocks, e.ordinal)

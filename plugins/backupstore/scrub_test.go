@@ -19,7 +19,7 @@ func backupToPack(f *fixture, store *memory, d *disk, parent *backupstore.Manife
 
 func TestDamageIsNamedAndHeals(t *testing.T) {
 	for name, damage := range map[string]func(objects map[string][]byte, pack, other string){
-		"flipped block":   func(o map[string][]byte, pack, _ string) { o[pack][100] ^= 1 },
+		"flipped block":   func(o map[string][]byte, pack, _ string) { o[pack][1000] ^= 1 },
 		"flipped trailer": func(o map[string][]byte, pack, _ string) { o[pack][len(o[pack])-30] ^= 1 },
 		"cut":             func(o map[string][]byte, pack, _ string) { o[pack] = o[pack][:1000] },
 		"emptied":         func(o map[string][]byte, pack, _ string) { o[pack] = nil },

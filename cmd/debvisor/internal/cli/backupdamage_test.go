@@ -18,7 +18,7 @@ func (u backupUser) corruptOneBlock() {
 	packs, _ := filepath.Glob(u.dir + "/vault/data/default/packs/*/*")
 	for _, pack := range packs {
 		if data, _ := os.ReadFile(pack); len(data) > len(u.disk) {
-			data[100] ^= 1
+			data[len(data)/2] ^= 1
 			writeIn(u.t, filepath.Dir(pack), filepath.Base(pack), string(data))
 		}
 	}
