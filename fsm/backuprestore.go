@@ -23,6 +23,32 @@ func Restoring(r Reader, vm *api.VM) bool {
 	})
 }
 
+// HeldForRestore reports whether an item is a former disk of a VM whose restore is not complete. It may be the only good copy,
+// so it neither expires nor makes room in a full pool.
+func HeldForRestore(r Reader, item *api.TrashItem) bool {
+	if item.Volume == nil || item.With != "" || VolumeRestores.Len(r) == 0 {
+		return false
+	}
+	vms := slices.Collect(VMs.By(r, "volume", api.Key(item.Tenant, item.Of))) // cluster version 2 records no lineage
+	for v := range Volumes.By(r, "restored_from", lineage(item.Volume)) {
+		vms = slices.AppendSeq(vms, VMs.By(r, "volume", keyOf(&v.Meta)))
+	}
+	return slices.ContainsFunc(vms, func(vm *api.VM) bool { return vm.Created <= item.Created && Restoring(r, vm) })
+}
+
+// ReplacedVolume is the newest item in the trash that a restored volume took the place of; nil: there is none.
+func ReplacedVolume(r Reader, v *api.Volume) (newest *api.TrashItem) {
+	for item := range Trash.Prefix(r, v.Tenant+"/") {
+		if item.Volume == nil || newest != nil && newest.Created > item.Created {
+			continue
+		}
+		if lineage(item.Volume) == v.RestoredFrom || item.Of == v.Name && item.Created == v.Created {
+			newest = item
+		}
+	}
+	return newest
+}
+
 // NeedsNode reports whether a VM has to be placed: to run, or for a backup or restore of its disks.
 func NeedsNode(r Reader, vm *api.VM) bool {
 	if vm.On() || Restoring(r, vm) || first(Transfers.By(r, "open", vm.ID)) != nil {
@@ -86,6 +112,10 @@ func planRestore(r Reader, key string, args api.RestoreBackupArgs, test bool) (p
 		plan.Volume, err = p.volume()
 	} else {
 		plan.VM, err = p.vm()
+	}
+	if err == nil && p.form != nil && p.replaced != nil && b.Damage != "" && !args.Salvage {
+		err = api.Errorf(api.CodeConflict, "is damaged, so vm %s keeps its disks", p.replaced.Name).On(api.KindBackup, key).
+			Do("choose another backup, or add --salvage to restore its intact blocks")
 	}
 	return plan, p.notes, err
 }

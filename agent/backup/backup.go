@@ -149,6 +149,9 @@ func (c Config) backUp(ctx context.Context, t agent.Task) (err error) {
 		return err
 	}
 	defer closeRepo(t.Node, w.repo)
+	if row.Safety { // it is about to be the only copy of the disks
+		w.repo.VerifyReuse()
+	}
 	finishHealing, err := c.beginHealing(ctx, t, w.repo, row)
 	if err != nil {
 		return err
@@ -383,7 +386,8 @@ func (c Config) verify(ctx context.Context, t agent.Task) error {
 	}
 	if check.Gone || check.Damage != "" {
 		return api.Errorf(api.CodeConflict, "is damaged: %s", cmp.Or(check.Damage, "its manifest is missing")).
-			Do("back up the VM to upload the bad blocks again, or run: debvisor backup restore %s --salvage", b.Name)
+			Do("back up the VM to upload the bad blocks again, or run: debvisor backup restore %s --salvage --name NEW%s",
+				b.Name, tenantOption(b.Tenant))
 	}
 	t.Amend(func(task *api.Task) { task.Step = "checked " + api.FormatSize(b.DataBytes) })
 	return nil

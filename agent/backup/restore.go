@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"strings"
 	"sync"
@@ -74,7 +75,9 @@ func (c Config) openDisk(ctx context.Context, view *fsm.View, row *api.VolumeRes
 			opened, err = c.openBackup(ctx, view, other)
 		}
 	}
-	if err != nil {
+	if _, unreadable := errors.AsType[manifestError](err); unreadable {
+		return nil, api.Errorf(api.CodeInvalid, "backup %s has no readable manifest; %s", b.Name, damageAdvice(view, row))
+	} else if err != nil {
 		return nil, err
 	}
 	selectDisk := func(m *backupstore.Manifest) *backupstore.Disk { return m.Disk(row.Disk) }
@@ -172,8 +175,39 @@ func (d *storedDisk) explain(err error) error {
 	if !isDamage(err) {
 		return err
 	}
-	return api.Errorf(api.CodeInvalid, "backup %s is damaged; to get its intact blocks, run: debvisor backup restore %[1]s --salvage",
-		d.row.Name)
+	return api.Errorf(api.CodeInvalid, "backup %s is damaged; %s", d.row.Name, damageAdvice(d.view, d.restore))
+}
+
+// damageAdvice names the commands that follow a restore which has met damage.
+func damageAdvice(view *fsm.View, row *api.VolumeRestore) string {
+	tenant, backup := api.SplitKey(row.Backup)
+	var advice []string
+	target := "--name NEW"
+	for v := range fsm.Volumes.By(view, "id_of", row.Name) {
+		target = "--name NEW --disk " + row.Disk
+		for vm := range fsm.VMs.By(view, "volume", api.Key(v.Tenant, v.Name)) {
+			target = "--replace --name " + vm.Name
+			if vm.Temporary() || row.Live { // the disks of a live restore cannot be replaced
+				target = "--name NEW"
+			} else if old := fsm.ReplacedVolume(view, v); old != nil && vm.Created < old.Created {
+				advice = append(advice, fmt.Sprintf("to get the replaced disks back, run: debvisor revert vm/%s --to %d%s",
+					vm.Name, old.Created-1, tenantOption(tenant)))
+			}
+		}
+	}
+	if row.Salvage {
+		return strings.Join(append(advice, "for other backups, see: debvisor backup list"+tenantOption(tenant)), "; ")
+	}
+	salvage := fmt.Sprintf("to get its intact blocks, run: debvisor backup restore %s --salvage %s%s", backup, target, tenantOption(tenant))
+	return strings.Join(append(advice, salvage), "; ")
+}
+
+// tenantOption is the end of a command about an object of that tenant.
+func tenantOption(tenant string) string {
+	if tenant == api.DefaultTenant {
+		return ""
+	}
+	return " --tenant " + tenant
 }
 
 // Close implements agent.RestoreSource. It records the damage that the restore has found.

@@ -42,6 +42,29 @@ func (r *Repo) Damaged(ctx context.Context) (map[string]*DamageError, error) {
 	return damaged, err
 }
 
+// VerifyReuse makes writers read and check each pack before they rely on it, so that they upload its bad blocks again.
+// Call it before the first write.
+func (r *Repo) VerifyReuse() { r.verified = map[packID]bool{} }
+
+// verifyCopies checks the packs that hold a block, until its best copy is proven good or none is usable.
+func (r *Repo) verifyCopies(ctx context.Context, name blockName) error {
+	if r.verified == nil {
+		return nil
+	}
+	r.verifying.Lock()
+	defer r.verifying.Unlock()
+	for {
+		e, ok, err := r.index.usable(name)
+		if !ok || r.verified[e.pack] {
+			return err
+		}
+		if _, err := r.scrubPacks(ctx, map[packID]packState{e.pack: {}}); err != nil {
+			return err
+		}
+		r.verified[e.pack] = true
+	}
+}
+
 // inspectPack follows a read of a block that was not authentic. It reads the whole pack and records all its bad blocks, so
 // that no later backup relies on them. It reports whether the block was good this time; s.packed then holds it.
 func (r *Repo) inspectPack(ctx context.Context, e entry, s *scratch) (good bool) {

@@ -131,3 +131,22 @@ func TestSalvageReadsAPackUpToItsCut(t *testing.T) {
 		}
 	}
 }
+
+func TestVerifiedReuseUploadsBadBlocksAgain(t *testing.T) {
+	for _, untracked := range []string{"", "the bitmap is lost"} {
+		f, store := inMemory(t)
+		d := newDisk(3*block, 1, 2, 3)
+		parent, pack := backupToPack(f, store, d, nil)
+		store.objects[pack][1000] ^= 1
+		d.untracked = untracked
+		r := f.open()
+		r.VerifyReuse()
+		written, stats, err := r.WriteDisk(t.Context(), "root", d, backupstore.WriteOptions{Parent: &parent.Disks[0]})
+		if err != nil || stats.NewBytes != block {
+			t.Fatalf("untracked %q: %+v, %v", untracked, stats, err)
+		}
+		m := manifestOf(written)
+		check(t, r.Commit(t.Context(), m))
+		f.wantRestored(m.ID, d)
+	}
+}

@@ -67,6 +67,9 @@ type Repo struct {
 	sawLoss    atomic.Bool // a block had no readable copy
 	sawNew     atomic.Bool // a pack had damage that was not recorded yet
 	salvaging  atomic.Bool
+
+	verifying sync.Mutex
+	verified  map[packID]bool // nil: writers trust the packs that they reuse
 }
 
 // scratch is the memory for working on one block.

@@ -198,7 +198,7 @@ func (w *diskWriter) writeBlocks(ctx context.Context, within plugins.Range, pare
 		parts := overlapping(allocated, block)
 		done := len(parts) == 0
 		if !done && unchanged[i] && !w.options.Full {
-			if done, err = w.reuse(parent[i], block.Length); done {
+			if done, err = w.reuse(running, parent[i], block.Length); done {
 				names[i] = parent[i]
 			}
 		}
@@ -235,9 +235,12 @@ func overlapping(ranges []plugins.Range, within plugins.Range) []plugins.Range {
 }
 
 // reuse reports whether a block of the parent can be used without reading it.
-func (w *diskWriter) reuse(name blockName, length int64) (bool, error) {
+func (w *diskWriter) reuse(ctx context.Context, name blockName, length int64) (bool, error) {
 	if name.hole() {
 		return true, nil
+	}
+	if err := w.r.verifyCopies(ctx, name); err != nil {
+		return false, err
 	}
 	_, ok, err := w.r.index.usable(name)
 	if ok {
@@ -281,6 +284,9 @@ func (w *diskWriter) store(ctx context.Context, content []byte, level byte, s *s
 		return blockName{}, nil
 	}
 	name := w.r.nameOf(content, level)
+	if err := w.r.verifyCopies(ctx, name); err != nil {
+		return name, err
+	}
 	isNew, err := w.packer.claim(name)
 	if level == 0 {
 		w.count(Stats{DataBytes: int64(len(content))})

@@ -35,6 +35,9 @@ func New() control.Service {
 func Due(view *fsm.View, now time.Time, limit int) (keys []string) {
 	var kept []*api.TrashItem
 	for item := range fsm.Trash.Ordered(view, "expires") {
+		if fsm.HeldForRestore(view, item) {
+			continue
+		}
 		if !item.Expires.After(now) {
 			keys = append(keys, api.Key(item.Tenant, item.Name))
 		} else if kept = append(kept, item); fsm.Trash.Len(view) <= limit {

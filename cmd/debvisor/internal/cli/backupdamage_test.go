@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"testing"
 
@@ -75,4 +76,52 @@ func TestDamageIsMarkedSalvagedAndHealed(t *testing.T) {
 	clear(u.disk[got.Zeroed[0].OffsetBytes:got.Zeroed[0].End()])
 	u.must("backup create partial --store vault --name partial")
 	u.holdsDisk("partial", "key")
+}
+
+// advised waits for the restore of a volume to fail, and returns the command with that beginning from its error.
+func (u backupUser) advised(volume, command string) string {
+	u.t.Helper()
+	var row volumeRow
+	u.eventually("the restore fails", func() bool {
+		decodeJSON(u.t, u.must("volume show "+volume+" -o json"), &row)
+		return row.state() == api.ReplicaFailed
+	})
+	match := regexp.MustCompile("debvisor (" + command + "[^;]*)").FindStringSubmatch(row.note())
+	if match == nil {
+		u.t.Fatalf("no %q in: %s", command, row.note())
+	}
+	return match[1]
+}
+
+func TestASafetyBackupTrustsNoUnreadBlock(t *testing.T) {
+	t.Parallel()
+	u := withVault(t)
+	u.must("vm stop web")
+	u.corruptOneBlock()
+	u.must("backup restore first --replace")
+	u.wantDamaged()
+	for _, b := range u.backups() {
+		u.holdsDisk(b.Name, "key")
+	}
+}
+
+func TestTheAdviceAfterAFailedReplaceWorks(t *testing.T) {
+	t.Parallel()
+	for _, command := range []string{"revert", "backup restore"} {
+		t.Run(command, func(t *testing.T) {
+			t.Parallel()
+			u := withVault(t)
+			u.must("vm stop web")
+			u.corruptOneBlock()
+			u.must("backup restore first --replace --no-safety-backup --wait=false")
+			revert := u.advised("web-root", "revert")
+			if command != "revert" {
+				u.must(u.advised("web-root", command))
+			}
+			u.must(revert)
+			u.fails("backup restore first --replace", "--salvage")
+			u.must("backup create web --name reverted")
+			u.holdsDisk("reverted", "key")
+		})
+	}
 }
