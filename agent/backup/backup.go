@@ -77,7 +77,7 @@ func (c Config) open(ctx context.Context, view *fsm.View, name, tenant string, b
 func (c Config) repoConfig(store *api.BackupStore, state *api.BackupStoreState, backend backupstore.Backend, tenant string,
 	keys api.BackupKeyring) backupstore.Config {
 	return backupstore.Config{Backend: backend, StoreID: state.StoreID, Tenant: tenant, Keys: keys, Epoch: state.Epoch,
-		CacheDir: filepath.Join(c.CacheDir, state.StoreID), Level: store.Compression, Lock: store.Lock}
+		CacheDir: filepath.Join(c.CacheDir, state.StoreID), Level: store.Compression, Lock: store.Lock, StoreName: store.Name}
 }
 
 // final makes an error of a store fail the task with its reason. A full or missing store is not worth ten more attempts.
@@ -88,6 +88,9 @@ func final(store string, err error) error {
 	out := api.Errorf(api.CodeConflict, "%v", err)
 	if known, ok := errors.AsType[*api.Error](err); ok {
 		out.Message, out.Next = known.Message, known.Next
+	}
+	if isDamage(err) {
+		out.Next = "to mark the affected backups, run: debvisor backup-store scrub " + store
 	}
 	return out.On(api.KindBackupStore, store)
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/debvisor/debvisor/agent"
@@ -15,6 +16,9 @@ import (
 
 // searchTimeout limits the reading that a restore does beyond its own work. The next backup or scrub does the rest.
 const searchTimeout = 10 * time.Second
+
+// namedBlockersMax keeps the advice of a blocked garbage collection within the length of an error.
+const namedBlockersMax = 8
 
 // Marks is the cluster's record of damaged backups.
 type Marks interface {
@@ -136,4 +140,36 @@ func (c Config) recheck(ctx context.Context, repo *backupstore.Repo, b *api.Back
 		}
 	}
 	c.mark(ctx, b, healed)
+}
+
+// reportBlockers marks the backups that have made garbage collection fail, and returns the failure with the way out.
+func (m *maintenance) reportBlockers(ctx context.Context, tenant string, failure error) error {
+	blocked, ok := errors.AsType[*backupstore.BlockedError](failure)
+	if !ok {
+		return failure
+	}
+	view := m.task.State().Read()
+	var checks []fsm.BackupCheck
+	var names, files []string
+	for _, id := range slices.Sorted(maps.Keys(blocked.Backups)) {
+		b := fsm.BackupOfManifest(view, m.store.Name, id)
+		if b == nil { // a backup of the cluster's state, or one that was unreadable when the store was attached
+			files = append(files, "data/"+tenant+"/manifests/"+id+".*")
+			continue
+		}
+		names = append(names, b.Name)
+		if b.Damage == "" {
+			checks = append(checks, fsm.BackupCheck{Manifest: id, Damage: api.CleanText(blocked.Backups[id].Error(), api.TextLengthMax)})
+		}
+	}
+	if err := m.reportChecks(ctx, checks); err != nil {
+		return err
+	}
+	listed := func(all []string) string { return strings.Join(all[:min(len(all), namedBlockersMax)], " ") }
+	step := "salvage any that you need, and run: debvisor backup delete " + listed(names) + tenantOption(tenant)
+	if len(names) == 0 {
+		step = "the cluster does not list them, so move these files out of the store: " + listed(files)
+	}
+	return api.Errorf(api.CodeConflict, "garbage collection is blocked by backups with an unreadable manifest or tree (%d in tenant %s)",
+		len(blocked.Backups), tenant).Do("%s; then run: debvisor backup-store gc %s", step, m.store.Name)
 }

@@ -379,8 +379,9 @@ func (m *maintenance) collect(ctx context.Context) error {
 		m.gc.LockedBytes += stats.LockedBytes
 		return err
 	}
-	condemned := m.eachTenant(func(ctx context.Context, _ string, repo *backupstore.Repo) error {
-		return add(repo.Condemn(ctx, backupstore.CondemnOptions{Rewrite: m.args.Rewrite}))
+	condemned := m.eachTenant(func(ctx context.Context, tenant string, repo *backupstore.Repo) error {
+		err := add(repo.Condemn(ctx, backupstore.CondemnOptions{Rewrite: m.args.Rewrite}))
+		return m.reportBlockers(ctx, tenant, err)
 	})(ctx)
 	if err := m.task.Commit(ctx, 80, "waiting for running backups"); err != nil {
 		return ofCluster(err)
@@ -394,9 +395,9 @@ func (m *maintenance) collect(ctx context.Context) error {
 	if err := m.task.Commit(ctx, 90, "deleting unused packs"); err != nil {
 		return ofCluster(err)
 	}
-	return cmp.Or(condemned, m.eachTenant(func(ctx context.Context, _ string,
-		repo *backupstore.Repo) error {
-		return add(repo.Sweep(ctx))
+	return cmp.Or(condemned, m.eachTenant(func(ctx context.Context, tenant string, repo *backupstore.Repo) error {
+		err := add(repo.Sweep(ctx))
+		return m.reportBlockers(ctx, tenant, err)
 	})(ctx))
 }
 

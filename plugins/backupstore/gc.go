@@ -7,6 +7,7 @@ import (
 	"maps"
 	"math/big"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/debvisor/debvisor/api"
@@ -32,10 +33,28 @@ type GCStats struct {
 	LockedBytes   int64 // of condemned packs that object lock still protects
 }
 
+// BlockedError reports the backups whose manifest or tree is unreadable. Garbage collection cannot tell which blocks they need.
+type BlockedError struct {
+	Backups map[string]*DamageError // by ID
+}
+
+// Error names the backups.
+func (e *BlockedError) Error() string { return e.Unwrap().Error() }
+
+// Unwrap returns the error as a *DamageError.
+func (e *BlockedError) Unwrap() error {
+	ids := slices.Sorted(maps.Keys(e.Backups))
+	all := &DamageError{Reason: "garbage collection cannot run until these unreadable backups are deleted: " + strings.Join(ids, ", ")}
+	for _, damage := range e.Backups {
+		all.Packs = union(all.Packs, damage.Packs)
+	}
+	return all
+}
+
 // Condemn is the first step of garbage collection. It copies the live blocks out of sparse and damaged packs, and
 // records those and all unused packs as condemned. A Repo that is opened afterwards does not rely on them.
 //
-// Only one Condemn or Sweep may run for a tenant at a time. Both fail if a manifest or a tree is unreadable.
+// Only one Condemn or Sweep may run for a tenant at a time. An unreadable manifest or tree fails both with a *BlockedError.
 func (r *Repo) Condemn(ctx context.Context, options CondemnOptions) (stats GCStats, err error) {
 	_, manifests, err := r.beginGC(ctx)
 	if err != nil {
@@ -126,15 +145,21 @@ func (r *Repo) beginGC(ctx context.Context) (records map[string][]packID, manife
 // walkAll visits the blocks of all backups.
 func (r *Repo) walkAll(ctx context.Context, manifests map[string][]uint32, visit func([]blockName) error) error {
 	seen := map[blockName]bool{}
-	return r.eachManifest(ctx, manifests, func(id string, m *Manifest, err error) error {
+	blocked := map[string]*DamageError{}
+	err := r.eachManifest(ctx, manifests, func(id string, m *Manifest, err error) error {
 		for i := 0; err == nil && i < len(m.contents()); i++ {
 			err = r.walk(ctx, m.contents()[i], seen, visit)
 		}
 		if damage, ok := errors.AsType[*DamageError](err); ok {
-			return &DamageError{damage.Packs, "garbage collection cannot run until backup " + id + " is deleted, because " + damage.Reason}
+			blocked[id] = damage
+			return nil
 		}
 		return err
 	})
+	if err == nil && len(blocked) > 0 {
+		return &BlockedError{blocked}
+	}
+	return err
 }
 
 // eachCopies visits the copies of each block of all backups.

@@ -41,6 +41,7 @@ type Config struct {
 	BandwidthBytes  int64             // of pack data per second, on average; 0: unlimited
 	Now             func() time.Time  // nil: time.Now
 	RecordDamage    bool              // try to write records of damage even without an Epoch
+	StoreName       string            // for the commands that errors advise
 }
 
 // Repo is one tenant's part of a store, opened for one task. Its methods may be called concurrently, except for
@@ -90,6 +91,7 @@ func Open(ctx context.Context, cfg Config) (*Repo, error) {
 	if cfg.Now == nil {
 		cfg.Now = time.Now
 	}
+	cfg.StoreName = cmp.Or(cfg.StoreName, "STORE")
 	r := &Repo{cfg: cfg, prefix: "data/" + cfg.Tenant + "/"}
 	if err := r.checkStore(ctx); err != nil {
 		return nil, err
@@ -140,7 +142,7 @@ func (r *Repo) checkStore(ctx context.Context) error {
 	}
 	if !slices.ContainsFunc(files, func(f keyFile) bool { return len(f.Checks) >= len(r.cfg.Keys.Data) }) {
 		return api.Errorf(api.CodeConflict, "the backup store has no key file for key generation %d, so new backups could not be recovered",
-			r.generation()).Do("run: debvisor backup-store rotate-key")
+			r.generation()).Do("run: debvisor backup-store rotate-key %s", r.cfg.StoreName)
 	}
 	for _, name := range r.checkNames() {
 		if slices.Contains(recorded, name) {
@@ -220,7 +222,7 @@ func (r *Repo) lockEnd() time.Time { return lockEnd(r.cfg.Now(), r.cfg.Lock) }
 func (r *Repo) writable() error {
 	if r.cfg.Epoch == 0 {
 		return api.Errorf(api.CodeForbidden, "the backup store is attached read-only").
-			Do("to write to it, run: debvisor backup-store attach --take-over")
+			Do("to write to it, run: debvisor backup-store attach %s --take-over", r.cfg.StoreName)
 	}
 	return nil
 }
@@ -240,7 +242,7 @@ func (r *Repo) checkEpoch(ctx context.Context) error {
 func (r *Repo) compareEpoch(stored uint64) error {
 	if stored != r.cfg.Epoch {
 		return api.Errorf(api.CodeConflict, "another cluster has taken over the backup store (writer epoch %d, expected %d)",
-			stored, r.cfg.Epoch).Do("to take it back, run: debvisor backup-store attach --take-over")
+			stored, r.cfg.Epoch).Do("to take it back, run: debvisor backup-store attach %s --take-over", r.cfg.StoreName)
 	}
 	return nil
 }

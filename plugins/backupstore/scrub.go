@@ -34,8 +34,7 @@ func (e *DamageError) Unwrap() error {
 	if more := len(e.Packs) - namedPacksMax; more > 0 {
 		text += fmt.Sprintf(" and %d more", more)
 	}
-	return api.Errorf(api.CodeInvalid, "the backup store is damaged: %s", text).
-		Do("to list the affected backups, run: debvisor backup-store scrub")
+	return api.Errorf(api.CodeInvalid, "the backup store is damaged: %s", text)
 }
 
 func isDamage(err error) bool {

@@ -125,3 +125,29 @@ func TestTheAdviceAfterAFailedReplaceWorks(t *testing.T) {
 		})
 	}
 }
+
+func TestABackupThatBlocksGCIsNamedAndMarked(t *testing.T) {
+	t.Parallel()
+	u := withVault(t)
+	for _, pattern := range []string{"manifests/*", "packs/*/*"} {
+		files, _ := filepath.Glob(u.dir + "/vault/data/default/" + pattern)
+		for _, file := range files {
+			writeIn(t, filepath.Dir(file), filepath.Base(file), "unreadable")
+		}
+		u.fails("backup-store gc vault", "debvisor backup delete first;", "debvisor backup-store gc vault")
+		u.wantDamaged("first")
+		u.must("backup delete first")
+		u.must("backup-store gc vault")
+		var status api.BackupStatus
+		decodeJSON(t, u.must("backup status -o json"), &status)
+		if left, _ := filepath.Glob(u.dir + "/vault/data/default/packs/*/*"); len(left) > 0 || status.Stores[0].Error != "" {
+			t.Errorf("%s: left %v in %+v", pattern, left, status.Stores)
+		}
+		u.must("backup create web --name first")
+	}
+	const unlisted = "7d444840-9dc0-41d1-b245-5ffdce74fad2"
+	writeIn(t, u.dir+"/vault/data/default/manifests", unlisted+".1", "unreadable")
+	u.fails("backup-store gc vault", "data/default/manifests/"+unlisted)
+	u.rename("vault/data/default/manifests/"+unlisted+".1", "moved")
+	u.must("backup-store gc vault")
+}
