@@ -193,11 +193,21 @@ type servedBackup struct {
 // ReadAt implements plugins.DiskView.
 func (s *servedBackup) ReadAt(p []byte, offset int64) (int, error) {
 	n, err := s.DiskView.ReadAt(p, offset)
+	return n, s.note(err)
+}
+
+// Allocated implements plugins.DiskView.
+func (s *servedBackup) Allocated(ctx context.Context, within plugins.Range) ([]plugins.Range, error) {
+	ranges, err := s.DiskView.Allocated(ctx, within)
+	return ranges, s.note(err)
+}
+
+func (s *servedBackup) note(err error) error {
 	if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, context.Canceled) {
 		failure := err
 		s.failure.Store(&failure)
 	}
-	return n, err
+	return err
 }
 
 // awaitBackups returns a waitingError while a disk of the VM needs a backup that is not being served.

@@ -16,6 +16,7 @@ import (
 	"github.com/debvisor/debvisor/cluster/control/trash"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/fsm/fsmtest"
+	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/backupstore"
 )
 
@@ -147,6 +148,36 @@ func TestReplacedDisksExpireOnlyAfterAllAreRestored(t *testing.T) {
 		}
 		if due := trash.Due(s.View(), later, api.TrashItemsMax); len(due) != len(vm.Disks) {
 			t.Errorf("version %d: %v expire after the restore", version, due)
+		}
+	}
+}
+
+func TestFileAndLiveRestoresMarkDamageWhileTheyAreOpen(t *testing.T) {
+	for name, open := range map[string]func(*storedVM) plugins.DiskView{
+		"files": func(s *storedVM) plugins.DiskView {
+			disks, closer, err := s.config.Files(s.View(), fsm.Backups.Get(s.View(), firstBackup)).Open(t.Context())
+			s.check(err)
+			t.Cleanup(func() { s.check(closer.Close()) })
+			return disks[0].View
+		},
+		"live": func(s *storedVM) plugins.DiskView {
+			disk, err := New(s.config).Restorer(t.Context(), s.View(), &api.VolumeRestore{Backup: firstBackup, Disk: "root", Live: true})
+			s.check(err)
+			t.Cleanup(func() { s.check(disk.Close()) })
+			return disk
+		},
+	} {
+		for part, offset := range map[string]int{"tree": 20, "data": 1000} {
+			s := newStoredVM(t, fsm.VersionMax)
+			s.flip(offset)
+			disk := open(s)
+			_, err := disk.Allocated(t.Context(), plugins.Range{Length: disk.Size()}) // as QEMU does before it reads
+			if err == nil {
+				_, err = disk.ReadAt(make([]byte, disk.Size()), 0)
+			}
+			if b := fsm.Backups.Get(s.View(), firstBackup); err == nil || b.Good() {
+				t.Errorf("%s with a bad %s block: the backup is %s after: %v", name, part, b.StateText(), err)
+			}
 		}
 	}
 }

@@ -43,3 +43,12 @@ func (d browsedDisk) ReadAt(p []byte, offset int64) (int, error) {
 	}
 	return n, err
 }
+
+// Allocated implements plugins.DiskView.
+func (d browsedDisk) Allocated(ctx context.Context, within plugins.Range) ([]plugins.Range, error) {
+	ranges, err := d.DiskView.Allocated(ctx, within)
+	if isDamage(err) {
+		d.damaged()
+	}
+	return ranges, err
+}

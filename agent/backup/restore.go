@@ -134,7 +134,21 @@ func (d *storedDisk) findCopies() error {
 // ReadAt implements agent.RestoreSource.
 func (d *storedDisk) ReadAt(p []byte, offset int64) (int, error) {
 	n, err := d.Reader.ReadAt(p, offset)
-	return n, d.explain(err)
+	return n, d.noteRead(err)
+}
+
+// Allocated implements agent.RestoreSource.
+func (d *storedDisk) Allocated(ctx context.Context, within plugins.Range) ([]plugins.Range, error) {
+	ranges, err := d.Reader.Allocated(ctx, within)
+	return ranges, d.noteRead(err)
+}
+
+// noteRead records damage at once, because a live restore keeps the disk open while it retries.
+func (d *storedDisk) noteRead(err error) error {
+	if isDamage(err) {
+		d.config.recordDamage(d.ctx, d.repo, d.row)
+	}
+	return d.explain(err)
 }
 
 // CopyTo implements agent.RestoreSource.
@@ -189,10 +203,16 @@ func damageAdvice(view *fsm.View, row *api.VolumeRestore) string {
 			target = "--replace --name " + vm.Name
 			if vm.Temporary() || row.Live { // the disks of a live restore cannot be replaced
 				target = "--name NEW"
-			} else if old := fsm.ReplacedVolume(view, v); old != nil && vm.Created < old.Created {
-				advice = append(advice, fmt.Sprintf("to get the replaced disks back, run: debvisor revert vm/%s --to %d%s",
-					vm.Name, old.Created-1, tenantOption(tenant)))
 			}
+			old := fsm.ReplacedVolume(view, v)
+			if old == nil || vm.Created >= old.Created {
+				continue
+			}
+			undo := fmt.Sprintf("revert vm/%s --to %d", vm.Name, old.Created-1)
+			if row.Live {
+				undo = "trash restore " + old.Name + " --as NEW"
+			}
+			advice = append(advice, "to get the replaced data back, run: debvisor "+undo+tenantOption(tenant))
 		}
 	}
 	if row.Salvage {
