@@ -9816,8 +9816,10 @@ export interface components {
             exists?: boolean;
             reason?: string;
             vm: string;
+            vm_ids?: string[] | null;
         };
         NewestBackups: {
+            notes?: string[] | null;
             vms: components["schemas"]["NewestBackup"][] | null;
         };
         Node: {

@@ -15,7 +15,9 @@
   import { refusal } from '$/session/can.svelte'
   import { settings } from '$/settings.svelte'
   import t from '$/texts/en/backups'
-  import { type Backup, exclusionsOf, keyOf, look, newestFirst, restoreMany, retentionOf, scheduleOf, selectionOf, span, stateOf, testOf } from './backup'
+  import {
+    type Backup, exclusionsOf, keyOf, look, newestFirst, restoreMany, retentionOf, scheduleOf, selectionOf, span, stateOf, testOf, typeOf,
+  } from './backup'
 
   type Protection = Objects['VMBackupStatus']
 
@@ -68,6 +70,7 @@
     { id: 'name', title: t.name, value: (b) => b.name },
     { id: 'state', title: t.state, value: (b) => look(stateOf(b)).text, cell: condition, width: 120 },
     { id: 'vm', title: t.vm, value: (b) => b.vm, minor: true },
+    { id: 'type', title: t.type, value: typeOf, width: 130, minor: true },
     { id: 'time', title: t.time, value: (b) => b.time, cell: time, width: 130, minor: true },
     { id: 'store', title: t.store, value: (b) => b.store, width: 120, minor: true },
     { id: 'added', title: t.added, value: (b) => b.added_bytes, cell: added, width: 100, end: true, minor: true },

@@ -9,7 +9,7 @@
   import { refusal } from '$/session/can.svelte'
   import t from '$/texts/en/backups'
   import BackupFiles from './BackupFiles.svelte'
-  import { copy, keep, look, perform, restore, span, stateOf, testOf } from './backup'
+  import { copy, keep, look, perform, restore, span, stateOf, testOf, typeOf, verificationOf } from './backup'
 
   let { tenant, name, tab = '' }: { tenant: string; name: string; tab?: string } = $props()
 
@@ -38,6 +38,7 @@
           facts={[
             { name: t.problem, value: b.reason ?? b.damage, hidden: !b.reason && !b.damage },
             { name: t.vm, value: b.vm },
+            { name: t.type, value: b.safety ? t.safetyAbout : typeOf(b) },
             { name: t.time, value: moment(b.time) },
             { name: t.store, value: b.store },
             { name: t.policy, value: b.policy, hidden: !b.policy },
@@ -51,7 +52,7 @@
             { name: t.added, value: bytes(b.added_bytes ?? 0) },
             { name: t.duration, value: span(b.duration_ns), hidden: !b.duration_ns },
             { name: t.locked, value: moment(b.locked_until), hidden: !b.locked_until },
-            { name: t.verified, value: moment(b.verified_at), hidden: !b.verified_at },
+            { name: t.verified, value: verificationOf(b), hidden: !b.verified_at },
             { name: t.lastTest, value: `${testOf(b.test)}: ${b.test?.detail}`, hidden: !b.test },
           ]}
         />

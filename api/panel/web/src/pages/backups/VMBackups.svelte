@@ -1,32 +1,50 @@
 <script lang="ts">
-  import type { Objects } from '$/api/client'
+  import { type Objects, type Problem, api, data, problemOf } from '$/api/client'
   import { bytes, moment } from '$/format'
   import { follow } from '$/live/store.svelte'
   import Button from '$/parts/Button.svelte'
   import Card from '$/parts/Card.svelte'
+  import ProblemView from '$/parts/ProblemView.svelte'
   import Rows from '$/parts/Rows.svelte'
   import { refusal } from '$/session/can.svelte'
   import t from '$/texts/en/backups'
-  import { backUp, keyOf, look, newestFirst, restore, restoreNewest, stateOf } from './backup'
+  import { backUp, backupsOf, keyOf, look, restore, restoreNewest, stateOf, typeOf } from './backup'
 
   let { vm }: { vm: Objects['VM'] } = $props()
 
   const [backups, stores] = [follow('backup'), follow('backup_store')]
   const names = $derived(stores.items.map((store) => store.name))
   const reason = $derived(refusal('backup', 'vm', vm.tenant, vm.name) ?? (names.length || stores.problem || !stores.loaded ? undefined : t.noStores))
+
+  let ids = $state.raw<string[]>([]) // a restore can give a VM a new ID
+  let problem = $state.raw<Problem>()
+  const backedUpVMs = $derived(new Set(backups.items.map((b) => b.vm_id)).size)
+
+  $effect(() => {
+    if (!backedUpVMs) return // it asks again when an attached store adds an ID
+    let gone = false
+    ids = []
+    problem = undefined
+    data(api.GET('/v1/backup_newest', { params: { query: { tenant: vm.tenant, vm: vm.name } } })).then(
+      (answer) => gone || (ids = answer.vms?.[0]?.vm_ids ?? []),
+      (cause) => gone || (problem = problemOf(cause)),
+    )
+    return () => (gone = true)
+  })
 </script>
 
+{#if problem}<ProblemView {problem} />{/if}
 <Card title={t.title}>
   {#snippet more()}
     <Button icon="history" reason={refusal('restore', 'backup', vm.tenant)} onclick={() => restoreNewest(vm, backups.items)}>{t.restoreNewest}</Button>
     <Button icon="plus" {reason} onclick={() => backUp(vm, names)}>{t.backUp}</Button>
   {/snippet}
   <Rows
-    heads={[t.name, t.state, t.time, t.store, t.added, '']}
+    heads={[t.name, t.state, t.type, t.time, t.store, t.added, '']}
     empty={t.none}
-    rows={newestFirst(backups.items.filter((b) => b.vm_id === vm.id)).map((b) => [
+    rows={backupsOf(vm, ids, backups.items).map((b) => [
       { text: b.name, href: `/backups/${keyOf(b)}` },
-      ...[look(stateOf(b)).text, moment(b.time), b.store, bytes(b.added_bytes ?? 0)].map((text) => ({ text })),
+      ...[look(stateOf(b)).text, typeOf(b), moment(b.time), b.store, bytes(b.added_bytes ?? 0)].map((text) => ({ text })),
       { acts: [{ icon: 'history', label: `${t.restore} ${b.name}`, reason: b.state === 'ready' ? undefined : t.notReady, run: () => restore(b, true) }] },
     ])}
   />

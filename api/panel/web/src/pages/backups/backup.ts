@@ -1,7 +1,7 @@
 import { type Chosen, act, toast } from '../../act/act.svelte'
 import { tenantFlag } from '../../act/flags'
-import { type Objects, api, data, problemOf } from '../../api/client'
-import { duration } from '../../format'
+import { type Objects, Problem, api, data, problemOf } from '../../api/client'
+import { duration, moment } from '../../format'
 import type { Tone } from '../../parts/tone'
 import { route } from '../../route.svelte'
 import t from '../../texts/en/backups'
@@ -22,6 +22,22 @@ export const keyOf = (object: { tenant?: string; name: string }): string => `${o
 export const span = (ns: number | undefined): string => (ns ? duration(Math.max(1, ns / 1e9)) : '')
 export const testOf = (test: Objects['RestoreTest'] | undefined): string => (!test ? '' : test.passed ? span(test.duration_ns) : look('failed').text)
 export const newestFirst = (all: Backup[]): Backup[] => [...all].sort((a, b) => Date.parse(b.time) - Date.parse(a.time))
+
+/** verificationOf does not show the time for a damaged backup, because a verification that fails sets it too. */
+export const verificationOf = (backup: Backup): string => (backup.damage ? t.unverified : moment(backup.verified_at))
+
+export function typeOf(backup: Backup): string {
+  if (backup.safety) return t.types.safety
+  if (backup.diverged) return t.types.diverged
+  if (backup.copy_of) return t.types.copy
+  if (backup.plan) return t.types.point
+  return backup.policy ? t.types.scheduled : t.types.manual
+}
+
+/** backupsOf lists the backups of a VM, also those under its earlier IDs, newest first. */
+export function backupsOf(vm: Objects['VM'], ids: string[], all: Backup[]): Backup[] {
+  return newestFirst(all.filter((b) => b.tenant === vm.tenant && (b.vm_id === vm.id || ids.includes(b.vm_id))))
+}
 
 export function scheduleOf(policy: Policy): string {
   return policy.disabled ? t.disabled : [policy.cron ?? t.every(span(policy.every_ns)), policy.window, policy.time_zone].filter(Boolean).join(', ')
@@ -50,7 +66,7 @@ export function backUp(vm: Objects['VM'], stores: string[]): void {
 }
 
 /** restore never replaces a VM: that needs a safety backup first, which the command line takes. */
-export function restore(backup: Backup, nameTaken: boolean): void {
+export function restore(backup: Backup, nameTaken: boolean, notes: string[] = []): void {
   const query = { tenant: backup.tenant ?? 'default' }
   const body = ({ name, disk, start, no_network, salvage }: Chosen) => ({
     ...(disk ? { name, disk } : { name, start: !!start, no_network: !!no_network }),
@@ -59,7 +75,7 @@ export function restore(backup: Backup, nameTaken: boolean): void {
   const disks = (backup.disks ?? []).map(({ name }) => ({ value: name, label: t.onlyDisk(name) }))
   act({
     title: `${t.restore}: ${backup.name}`,
-    about: t.restoreAbout,
+    about: [...notes, backup.damage && t.damagedAbout, backup.safety && t.safetyAbout, t.restoreAbout].filter(Boolean).join(' '),
     verb: t.restore,
     done: t.restoring,
     choices: [
@@ -67,8 +83,11 @@ export function restore(backup: Backup, nameTaken: boolean): void {
       { name: 'name', label: t.newName, value: nameTaken ? `${backup.vm}-restored` : backup.vm },
       { name: 'start', label: t.start },
       { name: 'no_network', label: t.noNetwork },
-      { name: 'salvage', label: t.salvage, hint: t.salvageHint },
+      { name: 'salvage', label: t.salvage, hint: t.salvageHint, value: !!backup.damage },
     ],
+    check: async ({ salvage }) => {
+      if (backup.damage && !salvage) throw new Problem({ code: 'invalid', message: t.needsSalvage })
+    },
     steps: [{ name: backup.name, change: (chosen) => ({ method: 'POST', path: `/v1/backups/${backup.name}/restore`, query, body: body(chosen) }) }],
     command: (_, { name, disk, start, no_network, salvage }) => [
       'backup', 'restore', backup.name, '--name', String(name),
@@ -80,32 +99,38 @@ export function restore(backup: Backup, nameTaken: boolean): void {
   })
 }
 
-/** newest asks the server which backups to restore. It returns nothing, and says why, if there are none. */
-async function newest(query: { tenant: string; vm?: string; label?: string[]; lost?: boolean; missing?: boolean }): Promise<Objects['NewestBackup'][]> {
+type Selection = { tenant: string; vm?: string; label?: string[]; lost?: boolean; missing?: boolean }
+
+const sentence = (text: string): string => `${text.charAt(0).toUpperCase()}${text.slice(1)}.`
+
+/** newest asks the server which backups to restore, and which it has skipped. It returns no VMs, and says why, if there are none. */
+async function newest(query: Selection): Promise<{ vms: Objects['NewestBackup'][]; notes: string[] }> {
   try {
-    const vms = (await data(api.GET('/v1/backup_newest', { params: { query } }))).vms ?? []
-    if (vms.some((one) => one.backup)) return vms
-    toast(t.nothingToRestore, { bad: true })
+    const answer = await data(api.GET('/v1/backup_newest', { params: { query } }))
+    const vms = answer.vms ?? []
+    const notes = [...(answer.notes ?? []), ...vms.flatMap((one) => one.reason ?? [])].map(sentence)
+    if (vms.some((one) => one.backup)) return { vms, notes }
+    toast([t.nothingToRestore, ...notes].join(' '), { bad: true })
   } catch (cause) {
     toast(problemOf(cause).message, { bad: true })
   }
-  return []
+  return { vms: [], notes: [] }
 }
 
 export async function restoreNewest({ name, tenant = 'default' }: Objects['VM'], backups: Backup[]): Promise<void> {
-  const [chosen] = await newest({ tenant, vm: name })
-  const backup = backups.find((b) => b.tenant === tenant && b.name === chosen?.backup)
-  if (backup) restore(backup, true)
+  const { vms, notes } = await newest({ tenant, vm: name })
+  const backup = backups.find((b) => b.tenant === tenant && b.name === vms[0]?.backup)
+  if (backup) restore(backup, true, notes)
 }
 
 /** restoreMany restores deleted VMs, or replaces those whose disks are lost, of which no safety backup can be taken. */
 export async function restoreMany(tenant: string, label: string, lost: boolean): Promise<void> {
-  const vms = await newest({ tenant, label: label ? [label] : undefined, lost, missing: !lost })
+  const { vms, notes } = await newest({ tenant, label: label ? [label] : undefined, lost, missing: !lost })
   if (!vms.length) return
   const without = vms.filter((one) => !one.backup).map((one) => one.vm).join(', ')
   act({
     title: lost ? t.restoreLost : t.restoreMissing,
-    about: without ? `${t.restoreManyAbout} ${t.withoutBackup(without)}` : t.restoreManyAbout,
+    about: [t.restoreManyAbout, without && t.withoutBackup(without), ...notes].filter(Boolean).join(' '),
     verb: t.restore,
     done: t.restoring,
     danger: lost,
