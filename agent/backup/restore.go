@@ -203,6 +203,8 @@ func damageAdvice(view *fsm.View, row *api.VolumeRestore) string {
 			target = "--replace --name " + vm.Name
 			if vm.Temporary() || row.Live { // the disks of a live restore cannot be replaced
 				target = "--name NEW"
+			} else if vm.On() {
+				advice = append(advice, "first run: debvisor vm stop "+vm.Name+tenantOption(tenant))
 			}
 			old := fsm.ReplacedVolume(view, v)
 			if old == nil || vm.Created >= old.Created {

@@ -113,8 +113,9 @@ func TestTheAdviceAfterAFailedReplaceWorks(t *testing.T) {
 			u := withVault(t)
 			u.must("vm stop web")
 			u.corruptOneBlock()
-			u.must("backup restore first --replace --no-safety-backup --wait=false")
+			u.must("backup restore first --replace --start --no-safety-backup --wait=false")
 			revert := u.advised("web-root", "revert")
+			u.must(u.advised("web-root", "vm stop"))
 			if command != "revert" {
 				u.must(u.advised("web-root", command))
 			}
