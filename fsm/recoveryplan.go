@@ -235,7 +235,16 @@ func planSelects(r Reader, plan *api.RecoveryPlan, vm *api.VM) bool {
 	if r.ClusterVersion() >= 3 {
 		vm = Selectable(r, vm)
 	}
-	return plan.Covers(vm)
+	return plan.Covers(vm) && !hasWaitingName(r, plan, vm)
+}
+
+// hasWaitingName reports whether a VM of this region only shares its name with a waiting VM of a plan.
+func hasWaitingName(r Reader, plan *api.RecoveryPlan, vm *api.VM) bool {
+	rep := Replications.Get(r, keyOf(&plan.Meta))
+	if rep == nil || slices.Contains(rep.VMs, vm.ID) {
+		return false
+	}
+	return slices.ContainsFunc(rep.Waiting, func(w api.WaitingVM) bool { return w.Name == vm.Name && w.ID != vm.ID })
 }
 
 // SelectedVMs lists the VMs that a plan selects and that no other plan has.

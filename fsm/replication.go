@@ -381,7 +381,11 @@ var AcceptPoint = planEffect("replication.accept", func(tx *Tx, rep *api.Replica
 
 func acceptBackup(tx *Tx, rep *api.Replication, peer *api.Region, in ReceivedVM) *api.Error {
 	vm, number := &in.Definition.VM, rep.Receiving.Number
-	if err := checkArrival(tx, keyOf(&rep.Meta), vm); err != nil {
+	check := checkArrival
+	if partialFailovers(tx) { // a name that is taken only keeps this VM from getting a standby
+		check = checkArrivalID
+	}
+	if err := check(tx, keyOf(&rep.Meta), vm); err != nil {
 		return err
 	}
 	b := api.Backup{Meta: api.Meta{Tenant: rep.Tenant, Labels: vm.Labels}, VM: vm.Name, VMID: vm.ID, Store: peer.StoreName(),
@@ -403,17 +407,26 @@ func acceptBackup(tx *Tx, rep *api.Replication, peer *api.Region, in ReceivedVM)
 
 // checkArrival refuses a VM of another region whose name or ID is in use here.
 func checkArrival(r Reader, plan string, vm *api.VM) *api.Error {
+	key := keyOf(&vm.Meta)
+	return checkClashes(r, plan, vm, VMs.Get(r, key), first(Standbys.By(r, "vm", key)))
+}
+
+// checkArrivalID refuses a VM whose ID is in use here, because its backups would count as those of the other VM.
+func checkArrivalID(r Reader, plan string, vm *api.VM) *api.Error {
+	return checkClashes(r, plan, vm, nil, nil)
+}
+
+func checkClashes(r Reader, plan string, vm, sameName *api.VM, sameNameStandby *api.Standby) *api.Error {
 	tenant, _ := api.SplitKey(plan)
 	if err := vm.Validate(); err != nil || vm.Tenant != tenant || !api.IsUUID(vm.ID) {
 		return api.Invalid("vms", "the definition of a VM is not valid: %v", err)
 	}
-	key := keyOf(&vm.Meta)
-	for _, other := range []*api.VM{VMs.Get(r, key), first(VMs.By(r, "id_of", vm.ID))} {
+	for _, other := range []*api.VM{sameName, first(VMs.By(r, "id_of", vm.ID))} {
 		if other != nil && !slices.Contains(cmp.Or(Replications.Get(r, plan), &api.Replication{}).VMs, other.ID) {
 			return api.Errorf(api.CodeConflict, "the target has a VM of its own with the name or ID of vm %s", vm.Name).Do("rename or delete one")
 		}
 	}
-	for _, s := range []*api.Standby{Standbys.Get(r, vm.ID), first(Standbys.By(r, "vm", key))} {
+	for _, s := range []*api.Standby{Standbys.Get(r, vm.ID), sameNameStandby} {
 		if s != nil && s.Plan != plan {
 			return api.Errorf(api.CodeConflict, "the target keeps vm %s for another recovery plan", vm.Name).Do("delete that plan there")
 		}

@@ -226,6 +226,11 @@ func updateStandby(tx *Tx, rep *api.Replication, b *api.Backup, node string) (er
 		return nil
 	}
 	s := editStandby(tx, keyOf(&rep.Meta), b)
+	if work == standbyFetch && s.VM != api.Key(b.Tenant, b.VM) {
+		if err := checkArrival(tx, s.Plan, &BackupDefinitions.Get(tx, b.Definition).VM); err != nil {
+			return err
+		}
+	}
 	plan := inboundFor(tx, rep, b)
 	switch work {
 	case StandbyBuild:

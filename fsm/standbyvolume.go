@@ -231,6 +231,9 @@ func trashStandby(tx *Tx, row *api.Standby) {
 func ReservedNames(r Reader, rep *api.Replication) api.ReservedNames {
 	names := api.ReservedNames{VMs: []string{}, Volumes: []string{}}
 	add := func(vm *api.VM) {
+		if own := VMs.Get(r, keyOf(&vm.Meta)); own != nil && own.ID != vm.ID {
+			return
+		}
 		names.VMs = including(names.VMs, vm.Name)
 		for _, d := range vm.Disks {
 			if v := Volumes.Get(r, api.Key(rep.Tenant, d.Volume)); v == nil || slices.Contains(rep.VMs, vm.ID) {
