@@ -64,6 +64,9 @@ type Replication struct {
 	Waiting []WaitingVM `json:"waiting,omitzero" since:"3"` // VMs that a failover has not started, and whose data this region keeps
 	Unsent  []UnsentVM  `json:"unsent,omitzero" since:"3"`  // VMs that the owner could not send for some of the stored points
 	Tenure  *Tenure     `json:"tenure,omitzero" since:"3"`
+
+	// this former owner receives points although it could not save the VMs that it still has, because their nodes are down
+	Unsaved bool `json:"unsaved,omitzero" since:"3"`
 }
 
 // Validate implements Object.

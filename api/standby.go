@@ -43,6 +43,9 @@ func (r *Replication) Active() bool {
 	return r.Role == RoleOwner && r.Ownership.Arrived == r.Ownership.Term
 }
 
+// HoldsVMs reports whether this region has the plan's VMs, and has not begun to replace them with standbys.
+func (r *Replication) HoldsVMs() bool { return len(r.VMs) > 0 && !r.Unsaved }
+
 // StandbyUpdate prepares a standby for another backup. The standby's volumes keep their content until it is complete.
 type StandbyUpdate struct {
 	Backup  string            `json:"backup"` // key

@@ -252,8 +252,16 @@ func prepareTrial(tx *Tx, region string, in Arrivals) *api.Error {
 
 func tryVM(tx *Tx, plan *api.RecoveryPlan, in ReceivedVM, note func(string, ...any)) *api.Error {
 	def := &in.Definition.VM
-	if err := checkArrival(tx, keyOf(&plan.Meta), def); err != nil || VMs.Get(tx, keyOf(&def.Meta)) != nil {
-		return err // a former owner may still have the VM
+	if err := checkArrival(tx, keyOf(&plan.Meta), def); err != nil {
+		return err
+	}
+	if former := VMs.Get(tx, keyOf(&def.Meta)); former != nil { // a former owner may still have the VM
+		if MissingNode(tx, former) == "" {
+			return nil
+		}
+		if err := setAsideVM(tx, former); err != nil {
+			return err
+		}
 	}
 	s := cmp.Or(Standbys.Get(tx, def.ID), &api.Standby{})
 	if s.Name != "" && Stranded(tx, s, &in.Backup) {
@@ -285,9 +293,10 @@ func tryVM(tx *Tx, plan *api.RecoveryPlan, in ReceivedVM, note func(string, ...a
 			Secrets.put(tx, api.Secret{Meta: api.Meta{Tenant: vm.Tenant, Name: ref.Secret}, Version: 1})
 		}
 	}
-	if i := Instances.Get(tx, vm.ID); i != nil && cmp.Or(Nodes.Get(tx, i.Owner), &api.Node{}).Lease != api.NodeLive {
-		return api.Errorf(api.CodeConflict, "node %s has not confirmed the end of its former guest", i.Owner).Do("start or remove that node")
+	if err := UnconfirmedGuest(tx, vm.ID); err != nil {
+		return err
 	}
+	dropStalePin(tx, &vm, note)
 	Instances.delete(tx, vm.ID)
 	_, err := createArrived(tx, vm, in.Definition.HardwareVersion, note)
 	return err

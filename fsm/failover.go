@@ -87,13 +87,13 @@ func checkFailover(tx *Tx, rep *api.Replication, in FailoverRequest) *api.Error 
 		return api.Invalid("to", "%q is not a target that this region can fail the plan over to", api.CleanText(in.To, api.NameLengthMax))
 	case takes && rep.Role == api.RoleOwner:
 		return api.Invalid("force", "is for a region that has lost the owner").Do("omit it, or run this in region %s", in.To)
-	case takes && RecoveryPlans.Get(tx, in.Plan).Strategy == api.PlanGraceful && len(rep.VMs) == 0:
+	case takes && RecoveryPlans.Get(tx, in.Plan).Strategy == api.PlanGraceful && !rep.HoldsVMs():
 		return api.Invalid("force", "is not allowed by the graceful strategy").Do("restore its recovery points instead: debvisor backup list")
 	case in.Mode == api.FailoverGraceful && in.Point != 0:
 		return api.Invalid("point", "is for forced failovers and tests")
 	case in.Mode != api.FailoverForced && len(rep.Awaited) > 0:
 		return api.Errorf(api.CodeConflict, "is unconfirmed until region %s has answered", RegionName(tx, rep.Awaited[0]))
-	case in.Mode != api.FailoverGraceful && in.To == here && point == nil && (!takes || in.Point != 0 || len(rep.VMs) == 0):
+	case in.Mode != api.FailoverGraceful && in.To == here && point == nil && (!takes || in.Point != 0 || !rep.HoldsVMs()):
 		return api.Errorf(api.CodeConflict, "has no such recovery point in this region").Do("see: debvisor replication status %s", rep.Name)
 	case in.Mode == api.FailoverAutomatic && (point == nil || point.Witness == "" || in.Point != 0 || !ownership.Revoked(rep.Ownership)):
 		return api.Errorf(api.CodeConflict, "is not ready for an automatic failover")
@@ -327,7 +327,7 @@ func (a *advance) take() *api.Error {
 		return api.Errorf(api.CodeConflict, "region %s has taken the plan in term %d", rep.OwnerRegion, rep.Ownership.Term)
 	case run.Mode == api.FailoverAutomatic && (len(rep.Awaited) > 0 || rep.Point(0) == nil || rep.Point(0).Number != run.Point):
 		return api.Errorf(api.CodeConflict, "the owner has sent a newer point, or the plan is unconfirmed")
-	case point == nil && (run.Mode != api.FailoverForced || len(rep.VMs) == 0):
+	case point == nil && (run.Mode != api.FailoverForced || !rep.HoldsVMs()):
 		return api.Errorf(api.CodeConflict, "the target has no such recovery point")
 	case point != nil && !partialFailovers(tx) && NotReady(tx, rep, point.Number) != "":
 		return api.Errorf(api.CodeUnavailable, "is still %s", NotReady(tx, rep, point.Number))

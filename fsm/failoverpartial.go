@@ -208,6 +208,7 @@ func (a *advance) arriveEach() *api.Error {
 	rep := a.rep
 	if !a.run.Retry {
 		a.beginTenure()
+		a.releaseUnsaved()
 	}
 	backups, err := a.arrivals()
 	if err != nil {
@@ -363,14 +364,18 @@ func noteLeftBehind(tx *Tx, rep *api.Replication) {
 	}
 	for s := range Standbys.By(tx, "plan", keyOf(&rep.Meta)) {
 		if held := Backups.Get(tx, s.Backup); ownBackup(s, held) && rep.WaitingFor(s.Name) == nil {
-			w := NewWaitingVM(held, "it has not started in region "+rep.OwnerRegion)
-			w.LeftBehind = true
-			rep.Waiting = append(rep.Waiting, w)
+			leaveBehind(rep, held)
 		}
 	}
 	for _, id := range arrived {
 		stopWaiting(rep, id)
 	}
+}
+
+func leaveBehind(rep *api.Replication, b *api.Backup) {
+	w := NewWaitingVM(b, "it has not started in region "+rep.OwnerRegion)
+	w.LeftBehind = true
+	rep.Waiting = append(rep.Waiting, w)
 }
 
 // giveUpWaiting moves the standbys of waiting VMs to the trash when an edit removes them from their plan.

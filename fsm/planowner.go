@@ -216,7 +216,7 @@ func setOwnership(tx *Tx, rep *api.Replication, o api.Ownership) {
 		if err := followPlan(tx, rep, RecoveryPlans.Get(tx, keyOf(&rep.Meta))); err != nil {
 			rep.Error = api.CleanText(err.Error(), api.TextLengthMax)
 		}
-		if !run.Running() && len(PlanVMs(tx, rep)) > 0 { // the target has handed it back
+		if !run.Running() && !rep.Unsaved && len(PlanVMs(tx, rep)) > 0 { // the target has handed it back
 			rep.Ownership.Arrived = o.Term
 			resumeVMs(tx, rep, nil)
 		}

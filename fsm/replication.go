@@ -263,7 +263,7 @@ func standbyState(tx *Tx, peer *api.Region, in PointOffer) (*api.Replication, *a
 	switch {
 	case rep.Ownership.Owner != peer.ClusterID || rep.Ownership.Term != o.Term:
 		return nil, api.Errorf(api.CodeUnavailable, "the target knows region %s as the owner, in term %d", rep.OwnerRegion, rep.Ownership.Term)
-	case len(rep.VMs) > 0:
+	case rep.HoldsVMs():
 		return nil, api.Errorf(api.CodeUnavailable, "the target is still saving its former disks. %s", rep.Error)
 	}
 	return rep, nil
@@ -388,6 +388,9 @@ func acceptBackup(tx *Tx, rep *api.Replication, peer *api.Region, in ReceivedVM)
 	if err := check(tx, keyOf(&rep.Meta), vm); err != nil {
 		return err
 	}
+	if err := replaceUnsaved(tx, rep, vm.ID); err != nil {
+		return err
+	}
 	b := api.Backup{Meta: api.Meta{Tenant: rep.Tenant, Labels: vm.Labels}, VM: vm.Name, VMID: vm.ID, Store: peer.StoreName(),
 		State: api.BackupReady, BackupContent: in.Backup.BackupContent, Plan: rep.Name, Point: number, PowerOn: vm.On()}
 	if found := BackupOfManifest(tx, b.Store, b.Manifest); found != nil { // by the store's maintenance, before the point was complete
@@ -421,8 +424,9 @@ func checkClashes(r Reader, plan string, vm, sameName *api.VM, sameNameStandby *
 	if err := vm.Validate(); err != nil || vm.Tenant != tenant || !api.IsUUID(vm.ID) {
 		return api.Invalid("vms", "the definition of a VM is not valid: %v", err)
 	}
+	rep := cmp.Or(Replications.Get(r, plan), &api.Replication{})
 	for _, other := range []*api.VM{sameName, first(VMs.By(r, "id_of", vm.ID))} {
-		if other != nil && !slices.Contains(cmp.Or(Replications.Get(r, plan), &api.Replication{}).VMs, other.ID) {
+		if other != nil && (!slices.Contains(rep.VMs, other.ID) || rep.Unsaved && other.ID != vm.ID) {
 			return api.Errorf(api.CodeConflict, "the target has a VM of its own with the name or ID of vm %s", vm.Name).Do("rename or delete one")
 		}
 	}

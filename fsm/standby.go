@@ -271,7 +271,8 @@ func LastBackup(r Reader, rep *api.Replication, vm *api.VM, store string) *api.B
 }
 
 // RetireVMs turns the stopped VMs of a former owner into standbys. Each has a backup in the store that the new owner
-// writes to, so the new owner sends only the blocks that differ, and no write is lost.
+// writes to, so the new owner sends only the blocks that differ, and no write is lost. From cluster version 3 on, VMs
+// that no node can save stay as they are.
 var RetireVMs = planEffect("replication.retire", func(tx *Tx, rep *api.Replication, in PlanKey) *api.Error {
 	owner := RegionOf(tx, rep.Ownership.Owner)
 	if rep.Role != api.RoleStandby || owner == nil || rep.Ownership.Arrived < rep.Ownership.Term || len(rep.VMs) == 0 {
@@ -281,9 +282,14 @@ var RetireVMs = planEffect("replication.retire", func(tx *Tx, rep *api.Replicati
 	if run := FailoverOf(tx, rep); run != nil && run.Term == rep.Ownership.Term && run.BeganAt.Before(point.Time) {
 		point.Time = run.BeganAt
 	}
+	var unsaved []string
 	for _, vm := range PlanVMs(tx, rep) {
 		row := LastBackup(tx, rep, vm, owner.StoreName())
 		if row == nil || !GuestOff(tx, vm) {
+			if MissingNode(tx, vm) != "" {
+				unsaved = append(unsaved, vm.ID)
+				continue
+			}
 			return api.Errorf(api.CodeConflict, "vm %s is not stopped and saved yet", vm.Name)
 		}
 		b := *row
@@ -308,9 +314,18 @@ var RetireVMs = planEffect("replication.retire", func(tx *Tx, rep *api.Replicati
 		VMs.delete(tx, s.VM)
 		Standbys.put(tx, s)
 		point.VMs++
+		if rep.Unsaved { // no point has it
+			leaveBehind(rep, &b)
+		}
 	}
-	if rep.VMs, rep.Stopped, rep.Pools, rep.Witness, rep.Error = nil, nil, nil, "", ""; point.VMs > 0 {
+	if point.VMs > 0 && (!rep.Unsaved || len(rep.Points) == 0) {
 		rep.Points = []api.RecoveryPoint{point}
 	}
+	if !rep.Unsaved {
+		rep.Pools = nil
+	}
+	rep.Witness = ""
+	rep.Error = ""
+	setUnsaved(rep, unsaved)
 	return nil
 })

@@ -47,6 +47,7 @@ func promoteStandby(tx *Tx, rep *api.Replication, b *api.Backup, note func(strin
 	if err := requestHostState(tx, s, b); err != nil {
 		return nil, err
 	}
+	dropStalePin(tx, &vm, note)
 	made, err := createArrived(tx, vm, def.HardwareVersion, note)
 	if err != nil {
 		return nil, err

@@ -178,7 +178,7 @@ func StandbyTargets(r Reader, rep *api.Replication) []*api.Backup {
 	if !run.Preparing() || run.Mode == api.FailoverTest || run.ToID != ClusterID(r) {
 		run = &api.Failover{}
 	}
-	if len(rep.VMs) > 0 || rep.Point(run.Point) == nil {
+	if rep.HoldsVMs() || rep.Point(run.Point) == nil {
 		return nil
 	}
 	var backups []*api.Backup

@@ -136,6 +136,8 @@ func (s step) sent(ctx context.Context) fsm.FailoverAdvance {
 		return fsm.FailoverAdvance{Error: "the last changes were not sent in time"}
 	case !done:
 		return waitFor("")
+	case failure != "" && t.Covers > s.rep.Wanted && partial(s.view) && len(s.rep.VMs) > 1:
+		return fsm.FailoverAdvance{Error: failure + "; to fail over the VMs that can start, choose them with --vms"}
 	case failure != "":
 		return fsm.FailoverAdvance{Error: failure}
 	}

@@ -66,7 +66,7 @@ func (s *Service) fit(region string, in fsm.Arrivals) (out api.FailoverPreview) 
 // fitPoint is fit for a point that this region has stored.
 func (s *Service) fitPoint(view *fsm.View, rep *api.Replication, q Question) (out api.FailoverPreview) {
 	point := rep.Point(q.Point)
-	if point == nil && (q.Point != 0 || q.VMs != nil || len(rep.VMs) == 0) {
+	if point == nil && (q.Point != 0 || q.VMs != nil || !rep.HoldsVMs()) {
 		return api.FailoverPreview{VMs: []api.PreviewedVM{}, Problem: "the target has no such recovery point yet"}
 	} else if point == nil {
 		return api.FailoverPreview{VMs: []api.PreviewedVM{}, Notes: []string{"the VMs start from the disks that they had in this region"}}

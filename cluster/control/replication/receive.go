@@ -39,6 +39,7 @@ type Offer struct {
 	HookVersion uint64           `json:"hook_version,omitzero"`
 	HookSecret  []byte           `json:"hook_secret,omitzero"` // only after the target has asked for it
 	Tenure      *api.Tenure      `json:"tenure,omitzero"`
+	Handover    bool             `json:"handover,omitzero"` // for a graceful failover, which the target may not have heard of yet
 }
 
 // Expected answers an Offer.
@@ -69,7 +70,7 @@ func (s *Service) Expect(ctx context.Context, peer *api.Region, in Offer) (out E
 			return out, err
 		}
 	}
-	if err := s.usableStore(ctx, peer, api.Key(in.Plan.Tenant, in.Plan.Name)); err != nil {
+	if err := s.usableStore(ctx, peer, api.Key(in.Plan.Tenant, in.Plan.Name), in.Handover); err != nil {
 		return out, err
 	}
 	done, err := s.propose(ctx, fsm.ExpectPoint.Entry(fsm.WithoutNewer(s.State.Read(), offer)))

@@ -90,6 +90,7 @@ func (l *look) offer(ctx context.Context, rep *api.Replication, plan *api.Recove
 		return api.Errorf(api.CodeForbidden, "region %s is not allowed to reach tenant %s", peer.Name, rep.Tenant)
 	}
 	offer := Offer{Word: fsm.WordFor(l.view, rep, peer), Plan: *plan, Tenure: rep.Tenure}
+	offer.Handover = offer.Word.Failover != nil && handingOver(l.view, rep)
 	offer.Word.Failover = nil
 	for _, name := range plan.To {
 		offer.Order = append(offer.Order, fsm.Regions.Get(l.view, name).ClusterID)

@@ -21,10 +21,10 @@ const strandedFor = 5 * time.Minute
 const notePrefix = "standby: "
 
 func (l *look) keepStandbys(rep *api.Replication) {
-	if len(rep.VMs) > 0 {
-		if rep.Role == api.RoleStandby && rep.Ownership.Arrived >= rep.Ownership.Term {
-			l.retire(rep)
-		}
+	if len(rep.VMs) > 0 && rep.Role == api.RoleStandby && rep.Ownership.Arrived >= rep.Ownership.Term {
+		l.retire(rep)
+	}
+	if rep.HoldsVMs() {
 		return
 	}
 	if partial(l.view) {
@@ -131,53 +131,94 @@ func (l *look) note(ctx context.Context, rep *api.Replication, failure string) e
 	return l.commit(ctx, fsm.NotePlan.Entry(fsm.PlanNote{PlanKey: about(rep), Error: noteText(failure)}))
 }
 
-// retire backs up the VMs that this region has lost, and then turns them into standbys.
-func (l *look) retire(rep *api.Replication) {
-	owner, name := fsm.RegionOf(l.view, rep.Ownership.Owner), "standby "+keyOf(rep)
+// retirement says how far a former owner is with saving its VMs.
+type retirement struct {
+	due     []string // names of the VMs that need a backup now
+	skipped int      // VMs whose nodes are no longer waited for
+	waits   bool     // for a guest, a backup or a node
+	failure string
+}
+
+func (l *look) surveyRetirement(rep *api.Replication) (r retirement) {
+	owner := fsm.RegionOf(l.view, rep.Ownership.Owner)
 	if owner == nil {
-		failure := "the plan's new owner is not a peer of this region"
-		l.start(name, failure, retry, func(ctx context.Context) error { return l.note(ctx, rep, failure) })
-		return
+		return retirement{waits: true, failure: "the plan's new owner is not a peer of this region"}
 	}
-	var unsaved []string
-	var failure string
-	saved := true
 	for _, vm := range fsm.PlanVMs(l.view, rep) {
 		if fsm.GuestOff(l.view, vm) && fsm.LastBackup(l.view, rep, vm, owner.StoreName()) != nil {
 			continue
 		}
-		saved = false
-		newest := append(fsm.BackupsOf(l.view, vm.Tenant, vm.ID), &api.Backup{})[0]
+		if node := fsm.MissingNode(l.view, vm); node != "" {
+			r.failure = fmt.Sprintf("the former disks of vm %s cannot be saved, because node %s is unreachable", vm.Name, node)
+			if rep.Unsaved || handingOver(l.view, rep) || l.longGone(node) && l.now.Sub(rep.SinceAt) > strandedFor {
+				r.skipped++
+			} else {
+				r.waits = true
+				r.failure += "; replication continues after " + api.TimeSpan(strandedFor) + ", or with a failback"
+			}
+			continue
+		}
+		r.waits = true
+		backups := slices.DeleteFunc(fsm.BackupsOf(l.view, vm.Tenant, vm.ID), func(b *api.Backup) bool { return b.Store != owner.StoreName() })
+		newest := append(backups, &api.Backup{})[0]
 		if liveInstance(l.view, vm) == nil && l.now.Sub(vm.ModifiedAt) > patience {
-			failure = fmt.Sprintf("vm %s has no running node to save its disks; delete the VM to continue without them", vm.Name)
+			r.failure = fmt.Sprintf("vm %s has no running node to save its disks; delete the VM to continue without them", vm.Name)
 		} else if newest.State == api.BackupFailed && newest.Created > rep.Since {
-			failure = fmt.Sprintf("the disks of vm %s were not saved: %s", vm.Name, newest.Reason)
+			r.failure = fmt.Sprintf("the disks of vm %s were not saved: %s", vm.Name, newest.Reason)
 		}
 		if fsm.GuestOff(l.view, vm) && newest.State != api.BackupCreating &&
 			(newest.State != api.BackupFailed || l.now.Sub(newest.ModifiedAt) > retry) {
-			unsaved = append(unsaved, vm.Name)
+			r.due = append(r.due, vm.Name)
 		}
 	}
-	l.start(name, []any{saved, unsaved, failure, owner.Store, rep.Failover}, retry, func(ctx context.Context) error {
-		err := l.usableStore(ctx, owner, keyOf(rep))
-		if err == nil && fsm.StoreUnreachable(l.view, owner.StoreName()) != "" {
-			return nil // the next look sees the new store
+	return r
+}
+
+// handingOver reports whether a graceful failover waits for a point.
+func handingOver(view *fsm.View, rep *api.Replication) bool {
+	run := fsm.FailoverOf(view, rep)
+	return run.Running() && !run.Released()
+}
+
+// retire backs up the VMs that this region has lost, and then turns them into standbys.
+func (l *look) retire(rep *api.Replication) {
+	r := l.surveyRetirement(rep)
+	if rep.Unsaved && r.skipped == len(rep.VMs) {
+		return
+	}
+	owner := fsm.RegionOf(l.view, rep.Ownership.Owner)
+	cause := []any{r.waits, r.due, r.skipped, r.failure, cmp.Or(owner, &api.Region{}).Store, rep.Failover}
+	l.start("retire "+keyOf(rep), cause, retry, func(ctx context.Context) error {
+		var err error
+		if owner != nil {
+			err = l.saveAndRetire(ctx, rep, owner, r)
 		}
-		for _, vm := range unsaved {
-			if err == nil {
-				err = l.commit(ctx, saveEntry(rep, vm, owner.StoreName(), fsm.Diverged(l.view, rep)))
-			}
+		switch {
+		case rep.Unsaved || err == nil && !r.waits: // updateStandbys keeps the note
+			return err
+		case err != nil:
+			return l.note(ctx, rep, err.Error())
 		}
-		if err == nil && saved {
-			err = l.commit(ctx, fsm.RetireVMs.Entry(about(rep)))
-		}
-		if err != nil {
-			failure = err.Error()
-		} else if saved {
-			return nil
-		}
-		return l.note(ctx, rep, failure)
+		return l.note(ctx, rep, r.failure)
 	})
+}
+
+func (l *look) saveAndRetire(ctx context.Context, rep *api.Replication, owner *api.Region, r retirement) error {
+	if err := l.usableStore(ctx, owner, keyOf(rep), false); err != nil {
+		return err
+	}
+	if fsm.StoreUnreachable(l.view, owner.StoreName()) != "" {
+		return nil // the next look sees the new store
+	}
+	for _, vm := range r.due {
+		if err := l.commit(ctx, saveEntry(rep, vm, owner.StoreName(), fsm.Diverged(l.view, rep))); err != nil {
+			return err
+		}
+	}
+	if r.waits {
+		return nil
+	}
+	return l.commit(ctx, fsm.RetireVMs.Entry(about(rep)))
 }
 
 func saveEntry(rep *api.Replication, vm, store string, diverged bool) fsm.Entry {

@@ -51,7 +51,7 @@ func (s *Service) lockPoint(ctx context.Context, repo *backupstore.Repo, lock ti
 
 // usableStore makes sure that a peer's points can be stored. A store that was created on demand is replaced if its node has been
 // gone for a while, or if a failover of the plan waits for it. The former store stays, because its node may return.
-func (s *Service) usableStore(ctx context.Context, peer *api.Region, plan string) error {
+func (s *Service) usableStore(ctx context.Context, peer *api.Region, plan string, urgent bool) error {
 	view := s.State.Read()
 	peer = cmp.Or(fsm.RegionOf(view, peer.ClusterID), peer)
 	why := fsm.StoreUnreachable(view, peer.StoreName())
@@ -63,7 +63,7 @@ func (s *Service) usableStore(ctx context.Context, peer *api.Region, plan string
 		run = fsm.FailoverOf(view, rep)
 	}
 	node := fsm.Nodes.Get(view, fsm.BackupStoreStates.Get(view, peer.StoreName()).Node)
-	urgent := run.Running() && run.Mode == api.FailoverGraceful
+	urgent = urgent || run.Running() && run.Mode == api.FailoverGraceful
 	if node != nil && !urgent && time.Since(node.ModifiedAt) < strandedFor {
 		return replaceStoreHint(peer, why+"; it is replaced after "+api.TimeSpan(strandedFor))
 	}

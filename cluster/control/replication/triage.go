@@ -32,7 +32,7 @@ func (s *Service) assess(view *fsm.View, rep *api.Replication, run *api.Failover
 		failure := s.standbyFailure(view, rep, b)
 		fromStore := run.Mode == api.FailoverTest && rep.Point(run.Point) != rep.Point(0)
 		switch held := fsm.Fallback(view, rep, run, b); {
-		case failure != "" && held != nil:
+		case failure != "" && held != nil && fsm.UnconfirmedGuest(view, b.VMID) == nil:
 			a.Fallback = append(a.Fallback, b.VMID)
 			a.ready = append(a.ready, held)
 		case failure != "":

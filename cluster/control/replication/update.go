@@ -37,6 +37,9 @@ func (l *look) updateStandbys(rep *api.Replication) {
 			failure = cmp.Or(failure, "vm "+b.VM+": "+why)
 		}
 	}
+	if rep.Unsaved {
+		failure = cmp.Or(failure, l.surveyRetirement(rep).failure)
+	}
 	if !rep.Active() && l.wouldNote(rep, failure) {
 		l.start("note "+keyOf(rep), failure, idle, func(ctx context.Context) error { return l.note(ctx, rep, failure) })
 	}
@@ -94,6 +97,9 @@ func (l *look) proposeUpdates(ctx context.Context, rep *api.Replication, targets
 func (s *Service) standbyFailure(view *fsm.View, rep *api.Replication, b *api.Backup) string {
 	if fsm.ArrivalObstacle(view, b) == "" {
 		return ""
+	}
+	if err := fsm.UnconfirmedGuest(view, b.VMID); err != nil {
+		return err.Error()
 	}
 	var reasons []string
 	needsStore := true
