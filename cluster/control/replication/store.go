@@ -56,7 +56,10 @@ func (s *Service) usableStore(ctx context.Context, peer *api.Region, plan string
 	peer = cmp.Or(fsm.RegionOf(view, peer.ClusterID), peer)
 	why := fsm.StoreUnreachable(view, peer.StoreName())
 	if why == "" {
-		return s.ensureStore(ctx, peer)
+		if err := s.ensureStore(ctx, peer); err != nil {
+			return err
+		}
+		return s.checkStoreOfFormerOwner(ctx, peer, fsm.Replications.Get(view, plan))
 	}
 	var run *api.Failover
 	if rep := fsm.Replications.Get(view, plan); rep != nil {
@@ -81,6 +84,20 @@ func (s *Service) usableStore(ctx context.Context, peer *api.Region, plan string
 func replaceStoreHint(peer *api.Region, why string) error {
 	return api.Errorf(api.CodeConflict, "%s; to use another store now, run this at the target: debvisor region update %s --store NAME",
 		why, peer.Name)
+}
+
+// checkStoreOfFormerOwner reports a lost store before VMs are saved into it. No round begins until they are, so Keys cannot.
+func (s *Service) checkStoreOfFormerOwner(ctx context.Context, peer *api.Region, rep *api.Replication) error {
+	if rep == nil || len(rep.VMs) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, storeWait)
+	defer cancel()
+	backend, _, err := s.OpenStore(ctx, peer.StoreName(), rep.Tenant)
+	if err != nil {
+		return err
+	}
+	return checkStoreExists(ctx, peer, backend)
 }
 
 // checkStoreExists names the way out if a store has lost its data.
