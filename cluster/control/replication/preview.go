@@ -16,7 +16,12 @@ import (
 const askLimit = 10 * time.Second
 
 // fit says how the VMs of a peer would start in this region. Problem is set if any of them would not.
-func (s *Service) fit(region string, in fsm.Arrivals) (out api.FailoverPreview) {
+func (s *Service) fit(region string, in fsm.Arrivals) api.FailoverPreview {
+	return s.fitBeside(region, in, nil)
+}
+
+// fitBeside is fit after other VMs have taken their room.
+func (s *Service) fitBeside(region string, in fsm.Arrivals, others []*api.VM) (out api.FailoverPreview) {
 	position := func(vm fsm.ReceivedVM) int { // VMs that stay off take no room or quota from the others
 		if !vm.Definition.VM.On() {
 			return api.PlanStepsMax + 1
@@ -37,6 +42,9 @@ func (s *Service) fit(region string, in fsm.Arrivals) (out api.FailoverPreview) 
 		out.Problem = cmp.Or(out.Problem, reason)
 	}
 	round := s.Place(view)
+	for _, vm := range others {
+		round.Decide(vm, view.Time())
+	}
 	for _, sent := range in.VMs {
 		if reason := refused[sent.Definition.VM.ID]; reason != "" {
 			leave(&sent.Definition.VM, reason)

@@ -58,6 +58,8 @@ type Service struct {
 	leader    atomic.Pointer[control.Leader]
 	witnessed sync.Map // by plan ID and region: whether that witness is ready
 	refused   sync.Map // by VM ID: refusedUpdate
+
+	placing sync.Mutex // held from choosing nodes for standbys until that is committed, so that the next plan sees them
 }
 
 // New returns the service.

@@ -84,7 +84,7 @@ func (l *look) chooseNodes(rep *api.Replication, point uint64, vmIDs []string) (
 		return nil, nil
 	}
 	arrivals, nodes := fsm.PointArrivals(l.view, rep, point), map[string]string{}
-	fit := l.fit(rep.OwnerRegion, arrivals)
+	fit := l.fitStandbys(rep, arrivals)
 	for _, vm := range arrivals.VMs {
 		b := &vm.Backup
 		if !slices.Contains(vmIDs, b.VMID) {
@@ -96,6 +96,32 @@ func (l *look) chooseNodes(rep *api.Replication, point uint64, vmIDs []string) (
 		}
 	}
 	return nodes, nil
+}
+
+// fitStandbys places VMs as if the standbys of all plans were running, unless only this plan has room. A store counts as one VM
+// on its node, because a standby that is lost together with its store cannot be written again.
+func (l *look) fitStandbys(rep *api.Replication, arrivals fsm.Arrivals) api.FailoverPreview {
+	view := l.State.Read()
+	var others []*api.VM
+	for s := range fsm.Standbys.All(view) {
+		vm := &fsm.BackupDefinitions.Get(view, fsm.Backups.Get(view, s.Backup).Definition).VM
+		node := fsm.StandbyNode(view, s)
+		if s.Next != nil {
+			node = s.Next.Node
+		}
+		others = append(others, &api.VM{Meta: vm.Meta, CPUs: vm.CPUs, MemoryBytes: vm.MemoryBytes, Placement: api.Placement{Node: node}})
+	}
+	if store := fsm.BackupStoreStates.Get(view, arrivals.VMs[0].Backup.Store); store != nil && store.Node != "" {
+		others = append(others, &api.VM{Meta: api.Meta{ID: store.StoreID}, Placement: api.Placement{Node: store.Node}})
+	}
+	spread := l.fitBeside(rep.OwnerRegion, arrivals, others)
+	if spread.Problem == "" {
+		return spread
+	}
+	if alone := l.fit(rep.OwnerRegion, arrivals); len(alone.VMs) > len(spread.VMs) {
+		return alone
+	}
+	return spread
 }
 
 func (l *look) chooseNode(plan *api.RecoveryPlan, b *api.Backup, fit api.FailoverPreview) string {

@@ -3,6 +3,8 @@ package replication
 import (
 	"cmp"
 	"context"
+	"maps"
+	"slices"
 	"strings"
 	"sync"
 
@@ -55,8 +57,12 @@ type refusedUpdate struct{ failover, reason string }
 
 // proposeUpdates takes all steps in one entry, or if that is refused, one by one. work has the keys of backups.
 func (l *look) proposeUpdates(ctx context.Context, rep *api.Replication, targets []*api.Backup, work map[string]fsm.StandbyWork) error {
+	if slices.Contains(slices.Collect(maps.Values(work)), fsm.StandbyBuild) {
+		l.placing.Lock()
+		defer l.placing.Unlock()
+	}
 	arrivals := fsm.BackupArrivals(l.view, rep, targets)
-	fit := sync.OnceValue(func() api.FailoverPreview { return l.fit(rep.OwnerRegion, arrivals) })
+	fit := sync.OnceValue(func() api.FailoverPreview { return l.fitStandbys(rep, arrivals) })
 	nodes := map[string]string{}
 	for _, b := range targets {
 		next, due := work[api.Key(b.Tenant, b.Name)]
