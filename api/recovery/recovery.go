@@ -91,6 +91,9 @@ func Span(d time.Duration) string {
 // Outcome says in one sentence how far a failover is.
 func Outcome(run *api.Failover) string {
 	text := fmt.Sprintf("%s failover %s from region %s to %s", run.Mode, run.Name, run.From, run.To)
+	if run.Retry {
+		text = fmt.Sprintf("retry %s of the %s failover from region %s to %s", run.Name, run.Mode, run.From, run.To)
+	}
 	switch run.State {
 	case api.TaskFailed:
 		return text + " failed: " + run.Error

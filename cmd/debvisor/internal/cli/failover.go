@@ -29,7 +29,7 @@ func failovers() *noun[api.Failover] {
 	n := nounOf[api.Failover](api.KindFailover, "failovers")
 	n.columns = []column[api.Failover]{text("NAME", false, func(f *api.Failover) string { return f.Name }),
 		text("PLAN", true, func(f *api.Failover) string { return f.Plan }),
-		text("MODE", false, func(f *api.Failover) string { return f.Mode }),
+		text("MODE", false, failoverMode),
 		text("FROM", false, func(f *api.Failover) string { return f.From }),
 		text("TO", false, func(f *api.Failover) string { return f.To }),
 		text("STATE", false, func(f *api.Failover) string { return f.State }),
@@ -44,6 +44,13 @@ func failovers() *noun[api.Failover] {
 		text("SCREENSHOTS", true, func(f *api.Failover) string { return strings.Join(f.Screens, ", ") }),
 	}
 	return n
+}
+
+func failoverMode(f *api.Failover) string {
+	if f.Retry {
+		return "retry"
+	}
+	return f.Mode
 }
 
 func failoverCommand(a *app) *cobra.Command {
@@ -150,6 +157,9 @@ func (a *app) failOver(ctx context.Context, c *client.Client, cmd *cobra.Command
 
 // runFailover sends a request that starts or continues a failover, or shows its plan, and waits.
 func (a *app) runFailover(ctx context.Context, c *client.Client, f *taskFlags, send func(...client.Option) (*api.Failover, error)) error {
+	if f.plan && !a.structured() {
+		return a.printFailoverPlan(send)
+	}
 	var run *api.Failover
 	planned, err := f.do(a, func(o ...client.Option) (err error) {
 		run, err = send(o...)
@@ -164,6 +174,19 @@ func (a *app) runFailover(ctx context.Context, c *client.Client, f *taskFlags, s
 	ctx, cancel := context.WithTimeout(ctx, f.timeout)
 	defer cancel()
 	return a.followFailover(ctx, c, run)
+}
+
+// printFailoverPlan shows only the notes of a plan, because its changes are the cluster's own record of the failover.
+func (a *app) printFailoverPlan(send func(...client.Option) (*api.Failover, error)) error {
+	var plan api.Plan
+	if _, err := send(client.AsPlan(&plan)); err != nil {
+		return err
+	}
+	for _, note := range plan.Notes {
+		a.say(2, note)
+	}
+	a.printf("dry run: nothing was changed\n")
+	return nil
 }
 
 func (a *app) printPreview(p *api.FailoverPreview) {

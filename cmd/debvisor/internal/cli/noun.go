@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -31,6 +32,7 @@ type column[R any] struct {
 type noun[R any] struct {
 	kind    api.Kind
 	word    string // as typed: "vm"
+	one     string // for messages; default: word
 	aliases []string
 	many    string // for help: "virtual machines"
 	columns []column[R]
@@ -424,7 +426,7 @@ func (n *noun[R]) deleteCommand(a *app, what string) *cobra.Command {
 				change.warn(a, func(o ...client.Option) error { return n.remove(ctx, c, a.scope(n.kind), name, o...) })
 			}
 			if !yes && !change.plan {
-				ok, err := a.confirm(fmt.Sprintf("delete %s %s%s?", n.word, clean(strings.Join(args, ", ")), what), true)
+				ok, err := a.confirm(fmt.Sprintf("delete %s %s%s?", cmp.Or(n.one, n.word), clean(strings.Join(args, ", ")), what), true)
 				if err != nil || !ok {
 					return err
 				}
@@ -434,7 +436,7 @@ func (n *noun[R]) deleteCommand(a *app, what string) *cobra.Command {
 				if err != nil || planned {
 					return err
 				}
-				return a.deleted(n.kind.Name, a.scope(n.kind), name, "%s %s deleted", n.word, clean(name))
+				return a.deleted(n.kind.Name, a.scope(n.kind), name, "%s %s deleted", cmp.Or(n.one, n.word), clean(name))
 			})
 		}),
 	}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -87,8 +88,11 @@ the permissions in --allow.`,
 				return a.emit(made)
 			}
 			a.printf("%s\n", clean(made.Token))
-			a.notef("The token works once, until %s. In the other region, run:\n  debvisor region add --token TOKEN --allow view",
-				made.Expires.Local().Format(time.DateTime))
+			a.notef("The token works once, until %s. In the other region, run:\n  debvisor region add --token TOKEN --allow %s",
+				made.Expires.Local().Format(time.DateTime), clean(cmp.Or(strings.Join(g.Allow, ","), api.AllowView)))
+			if !slices.Contains(g.Allow, api.AllowReplicate) || !slices.Contains(g.Allow, api.AllowOperate) {
+				a.notef("For disaster recovery, use --allow view,replicate,operate in both regions.")
+			}
 			return nil
 		}),
 	}

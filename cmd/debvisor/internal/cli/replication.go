@@ -19,6 +19,7 @@ import (
 func recoveryPlans() *noun[api.RecoveryPlan] {
 	n := nounOf[api.RecoveryPlan](api.KindRecoveryPlan, "recovery plans")
 	n.word = "replication"
+	n.one = "recovery plan"
 	return n
 }
 

@@ -49,6 +49,7 @@ func TestPlansAreCheckedAndDeclared(t *testing.T) {
 	if status := west.must("backup status").out; strings.Contains(status, "db") {
 		t.Errorf("a standby is listed as a VM:\n%s", status)
 	}
-	east.must("replication delete shop --yes")
+	east.says("region invite --allow view,replicate,operate", "TOKEN --allow view,replicate,operate")
+	east.says("replication delete shop --yes", "recovery plan shop deleted")
 	west.says("backup list", "from-east", "shop")
 }
