@@ -21,7 +21,7 @@ func (l *look) updateStandbys(rep *api.Replication) {
 	}
 	targets := fsm.StandbyTargets(l.view, rep)
 	work := map[string]fsm.StandbyWork{}
-	var failure string
+	var failures []string
 	for _, b := range targets {
 		next := fsm.NextStandbyWork(l.view, b)
 		s := fsm.Standbys.Get(l.view, b.VMID)
@@ -36,12 +36,13 @@ func (l *look) updateStandbys(rep *api.Replication) {
 			why = cmp.Or(why, fsm.StandbyUnusable(l.view, s))
 		}
 		if why != "" {
-			failure = cmp.Or(failure, "vm "+b.VM+": "+why)
+			failures = append(failures, "vm "+b.VM+": "+why)
 		}
 	}
 	if rep.Unsaved {
-		failure = cmp.Or(failure, l.surveyRetirement(rep).failure)
+		failures = append(failures, cmp.Or(l.surveyRetirement(rep).failure, "the former disks of some VMs are still being saved"))
 	}
+	failure := strings.Join(failures, "; ")
 	if !rep.Active() && l.wouldNote(rep, failure) {
 		l.start("note "+keyOf(rep), failure, idle, func(ctx context.Context) error { return l.note(ctx, rep, failure) })
 	}
