@@ -3,6 +3,8 @@
 package cli
 
 import (
+	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -37,4 +39,64 @@ func TestAPlanFailsOverAndBack(t *testing.T) {
 	west.says("failover execute web --force --yes", "two regions", "forced failover")
 	east.eventually("the former owner keeps its disks", func() bool { return strings.Contains(east.must("backup list").out, "diverged") })
 	west.says("failover history web", "test", "graceful", "forced")
+}
+
+func TestAVMWhoseNameIsTakenAtTheTargetWaitsAlone(t *testing.T) {
+	t.Parallel()
+	east, west := eastAndWest(t)
+	east.must("vm create db --memory 128MiB --disk 16MiB")
+	east.must("vm create web --memory 128MiB --disk 16MiB")
+	own := writeIn(t, t.TempDir(), "own.hcl", "vm \"web\" {\n cpus = 1\n memory = \"128MiB\"\n}")
+	west.must("apply --yes -f " + own)
+	shop := writeIn(t, t.TempDir(), "shop.hcl", "recovery_plan \"shop\" {\n vms = [\"db\", \"web\"]\n to = [\"west\"]\n}")
+	east.must("apply --yes -f " + shop)
+	east.refuses(map[string]string{"replication sync shop": "has the recovery point", "failover execute shop --yes": "--vms db"})
+	east.says("replication status", "vm web")
+	west.eventually("the target names the VM", func() bool { return strings.Contains(west.must("replication status").out, "vm web") })
+	west.says("plan -f "+own, "1 unchanged")
+
+	east.must("failover execute shop --yes --vms db")
+	west.must("replication sync shop")
+	west.must("vm rename web other") // a VM that had joined the plan could not be renamed
+	if plan := west.must("failover retry shop --plan").out; !strings.Contains(plan, "vm web starts") || strings.Contains(plan, "from_id") {
+		t.Errorf("the plan of the retry is:\n%s", plan)
+	}
+	west.must("failover retry shop")
+	west.says("vm show web", "running")
+	west.says("failover history", "retry")
+}
+
+func TestAFormerOwnerWithoutItsStoreNamesTheWayOut(t *testing.T) {
+	t.Parallel()
+	east, west := eastAndWest(t)
+	east.must("vm create web --memory 128MiB --disk 16MiB")
+	east.must("vm replicate web --to west")
+	east.must("failover execute web --yes")
+	var store api.BackupStore
+	decodeJSON(t, west.must("backup-store show from-east -o json"), &store)
+	if err := os.Rename(store.URL, store.URL+".lost"); err != nil {
+		t.Fatal(err)
+	}
+	west.must("failover back web --yes")
+	east.refuses(map[string]string{"replication sync web": "region update east --store"})
+	west.must("backup-store create spare --url " + t.TempDir() + " --recovery-key-out " + t.TempDir() + "/key")
+	west.must("region update east --store spare")
+	east.must("replication sync web")
+}
+
+func TestPointsDoNotAccumulateOverFailovers(t *testing.T) {
+	t.Parallel()
+	east, west := eastAndWest(t)
+	east.must("vm create web --memory 128MiB --disk 16MiB")
+	east.must("vm replicate web --to west --keep 1")
+	for range 2 {
+		east.must("failover execute web --yes")
+		west.must("failover back web --yes")
+	}
+	var backups []api.Backup
+	decodeJSON(t, east.must("backup list -o json"), &backups)
+	backups = slices.DeleteFunc(backups, func(b api.Backup) bool { return !b.Good() })
+	if len(backups) > 2 { // the last point, and the one that the standby held when it came
+		t.Errorf("the owner keeps %+v", backups)
+	}
 }

@@ -1,0 +1,129 @@
+//go:build e2e
+
+package cluster_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/e2e/cluster/harness"
+)
+
+// shopOnTwoHosts replicates the VMs "fine" and "stuck" from the east. It returns the node that "stuck" is pinned to.
+func shopOnTwoHosts(t *testing.T) (east, west *dcRegion, host *harness.Node) {
+	east = startDC(t, "east", 3)
+	west = startDC(t, "west", 1)
+	pairDCs(t, east.Cluster, west.Cluster)
+	east.do("vm create fine --memory 64MiB --disk 8MiB --node node2")
+	east.do("vm create stuck --memory 64MiB --disk 8MiB --firmware uefi --node node1")
+	east.do("replication setup shop --to west --rpo 1h --vms fine,stuck")
+	east.syncTo(west)
+	return east, west, east.Node("node1")
+}
+
+func (r *dcRegion) lose(host *harness.Node) {
+	host.Kill()
+	harness.Until(r.t, time.Minute, "the node is lost", func() (bool, string) {
+		n, _, err := client.Resource[api.Node](r.conn, api.KindNode).Get(r.t.Context(), "", host.Name, client.ReadOptions{})
+		return err == nil && n.Lease != api.NodeLive, fmt.Sprint(err)
+	})
+}
+
+func TestAFailbackRebuildsTheStandbysOfADeadHost(t *testing.T) {
+	t.Parallel()
+	east, west, host := shopOnTwoHosts(t)
+	east.do("failover execute shop --yes")
+	west.syncTo(east)
+	east.lose(host)
+	west.write("stuck-root", "west")
+	west.do("failover back shop --yes")
+	east.runs("fine", "stuck")
+	east.holds("stuck-root", "west")
+}
+
+func TestAFailbackKeepsTheDisksThatADeadHostCouldNotSave(t *testing.T) {
+	t.Parallel()
+	for _, confirmed := range []bool{true, false} {
+		t.Run(fmt.Sprint("confirmed off: ", confirmed), func(t *testing.T) {
+			t.Parallel()
+			east, west, host := shopOnTwoHosts(t)
+			east.write("stuck-root", "never sent")
+			east.lose(host)
+			west.do("failover execute shop --force --yes")
+			west.write("stuck-root", "west")
+			if confirmed {
+				east.do("node confirm-off node1 --yes")
+				east.do("failover back shop --yes")
+			} else {
+				hasText(t, west.fails("failover back shop --yes").Stderr, "confirm-off node1", "--vms fine")
+				west.do("failover back shop --yes --vms fine")
+				hasText(t, east.fails("failover retry shop").Stderr, "confirm-off node1")
+				east.do("node confirm-off node1 --yes")
+				east.do("failover retry shop")
+			}
+			host.Start()
+			host.Ready(time.Minute)
+			east.runs("fine", "stuck")
+			east.do("replication sync shop")
+			east.holds("stuck-root", "west")
+			east.holds("stuck-root-kept", "never sent")
+		})
+	}
+}
+
+func TestAFailbackLeavesAVMThatNeverLeftItsDeadHost(t *testing.T) {
+	t.Parallel()
+	for _, returnsFirst := range []bool{true, false} {
+		t.Run(fmt.Sprint("host returns first: ", returnsFirst), func(t *testing.T) {
+			t.Parallel()
+			east, west, host := shopOnTwoHosts(t)
+			east.write("stuck-root", "never sent")
+			east.lose(host)
+			west.do("failover execute shop --force --yes --vms fine")
+			if returnsFirst {
+				west.do("vm create twin --memory 128MiB")
+				east.do("vm create twin --memory 64MiB --node node2")
+				west.apply("recovery_plan \"shop\" {\n vms = [\"fine\", \"stuck\", \"twin\"]\n to = [\"east\"]\n}")
+				east.fails("failover back shop --yes") // on the name, after it has ended the wait for the host
+				west.do("vm delete twin --yes")
+				east.do("vm delete twin --yes")
+				hasText(t, east.do("replication status").Stdout, "vm stuck")
+				host.Start()
+				east.awaitRetired("shop")
+			}
+			west.do("failover back shop --yes")
+			if !returnsFirst {
+				host.Start()
+				host.Ready(time.Minute)
+				east.runs("fine")
+				east.do("vm start stuck")
+			}
+			east.runs("fine", "stuck")
+			east.holds("stuck-root", "never sent")
+		})
+	}
+}
+
+func TestTheStandbysOfSeparatePlansSpread(t *testing.T) {
+	t.Parallel()
+	east := startDC(t, "east", 1)
+	west := startDC(t, "west", 3)
+	pairDCs(t, east.Cluster, west.Cluster)
+	order := map[string]string{}
+	for _, name := range []string{"a", "b", "c"} {
+		east.createVM(name)
+		east.do("vm replicate " + name + " --to west")
+		east.do("replication sync " + name)
+		west.do("failover test " + name + " --yes")
+		order[west.nodeOf(west.disk(name+"-root")).Name] += name
+	}
+	store, _, err := client.Resource[api.BackupStoreState](west.conn, api.KindBackupStoreState).Get(t.Context(), "", "from-east",
+		client.ReadOptions{})
+	west.check(err)
+	if len(order) != 3 || order[store.Node] != "c" {
+		t.Errorf("with the store on %s, the standbys are %v", store.Node, order)
+	}
+}
