@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -110,6 +111,17 @@ func unbindSilence(tx *Tx, c change) {
 	for _, row := range slices.Collect(silencedVMs.Prefix(tx, c.key+"/")) {
 		silencedVMs.delete(tx, row.Name)
 	}
+}
+
+// RenamedSilencedVMs lists the keys of the VMs that a silence matches by a former name.
+func RenamedSilencedVMs(r Reader, s *api.Silence) (keys []string) {
+	for bound := range silencedVMs.Prefix(r, s.Name+"/") {
+		vm := first(VMs.By(r, "id_of", bound.VMID))
+		if vm != nil && vm.Name != s.Match[api.KindVM] && bound.Name == s.Name+"/"+cmp.Or(s.Match[api.KindTenant], vm.Tenant) {
+			keys = append(keys, keyOf(&vm.Meta))
+		}
+	}
+	return keys
 }
 
 // labelsForSilence gives an alert the name by which a silence knows its VM.

@@ -91,6 +91,14 @@ func (x *exchange) alerting(in *onCallInput) error {
 			out.Failures = append(out.Failures, f)
 		}
 	}
+	out.RenamedVMs = map[string][]string{}
+	for s := range fsm.Silences.All(view) {
+		for _, key := range fsm.RenamedSilencedVMs(view, s) {
+			if may(api.KindSilence, s.Name) && x.sees(api.KindVM, key) {
+				out.RenamedVMs[s.Name] = append(out.RenamedVMs[s.Name], key)
+			}
+		}
+	}
 	out.Index = view.Index()
 	x.index(out.Index)
 	return x.answer(http.StatusOK, out)

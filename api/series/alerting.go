@@ -10,4 +10,6 @@ type Alerting struct {
 	OnCall   []api.OnCall           `json:"on_call"`        // of each rotation
 	Failures []*api.ReceiverFailure `json:"failures"`       // of receivers
 	Stale    bool                   `json:"stale,omitzero"` // the cluster has no leader, so rules are not being evaluated
+
+	RenamedVMs map[string][]string `json:"renamed_vms,omitzero"` // by silence: current keys of the VMs that it matches by a former name
 }

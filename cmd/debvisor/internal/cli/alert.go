@@ -198,11 +198,41 @@ func testReceiverCommand(a *app) *cobra.Command {
 }
 
 func silences() *noun[api.Silence] {
-	return subNoun[api.Silence](api.KindSilence, "alert silence", "silences",
-		textColumn("MATCH", func(s *api.Silence) string { return labelText(s.Match) }),
+	var renamed map[string][]string
+	n := subNoun[api.Silence](api.KindSilence, "alert silence", "silences",
+		textColumn("MATCH", func(s *api.Silence) string {
+			if keys := renamed[s.Name]; len(keys) > 0 {
+				return labelText(s.Match) + " (now vm " + strings.Join(keys, ", ") + ")"
+			}
+			return labelText(s.Match)
+		}),
 		wideColumn("START", func(s *api.Silence) string { return timeOrNone(s.Start) }),
 		keptColumn("END", func(s *api.Silence) string { return timeOrNone(s.End) }),
 		textColumn("REASON", func(s *api.Silence) string { return s.Reason }))
+	plain := *n
+	n.list = func(ctx context.Context, c *client.Client, o client.ListOptions) (*client.List[api.Silence], error) {
+		list, err := plain.list(ctx, c, o)
+		if err == nil && o.At == 0 && !o.Stale {
+			renamed, err = renamedSilencedVMs(ctx, c)
+		}
+		return list, err
+	}
+	n.get = func(ctx context.Context, c *client.Client, tenant, name string, o client.ReadOptions) (*api.Silence, error) {
+		s, err := plain.get(ctx, c, tenant, name, o)
+		if err == nil && o.At == 0 && !o.Stale {
+			renamed, err = renamedSilencedVMs(ctx, c)
+		}
+		return s, err
+	}
+	return n
+}
+
+func renamedSilencedVMs(ctx context.Context, c *client.Client) (map[string][]string, error) {
+	alerting, err := c.Alerting(ctx, time.Time{})
+	if err != nil {
+		return nil, unlessUnreadable(err)
+	}
+	return alerting.RenamedVMs, nil
 }
 
 // period holds the flags --start and --for.

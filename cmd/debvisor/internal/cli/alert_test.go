@@ -71,3 +71,12 @@ func TestAnAlertFiresAndIsAcknowledgedSilencedAndResolved(t *testing.T) {
 		"alert silence a=b --for 0s":                                       "--for",
 	})
 }
+
+func TestASilenceShowsTheNewNameOfItsVM(t *testing.T) {
+	t.Parallel()
+	u := userOfDev(t, t.TempDir())
+	u.must("vm create web --memory 128MiB")
+	u.must("alert silence vm=web")
+	u.must("vm rename web shop")
+	u.says("alert silence list", "default/shop")
+}
