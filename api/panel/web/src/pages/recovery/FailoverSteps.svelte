@@ -19,7 +19,7 @@
     addressOf({ method: 'POST', path: `/v1/recovery_plans/${run.plan}/screenshot`, query: { tenant: run.tenant ?? 'default', vm } })
 </script>
 
-<Card title="{t.modes[run.mode]}: {t.fromTo(run.from, run.to)}">
+<Card title="{t.modes[run.retry ? 'retry' : run.mode]}: {t.fromTo(run.from, run.to)}">
   {#snippet more()}<State {...look(run.state)} />{/snippet}
   <Rows
     heads={[t.step, t.duration, t.details]}

@@ -84,7 +84,7 @@
         heads={[t.time, t.mode, t.direction, t.state, t.rpo, t.rto]}
         rows={runs.map((run) => [
           { text: moment(run.began_at), href: `/failovers/${keyOf(run)}` },
-          ...[t.modes[run.mode], t.fromTo(run.from, run.to), look(run.state).text, measured(run, run.rpo_ns), measured(run, run.rto_ns)].map((text) => ({ text })),
+          ...[t.modes[run.retry ? 'retry' : run.mode], t.fromTo(run.from, run.to), look(run.state).text, measured(run, run.rpo_ns), measured(run, run.rto_ns)].map((text) => ({ text })),
         ])}
         empty={t.noFailovers}
       />

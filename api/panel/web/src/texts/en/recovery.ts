@@ -43,6 +43,7 @@ export default {
     forced: 'Forced failover',
     automatic: 'Automatic failover',
     test: 'Test',
+    retry: 'Retry',
   } as Record<string, string>,
   direction: 'Direction',
   fromTo: (from: string, to: string) => `${from} to ${to}`,
