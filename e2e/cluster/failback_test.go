@@ -4,6 +4,7 @@ package cluster_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -42,6 +43,35 @@ func TestAFailbackRebuildsTheStandbysOfADeadHost(t *testing.T) {
 	west.do("failover back shop --yes")
 	east.runs("fine", "stuck")
 	east.holds("stuck-root", "west")
+}
+
+func TestOnlyAFailbackThatNamesThemDeletesTheSnapshotsOnADeadHost(t *testing.T) {
+	t.Parallel()
+	for _, saved := range []bool{true, false} {
+		t.Run(fmt.Sprint("saved: ", saved), func(t *testing.T) {
+			t.Parallel()
+			east, west, _ := shopOnTwoHosts(t)
+			host := east.Node("node2") // not that of the store
+			east.do("vm snapshot create fine audit")
+			if saved {
+				east.do("failover execute shop --yes")
+				west.syncTo(east)
+				east.lose(host)
+				east.fails("failover test shop --yes")
+			} else {
+				east.lose(host)
+				west.do("failover execute shop --force --yes")
+				east.do("node confirm-off node2 --yes")
+			}
+			harness.Until(t, time.Minute, "the status names the snapshots", func() (bool, string) {
+				status := east.do("replication status").Stdout
+				return strings.Contains(status, "snapshots"), status
+			})
+			hasText(t, west.do("failover back shop --plan").Stdout, "fine.audit")
+			west.do("failover back shop --yes")
+			east.runs("fine", "stuck")
+		})
+	}
 }
 
 func TestAFailbackKeepsTheDisksThatADeadHostCouldNotSave(t *testing.T) {

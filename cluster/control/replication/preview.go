@@ -89,6 +89,7 @@ func (s *Service) fitPoint(view *fsm.View, rep *api.Replication, q Question) (ou
 				"or first run: debvisor upgrade activate", newer[0].Name, point.Number)
 		}
 	}
+	out.Notes = append(out.Notes, snapshotWarnings(view, rep, q.Mode)...)
 	out.Point = point.Number
 	out.PointAt = point.TakenAt()
 	out.AtStake = max(out.AtStake, time.Since(out.PointAt)).Round(time.Second)
@@ -136,6 +137,7 @@ func (s *Service) Fit(_ context.Context, peer *api.Region, in Question) (out api
 	chosen.VMs = slices.DeleteFunc(slices.Clone(chosen.VMs), func(vm fsm.ReceivedVM) bool { return !run.Chooses(vm.Definition.VM.Name) })
 	out = s.fit(peer.Name, chosen)
 	noteChoice(&out, run, in.Arrivals.VMs)
+	out.Notes = append(out.Notes, snapshotWarnings(view, rep, run.Mode)...)
 	if rep != nil && rep.Point(0) != nil {
 		out.Point, out.PointAt = rep.Point(0).Number, rep.Point(0).Time
 	}

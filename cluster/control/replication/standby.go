@@ -176,9 +176,15 @@ func (l *look) surveyRetirement(rep *api.Replication) (r retirement) {
 		}
 		if node := fsm.MissingNode(l.view, vm); node != "" {
 			r.failure = fmt.Sprintf("the former disks of vm %s cannot be saved, because node %s is unreachable", vm.Name, node)
-			if rep.Unsaved || handingOver(l.view, rep) || l.longGone(node) && l.now.Sub(rep.SinceAt) > strandedFor {
+			switch {
+			case rep.Unsaved || handingOver(l.view, rep):
 				r.skipped++
-			} else {
+			case len(unsavedSnapshots(l.view, vm)) > 0:
+				r.waits = true
+				r.failure += snapshotAdvice
+			case l.longGone(node) && l.now.Sub(rep.SinceAt) > strandedFor:
+				r.skipped++
+			default:
 				r.waits = true
 				r.failure += "; replication continues after " + api.TimeSpan(strandedFor) + ", or with a failback"
 			}

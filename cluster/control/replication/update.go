@@ -16,6 +16,7 @@ import (
 func (l *look) updateStandbys(rep *api.Replication) {
 	run := fsm.FailoverOf(l.view, rep)
 	urgent := run.Running() && !run.Held() || rep.Active()
+	failingOver := run.Running() && run.Mode != api.FailoverTest || rep.Active()
 	if len(rep.Awaited) > 0 && !run.Running() {
 		return
 	}
@@ -26,7 +27,8 @@ func (l *look) updateStandbys(rep *api.Replication) {
 		next := fsm.NextStandbyWork(l.view, b)
 		s := fsm.Standbys.Get(l.view, b.VMID)
 		patient := next == fsm.StandbyBuild && s != nil && !s.Stale && !urgent && !l.longGone(fsm.StandbyNode(l.view, s))
-		if next != fsm.StandbyWait && !patient {
+		keepsSnapshots := !failingOver && len(standbySnapshots(l.view, s)) > 0
+		if next != fsm.StandbyWait && !patient && !keepsSnapshots {
 			work[api.Key(b.Tenant, b.Name)] = next
 		} else {
 			l.refused.Delete(b.VMID)
@@ -34,6 +36,9 @@ func (l *look) updateStandbys(rep *api.Replication) {
 		why := l.standbyFailure(l.view, rep, b)
 		if s != nil {
 			why = cmp.Or(why, fsm.StandbyUnusable(l.view, s))
+		}
+		if keepsSnapshots {
+			why = fsm.StandbyUnusable(l.view, s) + snapshotAdvice
 		}
 		if why != "" {
 			failures = append(failures, "vm "+b.VM+": "+why)
@@ -112,6 +117,9 @@ func (s *Service) standbyFailure(view *fsm.View, rep *api.Replication, b *api.Ba
 	needsStore := true
 	if standby := fsm.Standbys.Get(view, b.VMID); standby != nil {
 		unusable := fsm.StandbyUnusable(view, standby)
+		if run := fsm.FailoverOf(view, rep); run.Running() && run.Mode == api.FailoverTest && len(standbySnapshots(view, standby)) > 0 {
+			return unusable + snapshotAdvice
+		}
 		if unusable != "" {
 			reasons = append(reasons, unusable)
 		}

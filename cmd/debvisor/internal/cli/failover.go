@@ -198,7 +198,7 @@ func (a *app) printPreview(p *api.FailoverPreview) {
 	}
 	a.printf("\n%s\n", t.render(a.limit()))
 	for _, note := range p.Notes {
-		a.say(2, "note: "+note)
+		a.say(2, labelNote(note))
 	}
 	for _, vm := range p.Waiting {
 		a.say(2, "vm "+vm.Name+" does not start: "+vm.Reason)
@@ -255,7 +255,7 @@ func (a *app) followFailover(ctx context.Context, c *client.Client, run *api.Fai
 		return err
 	}
 	for _, note := range failoverNotes(run) {
-		a.notef("note: %s", clean(note))
+		a.notef("%s", clean(labelNote(note)))
 	}
 	if run.State == api.TaskDone || run.Held() && run.Error == "" {
 		return a.result(run, "%s", clean(recovery.Outcome(run)))
@@ -347,7 +347,7 @@ func showFailoverCommand(a *app) *cobra.Command {
 			}
 			a.printf("%s\n%s", n.describe(a, run), t.render(a.limit()))
 			for _, note := range failoverNotes(run) {
-				a.say(2, "note: "+note)
+				a.say(2, labelNote(note))
 			}
 			return nil
 		})}
@@ -360,4 +360,12 @@ func (a *app) clientFor(c *client.Client, region string) (*client.Client, error)
 			Do("run it there, or with another --region")
 	}
 	return c.InRegion(region), nil
+}
+
+// labelNote marks a note as such, unless it is a warning.
+func labelNote(note string) string {
+	if strings.HasPrefix(note, api.PlanWarning) {
+		return note
+	}
+	return "note: " + note
 }

@@ -152,7 +152,7 @@ func (p *planFlags) save(ctx context.Context, a *app, c *client.Client, plan *ap
 				return api.Errorf(api.CodeConflict, "cannot replicate to region %s: %s", target.To, target.Problem).On(api.KindRecoveryPlan, plan.Name)
 			}
 			for _, note := range target.Notes {
-				a.notef("note: %s", clean(note))
+				a.notef("%s", clean(labelNote(note)))
 			}
 		}
 	}
