@@ -44,8 +44,8 @@ func (c *candidate) namesakeNotes(view *fsm.View, s api.BackupSelection) []strin
 	case !s.Missing && len(holder.backups) > 0 && holder.backups[0].Time.After(b.Time):
 		return nil
 	}
-	return []string{fmt.Sprintf("another VM was named %s on %s, and is not restored; to restore it, run: debvisor backup restore %s --name NAME",
-		c.name, b.Time.UTC().Format(time.DateOnly), b.Name)}
+	return []string{fmt.Sprintf("another VM was named %s on %s, and is not restored; to restore it, run: "+
+		"debvisor backup restore %s --name NAME", c.name, b.Time.UTC().Format(time.DateOnly), b.Name)}
 }
 
 func (c *candidate) choose(view *fsm.View, s api.BackupSelection) api.NewestBackup {
