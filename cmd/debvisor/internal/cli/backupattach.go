@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"reflect"
 
 	"github.com/spf13/cobra"
 
@@ -82,7 +81,9 @@ func movedStore(have api.BackupStore, flags *api.BackupStore) *api.BackupStore {
 	moved.Region = cmp.Or(flags.Region, moved.Region)
 	moved.Lock = cmp.Or(flags.Lock, moved.Lock)
 	moved.Compression = cmp.Or(flags.Compression, moved.Compression)
-	if reflect.DeepEqual(moved, have) {
+	sameLocation := moved.URL == have.URL && moved.Node == have.Node && moved.Region == have.Region
+	sameAccess := moved.Credential == have.Credential && moved.PruneCredential == have.PruneCredential
+	if sameLocation && sameAccess && moved.Lock == have.Lock && moved.Compression == have.Compression {
 		return nil
 	}
 	return &moved
