@@ -136,3 +136,19 @@ func TestAReplacementKeepsWhatChangedSinceTheBackup(t *testing.T) {
 		t.Errorf("the protected volume became %+v", kept)
 	}
 }
+
+func TestARevertDuringARestoreBringsASeparateVolumeBack(t *testing.T) {
+	t.Parallel()
+	c, _ := withDeclaredVM(t)
+	c.activateDeclaredForm()
+	former, ids := *c.db(), c.diskIDs()
+	c.restoreOld()
+	former.Modified = c.db().Modified
+	c.do(fsm.RevertVM.Entry(fsm.VMRevert{VM: former, VolumeIDs: map[string]string{"db-root": ids[0], "ledger": ids[1]}}))
+	if c.diskIDs()[1] != ids[1] || fsm.VolumeRestores.Len(c.f.Read()) > 0 {
+		t.Errorf("the VM has the volumes %v, want %v and no restore", c.diskIDs(), ids)
+	}
+	if err := fsmtest.CheckState(c.f.Read()); err != nil {
+		t.Error(err)
+	}
+}

@@ -181,15 +181,35 @@ func restoreDisks(tx *Tx, vm *api.VM, ids map[string]string) (own []string, err 
 		if d.Volume = item.Of; item.Volume.OwnerVM != "" {
 			d.Volume, owner, own = vm.Name+"-"+d.Name, vm.ID, append(own, id)
 		}
-		if owner == "" && Volumes.Get(tx, api.Key(vm.Tenant, d.Volume)) != nil && tx.ClusterVersion() >= VersionDeclaredForm {
-			return nil, nameTaken(api.KindVolume, vm.Tenant, d.Volume).
-				Do("first restore the VM's former volume under another name: debvisor trash restore %s --as NAME", item.Name)
+		if owner == "" && tx.ClusterVersion() >= VersionDeclaredForm {
+			if err := reclaimName(tx, item); err != nil {
+				return nil, err
+			}
 		}
 		if err := restoreVolume(tx, item, d.Volume, owner); err != nil {
 			return nil, err
 		}
 	}
 	return own, nil
+}
+
+// reclaimName frees the name of a separate volume that a restore has replaced. The restored one stays, unless it is incomplete.
+func reclaimName(tx *Tx, item *api.TrashItem) *api.Error {
+	key := api.Key(item.Tenant, item.Of)
+	holder := Volumes.Get(tx, key)
+	if holder == nil {
+		return nil
+	}
+	if holder.RestoredFrom != lineage(item.Volume) || holder.OwnerVM != "" || first(VMs.By(tx, "volume", key)) != nil ||
+		first(Standbys.By(tx, "volume", key)) != nil {
+		return nameTaken(api.KindVolume, item.Tenant, item.Of).
+			Do("first restore the VM's former volume under another name: debvisor trash restore %s --as NAME", item.Name)
+	}
+	if row := VolumeRestores.Get(tx, holder.ID); row == nil || row.Live || row.Stale {
+		return setAside(tx, holder, asideName(tx, holder))
+	}
+	_, err := Volumes.applyDelete(tx, Deletion{Tenant: holder.Tenant, Name: holder.Name, Modified: holder.Modified})
+	return err
 }
 
 // yieldAddresses drops the MACs and addresses that other VMs have taken meanwhile, so that new ones are chosen.
