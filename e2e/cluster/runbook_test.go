@@ -103,6 +103,22 @@ func TestRunbookOfALostNode(t *testing.T) {
 	runWithTheirData(t, c, dir, disk)
 }
 
+func TestALostVMIsNotRestoredOverItsNewerStandby(t *testing.T) {
+	t.Parallel()
+	east, west, _ := shopOnTwoHosts(t)
+	dir := t.TempDir()
+	east.do("backup-store create vault --node node1 --url " + dir + "/store --recovery-key-out " + dir + "/key")
+	east.do("backup create fine --name older")
+	east.write("fine-root", "newer")
+	east.syncTo(west)
+	east.lose(east.Node("node2"))
+	east.do("node confirm-off node2 --yes")
+	hasText(t, east.fails("backup restore --lost --replace --yes").Stderr, "failover execute shop --force", "restore older --replace")
+	west.do("failover execute shop --force --yes")
+	west.runs("fine", "stuck")
+	west.holds("fine-root", "newer")
+}
+
 func TestRunbookOfALostCluster(t *testing.T) {
 	t.Parallel()
 	lost, dir, home := harness.Start(t, harness.Options{Nodes: 1}), t.TempDir(), t.TempDir()
@@ -131,6 +147,7 @@ func TestRunbookOfALostCluster(t *testing.T) {
 		case strings.HasPrefix(line, "debvisor cluster restore "): // the test's host has another directory and address
 			t.Log(c.Must(append(words[1:], place(host)...)...))
 		case strings.HasPrefix(line, "debvisor backup-store attach "):
+			hasText(t, c.Run("backup", "restore", "--missing", "--plan").Stderr, "backup-store attach vault")
 			typo := c.Run("backup-store", "attach", "vault", "--url", dir+"/typo", "--recovery-key", dir+"/key")
 			if shown := c.Must("backup-store", "show", "vault", "-o", "json"); typo.Status == 0 || !strings.Contains(shown.Stdout, former+"/store") {
 				t.Errorf("a wrong location must fail and change nothing: %s\n%s", typo, shown)

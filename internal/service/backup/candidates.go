@@ -25,6 +25,15 @@ func (c *candidate) definition(view *fsm.View) *api.VM {
 	return &fsm.BackupDefinitions.Get(view, c.backups[0].Definition).VM
 }
 
+func (c *candidate) volumes(view *fsm.View) (volumes []*api.Volume) {
+	for _, d := range cmp.Or(c.vm, &api.VM{}).Disks {
+		if v := fsm.Volumes.Get(view, api.Key(c.vm.Tenant, d.Volume)); v != nil {
+			volumes = append(volumes, v)
+		}
+	}
+	return volumes
+}
+
 func (c *candidate) ids() (ids []string) {
 	if c.vm != nil {
 		ids = append(ids, c.vm.ID)

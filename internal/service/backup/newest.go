@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"time"
+	"strings"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
@@ -30,6 +30,9 @@ func Newest(c service.Caller, view *fsm.View, tenant string, s api.BackupSelecti
 			out.VMs = append(out.VMs, found.choose(view, s))
 		}
 	}
+	if s.Lost || s.Missing {
+		out.Notes = append(out.Notes, readOnlyStoreNotes(c, view)...)
+	}
 	slices.SortFunc(out.VMs, func(a, b api.NewestBackup) int { return cmp.Or(priority[b.VM]-priority[a.VM], cmp.Compare(a.VM, b.VM)) })
 	return out
 }
@@ -38,32 +41,47 @@ func Newest(c service.Caller, view *fsm.View, tenant string, s api.BackupSelecti
 func (c *candidate) namesakeNotes(view *fsm.View, s api.BackupSelection) []string {
 	b := fsm.Backups.Get(view, api.Key(c.backups[0].Tenant, c.choose(view, s).Backup))
 	holder := c.nameHolder
-	switch {
-	case b == nil, s.Lost && (holder.vm == nil || !fsm.AwaitsRestore(view, holder.vm)):
-		return nil
-	case !s.Missing && len(holder.backups) > 0 && holder.backups[0].Time.After(b.Time):
+	if b == nil || s.Lost && (holder.vm == nil || !fsm.AwaitsRestore(view, holder.vm)) {
 		return nil
 	}
-	return []string{fmt.Sprintf("another VM was named %s on %s, and is not restored; to restore it, run: "+
-		"debvisor backup restore %s --name NAME", c.name, b.Time.UTC().Format(time.DateOnly), b.Name)}
+	which := "a later"
+	if holder.vm == nil || holder.vm.CreatedAt.After(b.Time) || len(holder.backups) > 0 && holder.backups[0].Time.After(b.Time) {
+		if !s.Missing && len(holder.backups) > 0 {
+			return nil
+		}
+		which = "an earlier"
+	}
+	return []string{fmt.Sprintf("%s VM was also named %s, and is omitted; to restore its backup of %s, run: "+
+		"debvisor backup restore %s --name NAME", which, c.name, timeText(b.Time), b.Name)}
 }
 
 func (c *candidate) choose(view *fsm.View, s api.BackupSelection) api.NewestBackup {
 	out := api.NewestBackup{VM: c.name, Exists: c.vm != nil, VMIDs: c.ids()}
+	b, skipped := c.newestSuitable(view, s)
+	reasons := []string{skipped}
+	replicated, newer := c.replicationWarning(view, b)
+	if b != nil && (!newer || !s.Lost) {
+		out.Backup = b.Name
+		reasons = append(reasons, c.storeWarning(view, b, s), c.rollbackWarning(view, b))
+	}
+	reasons = append(reasons, replicated)
+	out.Reason = strings.Join(slices.DeleteFunc(reasons, func(text string) bool { return text == "" }), "; ")
+	return out
+}
+
+// newestSuitable returns nil if no backup is suitable. skipped names the newest one that is not.
+func (c *candidate) newestSuitable(view *fsm.View, s api.BackupSelection) (_ *api.Backup, skipped string) {
 	for _, b := range c.backups {
 		if s.Store != "" && s.Store != b.Store {
 			continue
 		}
-		why := unsuitable(b, s)
+		why := c.unsuitable(view, b, s)
 		if why == "" {
-			b = c.bestCopy(view, b, s)
-			out.Backup = b.Name
-			out.Reason = cmp.Or(c.storeWarning(view, b, s), out.Reason)
-			return out
+			return c.bestCopy(view, b, s), skipped
 		}
-		out.Reason = cmp.Or(out.Reason, "backup "+b.Name+" is skipped, because "+why)
+		skipped = cmp.Or(skipped, "backup "+b.Name+" is skipped, because "+why)
 	}
-	return out
+	return nil, skipped
 }
 
 // bestCopy prefers a good copy of a backup in a store without known trouble, and then one whose node is reachable.
@@ -81,40 +99,25 @@ func (c *candidate) bestCopy(view *fsm.View, b *api.Backup, s api.BackupSelectio
 	return best
 }
 
-// storeWarning names the alternative to a backup that may be gone with its node. That backup is still tried first,
-// because other nodes may have the directory mounted, and an older backup loses more.
-func (c *candidate) storeWarning(view *fsm.View, b *api.Backup, s api.BackupSelection) string {
-	node := lostStoreNode(view, b.Store)
-	if node == "" {
-		return ""
-	}
-	warning := fmt.Sprintf("store %s is on node %s, which is unreachable", b.Store, node)
-	for _, other := range c.backups {
-		if unsuitable(other, s) == "" && lostStoreNode(view, other.Store) == "" {
-			return fmt.Sprintf("%s; if the restore fails, repeat it with --store %s, which has a backup from %s", warning, other.Store,
-				other.Time.UTC().Format(time.RFC3339))
-		}
-	}
-	return warning
-}
-
-// lostStoreNode names the node with a store's directory if it is unreachable or removed.
-func lostStoreNode(view *fsm.View, store string) string {
-	name := fsm.BackupStoreStates.Get(view, store).Node
-	if node := fsm.Nodes.Get(view, name); node != nil && node.Lease == api.NodeLive {
-		return ""
-	}
-	return name
-}
-
-func unsuitable(b *api.Backup, s api.BackupSelection) string {
+func (c *candidate) unsuitable(view *fsm.View, b *api.Backup, s api.BackupSelection) string {
 	switch {
-	case b.Safety:
-		return "it holds what a restore replaced"
+	case b.Safety && !c.revertedTo(view, b):
+		return "it is a safety backup, which is restored only by its name"
 	case b.Diverged:
-		return "it holds what a forced failover left behind"
+		return "it is a diverged backup, which is restored only by its name"
 	case !b.Good() && !s.Damaged:
 		return "it is damaged"
 	}
 	return ""
+}
+
+// revertedTo reports whether the disks of a safety backup have come back from the trash, which undid the restore.
+func (c *candidate) revertedTo(view *fsm.View, b *api.Backup) bool {
+	volumes := c.volumes(view)
+	for _, d := range b.Disks {
+		if !slices.ContainsFunc(volumes, func(v *api.Volume) bool { return v.ID == d.VolumeID }) {
+			return false
+		}
+	}
+	return slices.ContainsFunc(volumes, func(v *api.Volume) bool { return v.ModifiedAt.After(b.Time) && v.Modified > b.Created })
 }

@@ -40,8 +40,8 @@ that have changed, e.g. --url after a cluster restore.`,
 		case !have.State.Writable():
 			in.Store = movedStore(have.BackupStore, &s)
 		case s.URL != "" && s.URL != have.URL:
-			return api.Errorf(api.CodeConflict, "exists already, and is in use at %s", have.URL).On(api.KindBackupStore, s.Name).
-				Do("attach the other location under another name; if the store has moved, change its url and apply its file")
+			return api.Errorf(api.CodeConflict, "exists already, and has the location %s", have.URL).On(api.KindBackupStore, s.Name).
+				Do("if it has moved, run: debvisor backup-store set %s --url URL --node NODE; another store needs another name", s.Name)
 		}
 		var task *api.Task
 		err = f.run(ctx, a, c, "backup store "+clean(s.Name)+" is attached", func(o ...client.Option) (*api.Action, error) {

@@ -4,6 +4,7 @@ package cli
 
 import (
 	"bytes"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -229,4 +230,26 @@ func TestBackupsFollowTheirVMAndNotItsName(t *testing.T) {
 		t.Errorf("want the advice for the newest backup, and no restore of the older one: %+v", got)
 	}
 	u.exits(2, "backup list --vm=")
+}
+
+func TestTheNewestBackupAfterARestoreAndItsRevert(t *testing.T) {
+	u := withLedger(t)
+	u.must("vm stop db")
+	u.must("backup create db --name bad")
+	var before api.VM
+	decodeJSON(t, u.must("vm show db -o json"), &before)
+	original := u.volumeID("ledger")
+	choice := func() string { return u.run(t, "backup", "restore", "--vm", "db", "--replace", "--plan").err }
+	u.must("backup restore good --replace")
+	if got := choice(); !strings.Contains(got, "using backup bad") || !strings.Contains(got, "since it was restored") {
+		t.Errorf("want a warning that the restore may be undone: %s", got)
+	}
+	restored := u.volumeID("ledger")
+	u.must(fmt.Sprint("revert vm/db --to ", before.Modified))
+	if u.volumeID("ledger") != original || u.volumeID("ledger-before-restore") != restored {
+		t.Error("the revert did not swap the separate volume")
+	}
+	if got := choice(); !strings.Contains(got, "using backup db-") {
+		t.Errorf("want the safety backup, which has the current data: %s", got)
+	}
 }

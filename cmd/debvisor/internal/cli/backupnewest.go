@@ -84,12 +84,15 @@ func (r *restoring) runNewest(ctx context.Context, a *app, c *client.Client) err
 }
 
 func (r *restoring) startNewest(ctx context.Context, a *app, c *client.Client, vm api.NewestBackup) (*api.Restored, error) {
+	if vm.Backup == "" && vm.Reason != "" {
+		return nil, api.Errorf(api.CodeNotFound, "is not restored: %s", vm.Reason).On(api.KindVM, api.Key(a.tenantName(), vm.VM))
+	}
 	if vm.Reason != "" {
 		a.notef("%svm %s: %s", api.PlanWarning, clean(vm.VM), clean(vm.Reason))
 	}
 	if vm.Backup == "" {
 		return nil, api.Errorf(api.CodeNotFound, "has no usable backup").On(api.KindVM, api.Key(a.tenantName(), vm.VM)).
-			Do("see: debvisor backup list")
+			Do("if it is a copy of another VM, run: debvisor backup restore BACKUP --replace --name %s", vm.VM)
 	}
 	a.notef("vm %s: using backup %s", clean(vm.VM), clean(vm.Backup))
 	one := *r
