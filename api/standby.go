@@ -67,4 +67,13 @@ type AddedDisk struct {
 type ReservedNames struct {
 	VMs     []string `json:"vms"`
 	Volumes []string `json:"volumes"`
+
+	Clashes []NameClash `json:"clashes,omitzero"` // names that the plan needs but does not hold
+}
+
+// NameClash is a VM or volume of a recovery plan whose name, or whose VM's name, an unrelated object has in this region.
+type NameClash struct {
+	Kind      string `json:"kind"`
+	Name      string `json:"name"`
+	ManagedBy string `json:"managed_by,omitzero"` // set of HCL files that declares the plan's VM
 }

@@ -231,13 +231,24 @@ func trashStandby(tx *Tx, row *api.Standby) {
 func ReservedNames(r Reader, rep *api.Replication) api.ReservedNames {
 	names := api.ReservedNames{VMs: []string{}, Volumes: []string{}}
 	add := func(vm *api.VM) {
-		if own := VMs.Get(r, keyOf(&vm.Meta)); own != nil && own.ID != vm.ID {
-			return
+		clash := func(kind, name string) {
+			found := api.NameClash{Kind: kind, Name: name, ManagedBy: vm.Labels[api.ManagedLabel]}
+			if !slices.Contains(names.Clashes, found) {
+				names.Clashes = append(names.Clashes, found)
+			}
 		}
-		names.VMs = including(names.VMs, vm.Name)
+		own := VMs.Get(r, keyOf(&vm.Meta))
+		taken := own != nil && own.ID != vm.ID
+		if taken {
+			clash(api.KindVM, vm.Name)
+		} else {
+			names.VMs = including(names.VMs, vm.Name)
+		}
 		for _, d := range vm.Disks {
-			if v := Volumes.Get(r, api.Key(rep.Tenant, d.Volume)); v == nil || slices.Contains(rep.VMs, vm.ID) {
+			if v := Volumes.Get(r, api.Key(rep.Tenant, d.Volume)); !taken && (v == nil || slices.Contains(rep.VMs, vm.ID)) {
 				names.Volumes = including(names.Volumes, d.Volume)
+			} else if !slices.Contains(names.Volumes, d.Volume) {
+				clash(api.KindVolume, d.Volume)
 			}
 		}
 	}

@@ -161,6 +161,13 @@ func (a *app) plan(cmd *cobra.Command, c *client.Client, f *fileFlags, destroy b
 	if err != nil {
 		return nil, err
 	}
+	away, err := readAwayPlans(cmd.Context(), c, slices.Concat(set.Objects, have.list))
+	if err != nil {
+		return nil, err
+	}
+	for _, plan := range away {
+		a.skipClashes(plan, set, have)
+	}
 	p := &proposal{Set: set.Name, desired: set.Objects}
 	if destroy {
 		p.desired, p.Differences = nil, spec.Destroy(set.Objects, have.current)
@@ -175,9 +182,7 @@ func (a *app) plan(cmd *cobra.Command, c *client.Client, f *fileFlags, destroy b
 		if f.prune {
 			p.Differences = append(p.Differences, spec.Prune(set.Name, set.Objects, have.list)...)
 		}
-		if err := a.skipAway(cmd.Context(), c, p); err != nil {
-			return nil, err
-		}
+		a.skipAway(away, p)
 	}
 	if err := p.reviewRecoveryKeys(cmd.Context(), a, c); err != nil {
 		return nil, err

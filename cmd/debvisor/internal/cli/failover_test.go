@@ -66,6 +66,38 @@ func TestAVMWhoseNameIsTakenAtTheTargetWaitsAlone(t *testing.T) {
 	west.says("failover history", "retry")
 }
 
+func TestTheFilesOfAPlanLeaveAnUnrelatedVMAlone(t *testing.T) {
+	t.Parallel()
+	east, west := eastAndWest(t)
+	vm := func(name, disk string) string {
+		return "vm \"" + name + "\" {\n cpus = 1\n memory = \"128MiB\"\n disk \"" + disk + "\" { size = \"4MiB\" }\n}\n"
+	}
+	vms := vm("mail", "root") + vm("aux", "root")
+	whole := writeIn(t, t.TempDir(), "m.hcl", vms+"recovery_plan \"m\" {\n vms = [\"mail\", \"aux\"]\n to = [\"west\"]\n}")
+	withoutPlan := writeIn(t, t.TempDir(), "m.hcl", vms)
+	alone := writeIn(t, t.TempDir(), "m.hcl", vm("mail", "root"))
+	own := writeIn(t, t.TempDir(), "own.hcl", vm("mail", "spool"))
+	west.must("apply --yes -f " + own)
+	east.must("apply --yes -f " + whole)
+	east.refuses(map[string]string{"replication sync m": "would not start"})
+	check := func() {
+		t.Helper()
+		for _, set := range []string{"m", "own"} {
+			west.must("vm label mail managed-by=" + set)
+			west.says("plan --set "+set+" -f "+own, "1 unchanged")
+			west.says("apply --yes --prune -f "+whole, "mail is skipped", "nothing to do")
+			west.says("apply --yes -f "+withoutPlan, "mail is skipped", "nothing to do")
+		}
+	}
+	check()
+	west.says("plan --set renamed -f "+whole, "mail is skipped")
+	east.must("failover execute m --yes --vms aux")
+	west.says("apply --yes -f "+whole, "mail is skipped", "1 changed") // aux joins the set
+	check()
+	west.says("destroy --yes -f "+alone, "mail is skipped", "nothing to do")
+	west.says("plan -f "+own, "1 unchanged")
+}
+
 func TestAFormerOwnerWithoutItsStoreNamesTheWayOut(t *testing.T) {
 	t.Parallel()
 	east, west := eastAndWest(t)
@@ -79,6 +111,8 @@ func TestAFormerOwnerWithoutItsStoreNamesTheWayOut(t *testing.T) {
 	}
 	west.must("failover back web --yes")
 	east.refuses(map[string]string{"replication sync web": "region update east --store"})
+	west.says("failover execute web --plan", "node1") // the owner lists the VMs, because no point has arrived
+	west.refuses(map[string]string{"failover execute web --plan --vms none": "no vm none"})
 	west.must("backup-store create spare --url " + t.TempDir() + " --recovery-key-out " + t.TempDir() + "/key")
 	west.must("region update east --store spare")
 	east.must("replication sync web")
