@@ -88,6 +88,10 @@ func TestAFailbackKeepsTheDisksThatADeadHostCouldNotSave(t *testing.T) {
 				east.do("node confirm-off node1 --yes")
 				east.do("failover back shop --yes")
 			} else {
+				harness.Until(t, time.Minute, "the former owner's plan names the node", func() (bool, string) {
+					plan := east.Run("failover", "back", "shop", "--plan")
+					return strings.Contains(plan.Stderr, "confirm-off node1"), plan.Stdout + plan.Stderr
+				})
 				hasText(t, west.fails("failover back shop --yes").Stderr, "confirm-off node1", "--vms fine")
 				west.do("failover back shop --yes --vms fine")
 				hasText(t, east.fails("failover retry shop").Stderr, "confirm-off node1")
@@ -117,7 +121,7 @@ func TestAFailbackLeavesAVMThatNeverLeftItsDeadHost(t *testing.T) {
 				west.do("vm create twin --memory 128MiB")
 				east.do("vm create twin --memory 64MiB --node node2")
 				west.apply("recovery_plan \"shop\" {\n vms = [\"fine\", \"stuck\", \"twin\"]\n to = [\"east\"]\n}")
-				east.fails("failover back shop --yes") // on the name, after it has ended the wait for the host
+				east.fails("failover back shop --yes") // on the name
 				west.do("vm delete twin --yes")
 				east.do("vm delete twin --yes")
 				hasText(t, east.do("replication status").Stdout, "vm stuck")

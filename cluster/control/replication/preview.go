@@ -102,8 +102,9 @@ type Question struct {
 	Plan     string        `json:"plan"` // key
 	ID       string        `json:"id,omitzero"`
 	Point    uint64        `json:"point,omitzero"`
-	Mode     string        `json:"mode,omitzero"` // of the failover; default graceful
-	VMs      *[]string     `json:"vms,omitzero"`  // names of the chosen VMs; nil: all
+	Mode     string        `json:"mode,omitzero"`     // of the failover; default graceful
+	VMs      *[]string     `json:"vms,omitzero"`      // names of the chosen VMs; nil: all
+	Handover bool          `json:"handover,omitzero"` // asks the owner instead, for its preview of a graceful failover to the caller
 }
 
 // failover is the failover that the question is about.
@@ -116,9 +117,12 @@ func (q Question) failover() *api.Failover {
 }
 
 // Fit answers a peer's Question.
-func (s *Service) Fit(_ context.Context, peer *api.Region, in Question) (out api.FailoverPreview, _ error) {
+func (s *Service) Fit(ctx context.Context, peer *api.Region, in Question) (out api.FailoverPreview, _ error) {
 	view := s.State.Read()
 	rep := fsm.SharedPlan(view, peer, in.Plan, in.ID)
+	if in.Handover {
+		return s.previewHandover(ctx, view, rep, peer.Name, in)
+	}
 	if in.Arrivals == nil {
 		if rep == nil || rep.Role != api.RoleStandby {
 			return out, api.Errorf(api.CodeConflict, "the target has no recovery point of this plan yet")
@@ -142,6 +146,31 @@ func (s *Service) Fit(_ context.Context, peer *api.Region, in Question) (out api
 		out.Point, out.PointAt = rep.Point(0).Number, rep.Point(0).Time
 	}
 	return out, nil
+}
+
+// previewHandover answers a target that has no point to tell it which VMs would arrive.
+func (s *Service) previewHandover(ctx context.Context, view *fsm.View, rep *api.Replication, to string, q Question) (
+	api.FailoverPreview, error) {
+	if rep == nil || rep.Role != api.RoleOwner || rep.Target(to) == nil {
+		return api.FailoverPreview{}, api.Errorf(api.CodeConflict, "the plan is not replicated to region %s", to)
+	}
+	p, err := s.previewTo(ctx, view, rep, to, api.FailoverArgs{VMs: q.VMs})
+	p.Problem = cmp.Or(handoverObstacle(view, rep, to), p.Problem)
+	return p, err
+}
+
+// askOwner previews a graceful failover to this region while its points may lack VMs. An older owner cannot answer.
+// That is no obstacle, because the failover sends a point, and checks it before it stops anything.
+func (s *Service) askOwner(ctx context.Context, view *fsm.View, rep *api.Replication, q Question) api.FailoverPreview {
+	q.Handover = true
+	out := api.FailoverPreview{VMs: []api.PreviewedVM{}}
+	if err := s.call(ctx, rep.OwnerRegion, ServiceFit, q, &out); err != nil {
+		out.Notes = append(snapshotWarnings(view, rep, q.Mode), api.PlanWarning+
+			"the VMs were not checked, because this region has not received them yet; to check them, use --plan in region "+rep.OwnerRegion)
+	}
+	out.At = ""
+	out.Problem = api.CleanText(out.Problem, api.TextLengthMax)
+	return out
 }
 
 // Readiness says whether a target's standby volumes hold its newest point.
@@ -343,7 +372,9 @@ func (s *Service) previewTo(ctx context.Context, view *fsm.View, rep *api.Replic
 				On(api.KindRecoveryPlan, q.Plan).
 				Do("if that region is down, retry with --force; if it is only disconnected, the VMs will run in both regions")
 		}
-		if p.VMs = []api.PreviewedVM{}; rep.Point(0) != nil { // the failover sends a point, and checks it before it stops anything
+		if rep.Point(0) == nil || rep.Unsaved {
+			p = s.askOwner(ctx, view, rep, q)
+		} else {
 			p = s.fitPoint(view, rep, q)
 		}
 	default:
