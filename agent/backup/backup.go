@@ -400,7 +400,7 @@ func (c Config) verify(ctx context.Context, t agent.Task) error {
 func inspect(ctx context.Context, repo *backupstore.Repo, id string, data bool) (fsm.BackupCheck, error) {
 	check, err := fsm.BackupCheck{Manifest: id, Verified: data}, repo.Verify(ctx, id, data)
 	if _, damaged := errors.AsType[*backupstore.DamageError](err); damaged {
-		check.Damage, err = err.Error(), nil
+		check.Damage, err = damageText(err), nil
 	} else if api.CodeOf(err) == api.CodeNotFound {
 		check.Gone, err = true, nil
 	}

@@ -74,7 +74,7 @@ func (c Config) markDamaged(ctx context.Context, repo *backupstore.Repo, b *api.
 	damaged, _ := repo.Damaged(ctx) // a part of them is better than none
 	var checks []fsm.BackupCheck
 	for id, damage := range damaged {
-		checks = append(checks, fsm.BackupCheck{Manifest: id, Damage: api.CleanText(damage.Error(), api.TextLengthMax)})
+		checks = append(checks, fsm.BackupCheck{Manifest: id, Damage: damageText(damage)})
 	}
 	c.mark(ctx, b, checks)
 	return slices.Collect(maps.Keys(damaged))
@@ -97,6 +97,15 @@ func (c Config) markedManifests(b *api.Backup) (ids []string) {
 		}
 	}
 	return ids
+}
+
+// damageText is the damage of a backup, worded to follow "is damaged: ".
+func damageText(err error) string {
+	text := err.Error()
+	if damage, ok := errors.AsType[*backupstore.DamageError](err); ok {
+		text = strings.Replace(text, damage.Error(), damage.Detail(), 1)
+	}
+	return api.CleanText(text, api.TextLengthMax)
 }
 
 // beginHealing precedes the writing of b. If the VM's last backup is damaged, it reads all of that backup, so that b reuses none
@@ -159,7 +168,7 @@ func (m *maintenance) reportBlockers(ctx context.Context, tenant string, failure
 		}
 		names = append(names, b.Name)
 		if b.Damage == "" {
-			checks = append(checks, fsm.BackupCheck{Manifest: id, Damage: api.CleanText(blocked.Backups[id].Error(), api.TextLengthMax)})
+			checks = append(checks, fsm.BackupCheck{Manifest: id, Damage: damageText(blocked.Backups[id])})
 		}
 	}
 	if err := m.reportChecks(ctx, checks); err != nil {

@@ -67,7 +67,11 @@ func (c Config) maintain(ctx context.Context, t agent.Task) (err error) {
 	} else if err != nil {
 		return m.withKeyAdvice(final(name, err))
 	}
-	if m.args.Scrub && (len(m.badPacks) > 0 || m.damaged > 0) { // the daily share only marks the backups
+	if m.args.Scrub && len(m.badPacks) > 0 && m.damaged == 0 {
+		return api.Errorf(api.CodeConflict, "no backup is damaged, but the store has bad packs: %s", strings.Join(m.badPacks, ", ")).
+			Do("to remove them, run: debvisor backup-store gc %s", name)
+	}
+	if m.args.Scrub && m.damaged > 0 { // the daily share only marks the backups
 		return api.Errorf(api.CodeConflict, "damaged backups: %d; bad packs: %s", m.damaged, cmp.Or(strings.Join(m.badPacks, ", "), "none")).
 			Do("see: debvisor backup list; the next backup of each VM uploads bad blocks again")
 	}

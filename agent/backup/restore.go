@@ -41,7 +41,7 @@ func (c Config) openBackup(ctx context.Context, view *fsm.View, b *api.Backup) (
 	if !isDamage(err) && api.CodeOf(err) != api.CodeNotFound {
 		return openedBackup{}, err
 	}
-	c.mark(ctx, b, []fsm.BackupCheck{{Manifest: b.Manifest, Damage: err.Error()}})
+	c.mark(ctx, b, []fsm.BackupCheck{{Manifest: b.Manifest, Damage: damageText(err)}})
 	return openedBackup{}, manifestError{err}
 }
 

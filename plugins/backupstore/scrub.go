@@ -27,6 +27,11 @@ func (e *DamageError) Error() string { return e.Unwrap().Error() }
 
 // Unwrap returns the error as an *api.Error.
 func (e *DamageError) Unwrap() error {
+	return api.Errorf(api.CodeInvalid, "the backup store is damaged: %s", e.Detail())
+}
+
+// Detail is the reason, followed by the packs.
+func (e *DamageError) Detail() string {
 	text := e.Reason
 	if len(e.Packs) > 0 {
 		text += "; affected packs: " + strings.Join(e.Packs[:min(len(e.Packs), namedPacksMax)], ", ")
@@ -34,7 +39,7 @@ func (e *DamageError) Unwrap() error {
 	if more := len(e.Packs) - namedPacksMax; more > 0 {
 		text += fmt.Sprintf(" and %d more", more)
 	}
-	return api.Errorf(api.CodeInvalid, "the backup store is damaged: %s", text)
+	return text
 }
 
 func isDamage(err error) bool {

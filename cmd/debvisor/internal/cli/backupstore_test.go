@@ -4,9 +4,11 @@ package cli
 
 import (
 	"io/fs"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"strings"
+	"testing"
 
 	"github.com/debvisor/debvisor/api"
 )
@@ -29,6 +31,16 @@ func (u backupUser) survivesTheCluster() {
 	next.must(extract + " --cluster " + lost.ClusterID)
 	next.says("cluster restore "+u.dir+"/c/cluster.backup --verify --passphrase-file "+u.dir+"/c/cluster.passphrase", lost.ClusterID)
 
+	next.fails("backup-store scrub vault", u.damageLargestPack())
+	next.says("backup list", "damaged")
+	next.must("backup create web --name healed")
+	next.says("backup verify unchanged", "is intact")
+	next.says("backup-store show vault", "/vault")
+	next.says("backup-store delete vault --plan", "the data stays in the store")
+}
+
+// damageLargestPack returns the beginning of the pack's name.
+func (u backupUser) damageLargestPack() string {
 	var largest string
 	var size int64
 	err := filepath.WalkDir(u.dir+"/vault", func(path string, d fs.DirEntry, err error) error {
@@ -40,10 +52,24 @@ func (u backupUser) survivesTheCluster() {
 	if err != nil || os.Truncate(largest, size/2) != nil {
 		u.t.Fatal(err, largest)
 	}
-	next.fails("backup-store scrub vault", filepath.Base(largest)[:16])
-	next.says("backup list", "damaged")
-	next.must("backup create web --name healed")
-	next.says("backup verify unchanged", "is intact")
-	next.says("backup-store show vault", "/vault")
-	next.says("backup-store delete vault --plan", "the data stays in the store")
+	return filepath.Base(largest)[:16]
+}
+
+func TestAScrubSaysHowToRemoveBadPacksThatNoBackupNeeds(t *testing.T) {
+	t.Parallel()
+	u := backupUser{userOfDev(t, t.TempDir()), t.TempDir(), make([]byte, api.MiB)}
+	_, _ = rand.NewChaCha8([32]byte{}).Read(u.disk)
+	u.must("image create disk --format raw --file " + writeIn(t, u.dir, "disk.raw", string(u.disk)))
+	u.must("vm create web --memory 64MiB --image disk")
+	u.must("backup-store create vault --url " + u.dir + "/vault --recovery-key-out " + u.dir + "/key")
+	u.must("backup create web --name first")
+	u.fails("backup verify first", u.damageLargestPack())
+	if damage := u.backups()[0].Damage; damage == "" || strings.Contains(damage, "store is damaged") {
+		t.Errorf("the backup is damaged: %s", damage)
+	}
+	u.must("backup delete first --yes")
+	u.eventually("the backup is gone", func() bool { return len(u.backups()) == 0 })
+	u.fails("backup-store scrub vault", "backup-store gc vault")
+	u.must("backup-store gc vault")
+	u.must("backup-store scrub vault")
 }
