@@ -20,8 +20,11 @@
   header {
     display: flex;
     align-items: center;
-    justify-content: space-between;
+    flex-wrap: wrap;
     gap: var(--space-3);
     margin-bottom: var(--space-3);
+  }
+  h2 {
+    margin-right: auto;
   }
 </style>

@@ -112,7 +112,7 @@
         empty={t.noStores}
         rows={(status?.stores ?? []).map((s) => [
           { text: s.store, href: `/backup-stores/${s.store}` },
-          { text: look(s.damaged ? 'damaged' : s.state).text },
+          look(s.damaged ? 'damaged' : s.state),
           { text: s.backups },
           { text: bytes(s.used_bytes) },
           { text: s.dedup_ratio?.toFixed(1) },

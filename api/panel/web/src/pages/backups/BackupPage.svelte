@@ -9,7 +9,7 @@
   import { refusal } from '$/session/can.svelte'
   import t from '$/texts/en/backups'
   import BackupFiles from './BackupFiles.svelte'
-  import { copy, keep, look, perform, restore, span, stateOf, testOf, typeOf, verificationOf } from './backup'
+  import { copy, keep, look, perform, restore, span, stateOf, takenNameOf, testOf, typeOf, verificationOf } from './backup'
 
   let { tenant, name, tab = '' }: { tenant: string; name: string; tab?: string } = $props()
 
@@ -22,7 +22,7 @@
 <ObjectPage kind="backup" {name} {tenant} {tab} {above} object={backup} list={backups} tabs={[{ id: 'files', title: t.files }]} why fixed>
   {#snippet state(b)}<State {...look(stateOf(b))} />{/snippet}
   {#snippet actions(b)}
-    <Button icon="history" reason={reason('restore')} onclick={() => restore(b, !!vms.get(`${tenant}/${b.vm}`))}>{t.restore}</Button>
+    <Button icon="history" reason={reason('restore')} onclick={() => restore(b, takenNameOf(b, vms.items))}>{t.restore}</Button>
     <Button icon="play" reason={reason('restore')} onclick={() => perform('test', b)}>{t.verbs.test}</Button>
     <Button icon="check" reason={reason('verify')} onclick={() => perform('verify', b)}>{t.verbs.verify}</Button>
     <Button reason={reason('restore')} onclick={() => copy(b, stores.items.map((store) => store.name))}>{t.copy}</Button>

@@ -44,8 +44,9 @@
     empty={t.none}
     rows={backupsOf(vm, ids, backups.items).map((b) => [
       { text: b.name, href: `/backups/${keyOf(b)}` },
-      ...[look(stateOf(b)).text, typeOf(b), moment(b.time), b.store, bytes(b.added_bytes ?? 0)].map((text) => ({ text })),
-      { acts: [{ icon: 'history', label: `${t.restore} ${b.name}`, reason: b.state === 'ready' ? undefined : t.notReady, run: () => restore(b, true) }] },
+      look(stateOf(b)),
+      ...[typeOf(b), moment(b.time), b.store, bytes(b.added_bytes ?? 0)].map((text) => ({ text })),
+      { acts: [{ icon: 'history', label: `${t.restore} ${b.name}`, reason: b.state === 'ready' ? undefined : t.notReady, run: () => restore(b, vm.name) }] },
     ])}
   />
 </Card>

@@ -1,7 +1,7 @@
 import { expect, test, vi } from 'vitest'
 import { acting } from '../../act/act.svelte'
 import type { Objects } from '../../api/client'
-import { type Backup, backupsOf, restore, restoreNewest, typeOf, verificationOf } from './backup'
+import { type Backup, backupsOf, restore, restoreNewest, takenNameOf, typeOf, verificationOf } from './backup'
 
 vi.mock('../../route.svelte', () => ({ route: {} }))
 vi.mock('../../api/client', () => ({
@@ -15,11 +15,11 @@ const backup = (more: Partial<Backup> = {}): Backup =>
   ({ tenant: 'default', name: 'monday', vm: 'web', vm_id: 'now', state: 'ready', time: '2026-01-05T00:00:00Z', ...more }) as Backup
 
 test('a damaged backup is restored only with salvage', async () => {
-  restore(backup({ damage: 'a bad block' }), true)
+  restore(backup({ damage: 'a bad block' }), 'web')
   expect(acting.act?.choices?.find((choice) => choice.name === 'salvage')?.value).toBe(true)
   await expect(acting.act?.check?.({ salvage: false })).rejects.toThrow()
   await expect(acting.act?.check?.({ salvage: true })).resolves.toBeUndefined()
-  restore(backup(), true)
+  restore(backup(), 'web')
   await expect(acting.act?.check?.({ salvage: false })).resolves.toBeUndefined()
 })
 
@@ -27,6 +27,14 @@ test('the server chooses the newest backup, and the dialog names the skipped one
   await restoreNewest(vm, [backup({ name: 'monday-far', copy_of: 'monday' }), backup({ name: 'tuesday' }), backup()])
   expect(acting.act?.steps.map((step) => step.name)).toEqual(['monday'])
   expect(acting.act?.about).toContain('tuesday')
+})
+
+test('a copy is named after the current name of its VM', async () => {
+  const old = backup({ vm: 'former' })
+  await restoreNewest(vm, [old])
+  expect(acting.act?.choices?.find((choice) => choice.name === 'name')?.value).toBe('web-restored')
+  expect(takenNameOf(old, [vm])).toBe('web')
+  expect(takenNameOf(old, [])).toBeUndefined()
 })
 
 test('safety backups and copies differ from plain ones', () => {

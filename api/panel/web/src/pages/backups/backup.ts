@@ -65,8 +65,14 @@ export function backUp(vm: Objects['VM'], stores: string[]): void {
   })
 }
 
+/** takenNameOf is the current name of a backup's VM, or else its former name if another VM has that now. */
+export function takenNameOf(backup: Backup, vms: Objects['VM'][]): string | undefined {
+  const ofTenant = vms.filter((vm) => vm.tenant === backup.tenant)
+  return (ofTenant.find((vm) => vm.id === backup.vm_id) ?? ofTenant.find((vm) => vm.name === backup.vm))?.name
+}
+
 /** restore never replaces a VM: that needs a safety backup first, which the command line takes. */
-export function restore(backup: Backup, nameTaken: boolean, notes: string[] = []): void {
+export function restore(backup: Backup, takenName: string | undefined, notes: string[] = []): void {
   const query = { tenant: backup.tenant ?? 'default' }
   const body = ({ name, disk, start, no_network, salvage }: Chosen) => ({
     ...(disk ? { name, disk } : { name, start: !!start, no_network: !!no_network }),
@@ -80,7 +86,7 @@ export function restore(backup: Backup, nameTaken: boolean, notes: string[] = []
     done: t.restoring,
     choices: [
       { name: 'disk', label: t.what, value: '', options: [{ value: '', label: t.wholeVM }, ...disks] },
-      { name: 'name', label: t.newName, value: nameTaken ? `${backup.vm}-restored` : backup.vm },
+      { name: 'name', label: t.newName, value: takenName ? `${takenName}-restored` : backup.vm },
       { name: 'start', label: t.start },
       { name: 'no_network', label: t.noNetwork },
       { name: 'salvage', label: t.salvage, hint: t.salvageHint, value: !!backup.damage },
@@ -120,7 +126,7 @@ async function newest(query: Selection): Promise<{ vms: Objects['NewestBackup'][
 export async function restoreNewest({ name, tenant = 'default' }: Objects['VM'], backups: Backup[]): Promise<void> {
   const { vms, notes } = await newest({ tenant, vm: name })
   const backup = backups.find((b) => b.tenant === tenant && b.name === vms[0]?.backup)
-  if (backup) restore(backup, true, notes)
+  if (backup) restore(backup, name, notes)
 }
 
 /** restoreMany restores deleted VMs, or replaces those whose disks are lost, of which no safety backup can be taken. */

@@ -23,7 +23,7 @@ export default {
   problem: 'Problem',
   unconfirmed: 'The VMs do not start until the other regions have confirmed the owner.',
   omitted: (count: number) => `Selected VMs that are not replicated, because they are denied to whoever saved the plan: ${count}`,
-  cannotStart: (region: string, why: string) => `The VMs could not start in region ${region}: ${why}`,
+  cannotStart: (region: string, why: string) => `The VMs would not start in a failover to region ${region}: ${why}`,
   unsent: (region: string, vm: string, why: string) => `Region ${region} could not send VM ${vm}: ${why}`,
   partial: (count = 0) => `${count} (partial)`,
   cannotSend: (region: string, why: string) => `The replication to region ${region} failed: ${why}`,
