@@ -101,7 +101,7 @@ func BuiltinAlertRules() []AlertRule {
 		rule("rpo-missed", EventRPOMissed, SeverityWarning, 30*time.Second, "The newest recovery point of a plan is older than its RPO."),
 		rule("failover-failed", EventFailoverFailed, SeverityCritical, 0, "The last failover or test of a recovery plan failed."),
 		rule("recovery-not-ready", EventRecoveryNotReady, SeverityWarning, time.Minute,
-			"A recovery plan is unconfirmed, or its VMs could not start at a target."),
+			"A recovery plan is unconfirmed, or its VMs would not start in a failover."),
 		rule("region-unreachable", EventRegionUnreachable, SeverityWarning, time.Minute, "Another region is unreachable."),
 		{Meta: Meta{Name: "pool-full-soon"}, Metric: "pool_used_bytes", FullWithin: 7 * 24 * time.Hour, Severity: SeverityWarning,
 			Description: "At its current growth, a pool is full within a week."},

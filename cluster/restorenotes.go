@@ -51,7 +51,8 @@ func restoreNotes(state *fsm.FSM, rehome fsm.ClusterRehome) ([]string, error) {
 	}
 	note("nodes removed, with the settings to apply again after they join", nodes)
 	note("join tokens revoked", tokens)
-	note("backup stores that get no backups until you run debvisor backup-store attach NAME --take-over", storeNames(before))
+	note("backup stores that get no backups until you run debvisor backup-store attach NAME --recovery-key FILE --take-over",
+		storeNames(before))
 	note("BMCs kept for the nodes that join under these names", kept)
 	note("BMCs removed, to be declared again after their nodes join", dropped)
 	note("snapshots that keep their disks but lose their saved memory", memory)

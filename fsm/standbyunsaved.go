@@ -36,7 +36,7 @@ func UnconfirmedGuest(r Reader, vmID string) *api.Error {
 	if i == nil || nodeIsLive(r, i.Owner) {
 		return nil
 	}
-	return api.Errorf(api.CodeConflict, "node %s has not confirmed the end of its former guest", i.Owner).
+	return api.Errorf(api.CodeConflict, "node %s has not confirmed that the VM is stopped", i.Owner).
 		Do("start that node, or if it is off, run in its region: debvisor node confirm-off %s", i.Owner)
 }
 

@@ -48,7 +48,7 @@ func Problems(rep *api.Replication) (texts []string) {
 	}
 	for _, t := range rep.Targets {
 		if t.Problem != "" {
-			texts = append(texts, "the VMs could not start in region "+t.Region+": "+t.Problem)
+			texts = append(texts, "the VMs would not start in a failover to region "+t.Region+": "+t.Problem)
 		}
 	}
 	return texts

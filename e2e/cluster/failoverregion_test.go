@@ -157,7 +157,7 @@ recovery_plan "shop" {
 func startShop(t *testing.T, east, west *dcRegion) {
 	pairDCs(t, east.Cluster, west.Cluster)
 	east.apply(shopPlan)
-	hasText(t, east.Run("replication", "sync", "shop").Stderr, "could not start the VMs", "dr")
+	hasText(t, east.Run("replication", "sync", "shop").Stderr, "would not start in a failover", "dr")
 	west.apply("network \"dr\" {\n driver = \"nat\"\n subnets = [\"10.2.0.0/24\"]\n}\n")
 }
 

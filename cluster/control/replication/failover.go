@@ -155,7 +155,7 @@ func (s step) sent(ctx context.Context) fsm.FailoverAdvance {
 		case err != nil:
 			return fsm.FailoverAdvance{Error: err.Error()}
 		case target.Problem != "":
-			return fsm.FailoverAdvance{Error: "the target could not start the VMs: " + target.Problem}
+			return fsm.FailoverAdvance{Error: "the VMs would not start at the target: " + target.Problem}
 		case target.Waiting == "":
 			return fsm.FailoverAdvance{Detail: "sent " + api.FormatSize(t.Point.SentBytes)}
 		case target.Failure != "" && s.age > patience:

@@ -209,7 +209,7 @@ func delivered(t *api.ReplicationTarget, after uint64) (done bool, failure strin
 	case t.Covers > after && t.Point.Partial():
 		return true, fmt.Sprintf("replication to region %s is incomplete: %s", t.Region, t.Error)
 	case t.Covers > after && t.Problem != "":
-		return true, fmt.Sprintf("region %s has the recovery point, but could not start the VMs: %s", t.Region, t.Problem)
+		return true, fmt.Sprintf("region %s has the recovery point, but the VMs would not start in a failover: %s", t.Region, t.Problem)
 	case t.Covers > after:
 		return true, ""
 	case t.Round == 0 && t.Began > after:

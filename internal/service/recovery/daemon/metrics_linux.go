@@ -22,7 +22,7 @@ func newRecoveryMetrics(server *cluster.Server) *recoveryMetrics {
 		"lag_seconds":      "Age of the newest recovery point; at the owner, that of the slowest target.",
 		"rpo_seconds":      "Maximum age that the plan allows for its newest recovery point.",
 		"sent_bytes":       "Bytes that were sent for the newest recovery point.",
-		"ready":            "1 unless the plan is unconfirmed, or its VMs could not start at a target.",
+		"ready":            "1 unless the plan is unconfirmed, or its VMs would not start in a failover.",
 		"armed":            "1 if the target could take over automatically.",
 		"failover_failed":  "1 if the last failover or test failed.",
 		"test_age_seconds": "Time since the last test failover ended.",
