@@ -38,6 +38,7 @@ func TestAFailbackRebuildsTheStandbysOfADeadHost(t *testing.T) {
 	east, west, host := shopOnTwoHosts(t)
 	east.do("failover execute shop --yes")
 	west.syncTo(east)
+	east.runs() // the test's clones have ended
 	east.lose(host)
 	west.write("stuck-root", "west")
 	west.do("failover back shop --yes")
@@ -56,6 +57,7 @@ func TestOnlyAFailbackThatNamesThemDeletesTheSnapshotsOnADeadHost(t *testing.T) 
 			if saved {
 				east.do("failover execute shop --yes")
 				west.syncTo(east)
+				east.runs() // the test's clones have ended
 				east.lose(host)
 				east.fails("failover test shop --yes")
 			} else {

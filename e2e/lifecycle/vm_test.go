@@ -177,7 +177,8 @@ func (w *world) trashAndRestore() {
 		return
 	}
 	revision := g.vm().Modified
-	w.run(g.region, "vm delete %s --yes", g.name) // without a plan, because everything must return
+	deleted := succeeded(w.try(g.region, "vm delete %s --yes", g.name))
+	w.plans += deleted.Stderr // only its warnings, because everything else must return
 	if w.coin() {
 		w.run(g.region, "trash restore vm/%s", g.name)
 	} else {

@@ -3,6 +3,7 @@ package trash
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
@@ -31,6 +32,10 @@ func planNotes(_ service.Caller, plan *service.Plan) error {
 		if item := fsm.TrashOf(plan.After, c.Kind, was.Tenant, was.ID); item != nil {
 			plan.Trashed = append(plan.Trashed, c.Kind+"/"+c.Key)
 			plan.Notes = append(plan.Notes, fmt.Sprintf("%s %s stays in the trash until %s", c.Kind, c.Key, item.Expires.Format(time.RFC3339)))
+			if lost := lostSnapshots(plan.After, item); len(lost) > 0 {
+				plan.Notes = append(plan.Notes, fmt.Sprintf("%sthese snapshots are deleted permanently, because they include a volume that "+
+					"does not go to the trash with vm %s: %s", api.PlanWarning, c.Key, strings.Join(lost, ", ")))
+			}
 			if warning := fullPool(plan.After, item); warning != "" && !slices.Contains(plan.Notes, warning) {
 				plan.Notes = append(plan.Notes, warning)
 			}
@@ -39,6 +44,20 @@ func planNotes(_ service.Caller, plan *service.Plan) error {
 		}
 	}
 	return nil
+}
+
+// lostSnapshots names the snapshots that do not return with a deleted VM.
+func lostSnapshots(view *fsm.View, item *api.TrashItem) (names []string) {
+	own := map[string]bool{}
+	for _, volume := range fsm.TrashedWith(view, item) {
+		own[volume.OfID] = true
+	}
+	for _, s := range item.Snapshots {
+		if slices.ContainsFunc(s.Disks, func(d api.SnapshotDisk) bool { return !own[d.VolumeID] }) {
+			names = append(names, s.Name)
+		}
+	}
+	return names
 }
 
 // fullPool warns of an item whose pool is so full that it is purged early; empty: there is space.

@@ -214,7 +214,10 @@ func TestBackupsFollowTheirVMAndNotItsName(t *testing.T) {
 		}
 		return strings.Join(names, " ")
 	}
-	u.must("vm delete db")
+	u.must("vm snapshot create db audit")
+	if got := u.run(t, "vm", "delete", "db"); got.status != 0 || !strings.Contains(got.err, "db.audit") {
+		t.Errorf("want a warning about the snapshot of the separate volume: %+v", got)
+	}
 	u.must("backup restore good") // with a new ID, because the old one is in the trash
 	u.fails("trash restore vm/db --as former", "trash restore ledger.volume.")
 	u.must("vm rename db books")
