@@ -121,12 +121,24 @@ func checkHeldVM(tx *Tx, before, after *api.VM) *api.Error {
 func checkHeldVolume(tx *Tx, before, after *api.Volume) *api.Error {
 	switch {
 	case before != nil && after != nil && before.Protected && !after.Protected && before.SizeBytes == after.SizeBytes:
+	case before != nil && after != nil && followsRenamedSource(tx, *before, after):
 	case before != nil:
 		return heldVolume(tx, keyOf(&before.Meta))
 	case after != nil && after.Source != "" && readsSource(tx, after):
 		return heldVolume(tx, api.Key(after.Tenant, after.Source))
 	}
 	return nil
+}
+
+// followsRenamedSource reports whether a clone only records the new name of its source.
+func followsRenamedSource(tx *Tx, before api.Volume, after *api.Volume) bool {
+	if before.Source == after.Source || tx.ClusterVersion() < VersionDeclaredForm {
+		return false
+	}
+	before.Source = after.Source
+	before.Modified = after.Modified
+	before.ModifiedAt = after.ModifiedAt
+	return sameJSON(before, after)
 }
 
 // readsSource reports whether a new volume gets its data from its source, and not from a backup or the trash.

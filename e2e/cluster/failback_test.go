@@ -163,3 +163,22 @@ func TestTheStandbysOfSeparatePlansSpread(t *testing.T) {
 		t.Errorf("with the store on %s, the standbys are %v", store.Node, order)
 	}
 }
+
+func TestASourceCanBeRenamedWhileItsCloneHasFailedOver(t *testing.T) {
+	t.Parallel()
+	east := startDC(t, "east", 1)
+	west := startDC(t, "west", 1)
+	pairDCs(t, east.Cluster, west.Cluster)
+	east.createVM("golden")
+	east.do("vm stop golden")
+	east.do("vm clone golden web")
+	east.do("vm start web")
+	east.do("replication setup shop --to west --rpo 1h --vms web")
+	east.do("failover execute shop --yes")
+	west.write("web-root", "west")
+	west.syncTo(east)
+	east.do("vm rename golden base")
+	west.do("failover back shop --yes")
+	east.runs("web")
+	east.holds("web-root", "west")
+}
