@@ -114,6 +114,7 @@ func (w *world) forceFailover() {
 			earlier = w.points[len(w.points)-1].guests[g]
 		}
 		eventually(func() { w.findDiverged(g) })
+		g.disks = w.points[len(w.points)-1].guests[g].disks // for disks that are newer than the chosen point
 		g.region = target
 		g.running = earlier.running
 		g.gold = earlier.gold
