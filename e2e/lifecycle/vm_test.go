@@ -150,6 +150,9 @@ func (w *world) rollBack() {
 		return // a disk cannot shrink
 	}
 	w.confirm(g.region, "vm snapshot revert %s %s", g.name, s.name)
+	if w.warnedOf("tier=gold") {
+		w.run(g.region, "vm label %s tier=gold", g.name)
+	}
 	w.rewind(g, s.disks)
 }
 

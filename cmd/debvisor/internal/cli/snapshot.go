@@ -244,6 +244,10 @@ snapshot is lost, unless --safety saves it in another snapshot.`,
 		Example: "  debvisor vm snapshot revert web before-upgrade --plan\n  debvisor vm snapshot revert web before-upgrade --safety",
 		Args:    exactly("VM", "NAME"), ValidArgsFunction: a.completeSnapshot,
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
+			ch.warn(a, func(o ...client.Option) error {
+				_, err := c.RevertSnapshot(ctx, a.tenantName(), args[0], args[1], "", o...)
+				return err
+			})
 			if !sure && !ch.plan {
 				ok, err := a.confirm("roll back vm "+clean(args[0])+" to snapshot "+clean(args[1])+"? Data written since then will be lost.", true)
 				if err != nil || !ok {
