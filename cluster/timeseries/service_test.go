@@ -29,6 +29,7 @@ type world struct {
 	now     time.Time
 	nodes   map[string]*timeseries.Service
 	down    map[string]bool
+	slow    string                        // a node that never accepts a connection
 	cpu     map[string]map[string]float64 // by node and VM ID
 	journal []api.Record
 	dials   atomic.Int64
@@ -69,6 +70,10 @@ func (w *world) start(node string) {
 		Dial: func(ctx context.Context, to string) (net.Conn, error) {
 			if w.dials.Add(1); w.down[to] {
 				return nil, errors.New("down")
+			}
+			if to == w.slow {
+				<-ctx.Done()
+				return nil, ctx.Err()
 			}
 			here, there := net.Pipe()
 			go w.nodes[to].Serve(context.WithoutCancel(ctx), there)

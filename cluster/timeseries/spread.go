@@ -168,15 +168,20 @@ func (s *Service) copySeries(ctx context.Context, owner string, names, nodes []s
 }
 
 // HandOver has a node copy its history to the others before it is removed. It fails if the node may still have the only
-// copy of something. A node that cannot be asked is no error: waiting would not bring its history back.
+// copy of something. A node that is down is no error: waiting would not bring its history back.
 func (s *Service) HandOver(ctx context.Context, node string) error {
 	if !slices.Contains(liveNodes(s.view()), node) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, handOverTimeout+dialTimeout)
 	defer cancel()
-	if err := s.call(ctx, node, &request{HandOver: true}, nil); err != nil && api.CodeOf(err) == api.CodeConflict {
+	s.silent.Delete(node)
+	err := s.call(ctx, node, &request{HandOver: true}, nil)
+	if err == nil || api.CodeOf(err) == api.CodeConflict {
 		return err
+	}
+	if _, timedOut := s.silent.Load(node); timedOut || ctx.Err() != nil {
+		return onlyCopyError(node, errors.New("it has a lease, but did not answer in time"))
 	}
 	return nil
 }
@@ -191,6 +196,10 @@ func (s *Service) handOverOwn(ctx context.Context) error {
 	} else if !errors.Is(err, errOnlyCopy) {
 		return nil
 	}
-	return api.Errorf(api.CodeConflict, "may have the only copy of some metric history: %v", err).On(api.KindNode, s.config.Node).
+	return onlyCopyError(s.config.Node, err)
+}
+
+func onlyCopyError(node string, cause error) error {
+	return api.Errorf(api.CodeConflict, "may have the only copy of some metric history: %v", cause).On(api.KindNode, node).
 		Do("try again in a few minutes, or accept the loss with --force")
 }

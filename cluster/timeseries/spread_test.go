@@ -2,6 +2,7 @@ package timeseries_test
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
@@ -45,4 +46,14 @@ func TestHistoryIsCopiedAgainOnlyWhenNodesChange(t *testing.T) {
 	w.must(w.nodes["n1"].Spread(t.Context()))
 	w.down = map[string]bool{"n1": true, "n3": true}
 	w.is("count_over_time(vm_cpu_percent[1h])", "[60]")
+}
+
+func TestASlowNodeIsNotRemovedWithItsHistory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.slow = "n1"
+		if err := w.nodes["n4"].HandOver(t.Context(), "n1"); err == nil || api.CodeOf(err) != api.CodeConflict {
+			t.Errorf("got %v, want a conflict", err)
+		}
+	})
 }
