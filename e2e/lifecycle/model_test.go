@@ -29,6 +29,19 @@ type guest struct {
 	gold       bool // it has the label that the policy selects
 	replicated bool
 	snapshots  []snapshot
+	stranded   disks // in the other region, because no point had them at a forced failover
+}
+
+// moveTo follows a failover. The guest gets back the disks that it had left there.
+func (g *guest) moveTo(target *region) {
+	all := disks{}
+	maps.Copy(all, g.stranded)
+	maps.Copy(all, g.disks)
+	if g.region != target {
+		g.region = target
+		g.disks = all
+		g.stranded = nil
+	}
 }
 
 type snapshot struct {

@@ -46,7 +46,7 @@ func (w *world) failOver() {
 	target := w.other(w.owner)
 	w.confirm(pick(w, w.regions()), "failover execute shop --to %s", target.name)
 	for _, g := range filter(w.guests, replicated) {
-		g.region = target
+		g.moveTo(target)
 	}
 	w.changeOwner()
 }
@@ -61,7 +61,7 @@ func (w *world) failOverSome() {
 	target := w.other(home)
 	chosen := pick(w, members)
 	w.confirm(pick(w, w.regions()), "failover execute shop --to %s --vms %s", target.name, chosen.name)
-	chosen.region = target
+	chosen.moveTo(target)
 	w.checkDisks(chosen)
 	if chosen.running {
 		w.writeTo(chosen, w.noise(mib/4))
@@ -73,7 +73,7 @@ func (w *world) failOverSome() {
 	}
 	w.confirm(target, "failover retry shop")
 	for _, g := range members {
-		g.region = target
+		g.moveTo(target)
 	}
 	w.points = nil
 	w.sync()
@@ -114,11 +114,14 @@ func (w *world) forceFailover() {
 			earlier = w.points[len(w.points)-1].guests[g]
 		}
 		eventually(func() { w.findDiverged(g) })
+		unsent := maps.Clone(g.disks)
 		g.disks = w.points[len(w.points)-1].guests[g].disks // for disks that are newer than the chosen point
-		g.region = target
+		g.moveTo(target)
 		g.running = earlier.running
 		g.gold = earlier.gold
 		w.rewind(g, earlier.disks)
+		maps.DeleteFunc(unsent, func(name string, _ []byte) bool { return g.disks[name] != nil })
+		g.stranded = unsent
 	}
 	w.changeOwner()
 }
@@ -154,6 +157,9 @@ func (w *world) deletePlan() {
 	}
 	revision := get[api.Meta](w.east, "recovery_plans/shop").Modified
 	w.confirm(w.east, "replication delete shop")
+	for _, g := range w.guests {
+		g.stranded = nil // they go with the standbys
+	}
 	w.points = nil
 	if w.coin() {
 		w.run(w.east, "revert recovery_plan/shop --to %d", revision)
