@@ -49,7 +49,7 @@ func ReplacedVolume(r Reader, v *api.Volume) (newest *api.TrashItem) {
 	return newest
 }
 
-// NeedsNode reports whether a VM has to be placed: to run, or for a backup or restore of its disks.
+// NeedsNode reports whether a VM has to be placed: to run, for a backup or restore of its disks, or for its snapshots.
 func NeedsNode(r Reader, vm *api.VM) bool {
 	if vm.On() || Restoring(r, vm) || first(Transfers.By(r, "open", vm.ID)) != nil {
 		return true
@@ -59,7 +59,17 @@ func NeedsNode(r Reader, vm *api.VM) bool {
 			return true
 		}
 	}
-	return false
+	return snapshotsNeedNode(r, vm)
+}
+
+// snapshotsNeedNode is true for a stopped VM that is back from the trash or another region, and could not be rolled back without
+// a node. One that has lost its node waits for it, because that node may keep its state.
+func snapshotsNeedNode(r Reader, vm *api.VM) bool {
+	if first(Snapshots.By(r, "vm_id", vm.ID)) == nil || vm.HostState() != "" || SnapshotsBesideDisks(r, vm) {
+		return false
+	}
+	i := Instances.Get(r, vm.ID)
+	return (i == nil || i.Recovery == nil) && UnreachableDisk(r, vm) == ""
 }
 
 // suspendBackups follows a cluster restore. Stores become read-only, because the original cluster may still write to them

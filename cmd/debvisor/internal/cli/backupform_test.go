@@ -267,3 +267,15 @@ func TestARollbackWarnsIfTheVMLeavesItsPolicy(t *testing.T) {
 		t.Errorf("got %+v", got)
 	}
 }
+
+func TestAStoppedVMFromTheTrashCanBeRolledBack(t *testing.T) {
+	t.Parallel()
+	u := backupUser{user: userOfDev(t, t.TempDir())}
+	u.must("vm create web --memory 64MiB --disk 8MiB")
+	u.must("vm snapshot create web early")
+	u.must("vm stop web")
+	u.must("vm delete web")
+	u.must("trash restore vm/web")
+	u.eventually("the VM has a node", func() bool { return u.run(t, "vm", "snapshot", "revert", "web", "early", "--plan").status == 0 })
+	u.must("vm snapshot revert web early")
+}
