@@ -35,8 +35,11 @@ type domains struct {
 	kick    chan struct{} // holds a token while somebody waits for a listing
 }
 
+// errConnecting stands for the hypervisor's state until the first listing has succeeded or failed.
+var errConnecting = errors.New("not connected yet")
+
 func newDomains() *domains {
-	return &domains{lost: errors.New("not connected yet"), changed: make(chan struct{}), kick: make(chan struct{}, 1)}
+	return &domains{lost: errConnecting, changed: make(chan struct{}), kick: make(chan struct{}, 1)}
 }
 
 // find returns the domain as last listed; ok is false when there is none, err

@@ -263,8 +263,8 @@ func (a *Agent) nodeReport(ctx context.Context, row *api.Node, epoch uint64) (re
 		report.Hypervisor.Healthy, report.Hypervisor.Reason = false, leaveText
 	}
 	if lost != nil {
-		if probe.Info.Driver == "" && a.domains.lostFor(a.config.Clock()) == 0 {
-			return report, false // it was not asked yet
+		if errors.Is(lost, errConnecting) {
+			return report, false // the first listing, or its failure, causes a report
 		}
 		report.Hypervisor.Healthy, report.Hypervisor.Reason = false, printable(lost.Error())
 	}
