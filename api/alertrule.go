@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math"
 	"regexp"
+	"strings"
 	"time"
 )
 
@@ -32,28 +33,6 @@ const (
 	SeverityCritical = "critical"
 )
 
-// Conditions in the cluster's state that a rule can name as its event.
-const (
-	EventQuorumLost          = "quorum_lost"
-	EventNodeDown            = "node_down"
-	EventVMDown              = "vm_down"
-	EventPoolFilling         = "pool_filling"
-	EventPoolFull            = "pool_full"
-	EventPoolUnavailable     = "pool_unavailable"
-	EventCertificateExpiring = "certificate_expiring"
-	EventCertificateFailed   = "certificate_failed"
-	EventJobFailed           = "job_failed"
-	EventBackupFailed        = "backup_failed"
-	EventBackupOverdue       = "backup_overdue"
-	EventBudgetReached       = "budget_reached"
-	EventLicenseExpiring     = "license_expiring"
-	EventLicenseExceeded     = "license_exceeded"
-	EventRPOMissed           = "rpo_missed"
-	EventFailoverFailed      = "failover_failed"
-	EventRecoveryNotReady    = "recovery_not_ready"
-	EventRegionUnreachable   = "region_unreachable"
-)
-
 // AlertRule says when an alert fires. Its labels are added to its alerts. A rule with the name of a built-in rule replaces that one.
 type AlertRule struct {
 	Meta
@@ -62,7 +41,7 @@ type AlertRule struct {
 
 	Metric string `json:"metric,omitzero"` // e.g. vm_cpu_percent; exactly one of metric, expr and event
 	Expr   string `json:"expr,omitzero"`   // PromQL; without above or below, every series that it returns fires
-	Event  string `json:"event,omitzero"`  // a condition of the cluster, e.g. node_down
+	Event  string `json:"event,omitzero"`  // the code of a condition, e.g. node_down
 
 	VMs   map[string]string `json:"vms,omitzero"`   // only VMs with these labels
 	Nodes map[string]string `json:"nodes,omitzero"` // only nodes with these labels
@@ -78,34 +57,20 @@ type AlertRule struct {
 	Severity string        `json:"severity,omitzero"` // info, warning (default) or critical
 }
 
-// BuiltinAlertRules are the rules that every cluster has.
+// BuiltinAlertRules are the rules that every cluster has: one for each condition code, and one forecast.
 func BuiltinAlertRules() []AlertRule {
-	rule := func(name, event, severity string, wait time.Duration, description string) AlertRule {
-		return AlertRule{Meta: Meta{Name: name}, Event: event, Severity: severity, For: wait, Description: description}
+	var rules []AlertRule
+	for _, c := range conditionCodes {
+		rules = append(rules, AlertRule{Meta: Meta{Name: strings.ReplaceAll(c.Code, "_", "-")}, Event: c.Code, Severity: c.Severity,
+			For: c.Wait, Description: c.Description})
 	}
-	return []AlertRule{
-		rule("quorum-lost", EventQuorumLost, SeverityCritical, 30*time.Second, "The cluster has no leader."),
-		rule("node-down", EventNodeDown, SeverityCritical, 15*time.Second, "A node is unreachable."),
-		rule("vm-down", EventVMDown, SeverityWarning, 5*time.Minute, "A VM should be running and is not."),
-		rule("pool-filling", EventPoolFilling, SeverityWarning, time.Minute, "A pool has reached pool_warn_percent."),
-		rule("pool-full", EventPoolFull, SeverityCritical, 0, "A pool has reached pool_full_percent."),
-		rule("pool-unavailable", EventPoolUnavailable, SeverityCritical, 2*time.Minute, "A node cannot use a pool."),
-		rule("certificate-expiring", EventCertificateExpiring, SeverityWarning, 0, "A certificate was not renewed in time."),
-		rule("certificate-failed", EventCertificateFailed, SeverityWarning, 0, "An ACME order or the rotation of a service certificate failed."),
-		rule("job-failed", EventJobFailed, SeverityWarning, 0, "The last run of a job failed."),
-		rule("backup-failed", EventBackupFailed, SeverityWarning, 0, "A backup, a restore test or the maintenance of a store failed."),
-		rule("backup-overdue", EventBackupOverdue, SeverityWarning, 0, "The newest backup of a VM is older than its RPO."),
-		rule("budget-reached", EventBudgetReached, SeverityWarning, 0, "A month's cost or its forecast has reached a threshold of a budget."),
-		rule("license-expiring", EventLicenseExpiring, SeverityWarning, 0, "A license expires within 30 days, or has expired."),
-		rule("license-exceeded", EventLicenseExceeded, SeverityWarning, time.Minute, "VMs use more of a software license than is owned."),
-		rule("rpo-missed", EventRPOMissed, SeverityWarning, 30*time.Second, "The newest recovery point of a plan is older than its RPO."),
-		rule("failover-failed", EventFailoverFailed, SeverityCritical, 0, "The last failover or test of a recovery plan failed."),
-		rule("recovery-not-ready", EventRecoveryNotReady, SeverityWarning, time.Minute,
-			"A recovery plan is unconfirmed, or its VMs would not start in a failover."),
-		rule("region-unreachable", EventRegionUnreachable, SeverityWarning, time.Minute, "Another region is unreachable."),
-		{Meta: Meta{Name: "pool-full-soon"}, Metric: "pool_used_bytes", FullWithin: 7 * 24 * time.Hour, Severity: SeverityWarning,
-			Description: "At its current growth, a pool is full within a week."},
-	}
+	return append(rules, AlertRule{Meta: Meta{Name: "pool-full-soon"}, Metric: "pool_used_bytes", FullWithin: 7 * 24 * time.Hour,
+		Severity: SeverityWarning, Description: "At its current growth, a pool is full within a week."})
+}
+
+// NeedsVersion implements Versioned: a node of an earlier release would refuse an event that it does not know.
+func (r *AlertRule) NeedsVersion() (uint32, string) {
+	return LookupConditionCode(r.Event).Since, "the event " + r.Event
 }
 
 // Level is the severity, with its default.

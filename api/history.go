@@ -26,6 +26,8 @@ type Explanation struct {
 	Summary  string    `json:"summary"`
 	Facts    []Fact    `json:"facts"`
 	Decision *Decision `json:"decision,omitzero"` // of a VM: why there, or why nowhere
+
+	Conditions []Condition `json:"conditions,omitzero"` // whether the object keeps its promises, worst first
 }
 
 // Fact is one sentence of an explanation.

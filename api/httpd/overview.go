@@ -1,7 +1,6 @@
 package httpd
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -10,6 +9,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
 )
 
 // overlookPause is how old what overlook remembers may be: many panels ask at
@@ -19,9 +19,10 @@ const overlookPause = time.Second
 // overlook remembers what the tables say of the cluster as a whole.
 type overlook struct {
 	mu         sync.Mutex // guards below
-	index      uint64
+	leader     string
+	members    []api.Member
 	at         time.Time
-	attention  []api.Attention
+	failing    []*service.Condition
 	allocation api.Allocation
 	guests     map[string]nodeGuests
 }
@@ -29,21 +30,31 @@ type overlook struct {
 // nodeGuests counts the VMs of one node, by its last reports.
 type nodeGuests struct{ all, running int }
 
-func (o *overlook) of(view *fsm.View) ([]api.Attention, api.Allocation, map[string]nodeGuests) {
+func (o *overlook) of(s *Server, status *api.ClusterStatus) ([]*service.Condition, api.Allocation, map[string]nodeGuests) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.index != view.Index() && time.Since(o.at) > overlookPause {
-		o.allocation, o.guests = allocationOf(view)
-		o.attention = slices.Concat(failoverOff(view), vmsInTrouble(view), lostVolumes(view), poolsInTrouble(view), endingSoon(view))
-		o.index, o.at = view.Index(), time.Now()
+	if o.leader == status.Leader && slices.EqualFunc(o.members, status.Members, sameHealth) && time.Since(o.at) < overlookPause {
+		return o.failing, o.allocation, o.guests
 	}
-	return o.attention, o.allocation, o.guests
+	view := s.cfg.Cluster.State().Read()
+	o.allocation, o.guests = allocationOf(view)
+	o.failing = slices.DeleteFunc(s.services.Conditions(s.storedEvidence(view, status)), func(c *service.Condition) bool {
+		return c.State != api.ConditionFailing || c.CausedBy != ""
+	})
+	o.leader = status.Leader
+	o.members = slices.Clone(status.Members)
+	o.at = time.Now()
+	return o.failing, o.allocation, o.guests
+}
+
+func sameHealth(a, b api.Member) bool {
+	return a.Name == b.Name && a.Healthy == b.Healthy && a.Silent == b.Silent
 }
 
 // overview adds what needs attention, as far as the caller may see it, and what
 // is given away. It comes from this node's own state: without a leader, too.
 func (x *exchange) overview(s *api.ClusterStatus) {
-	rows, allocation, guests := x.s.overlook.of(x.s.cfg.Cluster.State().Read())
+	failing, allocation, guests := x.s.overlook.of(x.s, s)
 	s.Allocation = allocation
 	for i := range s.Members {
 		if m := &s.Members[i]; m.Unreachable() {
@@ -51,30 +62,37 @@ func (x *exchange) overview(s *api.ClusterStatus) {
 			s.Allocation.VMsUnknown += guests[m.Name].all
 		}
 	}
-	all := append(membersInTrouble(s, guests), rows...)
-	all = slices.DeleteFunc(all, func(a api.Attention) bool {
-		return a.Kind != authz.KindCluster && !x.maySee(a.Kind, tenantOfKey(a.Object)) && x.allowed(authz.Read, a.Kind, tenantOfKey(a.Object), nameOfKey(a.Object)) != nil
-	})
+	var all []api.Attention
+	for _, c := range failing {
+		if c.Code == api.EventQuorumLost || c.VisibleTo(caller{x}) {
+			all = append(all, attentionOf(c))
+		}
+	}
+	all = append(all, thinReserves(s)...)
+	for _, a := range endingSoon(x.s.cfg.Cluster.State().Read()) {
+		if x.sees(a.Kind, a.Object) {
+			all = append(all, a)
+		}
+	}
 	slices.SortStableFunc(all, func(a, b api.Attention) int { return strings.Compare(a.Level, b.Level) }) // error, warning
 	s.Attention = all[:min(len(all), api.AttentionMax)]
 	s.AttentionMore = len(all) - len(s.Attention)
 }
 
-func membersInTrouble(s *api.ClusterStatus, guests map[string]nodeGuests) (out []api.Attention) {
-	if s.Leader == "" {
-		out = append(out, api.Attention{Level: api.NoticeError, Kind: authz.KindCluster,
-			Text: "the cluster has no leader, so changes are not possible", Next: "start a majority of the voters, then run: debvisor doctor"})
+// attentionOf calls a failing condition an error if something does not work now, and a warning if it is at risk.
+func attentionOf(c *service.Condition) api.Attention {
+	a := api.Attention{Level: api.NoticeWarning, Kind: c.Kind, Text: c.Reason, Next: "run: " + c.Next}
+	if c.Kind != authz.KindCluster {
+		a.Object = c.Key()
 	}
-	for _, m := range s.Members {
-		if !m.Healthy && m.Reason != "" {
-			text := "node " + m.Name + ": " + m.Reason
-			if n := guests[m.Name].running; n > 0 && m.Unreachable() {
-				text += fmt.Sprintf("; VMs that ran there: %d", n)
-			}
-			out = append(out, api.Attention{Level: api.NoticeError, Kind: api.KindNode, Object: m.Name, Text: text, Next: "run: debvisor why node/" +
-				m.Name})
-		}
+	if c.Severity == api.SeverityCritical || c.Code == api.EventVMDown || c.Code == api.EventNodeUnhealthy {
+		a.Level = api.NoticeError
 	}
+	return a
+}
+
+// thinReserves warns of what the loss of one node would do.
+func thinReserves(s *api.ClusterStatus) (out []api.Attention) {
 	if len(s.Members) < 2 || len(s.Survival) == 0 {
 		return out
 	}
@@ -91,67 +109,9 @@ func membersInTrouble(s *api.ClusterStatus, guests map[string]nodeGuests) (out [
 	return out
 }
 
-func lostVolumes(view *fsm.View) (out []api.Attention) {
-	for r := range fsm.Replicas.All(view) {
-		if r.Kind == api.KindVolume && r.State == api.ReplicaLost {
-			out = append(out, api.Attention{Level: api.NoticeError, Kind: api.KindVolume, Object: r.Of,
-				Text: "volume " + r.Of + " is lost: " + r.Reason})
-		}
-	}
-	return out
-}
-
-func failoverOff(view *fsm.View) []api.Attention {
-	why := fsm.FailoverOff(view)
-	if why == "" {
-		return nil
-	}
-	return []api.Attention{{Level: api.NoticeWarning, Kind: authz.KindCluster, Text: "HA failover is disabled: " + why +
-		". VMs on a failed node are not restarted", Next: "enable it: debvisor cluster arm"}}
-}
-
-// vmsInTrouble are those that should run and do not.
-func vmsInTrouble(view *fsm.View) (out []api.Attention) {
-	for i := range fsm.Instances.All(view) {
-		vm := fsm.VMs.Get(view, i.VM)
-		if vm == nil || !vm.On() || i.Recovery == nil && i.State != api.InstanceFailed && (i.State != api.InstancePending || i.Decision == nil) {
-			continue // it runs, or the leader has yet to look at it
-		}
-		a := api.Attention{Level: api.NoticeError, Kind: api.KindVM, Object: i.VM, Text: "vm " + i.VM + " is not running",
-			Next: "run: debvisor why vm/" + vm.Name}
-		if why := i.Reason; why != "" {
-			a.Text += ": " + why
-		} else if i.Decision != nil {
-			a.Text += ": " + i.Decision.Summary
-		}
-		out = append(out, a)
-	}
-	return out
-}
-
-func poolsInTrouble(view *fsm.View) (out []api.Attention) {
-	seen := map[string]bool{}
-	for n := range fsm.Nodes.All(view) {
-		for _, p := range n.Pools {
-			pool := fsm.Pools.Get(view, p.Pool)
-			if pool == nil || p.Warning == "" && p.Reason == "" || pool.SeenByAll() && seen[p.Pool] {
-				continue
-			}
-			seen[p.Pool] = true
-			a := api.Attention{Level: api.NoticeWarning, Kind: api.KindPool, Object: p.Pool, Text: fmt.Sprintf("pool %s on %s is %s", p.Pool, n.Name,
-				p.Warning), Next: "run: debvisor pool stats " + p.Pool}
-			if p.Reason != "" {
-				a.Level, a.Text = api.NoticeError, fmt.Sprintf("pool %s on %s is unavailable: %s", p.Pool, n.Name, p.Reason)
-			}
-			out = append(out, a)
-		}
-	}
-	return out
-}
-
-// endingSoon are the cluster's own keys and certificates that end.
+// endingSoon are the cluster's own keys that end.
 func endingSoon(view *fsm.View) (out []api.Attention) {
-	for _, n := range slices.Concat(endingKeys(view), endingCertificates(view)) {
+	for _, n := range endingKeys(view) {
 		if now := view.Time(); !n.Time.After(now) && (n.to == "" || n.public) {
 			out = append(out, api.Attention{Level: n.Level, Kind: n.Kind, Object: n.Object, Text: n.Text, Next: n.Next})
 		}

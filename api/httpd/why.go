@@ -55,6 +55,7 @@ func (x *exchange) why(in *PastInput) error {
 	out.Summary, out.Decision = s.present(res, key, id, own)
 	if row != nil {
 		out.Summary += service.WarningText(caller{x}, view, out.Kind, res.object(view, key))
+		out.Conditions = x.conditionsOf(view, out.Kind, key)
 	}
 	slices.SortStableFunc(s.facts, func(a, b api.Fact) int { return cmp.Compare(a.Index, b.Index) })
 	if over := len(s.facts) - whyFactsMax; over > 0 {

@@ -67,6 +67,8 @@ var layers = []layer{
 		"the rules of a service need no HTTP server, Raft or daemon"},
 	{"Loop", "internal/service/*/...", stateful + "Contract Controller Agent Loop", anyLibrary, "loops are given their adapters"},
 
+	{"Alerting", "cluster/control/alert", basics + "fsm Engine Library Contract ServiceList cluster/control", anyLibrary,
+		"it reads the conditions of all services, so none of them may import it"},
 	{"Controller", "cluster/control/...", basics + "fsm Engine Library Failover Contract api/rpc", anyLibrary,
 		"a controller reads state and proposes; it never touches a machine"},
 	{"Agent", "agent/...", basics + "fsm Library Failover plugins plugins/sdk agent/internal/...", anyLibrary,

@@ -47,6 +47,8 @@ type Authority interface {
 	RecordedOwner(view *fsm.View, owner *api.Owner) Caller
 	// Services lists the services of the API.
 	Services() List
+	// Evidence gathers what conditions are derived from. It needs no quorum, and returns within a few seconds.
+	Evidence(ctx context.Context, view *fsm.View) *Evidence
 }
 
 // Backend finds the daemon's part that implements the interface T. There is none if the API is served without a daemon.

@@ -17,7 +17,9 @@ type Service struct {
 	// PlanNotes adds to every plan what its rows do not say. An error refuses the plan.
 	PlanNotes func(c Caller, plan *Plan) error
 	Why       map[string]Why
-	Routes    []Route
+	// Conditions judges the promises of each kind. Several services may judge one kind, under different codes.
+	Conditions map[string]Judge
+	Routes     []Route
 }
 
 // Admit refuses an object that the caller may not save. before is nil for a new object.

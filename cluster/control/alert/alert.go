@@ -11,6 +11,7 @@ import (
 	"github.com/debvisor/debvisor/api/series"
 	"github.com/debvisor/debvisor/cluster/control"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/plugins/notify"
 )
 
@@ -18,6 +19,8 @@ import (
 type Config struct {
 	State   *fsm.FSM
 	Metrics series.Querier
+	// Authority returns the API, which gathers the evidence for conditions. If it is nil, Members and CertificateEnd are the evidence.
+	Authority func() service.Authority
 	// Members is the health of the nodes as this node sees it.
 	Members func() []api.Member
 	// CertificateEnd is the end of the certificate that a node shows to browsers; zero: it has none of its own.

@@ -13,10 +13,10 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/api/cost"
 	"github.com/debvisor/debvisor/api/series"
 	"github.com/debvisor/debvisor/cluster/analysis"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
 )
 
 const (
@@ -37,16 +37,11 @@ type Rules struct {
 	events     bool
 	evaluators map[string]*analysis.Evaluator
 	since      map[[2]string]time.Time // by rule and subject: active but not firing, or clear but still firing
-	ends       map[string]time.Time    // of the nodes' own certificates
-	endsAt     time.Time
-
-	budgetStates []cost.BudgetStatus
-	budgetsAt    time.Time
 }
 
 // NewRules returns an evaluator that has seen nothing yet.
 func NewRules(c Config, events bool) *Rules {
-	return &Rules{c: c, events: events, ends: map[string]time.Time{}}
+	return &Rules{c: c, events: events}
 }
 
 // pass is one evaluation of all rules.
@@ -60,6 +55,8 @@ type pass struct {
 	changes []fsm.AlertChanges
 	bytes   int
 	metrics series.Querier
+
+	conditions map[string][]*service.Condition // that are not ok, by code
 }
 
 // Evaluate returns the entries that fire and resolve alerts.
@@ -69,6 +66,9 @@ func (r *Rules) Evaluate(ctx context.Context, view *fsm.View, now time.Time) (en
 	}
 	p := &pass{Rules: r, view: view, now: now, before: r.since, flaps: map[[2]string]int{}, bytes: entryBytesMax}
 	p.metrics = &sharedQueries{Querier: r.c.Metrics, now: now, results: map[string]series.Result{}}
+	if r.events {
+		p.conditions = r.c.failingConditions(ctx, view, now)
+	}
 	for a := range fsm.Alerts.Ordered(view, "resolved") {
 		if now.Sub(a.ResolvedAt) < flapWindow && a.ResolvedBy == "" {
 			p.flaps[[2]string{a.Rule, a.Subject}]++
@@ -88,7 +88,7 @@ func (r *Rules) Evaluate(ctx context.Context, view *fsm.View, now time.Time) (en
 		switch e := evaluators[rule.Name]; {
 		case rule.Disabled || r.events != (rule.Event != ""):
 		case r.events:
-			p.apply(rule, analysis.Evaluation{Observations: p.observe(ctx, rule.Event), Exhaustive: true})
+			p.apply(rule, analysis.Evaluation{Observations: p.observe(rule), Exhaustive: true})
 		default:
 			replaced := e != nil && (e.Rule.Metric != rule.Metric || e.Rule.Expr != rule.Expr)
 			if e == nil || e.Rule.Modified != rule.Modified {

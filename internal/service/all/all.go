@@ -5,12 +5,14 @@ import (
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/alert"
 	"github.com/debvisor/debvisor/internal/service/backup"
+	"github.com/debvisor/debvisor/internal/service/bmc"
 	"github.com/debvisor/debvisor/internal/service/certificate"
 	"github.com/debvisor/debvisor/internal/service/compliance"
 	"github.com/debvisor/debvisor/internal/service/cost"
 	"github.com/debvisor/debvisor/internal/service/dependents"
 	"github.com/debvisor/debvisor/internal/service/device"
 	"github.com/debvisor/debvisor/internal/service/flag"
+	"github.com/debvisor/debvisor/internal/service/health"
 	"github.com/debvisor/debvisor/internal/service/hostconfig"
 	"github.com/debvisor/debvisor/internal/service/hostnetwork"
 	"github.com/debvisor/debvisor/internal/service/image"
@@ -21,6 +23,7 @@ import (
 	"github.com/debvisor/debvisor/internal/service/recovery"
 	"github.com/debvisor/debvisor/internal/service/region"
 	"github.com/debvisor/debvisor/internal/service/secret"
+	"github.com/debvisor/debvisor/internal/service/telemetry"
 	"github.com/debvisor/debvisor/internal/service/trash"
 	"github.com/debvisor/debvisor/internal/service/vm"
 )
@@ -28,6 +31,7 @@ import (
 // Services returns every service that has a part in the API.
 func Services() service.List {
 	return service.List{
+		health.Service(),
 		owner.Service(),
 		cost.Service(),
 		trash.Service(),
@@ -47,6 +51,8 @@ func Services() service.List {
 		region.Service(),
 		secret.Service(),
 		license.Service(),
+		bmc.Service(),
+		telemetry.Service(),
 		dependents.Service(),
 	}
 }

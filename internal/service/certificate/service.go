@@ -8,6 +8,11 @@ import (
 // Service returns the service's part of the API.
 func Service() service.Service {
 	return service.Service{
+		Conditions: map[string]service.Judge{
+			api.KindNode:               judgeNodes,
+			api.KindACMECertificate:    judgeACME,
+			api.KindServiceCertificate: judgeServices,
+		},
 		Actors: map[string]service.Actor{api.KindServiceCertificate: service.NodeActor((*api.ServiceCertificate).Selects)},
 		Why: map[string]service.Why{
 			api.KindACMECertificate:    why(api.KindACMECertificate),

@@ -1,12 +1,14 @@
 package cost
 
 import (
+	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
 // Service returns the service's part of the API.
 func Service() service.Service {
 	return service.Service{
-		PlanNotes: planNotes,
+		Conditions: map[string]service.Judge{api.KindBudget: judgeBudgets},
+		PlanNotes:  planNotes,
 	}
 }

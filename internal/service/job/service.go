@@ -8,6 +8,7 @@ import (
 // Service returns the service's part of the API.
 func Service() service.Service {
 	return service.Service{
+		Conditions: map[string]service.Judge{api.KindJob: judgeJobs},
 		Actors: map[string]service.Actor{
 			api.KindJob: {Targets: scheduledTargets, Unattended: unattended, AllOrNothing: allOrNothing,
 				EmptySelector: "its runs are skipped until the label has a value"},

@@ -7,7 +7,8 @@ import (
 // Service returns the service's part of the API.
 func Service() service.Service {
 	return service.Service{
-		PlanNotes: planNotes,
-		Routes:    routes(),
+		Conditions: judges(),
+		PlanNotes:  planNotes,
+		Routes:     routes(),
 	}
 }

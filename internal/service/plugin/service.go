@@ -8,7 +8,8 @@ import (
 // Service returns the service's part of the API.
 func Service() service.Service {
 	return service.Service{
-		Actors: map[string]service.Actor{api.KindPlugin: service.NodeActor((*api.Plugin).RunsOn)},
+		Conditions: map[string]service.Judge{api.KindPlugin: judgePlugins},
+		Actors:     map[string]service.Actor{api.KindPlugin: service.NodeActor((*api.Plugin).RunsOn)},
 		Why: map[string]service.Why{
 			api.KindPlugin: {Summary: presentPlugin, Related: addReports},
 		},

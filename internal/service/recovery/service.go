@@ -8,6 +8,7 @@ import (
 // Service returns the service's part of the API.
 func Service() service.Service {
 	return service.Service{
+		Conditions: map[string]service.Judge{api.KindRecoveryPlan: judgePlans},
 		Actors: map[string]service.Actor{
 			api.KindRecoveryPlan: {Targets: targets, Unattended: unattended},
 		},

@@ -8,6 +8,7 @@ import (
 // Service returns the service's part of the API.
 func Service() service.Service {
 	return service.Service{
+		Conditions: map[string]service.Judge{api.KindSecretHook: judgeHooks},
 		Actors: map[string]service.Actor{
 			api.KindSecretHook: {Targets: targets, Unattended: unattended},
 		},

@@ -180,6 +180,7 @@ func whyCommand(a *app) *cobra.Command {
 				return a.emit(why)
 			}
 			a.say(2, fmt.Sprintf("%s/%s: %s", why.Kind, why.Key, strings.TrimPrefix(why.Summary, why.Kind+" "+why.Key+": ")))
+			a.printProblems(why.Conditions)
 			for _, f := range why.Facts {
 				by := ""
 				if f.By != "" {

@@ -86,6 +86,7 @@ func rootCommand(a *app) *cobra.Command {
 		flagCommand(a),
 		volumeCommand(a), trashCommand(a), ownerCommand(a),
 		tenantCommand(a), userCommand(a), oidcCommand(a), sessionCommand(a), factorCommand(a), secretCommand(a), secretStoreCommand(a), secretHookCommand(a), boardCommand(a), certificateCommand(a), keyCommand(a), roleCommand(a), taskCommand(a))
+	inGroup(root, groupCluster, healthCommand(a))
 	inGroup(root, groupCluster, clusterCommand(a), nodeCommand(a), balanceCommand(a), simulateCommand(a), drillCommand(a), topCommand(a), eventsCommand(a), whyCommand(a), historyCommand(a),
 		diffCommand(a), revertCommand(a), auditCommand(a), canCommand(a), whyDeniedCommand(a), policyCommand(a),
 		loginCommand(a), logoutCommand(a), whoAmICommand(a), passwordCommand(a), preferencesCommand(a), notificationsCommand(a))

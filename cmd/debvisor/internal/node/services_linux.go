@@ -16,6 +16,7 @@ import (
 	costdaemon "github.com/debvisor/debvisor/internal/service/cost/daemon"
 	"github.com/debvisor/debvisor/internal/service/daemon"
 	devicedaemon "github.com/debvisor/debvisor/internal/service/device/daemon"
+	healthdaemon "github.com/debvisor/debvisor/internal/service/health/daemon"
 	historydaemon "github.com/debvisor/debvisor/internal/service/history/daemon"
 	hostconfigdaemon "github.com/debvisor/debvisor/internal/service/hostconfig/daemon"
 	hostnetworkdaemon "github.com/debvisor/debvisor/internal/service/hostnetwork/daemon"
@@ -51,6 +52,9 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 	backups := backupdaemon.New(self, backupdaemon.Config{
 		Guests: vms.Guests(), Secrets: secrets, PeerStore: recoverydaemon.PeerStore(regions), Shutdown: n.stopping,
 		Systemd: n.process.Env("NOTIFY_SOCKET") != ""})
+	telemetry := telemetrydaemon.Config{Tracer: n.tracer, Log: n.levels, Exporters: n.exporters,
+		AuditStreams: slices.Sorted(maps.Keys(auditSinks)), SimulatedHost: config.HostRoot != ""}
+	members := func() []api.Member { return n.localStatus().Members }
 
 	return daemon.Services{
 		images.Service(),
@@ -61,14 +65,15 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 		programs.Service(),
 		vms.Service(),
 		backups.Service(),
-		alertdaemon.New(self, alertdaemon.Config{
-			Metrics: metrics.Series, SendToPlugin: programs.SendAlert, Members: func() []api.Member { return n.localStatus().Members }}),
+		alertdaemon.New(self, alertdaemon.Config{Metrics: metrics.Series, SendToPlugin: programs.SendAlert}),
 		alertdaemon.NewBaselines(metrics.Series),
 		auditdaemon.New(self, auditdaemon.Config{Sinks: auditSinks, Keeper: n.auditor.Load}),
 		certificatedaemon.New(self, n.hostAccess()),
 		certificatedaemon.NewACME(self),
 		compliancedaemon.New(self, history{n.server.Journal(), n.server}),
 		devicedaemon.New(self),
+		healthdaemon.New(self, healthdaemon.Config{
+			Members: members, Integrations: telemetrydaemon.Integrations(self, telemetry), Simulated: config.Hypervisor == HypervisorSim}),
 		hostconfigdaemon.New(self, n.hostAccess()),
 		hostnetworkdaemon.New(self, n.hostAccess()),
 		jobdaemon.New(self, jobdaemon.Config{Runner: n.hostRunner(), Guests: n.guestCommands, Plugins: programs.Host}),
@@ -79,8 +84,7 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 			Secrets: secrets, CacheDir: backups.CacheDir(), OpenStore: backups.OpenStoreForPeer}),
 		recoverydaemon.NewTakeover(self, regions, replica{n.server}.Propose),
 		regiondaemon.New(self, regions, images),
-		telemetrydaemon.New(self, telemetrydaemon.Config{Tracer: n.tracer, Log: n.levels, Exporters: n.exporters,
-			AuditStreams: slices.Sorted(maps.Keys(auditSinks)), SimulatedHost: config.HostRoot != ""}),
+		telemetrydaemon.New(self, telemetry),
 		trashdaemon.New(self),
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/debvisor/debvisor/cluster/control/baseline"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/nodecall"
+	contract "github.com/debvisor/debvisor/internal/service"
 	rules "github.com/debvisor/debvisor/internal/service/alert"
 	"github.com/debvisor/debvisor/internal/service/daemon"
 	"github.com/debvisor/debvisor/plugins/notify"
@@ -21,13 +22,13 @@ import (
 
 const certificateEndBytes = 1 << 10
 
-// certificateEndCall returns the expiry time of a node's browser certificate, or zero if it has none.
+// certificateEndCall returns the expiry time of a node's browser certificate, or zero if it has none. Only leaders of
+// earlier releases ask for it.
 var certificateEndCall = nodecall.New[nodecall.None, time.Time]("certificate-end", nodecall.AnyNode, certificateEndBytes)
 
 // Config holds the dependencies of alerts.
 type Config struct {
 	Metrics      series.Querier
-	Members      func() []api.Member // as this node sees them
 	SendToPlugin func(ctx context.Context, r *api.Receiver, m notify.Message) error
 }
 
@@ -53,8 +54,8 @@ func NewBaselines(metrics series.Querier) daemon.Service {
 }
 
 func (d *service) alertConfig() alert.Config {
-	return alert.Config{State: d.node.Cluster.State(), Metrics: d.config.Metrics, Send: d.sendAlert, CertificateEnd: d.certificateEnd,
-		Members: d.config.Members,
+	return alert.Config{State: d.node.Cluster.State(), Metrics: d.config.Metrics, Send: d.sendAlert,
+		Authority: func() contract.Authority { return d.node.API() },
 		VisibleSeries: func(view *fsm.View, rule *api.AlertRule) series.Visible {
 			return rules.VisibleSeries(d.node.API(), view, rule)
 		},
@@ -93,12 +94,6 @@ func (d *service) sendAlert(ctx context.Context, r *api.Receiver, m notify.Messa
 			}
 			return opened.Value, nil
 		}}.Send(ctx, r, m)
-}
-
-func (d *service) certificateEnd(ctx context.Context, node string) (time.Time, error) {
-	ctx, cancel := context.WithTimeout(ctx, api.StatsNodeTimeout)
-	defer cancel()
-	return certificateEndCall.Ask(ctx, d.node.Calls, node, nodecall.None{})
 }
 
 func (d *service) serveCertificateEnd(context.Context, nodecall.Caller, nodecall.None) (time.Time, error) {

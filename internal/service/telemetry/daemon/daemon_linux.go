@@ -46,3 +46,8 @@ func New(node daemon.Node, config Config) daemon.Service {
 		ConfigureAPI: func(c *httpd.Config) { c.Telemetry = d },
 	}
 }
+
+// Integrations lists the outside systems that this node has called.
+func Integrations(node daemon.Node, config Config) func() []telemetry.Integration {
+	return (&service{node: node, config: config}).localIntegrations
+}

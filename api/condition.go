@@ -1,0 +1,36 @@
+package api
+
+import "time"
+
+// States of a Condition.
+const (
+	ConditionOK      = "ok"
+	ConditionFailing = "failing"
+	ConditionUnknown = "unknown"
+)
+
+// Condition says whether an object keeps one of its promises. It is derived when it is read, and never stored.
+type Condition struct {
+	Kind   string            `json:"kind"`
+	Tenant string            `json:"tenant,omitzero"`
+	Name   string            `json:"name"`
+	Labels map[string]string `json:"labels,omitzero"` // distinguish conditions of one object and code, e.g. node or policy
+
+	State    string `json:"state"`    // ok, failing or unknown; ok needs recent evidence
+	Code     string `json:"code"`     // the problem that is checked for, e.g. node_down; also the event of its alert rule
+	Severity string `json:"severity"` // of that problem: info, warning or critical
+	Reason   string `json:"reason"`
+	Next     string `json:"next,omitzero"` // the command to run next
+
+	ObservedAt time.Time `json:"observed_at,omitzero"` // time of the evidence; absent: there is none
+	CausedBy   string    `json:"caused_by,omitzero"`   // KIND/NAME of an object whose own condition explains this one
+	NotSetUp   bool      `json:"not_set_up,omitzero"`  // the state is unknown because a safeguard was never configured
+}
+
+// Key is the key of the condition's object.
+func (c *Condition) Key() string {
+	if c.Tenant == "" {
+		return c.Name
+	}
+	return Key(c.Tenant, c.Name)
+}

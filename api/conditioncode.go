@@ -1,0 +1,112 @@
+package api
+
+import "time"
+
+// Codes of conditions. An alert rule names one as its event.
+const (
+	EventQuorumLost          = "quorum_lost"
+	EventNodeDown            = "node_down"
+	EventVMDown              = "vm_down"
+	EventPoolFilling         = "pool_filling"
+	EventPoolFull            = "pool_full"
+	EventPoolUnavailable     = "pool_unavailable"
+	EventCertificateExpiring = "certificate_expiring"
+	EventCertificateFailed   = "certificate_failed"
+	EventJobFailed           = "job_failed"
+	EventBackupFailed        = "backup_failed"
+	EventBackupOverdue       = "backup_overdue"
+	EventBudgetReached       = "budget_reached"
+	EventLicenseExpiring     = "license_expiring"
+	EventLicenseExceeded     = "license_exceeded"
+	EventRPOMissed           = "rpo_missed"
+	EventFailoverFailed      = "failover_failed"
+	EventRecoveryNotReady    = "recovery_not_ready"
+	EventRegionUnreachable   = "region_unreachable"
+	EventWritesFailing       = "writes_failing"
+	EventNodeUnhealthy       = "node_unhealthy"
+	EventHostMemoryLow       = "host_memory_low"
+	EventRootFilesystemFull  = "root_filesystem_full"
+	EventClockWrong          = "clock_wrong"
+	EventFailoverDisabled    = "failover_disabled"
+	EventHANotReady          = "ha_not_ready"
+	EventBMCFailed           = "bmc_failed"
+	EventVolumeLost          = "volume_lost"
+	EventSnapshotOverdue     = "snapshot_overdue"
+	EventJobOverdue          = "job_overdue"
+	EventHostConfigFailed    = "host_config_failed"
+	EventHostConfigDrifted   = "host_config_drifted"
+	EventReceiverFailed      = "receiver_failed"
+	EventPluginFailed        = "plugin_failed"
+	EventSecretHookFailed    = "secret_hook_failed"
+	EventIntegrationFailed   = "integration_failed"
+	EventOwnerMissing        = "owner_missing"
+)
+
+// Codes of safeguards that were never configured. They never fail, so they have no alert rule.
+const (
+	NotSetUpBackups = "backups_not_set_up"
+	NotSetUpAlerts  = "alerts_not_set_up"
+)
+
+// ConditionCode describes a problem that conditions check for, with its built-in alert rule and its notification.
+type ConditionCode struct {
+	Code        string
+	Severity    string
+	Wait        time.Duration // for which the condition must fail before the built-in rule fires
+	Since       uint32        // cluster version from which a user's rule may name the code
+	Notice      string        // event of the notification that a change of the object causes; empty: only its alert causes one
+	Description string
+}
+
+// conditionCodes is the one list from which built-in alerts and notifications about conditions are derived.
+var conditionCodes = []ConditionCode{
+	{EventQuorumLost, SeverityCritical, 30 * time.Second, 2, "", "The cluster has no leader."},
+	{EventNodeDown, SeverityCritical, 15 * time.Second, 2, NoticeNodeLost, "A node is unreachable."},
+	{EventVMDown, SeverityWarning, 5 * time.Minute, 2, "", "A VM should be running and is not."},
+	{EventPoolFilling, SeverityWarning, time.Minute, 2, NoticePoolFilling, "A pool has reached pool_warn_percent."},
+	{EventPoolFull, SeverityCritical, 0, 2, NoticePoolFilling, "A pool has reached pool_full_percent."},
+	{EventPoolUnavailable, SeverityCritical, 2 * time.Minute, 2, "", "A node cannot use a pool."},
+	{EventCertificateExpiring, SeverityWarning, 0, 2, NoticeCertificateEnd, "A certificate was not renewed in time."},
+	{EventCertificateFailed, SeverityWarning, 0, 2, "", "An ACME order or the rotation of a service certificate failed."},
+	{EventJobFailed, SeverityWarning, 0, 2, NoticeJobFailed, "The last run of a job failed."},
+	{EventBackupFailed, SeverityWarning, 0, 2, NoticeBackupFailed, "A backup, a restore test or the maintenance of a store failed."},
+	{EventBackupOverdue, SeverityWarning, 0, 2, "", "The newest backup of a VM is older than its RPO."},
+	{EventBudgetReached, SeverityWarning, 0, 2, "", "A month's cost or its forecast has reached a threshold of a budget."},
+	{EventLicenseExpiring, SeverityWarning, 0, 2, "", "A license expires within 30 days, or has expired."},
+	{EventLicenseExceeded, SeverityWarning, time.Minute, 2, "", "VMs use more of a software license than is owned."},
+	{EventRPOMissed, SeverityWarning, 30 * time.Second, 2, "", "The newest recovery point of a plan is older than its RPO."},
+	{EventFailoverFailed, SeverityCritical, 0, 2, "", "The last failover or test of a recovery plan failed."},
+	{EventRecoveryNotReady, SeverityWarning, time.Minute, 2, "",
+		"A recovery plan is unconfirmed, or its VMs would not start in a failover."},
+	{EventRegionUnreachable, SeverityWarning, time.Minute, 2, "", "Another region is unreachable."},
+	{EventWritesFailing, SeverityCritical, 15 * time.Second, 3, "", "A node cannot write to its data directory."},
+	{EventNodeUnhealthy, SeverityWarning, 2 * time.Minute, 3, "", "A node is reachable, but it or its hypervisor does not work."},
+	{EventHostMemoryLow, SeverityWarning, 5 * time.Minute, 3, "", "A host uses 95% of its memory."},
+	{EventRootFilesystemFull, SeverityWarning, time.Minute, 3, "", "The root file system of a host is 90% full."},
+	{EventClockWrong, SeverityWarning, time.Minute, 3, "",
+		"The clock of a host differs from the other clocks, or from the cluster's time."},
+	{EventFailoverDisabled, SeverityWarning, 15 * time.Minute, 3, "", "HA failover is disabled."},
+	{EventHANotReady, SeverityWarning, 5 * time.Minute, 3, "", "A VM with HA would not restart elsewhere if its node failed."},
+	{EventBMCFailed, SeverityWarning, time.Minute, 3, "", "The BMC of a node does not answer."},
+	{EventVolumeLost, SeverityCritical, 0, 3, "", "The data of a volume is lost."},
+	{EventSnapshotOverdue, SeverityWarning, 0, 3, "", "A VM has missed its scheduled snapshots."},
+	{EventJobOverdue, SeverityWarning, 0, 3, NoticeJobMissed, "A scheduled job has not succeeded in its expected time."},
+	{EventHostConfigFailed, SeverityWarning, 0, 3, NoticeRolloutFailed, "A host configuration or network failed, or was rolled back."},
+	{EventHostConfigDrifted, SeverityWarning, 5 * time.Minute, 3, "", "A host differs from its configuration."},
+	{EventReceiverFailed, SeverityWarning, time.Minute, 3, "", "The last message to a receiver failed."},
+	{EventPluginFailed, SeverityWarning, time.Minute, 3, "", "A plugin does not work on a node."},
+	{EventSecretHookFailed, SeverityWarning, 0, 3, "", "The last call of a secret hook failed."},
+	{EventIntegrationFailed, SeverityWarning, 5 * time.Minute, 3, "",
+		"The last call to a secret store, identity provider, exporter or audit stream failed."},
+	{EventOwnerMissing, SeverityWarning, 0, 3, "", "An object has suspended work, because its owner is gone or was demoted."},
+}
+
+// LookupConditionCode returns the zero value for an unknown code.
+func LookupConditionCode(code string) ConditionCode {
+	for _, c := range conditionCodes {
+		if c.Code == code {
+			return c
+		}
+	}
+	return ConditionCode{}
+}

@@ -1,0 +1,118 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/cmd/debvisor/internal/phrase"
+)
+
+// conditionsPerCodeMax is how many conditions with one code and state are printed without --all.
+const conditionsPerCodeMax = 10
+
+func healthCommand(a *app) *cobra.Command {
+	var query client.ConditionQuery
+	cmd := &cobra.Command{Use: "health [KIND/NAME]", Short: "Show whether anything is at risk",
+		Long: `Lists what is failing, what is unknown and what was never set up, worst first,
+each with its reason and the next command. It covers every tenant that you may
+read, unless you pass --tenant, and it works without a quorum.
+
+It exits with status 1 if something is failing.`,
+		Example: "  debvisor health\n  debvisor health vm/web\n  debvisor health --all -o json",
+		Args:    between(0, 1, "KIND/NAME"), ValidArgsFunction: a.completeReferences()}
+	cmd.RunE = a.with(func(ctx context.Context, c *client.Client, args []string) error {
+		if cmd.Flags().Changed("tenant") {
+			query.Tenant = a.tenantName()
+		}
+		if len(args) > 0 {
+			r, err := a.reference(cmd, args[0])
+			if err != nil {
+				return err
+			}
+			query = client.ConditionQuery{Kind: r.kind.Name, Tenant: r.tenant, Name: r.name, All: true}
+		}
+		return a.showHealth(ctx, c, query)
+	})
+	cmd.Flags().BoolVarP(&query.All, "all", "a", false, "list every condition, including those that are ok")
+	return cmd
+}
+
+func (a *app) showHealth(ctx context.Context, c *client.Client, query client.ConditionQuery) error {
+	conditions, err := c.Conditions(ctx, query)
+	if err != nil {
+		return err
+	}
+	counts := map[string]int{}
+	for _, one := range conditions {
+		counts[conditionState(one)]++
+	}
+	if a.structured() {
+		err = a.emit(conditions)
+	} else {
+		a.printHealth(conditions, query.All)
+		a.printf("%d failing, %d unknown, %d not set up\n", counts[api.ConditionFailing], counts[api.ConditionUnknown], counts[notSetUp])
+	}
+	if err == nil && counts[api.ConditionFailing] > 0 {
+		return &exitError{status: statusError}
+	}
+	return err
+}
+
+const notSetUp = "not set up"
+
+func conditionState(c api.Condition) string {
+	if c.NotSetUp {
+		return notSetUp
+	}
+	return c.State
+}
+
+// printHealth omits long runs of one problem, and what is unknown only because of a failure that it has shown.
+func (a *app) printHealth(conditions []api.Condition, all bool) {
+	failed := map[string]bool{}
+	printed := map[string]int{}
+	omitted := 0
+	for _, c := range conditions {
+		explained := c.State == api.ConditionUnknown && failed[c.CausedBy]
+		if !all && (explained || printed[c.Code+c.State] >= conditionsPerCodeMax) {
+			omitted++
+			continue
+		}
+		if c.State == api.ConditionFailing {
+			failed[c.Kind+"/"+c.Name] = true
+		}
+		printed[c.Code+c.State]++
+		a.printCondition(c)
+	}
+	if omitted > 0 {
+		a.say(2, fmt.Sprintf("%d more are similar to these, or follow from them; see: debvisor health --all", omitted))
+	}
+}
+
+func (a *app) printCondition(c api.Condition) {
+	head := strings.ToUpper(conditionState(c)) + "  " + c.Kind + "/" + c.Key() + "  " + c.Code
+	if age := time.Since(c.ObservedAt); !c.ObservedAt.IsZero() && age >= time.Minute {
+		head += "  (evidence: " + phrase.Duration(age) + " old)"
+	}
+	a.say(2, head)
+	a.say(2, "  "+c.Reason)
+	if c.Next != "" {
+		a.printf("  next: %s\n", clean(c.Next))
+	}
+	a.printf("\n")
+}
+
+// printProblems prints the conditions that are not ok, one sentence each.
+func (a *app) printProblems(conditions []api.Condition) {
+	for _, c := range conditions {
+		if c.State != api.ConditionOK {
+			a.say(2, conditionState(c)+": "+c.Reason)
+		}
+	}
+}

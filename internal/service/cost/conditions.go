@@ -1,0 +1,53 @@
+package cost
+
+import (
+	"strconv"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/cost"
+	"github.com/debvisor/debvisor/cluster/billing"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
+)
+
+func judgeBudgets(r *service.Report) {
+	if fsm.Budgets.Len(r.View) == 0 {
+		return
+	}
+	all, err := billing.Budgets(r.View, r.Now)
+	if err != nil {
+		for b := range fsm.Budgets.All(r.View) {
+			c := r.Check(&b.Meta, api.EventBudgetReached)
+			c.Unknown("the cost of budget %s cannot be computed: %v", c.Key(), err)
+		}
+		return
+	}
+	for _, s := range all {
+		b := fsm.Budgets.Get(r.View, api.Key(s.Tenant, s.Name))
+		if b == nil {
+			continue
+		}
+		limit := cost.Round(s.Month) + " " + s.Currency
+		judgeThresholds(r, b, "forecast", "the forecast for this month", cost.Round(s.Forecast)+" of "+limit, s.Reached)
+		judgeThresholds(r, b, "spent", "this month's cost", cost.Round(s.Spent)+" of "+limit, s.SpentReached)
+	}
+}
+
+// judgeThresholds fails for the highest threshold that was reached. The alerts of lower thresholds stay as they are.
+func judgeThresholds(r *service.Report, b *api.Budget, basis, subject, amounts string, reached int) {
+	key := api.Key(b.Tenant, b.Name)
+	if reached == 0 {
+		r.Check(&b.Meta, api.EventBudgetReached).With("basis", basis).OK("%s is within budget %s: %s", subject, key, amounts)
+	}
+	for _, threshold := range b.Thresholds() {
+		if threshold > reached {
+			continue
+		}
+		c := r.Check(&b.Meta, api.EventBudgetReached).With("basis", basis).With("percent", strconv.Itoa(threshold))
+		c.Fail("%s has reached %d%% of budget %s: %s", subject, threshold, key, amounts).Do("budget list")
+		if threshold < reached {
+			c.Because(api.KindBudget, b.Name)
+			c.Superseded = true
+		}
+	}
+}

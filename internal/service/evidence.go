@@ -1,0 +1,76 @@
+package service
+
+import (
+	"context"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/telemetry"
+	"github.com/debvisor/debvisor/fsm"
+)
+
+// Evidence is everything that conditions are derived from. Only View and Now are required.
+type Evidence struct {
+	View      *fsm.View
+	Now       time.Time
+	Authority Authority             // nil: owners are not checked
+	Status    api.ClusterStatus     // as the leader sees it, or else as this node does
+	Hosts     map[string]HostReport // the recent answers of nodes, by name
+	// Fates simulates, for every VM that is on, the loss of its node. It may be nil.
+	Fates func() ([]api.Fate, error)
+	// Try returns the refusal that an entry would get now. It may be nil.
+	Try func(fsm.Entry) error
+}
+
+// HostReport is what a node knows about itself. It never enters the log, so it also arrives when nothing can be written.
+type HostReport struct {
+	At             time.Time               `json:"at"`                        // when it was received, in the cluster's time
+	Memory         Usage                   `json:"memory,omitzero"`           // without caches
+	Root           Usage                   `json:"root,omitzero"`             // bytes of the root file system
+	RootInodes     Usage                   `json:"root_inodes,omitzero"`      // zero if the file system has no fixed number
+	ClockOffset    time.Duration           `json:"clock_offset_ns,omitzero"`  // at least this far ahead of the node that asked
+	ClockSynced    bool                    `json:"clock_synced,omitzero"`     // with a time server, according to the kernel
+	ClusterAhead   time.Duration           `json:"cluster_ahead_ns,omitzero"` // of the node's clock
+	WriteProblem   string                  `json:"write_problem,omitzero"`
+	CertificateEnd time.Time               `json:"certificate_end,omitzero"` // of its browser certificate; zero: it has none
+	Integrations   []telemetry.Integration `json:"integrations,omitzero"`
+}
+
+// Usage is the used part of a resource. A Total of zero means that it was not measured.
+type Usage struct {
+	Used  int64 `json:"used"`
+	Total int64 `json:"total"`
+}
+
+// Percent is from 0 to 100.
+func (u Usage) Percent() int {
+	if u.Total <= 0 {
+		return 0
+	}
+	return int(100 * float64(u.Used) / float64(u.Total))
+}
+
+// HostReporter is the backend that asks the nodes.
+type HostReporter interface {
+	HostReports(ctx context.Context, status *api.ClusterStatus) map[string]HostReport
+}
+
+// reachability has the state of the condition node_down for each member.
+func (e *Evidence) reachability() map[string]string {
+	states := map[string]string{}
+	for _, m := range e.Status.Members {
+		node := fsm.Nodes.Get(e.View, m.Name)
+		if node == nil {
+			continue
+		}
+		_, answered := e.Hosts[m.Name]
+		expired := node.Lease == api.NodeFenced && node.Epoch > 0 && !node.Witness
+		switch {
+		case m.Silent || expired && !m.Leader:
+			states[m.Name] = api.ConditionFailing
+		case m.Leader || m.LastContactMS > 0 && e.Status.Leader != "" || answered:
+			states[m.Name] = api.ConditionOK
+		}
+	}
+	return states
+}

@@ -1,0 +1,49 @@
+package daemon
+
+import (
+	"context"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/nodecall"
+	"github.com/debvisor/debvisor/internal/service"
+)
+
+// serveHost measures this host. In its answer, At is the time on the host's own clock.
+func (d *reporter) serveHost(context.Context, nodecall.Caller, nodecall.None) (service.HostReport, error) {
+	report := service.HostReport{Integrations: d.config.Integrations(), ClockSynced: d.config.Simulated || clockSynced()}
+	if stats, err := d.node.Agent().NodeStats(api.StatsQuery{}); err == nil {
+		report.Memory = service.Usage{Used: stats.Now.MemoryUsedBytes, Total: stats.MemoryBytes}
+	}
+	root := "/"
+	if d.config.Simulated {
+		root = d.node.DataDir
+	}
+	report.Root, report.RootInodes = fileSystemUsage(root)
+	if own := d.node.Cluster.OwnCertificate(); own != nil {
+		report.CertificateEnd = own.NotAfter
+	}
+	report.At = time.Now()
+	return report, nil
+}
+
+// fileSystemUsage counts as df does: blocks that are reserved for root are not available.
+func fileSystemUsage(path string) (bytes, inodes service.Usage) {
+	var fs unix.Statfs_t
+	if unix.Statfs(path, &fs) != nil {
+		return bytes, inodes
+	}
+	bytes.Used = int64(fs.Blocks-fs.Bfree) * fs.Frsize
+	bytes.Total = bytes.Used + int64(fs.Bavail)*fs.Frsize
+	return bytes, service.Usage{Used: int64(fs.Files - fs.Ffree), Total: int64(fs.Files)}
+}
+
+// clockSynced reads the kernel's estimate of the clock's error, which a time daemon keeps below its limit of 16 s.
+func clockSynced() bool {
+	const errorMicrosecondsMax = 16_000_000
+	var clock unix.Timex
+	_, err := unix.Adjtimex(&clock)
+	return err == nil && clock.Maxerror < errorMicrosecondsMax
+}

@@ -1,0 +1,185 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
+)
+
+// Limits of a host.
+const (
+	memoryPercentMax = 95
+	rootPercentMax   = 90
+	clockOffsetMax   = 5 * time.Second
+	clusterAheadMax  = time.Minute
+)
+
+func judgeCluster(r *service.Report) {
+	c := r.Check(r.Cluster(), api.EventQuorumLost).Do("doctor")
+	if r.Status.Leader == "" {
+		c.Fail("the cluster has no leader, so changes, failover, backups and jobs have stopped; start a majority of the voters")
+	} else {
+		c.OK("the leader of the cluster is %s", r.Status.Leader)
+	}
+	c = r.Check(r.Cluster(), api.EventFailoverDisabled).Do("cluster arm")
+	if why := fsm.FailoverOff(r.View); why != "" {
+		c.Fail("HA failover is disabled: %s. VMs on a failed node are not restarted", why)
+	} else {
+		c.OK("HA failover is enabled")
+	}
+}
+
+func judgeNodes(r *service.Report) {
+	members := map[string]api.Member{}
+	for _, m := range r.Status.Members {
+		members[m.Name] = m
+	}
+	reference := medianOffset(r.Hosts)
+	for node := range fsm.Nodes.All(r.View) {
+		judgeContact(r, node, members[node.Name])
+		judgeWork(r, node, members[node.Name])
+		host, reported := r.Hosts[node.Name]
+		check := func(code string) *service.Condition { return r.Check(&node.Meta, code).At(host.At) }
+		if !reported {
+			for _, code := range []string{api.EventWritesFailing, api.EventHostMemoryLow, api.EventRootFilesystemFull, api.EventClockWrong} {
+				check(code).Unknown("node %s has not reported on its host", node.Name).Because(api.KindNode, node.Name)
+			}
+			continue
+		}
+		judgeWrites(check(api.EventWritesFailing), host)
+		if !node.Witness { // it collects no metrics
+			judgeMemory(r, check(api.EventHostMemoryLow), host)
+		}
+		judgeRoot(r, check(api.EventRootFilesystemFull), host)
+		judgeClock(r, check(api.EventClockWrong), host, reference)
+	}
+}
+
+func judgeContact(r *service.Report, node *api.Node, member api.Member) {
+	c := r.Check(&node.Meta, api.EventNodeDown)
+	if r.Status.Leader == "" {
+		c.Do("cluster status") // why needs a leader
+	}
+	switch {
+	case r.Reachable(node.Name):
+		c.OK("node %s is reachable", node.Name).At(r.Now.Add(-time.Duration(member.LastContactMS) * time.Millisecond))
+	case r.Down(node.Name):
+		c.Fail("node %s is unreachable%s", node.Name, outageText(r.View, node, member))
+	default:
+		c.Unknown("node %s has not been in contact recently", node.Name)
+	}
+}
+
+func outageText(view *fsm.View, node *api.Node, member api.Member) string {
+	text, continues := strings.CutPrefix(member.Reason, "unreachable")
+	if !continues {
+		text = service.ReasonText(text)
+	}
+	if node.Maintenance != "" {
+		text += "; it is in maintenance"
+	}
+	running := 0
+	for i := range fsm.Instances.By(view, "owner", node.Name) {
+		if i.State == api.InstanceRunning {
+			running++
+		}
+	}
+	if running > 0 {
+		text += fmt.Sprintf("; VMs that ran there: %d", running)
+	}
+	return text
+}
+
+func judgeWork(r *service.Report, node *api.Node, member api.Member) {
+	c := r.Check(&node.Meta, api.EventNodeUnhealthy)
+	switch {
+	case !r.Reachable(node.Name):
+		c.Unknown("node %s is not reporting", node.Name).Because(api.KindNode, node.Name)
+	case member.Reason != "":
+		c.Fail("node %s: %s", node.Name, member.Reason)
+	case !node.Witness && !node.Hypervisor.Healthy && node.Hypervisor.Reason != "":
+		c.Fail("the hypervisor of node %s is unavailable: %s", node.Name, node.Hypervisor.Reason)
+	case !node.Witness && !node.Hypervisor.Healthy:
+		c.Unknown("node %s has not reported on its hypervisor", node.Name)
+	default:
+		c.OK("node %s is healthy", node.Name)
+	}
+}
+
+func judgeWrites(c *service.Condition, host service.HostReport) {
+	if host.WriteProblem != "" {
+		c.Fail("node %s: %s", c.Name, host.WriteProblem).Do("doctor")
+	} else {
+		c.OK("node %s can write to its data directory", c.Name)
+	}
+}
+
+func judgeMemory(r *service.Report, c *service.Condition, host service.HostReport) {
+	const text = "node %s uses %d%% of its memory"
+	switch percent := host.Memory.Percent(); {
+	case host.Memory.Total == 0:
+		c.Unknown("node %s has not measured its memory recently", c.Name)
+	case r.Reached(c, percent, memoryPercentMax):
+		c.Fail(text, c.Name, percent).Do("top")
+	default:
+		c.OK(text, c.Name, percent)
+	}
+}
+
+func judgeRoot(r *service.Report, c *service.Condition, host service.HostReport) {
+	const text = "the root file system of node %s is %d%% full"
+	c.Do("doctor")
+	switch {
+	case host.Root.Total == 0:
+		c.Unknown("node %s has not measured its root file system", c.Name)
+	case r.Reached(c, host.Root.Percent(), rootPercentMax):
+		c.Fail(text, c.Name, host.Root.Percent())
+	case r.Reached(c, host.RootInodes.Percent(), rootPercentMax):
+		c.Fail("the root file system of node %s uses %d%% of its inodes", c.Name, host.RootInodes.Percent())
+	default:
+		c.OK(text, c.Name, host.Root.Percent())
+	}
+}
+
+// medianOffset is the clock that the others are compared with, so that a leader with a wrong clock does not blame them.
+// If some clocks follow a time server, only these count.
+func medianOffset(hosts map[string]service.HostReport) time.Duration {
+	var offsets, synced []time.Duration
+	for _, host := range hosts {
+		offsets = append(offsets, host.ClockOffset)
+		if host.ClockSynced {
+			synced = append(synced, host.ClockOffset)
+		}
+	}
+	if len(synced) > 0 {
+		offsets = synced
+	}
+	if len(offsets) == 0 {
+		return 0
+	}
+	slices.Sort(offsets)
+	return offsets[len(offsets)/2]
+}
+
+func judgeClock(r *service.Report, c *service.Condition, host service.HostReport, reference time.Duration) {
+	c.Do("doctor")
+	switch offset := (host.ClockOffset - reference).Round(time.Second); {
+	case offset > clockOffsetMax:
+		c.Fail("the clock of node %s is %s ahead of the other nodes", c.Name, offset)
+	case offset < -clockOffsetMax:
+		c.Fail("the clock of node %s is %s behind the other nodes", c.Name, -offset)
+	case host.ClusterAhead > clusterAheadMax:
+		c.Fail("the cluster's time is %s ahead of the clock of node %s: a clock is or was wrong", host.ClusterAhead.Round(time.Second), c.Name)
+	case len(r.Hosts) > 1:
+		c.OK("the clock of node %s agrees with the other nodes", c.Name)
+	case host.ClockSynced:
+		c.OK("the clock of node %s follows a time server", c.Name)
+	default:
+		c.Unknown("the clock of node %s follows no time server, and there is no other node to compare it with", c.Name)
+	}
+}

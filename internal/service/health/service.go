@@ -1,0 +1,80 @@
+package health
+
+import (
+	"cmp"
+	"net/http"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/authz"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
+)
+
+// Service returns the service's part of the API.
+func Service() service.Service {
+	return service.Service{
+		Conditions: map[string]service.Judge{
+			authz.KindCluster: judgeCluster,
+			api.KindNode:      judgeNodes,
+			api.KindPool:      judgePools,
+			api.KindVolume:    judgeVolumes,
+		},
+		Routes: []service.Route{
+			service.Handle(service.Route{Method: http.MethodGet, Path: "/v1/conditions", Answer: []api.Condition{},
+				Right:       authz.Right{Verb: authz.Read, Kind: authz.KindCluster, Scope: authz.ScopeSelf},
+				Summary:     "List what is failing, unknown or not set up, worst first",
+				Description: "Works without a quorum. Only objects that the caller may read are listed."}, list),
+		},
+	}
+}
+
+type listInput struct {
+	Tenant string `query:"tenant" maxLength:"63" doc:"only the objects of this tenant; default: all that the caller may read"`
+	Kind   string `query:"kind" maxLength:"32" doc:"only objects of this kind, e.g. backup_store"`
+	Name   string `query:"name" maxLength:"63" doc:"with kind: only the object with this name"`
+	All    bool   `query:"all" doc:"also list the conditions that are ok"`
+}
+
+func list(r service.Request, in *listInput) error {
+	if in.Tenant == "*" {
+		in.Tenant = ""
+	}
+	view := r.ReadAvailable()
+	key, err := in.key(r, view)
+	if err != nil {
+		return err
+	}
+	evidence := r.Evidence(r.Context(), view)
+	items := []api.Condition{}
+	for _, c := range r.Services().ConditionsOf(evidence, in.Kind, key) {
+		selected := key != "" || in.Tenant == "" || in.Tenant == c.OwningTenant()
+		if selected && (in.All || c.State != api.ConditionOK) && c.VisibleTo(r) {
+			items = append(items, c.Condition)
+		}
+	}
+	return r.Answer(items)
+}
+
+// key is that of the one object that is asked about, or empty. A mistyped name is an error, since an empty list means that all is well.
+func (in *listInput) key(r service.Request, view *fsm.View) (string, error) {
+	if in.Tenant != "" && fsm.Tenants.Get(view, in.Tenant) == nil && !r.TenantBound() {
+		return "", api.Errorf(api.CodeNotFound, "does not exist").On(api.KindTenant, in.Tenant)
+	}
+	if in.Tenant != "" && r.TenantBound() && !r.Sees(api.KindTenant, in.Tenant) {
+		return "", api.Errorf(api.CodeForbidden, "is not one of your tenants").On(api.KindTenant, in.Tenant)
+	}
+	if in.Kind+in.Name != "" && !r.Services().Judges(in.Kind) {
+		return "", api.Invalid("kind", "%q is not a kind with conditions", in.Kind).Do("see: debvisor health --all")
+	}
+	kind, stored := api.LookupKind(in.Kind)
+	if in.Name == "" || !stored {
+		return "", nil
+	}
+	key := kind.Key(cmp.Or(in.Tenant, api.DefaultTenant), in.Name)
+	for _, table := range fsm.Tables() {
+		if table.Kind() == kind.Name && table.Object(view, key) != nil && r.Sees(kind.Name, key) {
+			return key, nil
+		}
+	}
+	return "", api.Errorf(api.CodeNotFound, "does not exist").On(kind.Name, key)
+}

@@ -1,0 +1,94 @@
+package health
+
+import (
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
+)
+
+// measurement is a pool as one node last reported it.
+type measurement struct {
+	node string
+	api.PoolStatus
+	usable bool // the node is reachable, and can use the pool
+}
+
+func judgePools(r *service.Report) {
+	measured := map[string][]measurement{}
+	for node := range fsm.Nodes.All(r.View) {
+		for _, s := range node.Pools {
+			measured[s.Pool] = append(measured[s.Pool], measurement{node.Name, s, r.Reachable(node.Name) && s.Reason == ""})
+		}
+	}
+	for pool := range fsm.Pools.All(r.View) {
+		all := measured[pool.Name]
+		if len(all) == 0 {
+			r.Check(&pool.Meta, api.EventPoolUnavailable).Unknown("no node has reported on pool %s", pool.Name)
+			continue
+		}
+		fullest := all[0]
+		for _, m := range all {
+			judgeAccess(r, pool, m)
+			if !pool.SeenByAll() {
+				judgeSpace(r, pool, m)
+			}
+			if m.usable && (!fullest.usable || m.UsedPercent() > fullest.UsedPercent()) {
+				fullest = m
+			}
+		}
+		if pool.SeenByAll() {
+			judgeSpace(r, pool, fullest)
+		}
+	}
+}
+
+func judgeAccess(r *service.Report, pool *api.Pool, m measurement) {
+	c := r.Check(&pool.Meta, api.EventPoolUnavailable).With("node", m.node)
+	switch {
+	case !r.Reachable(m.node):
+		c.Unreported(m.node)
+	case m.Reason != "":
+		c.Fail("pool %s on %s is unavailable: %s", pool.Name, m.node, m.Reason).Do("pool show %s", pool.Name)
+	default:
+		c.OK("pool %s on %s is available", pool.Name, m.node)
+	}
+}
+
+func judgeSpace(r *service.Report, pool *api.Pool, m measurement) {
+	judge := func(code string, limit int) *service.Condition {
+		c := r.Check(&pool.Meta, code).Do("pool stats %s", pool.Name)
+		name := pool.Name
+		if !pool.SeenByAll() {
+			c.With("node", m.node)
+			name += service.OnNode(m.node)
+		}
+		switch {
+		case !r.Reachable(m.node):
+			return c.Unreported(m.node)
+		case !m.usable:
+			return c.Unknown("pool %s cannot be measured", name).Because(api.KindPool, pool.Name)
+		case r.Reached(c, m.UsedPercent(), limit):
+			return c.Fail("pool %s is %d%% full", name, m.UsedPercent())
+		}
+		return c.OK("pool %s is %d%% full", name, m.UsedPercent())
+	}
+	settings := fsm.Settings(r.View)
+	full := judge(api.EventPoolFull, settings.PoolFullPercent)
+	filling := judge(api.EventPoolFilling, settings.PoolWarnPercent)
+	if full.State == api.ConditionFailing {
+		full.Reason += "; guests pause when no space is left"
+		filling.Because(api.KindPool, pool.Name)
+	}
+}
+
+// judgeVolumes reports only losses. A volume that nobody reads gives no evidence that it is intact.
+func judgeVolumes(r *service.Report) {
+	for replica := range fsm.Replicas.All(r.View) {
+		if replica.Kind != api.KindVolume || replica.State != api.ReplicaLost {
+			continue
+		}
+		if v := fsm.Volumes.Get(r.View, replica.Of); v != nil && v.ID == replica.OfID {
+			r.Check(&v.Meta, api.EventVolumeLost).Fail("volume %s is lost: %s", replica.Of, replica.Reason).At(replica.ModifiedAt)
+		}
+	}
+}

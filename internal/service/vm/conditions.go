@@ -1,0 +1,150 @@
+package vm
+
+import (
+	"sync"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/authz"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
+)
+
+const (
+	startGrace    = time.Minute      // for which a VM that is starting is unknown, not failing
+	snapshotGrace = 15 * time.Minute // for a scheduled snapshot to finish
+)
+
+func judgeVMs(r *service.Report) {
+	ha := sync.OnceValue(func() *failover { return simulateFailover(r) })
+	for vm := range r.VMs() {
+		i := fsm.Instances.Get(r.View, vm.ID)
+		if i == nil {
+			continue
+		}
+		if vm.On() {
+			judgeRunning(r, vm, i)
+		}
+		if vm.On() && i.Owner != "" && vm.HA != "" && vm.HA != api.HANone {
+			ha().judge(r, vm, i)
+		}
+		if vm.Snapshots != nil && i.Owner != "" {
+			judgeSnapshots(r, vm, i)
+		}
+	}
+}
+
+func judgeRunning(r *service.Report, vm *api.VM, i *api.Instance) {
+	c := r.Check(&vm.Meta, api.EventVMDown)
+	switch {
+	case r.Down(i.Owner):
+		c.Fail("vm %s should be running, but its node %s is unreachable", i.VM, i.Owner).Because(api.KindNode, i.Owner)
+	case i.Owner != "" && !r.Reachable(i.Owner):
+		c.Unreported(i.Owner)
+	case i.State == api.InstanceRunning && hypervisorLost(r.View, i.Owner):
+		c.Unknown("vm %s: the hypervisor of node %s is unavailable", i.VM, i.Owner).Because(api.KindNode, i.Owner)
+	case i.State == api.InstanceRunning:
+		c.OK("vm %s is running on %s", i.VM, i.Owner)
+	case i.Pause != nil:
+		c.OK("vm %s was paused by a user", i.VM)
+	case starting(vm, i, r.Now) && !r.Alerting(c):
+		c.Unknown("vm %s should be running but is still %s", i.VM, i.State)
+		c.Waiting = true
+	default:
+		reason := i.Reason
+		if reason == "" && i.Owner == "" && i.Decision != nil {
+			reason = i.Decision.Summary
+		}
+		c.Fail("vm %s should be running but is %s%s", i.VM, i.State, service.ReasonText(reason))
+	}
+}
+
+func hypervisorLost(view *fsm.View, name string) bool {
+	node := fsm.Nodes.Get(view, name)
+	return node != nil && !node.Hypervisor.Healthy && node.Hypervisor.Reason != ""
+}
+
+// starting reports whether a VM was started just now, and nothing has gone wrong yet.
+func starting(vm *api.VM, i *api.Instance, now time.Time) bool {
+	unplaceable := i.State == api.InstancePending && i.Decision != nil
+	if unplaceable || i.Recovery != nil || i.State == api.InstanceFailed {
+		return false
+	}
+	return now.Sub(vm.ModifiedAt) < startGrace || now.Sub(i.ModifiedAt) < startGrace
+}
+
+// failover is what the loss of a node would do, as debvisor simulate shows it.
+type failover struct {
+	fates  map[string]api.Fate // by the key of the VM
+	err    error               // why there are none
+	needed map[string]bool     // voters without which the others have no quorum
+}
+
+func simulateFailover(r *service.Report) *failover {
+	f := &failover{fates: map[string]api.Fate{}, needed: map[string]bool{}}
+	voters := 0
+	for _, m := range r.Status.Members {
+		if m.Voter {
+			voters++
+		}
+		if m.Voter && !r.Down(m.Name) {
+			f.needed[m.Name] = true
+		}
+	}
+	if len(f.needed)-1 > voters/2 {
+		clear(f.needed)
+	}
+	if r.Fates == nil {
+		return f
+	}
+	fates, err := r.Fates()
+	f.err = err
+	for _, fate := range fates {
+		f.fates[fate.VM] = fate
+	}
+	return f
+}
+
+func (f *failover) judge(r *service.Report, vm *api.VM, i *api.Instance) {
+	const text = "vm %s would not fail over: %s"
+	c := r.Check(&vm.Meta, api.EventHANotReady)
+	switch fate, simulated := f.fates[i.VM]; {
+	case !r.Reachable(i.Owner):
+		c.Unreported(i.Owner)
+	case r.Status.Leader == "":
+		c.Fail(text, i.VM, "the cluster has no leader").Because(authz.KindCluster, r.Cluster().Name)
+	case fsm.FailoverOff(r.View) != "":
+		c.Fail(text, i.VM, "failover is disabled").Because(authz.KindCluster, r.Cluster().Name)
+	case simulated && !fate.Survives:
+		c.Fail(text, i.VM, fate.Reason)
+	case f.needed[i.Owner]:
+		c.Fail(text, i.VM, "the cluster would lose quorum without its node "+i.Owner)
+	case simulated:
+		c.OK("vm %s would fail over to %s", i.VM, fate.To)
+	case f.err != nil && i.Guard == "":
+		c.Fail(text, i.VM, "it was started without HA protection")
+	case f.err != nil:
+		c.Unknown("the failover of vm %s was not simulated: %s", i.VM, api.AsError(f.err).Message)
+	default:
+		c.Unknown("the failover of vm %s has not been simulated yet", i.VM)
+	}
+}
+
+// judgeSnapshots expects a snapshot of the last slot that has had time to finish. A schedule starts when its VM was saved or placed.
+func judgeSnapshots(r *service.Report, vm *api.VM, i *api.Instance) {
+	c := r.Check(&vm.Meta, api.EventSnapshotOverdue)
+	var newest time.Time
+	for s := range fsm.Snapshots.By(r.View, "vm_id", vm.ID) {
+		if s.Why == api.SnapshotBySchedule && s.State == api.SnapshotReady && s.Slot.After(newest) {
+			newest = s.Slot
+		}
+	}
+	switch due := vm.Snapshots.Last(r.Now.Add(-snapshotGrace)); {
+	case !newest.IsZero() && !newest.Before(due):
+		c.OK("vm %s has its scheduled snapshot of %s", i.VM, service.TimeText(newest)).At(newest)
+	case due.After(vm.ModifiedAt) && due.After(i.AssignedAt) || r.Alerting(c):
+		c.Fail("vm %s has no snapshot for its scheduled time %s", i.VM, service.TimeText(due))
+	default:
+		c.Unknown("vm %s is waiting for its next scheduled snapshot", i.VM)
+	}
+}
