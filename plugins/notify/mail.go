@@ -6,10 +6,13 @@ import (
 	"crypto/tls"
 	"errors"
 	"net"
+	"net/textproto"
 	"net/url"
 	"strconv"
+	"strings"
 
 	"github.com/wneessen/go-mail"
+	"github.com/wneessen/go-mail/smtp"
 
 	"github.com/debvisor/debvisor/api"
 )
@@ -37,6 +40,10 @@ func (s Sender) mail(ctx context.Context, r *api.Receiver, to *url.URL, password
 	if r.User != "" {
 		options = append(options, mail.WithSMTPAuth(mail.SMTPAuthAutoDiscover), mail.WithUsername(r.User), mail.WithPassword(password))
 	}
+	if r.User != "" && implicit { // go-mail takes a custom dialer's connection for unencrypted, and would not discover PLAIN or LOGIN
+		options = append(options, mail.WithOpportunisticSMTPAuth(mail.SMTPAuthSCRAMSHA256, mail.SMTPAuthSCRAMSHA1, mail.SMTPAuthNTLM,
+			mail.SMTPAuthCramMD5, mail.SMTPAuthPlain, mail.SMTPAuthLogin))
+	}
 	client, err := mail.NewClient(to.Hostname(), options...)
 	letter := mail.NewMsg()
 	if err = errors.Join(err, letter.From(r.From), letter.To(r.To...)); err != nil {
@@ -46,8 +53,92 @@ func (s Sender) mail(ctx context.Context, r *api.Receiver, to *url.URL, password
 	letter.SetMessageIDWithValue(m.ID + "@debvisor.invalid")
 	letter.SetGenHeader("Auto-Submitted", "auto-generated")
 	letter.SetBodyString(mail.TypeTextPlain, m.Text())
-	if err := client.DialAndSendWithContext(ctx, letter); err != nil {
-		return unreachable(err)
+	session, err := client.DialToSMTPClientWithContext(ctx)
+	if err != nil {
+		return unreachable(err) // also a refused login: it affects every message, so they should back off together
+	}
+	defer func() { _ = client.CloseWithSMTPClient(session) }() // the outcome is known by then
+	return submit(session, letter)
+}
+
+// submit sends a mail to the addresses that the server accepts. go-mail's own Send abandons it if any is refused.
+func submit(session *smtp.Client, letter *mail.Msg) error {
+	from, err := letter.GetSender(false)
+	if err != nil {
+		return api.Invalid("from", "%v", err)
+	}
+	recipients, err := letter.GetRecipients()
+	if err != nil {
+		return api.Invalid("to", "%v", err)
+	}
+	if err := session.Mail(from); err != nil {
+		return mailError("the sender", err)
+	}
+	partial, err := addRecipients(session, recipients)
+	if err != nil {
+		return err
+	}
+	if len(partial.Refused) == len(recipients) {
+		return partial.Reason
+	}
+	if err := writeMail(session, letter); err != nil {
+		return mailError("the message", err)
+	}
+	if len(partial.Refused) > 0 {
+		return &partial
 	}
 	return nil
+}
+
+// addRecipients offers every address, and collects the refusals. Their reason is temporary if any of them is.
+func addRecipients(session *smtp.Client, recipients []string) (partial PartialError, err error) {
+	var replies []string
+	code := api.CodeInvalid
+	for _, recipient := range recipients {
+		err := session.Rcpt(recipient)
+		if err == nil {
+			continue
+		}
+		reply, ok := errors.AsType[*textproto.Error](err)
+		if !ok {
+			return partial, unreachable(err)
+		}
+		address := strings.Trim(recipient, "<>")
+		partial.Refused = append(partial.Refused, address)
+		replies = append(replies, reply.Error())
+		if replyCode(reply) == api.CodeUnavailable {
+			code = api.CodeUnavailable
+			partial.Deferred = append(partial.Deferred, address)
+		}
+	}
+	partial.Reason = api.Errorf(code, "the mail server refused %d of %d addresses: %s (%s)", len(partial.Refused), len(recipients),
+		strings.Join(partial.Refused, ", "), api.CleanText(strings.Join(replies, "; "), api.LabelValueLengthMax))
+	return partial, nil
+}
+
+func writeMail(session *smtp.Client, letter *mail.Msg) error {
+	body, err := session.Data()
+	if err != nil {
+		return err
+	}
+	if _, err := letter.WriteTo(body); err != nil {
+		return err
+	}
+	return body.Close()
+}
+
+func mailError(what string, err error) error {
+	reply, ok := errors.AsType[*textproto.Error](err)
+	if !ok {
+		return unreachable(err)
+	}
+	return api.Errorf(replyCode(reply), "the mail server refused %s: %s", what, api.CleanText(reply.Error(), api.LabelValueLengthMax))
+}
+
+// replyCode tells a permanent refusal (5xx) from a temporary one.
+func replyCode(reply *textproto.Error) api.Code {
+	if reply.Code/100 == 5 {
+		return api.CodeInvalid
+	}
+	return api.CodeUnavailable
 }

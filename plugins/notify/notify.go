@@ -91,6 +91,7 @@ type Sender struct {
 }
 
 // Send delivers a message within Timeout. CodeInvalid means that the receiver or its settings refuse it. No error contains the URL.
+// A mail that reached only some of its addresses gives a *PartialError.
 func (s Sender) Send(ctx context.Context, r *api.Receiver, m Message) error {
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
@@ -166,3 +167,16 @@ func unreachable(err error) error {
 	}
 	return api.Errorf(api.CodeUnavailable, "the receiver cannot be reached: %s", api.CleanText(err.Error(), api.LabelValueLengthMax))
 }
+
+// PartialError says that a mail reached only some addresses, so it must not be sent to all of them again.
+type PartialError struct {
+	Refused  []string // the addresses that did not get it
+	Deferred []string // those of them that the server may accept later
+	Reason   error
+}
+
+// Error implements error.
+func (e *PartialError) Error() string { return e.Reason.Error() }
+
+// Unwrap returns the reason.
+func (e *PartialError) Unwrap() error { return e.Reason }
