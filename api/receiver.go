@@ -143,3 +143,12 @@ type ReceiverFailure struct {
 
 // Validate implements Object.
 func (f *ReceiverFailure) Validate() error { return nil }
+
+// ReceiverSuccess is written when a receiver accepts a message. Its name is the receiver's.
+type ReceiverSuccess struct {
+	Meta
+	Revision uint64 `json:"revision"` // of the receiver when the message was sent
+}
+
+// Validate implements Object.
+func (*ReceiverSuccess) Validate() error { return nil }

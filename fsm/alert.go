@@ -24,7 +24,7 @@ var (
 	// Receivers is the table of api.Receiver.
 	Receivers = table[api.Receiver](api.KindReceiver, refers("secret", api.KindSecret, (*api.Receiver).Secrets),
 		refers("plugin", api.KindPlugin, func(r *api.Receiver) []string { return valueIf(r.Plugin != "", r.Plugin) }))
-	// ReceiverFailures has a row for each receiver whose last message failed.
+	// ReceiverFailures has a row for each receiver whose last message failed, or did not reach all its addresses.
 	ReceiverFailures = table[api.ReceiverFailure]("receiver_failure", since[api.ReceiverFailure](2))
 	// Rotations is the table of api.Rotation.
 	Rotations = table[api.Rotation](api.KindRotation, refers("receivers", api.KindReceiver, func(r *api.Rotation) (names []string) {
@@ -56,17 +56,12 @@ var (
 func alertService() service {
 	return service{
 		tables: []anyTable{MonitoringConfigs, Receivers, ReceiverFailures, Rotations, OnCallOverrides, AlertRules, AlertRoutes, Silences,
-			Alerts, Baselines},
+			Alerts, Baselines, receiverSuccesses},
 		transitions: []erasable{ChangeAlerts, AckAlert, ResolveAlert, RecordDelivery, ExpireSilences, SetBaseline, LearnBaselines},
 		rules: map[string]any{
 			api.KindAlertRule: limited(AlertRules), api.KindAlertRoute: limited(AlertRoutes), api.KindSilence: limited(Silences),
 			api.KindRotation: limited(Rotations), api.KindOnCallOverride: rule[api.OnCallOverride](checkOverride),
-			api.KindReceiver: rule[api.Receiver](func(tx *Tx, before, after *api.Receiver) *api.Error {
-				if before != nil {
-					ReceiverFailures.delete(tx, before.Name)
-				}
-				return limited(Receivers)(tx, before, after)
-			}),
+			api.KindReceiver: rule[api.Receiver](checkReceiver),
 		}}
 }
 
@@ -254,18 +249,21 @@ type Delivery struct {
 	Step     int      `json:"step,omitzero"`
 	Firing   []string `json:"firing,omitzero"` // names of alerts, by the state that the message gave them
 	Resolved []string `json:"resolved,omitzero"`
+
+	Refused  string `json:"refused,omitzero" since:"3"`  // why some addresses did not get a message that the others got
+	Revision uint64 `json:"revision,omitzero" since:"3"` // of the receiver when the message was sent; zero: the current one
 }
 
 // RecordDelivery records that a receiver accepted a message, or why it did not.
 var RecordDelivery = effect("alert.delivered", func(tx *Tx, in Delivery) *api.Error {
-	if Receivers.Get(tx, in.Receiver) == nil {
+	receiver := Receivers.Get(tx, in.Receiver)
+	if receiver == nil {
 		return Receivers.conflict(in.Receiver, 0, 0)
 	}
+	recordOutcome(tx, receiver, in)
 	if in.Error != "" {
-		ReceiverFailures.put(tx, api.ReceiverFailure{Meta: api.Meta{Name: in.Receiver}, Error: api.CleanText(in.Error, api.TextLengthMax)})
 		return nil
 	}
-	ReceiverFailures.delete(tx, in.Receiver)
 	for i, name := range slices.Concat(in.Firing, in.Resolved) {
 		row := Alerts.Get(tx, name)
 		if row == nil {

@@ -77,6 +77,7 @@ func (d *doing) begin(task *api.Task) {
 func (d *doing) do(ctx context.Context, task *api.Task) {
 	at := fsm.TaskReport{Name: task.Name, Epoch: d.term, Attempt: task.Attempt}
 	begun := at
+	ctx = context.WithValue(ctx, leaderKey{}, Leader{d.c})
 	err := d.c.doers[task.Verb](context.WithValue(ctx, resultKey{}, &at), task, func(percent int, step string) {
 		progress := begun
 		progress.Percent, progress.Step = min(max(percent, 0), 100), step

@@ -87,3 +87,11 @@ func SetResult(ctx context.Context, result any) (err error) {
 	ctx.Value(resultKey{}).(*fsm.TaskReport).Result, err = api.EncodeResult(result)
 	return err
 }
+
+type leaderKey struct{}
+
+// LeaderOf returns the leader that gave ctx to a Doer; false if something else called it.
+func LeaderOf(ctx context.Context) (Leader, bool) {
+	l, ok := ctx.Value(leaderKey{}).(Leader)
+	return l, ok
+}

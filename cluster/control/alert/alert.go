@@ -60,13 +60,27 @@ func (c Config) run(ctx context.Context, l control.Leader) error {
 	return nil
 }
 
-// test sends an alert and its resolution, so that no incident stays open.
+// test sends a message, and records its outcome like that of any other.
 func (c Config) test(ctx context.Context, task *api.Task, _ func(int, string)) error {
 	view := c.State.Read()
 	r := fsm.Receivers.Get(view, task.Object)
 	if r == nil {
 		return api.Errorf(api.CodeNotFound, "does not exist").On(api.KindReceiver, task.Object)
 	}
+	outcome := c.sendTest(ctx, view, r, task)
+	leader, ok := control.LeaderOf(ctx)
+	if !ok || ctx.Err() != nil {
+		return outcome
+	}
+	err := c.outbox(leader).record(ctx, r, fsm.Delivery{Receiver: r.Name}, outcome)
+	if outcome != nil {
+		return outcome
+	}
+	return err
+}
+
+// sendTest sends an alert and its resolution, so that no incident stays open.
+func (c Config) sendTest(ctx context.Context, view *fsm.View, r *api.Receiver, task *api.Task) error {
 	a := api.Alert{Meta: api.Meta{Name: task.Name, Labels: map[string]string{"rule": "test", "severity": api.SeverityInfo}}, Rule: "test",
 		Severity: api.SeverityInfo, Summary: "test message, requested by " + task.By, State: api.AlertFiring, StartedAt: task.CreatedAt}
 	if err := c.Send(ctx, r, message(view, task.Name, &a)); err != nil || r.Type != api.ReceiverPagerDuty {

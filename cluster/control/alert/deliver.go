@@ -3,6 +3,7 @@ package alert
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"strconv"
 	"sync"
@@ -12,6 +13,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cluster/control"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/plugins/notify"
 )
 
 const (
@@ -20,6 +22,8 @@ const (
 	retryMax     = 2 * time.Minute
 	refreshEvery = time.Minute // Alertmanager forgets an alert that is not sent again
 	burstMax     = 20          // messages to one receiver in a round
+
+	failureUpdateEvery = 15 * time.Minute // of a lasting failure, whose text may differ with every attempt
 )
 
 // Outbox sends to each receiver in a goroutine of its own, so that a dead one delays no other.
@@ -40,6 +44,8 @@ type line struct {
 	notBefore time.Time
 	refreshed time.Time
 	refused   map[string]time.Time // when each message that the receiver rejected is tried again, by ID
+	deferred  []*deferredMail
+	failure   api.Code // that was recorded since the last delivered alert
 }
 
 // Round starts sending what is due. load returns the alerts; it is called after the outcomes of finished messages were recorded.
@@ -64,9 +70,13 @@ func (o *Outbox) Round(ctx context.Context, now time.Time, load func(*fsm.View) 
 		if m, ok := periodic(view, r, alerts, now); ok && now.Sub(l.refreshed) >= cmp.Or(r.Heartbeat, refreshEvery) {
 			l.refreshed, messages = now, append(messages, m)
 		}
+		retry := l.nextDeferred(r, alerts, now)
 		if len(messages) > 0 {
 			l.busy.Store(true)
 			o.running.Go(func() { o.send(ctx, l, r, messages, now) })
+		} else if retry != nil {
+			l.busy.Store(true)
+			o.running.Go(func() { o.sendDeferred(ctx, l, r, retry, now) })
 		}
 	}
 }
@@ -105,14 +115,16 @@ func periodic(view *fsm.View, r *api.Receiver, alerts []*api.Alert, now time.Tim
 func (o *Outbox) send(ctx context.Context, l *line, r *api.Receiver, messages []Outgoing, now time.Time) {
 	defer l.busy.Store(false)
 	l.revision, l.notBefore = r.Modified, time.Time{}
-	failing := func() bool { return fsm.ReceiverFailures.Get(o.State.Read(), r.Name) != nil }
 	for _, m := range messages {
 		err := o.Send(ctx, r, m.Message)
-		if err == nil && (m.Route != "" || len(l.refused) == 0 && failing()) {
-			err = o.Record(ctx, m.Record)
+		l.noteOutcome(m.Message, err, now)
+		if accepted(err) && (m.Route != "" || o.periodicIsNews(l, r)) {
+			l.failure = ""
+			err = o.record(ctx, r, m.Record, err)
 		}
-		if err != nil && ctx.Err() == nil && !failing() {
-			_ = o.Record(ctx, fsm.Delivery{Receiver: r.Name, Error: err.Error()}) // the next failure tries again
+		if err != nil && ctx.Err() == nil && o.failureIsNews(l, r, err, now) {
+			l.failure = api.CodeOf(err)
+			_ = o.record(ctx, r, m.Record, err) // a later failure tries again
 		}
 		switch {
 		case err == nil:
@@ -127,11 +139,57 @@ func (o *Outbox) send(ctx context.Context, l *line, r *api.Receiver, messages []
 	}
 }
 
-func (c Config) deliver(ctx context.Context, l control.Leader) {
-	out := &Outbox{Config: c, Record: func(ctx context.Context, d fsm.Delivery) error {
+// accepted reports whether a message reached anybody.
+func accepted(outcome error) bool {
+	_, partial := errors.AsType[*notify.PartialError](outcome)
+	return outcome == nil || partial
+}
+
+// periodicIsNews reports whether an accepted heartbeat or refresh changes what is known about a receiver.
+func (o *Outbox) periodicIsNews(l *line, r *api.Receiver) bool {
+	view := o.State.Read()
+	unproven := view.ClusterVersion() >= fsm.VersionReceiverEvidence && fsm.ReceiverAcceptedAt(view, r.Name).IsZero()
+	return len(l.refused) == 0 && (unproven || fsm.ReceiverFailures.Get(view, r.Name) != nil)
+}
+
+func (o *Outbox) failureIsNews(l *line, r *api.Receiver, err error, now time.Time) bool {
+	known := fsm.ReceiverFailures.Get(o.State.Read(), r.Name)
+	if known == nil {
+		return true
+	}
+	differs := known.Error != api.CleanText(err.Error(), api.TextLengthMax)
+	return differs && (l.failure != api.CodeOf(err) || now.Sub(known.ModifiedAt) >= failureUpdateEvery)
+}
+
+// record stores the outcome of sending the message that d describes.
+func (o *Outbox) record(ctx context.Context, r *api.Receiver, d fsm.Delivery, outcome error) error {
+	current := o.State.Read().ClusterVersion() >= fsm.VersionReceiverEvidence
+	if current {
+		d.Revision = r.Modified
+	}
+	switch {
+	case outcome == nil:
+		return o.Record(ctx, d)
+	case accepted(outcome) && current:
+		d.Refused = outcome.Error()
+		return o.Record(ctx, d)
+	case accepted(outcome): // cluster version 2 needs one entry for the delivery, and one for the failure
+		if err := o.Record(ctx, d); err != nil {
+			return err
+		}
+	}
+	return o.Record(ctx, fsm.Delivery{Receiver: r.Name, Revision: d.Revision, Error: outcome.Error()})
+}
+
+func (c Config) outbox(l control.Leader) *Outbox {
+	return &Outbox{Config: c, Record: func(ctx context.Context, d fsm.Delivery) error {
 		_, err := l.Propose(ctx, fsm.RecordDelivery.Entry(d))
 		return err
 	}}
+}
+
+func (c Config) deliver(ctx context.Context, l control.Leader) {
+	out := c.outbox(l)
 	defer out.Wait()
 	for {
 		view := c.State.Read()
