@@ -10,7 +10,7 @@ const (
 
 var (
 	alertKind   = describe[Alert](Kind{Name: KindAlert, Plural: "alerts", Access: AccessInfrastructure, Since: 2})
-	silenceKind = describe[Silence](alertingKind(KindSilence, "silences")).selects("match").owned()
+	silenceKind = describe[Silence](alertingKind(KindSilence, "silences")).filtersBy("matchers").selects("match").owned()
 )
 
 // Limits of alerts.
@@ -87,11 +87,13 @@ type Silence struct {
 	Start  time.Time         `json:"start,omitzero"` // RFC 3339; default: at once
 	End    time.Time         `json:"end"`            // RFC 3339
 	Reason string            `json:"reason,omitzero"`
+	// Further conditions that must all hold: key!=value, key=~regexp, key!~regexp, key in (a, b) or key not in (a, b).
+	Matchers []string `json:"matchers,omitzero" since:"3"`
 }
 
 // Mutes reports whether the silence applies to an alert's labels at a time.
 func (s *Silence) Mutes(labels map[string]string, at time.Time) bool {
-	return !at.Before(s.Start) && at.Before(s.End) && MatchLabels(labels, s.Match)
+	return !at.Before(s.Start) && at.Before(s.End) && MatchAlert(labels, s.Match, s.Matchers)
 }
 
 // Validate implements Object.
@@ -99,7 +101,8 @@ func (s *Silence) Validate() error {
 	var p problems
 	s.check(&p, false)
 	checkLabels(&p, "match", s.Match)
-	if len(s.Match) == 0 {
+	checkMatchers(&p, s.Matchers)
+	if len(s.Match)+len(s.Matchers) == 0 {
 		_ = p.add("match", "is missing").Allow(`labels of alerts, e.g. { rule = "vm-down" }`)
 	}
 	checkPeriod(&p, s.Start, s.End)

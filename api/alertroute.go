@@ -9,7 +9,7 @@ import (
 // KindAlertRoute is the kind of AlertRoute.
 const KindAlertRoute = "alert_route"
 
-var alertRouteKind = describe[AlertRoute](alertingKind(KindAlertRoute, "alert_routes")).selects("match").owned()
+var alertRouteKind = describe[AlertRoute](alertingKind(KindAlertRoute, "alert_routes")).filtersBy("matchers").selects("match").owned()
 
 // Limits of routes.
 const (
@@ -29,6 +29,8 @@ type AlertRoute struct {
 	To          []string          `json:"to,omitzero"`            // receivers
 	Rotation    string            `json:"rotation,omitzero"`      // also notifies whoever is on call
 	Escalations []AlertEscalation `json:"escalations,omitzero" hcl:"escalate"`
+	// Further conditions that must all hold: key!=value, key=~regexp, key!~regexp, key in (a, b) or key not in (a, b).
+	Matchers []string `json:"matchers,omitzero" since:"3"`
 }
 
 // AlertEscalation notifies further people of an alert that nobody has acknowledged.
@@ -36,6 +38,18 @@ type AlertEscalation struct {
 	After    time.Duration `json:"after_ns"` // since the alert fired
 	To       []string      `json:"to,omitzero"`
 	Rotation string        `json:"rotation,omitzero"`
+}
+
+// Matches reports whether the route takes an alert with these labels.
+func (r *AlertRoute) Matches(labels map[string]string) bool {
+	return MatchAlert(labels, r.Match, r.Matchers)
+}
+
+// MatchesAll reports whether the route takes every alert of a severity.
+func (r *AlertRoute) MatchesAll(severity string) bool {
+	return !slices.ContainsFunc(AlertMatchers(r.Match, r.Matchers), func(m AlertMatcher) bool {
+		return m.Label != "severity" || !m.Accepts(severity)
+	})
 }
 
 // Steps are the route's own receivers, then its escalations.
@@ -57,6 +71,7 @@ func (r *AlertRoute) Validate() error {
 	r.check(&p, false)
 	checkDescription(&p, r.Description)
 	checkLabels(&p, "match", r.Match)
+	checkMatchers(&p, r.Matchers)
 	groups := map[string]string{}
 	for _, label := range r.GroupBy {
 		groups[label] = ""

@@ -48,7 +48,7 @@ func (e *evidence) checks() []api.ComplianceCheck {
 	backups, restores := e.backups()
 	retention, routes := fsm.Settings(e.view).JournalRetention/day, 0
 	for r := range fsm.AlertRoutes.All(e.view) {
-		if api.MatchLabels(map[string]string{"severity": "critical"}, r.Match) {
+		if r.MatchesAll(api.SeverityCritical) {
 			routes++
 		}
 	}

@@ -51,12 +51,19 @@ func alertMakers() map[string]func(*Generator) fsm.Entry {
 		return api.AlertRule{Meta: meta(g, "rule"), Metric: "vm_cpu_percent", Above: pick(g, nil, new(0.0), new(90.5))}
 	})
 	edited(m, fsm.AlertRoutes, func(g *Generator) api.AlertRoute {
-		return api.AlertRoute{Meta: meta(g, "route"), Match: g.labels(), To: []string{nameOf(g, fsm.Receivers)}}
+		return api.AlertRoute{Meta: meta(g, "route"), Match: g.labels(), To: []string{nameOf(g, fsm.Receivers)}, Matchers: g.matchers()}
 	})
 	edited(m, fsm.Silences, func(g *Generator) api.Silence {
-		return api.Silence{Meta: meta(g, "quiet"), Match: map[string]string{"node": g.node()}, End: end(g)}
+		return api.Silence{Meta: meta(g, "quiet"), Match: map[string]string{"node": g.node()}, End: end(g), Matchers: g.matchers()}
 	})
 	return m
+}
+
+func (g *Generator) matchers() []string {
+	if g.view.ClusterVersion() < 3 || g.chance(2) {
+		return nil
+	}
+	return []string{pick(g, "event!=node_down", "event=~node_.*", "event in (node_down, vm_down)", "event=~(")}
 }
 
 // nameOf is the name of any row of a table.

@@ -134,7 +134,7 @@ func pending(route *api.AlertRoute, steps []api.AlertEscalation, a *api.Alert, n
 		}
 		return at
 	}
-	matches := len(a.Deliveries) < api.AlertDeliveriesMax && api.MatchLabels(a.Labels, route.Match) // one more could not be recorded
+	matches := len(a.Deliveries) < api.AlertDeliveriesMax && route.Matches(a.Labels) // one more could not be recorded
 	if a.State == api.AlertResolved {
 		for _, d := range a.Deliveries {
 			if d.Route == route.Name && d.State == api.AlertFiring {

@@ -2,6 +2,7 @@ package alert
 
 import (
 	"cmp"
+	"maps"
 	"strings"
 	"time"
 
@@ -44,28 +45,57 @@ func ruleTargets(view *fsm.View, o api.Object) (all []service.Target) {
 }
 
 func routeTargets(view *fsm.View, o api.Object) (all []service.Target) {
-	for _, a := range matching(view, o.(*api.AlertRoute).Match) {
+	route := o.(*api.AlertRoute)
+	for _, a := range matching(view, route.Match, route.Matchers) {
 		all = append(all, target(authz.Read, api.KindAlert, &a.Meta))
 	}
 	return all
 }
 
 func silenceTargets(view *fsm.View, o api.Object) (all []service.Target) {
-	for _, a := range matching(view, o.(*api.Silence).Match) {
+	silence := o.(*api.Silence)
+	for _, a := range matching(view, silence.Match, silence.Matchers) {
 		all = append(all, muting(view, a)...)
 	}
 	return all
 }
 
-// matching lists the firing alerts that have the labels, after one that stands for those that will.
-func matching(view *fsm.View, labels map[string]string) []*api.Alert {
-	all := []*api.Alert{{Meta: api.Meta{Labels: labels}}}
+// matching lists the firing alerts that match, after some that stand for those that will. MayRoute and MutedBy cover the rest.
+func matching(view *fsm.View, match map[string]string, matchers []string) (all []*api.Alert) {
+	for _, labels := range combinations(api.AlertMatchers(match, matchers)) {
+		all = append(all, &api.Alert{Meta: api.Meta{Labels: labels}})
+	}
 	for a := range fsm.Alerts.Ordered(view, "firing") {
-		if api.MatchLabels(a.Labels, labels) {
+		if api.MatchAlert(a.Labels, match, matchers) {
 			all = append(all, a)
 		}
 	}
 	return all
+}
+
+// combinationsMax bounds the label sets that admission derives from the lists of one route or silence.
+const combinationsMax = 256
+
+// combinations lists the label sets that matchers ask for by their values.
+func combinations(matchers []api.AlertMatcher) []map[string]string {
+	sets := []map[string]string{{}}
+	for _, m := range matchers {
+		var extended []map[string]string
+		for _, value := range m.Values {
+			if !accept(matchers, m.Label, value) {
+				continue
+			}
+			for _, set := range sets[:min(len(sets), combinationsMax-len(extended))] {
+				set = maps.Clone(set)
+				set[m.Label] = value
+				extended = append(extended, set)
+			}
+		}
+		if len(extended) > 0 {
+			sets = extended
+		}
+	}
+	return sets
 }
 
 // muting is like acknowledging an alert, and must not hide the trouble of an object that is denied.

@@ -13,8 +13,27 @@ import (
 // backtestsMax is the number of rules that one plan tries on the history.
 const backtestsMax = 10
 
-// planNotes tells how often the rules of a plan would have fired.
+// planNotes warns of routes, silences and rules that cannot work.
 func planNotes(caller service.Caller, plan *service.Plan) error {
+	for _, c := range plan.Changes {
+		if r := fsm.AlertRoutes.Get(plan.After, c.Key); c.Kind == api.KindAlertRoute && r != nil {
+			warn(plan, c.Kind, c.Key, MatcherProblems(plan.After, api.AlertMatchers(r.Match, r.Matchers))...)
+		}
+		if s := fsm.Silences.Get(plan.After, c.Key); c.Kind == api.KindSilence && s != nil {
+			warn(plan, c.Kind, c.Key, silenceProblems(plan.After, s)...)
+		}
+	}
+	return noteRules(caller, plan)
+}
+
+func warn(plan *service.Plan, kind, name string, problems ...string) {
+	for _, problem := range problems {
+		plan.Notes = append(plan.Notes, api.PlanWarning+kind+" "+name+": "+problem)
+	}
+}
+
+// noteRules tells how often the rules of a plan would have fired.
+func noteRules(caller service.Caller, plan *service.Plan) error {
 	metrics, ok := service.Backend[series.Querier](caller)
 	if !ok {
 		return nil

@@ -28,6 +28,7 @@ func mentions() []mention {
 			return kind == api.KindUser && o.User == m.Name
 		}),
 		mentionIn(fsm.AlertRoutes, "a route matches the name, not the object", routeNames),
+		mentionIn(fsm.Silences, "its matchers compare the name, not the object", silenceNames),
 		mentionIn(fsm.AlertRules, "a query matches the name, not the object", func(r *api.AlertRule, kind string, m *api.Meta) bool {
 			return strings.Contains(queryPunctuation.Replace(r.Expr), ","+alertLabel(kind)+`="`+m.Name+`"`)
 		}),
@@ -62,6 +63,20 @@ func alertLabel(kind string) string {
 }
 
 func routeNames(r *api.AlertRoute, kind string, m *api.Meta) bool {
-	tenant := r.Match[api.KindTenant]
-	return r.Match[alertLabel(kind)] == m.Name && (tenant == "" || m.Tenant == "" || tenant == m.Tenant)
+	return matchersName(api.AlertMatchers(r.Match, r.Matchers), kind, m)
+}
+
+// silenceNames omits match, which follows a renamed VM.
+func silenceNames(s *api.Silence, kind string, m *api.Meta) bool {
+	return matchersName(api.AlertMatchers(nil, s.Matchers), kind, m)
+}
+
+func matchersName(matchers []api.AlertMatcher, kind string, m *api.Meta) (named bool) {
+	for _, matcher := range matchers {
+		if matcher.Label == api.KindTenant && m.Tenant != "" && !matcher.Accepts(m.Tenant) {
+			return false
+		}
+		named = named || matcher.Label == alertLabel(kind) && slices.Contains(matcher.Values, m.Name)
+	}
+	return named
 }

@@ -202,9 +202,9 @@ func silences() *noun[api.Silence] {
 	n := subNoun[api.Silence](api.KindSilence, "alert silence", "silences",
 		textColumn("MATCH", func(s *api.Silence) string {
 			if keys := renamed[s.Name]; len(keys) > 0 {
-				return labelText(s.Match) + " (now vm " + strings.Join(keys, ", ") + ")"
+				return matchText(s.Match, s.Matchers) + " (now vm " + strings.Join(keys, ", ") + ")"
 			}
-			return labelText(s.Match)
+			return matchText(s.Match, s.Matchers)
 		}),
 		wideColumn("START", func(s *api.Silence) string { return timeOrNone(s.Start) }),
 		keptColumn("END", func(s *api.Silence) string { return timeOrNone(s.End) }),
@@ -277,26 +277,31 @@ func silenceCommand(a *app) *cobra.Command {
 	var s api.Silence
 	n := silences()
 	cmd := &cobra.Command{Use: "silence ALERT|KEY=VALUE...", Short: "Silence notifications for matching alerts temporarily",
-		Long: "Silences an alert and its recurrences, or all alerts with the given labels.\nSilenced alerts still fire, and are listed as muted.",
+		Long: "Silences an alert and its recurrences, or all alerts with the given labels.\n" +
+			"Besides key=value, you can write key!=value, key=~regexp, key!~regexp,\n'key in (a,b)' and 'key not in (a,b)'.\n" +
+			"Silenced alerts still fire, and are listed as muted.",
 		Example: "  debvisor alert silence vm-down-1234 --for 1d\n  debvisor alert silence node=node2 --for 2h --reason \"new disks\"\n" +
 			"  debvisor alert silence list",
 		Args: atLeastOne("ALERT or KEY=VALUE"), ValidArgsFunction: a.completeNames(alerts())}
 	cmd.RunE = a.with(func(ctx context.Context, c *client.Client, args []string) (err error) {
-		if len(args) == 1 && !strings.Contains(args[0], "=") {
+		if len(args) == 1 && !strings.Contains(args[0], "=") && !matcherStart.MatchString(args[0]) {
 			alert, err := alerts().get(ctx, c, "", args[0], client.ReadOptions{})
 			if err != nil {
 				return err
 			}
-			args = []string{"rule=" + alert.Rule}
+			s.Match = map[string]string{"rule": alert.Rule}
 			for key, value := range alert.Labels {
 				if strings.Contains(","+strings.ToLower(alert.Subject), ","+key+"=") {
-					args = append(args, key+"="+value)
+					s.Match[key] = value
 				}
 			}
+		} else {
+			s.Match, s.Matchers, err = parseMatchers(cmd, args)
+			if err != nil {
+				return err
+			}
 		}
-		if s.Match, err = parseLabels(cmd, args); err == nil {
-			s.Start, s.End, err = p.times(a, cmd)
-		}
+		s.Start, s.End, err = p.times(a, cmd)
 		if err != nil {
 			return err
 		}

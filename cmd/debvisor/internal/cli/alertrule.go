@@ -129,7 +129,7 @@ func alertRouteCommand(a *app) *cobra.Command {
 		return strings.Join(s.To, ", ")
 	}
 	n := subNoun[api.AlertRoute](api.KindAlertRoute, "alert route", "alert routes",
-		textColumn("MATCH", func(r *api.AlertRoute) string { return labelText(r.Match) }),
+		textColumn("MATCH", func(r *api.AlertRoute) string { return matchText(r.Match, r.Matchers) }),
 		textColumn("TO", func(r *api.AlertRoute) string { return to(r.Steps()[0]) }),
 		textColumn("ESCALATION", func(r *api.AlertRoute) string {
 			var steps []string
@@ -142,14 +142,13 @@ func alertRouteCommand(a *app) *cobra.Command {
 		f := cmd.Flags()
 		f.StringSliceVar(&r.GroupBy, "group-by", nil, "labels that group alerts into one message (default rule)")
 		f.DurationVar(&wait, "group-wait", api.GroupWaitDefault, "time to collect alerts into a group before sending")
-		f.StringSliceVar(&match, "match", nil, "route only alerts with this label, as key=value")
+		f.StringArrayVar(&match, "match", nil, matchHelp)
 		f.DurationVar(&r.Repeat, "repeat", 0, "send again at this interval until acknowledged")
 		f.StringVar(&r.Rotation, "rotation", "", "also notify the on-call user of this rotation")
 		f.StringSliceVar(&r.To, "to", nil, "receivers to notify")
-	}, func(cmd *cobra.Command) (err error) {
+	}, func(cmd *cobra.Command) error {
 		r.GroupWait = given(cmd, "group-wait", wait)
-		r.Match, err = parseLabels(cmd, match)
-		return err
+		return setRouteMatch(cmd, &r, match)
 	})
 }
 

@@ -94,6 +94,12 @@ func putSettings[T any, P object[T]](ctx context.Context, a *app, c *client.Clie
 	if err := P(v).Validate(); err != nil {
 		return withFlagNames(api.AsError(err), cmd).OnMissing(kind.Name, kind.Key(a.scope(kind), name))
 	}
+	if warnsOnSave(kind.Name) {
+		ch.warn(a, func(o ...client.Option) error {
+			_, err := all.Put(ctx, v, o...)
+			return err
+		})
+	}
 	planned, err := ch.edit(a, func(o ...client.Option) error {
 		stored, err := all.Put(ctx, v, o...)
 		v = cmp.Or(stored, v)
@@ -139,6 +145,9 @@ func (s *settable) register(a *app, cmd, create *cobra.Command, kind string) []s
 			cmd.Flags().String(name, "", help)
 		}
 		flags = append(flags, settingFlag{name, func(o api.Object, values []string) (_ api.Object, err error) {
+			if route, ok := o.(*api.AlertRoute); ok && name == "match" {
+				return route, setRouteMatch(cmd, route, values)
+			}
 			if strings.HasSuffix(name, "ca-file") && values[0] != "" {
 				if values[0], err = a.readDocument(name, values[0]); err != nil {
 					return nil, err

@@ -16,7 +16,7 @@
   import t from '$/texts/en/alerts'
   import Routing from './Routing.svelte'
   import Trends from './Trends.svelte'
-  import { type Alert, change, conditionOf, pairs, silence, toneOf, unsilence } from './alert'
+  import { type Alert, change, conditionOf, matchText, silence, toneOf, unsilence } from './alert'
 
   let { tab = '' }: { tab?: string } = $props()
 
@@ -75,7 +75,7 @@
       <Rows
         heads={t.silenceHeads}
         rows={silences.items.map((one) => [
-          ...[one.name, pairs(one.match).join(', '), moment(one.end), one.reason].map((text) => ({ text })),
+          ...[one.name, matchText(one), moment(one.end), one.reason].map((text) => ({ text })),
           { acts: [{ icon: 'delete', label: t.unsilence, reason: refusal('delete', 'silence'), run: () => unsilence(one) }] },
         ])}
         empty={t.noSilences}

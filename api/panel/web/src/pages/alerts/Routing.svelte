@@ -6,7 +6,7 @@
   import Rows from '$/parts/Rows.svelte'
   import { refusal } from '$/session/can.svelte'
   import t from '$/texts/en/alerts'
-  import { pairs, test } from './alert'
+  import { matchText, test } from './alert'
 
   let { status }: { status?: Objects['Alerting'] } = $props()
 
@@ -19,7 +19,7 @@
 </script>
 
 <Card title={t.routes}>
-  <Rows heads={t.routeHeads} rows={routes.items.map((one) => cells(one.name, pairs(one.match).join(', '), to(one), escalation(one)))} empty={t.noRoutes} />
+  <Rows heads={t.routeHeads} rows={routes.items.map((one) => cells(one.name, matchText(one), to(one), escalation(one)))} empty={t.noRoutes} />
 </Card>
 <Card title={t.receivers}>
   <Rows

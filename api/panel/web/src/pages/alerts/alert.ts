@@ -8,6 +8,8 @@ import { hrefOf } from '../registry'
 export type Alert = Objects['Alert']
 
 export const pairs = (labels?: Record<string, string>): string[] => Object.entries(labels ?? {}).map((pair) => pair.join('='))
+export const matchText = (one: { match?: Record<string, string>; matchers?: string[] | null }): string =>
+  [...pairs(one.match), ...(one.matchers ?? [])].join(', ')
 export const toneOf = (alert: Alert): Tone =>
   alert.state === 'resolved' ? 'good' : alert.severity === 'critical' ? 'bad' : alert.severity === 'warning' ? 'warn' : 'idle'
 
