@@ -46,6 +46,10 @@ type Alert struct {
 	Summary  string `json:"summary"`
 	State    string `json:"state"` // firing or resolved
 
+	Metric    string   `json:"metric,omitzero" since:"3"`    // metric that the rule reads, if it reads exactly one
+	Value     *float64 `json:"value,omitzero" since:"3"`     // value of the metric or expression when the alert fired
+	Threshold *float64 `json:"threshold,omitzero" since:"3"` // limit that the value crossed
+
 	StartedAt  time.Time `json:"started_at"`
 	AckedAt    time.Time `json:"acked_at,omitzero"` // an acknowledged alert is not repeated or escalated
 	AckedBy    string    `json:"acked_by,omitzero"`
@@ -74,7 +78,7 @@ func (a *Alert) Validate() error {
 	checkOneOf(&p, "severity", a.Severity, SeverityInfo, SeverityWarning, SeverityCritical)
 	checkOneOf(&p, "state", a.State, AlertFiring, AlertResolved)
 	for _, f := range [][2]string{{"subject", a.Subject}, {"kind", a.Kind}, {"object", a.Object}, {"summary", a.Summary},
-		{"comment", a.Comment}} {
+		{"comment", a.Comment}, {"metric", a.Metric}} {
 		checkText(&p, f[0], f[1], TextLengthMax)
 	}
 	return p.err()

@@ -10,6 +10,9 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
+// VersionAlertValues is the cluster version from which an alert has a metric, a value and a threshold.
+const VersionAlertValues = 3
+
 const (
 	// ResolvedPatience is how long the resolution of an alert is owed to a receiver that fails.
 	ResolvedPatience = 3 * 24 * time.Hour
@@ -142,7 +145,7 @@ func AlertMutedByPermitted(r Reader, a *api.Alert, now time.Time, permitted func
 
 // AlertChanges is the body of alert.change.
 type AlertChanges struct {
-	Fire    []api.Alert `json:"fire,omitzero"`    // with rule, subject, kind, object, severity, summary and labels
+	Fire    []api.Alert `json:"fire,omitzero"`    // with rule, subject, kind, object, severity, summary, labels, metric, value and threshold
 	Resolve []string    `json:"resolve,omitzero"` // names
 }
 
@@ -165,7 +168,8 @@ var ChangeAlerts = effect("alert.change", func(tx *Tx, in AlertChanges) *api.Err
 			name += fmt.Sprintf("-%d", i)
 		}
 		row := api.Alert{Meta: api.Meta{Name: name, Labels: a.Labels}, Rule: a.Rule, Subject: a.Subject, Kind: a.Kind, Object: a.Object,
-			Severity: a.Severity, Summary: a.Summary, State: api.AlertFiring, StartedAt: tx.Time}
+			Severity: a.Severity, Summary: a.Summary, State: api.AlertFiring, StartedAt: tx.Time,
+			Metric: a.Metric, Value: a.Value, Threshold: a.Threshold}
 		if err := row.Validate(); err != nil {
 			return api.AsError(err)
 		}

@@ -40,12 +40,17 @@ type Observation struct {
 	Kind, Object string            // default: ObjectOf(Labels)
 	State        State
 	Summary      string
+
+	Metric           string
+	Value, Threshold *float64 // nil: there is none
 }
 
 // Evaluation is the result of a rule.
 type Evaluation struct {
 	Observations []Observation
 	Exhaustive   bool // a subject without an observation is clear, not unknown
+
+	Ended map[string]bool // subjects without an observation that are clear in any case
 }
 
 // Selects reports whether the object of a series exists and has the labels that a rule asks for.
@@ -110,6 +115,7 @@ func (e *Evaluator) Evaluate(ctx context.Context, a Analyzer) (Evaluation, error
 		o := Observation{Labels: s.Labels}
 		if i < len(now.Series) {
 			o.State, o.Summary = judge(r, s.Points[0].V)
+			o.Value = &s.Points[0].V
 		}
 		if kind, _ := ObjectOf(s.Labels); o.State == Clear && kind == "" && r.Expr != "" && len(now.Missing)+len(all.Missing) > 0 {
 			o.State = Unchanged // an aggregate of incomplete data
@@ -206,7 +212,7 @@ func (e *Evaluator) fullWithin(ctx context.Context, a Analyzer) (Evaluation, err
 	}
 	e.trends, e.trendsAt = Evaluation{}, a.Now
 	for _, f := range all {
-		o := Observation{Labels: f.labels, Summary: f.Summary}
+		o := Observation{Labels: f.labels, Summary: f.Summary, Value: new(f.Current)}
 		if within := e.Rule.FullWithin.Hours() / 24; f.days <= within {
 			o.State = Active
 		} else if f.days <= 1.25*within || math.IsNaN(f.days) {
@@ -244,6 +250,11 @@ func (e *Evaluator) anomalies(ctx context.Context, a Analyzer, now series.Result
 			series.Format(metric, f.verdict.Low), series.Format(metric, f.verdict.High))}
 		if f.verdict.Anomalous {
 			o.State = Active
+			o.Value = new(f.last.V)
+			o.Threshold = new(f.verdict.High)
+			if f.last.V < f.verdict.Low {
+				o.Threshold = new(f.verdict.Low)
+			}
 		} else if f.verdict.Learning {
 			o.State = Unchanged
 		}

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/url"
 	"regexp"
+	"strconv"
 	"strings"
 	"time"
 
@@ -87,7 +88,21 @@ func alertmanagerAlerts(m Message) (out []object) {
 		if a.State == api.AlertFiring {
 			end = time.Now().Add(alertmanagerLease)
 		}
-		out = append(out, object{"labels": labels, "annotations": object{"summary": a.Summary}, "startsAt": a.StartedAt, "endsAt": end})
+		out = append(out, object{"labels": labels, "annotations": annotations(a), "startsAt": a.StartedAt, "endsAt": end})
+	}
+	return out
+}
+
+// annotations are text, because Alertmanager takes no numbers there.
+func annotations(a *api.Alert) map[string]string {
+	out := map[string]string{"summary": a.Summary}
+	if a.Metric != "" {
+		out["metric"] = a.Metric
+	}
+	for name, v := range map[string]*float64{"value": a.Value, "threshold": a.Threshold} {
+		if v != nil {
+			out[name] = strconv.FormatFloat(*v, 'f', -1, 64)
+		}
 	}
 	return out
 }

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"math"
 	"regexp"
 	"slices"
 	"strings"
@@ -110,7 +111,7 @@ func (p *pass) evaluate(ctx context.Context, e *analysis.Evaluator, replaced boo
 	if p.c.VisibleSeries != nil {
 		analyzer.Visible = p.c.VisibleSeries(p.view, e.Rule)
 	}
-	result, err := e.Evaluate(ctx, analyzer)
+	result, err := p.measure(ctx, e, analyzer)
 	failure := analysis.Observation{Labels: map[string]string{"evaluation": "failed"}}
 	if err != nil {
 		result, failure.State, failure.Summary = analysis.Evaluation{}, analysis.Active, "the rule cannot be evaluated: "+err.Error()
@@ -118,6 +119,31 @@ func (p *pass) evaluate(ctx context.Context, e *analysis.Evaluator, replaced boo
 	result.Exhaustive = result.Exhaustive || replaced
 	result.Observations = append([]analysis.Observation{failure}, result.Observations...)
 	p.apply(e.Rule, result)
+}
+
+// measure evaluates a rule, and completes the result with what its query implies.
+func (p *pass) measure(ctx context.Context, e *analysis.Evaluator, analyzer analysis.Analyzer) (analysis.Evaluation, error) {
+	query := analysis.QueryOf(e.Rule)
+	if err := query.Check(); err != nil {
+		return analysis.Evaluation{}, err
+	}
+	result, err := e.Evaluate(ctx, analyzer)
+	if err != nil {
+		return result, err
+	}
+	result.Observations = slices.Clone(result.Observations) // the evaluator keeps those of trends
+	for i := range result.Observations {
+		o := &result.Observations[i]
+		o.Threshold = cmp.Or(o.Threshold, query.Threshold)
+		if len(query.Metrics) == 1 {
+			o.Metric = query.Metrics[0]
+		}
+		if o.State != analysis.Clear && query.Current && analysis.Stopped(p.view, o.Labels) {
+			o.State = analysis.Clear // queries return its last reading for some minutes
+		}
+	}
+	result.Ended = p.ended(ctx, e.Rule, query, result.Observations)
+	return result, nil
 }
 
 // apply compares what a rule found with its alerts.
@@ -161,7 +187,7 @@ func (p *pass) apply(rule *api.AlertRule, result analysis.Evaluation) {
 		}
 		state, observed := states[subject]
 		gone := !observed && (result.Exhaustive || a.Labels["event"] != rule.Event || subject != "" && !analysis.Selects(p.view, rule, a.Labels))
-		if (gone || observed && state == analysis.Clear) && p.held(rule, "clear "+subject, hold) {
+		if (gone || result.Ended[subject] || observed && state == analysis.Clear) && p.held(rule, "clear "+subject, hold) {
 			p.resolve(a)
 		}
 	}
@@ -170,7 +196,7 @@ func (p *pass) apply(rule *api.AlertRule, result analysis.Evaluation) {
 func (p *pass) fire(rule *api.AlertRule, subject string, o analysis.Observation) {
 	if p.firing++; p.firing <= api.AlertsFiringMax {
 		a := p.alertOf(rule, subject, o)
-		encoded, _ := json.Marshal(a) // text and times
+		encoded, _ := json.Marshal(a) // text, times and finite numbers
 		c := p.batch(len(encoded))
 		c.Fire = append(c.Fire, a)
 	}
@@ -213,6 +239,11 @@ var (
 
 func (p *pass) alertOf(rule *api.AlertRule, subject string, o analysis.Observation) api.Alert {
 	a := api.Alert{Rule: rule.Name, Subject: subject, Kind: o.Kind, Object: o.Object, Severity: rule.Level(), Summary: o.Summary}
+	if p.view.ClusterVersion() >= fsm.VersionAlertValues {
+		a.Metric = api.CleanText(o.Metric, api.TextLengthMax)
+		a.Value = finite(o.Value)
+		a.Threshold = finite(o.Threshold)
+	}
 	if a.Kind == "" {
 		a.Kind, a.Object = analysis.ObjectOf(o.Labels)
 	}
@@ -240,6 +271,14 @@ func (p *pass) alertOf(rule *api.AlertRule, subject string, o analysis.Observati
 		a.Kind, a.Object = "", ""
 	}
 	return a
+}
+
+// finite omits a number that JSON cannot hold.
+func finite(v *float64) *float64 {
+	if v == nil || math.IsNaN(*v) || math.IsInf(*v, 0) {
+		return nil
+	}
+	return v
 }
 
 func ruleLabels(rule *api.AlertRule) map[string]string {

@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -49,6 +50,9 @@ func alerts() *noun[api.Alert] {
 		wideColumn("SEVERITY", func(r *api.Alert) string { return r.Severity }),
 		{title: "AGE", keep: true, value: func(a *app, r *api.Alert) string { return age(a.now(), r.StartedAt) }},
 		textColumn("SUMMARY", func(r *api.Alert) string { return r.Summary }),
+		wideColumn("METRIC", func(r *api.Alert) string { return r.Metric }),
+		wideColumn("VALUE", func(r *api.Alert) string { return alertNumber(r.Value) }),
+		wideColumn("THRESHOLD", func(r *api.Alert) string { return alertNumber(r.Threshold) }),
 		wideColumn("STARTED", func(r *api.Alert) string { return timeOrNone(r.StartedAt) }),
 		wideColumn("RESOLVED", func(r *api.Alert) string { return timeOrNone(r.ResolvedAt) }),
 		wideColumn("ACKED BY", func(r *api.Alert) string { return r.AckedBy }),
@@ -63,6 +67,13 @@ func alerts() *noun[api.Alert] {
 		wideColumn("LABELS", func(r *api.Alert) string { return labelText(r.Labels) }),
 	}
 	return n
+}
+
+func alertNumber(v *float64) string {
+	if v == nil {
+		return ""
+	}
+	return strconv.FormatFloat(*v, 'f', -1, 64)
 }
 
 func alertState(r *api.Alert) string {
@@ -92,6 +103,9 @@ func firingAlerts(a *app) *noun[api.AlertStatus] {
 		}),
 		keptColumn("AGE", func(r *row) string { return age(a.now(), r.StartedAt) }),
 		textColumn("SUMMARY", func(r *row) string { return r.Summary }),
+		wideColumn("METRIC", func(r *row) string { return r.Metric }),
+		wideColumn("VALUE", func(r *row) string { return alertNumber(r.Value) }),
+		wideColumn("THRESHOLD", func(r *row) string { return alertNumber(r.Threshold) }),
 		wideColumn("MUTED BY", func(r *row) string { return r.MutedBy }),
 		wideColumn("LABELS", func(r *row) string { return labelText(r.Labels) })}}
 	n.list = func(ctx context.Context, c *client.Client, o client.ListOptions) (*client.List[row], error) {

@@ -132,6 +132,7 @@ type proposal struct {
 	Networks    []api.HostNetworkPlan  `json:"host_networks,omitzero"`
 	Warnings    []string               `json:"warnings,omitzero"`
 	Schedules   []string               `json:"schedules,omitzero"` // the next slots of each changed job, and downloads
+	Backtests   []string               `json:"backtests,omitzero"` // how often each changed alert rule would have fired
 	apply       api.Apply
 	late        api.Apply // after it: pools whose volumes have to be gone before
 	desired     []spec.Object
@@ -203,6 +204,8 @@ func (a *app) plan(cmd *cobra.Command, c *client.Client, f *fileFlags, destroy b
 	for _, note := range plan.Notes {
 		if strings.HasPrefix(note, api.PlanWarning) {
 			p.Warnings = append(p.Warnings, note)
+		} else if strings.HasPrefix(note, api.KindAlertRule+" ") {
+			p.Backtests = append(p.Backtests, note)
 		} else if strings.HasPrefix(note, api.KindJob+" ") || strings.HasPrefix(note, api.KindBackupPolicy+" ") ||
 			strings.HasPrefix(note, api.KindImage+" ") {
 			p.Schedules = append(p.Schedules, note)
@@ -380,7 +383,7 @@ func (a *app) showProposal(p *proposal) error {
 	}
 	a.printf("%s", render(p.Differences, a.color()))
 	a.showNetworkPlans(p.Networks...)
-	for _, warning := range slices.Concat(p.Schedules, p.Warnings) {
+	for _, warning := range slices.Concat(p.Schedules, p.Backtests, p.Warnings) {
 		a.say(2, warning)
 	}
 	for i := range p.Effects {
