@@ -18,7 +18,8 @@ func TestAlertMatchers(t *testing.T) {
 	for text, want := range map[string]bool{
 		"vm=db-12": true, `vm = "db-12"`: true, "vm!=db-12": false, "env!=prod": true,
 		`vm=~db-\d{1,2}`: true, "vm=~db": false, "vm=~db|12": false, "vm!~db.*": false, "env!~.+": true, "vm=~(?i)DB.*": true,
-		"vm in (web, db-12)": true, "vm not in (web,db-12 )": false, "env notin (a)": true, `note in (x, "a, b")`: true, "note in (a, b)": false,
+		"vm in (web, db-12)": true, "vm not in (web,db-12 )": false, "env notin (a)": true,
+		`note in (x, "a, b")`: true, "note in (a, b)": false,
 	} {
 		if r := routeWith(text); r.Validate() != nil || r.Matches(labels) != want {
 			t.Errorf("%s: want %v; error: %v", text, want, r.Validate())

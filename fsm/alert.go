@@ -145,7 +145,7 @@ func AlertMutedByPermitted(r Reader, a *api.Alert, now time.Time, permitted func
 
 // AlertChanges is the body of alert.change.
 type AlertChanges struct {
-	Fire    []api.Alert `json:"fire,omitzero"`    // with rule, subject, kind, object, severity, summary, labels, metric, value and threshold
+	Fire    []api.Alert `json:"fire,omitzero"`    // without name, state, times and deliveries
 	Resolve []string    `json:"resolve,omitzero"` // names
 }
 

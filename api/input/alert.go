@@ -29,6 +29,9 @@ func normalizeAlerting(o api.Object) {
 			}
 		}
 	case *api.Silence:
+		if o.Match == nil && len(o.Matchers) > 0 {
+			o.Match = map[string]string{} // the API never returns null here
+		}
 		utc(&o.Start, &o.End)
 	case *api.OnCallOverride:
 		utc(&o.Start, &o.End)

@@ -109,5 +109,6 @@ func Stopped(view *fsm.View, of map[string]string) bool {
 	if instance == nil {
 		return !vm.On()
 	}
-	return instance.State == api.InstanceStopped || !vm.On() && instance.State != api.InstanceRunning && instance.State != api.InstancePaused
+	active := instance.State == api.InstanceRunning || instance.State == api.InstancePaused
+	return instance.State == api.InstanceStopped || !vm.On() && !active
 }

@@ -23,7 +23,8 @@ func mailWorld(t *testing.T, version uint32) *world {
 	w.must(fsm.InitCluster.Entry(fsm.ClusterInit{ClusterID: uuid(0), Region: "here", Version: version,
 		Node: fsm.NodeJoin{ID: uuid(1), Name: "node2", Address: "127.0.0.1:7443"},
 		Key:  fsm.KeyCreate{Name: "root", Hash: strings.Repeat("a1", 32), Role: api.RoleAdmin}}), nil)
-	w.must(fsm.RegisterNode.Entry(fsm.NodeRegister{ID: uuid(1), Nonce: "n", Address: "127.0.0.1:7443", ClusterVersion: fsm.VersionMax}), nil)
+	w.must(fsm.RegisterNode.Entry(fsm.NodeRegister{ID: uuid(1), Nonce: "n", Address: "127.0.0.1:7443",
+		ClusterVersion: fsm.VersionMax}), nil)
 	w.must(fsm.Receivers.Put(&api.Receiver{Meta: named("post"), Type: api.ReceiverMail, URL: "smtp://example.net", From: "me@x",
 		To: []string{"a@x", "b@x"}}))
 	w.must(fsm.AlertRoutes.Put(&api.AlertRoute{Meta: named("all"), To: []string{"post"}, Match: map[string]string{"rule": "mine"}}))

@@ -63,7 +63,8 @@ func TestAnAlertEndsWhenItsMetricIsKnownToBeDeleted(t *testing.T) {
 	for name, rule := range map[string]api.AlertRule{"metric": {Metric: "backlog", Above: new(90.0)}, "expr": {Expr: "backlog > 90"}} {
 		t.Run(name, func(t *testing.T) {
 			w := withRule(t, rule)
-			history := &listedMetrics{w, series.Result{Series: []series.Series{{Labels: map[string]string{"tenant": "default", "vm": "vm0"}}}}}
+			history := &listedMetrics{Querier: w}
+			history.stored.Series = []series.Series{{Labels: map[string]string{"tenant": "default", "vm": "vm0"}}}
 			w.config.Metrics = history
 			w.newLeader()
 			w.metrics["backlog"] = func(time.Time) float64 { return 95 }

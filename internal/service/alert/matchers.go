@@ -28,12 +28,13 @@ func MatcherProblems(view *fsm.View, matchers []api.AlertMatcher) (problems []st
 			continue
 		}
 		if len(values) > 0 && !slices.ContainsFunc(values, func(v string) bool { return accept(matchers, m.Label, v) }) {
-			return []string{"it never matches, because no value of " + m.Label + " meets all matchers; for alternatives, write: key in (a, b)"}
+			return []string{"no value of " + m.Label + " meets all matchers; for alternatives, write: key in (a, b)"}
 		}
 	}
 	namesRules := slices.ContainsFunc(matchers, func(m api.AlertMatcher) bool { return m.Label == "rule" || m.Label == "event" })
 	if namesRules && !slices.ContainsFunc(rules, func(r *api.AlertRule) bool {
-		return !r.Disabled && accept(matchers, "rule", r.Name) && accept(matchers, "event", r.Event) && accept(matchers, "severity", r.Level())
+		return !r.Disabled && accept(matchers, "rule", r.Name) && accept(matchers, "event", r.Event) &&
+			accept(matchers, "severity", r.Level())
 	}) {
 		return []string{"it never matches, because no enabled rule has that name, event and severity; see: debvisor alert rule list"}
 	}

@@ -47,8 +47,12 @@ func TestMatchersOfRoutesAndSilences(t *testing.T) {
 	u.failsWith(statusError, apply("[]"), "matchers")
 	u.says(apply(`["rule in (node-down, typo)"]`), api.PlanWarning)
 	u.says(apply(`["rule in (node-down, typo)"]`), "nothing to do")
+	quiet := writeIn(t, t.TempDir(), "s.hcl", "silence \"s\" {\nend = \"2190-01-01T00:00:00Z\"\nmatchers = [\"a=~b\"]\n}")
+	u.must("apply -f " + quiet)
+	u.says("apply -f "+quiet, "nothing to do")
+	u.says("alert silence show s -o json", `"match": {}`)
 
-	u.failsWith(statusError, "alert test hook", "pager")
+	u.failsWith(statusUnavailable, "alert test hook", "pager")
 	u.says("alert list", "receiver hook")
 }
 
@@ -78,7 +82,7 @@ func TestMatchersObeyTheDenyRulesOfAnOwner(t *testing.T) {
 	if firing[0].MutedBy != "" {
 		t.Error("a regular expression mutes a denied node")
 	}
-	ada.failsWith(statusError, "alert silence node!=other", "permission")
+	ada.failsWith(statusForbidden, "alert silence node!=other", "permission")
 	ada.must("alert silence node!=node1")
 	u.must("alert silence node=~node.*")
 	if !fires() || firing[0].MutedBy == "" {
