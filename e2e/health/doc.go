@@ -1,0 +1,3 @@
+// Package health proves that a broken promise is reported everywhere, and that the reports end with its repair. The state machine,
+// the HTTP API, the metrics, the alert rules and their delivery are real. The tests play the agents, in virtual time.
+package health

@@ -1,0 +1,155 @@
+package health_test
+
+import (
+	"reflect"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
+	healthdaemon "github.com/debvisor/debvisor/internal/service/health/daemon"
+)
+
+// promise is one condition of one object, with ways to break it.
+type promise struct {
+	kind, name, code string
+	setUp            func(w *world) // leaves the promise kept; may be nil
+	// ownStatus reports whether the kind's own status route calls the object fine. Nil: why is its only status.
+	ownStatus func(w *world) bool
+	faults    []fault
+}
+
+// fault breaks a promise, and repairs it. Twenty minutes pass after each.
+type fault struct {
+	name          string
+	cause, repair func(w *world)
+}
+
+func promises() []promise {
+	return slices.Concat(
+		nodePromises(),
+	)
+}
+
+func TestABrokenPromiseIsReportedEverywhereUntilItsRepair(t *testing.T) {
+	t.Parallel()
+	for _, p := range promises() {
+		for _, f := range p.faults {
+			t.Run(p.kind+"/"+p.code+"/"+f.name, func(t *testing.T) {
+				t.Parallel()
+				w := newWorld(t)
+				if p.setUp != nil {
+					p.setUp(w)
+				}
+				w.settle()
+				p.expect(w, "at first", api.ConditionOK, "")
+				f.cause(w)
+				w.settle()
+				p.expect(w, "after the fault", api.ConditionFailing, api.AlertFiring)
+				f.repair(w)
+				w.settle()
+				p.expect(w, "after the repair", api.ConditionOK, api.AlertResolved)
+			})
+		}
+	}
+}
+
+func (p promise) expect(w *world, when, state, message string) {
+	w.Helper()
+	failing := state == api.ConditionFailing
+	all := get[[]api.Condition](w, "/v1/conditions?all=true")
+	c := p.worstOf(all)
+	if c.State != state || c.Reason == "" || failing && c.Next == "" || !failing && c.ObservedAt.IsZero() {
+		w.Fatalf("%s: health has %+v, want %s", when, c, state)
+	}
+	if !failing && all[0].State == api.ConditionFailing {
+		w.Errorf("%s: health has %+v, want no failure", when, all[0])
+	}
+	if _, stored := api.LookupKind(p.kind); stored {
+		if got := p.worstOf(get[api.Explanation](w, "/v1/why/"+p.kind+"/"+p.name).Conditions); got.State != state {
+			w.Errorf("%s: why has %+v, want %s", when, got, state)
+		}
+	}
+	if p.ownStatus != nil && p.ownStatus(w) == failing {
+		w.Errorf("%s: the object's own status disagrees with %+v", when, c)
+	}
+	if got := p.metric(w); got != state {
+		w.Errorf("%s: the metric says %s, want %s", when, got, state)
+	}
+	last := ""
+	for _, a := range w.delivered["chat"] {
+		if a.Labels["event"] == p.code && (a.Object == c.Key() || a.Object == "" || c.CausedBy != "") {
+			last = a.State
+		}
+	}
+	if last != message {
+		w.Errorf("%s: the last delivered alert is %q, want %q", when, last, message)
+	}
+}
+
+func (p promise) worstOf(conditions []api.Condition) api.Condition {
+	for _, c := range conditions {
+		if c.Kind == p.kind && c.Name == p.name && c.Code == p.code {
+			return c
+		}
+	}
+	return api.Condition{}
+}
+
+func (w *world) conditions() []*service.Condition {
+	return w.api.Services().Conditions(w.api.Evidence(w.Context(), w.view()))
+}
+
+func (p promise) metric(w *world) string {
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(healthdaemon.Collector(w.conditions))
+	families, err := registry.Gather()
+	if err != nil {
+		w.Fatal(err)
+	}
+	for _, family := range families {
+		for _, m := range family.GetMetric() {
+			labels := map[string]string{}
+			for _, pair := range m.GetLabel() {
+				labels[pair.GetName()] = pair.GetValue()
+			}
+			if family.GetName() == "debvisor_condition" && labels["kind"] == p.kind && labels["name"] == p.name && labels["code"] == p.code {
+				return labels["state"]
+			}
+		}
+	}
+	return api.ConditionOK
+}
+
+// The loops of each set-up keep its promise. The step is no divisor of an hour, so that it meets every phase of a schedule.
+func TestACalmWeekRaisesNoAlert(t *testing.T) {
+	t.Parallel()
+	done := map[uintptr]bool{}
+	for _, p := range promises() {
+		setUp := reflect.ValueOf(p.setUp).Pointer()
+		if done[setUp] {
+			continue
+		}
+		done[setUp] = true
+		t.Run(p.kind+"/"+p.code, func(t *testing.T) {
+			t.Parallel()
+			w := newWorld(t)
+			if p.setUp != nil {
+				p.setUp(w)
+			}
+			w.settle()
+			index := w.view().Index()
+			w.pass(7*day, 7*time.Minute)
+			for a := range fsm.Alerts.All(w.view()) {
+				t.Fatalf("alert at %s: %s", a.StartedAt, a.Summary)
+			}
+			if len(w.loops) == 0 && w.view().Index() != index {
+				t.Errorf("%d entries were written", w.view().Index()-index)
+			}
+		})
+	}
+}
