@@ -36,6 +36,7 @@ const (
 	EventHostConfigFailed    = "host_config_failed"
 	EventHostConfigDrifted   = "host_config_drifted"
 	EventReceiverFailed      = "receiver_failed"
+	EventRouteMisconfigured  = "route_misconfigured"
 	EventPluginFailed        = "plugin_failed"
 	EventSecretHookFailed    = "secret_hook_failed"
 	EventIntegrationFailed   = "integration_failed"
@@ -94,6 +95,7 @@ var conditionCodes = []ConditionCode{
 	{EventHostConfigFailed, SeverityWarning, 0, 3, NoticeRolloutFailed, "A host configuration or network failed, or was rolled back."},
 	{EventHostConfigDrifted, SeverityWarning, 5 * time.Minute, 3, "", "A host differs from its configuration."},
 	{EventReceiverFailed, SeverityWarning, time.Minute, 3, "", "The last message to a receiver failed."},
+	{EventRouteMisconfigured, SeverityWarning, 5 * time.Minute, 3, "", "An alert route names a severity, rule or event that no alert has."},
 	{EventPluginFailed, SeverityWarning, time.Minute, 3, "", "A plugin does not work on a node."},
 	{EventSecretHookFailed, SeverityWarning, 0, 3, "", "The last call of a secret hook failed."},
 	{EventIntegrationFailed, SeverityWarning, 5 * time.Minute, 3, "",
@@ -109,4 +111,14 @@ func LookupConditionCode(code string) ConditionCode {
 		}
 	}
 	return ConditionCode{}
+}
+
+// ConditionOfNotice is the code of the condition that an event of a notification reports; empty: it reports none.
+func ConditionOfNotice(event string) string {
+	for _, c := range conditionCodes {
+		if c.Notice == event {
+			return c.Code
+		}
+	}
+	return ""
 }

@@ -40,6 +40,7 @@ type Notice struct {
 	Index  uint64    `json:"index,omitzero"` // of the change that it tells of; absent for what time brings, such as a key that ends
 	Time   time.Time `json:"time"`
 	Event  string    `json:"event"`           // as task.failed
+	Code   string    `json:"code,omitzero"`   // of the condition that it reports, e.g. node_down
 	Level  string    `json:"level"`           // info, warning or error
 	Kind   string    `json:"kind"`            // of what it is about
 	Object string    `json:"object,omitzero"` // its key

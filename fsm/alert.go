@@ -116,33 +116,6 @@ func AllAlertRules(r Reader) []*api.AlertRule {
 	return rules
 }
 
-// AlertMutedBy names what stops the messages about an alert: a silence, or a node in maintenance, or a node whose own alert
-// explains this one. Empty: nothing does.
-func AlertMutedBy(r Reader, a *api.Alert, now time.Time) string {
-	return AlertMutedByPermitted(r, a, now, func(*api.Silence) bool { return true })
-}
-
-// AlertMutedByPermitted is AlertMutedBy with only the silences that may mute the alert.
-func AlertMutedByPermitted(r Reader, a *api.Alert, now time.Time, permitted func(*api.Silence) bool) string {
-	for s := range Silences.All(r) {
-		if s.Mutes(labelsForSilence(r, s, a), now) && permitted(s) {
-			return api.KindSilence + "/" + s.Name
-		}
-	}
-	node := Nodes.Get(r, a.Labels["node"])
-	if vm := VMs.Get(r, a.Object); a.Kind == api.KindVM && vm != nil && Instances.Get(r, vm.ID) != nil {
-		node = Nodes.Get(r, Instances.Get(r, vm.ID).Owner)
-	}
-	if node == nil {
-		return ""
-	}
-	muted := node.Maintenance != "" && a.Kind != api.KindVM
-	for down := range Alerts.By(r, "node_down", node.Name) {
-		muted = muted || a.Labels["event"] != api.EventNodeDown && (down.State == api.AlertFiring || now.Sub(down.ResolvedAt) < nodeReturnGrace)
-	}
-	return map[bool]string{true: api.KindNode + "/" + node.Name}[muted]
-}
-
 // AlertChanges is the body of alert.change.
 type AlertChanges struct {
 	Fire    []api.Alert `json:"fire,omitzero"`    // without name, state, times and deliveries
@@ -188,7 +161,8 @@ var ChangeAlerts = effect("alert.change", func(tx *Tx, in AlertChanges) *api.Err
 }).from(2)
 
 func resolveAlert(tx *Tx, a api.Alert) *api.Alert {
-	a.State, a.ResolvedAt, a.Muted = api.AlertResolved, tx.Time, AlertMutedBy(tx, &a, tx.Time) != ""
+	a.Muted = mutedWhenResolved(tx, &a)
+	a.State, a.ResolvedAt = api.AlertResolved, tx.Time
 	return Alerts.put(tx, a)
 }
 

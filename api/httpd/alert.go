@@ -115,5 +115,13 @@ func alertChanged(before, after *api.Alert) []*told {
 		n.Level = map[string]string{api.SeverityInfo: api.NoticeInfo, api.SeverityWarning: api.NoticeWarning,
 			api.SeverityCritical: api.NoticeError}[after.Severity]
 	}
-	return []*told{{Notice: n}}
+	n.Code = after.Labels["event"]
+	out := []*told{{Notice: n}}
+	if tenant := tenantOfKey(after.Object); n.Code != "" && tenant != "" {
+		n.Kind = after.Kind
+		n.Object = after.Object
+		n.Next = "see: debvisor health"
+		out = append(out, &told{Notice: n, tenant: tenant, boundOnly: true})
+	}
+	return out
 }

@@ -194,6 +194,9 @@ func (r *noticeReader) all(view *fsm.View) (*api.Notices, error) {
 // about.
 func (r *noticeReader) sees(n *told) bool {
 	x := r.x
+	if n.boundOnly && !x.bounded() {
+		return false
+	}
 	if n.to != "" && !r.mine[n.to] && !n.public || n.role != "" && !x.who.has(n.role) {
 		return false
 	}

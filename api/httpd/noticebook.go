@@ -18,6 +18,8 @@ type told struct {
 	own    bool   // it is about the caller's own rights, which are always theirs to see
 	number int    // of the change, as the book counts them
 	gone   string // instead of all that: an audience whose notices end here
+
+	boundOnly bool // only for users who are limited to tenants, since they cannot read the alert itself
 }
 
 // audience are those who share a bound on what is kept.

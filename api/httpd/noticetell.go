@@ -2,6 +2,7 @@ package httpd
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -52,6 +53,7 @@ func tell(r *api.Record, view *fsm.View) (out []*told) {
 	}
 	for _, n := range out {
 		n.Index, n.Time = r.Index, r.Time
+		n.Code = cmp.Or(n.Code, api.ConditionOfNotice(n.Event))
 	}
 	return out
 }

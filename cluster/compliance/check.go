@@ -46,19 +46,33 @@ type evidence struct {
 
 func (e *evidence) checks() []api.ComplianceCheck {
 	backups, restores := e.backups()
-	retention, routes := fsm.Settings(e.view).JournalRetention/day, 0
-	for r := range fsm.AlertRoutes.All(e.view) {
-		if r.MatchesAll(api.SeverityCritical) {
-			routes++
-		}
-	}
+	retention := fsm.Settings(e.view).JournalRetention / day
 	return []api.ComplianceCheck{e.mfa(), e.keys(), e.auditChain(),
 		fact(checkRetention, retention >= retentionDaysMin, "Raise it: debvisor cluster set --journal-retention 365d",
 			"The audit log is kept for %d days (minimum: %d).", retention, retentionDaysMin),
-		backups, restores, e.certificates(), e.hosts(), e.firewalls(), e.redundancy(),
-		fact(checkAlerts, routes > 0, "Send alerts to a receiver: debvisor alert route create NAME --to RECEIVER",
-			"Routes for all critical alerts: %d (minimum: 1).", routes),
-		e.rules()}
+		backups, restores, e.certificates(), e.hosts(), e.firewalls(), e.redundancy(), e.alerting(), e.rules()}
+}
+
+// alerting passes only if critical alerts are known to arrive.
+func (e *evidence) alerting() api.ComplianceCheck {
+	receivers := fsm.CriticalReceivers(e.view)
+	if len(receivers) == 0 {
+		return fact(checkAlerts, false, "Send alerts to a receiver: debvisor alert route create NAME --to RECEIVER",
+			"No route sends all critical alerts to a receiver.")
+	}
+	var t tally
+	proven := false
+	for _, r := range receivers {
+		state, failure, _ := fsm.ReceiverState(e.view, r, e.now)
+		t.add(state != api.ConditionFailing, api.KindReceiver, &r.Meta, failure)
+		proven = proven || state == api.ConditionOK
+	}
+	c := t.result(checkAlerts, "receivers of all critical alerts", "have no failed delivery", "Repair each, then run: debvisor alert test NAME")
+	if c.Status == api.ControlPassed && !proven {
+		c.Status = api.ControlManual
+		c.Evidence += " None has accepted a message recently; run: debvisor alert test NAME"
+	}
+	return c
 }
 
 func fact(id string, passed bool, remedy, format string, args ...any) api.ComplianceCheck {

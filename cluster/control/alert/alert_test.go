@@ -461,7 +461,7 @@ func TestARejectedMessageDelaysNoHeartbeatAndFillsNoLog(t *testing.T) {
 	w.cpu(95)
 	before := w.view().Index()
 	w.run(10*time.Minute, slices.Repeat([]string{"chat heartbeat 0"}, 10)...)
-	if entries := w.view().Index() - before; entries != 3 {
-		t.Errorf("%d entries, want the first heartbeat, the alert and the failure", entries)
+	if entries := w.view().Index() - before; entries != 4 {
+		t.Errorf("%d entries, want the first heartbeat, the alert, the failure and its alert", entries)
 	}
 }

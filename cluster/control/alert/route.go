@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
@@ -45,24 +46,44 @@ func Due(view *fsm.View, alerts []*api.Alert, now time.Time) []Outgoing {
 	return Config{}.due(view, alerts, now)
 }
 
-func (c Config) muted(view *fsm.View, a *api.Alert, now time.Time) bool {
+// muting reports whether an alert is muted for every route. Otherwise it may return the alert of a lost node, which replaces this
+// one on the routes that take both. A tenant's route never takes the alert of a node.
+func (c Config) muting(view *fsm.View, a *api.Alert, now time.Time) (muted bool, outage *api.Alert) {
+	var by string
 	if c.MutedBy == nil {
-		return fsm.AlertMutedBy(view, a, now) != ""
+		by = fsm.AlertMutedBy(view, a, now)
+	} else {
+		by = c.MutedBy(view, a, now)
 	}
-	return c.MutedBy(view, a, now) != ""
+	if strings.HasPrefix(by, api.KindNode+"/") {
+		outage = fsm.AlertOutage(view, a, now)
+	}
+	return by != "" && outage == nil, outage
+}
+
+func (c Config) mayRoute(view *fsm.View, route *api.AlertRoute, a *api.Alert) bool {
+	return c.MayRoute == nil || c.MayRoute(view, route, a)
 }
 
 func (c Config) due(view *fsm.View, alerts []*api.Alert, now time.Time) (out []Outgoing) {
 	groups := map[groupKey]*group{}
+	outages := map[*api.Alert]*api.Alert{}
 	alerts = slices.DeleteFunc(slices.Clone(alerts), func(a *api.Alert) bool {
-		return a.State == api.AlertResolved && now.Sub(a.ResolvedAt) > fsm.ResolvedPatience ||
-			a.State == api.AlertFiring && c.muted(view, a, now)
+		if a.State == api.AlertResolved {
+			return now.Sub(a.ResolvedAt) > fsm.ResolvedPatience
+		}
+		muted, outage := c.muting(view, a, now)
+		outages[a] = outage
+		return muted
 	})
 	for _, route := range routes(view, alerts) {
 		steps := recipients(view, route, now)
 		for _, a := range alerts {
+			if outage := outages[a]; outage != nil && route.Matches(outage.Labels) && c.mayRoute(view, route, outage) {
+				continue
+			}
 			pending(route, steps, a, now, func(step int, receiver string, ready time.Time) {
-				if c.MayRoute != nil && !c.MayRoute(view, route, a) {
+				if !c.mayRoute(view, route, a) || aboutItself(view, a, receiver) {
 					return
 				}
 				key := groupKey{route.Name, step, receiver, groupOf(route, a)}
@@ -96,6 +117,16 @@ func (c Config) due(view *fsm.View, alerts []*api.Alert, now time.Time) (out []O
 		}
 	}
 	return out
+}
+
+// aboutItself reports whether an alert would tell a receiver that it gets no messages. A mail to several addresses may still
+// reach some of them.
+func aboutItself(view *fsm.View, a *api.Alert, receiver string) bool {
+	if a.Kind != api.KindReceiver || a.Object != receiver {
+		return false
+	}
+	row := fsm.Receivers.Get(view, receiver)
+	return row == nil || len(row.To) < 2
 }
 
 // routes are those that exist, and empty ones in place of deleted routes whose receivers still wait for a resolution.

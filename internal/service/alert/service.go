@@ -2,6 +2,7 @@ package alert
 
 import (
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -13,7 +14,8 @@ func Service() service.Service {
 			api.KindAlertRoute: {Targets: routeTargets},
 			api.KindSilence:    {Targets: silenceTargets},
 		},
-		PlanNotes: planNotes,
+		Conditions: map[string]service.Judge{authz.KindCluster: judgeSetup, api.KindReceiver: judgeReceivers, api.KindAlertRoute: judgeRoutes},
+		PlanNotes:  planNotes,
 		Why: map[string]service.Why{
 			api.KindAlert: {Summary: presentAlert},
 		},
