@@ -95,7 +95,7 @@ func (s *Service) Series(ctx context.Context, visible series.Visible, selectors 
 	err = s.limited(ctx, visible, func(ctx context.Context) error {
 		query := history.Query{Tier: s.tierFor(0, start.Unix()), From: start.Unix() - 1, To: end.Unix(), NamesOnly: true}
 		for _, matchers := range sets {
-			err := q.each(ctx, query, matchers, func(set map[string]string, _ []history.Point) {
+			err := q.each(ctx, query, fieldMean, matchers, func(set map[string]string, _ []history.Point) {
 				if key := seriesName("", set); !seen[key] {
 					seen[key], out.Series = true, append(out.Series, series.Series{Labels: set})
 				}
@@ -153,6 +153,7 @@ func (s *Service) run(ctx context.Context, visible series.Visible, expr string,
 		if err := querylimit.Check(statement); err != nil {
 			return err
 		}
+		q.calls = adaptRanges(statement.Expr)
 		result := query.Exec(ctx)
 		if _, tooMany := errors.AsType[promql.ErrTooManySamples](result.Err); tooMany {
 			return querylimit.TooManySamples()
@@ -210,6 +211,7 @@ func (s *Service) tierFor(resolution, from int64) history.Tier {
 type querier struct {
 	reader
 	visible   series.Visible
+	calls     map[*labels.Matcher]*rangeCall
 	selectors int
 	failed    error
 
@@ -224,26 +226,36 @@ func (*querier) Close() error { return nil }
 
 // Select implements storage.Querier.
 func (q *querier) Select(ctx context.Context, _ bool, hints *storage.SelectHints, matchers ...*labels.Matcher) storage.SeriesSet {
-	query, valid := history.Query{From: (hints.Start - 1) / 1000, To: hints.End / 1000}, int64(0)
-	if hints.Range > 0 {
-		query.Tier = q.s.tierFor(hints.Range/1000/pointsPerRange, query.From)
-	} else {
-		start := query.From + engineLookback
-		query.Tier = q.s.tierFor(hints.Step/1000, start)
-		valid = max(lookback, query.Tier.Step())
-		query.From, query.Last = start-valid, hints.Step == 0
-	}
 	var found []promql.Series
-	if q.failed == nil {
-		q.failed = q.each(ctx, query, matchers, func(set map[string]string, points []history.Point) {
-			found = append(found, promql.Series{Metric: labels.FromMap(set), Floats: samples(query, points, valid)})
-		})
+	switch {
+	case q.failed != nil:
+	case len(matchers) > 0 && q.calls[matchers[0]] != nil:
+		found, q.failed = q.selectRange(ctx, q.calls[matchers[0]], hints, matchers)
+	default:
+		found, q.failed = q.selectPoints(ctx, hints, matchers)
 	}
 	if q.failed != nil {
 		return storage.ErrSeriesSet(q.failed)
 	}
 	slices.SortFunc(found, func(a, b promql.Series) int { return labels.Compare(a.Metric, b.Metric) })
 	return &seriesSet{rest: found}
+}
+
+// selectPoints returns the points as they are stored, for an instant selector or a range without a function.
+func (q *querier) selectPoints(ctx context.Context, hints *storage.SelectHints, matchers []*labels.Matcher) (
+	found []promql.Series, err error) {
+	query := q.rangeQuery(hints)
+	var valid int64
+	if hints.Range == 0 {
+		start := query.From + engineLookback
+		query.Tier = q.s.tierFor(hints.Step/1000, start)
+		valid = max(lookback, query.Tier.Step())
+		query.From, query.Last = start-valid, hints.Step == 0
+	}
+	err = q.each(ctx, query, fieldMean, matchers, func(set map[string]string, points []history.Point) {
+		found = append(found, promql.Series{Metric: labels.FromMap(set), Floats: samples(query, points, valid)})
+	})
+	return found, err
 }
 
 // samples converts points. If valid is set, a stale marker ends each point that has no successor within that many seconds.
@@ -261,15 +273,15 @@ func samples(query history.Query, points []history.Point, valid int64) []promql.
 	return out
 }
 
-// each visits the visible series that match, with all their labels.
-func (q *querier) each(ctx context.Context, query history.Query, matchers []*labels.Matcher,
+// each visits the visible series that match, with all their labels. It reads defaultField, unless the metric's name selects one.
+func (q *querier) each(ctx context.Context, query history.Query, defaultField string, matchers []*labels.Matcher,
 	visit func(map[string]string, []history.Point)) error {
 	if q.selectors++; q.selectors > selectorsMax {
 		return api.Errorf(api.CodeLimit, "the query has more than the limit of %d selectors", selectorsMax)
 	}
 	now := q.s.config.Now().Unix()
-	query.From, query.To = max(query.From, now-2*query.Tier.Retention()), min(query.To, now+lookback)
-	in, kind, suffix := selection{Query: query, Field: fieldMean}, "", ""
+	query.From, query.To = max(query.From, now-2*query.Tier.Retention()), min(query.To, query.Tier.End(now+lookback))
+	in, kind, suffix := selection{Query: query, Field: defaultField}, "", ""
 	var ofOwner []*labels.Matcher
 	for _, m := range matchers {
 		switch {

@@ -25,7 +25,7 @@ func TestANodeHandsOverItsHistoryBeforeItIsRemoved(t *testing.T) {
 	clear(w.down)
 	w.must(w.nodes["n4"].HandOver(t.Context(), "n1"))
 	w.down["n1"] = true
-	w.is("count_over_time(vm_cpu_percent[1h])", "[60]")
+	w.is("count_over_time(vm_cpu_percent[1h])", "[240]")
 	w.is("max_over_time(vm_cpu_percent[60d])", "[10]")
 	w.must(w.nodes["n4"].HandOver(t.Context(), "n1")) // a dead node blocks nothing
 }
@@ -45,7 +45,7 @@ func TestHistoryIsCopiedAgainOnlyWhenNodesChange(t *testing.T) {
 	w.apply(fsm.RemoveNode.Entry(fsm.NodeRemove{Node: "n2", Force: true}), nil)
 	w.must(w.nodes["n1"].Spread(t.Context()))
 	w.down = map[string]bool{"n1": true, "n3": true}
-	w.is("count_over_time(vm_cpu_percent[1h])", "[60]")
+	w.is("count_over_time(vm_cpu_percent[1h])", "[240]")
 }
 
 func TestASlowNodeIsNotRemovedWithItsHistory(t *testing.T) {
