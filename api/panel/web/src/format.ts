@@ -141,3 +141,8 @@ export function money(amount: string | number, currency = '', change = false): s
   const digits = { minimumFractionDigits: 2, maximumFractionDigits: 2 }
   return `${Number(amount).toLocaleString('en', { ...digits, signDisplay: change ? 'always' : 'auto' })} ${currency}`.trim()
 }
+
+/** cpuPercent converts a VM's live CPU usage, in which 100 is one CPU, to a percentage of all its vCPUs. */
+export function cpuPercent(ofOneCPU: number, cpus: number): number {
+  return Math.min(100, ofOneCPU / (cpus || 1))
+}

@@ -115,12 +115,17 @@ func vmStatsCommand(a *app) *cobra.Command {
 	return cmd
 }
 
+// vcpuPercent is the CPU usage of a VM as the panel and the metric history show it: 100 is all its vCPUs.
+func vcpuPercent(u api.VMUsage, cpus int) float64 {
+	return min(100, u.CPUPercent/float64(max(cpus, 1)))
+}
+
 func vmStatsText(s *api.VMStats) string {
 	p, of := s.Points, func(value func(api.VMUsage) float64) []float64 { return courseOf(s.Points, value) }
 	n := s.Now
 	out := fmt.Sprintf("vm %s on %s, %d CPUs%s\n\n", clean(s.Name), clean(s.Node), s.CPUs, spanText(min(len(p), sparkWidth), s.StepSeconds))
 	out += renderCourses([]course{
-		{"cpu", percent(n.CPUPercent), of(func(u api.VMUsage) float64 { return u.CPUPercent }), 100},
+		{"cpu", percent(vcpuPercent(n, s.CPUs)), of(func(u api.VMUsage) float64 { return vcpuPercent(u, s.CPUs) }), 100},
 		{"memory", usedOf(n.MemoryRSSBytes, n.MemoryBytes), of(func(u api.VMUsage) float64 { return float64(u.MemoryRSSBytes) }), float64(n.MemoryBytes)},
 		{"disk read", perSecond(n.DiskReadRate), of(func(u api.VMUsage) float64 { return u.DiskReadRate }), 1},
 		{"disk write", perSecond(n.DiskWriteRate), of(func(u api.VMUsage) float64 { return u.DiskWriteRate }), 1},

@@ -44,12 +44,12 @@ type topUnknown struct {
 }
 
 // topOrders are by what VMs are ordered, the most first.
-func topOrders() map[string]func(api.VMUsage) float64 {
-	return map[string]func(api.VMUsage) float64{
-		"cpu":     func(u api.VMUsage) float64 { return u.CPUPercent },
-		"memory":  func(u api.VMUsage) float64 { return float64(u.MemoryRSSBytes) },
-		"disk":    func(u api.VMUsage) float64 { return u.DiskReadRate + u.DiskWriteRate },
-		"network": func(u api.VMUsage) float64 { return u.NetReceiveRate + u.NetSendRate },
+func topOrders() map[string]func(api.VMStats) float64 {
+	return map[string]func(api.VMStats) float64{
+		"cpu":     func(v api.VMStats) float64 { return vcpuPercent(v.Now, v.CPUs) },
+		"memory":  func(v api.VMStats) float64 { return float64(v.Now.MemoryRSSBytes) },
+		"disk":    func(v api.VMStats) float64 { return v.Now.DiskReadRate + v.Now.DiskWriteRate },
+		"network": func(v api.VMStats) float64 { return v.Now.NetReceiveRate + v.Now.NetSendRate },
 	}
 }
 
@@ -88,7 +88,7 @@ permission to list them.`,
 	return cmd
 }
 
-func (a *app) top(ctx context.Context, c *client.Client, f topFlags, order func(api.VMUsage) float64) error {
+func (a *app) top(ctx context.Context, c *client.Client, f topFlags, order func(api.VMStats) float64) error {
 	footer := ""
 	if !a.structured() {
 		footer = a.simulated(ctx, c)
@@ -125,7 +125,7 @@ func (a *app) top(ctx context.Context, c *client.Client, f topFlags, order func(
 	}
 }
 
-func (a *app) topState(ctx context.Context, c *client.Client, f topFlags, order func(api.VMUsage) float64) (*topView, error) {
+func (a *app) topState(ctx context.Context, c *client.Client, f topFlags, order func(api.VMStats) float64) (*topView, error) {
 	tenant := a.tenantName()
 	if f.all {
 		tenant = "*"
@@ -134,7 +134,7 @@ func (a *app) topState(ctx context.Context, c *client.Client, f topFlags, order 
 	if err != nil {
 		return nil, err
 	}
-	slices.SortStableFunc(s.VMs, func(a, b api.VMStats) int { return cmp.Compare(order(b.Now), order(a.Now)) })
+	slices.SortStableFunc(s.VMs, func(a, b api.VMStats) int { return cmp.Compare(order(b), order(a)) })
 	slices.SortStableFunc(s.Pools, func(a, b api.PoolStats) int { return cmp.Compare(fullness(&b), fullness(&a)) })
 	v := &topView{ClusterStats: s}
 	if v.Unknown, err = unknownVMs(ctx, c, s, client.ListOptions{Tenant: a.tenantName(), All: f.all}); err != nil {
@@ -208,7 +208,8 @@ func topText(a *app, s *topView, f topFlags) string {
 		if f.all {
 			name = api.Key(v.Tenant, v.Name)
 		}
-		t.rows = append(t.rows, []string{name, v.Node, fmt.Sprintf("%.0f %%", u.CPUPercent), api.FormatSize(u.MemoryRSSBytes), perSecond(u.DiskReadRate + u.DiskWriteRate),
+		t.rows = append(t.rows, []string{name, v.Node, fmt.Sprintf("%.0f %%", vcpuPercent(u, v.CPUs)),
+			api.FormatSize(u.MemoryRSSBytes), perSecond(u.DiskReadRate + u.DiskWriteRate),
 			fmt.Sprintf("%.0f", u.DiskReadsRate+u.DiskWritesRate), perSecond(u.NetReceiveRate + u.NetSendRate)})
 	}
 	for _, v := range s.Unknown {

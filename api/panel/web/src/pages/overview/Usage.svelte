@@ -17,15 +17,15 @@
   const own = $derived(session.tenants.length > 0)
   const percent = (value: number): string => `${Math.round(value)} %`
   const history = (query: () => string) => polled<Matrix>(() => `/v1/prometheus/api/v1/query?query=${encodeURIComponent(`${query()}[1h:1m]`)}`)
-  const cpu = history(() => (own ? 'sum(vm_cpu_percent)' : 'avg(node_cpu_percent)'))
+  const cpu = history(() => (own ? 'avg(vm_cpu_percent)' : 'avg(node_cpu_percent)'))
   const used = history(() => (own ? 'sum(vm_memory_rss_bytes)' : 'sum(node_memory_used_bytes)'))
   const stats = figures<{ items: Objects['VMStats'][] }>(() => '/v1/stats/vms?tenant=*')
 
   let by = $state<keyof typeof measures>('cpu')
   const rows = $derived(
-    busiest(stats.now?.items ?? [], by).map(({ name, tenant, now }) => [
+    busiest(stats.now?.items ?? [], by).map(({ name, tenant, now, cpus }) => [
       { text: name, href: hrefOf('vm', name, tenant) },
-      { text: percent(measures.cpu(now)) },
+      { text: percent(measures.cpu(now, cpus)) },
       { text: bytes(measures.memory(now)) },
       { text: rate(measures[by === 'network' ? by : 'disk'](now)) },
     ]),

@@ -1,4 +1,5 @@
 import type { Objects } from '../../api/client'
+import { cpuPercent } from '../../format'
 
 type Usage = Objects['VMUsage']
 
@@ -20,13 +21,13 @@ export function lineOf(matrix: Matrix, label: string): { times: number[]; series
 }
 
 export const measures = {
-  cpu: (now: Usage): number => now.cpu_percent,
+  cpu: (now: Usage, cpus: number): number => cpuPercent(now.cpu_percent, cpus),
   memory: (now: Usage): number => now.memory_rss_bytes,
   disk: (now: Usage): number => now.disk_read_bytes_per_second + now.disk_write_bytes_per_second,
   network: (now: Usage): number => now.network_receive_bytes_per_second + now.network_send_bytes_per_second,
 }
 
 /** busiest are the VMs that use the most of a resource. */
-export function busiest<T extends { now: Usage }>(vms: readonly T[], by: keyof typeof measures): T[] {
-  return vms.toSorted((a, b) => measures[by](b.now) - measures[by](a.now)).slice(0, topMax)
+export function busiest<T extends { now: Usage; cpus: number }>(vms: readonly T[], by: keyof typeof measures): T[] {
+  return vms.toSorted((a, b) => measures[by](b.now, b.cpus) - measures[by](a.now, a.cpus)).slice(0, topMax)
 }

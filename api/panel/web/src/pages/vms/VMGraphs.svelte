@@ -12,6 +12,7 @@
 
 <Graphs
   {stats}
+  vcpus={stats.now?.cpus || vm.cpus}
   memory={[
     { label: parts.graphs.given, values: points.map((point) => point.memory_bytes) },
     { label: parts.graphs.used, values: points.map((point) => point.memory_rss_bytes) },
