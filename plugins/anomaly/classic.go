@@ -32,6 +32,8 @@ func (w *window) judge(p series.Point, minChange float64) (low, high float64, ou
 	return widen(p.V, w.low, w.high, max(w.margin, minChange))
 }
 
+func (*window) ongoing() bool { return false }
+
 func sigmaFences(values []float32) (low, high, margin float64) {
 	mean, deviation := meanAndDeviation(values)
 	return mean, mean, sigmas * deviation
@@ -60,3 +62,5 @@ func (e *ewma) judge(p series.Point, minChange float64) (low, high float64, outl
 	e.variance += (miss*miss - e.variance) / float64(min(e.points, windowPoints))
 	return low, high, outlier
 }
+
+func (*ewma) ongoing() bool { return false }

@@ -32,7 +32,7 @@ type Options struct {
 type Verdict struct {
 	Learning  bool
 	Anomalous bool    // the point is part of an episode, which ends after 24 points in the expected range
-	Began     bool    // it is the first point of the episode
+	Began     bool    // it is the first point of the episode, which can directly follow another
 	Low, High float64 // the expected range; zero while learning
 }
 
@@ -50,6 +50,8 @@ func New(o Options) Detector { return &episodes{options: o} }
 type model interface {
 	// judge returns the expected range and whether the point is an outlier, then learns the point.
 	judge(p series.Point, minChange float64) (low, high float64, outlier bool)
+	// ongoing reports whether an incident continues, although its points may no longer be outliers.
+	ongoing() bool
 }
 
 func newModel(name string) model {
@@ -98,7 +100,8 @@ func (e *episodes) Observe(p series.Point) Verdict {
 	if e.remaining = max(e.remaining-1, 0); outlier {
 		e.remaining = calmPoints
 	}
-	e.verdict = Verdict{Anomalous: e.remaining > 0, Began: began, Low: low, High: high}
+	anomalous := e.remaining > 0 || e.verdict.Anomalous && e.model.ongoing()
+	e.verdict = Verdict{Anomalous: anomalous, Began: began, Low: low, High: high}
 	return e.verdict
 }
 

@@ -17,8 +17,10 @@ const (
 
 // envelope reports a point when one of three signals leaves the range that it had in the last 28 days: the value (spikes), its moving
 // average (level shifts), and the moving average of its distance from the median of that hour of the day (a broken daily pattern).
+// Those ranges include earlier incidents, so a sustained deviation is also compared with ranges that do not.
 type envelope struct {
-	values, levels, residuals extremes
+	values, levels, residuals         extremes
+	valueIncidents, residualIncidents incidents
 
 	points          int
 	level, residual float64
@@ -28,13 +30,19 @@ type envelope struct {
 }
 
 func newEnvelope() *envelope {
-	return &envelope{values: extremes{margin: 0.05}, levels: extremes{margin: 0.1, delay: smoothedDelay},
+	e := &envelope{values: extremes{margin: 0.05}, levels: extremes{margin: 0.1, delay: smoothedDelay},
 		residuals: extremes{margin: 0.1, delay: smoothedDelay}, hour: math.MinInt64}
+	e.valueIncidents.normal = e.values
+	e.residualIncidents.normal = e.residuals
+	return e
 }
 
 // judge returns the range of the signal that the point left, or else that of the value.
 func (e *envelope) judge(p series.Point, minChange float64) (low, high float64, outlier bool) {
 	low, high, outlier = e.values.judge(p, minChange)
+	if l, h, out := e.valueIncidents.judge(p, minChange); out || !outlier && e.ongoing() {
+		low, high, outlier = l, h, out
+	}
 	e.points++
 	e.level += max(levelWeight, 1/float64(e.points)) * (p.V - e.level)
 	if e.points > WarmupPoints { // the average of the first points varies more than it ever will again
@@ -47,9 +55,14 @@ func (e *envelope) judge(p series.Point, minChange float64) (low, high float64, 
 		if l, h, out := e.residuals.judge(series.Point{T: p.T, V: e.residual}, minChange); out && !outlier {
 			low, high, outlier = median+l, median+h, true
 		}
+		if l, h, out := e.residualIncidents.judge(series.Point{T: p.T, V: e.residual}, minChange); out && !outlier {
+			low, high, outlier = median+l, median+h, true
+		}
 	}
 	return low, high, outlier
 }
+
+func (e *envelope) ongoing() bool { return e.valueIncidents.ongoing() }
 
 // usual returns the median of the point's hour on earlier days, and learns the point.
 func (e *envelope) usual(p series.Point) float64 {
@@ -77,6 +90,13 @@ type dayRange struct {
 }
 
 func (x *extremes) judge(p series.Point, minChange float64) (low, high float64, outlier bool) {
+	low, high, outlier = x.compare(p, minChange)
+	x.add(p)
+	return low, high, outlier
+}
+
+// compare is judge without learning the point.
+func (x *extremes) compare(p series.Point, minChange float64) (low, high float64, outlier bool) {
 	today := p.T - cycle(p.T, 1, day)
 	x.days = slices.DeleteFunc(x.days, func(d dayRange) bool { return today-d.start >= envelopeDays*day })
 	low, high = p.V, p.V
@@ -86,14 +106,19 @@ func (x *extremes) judge(p series.Point, minChange float64) (low, high float64, 
 	for _, d := range x.days {
 		low, high = min(low, d.low), max(high, d.high)
 	}
-	if x.pending = append(x.pending, p.V); len(x.pending) > x.delay {
-		x.learn(today, x.pending[0])
-		x.pending = slices.Delete(x.pending, 0, 1)
-	}
 	return widen(p.V, low, high, max(x.margin*(high-low), minChange))
 }
 
-func (x *extremes) learn(today int64, v float64) {
+func (x *extremes) add(p series.Point) {
+	x.pending = append(x.pending, p.V)
+	if len(x.pending) > x.delay {
+		x.learn(p.T, x.pending[0])
+		x.pending = slices.Delete(x.pending, 0, 1)
+	}
+}
+
+func (x *extremes) learn(at int64, v float64) {
+	today := at - cycle(at, 1, day)
 	if len(x.days) == 0 || x.days[len(x.days)-1].start != today {
 		x.days = append(x.days, dayRange{today, v, v})
 	}
