@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/zfsarc"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -39,6 +40,7 @@ func readMachine(root string) (plugins.NodeCounters, error) {
 			parse(&n, strings.Fields(string(line)))
 		}
 	}
+	n.MemoryAvailableBytes = min(n.MemoryBytes, n.MemoryAvailableBytes+zfsarc.ReclaimableBytes(files))
 	return n, errors.Join(errs...)
 }
 

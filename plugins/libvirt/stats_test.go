@@ -103,6 +103,7 @@ func TestTheMachineIsRead(t *testing.T) {
 	for name, text := range map[string]string{
 		"proc/stat":                    "cpu  100 10 50 1000 20 5 5 10 40 0\ncpu0 50 5 25 500 10 2 2 5 20 0\ncpu1 50 5 25 500 10 3 3 5 20 0\nintr 1\n",
 		"proc/meminfo":                 "MemTotal:       2048 kB\nMemFree:  1 kB\nMemAvailable:   1024 kB\n",
+		"proc/spl/kstat/zfs/arcstats":  "name type data\nc_min 4 1000\nsize 4 1500\n",
 		"proc/loadavg":                 "0.52 0.40 0.30 1/100 4242\n",
 		"proc/diskstats":               " 8 0 sda 10 0 20 30 40 0 50 60 0 1 2 3\n 8 1 sda1 10 0 20 30 40 0 50 60 0 1 2 3\n 7 0 loop0 1 0 1 1 1 0 1 1 0 1 1\n",
 		"proc/net/dev":                 "Inter-| Receive\n face |bytes\n  eth0: 1000 10 0 1 0 0 0 0 2000 20 0 2 0 0 0 0\n  vnet3: 5 5 0 0 0 0 0 0 5 5 0 0 0 0 0 0\n",
@@ -119,7 +120,7 @@ func TestTheMachineIsRead(t *testing.T) {
 	}
 	got, err := libvirt.ReadMachine(root)
 	want := plugins.NodeCounters{CPUs: 2, CPUBusy: 1800 * time.Millisecond, CPUTotal: 12 * time.Second, Load: 0.52,
-		MemoryBytes: 2 * api.MiB, MemoryAvailableBytes: api.MiB,
+		MemoryBytes: 2 * api.MiB, MemoryAvailableBytes: api.MiB + 500,
 		Disk: plugins.DiskCounters{Reads: 10, ReadBytes: 20 * 512, ReadTime: 30 * time.Millisecond, Writes: 40, WriteBytes: 50 * 512, WriteTime: 60 * time.Millisecond},
 		NIC:  plugins.NICCounters{ReceivedBytes: 1000, ReceivedPackets: 10, ReceivedDropped: 1, SentBytes: 2000, SentPackets: 20, SentDropped: 2}}
 	if err != nil || got != want {

@@ -21,6 +21,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cmd/debvisor/internal/node"
 	"github.com/debvisor/debvisor/ha/watchdog"
+	"github.com/debvisor/debvisor/internal/zfsarc"
 	"github.com/debvisor/debvisor/plugins/libvirt"
 )
 
@@ -173,6 +174,7 @@ func checkMemory() check {
 		_, _ = fmt.Sscanf(line, "MemTotal: %d kB", &total)
 		_, _ = fmt.Sscanf(line, "MemAvailable: %d kB", &available)
 	}
+	available = min(total, available+zfsarc.ReclaimableBytes(os.DirFS("/"))/api.KiB)
 	c.Detail = fmt.Sprintf("%s available of %s", api.FormatSize(available*api.KiB), api.FormatSize(total*api.KiB))
 	if available*api.KiB < memoryWanted {
 		c.Next = fmt.Sprintf("free or add memory: less than %s is available for VMs", api.FormatSize(memoryWanted))
