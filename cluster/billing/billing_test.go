@@ -56,6 +56,9 @@ func export(t *testing.T, view *fsm.View, month string) (rows []map[string]strin
 	must(t, open(t, view, month).Export(&out, nil))
 	records, err := csv.NewReader(&out).ReadAll()
 	must(t, err)
+	if got := strings.Join(records[0][39:], ","); got != "x_Node,SkuId,SkuPriceId,SkuMeter,SkuPriceDetails" {
+		t.Fatalf("the header ends with %s", got)
+	}
 	for _, record := range records[1:] {
 		row := map[string]string{}
 		for i, value := range record {
@@ -65,7 +68,7 @@ func export(t *testing.T, view *fsm.View, month string) (rows []map[string]strin
 		}
 		for name := range strings.FieldsSeq(`BilledCost BillingAccountId BillingAccountName BillingCurrency BillingPeriodStart BillingPeriodEnd
 			ChargeCategory ChargeClass ChargeDescription ChargePeriodStart ChargePeriodEnd ContractedCost EffectiveCost InvoiceIssuerName ListCost
-			PricingQuantity PricingUnit ProviderName PublisherName ServiceCategory ServiceName`) {
+			PricingQuantity PricingUnit ProviderName PublisherName ServiceCategory ServiceName SkuId SkuPriceId SkuMeter`) {
 			if value, ok := row[name]; !ok || (value == "") != (name == "ChargeClass") {
 				t.Fatalf("%s is %q in %v", name, value, row)
 			}
@@ -78,6 +81,11 @@ func export(t *testing.T, view *fsm.View, month string) (rows []map[string]strin
 			row["ChargePeriodEnd"] > row["BillingPeriodEnd"] || off.Abs(off).Cmp(big.NewRat(51, 1e8)) > 0 ||
 			row["Tags"] != "" && !json.Valid([]byte(row["Tags"])) {
 			t.Fatalf("wrong period, product or tags in %v", row)
+		}
+		if !strings.HasPrefix(row["SkuPriceId"], row["SkuId"]) ||
+			strings.HasSuffix(row["SkuPriceId"], ":stopped") != strings.HasSuffix(row["ChargeDescription"], "while stopped") ||
+			row["SkuPriceDetails"] != "" && !json.Valid([]byte(row["SkuPriceDetails"])) {
+			t.Fatalf("wrong SKU in %v", row)
 		}
 		rows = append(rows, row)
 	}

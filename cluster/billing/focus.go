@@ -15,15 +15,19 @@ import (
 )
 
 // The columns of FOCUS 1.2, grouped by how often their values change. ServiceProviderName and HostProviderName are from 1.3.
+// New columns go last, because readers may rely on positions.
 const focusHeader = "BillingPeriodStart,BillingPeriodEnd,ChargeCategory,ChargeClass,ChargeFrequency,InvoiceIssuerName,ProviderName," +
 	"PublisherName,ServiceProviderName,HostProviderName,RegionId,RegionName," +
 	"BillingAccountId,BillingAccountName,SubAccountId,SubAccountName,BillingCurrency,ResourceId,ResourceName,ResourceType,Tags," +
 	"ChargePeriodStart,ChargePeriodEnd," +
 	"ServiceCategory,ServiceName,ChargeDescription,PricingUnit,ConsumedUnit,PricingQuantity,ConsumedQuantity,ListUnitPrice," +
 	"ContractedUnitPrice,ListCost,ContractedCost,EffectiveCost,BilledCost," +
-	"x_EnergyKWh,x_CarbonGrams,x_EnergySource,x_Node\r\n"
+	"x_EnergyKWh,x_CarbonGrams,x_EnergySource,x_Node,SkuId,SkuPriceId,SkuMeter,SkuPriceDetails\r\n"
 
-const quantityPlaces = 12
+const (
+	quantityPlaces = 12
+	unitEnergy     = "energy_kwh"
+)
 
 // focusUnit returns the service category, service name, description and unit of a charge.
 func focusUnit(unit string) [4]string {
@@ -78,9 +82,32 @@ func trimmed(r *big.Rat, places int) string {
 	return strings.TrimSuffix(strings.TrimRight(r.FloatString(places), "0"), ".")
 }
 
+func hasStoppedPrice(unit string) bool { return unit == "cpu_hour" || unit == "memory_gib_hour" }
+
+// skuCells ends a row. FOCUS requires the same IDs across accounts and over time, so they name a price, but no price book or amount.
+func skuCells(unit, pool string, stopped bool) string {
+	sku := unit
+	details := ""
+	switch unit {
+	case "cpu_hour":
+		details = `{"CoreCount":1}`
+	case "memory_gib_hour":
+		details = `{"MemorySize":1}`
+	case "disk_gib_month":
+		sku += ":" + pool
+		details = `{"DiskSpace":1}`
+	}
+	price := sku
+	if stopped && hasStoppedPrice(unit) {
+		price += ":stopped"
+	}
+	return strings.TrimSuffix(cells(sku, price, unit, details), ",") + "\r\n"
+}
+
 func itemCells(it item, stopped bool) string {
 	u := focusUnit(it.Unit)
-	if u[2] += it.Pool; stopped && (it.Unit == "cpu_hour" || it.Unit == "memory_gib_hour") {
+	u[2] += it.Pool
+	if stopped && hasStoppedPrice(it.Unit) {
 		u[2] += " while stopped"
 	}
 	count := new(big.Int).Mul(big.NewInt(it.Count), big.NewInt(it.seconds))
@@ -118,7 +145,7 @@ func (m *Month) Export(w io.Writer, visible Visible) error {
 		}
 		m.items(u, func(first, last int, items []item) {
 			for _, it := range items {
-				rest := itemCells(it, u.Node == "") + ",,," + u.Node + "\r\n"
+				rest := itemCells(it, u.Node == "") + ",,," + u.Node + "," + skuCells(it.Unit, it.Pool, u.Node == "")
 				for day := first; day <= last; day++ {
 					row(day, rest)
 				}
@@ -126,7 +153,7 @@ func (m *Month) Export(w io.Writer, visible Visible) error {
 		})
 		for day, joules := range u.Joules {
 			if e := m.energyOf(nodes[u.Node], u.Source, joules); joules > 0 {
-				row(day, energyCells(e)+u.Node+"\r\n")
+				row(day, energyCells(e)+u.Node+","+skuCells(unitEnergy, "", false))
 			}
 		}
 	})
@@ -137,7 +164,7 @@ func (m *Month) Export(w io.Writer, visible Visible) error {
 }
 
 func energyCells(e energy) string {
-	u, kwh, grams := focusUnit(""), strconv.FormatFloat(e.kwh, 'f', 6, 64), ""
+	u, kwh, grams := focusUnit(unitEnergy), strconv.FormatFloat(e.kwh, 'f', 6, 64), ""
 	if e.carbon {
 		grams = strconv.FormatFloat(e.grams, 'f', 3, 64)
 	}
