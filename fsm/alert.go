@@ -60,7 +60,8 @@ func alertService() service {
 	return service{
 		tables: []anyTable{MonitoringConfigs, Receivers, ReceiverFailures, Rotations, OnCallOverrides, AlertRules, AlertRoutes, Silences,
 			Alerts, Baselines, receiverSuccesses},
-		transitions: []erasable{ChangeAlerts, AckAlert, ResolveAlert, RecordDelivery, ExpireSilences, SetBaseline, LearnBaselines},
+		transitions: []erasable{ChangeAlerts, AckAlert, ResolveAlert, RecordDelivery, ExpireSilences, SetBaseline, LearnBaselines,
+			ForgetBaseline},
 		rules: map[string]any{
 			api.KindAlertRule: limited(AlertRules), api.KindAlertRoute: limited(AlertRoutes), api.KindSilence: limited(Silences),
 			api.KindRotation: limited(Rotations), api.KindOnCallOverride: rule[api.OnCallOverride](checkOverride),

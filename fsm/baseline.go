@@ -4,10 +4,14 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
+// VersionCustomBaselines is the cluster version from which custom metrics have baselines, and baselines can be deleted.
+const VersionCustomBaselines = 3
+
 // Baselines is the table of api.Baseline.
 var Baselines = table[api.Baseline](api.KindBaseline)
 
 // BaselineSubject is the VM, node or pool that a baseline may describe; nil: there is none.
+// A custom metric is not replicated state, so its tenant stands for it.
 func BaselineSubject(r Reader, kind, key string) api.Object {
 	switch kind {
 	case api.KindVM:
@@ -16,6 +20,10 @@ func BaselineSubject(r Reader, kind, key string) api.Object {
 		return Nodes.Object(r, key)
 	case api.KindPool:
 		return Pools.Object(r, key)
+	case api.BaselineKindMetric:
+		if tenant, _ := api.SplitKey(key); r.ClusterVersion() >= VersionCustomBaselines {
+			return Tenants.Object(r, tenant)
+		}
 	}
 	return nil
 }
@@ -30,7 +38,11 @@ func BaselineOf(r Reader, kind, key string) *api.Baseline {
 }
 
 func putBaseline(tx *Tx, b api.Baseline) (*api.Baseline, *api.Error) {
-	if err := b.Validate(); err != nil {
+	validate := b.Validate
+	if tx.ClusterVersion() < VersionCustomBaselines {
+		validate = b.ValidateBuiltIn
+	}
+	if err := validate(); err != nil {
 		return nil, api.AsError(err)
 	}
 	o := BaselineSubject(tx, b.Kind, b.Object)
@@ -38,8 +50,30 @@ func putBaseline(tx *Tx, b api.Baseline) (*api.Baseline, *api.Error) {
 		return nil, api.Errorf(api.CodeNotFound, "does not exist").On(b.Kind, api.CleanText(b.Object, api.TextLengthMax))
 	}
 	b.Meta, b.ObjectID = api.Meta{Name: api.BaselineName(b.Kind, b.Object)}, o.Head().ID
+	if b.Kind == api.BaselineKindMetric && Baselines.Get(tx, b.Name) == nil && countCustomBaselines(tx) >= api.CustomBaselinesMax {
+		return nil, api.Errorf(api.CodeLimit, "the cluster has its limit of %d baselines of custom metrics", api.CustomBaselinesMax).
+			Do("delete one: debvisor baseline delete metric/NAME")
+	}
 	return Baselines.put(tx, b), nil
 }
+
+func countCustomBaselines(r Reader) (count int) {
+	for b := range Baselines.All(r) {
+		if b.Kind == api.BaselineKindMetric {
+			count++
+		}
+	}
+	return count
+}
+
+// ForgetBaseline deletes a baseline with its settings.
+var ForgetBaseline = effect("baseline.forget", func(tx *Tx, in Named) *api.Error {
+	if Baselines.Get(tx, in.Name) == nil {
+		return api.Errorf(api.CodeNotFound, "does not exist").On(api.KindBaseline, api.CleanText(in.Name, api.TextLengthMax))
+	}
+	Baselines.delete(tx, in.Name)
+	return nil
+}).forUsers().from(VersionCustomBaselines)
 
 // SetBaseline stores a baseline for a user.
 var SetBaseline = transition("baseline.set", Baselines, putBaseline).forUsers().from(2)

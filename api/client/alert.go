@@ -39,17 +39,26 @@ func (c *Client) LearnBaseline(ctx context.Context, name string, in series.Basel
 	return result[api.Baseline](ctx, c, postTo("baselines", name, "learn", in), options)
 }
 
+// DeleteBaseline deletes a baseline and its settings.
+func (c *Client) DeleteBaseline(ctx context.Context, name string, options ...Option) error {
+	_, err := c.do(ctx, &call{method: http.MethodDelete, path: "/v1/baselines/" + url.PathEscape(name)}, options...)
+	return err
+}
+
 func postTo(plural, name, verb string, body any) *call {
 	return &call{method: http.MethodPost, path: "/v1/" + plural + "/" + url.PathEscape(name) + "/" + verb, in: body}
 }
 
-// ObjectMetrics returns the history and the anomalies of a VM, node or pool over the last span.
+// ObjectMetrics returns the history and the anomalies of a VM, node, pool or custom metric over the last span.
 func (c *Client) ObjectMetrics(ctx context.Context, kind, key string, span time.Duration) (*series.ObjectHistory, error) {
 	k, _ := api.LookupKind(kind)
 	tenant, name := api.SplitKey(key)
 	query := url.Values{"range": {api.TimeSpan(span)}}
 	if tenant != "" {
 		query.Set("tenant", tenant)
+	}
+	if kind == api.BaselineKindMetric {
+		return read[series.ObjectHistory](ctx, c, "/v1/metrics/"+url.PathEscape(name)+"/history", query)
 	}
 	return read[series.ObjectHistory](ctx, c, "/v1/"+k.Plural+"/"+url.PathEscape(name)+"/metrics", query)
 }

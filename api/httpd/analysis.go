@@ -29,12 +29,12 @@ type objectMetricsInput struct {
 }
 
 type trendsInput struct {
-	Object string `query:"object" maxLength:"140" doc:"vm/TENANT/NAME, node/NAME or pool/NAME; default: CPU, memory and space of all"`
+	Object string `query:"object" maxLength:"200" doc:"vm/TENANT/NAME, node/NAME, pool/NAME or metric/TENANT/NAME; default: all objects"`
 }
 
 type baselineInput struct {
 	WriteOptions
-	Name string `path:"name" maxLength:"140" doc:"vm.TENANT.NAME, node.NAME or pool.NAME"`
+	Name string `path:"name" maxLength:"200" doc:"vm.TENANT.NAME, node.NAME, pool.NAME or metric.TENANT.NAME"`
 }
 
 func (s *Server) registerAnalysis() (err error) {
@@ -46,11 +46,17 @@ func (s *Server) registerAnalysis() (err error) {
 			summary: "Show the metric history and the anomalies of a " + name}, (*exchange).objectMetrics))
 	}
 	baseline := func(verb string, body any, summary string) route {
-		return route{method: http.MethodPost, path: "/v1/baselines/{name}" + verb, change: true, body: body, bytes: VerbBytesMax,
+		return route{method: http.MethodPost, path: "/v1/baselines/{name}" + verb, change: true, body: body, bytes: ObjectBytesMax,
 			answer: api.Baseline{},
 			right:  authz.Right{Verb: authz.Update, Kind: api.KindBaseline, Scope: authz.ScopeCluster}, summary: summary}
 	}
 	return errors.Join(err,
+		handle(s, route{method: http.MethodGet, path: "/v1/metrics/{name}/history",
+			right:  authz.Right{Verb: authz.Read, Kind: authz.KindMetrics, Scope: authz.ScopeSelf},
+			answer: series.ObjectHistory{}, summary: "Show the history and the anomalies of a custom metric"}, customHistory),
+		handle(s, route{method: http.MethodDelete, path: "/v1/baselines/{name}", change: true, status: http.StatusNoContent,
+			right:   authz.Right{Verb: authz.Delete, Kind: api.KindBaseline, Scope: authz.ScopeCluster},
+			summary: "Delete a baseline and its settings"}, deleteBaseline),
 		handle(s, route{method: http.MethodGet, path: "/v1/trends",
 			right:  authz.Right{Verb: authz.Read, Kind: authz.KindMetrics, Scope: authz.ScopeSelf},
 			answer: []series.Trend{}, summary: "List the trends of the VMs, nodes and pools that the caller may see"}, (*exchange).trends),
@@ -66,7 +72,12 @@ func (x *exchange) analyzer(view *fsm.View) analysis.Analyzer {
 // analyzed returns an analyzer whose state has the object. Like all metrics, it works without a quorum.
 func (x *exchange) analyzed(kind, key string) (a analysis.Analyzer, err error) {
 	view := x.s.cfg.Cluster.State().Read()
-	if kind != "" && fsm.BaselineSubject(view, kind, key) == nil {
+	if kind == api.BaselineKindMetric {
+		if err := checkCustomMetric(x.visibleSeries(), key); err != nil {
+			return a, err
+		}
+		_, err = x.analyzer(view).CustomType(x.ctx(), key)
+	} else if kind != "" && fsm.BaselineSubject(view, kind, key) == nil {
 		if view, err = x.barrier(ReadOptions{}); err == nil && fsm.BaselineSubject(view, kind, key) == nil {
 			err = api.Errorf(api.CodeNotFound, "does not exist").On(bounded(kind), bounded(key))
 		}
@@ -77,10 +88,18 @@ func (x *exchange) analyzed(kind, key string) (a analysis.Analyzer, err error) {
 	return x.analyzer(view), err
 }
 
-func (x *exchange) objectMetrics(in *objectMetricsInput) error {
-	span, err := api.ParseTimeSpan(cmp.Or(in.Range, "24h"))
+func historySpan(text string) (time.Duration, error) {
+	span, err := api.ParseTimeSpan(cmp.Or(text, "24h"))
 	if err != nil || span < time.Hour || span > analysis.RangeMax {
-		return api.Invalid("range", "invalid value %q", bounded(in.Range)).Allow("1h to 400d")
+		return 0, api.Invalid("range", "invalid value %q", bounded(text)).Allow("1h to 400d")
+	}
+	return span, nil
+}
+
+func (x *exchange) objectMetrics(in *objectMetricsInput) error {
+	span, err := historySpan(in.Range)
+	if err != nil {
+		return err
 	}
 	kind, _ := api.LookupKind(x.kind.Name)
 	key := kind.Key(x.tenant, in.Name)
@@ -123,8 +142,11 @@ func (x *exchange) trends(in *trendsInput) error {
 	var labels map[string]string
 	if in.Object != "" {
 		kind, key, _ := strings.Cut(in.Object, "/")
+		if kind == api.BaselineKindMetric {
+			return customTrends(x, key)
+		}
 		if !slices.Contains([]string{api.KindVM, api.KindNode, api.KindPool}, kind) || key == "" {
-			return api.Invalid("object", "invalid value %q", bounded(in.Object)).Allow("vm/TENANT/NAME, node/NAME or pool/NAME")
+			return api.Invalid("object", "invalid value %q", bounded(in.Object)).Allow("vm/TENANT/NAME, node/NAME, pool/NAME or metric/TENANT/NAME")
 		}
 		metrics, labels = analysis.Learned(kind), analysis.LabelsOf(kind, key)
 	}
@@ -186,8 +208,17 @@ func (x *exchange) importBaseline(in *baselineInput) error {
 }
 
 func (x *exchange) setBaseline(in *baselineInput, b api.Baseline) error {
+	if b.Kind == api.BaselineKindMetric {
+		if err := admitCustomBaseline(x, b.Object); err != nil {
+			return err
+		}
+	}
 	b.Meta = api.Meta{}
 	return x.change(in.Plan, fsm.SetBaseline.Entry(b), func(out fsm.Outcome) error {
 		return x.stored(http.StatusOK, x.s.resources[api.KindBaseline], out.Key, out)
 	})
+}
+
+func deleteBaseline(x *exchange, in *baselineInput) error {
+	return x.change(in.Plan, fsm.ForgetBaseline.Entry(fsm.Named{Name: in.Name}), func(fsm.Outcome) error { return x.noContent(nil) })
 }

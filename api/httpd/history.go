@@ -15,7 +15,7 @@ import (
 // PastInput are the parameters of what tells about an object's past.
 type PastInput struct {
 	Kind   string `path:"kind" maxLength:"32" doc:"kind of the object, e.g. vm"`
-	Name   string `path:"name" maxLength:"127" doc:"name of the object"`
+	Name   string `path:"name" maxLength:"200" doc:"name of the object"`
 	Tenant string `query:"tenant" maxLength:"63" doc:"tenant of the object; default: default"`
 }
 

@@ -28,7 +28,7 @@ type listInput struct {
 // objectInput are the parameters of a read of one object.
 type objectInput struct {
 	ReadOptions
-	Name   string `path:"name" maxLength:"127" doc:"name of the object"`
+	Name   string `path:"name" maxLength:"200" doc:"name of the object"`
 	Tenant string `query:"tenant" maxLength:"63" doc:"tenant of the object; default: default"`
 	At     uint64 `query:"at" doc:"read the state as of this index"`
 }
@@ -56,7 +56,7 @@ type keyListInput struct {
 
 type clusterObjectInput struct {
 	ReadOptions
-	Name string `path:"name" maxLength:"127" doc:"name of the object"`
+	Name string `path:"name" maxLength:"200" doc:"name of the object"`
 	At   uint64 `query:"at" doc:"read the state as of this index"`
 }
 

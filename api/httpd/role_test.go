@@ -260,6 +260,9 @@ func TestEveryRouteAsksTheRoles(t *testing.T) {
 		"GET /v1/cost/findings", "GET /v1/compliance/findings", "GET /v1/owners",
 		"GET /v1/preferences", "PUT /v1/preferences", "GET /v1/notifications", "POST /v1/notifications/read",
 		"POST /v1/factor", "POST /v1/factor/confirm", "POST /v1/factor/codes", "POST /v1/factor/disable"}
+	// Either of two permissions shows a custom metric, so its handler asks the roles.
+	self = append(self, "GET /v1/metrics/{name}/history")
+	s.want(403, "GET", "/v1/metrics/queue/history", "", "Authorization", "Bearer "+made.Key)
 	asked := 0
 	err := s.api.Walk(func(method, path string) {
 		right, _ := s.api.Right(method, path)

@@ -421,6 +421,12 @@ func (x *exchange) name() (string, error) {
 	} else if x.kind.Name == api.KindConfigVersion || x.kind.Name == api.KindHostState || x.kind.Name == api.KindCertificateState {
 		parts = strings.SplitN(name, ".", 2) // CONFIG.NUMBER, CONFIG.NODE
 	}
+	if x.kind.Name == api.KindBaseline && len(parts) == 3 && parts[0] == api.BaselineKindMetric {
+		if err := api.CheckMetricName("name", parts[2]); err != nil {
+			return "", err
+		}
+		parts = parts[:2]
+	}
 	for _, p := range parts {
 		if err := api.CheckName("name", p); err != nil {
 			return "", err

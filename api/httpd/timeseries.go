@@ -34,7 +34,7 @@ func (s *Server) registerTimeSeries() error {
 			body: series.MetricPush{}, bytes: ObjectBytesMax, status: http.StatusNoContent, summary: "Push custom metrics", about: unlogged},
 			(*exchange).pushMetrics),
 		handle(s, route{method: http.MethodDelete, path: "/v1/metrics/{name}", right: right(authz.Delete, authz.ScopeTenant), noted: true,
-			status: http.StatusNoContent, summary: "Delete a custom metric and its history"}, (*exchange).deleteMetric),
+			status: http.StatusNoContent, summary: "Delete a custom metric, its history and its baseline"}, (*exchange).deleteMetric),
 		handle(s, route{method: http.MethodGet, path: "/v1/system/stats", right: right(authz.Read, authz.ScopeCluster),
 			answer: series.MonitoringStats{}, summary: "Show the counts and the disk use of monitoring"}, (*exchange).monitoringStats),
 		handle(s, route{method: http.MethodGet, path: "/v1/system/history", right: right(authz.Backup, authz.ScopeCluster), class: classRead,
@@ -71,7 +71,13 @@ func (x *exchange) deleteMetric(in *metricInput) error {
 	if err := x.needHistory(); err != nil {
 		return err
 	}
-	return x.noContent(x.s.cfg.History.Delete(x.ctx(), x.tenant, in.Metric))
+	err := x.s.cfg.History.Delete(x.ctx(), x.tenant, in.Metric)
+	if err == nil || api.CodeOf(err) == api.CodeNotFound { // a retry finds only the baseline
+		if err := forgetMetric(x, in.Metric); err != nil {
+			return err
+		}
+	}
+	return x.noContent(err)
 }
 
 func (x *exchange) noContent(err error) error {

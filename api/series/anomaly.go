@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// ObjectHistory is the past of one VM, node or pool.
+// ObjectHistory is the past of one VM, node, pool or custom metric.
 type ObjectHistory struct {
 	StepSeconds int             `json:"step_seconds"`
 	Metrics     []MetricHistory `json:"metrics"`
@@ -20,12 +20,14 @@ type ObjectHistory struct {
 // MetricHistory is the means of one metric.
 type MetricHistory struct {
 	Metric string  `json:"metric"`
+	Series string  `json:"series,omitzero"` // labels of a custom metric, e.g. queue=mail
 	Points []Point `json:"points"`
 }
 
 // Anomaly is a period in which a metric behaved unlike its past.
 type Anomaly struct {
 	Metric  string        `json:"metric"`
+	Series  string        `json:"series,omitzero"` // labels of a custom metric, e.g. queue=mail
 	Start   time.Time     `json:"start"`
 	End     time.Time     `json:"end"`
 	Value   float64       `json:"value"` // at the start
@@ -48,7 +50,8 @@ type Trend struct {
 	Object      string  `json:"object"`
 	Node        string  `json:"node,omitzero"` // of a pool that is not shared
 	Metric      string  `json:"metric"`
-	Direction   string  `json:"direction"` // rising, falling or none
+	Series      string  `json:"series,omitzero"` // labels of a custom metric, e.g. queue=mail
+	Direction   string  `json:"direction"`       // rising, falling or none
 	Current     float64 `json:"current"`
 	SlopePerDay float64 `json:"slope_per_day"`
 	Confidence  float64 `json:"confidence"` // 0 to 1

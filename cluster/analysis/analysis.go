@@ -70,8 +70,12 @@ func ObjectOf(labels map[string]string) (kind, key string) {
 	return "", ""
 }
 
-// LabelsOf is the reverse of ObjectOf.
+// LabelsOf is the reverse of ObjectOf. For a custom metric it names the tenant.
 func LabelsOf(kind, key string) map[string]string {
+	if kind == api.BaselineKindMetric {
+		_, labels := customMetric(key)
+		return labels
+	}
 	if tenant, name := api.SplitKey(key); tenant != "" {
 		return map[string]string{"tenant": tenant, kind: name}
 	}
@@ -98,6 +102,9 @@ func pairs(labels map[string]string, format string) string {
 // points are the means of one metric of an object, summed over the nodes of a pool.
 func (a Analyzer) points(ctx context.Context, metric string, labels map[string]string, from time.Time, step time.Duration) (
 	points []series.Point, missing []string, err error) {
+	if !series.BuiltIn(metric) {
+		return a.customPoints(ctx, metric, labels, from, step)
+	}
 	start, end := from.Truncate(step).Add(step), a.Now.Truncate(step)
 	if start.After(end) {
 		return nil, nil, nil
@@ -111,7 +118,14 @@ func (a Analyzer) points(ctx context.Context, metric string, labels map[string]s
 
 // settings are the detector of a series, and the time from which it learns.
 func (a Analyzer) settings(labels map[string]string) (detector string, since time.Time) {
-	b := a.Baseline(ObjectOf(labels))
+	if metric := labels["__name__"]; metric != "" && !series.BuiltIn(metric) {
+		return a.settingsOf(api.BaselineKindMetric, api.Key(labels[api.KindTenant], baseName(metric)))
+	}
+	return a.settingsOf(ObjectOf(labels))
+}
+
+func (a Analyzer) settingsOf(kind, key string) (detector string, since time.Time) {
+	b := a.Baseline(kind, key)
 	return cmp.Or(b.Detector, fsm.Monitoring(a.View).Detector), b.Since
 }
 
@@ -125,7 +139,7 @@ func (a Analyzer) learnFrom(since time.Time) time.Time {
 func newDetector(name, metric string) anomaly.Detector {
 	o := anomaly.Options{Detector: name, Learning: api.BaselineLearning}
 	for suffix, least := range map[string]float64{"_percent": 10, "_bytes": 64 << 20, "_bytes_per_second": 1 << 20} {
-		if strings.HasSuffix(metric, suffix) {
+		if series.BuiltIn(metric) && strings.HasSuffix(metric, suffix) { // the scale of a custom metric is unknown
 			o.MinChange = least
 		}
 	}
@@ -142,22 +156,33 @@ func (a Analyzer) History(ctx context.Context, kind, key string, span time.Durat
 	}
 	every := max(1, int(span/graphPoints/step)) // means of this many points, so that a peak is not skipped
 	out := &series.ObjectHistory{StepSeconds: every * int(step/time.Second), Anomalies: []series.Anomaly{}, Learning: true}
-	for _, metric := range graphed(kind) {
-		points, missing, err := a.points(ctx, metric, LabelsOf(kind, key), a.Now.Add(-span), step)
-		if err != nil {
-			return nil, err
-		}
-		out.Metrics, out.Missing = append(out.Metrics, series.MetricHistory{Metric: metric, Points: means(points, out.StepSeconds)}), missing
-	}
-	for _, metric := range Learned(kind) {
-		if err := a.anomalies(ctx, out, metric, LabelsOf(kind, key)); err != nil {
-			return nil, err
-		}
+	out.Metrics = []series.MetricHistory{}
+	if err := a.fillHistory(ctx, out, kind, key, span, step); err != nil {
+		return nil, err
 	}
 	out.Anomalies = slices.DeleteFunc(out.Anomalies, func(n series.Anomaly) bool { return a.Now.Sub(n.End) > span })
 	slices.SortStableFunc(out.Anomalies, func(x, y series.Anomaly) int { return y.Start.Compare(x.Start) })
 	out.Anomalies = out.Anomalies[:min(len(out.Anomalies), anomaliesMax)]
 	return out, nil
+}
+
+func (a Analyzer) fillHistory(ctx context.Context, out *series.ObjectHistory, kind, key string, span, step time.Duration) error {
+	if kind == api.BaselineKindMetric {
+		return a.customHistory(ctx, out, key, span, step)
+	}
+	for _, metric := range graphed(kind) {
+		points, missing, err := a.points(ctx, metric, LabelsOf(kind, key), a.Now.Add(-span), step)
+		if err != nil {
+			return err
+		}
+		out.Metrics, out.Missing = append(out.Metrics, series.MetricHistory{Metric: metric, Points: means(points, out.StepSeconds)}), missing
+	}
+	for _, metric := range Learned(kind) {
+		if err := a.anomalies(ctx, out, metric, LabelsOf(kind, key)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func means(points []series.Point, step int) []series.Point {
@@ -175,18 +200,24 @@ func means(points []series.Point, step int) []series.Point {
 func (a Analyzer) anomalies(ctx context.Context, into *series.ObjectHistory, metric string, labels map[string]string) error {
 	name, since := a.settings(labels)
 	points, _, err := a.points(ctx, metric, labels, a.learnFrom(since), Step)
+	detect(into, name, metric, "", points)
+	return err
+}
+
+// detect adds the anomalies that the named detector finds in one series.
+func detect(into *series.ObjectHistory, name, metric, labels string, points []series.Point) {
 	detector := newDetector(name, metric)
 	for _, p := range points {
 		v, at := detector.Observe(p), time.Unix(p.T, 0).UTC()
 		into.Learning = into.Learning && v.Learning
 		if v.Began {
-			into.Anomalies = append(into.Anomalies, series.Anomaly{Metric: metric, Start: at, Value: p.V, Low: v.Low, High: v.High})
+			found := series.Anomaly{Metric: metric, Series: labels, Start: at, Value: p.V, Low: v.Low, High: v.High}
+			into.Anomalies = append(into.Anomalies, found)
 		}
 		if v.Anomalous {
 			into.Anomalies[len(into.Anomalies)-1].End = at
 		}
 	}
-	return err
 }
 
 // Size describes what a baseline is valid for; empty: the object is no VM.
@@ -210,6 +241,9 @@ func (a Analyzer) Baseline(kind, key string) api.Baseline {
 // Learn computes the statistics of a baseline again.
 func (a Analyzer) Learn(ctx context.Context, b *api.Baseline) error {
 	b.Metrics, b.LearnedAt = nil, a.Now.UTC().Truncate(time.Second)
+	if b.Kind == api.BaselineKindMetric {
+		return a.learnCustom(ctx, b)
+	}
 	for _, metric := range Learned(b.Kind) {
 		points, _, err := a.points(ctx, metric, LabelsOf(b.Kind, b.Object), a.learnFrom(b.Since), Step)
 		if err != nil {

@@ -38,6 +38,9 @@ func (a Analyzer) Trends(ctx context.Context, metric string, labels map[string]s
 
 // month reads hourly values. It reads the VMs of a large cluster in parts, to stay within the limit of one query.
 func (a Analyzer) month(ctx context.Context, metric string, labels map[string]string) (out series.Result, err error) {
+	if !series.BuiltIn(metric) {
+		return a.custom(ctx, metric, labels, a.Now.Add(-trendWindow), time.Hour)
+	}
 	end, selectors := a.Now.Truncate(time.Hour), []string{selector(metric, labels)}
 	if len(labels) == 0 && strings.HasPrefix(metric, "vm_") && fsm.VMs.Len(a.View) > vmsPerQuery {
 		names := map[string]bool{}
@@ -76,6 +79,11 @@ func (a Analyzer) fit(ctx context.Context, metric string, labels map[string]stri
 			SlopePerDay: t.SlopePerDay, Confidence: t.Confidence, Days: t.Days, Summary: "no trend"}}
 		if f.Kind, f.Object = ObjectOf(s.Labels); f.Kind == api.KindPool {
 			f.Node = s.Labels["node"]
+		}
+		if !series.BuiltIn(metric) {
+			f.Kind = api.BaselineKindMetric
+			f.Object = api.Key(s.Labels[api.KindTenant], metric)
+			f.Series = Subject(ownLabels(s.Labels))
 		}
 		if t.Direction != anomaly.NoTrend {
 			f.Summary = fmt.Sprintf("%s by %s a day", t.Direction, series.Format(metric, math.Abs(t.SlopePerDay)))

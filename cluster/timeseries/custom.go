@@ -291,6 +291,29 @@ func checkNames(metric string, labels map[string]string, spare int, reserved fun
 	return nil
 }
 
+// MetricType returns series.Counter or series.Gauge for a custom metric; the parts of a histogram are counters. If its series differ,
+// the one with these labels decides, or else the first. The error has api.CodeNotFound only if all nodes have answered.
+func (s *Service) MetricType(ctx context.Context, tenant, metric string, labels map[string]string) (string, error) {
+	t := fsm.Tenants.Get(s.view(), tenant)
+	if t == nil {
+		return "", api.Errorf(api.CodeNotFound, "does not exist").On(api.KindTenant, tenant)
+	}
+	r := reader{s: s}
+	query := s.allTime(ownerID(api.KindTenant, t.ID), history.Query{Prefix: seriesName(metric, labels), Last: true})
+	found, err := r.read(ctx, selection{Query: query})
+	switch {
+	case err != nil:
+		return "", err
+	case len(found) == 0 && len(r.missing) > 0:
+		return "", api.Errorf(api.CodeConflict, "was not found, but %s did not answer", strings.Join(r.missing, ", ")).On("metric", metric)
+	case len(found) == 0:
+		return "", api.Errorf(api.CodeNotFound, "does not exist").On("metric", metric).Do("run: debvisor metric list")
+	case found[0].Kind == history.Counter:
+		return series.Counter, nil
+	}
+	return series.Gauge, nil
+}
+
 // Delete implements series.History.
 func (s *Service) Delete(ctx context.Context, tenant, metric string) error {
 	t := fsm.Tenants.Get(s.view(), tenant)

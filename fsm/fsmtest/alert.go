@@ -16,6 +16,9 @@ func alertMakers() map[string]func(*Generator) fsm.Entry {
 		fsm.ResolveAlert.Op():   func(g *Generator) fsm.Entry { return fsm.ResolveAlert.Entry(request(g)) },
 		fsm.ExpireSilences.Op(): func(*Generator) fsm.Entry { return fsm.ExpireSilences.Entry(struct{}{}) },
 		fsm.SetBaseline.Op():    func(g *Generator) fsm.Entry { return fsm.SetBaseline.Entry(g.baseline()) },
+		fsm.ForgetBaseline.Op(): func(g *Generator) fsm.Entry {
+			return fsm.ForgetBaseline.Entry(fsm.Named{Name: nameOf(g, fsm.Baselines)})
+		},
 		fsm.LearnBaselines.Op(): func(g *Generator) fsm.Entry {
 			return fsm.LearnBaselines.Entry(fsm.LearnedBaselines{Items: []api.Baseline{g.baseline()}})
 		},
@@ -75,6 +78,9 @@ func nameOf[T any, P object[T]](g *Generator, t fsm.Table[T, P]) string {
 }
 
 func (g *Generator) baseline() api.Baseline {
+	if g.chance(4) {
+		return api.Baseline{Kind: api.BaselineKindMetric, Object: pick(g, "default/queue_length", "nobody/queue", "default/a b")}
+	}
 	return api.Baseline{Kind: api.KindNode, Object: g.node(), Detector: pick(g, "", api.DetectorIQR, "magic"), Pinned: g.chance(2),
 		Metrics: []api.MetricBaseline{{Metric: "node_cpu_percent", Samples: 900, Mean: 0.1, P95: 12.5}}}
 }

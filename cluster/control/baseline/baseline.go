@@ -1,4 +1,4 @@
-// Package baseline is the leader's loop that learns the baselines of VMs, nodes and pools once a day.
+// Package baseline is the leader's loop that learns the baselines of VMs, nodes, pools and custom metrics once a day.
 package baseline
 
 import (
@@ -43,6 +43,13 @@ func Learn(ctx context.Context, a analysis.Analyzer, propose func(fsm.Entry) err
 	if a.View.ClusterVersion() == fsm.VersionMin {
 		return nil
 	}
+	if err := learnObjects(ctx, a, propose); err != nil {
+		return err
+	}
+	return updateCustom(ctx, a, propose)
+}
+
+func learnObjects(ctx context.Context, a analysis.Analyzer, propose func(fsm.Entry) error) error {
 	var items []api.Baseline
 	for _, b := range due(ctx, a) {
 		if err := a.Learn(ctx, &b); err != nil {

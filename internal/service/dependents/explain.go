@@ -28,7 +28,7 @@ func Loss(kind string) string {
 	case api.KindSoftwareLicense:
 		return "the record of the hosts that have used it"
 	case api.KindTenant:
-		return "its metric history, and its users' access to its past costs"
+		return "its metric history and baselines, and its users' access to its past costs"
 	case api.KindPool:
 		return "its metric history and baseline"
 	}

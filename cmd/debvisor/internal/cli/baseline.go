@@ -15,26 +15,27 @@ import (
 	"github.com/debvisor/debvisor/api/series"
 )
 
-// measured reads an argument such as vm/web, vm/TENANT/web, node/node1, pool/local or the name of a baseline. A bare name is a VM.
+// measured reads an argument such as vm/web, vm/TENANT/web, node/node1, pool/local, metric/queue_length or the name of a baseline.
+// A bare name is a VM.
 func (a *app) measured(cmd *cobra.Command, text string) (kind, key string, err error) {
 	kind, key, found := strings.Cut(strings.ReplaceAll(text, ".", "/"), "/")
 	if !found {
 		kind, key = api.KindVM, kind
 	}
-	if !slices.Contains([]string{api.KindVM, api.KindNode, api.KindPool}, kind) || key == "" {
-		return "", "", usage(cmd, "%q is not vm/NAME, node/NAME or pool/NAME", text)
+	if !slices.Contains([]string{api.KindVM, api.KindNode, api.KindPool, api.BaselineKindMetric}, kind) || key == "" {
+		return "", "", usage(cmd, "%q is not vm/NAME, node/NAME, pool/NAME or metric/NAME", text)
 	}
-	if kind == api.KindVM && !strings.Contains(key, "/") {
+	if (kind == api.KindVM || kind == api.BaselineKindMetric) && !strings.Contains(key, "/") {
 		key = api.Key(a.tenantName(), key)
 	}
 	return kind, key, nil
 }
 
-// measuredCommand makes a command about one VM, node or pool.
+// measuredCommand makes a command about one VM, node, pool or custom metric.
 func (a *app) measuredCommand(words, short string, run func(ctx context.Context, c *client.Client, kind, key string) error) *cobra.Command {
 	_, verb, _ := strings.Cut(words, " ")
 	cmd := &cobra.Command{Use: verb + " KIND/NAME", Short: short, Args: exactly("KIND/NAME"), ValidArgsFunction: cobra.NoFileCompletions,
-		Example: fmt.Sprintf("  debvisor %[1]s vm/web\n  debvisor %[1]s pool/local", words)}
+		Example: fmt.Sprintf("  debvisor %[1]s vm/web\n  debvisor %[1]s pool/local\n  debvisor %[1]s metric/queue_length", words)}
 	cmd.RunE = a.with(func(ctx context.Context, c *client.Client, args []string) error {
 		kind, key, err := a.measured(cmd, args[0])
 		if err != nil {
@@ -65,7 +66,9 @@ func baselineState(b *api.Baseline) string {
 func baselineCommand(a *app) *cobra.Command {
 	get := a.measuredCommand("baseline get", "Show a baseline", func(ctx context.Context, c *client.Client, kind, key string) error {
 		b, err := baselines().get(ctx, c, "", api.BaselineName(kind, key), client.ReadOptions{})
-		if api.CodeOf(err) == api.CodeNotFound {
+		if api.CodeOf(err) == api.CodeNotFound && kind == api.BaselineKindMetric {
+			return api.AsError(err).Do("run: debvisor baseline create %s/%s", kind, key)
+		} else if api.CodeOf(err) == api.CodeNotFound {
 			return api.AsError(err).Do("wait for a day of history, or run: debvisor baseline create %s/%s", kind, key)
 		} else if err != nil {
 			return err
@@ -73,9 +76,9 @@ func baselineCommand(a *app) *cobra.Command {
 		return a.showBaseline(b)
 	})
 	get.Aliases = []string{"show"}
-	cmd := &cobra.Command{Use: "baseline", Short: "Manage the learned behavior of VMs, nodes and pools",
+	cmd := &cobra.Command{Use: "baseline", Short: "Manage the learned behavior of VMs, nodes, pools and metrics",
 		Example: "  debvisor baseline list\n  debvisor baseline get vm/web"}
-	cmd.AddCommand(baselines().listCommand(a), get, autoBaselineCommand(a),
+	cmd.AddCommand(baselines().listCommand(a), get, autoBaselineCommand(a), deleteBaselineCommand(a),
 		learnCommand(a, "create", "Learn a baseline from the history now"),
 		learnCommand(a, "update", "Relearn a baseline, or change its settings"))
 	return cmd
@@ -90,7 +93,7 @@ func (a *app) showBaseline(b *api.Baseline) error {
 	value := func(title string, of func(*row) float32) column[row] {
 		return keptColumn(title, func(m *row) string { return series.Format(m.Metric, float64(of(m))) })
 	}
-	return showRows(a, "history yet", b.Metrics, textColumn("METRIC", func(m *row) string { return m.Metric }),
+	return showRows(a, "history yet", b.Metrics, textColumn("METRIC", func(m *row) string { return seriesTitle(m.Metric, m.Series) }),
 		value("MEAN", func(m *row) float32 { return m.Mean }), value("DEVIATION", func(m *row) float32 { return m.Deviation }),
 		value("P95", func(m *row) float32 { return m.P95 }), value("P99", func(m *row) float32 { return m.P99 }),
 		wideColumn("SAMPLES", func(m *row) string { return fmt.Sprint(m.Samples) }),
@@ -125,6 +128,37 @@ func learnCommand(a *app, verb, short string) *cobra.Command {
 	cmd.Flags().StringVar(&detector, "detector", "", "anomaly detector: envelope, zscore, iqr or ewma")
 	cmd.Flags().BoolVar(&pin, "pin", false, "stop updating the statistics; --pin=false resumes")
 	cmd.Flags().DurationVar(&since, "since", 0, "ignore history older than this, e.g. 7d; 0 starts over")
+	return cmd
+}
+
+func seriesTitle(metric, labels string) string {
+	if labels == "" {
+		return metric
+	}
+	return metric + "{" + labels + "}"
+}
+
+// shortMetric omits the kind of object from the name of a built-in metric.
+func shortMetric(kind, metric, labels string) string {
+	if kind == api.BaselineKindMetric {
+		return seriesTitle(metric, labels)
+	}
+	return strings.TrimPrefix(metric, kind+"_")
+}
+
+func deleteBaselineCommand(a *app) *cobra.Command {
+	var ch change
+	cmd := a.measuredCommand("baseline delete", "Delete a baseline and its settings; the history is kept",
+		func(ctx context.Context, c *client.Client, kind, key string) error {
+			name := api.BaselineName(kind, key)
+			planned, err := ch.do(a, func(o ...client.Option) error { return c.DeleteBaseline(ctx, name, o...) })
+			if err != nil || planned {
+				return err
+			}
+			return a.result(map[string]string{"deleted": name}, "baseline %s deleted", clean(name))
+		})
+	cmd.Aliases = []string{"rm"}
+	ch.flags(cmd)
 	return cmd
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/api/series"
 )
@@ -26,10 +27,12 @@ func trendCommand(a *app) *cobra.Command {
 		})}
 	list.Flags().BoolVar(&all, "all", false, "also list metrics without a trend")
 	cmd := &cobra.Command{Use: "trend", Short: "Show trends and capacity forecasts", Example: "  debvisor trend analyze pool/local"}
-	cmd.AddCommand(list, a.measuredCommand("trend analyze", "Show the trends of a VM, node or pool over 30 days",
+	cmd.AddCommand(list, a.measuredCommand("trend analyze", "Show the trends of a VM, node, pool or metric over 30 days",
 		func(ctx context.Context, c *client.Client, kind, key string) error {
-			if _, err := c.ObjectMetrics(ctx, kind, key, time.Hour); err != nil { // says if it does not exist
-				return err
+			if kind != api.BaselineKindMetric {
+				if _, err := c.ObjectMetrics(ctx, kind, key, time.Hour); err != nil { // says if it does not exist
+					return err
+				}
 			}
 			trends, err := c.Trends(ctx, kind+"/"+key)
 			if err != nil {
@@ -44,7 +47,7 @@ func (a *app) showTrends(many string, trends []series.Trend) error {
 	type row = series.Trend
 	return showRows(a, many, trends,
 		textColumn("OBJECT", func(t *row) string { return strings.TrimSuffix(t.Kind+"/"+t.Object+"@"+t.Node, "@") }),
-		textColumn("METRIC", func(t *row) string { return strings.TrimPrefix(t.Metric, t.Kind+"_") }),
+		textColumn("METRIC", func(t *row) string { return shortMetric(t.Kind, t.Metric, t.Series) }),
 		wideColumn("NOW", func(t *row) string { return series.Format(t.Metric, t.Current) }),
 		wideColumn("DIRECTION", func(t *row) string { return t.Direction }),
 		wideColumn("PER DAY", func(t *row) string { return series.Format(t.Metric, t.SlopePerDay) }),
@@ -54,7 +57,7 @@ func (a *app) showTrends(many string, trends []series.Trend) error {
 
 func listAnomaliesCommand(a *app) *cobra.Command {
 	var since time.Duration
-	cmd := a.measuredCommand("anomaly list", "List the anomalies of a VM, node or pool",
+	cmd := a.measuredCommand("anomaly list", "List the anomalies of a VM, node, pool or custom metric",
 		func(ctx context.Context, c *client.Client, kind, key string) error {
 			past, err := c.ObjectMetrics(ctx, kind, key, since)
 			if err != nil {
@@ -66,7 +69,7 @@ func listAnomaliesCommand(a *app) *cobra.Command {
 			type row = series.Anomaly
 			return showRows(a, "anomalies", past.Anomalies,
 				keptColumn("START", func(n *row) string { return timeOrNone(n.Start) }),
-				textColumn("METRIC", func(n *row) string { return strings.TrimPrefix(n.Metric, kind+"_") }),
+				textColumn("METRIC", func(n *row) string { return shortMetric(kind, n.Metric, n.Series) }),
 				keptColumn("VALUE", func(n *row) string { return series.Format(n.Metric, n.Value) }),
 				keptColumn("EXPECTED", func(n *row) string { return series.Format(n.Metric, n.Low) + " to " + series.Format(n.Metric, n.High) }),
 				wideColumn("END", func(n *row) string { return timeOrNone(n.End) }),

@@ -1,0 +1,93 @@
+package httpd
+
+import (
+	"cmp"
+	"net/http"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/series"
+	"github.com/debvisor/debvisor/cluster/analysis"
+	"github.com/debvisor/debvisor/fsm"
+)
+
+type customHistoryInput struct {
+	Name   string `path:"name" maxLength:"128" doc:"name of the custom metric"`
+	Tenant string `query:"tenant" maxLength:"63" doc:"tenant of the metric; default: default"`
+	Range  string `query:"range" maxLength:"20" doc:"time before now, 1h to 400d; default: 24h"`
+}
+
+// checkCustomMetric refuses a key that cannot name a custom metric, and a caller who may not read its series.
+func checkCustomMetric(visible series.Visible, key string) error {
+	tenant, name := api.SplitKey(key)
+	if err := api.CheckName("tenant", tenant); err != nil {
+		return err
+	}
+	if err := api.CheckMetricName("name", name); err != nil {
+		return err
+	}
+	if series.BuiltIn(name) {
+		return api.Errorf(api.CodeInvalid, "is built in").On(api.BaselineKindMetric, name).Do("name its object: vm/NAME, node/NAME or pool/NAME")
+	}
+	if !visible(analysis.LabelsOf(api.BaselineKindMetric, key)) {
+		return api.Errorf(api.CodeForbidden, "you may not read the metrics of tenant %s", tenant).Do("ask an administrator")
+	}
+	return nil
+}
+
+func customHistory(x *exchange, in *customHistoryInput) error {
+	span, err := historySpan(in.Range)
+	if err != nil {
+		return err
+	}
+	key := api.Key(cmp.Or(in.Tenant, x.impliedTenant()), in.Name)
+	a, err := x.analyzed(api.BaselineKindMetric, key)
+	if err != nil {
+		return err
+	}
+	out, err := a.History(x.ctx(), api.BaselineKindMetric, key, span)
+	if err != nil {
+		return err
+	}
+	return x.answer(http.StatusOK, out)
+}
+
+func customTrends(x *exchange, key string) error {
+	a, err := x.analyzed(api.BaselineKindMetric, key)
+	if err != nil {
+		return err
+	}
+	_, metric := api.SplitKey(key)
+	trends, err := a.Trends(x.ctx(), metric, analysis.LabelsOf(api.BaselineKindMetric, key))
+	if err != nil {
+		return err
+	}
+	return x.answer(http.StatusOK, append([]series.Trend{}, trends...))
+}
+
+func admitCustomBaseline(x *exchange, key string) error {
+	if active := x.s.cfg.Cluster.State().Read().ClusterVersion(); active < fsm.VersionCustomBaselines {
+		return api.Errorf(api.CodeConflict, "a baseline of a custom metric needs cluster version %d, but version %d is active",
+			fsm.VersionCustomBaselines, active).Do("upgrade every node, then run: debvisor upgrade activate")
+	}
+	return checkCustomMetric(x.visibleSeries(), key)
+}
+
+// forgetMetric deletes the baselines of a deleted metric, and those of its parts if it was a histogram.
+func forgetMetric(x *exchange, metric string) error {
+	a := x.analyzer(x.s.cfg.Cluster.State().Read())
+	for _, suffix := range []string{"", "_bucket", "_sum", "_count"} {
+		b := fsm.BaselineOf(a.View, api.BaselineKindMetric, api.Key(x.tenant, metric+suffix))
+		if b == nil {
+			continue
+		}
+		if _, err := a.CustomType(x.ctx(), b.Object); suffix != "" && api.CodeOf(err) != api.CodeNotFound {
+			continue // a metric of its own
+		}
+		entry := fsm.ForgetBaseline.Entry(fsm.Named{Name: b.Name})
+		entry.RequestID = x.requestID + suffix
+		if _, err := x.propose(entry); err != nil && api.CodeOf(err) != api.CodeNotFound {
+			return err
+		}
+	}
+	return nil
+}
