@@ -9,30 +9,67 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/plugins/notify"
 )
 
-// quorumAlert is the name of the one alert that is not stored. It is the same on every voter, so that receivers can merge their reports.
+// quorumAlert is the name of an alert that is not stored. It is the same on every voter, so that receivers can merge their reports.
 const quorumAlert = "quorum-lost"
 
-// QuorumWatch reports from one voter that the cluster has no leader. Nothing can be committed then, so it keeps the alert in memory.
+// QuorumWatch reports from one voter that the cluster has no leader.
 type QuorumWatch struct {
-	Node   string
-	outbox Outbox
-
-	mu    sync.Mutex // guards below
-	since time.Time  // without a leader; zero: there is one
-	alert *api.Alert
+	Node  string
+	watch unstored
 }
 
 // NewQuorumWatch returns the watch of a node.
 func NewQuorumWatch(c Config, node string) *QuorumWatch {
 	w := &QuorumWatch{Node: node}
-	w.outbox.Config, w.outbox.Record = c, w.record
+	w.watch.setUp(c, quorumAlert, api.EventQuorumLost)
 	return w
 }
 
 // Run watches until ctx ends. leaderless reports whether this node votes and knows no leader.
 func (w *QuorumWatch) Run(ctx context.Context, leaderless func() bool) error {
+	return w.watch.run(ctx, func(now time.Time) { w.Check(ctx, now, leaderless()) })
+}
+
+// Wait returns when all messages under way have ended.
+func (w *QuorumWatch) Wait() { w.watch.Wait() }
+
+// Check updates the alert and starts sending what is due.
+func (w *QuorumWatch) Check(ctx context.Context, now time.Time, leaderless bool) {
+	w.watch.mu.Lock()
+	defer w.watch.mu.Unlock()
+	w.watch.update(ctx, now, leaderless, func() string {
+		return "node " + w.Node + " has had no leader since " + timeText(w.watch.since) + ": quorum is lost, or the node is cut off"
+	})
+}
+
+// unstored keeps and delivers one alert in memory, for an event during which nothing can be committed.
+type unstored struct {
+	name   string
+	event  string
+	outbox Outbox
+
+	mu    sync.Mutex // guards below
+	since time.Time  // when the event began; zero: it is over
+	alert *api.Alert
+}
+
+func (w *unstored) setUp(c Config, name, event string) {
+	w.name = name
+	w.event = event
+	w.outbox.Config = c
+	w.outbox.Record = w.record
+	w.outbox.Send = func(ctx context.Context, r *api.Receiver, m notify.Message) error {
+		if isHeartbeat(m) {
+			return nil // only a working leader sends them
+		}
+		return c.Send(ctx, r, m)
+	}
+}
+
+func (w *unstored) run(ctx context.Context, check func(now time.Time)) error {
 	defer w.Wait()
 	ticker := time.NewTicker(tick)
 	defer ticker.Stop()
@@ -41,31 +78,30 @@ func (w *QuorumWatch) Run(ctx context.Context, leaderless func() bool) error {
 		case <-ctx.Done():
 			return nil
 		case now := <-ticker.C:
-			w.Check(ctx, now, leaderless())
+			check(now)
 		}
 	}
 }
 
 // Wait returns when all messages under way have ended.
-func (w *QuorumWatch) Wait() { w.outbox.Wait() }
+func (w *unstored) Wait() { w.outbox.Wait() }
 
-// Check updates the alert and starts sending what is due.
-func (w *QuorumWatch) Check(ctx context.Context, now time.Time, leaderless bool) {
+func (w *unstored) firing() bool { return w.alert != nil && w.alert.State == api.AlertFiring }
+
+// update fires or resolves the alert, and starts sending what is due. The caller holds mu.
+func (w *unstored) update(ctx context.Context, now time.Time, active bool, summary func() string) {
 	view := w.outbox.State.Read()
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	firing := w.alert != nil && w.alert.State == api.AlertFiring
 	switch {
-	case !leaderless && firing:
+	case !active && w.firing():
 		a := *w.alert
 		a.State, a.ResolvedAt, a.Muted = api.AlertResolved, now, fsm.AlertMutedBy(view, &a, now) != ""
 		w.alert, w.since = &a, time.Time{}
-	case !leaderless:
+	case !active:
 		w.since = time.Time{}
 	case w.since.IsZero():
 		w.since = now
-	case !firing:
-		w.fire(view, now)
+	case !w.firing():
+		w.fire(view, now, summary())
 	}
 	if w.alert != nil && w.alert.State == api.AlertResolved && now.Sub(w.alert.ResolvedAt) > time.Hour {
 		w.alert = nil
@@ -75,21 +111,20 @@ func (w *QuorumWatch) Check(ctx context.Context, now time.Time, leaderless bool)
 	}
 }
 
-func (w *QuorumWatch) fire(view *fsm.View, now time.Time) {
+func (w *unstored) fire(view *fsm.View, now time.Time, summary string) {
 	for _, rule := range fsm.AllAlertRules(view) {
-		if rule.Event == api.EventQuorumLost && !rule.Disabled && now.Sub(w.since) >= rule.For {
+		if rule.Event == w.event && !rule.Disabled && now.Sub(w.since) >= rule.For {
 			labels := map[string]string{}
 			maps.Copy(labels, rule.Labels)
 			maps.Copy(labels, ruleLabels(rule))
-			w.alert = &api.Alert{Meta: api.Meta{Name: quorumAlert, Labels: labels, Created: view.Index() + 1}, Rule: rule.Name,
-				Severity: rule.Level(), State: api.AlertFiring, StartedAt: now,
-				Summary: "node " + w.Node + " has had no leader since " + timeText(w.since) + ": quorum is lost, or the node is cut off"}
+			w.alert = &api.Alert{Meta: api.Meta{Name: w.name, Labels: labels, Created: view.Index() + 1}, Rule: rule.Name,
+				Severity: rule.Level(), State: api.AlertFiring, StartedAt: now, Summary: summary}
 			return
 		}
 	}
 }
 
-func (w *QuorumWatch) record(_ context.Context, d fsm.Delivery) error {
+func (w *unstored) record(_ context.Context, d fsm.Delivery) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.alert == nil || d.Route == "" {

@@ -41,8 +41,8 @@ type service struct {
 func New(node daemon.Node, config Config) daemon.Service {
 	d := &service{node: node, config: config}
 	return daemon.Service{
-		Leader:     alert.New(d.alertConfig()),
-		Loops:      []daemon.Loop{d.watchQuorum},
+		Leader:     alert.New(d.alertConfig().QuietWhile(d.commitProblem)),
+		Loops:      []daemon.Loop{d.watchQuorum, d.watchWrites},
 		Calls:      []nodecall.Handler{certificateEndCall.Handle(d.serveCertificateEnd)},
 		Collectors: []prometheus.Collector{daemon.GaugeFunc(d.collect)},
 	}
@@ -75,6 +75,13 @@ func (d *service) watchQuorum(ctx context.Context) error {
 		return !led && d.node.Cluster.Member(d.node.Cluster.Self().ID).Voter
 	})
 }
+
+func (d *service) watchWrites(ctx context.Context) error {
+	return alert.NewWriteWatch(d.alertConfig(), d.node.Name).Run(ctx, d.node.Cluster.IsLeader, d.commitProblem)
+}
+
+// commitProblem is why this node refuses every entry, alerts included, or nil.
+func (d *service) commitProblem() error { return d.node.Cluster.Journal().Healthy() }
 
 func (d *service) sendAlert(ctx context.Context, r *api.Receiver, m notify.Message) error {
 	if r.Type == api.ReceiverPlugin {
