@@ -29,6 +29,7 @@ import (
 	"github.com/debvisor/debvisor/api/trace"
 	"github.com/debvisor/debvisor/cluster/journal"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/diskreserve"
 )
 
 // Exit statuses of a process that must end.
@@ -94,6 +95,10 @@ type Config struct {
 	// Archive is a directory into which the journal's records are written before
 	// retention drops them; empty: they are dropped.
 	Archive string
+
+	// ReserveBytes of the data directory's file system are held back, so that the node keeps working when that is full; 0: none.
+	ReserveBytes int64
+	reserveDisk  diskreserve.Disk // nil: a file in DataDir
 
 	// Safe locks this node's seal keys on its disk; nil: they lie there in the
 	// open. With LeaveSafe it opens them for good.
@@ -274,6 +279,7 @@ func (s *Server) open() error {
 	if s.identity, err = s.dir.identity(); err != nil {
 		return err
 	}
+	s.dir.openReserve(&s.cfg)
 	if err := s.openTrust(); err != nil {
 		return err
 	}
@@ -286,7 +292,8 @@ func (s *Server) open() error {
 	}
 	opening := s.beginOpening()
 	defer opening.end()
-	s.journal, err = journal.Open(journal.Config{Path: s.dir.file(fileJournal), Logger: s.logger.Named("journal"), Failing: s.cfg.FailJournal})
+	s.journal, err = journal.Open(journal.Config{Path: s.dir.file(fileJournal), Logger: s.logger.Named("journal"), Failing: s.cfg.FailJournal,
+		FreeSpace: s.dir.reserve.Release})
 	if err != nil {
 		return err
 	}
@@ -431,7 +438,7 @@ func (s *Server) serve() {
 func (s *Server) background() {
 	for _, loop := range []func(context.Context){
 		s.followLeadership, s.renewCertificate, s.recordCertificate, s.watchRemoval, s.fillJournal, s.compact, s.watchSeals, s.compareStates, s.trimJournal, s.signJournal,
-		s.keepVoters,
+		s.keepVoters, s.watchSpace,
 	} {
 		s.wait.Go(func() { loop(s.ctx) })
 	}
@@ -541,54 +548,6 @@ func stateName(st raft.RaftState) string {
 	}
 	return "shutdown"
 }
-
-// Unready lists why this node should get no requests now; empty: it may.
-func (s *Server) Unready() []string {
-	var why []string
-	if s.draining.Load() {
-		why = append(why, "the node is stopping")
-	}
-	if _, ok := s.Leader(); !ok {
-		why = append(why, "no leader is known")
-	}
-	if s.state.Index() == 0 {
-		why = append(why, "the cluster state has not been received yet")
-	}
-	if p, writes := s.stores.guard.p99(); p > FsyncReadyMax && writes >= FsyncReadyMin {
-		why = append(why, fmt.Sprintf("the disk is slow: p99 write latency is %v, the limit is %v", p.Round(time.Millisecond), FsyncReadyMax))
-	}
-	if err := s.journal.Healthy(); err != nil {
-		why = append(why, err.Error())
-	}
-	if text := s.wrongClock("the clock of this node", time.Now()); text != "" {
-		why = append(why, text)
-	}
-	if text, doubtful := s.health.divergence(); doubtful {
-		why = append(why, text)
-	}
-	return why
-}
-
-// WaitReady blocks until this node knows a leader and has the cluster's first
-// entry, that of a restore included, or ctx ends.
-func (s *Server) WaitReady(ctx context.Context) error {
-	for {
-		advanced := s.state.Advanced()
-		if _, ok := s.Leader(); ok && !s.founding.Load() && fsm.Configs.Get(s.state.Read(), api.ConfigName) != nil {
-			return nil
-		}
-		select {
-		case <-advanced:
-		case <-time.After(readyPoll): // a leader may appear without an entry
-		case <-s.stopped:
-			return errStopping()
-		case <-ctx.Done():
-			return fmt.Errorf("wait for a leader: %w", ctx.Err())
-		}
-	}
-}
-
-const readyPoll = 20 * time.Millisecond
 
 func errStopping() *api.Error {
 	return api.Errorf(api.CodeUnavailable, "this node is stopping").Do("use another node")

@@ -19,6 +19,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cluster/journal"
+	"github.com/debvisor/debvisor/internal/diskreserve"
 )
 
 // The files of a data directory.
@@ -39,6 +40,7 @@ const (
 	dirLogWAL     = "raft-wal"
 	dirSnapshots  = "snapshots"
 	fileJournal   = "journal.db"
+	fileReserve   = "reserve" // space for when the disk is full
 
 	privateMode = 0o600
 	dirMode     = 0o700
@@ -63,8 +65,9 @@ type Member struct {
 
 // dataDir is a locked data directory.
 type dataDir struct {
-	path string
-	lock *os.File
+	path    string
+	lock    *os.File
+	reserve *diskreserve.Reserve // nil: none
 }
 
 // openDir makes the directory if need be and takes its lock, so that two

@@ -220,7 +220,8 @@ func (s *Server) Health() []PeerHealth {
 		h := s.health.byID[m.ID]
 		h.Membership = m
 		if m.ID == s.identity.NodeID {
-			h.LastContact, h.Term, h.Applied, h.Reason = time.Now(), s.raft.CurrentTerm(), s.state.Index(), s.memberClock(time.Now())
+			h.LastContact, h.Term, h.Applied = time.Now(), s.raft.CurrentTerm(), s.state.Index()
+			h.Reason = cmp.Or(s.writeReason(), s.memberClock(time.Now()))
 			h.Locked = s.seals.waits()
 		}
 		out = append(out, h)

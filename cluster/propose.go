@@ -60,6 +60,9 @@ func (s *Server) proposeUntilKnown(ctx context.Context, e fsm.Entry) (fsm.Outcom
 	if err := s.mayPropose(&e); err != nil {
 		return fsm.Outcome{}, err
 	}
+	if err := s.admitWhenFull(&e); err != nil {
+		return fsm.Outcome{}, err
+	}
 	s.proposals.Add(1)
 	defer s.proposals.Add(-1)
 	if _, bounded := ctx.Deadline(); !bounded {

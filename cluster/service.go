@@ -123,9 +123,7 @@ func (v service) Status(ctx context.Context, in *rpc.Hello) (*rpc.Status, error)
 		Time: time.Now().UTC(),
 	}
 	out.AboutVotes, _ = v.s.votes(in.About)
-	if err := v.s.journal.Healthy(); err != nil {
-		out.JournalReason = err.Error()
-	}
+	out.JournalReason = v.s.writeReason()
 	return out, nil
 }
 

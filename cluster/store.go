@@ -330,13 +330,14 @@ func openLog(d *dataDir, form string, logger hclog.Logger) (raft.LogStore, io.Cl
 		if err != nil {
 			return nil, nil, fmt.Errorf("%s: %w", fileLogBolt, err)
 		}
-		return store, store, nil
+		return reservingLog{store, d.reserve}, store, nil
 	case LogStoreWAL:
 		if err := os.MkdirAll(d.file(dirLogWAL), dirMode); err != nil {
 			return nil, nil, fmt.Errorf("%s: %w", dirLogWAL, err)
 		}
 		meta := &metadb.BoltMetaDB{}
-		store, err := wal.Open(d.file(dirLogWAL), wal.WithLogger(logger.Named("wal")), wal.WithMetaStore(meta))
+		reserving := &reservingMeta{MetaStore: meta, reserve: d.reserve}
+		store, err := wal.Open(d.file(dirLogWAL), wal.WithLogger(logger.Named("wal")), wal.WithMetaStore(reserving))
 		if err != nil {
 			return nil, nil, errors.Join(fmt.Errorf("%s: %w", dirLogWAL, err), meta.Close())
 		}

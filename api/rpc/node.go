@@ -58,7 +58,7 @@ type Status struct {
 	CallerSeen    uint64 `json:"caller_seen,omitzero"`    // the highest index that the caller is known to have had on its disk
 	CallerAddress string `json:"caller_address,omitzero"` // where the caller is known to listen
 	AboutVotes    bool   `json:"about_votes,omitzero"`    // the node that Hello.About names votes
-	JournalReason string `json:"journal_reason,omitzero"` // why its journal is unhealthy
+	JournalReason string `json:"journal_reason,omitzero"` // why its data directory is full or cannot be written
 	SealsLocked   bool   `json:"seals_locked,omitzero"`   // it can keep no seal key: what locks them has not answered yet
 	JournalFirst  uint64 `json:"journal_first,omitzero"`  // first record it holds
 	JournalLast   uint64 `json:"journal_last,omitzero"`   // last record it holds

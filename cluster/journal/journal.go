@@ -50,6 +50,8 @@ type Config struct {
 	// Failing, when set, is asked before every write; its error counts as the
 	// disk's. It exists to test what a full or broken disk does.
 	Failing func() error
+	// FreeSpace, when set, is called after a write failed on a full disk. If it returns true, the write is retried at once.
+	FreeSpace func() bool
 }
 
 // Journal is an open journal. Its methods are safe for concurrent use.

@@ -84,7 +84,10 @@ func (j *Journal) writeSome() bool {
 	j.started = time.Now()
 	j.mu.Unlock()
 
-	at, err := j.commit(batch, at, gaps, floor)
+	last, err := j.commit(batch, at, gaps, floor)
+	for isFull(err) && j.cfg.FreeSpace != nil && j.cfg.FreeSpace() {
+		last, err = j.commit(batch, at, gaps, floor)
+	}
 
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -97,7 +100,7 @@ func (j *Journal) writeSome() bool {
 	if j.failure != nil {
 		j.cfg.Logger.Info("audit log is writable again", "path", j.cfg.Path)
 	}
-	j.failure, j.stored = nil, at
+	j.failure, j.stored = nil, last
 	j.queue = j.queue[n:]
 	if len(j.queue) == 0 {
 		j.queue, j.urgent = nil, false

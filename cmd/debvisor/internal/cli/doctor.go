@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -214,9 +215,20 @@ func (a *app) checkStatus(ctx context.Context) check {
 	case err != nil:
 		c.Detail, c.Next = err.Error(), "see above for the reachable nodes; quorum requires a majority of the voters"
 	case !status.Healthy:
-		c.State, c.Detail, c.Next = checkWarning, status.Summary, "for details, run: debvisor cluster status"
+		c.State, c.Detail, c.Next = checkWarning, unhealthyDetail(status), "for details, run: debvisor cluster status"
 	default:
 		c.State, c.Detail = checkOK, status.Summary
 	}
 	return c
+}
+
+// unhealthyDetail is the summary of a cluster, and the reason of each unhealthy node.
+func unhealthyDetail(status *client.ClusterStatus) string {
+	parts := []string{status.Summary}
+	for _, m := range status.Members {
+		if m.Reason != "" {
+			parts = append(parts, m.Name+": "+m.Reason)
+		}
+	}
+	return strings.Join(parts, "; ")
 }

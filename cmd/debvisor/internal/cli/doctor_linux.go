@@ -205,6 +205,9 @@ func checkDisk(dataDir string) check {
 	switch {
 	case stat.Flags&unix.ST_RDONLY != 0:
 		c.Detail, c.Next = at+" is mounted read-only", "check dmesg for disk errors, then remount it"
+	case stat.Files > 0 && stat.Ffree == 0:
+		c.Detail = "no free inodes at " + at
+		c.Next = "delete unneeded files; find them with du --inodes -x"
 	case free < diskNeeded:
 		c.Next = fmt.Sprintf("free up space: the cluster's log needs at least %s", api.FormatSize(diskNeeded))
 	case free < diskWanted:

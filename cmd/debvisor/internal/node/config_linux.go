@@ -297,3 +297,16 @@ func (c *Config) Logger(p Process) *loglevel.Logger {
 		TimeFn: func() time.Time { return p.Now().UTC() },
 	})
 }
+
+// Space that is held back in the data directory. A segment of the Raft log takes 64 MiB.
+const (
+	reserveBytesHost = 256 * api.MiB
+	reserveBytesSim  = 8 * api.MiB // many simulated nodes share one disk
+)
+
+func (c *Config) reserveBytes() int64 {
+	if c.Hypervisor == HypervisorSim {
+		return reserveBytesSim
+	}
+	return reserveBytesHost
+}
