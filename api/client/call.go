@@ -272,6 +272,9 @@ func (c *Client) open(ctx context.Context, address string, call *call, body io.R
 	if err != nil {
 		return nil, &failure{err, address}
 	}
+	if at, err := time.Parse(time.RFC3339, resp.Header.Get("X-Debvisor-Time")); err == nil && c.cfg.OnTime != nil {
+		c.cfg.OnTime(at)
+	}
 	if resp.StatusCode < 400 {
 		return resp, nil
 	}

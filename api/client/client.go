@@ -56,6 +56,9 @@ type Config struct {
 	CertFile   string        // a file with the certificate of a user and its key, in PEM; empty: none
 	Timeout    time.Duration // of a call in all; 0: DefaultTimeout
 	Agent      string        // User-Agent
+
+	// OnTime, if set, receives the cluster's time from each response of a node whose clock differs from it. Calls may be concurrent.
+	OnTime func(time.Time)
 }
 
 // Client talks to one cluster. It is safe for concurrent use.

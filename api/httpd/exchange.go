@@ -202,6 +202,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		x.forward(region, path)
 		return
 	}
+	x.reportTime()
 	s.router.ServeHTTP(x.w, x.r)
 }
 

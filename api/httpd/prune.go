@@ -6,7 +6,6 @@ import (
 	"errors"
 	"net/http"
 	"slices"
-	"time"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
@@ -41,7 +40,7 @@ func (x *exchange) pruneSnapshots(in *vmInput) error {
 	for s := range fsm.Snapshots.By(view, "vm_id", vm.ID) {
 		all = append(all, s)
 	}
-	surplus := body.Surplus(all, time.Now())
+	surplus := body.Surplus(all, x.now())
 	chosen := surplus[:min(len(surplus), PrunedMax)]
 	var entries []fsm.Entry
 	for _, s := range chosen {

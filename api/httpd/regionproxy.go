@@ -181,7 +181,7 @@ func (w finalOnly) WriteHeader(status int) {
 // filterPeerAnswer keeps a peer from setting cookies, redirecting, or serving pages and scripts under this cluster's origin.
 func filterPeerAnswer(r *http.Response) error {
 	r.Header = pickHeaders(r.Header, "Content-Type", "Content-Length", "Content-Range", "Content-Disposition", "Accept-Ranges", "Etag",
-		"Age", "Retry-After", debvisorIndexHeader, "Connection", "Upgrade", "Sec-Websocket-Accept", "Sec-Websocket-Protocol")
+		"Age", "Retry-After", debvisorIndexHeader, headerTime, "Connection", "Upgrade", "Sec-Websocket-Accept", "Sec-Websocket-Protocol")
 	media, _, _ := strings.Cut(r.Header.Get("Content-Type"), ";")
 	if !slices.Contains([]string{"application/json", "application/problem+json", "application/x-ndjson", "text/event-stream", "text/plain",
 		"text/csv", "image/png", "image/jpeg"}, media) {

@@ -1,5 +1,7 @@
 /** How values are written for people. Times are in the viewer's zone. */
 
+import { clusterNow } from './clock'
+
 const locale = 'en'
 const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB']
 
@@ -87,7 +89,7 @@ const steps: [Intl.RelativeTimeFormatUnit, number][] = [
 const relative = new Intl.RelativeTimeFormat(locale, { numeric: 'auto', style: 'short' })
 
 /** ago is "3 min. ago", or "in 2 days" for what is to come. */
-export function ago(time: string | number | Date | undefined, now = Date.now()): string {
+export function ago(time: string | number | Date | undefined, now = clusterNow()): string {
   const date = dateOf(time)
   if (!date) return '–'
   const seconds = (date.getTime() - now) / 1000

@@ -264,7 +264,10 @@ func (p *period) times(a *app, cmd *cobra.Command) (start, end time.Time, err er
 	if start, err = timeFlag(cmd, "start", p.start); err == nil && p.length < time.Second {
 		err = usage(cmd, "--for is %v; it must be at least 1s", p.length)
 	}
-	return start, cmp.Or(start, a.now()).Add(p.length), err
+	if err != nil {
+		return start, end, err
+	}
+	return start, cmp.Or(start, a.askTime(cmd.Context())).Add(p.length), nil
 }
 
 // timeFlag reads RFC 3339, or a local date with or without a time. An empty text is the zero time.

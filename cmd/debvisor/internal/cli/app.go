@@ -43,7 +43,8 @@ type app struct {
 	out    io.Writer
 	errOut io.Writer
 	env    func(string) string
-	now    func() time.Time
+	now    func() time.Time // the cluster's time; see also wallNow
+	clock  clusterClock
 
 	width    int  // of a line on out
 	fit      bool // lines are cut or wrapped at width; never in a pipe or file
@@ -65,7 +66,8 @@ type app struct {
 }
 
 func newApp(in io.Reader, out, errOut io.Writer, env func(string) string) *app {
-	a := &app{in: in, out: out, errOut: errOut, env: env, now: time.Now, width: widthDefault}
+	a := &app{in: in, out: out, errOut: errOut, env: env, width: widthDefault}
+	a.now = a.clock.now
 	if f, ok := out.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
 		a.terminal, a.fit = true, true
 		if w, _, err := term.GetSize(int(f.Fd())); err == nil {
@@ -127,6 +129,7 @@ func (a *app) clientAs(key string, timeout time.Duration) (*client.Client, error
 		Key:       key,
 		CertFile:  a.env("DEBVISOR_CERT"),
 		Timeout:   timeout,
+		OnTime:    a.clock.set,
 		Agent:     "debvisor/" + version,
 	})
 }

@@ -118,12 +118,12 @@ type dev struct {
 
 // run starts the cluster, waits for the end of ctx, and stops it.
 func (d *dev) run(ctx context.Context) error {
-	began := d.a.now()
+	began := d.a.wallNow()
 	err := d.start(ctx)
 	if err == nil {
 		d.a.notef("ready after %.1f s; in another shell, run:\n  . %s\n  debvisor cluster status\nor open the web panel and sign in "+
 			"with the DEBVISOR_KEY from that file:\n  https://%s/",
-			d.a.now().Sub(began).Seconds(), d.file("env"), d.nodes[0].address)
+			d.a.wallNow().Sub(began).Seconds(), d.file("env"), d.nodes[0].address)
 		if fileExists(d.file(demoDone)) {
 			d.a.notef("demo data: the history from before the first start is SYNTHETIC (label synthetic=true); try:\n" +
 				"  debvisor metric get vm_cpu_percent --since 7d")

@@ -61,7 +61,7 @@ func (d *dev) provideDemoData(ctx context.Context, c *client.Client) error {
 	if !d.options.demoData || fileExists(d.file(demoDone)) {
 		return nil
 	}
-	g := &demo{now: d.a.now().Unix(), noise: rand.New(rand.NewPCG(1, 2))} // #nosec G404 -- synthetic data
+	g := &demo{now: d.a.wallNow().Unix(), noise: rand.New(rand.NewPCG(1, 2))} // #nosec G404 -- synthetic data
 	if err := g.pool(ctx, c, d.file("demo-pool")); err != nil {
 		return fmt.Errorf("demo pool: %w", err)
 	}

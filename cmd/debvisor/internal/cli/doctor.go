@@ -164,13 +164,13 @@ func (a *app) checkNode(ctx context.Context, address string) check {
 	}
 	defer conn.Close()
 	state := conn.(*tls.Conn).ConnectionState()
-	left := state.PeerCertificates[0].NotAfter.Sub(a.now())
+	left := state.PeerCertificates[0].NotAfter.Sub(a.wallNow())
 	c.State, c.Detail = checkOK, fmt.Sprintf("reachable; its certificate expires in %s", phrase.Duration(left))
 	if left < certificateLeft {
 		c.State, c.Next = checkWarning, "automatic renewal has not happened; see the node's log for the reason"
 	}
 	known := state.VerifiedChains[0][len(state.VerifiedChains[0])-1]
-	if left = known.NotAfter.Sub(a.now()); roots != nil && left < authorityLeft {
+	if left = known.NotAfter.Sub(a.wallNow()); roots != nil && left < authorityLeft {
 		c.State, c.Detail = checkWarning, fmt.Sprintf("reachable; the CA certificate in %s expires in %s", a.caFile(), phrase.Duration(left))
 		c.Next = "the cluster has a newer one; copy ca.pem again from a node's data directory"
 	}

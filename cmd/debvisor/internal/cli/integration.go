@@ -34,7 +34,7 @@ nothing to these systems.`,
 					i.Type = "bmc"
 				}
 				name := strings.TrimSuffix(i.Name+"/"+i.Part, "/")
-				t.rows = append(t.rows, []string{i.Type, clean(name), dash(i.Node), i.State, age(a.now(), i.At), clean(i.Detail)})
+				t.rows = append(t.rows, []string{i.Type, clean(name), dash(i.Node), i.State, age(a.wallNow(), i.At), clean(i.Detail)})
 			}
 			return a.printTable(list, t)
 		}),

@@ -81,9 +81,9 @@ func (l *keyLife) flags(cmd *cobra.Command) {
 	cmd.MarkFlagsMutuallyExclusive("expires", "forever")
 }
 
-func (l *keyLife) settle(a *app, in *client.NewKey) {
+func (l *keyLife) settle(ctx context.Context, a *app, in *client.NewKey) {
 	if in.Forever = l.forever; !l.forever {
-		in.Expires = a.now().Add(l.expires).UTC()
+		in.Expires = a.askTime(ctx).Add(l.expires).UTC()
 	}
 }
 
@@ -104,7 +104,7 @@ another key has the same owner.`,
 		Args:    exactly("NAME"), ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
 			in.Name = args[0]
-			life.settle(a, &in)
+			life.settle(ctx, a, &in)
 			return a.newSecret(&ch, "created", func(o ...client.Option) (*api.ShownSecret, error) { return c.CreateAPIKey(ctx, in, o...) })
 		}),
 	}
@@ -198,7 +198,7 @@ func rotateKeyCommand(a *app) *cobra.Command {
 			seconds := int64(overlap / time.Second)
 			in := client.NewKey{OverlapSeconds: &seconds}
 			if life != (keyLife{}) {
-				life.settle(a, &in)
+				life.settle(ctx, a, &in)
 			}
 			return a.newSecret(&ch, "rotated", func(o ...client.Option) (*api.ShownSecret, error) { return c.RotateAPIKey(ctx, args[0], in, o...) })
 		}),

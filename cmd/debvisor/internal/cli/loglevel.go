@@ -55,7 +55,7 @@ change lasts until the agent restarts, and is recorded in the audit log.`,
 		for _, l := range levels.Components {
 			left := "-"
 			if !l.Until.IsZero() {
-				left = age(l.Until.Add(time.Second), a.now())
+				left = age(l.Until.Add(time.Second), a.wallNow())
 			}
 			t.rows = append(t.rows, []string{clean(l.Component), clean(l.Level), left})
 		}

@@ -72,7 +72,7 @@ func (a *app) metricTime(cmd *cobra.Command, text string) (time.Time, error) {
 		return time.Time{}, nil
 	}
 	if ago, err := time.ParseDuration(pointArg(text)); err == nil {
-		return a.now().Add(-ago), nil
+		return a.askTime(cmd.Context()).Add(-ago), nil
 	}
 	at, err := time.Parse(time.RFC3339, pointArg(text))
 	if err != nil {
@@ -106,7 +106,7 @@ func (r *metricRange) show(ctx context.Context, a *app, c *client.Client, cmd *c
 		result, err = c.Query(ctx, expr, end)
 	} else {
 		if end.IsZero() {
-			end = a.now()
+			end = a.askTime(ctx)
 		}
 		result, err = c.QueryRange(ctx, expr, end.Add(-r.since), end, r.stepOrDefault())
 	}

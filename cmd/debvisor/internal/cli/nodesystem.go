@@ -21,7 +21,7 @@ func nodeInfoCommand(a *app) *cobra.Command {
 				return err
 			}
 			t := table{titles: []string{"ITEM", "VALUE"}, keep: []bool{true}, wrap: true, rows: [][]string{{"system", s.OS}, {"kernel", s.Kernel},
-				{"cpu", dash(s.CPUModel)}, {"uptime", age(a.now(), s.BootedAt)}, {"load", strings.Trim(fmt.Sprint(s.Load), "[]")}}}
+				{"cpu", dash(s.CPUModel)}, {"uptime", age(a.wallNow(), s.BootedAt)}, {"load", strings.Trim(fmt.Sprint(s.Load), "[]")}}}
 			for _, d := range s.Disks {
 				t.rows = append(t.rows, []string{"disk " + d.Name, api.FormatSize(d.SizeBytes) + " " + d.Model})
 			}

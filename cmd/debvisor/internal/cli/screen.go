@@ -58,7 +58,7 @@ func logCommand(a *app) *cobra.Command {
 		Example: "  debvisor vm log web --tail 20\n  debvisor vm log web --since 10m --grep '(?i)error|panic'",
 		Args:    exactly("NAME"), ValidArgsFunction: a.completeArgs(vms()),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) (err error) {
-			if q.Since, err = sinceFlag(since, a.now()); err != nil {
+			if q.Since, err = sinceFlag(since, a.wallNow()); err != nil {
 				return err
 			}
 			log, err := c.ConsoleLog(ctx, a.tenantName(), args[0], q)

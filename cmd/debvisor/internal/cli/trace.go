@@ -77,7 +77,7 @@ func (a *app) showTraces(list *telemetry.TraceList, watch bool) error {
 		if s.Request {
 			operation, _, _ = strings.Cut(s.Name, " ") // the path replaces the route
 		}
-		t.rows = append(t.rows, []string{s.ID, age(a.now(), s.Start), spanDuration(s.End.Sub(s.Start)), s.Kept,
+		t.rows = append(t.rows, []string{s.ID, age(a.wallNow(), s.Start), spanDuration(s.End.Sub(s.Start)), s.Kept,
 			clean(operation + " " + s.Object)})
 	}
 	return a.printTable(list, t)

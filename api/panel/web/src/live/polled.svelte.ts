@@ -1,5 +1,6 @@
 import { type Problem, credentials, problemOf, readProblem } from '../api/client'
 import { inRegion } from '../api/region'
+import { noteTime } from '../clock'
 import type { Figures } from './figures.svelte'
 
 const againAfter = 60_000 // ms
@@ -17,6 +18,7 @@ export function polled<T>(path: () => string | undefined, revision?: () => unkno
       try {
         const response = await fetch(inRegion(from), { signal: over.signal })
         if (response.status === 401) credentials.lost()
+        if (response.ok) noteTime(response)
         last = response.ok ? { from, now: (await response.json()) as T } : { from, problem: await readProblem(response) }
       } catch (cause) {
         if (!over.signal.aborted) last = { from, problem: problemOf(cause) }

@@ -1,6 +1,7 @@
 import { Problem, credentials, problemOf, readProblem } from '../api/client'
 import { inRegion, region } from '../api/region'
 import { type Kinds, kinds } from '../api/kinds'
+import { noteTime } from '../clock'
 import { type Course, Feed, type Link, type Word, figuresMax, silenceMax } from './feed'
 import { type Row, Rows } from './rows'
 import type { Change, Message, Record_ } from './stream'
@@ -89,6 +90,7 @@ export class List<K extends Kind> {
         const response = await fetch(inRegion(`${pathOf(this.kind)}?${query}`))
         if (response.status === 401) credentials.lost()
         if (!response.ok) throw await readProblem(response)
+        noteTime(response)
         const page = (await response.json()) as { items: (Kinds[K] & Row)[]; index: number; next?: string }
         first ||= page.index
         for (const row of page.items ?? []) {

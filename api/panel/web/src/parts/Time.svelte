@@ -1,7 +1,9 @@
 <script module lang="ts">
+  import { clusterNow } from '$/clock'
+
   // One clock for all times of the page.
-  const clock = $state({ now: Date.now() })
-  setInterval(() => (clock.now = Date.now()), 10_000)
+  const clock = $state({ now: clusterNow() })
+  setInterval(() => (clock.now = clusterNow()), 10_000)
 </script>
 
 <script lang="ts">
@@ -10,4 +12,4 @@
   let { at }: { at: string | number | undefined } = $props()
 </script>
 
-<time datetime={at ? new Date(at).toISOString() : undefined} title={moment(at)}>{ago(at, Math.max(clock.now, Date.now()))}</time>
+<time datetime={at ? new Date(at).toISOString() : undefined} title={moment(at)}>{ago(at, Math.max(clock.now, clusterNow()))}</time>

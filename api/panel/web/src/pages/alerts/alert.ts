@@ -1,5 +1,6 @@
 import { act } from '../../act/act.svelte'
 import type { Objects } from '../../api/client'
+import { clusterNow } from '../../clock'
 import { duration } from '../../format'
 import type { Tone } from '../../parts/tone'
 import t from '../../texts/en/alerts'
@@ -48,7 +49,7 @@ export function change(verb: 'ack' | 'resolve', { name }: Alert): void {
 export function silence(alert: Alert): void {
   const subject = `,${alert.subject ?? ''}`.toLowerCase()
   const match = Object.fromEntries(Object.entries(alert.labels ?? {}).filter(([key]) => key === 'rule' || subject.includes(`,${key}=`)))
-  const now = Date.now()
+  const now = clusterNow()
   const name = `quiet-${now.toString(36)}`
   const options = Object.entries(t.durations).map(([value, label]) => ({ value, label }))
   act({

@@ -2,6 +2,7 @@ import { type Act, act } from '../../act/act.svelte'
 import type { Objects } from '../../api/client'
 import type { Body, Input } from '../../parts/form'
 import type { Tone } from '../../parts/tone'
+import { clusterNow } from '../../clock'
 import access from '../../texts/en/access'
 import parts from '../../texts/en/parts'
 import t from '../../texts/en/keys'
@@ -44,7 +45,7 @@ export function inputsOf(roles: readonly Objects['Role'][], tenants: readonly Ob
 export const rotation: Input[] = [life, { field: 'overlap', label: t.overlap, type: 'choice', options: options(t.overlaps), value: '604800' }]
 
 /** lifeOf is how long a key lives, as the API and as the command take it. */
-export function lifeOf(days: unknown, now = Date.now()): { body: Body; flags: string[] } {
+export function lifeOf(days: unknown, now = clusterNow()): { body: Body; flags: string[] } {
   if (days === 'forever') return { body: { forever: true }, flags: ['--forever'] }
   return { body: { expires: new Date(now + Number(days) * day * 1000).toISOString() }, flags: ['--expires', `${Number(days) * 24}h`] }
 }

@@ -1,6 +1,7 @@
 import { type Choice, type Chosen, act } from '../../act/act.svelte'
 import { tenantFlag } from '../../act/flags'
 import type { Objects } from '../../api/client'
+import { clusterNow } from '../../clock'
 import { duration, moment, span } from '../../format'
 import type { Tone } from '../../parts/tone'
 import t from '../../texts/en/recovery'
@@ -23,9 +24,9 @@ export const rpoOf = (plan: Plan | undefined): string => (plan ? span(rpoSeconds
 
 /** clock is the time in ms. It advances every second while the calling component is shown. */
 export function clock(): { now: number } {
-  const time = $state({ now: Date.now() })
+  const time = $state({ now: clusterNow() })
   $effect(() => {
-    const timer = setInterval(() => (time.now = Date.now()), 1000)
+    const timer = setInterval(() => (time.now = clusterNow()), 1000)
     return () => clearInterval(timer)
   })
   return time

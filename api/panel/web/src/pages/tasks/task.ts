@@ -1,5 +1,6 @@
 import { act } from '../../act/act.svelte'
 import type { Objects } from '../../api/client'
+import { clusterNow } from '../../clock'
 import { valueText } from '../../format'
 import { wordsOf } from '../../parts/fields'
 import type { Tone } from '../../parts/tone'
@@ -35,7 +36,7 @@ export function argsOf({ args }: Task): string {
 }
 
 /** secondsOf is how long a task has been at work, or was. */
-export function secondsOf(task: Task, now = Date.now()): number | undefined {
+export function secondsOf(task: Task, now = clusterNow()): number | undefined {
   const from = new Date(task.started_at ?? 0).getTime()
   if (!(from > 0)) return undefined
   const to = ended(task) ? new Date(task.ended_at ?? 0).getTime() : now
