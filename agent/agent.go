@@ -156,6 +156,8 @@ type Config struct {
 	Timings Timings
 	Logger  hclog.Logger     // nil: silent
 	Clock   func() time.Time // nil: time.Now; its differences must not follow changes of the wall clock
+	// ClusterTime is the time that the state is stamped with, which can be ahead of Clock; nil: Clock.
+	ClusterTime func() time.Time
 	// Elapsed is the host's clock that counts while it sleeps, which the
 	// supervisor goes by as well; nil: a clock that began with the process.
 	Elapsed func() time.Duration
@@ -293,6 +295,9 @@ func New(config Config) (*Agent, error) {
 	}
 	if config.Clock == nil {
 		config.Clock = time.Now
+	}
+	if config.ClusterTime == nil {
+		config.ClusterTime = config.Clock
 	}
 	if config.Elapsed == nil {
 		began := time.Now()

@@ -202,7 +202,7 @@ func (a *Agent) capture(ctx context.Context, s *sight, r *reader, disks []plugin
 		defer cancel()
 		a.apart(func() {
 			err = leasedSnapshots{a: a}.on(within, s.id, func(ctx context.Context) (err error) {
-				r.captured.Content.Time = a.config.Clock().UTC()
+				r.captured.Content.Time = a.config.ClusterTime().UTC()
 				r.captured.Capture, err = a.config.Changes.CaptureDisks(ctx, r.spec)
 				return err
 			})

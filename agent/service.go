@@ -42,6 +42,9 @@ func (n Node) State() *fsm.FSM { return n.a.config.Cluster.State() }
 // Now is the time of this node.
 func (n Node) Now() time.Time { return n.a.config.Clock() }
 
+// ClusterTime is the time to store in rows and backups, and to compare their times with.
+func (n Node) ClusterTime() time.Time { return n.a.config.ClusterTime() }
+
 // Propose commits an entry in this node's name. A refusal is also returned as the error.
 func (n Node) Propose(ctx context.Context, e fsm.Entry) (fsm.Outcome, error) {
 	return n.a.propose(ctx, e)

@@ -12,6 +12,7 @@ import (
 const (
 	clockApart = time.Minute // by which a clock may differ from most others: answers of a busy machine are that late
 	clockKept  = time.Minute // for which a look at another clock counts
+	slewShare  = 10          // a time that is ahead loses one second in ten, until the clocks have caught up
 )
 
 // clocks are the wall clocks of other members, as they were seen last.
@@ -34,6 +35,7 @@ type clocks struct {
 	seen  map[string]look
 	state look // at the state's clock
 	runs  bool // the state's clock, since two others agreed with it
+	floor look // at the newest time of the state that was later than slewed
 }
 
 // look is what a clock showed, and when that was here: the time since is that of the
@@ -104,6 +106,45 @@ func (c *clocks) ofTwo(early, late time.Time) (now time.Time, known bool) {
 }
 
 func apart(a, b time.Time) bool { return a.Sub(b).Abs() > clockApart }
+
+// slewed is the state's time, advanced at slightly less than the rate of the monotonic clock. It falls behind correct clocks,
+// and so matters only after they were set back.
+func (c *clocks) slewed(state time.Time) time.Time {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	elapsed := time.Since(c.floor.here)
+	now := c.floor.there.Add(elapsed - elapsed/slewShare)
+	if state.After(now) {
+		c.floor = look{state, time.Now()}
+		return state
+	}
+	return now
+}
+
+// Time is the time of the cluster. New entries are stamped with it, and the age of anything in the state is measured against it.
+// It is never before the state's time. If that is ahead, because a clock once was, Time advances from there at nine tenths of
+// the true rate until the clocks have caught up.
+func (s *Server) Time() time.Time {
+	now, _ := s.timeAndLead()
+	return now
+}
+
+// TimeAhead is how far Time is ahead of this node's clock, or of most other nodes' clocks if they contradict that one.
+// It is never negative. Differences between healthy clocks cause values of up to a minute.
+func (s *Server) TimeAhead() time.Duration {
+	_, ahead := s.timeAndLead()
+	return ahead
+}
+
+func (s *Server) timeAndLead() (time.Time, time.Duration) {
+	state := s.state.Read().Time()
+	floor := s.clocks.slewed(state)
+	now, _ := s.clocks.among(time.Now(), state)
+	if floor.After(now) {
+		return floor, floor.Sub(now)
+	}
+	return now.UTC(), 0
+}
 
 // now is the time that this node goes by where others have to live with it: in the log and
 // in certificates.

@@ -111,18 +111,6 @@ func (s *Server) noElection(leaderless time.Time) bool {
 	return time.Since(leaderless) > leaderWait*s.cfg.Timing.Election
 }
 
-// Time is the time of the cluster, which new entries are stamped with: the clock of this
-// node may be wrong. A state that is ahead, because a leader's clock was, must not make
-// every entry look like one from long ago.
-func (s *Server) Time() time.Time {
-	at := s.state.Read().Time()
-	now, _ := s.clocks.among(time.Now(), at)
-	if at.After(now) {
-		return at
-	}
-	return now.UTC()
-}
-
 // founds reports whether an entry begins a new, restored or recovered cluster. Nothing may
 // come before it: what a restored cluster must not keep, it would take away.
 func founds(e *fsm.Entry) bool {

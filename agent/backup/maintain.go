@@ -111,7 +111,7 @@ func (m *maintenance) run(ctx context.Context) error {
 		{writer && m.hasExpired(), "deleting expired backups", m.deleteBackups},
 		{a.Daily || a.Attach || a.GC || a.Scrub, "listing backups", m.eachTenant(m.scan)},
 		{writer && len(fsm.UnsavedHolds(m.task.View(), m.store.Name)) > 0, "marking kept backups", m.eachTenant(m.saveHolds)},
-		{a.Daily && writer && m.task.Now().Sub(m.state.ClusterBackupAt) > clusterBackupGap, "backing up the cluster", m.backUpCluster},
+		{a.Daily && writer && m.task.ClusterTime().Sub(m.state.ClusterBackupAt) > clusterBackupGap, "backing up the cluster", m.backUpCluster},
 		{done.Scrubbed, "reading packs", m.eachTenant(m.scrub)},
 		{collect, "collecting garbage", m.collect},
 	} {
@@ -454,7 +454,7 @@ func (m *maintenance) awaitPeers(ctx context.Context) bool {
 // backUpCluster writes a backup of the cluster's state with a random passphrase, which its encrypted manifest holds.
 func (m *maintenance) backUpCluster(ctx context.Context) error {
 	return m.inTenant(ctx, api.BackupScopeCluster, func(ctx context.Context, _ string, repo *backupstore.Repo) error {
-		now, meta := m.task.Now().UTC(), api.BackupMetadata{Passphrase: rand.Text()}
+		now, meta := m.task.ClusterTime().UTC(), api.BackupMetadata{Passphrase: rand.Text()}
 		r, w := io.Pipe()
 		written := make(chan struct{})
 		go func() {

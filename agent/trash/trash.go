@@ -55,11 +55,11 @@ func (l loop) tend(ctx context.Context, view *fsm.View, pool *api.Pool) error {
 	ctx, cancel := context.WithTimeout(ctx, poolTimeout)
 	defer cancel()
 	last, newest := l.measured[pool.Name], trashed[len(trashed)-1].item
-	if last.newest != newest.Created || last.at.Before(newest.CreatedAt.Add(remeasure)) && l.Now().Sub(last.at) > remeasure {
+	if last.newest != newest.Created || last.at.Before(newest.CreatedAt.Add(remeasure)) && l.ClusterTime().Sub(last.at) > remeasure {
 		if err := l.measure(ctx, pool, trashed); err != nil {
 			return err
 		}
-		l.measured[pool.Name] = measurement{l.Now(), newest.Created}
+		l.measured[pool.Name] = measurement{l.ClusterTime(), newest.Created}
 		return nil // the next round sees the sizes
 	}
 	trashed = slices.DeleteFunc(trashed, func(t stored) bool { return fsm.HeldForRestore(view, t.item) })
@@ -130,7 +130,7 @@ func (l loop) measure(ctx context.Context, pool *api.Pool, trashed []stored) err
 // removing reports whether space is about to become free anyway.
 func (l loop) removing(view *fsm.View, pool *api.Pool) bool {
 	for r := range fsm.Replicas.By(view, "pool", pool.Name) {
-		if r.Delete && sharesSpace(view, l.Name(), pool, r) && l.Now().Sub(r.ModifiedAt) < removalWait {
+		if r.Delete && sharesSpace(view, l.Name(), pool, r) && l.ClusterTime().Sub(r.ModifiedAt) < removalWait {
 			return true
 		}
 	}

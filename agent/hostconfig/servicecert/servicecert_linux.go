@@ -18,6 +18,7 @@ import (
 	"github.com/debvisor/debvisor/agent/hostconfig"
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/renewal"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -48,7 +49,7 @@ func New(c Config) agent.Service {
 			view := n.State().Read()
 			var timer <-chan time.Time
 			if s := c.next(view, n.Name()); s != nil {
-				wait := s.RenewAt.Sub(c.Now())
+				wait := renewal.Wait(s, c.Now(), time.Now())
 				if wait <= 0 {
 					report(ctx, n, s, c.rotate(ctx, fsm.ServiceCertificates.Get(view, s.Certificate)))
 					continue
@@ -83,9 +84,11 @@ func (c Config) awaitEarlierCommands(ctx context.Context) {
 
 // next is the certificate that is due first; nil: there is none.
 func (c Config) next(view *fsm.View, node string) (first *api.CertificateState) {
+	now := c.Now()
+	wall := time.Now()
 	for s := range fsm.CertificateStates.By(view, "node", node) {
 		reported := c.Runner == nil && s.Reason == disabled && !s.RenewAt.IsZero()
-		if !reported && (first == nil || s.RenewAt.Before(first.RenewAt)) {
+		if !reported && (first == nil || renewal.Wait(s, now, wall) < renewal.Wait(first, now, wall)) {
 			first = s
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/debvisor/debvisor/api/rpc"
 	"github.com/debvisor/debvisor/cluster/control"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/renewal"
 	"github.com/debvisor/debvisor/plugins/acme"
 )
 
@@ -51,15 +52,18 @@ func NewACME(config Config) control.Service {
 		for ctx.Err() == nil {
 			view := l.State().Read()
 			var next *order
+			now := l.Now(view)
+			wall := time.Now()
+			wait := func(s *api.CertificateState) time.Duration { return renewal.Wait(s, now, wall) }
 			for c := range fsm.ACMECertificates.All(view) {
-				if s := fsm.CertificateStates.Get(view, c.Name); next == nil || s.RenewAt.Before(next.state.RenewAt) {
+				if s := fsm.CertificateStates.Get(view, c.Name); next == nil || wait(s) < wait(next.state) {
 					next = &order{Config: config, leader: l, certificate: c, state: s}
 				}
 			}
 			if next == nil {
 				l.Wait(ctx, -1, fsm.ACMECertificates.Watch(view))
-			} else if wait := next.state.RenewAt.Sub(l.Now(view)); wait > 0 {
-				l.Wait(ctx, min(wait, sleepMax), fsm.CertificateStates.Watch(view))
+			} else if left := wait(next.state); left > 0 {
+				l.Wait(ctx, min(left, sleepMax), fsm.CertificateStates.Watch(view))
 			} else {
 				next.run(ctx)
 			}

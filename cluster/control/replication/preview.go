@@ -92,7 +92,7 @@ func (s *Service) fitPoint(view *fsm.View, rep *api.Replication, q Question) (ou
 	out.Notes = append(out.Notes, snapshotWarnings(view, rep, q.Mode)...)
 	out.Point = point.Number
 	out.PointAt = point.TakenAt()
-	out.AtStake = max(out.AtStake, time.Since(out.PointAt)).Round(time.Second)
+	out.AtStake = max(out.AtStake, s.clusterTime().Sub(out.PointAt)).Round(time.Second)
 	return out
 }
 

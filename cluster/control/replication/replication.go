@@ -27,6 +27,8 @@ const (
 // Config connects the service to the cluster, to its peers and to guests.
 type Config struct {
 	State *fsm.FSM
+	// Now is the cluster's time; nil: time.Now.
+	Now func() time.Time
 	// Barrier returns once the state has everything that was committed before.
 	Barrier func(ctx context.Context) error
 	// Call asks the leader of a peer.
@@ -68,6 +70,13 @@ func New(c Config) *Service { return &Service{Config: c} }
 // Control is the work on the leader.
 func (s *Service) Control() control.Service {
 	return control.Service{Run: s.run, Tasks: map[string]control.Doer{api.TaskReplicate: s.awaitPoint}}
+}
+
+func (s *Service) clusterTime() time.Time {
+	if s.Now == nil {
+		return time.Now()
+	}
+	return s.Now()
 }
 
 func (s *Service) propose(ctx context.Context, e fsm.Entry) (fsm.Outcome, error) {

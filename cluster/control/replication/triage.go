@@ -152,12 +152,12 @@ func (s *Service) previewPoint(view *fsm.View, rep *api.Replication, run *api.Fa
 	}
 	for _, b := range a.ready {
 		if slices.Contains(a.Fallback, b.VMID) {
-			out.AtStake = max(out.AtStake, time.Since(b.Time))
+			out.AtStake = max(out.AtStake, s.clusterTime().Sub(b.Time))
 			out.Notes = append(out.Notes, fmt.Sprintf("vm %s starts from the older recovery point %d, because point %d cannot be read",
 				b.VM, b.Point, run.Point))
 		}
 	}
-	age, notes := fsm.StaleData(rep, run, slices.Concat(a.ready, a.pending), time.Now())
+	age, notes := fsm.StaleData(rep, run, slices.Concat(a.ready, a.pending), s.clusterTime())
 	out.AtStake = max(out.AtStake, age)
 	for _, text := range notes {
 		out.Notes = append(out.Notes, api.PlanWarning+text)

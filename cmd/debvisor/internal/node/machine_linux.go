@@ -83,7 +83,7 @@ func (n *node) openMachine() error {
 	config := agent.Config{
 		ID: self.ID, Name: self.Name, DataDir: n.config.DataDir, Address: self.Address, Version: n.process.Version,
 		Witness: n.config.Witness,
-		Cluster: replica{n.server}, Renew: n.renewals.Renew, Elapsed: supervise.Boottime,
+		Cluster: replica{n.server}, Renew: n.renewals.Renew, Elapsed: supervise.Boottime, ClusterTime: n.server.Time,
 		Certificate: n.server.Renew, Logger: n.logger.Named("agent"),
 	}
 	var err error

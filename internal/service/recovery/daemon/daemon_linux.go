@@ -41,7 +41,7 @@ type service struct {
 func New(node daemon.Node, config Config) daemon.Service {
 	d := &service{node: node, config: config}
 	d.replication = replication.New(replication.Config{
-		State: node.Cluster.State(), Call: config.Regions.Call, Place: config.Placer.Begin, Barrier: node.CatchUp,
+		State: node.Cluster.State(), Call: config.Regions.Call, Place: config.Placer.Begin, Barrier: node.CatchUp, Now: node.Cluster.Time,
 		StoreDir: filepath.Join(node.DataDir, "recovery-points"), CacheDir: config.CacheDir, OpenStore: config.OpenStore,
 		Secret: node.Cluster.LeaderSecret, Probe: d.probeGuest, Screenshot: config.Consoles.Screenshot, Send: node.SendWebhook,
 		Ping:    d.pingNode,
