@@ -66,6 +66,8 @@ func conditions() map[string]condition {
 	return map[string]condition{
 		"scrape-failed": {`up{job=~"debvisor.*"} == 0`, "instance=node1", []input{{"up", "", "0", "1"}}},
 		"quorum-lost":   {`max by (job) (debvisor_raft_has_leader) == 0`, "", []input{{"raft_has_leader", "", "0", "1"}}},
+		"writes-failing": {`max by (job) (debvisor_journal_healthy) == 0`, "",
+			[]input{{"journal_healthy", "", "0", "1"}}},
 		"node-down": {`cluster:debvisor_node_reachable == 0 unless cluster:debvisor_node_maintenance == 1`, "node=node3",
 			[]input{{"node_reachable", "", "0", "1"}}},
 		"vm-down": {`cluster:debvisor_vm_down == 1 unless on (job, tenant, vm) cluster:debvisor_vm_state{state="unknown"}`, vm,
