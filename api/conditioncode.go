@@ -80,7 +80,7 @@ var conditionCodes = []ConditionCode{
 	{EventRecoveryNotReady, SeverityWarning, time.Minute, 2, "",
 		"A recovery plan is unconfirmed, or its VMs would not start in a failover."},
 	{EventRegionUnreachable, SeverityWarning, time.Minute, 2, "", "Another region is unreachable."},
-	{EventWritesFailing, SeverityCritical, 15 * time.Second, 3, "", "A node cannot write to its data directory."},
+	{EventWritesFailing, SeverityCritical, 10 * time.Second, 3, "", "A node cannot write to its data directory."},
 	{EventNodeUnhealthy, SeverityWarning, 2 * time.Minute, 3, "", "A node is reachable, but it or its hypervisor does not work."},
 	{EventHostMemoryLow, SeverityWarning, 5 * time.Minute, 3, "", "A host uses 95% of its memory."},
 	{EventRootFilesystemFull, SeverityWarning, time.Minute, 3, "", "The root file system of a host is 90% full."},

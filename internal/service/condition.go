@@ -34,7 +34,7 @@ type Condition struct {
 	api.Condition
 	// Waiting marks an unknown condition that fails if it lasts. The wait of its alert rule is already running.
 	Waiting bool
-	// Superseded marks a failing condition that fires no new alert, because a worse one with its code does.
+	// Superseded marks a failing condition that fires no new alert, because another one that says more does.
 	Superseded bool
 	// Reveals is a further kind that a reader must be allowed to list, because the reason describes its objects.
 	Reveals string

@@ -100,6 +100,9 @@ func judgeWork(r *service.Report, node *api.Node, member api.Member) {
 	switch {
 	case !r.Reachable(node.Name):
 		c.Unknown("node %s is not reporting", node.Name).Because(api.KindNode, node.Name)
+	case member.Reason != "" && r.Hosts[node.Name].WriteProblem != "":
+		c.Fail("node %s is not ready", node.Name).Because(api.KindNode, node.Name)
+		c.Superseded = true
 	case member.Reason != "":
 		c.Fail("node %s: %s", node.Name, member.Reason)
 	case !node.Witness && !node.Hypervisor.Healthy && node.Hypervisor.Reason != "":

@@ -97,7 +97,7 @@ func (a *app) printHealth(conditions []api.Condition, all bool) {
 
 func (a *app) printCondition(c api.Condition) {
 	head := strings.ToUpper(conditionState(c)) + "  " + c.Kind + "/" + c.Key() + "  " + c.Code
-	if age := time.Since(c.ObservedAt); !c.ObservedAt.IsZero() && age >= time.Minute {
+	if age := a.now().Sub(c.ObservedAt); !c.ObservedAt.IsZero() && age >= time.Minute {
 		head += "  (evidence: " + phrase.Duration(age) + " old)"
 	}
 	a.say(2, head)

@@ -59,19 +59,32 @@ type condition struct {
 // or neither if more is "-".
 type input struct{ metric, more, bad, good string }
 
-// conditions has an entry for each built-in rule.
+// conditions has an entry for each built-in rule. Most read the cluster's own verdict.
 func conditions() map[string]condition {
+	all := measuredConditions()
+	for _, r := range api.BuiltinAlertRules() {
+		if _, measured := all[r.Name]; !measured && r.Event != "" {
+			all[r.Name] = condition{failing(r.Event), "tenant=default,name=web,state=failing,code=" + r.Event, []input{{"condition", "", "1", "0"}}}
+		}
+	}
+	return all
+}
+
+func failing(code string) string {
+	return fmt.Sprintf(`cluster:debvisor_condition{code=%q,state="failing"} == 1`, code)
+}
+
+// measuredConditions are those that follow from a plain metric, or that need its labels.
+func measuredConditions() map[string]condition {
 	const pool, vm, backup = "pool=local,driver=dir,node=node1", "tenant=default,vm=web", "tenant=default,name=web"
 	size := input{"pool_size_bytes", "", "10000", "10000"}
 	return map[string]condition{
 		"scrape-failed": {`up{job=~"debvisor.*"} == 0`, "instance=node1", []input{{"up", "", "0", "1"}}},
 		"quorum-lost":   {`max by (job) (debvisor_raft_has_leader) == 0`, "", []input{{"raft_has_leader", "", "0", "1"}}},
-		"writes-failing": {`max by (job) (debvisor_journal_healthy) == 0`, "",
-			[]input{{"journal_healthy", "", "0", "1"}}},
 		"node-down": {`cluster:debvisor_node_reachable == 0 unless cluster:debvisor_node_maintenance == 1`, "node=node3",
 			[]input{{"node_reachable", "", "0", "1"}}},
-		"vm-down": {`cluster:debvisor_vm_down == 1 unless on (job, tenant, vm) cluster:debvisor_vm_state{state="unknown"}`, vm,
-			[]input{{"vm_down", "", "1", "0"}, {"vm_state", "state=failed", "1", "1"}}},
+		"vm-down": {`max by (job, tenant, vm) (label_replace(` + failing(api.EventVMDown) + `, "vm", "$1", "name", "(.*)"))`, vm,
+			[]input{{"condition", "name=web,state=failing,code=vm_down", "1", "0"}}},
 		"pool-filling": {`pool:debvisor_pool_used:ratio >= on (job) group_left () cluster:debvisor_pool_warn_ratio`, pool,
 			[]input{size, {"pool_used_bytes", "", "8000", "7900"}, {"pool_warn_ratio", "-", "0.8", "0.8"}}},
 		"pool-full": {`pool:debvisor_pool_used:ratio >= on (job) group_left () cluster:debvisor_pool_full_ratio`, pool,
@@ -82,8 +95,6 @@ func conditions() map[string]condition {
 		"certificate-expiring": {`debvisor_certificate_end_timestamp_seconds - time() < 6 * 86400 ` +
 			`or debvisor_own_certificate_end_timestamp_seconds - time() < 14 * 86400`, "instance=node1",
 			[]input{{"certificate_end_timestamp_seconds", "", "400000", "2000000"}}},
-		"certificate-failed": {`cluster:debvisor_managed_certificate_failures > 0`, "kind=acme_certificate,name=panel",
-			[]input{{"managed_certificate_failures", "", "1", "0"}}},
 		"budget-reached": {`cluster:debvisor_budget_reached_percent > 0`, "tenant=default,name=monthly",
 			[]input{{"budget_reached_percent", "", "80", "0"}}},
 		"license-expiring": {`cluster:debvisor_license_expiring == 1 or cluster:debvisor_software_license_expiring == 1`,
@@ -91,16 +102,11 @@ func conditions() map[string]condition {
 		"license-exceeded": {`cluster:debvisor_software_license_used_units > cluster:debvisor_software_license_owned_units`, "name=windows",
 			[]input{{"software_license_used_units", "", "32", "16"}, {"software_license_owned_units", "", "16", "16"}}},
 		"job-failed": {`cluster:debvisor_job_last_run_failed == 1`, "tenant=default,name=report", []input{{"job_last_run_failed", "", "1", "0"}}},
-		"backup-failed": {`cluster:debvisor_backup_failed == 1 or cluster:debvisor_backup_test_failed == 1 ` +
-			`or cluster:debvisor_backup_store_failed == 1`, backup, []input{{"backup_failed", "", "1", "0"}}},
 		"rpo-missed": {`cluster:debvisor_replication_lag_seconds > cluster:debvisor_replication_rpo_seconds`, backup,
 			[]input{{"replication_lag_seconds", "", "400", "200"}, {"replication_rpo_seconds", "", "300", "300"}}},
 		"failover-failed": {`cluster:debvisor_replication_failover_failed == 1`, backup,
 			[]input{{"replication_failover_failed", "", "1", "0"}}},
-		"recovery-not-ready": {`cluster:debvisor_replication_ready == 0`, backup, []input{{"replication_ready", "", "0", "1"}}},
 		"region-unreachable": {`cluster:debvisor_region_up == 0`, "region=west", []input{{"region_up", "", "0", "1"}}},
-		"backup-overdue": {`cluster:debvisor_backup_age_seconds > cluster:debvisor_backup_rpo_seconds`, backup,
-			[]input{{"backup_age_seconds", "", "4000", "3000"}, {"backup_rpo_seconds", "", "3600", "3600"}}},
 	}
 }
 

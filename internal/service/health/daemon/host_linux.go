@@ -25,6 +25,10 @@ func (d *reporter) serveHost(context.Context, nodecall.Caller, nodecall.None) (s
 	if own := d.node.Cluster.OwnCertificate(); own != nil {
 		report.CertificateEnd = own.NotAfter
 	}
+	if err := d.node.Cluster.WriteProblem(); err != nil {
+		report.WriteProblem = err.Error()
+	}
+	report.ClusterAhead = d.node.Cluster.TimeAhead()
 	report.At = time.Now()
 	return report, nil
 }
