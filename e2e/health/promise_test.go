@@ -1,6 +1,8 @@
 package health_test
 
 import (
+	"cmp"
+	"path"
 	"reflect"
 	"slices"
 	"testing"
@@ -21,6 +23,7 @@ type promise struct {
 	// ownStatus reports whether the kind's own status route calls the object fine. Nil: why is its only status.
 	ownStatus func(w *world) bool
 	faults    []fault
+	lossOnly  bool // the condition exists only while it fails
 }
 
 // fault breaks a promise, and repairs it. Twenty minutes pass after each.
@@ -31,6 +34,7 @@ type fault struct {
 
 func promises() []promise {
 	return slices.Concat(
+		vmPromises(), storagePromises(), certificatePromises(), alertingPromises(), outsidePromises(), accountingPromises(),
 		nodePromises(),
 	)
 }
@@ -63,13 +67,16 @@ func (p promise) expect(w *world, when, state, message string) {
 	failing := state == api.ConditionFailing
 	all := get[[]api.Condition](w, "/v1/conditions?all=true")
 	c := p.worstOf(all)
-	if c.State != state || c.Reason == "" || failing && c.Next == "" || !failing && c.ObservedAt.IsZero() {
+	if p.lossOnly && !failing {
+		state = ""
+	}
+	if c.State != state || failing && (c.Reason == "" || c.Next == "") || state == api.ConditionOK && c.ObservedAt.IsZero() {
 		w.Fatalf("%s: health has %+v, want %s", when, c, state)
 	}
 	if !failing && all[0].State == api.ConditionFailing {
 		w.Errorf("%s: health has %+v, want no failure", when, all[0])
 	}
-	if _, stored := api.LookupKind(p.kind); stored {
+	if _, stored := api.LookupKind(p.kind); stored && state != "" {
 		if got := p.worstOf(get[api.Explanation](w, "/v1/why/"+p.kind+"/"+p.name).Conditions); got.State != state {
 			w.Errorf("%s: why has %+v, want %s", when, got, state)
 		}
@@ -77,12 +84,12 @@ func (p promise) expect(w *world, when, state, message string) {
 	if p.ownStatus != nil && p.ownStatus(w) == failing {
 		w.Errorf("%s: the object's own status disagrees with %+v", when, c)
 	}
-	if got := p.metric(w); got != state {
+	if got := p.metric(w); got != cmp.Or(state, api.ConditionOK) {
 		w.Errorf("%s: the metric says %s, want %s", when, got, state)
 	}
 	last := ""
 	for _, a := range w.delivered["chat"] {
-		if a.Labels["event"] == p.code && (a.Object == c.Key() || a.Object == "" || c.CausedBy != "") {
+		if a.Labels["event"] == p.code && (path.Base(a.Object) == p.name || a.Object == "" || c.CausedBy != "") {
 			last = a.State
 		}
 	}

@@ -27,6 +27,11 @@ func judgeBudgets(r *service.Report) {
 		if b == nil {
 			continue
 		}
+		if s.Currency == "" {
+			c := r.Check(&b.Meta, api.EventBudgetReached)
+			c.Unknown("budget %s counts nothing, because its tenant has no price book", c.Key()).Do("tenant set --help")
+			continue
+		}
 		limit := cost.Round(s.Month) + " " + s.Currency
 		judgeThresholds(r, b, "forecast", "the forecast for this month", cost.Round(s.Forecast)+" of "+limit, s.Reached)
 		judgeThresholds(r, b, "spent", "this month's cost", cost.Round(s.Spent)+" of "+limit, s.SpentReached)

@@ -1,0 +1,71 @@
+package health_test
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/fsm/fsmtest"
+)
+
+func accountingPromises() []promise { return append(licensePromises(), budgetPromise()) }
+
+func licensePromises() []promise {
+	db := map[string]string{"app": "db"}
+	buy := func(units int) func(w *world) {
+		return func(w *world) {
+			l := *cmp.Or(fsm.SoftwareLicenses.Get(w.view(), "db"), &api.SoftwareLicense{Meta: named("db"), VMs: db, Metric: api.PerVM,
+				Enforce: api.EnforceReport})
+			l.Owned = units
+			l.Expires = w.now.Add(60 * day).Format(time.DateOnly)
+			w.must(fsm.SoftwareLicenses.Put(&l))
+		}
+	}
+	start := func(w *world) {
+		w.startVM(api.VM{Meta: api.Meta{Tenant: api.DefaultTenant, Name: fmt.Sprint("db", w.view().Index()), Labels: db}})
+	}
+	useTwo := func(w *world) {
+		buy(2)(w)
+		start(w)
+		start(w)
+	}
+	install := func(w *world, id string) {
+		claims := api.LicenseClaims{Tenant: api.DefaultTenant, ID: id, Expires: w.now.Add(60 * day).Unix()}
+		w.must(fsm.Licenses.Put(&api.License{Meta: owned(id), Token: fsmtest.LicenseToken("one", claims)}))
+	}
+	ageing := func(renew func(*world)) []fault {
+		return []fault{{"soon", func(w *world) { w.pass(40*day, day) }, renew}, {"expired", func(w *world) { w.pass(70*day, day) }, renew}}
+	}
+	return []promise{
+		{kind: api.KindSoftwareLicense, name: "db", code: api.EventLicenseExceeded, setUp: useTwo,
+			faults: []fault{{"one more VM", start, buy(3)}, {"fewer units", buy(1), buy(2)}}},
+		{kind: api.KindSoftwareLicense, name: "db", code: api.EventLicenseExpiring, setUp: useTwo, faults: ageing(buy(2))},
+		{kind: api.KindLicense, name: "old", code: api.EventLicenseExpiring, faults: ageing(func(w *world) { install(w, "new") }),
+			setUp: func(w *world) {
+				w.must(fsm.LicenseIssuers.Put(&api.LicenseIssuer{Meta: named("provider"), PublicKey: fsmtest.LicenseKey("one")}))
+				install(w, "old")
+			}},
+	}
+}
+
+func budgetPromise() promise {
+	allow := func(amount string) func(w *world) {
+		return func(w *world) {
+			b := *cmp.Or(fsm.Budgets.Get(w.view(), "default/month"), &api.Budget{Meta: owned("month")})
+			b.Month = amount
+			w.must(fsm.Budgets.Put(&b))
+		}
+	}
+	return promise{kind: api.KindBudget, name: "month", code: api.EventBudgetReached,
+		setUp: func(w *world) {
+			w.must(fsm.PriceBooks.Put(&api.PriceBook{Meta: named("default"), Currency: "EUR", Rates: []api.PriceRate{{CPUHour: "1"}}}))
+			tenant := *fsm.Tenants.Get(w.view(), api.DefaultTenant)
+			tenant.PriceBook = "default"
+			w.must(fsm.Tenants.Put(&tenant))
+			allow("1000")(w)
+		},
+		faults: []fault{{"one more VM", func(w *world) { w.startVM(api.VM{Meta: owned("second")}) }, allow("5000")},
+			{"a lower budget", allow("0.1"), allow("1000")}}}
+}

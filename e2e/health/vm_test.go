@@ -1,0 +1,134 @@
+package health_test
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/authz"
+	"github.com/debvisor/debvisor/fsm"
+)
+
+const web = "default/web"
+
+func (w *world) editWeb(change func(vm *api.VM)) {
+	vm := *fsm.VMs.Get(w.view(), web)
+	change(&vm)
+	w.must(fsm.VMs.Put(&vm))
+}
+
+// runTask plays a node that runs a pending task. work completes its last report.
+func (w *world) runTask(name, node string, work func(end *fsm.TaskReport)) {
+	w.do(fsm.DispatchTask.Entry(fsm.TaskDispatch{Name: name, Node: node, Epoch: w.epoch(node)}))
+	report := fsm.TaskReport{Name: name, Node: node, Epoch: w.epoch(node), Attempt: fsm.Tasks.Get(w.view(), name).Attempt}
+	w.do(fsm.ReportTask.Entry(report))
+	report.State = api.TaskDone
+	work(&report)
+	w.do(fsm.FinishTask.Entry(report))
+}
+
+func failTask(end *fsm.TaskReport) {
+	end.State = api.TaskFailed
+	end.Error = api.Errorf(api.CodeInvalid, "it broke")
+}
+
+func disarmed(reason string) fault {
+	set := func(w *world, reason string) {
+		config := *fsm.Configs.Get(w.view(), api.ConfigName)
+		config.FailoverOff = reason
+		w.must(fsm.Configs.Put(&config))
+	}
+	return fault{"disarmed for " + reason, func(w *world) { set(w, reason) }, func(w *world) { set(w, "") }}
+}
+
+// takeSnapshots plays the schedule of web.
+func (w *world) takeSnapshots(succeed bool) {
+	w.loops = []func(){func() {
+		vm := fsm.VMs.Get(w.view(), web)
+		slot := vm.Snapshots.Last(w.now)
+		if !slot.After(fsm.Instances.Get(w.view(), vm.ID).SnapshotSlot) {
+			return
+		}
+		due := fsm.SnapshotDue{VM: vm.ID, Slot: slot, Task: fmt.Sprint("snapshot-", slot.Unix()), Name: api.SlotName(slot)}
+		w.do(fsm.DueSnapshot.Entry(due))
+		w.runTask(due.Task, "node2", func(end *fsm.TaskReport) {
+			if !succeed {
+				failTask(end)
+				return
+			}
+			w.do(fsm.ReportSnapshot.Entry(fsm.SnapshotReport{Snapshot: "default/" + api.SnapshotName("web", due.Name), Task: due.Task,
+				Node: end.Node, Epoch: end.Epoch, Gen: fsm.Instances.Get(w.view(), vm.ID).Gen}))
+		})
+	}}
+}
+
+// addDiskToWeb gives web the volume web-root on node2.
+func (w *world) addDiskToWeb() {
+	w.editWeb(func(vm *api.VM) { vm.Disks = []api.Disk{{Name: "root", SizeBytes: api.GiB}} })
+	w.do(fsm.ReportReplica.Entry(fsm.ReplicaReport{Kind: api.KindVolume, OfID: fsm.Volumes.Get(w.view(), web+"-root").ID, Node: "node2",
+		Epoch: w.epoch("node2"), State: api.ReplicaReady, SizeBytes: api.GiB}))
+}
+
+func vmPromises() []promise {
+	inState := func(state string) fault {
+		return fault{state, func(w *world) { w.reportVM(web, state, "I/O error") }, func(w *world) { w.reportVM(web, api.InstanceRunning, "") }}
+	}
+	resume := func(w *world) {
+		w.takeSnapshots(true)
+		w.pass(day, time.Hour)
+	}
+	return []promise{
+		{kind: api.KindVM, name: "web", code: api.EventVMDown, faults: []fault{inState(api.InstanceFailed), inState(api.InstancePaused)},
+			ownStatus: func(w *world) bool {
+				return get[api.Instance](w, "/v1/instances/"+fsm.VMs.Get(w.view(), web).ID).State == api.InstanceRunning
+			}},
+		{kind: api.KindVM, name: "web", code: api.EventHANotReady,
+			setUp: func(w *world) { w.editWeb(func(vm *api.VM) { vm.HA = api.HALease }) },
+			faults: []fault{silence("node3"), disarmed("a new switch"),
+				{"no room", func(w *world) { w.noFailover = "no node has enough memory" }, func(w *world) { w.noFailover = "" }}}},
+		{kind: authz.KindCluster, name: "here", code: api.EventFailoverDisabled, faults: []fault{disarmed("a new switch")}},
+		{kind: api.KindVM, name: "web", code: api.EventSnapshotOverdue,
+			setUp: func(w *world) {
+				w.addDiskToWeb()
+				w.editWeb(func(vm *api.VM) { vm.Snapshots = &api.SnapshotSchedule{Every: day, KeepLast: 10} })
+				w.takeSnapshots(true)
+			},
+			faults: []fault{
+				{"never started", func(w *world) {
+					w.loops = nil
+					w.pass(day, time.Hour)
+				}, resume},
+				{"failed", func(w *world) {
+					w.takeSnapshots(false)
+					w.pass(day, time.Hour)
+				}, resume}}},
+	}
+}
+
+func storagePromises() []promise {
+	free := func(node string, gib int64) fault {
+		return inReport(fmt.Sprint(gib, " GiB free"), node, func(r *fsm.NodeReport) { r.Pools[0].FreeBytes = gib * api.GiB })
+	}
+	broken := func(node, reason string) fault {
+		return inReport(reason, node, func(r *fsm.NodeReport) { r.Pools[0] = api.PoolStatus{Pool: r.Pools[0].Pool, Reason: reason} })
+	}
+	shared := func(w *world) {
+		w.must(fsm.Pools.Put(&api.Pool{Meta: named("filer"), Driver: api.PoolDir, Path: "/mnt/filer", Shared: true}))
+		for node := range w.hosts {
+			w.reportNode(node, func(*fsm.NodeReport) {})
+		}
+	}
+	return []promise{
+		{kind: api.KindPool, name: "local", code: api.EventPoolFilling, faults: []fault{free("node3", 15)}},
+		{kind: api.KindPool, name: "local", code: api.EventPoolFull, faults: []fault{free("node3", 1)}},
+		{kind: api.KindPool, name: "local", code: api.EventPoolUnavailable, faults: []fault{broken("node3", "read-only")}},
+		{kind: api.KindPool, name: "filer", code: api.EventPoolFilling, setUp: shared, faults: []fault{free("node2", 18)}},
+		{kind: api.KindPool, name: "filer", code: api.EventPoolFull, setUp: shared, faults: []fault{free("node2", 0)}},
+		{kind: api.KindPool, name: "filer", code: api.EventPoolUnavailable, setUp: shared, faults: []fault{broken("node1", "timed out")}},
+		{kind: api.KindVolume, name: "web-root", code: api.EventVolumeLost, lossOnly: true, setUp: (*world).addDiskToWeb, faults: []fault{
+			{"its node was removed", func(w *world) {
+				w.do(fsm.ConfirmOffNode.Entry(fsm.NodeConfirmOff{Node: "node2", Epoch: 1}))
+				w.do(fsm.RemoveNode.Entry(fsm.NodeRemove{Node: "node2", Force: true}))
+			}, func(w *world) { w.do(fsm.VMs.Delete(api.DefaultTenant, "web", fsm.VMs.Get(w.view(), web).Modified)) }}}},
+	}
+}
