@@ -113,5 +113,10 @@ func valueLists() map[string][]string {
 	for _, verb := range api.TaskVerbs() {
 		add("$task_verbs", verb.Name)
 	}
+	for _, rule := range api.BuiltinAlertRules() {
+		if rule.Event != "" {
+			add("$events", rule.Event)
+		}
+	}
 	return lists
 }

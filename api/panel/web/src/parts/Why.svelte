@@ -3,6 +3,7 @@
   import { localTimes } from '$/format'
   import { live } from '$/live/store.svelte'
   import t from '$/texts/en/parts'
+  import Conditions from './Conditions.svelte'
   import ProblemView from './ProblemView.svelte'
   import State from './State.svelte'
   import Time from './Time.svelte'
@@ -33,6 +34,7 @@
 {#if problem}<ProblemView {problem} retry={read} />{/if}
 {#if story}
   <p class="summary">{localTimes(story.summary)}</p>
+  {#if story.conditions?.length}<section><Conditions conditions={story.conditions} /></section>{/if}
   {#if story.decision?.candidates?.length}
     <section>
       <h3>{t.why.nodes}</h3>

@@ -23,8 +23,9 @@
   import { session } from '$/session/session.svelte'
   import t from '$/texts/en/overview'
   import Counts from './Counts.svelte'
+  import Health from './Health.svelte'
   import Usage from './Usage.svelte'
-  import { attention, byPeople, capacity, changeText, loadOf, recent } from './summary'
+  import { byPeople, capacity, changeText, failedTasks, loadOf, recent } from './summary'
 
   const nodes = follow('node')
   const instances = follow('instance')
@@ -38,10 +39,11 @@
 
   const status = $derived(health.status)
   const whole = $derived(capacity(nodes.items, pools.items, vms.items, instances.items))
-  const worries = $derived(attention(status, nodes.items, instances.items, tasks.items))
+  const worries = $derived(failedTasks(tasks.items))
   const running = $derived(tasks.items.filter((task) => !ended(task)).sort((a, b) => (b.created ?? 0) - (a.created ?? 0)))
 
   const firing = $derived(alerts.items.filter((alert) => alert.state === 'firing'))
+  const aboutMetrics = $derived(firing.filter((alert) => !alert.labels?.event)) // Health lists the others
   const joined = new Guests()
   const states = $derived(joined.join(vms.items, (id) => instances.get(id)).map((guest) => stateOf(guest)))
   const counts = $derived.by(() => {
@@ -77,24 +79,26 @@
 <Page title={status?.region ? `${t.title}: ${status.region}` : t.title}>
   {#snippet about()}{status?.leader ? t.led(status.leader) : ''}{/snippet}
 
+  <Health changes={counts.map(({ value }) => value).join()} />
+
   <Counts {counts} />
 
-  {#if firing.length}
-    <Card title={t.counts.alerts}>
+  {#if aboutMetrics.length}
+    <Card title={t.metricAlerts}>
       <ul class="worries">
-        {#each firing.slice(0, linesMax) as alert (alert.name)}
+        {#each aboutMetrics.slice(0, linesMax) as alert (alert.name)}
           <li><State tone={alert.severity === 'critical' ? 'bad' : 'warn'} text="" /><a href={hrefOf('alert', alert.name)}>{alert.summary}</a></li>
         {/each}
       </ul>
-      {#if firing.length > linesMax}<p class="soft">{t.more(firing.length - linesMax)}</p>{/if}
+      {#if aboutMetrics.length > linesMax}<p class="soft">{t.more(aboutMetrics.length - linesMax)}</p>{/if}
     </Card>
   {/if}
 
   {#if worries.length}
-    <Card title={t.attention}>
+    <Card title={t.failedTasks}>
       <ul class="worries">
         {#each worries.slice(0, linesMax) as worry (worry.text)}
-          <li><State tone={worry.tone} text="" />{#if worry.kind && hrefOf(worry.kind, worry.name ?? '', worry.tenant)}<a href={hrefOf(worry.kind, worry.name ?? '', worry.tenant)}>{worry.text}</a>{:else}{worry.text}{/if}</li>
+          <li><State tone="warn" text="" /><a href={hrefOf('task', worry.name)}>{worry.text}</a></li>
         {/each}
       </ul>
       {#if worries.length > linesMax}<p class="soft">{t.more(worries.length - linesMax)}</p>{/if}

@@ -1,6 +1,6 @@
 import { expect, it, vi } from 'vitest'
 import type { Objects } from '../../api/client'
-import { attention, capacity, loadOf, recent } from './summary'
+import { capacity, failedTasks, loadOf, recent } from './summary'
 
 const node = (name: string, more: object = {}): Objects['Node'] => ({ name, lease: 'live', capacity: { cpus: 8, memory_bytes: 100 }, ...more }) as Objects['Node']
 const instance = (id: string, more: object): Objects['Instance'] => ({ name: id, vm: `default/${id}`, state: 'running', owner: 'node1', ...more }) as Objects['Instance']
@@ -27,22 +27,15 @@ it('weighs the load of each node by its processors', () => {
   expect(loadOf([])).toBeUndefined()
 })
 
-it('puts first what is worst, and leaves out what is long over', () => {
+it('leaves out what is long over', () => {
   const now = Date.parse('2026-01-02T00:00:00Z')
   const task = (name: string, ended_at: string) => ({ name, verb: 'vm.migrate', object: 'default/web', state: 'failed', ended_at, error: { message: 'no room' } }) as Objects['Task']
-  const found = attention(
-    { members: [{ name: 'node3', healthy: false }], warnings: ['A certificate ends soon.'] } as Objects['ClusterStatus'],
-    [node('node1', { hypervisor: { healthy: false, reason: 'libvirt is down' } }), node('node2')],
-    [instance('web', { state: 'pending', reason: 'no node has room' }), instance('db', {})],
-    [task('new', '2026-01-01T20:00:00Z'), task('old', '2025-12-30T00:00:00Z')],
-    now,
-  )
-  expect(found.map(({ tone, name }) => [tone, name])).toEqual([['bad', 'node3'], ['bad', 'node1'], ['warn', undefined], ['warn', 'web'], ['warn', 'new']])
+  expect(failedTasks([task('old', '2025-12-30T00:00:00Z'), task('new', '2026-01-01T20:00:00Z')], now).map(({ name }) => name)).toEqual(['new'])
 })
 
 it('says once what fails again and again, and leads to the last time', () => {
   const task = (name: string, created: number) => ({ name, created, verb: 'node.power', object: 'node3', state: 'failed', ended_at: '2026-01-01T20:00:00Z', error: { message: 'no answer' } }) as Objects['Task']
-  const found = attention(undefined, [], [], [task('first', 1), task('last', 3), task('second', 2)], Date.parse('2026-01-02T00:00:00Z'))
+  const found = failedTasks([task('first', 1), task('last', 3), task('second', 2)], Date.parse('2026-01-02T00:00:00Z'))
   expect(found.map(({ name, text }) => [name, text])).toEqual([['last', 'BMC power command (node3): no answer']])
 })
 

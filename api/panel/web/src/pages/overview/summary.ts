@@ -117,46 +117,17 @@ export async function recent(wanted: number, read: (query: { since?: string; fro
   return found.length < wanted ? [...oldest, ...found] : found
 }
 
-/** Worry is something that a person should look at, worst first. */
-export interface Worry {
-  tone: Tone
-  text: string
-  kind?: string
-  name?: string
-  tenant?: string
-}
-
 const recently = 24 * 3600_000 // ms for which a failed task is worth a look
 
-export function attention(status: Objects['ClusterStatus'] | undefined, nodes: readonly Node[], instances: readonly Instance[], tasks: readonly Task[], now = Date.now()): Worry[] {
-  const found: Worry[] = []
-  for (const member of status?.members ?? []) {
-    if (!member.healthy) found.push({ tone: 'bad', text: `${member.name}: ${member.reason || t.silent}`, kind: 'node', name: member.name })
-  }
-  for (const warning of status?.warnings ?? []) found.push({ tone: 'warn', text: warning })
-  for (const { kind, object = '', text } of status?.attention ?? []) {
-    const [tenant, name] = object.split('/')
-    if (kind === 'volume') found.push({ tone: 'bad', text, kind, name, tenant })
-  }
-  for (const node of nodes) {
-    if (node.hypervisor?.healthy === false) found.push({ tone: 'bad', text: `${node.name}: ${node.hypervisor.reason || t.hypervisor}`, kind: 'node', name: node.name })
-  }
-  for (const instance of instances) {
-    if (instance.state !== 'failed' && instance.state !== 'pending') continue
-    const [tenant, name] = instance.vm.split('/')
-    const why = instance.reason || instance.decision?.summary || instance.state
-    found.push({ tone: instance.state === 'failed' ? 'bad' : 'warn', text: `${name}: ${why}`, kind: 'vm', name, tenant })
-  }
+/** failedTasks lists recent failures, newest first. Of a failure that repeats, only the last one is listed. */
+export function failedTasks(tasks: readonly Task[], now = Date.now()): { name: string; text: string }[] {
+  const names = new Map<string, string>()
   for (const task of [...tasks].sort((a, b) => (b.created ?? 0) - (a.created ?? 0))) {
-    if (task.state === 'failed' && now - new Date(task.ended_at ?? 0).getTime() < recently) {
-      found.push({ tone: 'warn', text: `${taskTexts.verbs[task.verb] ?? task.verb} (${task.object?.split('/').pop() ?? ''}): ${task.error?.message ?? t.failed}`, kind: 'task', name: task.name })
-    }
+    if (task.state !== 'failed' || now - new Date(task.ended_at ?? 0).getTime() >= recently) continue
+    const text = `${taskTexts.verbs[task.verb] ?? task.verb} (${task.object?.split('/').pop() ?? ''}): ${task.error?.message ?? t.failed}`
+    if (!names.has(text)) names.set(text, task.name)
   }
-  const rank: Record<Tone, number> = { bad: 0, warn: 1, busy: 2, idle: 3, good: 4 }
-  // What fails again and again is said once, with the last time.
-  const once = new Map<string, Worry>()
-  for (const worry of found) if (!once.has(worry.text)) once.set(worry.text, worry)
-  return [...once.values()].sort((a, b) => rank[a.tone] - rank[b.tone])
+  return [...names].map(([text, name]) => ({ name, text }))
 }
 
 /** changeText says what a record changed. A task stands for what it does to its object. */

@@ -6,7 +6,8 @@ const kinds: Record<string, string> = { vm: 'VM', api_key: 'API key', oidc_provi
 export default {
   title: areas.overview.title,
   led: (node: string) => `Leader: ${node}.`,
-  attention: 'Needs attention',
+  failedTasks: 'Failed tasks',
+  metricAlerts: 'Metric alerts',
   counts: { running: 'VMs running', stopped: 'VMs stopped', other: 'Other VMs', nodes: 'Nodes online', alerts: 'Alerts firing' },
   lastHour: 'Last hour',
   usedNow: 'used',
@@ -27,8 +28,6 @@ export default {
   used: 'Memory usage',
   nodes: 'Nodes',
   vms: (n: number) => plural(n, 'VM'),
-  silent: 'unreachable',
-  hypervisor: 'hypervisor unhealthy',
   failed: 'failed',
   more: (n: number) => `${n} more are not shown.`,
   survives: 'High availability',
