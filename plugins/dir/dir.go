@@ -180,7 +180,8 @@ func (p *pool) measure() (total, free int64, err error) {
 	if err := syscall.Statfs(p.Path, &stat); err != nil {
 		return 0, 0, fmt.Errorf("measure pool %s: %w", p.Name, err)
 	}
-	return int64(stat.Blocks) * stat.Bsize, int64(stat.Bavail) * stat.Bsize, nil
+	usable := stat.Blocks - stat.Bfree + stat.Bavail // as in df, reserved blocks are neither used nor free
+	return int64(usable) * stat.Bsize, int64(stat.Bavail) * stat.Bsize, nil
 }
 
 // checkSpace refuses what would take the pool's reserve.

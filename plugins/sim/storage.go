@@ -80,7 +80,8 @@ func (s *Storage) Status(ctx context.Context, pool plugins.PoolSpec) (api.PoolSt
 	if err := syscall.Statfs(pool.Path, &fs); err != nil {
 		return api.PoolStatus{Pool: pool.Name}, fmt.Errorf("measure pool %s: %w", pool.Name, err)
 	}
-	return api.PoolStatus{Pool: pool.Name, TotalBytes: int64(fs.Blocks) * fs.Bsize, FreeBytes: int64(fs.Bavail) * fs.Bsize}, nil
+	usable := fs.Blocks - fs.Bfree + fs.Bavail // as for a directory pool
+	return api.PoolStatus{Pool: pool.Name, TotalBytes: int64(usable) * fs.Bsize, FreeBytes: int64(fs.Bavail) * fs.Bsize}, nil
 }
 
 // CreateVolume implements plugins.Storage.
