@@ -84,6 +84,9 @@ func (c *Condition) rank() int {
 func (r *Report) Check(object *api.Meta, code string) *Condition {
 	c := &Condition{Condition: api.Condition{Kind: r.kind, Tenant: object.Tenant, Name: object.Name, Code: code,
 		State: api.ConditionUnknown, Severity: cmp.Or(api.LookupConditionCode(code).Severity, api.SeverityInfo), ObservedAt: r.Now}}
+	if r.Status.Leader == "" {
+		c.Next = "debvisor doctor" // the default, why, needs a leader
+	}
 	if r.only == "" || r.only == c.Key() {
 		r.conditions = append(r.conditions, c)
 	}

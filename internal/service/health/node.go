@@ -3,7 +3,6 @@ package health
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
@@ -62,29 +61,30 @@ func judgeNodes(r *service.Report) {
 
 func judgeContact(r *service.Report, node *api.Node, member api.Member) {
 	c := r.Check(&node.Meta, api.EventNodeDown)
-	if r.Status.Leader == "" {
-		c.Do("cluster status") // why needs a leader
-	}
 	switch {
 	case r.Reachable(node.Name):
-		c.OK("node %s is reachable", node.Name).At(r.Now.Add(-time.Duration(member.LastContactMS) * time.Millisecond))
+		c.OK("node %s is reachable", node.Name).At(lastContact(r, member))
 	case r.Down(node.Name):
-		c.Fail("node %s is unreachable%s", node.Name, outageText(r.View, node, member))
+		c.Fail("node %s is unreachable%s", node.Name, outageText(r, node, member))
 	default:
 		c.Unknown("node %s has not been in contact recently", node.Name)
 	}
 }
 
-func outageText(view *fsm.View, node *api.Node, member api.Member) string {
-	text, continues := strings.CutPrefix(member.Reason, "unreachable")
-	if !continues {
-		text = service.ReasonText(text)
+func lastContact(r *service.Report, member api.Member) time.Time {
+	return r.Now.Add(-time.Duration(member.LastContactMS) * time.Millisecond)
+}
+
+func outageText(r *service.Report, node *api.Node, member api.Member) string {
+	text := service.ReasonText(member.Reason)
+	if member.Silent && member.LastContactMS > 0 {
+		text = ", last contact at " + service.TimeText(lastContact(r, member))
 	}
 	if node.Maintenance != "" {
 		text += "; it is in maintenance"
 	}
 	running := 0
-	for i := range fsm.Instances.By(view, "owner", node.Name) {
+	for i := range fsm.Instances.By(r.View, "owner", node.Name) {
 		if i.State == api.InstanceRunning {
 			running++
 		}

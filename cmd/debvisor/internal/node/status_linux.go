@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
@@ -79,8 +80,29 @@ func (n *node) localStatus() *api.ClusterStatus {
 	}
 	summarise(status)
 	survival, protection := n.survival.of(view)
-	status.Survival, status.Protection = survival, &protection
+	status.Survival, status.Protection = withReachableVoters(survival, status), &protection
 	return status
+}
+
+// withReachableVoters corrects a simulation that goes by leases, which expire late, and never without a leader.
+func withReachableVoters(survival []api.Survival, status *api.ClusterStatus) []api.Survival {
+	voters, reachable := 0, 0
+	for _, m := range status.Members {
+		if m.Voter {
+			voters++
+		}
+		if m.Voter && !m.Silent {
+			reachable++
+		}
+	}
+	survival = slices.Clone(survival)
+	for i, s := range survival {
+		if status.Leader == "" || reachable < voters && reachable-s.Nodes <= voters/2 {
+			survival[i].Quorum = false
+			survival[i].Survives = false
+		}
+	}
+	return survival
 }
 
 // memberReason is why a member is not healthy, or "".
