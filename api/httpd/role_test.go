@@ -263,6 +263,8 @@ func TestEveryRouteAsksTheRoles(t *testing.T) {
 	// Either of two permissions shows a custom metric, so its handler asks the roles.
 	self = append(self, "GET /v1/metrics/{name}/history")
 	s.want(403, "GET", "/v1/metrics/queue/history", "", "Authorization", "Bearer "+made.Key)
+	self = append(self, "GET /v1/conditions") // it asks the roles about each object
+	s.want(403, "GET", "/v1/conditions", "", "Authorization", "Bearer "+made.Key)
 	asked := 0
 	err := s.api.Walk(func(method, path string) {
 		right, _ := s.api.Right(method, path)

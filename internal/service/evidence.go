@@ -64,11 +64,12 @@ func (e *Evidence) reachability() map[string]string {
 			continue
 		}
 		_, answered := e.Hosts[m.Name]
+		leads := m.Leader || m.Name == e.Status.Leader
 		expired := node.Lease == api.NodeFenced && node.Epoch > 0 && !node.Witness
 		switch {
-		case m.Silent || expired && !m.Leader:
+		case m.Silent || expired && !leads:
 			states[m.Name] = api.ConditionFailing
-		case m.Leader || m.LastContactMS > 0 && e.Status.Leader != "" || answered:
+		case leads || m.LastContactMS > 0 && e.Status.Leader != "" || answered:
 			states[m.Name] = api.ConditionOK
 		}
 	}

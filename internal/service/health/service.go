@@ -3,6 +3,7 @@ package health
 import (
 	"cmp"
 	"net/http"
+	"slices"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
@@ -44,11 +45,15 @@ func list(r service.Request, in *listInput) error {
 	if err != nil {
 		return err
 	}
-	evidence := r.Evidence(r.Context(), view)
+	conditions := r.Services().ConditionsOf(r.Evidence(r.Context(), view), in.Kind, key)
+	visible := func(c *service.Condition) bool { return c.VisibleTo(r) }
+	if in.Kind == "" && !r.TenantBound() && !slices.ContainsFunc(conditions, visible) { // an empty list would say that all is well
+		return api.Errorf(api.CodeForbidden, "you may not read any object that has conditions").Do("use a key with the role viewer")
+	}
 	items := []api.Condition{}
-	for _, c := range r.Services().ConditionsOf(evidence, in.Kind, key) {
+	for _, c := range conditions {
 		selected := key != "" || in.Tenant == "" || in.Tenant == c.OwningTenant()
-		if selected && (in.All || c.State != api.ConditionOK) && c.VisibleTo(r) {
+		if selected && (in.All || c.State != api.ConditionOK) && visible(c) {
 			items = append(items, c.Condition)
 		}
 	}
