@@ -19,6 +19,10 @@ type Cron struct {
 	minute, hour, day, month, weekday uint64 // bit n: n is in it
 	anyDay, anyWeekday                bool
 	realTime                          bool // the minute or the hour is *: see NextIn
+
+	lastDay     bool   // L
+	lastWeekday uint64 // bit n: nL
+	nthWeekday  uint64 // bit 7*(k-1)+n: n#k
 }
 
 // cronField is what one field may hold.
@@ -28,7 +32,8 @@ type cronField struct {
 }
 
 // ParseCron reads an expression of five fields: numbers, ranges, lists and
-// steps. An expression that names no day that exists is refused.
+// steps, and in the day fields L (last day), 5L (last Friday) and 2#2 (second
+// Tuesday). An expression that names no day that exists is refused.
 func ParseCron(text string) (Cron, error) {
 	var c Cron
 	fields := strings.Fields(text)
@@ -37,7 +42,7 @@ func ParseCron(text string) (Cron, error) {
 	}
 	limits := []cronField{{"minute", 0, 59}, {"hour", 0, 23}, {"day of the month", 1, 31}, {"month", 1, 12}, {"day of the week", 0, 7}}
 	for i, into := range []*uint64{&c.minute, &c.hour, &c.day, &c.month, &c.weekday} {
-		bits, err := limits[i].parse(fields[i])
+		bits, err := c.parseField(i, limits[i], fields[i])
 		if err != nil {
 			return c, err
 		}
@@ -48,6 +53,9 @@ func ParseCron(text string) (Cron, error) {
 	}
 	c.realTime = strings.HasPrefix(fields[0], "*") || strings.HasPrefix(fields[1], "*")
 	c.anyDay, c.anyWeekday = fields[2] == "*", fields[4] == "*"
+	if c.onlyFifthWeekOfFebruary() {
+		return c, Invalid("cron", "names only a fifth weekday of February, which comes once in 28 years").Allow("the last one, e.g. 5L")
+	}
 	if c.Next(time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)).IsZero() {
 		return c, Invalid("cron", "names a day that never comes: day %s of month %s", fields[2], fields[3])
 	}
@@ -104,7 +112,8 @@ func (c Cron) dayMatches(t time.Time) bool {
 	if c.month&(1<<t.Month()) == 0 {
 		return false
 	}
-	day, weekday := c.day&(1<<t.Day()) != 0, c.weekday&(1<<t.Weekday()) != 0
+	day := c.day&(1<<t.Day()) != 0 || c.lastDay && t.AddDate(0, 0, 1).Day() == 1
+	weekday := c.weekday&(1<<t.Weekday()) != 0 || c.relativeWeekdayMatches(t)
 	if c.anyDay || c.anyWeekday {
 		return day && weekday
 	}

@@ -12,6 +12,7 @@ var cronShorthands = map[string]string{"@yearly": "0 0 1 1 *", "@annually": "0 0
 
 var (
 	cronWord = regexp.MustCompile(`-?[a-zA-Z]+`)
+	cronLast = regexp.MustCompile(`(?i)\b(sun|mon|tue|wed|thu|fri|sat|[a-z]+day)L\b`)
 	zoneName = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_+-]*(/[A-Za-z0-9_+-]+){0,2}$`)
 )
 
@@ -40,7 +41,13 @@ func ExpandCron(text string) string {
 		})
 	}
 	fields[3] = replace(fields[3], 1, 12, func(n int) string { return time.Month(n).String() })
-	fields[4] = replace(fields[4], 0, 6, func(n int) string { return time.Weekday(n).String() })
+	weekdays := func(field string) string {
+		return replace(field, 0, 6, func(n int) string { return time.Weekday(n).String() })
+	}
+	fields[4] = cronLast.ReplaceAllStringFunc(weekdays(fields[4]), func(match string) string {
+		end := len(match) - 1
+		return weekdays(match[:end]) + match[end:]
+	})
 	return strings.Join(fields, " ")
 }
 
