@@ -12,6 +12,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/filesum"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -24,7 +25,7 @@ const (
 // against its catalogue entry, and tells the cluster. r is what follows offset;
 // with another offset than has arrived it is CodeConflict, but for 0, which
 // begins anew. What has arrived when r fails is kept for a day. An image that is
-// there already is not read. It blocks until the bytes are durable; the error
+// there already is only compared with r. It blocks until the bytes are durable; the error
 // says what is wrong with the image, or that the cluster was not told yet.
 func (a *Agent) ImportImage(ctx context.Context, image *api.Image, offset int64, r io.Reader) error {
 	if a.config.Witness {
@@ -34,8 +35,15 @@ func (a *Agent) ImportImage(ctx context.Context, image *api.Image, offset int64,
 	if err != nil {
 		return fmt.Errorf("store image: %w", err)
 	}
-	defer func() { _ = stage.Close() }() // what has arrived stays
-	stored, err := a.receiveImage(ctx, image, stage, offset, r)
+	var stored plugins.Stored
+	if have := stage.Stored(); have != nil {
+		stored = *have
+		_ = stage.Close() // its lock would hold up new volumes for as long as the client sends
+		err = compareUpload(image, offset, r)
+	} else {
+		defer func() { _ = stage.Close() }() // what has arrived stays
+		stored, err = a.receiveImage(ctx, image, stage, offset, r)
+	}
 	if err != nil {
 		return fmt.Errorf("store image: %w", err)
 	}
@@ -46,10 +54,26 @@ func (a *Agent) ImportImage(ctx context.Context, image *api.Image, offset int64,
 	return nil
 }
 
-func (a *Agent) receiveImage(ctx context.Context, image *api.Image, stage plugins.Stage, offset int64, r io.Reader) (plugins.Stored, error) {
-	if have := stage.Stored(); have != nil {
-		return *have, nil
+// compareUpload accepts the upload of a stored image only if it is known to be the same file, or its source.
+func compareUpload(image *api.Image, offset int64, r io.Reader) error {
+	key := api.Key(image.Tenant, image.Name)
+	if offset != 0 {
+		return api.Errorf(api.CodeConflict, "is already stored, so there is no upload to resume").On(api.KindImage, key).
+			Do("send the whole file to compare it")
 	}
+	sums, err := filesum.Of(r)
+	if err != nil {
+		return err
+	}
+	same, err := sums.Compare(image)
+	if same || err != nil {
+		return err
+	}
+	return api.Invalid("file", "differs from the file that is already stored, and the checksum of that file's source was not recorded").
+		On(api.KindImage, key).Do("keep the image, or create another one: debvisor image create NAME --file FILE")
+}
+
+func (a *Agent) receiveImage(ctx context.Context, image *api.Image, stage plugins.Stage, offset int64, r io.Reader) (plugins.Stored, error) {
 	key := api.Key(image.Tenant, image.Name)
 	if offset == 0 {
 		if err := stage.Reset(""); err != nil {
@@ -93,7 +117,11 @@ func (a *Agent) ArrivedImage(ctx context.Context, image *api.Image) (int64, erro
 	if stager == nil {
 		return 0, nil
 	}
-	return stager.StagedBytes(ctx, spec, image.ID)
+	arrived, err := stager.StagedBytes(ctx, spec, image.ID)
+	if image.UploadSize() == 0 && arrived == image.SizeBytes {
+		return 0, err // the length of a converted file is no offset into its source
+	}
+	return arrived, err
 }
 
 // OpenImageAt is OpenImage, from offset on, with the length of the whole.

@@ -32,6 +32,19 @@ func (i *Image) UploadSize() int64 {
 	return i.SourceSize()
 }
 
+// UploadDigests lists the known checksums of the files that an upload may be: the stored file and its source. The list is
+// not complete if only a checksum file describes the source.
+func (i *Image) UploadDigests() (digests []Digest, complete bool) {
+	source, complete := ParseDigest(i.SourceChecksum())
+	if complete {
+		digests = append(digests, source)
+	}
+	if i.Imported() && i.SHA256 != source.Hex {
+		digests = append(digests, Digest{Algorithm: DigestSHA256, Hex: i.SHA256})
+	}
+	return digests, complete
+}
+
 // SourceName is the file name at the end of URL, as a checksum file lists it; empty without a URL.
 func (i *Image) SourceName() string {
 	u, err := url.Parse(i.URL)

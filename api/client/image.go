@@ -15,6 +15,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/catalog"
+	"github.com/debvisor/debvisor/internal/filesum"
 )
 
 // Limits of moving images.
@@ -34,34 +35,56 @@ func imagePath(name, verb string) string {
 // blocks until the last byte is stored, or ctx ends.
 func (c *Client) UploadImage(ctx context.Context, tenant, name string, sizeBytes int64, file io.ReadSeeker, progress func(sentBytes int64)) (*api.Image, error) {
 	var last error
+	var sums filesum.Sums // of the whole file, once a request omits its beginning
+	restarted := false
 	for failures, most := 0, int64(0); failures < transferTriesMax; failures++ {
 		at, offset := c.furthest(ctx, tenant, name)
 		if offset > most {
 			failures, most = 0, offset
 		}
 		if offset >= sizeBytes {
-			offset = 0 // it is there: nothing will be read
+			offset = 0 // the node compares the file with the one that it has
+		}
+		if offset > 0 && sums == nil {
+			var err error
+			if sums, err = sumsOf(ctx, file); err != nil {
+				return nil, fmt.Errorf("read image: %w", err)
+			}
 		}
 		if _, err := file.Seek(offset, io.SeekStart); err != nil {
 			return nil, fmt.Errorf("read image: %w", err)
 		}
 		body := &haltable{r: &counted{r: file, sent: offset, report: progress}}
-		image, err := c.upload(ctx, c.addresses[at], tenant, name, offset, sizeBytes, body)
+		image, err := c.upload(ctx, c.addresses[at], tenant, name, offset, sizeBytes, sums, body)
 		body.halt() // the connection may still be at it
 		if err == nil {
 			c.last.Store(int64(at))
 			return image, nil
 		}
+		last = err
+		if offset > 0 && !restarted && api.CodeOf(err) == api.CodeInvalid {
+			restarted = true // the node may have had the beginning of another file, which it has now discarded
+			continue
+		}
 		// Another offset than was meant: somebody else is at it.
 		if again := retryable(err) || api.CodeOf(err) == api.CodeConflict; !again || ctx.Err() != nil {
 			return nil, err
 		}
-		last = err
 		if !pause(ctx, time.Duration(failures)*transferPause) {
 			break
 		}
 	}
 	return nil, final(last, "", false)
+}
+
+func sumsOf(ctx context.Context, file io.ReadSeeker) (filesum.Sums, error) {
+	if _, err := file.Seek(0, io.SeekStart); err != nil {
+		return nil, err
+	}
+	r := &haltable{r: file}
+	stop := context.AfterFunc(ctx, r.halt)
+	defer stop()
+	return filesum.Of(r)
 }
 
 // furthest is the address of the node that has the most of an image, and how
@@ -114,11 +137,13 @@ func pause(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-func (c *Client) upload(ctx context.Context, address, tenant, name string, offset, sizeBytes int64, body io.Reader) (*api.Image, error) {
+func (c *Client) upload(ctx context.Context, address, tenant, name string, offset, sizeBytes int64, sums filesum.Sums,
+	body io.Reader) (*api.Image, error) {
 	call := &call{method: http.MethodPut, path: imagePath(name, "content"), query: tenantQuery(tenant),
 		header: http.Header{"Content-Type": {"application/octet-stream"}}}
 	if offset > 0 {
 		call.header.Set("Content-Range", fmt.Sprintf("bytes %d-%d/%d", offset, sizeBytes-1, sizeBytes))
+		call.header.Set(filesum.Header, sums.String())
 	}
 	req, err := c.request(ctx, address, call, io.NopCloser(body))
 	if err != nil {

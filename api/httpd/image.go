@@ -15,6 +15,7 @@ import (
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/api/catalog"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/filesum"
 )
 
 type imageInput struct {
@@ -30,6 +31,7 @@ type uploadInput struct {
 	Name         string `path:"name" maxLength:"63" doc:"name of the image"`
 	Tenant       string `query:"tenant" maxLength:"63" doc:"tenant of the image; default: default"`
 	ContentRange string `header:"Content-Range" maxLength:"100" doc:"resumes an upload: bytes FROM-TO/SIZE"`
+	Digest       string `header:"Repr-Digest" maxLength:"512" doc:"sha-256 or sha-512 of the whole file (RFC 9530); send it to resume"`
 }
 
 type contentInput struct {
@@ -101,6 +103,9 @@ func (x *exchange) upload(in *uploadInput) error {
 	if media, _, err := mime.ParseMediaType(x.r.Header.Get("Content-Type")); err != nil || media != "application/octet-stream" {
 		return withStatus(http.StatusUnsupportedMediaType, api.Invalid("Content-Type", "invalid value %.100q", x.r.Header.Get("Content-Type")).
 			Allow("application/octet-stream"))
+	}
+	if _, err := filesum.Parse(in.Digest).Compare(image); err != nil {
+		return err
 	}
 	size := image.UploadSize()
 	if _, total, ok := strings.Cut(in.ContentRange, "/"); ok && size == 0 && image.Checksum != "" {

@@ -149,7 +149,7 @@ func (x *exchange) proxy(peer *api.Region, path string, user peerUser) (err erro
 		Rewrite: func(p *httputil.ProxyRequest) {
 			p.Out.URL.Scheme, p.Out.URL.Host, p.Out.URL.Path, p.Out.Host = "http", peer.ClusterID, path, peer.ClusterID
 			p.Out.Header = pickHeaders(p.Out.Header, "Accept", "Content-Type", "Content-Range", "Range", "If-Range", "If-Match", "If-None-Match",
-				"Idempotency-Key", "Last-Event-Id", "Connection", "Upgrade", "Sec-Websocket-Key", "Sec-Websocket-Version")
+				"Repr-Digest", "Idempotency-Key", "Last-Event-Id", "Connection", "Upgrade", "Sec-Websocket-Key", "Sec-Websocket-Version")
 			p.Out.Header.Set(peerUserHeader, string(named))
 			if changes {
 				p.Out.Header.Set("Idempotency-Key", x.requestID)

@@ -204,11 +204,9 @@ func (a *app) sendImage(ctx context.Context, c *client.Client, image *api.Image,
 		return fmt.Errorf("open image: %w", err)
 	}
 	defer func() { _ = file.Close() }() // it was only read
-	size := image.UploadSize()
-	if size == 0 {
-		if size, err = file.Seek(0, io.SeekEnd); err != nil {
-			return fmt.Errorf("read image: %w", err)
-		}
+	size, err := file.Seek(0, io.SeekEnd)
+	if err != nil {
+		return fmt.Errorf("read image: %w", err)
 	}
 	p := a.progress()
 	defer p.end()

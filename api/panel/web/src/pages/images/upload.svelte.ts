@@ -3,6 +3,7 @@ import { toast } from '../../act/act.svelte'
 import { Problem, api, credentials, data, problemOf } from '../../api/client'
 import { inRegion } from '../../api/region'
 import t from '../../texts/en/images'
+import { checksumOf } from './sha256'
 
 export interface Upload {
   file: File
@@ -29,6 +30,7 @@ export async function upload(tenant: string, name: string, file: File): Promise<
   addEventListener('beforeunload', leaving)
   let before = -1
   let tries = 0
+  let digest = ''
   try {
     for (;;) {
       try {
@@ -36,7 +38,8 @@ export async function upload(tenant: string, name: string, file: File): Promise<
         const offset = have < file.size ? have : 0 // a complete file that was not stored is sent again
         if (offset > before) [tries, before] = [0, offset]
         change({ sent: offset, waiting: false })
-        await put(tenant, name, file, offset, (sent) => change({ sent }))
+        if (offset) digest ||= await digestOf(file)
+        await put(tenant, name, file, offset, digest, (sent) => change({ sent }))
         uploads.delete(key)
         toast(t.progress.done(name))
         return
@@ -55,18 +58,25 @@ export async function upload(tenant: string, name: string, file: File): Promise<
   }
 }
 
+/** digestOf describes the whole file (RFC 9530), so that the node does not take it for the rest of another one. */
+async function digestOf(file: File): Promise<string> {
+  const hex = (await checksumOf(file, () => {}, () => false)) ?? ''
+  return `sha-256=:${btoa(hex.replace(/../g, (byte) => String.fromCharCode(parseInt(byte, 16))))}:`
+}
+
 async function arrived(tenant: string, name: string): Promise<number> {
   return (await data(api.GET('/v1/images/{name}/upload', { params: { path: { name }, query: { tenant } } }))).offset_bytes
 }
 
 // Nothing but this old way tells how much of a body has been sent.
-function put(tenant: string, name: string, file: File, offset: number, progress: (sent: number) => void): Promise<void> {
+function put(tenant: string, name: string, file: File, offset: number, digest: string, progress: (sent: number) => void): Promise<void> {
   return new Promise((resolve, reject) => {
     const request = new XMLHttpRequest()
     request.open('PUT', inRegion(`/v1/images/${name}/content?${new URLSearchParams({ tenant })}`))
     request.setRequestHeader('Content-Type', 'application/octet-stream')
     if (credentials.csrf) request.setRequestHeader('X-CSRF-Token', credentials.csrf)
     if (offset) request.setRequestHeader('Content-Range', `bytes ${offset}-${file.size - 1}/${file.size}`)
+    if (digest) request.setRequestHeader('Repr-Digest', digest)
     request.upload.onprogress = (event) => progress(offset + event.loaded)
     request.onload = () => {
       if (request.status < 300) return resolve()
