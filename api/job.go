@@ -69,7 +69,7 @@ type Job struct {
 	Priority  string   `json:"priority,omitzero"`  // low, normal (default), high or critical
 	Overlap   string   `json:"overlap,omitzero"`   // if a slot comes while a run is active: skip (default), queue, replace or allow
 	Misfire   string   `json:"misfire,omitzero"`   // for slots missed by over a minute: once (default), skip or all (the last 100)
-	Requires  []string `json:"requires,omitzero"`  // jobs that must have succeeded since this job last started
+	Requires  []string `json:"requires,omitzero"`  // jobs whose newest run must have succeeded, after this job last started
 	Conflicts []string `json:"conflicts,omitzero"` // jobs that never run at the same time as this one
 
 	Timeout time.Duration `json:"timeout_ns,omitzero"` // of each attempt, and of the wait for required jobs; default 1h

@@ -48,6 +48,9 @@ func (s JobSchedule) Next(t time.Time) (next time.Time) {
 	return next.Add(s.offset).UTC()
 }
 
+// Offset is the delay of every slot that results from the job's spread.
+func (s JobSchedule) Offset() time.Duration { return s.offset }
+
 // Upcoming lists up to count slots after t.
 func (s JobSchedule) Upcoming(t time.Time, count int) []time.Time {
 	slots := []time.Time{}

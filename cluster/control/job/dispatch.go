@@ -70,13 +70,14 @@ func (c Config) Steps(view *fsm.View, now time.Time) (steps []fsm.JobStep, activ
 func (p *pass) start(run *api.JobRun) (started bool) {
 	job := fsm.Jobs.Get(p.view, api.Key(run.Tenant, run.Job))
 	start, work := &fsm.RunStart{Run: api.Key(run.Tenant, run.Name), Revision: job.Modified}, job.Work()
+	awaited := Awaited(p.view, job, run)
 	if empty := service.EmptySelectors(api.KindJob, job); len(empty) > 0 {
 		start.State = api.RunSkipped
 		start.Reason = empty[0].String()
-	} else if name := fsm.UnmetRequirement(p.view, job); name != "" && !run.Force && p.now.Sub(run.CreatedAt) > work.Timeout {
+	} else if limit := WaitLimit(p.view, job); awaited != "" && p.now.Sub(run.CreatedAt) > limit {
 		start.State = api.RunSkipped
-		start.Reason = fmt.Sprintf("%s: waited %s for %s", fsm.RequirementTimedOut, api.TimeSpan(work.Timeout), name)
-	} else if fsm.RunObstacle(p.view, run, p.now) != "" {
+		start.Reason = fmt.Sprintf("%s: waited %s for %s", fsm.RequirementTimedOut, api.TimeSpan(limit), awaited)
+	} else if awaited != "" || fsm.RunObstacle(p.view, run, p.now) != "" {
 		return false
 	} else if targets, err := p.targets(job, run); err != nil {
 		start.State, start.Reason = api.RunFailed, api.CleanText(err.Error(), api.TextLengthMax)

@@ -241,3 +241,35 @@ func TestAStoredJobWithAnEmptySelectorValueIsSkipped(t *testing.T) {
 		t.Errorf("the reason does not name the label: %q", run.Reason)
 	}
 }
+
+func TestAJobWaitsForTheRequiredRunOfItsSlot(t *testing.T) {
+	for _, spread := range []time.Duration{0, 20 * time.Minute} {
+		for result, want := range map[string]string{api.RunDone: "running", api.RunFailed: "pending", api.RunCancelled: "pending"} {
+			t.Run(fmt.Sprint(spread, result), func(t *testing.T) {
+				w := newWorld(t)
+				w.put("dump", api.Job{Every: 24 * time.Hour, Spread: spread})
+				w.put("clean", api.Job{Every: 24 * time.Hour, Requires: []string{"dump"}, Timeout: time.Minute})
+				w.request(fsm.ExecuteJob, "dump")
+				w.after(0)
+				w.end("dump", api.RunDone)
+				w.after(21 * time.Hour)
+				w.after(spread)
+				w.want("dump", "done running")
+				w.want("clean", "pending")
+				w.end("dump", result)
+				w.want("clean", want)
+			})
+		}
+	}
+}
+
+func TestABusyRequiredJobDoesNotStarveItsDependent(t *testing.T) {
+	w := newWorld(t)
+	w.put("a", api.Job{Every: time.Minute, Overlap: api.OverlapQueue})
+	w.put("b", api.Job{Every: time.Minute, Requires: []string{"a"}})
+	w.after(time.Minute)
+	w.after(time.Minute)
+	w.end("a", api.RunDone)
+	w.want("a", "done running")
+	w.want("b", "running skipped")
+}
