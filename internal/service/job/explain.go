@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	control "github.com/debvisor/debvisor/cluster/control/job"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/service"
 )
@@ -17,8 +18,7 @@ func Explained(view *fsm.View, row *api.JobRun, now time.Time) *api.JobRun {
 	run := *row
 	switch {
 	case run.State == api.RunPending:
-		run.Reason = cmp.Or(fsm.RunObstacle(view, row, now),
-			fmt.Sprintf("queued by priority; a tenant runs at most %d jobs at a time", api.JobRunsRunningMax))
+		run.Reason = pendingReason(view, row, now)
 	case run.State == api.RunRunning && run.Cancel:
 		run.Reason = "is being canceled: " + run.Reason
 	case run.State == api.RunRunning:
@@ -32,6 +32,16 @@ func Explained(view *fsm.View, row *api.JobRun, now time.Time) *api.JobRun {
 		}
 	}
 	return &run
+}
+
+func pendingReason(view *fsm.View, run *api.JobRun, now time.Time) string {
+	if obstacle := fsm.RunObstacle(view, run, now); obstacle != "" {
+		return obstacle
+	}
+	if name := control.Awaited(view, fsm.Jobs.Get(view, api.Key(run.Tenant, run.Job)), run); name != "" {
+		return "waits for a success of the newest run of the required job " + name
+	}
+	return fmt.Sprintf("queued by priority; a tenant runs at most %d jobs at a time", api.JobRunsRunningMax)
 }
 
 // RunText says in one sentence how a run is.
@@ -75,11 +85,12 @@ func Status(view *fsm.View, job *api.Job, now time.Time) api.JobStatus {
 	default:
 		parts = append(parts, "the job has no future slot and runs on request")
 	}
-	status.Summary, status.Stats = strings.Join(parts, "; "), statsOfJob(status.State, status.Runs)
+	status.Summary, status.Stats = strings.Join(parts, "; "), Stats(status.State, status.Runs)
 	return status
 }
 
-func statsOfJob(state *api.JobState, runs []*api.JobRun) (stats api.JobStats) {
+// Stats summarizes the runs of a job, given in any order.
+func Stats(state *api.JobState, runs []*api.JobRun) (stats api.JobStats) {
 	if n := state.Done + state.Failed; n > 0 {
 		stats.SuccessRate = float64(state.Done) / float64(n)
 	}
@@ -124,6 +135,7 @@ func planNotes(caller service.Caller, plan *service.Plan) error {
 	plan.Changes = slices.DeleteFunc(plan.Changes, func(c api.Change) bool {
 		return c.Kind == api.KindJobState || c.Kind == api.KindJobRun && c.Action() == "delete"
 	})
+	warnAboutSchedules(plan)
 	for _, c := range plan.Changes {
 		job := fsm.Jobs.Get(plan.After, c.Key)
 		if c.Kind != api.KindJob || job == nil || job.Disabled {

@@ -59,6 +59,10 @@ flag, such as --env "", removes all keys first.`,
 		if err := e.applyWork(cmd, job, args[1:]); err != nil {
 			return err
 		}
+		ch.warn(a, func(o ...client.Option) error {
+			_, err := client.Resource[api.Job](c, api.KindJob).Put(ctx, job, o...)
+			return err
+		})
 		return a.saveJob(ctx, c, &ch, job)
 	})
 	ch.flags(cmd)
@@ -70,7 +74,7 @@ func (e *jobEdit) flags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringVar(&e.action.Verb, "action", "", "built-in action: start, stop, restart, snapshot, webhook, ...")
 	f.StringArrayVar(&e.args, "arg", nil, "argument of the action as NAME=VALUE; may be repeated")
-	f.StringVar(&e.at, "at", "", "run once at this time, in RFC 3339")
+	f.StringVar(&e.at, "at", "", `run once at this time, e.g. "2027-01-31 22:00" or in RFC 3339`)
 	f.IntVar(&e.retry.Attempts, "attempts", 1, "try each node or VM up to N times")
 	f.StringSliceVar(&e.job.Conflicts, "conflicts", nil, "jobs that must not run at the same time")
 	f.StringVar(&e.job.Cron, "cron", "", "run on this cron schedule, e.g. '30 2 * * Mon-Fri'")
@@ -92,7 +96,7 @@ func (e *jobEdit) flags(cmd *cobra.Command) {
 	f.StringArrayVar(&e.secrets, "secret-env", nil, "variable from a secret as NAME=SECRET; may be repeated")
 	f.StringVar(&e.action.SignWith, "sign-with", "", "secret that signs the webhook's calls")
 	f.DurationVar(&e.job.Spread, "spread", 0, "delay each run by a fixed offset of up to this duration")
-	f.StringVar(&e.job.TimeZone, "time-zone", "", "time zone of --cron, e.g. Europe/Berlin (default UTC)")
+	f.StringVar(&e.job.TimeZone, "time-zone", "", "time zone of --cron (default UTC) and --at (default local), e.g. Europe/Berlin")
 	f.DurationVar(&e.job.Timeout, "timeout", 0, "time limit of each attempt (default 1h)")
 	f.StringVar(&e.action.URL, "url", "", "https URL of the webhook")
 	f.StringVar(&e.host.User, "user", "", "run the host command as this user (default root)")
@@ -106,8 +110,8 @@ func (e *jobEdit) applySettings(cmd *cobra.Command, job *api.Job) (err error) {
 		return usage(cmd, "the schedule is empty; use --manual for a job without one")
 	}
 	if given("at") {
-		if e.job.At, err = time.Parse(time.RFC3339, pointArg(e.at)); err != nil {
-			return usage(cmd, "--at %q is not a time such as 2027-01-31T22:00:00Z", e.at)
+		if e.job.At, err = e.parseAt(cmd, job.TimeZone); err != nil {
+			return err
 		}
 	}
 	if given("cron") || given("every") || given("at") || e.manual {
@@ -137,6 +141,22 @@ func (e *jobEdit) applySettings(cmd *cobra.Command, job *api.Job) (err error) {
 		job.Retry = nil
 	}
 	return err
+}
+
+// parseAt reads --at in the time zone that the job has after the edit.
+func (e *jobEdit) parseAt(cmd *cobra.Command, zone string) (time.Time, error) {
+	if cmd.Flags().Changed("time-zone") {
+		zone = e.job.TimeZone
+	}
+	text, err := pointArgIn("at", e.at, zone)
+	if err != nil {
+		return time.Time{}, err
+	}
+	at, err := time.Parse(time.RFC3339, text)
+	if err != nil {
+		return at, usage(cmd, `--at %q is not a time such as "2027-01-31 22:00" or 2027-01-31T22:00:00Z`, e.at)
+	}
+	return at, nil
 }
 
 func (e *jobEdit) applyLabels(cmd *cobra.Command, job *api.Job) error {

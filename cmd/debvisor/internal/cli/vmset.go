@@ -56,6 +56,12 @@ func (e *vmEdit) command(a *app) *cobra.Command {
 			if err := vm.Validate(); err != nil {
 				return api.AsError(err).OnMissing(api.KindVM, api.Key(vm.Tenant, vm.Name))
 			}
+			if cmd.Flags().Changed("snapshot-cron") || cmd.Flags().Changed("snapshot-time-zone") {
+				ch.warn(a, func(o ...client.Option) error {
+					_, err := all.Put(ctx, vm, o...)
+					return err
+				})
+			}
 			planned, err := ch.edit(a, func(o ...client.Option) error {
 				changed, err := all.Put(ctx, vm, o...)
 				vm = cmp.Or(changed, vm)
