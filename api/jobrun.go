@@ -72,7 +72,7 @@ type JobState struct {
 	LastSlot    time.Time `json:"last_slot"`             // no slot up to this time fires again
 	LastStart   uint64    `json:"last_start,omitzero"`   // log index of the last start; kept only with requires
 	LastSuccess uint64    `json:"last_success,omitzero"` // log index at which a run last succeeded
-	LastResult  string    `json:"last_result,omitzero"`  // state of the run that ended last
+	LastResult  string    `json:"last_result,omitzero"`  // state of the run that ended last; a failure outlasts skips and cancellations
 	LastEndedAt time.Time `json:"last_ended_at,omitzero"`
 	HeldUntil   time.Time `json:"held_until,omitzero"` // a lost run keeps conflicting jobs waiting until then
 
@@ -180,6 +180,8 @@ type JobStatus struct {
 	Next    []time.Time `json:"next"`
 	Runs    []*JobRun   `json:"runs"` // newest first; the reason of a pending run says what it waits for
 	Stats   JobStats    `json:"stats"`
+
+	Conditions []Condition `json:"conditions,omitzero"` // worst first; a disabled job has none
 }
 
 // JobStats summarizes a job. The percentiles cover the runs in the state.

@@ -54,7 +54,8 @@ func endRun(tx *Tx, run api.JobRun, result string) *api.JobRun {
 	key := api.Key(run.Tenant, run.Job)
 	run.State, run.EndedAt, run.Work, run.Reason = result, tx.Time, nil, api.CleanText(run.Reason, api.TextLengthMax)
 	stored, state := JobRuns.put(tx, run), *JobStates.Get(tx, key)
-	if result != api.RunSkipped || !api.RunWentWrong(state.LastResult) { // a skip does not hide a failure
+	inconclusive := result == api.RunSkipped || result == api.RunCancelled && tx.ClusterVersion() >= 3
+	if !inconclusive || !api.RunWentWrong(state.LastResult) { // such a run does not hide a failure
 		state.LastResult, state.LastEndedAt = result, tx.Time
 	}
 	switch result {

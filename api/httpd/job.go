@@ -128,6 +128,9 @@ func (x *exchange) jobStatus(in *JobInput) error {
 		return err
 	}
 	status := jobs.Status(view, job, x.now())
+	for _, c := range x.s.services.ConditionsOf(&service.Evidence{View: view, Now: x.now()}, api.KindJob, api.Key(job.Tenant, job.Name)) {
+		status.Conditions = append(status.Conditions, c.Condition)
+	}
 	status.Summary += service.WarningText(caller{x}, view, api.KindJob, job)
 	return x.answer(http.StatusOK, status)
 }

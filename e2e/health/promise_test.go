@@ -36,6 +36,7 @@ func promises() []promise {
 	return slices.Concat(
 		vmPromises(), storagePromises(), certificatePromises(), alertingPromises(), outsidePromises(), accountingPromises(),
 		nodePromises(),
+		jobPromises(),
 	)
 }
 

@@ -58,11 +58,13 @@ func named(name string) api.Meta { return api.Meta{Name: name} }
 
 func owned(name string) api.Meta { return api.Meta{Tenant: api.DefaultTenant, Name: name} }
 
-func newWorld(t *testing.T) *world {
+func newWorld(t *testing.T) *world { return newWorldAt(t, fsm.VersionMax) }
+
+func newWorldAt(t *testing.T, version uint32) *world {
 	w := &world{T: t, machine: fsmtest.NewMachine(), now: time.Date(2027, 3, 1, 12, 0, 0, 0, time.UTC), leader: "node1",
 		silent: map[string]bool{}, complaints: map[string]string{}, hosts: map[string]*service.HostReport{},
 		refusals: map[string]error{}, delivered: map[string][]*api.Alert{}}
-	w.do(fsm.InitCluster.Entry(fsm.ClusterInit{ClusterID: uuid(0), Region: "here", Version: fsm.VersionMax,
+	w.do(fsm.InitCluster.Entry(fsm.ClusterInit{ClusterID: uuid(0), Region: "here", Version: version,
 		Node: fsm.NodeJoin{ID: uuid(1), Name: "node1", Address: "127.0.0.1:1"},
 		Key:  fsm.KeyCreate{Name: "root", Hash: httpd.HashSecret(rootSecret), Role: api.RoleAdmin}}))
 	for n := 1; n <= 3; n++ {

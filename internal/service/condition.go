@@ -111,6 +111,14 @@ func (r *Report) VMs() iter.Seq[*api.VM] {
 	}
 }
 
+// Jobs yields the jobs to judge.
+func (r *Report) Jobs() iter.Seq[*api.Job] {
+	if job := fsm.Jobs.Get(r.View, r.only); r.kind == api.KindJob && job != nil {
+		return slices.Values([]*api.Job{job})
+	}
+	return fsm.Jobs.All(r.View)
+}
+
 // Down reports whether a node is known to be unreachable.
 func (r *Report) Down(node string) bool { return r.reachable[node] == api.ConditionFailing }
 

@@ -14,10 +14,11 @@ import (
 	"github.com/debvisor/debvisor/api/client"
 )
 
-// jobRow is a job with its state.
+// jobRow is a job with its state and its conditions, worst first.
 type jobRow struct {
 	api.Job
-	State api.JobState `json:"state,omitzero"`
+	State      api.JobState    `json:"state,omitzero"`
+	Conditions []api.Condition `json:"conditions,omitzero"`
 }
 
 func jobs() *noun[jobRow] {
@@ -33,11 +34,22 @@ func jobs() *noun[jobRow] {
 		if state, _, err := client.Resource[api.JobState](c, api.KindJobState).Get(ctx, tenant, name, o); err == nil {
 			row.State = *state // a custom role may lack the permission
 		}
-		return row, nil
+		conditions, err := jobConditions(ctx, c, job.Tenant, name, o)
+		row.Conditions = conditions[api.Key(job.Tenant, name)]
+		return row, err
+	}
+	n.details = func(_ context.Context, _ *app, _ *client.Client, r *jobRow, _ client.ReadOptions) (text string) {
+		for _, c := range r.Conditions {
+			if c.State != api.ConditionOK {
+				text += c.State + ": " + clean(c.Reason) + "\n"
+			}
+		}
+		return text
 	}
 	n.columns = slices.Concat([]column[jobRow]{nameColumn(n.head),
 		{title: "SCHEDULE", value: func(_ *app, r *jobRow) string { return r.ScheduleText() }},
 		{title: "STATE", keep: true, value: func(_ *app, r *jobRow) string { return r.stateText() }},
+		{title: "HEALTH", keep: true, value: func(_ *app, r *jobRow) string { return r.healthText() }},
 		{title: "LAST RUN", keep: true, value: func(_ *app, r *jobRow) string { return dash(r.State.LastResult) }},
 		{title: "RUNS", value: func(_ *app, r *jobRow) string { return jobWorkText(&r.Job) }},
 		{title: "REQUIRES", wide: true, value: func(_ *app, r *jobRow) string { return dash(strings.Join(r.Requires, ",")) }},
@@ -62,11 +74,42 @@ func listJobs(ctx context.Context, c *client.Client, o client.ListOptions) (*cli
 	} else if api.CodeOf(err) != api.CodeForbidden {
 		return nil, err
 	}
+	conditions, err := jobConditions(ctx, c, tenantOf(o), "", o.ReadOptions)
+	if err != nil {
+		return nil, err
+	}
 	list := &client.List[jobRow]{Index: all.Index}
 	for _, job := range all.Items {
-		list.Items = append(list.Items, jobRow{job, byKey[api.Key(job.Tenant, job.Name)]})
+		key := api.Key(job.Tenant, job.Name)
+		list.Items = append(list.Items, jobRow{job, byKey[key], conditions[key]})
 	}
 	return list, nil
+}
+
+// jobConditions returns the conditions of one job or of all, by key. The past and nodes of earlier releases have none.
+func jobConditions(ctx context.Context, c *client.Client, tenant, name string, o client.ReadOptions) (map[string][]api.Condition, error) {
+	byKey := map[string][]api.Condition{}
+	if o.At != 0 {
+		return byKey, nil
+	}
+	all, err := c.Conditions(ctx, client.ConditionQuery{Tenant: tenant, Kind: api.KindJob, Name: name, All: true})
+	if code := api.CodeOf(err); err != nil && code != api.CodeNotFound && code != api.CodeForbidden {
+		return nil, err
+	}
+	for _, condition := range all {
+		byKey[condition.Key()] = append(byKey[condition.Key()], condition)
+	}
+	return byKey, nil
+}
+
+func (r *jobRow) healthText() string {
+	switch {
+	case len(r.Conditions) == 0:
+		return "-"
+	case r.Conditions[0].State == api.ConditionFailing && r.Conditions[0].Code == api.EventJobOverdue:
+		return "overdue"
+	}
+	return r.Conditions[0].State
 }
 
 func (r *jobRow) stateText() string {
@@ -162,6 +205,7 @@ func jobStatusCommand(a *app) *cobra.Command {
 				return a.emit(status)
 			}
 			a.say(2, fmt.Sprintf("job %s (%s, owner %s): %s", name, status.Job.ScheduleText(), status.State.Owner, status.Summary))
+			a.printProblems(status.Conditions)
 			if detail.Run == nil {
 				return nil
 			}
@@ -193,29 +237,6 @@ func jobHistoryCommand(a *app) *cobra.Command {
 	return cmd
 }
 
-func jobStatsCommand(a *app) *cobra.Command {
-	return namedJobCommand(a, "stats", "Show the success rate, duration and lateness of a job", "",
-		func(ctx context.Context, c *client.Client, name string) error {
-			status, err := c.JobStatus(ctx, a.tenantName(), name)
-			if err != nil {
-				return err
-			}
-			state, s := status.State, status.Stats
-			t := table{titles: []string{"METRIC", "VALUE"}, keep: []bool{true}, rows: [][]string{
-				{"runs", fmt.Sprintf("%d done, %d failed, %d canceled, %d skipped", state.Done, state.Failed, state.Cancelled, state.Skipped)},
-				{"missed slots", strconv.Itoa(state.Missed)}}}
-			if s.Samples > 0 {
-				t.rows = append(t.rows, []string{"success rate", fmt.Sprintf("%.1f%%", 100*s.SuccessRate)},
-					[]string{"duration", fmt.Sprintf("p50 %s, p95 %s", elapsedText(s.DurationP50), elapsedText(s.DurationP95))},
-					[]string{"lateness", fmt.Sprintf("p50 %s, p95 %s", elapsedText(s.LatenessP50), elapsedText(s.LatenessP95))})
-			}
-			return a.printTable(struct {
-				api.JobStats
-				State *api.JobState `json:"state"`
-			}{s, state}, t)
-		})
-}
-
 func jobNextCommand(a *app) *cobra.Command {
 	var from string
 	var count int
@@ -228,7 +249,11 @@ func jobNextCommand(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			slots, err := c.JobSlots(ctx, a.tenantName(), name, pointArg(from), count)
+			start, err := pointArgIn("from", from, job.TimeZone)
+			if err != nil {
+				return err
+			}
+			slots, err := c.JobSlots(ctx, a.tenantName(), name, start, count)
 			if err != nil {
 				return err
 			}
@@ -243,7 +268,7 @@ func jobNextCommand(a *app) *cobra.Command {
 			return a.printTable(slots, t)
 		})
 	cmd.Flags().IntVar(&count, "count", api.JobNextSlotsDefault, "list N slots")
-	cmd.Flags().StringVar(&from, "from", "", "list the slots after this RFC 3339 time (default: now)")
+	cmd.Flags().StringVar(&from, "from", "", "list the slots after this time, in RFC 3339 or in the job's time zone (default: now)")
 	return cmd
 }
 

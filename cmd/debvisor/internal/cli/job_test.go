@@ -58,6 +58,9 @@ func TestJobsRunCommandsAndActions(t *testing.T) {
 	u.says("job status dump", "node1", "failed")
 	u.says("job history dump", "exit code 7")
 	u.says("job stats dump", "0 done, 2 failed", "0.0%")
+	u.says("job stats", "dump", "prepare", "100.0%")
+	u.says("job list", "failing")
+	u.says("job show dump", "failing", "exit code 7")
 	u.says("job graph", "dump", "requires", "prepare")
 	u.says("notifications list", "job default/dump: run 2")
 
@@ -78,6 +81,7 @@ func TestJobsRunCommandsAndActions(t *testing.T) {
 	u.says("vm snapshot list web", "act-20")
 	u.must("job schedule tick --every 1s --action stop --vms env=none")
 	u.eventually("the schedule fires", func() bool { return strings.Contains(u.must("job history tick").out, "no node or VM matches") })
+	u.says("job list", "overdue")
 	u.says("job disable tick", "disabled")
 	u.says("job enable tick", "runs next at")
 	u.must("job delete tick --yes")
@@ -98,6 +102,23 @@ func TestJobsRunCommandsAndActions(t *testing.T) {
 		u.exits(c.status, "job "+c.args, "error: ", c.want)
 	}
 	u.jobsActAsTheirOwner()
+	u.schedulesAreNotMisread()
+}
+
+func (u *user) schedulesAreNotMisread() {
+	u.says("job schedule nap --at 2035-01-15T22:00 --time-zone America/New_York", "2035-01-16T03:00:00Z")
+	u.says("job schedule nap --time-zone Europe/Berlin", "warning: ")
+	u.says("job schedule nap --at 2035-10-28T02:30", "2035-10-28T00:30:00Z")
+	u.says("job next nap --from 2035-10-28T02:00", "2035-10-28T00:30:00Z")
+	u.exits(statusError, "job schedule nap --at 2035-03-25T02:30", "--at")
+	for _, command := range []string{"job schedule nap --cron", "vm set web --snapshot-keep-last 1 --snapshot-cron"} {
+		for cron, warns := range map[string]bool{"0 3 1-7 * */7": true, "0 3 * * SUN#1,FRIL": false} {
+			got := u.run(u.t, append(strings.Fields(command), cron)...)
+			if got.status != 0 || strings.Contains(got.err, "Debian") != warns {
+				u.t.Errorf("%s %q: got %+v", command, cron, got)
+			}
+		}
+	}
 }
 
 func (u *user) jobsActAsTheirOwner() {

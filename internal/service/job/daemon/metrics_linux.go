@@ -8,6 +8,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cluster"
 	"github.com/debvisor/debvisor/fsm"
+	jobs "github.com/debvisor/debvisor/internal/service/job"
 )
 
 // jobMetrics report the runs of the jobs that have had any.
@@ -22,7 +23,7 @@ func newJobMetrics(server *cluster.Server) *jobMetrics {
 	}
 	return &jobMetrics{server: server, runs: desc("runs_total", "Finished runs of a job, by result.", "result"),
 		missed:  desc("missed_slots_total", "Scheduled runs of a job that were missed."),
-		failed:  desc("last_run_failed", "1 if the last run of a job failed, timed out or was lost."),
+		failed:  desc("last_run_failed", "1 if a run of an enabled job failed, timed out or was lost since its last success."),
 		waiting: desc("waiting_seconds", "Age of the oldest pending run of a job."),
 		active:  desc("active_runs", "Pending and running runs of a job.")}
 }
@@ -49,7 +50,8 @@ func (m *jobMetrics) Collect(out chan<- prometheus.Metric) {
 			emit(m.runs, prometheus.CounterValue, count, result)
 		}
 		emit(m.missed, prometheus.CounterValue, s.Missed)
-		emit(m.failed, prometheus.GaugeValue, map[bool]int{true: 1}[api.RunWentWrong(s.LastResult)])
+		failed := jobs.Failed(view, fsm.Jobs.Get(view, api.Key(s.Tenant, s.Name)))
+		emit(m.failed, prometheus.GaugeValue, map[bool]int{true: 1}[failed])
 		emit(m.active, prometheus.GaugeValue, s.Active())
 		var waiting time.Duration
 		for _, run := range fsm.ActiveRuns(view, api.Key(s.Tenant, s.Name)) {

@@ -1,11 +1,10 @@
 <script lang="ts">
-  import type { Objects } from '$/api/client'
   import Card from '$/parts/Card.svelte'
   import State from '$/parts/State.svelte'
   import t from '$/texts/en/jobs'
-  import { type Job, look, stateOf } from './job'
+  import type { Job, look } from './job'
 
-  let { job, jobs, recordOf }: { job: Job; jobs: Job[]; recordOf: (name: string) => Objects['JobState'] | undefined } = $props()
+  let { job, jobs, lookOf }: { job: Job; jobs: Job[]; lookOf: (job: Job) => ReturnType<typeof look> } = $props()
 
   const [width, height, stepX, stepY, jobsMax] = [160, 52, 220, 68, 60]
 
@@ -60,7 +59,7 @@
         {#each boxes as { job: each, x, y } (each.id)}
           <a href="/jobs/{each.tenant}/{each.name}" aria-current={each.name === job.name ? 'page' : undefined} style:left="{x}px" style:top="{y}px">
             <span>{each.name}</span>
-            <State {...look(stateOf(each, recordOf(each.name)))} />
+            <State {...lookOf(each)} />
           </a>
         {/each}
       </div>

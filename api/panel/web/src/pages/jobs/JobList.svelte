@@ -10,13 +10,15 @@
   import { settings } from '$/settings.svelte'
   import areas from '$/texts/en/areas'
   import t from '$/texts/en/jobs'
+  import { followConditions } from './conditions.svelte'
   import { type Job, look, scheduleOf, stateOf, workOf } from './job'
 
   const jobs = follow('job')
   const states = follow('job_state')
+  const conditions = followConditions(() => [jobs.items, states.items])
   const rows = $derived(jobs.items.filter((job) => !settings.tenant || job.tenant === settings.tenant))
   const keyOf = (job: Job): string => `${job.tenant}/${job.name}`
-  const lookOf = (job: Job) => look(stateOf(job, states.get(keyOf(job))))
+  const lookOf = (job: Job) => look(stateOf(job, states.get(keyOf(job)), conditions.of(job)))
 
   const columns: Column<Job>[] = [
     { id: 'name', title: t.name, value: (job) => job.name },
@@ -33,6 +35,7 @@
   {#snippet about()}{t.about}{/snippet}
   {#snippet actions()}{#if !refusal('list', 'plugin')}<Button href="/plugins">{areas.plugins.title}</Button>{/if}{/snippet}
   {#if jobs.problem}<ProblemView problem={jobs.problem} retry={() => jobs.read()} />{/if}
+  {#if conditions.problem && !jobs.problem}<ProblemView problem={conditions.problem} />{/if}
   <Table name="jobs" label={t.title} {rows} {columns} loaded={jobs.loaded} {keyOf} href={(job) => `/jobs/${keyOf(job)}`}>
     {#snippet empty()}<p>{t.none}</p>{/snippet}
   </Table>

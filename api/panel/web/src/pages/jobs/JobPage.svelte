@@ -13,14 +13,17 @@
   import JobGraph from './JobGraph.svelte'
   import JobRun from './JobRun.svelte'
   import Timeline from './Timeline.svelte'
-  import { isActive, look, perform, scheduleOf, spanOf, stateOf, workOf } from './job'
+  import { followConditions } from './conditions.svelte'
+  import { type Job, hasActiveRuns, isActive, look, perform, scheduleOf, spanOf, stateOf, workOf } from './job'
 
   let { tenant, name, tab = '' }: { tenant: string; name: string; tab?: string } = $props()
 
   const jobs = follow('job')
   const states = follow('job_state')
+  const conditions = followConditions(() => [jobs.items, states.items])
   const job = $derived(jobs.get(`${tenant}/${name}`))
   const record = $derived(states.get(`${tenant}/${name}`))
+  const lookOf = (job: Job) => look(stateOf(job, states.get(`${tenant}/${job.name}`), conditions.of(job)))
   const revision = $derived(`${job?.modified}.${record?.modified}`)
 
   let answer = $state.raw<Objects['JobStatus']>()
@@ -58,12 +61,12 @@
 </script>
 
 <ObjectPage kind="job" {name} {tenant} {tab} above={{ title: t.title, href: '/jobs' }} object={job} list={jobs} why>
-  {#snippet state(job)}<State {...look(stateOf(job, record))} />{/snippet}
+  {#snippet state(job)}<State {...lookOf(job)} />{/snippet}
   {#snippet about(job)}{job.description ?? ''}{/snippet}
   {#snippet actions(job)}
     {@const toggle = job.disabled ? 'enable' : 'disable'}
     <Button icon="play" reason={refusal('execute', 'job', tenant, name)} onclick={() => perform('execute', job)}>{t.verbs.execute}</Button>
-    {#if stateOf(job, record) === 'active'}
+    {#if hasActiveRuns(record)}
       <Button icon="stop" reason={refusal('stop', 'job', tenant, name)} onclick={() => perform('cancel', job)}>{t.verbs.cancel}</Button>
     {/if}
     <Button icon="power" reason={refusal('update', 'job', tenant, name)} onclick={() => perform(toggle, job)}>{t.verbs[toggle]}</Button>
@@ -71,10 +74,12 @@
   {/snippet}
   {#snippet children(job)}
     {@const s = status?.stats}
+    {@const worst = conditions.of(job)?.[0]}
     {#if problem}<ProblemView {problem} />{/if}
     <Card>
       <Facts
         facts={[
+          { name: t.health, value: localTimes(worst?.reason ?? ''), hidden: !worst },
           { name: t.state, value: localTimes(status?.summary ?? '') },
           { name: t.schedule, value: scheduleOf(job) },
           { name: t.next, value: status?.next?.slice(0, 3).map(moment).join(' · '), hidden: !status?.next?.length },
@@ -87,7 +92,7 @@
         ]}
       />
     </Card>
-    <JobGraph {job} jobs={jobs.items.filter((other) => other.tenant === tenant)} recordOf={(of) => states.get(`${tenant}/${of}`)} />
+    <JobGraph {job} jobs={jobs.items.filter((other) => other.tenant === tenant)} {lookOf} />
     {#if chosen}{#key chosen.id}<JobRun {job} run={chosen} />{/key}{/if}
     <Card title={t.runs}>
       <Timeline {runs} chosen={chosen?.number} choose={(number) => (choice = { id: job.id, number })} />

@@ -11,6 +11,7 @@ export type Run = Objects['JobRun']
 
 const tones: Record<string, Tone> = {
   done: 'good', pending: 'busy', assigned: 'busy', running: 'busy', active: 'busy', failed: 'bad', timed_out: 'bad', lost: 'warn',
+  overdue: 'bad',
 }
 
 /** look is how a state of a job, a run or a target is shown. */
@@ -18,10 +19,19 @@ export const look = (state: string): { tone: Tone; text: string } => ({ tone: to
 
 export const isActive = (state: string): boolean => tones[state] === 'busy'
 
-export function stateOf(job: Job, state: Objects['JobState'] | undefined): string {
-  const { runs = 0, done = 0, failed = 0, cancelled = 0, skipped = 0, last_result = 'idle' } = state ?? {}
-  if (runs > done + failed + cancelled + skipped) return 'active'
-  return job.disabled ? 'disabled' : last_result
+export function hasActiveRuns(state: Objects['JobState'] | undefined): boolean {
+  const { runs = 0, done = 0, failed = 0, cancelled = 0, skipped = 0 } = state ?? {}
+  return runs > done + failed + cancelled + skipped
+}
+
+/** stateOf sums up a job. `problems` are its conditions that are not ok, worst first; without them, it is never shown as good. */
+export function stateOf(job: Job, state: Objects['JobState'] | undefined, problems: Objects['Condition'][] | undefined): string {
+  const worst = problems?.[0]
+  if (worst?.state === 'failing') return worst.code === 'job_overdue' ? 'overdue' : 'failed'
+  if (hasActiveRuns(state)) return 'active'
+  if (job.disabled) return 'disabled'
+  if (!state?.last_result) return 'idle'
+  return worst || !problems ? 'unknown' : state.last_result
 }
 
 export function scheduleOf(job: Job): string {
