@@ -47,11 +47,11 @@ func (c caller) Evidence(ctx context.Context, view *fsm.View) *service.Evidence 
 func (r serviceRequest) ReadAvailable() *fsm.View {
 	ctx, cancel := context.WithTimeout(r.x.ctx(), availableReadWait)
 	defer cancel()
-	cluster := r.x.s.cfg.Cluster
-	if index, err := cluster.ReadIndex(ctx); err == nil {
-		_ = cluster.State().Wait(ctx, index) // an older state is better than none
+	state := r.x.s.cfg.Cluster.State()
+	if status, err := r.x.s.cfg.Status(ctx); err == nil {
+		_ = state.Wait(ctx, status.Index) // an older state is better than none
 	}
-	view := cluster.State().Read()
+	view := state.Read()
 	r.x.index(view.Index())
 	return view
 }

@@ -48,7 +48,7 @@ type Request interface {
 	Tenant() string
 	// Read returns a state that has every acknowledged write.
 	Read() (*fsm.View, error)
-	// ReadAvailable is Read if a leader answers soon, and otherwise returns the state of this node.
+	// ReadAvailable returns a state as new as the leader's if that answers soon, and otherwise the state of this node.
 	ReadAvailable() *fsm.View
 	// Decode reads the JSON body strictly.
 	Decode(body any) error
