@@ -67,6 +67,8 @@ type Replication struct {
 
 	// this former owner receives points although it could not save the VMs that it still has, because their nodes are down
 	Unsaved bool `json:"unsaved,omitzero" since:"3"`
+
+	Check StandbyCheck `json:"check,omitzero" since:"3"` // of this region as a standby
 }
 
 // Validate implements Object.
@@ -117,7 +119,9 @@ type ReplicationTarget struct {
 	Point   *RecoveryPoint `json:"point,omitzero"`   // the newest one that the target has committed
 	Covers  uint64         `json:"covers,omitzero"`  // index at which its round began
 	Error   string         `json:"error,omitzero"`   // why the last round failed
-	Problem string         `json:"problem,omitzero"` // why the VMs could not start at the target
+	Problem string         `json:"problem,omitzero"` // why the VMs could not start at the target, as of its newest point
+
+	Check StandbyCheck `json:"check,omitzero" since:"3"` // what the target has answered since
 }
 
 // RecoveryPoint is one backup of each VM of a plan, in a store of a standby.

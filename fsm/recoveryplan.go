@@ -41,7 +41,7 @@ var (
 
 func recoveryPlanService() service {
 	return service{tables: []anyTable{RecoveryPlans, Replications, Transfers, Standbys, Failovers, FailoverScreens},
-		transitions: []erasable{HearRegion, CheckPlans, KeepPlan, RevokePlan, ReissuePlan, NotePlan, OmitVMs,
+		transitions: []erasable{HearRegion, CheckPlans, KeepPlan, RevokePlan, ReissuePlan, NotePlan, OmitVMs, RecordStandbyCheck,
 			OpenRound, ReportTransfer, CloseRound, UpdateStandbys, ReportFetch, RetryFailover, EndTest,
 			ExpectPoint, AcceptPoint, StageStandbys, RetireVMs, BeginFailover, AdvanceFailover, StoreScreen, RemoveClones},
 		rules: map[string]any{api.KindRecoveryPlan: rule[api.RecoveryPlan](checkRecoveryPlan)},

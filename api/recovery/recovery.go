@@ -3,6 +3,7 @@ package recovery
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
@@ -47,11 +48,25 @@ func Problems(rep *api.Replication) (texts []string) {
 		texts = append(texts, Waiting(w, rep.Name))
 	}
 	for _, t := range rep.Targets {
-		if t.Problem != "" {
-			texts = append(texts, "the VMs would not start in a failover to region "+t.Region+": "+t.Problem)
+		if problem := targetProblem(t, rep.CheckOf(t.Region)); problem != "" {
+			texts = append(texts, "the VMs would not start in a failover to region "+t.Region+": "+problem)
 		}
 	}
+	if own := rep.CheckOf(""); own.State == api.ConditionFailing && !strings.Contains(rep.Error, own.Reason) {
+		texts = append(texts, "the VMs would not start in a failover to this region: "+own.Reason)
+	}
 	return texts
+}
+
+// targetProblem prefers the check, which is newer than the target's answer to the last point.
+func targetProblem(t api.ReplicationTarget, check api.StandbyCheck) string {
+	switch check.State {
+	case api.ConditionFailing:
+		return check.Reason
+	case api.ConditionOK:
+		return ""
+	}
+	return t.Problem
 }
 
 // Waiting says why a VM of a plan has not failed over, and how it will start.
@@ -76,6 +91,9 @@ func Errors(rep *api.Replication) (texts []string) {
 		if rep.Role == api.RoleStandby {
 			texts = append(texts, fmt.Sprintf("region %s could not send vm %s: %s", rep.OwnerRegion, u.Name, u.Reason))
 		}
+	}
+	if reason := rep.CheckOf("").OwnerError; reason != "" && len(texts) == 0 {
+		texts = append(texts, "the replication from region "+rep.OwnerRegion+" failed: "+reason)
 	}
 	return texts
 }

@@ -52,6 +52,16 @@ func (r *dcRegion) createVM(name string) {
 	r.write(name+"-root", name)
 }
 
+// sendPoint waits for a new point, but not until the standbys hold it.
+func (r *dcRegion) sendPoint() {
+	r.t.Helper()
+	r.do("replication sync shop --wait=false")
+	harness.Until(r.t, time.Minute, "the target has the point", func() (bool, string) {
+		rep := r.replication("shop")
+		return rep.Targets[0].Covers > rep.Wanted, rep.Targets[0].Error
+	})
+}
+
 // syncTo sends a point, and has a test wait until the standbys hold it.
 func (r *dcRegion) syncTo(target *dcRegion) {
 	r.t.Helper()
@@ -231,7 +241,7 @@ func TestIntactStandbysStartWhenANewerPointIsLostWithItsStore(t *testing.T) {
 	release := west.holdFetches()
 	east.do("volume resize grown-root --size 16MiB")
 	east.write("written-root", "never applied")
-	east.do("replication sync shop")
+	east.sendPoint()
 	west.check(os.RemoveAll(west.files("recovery-points/*")[0]))
 	release()
 	hasText(t, east.Run("replication", "sync", "shop").Stderr, "region update east --store")
@@ -252,7 +262,7 @@ func TestTheNextRoundHealsADamagedPoint(t *testing.T) {
 	_, _ = rand.Read(noise) // it never fails
 	east.write("db-root", "new")
 	east.check(sim.WriteBytes(east.disk("db-root"), 6*api.MiB, noise))
-	east.do("replication sync shop")
+	east.sendPoint()
 	for _, pack := range west.files(packs) {
 		data, err := os.ReadFile(pack)
 		west.check(err)

@@ -218,3 +218,25 @@ func TestAKeptTestIsShownAndEndsWithItsPlan(t *testing.T) {
 	east.do("replication delete shop --yes")
 	west.runs()
 }
+
+func TestBothRegionsLearnOfALostStoreBetweenRounds(t *testing.T) {
+	t.Parallel()
+	east, west := replicatedVMs(t, 1, "db")
+	east.do("replication setup shop --rpo 6h")
+	east.syncTo(west)
+	await := func(want string) {
+		for _, r := range []*dcRegion{east, west} {
+			harness.Until(t, time.Minute, r.name+" shows "+want, func() (bool, string) {
+				var row struct{ Status string }
+				decode(t, r.do("replication status shop -o json"), &row)
+				return row.Status == want, row.Status
+			})
+		}
+	}
+	await("ok")
+	store := west.files("recovery-points/*")[0]
+	west.check(os.Rename(store, west.Dir+"/away"))
+	await("error")
+	west.check(os.Rename(west.Dir+"/away", store))
+	await("ok")
+}

@@ -41,6 +41,10 @@ func recoveryPlanMakers() map[string]func(*Generator) fsm.Entry {
 			}
 			return fsm.OmitVMs.Entry(in)
 		},
+		fsm.RecordStandbyCheck.Op(): func(g *Generator, rep *api.Replication, key fsm.PlanKey) fsm.Entry {
+			check := api.StandbyCheck{Term: rep.Ownership.Term, State: pick(g, api.ConditionOK, api.ConditionFailing), Reason: g.text()}
+			return fsm.RecordStandbyCheck.Entry(fsm.CheckedStandby{PlanKey: key, Region: pick(g, "", farRegion), Check: check})
+		},
 		fsm.NotePlan.Op(): func(g *Generator, _ *api.Replication, key fsm.PlanKey) fsm.Entry {
 			return fsm.NotePlan.Entry(fsm.PlanNote{PlanKey: key, Error: g.text()})
 		},

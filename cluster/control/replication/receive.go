@@ -23,6 +23,7 @@ const (
 	ServiceAccept = "recovery-accept"
 	ServiceFit    = "recovery-fit"
 	ServiceReady  = "recovery-ready"
+	ServiceCheck  = "recovery-check"
 	ServiceKeys   = "recovery-keys"  // also for hosts
 	ServiceStore  = "recovery-store" // also for hosts
 )

@@ -60,6 +60,8 @@ type Service struct {
 	leader    atomic.Pointer[control.Leader]
 	witnessed sync.Map // by plan ID and region: whether that witness is ready
 	refused   sync.Map // by VM ID: refusedUpdate
+	checkers  sync.Map // by checkSubject: *checker
+	opened    sync.Map // by the name of a store: openedStore
 
 	placing sync.Mutex // held from choosing nodes for standbys until that is committed, so that the next plan sees them
 }
@@ -169,7 +171,9 @@ func (l *look) all() {
 			l.keepStandbys(rep)
 		}
 		l.drive(rep, plan)
+		l.checkPlan(rep)
 	}
+	l.forgetCheckers()
 }
 
 func keyOf(rep *api.Replication) string { return api.Key(rep.Tenant, rep.Name) }

@@ -209,7 +209,7 @@ func delivered(t *api.ReplicationTarget, after uint64) (done bool, failure strin
 	case t.Covers > after && t.Point.Partial():
 		return true, fmt.Sprintf("replication to region %s is incomplete: %s", t.Region, t.Error)
 	case t.Covers > after && t.Problem != "":
-		return true, fmt.Sprintf("region %s has the recovery point, but the VMs would not start in a failover: %s", t.Region, t.Problem)
+		return true, wouldNotStart(t.Region, t.Problem)
 	case t.Covers > after:
 		return true, ""
 	case t.Round == 0 && t.Began > after:
@@ -222,6 +222,7 @@ func delivered(t *api.ReplicationTarget, after uint64) (done bool, failure strin
 func (s *Service) awaitPoint(ctx context.Context, task *api.Task, report func(percent int, step string)) error {
 	var failure string
 	var sent int64
+	var targets []api.ReplicationTarget
 	report(0, "sending a recovery point")
 	err := s.until(ctx, func(view *fsm.View) bool {
 		rep := fsm.Replications.Get(view, task.Object)
@@ -229,6 +230,7 @@ func (s *Service) awaitPoint(ctx context.Context, task *api.Task, report func(pe
 			failure = "the plan was deleted, or has failed over"
 			return true
 		}
+		targets = rep.Targets
 		for i, t := range rep.Targets {
 			done, why := delivered(&rep.Targets[i], task.Created)
 			if !done {
@@ -245,6 +247,12 @@ func (s *Service) awaitPoint(ctx context.Context, task *api.Task, report func(pe
 		return err
 	} else if failure != "" {
 		return api.Errorf(api.CodeConflict, "%s", failure)
+	}
+	for _, t := range targets {
+		report(90, "writing the standby volumes in region "+t.Region)
+		if err := s.awaitStandby(ctx, task.Object, t.Region); err != nil {
+			return err
+		}
 	}
 	report(100, "sent "+api.FormatSize(sent))
 	return nil

@@ -1,34 +1,101 @@
 package recovery
 
 import (
+	"cmp"
+	"slices"
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/api/recovery"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
+const planReason = "recovery plan %s: %s"
+
 func judgePlans(r *service.Report) {
 	for plan := range fsm.RecoveryPlans.All(r.View) {
-		key := api.Key(plan.Tenant, plan.Name)
-		rep := fsm.Replications.Get(r.View, key)
-		fail := func(code string, parts ...string) {
-			r.Check(&plan.Meta, code).Fail("recovery plan %s: %s", key, strings.Join(parts, "; "))
-		}
-		if lag, _ := rep.Lag(r.Now); lag > plan.RPOLimit() {
-			missed := []string{"the RPO of " + api.TimeSpan(plan.RPOLimit()) + " is missed", newestText(rep)}
-			fail(api.EventRPOMissed, append(missed, recovery.Errors(rep)...)...)
-		}
-		if run := fsm.FailoverOf(r.View, rep); run.Running() {
-			r.Check(&plan.Meta, api.EventFailoverFailed).Unknown("recovery plan %s: a failover is running", key)
-		} else if run != nil && run.State == api.TaskFailed {
-			fail(api.EventFailoverFailed, recovery.Outcome(run))
-		}
-		if problems := recovery.Problems(rep); len(problems) > 0 {
-			fail(api.EventRecoveryNotReady, problems...)
+		rep := fsm.Replications.Get(r.View, api.Key(plan.Tenant, plan.Name))
+		judgeRPO(r, plan, rep)
+		judgeReadiness(r, plan, rep)
+		judgeFailover(r.Check(&plan.Meta, api.EventFailoverFailed), fsm.FailoverOf(r.View, rep))
+	}
+}
+
+func judgeRPO(r *service.Report, plan *api.RecoveryPlan, rep *api.Replication) {
+	c := r.Check(&plan.Meta, api.EventRPOMissed).Do("replication status %s", plan.Name)
+	lag, hasPoint := rep.Lag(r.Now)
+	switch {
+	case lag > plan.RPOLimit():
+		missed := []string{"the RPO of " + api.TimeSpan(plan.RPOLimit()) + " is missed", newestText(rep)}
+		c.Fail(planReason, c.Key(), strings.Join(append(missed, recovery.Errors(rep)...), "; "))
+	case !hasPoint:
+		c.Unknown(planReason, c.Key(), "it has no recovery point yet")
+	default:
+		c.OK(planReason, c.Key(), newestText(rep)).At(r.Now.Add(-lag))
+	}
+}
+
+func judgeFailover(c *service.Condition, run *api.Failover) {
+	switch {
+	case run == nil:
+		c.OK(planReason, c.Key(), "no failover or test has run")
+	case run.State == api.TaskFailed:
+		c.Fail(planReason, c.Key(), recovery.Outcome(run)).At(run.EndedAt)
+	case run.Running() && !run.Held():
+		c.Unknown(planReason, c.Key(), "a failover or test is running")
+	default:
+		c.OK(planReason, c.Key(), recovery.Outcome(run)).At(cmp.Or(run.EndedAt, run.ModifiedAt))
+	}
+}
+
+// judgeReadiness takes stored checks as current while there is a leader, which repeats them and records every change.
+func judgeReadiness(r *service.Report, plan *api.RecoveryPlan, rep *api.Replication) {
+	c := r.Check(&plan.Meta, api.EventRecoveryNotReady).Do("replication status %s", plan.Name)
+	run := fsm.FailoverOf(r.View, rep)
+	problems := slices.Concat(recovery.Problems(rep), recovery.Errors(rep))
+	for _, t := range rep.Targets {
+		if peer := fsm.Regions.Get(r.View, t.Region); peer != nil && peer.State == api.RegionUnreachable {
+			problems = slices.Insert(problems, 0, "region "+t.Region+" is unreachable")
+			c.Because(api.KindRegion, t.Region)
 		}
 	}
+	if len(problems) == 0 && fsm.SelectsNoVM(r.View, rep) {
+		problems = append(problems, "it selects no VM")
+	}
+	switch doubt := uncheckedText(r.View, rep); {
+	case len(problems) > 0:
+		c.Fail(planReason, c.Key(), strings.Join(problems, "; "))
+	case r.Status.Leader == "":
+		c.Unknown(planReason, c.Key(), "its standby is not checked without a leader").Because(authz.KindCluster, r.Cluster().Name)
+	case run.Running() && !run.Held():
+		c.Unknown(planReason, c.Key(), "its standby is not checked during a failover or test")
+	case doubt != "":
+		c.Unknown(planReason, c.Key(), doubt)
+	default:
+		c.OK(planReason, c.Key(), "its VMs would start in a failover")
+	}
+}
+
+// uncheckedText says why a standby is not known to be usable; empty: all are.
+func uncheckedText(view *fsm.View, rep *api.Replication) string {
+	const unchecked = "the standby has not been checked yet"
+	if _, hasPoint := rep.Lag(view.Time()); !hasPoint {
+		return "a failover needs a first recovery point"
+	}
+	if view.ClusterVersion() < fsm.VersionStandbyChecks { // a failed check is then the plan's error
+		return ""
+	}
+	if own := rep.CheckOf(""); rep.Role == api.RoleStandby && own.State != api.ConditionOK {
+		return cmp.Or(own.Reason, unchecked)
+	}
+	for _, t := range rep.Targets {
+		if check := rep.CheckOf(t.Region); check.State != api.ConditionOK {
+			return "in region " + t.Region + ", " + cmp.Or(check.Reason, unchecked)
+		}
+	}
+	return ""
 }
 
 func newestText(rep *api.Replication) string {

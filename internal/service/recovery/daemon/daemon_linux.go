@@ -53,7 +53,7 @@ func New(node daemon.Node, config Config) daemon.Service {
 	return daemon.Service{
 		Leader:       d.replication.Control(),
 		Calls:        []nodecall.Handler{previewCall.Handle(d.servePreview), guestPortCall.Handle(d.serveGuestPort), pingCall.Handle(servePing)},
-		Collectors:   []prometheus.Collector{newRecoveryMetrics(node.Cluster)},
+		Collectors:   []prometheus.Collector{newRecoveryMetrics(node)},
 		ConfigureAPI: func(c *httpd.Config) { c.Recovery = d },
 	}
 }

@@ -1,28 +1,30 @@
 package daemon
 
 import (
+	"context"
+
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/recovery"
-	"github.com/debvisor/debvisor/cluster"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service/daemon"
 )
 
 // recoveryMetrics report the state of recovery plans in this region.
 type recoveryMetrics struct {
-	server *cluster.Server
-	descs  map[string]*prometheus.Desc
+	node  daemon.Node
+	descs map[string]*prometheus.Desc
 }
 
-func newRecoveryMetrics(server *cluster.Server) *recoveryMetrics {
-	m := &recoveryMetrics{server, map[string]*prometheus.Desc{}}
+func newRecoveryMetrics(node daemon.Node) *recoveryMetrics {
+	m := &recoveryMetrics{node, map[string]*prometheus.Desc{}}
 	for name, help := range map[string]string{
 		"role":             "1 for the role of this region in a recovery plan: owner, standby or witness.",
 		"lag_seconds":      "Age of the newest recovery point; at the owner, that of the slowest target.",
 		"rpo_seconds":      "Maximum age that the plan allows for its newest recovery point.",
 		"sent_bytes":       "Bytes that were sent for the newest recovery point.",
-		"ready":            "1 unless the plan is unconfirmed, or its VMs would not start in a failover.",
+		"ready":            "1 if the VMs are known to start in a failover: the condition recovery_not_ready is ok.",
 		"armed":            "1 if the target could take over automatically.",
 		"failover_failed":  "1 if the last failover or test failed.",
 		"test_age_seconds": "Time since the last test failover ended.",
@@ -47,7 +49,8 @@ func (m *recoveryMetrics) Describe(out chan<- *prometheus.Desc) {
 
 // Collect implements prometheus.Collector.
 func (m *recoveryMetrics) Collect(out chan<- prometheus.Metric) {
-	view, now, one := m.server.State().Read(), m.server.Time(), map[bool]float64{true: 1}
+	view, now, one := m.node.Cluster.State().Read(), m.node.Cluster.Time(), map[bool]float64{true: 1}
+	states := m.conditionStates(view)
 	for rep := range fsm.Replications.All(view) {
 		emit := func(name string, value float64, more ...string) {
 			out <- prometheus.MustNewConstMetric(m.descs[name], prometheus.GaugeValue, value, append([]string{rep.Tenant, rep.Name}, more...)...)
@@ -59,12 +62,11 @@ func (m *recoveryMetrics) Collect(out chan<- prometheus.Metric) {
 			continue
 		}
 		lag, _ := rep.Lag(now)
-		run := fsm.FailoverOf(view, rep)
 		emit("lag_seconds", lag.Seconds())
 		emit("rpo_seconds", plan.RPOLimit().Seconds())
-		emit("ready", one[len(recovery.Problems(rep)) == 0])
+		emit("ready", one[states[planCode{key, api.EventRecoveryNotReady}] == api.ConditionOK])
 		emit("armed", one[recovery.Armed(rep)])
-		emit("failover_failed", one[run != nil && run.State == api.TaskFailed])
+		emit("failover_failed", one[states[planCode{key, api.EventFailoverFailed}] == api.ConditionFailing])
 		if point := recovery.Newest(rep); point != nil {
 			emit("sent_bytes", float64(point.SentBytes))
 		}
@@ -76,6 +78,20 @@ func (m *recoveryMetrics) Collect(out chan<- prometheus.Metric) {
 			emit("rto_seconds", done.Took.Seconds())
 		}
 	}
+}
+
+type planCode struct{ plan, code string }
+
+func (m *recoveryMetrics) conditionStates(view *fsm.View) map[planCode]string {
+	if fsm.RecoveryPlans.Len(view) == 0 {
+		return nil
+	}
+	server := m.node.API()
+	states := map[planCode]string{}
+	for _, c := range server.Services().ConditionsOf(server.Evidence(context.Background(), view), api.KindRecoveryPlan, "") {
+		states[planCode{c.Key(), c.Code}] = c.State
+	}
+	return states
 }
 
 func lastFailover(view *fsm.View, plan string, match func(*api.Failover) bool) (last *api.Failover) {

@@ -19,6 +19,7 @@ func servePeers(regions *region.Link, s *replication.Service) {
 	regions.Handle(replication.ServiceAccept, false, answerPeer(s.Accept))
 	regions.Handle(replication.ServiceFit, false, answerPeer(s.Fit))
 	regions.Handle(replication.ServiceReady, false, answerPeer(s.Ready))
+	regions.Handle(replication.ServiceCheck, false, answerPeer(s.CheckStandby))
 	regions.Handle(replication.ServiceKeys, true, func(ctx context.Context, from region.Peer, _ json.RawMessage) (any, stream, error) {
 		keys, err := s.Keys(ctx, from.Region, from.Plan)
 		return keys, nil, err
