@@ -230,7 +230,7 @@ func promoteRollout(tx *Tx, r *rollout, _ uint64) *api.Error {
 func rollBackRollout(tx *Tx, r *rollout, to uint64) *api.Error {
 	r.Paused = false
 	if r.State == api.RolloutRunning && (to == 0 || to == r.Stable()) {
-		r.abort("the rollout was stopped by " + cmp.Or(tx.By, "a user"))
+		r.abort(rolloutStoppedBy + cmp.Or(tx.By, "a user"))
 		return nil
 	}
 	if to == 0 && r.State != api.RolloutComplete {

@@ -190,12 +190,17 @@ func (e *evidence) certificates() api.ComplianceCheck {
 
 func (e *evidence) hosts() api.ComplianceCheck {
 	configured, problems := map[string]bool{}, map[string]string{}
+	live := func(node string) bool { return fsm.Nodes.Get(e.view, node).Lease == api.NodeLive }
 	for config := range fsm.HostConfigs.All(e.view) {
-		for _, s := range fsm.HostStatesOf(e.view, config.Name) {
-			if configured[s.Node] = true; len(s.Drift) > 0 {
-				problems[s.Node] = "has drifted from " + s.Config
-			} else if s.State != api.HostApplied {
-				problems[s.Node] = s.Config + " is " + s.State
+		for _, v := range fsm.HostVerdicts(e.view, config, e.now, live) {
+			configured[v.Node] = configured[v.Node] || v.Version != 0
+			switch {
+			case len(v.Drift) > 0:
+				problems[v.Node] = "has drifted from " + config.Name
+			case v.Failure != "": // its text may quote a host's files
+				problems[v.Node] = config.Name + " is failing"
+			case v.Pending != "":
+				problems[v.Node] = config.Name + " is pending"
 			}
 		}
 	}
@@ -207,7 +212,7 @@ func (e *evidence) hosts() api.ComplianceCheck {
 		if n.Lease != api.NodeLive {
 			problems[n.Name] = "is not reporting, so its configuration is unknown"
 		}
-		t.add(configured[n.Name] && problems[n.Name] == "", api.KindNode, &n.Meta, cmp.Or(problems[n.Name], "no host_config selects it"))
+		t.add(configured[n.Name] && problems[n.Name] == "", api.KindNode, &n.Meta, cmp.Or(problems[n.Name], "no host_config is applied to it"))
 	}
 	return t.result(checkHosts, "nodes", "have a host configuration without drift",
 		"Apply a host_config to every node, and repair drift; see: debvisor host-config list")

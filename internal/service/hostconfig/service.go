@@ -8,8 +8,9 @@ import (
 // Service returns the service's part of the API.
 func Service() service.Service {
 	return service.Service{
-		Actors:    map[string]service.Actor{api.KindHostConfig: service.NodeActor((*api.HostConfig).Selects)},
-		PlanNotes: planNotes,
+		Actors:     map[string]service.Actor{api.KindHostConfig: service.NodeActor((*api.HostConfig).Selects)},
+		Conditions: map[string]service.Judge{api.KindHostConfig: judgeConfigs},
+		PlanNotes:  planNotes,
 		Why: map[string]service.Why{
 			api.KindHostConfig: {Summary: presentHostConfig, Related: AddRollouts},
 		},

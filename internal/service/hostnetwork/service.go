@@ -8,8 +8,9 @@ import (
 // Service returns the service's part of the API.
 func Service() service.Service {
 	return service.Service{
-		Actors:    map[string]service.Actor{api.KindHostNetwork: service.NodeActor(configures)},
-		PlanNotes: planNotes,
+		Actors:     map[string]service.Actor{api.KindHostNetwork: service.NodeActor(configures)},
+		Conditions: map[string]service.Judge{api.KindHostNetwork: judgeNetworks},
+		PlanNotes:  planNotes,
 		Why: map[string]service.Why{
 			api.KindHostNetwork: {Summary: presentHostNetwork, Related: addRollouts},
 		},
