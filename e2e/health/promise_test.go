@@ -37,6 +37,7 @@ func promises() []promise {
 		vmPromises(), storagePromises(), certificatePromises(), alertingPromises(), outsidePromises(), accountingPromises(),
 		nodePromises(),
 		jobPromises(),
+		recoveryPromises(), hostConfigPromises(),
 	)
 }
 
