@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
+	"slices"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
@@ -68,10 +69,21 @@ func (x *exchange) snapshots(in *snapshotsInput) error {
 	}
 	out := page[api.Snapshot]{Items: []api.Snapshot{}, Index: view.Index()}
 	for s := range fsm.Snapshots.By(view, "vm_id", vm.ID) {
-		out.Items = append(out.Items, *s)
+		out.Items = append(out.Items, withCurrentState(view, *s))
 	}
 	x.index(view.Index())
 	return x.answer(http.StatusOK, out)
+}
+
+// withCurrentState shows a snapshot as failed while one of its volumes is gone. That is not stored: the volume may leave the trash.
+func withCurrentState(view *fsm.View, s api.Snapshot) api.Snapshot {
+	for _, d := range s.Disks {
+		if s.State == api.SnapshotReady && len(slices.Collect(fsm.Volumes.By(view, "id_of", d.VolumeID))) == 0 {
+			s.State = api.SnapshotFailed
+			s.Reason = "disk " + d.Name + " was replaced or deleted"
+		}
+	}
+	return s
 }
 
 func (x *exchange) takeSnapshot(in *vmInput) error {

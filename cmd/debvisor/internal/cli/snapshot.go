@@ -222,6 +222,7 @@ func showSnapshotCommand(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			s = currentSnapshot(ctx, c, s)
 			if a.structured() {
 				return a.emit(s)
 			}
@@ -229,6 +230,18 @@ func showSnapshotCommand(a *app) *cobra.Command {
 			return nil
 		}),
 	}
+}
+
+// currentSnapshot prefers the list of the snapshot's VM, which knows whether its volumes still exist. Reading it needs another permission.
+func currentSnapshot(ctx context.Context, c *client.Client, stored *api.Snapshot) *api.Snapshot {
+	list, err := c.Snapshots(ctx, stored.Tenant, stored.VM)
+	if err != nil {
+		return stored
+	}
+	if i := slices.IndexFunc(list.Items, func(s api.Snapshot) bool { return s.ID == stored.ID }); i >= 0 {
+		return &list.Items[i]
+	}
+	return stored
 }
 
 func revertSnapshotCommand(a *app) *cobra.Command {

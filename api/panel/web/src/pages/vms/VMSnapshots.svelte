@@ -1,6 +1,7 @@
 <script lang="ts">
   import { act } from '$/act/act.svelte'
   import type { Objects } from '$/api/client'
+  import { polled } from '$/live/polled.svelte'
   import { follow } from '$/live/store.svelte'
   import Button from '$/parts/Button.svelte'
   import Card from '$/parts/Card.svelte'
@@ -12,10 +13,14 @@
   let { vm }: { vm: Objects['VM'] } = $props()
 
   const all = follow('snapshot')
+  const stored = $derived(all.items.filter((snapshot) => snapshot.vm_id === vm.id))
+  // The VM's own list knows whether the volumes of a snapshot still exist.
+  const judged = polled<{ items: Objects['Snapshot'][] }>(() => `/v1/vms/${vm.name}/snapshots?tenant=${vm.tenant ?? 'default'}`, () => [vm.modified, stored])
+  const current = (snapshot: Objects['Snapshot']) => judged.now?.items.find((one) => one.id === snapshot.id && one.modified === snapshot.modified) ?? snapshot
   const own = (snapshot: Objects['Snapshot']): string => snapshot.name.slice(snapshot.name.indexOf('.') + 1)
   const tree = $derived(
     branches(
-      all.items.filter((snapshot) => snapshot.vm_id === vm.id).sort((a, b) => (a.created ?? 0) - (b.created ?? 0)),
+      stored.map(current).sort((a, b) => (a.created ?? 0) - (b.created ?? 0)),
       own,
       (snapshot) => snapshot.parent,
     ),
