@@ -184,6 +184,7 @@ func (a *app) plan(cmd *cobra.Command, c *client.Client, f *fileFlags, destroy b
 			p.Differences = append(p.Differences, spec.Prune(set.Name, set.Objects, have.list)...)
 		}
 		a.skipAway(away, p)
+		p.Warnings = append(p.Warnings, healthWarnings(cmd.Context(), c, set.Objects, have)...)
 	}
 	if err := p.reviewRecoveryKeys(cmd.Context(), a, c); err != nil {
 		return nil, err
@@ -415,7 +416,7 @@ func (a *app) carryOut(cmd *cobra.Command, f *applyFlags, destroy bool) error {
 		if err := f.awaitDownloads(cmd, a, c, p); err != nil {
 			return err
 		}
-		return a.result(outcome{Changed: 0}, "nothing to do")
+		return a.showUnchanged(p)
 	}
 	if f.plan || !a.structured() {
 		if err := a.showProposal(p); err != nil || f.plan {
@@ -466,20 +467,36 @@ func (a *app) carryOut(cmd *cobra.Command, f *applyFlags, destroy bool) error {
 	return a.afterApply(ctx, c, p, f.wait)
 }
 
+// showUnchanged ends an apply that has nothing to change.
+func (a *app) showUnchanged(p *proposal) error {
+	if a.structured() || len(p.Warnings) == 0 {
+		return a.result(outcome{Warnings: p.Warnings}, "nothing to do")
+	}
+	for _, warning := range p.Warnings {
+		a.say(2, warning)
+	}
+	a.printf("nothing to do, but see the warnings above\n")
+	return nil
+}
+
 // outcome is what apply and destroy tell programs.
 type outcome struct {
-	Changed int     `json:"changed"`
-	VMs     []vmRow `json:"vms,omitzero"`
+	Changed  int      `json:"changed"`
+	VMs      []vmRow  `json:"vms,omitzero"`
+	Warnings []string `json:"warnings,omitzero"` // of the plan
 }
 
 // afterApply waits for the VMs that changed, and tells what became of them.
 func (a *app) afterApply(ctx context.Context, c *client.Client, p *proposal, wait bool) error {
-	done := outcome{Changed: len(p.apply.Operations) + len(p.late.Operations)}
+	done := outcome{Changed: len(p.apply.Operations) + len(p.late.Operations), Warnings: p.Warnings}
 	for _, n := range p.Networks {
 		a.notef("the network of %s is changing; see: debvisor host-network show %[1]s", clean(n.Node))
 	}
 	var problems []error
 	for _, d := range p.Differences {
+		if d.Kind == api.KindHostConfig && (d.Action == spec.Create || d.Action == spec.Update) && !a.structured() {
+			a.notef("host_config %s rolls out in the background; see: debvisor host-config status %[1]s --wait", clean(d.Key))
+		}
 		vm, ok := d.After.(*api.VM)
 		if !ok || !wait || d.Action == spec.None || !vm.On() {
 			continue

@@ -30,7 +30,8 @@ type hostConfigRow struct {
 // hostStatus is a rollout with its nodes.
 type hostStatus struct {
 	api.HostRollout
-	Nodes []api.HostState `json:"nodes"`
+	Nodes      []api.HostState `json:"nodes"`
+	Conditions []api.Condition `json:"conditions,omitzero"` // worst first
 }
 
 func (s *hostStatus) count(match func(*api.HostState) bool) (n int) {
@@ -54,8 +55,8 @@ func (s *hostStatus) stuck(waited time.Duration) string {
 	return ""
 }
 
-// hostStatuses reads every rollout, and then the states of the nodes.
-func hostStatuses(ctx context.Context, c *client.Client, o client.ReadOptions) (map[string]hostStatus, error) {
+// hostStatuses reads every rollout, then the states of the nodes, and then the conditions of one kind.
+func hostStatuses(ctx context.Context, c *client.Client, kind string, o client.ReadOptions) (map[string]hostStatus, error) {
 	rollouts, err := client.Resource[api.HostRollout](c, api.KindHostRollout).All(ctx, client.ListOptions{ReadOptions: o})
 	if err != nil {
 		return nil, err
@@ -64,10 +65,21 @@ func hostStatuses(ctx context.Context, c *client.Client, o client.ReadOptions) (
 	if err != nil {
 		return nil, err
 	}
+	var conditions map[string][]api.Condition
+	if o.At == 0 { // conditions have no history
+		conditions, err = conditionsByKey(ctx, c, kind)
+		if err != nil {
+			return nil, err
+		}
+	}
 	all := map[string]hostStatus{}
 	for _, r := range rollouts.Items {
 		nodes := slices.DeleteFunc(slices.Clone(states.Items), func(s api.HostState) bool { return s.Config != r.Name })
-		all[r.Name] = hostStatus{r, items(nodes)}
+		key := r.Name
+		if node, ok := api.HostNetworkNode(r.Name); ok {
+			key = node
+		}
+		all[r.Name] = hostStatus{r, items(nodes), conditions[key]}
 	}
 	return all, nil
 }
@@ -90,7 +102,7 @@ func hostConfigs() *noun[hostConfigRow] {
 		if err != nil {
 			return nil, err
 		}
-		statuses, err := hostStatuses(ctx, c, o.ReadOptions)
+		statuses, err := hostStatuses(ctx, c, kind.Name, o.ReadOptions)
 		out := &client.List[hostConfigRow]{Index: list.Index}
 		for _, config := range list.Items {
 			out.Items = append(out.Items, hostConfigRow{config, statuses[config.Name]})
@@ -102,7 +114,7 @@ func hostConfigs() *noun[hostConfigRow] {
 		if err != nil {
 			return nil, err
 		}
-		statuses, err := hostStatuses(ctx, c, o)
+		statuses, err := hostStatuses(ctx, c, kind.Name, o)
 		return &hostConfigRow{*config, statuses[name]}, err
 	}
 	n.columns = slices.Concat([]column[hostConfigRow]{nameColumn(n.head)}, hostConfigColumns(), metaColumns(n.head))
@@ -129,6 +141,7 @@ func hostConfigColumns() []column[hostConfigRow] {
 		of("DRIFTED", false, func(r *hostConfigRow) string {
 			return strconv.Itoa(r.Status.count(func(s *api.HostState) bool { return len(s.Drift) > 0 }))
 		}),
+		of("HEALTH", false, func(r *hostConfigRow) string { return worstState(r.Status.Conditions) }),
 		of("SELECTOR", true, func(r *hostConfigRow) string { return labelText(r.Nodes) }),
 		of("FILES", true, func(r *hostConfigRow) string {
 			var paths []string
@@ -235,6 +248,9 @@ func hostStatusCommand(a *app) *cobra.Command {
 		summary := wrap(clean(status.Summary(status.Nodes)), a.limit(), 2, 0)
 		if err := a.result(status, "%s\n%s", summary, strings.TrimSuffix(t.render(a.limit()), "\n")); err != nil {
 			return err
+		}
+		if !a.structured() {
+			a.printProblems(status.Conditions)
 		}
 		if wait && stuck != "" {
 			return fmt.Errorf("the rollout of %s cannot continue: %s", name, stuck)

@@ -64,6 +64,10 @@ func TestAHostConfigIsRolledOutAndBack(t *testing.T) {
 	settles(statusError, "pool a", "hidden-one", "rolled back", "validation", "is not complete")
 	u.must("apply" + file("pool broken", "report"))
 	settles(statusError, "pool a", "hidden-one", "rolled back", "the check failed")
+	u.says("host-config list", "failing")
+	for _, verb := range []string{"plan", "apply"} {
+		u.says(verb+file("pool broken", "report"), "warning: failing now", "rolled back")
+	}
 	u.says("notifications list -o wide", "version 3 of host_config site failed on node1")
 	u.says("host-config diff site --from 1", "file /etc/site.conf\n-pool a\n+pool broken")
 
@@ -78,6 +82,8 @@ func TestAHostConfigIsRolledOutAndBack(t *testing.T) {
 	settles(statusDone, "pool b", "hidden-two", "version 5")
 	u.must("host-config rollback site")
 	settles(statusDone, "pool b", "hidden-one", "complete: 1 of 1 nodes have version 4")
+	u.must("health host_config/site")
+	u.says("apply"+file("pool b", "report"), "version 5 of host_config/site was rolled back")
 
 	writeIn(t, etc, "site.conf", "edited")
 	u.says("host-config drift site", "file /etc/site.conf has different content")

@@ -20,7 +20,8 @@ const networkResultWait = 3 * time.Minute
 // hostNetworkRow is a host network with the state of its last change.
 type hostNetworkRow struct {
 	api.HostNetwork
-	Status api.HostState `json:"status"`
+	Status     api.HostState   `json:"status"`
+	Conditions []api.Condition `json:"conditions,omitzero"` // worst first
 }
 
 func hostNetworks() *noun[hostNetworkRow] {
@@ -32,16 +33,18 @@ func hostNetworks() *noun[hostNetworkRow] {
 		if err != nil {
 			return nil, err
 		}
-		statuses, err := hostStatuses(ctx, c, o.ReadOptions)
+		statuses, err := hostStatuses(ctx, c, api.KindHostNetwork, o.ReadOptions)
 		out := &client.List[hostNetworkRow]{Index: list.Index}
 		for _, network := range list.Items {
-			out.Items = append(out.Items, hostNetworkRow{network, append(statuses[api.HostNetworkConfig(network.Name)].Nodes, api.HostState{})[0]})
+			status := statuses[api.HostNetworkConfig(network.Name)]
+			out.Items = append(out.Items, hostNetworkRow{network, append(status.Nodes, api.HostState{})[0], status.Conditions})
 		}
 		return out, err
 	}
 	n.columns = append([]column[hostNetworkRow]{nameColumn(n.head),
 		{title: "STATE", keep: true, value: func(_ *app, r *hostNetworkRow) string { return dash(r.Status.State) }},
 		{title: "INTERFACES", value: func(_ *app, r *hostNetworkRow) string { return fmt.Sprint(len(r.Interfaces)) }},
+		{title: "HEALTH", keep: true, value: func(_ *app, r *hostNetworkRow) string { return dash(worstState(r.Conditions)) }},
 		{title: "DETAILS", value: func(_ *app, r *hostNetworkRow) string {
 			return dash(cmp.Or(r.Status.Reason, strings.Join(r.Status.Drift, "; ")))
 		}},

@@ -262,10 +262,12 @@ type replicationRow struct {
 	Unconfirmed bool              `json:"unconfirmed"`
 	Armed       bool              `json:"armed"`
 	Warnings    []string          `json:"warnings,omitzero"`
+	Conditions  []api.Condition   `json:"conditions,omitzero"` // worst first
 }
 
-func (a *app) replicationRow(rep api.Replication, plans []api.RecoveryPlan) replicationRow {
-	r := replicationRow{Replication: rep, Unconfirmed: len(rep.Awaited) > 0, Armed: recovery.Armed(&rep), Status: "ok"}
+func (a *app) replicationRow(rep api.Replication, plans []api.RecoveryPlan, conditions []api.Condition) replicationRow {
+	r := replicationRow{Replication: rep, Unconfirmed: len(rep.Awaited) > 0, Armed: recovery.Armed(&rep), Status: "ok",
+		Conditions: conditions}
 	lag, hasPoint := rep.Lag(a.now())
 	if i := slices.IndexFunc(plans, func(p api.RecoveryPlan) bool { return p.Tenant == rep.Tenant && p.Name == rep.Name }); i >= 0 {
 		r.Plan, r.LagSeconds = &plans[i], lag.Seconds()
@@ -274,7 +276,9 @@ func (a *app) replicationRow(rep api.Replication, plans []api.RecoveryPlan) repl
 	case r.Unconfirmed:
 		r.Status = "unconfirmed"
 	case r.Plan == nil:
-	case lag > r.Plan.RPOLimit():
+	case len(conditions) > 0:
+		r.Status = planStatus(conditions[0], hasPoint)
+	case lag > r.Plan.RPOLimit(): // a server of an older release has no conditions
 		r.Status = "RPO missed"
 	case len(recovery.Problems(&rep))+len(recovery.Errors(&rep)) > 0:
 		r.Status = "error"
@@ -282,6 +286,19 @@ func (a *app) replicationRow(rep api.Replication, plans []api.RecoveryPlan) repl
 		r.Status = "first sync"
 	}
 	return r
+}
+
+// planStatus names the worst condition of a plan.
+func planStatus(worst api.Condition, hasPoint bool) string {
+	switch {
+	case worst.State == api.ConditionUnknown && !hasPoint:
+		return "first sync"
+	case worst.State != api.ConditionFailing:
+		return worst.State
+	case worst.Code == api.EventRPOMissed:
+		return "RPO missed"
+	}
+	return "error"
 }
 
 func replicationStatusCommand(a *app) *cobra.Command {
@@ -303,10 +320,14 @@ func replicationStatusCommand(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			conditions, err := conditionsByKey(ctx, c, api.KindRecoveryPlan)
+			if err != nil {
+				return err
+			}
 			rows := []replicationRow{}
 			for _, rep := range states.Items {
 				if len(args) == 0 || rep.Name == args[0] {
-					row := a.replicationRow(rep, plans.Items)
+					row := a.replicationRow(rep, plans.Items, conditions[api.Key(rep.Tenant, rep.Name)])
 					row.Warnings = append(warnings[api.Key(rep.Tenant, rep.Name)], keptTestWarnings(ctx, c, &rep)...)
 					rows = append(rows, row)
 				}
@@ -413,10 +434,22 @@ func (a *app) printPoints(rep *api.Replication) {
 	}
 }
 
+func (r *replicationRow) problems() (texts []string) {
+	if len(r.Conditions) == 0 {
+		return slices.Concat(recovery.Problems(&r.Replication), recovery.Errors(&r.Replication))
+	}
+	for _, c := range r.Conditions {
+		if c.State != api.ConditionOK {
+			texts = append(texts, strings.TrimPrefix(c.Reason, "recovery plan "+c.Key()+": "))
+		}
+	}
+	return texts
+}
+
 func (a *app) printReplicationProblems(rows []replicationRow) {
 	gap := "\n"
 	for _, r := range rows {
-		for _, text := range slices.Concat(recovery.Problems(&r.Replication), recovery.Errors(&r.Replication), r.Warnings) {
+		for _, text := range slices.Concat(r.problems(), r.Warnings) {
 			a.printf("%s", gap)
 			a.say(2, r.Name+": "+text)
 			gap = ""

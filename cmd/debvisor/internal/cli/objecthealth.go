@@ -1,0 +1,86 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/api/spec"
+)
+
+// conditionsByKey has all conditions of the objects of a kind, worst first. A server of an older release has none.
+func conditionsByKey(ctx context.Context, c *client.Client, kind string) (map[string][]api.Condition, error) {
+	conditions, err := c.Conditions(ctx, client.ConditionQuery{Kind: kind, All: true})
+	if err != nil && api.CodeOf(err) != api.CodeNotFound {
+		return nil, err
+	}
+	byKey := map[string][]api.Condition{}
+	for _, one := range conditions {
+		byKey[one.Key()] = append(byKey[one.Key()], one)
+	}
+	return byKey, nil
+}
+
+// worstState is the state of the first condition, or empty.
+func worstState(conditions []api.Condition) string {
+	if len(conditions) == 0 {
+		return ""
+	}
+	return conditions[0].State
+}
+
+// healthWarnings names the failing conditions of the declared objects that exist. It never keeps a file from being applied.
+func healthWarnings(ctx context.Context, c *client.Client, desired []spec.Object, have *inventory) (warnings []string) {
+	declared := map[string]bool{}
+	for _, o := range desired {
+		if have.current(o.Kind, o.Key) != nil {
+			declared[o.Kind+"/"+o.Key] = true
+		}
+	}
+	if len(declared) == 0 {
+		return nil
+	}
+	conditions, err := c.Conditions(ctx, client.ConditionQuery{})
+	if err != nil && api.CodeOf(err) != api.CodeNotFound { // an older release has no conditions
+		return []string{uncheckedWarning(err)}
+	}
+	reported := map[string]bool{}
+	for _, one := range conditions {
+		ref := one.Kind + "/" + one.Key()
+		if one.State == api.ConditionFailing && declared[ref] {
+			warnings = append(warnings, fmt.Sprintf("%sfailing now: %s; next: %s", api.PlanWarning, one.Reason, one.Next))
+			reported[ref] = reported[ref] || one.Code == api.EventHostConfigFailed
+		}
+	}
+	if slices.ContainsFunc(desired, func(o spec.Object) bool { return o.Kind == api.KindHostConfig || o.Kind == api.KindHostNetwork }) {
+		warnings = append(warnings, rollbackWarnings(ctx, c, func(ref string) bool { return declared[ref] && !reported[ref] })...)
+	}
+	return warnings
+}
+
+// rollbackWarnings covers the rollbacks that are no failing condition: those of a user, and all on an older release.
+func rollbackWarnings(ctx context.Context, c *client.Client, wanted func(ref string) bool) (warnings []string) {
+	rollouts, err := client.Resource[api.HostRollout](c, api.KindHostRollout).All(ctx, client.ListOptions{})
+	if err != nil {
+		return []string{uncheckedWarning(err)}
+	}
+	for _, r := range rollouts.Items {
+		ref := api.KindHostConfig + "/" + r.Name
+		command := "host-config promote " + r.Name
+		if node, ok := api.HostNetworkNode(r.Name); ok {
+			ref = api.KindHostNetwork + "/" + node
+			command = "host-network retry " + node
+		}
+		if r.Target != r.Latest && wanted(ref) {
+			warnings = append(warnings, fmt.Sprintf("%sversion %d of %s was rolled back; roll it out again with: debvisor %s",
+				api.PlanWarning, r.Latest, ref, command))
+		}
+	}
+	return warnings
+}
+
+func uncheckedWarning(err error) string {
+	return api.PlanWarning + "the health of the declared objects is unknown: " + err.Error()
+}
