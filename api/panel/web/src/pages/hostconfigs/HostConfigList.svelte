@@ -1,5 +1,6 @@
 <script lang="ts">
   import { follow } from '$/live/store.svelte'
+  import { verdicts } from '$/live/verdicts.svelte'
   import Meter from '$/parts/Meter.svelte'
   import Page from '$/parts/Page.svelte'
   import ProblemView from '$/parts/ProblemView.svelte'
@@ -7,24 +8,25 @@
   import Table from '$/parts/Table.svelte'
   import type { Column } from '$/parts/table'
   import t from '$/texts/en/hostconfigs'
-  import { progressOf, stateOf } from './rollout'
+  import { healthOf, progressOf } from './rollout'
 
   const configs = follow('host_config')
   const rollouts = follow('host_rollout')
   const states = follow('host_state')
+  const conditionsOf = verdicts('host_config', () => [rollouts.items, states.items])
 
   const rows = $derived(configs.items.map(({ name }) => ({ name, rollout: rollouts.get(name), nodes: states.items.filter((one) => one.config === name) })))
   type Row = (typeof rows)[number]
 
   const columns: Column<Row>[] = [
     { id: 'name', title: t.name, value: (row) => row.name },
-    { id: 'state', title: t.state, value: (row) => stateOf(row.rollout).text, cell: state, width: 160 },
+    { id: 'state', title: t.state, value: (row) => healthOf(row.rollout, conditionsOf(row)).text, cell: state, width: 160 },
     { id: 'rollout', title: t.rollout, value: (row) => row.rollout?.target, cell: progress, width: 260, minor: true },
     { id: 'drifted', title: t.drifted, value: (row) => row.nodes.filter((one) => one.drift?.length).length, width: 90, end: true, minor: true },
   ]
 </script>
 
-{#snippet state(row: Row)}<State {...stateOf(row.rollout)} />{/snippet}
+{#snippet state(row: Row)}<State {...healthOf(row.rollout, conditionsOf(row))} />{/snippet}
 {#snippet progress(row: Row)}<Meter {...progressOf(row.rollout, row.nodes)} bare />{/snippet}
 
 <Page title={t.title} fill>

@@ -1,6 +1,7 @@
 <script lang="ts">
   import { api, data, problemOf } from '$/api/client'
   import { follow } from '$/live/store.svelte'
+  import { reasonsOf, verdicts } from '$/live/verdicts.svelte'
   import Ref from '$/pages/Ref.svelte'
   import Button from '$/parts/Button.svelte'
   import Card from '$/parts/Card.svelte'
@@ -12,17 +13,19 @@
   import Time from '$/parts/Time.svelte'
   import { refusal } from '$/session/can.svelte'
   import t from '$/texts/en/hostconfigs'
-  import { progressOf, stateOf, steer } from './rollout'
+  import { healthOf, progressOf, stateOf, steer } from './rollout'
 
   let { name, tab = '' }: { name: string; tab?: string } = $props()
 
   const configs = follow('host_config')
   const rollouts = follow('host_rollout')
   const states = follow('host_state')
+  const conditionsOf = verdicts('host_config', () => [rollouts.items, states.items])
   const allVersions = follow('config_version')
   const rollout = $derived(rollouts.get(name))
   const nodes = $derived(states.items.filter((one) => one.config === name))
   const versions = $derived(allVersions.items.filter((one) => one.config === name).sort((a, b) => b.number - a.number))
+  const problems = $derived(reasonsOf(conditionsOf({ name })) || rollout?.reason)
   const reason = $derived(refusal('update', 'host_config', '', name))
 
   let chosen = $state(0)
@@ -31,7 +34,7 @@
   const diff = $derived(to ? data(api.GET('/v1/host_configs/{name}/diff', { params: { path: { name }, query: { from, to } } })) : undefined)
 </script>
 
-{#snippet status()}<State {...stateOf(rollout)} />{/snippet}
+{#snippet status()}<State {...healthOf(rollout, conditionsOf({ name }))} />{/snippet}
 
 <ObjectPage kind="host_config" {name} {tab} above={{ title: t.title, href: '/host-configs' }} object={configs.get(name)} list={configs} state={status} why>
   {#snippet about(config)}{config.description ?? ''}{/snippet}
@@ -43,7 +46,7 @@
   {/snippet}
   <Card title={t.rollout}>
     <Meter {...progressOf(rollout, nodes)} />
-    {#if rollout?.reason}<p>{rollout.reason}</p>{/if}
+    {#if problems}<p>{problems}</p>{/if}
     {#if nodes.length}
       <table aria-label={t.nodes}>
         <thead><tr><th>{t.node}</th><th>{t.state}</th><th>{t.version}</th><th>{t.details}</th></tr></thead>

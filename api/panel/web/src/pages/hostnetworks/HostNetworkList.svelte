@@ -1,20 +1,22 @@
 <script lang="ts">
   import { follow } from '$/live/store.svelte'
+  import { verdicts } from '$/live/verdicts.svelte'
   import Card from '$/parts/Card.svelte'
   import Page from '$/parts/Page.svelte'
   import ProblemView from '$/parts/ProblemView.svelte'
   import Rows, { type Cell } from '$/parts/Rows.svelte'
   import t from '$/texts/en/hostnetworks'
-  import { stateOf } from '../hostconfigs/rollout'
+  import { healthOf } from '../hostconfigs/rollout'
   import { detailsOf, stateKey } from './interface'
 
   const nodes = follow('node')
   const networks = follow('host_network')
   const states = follow('host_state')
+  const conditionsOf = verdicts('host_network', () => states.items)
 
   function row({ name }: { name: string }): Cell[] {
     const [network, state] = [networks.get(name), states.get(stateKey(name))]
-    const texts = [network ? stateOf(state).text : t.unmanaged, network?.interfaces?.map((one) => one.name).join(', '), detailsOf(state)]
+    const texts = [network ? healthOf(state, conditionsOf({ name })).text : t.unmanaged, network?.interfaces?.map((one) => one.name).join(', '), detailsOf(state)]
     return [{ text: name, href: `/host-networks/${name}` }, ...texts.map((text) => ({ text }))]
   }
 </script>

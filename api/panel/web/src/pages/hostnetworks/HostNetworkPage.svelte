@@ -3,6 +3,7 @@
   import type { Objects } from '$/api/client'
   import { polled } from '$/live/polled.svelte'
   import { follow } from '$/live/store.svelte'
+  import { reasonsOf, verdicts } from '$/live/verdicts.svelte'
   import Button from '$/parts/Button.svelte'
   import Card from '$/parts/Card.svelte'
   import ObjectPage from '$/parts/ObjectPage.svelte'
@@ -11,7 +12,7 @@
   import State from '$/parts/State.svelte'
   import { refusal } from '$/session/can.svelte'
   import t from '$/texts/en/hostnetworks'
-  import { stateOf } from '../hostconfigs/rollout'
+  import { healthOf } from '../hostconfigs/rollout'
   import { detailsOf, lowerOf, stateKey } from './interface'
 
   let { name, tab = '' }: { name: string; tab?: string } = $props()
@@ -19,6 +20,7 @@
   const above = { title: t.title, href: '/host-networks' }
   const nodes = follow('node')
   const states = follow('host_state')
+  const conditionsOf = verdicts('host_network', () => states.items)
   const last = $derived(states.get(stateKey(name)))
   const host = polled<Objects['HostNetworkStatus']>(() => `/v1/host_networks/${name}/status`, () => last?.modified)
   const reason = $derived(refusal('update', 'host_network', '', name))
@@ -41,10 +43,10 @@
   }
 </script>
 
-{#snippet status()}{#if last}<State {...stateOf(last)} />{/if}{/snippet}
+{#snippet status()}{#if last}<State {...healthOf(last, conditionsOf({ name }))} />{/if}{/snippet}
 
 <ObjectPage kind="host_network" {name} {tab} {above} object={nodes.get(name)} list={nodes} state={status} why={!!last} history={!!last}>
-  {#snippet about()}{detailsOf(last)}{/snippet}
+  {#snippet about()}{detailsOf(last) || reasonsOf(conditionsOf({ name }))}{/snippet}
   {#snippet actions()}
     {#if last?.state === 'watching' && last.reason}
       <Button icon="play" look="primary" {reason} onclick={() => steer('confirm')}>{t.verbs.confirm}</Button>

@@ -1,5 +1,6 @@
 <script lang="ts">
   import { follow } from '$/live/store.svelte'
+  import { verdicts } from '$/live/verdicts.svelte'
   import Page from '$/parts/Page.svelte'
   import ProblemView from '$/parts/ProblemView.svelte'
   import State from '$/parts/State.svelte'
@@ -11,7 +12,8 @@
 
   const [plans, states, time] = [follow('recovery_plan'), follow('replication'), clock()]
   const rows = $derived(states.items.filter((rep) => !settings.tenant || rep.tenant === settings.tenant))
-  const lookOf = (rep: Replication) => look(stateOf(rep, plans.get(keyOf(rep)), time.now))
+  const conditionsOf = verdicts('recovery_plan', () => states.items)
+  const lookOf = (rep: Replication) => look(stateOf(rep, conditionsOf(rep)))
 
   const columns: Column<Replication>[] = [
     { id: 'name', title: t.name, value: (rep) => rep.name },

@@ -1,6 +1,7 @@
 <script lang="ts">
   import { bytes, moment } from '$/format'
   import { follow } from '$/live/store.svelte'
+  import { reasonsOf, verdicts } from '$/live/verdicts.svelte'
   import Button from '$/parts/Button.svelte'
   import Card from '$/parts/Card.svelte'
   import Facts from '$/parts/Facts.svelte'
@@ -10,13 +11,15 @@
   import { refusal } from '$/session/can.svelte'
   import t from '$/texts/en/recovery'
   import FailoverSteps from './FailoverSteps.svelte'
-  import { type Replication, clock, endTest, failOver, keyOf, lagOf, look, measured, newestOf, perform, problemsOf, retentionOf, retry, rpoOf, stateOf } from './recovery.svelte'
+  import { type Replication, clock, endTest, failOver, keyOf, lagOf, look, measured, newestOf, perform, retentionOf, retry, rpoOf, stateOf } from './recovery.svelte'
 
   let { tenant, name, tab = '' }: { tenant: string; name: string; tab?: string } = $props()
 
   const [plans, states, failovers, time] = [follow('recovery_plan'), follow('replication'), follow('failover'), clock()]
   const plan = $derived(plans.get(`${tenant}/${name}`))
   const runs = $derived(failovers.items.filter((run) => run.tenant === tenant && run.plan === name).sort((a, b) => b.created! - a.created!))
+  const conditionsOf = verdicts('recovery_plan', () => [states.items, runs])
+  const problems = $derived(reasonsOf(conditionsOf({ tenant, name })))
   const forbidden = $derived(refusal('update', 'recovery_plan', tenant, name))
   const kept = $derived(runs[0]?.state === 'running' && runs[0].keep)
   const reason = $derived(forbidden ?? (runs[0]?.state === 'running' && !kept ? t.busy : undefined))
@@ -29,7 +32,7 @@
 </script>
 
 <ObjectPage kind="recovery_plan" {name} {tenant} {tab} above={{ title: t.title, href: '/recovery' }} object={states.get(`${tenant}/${name}`)} list={states} why={!!plan}>
-  {#snippet state(rep)}<State {...look(stateOf(rep, plan, time.now))} />{/snippet}
+  {#snippet state(rep)}<State {...look(stateOf(rep, conditionsOf(rep)))} />{/snippet}
   {#snippet about()}{plan?.description ?? ''}{/snippet}
   {#snippet actions(rep)}
     {#if plan}
@@ -54,7 +57,7 @@
     <Card>
       <Facts
         facts={[
-          { name: t.problem, value: problemsOf(rep).join(' · '), hidden: !problemsOf(rep).length },
+          { name: t.problem, value: problems, hidden: !problems },
           { name: t.role, value: t.roles[rep.role] },
           { name: t.owner, value: rep.owner_region },
           { name: t.targets, value: plan?.to?.join(', '), hidden: rep.role !== 'owner' },

@@ -3,6 +3,7 @@ import { tenantFlag } from '../../act/flags'
 import type { Objects } from '../../api/client'
 import { clusterNow } from '../../clock'
 import { duration, moment, span } from '../../format'
+import type { Condition } from '../../parts/condition'
 import type { Tone } from '../../parts/tone'
 import t from '../../texts/en/recovery'
 
@@ -43,21 +44,13 @@ export function lagOf(rep: Replication, now: number): string {
   return point ? duration((now - Date.parse(point.time)) / 1000) : ''
 }
 
-export function problemsOf(rep: Replication): string[] {
-  const targets = (rep.targets ?? []).flatMap(({ region, problem, error }) => [problem && t.cannotStart(region, problem), error && t.cannotSend(region, error)])
-  const omitted = rep.role === 'owner' && rep.omitted?.length ? t.omitted(rep.omitted.length) : ''
-  const waiting = rep.waiting?.length ? t.waitingCount(rep.waiting.length) : ''
-  const newest = rep.role === 'standby' ? rep.points?.[0]?.number : undefined
-  const unsent = (rep.unsent ?? []).filter((vm) => vm.last === newest).map((vm) => t.unsent(rep.owner_region, vm.name, vm.reason))
-  return [rep.awaited?.length ? t.unconfirmed : '', rep.error, omitted, waiting, ...unsent, ...targets].filter((text): text is string => !!text)
-}
-
-export function stateOf(rep: Replication, plan: Plan | undefined, now: number): string {
-  const point = newestOf(rep)
+/** stateOf names the worst condition of a plan. */
+export function stateOf(rep: Replication, [worst]: Condition[]): string {
   if (rep.awaited?.length) return 'unconfirmed'
-  if (!plan) return 'ok' // a witness
-  if (now - Date.parse(point?.time ?? rep.created_at ?? '') > rpoSeconds(plan) * 1000) return 'missed'
-  return problemsOf(rep).length ? 'error' : point ? 'ok' : 'first'
+  if (rep.role === 'witness') return 'ok'
+  if (!worst) return 'unknown'
+  if (worst.state === 'failing') return worst.code === 'rpo_missed' ? 'missed' : 'error'
+  return worst.state === 'unknown' && !newestOf(rep) ? 'first' : worst.state
 }
 
 export function perform(verb: 'sync' | 'keep', { name, tenant = 'default' }: Replication): void {

@@ -24,6 +24,9 @@ export default {
   showChanges: 'Show changes',
   paused: 'Paused',
   states: {
+    failing: 'Failing',
+    drifted: 'Drifted',
+    unknown: 'Unknown',
     running: 'Running',
     complete: 'Complete',
     rolling_back: 'Rolling back',
