@@ -46,6 +46,8 @@ type checkSubject struct{ plan, region string }
 type checker struct {
 	mu sync.Mutex
 
+	writtenPoint uint64 // of an older target: the last point that its standby volumes were seen to hold
+
 	// The last inspection of this region.
 	at        time.Time
 	survey    survey
@@ -115,7 +117,7 @@ func (s *Service) checkTarget(ctx context.Context, key, region string, fresh boo
 	defer cancel()
 	err := persist(within, checkLimit, func() error { return s.call(within, region, ServiceCheck, in, &out) })
 	if api.CodeOf(err) == api.CodeInvalid { // it has no such service
-		out, err = s.checkOlderTarget(within, rep, region)
+		out, err = s.checkOlderTarget(within, c, rep, region)
 	}
 	if ctx.Err() != nil {
 		return out, ctx.Err()
@@ -129,7 +131,7 @@ func (s *Service) checkTarget(ctx context.Context, key, region string, fresh boo
 }
 
 // checkOlderTarget asks a release without ServiceCheck what a failover would ask. That does not cover its store.
-func (s *Service) checkOlderTarget(ctx context.Context, rep *api.Replication, region string) (out CheckResult, _ error) {
+func (s *Service) checkOlderTarget(ctx context.Context, c *checker, rep *api.Replication, region string) (out CheckResult, _ error) {
 	question := Question{Plan: keyOf(rep), ID: rep.PlanID}
 	var ready Readiness
 	if err := s.call(ctx, region, ServiceReady, question, &ready); err != nil {
@@ -138,6 +140,12 @@ func (s *Service) checkOlderTarget(ctx context.Context, rep *api.Replication, re
 	var fit api.FailoverPreview
 	if err := s.call(ctx, region, ServiceFit, question, &fit); err != nil {
 		return out, err
+	}
+	if sent := rep.Target(region).Point; ready.Waiting == "" && sent != nil {
+		c.writtenPoint = sent.Number
+	}
+	if ready.Waiting != "" && fit.Point == c.writtenPoint { // it describes a lost standby as one that is being written
+		return failedCheck(cmp.Or(ready.Failure, "a standby is no longer ready; the region is "+ready.Waiting)), nil
 	}
 	return checkResult(cmp.Or(ready.Failure, fit.Problem), ready.Waiting != ""), nil
 }
