@@ -12,7 +12,7 @@
   {#each conditions as condition, i (i)}
     {@const href = link?.(condition)}
     <li>
-      <State tone={toneOfCondition(condition)} text={condition.not_set_up ? t.notSetUp : t.states[condition.state]} />
+      <State tone={toneOfCondition(condition)} text={condition.not_set_up ? t.notSetUp : (t.states[condition.state] ?? condition.state)} />
       <div>
         {#if href}<a {href}>{localTimes(condition.reason)}</a>{:else}{localTimes(condition.reason)}{/if}
         <p class="soft">

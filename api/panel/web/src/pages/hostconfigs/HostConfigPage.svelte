@@ -1,7 +1,7 @@
 <script lang="ts">
   import { api, data, problemOf } from '$/api/client'
   import { follow } from '$/live/store.svelte'
-  import { reasonsOf, verdicts } from '$/live/verdicts.svelte'
+  import { reasonsOf, verdicts } from '$/live/conditions.svelte'
   import Ref from '$/pages/Ref.svelte'
   import Button from '$/parts/Button.svelte'
   import Card from '$/parts/Card.svelte'

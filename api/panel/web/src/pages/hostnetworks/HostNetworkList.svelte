@@ -1,6 +1,6 @@
 <script lang="ts">
   import { follow } from '$/live/store.svelte'
-  import { verdicts } from '$/live/verdicts.svelte'
+  import { verdicts } from '$/live/conditions.svelte'
   import Card from '$/parts/Card.svelte'
   import Page from '$/parts/Page.svelte'
   import ProblemView from '$/parts/ProblemView.svelte'

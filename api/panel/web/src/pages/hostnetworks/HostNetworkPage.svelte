@@ -3,7 +3,7 @@
   import type { Objects } from '$/api/client'
   import { polled } from '$/live/polled.svelte'
   import { follow } from '$/live/store.svelte'
-  import { reasonsOf, verdicts } from '$/live/verdicts.svelte'
+  import { reasonsOf, verdicts } from '$/live/conditions.svelte'
   import Button from '$/parts/Button.svelte'
   import Card from '$/parts/Card.svelte'
   import ObjectPage from '$/parts/ObjectPage.svelte'

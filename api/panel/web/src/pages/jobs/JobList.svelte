@@ -10,12 +10,12 @@
   import { settings } from '$/settings.svelte'
   import areas from '$/texts/en/areas'
   import t from '$/texts/en/jobs'
-  import { followConditions } from './conditions.svelte'
+  import { followConditions } from '$/live/conditions.svelte'
   import { type Job, look, scheduleOf, stateOf, workOf } from './job'
 
   const jobs = follow('job')
   const states = follow('job_state')
-  const conditions = followConditions(() => [jobs.items, states.items])
+  const conditions = followConditions({ kind: 'job' }, () => [jobs.items, states.items])
   const rows = $derived(jobs.items.filter((job) => !settings.tenant || job.tenant === settings.tenant))
   const keyOf = (job: Job): string => `${job.tenant}/${job.name}`
   const lookOf = (job: Job) => look(stateOf(job, states.get(keyOf(job)), conditions.of(job)))

@@ -13,14 +13,14 @@
   import JobGraph from './JobGraph.svelte'
   import JobRun from './JobRun.svelte'
   import Timeline from './Timeline.svelte'
-  import { followConditions } from './conditions.svelte'
+  import { followConditions } from '$/live/conditions.svelte'
   import { type Job, hasActiveRuns, isActive, look, perform, scheduleOf, spanOf, stateOf, workOf } from './job'
 
   let { tenant, name, tab = '' }: { tenant: string; name: string; tab?: string } = $props()
 
   const jobs = follow('job')
   const states = follow('job_state')
-  const conditions = followConditions(() => [jobs.items, states.items])
+  const conditions = followConditions({ kind: 'job' }, () => [jobs.items, states.items])
   const job = $derived(jobs.get(`${tenant}/${name}`))
   const record = $derived(states.get(`${tenant}/${name}`))
   const lookOf = (job: Job) => look(stateOf(job, states.get(`${tenant}/${job.name}`), conditions.of(job)))

@@ -1,6 +1,6 @@
 <script lang="ts">
   import { health } from '$/frame/health.svelte'
-  import { polled } from '$/live/polled.svelte'
+  import { followConditions } from '$/live/conditions.svelte'
   import { hrefOf } from '$/pages/registry'
   import Button from '$/parts/Button.svelte'
   import Card from '$/parts/Card.svelte'
@@ -18,17 +18,14 @@
   let shown = $state(firstPage)
 
   const revision = $derived(changes + (health.status?.attention ?? []).map(({ kind, object }) => kind + (object ?? '')).join())
-  const answer = polled<Condition[]>(
-    () => '/v1/conditions',
-    () => revision,
-  )
-  const conditions = $derived(withoutEffects(answer.now ?? []))
+  const answer = followConditions({}, () => revision)
+  const conditions = $derived(withoutEffects(answer.all ?? []))
 </script>
 
 <Card title={t.title}>
   {#if answer.problem}
     <ProblemView problem={answer.problem} />
-  {:else if !answer.now}
+  {:else if !answer.all}
     <p class="soft">{t.checking}</p>
   {:else if !conditions.length}
     <State tone="good" text={t.fine} />

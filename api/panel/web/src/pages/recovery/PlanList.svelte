@@ -1,6 +1,6 @@
 <script lang="ts">
   import { follow } from '$/live/store.svelte'
-  import { verdicts } from '$/live/verdicts.svelte'
+  import { verdicts } from '$/live/conditions.svelte'
   import Page from '$/parts/Page.svelte'
   import ProblemView from '$/parts/ProblemView.svelte'
   import State from '$/parts/State.svelte'

@@ -1,7 +1,7 @@
 <script lang="ts">
   import { bytes, moment } from '$/format'
   import { follow } from '$/live/store.svelte'
-  import { reasonsOf, verdicts } from '$/live/verdicts.svelte'
+  import { reasonsOf, verdicts } from '$/live/conditions.svelte'
   import Button from '$/parts/Button.svelte'
   import Card from '$/parts/Card.svelte'
   import Facts from '$/parts/Facts.svelte'
