@@ -32,7 +32,7 @@ func TestComplianceChecksFailUntilTheirRemedy(t *testing.T) {
 		{"redundancy", "cluster arm"},
 		{"host-config", "apply -f " + hosts},
 		{"firewalls", "firewall create closed", "vm nic set web lan --firewall closed"},
-		{"alerting", "alert receiver create hook --url https://127.0.0.1:1/hook", "alert route create all --to hook"},
+		{"alerting", "alert receiver create hook --url https://127.0.0.1:1/hook", "alert route create all --to hook --group-wait 1h"},
 		{"rules", "compliance fix --yes"},
 		{"backups", "backup-store create main --url " + dir + "/store --recovery-key-out " + dir + "/key",
 			"backup create web --store main --name first", "backup-policy create all --all-vms --store main --every 24h"},
@@ -48,7 +48,11 @@ func TestComplianceChecksFailUntilTheirRemedy(t *testing.T) {
 		for _, remedy := range step[1:] {
 			u.must(remedy)
 		}
-		u.eventually(step[0]+" passes", func() bool { return is(api.ControlPassed) })
+		want := api.ControlPassed
+		if step[0] == "alerting" { // no message has reached its receiver; e2e/health has one that works
+			want = api.ControlManual
+		}
+		u.eventually(step[0]+" is "+want, func() bool { return is(want) })
 	}
 	for _, standard := range api.ComplianceStandards() {
 		for _, c := range u.complianceReport(standard).Controls {
