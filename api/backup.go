@@ -342,9 +342,16 @@ type PrunedBackups struct {
 // How well a VM is protected.
 const (
 	ProtectionOK      = "protected"
-	ProtectionAtRisk  = "at risk" // the newest backup has 80 % of the RPO
+	ProtectionAtRisk  = "at risk" // a condition is failing or unknown, or the newest backup has 80 % of the RPO
 	ProtectionOverdue = "overdue"
-	ProtectionNone    = "unprotected" // no policy covers it, or it has no good backup
+	ProtectionNone    = "unprotected" // no policy covers it, or it has no good backup in a usable store
+)
+
+// Values of the label "check", which distinguishes the conditions that one backup policy gives a VM.
+const (
+	CheckBackup      = "backup"
+	CheckCopy        = "copy"
+	CheckRestoreTest = "test"
 )
 
 // BackupStatus says whether VMs can be restored.
@@ -362,7 +369,7 @@ type VMBackupStatus struct {
 	Protection  string        `json:"protection"`
 	Reason      string        `json:"reason,omitzero"`
 	Policies    []string      `json:"policies,omitzero"`
-	Newest      string        `json:"newest,omitzero"` // newest good backup
+	Newest      string        `json:"newest,omitzero"` // newest good backup in a usable store
 	NewestAt    time.Time     `json:"newest_at,omitzero"`
 	RPO         time.Duration `json:"rpo_ns,omitzero"`
 	RTO         time.Duration `json:"rto_ns,omitzero"`

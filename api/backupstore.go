@@ -176,6 +176,9 @@ type BackupStoreState struct {
 
 	Warning         string        `json:"warning,omitzero" since:"3"`             // about its location, as of the last maintenance
 	BucketRetention time.Duration `json:"bucket_retention_ns,omitzero" since:"3"` // for which the bucket itself locks every upload
+
+	Outage     string    `json:"outage,omitzero" since:"3"`      // why the leader's probe cannot use the store; empty: it can
+	ReturnedAt time.Time `json:"returned_at,omitzero" since:"3"` // end of the last outage
 }
 
 // UsageSample is the size of a store at one time.
@@ -193,7 +196,7 @@ func (s *BackupStoreState) Writable() bool { return s.Generation > 0 && s.Epoch 
 // Text describes the state in a word.
 func (s *BackupStoreState) Text() string {
 	switch {
-	case s.Error != "":
+	case s.Error != "" || s.Outage != "":
 		return "error"
 	case s.Generation == 0:
 		return "opening"
@@ -201,6 +204,17 @@ func (s *BackupStoreState) Text() string {
 		return "read-only"
 	}
 	return "ready"
+}
+
+// TextFor is Text, given the state of the store's condition backup_failed.
+func (s *BackupStoreState) TextFor(condition string) string {
+	switch {
+	case condition == ConditionFailing && s.Text() != "read-only":
+		return "error"
+	case condition == ConditionUnknown && s.Generation > 0:
+		return ConditionUnknown
+	}
+	return s.Text()
 }
 
 // MaintainArgs are the arguments of TaskMaintainStore.

@@ -15,6 +15,8 @@ const (
 	EventJobFailed           = "job_failed"
 	EventBackupFailed        = "backup_failed"
 	EventBackupOverdue       = "backup_overdue"
+	EventBackupPolicyIdle    = "backup_policy_idle"
+	EventBackupStoreUnsafe   = "backup_store_unsafe"
 	EventBudgetReached       = "budget_reached"
 	EventLicenseExpiring     = "license_expiring"
 	EventLicenseExceeded     = "license_exceeded"
@@ -72,6 +74,8 @@ var conditionCodes = []ConditionCode{
 	{EventJobFailed, SeverityWarning, 0, 2, NoticeJobFailed, "The last run of a job failed."},
 	{EventBackupFailed, SeverityWarning, 0, 2, NoticeBackupFailed, "A backup, a restore test or the maintenance of a store failed."},
 	{EventBackupOverdue, SeverityWarning, 0, 2, "", "The newest backup of a VM is older than its RPO."},
+	{EventBackupPolicyIdle, SeverityWarning, 15 * time.Minute, 3, "", "A backup policy is disabled, or covers no VM."},
+	{EventBackupStoreUnsafe, SeverityWarning, time.Minute, 3, "", "The location of a backup store may lose its backups."},
 	{EventBudgetReached, SeverityWarning, 0, 2, "", "A month's cost or its forecast has reached a threshold of a budget."},
 	{EventLicenseExpiring, SeverityWarning, 0, 2, "", "A license expires within 30 days, or has expired."},
 	{EventLicenseExceeded, SeverityWarning, time.Minute, 2, "", "VMs use more of a software license than is owned."},

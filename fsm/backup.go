@@ -31,8 +31,12 @@ var (
 // BackupsOf lists the backups of a VM in a tenant, newest first.
 func BackupsOf(r Reader, tenant, vmID string) []*api.Backup {
 	all := slices.DeleteFunc(slices.Collect(Backups.By(r, "vm_id", vmID)), func(b *api.Backup) bool { return b.Tenant != tenant })
-	slices.SortStableFunc(all, func(a, b *api.Backup) int { return cmp.Or(b.Time.Compare(a.Time), cmp.Compare(b.Created, a.Created)) })
+	slices.SortStableFunc(all, newestBackupFirst)
 	return all
+}
+
+func newestBackupFirst(a, b *api.Backup) int {
+	return cmp.Or(b.Time.Compare(a.Time), cmp.Compare(b.Created, a.Created))
 }
 
 // BackupOfTask is the backup that a task is creating; nil: there is none.

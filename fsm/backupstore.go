@@ -28,7 +28,7 @@ var (
 func backupService() service {
 	return service{tables: []anyTable{BackupStores, BackupStoreStates, BackupPolicies, Backups, BackupDefinitions, VolumeRestores},
 		transitions: []erasable{AttachBackupStore, ReportBackupWork, DropBackups, RestoreBackup, KeepBackup,
-			ReportBackupDamage, ReportSalvage},
+			ReportBackupDamage, ReportSalvage, ReportStoreProbe},
 		rules: map[string]any{api.KindBackupStore: rule[api.BackupStore](checkBackupStore),
 			api.KindBackupPolicy: rule[api.BackupPolicy](checkBackupPolicy)},
 		tasks: map[string]taskHooks{
@@ -200,13 +200,42 @@ func endMaintenance(tx *Tx, t *api.Task) {
 	if args.Attach {
 		SealedSecrets.delete(tx, RecoverySecret(t.Object))
 	}
-	if state.Error, state.FailedAt = "", (time.Time{}); t.State != api.TaskDone {
+	if state.Error, state.FailedAt = "", (time.Time{}); t.State != api.TaskDone && !onlyFoundDamage(tx, t, have) {
 		state.Error, state.FailedAt = taskFailure(t), tx.Time
 	} else if args.Daily {
 		state.MaintainedAt = tx.Time
 	}
 	BackupStoreStates.put(tx, state)
 }
+
+// onlyFoundDamage is true for a complete scrub that has marked backups. Unlike an error of the store, the marks end with the damage.
+func onlyFoundDamage(tx *Tx, t *api.Task, state *api.BackupStoreState) bool {
+	return tx.ClusterVersion() >= VersionStoreReports && maintainArgs(t).Scrub && !state.ScrubbedAt.Before(t.CreatedAt) &&
+		slices.ContainsFunc(slices.Collect(Backups.By(tx, "store", state.Name)), func(b *api.Backup) bool { return b.Damage != "" })
+}
+
+// StoreProbe is the body of backup_store.probe.
+type StoreProbe struct {
+	Name     string `json:"name"`
+	Revision uint64 `json:"revision"`        // of the store that was probed
+	Outage   string `json:"outage,omitzero"` // empty: the store is usable
+}
+
+// ReportStoreProbe records that a store has disappeared or returned. Maintenance that has failed is due again on its return.
+var ReportStoreProbe = effect("backup_store.probe", func(tx *Tx, in StoreProbe) *api.Error {
+	if store := BackupStores.Get(tx, in.Name); store == nil || store.Modified != in.Revision {
+		return api.Errorf(api.CodeConflict, "has changed since the probe").On(api.KindBackupStore, in.Name)
+	}
+	state := *BackupStoreStates.Get(tx, in.Name)
+	if state.Outage != "" && in.Outage == "" {
+		state.ReturnedAt = tx.Time
+		state.Error = ""
+		state.FailedAt = time.Time{}
+	}
+	state.Outage = api.CleanText(in.Outage, api.TextLengthMax)
+	BackupStoreStates.put(tx, state)
+	return nil
+}).from(VersionStoreReports)
 
 // taskFailure says why a task did not succeed.
 func taskFailure(t *api.Task) string {

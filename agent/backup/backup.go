@@ -46,12 +46,14 @@ type Config struct {
 	Marks Marks
 	// CheckDirectory says what is wrong with a path of this node as a store, and whether that rules out a new one. It may be nil.
 	CheckDirectory func(path string) (problem string, unsafe bool)
+	// Probe has the leader record whether a store is usable, and waits briefly for that. It may be nil.
+	Probe func(ctx context.Context, store string)
 }
 
 // New returns the service.
 func New(c Config) agent.Service {
-	return agent.Service{Run: c.runRecovery, Restorer: c.openSource, LongTasks: map[string]agent.Handler{api.TaskBackup: c.backUp,
-		api.TaskCopyBackup: c.copy, api.TaskVerifyBackup: c.verify, api.TaskMaintainStore: c.maintain}}
+	return agent.Service{Run: c.runRecovery, Restorer: c.openSource, LongTasks: map[string]agent.Handler{api.TaskBackup: c.probing(c.backUp),
+		api.TaskCopyBackup: c.probing(c.copy), api.TaskVerifyBackup: c.probing(c.verify), api.TaskMaintainStore: c.probing(c.maintain)}}
 }
 
 // open opens a tenant's part of a store.

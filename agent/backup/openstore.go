@@ -21,7 +21,8 @@ func (m *maintenance) openStore(ctx context.Context) error {
 	case m.state.Generation == 0:
 		return m.create(ctx)
 	case m.state.Epoch == 0:
-		return nil
+		_, err := backupstore.Stat(ctx, m.backend)
+		return err
 	}
 	info, err := backupstore.Stat(ctx, m.backend)
 	if api.CodeOf(err) == api.CodeNotFound {

@@ -10,6 +10,7 @@ import (
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/cluster/compliance"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service/backup"
 )
 
 type complianceReportInput struct {
@@ -49,7 +50,8 @@ func (x *exchange) complianceReport(in *complianceReportInput) error {
 			return err
 		}
 		defer leave()
-		if report, err = compliance.Report(x.ctx(), view, x.now(), in.Standard, x.s.cfg.Journal.Verify); err != nil {
+		protection := backup.Protection(x.s.Evidence(x.ctx(), view))
+		if report, err = compliance.ReportWith(x.ctx(), view, x.now(), in.Standard, x.s.cfg.Journal.Verify, protection); err != nil {
 			return err
 		}
 	case in.Standard != "":

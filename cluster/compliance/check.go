@@ -42,6 +42,8 @@ type evidence struct {
 	now      time.Time
 	chain    api.AuditReport
 	chainErr error
+
+	protection *fsm.Protection
 }
 
 func (e *evidence) checks() []api.ComplianceCheck {
@@ -149,19 +151,25 @@ func (e *evidence) auditChain() api.ComplianceCheck {
 // backups relies on the format of backup stores, which has no unencrypted variant.
 func (e *evidence) backups() (backups, restores api.ComplianceCheck) {
 	var fresh, tested tally
-	protection := fsm.NewProtection(e.view, e.now)
 	for vm := range fsm.VMs.All(e.view) {
 		if fsm.IsTestVM(e.view, vm) || len(vm.Disks) == 0 {
 			continue
 		}
-		s, problem := protection.Of(vm), ""
-		recent := s.Protection == api.ProtectionOK || s.Protection == api.ProtectionAtRisk
+		s, verdicts := e.protection.Explain(vm)
+		recent := s.Protection != api.ProtectionNone
+		problem := ""
+		for _, v := range verdicts {
+			if v.Check != api.CheckRestoreTest {
+				recent = recent && v.State == api.ConditionOK
+			} else if v.State != api.ConditionOK {
+				problem = v.Reason
+			}
+		}
 		fresh.add(recent && (s.Test == nil || s.Test.Passed), api.KindVM, &vm.Meta, s.Reason)
 		switch {
+		case problem != "":
 		case s.Test == nil:
 			problem = "no backup has been tested"
-		case !s.Test.Passed:
-			problem = "its last restore test failed"
 		case e.now.Sub(s.Test.Time) > restoreAgeDaysMax*day:
 			problem = "its last restore test was on " + s.Test.Time.UTC().Format(time.DateOnly)
 		}

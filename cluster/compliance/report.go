@@ -25,13 +25,19 @@ type Verifier func(ctx context.Context, progress func(records uint64)) (api.Audi
 
 // Report judges the state. The standard may be written as people do, e.g. "SOC 2".
 func Report(ctx context.Context, view *fsm.View, now time.Time, name string, verify Verifier) (*api.ComplianceReport, error) {
+	return ReportWith(ctx, view, now, name, verify, fsm.NewProtection(view, now))
+}
+
+// ReportWith is Report with verdicts about backups that know more than the state, e.g. the permissions of owners.
+func ReportWith(ctx context.Context, view *fsm.View, now time.Time, name string, verify Verifier, protection *fsm.Protection) (
+	*api.ComplianceReport, error) {
 	id := strings.NewReplacer(" ", "", "-", "").Replace(strings.ToLower(name))
 	title, controls := standard(id)
 	if controls == nil {
 		return nil, api.Invalid("standard", "invalid value %q", api.CleanText(name, api.NameLengthMax)).
 			Allow("%s", strings.Join(api.ComplianceStandards(), ", "))
 	}
-	e := &evidence{view: view, now: now}
+	e := &evidence{view: view, now: now, protection: protection}
 	if e.chain, e.chainErr = verify(ctx, nil); ctx.Err() != nil {
 		return nil, ctx.Err()
 	}

@@ -11,6 +11,7 @@ func damageMakers() map[string]func(*Generator) fsm.Entry {
 	return map[string]func(*Generator) fsm.Entry{
 		fsm.ReportBackupDamage.Op(): (*Generator).backupDamage,
 		fsm.ReportSalvage.Op():      (*Generator).salvage,
+		fsm.ReportStoreProbe.Op():   (*Generator).storeProbe,
 	}
 }
 
@@ -26,4 +27,9 @@ func (g *Generator) salvage() fsm.Entry {
 	node := cmp.Or(fsm.Nodes.Get(g.view, replica.Node), &api.Node{})
 	return fsm.ReportSalvage.Entry(fsm.SalvageReport{Node: node.Name, Epoch: node.Epoch, VolumeID: replica.OfID,
 		Salvage: api.Salvage{ZeroedBytes: api.MiB, Zeroed: []api.ByteRange{{LengthBytes: api.MiB}}}})
+}
+
+func (g *Generator) storeProbe() fsm.Entry {
+	store := cmp.Or(row(g, list(fsm.BackupStores, g.view)), &api.BackupStore{})
+	return fsm.ReportStoreProbe.Entry(fsm.StoreProbe{Name: store.Name, Revision: store.Modified, Outage: pick(g, "", "it is not mounted")})
 }

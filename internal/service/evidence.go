@@ -55,6 +55,11 @@ type HostReporter interface {
 	HostReports(ctx context.Context, status *api.ClusterStatus) map[string]HostReport
 }
 
+// DownNodes returns Report.Down for use outside of a judge.
+func (e *Evidence) DownNodes() func(node string) bool {
+	return (&Report{reachable: e.reachability()}).Down
+}
+
 // reachability has the state of the condition node_down for each member.
 func (e *Evidence) reachability() map[string]string {
 	states := map[string]string{}

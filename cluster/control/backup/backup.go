@@ -17,10 +17,11 @@ import (
 )
 
 const (
-	idle      = 15 * time.Second       // between rounds when nothing changes
-	pause     = 100 * time.Millisecond // at least, between rounds
-	restShare = 20                     // the loop rests this many times as long as it computes
-	day       = 24 * time.Hour
+	idle       = 15 * time.Second       // between rounds when nothing changes
+	pause      = 100 * time.Millisecond // at least, between rounds
+	restShare  = 20                     // the loop rests this many times as long as it computes
+	reviewsMax = 8                      // dry runs of refused work in one round
+	day        = 24 * time.Hour
 )
 
 // Config connects the service to the cluster.
@@ -58,7 +59,7 @@ func New(c Config) control.Service {
 }
 
 func (c Config) run(ctx context.Context, l control.Leader) error {
-	refused := map[string]time.Time{} // e.g. a restore test that exceeds a quota
+	refused := refusals{} // e.g. a restore test that exceeds a quota
 	for {
 		advanced, view := l.State().Advanced(), l.State().Read()
 		if fsm.BackupStores.Len(view) == 0 {
@@ -68,21 +69,42 @@ func (c Config) run(ctx context.Context, l control.Leader) error {
 			continue
 		}
 		began, now := time.Now(), l.Now(view)
-		due := c.Due(view, now, func(about string) bool { return now.Before(refused[about]) })
+		refused.review(l.State(), now)
+		due := c.Due(view, now, func(about string) bool { return now.Before(refused[about].until) })
 		rest := max(pause, restShare*time.Since(began))
-		for about, until := range refused {
-			if now.After(until) {
-				delete(refused, about)
-			}
-		}
 		for _, d := range due {
 			if out, err := l.Propose(ctx, d.Entry); out.Err != nil {
-				refused[d.About] = now.Add(api.BackupRetry)
+				refused[d.About] = refusal{d.Entry, now.Add(api.BackupRetry)}
 				l.Log().Warn("scheduled backup work was refused", "work", d.About, "error", err)
 			}
 		}
 		if !l.Wait(ctx, rest, nil) || !l.Wait(ctx, idle, advanced) {
 			return nil
+		}
+	}
+}
+
+type refusal struct {
+	entry fsm.Entry
+	until time.Time
+}
+
+// refusals is the work that is not proposed again for now, by Work.About.
+type refusals map[string]refusal
+
+// review forgets old refusals, and those of a random sample whose cause is gone. Its dry runs write nothing to the log.
+func (all refusals) review(state *fsm.FSM, now time.Time) {
+	left := reviewsMax
+	for about, r := range all {
+		if now.After(r.until) {
+			delete(all, about)
+		} else if left > 0 {
+			left--
+			r.entry.Time = now
+			r.entry.By = "control"
+			if _, _, err := state.Plan([]fsm.Entry{r.entry}); err == nil {
+				delete(all, about)
+			}
 		}
 	}
 }
@@ -192,9 +214,26 @@ func (r *round) maintain(state *api.BackupStoreState) {
 	}
 	holds := len(fsm.UnsavedHolds(r.view, state.Name)) > 0
 	writes := state.Writable() && (deleting || holds || len(keys) > 0 && !slices.Equal(keys, state.Recipients))
-	if (daily || writes || state.Generation == 0) && r.now.Sub(state.FailedAt) >= api.BackupRetry {
+	if (daily || writes || state.Generation == 0) && (r.now.Sub(state.FailedAt) >= api.BackupRetry || r.scrubbedLast(state.Name)) {
 		r.submit(api.TaskMaintainStore, api.KindBackupStore, state.Name, api.MaintainArgs{Daily: daily})
 	}
+}
+
+// scrubbedLast reports whether the last maintenance of a store was a full scrub, whose failure must not delay other work.
+func (r *round) scrubbedLast(store string) bool {
+	last := &api.Task{}
+	for t := range fsm.Tasks.By(r.view, "object", api.KindBackupStore+"/"+store) {
+		if t.Modified > last.Modified {
+			last = t
+		}
+	}
+	var args api.MaintainArgs
+	return json.Unmarshal(last.Args, &args) == nil && args.Scrub
+}
+
+// repairedSince reports whether a store has returned or was edited after a failure, so that a retry need not wait.
+func (r *round) repairedSince(store string, failed time.Time) bool {
+	return fsm.BackupStoreStates.Get(r.view, store).ReturnedAt.After(failed) || fsm.BackupStores.Get(r.view, store).ModifiedAt.After(failed)
 }
 
 // series is the backups that one policy has made of one VM, newest first.
@@ -212,9 +251,10 @@ func (s series) newest(store string, condition func(*api.Backup) bool) *api.Back
 }
 
 // blocked reports whether a backup to the store is under way, or has just failed.
-func (r *round) blocked(s series, store string) bool {
+func (r *round) blocked(p *api.BackupPolicy, s series, store string) bool {
 	return fsm.WritableStore(r.view, store) != nil || s.newest(store, func(b *api.Backup) bool {
-		return b.State == api.BackupCreating || b.State == api.BackupFailed && r.now.Sub(b.ModifiedAt) < api.BackupRetry
+		return b.State == api.BackupCreating || b.State == api.BackupFailed && r.now.Sub(b.ModifiedAt) < api.BackupRetry &&
+			!r.repairedSince(store, b.ModifiedAt) && !r.repairedSince(p.Store, b.ModifiedAt)
 	}) != nil || r.writers["store/"+store] >= fsm.BackupStores.Get(r.view, store).Slots()
 }
 
@@ -263,7 +303,7 @@ func (r *round) backUp(p *api.BackupPolicy, s series) {
 	if node == "" && !r.placeable(s.vm) {
 		return
 	}
-	if r.blocked(s, p.Store) || r.writers["node/"+node] >= api.BackupsPerNode || fsm.Restoring(r.view, s.vm) {
+	if r.blocked(p, s, p.Store) || r.writers["node/"+node] >= api.BackupsPerNode || fsm.Restoring(r.view, s.vm) {
 		return
 	}
 	if r.submit(api.TaskBackup, api.KindVM, api.Key(p.Tenant, s.vm.Name), api.BackupArgs{Store: p.Store, Bandwidth: p.Bandwidth,
@@ -292,7 +332,7 @@ func (r *round) placeable(vm *api.VM) bool {
 
 // copy copies the newest backup only, so a second store that was away catches up at once.
 func (r *round) copy(p *api.BackupPolicy, s series, b *api.Backup) {
-	if p.CopyTo == "" || r.blocked(s, p.CopyTo) ||
+	if p.CopyTo == "" || r.blocked(p, s, p.CopyTo) ||
 		s.newest(p.CopyTo, func(c *api.Backup) bool { return c.Manifest == b.Manifest && c.State != api.BackupFailed }) != nil {
 		return
 	}
@@ -301,10 +341,15 @@ func (r *round) copy(p *api.BackupPolicy, s series, b *api.Backup) {
 	}
 }
 
-// test starts one restore test at a time in the cluster.
+// test starts one restore test at a time in the cluster. It repeats a failed one once its store or backup is repaired.
 func (r *round) test(p *api.BackupPolicy, s series, b *api.Backup) {
-	if p.Test != nil && !r.active[api.TaskTestBackup] && p.InWindow(r.now) &&
-		s.newest(p.Store, func(o *api.Backup) bool { return o.Test != nil && r.now.Sub(o.Test.Time) < p.Test.Every }) == nil {
+	current := func(o *api.Backup) bool {
+		if o.Test == nil || r.now.Sub(o.Test.Time) >= p.Test.Every {
+			return false
+		}
+		return o.Test.Passed || o.Good() && !r.repairedSince(p.Store, o.Test.Time)
+	}
+	if p.Test != nil && !r.active[api.TaskTestBackup] && s.newest(p.Store, current) == nil && p.InWindow(r.now) {
 		r.submit(api.TaskTestBackup, api.KindBackup, api.Key(b.Tenant, b.Name), nil)
 	}
 }

@@ -185,3 +185,18 @@ func TestOnlyTheCurrentAttemptGetsKeysAndCommits(t *testing.T) {
 		t.Error("an attempt that has ended still gets keys, or commits")
 	}
 }
+
+func TestAFailedScrubDelaysNoDeletion(t *testing.T) {
+	w := newWorld(t, 1, api.BackupPolicy{Every: time.Hour})
+	w.run(time.Hour, 2*time.Hour)
+	w.must(fsm.SubmitTask.Entry(fsm.MaintenanceTask("scrub", "vault", api.MaintainArgs{Scrub: true})), nil)
+	work := w.start(fsm.Tasks.Get(w.view(), "scrub"))
+	w.must(fsm.FinishTask.Entry(fsm.TaskReport{Name: work.Task, Node: work.Node, Epoch: work.Epoch, Attempt: work.Attempt,
+		State: api.TaskFailed, Error: api.Errorf(api.CodeConflict, "bad packs")}), nil)
+	key := "default/" + w.status().Newest
+	w.must(fsm.DropBackups.Entry(fsm.BackupDrop{Backups: []string{key}}), nil)
+	w.run(time.Second, time.Second)
+	if b := fsm.Backups.Get(w.view(), key); b != nil {
+		t.Errorf("the backup is still %s", b.State)
+	}
+}

@@ -27,6 +27,8 @@ type Config struct {
 	Propose func(context.Context, fsm.Entry) (fsm.Outcome, error)
 	// MayRemedy reports whether a rule may edit a VM; nil: always.
 	MayRemedy func(view *fsm.View, rule *api.ComplianceRule, before, after *api.VM) bool
+	// Protection judges backups; nil: from the state alone.
+	Protection func(ctx context.Context, view *fsm.View) *fsm.Protection
 }
 
 // New returns the service.
@@ -39,7 +41,12 @@ func (c Config) saveReport(ctx context.Context, task *api.Task, _ func(int, stri
 	if err := json.Unmarshal(task.Args, &args); err != nil {
 		return err
 	}
-	report, err := compliance.Report(ctx, c.State.Read(), c.Now(), args.Standard, c.Verify)
+	view := c.State.Read()
+	protection := fsm.NewProtection(view, c.Now())
+	if c.Protection != nil {
+		protection = c.Protection(ctx, view)
+	}
+	report, err := compliance.ReportWith(ctx, view, c.Now(), args.Standard, c.Verify, protection)
 	if err != nil {
 		return err
 	}

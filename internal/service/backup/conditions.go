@@ -1,44 +1,205 @@
 package backup
 
 import (
-	"slices"
-
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/service"
 )
+
+// Protection returns the source of every verdict about backups.
+func Protection(e *service.Evidence) *fsm.Protection {
+	p := fsm.NewProtection(e.View, e.Now)
+	p.Try = e.Try
+	p.Down = e.DownNodes()
+	p.NoLeader = e.Status.Leader == ""
+	if e.Authority == nil {
+		return p
+	}
+	known := map[*api.BackupPolicy]Permissions{}
+	permissions := func(policy *api.BackupPolicy) Permissions {
+		if _, ok := known[policy]; !ok {
+			known[policy] = PermissionsOf(e.Authority, e.View, policy)
+		}
+		return known[policy]
+	}
+	p.MayBackUp = func(policy *api.BackupPolicy, vm *api.VM) bool { return permissions(policy).BackUp(vm) }
+	p.MayTest = func(policy *api.BackupPolicy, b *api.Backup) bool { return permissions(policy).Test(b) }
+	return p
+}
+
+// report adds a verdict as a condition.
+func report(r *service.Report, object *api.Meta, v fsm.BackupVerdict, causeKind string) *service.Condition {
+	c := r.Check(object, v.Code)
+	switch v.State {
+	case api.ConditionOK:
+		return c.OK("%s", v.Reason).At(v.At)
+	case api.ConditionFailing:
+		c.Do("%s", v.Next).Fail("%s", v.Reason).At(v.At)
+	default:
+		c.Do("%s", v.Next).Unknown("%s", v.Reason)
+	}
+	if v.Cause != "" {
+		c.Because(causeKind, v.Cause)
+	}
+	return c
+}
 
 func judgeVMs(r *service.Report) {
 	if fsm.BackupStores.Len(r.View) == 0 {
 		return
 	}
-	protection := fsm.NewProtection(r.View, r.Now)
+	protection := Protection(r.Evidence)
 	for vm := range r.VMs() {
-		s, key := protection.Of(vm), api.Key(vm.Tenant, vm.Name)
-		if s.Protection == api.ProtectionOverdue {
-			r.Check(&vm.Meta, api.EventBackupOverdue).
-				Fail("the newest backup of vm %s is from %s, older than its RPO", key, service.TimeText(s.NewestAt))
-		} else if s.Newest == "" && len(s.Policies) > 0 && r.Now.Sub(vm.CreatedAt) > s.RPO &&
-			r.Now.Sub(fsm.BackupPolicies.Get(r.View, api.Key(vm.Tenant, s.Policies[0])).CreatedAt) > s.RPO {
-			r.Check(&vm.Meta, api.EventBackupOverdue).Fail("vm %s has no backup, although policy %s covers it", key, s.Policies[0])
-		}
-		ended := slices.DeleteFunc(fsm.BackupsOf(r.View, vm.Tenant, vm.ID), func(b *api.Backup) bool {
-			return b.State != api.BackupReady && b.State != api.BackupFailed
-		})
-		if len(ended) > 0 && ended[0].State == api.BackupFailed {
-			r.Check(&vm.Meta, api.EventBackupFailed).Fail("the backup of vm %s failed: %s", key, ended[0].Reason)
-		} else if s.Test != nil && !s.Test.Passed {
-			r.Check(&vm.Meta, api.EventBackupFailed).Fail("the restore test of vm %s failed: %s", key, s.Test.Detail)
+		for _, v := range protection.Verdicts(vm) {
+			v.Reason = "vm " + vm.Tenant + "/" + vm.Name + ": " + v.Reason
+			c := report(r, &vm.Meta, v, api.KindBackupStore).With("check", v.Check)
+			if v.Policy != "" {
+				c.With("policy", v.Policy)
+			}
+			c.Reveals = api.KindBackup
+			c.Superseded = v.Inherited
 		}
 	}
 }
 
+// tally counts the VMs of a policy by their verdicts with one code.
+type tally struct {
+	all, failing, unknown vmCount
+	inherited             fsm.BackupVerdict // a failure of one of the policy's stores
+}
+
+// vmCount counts a VM once, however many of its verdicts follow each other.
+type vmCount struct {
+	n    int
+	last *api.VM
+}
+
+func (c *vmCount) add(vm *api.VM) {
+	if c.last != vm {
+		c.last = vm
+		c.n++
+	}
+}
+
+func (t *tally) add(vm *api.VM, v fsm.BackupVerdict) {
+	t.all.add(vm)
+	switch v.State {
+	case api.ConditionFailing:
+		t.failing.add(vm)
+	case api.ConditionUnknown:
+		t.unknown.add(vm)
+	}
+	if v.Inherited {
+		t.inherited = v
+	}
+}
+
+func judgePolicies(r *service.Report) {
+	if fsm.BackupPolicies.Len(r.View) == 0 {
+		return
+	}
+	protection := Protection(r.Evidence)
+	tallies := map[[3]string]*tally{} // by tenant, policy and code
+	for vm := range r.VMs() {
+		for _, v := range protection.Verdicts(vm) {
+			key := [3]string{vm.Tenant, v.Policy, v.Code}
+			if tallies[key] == nil {
+				tallies[key] = &tally{}
+			}
+			tallies[key].add(vm, v)
+		}
+	}
+	for p := range fsm.BackupPolicies.All(r.View) {
+		c := r.Check(&p.Meta, api.EventBackupPolicyIdle)
+		runs := tallies[[3]string{p.Tenant, p.Name, api.EventBackupFailed}]
+		switch {
+		case p.Disabled:
+			c.Do("backup-policy set %s --disabled=false", p.Name).Fail("backup policy %s is disabled", c.Key())
+		case runs == nil:
+			c.Fail("backup policy %s covers no VM", c.Key())
+		default:
+			c.OK("backup policy %s is enabled; VMs covered: %d", c.Key(), runs.all.n)
+			runs.rollUp(r.Check(&p.Meta, api.EventBackupFailed), "a failed backup, copy or restore test")
+		}
+		if ages := tallies[[3]string{p.Tenant, p.Name, api.EventBackupOverdue}]; ages != nil {
+			ages.rollUp(r.Check(&p.Meta, api.EventBackupOverdue), "an overdue backup or copy")
+		}
+	}
+}
+
+// rollUp names no VM, because the reader may not see them all. It alerts only where the VMs do not: when a store fails them all.
+func (t *tally) rollUp(c *service.Condition, problem string) {
+	c.Reveals = api.KindBackup
+	c.Do("backup status")
+	switch {
+	case t.inherited.Inherited:
+		c.Fail("backup policy %s: %s", c.Key(), t.inherited.Reason).Because(api.KindBackupStore, t.inherited.Cause)
+	case t.failing.n > 0:
+		c.Fail("backup policy %s: %d of %d VMs have %s", c.Key(), t.failing.n, t.all.n, problem)
+		c.Superseded = true
+	case t.unknown.n > 0:
+		c.Unknown("backup policy %s: %d of %d VMs have no current result", c.Key(), t.unknown.n, t.all.n)
+	default:
+		c.OK("backup policy %s: no VM has %s", c.Key(), problem)
+	}
+}
+
 func judgeStores(r *service.Report) {
+	protection := Protection(r.Evidence)
 	for state := range fsm.BackupStoreStates.All(r.View) {
-		if s := fsm.StoreStatus(r.View, state, r.Now); s.Error != "" {
-			r.Check(&state.Meta, api.EventBackupFailed).Fail("the maintenance of backup store %s failed: %s", s.Store, s.Error)
-		} else if s.Damaged > 0 {
-			r.Check(&state.Meta, api.EventBackupFailed).Fail("backup store %s has damaged backups: %d", s.Store, s.Damaged)
+		_, verdict := protection.Store(state)
+		report(r, &state.Meta, verdict, api.KindNode)
+		if state.Generation == 0 || !fsm.BackupStores.Get(r.View, state.Name).Directory() || r.View.ClusterVersion() < fsm.VersionStoreReports {
+			continue
+		}
+		c := r.Check(&state.Meta, api.EventBackupStoreUnsafe).At(state.MaintainedAt)
+		if state.Warning != "" {
+			c.Do("backup-store check %s", state.Name).Fail("backup store %s: %s", state.Name, state.Warning)
+		} else {
+			c.OK("backup store %s is in a permanent location", state.Name)
+		}
+		if c.ObservedAt.IsZero() { // it was checked when it was opened
+			c.At(state.CreatedAt)
+		}
+	}
+}
+
+// hasStore ignores the stores that hold the recovery points of other regions.
+func hasStore(view *fsm.View) bool {
+	for store := range fsm.BackupStores.All(view) {
+		if store.Labels[api.LabelFromRegion] == "" {
+			return true
+		}
+	}
+	return false
+}
+
+func judgeCluster(r *service.Report) {
+	if !hasStore(r.View) {
+		r.Check(r.Cluster(), api.NotSetUpBackups).Do("backup-store create NAME --url PATH --recovery-key-out FILE").
+			Missing("backups are not set up: the cluster has no backup store")
+	}
+}
+
+func judgeTenants(r *service.Report) {
+	protection := Protection(r.Evidence)
+	uncovered := map[string]int{}
+	for vm := range r.VMs() {
+		if protection.Uncovered(vm) {
+			uncovered[vm.Tenant]++
+		}
+	}
+	for tenant := range fsm.Tenants.All(r.View) {
+		if uncovered[tenant.Name] == 0 {
+			continue
+		}
+		c := r.Check(&tenant.Meta, api.NotSetUpBackups)
+		c.Reveals = api.KindBackup
+		c.Do("backup-policy create NAME --store STORE --all-vms --every 24h --tenant %s", tenant.Name)
+		c.Missing("tenant %s has VMs with disks that no backup policy covers: %d", tenant.Name, uncovered[tenant.Name])
+		if !hasStore(r.View) {
+			c.Because(authz.KindCluster, r.Cluster().Name)
 		}
 	}
 }

@@ -41,7 +41,11 @@ func presentPolicy(s *service.Story, key string) string {
 
 func presentStore(s *service.Story, key string) string {
 	state := fsm.BackupStoreStates.Get(s.View, key)
-	text := fmt.Sprintf("backup_store %s is in state %s%s", key, state.Text(), service.ReasonText(state.Error))
+	status, _ := Protection(s.Caller.Evidence(s.Caller.Context(), s.View)).Store(state)
+	if s.Caller.TenantBound() { // the verdict counts the backups of all tenants
+		status.Error = cmp.Or(state.Outage, state.Error)
+	}
+	text := fmt.Sprintf("backup_store %s is in state %s%s", key, status.State, service.ReasonText(status.Error))
 	if state.Warning != "" {
 		text += "; " + api.PlanWarning + state.Warning
 	}

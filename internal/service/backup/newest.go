@@ -91,7 +91,11 @@ func (c *candidate) bestCopy(view *fsm.View, b *api.Backup, s api.BackupSelectio
 		if s.Store != "" || other.Manifest != b.Manifest || !other.Good() || lostStoreNode(view, other.Store) != "" {
 			continue
 		}
-		if fsm.BackupStoreStates.Get(view, other.Store).Error == "" {
+		state := fsm.BackupStoreStates.Get(view, other.Store)
+		if state.Outage != "" {
+			continue
+		}
+		if state.Error == "" {
 			return other
 		}
 		best = other

@@ -2,13 +2,15 @@ package backup
 
 import (
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
 // Service returns the service's part of the API.
 func Service() service.Service {
 	return service.Service{
-		Conditions: map[string]service.Judge{api.KindVM: judgeVMs, api.KindBackupStore: judgeStores},
+		Conditions: map[string]service.Judge{api.KindVM: judgeVMs, api.KindBackupStore: judgeStores,
+			api.KindBackupPolicy: judgePolicies, api.KindTenant: judgeTenants, authz.KindCluster: judgeCluster},
 		Actors: map[string]service.Actor{
 			api.KindBackupPolicy: {Targets: targets, Unattended: unattended},
 		},

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,7 +26,25 @@ const recoveryFileMax = 4 << 10
 // storeRow is a backup store with its state.
 type storeRow struct {
 	api.BackupStore
-	State api.BackupStoreState `json:"state,omitzero"`
+	State      api.BackupStoreState `json:"state,omitzero"`
+	Conditions []api.Condition      `json:"conditions,omitzero"`
+}
+
+// verdict is the condition that says whether the store works; zero: the reader did not get it.
+func (r *storeRow) verdict() api.Condition {
+	for _, c := range r.Conditions {
+		if c.Code == api.EventBackupFailed {
+			return c
+		}
+	}
+	return api.Condition{}
+}
+
+func (r *storeRow) problem() string {
+	if c := r.verdict(); c.State == api.ConditionFailing {
+		return c.Reason
+	}
+	return cmp.Or(r.State.Outage, r.State.Error)
 }
 
 func (r *storeRow) bucketRetention() string {
@@ -55,6 +74,9 @@ func backupStores() *noun[storeRow] {
 		if state, _, err := client.Resource[api.BackupStoreState](c, api.KindBackupStoreState).Get(ctx, "", s.Name, o); err == nil {
 			row.State = *state // a custom role may lack the permission
 		}
+		if o.At == 0 { // without conditions, e.g. from an older server, the stored state is shown
+			row.Conditions, _ = c.Conditions(ctx, client.ConditionQuery{Kind: api.KindBackupStore, Name: s.Name, All: true})
+		}
 		return row
 	}
 	n.get = func(ctx context.Context, c *client.Client, _, name string, o client.ReadOptions) (*storeRow, error) {
@@ -81,9 +103,9 @@ func backupStores() *noun[storeRow] {
 	n.columns = slices.Concat([]column[storeRow]{nameColumn(n.head),
 		text("URL", false, func(r *storeRow) string { return r.URL }),
 		text("NODE", false, func(r *storeRow) string { return r.State.Node }),
-		text("STATE", false, func(r *storeRow) string { return r.State.Text() }),
+		text("STATE", false, func(r *storeRow) string { return r.State.TextFor(r.verdict().State) }),
 		text("USED", false, func(r *storeRow) string { return api.FormatSize(r.State.UsedBytes) }),
-		text("ERROR", true, func(r *storeRow) string { return r.State.Error }),
+		text("ERROR", true, (*storeRow).problem),
 		text("WARNING", true, func(r *storeRow) string { return r.State.Warning }),
 		text("BUCKET RETENTION", true, (*storeRow).bucketRetention),
 		text("KEY GENERATION", true, func(r *storeRow) string { return strconv.Itoa(r.State.Generation) }),
@@ -98,6 +120,7 @@ func backupStores() *noun[storeRow] {
 func backupStoreCommand(a *app) *cobra.Command {
 	n := backupStores()
 	cmd := n.command(a, createStoreCommand(a), attachStoreCommand(a), n.deleteCommand(a, " from the cluster (data is kept)"),
+		maintainCommand(a, "check", "Check that a store is available, and update its state", api.MaintainArgs{}),
 		maintainCommand(a, "scrub", "Read and check all data in a store", api.MaintainArgs{Scrub: true}),
 		maintainCommand(a, "gc", "Free the space of deleted backups", api.MaintainArgs{GC: true}),
 		rotateStoreKeyCommand(a))

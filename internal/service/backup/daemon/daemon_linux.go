@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"sync"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -19,6 +20,7 @@ import (
 	"github.com/debvisor/debvisor/internal/nodecall"
 	rules "github.com/debvisor/debvisor/internal/service/backup"
 	"github.com/debvisor/debvisor/internal/service/backup/location"
+	"github.com/debvisor/debvisor/internal/service/backup/probe"
 	"github.com/debvisor/debvisor/internal/service/daemon"
 	"github.com/debvisor/debvisor/plugins/backupstore"
 	"github.com/debvisor/debvisor/plugins/outbound"
@@ -39,22 +41,28 @@ type Config struct {
 
 // Daemon is the backup service on one node.
 type Daemon struct {
-	node   daemon.Node
-	config Config
+	node    daemon.Node
+	config  Config
+	prober  *probe.Prober
+	buckets sync.Map // of probedBucket, by the name of the store
 }
 
 // New returns a Daemon. It starts nothing.
-func New(node daemon.Node, config Config) *Daemon { return &Daemon{node: node, config: config} }
+func New(node daemon.Node, config Config) *Daemon {
+	d := &Daemon{node: node, config: config}
+	d.prober = probe.New(d.readIdentity)
+	return d
+}
 
 // Service returns the parts that the node runs.
 func (d *Daemon) Service() daemon.Service {
 	return daemon.Service{
-		Leader: scheduler.New(scheduler.Config{State: d.node.Cluster.State(), PingGuest: d.pingGuest, Permissions: d.permissions}),
+		Leader: d.withProbes(scheduler.New(scheduler.Config{State: d.node.Cluster.State(), PingGuest: d.pingGuest, Permissions: d.permissions})),
 		Agent: backup.New(backup.Config{CacheDir: d.CacheDir(), Grant: d.node.Cluster.BackupGrant, Connect: d.connectBackupStore,
 			BackUpCluster: d.node.Cluster.Backup, Peer: d.config.PeerStore, VMSecret: d.vmSecret, Seal: d.seal, Marks: marks{d.node},
-			CheckDirectory: d.checkDirectory}),
-		Calls:        []nodecall.Handler{storeCall.Handle(d.serveBackupStore)},
-		Collectors:   []prometheus.Collector{newBackupMetrics(d.node.Cluster)},
+			CheckDirectory: d.checkDirectory, Probe: d.askForProbe}),
+		Calls:        []nodecall.Handler{storeCall.Handle(d.serveBackupStore), probeCall.Handle(d.serveProbe)},
+		Collectors:   []prometheus.Collector{newBackupMetrics(d.node)},
 		ConfigureAPI: func(c *httpd.Config) { c.BackupFiles = d.newBackupFiles() },
 	}
 }

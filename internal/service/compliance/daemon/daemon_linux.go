@@ -2,6 +2,8 @@
 package daemon
 
 import (
+	"context"
+
 	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -11,6 +13,7 @@ import (
 	"github.com/debvisor/debvisor/cluster/compliance"
 	leader "github.com/debvisor/debvisor/cluster/control/compliance"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service/backup"
 	rules "github.com/debvisor/debvisor/internal/service/compliance"
 	"github.com/debvisor/debvisor/internal/service/daemon"
 )
@@ -20,6 +23,9 @@ func New(node daemon.Node, auditLog httpd.Journal) daemon.Service {
 	state := node.Cluster.State()
 	return daemon.Service{
 		Leader: leader.New(leader.Config{State: state, Now: node.Cluster.Time, Propose: node.Cluster.Propose, Verify: auditLog.Verify,
+			Protection: func(ctx context.Context, view *fsm.View) *fsm.Protection {
+				return backup.Protection(node.API().Evidence(ctx, view))
+			},
 			MayRemedy: func(view *fsm.View, rule *api.ComplianceRule, before, after *api.VM) bool {
 				return rules.MayRemedy(node.API(), view, rule, before, after)
 			}}),

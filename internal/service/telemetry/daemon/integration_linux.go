@@ -9,6 +9,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/telemetry"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service/backup"
 	"github.com/debvisor/debvisor/internal/service/daemon"
 )
 
@@ -59,10 +60,27 @@ func (d *service) Integrations(ctx context.Context) telemetry.IntegrationList {
 		unused(api.KindOIDC, p.Name)
 	}
 	items = append(items, storedIntegrations(view)...)
+	items = append(items, d.backupStores(ctx, view)...)
 	slices.SortFunc(items, func(a, b telemetry.Integration) int {
 		return cmp.Or(cmp.Compare(a.Type, b.Type), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Part, b.Part), cmp.Compare(a.Node, b.Node))
 	})
 	return telemetry.IntegrationList{Items: items, Silent: silent}
+}
+
+func (d *service) backupStores(ctx context.Context, view *fsm.View) (out []telemetry.Integration) {
+	if fsm.BackupStores.Len(view) == 0 {
+		return nil
+	}
+	protection := backup.Protection(d.node.API().Evidence(ctx, view))
+	for state := range fsm.BackupStoreStates.All(view) {
+		_, v := protection.Store(state)
+		row := telemetry.Integration{Type: api.KindBackupStore, Name: state.Name, Node: state.Node, State: v.State, At: v.At}
+		if v.State != api.ConditionOK {
+			row.Detail = v.Reason
+		}
+		out = append(out, row)
+	}
+	return out
 }
 
 // storedIntegrations are the systems whose health is in the replicated state.
@@ -75,16 +93,6 @@ func storedIntegrations(view *fsm.View) (out []telemetry.Integration) {
 			row.State, row.Detail = telemetry.StateUnknown, "not checked yet"
 		}
 		out = append(out, row)
-	}
-	for s := range fsm.BackupStores.All(view) {
-		state := cmp.Or(fsm.BackupStoreStates.Get(view, s.Name), &api.BackupStoreState{})
-		at := state.ModifiedAt
-		if state.Error != "" {
-			at = state.FailedAt
-		} else if state.Generation == 0 {
-			at = time.Time{}
-		}
-		add(api.KindBackupStore, s.Name, state.Node, state.Error, "", at)
 	}
 	for b := range fsm.Boards.All(view) {
 		said := cmp.Or(fsm.Nodes.Get(view, b.Name), &api.Node{}).Board

@@ -1,0 +1,315 @@
+package fsm
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+)
+
+const (
+	changeSamples     = 30             // recent backups that give a VM's rate of change
+	maintenanceAgeMax = 72 * time.Hour // of a store's last daily maintenance
+)
+
+// Protection judges backups. Conditions, the status, metrics and compliance reports all show its verdicts.
+// It loads time zones, so Apply must never use it. It is for one goroutine.
+type Protection struct {
+	// These add what the state does not hold. Each is optional, and is set before the first verdict.
+	MayBackUp func(*api.BackupPolicy, *api.VM) bool
+	MayTest   func(*api.BackupPolicy, *api.Backup) bool
+	Try       func(Entry) error      // the refusal that an entry would get
+	Down      func(node string) bool // default: its lease is not live
+	NoLeader  bool                   // so nothing probes the stores
+
+	r        Reader
+	now      time.Time
+	policies PolicyIndex
+	rpo      map[*api.BackupPolicy]time.Duration
+	access   map[string]*storeAccess
+
+	// The first verdict about a VM fills these.
+	backups  map[string][]*api.Backup // by the current ID of their VM
+	alerting map[[4]string]bool       // by VM, code, policy and check
+	tests    testQueue
+}
+
+// BackupVerdict says whether one promise about backups is kept.
+type BackupVerdict struct {
+	Code   string // of the condition
+	Policy string // empty: it is about a store, or about manual work
+	Check  string // of a VM: api.CheckBackup, api.CheckCopy or api.CheckRestoreTest
+	State  string // of the condition
+	Reason string // that of a VM does not name it
+	Next   string // command, without the program's name and the tenant
+	At     time.Time
+	Cause  string // the store that explains a VM's verdict, or the node that explains a store's
+	// Inherited marks a failure of a VM that only repeats that of its store.
+	Inherited bool
+}
+
+func (v BackupVerdict) ok(reason string) BackupVerdict { return v.with(api.ConditionOK, reason, "") }
+
+func (v BackupVerdict) failing(reason, next string) BackupVerdict {
+	return v.with(api.ConditionFailing, reason, next)
+}
+
+func (v BackupVerdict) unknown(reason, next string) BackupVerdict {
+	return v.with(api.ConditionUnknown, reason, next)
+}
+
+func (v BackupVerdict) with(state, reason, next string) BackupVerdict {
+	v.State = state
+	v.Reason = reason
+	v.Next = next
+	return v
+}
+
+// NewProtection returns a Protection for one state and time.
+func NewProtection(r Reader, now time.Time) *Protection {
+	return &Protection{r: r, now: now, policies: NewPolicyIndex(r), rpo: map[*api.BackupPolicy]time.Duration{},
+		access: map[string]*storeAccess{}}
+}
+
+// Of says how well a VM is protected. Of several policies, it shows the strictest targets and the worst verdict.
+func (p *Protection) Of(vm *api.VM) api.VMBackupStatus {
+	s, _ := p.Explain(vm)
+	return s
+}
+
+// Explain returns the result of Of, and the verdicts that it sums up.
+func (p *Protection) Explain(vm *api.VM) (api.VMBackupStatus, []BackupVerdict) {
+	j := p.judge(vm)
+	s := api.VMBackupStatus{Tenant: vm.Tenant, VM: vm.Name, ExcludedFrom: p.excluding(vm), ExcludedDisks: vm.ExcludedDisks()}
+	for _, policy := range j.allowed {
+		rpo := p.targetRPO(policy)
+		s.Policies = append(s.Policies, policy.Name)
+		s.RPO = min(cmp.Or(s.RPO, rpo), rpo)
+		s.RTO = min(cmp.Or(s.RTO, policy.RTO), cmp.Or(policy.RTO, s.RTO))
+	}
+	if tested := j.lastTested(""); tested != nil {
+		s.Test = tested.Test
+	}
+	if newest := j.newest(func(b *api.Backup) bool { return protects(b) && !p.accessTo(b.Store).lost }); newest != nil {
+		s.Newest = newest.Name
+		s.NewestAt = newest.Time
+		s.DailyChange = dailyChange(j.own, newest.Store)
+	}
+	s.Protection, s.Reason = j.summary(&s)
+	return s, j.verdicts
+}
+
+// Verdicts judges each promise that was made for a VM.
+func (p *Protection) Verdicts(vm *api.VM) []BackupVerdict { return p.judge(vm).verdicts }
+
+// Uncovered reports whether a VM has disks, and is neither covered by a policy nor excluded on purpose.
+func (p *Protection) Uncovered(vm *api.VM) bool {
+	return len(vm.Disks) > 0 && !slices.Contains(vm.ExcludeFromBackup, api.AllPolicies) &&
+		len(p.policies.Covering(Selectable(p.r, vm))) == 0 && len(p.excluding(vm)) == 0
+}
+
+func (j *vmJudgment) summary(s *api.VMBackupStatus) (protection, reason string) {
+	var failures, doubts []string
+	overdue := false
+	for _, v := range j.verdicts {
+		switch v.State {
+		case api.ConditionFailing:
+			failures = append(failures, v.Reason)
+			overdue = overdue || v.Code == api.EventBackupOverdue
+		case api.ConditionUnknown:
+			doubts = append(doubts, v.Reason)
+		}
+	}
+	reason = cmp.Or(strings.Join(slices.Compact(failures), "; "), cmp.Or(doubts...))
+	switch {
+	case len(s.Policies) == 0 && len(s.ExcludedFrom) > 0:
+		return api.ProtectionNone, cmp.Or(reason, "it is excluded from policy "+strings.Join(s.ExcludedFrom, ", "))
+	case len(s.Policies) == 0:
+		return api.ProtectionNone, cmp.Or(reason, "no policy covers it")
+	case s.Newest == "":
+		return api.ProtectionNone, reason
+	case overdue:
+		return api.ProtectionOverdue, reason
+	case reason != "":
+		return api.ProtectionAtRisk, reason
+	case j.nearRPO:
+		return api.ProtectionAtRisk, "its newest backup is close to the RPO"
+	}
+	return api.ProtectionOK, ""
+}
+
+func dailyChange(backups []*api.Backup, store string) int64 {
+	series := slices.DeleteFunc(slices.Clone(backups), func(b *api.Backup) bool { return !b.Good() || b.Store != store })
+	last := min(len(series), changeSamples) - 1
+	var changed int64
+	for _, b := range series[:last] {
+		changed += b.NewBytes
+	}
+	span := series[0].Time.Sub(series[last].Time)
+	if span < api.BackupEveryMin {
+		return 0
+	}
+	return int64(float64(changed) * 24 / span.Hours())
+}
+
+// excluding names the policies that would cover a VM if it were not excluded.
+func (p *Protection) excluding(vm *api.VM) (names []string) {
+	if len(vm.ExcludeFromBackup) == 0 {
+		return nil
+	}
+	for _, policy := range p.policies.Covering(&api.VM{Meta: Selectable(p.r, vm).Meta}) {
+		if vm.ExcludedFrom(policy.Name) {
+			names = append(names, policy.Name)
+		}
+	}
+	return names
+}
+
+func (p *Protection) targetRPO(policy *api.BackupPolicy) time.Duration {
+	if p.rpo[policy] == 0 {
+		p.rpo[policy] = policy.TargetRPO(p.now)
+	}
+	return p.rpo[policy]
+}
+
+// index groups the backups by VM. Those of a former ID go to the VM that was restored from them.
+func (p *Protection) index() {
+	p.backups = make(map[string][]*api.Backup, VMs.Len(p.r))
+	p.tests = testQueue{busy: map[string]bool{}, tries: map[*api.BackupPolicy]int{}, quota: map[*api.BackupPolicy]string{}}
+	for vm := range VMs.All(p.r) {
+		p.backups[vm.ID] = nil
+		if IsTestVM(p.r, vm) && vm.Labels[api.LabelRestoreTest] != "" {
+			p.tests.busy[vm.Tenant] = true
+		}
+	}
+	var orphans []*api.Backup
+	for b := range Backups.All(p.r) {
+		if own, exists := p.backups[b.VMID]; exists {
+			p.backups[b.VMID] = append(own, b)
+		} else if b.State == api.BackupReady && b.Plan == "" {
+			orphans = append(orphans, b)
+		}
+		if b.Test != nil && p.now.Sub(b.Test.Time) < testStartGrace {
+			p.tests.busy[b.Tenant] = true
+		}
+	}
+	slices.SortFunc(orphans, newestBackupFirst)
+	successors := map[string]*api.VM{}
+	for _, b := range orphans {
+		vm, known := successors[b.VMID]
+		if !known {
+			vm = VMOfBackup(p.r, b)
+			successors[b.VMID] = vm
+		}
+		if vm != nil {
+			p.backups[vm.ID] = append(p.backups[vm.ID], b)
+		}
+	}
+	p.alerting = map[[4]string]bool{}
+	for a := range Alerts.Ordered(p.r, "firing") {
+		if a.Kind == api.KindVM && a.Labels["check"] != "" {
+			p.alerting[[4]string{a.Object, a.Labels["event"], a.Labels["policy"], a.Labels["check"]}] = true
+		}
+	}
+}
+
+// storeAccess says whether the backups in a store can be read.
+type storeAccess struct {
+	problem  string // empty: they can
+	lost     bool   // the problem is certain
+	readOnly bool
+	downNode string
+}
+
+func (p *Protection) accessTo(store string) *storeAccess {
+	if known := p.access[store]; known != nil {
+		return known
+	}
+	state := BackupStoreStates.Get(p.r, store)
+	a := &storeAccess{readOnly: state.Generation > 0 && state.Epoch == 0}
+	p.access[store] = a
+	node := Nodes.Get(p.r, state.Node)
+	if node != nil && BackupStores.Get(p.r, store).Directory() && p.down(node) {
+		a.downNode = node.Name
+	}
+	subject := "backup store " + store
+	switch {
+	case state.Outage != "" || state.Generation == 0 && state.Error != "":
+		a.problem = subject + " is unavailable"
+		a.lost = true
+	case a.downNode != "" || p.nodeRemoved(state): // other nodes may have the directory too; the next probe shows that
+		a.problem = "the node of " + subject + " is unreachable"
+	case state.Error != "" && p.r.ClusterVersion() < VersionStoreReports: // an outage looks like any other failure
+		a.problem = "the maintenance of " + subject + " failed"
+	case p.NoLeader:
+		a.problem = subject + " is not being checked, because the cluster has no leader"
+	}
+	return a
+}
+
+func (p *Protection) down(node *api.Node) bool {
+	if p.Down != nil {
+		return p.Down(node.Name)
+	}
+	return node.Lease != api.NodeLive
+}
+
+func (p *Protection) nodeRemoved(state *api.BackupStoreState) bool {
+	return state.Node != "" && Nodes.Get(p.r, state.Node) == nil && BackupStores.Get(p.r, state.Name).Directory()
+}
+
+// Store sums up a store, and says whether it works.
+func (p *Protection) Store(state *api.BackupStoreState) (api.StoreBackupStatus, BackupVerdict) {
+	s := storeSize(p.r, state, p.now)
+	v := p.judgeStore(state, s.Damaged)
+	s.State = state.TextFor(v.State)
+	if v.State == api.ConditionFailing {
+		s.Error = v.Reason
+	}
+	return s, v
+}
+
+func (p *Protection) judgeStore(state *api.BackupStoreState, damaged int) BackupVerdict {
+	access := p.accessTo(state.Name)
+	v := BackupVerdict{Code: api.EventBackupFailed, At: p.now, Cause: access.downNode}
+	subject := "backup store " + state.Name
+	check := "backup-store check " + state.Name
+	used := slices.ContainsFunc(slices.Collect(BackupPolicies.All(p.r)), func(b *api.BackupPolicy) bool {
+		return !b.Disabled && (b.Store == state.Name || b.CopyTo == state.Name)
+	})
+	switch maintained := laterOf(state.MaintainedAt, state.CreatedAt); {
+	case p.nodeRemoved(state):
+		return v.failing(subject+" is on node "+state.Node+", which was removed", "backup-store set "+state.Name+" --node NODE")
+	case access.downNode != "":
+		return v.failing(subject+" is on node "+state.Node+", which is unreachable", "why node/"+state.Node)
+	case state.Outage != "":
+		return v.failing(subject+" is unavailable: "+state.Outage, check)
+	case state.Error != "":
+		v.At = state.FailedAt
+		if state.Writable() {
+			check = "backup-store gc " + state.Name
+		}
+		return v.failing("the maintenance of "+subject+" failed: "+state.Error, check)
+	case access.readOnly && used:
+		return v.failing(subject+" is read-only, but a policy writes to it", "backup-store attach "+state.Name+" --recovery-key FILE --take-over")
+	case damaged > 0:
+		return v.failing(fmt.Sprintf("%s has damaged backups: %d", subject, damaged), "backup-store scrub "+state.Name)
+	case p.now.Sub(maintained) > maintenanceAgeMax:
+		return v.failing(subject+" has had no daily maintenance since "+maintained.UTC().Format(time.RFC3339), "task list")
+	case state.Generation == 0:
+		return v.unknown(subject+" is not open yet", check)
+	case access.problem != "":
+		return v.unknown(access.problem, "cluster status")
+	}
+	return v.ok(subject + " is available")
+}
+
+func laterOf(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
+}

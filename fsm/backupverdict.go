@@ -1,0 +1,300 @@
+package fsm
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+)
+
+const (
+	testStartGrace     = 5 * time.Second // for the leader to start a restore test after a change
+	testDueGrace       = time.Minute     // for it to notice that the next one is due
+	testQueueMin       = time.Hour       // for which a test may wait, because they run one at a time
+	testTriesMax       = 16              // dry runs of restore tests by one Protection
+	testTriesPerPolicy = 4
+)
+
+// testQueue is what is known about restore tests that are due.
+type testQueue struct {
+	busy  map[string]bool // tenants in which a test uses up quota, or just has
+	total int
+	tries map[*api.BackupPolicy]int
+	quota map[*api.BackupPolicy]string // the last dry run's refusal, if it was for lack of quota
+}
+
+// vmJudgment collects the verdicts about one VM.
+type vmJudgment struct {
+	*Protection
+	vm       *api.VM
+	own      []*api.Backup       // newest first
+	allowed  []*api.BackupPolicy // that cover it, and may back it up
+	reported []*api.Backup       // failed backups and tests that the verdict of a policy names
+	nearRPO  bool
+	verdicts []BackupVerdict
+}
+
+// protects is false for a backup that a restore of the VM would not choose.
+func protects(b *api.Backup) bool { return b.Good() && !b.Safety && !b.Diverged }
+
+func (p *Protection) judge(vm *api.VM) *vmJudgment {
+	if p.backups == nil {
+		p.index()
+	}
+	j := &vmJudgment{Protection: p, vm: vm}
+	j.own = slices.DeleteFunc(slices.Clone(p.backups[vm.ID]), func(b *api.Backup) bool { return b.Tenant != vm.Tenant })
+	slices.SortFunc(j.own, newestBackupFirst)
+	for _, policy := range p.policies.Covering(Selectable(p.r, vm)) {
+		j.judgePolicy(policy)
+	}
+	j.judgeManualWork()
+	return j
+}
+
+func (j *vmJudgment) judgePolicy(policy *api.BackupPolicy) {
+	const verdictsMax = 5
+	j.verdicts = slices.Grow(j.verdicts, verdictsMax)
+	if j.MayBackUp != nil && !j.MayBackUp(policy, j.vm) {
+		v := BackupVerdict{Code: api.EventBackupFailed, Policy: policy.Name, Check: api.CheckBackup, At: j.now}
+		j.verdicts = append(j.verdicts,
+			v.failing("the owner of policy "+policy.Name+" may not back it up", "owner take backup_policy/"+policy.Name))
+		return
+	}
+	j.allowed = append(j.allowed, policy)
+	primary := j.destination(policy, api.CheckBackup, policy.Store)
+	j.verdicts = append(j.verdicts, primary.age(), primary.lastRun())
+	if policy.CopyTo != "" {
+		second := j.destination(policy, api.CheckCopy, policy.CopyTo)
+		second.source = primary.good
+		j.verdicts = append(j.verdicts, second.age(), second.lastRun())
+	}
+	if tested := j.lastTested(policy.Store); policy.Test != nil || policy.RTO > 0 && tested != nil {
+		j.verdicts = append(j.verdicts, primary.restoreTest(tested))
+	}
+}
+
+// judgeManualWork reports a last backup or test that failed outside of the VM's policies.
+func (j *vmJudgment) judgeManualWork() {
+	last := j.newest(func(b *api.Backup) bool { return b.State == api.BackupReady || b.State == api.BackupFailed })
+	if last != nil && last.State == api.BackupFailed && !slices.Contains(j.reported, last) {
+		v := BackupVerdict{Code: api.EventBackupFailed, Check: api.CheckBackup, At: last.ModifiedAt}
+		j.verdicts = append(j.verdicts,
+			v.failing("backup "+last.Name+" failed: "+last.Reason, "backup create "+j.vm.Name+" --store "+last.Store))
+	}
+	if tested := j.lastTested(""); tested != nil && !tested.Test.Passed && !slices.Contains(j.reported, tested) {
+		v := BackupVerdict{Code: api.EventBackupFailed, Check: api.CheckRestoreTest, At: tested.Test.Time}
+		j.verdicts = append(j.verdicts,
+			v.failing("its last restore test failed: "+tested.Test.Detail, "backup test "+cmp.Or(j.newest(protects), tested).Name))
+	}
+}
+
+func (j *vmJudgment) newest(matches func(*api.Backup) bool) *api.Backup {
+	if i := slices.IndexFunc(j.own, matches); i >= 0 {
+		return j.own[i]
+	}
+	return nil
+}
+
+// lastTested is the backup with the latest restore test in a store, or with an empty name in any.
+func (j *vmJudgment) lastTested(store string) (last *api.Backup) {
+	for _, b := range j.own {
+		if b.Test != nil && (store == "" || b.Store == store) && (last == nil || b.Test.Time.After(last.Test.Time)) {
+			last = b
+		}
+	}
+	return last
+}
+
+// alerted reports whether an alert about a verdict is firing. Only a success ends it, and not a retry or an edit.
+func (j *vmJudgment) alerted(v BackupVerdict) bool {
+	return len(j.alerting) > 0 && j.alerting[[4]string{keyOf(&j.vm.Meta), v.Code, v.Policy, v.Check}]
+}
+
+// missingDisk names a disk of the VM that a backup should hold and does not.
+func (j *vmJudgment) missingDisk(b *api.Backup) string {
+	for _, d := range j.vm.Disks {
+		if !d.ExcludeFromBackup && !j.holds(b, d) {
+			return d.Name
+		}
+	}
+	return ""
+}
+
+func (j *vmJudgment) holds(b *api.Backup, d api.Disk) bool {
+	held := b.Disk(d.Name)
+	if held != nil && (j.vm.ModifiedAt.Before(b.Time) || j.r.ClusterVersion() < VersionDeclaredForm) { // version 2 records no lineage
+		return true
+	}
+	volume := Volumes.Get(j.r, api.Key(j.vm.Tenant, d.Volume))
+	return volume != nil && slices.ContainsFunc(b.Disks, func(held api.BackupDisk) bool {
+		return held.VolumeID == volume.ID ||
+			declaredVolume(BackupDefinitions.Get(j.r, b.Definition), held, held.Pool).RestoredFrom == lineage(volume)
+	})
+}
+
+// backupDestination is one of the stores in which a policy promises backups of a VM.
+type backupDestination struct {
+	*vmJudgment
+	policy       *api.BackupPolicy
+	check, store string
+	good         *api.Backup // the newest that protects the VM, also a manual one
+	last         *api.Backup // the policy's last attempt, unless good is newer
+	source       *api.Backup // of the next copy
+}
+
+func (j *vmJudgment) destination(policy *api.BackupPolicy, check, store string) backupDestination {
+	return backupDestination{vmJudgment: j, policy: policy, check: check, store: store,
+		good: j.newest(func(b *api.Backup) bool { return b.Store == store && protects(b) }),
+		last: j.newest(func(b *api.Backup) bool {
+			return b.Store == store && (protects(b) || b.Policy == policy.Name && b.State != api.BackupDeleting && !b.Good())
+		})}
+}
+
+func (d *backupDestination) verdict(code string) BackupVerdict {
+	v := BackupVerdict{Code: code, Policy: d.policy.Name, Check: d.check}
+	if access := d.accessTo(d.store); access.problem != "" || access.readOnly {
+		v.Cause = d.store
+	}
+	return v
+}
+
+// retry is the command that writes to the store now.
+func (d *backupDestination) retry() string {
+	if d.source == nil {
+		return "backup create " + d.vm.Name + " --store " + d.policy.Store
+	}
+	if d.last != nil && d.last.State == api.BackupReady && d.last.Manifest == d.source.Manifest { // it cannot be copied twice
+		return "backup create " + d.vm.Name + " --store " + d.store
+	}
+	return "backup copy " + d.source.Name + " --to " + d.store
+}
+
+// waited is how long the policy has covered the VM, at least. An edit of either may have begun that.
+func (d *backupDestination) waited() time.Duration {
+	return d.now.Sub(laterOf(d.vm.ModifiedAt, d.policy.ModifiedAt))
+}
+
+// age says whether the store has a complete backup within the RPO.
+func (d *backupDestination) age() BackupVerdict {
+	v := d.verdict(api.EventBackupOverdue)
+	rpo := d.targetRPO(d.policy)
+	if d.good == nil {
+		attempted := d.last != nil && d.last.State != api.BackupCreating
+		if d.waited() > rpo || d.alerted(v) || attempted && d.now.Sub(laterOf(d.vm.CreatedAt, d.policy.CreatedAt)) > rpo {
+			v.At = d.now
+			return v.failing("it has no good "+d.check+" in store "+d.store+", although policy "+d.policy.Name+" covers it", d.retry())
+		}
+		return v.unknown("it has no good "+d.check+" in store "+d.store+" yet", d.retry())
+	}
+	v.At = d.good.Time
+	age := d.now.Sub(v.At)
+	if age > rpo {
+		return v.failing("its newest "+d.check+" in store "+d.store+" is from "+v.At.UTC().Format(time.RFC3339)+
+			", older than the RPO of policy "+d.policy.Name, d.retry())
+	}
+	if problem := d.accessTo(d.store).problem; problem != "" {
+		return v.unknown(problem, "why backup_store/"+d.store)
+	}
+	if disk := d.missingDisk(d.good); disk != "" {
+		return v.unknown("its newest "+d.check+" in store "+d.store+" lacks disk "+disk, d.retry())
+	}
+	d.nearRPO = d.nearRPO || age >= rpo/5*4
+	return v.ok("its newest " + d.check + " in store " + d.store + " is within the RPO")
+}
+
+// lastRun says whether the policy can write to the store, and did so the last time.
+func (d *backupDestination) lastRun() BackupVerdict {
+	v := d.verdict(api.EventBackupFailed)
+	v.At = d.now
+	switch access := d.accessTo(d.store); {
+	case d.last != nil && d.last.State == api.BackupFailed:
+		d.reported = append(d.reported, d.last)
+		v.At = d.last.ModifiedAt
+		return v.failing(d.check+" "+d.last.Name+" of policy "+d.policy.Name+" failed: "+d.last.Reason, d.retry())
+	case access.lost || access.readOnly:
+		v.Inherited = true
+		return v.failing(cmp.Or(access.problem, "backup store "+d.store+" is read-only"), "why backup_store/"+d.store)
+	case d.last != nil && d.last.Damage != "":
+		v.At = d.last.ModifiedAt
+		return v.failing(d.check+" "+d.last.Name+" is damaged: "+d.last.Damage, d.retry())
+	case d.last != d.good && d.alerted(v): // a retry replaces the row of the failure
+		return v.failing("its last "+d.check+" to store "+d.store+" failed, and is being retried", "task list")
+	case d.good == nil:
+		return v.unknown("policy "+d.policy.Name+" has not completed its first "+d.check, d.retry())
+	}
+	v.At = d.good.Time
+	return v.ok("its last " + d.check + " to store " + d.store + " succeeded")
+}
+
+// restoreTest judges the last test, which may be nil, and whether the next one runs in time.
+func (d *backupDestination) restoreTest(tested *api.Backup) BackupVerdict {
+	v := BackupVerdict{Code: api.EventBackupFailed, Policy: d.policy.Name, Check: api.CheckRestoreTest}
+	if d.good == nil && tested == nil {
+		return v.unknown("it has no backup to test", d.retry())
+	}
+	next := "backup test " + cmp.Or(d.good, tested).Name
+	if tested == nil {
+		v = v.unknown("it is waiting for its first restore test", next)
+		return d.dueTest(v, d.waited()-d.targetRPO(d.policy))
+	}
+	v.At = tested.Test.Time
+	if !tested.Test.Passed {
+		d.reported = append(d.reported, tested)
+		return v.failing("its last restore test failed: "+tested.Test.Detail, next)
+	}
+	if d.policy.RTO > 0 && tested.Test.Duration > d.policy.RTO {
+		return v.failing("its last restore test took longer than the RTO of policy "+d.policy.Name, next)
+	}
+	v = v.ok("its last restore test passed")
+	if d.policy.Test == nil || d.now.Sub(v.At) < d.policy.Test.Every+testDueGrace {
+		return v
+	}
+	if d.good == nil {
+		return v.unknown("it has no backup to test", d.retry())
+	}
+	return d.dueTest(v, d.now.Sub(v.At)-d.policy.Test.Every)
+}
+
+// dueTest returns v, unless the test cannot start or has waited for another whole interval.
+func (d *backupDestination) dueTest(v BackupVerdict, late time.Duration) BackupVerdict {
+	grace := max(d.policy.Test.Every, testQueueMin)
+	if d.policy.Window != "" {
+		grace += 24 * time.Hour
+	}
+	fresh := v
+	fresh.At = d.now
+	next := "backup test " + d.good.Name
+	if d.MayTest != nil && !d.MayTest(d.policy, d.good) {
+		return fresh.failing("the owner of policy "+d.policy.Name+" may not test its backups", "owner take backup_policy/"+d.policy.Name)
+	}
+	if refusal := d.testRefusal(); refusal != "" {
+		return fresh.failing("its restore test cannot start: "+refusal, next)
+	}
+	if late > grace || d.alerted(v) {
+		return fresh.failing("its restore test of policy "+d.policy.Name+" is overdue", next)
+	}
+	return v
+}
+
+// testRefusal says why the test would not start now. Once the dry runs are used up, a full quota counts for the whole policy.
+func (d *backupDestination) testRefusal() string {
+	queue := &d.tests
+	if d.Try == nil || queue.busy[d.vm.Tenant] || d.now.Sub(d.good.ModifiedAt) < testStartGrace {
+		return ""
+	}
+	if queue.total >= testTriesMax || queue.tries[d.policy] >= testTriesPerPolicy {
+		return queue.quota[d.policy]
+	}
+	queue.total++
+	queue.tries[d.policy]++
+	delete(queue.quota, d.policy)
+	err := d.Try(SubmitTask.Entry(TaskSubmit{Name: "dry-run", Verb: api.TaskTestBackup, Kind: api.KindBackup, Object: keyOf(&d.good.Meta)}))
+	if err == nil {
+		return ""
+	}
+	if refusal := api.AsError(err); refusal.Code == api.CodeLimit && refusal.Kind == api.KindTenant {
+		queue.quota[d.policy] = "the quota of its tenant has no room for the tests of policy " + d.policy.Name
+	}
+	return err.Error()
+}
