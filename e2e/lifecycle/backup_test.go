@@ -18,6 +18,7 @@ func (w *world) backUp() {
 }
 
 func (w *world) backUpGuest(g *guest) *backup {
+	g.remember()
 	b := &backup{name: w.newName("backup"), region: w.east, of: g, disks: maps.Clone(g.disks)}
 	w.run(w.east, "backup create %s --store vault --name %s", g.name, b.name)
 	w.backups = append(w.backups, b)

@@ -23,6 +23,7 @@ func (w *world) check() {
 	for _, g := range w.guests {
 		w.checkDisks(g)
 		w.checkPolicy(g)
+		w.checkProtected(g)
 		if g.file != "" {
 			w.checkPlan(g.region, w.save(g.file, g.hcl()))
 		}
@@ -54,6 +55,7 @@ func (w *world) checkIdle() {
 }
 
 func (w *world) checkDisks(g *guest) {
+	g.remember()
 	var files map[string]diskFile
 	eventually(func() { files = w.locate(g) })
 	if names := slices.Sorted(maps.Keys(files)); !slices.Equal(names, g.disks.names()) {

@@ -45,7 +45,7 @@ func TestNoSequenceOfEventsLosesData(t *testing.T) {
 	}
 	if *duration == 0 {
 		steps := slices.DeleteFunc(scenarios.Example(gateSeed), func(s step) bool { return operations[s.name].slow })
-		examine(t, "gate", steps[:gateSteps])
+		examine(t, "gate", append(steps[:gateSteps], step{name: "lose-store"}))
 		return
 	}
 	first := cmp.Or(*firstSeed, rand.IntN(1e9))
@@ -163,6 +163,7 @@ func play(t *testing.T, name string, steps []step) (out outcome) {
 				}
 			}
 			w.checkBackups()
+			w.checkInSync()
 		})
 		out.commands = w.commands
 	})

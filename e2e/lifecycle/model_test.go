@@ -29,6 +29,7 @@ type guest struct {
 	gold       bool // it has the label that the policy selects
 	replicated bool
 	snapshots  []snapshot
+	history    []moment
 	stranded   disks // in the other region, because no point had them at a forced failover
 }
 

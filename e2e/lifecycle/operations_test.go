@@ -32,6 +32,7 @@ var operations = map[string]operation{
 	"rotate-key":      {run: (*world).rotateKey, weight: 2},
 	"damage":          {run: (*world).damageBlock, weight: 1},
 	"store-outage":    {run: (*world).storeOutage, weight: 1},
+	"lose-store":      {run: (*world).loseStore, weight: 1},
 	"lose-owner":      {run: (*world).loseOwner, weight: 1},
 	"full-quota":      {run: (*world).fillQuota, weight: 1},
 

@@ -34,6 +34,8 @@ func (w *world) write() {
 }
 
 func (w *world) writeTo(g *guest, data []byte) {
+	g.remember()
+	defer g.remember()
 	name := pick(w, g.disks.names())
 	content := slices.Clone(g.disks[name])
 	offset := w.random.IntN(len(content) - len(data) + 1)

@@ -35,6 +35,7 @@ type world struct {
 	commands   []string        // for the report of a failure
 	plans      string          // that the current step has shown
 	inventory  map[item]string // names of the objects with data after the previous step
+	restored   map[string]bool // BACKUP/DISK that checkProtected has compared
 }
 
 type region struct {
@@ -49,7 +50,8 @@ func newWorld(t *testing.T) *world {
 		c := harness.Start(t, harness.Options{Args: []string{"--region", name}})
 		return &region{Cluster: c, name: name, client: c.Client(time.Minute), hosts: c.Nodes}
 	}
-	return &world{t: t, dir: t.TempDir(), east: start("east"), west: start("west"), random: rand.New(rand.NewPCG(0, 0))}
+	return &world{t: t, dir: t.TempDir(), east: start("east"), west: start("west"), random: rand.New(rand.NewPCG(0, 0)),
+		restored: map[string]bool{}}
 }
 
 func (w *world) setUp() {
