@@ -27,6 +27,7 @@ type Report struct {
 	reachable  map[string]string
 	alerting   map[[3]string][]*api.Alert // by code, kind and key
 	conditions []*Condition
+	shared     []any
 }
 
 // Condition is an api.Condition with what only the server needs. Its methods return it, so that calls can be chained.
@@ -91,6 +92,18 @@ func (r *Report) Check(object *api.Meta, code string) *Condition {
 		r.conditions = append(r.conditions, c)
 	}
 	return c
+}
+
+// Shared computes a value once for all judges of a report. Its type identifies it.
+func Shared[T any](r *Report, compute func(*Report) T) T {
+	for _, value := range r.shared {
+		if known, ok := value.(T); ok {
+			return known
+		}
+	}
+	value := compute(r)
+	r.shared = append(r.shared, value)
+	return value
 }
 
 // Cluster stands for the cluster itself in Check.

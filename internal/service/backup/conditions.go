@@ -45,13 +45,29 @@ func report(r *service.Report, object *api.Meta, v fsm.BackupVerdict, causeKind 
 	return c
 }
 
+type judgedVM struct {
+	*api.VM
+	verdicts  []fsm.BackupVerdict
+	uncovered bool
+}
+
+// survey judges each VM once for its own conditions, and those of its policies and its tenant.
+func survey(r *service.Report) (all []judgedVM) {
+	protection := Protection(r.Evidence)
+	for vm := range r.VMs() {
+		verdicts := protection.Verdicts(vm)
+		covered := len(verdicts) > 0 && verdicts[0].Policy != ""
+		all = append(all, judgedVM{vm, verdicts, !covered && protection.Uncovered(vm)})
+	}
+	return all
+}
+
 func judgeVMs(r *service.Report) {
 	if fsm.BackupStores.Len(r.View) == 0 {
 		return
 	}
-	protection := Protection(r.Evidence)
-	for vm := range r.VMs() {
-		for _, v := range protection.Verdicts(vm) {
+	for _, vm := range service.Shared(r, survey) {
+		for _, v := range vm.verdicts {
 			v.Reason = "vm " + vm.Tenant + "/" + vm.Name + ": " + v.Reason
 			c := report(r, &vm.Meta, v, api.KindBackupStore).With("check", v.Check)
 			if v.Policy != "" {
@@ -99,15 +115,14 @@ func judgePolicies(r *service.Report) {
 	if fsm.BackupPolicies.Len(r.View) == 0 {
 		return
 	}
-	protection := Protection(r.Evidence)
 	tallies := map[[3]string]*tally{} // by tenant, policy and code
-	for vm := range r.VMs() {
-		for _, v := range protection.Verdicts(vm) {
+	for _, vm := range service.Shared(r, survey) {
+		for _, v := range vm.verdicts {
 			key := [3]string{vm.Tenant, v.Policy, v.Code}
 			if tallies[key] == nil {
 				tallies[key] = &tally{}
 			}
-			tallies[key].add(vm, v)
+			tallies[key].add(vm.VM, v)
 		}
 	}
 	for p := range fsm.BackupPolicies.All(r.View) {
@@ -183,10 +198,9 @@ func judgeCluster(r *service.Report) {
 }
 
 func judgeTenants(r *service.Report) {
-	protection := Protection(r.Evidence)
 	uncovered := map[string]int{}
-	for vm := range r.VMs() {
-		if protection.Uncovered(vm) {
+	for _, vm := range service.Shared(r, survey) {
+		if vm.uncovered {
 			uncovered[vm.Tenant]++
 		}
 	}
