@@ -23,7 +23,8 @@ type promise struct {
 	// ownStatus reports whether the kind's own status route calls the object fine. Nil: why is its only status.
 	ownStatus func(w *world) bool
 	faults    []fault
-	lossOnly  bool // the condition exists only while it fails
+	lossOnly  bool   // the condition exists only while it fails
+	alertOf   string // name of the object that alerts instead, if this condition only sums up others
 }
 
 // fault breaks a promise, and repairs it. Twenty minutes pass after each.
@@ -38,6 +39,7 @@ func promises() []promise {
 		nodePromises(),
 		jobPromises(),
 		recoveryPromises(), hostConfigPromises(),
+		backupPromises(),
 	)
 }
 
@@ -91,7 +93,7 @@ func (p promise) expect(w *world, when, state, message string) {
 	}
 	last := ""
 	for _, a := range w.delivered["chat"] {
-		if a.Labels["event"] == p.code && (path.Base(a.Object) == p.name || a.Object == "" || c.CausedBy != "") {
+		if a.Labels["event"] == p.code && (path.Base(a.Object) == cmp.Or(p.alertOf, p.name) || a.Object == "" || c.CausedBy != "") {
 			last = a.State
 		}
 	}

@@ -44,6 +44,7 @@ type world struct {
 	silent     map[string]bool
 	complaints map[string]string // of the leader about reachable nodes
 	hosts      map[string]*service.HostReport
+	backups    backupTrouble
 	noFailover string   // the result of simulating a failover
 	loops      []func() // play agents and controllers at each step
 

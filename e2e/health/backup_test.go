@@ -1,0 +1,273 @@
+package health_test
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/cluster/control/backup"
+	"github.com/debvisor/debvisor/fsm"
+)
+
+// backupTrouble is what the played agents do wrong.
+type backupTrouble struct {
+	fails, hangs string // verbs of tasks
+	warning      string // about the location of each store
+	readOnly     bool
+}
+
+// withBackups adds the VM db, and the policy gold that backs it up to vault, copies to offsite, and tests.
+func withBackups(w *world) {
+	for _, name := range []string{"vault", "offsite"} {
+		w.must(fsm.BackupStores.Put(&api.BackupStore{Meta: named(name), URL: "/" + name, Node: "node3"}))
+	}
+	w.startVM(goldVM("db"))
+	w.must(fsm.BackupPolicies.Put(&api.BackupPolicy{Meta: owned("gold"), VMs: map[string]string{"tier": "gold"}, Store: "vault",
+		CopyTo: "offsite", Every: 6 * time.Hour, KeepLast: 2, RTO: time.Hour, Test: &api.BackupTestRule{Every: 6 * time.Hour}}))
+	w.loops = append(w.loops, w.runBackups)
+}
+
+func goldVM(name string) api.VM {
+	vm := api.VM{Meta: owned(name), Disks: []api.Disk{{Name: "root", SizeBytes: api.MiB}}}
+	vm.Labels = map[string]string{"tier": "gold"}
+	return vm
+}
+
+// runBackups ends the tasks of the previous step, so that conditions are also judged while tasks are under way.
+func (w *world) runBackups() {
+	verbs := []string{api.TaskBackup, api.TaskCopyBackup, api.TaskTestBackup, api.TaskMaintainStore}
+	for t := range fsm.Tasks.By(w.view(), "state", api.TaskPending) {
+		if slices.Contains(verbs, t.Verb) && t.Verb != w.backups.hangs {
+			w.finishBackupTask(t)
+		}
+	}
+	for _, due := range backup.Due(w.view(), w.now, func(string) bool { return false }) {
+		_, _ = w.Propose(w.Context(), due.Entry) // a refusal must show in the conditions
+	}
+}
+
+func (w *world) finishBackupTask(t *api.Task) {
+	work := fsm.BackupWork{Task: t.Name, Node: "node2", Epoch: w.epoch("node2"), Attempt: t.Attempt + 1}
+	w.do(fsm.DispatchTask.Entry(fsm.TaskDispatch{Name: t.Name, Node: work.Node, Epoch: work.Epoch, Attempt: t.Attempt}))
+	end := fsm.TaskReport{Name: t.Name, Node: work.Node, Epoch: work.Epoch, Attempt: work.Attempt, State: api.TaskDone}
+	switch t.Verb {
+	case w.backups.fails:
+		end.State = api.TaskFailed
+		end.Error = api.Errorf(api.CodeConflict, "input/output error")
+	case api.TaskBackup:
+		work.Written, work.Definition = w.capture(fsm.VMs.Get(w.view(), t.Object))
+		w.do(fsm.ReportBackupWork.Entry(work))
+	case api.TaskCopyBackup:
+		work.Written = &fsm.Backups.Get(w.view(), t.Object).BackupContent
+		w.do(fsm.ReportBackupWork.Entry(work))
+	case api.TaskMaintainStore:
+		for b := range fsm.Backups.By(w.view(), "deleting", t.Object) {
+			work.Checked = append(work.Checked, fsm.BackupCheck{Manifest: b.Manifest, Gone: true})
+		}
+		w.do(fsm.ReportBackupWork.Entry(work))
+		id := fsm.BackupStoreStates.Get(w.view(), t.Object).StoreID
+		work.Store = &fsm.StoreUpdate{StoreID: id, Generation: 1, Epoch: 1, Warning: w.backups.warning}
+		if w.backups.readOnly {
+			work.Store.Epoch = 0
+		}
+		w.do(fsm.ReportBackupWork.Entry(work))
+	}
+	w.do(fsm.FinishTask.Entry(end))
+}
+
+func (w *world) capture(vm *api.VM) (*api.BackupContent, *api.BackupDefinition) {
+	content := &api.BackupContent{Manifest: uuid(int(w.view().Index())), Time: w.now}
+	for _, d := range vm.Disks {
+		v := fsm.Volumes.Get(w.view(), api.Key(vm.Tenant, d.Volume))
+		content.Disks = append(content.Disks, api.BackupDisk{Name: d.Name, SizeBytes: v.SizeBytes, Pool: v.Pool, VolumeID: v.ID})
+	}
+	return content, &api.BackupDefinition{VM: *vm}
+}
+
+func (w *world) checkVault() {
+	w.call("root", http.MethodPost, "/v1/backup_stores/vault/maintain", `{}`)
+}
+
+func (w *world) protectionOfDB() api.VMBackupStatus {
+	return get[api.BackupStatus](w, "/v1/backup_status").VMs[0]
+}
+
+func (w *world) backupsOfDB() []*api.Backup {
+	return fsm.BackupsOf(w.view(), api.DefaultTenant, fsm.VMs.Get(w.view(), "default/db").ID)
+}
+
+// troubled lasts for a span. Its repair runs the commands that the conditions name.
+func troubled(name string, trouble backupTrouble, span time.Duration) fault {
+	return fault{name, func(w *world) {
+		w.backups = trouble
+		w.checkVault()
+		w.pass(span, 30*time.Minute)
+	}, func(w *world) {
+		w.backups = backupTrouble{}
+		w.checkVault()
+		if trouble.fails == api.TaskTestBackup || trouble.hangs == api.TaskTestBackup {
+			w.pass(time.Minute, time.Minute)
+			w.call("root", http.MethodPost, "/v1/backups/"+w.backupsOfDB()[0].CopyOf+"/test", "")
+		}
+	}}
+}
+
+func storeOutage(store string) fault {
+	probe := func(outage string) func(*world) {
+		return func(w *world) {
+			w.do(fsm.ReportStoreProbe.Entry(fsm.StoreProbe{Name: store, Revision: fsm.BackupStores.Get(w.view(), store).Modified,
+				Outage: outage}))
+		}
+	}
+	return fault{store + " is gone", probe("it is not mounted"), probe("")}
+}
+
+func damageIn(store string) fault {
+	mark := func(damage string) func(*world) {
+		return func(w *world) {
+			end := fsm.TaskReport{Name: fmt.Sprint("scrub", w.view().Index()), Node: "node2", Epoch: w.epoch("node2"), Attempt: 1,
+				State: api.TaskDone}
+			w.do(fsm.SubmitTask.Entry(fsm.MaintenanceTask(end.Name, store, api.MaintainArgs{})))
+			w.do(fsm.DispatchTask.Entry(fsm.TaskDispatch{Name: end.Name, Node: end.Node, Epoch: end.Epoch}))
+			for b := range fsm.Backups.By(w.view(), "store", store) {
+				w.do(fsm.ReportBackupDamage.Entry(fsm.DamageReport{Node: end.Node, Epoch: end.Epoch, Store: store, Tenant: b.Tenant,
+					Checked: []fsm.BackupCheck{{Manifest: b.Manifest, Damage: damage}}}))
+			}
+			w.do(fsm.FinishTask.Entry(end))
+		}
+	}
+	return fault{"damage in " + store, mark("a block is corrupt"), mark("")}
+}
+
+// backupEdit patches an object, lets a span pass, and undoes the patch as its repair.
+func backupEdit(name, path, patch, undo string, span time.Duration) fault {
+	return fault{name, func(w *world) {
+		w.call("root", http.MethodPatch, path, patch)
+		w.pass(span, 30*time.Minute)
+	}, func(w *world) { w.call("root", http.MethodPatch, path, undo) }}
+}
+
+func backupPromises() []promise {
+	const gold = "/v1/backup_policies/gold"
+	protected := func(w *world) bool { return w.protectionOfDB().Protection == api.ProtectionOK }
+	ready := func(w *world) bool { return get[api.BackupStatus](w, "/v1/backup_status").Stores[1].State == "ready" }
+	unwarned := func(w *world) bool { return len(get[api.BackupStatus](w, "/v1/backup_status").Warnings) == 0 }
+	readOnly := troubled("read-only", backupTrouble{readOnly: true}, 0)
+	late := []fault{
+		troubled("backups hang", backupTrouble{hangs: api.TaskBackup}, 13*time.Hour),
+		troubled("copies hang", backupTrouble{hangs: api.TaskCopyBackup}, 13*time.Hour)}
+	all := []promise{
+		{kind: api.KindVM, name: "db", code: api.EventBackupOverdue, ownStatus: protected, faults: late},
+		{kind: api.KindVM, name: "db", code: api.EventBackupFailed, ownStatus: protected, faults: []fault{
+			troubled("backups fail", backupTrouble{fails: api.TaskBackup}, 7*time.Hour),
+			troubled("copies fail", backupTrouble{fails: api.TaskCopyBackup}, 7*time.Hour),
+			troubled("tests fail", backupTrouble{fails: api.TaskTestBackup}, 7*time.Hour),
+			troubled("tests hang", backupTrouble{hangs: api.TaskTestBackup}, 13*time.Hour),
+			backupEdit("over the RTO", gold, `{"rto_ns":1000000000}`, `{"rto_ns":null}`, 0),
+			backupEdit("no quota for tests", "/v1/tenants/default", `{"quota":{"vms":2}}`, `{"quota":null}`, 7*time.Hour),
+			damageIn("offsite")}},
+		{kind: api.KindBackupPolicy, name: "gold", code: api.EventBackupOverdue, alertOf: "db", ownStatus: protected, faults: late},
+		{kind: api.KindBackupPolicy, name: "gold", code: api.EventBackupFailed, ownStatus: protected, faults: []fault{
+			storeOutage("vault"), storeOutage("offsite"), readOnly}},
+		{kind: api.KindBackupPolicy, name: "gold", code: api.EventBackupPolicyIdle, ownStatus: protected, faults: []fault{
+			backupEdit("disabled", gold, `{"disabled":true}`, `{"disabled":false}`, 0),
+			backupEdit("relabelled", "/v1/vms/db", `{"labels":{"tier":"tin"}}`, `{"labels":{"tier":"gold"}}`, 0)}},
+		{kind: api.KindBackupStore, name: "vault", code: api.EventBackupFailed, ownStatus: ready, faults: []fault{
+			storeOutage("vault"), silence("node3"), damageIn("vault"), readOnly,
+			troubled("maintenance fails", backupTrouble{fails: api.TaskMaintainStore}, 0),
+			troubled("maintenance hangs", backupTrouble{hangs: api.TaskMaintainStore}, 73*time.Hour)}},
+		{kind: api.KindBackupStore, name: "vault", code: api.EventBackupStoreUnsafe, ownStatus: unwarned, faults: []fault{
+			troubled("in memory", backupTrouble{warning: "/vault is in memory"}, 0),
+			troubled("in a pool", backupTrouble{warning: "/vault overlaps with pool local"}, 0)}},
+	}
+	for i := range all {
+		all[i].setUp = withBackups
+	}
+	return all
+}
+
+func TestOnlyACompleteUsableBackupProtects(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		event func(w *world)
+		want  string
+	}{
+		"one store is gone": {storeOutage("vault").cause, api.ProtectionAtRisk},
+		"its node is down":  {silence("node3").cause, api.ProtectionAtRisk},
+		"one is gone and one damaged": {func(w *world) {
+			storeOutage("vault").cause(w)
+			damageIn("offsite").cause(w)
+		}, api.ProtectionNone},
+		"a new disk": {func(w *world) {
+			vm := *fsm.VMs.Get(w.view(), "default/db")
+			vm.Disks = append(slices.Clone(vm.Disks), api.Disk{Name: "data", SizeBytes: api.MiB})
+			w.must(fsm.VMs.Put(&vm))
+		}, api.ProtectionAtRisk},
+		"only a safety backup": {func(w *world) {
+			damageIn("vault").cause(w)
+			damageIn("offsite").cause(w)
+			w.do(fsm.SubmitTask.Entry(fsm.TaskSubmit{Name: "safety", Verb: api.TaskBackup, Kind: api.KindVM, Object: "default/db",
+				Args: []byte(`{"store":"vault","safety":true}`)}))
+			w.finishBackupTask(fsm.Tasks.Get(w.view(), "safety"))
+		}, api.ProtectionNone},
+		"restored under a new ID": {func(w *world) {
+			b := w.backupsOfDB()[0]
+			w.do(fsm.VMs.Delete(api.DefaultTenant, "db", fsm.VMs.Get(w.view(), "default/db").Modified))
+			w.call("root", http.MethodPost, "/v1/backups/"+b.Name+"/restore", `{}`)
+			if len(w.backupsOfDB()) > 0 {
+				w.Fatal("the VM has kept its ID")
+			}
+		}, api.ProtectionOK},
+		"another VM with its name": {func(w *world) {
+			w.do(fsm.VMs.Delete(api.DefaultTenant, "db", fsm.VMs.Get(w.view(), "default/db").Modified))
+			w.startVM(goldVM("db"))
+		}, api.ProtectionNone},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			withBackups(w)
+			w.settle()
+			c.event(w)
+			if got := w.protectionOfDB(); got.Protection != c.want {
+				t.Errorf("got %+v, want %s", got, c.want)
+			}
+		})
+	}
+}
+
+func TestRetriesOfABackupKeepOneAlert(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	withBackups(w)
+	w.backups.fails = api.TaskBackup
+	w.pass(2*time.Hour, 5*time.Minute)
+	if got := w.delivered["chat"]; len(got) != 1 {
+		t.Errorf("%d messages were delivered", len(got))
+	}
+}
+
+func TestBackupsThatWereNeverSetUpAreListed(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	expect := func(want ...string) {
+		t.Helper()
+		var kinds []string
+		for _, c := range w.conditions() {
+			if c.Code == api.NotSetUpBackups && c.NotSetUp {
+				kinds = append(kinds, c.Kind)
+			}
+		}
+		if !slices.Equal(kinds, want) {
+			t.Errorf("got %v, want %v", kinds, want)
+		}
+	}
+	w.startVM(goldVM("mail"))
+	expect("cluster", api.KindTenant)
+	withBackups(w)
+	expect()
+	w.call("root", http.MethodPatch, "/v1/vms/mail", `{"labels":null}`)
+	expect(api.KindTenant)
+}
