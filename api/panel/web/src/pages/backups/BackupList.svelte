@@ -1,5 +1,5 @@
 <script lang="ts">
-  import { type Objects, type Problem, api, data, problemOf } from '$/api/client'
+  import type { Objects } from '$/api/client'
   import { bytes } from '$/format'
   import { follow } from '$/live/store.svelte'
   import Button from '$/parts/Button.svelte'
@@ -18,41 +18,20 @@
   import {
     type Backup, exclusionsOf, keyOf, look, newestFirst, restoreMany, retentionOf, scheduleOf, selectionOf, span, stateOf, testOf, typeOf,
   } from './backup'
+  import { followStatus } from './status.svelte'
 
   type Protection = Objects['VMBackupStatus']
 
   let { tab = '' }: { tab?: string } = $props()
 
-  const [backups, policies, vms, states] = [follow('backup'), follow('backup_policy'), follow('vm'), follow('backup_store_state')]
+  const [backups, policies] = [follow('backup'), follow('backup_policy')]
   const inTenant = (object: { tenant?: string }): boolean => !settings.tenant || object.tenant === settings.tenant
   const rows = $derived(newestFirst(backups.items.filter(inTenant)))
 
   let label = $state('')
   const target = $derived(settings.tenant || 'default')
-  let status = $state.raw<Objects['BackupStatus']>()
-  let problem = $state.raw<Problem>()
-  const settle = 250 // ms, so that a burst of changes causes one request
-  const ageing = 60_000 // ms: a backup becomes overdue without any change
-
-  $effect(() => {
-    void [backups.items, policies.items, vms.items, states.items]
-    const tenant = settings.tenant || '*'
-    let gone = false
-    const load = async (): Promise<void> => {
-      try {
-        const read = await data(api.GET('/v1/backup_status', { params: { query: { tenant } } }))
-        if (!gone) [status, problem] = [read, undefined]
-      } catch (cause) {
-        if (!gone) problem = problemOf(cause)
-      }
-      if (!gone) timer = setTimeout(load, ageing)
-    }
-    let timer = setTimeout(load, settle)
-    return () => {
-      gone = true
-      clearTimeout(timer)
-    }
-  })
+  const verdicts = followStatus(() => settings.tenant || '*')
+  const { status, problem } = $derived(verdicts)
 
   const protectionColumns: Column<Protection>[] = [
     { id: 'vm', title: t.vm, value: (s) => s.vm },
@@ -112,7 +91,7 @@
         empty={t.noStores}
         rows={(status?.stores ?? []).map((s) => [
           { text: s.store, href: `/backup-stores/${s.store}` },
-          look(s.damaged ? 'damaged' : s.state),
+          look(s.state),
           { text: s.backups },
           { text: bytes(s.used_bytes) },
           { text: s.dedup_ratio?.toFixed(1) },

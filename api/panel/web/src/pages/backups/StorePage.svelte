@@ -8,14 +8,19 @@
   import ObjectPage from '$/parts/ObjectPage.svelte'
   import State from '$/parts/State.svelte'
   import { refusal } from '$/session/can.svelte'
+  import { settings } from '$/settings.svelte'
   import t from '$/texts/en/backups'
   import texts from '$/texts/en/stores'
   import { look, maintain, span } from './backup'
+  import { followStatus } from './status.svelte'
 
   let { name, tab = '' }: { name: string; tab?: string } = $props()
 
   const [stores, states] = [follow('backup_store'), follow('backup_store_state')]
   const s = $derived(states.get(name))
+  const verdicts = followStatus(() => settings.tenant || '*')
+  const verdict = $derived(verdicts.status?.stores?.find((store) => store.store === name))
+  const error = $derived(verdict?.error ?? s?.error)
   const reason = $derived(refusal('update', 'backup_store', undefined, name))
   const when = (at: string | undefined): string => (at ? moment(at) : t.never)
 
@@ -38,7 +43,7 @@
 </script>
 
 <ObjectPage kind="backup_store" {name} {tab} above={{ title: t.title, href: '/backups/settings' }} object={stores.get(name)} list={stores} why>
-  {#snippet state()}<State {...look(s?.error ? 'error' : !s?.generation ? 'opening' : s.epoch ? 'ready' : 'read-only')} />{/snippet}
+  {#snippet state()}{#if verdict}<State {...look(verdict.state)} />{/if}{/snippet}
   {#snippet about(store)}{store.description ?? ''}{/snippet}
   {#snippet actions()}
     <Button icon="check" {reason} onclick={() => maintain('scrub', name)}>{t.verbs.scrub}</Button>
@@ -49,7 +54,7 @@
     <Card>
       <Facts
         facts={[
-          { name: t.problem, value: s?.error, hidden: !s?.error },
+          { name: t.problem, value: error, hidden: !error },
           { name: texts.warning, value: s?.warning, hidden: !s?.warning },
           { name: t.location, value: store.url },
           { name: t.node, value: s?.node, hidden: !s?.node },

@@ -6,15 +6,20 @@
   import Card from '$/parts/Card.svelte'
   import ProblemView from '$/parts/ProblemView.svelte'
   import Rows from '$/parts/Rows.svelte'
+  import State from '$/parts/State.svelte'
   import { refusal } from '$/session/can.svelte'
   import t from '$/texts/en/backups'
   import { backUp, backupsOf, keyOf, look, restore, restoreNewest, stateOf, typeOf } from './backup'
+  import { followStatus } from './status.svelte'
 
   let { vm }: { vm: Objects['VM'] } = $props()
 
   const [backups, stores] = [follow('backup'), follow('backup_store')]
   const names = $derived(stores.items.map((store) => store.name))
   const reason = $derived(refusal('backup', 'vm', vm.tenant, vm.name) ?? (names.length || stores.problem || !stores.loaded ? undefined : t.noStores))
+
+  const verdicts = followStatus(() => vm.tenant ?? '')
+  const verdict = $derived(verdicts.status?.vms?.find((s) => s.vm === vm.name))
 
   let ids = $state.raw<string[]>([]) // a restore can give a VM a new ID
   let problem = $state.raw<Problem>()
@@ -34,6 +39,11 @@
 </script>
 
 {#if problem}<ProblemView {problem} />{/if}
+{#if verdict}
+  <Card title={t.protection}>
+    <p><State {...look(verdict.protection)} /> {verdict.reason ?? ''}</p>
+  </Card>
+{/if}
 <Card title={t.title}>
   {#snippet more()}
     <Button icon="history" reason={refusal('restore', 'backup', vm.tenant)} onclick={() => restoreNewest(vm, backups.items)}>{t.restoreNewest}</Button>

@@ -108,7 +108,7 @@ export default {
 
   states: {
     creating: 'Creating', ready: 'Ready', failed: 'Failed', deleting: 'Deleting', damaged: 'Damaged',
-    opening: 'Opening', 'read-only': 'Read-only', error: 'Error',
+    opening: 'Opening', 'read-only': 'Read-only', error: 'Error', unknown: 'Unknown',
     protected: 'Protected', 'at risk': 'At risk', overdue: 'Overdue', unprotected: 'Unprotected',
   } as Record<string, string>,
 }
