@@ -294,7 +294,8 @@ func (p *Protection) judgeStore(state *api.BackupStoreState, damaged int) Backup
 		}
 		return v.failing("the maintenance of "+subject+" failed: "+state.Error, check)
 	case access.readOnly && used:
-		return v.failing(subject+" is read-only, but a policy writes to it", "backup-store attach "+state.Name+" --recovery-key FILE --take-over")
+		return v.failing(subject+" is read-only, but a policy writes to it",
+			"backup-store attach "+state.Name+" --recovery-key FILE --take-over")
 	case damaged > 0:
 		return v.failing(fmt.Sprintf("%s has damaged backups: %d", subject, damaged), "backup-store scrub "+state.Name)
 	case p.now.Sub(maintained) > maintenanceAgeMax:

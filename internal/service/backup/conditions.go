@@ -165,7 +165,8 @@ func judgeStores(r *service.Report) {
 	for state := range fsm.BackupStoreStates.All(r.View) {
 		_, verdict := protection.Store(state)
 		report(r, &state.Meta, verdict, api.KindNode)
-		if state.Generation == 0 || !fsm.BackupStores.Get(r.View, state.Name).Directory() || r.View.ClusterVersion() < fsm.VersionStoreReports {
+		if state.Generation == 0 || !fsm.BackupStores.Get(r.View, state.Name).Directory() ||
+			r.View.ClusterVersion() < fsm.VersionStoreReports {
 			continue
 		}
 		c := r.Check(&state.Meta, api.EventBackupStoreUnsafe).At(state.MaintainedAt)

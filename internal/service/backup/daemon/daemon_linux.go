@@ -57,7 +57,8 @@ func New(node daemon.Node, config Config) *Daemon {
 // Service returns the parts that the node runs.
 func (d *Daemon) Service() daemon.Service {
 	return daemon.Service{
-		Leader: d.withProbes(scheduler.New(scheduler.Config{State: d.node.Cluster.State(), PingGuest: d.pingGuest, Permissions: d.permissions})),
+		Leader: d.withProbes(scheduler.New(scheduler.Config{State: d.node.Cluster.State(), PingGuest: d.pingGuest,
+			Permissions: d.permissions})),
 		Agent: backup.New(backup.Config{CacheDir: d.CacheDir(), Grant: d.node.Cluster.BackupGrant, Connect: d.connectBackupStore,
 			BackUpCluster: d.node.Cluster.Backup, Peer: d.config.PeerStore, VMSecret: d.vmSecret, Seal: d.seal, Marks: marks{d.node},
 			CheckDirectory: d.checkDirectory, Probe: d.askForProbe}),
