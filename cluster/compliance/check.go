@@ -69,7 +69,8 @@ func (e *evidence) alerting() api.ComplianceCheck {
 		t.add(state != api.ConditionFailing, api.KindReceiver, &r.Meta, failure)
 		proven = proven || state == api.ConditionOK
 	}
-	c := t.result(checkAlerts, "receivers of all critical alerts", "have no failed delivery", "Repair each, then run: debvisor alert test NAME")
+	c := t.result(checkAlerts, "receivers of all critical alerts", "have no failed delivery",
+		"Repair each, then run: debvisor alert test NAME")
 	if c.Status == api.ControlPassed && !proven {
 		c.Status = api.ControlManual
 		c.Evidence += " None has accepted a message recently; run: debvisor alert test NAME"

@@ -92,7 +92,8 @@ func ownerPromise() promise {
 	take := func(w *world) { w.call("root", http.MethodPost, "/v1/owners/secret_hook/restart", "") }
 	return promise{kind: api.KindSecretHook, name: "restart", code: api.EventOwnerMissing,
 		setUp: func(w *world) {
-			w.do(fsm.CreateKey.Entry(fsm.KeyCreate{Name: "ci", Hash: httpd.HashSecret(rootSecret), Role: api.RoleAdmin, Expires: w.now.Add(10 * day)}))
+			w.do(fsm.CreateKey.Entry(fsm.KeyCreate{Name: "ci", Hash: httpd.HashSecret(rootSecret), Role: api.RoleAdmin,
+				Expires: w.now.Add(10 * day)}))
 			w.call("ci", http.MethodPut, "/v1/secret_hooks/restart", `{"secrets":["db"],"restart_vms":true}`)
 		},
 		ownStatus: func(w *world) bool {

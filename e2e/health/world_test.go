@@ -145,7 +145,8 @@ func (w *world) startVM(vm api.VM) {
 
 func (w *world) reportVM(key, state, reason string) {
 	i := fsm.Instances.Get(w.view(), fsm.VMs.Get(w.view(), key).ID)
-	w.do(fsm.ReportInstance.Entry(fsm.InstanceReport{VM: i.Name, Gen: i.Gen, Node: i.Owner, Epoch: i.OwnerEpoch, State: state, Reason: reason}))
+	w.do(fsm.ReportInstance.Entry(fsm.InstanceReport{VM: i.Name, Gen: i.Gen, Node: i.Owner, Epoch: i.OwnerEpoch,
+		State: state, Reason: reason}))
 }
 
 // addReceiver adds a tested receiver, and a route to it.
