@@ -153,7 +153,7 @@ func randomLog(t *testing.T, seed uint64) (*fsmtest.Machine, ledger) {
 func TestRandomLogsAreMeteredToTheSecond(t *testing.T) {
 	t.Parallel()
 	closed, running := 0, 0
-	for seed := range uint64(6) {
+	for seed := range uint64(9) {
 		m, want := randomLog(t, seed)
 		replica := fsm.New()
 		_, _, err := replica.ApplyBatch(m.Log)

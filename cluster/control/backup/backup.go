@@ -89,7 +89,7 @@ type refusal struct {
 	until time.Time
 }
 
-// refusals is the work that is not proposed again for now, by Work.About.
+// refusals is the work that waits before it is proposed again, by Work.About.
 type refusals map[string]refusal
 
 // review forgets old refusals, and those of a random sample whose cause is gone. Its dry runs write nothing to the log.
