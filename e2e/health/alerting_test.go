@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/httpd"
@@ -109,5 +110,40 @@ func TestLostEvidenceResolvesNoAlert(t *testing.T) {
 	w.settle()
 	if got := w.received("chat"); got != "" {
 		t.Errorf("without a report from the node: %q", got)
+	}
+}
+
+// flap makes the alert about web fire for the third time, and then clears its condition.
+func (w *world) flap() {
+	for range 3 {
+		w.reportVM(web, api.InstanceFailed, "I/O error")
+		w.pass(7*time.Minute, time.Minute)
+		w.reportVM(web, api.InstanceRunning, "")
+		w.pass(2*time.Minute, time.Minute)
+	}
+	w.received("chat")
+}
+
+func TestAHeldAlertHidesNoOtherFailure(t *testing.T) {
+	t.Parallel()
+	for reason, notifies := range map[string]bool{"I/O error": false, "out of memory": true} {
+		w := newWorld(t)
+		w.flap()
+		w.reportVM(web, api.InstanceFailed, reason)
+		w.settle()
+		if got := w.received("chat"); strings.Contains(got, api.AlertFiring) != notifies {
+			t.Errorf("%s: got %q", reason, got)
+		}
+	}
+}
+
+func TestAHeldAlertEndsWithItsObject(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.flap()
+	w.do(fsm.VMs.Delete(api.DefaultTenant, "web", fsm.VMs.Get(w.view(), web).Modified))
+	w.pass(2*time.Minute, time.Minute)
+	if got := w.received("chat"); got != "vm-down default/web resolved" {
+		t.Errorf("got %q", got)
 	}
 }

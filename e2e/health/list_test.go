@@ -20,7 +20,8 @@ func TestHealthWorksWithoutAQuorumAndPutsCausesFirst(t *testing.T) {
 			got = append(got, c.Code+" "+c.Name)
 		}
 	}
-	if want := []string{"quorum_lost here", "node_down node2", "node_down node3", "vm_down web"}; !slices.Equal(got, want) {
+	want := []string{"quorum_lost here", "node_down node2", "node_down node3", "quorum_lost default", "vm_down web"}
+	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	for _, c := range get[[]api.Condition](w, "/v1/conditions?all=true") {
@@ -60,15 +61,29 @@ func TestAWrongQuestionIsAnErrorAndNotAnEmptyList(t *testing.T) {
 	}
 }
 
-func TestAClusterWithoutARouteIsNotSetUp(t *testing.T) {
+func TestAlertsThatReachNobodyAreNotSetUp(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
 	alerts := promise{kind: authz.KindCluster, name: "here", code: api.NotSetUpAlerts}
-	if c := alerts.worstOf(get[[]api.Condition](w, "/v1/conditions")); c.NotSetUp {
-		t.Errorf("with a route: %+v", c)
+	noRoute := func(w *world) {
+		w.do(fsm.AlertRoutes.Delete("", "chat", fsm.AlertRoutes.Get(w.view(), "chat").Modified))
 	}
-	w.do(fsm.AlertRoutes.Delete("", "chat", fsm.AlertRoutes.Get(w.view(), "chat").Modified))
-	if c := alerts.worstOf(get[[]api.Condition](w, "/v1/conditions")); !c.NotSetUp || c.State != api.ConditionUnknown {
-		t.Errorf("without a route: %+v", c)
+	for name, change := range map[string]func(*world){
+		"no route": noRoute,
+		"only critical ones": func(w *world) {
+			noRoute(w)
+			w.addReceiver("pager", map[string]string{"severity": api.SeverityCritical})
+		},
+		"all silenced": func(w *world) {
+			w.must(fsm.Silences.Put(&api.Silence{Meta: named("quiet"), Matchers: []string{"severity=~.+"}, End: w.now.Add(day)}))
+		},
+	} {
+		w := newWorld(t)
+		if c := alerts.worstOf(get[[]api.Condition](w, "/v1/conditions")); c.NotSetUp {
+			t.Errorf("with a route: %+v", c)
+		}
+		change(w)
+		if c := alerts.worstOf(get[[]api.Condition](w, "/v1/conditions")); !c.NotSetUp || c.State != api.ConditionUnknown {
+			t.Errorf("%s: %+v", name, c)
+		}
 	}
 }

@@ -52,6 +52,9 @@ func (m Message) Title() string {
 		return fmt.Sprintf("[HEARTBEAT] region %s has a leader", m.Region)
 	}
 	status, about := strings.ToUpper(m.Status()), api.CleanText(m.Alerts[0].Summary, 100)
+	if about != api.CleanText(m.Alerts[0].Summary, api.TextLengthMax) {
+		about += "..."
+	}
 	if m.Escalated && m.Status() == api.AlertFiring {
 		status = "ESCALATED"
 	}

@@ -163,6 +163,10 @@ func (p *pass) apply(rule *api.AlertRule, result analysis.Evaluation) {
 		} else if len(o.Labels) > 0 && !analysis.Selects(p.view, rule, o.Labels) {
 			o.State = analysis.Clear
 		}
+		if a := firing[subject]; a != nil && o.State == analysis.Active && p.isNewIncident(rule, a, o) {
+			p.resolve(a)
+			delete(firing, subject)
+		}
 		if states[subject] = o.State; o.State != analysis.Active || firing[subject] != nil || !p.held(rule, subject, wait) {
 			continue
 		}
@@ -182,7 +186,7 @@ func (p *pass) apply(rule *api.AlertRule, result analysis.Evaluation) {
 	}
 	for _, subject := range slices.Sorted(maps.Keys(firing)) {
 		a, hold := firing[subject], time.Duration(0)
-		if p.flaps[[2]string{rule.Name, subject}] >= flapCount {
+		if p.flaps[[2]string{rule.Name, subject}] >= flapCount && !objectDeleted(p.view, a) {
 			hold = flapHold
 		}
 		state, observed := states[subject]

@@ -1,19 +1,34 @@
 package alert
 
 import (
+	"slices"
+
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
+// judgeSetup names the first reason for which a whole severity of alerts reaches nobody. Most built-in alerts are warnings.
 func judgeSetup(r *service.Report) {
-	switch {
-	case fsm.Receivers.Len(r.View) == 0:
+	if fsm.Receivers.Len(r.View) == 0 {
 		r.Check(r.Cluster(), api.NotSetUpAlerts).Missing("there is no alert receiver, so nobody is notified of failures").
 			Do("alert receiver create --help")
-	case len(fsm.CriticalReceivers(r.View)) == 0:
-		r.Check(r.Cluster(), api.NotSetUpAlerts).Missing("no route sends all critical alerts to a receiver").
-			Do("alert route create all --to RECEIVER")
+		return
+	}
+	routes := slices.Collect(fsm.AlertRoutes.All(r.View))
+	for _, severity := range []string{api.SeverityCritical, api.SeverityWarning} {
+		if !slices.ContainsFunc(routes, func(route *api.AlertRoute) bool { return route.MatchesAll(severity) }) {
+			r.Check(r.Cluster(), api.NotSetUpAlerts).Missing("no route sends all alerts with the severity %s to a receiver", severity).
+				Do("alert route create NAME --to RECEIVER")
+			return
+		}
+		for s := range fsm.Silences.All(r.View) {
+			if s.Mutes(map[string]string{"severity": severity, "rule": "any"}, r.Now) {
+				r.Check(r.Cluster(), api.NotSetUpAlerts).Do("why silence/%s", s.Name).
+					Missing("silence %s mutes alerts with the severity %s until %s", s.Name, severity, service.TimeText(s.End))
+				return
+			}
+		}
 	}
 }
 

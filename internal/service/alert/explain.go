@@ -32,6 +32,7 @@ func warn(plan *service.Plan, kind, name string, problems ...string) {
 func presentAlert(s *service.Story, name string) string {
 	a := fsm.Alerts.Get(s.View, name)
 	text := fmt.Sprintf("alert %s of rule %s is %s: %s", name, a.Rule, a.State, a.Summary)
+	text += conditionText(s, a)
 	if by := MutedBy(s.Caller, s.View, a, s.Caller.Now()); by != "" && a.State == api.AlertFiring {
 		text += "; muted by " + by
 	} else if len(a.Deliveries) == 0 {
@@ -44,4 +45,21 @@ func presentAlert(s *service.Story, name string) string {
 		text += "; acknowledged by " + a.AckedBy
 	}
 	return text
+}
+
+// conditionText says what has become of the condition of a firing alert, whose summary is from its start.
+func conditionText(s *service.Story, a *api.Alert) string {
+	if a.State != api.AlertFiring || a.Labels["event"] == "" || a.Kind == "" {
+		return ""
+	}
+	for _, c := range s.Caller.Services().ConditionsOf(s.Caller.Evidence(s.Caller.Context(), s.View), a.Kind, a.Object) {
+		if c.Code != a.Labels["event"] || !api.MatchLabels(a.Labels, c.Labels) || !c.VisibleTo(s.Caller) || c.Reason == a.Summary {
+			continue
+		}
+		if c.State == api.ConditionOK {
+			return "; its condition is ok again, so it resolves soon, or after 15 minutes if it has flapped"
+		}
+		return "; now " + c.State + ": " + c.Reason
+	}
+	return ""
 }

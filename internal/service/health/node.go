@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/service"
 )
@@ -30,6 +31,17 @@ func judgeCluster(r *service.Report) {
 		c.Fail("HA failover is disabled: %s. VMs on a failed node are not restarted", why)
 	} else {
 		c.OK("HA failover is enabled")
+	}
+}
+
+// judgeTenants repeats the loss of quorum for the users of tenants, who cannot see the cluster's own conditions.
+func judgeTenants(r *service.Report) {
+	if r.Status.Leader != "" {
+		return
+	}
+	for tenant := range fsm.Tenants.All(r.View) {
+		r.Check(&tenant.Meta, api.EventQuorumLost).Because(authz.KindCluster, r.Cluster().Name).
+			Fail("changes, failover, backups and jobs of tenant %s have stopped, because the cluster has no leader", tenant.Name)
 	}
 }
 

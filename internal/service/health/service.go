@@ -18,6 +18,7 @@ func Service() service.Service {
 			authz.KindCluster: judgeCluster,
 			api.KindNode:      judgeNodes,
 			api.KindPool:      judgePools,
+			api.KindTenant:    judgeTenants,
 			api.KindVolume:    judgeVolumes,
 		},
 		Routes: []service.Route{

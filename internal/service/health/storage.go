@@ -88,7 +88,8 @@ func judgeVolumes(r *service.Report) {
 			continue
 		}
 		if v := fsm.Volumes.Get(r.View, replica.Of); v != nil && v.ID == replica.OfID {
-			r.Check(&v.Meta, api.EventVolumeLost).Fail("volume %s is lost: %s", replica.Of, replica.Reason).At(replica.ModifiedAt)
+			r.Check(&v.Meta, api.EventVolumeLost).Fail("volume %s is lost: %s", replica.Of, replica.Reason).At(replica.ModifiedAt).
+				Do("backup restore --lost --replace --plan")
 		}
 	}
 }

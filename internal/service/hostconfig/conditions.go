@@ -67,6 +67,9 @@ func JudgeRollout(r *service.Report, object *api.Meta, config *api.HostConfig, c
 	switch {
 	case len(f.drifted) > 0:
 		c.Fail("%s has drifted on %s: %s", name, service.FirstOf(f.drifted), service.FirstOf(f.drift))
+		if c.Kind == api.KindHostConfig {
+			c.Reason += `; to undo that, apply it with drift = "repair"`
+		}
 	case f.silent != "":
 		c.Unreported(f.silent)
 	case f.pending != "":

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/cmd/debvisor/internal/phrase"
 )
@@ -30,7 +31,9 @@ It exits with status 1 if something is failing.`,
 		if cmd.Flags().Changed("tenant") {
 			query.Tenant = a.tenantName()
 		}
-		if len(args) > 0 {
+		if len(args) > 0 && strings.HasPrefix(args[0], authz.KindCluster+"/") {
+			query = client.ConditionQuery{Kind: authz.KindCluster, All: true}
+		} else if len(args) > 0 {
 			r, err := a.reference(cmd, args[0])
 			if err != nil {
 				return err
