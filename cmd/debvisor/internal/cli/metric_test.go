@@ -45,8 +45,8 @@ func (u *user) postsToPrometheus(path, form string) string {
 func TestMetricsArePushedQueriedAndKeptApart(t *testing.T) {
 	t.Parallel()
 	u := userOfDev(t, t.TempDir(), "--demo-data")
-	// The offset omits live readings, which depend on a guest's random ID.
-	u.says("metric query max_over_time(vm_cpu_percent[1d]offset+2h)>bool(96)", "vm=web-1    1", "vm=web-2    0")
+	// Means of the past: peaks and live readings depend on a guest's random ID.
+	u.says("metric query max_over_time(vm_cpu_percent[1d:5m]offset+2h)>bool(96)", "vm=web-1    1", "vm=web-2    0")
 	u.says("metric get pool_used_bytes --label pool=demo --since 29d", "pool=demo", "▄▄▅", "▇██")
 	u.must("tenant create shop")
 	shop := u.withNewKey("shop --role operator --tenant-only shop")
