@@ -12,7 +12,7 @@ import (
 
 const healthVMs = 10_000
 
-// healthTime takes the worst case: every VM is on, asks for HA and has a snapshot schedule, and none keeps all its promises.
+// healthTime measures a long answer: every VM is on, and either finds no room or lacks the fencing for its HA.
 func healthTime(ctx context.Context, b *bench) error {
 	d, err := b.startWhole(ctx, "health")
 	if err != nil {
