@@ -148,6 +148,9 @@ var AttachBackupStore = transition("backup_store.attach", Tasks, func(tx *Tx, in
 	return submitTask(tx, MaintenanceTask(in.Task, in.Name, api.MaintainArgs{Attach: true, TakeOver: in.TakeOver}))
 }).forUsers().from(2)
 
+// StoreCheckPrefix begins the names of the leader's maintenance tasks that check all backups, as those of users do.
+const StoreCheckPrefix = "backup-check-"
+
 // MaintenanceTask is the request for a maintenance task.
 func MaintenanceTask(name, store string, args api.MaintainArgs) TaskSubmit {
 	return TaskSubmit{Name: name, Verb: api.TaskMaintainStore, Kind: api.KindBackupStore, Object: store, Args: encodeArgs(args)}

@@ -45,6 +45,8 @@ type maintenance struct {
 	gc             backupstore.GCStats
 	scrubbed       int64
 	badPacks       []string
+	checked        int
+	damagedKeys    []string // of the damaged backups that the cluster lists
 }
 
 func (c Config) maintain(ctx context.Context, t agent.Task) (err error) {
@@ -72,8 +74,8 @@ func (c Config) maintain(ctx context.Context, t agent.Task) (err error) {
 			Do("to remove them, run: debvisor backup-store gc %s", name)
 	}
 	if m.args.Scrub && m.damaged > 0 { // the daily share only marks the backups
-		return api.Errorf(api.CodeConflict, "damaged backups: %d; bad packs: %s", m.damaged, cmp.Or(strings.Join(m.badPacks, ", "), "none")).
-			Do("see: debvisor backup list; the next backup of each VM uploads bad blocks again")
+		return api.Errorf(api.CodeConflict, "%s; bad packs: %s", m.damagedText(), cmp.Or(strings.Join(m.badPacks, ", "), "none")).
+			Do(damageRemedy)
 	}
 	t.Amend(func(task *api.Task) { task.Step = m.summary() })
 	return nil
@@ -112,13 +114,14 @@ func (m *maintenance) run(ctx context.Context) error {
 		{a.Daily || a.Attach || a.GC || a.Scrub, "listing backups", m.eachTenant(m.scan)},
 		{writer && len(fsm.UnsavedHolds(m.task.View(), m.store.Name)) > 0, "marking kept backups", m.eachTenant(m.saveHolds)},
 		{a.Daily && writer && m.task.ClusterTime().Sub(m.state.ClusterBackupAt) > clusterBackupGap, "backing up the cluster", m.backUpCluster},
+		{writer && m.isCheck(), "checking backups", m.eachTenant(m.checkBackups)},
 		{done.Scrubbed, "reading packs", m.eachTenant(m.scrub)},
 		{collect, "collecting garbage", m.collect},
 	} {
 		if !step.wanted {
 			continue
 		}
-		m.task.Step(ctx, 15*i, step.text)
+		m.task.Step(ctx, 12*i, step.text)
 		failed = cmp.Or(failed, step.run(ctx))
 	}
 	if failed != nil || a == (api.MaintainArgs{}) && m.state.UsedBytes > 0 {
@@ -133,6 +136,11 @@ func (m *maintenance) run(ctx context.Context) error {
 
 func (m *maintenance) summary() string {
 	parts := []string{fmt.Sprintf("key generation %d", m.state.Generation)}
+	if m.isCheck() && m.state.Writable() {
+		parts = slices.Insert(parts, 0, "available", fmt.Sprintf("%d of %d backups are complete", m.checked-len(m.damagedKeys), m.checked))
+	} else if m.isCheck() {
+		parts = slices.Insert(parts, 0, "available", "read-only", "backups not checked")
+	}
 	if m.found > 0 || m.args.Attach {
 		parts = append(parts, fmt.Sprintf("backups found: %d", m.found))
 	}
@@ -147,6 +155,9 @@ func (m *maintenance) summary() string {
 	}
 	if len(m.newTenants) > 0 {
 		parts = append(parts, api.PlanWarning+"these tenants can now read backups from before their creation: "+strings.Join(m.newTenants, " "))
+	}
+	if len(m.damagedKeys) > 0 {
+		parts = append(parts, api.PlanWarning+m.damagedText()+"; "+damageRemedy)
 	}
 	if m.state.Warning != "" {
 		parts = append(parts, api.PlanWarning+m.state.Warning)
@@ -369,6 +380,7 @@ func (m *maintenance) scrub(ctx context.Context, tenant string, repo *backupstor
 			if err != nil {
 				return err
 			}
+			m.noteResult(b, check)
 			checks = append(checks, check)
 		}
 	}

@@ -43,6 +43,7 @@ func (c Config) openBackup(ctx context.Context, view *fsm.View, b *api.Backup) (
 		return openedBackup{}, err
 	}
 	c.mark(ctx, b, []fsm.BackupCheck{{Manifest: b.Manifest, Damage: damageText(err)}})
+	c.noteUse(ctx, view, b.Store, err) // other backups may be gone too
 	return openedBackup{}, manifestError{err}
 }
 

@@ -4,6 +4,7 @@ package cli
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/debvisor/debvisor/api"
@@ -59,4 +60,48 @@ func TestRepairsOfBackupsTakeEffectAtOnce(t *testing.T) {
 	u.eventually("the leader has had another round", func() bool { return len(u.backups()) == 2 })
 	u.must("tenant set default --quota-vms 2")
 	u.eventually("the refused test has run", func() bool { return u.backupStatus().VMs[0].Protection == api.ProtectionOK })
+}
+
+func TestAStoreThatLostItsDataIsNoticed(t *testing.T) {
+	t.Parallel()
+	for _, folder := range []string{"data", "data/default/manifests", "data/default/packs"} {
+		t.Run(folder, func(t *testing.T) {
+			t.Parallel()
+			u := withVault(t)
+			u.must("backup create web --name second")
+			u.says("backup-store check vault", "2 of 2")
+			u.rename("vault/"+folder, "away")
+			u.fails("backup-store check vault")
+			u.wantDamaged("first", "second")
+			if got := u.run(t, "backup-store", "scrub", "vault"); !strings.Contains(got.out+got.err, "default/second") {
+				t.Errorf("the scrub names no backup: %+v", got)
+			}
+			u.rename("away", "vault/"+folder)
+			u.must("backup-store check vault")
+			u.wantDamaged()
+
+			u.rename("vault/"+folder, "away")
+			u.fails("backup restore first --name copy")
+			u.eventually("the other backup is marked", func() bool { return u.backupStatus().Stores[0].Damaged == 2 })
+			u.must("backup create web --name third")
+			u.holdsDisk("third", "key")
+		})
+	}
+}
+
+func TestARestoreFromAnUnavailableStoreOffersAnother(t *testing.T) {
+	t.Parallel()
+	u := withVault(t)
+	u.must("backup-store create west --url " + u.dir + "/west --recovery-key-out " + u.dir + "/west.key")
+	u.must("backup copy first --to west")
+	u.rename("vault", "away")
+	u.fails("backup-store check vault")
+	u.must("backup restore --vm web --name equal")
+	u.rename("away", "vault")
+	u.must("backup create web --store vault")
+	u.rename("vault", "away")
+	u.fails("backup-store check vault")
+	if got := u.run(t, strings.Fields("backup restore --vm web --name older --plan")...); !strings.Contains(got.err, "west") {
+		t.Errorf("no alternative in %+v", got)
+	}
 }

@@ -120,7 +120,7 @@ func backupStores() *noun[storeRow] {
 func backupStoreCommand(a *app) *cobra.Command {
 	n := backupStores()
 	cmd := n.command(a, createStoreCommand(a), attachStoreCommand(a), n.deleteCommand(a, " from the cluster (data is kept)"),
-		maintainCommand(a, "check", "Check that a store is available, and update its state", api.MaintainArgs{}),
+		maintainCommand(a, "check", "Check that a store is available and its backups are complete", api.MaintainArgs{}),
 		maintainCommand(a, "scrub", "Read and check all data in a store", api.MaintainArgs{Scrub: true}),
 		maintainCommand(a, "gc", "Free the space of deleted backups", api.MaintainArgs{GC: true}),
 		rotateStoreKeyCommand(a))
@@ -262,10 +262,24 @@ func maintainCommand(a *app, verb, short string, in api.MaintainArgs) *cobra.Com
 	cmd := &cobra.Command{Use: verb + " NAME", Short: short, Example: "  debvisor backup-store " + verb + " vault",
 		Args: exactly("NAME"), ValidArgsFunction: a.completeArgs(backupStores())}
 	cmd.RunE = a.with(func(ctx context.Context, c *client.Client, args []string) error {
-		return f.maintain(ctx, a, c, args[0], in)
+		err := f.maintain(ctx, a, c, args[0], in)
+		if err != nil || in != (api.MaintainArgs{}) || f.plan || !f.wait {
+			return err
+		}
+		return storeFailure(ctx, c, args[0])
 	})
 	f.flags(cmd)
 	return cmd
+}
+
+// storeFailure returns the reason why a store is failing. The task of a check succeeds even if it marks backups.
+func storeFailure(ctx context.Context, c *client.Client, name string) error {
+	var row storeRow
+	row.Conditions, _ = c.Conditions(ctx, client.ConditionQuery{Kind: api.KindBackupStore, Name: name}) // an older server has none
+	if v := row.verdict(); v.State == api.ConditionFailing {
+		return api.Errorf(api.CodeConflict, "%s", v.Reason).Do("run: %s", v.Next)
+	}
+	return nil
 }
 
 func (f *taskFlags) maintain(ctx context.Context, a *app, c *client.Client, store string, in api.MaintainArgs) error {

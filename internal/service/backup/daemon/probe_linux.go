@@ -61,23 +61,23 @@ func (d *Daemon) serveProbe(ctx context.Context, _ nodecall.Caller, store string
 }
 
 // readIdentity implements probe.Read.
-func (d *Daemon) readIdentity(ctx context.Context, view *fsm.View, name string) error {
+func (d *Daemon) readIdentity(ctx context.Context, view *fsm.View, name string) (backupstore.Backend, error) {
 	state := fsm.BackupStoreStates.Get(view, name)
 	backend, err := d.connectForProbe(ctx, view, state)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	info, err := backupstore.Stat(ctx, backend)
 	switch {
 	case err != nil:
-		return err
+		return nil, err
 	case info.ID != state.StoreID:
-		return api.Errorf(api.CodeNotFound, "its location holds a different store").Do("check that the right share is mounted")
+		return nil, api.Errorf(api.CodeNotFound, "its location holds a different store").Do("check that the right share is mounted")
 	case state.Writable() && info.Epoch != state.Epoch:
-		return api.Errorf(api.CodeConflict, "another cluster has taken it over").
+		return nil, api.Errorf(api.CodeConflict, "another cluster has taken it over").
 			Do("to take it back, run: debvisor backup-store attach %s --take-over", name)
 	}
-	return nil
+	return backend, nil
 }
 
 func (d *Daemon) connectForProbe(ctx context.Context, view *fsm.View, state *api.BackupStoreState) (backupstore.Backend, error) {

@@ -1,4 +1,5 @@
-// Package probe lets the leader notice that a backup store has disappeared or returned. It writes only changes to the log.
+// Package probe lets the leader notice that a backup store or its data has disappeared or returned.
+// It writes only changes to the log.
 package probe
 
 import (
@@ -11,6 +12,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/plugins/backupstore"
 )
 
 const (
@@ -27,8 +29,9 @@ type Leader interface {
 	Propose(ctx context.Context, e fsm.Entry) (fsm.Outcome, error)
 }
 
-// Read reads the identity of a store from its location. It returns api.CodeNotFound if the store is not there.
-type Read func(ctx context.Context, view *fsm.View, name string) error
+// Read reads the identity of a store from its location, and returns its backend.
+// It returns api.CodeNotFound if the store is not there.
+type Read func(ctx context.Context, view *fsm.View, name string) (backupstore.Backend, error)
 
 // Prober probes every open store.
 type Prober struct {
@@ -41,7 +44,7 @@ type request struct {
 	done  chan struct{}
 }
 
-// target is one store. While it is busy, its probe owns due, failingSince and unusable.
+// target is one store. While it is busy, its probe owns due, failingSince, unusable and content.
 type target struct {
 	busy     bool
 	due      time.Time
@@ -50,6 +53,7 @@ type target struct {
 
 	failingSince time.Time
 	unusable     bool
+	content      content
 }
 
 // New returns a Prober. It starts nothing.
@@ -133,7 +137,7 @@ func (p *Prober) probe(ctx context.Context, l Leader, t *target, store *api.Back
 		return outageInterval
 	}
 	began := time.Now()
-	err := p.readTwice(ctx, view, store.Name)
+	err := p.readStore(ctx, l, t, view, store.Name)
 	report := fsm.StoreProbe{Name: store.Name, Revision: store.Modified}
 	if err == nil {
 		t.failingSince = time.Time{}
@@ -152,13 +156,16 @@ func (p *Prober) probe(ctx context.Context, l Leader, t *target, store *api.Back
 	return calmInterval
 }
 
-// readTwice repeats a failed read, because a key rotation can remove a file between its listing and its reading.
-func (p *Prober) readTwice(ctx context.Context, view *fsm.View, name string) error {
+// readStore repeats a failed read, because a key rotation can remove a file between its listing and its reading.
+func (p *Prober) readStore(ctx context.Context, l Leader, t *target, view *fsm.View, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	err := p.read(ctx, view, name)
+	backend, err := p.read(ctx, view, name)
 	if err != nil && ctx.Err() == nil {
-		err = p.read(ctx, view, name)
+		backend, err = p.read(ctx, view, name)
+	}
+	if err == nil {
+		err = t.content.watch(ctx, l, backend, name)
 	}
 	if err != nil && ctx.Err() != nil {
 		return api.Errorf(api.CodeUnavailable, "it did not answer within %s", api.TimeSpan(timeout))

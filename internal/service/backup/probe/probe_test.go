@@ -14,6 +14,7 @@ import (
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/fsm/fsmtest"
 	"github.com/debvisor/debvisor/internal/service/backup/probe"
+	"github.com/debvisor/debvisor/plugins/backupstore"
 )
 
 // leader probes the open store "vault".
@@ -43,14 +44,14 @@ func newLeader(t *testing.T, version uint32) *leader {
 	return l
 }
 
-func (l *leader) read(ctx context.Context, _ *fsm.View, _ string) error {
+func (l *leader) read(ctx context.Context, _ *fsm.View, _ string) (backupstore.Backend, error) {
 	if l.hangs.Load() {
 		<-ctx.Done()
 	}
 	if err := l.failure.Load(); err != nil {
-		return err
+		return nil, err
 	}
-	return ctx.Err()
+	return nil, ctx.Err()
 }
 
 func (l *leader) State() *fsm.FSM { return l.machine.FSM }
