@@ -67,21 +67,35 @@ func (c *candidate) rollbackWarning(view *fsm.View, b *api.Backup) string {
 	return ""
 }
 
-// storeWarning names the alternative to a backup that may be gone with its node. That backup is still tried first,
-// because other nodes may have the directory mounted, and an older backup loses more.
+// storeWarning names the alternative to a backup in a store that may be gone. That backup is still tried first,
+// because the store may return or be mounted on other nodes, and an older backup loses more.
 func (c *candidate) storeWarning(view *fsm.View, b *api.Backup, s api.BackupSelection) string {
-	node := lostStoreNode(view, b.Store)
-	if node == "" {
+	warning := storeProblem(view, b.Store)
+	if warning == "" {
 		return ""
 	}
-	warning := fmt.Sprintf("store %s is on node %s, which is unreachable", b.Store, node)
 	for _, other := range c.backups {
-		if c.unsuitable(view, other, s) == "" && lostStoreNode(view, other.Store) == "" {
+		if c.unsuitable(view, other, s) == "" && storeProblem(view, other.Store) == "" {
 			return fmt.Sprintf("%s; if the restore fails, repeat it with --store %s, which has a backup from %s", warning, other.Store,
 				timeText(other.Time))
 		}
 	}
 	return warning
+}
+
+// storeProblem says why a store may be unreadable; empty: no reason is known.
+func storeProblem(view *fsm.View, store string) string {
+	if node := lostStoreNode(view, store); node != "" {
+		return fmt.Sprintf("store %s is on node %s, which is unreachable", store, node)
+	}
+	state := fsm.BackupStoreStates.Get(view, store)
+	switch {
+	case state.Outage != "":
+		return "store " + store + " is unavailable"
+	case state.Error != "" && view.ClusterVersion() < fsm.VersionStoreReports: // an outage looks like any other failure
+		return "the maintenance of store " + store + " has failed"
+	}
+	return ""
 }
 
 // lostStoreNode names the node with a store's directory if it is unreachable or removed.
