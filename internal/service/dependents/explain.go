@@ -140,21 +140,22 @@ func notePlugin(c service.Caller, plan *service.Plan, name string) {
 
 // noteNode names the data that becomes unreachable with a removed node.
 func noteNode(c service.Caller, plan *service.Plan, node string) {
-	var vms []string
+	lost := map[string][]string{} // by tenant
 	for stored := range fsm.Replicas.By(plan.Before, "node", node) {
 		if stored.Kind != api.KindVolume || stored.Delete || stored.Trashed {
 			continue
 		}
 		for vm := range fsm.VMs.By(plan.After, "volume", stored.Of) {
 			if key := api.Key(vm.Tenant, vm.Name); fsm.UnreachableDisk(plan.After, vm) != "" && c.Sees(api.KindVM, key) {
-				vms = append(vms, key)
+				lost[vm.Tenant] = append(lost[vm.Tenant], key)
 			}
 		}
 	}
-	if len(vms) > 0 {
+	for _, tenant := range slices.Sorted(maps.Keys(lost)) {
+		vms := lost[tenant]
 		slices.Sort(vms)
 		warn(plan, "these VMs cannot start without their disks on node %s: %s; to use their backups, run: "+
-			"debvisor backup restore --lost --replace", node, List(slices.Compact(vms)))
+			"debvisor backup restore --lost --replace --tenant %s", node, List(slices.Compact(vms)), tenant)
 	}
 	for state := range fsm.BackupStoreStates.All(plan.Before) {
 		if state.Node == node && c.Sees(api.KindBackupStore, state.Name) {
