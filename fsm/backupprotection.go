@@ -220,6 +220,7 @@ func (p *Protection) index() {
 type storeAccess struct {
 	problem  string // empty: they can
 	lost     bool   // the problem is certain
+	cutOff   bool   // its node is gone, and no other has used it since
 	readOnly bool
 	downNode string
 }
@@ -240,14 +241,33 @@ func (p *Protection) accessTo(store string) *storeAccess {
 	case state.Outage != "" || state.Generation == 0 && state.Error != "":
 		a.problem = subject + " is unavailable"
 		a.lost = true
-	case a.downNode != "" || p.nodeRemoved(state): // other nodes may have the directory too; the next probe shows that
+	case a.downNode != "" && !p.usedWithout(node, store) || p.nodeRemoved(state): // other nodes may have the directory too
 		a.problem = "the node of " + subject + " is unreachable"
+		a.cutOff = true
 	case state.Error != "" && p.r.ClusterVersion() < VersionStoreReports: // an outage looks like any other failure
 		a.problem = "the maintenance of " + subject + " failed"
 	case p.NoLeader:
 		a.problem = subject + " is not being checked, because the cluster has no leader"
 	}
 	return a
+}
+
+// usedWithout reports whether a backup or maintenance has succeeded since the store's node lost its lease.
+func (p *Protection) usedWithout(node *api.Node, store string) bool {
+	if node.Lease == api.NodeLive {
+		return false
+	}
+	for t := range Tasks.By(p.r, "object", api.KindBackupStore+"/"+store) {
+		if t.State == api.TaskDone && t.Created > node.Modified {
+			return true
+		}
+	}
+	for b := range Backups.By(p.r, "store", store) {
+		if b.Good() && b.Created > node.Modified {
+			return true
+		}
+	}
+	return false
 }
 
 func (p *Protection) down(node *api.Node) bool {
@@ -297,7 +317,8 @@ func (p *Protection) judgeStore(state *api.BackupStoreState, damaged int) Backup
 		return v.failing(subject+" is read-only, but a policy writes to it",
 			"backup-store attach "+state.Name+" --recovery-key FILE --take-over")
 	case damaged > 0:
-		return v.failing(fmt.Sprintf("%s has damaged backups: %d", subject, damaged), "backup-store scrub "+state.Name)
+		return v.failing(fmt.Sprintf("%s has damaged backups: %d; back up their VMs again, and delete those that stay damaged",
+			subject, damaged), "backup list --all-tenants")
 	case p.now.Sub(maintained) > maintenanceAgeMax:
 		return v.failing(subject+" has had no daily maintenance since "+maintained.UTC().Format(time.RFC3339), "task list")
 	case state.Generation == 0:

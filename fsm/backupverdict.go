@@ -3,6 +3,7 @@ package fsm
 import (
 	"cmp"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
@@ -194,10 +195,10 @@ func (d *backupDestination) age() BackupVerdict {
 			", older than the RPO of policy "+d.policy.Name, d.retry())
 	}
 	if problem := d.accessTo(d.store).problem; problem != "" {
-		return v.unknown(problem, "why backup_store/"+d.store)
+		return v.unknown(problem, "backup status")
 	}
 	if disk := d.missingDisk(d.good); disk != "" {
-		return v.unknown("its newest "+d.check+" in store "+d.store+" lacks disk "+disk, d.retry())
+		return v.unknown("its newest "+d.check+" in store "+d.store+" lacks disk "+strconv.Quote(disk), d.retry())
 	}
 	d.nearRPO = d.nearRPO || age >= rpo/5*4
 	return v.ok("its newest " + d.check + " in store " + d.store + " is within the RPO")
@@ -212,9 +213,9 @@ func (d *backupDestination) lastRun() BackupVerdict {
 		d.reported = append(d.reported, d.last)
 		v.At = d.last.ModifiedAt
 		return v.failing(d.check+" "+d.last.Name+" of policy "+d.policy.Name+" failed: "+d.last.Reason, d.retry())
-	case access.lost || access.readOnly:
+	case access.lost || access.cutOff || access.readOnly:
 		v.Inherited = true
-		return v.failing(cmp.Or(access.problem, "backup store "+d.store+" is read-only"), "why backup_store/"+d.store)
+		return v.failing(cmp.Or(access.problem, "backup store "+d.store+" is read-only"), "backup status")
 	case d.last != nil && d.last.Damage != "":
 		v.At = d.last.ModifiedAt
 		return v.failing(d.check+" "+d.last.Name+" is damaged: "+d.last.Damage, d.retry())
@@ -269,6 +270,9 @@ func (d *backupDestination) dueTest(v BackupVerdict, late time.Duration) BackupV
 		return fresh.failing("the owner of policy "+d.policy.Name+" may not test its backups", "owner take backup_policy/"+d.policy.Name)
 	}
 	if refusal := d.testRefusal(); refusal != "" {
+		if d.tests.quota[d.policy] != "" {
+			next = "tenant show " + d.vm.Tenant
+		}
 		return fresh.failing("its restore test cannot start: "+refusal, next)
 	}
 	if late > grace || d.alerted(v) {

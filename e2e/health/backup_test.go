@@ -171,7 +171,7 @@ func backupPromises() []promise {
 			damageIn("offsite")}},
 		{kind: api.KindBackupPolicy, name: "gold", code: api.EventBackupOverdue, alertOf: "db", ownStatus: protected, faults: late},
 		{kind: api.KindBackupPolicy, name: "gold", code: api.EventBackupFailed, ownStatus: protected, faults: []fault{
-			storeOutage("vault"), storeOutage("offsite"), readOnly}},
+			storeOutage("vault"), storeOutage("offsite"), silence("node3"), readOnly}},
 		{kind: api.KindBackupPolicy, name: "gold", code: api.EventBackupPolicyIdle, ownStatus: protected, faults: []fault{
 			backupEdit("disabled", gold, `{"disabled":true}`, `{"disabled":false}`, 0),
 			backupEdit("relabelled", "/v1/vms/db", `{"labels":{"tier":"tin"}}`, `{"labels":{"tier":"gold"}}`, 0)}},
@@ -270,4 +270,32 @@ func TestBackupsThatWereNeverSetUpAreListed(t *testing.T) {
 	expect()
 	w.call("root", http.MethodPatch, "/v1/vms/mail", `{"labels":null}`)
 	expect(api.KindTenant)
+}
+
+func TestThePolicyAlertEndsWithTheOutageOfItsStore(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	withBackups(w)
+	w.settle()
+	w.backups.hangs = api.TaskBackup
+	w.startVM(goldVM("new"))
+	expect := func(want bool) {
+		t.Helper()
+		w.pass(10*time.Minute, time.Minute)
+		firing := slices.Collect(fsm.Alerts.Ordered(w.view(), "firing"))
+		if got := slices.ContainsFunc(firing, func(a *api.Alert) bool { return a.Kind == api.KindBackupPolicy }); got != want {
+			t.Errorf("the alert fires: %t", got)
+		}
+	}
+	storeOutage("vault").cause(w)
+	expect(true)
+	storeOutage("vault").repair(w)
+	expect(false)
+	silence("node3").cause(w)
+	expect(true)
+	w.do(fsm.ExpireNode.Entry(fsm.NodeExpire{Node: "node3", Epoch: w.epoch("node3"), Seq: fsm.Leases.Get(w.view(), "node3").Seq}))
+	expect(true)
+	w.checkVault()
+	w.call("root", http.MethodPost, "/v1/backup_stores/offsite/maintain", `{}`)
+	expect(false)
 }

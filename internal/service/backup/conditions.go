@@ -83,6 +83,7 @@ func judgeVMs(r *service.Report) {
 type tally struct {
 	all, failing, unknown vmCount
 	inherited             fsm.BackupVerdict // a failure of one of the policy's stores
+	storeTrouble          bool              // one of them is not known to work
 }
 
 // vmCount counts a VM once, however many of its verdicts follow each other.
@@ -105,6 +106,9 @@ func (t *tally) add(vm *api.VM, v fsm.BackupVerdict) {
 		t.failing.add(vm)
 	case api.ConditionUnknown:
 		t.unknown.add(vm)
+	}
+	if v.Cause != "" {
+		t.storeTrouble = true
 	}
 	if v.Inherited {
 		t.inherited = v
@@ -147,6 +151,9 @@ func judgePolicies(r *service.Report) {
 func (t *tally) rollUp(c *service.Condition, problem string) {
 	c.Reveals = api.KindBackup
 	c.Do("backup status")
+	if !t.storeTrouble && t.failing.n+t.unknown.n > 0 {
+		c.With("check", "vms") // without a label, it would keep the alert about a repaired store firing
+	}
 	switch {
 	case t.inherited.Inherited:
 		c.Fail("backup policy %s: %s", c.Key(), t.inherited.Reason).Because(api.KindBackupStore, t.inherited.Cause)
