@@ -81,7 +81,7 @@ func TestAStoreThatLostItsDataIsNoticed(t *testing.T) {
 			u.wantDamaged()
 
 			u.rename("vault/"+folder, "away")
-			u.fails("backup restore first --name copy")
+			u.must("backup restore first --name copy --wait=false")
 			u.eventually("the other backup is marked", func() bool { return u.backupStatus().Stores[0].Damaged == 2 })
 			u.must("backup create web --name third")
 			u.holdsDisk("third", "key")
