@@ -126,7 +126,7 @@ func alertRules() (rules []rule, tests []object, err error) {
 		if builtin.For > 0 {
 			r.For = builtin.For.String()
 		}
-		minutes := 10
+		minutes := 10 + int(builtin.For.Minutes())
 		if builtin.FullWithin > 0 {
 			minutes += 24 * 60
 		}
