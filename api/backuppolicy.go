@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
@@ -82,8 +83,22 @@ func (r Retention) Validate() error {
 }
 
 // Expired lists the backups that no rule keeps. They are of one VM in one store, newest first. Only good backups count, so
-// the newest good one always stays. A damaged one expires once it is older than all that are kept.
-func (r Retention) Expired(backups []*Backup) (expired []*Backup) {
+// the newest good one always stays. A damaged one expires once it is older than all that are kept. One whose files are only
+// missing may get them back, so it also stays for as long as it would if it were good.
+func (r Retention) Expired(backups []*Backup) []*Backup {
+	missing := func(b *Backup) bool { return b.State == BackupReady && b.Damage == DamageMissingFiles }
+	expired := r.expired(backups, (*Backup).Good)
+	if !slices.ContainsFunc(expired, missing) {
+		return expired
+	}
+	anyway := r.expired(backups, func(b *Backup) bool { return b.Good() || missing(b) })
+	return slices.DeleteFunc(expired, func(b *Backup) bool { return missing(b) && !slices.Contains(anyway, b) })
+}
+
+// DamageMissingFiles is the damage that a check of a store finds, and clears, without reading any data.
+const DamageMissingFiles = "its manifest or some of its blocks are missing from the store"
+
+func (r Retention) expired(backups []*Backup, counts func(*Backup) bool) (expired []*Backup) {
 	if r == (Retention{}) {
 		return nil
 	}
@@ -91,7 +106,7 @@ func (r Retention) Expired(backups []*Backup) (expired []*Backup) {
 	for _, k := range r.keeps() {
 		last, left := "", k.count
 		for i, b := range backups {
-			if left <= 0 || !b.Good() || k.period != nil && k.period(b.Time.UTC()) == last {
+			if left <= 0 || !counts(b) || k.period != nil && k.period(b.Time.UTC()) == last {
 				continue
 			}
 			if k.period != nil {
@@ -101,7 +116,7 @@ func (r Retention) Expired(backups []*Backup) (expired []*Backup) {
 		}
 	}
 	for i, b := range backups {
-		if b.State == BackupReady && !kept[b] && (b.Good() || oldest >= 0 && i > oldest) {
+		if b.State == BackupReady && !kept[b] && (counts(b) || oldest >= 0 && i > oldest) {
 			expired = append(expired, b)
 		}
 	}

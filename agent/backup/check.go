@@ -11,9 +11,6 @@ import (
 	"github.com/debvisor/debvisor/plugins/backupstore"
 )
 
-// incomplete is the mark that a check sets. It was found without reading data, so it is also cleared without.
-const incomplete = "its manifest or some of its blocks are missing from the store"
-
 const damageRemedy = "if files of the store were moved, put them back; otherwise back up each VM again, which uploads bad blocks again, " +
 	"and remove the backups that stay damaged with: debvisor backup delete NAME --tenant TENANT"
 
@@ -42,8 +39,8 @@ func (m *maintenance) checkBackups(ctx context.Context, tenant string, repo *bac
 		check := fsm.BackupCheck{Manifest: b.Manifest}
 		_, listed := slices.BinarySearch(ids, b.Manifest)
 		if !listed || damaged[b.Manifest] != nil {
-			check.Damage = incomplete
-		} else if b.Damage != "" && b.Damage != incomplete { // a full store has no record of bad blocks
+			check.Damage = api.DamageMissingFiles
+		} else if b.Damage != "" && b.Damage != api.DamageMissingFiles { // a full store has no record of bad blocks
 			check, err = inspect(ctx, repo, b.Manifest, true)
 			if err != nil {
 				return err

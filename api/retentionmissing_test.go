@@ -1,0 +1,19 @@
+package api_test
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/debvisor/debvisor/api"
+)
+
+func TestRetentionKeepsBackupsWhoseFilesMayReturn(t *testing.T) {
+	t.Parallel()
+	backups := []*api.Backup{{State: api.BackupReady}}
+	for range 3 {
+		backups = append(backups, &api.Backup{State: api.BackupReady, Damage: api.DamageMissingFiles})
+	}
+	if got := (api.Retention{Last: 3}).Expired(backups); !slices.Equal(got, backups[3:]) {
+		t.Errorf("%d backups expire, want only the fourth", len(got))
+	}
+}
