@@ -80,7 +80,7 @@ async function giveWay(page, other) {
   await page.context().exposeBinding('leak', ({ page }, text) => leaks.push(`${page.url()}: ${text}`))
   for (const one of [page, other]) {
     await one.getByRole('link', { name: 'VMs', exact: true }).click()
-    await one.locator('main a[href="/vms/default/web"]').waitFor()
+    await one.locator('main a[href="/vms/default/web"]:text-is("web")').waitFor()
   }
   await button(other, 'Account').click()
   await other.getByText('Sign out', { exact: true }).click()
