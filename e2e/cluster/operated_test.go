@@ -180,7 +180,7 @@ func (s *supervised) cutWhileDisarmed(name, plain string) {
 	count := s.silent(was.Name, time.Minute)
 	harness.Pause(before.Failover.Expiry + 3*time.Second - time.Since(began))
 	s.says(s.Must("cluster", "status"), "HA failover is disabled: "+reason,
-		"node "+s.Nodes[i].Name+": is not responding; VMs that ran there: ")
+		"node "+s.Nodes[i].Name+" is unreachable", "VMs that ran there: ")
 	s.tells(name, "last report from "+s.Nodes[i].Name+", which is unreachable",
 		"the VM will not restart on another node: failover is disabled: "+reason)
 	if n := s.node(i); n.Lease != api.NodeLive || len(s.written(was.Name)) != count {
