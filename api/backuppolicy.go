@@ -85,9 +85,9 @@ func (r Retention) Validate() error {
 // Expired lists the backups that no rule keeps. They are of one VM in one store, newest first. Only good backups count, so
 // the newest good one always stays. A damaged one expires once it is older than all that are kept. One whose files are only
 // missing may get them back, so it also stays for as long as it would if it were good.
-func (r Retention) Expired(backups []*Backup) []*Backup {
+func (r Retention) Expired(backups []*Backup) (expired []*Backup) {
 	missing := func(b *Backup) bool { return b.State == BackupReady && b.Damage == DamageMissingFiles }
-	expired := r.expired(backups, (*Backup).Good)
+	expired = r.expired(backups, (*Backup).Good)
 	if !slices.ContainsFunc(expired, missing) {
 		return expired
 	}
