@@ -10,6 +10,7 @@ import (
 
 // setHardwareVersion adds the defaults of the instance's hardware version to a spec.
 func (a *Agent) setHardwareVersion(spec *plugins.DomainSpec, s *sight) {
+	spec.HardwareVersion = s.row.HardwareVersion
 	if s.row.HardwareVersion < api.HardwareVersionNew {
 		return
 	}

@@ -15,6 +15,10 @@ const GuestCPUsMax = 255
 // HardwareVersionNew is the Instance.HardwareVersion of a VM that is first placed under cluster version 2.
 const HardwareVersionNew = 2
 
+// HardwareVersionTuned is the Instance.HardwareVersion of a VM that is first placed under cluster version 3. It adds
+// several queues for virtio NICs, free page reporting and a larger physical address space.
+const HardwareVersionTuned = 3
+
 // CheckCPUCount refuses more vCPUs than a guest can start with, unless the VM had as many before, which may be nil.
 func (v *VM) CheckCPUCount(before *VM) *Error {
 	most := v.MostCPUs()

@@ -37,6 +37,18 @@ type DomainSpec struct {
 	Paused         bool           // started paused: Migrator.Continue lets it go on
 	Guarded        bool           // started paused: a supervisor lets it go on, see Guarding
 	OpensNoDisk    bool           // not by Update: its storage knows the guest by those that it has open
+
+	HardwareVersion int       // api.Instance.HardwareVersion; it selects the defaults of devices that the guest can see
+	Dedicated       Dedicated // applied by Start; Update leaves it as it is
+}
+
+// Dedicated lists the resources of the host that a guest does not share. The guest cannot see them, so they may
+// differ after a migration.
+type Dedicated struct {
+	HugePageBytes int64 // size of the huge pages that back all guest memory; 0: ordinary pages
+	CPUs          []int // host CPU of each vCPU, up to MostCPUs; empty: the vCPUs are not pinned
+	NUMANode      int   // with CPUs: their NUMA node, which also provides the guest's memory
+	SharedCPUs    []int // host CPUs for all threads that are not pinned by CPUs; empty: any
 }
 
 // CPUSpec is the CPU that the guest sees. Zero: the best that the machine has.
@@ -44,6 +56,9 @@ type CPUSpec struct {
 	Model   string   // as the machine's own api.HostCPU names it, or a level of x86-64
 	Require []string // features beside those of the model
 	Disable []string // features of the model that the guest does not get
+
+	Nested      bool // the guest can run VMs of its own
+	AddressBits int  // width of its physical addresses; 0: the hypervisor's default
 }
 
 // BootSpec is a direct kernel boot from files of this machine.

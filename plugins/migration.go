@@ -121,4 +121,6 @@ type Arrival struct {
 	// Guarded says that a supervisor guards it here, who finds it by Guarding.Reach from
 	// the moment when there is a process of it, and is the only one to let it go on.
 	Guarded bool
+	// Dedicated replaces the resources that the guest has at the other end.
+	Dedicated Dedicated
 }
