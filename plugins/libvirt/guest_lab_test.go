@@ -224,7 +224,7 @@ func TestKVMIsRefusedWhereItDoesNotWork(t *testing.T) {
 	m.config.Accel = libvirt.AccelKVM
 	h := m.open(t)
 	defer func() { _ = h.Close() }()
-	if _, err := h.Probe(t.Context()); api.CodeOf(err) != api.CodeUnavailable || !strings.Contains(err.Error(), "vmx") {
+	if err := h.Start(t.Context(), m.spec(t)); api.CodeOf(err) != api.CodeUnavailable || !strings.Contains(err.Error(), "vmx") {
 		t.Errorf("got %v, want CodeUnavailable with the reason", err)
 	}
 }

@@ -27,7 +27,7 @@ const DefaultSocket = "/run/libvirt/libvirt-sock"
 
 // How guests are to be executed.
 const (
-	AccelAuto = "auto" // kvm where it works, else tcg
+	AccelAuto = "auto" // kvm, or tcg on a node where kvm has never worked
 	AccelKVM  = "kvm"  // kvm or not at all
 	AccelTCG  = "tcg"  // software emulation
 )
@@ -56,6 +56,8 @@ type Hypervisor struct {
 	guards guards
 	// unplugsAll lets guests in software emulation give CPUs back, for tests of how.
 	unplugsAll bool
+	// offerKVM replaces offeredKVM in tests.
+	offerKVM func() (*acceleration, error)
 
 	locks locks // per domain: Start, Stop's end and Remove exclude each other
 
@@ -71,7 +73,7 @@ type Hypervisor struct {
 	closed   bool
 	arriving map[string]arriving // guests that Receive waits for
 	accel    *acceleration
-	trial    *trial                 // of KVM; nil: none is under way
+	check    *accelCheck            // nil: none is running
 	ours     map[string]struct{}    // IDs of domains seen with our mark
 	mute     map[string]muted       // guests whose agent did not answer lately
 	lines    map[string]*serialLine // opened consoles
@@ -132,10 +134,11 @@ func (h *Hypervisor) Close() error {
 			c.close()
 		}
 	}
-	open, trial := slices.Collect(maps.Values(h.lines)), h.trial
+	open, check := slices.Collect(maps.Values(h.lines)), h.check
 	h.mu.Unlock()
-	if trial != nil {
-		<-trial.done // it ends with the connection
+	if check != nil {
+		check.cancel()
+		<-check.done
 	}
 	for _, l := range open {
 		l.end()

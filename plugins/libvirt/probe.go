@@ -4,9 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/xml"
-	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"time"
 
@@ -18,7 +16,7 @@ import (
 
 // acceleration is how guests are executed here and by which program.
 type acceleration struct {
-	name     string // kvm or tcg
+	name     string // kvm, tcg, or none with a refusal
 	virtType string // libvirt's word: kvm or qemu
 	emulator string
 	arch     string
@@ -28,12 +26,9 @@ type acceleration struct {
 	features []string // of optionalFeatures that guests can be given
 	cpu      string   // model that the machine's own CPU is to guests
 
-	until time.Time // when to look again, since the CPU has what KVM needs; zero: it is settled
+	refusal error     // why no guest may start: KVM is required and does not work
+	until   time.Time // when to check again; zero: never
 }
-
-// kvmRetry is how long KVM that did not work, on a CPU that has it, counts as
-// missing: a module may be loaded later.
-const kvmRetry = 5 * time.Minute
 
 // holds reports whether what was found out is still believed.
 func (a *acceleration) holds(now time.Time) bool {
@@ -46,7 +41,7 @@ func (h *Hypervisor) Probe(ctx context.Context) (plugins.Probe, error) {
 	if err != nil {
 		return plugins.Probe{}, err
 	}
-	accel, err := h.acceleration(ctx, c)
+	accel, err := h.reportedAcceleration(ctx, c)
 	if err != nil {
 		return plugins.Probe{}, err
 	}
@@ -70,8 +65,8 @@ func (h *Hypervisor) Probe(ctx context.Context) (plugins.Probe, error) {
 	return plugins.Probe{
 		Info: api.HypervisorInfo{
 			Driver: "libvirt", Version: fmt.Sprintf("libvirt %s, QEMU %s", version(library), version(qemu)),
-			Acceleration: accel.name, Healthy: true, Reason: accel.reason, TPM: accel.tpm, UEFI: noUEFI == nil, Architecture: accel.arch, CPUModel: accel.cpu,
-			SecureBoot: noSecureBoot == nil,
+			Acceleration: accel.name, Healthy: accel.refusal == nil, Reason: accel.reason, Architecture: accel.arch, CPUModel: accel.cpu,
+			TPM: accel.tpm, UEFI: noUEFI == nil, SecureBoot: noSecureBoot == nil,
 		},
 		Capacity:  api.Capacity{CPUs: int(cpus), MemoryBytes: int64(memoryKiB) * api.KiB},
 		CPUModels: accel.models, CPUFeatures: accel.features,
@@ -81,103 +76,6 @@ func (h *Hypervisor) Probe(ctx context.Context) (plugins.Probe, error) {
 // version writes libvirt's number, 1000000*major + 1000*minor + release.
 func version(n uint64) string {
 	return fmt.Sprintf("%d.%d.%d", n/1_000_000, n/1000%1000, n%1000)
-}
-
-// acceleration finds out how to execute guests: once per adapter, unless KVM might
-// work later.
-func (h *Hypervisor) acceleration(ctx context.Context, c *conn) (*acceleration, error) {
-	h.mu.Lock()
-	known := h.accel
-	h.mu.Unlock()
-	if known.holds(time.Now()) {
-		return known, nil
-	}
-	release, err := h.locks.take(ctx, "acceleration")
-	if err != nil {
-		return nil, err
-	}
-	defer release()
-	h.mu.Lock()
-	known = h.accel
-	h.mu.Unlock()
-	if known.holds(time.Now()) {
-		return known, nil
-	}
-	accel, err := h.chooseAcceleration(ctx, c)
-	if err != nil && known != nil {
-		return known, nil //nolint:nilerr // guests can be executed as before
-	}
-	if err != nil {
-		return nil, err
-	}
-	switch {
-	case known != nil && known.name == accel.name && known.reason == accel.reason:
-	case accel.name == "tcg":
-		h.config.Logger.Warn("VMs run in software emulation, about ten times slower than with KVM", "reason", accel.reason)
-	default:
-		h.config.Logger.Info("VMs run with KVM", "emulator", accel.emulator)
-	}
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.accel = accel
-	return accel, nil
-}
-
-func (h *Hypervisor) chooseAcceleration(ctx context.Context, c *conn) (*acceleration, error) {
-	if h.config.Accel == AccelTCG {
-		a, err := domainCapabilities(ctx, c, "qemu")
-		if err != nil {
-			return nil, err
-		}
-		a.name, a.reason = "tcg", "software emulation, as configured"
-		return a, nil
-	}
-	a, kvmErr := h.tryKVM(ctx, c)
-	if kvmErr == nil {
-		return a, nil
-	}
-	if err := ctx.Err(); err != nil {
-		return nil, err
-	}
-	if h.config.Accel == AccelKVM {
-		return nil, api.Errorf(api.CodeUnavailable, "KVM is configured but does not work on this node: %v", kvmErr).
-			Do("enable virtualization in the firmware and load the module kvm_intel or kvm_amd, or set accel = \"auto\"")
-	}
-	a, err := domainCapabilities(ctx, c, "qemu")
-	if err != nil {
-		return nil, err
-	}
-	a.name, a.reason = "tcg", fmt.Sprintf("software emulation, slow: %v", kvmErr)
-	switch {
-	case errors.Is(kvmErr, errUndecided):
-		a.until = time.Now() // whoever asks next may hear of KVM
-	case !errors.Is(kvmErr, errNoVirtualization):
-		a.until = time.Now().Add(kvmRetry)
-	}
-	return a, nil
-}
-
-var errNoVirtualization = errors.New("the CPU has neither the vmx nor the svm flag")
-
-// tryKVM believes in KVM only if the CPU has it, libvirt offers it and a guest
-// starts: /dev/kvm can be there and of no use.
-func (h *Hypervisor) tryKVM(ctx context.Context, c *conn) (*acceleration, error) {
-	cpuinfo, err := os.ReadFile("/proc/cpuinfo")
-	if err != nil {
-		return nil, fmt.Errorf("read the CPU's flags: %w", err)
-	}
-	if !HasVirtualization(cpuinfo) {
-		return nil, errNoVirtualization
-	}
-	a, err := domainCapabilities(ctx, c, "kvm")
-	if err != nil {
-		return nil, fmt.Errorf("libvirt does not offer KVM: %w", err)
-	}
-	a.name = "kvm"
-	if err := h.try(ctx, c, a); err != nil {
-		return nil, fmt.Errorf("cannot start a KVM test VM: %w", err)
-	}
-	return a, nil
 }
 
 // HasVirtualization looks for vmx (Intel) or svm (AMD) among the flags that
@@ -246,6 +144,9 @@ func domainCapabilities(ctx context.Context, c *conn, virtType string) (*acceler
 	}
 	a.addLevels(ctx, c)
 	a.addFeatures(ctx, c)
+	if !c.alive() {
+		return nil, lost(nil) // the lists may be incomplete
+	}
 	return a, nil
 }
 

@@ -8,77 +8,68 @@ import (
 
 	"github.com/digitalocean/go-libvirt"
 	"github.com/google/uuid"
+
+	"github.com/debvisor/debvisor/api"
 )
 
 const (
-	trialTime     = 2 * time.Minute  // for a guest to show that KVM works
-	trialPatience = 10 * time.Second // of whoever asks within a limit of their own
+	trialCallTimeout = 10 * time.Minute // for libvirt to start or destroy the test VM on a busy host
+	trialRunTimeout  = 2 * time.Minute  // for its vCPU to make progress
 )
 
-// errUndecided is what whoever asked hears of a trial that goes on.
-var errUndecided = errors.New("no test VM has run yet; still trying")
+// errUndecided marks a failure that says nothing about KVM.
+var errUndecided = errors.New("the KVM test did not finish")
 
-// trial is a guest that shows whether KVM works. A busy machine may take long over
-// it, so it goes on when whoever asked has no more time.
-type trial struct {
-	conn *conn
-	done chan struct{}
-	err  error // once done is closed
+// runTrial runs a test VM, because /dev/kvm can exist and be unusable. It has a connection of its own: a slow start then
+// disturbs no other call, and libvirt destroys the VM when that connection closes.
+func (h *Hypervisor) runTrial(ctx context.Context, a *acceleration) error {
+	c, err := dial(ctx, h.config.Socket)
+	if err != nil {
+		return fmt.Errorf("%w: %w", errUndecided, err)
+	}
+	defer c.close()
+	c.patience = trialCallTimeout
+	// With a fixed ID, libvirt refuses a second test VM, even after a restart of the agent.
+	id := uuid.NewSHA1(uuid.NameSpaceURL, []byte(h.config.ClusterID+h.config.StateDir))
+	if err := destroyTestVM(ctx, c, id); err != nil {
+		return fmt.Errorf("%w: remove the previous test VM: %w", errUndecided, err)
+	}
+	err = runTestVM(ctx, c, a, id)
+	if err != nil && (!c.alive() || api.CodeOf(err) == api.CodeNotFound) {
+		return fmt.Errorf("%w: %w", errUndecided, err)
+	}
+	if err := destroyTestVM(ctx, c, id); err != nil {
+		h.config.Logger.Debug("the KVM test VM ends with its connection", "error", err)
+	}
+	if err != nil {
+		return fmt.Errorf("cannot start a KVM test VM: %w", err)
+	}
+	return nil
 }
 
-// try waits for the trial that is under way, or begins one. Who has a limit of their
-// own waits for the one that they begin, and not for long. The caller holds the lock
-// of the acceleration.
-func (h *Hypervisor) try(ctx context.Context, c *conn, a *acceleration) error {
-	h.mu.Lock()
-	t, patience := h.trial, time.Duration(0)
-	if t == nil {
-		t, patience = &trial{conn: c, done: make(chan struct{})}, trialPatience
-		h.trial = t
-		go func() {
-			defer close(t.done)
-			t.err = probeGuest(context.WithoutCancel(ctx), c, a)
-		}()
-	}
-	h.mu.Unlock()
-	if _, limited := ctx.Deadline(); !limited {
-		patience = trialTime + callTimeout
-	}
-	timer := time.NewTimer(patience)
-	defer timer.Stop()
-	select {
-	case <-t.done:
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-timer.C:
-		select {
-		case <-t.done:
-		default:
-			return errUndecided
+func destroyTestVM(ctx context.Context, c *conn, id uuid.UUID) error {
+	err := c.call(ctx, func(l *libvirt.Libvirt) error {
+		domain, err := l.DomainLookupByUUID(libvirt.UUID(id))
+		if err != nil {
+			return err
 		}
+		return l.DomainDestroyFlags(domain, 0)
+	})
+	if api.CodeOf(err) == api.CodeNotFound {
+		return nil
 	}
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.trial = nil
-	if t.err != nil && t.conn != c {
-		return errUndecided // its connection may have been lost
-	}
-	return t.err
+	return err
 }
 
-// probeGuest starts a guest without disks that libvirt forgets at its end, and
-// waits until its CPU has done something.
-func probeGuest(ctx context.Context, c *conn, a *acceleration) error {
+// runTestVM starts a transient guest without disks, and waits until its vCPU has done something.
+func runTestVM(ctx context.Context, c *conn, a *acceleration, id uuid.UUID) error {
 	const (
 		memoryKiB = 32 << 10
 		every     = 50 * time.Millisecond
 		cpuNeeded = uint64(20 * time.Millisecond)
 	)
-	ctx, cancel := context.WithTimeout(ctx, trialTime)
-	defer cancel()
-	id := uuid.NewString()
 	d := &domainXML{
-		Type: a.virtType, Name: "debvisor-probe-" + id, UUID: id,
+		Type: a.virtType, Name: "debvisor-probe-" + id.String(), UUID: id.String(),
 		Memory: memoryXML{Unit: "KiB", Value: memoryKiB}, VCPU: vcpuXML{Value: 1},
 		OS: osXML{Type: osTypeXML{Arch: a.arch, Machine: "q35", Value: "hvm"}}, OnCrash: "destroy",
 		Devices: devicesXML{Emulator: a.emulator},
@@ -95,9 +86,7 @@ func probeGuest(ctx context.Context, c *conn, a *acceleration) error {
 	if err != nil {
 		return err
 	}
-	defer func() {
-		_ = c.call(context.WithoutCancel(ctx), func(l *libvirt.Libvirt) error { return l.DomainDestroyFlags(domain, 0) })
-	}()
+	timeout := time.After(trialRunTimeout)
 	tick := time.NewTicker(every)
 	defer tick.Stop()
 	for {
@@ -121,7 +110,9 @@ func probeGuest(ctx context.Context, c *conn, a *acceleration) error {
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("its vCPU made no progress: %w", ctx.Err())
+			return ctx.Err()
+		case <-timeout:
+			return fmt.Errorf("its vCPU made no progress in %v", trialRunTimeout)
 		case <-tick.C:
 		}
 	}

@@ -86,8 +86,8 @@ func (e *examination) settle() (node.Config, []check) {
 // checkGuests looks at what running guests needs.
 func checkGuests(ctx context.Context, c *node.Config) []check {
 	checks := []check{
-		checkProgram("qemu-system-x86_64", "qemu-system-x86"), checkProgram("qemu-img", "qemu-utils"), checkLibvirt(ctx, c.LibvirtSocket), checkKVM(),
-		checkProgram("nft", "nftables"),
+		checkProgram("qemu-system-x86_64", "qemu-system-x86"), checkProgram("qemu-img", "qemu-utils"), checkLibvirt(ctx, c.LibvirtSocket),
+		checkAccel(c, checkKVM), checkProgram("nft", "nftables"),
 		checkOptional("swtpm", "swtpm swtpm-tools", "VMs cannot have a TPM; to enable that, run: "),
 		checkFirmware(),
 	}
@@ -143,11 +143,29 @@ func checkLibvirt(ctx context.Context, socket string) check {
 	return c
 }
 
+// checkAccel judges the state of KVM by what the agent would do about it.
+func checkAccel(c *node.Config, kvm func() check) check {
+	if c.Accel == libvirt.AccelTCG {
+		return check{Name: "kvm", State: checkWarning, Detail: `VMs use slow software emulation, because accel = "tcg" is set`,
+			Next: "to use KVM, remove accel from the agent's configuration"}
+	}
+	result := kvm()
+	switch {
+	case result.State == checkOK:
+	case c.Accel == libvirt.AccelKVM || libvirt.KVMHasWorked(filepath.Join(c.DataDir, node.DirDomains)):
+		result.State = checkFailed
+		result.Next = "VMs cannot start; " + result.Next + `; to emulate VMs instead, set accel = "tcg"`
+	default:
+		result.Next = "VMs will use slow software emulation; " + result.Next
+	}
+	return result
+}
+
 // checkKVM wants the device and the flag of the CPU: inside some virtual
 // machines the device opens and no guest ever boots.
 func checkKVM() check {
 	c := check{Name: "kvm", State: checkWarning,
-		Next: "VMs will use slow software emulation; enable VT-x or AMD-V in the firmware, or nested virtualization on the parent host"}
+		Next: "enable VT-x or AMD-V in the firmware, or nested virtualization on the parent host"}
 	cpuinfo, err := os.ReadFile("/proc/cpuinfo")
 	if err != nil || !libvirt.HasVirtualization(cpuinfo) {
 		c.Detail = "the CPU does not support hardware virtualization"

@@ -75,7 +75,7 @@ func (a *app) waitVM(ctx context.Context, c *client.Client, tenant, name, state 
 			stuck = time.Time{}
 		case stuck.IsZero():
 			stuck = a.now()
-		case a.now().Sub(stuck) > patience:
+		case a.now().Sub(stuck) > patience && !awaitsNewNode(ctx, c, row):
 			return nil, notThere(name, tenant, row, reason)
 		}
 		if ctx.Err() != nil {

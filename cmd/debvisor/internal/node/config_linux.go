@@ -21,6 +21,7 @@ import (
 	"github.com/debvisor/debvisor/cluster/otlp"
 	"github.com/debvisor/debvisor/cmd/debvisor/internal/loglevel"
 	"github.com/debvisor/debvisor/cmd/debvisor/internal/phrase"
+	"github.com/debvisor/debvisor/plugins/libvirt"
 	"github.com/debvisor/debvisor/plugins/outbound"
 )
 
@@ -55,6 +56,8 @@ type Config struct {
 	LibvirtSocket string `hcl:"libvirt_socket,optional"` // default /run/libvirt/libvirt-sock
 	LogLevel      string `hcl:"log_level,optional"`      // trace, debug, info (default), warn or error
 	LogFormat     string `hcl:"log_format,optional"`     // text (default) or json
+	// how libvirt runs VMs: kvm, tcg (software emulation), or auto (default: kvm, or tcg if KVM has never worked on this node)
+	Accel string `hcl:"accel,optional"`
 	// leader failure detection, the same on all nodes: fast (default), or slow for slow disks and WAN links
 	Timing   string `hcl:"timing,optional"`
 	LogStore string `hcl:"log_store,optional"` // Raft log store: wal or boltdb; default: what the data directory uses
@@ -205,6 +208,7 @@ func (c *Config) Validate() error {
 		allowed      []string
 	}{
 		{"hypervisor", c.Hypervisor, []string{HypervisorAuto, HypervisorLibvirt, HypervisorSim}},
+		{"accel", cmp.Or(c.Accel, libvirt.AccelAuto), []string{libvirt.AccelAuto, libvirt.AccelKVM, libvirt.AccelTCG}},
 		{"log_level", c.LogLevel, []string{"trace", "debug", "info", "warn", "error"}},
 		{"log_format", c.LogFormat, []string{"text", "json"}},
 		{"on_stop", c.OnStop, []string{onStopAuto, onStopLeave, onStopStay}},
@@ -221,6 +225,9 @@ func (c *Config) Validate() error {
 	}
 	if c.Watchdog != nil && c.Hypervisor == HypervisorSim {
 		return api.Invalid("watchdog", "cannot be used with the simulated hypervisor").Allow(`watchdog = "3s" in the sim block`)
+	}
+	if c.Accel == libvirt.AccelKVM && c.Hypervisor == HypervisorSim {
+		return api.Invalid("accel", "cannot be kvm with the simulated hypervisor").Do(`remove accel, or set hypervisor = "libvirt"`)
 	}
 	if (c.TLSCert == "") != (c.TLSKey == "") {
 		return api.Invalid("tls_cert", "must be set together with tls_key").Allow("both, or neither")

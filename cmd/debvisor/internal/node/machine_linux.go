@@ -154,7 +154,7 @@ func (n *node) chooseMachine() (*machine, error) {
 	recorded := err == nil && string(raw) == HypervisorLibvirt
 	if driver == HypervisorAuto {
 		driver = HypervisorSim
-		if recorded || n.hasLibvirt() {
+		if recorded || n.config.Accel == libvirt.AccelKVM || n.hasLibvirt() {
 			driver = HypervisorLibvirt
 		}
 	}
@@ -233,6 +233,7 @@ func (n *node) openLibvirt() (*machine, error) {
 		Snapshots: kinds,
 		Socket:    socket, ClusterID: n.server.ClusterID(), StateDir: filepath.Join(n.config.DataDir, DirDomains),
 		Logger: n.logger.Named("libvirt"),
+		Accel:  n.config.Accel,
 		Guard:  libvirt.GuardProgram(GuardWord),
 	}
 	supervisor, err := n.superviseReal(&config)
