@@ -12,6 +12,7 @@ import (
 	"github.com/debvisor/debvisor/internal/service/dependents"
 	"github.com/debvisor/debvisor/internal/service/device"
 	"github.com/debvisor/debvisor/internal/service/flag"
+	"github.com/debvisor/debvisor/internal/service/ha"
 	"github.com/debvisor/debvisor/internal/service/health"
 	"github.com/debvisor/debvisor/internal/service/hostconfig"
 	"github.com/debvisor/debvisor/internal/service/hostnetwork"
@@ -43,6 +44,7 @@ func Services() service.List {
 		compliance.Service(),
 		image.Service(),
 		vm.Service(),
+		ha.Service(),
 		alert.Service(),
 		certificate.Service(),
 		device.Service(),

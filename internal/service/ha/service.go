@@ -1,0 +1,8 @@
+package ha
+
+import (
+	"github.com/debvisor/debvisor/internal/service"
+)
+
+// Service returns the service's part of the API.
+func Service() service.Service { return service.Service{PlanNotes: planNotes} }
