@@ -44,6 +44,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/singleflight"
 
+	"github.com/debvisor/debvisor/agent/internal/firmware"
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/ha/ownership"
@@ -112,6 +113,8 @@ type Config struct {
 	// Sealed has the values of the cluster's own secrets that VMs of this node
 	// refer to; nil: such VMs do not start.
 	Sealed plugins.SecretStore
+	// FirmwareKeys lets UEFI variables and TPM state fail over, if HostStates is a plugins.FirmwareStore; nil: they do not.
+	FirmwareKeys FirmwareKeys
 	// OpenStore opens a store of secrets outside of the cluster. What this node
 	// proves itself with is asked for when it is needed. nil: VMs that refer to one
 	// do not start.
@@ -177,6 +180,7 @@ type Timings struct {
 	Trial       time.Duration // within which the leader must be reached after a network change, else it is taken back; Config.Times.Trial()
 	TrialHold   time.Duration // after it, before reaching the leader counts; 1 s
 	Secrets     time.Duration // between looks whether values in stores outside of the cluster were replaced; 1 min
+	Firmware    time.Duration // between checks whether guests have changed their UEFI variables or TPM state; 1 s
 }
 
 func (t Timings) withDefaults(trial time.Duration) Timings {
@@ -188,7 +192,7 @@ func (t Timings) withDefaults(trial time.Duration) Timings {
 		{&t.StopGrace, time.Minute}, {&t.DeleteGrace, 5 * time.Second}, {&t.Unreachable, 5 * time.Second},
 		{&t.SyncWait, 15 * time.Second}, {&t.Measure, 15 * time.Second}, {&t.Answer, 10 * time.Second}, {&t.Sample, api.StatsInterval},
 		{&t.Download, 30 * time.Second}, {&t.Trial, trial}, {&t.TrialHold, time.Second},
-		{&t.Secrets, time.Minute},
+		{&t.Secrets, time.Minute}, {&t.Firmware, time.Second},
 	} {
 		if *f.value == 0 {
 			*f.value = f.zero
@@ -257,6 +261,7 @@ type Agent struct {
 	spaces   spaces
 	secrets  secretStores
 	regions  regionLeases
+	firmware *firmware.Keeper
 
 	underway underway
 	opening  underway      // guests that their storage guards, from before they are started until they execute
@@ -315,6 +320,7 @@ func New(config Config) (*Agent, error) {
 		slots: make(chan struct{}, config.Workers), aside: make(chan struct{}, asideMax), fetches: make(chan struct{}, fetchesMax), looks: make(chan struct{}, moveLooksMax),
 		synced: make(chan struct{}), leaving: make(chan struct{}), released: make(chan struct{}),
 	}
+	a.firmware = a.newFirmwareKeeper()
 	a.superviseDisks()
 	a.node.kick = make(chan struct{}, 1)
 	a.node.measure = make(chan struct{}, 1)
@@ -348,7 +354,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	loops := []func(context.Context) error{a.keepLease}
 	if !a.config.Witness {
 		loops = append(loops, a.watchDomains, a.follow, a.resync, a.work, a.measureNode, a.meter, a.watchSecrets, a.handIn, a.restoreLive)
-		loops = append(loops, a.keepRegionLeases)
+		loops = append(loops, a.keepRegionLeases, a.saveFirmware)
 		loops = append(loops, a.serviceLoops()...)
 	}
 	for _, loop := range loops {

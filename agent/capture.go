@@ -215,6 +215,9 @@ func (a *Agent) capture(ctx context.Context, s *sight, r *reader, disks []plugin
 			return api.Errorf(api.CodeUnavailable, "a volume is in use: %s", holder)
 		}
 		r.release = release
+		if err := a.loadFirmware(ctx, s); err != nil {
+			return api.Errorf(api.CodeUnavailable, "%v", err)
+		}
 		if err := a.settleRevert(ctx, s); err != nil {
 			return err
 		}

@@ -64,6 +64,9 @@ func (a *Agent) cloneVolume(ctx context.Context, view *fsm.View, r *api.Replica,
 	if into == nil {
 		return none, api.Errorf(api.CodeUnavailable, "its driver cannot clone volumes").On(api.KindPool, volume.Pool)
 	}
+	if err := a.cloneFirmware(ctx, view, volume); err != nil {
+		return none, err
+	}
 	if volume.Clone != api.CloneLinked {
 		release, err := a.takeCopy(ctx, r, volume)
 		if err != nil {

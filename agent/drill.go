@@ -29,6 +29,10 @@ func (a *Agent) drill(ctx context.Context, o *operation) error {
 		return errors.Join(err, errAgain)
 	}
 	var err error
+	a.apart(func() { err = a.firmware.Flush(ctx, o.vm, o.row) })
+	if err != nil {
+		return err
+	}
 	a.apart(func() {
 		_, err = a.propose(ctx, fsm.DrillInstance.Entry(fsm.InstanceDrill{VM: o.id, Gen: o.row.Gen, Node: o.task.Node, Epoch: o.task.Epoch, Task: o.task.Name, Attempt: o.task.Attempt}))
 	})

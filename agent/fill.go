@@ -183,10 +183,7 @@ func (a *Agent) restoreHostState(ctx context.Context, row *api.VolumeRestore, vo
 	if err != nil || state == nil {
 		return err
 	}
-	spec := plugins.DomainSpec{ID: vm.ID, Name: a.domainName(view, vm), Gen: instance.Gen, CPUs: 1, MemoryBytes: api.MemoryMin,
-		Firmware: "bios"}
-	if c := fsm.Configs.Get(view, api.ConfigName); c != nil {
-		spec.ClusterID = c.ClusterID
-	}
-	return a.config.HostStates.ReceiveHostState(ctx, spec, bytes.NewReader(state))
+	return a.firmware.Restore(ctx, vm, volume.ID, func() error {
+		return a.config.HostStates.ReceiveHostState(ctx, a.bareSpec(view, vm, instance.Gen), bytes.NewReader(state))
+	})
 }

@@ -87,7 +87,10 @@ func (a *Agent) operate(ctx context.Context, key string, o *operation, do do) er
 	within, cancel := context.WithCancel(ctx)
 	var watch sync.WaitGroup
 	watch.Go(func() { a.untilUnwanted(within, key, o, cancel) })
-	err := do(within, o)
+	err := a.loadFirmware(within, o.sight)
+	if err == nil {
+		err = do(within, o)
+	}
 	if waits, ok := errors.AsType[*waitingError](err); ok {
 		err = api.Errorf(api.CodeUnavailable, "%s", waits.reason)
 	}

@@ -42,6 +42,8 @@ type record struct {
 	Restart     string    `json:"restart,omitzero"`
 	RestartFrom time.Time `json:"restart_from,omitzero"`
 
+	Leased bool `json:"leased,omitzero"` // the cluster may count on the lease to end the guest, even if an old replica does not say so
+
 	Held bool `json:"held,omitzero"` // see holdGuarded
 
 	Paused bool `json:"paused,omitzero"` // the guest was paused for a user, or was about to be, and has not run since

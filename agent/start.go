@@ -97,6 +97,7 @@ func (a *Agent) tryStart(ctx context.Context, s *sight, start func(context.Conte
 			return err
 		}
 	}
+	next.Leased = guardedRow(s.row)
 	next.Ports = portsOf(s.view, s.vm)
 	for _, p := range next.Ports {
 		next.Bridges = append(next.Bridges, p.Bridge)
@@ -153,6 +154,9 @@ func (s *sight) startTimeout() time.Duration {
 
 // mayStart refuses what could make a guest run twice.
 func (a *Agent) mayStart(ctx context.Context, s *sight) error {
+	if err := a.settleGuard(ctx, s); err != nil {
+		return err
+	}
 	if err := a.planWait(s); err != nil {
 		return err
 	}
@@ -295,11 +299,14 @@ func union(a, b []string) []string {
 	return out
 }
 
-// resolveStart is resolve with the passthrough devices, which a guest gets only at its start.
+// resolveStart is resolve with the passthrough devices and the firmware state, which a guest gets only at its start.
 func (a *Agent) resolveStart(ctx context.Context, s *sight) (plugins.DomainSpec, []string, error) {
 	spec, volumes, err := a.resolve(ctx, s)
 	if err == nil {
 		spec.Devices, err = a.hostDevices(s)
+	}
+	if err == nil {
+		err = a.loadFirmware(ctx, s)
 	}
 	return spec, volumes, err
 }

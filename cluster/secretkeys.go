@@ -171,7 +171,7 @@ func (s *Server) askVoters(ctx context.Context, in *rpc.SecretWanted) (*rpc.Secr
 		}
 	}
 	err := error(api.Errorf(api.CodeUnavailable, "no voter is known"))
-	for _, p := range s.others() {
+	for _, p := range s.liveFirst(s.others()) {
 		if vote, _ := s.votes(p.ID); !vote {
 			continue
 		}
@@ -188,6 +188,20 @@ func (s *Server) askVoters(ctx context.Context, in *rpc.SecretWanted) (*rpc.Secr
 		err = e
 	}
 	return nil, err
+}
+
+// liveFirst puts the peers without a lease last, so that a failover does not wait for an answer from the lost host.
+func (s *Server) liveFirst(peers []Peer) []Peer {
+	view := s.state.Read()
+	var live, others []Peer
+	for _, p := range peers {
+		if n := fsm.Nodes.Get(view, p.Name); n != nil && n.Lease == api.NodeLive {
+			live = append(live, p)
+		} else {
+			others = append(others, p)
+		}
+	}
+	return append(live, others...)
 }
 
 // OpenSecret implements rpc.NodeServer: a node gets what the VMs need that are
@@ -219,6 +233,9 @@ func (s *Server) openFor(node string, in *rpc.SecretWanted) (*rpc.SecretOpened, 
 	}
 	if in.Plugin != "" {
 		return s.openForPlugin(view, node, in.Plugin, in.Secret)
+	}
+	if in.Firmware {
+		return s.openFirmware(view, node, in.VM, in.Secret)
 	}
 	if in.HostConfig != "" {
 		return s.openForHost(view, node, in.HostConfig, in.Secret)

@@ -83,6 +83,7 @@ var RehomeCluster = effect("cluster.rehome", func(tx *Tx, in ClusterRehome) *api
 	restartJobs(tx)
 	suspendBackups(tx)
 	distrustPlans(tx)
+	rewindFirmware(tx)
 	var tokens []string
 	for t := range JoinTokens.All(tx) {
 		tokens = append(tokens, t.Name)

@@ -337,6 +337,7 @@ func (cmd *anyCommand) within(tx *Tx, body []byte) (out any, refusal *api.Error,
 	if err == nil && refusal == nil {
 		followHardware(tx)
 		followVMs(tx)
+		followFirmware(tx)
 		holdLicenses(tx)
 		meter(tx)
 	}

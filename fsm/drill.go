@@ -25,7 +25,7 @@ func DrillObstacle(r Reader, vm *api.VM) *api.Error {
 	case i.Drill != nil:
 		return api.Errorf(api.CodeConflict, "is being rehearsed already").Do("follow it: debvisor task show %s", i.Drill.Task)
 	}
-	return YieldObstacle(r, vm)
+	return FailoverObstacle(r, vm)
 }
 
 // InstanceDrill is the body of instance.drill.

@@ -137,6 +137,7 @@ func services() []service {
 		pluginService(),
 		ownerService(),
 		vmIdentityService(),
+		firmwareService(),
 	}
 }
 
@@ -166,7 +167,7 @@ func transitions() []erasable {
 		EnrolFactor, ConfirmFactor, RenewCodes, DropFactor, ResetFactor,
 		JoinNode, RegisterNode, ReportNode, RenewNodes, ExpireNode, ReleaseNode, DemoteNode, ConfirmOffNode, ScheduleNode, SetVoter, RemoveNode, RetireNode,
 		PowerVM, AssignInstance, OpenInstance, FenceInstance, HoldInstance, ReportInstance, ForgetInstance, YieldInstance, DrillInstance, PowerInstance,
-		BeginMigration, CommitMigration, AbortMigration, PauseInstance, ResumeInstance,
+		BeginMigration, CommitMigration, AbortMigration, PauseInstance, ResumeInstance, GuardInstance,
 		ReportReplica, CheckReplica, SizeReplica, MoveVolume, ForgetReplica,
 		MakeImage, ImportImage, AdoptVM,
 		SubmitTask, DispatchTask, ReportTask, ReleaseTask, FinishTask, CancelTask, ExpireTask, TrimTasks,

@@ -25,6 +25,25 @@ func givenUp(have *api.GivenUp, node string, revision uint64) *api.GivenUp {
 // YieldObstacle says why a VM cannot be started elsewhere as it is, without its node's
 // help; nil: it can.
 func YieldObstacle(r Reader, vm *api.VM) *api.Error {
+	if err := storageObstacle(r, vm); err != nil {
+		return err
+	}
+	if kept := vm.HostState(); kept != "" {
+		return api.Errorf(api.CodeConflict, "it would start without %s, which its node keeps", kept).
+			Do("migrate it, and they go along: debvisor vm migrate %s", vm.Name)
+	}
+	return nil
+}
+
+// FailoverObstacle is YieldObstacle for a move that, like a failover, relies on the cluster's copy of the firmware state.
+func FailoverObstacle(r Reader, vm *api.VM) *api.Error {
+	if FirmwareUnsaved(r, vm) == "" {
+		return storageObstacle(r, vm)
+	}
+	return YieldObstacle(r, vm)
+}
+
+func storageObstacle(r Reader, vm *api.VM) *api.Error {
 	if n := len(snapshotsOf(r, vm.ID)); n > 0 {
 		return api.Errorf(api.CodeConflict, "it has snapshots (%d), which stay with its node's hypervisor", n).
 			Do("delete them first: debvisor vm snapshot list %s", vm.Name)
@@ -38,10 +57,6 @@ func YieldObstacle(r Reader, vm *api.VM) *api.Error {
 			return api.Errorf(api.CodeConflict, "its volume %s lies on this node only", v.Name).
 				Do("move it to a pool that all nodes see: debvisor volume move %s --pool POOL; or take the VM along as files: debvisor vm export %s", v.Name, vm.Name)
 		}
-	}
-	if kept := vm.HostState(); kept != "" {
-		return api.Errorf(api.CodeConflict, "it would start without %s, which its node keeps", kept).
-			Do("migrate it, and they go along: debvisor vm migrate %s", vm.Name)
 	}
 	return nil
 }

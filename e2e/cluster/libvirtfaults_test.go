@@ -254,6 +254,13 @@ func (s *realHosts) unplug(i int) {
 // registered after the epoch.
 func (s *realHosts) powerOn(i int, epoch uint64) {
 	s.t.Helper()
+	s.boot(i, epoch)
+	s.counts()
+}
+
+// boot is powerOn without the check that the guest writes.
+func (s *realHosts) boot(i int, epoch uint64) {
+	s.t.Helper()
 	s.heal(i)
 	harness.Until(s.t, time.Minute, "nothing is left of the host", func() (bool, string) {
 		left, err := os.ReadDir(s.runDir(i))
@@ -275,5 +282,4 @@ func (s *realHosts) powerOn(i int, epoch uint64) {
 	s.Nodes[i].Start()
 	s.back(i, epoch)
 	s.lost = nil
-	s.counts()
 }

@@ -85,6 +85,7 @@ func vmPromises() []promise {
 		{kind: api.KindVM, name: "web", code: api.EventHANotReady,
 			setUp: func(w *world) { w.editWeb(func(vm *api.VM) { vm.HA = api.HALease }) },
 			faults: []fault{silence("node3"), disarmed("a new switch"),
+				{"unsaved TPM state", func(w *world) { w.saveTPM("the keys are locked") }, func(w *world) { w.saveTPM("") }},
 				{"no room", func(w *world) { w.noFailover = "no node has enough memory" }, func(w *world) { w.noFailover = "" }}}},
 		{kind: authz.KindCluster, name: "here", code: api.EventFailoverDisabled, faults: []fault{disarmed("a new switch")}},
 		{kind: api.KindVM, name: "web", code: api.EventSnapshotOverdue,
@@ -131,4 +132,16 @@ func storagePromises() []promise {
 				w.do(fsm.RemoveNode.Entry(fsm.NodeRemove{Node: "node2", Force: true}))
 			}, func(w *world) { w.do(fsm.VMs.Delete(api.DefaultTenant, "web", fsm.VMs.Get(w.view(), web).Modified)) }}}},
 	}
+}
+
+// saveTPM gives web a TPM, and plays its node's attempt to save the state.
+func (w *world) saveTPM(failure string) {
+	w.editWeb(func(vm *api.VM) { vm.TPM = true })
+	vm := fsm.VMs.Get(w.view(), web)
+	i := fsm.Instances.Get(w.view(), vm.ID)
+	in := fsm.FirmwareSave{VM: vm.ID, Node: i.Owner, Gen: i.Gen, Error: failure}
+	if row := fsm.FirmwareCopies.Get(w.view(), fsm.FirmwareKey(vm)); row != nil {
+		in.Revision = row.Modified
+	}
+	w.do(fsm.SaveFirmware.Entry(in))
 }

@@ -20,6 +20,8 @@ func makers() map[string]func(*Generator) fsm.Entry {
 	maps.Copy(m, userMakers())
 	maps.Copy(m, factorMakers())
 	maps.Copy(m, secretMakers())
+	m[fsm.SaveFirmware.Op()] = (*Generator).saveFirmware
+	m[fsm.GuardInstance.Op()] = (*Generator).guardInstance
 	maps.Copy(m, ownMakers())
 	maps.Copy(m, trashMakers())
 	maps.Copy(m, regionMakers())

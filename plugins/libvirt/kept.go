@@ -184,6 +184,11 @@ func (h *Hypervisor) makeRoom(ctx context.Context, c *conn, id, definition strin
 			return err
 		}
 	}
+	if next := arriving.markOf(h.config.ClusterID); old != nil && next != nil && next.Gen != old.mark.Gen {
+		if err := h.dropFirmware(id); err != nil {
+			return err
+		}
+	}
 	return h.claimName(ctx, c, arriving.Name, id, old)
 }
 

@@ -14,6 +14,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -64,6 +65,8 @@ type Hypervisor struct {
 	offlineFills sync.Map // *offlineFill, by the path of the disk
 
 	agentLocks locks // per domain: held during a call to its guest agent
+
+	lastTPMDir atomic.Pointer[string] // see knownTPMDir
 
 	mu sync.Mutex // guards below
 

@@ -48,7 +48,7 @@ func (h *Hypervisor) CaptureDisks(ctx context.Context, spec plugins.CaptureSpec)
 	c := &capture{spec: spec}
 	err := h.withDomain(ctx, plugins.SnapshotSpec{ID: spec.Mark, DomainID: spec.DomainID}, func(_ *domain, r *record) error {
 		if r != nil && r.stores() {
-			c.state = hostState{TPM: r.Spec.TPM, Firmware: r.Spec.Firmware}
+			c.state = hostState{TPM: r.Spec.TPM, Firmware: r.Spec.Firmware, Content: r.Firmware}
 		}
 		if err := h.stopGuarded(r); err != nil {
 			return err
@@ -98,7 +98,7 @@ func (c *capture) Disk(ctx context.Context, i int) (plugins.DiskView, error) {
 
 // HostState implements plugins.Capture.
 func (c *capture) HostState(context.Context) ([]byte, error) {
-	if c.state == (hostState{}) {
+	if !c.state.TPM && c.state.Firmware == "" {
 		return nil, nil
 	}
 	var out bytes.Buffer

@@ -390,6 +390,7 @@ func (h *Hypervisor) dropName(name, id string) {
 // save makes the record durable, then visible, then known. The caller holds d.mu.
 func (h *Hypervisor) save(d *domain, r *record, change string) error {
 	h.keepPrinted(d, r)
+	keepFirmware(d, r, change)
 	if err := h.records.put(d.id, r); err != nil {
 		return err
 	}

@@ -21,6 +21,8 @@ type record struct {
 	Still     bool       `json:",omitempty"` // the guest stands still until LetGo
 	Memory    string     `json:",omitempty"` // what a test made the guest remember
 
+	Firmware plugins.Firmware `json:",omitempty"` // what the guest has stored outside its disks
+
 	FrozenUntil time.Time `json:",omitzero"` // file systems of the guest are frozen until then
 
 	Printed string `json:",omitempty"` // by the guest before its last start

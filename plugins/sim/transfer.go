@@ -98,6 +98,8 @@ func (s *Storage) ReceiveVolume(ctx context.Context, pool plugins.PoolSpec, id s
 type hostState struct {
 	TPM      bool   `json:"tpm"`
 	Firmware string `json:"firmware"`
+
+	Content plugins.Firmware `json:"content,omitzero"`
 }
 
 // SendHostState implements plugins.HostStates.
@@ -112,7 +114,7 @@ func (h *Hypervisor) SendHostState(ctx context.Context, id string, w io.Writer) 
 	if r == nil || r.executing() {
 		return plugins.WriteManifest(w, hostState{})
 	}
-	return plugins.WriteManifest(w, hostState{TPM: r.Spec.TPM, Firmware: r.Spec.Firmware})
+	return plugins.WriteManifest(w, hostState{TPM: r.Spec.TPM, Firmware: r.Spec.Firmware, Content: r.Firmware})
 }
 
 // ReceiveHostState implements plugins.HostStates.
@@ -122,7 +124,7 @@ func (h *Hypervisor) ReceiveHostState(ctx context.Context, spec plugins.DomainSp
 		return err
 	}
 	spec.TPM, spec.Firmware = sent.TPM, sent.Firmware
-	r := &record{Spec: spec, State: api.InstanceStopped, Reason: "arrived"}
+	r := &record{Spec: spec, State: api.InstanceStopped, Reason: "arrived", Firmware: sent.Content}
 	if err := h.usable(ctx); err != nil || !r.stores() {
 		return err
 	}

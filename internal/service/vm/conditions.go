@@ -108,6 +108,7 @@ func simulateFailover(r *service.Report) *failover {
 func (f *failover) judge(r *service.Report, vm *api.VM, i *api.Instance) {
 	const text = "vm %s would not fail over: %s"
 	c := r.Check(&vm.Meta, api.EventHANotReady)
+	unsaved := fsm.FirmwareUnsaved(r.View, vm)
 	switch fate, simulated := f.fates[i.VM]; {
 	case !r.Reachable(i.Owner):
 		c.Unreported(i.Owner)
@@ -119,6 +120,8 @@ func (f *failover) judge(r *service.Report, vm *api.VM, i *api.Instance) {
 		c.Fail(text, i.VM, fate.Reason)
 	case f.needed[i.Owner]:
 		c.Fail(text, i.VM, "the cluster would lose quorum without its node "+i.Owner)
+	case unsaved != "":
+		judgeUnsaved(r, c, vm, i, unsaved)
 	case simulated:
 		c.OK("vm %s would fail over to %s", i.VM, fate.To)
 	case f.err != nil && i.Guard == "":
@@ -127,6 +130,20 @@ func (f *failover) judge(r *service.Report, vm *api.VM, i *api.Instance) {
 		c.Unknown("the failover of vm %s was not simulated: %s", i.VM, api.AsError(f.err).Message)
 	default:
 		c.Unknown("the failover of vm %s has not been simulated yet", i.VM)
+	}
+}
+
+// judgeUnsaved gives a VM that has just started the time to save its firmware state.
+func judgeUnsaved(r *service.Report, c *service.Condition, vm *api.VM, i *api.Instance, reason string) {
+	const text = "vm %s would fail over without the latest changes to %s: %s"
+	state := api.Reword(vm.HostState())
+	switch {
+	case r.View.ClusterVersion() < fsm.VersionFirmware:
+		c.Fail("vm %s would fail over without %s until cluster version 3 is active", i.VM, state)
+	case fsm.FirmwareCopies.Get(r.View, fsm.FirmwareKey(vm)) == nil && starting(vm, i, r.Now) && !r.Alerting(c):
+		c.Unknown(text, i.VM, state, reason)
+	default:
+		c.Fail(text, i.VM, state, reason)
 	}
 }
 

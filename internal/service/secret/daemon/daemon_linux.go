@@ -42,6 +42,7 @@ func (d *Daemon) Service() daemon.Service {
 		ConfigureAPI: func(c *httpd.Config) { c.Secrets = d },
 		ConfigureAgent: func(c *agent.Config) {
 			c.Sealed = sealedStore{d.node.Cluster}
+			c.FirmwareKeys = d.node.Cluster
 			c.OpenStore = d.openStore
 			c.Credential = d.storeCredential
 			c.SecretRead = d.config.Audit

@@ -1,0 +1,92 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/debvisor/debvisor/agent/internal/firmware"
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/plugins"
+)
+
+// FirmwareKeys encrypts and decrypts the cluster's copies of UEFI variables and TPM state. cluster.Server implements it.
+type FirmwareKeys interface {
+	SealFirmware(ctx context.Context, key string, chunk []byte) (fsm.Sealed, error)
+	OpenFirmware(ctx context.Context, vmID, key string) (chunk []byte, version uint64, err error)
+}
+
+func (a *Agent) newFirmwareKeeper() *firmware.Keeper {
+	store, _ := a.config.HostStates.(plugins.FirmwareStore)
+	running := func(i *api.Instance) bool {
+		d, here, err := a.domains.find(i.Name)
+		return err == nil && here && d.Gen == i.Gen && d.State == api.InstanceRunning
+	}
+	return firmware.New(firmware.Config{Node: a.config.Name, Store: store, Keys: a.config.FirmwareKeys, View: a.view, Propose: a.propose,
+		Running: running, Interval: a.config.Timings.Firmware, Logger: a.log})
+}
+
+func (a *Agent) saveFirmware(ctx context.Context) error {
+	select {
+	case <-ctx.Done():
+	case <-a.synced:
+		a.firmware.Run(ctx)
+	}
+	return nil
+}
+
+// loadFirmware comes before any use of a stopped VM's UEFI variables and TPM state. The VM waits for them, because a start with an
+// empty TPM would lock its encrypted disks.
+func (a *Agent) loadFirmware(ctx context.Context, s *sight) (err error) {
+	if s == nil || s.executing() || s.vm.HostState() == "" {
+		return nil
+	}
+	a.apart(func() {
+		within, cancel := context.WithTimeout(ctx, actTimeout)
+		defer cancel()
+		err = a.firmware.Load(within, s.vm, a.bareSpec(s.view, s.vm, s.row.Gen))
+	})
+	if err != nil {
+		return &waitingError{"waiting for its UEFI variables and TPM state: " + printable(err.Error())}
+	}
+	return nil
+}
+
+// bareSpec describes a domain that only holds the firmware state until the VM starts.
+func (a *Agent) bareSpec(view *fsm.View, vm *api.VM, gen uint64) plugins.DomainSpec {
+	return plugins.DomainSpec{ID: vm.ID, Name: a.domainName(view, vm), ClusterID: fsm.Settings(view).ClusterID, Gen: gen,
+		CPUs: 1, MemoryBytes: api.MemoryMin, Firmware: "bios"}
+}
+
+// cloneFirmware copies the UEFI variables if the volume is cloned from the boot disk of one UEFI VM for another.
+func (a *Agent) cloneFirmware(ctx context.Context, view *fsm.View, volume *api.Volume) (err error) {
+	source := uefiBootedFrom(view, volume.Tenant, volume.Source)
+	clone := uefiBootedFrom(view, volume.Tenant, volume.Name)
+	if source == nil || clone == nil {
+		return nil
+	}
+	var snapshotID string
+	if s := fsm.Snapshots.Get(view, api.Key(volume.Tenant, volume.Snapshot)); s != nil {
+		snapshotID = s.ID
+	}
+	a.apart(func() {
+		within, cancel := context.WithTimeout(ctx, actTimeout)
+		defer cancel()
+		err = a.firmware.Clone(within, source, clone, volume.ID, snapshotID)
+	})
+	if err != nil {
+		return fmt.Errorf("copy the UEFI variables of vm %s: %w", source.Name, err)
+	}
+	return nil
+}
+
+// uefiBootedFrom finds the UEFI VM that has the volume as its boot disk, or as its first disk if it boots from none.
+func uefiBootedFrom(view *fsm.View, tenant, volume string) *api.VM {
+	for vm := range fsm.VMs.By(view, "volume", api.Key(tenant, volume)) {
+		if vm.Firmware == "uefi" && cmp.Or(vm.BootDisk(), &vm.Disks[0]).Volume == volume {
+			return vm
+		}
+	}
+	return nil
+}

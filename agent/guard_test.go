@@ -1,0 +1,47 @@
+package agent_test
+
+import (
+	"testing"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+)
+
+func (h *host) setHA(name, mode string) {
+	h.t.Helper()
+	edited := *h.vm(name)
+	edited.HA = mode
+	put(h, fsm.VMs.Put, edited)
+}
+
+func TestLeaseHAIsTurnedOnAndOffByARestart(t *testing.T) {
+	t.Parallel()
+	_, hosts := newLog(t, "node1")
+	h := supervised(t, hosts["node1"], t.TempDir())
+	h.start()
+	h.log.must(t, fsm.ActivateVersion.Entry(fsm.VersionActivate{Version: fsm.VersionMax}))
+	h.until("the node has a watchdog", func(v *fsm.View) bool { return fsm.Nodes.Get(v, h.name).Guard(api.HALease) != "" })
+	id := h.run(vm("web"))
+	for _, mode := range []string{api.HALease, api.HANone} {
+		before := h.instance(id)
+		h.setHA("web", mode)
+		if h.instance(id).Guard != before.Guard {
+			t.Fatalf("ha = %s has changed the guard of a running VM", mode)
+		}
+		h.task("restart-"+mode, api.TaskRestart, "web", "")
+		h.untilTask("restart-"+mode, api.TaskDone)
+		h.untilState(id, api.InstanceRunning)
+		d, _ := h.domain(id)
+		if guard, want := h.instance(id).Guard, mode == api.HALease; d.Guarded != want || (guard == api.HALease) != want {
+			t.Fatalf("with ha = %s, the guard is %q and the domain is %+v", mode, guard, d)
+		}
+	}
+
+	// A proposal from before the last edit must not claim that the running guest is guarded.
+	late := fsm.InstanceGuard{VM: id, Gen: h.instance(id).Gen, Node: h.name, Epoch: h.epoch(), VMRevision: h.vm("web").Modified}
+	h.setHA("web", api.HALease)
+	late.NodeRevision = fsm.Nodes.Get(h.log.f.Read(), h.name).Modified
+	if _, err := h.log.apply(fsm.GuardInstance.Entry(late)); api.CodeOf(err) != api.CodeConflict {
+		t.Errorf("a late proposal: %v", err)
+	}
+}

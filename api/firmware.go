@@ -1,0 +1,36 @@
+package api
+
+import (
+	"time"
+)
+
+// The parts of a VM's firmware state.
+const (
+	FirmwareVariables = "uefi"
+	FirmwareTPM       = "tpm"
+)
+
+// FirmwareChunksMax limits a compressed part to this many sealed values of SecretValueMax bytes, which fit into one log entry.
+const FirmwareChunksMax = 5
+
+// FirmwareCopy describes the cluster's encrypted copy of a VM's UEFI variables and TPM state.
+type FirmwareCopy struct {
+	Meta // Name is TENANT/ID of the VM
+
+	// the node whose files are at least as new as the copy; any other node replaces its files before it uses them
+	Node  string                  `json:"node,omitzero"`
+	Parts map[string]FirmwarePart `json:"parts,omitzero"`
+	Error string                  `json:"error,omitzero"` // why the copy lacks the node's latest changes
+	// the cluster state went back in time, so any node may have newer files
+	Rewound bool `json:"rewound,omitzero"`
+}
+
+// FirmwarePart is one part of a FirmwareCopy.
+type FirmwarePart struct {
+	Chunks  int       `json:"chunks"`
+	Version uint64    `json:"version"` // of each of its sealed values
+	SavedAt time.Time `json:"saved_at"`
+}
+
+// Validate implements Object. Only Apply writes the kind.
+func (*FirmwareCopy) Validate() error { return nil }
