@@ -226,6 +226,8 @@ var errUnregistered = errors.New("this node is not registered yet")
 
 // Agent runs the loops of one node.
 type Agent struct {
+	changedSources sync.Map // image ID to the URL that no longer serves that image
+
 	readers  sync.Map        // *reader, by ID of a VM
 	long     map[string]bool // verbs of Service.LongTasks
 	restorer Restorer        // of a service; nil: none

@@ -11,6 +11,9 @@ import (
 
 // settleGuard applies a change to or from lease-based HA before a guest starts. It returns errAgain after a change.
 func (a *Agent) settleGuard(ctx context.Context, s *sight) error {
+	if s.executing() {
+		return nil
+	}
 	one, known := a.records.find(s.id)
 	if one.Leased && !guardedRow(s.row) && !a.isSynced() {
 		return &leaselessError{*errNotSynced}

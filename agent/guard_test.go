@@ -25,6 +25,7 @@ func TestLeaseHAIsTurnedOnAndOffByARestart(t *testing.T) {
 	for _, mode := range []string{api.HALease, api.HANone} {
 		before := h.instance(id)
 		h.setHA("web", mode)
+		h.until("the edit has reached the guest", func(*fsm.View) bool { return h.instance(id).SpecRevision == h.vm("web").Modified })
 		if h.instance(id).Guard != before.Guard {
 			t.Fatalf("ha = %s has changed the guard of a running VM", mode)
 		}
