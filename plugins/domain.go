@@ -39,6 +39,7 @@ type DomainSpec struct {
 	OpensNoDisk    bool           // not by Update: its storage knows the guest by those that it has open
 
 	HardwareVersion int       // api.Instance.HardwareVersion; it selects the defaults of devices that the guest can see
+	Tuned           bool      // Start gives disks I/O threads and asynchronous I/O; set once every node can receive such a guest
 	Dedicated       Dedicated // applied by Start; Update leaves it as it is
 }
 
@@ -57,8 +58,9 @@ type CPUSpec struct {
 	Require []string // features beside those of the model
 	Disable []string // features of the model that the guest does not get
 
-	Nested      bool // the guest can run VMs of its own
-	AddressBits int  // width of its physical addresses; 0: the hypervisor's default
+	// LastingOf hashes the JSON form, which must stay the same for guests that older releases started.
+	Nested      bool `json:",omitzero"` // the guest can run VMs of its own
+	AddressBits int  `json:",omitzero"` // width of its physical addresses; 0: the hypervisor's default
 }
 
 // BootSpec is a direct kernel boot from files of this machine.

@@ -23,9 +23,13 @@ type Lasting struct {
 // LastingOf is what of a spec only a start can change. Disks and drives are in
 // it by name, so that one that comes or goes changes nothing else.
 func LastingOf(spec DomainSpec) []Lasting {
+	model := spec.CPU
+	model.Nested = false
 	out := []Lasting{
 		{Field: "cpus_max", Value: fmt.Sprint(spec.MostCPUs())},
-		{Field: "cpu_model", Value: cpuText(spec.CPU), Sum: sumOf(spec.CPU)},
+		{Field: "cpu_model", Value: cpuText(spec.CPU), Sum: sumOf(model)},
+		{Field: "nested_virtualization", Value: fmt.Sprint(spec.CPU.Nested)},
+		{Field: "hardware_version", Value: HardwareVersionText(spec.HardwareVersion)},
 		{Field: "cpu_topology", Value: topologyText(spec.Topology, spec.OneSocket)},
 		{Field: "memory_max_bytes", Value: api.FormatSize(spec.MostMemory())},
 		{Field: "memory_growth", Value: map[bool]string{false: api.GrowthBalloon, true: api.GrowthHotplug}[spec.MemoryHotplug]},
@@ -68,6 +72,14 @@ func (l Lasting) Waits(was Lasting) string {
 		return l.Field + ": changed; applied at the next start"
 	}
 	return fmt.Sprintf("%s: %s, the guest has %s; applied at the next start", l.Field, l.Value, was.Value)
+}
+
+// HardwareVersionText is the Lasting.Value of a hardware version. Older releases did not record theirs.
+func HardwareVersionText(version int) string {
+	if version < api.HardwareVersionTuned {
+		return "2 or older"
+	}
+	return fmt.Sprint(version)
 }
 
 // CPUText names the CPU that a guest is given, for people.

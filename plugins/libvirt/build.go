@@ -112,7 +112,7 @@ func buildDomain(spec plugins.DomainSpec, m machine) *domainXML {
 	}
 	for _, add := range []func(plugins.DomainSpec, machine){
 		d.addHotplug, d.addBus, d.addDisks, d.addCDROMs, d.addSeed, d.addNICs, d.addSerial, d.addAgent, d.addBalloon, d.addTPM, d.addRNG, d.addScreen,
-		d.addWindows, d.addHostDevices,
+		d.addWindows, d.addHostDevices, d.addDedicated,
 	} {
 		add(spec, m)
 	}

@@ -34,6 +34,10 @@ type domainXML struct {
 	Devices       devicesXML    `xml:"devices"`
 	Arguments     *argumentsXML `xml:"http://libvirt.org/schemas/domain/qemu/1.0 commandline"`
 
+	MemoryBacking *memoryBackingXML `xml:"memoryBacking"`
+	CPUTune       *cpuTuneXML       `xml:"cputune"`
+	NUMATune      *numaTuneXML      `xml:"numatune"`
+
 	drives drives // dealt out while the domain is built
 }
 
@@ -59,6 +63,7 @@ type memoryXML struct {
 
 type vcpuXML struct {
 	Placement string `xml:"placement,attr,omitempty"`
+	CPUSet    string `xml:"cpuset,attr,omitempty"`
 	Current   int    `xml:"current,attr,omitempty"`
 	Value     int    `xml:",chardata"`
 }

@@ -17,6 +17,9 @@ func broughtHome(machine string, domain plugins.DomainSpec, dir string) (string,
 		return "", err
 	}
 	dropDynamicLabels(d)
+	if err := d.setDedicated(domain.Dedicated); err != nil {
+		return "", err
+	}
 	theirs := ""
 	d.walk(func(e *element) {
 		for _, a := range e.Attrs {

@@ -127,10 +127,11 @@ func (u *update) plugMemory(ctx context.Context, want int64) (done bool, err err
 			api.FormatSize(have*api.KiB), most.Slots)
 		return false, nil
 	}
+	size := roundUp(want-total, max(moduleKiB, u.f.xml.hugePageKiB()))
 	module := struct {
 		XMLName xml.Name `xml:"memory"`
 		moduleXML
-	}{moduleXML: moduleXML{Model: "dimm", Target: &moduleTargetXML{Size: memoryXML{Unit: "KiB", Value: roundUp(want-total, moduleKiB)}}}}
+	}{moduleXML: moduleXML{Model: "dimm", Target: &moduleTargetXML{Size: memoryXML{Unit: "KiB", Value: size}}}}
 	text, err := xml.Marshal(module)
 	if err != nil {
 		return false, fmt.Errorf("encode memory module: %w", err)

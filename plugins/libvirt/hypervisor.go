@@ -120,6 +120,9 @@ func (h *Hypervisor) prepare(ctx context.Context, c *conn, spec plugins.DomainSp
 	if err != nil {
 		return "", err
 	}
+	if err := checkDedicated(spec.Dedicated, inKiB(spec.BootMemory())); err != nil {
+		return "", err
+	}
 	if err := checkFiles(spec); err != nil {
 		return "", err
 	}

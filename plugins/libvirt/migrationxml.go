@@ -73,6 +73,23 @@ func (e *element) attr(name string) *string {
 	return nil
 }
 
+// setAttr sets an attribute, or removes it if the value is empty.
+func (e *element) setAttr(name, value string) {
+	e.Attrs = slices.DeleteFunc(e.Attrs, func(a xml.Attr) bool { return a.Name.Local == name })
+	if value != "" {
+		e.Attrs = append(e.Attrs, xml.Attr{Name: xml.Name{Local: name}, Value: value})
+	}
+}
+
+// elementOf converts typed XML.
+func elementOf(name string, typed any) (*element, error) {
+	var text strings.Builder
+	if err := xml.NewEncoder(&text).EncodeElement(typed, xml.StartElement{Name: xml.Name{Local: name}}); err != nil {
+		return nil, fmt.Errorf("encode %s: %w", name, err)
+	}
+	return parseElement(text.String())
+}
+
 // immovable lists the devices of a guest that are tied to its machine.
 func immovable(d *element) []string {
 	devices := d.child("devices")
@@ -189,14 +206,7 @@ func setSource(disk *element, source plugins.Source) error {
 	if have := disk.attr("type"); have == nil || *have != kind {
 		return errors.New("one of its disks has a different type on this node")
 	}
-	raw, err := xml.Marshal(struct {
-		XMLName xml.Name `xml:"source"`
-		*diskSourceXML
-	}{diskSourceXML: x})
-	if err != nil {
-		return fmt.Errorf("encode source: %w", err)
-	}
-	made, err := parseElement(string(raw))
+	made, err := elementOf("source", x)
 	if err != nil {
 		return err
 	}
@@ -324,6 +334,9 @@ func (h here) finish(d *element, m *mark) (string, error) {
 		return "", fmt.Errorf("decode mark: %w", err)
 	}
 	if err := d.setMonitor(h.monitor); err != nil {
+		return "", err
+	}
+	if err := d.setDedicated(h.in.Dedicated); err != nil {
 		return "", err
 	}
 	d.drop("metadata")

@@ -180,8 +180,11 @@ func (u *update) newMark() (string, error) {
 // adds to the mark's pending edits those that are asked for otherwise now.
 func (u *update) lasting(m *mark) []fixed {
 	now := fixedOf(u.spec)
-	// The mark of a guest that an older release started lacks these two.
-	started := slices.Concat(u.f.mark.Fixed, []fixed{{Field: "secure_boot", Value: api.Off}, {Field: "os", Value: api.OSLinux}})
+	// The mark of a guest that an older release started lacks these.
+	started := slices.Concat(u.f.mark.Fixed, []fixed{
+		{Field: "secure_boot", Value: api.Off}, {Field: "os", Value: api.OSLinux},
+		{Field: "nested_virtualization", Value: "false"}, {Field: "hardware_version", Value: plugins.HardwareVersionText(0)},
+	})
 	var out []fixed
 	for _, want := range now {
 		i := slices.IndexFunc(started, func(f fixed) bool { return f.Field == want.Field })
