@@ -262,7 +262,7 @@ func (h *Hypervisor) takeIn(ctx context.Context, own *conn, in plugins.Arrival, 
 	text := func(name, value string) libvirt.TypedParam {
 		return libvirt.TypedParam{Field: name, Value: *libvirt.NewTypedParamValueString(value)}
 	}
-	params := []libvirt.TypedParam{text(libvirt.MigrateParamDestXML, p.XML), text(libvirt.MigrateParamURI, "unix://"+s.memory)}
+	params := []libvirt.TypedParam{text(libvirt.MigrateParamURI, "unix://"+s.memory)}
 	if len(o.Disks) > 0 {
 		params = append(params, text(libvirt.MigrateParamDisksURI, "unix://"+s.disks))
 		for _, dev := range o.Disks {
@@ -274,9 +274,12 @@ func (h *Hypervisor) takeIn(ctx context.Context, own *conn, in plugins.Arrival, 
 	}
 	h.remember(in.ID)
 	var cookie []byte
-	err := own.call(ctx, func(l *libvirt.Libvirt) (err error) {
-		cookie, _, err = l.DomainMigratePrepare3Params(params, p.Cookie, uint32(flags))
-		return err
+	err := h.openTuned(p.XML, slices.Collect(maps.Values(in.Files)), func(tuned string) error {
+		all := append(slices.Clone(params), text(libvirt.MigrateParamDestXML, tuned))
+		return own.call(ctx, func(l *libvirt.Libvirt) (err error) {
+			cookie, _, err = l.DomainMigratePrepare3Params(all, p.Cookie, uint32(flags))
+			return err
+		})
 	})
 	if err != nil {
 		return err

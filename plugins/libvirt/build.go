@@ -27,6 +27,8 @@ type machine struct {
 	started  time.Time
 	monitor  string // socket of a guarded guest's supervisor
 
+	ioThreads bool // they are safe in this QEMU
+
 	backings map[string]backingXML // of disks that are being restored live, by their paths
 }
 
@@ -112,7 +114,7 @@ func buildDomain(spec plugins.DomainSpec, m machine) *domainXML {
 	}
 	for _, add := range []func(plugins.DomainSpec, machine){
 		d.addHotplug, d.addBus, d.addDisks, d.addCDROMs, d.addSeed, d.addNICs, d.addSerial, d.addAgent, d.addBalloon, d.addTPM, d.addRNG, d.addScreen,
-		d.addWindows, d.addHostDevices, d.addDedicated,
+		d.addWindows, d.addHostDevices, d.addDedicated, d.addIOThreads,
 	} {
 		add(spec, m)
 	}
@@ -120,6 +122,7 @@ func buildDomain(spec plugins.DomainSpec, m machine) *domainXML {
 	d.Metadata = &metadataXML{Mark: &mark{XMLName: markName(), markBody: markBody{
 		Cluster: spec.ClusterID, ID: spec.ID, Gen: spec.Gen, Revision: spec.SpecRevision,
 		Started: m.started.UTC().Format(time.RFC3339Nano), Hash: w.hash(), Wanted: w, Fixed: fixedOf(spec), Guarded: spec.Guarded,
+		Tuned: spec.Tuned,
 	}}}
 	if spec.Guarded {
 		d.Arguments = monitorArguments(m.monitor)

@@ -167,6 +167,9 @@ func (c *capture) addFilters(ctx context.Context, g *guestDisks, s *sockets) err
 		if !d.filtered() {
 			continue
 		}
+		if err := checkExport(ctx, g); err != nil {
+			return err
+		}
 		if err := c.h.admitSockets(ctx, g.m.conn); err != nil {
 			return fmt.Errorf("a backup needs the same AppArmor rule as a live migration: %w", err)
 		}

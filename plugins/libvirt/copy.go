@@ -85,6 +85,9 @@ func (h *Hypervisor) CopyDisk(ctx context.Context, id string, from, to plugins.S
 			return api.Errorf(api.CodeConflict, "disk %s is already being copied to another location", d.Target.Dev).On(api.KindVM, f.xml.Name).
 				Do("wait for that copy, or cancel its task")
 		}
+		if err := checkCopyMode(f, d, to); err != nil {
+			return err
+		}
 		if err := h.endTracking(ctx, f, func(path string) bool { return path == from.Path }); err != nil {
 			return err
 		}
@@ -96,6 +99,9 @@ func (h *Hypervisor) CopyDisk(ctx context.Context, id string, from, to plugins.S
 		}
 		kind, source := sourceXML(to)
 		target := diskXML{Type: kind, Device: "disk", Driver: &diskDriverXML{Name: "qemu", Type: to.Format, Discard: "unmap"}, Source: source, Target: d.Target}
+		if f.tuned() {
+			target.Driver.MetadataCache = metadataCache(to)
+		}
 		text, err := xml.Marshal(struct {
 			XMLName xml.Name `xml:"disk"`
 			diskXML

@@ -23,8 +23,9 @@ type channelTargetXML struct {
 const balloonStatsSeconds = 10
 
 type balloonXML struct {
-	Model string `xml:"model,attr"`
-	Stats struct {
+	Model             string `xml:"model,attr"`
+	FreePageReporting string `xml:"freePageReporting,attr,omitempty"`
+	Stats             struct {
 		Period int `xml:"period,attr"`
 	} `xml:"stats"`
 }
@@ -73,9 +74,13 @@ func (d *domainXML) addAgent(plugins.DomainSpec, machine) {
 }
 
 // addBalloon lets memory be taken from the guest and given back.
-func (d *domainXML) addBalloon(plugins.DomainSpec, machine) {
+func (d *domainXML) addBalloon(spec plugins.DomainSpec, _ machine) {
 	d.Devices.MemBalloon = &balloonXML{Model: "virtio"}
 	d.Devices.MemBalloon.Stats.Period = balloonStatsSeconds
+	// Passthrough pins all memory, and a huge page that the guest gave back may be gone when it needs it again.
+	if spec.HardwareVersion >= api.HardwareVersionTuned && len(spec.Devices) == 0 && spec.Dedicated.HugePageBytes == 0 {
+		d.Devices.MemBalloon.FreePageReporting = "on"
+	}
 }
 
 // addTPM gives the guest a TPM 2.0, which swtpm emulates. libvirt keeps what is

@@ -42,7 +42,12 @@ type diskDriverXML struct {
 	Cache   string `xml:"cache,attr,omitempty"`
 	Discard string `xml:"discard,attr,omitempty"`
 
-	ErrorPolicy string `xml:"error_policy,attr,omitempty"` // of reads and writes
+	ErrorPolicy     string `xml:"error_policy,attr,omitempty"`
+	ReadErrorPolicy string `xml:"rerror_policy,attr,omitempty"` // empty: ErrorPolicy
+
+	IO            string            `xml:"io,attr,omitempty"`
+	IOThread      int               `xml:"iothread,attr,omitempty"`
+	MetadataCache *metadataCacheXML `xml:"metadata_cache"`
 }
 
 type diskTargetXML struct {
@@ -79,6 +84,8 @@ type controllerXML struct {
 	Index int    `xml:"index,attr"`
 	Ports int    `xml:"ports,attr,omitempty"`
 	Model string `xml:"model,attr,omitempty"`
+
+	Driver *controllerDriverXML `xml:"driver"`
 }
 
 func checkDisks(spec plugins.DomainSpec) error {
@@ -156,6 +163,7 @@ func (d *domainXML) addDisks(spec plugins.DomainSpec, m machine) {
 		x := buildDisk(disk)
 		if backing, unfilled := m.backings[disk.Source.Path]; unfilled {
 			x.Backing, x.Driver.ErrorPolicy = backing, "stop"
+			x.Driver.ReadErrorPolicy = ""
 		}
 		d.drives.place(&x, disk.Bus)
 		if inTurn {
@@ -181,6 +189,11 @@ func buildDisk(disk plugins.DiskSpec) diskXML {
 	}
 	if disk.ReadOnly {
 		x.ReadOnly = &struct{}{}
+	} else {
+		// QEMU's default pauses only for ENOSPC, but a quota gives EDQUOT, and a full zvol or thin volume may give EIO.
+		// Every disk needs this, because it keeps its policy when it moves to another pool.
+		x.Driver.ErrorPolicy = "stop"
+		x.Driver.ReadErrorPolicy = "report"
 	}
 	if disk.BootOrder > 0 {
 		x.Boot = &bootOrderXML{Order: disk.BootOrder}

@@ -34,6 +34,7 @@ type domainXML struct {
 	Devices       devicesXML    `xml:"devices"`
 	Arguments     *argumentsXML `xml:"http://libvirt.org/schemas/domain/qemu/1.0 commandline"`
 
+	IOThreads     int               `xml:"iothreads,omitempty"`
 	MemoryBacking *memoryBackingXML `xml:"memoryBacking"`
 	CPUTune       *cpuTuneXML       `xml:"cputune"`
 	NUMATune      *numaTuneXML      `xml:"numatune"`

@@ -17,7 +17,7 @@ func Render(spec plugins.DomainSpec, virtType string) (string, error) {
 		return "", err
 	}
 	m := machine{virtType: virtType, emulator: "/usr/bin/qemu-system-x86_64", arch: "x86_64", dir: "/state/" + spec.ID, started: time.Unix(1, 0),
-		unplugs: virtType == "kvm"}
+		unplugs: virtType == "kvm", ioThreads: true}
 	if spec.Firmware == "uefi" {
 		m.firmware = &firmware{code: "/fw/code", vars: "/fw/vars"}
 	}

@@ -110,7 +110,10 @@ func (h *Hypervisor) Start(ctx context.Context, spec plugins.DomainSpec) error {
 			return err
 		}
 		h.endOfflineFills(spec)
-		return h.define(ctx, c, spec, old, text)
+		if err := h.claimName(context.WithoutCancel(ctx), c, spec.Name, spec.ID, old); err != nil {
+			return err
+		}
+		return h.openTuned(text, sourcesOf(spec), func(text string) error { return h.define(ctx, c, spec, text) })
 	})
 }
 
@@ -167,6 +170,11 @@ func (h *Hypervisor) machine(ctx context.Context, c *conn, spec plugins.DomainSp
 	}
 	if m.backings, err = h.backings(spec); err != nil {
 		return machine{}, err
+	}
+	if spec.Tuned {
+		if m.ioThreads, err = safeIOThreads(ctx, c); err != nil {
+			return machine{}, err
+		}
 	}
 	if spec.TPM && !accel.tpm {
 		return machine{}, api.Errorf(api.CodeUnavailable, "this node cannot provide a TPM: swtpm is not installed").
@@ -230,11 +238,8 @@ func writeFile(path string, content []byte) error {
 
 // define replaces the definition and starts it. From here on the calls are
 // not left alone when ctx ends: the lock must cover what they do.
-func (h *Hypervisor) define(ctx context.Context, c *conn, spec plugins.DomainSpec, old *found, text string) error {
+func (h *Hypervisor) define(ctx context.Context, c *conn, spec plugins.DomainSpec, text string) error {
 	held := context.WithoutCancel(ctx)
-	if err := h.claimName(held, c, spec.Name, spec.ID, old); err != nil {
-		return err
-	}
 	if err := ctx.Err(); err != nil {
 		return err
 	}

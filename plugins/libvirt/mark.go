@@ -37,6 +37,7 @@ type markBody struct {
 	Others bool `xml:"others,attr,omitempty"` // started the guest, which may have no disks
 
 	Guarded bool `xml:"guarded,attr,omitempty"` // a supervisor freezes it, lets it go on and kills it
+	Tuned   bool `xml:"tuned,attr,omitempty"`   // it was started with plugins.DomainSpec.Tuned
 }
 
 // element is the mark as it replaces that of an executing guest: all of it.

@@ -279,6 +279,9 @@ func (h here) rewrite(text string) (string, error) {
 	for _, disk := range disksOf(d) {
 		disk.drop("backingStore")
 		disk.drop("mirror")
+		if driver := disk.child("driver"); driver != nil {
+			driver.setAttr("io", "") // this host chooses its own
+		}
 		path := pathOf(disk)
 		if path == "" || strings.HasPrefix(path, h.theirDir+"/") {
 			continue // below

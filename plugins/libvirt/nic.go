@@ -17,9 +17,16 @@ type interfaceXML struct {
 	Source *interfaceSourceXML `xml:"source"`
 	Target *interfaceTargetXML `xml:"target"`
 	Model  *modelTypeXML       `xml:"model"`
+	Driver *interfaceDriverXML `xml:"driver"`
 	MTU    *mtuXML             `xml:"mtu"`
 	Link   *linkXML            `xml:"link"`
 	Boot   *bootOrderXML       `xml:"boot"`
+}
+
+// interfaceDriverXML is written without a name: libvirt then uses vhost on every host that has it, and QEMU elsewhere.
+type interfaceDriverXML struct {
+	Name   string `xml:"name,attr,omitempty"`
+	Queues int    `xml:"queues,attr,omitempty"`
 }
 
 type interfaceTargetXML struct {
@@ -75,7 +82,11 @@ const nicDeviceMax = 15
 // addNICs plugs the guest into its networks.
 func (d *domainXML) addNICs(spec plugins.DomainSpec, _ machine) {
 	for _, n := range spec.NICs {
-		d.Devices.Interfaces = append(d.Devices.Interfaces, nicXML(n))
+		x := nicXML(n)
+		if spec.HardwareVersion >= api.HardwareVersionTuned && x.Model.Type == api.NICVirtio && spec.MostCPUs() > 1 {
+			x.Driver = &interfaceDriverXML{Queues: min(spec.MostCPUs(), nicQueuesMax)}
+		}
+		d.Devices.Interfaces = append(d.Devices.Interfaces, x)
 	}
 }
 

@@ -328,9 +328,9 @@ func (h *Hypervisor) StartSnapshot(ctx context.Context, domain plugins.DomainSpe
 			if err := (&guestDisks{h: h}).dropFromAll(ctx, spec.Disks, anyMark); err != nil {
 				return err
 			}
-			return h.resume(ctx, c, domain, spec, text)
+			return h.openTuned(text, sourcesOf(domain), func(text string) error { return h.resume(ctx, c, domain, spec, text) })
 		}
-		return h.restore(ctx, c, domain, spec.ID, text)
+		return h.openTuned(text, sourcesOf(domain), func(text string) error { return h.restore(ctx, c, domain, spec.ID, text) })
 	})
 }
 
@@ -401,6 +401,7 @@ func remade(machine string, domain plugins.DomainSpec, now time.Time) (string, e
 		Started: now.UTC().Format(time.RFC3339Nano), Hash: w.hash(), Wanted: w, Fixed: fixedOf(domain), Guarded: domain.Guarded}
 	if d.Metadata != nil && d.Metadata.Mark != nil { // the guest is still the one that was started then
 		body.Fixed, body.Pending = d.Metadata.Mark.Fixed, d.Metadata.Mark.Pending
+		body.Tuned = d.Metadata.Mark.Tuned
 	}
 	metadata, err := xml.Marshal(struct {
 		XMLName xml.Name `xml:"metadata"`

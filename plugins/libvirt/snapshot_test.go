@@ -95,7 +95,7 @@ func (m *machine) blankDisks(t testing.TB, spec *plugins.DomainSpec, names ...st
 		if err != nil {
 			t.Fatal(err)
 		}
-		spec.Disks = append(spec.Disks, plugins.DiskSpec{Name: name, Source: v.Source, Bus: "virtio", Cache: "writeback"})
+		spec.Disks = append(spec.Disks, plugins.DiskSpec{Name: name, Source: v.Source, Bus: "virtio"})
 	}
 }
 

@@ -172,6 +172,7 @@ func (u *update) newMark() (string, error) {
 			m.Pending = append(m.Pending, p)
 		}
 	}
+	m.Tuned = u.f.mark.Tuned
 	m.Fixed = u.lasting(&m)
 	return m.element()
 }

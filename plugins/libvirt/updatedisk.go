@@ -151,16 +151,13 @@ func (u *update) addDisks(ctx context.Context) error {
 			u.waitStart(field, "bus %s has no free slot", x.Target.Bus)
 			continue
 		}
-		text, err := xml.Marshal(struct {
-			XMLName xml.Name `xml:"disk"`
-			diskXML
-		}{diskXML: x})
-		if err != nil {
-			return fmt.Errorf("encode disk: %w", err)
+		driver := *x.Driver // the definition for the next start may have other threads
+		x.Driver = &driver
+		driver.IOThread = 0
+		if u.f.tuned() && u.f.xml.IOThreads > 0 && x.Target.Bus == "virtio" {
+			driver.IOThread = u.f.xml.leastUsedIOThread()
 		}
-		done, err := u.attempt(ctx, field, "attaching", func(l *libvirt.Libvirt) error {
-			return l.DomainAttachDeviceFlags(u.f.handle, string(text), uint32(libvirt.DomainDeviceModifyLive))
-		})
+		done, err := u.attempt(ctx, field, "attaching", func(l *libvirt.Libvirt) error { return u.attachDisk(l, x) })
 		if err != nil {
 			return err
 		}
@@ -170,6 +167,24 @@ func (u *update) addDisks(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+func (u *update) attachDisk(l *libvirt.Libvirt, x diskXML) error {
+	attach := func(text string) error {
+		return l.DomainAttachDeviceFlags(u.f.handle, text, uint32(libvirt.DomainDeviceModifyLive))
+	}
+	disk, err := elementOf("disk", x)
+	if err != nil {
+		return err
+	}
+	if u.f.tuned() {
+		return u.h.openDisks(u.f.xml, disk, sourcesOf(u.spec), attach)
+	}
+	text, err := disk.encode()
+	if err != nil {
+		return err
+	}
+	return attach(text)
 }
 
 // findPlace gives the drive a name and an address that are free in d.

@@ -63,6 +63,7 @@ func (u *update) changeNICs(ctx context.Context) error {
 			}
 			want.Boot, what = have.Boot, "updating"
 			want.Target, want.Model, want.MTU = have.Target, have.Model, have.MTU // fixed while it is plugged in
+			want.Driver = have.Driver
 			change = func(l *libvirt.Libvirt, d libvirt.Domain, text string, flags uint32) error {
 				return l.DomainUpdateDeviceFlags(d, text, libvirt.DomainDeviceModifyFlags(flags))
 			}

@@ -1,0 +1,102 @@
+// Package diskio chooses how QEMU accesses a disk on this host. docs/guide/performance.md gives the reasons.
+package diskio
+
+import (
+	"io/fs"
+	"strconv"
+	"strings"
+
+	"github.com/debvisor/debvisor/plugins"
+)
+
+// The I/O modes, as QEMU and libvirt name them.
+const (
+	Threads = "threads"
+	Native  = "native"
+	IOUring = "io_uring"
+)
+
+// Types of file systems, from statfs(2).
+const (
+	Ext4   = 0xef53
+	XFS    = 0x58465342
+	NFS    = 0x6969
+	CIFS   = 0xff534d42
+	SMB2   = 0xfe534d42
+	cephFS = 0x00c36400
+	gfs2   = 0x01161970
+	ocfs2  = 0x7461636f
+)
+
+// aioEventsSpare must be left below fs.aio-max-nr. Each event loop of QEMU takes 1024, and LVM's tools need some too.
+const aioEventsSpare = 8 * 1024
+
+// Host lists the modes that a host offers besides Threads.
+type Host struct{ Native, IOUring bool }
+
+// ReadHost reads the kernel's settings below root. Only QEMU can reveal other obstacles; see Exclude.
+func ReadHost(root fs.FS) Host {
+	setting := func(name string) int {
+		raw, _ := fs.ReadFile(root, "proc/sys/"+name) // a setting that this kernel lacks counts as zero
+		n, _ := strconv.Atoi(strings.TrimSpace(string(raw)))
+		return n
+	}
+	return Host{
+		Native:  setting("fs/aio-max-nr")-setting("fs/aio-nr") >= aioEventsSpare,
+		IOUring: setting("kernel/io_uring_disabled") == 0,
+	}
+}
+
+// Exclude drops the mode that an error of QEMU (block/file-posix.c) or libvirt (qemu_validate.c) names, and reports
+// whether it dropped one. Neither program has an error code for this.
+func (h *Host) Exclude(err error) bool {
+	text := err.Error()
+	switch {
+	case h.IOUring && (strings.Contains(text, "io_uring") || strings.Contains(text, "io uring")):
+		h.IOUring = false
+	case h.Native && (strings.Contains(text, "native AIO") || strings.Contains(text, "aio=native")):
+		h.Native = false
+	default:
+		return false
+	}
+	return true
+}
+
+// Disk is a disk as a guest uses it.
+type Disk struct {
+	Source     plugins.Source
+	FileSystem uint32 // of a file
+	Direct     bool   // it bypasses the host's page cache
+	IOThread   bool   // an I/O thread submits its requests
+}
+
+// Mode returns the fastest mode that is safe for the disk.
+func (h Host) Mode(d Disk) string {
+	// Native AIO needs O_DIRECT. With io_uring, QEMU forgets a failed flush of the page cache, and a retry hides the loss.
+	if !d.Direct || !d.Source.Local() {
+		return Threads
+	}
+	// Writes in a ring can outlive a killed process, which must not happen where another host takes over the disk.
+	ring := h.IOUring && d.Source.SharedDir == "" && !BreaksIOUring(d.FileSystem)
+	// io_submit can block, which would stall the whole guest outside an I/O thread.
+	native := h.Native && d.IOThread && (!d.Source.File() || asynchronous(d.FileSystem))
+	switch {
+	case ring:
+		return IOUring
+	case native:
+		return Native
+	}
+	return Threads
+}
+
+// BreaksIOUring reports whether io_uring is known to fail on a type of file system.
+func BreaksIOUring(fileSystem uint32) bool { return fileSystem == CIFS || fileSystem == SMB2 }
+
+// asynchronous reports whether a file system is known to overlap native AIO requests. Others may run them one at a time.
+func asynchronous(fileSystem uint32) bool {
+	switch fileSystem {
+	case Ext4, XFS, NFS, CIFS, SMB2, cephFS, gfs2, ocfs2:
+		return true
+	}
+	return false
+}
