@@ -40,6 +40,8 @@ type guest struct {
 	updateError string    // of the last one
 
 	pauseError string // why the last pause or resume failed
+
+	resumedAt time.Time // when it was last resumed after a failed write
 }
 
 // guests is every guest that the agent has looked at.

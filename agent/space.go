@@ -12,7 +12,7 @@ import (
 // What a guest shows that its storage stopped, and when it is tried again.
 const (
 	reasonIOError  = "i/o error" // as every hypervisor names it
-	pausedForSpace = "a write failed because a pool is full or has an error; the VM resumes automatically when space is available"
+	pausedForSpace = "a write failed because a pool is full, over quota or has an error; the VM resumes automatically when space is available"
 	resumeAgain    = 15 * time.Second
 	resumeFreeMin  = 64 * api.MiB // that must be free above the reserve
 )
@@ -43,6 +43,16 @@ func waitsForSpace(s *sight) bool {
 	return s.domain.State == api.InstancePaused && s.domain.Reason == reasonIOError
 }
 
+// admitResume allows one attempt in resumeAgain. Free space does not show a user's quota or a failing disk, so the guest
+// may pause again at once.
+func (g *guest) admitResume(now time.Time) bool {
+	if now.Sub(g.resumedAt) < resumeAgain {
+		return false
+	}
+	g.resumedAt = now
+	return true
+}
+
 // resumeGuest lets a guest go on that waits for space, once all pools of its
 // disks have some. One that has none again pauses again, and loses nothing.
 func (a *Agent) resumeGuest(ctx context.Context, s *sight) error {
@@ -70,6 +80,9 @@ func (a *Agent) resumeGuest(ctx context.Context, s *sight) error {
 		if err != nil || status.FreeBytes-spec.ReserveBytes < resumeFreeMin {
 			return err // it is looked at again
 		}
+	}
+	if !fsm.Restoring(s.view, s.vm) && !s.guest.admitResume(time.Now()) {
+		return nil
 	}
 	a.log.Info("resuming a VM that was paused for lack of space", "vm", s.row.VM, "id", s.id)
 	if s.domain.Guarded {
