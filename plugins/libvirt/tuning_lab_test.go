@@ -260,3 +260,35 @@ func TestAGuestWaitsForStorageThatRefusesWrites(t *testing.T) {
 		t.Errorf("the disk has %q", got)
 	}
 }
+
+func TestATunedGuestRunsWhileItsDisksAreRestored(t *testing.T) {
+	t.Parallel()
+	m := newMachine(t)
+	h := m.opened(t)
+	original := m.still(t, "original", "root")
+	succeed(t, exec.Command("qemu-io", "-c", "write -P 65 0 4M", original.Disks[0].Source.Path).Run())
+	c, _ := captureAll(t, h, original, "")
+	defer func() { succeed(t, c.Close(t.Context(), false)) }()
+	view, err := c.Disk(t.Context(), 0)
+	succeed(t, err)
+	spec := m.spec(t)
+	m.showLogOnFailure(t, spec.Name)
+	m.blankDisks(t, &spec, "root", "data")
+	spec.Disks[1].Bus = "scsi"
+	for _, disk := range spec.Disks {
+		succeed(t, h.MarkUnfilled(disk.Source))
+		state := make(chan error, 2)
+		go func() { state <- h.ServeBacking(t.Context(), spec.ID, disk.Source, view, func() { state <- nil }) }()
+		succeed(t, <-state)
+		t.Cleanup(func() { <-state })
+	}
+	succeed(t, h.Start(t.Context(), spec))
+	booted(t, h, spec.ID, 1)
+	for i, device := range []string{"/dev/vda", "/dev/sda"} {
+		typed(t, h, spec.ID, "echo -n B | dd conv=notrunc,fsync of="+device)
+		succeed(t, h.FillDisk(t.Context(), spec.ID, spec.Disks[i].Source, func(int) {}))
+		if got := typed(t, h, spec.ID, "head -c 4194304 "+device+" | tr -s A | head -c 9"); got != "BA" {
+			t.Errorf("%s has %q", device, got)
+		}
+	}
+}
