@@ -67,6 +67,11 @@ func (d *BackupDefinition) ForVersion(version uint32) *BackupDefinition {
 	}
 	old := &BackupDefinition{Meta: d.Meta, VM: d.VM, HardwareVersion: d.HardwareVersion}
 	old.VM.Freeze = ""
+	old.VM.ShutdownTimeout = 0
+	old.VM.HardwareVersion = 0
+	old.VM.HugePages = ""
+	old.VM.DedicatedCPUs = false
+	old.VM.NestedVirtualization = false
 	old.VM.ExcludeFromBackup = nil
 	old.VM.Disks = slices.Clone(d.VM.Disks)
 	for i := range old.VM.Disks {

@@ -1,6 +1,9 @@
 package api
 
-import "slices"
+import (
+	"math/bits"
+	"slices"
+)
 
 // CPUModelsMax is how many CPU models a node lists.
 const CPUModelsMax = 256
@@ -18,6 +21,34 @@ const HardwareVersionNew = 2
 // HardwareVersionTuned is the Instance.HardwareVersion of a VM that is first placed under cluster version 3. It adds
 // several queues for virtio NICs, free page reporting and a larger physical address space.
 const HardwareVersionTuned = 3
+
+// NextHardwareVersion is the hardware version of the VM's next start, from 1. The instance may be nil.
+func (v *VM) NextHardwareVersion(i *Instance) int {
+	switch {
+	case v.HardwareVersion != 0:
+		return v.HardwareVersion
+	case i == nil || i.Gen == 0: // never placed
+		return HardwareVersionTuned
+	}
+	return max(i.HardwareVersion, 1)
+}
+
+// AddressBitsNeeded is the width of physical addresses that the VM's memory needs; 0: QEMU's default of 40 bits is enough.
+func (v *VM) AddressBitsNeeded() int {
+	const (
+		pciWindows     = 35 * GiB   // below 4 GiB and above the memory, with alignment
+		moduleSlots    = 32 * GiB   // QEMU reserves 1 GiB for the alignment of each
+		hyperTransport = 1012 * GiB // with an AMD CPU, QEMU moves memory that would reach this range above 1 TiB
+	)
+	top := v.MemoryCeiling() + pciWindows
+	if v.MemoryGrowth == GrowthHotplug {
+		top += moduleSlots
+	}
+	if top <= hyperTransport {
+		return 0
+	}
+	return bits.Len64(uint64(top + TiB - 1))
+}
 
 // CheckCPUCount refuses more vCPUs than a guest can start with, unless the VM had as many before, which may be nil.
 func (v *VM) CheckCPUCount(before *VM) *Error {
@@ -87,6 +118,9 @@ func CPUBaseline(config *Config, nodes []*Node) string {
 func (v *VM) GuestCPU(baseline string) string {
 	switch v.CPUModel {
 	case "":
+		if v.NestedVirtualization { // the levels of x86-64 lack nested paging
+			return ""
+		}
 		return baseline
 	case CPUHost:
 		return ""

@@ -24,6 +24,8 @@ func (v *VM) EffectOn(after *VM, emulated bool) (online, nextStart []string) {
 	add("cpus", v.CPUs != after.CPUs, after.CPUs <= v.MostCPUs() && (after.CPUs > v.CPUs || !emulated))
 	add("cpus_max", v.MostCPUs() != after.MostCPUs(), false)
 	add("cpu_model", v.CPUModel != after.CPUModel, false)
+	add("nested_virtualization", v.NestedVirtualization != after.NestedVirtualization, false)
+	add("hardware_version", v.HardwareVersion != after.HardwareVersion, false)
 	add("cpu_topology", v.CPUTopology != after.CPUTopology, false)
 	add("memory_bytes", v.MemoryBytes != after.MemoryBytes, after.MemoryBytes <= v.MemoryCeiling())
 	add("memory_max_bytes", v.MemoryCeiling() != after.MemoryCeiling(), false)

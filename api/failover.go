@@ -74,6 +74,8 @@ type Failover struct {
 	Waiting []WaitingVM `json:"waiting,omitzero" since:"3"` // VMs that it did not start
 	Retry   bool        `json:"retry,omitzero" since:"3"`   // it starts VMs that an earlier failover left waiting
 	Keep    bool        `json:"keep,omitzero" since:"3"`    // the clones of this test run until a user ends it
+
+	Shutdown ShutdownOptions `json:"shutdown,omitzero" since:"3"` // how a graceful failover stops the guests
 }
 
 // FailoverStep is one step of a failover.
@@ -163,6 +165,8 @@ type FailoverArgs struct {
 
 	VMs  *[]string `json:"vms,omitzero"`  // start only the VMs with these names; the others wait for a retry
 	Keep bool      `json:"keep,omitzero"` // with test: keep the clones running until the test is ended
+
+	Shutdown ShutdownOptions `json:"shutdown,omitzero"` // how a graceful failover stops the guests
 }
 
 // RetryFailoverArgs ask for VMs to start that a failover has left waiting.

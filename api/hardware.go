@@ -76,6 +76,9 @@ func (v *VM) checkHardware(p *problems) {
 	checkOneOf(p, "machine", v.Machine, "", MachineQ35, MachineI440FX)
 	checkOneOf(p, "firmware", v.Firmware, "", "bios", "uefi")
 	checkOneOf(p, "rng", v.RNG, "", On, Off)
+	if v.HardwareVersion < 0 || v.HardwareVersion > HardwareVersionTuned {
+		_ = p.add("hardware_version", "is %d", v.HardwareVersion).Allow("1 to %d", HardwareVersionTuned)
+	}
 }
 
 // CheckCPUModel refuses what cannot be the name of a CPU model.

@@ -54,10 +54,14 @@ type Instance struct {
 
 	FormerVMs []string `json:"former_vms,omitzero" since:"2"` // keys from before a rename; its running domain may be named after one
 
-	// 2: one socket and the nodes' shared CPU features by default; 0: an older or adopted VM
+	// hardware version at the VM's first placement, which applies unless the VM sets one: 2 or 3; 0: an older or adopted VM
 	HardwareVersion int `json:"hardware_version,omitzero" since:"2"`
 
 	Devices []DeviceClaim `json:"devices,omitzero" since:"2"` // passthrough devices that are reserved for the VM on its node
+
+	Dedicated   *DedicatedClaim  `json:"dedicated,omitzero" since:"3"`    // host CPUs and huge pages that are reserved for the VM
+	AddressBits int              `json:"address_bits,omitzero" since:"3"` // physical address width of the running guest; 0: the default
+	Shutdown    *ShutdownOptions `json:"shutdown,omitzero" since:"3"`     // for the guest of a deleted VM whose data is kept
 
 	Pause    *Pause `json:"pause,omitzero" since:"2"`    // set while a user has paused the VM
 	Resuming bool   `json:"resuming,omitzero" since:"2"` // a user has resumed the VM, and its node still reports it as paused

@@ -60,4 +60,6 @@ type Migration struct {
 	StartedAt time.Time `json:"started_at"`
 	// log index at which this migration began; one task may make several attempts
 	Begun uint64 `json:"begun,omitzero"`
+
+	Dedicated *DedicatedClaim `json:"dedicated,omitzero" since:"3"` // host CPUs and huge pages that are reserved on the target
 }

@@ -47,6 +47,8 @@ type Node struct {
 	Recovered string `json:"recovered,omitzero"`
 
 	Hardware NodeHardware `json:"hardware,omitzero" since:"2"`
+
+	Resources NodeResources `json:"resources,omitzero" since:"3"`
 }
 
 // HypervisorInfo describes a node's hypervisor and hardware.
@@ -192,11 +194,12 @@ func (n *Node) Validate() error {
 const roomMax = float64(1 << 62)
 
 // Room is how many virtual CPUs, and bytes of guests' memory, the node may carry
-// by settings whose defaults are filled in.
+// by settings whose defaults are filled in. Reserved huge pages are not included.
 func (n *Node) Room(c Config) (cpus, memory int64) {
 	// The conversions keep the compiler from fusing operations, which would round
 	// differently on another architecture.
 	cpus = int64(min(roomMax, float64(float64(n.Capacity.CPUs)*c.CPUOvercommit)+1e-6))
-	memory = int64(min(roomMax, float64(float64(max(0, n.Capacity.MemoryBytes-c.MemoryReserve))*c.MemoryOvercommit)))
+	ordinary := n.Capacity.MemoryBytes - n.Resources.HugeMemory()
+	memory = int64(min(roomMax, float64(float64(max(0, ordinary-c.MemoryReserve))*c.MemoryOvercommit)))
 	return cpus, memory
 }

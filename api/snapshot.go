@@ -116,6 +116,8 @@ type SnapshotArgs struct {
 type SnapshotRevertArgs struct {
 	Name   string `json:"name"`            // own name of the snapshot
 	Safety string `json:"safety,omitzero"` // own name of a snapshot that is taken before; empty: none
+
+	Shutdown ShutdownOptions `json:"shutdown,omitzero" since:"3"` // how a running guest is stopped
 }
 
 // SnapshotDeleteArgs are the arguments of TaskSnapshotDelete.

@@ -16,7 +16,7 @@ const (
 
 // Verbs that a task may carry. TaskVerbs says what each is about.
 const (
-	TaskRestart = "vm.restart" // stop and start the guest; args: {"force": bool}
+	TaskRestart = "vm.restart" // stop and start the guest; args: ShutdownOptions
 	TaskStop    = "vm.stop"    // force the guest off now; the VM's power is set to off in the same entry
 	TaskApply   = "apply"      // the rest of a large apply
 	TaskMigrate = "vm.migrate" // move the VM to another node; args: MigrateArgs
@@ -28,6 +28,8 @@ const (
 	TaskSnapshotDelete = "vm.snapshot.delete" // args: SnapshotDeleteArgs
 	TaskFetch          = "image.fetch"        // fetch an image from its URL; args: {"node": "NAME"}, or none
 	TaskTemplate       = "vm.template"        // make an image of a disk; args: TemplateArgs
+
+	TaskShutdown = "vm.shutdown" // shut the guest down, and only then set the VM's power to off; args: ShutdownOptions
 
 	TaskAdopt = "vm.adopt" // make a domain that others made a VM, where it is; args: AdoptArgs
 

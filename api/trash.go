@@ -38,6 +38,8 @@ type TrashItem struct {
 	Node      string            `json:"node,omitzero"`       // keeps the VM's TPM state, UEFI variables or snapshot memory
 
 	HardwareVersion *int `json:"hardware_version,omitzero"` // of the VM's instance; absent: it was never placed
+
+	ForceStopped bool `json:"force_stopped,omitzero" since:"3"` // the guest did not shut down in time when the VM was deleted
 }
 
 // TrashName is the name of the item of an object that was deleted at a log index.

@@ -44,7 +44,7 @@ func TaskVerbs() []TaskVerb { return slices.Clone(taskVerbs) }
 
 var taskVerbs = func() []TaskVerb {
 	verbs := []TaskVerb{
-		{Name: TaskRestart, Text: "the restart", Kind: KindVM, At: TaskAtOwner},
+		{Name: TaskRestart, Text: "the restart", Kind: KindVM, At: TaskAtOwner, Args: (*ShutdownOptions)(nil)},
 		{Name: TaskStop, Text: "the stop", Kind: KindVM, At: TaskAtOwner},
 		{Name: TaskApply, Text: "the apply", At: TaskAtLeader},
 		{Name: TaskMigrate, Text: "the migration", Kind: KindVM, At: TaskAtOwner, Deadline: MigrationDeadline,
@@ -66,6 +66,7 @@ var taskVerbs = func() []TaskVerb {
 		{Name: TaskFence, Text: "the fencing", Kind: KindVM, At: TaskAtAny, Args: (*FenceArgs)(nil)},
 		{Name: TaskAdopt, Text: "the adoption", Kind: KindNode, At: TaskAtNode, Args: (*AdoptArgs)(nil)},
 		{Name: TaskRenew, Text: "the certificate renewal", Kind: KindNode, At: TaskAtNode, Args: (*RenewArgs)(nil)},
+		{Name: TaskShutdown, Text: "the shutdown", Kind: KindVM, At: TaskAtOwner, Since: 3, Args: (*ShutdownOptions)(nil)},
 	}
 	for _, d := range descriptors {
 		verbs = append(verbs, d.verbs...)

@@ -1,5 +1,7 @@
 package api
 
+import "time"
+
 // What a user wants of a VM's power.
 const (
 	PowerOn  = "on"
@@ -78,6 +80,17 @@ type VM struct {
 	Freeze string `json:"freeze,omitzero" since:"3"`
 	// names of the backup policies that skip this VM, or * for all
 	ExcludeFromBackup []string `json:"exclude_from_backup,omitzero" since:"3"`
+
+	// time that the guest gets to shut down before it is force stopped; default: 1 minute, or 10 for Windows with hardware version 3
+	ShutdownTimeout time.Duration `json:"shutdown_timeout_ns,omitzero" since:"3"`
+	// version of the virtual hardware from the next start on, 1 to 3; default: the version that the VM was first started with
+	HardwareVersion int `json:"hardware_version,omitzero" since:"3"`
+	// size of the node's reserved huge pages that back the memory: 2MiB, 1GiB or off (default)
+	HugePages string `json:"huge_pages,omitzero" since:"3"`
+	// pin each vCPU to a host CPU that no other VM uses, all on one NUMA node
+	DedicatedCPUs bool `json:"dedicated_cpus,omitzero" since:"3"`
+	// the guest can run its own VMs; cpu_model then defaults to host
+	NestedVirtualization bool `json:"nested_virtualization,omitzero" since:"3"`
 }
 
 // DirectBoot starts a kernel without a boot loader.
@@ -146,6 +159,8 @@ func (v *VM) Validate() error {
 	v.checkCloudInit(&p)
 	v.checkPlacement(&p)
 	v.checkBackup(&p)
+	v.checkHugePages(&p)
+	checkShutdownTime(&p, "shutdown_timeout_ns", v.ShutdownTimeout)
 	v.Snapshots.check(&p, "snapshots")
 	return p.err()
 }

@@ -87,6 +87,7 @@ func Normalize(o api.Object) {
 
 func normalizeVM(vm *api.VM) {
 	lower(&vm.Power, &vm.MemoryGrowth, &vm.Machine, &vm.Firmware, &vm.RNG, &vm.Graphics, &vm.Video, &vm.HA, &vm.Placement.Strategy)
+	vm.HugePages = hugePageSize(vm.HugePages)
 	if vm.Restart != nil {
 		lower(&vm.Restart.Then)
 	}
@@ -110,6 +111,19 @@ func normalizeVM(vm *api.VM) {
 	if lower(&vm.OS, &vm.SecureBoot); vm.OS == api.OSWindows {
 		windowsDefaults(vm)
 	}
+}
+
+// hugePageSize accepts the spellings of the kernel's command line and of other hypervisors.
+func hugePageSize(text string) string {
+	switch strings.ToLower(strings.ReplaceAll(text, " ", "")) {
+	case "2m", "2mb", "2mi", "2mib":
+		return api.HugePages2MiB
+	case "1g", "1gb", "1gi", "1gib":
+		return api.HugePages1GiB
+	case api.Off:
+		return api.Off
+	}
+	return text
 }
 
 // windowsDefaults fills omitted settings with what Windows 11 requires, and with devices that its installer has drivers for.

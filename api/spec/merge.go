@@ -125,6 +125,7 @@ func spellOut(o api.Object) api.Object {
 		unsaid(&out.OS, api.OSLinux)
 		unsaid(&out.SecureBoot, api.Off)
 		unsaid(&out.Freeze, api.On)
+		unsaid(&out.HugePages, api.Off)
 		or(&out.HA, api.HANone)
 		for i := range out.Disks {
 			or(&out.Disks[i].Bus, "virtio")

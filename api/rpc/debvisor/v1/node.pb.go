@@ -69,8 +69,9 @@ type Node struct {
 	// The voter is unreachable from the leader, or does not vote yet.
 	Unheard bool `protobuf:"varint,31,opt,name=unheard,proto3" json:"unheard,omitempty"`
 	// CPU features that it can add to a level of x86-64.
-	CpuFeatures   []string      `protobuf:"bytes,32,rep,name=cpu_features,json=cpuFeatures,proto3" json:"cpu_features,omitempty"`
-	Hardware      *NodeHardware `protobuf:"bytes,33,opt,name=hardware,proto3" json:"hardware,omitempty"`
+	CpuFeatures   []string       `protobuf:"bytes,32,rep,name=cpu_features,json=cpuFeatures,proto3" json:"cpu_features,omitempty"`
+	Hardware      *NodeHardware  `protobuf:"bytes,33,opt,name=hardware,proto3" json:"hardware,omitempty"`
+	Resources     *NodeResources `protobuf:"bytes,34,opt,name=resources,proto3" json:"resources,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -336,6 +337,195 @@ func (x *Node) GetHardware() *NodeHardware {
 	return nil
 }
 
+func (x *Node) GetResources() *NodeResources {
+	if x != nil {
+		return x.Resources
+	}
+	return nil
+}
+
+// NodeResources describes the CPUs and memory that a node can dedicate to VMs.
+type NodeResources struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	NumaNodes []*NUMANode            `protobuf:"bytes,1,rep,name=numa_nodes,json=numaNodes,proto3" json:"numa_nodes,omitempty"`
+	// The CPU extension for nested virtualization: vmx or svm.
+	Nested        string `protobuf:"bytes,2,opt,name=nested,proto3" json:"nested,omitempty"`
+	AddressBits   int32  `protobuf:"varint,3,opt,name=address_bits,json=addressBits,proto3" json:"address_bits,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NodeResources) Reset() {
+	*x = NodeResources{}
+	mi := &file_debvisor_v1_node_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NodeResources) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NodeResources) ProtoMessage() {}
+
+func (x *NodeResources) ProtoReflect() protoreflect.Message {
+	mi := &file_debvisor_v1_node_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NodeResources.ProtoReflect.Descriptor instead.
+func (*NodeResources) Descriptor() ([]byte, []int) {
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *NodeResources) GetNumaNodes() []*NUMANode {
+	if x != nil {
+		return x.NumaNodes
+	}
+	return nil
+}
+
+func (x *NodeResources) GetNested() string {
+	if x != nil {
+		return x.Nested
+	}
+	return ""
+}
+
+func (x *NodeResources) GetAddressBits() int32 {
+	if x != nil {
+		return x.AddressBits
+	}
+	return 0
+}
+
+type NUMANode struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            int32                  `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	Cores         []*CPUCore             `protobuf:"bytes,2,rep,name=cores,proto3" json:"cores,omitempty"`
+	MemoryBytes   int64                  `protobuf:"varint,3,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"`
+	Pages_2Mib    int64                  `protobuf:"varint,4,opt,name=pages_2mib,json=pages2mib,proto3" json:"pages_2mib,omitempty"`
+	Pages_1Gib    int64                  `protobuf:"varint,5,opt,name=pages_1gib,json=pages1gib,proto3" json:"pages_1gib,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NUMANode) Reset() {
+	*x = NUMANode{}
+	mi := &file_debvisor_v1_node_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NUMANode) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NUMANode) ProtoMessage() {}
+
+func (x *NUMANode) ProtoReflect() protoreflect.Message {
+	mi := &file_debvisor_v1_node_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NUMANode.ProtoReflect.Descriptor instead.
+func (*NUMANode) Descriptor() ([]byte, []int) {
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *NUMANode) GetId() int32 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *NUMANode) GetCores() []*CPUCore {
+	if x != nil {
+		return x.Cores
+	}
+	return nil
+}
+
+func (x *NUMANode) GetMemoryBytes() int64 {
+	if x != nil {
+		return x.MemoryBytes
+	}
+	return 0
+}
+
+func (x *NUMANode) GetPages_2Mib() int64 {
+	if x != nil {
+		return x.Pages_2Mib
+	}
+	return 0
+}
+
+func (x *NUMANode) GetPages_1Gib() int64 {
+	if x != nil {
+		return x.Pages_1Gib
+	}
+	return 0
+}
+
+type CPUCore struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Cpus          []int32                `protobuf:"varint,1,rep,packed,name=cpus,proto3" json:"cpus,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CPUCore) Reset() {
+	*x = CPUCore{}
+	mi := &file_debvisor_v1_node_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CPUCore) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CPUCore) ProtoMessage() {}
+
+func (x *CPUCore) ProtoReflect() protoreflect.Message {
+	mi := &file_debvisor_v1_node_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CPUCore.ProtoReflect.Descriptor instead.
+func (*CPUCore) Descriptor() ([]byte, []int) {
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *CPUCore) GetCpus() []int32 {
+	if x != nil {
+		return x.Cpus
+	}
+	return nil
+}
+
 // NodeHardware is what licenses need to know of a machine.
 type NodeHardware struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -350,7 +540,7 @@ type NodeHardware struct {
 
 func (x *NodeHardware) Reset() {
 	*x = NodeHardware{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[1]
+	mi := &file_debvisor_v1_node_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -362,7 +552,7 @@ func (x *NodeHardware) String() string {
 func (*NodeHardware) ProtoMessage() {}
 
 func (x *NodeHardware) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[1]
+	mi := &file_debvisor_v1_node_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -375,7 +565,7 @@ func (x *NodeHardware) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHardware.ProtoReflect.Descriptor instead.
 func (*NodeHardware) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{1}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *NodeHardware) GetSockets() int32 {
@@ -421,7 +611,7 @@ type FailoverTimes struct {
 
 func (x *FailoverTimes) Reset() {
 	*x = FailoverTimes{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[2]
+	mi := &file_debvisor_v1_node_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -433,7 +623,7 @@ func (x *FailoverTimes) String() string {
 func (*FailoverTimes) ProtoMessage() {}
 
 func (x *FailoverTimes) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[2]
+	mi := &file_debvisor_v1_node_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -446,7 +636,7 @@ func (x *FailoverTimes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailoverTimes.ProtoReflect.Descriptor instead.
 func (*FailoverTimes) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{2}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *FailoverTimes) GetProfile() string {
@@ -514,7 +704,7 @@ type Hypervisor struct {
 
 func (x *Hypervisor) Reset() {
 	*x = Hypervisor{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[3]
+	mi := &file_debvisor_v1_node_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -526,7 +716,7 @@ func (x *Hypervisor) String() string {
 func (*Hypervisor) ProtoMessage() {}
 
 func (x *Hypervisor) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[3]
+	mi := &file_debvisor_v1_node_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -539,7 +729,7 @@ func (x *Hypervisor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hypervisor.ProtoReflect.Descriptor instead.
 func (*Hypervisor) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{3}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Hypervisor) GetDriver() string {
@@ -637,7 +827,7 @@ type Capacity struct {
 
 func (x *Capacity) Reset() {
 	*x = Capacity{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[4]
+	mi := &file_debvisor_v1_node_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -649,7 +839,7 @@ func (x *Capacity) String() string {
 func (*Capacity) ProtoMessage() {}
 
 func (x *Capacity) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[4]
+	mi := &file_debvisor_v1_node_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -662,7 +852,7 @@ func (x *Capacity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Capacity.ProtoReflect.Descriptor instead.
 func (*Capacity) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{4}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Capacity) GetCpus() int32 {
@@ -695,7 +885,7 @@ type PoolStatus struct {
 
 func (x *PoolStatus) Reset() {
 	*x = PoolStatus{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[5]
+	mi := &file_debvisor_v1_node_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -707,7 +897,7 @@ func (x *PoolStatus) String() string {
 func (*PoolStatus) ProtoMessage() {}
 
 func (x *PoolStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[5]
+	mi := &file_debvisor_v1_node_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -720,7 +910,7 @@ func (x *PoolStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PoolStatus.ProtoReflect.Descriptor instead.
 func (*PoolStatus) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{5}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *PoolStatus) GetPool() string {
@@ -786,7 +976,7 @@ type NodeNetwork struct {
 
 func (x *NodeNetwork) Reset() {
 	*x = NodeNetwork{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[6]
+	mi := &file_debvisor_v1_node_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -798,7 +988,7 @@ func (x *NodeNetwork) String() string {
 func (*NodeNetwork) ProtoMessage() {}
 
 func (x *NodeNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[6]
+	mi := &file_debvisor_v1_node_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -811,7 +1001,7 @@ func (x *NodeNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeNetwork.ProtoReflect.Descriptor instead.
 func (*NodeNetwork) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{6}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *NodeNetwork) GetBridges() []*Bridge {
@@ -859,7 +1049,7 @@ type Bridge struct {
 
 func (x *Bridge) Reset() {
 	*x = Bridge{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[7]
+	mi := &file_debvisor_v1_node_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -871,7 +1061,7 @@ func (x *Bridge) String() string {
 func (*Bridge) ProtoMessage() {}
 
 func (x *Bridge) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[7]
+	mi := &file_debvisor_v1_node_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -884,7 +1074,7 @@ func (x *Bridge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Bridge.ProtoReflect.Descriptor instead.
 func (*Bridge) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{7}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Bridge) GetName() string {
@@ -911,7 +1101,7 @@ type NetworkProblem struct {
 
 func (x *NetworkProblem) Reset() {
 	*x = NetworkProblem{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[8]
+	mi := &file_debvisor_v1_node_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -923,7 +1113,7 @@ func (x *NetworkProblem) String() string {
 func (*NetworkProblem) ProtoMessage() {}
 
 func (x *NetworkProblem) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[8]
+	mi := &file_debvisor_v1_node_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -936,7 +1126,7 @@ func (x *NetworkProblem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworkProblem.ProtoReflect.Descriptor instead.
 func (*NetworkProblem) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{8}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *NetworkProblem) GetNetwork() string {
@@ -964,7 +1154,7 @@ type RegisterNodeRequest struct {
 
 func (x *RegisterNodeRequest) Reset() {
 	*x = RegisterNodeRequest{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[9]
+	mi := &file_debvisor_v1_node_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -976,7 +1166,7 @@ func (x *RegisterNodeRequest) String() string {
 func (*RegisterNodeRequest) ProtoMessage() {}
 
 func (x *RegisterNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[9]
+	mi := &file_debvisor_v1_node_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -989,7 +1179,7 @@ func (x *RegisterNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterNodeRequest.ProtoReflect.Descriptor instead.
 func (*RegisterNodeRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{9}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *RegisterNodeRequest) GetWitness() bool {
@@ -1019,7 +1209,7 @@ type RegisterNodeResponse struct {
 
 func (x *RegisterNodeResponse) Reset() {
 	*x = RegisterNodeResponse{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[10]
+	mi := &file_debvisor_v1_node_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1031,7 +1221,7 @@ func (x *RegisterNodeResponse) String() string {
 func (*RegisterNodeResponse) ProtoMessage() {}
 
 func (x *RegisterNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[10]
+	mi := &file_debvisor_v1_node_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1044,7 +1234,7 @@ func (x *RegisterNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterNodeResponse.ProtoReflect.Descriptor instead.
 func (*RegisterNodeResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{10}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RegisterNodeResponse) GetName() string {
@@ -1077,7 +1267,7 @@ type HeartbeatRequest struct {
 
 func (x *HeartbeatRequest) Reset() {
 	*x = HeartbeatRequest{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[11]
+	mi := &file_debvisor_v1_node_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1089,7 +1279,7 @@ func (x *HeartbeatRequest) String() string {
 func (*HeartbeatRequest) ProtoMessage() {}
 
 func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[11]
+	mi := &file_debvisor_v1_node_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1102,7 +1292,7 @@ func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatRequest.ProtoReflect.Descriptor instead.
 func (*HeartbeatRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{11}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *HeartbeatRequest) GetName() string {
@@ -1122,7 +1312,7 @@ type HeartbeatResponse struct {
 
 func (x *HeartbeatResponse) Reset() {
 	*x = HeartbeatResponse{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[12]
+	mi := &file_debvisor_v1_node_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1134,7 +1324,7 @@ func (x *HeartbeatResponse) String() string {
 func (*HeartbeatResponse) ProtoMessage() {}
 
 func (x *HeartbeatResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[12]
+	mi := &file_debvisor_v1_node_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1147,7 +1337,7 @@ func (x *HeartbeatResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatResponse.ProtoReflect.Descriptor instead.
 func (*HeartbeatResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{12}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *HeartbeatResponse) GetNode() *Node {
@@ -1175,7 +1365,7 @@ type GetNodeRequest struct {
 
 func (x *GetNodeRequest) Reset() {
 	*x = GetNodeRequest{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[13]
+	mi := &file_debvisor_v1_node_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1187,7 +1377,7 @@ func (x *GetNodeRequest) String() string {
 func (*GetNodeRequest) ProtoMessage() {}
 
 func (x *GetNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[13]
+	mi := &file_debvisor_v1_node_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1200,7 +1390,7 @@ func (x *GetNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetNodeRequest.ProtoReflect.Descriptor instead.
 func (*GetNodeRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{13}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *GetNodeRequest) GetName() string {
@@ -1233,7 +1423,7 @@ type GetNodeResponse struct {
 
 func (x *GetNodeResponse) Reset() {
 	*x = GetNodeResponse{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[14]
+	mi := &file_debvisor_v1_node_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1245,7 +1435,7 @@ func (x *GetNodeResponse) String() string {
 func (*GetNodeResponse) ProtoMessage() {}
 
 func (x *GetNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[14]
+	mi := &file_debvisor_v1_node_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1258,7 +1448,7 @@ func (x *GetNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetNodeResponse.ProtoReflect.Descriptor instead.
 func (*GetNodeResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{14}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *GetNodeResponse) GetNode() *Node {
@@ -1281,7 +1471,7 @@ type ListNodesRequest struct {
 
 func (x *ListNodesRequest) Reset() {
 	*x = ListNodesRequest{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[15]
+	mi := &file_debvisor_v1_node_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1293,7 +1483,7 @@ func (x *ListNodesRequest) String() string {
 func (*ListNodesRequest) ProtoMessage() {}
 
 func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[15]
+	mi := &file_debvisor_v1_node_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1306,7 +1496,7 @@ func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesRequest.ProtoReflect.Descriptor instead.
 func (*ListNodesRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{15}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ListNodesRequest) GetLabel() []string {
@@ -1357,7 +1547,7 @@ type ListNodesResponse struct {
 
 func (x *ListNodesResponse) Reset() {
 	*x = ListNodesResponse{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[16]
+	mi := &file_debvisor_v1_node_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1369,7 +1559,7 @@ func (x *ListNodesResponse) String() string {
 func (*ListNodesResponse) ProtoMessage() {}
 
 func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[16]
+	mi := &file_debvisor_v1_node_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1382,7 +1572,7 @@ func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesResponse.ProtoReflect.Descriptor instead.
 func (*ListNodesResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{16}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ListNodesResponse) GetItems() []*Node {
@@ -1435,7 +1625,7 @@ type ScheduleNodeRequest struct {
 
 func (x *ScheduleNodeRequest) Reset() {
 	*x = ScheduleNodeRequest{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[17]
+	mi := &file_debvisor_v1_node_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1447,7 +1637,7 @@ func (x *ScheduleNodeRequest) String() string {
 func (*ScheduleNodeRequest) ProtoMessage() {}
 
 func (x *ScheduleNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[17]
+	mi := &file_debvisor_v1_node_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1460,7 +1650,7 @@ func (x *ScheduleNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleNodeRequest.ProtoReflect.Descriptor instead.
 func (*ScheduleNodeRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{17}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ScheduleNodeRequest) GetName() string {
@@ -1508,7 +1698,7 @@ type ScheduleNodeResponse struct {
 
 func (x *ScheduleNodeResponse) Reset() {
 	*x = ScheduleNodeResponse{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[18]
+	mi := &file_debvisor_v1_node_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1520,7 +1710,7 @@ func (x *ScheduleNodeResponse) String() string {
 func (*ScheduleNodeResponse) ProtoMessage() {}
 
 func (x *ScheduleNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[18]
+	mi := &file_debvisor_v1_node_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1533,7 +1723,7 @@ func (x *ScheduleNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleNodeResponse.ProtoReflect.Descriptor instead.
 func (*ScheduleNodeResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{18}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ScheduleNodeResponse) GetNode() *Node {
@@ -1564,7 +1754,7 @@ type DrainNodeRequest struct {
 
 func (x *DrainNodeRequest) Reset() {
 	*x = DrainNodeRequest{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[19]
+	mi := &file_debvisor_v1_node_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1576,7 +1766,7 @@ func (x *DrainNodeRequest) String() string {
 func (*DrainNodeRequest) ProtoMessage() {}
 
 func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[19]
+	mi := &file_debvisor_v1_node_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1589,7 +1779,7 @@ func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeRequest.ProtoReflect.Descriptor instead.
 func (*DrainNodeRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{19}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *DrainNodeRequest) GetName() string {
@@ -1630,7 +1820,7 @@ type DrainNodeResponse struct {
 
 func (x *DrainNodeResponse) Reset() {
 	*x = DrainNodeResponse{}
-	mi := &file_debvisor_v1_node_proto_msgTypes[20]
+	mi := &file_debvisor_v1_node_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1642,7 +1832,7 @@ func (x *DrainNodeResponse) String() string {
 func (*DrainNodeResponse) ProtoMessage() {}
 
 func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_node_proto_msgTypes[20]
+	mi := &file_debvisor_v1_node_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1655,7 +1845,7 @@ func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeResponse.ProtoReflect.Descriptor instead.
 func (*DrainNodeResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{20}
+	return file_debvisor_v1_node_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *DrainNodeResponse) GetTask() *Task {
@@ -1676,7 +1866,8 @@ var File_debvisor_v1_node_proto protoreflect.FileDescriptor
 
 const file_debvisor_v1_node_proto_rawDesc = "" +
 	"\n" +
-	"\x16debvisor/v1/node.proto\x12\vdebvisor.v1\x1a\x18debvisor/v1/method.proto\x1a\x16debvisor/v1/task.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xff\t\n" +
+	"\x16debvisor/v1/node.proto\x12\vdebvisor.v1\x1a\x18debvisor/v1/method.proto\x1a\x16debvisor/v1/task.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb9\n" +
+	"\n" +
 	"\x04Node\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -1717,10 +1908,26 @@ const file_debvisor_v1_node_proto_rawDesc = "" +
 	"\bfailover\x18\x1e \x01(\v2\x1a.debvisor.v1.FailoverTimesR\bfailover\x12\x18\n" +
 	"\aunheard\x18\x1f \x01(\bR\aunheard\x12!\n" +
 	"\fcpu_features\x18  \x03(\tR\vcpuFeatures\x125\n" +
-	"\bhardware\x18! \x01(\v2\x19.debvisor.v1.NodeHardwareR\bhardware\x1a9\n" +
+	"\bhardware\x18! \x01(\v2\x19.debvisor.v1.NodeHardwareR\bhardware\x128\n" +
+	"\tresources\x18\" \x01(\v2\x1a.debvisor.v1.NodeResourcesR\tresources\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"`\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x80\x01\n" +
+	"\rNodeResources\x124\n" +
+	"\n" +
+	"numa_nodes\x18\x01 \x03(\v2\x15.debvisor.v1.NUMANodeR\tnumaNodes\x12\x16\n" +
+	"\x06nested\x18\x02 \x01(\tR\x06nested\x12!\n" +
+	"\faddress_bits\x18\x03 \x01(\x05R\vaddressBits\"\xa7\x01\n" +
+	"\bNUMANode\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x05R\x02id\x12*\n" +
+	"\x05cores\x18\x02 \x03(\v2\x14.debvisor.v1.CPUCoreR\x05cores\x12!\n" +
+	"\fmemory_bytes\x18\x03 \x01(\x03R\vmemoryBytes\x12\x1d\n" +
+	"\n" +
+	"pages_2mib\x18\x04 \x01(\x03R\tpages2mib\x12\x1d\n" +
+	"\n" +
+	"pages_1gib\x18\x05 \x01(\x03R\tpages1gib\"\x1d\n" +
+	"\aCPUCore\x12\x12\n" +
+	"\x04cpus\x18\x01 \x03(\x05R\x04cpus\"`\n" +
 	"\fNodeHardware\x12\x18\n" +
 	"\asockets\x18\x01 \x01(\x05R\asockets\x12\x14\n" +
 	"\x05cores\x18\x02 \x01(\x05R\x05cores\x12 \n" +
@@ -1852,76 +2059,82 @@ func file_debvisor_v1_node_proto_rawDescGZIP() []byte {
 	return file_debvisor_v1_node_proto_rawDescData
 }
 
-var file_debvisor_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
+var file_debvisor_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
 var file_debvisor_v1_node_proto_goTypes = []any{
 	(*Node)(nil),                  // 0: debvisor.v1.Node
-	(*NodeHardware)(nil),          // 1: debvisor.v1.NodeHardware
-	(*FailoverTimes)(nil),         // 2: debvisor.v1.FailoverTimes
-	(*Hypervisor)(nil),            // 3: debvisor.v1.Hypervisor
-	(*Capacity)(nil),              // 4: debvisor.v1.Capacity
-	(*PoolStatus)(nil),            // 5: debvisor.v1.PoolStatus
-	(*NodeNetwork)(nil),           // 6: debvisor.v1.NodeNetwork
-	(*Bridge)(nil),                // 7: debvisor.v1.Bridge
-	(*NetworkProblem)(nil),        // 8: debvisor.v1.NetworkProblem
-	(*RegisterNodeRequest)(nil),   // 9: debvisor.v1.RegisterNodeRequest
-	(*RegisterNodeResponse)(nil),  // 10: debvisor.v1.RegisterNodeResponse
-	(*HeartbeatRequest)(nil),      // 11: debvisor.v1.HeartbeatRequest
-	(*HeartbeatResponse)(nil),     // 12: debvisor.v1.HeartbeatResponse
-	(*GetNodeRequest)(nil),        // 13: debvisor.v1.GetNodeRequest
-	(*GetNodeResponse)(nil),       // 14: debvisor.v1.GetNodeResponse
-	(*ListNodesRequest)(nil),      // 15: debvisor.v1.ListNodesRequest
-	(*ListNodesResponse)(nil),     // 16: debvisor.v1.ListNodesResponse
-	(*ScheduleNodeRequest)(nil),   // 17: debvisor.v1.ScheduleNodeRequest
-	(*ScheduleNodeResponse)(nil),  // 18: debvisor.v1.ScheduleNodeResponse
-	(*DrainNodeRequest)(nil),      // 19: debvisor.v1.DrainNodeRequest
-	(*DrainNodeResponse)(nil),     // 20: debvisor.v1.DrainNodeResponse
-	nil,                           // 21: debvisor.v1.Node.LabelsEntry
-	nil,                           // 22: debvisor.v1.ScheduleNodeRequest.LabelsEntry
-	(*timestamppb.Timestamp)(nil), // 23: google.protobuf.Timestamp
-	(*BoardAnswer)(nil),           // 24: debvisor.v1.BoardAnswer
-	(*Plan)(nil),                  // 25: debvisor.v1.Plan
-	(*Task)(nil),                  // 26: debvisor.v1.Task
+	(*NodeResources)(nil),         // 1: debvisor.v1.NodeResources
+	(*NUMANode)(nil),              // 2: debvisor.v1.NUMANode
+	(*CPUCore)(nil),               // 3: debvisor.v1.CPUCore
+	(*NodeHardware)(nil),          // 4: debvisor.v1.NodeHardware
+	(*FailoverTimes)(nil),         // 5: debvisor.v1.FailoverTimes
+	(*Hypervisor)(nil),            // 6: debvisor.v1.Hypervisor
+	(*Capacity)(nil),              // 7: debvisor.v1.Capacity
+	(*PoolStatus)(nil),            // 8: debvisor.v1.PoolStatus
+	(*NodeNetwork)(nil),           // 9: debvisor.v1.NodeNetwork
+	(*Bridge)(nil),                // 10: debvisor.v1.Bridge
+	(*NetworkProblem)(nil),        // 11: debvisor.v1.NetworkProblem
+	(*RegisterNodeRequest)(nil),   // 12: debvisor.v1.RegisterNodeRequest
+	(*RegisterNodeResponse)(nil),  // 13: debvisor.v1.RegisterNodeResponse
+	(*HeartbeatRequest)(nil),      // 14: debvisor.v1.HeartbeatRequest
+	(*HeartbeatResponse)(nil),     // 15: debvisor.v1.HeartbeatResponse
+	(*GetNodeRequest)(nil),        // 16: debvisor.v1.GetNodeRequest
+	(*GetNodeResponse)(nil),       // 17: debvisor.v1.GetNodeResponse
+	(*ListNodesRequest)(nil),      // 18: debvisor.v1.ListNodesRequest
+	(*ListNodesResponse)(nil),     // 19: debvisor.v1.ListNodesResponse
+	(*ScheduleNodeRequest)(nil),   // 20: debvisor.v1.ScheduleNodeRequest
+	(*ScheduleNodeResponse)(nil),  // 21: debvisor.v1.ScheduleNodeResponse
+	(*DrainNodeRequest)(nil),      // 22: debvisor.v1.DrainNodeRequest
+	(*DrainNodeResponse)(nil),     // 23: debvisor.v1.DrainNodeResponse
+	nil,                           // 24: debvisor.v1.Node.LabelsEntry
+	nil,                           // 25: debvisor.v1.ScheduleNodeRequest.LabelsEntry
+	(*timestamppb.Timestamp)(nil), // 26: google.protobuf.Timestamp
+	(*BoardAnswer)(nil),           // 27: debvisor.v1.BoardAnswer
+	(*Plan)(nil),                  // 28: debvisor.v1.Plan
+	(*Task)(nil),                  // 29: debvisor.v1.Task
 }
 var file_debvisor_v1_node_proto_depIdxs = []int32{
-	21, // 0: debvisor.v1.Node.labels:type_name -> debvisor.v1.Node.LabelsEntry
-	23, // 1: debvisor.v1.Node.created_at:type_name -> google.protobuf.Timestamp
-	23, // 2: debvisor.v1.Node.modified_at:type_name -> google.protobuf.Timestamp
-	3,  // 3: debvisor.v1.Node.hypervisor:type_name -> debvisor.v1.Hypervisor
-	4,  // 4: debvisor.v1.Node.capacity:type_name -> debvisor.v1.Capacity
-	5,  // 5: debvisor.v1.Node.pools:type_name -> debvisor.v1.PoolStatus
-	6,  // 6: debvisor.v1.Node.network:type_name -> debvisor.v1.NodeNetwork
-	23, // 7: debvisor.v1.Node.registered_at:type_name -> google.protobuf.Timestamp
-	24, // 8: debvisor.v1.Node.board:type_name -> debvisor.v1.BoardAnswer
-	2,  // 9: debvisor.v1.Node.failover:type_name -> debvisor.v1.FailoverTimes
-	1,  // 10: debvisor.v1.Node.hardware:type_name -> debvisor.v1.NodeHardware
-	7,  // 11: debvisor.v1.NodeNetwork.bridges:type_name -> debvisor.v1.Bridge
-	8,  // 12: debvisor.v1.NodeNetwork.problems:type_name -> debvisor.v1.NetworkProblem
-	25, // 13: debvisor.v1.RegisterNodeResponse.plan:type_name -> debvisor.v1.Plan
-	0,  // 14: debvisor.v1.HeartbeatResponse.node:type_name -> debvisor.v1.Node
-	0,  // 15: debvisor.v1.GetNodeResponse.node:type_name -> debvisor.v1.Node
-	0,  // 16: debvisor.v1.ListNodesResponse.items:type_name -> debvisor.v1.Node
-	22, // 17: debvisor.v1.ScheduleNodeRequest.labels:type_name -> debvisor.v1.ScheduleNodeRequest.LabelsEntry
-	0,  // 18: debvisor.v1.ScheduleNodeResponse.node:type_name -> debvisor.v1.Node
-	25, // 19: debvisor.v1.ScheduleNodeResponse.plan:type_name -> debvisor.v1.Plan
-	26, // 20: debvisor.v1.DrainNodeResponse.task:type_name -> debvisor.v1.Task
-	25, // 21: debvisor.v1.DrainNodeResponse.plan:type_name -> debvisor.v1.Plan
-	9,  // 22: debvisor.v1.NodeService.RegisterNode:input_type -> debvisor.v1.RegisterNodeRequest
-	11, // 23: debvisor.v1.NodeService.Heartbeat:input_type -> debvisor.v1.HeartbeatRequest
-	13, // 24: debvisor.v1.NodeService.GetNode:input_type -> debvisor.v1.GetNodeRequest
-	15, // 25: debvisor.v1.NodeService.ListNodes:input_type -> debvisor.v1.ListNodesRequest
-	17, // 26: debvisor.v1.NodeService.ScheduleNode:input_type -> debvisor.v1.ScheduleNodeRequest
-	19, // 27: debvisor.v1.NodeService.DrainNode:input_type -> debvisor.v1.DrainNodeRequest
-	10, // 28: debvisor.v1.NodeService.RegisterNode:output_type -> debvisor.v1.RegisterNodeResponse
-	12, // 29: debvisor.v1.NodeService.Heartbeat:output_type -> debvisor.v1.HeartbeatResponse
-	14, // 30: debvisor.v1.NodeService.GetNode:output_type -> debvisor.v1.GetNodeResponse
-	16, // 31: debvisor.v1.NodeService.ListNodes:output_type -> debvisor.v1.ListNodesResponse
-	18, // 32: debvisor.v1.NodeService.ScheduleNode:output_type -> debvisor.v1.ScheduleNodeResponse
-	20, // 33: debvisor.v1.NodeService.DrainNode:output_type -> debvisor.v1.DrainNodeResponse
-	28, // [28:34] is the sub-list for method output_type
-	22, // [22:28] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	24, // 0: debvisor.v1.Node.labels:type_name -> debvisor.v1.Node.LabelsEntry
+	26, // 1: debvisor.v1.Node.created_at:type_name -> google.protobuf.Timestamp
+	26, // 2: debvisor.v1.Node.modified_at:type_name -> google.protobuf.Timestamp
+	6,  // 3: debvisor.v1.Node.hypervisor:type_name -> debvisor.v1.Hypervisor
+	7,  // 4: debvisor.v1.Node.capacity:type_name -> debvisor.v1.Capacity
+	8,  // 5: debvisor.v1.Node.pools:type_name -> debvisor.v1.PoolStatus
+	9,  // 6: debvisor.v1.Node.network:type_name -> debvisor.v1.NodeNetwork
+	26, // 7: debvisor.v1.Node.registered_at:type_name -> google.protobuf.Timestamp
+	27, // 8: debvisor.v1.Node.board:type_name -> debvisor.v1.BoardAnswer
+	5,  // 9: debvisor.v1.Node.failover:type_name -> debvisor.v1.FailoverTimes
+	4,  // 10: debvisor.v1.Node.hardware:type_name -> debvisor.v1.NodeHardware
+	1,  // 11: debvisor.v1.Node.resources:type_name -> debvisor.v1.NodeResources
+	2,  // 12: debvisor.v1.NodeResources.numa_nodes:type_name -> debvisor.v1.NUMANode
+	3,  // 13: debvisor.v1.NUMANode.cores:type_name -> debvisor.v1.CPUCore
+	10, // 14: debvisor.v1.NodeNetwork.bridges:type_name -> debvisor.v1.Bridge
+	11, // 15: debvisor.v1.NodeNetwork.problems:type_name -> debvisor.v1.NetworkProblem
+	28, // 16: debvisor.v1.RegisterNodeResponse.plan:type_name -> debvisor.v1.Plan
+	0,  // 17: debvisor.v1.HeartbeatResponse.node:type_name -> debvisor.v1.Node
+	0,  // 18: debvisor.v1.GetNodeResponse.node:type_name -> debvisor.v1.Node
+	0,  // 19: debvisor.v1.ListNodesResponse.items:type_name -> debvisor.v1.Node
+	25, // 20: debvisor.v1.ScheduleNodeRequest.labels:type_name -> debvisor.v1.ScheduleNodeRequest.LabelsEntry
+	0,  // 21: debvisor.v1.ScheduleNodeResponse.node:type_name -> debvisor.v1.Node
+	28, // 22: debvisor.v1.ScheduleNodeResponse.plan:type_name -> debvisor.v1.Plan
+	29, // 23: debvisor.v1.DrainNodeResponse.task:type_name -> debvisor.v1.Task
+	28, // 24: debvisor.v1.DrainNodeResponse.plan:type_name -> debvisor.v1.Plan
+	12, // 25: debvisor.v1.NodeService.RegisterNode:input_type -> debvisor.v1.RegisterNodeRequest
+	14, // 26: debvisor.v1.NodeService.Heartbeat:input_type -> debvisor.v1.HeartbeatRequest
+	16, // 27: debvisor.v1.NodeService.GetNode:input_type -> debvisor.v1.GetNodeRequest
+	18, // 28: debvisor.v1.NodeService.ListNodes:input_type -> debvisor.v1.ListNodesRequest
+	20, // 29: debvisor.v1.NodeService.ScheduleNode:input_type -> debvisor.v1.ScheduleNodeRequest
+	22, // 30: debvisor.v1.NodeService.DrainNode:input_type -> debvisor.v1.DrainNodeRequest
+	13, // 31: debvisor.v1.NodeService.RegisterNode:output_type -> debvisor.v1.RegisterNodeResponse
+	15, // 32: debvisor.v1.NodeService.Heartbeat:output_type -> debvisor.v1.HeartbeatResponse
+	17, // 33: debvisor.v1.NodeService.GetNode:output_type -> debvisor.v1.GetNodeResponse
+	19, // 34: debvisor.v1.NodeService.ListNodes:output_type -> debvisor.v1.ListNodesResponse
+	21, // 35: debvisor.v1.NodeService.ScheduleNode:output_type -> debvisor.v1.ScheduleNodeResponse
+	23, // 36: debvisor.v1.NodeService.DrainNode:output_type -> debvisor.v1.DrainNodeResponse
+	31, // [31:37] is the sub-list for method output_type
+	25, // [25:31] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_debvisor_v1_node_proto_init() }
@@ -1937,7 +2150,7 @@ func file_debvisor_v1_node_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_debvisor_v1_node_proto_rawDesc), len(file_debvisor_v1_node_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   23,
+			NumMessages:   26,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

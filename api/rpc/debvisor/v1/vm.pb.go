@@ -27,49 +27,54 @@ const (
 
 // VM is the desired state of a virtual machine. docs/objects.md describes its fields and those of its parts.
 type VM struct {
-	state             protoimpl.MessageState `protogen:"open.v1"`
-	Id                string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Name              string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	Tenant            string                 `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	Labels            map[string]string      `protobuf:"bytes,4,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	Created           uint64                 `protobuf:"varint,5,opt,name=created,proto3" json:"created,omitempty"`
-	Modified          uint64                 `protobuf:"varint,6,opt,name=modified,proto3" json:"modified,omitempty"`
-	CreatedAt         *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
-	ModifiedAt        *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=modified_at,json=modifiedAt,proto3" json:"modified_at,omitempty"`
-	Description       string                 `protobuf:"bytes,9,opt,name=description,proto3" json:"description,omitempty"`
-	Power             string                 `protobuf:"bytes,10,opt,name=power,proto3" json:"power,omitempty"`
-	Cpus              int32                  `protobuf:"varint,11,opt,name=cpus,proto3" json:"cpus,omitempty"`
-	CpusMax           int32                  `protobuf:"varint,12,opt,name=cpus_max,json=cpusMax,proto3" json:"cpus_max,omitempty"`
-	CpuModel          string                 `protobuf:"bytes,13,opt,name=cpu_model,json=cpuModel,proto3" json:"cpu_model,omitempty"`
-	CpuTopology       *CPUTopology           `protobuf:"bytes,14,opt,name=cpu_topology,json=cpuTopology,proto3" json:"cpu_topology,omitempty"`
-	MemoryBytes       int64                  `protobuf:"varint,15,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"`
-	MemoryMaxBytes    int64                  `protobuf:"varint,16,opt,name=memory_max_bytes,json=memoryMaxBytes,proto3" json:"memory_max_bytes,omitempty"`
-	MemoryGrowth      string                 `protobuf:"bytes,17,opt,name=memory_growth,json=memoryGrowth,proto3" json:"memory_growth,omitempty"`
-	Machine           string                 `protobuf:"bytes,18,opt,name=machine,proto3" json:"machine,omitempty"`
-	Firmware          string                 `protobuf:"bytes,19,opt,name=firmware,proto3" json:"firmware,omitempty"`
-	Tpm               bool                   `protobuf:"varint,20,opt,name=tpm,proto3" json:"tpm,omitempty"`
-	Rng               string                 `protobuf:"bytes,21,opt,name=rng,proto3" json:"rng,omitempty"`
-	Boot              *DirectBoot            `protobuf:"bytes,22,opt,name=boot,proto3" json:"boot,omitempty"`
-	Disks             []*Disk                `protobuf:"bytes,23,rep,name=disks,proto3" json:"disks,omitempty"`
-	Cdroms            []*CDROM               `protobuf:"bytes,24,rep,name=cdroms,proto3" json:"cdroms,omitempty"`
-	Nics              []*NIC                 `protobuf:"bytes,25,rep,name=nics,proto3" json:"nics,omitempty"`
-	CloudInit         *CloudInit             `protobuf:"bytes,26,opt,name=cloud_init,json=cloudInit,proto3" json:"cloud_init,omitempty"`
-	Placement         *Placement             `protobuf:"bytes,27,opt,name=placement,proto3" json:"placement,omitempty"`
-	Graphics          string                 `protobuf:"bytes,28,opt,name=graphics,proto3" json:"graphics,omitempty"`
-	Video             string                 `protobuf:"bytes,29,opt,name=video,proto3" json:"video,omitempty"`
-	Ha                string                 `protobuf:"bytes,30,opt,name=ha,proto3" json:"ha,omitempty"`
-	Priority          int32                  `protobuf:"varint,31,opt,name=priority,proto3" json:"priority,omitempty"`
-	Group             string                 `protobuf:"bytes,32,opt,name=group,proto3" json:"group,omitempty"`
-	Restart           *Restart               `protobuf:"bytes,33,opt,name=restart,proto3" json:"restart,omitempty"`
-	Snapshots         *SnapshotSchedule      `protobuf:"bytes,34,opt,name=snapshots,proto3" json:"snapshots,omitempty"`
-	Protected         bool                   `protobuf:"varint,35,opt,name=protected,proto3" json:"protected,omitempty"`
-	Os                string                 `protobuf:"bytes,36,opt,name=os,proto3" json:"os,omitempty"`
-	SecureBoot        string                 `protobuf:"bytes,37,opt,name=secure_boot,json=secureBoot,proto3" json:"secure_boot,omitempty"`
-	Devices           []string               `protobuf:"bytes,38,rep,name=devices,proto3" json:"devices,omitempty"`
-	Freeze            string                 `protobuf:"bytes,39,opt,name=freeze,proto3" json:"freeze,omitempty"`
-	ExcludeFromBackup []string               `protobuf:"bytes,40,rep,name=exclude_from_backup,json=excludeFromBackup,proto3" json:"exclude_from_backup,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	state                protoimpl.MessageState `protogen:"open.v1"`
+	Id                   string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Name                 string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Tenant               string                 `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Labels               map[string]string      `protobuf:"bytes,4,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Created              uint64                 `protobuf:"varint,5,opt,name=created,proto3" json:"created,omitempty"`
+	Modified             uint64                 `protobuf:"varint,6,opt,name=modified,proto3" json:"modified,omitempty"`
+	CreatedAt            *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
+	ModifiedAt           *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=modified_at,json=modifiedAt,proto3" json:"modified_at,omitempty"`
+	Description          string                 `protobuf:"bytes,9,opt,name=description,proto3" json:"description,omitempty"`
+	Power                string                 `protobuf:"bytes,10,opt,name=power,proto3" json:"power,omitempty"`
+	Cpus                 int32                  `protobuf:"varint,11,opt,name=cpus,proto3" json:"cpus,omitempty"`
+	CpusMax              int32                  `protobuf:"varint,12,opt,name=cpus_max,json=cpusMax,proto3" json:"cpus_max,omitempty"`
+	CpuModel             string                 `protobuf:"bytes,13,opt,name=cpu_model,json=cpuModel,proto3" json:"cpu_model,omitempty"`
+	CpuTopology          *CPUTopology           `protobuf:"bytes,14,opt,name=cpu_topology,json=cpuTopology,proto3" json:"cpu_topology,omitempty"`
+	MemoryBytes          int64                  `protobuf:"varint,15,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"`
+	MemoryMaxBytes       int64                  `protobuf:"varint,16,opt,name=memory_max_bytes,json=memoryMaxBytes,proto3" json:"memory_max_bytes,omitempty"`
+	MemoryGrowth         string                 `protobuf:"bytes,17,opt,name=memory_growth,json=memoryGrowth,proto3" json:"memory_growth,omitempty"`
+	Machine              string                 `protobuf:"bytes,18,opt,name=machine,proto3" json:"machine,omitempty"`
+	Firmware             string                 `protobuf:"bytes,19,opt,name=firmware,proto3" json:"firmware,omitempty"`
+	Tpm                  bool                   `protobuf:"varint,20,opt,name=tpm,proto3" json:"tpm,omitempty"`
+	Rng                  string                 `protobuf:"bytes,21,opt,name=rng,proto3" json:"rng,omitempty"`
+	Boot                 *DirectBoot            `protobuf:"bytes,22,opt,name=boot,proto3" json:"boot,omitempty"`
+	Disks                []*Disk                `protobuf:"bytes,23,rep,name=disks,proto3" json:"disks,omitempty"`
+	Cdroms               []*CDROM               `protobuf:"bytes,24,rep,name=cdroms,proto3" json:"cdroms,omitempty"`
+	Nics                 []*NIC                 `protobuf:"bytes,25,rep,name=nics,proto3" json:"nics,omitempty"`
+	CloudInit            *CloudInit             `protobuf:"bytes,26,opt,name=cloud_init,json=cloudInit,proto3" json:"cloud_init,omitempty"`
+	Placement            *Placement             `protobuf:"bytes,27,opt,name=placement,proto3" json:"placement,omitempty"`
+	Graphics             string                 `protobuf:"bytes,28,opt,name=graphics,proto3" json:"graphics,omitempty"`
+	Video                string                 `protobuf:"bytes,29,opt,name=video,proto3" json:"video,omitempty"`
+	Ha                   string                 `protobuf:"bytes,30,opt,name=ha,proto3" json:"ha,omitempty"`
+	Priority             int32                  `protobuf:"varint,31,opt,name=priority,proto3" json:"priority,omitempty"`
+	Group                string                 `protobuf:"bytes,32,opt,name=group,proto3" json:"group,omitempty"`
+	Restart              *Restart               `protobuf:"bytes,33,opt,name=restart,proto3" json:"restart,omitempty"`
+	Snapshots            *SnapshotSchedule      `protobuf:"bytes,34,opt,name=snapshots,proto3" json:"snapshots,omitempty"`
+	Protected            bool                   `protobuf:"varint,35,opt,name=protected,proto3" json:"protected,omitempty"`
+	Os                   string                 `protobuf:"bytes,36,opt,name=os,proto3" json:"os,omitempty"`
+	SecureBoot           string                 `protobuf:"bytes,37,opt,name=secure_boot,json=secureBoot,proto3" json:"secure_boot,omitempty"`
+	Devices              []string               `protobuf:"bytes,38,rep,name=devices,proto3" json:"devices,omitempty"`
+	Freeze               string                 `protobuf:"bytes,39,opt,name=freeze,proto3" json:"freeze,omitempty"`
+	ExcludeFromBackup    []string               `protobuf:"bytes,40,rep,name=exclude_from_backup,json=excludeFromBackup,proto3" json:"exclude_from_backup,omitempty"`
+	ShutdownTimeoutNs    int64                  `protobuf:"varint,41,opt,name=shutdown_timeout_ns,json=shutdownTimeoutNs,proto3" json:"shutdown_timeout_ns,omitempty"`
+	HardwareVersion      int32                  `protobuf:"varint,42,opt,name=hardware_version,json=hardwareVersion,proto3" json:"hardware_version,omitempty"`
+	HugePages            string                 `protobuf:"bytes,43,opt,name=huge_pages,json=hugePages,proto3" json:"huge_pages,omitempty"`
+	DedicatedCpus        bool                   `protobuf:"varint,44,opt,name=dedicated_cpus,json=dedicatedCpus,proto3" json:"dedicated_cpus,omitempty"`
+	NestedVirtualization bool                   `protobuf:"varint,45,opt,name=nested_virtualization,json=nestedVirtualization,proto3" json:"nested_virtualization,omitempty"`
+	unknownFields        protoimpl.UnknownFields
+	sizeCache            protoimpl.SizeCache
 }
 
 func (x *VM) Reset() {
@@ -380,6 +385,41 @@ func (x *VM) GetExcludeFromBackup() []string {
 		return x.ExcludeFromBackup
 	}
 	return nil
+}
+
+func (x *VM) GetShutdownTimeoutNs() int64 {
+	if x != nil {
+		return x.ShutdownTimeoutNs
+	}
+	return 0
+}
+
+func (x *VM) GetHardwareVersion() int32 {
+	if x != nil {
+		return x.HardwareVersion
+	}
+	return 0
+}
+
+func (x *VM) GetHugePages() string {
+	if x != nil {
+		return x.HugePages
+	}
+	return ""
+}
+
+func (x *VM) GetDedicatedCpus() bool {
+	if x != nil {
+		return x.DedicatedCpus
+	}
+	return false
+}
+
+func (x *VM) GetNestedVirtualization() bool {
+	if x != nil {
+		return x.NestedVirtualization
+	}
+	return false
 }
 
 type CPUTopology struct {
@@ -1872,8 +1912,12 @@ type StopVMRequest struct {
 	Name   string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Tenant string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	// Force stop the VM instead of shutting it down.
-	Force         bool `protobuf:"varint,3,opt,name=force,proto3" json:"force,omitempty"`
-	Plan          bool `protobuf:"varint,4,opt,name=plan,proto3" json:"plan,omitempty"`
+	Force bool `protobuf:"varint,3,opt,name=force,proto3" json:"force,omitempty"`
+	Plan  bool `protobuf:"varint,4,opt,name=plan,proto3" json:"plan,omitempty"`
+	// The time that the guest gets to shut down; default: the VM's shutdown timeout.
+	GraceNs int64 `protobuf:"varint,5,opt,name=grace_ns,json=graceNs,proto3" json:"grace_ns,omitempty"`
+	// After that time, fail and leave the guest running instead of force stopping it.
+	NoForce       bool `protobuf:"varint,6,opt,name=no_force,json=noForce,proto3" json:"no_force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1936,10 +1980,24 @@ func (x *StopVMRequest) GetPlan() bool {
 	return false
 }
 
+func (x *StopVMRequest) GetGraceNs() int64 {
+	if x != nil {
+		return x.GraceNs
+	}
+	return 0
+}
+
+func (x *StopVMRequest) GetNoForce() bool {
+	if x != nil {
+		return x.NoForce
+	}
+	return false
+}
+
 type StopVMResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Vm    *VM                    `protobuf:"bytes,1,opt,name=vm,proto3" json:"vm,omitempty"`
-	// The task of a force stop.
+	// The task of a stop with force, grace_ns or no_force.
 	Task          *Task `protobuf:"bytes,2,opt,name=task,proto3" json:"task,omitempty"`
 	Plan          *Plan `protobuf:"bytes,3,opt,name=plan,proto3" json:"plan,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2123,7 +2181,7 @@ var File_debvisor_v1_vm_proto protoreflect.FileDescriptor
 
 const file_debvisor_v1_vm_proto_rawDesc = "" +
 	"\n" +
-	"\x14debvisor/v1/vm.proto\x12\vdebvisor.v1\x1a\x18debvisor/v1/method.proto\x1a\x16debvisor/v1/task.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x92\v\n" +
+	"\x14debvisor/v1/vm.proto\x12\vdebvisor.v1\x1a\x18debvisor/v1/method.proto\x1a\x16debvisor/v1/task.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe8\f\n" +
 	"\x02VM\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -2169,7 +2227,13 @@ const file_debvisor_v1_vm_proto_rawDesc = "" +
 	"secureBoot\x12\x18\n" +
 	"\adevices\x18& \x03(\tR\adevices\x12\x16\n" +
 	"\x06freeze\x18' \x01(\tR\x06freeze\x12.\n" +
-	"\x13exclude_from_backup\x18( \x03(\tR\x11excludeFromBackup\x1a9\n" +
+	"\x13exclude_from_backup\x18( \x03(\tR\x11excludeFromBackup\x12.\n" +
+	"\x13shutdown_timeout_ns\x18) \x01(\x03R\x11shutdownTimeoutNs\x12)\n" +
+	"\x10hardware_version\x18* \x01(\x05R\x0fhardwareVersion\x12\x1d\n" +
+	"\n" +
+	"huge_pages\x18+ \x01(\tR\thugePages\x12%\n" +
+	"\x0ededicated_cpus\x18, \x01(\bR\rdedicatedCpus\x123\n" +
+	"\x15nested_virtualization\x18- \x01(\bR\x14nestedVirtualization\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"W\n" +
@@ -2312,12 +2376,14 @@ const file_debvisor_v1_vm_proto_rawDesc = "" +
 	"\x04plan\x18\x03 \x01(\bR\x04plan\"Y\n" +
 	"\x0fStartVMResponse\x12\x1f\n" +
 	"\x02vm\x18\x01 \x01(\v2\x0f.debvisor.v1.VMR\x02vm\x12%\n" +
-	"\x04plan\x18\x02 \x01(\v2\x11.debvisor.v1.PlanR\x04plan\"e\n" +
+	"\x04plan\x18\x02 \x01(\v2\x11.debvisor.v1.PlanR\x04plan\"\x9b\x01\n" +
 	"\rStopVMRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x14\n" +
 	"\x05force\x18\x03 \x01(\bR\x05force\x12\x12\n" +
-	"\x04plan\x18\x04 \x01(\bR\x04plan\"\x7f\n" +
+	"\x04plan\x18\x04 \x01(\bR\x04plan\x12\x19\n" +
+	"\bgrace_ns\x18\x05 \x01(\x03R\agraceNs\x12\x19\n" +
+	"\bno_force\x18\x06 \x01(\bR\anoForce\"\x7f\n" +
 	"\x0eStopVMResponse\x12\x1f\n" +
 	"\x02vm\x18\x01 \x01(\v2\x0f.debvisor.v1.VMR\x02vm\x12%\n" +
 	"\x04task\x18\x02 \x01(\v2\x11.debvisor.v1.TaskR\x04task\x12%\n" +
