@@ -28,6 +28,8 @@ func arriving(r Reader, plan *api.RecoveryPlan, vm api.VM, former *api.VM, note 
 		vm.Devices = former.Devices
 	}
 	vm.Devices = usableDevices(r, &vm, note)
+	regainResources(&vm, former)
+	dropUnavailable(r, &vm, "", note)
 	for i, c := range vm.CDROMs {
 		if at := slices.IndexFunc(former.CDROMs, func(f api.CDROM) bool { return f.Name == c.Name }); at >= 0 && c.Image == "" {
 			c.Image = former.CDROMs[at].Image
@@ -338,6 +340,7 @@ func cloneVMForTest(tx *Tx, rep *api.Replication, plan *api.RecoveryPlan, b *api
 	vm.Description = "Temporary clone of vm " + b.VM + " for failover test " + rep.Clones.Failover
 	vm.HA, vm.Group, vm.Snapshots, vm.Protected, vm.Placement = "", "", nil, false, api.Placement{Node: node}
 	vm.Devices = nil // a NIC or disk would break the isolation of the test
+	shareResources(&vm)
 	for i := range vm.NICs {
 		if err := isolateNIC(tx, rep, &vm.NICs[i]); err != nil {
 			return err

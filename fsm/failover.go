@@ -21,6 +21,8 @@ type FailoverRequest struct {
 
 	VMs  *[]string `json:"vms,omitzero" since:"3"` // names; nil: all
 	Keep bool      `json:"keep,omitzero" since:"3"`
+
+	Shutdown api.ShutdownOptions `json:"shutdown,omitzero" since:"3"`
 }
 
 func newFailoverMeta(tx *Tx, rep *api.Replication) api.Meta {
@@ -40,7 +42,7 @@ var BeginFailover = transition("failover.begin", Failovers, func(tx *Tx, in Fail
 	run := api.Failover{Meta: newFailoverMeta(tx, rep), Keep: in.Keep && in.Mode == api.FailoverTest,
 		Plan: rep.Name, Mode: in.Mode, From: rep.OwnerRegion, FromID: rep.Ownership.Owner, To: in.To,
 		ToID: cmp.Or(Regions.Get(tx, in.To).ClusterID, ClusterID(tx)), Term: rep.Ownership.Term, By: tx.By, Reason: in.Reason,
-		State: api.TaskRunning, BeganAt: tx.Time, Point: in.Point}
+		State: api.TaskRunning, BeganAt: tx.Time, Point: in.Point, Shutdown: in.Shutdown}
 	if in.VMs != nil {
 		run.VMs = *in.VMs
 	}
@@ -228,9 +230,9 @@ func (a *advance) next() *api.Error {
 	}
 	switch a.run.Phase {
 	case api.PhaseSync:
-		a.stop(len(a.plan.Steps))
+		return a.stop(len(a.plan.Steps))
 	case api.PhaseStop:
-		a.stop(a.run.Group - 1)
+		return a.stop(a.run.Group - 1)
 	case api.PhaseFlush:
 		return a.release()
 	case api.PhasePrepare:
@@ -283,19 +285,22 @@ func (a *advance) stepName(verb string, step int) string {
 }
 
 // stop powers off the next step that has VMs, counting down.
-func (a *advance) stop(step int) {
+func (a *advance) stop(step int) *api.Error {
 	for ; step >= 0; step-- {
 		if vms := StepVMs(a.tx, a.rep, &a.run, step); len(vms) > 0 {
 			for _, vm := range vms {
-				pauseVM(a.tx, a.rep, vm)
+				if err := a.shutDown(vm); err != nil {
+					return err
+				}
 			}
 			a.run.Group = step
 			enter(a.tx, &a.run, api.PhaseStop, a.stepName("stop", step))
-			return
+			return nil
 		}
 	}
 	a.rep.Wanted = a.tx.Index
 	enter(a.tx, &a.run, api.PhaseFlush, "send the last changes")
+	return nil
 }
 
 // release hands the plan over, if every guest is confirmed off and the target has a point that was taken since.

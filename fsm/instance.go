@@ -64,6 +64,10 @@ func assignInstance(tx *Tx, in Assignment) (*api.Instance, *api.Error) {
 	if err != nil {
 		return nil, err
 	}
+	claim, err := claimDedicated(tx, vm, node)
+	if err != nil {
+		return nil, err
+	}
 	decision := in.Decision
 	decision.At = tx.Time
 	gen := i.Gen + 2 // what migrates arrives with the next one, and may be left where it was to go
@@ -73,6 +77,9 @@ func assignInstance(tx *Tx, in Assignment) (*api.Instance, *api.Error) {
 	if i.Gen == 0 && tx.ClusterVersion() > VersionMin { // no guest of this VM has run yet
 		i.HardwareVersion = api.HardwareVersionNew
 	}
+	if i.Gen == 0 && tx.ClusterVersion() >= VersionGuestSettings {
+		i.HardwareVersion = api.HardwareVersionTuned
+	}
 	tried := i.GivenUp
 	if i.Recovery != nil {
 		tried = nil // its host was lost, and the others are as good as any
@@ -80,7 +87,7 @@ func assignInstance(tx *Tx, in Assignment) (*api.Instance, *api.Error) {
 	return Instances.put(tx, api.Instance{
 		Meta: api.Meta{Name: in.VM, ID: in.VM}, VM: api.Key(vm.Tenant, vm.Name), Gen: gen,
 		Owner: in.Node, OwnerEpoch: in.Epoch, Decision: &decision, AssignedAt: tx.Time,
-		Guard: GuardOn(tx, node, vm), HardwareVersion: i.HardwareVersion, Devices: devices,
+		Guard: GuardOn(tx, node, vm), HardwareVersion: i.HardwareVersion, Devices: devices, Dedicated: claim,
 		State: api.InstanceAssigned, Restarts: i.Restarts, SnapshotSlot: i.SnapshotSlot, GivenUp: tried, Drill: i.Drill, StoredSecrets: i.StoredSecrets,
 	}), nil
 }
@@ -138,6 +145,8 @@ type InstanceReport struct {
 	StoredSecrets map[string]uint64 `json:"stored_secrets,omitzero"` // see api.Instance
 
 	Turn uint64 `json:"turn,omitzero"` // grows from report to report within the epoch; 0: of an older version
+
+	AddressBits int `json:"address_bits,omitzero" since:"3"`
 }
 
 // ReportInstance records what the owner sees. A report of another owner, an
@@ -160,6 +169,7 @@ var ReportInstance = transition("instance.report", Instances, func(tx *Tx, in In
 	i.Addresses, i.Drift = cleanTexts(in.Addresses, addressLengthMax), cleanTexts(in.Drift, api.TextLengthMax)
 	i.Acceleration, i.Simulated, i.SpecRevision = api.CleanText(in.Acceleration, api.NameLengthMax), in.Simulated, in.SpecRevision
 	i.CPUModel = api.CleanText(in.CPUModel, api.NameLengthMax)
+	i.AddressBits = in.AddressBits
 	if in.RestartedTask != "" {
 		if err := api.CheckName("restarted_task", in.RestartedTask); err != nil {
 			return nil, err.On(api.KindInstance, in.VM)
@@ -174,6 +184,9 @@ var ReportInstance = transition("instance.report", Instances, func(tx *Tx, in In
 	vm := first(VMs.By(tx, "id_of", in.VM))
 	if vm != nil {
 		i.VM, i.StoredSecrets = api.Key(vm.Tenant, vm.Name), storedVersions(vm, in.StoredSecrets)
+		if in.State != api.InstanceAssigned { // it was restored from the trash, and its old guest has ended
+			i.Shutdown = nil
+		}
 		if len(i.LeftOpen) < len(have.LeftOpen) {
 			dropHolders(tx, vm, &i)
 		}
@@ -229,6 +242,8 @@ type InstanceEnd struct {
 	Gen   uint64 `json:"gen"`
 	Node  string `json:"node"`
 	Epoch uint64 `json:"epoch"`
+
+	Forced bool `json:"forced,omitzero" since:"3"` // the guest did not shut down in time
 }
 
 // ForgetInstance ends the instance of a deleted VM: its owner has removed the
@@ -242,6 +257,9 @@ var ForgetInstance = effect("instance.forget", func(tx *Tx, in InstanceEnd) *api
 	}
 	if vm := first(VMs.By(tx, "id_of", in.VM)); vm != nil {
 		return api.Errorf(api.CodeConflict, "vm %s/%s exists", vm.Tenant, vm.Name).On(api.KindInstance, in.VM)
+	}
+	if in.Forced {
+		noteForcedStop(tx, in.VM)
 	}
 	Instances.delete(tx, in.VM)
 	return nil

@@ -246,6 +246,10 @@ func beginMigration(tx *Tx, in MigrationBegin) (*api.Instance, *api.Error) {
 	if err := checkMovedVolumes(tx, in, vm); err != nil {
 		return nil, err
 	}
+	claim, err := claimDedicated(tx, vm, to)
+	if err != nil {
+		return nil, err
+	}
 	for _, id := range in.Volumes {
 		source := *Replicas.Get(tx, api.ReplicaName(id, in.Node))
 		Replicas.put(tx, api.Replica{Meta: api.Meta{Name: api.ReplicaName(id, in.To)}, Kind: api.KindVolume, Of: source.Of, OfID: id, Node: in.To,
@@ -254,7 +258,7 @@ func beginMigration(tx *Tx, in MigrationBegin) (*api.Instance, *api.Error) {
 	i := *have
 	i.MigrationNote = ""
 	i.Migration = &api.Migration{To: in.To, ToEpoch: in.ToEpoch, FromEpoch: in.Epoch, Task: in.Task, Volumes: slices.Clone(in.Volumes),
-		Decision: task.Decision, StartedAt: tx.Time, Guard: GuardOn(tx, to, vm), Begun: tx.Index, Off: in.Off}
+		Decision: task.Decision, StartedAt: tx.Time, Guard: GuardOn(tx, to, vm), Begun: tx.Index, Off: in.Off, Dedicated: claim}
 	return Instances.put(tx, i), nil
 }
 
@@ -367,6 +371,7 @@ func commitMigration(tx *Tx, in MigrationCommit) (*api.Instance, *api.Error) {
 	i := *have
 	i.Gen, i.Owner, i.OwnerEpoch, i.AssignedAt = have.Gen+1, in.To, in.ToEpoch, tx.Time
 	i.Migration, i.MigrationNote, i.Guard = nil, "", m.Guard
+	i.Dedicated = m.Dedicated
 	if m.Off {
 		i.Holders, i.LeftOpen = nil, nil // no storage is to shut the source out for a guest that has ended
 	}
@@ -489,6 +494,7 @@ func orWord(s, otherwise string) string {
 func ownerless(i api.Instance, reason string) api.Instance {
 	i.Owner, i.OwnerEpoch, i.State, i.Reason, i.Addresses, i.Migration, i.Guard = "", 0, api.InstancePending, reason, nil, nil, ""
 	i.Pause, i.Resuming, i.Devices = nil, false, nil
+	i.Dedicated = nil
 	return i
 }
 

@@ -148,6 +148,8 @@ type NodeReport struct {
 	CPUFeatures []string `json:"cpu_features,omitzero" since:"2"`
 
 	Hardware api.NodeHardware `json:"hardware,omitzero" since:"2"`
+
+	Resources api.NodeResources `json:"resources,omitzero" since:"3"`
 }
 
 // PoolsPerNodeMax bounds what a node reports of its pools.
@@ -178,6 +180,9 @@ var ReportNode = transition("node.report", Nodes, func(tx *Tx, in NodeReport) (*
 		return nil, api.Invalid("capacity", "is %d CPUs and %d bytes", c.CPUs, c.MemoryBytes).
 			Allow("0 to %d CPUs and 0 to %d bytes", NodeCPUsMax, NodeMemoryMax).On(api.KindNode, in.Node)
 	}
+	if err := checkResources(&in.Resources); err != nil {
+		return nil, err.On(api.KindNode, in.Node)
+	}
 	n := *have
 	h := in.Hypervisor
 	h.Driver, h.Acceleration = api.CleanText(h.Driver, api.NameLengthMax), api.CleanText(h.Acceleration, api.NameLengthMax)
@@ -186,6 +191,7 @@ var ReportNode = transition("node.report", Nodes, func(tx *Tx, in NodeReport) (*
 	h.Architecture, h.CPUModel = api.CleanText(h.Architecture, api.NameLengthMax), api.CleanText(h.CPUModel, api.NameLengthMax)
 	n.Hypervisor, n.Capacity, n.Pools, n.CPUModels = h, in.Capacity, slices.Clone(in.Pools), in.CPUModels
 	n.CPUFeatures = in.CPUFeatures
+	n.Resources = in.Resources
 	n.Hardware = api.NodeHardware{Sockets: min(max(in.Hardware.Sockets, 0), NodeCPUsMax), Cores: min(max(in.Hardware.Cores, 0), NodeCPUsMax),
 		Fingerprint: api.CleanText(in.Hardware.Fingerprint, api.NameLengthMax)}
 	for i := range n.Pools {

@@ -1,6 +1,10 @@
 package fsm
 
-import "github.com/debvisor/debvisor/api"
+import (
+	"slices"
+
+	"github.com/debvisor/debvisor/api"
+)
 
 // VMPause is the body of instance.pause and instance.resume.
 type VMPause struct {
@@ -15,7 +19,7 @@ var PauseInstance = transition("instance.pause", Instances, func(tx *Tx, in VMPa
 		return have, err
 	}
 	for t := range Tasks.By(tx, "object", api.KindVM+"/"+in.VM) {
-		if !t.Ended() && (t.Verb == api.TaskMigrate || t.Verb == api.TaskRestart || t.Verb == api.TaskSnapshotRevert) {
+		if !t.Ended() && slices.Contains([]string{api.TaskMigrate, api.TaskRestart, api.TaskShutdown, api.TaskSnapshotRevert}, t.Verb) {
 			return nil, vmConflict(vm, "cannot be paused during task %s (%s)", t.Name, t.Verb).Do("wait for the task, or cancel it")
 		}
 	}

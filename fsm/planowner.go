@@ -255,6 +255,7 @@ func pauseVM(tx *Tx, rep *api.Replication, vm *api.VM) {
 func resumeVMs(tx *Tx, rep *api.Replication, match func(*api.VM) bool) {
 	for _, vm := range PlanVMs(tx, rep) {
 		if i := slices.Index(rep.Stopped, vm.ID); i >= 0 && (match == nil || match(vm)) {
+			cancelShutdown(tx, vm)
 			on := *vm
 			on.Power, rep.Stopped = api.PowerOn, slices.Delete(rep.Stopped, i, i+1)
 			VMs.put(tx, on)

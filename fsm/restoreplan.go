@@ -116,6 +116,7 @@ func (p *restorePlanner) vm() (*api.VM, *api.Error) {
 		}
 	}
 	vm.Devices = p.devices(&vm, p.replaced)
+	p.dedicated(&vm)
 	return &vm, p.interfaces(&vm)
 }
 

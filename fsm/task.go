@@ -34,8 +34,12 @@ func submitTask(tx *Tx, in TaskSubmit) (*api.Task, *api.Error) {
 	if verb.Since > tx.ClusterVersion() { // also for a task that a rule submits
 		return nil, tooNew("the task "+in.Verb, verb.Since, tx.ClusterVersion())
 	}
+	extra, err := extraShutdownTime(tx, &t)
+	if err != nil {
+		return nil, err
+	}
 	if t.Deadline.IsZero() {
-		t.Deadline = tx.Time.Add(cmp.Or(verb.Deadline, api.TaskDefaultDeadline))
+		t.Deadline = tx.Time.Add(cmp.Or(verb.Deadline, api.TaskDefaultDeadline) + extra)
 	}
 	if left := t.Deadline.Sub(tx.Time); left <= 0 || left > verb.DeadlineLimit() {
 		return nil, api.Invalid("deadline", "is %v away", left.Round(time.Second)).Allow("up to %v", verb.DeadlineLimit()).
@@ -94,6 +98,7 @@ func taskRules() map[string]func(tx *Tx, t *api.Task) *api.Error {
 		api.TaskDrill:    checkDrill,
 		api.TaskFence:    checkFence,
 		api.TaskRenew:    checkRenew,
+		api.TaskShutdown: submitShutdown,
 		api.TaskStop: func(tx *Tx, t *api.Task) *api.Error {
 			vm := VMs.Get(tx, t.Object)
 			_, err := powerVM(tx, VMPower{Tenant: vm.Tenant, Name: vm.Name, Power: api.PowerOff})
@@ -270,6 +275,7 @@ func endTask(tx *Tx, t *api.Task, state string) {
 		t.Percent, t.Error = 100, nil
 	}
 	endSnapshotTask(tx, t)
+	endShutdownTask(tx, t)
 	if note := tx.b.registry.tasks[t.Verb].ended; note != nil {
 		note(tx, t)
 	}

@@ -110,6 +110,7 @@ func restoreVM(tx *Tx, in VMRevert) *api.Error {
 	item := TrashOf(tx, api.KindVM, vm.Tenant, vm.ID)
 	if have == nil && item != nil {
 		vm.Devices = devicesAfterTrash(tx, vm, item)
+		dropUnavailable(tx, &vm, item.Node, func(string, ...any) {})
 	}
 	tx.reviving = have != nil || item != nil
 	_, err = VMs.applyPut(tx, vm)

@@ -29,6 +29,9 @@ func checkVM(tx *Tx, before, after *api.VM) *api.Error {
 			return api.Errorf(api.CodeConflict, "is being reverted to a snapshot, by task %s", t.Name).Do("wait for it, or cancel it")
 		}
 	}
+	if err := settleDedicated(tx, before, after); err != nil {
+		return err
+	}
 	if err := checkVMSize(tx, after); err != nil {
 		return err
 	}
@@ -97,7 +100,7 @@ func checkVMSize(tx *Tx, vm *api.VM) *api.Error {
 		return api.Errorf(api.CodeLimit, "%d virtual CPUs are more than any node holds", vm.CPUs).
 			Allow("at most %d", cpus).Do("make the VM smaller, or raise cpu_overcommit").At("cpus")
 	}
-	if most := vm.MostMemory(); most > memory {
+	if most := vm.OrdinaryMemory(); most > memory {
 		field := "memory_bytes"
 		if vm.MemoryMax > 0 {
 			field = "memory_max_bytes"
@@ -458,6 +461,8 @@ func dropVM(tx *Tx, vm *api.VM) (err *api.Error) {
 	if err := disksAwaited(tx, vm); err != nil {
 		return err
 	}
+	cancelShutdown(tx, vm)
+	keepShutdownTimeout(tx, vm)
 	shared := disksSeenByAll(tx, vm) // a trashed volume may be restored while the guest still writes to it
 	if trashing(tx) {
 		if tx.trashedWith, err = trashVM(tx, vm); err != nil {
@@ -502,6 +507,9 @@ func powerVM(tx *Tx, in VMPower) (*api.VM, *api.Error) {
 	}
 	if i := Instances.Get(tx, vm.ID); i != nil && i.Pause != nil && in.Power == api.PowerOn {
 		_ = resumeInstance(tx, *i)
+	}
+	if in.Power == api.PowerOn {
+		cancelShutdown(tx, vm)
 	}
 	if vm.On() == (in.Power == api.PowerOn) && !stoppedItself(tx, vm) {
 		return vm, nil

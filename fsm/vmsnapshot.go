@@ -202,6 +202,7 @@ func Restored(vm *api.VM, s *api.Snapshot) api.VM {
 	after.Labels, after.Power, after.Snapshots = s.Definition.Labels, vm.Power, vm.Snapshots
 	after.Protected, after.Devices = vm.Protected, vm.Devices
 	keepBackupSettings(&after, vm)
+	after.ShutdownTimeout = vm.ShutdownTimeout
 	if s.Memory {
 		after.Power = api.PowerOn
 	}

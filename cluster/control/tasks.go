@@ -312,7 +312,7 @@ func (t *tasks) routeToOwner(view *fsm.View, task *api.Task) route {
 	}
 	i := fsm.Instances.Get(view, vm.ID)
 	if i == nil || i.Owner == "" {
-		if task.Verb == api.TaskStop && !vm.On() {
+		if task.Verb == api.TaskStop && !vm.On() || task.Verb == api.TaskShutdown {
 			return route{end: api.TaskDone} // it runs nowhere
 		}
 		return route{wait: true}

@@ -16,7 +16,7 @@ type filter struct {
 	many   string                       // for the summary, after a number
 }
 
-const filterCount = 23
+const filterCount = 25
 
 // filters come in the order in which a node's first reason is looked for: what
 // an operator must mend first, then what the VM asks, then room.
@@ -35,12 +35,15 @@ var filters = [filterCount]filter{
 	{passes: meetsAffinity, why: whyAffinity, one: "violates affinity", many: "violate affinity"},
 	{passes: meetsAntiAffinity, why: whyAntiAffinity, one: "violates anti-affinity", many: "violate anti-affinity"},
 	{passes: givesCPU, why: whyCPUModel, one: "lacks the VM's CPU model", many: "lack the VM's CPU model"},
+	{passes: givesCapabilities, why: whyCapabilities, one: "lacks nested virtualization or address bits",
+		many: "lack nested virtualization or address bits"},
 	{passes: givesTPM, why: whyTPM, one: "has no TPM support", many: "have no TPM support"},
 	{passes: givesUEFI, why: whyUEFI, one: "has no UEFI firmware", many: "have no UEFI firmware"},
 	{passes: givesSecureBoot, why: whySecureBoot, one: "has no Secure Boot firmware", many: "have no Secure Boot firmware"},
 	{passes: hasDevices, why: whyDevices, one: "has no free passthrough device", many: "have no free passthrough device"},
 	{passes: keepsLease, why: whyNoLease, one: "has no watchdog", many: "have no watchdog"},
 	{passes: isLicensed, why: whyUnlicensed, one: "would exceed a software license", many: "would exceed a software license"},
+	{passes: hasDedicated, why: whyDedicated, one: "is full (dedicated CPUs or huge pages)", many: "are full (dedicated CPUs or huge pages)"},
 	{passes: hasMemory, why: whyMemory, one: "is full (memory)", many: "are full (memory)"},
 	{passes: hasCPU, why: whyCPU, one: "is full (CPU)", many: "are full (CPU)"},
 	{passes: hasSpace, why: whySpace, one: "has insufficient pool space", many: "have insufficient pool space"},
@@ -128,6 +131,9 @@ func whyUnschedulable(*request, *host) string { return "cordoned: it does not ac
 func isHealthy(_ *request, h *host) bool { return h.row.Hypervisor.Healthy }
 
 func whyUnhealthy(_ *request, h *host) string {
+	if h.row.Hypervisor.Reason == "" && h.row.Capacity.MemoryBytes == 0 {
+		return "hypervisor has not reported yet"
+	}
 	if h.row.Hypervisor.Reason == "" {
 		return "hypervisor is unhealthy: no reason reported"
 	}
@@ -284,17 +290,17 @@ func whySecureBoot(*request, *host) string {
 	return "Secure Boot: the VM requires it, but the node lacks the Secure Boot firmware of the Debian package ovmf"
 }
 
-func hasMemory(r *request, h *host) bool { return h.memory+r.memory <= h.memoryLimit }
+func hasMemory(r *request, h *host) bool { return r.memory == 0 || h.memory+r.memory <= h.memoryLimit }
 
 func whyMemory(r *request, h *host) string {
 	return fmt.Sprintf("memory: %s needed, %s free of %s",
 		api.FormatSize(r.memory), api.FormatSize(max(0, h.memoryLimit-h.memory)), api.FormatSize(h.memoryLimit))
 }
 
-func hasCPU(r *request, h *host) bool { return h.cpus+r.cpus <= h.cpuLimit }
+func hasCPU(r *request, h *host) bool { return h.cpus+r.cpuLoad(h) <= h.cpuLimit }
 
 func whyCPU(r *request, h *host) string {
-	return fmt.Sprintf("CPU: %s needed, %d free of %d", count(int(r.cpus), "vCPU", "vCPUs"), max(0, h.cpuLimit-h.cpus), h.cpuLimit)
+	return fmt.Sprintf("CPU: %s needed, %d free of %d", count(int(r.cpuLoad(h)), "vCPU", "vCPUs"), max(0, h.cpuLimit-h.cpus), h.cpuLimit)
 }
 
 func hasSpace(r *request, h *host) bool {

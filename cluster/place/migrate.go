@@ -14,6 +14,7 @@ type Move struct {
 	To          string // wanted destination; empty: the best
 	CopyStorage bool   // volumes that only From sees may be copied along
 	CPUModel    string // that the guest runs with, which may be another one than it would get now; empty: that one
+	AddressBits int    // that the guest runs with; 0: the default
 }
 
 // DecideMove finds the best node for the running guest of vm to migrate to, or
@@ -121,6 +122,12 @@ func (r *request) moveReasons(from, h *host, m Move) []string {
 		}
 	case m.CPUModel != "" && m.CPUModel != r.cpu && len(h.row.CPUModels) > 0 && !slices.Contains(h.row.CPUModels, m.CPUModel): // r.cpu is a filter's
 		out = append(out, fmt.Sprintf("CPU model: the VM runs with %s until its next start, which this node's CPU does not support", m.CPUModel))
+	}
+	if bits := h.row.Resources.AddressBits; r.vm.On() && bits != 0 && bits < m.AddressBits {
+		out = append(out, fmt.Sprintf("address bits: the VM runs with %d until its next start, this node's CPU has %d", m.AddressBits, bits))
+	}
+	if r.vm.On() && r.vm.NestedVirtualization && h.row.Resources.Nested != "" {
+		differs("nested virtualization", from.row.Resources.Nested, h.row.Resources.Nested)
 	}
 	if !m.CopyStorage && !hasVolumes(r, h) {
 		out = append(out, "the VM has local disks; add --copy-storage to copy them")

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/dedicated"
 )
 
 // DefaultPool holds the disks of a VM that name no pool.
@@ -51,6 +52,8 @@ type Input struct {
 	Licenses   []License
 	Recovering map[string]bool // IDs of the VMs that lost their host or are being restored
 	Witnessed  map[string]bool // IDs of the VMs whose recovery plan has a witness
+
+	Dedicated map[string]map[string]*api.DedicatedClaim // by node and ID of the VM, which may be deleted or migrating there
 }
 
 // Cluster is the picture that decisions are made on. It is not safe for use by
@@ -76,6 +79,7 @@ type Cluster struct {
 	labels   labelIndex
 
 	devices    Devices
+	dedicated  map[string]map[string]*api.DedicatedClaim
 	licenses   []*licenseUse
 	recovering map[string]bool
 	witnessed  map[string]bool
@@ -103,7 +107,8 @@ type guest struct {
 
 	arriving bool // it holds a place for a migration
 
-	devices []api.DeviceClaim // on its host
+	devices   []api.DeviceClaim   // on its host
+	dedicated *api.DedicatedClaim // likewise
 }
 
 // New builds the picture. It costs time in proportion to the input.
@@ -137,6 +142,7 @@ func New(in Input) *Cluster {
 	}
 	c.locate(in.Replicas)
 	c.recovering, c.witnessed, c.devices = in.Recovering, in.Witnessed, in.Devices
+	c.dedicated = in.Dedicated
 	c.addLicenses(in.Licenses)
 	for _, p := range in.VMs {
 		c.Place(p.VM, p.Node)
@@ -225,8 +231,9 @@ func (c *Cluster) decide(vm *api.VM, now time.Time) api.Decision {
 
 func (c *Cluster) attach(g *guest) {
 	g.devices, _ = c.allocate(g.vm, g.host)
-	g.host.cpus += int64(g.vm.CPUs)
-	g.host.memory += g.vm.MostMemory()
+	g.dedicated, _ = c.dedicate(g.vm, g.host)
+	g.host.cpus += dedicated.CPULoad(g.vm, g.dedicated, c.config.CPUOvercommit)
+	g.host.memory += g.vm.OrdinaryMemory()
 	g.host.guests[g] = struct{}{}
 	c.labels.add(g)
 	c.countLicenses(g, 1)
@@ -236,8 +243,8 @@ func (c *Cluster) attach(g *guest) {
 }
 
 func (c *Cluster) detach(g *guest) {
-	g.host.cpus -= int64(g.vm.CPUs)
-	g.host.memory -= g.vm.MostMemory()
+	g.host.cpus -= dedicated.CPULoad(g.vm, g.dedicated, c.config.CPUOvercommit)
+	g.host.memory -= g.vm.OrdinaryMemory()
 	delete(g.host.guests, g)
 	c.labels.remove(g)
 	c.countLicenses(g, -1)

@@ -2,8 +2,8 @@ package place
 
 import "github.com/debvisor/debvisor/api"
 
-// capacityFilters is how many of the last filters are about free capacity: memory, CPU and pool space.
-const capacityFilters = 3
+// capacityFilters is how many of the last filters are about free capacity: dedicated resources, memory, CPU and pool space.
+const capacityFilters = 4
 
 // Protection counts the VMs that would restart elsewhere automatically, whatever capacity is free.
 func (c *Cluster) Protection() api.Protection {

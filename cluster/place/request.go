@@ -39,7 +39,7 @@ type poolNeed struct {
 }
 
 func (c *Cluster) newRequest(vm *api.VM) *request {
-	r := &request{c: c, vm: vm, strategy: vm.Placement.Strategy, cpus: int64(vm.CPUs), memory: vm.MostMemory(), cpu: vm.GuestCPU(c.baseline)}
+	r := &request{c: c, vm: vm, strategy: vm.Placement.Strategy, cpus: int64(vm.CPUs), memory: vm.OrdinaryMemory(), cpu: vm.GuestCPU(c.baseline)}
 	if r.strategy == "" {
 		r.strategy = c.config.PlacementStrategy
 	}
@@ -122,7 +122,7 @@ func (r *request) needPool(pool *api.Pool, bytes int64) {
 // of VMs, and among equals the share that is left: with k VMs the score lies
 // between 1/(k+2) and 1/(k+1).
 func (r *request) strategyScore(h *host) float64 {
-	used := max(share(h.cpus+r.cpus, h.cpuLimit), share(h.memory+r.memory, h.memoryLimit))
+	used := max(share(h.cpus+r.cpuLoad(h), h.cpuLimit), share(h.memory+r.memory, h.memoryLimit))
 	if r.strategy == api.StrategyPack {
 		return used
 	}
@@ -142,7 +142,7 @@ func (r *request) merits(h *host) []string {
 	return []string{
 		count(len(h.guests), "VM", "VMs") + " on the node",
 		fmt.Sprintf("%.0f%% of CPU and %.0f%% of memory allocated, including this VM",
-			100*share(h.cpus+r.cpus, h.cpuLimit), 100*share(h.memory+r.memory, h.memoryLimit)),
+			100*share(h.cpus+r.cpuLoad(h), h.cpuLimit), 100*share(h.memory+r.memory, h.memoryLimit)),
 	}
 }
 
@@ -192,6 +192,9 @@ func (r *request) tooLarge() string {
 	for _, h := range r.c.nodes {
 		if h.row.Witness {
 			continue
+		}
+		if h.row.Capacity.MemoryBytes == 0 {
+			return "" // the node has not reported its size yet
 		}
 		if h.cpuLimit >= r.cpus && h.memoryLimit >= r.memory {
 			return ""

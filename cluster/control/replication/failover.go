@@ -82,13 +82,7 @@ func (s step) check(ctx context.Context) fsm.FailoverAdvance {
 	case api.PhaseSync, api.PhaseFlush:
 		return s.sent(ctx)
 	case api.PhaseStop:
-		for _, vm := range fsm.StepVMs(s.view, s.rep, s.run, s.run.Group) {
-			if off := fsm.GuestOff(s.view, vm); !off && s.age > stopLimit {
-				return fsm.FailoverAdvance{Error: "vm " + vm.Name + " was not confirmed to be off within " + api.TimeSpan(stopLimit)}
-			} else if !off {
-				return waitFor("waiting for vm %s to stop", vm.Name)
-			}
-		}
+		return s.stopped()
 	case api.PhasePrepare:
 		return s.prepared()
 	case api.PhaseClone:

@@ -283,6 +283,9 @@ func (s *Service) Preview(ctx context.Context, key string, args api.FailoverArgs
 			api.PlanWarning, n))
 	}
 	explainPreview(view, rep, out)
+	if out.Mode == api.FailoverGraceful {
+		out.Notes = append(out.Notes, shutdownNote(args.Shutdown))
+	}
 	if out.Mode == api.FailoverGraceful && rep.Role == api.RoleOwner {
 		out.Problem = cmp.Or(handoverObstacle(view, rep, out.To), out.Problem)
 	}

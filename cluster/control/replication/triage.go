@@ -211,6 +211,8 @@ func (s *Service) checkPeerVersion(ctx context.Context, rep *api.Replication, p 
 		return nil
 	case args.VMs != nil:
 		return s.requirePeerVersion(ctx, peer, "a failover of chosen VMs")
+	case args.Shutdown.Custom() && !owns:
+		return s.requirePeerVersion(ctx, peer, "a failover with --grace or --no-force")
 	case args.Keep:
 		return s.requirePeerVersion(ctx, peer, "keeping a test running")
 	}

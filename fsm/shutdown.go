@@ -1,0 +1,139 @@
+package fsm
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+)
+
+// VersionGuestSettings is the cluster version that brings shutdown timeouts, hardware version 3, and dedicated resources.
+const VersionGuestSettings uint32 = 3
+
+// ShutdownOf returns how a task stops the guest of its VM. stops is false for a verb that stops none.
+func ShutdownOf(r Reader, t *api.Task) (options api.ShutdownOptions, stops bool) {
+	// Arguments that cannot be parsed are refused when the task is submitted or run.
+	switch t.Verb {
+	case api.TaskStop, api.TaskDrill:
+		options.Force = true
+	case api.TaskRestart, api.TaskShutdown:
+		_ = json.Unmarshal(t.Args, &options)
+	case api.TaskSnapshotRevert:
+		var args api.SnapshotRevertArgs
+		_ = json.Unmarshal(t.Args, &args)
+		options = args.Shutdown
+		options.Force = options.Force || r.ClusterVersion() < VersionGuestSettings
+	default:
+		return options, false
+	}
+	return options, true
+}
+
+// extraShutdownTime checks the shutdown options of a task, and returns how much longer than by default its guest may take.
+func extraShutdownTime(tx *Tx, t *api.Task) (time.Duration, *api.Error) {
+	options, stops := ShutdownOf(tx, t)
+	if !stops || tx.ClusterVersion() < VersionGuestSettings {
+		return 0, nil
+	}
+	if err := options.Validate(); err != nil {
+		return 0, api.AsError(err).OnMissing(t.Kind, t.Object)
+	}
+	vm := VMs.Get(tx, t.Object)
+	if vm == nil {
+		return 0, nil
+	}
+	return max(0, options.Timeout(vm, Instances.Get(tx, vm.ID))-api.ShutdownTimeoutDefault), nil
+}
+
+// submitShutdown is the rule of a vm.shutdown task. The VM's power stays on until the task is done, so that nothing stops the
+// guest after the task has failed.
+func submitShutdown(tx *Tx, t *api.Task) *api.Error {
+	if err := argsOf(t, &api.ShutdownOptions{}); err != nil {
+		return err
+	}
+	vm := VMs.Get(tx, t.Object)
+	if !vm.On() && Instances.Get(tx, vm.ID).Executing() {
+		return vmConflict(vm, "is already shutting down, and is force stopped after its shutdown timeout").
+			Do("cancel that first: debvisor vm start %s", vm.Name)
+	}
+	cancelShutdown(tx, vm)
+	return nil
+}
+
+// ActiveShutdown is the vm.shutdown task of a VM that has not ended; nil: there is none.
+func ActiveShutdown(r Reader, vm *api.VM) *api.Task {
+	for t := range Tasks.By(r, "object", api.KindVM+"/"+keyOf(&vm.Meta)) {
+		if t.Verb == api.TaskShutdown && !t.Ended() {
+			return t
+		}
+	}
+	return nil
+}
+
+// cancelShutdown ends the shutdown task of a VM, because a later request replaces it.
+func cancelShutdown(tx *Tx, vm *api.VM) {
+	if active := ActiveShutdown(tx, vm); active != nil {
+		t := *active
+		t.Cancel = true
+		endTask(tx, &t, api.TaskCancelled)
+		Tasks.put(tx, t)
+	}
+}
+
+// endShutdownTask sets the power of a VM to off once its guest has shut down.
+func endShutdownTask(tx *Tx, t *api.Task) {
+	if t.Verb != api.TaskShutdown || t.State != api.TaskDone {
+		return
+	}
+	if vm := VMs.Get(tx, t.Object); vm != nil && vm.On() {
+		off := *vm
+		off.Power = api.PowerOff
+		VMs.put(tx, off)
+	}
+}
+
+// keepShutdownTimeout leaves the timeout of a deleted VM in its instance, unless all of its data is deleted too.
+func keepShutdownTimeout(tx *Tx, vm *api.VM) {
+	have := Instances.Get(tx, vm.ID)
+	if have == nil || have.Owner == "" || tx.ClusterVersion() < VersionGuestSettings {
+		return
+	}
+	outlives := func(d api.Disk) bool {
+		v := Volumes.Get(tx, api.Key(vm.Tenant, d.Volume))
+		return v != nil && v.OwnerVM != vm.ID
+	}
+	mayRun := vm.On() || have.State != api.InstanceStopped
+	if mayRun && (trashing(tx) || slices.ContainsFunc(vm.Disks, outlives)) {
+		i := *have
+		i.Shutdown = &api.ShutdownOptions{Grace: vm.OwnShutdownTimeout(have)}
+		Instances.put(tx, i)
+	}
+}
+
+// noteForcedStop marks the trash item of a VM whose guest did not shut down.
+func noteForcedStop(tx *Tx, id string) {
+	if have := first(Trash.By(tx, "of_id", id)); have != nil {
+		item := *have
+		item.ForceStopped = true
+		Trash.put(tx, item)
+	}
+}
+
+// FailoverShutdownTask names the task that shuts a guest down for a failover with its own shutdown options.
+func FailoverShutdownTask(run *api.Failover, vm *api.VM) string {
+	return fmt.Sprintf("stop-%d-%s", run.Created, vm.ID)
+}
+
+// shutDown begins to stop a VM for a graceful failover.
+func (a *advance) shutDown(vm *api.VM) *api.Error {
+	if !a.run.Shutdown.Custom() || !vm.On() {
+		pauseVM(a.tx, a.rep, vm)
+		return nil
+	}
+	a.rep.Stopped = including(a.rep.Stopped, vm.ID)
+	_, err := submitTask(a.tx, TaskSubmit{Name: FailoverShutdownTask(&a.run, vm), Verb: api.TaskShutdown, Kind: api.KindVM,
+		Object: keyOf(&vm.Meta), Args: encodeArgs(a.run.Shutdown)})
+	return err
+}
