@@ -331,6 +331,9 @@ func (a *Agent) prepareArrival(ctx context.Context, s MigrationStream, o *offer)
 	in := plugins.Arrival{ID: s.VM, Name: vm.Tenant + "." + vm.Name, Gen: s.Gen + 1, Files: map[string]plugins.Source{}, SeedID: vm.ID}
 	if row := fsm.Instances.Get(view, s.VM); row != nil {
 		in.Guarded = underLease(row.Migration)
+		if row.Migration != nil {
+			in.Dedicated = a.dedicatedSpec(view, row.Migration.Dedicated)
+		}
 	}
 	if c := fsm.Configs.Get(view, api.ConfigName); c != nil {
 		in.ClusterID = c.ClusterID

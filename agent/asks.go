@@ -11,14 +11,15 @@ import (
 	"sync"
 	"time"
 
+	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/plugins"
 )
 
 // ask is what somebody had this node do with a VM while nobody led. It overrules the
 // power of that revision of the VM until the cluster has heard of it.
 type ask struct {
+	api.ShutdownOptions
 	Power    string    `json:"power"`
-	Force    bool      `json:"force,omitzero"`
 	Gen      uint64    `json:"gen"`
 	Revision uint64    `json:"revision"`
 	At       time.Time `json:"at"`

@@ -8,14 +8,55 @@ import (
 	"github.com/debvisor/debvisor/plugins"
 )
 
-// setHardwareVersion adds the defaults of the instance's hardware version to a spec.
+// gigabytePages is the CPU feature without which OVMF uses at most 40 address bits.
+const gigabytePages = "pdpe1gb"
+
+// setHardwareVersion adds the defaults of the VM's hardware version to a spec, and the host's resources that the guest gets.
 func (a *Agent) setHardwareVersion(spec *plugins.DomainSpec, s *sight) {
-	spec.HardwareVersion = s.row.HardwareVersion
-	if s.row.HardwareVersion < api.HardwareVersionNew {
-		return
+	version := s.vm.NextHardwareVersion(s.row)
+	if s.view.ClusterVersion() < fsm.VersionGuestSettings { // from a newer cluster's backup; it may migrate to an older node
+		version = min(version, api.HardwareVersionNew)
 	}
-	spec.OneSocket = true
-	if s.vm.CPUModel == "" && slices.Contains(api.CPULevels(), spec.CPU.Model) {
-		spec.CPU.Require = api.SharedCPUFeatures(slices.Collect(fsm.Nodes.All(s.view)), a.config.Name)
+	nodes := slices.Collect(fsm.Nodes.All(s.view))
+	if version >= api.HardwareVersionNew {
+		spec.HardwareVersion = version
+		spec.OneSocket = true
 	}
+	spec.CPU.Nested = s.vm.NestedVirtualization
+	spec.CPU.AddressBits = s.vm.AddressBitsNeeded()
+	if version >= api.HardwareVersionTuned {
+		spec.CPU.AddressBits = max(spec.CPU.AddressBits, addressBits(s.vm, fsm.Nodes.Get(s.view, a.config.Name), nodes))
+	}
+	baseline := version >= api.HardwareVersionNew && s.vm.CPUModel == "" && slices.Contains(api.CPULevels(), spec.CPU.Model)
+	for _, feature := range api.SharedCPUFeatures(nodes, a.config.Name) {
+		wanted := baseline
+		if feature == gigabytePages {
+			wanted = spec.CPU.Model != "" && spec.CPU.AddressBits != 0
+		}
+		if wanted {
+			spec.CPU.Require = append(spec.CPU.Require, feature)
+		}
+	}
+	spec.Dedicated = a.dedicatedSpec(s.view, s.row.Dedicated)
+	if s.guest != nil && !s.executing() {
+		s.guest.sharedCPUs = spec.Dedicated.SharedCPUs
+		s.guest.confined = false
+	}
+}
+
+// addressBits is the widest physical address that a guest can keep on all nodes that it may migrate to; 0: unknown.
+func addressBits(vm *api.VM, self *api.Node, nodes []*api.Node) int {
+	if self == nil {
+		return 0
+	}
+	bits := self.Resources.AddressBits
+	if len(vm.Devices) > 0 { // it cannot migrate, and large GPUs need all the space
+		return bits
+	}
+	for _, n := range nodes {
+		if n.Resources.AddressBits != 0 && n.Hypervisor.Acceleration == self.Hypervisor.Acceleration {
+			bits = min(bits, n.Resources.AddressBits)
+		}
+	}
+	return bits
 }

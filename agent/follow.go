@@ -65,6 +65,7 @@ func (a *Agent) addChanges(changes []api.Change) {
 		switch c.Kind {
 		case api.KindInstance:
 			a.addInstance(c.Key)
+			a.followClaims(c)
 		case api.KindSecret: // a guest may wait for it, or has another value
 			for vm := range fsm.VMs.By(a.view(), "secret", c.Key) {
 				a.addInstance(vm.ID)

@@ -31,6 +31,8 @@ type guest struct {
 	seenAt    time.Time // when that was noticed
 	reason    string    // that goes with it
 	askedAt   time.Time // when the guest was first asked to stop
+	askedBy   string    // see stopRequest.by
+	forced    bool      // it did not shut down
 	ending    string    // how that ended it, for people
 	heeded    time.Time // when somebody asked last on this machine
 
@@ -40,6 +42,9 @@ type guest struct {
 	updateError string    // of the last one
 
 	pauseError string // why the last pause or resume failed
+
+	sharedCPUs []int // host CPUs that it may have been confined to; nil: all
+	confined   bool  // that is certain
 }
 
 // guests is every guest that the agent has looked at.
@@ -113,6 +118,7 @@ func (g *guest) runs(vm *api.VM, startedAt, now time.Time) {
 		g.ends = 0
 	}
 	g.noticed, g.failure, g.drift, g.askedAt, g.ending = false, "", "", time.Time{}, ""
+	g.forced = false
 }
 
 // ended notes once that the guest ended by itself.

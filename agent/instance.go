@@ -85,7 +85,7 @@ func (a *Agent) reconcileInstance(ctx context.Context, j job, id string) verdict
 	case s.row.Adopting:
 		return a.takeOver(ctx, s)
 	case s.executing() && s.domain.Gen != s.row.Gen:
-		return verdict{err: a.destroyOther(ctx, s)}
+		return verdict{err: a.destroyOther(ctx, j, s)}
 	}
 	if err := a.heed(s); err != nil {
 		return verdict{err: err}
@@ -112,17 +112,27 @@ func (a *Agent) reconcileInstance(ctx context.Context, j job, id string) verdict
 	if o, do := a.nextOperation(s); o != nil {
 		return verdict{err: a.operate(ctx, j.key, o, do)}
 	}
-	var v verdict
-	if s.vm.On() {
-		v = a.runGuest(ctx, j, s)
-	} else {
-		v = verdict{err: a.haltGuest(ctx, j, s)}
-	}
+	v := a.settlePower(ctx, j, s)
 	if v.err == nil && ctx.Err() == nil {
 		v.err = a.growDisks(ctx, s)
 	}
 	if !errors.Is(v.err, errAgain) && ctx.Err() == nil {
 		v.err = cmp.Or(v.err, a.serveReader(ctx, s))
+	}
+	return v
+}
+
+// settlePower starts, keeps or stops the guest.
+func (a *Agent) settlePower(ctx context.Context, j job, s *sight) verdict {
+	if !s.vm.On() {
+		return verdict{err: a.haltGuest(ctx, j, s)}
+	}
+	if t := fsm.ActiveShutdown(s.view, s.vm); t != nil && s.ask == nil {
+		return verdict{err: a.runShutdown(ctx, j, s, t)}
+	}
+	v := a.runGuest(ctx, j, s)
+	if v.err == nil {
+		v.err = a.confine(ctx, s)
 	}
 	return v
 }
@@ -222,9 +232,15 @@ func (a *Agent) dropRecord(id string) error {
 
 // destroyOther ends a guest of this VM that executes under another gen than
 // the one that this node owns. Its definition is replaced by the next start.
-func (a *Agent) destroyOther(ctx context.Context, s *sight) error {
+func (a *Agent) destroyOther(ctx context.Context, j job, s *sight) error {
 	if !a.isSynced() {
 		return nil
+	}
+	if s.row.Shutdown != nil { // the VM was restored from the trash while its guest was shutting down
+		if err := a.askToStop(ctx, j, s, a.stopRequestOf(s)); err != nil {
+			return err
+		}
+		return a.settle(ctx)
 	}
 	a.log.Warn("destroying a domain of a different generation", "vm", s.row.VM, "id", s.id, "gen", s.domain.Gen, "owned_gen", s.row.Gen)
 	if _, err := a.stop(ctx, s.id, 0); err != nil {
@@ -236,7 +252,7 @@ func (a *Agent) destroyOther(ctx context.Context, s *sight) error {
 // endGuest removes the guest of a deleted VM, and then its instance.
 func (a *Agent) endGuest(ctx context.Context, j job, s *sight) error {
 	if s.executing() {
-		if err := a.askToStop(ctx, j, s, a.config.Timings.DeleteGrace); err != nil {
+		if err := a.askToStop(ctx, j, s, a.stopRequestOf(s)); err != nil {
 			return err
 		}
 		return a.settle(ctx)
@@ -257,10 +273,9 @@ func (a *Agent) endGuest(ctx context.Context, j job, s *sight) error {
 	if epoch == 0 {
 		return errUnregistered
 	}
+	end := fsm.InstanceEnd{VM: s.id, Gen: s.row.Gen, Node: a.config.Name, Epoch: epoch, Forced: s.guest.forced && s.row.Shutdown != nil}
 	var err error
-	a.apart(func() {
-		_, err = a.propose(ctx, fsm.ForgetInstance.Entry(fsm.InstanceEnd{VM: s.id, Gen: s.row.Gen, Node: a.config.Name, Epoch: epoch}))
-	})
+	a.apart(func() { _, err = a.propose(ctx, fsm.ForgetInstance.Entry(end)) })
 	if err == nil || api.CodeOf(err) == api.CodeNotFound {
 		a.guests.forget(s.id)
 		return nil
@@ -270,13 +285,12 @@ func (a *Agent) endGuest(ctx context.Context, j job, s *sight) error {
 
 // haltGuest sees to it that a VM whose power is off does not execute.
 func (a *Agent) haltGuest(ctx context.Context, j job, s *sight) error {
-	stops := a.tasksFor(s, api.TaskStop)
 	if s.executing() {
-		grace := a.config.Timings.StopGrace
-		if len(stops) > 0 || s.ask != nil && s.ask.Force {
-			grace = 0
+		err := a.askToStop(ctx, j, s, a.stopRequestOf(s))
+		if s.ask != nil {
+			err = a.noteLocalStop(s, err)
 		}
-		if err := a.askToStop(ctx, j, s, grace); err != nil {
+		if err != nil {
 			return err
 		}
 		return a.settle(ctx)
@@ -289,7 +303,7 @@ func (a *Agent) haltGuest(ctx context.Context, j job, s *sight) error {
 	if err := a.report(ctx, s.row, r); err != nil {
 		return err
 	}
-	for _, t := range stops {
+	for _, t := range slices.Concat(a.tasksFor(s, api.TaskStop), a.tasksFor(s, api.TaskShutdown)) {
 		if err := a.finish(ctx, t, api.TaskDone, nil); err != nil {
 			return err
 		}
@@ -298,54 +312,6 @@ func (a *Agent) haltGuest(ctx context.Context, j job, s *sight) error {
 		return err
 	}
 	return a.leaveClosed(ctx, s)
-}
-
-// askToStop stops the guest: it is asked, and forced when grace is over, which
-// counts from the first time that it was asked. The wait ends early when what
-// is wanted may have changed.
-func (a *Agent) askToStop(ctx context.Context, j job, s *sight, grace time.Duration) error {
-	now := a.config.Clock()
-	if s.guest.askedAt.IsZero() {
-		s.guest.askedAt = now
-	}
-	left := max(0, grace-now.Sub(s.guest.askedAt))
-	if !a.still(s) {
-		return errAgain
-	}
-	if left > 0 && s.vm != nil {
-		a.resumeForShutdown(ctx, s)
-	}
-	a.log.Info("stopping VM", "vm", s.row.VM, "id", s.id, "grace", left)
-	within, cancel := context.WithCancel(ctx)
-	defer cancel()
-	done := make(chan struct{})
-	watched := make(chan struct{})
-	go func() {
-		defer close(watched)
-		select {
-		case <-j.touched:
-			cancel()
-		case <-done:
-		}
-	}()
-	var ending plugins.Ending
-	var err error
-	act := func() { ending, err = a.stop(within, s.id, left) }
-	if left > 0 {
-		a.apart(act)
-	} else {
-		act()
-	}
-	close(done)
-	<-watched
-	if err != nil && ctx.Err() == nil && within.Err() != nil {
-		return errAgain
-	}
-	if ending != plugins.EndedBefore {
-		s.guest.ending = endingText(ending, grace)
-		a.log.Info("VM stopped", "vm", s.row.VM, "id", s.id, "by", ending)
-	}
-	return err
 }
 
 func (a *Agent) stop(ctx context.Context, id string, grace time.Duration) (plugins.Ending, error) {
@@ -502,6 +468,9 @@ func (a *Agent) runningReport(s *sight) fsm.InstanceReport {
 	probe, _ := a.domains.machine()
 	r.StartedAt, r.Acceleration, r.Simulated, r.SpecRevision = d.StartedAt, d.Acceleration, probe.Info.Simulated, d.SpecRevision
 	r.Restarts, r.CPUModel, r.AsAdopted = max(r.Restarts, s.guest.restarts), printable(d.CPUModel), d.AsAdopted
+	if s.view.ClusterVersion() >= fsm.VersionGuestSettings {
+		r.AddressBits = d.AddressBits
+	}
 	for _, address := range d.Addresses {
 		r.Addresses = append(r.Addresses, printable(address))
 	}
@@ -538,6 +507,7 @@ func (a *Agent) reportUnreachable(ctx context.Context, row *api.Instance, lost e
 	r := reportOf(row, row.State, printable(unreachablePrefix+lost.Error()))
 	r.StartedAt, r.Addresses, r.Acceleration, r.SpecRevision, r.Drift = row.StartedAt, row.Addresses, row.Acceleration, row.SpecRevision, row.Drift
 	r.Pending, r.CPUModel, r.AsAdopted = row.Pending, row.CPUModel, row.AsAdopted
+	r.AddressBits = row.AddressBits
 	return a.report(ctx, row, r)
 }
 
@@ -582,7 +552,7 @@ func (a *Agent) owns(row *api.Instance) bool {
 }
 
 func sameReport(row *api.Instance, r fsm.InstanceReport) bool {
-	return row.State == r.State && row.Reason == r.Reason && row.StartedAt.Equal(r.StartedAt) &&
+	return row.State == r.State && row.Reason == r.Reason && row.StartedAt.Equal(r.StartedAt) && row.AddressBits == r.AddressBits &&
 		slices.Equal(row.Addresses, r.Addresses) && row.Acceleration == r.Acceleration && row.CPUModel == r.CPUModel && row.Simulated == r.Simulated &&
 		row.SpecRevision == r.SpecRevision && slices.Equal(row.Drift, r.Drift) && slices.Equal(row.Pending, r.Pending) && row.Restarts >= r.Restarts && row.RestartedTask == r.RestartedTask &&
 		maps.Equal(row.StoredSecrets, r.StoredSecrets) && row.AsAdopted == r.AsAdopted && !(row.Adopting && r.Adopted) && gaveUp(row) == r.GaveUp

@@ -8,6 +8,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/plugins"
 )
 
 const (
@@ -107,7 +108,7 @@ func (a *Agent) openedGone(ctx context.Context) (ids []string, gone bool) {
 }
 
 // shutDownAll asks guests to shut down, all at once, and ends those that do not within
-// Timings.StopGrace.
+// their shutdown timeout.
 func (a *Agent) shutDownAll(ctx context.Context, all bool) error {
 	listed, err := a.domains.all()
 	if err != nil {
@@ -130,15 +131,34 @@ func (a *Agent) shutDownAll(ctx context.Context, all bool) error {
 
 // shutDown ends a guest, and writes down that nobody typed "poweroff" in it.
 func (a *Agent) shutDown(ctx context.Context, id string) error {
-	if _, err := a.stop(ctx, id, a.config.Timings.StopGrace); err != nil {
+	grace := a.leaveGrace(id)
+	ending, err := a.stop(ctx, id, grace)
+	if err != nil {
 		return err
 	}
-	one, ok := a.records.find(id)
-	if !ok {
-		return nil
+	if ending == plugins.EndedByForce {
+		a.log.Warn("force stopped a VM that did not shut down; consider a longer shutdown_timeout", "id", id, "timeout", grace)
 	}
-	one.Left = true
-	return a.records.put(id, one)
+	return a.noteRequestedEnd(id)
+}
+
+// leaveGrace is how long a guest gets to shut down when its node stops.
+func (a *Agent) leaveGrace(id string) time.Duration {
+	s, _ := a.look(id) // the rows are enough
+	var options api.ShutdownOptions
+	if s.row != nil && s.row.Shutdown != nil {
+		options = *s.row.Shutdown
+	}
+	return a.newStopRequest(s, "", options).grace
+}
+
+// LongestShutdown is the longest time that Leave may wait for a guest to shut down.
+func (a *Agent) LongestShutdown() time.Duration {
+	longest := a.config.Timings.StopGrace
+	for i := range fsm.Instances.By(a.view(), "owner", a.config.Name) {
+		longest = max(longest, a.leaveGrace(i.Name))
+	}
+	return longest
 }
 
 // errLeaving refuses what would begin on a node that is being stopped.

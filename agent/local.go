@@ -27,6 +27,8 @@ type LocalVM struct {
 	// lease or its storage, or the node's BMC would switch the host off. An older agent does not send it, which
 	// reads as false. The package's scripts depend on it.
 	OutlivesAgent bool `json:"outlives_agent"`
+
+	ShutdownTimeout time.Duration `json:"shutdown_timeout_ns,omitzero"` // 0: the default
 }
 
 // LocalVMs lists the VMs that this node owns by its replica, by tenant and name. It fails
@@ -45,6 +47,7 @@ func (a *Agent) LocalVMs() ([]LocalVM, error) {
 		if s.here {
 			one.State = s.domain.State
 		}
+		one.ShutdownTimeout = s.vm.OwnShutdownTimeout(s.row)
 		board := fsm.Boards.Get(a.view(), a.config.Name)
 		one.OutlivesAgent = !s.executing() || row.Guard == "" && (board == nil || board.Manual)
 		if s.ask != nil {
@@ -65,6 +68,18 @@ func (a *Agent) LocalVMs() ([]LocalVM, error) {
 // is CodeConflict while somebody leads, and for a VM that another node may have by now. One
 // whose disks others see is stopped where it runs, and not started.
 func (a *Agent) AskPower(ctx context.Context, tenant, name, power string, force bool) error {
+	return a.askPower(ctx, tenant, name, power, api.ShutdownOptions{Force: force && power == api.PowerOff})
+}
+
+// AskShutdown is AskPower for a stop with options. If the guest may not be forced and keeps running, its power returns to on.
+func (a *Agent) AskShutdown(ctx context.Context, tenant, name string, options api.ShutdownOptions) error {
+	if err := options.Validate(); err != nil {
+		return err
+	}
+	return a.askPower(ctx, tenant, name, api.PowerOff, options)
+}
+
+func (a *Agent) askPower(ctx context.Context, tenant, name, power string, options api.ShutdownOptions) error {
 	if power != api.PowerOn && power != api.PowerOff {
 		return api.Invalid("power", "invalid value %.64q", power).Allow("on, off")
 	}
@@ -76,7 +91,7 @@ func (a *Agent) AskPower(ctx context.Context, tenant, name, power string, force 
 	if s.vm.On() == on && s.executing() == on {
 		return nil
 	}
-	one := ask{Power: power, Force: force && !on, Gen: s.row.Gen, Revision: s.vm.Modified, At: a.config.Clock().UTC()}
+	one := ask{Power: power, ShutdownOptions: options, Gen: s.row.Gen, Revision: s.vm.Modified, At: a.config.Clock().UTC()}
 	if s.executing() {
 		one.From = s.domain.StartedAt
 	}
@@ -86,7 +101,7 @@ func (a *Agent) AskPower(ctx context.Context, tenant, name, power string, force 
 	if s.row.Asked != nil {
 		one.At = later(one.At, s.row.Asked.At)
 	}
-	a.log.Info("local power request while the cluster has no leader", "vm", s.row.VM, "id", s.id, "power", power, "force", force)
+	a.log.Info("local power request while the cluster has no leader", "vm", s.row.VM, "id", s.id, "power", power, "force", options.Force)
 	if err := a.asks.put(s.id, one); err != nil {
 		return err
 	}
@@ -212,6 +227,9 @@ func (a *Agent) handIn(ctx context.Context) error {
 		for id, one := range left {
 			if !a.leased() {
 				break // nobody leads, or knows this node
+			}
+			if a.stopsLocally(id, one) {
+				continue
 			}
 			if err := a.handInOne(ctx, id, one); err != nil {
 				a.log.Debug("cannot submit local power request to the cluster yet", "id", id, "error", err)

@@ -268,6 +268,10 @@ func (a *Agent) nodeReport(ctx context.Context, row *api.Node, epoch uint64) (re
 		}
 		report.Hypervisor.Healthy, report.Hypervisor.Reason = false, printable(lost.Error())
 	}
+	report.Resources = row.Resources
+	if lost == nil {
+		report.Resources = a.nodeResources(ctx, row)
+	}
 	view := a.view()
 	report.Pools = a.poolStatuses(ctx, view)
 	report.Network = a.nodeNetwork(ctx, view)
@@ -341,7 +345,7 @@ func (a *Agent) measurePool(ctx context.Context, storage plugins.Storage, spec p
 // nodeChanges compares a report with what is known: whether free space moved
 // by as much as counts (the size of a pool that others write to moves with it), and whether anything else is new.
 func nodeChanges(row *api.Node, report fsm.NodeReport) (free, other bool) {
-	if !slices.Equal(row.CPUFeatures, report.CPUFeatures) || row.Hardware != report.Hardware {
+	if !slices.Equal(row.CPUFeatures, report.CPUFeatures) || row.Hardware != report.Hardware || !row.Resources.Equal(&report.Resources) {
 		return false, true
 	}
 	if row.Hypervisor != report.Hypervisor || row.Capacity != report.Capacity || !slices.Equal(row.CPUModels, report.CPUModels) || len(row.Pools) != len(report.Pools) || !row.Network.Equal(&report.Network) {

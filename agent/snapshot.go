@@ -293,9 +293,16 @@ func (a *Agent) revertSnapshot(ctx context.Context, o *operation) error {
 		}
 	}
 	if row.Memory {
-		return a.continueGuest(ctx, o, spec)
+		if err := a.continueGuest(ctx, o, spec); err != nil {
+			return err
+		}
 	}
-	return nil
+	if o.guest.forced && o.guest.askedBy == o.task.Name {
+		done := *o.task
+		done.Result, err = api.EncodeResult(map[string]string{"guest": o.guest.ending})
+		o.task = &done
+	}
+	return err
 }
 
 // putBack takes the next step of a revert up to the VM's definition. What the
@@ -307,11 +314,7 @@ func (a *Agent) putBack(ctx context.Context, o *operation, row *api.Snapshot, sp
 		return err
 	}
 	if o.executing() {
-		o.step(ctx, 10, "stopping the VM")
-		if _, err := a.stop(ctx, o.id, 0); err != nil {
-			return err
-		}
-		return a.settle(ctx)
+		return a.stopForRevert(ctx, o)
 	}
 	if safety != "" {
 		switch before := o.snapshotRow(safety); {

@@ -17,7 +17,11 @@ import (
 func (a *Agent) reconcileTask(ctx context.Context, name string) error {
 	view := a.view()
 	t := fsm.Tasks.Get(view, name)
-	if t == nil || !a.mineNow(t) {
+	if t == nil {
+		return nil
+	}
+	if !a.mineNow(t) {
+		a.interruptShutdown(view, t)
 		return nil
 	}
 	verb, known := api.LookupTaskVerb(t.Verb)
@@ -105,10 +109,6 @@ func (a *Agent) progress(ctx context.Context, t *api.Task, percent int, step str
 	return a.proposeTask(ctx, fsm.ReportTask.Entry(r))
 }
 
-type restartArgs struct {
-	Force bool `json:"force"`
-}
-
 // restart carries out a restart task one step. The record says which start of
 // the guest is to be stopped, so that after a crash of the agent the guest is
 // not stopped a second time. busy is set while the VM is the task's.
@@ -116,7 +116,7 @@ func (a *Agent) restart(ctx context.Context, j job, s *sight, t *api.Task) (busy
 	if s.row.RestartedTask == t.Name {
 		return false, a.finish(ctx, t, api.TaskDone, nil)
 	}
-	var args restartArgs
+	var args api.ShutdownOptions
 	if len(t.Args) > 0 {
 		if err := json.Unmarshal(t.Args, &args); err != nil {
 			return false, a.finish(ctx, t, api.TaskFailed, api.Invalid("args", "cannot be parsed: %v", err).Allow(`{"force": true}`))
@@ -142,12 +142,12 @@ func (a *Agent) restart(ctx context.Context, j job, s *sight, t *api.Task) (busy
 		if err := a.progress(ctx, t, 10, "stopping the VM"); err != nil {
 			return true, err
 		}
-		grace := a.config.Timings.StopGrace
-		if args.Force {
-			grace = 0
-		}
-		if err := a.askToStop(ctx, j, s, grace); err != nil {
+		failure, err := a.stopForTask(ctx, j, s, t)
+		if err != nil {
 			return true, err
+		}
+		if failure != nil {
+			return true, a.failRestart(ctx, s, t, failure)
 		}
 		if s.guest.ending != "" {
 			if err := a.progress(ctx, t, 50, "the VM was "+s.guest.ending); err != nil {
@@ -166,6 +166,17 @@ func (a *Agent) restart(ctx context.Context, j job, s *sight, t *api.Task) (busy
 		return true, errAgain
 	}
 	return false, nil // it is off: the start is that of any VM
+}
+
+// failRestart ends a restart whose guest keeps running. If the guest shuts down later, it stays off.
+func (a *Agent) failRestart(ctx context.Context, s *sight, t *api.Task, failure *api.Error) error {
+	one, _ := a.records.find(s.id)
+	one.Restart = ""
+	one.RestartFrom = time.Time{}
+	if err := a.records.put(s.id, one); err != nil {
+		return err
+	}
+	return a.finish(ctx, t, api.TaskFailed, failure)
 }
 
 // releaseRestarts gives restarts back whose start failed.

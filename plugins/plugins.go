@@ -87,6 +87,7 @@ type Domain struct {
 	StartedAt    time.Time
 	Acceleration string
 	CPUModel     string   // that the executing guest was started with
+	AddressBits  int      // likewise; see CPUSpec
 	Addresses    []string // that the hypervisor knows without asking the guest long
 	Drift        []string // what was changed behind our back: "memory_bytes: 512 MiB, wanted 256 MiB"
 	Pending      []string // what of the spec that Update was given last waits for the next start, or for the guest

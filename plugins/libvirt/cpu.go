@@ -15,6 +15,20 @@ type cpuXML struct {
 	Topology *topologyXML    `xml:"topology"`
 	NUMA     *numaXML        `xml:"numa"`
 	Features []cpuFeatureXML `xml:"feature"`
+	Address  *maxPhysAddrXML `xml:"maxphysaddr"`
+}
+
+type maxPhysAddrXML struct {
+	Mode string `xml:"mode,attr"`
+	Bits int    `xml:"bits,attr,omitempty"`
+}
+
+// addressBits is the width of the guest's physical addresses; 0: QEMU's default. The CPU may be nil.
+func (c *cpuXML) addressBits() int {
+	if c == nil || c.Address == nil {
+		return 0
+	}
+	return c.Address.Bits
 }
 
 type cpuModelXML struct {
@@ -63,9 +77,9 @@ func levels() []struct {
 }
 
 // optionalFeatures are in no level of x86-64, or not in the lower ones, and are added where all nodes have them: the
-// speculation controls of Intel and AMD, PCID, which makes page table isolation cheaper, and AES.
+// speculation controls of Intel and AMD, PCID, which makes page table isolation cheaper, AES, and pages of 1 GiB.
 func optionalFeatures() []string {
-	return []string{"aes", "amd-ssbd", "amd-stibp", "ibpb", "ibrs", "invpcid", "md-clear", "pcid", "smap", "smep",
+	return []string{"aes", "amd-ssbd", "amd-stibp", "ibpb", "ibrs", "invpcid", "md-clear", "pcid", "pdpe1gb", "smap", "smep",
 		"spec-ctrl", "ssbd", "stibp", "virt-ssbd"}
 }
 
@@ -86,6 +100,13 @@ func (c *cpuXML) require(features []string) {
 		if feature := (cpuFeatureXML{Policy: "require", Name: f}); !slices.Contains(c.Features, feature) { // libvirt refuses one twice
 			c.Features = append(c.Features, feature)
 		}
+	}
+}
+
+// allowNesting adds the virtualization extensions of both vendors. At the start, libvirt keeps those that the host has.
+func (c *cpuXML) allowNesting() {
+	for _, name := range []string{"vmx", "svm", "npt", "nrip-save"} {
+		c.Features = append(c.Features, cpuFeatureXML{Policy: "optional", Name: name})
 	}
 }
 
@@ -126,9 +147,15 @@ func buildCPU(spec plugins.DomainSpec, virtType string) *cpuXML {
 		}
 		c.Check = "partial" // more would refuse what the hypervisor itself adds
 		c.require(want.Require)
+		if want.Nested { // the other modes include the extensions wherever the host allows nesting
+			c.allowNesting()
+		}
 		for _, f := range want.Disable {
 			c.Features = append(c.Features, cpuFeatureXML{Policy: "disable", Name: f})
 		}
+	}
+	if want.AddressBits != 0 {
+		c.Address = &maxPhysAddrXML{Mode: "emulate", Bits: want.AddressBits}
 	}
 	if t := spec.Topology; t != (api.CPUTopology{}) {
 		c.Topology = &topologyXML{Sockets: t.Sockets, Dies: 1, Cores: t.Cores, Threads: t.Threads}

@@ -20,6 +20,15 @@ const (
 
 // Stop implements plugins.Hypervisor.
 func (h *Hypervisor) Stop(ctx context.Context, id string, grace time.Duration) (plugins.Ending, error) {
+	return h.stopGuest(ctx, id, grace, true)
+}
+
+// Shutdown implements plugins.Shutdowner.
+func (h *Hypervisor) Shutdown(ctx context.Context, id string, grace time.Duration) (plugins.Ending, error) {
+	return h.stopGuest(ctx, id, grace, false)
+}
+
+func (h *Hypervisor) stopGuest(ctx context.Context, id string, grace time.Duration, force bool) (plugins.Ending, error) {
 	if err := plugins.CheckID(id); err != nil {
 		return plugins.EndedBefore, err
 	}
@@ -48,6 +57,9 @@ func (h *Hypervisor) Stop(ctx context.Context, id string, grace time.Duration) (
 		now, err := h.look(ctx, c, id)
 		if err != nil || now == nil || !now.executing() || now.mark.Gen != f.mark.Gen {
 			return ignoreForeign(err)
+		}
+		if !force {
+			return plugins.ErrStillRunning
 		}
 		err = h.destroy(ctx, c, now)
 		if code := api.CodeOf(err); code == api.CodeNotFound || code == api.CodeConflict {

@@ -172,6 +172,15 @@ func (h *Hypervisor) Start(ctx context.Context, spec plugins.DomainSpec) error {
 // Stop implements plugins.Hypervisor. A guest that has booted is shut down by its
 // agent, unless its file systems are frozen; one that boots answers ACPI then.
 func (h *Hypervisor) Stop(ctx context.Context, id string, grace time.Duration) (plugins.Ending, error) {
+	return h.stopGuest(ctx, id, grace, true)
+}
+
+// Shutdown implements plugins.Shutdowner.
+func (h *Hypervisor) Shutdown(ctx context.Context, id string, grace time.Duration) (plugins.Ending, error) {
+	return h.stopGuest(ctx, id, grace, false)
+}
+
+func (h *Hypervisor) stopGuest(ctx context.Context, id string, grace time.Duration, force bool) (plugins.Ending, error) {
 	if err := h.usable(ctx); err != nil {
 		return plugins.EndedBefore, err
 	}
@@ -202,6 +211,9 @@ func (h *Hypervisor) Stop(ctx context.Context, id string, grace time.Duration) (
 	now := h.asIs(d.record.Load())
 	if now == nil || !now.executing() || now.Spec.Gen != r.Spec.Gen {
 		return plugins.EndedBefore, nil // it ended, or another gen took its place, while this call waited
+	}
+	if ending == plugins.EndedByForce && !force {
+		return plugins.EndedBefore, plugins.ErrStillRunning
 	}
 	if now.Spec.Guarded {
 		if err := endProcess(ctx, h.cell(id, now.Spec.Gen)+process.Suffix); err != nil {

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"path"
 	"slices"
@@ -19,8 +20,9 @@ const (
 )
 
 const (
-	leaveTimeout   = 2 * time.Minute // for guests to shut down and the cluster to know
-	SystemdTimeout = 5 * time.Second // for its answer
+	leaveTimeout   = time.Minute      // after the guests have shut down, for the cluster to know
+	exitTimeout    = 80 * time.Second // after that, for the process to end
+	SystemdTimeout = 5 * time.Second  // for its answer
 )
 
 // stopped is why this process was told to end.
@@ -36,7 +38,11 @@ func (n *node) leave(ctx context.Context) {
 		return
 	}
 	n.logger.Info("node is stopping; shutting down VMs", "all", why.all)
-	within, cancel := context.WithTimeout(ctx, leaveTimeout)
+	limit := n.agent.LongestShutdown() + leaveTimeout
+	if err := notifySystemd(n.process.Env, fmt.Sprintf("EXTEND_TIMEOUT_USEC=%d", (limit+exitTimeout).Microseconds())); err != nil {
+		n.logger.Warn("systemd may end the agent before its VMs have shut down", "error", err)
+	}
+	within, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	if err := n.agent.Leave(within, why.all); err != nil {
 		n.logger.Warn("this node's VMs can start on other nodes only after its lease expires", "error", err)

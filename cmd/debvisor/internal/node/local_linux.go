@@ -21,10 +21,11 @@ const localSocket = "local.sock"
 
 // The services of localSocket.
 const (
-	LocalList    = "list"    // the answer is a list of agent.LocalVM
-	LocalPower   = "power"   // argument: LocalRequest
-	LocalConsole = "console" // argument: LocalRequest
-	LocalKey     = "key"     // argument: name of an admin key; the answer is an api.ShownSecret
+	LocalList     = "list"     // the answer is a list of agent.LocalVM
+	LocalPower    = "power"    // argument: LocalRequest
+	LocalShutdown = "shutdown" // LocalPower with Shutdown, which an older agent would ignore
+	LocalConsole  = "console"  // argument: LocalRequest
+	LocalKey      = "key"      // argument: name of an admin key; the answer is an api.ShownSecret
 )
 
 // LogAnswerBytes limits an answer on localSocket.
@@ -37,6 +38,8 @@ type LocalRequest struct {
 	Power  string `json:"power,omitzero"`
 	Force  bool   `json:"force,omitzero"`
 	Replay bool   `json:"replay,omitzero"`
+
+	Shutdown api.ShutdownOptions `json:"shutdown,omitzero"`
 }
 
 // serveLocal lets root of this machine manage its VMs while nobody leads. A socket that
@@ -75,7 +78,7 @@ func (n *node) openLocal(ctx context.Context, _ net.Conn, in tunnel.Request) (fu
 		return nil, api.Invalid("argument", "cannot be parsed: %v", err)
 	}
 	switch in.Service {
-	case LocalPower:
+	case LocalPower, LocalShutdown:
 		return func(context.Context, net.Conn) {}, n.askPower(ctx, vm)
 	case LocalConsole:
 		console, err := n.agent.LocalConsole(ctx, vm.Tenant, vm.Name, vm.Replay)
@@ -87,7 +90,13 @@ func (n *node) openLocal(ctx context.Context, _ net.Conn, in tunnel.Request) (fu
 // askPower starts or stops a VM while nobody leads. Without a leader an agent that starts
 // again knows only what the last snapshot has: one is taken that has this VM.
 func (n *node) askPower(ctx context.Context, vm LocalRequest) error {
-	if err := n.agent.AskPower(ctx, vm.Tenant, vm.Name, vm.Power, vm.Force); err != nil {
+	var err error
+	if vm.Shutdown.Custom() {
+		err = n.agent.AskShutdown(ctx, vm.Tenant, vm.Name, vm.Shutdown)
+	} else {
+		err = n.agent.AskPower(ctx, vm.Tenant, vm.Name, vm.Power, vm.Force)
+	}
+	if err != nil {
 		return err
 	}
 	if err := n.server.Snapshot(ctx); err != nil {

@@ -39,6 +39,7 @@ func (r *placementRound) Move(vm *api.VM, from string, args api.MigrateArgs, now
 	m := place.Move{From: from, To: args.Node, CopyStorage: args.CopyStorage}
 	if i := fsm.Instances.Get(r.view, vm.ID); i != nil {
 		m.CPUModel = i.CPUModel
+		m.AddressBits = i.AddressBits
 	}
 	d := r.cluster.DecideMove(vm, m, now)
 	if d.Node != "" {
@@ -61,6 +62,7 @@ func pictureOf(view *fsm.View) place.Input {
 
 		Recovering: map[string]bool{},
 		Witnessed:  map[string]bool{},
+		Dedicated:  dedicatedIn(view),
 	}
 	for rep := range fsm.Replications.All(view) {
 		for _, id := range rep.VMs {
@@ -236,4 +238,25 @@ func devicesIn(view *fsm.View) place.Devices {
 		}
 	}
 	return d
+}
+
+// dedicatedIn collects the claims on CPUs and huge pages for placement.
+func dedicatedIn(view *fsm.View) map[string]map[string]*api.DedicatedClaim {
+	claims := map[string]map[string]*api.DedicatedClaim{}
+	add := func(node, id string, claim *api.DedicatedClaim) {
+		if claim == nil {
+			return
+		}
+		if claims[node] == nil {
+			claims[node] = map[string]*api.DedicatedClaim{}
+		}
+		claims[node][id] = claim
+	}
+	for i := range fsm.Instances.All(view) {
+		add(i.Owner, i.Name, i.Dedicated)
+		if m := i.Migration; m != nil {
+			add(m.To, i.Name, m.Dedicated)
+		}
+	}
+	return claims
 }
