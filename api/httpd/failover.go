@@ -133,6 +133,10 @@ func (x *exchange) failoverArgs(name string, planOnly bool) (key string, args ap
 		err = api.Invalid("to", "cannot be combined with back")
 	case args.Point != 0 && !args.Force && !args.Test:
 		err = api.Invalid("point", "is only for forced failovers and tests")
+	case args.Shutdown.Force || args.Shutdown.Custom() && (args.Test || args.Force):
+		err = api.Invalid("shutdown", "accepts only grace_ns and no_force, and only for a graceful failover")
+	case args.Shutdown.Validate() != nil:
+		err = args.Shutdown.Validate()
 	case args.Keep && !args.Test:
 		err = api.Invalid("keep", "is only for tests")
 	case args.VMs != nil && (len(*args.VMs) == 0 || len(*args.VMs) > api.PlanVMsMax):
@@ -206,7 +210,7 @@ func (x *exchange) beginFailover(in *recoveryChangeInput) error {
 		x.lost = append(x.lost, api.PlanWarning+"vm "+vm.Name+" does not start: "+vm.Reason)
 	}
 	request := fsm.FailoverRequest{PlanKey: fsm.PlanKey{Plan: key}, Mode: p.Mode, To: p.To, Point: args.Point, Reason: args.Reason,
-		VMs: args.VMs, Keep: args.Keep}
+		VMs: args.VMs, Keep: args.Keep, Shutdown: args.Shutdown}
 	return x.change(in.Plan, fsm.BeginFailover.Entry(request), func(out fsm.Outcome) error {
 		return x.stored(http.StatusOK, x.s.resources[api.KindFailover], out.Key, out)
 	})

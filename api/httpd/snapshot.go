@@ -21,6 +21,8 @@ type snapshotBody struct {
 // putBackBody asks for a revert.
 type putBackBody struct {
 	Safety string `json:"safety,omitempty" doc:"name of a disk snapshot to take before rolling back; default: none"`
+
+	Shutdown api.ShutdownOptions `json:"shutdown,omitempty" doc:"how a running guest is stopped"`
 }
 
 // snapshotInput are the parameters of a verb on a snapshot of a VM.
@@ -105,7 +107,11 @@ func (x *exchange) revertSnapshot(in *snapshotInput) error {
 	if err := x.mayRestore(in.Name, in.Snapshot); err != nil {
 		return err
 	}
-	return x.guestTask(in.Plan, in.Name, api.TaskSnapshotRevert, api.SnapshotRevertArgs{Name: in.Snapshot, Safety: body.Safety})
+	args := api.SnapshotRevertArgs{Name: in.Snapshot, Safety: body.Safety, Shutdown: body.Shutdown}
+	if x.s.cfg.Cluster.State().Read().ClusterVersion() < fsm.VersionGuestSettings {
+		args.Shutdown.Force = false // those versions always force
+	}
+	return x.guestTask(in.Plan, in.Name, api.TaskSnapshotRevert, args)
 }
 
 func (x *exchange) deleteSnapshot(in *snapshotInput) error {

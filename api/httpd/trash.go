@@ -114,6 +114,10 @@ func notRestored(view *fsm.View, item *api.TrashItem) (lost []string) {
 					strings.Join(append([]string{was.MAC}, was.Addresses...), " ")))
 			}
 		}
+		if was := item.VM; was.DedicatedCPUs != vm.DedicatedCPUs || was.HugePages != vm.HugePages ||
+			was.NestedVirtualization != vm.NestedVirtualization {
+			lost = append(lost, "dedicated_cpus, huge_pages or nested_virtualization is turned off, because it is not available now")
+		}
 		if item.Node != "" && fsm.Nodes.Get(view, item.Node) == nil {
 			lost = append(lost, "its TPM state, UEFI variables and snapshot memory were on node "+item.Node+", which was removed")
 		}

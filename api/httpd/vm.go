@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net/http"
 	"slices"
+	"time"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
@@ -19,7 +20,9 @@ type vmInput struct {
 
 // forceBody is the body of stop and restart.
 type forceBody struct {
-	Force bool `json:"force,omitempty" doc:"force stop the VM instead of shutting it down gracefully"`
+	Force   bool          `json:"force,omitempty" doc:"force stop the VM instead of shutting it down gracefully"`
+	Grace   time.Duration `json:"grace_ns,omitempty" doc:"time that the guest gets to shut down; default: the VM's shutdown timeout"`
+	NoForce bool          `json:"no_force,omitempty" doc:"after that time, fail and leave the guest running instead of force stopping it"`
 }
 
 func (s *Server) registerVMs() error {
@@ -90,11 +93,18 @@ func (x *exchange) drill(in *vmInput) error {
 }
 
 // power sets what the user wants of the VM's power. A forced stop is a task,
-// whose entry sets the power as well.
+// whose entry sets the power as well. A stop with other options is a task that sets it at its end.
 func (x *exchange) power(in *vmInput, power string) error {
 	var body forceBody
 	if err := x.decodeOptional(&body); err != nil {
 		return err
+	}
+	custom := api.ShutdownOptions(body).Custom()
+	if custom && power == api.PowerOn {
+		return api.Errorf(api.CodeInvalid, "grace_ns and no_force are not valid for start").Allow("omit them")
+	}
+	if custom {
+		return x.vmTask(in, api.TaskShutdown, body)
 	}
 	if body.Force && power == api.PowerOff {
 		return x.vmTask(in, api.TaskStop, body)

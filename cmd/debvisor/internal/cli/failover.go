@@ -100,6 +100,7 @@ func beginFailoverCommand(a *app, args api.FailoverArgs, cmd *cobra.Command) *co
 		cmd.Flags().BoolVar(&f.args.Keep, "keep", false, "keep the clones running until \"debvisor failover end-test\"")
 	} else {
 		cmd.Flags().BoolVar(&f.args.Force, "force", false, "fail over without the owner; the VMs may then run in two regions")
+		shutdownFlags(cmd, &f.args.Shutdown)
 	}
 	if !args.Back {
 		cmd.Flags().StringVar(&f.args.To, "to", "", "target region (default: the first that is healthy, has a point and has room)")
@@ -147,6 +148,7 @@ func (a *app) failOver(ctx context.Context, c *client.Client, cmd *cobra.Command
 	if ok, err := a.confirmFailover(cmd, p, f.yes); err != nil || !ok {
 		return err
 	}
+	f.timeout = f.plus(f.args.Shutdown.Grace).timeout
 	if !f.args.Back {
 		f.args.To = p.To // the target that was confirmed
 	}

@@ -87,30 +87,42 @@ func (l *local) powerCommand(power string) *cobra.Command {
 	if power == api.PowerOff {
 		verb, short = "stop", "Stop VMs of this node while the cluster has no leader"
 	}
-	var force bool
+	var how api.ShutdownOptions
 	var w waiting
 	cmd := &cobra.Command{
 		Use: verb + " NAME...", Short: short, Example: "  debvisor local vm " + verb + " web", Args: atLeastOne("NAME"), ValidArgsFunction: l.complete,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return l.forEach(args, func(name string) error {
-				conn, err := l.dial(cmd, node.LocalPower, node.LocalRequest{Tenant: l.tenantName(), Name: name, Power: power, Force: force})
+				service := node.LocalPower
+				if how.Custom() {
+					service = node.LocalShutdown
+				}
+				conn, err := l.dial(cmd, service, node.LocalRequest{Tenant: l.tenantName(), Name: name, Power: power, Force: how.Force, Shutdown: how})
 				if err != nil {
 					return err
 				}
 				_ = conn.Close()
-				return l.afterPower(cmd, &w, name, power)
+				return l.afterPower(cmd, &w, name, power, how)
 			})
 		},
 	}
 	w.flags(cmd)
 	if power == api.PowerOff {
-		cmd.Flags().BoolVar(&force, "force", false, "force stop the VM without a guest shutdown")
+		cmd.Flags().BoolVar(&how.Force, "force", false, "force stop the VM without a guest shutdown")
+		shutdownFlags(cmd, &how)
 	}
 	return cmd
 }
 
 // afterPower waits until the guest is as it was asked for.
-func (l *local) afterPower(cmd *cobra.Command, w *waiting, name, power string) error {
+func (l *local) afterPower(cmd *cobra.Command, w *waiting, name, power string, how api.ShutdownOptions) error {
+	if power == api.PowerOff {
+		vm, err := l.find(cmd, name)
+		if err != nil {
+			return err
+		}
+		w = w.covering(&api.VM{ShutdownTimeout: vm.ShutdownTimeout}, how)
+	}
 	over := time.NewTimer(w.timeout)
 	defer over.Stop()
 	look := time.NewTicker(localLook)
@@ -124,6 +136,11 @@ func (l *local) afterPower(cmd *cobra.Command, w *waiting, name, power string) e
 		switch {
 		case !w.wait:
 			return l.result(vm, "vm %s: power %s", clean(name), vm.Power)
+		case runs && how.NoForce && vm.Power == api.PowerOn:
+			return api.Errorf(api.CodeConflict, "did not shut down in time, and keeps running").On(api.KindVM, api.Key(vm.Tenant, vm.Name)).
+				Do("check its console, and retry with a longer --grace or without --no-force")
+		case !runs && power == api.PowerOff && vm.Note != "" && !how.Force:
+			return l.result(vm, "vm %s is %s: %s", clean(name), vm.State, clean(vm.Note))
 		case runs == (power == api.PowerOn):
 			return l.result(vm, "vm %s is %s", clean(name), vm.State)
 		}

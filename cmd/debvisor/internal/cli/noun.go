@@ -47,6 +47,9 @@ type noun[R any] struct {
 	more func(ctx context.Context, c *client.Client, tenant string, rows []R) error
 	// details renders what show prints below the fields; nil: nothing.
 	details func(ctx context.Context, a *app, c *client.Client, row *R, o client.ReadOptions) string
+
+	// beforeRemove runs once a deletion is confirmed; nil: nothing does. done skips the deletion or its plan.
+	beforeRemove func(ctx context.Context, c *client.Client, name string, plan bool, remove func(...client.Option) error) (done bool, _ error)
 }
 
 // object ties a struct to the methods of its pointer.
@@ -432,7 +435,13 @@ func (n *noun[R]) deleteCommand(a *app, what string) *cobra.Command {
 				}
 			}
 			return a.forEach(args, func(name string) error {
-				planned, err := change.do(a, func(o ...client.Option) error { return n.remove(ctx, c, a.scope(n.kind), name, o...) })
+				remove := func(o ...client.Option) error { return n.remove(ctx, c, a.scope(n.kind), name, o...) }
+				if n.beforeRemove != nil {
+					if done, err := n.beforeRemove(ctx, c, name, change.plan, remove); done || err != nil {
+						return err
+					}
+				}
+				planned, err := change.do(a, remove)
 				if err != nil || planned {
 					return err
 				}

@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"slices"
 	"strings"
 	"time"
@@ -145,8 +146,13 @@ func (a *app) settleSnapshot(ctx context.Context, c *client.Client, w *waiting, 
 	}
 	ctx, cancel := context.WithTimeout(ctx, w.timeout)
 	defer cancel()
-	if _, err := a.waitTask(ctx, c, action.Task.Name); err != nil {
+	task, err := a.waitTask(ctx, c, action.Task.Name)
+	if err != nil {
 		return err
+	}
+	var result struct{ Guest string }
+	if json.Unmarshal(task.Result, &result) == nil && result.Guest != "" {
+		a.notef("the VM was %s", clean(result.Guest))
 	}
 	return a.result(action, format, args...)
 }
@@ -248,10 +254,11 @@ func revertSnapshotCommand(a *app) *cobra.Command {
 	var ch change
 	var w waiting
 	var sure, safe bool
+	var how api.ShutdownOptions
 	cmd := &cobra.Command{
 		Use: "revert VM NAME", Short: "Roll back a VM to a snapshot",
-		Long: `Rolls back a VM's disks and definition to a snapshot. A running VM is force
-stopped first. If the snapshot includes RAM, the guest resumes from it;
+		Long: `Rolls back a VM's disks and definition to a snapshot. A running VM is shut
+down first. If the snapshot includes RAM, the guest resumes from it;
 otherwise the VM boots if its power is set to on. Data written since the
 snapshot is lost, unless --safety saves it in another snapshot.`,
 		Example: "  debvisor vm snapshot revert web before-upgrade --plan\n  debvisor vm snapshot revert web before-upgrade --safety",
@@ -267,25 +274,27 @@ snapshot is lost, unless --safety saves it in another snapshot.`,
 					return err
 				}
 			}
-			safety := ""
+			revert := api.SnapshotRevertArgs{Name: args[1], Shutdown: how}
 			if safe {
-				safety = "before-revert-" + a.now().UTC().Format("20060102-150405")
+				revert.Safety = "before-revert-" + a.now().UTC().Format("20060102-150405")
 			}
 			var action *api.Action
 			planned, err := ch.do(a, func(o ...client.Option) (err error) {
-				action, err = c.RevertSnapshot(ctx, a.tenantName(), args[0], args[1], safety, o...)
+				action, err = c.RevertSnapshotWith(ctx, a.tenantName(), args[0], revert, o...)
 				return err
 			})
 			if err != nil || planned {
 				return err
 			}
-			return a.settleSnapshot(ctx, c, &w, action, "vm %s rolled back to snapshot %s", clean(args[0]), clean(args[1]))
+			return a.settleSnapshot(ctx, c, w.covering(action.VM, how), action, "vm %s rolled back to snapshot %s", clean(args[0]), clean(args[1]))
 		}),
 	}
 	cmd.Flags().BoolVar(&safe, "safety", false, "take a snapshot of the disks before rolling back")
 	cmd.Flags().BoolVarP(&sure, "yes", "y", false, "do not ask for confirmation")
 	ch.flags(cmd)
 	w.flags(cmd)
+	cmd.Flags().BoolVar(&how.Force, "force", false, forceHelp)
+	shutdownFlags(cmd, &how)
 	return cmd
 }
 

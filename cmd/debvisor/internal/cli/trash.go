@@ -53,6 +53,7 @@ func trash() *noun[trashRow] {
 		})},
 		{title: "POOL", wide: true, value: stored(func(r *api.Replica) string { return r.Pool })},
 		{title: "NODE", wide: true, value: stored(func(r *api.Replica) string { return r.Node })},
+		{title: "FORCE STOPPED", wide: true, value: func(_ *app, r *trashRow) string { return yesNo(r.ForceStopped) }},
 		{title: "BY", wide: true, value: func(_ *app, r *trashRow) string { return dash(r.By) }},
 		{title: "ITEM", keep: true, value: func(_ *app, r *trashRow) string { return r.Name }},
 	}
@@ -127,10 +128,13 @@ A VM that was on starts again once its old guest has stopped.`,
 				a.notef("%s", clean(lost))
 			}
 			name := cmp.Or(as, item.Of)
+			if item.ForceStopped {
+				a.notef("vm %s was force stopped when it was deleted, because it did not shut down in time", name)
+			}
 			if item.VM == nil || !item.VM.On() || !w.wait {
 				return a.result(done, "%s %s is restored", item.Kind, name)
 			}
-			ctx, cancel := context.WithTimeout(ctx, w.timeout)
+			ctx, cancel := context.WithTimeout(ctx, w.covering(item.VM, api.ShutdownOptions{}).timeout) // its old guest may still run
 			defer cancel()
 			row, err := a.waitVM(ctx, c, item.Tenant, name, api.InstanceRunning)
 			if err != nil {

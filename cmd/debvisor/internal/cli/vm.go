@@ -102,6 +102,8 @@ func vms() *noun[vmRow] {
 			return cmp.Or(r.Firmware, "bios") + map[string]string{api.On: ", Secure Boot"}[r.SecureBoot] + map[bool]string{true: ", TPM"}[r.TPM]
 		}},
 		wideColumn("DEVICES", devicesText),
+		wideColumn("HARDWARE", hardwareText),
+		wideColumn("SHUTDOWN TIMEOUT", func(r *vmRow) string { return api.TimeSpan(api.ShutdownOptions{}.Timeout(&r.VM, r.Instance)) }),
 		{title: "ACCELERATION", wide: true, value: of(func(i *api.Instance) string { return i.Acceleration })},
 		{title: "CPU MODEL", wide: true, value: of(func(i *api.Instance) string { return i.CPUModel })},
 		{title: "RESTARTS", wide: true, value: of(func(i *api.Instance) string { return strconv.FormatUint(i.Restarts, 10) })},
@@ -204,7 +206,7 @@ func vmCommand(a *app) *cobra.Command {
 	protect := protectCommands(a, api.KindVM, n, func(v *api.VM) *bool { return &v.Protected })
 	cmd := n.command(a, createVMCommand(a), setVMCommand(a), diskCommand(a), nicCommand(a), cdromCommand(a), cloneVMCommand(a),
 		exportVMCommand(a), importVMCommand(a), adoptVMCommand(a), replicateVMCommand(a),
-		migrateCommand(a), trashingDelete(a, n, " with their own disks and snapshots"), renameVMCommand(a), protect[0], protect[1],
+		migrateCommand(a), deleteVMCommand(a, n), renameVMCommand(a), protect[0], protect[1],
 		snapshotCommand(a), guestCommand(a), consoleCommand(a), logCommand(a), screenshotCommand(a), vmStatsCommand(a))
 	cmd.AddCommand(vmIPCommand(a), vmSSHCommand(a))
 	cmd.AddCommand(append(powerCommands(a), labelVMCommand(a))...)

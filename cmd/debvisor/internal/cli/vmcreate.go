@@ -115,6 +115,7 @@ func (f *vmFlags) flags(a *app, cmd *cobra.Command) {
 		"fencing); fencing is untested on real hardware")
 	s.StringVar(&f.vm.Placement.Node, "node", "", "pin the VM to this node")
 	s.BoolVar(&f.off, "off", false, "create the VM without starting it")
+	tuningFlags(cmd, &f.vm)
 	f.seed.flags(cmd)
 	f.wait.flags(cmd)
 	_ = cmd.RegisterFlagCompletionFunc("image", a.completeNames(diskImages{}))

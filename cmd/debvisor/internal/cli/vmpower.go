@@ -14,31 +14,31 @@ func powerCommands(a *app) []*cobra.Command {
 	return []*cobra.Command{
 		powerCommand(a, power{
 			verb: "start", short: "Start VMs", wants: api.InstanceRunning,
-			do: func(ctx context.Context, c *client.Client, name string, _ bool, o ...client.Option) (*api.Action, error) {
+			do: func(ctx context.Context, c *client.Client, name string, _ api.ShutdownOptions, o ...client.Option) (*api.Action, error) {
 				return c.StartVM(ctx, a.tenantName(), name, o...)
 			},
 		}),
 		powerCommand(a, power{
 			verb: "stop", short: "Shut down VMs, or force stop them with --force", wants: api.InstanceStopped, canForce: true,
-			do: func(ctx context.Context, c *client.Client, name string, force bool, o ...client.Option) (*api.Action, error) {
-				return c.StopVM(ctx, a.tenantName(), name, force, o...)
+			do: func(ctx context.Context, c *client.Client, name string, how api.ShutdownOptions, o ...client.Option) (*api.Action, error) {
+				return c.StopVMWith(ctx, a.tenantName(), name, how, o...)
 			},
 		}),
 		powerCommand(a, power{
 			verb: "restart", short: "Restart VMs", wants: api.InstanceRunning, canForce: true,
-			do: func(ctx context.Context, c *client.Client, name string, force bool, o ...client.Option) (*api.Action, error) {
-				return c.RestartVM(ctx, a.tenantName(), name, force, o...)
+			do: func(ctx context.Context, c *client.Client, name string, how api.ShutdownOptions, o ...client.Option) (*api.Action, error) {
+				return c.RestartVMWith(ctx, a.tenantName(), name, how, o...)
 			},
 		}),
 		powerCommand(a, power{
 			verb: "pause", short: "Pause VMs; they keep their memory but use no CPU", wants: api.InstancePaused,
-			do: func(ctx context.Context, c *client.Client, name string, _ bool, o ...client.Option) (*api.Action, error) {
+			do: func(ctx context.Context, c *client.Client, name string, _ api.ShutdownOptions, o ...client.Option) (*api.Action, error) {
 				return c.PauseVM(ctx, a.tenantName(), name, o...)
 			},
 		}),
 		powerCommand(a, power{
 			verb: "resume", short: "Resume paused VMs", wants: api.InstanceRunning,
-			do: func(ctx context.Context, c *client.Client, name string, _ bool, o ...client.Option) (*api.Action, error) {
+			do: func(ctx context.Context, c *client.Client, name string, _ api.ShutdownOptions, o ...client.Option) (*api.Action, error) {
 				return c.ResumeVM(ctx, a.tenantName(), name, o...)
 			},
 		}),
@@ -50,12 +50,12 @@ type power struct {
 	verb, short string
 	wants       string // state in which the wait ends
 	canForce    bool
-	do          func(ctx context.Context, c *client.Client, name string, force bool, o ...client.Option) (*api.Action, error)
+	do          func(ctx context.Context, c *client.Client, name string, how api.ShutdownOptions, o ...client.Option) (*api.Action, error)
 }
 
 func powerCommand(a *app, p power) *cobra.Command {
 	var ch change
-	var force bool
+	var how api.ShutdownOptions
 	var w waiting
 	var cmd *cobra.Command
 	cmd = &cobra.Command{
@@ -64,17 +64,23 @@ func powerCommand(a *app, p power) *cobra.Command {
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
 			request := func(name string) (action *api.Action, err error) {
 				_, err = ch.do(a, func(o ...client.Option) (err error) {
-					action, err = p.do(ctx, c, name, force, o...)
+					action, err = p.do(ctx, c, name, how, o...)
 					return err
 				})
 				return action, err
+			}
+			await := func(name string, action *api.Action) error {
+				if p.canForce {
+					return a.afterAction(ctx, c, w.covering(action.VM, how), name, action, p)
+				}
+				return a.afterAction(ctx, c, &w, name, action, p)
 			}
 			each := func(name string) error {
 				action, err := request(name)
 				if err != nil || ch.plan {
 					return err
 				}
-				return a.afterAction(ctx, c, &w, name, action, p)
+				return await(name, action)
 			}
 			switch {
 			case !cmd.Flags().Changed("label"), p.verb == "restart": // a rolling restart stops at the first failure
@@ -90,14 +96,15 @@ func powerCommand(a *app, p power) *cobra.Command {
 				if errs[name] != nil {
 					return errs[name]
 				}
-				return a.afterAction(ctx, c, &w, name, actions[name], p)
+				return await(name, actions[name])
 			})
 		}),
 	}
 	ch.flags(cmd)
 	w.flags(cmd)
 	if p.canForce {
-		cmd.Flags().BoolVar(&force, "force", false, "do not wait for the guest to shut down; it loses unwritten data")
+		cmd.Flags().BoolVar(&how.Force, "force", false, forceHelp)
+		shutdownFlags(cmd, &how)
 	}
 	return cmd
 }

@@ -56,12 +56,10 @@ func (e *vmEdit) command(a *app) *cobra.Command {
 			if err := vm.Validate(); err != nil {
 				return api.AsError(err).OnMissing(api.KindVM, api.Key(vm.Tenant, vm.Name))
 			}
-			if cmd.Flags().Changed("snapshot-cron") || cmd.Flags().Changed("snapshot-time-zone") {
-				ch.warn(a, func(o ...client.Option) error {
-					_, err := all.Put(ctx, vm, o...)
-					return err
-				})
-			}
+			ch.warn(a, func(o ...client.Option) error {
+				_, err := all.Put(ctx, vm, o...)
+				return err
+			})
 			planned, err := ch.edit(a, func(o ...client.Option) error {
 				changed, err := all.Put(ctx, vm, o...)
 				vm = cmp.Or(changed, vm)
@@ -166,6 +164,7 @@ func setVMCommand(a *app) *cobra.Command {
 			s.StringVar(&set.RNG, "rng", "", "virtual random number generator: on (default) or off")
 			s.StringVar(&set.Description, "description", "", "description of the VM")
 			s.IntVar(&set.Priority, "priority", 0, "priority from -1000 to 1000; higher goes first when capacity is short")
+			tuningFlags(cmd, &set)
 			schedule.flags(cmd)
 			ha.flags(cmd)
 			fixed := func(values ...string) cobra.CompletionFunc {
@@ -216,6 +215,11 @@ func copySettings(given func(flag string) bool, set, vm *api.VM) error {
 		{"secure-boot", func() { vm.SecureBoot = set.SecureBoot }}, {"os", func() { vm.OS = set.OS }},
 		{"device", func() { vm.Devices = append([]string(nil), set.Devices...) }},
 		{"video", func() { vm.Video = set.Video }},
+		{"shutdown-timeout", func() { vm.ShutdownTimeout = set.ShutdownTimeout }},
+		{"hardware-version", func() { vm.HardwareVersion = set.HardwareVersion }},
+		{"huge-pages", func() { vm.HugePages = set.HugePages }},
+		{"dedicated-cpus", func() { vm.DedicatedCPUs = set.DedicatedCPUs }},
+		{"nested-virtualization", func() { vm.NestedVirtualization = set.NestedVirtualization }},
 	} {
 		if given(f.flag) {
 			f.set()

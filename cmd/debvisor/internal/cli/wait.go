@@ -26,6 +26,7 @@ type waiting struct {
 	wait    bool
 	noWait  bool
 	timeout time.Duration
+	limited bool // the user has set the timeout
 }
 
 func (w *waiting) flags(cmd *cobra.Command) { w.flagsFor(cmd, waitDefault) }
@@ -38,6 +39,7 @@ func (w *waiting) flagsFor(cmd *cobra.Command, timeout time.Duration) {
 	before := cmd.PreRunE
 	cmd.PreRunE = func(cmd *cobra.Command, args []string) error {
 		w.wait = w.wait && !w.noWait
+		w.limited = cmd.Flags().Changed("timeout")
 		if before != nil {
 			return before(cmd, args)
 		}

@@ -6,6 +6,7 @@ import { duration, moment, span } from '../../format'
 import type { Condition } from '../../parts/condition'
 import type { Tone } from '../../parts/tone'
 import t from '../../texts/en/recovery'
+import { graceChoices, shutdownFlags, shutdownOf } from '../vms/shutdown'
 
 export type Plan = Objects['RecoveryPlan']
 export type Replication = Objects['Replication']
@@ -119,6 +120,7 @@ export function failOver(verb: 'test' | 'execute' | 'back' | 'force', rep: Repli
   const [test, back, force] = [verb === 'test', verb === 'back', verb === 'force']
   const choices: Choice[] = [vmChoice(), { name: 'reason', label: t.reason, value: '' }]
   if (test) choices.push({ name: 'keep', label: t.keepTest, value: false })
+  else if (!force) choices.push(...graceChoices)
   if (!back && targets && targets.length > 1) {
     const options = targets.map(({ region }) => ({ value: region, label: region }))
     choices.unshift({ name: 'to', label: t.target, value: '', options: [{ value: '', label: t.firstHealthy }, ...options] })
@@ -126,7 +128,8 @@ export function failOver(verb: 'test' | 'execute' | 'back' | 'force', rep: Repli
   if ((test || force) && rep.role === 'standby' && points) {
     choices.unshift(pointChoice(rep, t.newest))
   }
-  const body = ({ to, point, reason, vms, keep }: Chosen) => ({
+  const body = ({ to, point, reason, vms, keep, ...rest }: Chosen) => ({
+    shutdown: rest.grace || rest.no_force ? shutdownOf(rest) : undefined,
     to: to || undefined, point: Number(point) || undefined, reason: reason || undefined, vms: namesOf(vms), keep: keep || undefined,
     ...(test ? { test } : back ? { back } : force ? { force, confirm: owner } : {}),
   })
@@ -141,7 +144,8 @@ export function failOver(verb: 'test' | 'execute' | 'back' | 'force', rep: Repli
     steps: [{ name, change: (chosen) => ({ method: 'POST', path: `/v1/recovery_plans/${name}/failover`, query: { tenant }, body: body(chosen) }) }],
     command: (_, chosen) => [
       'failover', ...(force ? ['execute', name, '--force'] : [verb, name]),
-      ...flagsOf(chosen),
+      ...flagsOf({ ...chosen, grace: '', no_force: false }),
+      ...shutdownFlags(chosen),
       ...tenantFlag(tenant),
     ],
   })

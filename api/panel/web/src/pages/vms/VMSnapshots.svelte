@@ -9,6 +9,7 @@
   import Time from '$/parts/Time.svelte'
   import { snapshots as words } from '$/texts/en/vms'
   import { branches } from './tree'
+  import { shutdownChoices, shutdownFlags, shutdownOf } from './shutdown'
 
   let { vm }: { vm: Objects['VM'] } = $props()
 
@@ -57,9 +58,9 @@
       done: words.reverted,
       danger: true,
       lost: [words.revertLost],
-      choices: [{ name: 'safety', label: words.safety, value: `before-${proposed()}` }],
-      steps: [{ name: vm.name, change: (chosen) => ({ method: 'POST', path: `${path}/${name}/revert`, query, body: chosen.safety ? { safety: chosen.safety } : {} }) }],
-      command: (_, chosen) => ['vm', 'snapshot', 'revert', vm.name, name, ...(chosen.safety ? ['--safety'] : []), ...inTenant],
+      choices: [{ name: 'safety', label: words.safety, value: `before-${proposed()}` }, ...shutdownChoices],
+      steps: [{ name: vm.name, change: (chosen) => ({ method: 'POST', path: `${path}/${name}/revert`, query, body: { safety: chosen.safety || undefined, shutdown: shutdownOf(chosen) } }) }],
+      command: (_, chosen) => ['vm', 'snapshot', 'revert', vm.name, name, ...(chosen.safety ? ['--safety'] : []), ...shutdownFlags(chosen), ...inTenant],
     })
   }
 

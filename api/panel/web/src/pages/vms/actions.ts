@@ -9,6 +9,7 @@ import t, { one } from '../../texts/en/vms'
 import { deleteQuery, purgeChoice, toggleProtection } from '../trash/trash'
 import { cloneVM } from './clone.svelte'
 import { type Guest, hrefOf, stateOf } from './guest'
+import { shutdownChoices, shutdownFlags, shutdownOf } from './shutdown'
 
 type VM = Objects['VM']
 
@@ -18,10 +19,8 @@ function steps(vms: VM[], change: (vm: VM) => Step['change']): Step[] {
 
 function command(verb: string, vms: VM[]): (step: Step, chosen: Chosen) => string[] {
   const tenant = vms[0]?.tenant
-  return (_, chosen) => ['vm', verb, ...vms.filter((vm) => vm.tenant === tenant).map((vm) => vm.name), ...['force', 'purge'].filter((flag) => chosen[flag]).map((flag) => `--${flag}`), ...(tenant && tenant !== 'default' ? ['--tenant', tenant] : [])]
+  return (_, chosen) => ['vm', verb, ...vms.filter((vm) => vm.tenant === tenant).map((vm) => vm.name), ...shutdownFlags(chosen), ...(chosen.purge ? ['--purge'] : []), ...(tenant && tenant !== 'default' ? ['--tenant', tenant] : [])]
 }
-
-const force = { name: 'force', label: t.force, hint: t.forceHint }
 
 function open(verb: string, title: string, vms: VM[], more: Pick<Act, 'done' | 'steps'> & Partial<Act>, then?: () => void): void {
   act({ title: t.many(title, vms.map((vm) => vm.name)), verb: title, command: command(verb, vms), then, ...more })
@@ -36,11 +35,11 @@ export function startVMs(vms: VM[], then?: () => void): void {
 }
 
 export function stopVMs(vms: VM[], then?: () => void): void {
-  open('stop', t.stop, vms, { done: t.stopped, choices: [force], steps: steps(vms, (vm) => (chosen) => post(vm, 'stop', { force: !!chosen.force })) }, then)
+  open('stop', t.stop, vms, { done: t.stopped, choices: shutdownChoices, steps: steps(vms, (vm) => (chosen) => post(vm, 'stop', shutdownOf(chosen))) }, then)
 }
 
 export function restartVMs(vms: VM[], then?: () => void): void {
-  open('restart', t.restart, vms, { done: t.restarted, choices: [force], steps: steps(vms, (vm) => (chosen) => post(vm, 'restart', { force: !!chosen.force })) }, then)
+  open('restart', t.restart, vms, { done: t.restarted, choices: shutdownChoices, steps: steps(vms, (vm) => (chosen) => post(vm, 'restart', shutdownOf(chosen))) }, then)
 }
 
 export function pauseVMs(vms: VM[]): void {

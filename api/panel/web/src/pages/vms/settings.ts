@@ -115,6 +115,7 @@ export function sectionsOf(nodes: readonly string[]): Section[] {
       choice('graphics', ['vnc', 'none']),
       choice('video', ['virtio', 'vga', 'none'], { shown: ({ graphics }) => graphics !== 'none' }),
       choice('rng', ['on', 'off']),
+      input('hardware_version', 'number'),
       input('devices', 'list'),
       input('tpm', 'check'),
     ],
@@ -124,6 +125,9 @@ export function sectionsOf(nodes: readonly string[]): Section[] {
       ...(['cpu_topology.sockets', 'cpu_topology.cores', 'cpu_topology.threads'] as const).map((field) => input(field, 'number')),
       input('memory_max_bytes', 'size'),
       choice('memory_growth', ['balloon', 'hotplug']),
+      choice('huge_pages', ['off', '2MiB', '1GiB']),
+      input('dedicated_cpus', 'check'),
+      input('nested_virtualization', 'check'),
     ],
     placement: [
       input('ha', 'choice', { options: Object.entries(t.has).map(([value, label]) => ({ value, label })) }),
@@ -134,6 +138,7 @@ export function sectionsOf(nodes: readonly string[]): Section[] {
       ...(['placement.nodes', 'placement.affinity', 'placement.anti_affinity'] as const).map((field) => long(field, pairs)),
     ],
     restart: [input('restart.attempts', 'number'), choice('restart.then', ['stop', 'move']), input('restart.delay_ns', 'span'), input('restart.within_ns', 'span')],
+    shutdown: [input('shutdown_timeout_ns', 'span')],
     snapshots: [
       input('snapshots.every_ns', 'span'),
       input('snapshots.cron'),

@@ -34,6 +34,7 @@ export default {
   states: { pending: 'Pending', running: 'Running', done: 'Done', failed: 'Failed', cancelled: 'Canceled' } as Record<string, string>,
   verbs: {
     'vm.restart': 'Restart VM',
+    'vm.shutdown': 'Shut down VM',
     'vm.stop': 'Stop VM',
     apply: 'Apply configuration',
     'vm.migrate': 'Migrate VM',

@@ -47,6 +47,10 @@ export default {
   deleted: 'Deleted.',
   force: 'Force stop',
   forceHint: 'Like cutting the power. Unsaved data in the guest is lost.',
+  grace: 'Time to shut down',
+  graceDefault: 'The VM’s shutdown timeout',
+  minutes: (n: number) => (n === 1 ? '1 minute' : `${n} minutes`),
+  noForce: 'Keep the guest running if it does not shut down',
 }
 
 /** The page of one VM. */
@@ -266,6 +270,7 @@ export const form = {
 /** The settings of a VM and its devices. */
 export const settings = {
   sections: {
+    shutdown: 'Shutdown',
     firmware: 'Firmware and devices',
     cpu: 'CPU model, topology and hot-plug',
     placement: 'Placement and high availability',
@@ -325,6 +330,11 @@ export const settings = {
     'cpu_topology.threads': ['Threads per core'],
     memory_max_bytes: ['Maximum RAM', 'Lets a running VM grow up to this size'],
     memory_growth: ['RAM growth'],
+    huge_pages: ['Huge pages', 'The node must have reserved them. Stop the VM to change this'],
+    dedicated_cpus: ['Dedicated host cores', 'Pinned on one NUMA node, and used by no other VM. Stop the VM to change this'],
+    nested_virtualization: ['Nested virtualization', 'Lets the guest run its own VMs'],
+    hardware_version: ['Hardware version', '1 to 3. Default: the newest at the VM’s first start'],
+    shutdown_timeout_ns: ['Shutdown timeout', 'The guest is force stopped after this time. Default: 1m, or 10m for new Windows VMs'],
     ha: ['High availability'],
     'placement.node': ['Node'],
     'placement.strategy': ['Strategy'],

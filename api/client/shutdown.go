@@ -1,0 +1,32 @@
+package client
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+
+	"github.com/debvisor/debvisor/api"
+)
+
+// StopVMWith is StopVM with shutdown options. Unless they are zero, the task in the answer stops the guest.
+func (c *Client) StopVMWith(ctx context.Context, tenant, name string, how api.ShutdownOptions, options ...Option) (*api.Action, error) {
+	return result[api.Action](ctx, c, &call{method: http.MethodPost, path: "/v1/vms/" + url.PathEscape(name) + "/stop",
+		query: tenantQuery(tenant), in: how}, options)
+}
+
+// RestartVMWith is RestartVM with shutdown options.
+func (c *Client) RestartVMWith(ctx context.Context, tenant, name string, how api.ShutdownOptions, options ...Option) (*api.Action, error) {
+	return result[api.Action](ctx, c, &call{method: http.MethodPost, path: "/v1/vms/" + url.PathEscape(name) + "/restart",
+		query: tenantQuery(tenant), in: how}, options)
+}
+
+// RevertSnapshotWith is RevertSnapshot with shutdown options.
+func (c *Client) RevertSnapshotWith(ctx context.Context, tenant, vm string, args api.SnapshotRevertArgs, options ...Option) (
+	*api.Action, error) {
+	body := map[string]any{"safety": args.Safety}
+	if args.Shutdown != (api.ShutdownOptions{}) { // an older server refuses the field
+		body["shutdown"] = args.Shutdown
+	}
+	return result[api.Action](ctx, c, &call{method: http.MethodPost, path: snapshotsPath(vm) + "/" + url.PathEscape(args.Name) + "/revert",
+		query: tenantQuery(tenant), in: body}, options)
+}

@@ -1,0 +1,51 @@
+package cli
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/debvisor/debvisor/api"
+)
+
+// tuningFlags adds the settings that vm create and vm set share.
+func tuningFlags(cmd *cobra.Command, vm *api.VM) {
+	s := cmd.Flags()
+	s.DurationVar(&vm.ShutdownTimeout, "shutdown-timeout", 0,
+		"time that the guest gets to shut down before it is force stopped (default: 1m, or 10m for new Windows VMs)")
+	s.IntVar(&vm.HardwareVersion, "hardware-version", 0,
+		fmt.Sprintf("version of the virtual hardware, 1 to %d (default: the newest at the VM's first start)", api.HardwareVersionTuned))
+	s.StringVar(&vm.HugePages, "huge-pages", "", "back the memory with the node's reserved huge pages: 2MiB, 1GiB or off (default)")
+	s.BoolVar(&vm.DedicatedCPUs, "dedicated-cpus", false, "pin each vCPU to a host CPU that no other VM uses, on one NUMA node")
+	s.BoolVar(&vm.NestedVirtualization, "nested-virtualization", false, "let the guest run its own VMs")
+	sizes := []string{api.HugePages2MiB, api.HugePages1GiB, api.Off}
+	_ = cmd.RegisterFlagCompletionFunc("huge-pages", cobra.FixedCompletions(sizes, cobra.ShellCompDirectiveNoFileComp))
+}
+
+// hardwareText shows the hardware version of a VM, and the resources of its node that it does not share.
+func hardwareText(r *vmRow) string {
+	parts := []string{fmt.Sprint("version ", r.NextHardwareVersion(r.Instance))}
+	if i := r.Instance; r.DedicatedCPUs && i != nil && i.Dedicated != nil {
+		parts = append(parts, fmt.Sprintf("dedicated CPUs %v on NUMA node %d", i.Dedicated.CPUs, i.Dedicated.NUMANode))
+	} else if r.DedicatedCPUs {
+		parts = append(parts, "dedicated CPUs")
+	}
+	if size := r.HugePageBytes(); size != 0 {
+		parts = append(parts, "huge pages of "+api.FormatSize(size))
+	}
+	if r.NestedVirtualization {
+		parts = append(parts, "nested virtualization")
+	}
+	return strings.Join(parts, ", ")
+}
+
+func hugePagesText(n *api.Node) string {
+	var parts []string
+	for _, size := range []int64{2 * api.MiB, api.GiB} {
+		if bytes := n.Resources.Memory(size); bytes > 0 {
+			parts = append(parts, fmt.Sprintf("%s in pages of %s", api.FormatSize(bytes), api.FormatSize(size)))
+		}
+	}
+	return dash(strings.Join(parts, ", "))
+}
