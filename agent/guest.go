@@ -31,6 +31,8 @@ type guest struct {
 	seenAt    time.Time // when that was noticed
 	reason    string    // that goes with it
 	askedAt   time.Time // when the guest was first asked to stop
+	askedBy   string    // see stopRequest.by
+	forced    bool      // it did not shut down
 	ending    string    // how that ended it, for people
 	heeded    time.Time // when somebody asked last on this machine
 
@@ -42,6 +44,9 @@ type guest struct {
 	pauseError string // why the last pause or resume failed
 
 	resumedAt time.Time // when it was last resumed after a failed write
+
+	sharedCPUs []int // host CPUs that it may have been confined to; nil: all
+	confined   bool  // that is certain
 }
 
 // guests is every guest that the agent has looked at.
@@ -115,6 +120,7 @@ func (g *guest) runs(vm *api.VM, startedAt, now time.Time) {
 		g.ends = 0
 	}
 	g.noticed, g.failure, g.drift, g.askedAt, g.ending = false, "", "", time.Time{}, ""
+	g.forced = false
 }
 
 // ended notes once that the guest ended by itself.
