@@ -2,7 +2,6 @@ package libvirt
 
 import (
 	"bytes"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -10,6 +9,7 @@ import (
 	"path/filepath"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/uefivars"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -38,45 +38,19 @@ func firmwareFor(dir string, secureBoot bool) (*firmware, error) {
 	return f, nil
 }
 
-// platformKey returns the variable PK of an OVMF variable store, or nil. Without one, Secure Boot is not enforced.
-// The layout is that of edk2's VariableFormat.h: a volume header, a store header, and authenticated variables.
-func platformKey(store []byte) []byte {
-	const (
-		volumeLengthAt, storeHeaderBytes             = 48, 28
-		stateAt, nameSizeAt, dataSizeAt, guidAt      = 2, 36, 40, 44
-		headerBytes, added, beingReplaced, startMark = 60, 0x3f, 0x3e, 0x55aa
-
-		guidAndName = "\x61\xdf\xe4\x8b\xca\x93\xd2\x11\xaa\x0d\x00\xe0\x98\x03\x2b\x8c" + "P\x00K\x00\x00\x00" // EFI_GLOBAL_VARIABLE
-	)
-	if len(store) < volumeLengthAt+2 {
-		return nil
-	}
-	le := binary.LittleEndian
-	var key []byte
-	for at := int64(le.Uint16(store[volumeLengthAt:])) + storeHeaderBytes; at+headerBytes <= int64(len(store)); {
-		v := store[at:]
-		data := headerBytes + int64(le.Uint32(v[nameSizeAt:]))
-		end := data + int64(le.Uint32(v[dataSizeAt:]))
-		if le.Uint16(v) != startMark || end > int64(len(v)) {
-			break
-		}
-		if (v[stateAt] == added || v[stateAt] == beingReplaced) && string(v[guidAt:data]) == guidAndName {
-			key = v[data:end]
-		}
-		at += roundUp(end, 4)
-	}
-	return key
-}
-
 // platformKeyOf reads the platform key from a file of variables.
 func platformKeyOf(path string) ([]byte, error) {
+	file, err := readVariablesAt(path)
+	return uefivars.PlatformKey(file), err
+}
+
+func readVariablesAt(path string) ([]byte, error) {
 	dir, err := os.OpenRoot(filepath.Dir(path))
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = dir.Close() }()
-	store, err := readVariables(dir, filepath.Base(path))
-	return platformKey(store), err
+	return readVariables(dir, filepath.Base(path))
 }
 
 // isStockKey reports whether a platform key came with the package ovmf, in this version or another.
@@ -85,11 +59,21 @@ func (h *Hypervisor) isStockKey(key []byte) bool {
 	return len(key) > 0 && (bytes.Equal(key, stock) || bytes.Contains(key, []byte("Debian UEFI Secure Boot (PK/KEK key)")))
 }
 
-// switchVariables makes the variables of a stopped guest match its Secure Boot setting, since they decide whether it is
-// enforced. Variables of the other setting are set aside, and return with that setting; libvirt creates missing ones from the
-// template. Keys that the guest enrolled itself stay with either setting.
+// switchVariables gives a stopped guest the variables that it is to start with.
 func (h *Hypervisor) switchVariables(spec plugins.DomainSpec) error {
-	if spec.Firmware != "uefi" || spec.KeepKeys {
+	if spec.Firmware != "uefi" {
+		return nil
+	}
+	if err := h.matchSecureBoot(spec); err != nil {
+		return err
+	}
+	return h.enrollCertificates(spec)
+}
+
+// matchSecureBoot makes the variables match the Secure Boot setting, since they decide whether it is enforced. Variables of the
+// other setting are set aside, and return with that setting. Keys that the guest enrolled itself stay with either setting.
+func (h *Hypervisor) matchSecureBoot(spec plugins.DomainSpec) error {
+	if spec.KeepKeys {
 		return nil
 	}
 	dir := h.guestDir(spec.ID)

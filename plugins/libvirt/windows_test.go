@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/uefivars"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -101,7 +102,7 @@ func variableStore(states ...byte) []byte {
 
 func TestADeletedPlatformKeyDoesNotCount(t *testing.T) {
 	t.Parallel()
-	deleted, replaced := platformKey(variableStore(0x3c)), platformKey(variableStore(0x3c, 0x3f))
+	deleted, replaced := uefivars.PlatformKey(variableStore(0x3c)), uefivars.PlatformKey(variableStore(0x3c, 0x3f))
 	if deleted != nil || string(replaced) != "?" {
 		t.Errorf("got %q and %q", deleted, replaced)
 	}
@@ -112,7 +113,7 @@ func FuzzPlatformKey(f *testing.F) {
 	f.Add(variableStore(0x3f)[:165])
 	f.Add([]byte{})
 	f.Fuzz(func(t *testing.T, store []byte) {
-		if key := platformKey(store); !strings.Contains(string(store), string(key)) {
+		if key := uefivars.PlatformKey(store); !strings.Contains(string(store), string(key)) {
 			t.Errorf("%q is not in the store", key)
 		}
 	})

@@ -89,7 +89,7 @@ func checkGuests(ctx context.Context, c *node.Config) []check {
 		checkProgram("qemu-system-x86_64", "qemu-system-x86"), checkProgram("qemu-img", "qemu-utils"), checkLibvirt(ctx, c.LibvirtSocket),
 		checkAccel(c, checkKVM), checkProgram("nft", "nftables"),
 		checkOptional("swtpm", "swtpm swtpm-tools", "VMs cannot have a TPM; to enable that, run: "),
-		checkFirmware(),
+		checkFirmware(filepath.Join(c.DataDir, node.DirDomains)),
 	}
 	checks = append(append(checks, checkPools()...), checkFailover(c, watchdog.Find))
 	for _, m := range []struct{ name, module, use string }{
@@ -108,12 +108,23 @@ func checkProgram(name, debianPackage string) check {
 	return check{Name: name, State: checkOK, Detail: path}
 }
 
-func checkFirmware() check {
+func checkFirmware(stateDir string) check {
 	if !libvirt.HasSecureBoot() {
 		return check{Name: "ovmf", State: checkWarning, Detail: "the UEFI firmware with Secure Boot keys is not installed",
 			Next: "VMs cannot use Secure Boot; to enable that, run: apt install ovmf"}
 	}
-	return check{Name: "ovmf", State: checkOK, Detail: "UEFI firmware with Secure Boot keys is installed"}
+	outdated, err := libvirt.CheckSecureBootCertificates(stateDir)
+	switch {
+	case errors.Is(err, fs.ErrPermission):
+		return check{Name: "ovmf", State: checkSkipped, Detail: "installed; only root can check the Secure Boot certificates of VMs"}
+	case err != nil:
+		return check{Name: "ovmf", State: checkWarning, Detail: err.Error(), Next: "check that file, or run: apt reinstall ovmf"}
+	case len(outdated) > 0:
+		return check{Name: "ovmf", State: checkWarning,
+			Detail: "the VMs with these IDs lack Microsoft's 2023 Secure Boot certificates: " + strings.Join(outdated, ", "),
+			Next:   "suspend BitLocker, stop the VM, and before you start it, run: touch " + filepath.Join(stateDir, "ID", "enroll-2023")}
+	}
+	return check{Name: "ovmf", State: checkOK, Detail: "UEFI firmware is installed; Secure Boot trusts Microsoft's 2023 certificates"}
 }
 
 // checkOptional is checkProgram for one that some guests do without.

@@ -282,6 +282,9 @@ func (s *Source) finish() {
 		vm.SecureBoot = cmp.Or(vm.SecureBoot, api.Off)
 		s.Note(Dropped, "UEFI variables", `the guest must boot from \EFI\BOOT\BOOTX64.EFI or Windows Boot Manager`)
 	}
+	if vm.SecureBoot == api.On {
+		s.Note(Changed, "Secure Boot keys", "replaced by Microsoft's 2011 and 2023 certificates; enroll your own keys and MOKs again")
+	}
 	firmware := map[string]string{"": "BIOS", api.Off: "UEFI", api.On: "UEFI with Secure Boot"}[vm.SecureBoot]
 	s.Findings = slices.Insert(s.Findings, 0,
 		Finding{Kept, "CPUs and memory", fmt.Sprintf("%d vCPUs, %s", vm.CPUs, api.FormatSize(vm.MemoryBytes))},

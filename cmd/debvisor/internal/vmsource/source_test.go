@@ -105,6 +105,7 @@ func TestVMwareKeepsMACFirmwareAndBootOrder(t *testing.T) {
 			CPUTopology: api.CPUTopology{Sockets: 2, Cores: 2, Threads: 1}, OS: "windows", Firmware: "uefi", SecureBoot: "on", TPM: true,
 			Disks:  []api.Disk{{Name: "disk0", Bus: "sata", SizeBytes: 16 << 20, BootOrder: 2}, {Name: "disk1", Bus: "sata", SizeBytes: 2 << 20}},
 			CDROMs: []api.CDROM{{Name: "cd0"}}, NICs: []api.NIC{{MAC: "00:50:56:a1:b2:c3", Model: "e1000e", BootOrder: 1}}},
+			"changed Secure Boot keys",
 			"dropped USB controller", "lsilogicsas becomes sata", "vmxnet3 becomes e1000e", "changed TPM", "dropped UEFI variables")
 		if f := s.Files["disk0"]; f.SHA256 != fmt.Sprintf("%x", sha256.Sum256([]byte(disk))) || s.Files["disk1"] != nil {
 			t.Errorf("files: %+v", s.Files)
