@@ -22,12 +22,23 @@ const (
 	isaBridgeClass = "0x0601"
 	usbHubClass    = "09"
 	interfaceUp    = 0x1 // IFF_UP
+
+	vendorIntel = "0x8086"
+	vendorAMD   = "0x1022"
+	vendorHygon = "0x1d94"
 )
 
 // isPlumbing reports whether a PCI class is a host or PCI bridge, an IOMMU, or an internal function of the CPU. No VM gets those.
-func isPlumbing(class string) bool {
-	return slices.ContainsFunc([]string{"0x0600", "0x0604", "0x0806", "0x0880", "0x1101", "0x1300"},
-		func(prefix string) bool { return strings.HasPrefix(class, prefix) })
+func isPlumbing(class, vendor string) bool {
+	// CPUs share these catch-all classes with cards such as the Coral Edge TPU.
+	if hasClass(class, "0x0880", "0x1101", "0x1300") {
+		return slices.Contains([]string{vendorIntel, vendorAMD, vendorHygon}, vendor)
+	}
+	return hasClass(class, "0x0600", "0x0604", "0x0806")
+}
+
+func hasClass(class string, prefixes ...string) bool {
+	return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(class, prefix) })
 }
 
 // Scan lists the devices of the host whose root directory is root. It changes nothing.
@@ -132,7 +143,7 @@ func (s *scan) pci() (devices []plugins.HostDevice) {
 	for _, dir := range s.list(filepath.Join(s.root, "sys/bus/pci/devices")) {
 		class, vendor, product := read(dir, "class"), read(dir, "vendor"), read(dir, "device")
 		d := api.HostDevice{Address: filepath.Base(dir), Model: strings.ReplaceAll(vendor+":"+product, "0x", ""), Blocked: s.useOf(dir)}
-		if isPlumbing(class) || vendor == "" || product == "" || !api.IsDeviceAddress(d.Address) {
+		if isPlumbing(class, vendor) || vendor == "" || product == "" || !api.IsDeviceAddress(d.Address) {
 			continue
 		}
 		if group, err := os.Readlink(filepath.Join(dir, "iommu_group")); err == nil {

@@ -79,3 +79,14 @@ func TestScanBlocksTheDevicesOfTheHost(t *testing.T) {
 		t.Error(err, diff)
 	}
 }
+
+func TestScanHidesSystemPeripheralsOnlyOfTheCPUsVendor(t *testing.T) {
+	t.Parallel()
+	root := sysfs(t, `bus/pci/devices 0000:00:00.0 class=0x060000 vendor=0x8086
+		bus/pci/devices 0000:00:05.0 class=0x088000 vendor=0x8086 iommu_group=@1
+		bus/pci/devices 0000:01:00.0 class=0x0880ff vendor=0x1ac1 device=0x089a iommu_group=@2`)
+	devices, err := hostdev.Scan(root)
+	if err != nil || len(devices) != 1 || devices[0].Model != "1ac1:089a" || devices[0].Blocked != "" {
+		t.Errorf("got %+v, %v; want the Coral Edge TPU", devices, err)
+	}
+}
