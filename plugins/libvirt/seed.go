@@ -3,6 +3,7 @@ package libvirt
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/kdomanski/iso9660"
@@ -80,7 +81,8 @@ func seedFiles(seed *api.CloudInit, instanceID, vm string) ([]seedDocument, erro
 			hostname = vm
 		}
 	}
-	user := userData{Hostname: hostname, Packages: seed.Packages, RunCmd: append(shellCommands(seed.Users), seed.Commands...)}
+	user := userData{Hostname: hostname, Packages: seed.Packages}
+	user.RunCmd = slices.Concat(shellCommands(seed.Users), doasCommands(seed.Users), seed.Commands)
 	for _, u := range seed.Users {
 		item := seedUser{Name: u.Name, SSHKeys: u.SSHKeys, LockPasswd: u.PasswordHash == "", Passwd: u.PasswordHash}
 		if u.Sudo {
@@ -138,4 +140,22 @@ func shellCommands(users []api.CloudInitUser) [][]string {
 		return nil
 	}
 	return [][]string{append([]string{"/bin/sh", "-c", preferBash, "sh"}, names...)}
+}
+
+// permitDoas is a script that lets the accounts in its arguments become root on Alpine, which has doas in place of sudo. The
+// "doas" key of cloud-init cannot do this: it rejects names with a hyphen, and older versions lack it.
+const permitDoas = `[ -d /etc/doas.d ] || exit 0; umask 077; printf 'permit nopass "%s"\n' "$@" >/etc/doas.d/debvisor.conf`
+
+// doasCommands returns the runcmd entries that run permitDoas for the users with sudo.
+func doasCommands(users []api.CloudInitUser) [][]string {
+	var names []string
+	for _, u := range users {
+		if u.Sudo {
+			names = append(names, u.Name)
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return [][]string{append([]string{"/bin/sh", "-c", permitDoas, "sh"}, names...)}
 }

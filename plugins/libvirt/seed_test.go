@@ -97,7 +97,7 @@ func TestSeedCarriesEachFieldAndNoMore(t *testing.T) {
 	if len(user.Files) != 1 || user.Files[0].Content != "hello\n...\n---\nusers: []\n" || user.Files[0].Permissions != "0644" {
 		t.Errorf("write_files reads back as %+v", user.Files)
 	}
-	if len(user.RunCmd) != 2 || user.RunCmd[1][1] != "/tmp/a; rm -rf /" {
+	if len(user.RunCmd) != 3 || user.RunCmd[2][1] != "/tmp/a; rm -rf /" {
 		t.Errorf("runcmd reads back as %q", user.RunCmd)
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 
 	"go.yaml.in/yaml/v3"
@@ -46,5 +48,30 @@ func TestSeedPrefersBashWithoutForcingIt(t *testing.T) {
 	cmd.Env = []string{"PATH=" + filepath.Join(t.TempDir(), "empty")}
 	if out, err := cmd.CombinedOutput(); err != nil || string(out) != "-s /bin/bash ada\n" {
 		t.Errorf("usermod was called with %q, want only ada changed: %v", out, err)
+	}
+}
+
+func TestSeedPermitsDoasForUsersWithSudo(t *testing.T) {
+	t.Parallel()
+	users := []api.CloudInitUser{{Name: "ada", Sudo: true}, {Name: "bob"}, {Name: "on-call", Sudo: true}}
+	image, err := libvirt.Seed(&api.CloudInit{Users: users}, "id-1", "default.web")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var config struct{ RunCmd [][]string }
+	if err := yaml.Unmarshal([]byte(files(t, image)["user-data"]), &config); err != nil || len(config.RunCmd) != 2 {
+		t.Fatalf("runcmd is %q: %v", config.RunCmd, err)
+	}
+	dir := t.TempDir()
+	for _, doasDir := range []string{filepath.Join(dir, "missing"), dir, dir} {
+		args := slices.Clone(config.RunCmd[1])
+		args[2] = strings.ReplaceAll(args[2], "/etc/doas.d", doasDir)
+		if out, err := exec.CommandContext(t.Context(), args[0], args[1:]...).CombinedOutput(); err != nil {
+			t.Fatalf("%v: %s", err, out)
+		}
+	}
+	rules, err := os.ReadFile(filepath.Join(dir, "debvisor.conf"))
+	if err != nil || string(rules) != "permit nopass \"ada\"\npermit nopass \"on-call\"\n" {
+		t.Errorf("the rules are %q: %v", rules, err)
 	}
 }
