@@ -20,6 +20,9 @@ type Entry struct {
 
 	MemoryBytes int64 `json:"memory_bytes"` // default of vm create
 	DiskBytes   int64 `json:"disk_bytes"`   // default of vm create; larger than the image's own disk
+
+	Firmware string `json:"firmware,omitzero"`  // the only firmware that boots it; empty: both bios and uefi
+	CPULevel string `json:"cpu_level,omitzero"` // lowest x86-64 level that it runs on; empty: any
 }
 
 // Catalog is the list of built-in images.
@@ -32,7 +35,8 @@ func All() []Entry {
 	return []Entry{
 		debian("13", "trixie"), debian("12", "bookworm"),
 		ubuntu("26.04", "resolute"), ubuntu("24.04", "noble"), ubuntu("22.04", "jammy"),
-		rocky("10"), rocky("9"), alma("10"), alma("9"), alpine("3.24", "1"),
+		rocky("10", api.CPULevel3), rocky("9", api.CPULevel2), alma("10", api.CPULevel3), alma("9", api.CPULevel2),
+		alpine("3.24", "1"),
 	}
 }
 
@@ -49,18 +53,18 @@ func ubuntu(version, codename string) Entry {
 		MemoryBytes: 2 * api.GiB, DiskBytes: 10 * api.GiB}
 }
 
-func rocky(version string) Entry {
+func rocky(version, cpuLevel string) Entry {
 	dir := "https://dl.rockylinux.org/pub/rocky/" + version + "/images/x86_64/"
 	return Entry{Name: "rocky-" + version, Title: "Rocky Linux " + version, User: "rocky",
 		URL: dir + "Rocky-" + version + "-GenericCloud-Base.latest.x86_64.qcow2", Checksum: dir + "CHECKSUM",
-		MemoryBytes: 2 * api.GiB, DiskBytes: 16 * api.GiB}
+		MemoryBytes: 2 * api.GiB, DiskBytes: 16 * api.GiB, CPULevel: cpuLevel}
 }
 
-func alma(version string) Entry {
+func alma(version, cpuLevel string) Entry {
 	dir := "https://repo.almalinux.org/almalinux/" + version + "/cloud/x86_64/images/"
 	return Entry{Name: "alma-" + version, Title: "AlmaLinux " + version, User: "almalinux",
 		URL: dir + "AlmaLinux-" + version + "-GenericCloud-latest.x86_64.qcow2", Checksum: dir + "CHECKSUM",
-		MemoryBytes: 2 * api.GiB, DiskBytes: 16 * api.GiB}
+		MemoryBytes: 2 * api.GiB, DiskBytes: 16 * api.GiB, CPULevel: cpuLevel}
 }
 
 // alpine names a point release, because Alpine publishes no file for the latest one.
@@ -68,7 +72,7 @@ func alpine(version, patch string) Entry {
 	url := "https://dl-cdn.alpinelinux.org/alpine/v" + version + "/releases/cloud/generic_alpine-" + version + "." + patch +
 		"-x86_64-bios-cloudinit-r0.qcow2"
 	return Entry{Name: hyphenated("alpine-" + version), Title: "Alpine Linux " + version, User: "alpine", URL: url, Checksum: url + ".sha512",
-		MemoryBytes: 512 * api.MiB, DiskBytes: 4 * api.GiB}
+		MemoryBytes: 512 * api.MiB, DiskBytes: 4 * api.GiB, Firmware: "bios"}
 }
 
 func hyphenated(name string) string { return strings.ReplaceAll(name, ".", "-") }

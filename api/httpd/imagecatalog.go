@@ -81,7 +81,8 @@ func catalogNames(view *fsm.View, ops []fsm.Operation) []imageName {
 
 // catalogImports returns the entries that must precede entries: one for each catalog image that is missing, or whose download failed.
 func (x *exchange) catalogImports(entries []fsm.Entry) (imports []fsm.Entry, err error) {
-	names := catalogNames(x.s.cfg.Cluster.State().Read(), operationsIn(entries))
+	ops := operationsIn(entries)
+	names := catalogNames(x.s.cfg.Cluster.State().Read(), ops)
 	if len(names) == 0 {
 		return nil, nil
 	}
@@ -94,6 +95,9 @@ func (x *exchange) catalogImports(entries []fsm.Entry) (imports []fsm.Entry, err
 		key := api.Key(n.tenant, n.name)
 		switch have := fsm.ImageFor(view, n.tenant, n.name); {
 		case have == nil:
+			if err := checkBootable(ops, n); err != nil {
+				return nil, err
+			}
 			if entry, err = x.importEntry(n); err != nil {
 				return nil, err
 			}
@@ -105,6 +109,24 @@ func (x *exchange) catalogImports(entries []fsm.Entry) (imports []fsm.Entry, err
 		imports = append(imports, entry)
 	}
 	return imports, nil
+}
+
+// checkBootable refuses the import of a catalog image for a VM that cannot boot it.
+func checkBootable(ops []fsm.Operation, n imageName) error {
+	entry, _ := catalog.Find(n.name)
+	for _, op := range ops {
+		var vm api.VM
+		if op.Op != api.KindVM+".put" || json.Unmarshal(op.Body, &vm) != nil {
+			continue
+		}
+		if disk := vm.BootDisk(); disk == nil || disk.Image != n.name || cmp.Or(vm.Tenant, api.DefaultTenant) != n.tenant {
+			continue
+		}
+		if err := entry.Check(&vm); err != nil {
+			return err.On(api.KindVM, api.Key(n.tenant, vm.Name))
+		}
+	}
+	return nil
 }
 
 // importName derives a task name or request ID for one import from the request.

@@ -133,3 +133,38 @@ func TestASharedImageKeepsItsLabelsAndIsNotRestoredInPlaceOfAnother(t *testing.T
 	limited := s.as("limited", `"role":"unlicensed","tenants":["shop"]`)
 	mentions(t, limited(200, "GET", "/v1/shared-images?tenant=shop", ""), `"items":[]`)
 }
+
+func TestAVMMustBeAbleToBootItsCatalogImage(t *testing.T) {
+	t.Parallel()
+	s := newDisks(t)
+	vm := func(image, setting string) string {
+		return with(`"disks":[{"name":"root","image":"` + image + `"}],` + setting)
+	}
+	const uefi = `"firmware":"uefi"`
+	for image, setting := range map[string]string{
+		"alpine-3-24": uefi, "rocky-10": `"cpu_model":"x86-64-v2"`, "alma-10": `"cpu_model":"IvyBridge-IBRS"`, "alma-9": `"cpu_model":"kvm64"`,
+	} {
+		field, _, _ := strings.Cut(setting, ":")
+		refused := func(method, path, body string) {
+			t.Helper()
+			mentions(t, s.want(400, method, path, body), field[1:], image)
+		}
+		for _, name := range []string{"first-" + image, "second-" + image} { // before and after the import
+			refused("PUT", "/v1/vms/bad?plan=true", vm(image, setting))
+			refused("PUT", "/v1/vms/bad", vm(image, setting))
+			refused("POST", "/v1/apply", `{"operations":[{"op":"vm.put","body":`+vm(image, setting+`,"name":"bad","tenant":"default"`)+`}]}`)
+			s.want(201, "PUT", "/v1/vms/"+name, diskFrom(image))
+			refused("PATCH", "/v1/vms/"+name, "{"+setting+"}")
+		}
+		s.want(201, "POST", "/v1/volumes", `{"name":"`+image+`","pool":"local","image":"`+image+`"}`)
+		refused("PUT", "/v1/vms/bad", with(`"disks":[{"name":"root","volume":"`+image+`"}],`+setting))
+	}
+	s.want(201, "PUT", "/v1/vms/debian", vm("debian-13", uefi))
+	s.want(201, "PUT", "/v1/vms/haswell", vm("rocky-10", `"cpu_model":"Haswell"`))
+	s.want(200, "POST", "/v1/apply", `{"operations":[{"op":"image.put","body":{"name":"alpine-3-24","tenant":"shop",
+		"url":"https://example.org/uefi.qcow2","checksum":"https://example.org/SHA512SUMS"}},
+		{"op":"vm.put","body":`+vm("alpine-3-24", uefi+`,"name":"own","tenant":"shop"`)+`}]}`)
+
+	s.want(200, "PATCH", "/v1/config/cluster", `{"cpu_baseline":"x86-64-v2"}`)
+	mentions(t, s.want(200, "PUT", "/v1/vms/old?plan=true", diskFrom("rocky-10")), "will not boot", api.CPULevel3)
+}

@@ -21,5 +21,6 @@ func planNotes(_ service.Caller, plan *service.Plan) error {
 			delete(plan.Revisions, c.Kind+"/"+c.Key)
 		}
 	}
+	noteUnbootable(plan)
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -29,6 +30,7 @@ func imageCatalogCommand(a *app) *cobra.Command {
 				keptColumn("NAME", func(e *catalog.Entry) string { return e.Name }),
 				textColumn("TITLE", func(e *catalog.Entry) string { return e.Title }),
 				textColumn("USER", func(e *catalog.Entry) string { return e.User }),
+				textColumn("REQUIRES", func(e *catalog.Entry) string { return strings.TrimSpace(e.Firmware + " " + e.CPULevel) }),
 				wideColumn("URL", func(e *catalog.Entry) string { return e.URL }))
 		}),
 	}
