@@ -56,6 +56,9 @@ func (a *Agent) Leave(ctx context.Context, all bool) error {
 	if a.config.Supervisor == nil && len(ended) == 0 {
 		return nil // nothing here may start elsewhere before somebody has looked
 	}
+	if err := a.firmware.FlushAll(ctx); err != nil {
+		a.log.Warn("cannot save the last changes to UEFI variables and TPM state", "error", err)
+	}
 	if err := a.endEpoch(ctx, epoch); err != nil {
 		return err
 	}

@@ -54,7 +54,7 @@ func (c *Cluster) Fates(lost []string, confirmed bool, pace Pace) []api.Fate {
 			down = append(down, f)
 			return
 		}
-		if kept := api.Reword(g.vm.HostState()); kept != "" {
+		if kept := api.Reword(g.vm.HostState()); kept != "" && !c.firmware[g.vm.ID] {
 			f.Reason += "; it starts there without " + kept + " (stored on " + f.From + ")"
 		}
 		notice := pace.notice(c.byName[f.From])

@@ -32,13 +32,14 @@ func TestAHostIsGivenUpAfterItsOwnTime(t *testing.T) {
 	}
 }
 
-// TestFatesTellWhatStaysBehind: a TPM does not follow a VM whose host is lost.
+// TestFatesTellWhatStaysBehind: a TPM follows a VM whose host is lost only if the cluster has a copy.
 func TestFatesTellWhatStaysBehind(t *testing.T) {
 	t.Parallel()
 	in := input(node("n1", func(n *api.Node) { n.HostClass = api.HostClassB }), node("n2", func(n *api.Node) { n.Hypervisor.TPM = true }))
 	in.Guards = map[string]string{}
-	for _, name := range []string{"plain", "sealed"} {
-		v := vm(name, func(v *api.VM) { v.HA, v.TPM = api.HALease, name == "sealed" })
+	in.Firmware = map[string]bool{"saved": true}
+	for _, name := range []string{"plain", "sealed", "saved"} {
+		v := vm(name, func(v *api.VM) { v.HA, v.TPM = api.HALease, name != "plain" })
 		v.ID, v.MemoryBytes = name, api.GiB
 		in.VMs, in.Guards[v.ID] = append(in.VMs, place.Placed{VM: v, Node: "n1"}), api.HALease
 	}

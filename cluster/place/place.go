@@ -45,6 +45,7 @@ type Input struct {
 	Arriving []Placed                // those that migrate to a node, which holds a place for them
 	VMs      []Placed                // those that a node owns; with an unknown node they count nowhere
 	Guards   map[string]string       // by ID of a VM, what keeps its guest from running on at a lost host; missing: nothing
+	Firmware map[string]bool         // by ID of a VM, whether the cluster has its current UEFI variables and TPM state
 	GivenUp  map[string][]string     // by ID of a VM, the nodes where its guest ended too often
 	Drilled  map[string]string       // by ID of a VM, the node that counts as lost for it, for a drill
 
@@ -74,6 +75,7 @@ type Cluster struct {
 	shared   map[string]int64    // bytes promised in each shared pool and not yet measured
 	guests   map[string]*guest   // by identity
 	guards   map[string]string   // by ID of a VM
+	firmware map[string]bool     // by ID of a VM
 	givenUp  map[string][]string // by ID of a VM
 	drilled  map[string]string   // by ID of a VM
 	labels   labelIndex
@@ -121,6 +123,7 @@ func New(in Input) *Cluster {
 		images:   in.Images,
 		networks: in.Networks,
 		guards:   in.Guards,
+		firmware: in.Firmware,
 		givenUp:  in.GivenUp,
 		drilled:  in.Drilled,
 		located:  map[string][]string{},

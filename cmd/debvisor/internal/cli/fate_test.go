@@ -51,20 +51,3 @@ func TestWhoCreatesAVMIsToldThatItWouldStayDown(t *testing.T) {
 		}
 	}
 }
-
-// TestWhoCreatesAVMIsToldWhatWouldStayBehind, if its host were lost.
-func TestWhoCreatesAVMIsToldWhatWouldStayBehind(t *testing.T) {
-	t.Parallel()
-	for _, tpm := range []bool{true, false} {
-		web := api.VM{Meta: meta("web", "default"), CPUs: 1, MemoryBytes: api.GiB, HA: api.HALease, TPM: tpm}
-		i := api.Instance{Meta: api.Meta{Name: web.ID}, VM: "default/web", Owner: "node1", State: api.InstanceRunning}
-		f := newFakeCluster(t, map[string]any{
-			"PUT /v1/vms/web": web, "GET /v1/vms/web": web, "GET /v1/instances": list(i), "GET /v1/instances/" + web.ID: i,
-			"GET /v1/fates": list(api.Fate{VM: "default/web", From: "node1", To: "node2", Survives: true}),
-		})
-		if got := f.command(t, "vm", "create", "web", "--ha", api.HALease); got.status != statusDone || strings.Contains(got.err,
-			"without its TPM state") != tpm {
-			t.Errorf("tpm %v: status %d, it says %q", tpm, got.status, got.err)
-		}
-	}
-}

@@ -71,7 +71,7 @@ func createVMCommand(a *app) *cobra.Command {
 	})
 }
 
-// warnOfFate says why a VM that is to survive its host would not, or not whole.
+// warnOfFate says why a VM that is to survive its host would not.
 func (a *app) warnOfFate(ctx context.Context, c *client.Client, row *vmRow) {
 	if row.HA == "" || row.HA == api.HANone {
 		return
@@ -82,8 +82,6 @@ func (a *app) warnOfFate(ctx context.Context, c *client.Client, row *vmRow) {
 	}
 	if !rows[0].Fate.Survives {
 		a.notef("this VM would not restart after a host failure: %s", clean(rows[0].Fate.Reason))
-	} else if kept := api.Reword(row.HostState()); kept != "" {
-		a.notef("after a host failure, this VM would restart on another node without %s", kept)
 	}
 }
 

@@ -57,6 +57,7 @@ func pictureOf(view *fsm.View) place.Input {
 		Images:   map[string]*api.Image{},
 		Networks: map[string]*api.Network{},
 		Guards:   map[string]string{},
+		Firmware: savedFirmware(view),
 		GivenUp:  map[string][]string{},
 		Drilled:  map[string]string{},
 
@@ -115,6 +116,17 @@ func pictureOf(view *fsm.View) place.Input {
 	}
 	in.Arriving, in.Devices = arrivingIn(view), devicesIn(view)
 	return in
+}
+
+// savedFirmware is place.Input.Firmware.
+func savedFirmware(view *fsm.View) map[string]bool {
+	saved := map[string]bool{}
+	for vm := range fsm.VMs.All(view) {
+		if vm.HostState() != "" {
+			saved[vm.ID] = fsm.FirmwareUnsaved(view, vm) == ""
+		}
+	}
+	return saved
 }
 
 // arrivingIn lists the VMs that migrate, from the moment on in which the leader
