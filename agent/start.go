@@ -31,6 +31,9 @@ func isWaiting(err error) bool {
 	return ok
 }
 
+// versionTuned is the cluster version from which every node accepts the migration of a guest with I/O threads.
+const versionTuned = 3
+
 // waitingAgain is when to look again although nothing has changed.
 const waitingAgain = 15 * time.Second
 
@@ -323,6 +326,7 @@ func (a *Agent) resolve(ctx context.Context, s *sight) (plugins.DomainSpec, []st
 		KeepKeys: vm.SecureBoot == "",
 	}
 	spec.Graphics, spec.Video = vm.Screen()
+	spec.Tuned = s.view.ClusterVersion() >= versionTuned
 	a.setHardwareVersion(&spec, s)
 	if c := fsm.Configs.Get(s.view, api.ConfigName); c != nil {
 		spec.ClusterID = c.ClusterID
