@@ -2,6 +2,7 @@ package agent
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -24,6 +25,9 @@ const (
 	commitAgain    = 100 * time.Millisecond
 	abortTimeout   = 10 * time.Second
 )
+
+// versionParallel is the cluster version from which every node accepts parallel connections.
+const versionParallel = 3
 
 // offer is the first line of a control stream: what the guest uses.
 type offer struct {
@@ -223,6 +227,9 @@ func (a *Agent) departure(m *move, control net.Conn) plugins.Departure {
 		ID: o.id, Gen: o.row.Gen, BandwidthMax: m.args.BandwidthBytesMax, AutoConverge: m.args.AutoConverge, Control: control,
 		DowntimeLimit: time.Duration(orDefault(m.args.DowntimeLimitMS, api.DowntimeLimitMSDefault)) * time.Millisecond,
 		Dial:          func(ctx context.Context, channel string) (net.Conn, error) { return a.dialPeer(ctx, m, channel) },
+	}
+	if o.view.ClusterVersion() >= versionParallel {
+		d.Connections = cmp.Or(fsm.Settings(o.view).MigrationConnections, api.MigrationConnectionsDefault)
 	}
 	for _, f := range m.offer.Files {
 		if f.Copy {

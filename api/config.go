@@ -66,6 +66,13 @@ type Config struct {
 	FailoverOff string `json:"failover_off,omitzero"`
 
 	TrashRetention *time.Duration `json:"trash_retention_ns,omitzero" since:"2"` // of deleted VMs and volumes; default 24 hours, 0: no trash
+
+	// parallel connections for the memory of each live migration; 0 means 4
+	MigrationConnections int `json:"migration_connections,omitzero" since:"3"`
+	// compression of migration traffic: none (default) or zstd
+	MigrationCompression string `json:"migration_compression,omitzero" since:"3"`
+	// subnet for migration traffic, e.g. 10.9.0.0/24; empty: the nodes' cluster addresses
+	MigrationNetwork string `json:"migration_network,omitzero" since:"3"`
 }
 
 // Validate implements Object.
@@ -120,6 +127,7 @@ func (c *Config) Validate() error {
 	checkNetworks(&p, "nat_allow", c.NATAllow)
 	checkText(&p, "failover_off", c.FailoverOff, NameLengthMax)
 	c.checkAccess(&p)
+	c.checkMigration(&p)
 	return p.err()
 }
 

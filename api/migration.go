@@ -1,6 +1,9 @@
 package api
 
-import "time"
+import (
+	"net/netip"
+	"time"
+)
 
 // Limits of a migration.
 const (
@@ -16,6 +19,23 @@ const (
 	MigrationPhaseSnapshots = "copying the snapshots in" // the same
 	MigrationPhaseCommit    = "switching over"           //
 )
+
+// Values of the cluster's migration settings.
+const (
+	MigrationConnectionsDefault = 4
+	MigrationConnectionsMax     = 16
+	MigrationZstd               = "zstd"
+)
+
+func (c *Config) checkMigration(p *problems) {
+	if n := c.MigrationConnections; n < 0 || n > MigrationConnectionsMax {
+		_ = p.add("migration_connections", "is %d", n).Allow("1 to %d, or 0 for %d", MigrationConnectionsMax, MigrationConnectionsDefault)
+	}
+	checkOneOf(p, "migration_compression", c.MigrationCompression, "", "none", MigrationZstd)
+	if subnet, err := netip.ParsePrefix(c.MigrationNetwork); c.MigrationNetwork != "" && (err != nil || subnet.Bits() == 0) {
+		_ = p.add("migration_network", "is %.64q", c.MigrationNetwork).Allow("a subnet, e.g. 10.9.0.0/24")
+	}
+}
 
 // MigrateArgs are the arguments of a vm.migrate task.
 type MigrateArgs struct {

@@ -90,6 +90,11 @@ func (s *Server) DialNode(ctx context.Context, id, proto string) (net.Conn, erro
 	return s.dialer.dialAny(ctx, id, at, proto)
 }
 
+// DialNodeAt connects to the node of that ID at another of its addresses.
+func (s *Server) DialNodeAt(ctx context.Context, id, address, proto string) (net.Conn, error) {
+	return s.dialer.dial(ctx, id, address, proto)
+}
+
 // DialAddress connects to whatever node of this cluster listens at an address,
 // for gossip.
 func (s *Server) DialAddress(ctx context.Context, address, proto string) (net.Conn, error) {

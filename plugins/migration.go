@@ -93,6 +93,7 @@ type Departure struct {
 	DowntimeLimit time.Duration // that the hypervisor aims at
 	BandwidthMax  int64         // bytes a second; 0: no limit
 	AutoConverge  bool
+	Connections   int // that carry the memory in parallel; 0 or 1: it shares one stream with the devices
 
 	Control net.Conn                                                       // to Receive at the other end; the caller closes it
 	Dial    func(ctx context.Context, channel string) (net.Conn, error)    // opens a stream to Join at the other end

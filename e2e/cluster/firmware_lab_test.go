@@ -83,6 +83,7 @@ func TestRealUEFIVariablesAndTPMStateFailOver(t *testing.T) {
 		storeInFirmware(shell, "second-2")
 
 		s.boot(host, first.OwnerEpoch)
+		s.Must("cluster", "set", "--migration-compression", "zstd")
 		s.Must("vm", "migrate", "web", "--to", first.Owner)
 		s.Must("drill", "web", "--yes")
 		_, shell = s.shellOf("web", second.Gen+1)

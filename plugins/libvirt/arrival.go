@@ -53,6 +53,8 @@ type migrationPrepare struct {
 	Cookie []byte `json:"cookie"`
 	XML    string `json:"xml"`
 	Flags  uint32 `json:"flags"`
+
+	Connections int `json:"connections,omitzero"` // with libvirt.MigrateParallel
 }
 
 type migrationCookie struct {
@@ -247,7 +249,7 @@ func (h *Hypervisor) accept(ctx context.Context, c *conn, in plugins.Arrival, o 
 
 // prepareFlags are those that a source may ask for.
 const prepareFlags = libvirt.MigrateLive | libvirt.MigratePersistDest | libvirt.MigratePaused | libvirt.MigrateChangeProtection |
-	libvirt.MigrateUnsafe | libvirt.MigrateNonSharedDisk | libvirt.MigrateAutoConverge
+	libvirt.MigrateUnsafe | libvirt.MigrateNonSharedDisk | libvirt.MigrateAutoConverge | libvirt.MigrateParallel
 
 // takeIn makes the destination's two calls.
 func (h *Hypervisor) takeIn(ctx context.Context, own *conn, in plugins.Arrival, t *talk, s *sockets, o *migrationOffer, p *migrationPrepare) error {
@@ -268,6 +270,12 @@ func (h *Hypervisor) takeIn(ctx context.Context, own *conn, in plugins.Arrival, 
 		for _, dev := range o.Disks {
 			params = append(params, text(libvirt.MigrateParamMigrateDisks, dev))
 		}
+	}
+	if flags&libvirt.MigrateParallel != 0 {
+		if p.Connections < 1 || p.Connections > api.MigrationConnectionsMax {
+			return api.Invalid("connections", "invalid value %d", p.Connections).Allow("1 to %d", api.MigrationConnectionsMax)
+		}
+		params = append(params, connectionsParam(p.Connections))
 	}
 	if err := h.makeRoom(ctx, own, in.ID, p.XML); err != nil {
 		return err
@@ -428,13 +436,13 @@ func (h *Hypervisor) Join(ctx context.Context, id, channel string, conn net.Conn
 	h.mu.Unlock()
 	path := ""
 	if expected && a.sockets != nil {
-		path = map[string]string{channelMemory: a.sockets.memory, channelDisks: a.sockets.disks}[channel]
+		path = map[string]string{channelMemory: a.sockets.memory, channelPages: a.sockets.memory, channelDisks: a.sockets.disks}[channel]
 	}
 	if path == "" {
 		_ = conn.Close()
 		return api.Errorf(api.CodeConflict, "unexpected stream %q for VM %s", channel, id)
 	}
-	local, err := (&net.Dialer{}).DialContext(ctx, "unix", path)
+	local, err := a.sockets.order.dial(ctx, channel, path)
 	if err != nil {
 		_ = conn.Close()
 		return fmt.Errorf("connect to QEMU: %w", err)

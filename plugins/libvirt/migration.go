@@ -29,6 +29,8 @@ const (
 	channelMemory = "memory"
 	channelDisks  = "disks"
 
+	channelPages = "pages" // each further connection to the socket of the memory
+
 	socketPathMax = 107       // of a unix socket (unix(7))
 	carryBytes    = 256 << 10 // that are read and written at once
 	statsEvery    = time.Second
@@ -213,6 +215,10 @@ func (s *departure) prepareParams(a *migrationAccepted, disks []string) {
 			text(libvirt.MigrateParamMigrateDisks, dev)
 		}
 	}
+	if s.out.Connections > 1 {
+		s.flags |= libvirt.MigrateParallel
+		s.params = append(s.params, connectionsParam(s.out.Connections))
+	}
 	if s.out.BandwidthMax > 0 {
 		s.params = append(s.params, libvirt.TypedParam{Field: libvirt.MigrateParamBandwidth,
 			Value: *libvirt.NewTypedParamValueUllong(uint64(max(1, s.out.BandwidthMax/api.MiB)))})
@@ -231,7 +237,8 @@ func (s *departure) cross(ctx context.Context, a *migrationAccepted) ([]byte, er
 	if err != nil {
 		return nil, err
 	}
-	answer, err := s.talk.ask(message{Prepare: &migrationPrepare{Cookie: cookie, XML: dest, Flags: uint32(s.flags)}})
+	answer, err := s.talk.ask(message{Prepare: &migrationPrepare{Cookie: cookie, XML: dest, Flags: uint32(s.flags),
+		Connections: s.out.Connections}})
 	if err != nil {
 		return nil, err
 	}
@@ -366,11 +373,12 @@ type sockets struct {
 	memory, disks string
 	listeners     []net.Listener
 	end           context.CancelFunc
+	order         *channelOrder // at the destination
 }
 
 // socketDir makes a directory that only root and QEMU's user get into.
 func (h *Hypervisor) socketDir(ctx context.Context, c *conn, id string) (*sockets, error) {
-	s := &sockets{link: filepath.Join(h.config.StateDir, "m-"+id[:8])}
+	s := &sockets{link: filepath.Join(h.config.StateDir, "m-"+id[:8]), order: newChannelOrder()}
 	s.memory, s.disks = filepath.Join(s.link, channelMemory), filepath.Join(s.link, channelDisks)
 	if len(s.memory) > socketPathMax {
 		return nil, api.Errorf(api.CodeLimit, "a socket path would be %d bytes long", len(s.memory)).Allow("at most %d", socketPathMax).
@@ -409,21 +417,21 @@ func (h *Hypervisor) listen(ctx context.Context, out plugins.Departure, c *conn)
 			s.close()
 			return nil, fmt.Errorf("listen for QEMU: %w", err)
 		}
-		go h.carry(carry, l, func(ctx context.Context) (net.Conn, error) { return out.Dial(ctx, channel) })
+		go h.carry(carry, l, channel, out.Dial)
 	}
 	return s, nil
 }
 
 // carry joins every connection of the listener with a stream to the other end,
 // until the listener closes or ctx ends.
-func (h *Hypervisor) carry(ctx context.Context, l net.Listener, dial func(context.Context) (net.Conn, error)) {
-	for {
+func (h *Hypervisor) carry(ctx context.Context, l net.Listener, channel string, dial func(context.Context, string) (net.Conn, error)) {
+	for n := 0; ; n++ {
 		local, err := l.Accept()
 		if err != nil {
 			return
 		}
 		go func() {
-			remote, err := dial(ctx)
+			remote, err := dial(ctx, nthChannel(channel, n))
 			if err != nil {
 				h.config.Logger.Warn("cannot open migration stream", "error", err)
 				_ = local.Close()

@@ -140,7 +140,8 @@ func (r *migrationRun) attempt(t *testing.T, shared bool) *attempt {
 		m.a.Files[r.disk.Path] = r.Disk(t, 1-r.place)
 		m.a.Copy = []string{r.disk.Path}
 	}
-	m.d = plugins.Departure{ID: r.spec.ID, Gen: r.gen, Copy: m.a.Copy, DowntimeLimit: 300 * time.Millisecond}
+	m.d = plugins.Departure{ID: r.spec.ID, Gen: r.gen, Copy: m.a.Copy, DowntimeLimit: 300 * time.Millisecond,
+		Connections: api.MigrationConnectionsDefault}
 	m.commit = func() error { t.Error("it is committed"); return errors.New("not to be committed") }
 	return m
 }

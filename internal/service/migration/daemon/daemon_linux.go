@@ -15,7 +15,9 @@ import (
 )
 
 var (
-	migrateCall = nodecall.NewStream[agent.MigrationStream]("migrate", nodecall.AnyNode)
+	migrateCall = nodecall.NewStream[streamRequest]("migrate", nodecall.AnyNode)
+	// addressCall asks a node where it listens in the given subnet.
+	addressCall = nodecall.New[string, string]("migration-address", nodecall.AnyNode, addressBytes)
 	// moveFromCall asks the source node what prevents the migration of the VM with that ID.
 	moveFromCall = nodecall.New[string, agent.MoveFrom]("move-from", nodecall.AnyNode, moveEndsBytes)
 	// moveToCall asks a target node why it cannot run a guest.
@@ -30,6 +32,7 @@ func New(node daemon.Node) daemon.Service {
 	return daemon.Service{
 		Calls: []nodecall.Handler{
 			migrateCall.Handle(d.serveMigration), moveFromCall.Handle(d.serveMoveFrom), moveToCall.Handle(d.serveMoveTo),
+			addressCall.Handle(d.serveAddress),
 		},
 		Collectors:      []prometheus.Collector{newMoveMetrics(node.Cluster.Journal(), time.Now())},
 		ConfigureAPI:    func(c *httpd.Config) { c.MoveEnds = d.moveEnds },

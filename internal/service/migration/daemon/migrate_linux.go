@@ -2,7 +2,6 @@ package daemon
 
 import (
 	"context"
-	"net"
 	"slices"
 	"time"
 
@@ -11,17 +10,6 @@ import (
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/nodecall"
 )
-
-// openMigration opens a stream of a migration to the agent of another node.
-func (d *service) openMigration(ctx context.Context, to string, s agent.MigrationStream) (net.Conn, error) {
-	return migrateCall.Dial(ctx, d.node.Calls, to, s)
-}
-
-// serveMigration is the tunnel service that takes the streams of migrations to
-// this node. The agent refuses those that the replicated state knows nothing of.
-func (d *service) serveMigration(ctx context.Context, from nodecall.Caller, s agent.MigrationStream) (nodecall.Serve, error) {
-	return d.node.Agent().Arrive(ctx, from.ID, s)
-}
 
 const (
 	moveEndsWait  = 10 * time.Second // for what both ends of a move say
@@ -41,9 +29,14 @@ func (d *service) moveEnds(ctx context.Context, vm *api.VM, to []string) (string
 	defer cancel()
 	from, err := moveFromCall.Ask(ctx, d.node.Calls, i.Owner, vm.ID)
 	reasons := append(from.Reasons, unanswered(i.Owner, err)...)
+	reasons = append(reasons, d.outsideNetwork(ctx, view, i.Owner)...)
 	to = slices.DeleteFunc(slices.Clone(to), func(name string) bool { return name == i.Owner || !liveNode(view, name) })
 	node, there := firstToTake(ctx, to, func(ctx context.Context, name string) ([]*api.Error, error) {
-		return moveToCall.Ask(ctx, d.node.Calls, name, agent.MoveTo{Machine: from.Machine})
+		against, err := moveToCall.Ask(ctx, d.node.Calls, name, agent.MoveTo{Machine: from.Machine})
+		if err != nil {
+			return nil, err
+		}
+		return append(against, d.outsideNetwork(ctx, view, name)...), nil
 	})
 	return node, append(reasons, there...)
 }

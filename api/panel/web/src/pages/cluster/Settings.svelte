@@ -21,6 +21,8 @@
   const special: Record<string, Partial<Input>> = {
     placement_strategy: { type: 'choice', options: Object.entries(t.strategies).filter(([value]) => value !== 'spread').map(([value, label]) => ({ value, label })) },
     cpu_baseline: { type: 'text' },
+    migration_compression: { type: 'choice', options: [{ value: 'zstd', label: 'zstd' }] },
+    migration_network: { type: 'text' },
     failover_off: { type: 'text' },
     factor_roles: { type: 'some', options: builtIn.map((value) => ({ value })) },
     trusted_proxies: { type: 'list' },
