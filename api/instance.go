@@ -61,7 +61,7 @@ type Instance struct {
 
 	Dedicated   *DedicatedClaim  `json:"dedicated,omitzero" since:"3"`    // host CPUs and huge pages that are reserved for the VM
 	AddressBits int              `json:"address_bits,omitzero" since:"3"` // physical address width of the running guest; 0: the default
-	Shutdown    *ShutdownOptions `json:"shutdown,omitzero" since:"3"`     // for the guest of a deleted VM whose data is kept
+	Shutdown    *ShutdownOptions `json:"shutdown,omitzero" since:"3"`     // for the guest of a deleted VM whose volumes are kept or restored
 
 	Pause    *Pause `json:"pause,omitzero" since:"2"`    // set while a user has paused the VM
 	Resuming bool   `json:"resuming,omitzero" since:"2"` // a user has resumed the VM, and its node still reports it as paused

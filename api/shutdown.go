@@ -15,9 +15,15 @@ const (
 // ShutdownOptions say how one request stops a guest. By default the guest is asked to shut down, and is force stopped after the
 // VM's shutdown timeout.
 type ShutdownOptions struct {
-	Force   bool          `json:"force,omitzero"`              // force stop the guest immediately
+	Force   bool          `json:"force,omitzero" since:"3"`    // force stop the guest immediately
 	Grace   time.Duration `json:"grace_ns,omitzero" since:"3"` // replaces the VM's shutdown timeout
 	NoForce bool          `json:"no_force,omitzero" since:"3"` // after the timeout, fail and leave the guest running
+}
+
+// newRestartArgs are the ShutdownOptions that a restart did not always have. Its force needs no cluster version.
+type newRestartArgs struct {
+	Grace   time.Duration `json:"grace_ns,omitzero" since:"3"`
+	NoForce bool          `json:"no_force,omitzero" since:"3"`
 }
 
 // Validate reports options that are out of bounds or contradict each other.

@@ -44,7 +44,7 @@ func TaskVerbs() []TaskVerb { return slices.Clone(taskVerbs) }
 
 var taskVerbs = func() []TaskVerb {
 	verbs := []TaskVerb{
-		{Name: TaskRestart, Text: "the restart", Kind: KindVM, At: TaskAtOwner, Args: (*ShutdownOptions)(nil)},
+		{Name: TaskRestart, Text: "the restart", Kind: KindVM, At: TaskAtOwner, Args: (*newRestartArgs)(nil)},
 		{Name: TaskStop, Text: "the stop", Kind: KindVM, At: TaskAtOwner},
 		{Name: TaskApply, Text: "the apply", At: TaskAtLeader},
 		{Name: TaskMigrate, Text: "the migration", Kind: KindVM, At: TaskAtOwner, Deadline: MigrationDeadline,
