@@ -273,7 +273,8 @@ func (a *Agent) endGuest(ctx context.Context, j job, s *sight) error {
 	if epoch == 0 {
 		return errUnregistered
 	}
-	end := fsm.InstanceEnd{VM: s.id, Gen: s.row.Gen, Node: a.config.Name, Epoch: epoch, Forced: s.guest.forced && s.row.Shutdown != nil}
+	end := fsm.InstanceEnd{VM: s.id, Gen: s.row.Gen, Node: a.config.Name, Epoch: epoch}
+	end.Forced = s.guest.forced && s.view.ClusterVersion() >= fsm.VersionGuestSettings
 	var err error
 	a.apart(func() { _, err = a.propose(ctx, fsm.ForgetInstance.Entry(end)) })
 	if err == nil || api.CodeOf(err) == api.CodeNotFound {

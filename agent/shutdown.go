@@ -24,8 +24,12 @@ func (a *Agent) newStopRequest(s *sight, by string, o api.ShutdownOptions) stopR
 	if o.Force {
 		return stopRequest{by: by}
 	}
-	if o.Grace == 0 && s.vm != nil {
-		o.Grace = s.vm.OwnShutdownTimeout(s.row)
+	vm := s.vm
+	for item := range fsm.Trash.By(s.view, "of_id", s.id) {
+		vm = cmp.Or(vm, item.VM)
+	}
+	if o.Grace == 0 && vm != nil {
+		o.Grace = vm.OwnShutdownTimeout(s.row)
 	}
 	return stopRequest{by: by, grace: cmp.Or(o.Grace, a.config.Timings.StopGrace), noForce: o.NoForce}
 }

@@ -94,7 +94,8 @@ func endShutdownTask(tx *Tx, t *api.Task) {
 	}
 }
 
-// keepShutdownTimeout leaves the timeout of a deleted VM in its instance, unless all of its data is deleted too.
+// keepShutdownTimeout leaves the timeout of a deleted VM in its instance if one of its volumes outlives it. Otherwise the
+// timeout applies only while the VM is in the trash.
 func keepShutdownTimeout(tx *Tx, vm *api.VM) {
 	have := Instances.Get(tx, vm.ID)
 	if have == nil || have.Owner == "" || tx.ClusterVersion() < VersionGuestSettings {
@@ -105,7 +106,7 @@ func keepShutdownTimeout(tx *Tx, vm *api.VM) {
 		return v != nil && v.OwnerVM != vm.ID
 	}
 	mayRun := vm.On() || have.State != api.InstanceStopped
-	if mayRun && (trashing(tx) || slices.ContainsFunc(vm.Disks, outlives)) {
+	if mayRun && slices.ContainsFunc(vm.Disks, outlives) {
 		i := *have
 		i.Shutdown = &api.ShutdownOptions{Grace: vm.OwnShutdownTimeout(have)}
 		Instances.put(tx, i)

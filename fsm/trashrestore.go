@@ -261,6 +261,9 @@ func restoreInstance(tx *Tx, item *api.TrashItem, vm *api.VM) *api.Error {
 		lose(tx, i, n, "restored; starts once its storage has fenced node "+n.Name, true)
 	} else {
 		i.Gen += 2 // as in assignInstance
+		if tx.ClusterVersion() >= VersionGuestSettings {
+			i.Shutdown = &api.ShutdownOptions{Grace: vm.OwnShutdownTimeout(have)}
+		}
 		Instances.put(tx, i)
 	}
 	return leaveOpen(tx, vm.ID, nil, vm)
