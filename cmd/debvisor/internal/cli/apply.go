@@ -130,6 +130,7 @@ type proposal struct {
 	Effects     []api.PlannedEffect    `json:"effects,omitzero"`
 	Costs       []api.PlannedCost      `json:"costs,omitzero"`
 	Networks    []api.HostNetworkPlan  `json:"host_networks,omitzero"`
+	Guests      []string               `json:"guests,omitzero"` // how guests are stopped, or their hardware changes
 	Warnings    []string               `json:"warnings,omitzero"`
 	Schedules   []string               `json:"schedules,omitzero"` // the next slots of each changed job, and downloads
 	Backtests   []string               `json:"backtests,omitzero"` // how often each changed alert rule would have fired
@@ -207,6 +208,8 @@ func (a *app) plan(cmd *cobra.Command, c *client.Client, f *fileFlags, destroy b
 			p.Warnings = append(p.Warnings, note)
 		} else if strings.HasPrefix(note, api.KindAlertRule+" ") {
 			p.Backtests = append(p.Backtests, note)
+		} else if aboutGuest(note) {
+			p.Guests = append(p.Guests, note)
 		} else if strings.HasPrefix(note, api.KindJob+" ") || strings.HasPrefix(note, api.KindBackupPolicy+" ") ||
 			strings.HasPrefix(note, api.KindImage+" ") {
 			p.Schedules = append(p.Schedules, note)
@@ -384,7 +387,7 @@ func (a *app) showProposal(p *proposal) error {
 	}
 	a.printf("%s", render(p.Differences, a.color()))
 	a.showNetworkPlans(p.Networks...)
-	for _, warning := range slices.Concat(p.Schedules, p.Backtests, p.Warnings) {
+	for _, warning := range slices.Concat(p.Guests, p.Schedules, p.Backtests, p.Warnings) {
 		a.say(2, warning)
 	}
 	for i := range p.Effects {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -60,6 +61,12 @@ func (w *waiting) covering(vm *api.VM, o api.ShutdownOptions) *waiting {
 		return w.plus(o.Grace)
 	}
 	return w.plus(o.Timeout(vm, nil))
+}
+
+// aboutGuest reports whether the note of a plan begins with a VM's name. Notes about its row, such as the trash's, have its key.
+func aboutGuest(note string) bool {
+	words := strings.Fields(note)
+	return len(words) > 1 && words[0] == api.KindVM && !strings.Contains(words[1], "/")
 }
 
 // deleteVMCommand is vm delete. With --grace or --no-force, it deletes a VM only after its guest has stopped.
