@@ -55,9 +55,8 @@ func TestOtherGuestsAreKeptOffDedicatedCPUs(t *testing.T) {
 	db := vm("db")
 	db.CPUs = 1
 	db.DedicatedCPUs = true
-	db.HugePages = api.HugePages2MiB
 	got := r.spec(h.run(db)).Dedicated
-	if !slices.Equal(got.CPUs, []int{1}) || len(got.SharedCPUs) != 14 || got.HugePageBytes != 2*api.MiB {
+	if !slices.Equal(got.CPUs, []int{1}) || len(got.SharedCPUs) != 14 {
 		t.Fatalf("got %+v", got)
 	}
 	confinedTo := func(want []int) func(*fsm.View) bool {

@@ -32,7 +32,7 @@ type guest struct {
 	reason    string    // that goes with it
 	askedAt   time.Time // when the guest was first asked to stop
 	askedBy   string    // see stopRequest.by
-	forced    bool      // it did not shut down
+	forced    bool      // it was asked, and did not shut down in time
 	ending    string    // how that ended it, for people
 	heeded    time.Time // when somebody asked last on this machine
 

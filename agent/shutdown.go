@@ -93,7 +93,7 @@ func (a *Agent) askToStop(ctx context.Context, j job, s *sight, r stopRequest) e
 	}
 	if err == nil && ending != plugins.EndedBefore {
 		s.guest.ending = endingText(ending, r.grace)
-		s.guest.forced = ending == plugins.EndedByForce
+		s.guest.forced = ending == plugins.EndedByForce && r.grace > 0
 		a.log.Info("VM stopped", "vm", s.row.VM, "id", s.id, "by", ending)
 	}
 	return err
