@@ -76,15 +76,13 @@ func (h Host) Mode(d Disk) string {
 	if !d.Direct || !d.Source.Local() {
 		return Threads
 	}
-	// Writes in a ring can outlive a killed process, which must not happen where another host takes over the disk.
-	ring := h.IOUring && d.Source.SharedDir == "" && !BreaksIOUring(d.FileSystem)
-	// io_submit can block, which would stall the whole guest outside an I/O thread.
-	native := h.Native && d.IOThread && (!d.Source.File() || asynchronous(d.FileSystem))
-	switch {
-	case ring:
-		return IOUring
-	case native:
+	// Native AIO takes the least CPU, but io_submit can block, which would stall the whole guest outside an I/O thread.
+	if h.Native && d.IOThread && (!d.Source.File() || asynchronous(d.FileSystem)) {
 		return Native
+	}
+	// Writes in a ring can outlive a killed process, which must not happen where another host takes over the disk.
+	if h.IOUring && d.Source.SharedDir == "" && !BreaksIOUring(d.FileSystem) {
+		return IOUring
 	}
 	return Threads
 }

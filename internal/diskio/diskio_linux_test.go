@@ -24,16 +24,16 @@ func TestEachDiskGetsASafeMode(t *testing.T) {
 		disk           diskio.Disk
 		best, fallback string
 	}{
-		"local file":    {direct(plugins.Source{}, diskio.Ext4), diskio.IOUring, diskio.Native},
-		"SMB":           {direct(plugins.Source{}, diskio.SMB2), diskio.Native, diskio.Native},
-		"NFS":           {direct(shared, diskio.NFS), diskio.Native, diskio.Native},
+		"local file":    {direct(plugins.Source{}, diskio.Ext4), diskio.Native, diskio.IOUring},
+		"SMB":           {direct(plugins.Source{}, diskio.SMB2), diskio.Native, diskio.Threads},
+		"NFS":           {direct(shared, diskio.NFS), diskio.Native, diskio.Threads},
 		"FUSE":          {direct(shared, fuse), diskio.Threads, diskio.Threads},
-		"device":        {direct(block, 0), diskio.IOUring, diskio.Native},
+		"device":        {direct(block, 0), diskio.Native, diskio.IOUring},
 		"Ceph":          {direct(plugins.Source{Kind: plugins.SourceRBD}, 0), diskio.Threads, diskio.Threads},
 		"page cache":    {diskio.Disk{FileSystem: diskio.Ext4, IOThread: true}, diskio.Threads, diskio.Threads},
-		"no I/O thread": {diskio.Disk{Source: block, Direct: true}, diskio.IOUring, diskio.Threads},
+		"no I/O thread": {diskio.Disk{Source: block, Direct: true}, diskio.IOUring, diskio.IOUring},
 	} {
-		for host, want := range map[diskio.Host]string{{Native: true, IOUring: true}: c.best, {Native: true}: c.fallback, {}: diskio.Threads} {
+		for host, want := range map[diskio.Host]string{{Native: true, IOUring: true}: c.best, {IOUring: true}: c.fallback, {}: diskio.Threads} {
 			if got := host.Mode(c.disk); got != want {
 				t.Errorf("%s on %+v: got %s, want %s", name, host, got, want)
 			}

@@ -115,7 +115,7 @@ func TestHotPluggedDisksFollowTheTuningOfTheStart(t *testing.T) {
 	spec := m.still(t, "plugged")
 	for tuned, want := range map[bool][]string{
 		false: {"!iothread", "! io=", "!metadata_cache"},
-		true:  {"io='io_uring'", m.withIOThreads(t, "'unmap' iothread='1'", "!iothread"), ">67371008</max_size>"},
+		true:  {m.withIOThreads(t, "io='native' discard='unmap' iothread='1'", "io='io_uring' discard='unmap'>"), ">67371008</max_size>"},
 	} {
 		spec.Tuned = tuned
 		spec.Disks = nil
@@ -153,9 +153,10 @@ func TestAnOldQEMUWithIOThreadsIsNotBackedUp(t *testing.T) {
 	}
 }
 
-// emulatorWithoutIOUring fails as a QEMU does that may not create a ring.
-const emulatorWithoutIOUring = `#!/bin/sh
+// emulatorWithoutAIO fails as a QEMU does that may create neither a ring nor an AIO context.
+const emulatorWithoutAIO = `#!/bin/sh
 case "$*" in *io_uring*) echo "Unable to use io_uring: failed to init linux io_uring ring" >&2; exit 1;; esac
+case "$*" in *'"native"'*) echo "Unable to use native AIO: failed to create linux AIO context" >&2; exit 1;; esac
 exec /usr/bin/qemu-system-x86_64 "$@"
 `
 
@@ -165,9 +166,9 @@ func TestAGuestGetsTheIOModeAndCPUsOfEachHost(t *testing.T) {
 	from := machines[0].opened(t)
 	to := machines[1].opened(t)
 	emulator := filepath.Join(machines[1].config.StateDir, "qemu")
-	succeed(t, os.WriteFile(emulator, []byte(emulatorWithoutIOUring), 0o755))
+	succeed(t, os.WriteFile(emulator, []byte(emulatorWithoutAIO), 0o755))
 	to.UseEmulator(t, emulator)
-	fallback := machines[1].withIOThreads(t, "io='native'", "io='threads'")
+	best := machines[0].withIOThreads(t, "io='native'", "io='io_uring'")
 	makeBridge(t, machines[0], "dvbr0")
 	makeBridge(t, machines[1], "dvbr0")
 	spec := machines[0].still(t, "mover", "root")
@@ -182,12 +183,12 @@ func TestAGuestGetsTheIOModeAndCPUsOfEachHost(t *testing.T) {
 		t.Errorf("got pending %q", d.Pending)
 	}
 	succeed(t, from.Confine(t.Context(), spec.ID, nil))
-	wantParts(t, machines[0].liveXML(t, spec.ID), "io='io_uring'", "vcpu='1' cpuset='1'", "emulatorpin cpuset='0-")
+	wantParts(t, machines[0].liveXML(t, spec.ID), best, "vcpu='1' cpuset='1'", "emulatorpin cpuset='0-")
 
 	a := announced(t, from, spec, spec.Disks[0].Source.Path, spec.Disks[0].Source)
 	sent, received := move(t, from, to, plugins.Departure{ID: spec.ID, Gen: spec.Gen}, a, func() error { return nil })
 	succeed(t, sent, received)
-	wantParts(t, machines[1].liveXML(t, spec.ID), fallback, "queues='2'", "!cpuset", "!numatune")
+	wantParts(t, machines[1].liveXML(t, spec.ID), "io='threads'", "queues='2'", "!cpuset", "!numatune")
 	succeed(t, to.Confine(t.Context(), spec.ID, []int{0}))
 	wantParts(t, machines[1].liveXML(t, spec.ID), "vcpu='1' cpuset='0'", "emulatorpin cpuset='0'",
 		machines[1].withIOThreads(t, "iothread='1' cpuset='0'", "!iothread"))
@@ -196,7 +197,7 @@ func TestAGuestGetsTheIOModeAndCPUsOfEachHost(t *testing.T) {
 	_, err := to.Stop(t.Context(), spec.ID, 0)
 	succeed(t, err)
 	succeed(t, to.Start(t.Context(), spec))
-	wantParts(t, machines[1].liveXML(t, spec.ID), fallback)
+	wantParts(t, machines[1].liveXML(t, spec.ID), "io='threads'")
 }
 
 func TestHugePagesBackBootAndHotPluggedMemory(t *testing.T) {
