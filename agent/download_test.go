@@ -343,3 +343,30 @@ func TestAServerThatDripsIsGivenUp(t *testing.T) {
 	<-gone
 	h.wantImage(image, content)
 }
+
+func TestAURLThatServesAnotherFileIsDownloadedOnce(t *testing.T) {
+	t.Parallel()
+	h := downloader(t)
+	m := newMirror(t, bytes.Repeat([]byte("tomorrow"), 1<<10))
+	content := bytes.Repeat([]byte("debvisor"), 1<<10)
+	m.serve = func(w http.ResponseWriter, r *http.Request) bool {
+		first := len(m.asked()) == 1
+		if first {
+			http.ServeContent(w, r, "image", time.Time{}, bytes.NewReader(content))
+		}
+		return first
+	}
+	image, task := h.fromURL("tiny", rawImage(m.URL, content, true))
+	h.untilTask(task, api.TaskDone)
+	if err := h.agent.LoseImage(t.Context(), image.ID); err != nil {
+		t.Fatal(err)
+	}
+	for range 3 {
+		if err := h.agent.BringImage(t.Context(), image); api.CodeOf(err) != api.CodeUnavailable {
+			t.Errorf("got %v, want CodeUnavailable", err)
+		}
+	}
+	if asked := len(m.asked()); asked != 2 {
+		t.Errorf("the URL was requested %d times, want once for each file", asked)
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -314,11 +315,35 @@ func (a *Agent) importFromURL(ctx context.Context, image *api.Image, pool string
 		return plugins.Stored{}, api.Errorf(api.CodeUnavailable, "download failed: %s", why).On(api.KindImage, key).
 			Do("run: debvisor image fetch %s; or import a copy under another name: debvisor image create NAME --file FILE", image.Name)
 	}
+	if url, _ := a.changedSources.Load(image.ID); url == image.URL {
+		return plugins.Stored{}, a.sourceChanged(image)
+	}
 	stored, err := a.download(ctx, image, pool, func(int64, int64) {})
+	if image.Imported() && api.CodeOf(err) == api.CodeInvalid && api.AsError(err).Field != "url" { // the content was refused
+		a.log.Warn("the URL of an image now serves a different file", "image", key, "error", err)
+		a.changedSources.Store(image.ID, image.URL)
+		return plugins.Stored{}, a.sourceChanged(image)
+	}
 	if err != nil {
 		return stored, err
 	}
 	return stored, a.imported(ctx, image, pool, stored, false, "")
+}
+
+// sourceChanged is the error for an image that its URL no longer serves. It names the nodes that have a copy.
+func (a *Agent) sourceChanged(image *api.Image) error {
+	var holders []string
+	for r := range fsm.Replicas.By(a.view(), "of_id", image.ID) {
+		if r.State == api.ReplicaReady && !r.Delete && r.Node != a.config.Name {
+			holders = append(holders, r.Node)
+		}
+	}
+	next := "upload the original file"
+	if len(holders) > 0 {
+		next = "start a node that has it (" + strings.Join(holders, ", ") + ")"
+	}
+	return api.Errorf(api.CodeUnavailable, "no reachable node has a copy, and its URL now serves a different file").
+		On(api.KindImage, api.Key(image.Tenant, image.Name)).Do("%s, or import the new file under another name", next)
 }
 
 func (a *Agent) imported(ctx context.Context, image *api.Image, pool string, stored plugins.Stored, fetched bool, from string) error {
