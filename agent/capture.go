@@ -132,6 +132,7 @@ func (a *Agent) checkReader(ctx context.Context, s *sight) {
 func (a *Agent) changePending(s *sight) bool {
 	o, _ := a.nextOperation(s)
 	return o != nil || s.row.Migration != nil || s.executing() && !s.vm.On() || len(a.tasksFor(s, api.TaskRestart)) > 0 ||
+		fsm.ActiveShutdown(s.view, s.vm) != nil ||
 		slices.ContainsFunc(s.vm.Disks, func(d api.Disk) bool {
 			volume := fsm.Volumes.Get(s.view, api.Key(s.vm.Tenant, d.Volume))
 			return volume != nil && madeReplica(s.view, volume) != nil && a.mustGrow(volume, madeReplica(s.view, volume))
