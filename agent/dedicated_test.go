@@ -56,7 +56,7 @@ func TestOtherGuestsAreKeptOffDedicatedCPUs(t *testing.T) {
 	db.CPUs = 1
 	db.DedicatedCPUs = true
 	got := r.spec(h.run(db)).Dedicated
-	if !slices.Equal(got.CPUs, []int{1}) || len(got.SharedCPUs) != 14 {
+	if !slices.Equal(got.CPUs, []int{1}) || len(got.SharedCPUs) != 62 {
 		t.Fatalf("got %+v", got)
 	}
 	confinedTo := func(want []int) func(*fsm.View) bool {
