@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"math"
 	"slices"
 
 	"github.com/debvisor/debvisor/api"
@@ -25,7 +26,11 @@ func (a *Agent) setHardwareVersion(spec *plugins.DomainSpec, s *sight) {
 	spec.CPU.Nested = s.vm.NestedVirtualization
 	spec.CPU.AddressBits = s.vm.AddressBitsNeeded()
 	if version >= api.HardwareVersionTuned {
-		spec.CPU.AddressBits = max(spec.CPU.AddressBits, addressBits(s.vm, fsm.Nodes.Get(s.view, a.config.Name), nodes))
+		available := addressBits(s.vm, fsm.Nodes.Get(s.view, a.config.Name), nodes)
+		if s.vm.Firmware == "uefi" {
+			available = min(available, uefiAddressBits(s.vm))
+		}
+		spec.CPU.AddressBits = max(spec.CPU.AddressBits, available)
 	}
 	baseline := version >= api.HardwareVersionNew && s.vm.CPUModel == "" && slices.Contains(api.CPULevels(), spec.CPU.Model)
 	for _, feature := range api.SharedCPUFeatures(nodes, a.config.Name) {
@@ -59,4 +64,18 @@ func addressBits(vm *api.VM, self *api.Node, nodes []*api.Node) int {
 		}
 	}
 	return bits
+}
+
+// uefiAddressBits limits the addresses of a UEFI guest. Debian 12's OVMF maps all of them with pages of 2 MiB, which at 46 bits takes
+// 256 MiB, delays the boot, and stops a small guest. So only passthrough gets more than the default, for a sixteenth of its memory.
+func uefiAddressBits(vm *api.VM) int {
+	const (
+		defaultBits        = 40
+		mappedPerTableByte = 2 * api.MiB / 8
+	)
+	if len(vm.Devices) == 0 {
+		return defaultBits
+	}
+	mapped := vm.MemoryBytes / 16 * mappedPerTableByte
+	return max(defaultBits, math.Ilogb(float64(mapped)))
 }

@@ -85,3 +85,18 @@ func TestOlderHardwareGetsAddressBitsOnlyIfItNeedsThem(t *testing.T) {
 		}
 	}
 }
+
+func TestUEFIGuestsGetWideAddressesOnlyIfTheyNeedThem(t *testing.T) {
+	h, r := recordSpecs(t)
+	for name, want := range map[string]int{"small": 40, "large": 42} {
+		v := vm(name)
+		v.Firmware = "uefi"
+		if name == "large" {
+			v.MemoryMax = api.TiB
+			v.MemoryGrowth = api.GrowthHotplug
+		}
+		if got := r.spec(h.run(v)).CPU.AddressBits; got != want {
+			t.Errorf("%s: %d bits, want %d", name, got, want)
+		}
+	}
+}
