@@ -47,6 +47,8 @@ func sections() []section {
 		{"hundred", "the renewals of 100 idle nodes", hundred},
 		{"image", "a 1 GiB image next to cp and sha256sum, and a clone of it", imported},
 		{"unpack", "importing a zstd and a gzip image next to the unpacking program and sha256sum", unpacked},
+		{"block", "4 KiB requests through QEMU's block layer next to hand-tuned options", blockLayer},
+		{"subclusters", "a linked clone with qcow2 subclusters next to one without", subclusters},
 		{"backup", "backing up and restoring a disk image next to restic", backups},
 		{"panel", "the web panel in a browser", panelled},
 		{"watchers", "what 200 open panels cost a node at rest", watched},
