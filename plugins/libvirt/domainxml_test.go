@@ -132,7 +132,8 @@ func FuzzHostileTextStaysText(f *testing.F) {
 		boot.Args = "x" + args
 		boot.Kernel = "/images/" + name
 		spec.Boot, spec.Name = &boot, "x"+name
-		spec.Disks = append([]plugins.DiskSpec{{Name: "d0", Source: plugins.Source{Path: "/volumes/" + name, Format: api.FormatQCOW2}}}, plain.Disks[1:]...)
+		spec.Disks = append([]plugins.DiskSpec{}, plain.Disks...)
+		spec.Disks[0].Source.Path = "/volumes/" + name
 		spec.NICs = []plugins.NICSpec{{Bridge: "b" + name, MAC: plain.NICs[0].MAC}, plain.NICs[1]}
 		text, err := libvirt.Render(spec, "qemu")
 		if err != nil {
