@@ -33,7 +33,8 @@ func checkNodeRoom(tx *Tx, before, after *api.VM) *api.Error {
 		if after.OrdinaryMemory() > after.MemoryBytes {
 			field = "memory_max_bytes"
 		}
-		return api.Errorf(api.CodeLimit, "%s is more than node %s, where the VM is, has left for it", api.FormatSize(after.OrdinaryMemory()), node.Name).
+		return api.Errorf(api.CodeLimit, "%s is more than node %s, where the VM is, has left for it",
+			api.FormatSize(after.OrdinaryMemory()), node.Name).
 			Allow("at most %s of its %s", api.FormatSize(freeMemory), api.FormatSize(memory)).Do("%s", next).At(field)
 	}
 	if load := dedicated.CPULoad(after, i.Dedicated, settings(tx).CPUOvercommit); pinsMore && load > freeCPUs {

@@ -39,7 +39,8 @@ type poolNeed struct {
 }
 
 func (c *Cluster) newRequest(vm *api.VM) *request {
-	r := &request{c: c, vm: vm, strategy: vm.Placement.Strategy, cpus: int64(vm.CPUs), memory: vm.OrdinaryMemory(), cpu: vm.GuestCPU(c.baseline)}
+	r := &request{c: c, vm: vm, strategy: vm.Placement.Strategy, cpus: int64(vm.CPUs), memory: vm.OrdinaryMemory(),
+		cpu: vm.GuestCPU(c.baseline)}
 	if r.strategy == "" {
 		r.strategy = c.config.PlacementStrategy
 	}

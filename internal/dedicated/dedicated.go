@@ -61,7 +61,8 @@ func Unsupported(host *api.NodeResources, vm *api.VM) *Shortage {
 		field = "memory_max_bytes"
 	}
 	size := api.FormatSize(vm.MemoryCeiling())
-	return &Shortage{field, fmt.Sprintf("%s of memory needs %d address bits, the CPU has %d", size, bits, host.AddressBits), "choose less memory"}
+	return &Shortage{field, fmt.Sprintf("%s of memory needs %d address bits, the CPU has %d", size, bits, host.AddressBits),
+		"choose less memory"}
 }
 
 // Allocate chooses the VM's part of a node, besides the claims that are taken. Both results are nil if the VM needs no claim.

@@ -22,6 +22,7 @@ func TestAGuestGetsAddressBitsForOneTiBAndNesting(t *testing.T) {
 		t.Fatalf("the host has %+v: %v", host, err)
 	}
 	spec := m.spec(t)
+	spec.MemoryBytes = 512 * api.MiB // with addresses above 4 GiB, Linux reserves 64 MiB for bounce buffers
 	spec.MemoryHotplug = true
 	spec.MemoryMaxBytes = api.TiB
 	large := api.VM{MemoryMax: api.TiB, MemoryGrowth: api.GrowthHotplug}
