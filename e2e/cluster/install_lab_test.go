@@ -44,9 +44,8 @@ func TestTheInstallGuideWorksOnDebian(t *testing.T) {
 	lab.Require(t)
 	old, next := buildPackage(t, oldVersion), buildPackage(t, newVersion)
 	hostCommand(t, "lintian", "--fail-on", "error", old)
-	field := func(name string) string { return strings.TrimSpace(hostCommand(t, "dpkg-deb", "--field", old, name)) }
 	guest := lab.CloudGuestFor(t)
-	first, second := lab.StartStockHosts(t, field("Depends")+", "+field("Recommends"))
+	first, second := lab.StartStockHosts(t, packageRelations(t, old))
 	in := &installation{t: t, first: stockHost{first, t}, second: stockHost{second, t}}
 	t.Cleanup(in.showLogs)
 
@@ -294,6 +293,13 @@ func buildPackage(t *testing.T, version string) string {
 	out := t.TempDir()
 	hostCommand(t, "packaging/build.sh", out, version, runtime.GOARCH)
 	return filepath.Join(out, "debvisor_"+version+"_"+runtime.GOARCH+".deb")
+}
+
+// packageRelations lists the packages that apt installs with a package.
+func packageRelations(t *testing.T, deb string) string {
+	t.Helper()
+	field := func(name string) string { return strings.TrimSpace(hostCommand(t, "dpkg-deb", "--field", deb, name)) }
+	return field("Depends") + ", " + field("Recommends")
 }
 
 // hostCommand runs a program at the top of the repository.

@@ -16,6 +16,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 )
 
 const stockLogBytes = 6000 // of a host's console, shown when a test fails
@@ -25,6 +26,8 @@ var (
 	stockRoot string
 	//go:embed stock-boot.sh
 	stockBoot string
+	//go:embed stock-kvm-boot.sh
+	kvmBoot string
 	//go:embed stock-network-root.sh
 	networkRoot string
 	//go:embed stock-network-boot.sh
@@ -52,6 +55,12 @@ func StartStockHosts(t testing.TB, relations string) (container, machine *StockH
 	t.Helper()
 	host := startStock(t, stockRoot, stockBoot, relations)
 	return host(1), host(2)
+}
+
+// StartKVMHost boots the machine of StartStockHosts alone, on one emulated CPU with AMD-V, so that it has a working /dev/kvm.
+func StartKVMHost(t testing.TB, relations string) *StockHost {
+	t.Helper()
+	return startStock(t, stockRoot, kvmBoot, relations)(2)
 }
 
 // StartNetworkHost boots an emulated machine that has every network backend installed, and can reboot. Its NICs eth1 to eth3
@@ -174,6 +183,7 @@ func (h *StockHost) Run(ctx context.Context, script string, input io.Reader) (st
 	}
 	cmd.Args = append(cmd.Args, "root@"+h.Address, script)
 	cmd.Stdin = input
+	cmd.WaitDelay = 10 * time.Second // the shared connection keeps the pipes open when ctx ends
 	out, err := cmd.CombinedOutput()
 	return string(out), err
 }

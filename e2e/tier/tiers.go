@@ -44,6 +44,7 @@ var (
 
 	storageTests = "Ceph|StorageShuts|SingleFiles|IncrementsOnZFS"
 	hostTests    = "OnDebian|NetworkBackend|ThatCuts"
+	kvmTests     = "OnRealKVM"
 	// concurrentTests call the libvirt adapter from several goroutines, so they run under the race detector.
 	concurrentTests = "AtOnce|HungDaemon|StreamDrops|(Hypervisor|Migrator)KeepsItsContract"
 
@@ -52,7 +53,7 @@ var (
 )
 
 // labParts are the tiers that the name "lab" stands for.
-var labParts = []string{"lab-libvirt", "lab-storage", "lab-guests", "lab-hosts"}
+var labParts = []string{"lab-libvirt", "lab-storage", "lab-guests", "lab-hosts", "lab-kvm"}
 
 // tiers are named after their make targets.
 var tiers = map[string][]step{
@@ -81,12 +82,17 @@ var tiers = map[string][]step{
 			only: anyOf(storageTests), flags: labSerial},
 	},
 	"lab-guests": {
-		{name: "clusters", tags: labTags, requires: "lab", except: assignedPackages, skip: anyOf(storageTests, hostTests), flags: labSerial},
+		{name: "clusters", tags: labTags, requires: "lab", except: assignedPackages,
+			skip: anyOf(storageTests, hostTests, kvmTests), flags: labSerial},
 	},
 	"lab-hosts": {
 		{name: "kernel", tags: labTags, requires: "lab", packages: hostPackages, flags: labSerial},
 		{name: "debian", tags: labTags, requires: "lab", except: assignedPackages,
 			only: anyOf(hostTests), skip: anyOf(storageTests), flags: labSerial},
+	},
+	"lab-kvm": {
+		{name: "kvm", tags: labTags, requires: "lab", except: assignedPackages,
+			only: anyOf(kvmTests), skip: anyOf(storageTests, hostTests), flags: labSerial},
 	},
 	"soak": {
 		long("simulation", "./ha/hatest", "NoVMRunsTwice"),
