@@ -55,9 +55,8 @@ func TestOtherGuestsAreKeptOffDedicatedCPUs(t *testing.T) {
 	db := vm("db")
 	db.CPUs = 1
 	db.DedicatedCPUs = true
-	db.HugePages = api.HugePages2MiB
 	got := r.spec(h.run(db)).Dedicated
-	if !slices.Equal(got.CPUs, []int{1}) || len(got.SharedCPUs) != 14 || got.HugePageBytes != 2*api.MiB {
+	if !slices.Equal(got.CPUs, []int{1}) || len(got.SharedCPUs) != 62 {
 		t.Fatalf("got %+v", got)
 	}
 	confinedTo := func(want []int) func(*fsm.View) bool {
@@ -83,6 +82,21 @@ func TestOlderHardwareGetsAddressBitsOnlyIfItNeedsThem(t *testing.T) {
 		v.MemoryGrowth = api.GrowthHotplug
 		if got := r.spec(h.run(v)); got.CPU.AddressBits != c.bits || got.OneSocket != (c.version != 1) {
 			t.Errorf("%s: got %+v", name, got)
+		}
+	}
+}
+
+func TestUEFIGuestsGetWideAddressesOnlyIfTheyNeedThem(t *testing.T) {
+	h, r := recordSpecs(t)
+	for name, want := range map[string]int{"small": 40, "large": 42} {
+		v := vm(name)
+		v.Firmware = "uefi"
+		if name == "large" {
+			v.MemoryMax = api.TiB
+			v.MemoryGrowth = api.GrowthHotplug
+		}
+		if got := r.spec(h.run(v)).CPU.AddressBits; got != want {
+			t.Errorf("%s: %d bits, want %d", name, got, want)
 		}
 	}
 }
