@@ -94,19 +94,9 @@ func (a *Agent) tryStart(ctx context.Context, s *sight, start func(context.Conte
 	}
 	defer release()
 	one, _ := a.records.find(s.id)
-	next := record{Gen: s.row.Gen, Volumes: union(one.Volumes, volumes), Reads: readOnly(s.view, s.vm), Move: one.Move, Secrets: s.secrets, Opening: opens(s), Loads: s.loads}
-	if next.Opening {
-		if next.Before, err = a.heldBefore(ctx, s.view, s.row, volumes); err != nil {
-			return err
-		}
-	}
-	next.Leased = guardedRow(s.row)
-	next.Ports = portsOf(s.view, s.vm)
-	for _, p := range next.Ports {
-		next.Bridges = append(next.Bridges, p.Bridge)
-	}
-	if t := fsm.Tasks.Get(s.view, one.Restart); t != nil && !t.Ended() {
-		next.Restart, next.RestartFrom = one.Restart, one.RestartFrom
+	next, err := a.startRecord(ctx, s, one, volumes)
+	if err != nil {
+		return err
 	}
 	if err := a.records.put(s.id, next); err != nil {
 		return err
@@ -146,6 +136,26 @@ func (a *Agent) tryStart(ctx context.Context, s *sight, start func(context.Conte
 		}
 	}
 	return nil
+}
+
+// startRecord is what replaces the record one before a guest starts.
+func (a *Agent) startRecord(ctx context.Context, s *sight, one record, volumes []string) (next record, err error) {
+	next = record{Gen: s.row.Gen, Volumes: union(one.Volumes, volumes), Reads: readOnly(s.view, s.vm), Move: one.Move,
+		Secrets: s.secrets, Opening: opens(s), Loads: s.loads}
+	if next.Opening {
+		if next.Before, err = a.heldBefore(ctx, s.view, s.row, volumes); err != nil {
+			return next, err
+		}
+	}
+	next.Leased = guardedRow(s.row)
+	next.Ports = portsOf(s.view, s.vm)
+	for _, p := range next.Ports {
+		next.Bridges = append(next.Bridges, p.Bridge)
+	}
+	if t := fsm.Tasks.Get(s.view, one.Restart); t != nil && !t.Ended() {
+		next.Restart, next.RestartFrom = one.Restart, one.RestartFrom
+	}
+	return next, nil
 }
 
 func (s *sight) startTimeout() time.Duration {
