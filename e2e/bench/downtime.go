@@ -32,9 +32,19 @@ const (
 // downtimes moves a guest by debvisor, and its twin by virsh, between the same two
 // daemons in turns. How long each stands still is told by libvirt's events: from
 // the pause at the source to the first instruction at the destination.
-func downtimes(ctx context.Context, b *bench) (err error) {
+func downtimes(ctx context.Context, b *bench) error {
+	return b.withMovers(ctx, func(m *movers) error {
+		if err := m.bootBoth(ctx, "128MiB"); err != nil {
+			return err
+		}
+		return m.measure(ctx)
+	})
+}
+
+// withMovers runs a measurement on three nodes with real libvirt and a shared pool.
+func (b *bench) withMovers(ctx context.Context, measure func(*movers) error) (err error) {
 	if why := lab.Unavailable(); why != nil {
-		b.add("guest standing still", "not measured: "+why.Error(), "", true)
+		b.add("real guests", "not measured: "+why.Error(), "", true)
 		return nil
 	}
 	guest, err := lab.TinyGuest(ctx, guestImage)
@@ -46,6 +56,9 @@ func downtimes(ctx context.Context, b *bench) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, l.Close()) }()
+	if err := l.EnableMigrationTLS(ctx); err != nil {
+		return err
+	}
 	args := []string{"--hypervisor", "libvirt", "--image", "tiny=" + guest.Disk}
 	for _, socket := range l.Sockets() {
 		args = append(args, "--libvirt-socket", socket)
@@ -61,7 +74,7 @@ func downtimes(ctx context.Context, b *bench) (err error) {
 	if err := m.prepare(ctx); err != nil {
 		return err
 	}
-	return m.measure(ctx)
+	return measure(m)
 }
 
 // stirring is a guest that was paused, or goes on.
@@ -84,9 +97,10 @@ type movers struct {
 	vm, twin       string // IDs
 	vmAt, twinAt   int    // daemons
 	twinName, sock string
+	twinLog        string // of its serial console
 }
 
-// prepare boots both guests on disks that all nodes see.
+// prepare connects to the daemons and creates the shared pool.
 func (m *movers) prepare(ctx context.Context) error {
 	for i := range m.lab.Nodes() {
 		if err := m.listen(ctx, i); err != nil {
@@ -97,14 +111,25 @@ func (m *movers) prepare(ctx context.Context) error {
 	if err := errors.Join(os.MkdirAll(pool, 0o711), os.WriteFile(filepath.Join(pool, dir.SharedMark), nil, 0o600)); err != nil {
 		return err
 	}
-	for _, args := range [][]string{
-		{"pool", "create", "everywhere", "--path", pool, "--shared"},
-		{"vm", "create", "moved", "--cpus", "1", "--memory", "128MiB", "--image", "tiny", "--pool", "everywhere"},
-		{"vm", "console", "moved", "--replay", "--no-input", "--until", "GUEST-READY", "--timeout", guestPatience.String()},
-	} {
-		if err := m.debvisor(ctx, args...); err != nil {
-			return err
-		}
+	return m.debvisor(ctx, "pool", "create", "everywhere", "--path", pool, "--shared")
+}
+
+// bootBoth boots the tiny guest twice on node1: as a VM and as its twin.
+func (m *movers) bootBoth(ctx context.Context, memory string) error {
+	if err := m.debvisor(ctx, "vm", "create", "moved", "--memory", memory, "--image", "tiny", "--pool", "everywhere"); err != nil {
+		return err
+	}
+	if err := m.awaitVM(ctx); err != nil {
+		return err
+	}
+	return m.makeTwin(ctx, m.guest.Disk)
+}
+
+// awaitVM blocks until the VM has booted and runs on node1.
+func (m *movers) awaitVM(ctx context.Context) error {
+	err := m.debvisor(ctx, "vm", "console", "moved", "--replay", "--no-input", "--until", "GUEST-READY", "--timeout", guestPatience.String())
+	if err != nil {
+		return err
 	}
 	i, err := m.instance(ctx)
 	if err != nil {
@@ -112,11 +137,9 @@ func (m *movers) prepare(ctx context.Context) error {
 	}
 	m.vm = i.Name
 	if i.Owner != "node1" {
-		if err := m.moveVM(ctx, 0); err != nil {
-			return err
-		}
+		return m.moveVM(ctx, 0)
 	}
-	return m.makeTwin(ctx)
+	return nil
 }
 
 // listen takes the events of a daemon.
@@ -161,8 +184,9 @@ func (m *movers) instance(ctx context.Context) (*api.Instance, error) {
 	return &list.Items[0], nil
 }
 
-// makeTwin boots a guest with the same definition, which debvisor does not know.
-func (m *movers) makeTwin(ctx context.Context) error {
+// makeTwin boots a guest with the same definition, which debvisor does not know, on a copy of the image.
+// Each change is a pattern in the definition and its replacement.
+func (m *movers) makeTwin(ctx context.Context, image string, changes ...[2]string) error {
 	m.twin, m.twinName, m.sock = uuid.NewString(), "twin", filepath.Join(m.bench.dir, "twin.sock")
 	vm, err := m.daemons[0].DomainLookupByUUID(libvirt.UUID(uuid.MustParse(m.vm)))
 	if err != nil {
@@ -173,23 +197,25 @@ func (m *movers) makeTwin(ctx context.Context) error {
 		return err
 	}
 	disk := filepath.Join(m.bench.dir, "twin.qcow2")
-	if out, err := exec.CommandContext(ctx, "qemu-img", "convert", "-O", "qcow2", m.guest.Disk, disk).CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(ctx, "qemu-img", "convert", "-O", "qcow2", image, disk).CombinedOutput(); err != nil {
 		return fmt.Errorf("copy the disk: %w: %s", err, out)
 	}
-	shared := regexp.QuoteMeta(filepath.Join(m.bench.dir, "shared")) + `/[^']*`
-	for _, change := range [][2]string{
+	for _, change := range append([][2]string{
 		{`(?s)<metadata>.*</metadata>`, ""}, {`<name>[^<]*</name>`, "<name>" + m.twinName + "</name>"},
-		{shared, disk}, {regexp.QuoteMeta(m.vm), m.twin},
-	} {
-		text = regexp.MustCompile(change[0]).ReplaceAllLiteralString(text, change[1])
+		{`(?s)(device='disk'>.*?<source file=')[^']*`, "${1}" + disk}, {regexp.QuoteMeta(m.vm), m.twin},
+	}, changes...) {
+		pattern := regexp.MustCompile(change[0])
+		if !pattern.MatchString(text) {
+			return fmt.Errorf("the VM's definition does not match %s: %s", pattern, text)
+		}
+		text = pattern.ReplaceAllString(text, change[1])
 	}
-	log := ""
 	for _, path := range regexp.MustCompile(`'(/[^']*`+m.twin+`[^']*)'`).FindAllStringSubmatch(text, -1) {
 		if err := os.MkdirAll(filepath.Dir(path[1]), 0o711); err != nil {
 			return err
 		}
 		if strings.HasSuffix(path[1], ".log") {
-			log = path[1]
+			m.twinLog = path[1]
 		}
 	}
 	defined, err := m.daemons[0].DomainDefineXML(text)
@@ -200,7 +226,7 @@ func (m *movers) makeTwin(ctx context.Context) error {
 		return fmt.Errorf("start the twin: %w", err)
 	}
 	return until(ctx, guestPatience, "the twin is ready", func() (bool, error) {
-		raw, err := os.ReadFile(log)
+		raw, err := os.ReadFile(m.twinLog)
 		return strings.Contains(string(raw), "GUEST-READY"), err
 	})
 }
@@ -304,10 +330,15 @@ func (m *movers) still(ctx context.Context, guest string, at *int, move func(ctx
 }
 
 func (m *movers) moveVM(ctx context.Context, to int) error {
-	name := fmt.Sprintf("node%d", to+1)
-	if err := m.debvisor(ctx, "vm", "migrate", "moved", "--to", name); err != nil {
+	if err := m.debvisor(ctx, "vm", "migrate", "moved", "--to", m.lab.Nodes()[to].Name); err != nil {
 		return err
 	}
+	return m.awaitSettled(ctx, to)
+}
+
+// awaitSettled blocks until a migration of the VM has left nothing behind.
+func (m *movers) awaitSettled(ctx context.Context, to int) error {
+	name := m.lab.Nodes()[to].Name
 	return until(ctx, movePatience, "the VM is settled", func() (bool, error) {
 		i, err := m.instance(ctx)
 		if err != nil {
@@ -326,11 +357,19 @@ func (m *movers) moveTwin(ctx context.Context, to int) error {
 	if err := os.Remove(m.sock); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	uri := func(i int) string { return "qemu+unix:///system?socket=" + m.lab.Sockets()[i] }
-	out, err := exec.CommandContext(ctx, "virsh", "-c", uri(1-to), "migrate", "--live", "--unsafe", "--persistent", "--undefinesource",
-		"--migrateuri", "unix://"+m.sock, m.twinName, uri(to)).CombinedOutput()
-	if err != nil {
-		return fmt.Errorf("virsh: %w: %s", err, out)
-	}
-	return nil
+	return m.migrateTwin(ctx, to, "--migrateuri", "unix://"+m.sock)
+}
+
+func (m *movers) migrateTwin(ctx context.Context, to int, flags ...string) error {
+	args := []string{"migrate", m.twinName, m.uri(to), "--live", "--unsafe", "--persistent", "--undefinesource"}
+	return m.virsh(ctx, 1-to, append(args, flags...)...)
+}
+
+func (m *movers) uri(daemon int) string {
+	return "qemu+unix:///system?socket=" + m.lab.Sockets()[daemon]
+}
+
+func (m *movers) virsh(ctx context.Context, daemon int, args ...string) error {
+	_, err := runAll(ctx, nil, append([]string{"virsh", "-c", m.uri(daemon)}, args...))
+	return err
 }
