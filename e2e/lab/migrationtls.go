@@ -69,5 +69,6 @@ func writeCertificates(ctx context.Context, dir string) error {
 			return err
 		}
 	}
-	return nil
+	// Without this file, QEMU generates the parameters for each incoming migration.
+	return run(ctx, dir, "openssl", "genpkey", "-genparam", "-algorithm", "DH", "-pkeyopt", "group:ffdhe2048", "-out", "dh-params.pem")
 }
