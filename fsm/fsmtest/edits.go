@@ -174,6 +174,7 @@ func (g *Generator) vm() api.VM {
 	vm := api.VM{Meta: g.meta("vm", 8), CPUs: 1 + g.source.IntN(4), MemoryBytes: pick[int64](g, 128*api.MiB, api.GiB, 1), Description: g.text(),
 		Power: pick(g, "", api.PowerOn, api.PowerOff), Priority: g.source.IntN(3), HA: pick(g, "", api.HANone, api.HALease, api.HAStorage)}
 	vm.Protected = g.view.ClusterVersion() > fsm.VersionMin && g.chance(12)
+	g.dedicate(&vm)
 	if g.chance(6) {
 		vm.ID = g.uuid(200 + g.source.IntN(4))
 	}

@@ -1,7 +1,9 @@
 package fsmtest
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
@@ -19,4 +21,20 @@ func (g *Generator) saveFirmware() fsm.Entry {
 		}
 	}
 	return fsm.SaveFirmware.Entry(in)
+}
+
+// checkFirmware finds a copy without its VM, and chunks that are missing or left over.
+func checkFirmware(view *fsm.View) error {
+	chunks := 0
+	for row := range fsm.FirmwareCopies.All(view) {
+		tenant, id, _ := strings.Cut(row.Name, "/")
+		if len(slices.Collect(fsm.VMs.By(view, "id_of", id))) == 0 && fsm.TrashOf(view, api.KindVM, tenant, id) == nil {
+			return fmt.Errorf("the firmware copy %s has outlived its VM", row.Name)
+		}
+		chunks += row.Parts[api.FirmwareVariables].Chunks + row.Parts[api.FirmwareTPM].Chunks
+	}
+	if sealed := len(slices.Collect(fsm.SealedSecrets.Prefix(view, "_firmware/"))); sealed != chunks {
+		return fmt.Errorf("the firmware copies name %d chunks, and %d are stored", chunks, sealed)
+	}
+	return nil
 }

@@ -170,6 +170,7 @@ func (g *Generator) reportNode() fsm.Entry {
 	name, epoch := g.liveNode()
 	return fsm.ReportNode.Entry(fsm.NodeReport{Node: name, Epoch: epoch,
 		Hypervisor: api.HypervisorInfo{Driver: "sim", Simulated: true, Healthy: true, Reason: g.text()},
+		Resources:  g.resources(),
 		CPUModels:  pick(g, nil, []string{api.CPULevel1, api.CPULevel2}, []string{"no model"}),
 		Capacity:   api.Capacity{CPUs: g.source.IntN(64), MemoryBytes: int64(g.source.IntN(64)) * api.GiB},
 		Pools:      []api.PoolStatus{{Pool: fsm.DefaultPool, FreeBytes: int64(g.source.IntN(1000)), Fences: g.chance(2), FencesText: g.text()}},
@@ -449,6 +450,7 @@ func (g *Generator) submit() fsm.Entry {
 		in = g.submitMoves(in.Name)
 	}
 	g.imageTask(&in)
+	g.shutdownTask(&in)
 	if in.Verb == api.TaskMigrate {
 		in.Args = pick(g, nil, raw(api.MigrateArgs{Node: g.node(), CopyStorage: true}), raw(api.MigrateArgs{BandwidthBytesMax: -1}))
 	}
