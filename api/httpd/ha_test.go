@@ -22,7 +22,9 @@ func TestPlansWarnOfHAThatCannotWork(t *testing.T) {
 	var vm api.VM
 	s.want(201, "PUT", path, with(`"ha":"none"`)).into(t, &vm)
 	s.do(fsm.AssignInstance.Entry(fsm.Assignment{VM: vm.ID, Node: "node1", Epoch: 1}))
-	edit := func(query, fields string) answer { return s.want(200, "PUT", path+query, with(fields), "If-Match", s.tagOf(path)) }
+	edit := func(query, fields string) answer {
+		return s.want(200, "PUT", path+query, with(fields), "If-Match", s.tagOf(path))
+	}
 	mentions(t, edit("&plan=true", `"ha":"lease"`), "debvisor vm restart web --tenant shop", "no watchdog")
 	edit("", `"ha":"lease"`)
 	mentions(t, edit("&plan=true", `"ha":"lease",`+disk), "local pool local")
