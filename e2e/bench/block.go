@@ -8,7 +8,7 @@ import (
 	"strconv"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/internal/diskio"
+	"github.com/debvisor/debvisor/internal/plugins/diskio"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -52,7 +52,7 @@ func blockLayer(ctx context.Context, b *bench) error {
 	if err != nil {
 		return err
 	}
-	defer os.Remove(source.Path)
+	defer func() { _ = os.Remove(source.Path) }()
 	modes := []string{diskio.Threads, diskio.Native}
 	if diskio.ReadHost(os.DirFS("/")).IOUring {
 		modes = append(modes, diskio.IOUring)
@@ -100,9 +100,9 @@ func subclusters(ctx context.Context, b *bench) error {
 	if err != nil {
 		return err
 	}
-	defer os.Remove(base.Path)
+	defer func() { _ = os.Remove(base.Path) }()
 	clone := plugins.Source{Path: filepath.Join(b.dir, "clone.qcow2"), Format: api.FormatQCOW2}
-	defer os.Remove(clone.Path)
+	defer func() { _ = os.Remove(clone.Path) }()
 	const cluster, clusters = 64 * api.KiB, 4096
 	steps := []struct {
 		name string

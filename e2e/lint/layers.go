@@ -42,7 +42,9 @@ var layers = []layer{
 	{"Simulation", "fsm/fsmtest ha/hatest", "api fsm Helper Failover", anyLibrary, "a simulation drives production rules without a machine"},
 
 	{"Domain", "api", "", "", "everything may import the domain, and Apply runs it"},
-	{"State", "fsm", "api ha/ownership ha/timing", "github.com/hashicorp/go-memdb", "Apply is a function of the state and the entry"},
+	{"State", "fsm", "api ha/ownership ha/timing internal/dedicated", "github.com/hashicorp/go-memdb",
+		"Apply is a function of the state and the entry"},
+	{"Helper", "internal/dedicated", "api", "", "Apply and placement share these rules"},
 	{"Failover", "ha/ownership", "api", "", "Apply and the simulation share these rules"},
 	{"Failover", "ha/lease ha/recovery ha/supervisor ha/timing ha/watch", "", "", "failover is decided by functions of events and times"},
 	{"Fencing", "ha/... cmd/supervisor", "Fencing ha/supervisor ha/timing", "golang.org/x/sys",
@@ -81,7 +83,8 @@ var layers = []layer{
 
 	{"PluginContract", "plugins", "api Helper", "", "contracts bring no library with them"},
 	{"Library", "plugins/acme plugins/anomaly plugins/backup* plugins/bitmaps plugins/history plugins/hostnet plugins/image* plugins/nbd " +
-		"plugins/notify", basics + "plugins Library", anyLibrary, "formats and protocols work without a cluster"},
+		"plugins/notify internal/plugins/diskio", basics + "plugins Library", anyLibrary,
+		"formats and protocols work without a cluster"},
 	{"Adapter", "plugins/... internal/plugins/...", basics + "plugins Library plugins/sdk ha/cgroup ha/process", anyLibrary,
 		"adapters do not know each other, nor the cluster that they serve"},
 	{"Helper", "internal/...", "api Helper", anyLibrary, "nearly every layer imports helpers"},

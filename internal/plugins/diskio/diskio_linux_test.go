@@ -9,7 +9,7 @@ import (
 	"testing/fstest"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/internal/diskio"
+	"github.com/debvisor/debvisor/internal/plugins/diskio"
 	"github.com/debvisor/debvisor/plugins"
 )
 
