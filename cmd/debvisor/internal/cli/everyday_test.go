@@ -117,7 +117,7 @@ func TestImportOfAnOVAAndAProxmoxVM(t *testing.T) {
 	t.Parallel()
 	u, dir := userOfDev(t, t.TempDir()), t.TempDir()
 	for _, name := range []string{"virtualbox.ovf", "100.conf"} {
-		text, err := os.ReadFile("../vmsource/testdata/" + name)
+		text, err := os.ReadFile("../../../../internal/plugins/vmsource/testdata/" + name)
 		if err != nil {
 			t.Fatal(err)
 		}

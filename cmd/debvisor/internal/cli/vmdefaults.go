@@ -13,7 +13,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/catalog"
 	"github.com/debvisor/debvisor/api/client"
-	"github.com/debvisor/debvisor/cmd/debvisor/internal/vmsource"
+	"github.com/debvisor/debvisor/internal/plugins/vmsource"
 )
 
 // The default network has this name and the label default=true. A network that only has the name may predate the feature.

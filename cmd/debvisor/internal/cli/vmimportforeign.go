@@ -13,7 +13,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/api/input"
-	"github.com/debvisor/debvisor/cmd/debvisor/internal/vmsource"
+	"github.com/debvisor/debvisor/internal/plugins/vmsource"
 )
 
 // noNetwork, as the target of --network, drops a NIC.

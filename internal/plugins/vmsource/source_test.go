@@ -16,7 +16,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/input"
-	"github.com/debvisor/debvisor/cmd/debvisor/internal/vmsource"
+	"github.com/debvisor/debvisor/internal/plugins/vmsource"
 )
 
 func sample(t testing.TB, name string) string {
