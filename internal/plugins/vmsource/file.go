@@ -17,10 +17,14 @@ import (
 
 // File is a file of a VM, or a member of its archive.
 type File struct {
-	*io.SectionReader
+	Content
 	Name   string
 	Format string // raw or qcow2 if it is stored unchanged; empty: a node unpacks and converts it
 	SHA256 string // set by Verify
+
+	DiskBytes  int64 // size of the disk in the file
+	DataBytes  int64 // estimate of the space that the disk needs in a thin pool
+	Standalone bool  // the file holds the whole disk, in a format that can be uploaded as an image
 
 	algorithm, digest string // from the manifest
 }

@@ -4,10 +4,7 @@ import (
 	"archive/tar"
 	"errors"
 	"io"
-	"io/fs"
-	"os"
 	"path"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -16,22 +13,14 @@ import (
 // MembersMax limits the files of an OVA, and the lines of a manifest.
 const MembersMax = 256
 
-// finder opens a file of a package by its cleaned name. A missing one is fs.ErrNotExist.
+// finder opens a file of a package by its cleaned name.
 type finder func(name string) (*File, error)
-
-// localName cleans a name from a package, and refuses one that leaves it.
-func localName(name string) (string, error) {
-	cleaned := path.Clean(name)
-	if !fs.ValidPath(cleaned) || strings.Contains(name, `\`) || strings.Contains(name, "://") {
-		return "", refuse(name, "is a path outside the package")
-	}
-	return cleaned, nil
-}
 
 // readOVA indexes the members of a tar archive.
 func (s *Source) readOVA(archive *File) error {
-	members, descriptors, r := map[string]*File{}, []*File{}, archive.Reader()
-	var manifest *File
+	members := MapFS{}
+	var descriptors []string
+	r := archive.Reader()
 	entries := tar.NewReader(r)
 	for count := 0; ; count++ {
 		h, err := entries.Next()
@@ -54,71 +43,39 @@ func (s *Source) readOVA(archive *File) error {
 			return refuse(name, "occurs twice in the archive")
 		}
 		offset, _ := r.Seek(0, io.SeekCurrent) // cannot fail
-		members[name] = &File{Name: name, SectionReader: io.NewSectionReader(archive, offset, h.Size)}
-		if strings.EqualFold(path.Ext(name), ".ovf") {
-			descriptors = append(descriptors, members[name])
-		} else if strings.EqualFold(path.Ext(name), ".mf") {
-			manifest = members[name]
+		members[name] = io.NewSectionReader(archive, offset, h.Size)
+		if hasExtension(name, ".ovf") {
+			descriptors = append(descriptors, name)
 		}
 	}
 	if len(descriptors) != 1 {
 		return refuse(archive.Name, "contains %d .ovf files", len(descriptors)).Allow("exactly one")
 	}
-	return s.readPackage(descriptors[0], path.Base(descriptors[0].Name), func(name string) (*File, error) {
-		if f := members[path.Join(path.Dir(descriptors[0].Name), name)]; f != nil {
-			return f, nil
-		} else if name == manifestOf(path.Base(descriptors[0].Name)) && manifest != nil { // under another name
-			return manifest, nil
-		}
-		return nil, fs.ErrNotExist
-	})
-}
-
-// readOVFDirectory reads a descriptor whose files are next to it.
-func (s *Source) readOVFDirectory(file string, descriptor *File) error {
-	root, err := os.OpenRoot(filepath.Dir(file))
+	s.folder = &folder{fs: members, names: members.Names(), opened: map[string]*File{}}
+	descriptor, err := s.folder.open(descriptors[0])
 	if err != nil {
 		return err
 	}
-	s.open = append(s.open, root)
-	files := map[string]*File{filepath.Base(file): descriptor}
-	return s.readPackage(descriptor, filepath.Base(file), func(name string) (*File, error) {
-		if files[name] != nil {
-			return files[name], nil
+	manifest := manifestOf(descriptor.Name)
+	for _, name := range s.folder.names {
+		if !s.folder.has(manifest) && hasExtension(name, ".mf") {
+			manifest = name
 		}
-		if info, err := root.Lstat(name); err != nil {
-			return nil, err
-		} else if !info.Mode().IsRegular() {
-			return nil, refuse(name, "is not a regular file")
-		}
-		f, err := root.Open(name)
-		if err == nil {
-			files[name], err = s.keep(name, f)
-		}
-		return files[name], err
-	})
+	}
+	return s.readPackage(descriptor, manifest)
 }
 
-func (s *Source) readPackage(descriptor *File, name string, find finder) error {
-	need := func(name string) (*File, error) {
-		name, err := localName(name)
-		if err != nil {
-			return nil, err
-		}
-		f, err := find(name)
-		if errors.Is(err, fs.ErrNotExist) {
-			return nil, refuse(name, "is missing from the package").Do("copy or export the package again")
-		}
-		return f, err
-	}
+func (s *Source) readPackage(descriptor *File, manifestName string) error {
+	need := func(name string) (*File, error) { return s.folder.beside(descriptor, name) }
 	if err := s.readOVF(descriptor, need); err != nil {
 		return err
 	}
-	manifest, err := find(manifestOf(name))
-	if errors.Is(err, fs.ErrNotExist) {
+	if !s.folder.has(manifestName) {
 		s.Note(Kept, "package", "not verified, because it has no manifest")
 		return nil
-	} else if err != nil {
+	}
+	manifest, err := s.folder.open(manifestName)
+	if err != nil {
 		return err
 	}
 	return s.readManifest(manifest, need)

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"net/url"
-	"os"
 	"path"
 	"path/filepath"
 	"regexp"
@@ -29,15 +28,14 @@ var (
 // proxmox converts a qm.conf(5). Each option is removed when it has been read, so that the rest can be reported.
 type proxmox struct {
 	*Source
-	Options
+	Disks   map[string]string
 	file    string
 	options map[string]string
 	users   map[string]string // disks by their file
 }
 
 func (s *Source) readProxmox(file, text string, o Options) error {
-	p := &proxmox{Source: s, Options: o, file: file, options: map[string]string{}, users: map[string]string{}}
-	p.DiskDir = cmp.Or(o.DiskDir, filepath.Dir(file))
+	p := &proxmox{Source: s, Disks: o.Disks, file: file, options: map[string]string{}, users: map[string]string{}}
 	if err := p.parse(text); err != nil {
 		return err
 	}
@@ -230,10 +228,10 @@ func (p *proxmox) readDisk(bus, key, volume string, props map[string]string) err
 		return refuse("disk "+key, "would get the file of disk %s, %s", other, name).Do("name each file with --disk DEVICE=PATH")
 	}
 	if p.users[filepath.Clean(name)] = key; name == "" {
-		return refuse("disk "+key, "(%s) is not in %s", api.CleanText(volume, 255), p.DiskDir).
+		return refuse("disk "+key, "(%s) is not next to the configuration", api.CleanText(volume, 255)).
 			Do("copy it there, or name its file with --disk %s=PATH; to omit it, use --disk %s=%s", key, key, NoDisk)
 	}
-	f, err := p.openFile(name)
+	f, err := p.folder.open(name)
 	if err != nil {
 		return fmt.Errorf("disk %s: %w", key, err)
 	}
@@ -260,13 +258,8 @@ func (p *proxmox) findVolume(key, volume string) string {
 	stem := strings.TrimSuffix(name, path.Ext(name))
 	extracted := "disk-drive-" + key + ".raw" // by vma extract
 	for _, candidate := range []string{name, stem + ".raw", stem + ".qcow2", stem + ".vmdk", stem + ".img", extracted} {
-		if _, err := os.Stat(filepath.Join(p.DiskDir, candidate)); err == nil {
-			return filepath.Join(p.DiskDir, candidate)
-		}
-	}
-	if p.Locate != nil && !strings.Contains(volume, "..") {
-		if found, err := p.Locate(volume); err == nil && filepath.IsAbs(found) {
-			return found
+		if p.folder.has(candidate) {
+			return candidate
 		}
 	}
 	return ""

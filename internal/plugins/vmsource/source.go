@@ -4,18 +4,14 @@ package vmsource
 
 import (
 	"bytes"
-	"cmp"
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
-	"os"
-	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/api/input"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/imagefile"
 )
@@ -55,37 +51,101 @@ func (n Network) String() string {
 	return n.Name
 }
 
-// Options say where the disks of a Proxmox VE VM are.
+// Options are the user's choices.
 type Options struct {
-	DiskDir string                              // default: the directory of the configuration file
-	Disks   map[string]string                   // files by device, e.g. scsi0; or NoDisk
-	Locate  func(volume string) (string, error) // finds a volume that is not in DiskDir; may be nil
+	Disks      map[string]string // names in the FS by device, e.g. scsi0; or NoDisk
+	VM         string            // ID or name of one VM in an OVF with several
+	Deployment string            // ID of an OVF's deployment option; default: the OVF's own
+	Properties map[string]string // values of OVF properties, by key
 }
 
-// Source is a VM that can be imported. The caller closes it.
+// Source is a VM that can be imported.
 type Source struct {
-	VM       api.VM           // off; its disks name no image and its NICs no network
+	VM       api.VM           // off; its disks have their sizes but no image, and its NICs no network
 	Files    map[string]*File // by the name of the disk; a blank disk has none
 	Networks []Network        // in the order of VM.NICs
 	Findings []Finding
 
-	listed []*File // in the manifest
-	open   []io.Closer
+	UEFIVariables, TPMState *File  // nil if the source has none; see File.Bytes
+	OVFEnvironment          string // the document that gives the guest its OVF properties; it may contain passwords
+
+	ctx      context.Context // of Open
+	folder   *folder
+	archived map[string]*File // the disks of a Proxmox VE backup by device, e.g. scsi0 or tpmstate0; otherwise nil
+	listed   []*File          // in the manifest
 }
 
-// Open reads the VM in an .ova, .ovf or Proxmox VE configuration file. The content decides which it is.
-func Open(path string, o Options) (*Source, error) {
-	s := &Source{VM: api.VM{Power: api.PowerOff, Firmware: "bios", CPUs: 1}, Files: map[string]*File{}}
-	if err := s.read(path, o); err != nil {
-		s.Close()
+func newSource(ctx context.Context, files FS) (*Source, error) {
+	d, err := newFolder(files)
+	if err != nil {
+		return nil, err
+	}
+	return &Source{VM: api.VM{Power: api.PowerOff, Firmware: "bios", CPUs: 1}, Files: map[string]*File{}, ctx: ctx, folder: d}, nil
+}
+
+// Open reads the VM in the named file, whose content decides the format. Without a name, it looks for the only such file.
+// A source that cannot be imported is CodeInvalid; other errors come from files or ctx.
+func Open(ctx context.Context, files FS, name string, o Options) (*Source, error) {
+	s, err := newSource(ctx, files)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.read(name, o); err != nil {
 		return nil, err
 	}
 	s.finish()
 	return s, nil
 }
 
+// DiskFile is a disk without a description of a VM.
+type DiskFile struct {
+	Disk   string // its name in Source.Files and Transfer.Write
+	File   string // name in the FS
+	Format string // raw or qcow2; empty: the content decides
+	SHA256 string // of the file, for Copy to verify; may be empty
+}
+
+// OpenDisks is Open for bare disks. Of the Source's VM, only the names and sizes of the disks have a meaning.
+func OpenDisks(ctx context.Context, files FS, disks ...DiskFile) (*Source, error) {
+	s, err := newSource(ctx, files)
+	if err != nil {
+		return nil, err
+	}
+	for _, d := range disks {
+		f, err := s.folder.open(d.File)
+		if err != nil {
+			return nil, err
+		}
+		f.Format = d.Format
+		if d.SHA256 != "" {
+			s.expect(f, "SHA256", d.SHA256)
+		}
+		if err := s.addDisk(api.Disk{Name: d.Disk}, "", f); err != nil {
+			return nil, err
+		}
+	}
+	return s, nil
+}
+
+func (s *Source) expect(f *File, algorithm, digest string) {
+	f.algorithm = algorithm
+	f.digest = strings.ToLower(digest)
+	s.listed = append(s.listed, f)
+}
+
+// inspect finds the format and the sizes of the disk in a file.
+func (s *Source) inspect(f *File) (err error) {
+	f.DiskBytes, err = f.inspect()
+	if err != nil {
+		return about(f.Name, err)
+	}
+	f.DataBytes = f.Size()
+	f.Standalone = true
+	return nil
+}
+
 func (s *Source) read(path string, o Options) error {
-	f, err := s.openFile(path)
+	f, err := s.folder.open(path)
 	if err != nil {
 		return err
 	}
@@ -95,7 +155,7 @@ func (s *Source) read(path string, o Options) error {
 	}
 	isTar, text := bytes.HasPrefix(head[257:], []byte("ustar")), ""
 	switch {
-	case bytes.HasPrefix(head, []byte("VMA\x00")), strings.Contains(filepath.Base(path), ".vma."):
+	case bytes.HasPrefix(head, []byte("VMA\x00")), strings.Contains(path, ".vma."):
 		return refuse(path, "is a Proxmox VE backup").Do("unpack it with vma extract, then import its qemu-server.conf")
 	case !isTar && bytes.IndexByte(head[:min(f.Size(), 512)], 0) >= 0 && head[0] < 0xfe && head[0] != 0x1f: // not UTF-16 or gzip
 		return refuse(path, "is not an OVA, OVF or Proxmox VE configuration").
@@ -109,41 +169,12 @@ func (s *Source) read(path string, o Options) error {
 	switch {
 	case !isTar && !isOVF:
 		return s.readProxmox(path, text, o)
-	case o.DiskDir != "" || len(o.Disks) > 0:
+	case len(o.Disks) > 0:
 		return refuse(path, "is an OVF package, which names its own disks").Do("omit --disk and --disk-dir")
 	case isTar:
 		return s.readOVA(f)
 	}
-	return s.readOVFDirectory(path, f)
-}
-
-// Close closes the files of the VM.
-func (s *Source) Close() {
-	for _, f := range s.open {
-		_ = f.Close() // they were only read
-	}
-}
-
-// openFile opens a file or block device that the user named.
-func (s *Source) openFile(path string) (*File, error) {
-	info, err := os.Stat(path)
-	if err != nil {
-		return nil, err
-	}
-	if mode := info.Mode(); !mode.IsRegular() && mode.Type() != os.ModeDevice {
-		return nil, refuse(path, "is not a regular file or block device")
-	}
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	return s.keep(path, f)
-}
-
-func (s *Source) keep(name string, f *os.File) (*File, error) {
-	s.open = append(s.open, f)
-	size, err := f.Seek(0, io.SeekEnd)
-	return &File{Name: name, SectionReader: io.NewSectionReader(f, 0, size)}, err
+	return s.readPackage(f, manifestOf(path))
 }
 
 func refuse(file, format string, args ...any) *api.Error {
@@ -187,10 +218,10 @@ func (s *Source) describe(text string) {
 func (s *Source) addDisk(d api.Disk, was string, f *File) error {
 	content := "blank"
 	if f != nil {
-		size, err := f.inspect()
-		if err != nil {
-			return about(f.Name, err)
+		if err := s.inspect(f); err != nil {
+			return err
 		}
+		size := f.DiskBytes
 		if s.Files[d.Name], content = f, "from "+f.Name; size == 0 {
 			d.SizeBytes = 0 // the image decides
 		} else {
@@ -209,89 +240,6 @@ func (s *Source) addDisk(d api.Disk, was string, f *File) error {
 	}
 	s.VM.Disks = append(s.VM.Disks, d)
 	return nil
-}
-
-func (s *Source) addCDROM(name string, onIDE bool) {
-	if len(s.VM.CDROMs) == api.CDROMsMax {
-		s.Note(Dropped, "CD-ROM "+name, "a VM has at most %d drives", api.CDROMsMax)
-		return
-	}
-	drive := api.CDROM{Name: name}
-	if onIDE && s.VM.Machine == api.MachineI440FX {
-		drive.Bus = api.BusIDE
-	}
-	s.VM.CDROMs = append(s.VM.CDROMs, drive)
-	s.Note(Kept, "CD-ROM "+name, "empty")
-}
-
-func (s *Source) addNIC(n api.NIC, network Network) {
-	model := strings.ToLower(n.Model)
-	n.MAC, n.Model = input.MAC(n.MAC), model
-	switch {
-	case model == api.NICVirtio, model == api.NICE1000, model == api.NICE1000PCI, model == api.NICRTL:
-	case strings.HasPrefix(model, "e1000"), strings.HasPrefix(model, "8254"):
-		n.Model = api.NICE1000PCI
-	case strings.HasPrefix(model, "virtio"):
-		n.Model = api.NICVirtio
-	default:
-		n.Model = api.NICE1000
-		s.Note(Changed, "NIC "+network.NIC, "model %s becomes %s", cmp.Or(model, "unknown"), n.Model)
-	}
-	s.VM.NICs, s.Networks = append(s.VM.NICs, n), append(s.Networks, network)
-}
-
-// boot appends the devices of a kind (disk, cdrom or net) to the boot order: the one with the name, or all without a name.
-func (s *Source) boot(kind, name string, order *[]string) {
-	add := func(deviceKind, device string, position *int) {
-		if (kind == "" || kind == deviceKind) && (name == "" || name == device) && *position == 0 && len(*order) < api.BootOrderMax {
-			*order = append(*order, device)
-			*position = len(*order)
-		}
-	}
-	for i := range s.VM.Disks {
-		add("disk", s.VM.Disks[i].Name, &s.VM.Disks[i].BootOrder)
-	}
-	for i := range s.VM.CDROMs {
-		add("cdrom", s.VM.CDROMs[i].Name, &s.VM.CDROMs[i].BootOrder)
-	}
-	for i := range s.VM.NICs {
-		add("net", s.Networks[i].NIC, &s.VM.NICs[i].BootOrder)
-	}
-}
-
-func (s *Source) noteBoot(order []string) {
-	if len(order) > 0 {
-		s.Note(Kept, "boot order", "%s", strings.Join(order, ", "))
-	}
-}
-
-// finish reports the settings that all formats share, and states them so that the defaults for Windows do not change them.
-func (s *Source) finish() {
-	vm := &s.VM
-	if vm.Video = api.VideoVGA; vm.SecureBoot == api.On && vm.Machine == api.MachineI440FX {
-		vm.SecureBoot = api.Off
-		s.Note(Dropped, "Secure Boot", "requires machine q35, but the VM uses i440fx")
-	}
-	switch {
-	case vm.TPM:
-		s.Note(Changed, "TPM", "starts empty; suspend BitLocker or have the recovery key ready")
-	case vm.OS == api.OSWindows && vm.SecureBoot == api.On:
-		s.Note(Changed, "TPM", "added, as for every Windows VM with Secure Boot")
-	}
-	if vm.Firmware == "uefi" {
-		vm.SecureBoot = cmp.Or(vm.SecureBoot, api.Off)
-		s.Note(Dropped, "UEFI variables", `the guest must boot from \EFI\BOOT\BOOTX64.EFI or Windows Boot Manager`)
-	}
-	if vm.SecureBoot == api.On {
-		s.Note(Changed, "Secure Boot keys", "replaced by Microsoft's 2011 and 2023 certificates; enroll your own keys and MOKs again")
-	}
-	firmware := map[string]string{"": "BIOS", api.Off: "UEFI", api.On: "UEFI with Secure Boot"}[vm.SecureBoot]
-	s.Findings = slices.Insert(s.Findings, 0,
-		Finding{Kept, "CPUs and memory", fmt.Sprintf("%d vCPUs, %s", vm.CPUs, api.FormatSize(vm.MemoryBytes))},
-		Finding{Kept, "firmware", firmware})
-	if vm.OS == api.OSWindows {
-		s.Note(Kept, "operating system", "Windows")
-	}
 }
 
 // inspect returns the size of the disk in the file, or 0 if that is only known after unpacking.

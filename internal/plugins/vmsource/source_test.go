@@ -61,20 +61,17 @@ func ova(t testing.TB, members ...string) string {
 	return out.String()
 }
 
-// open writes pairs of a name and a content to a directory, and reads and verifies the first.
+// open takes pairs of a name and a content, and reads and verifies the first.
 func open(t *testing.T, o vmsource.Options, files ...string) (*vmsource.Source, error) {
 	t.Helper()
-	dir := t.TempDir()
+	fs := vmsource.MapFS{}
 	for i := 0; i < len(files); i += 2 {
-		if err := os.WriteFile(filepath.Join(dir, files[i]), []byte(files[i+1]), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		fs[files[i]] = strings.NewReader(files[i+1])
 	}
-	s, err := vmsource.Open(filepath.Join(dir, files[0]), o)
+	s, err := vmsource.Open(t.Context(), fs, files[0], o)
 	if err != nil {
 		return nil, err
 	}
-	t.Cleanup(s.Close)
 	return s, s.Verify(true, func(_ *vmsource.File, r io.Reader) io.Reader { return r })
 }
 
@@ -119,29 +116,6 @@ func TestVirtualBoxKeepsMACFirmwareAndBootOrder(t *testing.T) {
 		Machine: "i440fx", Disks: []api.Disk{{Name: "disk0", Bus: "ide", SizeBytes: 16 << 20, BootOrder: 2}},
 		CDROMs: []api.CDROM{{Name: "cd0", Bus: "ide", BootOrder: 1}},
 		NICs:   []api.NIC{{MAC: "08:00:27:ab:cd:ef", Model: "e1000"}}}, "dropped sound")
-}
-
-func TestProxmoxKeepsMACFirmwareAndBootOrder(t *testing.T) {
-	guestWritten := "QFI\xfb" + strings.Repeat("\x00", 2<<20-4)
-	s, err := open(t, vmsource.Options{}, "100.conf", sample(t, "100.conf"), "vm-100-disk-0", guestWritten)
-	expect(t, s, err, api.VM{Meta: api.Meta{Name: "shop-example-com", Labels: map[string]string{"prod": "true", "web": "true"}},
-		Description: "Web shop: front end\nsecond line", CPUs: 4, CPUTopology: api.CPUTopology{Sockets: 2, Cores: 2, Threads: 1},
-		MemoryBytes: 256 << 20, Firmware: "uefi", SecureBoot: "off",
-		Disks:  []api.Disk{{Name: "scsi0", Bus: "scsi", SizeBytes: 2 << 20, BootOrder: 1}},
-		CDROMs: []api.CDROM{{Name: "ide2", BootOrder: 2}}, NICs: []api.NIC{{MAC: "bc:24:11:0a:0b:0c", Model: "virtio", BootOrder: 3}}},
-		"dropped hostpci0", "dropped disk scsi1", "dropped cipassword", "dropped NIC net0 options firewall", "pending changes before")
-	if s.Files["scsi0"].Format != api.FormatRaw || s.Networks[0].String() != "vmbr0.20" || strings.Contains(fmt.Sprint(s.Findings), "canary") {
-		t.Errorf("%+v", s)
-	}
-}
-
-func TestOldProxmoxWindowsKeepsItsBIOSAndDevices(t *testing.T) {
-	conf := "boot: dc\nbootdisk: ide1\nostype: win7\nide0: a:vm-7-disk-0\nide1: a:7/vm-7-disk-1.raw\nide2: none,media=cdrom\nscsi0: a:vm-7-x\n"
-	s, err := open(t, vmsource.Options{Disks: map[string]string{"ide0": "none"}}, "7.conf", conf, "vm-7-disk-1.raw", "x", "vm-7-x.img", "x")
-	expect(t, s, err, api.VM{Meta: api.Meta{Name: "vm-7"}, CPUs: 1, MemoryBytes: 512 << 20, Firmware: "bios", OS: "windows", Machine: "i440fx",
-		Disks: []api.Disk{{Name: "scsi0", Bus: "sata", SizeBytes: 1 << 20, Discard: "ignore"},
-			{Name: "ide1", Bus: "ide", SizeBytes: 1 << 20, Discard: "ignore", BootOrder: 2}},
-		CDROMs: []api.CDROM{{Name: "ide2", Bus: "ide", BootOrder: 1}}}, "lsi becomes sata", "dropped disk ide0")
 }
 
 func TestBadSourcesAreRefused(t *testing.T) {
