@@ -7,6 +7,7 @@ ignore ./api/panel/web/node_modules
 require (
 	charm.land/bubbletea/v2 v2.4.1
 	filippo.io/age v1.3.2
+	github.com/anchore/go-lzo v0.1.1
 	github.com/anishathalye/porcupine v1.3.1
 	github.com/boombuler/barcode v1.1.0
 	github.com/bufbuild/protocompile v0.14.1

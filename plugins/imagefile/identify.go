@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/compression"
 )
 
 const sectorBytes = 512
@@ -98,7 +99,7 @@ func describe(head []byte) (what, next string) {
 			return s.what, s.next
 		}
 	}
-	switch inner := compressionOf(head); {
+	switch inner := compression.Detect(head); {
 	case has(head, 510, "\x55\xaa"), has(head, 0x8001, "CD001"): // a boot sector; an ISO
 		return "", ""
 	case inner != "":

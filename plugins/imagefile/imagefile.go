@@ -8,6 +8,7 @@ import (
 	"io"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/compression"
 )
 
 // Formats that have to be converted, by qemu-img's names.
@@ -37,7 +38,7 @@ func Open(r io.Reader) (*File, error) {
 		return nil, err
 	}
 	source := &sourceReader{r: io.MultiReader(bytes.NewReader(head), r)}
-	f := &File{Compression: compressionOf(head), content: source, release: func() {}}
+	f := &File{Compression: compression.Detect(head), content: source, release: func() {}}
 	if f.Compression != "" {
 		if head, err = f.unpack(source, head); isBootFile(head) {
 			f.Close()
@@ -56,7 +57,7 @@ func Open(r io.Reader) (*File, error) {
 
 // unpack puts a decompressor in front of the source, and returns the head of its output, even with an error.
 func (f *File) unpack(source *sourceReader, packedHead []byte) ([]byte, error) {
-	r, release, err := newDecompressor(f.Compression, source, packedHead)
+	r, release, err := compression.NewReader(f.Compression, source, packedHead)
 	if err != nil {
 		return nil, source.blame(f.Compression, err)
 	}
@@ -95,15 +96,15 @@ func (s *sourceReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-func (s *sourceReader) blame(compression string, err error) error {
+func (s *sourceReader) blame(name string, err error) error {
 	switch {
 	case s.err != nil:
 		return s.err
-	case needsMoreMemory(err):
-		return api.Invalid("image", "needs more than %s of memory to unpack its %s data", api.FormatSize(windowMax), compression).
+	case compression.NeedsMoreMemory(err):
+		return api.Invalid("image", "needs more than %s of memory to unpack its %s data", api.FormatSize(compression.WindowMax), name).
 			Do("unpack the file yourself and import the result")
 	}
-	return api.Invalid("image", "has damaged or incomplete %s data: %v", compression, err).Do("download the file again")
+	return api.Invalid("image", "has damaged or incomplete %s data: %v", name, err).Do("download the file again")
 }
 
 type unpackedReader struct {

@@ -1,7 +1,9 @@
-package imagefile
+// Package compression recognizes compressed files and unpacks them as a stream, in limited memory.
+package compression
 
 import (
 	"bufio"
+	"bytes"
 	"compress/bzip2"
 	"errors"
 	"io"
@@ -11,14 +13,21 @@ import (
 	"github.com/mikelolasagasti/xz"
 )
 
+// WindowMax is the bytes of history that a file may ask for: enough for xz -9 and zstd --long.
+const WindowMax = 128 << 20
+
 const (
-	windowMax  = 128 << 20 // bytes of history that a file may ask for: enough for xz -9 and zstd --long
-	windowFast = 32 << 20  // up to which zstd may keep twice the window, which saves it copying
+	windowFast = 32 << 20 // up to which zstd may keep twice the window, which saves it copying
 	readBytes  = 256 << 10
 	gzipMagic  = "\x1f\x8b\x08"
 )
 
-func compressionOf(head []byte) string {
+func has(head []byte, offset int, magic string) bool {
+	return offset <= len(head) && bytes.HasPrefix(head[offset:], []byte(magic))
+}
+
+// Detect names the compression of the file that begins with head: gzip, zstd, xz, bzip2, or "".
+func Detect(head []byte) string {
 	switch {
 	case has(head, 0, gzipMagic):
 		return "gzip"
@@ -32,13 +41,14 @@ func compressionOf(head []byte) string {
 	return ""
 }
 
-func newDecompressor(compression string, source io.Reader, head []byte) (r io.Reader, release func(), err error) {
+// NewReader unpacks a source that begins with head. The compression is one that Detect names, or lzo.
+func NewReader(compression string, source io.Reader, head []byte) (r io.Reader, release func(), err error) {
 	in := bufio.NewReaderSize(source, readBytes)
 	switch compression {
 	case "zstd":
 		var frame zstd.Header
 		large := frame.Decode(head) == nil && (frame.WindowSize > windowFast || frame.SingleSegment && frame.FrameContentSize > windowFast)
-		z, err := zstd.NewReader(in, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(windowMax), zstd.WithDecoderLowmem(large))
+		z, err := zstd.NewReader(in, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(WindowMax), zstd.WithDecoderLowmem(large))
 		if err != nil {
 			return nil, nil, err
 		}
@@ -47,14 +57,17 @@ func newDecompressor(compression string, source io.Reader, head []byte) (r io.Re
 		m := &gzipMembers{in: in}
 		r, err = m, m.z.Reset(in)
 	case "xz":
-		r, err = xz.NewReader(in, windowMax)
+		r, err = xz.NewReader(in, WindowMax)
+	case "lzo":
+		r, err = newLZOP(in)
 	default:
 		r = bzip2.NewReader(in)
 	}
 	return r, func() {}, err
 }
 
-func needsMoreMemory(err error) bool {
+// NeedsMoreMemory reports whether a reader failed because of WindowMax.
+func NeedsMoreMemory(err error) bool {
 	return errors.Is(err, xz.ErrMemlimit) || errors.Is(err, zstd.ErrWindowSizeExceeded) || errors.Is(err, zstd.ErrDecoderSizeExceeded)
 }
 
