@@ -2,17 +2,15 @@ package vmsource
 
 import (
 	"cmp"
-	"crypto/sha1" //nolint:gosec // OVF 1.0 manifests use it
 	"crypto/sha256"
-	"crypto/sha512"
 	"encoding/hex"
 	"fmt"
-	"hash"
 	"io"
 	"maps"
 	"slices"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/plugins/vmsource/disk"
 )
 
 // File is a file of a VM, or a member of its archive.
@@ -27,6 +25,14 @@ type File struct {
 	Standalone bool  // the file holds the whole disk, in a format that can be uploaded as an image
 
 	algorithm, digest string // from the manifest
+	verified          bool
+	image             *disk.Image // once inspected
+	parts             []*File     // the extents of a VMDK descriptor
+	chunks            []*File     // that the content is joined from
+
+	backup *backup // that holds this disk, which then has no Content
+	device int
+	state  []byte
 }
 
 // Reader reads the file from its start.
@@ -44,7 +50,7 @@ func (f *File) text() (string, error) {
 	if err != nil {
 		return "", about(f.Name, err)
 	}
-	return string(raw), nil
+	return disk.DecodeLegacy(raw), nil
 }
 
 // Verify compares files with the package's manifest, if it has one. With all, it also computes the SHA256 of the other disks.
@@ -68,16 +74,20 @@ func (s *Source) Verify(all bool, watch func(f *File, r io.Reader) io.Reader) er
 func (f *File) verify(r io.Reader) error {
 	own := sha256.New()
 	listed, to := own, io.Writer(own)
-	if other := map[string]func() hash.Hash{"SHA1": sha1.New, "SHA512": sha512.New}[f.algorithm]; other != nil {
-		listed = other()
+	if f.digest != "" && f.algorithm != "SHA256" {
+		listed = disk.NewHash(f.algorithm)
 		to = io.MultiWriter(own, listed)
 	}
 	if _, err := io.CopyN(to, r, f.Size()); err != nil {
 		return fmt.Errorf("read %s: %w", f.Name, err)
 	}
 	if f.digest != "" && f.digest != hex.EncodeToString(listed.Sum(nil)) {
-		return refuse(f.Name, "does not match its %s checksum in the manifest", f.algorithm).Do("copy or export the package again")
+		return f.altered()
 	}
 	f.SHA256 = hex.EncodeToString(own.Sum(nil))
 	return nil
+}
+
+func (f *File) altered() error {
+	return refuse(f.Name, "does not match its %s checksum in the manifest", f.algorithm).Do("copy or export the package again")
 }

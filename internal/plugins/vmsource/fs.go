@@ -1,12 +1,13 @@
 package vmsource
 
 import (
-	"io"
 	"io/fs"
 	"maps"
 	"path"
 	"slices"
 	"strings"
+
+	"github.com/debvisor/debvisor/internal/plugins/vmsource/disk"
 )
 
 // FilesMax limits the files of a source. VMware splits a disk of 8 TiB into about 4,000.
@@ -20,17 +21,11 @@ type FS interface {
 	Open(name string) (Content, error)
 }
 
-// Content is the bytes of a file. ReadAt may be called from several goroutines.
-type Content interface {
-	io.ReaderAt
-	Size() int64
-}
+// Content is the bytes of a file.
+type Content = disk.Content
 
 // Sparse is a Content that knows its holes.
-type Sparse interface {
-	// NextData returns the first range at or after an offset that may hold data. start is the file's size if there is none.
-	NextData(offset int64) (start, end int64, err error)
-}
+type Sparse = disk.Sparse
 
 // MapFS is an FS of files that are open already.
 type MapFS map[string]Content

@@ -5,15 +5,13 @@ package vmsource
 import (
 	"bytes"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
-	"github.com/debvisor/debvisor/plugins"
-	"github.com/debvisor/debvisor/plugins/imagefile"
+	"github.com/debvisor/debvisor/internal/plugins/vmsource/disk"
 )
 
 // DescriptorBytesMax limits an OVF descriptor, its manifest, and a Proxmox VE configuration file.
@@ -71,6 +69,7 @@ type Source struct {
 
 	ctx      context.Context // of Open
 	folder   *folder
+	backup   *backup
 	archived map[string]*File // the disks of a Proxmox VE backup by device, e.g. scsi0 or tpmstate0; otherwise nil
 	listed   []*File          // in the manifest
 }
@@ -134,13 +133,29 @@ func (s *Source) expect(f *File, algorithm, digest string) {
 }
 
 // inspect finds the format and the sizes of the disk in a file.
-func (s *Source) inspect(f *File) (err error) {
-	f.DiskBytes, err = f.inspect()
-	if err != nil {
-		return about(f.Name, err)
+func (s *Source) inspect(f *File) error {
+	if f.image != nil || f.backup != nil {
+		return nil
 	}
-	f.DataBytes = f.Size()
-	f.Standalone = true
+	image, err := disk.Open(s.ctx, f.Name, f.Content, f.Format, func(reference string) (Content, error) {
+		extent, err := s.folder.beside(f, reference)
+		if err != nil {
+			return nil, err
+		}
+		f.parts = append(f.parts, extent)
+		return extent.Content, nil
+	})
+	if err != nil {
+		return err
+	}
+	f.image = image
+	f.DiskBytes = image.SizeBytes
+	f.DataBytes = image.DataBytes
+	f.Standalone = image.Standalone
+	f.Format = ""
+	if image.Compression == "" && (image.Format == api.FormatRaw || image.Format == api.FormatQCOW2) {
+		f.Format = image.Format
+	}
 	return nil
 }
 
@@ -156,7 +171,11 @@ func (s *Source) read(path string, o Options) error {
 	isTar, text := bytes.HasPrefix(head[257:], []byte("ustar")), ""
 	switch {
 	case bytes.HasPrefix(head, []byte("VMA\x00")), strings.Contains(path, ".vma."):
-		return refuse(path, "is a Proxmox VE backup").Do("unpack it with vma extract, then import its qemu-server.conf")
+		archive, err := disk.OpenArchive(s.ctx, f.Name, f.Content)
+		if err != nil {
+			return err
+		}
+		return s.readBackup(f, archive, o)
 	case !isTar && bytes.IndexByte(head[:min(f.Size(), 512)], 0) >= 0 && head[0] < 0xfe && head[0] != 0x1f: // not UTF-16 or gzip
 		return refuse(path, "is not an OVA, OVF or Proxmox VE configuration").
 			Do("to import a disk, run debvisor image create NAME --file FILE, then debvisor vm create NAME --image NAME")
@@ -216,55 +235,27 @@ func (s *Source) describe(text string) {
 
 // addDisk adds a disk of at least sizeBytes. f is nil for a blank disk. was names its controller if the bus differs from that.
 func (s *Source) addDisk(d api.Disk, was string, f *File) error {
+	if len(s.VM.Disks) == api.DisksMax {
+		return refuse("the VM", "has too many disks").Allow("at most %d", api.DisksMax)
+	}
 	content := "blank"
 	if f != nil {
 		if err := s.inspect(f); err != nil {
 			return err
 		}
-		size := f.DiskBytes
-		if s.Files[d.Name], content = f, "from "+f.Name; size == 0 {
-			d.SizeBytes = 0 // the image decides
-		} else {
-			d.SizeBytes = max(d.SizeBytes, size, api.VolumeSizeMin)
-		}
+		s.Files[d.Name] = f
+		content = "from " + f.Name
+		d.SizeBytes = max(d.SizeBytes, f.DiskBytes)
 	}
+	const sector = 512
+	d.SizeBytes = (max(d.SizeBytes, api.VolumeSizeMin) + sector - 1) / sector * sector
 	if d.SizeBytes > api.ImageSizeMax {
 		return refuse("disk "+d.Name, "unpacks to %s", api.FormatSize(d.SizeBytes)).Allow("at most %s", api.FormatSize(api.ImageSizeMax))
 	}
-	if d.SizeBytes > 0 {
-		content = api.FormatSize(d.SizeBytes) + ", " + content
-	}
-	s.Note(Kept, "disk "+d.Name, "%s", content)
+	s.Note(Kept, "disk "+d.Name, "%s, %s", api.FormatSize(d.SizeBytes), content)
 	if was != "" {
 		s.Note(Changed, "disk "+d.Name, "controller %s becomes %s", was, d.Bus)
 	}
 	s.VM.Disks = append(s.VM.Disks, d)
 	return nil
-}
-
-// inspect returns the size of the disk in the file, or 0 if that is only known after unpacking.
-func (f *File) inspect() (int64, error) {
-	if f.Format == api.FormatRaw {
-		return f.Size(), nil
-	}
-	found, err := imagefile.Open(f.Reader())
-	if err != nil {
-		return 0, err
-	}
-	defer found.Close()
-	switch {
-	case found.Unchanged():
-		f.Format = found.Format
-		return plugins.InspectImage(f, f.Size(), f.Format)
-	case found.Compression != "":
-		return 0, nil
-	}
-	if err := imagefile.CheckForeign(f, f.Size(), found.Format); err != nil || found.Format != imagefile.FormatVMDK {
-		return 0, err
-	}
-	var sectors [8]byte
-	if _, err := f.ReadAt(sectors[:], 12); err != nil {
-		return 0, err
-	}
-	return int64(min(binary.LittleEndian.Uint64(sectors[:]), 1<<53)) * 512, nil
 }

@@ -5,7 +5,6 @@ import (
 	"bytes"
 	"crypto/sha1" //nolint:gosec // as in OVF 1.0
 	"crypto/sha256"
-	"encoding/binary"
 	"fmt"
 	"io"
 	"os"
@@ -28,16 +27,8 @@ func sample(t testing.TB, name string) string {
 	return string(raw)
 }
 
-// vmdk is the header and descriptor of a stream-optimized disk.
-func vmdk(sizeBytes uint64) string {
-	head := make([]byte, 2048)
-	copy(head, "KDMV")
-	binary.LittleEndian.PutUint64(head[12:], sizeBytes/512)
-	binary.LittleEndian.PutUint64(head[28:], 1)
-	binary.LittleEndian.PutUint64(head[36:], 2)
-	copy(head[512:], "createType=\"streamOptimized\"\nRW 1 SPARSE \"disk1.vmdk\"\n")
-	return string(head)
-}
+// vmdk is an empty stream-optimized disk.
+func vmdk(sizeBytes uint64) string { return string(streamVMDK(sizeBytes, nil)) }
 
 // ova archives pairs of a name and a content. The content "->" makes a symbolic link.
 func ova(t testing.TB, members ...string) string {
