@@ -41,6 +41,7 @@ func drainNode(tx *Tx, t *api.Task) *api.Error {
 		}
 	}
 	n.Unschedulable, n.Maintenance = true, args.Reason
+	copyImagesAway(tx, n.Name)
 	if n.Maintenance == "" {
 		n.Maintenance = "drained by " + tx.By
 	}

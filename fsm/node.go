@@ -412,7 +412,7 @@ var SetVoter = transition("node.voter", Nodes, func(tx *Tx, in NodeVoter) (*api.
 type NodeRemove struct {
 	Node   string `json:"node"`
 	Reason string `json:"reason,omitzero"`
-	Force  bool   `json:"force,omitzero"` // although it has the only copy of a volume, or a VM migrates to it
+	Force  bool   `json:"force,omitzero"` // although it has the only copy of a volume or image, or a VM migrates to it
 }
 
 // RemovedNodesMax is how many removed nodes are remembered.
@@ -454,6 +454,11 @@ var RemoveNode = effect("node.remove", func(tx *Tx, in NodeRemove) *api.Error {
 				return api.Errorf(api.CodeConflict, "holds volume %s", r.Of).On(api.KindNode, in.Node).
 					Do("delete or move its volumes first; if they are lost anyway, repeat with force")
 			}
+		}
+	}
+	if !in.Force && tx.ClusterVersion() >= VersionImageCopies {
+		if err := CheckImagesRemain(tx, in.Node); err != nil {
+			return err
 		}
 	}
 	if err := checkUnused(tx, api.KindNode, in.Node); err != nil {

@@ -27,6 +27,9 @@ func checkVolume(tx *Tx, before, after *api.Volume) *api.Error {
 	if after.Image != "" && ImageFor(tx, after.Tenant, after.Image) == nil {
 		return missing("image", api.KindImage, after.Image)
 	}
+	if err := checkImageFits(tx, after); err != nil {
+		return err
+	}
 	if after.OwnerVM != "" && !tx.making {
 		return api.Invalid("owner_vm", "is set by the cluster").Allow("leave it out")
 	}

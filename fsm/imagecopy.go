@@ -1,0 +1,121 @@
+package fsm
+
+import (
+	"slices"
+
+	"github.com/debvisor/debvisor/api"
+)
+
+// VersionImageCopies is the cluster version from which Apply protects the last copy of an image, and checks disks against its size.
+const VersionImageCopies = 3
+
+// ImageDiskBytes returns the size of the disk in an image, or 0 if no node has reported it.
+func ImageDiskBytes(r Reader, image *api.Image) (bytes int64) {
+	for stored := range Replicas.By(r, "of_id", image.ID) {
+		if stored.State == api.ReplicaReady && (bytes == 0 || stored.SizeBytes < bytes) { // block pools round it up
+			bytes = stored.SizeBytes
+		}
+	}
+	if image.Format == api.FormatRaw && image.SizeBytes > 0 {
+		return image.SizeBytes
+	}
+	return bytes
+}
+
+// checkImageFits refuses a new volume that is smaller than its image.
+func checkImageFits(tx *Tx, v *api.Volume) *api.Error {
+	if v.Image == "" || v.SizeBytes == 0 || tx.ClusterVersion() < VersionImageCopies {
+		return nil
+	}
+	needed := ImageDiskBytes(tx, ImageFor(tx, v.Tenant, v.Image))
+	if v.SizeBytes >= needed {
+		return nil
+	}
+	return api.Invalid("size_bytes", "%s is smaller than image %s", api.FormatSize(v.SizeBytes), v.Image).
+		Allow("at least %s", api.FormatSize(needed)).Do("increase the size, or omit it")
+}
+
+// imagesOnlyOn lists the images that are in use, cannot be downloaded, and have no complete copy on another node.
+func imagesOnlyOn(r Reader, node string) (images []*api.Image) {
+	elsewhere := func(other *api.Replica) bool { return other.Node != node && other.State == api.ReplicaReady }
+	for stored := range Replicas.By(r, "node", node) {
+		image := first(Images.By(r, "id_of", stored.OfID))
+		if image == nil || image.URL != "" || stored.State != api.ReplicaReady {
+			continue
+		}
+		if !slices.ContainsFunc(slices.Collect(Replicas.By(r, "of_id", image.ID)), elsewhere) && imageInUse(r, image) {
+			images = append(images, image)
+		}
+	}
+	return images
+}
+
+func imageInUse(r Reader, image *api.Image) bool {
+	for tenant := range borrowers(r, image) {
+		if usesImage(r, tenant, image.Name) {
+			return true
+		}
+	}
+	return usesImage(r, image.Tenant, image.Name)
+}
+
+// CheckImagesRemain refuses the removal of a node that has the only copy of an image which a VM or volume needs.
+func CheckImagesRemain(r Reader, node string) *api.Error {
+	images := imagesOnlyOn(r, node)
+	if len(images) == 0 {
+		return nil
+	}
+	next := "copy it to another node with: debvisor node drain " + node
+	if r.ClusterVersion() < VersionImageCopies {
+		next = "start a VM that uses it on another node"
+	}
+	for other := range Replicas.By(r, "of_id", images[0].ID) {
+		if other.State == api.ReplicaPending {
+			next = "wait until node " + other.Node + " has copied it"
+		}
+	}
+	return api.Errorf(api.CodeConflict, "has the only copy of image %s, which a VM or volume needs", keyOf(&images[0].Meta)).
+		On(api.KindNode, node).Do("%s; if it is lost anyway, repeat with --force", next)
+}
+
+// copyImagesAway asks other nodes to copy the images that would be lost with a node.
+func copyImagesAway(tx *Tx, node string) {
+	if tx.ClusterVersion() < VersionImageCopies {
+		return
+	}
+	promised := map[string]int64{} // bytes by node
+	for _, image := range imagesOnlyOn(tx, node) {
+		to := imageKeeper(tx, image, node, promised)
+		if to == "" {
+			continue
+		}
+		promised[to] += image.SizeBytes
+		Replicas.put(tx, api.Replica{Meta: api.Meta{Name: api.ReplicaName(image.ID, to)}, Kind: api.KindImage, Of: keyOf(&image.Meta),
+			OfID: image.ID, Node: to, Pool: DefaultPool, State: api.ReplicaPending})
+	}
+}
+
+// imageKeeper chooses the node with the most free space that has not failed to copy the image. It returns "" if a copy is under way.
+func imageKeeper(r Reader, image *api.Image, from string, promised map[string]int64) (keeper string) {
+	var most int64
+	for n := range Nodes.All(r) {
+		if n.Name == from || n.Witness || n.Unschedulable || n.Lease != api.NodeLive {
+			continue
+		}
+		have := Replicas.Get(r, api.ReplicaName(image.ID, n.Name))
+		if have != nil && have.State == api.ReplicaPending {
+			return ""
+		}
+		free := -promised[n.Name]
+		for _, status := range n.Pools {
+			if status.Pool == DefaultPool {
+				free += status.FreeBytes
+			}
+		}
+		if have == nil && (keeper == "" || free > most) {
+			keeper = n.Name
+			most = free
+		}
+	}
+	return keeper
+}
