@@ -73,9 +73,18 @@ func (d *BackupDefinition) ForVersion(version uint32) *BackupDefinition {
 	old.VM.DedicatedCPUs = false
 	old.VM.NestedVirtualization = false
 	old.VM.ExcludeFromBackup = nil
+	old.VM.MachineVersion = ""
+	old.VM.SCSIController = ""
+	old.VM.SMBIOS = SMBIOS{}
+	old.VM.OVFProperties = nil
+	old.VM.NICs = slices.Clone(d.VM.NICs)
+	for i := range old.VM.NICs {
+		old.VM.NICs[i].PCISlot = 0
+	}
 	old.VM.Disks = slices.Clone(d.VM.Disks)
 	for i := range old.VM.Disks {
 		old.VM.Disks[i].ExcludeFromBackup = false
+		old.VM.Disks[i].WWN = ""
 	}
 	return old
 }

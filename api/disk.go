@@ -25,6 +25,8 @@ type Disk struct {
 	IOLimits
 
 	ExcludeFromBackup bool `json:"exclude_from_backup,omitzero" since:"3"` // backup policies omit this disk
+
+	WWN string `json:"wwn,omitzero" since:"3"` // World Wide Name, e.g. 0x5000c500a1b2c3d4; not on bus virtio
 }
 
 // IOLimits bounds how fast a guest may use one disk; 0: no limit. They can be

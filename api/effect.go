@@ -42,6 +42,10 @@ func (v *VM) EffectOn(after *VM, emulated bool) (online, nextStart []string) {
 	add("video", video != videoAfter, false)
 	add("boot", !equalPointers(v.Boot, after.Boot), false)
 	add("cloud_init", !sameJSON(v.CloudInit, after.CloudInit), false)
+	add("ovf_properties", !slices.Equal(v.OVFProperties, after.OVFProperties), false)
+	add("machine_version", v.MachineVersion != after.MachineVersion, false)
+	add("scsi_controller", cmp.Or(v.SCSIController, SCSIVirtio) != cmp.Or(after.SCSIController, SCSIVirtio), false)
+	add("smbios", v.SMBIOS != after.SMBIOS, false)
 	v.effectOnDisks(after, add)
 	v.effectOnDrives(after, add)
 	v.effectOnNICs(after, add)
@@ -58,7 +62,8 @@ func sameJSON(a, b any) bool {
 func equalPointers[T comparable](a, b *T) bool { return a == b || a != nil && b != nil && *a == *b }
 
 func (v *VM) effectOnDisks(after *VM, add func(field string, changed, now bool)) {
-	online := func(d *Disk) bool { return d.Bus != "sata" && d.Bus != BusIDE }
+	virtioSCSI := cmp.Or(v.SCSIController, SCSIVirtio) == SCSIVirtio && cmp.Or(after.SCSIController, SCSIVirtio) == SCSIVirtio
+	online := func(d *Disk) bool { return d.Bus != "sata" && d.Bus != BusIDE && (d.Bus != "scsi" || virtioSCSI) }
 	for i := range after.Disks {
 		d := &after.Disks[i]
 		field := "disks." + d.Name
@@ -72,7 +77,7 @@ func (v *VM) effectOnDisks(after *VM, add func(field string, changed, now bool))
 		add(field+".limits", was.IOLimits != d.IOLimits, true)
 		lasting := func(d Disk) Disk {
 			return Disk{Bus: cmp.Or(d.Bus, "virtio"), Cache: cmp.Or(d.Cache, "none"), Discard: cmp.Or(d.Discard, "unmap"), Serial: d.Serial,
-				BootOrder: d.BootOrder, ReadOnly: d.ReadOnly}
+				BootOrder: d.BootOrder, ReadOnly: d.ReadOnly, WWN: d.WWN}
 		}
 		add(field, was.Volume == d.Volume && lasting(was) != lasting(*d), false)
 	}
@@ -113,11 +118,14 @@ func (v *VM) effectOnNICs(after *VM, add func(field string, changed, now bool)) 
 	for _, n := range after.NICs {
 		was := find(v.NICs, n.MAC)
 		if was == nil {
-			add("nics."+n.MAC, true, true)
+			hasFixedSlots := slices.ContainsFunc(v.NICs, func(other NIC) bool { return other.PCISlot != 0 })
+			add("nics."+n.MAC, true, n.PCISlot == 0 || hasFixedSlots)
 			continue
 		}
 		add("nics."+n.MAC+".boot_order", was.BootOrder != n.BootOrder, false)
+		add("nics."+n.MAC+".pci_slot", was.PCISlot != n.PCISlot, false)
 		now := n
+		now.PCISlot = was.PCISlot
 		now.BootOrder = was.BootOrder
 		add("nics."+n.MAC, !sameJSON(was, now), true)
 	}

@@ -54,9 +54,10 @@ func (v *VM) Unmanage() {
 // staticNetwork finds a MAC or a static address in a cloud-init network configuration of version 1 or 2.
 var staticNetwork = regexp.MustCompile(`mac_?address|type["']?:\s*["']?static|addresses["']?:[\s\["'-]*[0-9a-fA-F:.]+/\d`)
 
-// ForgetIdentity removes what a copy must not share with its original on a network: MACs, addresses,
+// ForgetIdentity removes what a copy must not share with its original on a network: MACs, addresses, the SMBIOS UUID and serial,
 // the host name, and a cloud-init network configuration that names a MAC or a static address.
 func (v *VM) ForgetIdentity() {
+	v.SMBIOS = v.SMBIOS.ForCopy()
 	v.NICs = slices.Clone(v.NICs)
 	for i := range v.NICs {
 		v.NICs[i].MAC, v.NICs[i].Addresses = "", nil

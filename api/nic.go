@@ -38,6 +38,9 @@ type NIC struct {
 	MTU       int      `json:"mtu,omitzero"`        // MTU advertised to the guest; 0: the network's
 	Link      string   `json:"link,omitzero"`       // link state: up (default) or down
 	BootOrder int      `json:"boot_order,omitzero"` // position of network (PXE) boot in the boot order; 1 is first
+
+	// fixed PCI slot, from which the guest derives the interface name: 18 gives ens18 on i440fx and enp6s18 on q35; 0: automatic
+	PCISlot int `json:"pci_slot,omitzero" since:"3"`
 }
 
 // Device is the name of the interface's tap device on its node. It is that of

@@ -15,10 +15,15 @@ type SecretRef struct {
 // SecretRefs lists the places of a VM whose values are in secrets of its
 // tenant.
 func (v *VM) SecretRefs() []SecretRef {
-	if v.CloudInit == nil {
-		return nil
-	}
 	var out []SecretRef
+	for i, property := range v.OVFProperties {
+		if property.ValueSecret != "" {
+			out = append(out, SecretRef{fmt.Sprintf("ovf_properties[%d].value_secret", i), property.ValueSecret})
+		}
+	}
+	if v.CloudInit == nil {
+		return out
+	}
 	for i := range v.CloudInit.Users {
 		if name := v.CloudInit.Users[i].PasswordHashSecret; name != "" {
 			out = append(out, SecretRef{fmt.Sprintf("cloud_init.users[%d].password_hash_secret", i), name})

@@ -91,6 +91,14 @@ type VM struct {
 	DedicatedCPUs bool `json:"dedicated_cpus,omitzero" since:"3"`
 	// the guest can run its own VMs; cpu_model then defaults to host
 	NestedVirtualization bool `json:"nested_virtualization,omitzero" since:"3"`
+
+	// QEMU machine version, e.g. 7.2; a node that lacks it uses the closest one; default: the node's newest
+	MachineVersion string `json:"machine_version,omitzero" since:"3"`
+	// controller of the disks on bus scsi: virtio (default), lsi, megasas or pvscsi; only virtio supports hot-plug and UEFI boot
+	SCSIController string `json:"scsi_controller,omitzero" since:"3"`
+	SMBIOS         SMBIOS `json:"smbios,omitzero" since:"3"` // system information that the guest sees
+	// settings of a virtual appliance, instead of cloud_init
+	OVFProperties []OVFProperty `json:"ovf_properties,omitzero" since:"3"`
 }
 
 // DirectBoot starts a kernel without a boot loader.
@@ -160,6 +168,8 @@ func (v *VM) Validate() error {
 	v.checkPlacement(&p)
 	v.checkBackup(&p)
 	v.checkHugePages(&p)
+	v.checkGuestIdentity(&p)
+	v.checkOVFProperties(&p)
 	checkShutdownTime(&p, "shutdown_timeout_ns", v.ShutdownTimeout)
 	v.Snapshots.check(&p, "snapshots")
 	return p.err()

@@ -111,13 +111,23 @@ func (p *restorePlanner) vm() (*api.VM, *api.Error) {
 	for _, ref := range vm.SecretRefs() {
 		at, stored := api.AsStoredSecret(ref.Secret)
 		if stored && SecretStores.Get(p.r, at.Store) == nil || !stored && Secrets.Get(p.r, api.Key(vm.Tenant, ref.Secret)) == nil {
-			p.note("cloud-init is omitted, because secret %s is not available", api.WrittenSecret(ref.Secret))
-			vm.CloudInit = nil
+			p.omitSecret(&vm, ref.Secret)
 		}
 	}
 	vm.Devices = p.devices(&vm, p.replaced)
 	p.dedicated(&vm)
 	return &vm, p.interfaces(&vm)
+}
+
+// omitSecret removes the settings that need a missing secret.
+func (p *restorePlanner) omitSecret(vm *api.VM, secret string) {
+	if len(p.def.VM.OVFProperties) == 0 {
+		p.note("cloud-init is omitted, because secret %s is not available", api.WrittenSecret(secret))
+		vm.CloudInit = nil
+		return
+	}
+	p.note("an OVF property is omitted, because secret %s is not available", api.WrittenSecret(secret))
+	vm.OVFProperties = slices.DeleteFunc(slices.Clone(vm.OVFProperties), func(o api.OVFProperty) bool { return o.ValueSecret == secret })
 }
 
 // identity chooses the name and the ID of the restored VM, and the VM that it replaces.
@@ -263,13 +273,17 @@ func (p *restorePlanner) images(vm *api.VM) {
 	}
 }
 
-// interfaces keeps MACs and addresses only for the VM that had them.
+// interfaces keeps MACs, addresses and the SMBIOS identity only for the VM that had them.
 func (p *restorePlanner) interfaces(vm *api.VM) *api.Error {
 	if vm.NICs = slices.Clone(vm.NICs); p.args.NoNetwork {
 		vm.NICs = nil
 	}
 	original := VMOfBackup(p.r, p.b)
 	copied := p.copy && (original != nil || vm.Name != p.b.VM)
+	if copied && vm.SMBIOS != vm.SMBIOS.ForCopy() {
+		vm.SMBIOS = vm.SMBIOS.ForCopy()
+		p.note("the SMBIOS UUID and serial number are not restored, because this is a copy of vm %s", p.b.VM)
+	}
 	for i := range vm.NICs {
 		n := &vm.NICs[i]
 		moved := p.args.Network != "" && p.args.Network != n.Network
