@@ -60,10 +60,12 @@ func isBootFile(head []byte) bool {
 	return efi || cpio || linux || elf
 }
 
+const importVM = "import the whole VM with: debvisor vm import FILE"
+
 // describe says what a file that is not a disk seems to be, and what to do about it. It is empty for a possible disk.
 func describe(head []byte) (what, next string) {
 	if name, _, _ := bytes.Cut(head, []byte{0}); has(head, 257, "ustar") && bytes.HasSuffix(bytes.ToLower(name), []byte(".ovf")) {
-		return "an OVA appliance (a tar archive)", "extract its disk with tar -xf, and import the .vmdk file"
+		return "an OVA appliance (a tar archive)", importVM
 	}
 	for _, s := range []struct {
 		offset            int
@@ -74,9 +76,10 @@ func describe(head []byte) (what, next string) {
 		{0, "PK\x05\x06", "a zip archive", extractDisk},
 		{0, "7z\xbc\xaf\x27\x1c", "a 7-Zip archive", extractDisk},
 		{0, "Rar!\x1a\x07", "a RAR archive", extractDisk},
-		{0, "VMA\x00", "a Proxmox backup (VMA)", extractDisk},
+		{0, "VMA\x00", "a Proxmox backup (VMA)", importVM},
 		{0, "\x04\x22\x4d\x18", "an lz4 file", "unpack it first; set the format of an initrd to raw (--format raw)"},
-		{0, "\x89LZO\x00", "an lzop file", "unpack it first; set the format of an initrd to raw (--format raw)"},
+		{0, "\x89LZO\x00", "an lzop file",
+			"unpack it first; set the format of an initrd to raw (--format raw); for a Proxmox backup, run: debvisor vm import FILE"},
 		{0, "\x5d\x00\x00\x80\x00", "an lzma file", "unpack it first; set the format of an initrd to raw (--format raw)"},
 		{0, "LZIP\x01", "an lzip file", "unpack it first"},
 		{0, "conectix", "a VHD disk", convertDisk},
@@ -127,6 +130,12 @@ func describeText(head []byte) (what, next string) {
 		return "", ""
 	case bytes.Contains(text, []byte("<html")), bytes.Contains(text, []byte("<!doctype html")):
 		return "an HTML page", checkSource
+	case has(text, 0, "<") && bytes.Contains(text, []byte("envelope")) && bytes.Contains(text, []byte("ovf")):
+		return "an OVF descriptor", importVM
+	case bytes.Contains(text, []byte("virtualhw.version")), bytes.Contains(text, []byte("config.version")):
+		return "a VMware configuration (VMX)", importVM
+	case bytes.Contains(text, []byte("\nsmbios1:")), bytes.Contains(text, []byte("\nostype:")):
+		return "a Proxmox VE configuration", importVM
 	case has(text, 0, "<"):
 		return "an XML or HTML document", checkSource
 	case has(text, 0, "{"):
