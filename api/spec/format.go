@@ -25,7 +25,7 @@ func Format(kind string, o api.Object) ([]byte, error) {
 	}
 	t := treeOf(o)
 	head := o.Head()
-	if schema.attr("tenant") != nil {
+	if schema.attr("tenant") != nil && head.Tenant != "" {
 		t["tenant"] = head.Tenant
 	}
 	file := hclwrite.NewEmptyFile()

@@ -112,7 +112,7 @@ func (e *exporting) run(ctx context.Context) error {
 			return fmt.Errorf("image %s: %w", name, err)
 		}
 	}
-	text, err := spec.Format(api.KindVM, &e.out.VM)
+	text, err := e.out.hcl()
 	if err != nil {
 		return err
 	}
@@ -128,6 +128,23 @@ func (e *exporting) run(ctx context.Context) error {
 		return fmt.Errorf("write manifest: %w", err)
 	}
 	return os.Rename(path+partSuffix, path)
+}
+
+// hcl declares the VM and the images that it names.
+func (e *exported) hcl() ([]byte, error) {
+	text, err := spec.Format(api.KindVM, &e.VM)
+	if err != nil {
+		return nil, err
+	}
+	for _, f := range e.Images {
+		image := &api.Image{Meta: api.Meta{Name: f.Name}, Format: f.Format, SHA256: f.SHA256, SizeBytes: f.SizeBytes}
+		block, err := spec.Format(api.KindImage, image)
+		if err != nil {
+			return nil, err
+		}
+		text = fmt.Appendf(text, "\n# The content is in %s.\n%s", f.File, block)
+	}
+	return text, nil
 }
 
 // portable is the VM without what belongs to this cluster: it is off, and no
@@ -191,7 +208,7 @@ func (e *exporting) disk(ctx context.Context, disk *api.Disk) error {
 		return err
 	}
 	*disk = api.Disk{Name: disk.Name, Image: base, Bus: disk.Bus, Cache: disk.Cache, Discard: disk.Discard, Serial: disk.Serial,
-		BootOrder: disk.BootOrder, ReadOnly: disk.ReadOnly, IOLimits: disk.IOLimits}
+		BootOrder: disk.BootOrder, ReadOnly: disk.ReadOnly, IOLimits: disk.IOLimits, WWN: disk.WWN, ExcludeFromBackup: disk.ExcludeFromBackup}
 	return images.Delete(ctx, image.Tenant, image.Name, image.Modified)
 }
 
