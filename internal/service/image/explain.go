@@ -22,5 +22,37 @@ func planNotes(_ service.Caller, plan *service.Plan) error {
 		}
 	}
 	noteUnbootable(plan)
+	noteOversized(plan)
 	return nil
+}
+
+// noteOversized warns of new volumes that get a size from their image which their pool cannot hold. Apply refuses a stated size.
+func noteOversized(plan *service.Plan) {
+	for _, c := range plan.Changes {
+		volume := fsm.Volumes.Get(plan.After, c.Key)
+		if c.Kind != api.KindVolume || len(c.Before) > 0 || volume == nil || volume.SizeBytes != 0 {
+			continue
+		}
+		image := fsm.ImageFor(plan.After, volume.Tenant, volume.Image)
+		if image == nil {
+			continue
+		}
+		size := fsm.ImageDiskBytes(plan.After, image)
+		if most := poolBytes(plan.After, volume.Pool); most > 0 && size > most {
+			plan.Notes = append(plan.Notes, fmt.Sprintf("%svolume %s gets %s from image %s, but pool %s holds at most %s; choose a larger pool",
+				api.PlanWarning, volume.Name, api.FormatSize(size), image.Name, volume.Pool, api.FormatSize(most)))
+		}
+	}
+}
+
+// poolBytes is the largest size that a node has reported for a pool.
+func poolBytes(view *fsm.View, pool string) (most int64) {
+	for n := range fsm.Nodes.All(view) {
+		for _, status := range n.Pools {
+			if status.Pool == pool {
+				most = max(most, status.TotalBytes)
+			}
+		}
+	}
+	return most
 }
