@@ -339,12 +339,14 @@ func (a *Agent) prepareArrival(ctx context.Context, s MigrationStream, o *offer)
 		in.ClusterID = c.ClusterID
 	}
 	var secrets map[string]uint64
-	if vm.CloudInit != nil && !o.Off {
-		seed, versions, err := a.seedOf(ctx, vm)
+	if hasSeed(vm) && !o.Off {
+		seed, err := a.seedOf(ctx, vm)
 		if err != nil {
 			return in, err
 		}
-		in.Seed, secrets = seed, versions
+		in.Seed = seed.cloudInit
+		in.OVFProperties = seed.ovfProperties
+		secrets = seed.versions
 	}
 	next := record{Gen: s.Gen + 1, Moving: true, Secrets: secrets, Reads: readOnly(view, vm)}
 	if o.Off {

@@ -12,12 +12,18 @@ import (
 	"github.com/debvisor/debvisor/plugins"
 )
 
-// seedOf is what cloud-init in the guest of a VM finds, with the values of
-// secrets, which are in nothing else than the seed, and the version of each.
-func (a *Agent) seedOf(ctx context.Context, vm *api.VM) (*api.CloudInit, map[string]uint64, error) {
-	var versions map[string]uint64
+// guestSeed is the configuration that a guest finds on an ISO, with the values of secrets, which are nowhere else.
+type guestSeed struct {
+	cloudInit     *api.CloudInit
+	ovfProperties []api.OVFProperty
+	versions      map[string]uint64 // of the secrets
+}
+
+func hasSeed(vm *api.VM) bool { return vm.CloudInit != nil || len(vm.OVFProperties) > 0 }
+
+func (a *Agent) seedOf(ctx context.Context, vm *api.VM) (seed guestSeed, err error) {
 	values := map[string]string{}
-	seed, err := vm.CloudInit.Resolved(func(secret string) (string, error) {
+	read := func(secret string) (string, error) {
 		if text, ok := values[secret]; ok {
 			return text, nil
 		}
@@ -25,20 +31,25 @@ func (a *Agent) seedOf(ctx context.Context, vm *api.VM) (*api.CloudInit, map[str
 		if err != nil {
 			return "", err
 		}
-		if versions == nil {
-			versions = map[string]uint64{}
+		if seed.versions == nil {
+			seed.versions = map[string]uint64{}
 		}
-		values[secret], versions[secret] = string(value.Value), value.Version
+		seed.versions[secret] = value.Version
+		values[secret] = string(value.Value)
 		return values[secret], nil
-	})
+	}
+	if vm.CloudInit == nil {
+		seed.ovfProperties, err = vm.ResolvedOVFProperties(read)
+	} else {
+		var resolved api.CloudInit
+		resolved, err = vm.CloudInit.Resolved(read)
+		resolved.Hostname = orElse(resolved.Hostname, vm.Name)
+		seed.cloudInit = &resolved
+	}
 	if _, waits := errors.AsType[*waitingError](err); waits {
-		return nil, nil, &waitingError{err.Error()} // with the field
+		return guestSeed{}, &waitingError{err.Error()} // with the field
 	}
-	if err != nil {
-		return nil, nil, err
-	}
-	seed.Hostname = orElse(seed.Hostname, vm.Name)
-	return &seed, versions, nil
+	return seed, err
 }
 
 // secretValue is the value of a secret that a VM refers to, of the cluster or of

@@ -333,7 +333,7 @@ func (a *Agent) resolve(ctx context.Context, s *sight) (plugins.DomainSpec, []st
 		CPUs: vm.CPUs, CPUsMax: vm.CPUsMax, CPU: plugins.CPUSpec{Model: vm.GuestCPU(a.baseline(s.view))}, Topology: vm.CPUTopology,
 		MemoryBytes: vm.MemoryBytes, MemoryMaxBytes: vm.MemoryMax, MemoryHotplug: vm.MemoryGrowth == api.GrowthHotplug, Machine: vm.Machine, TPM: vm.TPM, NoRNG: vm.RNG == api.Off,
 		Firmware: orElse(vm.Firmware, "bios"), SecureBoot: vm.SecureBoot == api.On, Windows: vm.OS == api.OSWindows, SeedID: vm.ID,
-		KeepKeys: vm.SecureBoot == "",
+		KeepKeys: vm.SecureBoot == "", MachineVersion: vm.MachineVersion, SCSIController: vm.SCSIController, SMBIOS: vm.SMBIOS,
 	}
 	spec.Graphics, spec.Video = vm.Screen()
 	spec.Tuned = s.view.ClusterVersion() >= versionTuned
@@ -348,7 +348,7 @@ func (a *Agent) resolve(ctx context.Context, s *sight) (plugins.DomainSpec, []st
 			return spec, nil, err
 		}
 		volumes = append(volumes, id)
-		spec.Disks = append(spec.Disks, plugins.DiskSpec{Name: d.Name, Source: source, Bus: orElse(d.Bus, "virtio"),
+		spec.Disks = append(spec.Disks, plugins.DiskSpec{Name: d.Name, Source: source, Bus: orElse(d.Bus, "virtio"), WWN: d.WWN,
 			Cache: orElse(d.Cache, "none"), Discard: d.Discard, Serial: d.Serial, BootOrder: d.BootOrder, ReadOnly: d.ReadOnly, Limits: d.IOLimits})
 	}
 	for _, d := range vm.CDROMs {
@@ -367,12 +367,14 @@ func (a *Agent) resolve(ctx context.Context, s *sight) (plugins.DomainSpec, []st
 		return spec, nil, err
 	}
 	spec.NICs = nics
-	if vm.CloudInit != nil {
-		seed, versions, err := a.seedOf(ctx, vm)
+	if hasSeed(vm) {
+		seed, err := a.seedOf(ctx, vm)
 		if err != nil {
 			return spec, nil, err
 		}
-		spec.Seed, s.secrets = seed, versions
+		spec.Seed = seed.cloudInit
+		spec.OVFProperties = seed.ovfProperties
+		s.secrets = seed.versions
 	}
 	if vm.Boot != nil {
 		boot, err := a.bootSpec(ctx, s)

@@ -41,6 +41,11 @@ type DomainSpec struct {
 	HardwareVersion int       // api.Instance.HardwareVersion; it selects the defaults of devices that the guest can see
 	Tuned           bool      // Start gives disks asynchronous I/O and threads; set once every node can receive such a guest
 	Dedicated       Dedicated // applied by Start; Update leaves it as it is
+
+	MachineVersion string // as in api.VM
+	SCSIController string // as in api.VM
+	SMBIOS         api.SMBIOS
+	OVFProperties  []api.OVFProperty // with the values of their secrets; excludes Seed
 }
 
 // Dedicated lists the resources of the host that a guest does not share. The guest cannot see them, so they may
@@ -80,6 +85,7 @@ type DiskSpec struct {
 	BootOrder int // 1 first; 0: as api.Disk says
 	ReadOnly  bool
 	Limits    api.IOLimits
+	WWN       string
 }
 
 // CDROMSpec is one drive of a guest for a disc.
@@ -99,6 +105,7 @@ type NICSpec struct {
 	MTU       int    // that the guest is told; 0: as the bridge has it
 	BootOrder int
 	LinkDown  bool
+	PCISlot   int // as in api.NIC
 }
 
 // Ordered reports whether a device of the guest has a place in the boot order:

@@ -44,6 +44,10 @@ func LastingOf(spec DomainSpec) []Lasting {
 		{Field: "boot", Value: "changed", Sum: sumOf(spec.Boot)},
 		{Field: "boot_order", Value: orderText(spec)},
 		{Field: "cloud_init", Value: "changed", Sum: sumOf(spec.Seed)},
+		{Field: "ovf_properties", Value: "changed", Sum: sumIf(len(spec.OVFProperties) > 0, spec.OVFProperties)},
+		{Field: "smbios", Value: "changed", Sum: sumIf(spec.SMBIOS != api.SMBIOS{}, spec.SMBIOS)},
+		{Field: "machine_version", Value: cmp.Or(spec.MachineVersion, "the newest")},
+		{Field: "scsi_controller", Value: cmp.Or(spec.SCSIController, api.SCSIVirtio)},
 	}
 	for _, d := range spec.Disks {
 		out = append(out, lastingDisk(d))
@@ -58,6 +62,9 @@ func lastingDisk(d DiskSpec) Lasting {
 	text := fmt.Sprintf("bus %s, cache %s, discard %s", cmp.Or(d.Bus, "virtio"), cmp.Or(d.Cache, "none"), cmp.Or(d.Discard, "unmap"))
 	if d.Serial != "" {
 		text += ", serial " + d.Serial
+	}
+	if d.WWN != "" {
+		text += ", wwn " + d.WWN
 	}
 	if d.ReadOnly {
 		text += ", read only"
@@ -120,6 +127,13 @@ func orderText(spec DomainSpec) string {
 		}
 	}
 	return strings.Join(out, ", ")
+}
+
+func sumIf(set bool, v any) string {
+	if !set {
+		return ""
+	}
+	return sumOf(v)
 }
 
 func sumOf(v any) string {

@@ -119,6 +119,8 @@ type Arrival struct {
 	Copy   []string // paths at the other end of the volumes that are filled by the migration
 	Seed   *api.CloudInit
 	SeedID string
+	// OVFProperties is as in DomainSpec.
+	OVFProperties []api.OVFProperty
 	// Guarded says that a supervisor guards it here, who finds it by Guarding.Reach from
 	// the moment when there is a process of it, and is the only one to let it go on.
 	Guarded bool

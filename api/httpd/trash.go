@@ -253,6 +253,7 @@ func (x *exchange) mayReadTrashed(view *fsm.View, item *api.TrashItem, own strin
 func hideTrashed(t *api.TrashItem) {
 	if t.VM != nil {
 		t.VM.CloudInit = nil
+		t.VM.OVFProperties = nil
 	}
 	for i := range t.Snapshots {
 		t.Snapshots[i].Definition, t.Snapshots[i].Machine = nil, ""

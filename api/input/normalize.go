@@ -87,13 +87,14 @@ func Normalize(o api.Object) {
 
 func normalizeVM(vm *api.VM) {
 	lower(&vm.Power, &vm.MemoryGrowth, &vm.Machine, &vm.Firmware, &vm.RNG, &vm.Graphics, &vm.Video, &vm.HA, &vm.Placement.Strategy)
+	lower(&vm.SCSIController, &vm.SMBIOS.UUID)
 	vm.HugePages = hugePageSize(vm.HugePages)
 	if vm.Restart != nil {
 		lower(&vm.Restart.Then)
 	}
 	for i := range vm.Disks {
 		d := &vm.Disks[i]
-		lower(&d.Bus, &d.Cache, &d.Discard, &d.Clone)
+		lower(&d.Bus, &d.Cache, &d.Discard, &d.Clone, &d.WWN)
 		d.Image = catalog.Canonical(d.Image)
 	}
 	for i := range vm.CDROMs {

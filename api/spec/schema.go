@@ -231,6 +231,8 @@ func vmBlock() *block {
 		attribute{name: "shutdown_timeout", field: "shutdown_timeout_ns", shape: duration},
 		attribute{name: "os"},
 		attribute{name: "machine"},
+		attribute{name: "machine_version"},
+		attribute{name: "scsi_controller"},
 		attribute{name: "firmware"},
 		attribute{name: "secure_boot"},
 		attribute{name: "tpm", shape: boolean},
@@ -251,14 +253,15 @@ func vmBlock() *block {
 		{name: "disk", field: "disks", label: "name", many: true, attrs: []attribute{
 			{name: "volume"}, {name: "pool"}, {name: "image"}, {name: "source"}, {name: "clone"}, {name: "snapshot"}, {name: "size", field: "size_bytes", shape: size},
 			{name: "bus"}, {name: "cache"}, {name: "discard"}, {name: "serial"}, {name: "boot_order", shape: integer},
-			{name: "exclude_from_backup", shape: boolean},
+			{name: "wwn"}, {name: "exclude_from_backup", shape: boolean},
 			{name: "read_only", shape: boolean}, {name: "read_iops_max", shape: integer}, {name: "write_iops_max", shape: integer},
 			{name: "read_bytes_per_second_max", shape: size}, {name: "write_bytes_per_second_max", shape: size}}},
 		{name: "cdrom", field: "cdroms", label: "name", many: true, attrs: []attribute{
 			{name: "image"}, {name: "bus"}, {name: "boot_order", shape: integer}}},
 		{name: "nic", field: "nics", many: true, attrs: []attribute{{name: "network"}, {name: "mac"},
 			{name: "addresses", shape: texts}, {name: "firewalls", shape: texts}, {name: "anti_spoof"},
-			{name: "model"}, {name: "mtu", shape: integer}, {name: "link"}, {name: "boot_order", shape: integer}}},
+			{name: "model"}, {name: "mtu", shape: integer}, {name: "link"}, {name: "boot_order", shape: integer},
+			{name: "pci_slot", shape: integer}}},
 		{name: "cpu_topology", field: "cpu_topology", attrs: []attribute{
 			{name: "sockets", shape: integer}, {name: "cores", shape: integer}, {name: "threads", shape: integer}}},
 		{name: "cloud_init", field: "cloud_init",
@@ -269,6 +272,9 @@ func vmBlock() *block {
 					{name: "ssh_keys", shape: texts}, {name: "sudo", shape: boolean}, {name: "password_hash", shape: secret, reference: "password_hash_secret"}}},
 				{name: "file", field: "files", label: "path", many: true, attrs: []attribute{{name: "content", reference: "content_secret"}, {name: "mode"}}},
 			}},
+		{name: "ovf_property", field: "ovf_properties", label: "key", many: true, attrs: []attribute{{name: "value", reference: "value_secret"}}},
+		{name: "smbios", field: "smbios", attrs: []attribute{
+			{name: "uuid"}, {name: "serial"}, {name: "manufacturer"}, {name: "product"}, {name: "version"}, {name: "sku"}, {name: "family"}}},
 		{name: "placement", field: "placement", attrs: []attribute{
 			{name: "strategy"}, {name: "node"}, {name: "nodes", shape: labels},
 			{name: "affinity", shape: labels}, {name: "anti_affinity", shape: labels}}},

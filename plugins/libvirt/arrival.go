@@ -236,7 +236,7 @@ func (h *Hypervisor) accept(ctx context.Context, c *conn, in plugins.Arrival, o 
 		if seed == nil {
 			seed = &api.CloudInit{} // it has the drive, and nothing wants it filled any more
 		}
-		raw, err := buildSeed(seed, in.SeedID, in.Name)
+		raw, err := buildSettingsISO(in.OVFProperties, seed, in.SeedID, in.Name)
 		if err != nil {
 			return nil, err
 		}
@@ -333,8 +333,8 @@ func (h *Hypervisor) checkPrepared(in plugins.Arrival, text string) error {
 	if in.Guarded {
 		monitor = h.Reach(in.ID, in.Gen).Monitor
 	}
-	if typed.UUID != in.ID || ours == nil || ours.Gen != in.Gen || ours.Guarded != in.Guarded || len(immovable(d)) > 0 || !typed.Arguments.giveMonitor(monitor) ||
-		!h.hasOurFirmware(d, in.ID) {
+	if typed.UUID != in.ID || ours == nil || ours.Gen != in.Gen || ours.Guarded != in.Guarded || len(immovable(d)) > 0 ||
+		!typed.Arguments.equal(ownArguments(monitor, d.smbiosUUID())) || !h.hasOurFirmware(d, in.ID) {
 		return api.Errorf(api.CodeConflict, "the source sent a different VM").On(api.KindVM, in.Name)
 	}
 	known := map[string]bool{}

@@ -1,6 +1,7 @@
 package libvirt
 
 import (
+	"cmp"
 	"path/filepath"
 	"strings"
 	"time"
@@ -27,7 +28,8 @@ type machine struct {
 	started  time.Time
 	monitor  string // socket of a guarded guest's supervisor
 
-	ioThreads bool // they are safe in this QEMU
+	ioThreads bool   // they are safe in this QEMU
+	versioned string // machine type for the spec's MachineVersion
 
 	backings map[string]backingXML // of disks that are being restored live, by their paths
 }
@@ -78,6 +80,9 @@ func checkSpec(spec plugins.DomainSpec, clusterID string) error {
 	if err := checkHostDevices(spec); err != nil {
 		return err
 	}
+	if err := checkFixedSlots(spec); err != nil {
+		return err
+	}
 	return checkNICs(spec)
 }
 
@@ -92,7 +97,7 @@ func buildDomain(spec plugins.DomainSpec, m machine) *domainXML {
 		Memory:        memoryXML{Unit: "KiB", Value: inKiB(spec.BootMemory())},
 		CurrentMemory: &memoryXML{Unit: "KiB", Value: inKiB(spec.MemoryBytes)},
 		VCPU:          vcpuXML{Placement: "static", Value: spec.MostCPUs()},
-		OS:            osXML{Type: osTypeXML{Arch: m.arch, Machine: machineType(spec), Value: "hvm"}},
+		OS:            osXML{Type: osTypeXML{Arch: m.arch, Machine: cmp.Or(m.versioned, machineType(spec)), Value: "hvm"}},
 		Features:      &featuresXML{ACPI: &struct{}{}, APIC: &struct{}{}},
 		CPU:           buildCPU(spec, m.virtType),
 		Clock:         &clockXML{Offset: "utc"},
@@ -113,8 +118,9 @@ func buildDomain(spec plugins.DomainSpec, m machine) *domainXML {
 		d.OS.Kernel, d.OS.Initrd, d.OS.Cmdline = b.Kernel, b.Initrd, b.Args
 	}
 	for _, add := range []func(plugins.DomainSpec, machine){
-		d.addHotplug, d.addBus, d.addDisks, d.addCDROMs, d.addSeed, d.addNICs, d.addSerial, d.addAgent, d.addBalloon, d.addTPM, d.addRNG, d.addScreen,
-		d.addWindows, d.addHostDevices, d.addDedicated, d.addIOThreads,
+		d.addHotplug, d.addBus, d.addDisks, d.addOVFEnvironment, d.addCDROMs, d.addSeed, d.addNICs, d.addFixedSlots,
+		d.addSerial, d.addAgent, d.addBalloon, d.addTPM, d.addRNG, d.addScreen,
+		d.addWindows, d.addHostDevices, d.addDedicated, d.addIOThreads, d.addSMBIOS,
 	} {
 		add(spec, m)
 	}
@@ -124,9 +130,7 @@ func buildDomain(spec plugins.DomainSpec, m machine) *domainXML {
 		Started: m.started.UTC().Format(time.RFC3339Nano), Hash: w.hash(), Wanted: w, Fixed: fixedOf(spec), Guarded: spec.Guarded,
 		Tuned: spec.Tuned,
 	}}}
-	if spec.Guarded {
-		d.Arguments = monitorArguments(m.monitor)
-	}
+	d.Arguments = ownArguments(m.monitor, spec.SMBIOS.UUID)
 	return d
 }
 

@@ -59,7 +59,7 @@ const (
 
 // addBus gives a machine of type q35 its ports. The old type has slots enough.
 func (d *domainXML) addBus(spec plugins.DomainSpec, _ machine) {
-	if spec.Machine == api.MachineI440FX {
+	if spec.Machine == api.MachineI440FX || hasFixedSlots(spec) {
 		return
 	}
 	d.Devices.Controllers = append(d.Devices.Controllers, controllerXML{Type: "pci", Model: "pcie-root"})

@@ -3,7 +3,10 @@ package libvirt
 import (
 	"cmp"
 	"fmt"
+	"hash/crc32"
 	"path/filepath"
+	"slices"
+	"strings"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/plugins"
@@ -27,6 +30,7 @@ type diskXML struct {
 	Mirror   *mirrorXML     `xml:"mirror"` // libvirt's
 	Target   diskTargetXML  `xml:"target"`
 	Serial   string         `xml:"serial,omitempty"`
+	WWN      string         `xml:"wwn,omitempty"`
 	ReadOnly *struct{}      `xml:"readonly"`
 	IOTune   *ioTuneXML     `xml:"iotune"`
 	Boot     *bootOrderXML  `xml:"boot"`
@@ -70,13 +74,15 @@ type bootOrderXML struct {
 	Order int `xml:"order,attr"`
 }
 
-// addressXML is where a drive sits on its controller.
+// addressXML is where a drive sits on its controller, or a device on its PCI bus.
 type addressXML struct {
 	Type       string `xml:"type,attr"`
 	Controller int    `xml:"controller,attr"`
 	Bus        string `xml:"bus,attr,omitempty"`
 	Target     string `xml:"target,attr,omitempty"`
 	Unit       int    `xml:"unit,attr"`
+	Slot       string `xml:"slot,attr,omitempty"`
+	Function   string `xml:"function,attr,omitempty"`
 }
 
 type controllerXML struct {
@@ -85,7 +91,8 @@ type controllerXML struct {
 	Ports int    `xml:"ports,attr,omitempty"`
 	Model string `xml:"model,attr,omitempty"`
 
-	Driver *controllerDriverXML `xml:"driver"`
+	Driver  *controllerDriverXML `xml:"driver"`
+	Address *addressXML          `xml:"address"`
 }
 
 func checkDisks(spec plugins.DomainSpec) error {
@@ -128,7 +135,11 @@ func diskAlias(name string) string  { return "ua-disk-" + name }
 func cdromAlias(name string) string { return "ua-cdrom-" + name }
 
 // drives deals out names and addresses of drives as Linux numbers them.
-type drives struct{ virtio, sd, scsi, sata, ide int }
+type drives struct {
+	virtio, sd, scsi, sata, ide int
+
+	emulatedSCSI int // controllers
+}
 
 func (n *drives) place(x *diskXML, bus string) {
 	if bus == "" {
@@ -161,11 +172,15 @@ func (d *domainXML) addDisks(spec plugins.DomainSpec, m machine) {
 	inTurn := spec.Boot == nil && !spec.Ordered()
 	for i, disk := range spec.Disks {
 		x := buildDisk(disk)
+		x.Serial = serialOf(spec, disk)
 		if backing, unfilled := m.backings[disk.Source.Path]; unfilled {
 			x.Backing, x.Driver.ErrorPolicy = backing, "stop"
 			x.Driver.ReadErrorPolicy = ""
 		}
 		d.drives.place(&x, disk.Bus)
+		if disk.Bus == "scsi" && emulatedSCSIModels[spec.SCSIController] != "" {
+			d.moveToEmulatedSCSI(x.Address, spec.SCSIController)
+		}
 		if inTurn {
 			x.Boot = &bootOrderXML{Order: i + 1}
 		}
@@ -175,6 +190,16 @@ func (d *domainXML) addDisks(spec plugins.DomainSpec, m machine) {
 	d.Devices.Controllers = append(d.Devices.Controllers, controllerXML{Type: "scsi", Model: "virtio-scsi"})
 }
 
+// serialOf names an ATA disk without a serial number, if QEMU's default, QM00001 and up, could repeat that of an imported disk.
+func serialOf(spec plugins.DomainSpec, disk plugins.DiskSpec) string {
+	imported := func(other plugins.DiskSpec) bool { return strings.HasPrefix(other.Serial, "QM000") }
+	isATA := disk.Bus == "sata" || disk.Bus == api.BusIDE
+	if disk.Serial != "" || !isATA || spec.HardwareVersion < api.HardwareVersionTuned || !slices.ContainsFunc(spec.Disks, imported) {
+		return disk.Serial
+	}
+	return fmt.Sprintf("DV%08X", crc32.ChecksumIEEE([]byte(disk.Name)))
+}
+
 // buildDisk is a disk without its place.
 func buildDisk(disk plugins.DiskSpec) diskXML {
 	kind, source := sourceXML(disk.Source)
@@ -182,7 +207,7 @@ func buildDisk(disk plugins.DiskSpec) diskXML {
 		Type: kind, Device: "disk",
 		Driver: &diskDriverXML{Name: "qemu", Type: disk.Source.Format, Cache: cmp.Or(disk.Cache, "none"), Discard: cmp.Or(disk.Discard, "unmap")},
 		Source: source,
-		Serial: disk.Serial, Alias: &aliasXML{Name: diskAlias(disk.Name)},
+		Serial: disk.Serial, WWN: disk.WWN, Alias: &aliasXML{Name: diskAlias(disk.Name)},
 	}
 	if disk.Limits != (api.IOLimits{}) {
 		x.IOTune = ioTune(disk.Limits)

@@ -38,6 +38,7 @@ type domainXML struct {
 	MemoryBacking *memoryBackingXML `xml:"memoryBacking"`
 	CPUTune       *cpuTuneXML       `xml:"cputune"`
 	NUMATune      *numaTuneXML      `xml:"numatune"`
+	Sysinfo       *sysinfoXML       `xml:"sysinfo"`
 
 	drives drives // dealt out while the domain is built
 }
@@ -76,6 +77,7 @@ type osXML struct {
 	Kernel  string     `xml:"kernel,omitempty"`
 	Initrd  string     `xml:"initrd,omitempty"`
 	Cmdline string     `xml:"cmdline,omitempty"`
+	SMBIOS  *smbiosXML `xml:"smbios"`
 }
 
 type osTypeXML struct {

@@ -41,23 +41,16 @@ func (h *Hypervisor) Reach(id string, gen uint64) plugins.Reach {
 }
 
 // monitorArguments gives QEMU a monitor that nobody else uses.
-func monitorArguments(path string) *argumentsXML {
+func monitorArguments(path string) []string {
 	chardev := "socket,id=supervisor,server=on,wait=off,path=" + strings.ReplaceAll(path, ",", ",,")
-	out := &argumentsXML{}
-	out.XMLName.Space, out.XMLName.Local = "http://libvirt.org/schemas/domain/qemu/1.0", "commandline"
-	for _, value := range []string{"-chardev", chardev, "-mon", "chardev=supervisor,mode=control"} {
-		out.All = append(out.All, argumentXML{Value: value})
-	}
-	return out
+	return []string{"-chardev", chardev, "-mon", "chardev=supervisor,mode=control"}
 }
 
-// giveMonitor reports whether the arguments give QEMU that monitor and nothing else; an
-// empty path: nothing at all.
-func (a *argumentsXML) giveMonitor(path string) bool {
-	if a == nil || path == "" {
-		return a == nil && path == ""
+func (a *argumentsXML) equal(b *argumentsXML) bool {
+	if a == nil || b == nil {
+		return a == b
 	}
-	return slices.Equal(a.All, monitorArguments(path).All)
+	return slices.Equal(a.All, b.All)
 }
 
 // makeReach makes the directory where QEMU is going to make its monitor, and

@@ -148,10 +148,10 @@ func (h *Hypervisor) prepare(ctx context.Context, c *conn, spec plugins.DomainSp
 	if err := errors.Join(trimLog(filepath.Join(m.dir, consoleFile)), h.forgetStill(spec.ID)); err != nil {
 		return "", err
 	}
-	if spec.Seed == nil {
+	if spec.Seed == nil && len(spec.OVFProperties) == 0 {
 		return text, nil
 	}
-	seed, err := buildSeed(spec.Seed, spec.SeedID, spec.Name)
+	seed, err := buildSettingsISO(spec.OVFProperties, spec.Seed, spec.SeedID, spec.Name)
 	if err != nil {
 		return "", err
 	}
@@ -173,6 +173,12 @@ func (h *Hypervisor) machine(ctx context.Context, c *conn, spec plugins.DomainSp
 	}
 	if spec.Tuned {
 		if m.ioThreads, err = safeIOThreads(ctx, c); err != nil {
+			return machine{}, err
+		}
+	}
+	if spec.MachineVersion != "" {
+		m.versioned, err = versionedMachine(ctx, c, spec)
+		if err != nil {
 			return machine{}, err
 		}
 	}

@@ -347,13 +347,14 @@ func (h here) finish(d *element, m *mark) (string, error) {
 	return d.encode()
 }
 
-// setMonitor makes the monitor for a supervisor QEMU's only argument of our own; an empty path: it has none.
+// setMonitor makes the monitor for a supervisor QEMU's only argument besides the SMBIOS UUID; an empty path: it has none.
 func (e *element) setMonitor(path string) error {
+	own := ownArguments(path, e.smbiosUUID())
 	e.drop("commandline")
-	if path == "" {
+	if own == nil {
 		return nil
 	}
-	raw, err := xml.Marshal(monitorArguments(path))
+	raw, err := xml.Marshal(own)
 	if err != nil {
 		return fmt.Errorf("encode arguments: %w", err)
 	}

@@ -21,6 +21,8 @@ type interfaceXML struct {
 	MTU    *mtuXML             `xml:"mtu"`
 	Link   *linkXML            `xml:"link"`
 	Boot   *bootOrderXML       `xml:"boot"`
+
+	Address *addressXML `xml:"address"`
 }
 
 // interfaceDriverXML is written without a name: libvirt then uses vhost on every host that has it, and QEMU elsewhere.

@@ -51,6 +51,10 @@ func buildSeed(seed *api.CloudInit, instanceID, vm string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	return buildISO(seedVolume, files)
+}
+
+func buildISO(label string, files []seedDocument) ([]byte, error) {
 	w, err := iso9660.NewWriter()
 	if err != nil {
 		return nil, fmt.Errorf("build seed: %w", err)
@@ -62,7 +66,7 @@ func buildSeed(seed *api.CloudInit, instanceID, vm string) ([]byte, error) {
 		}
 	}
 	var out bytes.Buffer
-	if err := w.WriteTo(&out, seedVolume); err != nil {
+	if err := w.WriteTo(&out, label); err != nil {
 		return nil, fmt.Errorf("build seed: %w", err)
 	}
 	return out.Bytes(), nil

@@ -102,7 +102,7 @@ func (h *Hypervisor) snapshotRunning(ctx context.Context, f *found, spec plugins
 	})
 	taken.Machine = withoutLabels(taken.Machine)
 	if err == nil && f.mark.Guarded { // what it is started with again has no supervisor's monitor
-		taken.Machine, err = replaceChildren(taken.Machine, map[string]string{"commandline": " "})
+		taken.Machine, err = withMonitor(taken.Machine, "")
 	}
 	if err == nil && len(taken.Machine) > api.SnapshotMachineMax {
 		err = api.Errorf(api.CodeLimit, "the VM's definition has %d bytes", len(taken.Machine)).Allow("at most %d", api.SnapshotMachineMax)

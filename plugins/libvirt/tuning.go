@@ -86,7 +86,7 @@ func (d *domainXML) addIOThreads(spec plugins.DomainSpec, m machine) {
 		driver.IOThread = d.leastUsedIOThread()
 	}
 	for i, c := range d.Devices.Controllers {
-		if c.Type == "scsi" {
+		if c.Model == "virtio-scsi" {
 			d.Devices.Controllers[i].Driver = &controllerDriverXML{IOThread: scsiIOThread}
 		}
 	}

@@ -185,6 +185,8 @@ func (u *update) lasting(m *mark) []fixed {
 	started := slices.Concat(u.f.mark.Fixed, []fixed{
 		{Field: "secure_boot", Value: api.Off}, {Field: "os", Value: api.OSLinux},
 		{Field: "nested_virtualization", Value: "false"}, {Field: "hardware_version", Value: plugins.HardwareVersionText(0)},
+		{Field: "ovf_properties", Value: "changed"}, {Field: "smbios", Value: "changed"},
+		{Field: "machine_version", Value: "the newest"}, {Field: "scsi_controller", Value: api.SCSIVirtio},
 	})
 	var out []fixed
 	for _, want := range now {

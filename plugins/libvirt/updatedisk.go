@@ -76,8 +76,8 @@ func (u *update) removeDisks(ctx context.Context) error {
 		case x.alias() == boot:
 			u.wait(pendingEdit{Text: field + ": the boot disk cannot be detached from a running VM; applied at the next start", Alias: x.alias()})
 			continue
-		case x.Target.Bus == "sata" || x.Target.Bus == api.BusIDE:
-			u.wait(pendingEdit{Text: field + ": bus " + x.Target.Bus + " does not support hot-unplug; applied at the next start",
+		case u.f.xml.coldPlugged(x) != "":
+			u.wait(pendingEdit{Text: field + ": " + u.f.xml.coldPlugged(x) + " does not support hot-unplug; applied at the next start",
 				Alias: x.alias()})
 			continue
 		}
@@ -142,8 +142,8 @@ func (u *update) addDisks(ctx context.Context) error {
 		case u.spec.OpensNoDisk:
 			u.waitStart(field, "storage fencing does not allow hot-plug")
 			continue
-		case x.Target.Bus == "sata" || x.Target.Bus == api.BusIDE:
-			u.waitStart(field, "bus %s does not support hot-plug", x.Target.Bus)
+		case u.want.coldPlugged(&x) != "":
+			u.waitStart(field, "%s does not support hot-plug", u.want.coldPlugged(&x))
 			continue
 		}
 		x.Boot = nil // an order is for the start
@@ -193,7 +193,8 @@ func (d *domainXML) findPlace(x *diskXML) bool {
 		return slices.ContainsFunc(d.Devices.Disks, func(o diskXML) bool { return o.Target.Dev == dev })
 	}
 	prefix := "vd"
-	if x.Address != nil {
+	x.Address = nil // libvirt finds a free PCI slot
+	if x.Target.Bus == "scsi" {
 		prefix = "sd"
 		unit := 0
 		for slices.ContainsFunc(d.Devices.Disks, func(o diskXML) bool {

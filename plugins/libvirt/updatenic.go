@@ -57,13 +57,21 @@ func (u *update) changeNICs(ctx context.Context) error {
 		have := u.f.xml.byMAC(want.mac())
 		change, what := (*libvirt.Libvirt).DomainAttachDeviceFlags, "attaching"
 		want.Boot = nil // an order is for the start
+		if have == nil && want.Address != nil && !u.f.xml.hasFixedBuses() {
+			u.waitStart("nics."+want.mac(), "the guest was started without fixed PCI slots")
+			continue
+		}
 		if have != nil {
+			if want.Address != nil && have.Address != nil && *want.Address != *have.Address {
+				u.waitStart("nics."+want.mac()+".pci_slot", "changed")
+			}
 			if sameNIC(have, &want) {
 				continue
 			}
 			want.Boot, what = have.Boot, "updating"
 			want.Target, want.Model, want.MTU = have.Target, have.Model, have.MTU // fixed while it is plugged in
 			want.Driver = have.Driver
+			want.Address = nil
 			change = func(l *libvirt.Libvirt, d libvirt.Domain, text string, flags uint32) error {
 				return l.DomainUpdateDeviceFlags(d, text, libvirt.DomainDeviceModifyFlags(flags))
 			}

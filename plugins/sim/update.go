@@ -65,6 +65,10 @@ func (r *record) updated(spec plugins.DomainSpec, booted bool) *record {
 	now.Machine, now.Firmware, now.TPM, now.NoRNG = have.Machine, have.Firmware, have.TPM, have.NoRNG
 	now.SecureBoot, now.Windows, now.Devices = have.SecureBoot, have.Windows, have.Devices
 	now.Graphics, now.Video, now.Boot, now.Seed = have.Graphics, have.Video, have.Boot, have.Seed
+	now.MachineVersion = have.MachineVersion
+	now.SCSIController = have.SCSIController
+	now.SMBIOS = have.SMBIOS
+	now.OVFProperties = have.OVFProperties
 	out.Spec = now
 	return out
 }

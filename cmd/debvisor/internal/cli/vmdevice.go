@@ -90,6 +90,7 @@ func attachDiskCommand(a *app) *cobra.Command {
 			s.StringVar(&d.Image, "image", "", "image to create the new volume from")
 			s.StringVar(&d.Bus, "bus", "", "disk bus: virtio (default), scsi, sata (default for Windows) or ide")
 			s.StringVar(&d.Serial, "serial", "", "serial number shown to the guest")
+			s.StringVar(&d.WWN, "wwn", "", "World Wide Name shown to the guest, e.g. 0x5000c500a1b2c3d4; not on bus virtio")
 			diskUseFlags(cmd, &d)
 			s.BoolVar(&d.ReadOnly, "read-only", false, "attach the disk read-only")
 			limits.flags(cmd)

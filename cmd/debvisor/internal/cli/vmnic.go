@@ -26,6 +26,7 @@ type nicFlags struct{ nic api.NIC }
 func (f *nicFlags) flags(a *app, cmd *cobra.Command) {
 	s := cmd.Flags()
 	s.StringVar(&f.nic.Link, "link", "", "link state: up (default) or down")
+	s.IntVar(&f.nic.PCISlot, "pci-slot", 0, "fixed PCI slot, 16 to 29 or 33 to 63; 18 gives ens18 or enp6s18 (default: automatic)")
 	s.IntVar(&f.nic.MTU, "mtu", 0, "MTU advertised to the guest, in bytes (default: the network's)")
 	s.StringVar(&f.nic.Model, "model", "", "device model: virtio (default), e1000e (default for Windows), e1000 or rtl8139")
 	s.StringSliceVar(&f.nic.Addresses, "address", nil,
@@ -47,6 +48,7 @@ func (f *nicFlags) set(cmd *cobra.Command, to *api.NIC) bool {
 	changed := false
 	for flag, change := range map[string]func(){
 		"link":       func() { to.Link = f.nic.Link },
+		"pci-slot":   func() { to.PCISlot = f.nic.PCISlot },
 		"mtu":        func() { to.MTU = f.nic.MTU },
 		"model":      func() { to.Model = f.nic.Model },
 		"address":    func() { to.Addresses = f.nic.Addresses },

@@ -220,6 +220,9 @@ func copySettings(given func(flag string) bool, set, vm *api.VM) error {
 		{"huge-pages", func() { vm.HugePages = set.HugePages }},
 		{"dedicated-cpus", func() { vm.DedicatedCPUs = set.DedicatedCPUs }},
 		{"nested-virtualization", func() { vm.NestedVirtualization = set.NestedVirtualization }},
+		{"machine-version", func() { vm.MachineVersion = set.MachineVersion }},
+		{"scsi-controller", func() { vm.SCSIController = set.SCSIController }},
+		{"smbios-uuid", func() { vm.SMBIOS.UUID = set.SMBIOS.UUID }},
 	} {
 		if given(f.flag) {
 			f.set()

@@ -19,6 +19,9 @@ func tuningFlags(cmd *cobra.Command, vm *api.VM) {
 	s.StringVar(&vm.HugePages, "huge-pages", "", "back the memory with the node's reserved huge pages: 2MiB, 1GiB or off (default)")
 	s.BoolVar(&vm.DedicatedCPUs, "dedicated-cpus", false, "pin each vCPU to a host CPU that no other VM uses, on one NUMA node")
 	s.BoolVar(&vm.NestedVirtualization, "nested-virtualization", false, "let the guest run its own VMs")
+	s.StringVar(&vm.MachineVersion, "machine-version", "", "QEMU machine version, e.g. 7.2 (default: the node's newest)")
+	s.StringVar(&vm.SCSIController, "scsi-controller", "", "controller of the SCSI disks: virtio (default), lsi, megasas or pvscsi")
+	s.StringVar(&vm.SMBIOS.UUID, "smbios-uuid", "", "system UUID shown to the guest (default: the VM's ID)")
 	sizes := []string{api.HugePages2MiB, api.HugePages1GiB, api.Off}
 	_ = cmd.RegisterFlagCompletionFunc("huge-pages", cobra.FixedCompletions(sizes, cobra.ShellCompDirectiveNoFileComp))
 }
