@@ -33,6 +33,7 @@ const (
 	EventHANotReady          = "ha_not_ready"
 	EventBMCFailed           = "bmc_failed"
 	EventVolumeLost          = "volume_lost"
+	EventImportIncomplete    = "import_incomplete"
 	EventSnapshotOverdue     = "snapshot_overdue"
 	EventJobOverdue          = "job_overdue"
 	EventHostConfigFailed    = "host_config_failed"
@@ -94,6 +95,7 @@ var conditionCodes = []ConditionCode{
 	{EventHANotReady, SeverityWarning, 5 * time.Minute, 3, "", "A VM with HA would not restart elsewhere if its node failed."},
 	{EventBMCFailed, SeverityWarning, time.Minute, 3, "", "The BMC of a node does not answer."},
 	{EventVolumeLost, SeverityCritical, 0, 3, "", "The data of a volume is lost."},
+	{EventImportIncomplete, SeverityWarning, 15 * time.Minute, 3, "", "The import of a VM or volume was interrupted."},
 	{EventSnapshotOverdue, SeverityWarning, 0, 3, "", "A VM has missed its scheduled snapshots."},
 	{EventJobOverdue, SeverityWarning, 0, 3, NoticeJobMissed, "A scheduled job has not succeeded in its expected time."},
 	{EventHostConfigFailed, SeverityWarning, 0, 3, NoticeRolloutFailed, "A host configuration or network failed, or was rolled back."},

@@ -46,13 +46,25 @@ type Volume struct {
 	DeclaredPool string `json:"declared_pool,omitzero" since:"3"`
 	// node that it was declared on, if it was restored without that pin; set by the cluster
 	DeclaredNode string `json:"declared_node,omitzero" since:"3"`
+
+	// its import is incomplete, so it cannot be used yet; set by the cluster
+	Import *VolumeImport `json:"import,omitzero" since:"3"`
+}
+
+// VolumeImport is the state of an incomplete import.
+type VolumeImport struct {
+	// identifies the source files and the options; empty: the cluster was restored since, and the import cannot resume
+	Fingerprint string `json:"fingerprint,omitzero"`
+	Via         string `json:"via,omitzero"` // node that receives the data from the client
+	Attempt     uint64 `json:"attempt"`      // log index at which the import was last started or resumed
 }
 
 // Restored reports whether a restore or a failover created the volume. It then shares no data with its image or source.
 func (v *Volume) Restored() bool { return v.RestoredFrom != "" }
 
-// KeepRestored copies what a restore has recorded in the stored volume, and a declaration does not say.
+// KeepRestored copies what a restore or an import has recorded in the stored volume, and a declaration does not say.
 func (v *Volume) KeepRestored(stored *Volume) {
+	v.Import = stored.Import
 	v.RestoredFrom = stored.RestoredFrom
 	v.DeclaredPool = stored.DeclaredPool
 	v.DeclaredNode = stored.DeclaredNode

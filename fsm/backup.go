@@ -80,6 +80,9 @@ func submitBackup(tx *Tx, t *api.Task) *api.Error {
 	if args.Policy != "" && BackupPolicies.Get(tx, api.Key(vm.Tenant, args.Policy)) == nil {
 		return missing("policy", api.KindBackupPolicy, args.Policy)
 	}
+	if incomplete := ImportVolumes(tx, vm.ID); len(incomplete) > 0 {
+		return importIncomplete(incomplete[0])
+	}
 	if Restoring(tx, vm) {
 		return api.Errorf(api.CodeConflict, "is still being restored").Do("wait until its disks are ready: debvisor volume list")
 	}

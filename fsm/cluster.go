@@ -82,6 +82,7 @@ var RehomeCluster = effect("cluster.rehome", func(tx *Tx, in ClusterRehome) *api
 	prolongTrash(tx)
 	restartJobs(tx)
 	suspendBackups(tx)
+	suspendImports(tx)
 	distrustPlans(tx)
 	rewindFirmware(tx)
 	var tokens []string

@@ -332,6 +332,9 @@ func (cmd *anyCommand) within(tx *Tx, body []byte) (out any, refusal *api.Error,
 		refusal = checkNewUse(tx, cmd.op)
 	}
 	if err == nil && refusal == nil {
+		refusal = checkImports(tx)
+	}
+	if err == nil && refusal == nil {
 		refusal = checkChanges(tx)
 	}
 	if err == nil && refusal == nil {

@@ -21,6 +21,7 @@ var (
 		indexed("image", func(v *api.Volume) []string { return basisKey(v, v.Image) }),
 		indexed("source", func(v *api.Volume) []string { return basisKey(v, v.Source) }),
 		indexed("restored_from", func(v *api.Volume) []string { return nameOrNone(v.RestoredFrom) }),
+		indexed("import", importOf),
 		indexed("owner_vm", func(v *api.Volume) []string { return []string{v.OwnerVM} }))
 	VMs = table[api.VM](api.KindVM,
 		indexed("id_of", func(v *api.VM) []string { return []string{v.ID} }),
@@ -138,6 +139,7 @@ func services() []service {
 		ownerService(),
 		vmIdentityService(),
 		firmwareService(),
+		importService(),
 	}
 }
 

@@ -11,8 +11,11 @@ func RestoresLive(r Reader, volumeID string) bool {
 	return row != nil && row.Live
 }
 
-// volumeComplete refuses work that needs all of a volume that is being restored live.
+// volumeComplete refuses work that needs all of a volume that is being imported, or restored live.
 func volumeComplete(r Reader, v *api.Volume) *api.Error {
+	if v != nil && v.Import != nil {
+		return importIncomplete(v)
+	}
 	if v == nil || !RestoresLive(r, v.ID) {
 		return nil
 	}

@@ -65,6 +65,9 @@ var ReportReplica = transition("replica.report", Replicas, func(tx *Tx, in Repli
 	if row := VolumeRestores.Get(tx, r.OfID); row != nil && row.Update && r.State == api.ReplicaReady && row.Modified != in.Restore {
 		return nil, api.Errorf(api.CodeConflict, "has to be filled again").On(api.KindReplica, name)
 	}
+	if v := Volumes.Get(tx, r.Of); v != nil && v.ID == r.OfID && v.Import != nil && r.State != api.ReplicaPending {
+		return nil, importIncomplete(v)
+	}
 	if r.State == api.ReplicaReady && r.From == "" && (in.Filled || !RestoresLive(tx, r.OfID)) {
 		VolumeRestores.delete(tx, r.OfID)
 	}

@@ -461,6 +461,10 @@ func dropVM(tx *Tx, vm *api.VM) (err *api.Error) {
 	if err := disksAwaited(tx, vm); err != nil {
 		return err
 	}
+	if !tx.purging && Importing(tx, vm) { // it has never run, and would return from the trash without its disks
+		tx.purging = true
+		defer func() { tx.purging = false }()
+	}
 	cancelShutdown(tx, vm)
 	keepShutdownTimeout(tx, vm)
 	shared := disksSeenByAll(tx, vm) // a trashed volume may be restored while the guest still writes to it

@@ -16,6 +16,9 @@ func checkVolume(tx *Tx, before, after *api.Volume) *api.Error {
 	if err := wantNewID(tx, after.ID); err != nil {
 		return err
 	}
+	if after.Import != nil {
+		return api.Invalid("import", "is set by the cluster").Do("import the disk again: debvisor volume import")
+	}
 	pool := Pools.Get(tx, after.Pool)
 	if pool == nil {
 		return missing("pool", api.KindPool, after.Pool)
@@ -113,7 +116,7 @@ func dropVolume(tx *Tx, volume *api.Volume) *api.Error {
 	}
 	unfilled := VolumeRestores.Get(tx, volume.ID)
 	VolumeRestores.delete(tx, volume.ID)
-	if trashing(tx) && unfilled == nil { // the trash would bring a partial disk back
+	if trashing(tx) && unfilled == nil && volume.Import == nil { // the trash would bring a partial disk back
 		return trashVolume(tx, volume)
 	}
 	markReplicas(tx, volume.ID)
