@@ -104,7 +104,8 @@ func hadBackupPolicy(tx *Tx, vm *api.VM) bool {
 
 // checkCompliance judges only plain edits. Failovers and restores have other ops, so no rule can block them.
 func checkCompliance(tx *Tx, op string) *api.Error {
-	if op != opApply && op != api.KindVM+".put" && op != api.KindBackupPolicy+".put" && op != api.KindBackupPolicy+".delete" {
+	putsVM := op == api.KindVM+".put" || op == "import.begin"
+	if op != opApply && !putsVM && op != api.KindBackupPolicy+".put" && op != api.KindBackupPolicy+".delete" {
 		return nil
 	}
 	for f := range newViolations(tx, api.ComplianceRefuse) {
