@@ -67,8 +67,12 @@ func (s *Source) noteBoot(order []string) {
 // finish reports the settings that all formats share, and states them so that the defaults for Windows do not change them.
 func (s *Source) finish() {
 	vm := &s.VM
-	if vm.Video = api.VideoVGA; vm.SecureBoot == api.On && vm.Machine == api.MachineI440FX {
+	vm.Video = api.VideoVGA
+	lacksSMM := vm.SecureBoot == api.On && vm.Machine == api.MachineI440FX
+	if lacksSMM {
 		vm.SecureBoot = api.Off
+	}
+	if lacksSMM && s.UEFIVariables == nil {
 		s.Note(Dropped, "Secure Boot", "requires machine q35, but the VM uses i440fx")
 	}
 	switch {
@@ -91,6 +95,10 @@ func (s *Source) finish() {
 	s.Findings = slices.Insert(s.Findings, 0,
 		Finding{Kept, "CPUs and memory", fmt.Sprintf("%d vCPUs, %s", vm.CPUs, api.FormatSize(vm.MemoryBytes))},
 		Finding{Kept, "firmware", firmware})
+	if lacksSMM && s.UEFIVariables != nil {
+		vm.SecureBoot = "" // off would set the variables aside
+		s.Note(Changed, "Secure Boot", "the keys stay, but only machine q35 guarantees that they are enforced")
+	}
 	if vm.OS == api.OSWindows {
 		s.Note(Kept, "operating system", "Windows")
 	}

@@ -2,11 +2,10 @@ package vmsource
 
 import (
 	"cmp"
-	"fmt"
+	"encoding/base64"
 	"maps"
 	"net/url"
 	"path"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -15,116 +14,88 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
-// optionsMax limits the options of a Proxmox VE configuration.
-const optionsMax = 1024
-
 var (
-	optionLine     = regexp.MustCompile(`^([a-z][a-z0-9_-]*):\s*(.*)$`)
-	deviceKey      = regexp.MustCompile(`^(ide|sata|scsi|virtio|net)([0-9]{1,2})$`)
-	cloudInitDrive = regexp.MustCompile(`(:|vm-[0-9]+-)cloudinit(\.[a-z0-9]+)?$`)
-	volumeID       = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9._-]*:[^\s\\]+$`)
+	qmMachine   = regexp.MustCompile(`^(pc|q35|pc-q35|pc-i440fx)(?:-([1-9][0-9]?\.[0-9])(?:\.[0-9]+)?)?(?:\+pve[0-9]+)?(?:\.pxe)?$`)
+	qemuSince91 = regexp.MustCompile(`^(9\.[1-9]|[1-9][0-9]\.[0-9])`)
 )
 
-// proxmox converts a qm.conf(5). Each option is removed when it has been read, so that the rest can be reported.
+// proxmox converts a qm.conf(5). The facts about the virtual hardware are those of Proxmox's qemu-server.
 type proxmox struct {
 	*Source
-	Disks   map[string]string
-	file    string
-	options map[string]string
-	users   map[string]string // disks by their file
+	*qmConfig
+	file     string
+	chosen   map[string]string // Options.Disks
+	volumeOf map[string]string // by device
+	users    map[string]string // devices by their file
+	scsiWas  string            // the SCSI controller, if its disks move to SATA
 }
 
 func (s *Source) readProxmox(file, text string, o Options) error {
-	p := &proxmox{Source: s, Disks: o.Disks, file: file, options: map[string]string{}, users: map[string]string{}}
-	if err := p.parse(text); err != nil {
+	config, err := parseQMConfig(file, text)
+	if err != nil {
 		return err
 	}
+	p := &proxmox{Source: s, qmConfig: config, file: file, chosen: o.Disks, volumeOf: config.volumes(), users: map[string]string{}}
 	for _, key := range slices.Sorted(maps.Keys(o.Disks)) {
-		if m := deviceKey.FindStringSubmatch(key); m == nil || m[1] == "net" || p.options[key] == "" {
+		if _, ok := p.volumeOf[key]; !ok || strings.HasPrefix(key, "unused") {
 			return refuse(file, "has no disk %.40q", key)
 		}
 	}
-	if err := p.readCPUAndMemory(); err != nil {
-		return err
-	}
-	p.readSettings()
-	for _, bus := range []string{"virtio", "scsi", "sata", "ide", "net"} {
-		for i := range 32 {
-			if err := p.readDevice(bus, fmt.Sprint(bus, i)); err != nil {
-				return err
-			}
+	for _, step := range []func() error{p.readMachine, p.readCPUAndMemory, p.readDrives, p.readVariables, p.readTPM, p.readNICs} {
+		if err := step(); err != nil {
+			return err
 		}
 	}
+	p.readNames()
+	p.readSMBIOS()
+	p.readStandardDevices()
 	p.readBootOrder()
 	p.reportRest()
 	return nil
 }
 
-func (p *proxmox) parse(text string) error {
-	var comments, sections []string
-	for i, line := range strings.Split(api.UnixLines(text), "\n") {
-		m := optionLine.FindStringSubmatch(strings.TrimSpace(line))
-		switch line = strings.TrimSpace(line); {
-		case strings.HasPrefix(line, "["):
-			sections = append(sections, strings.Trim(line, "[]"))
-		case line == "", len(sections) > 0, strings.HasPrefix(line, "#qmdump#"), strings.HasPrefix(line, "#vzdump#"):
-		case line[0] == '#':
-			comments = append(comments, line[1:])
-		case m == nil:
-			return refuse(p.file, "is not an OVA, OVF or Proxmox VE configuration: line %d is not KEY: VALUE", i+1)
-		case len(p.options) == optionsMax:
-			return refuse(p.file, "has too many options").Allow("at most %d", optionsMax)
-		default:
-			p.options[m[1]] = m[2]
-		}
-	}
-	switch arch := p.take("arch"); {
-	case len(p.options) == 0:
-		return refuse(p.file, "describes no VM")
-	case p.options["rootfs"] != "":
-		return refuse(p.file, "describes an LXC container; only VMs can be imported")
-	case !slices.Contains([]string{"", "seabios", "ovmf"}, p.options["bios"]):
-		return refuse(p.file, "has the invalid bios %.40q", p.options["bios"]).Allow("seabios or ovmf")
-	case arch != "" && arch != "x86_64":
+func (p *proxmox) readMachine() error {
+	vm := &p.VM
+	if arch := p.options.take("arch"); arch != "" && arch != "x86_64" {
 		return refuse(p.file, "has the architecture %.40q", arch).Allow("x86_64")
 	}
-	description := cmp.Or(p.take("description"), strings.Join(comments, "\n"))
-	if unescaped, err := url.PathUnescape(description); err == nil {
-		description = unescaped
+	switch bios := p.options.take("bios"); bios {
+	case "ovmf":
+		vm.Firmware = "uefi"
+	case "", "seabios":
+	default:
+		return refuse(p.file, "has the invalid bios %.40q", bios).Allow("seabios or ovmf")
 	}
-	p.describe(description)
-	if sections = slices.DeleteFunc(sections, func(s string) bool { return strings.HasPrefix(s, "special:") }); len(sections) > 0 {
-		p.Note(Dropped, "snapshots and pending changes", "%s", strings.Join(sections, ", "))
+	machine := splitOptions(p.options.take("machine"), "type")
+	name := cmp.Or(machine.take("type"), "pc")
+	m := qmMachine.FindStringSubmatch(name)
+	if m == nil {
+		return refuse(p.file, "has the unknown machine %.40q", name).Allow("pc or q35, or a version of them such as pc-q35-8.1")
 	}
+	if !strings.Contains(m[1], "q35") {
+		vm.Machine = api.MachineI440FX
+	}
+	vm.MachineVersion = m[2]
+	created := splitOptions(p.options.take("meta"), "")["creation-qemu"]
+	if strings.HasPrefix(p.options.take("ostype"), "w") { // Proxmox VE always pins the version for Windows
+		vm.OS = api.OSWindows
+		vm.MachineVersion = cmp.Or(vm.MachineVersion, qemuSince91.FindString(created), "5.1")
+	}
+	if vm.MachineVersion != "" {
+		p.Note(Kept, itemMachineVersion, "%s; a node whose QEMU lacks it uses the closest one, and Windows may then reset its NICs",
+			vm.MachineVersion)
+	}
+	p.reportUnread("machine", machine)
 	return nil
 }
 
-func (p *proxmox) take(key string) string {
-	value := p.options[key]
-	delete(p.options, key)
-	return value
-}
-
-// properties splits "VALUE,KEY=VALUE,...". A value without a key gets the key first.
-func properties(text, first string) map[string]string {
-	out := map[string]string{}
-	for part := range strings.SplitSeq(text, ",") {
-		if key, value, ok := strings.Cut(strings.TrimSpace(part), "="); ok {
-			out[key] = value
-		} else if key != "" {
-			out[first] = key
-		}
-	}
-	return out
-}
-
-func isOn(value string) bool { return slices.Contains([]string{"1", "on", "yes", "true"}, value) }
-
 func (p *proxmox) readCPUAndMemory() error {
-	p.options["memory"] = properties(p.options["memory"], "current")["current"]
-	values := map[string]int{"sockets": 1, "cores": 1, "vcpus": 0, "memory": 512}
+	memory := splitOptions(p.options["memory"], "current")
+	p.options["memory"] = memory.take("current")
+	p.reportUnread("memory", memory)
+	values := map[string]int{"smp": 1, "sockets": 0, "cores": 1, "vcpus": 0, "memory": 512}
 	for _, key := range slices.Sorted(maps.Keys(values)) {
-		if text := p.take(key); text != "" {
+		if text := p.options.take(key); text != "" {
 			n, err := strconv.ParseUint(text, 10, 26)
 			if err != nil {
 				return refuse(p.file, "has the invalid %s %.40q", key, text)
@@ -133,204 +104,197 @@ func (p *proxmox) readCPUAndMemory() error {
 		}
 	}
 	vm := &p.VM
+	sockets := cmp.Or(values["sockets"], values["smp"])
 	vm.MemoryBytes = int64(values["memory"]) * api.MiB
-	vm.CPUs = values["sockets"] * values["cores"]
-	if values["sockets"] > 1 {
-		vm.CPUTopology = api.CPUTopology{Sockets: values["sockets"], Cores: values["cores"], Threads: 1}
+	vm.CPUs = sockets * values["cores"]
+	if sockets > 1 {
+		vm.CPUTopology = api.CPUTopology{Sockets: sockets, Cores: values["cores"], Threads: 1}
 	}
 	if n := values["vcpus"]; n > 0 && n < vm.CPUs {
-		vm.CPUs, vm.CPUsMax = n, vm.CPUs
+		vm.CPUsMax = vm.CPUs
+		vm.CPUs = n
 	}
-	cpu := properties(p.take("cpu"), "cputype")
-	switch model := cpu["cputype"]; model {
+	cpu := splitOptions(p.options.take("cpu"), "cputype")
+	switch model := cpu.take("cputype"); model {
 	case api.CPUHost, api.CPULevel2, api.CPULevel3, api.CPULevel4:
 		vm.CPUModel = model
 		p.Note(Kept, "CPU model", "%s", model)
 	default:
 		p.Note(Changed, "CPU model", "%s becomes the cluster's baseline", cmp.Or(model, "kvm64"))
 	}
-	p.dropProperties("cpu", cpu, "cputype")
+	p.reportUnread("cpu", cpu)
 	return nil
 }
 
-func (p *proxmox) readSettings() {
+func unescaped(text string) string {
+	if plain, err := url.PathUnescape(text); err == nil {
+		return plain
+	}
+	return text
+}
+
+func (p *proxmox) readNames() {
 	vm := &p.VM
-	vm.Name = Name(cmp.Or(p.take("name"), "vm-"+strings.TrimSuffix(filepath.Base(p.file), ".conf")))
-	if !strings.Contains(properties(p.take("machine"), "type")["type"], "q35") {
-		vm.Machine = api.MachineI440FX
-	}
-	if strings.HasPrefix(p.take("ostype"), "w") {
-		vm.OS = api.OSWindows
-	}
-	if efi := properties(p.take("efidisk0"), "file"); p.take("bios") == "ovmf" {
-		if vm.Firmware = "uefi"; isOn(efi["pre-enrolled-keys"]) {
-			vm.SecureBoot = api.On
+	name := p.options.take("name")
+	vm.Name = cmp.Or(Name(name), Name("vm-"+strings.TrimSuffix(path.Base(p.file), ".conf")))
+	vm.Protected = p.options.takeBool("protection", false)
+	p.describe(unescaped(strings.Join(append(p.comments, p.options.take("description")), "\n")))
+	count := 0
+	for tag := range strings.FieldsFuncSeq(p.options.take("tags"), func(c rune) bool { return c == ';' || c == ',' || c == ' ' }) {
+		count++
+		if count > subOptionsMax {
+			p.Note(Dropped, "tags", "all after the first %d", subOptionsMax)
+			return
 		}
-	}
-	vm.TPM, vm.Protected = p.take("tpmstate0") != "", isOn(p.take("protection"))
-	if vga := properties(p.take("vga"), "type")["type"]; vga != "" && vga != "std" {
-		p.Note(Changed, "vga", "%s becomes a standard VGA adapter", vga)
-	}
-	for _, tag := range strings.FieldsFunc(p.take("tags"), func(c rune) bool { return c == ';' || c == ',' || c == ' ' }) {
+		key := Name(tag)
+		if key == "" || key == api.ManagedLabel || slices.Contains(api.ReservedLabels(), key) || len(vm.Labels) == api.LabelsMax {
+			p.Note(Dropped, "tag "+tag, "cannot become a label")
+			continue
+		}
 		if vm.Labels == nil {
 			vm.Labels = map[string]string{}
 		}
-		if key := Name(tag); key != "" && key != api.ManagedLabel && len(vm.Labels) < api.LabelsMax {
-			vm.Labels[key] = "true"
-			p.Note(Changed, "tag "+tag, "becomes the label %s=true", key)
-		} else {
-			p.Note(Dropped, "tag "+tag, "cannot become a label")
+		vm.Labels[key] = "true"
+		p.Note(Changed, "tag "+tag, "becomes the label %s=true", key)
+	}
+}
+
+func (p *proxmox) readSMBIOS() {
+	o := splitOptions(p.options.take("smbios1"), "value")
+	s := &p.VM.SMBIOS
+	var kept []string
+	encoded := o.takeBool("base64", false)
+	for key, to := range map[string]*string{
+		"serial": &s.Serial, "manufacturer": &s.Manufacturer, "product": &s.Product, "version": &s.Version, "sku": &s.SKU, "family": &s.Family,
+	} {
+		text := o[key]
+		if encoded {
+			raw, err := base64.RawStdEncoding.DecodeString(strings.TrimRight(text, "="))
+			if err != nil {
+				continue
+			}
+			text = string(raw)
+		}
+		if text != "" && text == api.CleanText(text, api.SMBIOSTextMax) {
+			*to = text
+			kept = append(kept, key)
+			delete(o, key)
 		}
 	}
+	if api.IsUUID(strings.ToLower(o["uuid"])) {
+		s.UUID = strings.ToLower(o.take("uuid"))
+		kept = append(kept, "UUID "+s.UUID)
+	}
+	if len(kept) > 0 {
+		slices.Sort(kept)
+		p.Note(Kept, itemSMBIOS, "%s", strings.Join(kept, ", "))
+	}
+	p.reportUnread("smbios1", o)
 }
 
-func (p *proxmox) readDevice(bus, key string) error {
-	text := p.take(key)
-	props := properties(text, "file")
-	volume := cmp.Or(props["file"], props["volume"])
-	switch {
-	case text == "":
-	case bus == "net":
-		return p.readNIC(key, properties(text, "model"))
-	case cloudInitDrive.MatchString(volume):
-		p.Note(Dropped, key, "cloud-init drive; the guest keeps its current configuration")
-	case props["media"] == "cdrom" || volume == "none" || volume == "cdrom":
-		if p.addCDROM(key, bus == api.BusIDE); volume != "none" {
-			p.Note(Dropped, key, "its ISO %s; upload it with debvisor image create", volume)
-		}
-	case p.Disks[key] == NoDisk:
-		p.Note(Dropped, "disk "+key, "as requested")
-	case p.Disks[key] == "" && !volumeID.MatchString(volume):
-		p.Note(Dropped, "disk "+key, "is the host path %s; to copy it, add --disk %s=PATH", volume, key)
-	default:
-		return p.readDisk(bus, key, volume, props)
+// readStandardDevices reads the options that ask for what every VM has.
+func (p *proxmox) readStandardDevices() {
+	vga := splitOptions(p.options.take("vga"), "type")
+	if kind := vga.take("type"); kind != "" && kind != "std" {
+		p.Note(Changed, "vga", "%s becomes a standard VGA adapter", kind)
 	}
-	return nil
-}
-
-func (p *proxmox) readDisk(bus, key, volume string, props map[string]string) error {
-	d, was := api.Disk{Name: key, Bus: bus, Serial: props["serial"], ReadOnly: isOn(props["ro"])}, ""
-	switch controller := cmp.Or(p.options["scsihw"], "lsi"); {
-	case bus == "scsi" && !strings.HasPrefix(controller, "virtio") && !d.ReadOnly:
-		d.Bus, was = "sata", controller
-	case bus == api.BusIDE && p.VM.Machine != api.MachineI440FX: // on q35 these are ports of the SATA controller
-		d.Bus = "sata"
+	p.reportUnread("vga", vga)
+	agent := splitOptions(p.options.take("agent"), "enabled")
+	agent.takeIf("enabled", qmTrue...)
+	agent.takeIf("type", "virtio")
+	if !agent.takeBool("freeze-fs-on-backup", true) || !agent.takeBool("freeze-fs", true) {
+		p.VM.Freeze = api.Off
 	}
-	read := []string{"file", "volume", "size", "format", "media", "serial", "ro", "discard"}
-	if !isOn(props["discard"]) {
-		d.Discard = "ignore"
+	p.reportUnread("agent", agent)
+	rng := splitOptions(p.options.take("rng0"), "source")
+	rng.takeIf("source", "/dev/urandom")
+	p.reportUnread("rng0", rng)
+	p.options.takeIf("serial0", "socket")
+	for _, key := range []string{"acpi", "kvm", "tablet", "reboot"} {
+		p.options.takeIf(key, qmTrue...)
 	}
-	if cache := props["cache"]; cache == "none" || cache == "writeback" || cache == "writethrough" {
-		d.Cache, read = cache, append(read, "cache")
+	for _, key := range []string{"numa", "template", "cpulimit", "vmgenid"} {
+		p.options.takeIf(key, qmFalse...)
 	}
-	name := cmp.Or(p.Disks[key], p.findVolume(key, volume))
-	if other := p.users[filepath.Clean(name)]; other != "" {
-		return refuse("disk "+key, "would get the file of disk %s, %s", other, name).Do("name each file with --disk DEVICE=PATH")
+	clock := qmFalse
+	if p.VM.OS == api.OSWindows {
+		clock = qmTrue
 	}
-	if p.users[filepath.Clean(name)] = key; name == "" {
-		return refuse("disk "+key, "(%s) is not next to the configuration", api.CleanText(volume, 255)).
-			Do("copy it there, or name its file with --disk %s=PATH; to omit it, use --disk %s=%s", key, key, NoDisk)
-	}
-	f, err := p.folder.open(name)
-	if err != nil {
-		return fmt.Errorf("disk %s: %w", key, err)
-	}
-	// The guest controls the content of a raw disk, so that must not decide the format.
-	detected := []string{".qcow2", ".vmdk", ".vdi", ".vhdx", ".gz", ".zst", ".xz", ".bz2"}
-	if !slices.Contains(detected, strings.ToLower(filepath.Ext(name))) && props["format"] != api.FormatQCOW2 {
-		f.Format = api.FormatRaw
-	}
-	if size, err := api.ParseSize(props["size"] + "iB"); err == nil && f.Format == api.FormatRaw && f.Size() < size {
-		return refuse(name, "has %s, but disk %s has %s", api.FormatSize(f.Size()), key, api.FormatSize(size)).
-			Do("copy it again; if it is not raw, give it the extension of its format, e.g. .qcow2")
-	}
-	p.dropProperties("disk "+key, props, read...)
-	return p.addDisk(d, was, f)
-}
-
-// findVolume returns the path of a volume such as local-lvm:vm-100-disk-0 or local:100/vm-100-disk-0.qcow2, or "".
-func (p *proxmox) findVolume(key, volume string) string {
-	_, name, _ := strings.Cut(volume, ":")
-	name = path.Base(name)
-	if !volumeID.MatchString(volume) || !strings.HasPrefix(name, "vm-") && !strings.HasPrefix(name, "base-") {
-		return "" // a configuration from elsewhere must not choose which files are uploaded
-	}
-	stem := strings.TrimSuffix(name, path.Ext(name))
-	extracted := "disk-drive-" + key + ".raw" // by vma extract
-	for _, candidate := range []string{name, stem + ".raw", stem + ".qcow2", stem + ".vmdk", stem + ".img", extracted} {
-		if p.folder.has(candidate) {
-			return candidate
-		}
-	}
-	return ""
-}
-
-func (p *proxmox) readNIC(key string, props map[string]string) error {
-	n, read := api.NIC{Model: props["model"], MAC: props["macaddr"]}, []string{"model", "macaddr", "bridge", "tag", "link_down", "mtu"}
-	for name, value := range props {
-		if strings.Count(value, ":") == 5 && name != "macaddr" { // virtio=MAC
-			n.Model, n.MAC, read = name, value, append(read, name)
-		}
-	}
-	if isOn(props["link_down"]) {
-		n.Link = api.LinkDown
-	}
-	if mtu, _ := strconv.Atoi(props["mtu"]); mtu > 1 { // 1 means the bridge's
-		n.MTU = mtu
-	}
-	vlan, err := strconv.ParseUint(cmp.Or(props["tag"], "0"), 10, 12)
-	if err != nil {
-		return refuse(p.file, "has the invalid VLAN tag %.40q on %s", props["tag"], key)
-	}
-	p.addNIC(n, Network{NIC: key, Name: cmp.Or(props["bridge"], "user"), VLAN: int(vlan)})
-	p.dropProperties("NIC "+key, props, read...)
-	return nil
-}
-
-// dropProperties reports the properties that were not read, and are not switched off.
-func (p *proxmox) dropProperties(item string, props map[string]string, read ...string) {
-	rest := slices.DeleteFunc(slices.Sorted(maps.Keys(props)), func(k string) bool {
-		return slices.Contains(read, k) || props[k] == "0" && k != "backup"
-	})
-	if len(rest) > 0 {
-		p.Note(Dropped, item, "options %s", strings.Join(rest, ", "))
-	}
+	p.options.takeIf("localtime", clock...)
 }
 
 func (p *proxmox) readBootOrder() {
 	var order []string
-	boot, bootDisk := properties(p.take("boot"), "legacy"), p.take("bootdisk")
-	if devices := boot["order"]; devices != "" {
-		for _, name := range strings.FieldsFunc(devices, func(c rune) bool { return c == ';' }) {
-			p.boot("", strings.TrimSpace(name), &order)
+	boot := splitOptions(p.options.take("boot"), "legacy")
+	if boot["order"] != "" {
+		for _, name := range strings.SplitN(boot.take("order"), ";", subOptionsMax) {
+			name = strings.TrimSpace(name)
+			if name == "" {
+				continue
+			}
+			p.boot("", name, &order)
+			if !slices.Contains(order, name) {
+				p.Note(Dropped, "boot order", "%s is not a device of the imported VM", name)
+			}
 		}
 	} else {
-		for _, letter := range cmp.Or(boot["legacy"], "cdn") {
+		letters := cmp.Or(boot.take("legacy"), "cdn")
+		names := map[string]string{"disk": p.options.take("bootdisk")}
+		for _, letter := range letters[:min(len(letters), subOptionsMax)] {
 			if kind := map[rune]string{'c': "disk", 'd': "cdrom", 'n': "net"}[letter]; kind != "" {
-				p.boot(kind, map[string]string{"disk": bootDisk}[kind], &order)
+				p.boot(kind, names[kind], &order)
+			} else {
+				p.Note(Dropped, "boot order", "the device %q is not supported", letter)
 			}
 		}
 	}
 	p.noteBoot(order)
+	p.reportUnread("boot", boot)
+	if len(p.VM.Disks) > 0 && p.VM.BootDisk() == nil {
+		p.Note(Changed, "boot order", "names none of the imported disks, so the guest does not boot from them")
+	}
 }
 
-// reportRest names the options that were not read. Their values are not shown: some are passwords.
-func (p *proxmox) reportRest() {
-	const cloudInit = "cloud-init setting"
-	reasons := map[string]string{
-		"hostpci": "PCI passthrough needs a device pool", "usb": "USB passthrough needs a device pool", "audio": "sound is not supported",
-		"unused": "unused disk", "virtiofs": "shared directories are not supported", "args": "QEMU arguments are not supported",
-		"smbios": "the VM gets a new UUID, so Windows may need to be activated again", "vmstate": "saved memory; the guest boots instead",
-		"onboot": "a VM that was running starts with its node", "startup": "use priority and group", "template": "becomes an ordinary VM",
-		"ciuser": cloudInit, "cipassword": cloudInit, "citype": cloudInit, "cicustom": cloudInit, "ciupgrade": cloudInit,
-		"balloon":  "the guest keeps all its memory",
-		"ipconfig": cloudInit, "sshkeys": cloudInit, "nameserver": cloudInit, "searchdomain": cloudInit,
+// reportUnread names the sub-options that were not read.
+func (p *proxmox) reportUnread(item string, o qmOptions) {
+	const perFinding = 8
+	for keys := range slices.Chunk(slices.Sorted(maps.Keys(o)), perFinding) {
+		p.Note(Dropped, item, "options %s", strings.Join(keys, ", "))
 	}
-	// Bookkeeping, and devices that every VM has.
-	silent := []string{"digest", "meta", "parent", "vmgenid", "scsihw", "agent", "serial0", "rng0", "tablet", "hotplug"}
+}
+
+const cloudInitAdvice = "cloud-init setting; the guest keeps its current configuration"
+
+// qmAdvice explains some of the options that are not read. It does not decide which are reported.
+var qmAdvice = map[string]string{
+	"hostpci": "PCI passthrough needs a device pool", "usb": "USB passthrough needs a device pool", "audio": "sound is not supported",
+	"unused": "unused disk; attach it on Proxmox VE to import it", "virtiofs": "shared directories are not supported",
+	"args": "QEMU arguments are not supported", "vmstate": "saved memory; the guest boots instead",
+	"onboot": "a VM that was running starts with its node", "startup": "use priority and group", "template": "becomes an ordinary VM",
+	"balloon": "the guest keeps all its memory", "hugepages": "use huge_pages", "affinity": "use dedicated_cpus",
+	"hotplug": "disks and NICs can be hot-plugged; use cpus_max and memory_max for more", "parent": "snapshots are not imported",
+	"vmgenid": "the VM has no generation ID, which Windows domain controllers use to detect a rollback",
+	"lock":    "a task on Proxmox VE has locked the VM, so its disks may be changing", "efidisk": "is not used with BIOS",
+	"ciuser": cloudInitAdvice, "cipassword": cloudInitAdvice, "citype": cloudInitAdvice, "cicustom": cloudInitAdvice,
+	"ciupgrade": cloudInitAdvice, "ipconfig": cloudInitAdvice, "sshkeys": cloudInitAdvice, "nameserver": cloudInitAdvice,
+	"searchdomain": cloudInitAdvice,
+}
+
+// reportRest names the options and sections that were not read. Their values are not shown: some are passwords.
+func (p *proxmox) reportRest() {
 	for _, key := range slices.Sorted(maps.Keys(p.options)) {
-		if !slices.Contains(silent, key) && (p.options[key] != "0" || key == "kvm" || key == "acpi" || key == "localtime") {
-			p.Note(Dropped, key, "%s", cmp.Or(reasons[strings.TrimRight(key, "0123456789")], "has no equivalent"))
+		p.Note(Dropped, key, "%s", cmp.Or(qmAdvice[strings.TrimRight(key, "0123456789")], "is not imported"))
+	}
+	for _, key := range p.repeated {
+		p.Note(Dropped, key, "is set more than once; only the last line counts")
+	}
+	for _, name := range p.sections {
+		what := "snapshot"
+		if strings.EqualFold(name, "pending") {
+			what = "pending changes"
+		} else if strings.HasPrefix(name, "special:") {
+			what = "internal state of Proxmox VE"
 		}
+		p.Note(Dropped, "section ["+name+"]", "%s", what)
 	}
 }

@@ -1,0 +1,43 @@
+package vmsource
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/debvisor/debvisor/api"
+)
+
+// The items of findings about what only cluster version 3 can store. Some are followed by the name of a device.
+const (
+	itemMachineVersion = "machine version"
+	itemSMBIOS         = "SMBIOS"
+	itemSCSIModel      = "SCSI controller model"
+	itemPCISlot        = "PCI slot of NIC "
+	itemWWN            = "WWN of disk "
+	itemVariables      = "UEFI variables"
+	itemTPMState       = "TPM state"
+)
+
+// ForVersion2 removes what a cluster of version 2 cannot store, and corrects the findings.
+func (s *Source) ForVersion2() {
+	const reason = "needs cluster version 3: debvisor upgrade activate"
+	lost := []string{itemMachineVersion, itemSMBIOS, itemSCSIModel, itemPCISlot, itemWWN, itemVariables, itemTPMState}
+	for i := range s.VM.Disks {
+		if d := &s.VM.Disks[i]; d.Bus == "scsi" && s.VM.SCSIController != "" && !d.ReadOnly {
+			d.Bus = "sata"
+			lost = append(lost, "ID of disk "+d.Name)
+			s.Note(Changed, "disk "+d.Name, "controller %s becomes sata", s.VM.SCSIController)
+		}
+	}
+	for i, f := range s.Findings {
+		if f.Outcome != Dropped && slices.ContainsFunc(lost, func(item string) bool { return strings.HasPrefix(f.Item, item) }) {
+			s.Findings[i] = Finding{Outcome: Dropped, Item: f.Item, Detail: reason}
+		}
+	}
+	if !s.VM.Freezes() || len(s.VM.ExcludedDisks()) > 0 {
+		s.Note(Dropped, "backup options", reason)
+	}
+	s.VM = (&api.BackupDefinition{VM: s.VM}).ForVersion(2).VM
+	s.UEFIVariables = nil
+	s.TPMState = nil
+}
