@@ -1,0 +1,113 @@
+package vmsource
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/debvisor/debvisor/api"
+)
+
+// NoNetwork, chosen as the network of a NIC, drops that NIC.
+const NoNetwork = "none"
+
+// Connect gives each NIC one of the tenant's networks. chosen has the user's choices by the source's network or NIC, and under ""
+// the choice for all others. Two networks of the source become one only if the user has chosen that for both.
+func (s *Source) Connect(have []api.Network, chosen map[string]string) error {
+	for _, from := range slices.Sorted(maps.Keys(chosen)) {
+		if from != "" && !slices.ContainsFunc(s.Networks, func(n Network) bool { return n.String() == from || n.NIC == from }) {
+			return api.Invalid("--network", "the VM is not connected to %.80q", from).Allow("one of %q", s.Networks)
+		}
+	}
+	choice := func(from Network) string { return cmp.Or(chosen[from.NIC], chosen[from.String()], chosen[""]) }
+	nics := slices.Clone(s.VM.NICs)
+	for i, from := range s.Networks {
+		nics[i].Network = cmp.Or(choice(from), matchingNetwork(have, from), s.fallbackNetwork(have))
+		if nics[i].Network == "" {
+			return api.Errorf(api.CodeNotFound, "no network matches %.80q, which NIC %s uses", from, from.NIC).
+				Do("choose one with --network %q, or drop the NIC with --network %q", from.key()+"=NAME", from.key()+"="+NoNetwork)
+		}
+		for j, other := range s.Networks[:i] {
+			if nics[j].Network == nics[i].Network && other.key() != from.key() && (choice(from) == "" || choice(other) == "") {
+				return api.Errorf(api.CodeConflict, "%.80q and %.80q would both become network %s", other, from, nics[i].Network).
+					Do("choose a network for each with --network OLD=NEW")
+			}
+		}
+	}
+	s.VM.NICs = nil
+	for i, n := range nics {
+		s.keepNIC(n, s.Networks[i], have)
+	}
+	return nil
+}
+
+// key distinguishes the networks of a source. NICs whose networks have no name may be on different ones.
+func (n Network) key() string { return cmp.Or(n.String(), n.NIC) }
+
+// matchingNetwork is the network with the source's bridge and VLAN, or else with its name.
+func matchingNetwork(have []api.Network, from Network) (name string) {
+	for _, n := range have {
+		if n.Bridge != "" && n.Bridge == from.Name && n.VLAN == from.VLAN {
+			return n.Name
+		}
+		if n.Name == Name(from.String()) {
+			name = n.Name
+		}
+	}
+	return name
+}
+
+// fallbackNetwork is the tenant's default or only network. A source with several networks or a VLAN separates its traffic on purpose,
+// and gets none.
+func (s *Source) fallbackNetwork(have []api.Network) string {
+	if slices.ContainsFunc(s.Networks, func(n Network) bool { return n.VLAN != 0 || n.key() != s.Networks[0].key() }) {
+		return ""
+	}
+	for _, n := range have {
+		if n.Name == "default" || len(have) == 1 {
+			return n.Name
+		}
+	}
+	return ""
+}
+
+func (s *Source) keepNIC(n api.NIC, from Network, have []api.Network) {
+	item := "NIC " + from.NIC
+	switch {
+	case n.Network == NoNetwork:
+		s.Findings = slices.DeleteFunc(s.Findings, func(f Finding) bool { return f.Item == item })
+		s.Note(Dropped, item, "as requested")
+		return
+	case n.MAC == "":
+		s.Note(Changed, item, "gets a new MAC address")
+	default:
+		s.Note(Kept, item, "%s, MAC address %s", n.Model, n.MAC)
+	}
+	outcome := Changed
+	if n.Network == matchingNetwork(have, from) {
+		outcome = Kept
+	}
+	s.Note(outcome, item, "%s becomes network %s", from.key(), n.Network)
+	s.VM.NICs = append(s.VM.NICs, n)
+	s.NoteFilters(item, len(s.VM.NICs)-1, have)
+}
+
+// NoteFilters reports what would drop the traffic of the NIC at an index of VM.NICs.
+func (s *Source) NoteFilters(item string, index int, have []api.Network) {
+	n := &s.VM.NICs[index]
+	if len(n.Firewalls) > 0 {
+		s.Note(Changed, item, "is filtered by this cluster's firewall %s; check its rules: debvisor firewall show %s",
+			strings.Join(n.Firewalls, ", "), n.Firewalls[0])
+	}
+	at := slices.IndexFunc(have, func(network api.Network) bool { return network.Name == n.Network })
+	if at < 0 || !have[at].AntiSpoofing(n) {
+		return
+	}
+	dropped := "other MAC addresses"
+	if len(have[at].Subnets) > 0 {
+		dropped = "addresses that the cluster did not assign"
+	}
+	s.Note(Changed, item, "anti-spoofing drops VLAN tags, DHCP replies and traffic from %s; to allow them: "+
+		"debvisor vm nic set %s %s --anti-spoof off", dropped, s.VM.Name, cmp.Or(n.MAC, n.Network))
+}
