@@ -39,6 +39,14 @@ func ConsoleMoved(err error) bool {
 
 // socket opens a WebSocket as a stream of bytes.
 func (c *Client) socket(ctx context.Context, path string, q url.Values, protocol string) (io.ReadWriteCloser, error) {
+	conn, err := c.dialSocket(ctx, path, q, protocol)
+	if err != nil {
+		return nil, err
+	}
+	return websocket.NetConn(ctx, conn, websocket.MessageBinary), nil
+}
+
+func (c *Client) dialSocket(ctx context.Context, path string, q url.Values, protocol string) (*websocket.Conn, error) {
 	header := http.Header{"User-Agent": {c.cfg.Agent}}
 	if c.cfg.Key != "" {
 		header.Set("Authorization", "Bearer "+c.cfg.Key)
@@ -51,7 +59,7 @@ func (c *Client) socket(ctx context.Context, path string, q url.Values, protocol
 			&websocket.DialOptions{HTTPClient: c.upgrade, HTTPHeader: header, Subprotocols: []string{protocol}})
 		if err == nil {
 			c.last.Store(int64(at))
-			return websocket.NetConn(ctx, conn, websocket.MessageBinary), nil
+			return conn, nil
 		}
 		last = &failure{err, c.addresses[at]}
 		if resp != nil && resp.StatusCode >= 400 {
