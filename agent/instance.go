@@ -300,6 +300,7 @@ func (a *Agent) haltGuest(ctx context.Context, j job, s *sight) error {
 	if r.Reason == "" && s.row.State == api.InstanceStopped && !strings.HasPrefix(s.row.Reason, unreachablePrefix) {
 		r.Reason = s.row.Reason // it has been off, and that is still why
 	}
+	r.Reason = importReason(s, r.Reason)
 	*s.guest = guest{ending: s.guest.ending}
 	if err := a.report(ctx, s.row, r); err != nil {
 		return err

@@ -15,7 +15,7 @@ func (a *Agent) reconcileReplica(ctx context.Context, name string) error {
 	view := a.view()
 	r := fsm.Replicas.Get(view, name)
 	switch {
-	case r == nil || r.Node != a.config.Name:
+	case r == nil || r.Node != a.config.Name || a.claims.importRuns(r.OfID):
 		return nil
 	case r.Delete:
 		return a.deleteReplica(ctx, view, r)
@@ -25,6 +25,10 @@ func (a *Agent) reconcileReplica(ctx context.Context, name string) error {
 		return a.growReplica(ctx, view, r)
 	case r.State == api.ReplicaLost:
 		return nil
+	}
+	if v := fsm.Volumes.Get(view, r.Of); v != nil && v.ID == r.OfID && v.Import != nil { // only RunImport creates it
+		return a.reportReplica(ctx, r, fsm.ReplicaReport{Kind: r.Kind, OfID: r.OfID, Pool: r.Pool, State: api.ReplicaPending,
+			Reason: fsm.ImportIdle})
 	}
 	if again, err := a.retryClone(ctx, view, r); again || err != nil {
 		return err

@@ -23,6 +23,7 @@ func makers() map[string]func(*Generator) fsm.Entry {
 	m[fsm.SaveFirmware.Op()] = (*Generator).saveFirmware
 	m[fsm.GuardInstance.Op()] = (*Generator).guardInstance
 	maps.Copy(m, ownMakers())
+	maps.Copy(m, importMakers())
 	maps.Copy(m, trashMakers())
 	maps.Copy(m, regionMakers())
 	maps.Copy(m, jobMakers())
