@@ -33,6 +33,10 @@ func (s *Server) registerServices() error {
 func (s *Server) addServiceRoute(declared service.Route) error {
 	r := &route{method: declared.Method, path: declared.Path, right: declared.Right, change: declared.Change,
 		summary: declared.Summary, about: declared.Description, body: declared.Body, bytes: VerbBytesMax, answer: declared.Answer}
+	if declared.Socket {
+		r.status = http.StatusSwitchingProtocols
+		r.drafts = true
+	}
 	r.mount = func(router huma.API) {
 		declared.Register(router, s.guarded(r), func(ctx huma.Context, serve func(service.Request) error) {
 			x := exchangeOf(ctx.Context())

@@ -40,6 +40,7 @@ func promises() []promise {
 		jobPromises(),
 		recoveryPromises(), hostConfigPromises(),
 		backupPromises(),
+		importPromises(),
 	)
 }
 

@@ -17,6 +17,7 @@ type Route struct {
 	Summary      string
 	Description  string
 	Change       bool // its parameters embed WriteOptions
+	Socket       bool // it calls Request.Accept, and creates an object of the kind of Right
 	Body, Answer any  // zero values of the JSON bodies; nil: none
 
 	// Register is set by Handle. It adds the operation to a router, and passes each request to run.
@@ -54,6 +55,8 @@ type Request interface {
 	Decode(body any) error
 	// Answer sends JSON with status 200.
 	Answer(body any) error
+	// Accept upgrades the request to a WebSocket. An error of serve becomes the last message, {"error": PROBLEM}.
+	Accept(serve func(Socket) error) error
 	// Change admits an entry, and then answers with its plan, or commits it and calls done.
 	Change(options WriteOptions, entry fsm.Entry, done func(fsm.Outcome) error) error
 }

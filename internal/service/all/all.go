@@ -27,6 +27,7 @@ import (
 	"github.com/debvisor/debvisor/internal/service/telemetry"
 	"github.com/debvisor/debvisor/internal/service/trash"
 	"github.com/debvisor/debvisor/internal/service/vm"
+	"github.com/debvisor/debvisor/internal/service/vmimport"
 )
 
 // Services returns every service that has a part in the API.
@@ -44,6 +45,7 @@ func Services() service.List {
 		compliance.Service(),
 		image.Service(),
 		vm.Service(),
+		vmimport.Service(),
 		ha.Service(),
 		alert.Service(),
 		certificate.Service(),

@@ -32,6 +32,7 @@ import (
 	telemetrydaemon "github.com/debvisor/debvisor/internal/service/telemetry/daemon"
 	trashdaemon "github.com/debvisor/debvisor/internal/service/trash/daemon"
 	vmdaemon "github.com/debvisor/debvisor/internal/service/vm/daemon"
+	importdaemon "github.com/debvisor/debvisor/internal/service/vmimport/daemon"
 )
 
 // listServices returns the services of a node. A new service adds its line to the list, and nothing else to this package.
@@ -76,6 +77,7 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 			Members: members, Integrations: telemetrydaemon.Integrations(self, telemetry), Simulated: config.Hypervisor == HypervisorSim}),
 		hostconfigdaemon.New(self, n.hostAccess()),
 		hostnetworkdaemon.New(self, n.hostAccess()),
+		importdaemon.New(self),
 		jobdaemon.New(self, jobdaemon.Config{Runner: n.hostRunner(), Guests: n.guestCommands, Plugins: programs.Host}),
 		licensedaemon.New(self),
 		migrationdaemon.New(self),

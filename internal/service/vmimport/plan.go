@@ -1,0 +1,212 @@
+package vmimport
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/authz"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/plugins/vmsource"
+	"github.com/debvisor/debvisor/internal/plugins/vmsource/remote"
+	"github.com/debvisor/debvisor/internal/service"
+)
+
+// session is one attempt at an import, or its plan.
+type session struct {
+	service.Socket
+	kind, tenant string
+	planOnly     bool
+	backend      Backend
+	files        *remote.Files
+
+	// Set by prepare.
+	source   *vmsource.Source
+	plan     remote.Plan
+	key      string // of the VM or volume
+	transfer fsm.ImportTransfer
+	restart  bool        // a file has no version, so the data of an earlier attempt may be outdated
+	secrets  []fsm.Entry // committed before entry
+	entry    fsm.Entry   // begins or resumes the import
+}
+
+// prepare reads the source, and refuses whatever can be known before the transfer. It changes nothing.
+func (s *session) prepare() (err error) {
+	s.source, err = s.openSource()
+	if err != nil {
+		return cmp.Or(s.files.Err(), err)
+	}
+	view, err := s.Read()
+	if err != nil {
+		return err
+	}
+	if view.ClusterVersion() < fsm.VersionImport {
+		return api.Errorf(api.CodeConflict, "importing into volumes needs cluster version %d", fsm.VersionImport).
+			Do("finish the upgrade: debvisor upgrade activate")
+	}
+	if err := s.identify(); err != nil {
+		return err
+	}
+	s.transfer.Via = s.backend.NodeName()
+	s.plan.Pool = cmp.Or(s.files.Request.Pool, defaultPool(view))
+	if err := s.admit(view); err != nil {
+		return s.withRemedy(err)
+	}
+	if _, have := s.stored(view); have != nil {
+		err = s.planResume(view, have)
+	} else {
+		err = s.planBegin()
+	}
+	if err != nil {
+		return s.withRemedy(err)
+	}
+	notes, _, err := s.planWith(s.entry)
+	s.plan.Notes = append(s.plan.Notes, notes...)
+	s.plan.Findings = s.source.Findings
+	s.plan.Node = s.transfer.Target
+	return err
+}
+
+func (s *session) planWith(entry fsm.Entry) ([]string, *fsm.View, error) {
+	return s.Plan(append(slices.Clone(s.secrets), entry)...)
+}
+
+func defaultPool(view *fsm.View) string {
+	for p := range fsm.Pools.All(view) {
+		if p.Labels["default"] == "true" {
+			return p.Name
+		}
+	}
+	return fsm.DefaultPool
+}
+
+func (s *session) admit(view *fsm.View) (err error) {
+	if s.kind == api.KindVolume {
+		name := s.files.Request.Name
+		s.key = api.Key(s.tenant, name)
+		s.plan.Volume = &api.Volume{Meta: api.Meta{Tenant: s.tenant, Name: name}, Pool: s.plan.Pool, SizeBytes: s.source.VM.Disks[0].SizeBytes}
+		return s.AdmitNew(s.plan.Volume)
+	}
+	s.plan.VM, err = s.describeVM(view)
+	if err != nil {
+		return err
+	}
+	s.key = api.Key(s.tenant, s.plan.VM.Name)
+	return s.AdmitNew(s.plan.VM)
+}
+
+// withRemedy names the flag that avoids a refusal of the VM's addresses.
+func (s *session) withRemedy(err error) error {
+	e := api.AsError(err)
+	refused := strings.HasSuffix(e.Field, ".mac") || e.Code == api.CodeForbidden && strings.HasPrefix(e.Field, "nics[")
+	if refused && !s.files.Request.NewMACs {
+		return e.Do("to assign new MAC addresses, add --new-macs")
+	}
+	return err
+}
+
+// stored finds the object that has the name of the import.
+func (s *session) stored(view *fsm.View) (remote.Result, *api.Meta) {
+	if vm := fsm.VMs.Get(view, s.key); vm != nil && s.kind == api.KindVM {
+		return remote.Result{VM: vm}, &vm.Meta
+	}
+	if v := fsm.Volumes.Get(view, s.key); v != nil && s.kind == api.KindVolume {
+		return remote.Result{Volume: v}, &v.Meta
+	}
+	return remote.Result{}, nil
+}
+
+func (s *session) planResume(view *fsm.View, have *api.Meta) error {
+	volumes := fsm.ImportVolumes(view, have.ID)
+	if len(volumes) == 0 || !s.Sees(s.kind, s.key) || !s.planOnly && !s.Decide(authz.Create, s.kind, have).Allowed {
+		exists := api.Errorf(api.CodeConflict, "already exists").On(s.kind, s.key)
+		if s.kind == api.KindVM {
+			return exists.Do("import it under another name with --name NAME")
+		}
+		return exists.Do("choose another name")
+	}
+	switch volumes[0].Import.Fingerprint {
+	case s.transfer.Fingerprint:
+	case "":
+		return api.Errorf(api.CodeConflict, "was being imported when the restored cluster was backed up").On(s.kind, s.key).
+			Do("delete it and import again; if a guest has used it since, first copy its disks out of the pool")
+	default:
+		return api.Errorf(api.CodeConflict, "has an incomplete import, but the source files or the options have changed").On(s.kind, s.key).
+			Do("delete it first: debvisor %s delete %s", s.kind, have.Name)
+	}
+	s.plan.Resumes = true
+	s.plan.Result, _ = s.stored(view)
+	s.plan.Pool = volumes[0].Pool
+	s.transfer.Target = s.files.Request.Node
+	for replica := range fsm.Replicas.By(view, "of_id", volumes[0].ID) {
+		s.transfer.Target = cmp.Or(s.transfer.Target, replica.Node)
+	}
+	if s.restart {
+		s.plan.Notes = append(s.plan.Notes, "The transfer starts over, because a block device does not show whether it has changed.")
+	}
+	err := s.chooseTarget(view)
+	s.entry = fsm.ResumeImport.Entry(fsm.ImportResume{Import: have.ID, ImportTransfer: s.transfer})
+	return err
+}
+
+func (s *session) planBegin() error {
+	put, err := fsm.Volumes.Put(s.plan.Volume)
+	if s.kind == api.KindVM {
+		put, err = fsm.VMs.Put(s.plan.VM)
+	}
+	if err != nil {
+		return err
+	}
+	_, after, err := s.planWith(put)
+	if err != nil {
+		return err
+	}
+	s.transfer.Target = s.files.Request.Node
+	if planned, _ := s.stored(after); planned.VM != nil {
+		s.place(after, *planned.VM)
+	}
+	if len(s.source.VM.Disks) > 0 {
+		err = s.chooseTarget(after)
+	}
+	s.entry = fsm.BeginImport.Entry(fsm.ImportBegin{VM: s.plan.VM, Volume: s.plan.Volume, ImportTransfer: s.transfer})
+	return err
+}
+
+// place chooses the node on which the VM would start. A VM that fits nowhere is imported anyway, because it can be edited then.
+func (s *session) place(view *fsm.View, vm api.VM) {
+	vm.Placement.Node = cmp.Or(s.transfer.Target, vm.Placement.Node)
+	decision := s.Place(view, &vm)
+	s.transfer.Target = cmp.Or(decision.Node, vm.Placement.Node)
+	if decision.Node == "" {
+		s.plan.Notes = append(s.plan.Notes, api.PlanWarning+"the VM could not start now: "+decision.Summary)
+	}
+}
+
+// chooseTarget checks the target node. Without one, it takes the node with the most free space in the pool.
+func (s *session) chooseTarget(view *fsm.View) error {
+	wanted := s.transfer.Target
+	if wanted != "" && fsm.Nodes.Get(view, wanted) == nil {
+		return api.Errorf(api.CodeNotFound, "does not exist").On(api.KindNode, api.CleanText(wanted, api.NameLengthMax))
+	}
+	pool := fsm.Pools.Get(view, s.plan.Pool)
+	most := int64(-1)
+	for n := range fsm.Nodes.All(view) {
+		if n.Name != wanted && (wanted != "" || n.Unschedulable) || n.Lease != api.NodeLive || n.Witness || !pool.On(n.Name) {
+			continue
+		}
+		var status api.PoolStatus // of a new pool, none is known yet
+		if i := slices.IndexFunc(n.Pools, func(p api.PoolStatus) bool { return p.Pool == pool.Name }); i >= 0 {
+			status = n.Pools[i]
+		}
+		if status.Reason == "" && status.FreeBytes > most {
+			most = status.FreeBytes
+			s.transfer.Target = n.Name
+		}
+	}
+	if most < 0 {
+		return api.Errorf(api.CodeUnavailable, "is not available on %s", cmp.Or(wanted, "any node")).On(api.KindPool, pool.Name).
+			Do("see: debvisor pool show %s", pool.Name)
+	}
+	return nil
+}

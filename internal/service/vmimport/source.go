@@ -1,0 +1,152 @@
+package vmimport
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/plugins/vmsource"
+)
+
+// volumeDisk names the only disk of a source that becomes a volume.
+const volumeDisk = "file"
+
+func (s *session) openSource() (*vmsource.Source, error) {
+	o := &s.files.Request.Options
+	switch {
+	case s.kind == api.KindVolume:
+		if o.Format != "" && o.Format != api.FormatRaw && o.Format != api.FormatQCOW2 {
+			return nil, api.Invalid("--file-format", "invalid value %.32q", o.Format).Allow("raw, qcow2")
+		}
+		return vmsource.OpenDisks(s.Context(), s.files, vmsource.DiskFile{Disk: volumeDisk, File: o.Main, Format: o.Format})
+	case o.Export != nil:
+		return s.openExport()
+	}
+	return vmsource.Open(s.Context(), s.files, o.Main, o.ForReaders())
+}
+
+// openExport reads the disks of a VM that debvisor has exported.
+func (s *session) openExport() (*vmsource.Source, error) {
+	export := s.files.Request.Export
+	vm := export.VM
+	vm.Meta = api.Meta{Name: vm.Name, Tenant: s.tenant, Labels: vm.Labels}
+	vm.Power = api.PowerOff
+	vm.Disks = slices.Clone(vm.Disks)
+	vm.Unmanage()
+	if err := vm.Validate(); err != nil {
+		return nil, err
+	}
+	files := map[string]vmsource.DiskFile{}
+	for _, f := range export.Images {
+		files[f.Name] = vmsource.DiskFile{File: f.File, Format: f.Format, SHA256: f.SHA256}
+	}
+	var disks []vmsource.DiskFile
+	for _, d := range vm.Disks {
+		f, ok := files[d.Image]
+		if d.Volume != "" || d.Source != "" || d.Image != "" && !ok {
+			return nil, api.Invalid("vm.disks", "disk %q does not refer to a file in the export", d.Name).Do("export the VM again")
+		}
+		if d.Image != "" {
+			f.Disk = d.Name
+			disks = append(disks, f)
+		}
+	}
+	source, err := vmsource.OpenDisks(s.Context(), s.files, disks...)
+	if err != nil {
+		return nil, err
+	}
+	for i := range vm.Disks {
+		d := &vm.Disks[i]
+		found, _ := source.VM.Disk(d.Name)
+		d.Image = ""
+		d.SizeBytes = max(d.SizeBytes, found.SizeBytes)
+	}
+	source.VM = vm
+	return source, nil
+}
+
+// identify computes the fingerprint. It covers the files that the source consists of, and the options.
+func (s *session) identify() error {
+	opened := s.files.Opened()
+	for _, f := range opened {
+		s.restart = s.restart || f.Version == ""
+	}
+	sum := sha256.New()
+	if err := json.NewEncoder(sum).Encode([]any{opened, s.files.Request.Options, s.source.VM.Disks}); err != nil {
+		return err
+	}
+	s.transfer.Fingerprint = hex.EncodeToString(sum.Sum(nil))
+	return nil
+}
+
+// describeVM applies the request to the VM of the source.
+func (s *session) describeVM(view *fsm.View) (*api.VM, error) {
+	request := &s.files.Request
+	vm := &s.source.VM
+	vm.Tenant = s.tenant
+	vm.Name = cmp.Or(request.Name, vm.Name)
+	if vm.Name == "" {
+		return nil, api.Invalid("--name", "is required, because the VM has no usable name")
+	}
+	protected := vm.Protected
+	vm.Unmanage()
+	vm.Protected = protected
+	for i := range vm.Disks {
+		vm.Disks[i].Pool = s.plan.Pool
+	}
+	if request.NewMACs {
+		s.source.ForgetIdentity()
+	}
+	var networks []api.Network
+	for n := range fsm.Networks.Prefix(view, s.tenant+"/") {
+		if s.Sees(api.KindNetwork, api.Key(n.Tenant, n.Name)) {
+			networks = append(networks, *n)
+		}
+	}
+	if request.Export != nil {
+		for i := range vm.NICs {
+			s.source.NoteFilters(fmt.Sprintf("NIC %d", i), i, networks)
+		}
+		return vm, nil
+	}
+	if err := s.source.Connect(networks, request.Networks); err != nil {
+		return nil, err
+	}
+	return vm, s.hidePasswords(view, vm)
+}
+
+// hidePasswords moves the values of secret properties into secrets. Their names have a part of the fingerprint, so a repeated
+// import finds its own, and never changes those of another one.
+func (s *session) hidePasswords(view *fsm.View, vm *api.VM) error {
+	const vmPartMax, fingerprintPart = 40, 10
+	prefix := strings.TrimRight(vm.Name[:min(len(vm.Name), vmPartMax)], "-") + "-ovf-" + s.transfer.Fingerprint[:fingerprintPart]
+	for _, key := range slices.Sorted(maps.Keys(s.source.Passwords)) {
+		vm.OVFProperties = append(vm.OVFProperties, api.OVFProperty{Key: key, Value: s.source.Passwords[key]})
+	}
+	for i, p := range vm.OVFProperties {
+		if p.Value == "" || s.source.Passwords[p.Key] == "" && !slices.Contains(s.files.Request.Secrets, p.Key) {
+			continue
+		}
+		name := fmt.Sprintf("%s-%d", prefix, i)
+		vm.OVFProperties[i] = api.OVFProperty{Key: p.Key, ValueSecret: name}
+		item := api.CleanText("property "+p.Key, 80)
+		s.source.Findings = slices.DeleteFunc(s.source.Findings, func(f vmsource.Finding) bool { return f.Item == item })
+		s.source.Note(vmsource.Kept, item, "stored in secret %s", name)
+		if fsm.Secrets.Get(view, api.Key(s.tenant, name)) != nil {
+			continue
+		}
+		entry, err := s.NewSecret(name, "OVF property of an imported VM", []byte(p.Value))
+		if err != nil {
+			return err
+		}
+		s.secrets = append(s.secrets, entry)
+	}
+	return nil
+}
