@@ -60,7 +60,8 @@ func changing() map[string]string {
 		"vm start": "web idle", "vm stop": "web idle", "volume clone": "data twin", "volume create": "other --size 1MiB", "volume delete": "data",
 		"volume grow": "data --size 64MiB", "volume move": "data --pool slow", "volume protect": "data", "volume unprotect": "data",
 		"vm rename": "idle other", "vm disk rename": "idle root system", "vm protect": "web", "vm unprotect": "web",
-		"image share": "spare", "image unshare": "spare",
+		"volume import": "moved --file SECRET --file-format raw",
+		"image share":   "spare", "image unshare": "spare",
 		"vm pause": "web", "vm resume": "web", "vm label": "web env=test", "vm disk resize": "web root --size +1GiB",
 		"cluster set": "--cpu-overcommit 2", "network set": "spare --mtu 9000", "firewall set": "fw --add-ingress tcp/22",
 		"pool set": "slow --copies 2", "tenant set": "team --quota-vms 3", "role set": "night --inherits viewer",
@@ -315,7 +316,7 @@ func (u *user) speaks(t *testing.T, name, args, key string) {
 	switch name {
 	case "balance":
 		key = "summary" // there is nothing to even out
-	case "vm import":
+	case "vm import", "volume import":
 		key = "images" // it takes several requests
 	}
 	a, b := shape(fromJSON), shape(fromYAML)

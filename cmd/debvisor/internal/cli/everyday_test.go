@@ -132,21 +132,21 @@ func TestImportOfAnOVAAndAProxmoxVM(t *testing.T) {
 		t.Fatalf("%v: %s", err, out)
 	}
 	u.must("network create shop --driver vlan --bridge vmbr0 --vlan 20")
-	before := u.must("image list -o json").out
+	before := u.must("volume list -o json").out
 	u.says("vm import "+dir+"/100.conf --plan", "dropped  hostpci0", "vmbr0.20 becomes network shop", "+ vm shop-example-com")
 	u.refuses(map[string]string{
 		"vm import " + dir + "/cut.ova --network shop": "disk1.vmdk", "vm import " + dir + "/good.ova --network gone": "gone",
 		"vm import " + dir + "/good.ova --network LAN=shop": "NAT", "vm import " + dir + "/100.conf --pool gone": "gone",
 	})
-	if after := u.must("image list -o json").out; after != before {
-		t.Errorf("a plan or a refused import left an image: %s", after)
+	if after := u.must("volume list -o json").out; after != before {
+		t.Errorf("a plan or a refused import left a volume: %s", after)
 	}
 	u.must("vm import " + dir + "/100.conf --name pve")
 	u.says("vm nic list pve", "bc:24:11:0a:0b:0c", "shop")
 	u.must("vm import " + dir + "/good.ova --name box --network none")
 	u.says("vm start box", "vm box is running")
-	u.must(fmt.Sprintf("image export box-disk0 -f %s/back.qcow2", dir))
-	if out, err := exec.Command("qemu-img", "compare", filepath.Join(dir, "back.qcow2"), filepath.Join(dir, "vm-100-disk-0")).
+	u.must(fmt.Sprintf("vm export box --to %s/back", dir))
+	if out, err := exec.Command("qemu-img", "compare", filepath.Join(dir, "back/box-disk0.qcow2"), filepath.Join(dir, "vm-100-disk-0")).
 		CombinedOutput(); err != nil {
 		t.Errorf("the imported disk differs: %v: %s", err, out)
 	}

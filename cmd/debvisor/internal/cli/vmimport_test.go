@@ -169,6 +169,7 @@ func TestAnImportThatFailsIsTakenBackAndAnInterruptedOneGoesOn(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			answers := map[string]any{"PUT /v1/images/web-root": image, "PUT /v1/images/web-root/content": image, "DELETE /v1/images/web-root": image, "PUT /v1/vms/web": c.vm}
+			answers["GET /v1/version"] = api.Version{ClusterVersion: 2}
 			if c.begun {
 				answers["GET /v1/images/web-root"] = image
 			}

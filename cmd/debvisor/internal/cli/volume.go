@@ -43,6 +43,9 @@ func (r *volumeRow) origin() string {
 }
 
 func (r *volumeRow) state() string {
+	if r.Import != nil {
+		return "incomplete"
+	}
 	if r.Replica == nil {
 		return "not created"
 	}
@@ -50,6 +53,9 @@ func (r *volumeRow) state() string {
 }
 
 func (r *volumeRow) note() string {
+	if r.Import != nil && r.Replica == nil {
+		return "its import has not finished"
+	}
 	if r.Replica == nil {
 		return "created with its first VM"
 	}
@@ -147,7 +153,7 @@ func getVolume(ctx context.Context, c *client.Client, tenant, name string, o cli
 func volumeCommand(a *app) *cobra.Command {
 	n := volumes()
 	cmd := n.command(a, createVolumeCommand(a), growVolumeCommand(a), cloneVolumeCommand(a), moveVolumeCommand(a),
-		trashingDelete(a, n, " and their data"))
+		importVolumeCommand(a), trashingDelete(a, n, " and their data"))
 	cmd.AddCommand(protectCommands(a, api.KindVolume, n, func(v *api.Volume) *bool { return &v.Protected })...)
 	return cmd
 }
