@@ -377,7 +377,9 @@ type Volume struct {
 	// The pool that it was declared in, if a restore or failover chose another.
 	DeclaredPool string `protobuf:"bytes,21,opt,name=declared_pool,json=declaredPool,proto3" json:"declared_pool,omitempty"`
 	// The node that it was declared on before a restore or failover.
-	DeclaredNode  string `protobuf:"bytes,22,opt,name=declared_node,json=declaredNode,proto3" json:"declared_node,omitempty"`
+	DeclaredNode string `protobuf:"bytes,22,opt,name=declared_node,json=declaredNode,proto3" json:"declared_node,omitempty"`
+	// Set while its import is incomplete.
+	Import        *VolumeImport `protobuf:"bytes,23,opt,name=import,proto3" json:"import,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -566,6 +568,77 @@ func (x *Volume) GetDeclaredNode() string {
 	return ""
 }
 
+func (x *Volume) GetImport() *VolumeImport {
+	if x != nil {
+		return x.Import
+	}
+	return nil
+}
+
+// VolumeImport is the state of an incomplete import.
+type VolumeImport struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Identifies the source files and the options.
+	Fingerprint string `protobuf:"bytes,1,opt,name=fingerprint,proto3" json:"fingerprint,omitempty"`
+	// The node that receives the data from the client.
+	Via string `protobuf:"bytes,2,opt,name=via,proto3" json:"via,omitempty"`
+	// The log index at which the import was last started or resumed.
+	Attempt       uint64 `protobuf:"varint,3,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VolumeImport) Reset() {
+	*x = VolumeImport{}
+	mi := &file_debvisor_v1_storage_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VolumeImport) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VolumeImport) ProtoMessage() {}
+
+func (x *VolumeImport) ProtoReflect() protoreflect.Message {
+	mi := &file_debvisor_v1_storage_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VolumeImport.ProtoReflect.Descriptor instead.
+func (*VolumeImport) Descriptor() ([]byte, []int) {
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *VolumeImport) GetFingerprint() string {
+	if x != nil {
+		return x.Fingerprint
+	}
+	return ""
+}
+
+func (x *VolumeImport) GetVia() string {
+	if x != nil {
+		return x.Via
+	}
+	return ""
+}
+
+func (x *VolumeImport) GetAttempt() uint64 {
+	if x != nil {
+		return x.Attempt
+	}
+	return 0
+}
+
 // Replica is one copy of a volume, on one node.
 type Replica struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
@@ -604,7 +677,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[3]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -616,7 +689,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[3]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -629,7 +702,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{3}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Replica) GetId() string {
@@ -815,7 +888,7 @@ type Salvage struct {
 
 func (x *Salvage) Reset() {
 	*x = Salvage{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[4]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -827,7 +900,7 @@ func (x *Salvage) String() string {
 func (*Salvage) ProtoMessage() {}
 
 func (x *Salvage) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[4]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -840,7 +913,7 @@ func (x *Salvage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Salvage.ProtoReflect.Descriptor instead.
 func (*Salvage) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{4}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Salvage) GetCopiedBytes() int64 {
@@ -882,7 +955,7 @@ type ByteRange struct {
 
 func (x *ByteRange) Reset() {
 	*x = ByteRange{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[5]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -894,7 +967,7 @@ func (x *ByteRange) String() string {
 func (*ByteRange) ProtoMessage() {}
 
 func (x *ByteRange) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[5]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -907,7 +980,7 @@ func (x *ByteRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ByteRange.ProtoReflect.Descriptor instead.
 func (*ByteRange) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{5}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ByteRange) GetOffsetBytes() int64 {
@@ -939,7 +1012,7 @@ type SnapshotSpec struct {
 
 func (x *SnapshotSpec) Reset() {
 	*x = SnapshotSpec{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[6]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -951,7 +1024,7 @@ func (x *SnapshotSpec) String() string {
 func (*SnapshotSpec) ProtoMessage() {}
 
 func (x *SnapshotSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[6]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -964,7 +1037,7 @@ func (x *SnapshotSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotSpec.ProtoReflect.Descriptor instead.
 func (*SnapshotSpec) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{6}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *SnapshotSpec) GetName() string {
@@ -1001,7 +1074,7 @@ type ListSnapshotsRequest struct {
 
 func (x *ListSnapshotsRequest) Reset() {
 	*x = ListSnapshotsRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[7]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1013,7 +1086,7 @@ func (x *ListSnapshotsRequest) String() string {
 func (*ListSnapshotsRequest) ProtoMessage() {}
 
 func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[7]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1026,7 +1099,7 @@ func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{7}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ListSnapshotsRequest) GetName() string {
@@ -1060,7 +1133,7 @@ type ListSnapshotsResponse struct {
 
 func (x *ListSnapshotsResponse) Reset() {
 	*x = ListSnapshotsResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[8]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1072,7 +1145,7 @@ func (x *ListSnapshotsResponse) String() string {
 func (*ListSnapshotsResponse) ProtoMessage() {}
 
 func (x *ListSnapshotsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[8]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1085,7 +1158,7 @@ func (x *ListSnapshotsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsResponse.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{8}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ListSnapshotsResponse) GetItems() []*Snapshot {
@@ -1115,7 +1188,7 @@ type CreateSnapshotRequest struct {
 
 func (x *CreateSnapshotRequest) Reset() {
 	*x = CreateSnapshotRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[9]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1127,7 +1200,7 @@ func (x *CreateSnapshotRequest) String() string {
 func (*CreateSnapshotRequest) ProtoMessage() {}
 
 func (x *CreateSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[9]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1140,7 +1213,7 @@ func (x *CreateSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*CreateSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{9}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *CreateSnapshotRequest) GetName() string {
@@ -1181,7 +1254,7 @@ type CreateSnapshotResponse struct {
 
 func (x *CreateSnapshotResponse) Reset() {
 	*x = CreateSnapshotResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[10]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1193,7 +1266,7 @@ func (x *CreateSnapshotResponse) String() string {
 func (*CreateSnapshotResponse) ProtoMessage() {}
 
 func (x *CreateSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[10]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1206,7 +1279,7 @@ func (x *CreateSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*CreateSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{10}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *CreateSnapshotResponse) GetTask() *Task {
@@ -1238,7 +1311,7 @@ type RevertSnapshotRequest struct {
 
 func (x *RevertSnapshotRequest) Reset() {
 	*x = RevertSnapshotRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[11]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1250,7 +1323,7 @@ func (x *RevertSnapshotRequest) String() string {
 func (*RevertSnapshotRequest) ProtoMessage() {}
 
 func (x *RevertSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[11]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1263,7 +1336,7 @@ func (x *RevertSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevertSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*RevertSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{11}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *RevertSnapshotRequest) GetName() string {
@@ -1311,7 +1384,7 @@ type RevertSnapshotResponse struct {
 
 func (x *RevertSnapshotResponse) Reset() {
 	*x = RevertSnapshotResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[12]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1323,7 +1396,7 @@ func (x *RevertSnapshotResponse) String() string {
 func (*RevertSnapshotResponse) ProtoMessage() {}
 
 func (x *RevertSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[12]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1336,7 +1409,7 @@ func (x *RevertSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevertSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*RevertSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{12}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RevertSnapshotResponse) GetTask() *Task {
@@ -1367,7 +1440,7 @@ type DeleteSnapshotRequest struct {
 
 func (x *DeleteSnapshotRequest) Reset() {
 	*x = DeleteSnapshotRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[13]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1379,7 +1452,7 @@ func (x *DeleteSnapshotRequest) String() string {
 func (*DeleteSnapshotRequest) ProtoMessage() {}
 
 func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[13]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1392,7 +1465,7 @@ func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{13}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *DeleteSnapshotRequest) GetName() string {
@@ -1433,7 +1506,7 @@ type DeleteSnapshotResponse struct {
 
 func (x *DeleteSnapshotResponse) Reset() {
 	*x = DeleteSnapshotResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[14]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1445,7 +1518,7 @@ func (x *DeleteSnapshotResponse) String() string {
 func (*DeleteSnapshotResponse) ProtoMessage() {}
 
 func (x *DeleteSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[14]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1458,7 +1531,7 @@ func (x *DeleteSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{14}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *DeleteSnapshotResponse) GetTask() *Task {
@@ -1493,7 +1566,7 @@ type PruneSnapshotsRequest struct {
 
 func (x *PruneSnapshotsRequest) Reset() {
 	*x = PruneSnapshotsRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[15]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1505,7 +1578,7 @@ func (x *PruneSnapshotsRequest) String() string {
 func (*PruneSnapshotsRequest) ProtoMessage() {}
 
 func (x *PruneSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[15]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1518,7 +1591,7 @@ func (x *PruneSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PruneSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*PruneSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{15}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *PruneSnapshotsRequest) GetName() string {
@@ -1576,7 +1649,7 @@ type PruneSnapshotsResponse struct {
 
 func (x *PruneSnapshotsResponse) Reset() {
 	*x = PruneSnapshotsResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[16]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1588,7 +1661,7 @@ func (x *PruneSnapshotsResponse) String() string {
 func (*PruneSnapshotsResponse) ProtoMessage() {}
 
 func (x *PruneSnapshotsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[16]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1601,7 +1674,7 @@ func (x *PruneSnapshotsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PruneSnapshotsResponse.ProtoReflect.Descriptor instead.
 func (*PruneSnapshotsResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{16}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *PruneSnapshotsResponse) GetTasks() []*Task {
@@ -1637,7 +1710,7 @@ type GetVolumeRequest struct {
 
 func (x *GetVolumeRequest) Reset() {
 	*x = GetVolumeRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[17]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1649,7 +1722,7 @@ func (x *GetVolumeRequest) String() string {
 func (*GetVolumeRequest) ProtoMessage() {}
 
 func (x *GetVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[17]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1662,7 +1735,7 @@ func (x *GetVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVolumeRequest.ProtoReflect.Descriptor instead.
 func (*GetVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{17}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *GetVolumeRequest) GetName() string {
@@ -1702,7 +1775,7 @@ type GetVolumeResponse struct {
 
 func (x *GetVolumeResponse) Reset() {
 	*x = GetVolumeResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[18]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1714,7 +1787,7 @@ func (x *GetVolumeResponse) String() string {
 func (*GetVolumeResponse) ProtoMessage() {}
 
 func (x *GetVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[18]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1727,7 +1800,7 @@ func (x *GetVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVolumeResponse.ProtoReflect.Descriptor instead.
 func (*GetVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{18}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *GetVolumeResponse) GetVolume() *Volume {
@@ -1752,7 +1825,7 @@ type ListVolumesRequest struct {
 
 func (x *ListVolumesRequest) Reset() {
 	*x = ListVolumesRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[19]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1764,7 +1837,7 @@ func (x *ListVolumesRequest) String() string {
 func (*ListVolumesRequest) ProtoMessage() {}
 
 func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[19]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1777,7 +1850,7 @@ func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesRequest.ProtoReflect.Descriptor instead.
 func (*ListVolumesRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{19}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ListVolumesRequest) GetTenant() string {
@@ -1835,7 +1908,7 @@ type ListVolumesResponse struct {
 
 func (x *ListVolumesResponse) Reset() {
 	*x = ListVolumesResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[20]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1847,7 +1920,7 @@ func (x *ListVolumesResponse) String() string {
 func (*ListVolumesResponse) ProtoMessage() {}
 
 func (x *ListVolumesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[20]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1860,7 +1933,7 @@ func (x *ListVolumesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesResponse.ProtoReflect.Descriptor instead.
 func (*ListVolumesResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{20}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ListVolumesResponse) GetItems() []*Volume {
@@ -1909,7 +1982,7 @@ type CreateVolumeRequest struct {
 
 func (x *CreateVolumeRequest) Reset() {
 	*x = CreateVolumeRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[21]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1921,7 +1994,7 @@ func (x *CreateVolumeRequest) String() string {
 func (*CreateVolumeRequest) ProtoMessage() {}
 
 func (x *CreateVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[21]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1934,7 +2007,7 @@ func (x *CreateVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVolumeRequest.ProtoReflect.Descriptor instead.
 func (*CreateVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{21}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *CreateVolumeRequest) GetTenant() string {
@@ -1968,7 +2041,7 @@ type CreateVolumeResponse struct {
 
 func (x *CreateVolumeResponse) Reset() {
 	*x = CreateVolumeResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[22]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1980,7 +2053,7 @@ func (x *CreateVolumeResponse) String() string {
 func (*CreateVolumeResponse) ProtoMessage() {}
 
 func (x *CreateVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[22]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1993,7 +2066,7 @@ func (x *CreateVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVolumeResponse.ProtoReflect.Descriptor instead.
 func (*CreateVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{22}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *CreateVolumeResponse) GetVolume() *Volume {
@@ -2022,7 +2095,7 @@ type UpdateVolumeRequest struct {
 
 func (x *UpdateVolumeRequest) Reset() {
 	*x = UpdateVolumeRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[23]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2034,7 +2107,7 @@ func (x *UpdateVolumeRequest) String() string {
 func (*UpdateVolumeRequest) ProtoMessage() {}
 
 func (x *UpdateVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[23]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2047,7 +2120,7 @@ func (x *UpdateVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateVolumeRequest.ProtoReflect.Descriptor instead.
 func (*UpdateVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{23}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *UpdateVolumeRequest) GetName() string {
@@ -2088,7 +2161,7 @@ type UpdateVolumeResponse struct {
 
 func (x *UpdateVolumeResponse) Reset() {
 	*x = UpdateVolumeResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[24]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2100,7 +2173,7 @@ func (x *UpdateVolumeResponse) String() string {
 func (*UpdateVolumeResponse) ProtoMessage() {}
 
 func (x *UpdateVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[24]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2113,7 +2186,7 @@ func (x *UpdateVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateVolumeResponse.ProtoReflect.Descriptor instead.
 func (*UpdateVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{24}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *UpdateVolumeResponse) GetVolume() *Volume {
@@ -2145,7 +2218,7 @@ type DeleteVolumeRequest struct {
 
 func (x *DeleteVolumeRequest) Reset() {
 	*x = DeleteVolumeRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[25]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2157,7 +2230,7 @@ func (x *DeleteVolumeRequest) String() string {
 func (*DeleteVolumeRequest) ProtoMessage() {}
 
 func (x *DeleteVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[25]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2170,7 +2243,7 @@ func (x *DeleteVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteVolumeRequest.ProtoReflect.Descriptor instead.
 func (*DeleteVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{25}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *DeleteVolumeRequest) GetName() string {
@@ -2217,7 +2290,7 @@ type DeleteVolumeResponse struct {
 
 func (x *DeleteVolumeResponse) Reset() {
 	*x = DeleteVolumeResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[26]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2229,7 +2302,7 @@ func (x *DeleteVolumeResponse) String() string {
 func (*DeleteVolumeResponse) ProtoMessage() {}
 
 func (x *DeleteVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[26]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2242,7 +2315,7 @@ func (x *DeleteVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteVolumeResponse.ProtoReflect.Descriptor instead.
 func (*DeleteVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{26}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *DeleteVolumeResponse) GetPlan() *Plan {
@@ -2264,7 +2337,7 @@ type MoveVolumeRequest struct {
 
 func (x *MoveVolumeRequest) Reset() {
 	*x = MoveVolumeRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[27]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2276,7 +2349,7 @@ func (x *MoveVolumeRequest) String() string {
 func (*MoveVolumeRequest) ProtoMessage() {}
 
 func (x *MoveVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[27]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2289,7 +2362,7 @@ func (x *MoveVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveVolumeRequest.ProtoReflect.Descriptor instead.
 func (*MoveVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{27}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *MoveVolumeRequest) GetName() string {
@@ -2330,7 +2403,7 @@ type MoveVolumeResponse struct {
 
 func (x *MoveVolumeResponse) Reset() {
 	*x = MoveVolumeResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[28]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2342,7 +2415,7 @@ func (x *MoveVolumeResponse) String() string {
 func (*MoveVolumeResponse) ProtoMessage() {}
 
 func (x *MoveVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[28]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2355,7 +2428,7 @@ func (x *MoveVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveVolumeResponse.ProtoReflect.Descriptor instead.
 func (*MoveVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{28}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *MoveVolumeResponse) GetTask() *Task {
@@ -2392,7 +2465,7 @@ type CreateTemplateRequest struct {
 
 func (x *CreateTemplateRequest) Reset() {
 	*x = CreateTemplateRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[29]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2404,7 +2477,7 @@ func (x *CreateTemplateRequest) String() string {
 func (*CreateTemplateRequest) ProtoMessage() {}
 
 func (x *CreateTemplateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[29]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2417,7 +2490,7 @@ func (x *CreateTemplateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTemplateRequest.ProtoReflect.Descriptor instead.
 func (*CreateTemplateRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{29}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *CreateTemplateRequest) GetName() string {
@@ -2486,7 +2559,7 @@ type CreateTemplateResponse struct {
 
 func (x *CreateTemplateResponse) Reset() {
 	*x = CreateTemplateResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[30]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2498,7 +2571,7 @@ func (x *CreateTemplateResponse) String() string {
 func (*CreateTemplateResponse) ProtoMessage() {}
 
 func (x *CreateTemplateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[30]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2511,7 +2584,7 @@ func (x *CreateTemplateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTemplateResponse.ProtoReflect.Descriptor instead.
 func (*CreateTemplateResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{30}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *CreateTemplateResponse) GetTask() *Task {
@@ -2547,7 +2620,7 @@ type CloneTemplateRequest struct {
 
 func (x *CloneTemplateRequest) Reset() {
 	*x = CloneTemplateRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[31]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2559,7 +2632,7 @@ func (x *CloneTemplateRequest) String() string {
 func (*CloneTemplateRequest) ProtoMessage() {}
 
 func (x *CloneTemplateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[31]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2572,7 +2645,7 @@ func (x *CloneTemplateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloneTemplateRequest.ProtoReflect.Descriptor instead.
 func (*CloneTemplateRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{31}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *CloneTemplateRequest) GetTenant() string {
@@ -2641,7 +2714,7 @@ type CloneTemplateResponse struct {
 
 func (x *CloneTemplateResponse) Reset() {
 	*x = CloneTemplateResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[32]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2653,7 +2726,7 @@ func (x *CloneTemplateResponse) String() string {
 func (*CloneTemplateResponse) ProtoMessage() {}
 
 func (x *CloneTemplateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[32]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2666,7 +2739,7 @@ func (x *CloneTemplateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloneTemplateResponse.ProtoReflect.Descriptor instead.
 func (*CloneTemplateResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{32}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *CloneTemplateResponse) GetVolume() *Volume {
@@ -2695,7 +2768,7 @@ type ReplicationStatusRequest struct {
 
 func (x *ReplicationStatusRequest) Reset() {
 	*x = ReplicationStatusRequest{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[33]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2707,7 +2780,7 @@ func (x *ReplicationStatusRequest) String() string {
 func (*ReplicationStatusRequest) ProtoMessage() {}
 
 func (x *ReplicationStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[33]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2720,7 +2793,7 @@ func (x *ReplicationStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicationStatusRequest.ProtoReflect.Descriptor instead.
 func (*ReplicationStatusRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{33}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ReplicationStatusRequest) GetName() string {
@@ -2754,7 +2827,7 @@ type ReplicationStatusResponse struct {
 
 func (x *ReplicationStatusResponse) Reset() {
 	*x = ReplicationStatusResponse{}
-	mi := &file_debvisor_v1_storage_proto_msgTypes[34]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2766,7 +2839,7 @@ func (x *ReplicationStatusResponse) String() string {
 func (*ReplicationStatusResponse) ProtoMessage() {}
 
 func (x *ReplicationStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_storage_proto_msgTypes[34]
+	mi := &file_debvisor_v1_storage_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2779,7 +2852,7 @@ func (x *ReplicationStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicationStatusResponse.ProtoReflect.Descriptor instead.
 func (*ReplicationStatusResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{34}
+	return file_debvisor_v1_storage_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ReplicationStatusResponse) GetItems() []*Replica {
@@ -2842,7 +2915,7 @@ const file_debvisor_v1_storage_proto_rawDesc = "" +
 	"\x06volume\x18\x02 \x01(\tR\x06volume\x12\x1b\n" +
 	"\tvolume_id\x18\x03 \x01(\tR\bvolumeId\x12\x1d\n" +
 	"\n" +
-	"size_bytes\x18\x04 \x01(\x03R\tsizeBytes\"\xe3\x05\n" +
+	"size_bytes\x18\x04 \x01(\x03R\tsizeBytes\"\x96\x06\n" +
 	"\x06Volume\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -2869,10 +2942,15 @@ const file_debvisor_v1_storage_proto_rawDesc = "" +
 	"\tprotected\x18\x13 \x01(\bR\tprotected\x12#\n" +
 	"\rrestored_from\x18\x14 \x01(\tR\frestoredFrom\x12#\n" +
 	"\rdeclared_pool\x18\x15 \x01(\tR\fdeclaredPool\x12#\n" +
-	"\rdeclared_node\x18\x16 \x01(\tR\fdeclaredNode\x1a9\n" +
+	"\rdeclared_node\x18\x16 \x01(\tR\fdeclaredNode\x121\n" +
+	"\x06import\x18\x17 \x01(\v2\x19.debvisor.v1.VolumeImportR\x06import\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xff\x05\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\\\n" +
+	"\fVolumeImport\x12 \n" +
+	"\vfingerprint\x18\x01 \x01(\tR\vfingerprint\x12\x10\n" +
+	"\x03via\x18\x02 \x01(\tR\x03via\x12\x18\n" +
+	"\aattempt\x18\x03 \x01(\x04R\aattempt\"\xff\x05\n" +
 	"\aReplica\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -3094,130 +3172,132 @@ func file_debvisor_v1_storage_proto_rawDescGZIP() []byte {
 	return file_debvisor_v1_storage_proto_rawDescData
 }
 
-var file_debvisor_v1_storage_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
+var file_debvisor_v1_storage_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
 var file_debvisor_v1_storage_proto_goTypes = []any{
 	(*Snapshot)(nil),                  // 0: debvisor.v1.Snapshot
 	(*SnapshotDisk)(nil),              // 1: debvisor.v1.SnapshotDisk
 	(*Volume)(nil),                    // 2: debvisor.v1.Volume
-	(*Replica)(nil),                   // 3: debvisor.v1.Replica
-	(*Salvage)(nil),                   // 4: debvisor.v1.Salvage
-	(*ByteRange)(nil),                 // 5: debvisor.v1.ByteRange
-	(*SnapshotSpec)(nil),              // 6: debvisor.v1.SnapshotSpec
-	(*ListSnapshotsRequest)(nil),      // 7: debvisor.v1.ListSnapshotsRequest
-	(*ListSnapshotsResponse)(nil),     // 8: debvisor.v1.ListSnapshotsResponse
-	(*CreateSnapshotRequest)(nil),     // 9: debvisor.v1.CreateSnapshotRequest
-	(*CreateSnapshotResponse)(nil),    // 10: debvisor.v1.CreateSnapshotResponse
-	(*RevertSnapshotRequest)(nil),     // 11: debvisor.v1.RevertSnapshotRequest
-	(*RevertSnapshotResponse)(nil),    // 12: debvisor.v1.RevertSnapshotResponse
-	(*DeleteSnapshotRequest)(nil),     // 13: debvisor.v1.DeleteSnapshotRequest
-	(*DeleteSnapshotResponse)(nil),    // 14: debvisor.v1.DeleteSnapshotResponse
-	(*PruneSnapshotsRequest)(nil),     // 15: debvisor.v1.PruneSnapshotsRequest
-	(*PruneSnapshotsResponse)(nil),    // 16: debvisor.v1.PruneSnapshotsResponse
-	(*GetVolumeRequest)(nil),          // 17: debvisor.v1.GetVolumeRequest
-	(*GetVolumeResponse)(nil),         // 18: debvisor.v1.GetVolumeResponse
-	(*ListVolumesRequest)(nil),        // 19: debvisor.v1.ListVolumesRequest
-	(*ListVolumesResponse)(nil),       // 20: debvisor.v1.ListVolumesResponse
-	(*CreateVolumeRequest)(nil),       // 21: debvisor.v1.CreateVolumeRequest
-	(*CreateVolumeResponse)(nil),      // 22: debvisor.v1.CreateVolumeResponse
-	(*UpdateVolumeRequest)(nil),       // 23: debvisor.v1.UpdateVolumeRequest
-	(*UpdateVolumeResponse)(nil),      // 24: debvisor.v1.UpdateVolumeResponse
-	(*DeleteVolumeRequest)(nil),       // 25: debvisor.v1.DeleteVolumeRequest
-	(*DeleteVolumeResponse)(nil),      // 26: debvisor.v1.DeleteVolumeResponse
-	(*MoveVolumeRequest)(nil),         // 27: debvisor.v1.MoveVolumeRequest
-	(*MoveVolumeResponse)(nil),        // 28: debvisor.v1.MoveVolumeResponse
-	(*CreateTemplateRequest)(nil),     // 29: debvisor.v1.CreateTemplateRequest
-	(*CreateTemplateResponse)(nil),    // 30: debvisor.v1.CreateTemplateResponse
-	(*CloneTemplateRequest)(nil),      // 31: debvisor.v1.CloneTemplateRequest
-	(*CloneTemplateResponse)(nil),     // 32: debvisor.v1.CloneTemplateResponse
-	(*ReplicationStatusRequest)(nil),  // 33: debvisor.v1.ReplicationStatusRequest
-	(*ReplicationStatusResponse)(nil), // 34: debvisor.v1.ReplicationStatusResponse
-	nil,                               // 35: debvisor.v1.Snapshot.LabelsEntry
-	nil,                               // 36: debvisor.v1.Volume.LabelsEntry
-	nil,                               // 37: debvisor.v1.Replica.LabelsEntry
-	nil,                               // 38: debvisor.v1.CreateTemplateRequest.LabelsEntry
-	nil,                               // 39: debvisor.v1.CloneTemplateRequest.LabelsEntry
-	(*timestamppb.Timestamp)(nil),     // 40: google.protobuf.Timestamp
-	(*structpb.Struct)(nil),           // 41: google.protobuf.Struct
-	(*Task)(nil),                      // 42: debvisor.v1.Task
-	(*Plan)(nil),                      // 43: debvisor.v1.Plan
+	(*VolumeImport)(nil),              // 3: debvisor.v1.VolumeImport
+	(*Replica)(nil),                   // 4: debvisor.v1.Replica
+	(*Salvage)(nil),                   // 5: debvisor.v1.Salvage
+	(*ByteRange)(nil),                 // 6: debvisor.v1.ByteRange
+	(*SnapshotSpec)(nil),              // 7: debvisor.v1.SnapshotSpec
+	(*ListSnapshotsRequest)(nil),      // 8: debvisor.v1.ListSnapshotsRequest
+	(*ListSnapshotsResponse)(nil),     // 9: debvisor.v1.ListSnapshotsResponse
+	(*CreateSnapshotRequest)(nil),     // 10: debvisor.v1.CreateSnapshotRequest
+	(*CreateSnapshotResponse)(nil),    // 11: debvisor.v1.CreateSnapshotResponse
+	(*RevertSnapshotRequest)(nil),     // 12: debvisor.v1.RevertSnapshotRequest
+	(*RevertSnapshotResponse)(nil),    // 13: debvisor.v1.RevertSnapshotResponse
+	(*DeleteSnapshotRequest)(nil),     // 14: debvisor.v1.DeleteSnapshotRequest
+	(*DeleteSnapshotResponse)(nil),    // 15: debvisor.v1.DeleteSnapshotResponse
+	(*PruneSnapshotsRequest)(nil),     // 16: debvisor.v1.PruneSnapshotsRequest
+	(*PruneSnapshotsResponse)(nil),    // 17: debvisor.v1.PruneSnapshotsResponse
+	(*GetVolumeRequest)(nil),          // 18: debvisor.v1.GetVolumeRequest
+	(*GetVolumeResponse)(nil),         // 19: debvisor.v1.GetVolumeResponse
+	(*ListVolumesRequest)(nil),        // 20: debvisor.v1.ListVolumesRequest
+	(*ListVolumesResponse)(nil),       // 21: debvisor.v1.ListVolumesResponse
+	(*CreateVolumeRequest)(nil),       // 22: debvisor.v1.CreateVolumeRequest
+	(*CreateVolumeResponse)(nil),      // 23: debvisor.v1.CreateVolumeResponse
+	(*UpdateVolumeRequest)(nil),       // 24: debvisor.v1.UpdateVolumeRequest
+	(*UpdateVolumeResponse)(nil),      // 25: debvisor.v1.UpdateVolumeResponse
+	(*DeleteVolumeRequest)(nil),       // 26: debvisor.v1.DeleteVolumeRequest
+	(*DeleteVolumeResponse)(nil),      // 27: debvisor.v1.DeleteVolumeResponse
+	(*MoveVolumeRequest)(nil),         // 28: debvisor.v1.MoveVolumeRequest
+	(*MoveVolumeResponse)(nil),        // 29: debvisor.v1.MoveVolumeResponse
+	(*CreateTemplateRequest)(nil),     // 30: debvisor.v1.CreateTemplateRequest
+	(*CreateTemplateResponse)(nil),    // 31: debvisor.v1.CreateTemplateResponse
+	(*CloneTemplateRequest)(nil),      // 32: debvisor.v1.CloneTemplateRequest
+	(*CloneTemplateResponse)(nil),     // 33: debvisor.v1.CloneTemplateResponse
+	(*ReplicationStatusRequest)(nil),  // 34: debvisor.v1.ReplicationStatusRequest
+	(*ReplicationStatusResponse)(nil), // 35: debvisor.v1.ReplicationStatusResponse
+	nil,                               // 36: debvisor.v1.Snapshot.LabelsEntry
+	nil,                               // 37: debvisor.v1.Volume.LabelsEntry
+	nil,                               // 38: debvisor.v1.Replica.LabelsEntry
+	nil,                               // 39: debvisor.v1.CreateTemplateRequest.LabelsEntry
+	nil,                               // 40: debvisor.v1.CloneTemplateRequest.LabelsEntry
+	(*timestamppb.Timestamp)(nil),     // 41: google.protobuf.Timestamp
+	(*structpb.Struct)(nil),           // 42: google.protobuf.Struct
+	(*Task)(nil),                      // 43: debvisor.v1.Task
+	(*Plan)(nil),                      // 44: debvisor.v1.Plan
 }
 var file_debvisor_v1_storage_proto_depIdxs = []int32{
-	35, // 0: debvisor.v1.Snapshot.labels:type_name -> debvisor.v1.Snapshot.LabelsEntry
-	40, // 1: debvisor.v1.Snapshot.created_at:type_name -> google.protobuf.Timestamp
-	40, // 2: debvisor.v1.Snapshot.modified_at:type_name -> google.protobuf.Timestamp
-	40, // 3: debvisor.v1.Snapshot.slot:type_name -> google.protobuf.Timestamp
-	40, // 4: debvisor.v1.Snapshot.taken_at:type_name -> google.protobuf.Timestamp
+	36, // 0: debvisor.v1.Snapshot.labels:type_name -> debvisor.v1.Snapshot.LabelsEntry
+	41, // 1: debvisor.v1.Snapshot.created_at:type_name -> google.protobuf.Timestamp
+	41, // 2: debvisor.v1.Snapshot.modified_at:type_name -> google.protobuf.Timestamp
+	41, // 3: debvisor.v1.Snapshot.slot:type_name -> google.protobuf.Timestamp
+	41, // 4: debvisor.v1.Snapshot.taken_at:type_name -> google.protobuf.Timestamp
 	1,  // 5: debvisor.v1.Snapshot.disks:type_name -> debvisor.v1.SnapshotDisk
-	41, // 6: debvisor.v1.Snapshot.definition:type_name -> google.protobuf.Struct
-	36, // 7: debvisor.v1.Volume.labels:type_name -> debvisor.v1.Volume.LabelsEntry
-	40, // 8: debvisor.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
-	40, // 9: debvisor.v1.Volume.modified_at:type_name -> google.protobuf.Timestamp
-	37, // 10: debvisor.v1.Replica.labels:type_name -> debvisor.v1.Replica.LabelsEntry
-	40, // 11: debvisor.v1.Replica.created_at:type_name -> google.protobuf.Timestamp
-	40, // 12: debvisor.v1.Replica.modified_at:type_name -> google.protobuf.Timestamp
-	4,  // 13: debvisor.v1.Replica.salvage:type_name -> debvisor.v1.Salvage
-	5,  // 14: debvisor.v1.Salvage.zeroed:type_name -> debvisor.v1.ByteRange
-	0,  // 15: debvisor.v1.ListSnapshotsResponse.items:type_name -> debvisor.v1.Snapshot
-	6,  // 16: debvisor.v1.CreateSnapshotRequest.snapshot:type_name -> debvisor.v1.SnapshotSpec
-	42, // 17: debvisor.v1.CreateSnapshotResponse.task:type_name -> debvisor.v1.Task
-	43, // 18: debvisor.v1.CreateSnapshotResponse.plan:type_name -> debvisor.v1.Plan
-	42, // 19: debvisor.v1.RevertSnapshotResponse.task:type_name -> debvisor.v1.Task
-	43, // 20: debvisor.v1.RevertSnapshotResponse.plan:type_name -> debvisor.v1.Plan
-	42, // 21: debvisor.v1.DeleteSnapshotResponse.task:type_name -> debvisor.v1.Task
-	43, // 22: debvisor.v1.DeleteSnapshotResponse.plan:type_name -> debvisor.v1.Plan
-	42, // 23: debvisor.v1.PruneSnapshotsResponse.tasks:type_name -> debvisor.v1.Task
-	43, // 24: debvisor.v1.PruneSnapshotsResponse.plan:type_name -> debvisor.v1.Plan
-	2,  // 25: debvisor.v1.GetVolumeResponse.volume:type_name -> debvisor.v1.Volume
-	2,  // 26: debvisor.v1.ListVolumesResponse.items:type_name -> debvisor.v1.Volume
-	2,  // 27: debvisor.v1.CreateVolumeRequest.volume:type_name -> debvisor.v1.Volume
-	2,  // 28: debvisor.v1.CreateVolumeResponse.volume:type_name -> debvisor.v1.Volume
-	43, // 29: debvisor.v1.CreateVolumeResponse.plan:type_name -> debvisor.v1.Plan
-	2,  // 30: debvisor.v1.UpdateVolumeRequest.volume:type_name -> debvisor.v1.Volume
-	2,  // 31: debvisor.v1.UpdateVolumeResponse.volume:type_name -> debvisor.v1.Volume
-	43, // 32: debvisor.v1.UpdateVolumeResponse.plan:type_name -> debvisor.v1.Plan
-	43, // 33: debvisor.v1.DeleteVolumeResponse.plan:type_name -> debvisor.v1.Plan
-	42, // 34: debvisor.v1.MoveVolumeResponse.task:type_name -> debvisor.v1.Task
-	43, // 35: debvisor.v1.MoveVolumeResponse.plan:type_name -> debvisor.v1.Plan
-	38, // 36: debvisor.v1.CreateTemplateRequest.labels:type_name -> debvisor.v1.CreateTemplateRequest.LabelsEntry
-	42, // 37: debvisor.v1.CreateTemplateResponse.task:type_name -> debvisor.v1.Task
-	43, // 38: debvisor.v1.CreateTemplateResponse.plan:type_name -> debvisor.v1.Plan
-	39, // 39: debvisor.v1.CloneTemplateRequest.labels:type_name -> debvisor.v1.CloneTemplateRequest.LabelsEntry
-	2,  // 40: debvisor.v1.CloneTemplateResponse.volume:type_name -> debvisor.v1.Volume
-	43, // 41: debvisor.v1.CloneTemplateResponse.plan:type_name -> debvisor.v1.Plan
-	3,  // 42: debvisor.v1.ReplicationStatusResponse.items:type_name -> debvisor.v1.Replica
-	7,  // 43: debvisor.v1.StorageService.ListSnapshots:input_type -> debvisor.v1.ListSnapshotsRequest
-	9,  // 44: debvisor.v1.StorageService.CreateSnapshot:input_type -> debvisor.v1.CreateSnapshotRequest
-	11, // 45: debvisor.v1.StorageService.RevertSnapshot:input_type -> debvisor.v1.RevertSnapshotRequest
-	13, // 46: debvisor.v1.StorageService.DeleteSnapshot:input_type -> debvisor.v1.DeleteSnapshotRequest
-	15, // 47: debvisor.v1.StorageService.PruneSnapshots:input_type -> debvisor.v1.PruneSnapshotsRequest
-	17, // 48: debvisor.v1.StorageService.GetVolume:input_type -> debvisor.v1.GetVolumeRequest
-	19, // 49: debvisor.v1.StorageService.ListVolumes:input_type -> debvisor.v1.ListVolumesRequest
-	21, // 50: debvisor.v1.StorageService.CreateVolume:input_type -> debvisor.v1.CreateVolumeRequest
-	23, // 51: debvisor.v1.StorageService.UpdateVolume:input_type -> debvisor.v1.UpdateVolumeRequest
-	25, // 52: debvisor.v1.StorageService.DeleteVolume:input_type -> debvisor.v1.DeleteVolumeRequest
-	27, // 53: debvisor.v1.StorageService.MoveVolume:input_type -> debvisor.v1.MoveVolumeRequest
-	29, // 54: debvisor.v1.StorageService.CreateTemplate:input_type -> debvisor.v1.CreateTemplateRequest
-	31, // 55: debvisor.v1.StorageService.CloneTemplate:input_type -> debvisor.v1.CloneTemplateRequest
-	33, // 56: debvisor.v1.StorageService.ReplicationStatus:input_type -> debvisor.v1.ReplicationStatusRequest
-	8,  // 57: debvisor.v1.StorageService.ListSnapshots:output_type -> debvisor.v1.ListSnapshotsResponse
-	10, // 58: debvisor.v1.StorageService.CreateSnapshot:output_type -> debvisor.v1.CreateSnapshotResponse
-	12, // 59: debvisor.v1.StorageService.RevertSnapshot:output_type -> debvisor.v1.RevertSnapshotResponse
-	14, // 60: debvisor.v1.StorageService.DeleteSnapshot:output_type -> debvisor.v1.DeleteSnapshotResponse
-	16, // 61: debvisor.v1.StorageService.PruneSnapshots:output_type -> debvisor.v1.PruneSnapshotsResponse
-	18, // 62: debvisor.v1.StorageService.GetVolume:output_type -> debvisor.v1.GetVolumeResponse
-	20, // 63: debvisor.v1.StorageService.ListVolumes:output_type -> debvisor.v1.ListVolumesResponse
-	22, // 64: debvisor.v1.StorageService.CreateVolume:output_type -> debvisor.v1.CreateVolumeResponse
-	24, // 65: debvisor.v1.StorageService.UpdateVolume:output_type -> debvisor.v1.UpdateVolumeResponse
-	26, // 66: debvisor.v1.StorageService.DeleteVolume:output_type -> debvisor.v1.DeleteVolumeResponse
-	28, // 67: debvisor.v1.StorageService.MoveVolume:output_type -> debvisor.v1.MoveVolumeResponse
-	30, // 68: debvisor.v1.StorageService.CreateTemplate:output_type -> debvisor.v1.CreateTemplateResponse
-	32, // 69: debvisor.v1.StorageService.CloneTemplate:output_type -> debvisor.v1.CloneTemplateResponse
-	34, // 70: debvisor.v1.StorageService.ReplicationStatus:output_type -> debvisor.v1.ReplicationStatusResponse
-	57, // [57:71] is the sub-list for method output_type
-	43, // [43:57] is the sub-list for method input_type
-	43, // [43:43] is the sub-list for extension type_name
-	43, // [43:43] is the sub-list for extension extendee
-	0,  // [0:43] is the sub-list for field type_name
+	42, // 6: debvisor.v1.Snapshot.definition:type_name -> google.protobuf.Struct
+	37, // 7: debvisor.v1.Volume.labels:type_name -> debvisor.v1.Volume.LabelsEntry
+	41, // 8: debvisor.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
+	41, // 9: debvisor.v1.Volume.modified_at:type_name -> google.protobuf.Timestamp
+	3,  // 10: debvisor.v1.Volume.import:type_name -> debvisor.v1.VolumeImport
+	38, // 11: debvisor.v1.Replica.labels:type_name -> debvisor.v1.Replica.LabelsEntry
+	41, // 12: debvisor.v1.Replica.created_at:type_name -> google.protobuf.Timestamp
+	41, // 13: debvisor.v1.Replica.modified_at:type_name -> google.protobuf.Timestamp
+	5,  // 14: debvisor.v1.Replica.salvage:type_name -> debvisor.v1.Salvage
+	6,  // 15: debvisor.v1.Salvage.zeroed:type_name -> debvisor.v1.ByteRange
+	0,  // 16: debvisor.v1.ListSnapshotsResponse.items:type_name -> debvisor.v1.Snapshot
+	7,  // 17: debvisor.v1.CreateSnapshotRequest.snapshot:type_name -> debvisor.v1.SnapshotSpec
+	43, // 18: debvisor.v1.CreateSnapshotResponse.task:type_name -> debvisor.v1.Task
+	44, // 19: debvisor.v1.CreateSnapshotResponse.plan:type_name -> debvisor.v1.Plan
+	43, // 20: debvisor.v1.RevertSnapshotResponse.task:type_name -> debvisor.v1.Task
+	44, // 21: debvisor.v1.RevertSnapshotResponse.plan:type_name -> debvisor.v1.Plan
+	43, // 22: debvisor.v1.DeleteSnapshotResponse.task:type_name -> debvisor.v1.Task
+	44, // 23: debvisor.v1.DeleteSnapshotResponse.plan:type_name -> debvisor.v1.Plan
+	43, // 24: debvisor.v1.PruneSnapshotsResponse.tasks:type_name -> debvisor.v1.Task
+	44, // 25: debvisor.v1.PruneSnapshotsResponse.plan:type_name -> debvisor.v1.Plan
+	2,  // 26: debvisor.v1.GetVolumeResponse.volume:type_name -> debvisor.v1.Volume
+	2,  // 27: debvisor.v1.ListVolumesResponse.items:type_name -> debvisor.v1.Volume
+	2,  // 28: debvisor.v1.CreateVolumeRequest.volume:type_name -> debvisor.v1.Volume
+	2,  // 29: debvisor.v1.CreateVolumeResponse.volume:type_name -> debvisor.v1.Volume
+	44, // 30: debvisor.v1.CreateVolumeResponse.plan:type_name -> debvisor.v1.Plan
+	2,  // 31: debvisor.v1.UpdateVolumeRequest.volume:type_name -> debvisor.v1.Volume
+	2,  // 32: debvisor.v1.UpdateVolumeResponse.volume:type_name -> debvisor.v1.Volume
+	44, // 33: debvisor.v1.UpdateVolumeResponse.plan:type_name -> debvisor.v1.Plan
+	44, // 34: debvisor.v1.DeleteVolumeResponse.plan:type_name -> debvisor.v1.Plan
+	43, // 35: debvisor.v1.MoveVolumeResponse.task:type_name -> debvisor.v1.Task
+	44, // 36: debvisor.v1.MoveVolumeResponse.plan:type_name -> debvisor.v1.Plan
+	39, // 37: debvisor.v1.CreateTemplateRequest.labels:type_name -> debvisor.v1.CreateTemplateRequest.LabelsEntry
+	43, // 38: debvisor.v1.CreateTemplateResponse.task:type_name -> debvisor.v1.Task
+	44, // 39: debvisor.v1.CreateTemplateResponse.plan:type_name -> debvisor.v1.Plan
+	40, // 40: debvisor.v1.CloneTemplateRequest.labels:type_name -> debvisor.v1.CloneTemplateRequest.LabelsEntry
+	2,  // 41: debvisor.v1.CloneTemplateResponse.volume:type_name -> debvisor.v1.Volume
+	44, // 42: debvisor.v1.CloneTemplateResponse.plan:type_name -> debvisor.v1.Plan
+	4,  // 43: debvisor.v1.ReplicationStatusResponse.items:type_name -> debvisor.v1.Replica
+	8,  // 44: debvisor.v1.StorageService.ListSnapshots:input_type -> debvisor.v1.ListSnapshotsRequest
+	10, // 45: debvisor.v1.StorageService.CreateSnapshot:input_type -> debvisor.v1.CreateSnapshotRequest
+	12, // 46: debvisor.v1.StorageService.RevertSnapshot:input_type -> debvisor.v1.RevertSnapshotRequest
+	14, // 47: debvisor.v1.StorageService.DeleteSnapshot:input_type -> debvisor.v1.DeleteSnapshotRequest
+	16, // 48: debvisor.v1.StorageService.PruneSnapshots:input_type -> debvisor.v1.PruneSnapshotsRequest
+	18, // 49: debvisor.v1.StorageService.GetVolume:input_type -> debvisor.v1.GetVolumeRequest
+	20, // 50: debvisor.v1.StorageService.ListVolumes:input_type -> debvisor.v1.ListVolumesRequest
+	22, // 51: debvisor.v1.StorageService.CreateVolume:input_type -> debvisor.v1.CreateVolumeRequest
+	24, // 52: debvisor.v1.StorageService.UpdateVolume:input_type -> debvisor.v1.UpdateVolumeRequest
+	26, // 53: debvisor.v1.StorageService.DeleteVolume:input_type -> debvisor.v1.DeleteVolumeRequest
+	28, // 54: debvisor.v1.StorageService.MoveVolume:input_type -> debvisor.v1.MoveVolumeRequest
+	30, // 55: debvisor.v1.StorageService.CreateTemplate:input_type -> debvisor.v1.CreateTemplateRequest
+	32, // 56: debvisor.v1.StorageService.CloneTemplate:input_type -> debvisor.v1.CloneTemplateRequest
+	34, // 57: debvisor.v1.StorageService.ReplicationStatus:input_type -> debvisor.v1.ReplicationStatusRequest
+	9,  // 58: debvisor.v1.StorageService.ListSnapshots:output_type -> debvisor.v1.ListSnapshotsResponse
+	11, // 59: debvisor.v1.StorageService.CreateSnapshot:output_type -> debvisor.v1.CreateSnapshotResponse
+	13, // 60: debvisor.v1.StorageService.RevertSnapshot:output_type -> debvisor.v1.RevertSnapshotResponse
+	15, // 61: debvisor.v1.StorageService.DeleteSnapshot:output_type -> debvisor.v1.DeleteSnapshotResponse
+	17, // 62: debvisor.v1.StorageService.PruneSnapshots:output_type -> debvisor.v1.PruneSnapshotsResponse
+	19, // 63: debvisor.v1.StorageService.GetVolume:output_type -> debvisor.v1.GetVolumeResponse
+	21, // 64: debvisor.v1.StorageService.ListVolumes:output_type -> debvisor.v1.ListVolumesResponse
+	23, // 65: debvisor.v1.StorageService.CreateVolume:output_type -> debvisor.v1.CreateVolumeResponse
+	25, // 66: debvisor.v1.StorageService.UpdateVolume:output_type -> debvisor.v1.UpdateVolumeResponse
+	27, // 67: debvisor.v1.StorageService.DeleteVolume:output_type -> debvisor.v1.DeleteVolumeResponse
+	29, // 68: debvisor.v1.StorageService.MoveVolume:output_type -> debvisor.v1.MoveVolumeResponse
+	31, // 69: debvisor.v1.StorageService.CreateTemplate:output_type -> debvisor.v1.CreateTemplateResponse
+	33, // 70: debvisor.v1.StorageService.CloneTemplate:output_type -> debvisor.v1.CloneTemplateResponse
+	35, // 71: debvisor.v1.StorageService.ReplicationStatus:output_type -> debvisor.v1.ReplicationStatusResponse
+	58, // [58:72] is the sub-list for method output_type
+	44, // [44:58] is the sub-list for method input_type
+	44, // [44:44] is the sub-list for extension type_name
+	44, // [44:44] is the sub-list for extension extendee
+	0,  // [0:44] is the sub-list for field type_name
 }
 
 func init() { file_debvisor_v1_storage_proto_init() }
@@ -3233,7 +3313,7 @@ func file_debvisor_v1_storage_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_debvisor_v1_storage_proto_rawDesc), len(file_debvisor_v1_storage_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   40,
+			NumMessages:   41,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -73,6 +73,10 @@ type VM struct {
 	HugePages            string                 `protobuf:"bytes,43,opt,name=huge_pages,json=hugePages,proto3" json:"huge_pages,omitempty"`
 	DedicatedCpus        bool                   `protobuf:"varint,44,opt,name=dedicated_cpus,json=dedicatedCpus,proto3" json:"dedicated_cpus,omitempty"`
 	NestedVirtualization bool                   `protobuf:"varint,45,opt,name=nested_virtualization,json=nestedVirtualization,proto3" json:"nested_virtualization,omitempty"`
+	MachineVersion       string                 `protobuf:"bytes,46,opt,name=machine_version,json=machineVersion,proto3" json:"machine_version,omitempty"`
+	ScsiController       string                 `protobuf:"bytes,47,opt,name=scsi_controller,json=scsiController,proto3" json:"scsi_controller,omitempty"`
+	Smbios               *SMBIOS                `protobuf:"bytes,48,opt,name=smbios,proto3" json:"smbios,omitempty"`
+	OvfProperties        []*OVFProperty         `protobuf:"bytes,49,rep,name=ovf_properties,json=ovfProperties,proto3" json:"ovf_properties,omitempty"`
 	unknownFields        protoimpl.UnknownFields
 	sizeCache            protoimpl.SizeCache
 }
@@ -422,6 +426,34 @@ func (x *VM) GetNestedVirtualization() bool {
 	return false
 }
 
+func (x *VM) GetMachineVersion() string {
+	if x != nil {
+		return x.MachineVersion
+	}
+	return ""
+}
+
+func (x *VM) GetScsiController() string {
+	if x != nil {
+		return x.ScsiController
+	}
+	return ""
+}
+
+func (x *VM) GetSmbios() *SMBIOS {
+	if x != nil {
+		return x.Smbios
+	}
+	return nil
+}
+
+func (x *VM) GetOvfProperties() []*OVFProperty {
+	if x != nil {
+		return x.OvfProperties
+	}
+	return nil
+}
+
 type CPUTopology struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Sockets       int32                  `protobuf:"varint,1,opt,name=sockets,proto3" json:"sockets,omitempty"`
@@ -563,6 +595,7 @@ type Disk struct {
 	ReadBytesPerSecondMax  int64                  `protobuf:"varint,17,opt,name=read_bytes_per_second_max,json=readBytesPerSecondMax,proto3" json:"read_bytes_per_second_max,omitempty"`
 	WriteBytesPerSecondMax int64                  `protobuf:"varint,18,opt,name=write_bytes_per_second_max,json=writeBytesPerSecondMax,proto3" json:"write_bytes_per_second_max,omitempty"`
 	ExcludeFromBackup      bool                   `protobuf:"varint,19,opt,name=exclude_from_backup,json=excludeFromBackup,proto3" json:"exclude_from_backup,omitempty"`
+	Wwn                    string                 `protobuf:"bytes,20,opt,name=wwn,proto3" json:"wwn,omitempty"`
 	unknownFields          protoimpl.UnknownFields
 	sizeCache              protoimpl.SizeCache
 }
@@ -730,6 +763,13 @@ func (x *Disk) GetExcludeFromBackup() bool {
 	return false
 }
 
+func (x *Disk) GetWwn() string {
+	if x != nil {
+		return x.Wwn
+	}
+	return ""
+}
+
 type CDROM struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -809,6 +849,7 @@ type NIC struct {
 	Mtu           int32                  `protobuf:"varint,7,opt,name=mtu,proto3" json:"mtu,omitempty"`
 	Link          string                 `protobuf:"bytes,8,opt,name=link,proto3" json:"link,omitempty"`
 	BootOrder     int32                  `protobuf:"varint,9,opt,name=boot_order,json=bootOrder,proto3" json:"boot_order,omitempty"`
+	PciSlot       int32                  `protobuf:"varint,10,opt,name=pci_slot,json=pciSlot,proto3" json:"pci_slot,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -902,6 +943,13 @@ func (x *NIC) GetLink() string {
 func (x *NIC) GetBootOrder() int32 {
 	if x != nil {
 		return x.BootOrder
+	}
+	return 0
+}
+
+func (x *NIC) GetPciSlot() int32 {
+	if x != nil {
+		return x.PciSlot
 	}
 	return 0
 }
@@ -2177,11 +2225,163 @@ func (x *DeleteVMResponse) GetPlan() *Plan {
 	return nil
 }
 
+type SMBIOS struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Uuid          string                 `protobuf:"bytes,1,opt,name=uuid,proto3" json:"uuid,omitempty"`
+	Serial        string                 `protobuf:"bytes,2,opt,name=serial,proto3" json:"serial,omitempty"`
+	Manufacturer  string                 `protobuf:"bytes,3,opt,name=manufacturer,proto3" json:"manufacturer,omitempty"`
+	Product       string                 `protobuf:"bytes,4,opt,name=product,proto3" json:"product,omitempty"`
+	Version       string                 `protobuf:"bytes,5,opt,name=version,proto3" json:"version,omitempty"`
+	Sku           string                 `protobuf:"bytes,6,opt,name=sku,proto3" json:"sku,omitempty"`
+	Family        string                 `protobuf:"bytes,7,opt,name=family,proto3" json:"family,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SMBIOS) Reset() {
+	*x = SMBIOS{}
+	mi := &file_debvisor_v1_vm_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SMBIOS) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SMBIOS) ProtoMessage() {}
+
+func (x *SMBIOS) ProtoReflect() protoreflect.Message {
+	mi := &file_debvisor_v1_vm_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SMBIOS.ProtoReflect.Descriptor instead.
+func (*SMBIOS) Descriptor() ([]byte, []int) {
+	return file_debvisor_v1_vm_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *SMBIOS) GetUuid() string {
+	if x != nil {
+		return x.Uuid
+	}
+	return ""
+}
+
+func (x *SMBIOS) GetSerial() string {
+	if x != nil {
+		return x.Serial
+	}
+	return ""
+}
+
+func (x *SMBIOS) GetManufacturer() string {
+	if x != nil {
+		return x.Manufacturer
+	}
+	return ""
+}
+
+func (x *SMBIOS) GetProduct() string {
+	if x != nil {
+		return x.Product
+	}
+	return ""
+}
+
+func (x *SMBIOS) GetVersion() string {
+	if x != nil {
+		return x.Version
+	}
+	return ""
+}
+
+func (x *SMBIOS) GetSku() string {
+	if x != nil {
+		return x.Sku
+	}
+	return ""
+}
+
+func (x *SMBIOS) GetFamily() string {
+	if x != nil {
+		return x.Family
+	}
+	return ""
+}
+
+type OVFProperty struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Key           string                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	Value         string                 `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
+	ValueSecret   string                 `protobuf:"bytes,3,opt,name=value_secret,json=valueSecret,proto3" json:"value_secret,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OVFProperty) Reset() {
+	*x = OVFProperty{}
+	mi := &file_debvisor_v1_vm_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OVFProperty) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OVFProperty) ProtoMessage() {}
+
+func (x *OVFProperty) ProtoReflect() protoreflect.Message {
+	mi := &file_debvisor_v1_vm_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OVFProperty.ProtoReflect.Descriptor instead.
+func (*OVFProperty) Descriptor() ([]byte, []int) {
+	return file_debvisor_v1_vm_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *OVFProperty) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *OVFProperty) GetValue() string {
+	if x != nil {
+		return x.Value
+	}
+	return ""
+}
+
+func (x *OVFProperty) GetValueSecret() string {
+	if x != nil {
+		return x.ValueSecret
+	}
+	return ""
+}
+
 var File_debvisor_v1_vm_proto protoreflect.FileDescriptor
 
 const file_debvisor_v1_vm_proto_rawDesc = "" +
 	"\n" +
-	"\x14debvisor/v1/vm.proto\x12\vdebvisor.v1\x1a\x18debvisor/v1/method.proto\x1a\x16debvisor/v1/task.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe8\f\n" +
+	"\x14debvisor/v1/vm.proto\x12\vdebvisor.v1\x1a\x18debvisor/v1/method.proto\x1a\x16debvisor/v1/task.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa8\x0e\n" +
 	"\x02VM\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -2233,7 +2433,11 @@ const file_debvisor_v1_vm_proto_rawDesc = "" +
 	"\n" +
 	"huge_pages\x18+ \x01(\tR\thugePages\x12%\n" +
 	"\x0ededicated_cpus\x18, \x01(\bR\rdedicatedCpus\x123\n" +
-	"\x15nested_virtualization\x18- \x01(\bR\x14nestedVirtualization\x1a9\n" +
+	"\x15nested_virtualization\x18- \x01(\bR\x14nestedVirtualization\x12'\n" +
+	"\x0fmachine_version\x18. \x01(\tR\x0emachineVersion\x12'\n" +
+	"\x0fscsi_controller\x18/ \x01(\tR\x0escsiController\x12+\n" +
+	"\x06smbios\x180 \x01(\v2\x13.debvisor.v1.SMBIOSR\x06smbios\x12?\n" +
+	"\x0eovf_properties\x181 \x03(\v2\x18.debvisor.v1.OVFPropertyR\rovfProperties\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"W\n" +
@@ -2245,7 +2449,7 @@ const file_debvisor_v1_vm_proto_rawDesc = "" +
 	"DirectBoot\x12\x16\n" +
 	"\x06kernel\x18\x01 \x01(\tR\x06kernel\x12\x16\n" +
 	"\x06initrd\x18\x02 \x01(\tR\x06initrd\x12\x12\n" +
-	"\x04args\x18\x03 \x01(\tR\x04args\"\xcb\x04\n" +
+	"\x04args\x18\x03 \x01(\tR\x04args\"\xdd\x04\n" +
 	"\x04Disk\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06volume\x18\x02 \x01(\tR\x06volume\x12\x12\n" +
@@ -2268,13 +2472,14 @@ const file_debvisor_v1_vm_proto_rawDesc = "" +
 	"\x0ewrite_iops_max\x18\x10 \x01(\x03R\fwriteIopsMax\x128\n" +
 	"\x19read_bytes_per_second_max\x18\x11 \x01(\x03R\x15readBytesPerSecondMax\x12:\n" +
 	"\x1awrite_bytes_per_second_max\x18\x12 \x01(\x03R\x16writeBytesPerSecondMax\x12.\n" +
-	"\x13exclude_from_backup\x18\x13 \x01(\bR\x11excludeFromBackup\"b\n" +
+	"\x13exclude_from_backup\x18\x13 \x01(\bR\x11excludeFromBackup\x12\x10\n" +
+	"\x03wwn\x18\x14 \x01(\tR\x03wwn\"b\n" +
 	"\x05CDROM\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05image\x18\x02 \x01(\tR\x05image\x12\x10\n" +
 	"\x03bus\x18\x03 \x01(\tR\x03bus\x12\x1d\n" +
 	"\n" +
-	"boot_order\x18\x04 \x01(\x05R\tbootOrder\"\xe7\x01\n" +
+	"boot_order\x18\x04 \x01(\x05R\tbootOrder\"\x82\x02\n" +
 	"\x03NIC\x12\x18\n" +
 	"\anetwork\x18\x01 \x01(\tR\anetwork\x12\x10\n" +
 	"\x03mac\x18\x02 \x01(\tR\x03mac\x12\x1c\n" +
@@ -2286,7 +2491,9 @@ const file_debvisor_v1_vm_proto_rawDesc = "" +
 	"\x03mtu\x18\a \x01(\x05R\x03mtu\x12\x12\n" +
 	"\x04link\x18\b \x01(\tR\x04link\x12\x1d\n" +
 	"\n" +
-	"boot_order\x18\t \x01(\x05R\tbootOrder\"\xc0\x02\n" +
+	"boot_order\x18\t \x01(\x05R\tbootOrder\x12\x19\n" +
+	"\bpci_slot\x18\n" +
+	" \x01(\x05R\apciSlot\"\xc0\x02\n" +
 	"\tCloudInit\x12\x1a\n" +
 	"\bhostname\x18\x01 \x01(\tR\bhostname\x120\n" +
 	"\x05users\x18\x02 \x03(\v2\x1a.debvisor.v1.CloudInitUserR\x05users\x12\x1a\n" +
@@ -2395,7 +2602,19 @@ const file_debvisor_v1_vm_proto_rawDesc = "" +
 	"\x04plan\x18\x04 \x01(\bR\x04plan\x12\x14\n" +
 	"\x05purge\x18\x05 \x01(\bR\x05purge\"9\n" +
 	"\x10DeleteVMResponse\x12%\n" +
-	"\x04plan\x18\x01 \x01(\v2\x11.debvisor.v1.PlanR\x04plan2\xd0\x05\n" +
+	"\x04plan\x18\x01 \x01(\v2\x11.debvisor.v1.PlanR\x04plan\"\xb6\x01\n" +
+	"\x06SMBIOS\x12\x12\n" +
+	"\x04uuid\x18\x01 \x01(\tR\x04uuid\x12\x16\n" +
+	"\x06serial\x18\x02 \x01(\tR\x06serial\x12\"\n" +
+	"\fmanufacturer\x18\x03 \x01(\tR\fmanufacturer\x12\x18\n" +
+	"\aproduct\x18\x04 \x01(\tR\aproduct\x12\x18\n" +
+	"\aversion\x18\x05 \x01(\tR\aversion\x12\x10\n" +
+	"\x03sku\x18\x06 \x01(\tR\x03sku\x12\x16\n" +
+	"\x06family\x18\a \x01(\tR\x06family\"X\n" +
+	"\vOVFProperty\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value\x12!\n" +
+	"\fvalue_secret\x18\x03 \x01(\tR\vvalueSecret2\xd0\x05\n" +
 	"\tVMService\x12i\n" +
 	"\aListVMs\x12\x1b.debvisor.v1.ListVMsRequest\x1a\x1c.debvisor.v1.ListVMsResponse\"#\xfa\xda\x18\x1f\n" +
 	"\x04list\x12\x02vm\x1a\x06tenant*\vGET /v1/vms\x12n\n" +
@@ -2422,7 +2641,7 @@ func file_debvisor_v1_vm_proto_rawDescGZIP() []byte {
 	return file_debvisor_v1_vm_proto_rawDescData
 }
 
-var file_debvisor_v1_vm_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
+var file_debvisor_v1_vm_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
 var file_debvisor_v1_vm_proto_goTypes = []any{
 	(*VM)(nil),                    // 0: debvisor.v1.VM
 	(*CPUTopology)(nil),           // 1: debvisor.v1.CPUTopology
@@ -2448,19 +2667,21 @@ var file_debvisor_v1_vm_proto_goTypes = []any{
 	(*StopVMResponse)(nil),        // 21: debvisor.v1.StopVMResponse
 	(*DeleteVMRequest)(nil),       // 22: debvisor.v1.DeleteVMRequest
 	(*DeleteVMResponse)(nil),      // 23: debvisor.v1.DeleteVMResponse
-	nil,                           // 24: debvisor.v1.VM.LabelsEntry
-	nil,                           // 25: debvisor.v1.Placement.NodesEntry
-	nil,                           // 26: debvisor.v1.Placement.AffinityEntry
-	nil,                           // 27: debvisor.v1.Placement.AntiAffinityEntry
-	(*timestamppb.Timestamp)(nil), // 28: google.protobuf.Timestamp
-	(*structpb.ListValue)(nil),    // 29: google.protobuf.ListValue
-	(*Plan)(nil),                  // 30: debvisor.v1.Plan
-	(*Task)(nil),                  // 31: debvisor.v1.Task
+	(*SMBIOS)(nil),                // 24: debvisor.v1.SMBIOS
+	(*OVFProperty)(nil),           // 25: debvisor.v1.OVFProperty
+	nil,                           // 26: debvisor.v1.VM.LabelsEntry
+	nil,                           // 27: debvisor.v1.Placement.NodesEntry
+	nil,                           // 28: debvisor.v1.Placement.AffinityEntry
+	nil,                           // 29: debvisor.v1.Placement.AntiAffinityEntry
+	(*timestamppb.Timestamp)(nil), // 30: google.protobuf.Timestamp
+	(*structpb.ListValue)(nil),    // 31: google.protobuf.ListValue
+	(*Plan)(nil),                  // 32: debvisor.v1.Plan
+	(*Task)(nil),                  // 33: debvisor.v1.Task
 }
 var file_debvisor_v1_vm_proto_depIdxs = []int32{
-	24, // 0: debvisor.v1.VM.labels:type_name -> debvisor.v1.VM.LabelsEntry
-	28, // 1: debvisor.v1.VM.created_at:type_name -> google.protobuf.Timestamp
-	28, // 2: debvisor.v1.VM.modified_at:type_name -> google.protobuf.Timestamp
+	26, // 0: debvisor.v1.VM.labels:type_name -> debvisor.v1.VM.LabelsEntry
+	30, // 1: debvisor.v1.VM.created_at:type_name -> google.protobuf.Timestamp
+	30, // 2: debvisor.v1.VM.modified_at:type_name -> google.protobuf.Timestamp
 	1,  // 3: debvisor.v1.VM.cpu_topology:type_name -> debvisor.v1.CPUTopology
 	2,  // 4: debvisor.v1.VM.boot:type_name -> debvisor.v1.DirectBoot
 	3,  // 5: debvisor.v1.VM.disks:type_name -> debvisor.v1.Disk
@@ -2470,40 +2691,42 @@ var file_debvisor_v1_vm_proto_depIdxs = []int32{
 	7,  // 9: debvisor.v1.VM.placement:type_name -> debvisor.v1.Placement
 	8,  // 10: debvisor.v1.VM.restart:type_name -> debvisor.v1.Restart
 	9,  // 11: debvisor.v1.VM.snapshots:type_name -> debvisor.v1.SnapshotSchedule
-	10, // 12: debvisor.v1.CloudInit.users:type_name -> debvisor.v1.CloudInitUser
-	11, // 13: debvisor.v1.CloudInit.files:type_name -> debvisor.v1.CloudInitFile
-	29, // 14: debvisor.v1.CloudInit.commands:type_name -> google.protobuf.ListValue
-	25, // 15: debvisor.v1.Placement.nodes:type_name -> debvisor.v1.Placement.NodesEntry
-	26, // 16: debvisor.v1.Placement.affinity:type_name -> debvisor.v1.Placement.AffinityEntry
-	27, // 17: debvisor.v1.Placement.anti_affinity:type_name -> debvisor.v1.Placement.AntiAffinityEntry
-	0,  // 18: debvisor.v1.ListVMsResponse.items:type_name -> debvisor.v1.VM
-	0,  // 19: debvisor.v1.GetVMResponse.vm:type_name -> debvisor.v1.VM
-	0,  // 20: debvisor.v1.CreateVMRequest.vm:type_name -> debvisor.v1.VM
-	0,  // 21: debvisor.v1.CreateVMResponse.vm:type_name -> debvisor.v1.VM
-	30, // 22: debvisor.v1.CreateVMResponse.plan:type_name -> debvisor.v1.Plan
-	0,  // 23: debvisor.v1.StartVMResponse.vm:type_name -> debvisor.v1.VM
-	30, // 24: debvisor.v1.StartVMResponse.plan:type_name -> debvisor.v1.Plan
-	0,  // 25: debvisor.v1.StopVMResponse.vm:type_name -> debvisor.v1.VM
-	31, // 26: debvisor.v1.StopVMResponse.task:type_name -> debvisor.v1.Task
-	30, // 27: debvisor.v1.StopVMResponse.plan:type_name -> debvisor.v1.Plan
-	30, // 28: debvisor.v1.DeleteVMResponse.plan:type_name -> debvisor.v1.Plan
-	12, // 29: debvisor.v1.VMService.ListVMs:input_type -> debvisor.v1.ListVMsRequest
-	14, // 30: debvisor.v1.VMService.GetVM:input_type -> debvisor.v1.GetVMRequest
-	16, // 31: debvisor.v1.VMService.CreateVM:input_type -> debvisor.v1.CreateVMRequest
-	18, // 32: debvisor.v1.VMService.StartVM:input_type -> debvisor.v1.StartVMRequest
-	20, // 33: debvisor.v1.VMService.StopVM:input_type -> debvisor.v1.StopVMRequest
-	22, // 34: debvisor.v1.VMService.DeleteVM:input_type -> debvisor.v1.DeleteVMRequest
-	13, // 35: debvisor.v1.VMService.ListVMs:output_type -> debvisor.v1.ListVMsResponse
-	15, // 36: debvisor.v1.VMService.GetVM:output_type -> debvisor.v1.GetVMResponse
-	17, // 37: debvisor.v1.VMService.CreateVM:output_type -> debvisor.v1.CreateVMResponse
-	19, // 38: debvisor.v1.VMService.StartVM:output_type -> debvisor.v1.StartVMResponse
-	21, // 39: debvisor.v1.VMService.StopVM:output_type -> debvisor.v1.StopVMResponse
-	23, // 40: debvisor.v1.VMService.DeleteVM:output_type -> debvisor.v1.DeleteVMResponse
-	35, // [35:41] is the sub-list for method output_type
-	29, // [29:35] is the sub-list for method input_type
-	29, // [29:29] is the sub-list for extension type_name
-	29, // [29:29] is the sub-list for extension extendee
-	0,  // [0:29] is the sub-list for field type_name
+	24, // 12: debvisor.v1.VM.smbios:type_name -> debvisor.v1.SMBIOS
+	25, // 13: debvisor.v1.VM.ovf_properties:type_name -> debvisor.v1.OVFProperty
+	10, // 14: debvisor.v1.CloudInit.users:type_name -> debvisor.v1.CloudInitUser
+	11, // 15: debvisor.v1.CloudInit.files:type_name -> debvisor.v1.CloudInitFile
+	31, // 16: debvisor.v1.CloudInit.commands:type_name -> google.protobuf.ListValue
+	27, // 17: debvisor.v1.Placement.nodes:type_name -> debvisor.v1.Placement.NodesEntry
+	28, // 18: debvisor.v1.Placement.affinity:type_name -> debvisor.v1.Placement.AffinityEntry
+	29, // 19: debvisor.v1.Placement.anti_affinity:type_name -> debvisor.v1.Placement.AntiAffinityEntry
+	0,  // 20: debvisor.v1.ListVMsResponse.items:type_name -> debvisor.v1.VM
+	0,  // 21: debvisor.v1.GetVMResponse.vm:type_name -> debvisor.v1.VM
+	0,  // 22: debvisor.v1.CreateVMRequest.vm:type_name -> debvisor.v1.VM
+	0,  // 23: debvisor.v1.CreateVMResponse.vm:type_name -> debvisor.v1.VM
+	32, // 24: debvisor.v1.CreateVMResponse.plan:type_name -> debvisor.v1.Plan
+	0,  // 25: debvisor.v1.StartVMResponse.vm:type_name -> debvisor.v1.VM
+	32, // 26: debvisor.v1.StartVMResponse.plan:type_name -> debvisor.v1.Plan
+	0,  // 27: debvisor.v1.StopVMResponse.vm:type_name -> debvisor.v1.VM
+	33, // 28: debvisor.v1.StopVMResponse.task:type_name -> debvisor.v1.Task
+	32, // 29: debvisor.v1.StopVMResponse.plan:type_name -> debvisor.v1.Plan
+	32, // 30: debvisor.v1.DeleteVMResponse.plan:type_name -> debvisor.v1.Plan
+	12, // 31: debvisor.v1.VMService.ListVMs:input_type -> debvisor.v1.ListVMsRequest
+	14, // 32: debvisor.v1.VMService.GetVM:input_type -> debvisor.v1.GetVMRequest
+	16, // 33: debvisor.v1.VMService.CreateVM:input_type -> debvisor.v1.CreateVMRequest
+	18, // 34: debvisor.v1.VMService.StartVM:input_type -> debvisor.v1.StartVMRequest
+	20, // 35: debvisor.v1.VMService.StopVM:input_type -> debvisor.v1.StopVMRequest
+	22, // 36: debvisor.v1.VMService.DeleteVM:input_type -> debvisor.v1.DeleteVMRequest
+	13, // 37: debvisor.v1.VMService.ListVMs:output_type -> debvisor.v1.ListVMsResponse
+	15, // 38: debvisor.v1.VMService.GetVM:output_type -> debvisor.v1.GetVMResponse
+	17, // 39: debvisor.v1.VMService.CreateVM:output_type -> debvisor.v1.CreateVMResponse
+	19, // 40: debvisor.v1.VMService.StartVM:output_type -> debvisor.v1.StartVMResponse
+	21, // 41: debvisor.v1.VMService.StopVM:output_type -> debvisor.v1.StopVMResponse
+	23, // 42: debvisor.v1.VMService.DeleteVM:output_type -> debvisor.v1.DeleteVMResponse
+	37, // [37:43] is the sub-list for method output_type
+	31, // [31:37] is the sub-list for method input_type
+	31, // [31:31] is the sub-list for extension type_name
+	31, // [31:31] is the sub-list for extension extendee
+	0,  // [0:31] is the sub-list for field type_name
 }
 
 func init() { file_debvisor_v1_vm_proto_init() }
@@ -2519,7 +2742,7 @@ func file_debvisor_v1_vm_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_debvisor_v1_vm_proto_rawDesc), len(file_debvisor_v1_vm_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   28,
+			NumMessages:   30,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
