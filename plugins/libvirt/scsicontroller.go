@@ -16,11 +16,10 @@ var emulatedSCSIModels = map[string]string{api.SCSILSI: "lsilogic", api.SCSIMega
 func (d *domainXML) moveToEmulatedSCSI(at *addressXML, model string) {
 	n := at.Unit
 	at.Controller = 1
-	switch model {
-	case api.SCSILSI:
+	if model == api.SCSILSI {
 		at.Controller += n / lsiDisks
 		at.Unit = n % lsiDisks
-	case api.SCSIPVSCSI: // it has one LUN for each target
+	} else { // the guest finds only the first LUN of a target
 		at.Target = strconv.Itoa(n)
 		at.Unit = 0
 	}
