@@ -83,6 +83,7 @@ func haveGuestsOfOthers(t *testing.T, n *harness.Node) {
 func takeInElsewhere(t *testing.T, export string) {
 	t.Helper()
 	to, again := harness.Single(t), filepath.Join(t.TempDir(), "again")
+	to.Must("plan", "-f", filepath.Join(export, "vm.hcl"))
 	to.Must("vm", "import", export)
 	to.Must("vm", "start", "web")
 	contains(t, to.Must("vm", "list"), "web", "running", "node1")

@@ -151,17 +151,22 @@ func convertDisk(ctx context.Context, work, raw string, g Guest) error {
 
 // unpackDebian unpacks the kernel, busybox and the guest's agent.
 func unpackDebian(ctx context.Context, work string) (string, error) {
+	return unpackKernel(ctx, work, "linux-image-cloud-amd64", "busybox-static", "qemu-guest-agent")
+}
+
+// unpackKernel unpacks the kernel of a metapackage, and more packages.
+func unpackKernel(ctx context.Context, work, kernel string, more ...string) (string, error) {
 	return unpackPackages(ctx, work, func() ([]string, error) {
-		out, err := exec.CommandContext(ctx, "apt-cache", "depends", "--no-recommends", "--no-suggests", "linux-image-cloud-amd64").Output()
+		out, err := exec.CommandContext(ctx, "apt-cache", "depends", "--no-recommends", "--no-suggests", kernel).Output()
 		if err != nil {
-			return nil, fmt.Errorf("look up the cloud kernel: %w", err)
+			return nil, fmt.Errorf("look up %s: %w", kernel, err)
 		}
 		for line := range strings.Lines(string(out)) {
 			if _, name, ok := strings.Cut(line, "Depends: linux-image-"); ok {
-				return []string{"linux-image-" + strings.TrimSpace(name), "busybox-static", "qemu-guest-agent"}, nil
+				return append([]string{"linux-image-" + strings.TrimSpace(name)}, more...), nil
 			}
 		}
-		return nil, errors.New("the package linux-image-cloud-amd64 names no kernel")
+		return nil, fmt.Errorf("the package %s names no kernel", kernel)
 	})
 }
 

@@ -17,7 +17,11 @@ func (a *archive) zfs(b base) error {
 		return fmt.Errorf("%w: run make setup-zfs", err)
 	}
 	maps.Copy(b.modules, modules)
-	names := []string{"sbin/zfs", "sbin/zpool", "bin/udevadm", "lib/udev/zvol_id", "lib/udev/rules.d/60-zvol.rules"}
+	return a.unpacked(root, "sbin/zfs", "sbin/zpool", "bin/udevadm", "lib/udev/zvol_id", "lib/udev/rules.d/60-zvol.rules")
+}
+
+// unpacked adds files of packages that are unpacked below root, with the libraries of programs.
+func (a *archive) unpacked(root string, names ...string) error {
 	for _, name := range names {
 		from := filepath.Join(root, name)
 		if _, err := os.Stat(from); err != nil {

@@ -161,3 +161,15 @@ func FuzzImageFile(f *testing.F) {
 		}
 	})
 }
+
+func TestAWholeVMIsSentToTheImporter(t *testing.T) {
+	t.Parallel()
+	for _, content := range []string{
+		tarred(t, "vm.ovf"), `<Envelope xmlns="http://schemas.dmtf.org/ovf/envelope/1"/>`, "virtualHW.version = \"19\"\n",
+		at(0, "VMA\x00"), zstded(t, at(0, "VMA\x00")), at(0, "\x89LZO\x00"), "memory: 512\nostype: l26\n",
+	} {
+		if _, err := imagefile.Open(strings.NewReader(content)); err == nil || !strings.Contains(api.AsError(err).Next, "vm import") {
+			t.Errorf("%.20q: %v", content, err)
+		}
+	}
+}

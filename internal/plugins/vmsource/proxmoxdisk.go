@@ -255,7 +255,7 @@ func (p *proxmox) findVolume(key string) (string, error) {
 		if other == "" {
 			return found[0], nil
 		}
-		problem = fmt.Sprintf("and %s could both be %s", other, found[0])
+		problem = fmt.Sprintf("would get the file of disk %s, %s", other, found[0])
 	case strings.HasPrefix(p.volumeOf[key], "/"):
 		problem = "is a path on the Proxmox VE host"
 	}

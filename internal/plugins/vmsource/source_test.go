@@ -127,7 +127,7 @@ func TestBadSourcesAreRefused(t *testing.T) {
 		{with("a.mf", "SHA256(disk1.vmdk)= 00"), "does not match its SHA256"},
 		{with("a.mf", fmt.Sprintf("SHA256(a.ovf)= %x", sha256.Sum256([]byte(ovf)))), "not listed in the manifest"},
 		{with("renamed.MF", "SHA256(disk1.vmdk)= 00"), "does not match its SHA256"},
-		{"scsi0: a:vm-1-disk-9\nscsi1: cloudinit-tank:vm-1-disk-9\n", "would get the file of disk scsi0"},
+		{"scsi0: a:vm-1-disk-9\nscsi1: cloudinit-tank:vm-1-disk-9\n", "would get the file of disk scsi1"},
 		{with("a.mf", "SHA256(other)= 00"), "other is missing"},
 		{with("a.mf", "MD5(disk1.vmdk)= 00"), "invalid line 1"},
 		{edited(`"disk1.vmdk"`, `"../disk1.vmdk"`), "outside the package"},
