@@ -39,14 +39,15 @@ type File struct {
 func (f *File) Reader() *io.SectionReader { return io.NewSectionReader(f, 0, f.Size()) }
 
 func (f *File) text() (string, error) {
-	raw, err := io.ReadAll(io.LimitReader(f.Reader(), DescriptorBytesMax+1))
-	if err == nil && len(raw) > DescriptorBytesMax {
+	if f.Size() > DescriptorBytesMax {
 		return "", refuse(f.Name, "is not an OVA, or a descriptor of at most %s", api.FormatSize(DescriptorBytesMax)).
-			Do("unpack a compressed OVA first; to import a disk, use debvisor image create --file")
+			Do("unpack a compressed OVA first; to import a disk, run debvisor volume import NAME --file FILE")
 	}
-	if err == nil {
-		raw, err = api.DecodeText(raw)
+	raw, err := f.head(DescriptorBytesMax)
+	if err != nil {
+		return "", err
 	}
+	raw, err = api.DecodeText(raw)
 	if err != nil {
 		return "", about(f.Name, err)
 	}

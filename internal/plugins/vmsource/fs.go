@@ -66,7 +66,7 @@ func (d *folder) open(name string) (*File, error) {
 		return f, nil
 	}
 	if !d.has(name) {
-		return nil, refuse(name, "is missing from the source").Do("copy or export the VM again, with all its files")
+		return nil, missingFile(name)
 	}
 	content, err := d.fs.Open(name)
 	if err != nil {
@@ -78,18 +78,39 @@ func (d *folder) open(name string) (*File, error) {
 
 // beside opens a file that another one refers to.
 func (d *folder) beside(from *File, reference string) (*File, error) {
-	name, err := localName(reference)
+	name, err := d.resolve(from, reference)
 	if err != nil {
 		return nil, err
 	}
-	return d.open(path.Join(path.Dir(from.Name), name))
+	return d.open(name)
+}
+
+// resolve returns the name of a file that another one refers to. Its case may differ, as it may on Windows and macOS.
+func (d *folder) resolve(from *File, reference string) (string, error) {
+	name, err := localName(reference)
+	if err != nil {
+		return "", err
+	}
+	name = path.Join(path.Dir(from.Name), name)
+	if d.has(name) {
+		return name, nil
+	}
+	similar := slices.DeleteFunc(slices.Clone(d.names), func(other string) bool { return !strings.EqualFold(other, name) })
+	if len(similar) != 1 {
+		return "", missingFile(name)
+	}
+	return similar[0], nil
+}
+
+func missingFile(name string) error {
+	return refuse(name, "is missing from the source").Do("copy or export the VM again, with all its files")
 }
 
 // localName cleans a name from a package, and refuses one that leaves it.
 func localName(name string) (string, error) {
 	cleaned := path.Clean(name)
 	if !fs.ValidPath(cleaned) || strings.Contains(name, `\`) || strings.Contains(name, "://") {
-		return "", refuse(name, "is a path outside the package")
+		return "", refuse(name, "is a path outside the package").Do("copy the file next to the one that refers to it, and refer to it by its name")
 	}
 	return cleaned, nil
 }

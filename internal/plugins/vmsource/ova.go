@@ -8,31 +8,51 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/debvisor/debvisor/api"
 )
 
 // MembersMax limits the files of an OVA, and the lines of a manifest.
-const MembersMax = 256
+const MembersMax = 1024
 
-// finder opens a file of a package by its cleaned name.
-type finder func(name string) (*File, error)
+const memberNameMax = 1024 // bytes
+
+// tarSource remembers an error of the file, which is no damage of the archive.
+type tarSource struct {
+	*io.SectionReader
+	err error
+}
+
+func (t *tarSource) Read(p []byte) (int, error) {
+	n, err := t.SectionReader.Read(p)
+	if err != nil && err != io.EOF { //nolint:errorlint // a wrapped EOF is that of a connection
+		t.err = err
+	}
+	return n, err
+}
 
 // readOVA indexes the members of a tar archive.
-func (s *Source) readOVA(archive *File) error {
+func (s *Source) readOVA(archive *File, o Options) error {
 	members := MapFS{}
 	var descriptors []string
-	r := archive.Reader()
+	r := &tarSource{SectionReader: archive.Reader()}
 	entries := tar.NewReader(r)
 	for count := 0; ; count++ {
 		h, err := entries.Next()
+		if r.err != nil {
+			return about(archive.Name, r.err)
+		}
 		if errors.Is(err, io.EOF) {
 			break
 		} else if err != nil {
 			return refuse(archive.Name, "is damaged or incomplete: %v", err).Do("copy or export it again")
 		}
-		name, err := localName(h.Name)
+		name, err := localName(strings.Clone(h.Name)) // h.Name may be a part of a large header
 		switch {
 		case err != nil:
 			return err
+		case len(name) > memberNameMax:
+			return refuse(name, "is too long for the name of a file")
 		case count == MembersMax:
 			return refuse(archive.Name, "has too many files").Allow("at most %d", MembersMax)
 		case h.Typeflag == tar.TypeDir, h.Typeflag == tar.TypeXGlobalHeader, strings.HasPrefix(path.Base(name), "._"): // macOS attributes
@@ -62,23 +82,29 @@ func (s *Source) readOVA(archive *File) error {
 			manifest = name
 		}
 	}
-	return s.readPackage(descriptor, manifest)
+	return s.readPackage(descriptor, manifest, o)
 }
 
-func (s *Source) readPackage(descriptor *File, manifestName string) error {
-	need := func(name string) (*File, error) { return s.folder.beside(descriptor, name) }
-	if err := s.readOVF(descriptor, need); err != nil {
-		return err
-	}
-	if !s.folder.has(manifestName) {
-		s.Note(Kept, "package", "not verified, because it has no manifest")
-		return nil
-	}
-	manifest, err := s.folder.open(manifestName)
+func (s *Source) readPackage(descriptor *File, manifestName string, options Options) error {
+	o, err := s.readOVF(descriptor, options)
 	if err != nil {
 		return err
 	}
-	return s.readManifest(manifest, need)
+	i := slices.IndexFunc(s.folder.names, func(name string) bool { return strings.EqualFold(name, manifestName) })
+	if i < 0 {
+		s.Note(Kept, "package", "not verified, because it has no manifest")
+		s.noteUnusedFiles()
+		return nil
+	}
+	manifest, err := s.folder.open(s.folder.names[i])
+	if err != nil {
+		return err
+	}
+	s.noteUnusedFiles()
+	if err := o.readManifest(manifest); err != nil {
+		return err
+	}
+	return s.verifyListed(s.ctx, DescriptorBytesMax)
 }
 
 func manifestOf(descriptor string) string {
@@ -88,12 +114,12 @@ func manifestOf(descriptor string) string {
 var manifestLine = regexp.MustCompile(`(?i)^(SHA1|SHA2?-?256|SHA2?-?512) ?\((.+)\) ?= ?([0-9a-f]+)$`)
 
 // readManifest records the checksums of the package's files (DSP0243, section 5.1).
-func (s *Source) readManifest(manifest *File, need finder) error {
+func (o *ovf) readManifest(manifest *File) error {
 	text, err := manifest.text()
 	if err != nil {
 		return err
 	}
-	for i, line := range strings.Split(text, "\n") {
+	for i, line := range strings.SplitN(api.UnixLines(text), "\n", MembersMax+1) {
 		if line = strings.TrimSpace(line); line == "" {
 			continue
 		}
@@ -101,20 +127,54 @@ func (s *Source) readManifest(manifest *File, need finder) error {
 		if m == nil || i >= MembersMax {
 			return refuse(manifest.Name, "has an invalid line %d", i+1).Allow("up to %d lines such as SHA256(FILE)= CHECKSUM", MembersMax)
 		}
-		f, err := need(m[2])
+		files, err := o.listedFiles(m[2])
 		if err != nil {
 			return err
 		}
-		if slices.Contains(s.listed, f) {
-			return refuse(f.Name, "is listed twice in the manifest")
+		for _, f := range files {
+			if f.digest != "" {
+				return refuse(f.Name, "is listed twice in the manifest")
+			}
+			o.expect(f, strings.NewReplacer("2-", "", "-", "").Replace(strings.ToUpper(m[1])), m[3])
 		}
-		f.algorithm, f.digest = strings.NewReplacer("2-", "", "-", "").Replace(strings.ToUpper(m[1])), strings.ToLower(m[3])
-		s.listed = append(s.listed, f)
 	}
-	for _, d := range s.VM.Disks {
-		if f := s.Files[d.Name]; f != nil && f.digest == "" {
+	for _, d := range o.VM.Disks {
+		if f := o.Files[d.Name].unlisted(); f != nil {
 			return refuse(f.Name, "is not listed in the manifest").Do("copy or export the package again")
 		}
+	}
+	return nil
+}
+
+// listedFiles returns the files that a line of the manifest applies to: none if it belongs to another VM.
+func (o *ovf) listedFiles(reference string) (joined []*File, err error) {
+	for _, f := range o.Files {
+		if f.chunks != nil && f.Name == path.Join(path.Dir(o.descriptor.Name), reference) {
+			joined = append(joined, f)
+		}
+	}
+	name, err := o.resolveURL(reference)
+	if joined != nil || o.several && o.folder.opened[name] == nil {
+		return joined, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	f, err := o.folder.open(name)
+	return []*File{f}, err
+}
+
+// unlisted returns a file with data of this disk that has no checksum, or nil.
+func (f *File) unlisted() *File {
+	if f == nil || f.digest == "" && f.chunks == nil {
+		return f
+	}
+	parts := f.parts
+	if f.digest == "" {
+		parts = slices.Concat(parts, f.chunks)
+	}
+	if i := slices.IndexFunc(parts, func(part *File) bool { return part.digest == "" }); i >= 0 {
+		return parts[i]
 	}
 	return nil
 }

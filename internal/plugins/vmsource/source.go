@@ -1,13 +1,10 @@
-// Package vmsource reads the VMs of other hypervisors: OVA and OVF packages, and Proxmox VE configuration files. It
-// unpacks nothing and writes no file; disks are read where they are.
+// Package vmsource reads the VMs of other hypervisors: OVA and OVF packages, VMware directories, and Proxmox VE backups and
+// configuration files. It sees them only through an FS, and reports every setting and file that it does not use.
 package vmsource
 
 import (
-	"bytes"
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
@@ -64,8 +61,8 @@ type Source struct {
 	Networks []Network        // in the order of VM.NICs
 	Findings []Finding
 
-	UEFIVariables, TPMState *File  // nil if the source has none; see File.Bytes
-	OVFEnvironment          string // the document that gives the guest its OVF properties; it may contain passwords
+	UEFIVariables, TPMState *File             // nil if the source has none; see File.Bytes
+	Passwords               map[string]string // the secret OVF properties by key, which are not in VM.OVFProperties
 
 	ctx      context.Context // of Open
 	folder   *folder
@@ -79,7 +76,8 @@ func newSource(ctx context.Context, files FS) (*Source, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Source{VM: api.VM{Power: api.PowerOff, Firmware: "bios", CPUs: 1}, Files: map[string]*File{}, ctx: ctx, folder: d}, nil
+	vm := api.VM{Power: api.PowerOff, Firmware: "bios", CPUs: 1}
+	return &Source{VM: vm, Passwords: map[string]string{}, Files: map[string]*File{}, ctx: ctx, folder: d}, nil
 }
 
 // Open reads the VM in the named file, whose content decides the format. Without a name, it looks for the only such file.
@@ -113,6 +111,9 @@ func OpenDisks(ctx context.Context, files FS, disks ...DiskFile) (*Source, error
 	for _, d := range disks {
 		f, err := s.folder.open(d.File)
 		if err != nil {
+			return nil, err
+		}
+		if err := s.folder.checkNoSnapshot(f); err != nil {
 			return nil, err
 		}
 		f.Format = d.Format
@@ -159,43 +160,6 @@ func (s *Source) inspect(f *File) error {
 	return nil
 }
 
-func (s *Source) read(path string, o Options) error {
-	f, err := s.folder.open(path)
-	if err != nil {
-		return err
-	}
-	head := make([]byte, 512)
-	if _, err := f.ReadAt(head, 0); err != nil && !errors.Is(err, io.EOF) {
-		return fmt.Errorf("read %s: %w", path, err)
-	}
-	isTar, text := bytes.HasPrefix(head[257:], []byte("ustar")), ""
-	switch {
-	case bytes.HasPrefix(head, []byte("VMA\x00")), strings.Contains(path, ".vma."):
-		archive, err := disk.OpenArchive(s.ctx, f.Name, f.Content)
-		if err != nil {
-			return err
-		}
-		return s.readBackup(f, archive, o)
-	case !isTar && bytes.IndexByte(head[:min(f.Size(), 512)], 0) >= 0 && head[0] < 0xfe && head[0] != 0x1f: // not UTF-16 or gzip
-		return refuse(path, "is not an OVA, OVF or Proxmox VE configuration").
-			Do("to import a disk, run debvisor image create NAME --file FILE, then debvisor vm create NAME --image NAME")
-	case !isTar:
-		if text, err = f.text(); err != nil {
-			return err
-		}
-	}
-	isOVF := strings.HasPrefix(strings.TrimSpace(text), "<")
-	switch {
-	case !isTar && !isOVF:
-		return s.readProxmox(path, text, o)
-	case len(o.Disks) > 0:
-		return refuse(path, "is an OVF package, which names its own disks").Do("omit --disk and --disk-dir")
-	case isTar:
-		return s.readOVA(f)
-	}
-	return s.readPackage(f, manifestOf(path))
-}
-
 func refuse(file, format string, args ...any) *api.Error {
 	return api.Errorf(api.CodeInvalid, "%s %s", api.CleanText(file, 255), fmt.Sprintf(format, args...))
 }
@@ -223,9 +187,9 @@ func Name(text string) string {
 }
 
 func (s *Source) describe(text string) {
-	lines := strings.Split(api.UnixLines(strings.TrimSpace(text)), "\n")
+	lines := strings.SplitN(api.UnixLines(strings.TrimSpace(text)), "\n", api.TextLengthMax+2)
 	for i := range lines {
-		lines[i] = api.CleanText(lines[i], api.TextLengthMax)
+		lines[i] = api.CleanText(lines[i], 2*api.TextLengthMax)
 	}
 	if s.VM.Description = strings.Join(lines, "\n"); len(s.VM.Description) > api.TextLengthMax {
 		s.VM.Description = strings.ToValidUTF8(s.VM.Description[:api.TextLengthMax], "")

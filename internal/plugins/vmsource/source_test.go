@@ -135,13 +135,16 @@ func TestBadSourcesAreRefused(t *testing.T) {
 		{edited(`"disk1.vmdk"`, `"file:///disk1.vmdk"`), "outside the package"},
 		{edited("<Envelope", `<!DOCTYPE x [<!ENTITY a "b">]><Envelope`), "XML entities"},
 		{edited(`capacity="16"`, `capacity="18000000000000000000"`), "too large when unpacked"},
-		{edited(`populatedSize="65536"`, `populatedSize="9000000000000"`), "too large when unpacked"},
+		{edited(`capacity="16"`, `capacity="17"`), "the descriptor states"},
+		{edited(`capacity="16"`, `capacity="8"`), "the descriptor states"},
+		{edited(`ovf:id="file1"`, `ovf:id="file1" ovf:size="99999"`), "the descriptor states 99999"},
+		{edited("<Name>", strings.Repeat("<a>", 40)), "too many elements"},
 		{edited("2^20", "bit"), "invalid size"},
 		{edited("ovf:/disk/vmdisk1", "ovf:/disk/gone"), "unknown disk"},
 		{ova(t, "a.ovf", ovf, "disk1.vmdk", vmdk(1<<60)), "unpacks to"},
 		{ova(t, "a.ovf", ovf, "disk1.vmdk", "# Disk DescriptorFile\n"), "refers to other files"},
 		{ova(t, "a.ovf", ovf), "disk1.vmdk is missing"},
-		{"\x1f\x8b\x08", "unpack it first"},
+		{"\x1f\x8b\x08", "damaged or incomplete"},
 		{"", "describes no VM"},
 		{disk, "to import a disk"},
 		{"bios: OVMF\n", "invalid bios"},
@@ -159,7 +162,7 @@ func TestBadSourcesAreRefused(t *testing.T) {
 }
 
 func FuzzOpen(f *testing.F) {
-	for _, name := range []string{"vmware.ovf", "virtualbox.ovf", "100.conf"} {
+	for _, name := range []string{"vmware.ovf", "virtualbox.ovf", "100.conf", "web.vmx", "appliances.ovf"} {
 		f.Add(sample(f, name))
 		f.Add(ova(f, name, sample(f, name), "disk1.vmdk", vmdk(16<<20)))
 	}

@@ -21,6 +21,9 @@ type backup struct {
 
 func (s *Source) readBackup(f *File, archive *disk.Archive, o Options) error {
 	const configuration = "qemu-server.conf"
+	if err := o.checkWithoutOVF(f.Name); err != nil {
+		return err
+	}
 	s.backup = &backup{Archive: archive, file: f, disks: map[int]string{}, states: map[int]*File{}}
 	s.archived = map[string]*File{}
 	var total float64
