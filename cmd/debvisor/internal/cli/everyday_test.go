@@ -125,7 +125,8 @@ func TestImportOfAnOVAAndAProxmoxVM(t *testing.T) {
 	}
 	content := bytes.Repeat([]byte("\x01disk\x02\x03\x04"), 2<<20/8)
 	writeIn(t, dir, "vm-100-disk-0", string(content))
-	pack := exec.Command("sh", "-ec", `qemu-img convert -f raw -O vmdk -o subformat=streamOptimized vm-100-disk-0 disk1.vmdk
+	pack := exec.Command("sh", "-ec", `cp vm-100-disk-0 padded; truncate -s 16M padded
+		qemu-img convert -f raw -O vmdk -o subformat=streamOptimized padded disk1.vmdk
 		tar -cf good.ova virtualbox.ovf disk1.vmdk; truncate -s 66000 disk1.vmdk; tar -cf cut.ova virtualbox.ovf disk1.vmdk`)
 	pack.Dir = dir
 	if out, err := pack.CombinedOutput(); err != nil {

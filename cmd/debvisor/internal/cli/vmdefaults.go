@@ -16,6 +16,9 @@ import (
 	"github.com/debvisor/debvisor/internal/plugins/vmsource"
 )
 
+// noNetwork, as the value of a network flag, stands for no network.
+const noNetwork = "none"
+
 // The default network has this name and the label default=true. A network that only has the name may predate the feature.
 const (
 	defaultNetwork      = "default"

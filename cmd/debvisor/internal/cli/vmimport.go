@@ -13,7 +13,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
-	"github.com/debvisor/debvisor/internal/plugins/vmsource/local"
+	"github.com/debvisor/debvisor/internal/plugins/vmsource/localfs"
 	"github.com/debvisor/debvisor/internal/plugins/vmsource/remote"
 )
 
@@ -58,7 +58,7 @@ file, in --disk-dir, or with pvesm if you run the command on their host.`,
 		Example: "  debvisor vm import appliance.ova --network 'VM Network=lan' --plan\n" +
 			"  debvisor vm import /etc/pve/qemu-server/100.conf\n  debvisor vm import web.export --name web2 --new-macs",
 		Args: exactly("PATH"),
-		RunE: func(cmd *cobra.Command, args []string) error { return flagError(im.runVM(cmd, args[0], &foreign)) },
+		RunE: func(cmd *cobra.Command, args []string) error { return asFlagUsage(im.runVM(cmd, args[0], &foreign)) },
 	}
 	im.addFlags(cmd)
 	f := cmd.Flags()
@@ -86,7 +86,7 @@ To resume an interrupted import, run the command again.`,
 		Example: "  debvisor volume import data --file data.vmdk --pool fast",
 		Args:    exactly("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return flagError(im.runVolume(cmd.Context(), args[0], file))
+			return asFlagUsage(im.runVolume(cmd.Context(), args[0], file))
 		},
 	}
 	im.addFlags(cmd)
@@ -105,8 +105,8 @@ func (im *importing) addFlags(cmd *cobra.Command) {
 	_ = cmd.RegisterFlagCompletionFunc("node", im.a.completeNames(nodes()))
 }
 
-// flagError makes the refusal of a flag's value a usage error.
-func flagError(err error) error {
+// asFlagUsage makes the refusal of a flag's value a usage error.
+func asFlagUsage(err error) error {
 	if api.CodeOf(err) == api.CodeInvalid && strings.HasPrefix(api.AsError(err).Field, "--") {
 		return &usageError{err: err}
 	}
@@ -150,7 +150,7 @@ func (im *importing) runVolume(ctx context.Context, name, file string) error {
 	if err := im.connect(ctx); err != nil {
 		return err
 	}
-	return im.runFiles(ctx, local.Location{Path: file})
+	return im.runFiles(ctx, localfs.Location{Path: file})
 }
 
 func (im *importing) runVM(cmd *cobra.Command, path string, flags *foreignFlags) error {
@@ -175,7 +175,7 @@ func (im *importing) runVM(cmd *cobra.Command, path string, flags *foreignFlags)
 		}
 		return im.runExport(ctx, path)
 	}
-	return im.runFiles(ctx, local.Location{Path: path, DiskDir: flags.diskDir, Disks: disks, Locate: func(volume string) (string, error) {
+	return im.runFiles(ctx, localfs.Location{Path: path, DiskDir: flags.diskDir, Disks: disks, Locate: func(volume string) (string, error) {
 		out, err := exec.CommandContext(ctx, "pvesm", "path", volume).Output()
 		return strings.TrimSpace(string(out)), err
 	}})

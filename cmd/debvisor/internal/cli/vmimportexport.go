@@ -15,7 +15,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
-	"github.com/debvisor/debvisor/internal/plugins/vmsource/local"
+	"github.com/debvisor/debvisor/internal/plugins/vmsource/localfs"
 	"github.com/debvisor/debvisor/internal/plugins/vmsource/remote"
 )
 
@@ -39,7 +39,7 @@ func (im *importing) runExport(ctx context.Context, dir string) (err error) {
 	if im.asImages {
 		return im.exportAsImages(ctx)
 	}
-	files := &local.Source{Files: local.New()}
+	files := &localfs.Source{Files: localfs.New()}
 	defer files.Close()
 	im.request.Export = &remote.Export{VM: im.in.VM}
 	if err := files.AddDirectory(dir); err != nil {
@@ -76,7 +76,7 @@ func (im *importing) runExport(ctx context.Context, dir string) (err error) {
 }
 
 // planExport plans the VM without the images that have yet to be uploaded.
-func (im *importing) planExport(ctx context.Context, files *local.Source, missing []exportedFile) error {
+func (im *importing) planExport(ctx context.Context, files *localfs.Source, missing []exportedFile) error {
 	request := im.request
 	if len(missing) > 0 {
 		request.Export = &remote.Export{VM: im.in.VM, Images: request.Export.Images}

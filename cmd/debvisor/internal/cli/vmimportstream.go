@@ -7,13 +7,13 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/internal/plugins/vmsource"
-	"github.com/debvisor/debvisor/internal/plugins/vmsource/local"
+	"github.com/debvisor/debvisor/internal/plugins/vmsource/localfs"
 	"github.com/debvisor/debvisor/internal/plugins/vmsource/remote"
 )
 
 // runFiles imports the VM of another hypervisor, or one disk.
-func (im *importing) runFiles(ctx context.Context, at local.Location) error {
-	files, err := local.Find(at)
+func (im *importing) runFiles(ctx context.Context, at localfs.Location) error {
+	files, err := localfs.Find(at)
 	if err != nil {
 		return err
 	}
@@ -45,7 +45,7 @@ func (im *importing) runFiles(ctx context.Context, at local.Location) error {
 	return im.showPlan(plan, nil)
 }
 
-func (im *importing) open(ctx context.Context, files *local.Source) (*vmsource.Source, error) {
+func (im *importing) open(ctx context.Context, files *localfs.Source) (*vmsource.Source, error) {
 	if im.kind == api.KindVolume {
 		return vmsource.OpenDisks(ctx, files, vmsource.DiskFile{Disk: "file", File: files.Main, Format: im.request.Format})
 	}
@@ -74,7 +74,7 @@ func (r interruptible) Read(p []byte) (int, error) {
 	return r.r.Read(p)
 }
 
-func (im *importing) serve(ctx context.Context, request remote.Request, files *local.Source, plan bool, watch func(remote.Message)) (
+func (im *importing) serve(ctx context.Context, request remote.Request, files *localfs.Source, plan bool, watch func(remote.Message)) (
 	*remote.Result, error) {
 	conn, err := im.c.OpenImport(ctx, im.tenant, im.kind, plan)
 	if err != nil {
@@ -89,7 +89,7 @@ func (im *importing) serve(ctx context.Context, request remote.Request, files *l
 	return result, err
 }
 
-func (im *importing) askPlan(ctx context.Context, request remote.Request, files *local.Source) (*remote.Plan, error) {
+func (im *importing) askPlan(ctx context.Context, request remote.Request, files *localfs.Source) (*remote.Plan, error) {
 	plan := &remote.Plan{Result: remote.Result{VM: &api.VM{}}}
 	_, err := im.serve(ctx, request, files, true, func(m remote.Message) {
 		if m.Plan != nil {
@@ -100,7 +100,7 @@ func (im *importing) askPlan(ctx context.Context, request remote.Request, files 
 }
 
 // stream runs the import.
-func (im *importing) stream(ctx context.Context, files *local.Source) error {
+func (im *importing) stream(ctx context.Context, files *localfs.Source) error {
 	p := im.a.progress()
 	var name string // known once the plan has passed
 	var total int64

@@ -1,4 +1,4 @@
-package local
+package localfs
 
 import (
 	"cmp"
@@ -100,6 +100,17 @@ func (s *Source) addDisk(device, file string) {
 	}
 	s.Disks[device] = filepath.ToSlash(file)
 	s.Add(s.Disks[device], file)
+	stem, isVMDK := strings.CutSuffix(filepath.Base(file), ".vmdk")
+	if !isVMDK {
+		return
+	}
+	entries, _ := os.ReadDir(filepath.Dir(file)) // the readers name any extent that they miss
+	for _, entry := range entries {
+		if entry.Type().IsRegular() && strings.HasPrefix(entry.Name(), stem+"-") && path.Ext(entry.Name()) == ".vmdk" {
+			extent := filepath.Join(filepath.Dir(file), entry.Name())
+			s.Add(filepath.ToSlash(extent), extent)
+		}
+	}
 }
 
 // addVolumes adds the files of a directory that are named after a volume, and locates the other volumes. They may be links, as in /dev.

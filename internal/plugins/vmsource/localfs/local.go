@@ -1,5 +1,5 @@
-// Package local is the files of an import on the user's machine.
-package local
+// Package localfs is the files of an import on the user's machine.
+package localfs
 
 import (
 	"fmt"

@@ -1,4 +1,4 @@
-package local_test
+package localfs_test
 
 import (
 	"os"
@@ -9,7 +9,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/internal/plugins/vmsource"
-	"github.com/debvisor/debvisor/internal/plugins/vmsource/local"
+	"github.com/debvisor/debvisor/internal/plugins/vmsource/localfs"
 )
 
 func check(t *testing.T, err error) {
@@ -32,7 +32,7 @@ func TestOnlyTheUnchangedFilesOfTheSourceAreOffered(t *testing.T) {
 		check(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
 	}
 	for _, path := range []string{dir, filepath.Join(dir, "100.conf")} {
-		files, err := local.Find(local.Location{Path: path, Locate: func(string) (string, error) { return located, nil }})
+		files, err := localfs.Find(localfs.Location{Path: path, Locate: func(string) (string, error) { return located, nil }})
 		check(t, err)
 		t.Cleanup(files.Close)
 		_, err = vmsource.Open(t.Context(), files, files.Main, vmsource.Options{Disks: files.Disks})
