@@ -39,14 +39,14 @@ func ConsoleMoved(err error) bool {
 
 // socket opens a WebSocket as a stream of bytes.
 func (c *Client) socket(ctx context.Context, path string, q url.Values, protocol string) (io.ReadWriteCloser, error) {
-	conn, err := c.dialSocket(ctx, path, q, protocol)
+	conn, err := c.dialSocket(ctx, c.upgrade, path, q, protocol)
 	if err != nil {
 		return nil, err
 	}
 	return websocket.NetConn(ctx, conn, websocket.MessageBinary), nil
 }
 
-func (c *Client) dialSocket(ctx context.Context, path string, q url.Values, protocol string) (*websocket.Conn, error) {
+func (c *Client) dialSocket(ctx context.Context, via *http.Client, path string, q url.Values, protocol string) (*websocket.Conn, error) {
 	header := http.Header{"User-Agent": {c.cfg.Agent}}
 	if c.cfg.Key != "" {
 		header.Set("Authorization", "Bearer "+c.cfg.Key)
@@ -56,7 +56,7 @@ func (c *Client) dialSocket(ctx context.Context, path string, q url.Values, prot
 	for n := range c.addresses {
 		at := (first + n) % len(c.addresses)
 		conn, resp, err := websocket.Dial(ctx, c.addresses[at]+path+"?"+q.Encode(),
-			&websocket.DialOptions{HTTPClient: c.upgrade, HTTPHeader: header, Subprotocols: []string{protocol}})
+			&websocket.DialOptions{HTTPClient: via, HTTPHeader: header, Subprotocols: []string{protocol}})
 		if err == nil {
 			c.last.Store(int64(at))
 			return conn, nil

@@ -1,8 +1,13 @@
 package client
 
 import (
+	"bufio"
 	"context"
+	"io"
+	"net/http"
 	"net/url"
+	"sync"
+	"time"
 
 	"github.com/coder/websocket"
 )
@@ -13,5 +18,56 @@ func (c *Client) OpenImport(ctx context.Context, tenant, kind string, plan bool)
 	if plan {
 		q.Set("plan", "true")
 	}
-	return c.dialSocket(ctx, "/v1/import/"+url.PathEscape(kind), q, "debvisor")
+	bulk := *c.upgrade
+	bulk.Transport = bulkTransport{c.upgrade.Transport}
+	return c.dialSocket(ctx, &bulk, "/v1/import/"+url.PathEscape(kind), q, "debvisor")
+}
+
+const (
+	socketPieceBytes = 4096 // in which the WebSocket library writes a long message
+	bulkBufferBytes  = 64 << 10
+	bulkDelay        = 5 * time.Millisecond
+)
+
+// bulkTransport joins the pieces of long WebSocket messages, each of which would cost a TLS record and a system call.
+type bulkTransport struct{ http.RoundTripper }
+
+func (t bulkTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	resp, err := t.RoundTripper.RoundTrip(r)
+	if err != nil {
+		return nil, err
+	}
+	if conn, upgraded := resp.Body.(io.ReadWriteCloser); upgraded {
+		resp.Body = &bulkConn{ReadCloser: conn, out: bufio.NewWriterSize(conn, bulkBufferBytes)}
+	}
+	return resp, nil
+}
+
+type bulkConn struct {
+	io.ReadCloser
+	mu    sync.Mutex // guards below
+	out   *bufio.Writer
+	armed bool
+}
+
+// Write flushes after a short piece, which ends a message. A timer covers a message that ends with a full one.
+func (c *bulkConn) Write(p []byte) (int, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	n, err := c.out.Write(p)
+	if err != nil || len(p) < socketPieceBytes {
+		return n, c.out.Flush()
+	}
+	if !c.armed {
+		c.armed = true
+		time.AfterFunc(bulkDelay, c.flush)
+	}
+	return n, nil
+}
+
+func (c *bulkConn) flush() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.armed = false
+	_ = c.out.Flush() // the next Write returns the error
 }

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
@@ -18,8 +19,9 @@ import (
 )
 
 const (
-	bufferBytes = 1 << 20
-	buffersMax  = 8 // and so writes in flight
+	bufferBytes    = 1 << 20
+	buffersMax     = 8 // and so writes in flight
+	writeBackBytes = 32 << 20
 )
 
 // interval is the time between checkpoints. Each flushes the volumes, so they become rarer during a long import.
@@ -69,6 +71,9 @@ type Writer struct {
 	free       chan []byte
 	next       extent
 	writes     sync.WaitGroup
+
+	unflushedBytes int64
+	writingBack    atomic.Bool
 
 	position []byte
 	round    int
@@ -123,6 +128,7 @@ func (w *Writer) send() {
 		return
 	}
 	w.next = extent{}
+	w.unflushedBytes += int64(len(e.data))
 	w.writes.Go(func() {
 		_, err := e.disk.WriteAt(e.data, e.offset)
 		_ = w.note(err)
@@ -145,13 +151,32 @@ func (w *Writer) note(err error) error {
 func (w *Writer) Reached(ctx context.Context, position []byte) (saved bool, err error) {
 	w.position = position
 	if time.Since(w.savedAt) < interval.Delay(w.round+1) {
+		w.writeBack(ctx)
 		return false, nil
 	}
 	return true, w.save(func(id string, disk plugins.DiskWriter) error {
-		if flusher, ok := disk.(interface{ Flush(context.Context) error }); ok {
-			return flusher.Flush(ctx)
+		if f, ok := disk.(flusher); ok {
+			return f.Flush(ctx)
 		}
 		return w.closeDisk(id, disk)
+	})
+}
+
+// flusher is a plugins.DiskWriter that can make its writes durable and stay open.
+type flusher interface {
+	Flush(ctx context.Context) error
+}
+
+// writeBack flushes in the background, so that the storage works during the transfer, and a checkpoint has little to wait for.
+func (w *Writer) writeBack(ctx context.Context) {
+	f, ok := w.next.disk.(flusher)
+	if !ok || w.unflushedBytes < writeBackBytes || w.writingBack.Swap(true) {
+		return
+	}
+	w.unflushedBytes = 0
+	w.writes.Go(func() {
+		defer w.writingBack.Store(false)
+		_ = w.note(f.Flush(ctx))
 	})
 }
 

@@ -76,7 +76,7 @@ func (s *Source) keepNIC(n api.NIC, from Network, have []api.Network) {
 	item := "NIC " + from.NIC
 	switch {
 	case n.Network == NoNetwork:
-		s.Findings = slices.DeleteFunc(s.Findings, func(f Finding) bool { return f.Item == item })
+		s.Findings = slices.DeleteFunc(s.Findings, func(f Finding) bool { return strings.HasSuffix(f.Item, item) })
 		s.Note(Dropped, item, "as requested")
 		return
 	case n.MAC == "":

@@ -136,9 +136,7 @@ func (s *session) hidePasswords(view *fsm.View, vm *api.VM) error {
 		}
 		name := fmt.Sprintf("%s-%d", prefix, i)
 		vm.OVFProperties[i] = api.OVFProperty{Key: p.Key, ValueSecret: name}
-		item := api.CleanText("property "+p.Key, 80)
-		s.source.Findings = slices.DeleteFunc(s.source.Findings, func(f vmsource.Finding) bool { return f.Item == item })
-		s.source.Note(vmsource.Kept, item, "stored in secret %s", name)
+		s.source.Note(vmsource.Kept, "property "+p.Key, "stored in secret %s", name)
 		if fsm.Secrets.Get(view, api.Key(s.tenant, name)) != nil {
 			continue
 		}

@@ -25,7 +25,7 @@ const (
 	abortGrace   = 2 * time.Second // for the answers that are under way
 )
 
-// Files is the node's side of an import: a vmsource.FS whose reads the client answers. Concurrent reads are pipelined.
+// Files is the node's side of an import: a vmsource.FS whose reads the client answers.
 type Files struct {
 	Request Request
 
@@ -34,6 +34,7 @@ type Files struct {
 	hangUp   context.CancelFunc
 	listed   map[string]File
 	receiver sync.WaitGroup
+	ahead    readAhead
 
 	sending sync.Mutex // keeps calls in the order of their messages
 	calls   chan *call // nil after Close
@@ -190,30 +191,6 @@ type content struct {
 }
 
 func (c content) Size() int64 { return c.SizeBytes }
-
-func (c content) ReadAt(p []byte, offset int64) (n int, err error) {
-	if offset < 0 {
-		return 0, fs.ErrInvalid
-	}
-	var answers []<-chan error
-	for part := range slices.Chunk(p[:max(0, min(int64(len(p)), c.SizeBytes-offset))], ReadBytesMax) {
-		wanted := &Range{File: c.Name, Offset: offset + int64(n), Length: int64(len(part))}
-		answers = append(answers, c.files.ask(Message{Read: wanted}, func(r io.Reader) error { return readExactly(r, part) }))
-		n += len(part)
-	}
-	for _, answer := range answers { // all of them, because each is written into p
-		if failed := <-answer; failed != nil {
-			err = failed
-		}
-	}
-	switch {
-	case err != nil:
-		return 0, err
-	case n < len(p):
-		return n, io.EOF
-	}
-	return n, nil
-}
 
 func readExactly(r io.Reader, p []byte) error {
 	if _, err := io.ReadFull(r, p); err != nil {
