@@ -58,6 +58,9 @@ func (o *ovf) diskContent(it ovfItem) (f *File, size int64, err error) {
 	resource := it.text("HostResource")
 	described := o.lookUp("DiskSection", "Disk", "diskId", path.Base(resource))
 	switch {
+	case resource == "" && it.text("VirtualQuantity") != "":
+		size, err = ovfBytes(it.title, it.text("VirtualQuantity"), cmp.Or(it.text("AllocationUnits"), "byte"))
+		return nil, size, err
 	case described == nil && strings.Contains(resource, "/file/"):
 		f, err = o.file(it.title, path.Base(resource))
 		return f, 0, err

@@ -90,6 +90,10 @@ func Open(ctx context.Context, files FS, name string, o Options) (*Source, error
 	if err := s.read(name, o); err != nil {
 		return nil, err
 	}
+	if s.VM.MemoryBytes > 0 && s.VM.MemoryBytes < api.MemoryMin {
+		s.Note(Changed, "memory", "%s is raised to the minimum", api.FormatSize(s.VM.MemoryBytes))
+		s.VM.MemoryBytes = api.MemoryMin
+	}
 	s.finish()
 	return s, nil
 }

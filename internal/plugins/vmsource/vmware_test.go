@@ -103,6 +103,15 @@ func TestUnknownPartsOfAnOVFAreListed(t *testing.T) {
 	hidesSecrets(t, s.Findings)
 }
 
+func TestAnOVFMayStateABlankDiskInPlaceAndLittleMemory(t *testing.T) {
+	s, err := directory(t, "vmware.ovf", []string{">256<", ">4<",
+		"<rasd:HostResource>ovf:/disk/vmdisk2</rasd:HostResource>", "<rasd:VirtualQuantity>3145728</rasd:VirtualQuantity>"})
+	must(t, err)
+	if s.VM.Disks[1].SizeBytes != 3<<20 || s.VM.MemoryBytes != api.MemoryMin {
+		t.Errorf("%+v", s.VM)
+	}
+}
+
 func TestOVF09GivesTheSameVM(t *testing.T) {
 	text := strings.NewReplacer("<VirtualSystem ", `<Content xsi:type="ovf:VirtualSystem_Type" `, "</VirtualSystem>", "</Content>",
 		"InstanceID", "InstanceId", "ovf:/disk", "/disk").Replace(sample(t, "vmware.ovf"))

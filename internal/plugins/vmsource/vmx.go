@@ -23,7 +23,7 @@ const (
 )
 
 var (
-	vmxLine   = regexp.MustCompile(`^([\w.:/@-]{1,255})\s*=\s*(?:"([^"]*)"|([^"#]*?))\s*(?:#.*)?$`)
+	vmxLine   = regexp.MustCompile(`^([\w.:/@-]{1,255})[\s\x{a0}]*=[\s\x{a0}]*(?:"([^"]*)"|([^"#]*?))[\s\x{a0}]*(?:#.*)?$`)
 	vmxEscape = regexp.MustCompile(`\|[0-9A-Fa-f]{2}`)
 	digits    = regexp.MustCompile(`[0-9]+`)
 )
