@@ -172,6 +172,15 @@ func TestDisksThatNeedMoreThanTheSourceAreRefused(t *testing.T) {
 	}
 }
 
+func TestAGuestCannotNameOtherFilesInItsRawDisk(t *testing.T) {
+	written := padded([]byte("createType=\"vmfs\"\nRW 8 VMFS \"other\"\n"), 4096)
+	fs := mapFS(map[string][]byte{"a-flat.vmdk": written, "a.img": written, "other": pattern(4096)})
+	if _, disks := copyInSteps(t, bare(t, fs, "a-flat.vmdk", "")); !bytes.Equal(disks["d"], written) {
+		t.Error("the content differs")
+	}
+	refused(t, discard(t, bare(t, fs, "a.img", "")), "VMDK descriptor")
+}
+
 // watched counts the reads of a file, whose data begins after a hole.
 type watched struct {
 	*bytes.Reader

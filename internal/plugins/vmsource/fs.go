@@ -110,7 +110,8 @@ func missingFile(name string) error {
 func localName(name string) (string, error) {
 	cleaned := path.Clean(name)
 	if !fs.ValidPath(cleaned) || strings.Contains(name, `\`) || strings.Contains(name, "://") {
-		return "", refuse(name, "is a path outside the package").Do("copy the file next to the one that refers to it, and refer to it by its name")
+		return "", refuse(name, "is a path outside the package").
+			Do("copy the file next to the one that refers to it, and refer to it by its name")
 	}
 	return cleaned, nil
 }

@@ -142,7 +142,14 @@ func (s *Source) inspect(f *File) error {
 	if f.image != nil || f.backup != nil {
 		return nil
 	}
+	// The guest controls the content of a raw disk, and must not be able to name other files with it.
+	if f.Format == "" && strings.HasSuffix(strings.ToLower(f.Name), "-flat.vmdk") {
+		f.Format = api.FormatRaw
+	}
 	image, err := disk.Open(s.ctx, f.Name, f.Content, f.Format, func(reference string) (Content, error) {
+		if hasExtension(f.Name, ".raw") || hasExtension(f.Name, ".img") {
+			return nil, refuse(f.Name, "is named as a raw disk, but contains a VMDK descriptor").Do("if it is one, rename it to .vmdk")
+		}
 		extent, err := s.folder.beside(f, reference)
 		if err != nil {
 			return nil, err

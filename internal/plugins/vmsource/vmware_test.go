@@ -96,7 +96,8 @@ func TestADisconnectedNICOfAnOVFDirectoryStaysDown(t *testing.T) {
 func TestUnknownPartsOfAnOVFAreListed(t *testing.T) {
 	s, err := directory(t, "vmware.ovf", []string{
 		"<Name>", "<NewSection>canary</NewSection><Name>", "<rasd:Connection>", `<rasd:Limit>1</rasd:Limit><rasd:Connection speed="canary">`,
-		"<Info>Hardware", `<vmw:ExtraConfig vmw:key="guestinfo.new" vmw:value="canary"/><Info>`, "<Info>Disks", `<Disk ovf:diskId="spare"/><Info>`,
+		"<Info>Hardware", `<vmw:ExtraConfig vmw:key="guestinfo.new" vmw:value="canary"/><Info>`,
+		"<Info>Disks", `<Disk ovf:diskId="spare"/><Info>`,
 	}, "a.cert")
 	must(t, err)
 	found(t, s, "NewSection", "net0 not used: Connection.speed, Limit}", "guestinfo.new", "Disk spare", "files not used: a.cert}", "activation")
@@ -145,7 +146,8 @@ func TestOneVMOfAnApplianceGetsItsProperties(t *testing.T) {
 		Properties: map[string]string{"admin": "canary12", "app.ssh.1": "true", "app.mode.1": "b, c"}}
 	s, err := open(t, o, "a.ovf", sample(t, "appliances.ovf"))
 	must(t, err)
-	want := []api.OVFProperty{{Key: "logs", Value: "8"}, {Key: "app.ip.1"}, {Key: "app.ssh.1", Value: "True"}, {Key: "app.mode.1", Value: "b, c"}}
+	want := []api.OVFProperty{{Key: "logs", Value: "8"}, {Key: "app.ip.1"},
+		{Key: "app.ssh.1", Value: "True"}, {Key: "app.mode.1", Value: "b, c"}}
 	if !slices.Equal(s.VM.OVFProperties, want) || s.VM.MemoryBytes != 2<<30 || s.VM.Disks[0].SizeBytes != 8<<20 {
 		t.Errorf("%+v", s.VM)
 	}

@@ -178,7 +178,8 @@ func parseDescriptor(f *file, text []byte) (extents []extent, err error) {
 		case strings.HasPrefix(key, "encryption."):
 			return nil, f.refuse("is encrypted").Do("decrypt the VM in VMware first")
 		case key == "createtype" && (strings.Contains(value, "device") || strings.HasPrefix(value, "vmfsr")):
-			return nil, f.refuse("maps a physical device (RDM), and holds no data").Do("clone it to a virtual disk: vmkfstools -i SOURCE COPY -d thin")
+			return nil, f.refuse("maps a physical device (RDM), and holds no data").
+				Do("clone it to a virtual disk: vmkfstools -i SOURCE COPY -d thin")
 		case !extentAccess.MatchString(line):
 			continue
 		case len(extents) == extentsMax:
