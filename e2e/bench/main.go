@@ -47,6 +47,7 @@ func sections() []section {
 		{"hundred", "the renewals of 100 idle nodes", hundred},
 		{"image", "a 1 GiB image next to cp and sha256sum, and a clone of it", imported},
 		{"unpack", "importing a zstd and a gzip image next to the unpacking program and sha256sum", unpacked},
+		{"import", "importing a disk into a volume next to qemu-img convert", importTimes},
 		{"block", "4 KiB requests through QEMU's block layer next to hand-tuned options", blockLayer},
 		{"subclusters", "a linked clone with qcow2 subclusters next to one without", subclusters},
 		{"backup", "backing up and restoring a disk image next to restic", backups},

@@ -122,6 +122,12 @@ func runAll(ctx context.Context, env []string, commands ...[]string) (cost, erro
 }
 
 func (b *bench) importFile(ctx context.Context, d *dev, name, file string) (cost, error) {
+	return costOnNode(ctx, d, []string{b.binary, "image", "create", name, "--file", file},
+		[]string{b.binary, "image", "delete", name, "--yes"})
+}
+
+// costOnNode measures a command together with the only node of a cluster.
+func costOnNode(ctx context.Context, d *dev, command, cleanup []string) (cost, error) {
 	pid, err := d.pid("node1")
 	if err != nil {
 		return cost{}, err
@@ -132,7 +138,7 @@ func (b *bench) importFile(ctx context.Context, d *dev, name, file string) (cost
 		return cost{}, err
 	}
 	env := []string{"DEBVISOR_ADDR=" + d.addresses[0], "DEBVISOR_CACERT=" + d.ca, "DEBVISOR_KEY=" + d.key}
-	c, err := runAll(ctx, env, []string{b.binary, "image", "create", name, "--file", file})
+	c, err := runAll(ctx, env, command)
 	if err != nil {
 		return c, err
 	}
@@ -141,6 +147,6 @@ func (b *bench) importFile(ctx context.Context, d *dev, name, file string) (cost
 	_, peak, _ := strings.Cut(string(status), "VmHWM:")
 	_, errPeak := fmt.Sscan(peak, &c.memory)
 	c.processor, c.memory = c.processor+after.processor-before.processor, c.memory*api.KiB-before.resident
-	_, errDelete := runAll(ctx, env, []string{b.binary, "image", "delete", name, "--yes"})
+	_, errDelete := runAll(ctx, env, cleanup)
 	return c, errors.Join(err, errStatus, errPeak, errDelete)
 }
