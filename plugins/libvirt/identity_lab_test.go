@@ -3,6 +3,7 @@
 package libvirt_test
 
 import (
+	"fmt"
 	"regexp"
 	"strings"
 	"testing"
@@ -76,4 +77,32 @@ func (m *machine) importedSpec(t *testing.T) plugins.DomainSpec {
 		spec.Disks[i].Cache = "writeback"
 	}
 	return spec
+}
+
+func TestFirmwareBootsFromDisksOnTheFixedBuses(t *testing.T) {
+	t.Parallel()
+	m := newMachine(t)
+	h := m.opened(t)
+	_ = makeBridge(t, m, "dvbr0")
+	spec := m.importedSpec(t)
+	spec.Boot = nil
+	spec.NICs[1].PCISlot = 63
+	for i := range 12 { // enough for a second LSI controller and the third PCI bus
+		name := fmt.Sprint("more", i)
+		bus := []string{"virtio", "scsi"}[i%2]
+		spec.Disks = append(spec.Disks, plugins.DiskSpec{Name: name, Source: m.source(t, name), Bus: bus, Cache: "writeback"})
+	}
+	root := &spec.Disks[2]
+	root.BootOrder = 1
+	root.Source.Path = m.talkingDisk(t, "root")
+	for _, spec.Machine = range []string{api.MachineI440FX, api.MachineQ35} {
+		for _, spec.SCSIController = range []string{api.SCSILSI, api.SCSIPVSCSI, api.SCSIMegaSAS, api.SCSIVirtio} {
+			t.Log(spec.Machine, spec.SCSIController)
+			m.bootsTo(t, h, spec, "booted root")
+		}
+	}
+	spec.Firmware = "uefi"
+	spec.SecureBoot = true
+	root.Source = m.efiDisk(t, signedShim)
+	m.bootsTo(t, h, spec, "lockdown=[y]")
 }
