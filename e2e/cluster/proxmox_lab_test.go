@@ -77,7 +77,8 @@ func TestRealProxmoxVariablesAndTPMStateArrive(t *testing.T) {
 	dir := t.TempDir()
 	writeEFIDisk(t, filepath.Join(dir, "vm-100-disk-0.qcow2"), "imported")
 	writeTPMVolume(t, filepath.Join(dir, "vm-100-disk-1"), "imported")
-	g.Must("vm", "import", writeProxmoxConfig(t, dir, "bios: ovmf", "machine: q35",
+	succeeds(t, "truncate", "-s", "4M", filepath.Join(dir, "vm-100-disk-2"))
+	g.Must("vm", "import", writeProxmoxConfig(t, dir, "bios: ovmf", "machine: q35", "virtio0: local-lvm:vm-100-disk-2",
 		"efidisk0: local:100/vm-100-disk-0.qcow2", "tpmstate0: local-lvm:vm-100-disk-1,size=4M,version=v2.0"))
 	g.Must("image", "create", "vmlinuz", "--file", guest.Kernel, "--format", api.FormatRaw)
 	g.Must("image", "create", "initrd", "--file", guest.Initrd, "--format", api.FormatRaw)
@@ -86,6 +87,7 @@ func TestRealProxmoxVariablesAndTPMStateArrive(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	vm.Disks[0].BootOrder = 0
 	vm.Boot = &api.DirectBoot{Kernel: "vmlinuz", Initrd: "initrd", Args: lab.KernelArgs}
 	if _, err := vms.Put(t.Context(), vm); err != nil {
 		t.Fatal(err)

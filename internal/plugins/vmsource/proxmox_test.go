@@ -113,13 +113,16 @@ func TestProxmoxNeverGuessesOrOmitsADisk(t *testing.T) {
 		"tpmstate0: a:vm-7-x,version=v2.0":          "not a state file",
 		"tpmstate0: a:7/vm-7-y.raw,version=v2.0":    "damaged",
 	} {
-		_, err := open(t, vmsource.Options{}, "7.conf", conf, "vm-7-x", "x", "vm-7-y.raw", strings.Replace(tpmVolume, "\x0e", "\x0d", 1),
+		_, err := open(t, vmsource.Options{}, "7.conf", rootDisk+conf, "vm-7-root", "x",
+			"vm-7-x", "x", "vm-7-y.raw", strings.Replace(tpmVolume, "\x0e", "\x0d", 1),
 			"vm-7-twice.raw", "x", "vm-7-twice.img", "x", "vm-7-large.vmdk", vmdk(2<<30))
 		refused(t, err, want)
 	}
 }
 
-const sealedConf = "bios: ovmf\nefidisk0: a:vm-7-efi,size=128K\ntpmstate0: a:vm-7-tpm,size=4M,version=v2.0\n"
+const rootDisk = "virtio0: a:vm-7-root\n"
+
+const sealedConf = rootDisk + "bios: ovmf\nefidisk0: a:vm-7-efi,size=128K\ntpmstate0: a:vm-7-tpm,size=4M,version=v2.0\n"
 
 func checkFirmware(t *testing.T, s *vmsource.Source) {
 	t.Helper()
@@ -133,7 +136,8 @@ func checkFirmware(t *testing.T, s *vmsource.Source) {
 
 func TestProxmoxFirmwareStateDecidesSecureBoot(t *testing.T) {
 	for _, c := range []struct{ machine, variable, want string }{{"q35", "PK", api.On}, {"q35", "Lang", api.Off}, {"pc", "PK", ""}} {
-		s, err := open(t, vmsource.Options{}, "7.conf", sealedConf+"machine: "+c.machine, "vm-7-efi", efiVolume(c.variable), "vm-7-tpm", tpmVolume)
+		s, err := open(t, vmsource.Options{}, "7.conf", sealedConf+"machine: "+c.machine,
+			"vm-7-root", "x", "vm-7-efi", efiVolume(c.variable), "vm-7-tpm", tpmVolume)
 		must(t, err)
 		checkFirmware(t, s)
 		if s.VM.SecureBoot != c.want || !s.VM.TPM {
@@ -143,11 +147,17 @@ func TestProxmoxFirmwareStateDecidesSecureBoot(t *testing.T) {
 }
 
 func TestProxmoxFirmwareStateComesOutOfABackup(t *testing.T) {
-	backup := vma(sealedConf, device{"drive-efidisk0", []byte(efiVolume("Lang"))},
+	backup := vma(sealedConf, device{"drive-virtio0", make([]byte, 4096)}, device{"drive-efidisk0", []byte(efiVolume("Lang"))},
 		device{"drive-tpmstate0-backup", padded([]byte(tpmVolume), 4096)})
 	s, err := whole(t, map[string][]byte{"7.vma": slices.Concat(backup...)}, "7.vma")()
 	must(t, err)
 	checkFirmware(t, s)
+}
+
+func TestProxmoxFirmwareStateWithoutADiskIsReportedAsDropped(t *testing.T) {
+	s, err := open(t, omitting("virtio0"), "7.conf", sealedConf, "vm-7-efi", efiVolume("PK"), "vm-7-tpm", tpmVolume)
+	must(t, err)
+	found(t, s, "dropped efidisk0", "dropped tpmstate0")
 }
 
 func FuzzProxmox(f *testing.F) {
@@ -155,7 +165,8 @@ func FuzzProxmox(f *testing.F) {
 	f.Add(sample(f, "100.conf"), "", "")
 	f.Add("scsi0: a:vm-7-tpm,size=1,mbps_rd=1\nnet9: virtio,tag=2\nsmbios1: sku=YQ==,base64=1\nboot: cdn", "", "x")
 	f.Fuzz(func(t *testing.T, conf, variables, tpm string) {
-		_, err := open(t, vmsource.Options{}, "7.conf", conf, "vm-7-efi", variables+strings.Repeat("\xff", 128<<10), "vm-7-tpm", tpm)
+		_, err := open(t, vmsource.Options{}, "7.conf", conf, "vm-7-root", "x",
+			"vm-7-efi", variables+strings.Repeat("\xff", 128<<10), "vm-7-tpm", tpm)
 		if err != nil && api.CodeOf(err) != api.CodeInvalid {
 			t.Fatal(err)
 		}

@@ -70,6 +70,10 @@ func (p *proxmox) openState(key string, o qmOptions) (f *File, state []byte, err
 	if p.volumeOf[key] == "" || p.chosen[key] == NoDisk {
 		return nil, nil, nil
 	}
+	if len(p.VM.Disks) == 0 { // the node that receives the disks stores it
+		p.Note(Dropped, key, "is imported only together with a disk")
+		return nil, nil, nil
+	}
 	f, err = p.openVolume(key, o)
 	if err != nil {
 		return nil, nil, err
