@@ -218,3 +218,25 @@ func TestAnImportStoresPasswordsAndTPMState(t *testing.T) {
 		t.Errorf("the guest has not received its TPM state: %v", r)
 	}
 }
+
+func TestNothingReadableDependsOnAnImportedPassword(t *testing.T) {
+	t.Parallel()
+	c := harness.Start(t, harness.Options{Nodes: 1})
+	s := newImportSource(t, c, "appliance")
+	s.conf = filepath.Join(filepath.Dir(s.conf), "a.ovf")
+	s.check(os.WriteFile(s.conf, []byte(applianceOVF), 0o600))
+	s.properties = map[string]string{"admin": "first"}
+	if _, err := s.send(c.Nodes[0], c.Nodes[0], func() error { return os.ErrClosed }); err == nil {
+		t.Fatal("the import was not interrupted")
+	}
+	for _, want := range []string{"first", "second"} { // resumed, and then new
+		var vm api.VM
+		s.check(json.Unmarshal([]byte(c.Must("vm", "import", s.conf, "--property", "admin=second", "-o", "json").Stdout), &vm))
+		secret, err := c.Client(time.Minute).RevealSecret(t.Context(), api.DefaultTenant, vm.SecretRefs()[0].Secret)
+		s.check(err)
+		if string(secret.Value) != want {
+			t.Errorf("the VM has the password %q, want %q", secret.Value, want)
+		}
+		c.Must("vm", "delete", vm.Name, "--yes", "--purge")
+	}
+}

@@ -26,6 +26,7 @@ type importSource struct {
 	c                *harness.Cluster
 	name, conf, disk string
 	device           bool // the disk has no version, like a block device
+	properties       map[string]string
 }
 
 func newImportSource(t *testing.T, c *harness.Cluster, name string) *importSource {
@@ -82,18 +83,19 @@ func (s *importSource) send(via, target *harness.Node, trip func() error) (resum
 	_, err = vmsource.Open(s.t.Context(), files, files.Main, vmsource.Options{})
 	s.check(err)
 	listed, contents := files.Offer(files.Belongs)
+	last := &listed[len(listed)-1] // the disk
 	if s.device {
-		listed[1].Version = ""
+		last.Version = ""
 	}
-	if disk := contents[listed[1].Name]; trip != nil {
-		contents[listed[1].Name] = trippedDisk{disk, disk.(vmsource.Sparse), sync.OnceValue(trip)}
+	if disk := contents[last.Name]; trip != nil {
+		contents[last.Name] = trippedDisk{disk, disk.(vmsource.Sparse), sync.OnceValue(trip)}
 	}
 	conn, err := s.c.Client(time.Minute, via).OpenImport(s.t.Context(), api.DefaultTenant, api.KindVM, false)
 	if err != nil {
 		return 0, err
 	}
 	resumedAt = -1
-	request := remote.Request{Files: listed, Node: target.Name, Options: remote.Options{Main: files.Main}}
+	request := remote.Request{Files: listed, Node: target.Name, Options: remote.Options{Main: files.Main, Properties: s.properties}}
 	_, err = remote.Serve(s.t.Context(), conn, request, contents, func(m remote.Message) {
 		if m.Progress != nil && resumedAt < 0 {
 			resumedAt = m.Progress.DoneBytes

@@ -2,6 +2,7 @@ package vmimport
 
 import (
 	"cmp"
+	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -72,14 +73,22 @@ func (s *session) openExport() (*vmsource.Source, error) {
 	return source, nil
 }
 
-// identify computes the fingerprint. It covers the files that the source consists of, and the options.
+// identify computes the fingerprint. It covers the files that the source consists of, and the options. It omits secret values,
+// because any reader of the volume could test guesses against it.
 func (s *session) identify() error {
 	opened := s.files.Opened()
 	for _, f := range opened {
 		s.restart = s.restart || f.Version == ""
 	}
+	options := s.files.Request.Options
+	options.Properties = maps.Clone(options.Properties)
+	for key, value := range options.Properties {
+		if value != "" && s.isSecret(key) {
+			options.Properties[key] = "secret"
+		}
+	}
 	sum := sha256.New()
-	if err := json.NewEncoder(sum).Encode([]any{opened, s.files.Request.Options, s.source.VM.Disks}); err != nil {
+	if err := json.NewEncoder(sum).Encode([]any{opened, options, s.source.VM.Disks}); err != nil {
 		return err
 	}
 	s.transfer.Fingerprint = hex.EncodeToString(sum.Sum(nil))
@@ -122,29 +131,34 @@ func (s *session) describeVM(view *fsm.View) (*api.VM, error) {
 	return vm, s.hidePasswords(view, vm)
 }
 
-// hidePasswords moves the values of secret properties into secrets. Their names have a part of the fingerprint, so a repeated
-// import finds its own, and never changes those of another one.
+func (s *session) isSecret(property string) bool {
+	return s.source.Passwords[property] != "" || slices.Contains(s.files.Request.Secrets, property)
+}
+
+// hidePasswords moves the values of secret properties into new secrets. A VM that exists keeps its own.
 func (s *session) hidePasswords(view *fsm.View, vm *api.VM) error {
-	const vmPartMax, fingerprintPart = 40, 10
-	prefix := strings.TrimRight(vm.Name[:min(len(vm.Name), vmPartMax)], "-") + "-ovf-" + s.transfer.Fingerprint[:fingerprintPart]
+	const vmPartMax, randomPart = 40, 8
+	prefix := strings.TrimRight(vm.Name[:min(len(vm.Name), vmPartMax)], "-") + "-ovf-"
 	for _, key := range slices.Sorted(maps.Keys(s.source.Passwords)) {
 		vm.OVFProperties = append(vm.OVFProperties, api.OVFProperty{Key: key, Value: s.source.Passwords[key]})
 	}
 	for i, p := range vm.OVFProperties {
-		if p.Value == "" || s.source.Passwords[p.Key] == "" && !slices.Contains(s.files.Request.Secrets, p.Key) {
+		if p.Value == "" || !s.isSecret(p.Key) {
 			continue
 		}
-		name := fmt.Sprintf("%s-%d", prefix, i)
-		vm.OVFProperties[i] = api.OVFProperty{Key: p.Key, ValueSecret: name}
-		s.source.Note(vmsource.Kept, "property "+p.Key, "stored in secret %s", name)
-		if fsm.Secrets.Get(view, api.Key(s.tenant, name)) != nil {
+		vm.OVFProperties[i].Value = ""
+		if fsm.VMs.Get(view, api.Key(vm.Tenant, vm.Name)) != nil {
+			s.source.Note(vmsource.Changed, "property "+p.Key, "keeps the secret value of the interrupted import; see: debvisor secret list")
 			continue
 		}
+		name := prefix + strings.ToLower(rand.Text()[:randomPart])
 		entry, err := s.NewSecret(name, "OVF property of an imported VM", []byte(p.Value))
 		if err != nil {
 			return err
 		}
 		s.secrets = append(s.secrets, entry)
+		vm.OVFProperties[i].ValueSecret = name
+		s.source.Note(vmsource.Kept, "property "+p.Key, "stored in secret %s", name)
 	}
 	return nil
 }
