@@ -73,7 +73,8 @@ func TestOnlyTheLastAttemptOfTheSameSourceEndsAnImport(t *testing.T) {
 	resume := fsm.ImportResume{Import: finish.Import, ImportTransfer: toNode1}
 	last := c.do(fsm.ResumeImport.Entry(resume))
 	resume.Fingerprint = "changed"
-	for _, e := range []fsm.Entry{fsm.ResumeImport.Entry(resume), fsm.FinishImport.Entry(finish), fsm.AbortImport.Entry(finish.ImportAttempt)} {
+	for _, e := range []fsm.Entry{fsm.ResumeImport.Entry(resume), fsm.FinishImport.Entry(finish),
+		fsm.AbortImport.Entry(finish.ImportAttempt)} {
 		if c.propose(e).Err == nil {
 			t.Errorf("%s was accepted", e.Op)
 		}

@@ -429,7 +429,8 @@ func (u *user) completes(t *testing.T) {
 		path := strings.Fields(cmd.CommandPath())[1:]
 		_, argument, _ := strings.Cut(cmd.Use, " ")
 		takesName := slices.ContainsFunc([]string{"NAME", "VM", "SOURCE"}, func(s string) bool { return strings.HasPrefix(argument, s) })
-		if cmd.HasSubCommands() || !takesName || cmd.Name() == "create" && !strings.HasPrefix(argument, "VM") {
+		creates := cmd.Name() == "create" || cmd.Name() == "import"
+		if cmd.HasSubCommands() || !takesName || creates && !strings.HasPrefix(argument, "VM") {
 			return
 		}
 		offers(names[path[0]], append(path, "")...)

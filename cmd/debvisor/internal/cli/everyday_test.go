@@ -132,17 +132,18 @@ func TestImportOfAnOVAAndAProxmoxVM(t *testing.T) {
 	if out, err := pack.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
+	pve := "vm import " + dir + "/100.conf --disk scsi1=none --disk efidisk0=none"
 	u.must("network create shop --driver vlan --bridge vmbr0 --vlan 20")
 	before := u.must("volume list -o json").out
-	u.says("vm import "+dir+"/100.conf --plan", "dropped  hostpci0", "vmbr0.20 becomes network shop", "+ vm shop-example-com")
+	u.says(pve+" --plan", "dropped  hostpci0", "vmbr0.20 becomes network shop", "+ vm shop-example-com")
 	u.refuses(map[string]string{
 		"vm import " + dir + "/cut.ova --network shop": "disk1.vmdk", "vm import " + dir + "/good.ova --network gone": "gone",
-		"vm import " + dir + "/good.ova --network LAN=shop": "NAT", "vm import " + dir + "/100.conf --pool gone": "gone",
+		"vm import " + dir + "/good.ova --network LAN=shop": "NAT", pve + " --pool gone": "gone",
 	})
 	if after := u.must("volume list -o json").out; after != before {
 		t.Errorf("a plan or a refused import left a volume: %s", after)
 	}
-	u.must("vm import " + dir + "/100.conf --name pve")
+	u.must(pve + " --name pve")
 	u.says("vm nic list pve", "bc:24:11:0a:0b:0c", "shop")
 	u.must("vm import " + dir + "/good.ova --name box --network none")
 	u.says("vm start box", "vm box is running")
@@ -152,6 +153,6 @@ func TestImportOfAnOVAAndAProxmoxVM(t *testing.T) {
 		t.Errorf("the imported disk differs: %v: %s", err, out)
 	}
 	u.refuses(map[string]string{
-		"vm import " + dir + "/100.conf --name twin": "--new-macs", "vm import " + dir + "/good.ova --name box": "exists",
+		pve + " --name twin": "--new-macs", "vm import " + dir + "/good.ova --name box": "exists",
 	})
 }

@@ -71,7 +71,8 @@ file, in --disk-dir, or with pvesm if you run the command on their host.`,
 	f.StringVar(&im.request.VM, "vm", "", "name or ID of the VM to import from an OVF with several")
 	f.StringVar(&im.request.Deployment, "deployment", "", "deployment option of an OVF, e.g. small (default: the OVF's default)")
 	f.StringArrayVar(&foreign.properties, "property", nil, "value of an OVF property, as KEY=VALUE; may be repeated")
-	f.StringArrayVar(&foreign.propertyFiles, "property-file", nil, "file with the secret value of an OVF property, as KEY=FILE; may be repeated")
+	f.StringArrayVar(&foreign.propertyFiles, "property-file", nil,
+		"file with the secret value of an OVF property, as KEY=FILE; may be repeated")
 	return cmd
 }
 

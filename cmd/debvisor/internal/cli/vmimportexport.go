@@ -207,7 +207,8 @@ func (im *importing) verify() error {
 			return err
 		}
 		p, sum := im.a.progress(), sha256.New()
-		n, err := io.Copy(sum, &meter{r: io.LimitReader(file, f.SizeBytes+1), report: func(n int64) { p.bytes("verify "+f.File, n, f.SizeBytes) }})
+		report := func(n int64) { p.bytes("verify "+f.File, n, f.SizeBytes) }
+		n, err := io.Copy(sum, &meter{r: io.LimitReader(file, f.SizeBytes+1), report: report})
 		p.end()
 		if err = errors.Join(err, file.Close()); err != nil {
 			return fmt.Errorf("read %s: %w", f.File, err)
@@ -224,8 +225,8 @@ func (im *importing) sendImages(ctx context.Context, missing []exportedFile) err
 	for _, f := range missing {
 		image, _, err := images.Get(ctx, im.tenant, f.Name, client.ReadOptions{})
 		if api.CodeOf(err) == api.CodeNotFound {
-			image, err = images.Put(ctx, &api.Image{Meta: api.Meta{Name: f.Name, Tenant: im.tenant}, Format: f.Format, SHA256: f.SHA256, SizeBytes: f.SizeBytes,
-				Description: "imported with vm " + im.in.VM.Name})
+			image, err = images.Put(ctx, &api.Image{Meta: api.Meta{Name: f.Name, Tenant: im.tenant}, Format: f.Format, SHA256: f.SHA256,
+				SizeBytes: f.SizeBytes, Description: "imported with vm " + im.in.VM.Name})
 		}
 		if err != nil {
 			return err

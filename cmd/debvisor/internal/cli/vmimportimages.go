@@ -62,6 +62,12 @@ func (im *importing) foreignAsImages(ctx context.Context, src *vmsource.Source) 
 		return api.Errorf(api.CodeConflict, "--property needs cluster version 3").Do(next)
 	}
 	src.ForVersion2()
+	for i, f := range src.Findings {
+		if f.Item == "OVF properties" {
+			src.Findings[i] = vmsource.Finding{Outcome: vmsource.Dropped, Item: f.Item, Detail: "need cluster version 3"}
+		}
+	}
+	src.Findings = slices.Compact(src.Findings)
 	im.in.VM = src.VM
 	im.settle()
 	im.in.VM.Protected = src.VM.Protected

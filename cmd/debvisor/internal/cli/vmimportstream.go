@@ -109,7 +109,7 @@ func (im *importing) stream(ctx context.Context, files *localfs.Source) error {
 			name = clean(m.Plan.Name())
 			im.showRemarks(m.Plan)
 		}
-		if m.Progress != nil {
+		if m.Progress != nil && m.Progress.TotalBytes > 0 {
 			if total == 0 && m.Progress.DoneBytes > 0 {
 				im.a.notef("resuming after %s", api.FormatSize(m.Progress.DoneBytes))
 			}
