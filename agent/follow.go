@@ -81,6 +81,7 @@ func (a *Agent) addChanges(changes []api.Change) {
 			if vm != nil { // renamed since its instance was written
 				a.addInstance(vm.ID)
 			}
+			a.addSpares(view, vm)
 			if vm == nil || filtered(vm) || wasFiltered(c) {
 				a.queue.add(keyNetworks) // rules and address servers follow it
 			}
@@ -143,6 +144,7 @@ func (a *Agent) addReplica(name string) {
 	}
 	if r := fsm.Replicas.Get(a.view(), name); r != nil && r.Kind == api.KindImage && r.State == api.ReplicaReady {
 		a.addWaiting() // for an image that another node has, or that was downloaded
+		a.addAllSpares(a.view())
 	}
 	for _, id := range a.guests.waiting(ofID) {
 		a.queue.add(keyInstance + id)
@@ -186,6 +188,7 @@ func (a *Agent) addAll() {
 	view := a.view()
 	a.addOwned(view)
 	a.addArriving(view)
+	a.addAllSpares(view)
 	for _, id := range a.records.ids() { // of guests that may be gone, and nobody's any more
 		a.queue.add(keyInstance + id)
 	}
@@ -308,6 +311,8 @@ func (a *Agent) handle(ctx context.Context, j job) verdict {
 		v.err = a.reconcileReplica(ctx, name)
 	case keyVolumes:
 		v.err = a.checkVolumes(ctx, name)
+	case keySpare:
+		v.err = a.keepSpare(ctx, name)
 	case keyTask:
 		v.err = a.reconcileTask(ctx, name)
 	case keyNetworks + "/":

@@ -86,6 +86,7 @@ func vmPromises() []promise {
 			setUp: func(w *world) { w.editWeb(func(vm *api.VM) { vm.HA = api.HALease }) },
 			faults: []fault{silence("node3"), disarmed("a new switch"),
 				{"unsaved TPM state", func(w *world) { w.saveTPM("the keys are locked") }, func(w *world) { w.saveTPM("") }},
+				{"ISO on one node", (*world).insertISO, func(w *world) { w.storeISO("node1") }},
 				{"no room", func(w *world) { w.noFailover = "no node has enough memory" }, func(w *world) { w.noFailover = "" }}}},
 		{kind: authz.KindCluster, name: "here", code: api.EventFailoverDisabled, faults: []fault{disarmed("a new switch")}},
 		{kind: api.KindVM, name: "web", code: api.EventSnapshotOverdue,
@@ -144,4 +145,18 @@ func (w *world) saveTPM(failure string) {
 		in.Revision = row.Modified
 	}
 	w.do(fsm.SaveFirmware.Entry(in))
+}
+
+// insertISO gives web an ISO that only its own node has.
+func (w *world) insertISO() {
+	w.must(fsm.Images.Put(&api.Image{Meta: api.Meta{Name: "iso", Tenant: fsm.VMs.Get(w.view(), web).Tenant}, Format: api.FormatRaw,
+		SHA256: fmt.Sprintf("%064d", 0), SizeBytes: api.MiB}))
+	w.editWeb(func(vm *api.VM) { vm.CDROMs = []api.CDROM{{Name: "cd", Image: "iso"}} })
+	w.storeISO("node2")
+}
+
+func (w *world) storeISO(node string) {
+	image := fsm.ImageFor(w.view(), fsm.VMs.Get(w.view(), web).Tenant, "iso")
+	w.do(fsm.ReportReplica.Entry(fsm.ReplicaReport{Kind: api.KindImage, OfID: image.ID, Node: node, Epoch: w.epoch(node),
+		Pool: fsm.DefaultPool, State: api.ReplicaReady, SizeBytes: api.MiB}))
 }

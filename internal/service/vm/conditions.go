@@ -1,6 +1,7 @@
 package vm
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -8,6 +9,7 @@ import (
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/service"
+	"github.com/debvisor/debvisor/internal/spareimage"
 )
 
 const (
@@ -109,6 +111,7 @@ func (f *failover) judge(r *service.Report, vm *api.VM, i *api.Instance) {
 	const text = "vm %s would not fail over: %s"
 	c := r.Check(&vm.Meta, api.EventHANotReady)
 	unsaved := fsm.FirmwareUnsaved(r.View, vm)
+	image := imageOnlyOn(r, vm, i.Owner)
 	switch fate, simulated := f.fates[i.VM]; {
 	case !r.Reachable(i.Owner):
 		c.Unreported(i.Owner)
@@ -120,6 +123,10 @@ func (f *failover) judge(r *service.Report, vm *api.VM, i *api.Instance) {
 		c.Fail(text, i.VM, fate.Reason)
 	case f.needed[i.Owner]:
 		c.Fail(text, i.VM, "the cluster would lose quorum without its node "+i.Owner)
+	case image != "" && starting(vm, i, r.Now) && !r.Alerting(c):
+		c.Unknown("vm %s cannot fail over until another node has copied its image %s", i.VM, image)
+	case image != "":
+		c.Fail(text, i.VM, "no other reachable node has its image "+image+"; check their free space in the pool local")
 	case unsaved != "":
 		judgeUnsaved(r, c, vm, i, unsaved)
 	case simulated:
@@ -131,6 +138,20 @@ func (f *failover) judge(r *service.Report, vm *api.VM, i *api.Instance) {
 	default:
 		c.Unknown("the failover of vm %s has not been simulated yet", i.VM)
 	}
+}
+
+// imageOnlyOn names an image that the VM needs to start, and that would be lost with the node; empty: there is none.
+func imageOnlyOn(r *service.Report, vm *api.VM, node string) string {
+	elsewhere := func(c *api.Replica) bool {
+		return c.Node != node && c.State == api.ReplicaReady && !c.Delete && !r.Down(c.Node)
+	}
+	for _, name := range spareimage.Needed(vm) {
+		image := fsm.ImageFor(r.View, vm.Tenant, name)
+		if image != nil && !slices.ContainsFunc(slices.Collect(fsm.Replicas.By(r.View, "of_id", image.ID)), elsewhere) {
+			return name
+		}
+	}
+	return ""
 }
 
 // judgeUnsaved gives a VM that has just started the time to save its firmware state.

@@ -1,0 +1,43 @@
+package agent
+
+import (
+	"context"
+	"slices"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/spareimage"
+)
+
+const keySpare = "spare/" // + key of the image
+
+// addSpares asks for a look at the images that a VM, which may be nil, needs for a failover.
+func (a *Agent) addSpares(view *fsm.View, vm *api.VM) {
+	for _, name := range spareimage.Needed(vm) {
+		if image := fsm.ImageFor(view, vm.Tenant, name); image != nil {
+			a.queue.add(keySpare + api.Key(image.Tenant, image.Name))
+		}
+	}
+}
+
+func (a *Agent) addAllSpares(view *fsm.View) {
+	for vm := range fsm.VMs.By(view, "image_prefix", "") {
+		a.addSpares(view, vm)
+	}
+}
+
+// keepSpare copies an image from a peer if this node is one of its holders.
+func (a *Agent) keepSpare(ctx context.Context, key string) error {
+	view := a.view()
+	image := fsm.Images.Get(view, key)
+	if image == nil || fsm.Replicas.Get(view, api.ReplicaName(image.ID, a.config.Name)) != nil {
+		return nil
+	}
+	holders := spareimage.Holders(image.ID, slices.Collect(fsm.Nodes.All(view)))
+	onPeer := len(a.imageSources(image.ID)) > 1
+	if !onPeer || !slices.Contains(holders, a.config.Name) {
+		return nil
+	}
+	_, err := a.ensureImage(ctx, image, fsm.DefaultPool)
+	return err
+}
