@@ -63,7 +63,10 @@ func Normalize(o api.Object) {
 	case *api.User:
 		Networks(o.Addresses)
 	case *api.Config:
-		lower(&o.PlacementStrategy)
+		lower(&o.PlacementStrategy, &o.MigrationCompression)
+		if o.MigrationCompression == api.Off {
+			o.MigrationCompression = "none"
+		}
 		Networks(o.TrustedProxies)
 		Networks(o.NATAllow)
 		each(o.Origins, func(s string) string { return strings.ToLower(strings.TrimSuffix(s, "/")) })
@@ -116,11 +119,11 @@ func normalizeVM(vm *api.VM) {
 // hugePageSize accepts the spellings of the kernel's command line and of other hypervisors.
 func hugePageSize(text string) string {
 	switch strings.ToLower(strings.ReplaceAll(text, " ", "")) {
-	case "2m", "2mb", "2mi", "2mib":
+	case "2m", "2mb", "2mi", "2mib", "2048k", "2048kb", "2048kib":
 		return api.HugePages2MiB
-	case "1g", "1gb", "1gi", "1gib":
+	case "1g", "1gb", "1gi", "1gib", "1024m", "1024mib", "1048576kb":
 		return api.HugePages1GiB
-	case api.Off:
+	case api.Off, "none":
 		return api.Off
 	}
 	return text

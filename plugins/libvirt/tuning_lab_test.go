@@ -281,7 +281,7 @@ func TestATunedGuestRunsWhileItsDisksAreRestored(t *testing.T) {
 		state := make(chan error, 2)
 		go func() { state <- h.ServeBacking(t.Context(), spec.ID, disk.Source, view, func() { state <- nil }) }()
 		succeed(t, <-state)
-		t.Cleanup(func() { <-state })
+		t.Cleanup(func() { t.Logf("the backing server ended: %v", <-state) })
 	}
 	succeed(t, h.Start(t.Context(), spec))
 	booted(t, h, spec.ID, 1)

@@ -249,6 +249,9 @@ func flagError(cmd *cobra.Command, err error) error {
 		want := map[string]string{"bool": "true or false", "float64": "a number"}[bad.GetFlag().Value.Type()]
 		return usage(cmd, "--%s: invalid value %q (allowed: %s)", bad.GetFlag().Name, bad.GetValue(), cmp.Or(want, "a whole number"))
 	}
+	if bad, ok := errors.AsType[*pflag.InvalidValueError](err); ok && strings.HasPrefix(bad.Unwrap().Error(), "time: ") {
+		return usage(cmd, "--%s: invalid value %q (allowed: a duration, e.g. 90s, 5m or 2h)", bad.GetFlag().Name, bad.GetValue())
+	}
 	return usage(cmd, "%w", err)
 }
 

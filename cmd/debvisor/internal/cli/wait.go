@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -129,7 +130,7 @@ func patienceOf(row *vmRow) time.Duration {
 }
 
 func notThere(name, tenant string, row *vmRow, reason string) error {
-	e := api.Errorf(api.CodeInternal, "is %s%s: %s", row.state(), onNode(row), reason).On(api.KindVM, api.Key(tenant, name))
+	e := api.Errorf(api.CodeInternal, "is %s", stateText(row, reason)).On(api.KindVM, api.Key(tenant, name))
 	e.Next = fmt.Sprintf("for details, run: debvisor why vm/%s", name)
 	return e
 }
@@ -150,7 +151,7 @@ func (a *app) waitTask(ctx context.Context, c *client.Client, name string) (*api
 	})
 	if err != nil {
 		if errors.Is(ctx.Err(), context.DeadlineExceeded) && last != nil {
-			return nil, api.Errorf(api.CodeUnavailable, "has not finished: %s", strings.TrimSpace(last.State+" "+taskNote(last))).
+			return nil, api.Errorf(api.CodeUnavailable, "has not finished: %s", cmp.Or(taskNote(last), last.State)).
 				On(api.KindTask, last.Name).Do("it is still in progress; run: debvisor task wait %s", last.Name)
 		}
 		return nil, err

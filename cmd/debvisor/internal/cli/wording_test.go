@@ -14,6 +14,7 @@ func TestMessagesUseTheWordsThatWereTyped(t *testing.T) {
 	}{
 		{statusError, "vm create big --memory 2048", "--memory: invalid value 2048 (allowed: 16 MiB to 64 TiB;"},
 		{statusUsage, "vm create big --cpus two", `--cpus: invalid value "two" (allowed: a whole number)`},
+		{statusUsage, "vm create big --shutdown-timeout 90", `invalid value "90" (allowed: a duration, e.g. 90s`},
 		{statusConflict, "vm create web", "already exists"},
 		{statusError, "vm disk attach web data", "--size: is required without --image or --volume"},
 		{statusUsage, "ha", "see vm set --ha"},
