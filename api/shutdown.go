@@ -58,7 +58,7 @@ func (o ShutdownOptions) Describe(vm *VM, i *Instance) string {
 	case o.Grace == 0:
 		asked += " (shutdown_timeout)"
 	}
-	return asked + ", and is force stopped if it does not"
+	return asked + " before it is force stopped"
 }
 
 // DescribePurge is ShutdownOptions.Describe for a VM that is deleted with all of its data.

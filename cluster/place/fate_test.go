@@ -49,7 +49,7 @@ func TestFatesTellWhatStaysBehind(t *testing.T) {
 			t.Errorf("got %+v", f)
 		}
 	}
-	if len(fates) != 2 {
+	if len(fates) != 3 {
 		t.Errorf("got %d fates", len(fates))
 	}
 }

@@ -74,7 +74,8 @@ func check(m *fsmtest.Machine, before *fsm.View, e fsm.Entry, out fsm.Outcome, y
 	return checkRecord(before, after, e, out, y)
 }
 
-var quietOps = []string{fsm.RenewNodes.Op(), fsm.UseKeys.Op(), fsm.LearnBaselines.Op(), fsm.ReportConsumption.Op(), fsm.AddToStatement.Op()}
+var quietOps = []string{fsm.RenewNodes.Op(), fsm.UseKeys.Op(), fsm.LearnBaselines.Op(), fsm.ReportConsumption.Op(), fsm.AddToStatement.Op(),
+	fsm.SaveFirmware.Op()}
 
 // checkRecord: the record says what happened, and its chain verifies.
 func checkRecord(before, after *fsm.View, e fsm.Entry, out fsm.Outcome, y *fsm.Yield) error {
