@@ -122,7 +122,7 @@ image "granted" {
   name     = each.key
   format   = each.value
   sha256   = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
-  size     = 327155712
+  size     = 16777216
 }
 
 volume "orders" {
