@@ -59,7 +59,7 @@ func NeedsNode(r Reader, vm *api.VM) bool {
 			return true
 		}
 	}
-	return snapshotsNeedNode(r, vm)
+	return snapshotsNeedNode(r, vm) || waitsWithData(r, vm)
 }
 
 // snapshotsNeedNode is true for a stopped VM that is back from the trash or another region, and could not be rolled back without

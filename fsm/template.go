@@ -51,6 +51,10 @@ func checkTemplate(tx *Tx, t *api.Task) *api.Error {
 		return api.Errorf(api.CodeConflict, "is on: a copy of a disk in use would not be sound").Do("name a snapshot of it, or stop it first: debvisor vm stop %s", vm.Name)
 	}
 	if i := Instances.Get(tx, vm.ID); i == nil || i.Owner == "" {
+		if tx.ClusterVersion() >= VersionImport && ownsData(tx, vm) {
+			return api.Errorf(api.CodeConflict, "is not assigned to a node that could copy its disks").
+				Do("start it once; if no node has room for it, see: debvisor why vm/%s", vm.Name)
+		}
 		return api.Errorf(api.CodeConflict, "has never run: there is nothing to copy").Do("start it once")
 	}
 	return nil

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/debvisor/debvisor/api"
@@ -22,9 +23,32 @@ func importService() service {
 // Importing reports whether the import of a VM's disks is incomplete.
 func Importing(r Reader, vm *api.VM) bool { return len(ImportVolumes(r, vm.ID)) > 0 }
 
-// ImportVolumes lists the incomplete volumes of an import. id is that of its VM, or of its volume if it has no VM.
+// ImportVolumes lists the incomplete volumes of an import, ordered by ID. id is that of its VM, or of its volume if it has no VM.
 func ImportVolumes(r Reader, id string) []*api.Volume {
-	return slices.Collect(Volumes.By(r, "import", id))
+	return slices.SortedFunc(Volumes.By(r, "import", id), func(a, b *api.Volume) int { return cmp.Compare(a.ID, b.ID) })
+}
+
+// waitsWithData is true for a VM whose disks have arrived although no node had room for it. It stays in line for a node, because
+// it cannot be backed up, exported or migrated without one.
+func waitsWithData(r Reader, vm *api.VM) bool {
+	i := Instances.Get(r, vm.ID)
+	return i != nil && i.Gen == 0 && ownsData(r, vm)
+}
+
+// ownsData reports whether one of the VM's own volumes exists in its pool.
+func ownsData(r Reader, vm *api.VM) bool {
+	for _, key := range volumesOf(vm) {
+		v := Volumes.Get(r, key)
+		if v == nil || v.OwnerVM != vm.ID {
+			continue
+		}
+		for replica := range Replicas.By(r, "of_id", v.ID) {
+			if replica.State == api.ReplicaReady {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 func importOf(v *api.Volume) []string {
@@ -229,7 +253,12 @@ func checkImports(tx *Tx) *api.Error {
 		return nil
 	}
 	for _, c := range tx.changes {
-		_, vm := sides[api.VM](c)
+		before, vm := sides[api.VM](c)
+		if before != nil {
+			if err := checkImportedDisks(tx, before); err != nil {
+				return err.On(c.kind, c.key)
+			}
+		}
 		if vm == nil {
 			continue
 		}
@@ -240,6 +269,21 @@ func checkImports(tx *Tx) *api.Error {
 		}
 	}
 	return nil
+}
+
+// checkImportedDisks refuses to change the disks of a VM during its import, which finds the volumes by the names of the disks.
+func checkImportedDisks(tx *Tx, before *api.VM) *api.Error {
+	incomplete := first(Volumes.By(tx, "import", before.ID))
+	if incomplete == nil {
+		return nil
+	}
+	after := first(VMs.By(tx, "id_of", before.ID))
+	same := func(a, b api.Disk) bool { return a.Name == b.Name && a.Volume == b.Volume }
+	if after == nil || slices.EqualFunc(before.Disks, after.Disks, same) {
+		return nil
+	}
+	return api.Errorf(api.CodeConflict, "its name and its disks cannot change until its import is complete").
+		Do("wait for the import, or repeat it to resume")
 }
 
 // suspendImports follows a cluster restore. An import may have finished since, and resuming it would overwrite a guest's data.

@@ -98,3 +98,28 @@ func TestAnIncompleteImportBypassesTheTrash(t *testing.T) {
 		}
 	}
 }
+
+func TestTheDisksOfAnIncompleteImportStayAsTheyAre(t *testing.T) {
+	t.Parallel()
+	c, finish := importingWeb(t, false)
+	rename := func(args api.RenameArgs) fsm.Entry {
+		return fsm.RenameVM.Entry(fsm.VMRename{Tenant: api.DefaultTenant, Name: "web", RenameArgs: args})
+	}
+	renameDisk := rename(api.RenameArgs{Disks: map[string]string{"root": "os"}})
+	web := *fsm.VMs.Get(c.f.Read(), "default/web")
+	extended := web
+	extended.Disks = []api.Disk{web.Disks[0], {Name: "data", SizeBytes: api.GiB}}
+	for name, out := range map[string]fsm.Outcome{
+		"add a disk":    put(c, fsm.VMs.Put, extended),
+		"rename a disk": c.propose(renameDisk),
+		"rename the VM": c.propose(rename(api.RenameArgs{To: "shop"})),
+	} {
+		if out.Err == nil || out.Err.Code != api.CodeConflict {
+			t.Errorf("%s: got %v, want a conflict", name, out.Err)
+		}
+	}
+	web.CPUs++
+	mustPut(c, fsm.VMs.Put, web)
+	c.do(fsm.FinishImport.Entry(finish))
+	c.do(renameDisk)
+}

@@ -142,8 +142,7 @@ func TestImportIntoRealDirectoryPools(t *testing.T) {
 	s.name = "copy"
 	g.Must("vm", "import", export, "--name", s.name, "--pool", "shared")
 	g.Must("vm", "start", s.name)
-	g.Must("vm", "stop", s.name, "--force")
-	s.compare()
+	s.compare() // of a running VM without a guest agent
 }
 
 func TestAnImportIsAdmittedLikeAnyVM(t *testing.T) {
@@ -239,4 +238,20 @@ func TestNothingReadableDependsOnAnImportedPassword(t *testing.T) {
 		}
 		c.Must("vm", "delete", vm.Name, "--yes", "--purge")
 	}
+}
+
+func TestAnImportedVMThatFitsNowhereWaitsForANode(t *testing.T) {
+	t.Parallel()
+	c := harness.Start(t, harness.Options{Nodes: 1})
+	s := newImportSource(t, c, "shop")
+	s.check(os.WriteFile(s.conf, []byte("name: shop\nmemory: 900000\nvirtio0: a:vm-100-disk-0\n"), 0o600))
+	if r := c.Must("vm", "import", s.conf); !strings.Contains(r.Stderr, "could not start") {
+		t.Errorf("the import does not warn: %v", r)
+	}
+	c.Must("vm", "set", "shop", "--memory", "128MiB")
+	harness.Until(t, time.Minute, "the VM has a node", func() (bool, string) {
+		r := c.Run("vm", "export", "shop", "--to", t.TempDir())
+		return r.Status == 0, r.String()
+	})
+	s.compare()
 }
