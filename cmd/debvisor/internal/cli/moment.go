@@ -36,10 +36,7 @@ func (a *app) takeMoment(ctx context.Context, c *client.Client, vm *api.VM, name
 		return m, nil
 	}
 	m.snapshot, m.taken = copyName(), true
-	args := api.SnapshotArgs{Name: m.snapshot}
-	if _, err := c.GuestInfo(ctx, vm.Tenant, vm.Name); err == nil {
-		args.Quiesce = true
-	}
+	args := api.SnapshotArgs{Name: m.snapshot, Quiesce: guestAgentResponds(ctx, c, vm)}
 	action, err := c.TakeSnapshot(ctx, vm.Tenant, vm.Name, args)
 	if err == nil {
 		_, err = a.waitTask(ctx, c, action.Task.Name)
@@ -51,6 +48,14 @@ func (a *app) takeMoment(ctx context.Context, c *client.Client, vm *api.VM, name
 		return nil, fmt.Errorf("take a snapshot to copy from: %w", err)
 	}
 	return m, nil
+}
+
+// guestAgentResponds has its own deadline, because the client of an export would retry for hours.
+func guestAgentResponds(ctx context.Context, c *client.Client, vm *api.VM) bool {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	_, err := c.GuestInfo(ctx, vm.Tenant, vm.Name)
+	return err == nil
 }
 
 // planMoment shows what taking that snapshot would change.
