@@ -21,9 +21,8 @@ type ReadOptions struct {
 
 // cutOff is why this node's state is too old to be shown; nil: it is not.
 func (s *Server) cutOff() error {
-	if age := s.cfg.LeaderContact(); age > StaleLimit {
-		return api.Errorf(api.CodeUnavailable, "this node has had no contact with the leader for %v", age.Round(time.Second)).
-			Do("use another node")
+	if s.cfg.LeaderContact() > StaleLimit {
+		return api.Errorf(api.CodeUnavailable, "this node has no contact with the leader").Do("retry, or use another node")
 	}
 	return nil
 }
