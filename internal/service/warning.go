@@ -78,9 +78,13 @@ func (o *Owner) deniedText(reader Caller, targets []Target) string {
 
 // TakeOverAdvice names the command that gives an object a new owner.
 func TakeOverAdvice(kind string, o api.Object) string {
-	text := "take it over with: debvisor owner take " + kind + "/" + o.Head().Name
-	if tenant := o.Head().Tenant; tenant != "" && tenant != api.DefaultTenant {
-		text += " --tenant " + tenant
+	return "take it over with: debvisor owner take " + kind + "/" + o.Head().Name + TenantFlag(o.Head().Tenant)
+}
+
+// TenantFlag is what a suggested command needs at its end to act in a tenant.
+func TenantFlag(tenant string) string {
+	if tenant == "" || tenant == api.DefaultTenant {
+		return ""
 	}
-	return text
+	return " --tenant " + tenant
 }

@@ -328,3 +328,14 @@ func FuzzBackup(f *testing.F) {
 		}
 	})
 }
+
+func TestADiskWithADamagedHeaderIsNotTakenForRaw(t *testing.T) {
+	t.Parallel()
+	for name, refused := range map[string]bool{"a.qcow2": true, "a.VMDK": true, "a.vdi": true, "a.vhdx": true, "a.img": false,
+		"a-flat.vmdk": false} {
+		_, err := bare(t, mapFS(map[string][]byte{name: make([]byte, api.MiB)}), name, "")()
+		if (api.CodeOf(err) == api.CodeInvalid) != refused {
+			t.Errorf("%s: got %v", name, err)
+		}
+	}
+}

@@ -93,7 +93,7 @@ func (s *Source) finish() {
 	}
 	firmware := map[string]string{"": "BIOS", api.Off: "UEFI", api.On: "UEFI with Secure Boot"}[vm.SecureBoot]
 	s.Findings = slices.Insert(s.Findings, 0,
-		Finding{Kept, "CPUs and memory", fmt.Sprintf("%d vCPUs, %s", vm.CPUs, api.FormatSize(vm.MemoryBytes))},
+		Finding{Kept, "CPUs and memory", fmt.Sprintf("%d vCPU, %s", vm.CPUs, api.FormatSize(vm.MemoryBytes))},
 		Finding{Kept, "firmware", firmware})
 	if lacksSMM && s.UEFIVariables != nil {
 		vm.SecureBoot = "" // off would set the variables aside

@@ -39,6 +39,9 @@ func (s *Source) Connect(have []api.Network, chosen map[string]string) error {
 	for i, n := range nics {
 		s.keepNIC(n, s.Networks[i], have)
 	}
+	if len(s.VM.NICs) == 0 {
+		s.Findings = slices.DeleteFunc(s.Findings, func(f Finding) bool { return f.Item == itemNICNames })
+	}
 	return nil
 }
 

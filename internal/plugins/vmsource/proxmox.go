@@ -38,7 +38,7 @@ func (s *Source) readProxmox(file, text string, o Options) error {
 	p := &proxmox{Source: s, qmConfig: config, file: file, chosen: o.Disks, volumeOf: config.volumes(), users: map[string]string{}}
 	for _, key := range slices.Sorted(maps.Keys(o.Disks)) {
 		if _, ok := p.volumeOf[key]; !ok || strings.HasPrefix(key, "unused") {
-			return refuse(file, "has no disk %.40q", key)
+			return refuse(file, "has no disk %.40q for --disk", key).Allow("%s", choices(slices.Sorted(maps.Keys(p.volumeOf))))
 		}
 	}
 	for _, step := range []func() error{p.readMachine, p.readCPUAndMemory, p.readDrives, p.readVariables, p.readTPM, p.readNICs} {
@@ -259,7 +259,7 @@ func (p *proxmox) readBootOrder() {
 func (p *proxmox) reportUnread(item string, o qmOptions) {
 	const perFinding = 8
 	for keys := range slices.Chunk(slices.Sorted(maps.Keys(o)), perFinding) {
-		p.Note(Dropped, item, "options %s", strings.Join(keys, ", "))
+		p.Note(Dropped, item, "only its options %s", strings.Join(keys, ", "))
 	}
 }
 
@@ -270,7 +270,8 @@ var qmAdvice = map[string]string{
 	"hostpci": "PCI passthrough needs a device pool", "usb": "USB passthrough needs a device pool", "audio": "sound is not supported",
 	"unused": "unused disk; attach it on Proxmox VE to import it", "virtiofs": "shared directories are not supported",
 	"args": "QEMU arguments are not supported", "vmstate": "saved memory; the guest boots instead",
-	"onboot": "a VM that was running starts with its node", "startup": "use priority and group", "template": "becomes an ordinary VM",
+	"onboot":  "not needed: after a reboot, a node starts the VMs that were running",
+	"startup": "use priority and group", "template": "becomes an ordinary VM",
 	"balloon": "the guest keeps all its memory", "hugepages": "use huge_pages", "affinity": "use dedicated_cpus",
 	"hotplug": "disks and NICs can be hot-plugged; use cpus_max and memory_max for more", "parent": "snapshots are not imported",
 	"vmgenid": "the VM has no generation ID, which Windows domain controllers use to detect a rollback",

@@ -5,6 +5,7 @@ package vmsource
 import (
 	"context"
 	"fmt"
+	"path"
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
@@ -127,8 +128,25 @@ func OpenDisks(ctx context.Context, files FS, disks ...DiskFile) (*Source, error
 		if err := s.addDisk(api.Disk{Name: d.Disk}, "", f); err != nil {
 			return nil, err
 		}
+		if d.Format == "" && f.lacksHeader() {
+			return nil, refuse(f.Name, "does not have the header of the format that its name implies").
+				Do("copy the file again; if it is a raw disk, add --file-format raw")
+		}
+		if d.Format == "" {
+			s.Note(Kept, "format", "read as %s", strings.TrimSpace(f.image.Format+" "+f.image.Compression))
+		}
 	}
 	return s, nil
+}
+
+// lacksHeader is true for an inspected file that is named after a disk format, but was read as raw. Its start is probably damaged.
+func (f *File) lacksHeader() bool {
+	name := strings.ToLower(f.Name)
+	if f.image.Compression != "" {
+		name = strings.TrimSuffix(name, path.Ext(name))
+	}
+	named := oneOf(path.Ext(name), ".qcow2", ".qcow", ".vmdk", ".vdi", ".vhd", ".vhdx") && !strings.HasSuffix(name, "-flat.vmdk")
+	return named && f.image.Format == api.FormatRaw
 }
 
 func (s *Source) expect(f *File, algorithm, digest string) {

@@ -11,6 +11,8 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
+const itemNICNames = "guest NIC names"
+
 var (
 	windowsName  = regexp.MustCompile(`(?i)^win|windows|^longhorn`)
 	snapshotName = regexp.MustCompile(`^-[0-9]{6}(-delta|-sesparse)?\.vmdk$`)
@@ -51,7 +53,7 @@ func (s *Source) noteGuestChanges(tools string) {
 		s.Note(Changed, "guest activation", "the hardware changes, so Windows may need to be activated again; have its product key ready")
 	}
 	if len(s.VM.NICs) > 0 {
-		s.Note(Changed, "guest NIC names", "%s", nics)
+		s.Note(Changed, itemNICNames, "%s", nics)
 	}
 	if len(s.VM.Disks) > 0 {
 		s.Note(Changed, "guest disk names", "%s", disks)

@@ -204,7 +204,7 @@ func (v *vmx) readDrives() error {
 		}
 	}
 	if len(v.disks) > 0 {
-		return refuse(v.file.Name, "has no disk %s", choices(slices.Sorted(maps.Keys(v.disks))))
+		return refuse(v.file.Name, "has no disk %s for --disk", choices(slices.Sorted(maps.Keys(v.disks))))
 	}
 	if len(v.VM.Disks) == 0 {
 		v.Note(Kept, "disks", "none")
@@ -239,7 +239,13 @@ func (v *vmx) readDisk(drive vmxDrive, reference string) error {
 	if strings.Contains(v.settings[drive.key+".mode"], "nonpersistent") {
 		v.Note(Changed, "disk "+d.Name, "was %s, and now keeps its changes", v.take(drive.key+".mode"))
 	}
-	return v.addDisk(d, was, f)
+	if err := v.addDisk(d, was, f); err != nil {
+		return err
+	}
+	if f.lacksHeader() {
+		return refuse(f.Name, "does not have the header of the format that its name implies").Do("copy the file again")
+	}
+	return nil
 }
 
 func (v *vmx) diskFile(key, reference string) (*File, error) {

@@ -133,7 +133,7 @@ func (s *session) planResume(view *fsm.View, have *api.Meta) error {
 			Do("delete it and import again; if a guest has used it since, first copy its disks out of the pool")
 	default:
 		return api.Errorf(api.CodeConflict, "has an incomplete import, but the source files or the options have changed").On(s.kind, s.key).
-			Do("delete it first: debvisor %s delete %s", s.kind, have.Name)
+			Do("delete it first: debvisor %s delete %s%s", s.kind, have.Name, service.TenantFlag(s.tenant))
 	}
 	s.plan.Resumes = true
 	s.plan.Result, _ = s.stored(view)
@@ -179,15 +179,36 @@ func (s *session) place(view *fsm.View, vm api.VM) {
 	decision := s.Place(view, &vm)
 	s.transfer.Target = cmp.Or(decision.Node, vm.Placement.Node)
 	if decision.Node == "" {
-		s.plan.Notes = append(s.plan.Notes, api.PlanWarning+"the VM could not start now: "+decision.Summary)
+		s.plan.Notes = append(s.plan.Notes, api.PlanWarning+"the VM could not start now: "+s.whyUnplaced(decision),
+			"Until it fits on the node with its disks, it cannot be backed up, exported or migrated either.")
 	}
+}
+
+func (s *session) whyUnplaced(decision api.Decision) string {
+	if s.files.Request.Node == "" {
+		return decision.Summary
+	}
+	return strings.ReplaceAll(decision.Summary, "the VM's pinned node", "the chosen node")
+}
+
+func checkTarget(view *fsm.View, name string) error {
+	node := fsm.Nodes.Get(view, name)
+	switch {
+	case name == "":
+	case node == nil:
+		return api.Errorf(api.CodeNotFound, "does not exist").On(api.KindNode, api.CleanText(name, api.NameLengthMax)).
+			Do("choose another node, or omit --node")
+	case node.Lease != api.NodeLive:
+		return api.Errorf(api.CodeUnavailable, "is unreachable").On(api.KindNode, name).Do("repeat the import when the node is back")
+	}
+	return nil
 }
 
 // chooseTarget checks the target node. Without one, it takes the node with the most free space in the pool.
 func (s *session) chooseTarget(view *fsm.View) error {
 	wanted := s.transfer.Target
-	if wanted != "" && fsm.Nodes.Get(view, wanted) == nil {
-		return api.Errorf(api.CodeNotFound, "does not exist").On(api.KindNode, api.CleanText(wanted, api.NameLengthMax))
+	if err := checkTarget(view, wanted); err != nil {
+		return err
 	}
 	pool := fsm.Pools.Get(view, s.plan.Pool)
 	most := int64(-1)

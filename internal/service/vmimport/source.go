@@ -69,6 +69,10 @@ func (s *session) openExport() (*vmsource.Source, error) {
 		d.Image = ""
 		d.SizeBytes = max(d.SizeBytes, found.SizeBytes)
 	}
+	if vm.HostState() != "" {
+		source.Note(vmsource.Dropped, "firmware state", "an export has no UEFI variables, Secure Boot keys or TPM state, so the VM gets "+
+			"new ones; have the guest's recovery key ready, or move the VM with a backup")
+	}
 	source.VM = vm
 	return source, nil
 }
@@ -113,6 +117,7 @@ func (s *session) describeVM(view *fsm.View) (*api.VM, error) {
 	if request.NewMACs {
 		s.source.ForgetIdentity()
 	}
+	s.warnOfTwins(view, vm)
 	var networks []api.Network
 	for n := range fsm.Networks.Prefix(view, s.tenant+"/") {
 		if s.Sees(api.KindNetwork, api.Key(n.Tenant, n.Name)) {
@@ -129,6 +134,16 @@ func (s *session) describeVM(view *fsm.View) (*api.VM, error) {
 		return nil, err
 	}
 	return vm, s.hidePasswords(view, vm)
+}
+
+// warnOfTwins looks for another VM that shows its guest the same UUID.
+func (s *session) warnOfTwins(view *fsm.View, vm *api.VM) {
+	for other := range fsm.VMs.Prefix(view, s.tenant+"/") {
+		if other.Name != vm.Name && cmp.Or(other.SMBIOS.UUID, other.ID) == vm.SMBIOS.UUID && s.Sees(api.KindVM, api.Key(s.tenant, other.Name)) {
+			s.plan.Notes = append(s.plan.Notes, api.PlanWarning+"vm "+other.Name+" has the same SMBIOS UUID; for a copy, add --new-macs")
+			return
+		}
+	}
 }
 
 func (s *session) isSecret(property string) bool {

@@ -130,12 +130,18 @@ func (e *exporting) run(ctx context.Context) error {
 	return os.Rename(path+partSuffix, path)
 }
 
+const exportHCLHead = `# This file declares a new VM whose disks start from the exported files.
+# Do not apply it to the original VM or to an imported one.
+
+`
+
 // hcl declares the VM and the images that it names.
 func (e *exported) hcl() ([]byte, error) {
 	text, err := spec.Format(api.KindVM, &e.VM)
 	if err != nil {
 		return nil, err
 	}
+	text = append([]byte(exportHCLHead), text...)
 	for _, f := range e.Images {
 		image := &api.Image{Meta: api.Meta{Name: f.Name}, Format: f.Format, SHA256: f.SHA256, SizeBytes: f.SizeBytes}
 		block, err := spec.Format(api.KindImage, image)

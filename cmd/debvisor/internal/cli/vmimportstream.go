@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"io"
 	"strings"
 
@@ -84,7 +85,7 @@ func (im *importing) serve(ctx context.Context, request remote.Request, files *l
 	request.Files = listed
 	result, err := remote.Serve(ctx, conn, request, contents, watch)
 	if err != nil && ctx.Err() != nil {
-		return nil, ctx.Err()
+		return nil, &exitError{status: statusOf(ctx.Err()), err: errors.New("the import was interrupted")}
 	}
 	return result, err
 }
@@ -121,17 +122,21 @@ func (im *importing) stream(ctx context.Context, files *localfs.Source) error {
 		p.bytes("import "+name, total, total)
 	}
 	p.end()
+	named := name // as the suggested commands need it
+	if im.tenant != api.DefaultTenant {
+		named += " --tenant " + im.tenant
+	}
 	im.resumable = err != nil && name != "" && api.CodeOf(err) != api.CodeInvalid
 	if im.resumable && api.CodeOf(err) != api.CodeConflict {
-		im.a.notef("The import is incomplete. Run the command again to resume, or remove it: debvisor %s delete %s", im.kind, name)
+		im.a.notef("The import is incomplete. Run the command again to resume, or remove it: debvisor %s delete %s", im.kind, named)
 	}
 	switch {
 	case err != nil:
 		return err
 	case im.kind == api.KindVolume:
-		return im.a.result(result.Volume, "volume %s imported; attach it: debvisor vm disk attach VM DISK --volume %s", name, name)
+		return im.a.result(result.Volume, "volume %s imported; attach it: debvisor vm disk attach VM DISK --volume %s", name, named)
 	}
-	return im.a.result(result.VM, "vm %s imported; start it: debvisor vm start %s", name, name)
+	return im.a.result(result.VM, "vm %s imported; start it: debvisor vm start %s", name, named)
 }
 
 func (im *importing) showRemarks(plan *remote.Plan) {

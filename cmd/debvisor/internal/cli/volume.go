@@ -3,6 +3,8 @@ package cli
 import (
 	"context"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -55,6 +57,9 @@ func (r *volumeRow) state() string {
 func (r *volumeRow) note() string {
 	if r.Import != nil && r.Replica == nil {
 		return "its import has not finished"
+	}
+	if r.Import != nil && strings.HasPrefix(r.Replica.Reason, "importing") { // its node may have died since
+		return r.Replica.Reason + " as of " + r.Replica.ModifiedAt.Local().Format(time.DateTime)
 	}
 	if r.Replica == nil {
 		return "created with its first VM"
