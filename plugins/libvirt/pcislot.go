@@ -28,7 +28,8 @@ const (
 
 // pciAddress is spelled as libvirt spells it.
 func pciAddress(bus, slot, function int) *addressXML {
-	return &addressXML{Type: "pci", Bus: fmt.Sprintf("0x%02x", bus), Slot: fmt.Sprintf("0x%02x", slot), Function: fmt.Sprintf("0x%x", function)}
+	return &addressXML{Type: "pci", Bus: fmt.Sprintf("0x%02x", bus), Slot: fmt.Sprintf("0x%02x", slot),
+		Function: fmt.Sprintf("0x%x", function)}
 }
 
 // MarshalXML omits the attributes of a drive from a PCI address.

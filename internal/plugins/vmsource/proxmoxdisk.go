@@ -232,7 +232,8 @@ func (p *proxmox) openVolume(key string, o qmOptions) (*File, error) {
 func volumeFile(volume string) string {
 	_, name, _ := strings.Cut(volume, ":")
 	name = path.Base(name)
-	if !volumeID.MatchString(volume) || strings.Contains(volume, "..") || !strings.HasPrefix(name, "vm-") && !strings.HasPrefix(name, "base-") {
+	if !volumeID.MatchString(volume) || strings.Contains(volume, "..") ||
+		!strings.HasPrefix(name, "vm-") && !strings.HasPrefix(name, "base-") {
 		return ""
 	}
 	return name

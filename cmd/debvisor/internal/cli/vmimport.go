@@ -63,7 +63,8 @@ file, in --disk-dir, or with pvesm if you run the command on their host.`,
 	im.addFlags(cmd)
 	f := cmd.Flags()
 	f.StringVar(&im.request.Name, "name", "", "name of the VM (default: its original name)")
-	f.BoolVar(&im.request.NewMACs, "new-macs", false, "assign new MAC addresses and a new SMBIOS UUID; use this if the original VM still exists")
+	f.BoolVar(&im.request.NewMACs, "new-macs", false,
+		"assign new MAC addresses and a new SMBIOS UUID; use this if the original VM still exists")
 	f.StringArrayVar(&foreign.networks, "network", nil, "network for all NICs, or OLD=NEW for those of one port group or bridge, e.g. "+
 		"vmbr0.20=lan; none drops the NICs (default: the network with the same bridge or name)")
 	f.StringArrayVar(&foreign.disks, "disk", nil, "file of a disk, e.g. scsi0=web.qcow2, or scsi1=none to omit it; may be repeated")
