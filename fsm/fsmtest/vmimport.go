@@ -29,7 +29,7 @@ func (g *Generator) beginImport() fsm.Entry {
 		in.Volume = &api.Volume{Meta: g.volume().Meta, Pool: fsm.DefaultPool, SizeBytes: api.MiB}
 	} else {
 		in.VM = &api.VM{Meta: g.vm().Meta, Power: api.PowerOff, CPUs: 1, MemoryBytes: api.MemoryMin, Protected: g.chance(4),
-			Disks: []api.Disk{{Name: "root", SizeBytes: api.MiB}, {Name: "data", SizeBytes: api.MiB}},
+			Disks:  []api.Disk{{Name: "root", SizeBytes: api.MiB}, {Name: "data", SizeBytes: api.MiB}},
 			SMBIOS: api.SMBIOS{Serial: pick(g, "", "1")}, MachineVersion: pick(g, "", "7.2"), SCSIController: pick(g, "", api.SCSILSI)}
 	}
 	return fsm.BeginImport.Entry(in)
