@@ -77,7 +77,8 @@ func TestSoakAGuestIsBackedUpOnLVMAndZFS(t *testing.T) {
 	waitRunning(t, g.conn, "web", 5*time.Minute)
 }
 
-func startOnBlockPools(t *testing.T) *guests {
+// startWithBlockStorage starts one node that has the thin pool vg0/thin and the ZFS pool tank.
+func startWithBlockStorage(t *testing.T) *guests {
 	for _, command := range []string{"/lib/systemd/systemd-udevd --daemon --resolve-names=never", "truncate -s 512M /tmp/vdev",
 		"zpool create -m none -o cachefile=none tank /tmp/vdev", "lvm pvcreate -qq /dev/vda", "lvm vgcreate -qq vg0 /dev/vda",
 		"lvm lvcreate -qq --type thin-pool --size 512M --poolmetadataspare n --name thin vg0"} {
@@ -91,6 +92,11 @@ func startOnBlockPools(t *testing.T) *guests {
 	g.Cluster = harness.Start(t, harness.Options{Nodes: 1, Hypervisor: "libvirt", Dir: filepath.Join(g.lab.Dir(), "cluster"),
 		Args: []string{"--libvirt-socket", g.lab.Sockets()[0]}})
 	g.conn = g.Client(time.Minute)
+	return g
+}
+
+func startOnBlockPools(t *testing.T) *guests {
+	g := startWithBlockStorage(t)
 	for _, name := range []string{"vmlinuz", "initrd"} {
 		g.Must("image", "create", name, "--file", "/"+name, "--format", api.FormatRaw)
 	}

@@ -244,7 +244,8 @@ func TestAnImportedVMThatFitsNowhereWaitsForANode(t *testing.T) {
 	t.Parallel()
 	c := harness.Start(t, harness.Options{Nodes: 1})
 	s := newImportSource(t, c, "shop")
-	s.check(os.WriteFile(s.conf, []byte("name: shop\nmemory: 900000\nvirtio0: a:vm-100-disk-0\n"), 0o600))
+	c.Must("vm", "create", "large", "--cpus", "1", "--memory", "40GiB")
+	s.check(os.WriteFile(s.conf, []byte("name: shop\nmemory: 40000\nvirtio0: a:vm-100-disk-0\n"), 0o600))
 	if r := c.Must("vm", "import", s.conf); !strings.Contains(r.Stderr, "could not start") {
 		t.Errorf("the import does not warn: %v", r)
 	}

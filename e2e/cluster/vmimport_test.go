@@ -26,6 +26,7 @@ type importSource struct {
 	c                *harness.Cluster
 	name, conf, disk string
 	device           bool // the disk has no version, like a block device
+	pool             string
 	properties       map[string]string
 }
 
@@ -96,6 +97,7 @@ func (s *importSource) send(via, target *harness.Node, trip func() error) (resum
 	}
 	resumedAt = -1
 	request := remote.Request{Files: listed, Node: target.Name, Options: remote.Options{Main: files.Main, Properties: s.properties}}
+	request.Pool = s.pool
 	_, err = remote.Serve(s.t.Context(), conn, request, contents, func(m remote.Message) {
 		if m.Progress != nil && resumedAt < 0 {
 			resumedAt = m.Progress.DoneBytes
