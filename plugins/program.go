@@ -79,6 +79,10 @@ func ProgramEnvironment() []string {
 	return []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "LC_ALL=C"}
 }
 
+// reuseBuffers makes glibc keep freed buffers of a few MiB. qemu-nbd allocates one for each request, and would otherwise spend
+// almost half of its time on page faults.
+const reuseBuffers = "GLIBC_TUNABLES=glibc.malloc.mmap_threshold=8388608:glibc.malloc.trim_threshold=16777216"
+
 // program is how one is run.
 type program struct {
 	limit    time.Duration
@@ -98,7 +102,7 @@ func (p program) run(ctx context.Context, path string, args ...string) ([]byte, 
 			cmd.ExtraFiles = []*os.File{l.held}
 		}
 	}
-	cmd.Env, cmd.Stdin = ProgramEnvironment(), strings.NewReader(p.input)
+	cmd.Env, cmd.Stdin = append(ProgramEnvironment(), reuseBuffers), strings.NewReader(p.input)
 	cmd.WaitDelay, cmd.SysProcAttr = programKillDelay, boundToThread(p.death)
 	// The kernel sends that signal when the thread ends that started the program:
 	// it is to run nothing else meanwhile that could end it.
