@@ -85,7 +85,7 @@ func (b *bench) importTenfold(ctx context.Context, d *dev, raw string) error {
 	if err != nil {
 		return err
 	}
-	b.add("the same for 10 GiB", api.FormatSize(large.memory), "at most 128 MiB", large.memory <= importMemoryMax)
+	b.add("the same for 10 GiB", api.FormatSize(max(0, large.memory)), "at most 128 MiB", large.memory <= importMemoryMax)
 	return os.Remove(raw)
 }
 
