@@ -117,6 +117,7 @@ var descriptors = []descriptor{
 	describe[Volume](Kind{Name: KindVolume, Plural: "volumes", UserEdits: true, TenantScope: true, Access: AccessWorkload}),
 	describe[VM](Kind{Name: KindVM, Plural: "vms", UserEdits: true, TenantScope: true, Access: AccessWorkload}).
 		selects("placement.nodes", "placement.affinity", "placement.anti_affinity"),
+	forwardKind,
 	flagKind,
 	secretHookKind,
 	trashKind,

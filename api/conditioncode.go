@@ -34,6 +34,9 @@ const (
 	EventBMCFailed           = "bmc_failed"
 	EventVolumeLost          = "volume_lost"
 	EventImportIncomplete    = "import_incomplete"
+	EventForwardFailed       = "forward_failed"
+	EventAPIAddressFailed    = "api_address_failed"
+	EventOverlayBroken       = "overlay_broken"
 	EventSnapshotOverdue     = "snapshot_overdue"
 	EventJobOverdue          = "job_overdue"
 	EventHostConfigFailed    = "host_config_failed"
@@ -96,6 +99,9 @@ var conditionCodes = []ConditionCode{
 	{EventBMCFailed, SeverityWarning, time.Minute, 3, "", "The BMC of a node does not answer."},
 	{EventVolumeLost, SeverityCritical, 0, 3, "", "The data of a volume is lost."},
 	{EventImportIncomplete, SeverityWarning, 15 * time.Minute, 3, "", "The import of a VM or volume was interrupted."},
+	{EventForwardFailed, SeverityWarning, time.Minute, 3, "", "A forward does not lead to its VM."},
+	{EventAPIAddressFailed, SeverityWarning, time.Minute, 3, "", "The cluster address is down, or a voter could not take it over."},
+	{EventOverlayBroken, SeverityWarning, time.Minute, 3, "", "Two nodes cannot exchange the packets of a network that spans the cluster."},
 	{EventSnapshotOverdue, SeverityWarning, 0, 3, "", "A VM has missed its scheduled snapshots."},
 	{EventJobOverdue, SeverityWarning, 0, 3, NoticeJobMissed, "A scheduled job has not succeeded in its expected time."},
 	{EventHostConfigFailed, SeverityWarning, 0, 3, NoticeRolloutFailed, "A host configuration or network failed, or was rolled back."},

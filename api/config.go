@@ -73,6 +73,13 @@ type Config struct {
 	MigrationCompression string `json:"migration_compression,omitzero" since:"3"`
 	// subnet for migration traffic, e.g. 10.9.0.0/24; empty: the nodes' cluster addresses
 	MigrationNetwork string `json:"migration_network,omitzero" since:"3"`
+
+	// addresses that forwards may use, in a subnet that the nodes share, e.g. 192.0.2.50-192.0.2.99
+	FloatingRanges []string `json:"floating_ranges,omitzero" since:"3"`
+	// ports that forwards may open on every node, e.g. 20000-29999; empty: none
+	ForwardPorts string `json:"forward_ports,omitzero" since:"3"`
+	// cluster address for the API and the panel, which the leader holds, e.g. 192.0.2.10
+	APIAddress string `json:"api_address,omitzero" since:"3"`
 }
 
 // Validate implements Object.
@@ -128,6 +135,7 @@ func (c *Config) Validate() error {
 	checkText(&p, "failover_off", c.FailoverOff, NameLengthMax)
 	c.checkAccess(&p)
 	c.checkMigration(&p)
+	c.checkForwarding(&p)
 	return p.err()
 }
 

@@ -15,7 +15,7 @@ type Quota struct {
 	Volumes     *int64 `json:"volumes,omitzero"`
 	Snapshots   *int64 `json:"snapshots,omitzero"`
 	Keys        *int64 `json:"keys,omitzero"`      // API keys that are limited to this tenant
-	Addresses   *int64 `json:"addresses,omitzero"` // IP addresses of all VMs, running or not
+	Addresses   *int64 `json:"addresses,omitzero"` // IP addresses of all VMs, running or not, and floating addresses
 }
 
 // Usage is what is counted against quotas.

@@ -109,6 +109,11 @@ func (s *addressing) holder(text string) string {
 	if had > 0 {
 		return ""
 	}
+	if user := floatingUser(s.tx, text); user != "" {
+		if network := first(Networks.By(s.tx, "device", s.device)); network != nil && !network.Local() {
+			return user
+		}
+	}
 	// By address and not by network: a search passes each VM once at most,
 	// however many networks share the wire.
 	for other := range VMs.By(s.tx, "address", text) {

@@ -334,6 +334,9 @@ func (cmd *anyCommand) within(tx *Tx, body []byte) (out any, refusal *api.Error,
 	if err == nil && refusal == nil {
 		refusal = checkImports(tx)
 	}
+	if err == nil && refusal == nil && cmd.users {
+		refusal = checkForwarding(tx)
+	}
 	if err == nil && refusal == nil {
 		refusal = checkChanges(tx)
 	}

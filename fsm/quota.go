@@ -22,6 +22,10 @@ func usageOf(counted anyRow) (tenant string, u api.Usage, ok bool) {
 		return r.value.Tenant, api.Usage{Volumes: 1, DiskBytes: r.value.SizeBytes}, true
 	case *row[api.Snapshot]:
 		return r.value.Tenant, api.Usage{Snapshots: 1}, true
+	case *row[api.Forward]:
+		if r.value.Address != "" {
+			return r.value.Tenant, api.Usage{Addresses: 1}, true
+		}
 	case *row[api.APIKey]:
 		if len(r.value.Tenants) == 1 {
 			return r.value.Tenants[0], api.Usage{Keys: 1}, true

@@ -30,9 +30,11 @@ func followVMs(tx *Tx) {
 	for _, vm := range left {
 		parkBaseline(tx, vm)
 		bindSilences(tx, vm)
+		followForwards(tx, vm.ID)
 	}
 	for _, vm := range arrived {
 		unparkBaseline(tx, vm)
+		followForwards(tx, vm.ID)
 	}
 	for _, c := range tx.changes {
 		if c.kind == api.KindSilence {

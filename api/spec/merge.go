@@ -26,6 +26,10 @@ func Merge(desired, current api.Object) api.Object {
 		if current, ok := current.(*api.BackupStore); ok {
 			out.KeepKeys(current)
 		}
+	case *api.Forward:
+		if current, ok := current.(*api.Forward); ok {
+			out.VMID = current.VMID
+		}
 	case *api.Image:
 		if current, ok := current.(*api.Image); ok {
 			out.KeepImported(current)

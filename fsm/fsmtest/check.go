@@ -136,6 +136,7 @@ func checkGrowth(before, after *fsm.View) error {
 func CheckState(view *fsm.View) error {
 	for _, check := range []func(*fsm.View) error{checkVMs, checkNetworks, checkPools, checkVolumes, checkInstances, checkLeftOpen,
 		checkReplicas, checkTasks, checkKeys, checkTrash, checkJobs, checkHostConfigs, checkBackups, checkRecoveryPlans, checkDevices,
+		checkForwards,
 		checkCertificateStates, checkDedicated, checkFirmware, checkImports} {
 		if err := check(view); err != nil {
 			return err

@@ -37,6 +37,7 @@ func makers() map[string]func(*Generator) fsm.Entry {
 	maps.Copy(m, complianceMakers())
 	maps.Copy(m, recoveryPlanMakers())
 	maps.Copy(m, deviceMakers())
+	maps.Copy(m, forwardMakers())
 	maps.Copy(m, pluginMakers())
 	return m
 }

@@ -73,7 +73,7 @@ func weight(op string) int {
 		fsm.ForgetInstance.Op(), fsm.ReportInstance.Op(), fsm.AdoptVM.Op(), fsm.Networks.Kind() + ".put", fsm.Firewalls.Kind() + ".put", fsm.Images.Kind() + ".put":
 		return 20
 	case fsm.SecretStores.Kind() + ".put", fsm.CreateKey.Op(), fsm.Jobs.Kind() + ".put", fsm.ExecuteJob.Op(), fsm.DispatchJobRuns.Op(),
-		fsm.ReportJobTargets.Op():
+		fsm.ReportJobTargets.Op(), fsm.Forwards.Kind() + ".put":
 		return 24
 	case fsm.Jobs.Kind() + ".delete", fsm.CancelJob.Op(), fsm.VMs.Kind() + ".delete", fsm.ConfirmOffNode.Op():
 		return 4

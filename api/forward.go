@@ -1,0 +1,206 @@
+package api
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+)
+
+// KindForward is the kind of Forward.
+const KindForward = "forward"
+
+// Limits of forwards.
+const (
+	ForwardsMax       = 1024 // of one tenant
+	ForwardPortsMax   = 32   // entries in the ports of one forward
+	ForwardSourcesMax = 64   // networks in its from list
+	NodePortsMax      = 1024 // that the forwards of one tenant open on the nodes
+	FloatingRangesMax = 32   // in floating_ranges, and in forward_ports
+)
+
+var forwardKind = describe[Forward](
+	Kind{Name: KindForward, Plural: "forwards", UserEdits: true, TenantScope: true, Access: AccessWorkload, Since: 3}).
+	filtersBy("ports", "from").
+	owned()
+
+// Forward makes a VM on a NAT network reachable from outside, at a floating address or at ports of every node. Saving it needs
+// the permission to update the VM.
+type Forward struct {
+	Meta
+	VM      string `json:"vm,omitzero"`            // name of the VM; follows a rename, and is empty while the VM is deleted
+	VMID    string `json:"vm_id,omitzero" hcl:"-"` // ID of that VM; set by the cluster
+	Address string `json:"address,omitzero"`       // floating address from the cluster's floating_ranges; empty: the nodes' addresses
+	// e.g. tcp/443, udp/5000-5010, or tcp/2222:22 for port 22 of the VM; omitted: all traffic of the address, in both directions
+	Ports       []string `json:"ports,omitzero"`
+	From        []string `json:"from,omitzero"` // client networks that may connect, e.g. 198.51.100.0/24; omitted: all
+	Description string   `json:"description,omitzero"`
+}
+
+// PortMapping is one entry in the ports of a Forward.
+type PortMapping struct {
+	Protocol    string
+	First, Last int // the ports that clients connect to
+	Target      int // port of the VM; 0: the same
+}
+
+// ParsePortMapping reads PROTOCOL/PORT, PROTOCOL/FIRST-LAST or PROTOCOL/PORT:TARGET.
+func ParsePortMapping(text string) (m PortMapping, ok bool) {
+	protocol, ports, _ := strings.Cut(text, "/")
+	outer, target, mapped := strings.Cut(ports, ":")
+	m.Protocol = protocol
+	m.First, m.Last, ok = ParsePorts(outer)
+	if !ok || protocol != ProtocolTCP && protocol != ProtocolUDP {
+		return m, false
+	}
+	if !mapped {
+		return m, true
+	}
+	m.Target, ok = parsePort(target)
+	return m, ok && m.First == m.Last
+}
+
+// Overlaps reports whether clients would reach both mappings at one port.
+func (m PortMapping) Overlaps(other PortMapping) bool {
+	return m.Protocol == other.Protocol && m.First <= other.Last && other.First <= m.Last
+}
+
+// String names the ports that clients connect to, e.g. tcp/443.
+func (m PortMapping) String() string {
+	if m.First == m.Last {
+		return fmt.Sprintf("%s/%d", m.Protocol, m.First)
+	}
+	return fmt.Sprintf("%s/%d-%d", m.Protocol, m.First, m.Last)
+}
+
+// Mappings returns the valid entries of Ports.
+func (f *Forward) Mappings() (all []PortMapping) {
+	for _, text := range f.Ports {
+		if m, ok := ParsePortMapping(text); ok {
+			all = append(all, m)
+		}
+	}
+	return all
+}
+
+// Floating returns Address; the zero value for a forward of node ports.
+func (f *Forward) Floating() netip.Addr {
+	address, _ := netip.ParseAddr(f.Address)
+	return address
+}
+
+// RequiredPermissions implements Actor.
+func (f *Forward) RequiredPermissions() []RequiredPermission {
+	return []RequiredPermission{{Verb: "update", Kind: KindVM, Tenant: f.Tenant, Name: f.VM}}
+}
+
+// Validate implements Object.
+func (f *Forward) Validate() error {
+	var p problems
+	f.check(&p, true)
+	checkDescription(&p, f.Description)
+	if f.VM != "" {
+		p.addErr(CheckName("vm", f.VM))
+	}
+	checkFloatingAddress(&p, "address", f.Address)
+	f.checkMappings(&p)
+	if len(f.From) > ForwardSourcesMax {
+		_ = p.add("from", "has %d networks", len(f.From)).Allow("at most %d", ForwardSourcesMax)
+		return p.err()
+	}
+	for _, text := range f.From {
+		source, err := netip.ParsePrefix(text)
+		if err != nil || source.Masked() != source || source.Addr().Is4In6() {
+			_ = p.add("from", "%.64q is not a network", text).Allow("e.g. 198.51.100.0/24, 198.51.100.7/32 or 2001:db8::/32")
+		} else if address := f.Floating(); address.IsValid() && address.Is4() != source.Addr().Is4() {
+			_ = p.add("from", "%s cannot reach %s", text, address).Allow("networks of the address's IP version")
+		}
+	}
+	return p.err()
+}
+
+func (f *Forward) checkMappings(p *problems) {
+	if f.Address == "" && len(f.Ports) == 0 {
+		_ = p.add("ports", "is required without an address").Allow("e.g. tcp/20022:22")
+	}
+	if len(f.Ports) > ForwardPortsMax {
+		_ = p.add("ports", "has %d entries", len(f.Ports)).Allow("at most %d", ForwardPortsMax)
+		return
+	}
+	var seen []PortMapping
+	for _, text := range f.Ports {
+		m, ok := ParsePortMapping(text)
+		if !ok {
+			_ = p.add("ports", "%.64q is not valid", text).Allow("tcp or udp with ports from 1 to 65535, e.g. tcp/443, tcp/2222:22, udp/5000-5010")
+			continue
+		}
+		if slices.ContainsFunc(seen, m.Overlaps) {
+			_ = p.add("ports", "%s overlaps an earlier entry", m).Allow("each port once")
+		}
+		seen = append(seen, m)
+	}
+}
+
+func canFloat(a netip.Addr) bool { return a.IsGlobalUnicast() && isUnicast(a) }
+
+// checkFloatingAddress requires the canonical form, because addresses are compared as text.
+func checkFloatingAddress(p *problems, field, text string) {
+	address, err := netip.ParseAddr(text)
+	switch {
+	case text == "":
+	case err != nil || !canFloat(address):
+		_ = p.add(field, "is %.64q", text).Allow("a unicast address without a prefix length or port, e.g. 192.0.2.50")
+	case address.String() != text:
+		_ = p.add(field, "%s is not in canonical form", text).Allow("%s", address)
+	}
+}
+
+// parseFloatingRange reads FIRST-LAST or one address.
+func parseFloatingRange(text string) (Span, bool) {
+	if !strings.Contains(text, "-") {
+		text += "-" + text
+	}
+	span, err := ParseSpan(text)
+	return span, err == nil && canFloat(span.First) && canFloat(span.Last)
+}
+
+// AllowsFloating reports whether an address is in floating_ranges.
+func (c *Config) AllowsFloating(address netip.Addr) bool {
+	return slices.ContainsFunc(c.FloatingRanges, func(text string) bool {
+		span, ok := parseFloatingRange(text)
+		return ok && span.Contains(address)
+	})
+}
+
+// AllowsNodePorts reports whether one range of forward_ports has all ports of a mapping.
+func (c *Config) AllowsNodePorts(m PortMapping) bool {
+	for text := range strings.SplitSeq(c.ForwardPorts, ",") {
+		if first, last, ok := ParsePorts(text); ok && first <= m.First && m.Last <= last {
+			return true
+		}
+	}
+	return false
+}
+
+func (c *Config) checkForwarding(p *problems) {
+	checkFloatingAddress(p, "api_address", c.APIAddress)
+	if n := len(c.FloatingRanges); n > FloatingRangesMax {
+		_ = p.add("floating_ranges", "has %d ranges", n).Allow("at most %d", FloatingRangesMax)
+		return
+	}
+	for _, text := range c.FloatingRanges {
+		if _, ok := parseFloatingRange(text); !ok {
+			_ = p.add("floating_ranges", "%.96q is not a range of unicast addresses", text).Allow("e.g. 192.0.2.50-192.0.2.99, or one address")
+		}
+	}
+	if c.ForwardPorts == "" {
+		return
+	}
+	for i, text := range strings.Split(c.ForwardPorts, ",") {
+		if _, _, ok := ParsePorts(text); !ok || i >= FloatingRangesMax {
+			_ = p.add("forward_ports", "is %.64q", c.ForwardPorts).
+				Allow("at most %d ports or ranges, e.g. 20000-29999 or 443,20000-29999", FloatingRangesMax)
+			return
+		}
+	}
+}
