@@ -80,6 +80,7 @@ func (d *BackupDefinition) ForVersion(version uint32) *BackupDefinition {
 	old.VM.NICs = slices.Clone(d.VM.NICs)
 	for i := range old.VM.NICs {
 		old.VM.NICs[i].PCISlot = 0
+		old.VM.NICs[i].VLANs = nil
 	}
 	old.VM.Disks = slices.Clone(d.VM.Disks)
 	for i := range old.VM.Disks {

@@ -59,6 +59,13 @@ type HostInterface struct {
 	Routes    []HostRoute `json:"routes,omitzero" hcl:"route"`
 	DNS       []string    `json:"dns,omitzero"`    // addresses of DNS servers
 	Search    []string    `json:"search,omitzero"` // DNS search domains
+
+	VLANAware bool     `json:"vlan_aware,omitzero" since:"3"` // the bridge filters VLANs; untagged frames are in VLAN 1
+	VLANs     []string `json:"vlans,omitzero" since:"3"`      // tagged on the ports of a VLAN-aware bridge, e.g. 10 and 20-29; empty: 2-4094
+	// options of a bond under the kernel's names, e.g. lacp_rate, miimon and primary
+	BondOptions map[string]string `json:"bond_options,omitzero" since:"3"`
+	// further lines for the interface's stanza, e.g. post-up commands; only with ifupdown and ifupdown2
+	IfupdownOptions []string `json:"ifupdown_options,omitzero" since:"3"`
 }
 
 // HostRoute is a static route of a host.
@@ -133,6 +140,13 @@ func (i *HostInterface) check(p *problems, at string) {
 	only("vlan", i.VLAN != 0, InterfaceVLAN)
 	only("ssid", i.SSID != "", InterfaceWiFi)
 	only("passphrase_secret", i.PassphraseSecret != "", InterfaceWiFi)
+	only("vlan_aware", i.VLANAware, InterfaceBridge)
+	only("bond_options", len(i.BondOptions) > 0, InterfaceBond)
+	if len(i.VLANs) > 0 && !i.VLANAware {
+		_ = p.add(at+"vlans", "needs a bridge with vlan_aware = true")
+	}
+	checkVLANList(p, at+"vlans", i.VLANs)
+	i.checkIfupdownOptions(p, at)
 	for _, port := range i.Ports {
 		checkInterfaceName(p, at+"ports", port)
 	}
@@ -151,6 +165,7 @@ func (i *HostInterface) checkType(p *problems, at string) {
 	case InterfaceBond:
 		checkOneOf(p, at+"bond_mode", cmp.Or(i.BondMode, BondModes()[0]), BondModes()...)
 		checkOneOf(p, at+"hash_policy", cmp.Or(i.HashPolicy, BondHashPolicies()[0]), BondHashPolicies()...)
+		i.checkBondOptions(p, at)
 		if len(i.Ports) == 0 {
 			_ = p.add(at+"ports", "is empty").Allow("at least one interface in a bond")
 		}

@@ -88,7 +88,7 @@ func (n *HostNetwork) checkTopology(p *problems) {
 		}
 		claim("name", "the name "+i.Name)
 		for _, prefix := range i.Prefixes() {
-			if !prefix.Addr().IsLinkLocalUnicast() {
+			if !prefix.Addr().IsLinkLocalUnicast() && !n.repeatsAddress(index, prefix) {
 				claim("addresses", "the address "+prefix.Addr().String())
 			}
 		}
@@ -161,7 +161,7 @@ func SortInterfaces(all []HostInterface) (sorted []HostInterface) {
 
 // HostNetworkStatus is the network of a host as it is now. It is read when it is requested, and not stored.
 type HostNetworkStatus struct {
-	Backend string          `json:"backend"`          // ifupdown, networkd, networkmanager or netplan; empty: none was detected
+	Backend string          `json:"backend"`          // ifupdown, ifupdown2, networkd, networkmanager or netplan; empty: none was detected
 	Links   []HostLink      `json:"links"`            // without those of VMs
 	Managed []HostInterface `json:"managed,omitzero"` // the declaration that was last applied to the host
 }
@@ -185,4 +185,5 @@ type HostNetworkPlan struct {
 	Restarts  []string       `json:"restarts,omitzero"`   // existing interfaces whose traffic is interrupted
 	Removed   []string       `json:"removed,omitzero"`    // addresses that the host loses
 	LeasedVMs int            `json:"leased_vms,omitzero"` // number of VMs that freeze if the node is cut off
+	Lost      []string       `json:"lost,omitzero"`       // settings of the host that the declaration does not carry over
 }

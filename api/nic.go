@@ -41,6 +41,8 @@ type NIC struct {
 
 	// fixed PCI slot, from which the guest derives the interface name: 18 gives ens18 on i440fx and enp6s18 on q35; 0: automatic
 	PCISlot int `json:"pci_slot,omitzero" since:"3"`
+	// VLANs that the guest sends and receives tagged, e.g. 10 and 20-29; the network must allow them
+	VLANs []string `json:"vlans,omitzero" since:"3"`
 }
 
 // Device is the name of the interface's tap device on its node. It is that of
@@ -57,6 +59,7 @@ func (v *VM) checkNICs(p *problems) {
 		n, field := &v.NICs[i], fmt.Sprintf("nics[%d].", i)
 		p.addErr(CheckName(field+"network", n.Network))
 		n.checkOptions(p, field)
+		n.checkVLANs(p, field)
 		if n.MAC == "" {
 			continue
 		}

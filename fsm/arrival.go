@@ -42,6 +42,7 @@ func arriving(r Reader, plan *api.RecoveryPlan, vm api.VM, former *api.VM, note 
 	for i, was := range vm.NICs {
 		n := plan.MapNIC(was)
 		if network := Networks.Get(r, api.Key(vm.Tenant, n.Network)); network != nil {
+			limitVLANs(network, vm.Name, &n, note)
 			n.Addresses = slices.DeleteFunc(slices.Clone(n.Addresses), func(a string) bool { return checkAddress(network, a) != nil })
 			switch {
 			case len(n.Addresses) < len(was.Addresses):
@@ -387,6 +388,8 @@ func isolateNIC(tx *Tx, rep *api.Replication, n *api.NIC) *api.Error {
 	if original == nil {
 		return missing("network", api.KindNetwork, n.Network)
 	}
+	n.VLANs = nil // the test's network passes all tags
+
 	n.Network, n.Firewalls, n.AntiSpoof = cloneName(tx, n.Network), nil, "" // a firewall's groups would admit clones to real guests
 	network := Networks.Get(tx, api.Key(rep.Tenant, n.Network))
 	if network == nil {

@@ -298,6 +298,7 @@ func (p *restorePlanner) interfaces(vm *api.VM) *api.Error {
 		}
 		p.addresses(vm.Tenant, n)
 		p.firewalls(vm.Tenant, n)
+		limitVLANs(Networks.Get(p.r, api.Key(vm.Tenant, n.Network)), vm.Name, n, p.note)
 	}
 	if copied && len(vm.NICs) > 0 {
 		p.note("the interfaces get new MACs and addresses, because this is a copy of vm %s", p.b.VM)

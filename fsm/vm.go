@@ -187,6 +187,9 @@ func settleNICs(tx *Tx, before, vm *api.VM) *api.Error {
 	if err := settleAddresses(tx, before, vm, nics, former); err != nil {
 		return err
 	}
+	if err := checkNICVLANs(tx, vm); err != nil {
+		return err
+	}
 	if err := wantFirewalls(tx, vm); err != nil {
 		return err
 	}

@@ -45,6 +45,9 @@ func Normalize(o api.Object) {
 		lower(&o.Driver, &o.AntiSpoof)
 		each(o.Subnets, canonicalPrefix)
 		each(o.Ranges, trimRange)
+		o.VLANs = splitVLANs(o.VLANs)
+	case *api.HostNetwork:
+		normalizeHostNetwork(o)
 	case *api.Firewall:
 		for i := range o.Rules {
 			r := &o.Rules[i]
@@ -107,6 +110,7 @@ func normalizeVM(vm *api.VM) {
 		n := &vm.NICs[i]
 		lower(&n.AntiSpoof, &n.Model, &n.Link)
 		n.MAC = MAC(n.MAC)
+		n.VLANs = splitVLANs(n.VLANs)
 		each(n.Addresses, canonicalAddress)
 	}
 	if vm.CloudInit != nil {

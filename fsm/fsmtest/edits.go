@@ -224,6 +224,8 @@ func (g *Generator) network() api.Network {
 		n.Subnets = pick(g, nil, []string{"fd81::/64"}, []string{"10.80.0.0/28"})
 	case 3:
 		n.Subnets, n.Ranges = []string{"192.0.2.0/24"}, pick(g, nil, []string{"192.0.2.10-192.0.2.12"})
+	case 4:
+		n.VLANs = g.vlans()
 	}
 	return n
 }
@@ -247,6 +249,7 @@ func (g *Generator) nic() api.NIC {
 	}
 	if g.chance(8) {
 		n.AntiSpoof, n.Model, n.Link = pick(g, api.SwitchOn, api.SwitchOff), api.NICE1000, api.LinkDown
+		n.VLANs = g.vlans()
 	}
 	return n
 }

@@ -16,10 +16,24 @@ func hostNetworkMakers() map[string]func(*Generator) fsm.Entry {
 		}
 	}
 	edited(m, fsm.HostNetworks, func(g *Generator) api.HostNetwork {
-		return api.HostNetwork{Meta: api.Meta{Name: g.node()}, Interfaces: []api.HostInterface{{Name: "eth0"},
+		n := api.HostNetwork{Meta: api.Meta{Name: g.node()}, Interfaces: []api.HostInterface{{Name: "eth0"},
 			{Name: "br0", Type: api.InterfaceBridge, Ports: []string{"eth0"}, Addresses: []string{g.name("192.0.2.1", 8) + "/24"}}}}
+		if vlans := g.vlans(); vlans != nil {
+			n.Interfaces[1].VLANAware = true
+			n.Interfaces[1].VLANs = vlans
+			n.Interfaces = append(n.Interfaces, api.HostInterface{Name: "eth1", IfupdownOptions: []string{"post-up true"}},
+				api.HostInterface{Name: "bond0", Type: api.InterfaceBond, Ports: []string{"eth1"}, BondOptions: map[string]string{"primary": "eth1"}})
+		}
+		return n
 	})
 	return m
+}
+
+func (g *Generator) vlans() []string {
+	if g.view.ClusterVersion() < 3 {
+		return nil
+	}
+	return pick(g, nil, []string{"10"}, []string{"10", "20-29"})
 }
 
 // nextOfHostNetwork takes a network change a step towards its confirmation; nil: none is in progress.
