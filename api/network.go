@@ -12,7 +12,7 @@ import (
 const (
 	NetworkBridge   = "bridge"   // a Linux bridge, possibly one that an operator made, with an uplink
 	NetworkVLAN     = "vlan"     // one VLAN of such a bridge
-	NetworkIsolated = "isolated" // guests of one node among themselves
+	NetworkIsolated = "isolated" // guests among themselves
 	NetworkNAT      = "nat"      // guests reach out through their node's address; nothing reaches them unasked
 )
 
@@ -50,8 +50,10 @@ type Network struct {
 	AntiSpoof string   `json:"anti_spoof,omitzero"` // on or off; empty: on with subnets or a bridge, else off
 	// for bridge and vlan: place VMs only on nodes where the bridge exists and has an uplink port
 	Uplink      bool   `json:"uplink,omitzero"`
-	MTU         int    `json:"mtu,omitzero"` // 0: the kernel's default
+	MTU         int    `json:"mtu,omitzero"` // 0: the kernel's default, or with span cluster the most that fits, up to 1500
 	Description string `json:"description,omitzero"`
+	// for nat and isolated: cluster connects VMs on all nodes with unencrypted VXLAN; node (default) only VMs on the same node
+	Span string `json:"span,omitzero" since:"3"`
 }
 
 // Device is the name of the bridge that interfaces plug into, on each node.
@@ -80,7 +82,7 @@ func deriveDevice(prefix, from string) string {
 }
 
 // Local reports whether the nodes themselves have an address in the network,
-// serve its addresses, and do not let it reach beyond one node.
+// serve its addresses, and keep it off the hosts' own networks.
 func (n *Network) Local() bool { return n.Driver == NetworkIsolated || n.Driver == NetworkNAT }
 
 // Prefixes are the subnets. Those that are none are left out.
@@ -177,6 +179,7 @@ func (n *Network) Validate() error {
 		p.add("uplink", "is set on a network of driver %s", n.Driver).Allow("drivers %s, %s", NetworkBridge, NetworkVLAN)
 	}
 	checkOneOf(&p, "anti_spoof", n.AntiSpoof, "", SwitchOn, SwitchOff)
+	n.checkSpan(&p)
 	n.checkSubnets(&p)
 	checkDescription(&p, n.Description)
 	return p.err()

@@ -75,6 +75,9 @@ type NodeNetwork struct {
 	Stateful bool             `json:"stateful,omitzero"` // the kernel supports connection tracking on bridges, which firewalls require
 	Reason   string           `json:"reason,omitzero"`   // what is missing, and how to get it
 	Problems []NetworkProblem `json:"problems,omitzero"` // networks that this node cannot offer
+
+	OverlayAddress string `json:"overlay_address,omitzero" since:"3"` // IP address for the VXLAN traffic of networks that span the cluster
+	UnderlayMTU    int    `json:"underlay_mtu,omitzero" since:"3"`    // MTU of the device that has this address
 }
 
 // Limits of what a node reports of its network.
@@ -99,7 +102,7 @@ type NetworkProblem struct {
 // Equal reports whether two nodes found the same.
 func (n *NodeNetwork) Equal(other *NodeNetwork) bool {
 	return n.Stateful == other.Stateful && n.Reason == other.Reason && slices.Equal(n.Devices, other.Devices) &&
-		slices.Equal(n.Problems, other.Problems) &&
+		slices.Equal(n.Problems, other.Problems) && n.OverlayAddress == other.OverlayAddress && n.UnderlayMTU == other.UnderlayMTU &&
 		slices.EqualFunc(n.Bridges, other.Bridges, func(a, b BridgeStatus) bool {
 			return a.Name == b.Name && slices.Equal(a.Uplinks, b.Uplinks)
 		})

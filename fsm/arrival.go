@@ -391,7 +391,7 @@ func isolateNIC(tx *Tx, rep *api.Replication, n *api.NIC) *api.Error {
 	network := Networks.Get(tx, api.Key(rep.Tenant, n.Network))
 	if network == nil {
 		private := api.Network{Meta: api.Meta{Tenant: rep.Tenant, Name: n.Network, Labels: map[string]string{api.LabelFailoverTest: original.ID}},
-			Driver: api.NetworkIsolated, MTU: original.MTU, AntiSpoof: api.SwitchOff}
+			Driver: api.NetworkIsolated, MTU: original.MTU, Span: original.Span, AntiSpoof: api.SwitchOff}
 		for _, subnet := range original.Prefixes() {
 			for third := 0; third < 512 && original.Local() && subnet.Addr().Is4(); third++ { // 198.18.0.0/15 is reserved for tests
 				free := netip.PrefixFrom(netip.AddrFrom4([4]byte{198, byte(18 + third/256), byte(third % 256), 0}), subnet.Bits()).Masked()
@@ -440,6 +440,7 @@ func removeClones(tx *Tx, rep *api.Replication) *api.Error {
 		key := api.Key(rep.Tenant, name)
 		if n := Networks.Get(tx, key); n != nil && n.Created == clones.Created && first(VMs.By(tx, "network", key)) == nil {
 			Networks.delete(tx, key)
+			Overlays.delete(tx, key)
 		}
 	}
 	rep.Clones = nil

@@ -13,6 +13,7 @@ func checkNetwork(tx *Tx, before, after *api.Network) *api.Error {
 		for v := range VMs.By(tx, "network", api.Key(before.Tenant, before.Name)) {
 			return api.Errorf(api.CodeConflict, "vm %s/%s uses it", v.Tenant, v.Name).Do("take the interface off the VM first")
 		}
+		Overlays.delete(tx, api.Key(before.Tenant, before.Name))
 		return nil
 	}
 	if before != nil {
@@ -26,7 +27,10 @@ func checkNetwork(tx *Tx, before, after *api.Network) *api.Error {
 	if err := checkOverlap(tx, after); err != nil {
 		return err
 	}
-	return wantTenant(tx, after.Tenant)
+	if err := wantTenant(tx, after.Tenant); err != nil {
+		return err
+	}
+	return assignVNI(tx, after)
 }
 
 // checkNetworkInUse refuses what the VMs on the network could not follow.

@@ -84,6 +84,9 @@ type NetworkSpec struct {
 	NAT      bool           // guests reach out
 	MTU      int            // of a bridge of ours; 0: the kernel's
 	Hosts    []Host         // to whom the machine gives addresses; only on a private bridge with gateways
+
+	MAC        string `json:",omitzero"` // of a private bridge; empty: the kernel's
+	OverlayMTU int    `json:",omitzero"` // advertised to the guests of a network that spans the cluster; 0: it does not
 }
 
 // Host is an interface that is given its addresses.
@@ -95,6 +98,8 @@ type Host struct {
 
 // Protection is everything that is filtered on this machine.
 type Protection struct {
+	Overlay *Overlay `json:",omitzero"` // nil: no network reaches another node
+
 	Ports     []Port
 	Firewalls []Firewall
 	Groups    []Group

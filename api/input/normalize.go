@@ -42,7 +42,7 @@ func Normalize(o api.Object) {
 	case *api.Pool:
 		lower(&o.Driver)
 	case *api.Network:
-		lower(&o.Driver, &o.AntiSpoof)
+		lower(&o.Driver, &o.AntiSpoof, &o.Span)
 		each(o.Subnets, canonicalPrefix)
 		each(o.Ranges, trimRange)
 	case *api.Firewall:

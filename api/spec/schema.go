@@ -127,6 +127,7 @@ var kindBlocks = withDerived(map[string]*block{
 	api.KindHostConfig:  hostConfigBlock(),
 	api.KindNetwork: kindBlock(api.KindNetwork,
 		attribute{name: "driver", fallback: api.NetworkBridge},
+		attribute{name: "span"},
 		attribute{name: "bridge"},
 		attribute{name: "vlan", shape: integer},
 		attribute{name: "subnets", shape: texts},

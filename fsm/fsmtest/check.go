@@ -134,7 +134,8 @@ func checkGrowth(before, after *fsm.View) error {
 
 // CheckState finds what must not be true of any state.
 func CheckState(view *fsm.View) error {
-	for _, check := range []func(*fsm.View) error{checkVMs, checkNetworks, checkPools, checkVolumes, checkInstances, checkLeftOpen,
+	for _, check := range []func(*fsm.View) error{checkVMs, checkNetworks, checkOverlays,
+		checkPools, checkVolumes, checkInstances, checkLeftOpen,
 		checkReplicas, checkTasks, checkKeys, checkTrash, checkJobs, checkHostConfigs, checkBackups, checkRecoveryPlans, checkDevices,
 		checkCertificateStates, checkDedicated, checkFirmware, checkImports} {
 		if err := check(view); err != nil {

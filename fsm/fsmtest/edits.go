@@ -225,6 +225,9 @@ func (g *Generator) network() api.Network {
 	case 3:
 		n.Subnets, n.Ranges = []string{"192.0.2.0/24"}, pick(g, nil, []string{"192.0.2.10-192.0.2.12"})
 	}
+	if n.Local() && g.view.ClusterVersion() >= fsm.VersionOverlay {
+		n.Span = pick(g, "", api.SpanNode, api.SpanCluster, api.SpanCluster)
+	}
 	return n
 }
 
