@@ -54,6 +54,8 @@ type Network struct {
 	Description string `json:"description,omitzero"`
 	// for nat and isolated: cluster connects VMs on all nodes with unencrypted VXLAN; node (default) only VMs on the same node
 	Span string `json:"span,omitzero" since:"3"`
+	// for driver bridge: the VLANs that NICs may carry tagged, e.g. 10 and 20-29
+	VLANs []string `json:"vlans,omitzero" since:"3"`
 }
 
 // Device is the name of the bridge that interfaces plug into, on each node.
@@ -180,6 +182,7 @@ func (n *Network) Validate() error {
 	}
 	checkOneOf(&p, "anti_spoof", n.AntiSpoof, "", SwitchOn, SwitchOff)
 	n.checkSpan(&p)
+	n.checkVLANs(&p)
 	n.checkSubnets(&p)
 	checkDescription(&p, n.Description)
 	return p.err()

@@ -17,6 +17,9 @@ func checkNetwork(tx *Tx, before, after *api.Network) *api.Error {
 		return nil
 	}
 	if before != nil {
+		if err := checkVLANsInUse(tx, before, after); err != nil {
+			return err
+		}
 		if err := checkNetworkInUse(tx, before, after); err != nil {
 			return err
 		}

@@ -119,6 +119,9 @@ type Port struct {
 	AntiSpoof bool     // only from MAC, and where there are addresses only from these
 	Filtered  bool     // has firewalls, or had some that are gone: what none allows does not pass
 	Firewalls []string // keys
+
+	LimitVLANs bool     `json:",omitempty"` // tagged frames pass only in VLANs
+	VLANs      []string `json:",omitempty"` // as in api.NIC
 }
 
 // Firewall is a list of what is allowed. Key is unique.
