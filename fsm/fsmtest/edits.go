@@ -228,6 +228,9 @@ func (g *Generator) network() api.Network {
 	case 4:
 		n.VLANs = g.vlans()
 	}
+	if n.Local() && g.view.ClusterVersion() >= fsm.VersionOverlay {
+		n.Span = pick(g, "", api.SpanNode, api.SpanCluster, api.SpanCluster)
+	}
 	return n
 }
 
