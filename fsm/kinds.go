@@ -140,6 +140,7 @@ func services() []service {
 		vmIdentityService(),
 		firmwareService(),
 		importService(),
+		overlayService(),
 		forwardService(),
 	}
 }

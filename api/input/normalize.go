@@ -73,6 +73,13 @@ func Normalize(o api.Object) {
 		Networks(o.TrustedProxies)
 		Networks(o.NATAllow)
 		each(o.Origins, func(s string) string { return strings.ToLower(strings.TrimSuffix(s, "/")) })
+		each(o.FloatingRanges, trimRange)
+		o.ForwardPorts = strings.ReplaceAll(o.ForwardPorts, " ", "")
+		o.APIAddress = canonicalAddress(o.APIAddress)
+	case *api.Forward:
+		o.Address = canonicalAddress(o.Address)
+		each(o.Ports, strings.ToLower)
+		Networks(o.From)
 	case *api.BackupStore:
 		o.URL = api.NormalizeStoreURL(o.URL)
 	case *api.AlertRule, *api.Receiver, *api.Rotation, *api.Silence, *api.OnCallOverride, *api.MonitoringConfig:
