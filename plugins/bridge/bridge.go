@@ -1,4 +1,4 @@
-// Package bridge implements plugins.Network with Linux bridges and VLANs
+// Package bridge implements plugins.Network with Linux bridges, VLANs and VXLAN
 // through netlink, filters and address translation through nft(8), and
 // dnsmasq(8) for DHCP, router advertisements and DNS. What it made carries the
 // alias "debvisor:CLUSTERID" or that name; nothing else is changed for good.
@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 
 	"github.com/hashicorp/go-hclog"
@@ -47,6 +48,8 @@ type Network struct {
 	logger  hclog.Logger
 	rules   rules
 	closing sync.Once
+
+	prober atomic.Pointer[prober] // nil without an overlay; replaced under mu
 
 	failures sync.Map // *server by bridge, of those that have exited; read without waiting for a change
 
@@ -127,6 +130,7 @@ func (n *Network) close() {
 		s.letGo()
 	}
 	clear(n.servers)
+	n.stopProber()
 	n.handle.Close()
 	if n.ns.IsOpen() {
 		_ = n.ns.Close()
@@ -176,7 +180,7 @@ func (n *Network) Remove(ctx context.Context, bridge string) error {
 		if port.Attrs().MasterIndex != link.Attrs().Index {
 			continue
 		}
-		if port.Type() == "vlan" && port.Attrs().Alias == n.alias {
+		if port.Type() == "vlan" && port.Attrs().Alias == n.alias || n.isTunnel(port) {
 			trunks = append(trunks, port)
 			continue
 		}

@@ -1,6 +1,7 @@
 package bridge
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -15,20 +16,31 @@ import (
 
 const (
 	leaseTime = "1h"
-	hostsMax  = 1 << 16 // on one network: what its largest subnet holds
+	// guestDomain is the search domain of a network that spans the cluster. systemd-resolved needs one to look up a bare name.
+	guestDomain = "vm.internal"
+	hostsMax    = 1 << 16 // on one network: what its largest subnet holds
 )
 
 // serverConfig writes what dnsmasq(8) is told: to give each host its address
 // and nobody else any, and to answer questions about names where the network
-// reaches out.
+// reaches out or spans the cluster.
 func serverConfig(spec plugins.NetworkSpec, dir string) string {
 	var b strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
 	line("# Written by debvisor for the bridge %s; changes are lost.", spec.Bridge)
 	line("interface=%s\nexcept-interface=lo\nbind-dynamic", spec.Bridge)
 	line("no-hosts\nno-ping\nbogus-priv\ndomain-needed")
-	if !spec.NAT {
+	dns := servesDNS(spec)
+	if !dns {
 		line("port=0")
+	} else if !spec.NAT {
+		line("no-resolv") // forwarded queries would be a way out of an isolated network
+	}
+	routerMTU := ""
+	if spec.OverlayMTU != 0 {
+		line("addn-hosts=%s/%s%s", dir, spec.Bridge, namesSuffix)
+		line("domain=%[1]s\nlocal=/%[1]s/\ndhcp-option=option6:domain-search,%[1]s", guestDomain)
+		routerMTU = fmt.Sprintf("mtu:%d,", spec.OverlayMTU)
 	}
 	line("dhcp-authoritative\ndhcp-leasefile=%s/%s%s\ndhcp-hostsfile=%s/%s%s", dir, spec.Bridge, leaseSuffix, dir, spec.Bridge, hostsSuffix)
 	for _, g := range spec.Gateways {
@@ -38,8 +50,8 @@ func serverConfig(spec plugins.NetworkSpec, dir string) string {
 			if !spec.NAT {
 				lifetime = 0 // it is none: RFC 4861, section 6.2.3
 			}
-			line("ra-param=%s,60,%d", spec.Bridge, lifetime)
-			if spec.NAT {
+			line("ra-param=%s,%s60,%d", spec.Bridge, routerMTU, lifetime)
+			if dns {
 				line("dhcp-option=option6:dns-server,[%s]", g.Addr())
 			}
 			continue
@@ -50,11 +62,30 @@ func serverConfig(spec plugins.NetworkSpec, dir string) string {
 		} else {
 			line("dhcp-option=option:router") // without a value: none
 		}
-		if spec.MTU != 0 {
-			line("dhcp-option=option:mtu,%d", spec.MTU)
+		if mtu := cmp.Or(spec.OverlayMTU, spec.MTU); mtu != 0 {
+			line("dhcp-option=option:mtu,%d", mtu)
 		}
 	}
 	return b.String()
+}
+
+func servesDNS(spec plugins.NetworkSpec) bool { return spec.NAT || spec.OverlayMTU != 0 }
+
+// writeHosts writes the files that dnsmasq reads again at a reload. It knows a DHCP host's name only while that host has a
+// lease on this node, so all names are also listed as in hosts(5).
+func (n *Network) writeHosts(spec plugins.NetworkSpec, hosts string) error {
+	if err := n.writeFile(spec.Bridge+hostsSuffix, hosts); err != nil || spec.OverlayMTU == 0 {
+		return err
+	}
+	var names strings.Builder
+	for _, h := range spec.Hosts {
+		for _, ip := range h.Addresses {
+			if h.Name != "" {
+				fmt.Fprintf(&names, "%s %s.%s %s\n", ip, h.Name, guestDomain, h.Name)
+			}
+		}
+	}
+	return n.writeFile(spec.Bridge+namesSuffix, names.String())
 }
 
 // hostsFile writes who is given which address.
@@ -109,7 +140,7 @@ func (n *Network) serve(spec plugins.NetworkSpec) error {
 		if s.hosts == hosts {
 			return nil
 		}
-		if err := n.writeFile(spec.Bridge+hostsSuffix, hosts); err != nil {
+		if err := n.writeHosts(spec, hosts); err != nil {
 			return err
 		}
 		s.hosts = hosts
@@ -126,17 +157,18 @@ func (n *Network) serve(spec plugins.NetworkSpec) error {
 	fresh := &server{network: n, bridge: spec.Bridge, program: program, config: config, hosts: hosts}
 	if s == nil && n.adopt(fresh) {
 		n.servers[spec.Bridge] = fresh
-		if err := n.writeFile(spec.Bridge+hostsSuffix, hosts); err != nil {
+		if err := n.writeHosts(spec, hosts); err != nil {
 			return err
 		}
 		fresh.reload()
 		return nil
 	}
 	n.endServer(spec.Bridge) // the leases stay: guests do not ask again before they end
-	for name, content := range map[string]string{configSuffix: config, hostsSuffix: hosts} {
-		if err := n.writeFile(spec.Bridge+name, content); err != nil {
-			return err
-		}
+	if err := n.writeHosts(spec, hosts); err != nil {
+		return err
+	}
+	if err := n.writeFile(spec.Bridge+configSuffix, config); err != nil {
+		return err
 	}
 	if err := fresh.start(); err != nil {
 		return err
@@ -196,7 +228,7 @@ func (n *Network) endServer(bridge string) {
 // stopServer ends the server of a bridge and removes its files.
 func (n *Network) stopServer(bridge string) error {
 	n.endServer(bridge)
-	for _, suffix := range []string{configSuffix, hostsSuffix, leaseSuffix, pidSuffix} {
+	for _, suffix := range []string{configSuffix, hostsSuffix, namesSuffix, leaseSuffix, pidSuffix} {
 		if err := n.root.Remove(bridge + suffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("remove %s: %w", bridge+suffix, err)
 		}

@@ -112,6 +112,8 @@ func (n *Network) carryOut(spec plugins.NetworkSpec, digest string, steps []step
 // digestOf stands for what a spec changes on the machine.
 func digestOf(spec plugins.NetworkSpec) string {
 	spec.Hosts, spec.Revision, spec.MTU = nil, 0, 0
+	spec.MAC = ""
+	spec.OverlayMTU = 0
 	raw, err := json.Marshal(spec)
 	if err != nil {
 		panic(err) // a struct of texts and numbers
@@ -169,6 +171,9 @@ func (n *Network) ensureBridge(spec plugins.NetworkSpec) (netlink.Link, error) {
 			if err := n.handle.LinkSetMTU(link, spec.MTU); err != nil {
 				return nil, denied("set the MTU of", spec.Bridge, err)
 			}
+		}
+		if err := n.setGatewayMAC(spec, link); err != nil {
+			return nil, err
 		}
 		if err := n.handle.LinkSetUp(link); err != nil {
 			return nil, denied("bring up bridge", spec.Bridge, err)

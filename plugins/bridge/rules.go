@@ -17,6 +17,12 @@ const (
 	groupAddressesMax = 1 << 16
 )
 
+// forwardMark is on the connections of forwards, which internal/plugins/floating translates in its own table.
+const forwardMark = 0x64766677
+
+// announcement matches the RARP broadcast with which QEMU tells bridges and switches where a migrated guest is.
+const announcement = "ether daddr ff:ff:ff:ff:ff:ff ether type 0x8035"
+
 // ruleset writes p for nft(8). Both tables are made anew in one transaction,
 // so that no packet sees a part of it: the first two lines of each make
 // sure that there is one to delete.
@@ -53,6 +59,7 @@ func ruleset(table string, p plugins.Protection) string {
 		w.routing(p.Networks, p.NATAllow)
 		w.shut()
 	}
+	(&writer{b: &b}).overlay(table, p)
 	return b.String()
 }
 
@@ -268,6 +275,7 @@ func (w *writer) port(p *plugins.Port, firewalls []plugins.Firewall) {
 	if p.Filtered {
 		w.line("ct state established,related accept")
 		w.line("ether type arp accept")
+		w.line("%s accept", announcement)
 		w.line("icmpv6 type { nd-router-solicit, nd-neighbor-solicit, nd-neighbor-advert, mld-listener-report, mld-listener-done, mld2-listener-report } accept")
 		w.line("udp sport 68 udp dport 67 accept")
 		w.line("udp sport 546 udp dport 547 accept")
@@ -321,6 +329,7 @@ func (w *writer) spoofing(p *plugins.Port) {
 			six = append(six, ip.String())
 		}
 	}
+	w.line("%s return", announcement)
 	probe := append(slices.Clone(four), "0.0.0.0") // RFC 5227: a probe names no sender
 	w.line("arp saddr ether %s arp saddr ip { %s } return", p.MAC, strings.Join(probe, ", "))
 	if len(four) > 0 {
@@ -375,6 +384,11 @@ func (w *writer) routing(networks []plugins.NetworkSpec, allow []netip.Prefix) {
 		if !n.NAT {
 			w.line("iifname %q drop", n.Bridge)
 			w.line("oifname %q drop", n.Bridge)
+		}
+	}
+	w.line("ct mark %#x accept", forwardMark)
+	for _, n := range networks {
+		if !n.NAT {
 			continue
 		}
 		w.line("iifname %q jump inward", n.Bridge)
@@ -387,6 +401,7 @@ func (w *writer) routing(networks []plugins.NetworkSpec, allow []netip.Prefix) {
 	for _, n := range networks {
 		if !n.NAT {
 			w.line("iifname %q udp dport { 67, 547 } accept", n.Bridge)
+			w.gatewayDNS(n)
 			w.line("iifname %q meta l4proto { icmp, icmpv6 } accept", n.Bridge)
 			w.line("iifname %q ct state established,related accept", n.Bridge)
 			w.line("iifname %q drop", n.Bridge)
@@ -400,15 +415,22 @@ func (w *writer) routing(networks []plugins.NetworkSpec, allow []netip.Prefix) {
 			continue
 		}
 		for _, gateway := range n.Gateways {
-			family := "ip6"
-			if gateway.Addr().Is4() {
-				family = "ip"
-			}
+			family := familyOf(gateway.Addr())
 			subnet := gateway.Masked()
 			w.line("%s saddr %s %s daddr != %s oifname != %q masquerade", family, subnet, family, subnet, n.Bridge)
 		}
 	}
 	w.shut()
+}
+
+// gatewayDNS admits queries to the network's own server, but not to a resolver on another address of the host.
+func (w *writer) gatewayDNS(n plugins.NetworkSpec) {
+	if !servesDNS(n) {
+		return
+	}
+	for _, g := range n.Gateways {
+		w.line("iifname %q %s daddr %s meta l4proto { tcp, udp } th dport 53 accept", n.Bridge, familyOf(g.Addr()), g.Addr())
+	}
 }
 
 // checkProtection refuses what could mean something else to nft than it does

@@ -17,6 +17,7 @@ import (
 const (
 	configSuffix = ".conf"
 	hostsSuffix  = ".hosts"
+	namesSuffix  = ".names"
 	leaseSuffix  = ".leases"
 	pidSuffix    = ".pid"
 )
