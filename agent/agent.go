@@ -34,6 +34,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"sync"
@@ -87,6 +88,9 @@ type Config struct {
 	Templates  map[string]plugins.Templates // of the same drivers
 	Transfers  map[string]plugins.Transfers // of those of them whose pools are one node's
 	Network    plugins.Network
+	// OverlayAddress returns this node's end of the tunnels between nodes; nil: it has none.
+	OverlayAddress func(context.Context) (netip.Addr, error)
+
 	Foreign    plugins.Foreign           // nil: guests of others are not listed
 	Adopter    plugins.Adopter           // nil: guests of others are not adopted
 	Linkers    map[string]plugins.Linker // by driver of the pool

@@ -62,6 +62,9 @@ func (a *Agent) addChanges(changes []api.Change) {
 	var view *fsm.View
 	for i := range changes {
 		c := &changes[i]
+		if changesOverlay(a.view, c) {
+			a.queue.add(keyNetworks)
+		}
 		switch c.Kind {
 		case api.KindInstance:
 			a.addInstance(c.Key)

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/overlay"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -29,6 +31,8 @@ type networks struct {
 	changing sync.Mutex        // one change at a time: a trial ends before the next begins
 	mu       sync.Mutex        // guards below
 	problems map[string]string // by network: why this node cannot offer it
+
+	tunnelErr error // why the overlay is incomplete
 }
 
 // ensureNetwork makes a network and returns its row.
@@ -56,6 +60,10 @@ func networkSpec(view *fsm.View, n *api.Network) plugins.NetworkSpec {
 	if !n.Local() {
 		return spec
 	}
+	spec.MAC = n.GatewayMAC()
+	if n.SpansCluster() {
+		spec.OverlayMTU = cmp.Or(n.MTU, overlay.DefaultMTU(fsm.Nodes.All(view)))
+	}
 	for _, subnet := range n.Prefixes() {
 		spec.Gateways = append(spec.Gateways, netip.PrefixFrom(api.Gateway(subnet), subnet.Bits()))
 	}
@@ -63,13 +71,14 @@ func networkSpec(view *fsm.View, n *api.Network) plugins.NetworkSpec {
 		return spec
 	}
 	for vm := range fsm.VMs.By(view, "network", api.Key(n.Tenant, n.Name)) {
+		first := slices.IndexFunc(vm.NICs, func(nic api.NIC) bool { return nic.Network == n.Name })
 		for i := range vm.NICs {
 			nic := &vm.NICs[i]
 			if nic.Network != n.Name || len(nic.Addresses) == 0 {
 				continue
 			}
 			host := plugins.Host{MAC: nic.MAC, Addresses: parseAddresses(nic.Addresses)}
-			if i == 0 {
+			if i == 0 || i == first && n.SpansCluster() {
 				host.Name = vm.Name
 			}
 			spec.Hosts = append(spec.Hosts, host)
@@ -227,12 +236,18 @@ func (a *Agent) nodeNetwork(ctx context.Context, view *fsm.View) api.NodeNetwork
 	defer cancel()
 	found, err := a.config.Network.Probe(within)
 	if err != nil {
-		return api.NodeNetwork{Reason: printable(err.Error())}
+		found = api.NodeNetwork{Reason: err.Error()}
 	}
+	underlayErr := measureUnderlay(within, &a.config, view, &found)
 	found.Reason = printable(found.Reason)
 	a.networks.mu.Lock()
 	defer a.networks.mu.Unlock()
 	problems := a.failingServers(view)
+	if err := cmp.Or(underlayErr, a.networks.tunnelErr); err != nil {
+		for _, n := range spanningNetworks(view, a.config.Name) {
+			problems[api.Key(n.Tenant, n.Name)] = printable(err.Error())
+		}
+	}
 	maps.Copy(problems, a.networks.problems)
 	for _, key := range slices.Sorted(maps.Keys(problems)) {
 		switch {
@@ -330,10 +345,12 @@ func (a *Agent) protect(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := a.config.Network.Protect(ctx, p); err != nil {
-		return fmt.Errorf("apply firewall rules: %w", err)
+	tunnelErr, err := applyProtection(ctx, a.config.Network, p)
+	if err == nil && ctx.Err() == nil && a.networks.noteTunnels(tunnelErr) {
+		a.remeasure()
+		a.queue.add(keyNetworks) // which retries
 	}
-	return nil
+	return err
 }
 
 // protection is what the rules are made from. An interface that the VM no
@@ -353,6 +370,7 @@ func (a *Agent) protection(ctx context.Context, view *fsm.View) (plugins.Protect
 	if err != nil {
 		return p, fmt.Errorf("list bridges: %w", err)
 	}
+	p.Overlay = overlayOf(view, a.config.Name, owned)
 	for _, bridge := range owned {
 		for n := range fsm.Networks.By(view, "device", bridge) {
 			if n.Local() {
@@ -451,6 +469,7 @@ func (a *Agent) reconcileNetworks(ctx context.Context) error {
 	if err := a.protect(ctx); err != nil {
 		all = errors.Join(all, err)
 	}
+	all = errors.Join(all, a.networks.tunnelError())
 	if !a.isSynced() {
 		return all
 	}
