@@ -37,6 +37,7 @@ func promises() []promise {
 	return slices.Concat(
 		vmPromises(), storagePromises(), certificatePromises(), alertingPromises(), outsidePromises(), accountingPromises(),
 		nodePromises(),
+		networkPromises(),
 		jobPromises(),
 		recoveryPromises(), hostConfigPromises(),
 		backupPromises(),

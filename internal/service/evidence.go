@@ -34,6 +34,15 @@ type HostReport struct {
 	WriteProblem   string                  `json:"write_problem,omitzero"`
 	CertificateEnd time.Time               `json:"certificate_end,omitzero"` // of its browser certificate; zero: it has none
 	Integrations   []telemetry.Integration `json:"integrations,omitzero"`
+
+	Overlay *OverlayReport `json:"overlay,omitzero"` // nil: it has sent no probes
+}
+
+// OverlayReport is one round of a node's probes through the overlay. Sizes are in bytes, as a guest counts them.
+type OverlayReport struct {
+	Sizes   []int          `json:"sizes"`
+	Largest map[string]int `json:"largest"`          // size that returned, by peer; 0: none did
+	Problem string         `json:"problem,omitzero"` // why peers are missing
 }
 
 // Usage is the used part of a resource. A Total of zero means that it was not measured.

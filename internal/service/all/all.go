@@ -19,6 +19,7 @@ import (
 	"github.com/debvisor/debvisor/internal/service/image"
 	"github.com/debvisor/debvisor/internal/service/job"
 	"github.com/debvisor/debvisor/internal/service/license"
+	"github.com/debvisor/debvisor/internal/service/network"
 	"github.com/debvisor/debvisor/internal/service/owner"
 	"github.com/debvisor/debvisor/internal/service/plugin"
 	"github.com/debvisor/debvisor/internal/service/recovery"
@@ -47,6 +48,7 @@ func Services() service.List {
 		vm.Service(),
 		vmimport.Service(),
 		ha.Service(),
+		network.Service(),
 		alert.Service(),
 		certificate.Service(),
 		device.Service(),

@@ -104,7 +104,8 @@ func (a *app) showPlan(plan *api.Plan) error {
 	a.showNetworkPlans(plan.HostNetworks...)
 	for _, note := range plan.Notes {
 		about := func(c api.Change) bool { return len(c.After) == 0 && strings.HasPrefix(note, c.Kind+" "+c.Key+": ") }
-		if strings.HasPrefix(note, api.PlanWarning+api.KindVM+" ") || slices.ContainsFunc(plan.Changes, about) {
+		if strings.HasPrefix(note, api.PlanWarning+api.KindVM+" ") || strings.HasPrefix(note, api.PlanWarning+api.KindNetwork+" ") ||
+			slices.ContainsFunc(plan.Changes, about) {
 			a.say(4, "  "+note)
 		} else {
 			a.printf("  %s\n", clean(note))

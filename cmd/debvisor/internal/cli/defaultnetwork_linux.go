@@ -68,7 +68,7 @@ func freeSubnet(asked string) (string, error) {
 func newDefaultNetwork(subnet string) *api.Network {
 	labels := map[string]string{defaultNetworkLabel: "true"}
 	return &api.Network{Meta: api.Meta{Name: defaultNetwork, Tenant: api.DefaultTenant, Labels: labels},
-		Driver: api.NetworkNAT, Subnets: []string{subnet}}
+		Driver: api.NetworkNAT, Span: api.SpanCluster, Subnets: []string{subnet}}
 }
 
 // offerDefaultNetwork returns the network that init is to create, or nil. Without the flag it asks, if there is a terminal.
@@ -100,7 +100,7 @@ func (a *app) showDefaultNetwork(network *api.Network) {
 	if err != nil {
 		subnet = "SUBNET"
 	}
-	a.notef("to give new VMs a NAT network, run:\n  debvisor network create %s --driver nat --subnet %s -l %s=true",
+	a.notef("to give new VMs a NAT network, run:\n  debvisor network create %s --driver nat --span cluster \\\n    --subnet %s -l %s=true",
 		defaultNetwork, subnet, defaultNetworkLabel)
 }
 

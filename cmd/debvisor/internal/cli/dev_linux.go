@@ -34,6 +34,7 @@ type devOptions struct {
 	nodes      int
 	hypervisor string
 	sockets    []string
+	overlays   []string
 	images     []string // NAME=FILE
 	logLevel   string
 	region     string
@@ -90,6 +91,7 @@ hypervisor, their hardware is simulated too.`,
 	f.StringVar(&o.dir, "dir", "", "directory for the cluster's files; created if missing")
 	f.IntVar(&o.nodes, "nodes", 3, "number of nodes")
 	f.StringVar(&o.hypervisor, "hypervisor", node.HypervisorAuto, "hypervisor driver: auto, libvirt or sim")
+	f.StringArrayVar(&o.overlays, "overlay-address", nil, "IP address in the network namespace of a node's libvirtd; give one per node")
 	f.StringArrayVar(&o.sockets, "libvirt-socket", nil, "path of a libvirtd socket; give one for all nodes, or one per node")
 	f.StringArrayVar(&o.images, "image", nil, "image to upload if it is missing, as NAME=FILE; may be repeated")
 	f.StringVar(&o.logLevel, "log-level", "info", "log level: trace, debug, info, warn or error")

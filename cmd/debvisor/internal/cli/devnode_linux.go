@@ -25,6 +25,7 @@ type devNode struct {
 	dir     string
 	address string
 	socket  string        // of its libvirtd; empty: the usual one
+	overlay string        // its overlay_address; may be empty
 	removed bool          // from the cluster; it does not start again
 	pid     atomic.Int64  // 0: no process of ours runs
 	lastPID int64         // of the process started last

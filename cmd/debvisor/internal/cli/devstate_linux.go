@@ -35,6 +35,7 @@ type devState struct {
 	Nodes      int      `json:"nodes"`
 	Hypervisor string   `json:"hypervisor"`
 	Sockets    []string `json:"sockets,omitzero"`
+	Overlays   []string `json:"overlay_addresses,omitzero"`
 }
 
 // openDev takes the directory and decides what runs there.
@@ -106,6 +107,9 @@ func (d *dev) prepare() error {
 		n := &devNode{name: name, dir: d.file(name), address: address}
 		if len(d.state.Sockets) > 0 {
 			n.socket = d.state.Sockets[i%len(d.state.Sockets)]
+		}
+		if i < len(d.state.Overlays) {
+			n.overlay = d.state.Overlays[i]
 		}
 		d.nodes = append(d.nodes, n)
 		if err := d.writeConfig(n); err != nil {
@@ -179,6 +183,23 @@ func (d *dev) chooseHypervisor() error {
 			return api.Errorf(api.CodeUnavailable, "libvirtd is not reachable at %s", s).Do("start it, or specify its socket with --libvirt-socket")
 		}
 	}
+	return d.keepOverlayAddresses()
+}
+
+func (d *dev) keepOverlayAddresses() error {
+	addresses := d.options.overlays
+	if len(addresses) == 0 {
+		return nil
+	}
+	if len(addresses) != d.state.Nodes {
+		return api.Invalid("overlay-address", "is given %d times", len(addresses)).Allow("%d: one per node", d.state.Nodes)
+	}
+	for _, address := range addresses {
+		if err := node.CheckOverlayAddress("overlay-address", address); err != nil {
+			return err
+		}
+	}
+	d.state.Overlays = addresses
 	return nil
 }
 
@@ -226,6 +247,9 @@ func (d *dev) writeConfig(n *devNode) error {
 	fmt.Fprintf(&b, "plugin_dir = %s\n", hclString(d.file("plugins")))
 	if d.options.hostCommands {
 		fmt.Fprintf(&b, "host_commands = true\nhost_root = %s\n", hclString(filepath.Join(n.dir, "root")))
+	}
+	if n.overlay != "" {
+		fmt.Fprintf(&b, "overlay_address = %s\n", hclString(n.overlay))
 	}
 	if n.socket != "" {
 		fmt.Fprintf(&b, "libvirt_socket = %s\n", hclString(n.socket))

@@ -132,7 +132,7 @@ func (a *app) checkCluster(ctx context.Context) []check {
 	for _, address := range a.addresses() {
 		checks = append(checks, a.checkNode(ctx, address))
 	}
-	return slices.Concat(checks, []check{a.checkStatus(ctx)}, a.checkBoards(ctx), a.checkReports(ctx))
+	return slices.Concat(checks, []check{a.checkStatus(ctx)}, a.checkBoards(ctx), a.checkReports(ctx), a.checkOverlays(ctx))
 }
 
 // checkNode opens a connection to one node and judges its certificate.

@@ -55,10 +55,12 @@ move with their disks. Ctrl-C only stops waiting; to cancel the migration, use
 
 func (a *app) migrate(ctx context.Context, c *client.Client, ch *change, w *waiting, name string, args api.MigrateArgs) error {
 	var action *api.Action
-	planned, err := ch.do(a, func(o ...client.Option) (err error) {
+	send := func(o ...client.Option) (err error) {
 		action, err = c.MigrateVM(ctx, a.tenantName(), name, args, o...)
 		return err
-	})
+	}
+	ch.warn(a, send)
+	planned, err := ch.do(a, send)
 	if err != nil || planned {
 		return err
 	}

@@ -29,10 +29,12 @@ you cancel the task, VMs that have already moved stay on their new nodes.`,
 		Args:    exactly("NAME"), ValidArgsFunction: a.completeArgs(nodes()),
 		RunE: a.with(func(ctx context.Context, c *client.Client, names []string) error {
 			var action *api.Action
-			planned, err := ch.do(a, func(o ...client.Option) (err error) {
+			send := func(o ...client.Option) (err error) {
 				action, err = c.DrainNode(ctx, names[0], args, o...)
 				return err
-			})
+			}
+			ch.warn(a, send)
+			planned, err := ch.do(a, send)
 			if err != nil || planned {
 				return err
 			}
@@ -76,26 +78,31 @@ of each. --run starts them. A VM that has moved in the meantime is skipped.`,
 			if err != nil {
 				return err
 			}
+			var action *api.Action
+			send := func(o ...client.Option) (err error) {
+				action, err = c.Balance(ctx, api.BalanceArgs{Moves: b.Moves, Parallel: parallel}, o...)
+				return err
+			}
 			if !run || len(b.Moves) == 0 {
 				if a.structured() {
 					return a.emit(b)
 				}
 				a.showBalance(b)
+				if len(b.Moves) > 0 {
+					new(change).warn(a, send) // also with --plan, which shows no plan without --run
+				}
 				return nil
 			}
 			if !ch.plan {
 				a.notef("%s", strings.TrimSuffix(a.balanceText(b), "\n"))
 			}
+			ch.warn(a, send)
 			if !yes && !ch.plan {
 				if ok, err := a.confirm(fmt.Sprintf("run %d migrations?", len(b.Moves)), true); err != nil || !ok {
 					return err
 				}
 			}
-			var action *api.Action
-			planned, err := ch.do(a, func(o ...client.Option) (err error) {
-				action, err = c.Balance(ctx, api.BalanceArgs{Moves: b.Moves, Parallel: parallel}, o...)
-				return err
-			})
+			planned, err := ch.do(a, send)
 			if err != nil || planned {
 				return err
 			}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -28,6 +29,7 @@ func networks() *noun[networkRow] {
 		{title: "DRIVER", value: func(_ *app, v *networkRow) string { return v.Driver }},
 		{title: "BRIDGE", value: func(_ *app, v *networkRow) string { return bridgeText(&v.Network) }},
 		{title: "SUBNETS", value: func(_ *app, v *networkRow) string { return dash(strings.Join(v.Subnets, ",")) }},
+		{title: "SPAN", wide: true, value: func(_ *app, v *networkRow) string { return networkSpanText(&v.Network) }},
 		{title: "RANGES", wide: true, value: func(_ *app, v *networkRow) string { return dash(strings.Join(v.Ranges, ",")) }},
 		{title: "ANTI_SPOOF", wide: true, value: func(_ *app, v *networkRow) string { return onOff(v.AntiSpoofing(&api.NIC{})) }},
 		{title: "DEVICE", wide: true, value: func(_ *app, v *networkRow) string { return v.Device() }},
@@ -82,6 +84,13 @@ func networkRows(ctx context.Context, c *client.Client, o client.ReadOptions, li
 	return rows, nil
 }
 
+func networkSpanText(n *api.Network) string {
+	if !n.Local() {
+		return dash("")
+	}
+	return cmp.Or(n.Span, api.SpanNode)
+}
+
 // bridgeText is the bridge as its network names it, and the VLAN on it.
 func bridgeText(n *api.Network) string {
 	if n.Driver == api.NetworkVLAN {
@@ -128,7 +137,7 @@ func onOff(on bool) string {
 
 func networkCommand(a *app) *cobra.Command {
 	n := networks()
-	cmd := n.command(a, createNetworkCommand(a), n.deleteCommand(a, ""))
+	cmd := n.command(a, createNetworkCommand(a), checkNetworkCommand(a), n.deleteCommand(a, ""))
 	cmd.Short = "Manage networks (bridge, VLAN, NAT, isolated)"
 	return cmd
 }
@@ -139,20 +148,23 @@ func createNetworkCommand(a *app) *cobra.Command {
 		kind: api.KindNetwork,
 		example: "  debvisor network create lan --bridge br0\n" +
 			"  debvisor network create office --driver vlan --bridge br0 --vlan 100\n" +
-			"  debvisor network create inside --driver nat --subnet 10.80.0.0/24",
+			"  debvisor network create inside --driver nat --span cluster \\\n    --subnet 10.80.0.0/24",
 		flags: func(cmd *cobra.Command) {
 			f := cmd.Flags()
 			f.StringVar(&v.Driver, "driver", v.Driver, "network driver: bridge, vlan, isolated or nat")
+			f.StringVar(&v.Span, "span", "", "VMs that a nat or isolated network connects: cluster or node (default node)")
 			f.StringVar(&v.Bridge, "bridge", "", "bridge device on each node; required for the bridge and vlan drivers")
 			f.IntVar(&v.VLAN, "vlan", 0, "VLAN ID, 1 to 4094 (vlan driver)")
 			f.StringSliceVar(&v.Subnets, "subnet", nil, "subnet to assign addresses from, e.g. 10.80.0.0/24; repeat once to add an IPv6 subnet")
 			f.StringSliceVar(&v.Ranges, "range", nil, "address range to assign, e.g. 10.80.0.100-10.80.0.199 (default: the whole subnet)")
 			f.StringVar(&v.AntiSpoof, "anti-spoof", "", "anti-spoofing filter: on or off (default: on with a subnet or a bridge)")
 			f.BoolVar(&v.Uplink, "uplink", false, "place VMs only on nodes whose bridge has an uplink port")
-			f.IntVar(&v.MTU, "mtu", 0, "MTU in bytes (default: the kernel's)")
+			f.IntVar(&v.MTU, "mtu", 0, "MTU in bytes (default 1500, or with --span cluster the most that fits the tunnels)")
 			f.StringVar(&v.Description, "description", "", "description of the network")
 			_ = cmd.RegisterFlagCompletionFunc("driver", cobra.FixedCompletions(
 				[]string{api.NetworkBridge, api.NetworkVLAN, api.NetworkIsolated, api.NetworkNAT}, cobra.ShellCompDirectiveNoFileComp))
+			_ = cmd.RegisterFlagCompletionFunc("span", cobra.FixedCompletions(
+				[]string{api.SpanCluster, api.SpanNode}, cobra.ShellCompDirectiveNoFileComp))
 			_ = cmd.RegisterFlagCompletionFunc("anti-spoof", cobra.FixedCompletions([]string{api.SwitchOn, api.SwitchOff}, cobra.ShellCompDirectiveNoFileComp))
 		},
 		build: func(_ context.Context, cmd *cobra.Command, _ *client.Client) (*api.Network, error) {

@@ -56,6 +56,8 @@ type Config struct {
 	LibvirtSocket string `hcl:"libvirt_socket,optional"` // default /run/libvirt/libvirt-sock
 	LogLevel      string `hcl:"log_level,optional"`      // trace, debug, info (default), warn or error
 	LogFormat     string `hcl:"log_format,optional"`     // text (default) or json
+	// IP address of this host for the VXLAN traffic between nodes, e.g. on a private or WireGuard link; default: that of advertise
+	OverlayAddress string `hcl:"overlay_address,optional"`
 	// how libvirt runs VMs: kvm, tcg (software emulation), or auto (default: kvm, or tcg if KVM has never worked on this node)
 	Accel string `hcl:"accel,optional"`
 	// leader failure detection, the same on all nodes: fast (default), or slow for slow disks and WAN links
@@ -198,6 +200,9 @@ func (c *Config) Validate() error {
 	if c.Credentials != "" && !filepath.IsAbs(c.Credentials) {
 		return api.Invalid("credentials", "invalid value %q", c.Credentials).Allow("an absolute directory path")
 	}
+	if err := CheckOverlayAddress("overlay_address", c.OverlayAddress); err != nil {
+		return err
+	}
 	for field, address := range map[string]string{"listen": c.Listen, "advertise": c.Advertise} {
 		if _, _, err := net.SplitHostPort(address); err != nil && address != "" {
 			return api.Invalid(field, "invalid value %q", address).Allow("host:port, e.g. 10.0.0.1:7443")
@@ -316,4 +321,12 @@ func (c *Config) reserveBytes() int64 {
 		return reserveBytesSim
 	}
 	return reserveBytesHost
+}
+
+// CheckOverlayAddress refuses an address that other nodes could not send to. An empty one stands for the default.
+func CheckOverlayAddress(field, text string) error {
+	if text != "" && !net.ParseIP(text).IsGlobalUnicast() {
+		return api.Invalid(field, "invalid value %q", text).Allow("an IP address of this host, without a port or prefix, e.g. 10.99.0.1")
+	}
+	return nil
 }

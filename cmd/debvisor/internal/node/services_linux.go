@@ -24,6 +24,7 @@ import (
 	jobdaemon "github.com/debvisor/debvisor/internal/service/job/daemon"
 	licensedaemon "github.com/debvisor/debvisor/internal/service/license/daemon"
 	migrationdaemon "github.com/debvisor/debvisor/internal/service/migration/daemon"
+	networkdaemon "github.com/debvisor/debvisor/internal/service/network/daemon"
 	ownerdaemon "github.com/debvisor/debvisor/internal/service/owner/daemon"
 	plugindaemon "github.com/debvisor/debvisor/internal/service/plugin/daemon"
 	recoverydaemon "github.com/debvisor/debvisor/internal/service/recovery/daemon"
@@ -43,6 +44,7 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 	// Other services use these.
 	regions := region.New(region.Config{Cluster: n.server, Tunnels: n.tunnels, Logger: n.logger.Named("region")})
 	images := imagedaemon.New(self)
+	networks := networkdaemon.New(self, config.OverlayAddress)
 	secrets := secretdaemon.New(self, secretdaemon.Config{Credentials: config.Credentials, Vaults: n.vaults, Audit: n.noteSecret})
 	bmcs := bmcdaemon.New(self, bmcdaemon.Config{IsMember: n.isMember})
 	costs := costdaemon.New(self, costdaemon.Config{
@@ -59,6 +61,7 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 
 	return daemon.Services{
 		images.Service(),
+		networks.Service(),
 		secrets.Service(),
 		bmcs.Service(),
 		costs.Service(),
@@ -74,7 +77,8 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 		compliancedaemon.New(self, history{n.server.Journal(), n.server}),
 		devicedaemon.New(self),
 		healthdaemon.New(self, healthdaemon.Config{
-			Members: members, Integrations: telemetrydaemon.Integrations(self, telemetry), Simulated: config.Hypervisor == HypervisorSim}),
+			Members: members, Integrations: telemetrydaemon.Integrations(self, telemetry), Simulated: config.Hypervisor == HypervisorSim,
+			Overlay: networks.Report}),
 		hostconfigdaemon.New(self, n.hostAccess()),
 		hostnetworkdaemon.New(self, n.hostAccess()),
 		importdaemon.New(self),

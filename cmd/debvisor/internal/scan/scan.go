@@ -81,6 +81,7 @@ func checks() []check {
 		{"unfiltered-vms", misconfiguration, Medium, "Bridged VMs have a firewall", (*scanner).unfilteredVMs},
 		{"tls-version", cryptography, Medium, "Only TLS 1.3 is accepted", (*scanner).tlsVersion},
 		{"tls-certificate", cryptography, High, "Certificates are valid and renewed", (*scanner).certificate},
+		{"overlay-encryption", cryptography, Medium, "Overlay traffic is encrypted", (*scanner).overlayEncryption},
 		{"ssh-algorithms", cryptography, Low, "SSH offers no weak algorithms", (*scanner).sshAlgorithms},
 		{"rate-limits", design, Medium, "Rate limits are effective", (*scanner).rateLimits},
 		{"mfa", authentication, High, "Local admins and operators use MFA", (*scanner).mfa},

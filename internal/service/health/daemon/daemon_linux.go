@@ -36,6 +36,7 @@ var (
 type Config struct {
 	Members      func() []api.Member            // as this node sees them
 	Integrations func() []telemetry.Integration // that this node has called
+	Overlay      func() *service.OverlayReport  // this node's last probes
 	Simulated    bool                           // the host's root file system is that of the data directory, and its clock is right
 }
 

@@ -28,6 +28,7 @@ func (d *reporter) serveHost(context.Context, nodecall.Caller, nodecall.None) (s
 	if err := d.node.Cluster.WriteProblem(); err != nil {
 		report.WriteProblem = err.Error()
 	}
+	report.Overlay = d.config.Overlay()
 	report.ClusterAhead = d.node.Cluster.TimeAhead()
 	report.At = time.Now()
 	return report, nil

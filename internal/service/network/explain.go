@@ -1,0 +1,139 @@
+package network
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
+)
+
+// planNotes warns of VMs that a plan separates, and of NAT connections that its migrations break.
+func planNotes(c service.Caller, plan *service.Plan) error {
+	targets := targetsOf(plan)
+	for _, key := range affectedNetworks(plan, targets) {
+		n := fsm.Networks.Get(plan.After, key)
+		if n == nil || !n.Local() || n.SpansCluster() || !c.Sees(api.KindNetwork, key) && fsm.Networks.Get(plan.Before, key) != nil {
+			continue
+		}
+		after := locate(plan.After, key, targets)
+		if nodes := nodesOf(after); len(nodes) > 1 && separates(plan.Before, key, after) {
+			plan.Notes = append(plan.Notes, api.PlanWarning+splitText(plan.After, n, nodes))
+		}
+	}
+	var names []string
+	for _, key := range slices.Sorted(maps.Keys(targets)) {
+		vm := fsm.VMs.Get(plan.Before, key)
+		if vm != nil && leavesGateway(plan.Before, vm, targets[key]) && c.Sees(api.KindVM, key) {
+			names = append(names, vm.Name)
+		}
+	}
+	if len(names) > 0 {
+		plan.Notes = append(plan.Notes, api.PlanWarning+"vm "+service.FirstOf(names)+": open connections through NAT break in the migration")
+	}
+	return nil
+}
+
+// targetsOf returns the nodes that the plan places or moves VMs on, by the VM's key.
+func targetsOf(plan *service.Plan) map[string]string {
+	targets := map[string]string{}
+	for _, p := range plan.Placements {
+		if p.Decision.Node != "" {
+			targets[p.VM] = p.Decision.Node
+		}
+	}
+	for _, change := range plan.Changes {
+		if change.Kind != api.KindTask || len(change.Before) > 0 {
+			continue
+		}
+		var args api.BalanceArgs
+		task := fsm.Tasks.Get(plan.After, change.Key)
+		if task != nil && task.Verb == api.TaskBalance && json.Unmarshal(task.Args, &args) == nil {
+			for _, move := range args.Moves {
+				targets[move.VM] = move.To
+			}
+		}
+	}
+	return targets
+}
+
+func affectedNetworks(plan *service.Plan, targets map[string]string) (keys []string) {
+	vms := slices.Collect(maps.Keys(targets))
+	for _, change := range plan.Changes {
+		switch change.Kind {
+		case api.KindNetwork:
+			keys = append(keys, change.Key)
+		case api.KindVM:
+			vms = append(vms, change.Key)
+		}
+	}
+	for _, key := range vms {
+		if vm := fsm.VMs.Get(plan.After, key); vm != nil {
+			for _, nic := range vm.NICs {
+				keys = append(keys, api.Key(vm.Tenant, nic.Network))
+			}
+		}
+	}
+	slices.Sort(keys)
+	return slices.Compact(keys)
+}
+
+// locate returns the node of each VM of a network that is on, by the VM's ID.
+func locate(view *fsm.View, network string, targets map[string]string) map[string]string {
+	places := map[string]string{}
+	for vm := range fsm.VMs.By(view, "network", network) {
+		node := targets[api.Key(vm.Tenant, vm.Name)]
+		if i := fsm.Instances.Get(view, vm.ID); node == "" && i != nil {
+			node = i.Owner
+		}
+		if node != "" && vm.On() {
+			places[vm.ID] = node
+		}
+	}
+	return places
+}
+
+func nodesOf(places map[string]string) []string {
+	return slices.Compact(slices.Sorted(maps.Values(places)))
+}
+
+// separates reports whether the plan has a part in a split: it ends the overlay, or brings a VM to a node.
+func separates(before *fsm.View, network string, after map[string]string) bool {
+	if n := fsm.Networks.Get(before, network); n == nil || n.SpansCluster() {
+		return true
+	}
+	places := locate(before, network, nil)
+	for id, node := range after {
+		if places[id] != node {
+			return true
+		}
+	}
+	return false
+}
+
+func splitText(view *fsm.View, n *api.Network, nodes []string) string {
+	command := "debvisor network set " + n.Name + " --span cluster"
+	if n.Tenant != api.DefaultTenant {
+		command += " --tenant " + n.Tenant
+	}
+	if view.ClusterVersion() < fsm.VersionOverlay {
+		command = "debvisor upgrade activate, then: " + command
+	}
+	return fmt.Sprintf("network %s does not span the cluster, so its VMs on different nodes (%s) cannot reach each other; run: %s",
+		n.Name, service.FirstOf(nodes), command)
+}
+
+// leavesGateway reports whether a running VM leaves the node that tracks its NAT connections.
+func leavesGateway(view *fsm.View, vm *api.VM, target string) bool {
+	i := fsm.Instances.Get(view, vm.ID)
+	if i == nil || i.State != api.InstanceRunning || i.Owner == target {
+		return false
+	}
+	return slices.ContainsFunc(vm.NICs, func(nic api.NIC) bool {
+		n := fsm.Networks.Get(view, api.Key(vm.Tenant, nic.Network))
+		return n != nil && n.Driver == api.NetworkNAT
+	})
+}
