@@ -260,7 +260,9 @@ func (a *Agent) failingServers(view *fsm.View) map[string]string {
 
 // filtered reports whether rules or an address server know of the VM.
 func filtered(vm *api.VM) bool {
-	return slices.ContainsFunc(vm.NICs, func(n api.NIC) bool { return len(n.Addresses)+len(n.Firewalls) > 0 || n.AntiSpoof != "" })
+	return slices.ContainsFunc(vm.NICs, func(n api.NIC) bool {
+		return len(n.Addresses)+len(n.Firewalls)+len(n.VLANs) > 0 || n.AntiSpoof != ""
+	})
 }
 
 // wasFiltered is filtered for the VM as it was before a change: what it gave up
@@ -315,6 +317,8 @@ func joinPorts(had, now []plugins.Port) []plugins.Port {
 func portOf(vm *api.VM, network *api.Network, nic *api.NIC) plugins.Port {
 	p := plugins.Port{Device: nic.Device(), Bridge: network.Device(), MAC: nic.MAC, Addresses: parseAddresses(nic.Addresses),
 		AntiSpoof: network.AntiSpoofing(nic), Filtered: len(nic.Firewalls) > 0}
+	p.LimitVLANs = len(network.VLANs)+len(nic.VLANs) > 0
+	p.VLANs, _ = api.SplitVLANs(nic.VLANs, network.VLANs)
 	for _, name := range nic.Firewalls {
 		p.Firewalls = append(p.Firewalls, api.Key(vm.Tenant, name))
 	}

@@ -66,16 +66,7 @@ func Normalize(o api.Object) {
 	case *api.User:
 		Networks(o.Addresses)
 	case *api.Config:
-		lower(&o.PlacementStrategy, &o.MigrationCompression)
-		if o.MigrationCompression == api.Off {
-			o.MigrationCompression = "none"
-		}
-		Networks(o.TrustedProxies)
-		Networks(o.NATAllow)
-		each(o.Origins, func(s string) string { return strings.ToLower(strings.TrimSuffix(s, "/")) })
-		each(o.FloatingRanges, trimRange)
-		o.ForwardPorts = strings.ReplaceAll(o.ForwardPorts, " ", "")
-		o.APIAddress = canonicalAddress(o.APIAddress)
+		normalizeConfig(o)
 	case *api.Forward:
 		o.Address = canonicalAddress(o.Address)
 		each(o.Ports, strings.ToLower)
@@ -96,6 +87,19 @@ func Normalize(o api.Object) {
 	case *api.SecretStore:
 		o.CA = strings.TrimPrefix(o.CA, api.ByteOrderMark)
 	}
+}
+
+func normalizeConfig(o *api.Config) {
+	lower(&o.PlacementStrategy, &o.MigrationCompression)
+	if o.MigrationCompression == api.Off {
+		o.MigrationCompression = "none"
+	}
+	Networks(o.TrustedProxies)
+	Networks(o.NATAllow)
+	each(o.Origins, func(s string) string { return strings.ToLower(strings.TrimSuffix(s, "/")) })
+	each(o.FloatingRanges, trimRange)
+	o.ForwardPorts = strings.ReplaceAll(o.ForwardPorts, " ", "")
+	o.APIAddress = canonicalAddress(o.APIAddress)
 }
 
 func normalizeVM(vm *api.VM) {

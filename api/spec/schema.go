@@ -135,6 +135,7 @@ var kindBlocks = withDerived(map[string]*block{
 		attribute{name: "vlan", shape: integer},
 		attribute{name: "subnets", shape: texts},
 		attribute{name: "ranges", shape: texts},
+		attribute{name: "vlans", shape: texts},
 		attribute{name: "anti_spoof"},
 		attribute{name: "uplink", shape: boolean},
 		attribute{name: "mtu", shape: integer},
@@ -265,7 +266,7 @@ func vmBlock() *block {
 		{name: "nic", field: "nics", many: true, attrs: []attribute{{name: "network"}, {name: "mac"},
 			{name: "addresses", shape: texts}, {name: "firewalls", shape: texts}, {name: "anti_spoof"},
 			{name: "model"}, {name: "mtu", shape: integer}, {name: "link"}, {name: "boot_order", shape: integer},
-			{name: "pci_slot", shape: integer}}},
+			{name: "pci_slot", shape: integer}, {name: "vlans", shape: texts}}},
 		{name: "cpu_topology", field: "cpu_topology", attrs: []attribute{
 			{name: "sockets", shape: integer}, {name: "cores", shape: integer}, {name: "threads", shape: integer}}},
 		{name: "cloud_init", field: "cloud_init",

@@ -48,6 +48,8 @@ type Network struct {
 	rules   rules
 	closing sync.Once
 
+	portVLANs portVLANs
+
 	failures sync.Map // *server by bridge, of those that have exited; read without waiting for a change
 
 	mu      sync.Mutex // one change at a time; guards below
@@ -121,6 +123,7 @@ func (n *Network) connect(config Config) error {
 func (n *Network) Close() { n.closing.Do(n.close) }
 
 func (n *Network) close() {
+	n.portVLANs.close()
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, s := range n.servers {
@@ -186,7 +189,7 @@ func (n *Network) Remove(ctx context.Context, bridge string) error {
 	if err := n.stopServer(bridge); err != nil {
 		return err
 	}
-	for _, l := range append(trunks, link) {
+	for _, l := range slices.Concat(trunks, n.vethsBelow(trunks, all), []netlink.Link{link}) {
 		if err := n.handle.LinkDel(l); err != nil && !errors.Is(err, syscall.ENODEV) {
 			return denied("remove", l.Attrs().Name, err)
 		}

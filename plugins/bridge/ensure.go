@@ -285,12 +285,15 @@ func (n *Network) planVLAN(spec plugins.NetworkSpec, link netlink.Link) ([]step,
 	if carrier.Attrs().Flags&unixUp == 0 { // a device above it cannot be up either
 		steps = append(steps, n.stepUp(carrier))
 	}
-	if b, ok := carrier.(*netlink.Bridge); ok && b.VlanFiltering != nil && *b.VlanFiltering {
+	if filtersVLANs(carrier) {
 		more, err := n.planPassage(spec, carrier)
 		if err != nil {
 			return nil, err
 		}
 		steps = append(steps, more...)
+	}
+	if more, shared, err := n.planSharedVLAN(spec, carrier, link); err != nil || shared {
+		return append(steps, more...), err
 	}
 	trunk, err := n.find(spec.Trunk)
 	if err != nil {

@@ -30,6 +30,7 @@ func (n *Network) Protect(ctx context.Context, p plugins.Protection) error {
 	if err := checkProtection(p); err != nil {
 		return err
 	}
+	n.setPortVLANs(p.Ports)
 	text := ruleset(n.table, p)
 	empty := text == ruleset(n.table, plugins.Protection{})
 	n.rules.mu.Lock()

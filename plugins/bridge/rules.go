@@ -34,7 +34,9 @@ func ruleset(table string, p plugins.Protection) string {
 	for _, family := range []string{"bridge", "inet"} {
 		fmt.Fprintf(&b, "table %s %s\ndelete table %s %s\n", family, table, family, table)
 	}
-	ports := slices.DeleteFunc(slices.Clone(p.Ports), func(port plugins.Port) bool { return !port.AntiSpoof && !port.Filtered })
+	ports := slices.DeleteFunc(slices.Clone(p.Ports), func(port plugins.Port) bool {
+		return !port.AntiSpoof && !port.Filtered && !port.LimitVLANs
+	})
 	if len(ports) > 0 {
 		w := &writer{b: &b}
 		w.open("table bridge %s", table)
@@ -262,6 +264,7 @@ func (w *writer) port(p *plugins.Port, firewalls []plugins.Firewall) {
 		w.spoofing(p)
 	}
 	w.open("chain from-%s", p.Device)
+	w.vlanFilter(p, false)
 	if p.AntiSpoof {
 		w.line("jump spoof-%s", p.Device)
 	}
@@ -280,6 +283,7 @@ func (w *writer) port(p *plugins.Port, firewalls []plugins.Firewall) {
 	}
 	w.shut()
 	w.open("chain to-%s", p.Device)
+	w.vlanFilter(p, true)
 	if p.Filtered {
 		w.line("ct state established,related accept")
 		w.line("ether type arp accept")
@@ -306,6 +310,7 @@ func (w *writer) spoofing(p *plugins.Port) {
 	w.open("chain spoof-%s", p.Device)
 	defer w.shut()
 	w.line("ether saddr != %s drop", p.MAC)
+	w.taggedSpoofing(p)
 	w.line("ether type { 0x8100, 0x88a8 } drop") // a tag of its own would lead it into VLANs that the bridge carries
 	w.line("icmpv6 type { nd-router-advert, nd-redirect } drop")
 	w.line("udp sport { 67, 547 } udp dport { 68, 546 } drop")

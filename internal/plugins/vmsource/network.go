@@ -89,6 +89,7 @@ func (s *Source) keepNIC(n api.NIC, from Network, have []api.Network) {
 		outcome = Kept
 	}
 	s.Note(outcome, item, "%s becomes network %s", from.key(), n.Network)
+	s.keepVLANs(item, &n, have)
 	s.VM.NICs = append(s.VM.NICs, n)
 	s.NoteFilters(item, len(s.VM.NICs)-1, have)
 }
@@ -108,6 +109,10 @@ func (s *Source) NoteFilters(item string, index int, have []api.Network) {
 	if len(have[at].Subnets) > 0 {
 		dropped = "addresses that the cluster did not assign"
 	}
-	s.Note(Changed, item, "anti-spoofing drops VLAN tags, DHCP replies and traffic from %s; to allow them: "+
-		"debvisor vm nic set %s %s --anti-spoof off", dropped, s.VM.Name, cmp.Or(n.MAC, n.Network))
+	tags := "VLAN tags, "
+	if len(have[at].VLANs) > 0 { // the NIC's list decides
+		tags = ""
+	}
+	s.Note(Changed, item, "anti-spoofing drops %sDHCP replies and traffic from %s; to allow them: "+
+		"debvisor vm nic set %s %s --anti-spoof off", tags, dropped, s.VM.Name, cmp.Or(n.MAC, n.Network))
 }

@@ -60,6 +60,9 @@ func (p *proxmox) readNIC(d qmDevice) error {
 	if err != nil {
 		return refuse(p.file, "has the invalid VLAN tag %.40q on %s", tag, d.key)
 	}
+	if n.VLANs, err = p.readTrunks(d.key, o.take("trunks")); err != nil {
+		return err
+	}
 	p.addNIC(n, Network{NIC: d.key, Name: cmp.Or(o.take("bridge"), "user"), VLAN: int(vlan)})
 	p.Note(Kept, itemPCISlot+d.key, "%d, so the interface name stays%s", n.PCISlot, p.interfaceName(n.PCISlot))
 	p.reportUnread("NIC "+d.key, o)

@@ -145,6 +145,7 @@ func createNetworkCommand(a *app) *cobra.Command {
 			f.StringVar(&v.Driver, "driver", v.Driver, "network driver: bridge, vlan, isolated or nat")
 			f.StringVar(&v.Bridge, "bridge", "", "bridge device on each node; required for the bridge and vlan drivers")
 			f.IntVar(&v.VLAN, "vlan", 0, "VLAN ID, 1 to 4094 (vlan driver)")
+			f.StringSliceVar(&v.VLANs, "vlans", nil, "VLANs that NICs may carry tagged, e.g. 10,20-29 (bridge driver)")
 			f.StringSliceVar(&v.Subnets, "subnet", nil, "subnet to assign addresses from, e.g. 10.80.0.0/24; repeat once to add an IPv6 subnet")
 			f.StringSliceVar(&v.Ranges, "range", nil, "address range to assign, e.g. 10.80.0.100-10.80.0.199 (default: the whole subnet)")
 			f.StringVar(&v.AntiSpoof, "anti-spoof", "", "anti-spoofing filter: on or off (default: on with a subnet or a bridge)")

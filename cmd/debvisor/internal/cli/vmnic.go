@@ -33,6 +33,7 @@ func (f *nicFlags) flags(a *app, cmd *cobra.Command) {
 		"static IPv4 or IPv6 address in the network's subnets; may be repeated (default: assigned automatically and kept)")
 	s.StringSliceVar(&f.nic.Firewalls, "firewall", nil, "firewall to apply to the interface; may be repeated")
 	s.StringVar(&f.nic.AntiSpoof, "anti-spoof", "", "anti-spoofing filter: on or off (default: the network's setting)")
+	s.StringSliceVar(&f.nic.VLANs, "vlans", nil, "VLANs that the guest uses tagged, e.g. 10,20-29; the network must allow them")
 	s.IntVar(&f.nic.BootOrder, "boot-order", 0, "position in the boot order for network boot, starting at 1")
 	for flag, values := range map[string][]string{
 		"link": {api.LinkUp, api.LinkDown}, "model": {api.NICVirtio, api.NICE1000, api.NICE1000PCI, api.NICRTL},
@@ -54,6 +55,7 @@ func (f *nicFlags) set(cmd *cobra.Command, to *api.NIC) bool {
 		"address":    func() { to.Addresses = f.nic.Addresses },
 		"firewall":   func() { to.Firewalls = f.nic.Firewalls },
 		"anti-spoof": func() { to.AntiSpoof = f.nic.AntiSpoof },
+		"vlans":      func() { to.VLANs = f.nic.VLANs },
 		"boot-order": func() { to.BootOrder = f.nic.BootOrder },
 	} {
 		if cmd.Flags().Changed(flag) {
@@ -144,6 +146,12 @@ func (a *app) nicTable(vm *api.VM) string {
 	for _, n := range vm.NICs {
 		t.rows = append(t.rows, []string{n.MAC, n.Network, dash(strings.Join(n.Addresses, ",")), dash(strings.Join(n.Firewalls, ",")),
 			cmp.Or(n.Model, api.NICVirtio), cmp.Or(n.Link, api.LinkUp)})
+	}
+	if slices.ContainsFunc(vm.NICs, func(n api.NIC) bool { return len(n.VLANs) > 0 }) {
+		t.titles = slices.Insert(t.titles, 2, "VLANS")
+		for i, n := range vm.NICs {
+			t.rows[i] = slices.Insert(t.rows[i], 2, dash(strings.Join(n.VLANs, ",")))
+		}
 	}
 	return t.render(a.limit())
 }
