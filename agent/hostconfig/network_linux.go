@@ -144,7 +144,7 @@ func (c *change) prepareNetwork(plan *hostnet.Change) (map[string]file, error) {
 	u, files, saved := c.rec.Undo, map[string]file{}, map[string]file{}
 	u.snapshot = newSnapshot()
 	backup := path.Join(networkDir, "saved", time.Now().UTC().Format("20060102-150405.000"))
-	if have, err := c.read(resolvConf); err == nil && have.Exists && plan.Backend == hostnet.Ifupdown {
+	if have, err := c.read(resolvConf); err == nil && have.Exists && (plan.Backend == hostnet.Ifupdown || plan.Backend == hostnet.Ifupdown2) {
 		u.Files[resolvConf], files[resolvConf] = have, have
 	}
 	for name, f := range plan.Write {

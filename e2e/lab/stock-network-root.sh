@@ -1,5 +1,6 @@
 #!/bin/bash
 # stock-network-root.sh OUT: builds the disk of a Debian 13 host that has all four network backends, none of them in use.
+# ifupdown2 conflicts with ifupdown, so its package waits in /root.
 set -euo pipefail
 out=$1 tree=$1/tree
 
@@ -12,6 +13,7 @@ mmdebstrap --mode=root --variant=minbase --dpkgopt=force-unsafe-io \
   --setup-hook='printf "virtio_pci\nvirtio_blk\nvirtio_net\n" | install -D /dev/stdin "$1/usr/share/initramfs-tools/modules.d/lab"' \
   --include=systemd-sysv,dbus,udev,openssh-server,iproute2,iputils-ping,procps,tmux,initramfs-tools,linux-image-cloud-amd64 \
   --include=ifupdown,dhcpcd-base,bridge-utils,ifenslave,network-manager,netplan.io,wpasupplicant \
+  --customize-hook='cd "$1/root" && APT_CONFIG=$MMDEBSTRAP_APT_CONFIG apt-get download ifupdown2' \
   trixie "$tree" "deb $mirror trixie main"
 
 # Tests reach the host through eth0, which no backend manages.

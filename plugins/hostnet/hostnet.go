@@ -24,6 +24,7 @@ import (
 // The backends.
 const (
 	Ifupdown       = "ifupdown"
+	Ifupdown2      = "ifupdown2"
 	Networkd       = "networkd"
 	NetworkManager = "networkmanager"
 	Netplan        = "netplan"
@@ -32,25 +33,54 @@ const (
 const (
 	header     = "# Managed by debvisor. Change it with: debvisor host-network edit\n"
 	defaultMTU = 1500
-	miimonMS   = 100
+	miimonMS   = "100"
 	keyBytes   = 32
 )
 
 // Backends lists the backends.
-func Backends() []string { return []string{Ifupdown, Networkd, NetworkManager, Netplan} }
+func Backends() []string { return []string{Ifupdown, Ifupdown2, Networkd, NetworkManager, Netplan} }
 
 // backend is a program that configures the network at boot.
 type backend interface {
 	render(c config) Files
 	// release edits the files of others, so that they do not configure these interfaces.
 	release(h Host, names []string) (Files, error)
+	// files lists the files that configure interfaces, and settings reads one of them.
+	files(h Host) []string
+	settings(h Host, file, text string) []setting
 	// stop and start return the commands to run before and after the files are replaced.
 	stop(links []link) [][]string
 	start(links []link) [][]string
 }
 
 func backendOf(name string) backend {
-	return map[string]backend{Ifupdown: ifupdown{}, Networkd: networkd{}, NetworkManager: networkManager{}, Netplan: netplan{}}[name]
+	return map[string]backend{
+		Ifupdown: ifupdown{}, Ifupdown2: ifupdown2{ifupdown{absoluteSources: true}},
+		Networkd: networkd{}, NetworkManager: networkManager{}, Netplan: netplan{},
+	}[name]
+}
+
+func usesStanzas(backend string) bool { return backend == Ifupdown || backend == Ifupdown2 }
+
+// checkBackend refuses the settings that a backend cannot express.
+func (c config) checkBackend(backend string) error {
+	for _, i := range c.Interfaces {
+		switch {
+		case len(i.IfupdownOptions) > 0 && !usesStanzas(backend):
+			return refuse("%s has ifupdown_options, but the backend is %s", i.Name, backend).
+				Do("remove them; a host_config can set sysctls and install files")
+		case i.VLANAware && backend == Netplan:
+			return refuse("%s has vlan_aware, which netplan cannot configure", i.Name).
+				Do("remove it; the VLANs of VMs also work on a plain bridge")
+		case i.VLAN == 1 && c.onVLANAware(&i) && !usesStanzas(backend):
+			return refuse("%s uses VLAN 1, which is untagged on %s", i.Name, i.Parent).Do("move its IP settings to %s", i.Parent)
+		case i.Type == api.InterfaceWiFi && backend == Ifupdown2:
+			return refuse("%s is a Wi-Fi interface, which debvisor cannot configure with ifupdown2", i.Name).Do("omit it")
+		case i.BondOptions["ad_select"] != "" && backend == Ifupdown2:
+			return refuse("%s has the bond option ad_select, which ifupdown2 cannot set", i.Name).Do("remove it")
+		}
+	}
+	return nil
 }
 
 // File is the content of a configuration file. Empty text removes the file.
@@ -195,6 +225,9 @@ func Render(backend string, declared []api.HostInterface, passphrase Passphrases
 	}
 	c, err := resolve(declared, passphrase, nil)
 	if err != nil {
+		return nil, err
+	}
+	if err := c.checkBackend(backend); err != nil {
 		return nil, err
 	}
 	return b.render(c), nil

@@ -75,7 +75,7 @@ func TestBadDeclarationsAreRefused(t *testing.T) {
 	for interfaces, want := range map[string]string{
 		``: "has 0 interfaces",
 		bridged + `,{"name":"bond0","type":"bond","ports":["eth0"]}`: "the port eth0 is used twice, by br0 and bond0",
-		bridged + `,` + eth1 + `"addresses":["192.0.2.2/25"]}`:       "the address 192.0.2.2 is used twice",
+		bridged + `,` + eth1 + `"addresses":["192.0.2.2/24"]}`:       "the address 192.0.2.2 is used twice",
 		eth1 + `"addresses":["2001:db8::1/64","2001:DB8:0::1/64"]}`:  "used twice",
 		eth1 + `"addresses":["192.0.2.2/24"]}`:                       "used twice, by br0 and eth1",
 		`{"name":"br1","type":"bridge","ports":["eth7"]}`:            "eth7 is an unknown interface",
@@ -183,7 +183,7 @@ func TestWiFiSettingsStayTextAndOutOfDiffs(t *testing.T) {
 		}
 		return all, err
 	}
-	for _, backend := range Backends() {
+	for _, backend := range except(Backends(), []string{Ifupdown2}) {
 		if all, _ := render(backend, "IEEE", "password\r\n"); !strings.Contains(all, key) || strings.Contains(encode(shownLines(all)), key) {
 			t.Errorf("%s: the key is missing or shown", backend)
 		}
@@ -208,10 +208,16 @@ func TestWiFiSettingsStayTextAndOutOfDiffs(t *testing.T) {
 func FuzzForeignFiles(f *testing.F) {
 	f.Add("auto eth0 \\\n eth1\niface eth0 inet dhcp\n wpa-psk x\n")
 	f.Add("network: {ethernets: {eth0: &a [1], eth1: *a}}")
+	f.Add(proxmoxHost)
+	f.Add(routedHost)
 	f.Fuzz(func(t *testing.T, text string) {
 		if got := commentOut(text, nil); got != text {
 			t.Errorf("without interfaces, %q became %q", text, got)
 		}
+		for _, name := range Backends() {
+			backendOf(name).settings(Host{}, "file", text)
+		}
+		carryOptions(config{Interfaces: simulateStanzas(parseStanzas(text))}.links(), parseStanzas(text))
 		shownLines(commentOut(text, []string{"eth0"}))
 		_, _ = editDefinitions(text, func(id string, _ *yaml.Node) bool { return id == "eth0" })
 	})

@@ -15,7 +15,9 @@ const (
 )
 
 // ifupdown writes interfaces(5), with the options of the packages bridge-utils and ifenslave.
-type ifupdown struct{}
+type ifupdown struct {
+	absoluteSources bool // only "source" with an absolute path is sure to be read
+}
 
 func (b ifupdown) render(c config) Files {
 	files := Files{}
@@ -24,12 +26,22 @@ func (b ifupdown) render(c config) Files {
 		t.add("\nauto %s", i.Name)
 		stanzas, routes := b.stanzas(&i)
 		for at, stanza := range stanzas {
-			if t.add("iface %s %s", i.Name, stanza); at == 0 {
-				b.linkOptions(&t, &i)
+			var own text
+			own.add("iface %s %s", i.Name, stanza)
+			if at == 0 {
+				b.linkOptions(&own, &i)
+				b.vlanCommands(&own, c, &i)
+			}
+			t.WriteString(withoutOverridden(own.String(), &i))
+			for _, line := range i.IfupdownOptions {
+				t.addIf(at == 0 && !belongsLast(line), "\t%s", line)
 			}
 		}
 		for _, r := range routes {
 			t.add("\tup ip route replace %s", strings.Join(routeArgs(&i, r), " "))
+		}
+		for _, line := range i.IfupdownOptions {
+			t.addIf(belongsLast(line), "\t%s", line)
 		}
 		if i.Type == api.InterfaceWiFi {
 			files[supplicantPath(i.Name)] = c.supplicant(&i)
@@ -37,6 +49,50 @@ func (b ifupdown) render(c config) Files {
 	}
 	files[interfacesOwn] = t.file(0o644)
 	return files
+}
+
+// belongsLast reports whether an option needs the last stanza: a command that may use any address, or an option of IPv6.
+func belongsLast(line string) bool {
+	name, _ := splitOption(line)
+	inet6 := []string{"accept-ra", "autoconf", "privext", "preferred-lifetime", "request-prefix", "dhcp", "dad-attempts", "dad-interval"}
+	return name == "up" || name == "post-up" || name == "post-down" || slices.Contains(inet6, name)
+}
+
+// withoutOverridden removes the lines whose option the interface sets in ifupdown_options, unless it may be repeated.
+func withoutOverridden(lines string, i *api.HostInterface) string {
+	var out strings.Builder
+	declared := stanza{lines: i.IfupdownOptions}
+	for line := range strings.Lines(lines) {
+		name, _ := splitOption(line)
+		if declared.value(name) == "" || isCommand(name) || name == "address" || name == "gateway" {
+			out.WriteString(line)
+		}
+	}
+	return out.String()
+}
+
+// bondStanza writes the options of a bond, with commands for those that the backend lacks.
+func bondStanza(t *text, i *api.HostInterface, lacking ...string) {
+	t.add("\tbond-slaves %s\n\tbond-mode %s\n\tbond-miimon %s", strings.Join(i.Ports, " "), i.BondMode, miimon(i))
+	t.add("\tbond-xmit-hash-policy %s", i.HashPolicy)
+	for name, value := range bondOptions(i) {
+		if slices.Contains(lacking, name) {
+			t.add("\tup ip link set dev %s type bond %s %s", i.Name, name, value)
+		} else {
+			t.add("\tbond-%s %s", strings.ReplaceAll(name, "_", "-"), strings.ReplaceAll(value, ",", " "))
+		}
+	}
+}
+
+// vlanCommands configures a VLAN-aware bridge, for whose memberships bridge-utils has no options.
+func (ifupdown) vlanCommands(t *text, c config, i *api.HostInterface) {
+	t.addIf(i.VLANAware, "\tbridge_vlan_aware yes")
+	for _, port := range i.Ports {
+		for _, vlans := range taggedVLANs(i) {
+			t.add("\tup %s", strings.Join(addVLAN(port, vlans), " "))
+		}
+	}
+	t.addIf(c.onVLANAware(i), "\tpre-up bridge vlan add dev %s vid %d self", i.Parent, i.VLAN)
 }
 
 // stanzas returns a stanza for each address and dynamic method, and the routes that none of them sets.
@@ -68,8 +124,7 @@ func (ifupdown) stanzas(i *api.HostInterface) (stanzas []string, routes []api.Ho
 func (ifupdown) linkOptions(t *text, i *api.HostInterface) {
 	switch i.Type {
 	case api.InterfaceBond:
-		t.add("\tbond-slaves %s\n\tbond-mode %s\n\tbond-miimon %d", strings.Join(i.Ports, " "), i.BondMode, miimonMS)
-		t.add("\tbond-xmit-hash-policy %s", i.HashPolicy)
+		bondStanza(t, i, "min_links")
 		t.addIf(i.MAC != "", "\thwaddress %s", i.MAC)
 	case api.InterfaceBridge:
 		t.add("\tbridge_ports %s", cmp.Or(strings.Join(i.Ports, " "), "none"))
@@ -97,17 +152,26 @@ func statements(text string) (out []string) {
 		} else {
 			out = append(out, line)
 		}
-		continued = strings.HasSuffix(line, "\\\n") && !strings.HasPrefix(strings.TrimSpace(out[len(out)-1]), "#")
+		continued = joinLines(line) != line && !strings.HasPrefix(strings.TrimSpace(out[len(out)-1]), "#")
 	}
 	return out
 }
 
 func words(statement string) []string {
-	return strings.Fields(strings.ReplaceAll(statement, "\\\n", ""))
+	return strings.Fields(strings.TrimPrefix(joinLines(statement), api.ByteOrderMark))
+}
+
+func joinLines(statement string) string {
+	return strings.ReplaceAll(strings.ReplaceAll(statement, "\\\r\n", ""), "\\\n", "")
+}
+
+// listsInterfaces reports whether a statement with that keyword is followed by names, as "auto" is.
+func listsInterfaces(keyword string) bool {
+	return keyword == "auto" || strings.HasPrefix(keyword, "allow-") || keyword == "no-auto-down" || keyword == "no-scripts"
 }
 
 // sources lists the files that ifup reads, and reports whether it would read debvisor's, and whether they configure anything.
-func (ifupdown) sources(h Host) (names []string, includesOwn, used bool) {
+func (b ifupdown) sources(h Host) (names []string, includesOwn, used bool) {
 	names = []string{interfacesMain}
 	for at := 0; at < len(names); at++ {
 		text, _ := h.read(names[at]) // editAll reports it
@@ -123,7 +187,7 @@ func (ifupdown) sources(h Host) (names []string, includesOwn, used bool) {
 				pattern = path.Join(path.Dir(names[at]), pattern)
 			}
 			matches, _ := path.Match(path.Clean(pattern), interfacesOwn)
-			includesOwn = includesOwn || matches
+			includesOwn = includesOwn || matches && (!b.absoluteSources || w[0] == "source" && path.IsAbs(w[1]))
 			for _, name := range except(h.glob(pattern), names) {
 				if dot := strings.Index(path.Base(name), "."); dot < 0 || dot > 0 && w[0] == "source" {
 					names = append(names, name)
@@ -162,7 +226,7 @@ func commentOut(text string, names []string) string {
 		switch {
 		case w[0] == "iface" || w[0] == "mapping":
 			disabled = len(w) > 1 && named(w[1])
-		case w[0] == "auto" || strings.HasPrefix(w[0], "allow-") || w[0] == "no-auto-down" || w[0] == "no-scripts":
+		case listsInterfaces(w[0]):
 			others := slices.DeleteFunc(slices.Clone(w[1:]), named)
 			if disabled = len(others) < len(w)-1; disabled && len(others) > 0 {
 				out.WriteString(w[0] + " " + strings.Join(others, " ") + "\n")

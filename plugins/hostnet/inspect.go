@@ -19,7 +19,8 @@ const (
 	linkDown      = "down"
 	linkNoCarrier = "no-carrier"
 
-	resolvConf = "/etc/resolv.conf"
+	aliasPrefix = "debvisor:"
+	resolvConf  = "/etc/resolv.conf"
 )
 
 // link is an interface as it is, or as it should be.
@@ -28,9 +29,11 @@ type link struct {
 	Guest        bool   // it belongs to a VM, a container or a network of VMs
 	Alias        string // marks the interfaces that debvisor created for a network of VMs
 	PermanentMAC string
-	Filtering    bool   // the bridge filters VLANs
-	Profile      string // UUID in NetworkManager
-	Kept         bool   // the bridge exists before and after a change
+	Memberships  []membership // of a VLAN-aware bridge or its port
+	Peer         string       // the other end of a veth pair
+	NoStanza     bool         // ifupdown does not know it
+	Profile      string       // UUID in NetworkManager
+	Kept         bool         // the bridge exists before and after a change
 }
 
 func findLink(links []link, name string) *link {
@@ -62,6 +65,7 @@ type ipLink struct {
 		Local, Scope string
 		Prefixlen    int
 		Dynamic      bool
+		Deprecated   bool
 	} `json:"addr_info"`
 }
 
@@ -85,22 +89,25 @@ func (in *ipLink) link() link {
 	switch l.Type = in.Linkinfo.Kind; l.Type {
 	case api.InterfaceBond:
 		l.BondMode, l.HashPolicy = data.Mode, data.Hash
+		readBondOptions(&l.HostInterface, in.Linkinfo.Data)
 	case api.InterfaceBridge:
-		l.STP, l.Filtering = data.STP != 0, data.Filtering != 0
+		l.STP, l.VLANAware = data.STP != 0, data.Filtering != 0
 	case api.InterfaceVLAN:
 		l.Parent, l.VLAN = in.Link, data.ID
 	case "", "dsa":
 		l.Type = api.InterfaceEthernet
 	case "veth":
+		l.Peer = in.Link
 		if strings.HasPrefix(l.Name, "eth") { // the host is a container
 			l.Type = api.InterfaceEthernet
 		}
 	}
-	l.Guest = strings.HasPrefix(l.Alias, "debvisor:") || strings.HasPrefix(l.Name, "virbr") || l.Name == "docker0" ||
+	l.Guest = strings.HasPrefix(l.Alias, aliasPrefix) || strings.HasPrefix(l.Name, "virbr") || l.Name == "docker0" ||
 		in.LinkType != "ether" || !l.Virtual() && l.Type != api.InterfaceEthernet
 	for _, a := range in.Addresses {
 		switch address := fmt.Sprintf("%s/%d", a.Local, a.Prefixlen); {
 		case a.Scope == "link" || a.Local == "":
+		case a.Deprecated && prefixOf(address).IsSingleIP(): // a floating address, which the agent adds
 		case !a.Dynamic:
 			l.Addresses = append(l.Addresses, address)
 		default:
@@ -155,6 +162,9 @@ func (h Host) links(ctx context.Context) (links []link, err error) {
 		return n
 	}
 	links = slices.SortedStableFunc(slices.Values(links), func(a, b link) int { return depth(&a) - depth(&b) })
+	if err := h.addVLANs(ctx, links); err != nil {
+		return links, err
+	}
 	if err := h.addRoutes(ctx, links, false); err != nil {
 		return links, err
 	}
@@ -192,22 +202,6 @@ func (h Host) addRoutes(ctx context.Context, links []link, v6 bool) error {
 	return err
 }
 
-// simulatedLinks returns four NICs and a Wi-Fi adapter, with the last applied change.
-func (h Host) simulatedLinks() (links []link, err error) {
-	applied, err := h.applied()
-	declared := applied.Config.links()
-	for at, name := range []string{"eth0", "eth1", "eth2", "eth3", "wlan0"} {
-		l := cmp.Or(findLink(declared, name), &link{HostLink: api.HostLink{State: linkDown}})
-		if l.Name, l.Type = name, api.InterfaceEthernet; name == "wlan0" {
-			l.Type = api.InterfaceWiFi
-		}
-		l.PermanentMAC = fmt.Sprintf("02:00:00:00:00:%02x", at+1)
-		l.CurrentMAC = l.PermanentMAC
-		links = append(links, *l)
-	}
-	return append(links, slices.DeleteFunc(declared, func(l link) bool { return !l.Virtual() })...), err
-}
-
 // links returns the interfaces as they should be.
 func (c config) links() (links []link) {
 	for _, i := range c.Interfaces {
@@ -226,8 +220,12 @@ func (h Host) backend(ctx context.Context) string {
 		_, err := h.Run(ctx, "systemctl", "is-"+state, "--quiet", unit)
 		return err == nil
 	}
+	dialect := Ifupdown
+	if h.glob("/usr/sbin/ifreload") != nil || h.glob("/sbin/ifreload") != nil || h.Run == nil && h.glob("/etc/network/ifupdown2/*") != nil {
+		dialect = Ifupdown2
+	}
 	if h.Run == nil {
-		return Ifupdown
+		return dialect
 	}
 	_, _, configured := ifupdown{}.sources(h)
 	hasIfupdown := h.has("ifup") && is("enabled", "networking.service")
@@ -235,13 +233,13 @@ func (h Host) backend(ctx context.Context) string {
 	case h.has("netplan") && netplan{}.used(h): // it drives one of the others
 		return Netplan
 	case hasIfupdown && configured:
-		return Ifupdown
+		return dialect
 	case is("active", "NetworkManager.service"):
 		return NetworkManager
 	case is("active", "systemd-networkd.service"):
 		return Networkd
 	case hasIfupdown:
-		return Ifupdown
+		return dialect
 	}
 	return ""
 }
@@ -269,9 +267,19 @@ func (h Host) Status(ctx context.Context) (*api.HostNetworkStatus, error) {
 	plain, _ := h.read(resolvConf)
 	servers, search, _ := parseResolver(cmp.Or(resolved, plain))
 	status := &api.HostNetworkStatus{Backend: h.backend(ctx), Managed: applied.Declared, Links: []api.HostLink{}}
+	makeDeclarable(links)
+	for at := range links {
+		if l := &links[at]; l.Gateway4+l.Gateway6 != "" && len(servers)+len(search) > 0 {
+			l.DNS = slices.DeleteFunc(slices.Clone(servers), func(a string) bool { return !l.HasFamily(is6(a)) || strings.Contains(a, "%") })
+			l.Search = search
+		}
+	}
+	if usesStanzas(status.Backend) {
+		carryOptions(links, h.foreignStanzas())
+	}
 	for _, l := range links {
-		if l.Gateway4+l.Gateway6 != "" {
-			l.DNS, l.Search = slices.DeleteFunc(slices.Clone(servers), func(a string) bool { return !l.HasFamily(is6(a)) }), search
+		if managed := api.FindInterface(applied.Declared, l.Name); managed != nil {
+			l.IfupdownOptions = managed.IfupdownOptions
 		}
 		if !l.Guest && len(status.Links) < api.SystemDevicesMax {
 			status.Links = append(status.Links, l.HostLink)

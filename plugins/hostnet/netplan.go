@@ -24,7 +24,7 @@ func (b netplan) render(c config) Files {
 		for at, i := range slices.DeleteFunc(slices.Clone(c.Interfaces), func(i api.HostInterface) bool { return i.Type != kind }) {
 			t.addIf(at == 0, "  %ss:", kind)
 			t.add("    %q:", i.Name)
-			for line := range strings.Lines(b.settings(c, &i)) {
+			for line := range strings.Lines(b.definition(c, &i)) {
 				t.WriteString("      " + line)
 			}
 		}
@@ -32,14 +32,17 @@ func (b netplan) render(c config) Files {
 	return Files{netplanOwn: t.file(0o600)}
 }
 
-func (netplan) settings(c config, i *api.HostInterface) string {
+func (netplan) definition(c config, i *api.HostInterface) string {
 	var t text
 	list := func(key string, values []string) {
 		t.addIf(len(values) > 0, `%s: ["%s"]`, key, strings.Join(values, `", "`))
 	}
 	list("interfaces", i.Ports)
-	t.addIf(i.Type == api.InterfaceBond, "parameters:\n  mode: %s\n  transmit-hash-policy: %s\n  mii-monitor-interval: %d",
-		i.BondMode, i.HashPolicy, miimonMS)
+	t.addIf(i.Type == api.InterfaceBond, "parameters:\n  mode: %s\n  transmit-hash-policy: %s\n  mii-monitor-interval: %s",
+		i.BondMode, i.HashPolicy, miimon(i))
+	for name, value := range bondOptions(i) {
+		t.add("  "+spellBondOption(name).netplan, value)
+	}
 	t.addIf(i.Type == api.InterfaceBridge, "parameters:\n  stp: %t", i.STP)
 	t.addIf(i.Type == api.InterfaceVLAN, "id: %d\nlink: %q", i.VLAN, i.Parent)
 	t.addIf(i.Type == api.InterfaceWiFi, "access-points:\n  %q:\n    mode: infrastructure", i.SSID)
@@ -93,8 +96,8 @@ func editDefinitions(text string, drop func(id string, settings *yaml.Node) bool
 	return out.String(), err
 }
 
-func (netplan) used(h Host) (used bool) {
-	_, _ = h.editAll(h.glob("/etc/netplan/*.yaml"), func(text string) (string, error) { // release reports a broken file
+func (b netplan) used(h Host) (used bool) {
+	_, _ = h.editAll(b.files(h), func(text string) (string, error) { // release reports a broken file
 		out, err := editDefinitions(text, func(string, *yaml.Node) bool {
 			used = true
 			return false
@@ -106,8 +109,8 @@ func (netplan) used(h Host) (used bool) {
 }
 
 // release removes the settings of the interfaces, because netplan merges its files. What gives a NIC its name stays.
-func (netplan) release(h Host, names []string) (Files, error) {
-	return h.editAll(h.glob("/etc/netplan/*.yaml"), func(text string) (string, error) {
+func (b netplan) release(h Host, names []string) (Files, error) {
+	return h.editAll(b.files(h), func(text string) (string, error) {
 		changed, shadowed := false, error(nil)
 		out, err := editDefinitions(text, func(id string, settings *yaml.Node) bool {
 			if !slices.Contains(names, id) {

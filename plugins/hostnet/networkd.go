@@ -36,8 +36,12 @@ func (networkd) netdev(i *api.HostInterface) File {
 	var t text
 	t.add("[NetDev]\nName=%s\nKind=%s", i.Name, i.Type)
 	t.addIf(i.MAC != "", "MACAddress=%s", i.MAC)
-	t.addIf(i.Type == api.InterfaceBond, "\n[Bond]\nMode=%s\nTransmitHashPolicy=%s\nMIIMonitorSec=%dms", i.BondMode, i.HashPolicy, miimonMS)
+	t.addIf(i.Type == api.InterfaceBond, "\n[Bond]\nMode=%s\nTransmitHashPolicy=%s\nMIIMonitorSec=%sms", i.BondMode, i.HashPolicy, miimon(i))
+	for name, value := range bondOptions(i) {
+		t.addIf(name != "primary", spellBondOption(name).networkd, strings.ReplaceAll(value, ",", " "))
+	}
 	t.addIf(i.Type == api.InterfaceBridge, "\n[Bridge]\nSTP=%t", i.STP)
+	t.addIf(i.VLANAware, "VLANFiltering=true")
 	t.addIf(i.Type == api.InterfaceVLAN, "\n[VLAN]\nId=%d", i.VLAN)
 	return t.file(0o644)
 }
@@ -55,6 +59,7 @@ func (networkd) network(c config, i *api.HostInterface) File {
 	for _, upper := range c.Interfaces {
 		key := map[string]string{api.InterfaceBond: "Bond", api.InterfaceBridge: "Bridge", api.InterfaceVLAN: "VLAN"}[upper.Type]
 		t.addIf(slices.Contains(upper.Lower(), i.Name), "%s=%s", key, upper.Name)
+		t.addIf(upper.BondOptions["primary"] == i.Name, "PrimarySlave=true")
 	}
 	for _, address := range i.Addresses {
 		t.add("Address=%s", address)
@@ -66,6 +71,14 @@ func (networkd) network(c config, i *api.HostInterface) File {
 		t.addIf(r.Via != "", "Gateway=%s", r.Via)
 		t.addIf(onLink(i, r), "GatewayOnLink=true")
 		t.addIf(r.Metric != 0, "Metric=%d", r.Metric)
+	}
+	tagged := taggedVLANs(api.MasterOf(c.Interfaces, i.Name))
+	if i.VLANAware { // so that a new VLAN of the host does not restart the bridge
+		tagged = []string{allVLANs}
+	}
+	t.addIf(len(tagged) > 0, "\n[BridgeVLAN]\nPVID=%s\nEgressUntagged=%[1]s", untaggedVLAN)
+	for _, vlans := range tagged {
+		t.add("VLAN=%s", vlans)
 	}
 	return t.file(0o644)
 }

@@ -46,8 +46,14 @@ func (networkManager) linkSettings(t *text, c config, i *api.HostInterface) {
 	t.addIf(i.MTU != 0, "mtu=%d", i.MTU)
 	t.addIf(i.MAC != "", "cloned-mac-address=%s", i.MAC)
 	t.addIf(i.PassphraseSecret != "", "\n[wifi-security]\nkey-mgmt=wpa-psk\npsk=%s", c.Keys[i.SSID])
-	t.addIf(i.Type == api.InterfaceBond, "\n[bond]\nmode=%s\nmiimon=%d\nxmit_hash_policy=%s", i.BondMode, miimonMS, i.HashPolicy)
+	t.addIf(i.Type == api.InterfaceBond, "\n[bond]\nmode=%s\nmiimon=%s\nxmit_hash_policy=%s", i.BondMode, miimon(i), i.HashPolicy)
+	for name, value := range bondOptions(i) {
+		t.add("%s=%s", name, value)
+	}
 	t.addIf(i.Type == api.InterfaceBridge, "\n[bridge]\nstp=%t", i.STP)
+	t.addIf(i.VLANAware, "vlan-filtering=true\nvlans=%s", allVLANs) // all, so that a new VLAN of the host does not restart the bridge
+	tagged := taggedVLANs(api.MasterOf(c.Interfaces, i.Name))
+	t.addIf(len(tagged) > 0, "\n[bridge-port]\nvlans=%s", strings.Join(tagged, ","))
 	t.addIf(i.Type == api.InterfaceVLAN, "\n[vlan]\nid=%d\nparent=%s", i.VLAN, i.Parent)
 }
 
@@ -76,8 +82,8 @@ func (networkManager) ipSettings(t *text, i *api.HostInterface, v6 bool) {
 	t.addIf(len(i.Search) > 0, "dns-search=%s;", strings.Join(i.Search, ";"))
 }
 
-func (networkManager) release(h Host, names []string) (Files, error) {
-	return h.editAll(h.glob(profilesDir+"[^.]*"), removeIfOnly("interface-name", names))
+func (b networkManager) release(h Host, names []string) (Files, error) {
+	return h.editAll(b.files(h), removeIfOnly("interface-name", names))
 }
 
 // stop leaves the bridges, which NetworkManager would delete.

@@ -9,7 +9,6 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -73,25 +72,53 @@ func (h Host) Plan(ctx context.Context, declared []api.HostInterface, passphrase
 	if err := cmp.Or(h.checkPrograms(c.Backend, next.Config), checkLinks(live, was.Config, next.Config)); err != nil {
 		return nil, err
 	}
+	if err := checkVLANs(live, was.Config, next.Config); err != nil {
+		return nil, err
+	}
 	next.Config.keepMACs(live, was.Config)
 	edited, err := h.planFiles(c, &was, &next)
 	if err != nil {
 		return nil, err
 	}
 	c.planSwitch(live, was.Config, next.Config, edited)
-	return c, h.addProfiles(ctx, &c.Switch)
+	h.addStanzas(&c.Switch, was.Config)
+	if err := h.addProfiles(ctx, &c.Switch); err != nil {
+		return nil, err
+	}
+	return c, h.planLost(ctx, c, &was, &next)
+}
+
+// addStanzas notes the current stanzas of ifupdown2, for stopping the interfaces and for a revert.
+func (h Host) addStanzas(s *Switch, was config) {
+	if s.Backend != Ifupdown2 {
+		return
+	}
+	stanzas := h.foreignStanzas()
+	for _, i := range was.Interfaces {
+		stanzas = append(stanzas, stanza{name: i.Name, lines: i.IfupdownOptions})
+	}
+	for at := range s.From {
+		l := &s.From[at]
+		l.NoStanza = true
+		for _, stanza := range stanzas {
+			if stanza.name == l.Name {
+				l.NoStanza = false
+				l.IfupdownOptions = slices.Concat(l.IfupdownOptions, stanza.lines)
+			}
+		}
+	}
 }
 
 func (h Host) checkPrograms(backend string, c config) error {
 	if backend == "" {
 		return refuse("no network backend was detected").Do("enable ifupdown, systemd-networkd, NetworkManager or netplan under systemd")
 	}
-	if backend == Ifupdown && h.Run != nil && h.has("ifreload") {
-		return refuse("the host uses ifupdown2, which is not supported").Do("edit %s on the host", interfacesMain)
+	if err := c.checkBackend(backend); err != nil {
+		return err
 	}
 	var missing []string
 	for _, i := range c.Interfaces {
-		if i.DHCP6 && backend == Ifupdown && !h.has("dhclient") {
+		if (i.DHCP6 && usesStanzas(backend) || i.DHCP4 && backend == Ifupdown2) && !h.has("dhclient") {
 			missing = append(missing, "isc-dhcp-client")
 		}
 		switch {
@@ -128,8 +155,6 @@ func checkLinks(live []link, was, next config) error {
 			return refuse("%s exists with the type %s, not %s", l.Name, l.Type, i.Type).Do("correct the type, or choose another name")
 		case i != nil && l.Guest:
 			return refuse("%s belongs to a network of VMs, or is not Ethernet", l.Name).Do("choose another name")
-		case i != nil && l.Filtering:
-			return refuse("%s filters VLANs, which host-network cannot configure", l.Name).Do("omit it and its ports")
 		case i == nil && owned(l.Name) && l.Guests > 0:
 			return refuse("%s cannot be removed while VMs use it", l.Name).Do("stop or migrate them first")
 		case owned(l.Name) || l.Guest && !slices.ContainsFunc(l.Ports, owned):
@@ -143,9 +168,8 @@ func checkLinks(live []link, was, next config) error {
 		}
 		for _, i := range next.Interfaces {
 			for _, address := range slices.Concat(l.Addresses, l.Dynamic) {
-				ip, _, _ := strings.Cut(address, "/")
-				if slices.ContainsFunc(i.Addresses, func(a string) bool { return strings.HasPrefix(a, ip+"/") }) {
-					return refuse("the address %s is used twice, by %s and %s", ip, l.Name, i.Name)
+				if prefix := prefixOf(address); slices.Contains(i.Addresses, address) && !prefix.IsSingleIP() {
+					return refuse("the address %s is used twice, by %s and %s", prefix.Addr(), l.Name, i.Name)
 				}
 			}
 		}
@@ -215,25 +239,6 @@ func (h Host) planFiles(c *Change, was, next *applied) (edited bool, err error) 
 		}
 	}
 	return edited, nil
-}
-
-// shownLines returns the lines of a file, without the values that may be passwords or keys.
-func shownLines(text string) (lines []string) {
-	secret := regexp.MustCompile(`(?i)(((psk|passw|passphrase|secret|private|shared)[\w-]*|key\d*|\bpin)["']?([\s:=]+|$)).*`)
-	depth := -1 // of the line with the last hidden value, which may continue on lines with more indentation
-	continued := false
-	for line := range strings.Lines(text) {
-		line = strings.TrimRight(line, "\r\n")
-		indent := len(line) - len(strings.TrimLeft(line, "# \t"))
-		hidden := depth >= 0 && (indent > depth || continued)
-		if continued = strings.HasSuffix(line, `\`); hidden {
-			line = line[:indent] + "(not shown)"
-		} else if depth = -1; secret.MatchString(line) && !strings.HasPrefix(line, "key-mgmt=") {
-			line, depth = secret.ReplaceAllString(line, "$1(not shown)"), indent
-		}
-		lines = append(lines, line)
-	}
-	return lines
 }
 
 // resolver returns resolv.conf with the declared servers, unless it is a link: then resolvconf or systemd-resolved writes it.

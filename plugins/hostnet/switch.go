@@ -99,6 +99,10 @@ func setLink(name string, args ...string) []string {
 	return append([]string{"ip", "link", "set", "dev", name}, args...)
 }
 
+func setFiltering(bridge *link) []string {
+	return setLink(bridge.Name, "type", "bridge", "vlan_filtering", map[bool]string{false: "0", true: "1"}[bridge.VLANAware])
+}
+
 // reset removes the old settings, which the backends would partly leave. Bridges stay, with their guests.
 func (s *Switch) reset(live []link) (commands [][]string) {
 	for _, l := range slices.Backward(live) {
@@ -118,6 +122,9 @@ func (s *Switch) reset(live []link) (commands [][]string) {
 		if to.Kept = l.Virtual(); to.Kept && to.CurrentMAC != "" {
 			set = append(set, "address", to.CurrentMAC)
 		}
+		if l.VLANAware != to.VLANAware { // not every backend changes an existing bridge
+			commands = append(commands, setFiltering(to))
+		}
 		if commands = append(commands, set); l.HasIP() {
 			commands = append(commands, []string{"ip", "address", "flush", "dev", l.Name, "scope", "global"})
 		}
@@ -136,9 +143,13 @@ func configure(links []link) (commands [][]string) {
 		add := []string{"ip", "link", "add", "name", l.Name, "address", l.CurrentMAC}
 		switch l.Type {
 		case api.InterfaceBridge:
-			commands = append(commands, append(add, "type", l.Type))
+			commands = append(commands, append(add, "type", l.Type), setFiltering(&l))
 		case api.InterfaceBond:
-			commands = append(commands, append(add, "type", l.Type, "mode", l.BondMode, "miimon", strconv.Itoa(miimonMS)))
+			add = append(add, "type", l.Type, "mode", l.BondMode, "miimon", miimon(&l.HostInterface))
+			for name, value := range bondOptions(&l.HostInterface) {
+				add = append(add, name, value)
+			}
+			commands = append(commands, add)
 		case api.InterfaceVLAN:
 			commands = append(commands, append(add, "link", l.Parent, "type", l.Type, "id", strconv.Itoa(l.VLAN)))
 		}
@@ -156,6 +167,9 @@ func configure(links []link) (commands [][]string) {
 			commands = append(commands, append([]string{"ip", "route", "add"}, routeArgs(&l.HostInterface, r)...))
 		}
 	}
+	for _, l := range links {
+		commands = append(commands, restoreVLANs(&l)...)
+	}
 	return commands
 }
 
@@ -170,8 +184,27 @@ func reattach(guests, live []link) (commands [][]string) {
 			commands = append(commands, setLink(g.Name, "mtu", strconv.Itoa(g.MTU)))
 		}
 		if have != nil && have.Master == "" && findLink(live, g.Master) != nil {
-			commands = append(commands, setLink(g.Name, "master", g.Master))
+			commands = append(commands, rejoin(&g, have.State == linkDown)...)
 		}
+	}
+	for _, l := range live {
+		if strings.HasPrefix(l.Alias, aliasPrefix) {
+			commands = append(commands, passGuestVLAN(&l, live)...)
+		}
+	}
+	return commands
+}
+
+// rejoin returns a guest's port to its bridge. It stays down until it has its VLANs again.
+func rejoin(port *link, down bool) (commands [][]string) {
+	if len(port.Memberships) > 0 {
+		commands = append(commands, setLink(port.Name, "down"))
+		down = true
+	}
+	commands = append(commands, setLink(port.Name, "master", port.Master))
+	commands = append(commands, restoreVLANs(port)...)
+	if down && port.State != linkDown {
+		commands = append(commands, setLink(port.Name, "up"))
 	}
 	return commands
 }
@@ -231,7 +264,7 @@ func mismatch(have, want *link) string {
 			return want.Name + " lacks the route to " + r.To
 		}
 	}
-	return ""
+	return cmp.Or(vlanMismatch(have, want), bondMismatch(have, want))
 }
 
 func prefixOf(prefix string) netip.Prefix {

@@ -63,8 +63,9 @@ func hostNetworkCommand(a *app) *cobra.Command {
 	n, o := hostNetworks(), &networkOptions{app: a}
 	cmd := &cobra.Command{Use: n.word, Aliases: n.aliases, Short: "Manage the bridges, bonds, VLANs and addresses of hosts",
 		Long: `Manages the bridges, bonds, VLANs, Wi-Fi, addresses, routes and DNS of hosts,
-through ifupdown, systemd-networkd, NetworkManager or netplan. A change reverts
-automatically unless you confirm it or the node reaches the cluster again.
+through ifupdown, ifupdown2, systemd-networkd, NetworkManager or netplan.
+A change reverts automatically unless you confirm it or the node reaches the
+cluster again.
 
 Without NODE, or with --local, a command acts on this host. That needs root,
 but no cluster.`,
@@ -150,9 +151,14 @@ func (a *app) printNetwork(r *networkReport) error {
 	if len(n.Interfaces) == 0 && r.Problem != "" {
 		return errors.New(r.Problem)
 	}
-	for _, l := range r.Links { // the kernel does not know the passphrase of Wi-Fi
-		if len(r.Declared.Interfaces) == 0 && l.Type != api.InterfaceWiFi {
-			n.Interfaces = append(n.Interfaces, l.HostInterface)
+	if len(n.Interfaces) == 0 {
+		var omitted []string
+		n.Interfaces, omitted = hostnet.Suggest(&r.HostNetworkStatus)
+		if len(n.Interfaces) == 0 {
+			return fmt.Errorf("host-network can declare none of the host's interfaces\n%s", strings.Join(omitted, "\n"))
+		}
+		for _, reason := range omitted {
+			a.printf("# Omitted %s\n", clean(reason))
 		}
 	}
 	text, err := spec.Format(api.KindHostNetwork, &n)
@@ -324,6 +330,20 @@ func (a *app) showNetworkPlans(plans ...api.HostNetworkPlan) {
 					strings.Join(list, ", "))
 			}
 		}
+		a.showLostSettings(&p)
+	}
+}
+
+func (a *app) showLostSettings(p *api.HostNetworkPlan) {
+	if len(p.Lost) == 0 {
+		return
+	}
+	a.say(2, "warning: these settings are not declared, and are lost:")
+	for _, setting := range p.Lost {
+		a.say(4, "  "+setting)
+	}
+	if p.Backend == hostnet.Ifupdown || p.Backend == hostnet.Ifupdown2 {
+		a.say(2, "to keep one, set its attribute or add the line to ifupdown_options")
 	}
 }
 

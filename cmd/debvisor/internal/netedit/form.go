@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strconv"
@@ -82,6 +83,27 @@ func routesField(into *[]api.HostRoute) field {
 	}}
 }
 
+func bondOptionsField(into *map[string]string) field {
+	const syntax = "NAME=VALUE, separated by spaces, e.g. lacp_rate=fast"
+	var texts []string
+	for _, name := range slices.Sorted(maps.Keys(*into)) {
+		texts = append(texts, name+"="+(*into)[name])
+	}
+	return field{label: "Bond options", hint: syntax, text: []rune(strings.Join(texts, " ")), store: func(text string) error {
+		*into = nil
+		options := map[string]string{}
+		for option := range strings.FieldsSeq(text) {
+			name, value, ok := strings.Cut(option, "=")
+			if !ok {
+				return errors.New("enter " + syntax)
+			}
+			options[name] = value
+			*into = options
+		}
+		return nil
+	}}
+}
+
 // fieldsOf returns the fields that store into an interface. local is true if the passphrase is typed, not a secret.
 func fieldsOf(i *api.HostInterface, isNew, local bool) (fields []field) {
 	if isNew {
@@ -92,9 +114,10 @@ func fieldsOf(i *api.HostInterface, isNew, local bool) (fields []field) {
 	switch i.Type {
 	case api.InterfaceBond:
 		fields = append(fields, ports, choiceField("Mode", api.BondModes(), &i.BondMode),
-			choiceField("Hash policy", api.BondHashPolicies(), &i.HashPolicy), mac)
+			choiceField("Hash policy", api.BondHashPolicies(), &i.HashPolicy), mac, bondOptionsField(&i.BondOptions))
 	case api.InterfaceBridge:
-		fields = append(fields, ports, switchField("STP", &i.STP), mac)
+		fields = append(fields, ports, switchField("STP", &i.STP), mac, switchField("VLAN aware", &i.VLANAware),
+			listField("VLANs", "Tagged on the ports of a VLAN-aware bridge. Default: 2-4094", &i.VLANs))
 	case api.InterfaceVLAN:
 		fields = append(fields, textField("Parent", "The interface that carries the VLAN", &i.Parent),
 			numberField("VLAN ID", "1 to 4094", &i.VLAN))

@@ -34,8 +34,13 @@
 
   function draftFor(one: Objects['HostInterface']): Draft {
     const type = one.type ?? ''
-    return { ...draftOf([...linkInputs(type, []), ...ipInputs], one), name: one.name, type }
+    const { vlan_aware, vlans, bond_options, ifupdown_options } = one
+    const kept = JSON.stringify({ vlan_aware, vlans, bond_options, ifupdown_options })
+    return { ...draftOf([...linkInputs(type, []), ...ipInputs], one), name: one.name, type, kept }
   }
+
+  /** baseOf returns the settings of an interface that have no input. */
+  const baseOf = (draft: Draft): object => ({ ...(JSON.parse(String(draft.kept)) as object), name: draft.name, type: draft.type || undefined })
 
   const names = $derived([...new Set(drafts.map((draft) => String(draft.name)))])
   const others = $derived((host.now?.links ?? []).filter((link) => !names.includes(link.name)))
@@ -66,7 +71,7 @@
     for (const { field } of ipInputs) [a[field], b[field]] = [b[field] ?? '', a[field] ?? '']
   }
 
-  const made = $derived(drafts.map((draft) => bodyOf(inputsOf(draft), draft, { name: draft.name, type: draft.type || undefined })))
+  const made = $derived(drafts.map((draft) => bodyOf(inputsOf(draft), draft, baseOf(draft))))
   const whole = $derived(bodyOf(general, settings ?? {}, before ?? { name }))
   const body = $derived({ ...whole.body, interfaces: made.map((one) => one.body) })
   const change = $derived<Change>(
