@@ -51,6 +51,8 @@ type Network struct {
 
 	prober atomic.Pointer[prober] // nil without an overlay; replaced under mu
 
+	portVLANs portVLANs
+
 	failures sync.Map // *server by bridge, of those that have exited; read without waiting for a change
 
 	mu      sync.Mutex // one change at a time; guards below
@@ -124,6 +126,7 @@ func (n *Network) connect(config Config) error {
 func (n *Network) Close() { n.closing.Do(n.close) }
 
 func (n *Network) close() {
+	n.portVLANs.close()
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, s := range n.servers {
@@ -190,7 +193,7 @@ func (n *Network) Remove(ctx context.Context, bridge string) error {
 	if err := n.stopServer(bridge); err != nil {
 		return err
 	}
-	for _, l := range append(trunks, link) {
+	for _, l := range slices.Concat(trunks, n.vethsBelow(trunks, all), []netlink.Link{link}) {
 		if err := n.handle.LinkDel(l); err != nil && !errors.Is(err, syscall.ENODEV) {
 			return denied("remove", l.Attrs().Name, err)
 		}
