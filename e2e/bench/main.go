@@ -56,6 +56,7 @@ func sections() []section {
 		{"statistics", "a reading of the counters of 500 VMs", statistics},
 		{"history", "memory of the metric history of 100 VMs, and a year of one next to Prometheus", metricHistory},
 		{"stream", "a stream through the node port next to a plain socket", streams},
+		{"overlay", "TCP across a network that spans the cluster next to a VXLAN link built by hand", overlayThroughput},
 		{"migration", "how long a guest stands still next to virsh migrate --live", downtimes},
 		{"migrationtime", "total time of a live migration next to virsh migrate --parallel --tls", migrationTimes},
 		{"vmstart", "from vm start to the guest's first output, next to virsh start", startTimes},

@@ -35,11 +35,11 @@ type clusterProcess struct {
 
 // startCluster starts the cluster and waits until it is ready. After an error
 // it does not run.
-func startCluster(ctx context.Context, dir string, sockets []string) (*clusterProcess, error) {
+func startCluster(ctx context.Context, dir string, sockets, addresses []string) (*clusterProcess, error) {
 	c := &clusterProcess{dir: filepath.Join(dir, clusterFolder), logName: filepath.Join(dir, "cluster.log"), ended: make(chan struct{})}
 	args := []string{"dev", "--nodes", fmt.Sprint(len(sockets)), "--dir", c.dir, "--hypervisor", "libvirt", "--image", "tiny=" + image}
-	for _, socket := range sockets {
-		args = append(args, "--libvirt-socket", socket)
+	for i, socket := range sockets {
+		args = append(args, "--libvirt-socket", socket, "--overlay-address", addresses[i])
 	}
 	fmt.Printf("$ %s %s\n", programPath, strings.Join(args, " "))
 	log, err := os.Create(c.logName)
@@ -139,6 +139,7 @@ func (c *clusterProcess) command(ctx context.Context, args ...string) error {
 
 // stop ends the cluster in order and waits for it. Guests are not its to end.
 func (c *clusterProcess) stop() error {
+	defer c.stopDHCPServers()
 	select {
 	case <-c.ended:
 		return nil

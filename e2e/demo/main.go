@@ -1,8 +1,8 @@
 // Command demo shows debvisor at work on one Linux machine, as root: it starts
 // three isolated libvirt daemons and a cluster of three nodes over them,
 // applies docs/examples/first-vm.hcl, waits until the guest has booted, shows
-// its console, and says what to try next. Every command is printed before it
-// runs.
+// its console, lets two guests on different nodes ping each other, and says what
+// to try next. Every command is printed before it runs.
 //
 // On a terminal it then keeps the cluster until Ctrl-C; elsewhere, or with
 // DEMO_EXIT=1, it ends. Either way it takes down and removes what it made.
@@ -93,9 +93,13 @@ func run(ctx context.Context, dir string, stay bool) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, daemons.Close()) }()
+	addresses, err := daemons.Connect(ctx)
+	if err != nil {
+		return err
+	}
 
 	say("Starting a cluster of %d nodes over them", nodes)
-	c, err := startCluster(ctx, dir, daemons.Sockets())
+	c, err := startCluster(ctx, dir, daemons.Sockets(), addresses)
 	if err != nil {
 		return err
 	}
@@ -162,7 +166,7 @@ func (c *clusterProcess) show(ctx context.Context) error {
 		}
 	}
 	say("Waiting for the guest")
-	instance, err := c.waitRunning(ctx)
+	instance, err := c.waitRunning(ctx, vmName)
 	if err != nil {
 		return err
 	}
@@ -175,12 +179,15 @@ func (c *clusterProcess) show(ctx context.Context) error {
 	if err := c.command(ctx, "vm", "console", vmName, "--replay", "--no-input", "--until", guestReady, "--timeout", bootTimeout.String()); err != nil {
 		return err
 	}
-	return c.command(ctx, "why", "vm/"+vmName)
+	if err := c.command(ctx, "why", "vm/"+vmName); err != nil {
+		return err
+	}
+	return c.showNetwork(ctx)
 }
 
 // waitRunning waits until the VM's instance runs, or fails with what its node
 // or the placement says.
-func (c *clusterProcess) waitRunning(ctx context.Context) (*api.Instance, error) {
+func (c *clusterProcess) waitRunning(ctx context.Context, vm string) (*api.Instance, error) {
 	ctx, cancel := context.WithTimeout(ctx, bootTimeout)
 	defer cancel()
 	conn, err := c.client()
@@ -193,14 +200,14 @@ func (c *clusterProcess) waitRunning(ctx context.Context) (*api.Instance, error)
 	for {
 		list, err := instances.List(ctx, client.ListOptions{ReadOptions: client.ReadOptions{Index: index}})
 		if ctx.Err() != nil {
-			return nil, c.failure(fmt.Sprintf("vm/%s does not run: %s", vmName, last))
+			return nil, c.failure(fmt.Sprintf("vm/%s does not run: %s", vm, last))
 		}
 		if err != nil {
 			return nil, err
 		}
 		index = list.Index
 		for _, i := range list.Items {
-			if i.VM != api.Key(api.DefaultTenant, vmName) {
+			if i.VM != api.Key(api.DefaultTenant, vm) {
 				continue
 			}
 			last = strings.TrimSpace(i.State + " " + i.Reason)

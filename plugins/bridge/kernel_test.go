@@ -20,6 +20,7 @@ func TestOnDebiansKernel(t *testing.T) {
 			name string
 			run  func(*testing.T)
 		}{
+			{"FirewallsFilterTheOverlay", firewallsFilterTheOverlay}, {"OverlayOverWireGuard", overlayOverWireGuard},
 			{"FirewallsAreStateful", firewallsAreStateful}, {"ManyRulesAreAppliedAtOnce", manyRulesAreAppliedAtOnce},
 			{"FirewallsOnNAT", firewallsOnNAT}, {"RulesAreReplacedAtOnce", rulesAreReplacedAtOnce}, {"WhatIsRelatedPasses", whatIsRelatedPasses},
 			{"VLANsOfAFilteringBridge", func(t *testing.T) { vlansCarryGuests(t, true) }},
@@ -35,8 +36,9 @@ func TestOnDebiansKernel(t *testing.T) {
 	}
 	t.Parallel()
 	h := lab.Host{
-		Modules:  []string{"bridge", "8021q", "veth", "dummy", "bonding", "tun", "nf_conntrack_bridge", "nft_meta_bridge", "nft_ct", "nft_masq", "nft_chain_nat", "nft_reject_inet"},
-		Programs: []string{"nft", "dnsmasq"},
+		Modules: []string{"bridge", "8021q", "veth", "dummy", "bonding", "tun", "nf_conntrack_bridge", "nft_meta_bridge", "nft_ct", "nft_masq", "nft_chain_nat", "nft_reject_inet",
+			"vxlan", "wireguard", "nft_fib_inet"},
+		Programs: []string{"nft", "dnsmasq", "wg"},
 		Timeout:  8 * time.Minute, // on a busy machine; it takes less than two otherwise
 		Files:    map[string][]byte{"/etc/passwd": []byte("root:x:0:0:root:/root:/bin/sh\ndnsmasq:x:101:65534::/:/bin/false\nnobody:x:65534:65534::/:/bin/false\n")},
 	}

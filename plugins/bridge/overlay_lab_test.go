@@ -3,7 +3,17 @@
 package bridge_test
 
 import (
+	"crypto/ecdh"
+	"crypto/rand"
+	"encoding/base64"
+	"fmt"
+	"net/netip"
+	"os"
+	"os/exec"
+	"path/filepath"
 	"testing"
+
+	"github.com/vishvananda/netlink"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/plugins"
@@ -22,4 +32,35 @@ func firewallsFilterTheOverlay(t *testing.T) {
 		a.guest.misses("another port", "", host+":22")
 	}
 	b.guest.reaches("the reply to an outbound connection", "", "10.80.0.11:80")
+}
+
+func overlayOverWireGuard(t *testing.T) {
+	_, a, b := overlayPair(t, "192.0.2.%d/24")
+	var keys []*ecdh.PrivateKey
+	for range 2 {
+		key, err := ecdh.X25519().GenerateKey(rand.Reader)
+		check(t, err)
+		keys = append(keys, key)
+	}
+	addresses := []netip.Addr{netip.MustParseAddr("10.99.0.1"), netip.MustParseAddr("10.99.0.2")}
+	encode := base64.StdEncoding.EncodeToString
+	for i, h := range []*overlayHost{a, b} {
+		o := h.rules.Overlay
+		file := filepath.Join(t.TempDir(), "wg0.conf")
+		config := fmt.Sprintf("[Interface]\nListenPort = 51820\nPrivateKey = %s\n[Peer]\nPublicKey = %s\nEndpoint = %s:51820\nAllowedIPs = %s\n",
+			encode(keys[i].Bytes()), encode(keys[1-i].PublicKey().Bytes()), o.Nodes[0], addresses[1-i])
+		check(t, os.WriteFile(file, []byte(config), 0o600))
+		link := h.add(t, &netlink.Wireguard{LinkAttrs: attrs("wg0")})
+		check(t, in(t, h.path, exec.Command("wg", "setconf", "wg0", file).Run))
+		check(t, h.handle(t).LinkSetUp(link))
+		h.address(t, "wg0", addresses[i].String()+"/24")
+		o.Local = addresses[i]
+		o.Nodes = []netip.Addr{addresses[1-i]}
+		o.Tunnels[0].Peers = o.Nodes
+		h.apply(t)
+	}
+	a.guest.reaches("the other guest", "", "10.80.0.12:80")
+	if got, err := a.ProbePath(t.Context(), addresses[1], []int{1370, 1371}); got != 1370 || err != nil {
+		t.Errorf("%d bytes returned (%v), want 1370", got, err)
+	}
 }

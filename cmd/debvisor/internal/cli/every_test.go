@@ -25,7 +25,7 @@ func reading() map[string]string {
 		"audit list": "--limit 20", "audit show": "FIRST", "audit verify": "", "why-denied": "denied-once", "policy test": "CASES", "can-i": "restart vm/web", "cluster status": "", "diff": "vm/web --from 2h",
 		"balance": "", "bmc list": "", "bmc show": "node2", "certificate list": "", "certificate show": "CERTIFICATE", "doctor": "--client",
 		"events": "--after 1 --limit 1", "mfa list": "", "mfa show": "eve", "firewall list": "", "firewall show": "fw", "history": "vm/web",
-		"image list": "",
+		"image list": "", "network check": "private",
 		"image show": "tiny", "key list": "", "key show": "admin", "network list": "", "oidc list": "", "oidc show": "corp", "network show": "lan", "notifications list": "", "node domains": "node1", "node list": "",
 		"node show": "node1", "node stats": "node1", "plan": "-f ../../../../docs/examples/first-vm.hcl", "pool list": "", "pool show": "local",
 		"pool stats": "local", "preferences show": "", "secret list": "", "secret show": "db/root", "secret get": "db/root", "secret-store list": "", "secret-hook list": "", "secret-hook show": "told", "secret-store show": "vault", "role list": "", "role show": "night", "session list": "", "session show": "SESSION", "simulate": "--kill node1", "drill": "", "task list": "", "task show": "TASK", "task wait": "TASK", "tenant list": "",
@@ -190,6 +190,7 @@ func (u *user) furnish() {
 	u.env["XDG_CONFIG_HOME"] = dir
 	more := file("more.hcl", "tenant \"more\" {}\nvm \"extra\" {\n  cpus = 1\n  memory = \"64MiB\"\n}\n")
 	for _, args := range []string{
+		"network create private --driver isolated",
 		"network create lan --bridge br0", "network create spare --bridge br1", "firewall create fw", "pool create slow", "tenant create team", "key create ci --role viewer",
 		"user create ada --role viewer", "user password ada --password-file " + password, "login ada --password-file " + password,
 		"image create other --file " + picture + " --format raw", "image create spare --file " + picture + " --format raw",
