@@ -13,6 +13,9 @@ log_format = "text"              # or json
 # advertise = "10.0.0.1:7443"  # the address that other nodes connect to
 # witness   = true             # votes, but runs no VMs
 
+# The address for VXLAN traffic between nodes (UDP 4789), e.g. on a WireGuard link. The default is that of advertise.
+# overlay_address = "10.99.0.1"
+
 # How quickly nodes detect a failed leader. Use the same value on all nodes.
 # "slow" (3 s instead of 0.5 s) suits slow disks and WAN links.
 # timing = "fast"
