@@ -342,6 +342,7 @@ func New(config Config) (*Agent, error) {
 		return nil, err
 	}
 	a.records = records
+	a.networks.saved = loadProtection(filepath.Join(config.DataDir, protectionFile))
 	if a.asks, err = openAsks(records.root); err != nil {
 		return nil, err
 	}

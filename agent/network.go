@@ -29,6 +29,7 @@ const (
 // networks is what this agent knows of its networks beyond the tables.
 type networks struct {
 	changing sync.Mutex        // one change at a time: a trial ends before the next begins
+	saved    savedProtection   // guarded by changing
 	mu       sync.Mutex        // guards below
 	problems map[string]string // by network: why this node cannot offer it
 
@@ -345,9 +346,16 @@ func portOf(vm *api.VM, network *api.Network, nic *api.NIC) plugins.Port {
 func (a *Agent) protect(ctx context.Context) error {
 	a.networks.changing.Lock()
 	defer a.networks.changing.Unlock()
-	p, err := a.protection(ctx, a.view())
+	synced := a.isSynced()
+	view := a.view()
+	p, err := a.protection(ctx, view)
 	if err != nil {
 		return err
+	}
+	if saved := &a.networks.saved; !synced && view.Index() < saved.Index {
+		p = saved.extendedBy(p)
+	} else if err := saved.save(view.Index(), p); err != nil {
+		a.log.Warn("cannot save the network rules for a restart without a quorum", "error", err)
 	}
 	tunnelErr, err := applyProtection(ctx, a.config.Network, p)
 	if err == nil && ctx.Err() == nil && a.networks.noteTunnels(tunnelErr) {
@@ -455,6 +463,7 @@ func (a *Agent) reconcileNetworks(ctx context.Context) error {
 	if err != nil {
 		return nil // what is used is not known; reaching the hypervisor brings a new look
 	}
+	synced := a.isSynced()
 	view := a.view()
 	needed := map[string]bool{}
 	for _, d := range found {
@@ -466,6 +475,9 @@ func (a *Agent) reconcileNetworks(ctx context.Context) error {
 	}
 	var all error // one network that cannot be had does not hold up the others
 	for _, bridge := range slices.Sorted(maps.Keys(needed)) {
+		if !synced && a.networks.configured(bridge) {
+			continue // an old replica would stop its DHCP server, or take guests from it
+		}
 		if err := a.ensureBridge(ctx, view, bridge); err != nil {
 			all = errors.Join(all, fmt.Errorf("bridge %s: %w", bridge, err))
 		}
