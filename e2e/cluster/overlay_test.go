@@ -42,7 +42,7 @@ func TestPlansWarnOfSeparatedVMs(t *testing.T) {
 	warns("network set inside --description unrelated", false, false)
 	warns("network set inside --span cluster", false, false)
 	warns("vm migrate b --plan", false, true)
-	warns("network set inside --span node --plan", true, false)
+	warns("network set inside --span node", true, false)
 }
 
 // awaitCheck returns the check of a network once it has the state.
