@@ -41,6 +41,7 @@ func TestFloodPeersFollowTheVMsOfANetwork(t *testing.T) {
 	a.run(plugged("web", api.NIC{Network: "inside"}))
 	a.untilPeers()
 	b.ask("t1", "web", api.MigrateArgs{CopyStorage: true})
+	b.arrived("t1", "web", a)
 	a.untilPeers(b.overlayAddress())
 	b.untilPeers()
 	a.run(plugged("db", api.NIC{Network: "inside"}))

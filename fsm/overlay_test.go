@@ -13,6 +13,11 @@ func TestANetworkKeepsItsVNIUntilItIsDeleted(t *testing.T) {
 	const key = "default/inside"
 	fresh := natNetwork("inside", "10.80.0.0/24")
 	fresh.Span = api.SpanCluster
+	if err := put(c, fsm.Networks.Put, fresh).Err; err == nil || err.Field != "span" {
+		t.Fatalf("before cluster version 3: %v", err)
+	}
+	c.do(fsm.RegisterNode.Entry(fsm.NodeRegister{ID: nodeID(1), Address: "127.0.0.1:7443", ClusterVersion: fsm.VersionOverlay}))
+	c.do(fsm.ActivateVersion.Entry(fsm.VersionActivate{Version: fsm.VersionOverlay}))
 	mustPut(c, fsm.Networks.Put, fresh)
 	vni := fsm.Overlays.Get(c.f.Read(), key).VNI
 	for _, span := range []string{api.SpanCluster, api.SpanNode, "", api.SpanCluster} {
@@ -24,7 +29,7 @@ func TestANetworkKeepsItsVNIUntilItIsDeleted(t *testing.T) {
 		}
 	}
 	old := fsm.Networks.Get(c.f.Read(), key)
-	c.must(fsm.Networks.Delete(old.Tenant, old.Name, old.Modified))
+	c.do(fsm.Networks.Delete(old.Tenant, old.Name, old.Modified))
 	fresh.ID = old.ID
 	mustPut(c, fsm.Networks.Put, fresh)
 	if fsm.Overlays.Get(c.f.Read(), key).VNI == vni {

@@ -9,8 +9,11 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/digitalocean/go-libvirt"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/e2e/cluster/harness"
@@ -43,8 +46,9 @@ vm "%s" {
 `
 
 // streamClient notes the time of each line that web echoes. Web only answers, so the nodes must learn of its moves from
-// announcements.
-const streamClient = `(while echo x; do usleep 100000; done | nc 10.80.0.11 7 | ` +
+// announcements. Linear retransmission timeouts keep TCP's backoff from doubling a long downtime.
+const streamClient = `echo 1 >/proc/sys/net/ipv4/tcp_thin_linear_timeouts; ` +
+	`(while echo x; do usleep 100000; done | nc 10.80.0.11 7 | ` +
 	`while read x; do read now idle </proc/uptime; echo $now >>/tmp/times; done) & sleep 1`
 
 func TestRealGuestsOnAnOverlay(t *testing.T) {
@@ -56,12 +60,12 @@ func TestRealGuestsOnAnOverlay(t *testing.T) {
 	g.asks("nc -l -p 7 -e cat & sleep 1", "")
 	g.asksVM("db", streamClient, "")
 	g.longestGap()
+	lastDowntime := g.watchDowntime()
 	for range 10 {
-		source := g.Nodes[g.owner()]
 		g.Must("vm", "migrate", "web", "--copy-storage", "--to", g.Nodes[(g.owner()+1)%3].Name)
 		g.vm = waitRunning(t, g.conn, "web", time.Minute)
-		downtime := numberIn(t, readFile(t, source.LogFile()), `(?s).*still_ms=(\d+)`) / 1000
 		gap := g.longestGap()
+		downtime := lastDowntime().Seconds()
 		t.Logf("to %s: downtime %.3f s, longest gap %.2f s", g.vm.Owner, downtime, gap)
 		if gap > downtime+1 {
 			t.Error("the gap exceeds the downtime by more than a second")
@@ -110,6 +114,35 @@ func startOverlayGuests(t *testing.T) *guests {
 		g.asksVM(vm, fmt.Sprintf("ip addr add fd80::1%[1]d/64 dev eth0; ip addr add 10.81.0.1%[1]d/24 dev eth1", i+1), "")
 	}
 	return g
+}
+
+// watchDowntime returns a function for the last downtime, from libvirt's first pause event to its resume event.
+func (g *guests) watchDowntime() func() time.Duration {
+	g.t.Helper()
+	var paused, resumed atomic.Int64
+	for i := range g.Nodes {
+		events, err := g.daemon(i).LifecycleEvents(g.t.Context())
+		if err != nil {
+			g.t.Fatal(err)
+		}
+		go func() {
+			for e := range events {
+				switch e.Event {
+				case int32(libvirt.DomainEventSuspended):
+					paused.CompareAndSwap(0, time.Now().UnixNano())
+				case int32(libvirt.DomainEventResumed):
+					resumed.Store(time.Now().UnixNano())
+				}
+			}
+		}()
+	}
+	return func() time.Duration {
+		from, to := paused.Swap(0), resumed.Swap(0)
+		if from == 0 || to < from {
+			g.t.Fatal("libvirt has reported no pause and resume")
+		}
+		return time.Duration(to - from)
+	}
 }
 
 // networksStayApart compares the MACs that each tunnel has seen, after broadcasts on both networks.
