@@ -21,7 +21,7 @@ func makeDeclarable(links []link) {
 	routes := map[api.HostRoute]bool{}
 	for at := range links {
 		l := &links[at]
-		if l.Master != "" { // the addresses of a port have no effect
+		if master := findLink(links, l.Master); master != nil && master.Virtual() { // the addresses of a port have no effect
 			l.Addresses, l.DHCP4, l.DHCP6, l.SLAAC = nil, false, false, false
 		}
 		unusable := func(r api.HostRoute) bool {

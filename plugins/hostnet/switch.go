@@ -128,6 +128,11 @@ func (s *Switch) reset(live []link) (commands [][]string) {
 		if commands = append(commands, set); l.HasIP() {
 			commands = append(commands, []string{"ip", "address", "flush", "dev", l.Name, "scope", "global"})
 		}
+		if len(to.IfupdownOptions) > 0 { // its commands fail if their routes exist
+			for _, family := range []string{"-4", "-6"} {
+				commands = append(commands, []string{"ip", family, "route", "flush", "table", "all", "dev", l.Name, "protocol", "boot"})
+			}
+		}
 		for _, r := range l.AllRoutes() {
 			if is6(r.To) { // IPv4 routes go with the last address
 				commands = append(commands, []string{"ip", "route", "delete", r.To, "dev", l.Name})

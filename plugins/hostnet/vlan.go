@@ -151,7 +151,8 @@ func vlanMismatch(have, want *link) string {
 func checkVLANs(live []link, was, next config) error {
 	for _, l := range live {
 		i := api.FindInterface(next.Interfaces, l.Name)
-		if i != nil && l.VLANAware && !i.VLANAware && api.FindInterface(was.Interfaces, l.Name) == nil {
+		before := cmp.Or(api.FindInterface(was.Interfaces, l.Name), &api.HostInterface{})
+		if i != nil && l.VLANAware && !i.VLANAware && !before.VLANAware {
 			return refuse("%s is VLAN-aware, and would no longer separate its VLANs", l.Name).Do("add vlan_aware = true")
 		}
 		taken := func(i api.HostInterface) bool { return i.Parent == l.Parent && i.VLAN == l.VLAN }
