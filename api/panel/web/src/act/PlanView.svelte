@@ -71,7 +71,7 @@
   {/if}
   {#each plans.flatMap((plan) => plan.host_networks ?? []) as host (host.node)}
     <section>
-      {#each ['restarts', 'removed', 'foreign'] as const as list (list)}
+      {#each ['restarts', 'removed', 'lost', 'foreign'] as const as list (list)}
         {#if host[list]}<p>{t.act.network[list]}: {host[list].join(', ')}</p>{/if}
       {/each}
       <FileDiffs parts={host.files ?? []} />

@@ -60,7 +60,12 @@ export default {
     cost: (change: string) => `${change} per month`,
     costOf: (tenant: string) => `for tenant ${tenant}`,
     budgetLeft: (budget: string, left: string) => `left in budget ${budget}: ${left}`,
-    network: { restarts: 'Traffic is interrupted on', removed: 'Addresses to remove', foreign: 'Not written by debvisor, and saved first' },
+    network: {
+      restarts: 'Traffic is interrupted on',
+      removed: 'Addresses to remove',
+      lost: 'Settings that are lost',
+      foreign: 'Not written by debvisor, and saved first',
+    },
     runsOn: (vm: string, node: string) => `${vm} would run on ${node}`,
     runsNowhere: (vm: string) => `${vm} has no eligible node yet`,
   },
