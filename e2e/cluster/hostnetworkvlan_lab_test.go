@@ -12,6 +12,9 @@ import (
 )
 
 const (
+	// Reloading systemd for each script of the packages takes a minute under emulation.
+	installIfupdown2 = `export SYSTEMD_OFFLINE=1; dpkg --force-depends --purge ifenslave ifupdown; dpkg --install ifupdown2_*.deb
+systemctl enable networking`
 	proxmoxInterfaces = `auto lo
 iface lo inet loopback
 iface eth1 inet manual
@@ -97,7 +100,7 @@ func startVLANHost(t *testing.T) stockHost {
 func TestAProxmoxStyleHostIsTakenOver(t *testing.T) {
 	h := startVLANHost(t)
 	defer h.logNetworkOnFailure()
-	h.must("dpkg --force-depends --purge ifenslave ifupdown; dpkg --install ifupdown2_*.deb; systemctl enable networking")
+	h.must(installIfupdown2)
 	h.write("/etc/network/interfaces", strings.NewReader(proxmoxInterfaces))
 	h.must("ifup --all\n" + vlansWork + commandsRan + vlanGuest)
 

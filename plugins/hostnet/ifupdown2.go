@@ -11,6 +11,9 @@ import (
 // guestPorts matches the ports of debvisor, libvirt, Proxmox and containers, which ifup and ifreload would detach.
 const guestPorts = "^(dv|dt|vnet|vif|tap|veth|fwpr)"
 
+// tablesDir is missing on Debian 13, and ifup and ifdown fail without it.
+const tablesDir = "/etc/iproute2/rt_tables.d"
+
 // ifupdown2 writes the dialect of interfaces(5) that Proxmox VE uses.
 type ifupdown2 struct{ ifupdown }
 
@@ -71,6 +74,7 @@ func (ifupdown2) ipOptions(t *text, i *api.HostInterface) {
 
 // stop does not give bridges to ifdown, which would delete them under their guests. It runs their commands itself.
 func (ifupdown2) stop(links []link) (commands [][]string) {
+	commands = append(commands, []string{"mkdir", "-p", "-m", "755", "/etc/iproute2", tablesDir})
 	var others []string
 	for _, l := range slices.Backward(links) {
 		if l.Type == api.InterfaceBridge {

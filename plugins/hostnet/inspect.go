@@ -184,7 +184,8 @@ func (h Host) addRoutes(ctx context.Context, links []link, v6 bool) error {
 	err := h.ip(ctx, &routes, flag, "route")
 	for _, r := range routes {
 		l := findLink(links, r.Dev)
-		if l == nil || r.Protocol != "" && r.Protocol != "static" || r.Dst == "default" && !v6 && l.DHCP4 { // dhclient names no protocol
+		static := r.Protocol == "" || r.Protocol == "static" || r.Protocol == "kernel" && r.Gateway != "" // the last is ifupdown2's gateway
+		if l == nil || !static || r.Dst == "default" && !v6 && l.DHCP4 { // dhclient names no protocol
 			continue
 		}
 		gateway := func(l *link) *string { return map[bool]*string{false: &l.Gateway4, true: &l.Gateway6}[v6] }

@@ -144,6 +144,14 @@ func TestALineAddedToTheManagedFileIsNamedAsLost(t *testing.T) {
 	}
 }
 
+func TestTheGatewayOfIfupdown2IsStatic(t *testing.T) {
+	const routes = `[{"dst":"default","gateway":"192.0.2.1","dev":"br0","protocol":"kernel"}]`
+	live, err := networkdHost(t).answering(map[string]string{"ip -json -4 route": routes}).links(t.Context())
+	if err != nil || findLink(live, "br0").Gateway4 != "192.0.2.1" {
+		t.Errorf("got %+v, %v", live, err)
+	}
+}
+
 func TestDiffsHideOnlySecrets(t *testing.T) {
 	for _, line := range []string{"# shared with the lab", "#private", "# private: for the lab", "# the key uplink", "iface private inet static",
 		"auto shared0", "PublicKey=abc", "PrivateKeyFile=/a", "psk-flags=0", "method=shared", "wpa-key-mgmt WPA-PSK", "up curl http://a:80/"} {
