@@ -30,6 +30,7 @@ func networks() *noun[networkRow] {
 		{title: "BRIDGE", value: func(_ *app, v *networkRow) string { return bridgeText(&v.Network) }},
 		{title: "SUBNETS", value: func(_ *app, v *networkRow) string { return dash(strings.Join(v.Subnets, ",")) }},
 		{title: "SPAN", wide: true, value: func(_ *app, v *networkRow) string { return networkSpanText(&v.Network) }},
+		{title: "VLANS", wide: true, value: func(_ *app, v *networkRow) string { return dash(strings.Join(v.VLANs, ",")) }},
 		{title: "RANGES", wide: true, value: func(_ *app, v *networkRow) string { return dash(strings.Join(v.Ranges, ",")) }},
 		{title: "ANTI_SPOOF", wide: true, value: func(_ *app, v *networkRow) string { return onOff(v.AntiSpoofing(&api.NIC{})) }},
 		{title: "DEVICE", wide: true, value: func(_ *app, v *networkRow) string { return v.Device() }},
