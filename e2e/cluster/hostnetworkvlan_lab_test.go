@@ -49,7 +49,8 @@ iface br0.20 inet static
 source /etc/network/interfaces.d/*
 `
 	vlansWork = `ping -c1 -w30 10.0.1.254; ping -c1 -w30 10.0.20.1; grep 1 /sys/class/net/br0/bridge/vlan_filtering
-bridge -compressvlans vlan show dev bond0 | grep 20-; cd /sys/class/net/bond0/bonding; grep eth2 primary; grep 50 miimon; grep 200 updelay; cd
+bridge -compressvlans vlan show dev bond0 | grep 20-
+cd /sys/class/net/bond0/bonding; grep eth2 primary; grep 50 miimon; grep 200 updelay; cd
 `
 	commandsRan = `grep 1 /proc/sys/net/ipv4/ip_forward; ip route show table 7 | grep default; test $(ip rule | grep -c 'lookup 7') = 1
 `

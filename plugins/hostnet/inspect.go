@@ -185,7 +185,7 @@ func (h Host) addRoutes(ctx context.Context, links []link, v6 bool) error {
 	for _, r := range routes {
 		l := findLink(links, r.Dev)
 		static := r.Protocol == "" || r.Protocol == "static" || r.Protocol == "kernel" && r.Gateway != "" // the last is ifupdown2's gateway
-		if l == nil || !static || r.Dst == "default" && !v6 && l.DHCP4 { // dhclient names no protocol
+		if l == nil || !static || r.Dst == "default" && !v6 && l.DHCP4 {                                  // dhclient names no protocol
 			continue
 		}
 		gateway := func(l *link) *string { return map[bool]*string{false: &l.Gateway4, true: &l.Gateway6}[v6] }

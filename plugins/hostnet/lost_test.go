@@ -153,8 +153,9 @@ func TestTheGatewayOfIfupdown2IsStatic(t *testing.T) {
 }
 
 func TestDiffsHideOnlySecrets(t *testing.T) {
-	for _, line := range []string{"# shared with the lab", "#private", "# private: for the lab", "# the key uplink", "iface private inet static",
-		"auto shared0", "PublicKey=abc", "PrivateKeyFile=/a", "psk-flags=0", "method=shared", "wpa-key-mgmt WPA-PSK", "up curl http://a:80/"} {
+	for _, line := range []string{"# shared with the lab", "#private", "# private: for the lab", "# the key uplink",
+		"iface private inet static", "auto shared0",
+		"PublicKey=abc", "PrivateKeyFile=/a", "psk-flags=0", "method=shared", "wpa-key-mgmt WPA-PSK", "up curl http://a:80/"} {
 		if got := shownLines(line + "\n     mtu 1444"); strings.Contains(encode(got), notShown) {
 			t.Errorf("%q is shown as %q", line, got)
 		}
