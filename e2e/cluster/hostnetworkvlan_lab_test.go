@@ -12,6 +12,9 @@ import (
 )
 
 const (
+	// Reloading systemd for each script of the packages takes a minute under emulation.
+	installIfupdown2 = `export SYSTEMD_OFFLINE=1; dpkg --force-depends --purge ifenslave ifupdown; dpkg --install ifupdown2_*.deb
+systemctl enable networking`
 	proxmoxInterfaces = `auto lo
 iface lo inet loopback
 iface eth1 inet manual
@@ -46,7 +49,8 @@ iface br0.20 inet static
 source /etc/network/interfaces.d/*
 `
 	vlansWork = `ping -c1 -w30 10.0.1.254; ping -c1 -w30 10.0.20.1; grep 1 /sys/class/net/br0/bridge/vlan_filtering
-bridge -compressvlans vlan show dev bond0 | grep 20-; cd /sys/class/net/bond0/bonding; grep eth2 primary; grep 50 miimon; grep 200 updelay; cd
+bridge -compressvlans vlan show dev bond0 | grep 20-
+cd /sys/class/net/bond0/bonding; grep eth2 primary; grep 50 miimon; grep 200 updelay; cd
 `
 	commandsRan = `grep 1 /proc/sys/net/ipv4/ip_forward; ip route show table 7 | grep default; test $(ip rule | grep -c 'lookup 7') = 1
 `
@@ -97,7 +101,7 @@ func startVLANHost(t *testing.T) stockHost {
 func TestAProxmoxStyleHostIsTakenOver(t *testing.T) {
 	h := startVLANHost(t)
 	defer h.logNetworkOnFailure()
-	h.must("dpkg --force-depends --purge ifenslave ifupdown; dpkg --install ifupdown2_*.deb; systemctl enable networking")
+	h.must(installIfupdown2)
 	h.write("/etc/network/interfaces", strings.NewReader(proxmoxInterfaces))
 	h.must("ifup --all\n" + vlansWork + commandsRan + vlanGuest)
 
