@@ -127,6 +127,9 @@ func judgeUnit(shown string) check {
 	if slices.Contains([]string{"full", "strict"}, unit["ProtectSystem"]) && !strings.Contains(unit["ReadWritePaths"], "/etc/lvm") {
 		faults = append(faults, "LVM pools cannot be changed (ReadWritePaths)")
 	}
+	if families := unit["RestrictAddressFamilies"]; strings.HasPrefix(families, "AF_") && !strings.Contains(families, "AF_PACKET") {
+		faults = append(faults, "floating addresses cannot be announced (RestrictAddressFamilies)")
+	}
 	if unit["ProtectHome"] != "no" {
 		faults = append(faults, "pools in /home fail (ProtectHome)")
 	}
