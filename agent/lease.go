@@ -36,6 +36,12 @@ type registrationEnd struct {
 	err   error
 }
 
+// LeaseLeft is how long this node's lease still holds; 0: it has none.
+func (a *Agent) LeaseLeft() time.Duration {
+	_, left := a.leaseLeft()
+	return left
+}
+
 // keepLease registers the node, renews its lease, and registers anew when it
 // was fenced.
 func (a *Agent) keepLease(ctx context.Context) error {

@@ -101,14 +101,16 @@ func (m *mux) listen(names ...string) *protocol {
 
 // serve accepts until close. It waits for a free handshake slot before it
 // accepts, so that a flood stays in the kernel's queue.
-func (m *mux) serve() {
+func (m *mux) serve() { m.accept(m.listener) }
+
+func (m *mux) accept(listener net.Listener) {
 	for {
 		select {
 		case m.handshakes <- struct{}{}:
 		case <-m.done:
 			return
 		}
-		conn, err := m.listener.Accept()
+		conn, err := listener.Accept()
 		if err != nil {
 			<-m.handshakes
 			if errors.Is(err, net.ErrClosed) {

@@ -95,7 +95,11 @@ func (s *Server) signAtStart(ctx context.Context, now time.Time) error {
 
 // signFor issues a certificate for a node of this cluster.
 func (s *Server) signFor(ctx context.Context, a *authority, request []byte, p Peer) ([]byte, error) {
-	return a.sign(ctx, request, nodeName{clusterID: s.identity.ClusterID, nodeID: p.ID, name: p.Name, addresses: hostsOf(p.Address)}, s.now(), s.cfg.CertificateLife)
+	name := nodeName{clusterID: s.identity.ClusterID, nodeID: p.ID, name: p.Name, addresses: hostsOf(p.Address)}
+	if address := fsm.Settings(s.state.Read()).APIAddress; address != "" {
+		name.addresses = append(name.addresses, address)
+	}
+	return a.sign(ctx, request, name, s.now(), s.cfg.CertificateLife)
 }
 
 // hostsOf are the hosts under which a node with that address is reached.

@@ -1,6 +1,7 @@
 package httpd
 
 import (
+	"net"
 	"net/http"
 	"slices"
 	"strings"
@@ -73,14 +74,20 @@ func (x *exchange) sameOrigin() bool {
 }
 
 // nodeOrigin reports whether a browser's page comes from a node of this cluster,
-// under the address that the members know.
+// under the address that the members know or under the cluster address.
 func (x *exchange) nodeOrigin() bool {
 	origins := x.r.Header.Values("Origin")
 	if len(origins) != 1 {
 		return false
 	}
-	for n := range fsm.Nodes.All(x.s.cfg.Cluster.State().Read()) {
+	view := x.s.cfg.Cluster.State().Read()
+	shared := fsm.Settings(view).APIAddress
+	for n := range fsm.Nodes.All(view) {
 		if originOf(n) == origins[0] {
+			return true
+		}
+		_, port, err := net.SplitHostPort(n.Address)
+		if err == nil && shared != "" && originOf(&api.Node{Address: net.JoinHostPort(shared, port)}) == origins[0] {
 			return true
 		}
 	}

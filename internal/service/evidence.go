@@ -31,6 +31,8 @@ type HostReport struct {
 	ClockOffset    time.Duration           `json:"clock_offset_ns,omitzero"`  // at least this far ahead of the node that asked
 	ClockSynced    bool                    `json:"clock_synced,omitzero"`     // with a time server, according to the kernel
 	ClusterAhead   time.Duration           `json:"cluster_ahead_ns,omitzero"` // of the node's clock
+	Forwarding     ForwardingReport        `json:"forwarding,omitzero"`
+	APIAddress     APIAddressReport        `json:"api_address,omitzero"`
 	WriteProblem   string                  `json:"write_problem,omitzero"`
 	CertificateEnd time.Time               `json:"certificate_end,omitzero"` // of its browser certificate; zero: it has none
 	Integrations   []telemetry.Integration `json:"integrations,omitzero"`

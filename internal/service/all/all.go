@@ -12,6 +12,7 @@ import (
 	"github.com/debvisor/debvisor/internal/service/dependents"
 	"github.com/debvisor/debvisor/internal/service/device"
 	"github.com/debvisor/debvisor/internal/service/flag"
+	"github.com/debvisor/debvisor/internal/service/forward"
 	"github.com/debvisor/debvisor/internal/service/ha"
 	"github.com/debvisor/debvisor/internal/service/health"
 	"github.com/debvisor/debvisor/internal/service/hostconfig"
@@ -51,6 +52,7 @@ func Services() service.List {
 		certificate.Service(),
 		device.Service(),
 		flag.Service(),
+		forward.Service(),
 		plugin.Service(),
 		region.Service(),
 		secret.Service(),

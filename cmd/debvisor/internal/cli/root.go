@@ -79,7 +79,7 @@ func rootCommand(a *app) *cobra.Command {
 	_ = root.RegisterFlagCompletionFunc("tenant", a.completeNames(tenants()))
 
 	inGroup(root, groupFiles, planCommand(a), applyCommand(a), destroyCommand(a))
-	inGroup(root, groupObjects, vmCommand(a), imageCommand(a), networkCommand(a), firewallCommand(a), poolCommand(a),
+	inGroup(root, groupObjects, vmCommand(a), imageCommand(a), networkCommand(a), firewallCommand(a), forwardCommand(a), poolCommand(a),
 		jobCommand(a),
 		vmBackupCommand(a), backupPolicyCommand(a), backupStoreCommand(a),
 		replicationCommand(a), failoverCommand(a),

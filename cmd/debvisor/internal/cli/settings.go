@@ -173,7 +173,8 @@ func (s *settable) register(a *app, cmd, create *cobra.Command, kind string) []s
 
 // withFlagNames renames the fields whose flags are called otherwise.
 func withFlagNames(e *api.Error, cmd *cobra.Command) *api.Error {
-	flags := map[string]string{"secret": "password-secret", "grants": "grant", "rules": "rule", "subnets": "subnet", "ca": "ca-file"}
+	flags := map[string]string{"secret": "password-secret", "grants": "grant", "rules": "rule", "subnets": "subnet", "ca": "ca-file",
+		"ports": "port"}
 	e = e.Reworded()
 	for _, one := range append([]*api.Error{e}, e.Details...) {
 		if name := flags[one.Field]; cmd.Flags().Lookup(name) != nil {

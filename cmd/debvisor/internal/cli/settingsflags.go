@@ -12,6 +12,8 @@ func settingsCommands(a *app, root *cobra.Command) {
 	addSettings[api.Network](a, root, api.KindNetwork, settable{"network", "a network", "lan --mtu 9000", "",
 		"subnets:subnet\nranges:range"})
 	addSettings[api.Firewall](a, root, api.KindFirewall, settable{"firewall", "a firewall", "web --add-ingress tcp/22@10.0.0.0/8", "", ""})
+	addSettings[api.Forward](a, root, api.KindForward, settable{"forward", "a forward", "web --vm web2",
+		"web --vm web --address 192.0.2.50 --port tcp/443", forwardSettings})
 	addSettings[api.Pool](a, root, api.KindPool, settable{"pool", "a storage pool", "local --reserve 20GiB", "",
 		"nodes:node\nrbd.monitors:monitor\nrbd.user:user\nrbd.keyring:keyring"})
 	addSettings[api.Tenant](a, root, api.KindTenant, settable{"tenant", "a tenant", "shop --quota-vms 20 --quota-memory 64GiB", "",
@@ -69,6 +71,9 @@ address_rate unauthenticated requests per minute and client address (default 100
 user_rate reads per minute and user (default 6000)
 key_rate reads per minute and API key (default 120000)
 factor_roles:mfa-roles built-in roles whose users must use MFA
+floating_ranges addresses that forwards may use, e.g. 192.0.2.50-192.0.2.99
+forward_ports ports that forwards may open on every node, e.g. 20000-29999
+api_address cluster address for the API and the panel, which the leader holds
 nat_allow private networks that VMs on NAT networks may reach`
 
 const tenantSettings = `

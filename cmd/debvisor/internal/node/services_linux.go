@@ -1,8 +1,10 @@
 package node
 
 import (
+	"cmp"
 	"maps"
 	"slices"
+	"sync"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cluster/audit"
@@ -16,6 +18,7 @@ import (
 	costdaemon "github.com/debvisor/debvisor/internal/service/cost/daemon"
 	"github.com/debvisor/debvisor/internal/service/daemon"
 	devicedaemon "github.com/debvisor/debvisor/internal/service/device/daemon"
+	forwarddaemon "github.com/debvisor/debvisor/internal/service/forward/daemon"
 	healthdaemon "github.com/debvisor/debvisor/internal/service/health/daemon"
 	historydaemon "github.com/debvisor/debvisor/internal/service/history/daemon"
 	hostconfigdaemon "github.com/debvisor/debvisor/internal/service/hostconfig/daemon"
@@ -33,6 +36,7 @@ import (
 	trashdaemon "github.com/debvisor/debvisor/internal/service/trash/daemon"
 	vmdaemon "github.com/debvisor/debvisor/internal/service/vm/daemon"
 	importdaemon "github.com/debvisor/debvisor/internal/service/vmimport/daemon"
+	"github.com/debvisor/debvisor/plugins/libvirt"
 )
 
 // listServices returns the services of a node. A new service adds its line to the list, and nothing else to this package.
@@ -43,6 +47,8 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 	// Other services use these.
 	regions := region.New(region.Config{Cluster: n.server, Tunnels: n.tunnels, Logger: n.logger.Named("region")})
 	images := imagedaemon.New(self)
+	forwards := forwarddaemon.New(self, forwarddaemon.Config{Simulated: config.Hypervisor == HypervisorSim,
+		Namespace: sync.OnceValue(func() string { return namespaceOf(cmp.Or(config.LibvirtSocket, libvirt.DefaultSocket)) })})
 	secrets := secretdaemon.New(self, secretdaemon.Config{Credentials: config.Credentials, Vaults: n.vaults, Audit: n.noteSecret})
 	bmcs := bmcdaemon.New(self, bmcdaemon.Config{IsMember: n.isMember})
 	costs := costdaemon.New(self, costdaemon.Config{
@@ -59,6 +65,7 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 
 	return daemon.Services{
 		images.Service(),
+		forwards.Service(),
 		secrets.Service(),
 		bmcs.Service(),
 		costs.Service(),
@@ -73,7 +80,7 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 		certificatedaemon.NewACME(self),
 		compliancedaemon.New(self, history{n.server.Journal(), n.server}),
 		devicedaemon.New(self),
-		healthdaemon.New(self, healthdaemon.Config{
+		healthdaemon.New(self, healthdaemon.Config{Forwarding: forwards.Report,
 			Members: members, Integrations: telemetrydaemon.Integrations(self, telemetry), Simulated: config.Hypervisor == HypervisorSim}),
 		hostconfigdaemon.New(self, n.hostAccess()),
 		hostnetworkdaemon.New(self, n.hostAccess()),

@@ -34,6 +34,7 @@ var (
 
 // Config holds the settings and dependencies of the service.
 type Config struct {
+	Forwarding   func(*service.HostReport)      // adds forwards and the cluster address; may be nil
 	Members      func() []api.Member            // as this node sees them
 	Integrations func() []telemetry.Integration // that this node has called
 	Simulated    bool                           // the host's root file system is that of the data directory, and its clock is right

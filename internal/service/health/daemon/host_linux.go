@@ -17,6 +17,9 @@ func (d *reporter) serveHost(context.Context, nodecall.Caller, nodecall.None) (s
 	if stats, err := d.node.Agent().NodeStats(api.StatsQuery{}); err == nil {
 		report.Memory = service.Usage{Used: stats.Now.MemoryUsedBytes, Total: stats.MemoryBytes}
 	}
+	if d.config.Forwarding != nil {
+		d.config.Forwarding(&report)
+	}
 	root := "/"
 	if d.config.Simulated {
 		root = d.node.DataDir

@@ -1,0 +1,74 @@
+package forward
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
+)
+
+// entrance names the address and ports of a forward.
+func entrance(f *api.Forward) string {
+	return cmp.Or(service.FirstOf(f.Ports), "all traffic") + " at " + cmp.Or(f.Address, "every node")
+}
+
+func describe(f *api.Forward, path Path) string {
+	if path.Node == "" {
+		return fmt.Sprintf("forward %s is inactive: %s", keyOf(f), path.Reason)
+	}
+	var addresses []string
+	for _, target := range path.Targets {
+		addresses = append(addresses, target.Addr().String())
+	}
+	return fmt.Sprintf("forward %s maps %s to vm %s (%s) on %s", keyOf(f), entrance(f), f.VM, strings.Join(addresses, ", "), path.Node)
+}
+
+func summary(s *service.Story, key string) string {
+	f := fsm.Forwards.Get(s.View, key)
+	path := PathOf(s.Caller, s.View, f)
+	if path.Node != "" && !s.Caller.Sees(api.KindVM, api.Key(f.Tenant, f.VM)) {
+		return fmt.Sprintf("forward %s maps %s to vm %s", key, entrance(f), f.VM)
+	}
+	return describe(f, path) + service.WarningText(s.Caller, s.View, api.KindForward, f)
+}
+
+func planNotes(c service.Caller, plan *service.Plan) error {
+	for i := range plan.Changes {
+		switch change := &plan.Changes[i]; change.Kind {
+		case api.KindVM:
+			vm, _ := service.Sides[api.Meta](change)
+			noteLostTarget(c, plan, vm.ID)
+		case api.KindForward:
+			noteExposure(c, plan, change.Key)
+		}
+	}
+	return nil
+}
+
+// noteLostTarget names the forwards that the deletion of a VM, or a change of its interfaces, makes inactive.
+func noteLostTarget(c service.Caller, plan *service.Plan, vmID string) {
+	for f := range fsm.Forwards.By(plan.After, "vm_id", vmID) {
+		was := fsm.ForwardedVM(plan.Before, f)
+		if was == nil || !c.Sees(api.KindForward, keyOf(f)) {
+			continue
+		}
+		if vm := fsm.ForwardedVM(plan.After, f); vm == nil {
+			plan.Notes = append(plan.Notes, fmt.Sprintf("%sforward %s (%s) stops working without vm %s; it stays reserved until you delete it",
+				api.PlanWarning, keyOf(f), entrance(f), was.Name))
+		} else if len(fsm.ForwardTargets(plan.After, f, vm)) == 0 {
+			plan.Notes = append(plan.Notes, api.PlanWarning+describe(f, PathOf(nil, plan.After, f)))
+		}
+	}
+}
+
+func noteExposure(c service.Caller, plan *service.Plan, key string) {
+	f := fsm.Forwards.Get(plan.After, key)
+	if f == nil || f.VM == "" || fsm.Forwards.Get(plan.Before, key) != nil && !c.Sees(api.KindForward, key) {
+		return
+	}
+	plan.Notes = append(plan.Notes, fmt.Sprintf("forward %s opens vm %s to %s: %s",
+		key, f.VM, cmp.Or(service.FirstOf(f.From), "all clients"), entrance(f)))
+}
