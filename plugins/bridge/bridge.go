@@ -1,4 +1,4 @@
-// Package bridge implements plugins.Network with Linux bridges and VLANs
+// Package bridge implements plugins.Network with Linux bridges, VLANs and VXLAN
 // through netlink, filters and address translation through nft(8), and
 // dnsmasq(8) for DHCP, router advertisements and DNS. What it made carries the
 // alias "debvisor:CLUSTERID" or that name; nothing else is changed for good.
@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 
 	"github.com/hashicorp/go-hclog"
@@ -47,6 +48,10 @@ type Network struct {
 	logger  hclog.Logger
 	rules   rules
 	closing sync.Once
+
+	prober atomic.Pointer[prober] // nil without an overlay; replaced under mu
+
+	portVLANs portVLANs
 
 	failures sync.Map // *server by bridge, of those that have exited; read without waiting for a change
 
@@ -121,12 +126,14 @@ func (n *Network) connect(config Config) error {
 func (n *Network) Close() { n.closing.Do(n.close) }
 
 func (n *Network) close() {
+	n.portVLANs.close()
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, s := range n.servers {
 		s.letGo()
 	}
 	clear(n.servers)
+	n.stopProber()
 	n.handle.Close()
 	if n.ns.IsOpen() {
 		_ = n.ns.Close()
@@ -176,7 +183,7 @@ func (n *Network) Remove(ctx context.Context, bridge string) error {
 		if port.Attrs().MasterIndex != link.Attrs().Index {
 			continue
 		}
-		if port.Type() == "vlan" && port.Attrs().Alias == n.alias {
+		if port.Type() == "vlan" && port.Attrs().Alias == n.alias || n.isTunnel(port) {
 			trunks = append(trunks, port)
 			continue
 		}
@@ -186,7 +193,7 @@ func (n *Network) Remove(ctx context.Context, bridge string) error {
 	if err := n.stopServer(bridge); err != nil {
 		return err
 	}
-	for _, l := range append(trunks, link) {
+	for _, l := range slices.Concat(trunks, n.vethsBelow(trunks, all), []netlink.Link{link}) {
 		if err := n.handle.LinkDel(l); err != nil && !errors.Is(err, syscall.ENODEV) {
 			return denied("remove", l.Attrs().Name, err)
 		}

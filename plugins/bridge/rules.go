@@ -17,6 +17,12 @@ const (
 	groupAddressesMax = 1 << 16
 )
 
+// forwardMark is on the connections of forwards, which internal/plugins/floating translates in its own table.
+const forwardMark = 0x64766677
+
+// announcement matches the RARP broadcast with which QEMU tells bridges and switches where a migrated guest is.
+const announcement = "ether daddr ff:ff:ff:ff:ff:ff ether type 0x8035"
+
 // ruleset writes p for nft(8). Both tables are made anew in one transaction,
 // so that no packet sees a part of it: the first two lines of each make
 // sure that there is one to delete.
@@ -34,7 +40,9 @@ func ruleset(table string, p plugins.Protection) string {
 	for _, family := range []string{"bridge", "inet"} {
 		fmt.Fprintf(&b, "table %s %s\ndelete table %s %s\n", family, table, family, table)
 	}
-	ports := slices.DeleteFunc(slices.Clone(p.Ports), func(port plugins.Port) bool { return !port.AntiSpoof && !port.Filtered })
+	ports := slices.DeleteFunc(slices.Clone(p.Ports), func(port plugins.Port) bool {
+		return !port.AntiSpoof && !port.Filtered && !port.LimitVLANs
+	})
 	if len(ports) > 0 {
 		w := &writer{b: &b}
 		w.open("table bridge %s", table)
@@ -53,6 +61,7 @@ func ruleset(table string, p plugins.Protection) string {
 		w.routing(p.Networks, p.NATAllow)
 		w.shut()
 	}
+	(&writer{b: &b}).overlay(table, p)
 	return b.String()
 }
 
@@ -262,12 +271,14 @@ func (w *writer) port(p *plugins.Port, firewalls []plugins.Firewall) {
 		w.spoofing(p)
 	}
 	w.open("chain from-%s", p.Device)
+	w.vlanFilter(p, false)
 	if p.AntiSpoof {
 		w.line("jump spoof-%s", p.Device)
 	}
 	if p.Filtered {
 		w.line("ct state established,related accept")
 		w.line("ether type arp accept")
+		w.line("%s accept", announcement)
 		w.line("icmpv6 type { nd-router-solicit, nd-neighbor-solicit, nd-neighbor-advert, mld-listener-report, mld-listener-done, mld2-listener-report } accept")
 		w.line("udp sport 68 udp dport 67 accept")
 		w.line("udp sport 546 udp dport 547 accept")
@@ -280,6 +291,7 @@ func (w *writer) port(p *plugins.Port, firewalls []plugins.Firewall) {
 	}
 	w.shut()
 	w.open("chain to-%s", p.Device)
+	w.vlanFilter(p, true)
 	if p.Filtered {
 		w.line("ct state established,related accept")
 		w.line("ether type arp accept")
@@ -306,6 +318,7 @@ func (w *writer) spoofing(p *plugins.Port) {
 	w.open("chain spoof-%s", p.Device)
 	defer w.shut()
 	w.line("ether saddr != %s drop", p.MAC)
+	w.taggedSpoofing(p)
 	w.line("ether type { 0x8100, 0x88a8 } drop") // a tag of its own would lead it into VLANs that the bridge carries
 	w.line("icmpv6 type { nd-router-advert, nd-redirect } drop")
 	w.line("udp sport { 67, 547 } udp dport { 68, 546 } drop")
@@ -321,6 +334,7 @@ func (w *writer) spoofing(p *plugins.Port) {
 			six = append(six, ip.String())
 		}
 	}
+	w.line("%s return", announcement)
 	probe := append(slices.Clone(four), "0.0.0.0") // RFC 5227: a probe names no sender
 	w.line("arp saddr ether %s arp saddr ip { %s } return", p.MAC, strings.Join(probe, ", "))
 	if len(four) > 0 {
@@ -375,6 +389,11 @@ func (w *writer) routing(networks []plugins.NetworkSpec, allow []netip.Prefix) {
 		if !n.NAT {
 			w.line("iifname %q drop", n.Bridge)
 			w.line("oifname %q drop", n.Bridge)
+		}
+	}
+	w.line("ct mark %#x accept", forwardMark)
+	for _, n := range networks {
+		if !n.NAT {
 			continue
 		}
 		w.line("iifname %q jump inward", n.Bridge)
@@ -387,6 +406,7 @@ func (w *writer) routing(networks []plugins.NetworkSpec, allow []netip.Prefix) {
 	for _, n := range networks {
 		if !n.NAT {
 			w.line("iifname %q udp dport { 67, 547 } accept", n.Bridge)
+			w.gatewayDNS(n)
 			w.line("iifname %q meta l4proto { icmp, icmpv6 } accept", n.Bridge)
 			w.line("iifname %q ct state established,related accept", n.Bridge)
 			w.line("iifname %q drop", n.Bridge)
@@ -400,15 +420,22 @@ func (w *writer) routing(networks []plugins.NetworkSpec, allow []netip.Prefix) {
 			continue
 		}
 		for _, gateway := range n.Gateways {
-			family := "ip6"
-			if gateway.Addr().Is4() {
-				family = "ip"
-			}
+			family := familyOf(gateway.Addr())
 			subnet := gateway.Masked()
 			w.line("%s saddr %s %s daddr != %s oifname != %q masquerade", family, subnet, family, subnet, n.Bridge)
 		}
 	}
 	w.shut()
+}
+
+// gatewayDNS admits queries to the network's own server, but not to a resolver on another address of the host.
+func (w *writer) gatewayDNS(n plugins.NetworkSpec) {
+	if !servesDNS(n) {
+		return
+	}
+	for _, g := range n.Gateways {
+		w.line("iifname %q %s daddr %s meta l4proto { tcp, udp } th dport 53 accept", n.Bridge, familyOf(g.Addr()), g.Addr())
+	}
 }
 
 // checkProtection refuses what could mean something else to nft than it does

@@ -20,6 +20,7 @@ import (
 	"github.com/debvisor/debvisor/internal/service/image"
 	"github.com/debvisor/debvisor/internal/service/job"
 	"github.com/debvisor/debvisor/internal/service/license"
+	"github.com/debvisor/debvisor/internal/service/network"
 	"github.com/debvisor/debvisor/internal/service/owner"
 	"github.com/debvisor/debvisor/internal/service/plugin"
 	"github.com/debvisor/debvisor/internal/service/recovery"
@@ -48,6 +49,7 @@ func Services() service.List {
 		vm.Service(),
 		vmimport.Service(),
 		ha.Service(),
+		network.Service(),
 		alert.Service(),
 		certificate.Service(),
 		device.Service(),

@@ -27,6 +27,7 @@ import (
 	jobdaemon "github.com/debvisor/debvisor/internal/service/job/daemon"
 	licensedaemon "github.com/debvisor/debvisor/internal/service/license/daemon"
 	migrationdaemon "github.com/debvisor/debvisor/internal/service/migration/daemon"
+	networkdaemon "github.com/debvisor/debvisor/internal/service/network/daemon"
 	ownerdaemon "github.com/debvisor/debvisor/internal/service/owner/daemon"
 	plugindaemon "github.com/debvisor/debvisor/internal/service/plugin/daemon"
 	recoverydaemon "github.com/debvisor/debvisor/internal/service/recovery/daemon"
@@ -49,6 +50,7 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 	images := imagedaemon.New(self)
 	forwards := forwarddaemon.New(self, forwarddaemon.Config{Simulated: config.Hypervisor == HypervisorSim,
 		Namespace: sync.OnceValue(func() string { return namespaceOf(cmp.Or(config.LibvirtSocket, libvirt.DefaultSocket)) })})
+	networks := networkdaemon.New(self, config.OverlayAddress)
 	secrets := secretdaemon.New(self, secretdaemon.Config{Credentials: config.Credentials, Vaults: n.vaults, Audit: n.noteSecret})
 	bmcs := bmcdaemon.New(self, bmcdaemon.Config{IsMember: n.isMember})
 	costs := costdaemon.New(self, costdaemon.Config{
@@ -66,6 +68,7 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 	return daemon.Services{
 		images.Service(),
 		forwards.Service(),
+		networks.Service(),
 		secrets.Service(),
 		bmcs.Service(),
 		costs.Service(),
@@ -81,7 +84,8 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 		compliancedaemon.New(self, history{n.server.Journal(), n.server}),
 		devicedaemon.New(self),
 		healthdaemon.New(self, healthdaemon.Config{Forwarding: forwards.Report,
-			Members: members, Integrations: telemetrydaemon.Integrations(self, telemetry), Simulated: config.Hypervisor == HypervisorSim}),
+			Members: members, Integrations: telemetrydaemon.Integrations(self, telemetry), Simulated: config.Hypervisor == HypervisorSim,
+			Overlay: networks.Report}),
 		hostconfigdaemon.New(self, n.hostAccess()),
 		hostnetworkdaemon.New(self, n.hostAccess()),
 		importdaemon.New(self),

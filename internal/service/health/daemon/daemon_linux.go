@@ -37,6 +37,7 @@ type Config struct {
 	Forwarding   func(*service.HostReport)      // adds forwards and the cluster address; may be nil
 	Members      func() []api.Member            // as this node sees them
 	Integrations func() []telemetry.Integration // that this node has called
+	Overlay      func() *service.OverlayReport  // this node's last probes
 	Simulated    bool                           // the host's root file system is that of the data directory, and its clock is right
 }
 
