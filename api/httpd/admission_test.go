@@ -42,6 +42,7 @@ var selecting = map[string]string{
 
 // acting has an object for each kind that acts on others without a selector. With VALUE prod, it acts on a denied one.
 var acting = map[string]string{
+	api.KindForward:     `"vm":"VALUE","ports":["tcp/20022"]`,
 	api.KindSecretHook:  `"restart_vms":true,"secrets":["VALUE"]`,
 	api.KindHostNetwork: `"interfaces":[{"name":"eth0"}]`, // it has the name of its node
 }
@@ -89,6 +90,15 @@ func withProd(t *testing.T) *server {
 			"cloud_init":{"user_data_secret":%[1]q}}`, env))
 	}
 	return s
+}
+
+// addNATGuests adds VMs that are named after their label env, and allows forwards to them.
+func (s *server) addNATGuests() {
+	s.want(200, "PATCH", "/v1/config/cluster", `{"forward_ports":"20022"}`)
+	s.want(201, "PUT", "/v1/networks/inside", `{"driver":"nat","subnets":["10.80.0.0/24"]}`)
+	for _, env := range []string{"prod", "dev"} {
+		s.want(201, "PUT", "/v1/vms/"+env, `{"cpus":1,"memory_bytes":67108864,"nics":[{"network":"inside"}],"labels":{"env":"`+env+`"}}`)
+	}
 }
 
 func objectJSON(kind api.Kind, fields, value string) string {
@@ -154,6 +164,9 @@ func obeysDenyRule(t *testing.T, kind api.Kind, fields string) {
 		t.Fatal("add an example to selecting or acting")
 	}
 	s := withProd(t)
+	if kind.Name == api.KindForward {
+		s.addNATGuests()
+	}
 	s.want(201, "PUT", "/v1/roles/no-prod", noProd)
 	s.account("ada", `"roles":["admin","no-prod"]`)
 	ada := s.as("ada", `"role":"admin","owner":"ada"`)

@@ -72,6 +72,12 @@ type realHosts struct {
 // that ends all of it.
 func makeRealHosts(t *testing.T) *realHosts {
 	t.Helper()
+	return makeRealHostsWith(t, func(*realHosts, int) {})
+}
+
+// makeRealHostsWith calls prepare for each host between the starts of its libvirt and its supervisor.
+func makeRealHostsWith(t *testing.T, prepare func(s *realHosts, i int)) *realHosts {
+	t.Helper()
 	s := &realHosts{supervised: &supervised{supervisors: make([]*harness.Process, 3)}, pool: faultfs.Mount(t, filepath.Join(t.TempDir(), "hanging"))}
 	top := makeGroup(t)
 	for i := range 3 {
@@ -88,6 +94,7 @@ func makeRealHosts(t *testing.T) *realHosts {
 		if err := os.WriteFile(n.ConfigFile(), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
+		prepare(s, i)
 		s.startSupervisor(i)
 	})
 	t.Cleanup(s.pool.Heal) // before the hosts are ended: whoever waits for a disk cannot be

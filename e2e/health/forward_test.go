@@ -1,0 +1,51 @@
+package health_test
+
+import (
+	"math"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/authz"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
+)
+
+const apiAddress = "192.0.2.10"
+
+func (w *world) addForward() {
+	config := *fsm.Configs.Get(w.view(), api.ConfigName)
+	config.ForwardPorts = "20000-29999"
+	config.APIAddress = apiAddress
+	w.must(fsm.Configs.Put(&config))
+	w.must(fsm.Networks.Put(&api.Network{Meta: owned("inside"), Driver: api.NetworkNAT, Subnets: []string{"10.80.0.0/24"}}))
+	w.connectWeb(api.NIC{Network: "inside"})
+	w.must(fsm.Forwards.Put(&api.Forward{Meta: owned("ssh"), VM: "web", Ports: []string{"tcp/20022:22"}}))
+	w.repairForwarding()
+}
+
+func (w *world) connectWeb(nics ...api.NIC) {
+	vm := *fsm.VMs.Get(w.view(), "default/web")
+	vm.NICs = nics
+	w.must(fsm.VMs.Put(&vm))
+}
+
+func (w *world) repairForwarding() {
+	for name, host := range w.hosts {
+		host.Forwarding = service.ForwardingReport{Index: math.MaxUint64}
+		host.APIAddress = service.APIAddressReport{Address: apiAddress, Held: name == w.leader}
+	}
+}
+
+func forwardPromises() []promise {
+	repair := (*world).repairForwarding
+	return []promise{
+		{kind: api.KindForward, name: "ssh", code: api.EventForwardFailed, setUp: (*world).addForward, faults: []fault{
+			{"no rules", func(w *world) { w.hosts["node2"].Forwarding.Problem = "nft is not installed" }, repair},
+			{"no relay", func(w *world) { w.hosts["node3"].Forwarding.Problems = map[string]string{"default/ssh": "port in use"} }, repair},
+			{"no interface", func(w *world) { w.connectWeb() }, func(w *world) { w.connectWeb(api.NIC{Network: "inside"}) }},
+		}},
+		{kind: authz.KindCluster, name: "here", code: api.EventAPIAddressFailed, setUp: (*world).addForward, faults: []fault{
+			{"on the leader", func(w *world) { w.hosts["node1"].APIAddress.Problem = "the interface is down" }, repair},
+			{"on a voter", func(w *world) { w.hosts["node3"].APIAddress.Problem = "no interface is in the subnet" }, repair},
+		}},
+	}
+}
