@@ -127,8 +127,8 @@ func (n *networks) tunnelError() error {
 	return n.tunnelErr
 }
 
-// measureUnderlay adds the overlay address and its MTU to a report. After an error the last values stay, so that a failed DNS
-// lookup or a link that is down reconfigures no other node.
+// measureUnderlay adds the overlay address and its device to a report. After an error the address and MTU stay, so that a failed
+// DNS lookup or a link that is down reconfigures no other node.
 func measureUnderlay(ctx context.Context, config *Config, view *fsm.View, found *api.NodeNetwork) error {
 	tunnels, ok := config.Network.(plugins.OverlayNetwork)
 	if !ok || config.OverlayAddress == nil || view.ClusterVersion() < fsm.VersionOverlay {
@@ -143,10 +143,11 @@ func measureUnderlay(ctx context.Context, config *Config, view *fsm.View, found 
 		return err
 	}
 	found.OverlayAddress = local.String() // even if its device is down: traffic for WireGuard must not use the old link
-	mtu, err := tunnels.UnderlayMTU(ctx, local)
+	device, err := tunnels.Underlay(ctx, local)
 	if err != nil {
 		return err
 	}
-	found.UnderlayMTU = min(mtu, api.MTUMax)
+	found.UnderlayMTU = min(device.MTU, api.MTUMax)
+	found.UnderlayType = device.Type
 	return nil
 }

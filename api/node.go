@@ -78,6 +78,7 @@ type NodeNetwork struct {
 
 	OverlayAddress string `json:"overlay_address,omitzero" since:"3"` // IP address for the VXLAN traffic of networks that span the cluster
 	UnderlayMTU    int    `json:"underlay_mtu,omitzero" since:"3"`    // MTU of the device that has this address
+	UnderlayType   string `json:"underlay_type,omitzero" since:"3"`   // the kernel's type of that device, e.g. bond or wireguard
 }
 
 // Limits of what a node reports of its network.
@@ -103,6 +104,7 @@ type NetworkProblem struct {
 func (n *NodeNetwork) Equal(other *NodeNetwork) bool {
 	return n.Stateful == other.Stateful && n.Reason == other.Reason && slices.Equal(n.Devices, other.Devices) &&
 		slices.Equal(n.Problems, other.Problems) && n.OverlayAddress == other.OverlayAddress && n.UnderlayMTU == other.UnderlayMTU &&
+		n.UnderlayType == other.UnderlayType &&
 		slices.EqualFunc(n.Bridges, other.Bridges, func(a, b BridgeStatus) bool {
 			return a.Name == b.Name && slices.Equal(a.Uplinks, b.Uplinks)
 		})

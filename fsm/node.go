@@ -211,6 +211,7 @@ func cleanNetwork(in api.NodeNetwork) api.NodeNetwork {
 	name := func(s string) string { return api.CleanText(s, api.NameLengthMax) }
 	out := api.NodeNetwork{Stateful: in.Stateful, Reason: api.CleanText(in.Reason, api.TextLengthMax)}
 	out.OverlayAddress = name(in.OverlayAddress)
+	out.UnderlayType = name(in.UnderlayType)
 	out.UnderlayMTU = min(max(in.UnderlayMTU, 0), api.MTUMax)
 	for _, b := range in.Bridges[:min(len(in.Bridges), api.NodeBridgesMax)] {
 		bridge := api.BridgeStatus{Name: name(b.Name)}

@@ -12,6 +12,7 @@ func (g *Generator) nodeNetwork() api.NodeNetwork {
 	if g.view.ClusterVersion() >= fsm.VersionOverlay && n.Stateful {
 		n.OverlayAddress = "192.0.2.1"
 		n.UnderlayMTU = 1500
+		n.UnderlayType = "bond"
 	}
 	return n
 }

@@ -34,28 +34,28 @@ func (n *Network) isTunnel(link netlink.Link) bool {
 	return link.Type() == "vxlan" && strings.HasPrefix(a.Name, tunnelPrefix) && (a.Alias == n.alias || a.Alias == "")
 }
 
-// UnderlayMTU implements plugins.OverlayNetwork.
-func (n *Network) UnderlayMTU(_ context.Context, local netip.Addr) (int, error) {
+// Underlay implements plugins.OverlayNetwork.
+func (n *Network) Underlay(_ context.Context, local netip.Addr) (plugins.Underlay, error) {
 	if local.IsLoopback() {
-		return ethernetMTU, nil
+		return plugins.Underlay{MTU: ethernetMTU}, nil
 	}
 	all, err := dump(func() ([]netlink.Addr, error) { return n.handle.AddrList(nil, netlink.FAMILY_ALL) })
 	if err != nil {
-		return 0, fmt.Errorf("list addresses: %w", err)
+		return plugins.Underlay{}, fmt.Errorf("list addresses: %w", err)
 	}
 	at := slices.IndexFunc(all, func(a netlink.Addr) bool { return a.IP.Equal(local.AsSlice()) })
 	if at < 0 {
-		return 0, api.Errorf(api.CodeUnavailable, "no device has the overlay address %s", local).
+		return plugins.Underlay{}, api.Errorf(api.CodeUnavailable, "no device has the overlay address %s", local).
 			Do("bring its device up, or set overlay_address in agent.hcl")
 	}
 	link, err := n.handle.LinkByIndex(all[at].LinkIndex)
 	if err != nil {
-		return 0, fmt.Errorf("look up the device of %s: %w", local, err)
+		return plugins.Underlay{}, fmt.Errorf("look up the device of %s: %w", local, err)
 	}
 	if link.Attrs().Flags&net.FlagLoopback != 0 { // a routed address, whose packets leave through other devices
-		return ethernetMTU, nil
+		return plugins.Underlay{MTU: ethernetMTU}, nil
 	}
-	return link.Attrs().MTU, nil
+	return plugins.Underlay{MTU: link.Attrs().MTU, Type: link.Type()}, nil
 }
 
 // Connect implements plugins.OverlayNetwork. A tunnel has no address or route, so it needs no trial.

@@ -12,9 +12,9 @@ const underlayMTU = 1500
 
 var _ plugins.OverlayNetwork = (*Network)(nil)
 
-// UnderlayMTU implements plugins.OverlayNetwork. A simulated host has every address.
-func (n *Network) UnderlayMTU(ctx context.Context, _ netip.Addr) (int, error) {
-	return underlayMTU, ctx.Err()
+// Underlay implements plugins.OverlayNetwork. A simulated host has every address.
+func (n *Network) Underlay(ctx context.Context, _ netip.Addr) (plugins.Underlay, error) {
+	return plugins.Underlay{MTU: underlayMTU}, ctx.Err()
 }
 
 // Connect implements plugins.OverlayNetwork. Simulated guests send nothing, and Protection shows the tunnels.

@@ -17,7 +17,7 @@ func (s *scanner) overlayEncryption(ctx context.Context, r *Result) {
 	}
 	var exposed []string
 	for _, node := range list[api.Node](ctx, s, r, api.KindNode) {
-		if !node.Witness {
+		if !node.Witness && node.Network.UnderlayType != "wireguard" {
 			exposed = append(exposed, node.Name)
 		}
 	}

@@ -31,8 +31,8 @@ func hardened() setup {
 		"/v1/session":             `{"roles":["auditor"]}`,
 		"/v1/config/cluster":      `{}`,
 		"/v1/openapi.json":        `{"paths":{"/health/live":{"get":{}},"/v1/vms":{"get":{"security":[{"key":[]}]}}}}`,
-		"/v1/nodes":               `[{"name":"n1"}]`,
-		"/v1/networks":            `[{"name":"lan","driver":"bridge"},{"name":"inside","driver":"nat"}]`,
+		"/v1/nodes":               `[{"name":"n1","network":{"underlay_type":"wireguard"}}]`,
+		"/v1/networks":            `[{"name":"lan","driver":"bridge"},{"name":"inside","driver":"nat","span":"cluster"}]`,
 		"/v1/users":               `[{"name":"ada","roles":["night"]},{"name":"bot","roles":["admin"],"service":true}]`,
 		"/v1/roles":               `[{"name":"night","inherits":["operator"]}]`,
 		"/v1/factors":             `[{"name":"ada","confirmed":true}]`,
@@ -136,6 +136,7 @@ func weaknesses() []weakness {
 		{"open-firewalls", "/v1/firewalls", rule(`"groups":["a"],"cidrs":["0.0.0.0/1"]`), rule(`"groups":["a"]`), "all ports"},
 		{"unfiltered-vms", "/v1/vms", `[{"nics":[{"network":"lan"}]}]`,
 			`[{"nics":[{"network":"lan","firewalls":["web"]},{"network":"inside"}]}]`, "lan"},
+		{"overlay-encryption", "/v1/nodes", `[{"name":"n1"}]`, hardened()["/v1/nodes"], "not encrypted on n1"},
 		{"tls-version", "tls", "1.2", "1.3", "TLS 1.2"},
 		{"tls-certificate", "now", "before expiry", "2030-06-01", "expires at"},
 		{"ssh-algorithms", "ssh ciphers", "aes256-ctr,3des-cbc", "aes256-ctr", "ciphers 3des-cbc"},
@@ -174,7 +175,7 @@ func TestEveryCheckFailsAndPassesAfterItsRemedy(t *testing.T) {
 func TestMissingEvidenceNeverPasses(t *testing.T) {
 	t.Parallel()
 	const ssh = "ssh-algorithms ssh-passwords ssh-root"
-	const lists = ssh + " broad-roles open-firewalls unfiltered-vms mfa stale-keys"
+	const lists = ssh + " broad-roles open-firewalls unfiltered-vms overlay-encryption mfa stale-keys"
 	for _, c := range []struct {
 		changes setup
 		unknown string
