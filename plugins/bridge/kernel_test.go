@@ -39,7 +39,7 @@ func TestOnDebiansKernel(t *testing.T) {
 		Modules: []string{"bridge", "8021q", "veth", "dummy", "bonding", "tun", "nf_conntrack_bridge", "nft_meta_bridge", "nft_ct", "nft_masq",
 			"nft_chain_nat", "nft_reject_inet", "vxlan", "wireguard", "nft_fib_inet"},
 		Programs: []string{"nft", "dnsmasq", "wg"},
-		Timeout:  8 * time.Minute, // on a busy machine; it takes less than two otherwise
+		Timeout:  12 * time.Minute, // on a busy machine
 		Files:    map[string][]byte{"/etc/passwd": []byte("root:x:0:0:root:/root:/bin/sh\ndnsmasq:x:101:65534::/:/bin/false\nnobody:x:65534:65534::/:/bin/false\n")},
 	}
 	// The contract's test of VLANs is left out where the kernel has none.

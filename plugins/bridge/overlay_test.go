@@ -44,7 +44,7 @@ func overlayPair(t *testing.T, underlay string) (lan *world, a, b *overlayHost) 
 		h.OverlayNetwork = h.network.(plugins.OverlayNetwork)
 		h.ensure(t, insideSpec())
 		h.guest = h.station(t, "inside", number, "10.80.0.1", fmt.Sprintf("10.80.0.1%d/24", number), fmt.Sprintf("fd80::1%d/64", number))
-		h.guest.route("fd80::1")
+		h.guest.routeIPv6()
 		h.guest.port.AntiSpoof = true
 		h.guest.listen(80)
 		peers := []netip.Addr{address(3 - number).Addr()}
@@ -94,6 +94,12 @@ func onBothUnderlays(t *testing.T, test func(t *testing.T, underlay string)) {
 			test(t, underlay)
 		})
 	}
+}
+
+// routeIPv6 sets the default route, whether or not a router advertisement has already brought one.
+func (s *station) routeIPv6() {
+	s.t.Helper()
+	check(s.t, handleIn(s.t, s.path).RouteAdd(&netlink.Route{Gw: net.ParseIP("fd80::1"), Priority: 1}))
 }
 
 // resolves checks the answer of the gateway's DNS server.
@@ -147,7 +153,7 @@ func TestOverlayAcceptsVXLANOnlyFromNodes(t *testing.T) {
 		lan, a, b := overlayPair(t, underlay)
 		listenIn(t, b.path, 80)
 		unlisted := a.station(t, "inside", 3, "10.80.0.1", "10.80.0.13/24", "fd80::13/64")
-		unlisted.route("fd80::1")
+		unlisted.routeIPv6()
 		senders := map[string]*station{"a node": {t: t, path: a.path}, "a local guest": b.guest, "a masqueraded guest": a.guest,
 			"a masqueraded guest without port rules": unlisted, "another host": lan.station(t, "lan", 9, "", fmt.Sprintf(underlay, 9))}
 		mac := net.HardwareAddr{2, 0, 0, 0, 9, 0}
