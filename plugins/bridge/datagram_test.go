@@ -43,15 +43,6 @@ func (s *station) listenUDP(port int) *atomic.Int64 {
 	return came
 }
 
-func (s *station) dialUDP(to string) (net.Conn, error) {
-	var conn net.Conn
-	err := in(s.t, s.path, func() (err error) {
-		conn, err = net.Dial("udp", to)
-		return err
-	})
-	return conn, err
-}
-
 // sendTime is for how long datagrams are sent that may come to nothing.
 const sendTime = 10 * time.Second
 

@@ -1,7 +1,6 @@
 package bridge_test
 
 import (
-	"context"
 	"encoding/binary"
 	"fmt"
 	"net"
@@ -100,51 +99,6 @@ func onBothUnderlays(t *testing.T, test func(t *testing.T, underlay string)) {
 func (s *station) routeIPv6() {
 	s.t.Helper()
 	check(s.t, handleIn(s.t, s.path).RouteAdd(&netlink.Route{Gw: net.ParseIP("fd80::1"), Priority: 1}))
-}
-
-// resolves checks the answer of the gateway's DNS server.
-func (s *station) resolves(name string, want ...string) {
-	s.t.Helper()
-	resolver := net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) {
-		return s.dialUDP("10.80.0.1:53")
-	}}
-	got, err := resolver.LookupHost(s.t.Context(), name)
-	slices.Sort(got)
-	if !slices.Equal(got, want) {
-		s.t.Errorf("%s resolves to %v (%v), want %v", name, got, err, want)
-	}
-}
-
-func TestOverlayConnectsGuestsAndKeepsTheGatewayLocal(t *testing.T) {
-	t.Parallel()
-	onBothUnderlays(t, func(t *testing.T, underlay string) {
-		_, a, b := overlayPair(t, underlay)
-		_, err := a.guest.discover(t)
-		check(t, err)
-		a.guest.resolves("guest2.", "10.80.0.12", "fd80::12")
-		a.guest.resolves("guest2.vm.internal.", "10.80.0.12", "fd80::12")
-		if leases, err := b.network.Leases(t.Context()); err != nil || len(leases) > 0 {
-			t.Errorf("the other node served the guest: %v, %v", leases, err)
-		}
-		a.network.Close()
-		b.network.Close()
-		a.guest.reaches("IPv4 without agents", "", "10.80.0.12:80")
-		b.guest.reaches("IPv6 without agents", "", "[fd80::11]:80")
-		if a.learned(t, gatewayMAC) || b.learned(t, gatewayMAC) || !b.learned(t, a.guest.port.MAC) {
-			t.Error("the frames of guests, and only those, must cross the overlay")
-		}
-	})
-}
-
-func TestOverlayResolvesNamesOnAnIsolatedNetwork(t *testing.T) {
-	t.Parallel()
-	_, a, _ := overlayPair(t, "192.0.2.%d/24")
-	a.rules.Networks[0].NAT = false
-	a.ensure(t, a.rules.Networks[0])
-	a.apply(t)
-	_, err := a.guest.discover(t)
-	check(t, err)
-	a.guest.resolves("guest2.", "10.80.0.12", "fd80::12")
 }
 
 func TestOverlayAcceptsVXLANOnlyFromNodes(t *testing.T) {

@@ -236,3 +236,12 @@ func protect(t testing.TB, n plugins.Network, p plugins.Protection) {
 		t.Fatalf("Protect: %v", err)
 	}
 }
+
+func (s *station) dialUDP(to string) (net.Conn, error) {
+	var conn net.Conn
+	err := in(s.t, s.path, func() (err error) {
+		conn, err = net.Dial("udp", to)
+		return err
+	})
+	return conn, err
+}
