@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/overlay"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -27,8 +29,11 @@ const (
 // networks is what this agent knows of its networks beyond the tables.
 type networks struct {
 	changing sync.Mutex        // one change at a time: a trial ends before the next begins
+	saved    savedProtection   // guarded by changing
 	mu       sync.Mutex        // guards below
 	problems map[string]string // by network: why this node cannot offer it
+
+	tunnelErr error // why the overlay is incomplete
 }
 
 // ensureNetwork makes a network and returns its row.
@@ -56,6 +61,10 @@ func networkSpec(view *fsm.View, n *api.Network) plugins.NetworkSpec {
 	if !n.Local() {
 		return spec
 	}
+	spec.MAC = n.GatewayMAC()
+	if n.SpansCluster() {
+		spec.OverlayMTU = cmp.Or(n.MTU, overlay.DefaultMTU(fsm.Nodes.All(view)))
+	}
 	for _, subnet := range n.Prefixes() {
 		spec.Gateways = append(spec.Gateways, netip.PrefixFrom(api.Gateway(subnet), subnet.Bits()))
 	}
@@ -63,13 +72,14 @@ func networkSpec(view *fsm.View, n *api.Network) plugins.NetworkSpec {
 		return spec
 	}
 	for vm := range fsm.VMs.By(view, "network", api.Key(n.Tenant, n.Name)) {
+		first := slices.IndexFunc(vm.NICs, func(nic api.NIC) bool { return nic.Network == n.Name })
 		for i := range vm.NICs {
 			nic := &vm.NICs[i]
 			if nic.Network != n.Name || len(nic.Addresses) == 0 {
 				continue
 			}
 			host := plugins.Host{MAC: nic.MAC, Addresses: parseAddresses(nic.Addresses)}
-			if i == 0 {
+			if i == 0 || i == first && n.SpansCluster() {
 				host.Name = vm.Name
 			}
 			spec.Hosts = append(spec.Hosts, host)
@@ -227,12 +237,18 @@ func (a *Agent) nodeNetwork(ctx context.Context, view *fsm.View) api.NodeNetwork
 	defer cancel()
 	found, err := a.config.Network.Probe(within)
 	if err != nil {
-		return api.NodeNetwork{Reason: printable(err.Error())}
+		found = api.NodeNetwork{Reason: err.Error()}
 	}
+	underlayErr := measureUnderlay(within, &a.config, view, &found)
 	found.Reason = printable(found.Reason)
 	a.networks.mu.Lock()
 	defer a.networks.mu.Unlock()
 	problems := a.failingServers(view)
+	if err := cmp.Or(underlayErr, a.networks.tunnelErr); err != nil {
+		for _, n := range spanningNetworks(view, a.config.Name) {
+			problems[api.Key(n.Tenant, n.Name)] = printable(err.Error())
+		}
+	}
 	maps.Copy(problems, a.networks.problems)
 	for _, key := range slices.Sorted(maps.Keys(problems)) {
 		switch {
@@ -260,7 +276,9 @@ func (a *Agent) failingServers(view *fsm.View) map[string]string {
 
 // filtered reports whether rules or an address server know of the VM.
 func filtered(vm *api.VM) bool {
-	return slices.ContainsFunc(vm.NICs, func(n api.NIC) bool { return len(n.Addresses)+len(n.Firewalls) > 0 || n.AntiSpoof != "" })
+	return slices.ContainsFunc(vm.NICs, func(n api.NIC) bool {
+		return len(n.Addresses)+len(n.Firewalls)+len(n.VLANs) > 0 || n.AntiSpoof != ""
+	})
 }
 
 // wasFiltered is filtered for the VM as it was before a change: what it gave up
@@ -315,6 +333,8 @@ func joinPorts(had, now []plugins.Port) []plugins.Port {
 func portOf(vm *api.VM, network *api.Network, nic *api.NIC) plugins.Port {
 	p := plugins.Port{Device: nic.Device(), Bridge: network.Device(), MAC: nic.MAC, Addresses: parseAddresses(nic.Addresses),
 		AntiSpoof: network.AntiSpoofing(nic), Filtered: len(nic.Firewalls) > 0}
+	p.LimitVLANs = len(network.VLANs)+len(nic.VLANs) > 0
+	p.VLANs, _ = api.SplitVLANs(nic.VLANs, network.VLANs)
 	for _, name := range nic.Firewalls {
 		p.Firewalls = append(p.Firewalls, api.Key(vm.Tenant, name))
 	}
@@ -326,14 +346,23 @@ func portOf(vm *api.VM, network *api.Network, nic *api.NIC) plugins.Port {
 func (a *Agent) protect(ctx context.Context) error {
 	a.networks.changing.Lock()
 	defer a.networks.changing.Unlock()
-	p, err := a.protection(ctx, a.view())
+	synced := a.isSynced()
+	view := a.view()
+	p, err := a.protection(ctx, view)
 	if err != nil {
 		return err
 	}
-	if err := a.config.Network.Protect(ctx, p); err != nil {
-		return fmt.Errorf("apply firewall rules: %w", err)
+	if saved := &a.networks.saved; !synced && view.Index() < saved.Index {
+		p = saved.extendedBy(p)
+	} else if err := saved.save(view.Index(), p); err != nil {
+		a.log.Warn("cannot save the network rules for a restart without a quorum", "error", err)
 	}
-	return nil
+	tunnelErr, err := applyProtection(ctx, a.config.Network, p)
+	if err == nil && ctx.Err() == nil && a.networks.noteTunnels(tunnelErr) {
+		a.remeasure()
+		a.queue.add(keyNetworks) // which retries
+	}
+	return err
 }
 
 // protection is what the rules are made from. An interface that the VM no
@@ -353,6 +382,7 @@ func (a *Agent) protection(ctx context.Context, view *fsm.View) (plugins.Protect
 	if err != nil {
 		return p, fmt.Errorf("list bridges: %w", err)
 	}
+	p.Overlay = overlayOf(view, a.config.Name, owned)
 	for _, bridge := range owned {
 		for n := range fsm.Networks.By(view, "device", bridge) {
 			if n.Local() {
@@ -433,6 +463,7 @@ func (a *Agent) reconcileNetworks(ctx context.Context) error {
 	if err != nil {
 		return nil // what is used is not known; reaching the hypervisor brings a new look
 	}
+	synced := a.isSynced()
 	view := a.view()
 	needed := map[string]bool{}
 	for _, d := range found {
@@ -444,6 +475,9 @@ func (a *Agent) reconcileNetworks(ctx context.Context) error {
 	}
 	var all error // one network that cannot be had does not hold up the others
 	for _, bridge := range slices.Sorted(maps.Keys(needed)) {
+		if !synced && a.networks.configured(bridge) {
+			continue // an old replica would stop its DHCP server, or take guests from it
+		}
 		if err := a.ensureBridge(ctx, view, bridge); err != nil {
 			all = errors.Join(all, fmt.Errorf("bridge %s: %w", bridge, err))
 		}
@@ -451,6 +485,7 @@ func (a *Agent) reconcileNetworks(ctx context.Context) error {
 	if err := a.protect(ctx); err != nil {
 		all = errors.Join(all, err)
 	}
+	all = errors.Join(all, a.networks.tunnelError())
 	if !a.isSynced() {
 		return all
 	}

@@ -42,6 +42,7 @@ func arriving(r Reader, plan *api.RecoveryPlan, vm api.VM, former *api.VM, note 
 	for i, was := range vm.NICs {
 		n := plan.MapNIC(was)
 		if network := Networks.Get(r, api.Key(vm.Tenant, n.Network)); network != nil {
+			limitVLANs(network, vm.Name, &n, note)
 			n.Addresses = slices.DeleteFunc(slices.Clone(n.Addresses), func(a string) bool { return checkAddress(network, a) != nil })
 			switch {
 			case len(n.Addresses) < len(was.Addresses):
@@ -387,11 +388,13 @@ func isolateNIC(tx *Tx, rep *api.Replication, n *api.NIC) *api.Error {
 	if original == nil {
 		return missing("network", api.KindNetwork, n.Network)
 	}
+	n.VLANs = nil // the test's network passes all tags
+
 	n.Network, n.Firewalls, n.AntiSpoof = cloneName(tx, n.Network), nil, "" // a firewall's groups would admit clones to real guests
 	network := Networks.Get(tx, api.Key(rep.Tenant, n.Network))
 	if network == nil {
 		private := api.Network{Meta: api.Meta{Tenant: rep.Tenant, Name: n.Network, Labels: map[string]string{api.LabelFailoverTest: original.ID}},
-			Driver: api.NetworkIsolated, MTU: original.MTU, AntiSpoof: api.SwitchOff}
+			Driver: api.NetworkIsolated, MTU: original.MTU, Span: original.Span, AntiSpoof: api.SwitchOff}
 		for _, subnet := range original.Prefixes() {
 			for third := 0; third < 512 && original.Local() && subnet.Addr().Is4(); third++ { // 198.18.0.0/15 is reserved for tests
 				free := netip.PrefixFrom(netip.AddrFrom4([4]byte{198, byte(18 + third/256), byte(third % 256), 0}), subnet.Bits()).Masked()
@@ -440,6 +443,7 @@ func removeClones(tx *Tx, rep *api.Replication) *api.Error {
 		key := api.Key(rep.Tenant, name)
 		if n := Networks.Get(tx, key); n != nil && n.Created == clones.Created && first(VMs.By(tx, "network", key)) == nil {
 			Networks.delete(tx, key)
+			Overlays.delete(tx, key)
 		}
 	}
 	rep.Clones = nil

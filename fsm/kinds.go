@@ -140,6 +140,8 @@ func services() []service {
 		vmIdentityService(),
 		firmwareService(),
 		importService(),
+		overlayService(),
+		forwardService(),
 	}
 }
 

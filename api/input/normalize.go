@@ -42,9 +42,12 @@ func Normalize(o api.Object) {
 	case *api.Pool:
 		lower(&o.Driver)
 	case *api.Network:
-		lower(&o.Driver, &o.AntiSpoof)
+		lower(&o.Driver, &o.AntiSpoof, &o.Span)
 		each(o.Subnets, canonicalPrefix)
 		each(o.Ranges, trimRange)
+		o.VLANs = splitVLANs(o.VLANs)
+	case *api.HostNetwork:
+		normalizeHostNetwork(o)
 	case *api.Firewall:
 		for i := range o.Rules {
 			r := &o.Rules[i]
@@ -63,13 +66,11 @@ func Normalize(o api.Object) {
 	case *api.User:
 		Networks(o.Addresses)
 	case *api.Config:
-		lower(&o.PlacementStrategy, &o.MigrationCompression)
-		if o.MigrationCompression == api.Off {
-			o.MigrationCompression = "none"
-		}
-		Networks(o.TrustedProxies)
-		Networks(o.NATAllow)
-		each(o.Origins, func(s string) string { return strings.ToLower(strings.TrimSuffix(s, "/")) })
+		normalizeConfig(o)
+	case *api.Forward:
+		o.Address = canonicalAddress(o.Address)
+		each(o.Ports, strings.ToLower)
+		Networks(o.From)
 	case *api.BackupStore:
 		o.URL = api.NormalizeStoreURL(o.URL)
 	case *api.AlertRule, *api.Receiver, *api.Rotation, *api.Silence, *api.OnCallOverride, *api.MonitoringConfig:
@@ -86,6 +87,19 @@ func Normalize(o api.Object) {
 	case *api.SecretStore:
 		o.CA = strings.TrimPrefix(o.CA, api.ByteOrderMark)
 	}
+}
+
+func normalizeConfig(o *api.Config) {
+	lower(&o.PlacementStrategy, &o.MigrationCompression)
+	if o.MigrationCompression == api.Off {
+		o.MigrationCompression = "none"
+	}
+	Networks(o.TrustedProxies)
+	Networks(o.NATAllow)
+	each(o.Origins, func(s string) string { return strings.ToLower(strings.TrimSuffix(s, "/")) })
+	each(o.FloatingRanges, trimRange)
+	o.ForwardPorts = strings.ReplaceAll(o.ForwardPorts, " ", "")
+	o.APIAddress = canonicalAddress(o.APIAddress)
 }
 
 func normalizeVM(vm *api.VM) {
@@ -107,6 +121,7 @@ func normalizeVM(vm *api.VM) {
 		n := &vm.NICs[i]
 		lower(&n.AntiSpoof, &n.Model, &n.Link)
 		n.MAC = MAC(n.MAC)
+		n.VLANs = splitVLANs(n.VLANs)
 		each(n.Addresses, canonicalAddress)
 	}
 	if vm.CloudInit != nil {

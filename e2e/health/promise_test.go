@@ -37,7 +37,9 @@ func promises() []promise {
 	return slices.Concat(
 		vmPromises(), storagePromises(), certificatePromises(), alertingPromises(), outsidePromises(), accountingPromises(),
 		nodePromises(),
+		networkPromises(),
 		jobPromises(),
+		forwardPromises(),
 		recoveryPromises(), hostConfigPromises(),
 		backupPromises(),
 		importPromises(),

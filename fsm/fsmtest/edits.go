@@ -37,6 +37,7 @@ func makers() map[string]func(*Generator) fsm.Entry {
 	maps.Copy(m, complianceMakers())
 	maps.Copy(m, recoveryPlanMakers())
 	maps.Copy(m, deviceMakers())
+	maps.Copy(m, forwardMakers())
 	maps.Copy(m, pluginMakers())
 	return m
 }
@@ -224,6 +225,11 @@ func (g *Generator) network() api.Network {
 		n.Subnets = pick(g, nil, []string{"fd81::/64"}, []string{"10.80.0.0/28"})
 	case 3:
 		n.Subnets, n.Ranges = []string{"192.0.2.0/24"}, pick(g, nil, []string{"192.0.2.10-192.0.2.12"})
+	case 4:
+		n.VLANs = g.vlans()
+	}
+	if n.Local() && g.view.ClusterVersion() >= fsm.VersionOverlay {
+		n.Span = pick(g, "", api.SpanNode, api.SpanCluster, api.SpanCluster)
 	}
 	return n
 }
@@ -247,6 +253,7 @@ func (g *Generator) nic() api.NIC {
 	}
 	if g.chance(8) {
 		n.AntiSpoof, n.Model, n.Link = pick(g, api.SwitchOn, api.SwitchOff), api.NICE1000, api.LinkDown
+		n.VLANs = g.vlans()
 	}
 	return n
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/debvisor/debvisor/internal/service/dependents"
 	"github.com/debvisor/debvisor/internal/service/device"
 	"github.com/debvisor/debvisor/internal/service/flag"
+	"github.com/debvisor/debvisor/internal/service/forward"
 	"github.com/debvisor/debvisor/internal/service/ha"
 	"github.com/debvisor/debvisor/internal/service/health"
 	"github.com/debvisor/debvisor/internal/service/hostconfig"
@@ -19,6 +20,7 @@ import (
 	"github.com/debvisor/debvisor/internal/service/image"
 	"github.com/debvisor/debvisor/internal/service/job"
 	"github.com/debvisor/debvisor/internal/service/license"
+	"github.com/debvisor/debvisor/internal/service/network"
 	"github.com/debvisor/debvisor/internal/service/owner"
 	"github.com/debvisor/debvisor/internal/service/plugin"
 	"github.com/debvisor/debvisor/internal/service/recovery"
@@ -47,10 +49,12 @@ func Services() service.List {
 		vm.Service(),
 		vmimport.Service(),
 		ha.Service(),
+		network.Service(),
 		alert.Service(),
 		certificate.Service(),
 		device.Service(),
 		flag.Service(),
+		forward.Service(),
 		plugin.Service(),
 		region.Service(),
 		secret.Service(),

@@ -34,8 +34,10 @@ var (
 
 // Config holds the settings and dependencies of the service.
 type Config struct {
+	Forwarding   func(*service.HostReport)      // adds forwards and the cluster address; may be nil
 	Members      func() []api.Member            // as this node sees them
 	Integrations func() []telemetry.Integration // that this node has called
+	Overlay      func() *service.OverlayReport  // this node's last probes
 	Simulated    bool                           // the host's root file system is that of the data directory, and its clock is right
 }
 

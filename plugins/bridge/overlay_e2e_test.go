@@ -1,0 +1,102 @@
+//go:build e2e
+
+package bridge_test
+
+import (
+	"context"
+	"io"
+	"net"
+	"slices"
+	"testing"
+
+	"github.com/debvisor/debvisor/internal/overlay"
+)
+
+func TestOverlayProbesFindTheMTUAndABlockedPort(t *testing.T) {
+	t.Parallel()
+	onBothUnderlays(t, func(t *testing.T, underlay string) {
+		lan, a, b := overlayPair(t, underlay)
+		a.guest.reaches("the other guest", "", "10.80.0.12:80")
+		peer := b.rules.Overlay.Local
+		device, err := b.Underlay(t.Context(), peer)
+		check(t, err)
+		full := device.MTU - overlay.Overhead(peer)
+		returns := func(want int) {
+			t.Helper()
+			if got, err := a.ProbePath(t.Context(), peer, []int{64, 1280, full, full + 1}); got != want || err != nil {
+				t.Errorf("%d bytes returned (%v), want %d", got, err, want)
+			}
+		}
+		returns(full)
+		port, err := lan.handle(t).LinkByName("dv525400000066")
+		check(t, err)
+		check(t, lan.handle(t).LinkSetMTU(port, 1400))
+		returns(1280)
+		b.rules.Overlay.Nodes = nil
+		protect(t, b.network, b.rules)
+		returns(0)
+	})
+}
+
+func TestOverlayCarriesTCPOfGuestsThatIgnoreItsMTU(t *testing.T) {
+	t.Parallel()
+	onBothUnderlays(t, func(t *testing.T, underlay string) {
+		_, a, _ := overlayPair(t, underlay)
+		for _, to := range []string{"10.80.0.12:80", "[fd80::12]:80"} {
+			a.guest.reaches("the other guest", "", to)
+			conn, err := a.guest.dial("", to, passTime)
+			check(t, err)
+			for _, size := range []int{1420, 16 << 10} { // one segment, and many
+				_, err = conn.Write(make([]byte, size))
+				check(t, err)
+				_, err = io.ReadFull(conn, make([]byte, size))
+				check(t, err)
+			}
+		}
+	})
+}
+
+// resolves checks the answer of the gateway's DNS server.
+func (s *station) resolves(name string, want ...string) {
+	s.t.Helper()
+	resolver := net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) {
+		return s.dialUDP("10.80.0.1:53")
+	}}
+	got, err := resolver.LookupHost(s.t.Context(), name)
+	slices.Sort(got)
+	if !slices.Equal(got, want) {
+		s.t.Errorf("%s resolves to %v (%v), want %v", name, got, err, want)
+	}
+}
+
+func TestOverlayConnectsGuestsAndKeepsTheGatewayLocal(t *testing.T) {
+	t.Parallel()
+	onBothUnderlays(t, func(t *testing.T, underlay string) {
+		_, a, b := overlayPair(t, underlay)
+		_, err := a.guest.discover(t)
+		check(t, err)
+		a.guest.resolves("guest2.", "10.80.0.12", "fd80::12")
+		a.guest.resolves("guest2.vm.internal.", "10.80.0.12", "fd80::12")
+		if leases, err := b.network.Leases(t.Context()); err != nil || len(leases) > 0 {
+			t.Errorf("the other node served the guest: %v, %v", leases, err)
+		}
+		a.network.Close()
+		b.network.Close()
+		a.guest.reaches("IPv4 without agents", "", "10.80.0.12:80")
+		b.guest.reaches("IPv6 without agents", "", "[fd80::11]:80")
+		if a.learned(t, gatewayMAC) || b.learned(t, gatewayMAC) || !b.learned(t, a.guest.port.MAC) {
+			t.Error("the frames of guests, and only those, must cross the overlay")
+		}
+	})
+}
+
+func TestOverlayResolvesNamesOnAnIsolatedNetwork(t *testing.T) {
+	t.Parallel()
+	_, a, _ := overlayPair(t, "192.0.2.%d/24")
+	a.rules.Networks[0].NAT = false
+	a.ensure(t, a.rules.Networks[0])
+	a.apply(t)
+	_, err := a.guest.discover(t)
+	check(t, err)
+	a.guest.resolves("guest2.", "10.80.0.12", "fd80::12")
+}
