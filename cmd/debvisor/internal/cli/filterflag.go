@@ -22,7 +22,7 @@ var selectorFlags = strings.Fields(`action actor cluster control copy-to device 
 var contextFlags = []string{"cluster", "region", "tenant"}
 
 // filterFlags are lists that restrict a command or an object, and match everything if they are omitted.
-var filterFlags = strings.Fields("addresses fingerprint from kind limit match model node nodes range selector tenant-only tenants vms")
+var filterFlags = strings.Fields("addresses fingerprint from kind limit match model node nodes port range selector tenant-only tenants vms")
 
 // narrowingFlags are the selector flags without which a command changes more objects.
 var narrowingFlags = []string{"backup prune --store", "backup restore --disk", "compliance fix --rule", "compliance fix --tenant",
