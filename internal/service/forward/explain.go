@@ -66,8 +66,14 @@ func noteLostTarget(c service.Caller, plan *service.Plan, vmID string) {
 
 func noteExposure(c service.Caller, plan *service.Plan, key string) {
 	f := fsm.Forwards.Get(plan.After, key)
-	if f == nil || f.VM == "" || fsm.Forwards.Get(plan.Before, key) != nil && !c.Sees(api.KindForward, key) {
+	if f == nil || f.VM == "" {
 		return
+	}
+	if was := fsm.Forwards.Get(plan.Before, key); was != nil {
+		renamed := was.VM != "" && was.VM != f.VM && was.VMID == f.VMID
+		if renamed || !c.Sees(api.KindForward, key) {
+			return
+		}
 	}
 	plan.Notes = append(plan.Notes, fmt.Sprintf("forward %s opens vm %s to %s: %s",
 		key, f.VM, cmp.Or(service.FirstOf(f.From), "all clients"), entrance(f)))
