@@ -89,11 +89,6 @@ func (f *Forward) Floating() netip.Addr {
 	return address
 }
 
-// RequiredPermissions implements Actor.
-func (f *Forward) RequiredPermissions() []RequiredPermission {
-	return []RequiredPermission{{Verb: "update", Kind: KindVM, Tenant: f.Tenant, Name: f.VM}}
-}
-
 // Validate implements Object.
 func (f *Forward) Validate() error {
 	var p problems

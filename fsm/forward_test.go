@@ -12,6 +12,8 @@ import (
 func withForwards(t *testing.T) *cluster {
 	t.Parallel()
 	c := newCluster(t)
+	c.do(fsm.RegisterNode.Entry(fsm.NodeRegister{ID: nodeID(1), Address: "192.0.2.3:7443", ClusterVersion: fsm.VersionMax}))
+	c.do(fsm.ActivateVersion.Entry(fsm.VersionActivate{Version: fsm.VersionMax}))
 	config := *fsm.Configs.Get(c.f.Read(), api.ConfigName)
 	config.FloatingRanges = []string{"192.0.2.1-192.0.2.99"}
 	c.do(entryFor(t, fsm.Configs, &config))
@@ -59,7 +61,7 @@ func TestHostsAndForwardsShareNoAddress(t *testing.T) {
 		t.Errorf("a host with a floating address: got %v", err)
 	}
 	c.do(host("192.0.2.2/24"))
-	for _, address := range []string{"192.0.2.1", "192.0.2.2"} {
+	for _, address := range []string{"192.0.2.1", "192.0.2.2", "192.0.2.3"} {
 		if err := c.propose(readdressed(t, c, "shop/web", address)).Err; err == nil || err.Field != "address" {
 			t.Errorf("a forward at %s: got %v", address, err)
 		}

@@ -40,6 +40,10 @@ func targets(view *fsm.View, o api.Object) []service.Target {
 // admitForward asks only about the allowed ranges, so that a tenant cannot list the hosts' other addresses and ports.
 func admitForward(c service.Caller, view *fsm.View, before, after api.Object) error {
 	f := after.(*api.Forward)
+	// As one of the type's RequiredPermissions, this would make a later deny rule for the VM count as a demotion, which stops nothing.
+	if err := c.Require(api.RequiredPermission{Verb: string(authz.Update), Kind: api.KindVM, Tenant: f.Tenant, Name: f.VM}); err != nil {
+		return err
+	}
 	was, _ := before.(*api.Forward)
 	sameAddress := was != nil && was.Address == f.Address
 	config := fsm.Settings(view)
