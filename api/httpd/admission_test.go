@@ -54,7 +54,8 @@ var passive = []string{"compliance_rule except", "flag rules.attributes", "node_
 // notSelectors lists the maps of strings that select nothing. The labels of a role's rule do, but there an empty value is exact.
 var notSelectors = []string{"compliance_rule default_labels", "host_config sysctl", "job host.env", "job host.env_secrets",
 	"job guest.env", "job guest.env_secrets", "job action.args", "plugin settings", "plugin settings_secrets", "price_book rates.pools",
-	"recovery_plan pools", "recovery_plan networks.subnets", "role rules.labels", "rotation receivers"}
+	"recovery_plan pools", "recovery_plan networks.subnets", "role rules.labels", "rotation receivers",
+	"host_network interfaces.bond_options"}
 
 // stringMaps lists the JSON paths of a type's maps of strings.
 func stringMaps(t reflect.Type, path string) (paths []string) {
