@@ -73,7 +73,7 @@ func TestEveryNodeRelaysANodePort(t *testing.T) {
 		s.b.routes(0)
 		f := s.forward(netip.Addr{}, "tcp/20022:22", "udp/20080:80")
 		flow := s.client.dial("udp", s.b.self, 20080, answerTimeout)
-		ask(flow, silence) // the node now tracks it without a translation
+		ask(flow, answerTimeout) // the node refuses it, and now tracks it without a translation
 		s.place(f, s.a, s.b)
 		s.client.hears(flow, "onA:80", s.b.self)
 		s.client.reaches(s.a.self, 20022, "onA:22", s.lan(9))
