@@ -37,16 +37,21 @@ func (ifupdown2) linkOptions(t *text, i *api.HostInterface) {
 	switch i.Type {
 	case api.InterfaceBond:
 		bondStanza(t, i, "arp_interval", "arp_ip_target")
+		// ifupdown2 takes the ports down to add them and for hwaddress, and leaves one down if its cache is late.
+		t.addIf(i.MAC != "", "\tpre-up ip link set dev %s address %s", i.Name, i.MAC)
+		for _, port := range i.Ports {
+			t.add("\tpre-up ip link set dev %s up", port)
+		}
 	case api.InterfaceBridge:
 		t.add("\tbridge-ports %s\n\tbridge-ports-condone-regex %s", cmp.Or(strings.Join(i.Ports, " "), "none"), guestPorts)
 		t.addIf(i.STP, "\tbridge-stp on")
 		t.addIf(!i.STP, "\tbridge-stp off\n\tbridge-fd 0")
+		t.addIf(i.MAC != "", "\thwaddress %s", i.MAC)
 		t.addIf(i.VLANAware, "\tbridge-vlan-aware yes")
 		t.addIf(len(taggedVLANs(i)) > 0, "\tbridge-vids %s", strings.Join(taggedVLANs(i), " "))
 	case api.InterfaceVLAN:
 		t.add("\tvlan-raw-device %s\n\tvlan-id %d", i.Parent, i.VLAN)
 	}
-	t.addIf(i.MAC != "", "\thwaddress %s", i.MAC)
 	t.addIf(i.MTU != 0, "\tmtu %d", i.MTU)
 }
 
