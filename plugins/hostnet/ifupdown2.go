@@ -113,5 +113,9 @@ func stopBridge(l *link) (commands [][]string) {
 
 // start omits interfaces without a stanza, because one unknown name makes ifup refuse all.
 func (b ifupdown2) start(links []link) [][]string {
-	return b.ifupdown.start(slices.DeleteFunc(slices.Clone(links), func(l link) bool { return l.NoStanza }))
+	commands := b.ifupdown.start(slices.DeleteFunc(slices.Clone(links), func(l link) bool { return l.NoStanza }))
+	for at := range commands { // or a new port would run the commands of its bridge a second time
+		commands[at] = append(commands[at], "--skip-upperifaces")
+	}
+	return commands
 }
