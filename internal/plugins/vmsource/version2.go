@@ -37,6 +37,9 @@ func (s *Source) ForVersion2() {
 	if !s.VM.Freezes() || len(s.VM.ExcludedDisks()) > 0 {
 		s.Note(Dropped, "backup options", reason)
 	}
+	if slices.ContainsFunc(s.VM.NICs, func(n api.NIC) bool { return len(n.VLANs) > 0 }) {
+		s.Note(Dropped, "tagged VLANs", reason)
+	}
 	s.VM = (&api.BackupDefinition{VM: s.VM}).ForVersion(2).VM
 	s.UEFIVariables = nil
 	s.TPMState = nil

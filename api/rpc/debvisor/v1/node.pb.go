@@ -964,14 +964,17 @@ func (x *PoolStatus) GetFencesReason() string {
 
 // NodeNetwork describes the network devices of a node.
 type NodeNetwork struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Bridges       []*Bridge              `protobuf:"bytes,1,rep,name=bridges,proto3" json:"bridges,omitempty"`
-	Devices       []string               `protobuf:"bytes,2,rep,name=devices,proto3" json:"devices,omitempty"`
-	Stateful      bool                   `protobuf:"varint,3,opt,name=stateful,proto3" json:"stateful,omitempty"`
-	Reason        string                 `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
-	Problems      []*NetworkProblem      `protobuf:"bytes,5,rep,name=problems,proto3" json:"problems,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Bridges        []*Bridge              `protobuf:"bytes,1,rep,name=bridges,proto3" json:"bridges,omitempty"`
+	Devices        []string               `protobuf:"bytes,2,rep,name=devices,proto3" json:"devices,omitempty"`
+	Stateful       bool                   `protobuf:"varint,3,opt,name=stateful,proto3" json:"stateful,omitempty"`
+	Reason         string                 `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
+	Problems       []*NetworkProblem      `protobuf:"bytes,5,rep,name=problems,proto3" json:"problems,omitempty"`
+	OverlayAddress string                 `protobuf:"bytes,6,opt,name=overlay_address,json=overlayAddress,proto3" json:"overlay_address,omitempty"`
+	UnderlayMtu    int32                  `protobuf:"varint,7,opt,name=underlay_mtu,json=underlayMtu,proto3" json:"underlay_mtu,omitempty"`
+	UnderlayType   string                 `protobuf:"bytes,8,opt,name=underlay_type,json=underlayType,proto3" json:"underlay_type,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *NodeNetwork) Reset() {
@@ -1037,6 +1040,27 @@ func (x *NodeNetwork) GetProblems() []*NetworkProblem {
 		return x.Problems
 	}
 	return nil
+}
+
+func (x *NodeNetwork) GetOverlayAddress() string {
+	if x != nil {
+		return x.OverlayAddress
+	}
+	return ""
+}
+
+func (x *NodeNetwork) GetUnderlayMtu() int32 {
+	if x != nil {
+		return x.UnderlayMtu
+	}
+	return 0
+}
+
+func (x *NodeNetwork) GetUnderlayType() string {
+	if x != nil {
+		return x.UnderlayType
+	}
+	return ""
 }
 
 type Bridge struct {
@@ -1969,13 +1993,16 @@ const file_debvisor_v1_node_proto_rawDesc = "" +
 	"\x06reason\x18\x04 \x01(\tR\x06reason\x12\x18\n" +
 	"\awarning\x18\x05 \x01(\tR\awarning\x12\x16\n" +
 	"\x06fences\x18\x06 \x01(\bR\x06fences\x12#\n" +
-	"\rfences_reason\x18\a \x01(\tR\ffencesReason\"\xc3\x01\n" +
+	"\rfences_reason\x18\a \x01(\tR\ffencesReason\"\xb4\x02\n" +
 	"\vNodeNetwork\x12-\n" +
 	"\abridges\x18\x01 \x03(\v2\x13.debvisor.v1.BridgeR\abridges\x12\x18\n" +
 	"\adevices\x18\x02 \x03(\tR\adevices\x12\x1a\n" +
 	"\bstateful\x18\x03 \x01(\bR\bstateful\x12\x16\n" +
 	"\x06reason\x18\x04 \x01(\tR\x06reason\x127\n" +
-	"\bproblems\x18\x05 \x03(\v2\x1b.debvisor.v1.NetworkProblemR\bproblems\"6\n" +
+	"\bproblems\x18\x05 \x03(\v2\x1b.debvisor.v1.NetworkProblemR\bproblems\x12'\n" +
+	"\x0foverlay_address\x18\x06 \x01(\tR\x0eoverlayAddress\x12!\n" +
+	"\funderlay_mtu\x18\a \x01(\x05R\vunderlayMtu\x12#\n" +
+	"\runderlay_type\x18\b \x01(\tR\funderlayType\"6\n" +
 	"\x06Bridge\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\auplinks\x18\x02 \x03(\tR\auplinks\"B\n" +

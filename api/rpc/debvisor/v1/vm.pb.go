@@ -850,6 +850,7 @@ type NIC struct {
 	Link          string                 `protobuf:"bytes,8,opt,name=link,proto3" json:"link,omitempty"`
 	BootOrder     int32                  `protobuf:"varint,9,opt,name=boot_order,json=bootOrder,proto3" json:"boot_order,omitempty"`
 	PciSlot       int32                  `protobuf:"varint,10,opt,name=pci_slot,json=pciSlot,proto3" json:"pci_slot,omitempty"`
+	Vlans         []string               `protobuf:"bytes,11,rep,name=vlans,proto3" json:"vlans,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -952,6 +953,13 @@ func (x *NIC) GetPciSlot() int32 {
 		return x.PciSlot
 	}
 	return 0
+}
+
+func (x *NIC) GetVlans() []string {
+	if x != nil {
+		return x.Vlans
+	}
+	return nil
 }
 
 type CloudInit struct {
@@ -2479,7 +2487,7 @@ const file_debvisor_v1_vm_proto_rawDesc = "" +
 	"\x05image\x18\x02 \x01(\tR\x05image\x12\x10\n" +
 	"\x03bus\x18\x03 \x01(\tR\x03bus\x12\x1d\n" +
 	"\n" +
-	"boot_order\x18\x04 \x01(\x05R\tbootOrder\"\x82\x02\n" +
+	"boot_order\x18\x04 \x01(\x05R\tbootOrder\"\x98\x02\n" +
 	"\x03NIC\x12\x18\n" +
 	"\anetwork\x18\x01 \x01(\tR\anetwork\x12\x10\n" +
 	"\x03mac\x18\x02 \x01(\tR\x03mac\x12\x1c\n" +
@@ -2493,7 +2501,8 @@ const file_debvisor_v1_vm_proto_rawDesc = "" +
 	"\n" +
 	"boot_order\x18\t \x01(\x05R\tbootOrder\x12\x19\n" +
 	"\bpci_slot\x18\n" +
-	" \x01(\x05R\apciSlot\"\xc0\x02\n" +
+	" \x01(\x05R\apciSlot\x12\x14\n" +
+	"\x05vlans\x18\v \x03(\tR\x05vlans\"\xc0\x02\n" +
 	"\tCloudInit\x12\x1a\n" +
 	"\bhostname\x18\x01 \x01(\tR\bhostname\x120\n" +
 	"\x05users\x18\x02 \x03(\v2\x1a.debvisor.v1.CloudInitUserR\x05users\x12\x1a\n" +

@@ -27,6 +27,7 @@ export interface Kinds {
   image: Objects['Image']
   volume: Objects['Volume']
   vm: Objects['VM']
+  forward: Objects['Forward']
   flag: Objects['Flag']
   secret_hook: Objects['SecretHook']
   trash: Objects['TrashItem']
@@ -98,6 +99,7 @@ export const kinds: Record<keyof Kinds, { plural: string; tenantScope: boolean; 
   image: { plural: 'images', tenantScope: true, hasOwner: false },
   volume: { plural: 'volumes', tenantScope: true, hasOwner: false },
   vm: { plural: 'vms', tenantScope: true, hasOwner: false },
+  forward: { plural: 'forwards', tenantScope: true, hasOwner: true },
   flag: { plural: 'flags', tenantScope: true, hasOwner: false },
   secret_hook: { plural: 'secret_hooks', tenantScope: true, hasOwner: true },
   trash: { plural: 'trash', tenantScope: true, hasOwner: false },
