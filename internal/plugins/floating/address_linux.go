@@ -130,19 +130,28 @@ func (s *announcer) close() {
 func (s *announcer) announce(link *netlink.LinkAttrs, address netip.Addr) error {
 	ip := address.AsSlice()
 	if address.Is4() {
-		request := []byte{0, 1, 8, 0, macBytes, net.IPv4len, 0, 1} // Ethernet, IPv4, their lengths, the operation
-		packet := slices.Concat(request, link.HardwareAddr, ip, make([]byte, macBytes), ip)
-		return s.send(link, unix.ETH_P_ARP, [8]byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}, packet)
+		return s.sendARP(link, ip, ip)
 	}
 	override := []byte{0x20, 0, 0, 0}
 	targetMAC := slices.Concat([]byte{2, 1}, link.HardwareAddr)
 	message := icmp.Message{Type: ipv6.ICMPTypeNeighborAdvertisement, Body: &icmp.RawBody{Data: slices.Concat(override, ip, targetMAC)}}
-	payload, err := message.Marshal(icmp.IPv6PseudoHeader(ip, net.IPv6linklocalallnodes))
+	return s.sendICMPv6(link, ip, net.IPv6linklocalallnodes, message)
+}
+
+func (s *announcer) sendARP(link *netlink.LinkAttrs, sender, target []byte) error {
+	request := []byte{0, 1, 8, 0, macBytes, net.IPv4len, 0, 1} // Ethernet, IPv4, their lengths, the operation
+	packet := slices.Concat(request, link.HardwareAddr, sender, make([]byte, macBytes), target)
+	return s.send(link, unix.ETH_P_ARP, [8]byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}, packet)
+}
+
+func (s *announcer) sendICMPv6(link *netlink.LinkAttrs, source, group []byte, message icmp.Message) error {
+	payload, err := message.Marshal(icmp.IPv6PseudoHeader(source, group))
 	if err != nil {
 		return err
 	}
-	header := []byte{0x60, 0, 0, 0, 0, 32, unix.IPPROTO_ICMPV6, 255} // version, payload length, next header, hop limit
-	return s.send(link, unix.ETH_P_IPV6, [8]byte{0x33, 0x33, 0, 0, 0, 1}, slices.Concat(header, ip, net.IPv6linklocalallnodes, payload))
+	header := []byte{0x60, 0, 0, 0, 0, byte(len(payload)), unix.IPPROTO_ICMPV6, 255} // version, length, next header, hop limit
+	to := [8]byte{0x33, 0x33, group[12], group[13], group[14], group[15]}
+	return s.send(link, unix.ETH_P_IPV6, to, slices.Concat(header, source, group, payload))
 }
 
 func (s *announcer) send(link *netlink.LinkAttrs, etherType uint16, to [8]byte, packet []byte) error {
@@ -153,6 +162,10 @@ func (s *announcer) send(link *netlink.LinkAttrs, etherType uint16, to [8]byte, 
 		}
 		*s = announcer{fd, true}
 	}
-	protocol := binary.NativeEndian.Uint16(binary.BigEndian.AppendUint16(nil, etherType))
+	protocol := networkOrder(etherType)
 	return unix.Sendto(s.fd, packet, 0, &unix.SockaddrLinklayer{Protocol: protocol, Ifindex: link.Index, Halen: macBytes, Addr: to})
+}
+
+func networkOrder(n uint16) uint16 {
+	return binary.NativeEndian.Uint16(binary.BigEndian.AppendUint16(nil, n))
 }

@@ -149,3 +149,21 @@ func TestRemovedRulesAndAddressesReturn(t *testing.T) {
 		s.client.reaches(f.Address, 80, "onA:80", s.lan(9))
 	})
 }
+
+func TestAnAddressThatAnotherMachineHasIsReported(t *testing.T) {
+	onSites(t, func(s *site) {
+		for n, want := range map[int]api.Code{9: api.CodeConflict, 50: ""} { // the client's, and a free one
+			err := floating.Within(s.a.path, func() error { return floating.CheckUnanswered(s.lan(n)) })
+			if api.CodeOf(err) != want {
+				s.Errorf("%s: got %v, want %q", s.lan(n), err, want)
+			}
+		}
+		spec := floating.Spec{Forwards: []floating.Forward{s.forward(s.lan(50), "tcp/80")}}
+		must(s.T, s.try(s.a, spec))
+		if err := s.try(s.b, spec); api.CodeOf(err) != api.CodeConflict || !s.b.has(s.lan(50)) {
+			s.Errorf("beside a former holder: got %v, want a conflict and the address", err)
+		}
+		must(s.T, s.try(s.a, floating.Spec{}))
+		must(s.T, s.try(s.b, spec))
+	})
+}

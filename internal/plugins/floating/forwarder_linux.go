@@ -37,6 +37,8 @@ type Forwarder struct {
 	text     string // the rules for applied
 	listed   string // the same, as nft lists them
 	verified time.Time
+
+	probed time.Time // when the held addresses last had no duplicate
 }
 
 // Apply makes the changes that are needed, and refreshes leased addresses. Call it about once a second. It returns the problems of
@@ -70,7 +72,24 @@ func (f *Forwarder) Apply(ctx context.Context, spec Spec) (map[string]error, err
 			problems[spec.Forwards[i].Key] = err
 		}
 	}
-	return problems, unrecorded
+	return problems, errors.Join(unrecorded, f.findDuplicates(h, &spec, problems))
+}
+
+// findDuplicates reports addresses that another machine has too, such as a fenced host that still runs. They stay held.
+func (f *Forwarder) findDuplicates(h *host, spec *Spec, problems map[string]error) error {
+	if time.Since(f.probed) < announceRarely {
+		return nil
+	}
+	found, err := h.duplicates(spec.held())
+	for i := range spec.Forwards {
+		if one := &spec.Forwards[i]; found[one.Address] != nil {
+			problems[one.Key] = found[one.Address]
+		}
+	}
+	if err == nil && len(found) == 0 {
+		f.probed = time.Now()
+	}
+	return err
 }
 
 // dropUnusable removes the forwards that this host cannot serve.

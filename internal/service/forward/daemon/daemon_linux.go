@@ -4,6 +4,7 @@ package daemon
 import (
 	"cmp"
 	"context"
+	"net/netip"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -105,7 +106,7 @@ func (d *Daemon) serveConflict(_ context.Context, _ nodecall.Caller, claim forwa
 	}
 	err := floating.Within(d.config.Namespace(), func() error {
 		if claim.Address.IsValid() {
-			return floating.CheckAddress(claim.Address)
+			return d.checkAddress(claim.Address)
 		}
 		return floating.CheckPorts(claim.Ports)
 	})
@@ -113,6 +114,19 @@ func (d *Daemon) serveConflict(_ context.Context, _ nodecall.Caller, claim forwa
 		conflict = problemText(err)
 	}
 	return conflict, nil
+}
+
+// checkAddress leaves the addresses that the cluster holds to Apply, so that one change can pass them on.
+func (d *Daemon) checkAddress(address netip.Addr) error {
+	if err := floating.CheckAddress(address); err != nil {
+		return err
+	}
+	view := d.view()
+	holders := slices.Collect(fsm.Forwards.By(view, "address", address.String()))
+	if len(holders) > 0 || fsm.Settings(view).APIAddress == address.String() {
+		return nil
+	}
+	return floating.CheckUnanswered(address)
 }
 
 func (d *Daemon) view() *fsm.View { return d.node.Cluster.State().Read() }
