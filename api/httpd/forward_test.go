@@ -14,3 +14,12 @@ func TestAForwardNeedsThePermissionToUpdateItsVM(t *testing.T) {
 	s.want(200, "PATCH", "/v1/forwards/ssh", `{"vm":"prod"}`)
 	ada(403, "POST", "/v1/owners/forward/ssh", "")
 }
+
+func TestADeveloperGetsTheConditionsOfItsOwnTenant(t *testing.T) {
+	t.Parallel()
+	s := newServer(t)
+	s.want(201, "PUT", "/v1/tenants/team", `{}`)
+	ada := s.as("ada", `"role":"developer","tenants":["team"]`)
+	ada(200, "GET", "/v1/conditions?tenant=team", "")
+	ada(403, "GET", "/v1/conditions?tenant=default", "")
+}

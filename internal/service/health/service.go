@@ -66,7 +66,7 @@ func (in *listInput) key(r service.Request, view *fsm.View) (string, error) {
 	if in.Tenant != "" && fsm.Tenants.Get(view, in.Tenant) == nil && !r.TenantBound() {
 		return "", api.Errorf(api.CodeNotFound, "does not exist").On(api.KindTenant, in.Tenant)
 	}
-	if in.Tenant != "" && r.TenantBound() && !r.Sees(api.KindTenant, in.Tenant) {
+	if in.Tenant != "" && r.TenantBound() && !worksIn(r, in.Tenant) {
 		return "", api.Errorf(api.CodeForbidden, "is not one of your tenants").On(api.KindTenant, in.Tenant)
 	}
 	if in.Kind+in.Name != "" && !r.Services().Judges(in.Kind) {
@@ -83,4 +83,9 @@ func (in *listInput) key(r service.Request, view *fsm.View) (string, error) {
 		}
 	}
 	return "", api.Errorf(api.CodeNotFound, "does not exist").On(kind.Name, key)
+}
+
+// worksIn is also true for a role, such as developer, that may read a tenant's VMs but not the tenant itself.
+func worksIn(c service.Caller, tenant string) bool {
+	return c.Sees(api.KindTenant, tenant) || c.Decide(authz.Read, api.KindVM, &api.Meta{Tenant: tenant}).Allowed
 }
