@@ -150,13 +150,25 @@ func checkFloatingAddress(p *problems, field, text string) {
 	}
 }
 
-// parseFloatingRange reads FIRST-LAST or one address.
+// parseFloatingRange reads FIRST-LAST, a network or one address.
 func parseFloatingRange(text string) (Span, bool) {
+	if network, err := netip.ParsePrefix(text); err == nil && network.Masked() == network {
+		text = network.Addr().String() + "-" + highestAddress(network).String()
+	}
 	if !strings.Contains(text, "-") {
 		text += "-" + text
 	}
 	span, err := ParseSpan(text)
 	return span, err == nil && canFloat(span.First) && canFloat(span.Last)
+}
+
+func highestAddress(network netip.Prefix) netip.Addr {
+	raw := network.Addr().AsSlice()
+	for bit := network.Bits(); bit < 8*len(raw); bit++ {
+		raw[bit/8] |= 0x80 >> (bit % 8)
+	}
+	address, _ := netip.AddrFromSlice(raw)
+	return address
 }
 
 // AllowsFloating reports whether an address is in floating_ranges.
@@ -185,7 +197,8 @@ func (c *Config) checkForwarding(p *problems) {
 	}
 	for _, text := range c.FloatingRanges {
 		if _, ok := parseFloatingRange(text); !ok {
-			_ = p.add("floating_ranges", "%.96q is not a range of unicast addresses", text).Allow("e.g. 192.0.2.50-192.0.2.99, or one address")
+			_ = p.add("floating_ranges", "%.96q is not a range of unicast addresses", text).
+				Allow("e.g. 192.0.2.50-192.0.2.99, 192.0.2.64/27, or one address")
 		}
 	}
 	if c.ForwardPorts == "" {

@@ -58,6 +58,6 @@ func (n *Network) GatewayMAC() string {
 func (n *Network) checkSpan(p *problems) {
 	checkOneOf(p, "span", n.Span, "", SpanNode, SpanCluster)
 	if n.Span != "" && !n.Local() {
-		p.add("span", "cannot be set with driver %s", n.Driver).Allow("drivers %s, %s", NetworkIsolated, NetworkNAT)
+		_ = p.add("span", "cannot be set with driver %s", n.Driver).Allow("drivers %s, %s", NetworkIsolated, NetworkNAT)
 	}
 }

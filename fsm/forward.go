@@ -64,7 +64,7 @@ func bindForward(tx *Tx, before, after *api.Forward) *api.Error {
 		after.VMID = before.VMID
 		return nil
 	case after.VM == "":
-		return api.Invalid("vm", "is required").Allow("the name of a VM on a NAT network")
+		return api.Invalid("vm", "is required").Allow("the name of an existing VM on a NAT network")
 	}
 	vm := VMs.Get(tx, api.Key(after.Tenant, after.VM))
 	if vm == nil {
@@ -230,6 +230,11 @@ func addressUser(tx *Tx, address netip.Addr, asking *api.Forward) string {
 	for n := range HostNetworks.All(tx) {
 		if slices.Contains(addressesAndGateways(n), address) {
 			return "the host network of node " + n.Name
+		}
+	}
+	for network := range Networks.All(tx) {
+		if network.Local() && slices.ContainsFunc(network.Prefixes(), func(p netip.Prefix) bool { return p.Contains(address) }) {
+			return "a NAT or isolated network"
 		}
 	}
 	for vm := range VMs.By(tx, "address", address.String()) {

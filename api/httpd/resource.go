@@ -87,6 +87,8 @@ func resources() map[string]resourceOf {
 	replicas.plain = func(row json.RawMessage) bool { return !bytes.Contains(row, []byte(`"deleted_pool"`)) }
 	stores := of[*api.BackupStore](fsm.BackupStores)
 	stores.revive = backup.ReviveStore
+	forwards := of[*api.Forward](fsm.Forwards)
+	forwards.revive = reviveForward
 	all := map[string]resourceOf{}
 	for _, table := range fsm.Tables() {
 		if k, shown := api.LookupKind(table.Kind()); shown {
@@ -94,7 +96,7 @@ func resources() map[string]resourceOf {
 		}
 	}
 	for _, r := range []resourceOf{roles, users, sessions, images, volumes, vms, instances, replicas, tasks, keys, tokens, factors, trash,
-		stores} {
+		stores, forwards} {
 		all[r.kind().Name] = r
 	}
 	return all

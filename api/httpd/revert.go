@@ -199,6 +199,15 @@ func reviveVolume(view *fsm.View, v *api.Volume, to uint64) []string {
 	return nil
 }
 
+// reviveForward names the VM that the forward had then. Its former name may belong to another VM now, which must not be exposed.
+func reviveForward(view *fsm.View, f *api.Forward, _ uint64) []string {
+	f.VM = ""
+	if vm := fsm.ForwardedVM(view, f); vm != nil {
+		f.VM = vm.Name
+	}
+	return nil
+}
+
 // reviveImage tells that somebody has to upload an image again.
 func reviveImage(view *fsm.View, i *api.Image, _ uint64) []string {
 	if i.URL != "" || fsm.Images.Get(view, api.Key(i.Tenant, i.Name)) != nil {

@@ -69,7 +69,7 @@ func Normalize(o api.Object) {
 		normalizeConfig(o)
 	case *api.Forward:
 		o.Address = canonicalAddress(o.Address)
-		each(o.Ports, strings.ToLower)
+		normalizeForwardPorts(o.Ports)
 		Networks(o.From)
 	case *api.BackupStore:
 		o.URL = api.NormalizeStoreURL(o.URL)
@@ -100,6 +100,25 @@ func normalizeConfig(o *api.Config) {
 	each(o.FloatingRanges, trimRange)
 	o.ForwardPorts = strings.ReplaceAll(o.ForwardPorts, " ", "")
 	o.APIAddress = canonicalAddress(o.APIAddress)
+}
+
+// normalizeForwardPorts accepts 443/tcp, and lets an entry without a protocol continue the one before, as in tcp/80,443.
+func normalizeForwardPorts(ports []string) {
+	previous := ""
+	for i, text := range ports {
+		text = strings.ToLower(strings.TrimSpace(text))
+		first, second, divided := strings.Cut(text, "/")
+		switch {
+		case second == api.ProtocolTCP || second == api.ProtocolUDP:
+			previous = second
+			text = second + "/" + first
+		case divided:
+			previous = first
+		case previous != "":
+			text = previous + "/" + text
+		}
+		ports[i] = text
+	}
 }
 
 func normalizeVM(vm *api.VM) {

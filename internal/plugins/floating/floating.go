@@ -20,6 +20,7 @@ type Spec struct {
 	Bridges   []string      // of NAT networks
 	Self      netip.Addr    // this node's address in the cluster
 	Nodes     []netip.Addr  // those of all nodes
+	Cluster   netip.Addr    // the cluster address; zero: there is none
 	LeaseLeft time.Duration // of this node
 }
 
@@ -46,6 +47,14 @@ func (s *Spec) held() (all []netip.Addr) {
 		}
 	}
 	return all
+}
+
+// entrances lists the addresses at which any node has its node ports.
+func (s *Spec) entrances() []netip.Addr {
+	if !s.Cluster.IsValid() {
+		return s.Nodes
+	}
+	return append(slices.Clone(s.Nodes), s.Cluster)
 }
 
 // opens reports whether m is one of the node ports.

@@ -83,6 +83,7 @@ func TestEveryNodeRelaysANodePort(t *testing.T) {
 		shared := floating.Address{Addr: s.lan(10)}
 		must(s.T, floating.Within(s.b.path, func() error { return shared.Hold(time.Hour) }))
 		s.client.reaches(shared.Addr, 20022, "onA:22", s.b.self)
+		s.next.reaches(shared.Addr, 20022, "onA:22", s.inside(1).Addr())
 
 		f.From = only(s.lan(9))
 		s.place(f, s.b, s.a)

@@ -64,7 +64,7 @@ func (s *Spec) maps(guest, address netip.Addr) bool {
 func (s staleFlows) targetOf(t *netlink.IPTuple) (target netip.Addr, port int) {
 	called := addressOf(t.DstIP)
 	floating := called
-	if !slices.Contains(s.held, called) && (s.host.has(called) || slices.Contains(s.after.Nodes, called)) {
+	if !slices.Contains(s.held, called) && (s.host.has(called) || slices.Contains(s.after.entrances(), called)) {
 		floating = netip.Addr{}
 	}
 	protocols := map[uint8]string{unix.IPPROTO_TCP: api.ProtocolTCP, unix.IPPROTO_UDP: api.ProtocolUDP}

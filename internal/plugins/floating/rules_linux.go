@@ -93,7 +93,7 @@ func (s *Spec) prerouting() chain {
 	}
 	if guests := setOf(bridges); guests != "" {
 		// A guest's own node applies the from list. After masquerading, the next node would take the guest for a relay.
-		c.addFor(s.Nodes, "iifname "+guests+" goto forwards")
+		c.addFor(s.entrances(), "iifname "+guests+" goto forwards")
 		c.addFor(s.Elsewhere, fmt.Sprintf("iifname %s ct mark set %#x", guests, forwardMark))
 	}
 	return c

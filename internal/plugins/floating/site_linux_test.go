@@ -196,6 +196,7 @@ func (s *site) try(node *machine, spec floating.Spec) error {
 	s.Helper()
 	spec.Self = node.self
 	spec.Nodes = []netip.Addr{s.a.self, s.b.self}
+	spec.Cluster = s.lan(10)
 	spec.Bridges = []string{"br0"}
 	var problems map[string]error
 	must(s.T, floating.Within(node.path, func() (err error) {

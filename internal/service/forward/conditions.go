@@ -16,6 +16,8 @@ func judgeForwards(r *service.Report) {
 			c.OK("%s", describe(f, path))
 		case path.Down:
 			c.Fail("%s", describe(f, path)).Because(api.KindVM, api.Key(f.Tenant, f.VM)).Do("why vm/%s", f.VM)
+		case f.VM == "":
+			c.Fail("%s; restore it from the trash, or name another VM", describe(f, path)).Do("forward set %s --vm VM", f.Name)
 		case path.Node == "":
 			c.Fail("%s", describe(f, path))
 		default:

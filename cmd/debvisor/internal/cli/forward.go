@@ -2,12 +2,14 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/client"
 )
 
 const forwardSettings = `
@@ -16,14 +18,48 @@ address floating address from the cluster's floating_ranges (default: the nodes'
 ports:port port to forward, e.g. tcp/443, udp/5000-5010, or tcp/2222:22 for the VM's port 22; may be repeated (default: all traffic)
 from client networks that may connect, e.g. 198.51.100.0/24 (default: all)`
 
-func forwards() *noun[api.Forward] {
-	n := nounOf[api.Forward](api.KindForward, "forwards")
-	n.columns = slices.Concat([]column[api.Forward]{nameColumn(n.head),
-		{title: "VM", value: func(_ *app, f *api.Forward) string { return cmp.Or(f.VM, "(deleted)") }},
-		{title: "ADDRESS", value: func(_ *app, f *api.Forward) string { return cmp.Or(f.Address, "every node") }},
-		{title: "PORTS", value: func(_ *app, f *api.Forward) string { return cmp.Or(strings.Join(f.Ports, ","), "all") }},
-		{title: "FROM", value: func(_ *app, f *api.Forward) string { return cmp.Or(strings.Join(f.From, ","), "any") }},
-		{title: "DESCRIPTION", wide: true, value: func(_ *app, f *api.Forward) string { return dash(f.Description) }},
+// forwardRow is a forward with its conditions, worst first.
+type forwardRow struct {
+	api.Forward
+	Conditions []api.Condition `json:"conditions,omitzero"`
+}
+
+func listForwards(ctx context.Context, c *client.Client, o client.ListOptions) (*client.List[forwardRow], error) {
+	all, err := client.Resource[api.Forward](c, api.KindForward).All(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	conditions, err := tenantConditions(ctx, c, api.KindForward, tenantOf(o), "", o.ReadOptions)
+	list := &client.List[forwardRow]{Index: all.Index}
+	for _, f := range all.Items {
+		list.Items = append(list.Items, forwardRow{f, conditions[api.Key(f.Tenant, f.Name)]})
+	}
+	return list, err
+}
+
+func getForward(ctx context.Context, c *client.Client, tenant, name string, o client.ReadOptions) (*forwardRow, error) {
+	f, _, err := client.Resource[api.Forward](c, api.KindForward).Get(ctx, tenant, name, o)
+	if err != nil {
+		return nil, err
+	}
+	conditions, err := tenantConditions(ctx, c, api.KindForward, f.Tenant, name, o)
+	return &forwardRow{*f, conditions[api.Key(f.Tenant, name)]}, err
+}
+
+func forwards() *noun[forwardRow] {
+	plain := nounOf[api.Forward](api.KindForward, "forwards")
+	n := &noun[forwardRow]{kind: plain.kind, word: plain.word, many: plain.many, remove: plain.remove, list: listForwards, get: getForward,
+		head: func(f *forwardRow) *api.Meta { return &f.Meta }}
+	n.details = func(_ context.Context, _ *app, _ *client.Client, f *forwardRow, _ client.ReadOptions) string {
+		return problemLines(f.Conditions)
+	}
+	n.columns = slices.Concat([]column[forwardRow]{nameColumn(n.head),
+		{title: "VM", value: func(_ *app, f *forwardRow) string { return cmp.Or(f.VM, "(deleted)") }},
+		{title: "ADDRESS", value: func(_ *app, f *forwardRow) string { return cmp.Or(f.Address, "every node") }},
+		{title: "PORTS", value: func(_ *app, f *forwardRow) string { return cmp.Or(strings.Join(f.Ports, ","), "all") }},
+		{title: "FROM", value: func(_ *app, f *forwardRow) string { return cmp.Or(strings.Join(f.From, ","), "any") }},
+		{title: "HEALTH", keep: true, value: func(_ *app, f *forwardRow) string { return dash(worstState(f.Conditions)) }},
+		{title: "DESCRIPTION", wide: true, value: func(_ *app, f *forwardRow) string { return dash(f.Description) }},
 	}, metaColumns(n.head))
 	return n
 }

@@ -30,7 +30,7 @@ func TestForwards(t *testing.T) {
 	u.must("network create inside --driver nat --subnet 10.83.0.0/24")
 	file := writeIn(t, t.TempDir(), "web.hcl", fmt.Sprintf(forwardedVM, "web"))
 	u.refuses(map[string]string{"apply -f " + file: "floating_ranges"})
-	u.must("cluster set --floating-ranges 192.0.2.10-192.0.2.99,2001:db8::50 --forward-ports 22,10000-19999 --api-address 192.0.2.10")
+	u.must("cluster set --floating-ranges 192.0.2.10-192.0.2.99,2001:db8::/120 --forward-ports 22,10000-19999 --api-address 192.0.2.10")
 	u.must("apply -f " + file)
 	u.must("forward create ssh --vm web --port tcp/10022:22 --from 198.51.100.7")
 	u.must("forward create all --vm web --address 192.0.2.60")
@@ -78,7 +78,7 @@ func (u *user) refusesForwards() {
 		create + "--port tcp/22":          "hosts",
 		create + "--port udp/10000-11023": "1024",
 		create + "--port tcp/1-2:3":       "not valid",
-		create + "--port tcp/1-2,tcp/2":   "overlaps",
+		create + "--port 1-2/tcp,2":       "overlaps",
 
 		"forward create x --port tcp/10001":              "required",
 		"forward create x --vm none --port tcp/10001":    "none",
@@ -86,6 +86,7 @@ func (u *user) refusesForwards() {
 		"forward set www --from 2001:db8::/32":           "IP version",
 		"cluster set --floating-ranges 192.0.2.60":       "default/www",
 		"cluster set --forward-ports 10000":              "default/ssh",
+		"cluster set --api-address 10.83.0.2":            "NAT",
 		"cluster set --forward-ports 9-1":                "9-1",
 		"cluster set --api-address 192.0.2.50":           "default/www",
 	})
@@ -116,10 +117,16 @@ func (u *user) forwardsFollowTheID(file string) {
 	u.must("apply -f " + file)
 	u.forwardLeadsTo("www", "shop")
 	u.forwardLeadsTo("ssh", "shop")
+	u.must("vm create web --memory 64MiB --network inside")
+	u.must("forward set www --port udp/53")
+	u.must(fmt.Sprintf("revert forward/www --to %d --yes", before))
+	u.forwardLeadsTo("www", "shop")
+	u.must("vm delete web --yes")
 
 	u.says("vm delete shop --plan", "forward default/www", "forward default/ssh")
 	u.must("vm delete shop --yes")
 	u.conditionIs(api.EventForwardFailed, api.ConditionFailing)
+	u.says("forward list", api.ConditionFailing)
 	u.must("apply -f " + file) // a new VM gets only the forward that is saved again
 	u.forwardLeadsTo("www", "shop")
 	u.forwardLeadsTo("ssh", "")

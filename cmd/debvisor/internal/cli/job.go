@@ -34,17 +34,12 @@ func jobs() *noun[jobRow] {
 		if state, _, err := client.Resource[api.JobState](c, api.KindJobState).Get(ctx, tenant, name, o); err == nil {
 			row.State = *state // a custom role may lack the permission
 		}
-		conditions, err := jobConditions(ctx, c, job.Tenant, name, o)
+		conditions, err := tenantConditions(ctx, c, api.KindJob, job.Tenant, name, o)
 		row.Conditions = conditions[api.Key(job.Tenant, name)]
 		return row, err
 	}
-	n.details = func(_ context.Context, _ *app, _ *client.Client, r *jobRow, _ client.ReadOptions) (text string) {
-		for _, c := range r.Conditions {
-			if c.State != api.ConditionOK {
-				text += c.State + ": " + clean(c.Reason) + "\n"
-			}
-		}
-		return text
+	n.details = func(_ context.Context, _ *app, _ *client.Client, r *jobRow, _ client.ReadOptions) string {
+		return problemLines(r.Conditions)
 	}
 	n.columns = slices.Concat([]column[jobRow]{nameColumn(n.head),
 		{title: "SCHEDULE", value: func(_ *app, r *jobRow) string { return r.ScheduleText() }},
@@ -74,7 +69,7 @@ func listJobs(ctx context.Context, c *client.Client, o client.ListOptions) (*cli
 	} else if api.CodeOf(err) != api.CodeForbidden {
 		return nil, err
 	}
-	conditions, err := jobConditions(ctx, c, tenantOf(o), "", o.ReadOptions)
+	conditions, err := tenantConditions(ctx, c, api.KindJob, tenantOf(o), "", o.ReadOptions)
 	if err != nil {
 		return nil, err
 	}
@@ -84,22 +79,6 @@ func listJobs(ctx context.Context, c *client.Client, o client.ListOptions) (*cli
 		list.Items = append(list.Items, jobRow{job, byKey[key], conditions[key]})
 	}
 	return list, nil
-}
-
-// jobConditions returns the conditions of one job or of all, by key. The past and nodes of earlier releases have none.
-func jobConditions(ctx context.Context, c *client.Client, tenant, name string, o client.ReadOptions) (map[string][]api.Condition, error) {
-	byKey := map[string][]api.Condition{}
-	if o.At != 0 {
-		return byKey, nil
-	}
-	all, err := c.Conditions(ctx, client.ConditionQuery{Tenant: tenant, Kind: api.KindJob, Name: name, All: true})
-	if code := api.CodeOf(err); err != nil && code != api.CodeNotFound && code != api.CodeForbidden {
-		return nil, err
-	}
-	for _, condition := range all {
-		byKey[condition.Key()] = append(byKey[condition.Key()], condition)
-	}
-	return byKey, nil
 }
 
 func (r *jobRow) healthText() string {

@@ -23,6 +23,33 @@ func conditionsByKey(ctx context.Context, c *client.Client, kind string) (map[st
 	return byKey, nil
 }
 
+// tenantConditions returns the conditions of one object or of all of a kind, by key. The past and nodes of earlier releases have none.
+func tenantConditions(ctx context.Context, c *client.Client, kind, tenant, name string, o client.ReadOptions) (
+	map[string][]api.Condition, error) {
+	byKey := map[string][]api.Condition{}
+	if o.At != 0 {
+		return byKey, nil
+	}
+	all, err := c.Conditions(ctx, client.ConditionQuery{Tenant: tenant, Kind: kind, Name: name, All: true})
+	if code := api.CodeOf(err); err != nil && code != api.CodeNotFound && code != api.CodeForbidden {
+		return nil, err
+	}
+	for _, condition := range all {
+		byKey[condition.Key()] = append(byKey[condition.Key()], condition)
+	}
+	return byKey, nil
+}
+
+// problemLines has a line for each condition that is not ok.
+func problemLines(conditions []api.Condition) (text string) {
+	for _, c := range conditions {
+		if c.State != api.ConditionOK {
+			text += c.State + ": " + clean(c.Reason) + "\n"
+		}
+	}
+	return text
+}
+
 // worstState is the state of the first condition, or empty.
 func worstState(conditions []api.Condition) string {
 	if len(conditions) == 0 {

@@ -170,6 +170,7 @@ func (l *forwardLoop) resolve(ctx context.Context, host string, again bool) neti
 // specFor derives the work of one node, and the reasons why it omits forwards, by key.
 func specFor(authority service.Authority, view *fsm.View, self string, nodes map[string]netip.Addr) (floating.Spec, map[string]error) {
 	spec := floating.Spec{Self: nodes[self], Nodes: slices.Collect(maps.Values(nodes))}
+	spec.Cluster, _ = netip.ParseAddr(fsm.Settings(view).APIAddress) // zero if it is not set
 	problems := map[string]error{}
 	for network := range fsm.Networks.All(view) {
 		if network.Driver == api.NetworkNAT {
