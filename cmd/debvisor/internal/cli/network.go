@@ -173,8 +173,11 @@ func createNetworkCommand(a *app) *cobra.Command {
 			if v.VLAN != 0 && !cmd.Flags().Changed("driver") {
 				v.Driver = api.NetworkVLAN
 			}
+			if v.Span != "" && !v.Local() {
+				return nil, usage(cmd, "--span requires --driver nat (with internet access) or --driver isolated")
+			}
 			if v.Bridge == "" && !v.Local() {
-				return nil, usage(cmd, "the %s driver requires --bridge", v.Driver)
+				return nil, usage(cmd, "the %s driver requires --bridge; for a private network, use --driver nat or --driver isolated", v.Driver)
 			}
 			return &v, nil
 		},

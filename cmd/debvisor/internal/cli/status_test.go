@@ -87,6 +87,8 @@ func TestWrongCommandLinesSayWhatWasMeant(t *testing.T) {
 		{"why vm", `invalid object "vm": expected KIND/NAME`},
 		{"why vn/web", `did you mean "vm"?`},
 		{"network create lan", `the bridge driver requires --bridge`},
+		{"network create lan --span cluster", `--span requires --driver nat`},
+		{"network create lan --subnet 10.3.0.0/24", `--driver nat`},
 		{"vm create web --memory 1XB", `"1XB" is not a size`},
 		{"vm create web --pool fast", "--pool fast requires --image or --disk"},
 		{"events --kind vmm", `did you mean "vm"?`},
