@@ -92,6 +92,7 @@ func (s *survey) pathsFor(mtu int) []api.NetworkPath {
 }
 
 // path needs the results of both nodes. Agents answer probes, so a lost probe says nothing while one of them is stopped.
+// One result is enough to find a small MTU, which may also stall the connection that carries the other result.
 func (s *survey) path(from, to *api.Node, mtu int) (state, reason string) {
 	a, b := overlay.Address(from), overlay.Address(to)
 	if a.IsValid() && b.IsValid() && a.Is4() != b.Is4() {
@@ -100,17 +101,26 @@ func (s *survey) path(from, to *api.Node, mtu int) (state, reason string) {
 	if a == b && a.IsGlobalUnicast() {
 		return api.ConditionFailing, "the overlay address is the same; set overlay_address in agent.hcl"
 	}
-	if why := cmp.Or(s.missing(from.Name, to.Name, mtu), s.missing(to.Name, from.Name, mtu)); why != "" {
-		return api.ConditionUnknown, why
-	}
-	switch largest := max(s.reports[from.Name].Largest[to.Name], s.reports[to.Name].Largest[from.Name]); {
-	case largest == 0:
-		return api.ConditionFailing, fmt.Sprintf("no probe returns; allow UDP port %d in both directions", api.OverlayPort)
-	case largest < mtu:
+	largest := max(s.largest(from.Name, to.Name, mtu), s.largest(to.Name, from.Name, mtu))
+	if largest > 0 && largest < mtu {
 		return api.ConditionFailing, fmt.Sprintf("packets of %d bytes are lost but %d bytes pass; raise the path's MTU to %d, "+
 			"or lower the network's mtu", mtu, largest, mtu+overlay.Overhead(a))
 	}
+	if why := cmp.Or(s.missing(from.Name, to.Name, mtu), s.missing(to.Name, from.Name, mtu)); why != "" {
+		return api.ConditionUnknown, why
+	}
+	if largest == 0 {
+		return api.ConditionFailing, fmt.Sprintf("no probe returns; allow UDP port %d in both directions", api.OverlayPort)
+	}
 	return api.ConditionOK, ""
+}
+
+// largest is the largest probe that returned to a node from a peer; 0 if none did, or the node has no result for the MTU.
+func (s *survey) largest(node, peer string, mtu int) int {
+	if s.missing(node, peer, mtu) != "" {
+		return 0
+	}
+	return s.reports[node].Largest[peer]
 }
 
 // missing says why a node has no result for a peer; empty: it has one.
