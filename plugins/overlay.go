@@ -38,4 +38,5 @@ type Tunnel struct {
 	VNI    int
 	MTU    int          // of the network; 0: the kernel's default
 	Peers  []netip.Addr // nodes that get broadcasts, and frames for unknown MACs
+	Ports  []string     // devices of local guests, which Connect reattaches if they have left the bridge
 }

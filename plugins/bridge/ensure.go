@@ -153,6 +153,7 @@ func (n *Network) ensureBridge(spec plugins.NetworkSpec) (netlink.Link, error) {
 			On(api.KindNetwork, spec.Bridge).Do("create the bridge with an uplink in the host's network configuration")
 	}
 	if link == nil {
+		n.endServer(spec.Bridge) // the DHCP socket of a running server is bound to the deleted device
 		if link, err = n.make(spec.Bridge); err != nil {
 			return nil, err
 		}

@@ -124,7 +124,22 @@ func (n *Network) connectBridge(local netip.Addr, t plugins.Tunnel, entries []ne
 		}
 	}
 	peers := slices.DeleteFunc(slices.Clone(t.Peers), func(peer netip.Addr) bool { return peer.Is4() != local.Is4() })
-	return n.setPeers(link, peers, entries)
+	err = n.setPeers(link, peers, entries)
+	for _, port := range t.Ports {
+		err = errors.Join(err, n.reattach(port, bridge))
+	}
+	return err
+}
+
+// reattach returns a guest's port to its bridge, e.g. after the bridge was deleted. A port that is down is skipped: libvirt
+// brings a new port up only after attaching it, and fails if it is already attached.
+func (n *Network) reattach(name string, bridge netlink.Link) error {
+	port, err := n.find(name)
+	if err != nil || port == nil || port.Attrs().MasterIndex != 0 || port.Attrs().Flags&unixUp == 0 {
+		return err
+	}
+	n.logger.Warn("a guest's port has left its bridge; reattaching it", "port", name, "bridge", bridge.Attrs().Name)
+	return denied2(absent(n.handle.LinkSetMaster(port, bridge)), "reattach", name)
 }
 
 // ensureTunnel gives the device the bridge's MTU, not the smaller one of the path. A bridge silently drops a frame that is too

@@ -7,7 +7,10 @@ import (
 	"io"
 	"net"
 	"slices"
+	"syscall"
 	"testing"
+
+	"github.com/vishvananda/netlink"
 
 	"github.com/debvisor/debvisor/internal/overlay"
 )
@@ -99,4 +102,40 @@ func TestOverlayResolvesNamesOnAnIsolatedNetwork(t *testing.T) {
 	_, err := a.guest.discover(t)
 	check(t, err)
 	a.guest.resolves("guest2.", "10.80.0.12", "fd80::12")
+}
+
+func TestOverlayIsRepairedAfterChangesOnTheHost(t *testing.T) {
+	t.Parallel()
+	const tunnel = "dvXd00001"
+	removePeer := func(h *netlink.Handle, link netlink.Link) error {
+		return h.NeighDel(&netlink.Neigh{LinkIndex: link.Attrs().Index, Family: syscall.AF_BRIDGE, Flags: netlink.NTF_SELF,
+			HardwareAddr: make(net.HardwareAddr, 6), IP: net.ParseIP("192.0.2.2")})
+	}
+	for name, fault := range map[string]struct {
+		device string
+		cause  func(*netlink.Handle, netlink.Link) error
+	}{
+		"tunnel down":     {tunnel, (*netlink.Handle).LinkSetDown},
+		"tunnel deleted":  {tunnel, (*netlink.Handle).LinkDel},
+		"tunnel detached": {tunnel, (*netlink.Handle).LinkSetNoMaster},
+		"peer removed":    {tunnel, removePeer},
+		"bridge down":     {"inside", (*netlink.Handle).LinkSetDown},
+		"bridge deleted":  {"inside", (*netlink.Handle).LinkDel},
+		"guest detached":  {"dv525400000001", (*netlink.Handle).LinkSetNoMaster},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			_, a, _ := overlayPair(t, "192.0.2.%d/24")
+			_, err := a.guest.discover(t)
+			check(t, err)
+			link, err := a.handle(t).LinkByName(fault.device)
+			check(t, err)
+			check(t, fault.cause(a.handle(t), link))
+			a.ensure(t, insideSpec())
+			a.apply(t)
+			a.guest.reaches("the other guest", "", "10.80.0.12:80")
+			_, err = a.guest.discover(t)
+			check(t, err)
+		})
+	}
 }

@@ -49,7 +49,7 @@ func overlayPair(t *testing.T, underlay string) (lan *world, a, b *overlayHost) 
 		peers := []netip.Addr{address(3 - number).Addr()}
 		h.rules = plugins.Protection{Ports: []plugins.Port{h.guest.port}, Networks: []plugins.NetworkSpec{insideSpec()},
 			NATAllow: []netip.Prefix{address(0)}, Overlay: &plugins.Overlay{Local: address(number).Addr(), Nodes: peers,
-				Tunnels: []plugins.Tunnel{{Bridge: "inside", VNI: insideVNI, Peers: peers}}}}
+				Tunnels: []plugins.Tunnel{{Bridge: "inside", VNI: insideVNI, Peers: peers, Ports: []string{h.guest.port.Device}}}}}
 		h.apply(t)
 		return h
 	}
