@@ -185,6 +185,7 @@ type Timings struct {
 	TrialHold   time.Duration // after it, before reaching the leader counts; 1 s
 	Secrets     time.Duration // between looks whether values in stores outside of the cluster were replaced; 1 min
 	Firmware    time.Duration // between checks whether guests have changed their UEFI variables or TPM state; 1 s
+	Overlay     time.Duration // between repairs of bridges, tunnels and rules, while a network spans the cluster; 10 s
 }
 
 func (t Timings) withDefaults(trial time.Duration) Timings {
@@ -196,7 +197,7 @@ func (t Timings) withDefaults(trial time.Duration) Timings {
 		{&t.StopGrace, time.Minute}, {&t.DeleteGrace, 5 * time.Second}, {&t.Unreachable, 5 * time.Second},
 		{&t.SyncWait, 15 * time.Second}, {&t.Measure, 15 * time.Second}, {&t.Answer, 10 * time.Second}, {&t.Sample, api.StatsInterval},
 		{&t.Download, 30 * time.Second}, {&t.Trial, trial}, {&t.TrialHold, time.Second},
-		{&t.Secrets, time.Minute}, {&t.Firmware, time.Second},
+		{&t.Secrets, time.Minute}, {&t.Firmware, time.Second}, {&t.Overlay, 10 * time.Second},
 	} {
 		if *f.value == 0 {
 			*f.value = f.zero

@@ -319,7 +319,7 @@ func (a *Agent) handle(ctx context.Context, j job) verdict {
 	case keyTask:
 		v.err = a.reconcileTask(ctx, name)
 	case keyNetworks + "/":
-		v.err = a.reconcileNetworks(ctx)
+		v = a.keepNetworks(ctx)
 	case keyPools + "/":
 		v.err = a.reconcilePools(ctx)
 	}

@@ -358,7 +358,10 @@ func (a *Agent) protect(ctx context.Context) error {
 		a.log.Warn("cannot save the network rules for a restart without a quorum", "error", err)
 	}
 	tunnelErr, err := applyProtection(ctx, a.config.Network, p)
-	if err == nil && ctx.Err() == nil && a.networks.noteTunnels(tunnelErr) {
+	if err != nil && p.Overlay != nil {
+		tunnelErr = err
+	}
+	if ctx.Err() == nil && a.networks.noteTunnels(tunnelErr) {
 		a.remeasure()
 		a.queue.add(keyNetworks) // which retries
 	}
@@ -382,7 +385,7 @@ func (a *Agent) protection(ctx context.Context, view *fsm.View) (plugins.Protect
 	if err != nil {
 		return p, fmt.Errorf("list bridges: %w", err)
 	}
-	p.Overlay = overlayOf(view, a.config.Name, owned)
+	p.Overlay = overlayOf(view, a.config.Name, owned, p.Ports)
 	for _, bridge := range owned {
 		for n := range fsm.Networks.By(view, "device", bridge) {
 			if n.Local() {
@@ -460,6 +463,9 @@ func members(view *fsm.View, key string) []netip.Addr {
 // guest nor a network row needs.
 func (a *Agent) reconcileNetworks(ctx context.Context) error {
 	found, err := a.domains.all()
+	if err != nil && len(spanningNetworks(a.view(), a.config.Name)) > 0 {
+		return a.protect(ctx) // guests keep running without libvirtd, and need their tunnels
+	}
 	if err != nil {
 		return nil // what is used is not known; reaching the hypervisor brings a new look
 	}
@@ -482,10 +488,8 @@ func (a *Agent) reconcileNetworks(ctx context.Context) error {
 			all = errors.Join(all, fmt.Errorf("bridge %s: %w", bridge, err))
 		}
 	}
-	if err := a.protect(ctx); err != nil {
-		all = errors.Join(all, err)
-	}
-	all = errors.Join(all, a.networks.tunnelError())
+	err = a.protect(ctx)
+	all = errors.Join(all, cmp.Or(err, a.networks.tunnelError()))
 	if !a.isSynced() {
 		return all
 	}

@@ -14,8 +14,22 @@ import (
 	"github.com/debvisor/debvisor/plugins"
 )
 
+// keepNetworks reconciles the networks, and repeats that while there is an overlay. Probes have their own tunnel, so only this
+// finds a network's device or rule that was changed on the host.
+func (a *Agent) keepNetworks(ctx context.Context) verdict {
+	v := verdict{err: a.reconcileNetworks(ctx)}
+	if len(spanningNetworks(a.view(), a.config.Name)) == 0 {
+		return v
+	}
+	v.max = a.config.Timings.Overlay
+	if v.err == nil {
+		v.after = a.config.Timings.Overlay
+	}
+	return v
+}
+
 // overlayOf is a node's part of the overlay; nil if no network spans the cluster, or no other node can run VMs.
-func overlayOf(view *fsm.View, self string, bridges []string) *plugins.Overlay {
+func overlayOf(view *fsm.View, self string, bridges []string, ports []plugins.Port) *plugins.Overlay {
 	networks := spanningNetworks(view, self)
 	if len(networks) == 0 {
 		return nil
@@ -28,11 +42,15 @@ func overlayOf(view *fsm.View, self string, bridges []string) *plugins.Overlay {
 			o.Nodes = append(o.Nodes, ip)
 		}
 	}
+	devices := map[string][]string{}
+	for _, port := range ports {
+		devices[port.Bridge] = append(devices[port.Bridge], port.Device)
+	}
 	for _, n := range networks {
 		if slices.Contains(bridges, n.Device()) {
 			key := api.Key(n.Tenant, n.Name)
-			o.Tunnels = append(o.Tunnels,
-				plugins.Tunnel{Bridge: n.Device(), VNI: fsm.Overlays.Get(view, key).VNI, MTU: n.MTU, Peers: floodPeers(view, key, addresses)})
+			o.Tunnels = append(o.Tunnels, plugins.Tunnel{Bridge: n.Device(), VNI: fsm.Overlays.Get(view, key).VNI, MTU: n.MTU,
+				Peers: floodPeers(view, key, addresses), Ports: devices[n.Device()]})
 		}
 	}
 	return o
@@ -112,7 +130,7 @@ func applyProtection(ctx context.Context, network plugins.Network, p plugins.Pro
 	return nil, nil
 }
 
-// noteTunnels records why tunnels are missing, and reports whether that has changed.
+// noteTunnels records why tunnels or their rules are missing, and reports whether that has changed.
 func (n *networks) noteTunnels(err error) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -57,6 +57,7 @@ func TestRealGuestsOnAnOverlay(t *testing.T) {
 	g.asksVM("db", "ping -4 -c 1 -s 1422 web; ping -6 -c 1 -s 1402 web", `(?s)from 10.80.0.11.*from fd80::11`)
 	g.asks("ping -4 -c 1 db; ping -6 -c 1 db", `(?s)from 10.80.0.12.*from fd80::12`)
 	g.networksStayApart()
+	g.devicesAreRepaired()
 	g.asks("nc -l -p 7 -e cat & sleep 1", "")
 	g.asksVM("db", streamClient, "")
 	g.longestGap()
@@ -162,6 +163,14 @@ func (g *guests) networksStayApart() {
 	if len(devices) != 4 {
 		g.t.Errorf("the tunnels saw %v, want the four NICs", devices)
 	}
+}
+
+// devicesAreRepaired deletes the bridges, tunnels and rules on web's node.
+func (g *guests) devicesAreRepaired() {
+	g.t.Helper()
+	g.inNetwork(g.owner(), `nft flush ruleset; for type in vxlan bridge; do `+
+		`ip -br link show type $type | grep -o '^dv[^ ]*' | xargs -n 1 ip link delete; done`)
+	g.asks("until ping -c 1 -W 1 10.80.0.12; do :; done", "1 packets received")
 }
 
 // streamOutlivesAgents kills all agents, and then runs one alone until it acts without a quorum.
