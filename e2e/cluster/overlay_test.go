@@ -78,6 +78,11 @@ func TestSimulatedOverlay(t *testing.T) {
 		r := c.Run("health", "-o", "json")
 		return strings.Contains(r.Stdout, "are lost"), r.String()
 	})
+	for _, command := range []string{"network list -o json", "network show a -o json"} {
+		if r := c.Must(strings.Fields(command)...); strings.Count(r.Stdout, "are lost") != 1 {
+			t.Errorf("want the broken path of one network:\n%v", r)
+		}
+	}
 	c.Must("apply", "-f", file)
 	if awaitCheck(t, c, "a", api.ConditionOK).VNI != vni || awaitCheck(t, c, "b", api.ConditionOK).VNI == vni {
 		t.Error("a VNI changed, or is shared")

@@ -16,7 +16,7 @@ import (
 // networkRow is a network with the problems that nodes report for it.
 type networkRow struct {
 	api.Network
-	Problems []string `json:"problems,omitzero"` // each as "NODE: reason"
+	Problems []string `json:"problems,omitzero"` // each as "NODE: reason", or a broken path of the overlay
 }
 
 func networks() *noun[networkRow] {
@@ -62,7 +62,7 @@ func getNetwork(ctx context.Context, c *client.Client, tenant, name string, o cl
 	return &rows[0], nil
 }
 
-// networkRows adds the nodes' problems to the networks. A user who may not list nodes sees none.
+// networkRows adds problems to the networks. A user who may not list nodes sees only those of the overlay.
 func networkRows(ctx context.Context, c *client.Client, o client.ReadOptions, list ...api.Network) ([]networkRow, error) {
 	read := client.ListOptions{ReadOptions: client.ReadOptions{At: o.At, Stale: o.Stale}}
 	nodes, err := client.Resource[api.Node](c, api.KindNode).All(ctx, read)
@@ -78,11 +78,31 @@ func networkRows(ctx context.Context, c *client.Client, o client.ReadOptions, li
 			problems[p.Network] = append(problems[p.Network], node.Name+": "+p.Reason)
 		}
 	}
+	if o.At == 0 && slices.ContainsFunc(list, func(n api.Network) bool { return n.SpansCluster() }) {
+		if err := addOverlayProblems(ctx, c, problems); err != nil {
+			return nil, err
+		}
+	}
 	var rows []networkRow
 	for _, network := range list {
 		rows = append(rows, networkRow{network, problems[api.Key(network.Tenant, network.Name)]})
 	}
 	return rows, nil
+}
+
+// addOverlayProblems adds the failing conditions, by network. It skips a network that has a problem, which its condition repeats.
+func addOverlayProblems(ctx context.Context, c *client.Client, problems map[string][]string) error {
+	conditions, err := c.Conditions(ctx, client.ConditionQuery{Kind: api.KindNetwork})
+	if err != nil && api.CodeOf(err) != api.CodeForbidden {
+		return err
+	}
+	for _, condition := range conditions {
+		key := api.Key(condition.Tenant, condition.Name)
+		if condition.Kind == api.KindNetwork && condition.State == api.ConditionFailing && len(problems[key]) == 0 {
+			problems[key] = []string{strings.TrimPrefix(condition.Reason, "network "+condition.Name+": ")}
+		}
+	}
+	return nil
 }
 
 func networkSpanText(n *api.Network) string {
