@@ -41,6 +41,7 @@ it there with "debvisor node remove".`,
 			if err != nil {
 				return err
 			}
+			a.notef("Guests that still run here may be force-stopped when the agent starts again; shut them down first with virsh.")
 			return a.result(map[string]string{"moved_to": aside},
 				"the node was reset and its volumes were kept; its former files are in %s", aside)
 		},
