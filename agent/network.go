@@ -34,6 +34,7 @@ type networks struct {
 	problems map[string]string // by network: why this node cannot offer it
 
 	tunnelErr error // why the overlay is incomplete
+	rulesErr  error // why the firewall rules are outdated
 }
 
 // ensureNetwork makes a network and returns its row.
@@ -358,6 +359,7 @@ func (a *Agent) protect(ctx context.Context) error {
 		a.log.Warn("cannot save the network rules for a restart without a quorum", "error", err)
 	}
 	tunnelErr, err := applyProtection(ctx, a.config.Network, p)
+	a.networks.noteRules(ctx, err)
 	if err != nil && p.Overlay != nil {
 		tunnelErr = err
 	}

@@ -50,6 +50,9 @@ func TestOverlayIsRepairedOrReportedWithoutAChange(t *testing.T) {
 	for _, broken := range []*atomic.Bool{&tunnels, &rules} {
 		broken.Store(true)
 		a.until("the node reports it", func(v *fsm.View) bool { return len(fsm.Nodes.Get(v, a.name).Network.Problems) == 1 })
+		if err := agent.RulesProblem(a.agent); (err != nil) != rules.Load() {
+			t.Errorf("the problem of the rules is %v", err)
+		}
 		broken.Store(false)
 		a.until("it is repaired", func(v *fsm.View) bool { return len(fsm.Nodes.Get(v, a.name).Network.Problems) == 0 })
 	}

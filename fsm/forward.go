@@ -146,19 +146,19 @@ func checkForward(tx *Tx, f *api.Forward) *api.Error {
 }
 
 func usedBy(field, value, user string) *api.Error {
-	return api.Errorf(api.CodeConflict, "%s is used by %s", value, user).At(field).Do("choose another one; see: debvisor forward list")
+	return api.Errorf(api.CodeConflict, "%s is used by %s", value, user).At(field).Do("choose another one")
 }
 
 func checkForwardRanges(config *api.Config, f *api.Forward) *api.Error {
 	if f.Address != "" && !config.AllowsFloating(f.Floating()) {
 		return api.Invalid("address", "%s is outside the cluster's floating_ranges", f.Address).
 			Allow("%s", cmp.Or(strings.Join(config.FloatingRanges, ", "), "none yet")).
-			Do("choose an allowed address, or ask an administrator to set floating_ranges")
+			Do("choose an allowed address, or ask an administrator to run: debvisor cluster set --floating-ranges RANGES")
 	}
 	for _, m := range f.Mappings() {
 		if f.Address == "" && !config.AllowsNodePorts(m) {
 			return api.Invalid("ports", "%s is outside the cluster's forward_ports", m).Allow("%s", cmp.Or(config.ForwardPorts, "none yet")).
-				Do("choose an allowed port, or ask an administrator to set forward_ports")
+				Do("choose an allowed port, or ask an administrator to run: debvisor cluster set --forward-ports PORTS")
 		}
 	}
 	return nil

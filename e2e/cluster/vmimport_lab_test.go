@@ -10,6 +10,7 @@ import (
 	"github.com/debvisor/debvisor/e2e/cluster/harness"
 	"github.com/debvisor/debvisor/e2e/lab"
 )
+
 // importTwiceInto interrupts an import into a pool, resumes it, and compares the disk with its source.
 func importTwiceInto(t *testing.T, c *harness.Cluster, pool string) {
 	s := newImportSource(t, c, pool)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/debvisor/debvisor/e2e/lab"
 )
+
 func TestSoakImportIntoLVMAndZFS(t *testing.T) {
 	if !lab.OnHost() {
 		lab.Require(t)

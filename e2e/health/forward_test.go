@@ -2,6 +2,9 @@ package health_test
 
 import (
 	"math"
+	"net/http"
+	"strings"
+	"testing"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
@@ -41,11 +44,24 @@ func forwardPromises() []promise {
 		{kind: api.KindForward, name: "ssh", code: api.EventForwardFailed, setUp: (*world).addForward, faults: []fault{
 			{"no rules", func(w *world) { w.hosts["node2"].Forwarding.Problem = "nft is not installed" }, repair},
 			{"no relay", func(w *world) { w.hosts["node3"].Forwarding.Problems = map[string]string{"default/ssh": "port in use"} }, repair},
+			{"link down", func(w *world) { w.connectWeb(api.NIC{Network: "inside", Link: api.LinkDown}) },
+				func(w *world) { w.connectWeb(api.NIC{Network: "inside"}) }},
 			{"no interface", func(w *world) { w.connectWeb() }, func(w *world) { w.connectWeb(api.NIC{Network: "inside"}) }},
 		}},
 		{kind: authz.KindCluster, name: "here", code: api.EventAPIAddressFailed, setUp: (*world).addForward, faults: []fault{
 			{"on the leader", func(w *world) { w.hosts["node1"].APIAddress.Problem = "the interface is down" }, repair},
 			{"on a voter", func(w *world) { w.hosts["node3"].APIAddress.Problem = "no interface is in the subnet" }, repair},
 		}},
+	}
+}
+
+func TestDeletingAForwardWarnsIfItsNodeIsUnreachable(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.addForward()
+	w.do(fsm.ExpireNode.Entry(fsm.NodeExpire{Node: "node2", Epoch: w.epoch("node2"), Seq: fsm.Leases.Get(w.view(), "node2").Seq}))
+	plan := w.request("root", http.MethodDelete, "/v1/forwards/ssh?plan=true", "").Body.String()
+	if !strings.Contains(plan, api.PlanWarning+"node node2") {
+		t.Errorf("the plan does not warn: %s", plan)
 	}
 }

@@ -34,6 +34,7 @@ type HostReport struct {
 	Forwarding     ForwardingReport        `json:"forwarding,omitzero"`
 	APIAddress     APIAddressReport        `json:"api_address,omitzero"`
 	WriteProblem   string                  `json:"write_problem,omitzero"`
+	RulesProblem   string                  `json:"rules_problem,omitzero"`
 	CertificateEnd time.Time               `json:"certificate_end,omitzero"` // of its browser certificate; zero: it has none
 	Integrations   []telemetry.Integration `json:"integrations,omitzero"`
 

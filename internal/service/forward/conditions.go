@@ -2,6 +2,7 @@ package forward
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
@@ -20,10 +21,18 @@ func judgeForwards(r *service.Report) {
 			c.Fail("%s; restore it from the trash, or name another VM", describe(f, path)).Do("forward set %s --vm VM", f.Name)
 		case path.Node == "":
 			c.Fail("%s", describe(f, path))
+		case disconnected(fsm.ForwardedVM(r.View, f), path):
+			c.Fail("forward %s leads to a NIC of vm %s whose link is down", keyOf(f), f.VM).Do("vm nic list %s", f.VM)
 		default:
 			judgeNodes(r, c, f, path.Node)
 		}
 	}
+}
+
+func disconnected(vm *api.VM, path Path) bool {
+	return slices.ContainsFunc(vm.NICs, func(n api.NIC) bool {
+		return n.Link == api.LinkDown && slices.Contains(n.Addresses, path.Targets[0].Addr().String())
+	})
 }
 
 // judgeNodes reads the report of the VM's node, and for node ports those of all reachable nodes.

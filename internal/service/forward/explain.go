@@ -43,6 +43,7 @@ func planNotes(c service.Caller, plan *service.Plan) error {
 			noteLostTarget(c, plan, vm.ID)
 		case api.KindForward:
 			noteExposure(c, plan, change.Key)
+			noteUnreachable(c, plan, change.Key)
 		}
 	}
 	return nil
@@ -77,4 +78,17 @@ func noteExposure(c service.Caller, plan *service.Plan, key string) {
 	}
 	plan.Notes = append(plan.Notes, fmt.Sprintf("forward %s opens vm %s to %s: %s",
 		key, f.VM, cmp.Or(service.FirstOf(f.From), "all clients"), entrance(f)))
+}
+
+// noteUnreachable warns that a change does not close a forward yet. The rules of a node outlive its agent.
+func noteUnreachable(c service.Caller, plan *service.Plan, key string) {
+	was := fsm.Forwards.Get(plan.Before, key)
+	if was == nil || !c.Sees(api.KindForward, key) {
+		return
+	}
+	i := cmp.Or(fsm.Instances.Get(plan.Before, was.VMID), &api.Instance{})
+	if node := fsm.Nodes.Get(plan.Before, i.Owner); node != nil && (node.Lost || node.Lease != api.NodeLive) {
+		plan.Notes = append(plan.Notes, fmt.Sprintf("%snode %s is unreachable, and may keep serving forward %s as before until it returns",
+			api.PlanWarning, node.Name, key))
+	}
 }

@@ -119,6 +119,8 @@ func judgeWork(r *service.Report, node *api.Node, member api.Member) {
 		c.Fail("node %s: %s", node.Name, member.Reason)
 	case !node.Witness && !node.Hypervisor.Healthy && node.Hypervisor.Reason != "":
 		c.Fail("the hypervisor of node %s is unavailable: %s", node.Name, node.Hypervisor.Reason)
+	case r.Hosts[node.Name].RulesProblem != "":
+		c.Fail("the firewalls of the VMs on node %s are outdated: %s", node.Name, r.Hosts[node.Name].RulesProblem)
 	case !node.Witness && !node.Hypervisor.Healthy:
 		c.Unknown("node %s has not reported on its hypervisor", node.Name)
 	default:

@@ -90,7 +90,7 @@ func (a *app) checkFlag(cmd *cobra.Command, f *pflag.Flag) error {
 		if !slices.Contains(editVerbs, cmd.Name()) {
 			return emptyFlag(cmd, f.Name)
 		}
-		a.notef("%s--%s is empty, which clears this filter", api.PlanWarning, f.Name)
+		a.notef("%s--%s is empty, which clears this filter, so everything matches", api.PlanWarning, f.Name)
 	}
 	return nil
 }

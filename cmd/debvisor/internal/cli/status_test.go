@@ -181,6 +181,7 @@ func unplanned() map[string]string {
 		"metric add":        "changes no replicated state",
 		"metric delete":     "changes no replicated state",
 		"metric query":      "changes nothing",
+		"network check":     "changes nothing",
 		"cost power":        "changes nothing",
 		"system export":     "writes a file here",
 		"system import":     "merges history, which is no replicated state",

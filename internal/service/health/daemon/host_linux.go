@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/debvisor/debvisor/agent"
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/internal/nodecall"
 	"github.com/debvisor/debvisor/internal/service"
@@ -30,6 +31,9 @@ func (d *reporter) serveHost(context.Context, nodecall.Caller, nodecall.None) (s
 	}
 	if err := d.node.Cluster.WriteProblem(); err != nil {
 		report.WriteProblem = err.Error()
+	}
+	if err := agent.RulesProblem(d.node.Agent()); err != nil {
+		report.RulesProblem = api.CleanText(err.Error(), api.TextLengthMax)
 	}
 	report.Overlay = d.config.Overlay()
 	report.ClusterAhead = d.node.Cluster.TimeAhead()
