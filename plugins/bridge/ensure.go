@@ -168,6 +168,9 @@ func (n *Network) ensureBridge(spec plugins.NetworkSpec) (netlink.Link, error) {
 			On(api.KindNetwork, spec.Bridge).Do("choose another bridge name for the network, or omit it")
 	}
 	if n.ours(link) {
+		if spec.Private && spec.MTU == 0 {
+			spec.MTU = ethernetMTU // the kernel keeps an MTU that was once set
+		}
 		if spec.MTU != 0 && link.Attrs().MTU != spec.MTU {
 			if err := n.handle.LinkSetMTU(link, spec.MTU); err != nil {
 				return nil, denied("set the MTU of", spec.Bridge, err)

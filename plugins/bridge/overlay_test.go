@@ -177,3 +177,18 @@ func TestGatewayOfAnExistingBridgeGetsItsMACWithoutATrial(t *testing.T) {
 		t.Errorf("the router has the addresses %v", preferred)
 	}
 }
+
+func TestPrivateBridgeReturnsToTheDefaultMTU(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	n := w.open(t)
+	for _, mtu := range []int{9000, 0} {
+		_, err := n.Ensure(t.Context(), plugins.NetworkSpec{Bridge: "inside", Private: true, MTU: mtu}, true)
+		check(t, err)
+	}
+	link, err := w.handle(t).LinkByName("inside")
+	check(t, err)
+	if got := link.Attrs().MTU; got != 1500 {
+		t.Errorf("the bridge has MTU %d", got)
+	}
+}
