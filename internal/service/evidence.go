@@ -45,6 +45,8 @@ type OverlayReport struct {
 	Sizes   []int          `json:"sizes"`
 	Largest map[string]int `json:"largest"`          // size that returned, by peer; 0: none did
 	Problem string         `json:"problem,omitzero"` // why peers are missing
+
+	BlockingTable string `json:"blocking_table,omitzero"` // nftables table of the host that drops frames between guests
 }
 
 // Usage is the used part of a resource. A Total of zero means that it was not measured.

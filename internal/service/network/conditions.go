@@ -65,6 +65,10 @@ func (s *survey) verdict(c *api.NetworkCheck) (state, reason string) {
 				return api.ConditionFailing, node.Name + ": " + p.Reason
 			}
 		}
+		if report := s.reports[node.Name]; report != nil && report.BlockingTable != "" {
+			return api.ConditionFailing, fmt.Sprintf("%s: nftables table %s drops packets between VMs, because br_netfilter is on; "+
+				"for the rules to add, run on that node: debvisor doctor", node.Name, report.BlockingTable)
+		}
 	}
 	for _, state := range []string{api.ConditionFailing, api.ConditionUnknown} {
 		if at := slices.IndexFunc(c.Paths, func(p api.NetworkPath) bool { return p.State == state }); at >= 0 {

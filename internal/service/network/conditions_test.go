@@ -29,3 +29,11 @@ func TestOneReportIsEnoughToFindASmallMTU(t *testing.T) {
 		}
 	}
 }
+
+func TestAHostFirewallFailsTheCheck(t *testing.T) {
+	t.Parallel()
+	s := survey{nodes: []*api.Node{{Meta: api.Meta{Name: "a"}}}, reports: map[string]*service.OverlayReport{"a": {BlockingTable: "ip host"}}}
+	if state, reason := s.verdict(&api.NetworkCheck{}); state != api.ConditionFailing || !strings.Contains(reason, "table ip host") {
+		t.Errorf("%s, %s", state, reason)
+	}
+}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -73,28 +72,20 @@ func checkForwarding(ctx context.Context) check {
 	return judgeForwarding(string(ruleset))
 }
 
-var (
-	nftTable    = regexp.MustCompile(`(?ms)^table ((?:ip|ip6|inet) \S+) \{$.*?^\}$`)
-	forwardDrop = regexp.MustCompile(`hook forward .*policy drop;`)
-	bridgeRule  = regexp.MustCompile(`iifname "dv\*".* accept`)
-)
-
 // judgeForwarding looks for a table that drops forwarded packets by default and has no rule for debvisor's bridges.
 func judgeForwarding(ruleset string) check {
-	for _, table := range nftTable.FindAllStringSubmatch(ruleset, -1) {
-		if !forwardDrop.MatchString(table[0]) || bridgeRule.MatchString(table[0]) {
-			continue
-		}
+	if tables := bridge.DroppingTables(ruleset); len(tables) > 0 {
+		table := tables[0]
 		next := `add these rules to its forward chain: iifname "dv*" accept; oifname "dv*" accept`
-		if strings.Contains(table[0], "chain DOCKER-USER") {
+		if strings.Contains(table.Rules, "chain DOCKER-USER") {
 			program := "iptables"
-			if strings.HasPrefix(table[1], "ip6 ") {
+			if strings.HasPrefix(table.Name, "ip6 ") {
 				program = "ip6tables"
 			}
 			next = fmt.Sprintf("Docker sets this policy: %[1]s -I DOCKER-USER -i dv+ -j ACCEPT; %[1]s -I DOCKER-USER -o dv+ -j ACCEPT", program)
 		}
 		return check{Name: "forwarding", State: checkWarning, Next: next,
-			Detail: "table " + table[1] + " drops forwarded packets, so VMs on nat networks have no outbound access"}
+			Detail: "table " + table.Name + " drops forwarded packets, so VMs on nat networks have no outbound access"}
 	}
 	return check{Name: "forwarding", State: checkOK, Detail: "no other firewall drops VM traffic by default"}
 }

@@ -36,6 +36,11 @@ const (
 // probeCall starts a round of probes. Its argument is the log index at which the caller read the networks.
 var probeCall = nodecall.New[uint64, *service.OverlayReport]("overlay-probe", nodecall.AnyNode, reportBytesMax)
 
+// hostFirewall finds a firewall that drops bridged frames. Probes cross no bridge, so they would pass it.
+type hostFirewall interface {
+	BlockingTable(ctx context.Context) string
+}
+
 // Daemon is the service on one node.
 type Daemon struct {
 	node    daemon.Node
@@ -172,6 +177,9 @@ func (d *Daemon) probe(ctx context.Context, view *fsm.View) *service.OverlayRepo
 			report.Largest[peer.Name] = largest
 		})
 		time.Sleep(peerPause)
+	}
+	if host, ok := d.tunnels.(hostFirewall); ok {
+		report.BlockingTable = host.BlockingTable(ctx)
 	}
 	probes.Wait()
 	return report
