@@ -20,6 +20,15 @@ func splitVLANs(list []string) (out []string) {
 	return out
 }
 
+// guestVLANs also accepts "none" for the list of a network or NIC. A host's bridge does not, because its empty list means all.
+func guestVLANs(list []string) []string {
+	list = splitVLANs(list)
+	if len(list) == 1 && strings.EqualFold(list[0], "none") {
+		return nil
+	}
+	return list
+}
+
 func normalizeHostNetwork(n *api.HostNetwork) {
 	for at := range n.Interfaces {
 		i := &n.Interfaces[at]

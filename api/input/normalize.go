@@ -45,7 +45,7 @@ func Normalize(o api.Object) {
 		lower(&o.Driver, &o.AntiSpoof, &o.Span)
 		each(o.Subnets, canonicalPrefix)
 		each(o.Ranges, trimRange)
-		o.VLANs = splitVLANs(o.VLANs)
+		o.VLANs = guestVLANs(o.VLANs)
 	case *api.HostNetwork:
 		normalizeHostNetwork(o)
 	case *api.Firewall:
@@ -121,7 +121,7 @@ func normalizeVM(vm *api.VM) {
 		n := &vm.NICs[i]
 		lower(&n.AntiSpoof, &n.Model, &n.Link)
 		n.MAC = MAC(n.MAC)
-		n.VLANs = splitVLANs(n.VLANs)
+		n.VLANs = guestVLANs(n.VLANs)
 		each(n.Addresses, canonicalAddress)
 	}
 	if vm.CloudInit != nil {

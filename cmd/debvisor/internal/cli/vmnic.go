@@ -33,7 +33,7 @@ func (f *nicFlags) flags(a *app, cmd *cobra.Command) {
 		"static IPv4 or IPv6 address in the network's subnets; may be repeated (default: assigned automatically and kept)")
 	s.StringSliceVar(&f.nic.Firewalls, "firewall", nil, "firewall to apply to the interface; may be repeated")
 	s.StringVar(&f.nic.AntiSpoof, "anti-spoof", "", "anti-spoofing filter: on or off (default: the network's setting)")
-	s.StringSliceVar(&f.nic.VLANs, "vlans", nil, "VLANs that the guest uses tagged, e.g. 10,20-29; the network must allow them")
+	s.StringSliceVar(&f.nic.VLANs, "vlans", nil, "VLANs that the guest uses tagged, e.g. 10,20-29, or none; the network must allow them")
 	s.IntVar(&f.nic.BootOrder, "boot-order", 0, "position in the boot order for network boot, starting at 1")
 	for flag, values := range map[string][]string{
 		"link": {api.LinkUp, api.LinkDown}, "model": {api.NICVirtio, api.NICE1000, api.NICE1000PCI, api.NICRTL},
