@@ -17,9 +17,11 @@ type previewer interface {
 	Preview(ctx context.Context, network *api.HostNetwork) (*api.HostNetworkPlan, error)
 }
 
-// planNotes adds the diff of each host's files to a plan. It fails if a node would refuse the change.
+// planNotes adds the diff of each host's files to a plan, and warns of traffic that the declared bridges would not carry.
+// It fails if a node would refuse the change.
 func planNotes(caller service.Caller, plan *service.Plan) error {
 	for _, c := range plan.Changes {
+		warnOfBlockedVLANs(caller, plan, c.Kind, c.Key)
 		node, ok := api.HostNetworkNode(c.Key)
 		if c.Kind != api.KindHostRollout || !ok {
 			continue
@@ -29,7 +31,10 @@ func planNotes(caller service.Caller, plan *service.Plan) error {
 		}
 		if len(c.After) == 0 {
 			warn("the host keeps its network configuration")
-		} else if err := previewHostNetwork(caller, plan, fsm.HostNetworks.Get(plan.After, node), warn); err != nil {
+			continue
+		}
+		warnOfLostTraffic(caller, plan, node, warn)
+		if err := previewHostNetwork(caller, plan, fsm.HostNetworks.Get(plan.After, node), warn); err != nil {
 			return api.AsError(err).On(api.KindHostNetwork, node)
 		}
 	}
