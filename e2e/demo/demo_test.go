@@ -27,7 +27,12 @@ func TestDemoBootsAGuestAndCleansUp(t *testing.T) {
 			t.Skipf("requires %s: run make build guest", name)
 		}
 	}
-	bin, dir := filepath.Join(t.TempDir(), "demo"), filepath.Join(t.TempDir(), "files")
+	bin := filepath.Join(t.TempDir(), "demo")
+	dir, err := os.MkdirTemp("/var/tmp", "debvisor-demo-") // dnsmasq could not read below t.TempDir
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	if out, err := exec.Command("go", "build", "-o", bin, ".").CombinedOutput(); err != nil {
 		t.Fatalf("go build: %v\n%s", err, out)
 	}

@@ -65,10 +65,19 @@ func main() {
 }
 
 func tempDir() string {
-	if dir := os.Getenv("TMPDIR"); dir != "" {
+	if dir := os.Getenv("TMPDIR"); dir != "" && openToOthers(dir) {
 		return dir
 	}
 	return "/var/tmp" // disk images do not belong into memory
+}
+
+// openToOthers reports whether dnsmasq, which drops its privileges, could read files below a directory.
+func openToOthers(dir string) bool {
+	info, err := os.Stat(dir)
+	if err != nil || info.Mode().Perm()&0o001 == 0 {
+		return false
+	}
+	return filepath.Dir(dir) == dir || openToOthers(filepath.Dir(dir))
 }
 
 func run(ctx context.Context, dir string, stay bool) (err error) {
@@ -149,6 +158,9 @@ func claim(dir string) error {
 		}
 	}
 	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return err
+	}
+	if err := os.Chmod(dir, 0o755); err != nil { // #nosec G302 -- dnsmasq reads below it
 		return err
 	}
 	return os.WriteFile(filepath.Join(dir, marker), nil, 0o644)
