@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 )
+
 // RulesProblem returns why the node could not apply its guests' firewall, NAT and VLAN rules; nil if it could. The rules change in
 // one transaction, so all guests then keep their earlier ones.
 func RulesProblem(a *Agent) error {

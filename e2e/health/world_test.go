@@ -204,6 +204,9 @@ func (w *world) request(key, method, path, body string) *httptest.ResponseRecord
 	r := httptest.NewRequestWithContext(w.Context(), method, path, strings.NewReader(body))
 	r.Header.Set("Authorization", "Bearer "+httpd.FormatKey(key, rootSecret))
 	r.Header.Set("Content-Type", "application/json")
+	if method == http.MethodDelete {
+		r.Header.Set("If-Match", "*")
+	}
 	answer := httptest.NewRecorder()
 	w.api.ServeHTTP(answer, r)
 	return answer
