@@ -25,6 +25,9 @@ type hclText struct {
 }
 
 func (s *Server) registerHCL() error {
+	if err := s.registerKindSchemas(); err != nil {
+		return err
+	}
 	return handle(s, route{method: http.MethodPost, path: "/v1/hcl/{kind}", right: authz.Right{Verb: authz.Read, Kind: authz.KindSchema, Scope: authz.ScopeSelf},
 		class: classRead, body: map[string]any{}, bytes: ObjectBytesMax, answer: hclText{}, summary: "Render an object as HCL",
 		about: "The object does not have to exist or be complete. Nothing is changed."}, (*exchange).hcl)

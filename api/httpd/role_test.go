@@ -255,7 +255,7 @@ func TestEveryRouteAsksTheRoles(t *testing.T) {
 	s.want(201, "POST", "/v1/api_keys", `{"name":"nobody","role":"nothing"}`).into(t, &made)
 	self := []string{"GET /v1/region-names",
 		"GET /v1/version", "GET /v1/openapi.json", "GET /v1/can-i", "POST /v1/can-i", "GET /v1/why-denied/{id}", "POST /v1/apply",
-		"POST /v1/hcl/{kind}",
+		"POST /v1/hcl/{kind}", "GET /v1/kinds/{kind}",
 		"GET /v1/session", "POST /v1/session", "POST /v1/session/passages", "DELETE /v1/session", "POST /v1/password", "POST /v1/certificate",
 		"GET /v1/cost/findings", "GET /v1/compliance/findings", "GET /v1/owners",
 		"GET /v1/preferences", "PUT /v1/preferences", "GET /v1/notifications", "POST /v1/notifications/read",

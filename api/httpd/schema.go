@@ -1,0 +1,28 @@
+package httpd
+
+import (
+	"net/http"
+	"sync"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/authz"
+	"github.com/debvisor/debvisor/internal/schema"
+)
+
+func (s *Server) registerKindSchemas() error {
+	describeAll := sync.OnceValues(func() (map[string]schema.KindSchema, error) { return schema.Describe(s.Document()) })
+	r := route{method: http.MethodGet, path: "/v1/kinds/{kind}", answer: schema.KindSchema{},
+		right:   authz.Right{Verb: authz.Read, Kind: authz.KindSchema, Scope: authz.ScopeSelf},
+		summary: "Describe the fields of a writable kind", about: "The panel builds its forms from this description."}
+	return handle(s, r, func(x *exchange, in *hclInput) error {
+		kind, _ := api.LookupKind(in.Kind)
+		if !kind.UserEdits {
+			return api.Errorf(api.CodeNotFound, "%q is not a writable kind", bounded(in.Kind)).Do("see /v1/openapi.json")
+		}
+		described, err := describeAll()
+		if err != nil {
+			return err
+		}
+		return x.answer(http.StatusOK, described[kind.Name])
+	})
+}
