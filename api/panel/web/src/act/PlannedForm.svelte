@@ -1,11 +1,12 @@
 <script lang="ts">
-  import type { Snippet } from 'svelte'
+  import { type Snippet, tick } from 'svelte'
   import { type Change, type Problem, problemOf, send } from '$/api/client'
   import { live } from '$/live/store.svelte'
   import Button from '$/parts/Button.svelte'
   import Card from '$/parts/Card.svelte'
   import Page from '$/parts/Page.svelte'
   import ProblemView from '$/parts/ProblemView.svelte'
+  import { ownerOf } from '$/parts/form'
   import t from '$/texts/en/form'
   import parts from '$/texts/en/parts'
   import PlanView from './PlanView.svelte'
@@ -13,41 +14,50 @@
   import type { Plan } from './act.svelte'
 
   interface Props {
-    title: string
-    above: { title: string; href: string }
+    title?: string // omitted: the form is part of another page
+    above?: { title: string; href: string }
+    cancel?: string // target of the Cancel button; default: above
     change: Change // what is typed, as the API takes it
     ready: boolean // it can be planned
+    validate?: () => boolean // runs on submit, and decides instead of ready and the browser's own checks
+    busy?: boolean // the change is being sent
     waits?: string // what is missing
     fields: readonly string[] // of the API, which say beside themselves what is wrong with them
     verb: string
     command?: readonly string[] // that does the same, without "debvisor"
-    done: (index: number) => void // once it is carried out
+    done: (index: number, answer: unknown) => void // once it is carried out
     children: Snippet<[Problem | undefined]> // the fields
     side?: Snippet // below the plan
   }
   // A form that is a page: what would happen stands beside it while one types.
-  let { title, above, change, ready, waits, fields, verb, command, done, children, side }: Props = $props()
+  let { title, above, cancel, change, ready, validate, busy = $bindable(false), waits, fields, verb, command, done, children, side }: Props =
+    $props()
 
   const pause = 250 // ms without a change, after which it is planned
   let plan = $state.raw<Plan | undefined>()
-  let problem = $state.raw<Problem | undefined>()
-  let busy = $state(false)
+  let planProblem = $state.raw<Problem | undefined>()
+  let failure = $state.raw<{ text: string; problem: Problem }>() // of the last submit; shown until the form changes
 
-  const elsewhere = $derived(problem && !fields.some((field) => Object.keys(problem?.fields ?? {}).some((name) => name === field || name.startsWith(`${field}[`))))
+  const text = $derived(JSON.stringify(change))
+  const problem = $derived(failure?.text === text ? failure.problem : planProblem)
+  const back = $derived(cancel ?? above?.href)
+  const named = $derived(Object.keys(problem?.fields ?? {}))
+  const elsewhere = $derived(!named.length || named.some((name) => !ownerOf(name, fields)))
 
   const away = $derived(live.link === 'offline') // it is planned once the node is back
   $effect(() => {
     const wanted = change
     if (busy || away) return
     if (!ready) {
-      ;[plan, problem] = [undefined, undefined]
+      plan = undefined
+      planProblem = undefined
       return
     }
     let current = true
     const timer = setTimeout(() => {
       send<Plan>(wanted, { plan: true }).then(
-        ({ answer }) => current && ([plan, problem] = [answer, undefined]),
-        (cause) => current && ([plan, problem] = [undefined, problemOf(cause)]),
+        ({ answer }) => current && ([plan, planProblem] = [answer, undefined]),
+        (cause) => current && ([plan, planProblem] = [undefined, problemOf(cause)]),
       )
     }, pause)
     return () => {
@@ -58,28 +68,40 @@
 
   let tried = { text: '', key: '' } // what is sent again as it was happens once
 
+  let root = $state<HTMLElement>()
+
+  async function showError(): Promise<void> {
+    await tick()
+    const field = root?.querySelector<HTMLElement>('[aria-invalid="true"]')
+    if (field) field.focus()
+    else root?.querySelector('[role="alert"]')?.scrollIntoView({ block: 'center' })
+  }
+
   async function submit(event: SubmitEvent): Promise<void> {
     event.preventDefault()
-    if (!ready || busy) return
+    if (busy) return
+    if (!(validate?.() ?? ready)) return showError()
     busy = true
-    const text = JSON.stringify(change)
     if (tried.text !== text) tried = { text, key: crypto.randomUUID() }
     try {
-      done((await send(change, { key: tried.key })).index)
+      const { index, answer } = await send(change, { key: tried.key })
+      done(index, answer)
     } catch (cause) {
-      problem = problemOf(cause)
+      failure = { text: tried.text, problem: problemOf(cause) }
+      if (failure.problem.code !== 'unknown') tried = { text: '', key: '' } // the same key would get the same refusal
       busy = false
+      await showError()
     }
   }
 </script>
 
-<Page {title} {above}>
-  <div class="sides">
-    <form data-draft onsubmit={submit}>
+{#snippet sides()}
+  <div class="sides" bind:this={root}>
+    <form data-draft novalidate={!!validate} onsubmit={submit}>
       {@render children(problem)}
       <div class="buttons">
         <Button type="submit" look="primary" {busy} reason={waits}>{verb}</Button>
-        <Button href={above.href}>{parts.cancel}</Button>
+        {#if back}<Button href={back}>{parts.cancel}</Button>{/if}
       </div>
     </form>
 
@@ -90,7 +112,9 @@
       {#if ready}<Card><Same {command} {change} /></Card>{/if}
     </aside>
   </div>
-</Page>
+{/snippet}
+
+{#if title}<Page {title} {above}>{@render sides()}</Page>{:else}{@render sides()}{/if}
 
 <style>
   .sides {

@@ -1,4 +1,5 @@
 import type { Component } from 'svelte'
+import type { Kinds } from '../api/kinds'
 import type { IconName } from '../parts/icons'
 
 /** Section orders pages in the navigation. The first three are always visible; the others are collapsible groups. */
@@ -38,6 +39,8 @@ export interface Area {
   icon: IconName
   href: string // of its first page
   kind?: string // without the right to list it, the area is not in the navigation
+  /** Other kinds that belong here, each with the page that lists it. */
+  lists?: Partial<Record<keyof Kinds, string>>
   unlisted?: boolean // not in the navigation: another page links to it
   pages: PageRoute[]
   commands?: Command[]

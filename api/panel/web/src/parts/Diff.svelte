@@ -6,7 +6,13 @@
 
   let { before, after }: { before: unknown; after: unknown } = $props()
   const fields = $derived(diff(before, after))
-  const textOf = (field: string, value: unknown): string => (typeof value === 'boolean' ? (value ? t.yes : t.no) : valueText(field, value))
+  const sensitive = /^cloud_init\.(user_data|.*\.password_hash)$/
+
+  function textOf(field: string, value: unknown): string {
+    if (sensitive.test(field)) return t.hidden
+    if (typeof value === 'boolean') return value ? t.yes : t.no
+    return valueText(field, value)
+  }
 </script>
 
 <ul>

@@ -1,13 +1,16 @@
 <script lang="ts" generics="T extends object">
   import { type Snippet, untrack } from 'svelte'
-  import { type Act, act } from '$/act/act.svelte'
+  import { type Act, act, acting } from '$/act/act.svelte'
   import { type Problem, problemOf, send } from '$/api/client'
+  import form from '$/texts/en/form'
   import t from '$/texts/en/parts'
   import Button from './Button.svelte'
+  import Conflict from './Conflict.svelte'
   import Dialog from './Dialog.svelte'
   import Inputs from './Inputs.svelte'
   import ProblemView from './ProblemView.svelte'
   import { type Body, type Input, bodyOf, draftOf } from './form'
+  import { isNewer } from './merge'
 
   interface Props {
     title: string
@@ -24,13 +27,22 @@
 
   const id = $props.id()
   // Taken as it is when the form opens: its revision guards what others change meanwhile.
-  const was = untrack(() => from)
+  let was = $state.raw(untrack(() => from))
   let draft = $state(untrack(() => draftOf(inputs, was)))
   let errors = $state.raw<Record<string, string>>({})
   let problem = $state.raw<Problem | undefined>()
   let busy = $state(false)
 
   const placed = $derived(problem && inputs.some(({ field }) => Object.keys(problem!.fields).some((name) => name === field || name.startsWith(`${field}[`))))
+
+  const outdated = $derived(isNewer(from, was))
+
+  function rebase(merged: Body): void {
+    const unreadable = Object.keys(bodyOf(inputs, $state.snapshot(draft), was).errors)
+    draft = { ...draftOf(inputs, merged), ...Object.fromEntries(unreadable.map((field) => [field, draft[field] ?? ''])) }
+    was = from
+    problem = undefined
+  }
 
   async function submit(event: SubmitEvent): Promise<void> {
     event.preventDefault()
@@ -61,13 +73,16 @@
 <Dialog {title} {close} {wide} firm>
   <form id="{id}-form" class:wide onsubmit={submit}>
     {#if about}<p class="soft">{about}</p>{/if}
+    {#if was && from && outdated && !acting.act}
+      <Conflict base={was} mine={bodyOf(inputs, $state.snapshot(draft), was).body} theirs={from} {rebase} />
+    {/if}
     <Inputs {inputs} {groups} bind:draft {errors} {problem} edited={!!was} />
     {@render more?.(problem)}
     {#if problem && !placed}<ProblemView {problem} />{/if}
   </form>
   {#snippet footer()}
     <Button onclick={close}>{t.cancel}</Button>
-    <Button type="submit" form="{id}-form" look="primary" {busy}>{t.form.plan}</Button>
+    <Button type="submit" form="{id}-form" look="primary" {busy} reason={outdated ? form.conflict.waits : undefined}>{t.form.plan}</Button>
   {/snippet}
 </Dialog>
 
@@ -82,7 +97,7 @@
       grid-template-columns: repeat(2, minmax(0, 1fr));
     }
     .wide > p,
-    .wide > :global(:is(h3, fieldset, .check, .all, .problem)) {
+    .wide > :global(:is(h3, fieldset, .check, .all, .problem, .conflict)) {
       grid-column: 1 / -1;
     }
   }

@@ -2,7 +2,7 @@
   import type { Problem } from '$/api/client'
   import t from '$/texts/en/parts'
   import Field from './Field.svelte'
-  import type { Draft, Input } from './form'
+  import { type Draft, type Input, ownerOf } from './form'
 
   interface Props {
     inputs: readonly Input[]
@@ -18,7 +18,7 @@
   const id = $props.id()
 
   function wrong(input: Input): string | undefined {
-    const found = Object.entries(problem?.fields ?? {}).find(([name]) => name === within + input.field || name.startsWith(`${within}${input.field}[`))
+    const found = Object.entries(problem?.fields ?? {}).find(([name]) => ownerOf(name, [within + input.field]))
     return errors[input.field] ?? found?.[1]
   }
 

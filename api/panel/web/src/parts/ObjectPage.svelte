@@ -16,6 +16,7 @@
     name: string
     tenant?: string
     tab: string
+    base?: string // path without the tab; default: hrefOf
     above: { title: string; href: string } // the list that it is of
     object: T | undefined
     list: { loaded: boolean; problem?: Problem } // where it is looked for
@@ -30,7 +31,7 @@
     children: Snippet<[T]> // the first tab, and those of tabs
   }
   // The page of one object. Its past is there when the object is not any more.
-  let { kind, name, tenant, tab, above, object, list, tabs = [], why, history = true, fixed, fill, state, about, actions, children }: Props =
+  let { kind, name, tenant, tab, base, above, object, list, tabs = [], why, history = true, fixed, fill, state, about, actions, children }: Props =
     $props()
 
   const all = $derived([
@@ -45,7 +46,7 @@
 {#snippet more()}{#if object}{@render about?.(object)}{/if}{/snippet}
 {#snippet acts()}{#if object}{@render actions?.(object)}{/if}{/snippet}
 
-<Page title={name} {above} {fill} base={hrefOf(kind, name, tenant)} tabs={all} state={now} about={about && more} actions={acts}>
+<Page title={name} {above} {fill} base={base ?? hrefOf(kind, name, tenant)} tabs={all} state={now} about={about && more} actions={acts}>
   {#if tab === 'history'}<Card><History {kind} {name} {tenant} {fixed} /></Card>
   {:else if !object}<Missing loaded={list.loaded} problem={list.problem} />
   {:else if tab === 'why'}<Card><Why {kind} {name} {tenant} /></Card>

@@ -16,12 +16,12 @@
   import State from './State.svelte'
 
   // A short table; Table is for lists of objects. A column without a head is for what can be done.
-  let { heads, rows, empty }: { heads: string[]; rows: Cell[][]; empty: string } = $props()
+  let { heads, rows, empty, label }: { heads: string[]; rows: Cell[][]; empty: string; label?: string } = $props()
 </script>
 
 {#if rows.length}
   <!-- svelte-ignore a11y_no_noninteractive_tabindex -->
-  <div class="scroll" role="region" aria-label={heads[0]} tabindex="0">
+  <div class="scroll" role="region" aria-label={label ?? heads[0]} tabindex="0">
     <table>
       <thead><tr>{#each heads as head (head)}{#if head}<th scope="col">{head}</th>{:else}<td></td>{/if}{/each}</tr></thead>
       <tbody>

@@ -21,7 +21,7 @@ export interface Input {
 export type Draft = Record<string, string | boolean | string[]>
 export type Body = Record<string, unknown>
 
-const bookkeeping = ['id', 'created', 'created_at', 'modified', 'modified_at']
+export const bookkeeping = ['id', 'created', 'created_at', 'modified', 'modified_at']
 const spans: Record<string, number> = { s: 1, m: 60, h: 3600, d: 86_400, w: 604_800, y: 31_536_000 }
 const nanoseconds = 1e9
 
@@ -46,7 +46,7 @@ export function spanOf(seconds: number): string {
 }
 
 /** parseNumber reads 120000 and 120,000; nothing when it is no number. */
-function parseNumber(text: string): number | undefined {
+export function parseNumber(text: string): number | undefined {
   const n = Number(/^\d{1,3}(,\d{3})+$/.test(text) ? text.replaceAll(',', '') : text)
   return Number.isFinite(n) ? n : undefined
 }
@@ -64,6 +64,12 @@ export function sizeOf(bytes: number): string {
 
 function at(from: unknown, path: string): unknown {
   return path.split('.').reduce<unknown>((value, name) => (value as Body | undefined)?.[name], from)
+}
+
+/** ownerOf returns the longest of some paths that contains the field of an error, e.g. rules[0].ports for rules[0].ports[1]. */
+export function ownerOf(field: string, paths: readonly string[]): string | undefined {
+  const owners = paths.filter((path) => field === path || field.startsWith(`${path}[`) || field.startsWith(`${path}.`))
+  return owners.sort((a, b) => b.length - a.length)[0]
 }
 
 /** words are the names in a list that somebody typed. */
@@ -104,7 +110,7 @@ function textOf(input: Input, value: unknown): Draft[string] {
 }
 
 /** localOf writes a time as a browser's input has it. */
-function localOf(time: Date): string {
+export function localOf(time: Date): string {
   return new Date(time.getTime() - time.getTimezoneOffset() * 60_000).toISOString().slice(0, 16)
 }
 

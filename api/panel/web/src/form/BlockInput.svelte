@@ -1,0 +1,100 @@
+<script lang="ts">
+  import { tick } from 'svelte'
+  import Button from '$/parts/Button.svelte'
+  import t from '$/texts/en/objects'
+  import Fields from './Fields.svelte'
+  import { type Draft, type InputProps, blockOf, newDraft } from './draft'
+  import { capital, helpOf, itemOf, labelOf } from './schema'
+
+  // A nested block, or a list of them.
+  let { field, value, place, set }: InputProps = $props()
+
+  const fields = $derived(field.fields ?? [])
+  const items = $derived(Array.isArray(value) ? (value as Draft[]) : [])
+  const block = $derived(field.list ? undefined : blockOf(field, value))
+  let root: HTMLElement
+  let switchedOff: Draft | undefined
+
+  function toggle(on: boolean): void {
+    if (!on) switchedOff = block
+    set(on ? (switchedOff ?? newDraft(fields)) : undefined)
+  }
+
+  function splice(at: number, count: number, ...added: Draft[]): void {
+    const next = [...items.slice(0, at), ...added, ...items.slice(at + count)]
+    set(next.length ? next : undefined)
+  }
+
+  async function add(): Promise<void> {
+    splice(items.length, 0, newDraft(fields))
+    await tick()
+    root.querySelector<HTMLElement>(':scope > fieldset:last-of-type :is(input, select, textarea)')?.focus()
+  }
+</script>
+
+{#snippet error(path: string)}
+  {#if place.errors[path]}<small class="bad" role="alert">{place.errors[path]}</small>{/if}
+{/snippet}
+
+<fieldset class:required={field.required && field.list} data-field={place.path} bind:this={root}>
+  <legend>
+    {#if field.list || field.required}
+      {labelOf(field)}
+    {:else}
+      <label><input type="checkbox" bind:checked={() => !!block, toggle} />{labelOf(field)}</label>
+    {/if}
+  </legend>
+  {#if helpOf(field)}<small>{helpOf(field)}</small>{/if}
+  {@render error(place.path)}
+  {#if block}<div class="box"><Fields {fields} draft={block} {place} {set} /></div>{/if}
+  {#each items as item, i (i)}
+    {@const name = `${itemOf(field)} ${i + 1}`}
+    {@const path = `${place.path}[${i}]`}
+    <fieldset class="box" aria-label={capital(name)}>
+      <div class="head">
+        <strong>{capital(name)}</strong>
+        {#if i}<Button look="quiet" icon="up" label={t.up(name)} onclick={() => splice(i - 1, 2, item, ...items.slice(i - 1, i))} />{/if}
+        <Button look="quiet" icon="delete" label={t.remove(name)} onclick={() => splice(i, 1)} />
+      </div>
+      {@render error(path)}
+      <Fields {fields} draft={item} place={{ ...place, path }} set={(next) => splice(i, 1, next)} />
+    </fieldset>
+  {/each}
+  {#if field.list}<div><Button icon="plus" onclick={add}>{t.add(itemOf(field))}</Button></div>{/if}
+</fieldset>
+
+<style>
+  fieldset,
+  .box {
+    display: grid;
+    grid-template-columns: minmax(0, 1fr);
+    gap: var(--space-2);
+    min-width: 0;
+    margin: 0;
+    padding: 0;
+    border: 0;
+  }
+  legend {
+    padding: 0 0 var(--space-1);
+    font-weight: 500;
+  }
+  .box {
+    padding: var(--space-3);
+    border: 1px solid var(--line);
+    border-radius: var(--radius);
+    background: var(--page);
+  }
+  label,
+  .head {
+    display: flex;
+    align-items: center;
+    gap: var(--space-2);
+  }
+  .head {
+    margin-block: calc(-1 * var(--space-1));
+  }
+  strong {
+    margin-right: auto;
+    font-weight: 600;
+  }
+</style>

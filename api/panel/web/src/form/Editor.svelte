@@ -1,0 +1,142 @@
+<script lang="ts" module>
+  import type { Snippet } from 'svelte'
+  import type { Problem } from '$/api/client'
+  import type { Body } from '$/parts/form'
+  import type { Kind } from './href'
+  import type { Stored } from './schema'
+
+  /** Fields are named as in JSON, at the top level of the object. */
+  export interface FormProps {
+    kind: Kind
+    object?: Stored // to edit, read once; omitted: create one
+    tenant?: string // omitted: the user picks one
+    preset?: Body // initial values, read once
+    only?: readonly string[] // replaces the schema's common fields
+    omit?: readonly string[] // never shown
+    extra?: Body // values that the page asks for itself
+    waits?: string // why the form cannot be saved yet
+    verb?: string
+    cancel?: string
+    done: (object: Body, index: number) => void
+    children?: Snippet<[Body, Problem | undefined]> // below the common fields
+  }
+</script>
+
+<script lang="ts">
+  import { untrack } from 'svelte'
+  import PlannedForm from '$/act/PlannedForm.svelte'
+  import type { Act } from '$/act/act.svelte'
+  import type { Change } from '$/api/client'
+  import { kinds } from '$/api/kinds'
+  import { follow, keyOf, pathOf } from '$/live/store.svelte'
+  import { createSecret, inputsOf } from '$/pages/secrets/secret'
+  import Conflict from '$/parts/Conflict.svelte'
+  import FormDialog from '$/parts/FormDialog.svelte'
+  import { ownerOf } from '$/parts/form'
+  import { isNewer } from '$/parts/merge'
+  import { session } from '$/session/session.svelte'
+  import form from '$/texts/en/form'
+  import t from '$/texts/en/objects'
+  import secrets from '$/texts/en/secrets'
+  import Fields from './Fields.svelte'
+  import HCLView from './HCLView.svelte'
+  import { candidates } from './candidates.svelte'
+  import { type Draft, type Place, newDraft, resultOf } from './draft'
+  import { type Schema, capital, sensitiveIn } from './schema'
+
+  let { schema, kind, object, tenant, preset, only, omit = [], extra, waits, verb, cancel, done, children: more }: FormProps & { schema: Schema } =
+    $props()
+
+  const all = $derived(schema.fields ?? [])
+  const list = follow(untrack(() => kind))
+  const tenants = candidates(() => (kinds[kind].tenantScope ? 'tenant' : undefined), () => undefined)
+
+  let base = $state.raw(untrack(() => object)) // its revision guards the change
+  let draft = $state.raw(untrack(start))
+  let submitted = $state(false)
+  let busy = $state(false)
+  let secret = $state.raw<{ tenant: string; picked: (name: string) => void }>()
+
+  function start(): Draft {
+    if (object) return { ...object, ...preset }
+    return newDraft(all, { name: schema.singleton, tenant: kinds[kind].tenantScope ? (tenant ?? session.tenant) : undefined, ...preset })
+  }
+
+  const fields = $derived.by(() => {
+    const hidden = [...omit, ...Object.keys(extra ?? {})]
+    if (base || schema.singleton) hidden.push('name')
+    if (base || tenant || Math.max(tenants().length, session.tenants.length) < 2) hidden.push('tenant')
+    const shown = all.filter((field) => !hidden.includes(field.name))
+    if (!only) return shown
+    const first = only.flatMap((name) => shown.filter((field) => field.name === name))
+    const ordered = [...new Set([...first, ...shown])]
+    const groups = first.flatMap((field) => field.one_of ?? [])
+    return ordered.map((field) => ({ ...field, common: first.includes(field) || groups.includes(field.one_of ?? '') }))
+  })
+
+  const values = $derived<Draft>({ ...draft, ...extra })
+  const { body, errors, missing, paths } = $derived(resultOf(fields, values))
+  const readable = $derived(!Object.keys(errors).length)
+
+  const current = $derived<Stored | undefined>(base && list.get(keyOf(kind, base)))
+  const outdated = $derived(!busy && isNewer(current, base))
+  const gone = $derived(base && list.loaded && !list.problem && !current)
+  const blocked = $derived(gone ? t.gone : outdated ? form.conflict.waits : waits)
+  const ready = $derived(readable && !blocked && (!!base || submitted || !missing.length))
+
+  const change = $derived.by((): Change => {
+    const shared = { body, query: body.tenant ? { tenant: String(body.tenant) } : undefined, hidden: sensitiveIn(all) }
+    if (!base) return { ...shared, method: 'POST', path: pathOf(kind) }
+    return { ...shared, method: 'PUT', path: `${pathOf(kind)}/${base.name}`, ifMatch: `"${base.modified}"` }
+  })
+
+  // An empty required field does not stop the request: the server decides what is valid.
+  function validate(): boolean {
+    submitted = true
+    return readable && !blocked
+  }
+
+  function placeOf(problem: Problem | undefined): Place {
+    const placed = { ...errors }
+    for (const path of problem && submitted ? missing : []) placed[path] = t.required
+    for (const [name, message] of Object.entries(problem?.fields ?? {})) {
+      const path = ownerOf(name, paths)
+      if (path) placed[path] ??= missing.includes(path) ? t.required : capital(message)
+    }
+    return { kind, path: '', tenant: undefined, editing: !!base, errors: placed, newSecret: (tenant, picked) => (secret = { tenant, picked }) }
+  }
+
+  function rebase(merged: Body): void {
+    draft = merged
+    base = current
+  }
+
+  function storeSecret(entered: Body): Act {
+    const picked = secret?.picked
+    return { ...createSecret(entered), then: () => picked?.(String(entered.name)) }
+  }
+</script>
+
+<PlannedForm
+  {change}
+  {ready}
+  {validate}
+  {cancel}
+  bind:busy
+  waits={blocked}
+  fields={paths}
+  verb={verb ?? (base || schema.singleton ? form.save : form.create)}
+  done={(index, answer) => done(answer as Body, index)}
+>
+  {#snippet children(problem)}
+    {#if base && current && outdated}<Conflict {base} mine={body} theirs={current} {rebase} />{/if}
+    <Fields {fields} draft={values} place={placeOf(problem)} set={(next) => (draft = next)} summary={only ? undefined : schema.summary}>
+      {@render more?.(body, problem)}
+    </Fields>
+  {/snippet}
+  {#snippet side()}<HCLView {schema} object={readable ? body : undefined} />{/snippet}
+</PlannedForm>
+
+{#if secret}
+  <FormDialog title={secrets.create} inputs={inputsOf([secret.tenant], secret.tenant)} make={storeSecret} close={() => (secret = undefined)} />
+{/if}

@@ -1,0 +1,56 @@
+<script lang="ts">
+  import { untrack } from 'svelte'
+  import { toast } from '$/act/act.svelte'
+  import { undo } from '$/act/undo'
+  import SchemaForm from '$/form/SchemaForm.svelte'
+  import { type Kind, singletonOf } from '$/form/href'
+  import { type Stored, capital, pluralOf } from '$/form/schema'
+  import { follow, keyOf } from '$/live/store.svelte'
+  import Missing from '$/parts/Missing.svelte'
+  import Page from '$/parts/Page.svelte'
+  import { wordsOf } from '$/parts/fields'
+  import type { Body } from '$/parts/form'
+  import { isObject } from '$/parts/merge'
+  import { route } from '$/route.svelte'
+  import form from '$/texts/en/form'
+  import t from '$/texts/en/objects'
+  import { hrefOf, listOf } from '../registry'
+
+  // Edits the named object, or creates one.
+  let { kind, tenant, name: inPath }: { kind: Kind; tenant?: string; name?: string } = $props()
+
+  const list = follow(untrack(() => kind))
+  const singleton = $derived(singletonOf(kind))
+  const name = $derived(singleton ?? inPath)
+  const title = $derived(name ? t.editTitle(singleton ? wordsOf(kind) : name) : t.create(wordsOf(kind)))
+  const above = $derived({ title: capital(pluralOf(kind)), href: listOf(kind) })
+
+  let object = $state.raw<Stored>() // stays if someone deletes it, so that the form keeps the user's input
+  $effect.pre(() => {
+    if (name) object ??= list.get(keyOf(kind, { name, tenant }))
+  })
+
+  function preset(): Body | undefined {
+    try {
+      const values: unknown = JSON.parse(route.query.get('preset') ?? '')
+      return !name && isObject(values) ? values : undefined
+    } catch {
+      return undefined
+    }
+  }
+
+  function done(saved: Body, index: number): void {
+    const { name, tenant, modified } = saved as Body & Stored
+    const changed = object && modified === index
+    toast(object ? form.saved(name) : form.created(name), changed ? { undo: () => undo([{ kind, name, tenant, index }]) } : {})
+    route.go(hrefOf(kind, name, tenant) ?? above.href)
+  }
+</script>
+
+<Page {title} {above}>
+  {#if !name || object || (singleton && list.loaded && !list.problem)}
+    <SchemaForm {kind} {object} preset={preset()} cancel={name ? hrefOf(kind, name, tenant) : above.href} {done} />
+  {:else}
+    <Missing loaded={list.loaded} problem={list.problem} />
+  {/if}
+</Page>
