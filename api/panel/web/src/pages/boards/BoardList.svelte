@@ -1,13 +1,12 @@
 <script lang="ts">
+  import CreateButton from '$/form/CreateButton.svelte'
   import { follow } from '$/live/store.svelte'
-  import Button from '$/parts/Button.svelte'
   import Page from '$/parts/Page.svelte'
   import ProblemView from '$/parts/ProblemView.svelte'
   import State from '$/parts/State.svelte'
   import Table from '$/parts/Table.svelte'
   import Time from '$/parts/Time.svelte'
   import type { Column } from '$/parts/table'
-  import { refusal } from '$/session/can.svelte'
   import t from '$/texts/en/boards'
   import { answerOf } from './board'
 
@@ -33,9 +32,9 @@
 
 <Page title={t.title} fill>
   {#snippet about()}{t.about}{/snippet}
-  {#snippet actions()}<Button icon="plus" look="primary" href="/boards/new" reason={refusal('create', 'board')}>{t.create}</Button>{/snippet}
+  {#snippet actions()}<CreateButton kind="board" />{/snippet}
   {#if boards.problem}<ProblemView problem={boards.problem} retry={() => boards.read()} />{/if}
   <Table name="boards" label={t.title} {rows} {columns} loaded={boards.loaded} keyOf={({ board }) => board.name} href={({ board }) => `/boards/${board.name}`}>
-    {#snippet empty()}<p>{t.none}</p>{/snippet}
+    {#snippet empty()}<p>{t.none}</p><CreateButton kind="board" look="plain" />{/snippet}
   </Table>
 </Page>

@@ -1,4 +1,5 @@
 <script lang="ts">
+  import EditButton from '$/form/EditButton.svelte'
   import { follow } from '$/live/store.svelte'
   import Ref from '$/pages/Ref.svelte'
   import ConfirmOff from '$/pages/nodes/ConfirmOff.svelte'
@@ -44,7 +45,7 @@
     <Button icon="restart" reason={may('status')} onclick={() => power(name, 'status')}>{t.power.status.verb}</Button>
     <Button icon="power" reason={may(other)} onclick={() => power(name, other)}>{t.power[other].verb}</Button>
     {#if node && node.lease !== 'live'}<Button icon="warn" look="danger" reason={may('off')} onclick={() => (asking = true)}>{nodeTexts.off.start}</Button>{/if}
-    <Button icon="edit" href="/boards/{name}/edit" reason={refusal('update', 'board', '', name)}>{t.edit}</Button>
+    <EditButton kind="board" object={board} />
     <Menu label={nodeTexts.more} icon="more" look="plain" end>
       {#snippet children(shut)}
         {@render item('restart', t.power.reset.verb, may('reset'), shut, () => power(name, 'reset'))}

@@ -13,10 +13,8 @@ export default {
   kind: 'board',
   pages: [
     { path: '/boards', load: () => import('./BoardList.svelte') },
-    { path: '/boards/new', load: () => import('./BoardForm.svelte') },
-    { path: '/boards/:name/edit', load: () => import('./BoardForm.svelte') },
     { path: '/boards/:name/:tab?', load: () => import('./BoardPage.svelte') },
   ],
-  commands: [{ title: t.create, icon: 'plus', run: () => route.go('/boards/new') }],
+  commands: [{ title: t.create, icon: 'plus', run: () => route.go('/new/board') }],
   objects: [{ kind: 'board', href: (name) => `/boards/${name}`, apart: true }],
 } satisfies Area

@@ -5,13 +5,7 @@ vi.hoisted(() => {
   vi.stubGlobal('addEventListener', () => {})
   vi.stubGlobal('document', { addEventListener: () => {} })
 })
-const { answerOf, credentialOf, written } = await import('./board')
-
-it('takes the secret of a board to the form and back', () => {
-  for (const board of [{ secret: 'boards.ops', secret_tenant: 'infra' }, { secret: 'ops' }]) {
-    expect(JSON.parse(JSON.stringify(written({ user: 'ops', secret: credentialOf(board) })))).toEqual({ user: 'ops', ...board })
-  }
-})
+const { answerOf } = await import('./board')
 
 it('tells a board that does not answer from one that has not been asked', () => {
   const at = '2026-01-02T03:04:05Z'

@@ -18,12 +18,6 @@ export function credentialOf({ secret, secret_tenant }: Pick<Board, 'secret' | '
   return `${secret_tenant || 'default'}/${secret}`
 }
 
-/** written is a board of the form, where one choice names the secret and its tenant, as the API takes it. */
-export function written(board: Record<string, unknown>): Record<string, unknown> {
-  const [tenant, secret] = String(board.secret ?? '').split('/')
-  return { ...board, secret, secret_tenant: tenant === 'default' ? undefined : tenant }
-}
-
 export type Switch = keyof typeof t.power
 
 /** rights are what one needs for a node to have its board do that. */

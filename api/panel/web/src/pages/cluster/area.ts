@@ -11,6 +11,7 @@ export default {
   icon: 'cluster',
   href: '/cluster',
   kind: 'cluster',
+  lists: { config: '/cluster/settings', monitoring_config: '/cluster/settings' },
   pages: [{ path: '/cluster/:tab?', load: () => import('./ClusterPage.svelte') }],
   commands: [
     { title: t.join, icon: 'plus', run: () => route.go('/cluster/join') },

@@ -1,6 +1,6 @@
 <script lang="ts">
+  import CreateButton from '$/form/CreateButton.svelte'
   import { follow } from '$/live/store.svelte'
-  import Button from '$/parts/Button.svelte'
   import Card from '$/parts/Card.svelte'
   import Page from '$/parts/Page.svelte'
   import Rows from '$/parts/Rows.svelte'
@@ -27,7 +27,7 @@
 
 <Page title={t.title} base="/compliance" tabs={[{ id: '', title: t.rules }, ...standards.map(([id, title]) => ({ id, title }))]}>
   {#snippet actions()}
-    <Button look="primary" icon="plus" href="/compliance/new" reason={refusal('create', 'compliance_rule')}>{t.create}</Button>
+    <CreateButton kind="compliance_rule" />
   {/snippet}
   {#if standard}
     <Report {standard} />

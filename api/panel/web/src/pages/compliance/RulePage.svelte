@@ -1,5 +1,6 @@
 <script lang="ts">
   import { act } from '$/act/act.svelte'
+  import EditButton from '$/form/EditButton.svelte'
   import { follow } from '$/live/store.svelte'
   import Button from '$/parts/Button.svelte'
   import Card from '$/parts/Card.svelte'
@@ -32,7 +33,7 @@
 <ObjectPage {kind} {name} {tab} above={{ title: t.title, href: '/compliance' }} object={rules.get(name)} list={rules}>
   {#snippet about(rule)}{rule.description ?? ''}{/snippet}
   {#snippet actions(rule)}
-    <Button icon="edit" href="/compliance/rules/{name}/edit" reason={refusal('update', kind, '', name)}>{t.edit}</Button>
+    <EditButton kind="compliance_rule" object={rule} />
     <Button icon="delete" reason={refusal('delete', kind, '', name)} onclick={() => remove(rule.modified)}>{t.delete}</Button>
   {/snippet}
   {#snippet children(rule)}

@@ -10,12 +10,10 @@ export default {
   href: '/compliance',
   kind: 'compliance_rule',
   pages: [
-    { path: '/compliance/new', load: () => import('./RuleForm.svelte') },
-    { path: '/compliance/rules/:name/edit', load: () => import('./RuleForm.svelte') },
     { path: '/compliance/rules/:name/:tab?', load: () => import('./RulePage.svelte') },
     { path: '/compliance/:standard?', load: () => import('./CompliancePage.svelte') },
   ],
-  commands: [{ title: areas.compliance.create, icon: 'plus', run: () => route.go('/compliance/new') }],
+  commands: [{ title: areas.compliance.create, icon: 'plus', run: () => route.go('/new/compliance_rule') }],
   objects: [
     { kind: 'compliance_rule', href: (name) => `/compliance/rules/${name}`, apart: true },
     { kind: 'compliance_report', href: (name) => `/compliance/${name.split('-')[0]}?saved=${name}`, apart: true },

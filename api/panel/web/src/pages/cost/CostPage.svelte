@@ -1,12 +1,15 @@
 <script lang="ts">
   import type { Objects } from '$/api/client'
   import { inRegion } from '$/api/region'
+  import KindTable from '$/form/KindTable.svelte'
+  import { listHref } from '$/form/href'
   import { money } from '$/format'
   import { polled } from '$/live/polled.svelte'
   import Card from '$/parts/Card.svelte'
   import Page from '$/parts/Page.svelte'
   import ProblemView from '$/parts/ProblemView.svelte'
   import Rows from '$/parts/Rows.svelte'
+  import { can } from '$/session/can.svelte'
   import { settings } from '$/settings.svelte'
   import t from '$/texts/en/cost'
   import Budgets from './Budgets.svelte'
@@ -64,6 +67,10 @@
         empty=""
       />
     </Card>
+    {#each ['price_book', 'node_cost'] as const as kind (kind)}
+      {#if can('list', kind).allowed}<KindTable {kind} />{/if}
+    {/each}
+    {#if can('list', 'cost_config').allowed}<p><a href={listHref('cost_config')}>{t.energySettings}</a></p>{/if}
   {:else}<Report query="{scope}&month={month}" />{/if}
 </Page>
 

@@ -1,5 +1,6 @@
 <script lang="ts">
   import type { Objects } from '$/api/client'
+  import CreateButton from '$/form/CreateButton.svelte'
   import { duration, money } from '$/format'
   import { polled } from '$/live/polled.svelte'
   import Card from '$/parts/Card.svelte'
@@ -33,7 +34,10 @@
 </script>
 
 {#if report.problem}<ProblemView problem={report.problem} />{/if}
-{#if report.now?.metering === false}<p>{t.notMetering}</p>{/if}
+{#if report.now?.metering === false}
+  <p>{t.notMetering}</p>
+  <p><CreateButton kind="price_book" look="plain" /></p>
+{/if}
 {#each (report.now?.totals ?? []).flatMap((total) => total.currency ?? []) as currency (currency)}
   {@const { times, values } = chartOf(currency)}
   <Card><Chart title={t.chart} {times} series={[{ label: currency, values }]} format={(value) => money(value)} top={0.05} /></Card>

@@ -8,5 +8,6 @@ export default {
   icon: 'cost',
   href: '/cost',
   kind: 'budget',
+  lists: { budget: '/cost/budgets', price_book: '/cost/prices', node_cost: '/cost/prices', cost_config: '/cost/prices' },
   pages: [{ path: '/cost/:tab?', load: () => import('./CostPage.svelte') }],
 } satisfies Area

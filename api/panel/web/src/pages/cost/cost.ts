@@ -1,8 +1,6 @@
-import type { Act } from '../../act/act.svelte'
 import type { Objects } from '../../api/client'
 import { money } from '../../format'
 import type { Cell } from '../../parts/Rows.svelte'
-import type { Body } from '../../parts/form'
 import t from '../../texts/en/cost'
 
 export const cells = (...texts: (string | number | undefined)[]): Cell[] => texts.map((text) => ({ text }))
@@ -26,28 +24,6 @@ export function lineName(by: string, key: string): string {
 export function rateText(rate?: Objects['PriceRate']): string {
   const { from: _, pools, ...prices } = rate ?? {}
   return [...Object.entries(prices), ...Object.entries(pools ?? {})].map((pair) => pair.join(' ')).join(', ')
-}
-
-export function createBudget(body: Body): Act {
-  const [name, tenant] = [String(body.name), String(body.tenant)]
-  return {
-    title: t.newBudget,
-    verb: t.newBudget,
-    done: t.created(name),
-    steps: [{ name, change: { method: 'POST', path: '/v1/budgets', query: { tenant }, body } }],
-    command: () => ['budget', 'create', name, '--tenant', tenant, '--month', String(body.month), '--then', String(body.then)],
-  }
-}
-
-export function deleteBudget({ name, tenant = '', modified }: Objects['Budget']): Act {
-  return {
-    title: `${t.delete} ${name}`,
-    verb: t.delete,
-    done: t.deleted(name),
-    danger: true,
-    steps: [{ name, change: { method: 'DELETE', path: `/v1/budgets/${name}`, query: { tenant }, ifMatch: `"${modified}"` } }],
-    command: () => ['budget', 'delete', name, '--tenant', tenant],
-  }
 }
 
 export const priced = (amount: string | undefined, currency?: string): string => (currency && amount ? money(amount, currency) : t.noPrice)

@@ -1,5 +1,6 @@
 <script lang="ts">
   import { act } from '$/act/act.svelte'
+  import CreateButton from '$/form/CreateButton.svelte'
   import { follow } from '$/live/store.svelte'
   import Button from '$/parts/Button.svelte'
   import Card from '$/parts/Card.svelte'
@@ -34,7 +35,7 @@
   {#snippet about()}{t.about}{/snippet}
   {#snippet actions()}
     <Button icon="restart" reason={refusal('update', 'node')} onclick={scan}>{t.scan}</Button>
-    <Button look="primary" icon="plus" href="/devices/new" reason={refusal('create', 'device_pool')}>{t.create}</Button>
+    <CreateButton kind="device_pool" />
   {/snippet}
   <Card title={t.pools}><Rows heads={t.poolHeads} {rows} empty={t.noPools} /></Card>
   <Card title={t.title}><DeviceRows /></Card>

@@ -1,5 +1,6 @@
 <script lang="ts">
   import { act } from '$/act/act.svelte'
+  import EditButton from '$/form/EditButton.svelte'
   import { follow } from '$/live/store.svelte'
   import Button from '$/parts/Button.svelte'
   import Card from '$/parts/Card.svelte'
@@ -31,7 +32,7 @@
 <ObjectPage {kind} {name} {tab} above={{ title: t.title, href: '/devices' }} object={pools.get(name)} list={pools}>
   {#snippet about(pool)}{pool.description ?? ''}{/snippet}
   {#snippet actions(pool)}
-    <Button icon="edit" href="/devices/pools/{name}/edit" reason={refusal('update', kind, '', name)}>{t.edit}</Button>
+    <EditButton kind="device_pool" object={pool} />
     <Button icon="delete" reason={refusal('delete', kind, '', name)} onclick={() => remove(pool.modified)}>{t.delete}</Button>
   {/snippet}
   {#snippet children(pool)}

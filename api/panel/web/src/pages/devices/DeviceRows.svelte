@@ -1,5 +1,6 @@
 <script lang="ts">
   import type { Objects } from '$/api/client'
+  import { createHref } from '$/form/href'
   import { follow } from '$/live/store.svelte'
   import Rows, { type Cell } from '$/parts/Rows.svelte'
   import { route } from '$/route.svelte'
@@ -32,7 +33,7 @@
   function rowOf(node: string, device: Device): Cell[] {
     const names = pools.items.filter((pool) => matches(pool, node, device)).map(({ name }) => name)
     const address = `${node}/${device.address}`
-    const run = () => route.go(`/devices/new?${new URLSearchParams({ model: device.model, address })}`)
+    const run = () => route.go(createHref('device_pool', { models: [device.model], addresses: [address] }))
     return [
       ...[device.address, node, device.model, device.name, device.iommu_group, names.join(', ')].map((text) => ({ text })),
       stateOf(node, device),

@@ -11,11 +11,9 @@ export default {
   kind: 'device_pool',
   pages: [
     { path: '/devices', load: () => import('./DeviceList.svelte') },
-    { path: '/devices/new', load: () => import('./DevicePoolForm.svelte') },
-    { path: '/devices/pools/:name/edit', load: () => import('./DevicePoolForm.svelte') },
     { path: '/devices/pools/:name/:tab?', load: () => import('./DevicePoolPage.svelte') },
   ],
-  commands: [{ title: areas.devices.create, icon: 'plus', run: () => route.go('/devices/new') }],
+  commands: [{ title: areas.devices.create, icon: 'plus', run: () => route.go('/new/device_pool') }],
   objects: [
     { kind: 'device_pool', href: (name) => `/devices/pools/${name}`, apart: true },
     { kind: 'device_inventory', href: () => '/devices', apart: true },

@@ -1,5 +1,6 @@
 <script lang="ts">
   import type { Objects } from '$/api/client'
+  import EditButton from '$/form/EditButton.svelte'
   import { follow } from '$/live/store.svelte'
   import Button from '$/parts/Button.svelte'
   import Card from '$/parts/Card.svelte'
@@ -31,6 +32,7 @@
     <Button icon="power" reason={refusal('update', 'flag', tenant, name)} onclick={() => toggle(flag)}>
       {flag.enabled ? t.disable : t.enable}
     </Button>
+    <EditButton kind="flag" object={flag} />
     <Button icon="delete" reason={refusal('delete', 'flag', tenant, name)} onclick={() => remove(flag)}>{t.delete}</Button>
   {/snippet}
   {#snippet children(flag)}

@@ -1,4 +1,5 @@
 <script lang="ts">
+  import CreateButton from '$/form/CreateButton.svelte'
   import { follow } from '$/live/store.svelte'
   import { verdicts } from '$/live/conditions.svelte'
   import Meter from '$/parts/Meter.svelte'
@@ -30,9 +31,10 @@
 {#snippet progress(row: Row)}<Meter {...progressOf(row.rollout, row.nodes)} bare />{/snippet}
 
 <Page title={t.title} fill>
+  {#snippet actions()}<CreateButton kind="host_config" />{/snippet}
   {#snippet about()}{t.about}{/snippet}
   {#if configs.problem}<ProblemView problem={configs.problem} retry={() => configs.read()} />{/if}
   <Table name="host-configs" label={t.title} {rows} {columns} loaded={configs.loaded} keyOf={(row) => row.name} href={(row) => `/host-configs/${row.name}`}>
-    {#snippet empty()}<p>{t.none}</p>{/snippet}
+    {#snippet empty()}<p>{t.none}</p><CreateButton kind="host_config" look="plain" />{/snippet}
   </Table>
 </Page>

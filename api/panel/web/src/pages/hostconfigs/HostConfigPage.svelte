@@ -1,5 +1,6 @@
 <script lang="ts">
   import { api, data, problemOf } from '$/api/client'
+  import ObjectButtons from '$/form/ObjectButtons.svelte'
   import { follow } from '$/live/store.svelte'
   import { reasonsOf, verdicts } from '$/live/conditions.svelte'
   import Ref from '$/pages/Ref.svelte'
@@ -38,11 +39,12 @@
 
 <ObjectPage kind="host_config" {name} {tab} above={{ title: t.title, href: '/host-configs' }} object={configs.get(name)} list={configs} state={status} why>
   {#snippet about(config)}{config.description ?? ''}{/snippet}
-  {#snippet actions()}
+  {#snippet actions(object)}
     <Button icon="play" {reason} onclick={() => steer(name, 'promote')}>{t.verbs.promote}</Button>
     {#if !rollout?.paused}<Button icon="stop" {reason} onclick={() => steer(name, 'pause')}>{t.verbs.pause}</Button>{/if}
     <Button icon="history" {reason} onclick={() => steer(name, 'rollback')}>{t.verbs.rollback}</Button>
     <Button icon="search" {reason} onclick={() => steer(name, 'scan')}>{t.verbs.scan}</Button>
+    <ObjectButtons kind="host_config" {object} />
   {/snippet}
   <Card title={t.rollout}>
     <Meter {...progressOf(rollout, nodes)} />

@@ -5,13 +5,16 @@
   import { follow } from '$/live/store.svelte'
   import Button from '$/parts/Button.svelte'
   import Card from '$/parts/Card.svelte'
+  import Conflict from '$/parts/Conflict.svelte'
   import Inputs from '$/parts/Inputs.svelte'
   import ProblemView from '$/parts/ProblemView.svelte'
   import { type Draft, type Input, bodyOf, draftOf } from '$/parts/form'
+  import { isNewer } from '$/parts/merge'
   import { route } from '$/route.svelte'
+  import form from '$/texts/en/form'
   import t from '$/texts/en/hostnetworks'
   import { drain } from '../nodes/node'
-  import { input, ipInputs, linkInputs, lowerOf } from './interface'
+  import { ifupdownInput, input, ipInputs, linkInputs, lowerOf } from './interface'
 
   let { name }: { name: string } = $props()
 
@@ -23,23 +26,30 @@
 
   // The declaration is taken as it is when the form opens: its revision guards the change.
   let before = $state.raw<Objects['HostNetwork']>()
+  let busy = $state(false)
+  const current = $derived(networks.get(name))
+  const outdated = $derived(!busy && isNewer(current, before ?? { modified: 0 }))
   let settings = $state<Draft>()
   let drafts = $state<Draft[]>([])
   $effect.pre(() => {
     if (settings || !networks.loaded || !host.now) return
-    before = networks.get(name)
-    settings = draftOf(general, before)
-    drafts = (before?.interfaces ?? host.now.managed ?? []).map(draftFor)
+    load(current ?? { name, interfaces: host.now.managed })
   })
 
-  function draftFor(one: Objects['HostInterface']): Draft {
-    const type = one.type ?? ''
-    const { vlan_aware, vlans, bond_options, ifupdown_options } = one
-    const kept = JSON.stringify({ vlan_aware, vlans, bond_options, ifupdown_options })
-    return { ...draftOf([...linkInputs(type, []), ...ipInputs], one), name: one.name, type, kept }
+  function load(network: Objects['HostNetwork']): void {
+    before = current
+    settings = draftOf(general, network)
+    drafts = (network.interfaces ?? []).map((one) => draftFor(one, one))
   }
 
-  /** baseOf returns the settings of an interface that have no input. */
+  const allInputs = (type: string): Input[] => [...linkInputs(type, []), ...ipInputs, ifupdownInput]
+
+  function draftFor(one: Objects['HostInterface'], declared: object = {}): Draft {
+    const type = one.type ?? ''
+    return { ...draftOf(allInputs(type), one), name: one.name, type, kept: JSON.stringify(declared) }
+  }
+
+  /** baseOf returns the interface as it was declared, so that untouched settings stay exact. */
   const baseOf = (draft: Draft): object => ({ ...(JSON.parse(String(draft.kept)) as object), name: draft.name, type: draft.type || undefined })
 
   const names = $derived([...new Set(drafts.map((draft) => String(draft.name)))])
@@ -50,7 +60,8 @@
   function inputsOf(draft: Draft): Input[] {
     const isPort = drafts.some((other) => portsOf(other).includes(String(draft.name)))
     const choices = [...new Set([...names, ...portsOf(draft)])].filter((one) => one !== draft.name)
-    return [...linkInputs(String(draft.type), choices), ...(isPort && !hasIP(draft) ? [] : ipInputs)]
+    const extra = draft.ifupdown_options || host.now?.backend.startsWith('ifupdown') ? [ifupdownInput] : []
+    return [...linkInputs(String(draft.type), choices), ...(isPort && !hasIP(draft) ? [] : ipInputs), ...extra]
   }
 
   /** manage declares an existing interface as it is, with those that it is connected to. */
@@ -71,7 +82,7 @@
     for (const { field } of ipInputs) [a[field], b[field]] = [b[field] ?? '', a[field] ?? '']
   }
 
-  const made = $derived(drafts.map((draft) => bodyOf(inputsOf(draft), draft, baseOf(draft))))
+  const made = $derived(drafts.map((draft) => bodyOf(allInputs(String(draft.type)), draft, baseOf(draft))))
   const whole = $derived(bodyOf(general, settings ?? {}, before ?? { name }))
   const body = $derived({ ...whole.body, interfaces: made.map((one) => one.body) })
   const change = $derived<Change>(
@@ -79,12 +90,26 @@
       ? { method: 'PUT', path: `/v1/host_networks/${name}`, body, ifMatch: `"${before.modified}"` }
       : { method: 'POST', path: '/v1/host_networks', body },
   )
-  const waits = $derived(drafts.length ? [whole, ...made].flatMap((one) => Object.values(one.errors))[0] : t.first)
+  const invalid = $derived(drafts.length ? [whole, ...made].flatMap((one) => Object.values(one.errors))[0] : t.first)
+  const waits = $derived(outdated ? form.conflict.waits : invalid)
 </script>
 
-<PlannedForm title={t.editTitle(name)} {above} {change} ready={!waits} {waits} fields={[]} verb={t.apply} done={() => route.go(above.href)}>
+<PlannedForm
+  title={t.editTitle(name)}
+  {above}
+  {change}
+  ready={!waits}
+  {waits}
+  bind:busy
+  fields={[]}
+  verb={t.apply}
+  done={() => route.go(above.href)}
+>
   {#snippet children(problem)}
     {#if host.problem}<ProblemView problem={host.problem} />{/if}
+    {#if settings && current && outdated}
+      <Conflict base={before ?? { name }} mine={$state.snapshot(body)} theirs={current} rebase={(merged) => load({ ...merged, name })} />
+    {/if}
     {#each drafts as draft, i (draft)}
       {@const port = drafts.find((other) => portsOf(draft).includes(String(other.name)) && hasIP(other))}
       <Card title={String(draft.name)}>

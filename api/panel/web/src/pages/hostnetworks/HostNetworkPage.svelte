@@ -1,6 +1,7 @@
 <script lang="ts">
   import { act } from '$/act/act.svelte'
   import type { Objects } from '$/api/client'
+  import DeleteButton from '$/form/DeleteButton.svelte'
   import { polled } from '$/live/polled.svelte'
   import { follow } from '$/live/store.svelte'
   import { reasonsOf, verdicts } from '$/live/conditions.svelte'
@@ -19,6 +20,8 @@
 
   const above = { title: t.title, href: '/host-networks' }
   const nodes = follow('node')
+  const networks = follow('host_network')
+  const declared = $derived(networks.get(name))
   const states = follow('host_state')
   const conditionsOf = verdicts('host_network', () => states.items)
   const last = $derived(states.get(stateKey(name)))
@@ -54,6 +57,7 @@
       <Button icon="play" {reason} onclick={() => steer('retry')}>{t.verbs.retry}</Button>
     {/if}
     <Button icon="edit" {reason} href="/host-networks/{name}/edit">{t.edit}</Button>
+    {#if declared}<DeleteButton kind="host_network" object={declared} />{/if}
   {/snippet}
   {#if host.problem}
     <ProblemView problem={host.problem} />

@@ -28,6 +28,10 @@ export function input(field: keyof typeof t.labels, type?: Input['type'], more: 
 
 const among = (values: string[]): Partial<Input> => ({ options: values.map((value) => ({ value })) })
 
+const lines = { format: (all: string[]) => all.join('\n'), parse: (text: string) => text.trim().split(/\s*\n\s*/) }
+
+export const ifupdownInput = input('ifupdown_options', 'long', { codec: lines })
+
 export const ipInputs = [
   input('addresses', 'list', { hint: t.hints.addresses }),
   input('gateway4'),
@@ -46,9 +50,11 @@ export function linkInputs(type: string, others: string[]): Input[] {
   const ports = input('ports', 'some', among(others))
   const modes = among(['active-backup', '802.3ad', 'balance-rr', 'balance-xor', 'broadcast', 'balance-tlb', 'balance-alb'])
   const policies = among(['layer2', 'layer2+3', 'layer3+4', 'encap2+3', 'encap3+4'])
+  const vlans = input('vlans', 'list', { hint: t.hints.vlans })
+  const options = input('bond_options', 'labels', { hint: t.hints.bondOptions })
   const own: Record<string, Input[]> = {
-    bridge: [name, ports, input('stp', 'check'), input('mac')],
-    bond: [name, ports, input('bond_mode', 'choice', modes), input('hash_policy', 'choice', policies), input('mac')],
+    bridge: [name, ports, input('stp', 'check'), input('vlan_aware', 'check'), vlans, input('mac')],
+    bond: [name, ports, input('bond_mode', 'choice', modes), input('hash_policy', 'choice', policies), options, input('mac')],
     vlan: [name, input('parent', 'choice', among(others)), input('vlan', 'number')],
     wifi: [input('ssid', 'text', { codec: { format: String, parse: String } }), input('passphrase_secret')],
   }

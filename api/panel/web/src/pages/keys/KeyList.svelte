@@ -50,7 +50,10 @@
     <p class="soon">{t.ending(soon.length)} {t.endingHint} <a href="/keys?sort=expires">{t.showEnding}</a></p>
   {/if}
   <Table name="keys" label={t.title} rows={keys.items} {columns} loaded={keys.loaded} keyOf={(key) => key.name} href={(key) => `/keys/${key.name}`}>
-    {#snippet empty()}<p>{t.none}</p>{/snippet}
+    {#snippet empty()}
+      <p>{t.none}</p>
+      <Button icon="plus" reason={create.allowed ? undefined : create.reason} onclick={() => route.set('new', 'yes')}>{t.create}</Button>
+    {/snippet}
     {#snippet bulk(chosen, clear)}<Button icon="delete" onclick={() => deleteKeys(chosen, clear)}>{t.delete}</Button>{/snippet}
   </Table>
 </Page>

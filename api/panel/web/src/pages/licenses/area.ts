@@ -9,6 +9,7 @@ export default {
   href: '/licenses',
   kind: 'license',
   unlisted: true,
+  lists: { license_issuer: '/licenses' },
   pages: [{ path: '/licenses', load: () => import('./LicenseList.svelte') }],
   objects: ['license', 'software_license'].map((kind) => ({ kind, href: () => '/licenses', apart: true })),
 } satisfies Area

@@ -1,12 +1,10 @@
 <script lang="ts">
+  import CreateButton from '$/form/CreateButton.svelte'
   import { follow } from '$/live/store.svelte'
-  import Button from '$/parts/Button.svelte'
   import Page from '$/parts/Page.svelte'
   import ProblemView from '$/parts/ProblemView.svelte'
   import Table from '$/parts/Table.svelte'
   import type { Column } from '$/parts/table'
-  import { refusal } from '$/session/can.svelte'
-  import { session } from '$/session/session.svelte'
   import { settings } from '$/settings.svelte'
   import t from '$/texts/en/networks'
   import { tabs } from './plug'
@@ -35,9 +33,9 @@
 </script>
 
 <Page title={t.title} fill base="/networks" {tabs}>
-  {#snippet actions()}<Button icon="plus" look="primary" href="/networks/new-firewall" reason={refusal('create', 'firewall', session.tenant)}>{f.create}</Button>{/snippet}
+  {#snippet actions()}<CreateButton kind="firewall" />{/snippet}
   {#if firewalls.problem}<ProblemView problem={firewalls.problem} retry={() => firewalls.read()} />{/if}
   <Table name="firewalls" label={t.tabs.firewalls} {rows} {columns} loaded={firewalls.loaded} keyOf={(firewall) => `${firewall.tenant}/${firewall.name}`} href={(firewall) => `/firewalls/${firewall.tenant}/${firewall.name}`}>
-    {#snippet empty()}<p>{f.none}</p>{/snippet}
+    {#snippet empty()}<p>{f.none}</p><CreateButton kind="firewall" look="plain" />{/snippet}
   </Table>
 </Page>

@@ -1,4 +1,5 @@
 <script lang="ts">
+  import EditButton from '$/form/EditButton.svelte'
   import { follow } from '$/live/store.svelte'
   import { hrefOf } from '$/pages/registry'
   import Button from '$/parts/Button.svelte'
@@ -23,7 +24,7 @@
 <ObjectPage kind="firewall" {name} {tenant} {tab} above={{ title: t.tabs.firewalls, href: '/networks/firewalls' }} object={firewall} list={firewalls}>
   {#snippet about(firewall)}{firewall.description ?? ''}{/snippet}
   {#snippet actions(firewall)}
-    <Button icon="edit" href="/firewalls/{tenant}/{name}/edit" reason={refusal('update', 'firewall', tenant, name)}>{t.edit}</Button>
+    <EditButton kind="firewall" object={firewall} />
     <Button icon="delete" reason={refusal('delete', 'firewall', tenant, name)} onclick={() => remove('firewall', firewall)}>{t.delete}</Button>
   {/snippet}
   {#snippet children(firewall)}

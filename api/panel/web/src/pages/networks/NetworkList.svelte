@@ -1,13 +1,11 @@
 <script lang="ts">
+  import CreateButton from '$/form/CreateButton.svelte'
   import { follow } from '$/live/store.svelte'
-  import Button from '$/parts/Button.svelte'
   import Page from '$/parts/Page.svelte'
   import ProblemView from '$/parts/ProblemView.svelte'
   import State from '$/parts/State.svelte'
   import Table from '$/parts/Table.svelte'
   import type { Column } from '$/parts/table'
-  import { refusal } from '$/session/can.svelte'
-  import { session } from '$/session/session.svelte'
   import { settings } from '$/settings.svelte'
   import t from '$/texts/en/networks'
   import { tabs } from './plug'
@@ -49,9 +47,9 @@
 {#snippet state({ broken }: Row)}<State tone={broken.length ? 'warn' : 'good'} text={broken.length ? n.broken(broken.length) : n.works} title={broken.join('\n')} />{/snippet}
 
 <Page title={t.title} fill base="/networks" {tabs}>
-  {#snippet actions()}<Button icon="plus" look="primary" href="/networks/new" reason={refusal('create', 'network', session.tenant)}>{n.create}</Button>{/snippet}
+  {#snippet actions()}<CreateButton kind="network" />{/snippet}
   {#if networks.problem}<ProblemView problem={networks.problem} retry={() => networks.read()} />{/if}
   <Table name="networks" label={t.title} {rows} {columns} loaded={networks.loaded} keyOf={({ network }) => `${network.tenant}/${network.name}`} href={({ network }) => `/networks/${network.tenant}/${network.name}`}>
-    {#snippet empty()}<p>{n.none}</p>{/snippet}
+    {#snippet empty()}<p>{n.none}</p><CreateButton kind="network" look="plain" />{/snippet}
   </Table>
 </Page>

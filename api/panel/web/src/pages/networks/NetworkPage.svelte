@@ -1,4 +1,5 @@
 <script lang="ts">
+  import EditButton from '$/form/EditButton.svelte'
   import { follow } from '$/live/store.svelte'
   import { hrefOf } from '$/pages/registry'
   import Button from '$/parts/Button.svelte'
@@ -29,7 +30,7 @@
 
 <ObjectPage kind="network" {name} {tenant} {tab} above={{ title: t.title, href: '/networks' }} object={network} list={networks}>
   {#snippet actions(network)}
-    <Button icon="edit" href="/networks/{tenant}/{name}/edit" reason={refusal('update', 'network', tenant, name)}>{t.edit}</Button>
+    <EditButton kind="network" object={network} />
     <Button icon="delete" reason={refusal('delete', 'network', tenant, name)} onclick={() => remove('network', network)}>{t.delete}</Button>
   {/snippet}
   {#snippet children(network)}

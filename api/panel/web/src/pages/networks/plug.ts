@@ -47,5 +47,6 @@ export function remove(kind: 'network' | 'firewall', row: { name: string; tenant
 export const tabs = [
   { id: '', title: t.tabs.networks },
   { id: 'firewalls', title: t.tabs.firewalls },
+  { id: 'forwards', title: t.tabs.forwards },
   { id: 'map', title: t.tabs.map },
 ]

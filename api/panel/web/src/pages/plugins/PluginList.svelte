@@ -1,6 +1,8 @@
 <script lang="ts">
   import { type Step, act } from '$/act/act.svelte'
   import type { Objects } from '$/api/client'
+  import CreateButton from '$/form/CreateButton.svelte'
+  import ObjectButtons from '$/form/ObjectButtons.svelte'
   import { follow } from '$/live/store.svelte'
   import Button from '$/parts/Button.svelte'
   import Card from '$/parts/Card.svelte'
@@ -46,6 +48,7 @@
 </script>
 
 <Page title={t.title}>
+  {#snippet actions()}<CreateButton kind="plugin" />{/snippet}
   {#snippet about()}{t.about}{/snippet}
   {#if plugins.problem}
     <ProblemView problem={plugins.problem} retry={() => plugins.read()} />
@@ -58,6 +61,7 @@
           <span>
             {#if plugin.enabled}<Button {reason} onclick={() => perform('reload', plugin)}>{t.verbs.reload}</Button>{/if}
             <Button {reason} onclick={() => perform(toggle, plugin)}>{t.verbs[toggle]}</Button>
+            <ObjectButtons kind="plugin" object={plugin} />
           </span>
         {/snippet}
         <Rows heads={t.heads} {rows} empty={plugin.enabled ? t.noNodes : t.disabled} />

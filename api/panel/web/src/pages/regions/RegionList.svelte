@@ -130,6 +130,6 @@
 {:else if form === 'add'}
   <FormDialog title={t.add} inputs={[{ field: 'token', label: t.token, type: 'secret', required: true }, ...grant]} make={add} {close} />
 {:else if form}
-  <FormDialog title={t.editTitle(form.name)} inputs={form.cluster_id ? ofPeer : details} from={form} make={save} {close} />
+  <FormDialog title={t.editTitle(form.name)} inputs={form.cluster_id ? ofPeer : details} from={regions.get(form.name) ?? form} make={save} {close} />
 {/if}
 {#if token}<ShownOnce title={t.token} about={t.tokenAbout} text={token} close={() => (token = '')} />{/if}

@@ -1,16 +1,13 @@
 <script lang="ts">
   import type { Objects } from '$/api/client'
+  import CreateButton from '$/form/CreateButton.svelte'
   import { follow } from '$/live/store.svelte'
-  import Button from '$/parts/Button.svelte'
   import Page from '$/parts/Page.svelte'
   import ProblemView from '$/parts/ProblemView.svelte'
   import Table from '$/parts/Table.svelte'
   import type { Column } from '$/parts/table'
-  import { route } from '$/route.svelte'
-  import { can } from '$/session/can.svelte'
   import t from '$/texts/en/roles'
   import { builtIn } from '../access'
-  import RoleForm from './RoleForm.svelte'
   import TryOut from './TryOut.svelte'
   import { sentence } from './rule'
 
@@ -19,7 +16,6 @@
   const fixed: Role[] = builtIn.map((name) => ({ name, description: t.abouts[name] }))
   const roles = follow('role')
   const rows = $derived([...fixed, ...roles.items])
-  const create = $derived(can('create', 'role'))
 
   const columns: Column<Role>[] = [
     { id: 'name', title: t.name, value: (role) => role.name, width: 180 },
@@ -30,10 +26,8 @@
 </script>
 
 <Page title={t.title}>
-  {#snippet actions()}<Button look="primary" icon="plus" reason={create.allowed ? undefined : create.reason} onclick={() => route.set('new', 'yes')}>{t.create}</Button>{/snippet}
+  {#snippet actions()}<CreateButton kind="role" />{/snippet}
   {#if roles.problem}<ProblemView problem={roles.problem} retry={() => roles.read()} />{/if}
   <Table name="roles" label={t.title} {rows} {columns} loaded={roles.loaded} keyOf={(role) => role.name} href={(role) => `/roles/${role.name}`} />
   <TryOut />
 </Page>
-
-{#if route.query.get('new')}<RoleForm close={() => route.set('new', '')} />{/if}

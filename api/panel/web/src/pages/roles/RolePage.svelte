@@ -1,4 +1,6 @@
 <script lang="ts">
+  import CreateButton from '$/form/CreateButton.svelte'
+  import EditButton from '$/form/EditButton.svelte'
   import { follow } from '$/live/store.svelte'
   import Button from '$/parts/Button.svelte'
   import Card from '$/parts/Card.svelte'
@@ -7,11 +9,11 @@
   import Missing from '$/parts/Missing.svelte'
   import Page from '$/parts/Page.svelte'
   import State from '$/parts/State.svelte'
+  import { bodyOf } from '$/parts/form'
   import { route } from '$/route.svelte'
   import { can } from '$/session/can.svelte'
   import parts from '$/texts/en/parts'
   import t from '$/texts/en/roles'
-  import RoleForm from './RoleForm.svelte'
   import { deleteRoles } from './role'
   import { sentence } from './rule'
 
@@ -26,10 +28,6 @@
   const held = $derived(keys.items.filter((key) => key.role === name))
   const update = $derived(can('update', 'role', '', name))
   const reason = $derived(update.allowed ? undefined : update.reason)
-
-  const create = $derived(can('create', 'role'))
-
-  let open = $state<'edit' | 'copy' | undefined>()
 </script>
 
 {#snippet inherits()}{#each role?.inherits ?? [] as one, i (one)}{i ? ', ' : ''}<a href="/roles/{one}">{one}</a>{:else}–{/each}{/snippet}
@@ -40,8 +38,8 @@
   {#snippet about()}{fixed ?? role?.description ?? ''}{/snippet}
   {#snippet actions()}
     {#if role}
-      <Button icon="edit" {reason} onclick={() => (open = 'edit')}>{t.edit}</Button>
-      <Button icon="plus" reason={create.allowed ? undefined : create.reason} onclick={() => (open = 'copy')}>{t.copy}</Button>
+      <EditButton kind="role" object={role} />
+      <CreateButton kind="role" look="plain" label={t.copy} preset={{ ...bodyOf([], {}, role).body, name: undefined }} />
       <Button icon="delete" {reason} onclick={() => deleteRoles([role], () => route.go('/roles'))}>{t.delete}</Button>
     {/if}
   {/snippet}
@@ -73,8 +71,6 @@
     {/if}
   {/if}
 </Page>
-
-{#if open && role}<RoleForm {...open === 'edit' ? { role } : { like: role }} close={() => (open = undefined)} />{/if}
 
 <style>
   p {

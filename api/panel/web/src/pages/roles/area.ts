@@ -16,7 +16,7 @@ export default {
     { path: '/roles/:name/:tab?', load: () => import('./RolePage.svelte') },
   ],
   commands: [
-    { title: t.create, icon: 'plus', run: () => route.go('/roles?new=yes') },
+    { title: t.create, icon: 'plus', run: () => route.go('/new/role') },
     { title: t.denied, icon: 'policy', run: () => route.go('/roles') },
   ],
   objects: [{ kind: 'role', href: (name) => `/roles/${name}` }],

@@ -1,5 +1,7 @@
 <script lang="ts">
   import type { Objects } from '$/api/client'
+  import { listHref } from '$/form/href'
+  import { capital, pluralOf } from '$/form/schema'
   import { bytes } from '$/format'
   import { follow } from '$/live/store.svelte'
   import Button from '$/parts/Button.svelte'
@@ -33,16 +35,23 @@
     { id: 'by', title: t.by, value: (secret) => actorOf(secret.by), width: 160, minor: true },
     { id: 'changed', title: t.changed, value: (secret) => secret.modified_at, cell: changed, width: 120, minor: true },
   ]
+  const related = $derived((['secret_store', 'secret_hook'] as const).filter((kind) => can('list', kind).allowed))
 </script>
 
 {#snippet size(secret: Secret)}{bytes(secret.size_bytes)}{/snippet}
 {#snippet changed(secret: Secret)}<Time at={secret.modified_at} />{/snippet}
 
 <Page title={t.title} fill>
-  {#snippet actions()}<Button look="primary" icon="plus" reason={create.allowed ? undefined : create.reason} onclick={() => route.set('new', 'yes')}>{t.create}</Button>{/snippet}
+  {#snippet actions()}
+    {#each related as kind (kind)}<Button href={listHref(kind)}>{capital(pluralOf(kind))}</Button>{/each}
+    <Button look="primary" icon="plus" reason={create.allowed ? undefined : create.reason} onclick={() => route.set('new', 'yes')}>{t.create}</Button>
+  {/snippet}
   {#if secrets.problem}<ProblemView problem={secrets.problem} retry={() => secrets.read()} />{/if}
   <Table name="secrets" label={t.title} {rows} {columns} loaded={secrets.loaded} keyOf={(secret) => `${secret.tenant}/${secret.name}`} href={(secret) => `/secrets/${secret.tenant}/${secret.name}`}>
-    {#snippet empty()}<p>{t.none}</p>{/snippet}
+    {#snippet empty()}
+      <p>{t.none}</p>
+      <Button icon="plus" reason={create.allowed ? undefined : create.reason} onclick={() => route.set('new', 'yes')}>{t.create}</Button>
+    {/snippet}
     {#snippet bulk(chosen, clear)}<Button icon="delete" onclick={() => deleteSecrets(chosen, clear)}>{t.delete}</Button>{/snippet}
   </Table>
 </Page>

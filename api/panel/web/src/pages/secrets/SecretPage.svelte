@@ -51,5 +51,5 @@
   {/snippet}
 </ObjectPage>
 
-{#if open === 'put' && secret}<FormDialog title={t.putTitle(name)} about={t.putAbout} inputs={[valueInput]} make={(body) => putSecret(secret, body)} {close} />{/if}
+{#if open === 'put' && secret}<FormDialog title={t.putTitle(name)} about={t.putAbout} inputs={[valueInput]} from={secret} make={(body, was) => putSecret(was ?? secret, body)} {close} />{/if}
 {#if open === 'reveal' && secret}<Reveal {secret} {close} />{/if}

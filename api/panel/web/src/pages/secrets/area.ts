@@ -11,6 +11,7 @@ export default {
   icon: 'secret',
   href: '/secrets',
   kind: 'secret',
+  lists: { secret_store: '/objects/secret_store', secret_hook: '/objects/secret_hook' },
   pages: [
     { path: '/secrets', load: () => import('./SecretList.svelte') },
     { path: '/secrets/:tenant/:name/:tab?', load: () => import('./SecretPage.svelte') },

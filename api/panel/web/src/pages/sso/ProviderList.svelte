@@ -1,6 +1,8 @@
 <script lang="ts">
   import { act } from '$/act/act.svelte'
   import type { Objects } from '$/api/client'
+  import CreateButton from '$/form/CreateButton.svelte'
+  import EditButton from '$/form/EditButton.svelte'
   import { follow } from '$/live/store.svelte'
   import { where } from '$/pages/access'
   import Button from '$/parts/Button.svelte'
@@ -10,12 +12,10 @@
   import ProblemView from '$/parts/ProblemView.svelte'
   import { refusal } from '$/session/can.svelte'
   import t from '$/texts/en/sso'
-  import ProviderForm from './ProviderForm.svelte'
 
   type Provider = Objects['OIDCProvider']
   const kind = 'oidc_provider'
   const providers = follow(kind)
-  let form = $state.raw<{ provider?: Provider }>()
 
   function remove({ name, modified }: Provider): void {
     act({
@@ -33,14 +33,14 @@
 <Page title={t.title}>
   {#snippet about()}{t.about}{/snippet}
   {#snippet actions()}
-    <Button icon="plus" look="primary" reason={refusal('create', kind)} onclick={() => (form = {})}>{t.create}</Button>
+    <CreateButton {kind} label={t.create} preset={{ redirect_url: `${location.origin}/v1/oidc/callback`, grants: [{}] }} />
   {/snippet}
   {#if providers.problem}<ProblemView problem={providers.problem} retry={() => providers.read()} />{/if}
   {#each providers.items as provider (provider.name)}
     <Card title={provider.name}>
       {#snippet more()}
         <div>
-          <Button icon="edit" reason={refusal('update', kind)} onclick={() => (form = { provider })}>{t.edit}</Button>
+          <EditButton {kind} object={provider} />
           <Button icon="delete" reason={refusal('delete', kind)} onclick={() => remove(provider)}>{t.delete}</Button>
         </div>
       {/snippet}
@@ -60,4 +60,3 @@
     {#if providers.loaded && !providers.problem}<Card><p class="soft">{t.none}</p></Card>{/if}
   {/each}
 </Page>
-{#if form}<ProviderForm {...form} close={() => (form = undefined)} />{/if}

@@ -1,14 +1,13 @@
 <script lang="ts">
+  import CreateButton from '$/form/CreateButton.svelte'
   import { bytes } from '$/format'
   import { follow } from '$/live/store.svelte'
-  import Button from '$/parts/Button.svelte'
   import Meter from '$/parts/Meter.svelte'
   import Page from '$/parts/Page.svelte'
   import ProblemView from '$/parts/ProblemView.svelte'
   import State from '$/parts/State.svelte'
   import Table from '$/parts/Table.svelte'
   import type { Column } from '$/parts/table'
-  import { refusal } from '$/session/can.svelte'
   import t from '$/texts/en/storage'
   import { type Space, spaceOf } from './space'
 
@@ -41,9 +40,9 @@
 {#snippet free({ space }: Row)}{space.nodes.length ? bytes(space.free) : ''}{/snippet}
 
 <Page title={t.title} fill base="/storage" tabs={[{ id: '', title: t.pools, count: pools.items.length }, { id: 'volumes', title: t.volumes, count: volumes.items.length }]}>
-  {#snippet actions()}<Button icon="plus" look="primary" href="/storage/new-pool" reason={refusal('create', 'pool')}>{t.pool.create}</Button>{/snippet}
+  {#snippet actions()}<CreateButton kind="pool" />{/snippet}
   {#if pools.problem}<ProblemView problem={pools.problem} retry={() => pools.read()} />{/if}
   <Table name="pools" label={t.pools} {rows} {columns} loaded={pools.loaded} keyOf={({ pool }) => pool.name} href={({ pool }) => `/pools/${pool.name}`}>
-    {#snippet empty()}<p>{t.pool.none}</p>{/snippet}
+    {#snippet empty()}<p>{t.pool.none}</p><CreateButton kind="pool" look="plain" />{/snippet}
   </Table>
 </Page>

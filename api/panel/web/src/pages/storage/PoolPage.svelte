@@ -1,5 +1,6 @@
 <script lang="ts">
   import { act } from '$/act/act.svelte'
+  import EditButton from '$/form/EditButton.svelte'
   import { bytes } from '$/format'
   import { follow } from '$/live/store.svelte'
   import Ref from '$/pages/Ref.svelte'
@@ -59,7 +60,7 @@
 >
   {#snippet state({ space })}<State tone={space.tone} text={space.worry || (space.nodes.length ? p.usable : p.waits)} />{/snippet}
   {#snippet actions()}
-    <Button icon="edit" href="/pools/{name}/edit" reason={refusal('update', 'pool', '', name)}>{t.edit}</Button>
+    <EditButton kind="pool" object={{ name }} />
     <Button icon="delete" reason={refusal('delete', 'pool', '', name)} onclick={remove}>{t.delete}</Button>
   {/snippet}
   {#snippet children({ pool, space })}

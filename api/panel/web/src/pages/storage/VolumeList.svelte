@@ -1,10 +1,8 @@
 <script lang="ts">
+  import CreateButton from '$/form/CreateButton.svelte'
   import { follow } from '$/live/store.svelte'
-  import Button from '$/parts/Button.svelte'
   import Page from '$/parts/Page.svelte'
   import ProblemView from '$/parts/ProblemView.svelte'
-  import { refusal } from '$/session/can.svelte'
-  import { session } from '$/session/session.svelte'
   import { settings } from '$/settings.svelte'
   import t from '$/texts/en/storage'
   import VolumeTable from './VolumeTable.svelte'
@@ -15,7 +13,7 @@
 </script>
 
 <Page title={t.title} fill base="/storage" tabs={[{ id: '', title: t.pools, count: pools.items.length }, { id: 'volumes', title: t.volumes, count: volumes.items.length }]}>
-  {#snippet actions()}<Button icon="plus" look="primary" href="/storage/new-volume" reason={refusal('create', 'volume', session.tenant)}>{t.volume.create}</Button>{/snippet}
+  {#snippet actions()}<CreateButton kind="volume" />{/snippet}
   {#if volumes.problem}<ProblemView problem={volumes.problem} retry={() => volumes.read()} />{/if}
   <VolumeTable name="volumes" volumes={shown} loaded={volumes.loaded} none={t.volume.none} />
 </Page>

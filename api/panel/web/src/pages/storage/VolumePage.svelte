@@ -1,4 +1,5 @@
 <script lang="ts">
+  import EditButton from '$/form/EditButton.svelte'
   import { bytes } from '$/format'
   import { follow } from '$/live/store.svelte'
   import Ref from '$/pages/Ref.svelte'
@@ -41,6 +42,7 @@
     <Button icon="secret" reason={may('update')} onclick={() => toggleProtection('volume', volume)}>
       {volume.protected ? trashTexts.unprotect : trashTexts.protect}
     </Button>
+    <EditButton kind="volume" object={volume} />
     <Button icon="delete" reason={volume.protected ? trashTexts.protected : vm ? v.inUse(vm) : may('delete')} onclick={() => deleteVolumes([volume], () => route.go('/storage/volumes'))}>{t.delete}</Button>
   {/snippet}
   {#snippet children(volume)}

@@ -1,5 +1,6 @@
 <script lang="ts">
   import type { Objects } from '$/api/client'
+  import CreateButton from '$/form/CreateButton.svelte'
   import { bytes } from '$/format'
   import { follow } from '$/live/store.svelte'
   import Ref from '$/pages/Ref.svelte'
@@ -40,6 +41,6 @@
 {#snippet pool(volume: Volume)}<Ref kind="pool" key={volume.pool} />{/snippet}
 
 <Table {name} label={t.volumes} rows={volumes} {columns} {loaded} keyOf={(volume) => `${volume.tenant}/${volume.name}`} href={(volume) => `/volumes/${volume.tenant}/${volume.name}`}>
-  {#snippet empty()}<p>{none}</p>{/snippet}
+  {#snippet empty()}<p>{none}</p><CreateButton kind="volume" look="plain" />{/snippet}
   {#snippet bulk(chosen, clear)}<Button icon="delete" reason={refusal('delete', 'volume')} onclick={() => deleteVolumes(chosen, clear)}>{t.delete}</Button>{/snippet}
 </Table>

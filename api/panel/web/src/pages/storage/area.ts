@@ -11,18 +11,16 @@ export default {
   icon: 'storage',
   href: '/storage',
   kind: 'volume',
+  lists: { volume: '/storage/volumes' },
   pages: [
     { path: '/storage', load: () => import('./PoolList.svelte') },
     { path: '/storage/volumes', load: () => import('./VolumeList.svelte') },
-    { path: '/storage/new-pool', load: () => import('./PoolForm.svelte') },
-    { path: '/storage/new-volume', load: () => import('./VolumeForm.svelte') },
-    { path: '/pools/:name/edit', load: () => import('./PoolForm.svelte') },
     { path: '/pools/:name/:tab?', load: () => import('./PoolPage.svelte') },
     { path: '/volumes/:tenant/:name/:tab?', load: () => import('./VolumePage.svelte') },
   ],
   commands: [
-    { title: t.createVolume, icon: 'plus', run: () => route.go('/storage/new-volume') },
-    { title: t.createPool, icon: 'plus', run: () => route.go('/storage/new-pool') },
+    { title: t.createVolume, icon: 'plus', run: () => route.go('/new/volume') },
+    { title: t.createPool, icon: 'plus', run: () => route.go('/new/pool') },
   ],
   objects: [
     { kind: 'pool', href: (name) => `/pools/${name}` },

@@ -1,22 +1,19 @@
 <script lang="ts">
   import { act } from '$/act/act.svelte'
   import type { Objects } from '$/api/client'
+  import CreateButton from '$/form/CreateButton.svelte'
   import { follow } from '$/live/store.svelte'
   import Button from '$/parts/Button.svelte'
   import Page from '$/parts/Page.svelte'
   import ProblemView from '$/parts/ProblemView.svelte'
   import Table from '$/parts/Table.svelte'
   import type { Column } from '$/parts/table'
-  import { route } from '$/route.svelte'
-  import { can } from '$/session/can.svelte'
   import t from '$/texts/en/tenants'
-  import TenantForm from './TenantForm.svelte'
   import { amount, deleteTenants } from './tenant'
 
   type Tenant = Objects['Tenant']
 
   const tenants = follow('tenant')
-  const create = $derived(can('create', 'tenant'))
 
   const quota = (tenant: Tenant): string =>
     Object.entries(tenant.quota ?? {})
@@ -34,12 +31,10 @@
 </script>
 
 <Page title={t.title} fill>
-  {#snippet actions()}<Button look="primary" icon="plus" reason={create.allowed ? undefined : create.reason} onclick={() => route.set('new', 'yes')}>{t.create}</Button>{/snippet}
+  {#snippet actions()}<CreateButton kind="tenant" />{/snippet}
   {#if tenants.problem}<ProblemView problem={tenants.problem} retry={() => tenants.read()} />{/if}
   <Table name="tenants" label={t.title} rows={tenants.items} {columns} loaded={tenants.loaded} keyOf={(tenant) => tenant.name} href={(tenant) => `/tenants/${tenant.name}`}>
-    {#snippet empty()}<p>{t.none}</p>{/snippet}
+    {#snippet empty()}<p>{t.none}</p><CreateButton kind="tenant" look="plain" />{/snippet}
     {#snippet bulk(chosen, clear)}<Button icon="delete" onclick={() => act(deleteTenants(chosen, clear))}>{t.delete}</Button>{/snippet}
   </Table>
 </Page>
-
-{#if route.query.get('new')}<TenantForm close={() => route.set('new', '')} />{/if}

@@ -1,5 +1,6 @@
 <script lang="ts">
   import { act } from '$/act/act.svelte'
+  import EditButton from '$/form/EditButton.svelte'
   import { follow } from '$/live/store.svelte'
   import Button from '$/parts/Button.svelte'
   import Card from '$/parts/Card.svelte'
@@ -9,7 +10,6 @@
   import { can } from '$/session/can.svelte'
   import { settings } from '$/settings.svelte'
   import t from '$/texts/en/tenants'
-  import TenantForm from './TenantForm.svelte'
   import TenantUsage from './TenantUsage.svelte'
   import { deleteTenants } from './tenant'
 
@@ -18,10 +18,8 @@
   const tenants = follow('tenant')
   const tenant = $derived(tenants.get(name))
   const below = $derived(tenants.items.filter((one) => one.parent === name))
-  const update = $derived(can('update', 'tenant', '', name))
   const remove = $derived(can('delete', 'tenant', '', name))
 
-  let editing = $state(false)
 
   function focus(): void {
     settings.tenant = name
@@ -33,7 +31,7 @@
   {#snippet about(tenant)}{tenant.description ?? ''}{/snippet}
   {#snippet actions(tenant)}
     <Button icon="vm" onclick={focus}>{t.show}</Button>
-    <Button icon="edit" reason={update.allowed ? undefined : update.reason} onclick={() => (editing = true)}>{t.edit}</Button>
+    <EditButton kind="tenant" object={tenant} />
     <Button icon="delete" reason={remove.allowed ? undefined : remove.reason} onclick={() => act(deleteTenants([tenant], () => route.go('/tenants')))}>{t.delete}</Button>
   {/snippet}
   {#snippet children(tenant)}
@@ -57,8 +55,6 @@
     </div>
   {/snippet}
 </ObjectPage>
-
-{#if editing && tenant}<TenantForm {tenant} close={() => (editing = false)} />{/if}
 
 <style>
   .grid {

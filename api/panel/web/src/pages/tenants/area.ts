@@ -15,6 +15,6 @@ export default {
     { path: '/tenants', load: () => import('./TenantList.svelte') },
     { path: '/tenants/:name/:tab?', load: () => import('./TenantPage.svelte') },
   ],
-  commands: [{ title: t.create, icon: 'plus', run: () => route.go('/tenants?new=yes') }],
+  commands: [{ title: t.create, icon: 'plus', run: () => route.go('/new/tenant') }],
   objects: [{ kind: 'tenant', href: (name) => `/tenants/${name}` }],
 } satisfies Area

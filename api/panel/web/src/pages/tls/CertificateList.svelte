@@ -1,4 +1,5 @@
 <script lang="ts">
+  import CreateButton from '$/form/CreateButton.svelte'
   import { follow } from '$/live/store.svelte'
   import Page from '$/parts/Page.svelte'
   import ProblemView from '$/parts/ProblemView.svelte'
@@ -30,9 +31,10 @@
 {#snippet state(row: Row)}<State {...stateOf(row)} />{/snippet}
 
 <Page title={t.title} fill>
+  {#snippet actions()}<CreateButton kind="service_certificate" look="plain" /><CreateButton kind="acme_certificate" />{/snippet}
   {#snippet about()}{t.about}{/snippet}
   {#if states.problem}<ProblemView problem={states.problem} retry={() => states.read()} />{/if}
   <Table name="tls" label={t.title} {rows} {columns} loaded={states.loaded} keyOf={(row) => row.href} href={(row) => row.href}>
-    {#snippet empty()}<p>{t.none}</p>{/snippet}
+    {#snippet empty()}<p>{t.none}</p><CreateButton kind="acme_certificate" look="plain" />{/snippet}
   </Table>
 </Page>

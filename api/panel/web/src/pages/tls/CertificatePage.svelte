@@ -1,4 +1,5 @@
 <script lang="ts">
+  import ObjectButtons from '$/form/ObjectButtons.svelte'
   import { follow } from '$/live/store.svelte'
   import Button from '$/parts/Button.svelte'
   import Card from '$/parts/Card.svelte'
@@ -23,8 +24,9 @@
 
 <ObjectPage {kind} {name} {tab} above={{ title: t.title, href: '/tls' }} {object} list={lists[kind]} state={status} why>
   {#snippet about(certificate)}{certificate.description ?? ''}{/snippet}
-  {#snippet actions()}
+  {#snippet actions(object)}
     <Button icon="restart" reason={refusal('update', kind, '', name)} onclick={() => renew(kind, name)}>{t.renew}</Button>
+    <ObjectButtons {kind} {object} />
   {/snippet}
   <Card title={t.types[kind]}>
     <Facts facts={[{ name: t.names, value: object?.names?.join(', ') }, { name: t.directory, value: object?.directory }]} />

@@ -1,5 +1,6 @@
 <script lang="ts">
   import type { Objects } from '$/api/client'
+  import CreateButton from '$/form/CreateButton.svelte'
   import { follow } from '$/live/store.svelte'
   import Button from '$/parts/Button.svelte'
   import Page from '$/parts/Page.svelte'
@@ -7,11 +8,9 @@
   import State from '$/parts/State.svelte'
   import Table from '$/parts/Table.svelte'
   import type { Column } from '$/parts/table'
-  import { route } from '$/route.svelte'
   import { can } from '$/session/can.svelte'
   import t from '$/texts/en/users'
   import { where } from '../access'
-  import UserForm from './UserForm.svelte'
   import { deleteUsers, factorOf, signEverybodyOut, signOut, stateOf } from './user'
 
   type User = Objects['User']
@@ -40,16 +39,17 @@
 <Page title={t.title} fill>
   {#snippet actions()}
     <Button icon="out" reason={create.allowed ? undefined : create.reason} onclick={signEverybodyOut}>{t.signOutAll}</Button>
-    <Button look="primary" icon="plus" reason={create.allowed ? undefined : create.reason} onclick={() => route.set('new', 'yes')}>{t.create}</Button>
+    <CreateButton kind="user" />
   {/snippet}
   {#if users.problem}<ProblemView problem={users.problem} retry={() => users.read()} />{/if}
   <Table name="users" label={t.title} rows={users.items} {columns} loaded={users.loaded} keyOf={(user) => user.name} href={(user) => `/users/${user.name}`}>
-    {#snippet empty()}<p>{t.none}</p>{/snippet}
+    {#snippet empty()}
+      <p>{t.none}</p>
+      <CreateButton kind="user" look="plain" />
+    {/snippet}
     {#snippet bulk(chosen, clear)}
       <Button icon="out" onclick={() => signOut(chosen, clear)}>{t.signOut}</Button>
       <Button icon="delete" onclick={() => deleteUsers(chosen, clear)}>{t.delete}</Button>
     {/snippet}
   </Table>
 </Page>
-
-{#if route.query.get('new')}<UserForm close={() => route.set('new', '')} />{/if}

@@ -1,5 +1,6 @@
 <script lang="ts">
   import { act } from '$/act/act.svelte'
+  import EditButton from '$/form/EditButton.svelte'
   import { follow } from '$/live/store.svelte'
   import Button from '$/parts/Button.svelte'
   import Card from '$/parts/Card.svelte'
@@ -8,7 +9,6 @@
   import ObjectPage from '$/parts/ObjectPage.svelte'
   import State from '$/parts/State.svelte'
   import Time from '$/parts/Time.svelte'
-  import { bodyOf } from '$/parts/form'
   import { route } from '$/route.svelte'
   import { can } from '$/session/can.svelte'
   import parts from '$/texts/en/parts'
@@ -16,8 +16,7 @@
   import { where } from '../access'
   import KeyLines from '../keys/KeyLines.svelte'
   import SessionLines from '../sessions/SessionLines.svelte'
-  import UserForm from './UserForm.svelte'
-  import { changeUser, deleteUsers, factorOf, resetFactor, setPassword, signOut, stateOf } from './user'
+  import { deleteUsers, factorOf, resetFactor, setPassword, signOut, stateOf, toggleUser } from './user'
 
   let { name, tab = '' }: { name: string; tab?: string } = $props()
 
@@ -32,7 +31,7 @@
   const update = $derived(can('update', 'user', '', name))
   const reason = $derived(update.allowed ? undefined : update.reason)
 
-  let open = $state<'' | 'edit' | 'password'>('')
+  let open = $state<'' | 'password'>('')
   const close = (): void => void (open = '')
 </script>
 
@@ -48,8 +47,8 @@
   {#snippet actions(user)}
     {#if !user.service && !user.provider}<Button icon="key" {reason} onclick={() => (open = 'password')}>{t.password}</Button>{/if}
     {#if own.length}<Button icon="out" onclick={() => signOut([user])}>{t.signOut}</Button>{/if}
-    <Button icon={user.disabled ? 'play' : 'stop'} {reason} onclick={() => act(changeUser(user, { ...bodyOf([], {}, user).body, disabled: !user.disabled }, user.disabled ? t.enable : t.disable))}>{user.disabled ? t.enable : t.disable}</Button>
-    <Button icon="edit" {reason} onclick={() => (open = 'edit')}>{t.edit}</Button>
+    <Button icon={user.disabled ? 'play' : 'stop'} {reason} onclick={() => act(toggleUser(user))}>{user.disabled ? t.enable : t.disable}</Button>
+    <EditButton kind="user" object={user} />
     <Button icon="delete" {reason} onclick={() => deleteUsers([user], () => route.go('/users'))}>{t.delete}</Button>
   {/snippet}
 
@@ -80,7 +79,6 @@
   {/snippet}
 </ObjectPage>
 
-{#if open === 'edit' && user}<UserForm {user} {close} />{/if}
 {#if open === 'password' && user}
   <FormDialog
     title={t.passwordTitle(name)}

@@ -15,6 +15,6 @@ export default {
     { path: '/users', load: () => import('./UserList.svelte') },
     { path: '/users/:name/:tab?', load: () => import('./UserPage.svelte') },
   ],
-  commands: [{ title: t.create, icon: 'plus', run: () => route.go('/users?new=yes') }],
+  commands: [{ title: t.create, icon: 'plus', run: () => route.go('/new/user') }],
   objects: [{ kind: 'user', href: (name) => `/users/${name}` }],
 } satisfies Area

@@ -3,7 +3,7 @@ import areas from './areas'
 export default {
   title: areas.flags.title,
   about: 'Applications evaluate these flags with an OpenFeature client.',
-  none: 'No feature flags. Create one with "debvisor flag set NAME" or in an HCL file.',
+  none: 'No feature flags yet.',
   name: 'Name',
   state: 'State',
   tenant: 'Tenant',

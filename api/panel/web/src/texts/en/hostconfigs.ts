@@ -3,7 +3,7 @@ import areas from './areas'
 export default {
   title: areas.hostConfigs.title,
   about: 'Files, sysctls and packages of hosts. Each change is a version that is rolled out in batches, and rolled back if a check fails.',
-  none: 'No host configurations. Declare a host_config in a file and run debvisor apply.',
+  none: 'No host configurations yet.',
   name: 'Name',
   state: 'State',
   node: 'Node',

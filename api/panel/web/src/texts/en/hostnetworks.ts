@@ -28,6 +28,10 @@ export default {
     bond_mode: 'Mode',
     hash_policy: 'Hash policy',
     stp: 'Spanning tree (STP)',
+    vlan_aware: 'VLAN aware',
+    vlans: 'VLAN IDs',
+    bond_options: 'Bond options',
+    ifupdown_options: 'Extra ifupdown lines',
     parent: 'Parent',
     vlan: 'VLAN ID',
     ssid: 'SSID',
@@ -45,5 +49,10 @@ export default {
     search: 'Search domains',
     confirm_within_ns: 'Confirmation time',
   },
-  hints: { addresses: 'e.g. 192.0.2.10/24, 2001:db8::10/64', confirm: 'An unconfirmed change reverts after this time. Default: 1m' },
+  hints: {
+    vlans: 'For a VLAN-aware bridge, e.g. 10, 20-29. Default: 2-4094',
+    bondOptions: 'e.g. lacp_rate=fast, miimon=100',
+    addresses: 'e.g. 192.0.2.10/24, 2001:db8::10/64',
+    confirm: 'An unconfirmed change reverts after this time. Default: 1m',
+  },
 }

@@ -12,6 +12,6 @@ export default {
   token: 'Token',
   tokenHint: 'Paste the contents of the license file.',
   software: 'Software licenses',
-  noSoftware: 'No software licenses. Define them in HCL, as software_license blocks.',
+  noSoftware: 'No software licenses yet.',
   softwareHeads: ['Name', 'Metric', 'Owned', 'Now', 'Peak this month', 'Reachable', 'Expires'],
 }

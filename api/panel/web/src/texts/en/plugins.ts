@@ -3,7 +3,7 @@ import areas from './areas'
 export default {
   title: areas.plugins.title,
   about: 'Programs that add job actions, alert receivers and metrics. A node runs one only if its checksum is pinned.',
-  none: 'No plugins. Install one on the nodes, and run debvisor plugin enable.',
+  none: 'No plugins. Install one on the nodes, and then add it here.',
   heads: ['Node', 'State', 'Version', 'Provides', 'Crashes', 'Details', ''],
   disabled: 'This plugin is disabled.',
   noNodes: 'No node has the labels that this plugin selects.',

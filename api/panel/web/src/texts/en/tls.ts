@@ -3,7 +3,7 @@ import areas from './areas'
 export default {
   title: areas.tls.title,
   about: 'ACME certificates for this panel, and certificates for other services on the hosts. Both are renewed automatically.',
-  none: 'No certificates. Declare an acme_certificate or a service_certificate in a file and run debvisor apply.',
+  none: 'No certificates yet.',
   name: 'Name',
   type: 'Type',
   types: { acme_certificate: 'ACME', service_certificate: 'Service' },
