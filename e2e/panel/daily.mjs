@@ -65,7 +65,6 @@ async function navigate() {
     await faults.settled()
     assert.equal(await page.locator('aside .pages').evaluate((menu) => menu.scrollHeight - menu.clientHeight), 0, `${group} overflows`)
   }
-  await button(page, 'Resource tree').click()
   await page.getByLabel('Group by').selectOption('tenant')
   await page.getByRole('treeitem', { name: 'till Running' }).waitFor()
   await page.getByRole('tree').press('End')

@@ -12,8 +12,7 @@ export interface Settings {
 }
 
 export const place = 'debvisor.settings' // in the browser's storage
-const wide = matchMedia('(min-width: 1600px)').matches // the tree fits beside the full menu
-const standard: Settings = { theme: 'system', tenant: '', columns: {}, views: {}, tree: { shown: wide, by: 'node', open: {} } }
+const standard: Settings = { theme: 'system', tenant: '', columns: {}, views: {}, tree: { shown: true, by: 'node', open: {} } }
 
 function stored(): Settings {
   try {

@@ -65,7 +65,7 @@
 <a class="skip" href="#page" onclick={(event) => { event.preventDefault(); document.getElementById('page')?.focus() }}>{t.skip}</a>
 <div class="frame" class:open>
   <aside>
-    <div class="pages" class:rail={settings.tree.shown}>
+    <div class="pages">
       <a class="name" href="/" aria-label={t.name}><img src="/icon.svg" alt="" width="20" height="20" /><span>{t.name}</span></a>
       <Navigation />
       <Survival />
@@ -125,9 +125,8 @@
   .pages {
     display: flex;
     flex-direction: column;
-    width: 204px;
+    width: 190px;
     padding: 0 var(--space-2) var(--space-3);
-    container-type: inline-size;
     overflow: hidden auto;
   }
   .name {
@@ -211,13 +210,13 @@
   .skip:focus {
     transform: none;
   }
-  @media (max-width: 1599px) {
-    .rail {
-      width: 52px; /* icons only, to leave room for the tree */
+  @media (max-width: 1239px) {
+    aside {
+      flex-direction: column; /* the tree goes below the menu */
+      overflow-y: auto;
     }
-    .rail .name span,
-    .rail :global(.survival) {
-      display: none;
+    .pages {
+      flex: none;
     }
   }
   @media (max-width: 900px) {

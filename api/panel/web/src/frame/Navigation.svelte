@@ -85,20 +85,4 @@
     border: 0;
     border-top: 1px solid var(--line);
   }
-  @container (max-width: 60px) {
-    span,
-    i {
-      display: none;
-    }
-    a,
-    button {
-      justify-content: center;
-      padding: 0;
-    }
-    div {
-      margin: 0;
-      border-radius: var(--radius);
-      background: var(--line);
-    }
-  }
 </style>

@@ -128,8 +128,17 @@
   .tree {
     display: flex;
     flex-direction: column;
-    width: 220px;
+    width: clamp(160px, 12.5vw, 240px);
     border-left: 1px solid var(--line);
+  }
+  @media (max-width: 1239px) {
+    .tree {
+      flex: 1 0 0;
+      width: 190px;
+      min-height: 240px;
+      border-top: 1px solid var(--line);
+      border-left: 0;
+    }
   }
   select,
   p {
@@ -163,7 +172,7 @@
     outline-offset: -2px;
   }
   .guest {
-    padding-left: 40px;
+    padding-left: 28px;
   }
   .toggle {
     display: grid;

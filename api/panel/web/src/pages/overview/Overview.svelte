@@ -6,9 +6,7 @@
   import { unreachable } from '$/frame/unreachable.svelte'
   import { figures } from '$/live/figures.svelte'
   import { follow, live } from '$/live/store.svelte'
-  import Button from '$/parts/Button.svelte'
   import Card from '$/parts/Card.svelte'
-  import Icon from '$/parts/Icon.svelte'
   import Meter from '$/parts/Meter.svelte'
   import Page from '$/parts/Page.svelte'
   import State from '$/parts/State.svelte'
@@ -19,13 +17,13 @@
   import { ended } from '$/pages/tasks/task'
   import TenantUsage from '$/pages/tenants/TenantUsage.svelte'
   import { Guests, stateOf } from '$/pages/vms/guest'
-  import { refusal } from '$/session/can.svelte'
   import { session } from '$/session/session.svelte'
   import t from '$/texts/en/overview'
   import Counts from './Counts.svelte'
   import Health from './Health.svelte'
   import Usage from './Usage.svelte'
-  import { byPeople, capacity, changeText, failedTasks, loadOf, recent } from './summary'
+  import { sentenceOf } from './change'
+  import { byPeople, capacity, failedTasks, loadOf, recent } from './summary'
 
   const nodes = follow('node')
   const instances = follow('instance')
@@ -105,13 +103,6 @@
     </Card>
   {/if}
 
-  {#if vms.loaded && !vms.problem && !vms.items.length}
-    <Card title={t.welcome}>
-      <p class="soft welcome">{t.welcomeHint}</p>
-      <Button icon="plus" look="primary" href="/vms/new" reason={refusal('create', 'vm')}>{t.first}</Button>
-    </Card>
-  {/if}
-
   <div class="grid">
     {#if vms.items.length}<Usage memory={whole.memory} />{/if}
     {#each session.tenants as tenant (tenant)}<TenantUsage name={tenant} title={tenant} />{/each}
@@ -166,11 +157,10 @@
       {#if !changes.length}<p class="soft">{t.changesNone}</p>{/if}
       <ul class="changes">
         {#each changes as record (record.index)}
-          {@const change = changeText(record)}
+          {@const change = sentenceOf(record)}
           <li>
             <span class="soft"><Time at={record.time} /></span>
-            <span>{actorOf(record.by)}</span>
-            <a href="/audit/{record.index}">{change.did} <strong>{change.name}</strong>{#if change.more}{' '}{t.others(change.more)}{/if}</a>
+            <a href="/audit/{record.index}">{actorOf(record.by)} {change.did} <strong>{change.name}</strong> {change.detail ?? ''}</a>
           </li>
         {/each}
       </ul>
@@ -187,9 +177,6 @@
   .meters {
     display: grid;
     gap: var(--space-4);
-  }
-  .welcome {
-    margin-bottom: var(--space-3);
   }
   .worries li {
     display: flex;
@@ -221,7 +208,7 @@
   }
   .changes li {
     display: grid;
-    grid-template-columns: 96px minmax(50px, 110px) 1fr;
+    grid-template-columns: 96px 1fr;
     gap: var(--space-3);
     padding: 5px 0;
     overflow-wrap: anywhere;

@@ -86,9 +86,10 @@ export function toneOfNode(node: Node): Tone {
 
 const pageSize = 1000 // records of the journal
 const pagesMax = 10 // that are read on top of the first one
+const routine = /^(session\.(begin|end|federate)|preferences\..*|api_key\.use)$/ // signing in and personal settings
 
 /** byPeople tells a change that somebody made from those of the cluster itself. */
-export const byPeople = (record: Objects['TaggedRecord']): boolean => /^(user|key):/.test(record.by ?? '') && !record.code && !!record.changes?.length
+export const byPeople = (record: Objects['TaggedRecord']): boolean => /^(user|key):/.test(record.by ?? '') && !record.code && !!record.changes?.length && !routine.test(record.op)
 
 /**
  * recent reads the newest changes by people, about as many as are wanted. The journal tells the oldest first:
@@ -128,14 +129,4 @@ export function failedTasks(tasks: readonly Task[], now = Date.now()): { name: s
     if (!names.has(text)) names.set(text, task.name)
   }
   return [...names].map(([text, name]) => ({ name, text }))
-}
-
-/** changeText says what a record changed. A task stands for what it does to its object. */
-export function changeText(record: Objects['TaggedRecord']): { did: string; name: string; more: number } {
-  const changes = record.changes ?? []
-  const short = (key = ''): string => key.split('/').pop() ?? key
-  const task = changes.find(({ kind, before }) => kind === 'task' && !before)?.after as Task | undefined
-  if (record.op === 'task.submit' && task) return { did: t.requested(taskTexts.verbs[task.verb] ?? task.verb), name: short(task.object), more: 0 }
-  const { kind = '', key, before, after } = changes[0] ?? {}
-  return { did: t.did(!before ? 'create' : !after ? 'delete' : 'update', kind), name: short(key), more: Math.max(0, changes.length - 1) }
 }

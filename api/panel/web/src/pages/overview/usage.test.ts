@@ -1,6 +1,5 @@
 import { expect, it } from 'vitest'
 import type { Objects } from '../../api/client'
-import { changeText } from './summary'
 import { busiest, lineOf, measures } from './usage'
 
 it('shows a minute without data as a gap', () => {
@@ -19,10 +18,4 @@ it('measures the CPU usage of a VM against all its vCPUs', () => {
   const vm = (cpus: number, cpu_percent: number) => ({ cpus, now: { cpu_percent } as Objects['VMUsage'] })
   const shown = busiest([vm(2, 162), vm(1, 104), vm(0, 5)], 'cpu').map(({ now, cpus }) => measures.cpu(now, cpus))
   expect(shown).toEqual([100, 81, 5])
-})
-
-it('names a task by what it does to its object', () => {
-  const changes = [{ kind: 'task', key: 'task-c1b5', after: { verb: 'vm.migrate', object: 'default/web' } }]
-  const record = { op: 'task.submit', changes } as unknown as Objects['TaggedRecord']
-  expect(changeText(record)).toEqual({ did: 'requested “Migrate VM” for', name: 'web', more: 0 })
 })

@@ -12,7 +12,7 @@
   import t, { form, one, settings } from '$/texts/en/vms'
   import Labels from './Labels.svelte'
   import VMGraphs from './VMGraphs.svelte'
-  import { type Fate, fateOf, fates } from './fate'
+  import VMProtection from './VMProtection.svelte'
   import { type Guest, addressesOf, labelsOf } from './guest'
 
   let { guest }: { guest: Guest } = $props()
@@ -27,15 +27,6 @@
       .sort((a, b) => (b.created ?? 0) - (a.created ?? 0))
       .slice(0, tasksMax),
   )
-  // What is wanted of it when its host fails is not always what this host can do.
-  const host = $derived(instance?.owner)
-  let fate = $state.raw<Fate | undefined>()
-  $effect(() => {
-    let current = true
-    const show = (found: Fate[]): void => void (current && (fate = found[0]))
-    if (host) fates({ tenant: vm.tenant ?? 'default', vm: vm.name }).then(show, () => show([]))
-    return () => (current = false)
-  })
   const labels = $derived(labelsOf(vm))
   const listWith = (label: string): void => route.go(`/vms?${new URLSearchParams({ q: `"${label}"` })}`)
   const firmware = $derived([form.firmwares[vm.firmware === 'uefi' ? 'uefi' : 'bios'], vm.secure_boot === 'on' && one.secureBoot, vm.tpm && one.tpm])
@@ -46,7 +37,6 @@
   {@const href = hrefOf('node', instance?.owner ?? '')}
   {#if instance?.owner && href}<a {href}>{instance.owner}</a>{:else}{instance?.owner ?? '–'}{/if}
 {/snippet}
-{#snippet lost()}{#if fate}<State {...fateOf(fate)} long /> <span class="soft">{fate.reason}</span>{/if}{/snippet}
 {#snippet tags()}{#if labels.length}<Labels {labels} filter={listWith} />{:else}–{/if}{/snippet}
 {#snippet since()}<Time at={instance?.started_at} />{/snippet}
 
@@ -63,8 +53,6 @@
   </Card>
 {/if}
 
-<Past kind="vm" name={vm.name} tenant={vm.tenant}>{#if instance?.state === 'running'}<VMGraphs {vm} />{/if}</Past>
-
 <div class="grid">
   <Card title={one.facts}>
     <Facts
@@ -72,7 +60,6 @@
         { name: t.description, value: vm.description, hidden: !vm.description },
         { name: t.cpus, value: vm.cpus_max ? `${vm.cpus} / ${vm.cpus_max}` : vm.cpus },
         { name: t.memory, value: bytes(vm.memory_bytes) },
-        { name: one.wanted, value: t.has[vm.ha || 'none'] },
         { name: one.os, value: settings.values[vm.os || 'linux'] },
         { name: one.firmware, value: firmware.filter(Boolean).join(', ') },
         { name: one.devices, value: devices.join(', '), hidden: !devices.length },
@@ -82,12 +69,12 @@
       ]}
     />
   </Card>
+  <VMProtection {guest} />
   <Card title={one.guest}>
     <Facts
       facts={[
         { name: one.runsOn, show: node },
         { name: one.whyThere, value: instance?.decision?.summary, hidden: !instance?.decision },
-        { name: one.ifLost(host ?? ''), show: lost, hidden: !host || !fate },
         { name: t.since, show: since, hidden: instance?.state !== 'running' },
         { name: t.addresses, value: addressesOf(guest) },
         { name: one.acceleration, value: instance?.simulated ? one.simulated : instance?.acceleration, hidden: !instance },
@@ -97,6 +84,8 @@
   </Card>
   <Card title={one.tasks}><TaskLines tasks={own} object={false} empty={one.tasksNone} /></Card>
 </div>
+
+<Past kind="vm" name={vm.name} tenant={vm.tenant}>{#if instance?.state === 'running'}<VMGraphs {vm} />{/if}</Past>
 
 <style>
   .grid {

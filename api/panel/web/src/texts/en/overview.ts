@@ -1,8 +1,6 @@
 import { plural } from '../../format'
 import areas from './areas'
 
-const kinds: Record<string, string> = { vm: 'VM', api_key: 'API key', oidc_provider: 'OIDC provider', board: 'BMC' }
-
 export default {
   title: areas.overview.title,
   led: (node: string) => `Leader: ${node}.`,
@@ -17,7 +15,6 @@ export default {
   topNone: 'No VMs are running.',
   vm: 'VM',
   measures: { cpu: 'CPU', memory: 'Memory', disk: 'Disk I/O', network: 'Network' },
-  requested: (what: string) => `requested “${what}” for`,
   capacity: 'Capacity',
   cpus: 'vCPUs allocated',
   memory: 'Memory allocated',
@@ -34,11 +31,5 @@ export default {
   tasks: 'Running tasks',
   tasksNone: 'No running tasks.',
   changes: 'Recent changes',
-  did: (action: string, kind: string) =>
-    `${{ create: 'created', delete: 'deleted' }[action] ?? 'changed'} ${kinds[kind] ?? kind.replaceAll('_', ' ')}`,
-  others: (n: number) => `and ${n} more`,
   changesNone: 'No recent changes.',
-  welcome: 'Create your first VM',
-  welcomeHint: 'Create a VM here, or declare VMs in an HCL file and run debvisor apply.',
-  first: 'New VM',
 }

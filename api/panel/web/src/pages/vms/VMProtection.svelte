@@ -1,0 +1,89 @@
+<script lang="ts">
+  import type { Problem } from '$/api/client'
+  import { localTimes } from '$/format'
+  import { verdicts } from '$/live/conditions.svelte'
+  import { follow } from '$/live/store.svelte'
+  import { look as backupLook } from '$/pages/backups/backup'
+  import { followStatus } from '$/pages/backups/status.svelte'
+  import { clock, keyOf, lagOf, look as planLook, newestOf, stateOf } from '$/pages/recovery/recovery.svelte'
+  import Card from '$/parts/Card.svelte'
+  import Facts from '$/parts/Facts.svelte'
+  import State from '$/parts/State.svelte'
+  import Time from '$/parts/Time.svelte'
+  import t from '$/texts/en/protection'
+  import vmTexts, { one } from '$/texts/en/vms'
+  import { type Fate, fateOf, fates } from './fate'
+  import type { Guest } from './guest'
+
+  let { guest }: { guest: Guest } = $props()
+
+  const vm = $derived(guest.vm)
+  const tenant = $derived(vm.tenant ?? 'default')
+
+  // The HA setting alone does not say whether this host can be fenced.
+  const host = $derived(guest.instance?.owner)
+  let fate = $state.raw<Fate | undefined>()
+  $effect(() => {
+    let current = true
+    const show = (found: Fate[]): void => void (current && (fate = found[0]))
+    if (host) fates({ tenant, vm: vm.name }).then(show, () => show([]))
+    return () => (current = false)
+  })
+
+  const backups = followStatus(() => tenant)
+  const backup = $derived(backups.status?.vms?.find((status) => status.tenant === tenant && status.vm === vm.name))
+
+  const replications = follow('replication')
+  const replication = $derived(replications.items.find((plan) => plan.vms?.includes(vm.id ?? '')))
+  const conditionsOf = verdicts('recovery_plan', () => replication)
+  const time = clock()
+
+  const unavailable = (problem: Problem): string => (problem.status === 403 ? t.forbidden : t.unknown)
+</script>
+
+{#snippet failover()}{#if fate}<State {...fateOf(fate)} long /><p class="soft">{fate.reason}</p>{/if}{/snippet}
+
+{#snippet backupState()}
+  {#if backup}
+    <State {...backupLook(backup.protection)} /><p class="soft">{localTimes(backup.reason ?? '')}</p>
+  {:else if backups.problem}
+    {unavailable(backups.problem)}
+  {:else if backups.status}
+    {vm.disks?.length ? t.unknown : t.noDisks}
+  {/if}
+{/snippet}
+
+{#snippet lastBackup()}
+  {#if backup?.newest}<a href="/backups/{tenant}/{backup.newest}"><Time at={backup.newest_at} /></a>{:else}{t.never}{/if}
+{/snippet}
+
+{#snippet replicationState()}
+  {#if replication}
+    {@const lag = lagOf(replication, time.now)}
+    {@const verdict = stateOf(replication, conditionsOf(replication))}
+    {#if verdict === 'ok' && (newestOf(replication)?.vms ?? 0) < (replication.vms?.length ?? 0)}
+      <State tone="warn" text={t.incomplete} long />
+    {:else}
+      <State {...planLook(verdict)} />
+      {#if lag}<p class="soft">{t.lag(lag)}</p>{/if}
+    {/if}
+    <div><a href="/recovery/{keyOf(replication)}">{t.plan(replication.name)}</a></div>
+  {:else if replications.problem}
+    {unavailable(replications.problem)}
+  {:else if replications.loaded}
+    {t.notReplicated}
+  {/if}
+{/snippet}
+
+<Card title={t.title}>
+  <Facts
+    facts={[
+      { name: one.wanted, value: vmTexts.has[vm.ha || 'none'] },
+      { name: one.ifLost(host ?? ''), show: failover, hidden: !host || !fate },
+      { name: t.backup, show: backupState },
+      { name: t.lastBackup, show: lastBackup, hidden: !backup },
+      { name: t.replication, show: replicationState },
+      { name: t.deletion, value: t.protected, hidden: !vm.protected },
+    ]}
+  />
+</Card>

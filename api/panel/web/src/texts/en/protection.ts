@@ -1,0 +1,16 @@
+export default {
+  title: 'Protection',
+  backup: 'Backups',
+  lastBackup: 'Last backup',
+  never: 'No usable backup',
+  plan: (name: string) => `Recovery plan ${name}`,
+  replication: 'Replication',
+  notReplicated: 'Not replicated',
+  lag: (age: string) => `newest recovery point: ${age} ago`,
+  incomplete: 'The newest recovery point lacks some VMs of the plan',
+  unknown: 'Unknown',
+  forbidden: 'You may not see this',
+  noDisks: 'No disks to back up',
+  deletion: 'Deletion',
+  protected: 'Protected against deletion',
+}
