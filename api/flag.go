@@ -21,6 +21,7 @@ const (
 	FlagVariantBytesMax = 4 << 10   // one variant, as JSON
 	FlagVariantDepthMax = 8         // nesting of an object
 	FlagNumberMax       = 1<<53 - 1 // clients read numbers as float64
+	FlagAliasesMax      = 4
 	FlagRulesMax        = 32
 	FlagRuleEntriesMax  = 1000 // tenants, users or attributes of one rule
 	FlagTextBytesMax    = 255  // one of those entries
@@ -46,6 +47,8 @@ type Flag struct {
 	Default     string     `json:"default,omitzero"`
 	Rules       []FlagRule `json:"rules,omitzero" hcl:"rule"` // the first rule that matches decides
 	Description string     `json:"description,omitzero"`
+	// Spellings of the name that bulk evaluation also lists, e.g. newCheckout. Evaluating a single flag accepts every spelling.
+	Aliases []string `json:"aliases,omitzero" since:"3"`
 }
 
 // FlagRule serves a variant to the contexts that meet all of its conditions.
@@ -78,6 +81,7 @@ func (f *Flag) Validate() error {
 	var p problems
 	f.check(&p, true)
 	checkDescription(&p, f.Description)
+	f.checkAliases(&p)
 	if len(f.Variants) > FlagVariantsMax {
 		_ = p.add("variants", "has %d entries", len(f.Variants)).Allow("at most %d", FlagVariantsMax)
 		return p.err()

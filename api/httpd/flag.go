@@ -25,7 +25,7 @@ const ofrepFlags = "/ofrep/v1/evaluate/flags"
 func isOFREP(path string) bool { return strings.HasPrefix(path, "/ofrep/") }
 
 type flagInput struct {
-	Name   string `path:"name" maxLength:"63" doc:"name of the flag"`
+	Name   string `path:"name" maxLength:"63" doc:"name of the flag, or a spelling such as new_checkout or newCheckout for new-checkout"`
 	Tenant string `query:"tenant" maxLength:"63" doc:"tenant of the flag; default: the caller's tenant if it has only one, otherwise default"`
 }
 
@@ -56,19 +56,21 @@ func (e flagEvaluator) single(x *exchange, in *flagInput) error {
 		return err
 	}
 	view, visible := x.localFlags()
-	f := fsm.Flags.Get(view, api.Key(x.tenant, in.Name))
-	if f == nil && strings.HasPrefix(in.Name, licenseFlagPrefix) {
-		f = x.licenseFlags(view)[in.Name]
+	name := api.NameOfAlias(api.KindFlag, in.Name)
+	f := fsm.Flags.Get(view, api.Key(x.tenant, name))
+	if f == nil && strings.HasPrefix(name, licenseFlagPrefix) {
+		f = x.licenseFlags(view)[name]
 	} else if f != nil && !visible(f) {
 		f = nil
 	}
 	if f == nil {
-		return api.Errorf(api.CodeNotFound, "does not exist").On(api.KindFlag, api.Key(x.tenant, in.Name))
+		return api.Errorf(api.CodeNotFound, "does not exist").On(api.KindFlag, api.Key(x.tenant, name))
 	}
 	result, err := e.evaluate(f, of)
 	if err != nil {
 		return err
 	}
+	result.Key = in.Name
 	x.replicaHeaders(view)
 	return x.answer(http.StatusOK, result)
 }
@@ -91,6 +93,10 @@ func (e flagEvaluator) bulk(x *exchange, in *flagsInput) error {
 			result = ofrepFailure(f.Name, problemOf(err, x.requestID))
 		}
 		out.Flags = append(out.Flags, result)
+		for _, alias := range f.Aliases {
+			result.Key = alias
+			out.Flags = append(out.Flags, result)
+		}
 	}
 	body, err := json.Marshal(out)
 	if err != nil {

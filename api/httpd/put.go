@@ -22,6 +22,9 @@ func (x *exchange) putEntry(res resourceOf, raw []byte, settle func(*api.Meta) e
 	}
 	kind := res.kind()
 	key := kind.Key(o.Head().Tenant, o.Head().Name)
+	if refusal := api.RefuseAliasAsName(kind.Name, o.Head().Name); refusal != nil {
+		return fsm.Entry{}, "", refusal.On(kind.Name, key)
+	}
 	if err = o.Validate(); err == nil {
 		err = x.checkInput(res, o, x.now())
 	}

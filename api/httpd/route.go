@@ -413,6 +413,9 @@ func (x *exchange) name() (string, error) {
 		}
 		return name, nil
 	}
+	if isOFREP(x.route.path) {
+		name = api.NameOfAlias(api.KindFlag, name)
+	}
 	parts := []string{name}
 	if x.kind.Name == api.KindReplica || x.kind.Name == api.KindSnapshot || x.kind.Name == api.KindJobRun {
 		parts = strings.SplitN(name, ".", 2) // ID.node, VM.snapshot, JOB.NUMBER

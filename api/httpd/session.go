@@ -198,6 +198,7 @@ func (x *exchange) signIn(_ *struct{}) error {
 	if err := x.decode(&body); err != nil {
 		return err
 	}
+	body.User = api.NameOfAlias(api.KindUser, body.User) // first, so that all spellings share one count of failures
 	if err := api.CheckName("user", body.User); err != nil {
 		return err
 	}

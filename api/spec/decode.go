@@ -123,6 +123,10 @@ func (p *parser) object(b *hclsyntax.Block, of *each) {
 	if !p.mark(head, d.at("labels", b)) {
 		return
 	}
+	if refusal := api.RefuseAliasAsName(kind.Name, head.Name); refusal != nil {
+		d.invalid(b, key, refusal)
+		return
+	}
 	if err := value.Validate(); err != nil {
 		d.invalid(b, key, api.AsError(err))
 		return

@@ -1,6 +1,10 @@
 package fsmtest
 
-import "github.com/debvisor/debvisor/api"
+import (
+	"strings"
+
+	"github.com/debvisor/debvisor/api"
+)
 
 // flag is a feature flag of any type, sometimes with a bad percentage or variant.
 func (g *Generator) flag() api.Flag {
@@ -13,6 +17,9 @@ func (g *Generator) flag() api.Flag {
 	for range g.source.IntN(3) {
 		f.Rules = append(f.Rules, api.FlagRule{Tenants: pick(g, nil, []string{"acme"}), Users: pick(g, nil, []string{"ada", "bob"}),
 			Attributes: g.labels(), Percent: pick(g, nil, new(0.0), new(12.5), new(100.0), new(101.0)), Variant: variant})
+	}
+	if g.view.ClusterVersion() >= 3 && g.chance(3) {
+		f.Aliases = []string{strings.ToUpper(f.Name)}
 	}
 	return f
 }

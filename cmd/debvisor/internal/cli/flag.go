@@ -53,6 +53,7 @@ func flagCommand(a *app) *cobra.Command {
 	n := featureFlags()
 	cmd := n.command(a, flagSetCommand(a), n.deleteCommand(a, ""), flagEvalCommand(a))
 	cmd.Short = "Manage and evaluate feature flags"
+	a.acceptAliases(cmd, api.KindFlag)
 	return cmd
 }
 
@@ -62,6 +63,7 @@ type flagEdit struct {
 	fallback, description       string
 	percent                     float64
 	variants, removed, rules    []string
+	aliases                     []string
 }
 
 func flagSetCommand(a *app) *cobra.Command {
@@ -84,6 +86,9 @@ percent=N and variant=NAME. Repeat tenant and user to match any of several.`,
 		f, _, err := all.Get(ctx, a.tenantName(), args[0], client.ReadOptions{})
 		if api.CodeOf(err) == api.CodeNotFound {
 			f, err = &api.Flag{Meta: api.Meta{Name: args[0], Tenant: a.tenantName()}}, nil
+			if typed := cmd.Flags().Arg(0); typed != f.Name {
+				f.Aliases = []string{typed}
+			}
 		}
 		if err != nil {
 			return err
@@ -103,6 +108,7 @@ percent=N and variant=NAME. Repeat tenant and user to match any of several.`,
 	})
 	ch.flags(cmd)
 	f := cmd.Flags()
+	f.StringSliceVar(&e.aliases, "alias", nil, "spelling that bulk evaluation also lists, e.g. newCheckout; may be repeated")
 	f.BoolVar(&e.clearRules, "clear-rules", false, "remove all rules; everyone gets the default")
 	f.StringVar(&e.fallback, "default", "", "variant to serve when no rule matches")
 	f.StringVar(&e.description, "description", "", "description of the flag")
@@ -123,6 +129,9 @@ func (e *flagEdit) apply(cmd *cobra.Command, f *api.Flag) error {
 	f.Enabled = e.enable || f.Enabled && !e.disable
 	if given("default") {
 		f.Default = e.fallback
+	}
+	if given("alias") {
+		f.Aliases = append([]string(nil), e.aliases...)
 	}
 	if given("description") {
 		f.Description = e.description

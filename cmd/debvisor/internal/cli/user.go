@@ -94,6 +94,7 @@ func userCommand(a *app) *cobra.Command {
 	n := users()
 	cmd := n.command(a, createUserCommand(a), setUserCommand(a), userPasswordCommand(a), signOutCommand(a),
 		exportUserCommand(a), forgetUserCommand(a), n.deleteCommand(a, " and end their sessions"))
+	a.acceptAliases(cmd, api.KindUser)
 	cmd.Short = "Manage users and service accounts"
 	cmd.Long = `Manages users and service accounts. Users sign in with "debvisor login".
 Service accounts are for programs and have no password; create their API keys
