@@ -98,7 +98,7 @@ hypervisor, their hardware is simulated too.`,
 	f.StringVar(&o.region, "region", "dev", "region name of a new cluster")
 	f.BoolVar(&o.respawn, "respawn", false, "restart nodes that exit")
 	f.BoolVar(&o.hostCommands, "host-commands", false, "allow jobs and host configurations to run commands on this host")
-	f.BoolVar(&o.demoData, "demo-data", false, "create simulated VMs and a pool with a month of synthetic history")
+	f.BoolVar(&o.demoData, "demo-data", false, "create simulated VMs with a month of synthetic history, backups, jobs, prices and a second region")
 	defaultNetworkFlag(cmd, &o.network, "none")
 	_ = cmd.MarkFlagRequired("dir")
 	_ = cmd.RegisterFlagCompletionFunc("hypervisor", cobra.FixedCompletions(
@@ -116,12 +116,16 @@ type dev struct {
 	state   devState
 	nodes   []*devNode
 	died    chan *devNode
+	standby *dev // second region of the demo data
 }
 
 // run starts the cluster, waits for the end of ctx, and stops it.
 func (d *dev) run(ctx context.Context) error {
 	began := d.a.wallNow()
-	err := d.start(ctx)
+	err := d.startDemoRegion(ctx)
+	if err == nil {
+		err = d.start(ctx)
+	}
 	if err == nil {
 		d.a.notef("ready after %.1f s; in another shell, run:\n  . %s\n  debvisor cluster status\nor open the web panel and sign in "+
 			"with the DEBVISOR_KEY from that file:\n  https://%s/",
@@ -134,7 +138,7 @@ func (d *dev) run(ctx context.Context) error {
 	}
 	interrupted := ctx.Err() != nil
 	_ = os.Remove(d.file("env"))
-	if stopErr := d.stop(); err == nil || interrupted {
+	if stopErr := errors.Join(d.stop(), d.stopDemoRegion()); err == nil || interrupted {
 		return stopErr
 	}
 	return err

@@ -56,9 +56,11 @@ type demo struct {
 	blocks []series.HistoryBlock
 }
 
-// provideDemoData creates the VMs, the pool and their synthetic history, once for a cluster.
+func (d *dev) needsDemoData() bool { return d.options.demoData && !fileExists(d.file(demoDone)) }
+
+// provideDemoData creates the VMs, the pool, their synthetic history and the other demo objects, once for a cluster.
 func (d *dev) provideDemoData(ctx context.Context, c *client.Client) error {
-	if !d.options.demoData || fileExists(d.file(demoDone)) {
+	if !d.needsDemoData() {
 		return nil
 	}
 	g := &demo{now: d.a.wallNow().Unix(), noise: rand.New(rand.NewPCG(1, 2))} // #nosec G404 -- synthetic data
@@ -90,6 +92,9 @@ func (d *dev) provideDemoData(ctx context.Context, c *client.Client) error {
 	}
 	if _, err := c.ImportHistory(ctx, g.blocks); err != nil {
 		return fmt.Errorf("demo history: %w", err)
+	}
+	if err := d.provideDemoObjects(ctx); err != nil {
+		return fmt.Errorf("demo objects: %w", err)
 	}
 	return os.WriteFile(d.file(demoDone), nil, 0o600)
 }

@@ -6,7 +6,10 @@ import "testing"
 
 func TestDemoDataHasTrendsAnomaliesAndBaselines(t *testing.T) {
 	t.Parallel()
-	u := userOfDev(t, t.TempDir(), "--demo-data")
+	u := userOfDev(t, t.TempDir(), "--demo-data", "--host-commands")
+	for _, list := range []string{"backup", "backup-policy", "job", "budget", "flag", "region", "trash", "host-config", "secret", "user"} {
+		u.says(list+" list", "demo")
+	}
 	u.says("trend analyze pool/demo", "full in ")
 	u.says("trend list", "pool/demo", "full in ")
 	u.says("anomaly list vm/web-1 --since 28d", "EXPECTED")

@@ -1,0 +1,20 @@
+# The demo objects that need --host-commands. Simulated hosts keep their files below the node's directory.
+
+host_config "demo" {
+  file "/etc/motd.d/demo" {
+    content = "This host is part of a demo cluster.\n"
+  }
+}
+
+host_network "node1" {
+  interface "eth1" {}
+  interface "br1" {
+    type  = "bridge"
+    ports = ["eth1"]
+  }
+}
+
+service_certificate "demo" {
+  names     = ["{node}.metrics.example.com"]
+  directory = "/etc/demo/tls"
+}
