@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -58,7 +57,7 @@ func (r *volumeRow) note() string {
 	if r.Import != nil && r.Replica == nil {
 		return "its import has not finished"
 	}
-	if r.Import != nil && strings.HasPrefix(r.Replica.Reason, "importing") { // its node may have died since
+	if r.Import != nil && r.Replica.Reason != "" { // its node may have died since
 		return r.Replica.Reason + " as of " + r.Replica.ModifiedAt.Local().Format(time.DateTime)
 	}
 	if r.Replica == nil {
