@@ -19,9 +19,10 @@ var (
 )
 
 // findVM returns the only file of a directory that describes a VM.
-func (d *folder) findVM() (string, error) {
+func (s *Source) findVM() (string, error) {
 	for _, pattern := range []*regexp.Regexp{vmFileName, qmFileName} {
-		found := slices.DeleteFunc(slices.Clone(d.names), func(name string) bool { return !pattern.MatchString(name) })
+		found := slices.DeleteFunc(slices.Clone(s.folder.names), func(name string) bool { return !pattern.MatchString(name) })
+		s.choices.Main = found
 		if len(found) == 1 {
 			return found[0], nil
 		} else if len(found) > 1 {
@@ -33,7 +34,7 @@ func (d *folder) findVM() (string, error) {
 
 func (s *Source) read(name string, o Options) (err error) {
 	if name == "" {
-		name, err = s.folder.findVM()
+		name, err = s.findVM()
 		if err != nil {
 			return err
 		}

@@ -71,6 +71,7 @@ func (o *ovf) chooseSystem() error {
 			byName = append(byName, e)
 		}
 	}
+	o.choices.VMs = ids
 	switch {
 	case len(systems) == 0:
 		return refuse(o.descriptor.Name, "describes no VM")
@@ -103,6 +104,7 @@ func (o *ovf) chooseDeployment() error {
 			o.deployment = c.attr("id")
 		}
 	}
+	o.choices.Deployments = slices.Clone(ids)
 	o.deployment = cmp.Or(o.options.Deployment, o.deployment)
 	if o.deployment == "" {
 		return nil

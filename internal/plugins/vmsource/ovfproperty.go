@@ -47,7 +47,10 @@ func (o *ovf) readProperties() error {
 			continue
 		}
 		configurable = append(configurable, p.key)
-		if _, given := o.options.Properties[p.key]; !given && p.value == "" && p.brokenBound("Len", 0) != "" {
+		_, given := o.options.Properties[p.key]
+		choice := p.choice(given)
+		o.choices.Properties = append(o.choices.Properties, choice)
+		if choice.Required {
 			missing = append(missing, p.key)
 		}
 	}

@@ -260,6 +260,7 @@ func (p *proxmox) findVolume(key string) (string, error) {
 	case strings.HasPrefix(p.volumeOf[key], "/"):
 		problem = "is a path on the Proxmox VE host"
 	}
+	p.choices.Disks = append(p.choices.Disks, key)
 	return "", refuse("disk "+key, "(%s) %s", api.CleanText(p.volumeOf[key], 255), problem).
 		Do("name its file with --disk %s=PATH, or omit it with --disk %s=%s", key, key, NoDisk)
 }

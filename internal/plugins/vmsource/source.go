@@ -53,6 +53,8 @@ type Options struct {
 	VM         string            // ID or name of one VM in an OVF with several
 	Deployment string            // ID of an OVF's deployment option; default: the OVF's own
 	Properties map[string]string // values of OVF properties, by key
+
+	Choices *Choices // if set, Open fills it, even if it fails
 }
 
 // Source is a VM that can be imported.
@@ -66,6 +68,7 @@ type Source struct {
 	Passwords               map[string]string // the secret OVF properties by key, which are not in VM.OVFProperties
 
 	ctx      context.Context // of Open
+	choices  *Choices
 	folder   *folder
 	backup   *backup
 	archived map[string]*File // the disks of a Proxmox VE backup by device, e.g. scsi0 or tpmstate0; otherwise nil
@@ -78,7 +81,7 @@ func newSource(ctx context.Context, files FS) (*Source, error) {
 		return nil, err
 	}
 	vm := api.VM{Power: api.PowerOff, Firmware: "bios", CPUs: 1}
-	return &Source{VM: vm, Passwords: map[string]string{}, Files: map[string]*File{}, ctx: ctx, folder: d}, nil
+	return &Source{VM: vm, Passwords: map[string]string{}, Files: map[string]*File{}, ctx: ctx, folder: d, choices: &Choices{}}, nil
 }
 
 // Open reads the VM in the named file, whose content decides the format. Without a name, it looks for the only such file.
@@ -88,9 +91,13 @@ func Open(ctx context.Context, files FS, name string, o Options) (*Source, error
 	if err != nil {
 		return nil, err
 	}
+	if o.Choices != nil {
+		s.choices = o.Choices
+	}
 	if err := s.read(name, o); err != nil {
 		return nil, err
 	}
+	s.choices.addNetworks(s.Networks)
 	if s.VM.MemoryBytes > 0 && s.VM.MemoryBytes < api.MemoryMin {
 		s.Note(Changed, "memory", "%s is raised to the minimum", api.FormatSize(s.VM.MemoryBytes))
 		s.VM.MemoryBytes = api.MemoryMin

@@ -259,6 +259,7 @@ func (v *vmx) diskFile(key, reference string) (*File, error) {
 	// A disk on another datastore often has the name of the first disk, so its base name is no guide.
 	name, err := v.folder.resolve(v.file, strings.ReplaceAll(reference, `\`, "/"))
 	if err != nil {
+		v.choices.Disks = append(v.choices.Disks, key)
 		return nil, refuse("disk "+key, "(%s) is not in the VM's directory", api.CleanText(reference, 255)).
 			Do("name its file with --disk %s=PATH; to omit it, use --disk %s=%s", key, key, NoDisk)
 	}

@@ -84,6 +84,8 @@ type Message struct {
 	Progress *Progress  `json:"progress,omitzero"`
 	Done     *Result    `json:"done,omitzero"`
 	Error    *api.Error `json:"error,omitzero"`
+
+	Choices *vmsource.Choices `json:"choices,omitzero"` // in a dry run, before the plan or the error
 }
 
 // Range is a part of a file, in bytes.
