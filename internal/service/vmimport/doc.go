@@ -4,4 +4,6 @@
 // it is connected to reads the source (internal/plugins/vmsource), admits and plans the result (plan.go), commits import.begin
 // (fsm/vmimport.go), and sends the decoded extents to the target node (transfer.go, daemon/). That node's agent writes the volumes
 // and commits import.finish (agent/vmimport.go).
+//
+// export.go writes the manifest that such an import reads, for clients other than the CLI.
 package vmimport

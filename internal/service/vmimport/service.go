@@ -56,6 +56,7 @@ func Service() service.Service {
 		Routes: []service.Route{
 			route(api.KindVM, "Import a VM from the client's files"),
 			route(api.KindVolume, "Import a disk file into a volume"),
+			exportRoute(),
 		},
 	}
 }

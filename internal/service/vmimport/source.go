@@ -14,6 +14,8 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/plugins/vmsource"
+	"github.com/debvisor/debvisor/internal/plugins/vmsource/remote"
+	"github.com/debvisor/debvisor/internal/vmexport"
 )
 
 // volumeDisk names the only disk of a source that becomes a volume.
@@ -30,12 +32,23 @@ func (s *session) openSource() (*vmsource.Source, error) {
 	case o.Export != nil:
 		return s.openExport()
 	}
-	return vmsource.Open(s.Context(), s.files, o.Main, o.ForReaders())
+	options := o.ForReaders()
+	options.Choices = &vmsource.Choices{}
+	source, err := vmsource.Open(s.Context(), s.files, o.Main, options)
+	if s.planOnly {
+		if err := s.files.Send(remote.Message{Choices: options.Choices}); err != nil {
+			return nil, err
+		}
+	}
+	return source, err
 }
 
 // openExport reads the disks of a VM that debvisor has exported.
 func (s *session) openExport() (*vmsource.Source, error) {
 	export := s.files.Request.Export
+	if export.Version > vmexport.Version {
+		return nil, api.Invalid("version", "unsupported value %d", export.Version).Allow("%d", vmexport.Version)
+	}
 	vm := export.VM
 	vm.Meta = api.Meta{Name: vm.Name, Tenant: s.tenant, Labels: vm.Labels}
 	vm.Power = api.PowerOff

@@ -9,20 +9,20 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/api/spec"
+	"github.com/debvisor/debvisor/internal/vmexport"
 )
 
 // The files of an exported VM, beside its disks.
 const (
 	exportManifest = "manifest.json" // written last: with it the export is complete
 	exportHCL      = "vm.hcl"        // the definition for people
-	exportVersion  = 1
+	exportVersion  = vmexport.Version
 )
 
 // exported is the manifest of an exported VM.
@@ -97,13 +97,13 @@ func (e *exporting) run(ctx context.Context) error {
 		return err
 	}
 	defer e.at.drop(ctx, e.a, e.c)
-	e.out = exported{Version: exportVersion, VM: portable(e.vm)}
+	e.out = exported{Version: exportVersion, VM: vmexport.Portable(e.vm)}
 	for i := range e.out.VM.Disks {
 		if err := e.disk(ctx, &e.out.VM.Disks[i]); err != nil {
 			return fmt.Errorf("disk %s: %w", e.out.VM.Disks[i].Name, err)
 		}
 	}
-	for _, name := range bootImages(&e.out.VM) {
+	for _, name := range vmexport.BootImages(&e.out.VM) {
 		image, err := exportableImage(ctx, e.c, e.vm.Tenant, name)
 		if err == nil {
 			err = e.file(ctx, image, image.Name)
@@ -153,52 +153,16 @@ func (e *exported) hcl() ([]byte, error) {
 	return text, nil
 }
 
-// portable is the VM without what belongs to this cluster: it is off, and no
-// node, ID or revision is named.
-func portable(vm *api.VM) api.VM {
-	out := *vm
-	out.Tenant, out.ID, out.Created, out.Modified, out.CreatedAt, out.ModifiedAt = "", "", 0, 0, time.Time{}, time.Time{}
-	out.Power, out.Placement.Node = api.PowerOff, ""
-	out.Disks = append([]api.Disk(nil), vm.Disks...)
-	out.Unmanage()
-	return out
-}
-
-// bootImages are the names of the images that the VM reads besides its disks,
-// each once.
-func bootImages(vm *api.VM) []string {
-	var names []string
-	add := func(name string) {
-		for _, have := range names {
-			if have == name {
-				return
-			}
-		}
-		if name != "" {
-			names = append(names, name)
-		}
-	}
-	if vm.Boot != nil {
-		add(vm.Boot.Kernel)
-		add(vm.Boot.Initrd)
-	}
-	for _, drive := range vm.CDROMs {
-		add(drive.Image)
-	}
-	return names
-}
-
 // disk makes an image of the disk, downloads it and deletes it again. The image
 // goes by the disk and the VM's revision, so that a repeated export finds it.
 func (e *exporting) disk(ctx context.Context, disk *api.Disk) error {
 	images := client.Resource[api.Image](e.c, api.KindImage)
-	sum := sha256.Sum256(fmt.Appendf(nil, "%s %d %s%s", e.vm.ID, e.vm.Modified, disk.Name, e.at.snapshot))
-	name := "export-" + hex.EncodeToString(sum[:10])
+	template := vmexport.Template(e.vm, disk.Name, e.at.snapshot)
+	name := template.Image
 	image, _, err := images.Get(ctx, e.vm.Tenant, name, client.ReadOptions{})
 	if api.CodeOf(err) == api.CodeNotFound {
 		var task *api.Task
-		task, err = e.c.TemplateVM(ctx, e.vm.Tenant, e.vm.Name, api.TemplateArgs{Image: name, Disk: disk.Name, Snapshot: e.at.snapshot,
-			Description: fmt.Sprintf("temporary export of disk %s of vm %s; deleted automatically", disk.Name, e.vm.Name)})
+		task, err = e.c.TemplateVM(ctx, e.vm.Tenant, e.vm.Name, template)
 		if err == nil {
 			_, err = e.a.waitTask(ctx, e.c, task.Name)
 		}
@@ -213,8 +177,7 @@ func (e *exporting) disk(ctx context.Context, disk *api.Disk) error {
 	if err := e.file(ctx, image, base); err != nil {
 		return err
 	}
-	*disk = api.Disk{Name: disk.Name, Image: base, Bus: disk.Bus, Cache: disk.Cache, Discard: disk.Discard, Serial: disk.Serial,
-		BootOrder: disk.BootOrder, ReadOnly: disk.ReadOnly, IOLimits: disk.IOLimits, WWN: disk.WWN, ExcludeFromBackup: disk.ExcludeFromBackup}
+	*disk = vmexport.PortableDisk(disk, base)
 	return images.Delete(ctx, image.Tenant, image.Name, image.Modified)
 }
 

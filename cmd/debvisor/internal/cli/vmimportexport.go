@@ -17,6 +17,7 @@ import (
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/internal/plugins/vmsource/localfs"
 	"github.com/debvisor/debvisor/internal/plugins/vmsource/remote"
+	"github.com/debvisor/debvisor/internal/vmexport"
 )
 
 // Limits of an exported VM that is read.
@@ -52,7 +53,7 @@ func (im *importing) runExport(ctx context.Context, dir string) (err error) {
 			return api.Invalid("file", "%s is not a readable, regular file of the size in the manifest", f.File).Do("copy the export again")
 		}
 		im.request.Export.Images = append(im.request.Export.Images, remote.ExportedFile(f))
-		if slices.Contains(bootImages(&im.in.VM), f.Name) {
+		if slices.Contains(vmexport.BootImages(&im.in.VM), f.Name) {
 			images = append(images, f)
 		}
 	}
