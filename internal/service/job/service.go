@@ -14,6 +14,7 @@ func Service() service.Service {
 				EmptySelector: "its runs are skipped until the label has a value"},
 		},
 		PlanNotes: planNotes,
+		Routes:    []service.Route{slotsRoute()},
 		Why: map[string]service.Why{
 			api.KindJob:      {Summary: presentJob},
 			api.KindJobState: {Summary: presentJob},
