@@ -14,7 +14,9 @@
 
   const fixed: Entry[] = [
     ...areas.map(({ title, icon, href }) => ({ group: t.searchPages, title, about: '', words: synonyms[href], icon, run: () => route.go(href) })),
-    ...areas.flatMap((area) => (area.commands ?? []).map((command) => ({ group: t.searchActions, about: area.title, icon: area.icon, ...command }))),
+    ...areas.flatMap(({ title, icon, commands = [] }) =>
+      commands.map((command) => ({ group: t.searchActions, about: title, icon, words: command.synonyms, ...command })),
+    ),
   ]
   follow('instance') // the state and the addresses of VMs
   const lists = areas.flatMap((area) => (area.objects ?? []).filter((object) => !object.apart).map((object) => ({ area, object, list: follow(object.kind as Kind) })))

@@ -14,6 +14,7 @@ export interface PageRoute {
 /** Command is something that the palette offers. */
 export interface Command {
   title: string
+  synonyms?: string // other words that find it in the search, separated by spaces
   icon?: IconName
   run: () => void
 }

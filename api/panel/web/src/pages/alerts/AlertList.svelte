@@ -1,8 +1,12 @@
 <script lang="ts">
   import type { Objects } from '$/api/client'
+  import CreateButton from '$/form/CreateButton.svelte'
+  import { rowActions } from '$/form/actions'
+  import { createHref } from '$/form/href'
   import { moment } from '$/format'
   import { polled } from '$/live/polled.svelte'
   import { follow } from '$/live/store.svelte'
+  import { hrefOf } from '$/pages/registry'
   import Button from '$/parts/Button.svelte'
   import Card from '$/parts/Card.svelte'
   import Page from '$/parts/Page.svelte'
@@ -12,11 +16,13 @@
   import Table from '$/parts/Table.svelte'
   import Time from '$/parts/Time.svelte'
   import type { Column } from '$/parts/table'
+  import { route } from '$/route.svelte'
   import { refusal } from '$/session/can.svelte'
   import t from '$/texts/en/alerts'
+  import areas from '$/texts/en/areas'
   import Routing from './Routing.svelte'
   import Trends from './Trends.svelte'
-  import { type Alert, change, conditionOf, matchText, silence, toneOf, unsilence } from './alert'
+  import { type Alert, change, conditionOf, matchText, silence, toneOf } from './alert'
 
   let { tab = '' }: { tab?: string } = $props()
 
@@ -34,19 +40,26 @@
   const stateOf = (alert: Alert): string =>
     muted.has(alert.name) ? t.muted : alert.state === 'firing' && alert.acked_by ? t.acked : alert.state
 
+  /** A built-in rule is replaced by creating a rule with its name. */
+  function ruleActions(rule: Objects['AlertRule']) {
+    if (rule.id) return rowActions('alert_rule', rule)
+    const run = (): void => route.go(createHref('alert_rule', rule))
+    return [{ icon: 'edit' as const, label: t.override(rule.name), reason: refusal('create', 'alert_rule'), run }]
+  }
+
   const columns: Column<Alert>[] = [
     { id: 'summary', title: t.summary, value: (alert) => alert.summary },
     { id: 'severity', title: t.severity, value: (alert) => alert.severity, cell: severity, width: 110 },
     { id: 'state', title: t.state, value: stateOf, width: 130, minor: true },
     { id: 'rule', title: t.rule, value: (alert) => alert.rule, width: 150, minor: true },
     { id: 'started', title: t.started, value: (alert) => alert.started_at, cell: started, width: 120, minor: true },
-    { id: 'actions', title: t.actions, value: () => '', cell: actions, width: 100, end: true },
+    { id: 'actions', title: t.actions, value: () => '', cell: buttons, width: 100, end: true },
   ]
 </script>
 
 {#snippet severity(alert: Alert)}<State tone={toneOf(alert)} text={alert.severity} />{/snippet}
 {#snippet started(alert: Alert)}<Time at={alert.started_at} />{/snippet}
-{#snippet actions(alert: Alert)}
+{#snippet buttons(alert: Alert)}
   {#if alert.state === 'firing'}
     <Button look="quiet" icon="check" label={t.ack} reason={refusal('update', 'alert')} onclick={() => change('ack', alert)} />
     <Button look="quiet" icon="bell" label={t.silence} reason={refusal('create', 'silence')} onclick={() => silence(alert)} />
@@ -55,6 +68,11 @@
 
 <Page title={t.title} base="/alerts" {tabs} fill={tab === '' || tab === 'resolved'}>
   {#snippet about()}{t.about}{/snippet}
+  {#snippet actions()}
+    {#if tab === 'rules'}<CreateButton kind="alert_rule" look="plain" />{/if}
+    <CreateButton kind="silence" look="plain" />
+    <Button icon="plus" look="primary" href="/setup/alerts" reason={refusal('create', 'receiver')}>{areas.alerts.setUp}</Button>
+  {/snippet}
   {#if alerts.problem}<ProblemView problem={alerts.problem} retry={() => alerts.read()} />{/if}
   {#if status.now?.stale}<p role="status">{t.stale}</p>{/if}
   {#each status.now?.failures ?? [] as failure (failure.name)}<p role="status">{t.failing(failure.name, failure.error)}</p>{/each}
@@ -64,9 +82,11 @@
     <Card>
       <Rows
         heads={t.ruleHeads}
-        rows={(status.now?.rules ?? []).map((rule) =>
-          [rule.name, rule.severity ?? 'warning', rule.id ? t.user : t.builtIn, conditionOf(rule), rule.description].map((text) => ({ text })),
-        )}
+        rows={(status.now?.rules ?? []).map((rule) => [
+          { text: rule.name, href: rule.id && hrefOf('alert_rule', rule.name) },
+          ...[rule.severity ?? 'warning', rule.id ? t.user : t.builtIn, conditionOf(rule), rule.description].map((text) => ({ text })),
+          { acts: ruleActions(rule) },
+        ])}
         empty=""
       />
     </Card>
@@ -76,7 +96,7 @@
         heads={t.silenceHeads}
         rows={silences.items.map((one) => [
           ...[one.name, matchText(one), moment(one.end), one.reason].map((text) => ({ text })),
-          { acts: [{ icon: 'delete', label: t.unsilence, reason: refusal('delete', 'silence'), run: () => unsilence(one) }] },
+          { acts: rowActions('silence', one) },
         ])}
         empty={t.noSilences}
       />

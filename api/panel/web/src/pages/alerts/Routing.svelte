@@ -1,7 +1,11 @@
 <script lang="ts">
   import type { Objects } from '$/api/client'
+  import CreateButton from '$/form/CreateButton.svelte'
+  import KindTable from '$/form/KindTable.svelte'
+  import { rowActions } from '$/form/actions'
   import { duration, moment } from '$/format'
   import { follow } from '$/live/store.svelte'
+  import { hrefOf } from '$/pages/registry'
   import Card from '$/parts/Card.svelte'
   import Rows from '$/parts/Rows.svelte'
   import { refusal } from '$/session/can.svelte'
@@ -19,18 +23,38 @@
 </script>
 
 <Card title={t.routes}>
-  <Rows heads={t.routeHeads} rows={routes.items.map((one) => cells(one.name, matchText(one), to(one), escalation(one)))} empty={t.noRoutes} />
+  {#snippet more()}<CreateButton kind="alert_route" look="plain" />{/snippet}
+  <Rows
+    heads={t.routeHeads}
+    rows={routes.items.map((one) => [
+      { text: one.name, href: hrefOf('alert_route', one.name) },
+      ...cells(matchText(one), to(one), escalation(one)),
+      { acts: rowActions('alert_route', one) },
+    ])}
+    empty={t.noRoutes}
+  />
 </Card>
 <Card title={t.receivers}>
+  {#snippet more()}<CreateButton kind="receiver" look="plain" />{/snippet}
   <Rows
     heads={t.receiverHeads}
-    rows={receivers.items.map(({ name, type }) => [
-      ...cells(name, type, status?.failures?.find((failure) => failure.name === name)?.error ?? t.noFailure),
-      { acts: [{ icon: 'play', label: t.test, reason: refusal('update', 'receiver'), run: () => test(name) }] },
+    rows={receivers.items.map((one) => [
+      { text: one.name, href: hrefOf('receiver', one.name) },
+      ...cells(one.type, status?.failures?.find((failure) => failure.name === one.name)?.error ?? t.noFailure),
+      {
+        acts: [
+          { icon: 'play', label: t.test, reason: refusal('update', 'receiver'), run: () => test(one.name) },
+          ...rowActions('receiver', one),
+        ],
+      },
     ])}
     empty={t.noReceivers}
   />
 </Card>
-<Card title={t.onCall}>
-  <Rows heads={t.onCallHeads} rows={(status?.on_call ?? []).map((one) => cells(one.rotation, one.user, moment(one.until)))} empty={t.noRotations} />
-</Card>
+{#if status?.on_call?.length}
+  <Card title={t.onCall}>
+    <Rows heads={t.onCallHeads} rows={status.on_call.map((one) => cells(one.rotation, one.user, moment(one.until)))} empty="" />
+  </Card>
+{/if}
+<KindTable kind="rotation" />
+<KindTable kind="oncall_override" />

@@ -73,16 +73,6 @@ export function silence(alert: Alert): void {
   })
 }
 
-export function unsilence({ name, modified }: Objects['Silence']): void {
-  act({
-    title: `${t.unsilence} ${name}`,
-    verb: t.unsilence,
-    done: t.unsilenced,
-    steps: [{ name, change: { method: 'DELETE', path: `/v1/silences/${name}`, ifMatch: `"${modified}"` } }],
-    command: () => ['alert', 'silence', 'delete', name],
-  })
-}
-
 export function test(name: string): void {
   act({
     title: `${t.test}: ${name}`,

@@ -1,16 +1,25 @@
+import { createHref } from '../../form/href'
+import { route } from '../../route.svelte'
 import areas from '../../texts/en/areas'
 import type { Area } from '../area'
+
+const t = areas.alerts
 
 export default {
   section: 'cluster',
   order: 15,
-  title: areas.alerts.title,
+  title: t.title,
   icon: 'warn',
   href: '/alerts',
   kind: 'alert',
   pages: [
     { path: '/alerts/:tab?', load: () => import('./AlertList.svelte') },
     { path: '/alert/:name/:tab?', load: () => import('./AlertPage.svelte') },
+    { path: '/setup/alerts', load: () => import('./AlertSetup.svelte') },
+  ],
+  commands: [
+    { title: t.setUp, synonyms: t.synonyms, icon: 'plus', run: () => route.go('/setup/alerts') },
+    { title: t.silence, synonyms: t.silenceSynonyms, icon: 'bell', run: () => route.go(createHref('silence')) },
   ],
   objects: [{ kind: 'alert', href: (name) => `/alert/${name}`, apart: true }],
 } satisfies Area

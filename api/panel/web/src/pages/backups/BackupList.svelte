@@ -1,5 +1,7 @@
 <script lang="ts">
   import type { Objects } from '$/api/client'
+  import CreateButton from '$/form/CreateButton.svelte'
+  import { rowActions } from '$/form/actions'
   import { bytes } from '$/format'
   import { follow } from '$/live/store.svelte'
   import Button from '$/parts/Button.svelte'
@@ -14,6 +16,7 @@
   import type { Column } from '$/parts/table'
   import { refusal } from '$/session/can.svelte'
   import { settings } from '$/settings.svelte'
+  import areas from '$/texts/en/areas'
   import t from '$/texts/en/backups'
   import {
     type Backup, exclusionsOf, keyOf, look, newestFirst, restoreMany, retentionOf, scheduleOf, selectionOf, span, stateOf, testOf, typeOf,
@@ -25,6 +28,7 @@
   let { tab = '' }: { tab?: string } = $props()
 
   const [backups, policies] = [follow('backup'), follow('backup_policy')]
+  const stores = follow('backup_store')
   const inTenant = (object: { tenant?: string }): boolean => !settings.tenant || object.tenant === settings.tenant
   const rows = $derived(newestFirst(backups.items.filter(inTenant)))
 
@@ -32,6 +36,11 @@
   const target = $derived(settings.tenant || 'default')
   const verdicts = followStatus(() => settings.tenant || '*')
   const { status, problem } = $derived(verdicts)
+
+  function storeActions(name: string) {
+    const store = stores.get(name)
+    return store ? rowActions('backup_store', store) : []
+  }
 
   const protectionColumns: Column<Protection>[] = [
     { id: 'vm', title: t.vm, value: (s) => s.vm },
@@ -57,6 +66,9 @@
   ]
 </script>
 
+{#snippet setUp(look: 'primary' | 'plain')}
+  <Button icon="plus" {look} href="/setup/backups" reason={refusal('create', 'backup_policy', target)}>{areas.backups.setUp}</Button>
+{/snippet}
 {#snippet protection(s: Protection)}<State {...look(s.protection)} />{/snippet}
 {#snippet newest(s: Protection)}{#if s.newest_at}<Time at={s.newest_at} />{/if}{/snippet}
 {#snippet change(s: Protection)}{s.daily_change_bytes ? bytes(s.daily_change_bytes) : ''}{/snippet}
@@ -77,17 +89,19 @@
       <Button icon="history" {reason} onclick={() => restoreMany(target, label.trim(), false)}>{t.restoreMissing}</Button>
       <Button icon="history" {reason} onclick={() => restoreMany(target, label.trim(), true)}>{t.restoreLost}</Button>
     {/if}
+    {@render setUp('primary')}
   {/snippet}
   {#if problem}<ProblemView {problem} />{/if}
   <Warnings warnings={status?.warnings ?? []} />
   {#if tab === 'all'}
     <Table name="backups" label={t.title} {rows} {columns} loaded={backups.loaded} {keyOf} href={(b) => `/backups/${keyOf(b)}`}>
-      {#snippet empty()}<p>{t.none}</p>{/snippet}
+      {#snippet empty()}<p>{t.none}</p>{@render setUp('plain')}{/snippet}
     </Table>
   {:else if tab === 'settings'}
     <Card title={t.stores}>
+      {#snippet more()}<Button icon="plus" href="/setup/backups" reason={refusal('create', 'backup_store')}>{t.newStore}</Button>{/snippet}
       <Rows
-        heads={[t.name, t.state, t.title, t.used, t.dedup, t.growth]}
+        heads={[t.name, t.state, t.title, t.used, t.dedup, t.growth, '']}
         empty={t.noStores}
         rows={(status?.stores ?? []).map((s) => [
           { text: s.store, href: `/backup-stores/${s.store}` },
@@ -96,16 +110,19 @@
           { text: bytes(s.used_bytes) },
           { text: s.dedup_ratio?.toFixed(1) },
           { text: `${(s.daily_growth_bytes ?? 0) < 0 ? '-' : ''}${bytes(Math.abs(s.daily_growth_bytes ?? 0))}` },
+          { acts: storeActions(s.store) },
         ])}
       />
     </Card>
     <Card title={t.policies}>
+      {#snippet more()}<CreateButton kind="backup_policy" look="plain" />{/snippet}
       <Rows
-        heads={[t.name, t.vms, t.store, t.schedule, t.keep]}
+        heads={[t.name, t.vms, t.store, t.schedule, t.keep, '']}
         empty={t.noPolicies}
         rows={policies.items.filter(inTenant).map((p) => [
           { text: p.name, href: `/backup-policies/${keyOf(p)}` },
           ...[selectionOf(p), p.store, scheduleOf(p), retentionOf(p)].map((text) => ({ text })),
+          { acts: rowActions('backup_policy', p) },
         ])}
       />
     </Card>
@@ -119,7 +136,7 @@
       keyOf={(s) => `${s.tenant}/${s.vm}`}
       href={(s) => `/vms/${s.tenant}/${s.vm}/backups`}
     >
-      {#snippet empty()}<p>{t.noVMs}</p>{/snippet}
+      {#snippet empty()}<p>{t.noVMs}</p><Button icon="plus" href="/vms/new">{areas.vms.create}</Button>{/snippet}
     </Table>
   {/if}
 </Page>

@@ -7,9 +7,11 @@
   import ObjectPage from '$/parts/ObjectPage.svelte'
   import State from '$/parts/State.svelte'
   import { refusal } from '$/session/can.svelte'
+  import areas from '$/texts/en/areas'
   import t from '$/texts/en/backups'
   import BackupFiles from './BackupFiles.svelte'
   import { copy, keep, look, perform, restore, span, stateOf, takenNameOf, testOf, typeOf, verificationOf } from './backup'
+  import { restoreInPlace } from './restore'
 
   let { tenant, name, tab = '' }: { tenant: string; name: string; tab?: string } = $props()
 
@@ -22,7 +24,9 @@
 <ObjectPage kind="backup" {name} {tenant} {tab} {above} object={backup} list={backups} tabs={[{ id: 'files', title: t.files }]} why fixed>
   {#snippet state(b)}<State {...look(stateOf(b))} />{/snippet}
   {#snippet actions(b)}
-    <Button icon="history" reason={reason('restore')} onclick={() => restore(b, takenNameOf(b, vms.items))}>{t.restore}</Button>
+    {@const vm = takenNameOf(b, vms.items)}
+    <Button icon="history" reason={reason('restore')} onclick={() => restore(b, vm)}>{t.restore}</Button>
+    {#if vm}<Button href={restoreInPlace({ tenant, name: vm }, name)} reason={reason('restore')}>{areas.backups.restore}</Button>{/if}
     <Button icon="play" reason={reason('restore')} onclick={() => perform('test', b)}>{t.verbs.test}</Button>
     <Button icon="check" reason={reason('verify')} onclick={() => perform('verify', b)}>{t.verbs.verify}</Button>
     <Button reason={reason('restore')} onclick={() => copy(b, stores.items.map((store) => store.name))}>{t.copy}</Button>

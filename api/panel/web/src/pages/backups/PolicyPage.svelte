@@ -1,8 +1,10 @@
 <script lang="ts">
+  import ObjectButtons from '$/form/ObjectButtons.svelte'
   import { follow } from '$/live/store.svelte'
   import Card from '$/parts/Card.svelte'
   import Facts from '$/parts/Facts.svelte'
   import ObjectPage from '$/parts/ObjectPage.svelte'
+  import { route } from '$/route.svelte'
   import t from '$/texts/en/backups'
   import { retentionOf, scheduleOf, selectionOf, span } from './backup'
 
@@ -14,6 +16,7 @@
 
 <ObjectPage kind="backup_policy" {name} {tenant} {tab} {above} object={policies.get(`${tenant}/${name}`)} list={policies} why>
   {#snippet about(p)}{p.description ?? ''}{/snippet}
+  {#snippet actions(p)}<ObjectButtons kind="backup_policy" object={p} then={() => route.go(above.href)} />{/snippet}
   {#snippet children(p)}
     <Card>
       <Facts

@@ -1,5 +1,6 @@
 <script lang="ts">
   import { type Chosen, act } from '$/act/act.svelte'
+  import ObjectButtons from '$/form/ObjectButtons.svelte'
   import { bytes, moment } from '$/format'
   import { follow } from '$/live/store.svelte'
   import Button from '$/parts/Button.svelte'
@@ -7,6 +8,7 @@
   import Facts from '$/parts/Facts.svelte'
   import ObjectPage from '$/parts/ObjectPage.svelte'
   import State from '$/parts/State.svelte'
+  import { route } from '$/route.svelte'
   import { refusal } from '$/session/can.svelte'
   import { settings } from '$/settings.svelte'
   import t from '$/texts/en/backups'
@@ -45,10 +47,11 @@
 <ObjectPage kind="backup_store" {name} {tab} above={{ title: t.title, href: '/backups/settings' }} object={stores.get(name)} list={stores} why>
   {#snippet state()}{#if verdict}<State {...look(verdict.state)} />{/if}{/snippet}
   {#snippet about(store)}{store.description ?? ''}{/snippet}
-  {#snippet actions()}
+  {#snippet actions(store)}
     <Button icon="check" {reason} onclick={() => maintain('scrub', name)}>{t.verbs.scrub}</Button>
     <Button icon="delete" {reason} onclick={() => maintain('gc', name)}>{t.verbs.gc}</Button>
     <Button icon="secret" {reason} onclick={rotate}>{texts.rotate}</Button>
+    <ObjectButtons kind="backup_store" object={store} then={() => route.go('/backups/settings')} />
   {/snippet}
   {#snippet children(store)}
     <Card>

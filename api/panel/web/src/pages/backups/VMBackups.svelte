@@ -8,8 +8,10 @@
   import Rows from '$/parts/Rows.svelte'
   import State from '$/parts/State.svelte'
   import { refusal } from '$/session/can.svelte'
+  import areas from '$/texts/en/areas'
   import t from '$/texts/en/backups'
   import { backUp, backupsOf, keyOf, look, restore, restoreNewest, stateOf, typeOf } from './backup'
+  import { restoreInPlace } from './restore'
   import { followStatus } from './status.svelte'
 
   let { vm }: { vm: Objects['VM'] } = $props()
@@ -17,6 +19,7 @@
   const [backups, stores] = [follow('backup'), follow('backup_store')]
   const names = $derived(stores.items.map((store) => store.name))
   const reason = $derived(refusal('backup', 'vm', vm.tenant, vm.name) ?? (names.length || stores.problem || !stores.loaded ? undefined : t.noStores))
+  const mayNotRestore = $derived(refusal('restore', 'backup', vm.tenant))
 
   const verdicts = followStatus(() => vm.tenant ?? '')
   const verdict = $derived(verdicts.status?.vms?.find((s) => s.vm === vm.name))
@@ -41,13 +44,19 @@
 {#if problem}<ProblemView {problem} />{/if}
 {#if verdict}
   <Card title={t.protection}>
+    {#snippet more()}
+      {#if !verdict.policies?.length}<Button href="/setup/backups">{areas.backups.setUp}</Button>{/if}
+    {/snippet}
     <p><State {...look(verdict.protection)} /> {verdict.reason ?? ''}</p>
   </Card>
 {/if}
 <Card title={t.title}>
   {#snippet more()}
-    <Button icon="history" reason={refusal('restore', 'backup', vm.tenant)} onclick={() => restoreNewest(vm, backups.items)}>{t.restoreNewest}</Button>
-    <Button icon="plus" {reason} onclick={() => backUp(vm, names)}>{t.backUp}</Button>
+    <div class="buttons">
+      <Button icon="history" href={restoreInPlace(vm)} reason={mayNotRestore}>{areas.backups.restore}</Button>
+      <Button icon="history" reason={mayNotRestore} onclick={() => restoreNewest(vm, backups.items)}>{t.restoreNewest}</Button>
+      <Button icon="plus" {reason} onclick={() => backUp(vm, names)}>{t.backUp}</Button>
+    </div>
   {/snippet}
   <Rows
     heads={[t.name, t.state, t.type, t.time, t.store, t.added, '']}
@@ -60,3 +69,12 @@
     ])}
   />
 </Card>
+
+<style>
+  .buttons {
+    display: flex;
+    flex-wrap: wrap;
+    justify-content: end;
+    gap: var(--space-2);
+  }
+</style>

@@ -1,10 +1,13 @@
+import { route } from '../../route.svelte'
 import areas from '../../texts/en/areas'
 import type { Area } from '../area'
+
+const t = areas.backups
 
 export default {
   section: 'compute',
   order: 25,
-  title: areas.backups.title,
+  title: t.title,
   icon: 'history',
   href: '/backups',
   kind: 'backup',
@@ -13,6 +16,12 @@ export default {
     { path: '/backups/:tenant/:name/:tab?', load: () => import('./BackupPage.svelte') },
     { path: '/backup-stores/:name/:tab?', load: () => import('./StorePage.svelte') },
     { path: '/backup-policies/:tenant/:name/:tab?', load: () => import('./PolicyPage.svelte') },
+    { path: '/setup/backups', load: () => import('./BackupSetup.svelte') },
+    { path: '/restore', load: () => import('./RestorePage.svelte') },
+  ],
+  commands: [
+    { title: t.setUp, synonyms: t.synonyms, icon: 'plus', run: () => route.go('/setup/backups') },
+    { title: t.restore, run: () => route.go('/restore') },
   ],
   objects: [
     { kind: 'backup', href: (name, tenant) => `/backups/${tenant}/${name}` },

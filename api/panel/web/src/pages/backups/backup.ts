@@ -10,7 +10,7 @@ export type Backup = Objects['Backup']
 export type Policy = Objects['BackupPolicy']
 
 const tones: Record<string, Tone> = {
-  ready: 'good', protected: 'good', creating: 'busy', deleting: 'busy', opening: 'busy',
+  ready: 'good', protected: 'good', creating: 'busy', deleting: 'busy', opening: 'busy', restoring: 'busy',
   'at risk': 'warn', unprotected: 'warn', overdue: 'bad', failed: 'bad', damaged: 'bad', error: 'bad',
 }
 
@@ -71,7 +71,7 @@ export function takenNameOf(backup: Backup, vms: Objects['VM'][]): string | unde
   return (ofTenant.find((vm) => vm.id === backup.vm_id) ?? ofTenant.find((vm) => vm.name === backup.vm))?.name
 }
 
-/** restore never replaces a VM: that needs a safety backup first, which the command line takes. */
+/** restore never replaces a VM: that needs a safety backup first, which RestoreFlow takes. */
 export function restore(backup: Backup, takenName: string | undefined, notes: string[] = []): void {
   const query = { tenant: backup.tenant ?? 'default' }
   const body = ({ name, disk, start, no_network, salvage }: Chosen) => ({

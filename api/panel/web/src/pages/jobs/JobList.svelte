@@ -29,14 +29,20 @@
   ]
 </script>
 
+{#snippet create(look: 'primary' | 'plain')}
+  <Button icon="plus" {look} href="/setup/job" reason={refusal('create', 'job')}>{areas.jobs.setUp}</Button>
+{/snippet}
 {#snippet status(job: Job)}<State {...lookOf(job)} />{/snippet}
 
 <Page title={t.title} fill>
   {#snippet about()}{t.about}{/snippet}
-  {#snippet actions()}{#if !refusal('list', 'plugin')}<Button href="/plugins">{areas.plugins.title}</Button>{/if}{/snippet}
+  {#snippet actions()}
+    {#if !refusal('list', 'plugin')}<Button href="/plugins">{areas.plugins.title}</Button>{/if}
+    {@render create('primary')}
+  {/snippet}
   {#if jobs.problem}<ProblemView problem={jobs.problem} retry={() => jobs.read()} />{/if}
   {#if conditions.problem && !jobs.problem}<ProblemView problem={conditions.problem} />{/if}
   <Table name="jobs" label={t.title} {rows} {columns} loaded={jobs.loaded} {keyOf} href={(job) => `/jobs/${keyOf(job)}`}>
-    {#snippet empty()}<p>{t.none}</p>{/snippet}
+    {#snippet empty()}<p>{t.none}</p>{@render create('plain')}{/snippet}
   </Table>
 </Page>

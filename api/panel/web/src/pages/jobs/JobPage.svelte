@@ -1,5 +1,6 @@
 <script lang="ts">
   import { type Objects, type Problem, api, data, problemOf } from '$/api/client'
+  import EditButton from '$/form/EditButton.svelte'
   import { localTimes, moment, percent } from '$/format'
   import { follow } from '$/live/store.svelte'
   import Button from '$/parts/Button.svelte'
@@ -70,6 +71,7 @@
       <Button icon="stop" reason={refusal('stop', 'job', tenant, name)} onclick={() => perform('cancel', job)}>{t.verbs.cancel}</Button>
     {/if}
     <Button icon="power" reason={refusal('update', 'job', tenant, name)} onclick={() => perform(toggle, job)}>{t.verbs[toggle]}</Button>
+    <EditButton kind="job" object={job} />
     <Button icon="delete" reason={refusal('delete', 'job', tenant, name)} onclick={() => perform('delete', job)}>{t.verbs.delete}</Button>
   {/snippet}
   {#snippet children(job)}

@@ -1,12 +1,15 @@
 <script lang="ts">
   import { follow } from '$/live/store.svelte'
   import { verdicts } from '$/live/conditions.svelte'
+  import Button from '$/parts/Button.svelte'
   import Page from '$/parts/Page.svelte'
   import ProblemView from '$/parts/ProblemView.svelte'
   import State from '$/parts/State.svelte'
   import Table from '$/parts/Table.svelte'
   import type { Column } from '$/parts/table'
+  import { refusal } from '$/session/can.svelte'
   import { settings } from '$/settings.svelte'
+  import areas from '$/texts/en/areas'
   import t from '$/texts/en/recovery'
   import { type Replication, clock, keyOf, lagOf, look, rpoOf, stateOf } from './recovery.svelte'
 
@@ -27,12 +30,16 @@
   ]
 </script>
 
+{#snippet create(look: 'primary' | 'plain')}
+  <Button icon="plus" {look} href="/setup/recovery" reason={refusal('create', 'recovery_plan')}>{areas.recovery.setUp}</Button>
+{/snippet}
 {#snippet status(rep: Replication)}<State {...lookOf(rep)} />{/snippet}
 
 <Page title={t.title} fill>
   {#snippet about()}{t.about}{/snippet}
+  {#snippet actions()}{@render create('primary')}{/snippet}
   {#if states.problem}<ProblemView problem={states.problem} retry={() => states.read()} />{/if}
   <Table name="recovery" label={t.title} {rows} {columns} loaded={states.loaded} {keyOf} href={(rep) => `/recovery/${keyOf(rep)}`}>
-    {#snippet empty()}<p>{t.none}</p>{/snippet}
+    {#snippet empty()}<p>{t.none}</p>{@render create('plain')}{/snippet}
   </Table>
 </Page>

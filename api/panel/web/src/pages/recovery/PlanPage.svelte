@@ -1,4 +1,6 @@
 <script lang="ts">
+  import DeleteButton from '$/form/DeleteButton.svelte'
+  import EditButton from '$/form/EditButton.svelte'
   import { bytes, moment } from '$/format'
   import { follow } from '$/live/store.svelte'
   import { reasonsOf, verdicts } from '$/live/conditions.svelte'
@@ -8,6 +10,7 @@
   import ObjectPage from '$/parts/ObjectPage.svelte'
   import Rows from '$/parts/Rows.svelte'
   import State from '$/parts/State.svelte'
+  import { route } from '$/route.svelte'
   import { refusal } from '$/session/can.svelte'
   import t from '$/texts/en/recovery'
   import FailoverSteps from './FailoverSteps.svelte'
@@ -51,6 +54,8 @@
       {:else if owns && (rep.awaited?.length || (runs[0]?.state === 'running' && runs[0].mode !== 'test' && runs[0].from === rep.owner_region))}
         <Button icon="warn" reason={forbidden} onclick={() => perform('keep', rep)}>{t.verbs.keep}</Button>
       {/if}
+      {#if owns}<EditButton kind="recovery_plan" object={plan} />{/if}
+      <DeleteButton kind="recovery_plan" object={plan} then={() => route.go('/recovery')} />
     {/if}
   {/snippet}
   {#snippet children(rep)}

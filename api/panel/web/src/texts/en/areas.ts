@@ -1,7 +1,13 @@
 /** What the navigation and the search say of each area, from the start. All else that an area says comes with its pages. */
 export default {
   overview: { title: 'Overview' },
-  alerts: { title: 'Alerts' },
+  alerts: {
+    title: 'Alerts',
+    setUp: 'Set up alerts',
+    synonyms: 'setup email e-mail mail smtp slack teams ntfy pagerduty webhook receiver route notify notifications',
+    silence: 'New silence',
+    silenceSynonyms: 'mute snooze',
+  },
   vms: {
     title: 'VMs',
     create: 'New VM',
@@ -57,9 +63,15 @@ export default {
   keys: { title: 'API keys', create: 'New key' },
   sessions: { title: 'Sessions' },
   roles: { title: 'Roles', create: 'New role', denied: 'Explain a denied request' },
-  jobs: { title: 'Jobs' },
-  backups: { title: 'Backups' },
-  recovery: { title: 'Recovery' },
+  jobs: { title: 'Jobs', setUp: 'Schedule a job', synonyms: 'new create cron timer recurring' },
+  backups: {
+    title: 'Backups',
+    setUp: 'Set up backups',
+    synonyms: 'setup new store policy s3 nfs bucket schedule',
+    restore: 'Restore in place',
+  },
+  imports: { title: 'Import VM', export: 'Export VM' },
+  recovery: { title: 'Recovery', setUp: 'Create a recovery plan', synonyms: 'new disaster dr replicate replication' },
   tenants: { title: 'Tenants', create: 'New tenant' },
   flags: { title: 'Feature flags' },
   secrets: { title: 'Secrets', create: 'New secret' },

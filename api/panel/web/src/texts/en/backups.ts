@@ -8,8 +8,9 @@ export default {
   policies: 'Policies',
   none: 'No backups.',
   noVMs: 'No VMs.',
-  noStores: 'No backup stores. An admin creates one with "debvisor backup-store create".',
-  noPolicies: 'No policies. Declare a backup_policy block in an HCL file.',
+  noStores: 'No backup stores.',
+  newStore: 'New store',
+  noPolicies: 'No policies, so no VM is backed up automatically.',
   notReady: 'The backup is not ready.',
   never: 'Never',
 
@@ -67,7 +68,7 @@ export default {
   backUp: 'Back up now',
   backedUp: (vm: string) => `${vm} is backed up`,
   restore: 'Restore',
-  restoreAbout: 'Creates a new VM or volume. To restore a VM in place, use "debvisor backup restore --replace".',
+  restoreAbout: 'Creates a new VM or volume. To replace the disks of an existing VM, use "Restore in place".',
   restoring: 'The restore has started',
   what: 'Scope',
   wholeVM: 'The whole VM',
@@ -108,7 +109,7 @@ export default {
 
   states: {
     creating: 'Creating', ready: 'Ready', failed: 'Failed', deleting: 'Deleting', damaged: 'Damaged',
-    opening: 'Opening', 'read-only': 'Read-only', error: 'Error', unknown: 'Unknown',
+    opening: 'Opening', restoring: 'Restoring', 'read-only': 'Read-only', error: 'Error', unknown: 'Unknown',
     protected: 'Protected', 'at risk': 'At risk', overdue: 'Overdue', unprotected: 'Unprotected',
   } as Record<string, string>,
 }

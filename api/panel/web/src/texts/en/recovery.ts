@@ -3,7 +3,7 @@ import areas from './areas'
 export default {
   title: areas.recovery.title,
   about: 'Recovery plans replicate VMs to other regions, and start them there after a disaster.',
-  none: 'No recovery plans. Create one with "debvisor vm replicate" or in an HCL file.',
+  none: 'No recovery plans.',
   name: 'Name',
   tenant: 'Tenant',
   state: 'State',
@@ -82,4 +82,18 @@ export default {
   kept: 'The plan stays in this region.',
   forceWarning: (owner: string) =>
     `Writes since the recovery point. If region ${owner} is only cut off, the VMs run in two regions until the link returns.`,
+  setup: {
+    steps: { region: 'Target region', plan: 'Plan', point: 'First recovery point' },
+    about: 'A recovery plan replicates VMs to a second cluster, which must be paired with this one and allow replication.',
+    noRegions: 'No region is paired yet.',
+    pair: 'Pair a region',
+    check: 'Target check',
+    incomplete: 'Enter a name, and choose the VMs.',
+    checking: 'Checking the target region…',
+    fits: (region: string, vms: number) => `Region ${region} can run ${vms === 1 ? 'this VM' : `these ${vms} VMs`}.`,
+    create: 'Create plan',
+    waiting: (plan: string) => `Plan ${plan} is saved, but does not protect all its VMs yet. Replication continues if you leave this page.`,
+    done: (plan: string, time: string) => `The target has a recovery point of ${plan} from ${time}. Open the plan to test a failover.`,
+    open: 'Open plan',
+  },
 }

@@ -1,0 +1,16 @@
+export default {
+  steps: 'Steps',
+  completed: '(completed)',
+  done: 'Done',
+  loading: 'Loading…',
+  startOver: 'Start over',
+  next: 'Continue',
+  back: 'Back',
+  choose: 'Choose…',
+  continueWith: (name: string) => `Continue with ${name}`,
+  changeSettings: 'Change settings',
+  canceled: 'The task was canceled.',
+  vm: 'VM',
+  noVMs: 'This tenant has no VMs.',
+  openVM: 'Open VM',
+}
