@@ -17,6 +17,7 @@
   import { can, refusal } from '$/session/can.svelte'
   import { session } from '$/session/session.svelte'
   import { settings } from '$/settings.svelte'
+  import areas from '$/texts/en/areas'
   import t, { one } from '$/texts/en/vms'
   import Labels from './Labels.svelte'
   import VMMenu from './VMMenu.svelte'
@@ -102,7 +103,10 @@
 {#snippet since(guest: Guest)}{#if ['running', 'migrating'].includes(stateOf(guest))}<Time at={guest.instance?.started_at} />{/if}{/snippet}
 
 <Page title={t.title} fill>
-  {#snippet actions()}<Button icon="plus" look="primary" href="/vms/new" reason={may.allowed ? undefined : may.reason}>{t.create}</Button>{/snippet}
+  {#snippet actions()}
+    <Button icon="upload" href="/import" reason={may.allowed ? undefined : may.reason}>{areas.imports.title}</Button>
+    <Button icon="plus" look="primary" href="/vms/new" reason={may.allowed ? undefined : may.reason}>{t.create}</Button>
+  {/snippet}
   {#if vms.problem}<ProblemView problem={vms.problem} retry={() => vms.read()} />{/if}
   {#if tooMany}<p class="soft">{t.usageOff(number(usageMax))}</p>{/if}
   <Table name="vms" label={t.title} {rows} {columns} {textOf} loaded={vms.loaded} keyOf={({ vm }) => `${vm.tenant}/${vm.name}`} href={({ vm }) => hrefOf(vm)}>

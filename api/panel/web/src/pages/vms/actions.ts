@@ -4,6 +4,7 @@ import type { Objects } from '../../api/client'
 import { live } from '../../live/store.svelte'
 import type { IconName } from '../../parts/icons'
 import { route } from '../../route.svelte'
+import areas from '../../texts/en/areas'
 import trash from '../../texts/en/trash'
 import t, { one } from '../../texts/en/vms'
 import { deleteQuery, purgeChoice, toggleProtection } from '../trash/trash'
@@ -133,6 +134,7 @@ export function moreActions({ vm }: Guest, onPage: boolean): Action[] {
   const leave = (to: string): void => void (onPage && route.go(to))
   return [
     { title: one.clone, icon: 'copy', verb: 'read', run: () => cloneVMs([vm]) },
+    { title: areas.imports.export, icon: 'download', verb: 'read', run: () => route.go(`/export?tenant=${vm.tenant}&vm=${vm.name}`) },
     { title: one.rename, icon: 'edit', verb: 'update', run: () => renameVM(vm, (name) => leave(hrefOf({ ...vm, name }))) },
     { title: vm.protected ? trash.unprotect : trash.protect, icon: 'secret', verb: 'update', run: () => toggleProtection('vm', vm) },
     { title: t.delete, icon: 'delete', verb: 'delete', run: () => deleteVMs([vm], () => leave('/vms')) },

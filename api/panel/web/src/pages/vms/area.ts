@@ -38,6 +38,7 @@ const deeds: Deed[] = [
   tab(t.disks, 'storage', 'disks'),
   tab(t.snapshots, 'snapshot', 'snapshots'),
   tab(areas.backups.title, 'history', 'backups'),
+  { title: areas.imports.export, icon: 'download', run: (name, tenant) => route.go(`/export?tenant=${tenant}&vm=${name}`) },
   deed(t.delete, 'delete', 'deleteVMs'),
 ]
 

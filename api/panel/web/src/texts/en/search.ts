@@ -11,6 +11,7 @@ export default {
   '/host-networks': 'bond lacp bridge vlan interfaces mtu wifi',
   '/host-configs': 'rollout packages sysctl',
   '/images': 'iso template cdrom cd-rom cloud catalog qcow2 installer',
+  '/import': 'from vmware esxi vsphere proxmox pve virtualbox ova ovf vmx vmdk vma appliance convert v2v',
   '/jobs': 'cron schedule automation',
   '/keys': 'token',
   '/networks': 'vlan bridge nat subnet dhcp firewall sdn',
