@@ -1,10 +1,15 @@
 <script lang="ts">
-  import ObjectForm from '$/act/ObjectForm.svelte'
+  import PlannedForm from '$/act/PlannedForm.svelte'
   import { flags, tenantFlag } from '$/act/flags'
-  import { type Input, sizeOf } from '$/parts/form'
+  import Card from '$/parts/Card.svelte'
+  import Inputs from '$/parts/Inputs.svelte'
+  import { type Input, bodyOf, draftOf, sizeOf } from '$/parts/form'
+  import { route } from '$/route.svelte'
   import { session } from '$/session/session.svelte'
   import t from '$/texts/en/images'
+  import VMFileNotice from './VMFileNotice.svelte'
   import { formatInput } from './image'
+  import { isVMFile } from './vmfile'
 
   const tenant = $derived(session.tenant)
 
@@ -18,12 +23,32 @@
     { field: 'labels', label: t.labels, hint: t.labelsHint, type: 'labels' },
   ]
 
-  function command(image: Record<string, any>): string[] {
-    const { name, url, checksum, format, description } = image
-    const size = image.size_bytes && sizeOf(image.size_bytes).replace(' ', '')
-    const label = Object.entries(image.labels ?? {}).map((pair) => pair.join('='))
-    return ['image', 'create', name, ...flags({ url, checksum, format, size, description, label }), ...tenantFlag(tenant)]
-  }
+  let draft = $state(draftOf(inputs))
+  const { body, errors } = $derived(bodyOf(inputs, draft))
+  const wholeVM = $derived(isVMFile(String(body.url ?? '').replace(/[?#].*/, '')) && body.format !== 'raw')
+  const ready = $derived(!wholeVM && !Object.keys(errors).length && inputs.every(({ required, field }) => !required || body[field]))
+  const command = $derived.by(() => {
+    const { name, url, checksum, format, description } = body
+    const size = body.size_bytes && sizeOf(Number(body.size_bytes)).replace(' ', '')
+    const label = Object.entries(body.labels ?? {}).map((pair) => pair.join('='))
+    return ['image', 'create', String(name), ...flags({ url, checksum, format, size, description, label }), ...tenantFlag(tenant)]
+  })
 </script>
 
-<ObjectForm kind="image" title={t.fetch} above={{ title: t.title, href: '/images' }} {inputs} {tenant} {command} href={(name) => `/images/${tenant}/${name}`} />
+<!-- The image's page shows whether the download succeeds. -->
+<PlannedForm
+  title={t.fetch}
+  above={{ title: t.title, href: '/images' }}
+  change={{ method: 'POST', path: '/v1/images', query: { tenant }, body }}
+  {ready}
+  waits={wholeVM ? t.form.vmFileTitle : undefined}
+  fields={inputs.map(({ field }) => field)}
+  verb={t.export}
+  {command}
+  done={() => route.go(`/images/${tenant}/${body.name}`)}
+>
+  {#snippet children(problem)}
+    <Card><div class="fields"><Inputs {inputs} bind:draft {errors} {problem} /></div></Card>
+    {#if wholeVM}<VMFileNotice />{/if}
+  {/snippet}
+</PlannedForm>

@@ -65,7 +65,10 @@
   {/snippet}
   {#if images.problem}<ProblemView problem={images.problem} retry={() => images.read()} />{/if}
   <Table name="images" label={t.title} {rows} {columns} loaded={images.loaded} keyOf={({ image }) => `${image.tenant}/${image.name}`} href={({ image }) => `/images/${image.tenant}/${image.name}`}>
-    {#snippet empty()}<p>{t.none}</p>{/snippet}
+    {#snippet empty()}
+      <p>{t.none}</p>
+      <Button icon="upload" href="/images/upload" reason={refusal('upload', 'image', tenant)}>{t.upload}</Button>
+    {/snippet}
     {#snippet bulk(chosen, clear)}
       <Button icon="delete" reason={refusal('delete', 'image')} onclick={() => deleteImages(chosen.map(({ image }) => image), clear)}>{t.delete}</Button>
     {/snippet}

@@ -1,5 +1,6 @@
 <script lang="ts">
   import { inRegion } from '$/api/region'
+  import EditButton from '$/form/EditButton.svelte'
   import { bytes, moment } from '$/format'
   import { follow } from '$/live/store.svelte'
   import Ref from '$/pages/Ref.svelte'
@@ -37,6 +38,7 @@
     <Button icon="tenant" reason={session.tenants.length ? t.shareRefused : refusal('update', 'image', tenant, name)} onclick={() => toggleSharing(image)}>
       {image.shared ? t.unshare.verb : t.share.verb}
     </Button>
+    <EditButton kind="image" object={image} />
     <Button icon="delete" reason={refusal('delete', 'image', tenant, name)} onclick={() => deleteImages([image], () => route.go('/images'))}>{t.delete}</Button>
   {/snippet}
   {#snippet children(image)}

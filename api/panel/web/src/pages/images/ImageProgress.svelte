@@ -9,7 +9,7 @@
   import { upload, uploads } from './upload.svelte'
 
   // How the bytes of an image come in, or what to do when they do not.
-  let { image, fetch }: { image: Objects['Image']; fetch?: Objects['Task'] } = $props()
+  let { image, fetch }: { image: Pick<Objects['Image'], 'name' | 'tenant' | 'url'>; fetch?: Objects['Task'] } = $props()
 
   const p = t.progress
   const tenant = $derived(image.tenant ?? 'default')

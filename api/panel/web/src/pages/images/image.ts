@@ -36,6 +36,8 @@ export function stateOf(image: Image, places: readonly Replica[], fetch?: Task):
   const upload = uploads.get(`${image.tenant}/${image.name}`)
   if (upload && !upload.problem) return { tone: 'busy', text: t.uploading }
   if (fetch?.state === 'running' || fetch?.state === 'pending') return { tone: 'busy', text: t.fetching }
+  if (upload) return { tone: 'bad', text: t.uploadFailed }
+  if (fetch?.state === 'failed') return { tone: 'bad', text: t.fetchFailed }
   return { tone: 'warn', text: t.missing }
 }
 

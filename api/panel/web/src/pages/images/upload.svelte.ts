@@ -1,6 +1,6 @@
 import { SvelteMap } from 'svelte/reactivity'
 import { toast } from '../../act/act.svelte'
-import { Problem, api, credentials, data, problemOf } from '../../api/client'
+import { Problem, api, credentials, data, problemOf, send } from '../../api/client'
 import { inRegion } from '../../api/region'
 import t from '../../texts/en/images'
 import { checksumOf } from './sha256'
@@ -45,8 +45,7 @@ export async function upload(tenant: string, name: string, file: File): Promise<
         return
       } catch (cause) {
         const problem = problemOf(cause)
-        const refused = problem.status >= 400 && problem.status < 500 && problem.status !== 429
-        if (refused || ++tries >= triesMax) throw problem
+        if (isRefusal(problem) || ++tries >= triesMax) throw problem
         change({ waiting: true })
         await new Promise((resolve) => setTimeout(resolve, pause * tries))
       }
@@ -57,6 +56,26 @@ export async function upload(tenant: string, name: string, file: File): Promise<
     if ([...uploads.values()].every((one) => one.problem)) removeEventListener('beforeunload', leaving)
   }
 }
+
+/**
+ * uploadNew is upload that throws. If the node refuses the file, it deletes the image that was created for it at `revision`.
+ * An image that remains keeps its entry in uploads.
+ */
+export async function uploadNew(tenant: string, name: string, file: File, revision?: number): Promise<void> {
+  const key = `${tenant}/${name}`
+  await upload(tenant, name, file)
+  const problem = uploads.get(key)?.problem
+  if (!problem) return
+  if (revision && isRefusal(problem)) {
+    await send({ method: 'DELETE', path: `/v1/images/${name}`, query: { tenant }, ifMatch: `"${revision}"` }).then(
+      () => uploads.delete(key),
+      (cause) => toast(t.progress.remains(name, problemOf(cause).message), { bad: true }),
+    )
+  }
+  throw problem
+}
+
+const isRefusal = ({ status }: Problem): boolean => status >= 400 && status < 500 && status !== 429
 
 /** digestOf describes the whole file (RFC 9530), so that the node does not take it for the rest of another one. */
 async function digestOf(file: File): Promise<string> {
