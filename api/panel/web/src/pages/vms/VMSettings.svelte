@@ -4,12 +4,17 @@
   import { toast } from '$/act/act.svelte'
   import { undo } from '$/act/undo'
   import type { Objects, Problem } from '$/api/client'
+  import { editHref } from '$/form/href'
   import { follow } from '$/live/store.svelte'
   import Button from '$/parts/Button.svelte'
   import Card from '$/parts/Card.svelte'
+  import Conflict from '$/parts/Conflict.svelte'
   import Inputs from '$/parts/Inputs.svelte'
   import type { Input } from '$/parts/form'
+  import { isNewer } from '$/parts/merge'
   import { route } from '$/route.svelte'
+  import form from '$/texts/en/form'
+  import objects from '$/texts/en/objects'
   import { form as f, settings as s } from '$/texts/en/vms'
   import Advanced from './Advanced.svelte'
   import VMFile from './VMFile.svelte'
@@ -17,10 +22,15 @@
   import { hrefOf } from './guest'
   import * as settings from './settings'
 
-  let { current }: { current: Objects['VM'] } = $props()
+  interface Props {
+    base: Objects['VM'] // the revision that guards the change
+    values: Objects['VM'] // initial values: base, with the user's edits after a merge
+    current: Objects['VM'] | undefined
+    rebase: (merged: object) => void
+  }
+  let { base, values, current, rebase }: Props = $props()
 
-  // The VM is taken as it is when the form opens: its revision guards the change.
-  const before = untrack(() => current)
+  const before = untrack(() => values)
   const { name, tenant = 'default' } = before
   const nodes = follow('node')
   const sections = $derived(settings.sectionsOf(nodes.items.map((node) => node.name)))
@@ -37,7 +47,9 @@
     const listed = settings.withItems(settings.withoutHidden(made.object, draft, before), $state.snapshot(users), $state.snapshot(files))
     return settings.pinned(settings.withBootOrder(listed, order))
   })
-  const waits = $derived(Object.values(made.errors)[0])
+  let busy = $state(false)
+  const outdated = $derived(!busy && isNewer(current, base))
+  const waits = $derived(outdated ? form.conflict.waits : Object.values(made.errors)[0])
   const ordered = $derived([...order.map((id) => devices.find((one) => one.id === id)!), ...devices.filter(({ id }) => !order.includes(id))])
 
   function toggle(id: string): void {
@@ -64,15 +76,18 @@
 <PlannedForm
   title={f.editTitle(name)}
   above={{ title: name, href: hrefOf(before) }}
-  change={{ method: 'PUT', path: `/v1/vms/${name}`, query: { tenant }, body: vm, ifMatch: `"${before.modified}"` }}
+  change={{ method: 'PUT', path: `/v1/vms/${name}`, query: { tenant }, body: vm, ifMatch: `"${base.modified}"` }}
   ready={!waits}
   {waits}
+  bind:busy
   fields={inputs.map(({ field }) => field)}
   verb={f.save}
   {done}
 >
   {#snippet children(problem)}
+    {#if current && outdated}<Conflict {base} mine={vm} theirs={current} {rebase} />{/if}
     <Card title={f.machine}>
+      {#snippet more()}<a href={editHref('vm', name, tenant)}>{objects.allSettings}</a>{/snippet}
       <div class="fields"><Inputs inputs={settings.general} bind:draft errors={made.errors} {problem} /></div>
     </Card>
     {#if devices.length}
