@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 
@@ -142,7 +143,7 @@ func (h hint) apply(fields []FieldSchema, path string) error {
 	return nil
 }
 
-// arrange marks the common fields and the sections, and sorts the fields in that order.
+// arrange marks the common fields and the sections, and sorts the fields in that order. Labels come last.
 func arrange(fields []FieldSchema, common string, sections []section) error {
 	rank := map[string]int{}
 	for _, s := range slices.Concat([]section{{fields: common}}, sections) {
@@ -160,6 +161,9 @@ func arrange(fields []FieldSchema, common string, sections []section) error {
 	position := func(f FieldSchema) int {
 		if f.Common {
 			return cmp.Or(rank[f.Name], 1) // a required field that is not listed follows the first one
+		}
+		if f.Name == "labels" {
+			return math.MaxInt32
 		}
 		return len(fields) + cmp.Or(rank[f.Name], len(fields)+1)
 	}

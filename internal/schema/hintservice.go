@@ -59,6 +59,8 @@ func automationHints() map[string]kindHints {
 				"host":                        {label: "Node command", help: "nodes must allow host commands", common: "command on nodes"},
 				"host.on":                     {label: "Run on", titles: map[string]string{"one": "One node", "each": "Each node"}},
 				"guest.command host.command":  {command: true},
+				"retry.on_lost":               {label: "Retry if the outcome is unknown"},
+				"misfire":                     {label: "Missed runs"},
 				"requires conflicts":          {refers: "job"},
 			}},
 		"flag": {summary: "A feature flag serves a value to applications, depending on who asks.",

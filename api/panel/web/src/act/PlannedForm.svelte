@@ -119,7 +119,7 @@
 <style>
   .sides {
     display: grid;
-    grid-template-columns: minmax(0, 1fr) min(440px, 42%);
+    grid-template-columns: minmax(0, 1fr) min(440px, 38%);
     align-items: start;
     gap: var(--space-4);
   }

@@ -14,6 +14,7 @@
     only?: readonly string[] // replaces the schema's common fields
     omit?: readonly string[] // never shown
     extra?: Body // values that the page asks for itself
+    adjust?: (body: Body) => Body // changes what is sent
     waits?: string // why the form cannot be saved yet
     verb?: string
     cancel?: string
@@ -44,8 +45,8 @@
   import { type Draft, type Place, newDraft, resultOf } from './draft'
   import { type Schema, capital, sensitiveIn } from './schema'
 
-  let { schema, kind, object, tenant, preset, only, omit = [], extra, waits, verb, cancel, done, children: more }: FormProps & { schema: Schema } =
-    $props()
+  type Props = FormProps & { schema: Schema }
+  let { schema, kind, object, tenant, preset, only, omit = [], extra, adjust, waits, verb, cancel, done, children: more }: Props = $props()
 
   const all = $derived(schema.fields ?? [])
   const list = follow(untrack(() => kind))
@@ -59,7 +60,16 @@
 
   function start(): Draft {
     if (object) return { ...object, ...preset }
-    return newDraft(all, { name: schema.singleton, tenant: kinds[kind].tenantScope ? (tenant ?? session.tenant) : undefined, ...preset })
+    // A preset may come from a link, so it can only set fields that the user can see.
+    const given = Object.entries(preset ?? {}).filter(([name]) => all.some((field) => field.name === name && !field.read_only))
+    const home = kinds[kind].tenantScope ? (tenant ?? session.tenant) : undefined
+    return newDraft(all, { name: schema.singleton, tenant: home, ...Object.fromEntries(given) })
+  }
+
+  function setDraft(next: Draft): void {
+    const own = { ...next }
+    for (const name of Object.keys(extra ?? {})) delete own[name]
+    draft = own
   }
 
   const fields = $derived.by(() => {
@@ -69,13 +79,13 @@
     const shown = all.filter((field) => !hidden.includes(field.name))
     if (!only) return shown
     const first = only.flatMap((name) => shown.filter((field) => field.name === name))
-    const ordered = [...new Set([...first, ...shown])]
-    const groups = first.flatMap((field) => field.one_of ?? [])
-    return ordered.map((field) => ({ ...field, common: first.includes(field) || groups.includes(field.one_of ?? '') }))
+    const common = first.flatMap((field) => [field, ...shown.filter((other) => other.one_of && other.one_of === field.one_of)])
+    return [...new Set([...common, ...shown])].map((field) => ({ ...field, common: common.includes(field) }))
   })
 
   const values = $derived<Draft>({ ...draft, ...extra })
-  const { body, errors, missing, paths } = $derived(resultOf(fields, values))
+  const { body: entered, errors, missing, paths } = $derived(resultOf(fields, values))
+  const body = $derived(adjust?.(entered) ?? entered)
   const readable = $derived(!Object.keys(errors).length)
 
   const current = $derived<Stored | undefined>(base && list.get(keyOf(kind, base)))
@@ -103,7 +113,8 @@
       const path = ownerOf(name, paths)
       if (path) placed[path] ??= missing.includes(path) ? t.required : capital(message)
     }
-    return { kind, path: '', tenant: undefined, editing: !!base, errors: placed, newSecret: (tenant, picked) => (secret = { tenant, picked }) }
+    const newSecret: Place['newSecret'] = (tenant, picked) => (secret = { tenant, picked })
+    return { kind, path: '', tenant: undefined, editing: !!base, reveal: !!preset && !only, errors: placed, newSecret }
   }
 
   function rebase(merged: Body): void {
@@ -111,9 +122,9 @@
     base = current
   }
 
-  function storeSecret(entered: Body): Act {
+  function storeSecret(input: Body): Act {
     const picked = secret?.picked
-    return { ...createSecret(entered), then: () => picked?.(String(entered.name)) }
+    return { ...createSecret(input), then: () => picked?.(String(input.name)) }
   }
 </script>
 
@@ -125,12 +136,13 @@
   bind:busy
   waits={blocked}
   fields={paths}
+  command={['apply', '-f', `${body.name ?? kind}.hcl`]}
   verb={verb ?? (base || schema.singleton ? form.save : form.create)}
   done={(index, answer) => done(answer as Body, index)}
 >
   {#snippet children(problem)}
-    {#if base && current && outdated}<Conflict {base} mine={body} theirs={current} {rebase} />{/if}
-    <Fields {fields} draft={values} place={placeOf(problem)} set={(next) => (draft = next)} summary={only ? undefined : schema.summary}>
+    {#if base && current && outdated}<Conflict {base} mine={entered} theirs={current} {rebase} />{/if}
+    <Fields {fields} draft={values} place={placeOf(problem)} set={setDraft} summary={only ? undefined : schema.summary}>
       {@render more?.(body, problem)}
     </Fields>
   {/snippet}
@@ -138,5 +150,6 @@
 </PlannedForm>
 
 {#if secret}
-  <FormDialog title={secrets.create} inputs={inputsOf([secret.tenant], secret.tenant)} make={storeSecret} close={() => (secret = undefined)} />
+  {@const inputs = inputsOf([secret.tenant], secret.tenant)}
+  <FormDialog title={secrets.create} {inputs} make={storeSecret} close={() => (secret = undefined)} />
 {/if}

@@ -72,6 +72,7 @@
     title={section ?? (place.path ? t.more : t.advanced)}
     about={shown.map(labelOf).join(', ')}
     count={shown.filter((field) => isSet(draft[field.name])).length}
+    reveal={place.reveal}
     wrong={Object.keys(place.errors).filter((path) => ownerOf(path, shown.map(pathOf)))}
   >
     {@render grid(shown)}
@@ -96,7 +97,7 @@
   }
   .grid {
     display: grid;
-    grid-template-columns: repeat(auto-fill, minmax(min(100%, max(190px, 34%)), 1fr)); /* two columns where they fit */
+    grid-template-columns: repeat(auto-fill, minmax(min(100%, max(180px, 34%)), 1fr)); /* two columns where they fit */
     align-items: start;
     gap: var(--space-4);
   }

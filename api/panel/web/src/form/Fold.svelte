@@ -1,5 +1,5 @@
 <script lang="ts">
-  import type { Snippet } from 'svelte'
+  import { type Snippet, untrack } from 'svelte'
   import t from '$/texts/en/objects'
 
   interface Props {
@@ -7,11 +7,12 @@
     about: string // shown while it is closed
     count: number // of the fields that have a value
     wrong: string[] // paths of its fields with errors; each new list that has some opens it
+    reveal: boolean // it starts open if a field has a value
     children: Snippet
   }
-  let { title, about, count, wrong, children }: Props = $props()
+  let { title, about, count, wrong, reveal, children }: Props = $props()
 
-  let open = $state(false)
+  let open = $state(untrack(() => reveal && count > 0))
 
   $effect.pre(() => {
     if (wrong.length) open = true

@@ -23,7 +23,8 @@
   const keys = $derived([...(field.suggested ?? []), ...labeled().flatMap((one) => Object.keys(one.labels ?? {}))])
   const matching = $derived(labeled().filter((one) => filled.every(([key, text]) => one.labels?.[key.trim()] === text)))
   const names = $derived(matching.slice(0, namesMax + 1).map((one, i) => (i < namesMax ? one.name : '…')))
-  const shared = $derived({ autocapitalize: 'off', spellcheck: false, 'aria-invalid': !!error, 'aria-describedby': `${id}-about` } as const)
+  const about = `${id}-about`
+  const shared = $derived({ autocapitalize: 'off', spellcheck: false, 'aria-invalid': !!error, 'aria-describedby': about } as const)
   let root: HTMLElement
 
   const valuesOf = (key: string): string[] => [...referred().map((one) => one.name), ...labeled().flatMap((one) => one.labels?.[key] ?? [])]
@@ -60,7 +61,7 @@
   {@render options('keys', keys)}
   <p>
     <Button icon="plus" label={t.addTo(label)} onclick={add}>{t.addEntry}</Button>
-    <small id="{id}-about" class:bad={error} aria-live="polite">
+    <small id={about} class:bad={error} aria-live="polite">
       {error ?? (field.selects && filled.length ? t.matches(matching.length, names.join(', ')) : helpOf(field))}
     </small>
   </p>

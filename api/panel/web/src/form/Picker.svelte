@@ -13,6 +13,7 @@
 
   const other = ' other' // no real value begins with a space
   const newSecret = ' secret'
+  const unsortedMax = 12 // options that keep the server's order
   const tenant = $derived(place.tenant ?? 'default')
   const objects = candidates(() => field.refers, () => tenant)
   const picked = $derived([value || []].flat().map(String))
@@ -22,6 +23,7 @@
   const options = $derived.by(() => {
     const names = [...objects().map((one) => one.name), ...(field.refers === 'tenant' ? session.tenants : [])].sort()
     const all = [...new Set([...(field.enum ?? field.suggested ?? []), ...names, ...picked])]
+    if (all.length > unsortedMax) all.sort()
     return all.filter((one) => (field.list ? !picked.includes(one) : one !== field.default || one === current))
   })
   const blank = $derived.by(() => {
@@ -49,6 +51,14 @@
     else pick(name)
   }
 
+  // In a closed select, a key changes the value at once, which would add every option that the user passes.
+  function openList(event: KeyboardEvent & { currentTarget: HTMLSelectElement }): void {
+    const moves = /^(\S|Arrow.*|Page.*|End)$/.test(event.key) && !event.ctrlKey && !event.metaKey && !event.altKey
+    if (!field.list || !moves || !event.currentTarget.showPicker) return
+    event.preventDefault()
+    event.currentTarget.showPicker()
+  }
+
   function finishTyping(input: HTMLInputElement): void {
     if (!typing) return
     typing = false
@@ -72,7 +82,7 @@
 {#if typing}
   <input {...attributes} value={current} autocapitalize="off" onblur={(event) => finishTyping(event.currentTarget)} onkeydown={keydown} />
 {:else}
-  <select {...attributes} value={current} onchange={(event) => change(event.currentTarget)}>
+  <select {...attributes} value={current} onkeydown={openList} onchange={(event) => change(event.currentTarget)}>
     {#if !field.required || !current}<option value="">{blank}</option>{/if}
     {#each options as one (one)}<option value={one}>{titleOf(field, one)}</option>{/each}
     {#if field.refers === 'secret'}<option value={newSecret}>{t.newSecret}</option>{/if}

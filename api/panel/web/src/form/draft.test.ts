@@ -36,6 +36,10 @@ it('keeps stored values that contradict a hint', () => {
   expect(resultOf(fields, withValue(stored, 'end', new Typed(''))).body).toEqual(stored)
 })
 
+it('keeps an empty stored text of a hidden field', () => {
+  expect(resultOf(fields, { device: '' }).body).toEqual({ device: '' })
+})
+
 it('does not send a proposed value that does not apply', () => {
   const network = [field('driver'), field('bridge', 'text', { ...when('driver', 'bridge'), initial: 'br0' })]
   expect(resultOf(network, newDraft(network, { driver: 'nat' })).body).toEqual({ driver: 'nat' })

@@ -80,7 +80,9 @@ export function resultOf(fields: readonly Field[], draft: Draft): Result {
   function block(fields: readonly Field[], draft: Draft, prefix: string): Body {
     const body = { ...draft }
     for (const field of fields.filter((one) => !one.read_only)) {
-      body[field.name] = isActive(field, fields, draft) ? convert(field, draft[field.name], prefix + field.name) : undefined
+      const input = draft[field.name]
+      if (isActive(field, fields, draft)) body[field.name] = convert(field, input, prefix + field.name)
+      else if (input !== '') delete body[field.name] // the API returns some texts even when they are empty
     }
     return Object.fromEntries(Object.entries(body).filter(([, value]) => value !== undefined))
   }
@@ -114,6 +116,7 @@ export interface Place {
   path: string
   tenant: string | undefined // whose objects the pickers offer; undefined for a cluster-wide object
   editing: boolean
+  reveal: boolean // folds that hold a value start open
   errors: Record<string, string> // by path
   newSecret: (tenant: string, picked: (name: string) => void) => void
 }

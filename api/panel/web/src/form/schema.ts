@@ -28,13 +28,14 @@ export function itemOf(field: Field): string {
   return labelOf(field).replace(/s$/, '').replace(/ie$/, 'y').replace(/^[A-Z](?![A-Z])/, (letter) => letter.toLowerCase())
 }
 
-/** helpOf is the help of a field, unless it only repeats the options. */
+/** helpOf adapts the API's description to a form: it omits clauses that only list the options, and the units in field names. */
 export function helpOf(field: Field): string | undefined {
-  const help = field.help ?? ''
-  const words = help.split(/[\s,()"]+/).filter(Boolean)
-  if (words.every((word) => field.enum?.includes(word) || word === 'or' || word === 'default')) return undefined
-  const plain = help.replace(/\B_(ns|bytes)\b/g, '').replace(/\b0 means /, 'default: ')
-  return /^[a-z-]+[ :;,]/.test(plain) && !field.enum?.includes(words[0] ?? '') ? capital(plain) : plain
+  const wordsIn = (text: string): string[] => text.split(/[\s,()"]+/).filter(Boolean)
+  const listsOptions = (clause: string): boolean => wordsIn(clause).every((word) => [...(field.enum ?? []), 'or', 'default'].includes(word))
+  const clauses = (field.help ?? '').split('; ').filter((clause) => !listsOptions(clause))
+  const help = clauses.join('; ').replace(/\B_(ns|bytes)\b/g, '').replace(/(^|; )(0 means|empty:|omitted:) /, '$1default: ')
+  const isProse = /^[a-z-]+[:;,]? /.test(help) && !field.enum?.includes(wordsIn(help)[0] ?? '')
+  return isProse ? capital(help) : help || undefined
 }
 
 /** display writes a stored value on one line. */

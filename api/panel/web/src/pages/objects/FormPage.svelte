@@ -2,6 +2,7 @@
   import { untrack } from 'svelte'
   import { toast } from '$/act/act.svelte'
   import { undo } from '$/act/undo'
+  import type { Objects } from '$/api/client'
   import SchemaForm from '$/form/SchemaForm.svelte'
   import { type Kind, singletonOf } from '$/form/href'
   import { type Stored, capital, pluralOf } from '$/form/schema'
@@ -15,6 +16,7 @@
   import form from '$/texts/en/form'
   import t from '$/texts/en/objects'
   import { hrefOf, listOf } from '../registry'
+  import { pinned } from '../vms/settings'
 
   // Edits the named object, or creates one.
   let { kind, tenant, name: inPath }: { kind: Kind; tenant?: string; name?: string } = $props()
@@ -29,6 +31,8 @@
   $effect.pre(() => {
     if (name) object ??= list.get(keyOf(kind, { name, tenant }))
   })
+
+  const adjust = (body: Body): Body => (kind === 'vm' && object ? pinned(body as Objects['VM']) : body)
 
   function preset(): Body | undefined {
     try {
@@ -49,7 +53,7 @@
 
 <Page {title} {above}>
   {#if !name || object || (singleton && list.loaded && !list.problem)}
-    <SchemaForm {kind} {object} preset={preset()} cancel={name ? hrefOf(kind, name, tenant) : above.href} {done} />
+    <SchemaForm {kind} {object} {adjust} preset={preset()} cancel={name ? hrefOf(kind, name, tenant) : above.href} {done} />
   {:else}
     <Missing loaded={list.loaded} problem={list.problem} />
   {/if}
