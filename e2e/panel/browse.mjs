@@ -5,6 +5,7 @@ import { createHash, generateKeyPairSync, sign } from 'node:crypto'
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { watch } from './faults.mjs'
+import { fillForm } from './formsfill.mjs'
 import { byKeyboard } from './keyboard.mjs'
 import { audit, cancelMove, changeKey, declareBoard, emptyNode, letNodeJoin, narrowRole, seeFigures, seeWhy, tryOut } from './operate.mjs'
 import { ask, button, confirm, go as follow, goBack, home, keepConsole, launch, open, patience, require, shots, signInWithKey, web } from './parts.mjs'
@@ -111,11 +112,11 @@ async function useCost() {
   await ask(page, 'POST', '/v1/tenants', { name: 'payer', price_book: 'standard' })
   await ask(page, 'POST', '/v1/vms?tenant=payer', { name: 'billed', cpus: 2, memory_bytes: 1 << 27, power: 'off' })
   await go('/cost/budgets')
-  await page.getByRole('button', { name: 'New budget' }).click()
-  const dialog = page.getByRole('dialog').last()
-  for (const [label, text] of [['Name', 'monthly'], ['Tenant', 'payer'], ['Monthly amount', '50']]) await dialog.getByLabel(label).fill(text)
+  await page.getByRole('link', { name: 'New budget' }).click()
+  await fillForm(page, 'budget', { tenant: 'payer', name: 'monthly', month: '50' })
   await page.keyboard.press('Enter')
-  await dialog.getByRole('button', { name: 'New budget' }).click()
+  await page.waitForURL('**/objects/budget/payer/monthly')
+  await go('/cost/budgets')
   await page.getByRole('meter', { name: 'payer/monthly' }).waitFor()
   await go('/cost/prices')
   await page.getByText('14.40 EUR').waitFor()
@@ -151,11 +152,9 @@ async function useDevices() {
 /** useCompliance creates a rule, applies its remedy and downloads a report. */
 async function useCompliance() {
   await ask(page, 'POST', '/v1/vms', { name: 'audited', cpus: 1, memory_bytes: 1 << 26, power: 'off', labels: { scope: 'audit' } })
-  await go('/compliance/new')
-  await page.getByLabel('Name', { exact: true }).fill('owned')
-  await page.getByLabel('VM labels').fill('scope=audit')
-  await page.getByLabel('Required labels').fill('owner')
-  await page.getByLabel('Default labels').fill('owner=ops')
+  await go('/new/compliance_rule')
+  const rule = { vms: { scope: 'audit' }, require_labels: ['owner'], default_labels: { owner: 'ops' }, name: 'owned' }
+  await fillForm(page, 'compliance_rule', rule)
   await button(page, 'Create').click()
   await page.locator('main tr', { hasText: 'audited' }).getByRole('button').click()
   await page.getByRole('dialog').getByRole('button', { name: 'Apply remedy' }).click()
@@ -316,14 +315,13 @@ async function changeTogether() {
     await ask(page, 'PUT', path, { ...(await lan.json()), description }, { 'If-Match': lan.headers().etag })
   }
   const mine = async () => {
-    await go('/networks/default/lan/edit')
+    await go('/edit/network/default/lan')
     await page.getByLabel('Description', { exact: true }).fill('by me')
   }
   faults.deaf = true // the API refuses what comes too late
   await mine()
   await theirs('by others')
-  await button(page, 'Save').click()
-  await page.locator('.problem').getByText('is at revision').waitFor()
+  await page.getByText('You both changed: description.').waitFor()
   await go('/networks')
   await page.locator('main td', { hasText: 'by others' }).waitFor()
   await mine()

@@ -1,4 +1,5 @@
 // What those do who run the cluster, and who look after what others may.
+import { fillForm } from './formsfill.mjs'
 import { ask, button, confirm, go, home, until } from './parts.mjs'
 
 /** emptyNode moves the VMs of a node away, and opens it again. */
@@ -46,14 +47,15 @@ export async function narrowRole(page) {
   for (const name of ['north', 'south']) await ask(page, 'POST', '/v1/tenants', { name })
   await ask(page, 'POST', '/v1/roles', { name: 'caretaker', tenants: ['north', 'south'], rules: [{ verbs: ['restart'], kinds: ['vm'] }] })
   await go(page, '/roles/caretaker')
-  await planned(page, 'Edit', (dialog) => dialog.getByLabel('north').uncheck(), 'Save')
+  await page.getByRole('link', { name: 'Edit', exact: true }).click()
+  await button(page, 'Remove north').click()
+  await button(page, 'Save').click()
   await page.locator('main dd').getByText('south', { exact: true }).waitFor()
   if ((await tenants('caretaker')) !== 'south') throw new Error(`the role is in ${await tenants('caretaker')}`)
-  const another = async (dialog) => {
-    await dialog.getByLabel('Name', { exact: true }).fill('caretaker-of-all')
-    await dialog.getByLabel('south').uncheck()
-  }
-  await planned(page, 'Duplicate', another, 'New role')
+  await page.getByRole('link', { name: 'Duplicate' }).click()
+  await page.getByLabel('Name', { exact: true }).fill('caretaker-of-all')
+  await button(page, 'Remove south').click()
+  await button(page, 'Create').click()
   await page.waitForURL('**/roles/caretaker-of-all')
   await page.getByText('Allows restart on vm').waitFor()
   if (await tenants('caretaker-of-all')) throw new Error('the other role is not everywhere')
@@ -129,13 +131,13 @@ export async function cancelMove(page, path) {
 export async function declareBoard(page) {
   const { PANEL_BOARD, PANEL_BOARD_FINGERPRINT, PANEL_BOARD_UUID } = process.env
   const dialog = page.getByRole('dialog')
-  await go(page, '/boards/new')
+  await go(page, '/new/board')
   await page.getByLabel('Node', { exact: true }).selectOption('node3')
   await page.getByLabel('IP address').fill(PANEL_BOARD)
   await page.getByLabel('User', { exact: true }).fill('operator')
   await page.getByLabel('Certificate fingerprint').fill(PANEL_BOARD_FINGERPRINT)
-  await page.getByLabel('System UUID').fill(PANEL_BOARD_UUID)
-  await page.getByLabel('Password', { exact: true }).selectOption('default/boards.ops')
+  await fillForm(page, 'board', { uuid: PANEL_BOARD_UUID })
+  await page.getByLabel('Password', { exact: true }).selectOption('boards.ops')
   await page.getByText('BMC node3').waitFor() // in the plan
   await button(page, 'Create').click()
   await page.locator('main header').getByText('Powered on', { exact: true }).waitFor()
@@ -145,7 +147,7 @@ export async function declareBoard(page) {
   await confirm(page, 'Reset')
   await page.locator('.toast', { hasText: 'Node reset.' }).waitFor()
   await page.getByRole('link', { name: 'Edit', exact: true }).click()
-  await page.getByLabel('Description', { exact: true }).fill('in rack 7')
+  await fillForm(page, 'board', { description: 'in rack 7' })
   await button(page, 'Save').click()
   await page.locator('main header').getByText('in rack 7').waitFor()
   await button(page, 'More').click()
