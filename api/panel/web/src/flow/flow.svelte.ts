@@ -87,14 +87,15 @@ export function preview<Q, T>(question: () => Q | undefined, ask: (question: Q, 
 }
 
 /** awaitTask throws unless the task succeeds. */
-export async function awaitTask(task: Task): Promise<void> {
+async function awaitTask(task: Task): Promise<void> {
   let index = task.modified
   while (!ended(task)) {
     const { data, response } = await api.GET('/v1/tasks/{name}', { params: { path: { name: task.name }, query: { index, wait: '30s' } } })
     task = data ?? task
     index = Number(response.headers.get('X-Debvisor-Index') ?? task.modified)
   }
-  if (task.state !== 'done') throw new Problem(task.error ?? { message: t.canceled, code: 'conflict' })
+  // The task's own code would title an unreachable receiver as an unavailable cluster.
+  if (task.state !== 'done') throw new Problem({ message: t.canceled, ...task.error, code: 'failed' })
 }
 
 /** complete sends a change, and waits for the task that it starts. */

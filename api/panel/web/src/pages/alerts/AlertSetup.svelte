@@ -1,9 +1,8 @@
 <script lang="ts">
-  import { send } from '$/api/client'
   import Existing from '$/flow/Existing.svelte'
   import Flow from '$/flow/Flow.svelte'
   import Select from '$/flow/Select.svelte'
-  import { Work, remember } from '$/flow/flow.svelte'
+  import { Work, complete, remember } from '$/flow/flow.svelte'
   import SchemaForm from '$/form/SchemaForm.svelte'
   import { followConditions } from '$/live/conditions.svelte'
   import { follow } from '$/live/store.svelte'
@@ -48,7 +47,7 @@
   async function sendTest(): Promise<void> {
     const revision = receiver?.modified ?? 0
     saved.accepted = 0
-    await send({ method: 'POST', path: `/v1/receivers/${saved.receiver}/test` })
+    await complete({ method: 'POST', path: `/v1/receivers/${saved.receiver}/test` })
     saved.accepted = revision
   }
 

@@ -12,6 +12,14 @@ export default {
   icon: 'warn',
   href: '/alerts',
   kind: 'alert',
+  lists: {
+    alert_rule: '/alerts/rules',
+    silence: '/alerts/silences',
+    receiver: '/alerts/routing',
+    alert_route: '/alerts/routing',
+    rotation: '/alerts/routing',
+    oncall_override: '/alerts/routing',
+  },
   pages: [
     { path: '/alerts/:tab?', load: () => import('./AlertList.svelte') },
     { path: '/alert/:name/:tab?', load: () => import('./AlertPage.svelte') },

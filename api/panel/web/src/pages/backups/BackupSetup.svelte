@@ -41,7 +41,7 @@
   const newest = $derived(new Map(stored.toReversed().map((backup) => [backup.vm_id, backup])))
   const covered = $derived(verdicts.status?.vms?.filter((one) => one.policies?.includes(saved.policy)) ?? [])
   const results = $derived(covered.map((one) => ({ ...one, backup: newest.get(vms.get(`${tenant}/${one.vm}`)?.id ?? '') })))
-  const missing = $derived(results.filter(({ backup }) => !backup || stateOf(backup) !== 'ready'))
+  const missing = $derived(results.filter(({ backup, protection }) => !backup || stateOf(backup) !== 'ready' || protection === 'overdue'))
   const idle = $derived(missing.filter(({ backup }) => backup?.state !== 'creating'))
 
   const step = $derived.by(() => {

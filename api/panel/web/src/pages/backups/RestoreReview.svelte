@@ -79,10 +79,12 @@
 {#if work.busy}
   <p role="status">{draft.safety ? t.saving : parts.act.working}</p>
 {:else}
-  {#if plan.problem?.code === 'conflict' && vm.power !== 'off'}
+  {#if plan.problem?.code === 'conflict' && vm.power !== 'off' && !vm.protected}
     <p role="status">{t.mustStop(vm.name)}</p>
-    <p class="soft">{plan.problem.body.message}</p>
+    <p class="soft">{plan.problem.message}</p>
     <div class="flow-buttons"><Button look="primary" icon="stop" onclick={() => stopVMs([vm])}>{t.stop(vm.name)}</Button></div>
+  {:else if plan.problem && vm.power === 'off' && ['running', 'stopping'].includes(instance?.state ?? '')}
+    <p role="status">{t.stopping(vm.name)}</p>
   {:else if plan.problem}
     <ProblemView problem={plan.problem} />
   {:else}

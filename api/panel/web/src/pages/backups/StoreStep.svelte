@@ -39,7 +39,7 @@
 
 {#if store}
   <p role="status">{store.name}: <State {...look(verdict?.state ?? 'opening')} /></p>
-  {#if verdict?.error}<ProblemView problem={new Problem({ message: verdict.error })} />{/if}
+  {#if verdict?.error}<ProblemView problem={new Problem({ code: 'failed', message: verdict.error })} />{/if}
   {#if work.problem}<ProblemView problem={work.problem} />{/if}
   <div class="flow-buttons">
     {#if verdict?.error && disposable}

@@ -11,6 +11,7 @@ export default {
   icon: 'history',
   href: '/backups',
   kind: 'backup',
+  lists: { backup_store: '/backups/settings', backup_policy: '/backups/settings' },
   pages: [
     { path: '/backups/:tab?', load: () => import('./BackupList.svelte') },
     { path: '/backups/:tenant/:name/:tab?', load: () => import('./BackupPage.svelte') },

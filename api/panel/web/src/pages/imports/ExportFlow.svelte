@@ -9,8 +9,8 @@
   import { polled } from '$/live/polled.svelte'
   import { follow } from '$/live/store.svelte'
   import { ended } from '$/pages/tasks/task'
-  import { temporaryName } from '$/pages/vms/clone.svelte'
   import { hrefOf } from '$/pages/vms/guest'
+  import { temporaryName } from '$/pages/vms/snapshotname'
   import Button from '$/parts/Button.svelte'
   import Card from '$/parts/Card.svelte'
   import Meter from '$/parts/Meter.svelte'
@@ -39,7 +39,7 @@
 
   const ready = $derived(snapshots.items.filter((one) => one.vm_id === id && one.state === 'ready'))
   const snapshotNames = $derived(ready.map((one) => one.name.slice(one.name.indexOf('.') + 1)))
-  const copies = $derived(images.items.filter((image) => image.tenant === tenant && image.labels?.[label] === id))
+  const copies = $derived(images.items.filter((one) => one.tenant === tenant && one.name.startsWith('export-') && one.labels?.[label] === id))
   const task = $derived(
     tasks.items.find((one) => one.object === `${tenant}/${name}` && ['template', 'snapshot'].includes(one.verb) && !ended(one)),
   )

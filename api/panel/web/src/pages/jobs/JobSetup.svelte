@@ -5,6 +5,7 @@
   import { preview, remember } from '$/flow/flow.svelte'
   import SchemaForm from '$/form/SchemaForm.svelte'
   import { createHref } from '$/form/href'
+  import { moment } from '$/format'
   import { follow } from '$/live/store.svelte'
   import Button from '$/parts/Button.svelte'
   import Card from '$/parts/Card.svelte'
@@ -20,7 +21,7 @@
   const t = texts.setup
   const shownMax = 5
   const presets: Record<string, Body> = { action: { verb: 'snapshot' }, guest: {}, host: {} }
-  const local = new Intl.DateTimeFormat(undefined, { dateStyle: 'full', timeStyle: 'long' })
+  const weekday = new Intl.DateTimeFormat(undefined, { weekday: 'long' })
 
   const tenant = session.tenant
   const { saved, reset } = remember('job', tenant, { draft: draftOf(scheduleInputs), scheduled: false, type: 'action', job: '' })
@@ -46,7 +47,7 @@
   <Card title={t.next}>
     <ul aria-label={t.next} aria-live="polite">
       {#each times.answer?.slice(0, shownMax) ?? [] as time (time)}
-        <li><time datetime={time}>{local.format(new Date(time))}</time></li>
+        <li><time datetime={time}>{weekday.format(new Date(time))}, {moment(time)}</time></li>
       {:else}
         <li class="soft">{times.answer || times.problem || !valid ? t.never : flow.loading}</li>
       {/each}
