@@ -23,6 +23,8 @@ func (s *Server) registerKindSchemas() error {
 		if err != nil {
 			return err
 		}
-		return x.answer(http.StatusOK, described[kind.Name])
+		one := described[kind.Name]
+		one.HasConditions = s.services.Judges(kind.Name)
+		return x.answer(http.StatusOK, one)
 	})
 }

@@ -114,9 +114,9 @@ async function edit({ kind, path, key }) {
   assert.deepEqual(content(await read(path)), content({ ...before, labels }))
 }
 
-async function remove({ name, path, key }) {
-  await visit(`/objects/${key}`)
-  await button(page, 'Delete').click()
+async function remove({ kind, name, path }) {
+  await visit(`/objects/${kind}`)
+  await button(page, `Delete ${name}`).press('Enter')
   await page.getByRole('dialog').waitFor()
   for (const input of await label(`Type ${name} to confirm`).all()) await input.fill(name)
   await confirm(page, 'Delete')
@@ -224,6 +224,25 @@ async function mergeInDialog() {
   assertContains(await read(path), { role: 'viewer', addresses: ['10.0.0.0/8'] }, 'key')
 }
 
+/** workInTenant uses the pickers and the HCL view with a key that is limited to one tenant. */
+async function workInTenant() {
+  await ask(page, 'POST', '/v1/tenants', { name: 'team' })
+  const { key } = await (await ask(page, 'POST', '/v1/api_keys', { name: 'team', role: 'developer', tenants: ['team'] })).json()
+  const own = await open(browser)
+  await own.goto('/new/volume')
+  await button(own, 'Use an API key instead').click()
+  await own.getByLabel('API key').fill(key)
+  await button(own, 'Sign in').click()
+  await own.getByLabel('Name', { exact: true }).fill('data')
+  await own.getByLabel('Unit of Size').selectOption({ label: 'MiB' })
+  await own.getByLabel('Size', { exact: true }).fill('16')
+  await own.getByText('Show as HCL').click()
+  await own.locator('aside pre', { hasText: '"16MiB"' }).waitFor()
+  await button(own, 'Create').click()
+  await own.waitForURL('**/volumes/team/data')
+  await own.context().close()
+}
+
 async function seePages() {
   await visit('/networks/forwards')
   const link = page.locator('main').getByRole('link', { name: 'sample' })
@@ -248,11 +267,15 @@ async function step(name, run) {
 
 try {
   await signInWithKey(page)
+  page.on('response', (response) => {
+    if (response.request().method() === 'GET' && response.status() === 400) faults.push(`${response.url()}: status 400`)
+  })
   await page.evaluate(readFileSync(require.resolve('axe-core/axe.min.js'), 'utf8'))
   const collections = await writableKinds()
   assert.deepEqual(Object.keys(samples).sort(), Object.keys(collections).sort(), 'formsamples.mjs needs one object of each writable kind')
   const objects = await Promise.all(Object.keys(samples).map((kind) => locate(kind, collections[kind])))
-  for (const run of [createSecretInForm, showErrors, revealPreset, editConcurrently, loseRace, mergeInDialog]) await step(run.name, run)
+  const cases = [createSecretInForm, showErrors, revealPreset, editConcurrently, loseRace, mergeInDialog, workInTenant]
+  for (const run of cases) await step(run.name, run)
   for (const object of objects) {
     await step(object.kind, async () => {
       await create(object)

@@ -34,6 +34,9 @@ type KindSchema struct {
 	Summary   string        `json:"summary,omitzero" doc:"purpose of the kind"`
 	Singleton string        `json:"singleton,omitzero" doc:"name of the only object that the kind can have"`
 	Fields    []FieldSchema `json:"fields" doc:"fields in the order of a form, common ones first"`
+
+	// Describe leaves this to its caller, which knows the services.
+	HasConditions bool `json:"has_conditions,omitzero" doc:"GET /v1/conditions reports on this kind"`
 }
 
 // FieldSchema describes one JSON field.

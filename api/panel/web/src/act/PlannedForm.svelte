@@ -106,7 +106,14 @@
     </form>
 
     <aside aria-label={parts.act.plan}>
-      {#if problem && elsewhere}<ProblemView {problem} />{/if}
+      {#if problem && elsewhere}
+        <ProblemView {problem} />
+      {:else if problem}
+        <Card>
+          <p class="soft">{t.marked}</p>
+          {#if problem.body.next}<p class="soft">{t.next(problem.body.next)}</p>{/if}
+        </Card>
+      {/if}
       {#if plan}<Card><PlanView plans={[plan]} /></Card>{:else if !ready}<Card><p class="soft">{waits ?? t.first}</p></Card>{/if}
       {@render side?.()}
       {#if ready}<Card><Same {command} {change} /></Card>{/if}

@@ -1,4 +1,5 @@
 <script lang="ts">
+  import CreateButton from '$/form/CreateButton.svelte'
   import { follow } from '$/live/store.svelte'
   import { hrefOf } from '$/pages/registry'
   import Card from '$/parts/Card.svelte'
@@ -36,6 +37,7 @@
 </script>
 
 <Page title={t.title} base="/networks" {tabs}>
+  {#snippet actions()}<CreateButton kind="network" look="plain" /><CreateButton kind="vm" />{/snippet}
   {#if vms.loaded && networks.loaded && !plugs.length}
     <Card><p class="soft">{m.none}</p></Card>
   {:else if plugs.length}

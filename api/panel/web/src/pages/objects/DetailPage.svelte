@@ -4,14 +4,13 @@
   import DeleteButton from '$/form/DeleteButton.svelte'
   import EditButton from '$/form/EditButton.svelte'
   import HCLView from '$/form/HCLView.svelte'
+  import ObjectStatus from '$/form/ObjectStatus.svelte'
   import Settings from '$/form/Settings.svelte'
   import WithSchema from '$/form/WithSchema.svelte'
   import { type Kind, objectHref, singletonOf } from '$/form/href'
   import { type Stored, capital, pluralOf } from '$/form/schema'
-  import { verdicts } from '$/live/conditions.svelte'
   import { follow, keyOf } from '$/live/store.svelte'
   import Card from '$/parts/Card.svelte'
-  import Conditions from '$/parts/Conditions.svelte'
   import ObjectPage from '$/parts/ObjectPage.svelte'
   import t from '$/texts/en/objects'
   import { listOf } from '../registry'
@@ -24,7 +23,6 @@
   // Settings that were never saved have no object yet.
   const object = $derived(stored ?? (name === singletonOf(kind) && list.loaded && !list.problem ? { name } : undefined))
   const above = $derived({ title: capital(pluralOf(kind)), href: listOf(kind) })
-  const conditionsOf = verdicts(untrack(() => kind), () => stored)
 </script>
 
 <ObjectPage {kind} {name} {tenant} {tab} {above} {object} {list} base={objectHref(kind, name, tenant)} why={!!stored}>
@@ -33,10 +31,9 @@
     {#if stored && kind !== 'config'}<DeleteButton {kind} {object} />{/if}
   {/snippet}
   {#snippet children(object)}
-    {@const conditions = conditionsOf(object)}
-    {#if conditions.length}<Card title={t.status}><Conditions {conditions} /></Card>{/if}
     <WithSchema {kind}>
       {#snippet children(schema)}
+        {#if schema.has_conditions}<ObjectStatus {kind} {object} />{/if}
         <Card title={t.settings}><Settings {schema} {object} /></Card>
         <HCLView {schema} {object} />
       {/snippet}

@@ -45,8 +45,9 @@
 
   function done(saved: Body, index: number): void {
     const { name, tenant, modified } = saved as Body & Stored
+    const change = { kind, name, tenant, index } // Undo runs later, when the props belong to another page
     const changed = object && modified === index
-    toast(object ? form.saved(name) : form.created(name), changed ? { undo: () => undo([{ kind, name, tenant, index }]) } : {})
+    toast(object ? form.saved(name) : form.created(name), changed ? { undo: () => undo([change]) } : {})
     route.go(hrefOf(kind, name, tenant) ?? above.href)
   }
 </script>

@@ -19,5 +19,7 @@ export default {
     theirs: 'Merge, and use their values',
     waits: 'Merge the newer changes first.',
   },
+  marked: 'Correct the marked fields to see the plan.',
+  next: (step: string) => `Next step: ${step}`,
   first: 'The plan appears here once the form is complete.',
 }
