@@ -6,7 +6,7 @@ import { session } from '../session/session.svelte'
 import t from '../texts/en/flow'
 
 /** storageKey separates the flows of different users, regions and tenants. */
-export const storageKey = (name: string, tenant: string): string => `debvisor.flow/${session.who?.name}/${region}/${tenant}/${name}`
+export const storageKey = (name: string, tenant: string): string => `debvisor.flow/${session.who?.principal}/${region}/${tenant}/${name}`
 
 /**
  * remember keeps the choices of a flow in this tab, across reloads. They stay out of the URL, where a link could plant a

@@ -4,17 +4,11 @@ import { flags, tenantFlag } from '../../act/flags'
 import { type Change, type Objects, api, data, problemOf, send } from '../../api/client'
 import { type Kind, live } from '../../live/store.svelte'
 import { one, snapshots } from '../../texts/en/vms'
+import { temporaryName } from './snapshotname'
 
 type VM = Objects['VM']
 
 const waitMax = 6 * 3_600_000 // ms for a snapshot or a copy
-
-/** temporaryName matches api.CopySnapshotName, so the cluster deletes the snapshot if this tab cannot. */
-async function temporaryName(): Promise<string> {
-  const random = crypto.getRandomValues(new Uint8Array(5))
-  const sum = new Uint8Array(await crypto.subtle.digest('SHA-256', random))
-  return `copy-${[...random, ...sum.subarray(0, 3)].map((byte) => byte.toString(16).padStart(2, '0')).join('')}`
-}
 
 /** until waits for a condition on a live list. */
 async function until(kind: Kind, holds: () => boolean): Promise<void> {
