@@ -194,7 +194,9 @@ async function restoreInPlace() {
 }
 
 async function silence() {
-  await go(page, '/alerts/silences')
+  await go(page, '/alerts/rules')
+  await button(main, 'Override node-down').waitFor()
+  await inspect('alerts-rules')
   await follow('New silence')
   await expectingErrors(async () => {
     await click('Add to Alert labels')
@@ -361,6 +363,17 @@ async function exportAndImport() {
   assert.equal((await read('/v1/vms/shop-copy')).cdroms[0].image, 'tools')
 }
 
+/** discardExport exports a stopped VM, and removes the copies from a tab that did not create them. */
+async function discardExport() {
+  await search('export shop-copy', 'Export VM shop-copy')
+  await click('Copy disks')
+  await at('Download')
+  await page.evaluate(() => sessionStorage.clear())
+  await page.reload()
+  await click('Discard export')
+  await until('the copies are deleted', async () => (await list('images')).every(({ name }) => !name.startsWith('export-')))
+}
+
 async function createRecoveryPlan() {
   await go(page, '/recovery')
   await follow('Create a recovery plan')
@@ -382,7 +395,7 @@ async function createRecoveryPlan() {
 
 const steps = [
   createVM, setUpBackups, setUpAlerts, restoreInPlace, silence, scheduleJob, uploadAppliance, importFolder, exportAndImport,
-  createRecoveryPlan,
+  discardExport, createRecoveryPlan,
 ]
 try {
   await expectingErrors(() => signInWithKey(page))

@@ -80,15 +80,17 @@
   {:else if tab === 'trends'}<Trends />
   {:else if tab === 'rules'}
     <Card>
-      <Rows
-        heads={t.ruleHeads}
-        rows={(status.now?.rules ?? []).map((rule) => [
-          { text: rule.name, href: rule.id && hrefOf('alert_rule', rule.name) },
-          ...[rule.severity ?? 'warning', rule.id ? t.user : t.builtIn, conditionOf(rule), rule.description].map((text) => ({ text })),
-          { acts: ruleActions(rule) },
-        ])}
-        empty=""
-      />
+      <div class="rules">
+        <Rows
+          heads={t.ruleHeads}
+          rows={(status.now?.rules ?? []).map((rule) => [
+            { text: rule.name, href: rule.id && hrefOf('alert_rule', rule.name) },
+            ...[rule.severity ?? 'warning', rule.id ? t.user : t.builtIn, conditionOf(rule), rule.description].map((text) => ({ text })),
+            { acts: ruleActions(rule) },
+          ])}
+          empty=""
+        />
+      </div>
     </Card>
   {:else if tab === 'silences'}
     <Card>
@@ -107,3 +109,11 @@
     </Table>
   {/if}
 </Page>
+
+<style>
+  /* The condition and the description wrap, so that the buttons stay visible. */
+  .rules :global(tbody td:is(:nth-child(4), :nth-child(5))) {
+    min-width: 20ch;
+    white-space: normal;
+  }
+</style>

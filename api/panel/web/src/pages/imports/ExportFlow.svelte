@@ -25,6 +25,7 @@
   const { id = '', name, tenant = 'default' } = untrack(() => vm)
   const path = `/v1/vms/${name}`
   const query = { tenant }
+  const queryFor = (snapshot: string): Record<string, string> => (snapshot ? { tenant, snapshot } : query)
   const { saved, reset } = remember(`export/${id}`, tenant, {
     snapshot: '',
     temporary: '', // the snapshot of a running VM
@@ -45,7 +46,7 @@
   )
   const snapshot = $derived(saved.snapshot || saved.temporary)
   const status = polled<Objects['ExportStatus']>(
-    () => (saved.begun ? `${path}/export?${new URLSearchParams({ tenant, snapshot })}` : undefined),
+    () => (saved.begun ? `${path}/export?${new URLSearchParams(queryFor(snapshot))}` : undefined),
     () => [copies, vm.modified],
     false,
   )
@@ -63,7 +64,7 @@
     saved.begun = true
     saved.fetched = []
     if (needsSnapshot && source) await complete({ method: 'POST', path: `${path}/snapshots`, query, body: { name: source } })
-    const { missing } = await data(api.GET('/v1/vms/{name}/export', { params: { path: { name }, query: { tenant, snapshot: source } } }))
+    const { missing } = await data(api.GET('/v1/vms/{name}/export', { params: { path: { name }, query: queryFor(source) } }))
     for (const template of missing ?? []) {
       await complete({ method: 'POST', path: `${path}/template`, query, body: { ...template, labels: { [label]: id } } })
     }
