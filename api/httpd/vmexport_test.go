@@ -26,5 +26,5 @@ func TestAnExportHasAManifestOnlyWhenNoDiskIsMissing(t *testing.T) {
 	}
 	s.want(404, "GET", "/v1/vms/none/export", "")
 	s.want(201, "POST", "/v1/tenants", `{"name":"lab"}`)
-	s.as("other", `"role":"admin","tenants":["lab"]`)(403, "GET", "/v1/vms/web/export?tenant=default", "")
+	s.as("other", `"role":"admin","tenants":["lab"]`)(404, "GET", "/v1/vms/web/export?tenant=default", "")
 }
