@@ -96,7 +96,7 @@ async function saveUnchanged({ kind, name, path, key }) {
   await unfold(page)
   await page.getByText('Show as HCL').click()
   await page.locator('aside pre', { hasText: `${kind} "${name}"` }).waitFor()
-  assert.doesNotMatch(await page.locator('main aside').textContent(), /canary/)
+  assert.doesNotMatch(await page.locator('main aside').textContent(), /canary|unshown/)
   await inspect(kind)
   await submit()
   assert.deepEqual(content(await read(path)), content(before))
@@ -128,7 +128,7 @@ async function createSecretInForm() {
   await visit('/new/receiver')
   await label('Password or key').selectOption({ label: 'New secret…' })
   await page.getByRole('dialog').getByLabel('Name').fill('password')
-  await page.getByRole('dialog').getByLabel('Value').fill(btoa('canary'))
+  await page.getByRole('dialog').getByLabel('Value').fill('canarycanary') // valid base64, as a TSIG key must be
   await confirm(page, 'Show plan')
   await confirm(page, 'New secret')
   await until('the new secret is selected', async () => (await label('Password or key').inputValue()) === 'password')

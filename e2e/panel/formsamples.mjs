@@ -53,7 +53,7 @@ export function samplesOf(server, directory) {
       nics: [{ network: 'sample', firewalls: ['sample'] }],
       cloud_init: {
         commands: [['echo', 'a b'], ['true']],
-        users: [{ name: 'ops', password_hash: `$6$canary$${'a'.repeat(86)}` }],
+        users: [{ name: 'ops', password_hash: `$6$unshown$${'a'.repeat(86)}` }],
         files: [{ path: '/etc/token', content_secret: secret }],
       },
     },
