@@ -167,7 +167,7 @@ tenant "same" {}`)
 
 ~ vm default/web
     - description = "red \u001b[31m\u202e"
-    ~ memory = 128MiB -> 1GiB
+    ~ memory = "128MiB" -> "1GiB"
     + nic[0].network = "lan"
 
 - vm default/old\a

@@ -1,12 +1,8 @@
 package spec
 
 import (
-	"encoding/json"
 	"fmt"
 	"strings"
-	"time"
-
-	"github.com/debvisor/debvisor/api"
 )
 
 // RenderWidth is how many characters a line of a rendered difference has at
@@ -38,17 +34,7 @@ func RenderDiffUncut(diffs []Difference, color bool) string {
 			line(&b, "", color, "    "+d.Note)
 		}
 		for _, f := range d.Fields {
-			name, s := inHCL(d.Kind, f.Field)
-			text := fmt.Sprintf("    %s = %s", clean(name), show(s, f.After))
-			switch {
-			case d.Action == Update && f.Before == nil:
-				text = fmt.Sprintf("    + %s = %s", clean(name), show(s, f.After))
-			case d.Action == Update && f.After == nil:
-				text = fmt.Sprintf("    - %s = %s", clean(name), show(s, f.Before))
-			case d.Action == Update || d.Action == Rename:
-				text = fmt.Sprintf("    ~ %s = %s -> %s", clean(name), show(s, f.Before), show(s, f.After))
-			}
-			line(&b, "", color, text)
+			line(&b, "", color, "    "+RenderField(d.Kind, d.Action, f))
 		}
 		b.WriteByte('\n')
 	}
@@ -76,23 +62,4 @@ func line(b *strings.Builder, paint string, color bool, s string) {
 		s = paint + s + plain
 	}
 	b.WriteString(s + "\n")
-}
-
-// show writes a value as it would stand in a file.
-func show(s shape, value json.RawMessage) string {
-	if s == secret {
-		return "(not shown)"
-	}
-	var name string
-	if s == reference && json.Unmarshal(value, &name) == nil {
-		return secretText(name)
-	}
-	var n int64
-	if (s == size || s == duration) && json.Unmarshal(value, &n) == nil {
-		if s == size {
-			return formatSize(n)
-		}
-		return api.TimeSpan(time.Duration(n))
-	}
-	return clean(string(value))
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/api/spec"
 )
 
 // change is what the commands that change something share.
@@ -122,8 +123,12 @@ func (a *app) showEffect(e *api.PlannedEffect) {
 		when   string
 		fields []string
 	}{{"immediately", e.Online}, {"at its next start", e.NextStart}} {
-		if len(part.fields) > 0 {
-			a.say(4, fmt.Sprintf("  vm %s, applied %s: %s", e.VM, part.when, strings.Join(part.fields, ", ")))
+		var names []string
+		for _, field := range part.fields {
+			names = append(names, spec.AttributeName(api.KindVM, field))
+		}
+		if len(names) > 0 {
+			a.say(4, fmt.Sprintf("  vm %s, applied %s: %s", e.VM, part.when, strings.Join(names, ", ")))
 		}
 	}
 }
@@ -161,7 +166,7 @@ func (a *app) showChange(c *api.Change) {
 		return
 	}
 	for _, f := range fieldChanges(c.Before, c.After) {
-		a.paint(color, "    "+fieldText(f))
+		a.paint(color, "    "+spec.RenderField(c.Kind, c.Action(), f))
 	}
 }
 
@@ -190,19 +195,6 @@ func (a *app) paint(color, line string) {
 		line = color + line + colorEnd
 	}
 	a.printf("%s\n", line)
-}
-
-func fieldText(f api.FieldChange) string {
-	if strings.HasSuffix(f.Field, "."+hashField) || strings.HasSuffix(f.Field, "."+userDataField) {
-		f.Before, f.After = withoutHash(f.Before), withoutHash(f.After)
-	}
-	switch {
-	case len(f.Before) == 0:
-		return fmt.Sprintf("%s: %s", f.Field, f.After)
-	case len(f.After) == 0:
-		return fmt.Sprintf("%s: %s -> (removed)", f.Field, f.Before)
-	}
-	return fmt.Sprintf("%s: %s -> %s", f.Field, f.Before, f.After)
 }
 
 // hashField is the field of a VM's accounts that somebody could guess a password by.
@@ -268,7 +260,7 @@ func fieldChanges(before, after json.RawMessage) []api.FieldChange {
 	return out
 }
 
-// flatten takes a JSON value apart into its leaves, named as "disks[0].name".
+// flatten takes a JSON value apart into its leaves, named as "disks[0].name". A list without objects is one leaf.
 func flatten(name string, raw json.RawMessage, into map[string]json.RawMessage) {
 	raw = bytes.TrimSpace(raw)
 	if len(raw) == 0 {
@@ -281,7 +273,7 @@ func flatten(name string, raw json.RawMessage, into map[string]json.RawMessage) 
 		for k, v := range fields {
 			flatten(strings.TrimPrefix(name+"."+k, "."), v, into)
 		}
-	case raw[0] == '[' && json.Unmarshal(raw, &list) == nil:
+	case raw[0] == '[' && json.Unmarshal(raw, &list) == nil && (len(list) == 0 || list[0][0] == '{'):
 		for i, v := range list {
 			flatten(fmt.Sprintf("%s[%d]", name, i), v, into)
 		}

@@ -86,9 +86,9 @@ func TestSetAndCreateChangeOnlyWhatIsGiven(t *testing.T) {
 	u.must("firewall set web --remove-ingress tcp/22@10.0.0.1 --egress tcp/443")
 	u.says("firewall show web", "tcp/80\n", "tcp/443\n")
 	u.must("network create lan --bridge br0")
-	u.says("network set lan --mtu 9000 --plan", "mtu: 9000")
-	u.says("pool set local --reserve 1MiB --plan", "reserve_bytes")
-	u.says("cluster set --cpu-overcommit 2 --trash-retention 0s --plan", "cpu_overcommit: 2", "trash_retention_ns: 0")
+	u.says("network set lan --mtu 9000 --plan", "mtu = 9000")
+	u.says("pool set local --reserve 1MiB --plan", `reserve = "1MiB"`)
+	u.says("cluster set --cpu-overcommit 2 --trash-retention 0s --plan", "cpu_overcommit = 2", `trash_retention = "0s"`)
 	if got := u.run(t, "role", "create", "night", "--rule", "verbs=start,stop kinds=vm windows=Mon-Fri 08:00-18:00 labels=env=test",
 		"--inherits", "viewer"); got.status != 0 {
 		t.Fatal(got)

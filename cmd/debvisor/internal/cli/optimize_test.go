@@ -30,7 +30,7 @@ func TestAFindingIsPlannedAppliedRevertedAndDismissed(t *testing.T) {
 	if got := u.withNewKey("vms --role vms").must("cost optimize").out; !strings.Contains(got, id) || strings.Contains(got, "EUR") {
 		t.Errorf("without the permission to read budgets:\n%s", got)
 	}
-	u.says("cost optimize --plan "+id, "cpus: 4 -> 2")
+	u.says("cost optimize --plan "+id, "cpus = 4 -> 2")
 	applied := strings.ReplaceAll(u.must("cost optimize --apply "+id).out, "\\\n", "")
 	u.refuses(map[string]string{"cost optimize " + id: `finding "` + id + `" does not exist`, "cost optimize --tenant none": "does not exist",
 		"cost optimize --dismiss " + id: "--until", "cost optimize --until 2020-01-01 --dismiss " + id: "a future date"})

@@ -12,6 +12,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/api/spec"
 	"github.com/debvisor/debvisor/cmd/debvisor/internal/phrase"
 )
 
@@ -159,7 +160,7 @@ func (a *app) showRecord(r *api.Record) error {
 			continue
 		}
 		for _, f := range fieldChanges(change.Before, change.After) {
-			a.printf("    %s\n", clip(clean(fieldText(f)), a.widthOrMore()-4))
+			a.printf("    %s\n", clip(clean(spec.RenderField(change.Kind, spec.Update, f)), a.widthOrMore()-4))
 		}
 	}
 	return nil
@@ -241,7 +242,8 @@ func historyCommand(a *app) *cobra.Command {
 			}
 			t := table{titles: []string{"INDEX", "TIME", "ACTION", "BY", "CHANGES"}, keep: []bool{true, true, true}}
 			for _, h := range list {
-				t.rows = append(t.rows, []string{fmt.Sprint(h.Index), h.Time.Local().Format(timeLayout), h.Action, dash(h.By), historyText(&h)})
+				t.rows = append(t.rows, []string{fmt.Sprint(h.Index), h.Time.Local().Format(timeLayout), h.Action, dash(h.By),
+					historyText(r.kind.Name, &h)})
 			}
 			a.printf("%s", t.render(a.limit()))
 			return nil
@@ -252,13 +254,13 @@ func historyCommand(a *app) *cobra.Command {
 	return cmd
 }
 
-func historyText(h *api.HistoryItem) string {
+func historyText(kind string, h *api.HistoryItem) string {
 	if h.Action != "update" {
 		return h.Op
 	}
 	var parts []string
 	for _, f := range fieldChanges(h.Before, h.After) {
-		parts = append(parts, fieldText(f))
+		parts = append(parts, strings.TrimPrefix(spec.RenderField(kind, spec.Update, f), "~ "))
 	}
 	return dash(strings.Join(parts, "; "))
 }
@@ -285,7 +287,7 @@ func diffCommand(a *app) *cobra.Command {
 			}
 			a.paint(colorUpdate, fmt.Sprintf("%s %s/%s between %d and %d", diff.Action, diff.Kind, diff.Key, diff.From, diff.To))
 			for _, f := range diff.Fields {
-				a.paint(fieldColor(f), "    "+fieldText(f))
+				a.paint(fieldColor(f), "    "+spec.RenderField(diff.Kind, diff.Action, f))
 			}
 			return nil
 		}),

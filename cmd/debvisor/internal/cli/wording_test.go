@@ -20,7 +20,7 @@ func TestMessagesUseTheWordsThatWereTyped(t *testing.T) {
 		{statusUsage, "ha", "see vm set --ha"},
 		{statusDone, "board list --help", "debvisor bmc list"},
 		{statusDone, "factor enable --help", "debvisor mfa enable"},
-		{statusDone, "volume grow web-root --size +16MiB --plan", "size_bytes: 16777216 -> 33554432"},
+		{statusDone, "volume grow web-root --size +16MiB --plan", `size = "16MiB" -> "32MiB"`},
 		{statusDone, "revert vm/web --to 1", "vm/web was deleted, because it did not exist at revision 1"},
 	} {
 		u.exits(c.status, c.args, c.want)
