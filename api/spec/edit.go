@@ -28,6 +28,26 @@ type Setting struct {
 // Size reports whether the setting is a number of bytes.
 func (s Setting) Size() bool { return s.shape == size }
 
+// NamesSecret reports whether the value is the name of a secret.
+func (s Setting) NamesSecret() bool { return s.secret }
+
+// Syntax describes the values that Edit takes, e.g. "a size, e.g. 2GiB". It is empty for a setting that belongs in a file,
+// because it is confidential or has nested values.
+func (s Setting) Syntax() string {
+	switch {
+	case s.Block:
+		return "'ATTRIBUTE=VALUE ...' with " + strings.Join(s.block.textNames(), ", ")
+	case s.secret:
+		return "the name of a secret"
+	}
+	return syntaxes[s.shape]
+}
+
+var syntaxes = map[shape]string{
+	text: "text", integer: "a whole number", float: "a number", size: "a size, e.g. 2GiB", duration: "a duration, e.g. 12h or 7d",
+	boolean: "true or false", labels: "key=value pairs", texts: "a comma-separated list", integers: "comma-separated numbers",
+}
+
 // Settings lists the settings of a kind, without its tenant and labels.
 func Settings(kind string) []Setting {
 	if kindBlocks[kind] == nil {
@@ -143,13 +163,29 @@ func (s shape) fromText(text string) (any, error) {
 }
 
 // assignment finds where an attribute begins, so that values may contain spaces.
-var assignment = regexp.MustCompile(`(?:^|\s+)([a-z_-]+)=`)
+var assignment = regexp.MustCompile(`(?:^|\s+)([a-z_-][a-z0-9_-]*)=`)
+
+// textAttributes are the attributes that fromText reads. One that may also come from a secret has a second name for that.
+func (b *block) textAttributes() *block {
+	flat := &block{}
+	if b.label != "" {
+		flat.attrs = append(flat.attrs, attribute{name: b.label})
+	}
+	for _, a := range b.attrs {
+		if a.shape != secret {
+			flat.attrs = append(flat.attrs, a)
+		}
+		if a.reference != "" && a.reference != a.json() {
+			flat.attrs = append(flat.attrs, attribute{name: a.reference, reference: a.reference})
+		}
+	}
+	return flat
+}
+
+func (b *block) textNames() []string { return b.textAttributes().names() }
 
 func (b *block) fromText(text string) (tree, error) {
-	names := b.names()
-	if b.label != "" {
-		names = append([]string{b.label}, names...)
-	}
+	names := b.textNames()
 	found := assignment.FindAllStringSubmatchIndex(text, -1)
 	if len(found) == 0 || found[0][0] != 0 {
 		return nil, fmt.Errorf("expected ATTRIBUTE=VALUE, got %q (attributes: %s)", text, strings.Join(names, ", "))
@@ -160,15 +196,16 @@ func (b *block) fromText(text string) (tree, error) {
 		if i+1 < len(found) {
 			end = found[i+1][0]
 		}
-		a := b.attr(name)
-		if name == b.label {
-			a = &attribute{name: name}
-		}
+		a := b.textAttributes().attr(name)
 		if a == nil || t[a.json()] != nil {
 			return nil, fmt.Errorf("unknown or repeated attribute %q (allowed: %s)", name, strings.Join(names, ", "))
 		}
+		value := strings.TrimSpace(text[at[1]:end])
+		if a.reference == a.json() {
+			value = api.SecretName(value)
+		}
 		var err error
-		if t[a.json()], err = a.shape.fromText(strings.TrimSpace(text[at[1]:end])); err != nil {
+		if t[a.json()], err = a.shape.fromText(value); err != nil {
 			return nil, fmt.Errorf("%s %w", name, err)
 		}
 	}

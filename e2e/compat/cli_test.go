@@ -47,6 +47,9 @@ func (s surface) addCommands(t *testing.T, list []string) {
 // addAllCommands adds a command and all below it from their help.
 func (s surface) addAllCommands(t *testing.T, command string) {
 	text := help(t, command)
+	if command == "debvisor" && strings.Contains(text, "debvisor help all") {
+		text = harness.Run(t, nil, "help", "all").Stdout
+	}
 	s.addHelp(command, text)
 	for _, section := range helpSection.FindAllStringSubmatch(text[strings.Index(text, "Usage:"):], -1) {
 		if slices.Contains([]string{"Usage", "Aliases", "Examples", "Flags", "Global Flags"}, section[1]) {

@@ -64,10 +64,10 @@ func TestAnAlertFiresAndIsAcknowledgedSilencedAndResolved(t *testing.T) {
 		"alert receiver delete hook --yes":                                 "alert_route all",
 		"alert route create r --to nobody":                                 "nobody",
 		"alert rule create r --expr sum(":                                  "is not PromQL",
-		"alert rule create r --metric m":                                   "exactly one of above",
+		"alert rule create r --metric m":                                   "exactly one of --above",
 		"alert rule create r --metric m --above NaN":                       "finite",
 		"alert rule create r --metric m --above 1 --clear 2":               "clear",
-		"alert receiver create r --type slack --url https://example.net/x": "url_secret",
+		"alert receiver create r --type slack --url https://example.net/x": "--url-secret NAME",
 		"alert silence a=b --for 0s":                                       "--for",
 	})
 }

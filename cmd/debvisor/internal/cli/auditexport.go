@@ -30,13 +30,12 @@ type exportedAudit struct {
 func auditExportCommand(a *app) *cobra.Command {
 	var after, to uint64
 	cmd := &cobra.Command{
-		Use: "export FILE", Short: "Export the audit log to a signed, verifiable file",
+		Use: "export --out FILE", Short: "Export the audit log to a signed, verifiable file",
 		Long: `Writes audit log records to a file as JSON lines, signed by the connected node,
 and verifies the result. The file appears only when it is complete, and an
 existing file is never overwritten. Use --after to continue from an earlier
 export; the files can then be verified together.`,
-		Example: "  debvisor audit export audit.jsonl\n  debvisor audit export more.jsonl --after 5012",
-		Args:    exactly("FILE"),
+		Example: "  debvisor audit export --out audit.jsonl\n  debvisor audit export --out more.jsonl --after 5012",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := a.clientWith(auditExportTimeout)
 			if err != nil {
@@ -52,7 +51,7 @@ export; the files can then be verified together.`,
 	}
 	cmd.Flags().Uint64Var(&after, "after", 0, "export records after this index (default: from the oldest)")
 	cmd.Flags().Uint64Var(&to, "to", 0, "export records up to this index (default: to the newest)")
-	return cmd
+	return outForArgument(cmd)
 }
 
 // exportAudit writes and verifies a file, under another name until it is whole.

@@ -40,6 +40,7 @@ confirmation on a terminal.`,
 	})
 	r.flags(cmd)
 	cmd.Flags().StringVar(&r.keyFile, "recovery-key-out", "", "also replace all recovery keys with a new one, written to this file")
+	outForFlag(cmd, "recovery-key-out")
 	cmd.Flags().BoolVar(&r.args.Rewrite, "rewrite", false, "also re-encrypt all existing data")
 	cmd.Flags().BoolVarP(&r.yes, "yes", "y", false, "do not ask for confirmation")
 	return cmd

@@ -208,6 +208,7 @@ cluster, nothing else opens the store.`,
 	f.flags(cmd)
 	storeFlags(cmd, &s)
 	cmd.Flags().StringVar(&keyFile, "recovery-key-out", "", "write the recovery key to this new file, instead of showing it")
+	outForFlag(cmd, "recovery-key-out")
 	_ = cmd.MarkFlagRequired("url")
 	return cmd
 }

@@ -86,6 +86,7 @@ to the file.`,
 }
 
 func renewCertificateCommand(a *app) *cobra.Command {
+	var out string
 	var life time.Duration
 	var ch change
 	cmd := &cobra.Command{
@@ -101,9 +102,10 @@ are not interrupted. The old certificate stays valid until it expires.`,
 				return err
 			}
 			defer c.Close()
-			return a.newCertificate(cmd.Context(), c, &ch, "", life, args[0])
+			return a.newCertificate(cmd.Context(), c, &ch, "", life, cmp.Or(out, args[0]))
 		},
 	}
+	cmd.Flags().StringVar(&out, "out", "", "file to write the new certificate and private key to (default: FILE)")
 	ch.flags(cmd)
 	cmd.Flags().DurationVar(&life, "life", api.UserCertificateLife, fmt.Sprintf("validity period (TTL), at most %dh",
 		int(api.UserCertificateLifeMax/time.Hour)))

@@ -34,7 +34,7 @@ func complianceReportCommand(a *app, saved *noun[api.ComplianceReport]) *cobra.C
 		Long: `Judges each control as passed, failed or manual. The report is evidence, not a
 certification. -o also accepts html and csv. Without -o, a terminal gets a
 summary, and a file or a pipe gets HTML.`,
-		Example: `  debvisor compliance report --standard soc2 > soc2.html
+		Example: `  debvisor compliance report --standard soc2 --out soc2.html
   debvisor compliance report --standard gdpr -o csv`,
 		Annotations: map[string]string{extraFormats: "html csv"}}
 	cmd.RunE = a.with(func(ctx context.Context, c *client.Client, _ []string) (err error) {
@@ -63,7 +63,7 @@ summary, and a file or a pipe gets HTML.`,
 	cmd.Flags().StringVar(&standard, "standard", "", "standard to report on: gdpr, soc2 or hipaa")
 	_ = cmd.RegisterFlagCompletionFunc("standard", cobra.FixedCompletions(api.ComplianceStandards(), cobra.ShellCompDirectiveNoFileComp))
 	_ = cmd.RegisterFlagCompletionFunc("saved", a.completeNames(saved))
-	return cmd
+	return a.outForOutput(cmd)
 }
 
 func (a *app) summarizeReport(r *api.ComplianceReport) error {

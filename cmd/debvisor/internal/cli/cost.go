@@ -185,7 +185,7 @@ func (a *app) showOperator(o *cost.Operator) {
 func costExportCommand(a *app) *cobra.Command {
 	var format string
 	var cmd *cobra.Command
-	cmd = a.monthCommand("export", "Write a month's costs to standard output as FOCUS CSV", "--format focus --month last > costs.csv", "",
+	cmd = a.monthCommand("export", "Export a month's costs as FOCUS CSV", "--format focus --month last --out costs.csv", "",
 		func(ctx context.Context, c *client.Client, q cost.Query) error {
 			if !strings.EqualFold(format, "focus") && !strings.EqualFold(format, "csv") {
 				return usage(cmd, "--format is %q; the only format is focus", format)
@@ -193,7 +193,7 @@ func costExportCommand(a *app) *cobra.Command {
 			return c.ExportCosts(ctx, q.Tenant, q.Month, a.out)
 		})
 	cmd.Flags().StringVar(&format, "format", "focus", "file format: focus, which is CSV in FOCUS 1.2")
-	return cmd
+	return a.outForOutput(cmd)
 }
 
 func costPricingCommand(a *app) *cobra.Command {

@@ -51,7 +51,8 @@ func flagValueText(value any) string {
 
 func flagCommand(a *app) *cobra.Command {
 	n := featureFlags()
-	cmd := n.command(a, flagSetCommand(a), n.deleteCommand(a, ""), flagEvalCommand(a))
+	create := only("create", flagSetCommand(a), "Create a feature flag", "flag create checkout --enable --percent 10")
+	cmd := n.command(a, create, flagSetCommand(a), n.deleteCommand(a, ""), flagEvalCommand(a))
 	cmd.Short = "Manage and evaluate feature flags"
 	a.acceptAliases(cmd, api.KindFlag)
 	return cmd
@@ -84,7 +85,7 @@ percent=N and variant=NAME. Repeat tenant and user to match any of several.`,
 	cmd.RunE = a.with(func(ctx context.Context, c *client.Client, args []string) error {
 		all := client.Resource[api.Flag](c, api.KindFlag)
 		f, _, err := all.Get(ctx, a.tenantName(), args[0], client.ReadOptions{})
-		if api.CodeOf(err) == api.CodeNotFound {
+		if startsNew(cmd, err) {
 			f, err = &api.Flag{Meta: api.Meta{Name: args[0], Tenant: a.tenantName()}}, nil
 			if typed := cmd.Flags().Arg(0); typed != f.Name {
 				f.Aliases = []string{typed}

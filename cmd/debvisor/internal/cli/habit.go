@@ -11,7 +11,8 @@ var habitAliases = map[string][]string{
 	"vm stop": {"shutdown"}, "vm restart": {"reboot"}, "vm pause": {"suspend"}, "vm resume": {"unpause"}, "vm label": {"tag"},
 	"vm show": {"info", "status", "config"}, "vm console": {"terminal"}, "vm clone": {"copy"}, "vm snapshot revert": {"rollback", "restore"},
 	"vm disk resize": {"grow"}, "volume grow": {"resize"}, "vm disk attach": {"add"}, "vm nic attach": {"add"}, "pool": {"storage"},
-	"node drain": {"evacuate"},
+	"node drain": {"evacuate"}, "replication": {"recovery-plan"}, "secret put": {"set"}, "baseline update": {"set"},
+	"region add": {"create"},
 }
 
 // topics are words that people try as commands, with the commands that they are looking for.
@@ -35,7 +36,8 @@ var topics = map[string]string{
 	"cluster create": "init", "cluster init": "init", "node maintenance": "node drain and node uncordon",
 	"node reboot": "node drain, then reboot the host", "node shutdown": "node drain, then shut down the host",
 	"pool add": "pool create", "pool status": "pool list", "network add": "network create", "user add": "user create",
-	"image import": "image create", "image download": "image create --url, and image catalog",
+	"secret create": "secret put",
+	"image import":  "image create", "image download": "image create --url, and image catalog",
 }
 
 // flagHints are flags that people try, by command, with what they are looking for.

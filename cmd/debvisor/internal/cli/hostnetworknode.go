@@ -116,6 +116,23 @@ func (h *networkNode) change(ctx context.Context, n *api.HostNetwork) error {
 	return h.retry(ctx)
 }
 
+// hostNetworkSaver lets create and set ask and wait as "host-network apply" does.
+func (a *app) hostNetworkSaver(cmd *cobra.Command) saveFunc {
+	o := &networkOptions{app: a}
+	o.changeFlags(cmd)
+	return func(ctx context.Context, c *client.Client, object api.Object) error {
+		n, _ := object.(*api.HostNetwork)
+		h := &networkNode{o, c, n.Name}
+		if n.Modified != 0 {
+			return h.change(ctx, n)
+		}
+		return h.submit(ctx, func(options ...client.Option) error {
+			_, err := client.Resource[api.HostNetwork](c, api.KindHostNetwork).Put(ctx, n, options...)
+			return err
+		})
+	}
+}
+
 func (h *networkNode) retry(ctx context.Context) error {
 	return h.submit(ctx, func(o ...client.Option) error {
 		_, err := h.c.RetryHostNetwork(ctx, h.name, o...)

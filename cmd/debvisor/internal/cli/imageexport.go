@@ -18,11 +18,11 @@ const partSuffix = ".part"
 func exportImageCommand(a *app) *cobra.Command {
 	var file string
 	cmd := &cobra.Command{
-		Use: "export NAME", Short: "Download an image to a file",
+		Use: "export NAME --out FILE", Short: "Download an image to a file",
 		Long: `Downloads an image from any node that has it, and verifies the checksum. The
 file appears only when it is complete. An interrupted export resumes from
 FILE` + partSuffix + " when you run the command again.",
-		Example: "  debvisor image export golden --file golden.qcow2",
+		Example: "  debvisor image export golden --out golden.qcow2",
 		Args:    exactly("NAME"), ValidArgsFunction: a.completeArgs(images()),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := a.clientWith(uploadTimeout)
@@ -40,7 +40,7 @@ FILE` + partSuffix + " when you run the command again.",
 		},
 	}
 	cmd.Flags().StringVarP(&file, "file", "f", "", "file to write; it must not exist")
-	_ = cmd.MarkFlagRequired("file")
+	requiredOutForFlag(cmd, "file")
 	return cmd
 }
 

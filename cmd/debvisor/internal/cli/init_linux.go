@@ -156,6 +156,7 @@ The key and the token are shown only once. The token is valid for 15 minutes;
 	defaultNetworkFlag(cmd, &subnet, "ask on a terminal, otherwise none")
 	cmd.Flags().StringVar(&region, "region", "main", "name of the cluster's region")
 	cmd.Flags().StringVar(&keyFile, "key-file", "", "write the admin key to this new file (mode 0600) instead of showing it")
+	outForFlag(cmd, "key-file")
 	cmd.Flags().BoolVar(&start, "start", false, "run the agent immediately afterwards")
 	return cmd
 }

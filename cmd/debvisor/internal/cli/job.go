@@ -115,7 +115,9 @@ func jobWorkText(j *api.Job) string {
 
 func jobCommand(a *app) *cobra.Command {
 	n := jobs()
-	cmd := n.command(a, jobScheduleCommand(a), jobSwitchCommand(a, "enable"), jobSwitchCommand(a, "disable"),
+	cmd := n.command(a, jobScheduleCommand(a),
+		only("set", jobScheduleCommand(a), "Change the settings of a job", "job set trim --cron @daily"),
+		jobSwitchCommand(a, "enable"), jobSwitchCommand(a, "disable"),
 		n.deleteCommand(a, " and cancel their runs"), jobStartCommand(a, "execute"), jobStartCommand(a, "retry"), jobCancelCommand(a),
 		jobStatusCommand(a), jobHistoryCommand(a), jobStatsCommand(a), jobLogsCommand(a), jobNextCommand(a), jobGraphCommand(a))
 	cmd.Short = "Schedule and run commands and actions"

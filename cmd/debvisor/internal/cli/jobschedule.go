@@ -47,7 +47,7 @@ flag, such as --env "", removes all keys first.`,
 			return usage(cmd, "write the command after NAME and --, e.g. job schedule %s -- date", args[0])
 		}
 		job, _, err := client.Resource[api.Job](c, api.KindJob).Get(ctx, a.tenantName(), args[0], client.ReadOptions{})
-		if api.CodeOf(err) == api.CodeNotFound {
+		if startsNew(cmd, err) {
 			job, err = &api.Job{Meta: api.Meta{Name: args[0], Tenant: a.tenantName()}}, nil
 		}
 		if err != nil {

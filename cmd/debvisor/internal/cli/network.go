@@ -196,7 +196,7 @@ func createNetworkCommand(a *app) *cobra.Command {
 			if v.Span != "" && !v.Local() {
 				return nil, usage(cmd, "--span requires --driver nat (with internet access) or --driver isolated")
 			}
-			if v.Bridge == "" && !v.Local() {
+			if v.Bridge == "" && (v.Driver == api.NetworkBridge || v.Driver == api.NetworkVLAN) {
 				return nil, usage(cmd, "the %s driver requires --bridge; for a private network, use --driver nat or --driver isolated", v.Driver)
 			}
 			return &v, nil

@@ -387,9 +387,13 @@ func (n *noun[R]) showCommand(a *app) *cobra.Command {
 			return nil
 		}),
 	}
+	readFlags(cmd, &o)
+	return cmd
+}
+
+func readFlags(cmd *cobra.Command, o *client.ReadOptions) {
 	cmd.Flags().Uint64Var(&o.At, "at", 0, "show the object at this past revision (log index)")
 	cmd.Flags().BoolVar(&o.Stale, "stale", false, "read from the connected node instead of the leader; may be out of date")
-	return cmd
 }
 
 // describe writes every column of one row on a line of its own.

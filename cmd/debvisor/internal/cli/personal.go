@@ -18,7 +18,7 @@ func exportUserCommand(a *app) *cobra.Command {
 		Long: `Prints the objects and audit records that belong to a person or name them, as
 JSON, or as YAML with -o yaml. It includes no secrets or hashes, and also works
 after the account was deleted. Requires a cluster-wide admin.`,
-		Example: "  debvisor user export ada > ada.json\n  debvisor user export ada --match lovelace@example.org",
+		Example: "  debvisor user export ada --out ada.json\n  debvisor user export ada --match lovelace@example.org",
 		Args:    exactly("NAME"), ValidArgsFunction: a.completeArgs(users()),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
 			data, err := c.ExportUser(ctx, args[0], match)
@@ -32,7 +32,7 @@ after the account was deleted. Requires a cluster-wide admin.`,
 		}),
 	}
 	cmd.Flags().StringArrayVar(&match, "match", nil, "also search for this text, e.g. a mail address; may be repeated")
-	return cmd
+	return a.outForOutput(cmd)
 }
 
 func forgetUserCommand(a *app) *cobra.Command {

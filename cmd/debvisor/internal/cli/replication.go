@@ -28,6 +28,8 @@ func replicationCommand(a *app) *cobra.Command {
 		Long:    "Manages recovery plans, which replicate VMs to other regions. To start the VMs\nthere, see \"debvisor failover\".",
 		Example: "  debvisor replication setup shop --vms db,web --to west\n  debvisor replication status"}
 	cmd.AddCommand(setupReplicationCommand(a), replicationStatusCommand(a), syncReplicationCommand(a),
+		only("create", setupReplicationCommand(a), "Create a recovery plan", "replication create shop --vms db,web --to west"),
+		only("set", setupReplicationCommand(a), "Change the settings of a recovery plan", "replication set shop --rpo 1m"),
 		recoveryPlans().deleteCommand(a, " (recovery points are kept as backups)"))
 	return cmd
 }
@@ -178,7 +180,7 @@ declare a recovery_plan block and run "debvisor apply".`,
 		Args:    exactly("PLAN"), ValidArgsFunction: a.completeArgs(recoveryPlans())}
 	cmd.RunE = a.with(func(ctx context.Context, c *client.Client, args []string) error {
 		plan, err := recoveryPlans().get(ctx, c, a.tenantName(), args[0], client.ReadOptions{})
-		if api.CodeOf(err) == api.CodeNotFound {
+		if startsNew(cmd, err) {
 			plan, err = &api.RecoveryPlan{Meta: api.Meta{Tenant: a.tenantName(), Name: args[0]}}, nil
 		}
 		if err == nil && len(selector)+len(p.given.VMs) > 0 {

@@ -31,13 +31,8 @@ Environment:
 
 ` + statusHelp
 
-// The groups under which help lists the commands.
-const (
-	groupFiles   = "files"
-	groupObjects = "objects"
-	groupCluster = "cluster"
-	groupNode    = "node"
-)
+// groupNode is the group of the commands that act on this host, and not on a cluster or region.
+const groupNode = "This host"
 
 func rootCommand(a *app) *cobra.Command {
 	root := &cobra.Command{
@@ -63,12 +58,6 @@ func rootCommand(a *app) *cobra.Command {
 	root.SetFlagErrorFunc(flagError)
 	root.SetVersionTemplate("debvisor {{.Version}}\n")
 	root.Flags().Bool("version", false, "show the version")
-	root.AddGroup(
-		&cobra.Group{ID: groupFiles, Title: "Declarative configuration (HCL):"},
-		&cobra.Group{ID: groupObjects, Title: "VMs, storage, networks, backup and access control:"},
-		&cobra.Group{ID: groupCluster, Title: "Cluster, high availability (HA), monitoring and audit:"},
-		&cobra.Group{ID: groupNode, Title: "This host:"},
-	)
 	flags := root.PersistentFlags()
 	flags.StringVarP(&a.format, "output", "o", formatTable, "output format: table, wide, json or yaml")
 	flags.StringVar(&a.tenant, "tenant", "", `tenant to operate on (default "default")`)
@@ -78,42 +67,55 @@ func rootCommand(a *app) *cobra.Command {
 	_ = root.RegisterFlagCompletionFunc("output", cobra.FixedCompletions(formats(), cobra.ShellCompDirectiveNoFileComp))
 	_ = root.RegisterFlagCompletionFunc("tenant", a.completeNames(tenants()))
 
-	inGroup(root, groupFiles, planCommand(a), applyCommand(a), destroyCommand(a))
-	inGroup(root, groupObjects, vmCommand(a), imageCommand(a), networkCommand(a), firewallCommand(a), forwardCommand(a), poolCommand(a),
-		jobCommand(a),
-		vmBackupCommand(a), backupPolicyCommand(a), backupStoreCommand(a),
-		replicationCommand(a), failoverCommand(a),
-		flagCommand(a),
-		volumeCommand(a), trashCommand(a), ownerCommand(a),
-		tenantCommand(a), userCommand(a), oidcCommand(a), sessionCommand(a), factorCommand(a), secretCommand(a), secretStoreCommand(a), secretHookCommand(a), boardCommand(a), certificateCommand(a), keyCommand(a), roleCommand(a), taskCommand(a))
-	inGroup(root, groupCluster, healthCommand(a))
-	inGroup(root, groupCluster, clusterCommand(a), nodeCommand(a), balanceCommand(a), simulateCommand(a), drillCommand(a), topCommand(a), eventsCommand(a), whyCommand(a), historyCommand(a),
-		diffCommand(a), revertCommand(a), auditCommand(a), canCommand(a), whyDeniedCommand(a), policyCommand(a),
-		loginCommand(a), logoutCommand(a), whoAmICommand(a), passwordCommand(a), preferencesCommand(a), notificationsCommand(a))
-	inGroup(root, groupCluster, alertCommand(a), onCallCommand(a), baselineCommand(a), trendCommand(a), regionCommand(a))
-	inGroup(root, groupCluster, traceCommand(a), integrationCommand(a), securityCommand(a))
-	inGroup(root, groupCluster, upgradeCommand(a), costCommand(a), budgetCommand(a), complianceCommand(a))
-	inGroup(root, groupCluster, hostConfigCommand(a), hostNetworkCommand(a), pluginCommand(a))
-	inGroup(root, groupObjects, hostDeviceCommand(a), devicePoolCommand(a))
-	inGroup(root, groupCluster, acmeCertificateCommand(a), serviceCertificateCommand(a))
-	inGroup(root, groupObjects, licenseCommand(a), softwareLicenseCommand(a))
-	inGroup(root, groupCluster, anomalyCommand(a), monitoringCommand(a))
-	inGroup(root, groupCluster, metricCommand(a), systemCommand(a))
-	root.AddCommand(guardCommand(), simGuestCommand(), simWatchdogCommand())
-	root.AddCommand(hostHelperCommand())
-	inGroup(root, groupNode, devCommand(a), initCommand(a), joinCommand(a), agentCommand(a), localCommand(a),
-		recoverCommand(a), resetCommand(a), supervisorCommand(a), doctorCommand(a))
-	root.AddCommand(versionCommand(a), manualCommand())
+	addCommands(a, root)
 	finishRoot(a, root)
 	root.SetUsageTemplate(wrapUsage(root.UsageTemplate(), a.width))
 	return root
 }
 
+// addCommands adds the commands in the groups of "help all".
+func addCommands(a *app, root *cobra.Command) {
+	inGroup(root, "Virtual machines",
+		vmCommand(a), imageCommand(a), volumeCommand(a), hostDeviceCommand(a), devicePoolCommand(a), taskCommand(a))
+	inGroup(root, "Storage and networks",
+		poolCommand(a), networkCommand(a), firewallCommand(a), forwardCommand(a))
+	inGroup(root, "Backups and disaster recovery",
+		vmBackupCommand(a), backupPolicyCommand(a), backupStoreCommand(a), trashCommand(a), replicationCommand(a),
+		failoverCommand(a), regionCommand(a))
+	inGroup(root, "Monitoring",
+		healthCommand(a), topCommand(a), alertCommand(a), onCallCommand(a), notificationsCommand(a), metricCommand(a),
+		baselineCommand(a), anomalyCommand(a), trendCommand(a), monitoringCommand(a), systemCommand(a), integrationCommand(a))
+	inGroup(root, "Troubleshooting and history",
+		whyCommand(a), eventsCommand(a), historyCommand(a), diffCommand(a), revertCommand(a), traceCommand(a))
+	inGroup(root, "Configuration files (HCL) and automation",
+		planCommand(a), applyCommand(a), destroyCommand(a), jobCommand(a), ownerCommand(a), pluginCommand(a), flagCommand(a))
+	inGroup(root, "Cluster and high availability (HA)",
+		clusterCommand(a), nodeCommand(a), balanceCommand(a), simulateCommand(a), drillCommand(a), boardCommand(a),
+		upgradeCommand(a), hostConfigCommand(a), hostNetworkCommand(a))
+	inGroup(root, "Your account",
+		loginCommand(a), logoutCommand(a), whoAmICommand(a), passwordCommand(a), factorCommand(a), preferencesCommand(a),
+		canCommand(a), whyDeniedCommand(a))
+	inGroup(root, "Users and access",
+		tenantCommand(a), userCommand(a), roleCommand(a), policyCommand(a), keyCommand(a), sessionCommand(a), oidcCommand(a))
+	inGroup(root, "Secrets and certificates",
+		secretCommand(a), secretStoreCommand(a), secretHookCommand(a), certificateCommand(a), acmeCertificateCommand(a),
+		serviceCertificateCommand(a))
+	inGroup(root, "Audit, cost and licenses",
+		auditCommand(a), securityCommand(a), complianceCommand(a), costCommand(a), budgetCommand(a), licenseCommand(a),
+		softwareLicenseCommand(a))
+	inGroup(root, groupNode,
+		devCommand(a), initCommand(a), joinCommand(a), agentCommand(a), localCommand(a), recoverCommand(a), resetCommand(a),
+		supervisorCommand(a), doctorCommand(a))
+	root.AddCommand(guardCommand(), simGuestCommand(), simWatchdogCommand(), hostHelperCommand())
+	root.AddCommand(versionCommand(a), manualCommand())
+}
+
 func finishRoot(a *app, root *cobra.Command) {
-	settingsCommands(a, root)
+	addStandardVerbs(a, root, settables())
 	addHabitAliases(root)
 	root.InitDefaultHelpCmd()
 	root.InitDefaultCompletionCmd()
+	shortenHelp(a, root)
 	finishCommands(root)
 }
 
@@ -126,9 +128,10 @@ func wrapUsage(template string, width int) string {
 	).Replace(template)
 }
 
-func inGroup(root *cobra.Command, id string, commands ...*cobra.Command) {
+func inGroup(root *cobra.Command, title string, commands ...*cobra.Command) {
+	root.AddGroup(&cobra.Group{ID: title, Title: title + ":"})
 	for _, c := range commands {
-		c.GroupID = id
+		c.GroupID = title
 		root.AddCommand(c)
 	}
 }
@@ -137,7 +140,7 @@ func inGroup(root *cobra.Command, id string, commands ...*cobra.Command) {
 func borrowedExample(path string) string {
 	switch path {
 	case "debvisor help":
-		return "  debvisor help vm create"
+		return "  debvisor help vm create\n  debvisor help all"
 	case "debvisor completion":
 		return "  debvisor completion bash > /etc/bash_completion.d/debvisor"
 	case "debvisor completion bash":
@@ -164,7 +167,9 @@ func finishCommands(cmd *cobra.Command) {
 		}
 		sub.Long += "\n\n" + statusHelp
 		if sub.HasSubCommands() && sub.RunE == nil {
-			sub.RunE, sub.Args, sub.Annotations = group, cobra.ArbitraryArgs, map[string]string{groupAnnotation: "true"}
+			sub.RunE = group
+			sub.Args = cobra.ArbitraryArgs
+			annotate(sub, groupAnnotation, "true")
 		}
 		finishCommands(sub)
 	}

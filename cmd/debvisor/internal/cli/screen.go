@@ -22,8 +22,8 @@ import (
 func screenshotCommand(a *app) *cobra.Command {
 	var file string
 	cmd := &cobra.Command{
-		Use: "screenshot NAME -f FILE.png", Short: "Save a screenshot of a VM's display",
-		Example: "  debvisor vm screenshot web -f web.png\n  debvisor vm screenshot web -f - | display",
+		Use: "screenshot NAME --out FILE.png", Short: "Save a screenshot of a VM's display",
+		Example: "  debvisor vm screenshot web --out web.png\n  debvisor vm screenshot web --out - | display",
 		Args:    exactly("NAME"), ValidArgsFunction: a.completeArgs(vms()),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
 			picture, err := c.Screenshot(ctx, a.tenantName(), args[0])
@@ -42,7 +42,7 @@ func screenshotCommand(a *app) *cobra.Command {
 		}),
 	}
 	cmd.Flags().StringVarP(&file, "file", "f", "", "PNG file to write, or - for standard output")
-	_ = cmd.MarkFlagRequired("file")
+	requiredOutForFlag(cmd, "file")
 	_ = cmd.MarkFlagFilename("file", "png")
 	return cmd
 }

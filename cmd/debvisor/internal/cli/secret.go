@@ -115,9 +115,9 @@ func (a *app) secretValue(file string) ([]byte, error) {
 }
 
 func getSecretCommand(a *app, n *noun[api.Secret]) *cobra.Command {
-	return &cobra.Command{
+	return a.outForOutput(&cobra.Command{
 		Use: "get NAME", Short: "Print a secret's value; the access is audited",
-		Example: "  debvisor secret get db/root > root.hash",
+		Example: "  debvisor secret get db/root --out root.hash",
 		Args:    exactly("NAME"), ValidArgsFunction: a.completeArgs(n),
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
 			value, err := c.RevealSecret(ctx, a.tenantName(), api.SecretName(args[0]))
@@ -134,7 +134,7 @@ func getSecretCommand(a *app, n *noun[api.Secret]) *cobra.Command {
 			_, err = a.out.Write(value.Value)
 			return err
 		}),
-	}
+	})
 }
 
 func rotateSecretCommand(a *app, n *noun[api.Secret]) *cobra.Command {

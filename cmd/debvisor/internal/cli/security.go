@@ -35,7 +35,7 @@ SARIF 2.1.0.
 
 It exits with 1 if a check at or above --fail-on failed, and otherwise with 6 if
 such a check could not be judged.`,
-		Example: "  debvisor security scan\n  debvisor security scan --fail-on medium -o sarif > scan.sarif",
+		Example: "  debvisor security scan\n  debvisor security scan --fail-on medium -o sarif --out scan.sarif",
 		// This replaces the root command's checks of --output and --region.
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
 			switch {
@@ -48,23 +48,25 @@ such a check could not be judged.`,
 			}
 			return nil
 		},
-		RunE: a.with(func(ctx context.Context, c *client.Client, _ []string) error {
-			report, err := scan.Run(ctx, c, a.now())
-			if err != nil {
-				return err
-			}
-			if err := a.showScan(report); err != nil || failOn == failOnNone {
-				return err
-			}
-			if n := report.Count(scan.Failed, failOn); n > 0 {
-				return fmt.Errorf("%d of the checks at or above severity %s failed", n, failOn)
-			}
-			if n := report.Count(scan.Unknown, failOn); n > 0 {
-				return &exitError{statusUnavailable, fmt.Errorf("%d of the checks at or above severity %s could not be judged", n, failOn)}
-			}
-			return nil
-		}),
 	}
+	cmd.RunE = a.with(func(ctx context.Context, c *client.Client, _ []string) error {
+		report, err := scan.Run(ctx, c, a.now())
+		if err != nil {
+			return err
+		}
+		err = a.printOrSave(cmd, func() error { return a.showScan(report) })
+		if err != nil || failOn == failOnNone {
+			return err
+		}
+		if n := report.Count(scan.Failed, failOn); n > 0 {
+			return fmt.Errorf("%d of the checks at or above severity %s failed", n, failOn)
+		}
+		if n := report.Count(scan.Unknown, failOn); n > 0 {
+			return &exitError{statusUnavailable, fmt.Errorf("%d of the checks at or above severity %s could not be judged", n, failOn)}
+		}
+		return nil
+	})
+	cmd.Flags().String("out", "", outHelp)
 	cmd.Flags().StringVar(&failOn, "fail-on", scan.High, "lowest severity that fails the scan: low, medium, high or none")
 	_ = cmd.RegisterFlagCompletionFunc("fail-on", cobra.FixedCompletions(thresholds, cobra.ShellCompDirectiveNoFileComp))
 	return cmd

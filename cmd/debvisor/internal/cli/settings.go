@@ -3,11 +3,13 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -17,13 +19,13 @@ import (
 	"github.com/debvisor/debvisor/api/spec"
 )
 
-// settable describes the commands "set" and, where the noun lacks it, "create". Their flags are the attributes of the kind's
-// HCL block.
+// settable has the optional texts of a kind's generated commands. The flags of "create" and "set" are the attributes of the
+// kind's HCL block.
 type settable struct {
-	noun, what  string // e.g. "alert rule", "an alert rule"
+	noun, what  string // e.g. "alert rule", "an alert rule"; default: the name of the kind
 	set, create string // arguments of the examples
-	// One "ATTRIBUTE[:FLAG] HELP" per line. Attributes that have a flag of the same name in "create" need no line, and those
-	// without any help get no flag.
+	// One "ATTRIBUTE[:FLAG] HELP" per line. Without HELP, a flag has that of the hand-written "create", or else a generated
+	// one. The FLAG "-" omits the attribute, and ATTRIBUTE-file reads its value from a file.
 	flags string
 }
 
@@ -33,92 +35,114 @@ type settingFlag struct {
 	edit func(o api.Object, values []string) (api.Object, error)
 }
 
-// addSettings adds the commands of s below root.
-func addSettings[T any, P object[T]](a *app, root *cobra.Command, kind string, s settable) {
-	parent, _, _ := root.Find(strings.Fields(s.noun)) // tests cover every noun
-	n := nounOf[T, P](kind, "")
-	create, _, _ := parent.Find([]string{"create"})
-	for verb, example := range map[string]string{"set": s.set, "create": s.create} {
-		if example == "" {
-			continue
-		}
-		cmd := &cobra.Command{Use: verb + " NAME", Short: "Create " + s.what, Args: exactly("NAME"),
-			Example: "  debvisor " + s.noun + " " + verb + " " + example, ValidArgsFunction: cobra.NoFileCompletions}
-		if verb == "set" {
-			cmd.Short, cmd.ValidArgsFunction = "Change the settings of "+s.what, a.completeArgs(n)
-			cmd.Long = cmd.Short + ".\n\nOnly the given settings change. A list replaces the whole list, and an empty\nvalue restores the default."
-		}
-		if kind == api.KindConfig {
-			cmd.Use, cmd.Args, cmd.ValidArgsFunction = verb, exactly(), cobra.NoFileCompletions
-		}
-		var ch change
-		ch.flags(cmd)
-		flags := s.register(a, cmd, create, kind)
-		cmd.RunE = a.with(func(ctx context.Context, c *client.Client, args []string) error {
-			return putSettings[T, P](ctx, a, c, cmd, &ch, n.kind, append(args, api.ConfigName)[0], flags)
-		})
-		parent.AddCommand(cmd)
-	}
-}
+// saveFunc stores an object at the revision that it names, or shows the plan.
+type saveFunc func(ctx context.Context, c *client.Client, object api.Object) error
 
-func putSettings[T any, P object[T]](ctx context.Context, a *app, c *client.Client, cmd *cobra.Command, ch *change, kind api.Kind,
-	name string, flags []settingFlag) (err error) {
-	all, v, done := client.Resource[T, P](c, kind.Name), new(T), "created"
-	P(v).Head().Name, P(v).Head().Tenant = name, a.scope(kind)
-	flags = slices.DeleteFunc(slices.Clone(flags), func(f settingFlag) bool { return !cmd.Flags().Changed(f.name) })
-	if cmd.Name() == "set" {
-		if done = "updated"; len(flags) == 0 {
+// command generates "create" or "set". Flags that helpFrom also has get its help texts.
+func (s *settable) command(a *app, n *noun[anyObject], verb string, helpFrom *cobra.Command) *cobra.Command {
+	cmd := &cobra.Command{Use: verb + " NAME", Short: "Create " + s.what, Args: exactly("NAME"), ValidArgsFunction: cobra.NoFileCompletions}
+	example := s.create
+	if verb == "set" {
+		example = s.set
+		cmd.Short = "Change the settings of " + s.what
+		cmd.Long = cmd.Short + ".\n\nOnly the given settings change. A list replaces the whole list, and an empty\nvalue restores the default."
+		cmd.ValidArgsFunction = a.completeArgs(n)
+	}
+	cmd.Example = "  debvisor " + s.noun + " " + verb + " " + cmp.Or(example, "NAME --label env=test --plan")
+	save := a.saver(cmd, n.kind)
+	flags := s.register(a, cmd, helpFrom, n.kind.Name)
+	cmd.RunE = a.with(func(ctx context.Context, c *client.Client, args []string) error {
+		given := slices.DeleteFunc(slices.Clone(flags), func(f settingFlag) bool { return !cmd.Flags().Changed(f.name) })
+		if verb == "set" && len(given) == 0 {
 			return usage(cmd, "no setting was given")
 		}
-		if v, _, err = all.Get(ctx, a.scope(kind), name, client.ReadOptions{}); err != nil {
+		object, err := a.objectToEdit(ctx, c, n, verb, args[0])
+		if err != nil {
 			return err
 		}
+		object, err = applySettingFlags(cmd, object, given)
+		if err != nil {
+			return err
+		}
+		input.Normalize(object)
+		if err := object.Validate(); err != nil {
+			return api.AsError(err).OnMissing(n.kind.Name, n.kind.Key(a.scope(n.kind), args[0]))
+		}
+		return save(ctx, c, object)
+	})
+	return cmd
+}
+
+func (a *app) objectToEdit(ctx context.Context, c *client.Client, n *noun[anyObject], verb, name string) (api.Object, error) {
+	if verb == "create" {
+		object := n.kind.New()
+		*object.Head() = api.Meta{Name: name, Tenant: a.scope(n.kind)}
+		return object, nil
 	}
-	if policy, ok := any(v).(*api.BackupPolicy); ok {
+	stored, err := n.get(ctx, c, a.scope(n.kind), name, client.ReadOptions{})
+	if err != nil {
+		return nil, err
+	}
+	return stored.typed(n.kind)
+}
+
+func applySettingFlags(cmd *cobra.Command, object api.Object, given []settingFlag) (api.Object, error) {
+	if policy, ok := object.(*api.BackupPolicy); ok {
 		clearAlternatives(cmd, policy)
 	}
-	for _, f := range flags {
+	for _, f := range given {
 		values, err := cmd.Flags().GetStringArray(f.name)
 		if flag := cmd.Flags().Lookup(f.name); err != nil {
 			values = []string{flag.Value.String()}
 		} else if len(values) == 0 {
 			values = []string{""}
 		}
-		edited, err := f.edit(P(v), values)
+		object, err = f.edit(object, values)
 		if err != nil {
-			return &usageError{err: fmt.Errorf("--%s: %w", f.name, err)}
+			return nil, &usageError{err: fmt.Errorf("--%s: %w", f.name, err)}
 		}
-		v, _ = edited.(P)
 	}
-	input.Normalize(P(v))
-	if err := P(v).Validate(); err != nil {
-		return withFlagNames(api.AsError(err), cmd).OnMissing(kind.Name, kind.Key(a.scope(kind), name))
-	}
-	if warnsOnSave(kind.Name) {
-		ch.warn(a, func(o ...client.Option) error {
-			_, err := all.Put(ctx, v, o...)
-			return err
-		})
-	}
-	planned, err := ch.edit(a, func(o ...client.Option) error {
-		stored, err := all.Put(ctx, v, o...)
-		v = cmp.Or(stored, v)
-		return err
-	})
-	if err != nil || planned {
-		return err
-	}
-	if set := P(v).Head().Labels[api.ManagedLabel]; set != "" {
-		a.notef("the files of set %s declare this object: change them too, or the next apply reverts this", clean(set))
-	}
-	if kind.Name == api.KindConfig {
-		name = "settings"
-	}
-	return a.result(v, "%s %s %s", cmd.Parent().Name(), clean(name), done)
+	return object, nil
 }
 
-// register declares the flags of cmd. create is the noun's own create command, whose help texts are reused.
-func (s *settable) register(a *app, cmd, create *cobra.Command, kind string) []settingFlag {
+// saver adds the flags of a change to cmd, and returns the function that follows them.
+func (a *app) saver(cmd *cobra.Command, kind api.Kind) saveFunc {
+	if kind.Name == api.KindHostNetwork {
+		return a.hostNetworkSaver(cmd)
+	}
+	var ch change
+	ch.flags(cmd)
+	return func(ctx context.Context, c *client.Client, object api.Object) error {
+		row, err := untyped(object)
+		if err != nil {
+			return err
+		}
+		put := func(o ...client.Option) error {
+			stored, err := client.Resource[anyObject](c, kind.Name).Put(ctx, row, o...)
+			row = cmp.Or(stored, row)
+			return err
+		}
+		ch.warn(a, put)
+		planned, err := ch.edit(a, put)
+		if err != nil || planned {
+			return err
+		}
+		if set := row.Labels[api.ManagedLabel]; set != "" {
+			a.notef("the files of set %s declare this object: change them too, or the next apply reverts this", clean(set))
+		}
+		subject := cmd.Parent().Name() + " " + clean(row.Name)
+		if isSingleton(kind) {
+			subject = strings.TrimSuffix(shortPath(cmd.Parent()), " config") + " settings"
+		}
+		if cmd.Name() == "create" {
+			return a.result(row, "%s created", subject)
+		}
+		return a.result(row, "%s updated", subject)
+	}
+}
+
+// register declares the flags of cmd.
+func (s *settable) register(a *app, cmd, helpFrom *cobra.Command, kind string) []settingFlag {
 	names, helps := map[string]string{}, map[string]string{"description": "description of the " + withoutArticle(s.what)}
 	for line := range strings.Lines(strings.TrimSpace(s.flags)) {
 		attribute, help, _ := strings.Cut(strings.TrimSpace(line), " ")
@@ -130,13 +154,19 @@ func (s *settable) register(a *app, cmd, create *cobra.Command, kind string) []s
 		return o, editLabels(cmd, o.Head(), strings.Split(strings.Join(values, ","), ","))
 	}}}
 	for _, setting := range spec.Settings(kind) {
-		name, help := cmp.Or(names[setting.Path], strings.NewReplacer("_", "-", ".", "-").Replace(setting.Path)), helps[setting.Path]
-		if own := create.LocalNonPersistentFlags().Lookup(name); own != nil && help == "" && !setting.Block {
+		name := cmp.Or(names[setting.Path], settingFlagName(kind, setting))
+		syntax := setting.Syntax()
+		if name == "-" || syntax == "" {
+			continue
+		}
+		help := helps[setting.Path]
+		if own := helpFrom.Flags().Lookup(name); own != nil && help == "" && !setting.Block {
 			help = own.Usage
 		}
+		if help == "" {
+			help = "set " + setting.Path + " to " + syntax
+		}
 		switch {
-		case help == "" || name == "region":
-			continue
 		case setting.Boolean:
 			cmd.Flags().Bool(name, false, help)
 		case setting.List:
@@ -144,22 +174,16 @@ func (s *settable) register(a *app, cmd, create *cobra.Command, kind string) []s
 		default:
 			cmd.Flags().String(name, "", help)
 		}
-		flags = append(flags, settingFlag{name, func(o api.Object, values []string) (_ api.Object, err error) {
+		setsAttribute(cmd, name, setting.Path)
+		flags = append(flags, settingFlag{name, func(o api.Object, values []string) (api.Object, error) {
 			if route, ok := o.(*api.AlertRoute); ok && name == "match" {
 				return route, setRouteMatch(cmd, route, values)
 			}
-			if strings.HasSuffix(name, "ca-file") && values[0] != "" {
-				if values[0], err = a.readDocument(name, values[0]); err != nil {
-					return nil, err
-				}
-			}
-			if _, err := strconv.ParseUint(values[0], 10, 24); err == nil && setting.Size() && values[0] != "0" {
-				return nil, fmt.Errorf("%s needs a unit, e.g. %[1]sMiB", values[0])
-			}
-			return setting.Edit(kind, o, values, false)
+			return a.editSetting(kind, o, setting, name, values)
 		}})
 		if setting.Block && cmd.Name() == "set" {
 			cmd.Flags().StringArray("add-"+name, nil, "like --"+name+", but keeps the existing ones")
+			setsAttribute(cmd, "add-"+name, setting.Path)
 			flags = append(flags, settingFlag{"add-" + name, func(o api.Object, values []string) (api.Object, error) {
 				return setting.Edit(kind, o, values, true)
 			}})
@@ -171,17 +195,46 @@ func (s *settable) register(a *app, cmd, create *cobra.Command, kind string) []s
 	return flags
 }
 
-// withFlagNames renames the fields whose flags are called otherwise.
-func withFlagNames(e *api.Error, cmd *cobra.Command) *api.Error {
-	flags := map[string]string{"secret": "password-secret", "grants": "grant", "rules": "rule", "subnets": "subnet", "ca": "ca-file",
-		"ports": "port"}
-	e = e.Reworded()
-	for _, one := range append([]*api.Error{e}, e.Details...) {
-		if name := flags[one.Field]; cmd.Flags().Lookup(name) != nil {
-			one.Field = name
-		}
+// reservedFlags mean the same in every command, so no attribute gets their names.
+var reservedFlags = []string{"addr", "help", "label", "out", "output", "plan", "region", "request-id", "tenant"}
+
+func settingFlagName(kind string, setting spec.Setting) string {
+	name := hyphenated(setting.Path)
+	switch {
+	case slices.Contains(reservedFlags, name):
+		return hyphenated(kind) + "-" + name
+	case setting.NamesSecret(): // so that nobody passes the secret's value
+		return strings.TrimPrefix(strings.TrimSuffix("-"+name, "-secret")+"-secret-name", "-")
 	}
-	return e
+	return name
+}
+
+func (a *app) editSetting(kind string, o api.Object, setting spec.Setting, flag string, values []string) (api.Object, error) {
+	if flag == hyphenated(setting.Path)+"-file" && values[0] != "" {
+		text, err := a.readDocument(flag, values[0])
+		if err != nil {
+			return nil, err
+		}
+		if line := strings.TrimSpace(text); !strings.Contains(line, "\n") {
+			text = line
+		}
+		values = []string{text}
+	}
+	if _, err := strconv.ParseUint(values[0], 10, 24); err == nil && setting.Size() && values[0] != "0" {
+		return nil, fmt.Errorf("%s needs a unit, e.g. %[1]sMiB", values[0])
+	}
+	if setting.Size() && kind == api.KindVolume && strings.HasPrefix(values[0], "+") {
+		return nil, errors.New("takes the new size; to add to the size, run: debvisor volume grow")
+	}
+	edited, err := setting.Edit(kind, o, values, false)
+	if _, isTime := errors.AsType[*time.ParseError](err); !isTime || setting.Block {
+		return edited, err
+	}
+	edited, err = setting.Edit(kind, o, []string{pointArg(values[0])}, false)
+	if err != nil {
+		return nil, fmt.Errorf(`invalid time %q (allowed: e.g. "2027-01-31 22:00", or RFC 3339)`, values[0])
+	}
+	return edited, nil
 }
 
 // clearAlternatives lets a flag replace the setting that excludes it.

@@ -1,53 +1,81 @@
 package cli
 
-import (
-	"github.com/spf13/cobra"
+import "github.com/debvisor/debvisor/api"
 
-	"github.com/debvisor/debvisor/api"
-)
-
-// settingsCommands gives the nouns their "set" commands, and "create" to those that have no hand-written one.
-func settingsCommands(a *app, root *cobra.Command) {
-	addSettings[api.Config](a, root, api.KindConfig, settable{"cluster", "the cluster", "--cpu-overcommit 2", "", clusterSettings})
-	addSettings[api.Network](a, root, api.KindNetwork, settable{"network", "a network", "lan --mtu 9000", "",
-		"subnets:subnet\nranges:range"})
-	addSettings[api.Firewall](a, root, api.KindFirewall, settable{"firewall", "a firewall", "web --add-ingress tcp/22@10.0.0.0/8", "", ""})
-	addSettings[api.Forward](a, root, api.KindForward, settable{"forward", "a forward", "web --vm web2",
-		"web --vm web --address 192.0.2.50 --port tcp/443", forwardSettings})
-	addSettings[api.Pool](a, root, api.KindPool, settable{"pool", "a storage pool", "local --reserve 20GiB", "",
-		"nodes:node\nrbd.monitors:monitor\nrbd.user:user\nrbd.keyring:keyring"})
-	addSettings[api.Tenant](a, root, api.KindTenant, settable{"tenant", "a tenant", "shop --quota-vms 20 --quota-memory 64GiB", "",
-		tenantSettings})
-	addSettings[api.Role](a, root, api.KindRole, settable{"role", "a custom role", "night --add-rule 'verbs=console kinds=vm'",
-		"night --inherits viewer \\\n    --rule 'verbs=start,restart kinds=vm'", roleSettings})
-	addSettings[api.Board](a, root, api.KindBoard, settable{"bmc", "a node's BMC", "node2 --manual",
-		"node2 --driver redfish --address 10.0.9.2 --user ops \\\n    --password-secret bmc/ops", boardSettings})
-	addSettings[api.OIDCProvider](a, root, api.KindOIDC, settable{"oidc", "an OIDC provider", "corp --add-grant 'group=dev roles=developer'",
-		"corp --issuer https://login.example.com \\\n    --client-id debvisor --grant 'group=ops roles=operator'", oidcSettings})
-	addSettings[api.SecretStore](a, root, api.KindSecretStore, settable{"secret-store", "an external secret store", "vault --mount kv",
-		"vault --address https://vault.example.com \\\n    --auth-method token --auth-file vault", secretStoreSettings})
-	addSettings[api.SecretHook](a, root, api.KindSecretHook, settable{"secret-hook", "a secret hook", "db --restart-vms=false",
-		"db --secrets 'db/*' --restart-vms", secretHookSettings})
-	addSettings[api.BackupPolicy](a, root, api.KindBackupPolicy, settable{"backup-policy", "a backup policy", "nightly --keep-daily 14",
-		"nightly --store main --all-vms \\\n    --cron @daily --keep-daily 7", backupPolicySettings})
-	addSettings[api.SoftwareLicense](a, root, api.KindSoftwareLicense, settable{"software-license", "a software license", "db --owned 32",
-		"db --vms app=db --metric vcpu --owned 16", softwareLicenseSettings})
-	addSettings[api.BackupStore](a, root, api.KindBackupStore, settable{"backup-store", "a backup store", "main --parallel 8", "",
-		"parallel number of concurrent scheduled backups (default 4)\ncompression zstd level, 1 to 19 (default 3)"})
-	addSettings[api.DevicePool](a, root, api.KindDevicePool, settable{"device-pool", "a device pool", "gpu --tenants default,shop",
-		"gpu --model 10de:27b8", devicePoolSettings})
-	addSettings[api.Budget](a, root, api.KindBudget, settable{"budget", "a budget", "monthly --month 800", "", ""})
-	addSettings[api.ComplianceRule](a, root, api.KindComplianceRule, settable{"compliance rule", "a compliance rule", "prod --enforce refuse",
-		"prod --vms env=prod \\\n    --require backup_policy,ha --require-labels owner", complianceRuleSettings})
-	addSettings[api.AlertRule](a, root, api.KindAlertRule, settable{"alert rule", "an alert rule", "busy --above 95", "",
-		"disabled stop evaluating the rule"})
-	addSettings[api.AlertRoute](a, root, api.KindAlertRoute, settable{"alert route", "an alert route", "all --to ops", "", ""})
-	addSettings[api.Receiver](a, root, api.KindReceiver, settable{"alert receiver", "a receiver", "ops --url https://ntfy.sh/ops", "", ""})
-	addSettings[api.Rotation](a, root, api.KindRotation, settable{"oncall rotation", "a rotation", "ops --shift 14d", "", ""})
-	addSettings[api.NodeCost](a, root, api.KindNodeCost, settable{"cost node-cost", "a node cost", "rack --month 120", "", ""})
+// settables has the texts of the generated commands, by kind. A kind needs no entry.
+func settables() map[string]settable {
+	return map[string]settable{
+		api.KindConfig: {"cluster", "the cluster", "--cpu-overcommit 2", "", clusterSettings},
+		api.KindNetwork: {"network", "a network", "lan --mtu 9000", "",
+			"subnets:subnet\nranges:range"},
+		api.KindFirewall: {"firewall", "a firewall", "web --add-ingress tcp/22@10.0.0.0/8", "", "rule:-"},
+		api.KindForward: {"forward", "a forward", "web --vm web2",
+			"web --vm web --address 192.0.2.50 --port tcp/443", forwardSettings},
+		api.KindPool: {"pool", "a storage pool", "local --reserve 20GiB", "",
+			"nodes:node\nrbd.monitors:monitor\nrbd.user:user\nrbd.keyring:keyring\n" +
+				"rbd.ceph_pool:-\nrbd.namespace:-\nlvm.volume_group:-\nlvm.thin_pool:-\nzfs.dataset:-"},
+		api.KindTenant: {"tenant", "a tenant", "shop --quota-vms 20 --quota-memory 64GiB", "",
+			tenantSettings},
+		api.KindRole: {"role", "a custom role", "night --add-rule 'verbs=console kinds=vm'",
+			"night --inherits viewer \\\n    --rule 'verbs=start,restart kinds=vm'", roleSettings},
+		api.KindBoard: {"bmc", "a node's BMC", "node2 --manual",
+			"node2 --driver redfish --address 10.0.9.2 --user ops \\\n    --password-secret bmc/ops", boardSettings},
+		api.KindOIDC: {"oidc", "an OIDC provider", "corp --add-grant 'group=dev roles=developer'",
+			"corp --issuer https://login.example.com \\\n    --client-id debvisor --grant 'group=ops roles=operator'", oidcSettings},
+		api.KindSecretStore: {"secret-store", "an external secret store", "vault --mount kv",
+			"vault --address https://vault.example.com \\\n    --auth-method token --auth-file vault", secretStoreSettings},
+		api.KindSecretHook: {"secret-hook", "a secret hook", "db --restart-vms=false",
+			"db --secrets 'db/*' --restart-vms", secretHookSettings},
+		api.KindBackupPolicy: {"backup-policy", "a backup policy", "nightly --keep-daily 14",
+			"nightly --store main --all-vms \\\n    --cron @daily --keep-daily 7", backupPolicySettings},
+		api.KindSoftwareLicense: {"software-license", "a software license", "db --owned 32",
+			"db --vms app=db --metric vcpu --owned 16", softwareLicenseSettings},
+		api.KindBackupStore: {"backup-store", "a backup store", "main --parallel 8", "",
+			backupStoreSettings},
+		api.KindDevicePool: {"device-pool", "a device pool", "gpu --tenants default,shop",
+			"gpu --model 10de:27b8", devicePoolSettings},
+		api.KindBudget: {"budget", "a budget", "monthly --month 800", "", ""},
+		api.KindComplianceRule: {"compliance rule", "a compliance rule", "prod --enforce refuse",
+			"prod --vms env=prod \\\n    --require backup_policy,ha --require-labels owner", complianceRuleSettings},
+		api.KindAlertRule: {"alert rule", "an alert rule", "busy --above 95", "",
+			"disabled stop evaluating the rule\nnodes watch only the nodes with these labels, as key=value"},
+		api.KindAlertRoute: {"alert route", "an alert route", "all --to ops", "",
+			"matchers:-\nescalate a further step for unacknowledged alerts, e.g. 'after=15m to=boss'; may be repeated"},
+		api.KindReceiver: {"alert receiver", "a receiver", "ops --url https://ntfy.sh/ops", "", "secret:credential\nurl_secret:url-secret"},
+		api.KindRotation: {"oncall rotation", "a rotation", "ops --shift 14d", "",
+			"receivers receiver of each user, as USER=RECEIVER (default: the one with the user's name)"},
+		api.KindNodeCost:   {"cost node-cost", "a node cost", "rack --month 120", "", ""},
+		api.KindCostConfig: {"cost config", "the cost configuration", "--kwh-price 0.30 --pue 1.4", "--kwh-price 0.30", costSettings},
+		api.KindMonitoringConfig: {"system config", "the monitoring configuration", "--history-max 4GiB", "--history-max 4GiB",
+			"manual_baselines do not learn baselines automatically\ntracing_off do not record traces"},
+		api.KindPriceBook: {"cost price-book", "a price book", "standard \\\n    --add-rate 'from=2030-01-01 cpu_hour=0.015'", "",
+			"rate all prices from a day on, e.g. 'from=2030-01-01 cpu_hour=0.015 vm_hour=0.01'; may be repeated"},
+		api.KindLicenseIssuer: {"license issuer", "a license issuer", "provider --description Billing", "",
+			"public_key:public-key-file file with the issuer's public key"},
+		api.KindLicense: {"license", "a license", "shop --token-file renewed.license", "shop --tenant shop --token-file shop.license",
+			`token:token-file license file from "debvisor license issue"`},
+		api.KindImage:  {"image", "an image", "golden --description 'Base image'", "", "format:-\nsha256:-\nsize:-\nchecksum:-\nsource_size:-"},
+		api.KindVolume: {"volume", "a volume", "data --size 20GiB --protected", "", volumeSettings},
+		api.KindPlugin: {"plugin", "a plugin", "ups --collect-every 1m", "ups --sha256 CHECKSUM --enabled", pluginSettings},
+		api.KindHostConfig: {"host-config", "a host configuration", "base --drift repair",
+			"base --packages chrony --sysctl vm.swappiness=10", hostConfigSettings},
+		api.KindHostNetwork: {"host-network", "a node's network configuration",
+			"node2 \\\n    --add-interface 'name=br1 type=bridge ports=eth2'",
+			"node2 \\\n    --interface 'name=br0 type=bridge ports=eth0 dhcp4=true'", hostNetworkSettings},
+		api.KindACMECertificate: {"acme-cert", "an ACME certificate", "panel --email ops@example.com",
+			"panel --names panel.example.com --accept-terms \\\n    --directory https://acme-v02.api.letsencrypt.org/directory", acmeSettings},
+		api.KindServiceCertificate: {"service-cert", "a service certificate", "web --ttl 7d",
+			"web --names '{node}.example.com' \\\n    --directory /etc/nginx/tls", serviceCertificateSettings},
+		api.KindRecoveryPlan: {noun: "replication"},
+		api.KindOnCallOverride: {"oncall override", "an on-call override", "holiday --user ada",
+			"holiday --rotation ops --user bob \\\n    --end '2027-01-31 09:00'", overrideSettings + periodSettings},
+		api.KindSilence: {"alert silence", "a silence", "disks --end '2027-01-31 23:00'",
+			"disks --match node=node2 \\\n    --end '2027-01-31 22:00'", silenceSettings + periodSettings},
+	}
 }
 
 const clusterSettings = `
+failover_off:-
 cpu_overcommit vCPUs per host CPU (default 4)
 memory_overcommit ratio of VM memory to host memory (default 1)
 memory_reserve memory reserved for each host's own system, e.g. 2GiB
@@ -84,7 +112,13 @@ quota.disk maximum size of all volumes, e.g. 2TiB
 quota.volumes maximum number of volumes
 quota.snapshots maximum number of snapshots
 quota.keys maximum number of API keys
-quota.addresses maximum number of IP addresses`
+quota.addresses maximum number of IP addresses
+price.currency currency of the tenant's own prices, e.g. EUR
+price.cpu_hour price of a vCPU for an hour
+price.memory_gib_hour price of a GiB of memory for an hour
+price.disk_gib_month price of a GiB of disk for 720 hours
+price.snapshot_month price of a snapshot for 720 hours
+price.vm_hour price of a VM for an hour`
 
 const roleSettings = `
 tenants tenants in which the role exists (default: the whole cluster)
@@ -116,6 +150,7 @@ groups_claim claim with the groups (default groups)
 grant roles of a group, e.g. 'group=dev roles=developer tenants=shop'; may be repeated`
 
 const secretStoreSettings = `
+driver:-
 address HTTPS URL of Vault or OpenBao
 ca:ca-file file with its CA certificates (default: the node's trust store)
 namespace Vault namespace
@@ -131,7 +166,7 @@ auth.file file in each node's credentials directory that holds the credential`
 const secretHookSettings = `
 secrets names of the secrets to watch, or prefixes followed by *
 url HTTPS URL that receives a POST request when one changes
-sign_with name of the secret that signs the requests
+sign_with:sign-with name of the secret that signs the requests
 restart_vms restart running VMs that use the secret`
 
 const backupPolicySettings = `
@@ -168,3 +203,91 @@ enforce report, placement (default), or strict, which also restricts failover
 reassign_after how long a host still counts after its last VM has left, e.g. 90d
 expires last day of the license, e.g. 2027-12-31
 cost_month monthly cost of all units`
+
+const backupStoreSettings = `
+recovery_keys:-
+retired_keys:-
+credential:credential
+prune_credential:prune-credential
+region:s3-region region of the S3 bucket
+parallel number of concurrent scheduled backups (default 4)
+compression zstd level, 1 to 19 (default 3)`
+
+const costSettings = `
+provider your name in exports (default debvisor)
+keep_months keep the last N closed months (default 36)
+pue facility energy divided by IT energy (default 1)
+kwh_price price of a kWh, in the currency of the price books
+kwh_price_by_hour 24 prices of a kWh, beginning at 00:00 UTC
+grams_per_kwh grams of CO2 equivalent per kWh
+grams_per_kwh_by_hour 24 values of grams per kWh, beginning at 00:00 UTC
+bmc_power give each node the password of its Redfish BMC, to read its power`
+
+const volumeSettings = `
+size new size, e.g. 20GiB; a volume can only grow
+protected refuse to delete the volume
+pool:-
+format:-
+image:-
+source:-
+clone:-
+snapshot:-
+node:-`
+
+const pluginSettings = `
+enabled allow nodes to run the plugin
+sha256 allowed checksums of the program; see "debvisor plugin files"
+nodes labels of the nodes that run it, as key=value (default: all nodes)
+settings settings as key=value; for secrets, use "debvisor plugin enable --set-secret"
+collect_every interval at which its metrics are collected (default: never)`
+
+const hostConfigSettings = `
+nodes labels of the nodes, as key=value (default: all nodes)
+packages Debian packages to install
+sysctl kernel parameters, as key=value
+drift response to drift: report (default) or repair
+secret_tenant tenant of the secrets that files refer to (default "default")
+file a file on the hosts, e.g. 'path=/etc/motd content=Welcome' or 'path=/etc/app.key content_secret=app/key'; may be repeated
+rollout.canary number of nodes that get a change first (default 1)
+rollout.batch number or percentage of nodes in each later batch (default 25%)
+rollout.check command that must succeed after a change, e.g. systemctl,is-active,ssh
+rollout.watch how long the check must keep succeeding, e.g. 1m`
+
+const hostNetworkSettings = `
+interface an interface, e.g. 'name=br0 type=bridge ports=eth0 addresses=192.0.2.10/24 gateway4=192.0.2.1'; may be repeated
+confirm_within time until an unconfirmed change reverts (default 1m)`
+
+const acmeSettings = `
+names DNS names of the certificate; a wildcard requires dns-01
+directory URL of the CA's ACME directory
+accept_terms agree to the CA's terms of service (required)
+email contact address of the ACME account
+challenge challenge type: http-01 (default), tls-alpn-01 or dns-01
+port port on which nodes answer the challenge (default 80, or 443 for tls-alpn-01)
+dns.server primary name server for dns-01, as HOST or HOST:PORT
+dns.zone DNS zone that contains all names
+dns.key_name name of the TSIG key
+dns.algorithm TSIG algorithm: hmac-sha256 (default), hmac-sha384 or hmac-sha512
+dns.secret name of the secret that holds the TSIG key in base64
+dns.secret_tenant tenant of that secret (default "default")
+dns.propagation time for an update to reach the secondary servers (default 1m)`
+
+const serviceCertificateSettings = `
+names DNS names of the certificate; {node} stands for the node's name
+nodes labels of the nodes, as key=value (default: all nodes)
+directory directory on each node for cert.pem, key.pem and ca.pem
+group group that may read key.pem (default: only root)
+ttl validity of each certificate (default 30d)
+reload command that runs after a renewal, e.g. systemctl,reload,nginx`
+
+const overrideSettings = `
+rotation name of the rotation
+user member of the rotation who is on call instead`
+
+const silenceSettings = `
+match labels of the alerts, as key=value
+matchers further conditions, e.g. key!=value or key=~regexp`
+
+const periodSettings = `
+start start time, e.g. "2027-01-31 20:00" (default: now)
+end end time, e.g. "2027-01-31 22:00"`

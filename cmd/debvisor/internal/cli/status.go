@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
 
@@ -72,7 +71,7 @@ func (a *app) finish(err error) int {
 	if exit, ok := errors.AsType[*exitError](err); ok && exit.err == nil {
 		return status
 	}
-	fmt.Fprintln(a.errOut, "error: "+nameFlags(describe(err), err, a.command))
+	fmt.Fprintln(a.errOut, "error: "+inUserTerms(describe(err), err, a.command))
 	if usage, ok := errors.AsType[*usageError](err); ok && usage.cmd != nil {
 		fmt.Fprintf(a.errOut, "usage: %s\nhelp:  %s --help\n", usage.cmd.UseLine(), usage.cmd.CommandPath())
 	}
@@ -135,29 +134,6 @@ func describe(err error) string {
 		}
 	}
 	return text + requestNote(err)
-}
-
-// nameFlags rewrites the fields in an error's text as the command's flags: memory_bytes becomes --memory. It also drops the
-// slash after a kind that has no key.
-func nameFlags(text string, err error, cmd *cobra.Command) string {
-	e, ok := errors.AsType[*api.Error](err)
-	if !ok || cmd == nil {
-		return text
-	}
-	if e.Kind != "" && e.Key == "" {
-		text = strings.Replace(text, e.Kind+"/: ", "", 1)
-	}
-	if errors.As(err, new(fileError)) || cmd.Flags().ShorthandLookup("f") != nil { // its fields are those of a file
-		return text
-	}
-	for _, e := range append([]*api.Error{e}, e.Details...) {
-		name := strings.ReplaceAll(strings.TrimSuffix(strings.TrimSuffix(e.Field, "_bytes"), "_ns"), "_", "-")
-		if cmd.LocalNonPersistentFlags().Lookup(name) != nil {
-			field := regexp.MustCompile(`(?m)(^|: |^  )` + regexp.QuoteMeta(e.Field) + ": ")
-			text = field.ReplaceAllString(text, "${1}--"+name+": ")
-		}
-	}
-	return text
 }
 
 // nextStep is what to do about an error that does not say it itself.

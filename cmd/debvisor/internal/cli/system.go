@@ -93,9 +93,9 @@ func systemStatsCommand(a *app) *cobra.Command {
 }
 
 func systemExportCommand(a *app) *cobra.Command {
-	return &cobra.Command{
-		Use: "export FILE", Short: "Write history, baselines and alert rules to a file",
-		Example: "  debvisor system export monitoring.jsonl", Args: exactly("FILE"),
+	return outForArgument(&cobra.Command{
+		Use: "export --out FILE", Short: "Write history, baselines and alert rules to a file",
+		Example: "  debvisor system export --out monitoring.jsonl",
 		RunE: a.with(func(ctx context.Context, c *client.Client, args []string) error {
 			if _, err := os.Lstat(args[0]); err == nil {
 				return api.Errorf(api.CodeConflict, "%s already exists", args[0]).Do("choose another name, or delete the file")
@@ -117,7 +117,7 @@ func systemExportCommand(a *app) *cobra.Command {
 			}
 			return counts.report(a, "exported")
 		}),
-	}
+	})
 }
 
 func exportMonitoring(ctx context.Context, c *client.Client, out *json.Encoder) (n monitoringCounts, err error) {

@@ -44,12 +44,12 @@ type exportedFile struct {
 func exportVMCommand(a *app) *cobra.Command {
 	var dir, snapshot string
 	cmd := &cobra.Command{
-		Use: "export NAME", Short: "Export a VM and its disks to a directory",
+		Use: "export NAME --out DIR", Short: "Export a VM and its disks to a directory",
 		Long: `Exports a VM's definition, disks and boot images to a directory, with checksums.
 Use "debvisor vm import" to import it into any cluster. The disks of a running
 VM are copied from --snapshot or from a temporary snapshot. If the VM is stopped
 or --snapshot is given, running the command again resumes an interrupted export.`,
-		Example: "  debvisor vm export web --to web.export",
+		Example: "  debvisor vm export web --out web.export",
 		Args:    exactly("NAME"), ValidArgsFunction: a.completeArgs(vms()),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := a.clientWith(uploadTimeout)
@@ -69,7 +69,7 @@ or --snapshot is given, running the command again resumes an interrupted export.
 	}
 	momentFlag(cmd, &snapshot)
 	cmd.Flags().StringVar(&dir, "to", "", "directory to export to; created if missing")
-	_ = cmd.MarkFlagRequired("to")
+	requiredOutForFlag(cmd, "to")
 	_ = cmd.MarkFlagDirname("to")
 	return cmd
 }
