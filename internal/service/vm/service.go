@@ -11,5 +11,6 @@ func Service() service.Service {
 		Conditions: map[string]service.Judge{api.KindVM: judgeVMs},
 		Admit:      map[string]service.Admit{api.KindVM: admit},
 		PlanNotes:  planNotes,
+		Routes:     []service.Route{defaultsRoute()},
 	}
 }

@@ -15,11 +15,12 @@ import (
 	"github.com/debvisor/debvisor/api/input"
 	"github.com/debvisor/debvisor/api/spec"
 	"github.com/debvisor/debvisor/api/textfile"
+	"github.com/debvisor/debvisor/internal/service/vm/vmdefaults"
 )
 
 // seedUser is the account that is made where none is named: the images that
 // Debian makes for clouds have the same one.
-const seedUser = "debian"
+const seedUser = vmdefaults.User
 
 // seedFlags are what cloud-init makes of a guest at its first start.
 type seedFlags struct {

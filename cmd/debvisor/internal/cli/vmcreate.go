@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -51,7 +50,7 @@ func createVMCommand(a *app) *cobra.Command {
 			if err != nil {
 				return nil, err
 			}
-			return vm, f.connect(ctx, cmd, c, a.tenantName(), vm)
+			return vm, f.connect(ctx, c, a.tenantName(), vm)
 		},
 		before: func(ctx context.Context, c *client.Client, vm *api.VM) error { return f.prepare(ctx, a, c, vm) },
 		then: func(ctx context.Context, c *client.Client, made *api.VM) (any, error) {
@@ -140,7 +139,7 @@ func (f *vmFlags) build(a *app) (*api.VM, error) {
 	if f.image != "" || bytes > 0 {
 		vm.Disks = []api.Disk{{Name: "root", Image: f.image, Pool: f.pool, SizeBytes: bytes}}
 	} else if f.pool != "" {
-		return nil, &usageError{err: fmt.Errorf("--pool %s requires --image or --disk", f.pool)}
+		return nil, poolWithoutDisk(f.pool)
 	}
 	f.addCDROMs(&vm)
 	if f.off {

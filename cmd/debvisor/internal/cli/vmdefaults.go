@@ -4,8 +4,11 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"net/http"
+	"net/url"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -14,27 +17,16 @@ import (
 	"github.com/debvisor/debvisor/api/catalog"
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/internal/plugins/vmsource"
+	"github.com/debvisor/debvisor/internal/service/vm/vmdefaults"
 )
 
 // noNetwork, as the value of a network flag, stands for no network.
 const noNetwork = "none"
 
-// The default network has this name and the label default=true. A network that only has the name may predate the feature.
 const (
-	defaultNetwork      = "default"
-	defaultNetworkLabel = "default"
-)
-
-// defaultPoolLabel, set to true, marks the pool for the disks of new VMs.
-const defaultPoolLabel = "default"
-
-// Default sizes of vm create. Those for Windows are the minimum requirements of Windows 11.
-const (
-	installerMemoryBytes = 2 * api.GiB
-	installerDiskBytes   = 32 * api.GiB
-	windowsCPUs          = 2
-	windowsMemoryBytes   = 4 * api.GiB
-	windowsDiskBytes     = 64 * api.GiB
+	defaultNetwork      = vmdefaults.Network
+	defaultNetworkLabel = vmdefaults.Label
+	defaultPoolLabel    = vmdefaults.Label
 )
 
 // fillDefaults sets the omitted flags to what the image, the installer or the operating system needs.
@@ -48,32 +40,15 @@ func (f *vmFlags) fillDefaults(ctx context.Context, cmd *cobra.Command, c *clien
 	if f.catalog, err = catalogEntry(ctx, c, tenant, f.image); err != nil {
 		return err
 	}
-	f.seed.defaultUser = f.catalog.User
-	memory, disk := f.catalog.MemoryBytes, f.catalog.DiskBytes
-	var installDisk int64
-	if len(f.cdroms) > 0 && f.image == "" {
-		memory, installDisk = installerMemoryBytes, installerDiskBytes
+	guest := vmdefaults.Guest{OS: f.vm.OS, Image: f.image, Catalog: f.catalog, ISO: len(f.cdroms) > 0}
+	if err := f.checkSizes(guest); err != nil {
+		return err
 	}
-	if strings.EqualFold(f.vm.OS, api.OSWindows) {
-		memory, installDisk = windowsMemoryBytes, windowsDiskBytes
-		if !cmd.Flags().Changed("cpus") {
-			f.vm.CPUs = windowsCPUs
-		}
+	defaults, err := readVMDefaults(ctx, c, tenant, guest)
+	if err != nil {
+		return err
 	}
-	if f.image == "" {
-		disk = installDisk
-	}
-	if memory > 0 && !cmd.Flags().Changed("memory") {
-		f.memory = api.FormatSize(memory)
-	}
-	if disk > 0 && f.disk == "" {
-		f.disk = api.FormatSize(disk)
-	}
-	if f.image != "" || f.disk != "" {
-		if f.pool, err = choosePool(ctx, c, f.pool); err != nil {
-			return err
-		}
-	}
+	f.useDefaults(cmd, defaults)
 	if f.secureBoot {
 		f.vm.SecureBoot, f.vm.Firmware = api.On, cmp.Or(f.vm.Firmware, "uefi")
 	} else if cmd.Flags().Changed("secure-boot") {
@@ -89,6 +64,70 @@ func (f *vmFlags) fillDefaults(ctx context.Context, cmd *cobra.Command, c *clien
 	return nil
 }
 
+// checkSizes reports the usage errors that need no cluster.
+func (f *vmFlags) checkSizes(guest vmdefaults.Guest) error {
+	if _, err := sizeFlag("memory", f.memory); err != nil {
+		return err
+	}
+	if _, err := sizeFlag("disk", f.disk); err != nil {
+		return err
+	}
+	if f.pool != "" && f.image == "" && f.disk == "" && vmdefaults.For(guest).DiskBytes == 0 {
+		return poolWithoutDisk(f.pool)
+	}
+	return nil
+}
+
+func poolWithoutDisk(pool string) error {
+	return &usageError{err: fmt.Errorf("--pool %s requires --image or --disk", pool)}
+}
+
+func (f *vmFlags) useDefaults(cmd *cobra.Command, defaults vmdefaults.VMDefaults) {
+	f.seed.defaultUser = defaults.User
+	if !cmd.Flags().Changed("cpus") {
+		f.vm.CPUs = defaults.CPUs
+	}
+	if !cmd.Flags().Changed("memory") {
+		f.memory = api.FormatSize(defaults.MemoryBytes)
+	}
+	if f.disk == "" && defaults.DiskBytes > 0 {
+		f.disk = api.FormatSize(defaults.DiskBytes)
+	}
+	if f.image != "" || f.disk != "" {
+		f.pool = cmp.Or(f.pool, defaults.Pool)
+	}
+	if !cmd.Flags().Changed("network") && defaults.Network != "" {
+		f.networks = []string{defaults.Network}
+	}
+}
+
+// readVMDefaults asks the cluster. It applies the same rules itself for a node of an older release, and for a user who may
+// create VMs but not list them.
+func readVMDefaults(ctx context.Context, c *client.Client, tenant string, guest vmdefaults.Guest) (vmdefaults.VMDefaults, error) {
+	var defaults vmdefaults.VMDefaults
+	query := url.Values{"tenant": {tenant}, "iso": {strconv.FormatBool(guest.ISO)}}
+	if guest.OS != "" {
+		query.Set("os", guest.OS)
+	}
+	if guest.Image != "" {
+		query.Set("image", guest.Image)
+	}
+	_, err := c.Call(ctx, http.MethodGet, vmdefaults.Path, query, nil, &defaults)
+	if code := api.CodeOf(err); code != api.CodeNotFound && code != api.CodeForbidden {
+		return defaults, err
+	}
+	defaults = vmdefaults.For(guest)
+	defaults.Pool, err = choosePool(ctx, c, "")
+	if err != nil {
+		return defaults, err
+	}
+	network, err := visibleNetwork(ctx, c, tenant, defaultNetwork)
+	if network != nil && vmdefaults.IsDefault(&network.Meta) {
+		defaults.Network = network.Name
+	}
+	return defaults, err
+}
+
 // choosePool resolves an omitted --pool. Without a labeled pool it stays empty, which means local.
 func choosePool(ctx context.Context, c *client.Client, flag string) (string, error) {
 	if flag != "" {
@@ -101,7 +140,7 @@ func choosePool(ctx context.Context, c *client.Client, flag string) (string, err
 		return "", err
 	}
 	for _, p := range list.Items {
-		if p.Labels[defaultPoolLabel] == "true" {
+		if vmdefaults.IsDefault(&p.Meta) {
 			return p.Name, nil
 		}
 	}
@@ -109,9 +148,13 @@ func choosePool(ctx context.Context, c *client.Client, flag string) (string, err
 }
 
 // connect gives the VM its NICs.
-func (f *vmFlags) connect(ctx context.Context, cmd *cobra.Command, c *client.Client, tenant string, vm *api.VM) error {
-	if err := f.chooseNetworks(ctx, cmd, c, tenant); err != nil {
-		return err
+func (f *vmFlags) connect(ctx context.Context, c *client.Client, tenant string, vm *api.VM) error {
+	if slices.Equal(f.networks, []string{noNetwork}) {
+		network, err := visibleNetwork(ctx, c, tenant, noNetwork)
+		if network == nil { // a network that is really named none is used
+			f.offline = true
+			return err
+		}
 	}
 	for _, n := range f.networks {
 		vm.NICs = append(vm.NICs, api.NIC{Network: strings.TrimSpace(n), Firewalls: f.firewalls})
@@ -119,24 +162,13 @@ func (f *vmFlags) connect(ctx context.Context, cmd *cobra.Command, c *client.Cli
 	return nil
 }
 
-// chooseNetworks resolves an omitted --network, and --network none.
-func (f *vmFlags) chooseNetworks(ctx context.Context, cmd *cobra.Command, c *client.Client, tenant string) error {
-	name := defaultNetwork
-	if slices.Equal(f.networks, []string{noNetwork}) {
-		name = noNetwork
-	} else if cmd.Flags().Changed("network") {
-		return nil
-	}
+// visibleNetwork returns nil for a network that does not exist, or that the user may not read.
+func visibleNetwork(ctx context.Context, c *client.Client, tenant, name string) (*api.Network, error) {
 	network, _, err := client.Resource[api.Network](c, api.KindNetwork).Get(ctx, tenant, name, client.ReadOptions{})
-	switch code := api.CodeOf(err); {
-	case code == api.CodeNotFound || code == api.CodeForbidden:
-		f.networks, f.offline = nil, name == noNetwork
-	case err != nil:
-		return err
-	case name == defaultNetwork && network.Labels[defaultNetworkLabel] == "true":
-		f.networks = []string{name}
+	if code := api.CodeOf(err); code == api.CodeNotFound || code == api.CodeForbidden {
+		return nil, nil
 	}
-	return nil // a network that is really named none is used
+	return network, err
 }
 
 // addCDROMs inserts the ISOs. The disk boots first, and the firmware skips it while it is empty.

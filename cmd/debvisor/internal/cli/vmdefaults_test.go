@@ -3,13 +3,18 @@
 package cli
 
 import (
+	"encoding/json"
+	"net/http"
 	"net/netip"
+	"net/url"
+	"os"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/client"
 )
 
 // Catalog images are only planned here, so nothing is downloaded.
@@ -17,13 +22,13 @@ func TestVMCreateFillsInWhatTheGuestNeeds(t *testing.T) {
 	t.Parallel()
 	u := userOfDev(t, t.TempDir(), "--default-network")
 	key, iso := writeIn(t, t.TempDir(), "ada.pub", adasKey), writeIn(t, t.TempDir(), "iso", strings.Repeat("x", 4096))
-	u.says("vm create web --image ubuntu-24.04 --plan --ssh-key "+key, "+ image default/ubuntu-24-04", `users[0].name: "ubuntu"`,
-		"memory_bytes: 2147483648", "size_bytes: 10737418240", `nics[0].network: "default"`)
-	u.says("image create rocky-9 --shared --plan", "shared: true", "would be downloaded")
+	u.says("vm create web --image ubuntu-24.04 --plan --ssh-key "+key, "+ image default/ubuntu-24-04", `user[0].name = "ubuntu"`,
+		`memory = "2GiB"`, `size = "10GiB"`, `nic[0].network = "default"`)
+	u.says("image create rocky-9 --shared --plan", "shared = true", "would be downloaded")
 	u.must("image create iso --shared --format raw --file " + iso)
-	u.says("vm create win --os windows --cdrom iso --cdrom iso --plan", "cpus: 2", "memory_bytes: 4294967296", "size_bytes: 68719476736",
-		"disks[0].boot_order: 1", "cdroms[0].boot_order: 2", `cdroms[1].name: "cd2"`, `secure_boot: "on"`)
-	u.says("vm create safe --secure-boot --tpm --plan", `firmware: "uefi"`, "tpm: true")
+	u.says("vm create win --os windows --cdrom iso --cdrom iso --plan", "cpus = 2", `memory = "4GiB"`, `size = "64GiB"`,
+		"disk[0].boot_order = 1", "cdrom[0].boot_order = 2", `cdrom[1].name = "cd2"`, `secure_boot = "on"`)
+	u.says("vm create safe --secure-boot --tpm --plan", `firmware = "uefi"`, "tpm = true")
 
 	u.must("tenant create shop")
 	u.says("image list --tenant shop", "shared by default")
@@ -45,6 +50,75 @@ func TestVMCreateFillsInWhatTheGuestNeeds(t *testing.T) {
 		"vm ip alone": "no network interface", "image unshare iso": "another tenant", "image create debain-13": "debian-13",
 		"vm ssh web --print --jump=-oX": "invalid value", "vm ssh --print -- -oX@web": "invalid value", "vm ssh web": "is simulated",
 	})
+}
+
+// The panel's draft.test.ts checks that its form asks for Path, and turns Defaults into VM.
+func TestTheCLIAndThePanelCreateTheSameVM(t *testing.T) {
+	t.Parallel()
+	raw, err := os.ReadFile("../../../../api/panel/web/src/pages/vms/defaults.test.json")
+	noError(t, err)
+	var cases []struct {
+		Flags, Path  string
+		Picked       struct{ Keys string }
+		Defaults, VM json.RawMessage
+	}
+	noError(t, json.Unmarshal(raw, &cases))
+	u := userOfDev(t, t.TempDir(), "--default-network")
+	file := writeIn(t, t.TempDir(), "iso", strings.Repeat("x", 4096))
+	u.must("image create iso --format raw --file " + file)
+	u.must("image create alma-9 --format raw --file " + file) // it only has the name of a catalog image
+	u.must("pool create fast --label default=true")
+	c, err := u.app().client()
+	noError(t, err)
+	for _, one := range cases {
+		address, err := url.Parse(one.Path)
+		noError(t, err)
+		var defaults json.RawMessage
+		_, err = c.Call(t.Context(), http.MethodGet, address.Path, address.Query(), nil, &defaults)
+		noError(t, err)
+		if differences := fieldChanges(one.Defaults, defaults); len(differences) > 0 {
+			t.Errorf("%s: %s", one.Path, differences)
+		}
+		var ofPanel, ofCLI api.Plan
+		_, err = c.Call(t.Context(), http.MethodPost, "/v1/vms", nil, one.VM, nil, client.AsPlan(&ofPanel))
+		noError(t, err)
+		flags := strings.Replace(one.Flags, "KEY", writeIn(t, t.TempDir(), "key.pub", one.Picked.Keys), 1)
+		decodeJSON(t, u.must("vm create web --plan -o json "+flags), &ofCLI)
+		if differences := fieldChanges(vmOfPlan(t, ofCLI), vmOfPlan(t, ofPanel)); len(differences) > 0 {
+			t.Errorf("vm create %s differs from the panel: %s", one.Flags, differences)
+		}
+	}
+	u.must("apply -f " + writeIn(t, t.TempDir(), "vm.hcl", "vm \"filed\" {\n cpus = 1\n memory = \"64MiB\"\n os = \"windows\"\n}\n"))
+	var filed api.VM
+	decodeJSON(t, u.must("vm show filed -o json"), &filed)
+	if len(filed.NICs)+len(filed.Disks) > 0 {
+		t.Errorf("a file got the defaults: %+v", filed)
+	}
+}
+
+// vmOfPlan omits the MAC addresses, which are random.
+func vmOfPlan(t *testing.T, plan api.Plan) json.RawMessage {
+	t.Helper()
+	var vm api.VM
+	at := slices.IndexFunc(plan.Changes, func(c api.Change) bool { return c.Kind == api.KindVM })
+	noError(t, json.Unmarshal(plan.Changes[at].After, &vm))
+	for i := range vm.NICs {
+		vm.NICs[i].MAC = ""
+	}
+	return mustJSON(t, vm)
+}
+
+func TestVMCreateTakesItsDefaultsFromTheServerUnlessThatIsOlder(t *testing.T) {
+	t.Parallel()
+	for want, answer := range map[int]any{3: map[string]int64{"cpus": 3, "memory_bytes": api.GiB}, 1: api.Errorf(api.CodeNotFound, "no route")} {
+		f := newFakeCluster(t, map[string]any{"GET /v1/vm-defaults": answer,
+			"PUT /v1/vms/web": func(body []byte) any { return json.RawMessage(body) }})
+		var vm api.VM
+		decodeJSON(t, f.command(t, "vm", "create", "web", "--off", "-o", "json"), &vm)
+		if vm.CPUs != want {
+			t.Errorf("got %d vCPUs, want %d", vm.CPUs, want)
+		}
+	}
 }
 
 func TestANetworkThatIsOnlyNamedDefaultIsNotUsed(t *testing.T) {

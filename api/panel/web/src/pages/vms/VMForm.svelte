@@ -3,19 +3,22 @@
   import PlannedForm from '$/act/PlannedForm.svelte'
   import { toast } from '$/act/act.svelte'
   import { undo } from '$/act/undo'
+  import { polled } from '$/live/polled.svelte'
   import { follow } from '$/live/store.svelte'
   import { type Medium, preselected } from '$/pages/images/media'
   import { offersOf } from '$/pages/images/offers.svelte'
   import Card from '$/parts/Card.svelte'
   import Field from '$/parts/Field.svelte'
   import Inputs from '$/parts/Inputs.svelte'
+  import ProblemView from '$/parts/ProblemView.svelte'
   import State from '$/parts/State.svelte'
   import { route } from '$/route.svelte'
   import { session } from '$/session/session.svelte'
+  import parts from '$/texts/en/parts'
   import t, { form as f } from '$/texts/en/vms'
   import VMFile from './VMFile.svelte'
   import VMSections from './VMSections.svelte'
-  import { type Setup, baseOf, diskSizeOf, errorsOf, implied, rebased, warningsOf, withSetup } from './draft'
+  import { type Defaults, type Setup, baseOf, defaultsPath, errorsOf, rebased, setupOf, warningsOf, withSetup } from './draft'
   import { edited, general, sectionsOf, startOf, userData, withoutHidden } from './settings'
 
   const tenants = follow('tenant')
@@ -34,16 +37,10 @@
   const essential = general.slice(0, 3)
   const sections = $derived([{ title: f.about, inputs: general.slice(3) }, ...sectionsOf(nodes.items.map((node) => node.name))])
   const inputs = $derived([...essential, userData, ...sections.flatMap((section) => section.inputs)])
-  const defaultsOf = (os: unknown) => untrack(() => startOf(inputs, { ...baseOf(os), ...implied(os) }))
-  let start = $state.raw(defaultsOf('linux'))
-  let draft = $state(defaultsOf('linux'))
-
-  $effect.pre(() => {
-    if (draft.os === start.os) return
-    const next = defaultsOf(draft.os)
-    draft = rebased(draft, start, next)
-    start = next
-  })
+  const draftFor = (os: unknown, from: Defaults) => untrack(() => startOf(inputs, { ...from, os }))
+  let defaults = $state.raw<Defaults>({})
+  let start = $state.raw(draftFor('linux', {}))
+  let draft = $state(draftFor('linux', {}))
 
   // What the user has not picked follows the tenant, the source and the operating system.
   let picked = $state<Partial<Setup>>({})
@@ -51,31 +48,29 @@
     void tenant
     for (const field of ['image', 'iso', 'drivers', 'network', 'firewall'] as const) untrack(() => delete picked[field])
   })
-  const defaultUser = $derived(offers.catalog.find((entry) => entry.name === (picked.image ?? preselected(offers.all, 'disk')))?.user ?? '')
-  const setup = $derived.by((): Setup => {
-    const source = picked.source ?? (draft.os === 'windows' ? 'iso' : 'image')
-    const image = picked.image ?? preselected(offers.all, 'disk')
-    const fromCatalog = offers.all.some((offer) => offer.name === image && offer.origin === 'catalog')
-    return {
-      source,
-      image,
-      iso: '',
-      drivers: '',
-      diskSize: diskSizeOf(source, draft.os, fromCatalog ? offers.catalog.find(({ name }) => name === image)?.disk_bytes : 0),
-      pool: (pools.items.find((pool) => pool.labels?.default === 'true') ?? pools.get('local') ?? pools.items[0])?.name ?? 'local',
-      network: networks.get(`${tenant}/default`)?.labels?.default === 'true' ? 'default' : '',
-      firewall: '',
-      user: defaultUser,
-      keys: '',
-      ...picked,
-    }
+  const source = $derived(picked.source ?? (draft.os === 'windows' ? 'iso' : 'image'))
+  const image = $derived(picked.image ?? preselected(offers.all, 'disk'))
+  const path = $derived(offers.loaded ? defaultsPath(tenant, String(draft.os), source, image) : undefined)
+  const answer = polled<Defaults>(() => path, () => [pools.items, networks.items])
+  const setup = $derived<Setup>({ ...setupOf(source, image, defaults), ...picked })
+
+  function useDefaults(next: Defaults): void {
+    const nextStart = draftFor(draft.os, next)
+    draft = rebased(draft, start, nextStart)
+    start = nextStart
+    defaults = next
+  }
+
+  $effect.pre(() => {
+    const next = answer.now
+    if (next) untrack(() => useDefaults(next))
   })
 
-  const made = $derived(edited(inputs, draft, baseOf(start.os), start))
-  const vm = $derived(withSetup({ ...withoutHidden(made.object, draft), name, power: on ? undefined : 'off' }, setup))
+  const made = $derived(edited(inputs, draft, baseOf(start.os, defaults), start))
+  const vm = $derived(withSetup({ ...withoutHidden(made.object, draft), name, power: on ? undefined : 'off' }, setup, defaults.user))
   const errors = $derived(errorsOf(setup))
-  const loaded = $derived(offers.loaded && networks.loaded && pools.loaded)
-  const waits = $derived(loaded ? Object.values({ ...errors, ...made.errors })[0] : undefined)
+  const loaded = $derived(offers.loaded && networks.loaded && pools.loaded && !!(answer.now ?? answer.problem))
+  const waits = $derived(loaded ? Object.values({ ...errors, ...made.errors })[0] : parts.loading)
   const ready = $derived(loaded && !!name && !waits)
 
   function done(index: number): void {
@@ -157,7 +152,7 @@
         <Field label={f.diskSize} hint={f.diskSizeHints[setup.source]} error={errors.diskSize}>
           {#snippet children(attributes)}<input {...attributes} bind:value={() => setup.diskSize, (value) => (picked.diskSize = value)} />{/snippet}
         </Field>
-        {#if pools.items.length && vm.disks}{@render choice('pool', pools.items.map((pool) => pool.name))}{/if}
+        {#if pools.items.length && vm.disks}{@render choice('pool', [...new Set([...pools.items.map((pool) => pool.name), setup.pool])])}{/if}
         {@render choice('network', namesOf(networks.items))}
         {#if setup.network}{@render choice('firewall', namesOf(firewalls.items))}{/if}
       </div>
@@ -183,6 +178,7 @@
   {/snippet}
   {#snippet side()}
     {@const warnings = loaded ? warningsOf(vm) : []}
+    {#if answer.problem}<ProblemView problem={answer.problem} />{/if}
     {#if warnings.length}
       <Card title={f.unreachable}>{#each warnings as text (text)}<p><State tone="warn" {text} long /></p>{/each}</Card>
     {/if}

@@ -1,9 +1,11 @@
 import { expect, it } from 'vitest'
-import { type Setup, baseOf, errorsOf, rebased, warningsOf, withSetup } from './draft'
+import cases from './defaults.test.json'
+import { type Setup, baseOf, defaultsPath, errorsOf, rebased, setupOf, warningsOf, withSetup } from './draft'
 
 const plain = (value: unknown): unknown => JSON.parse(JSON.stringify(value))
 const nothing: Setup = { source: 'none', image: '', iso: '', drivers: '', diskSize: '', pool: 'local', network: '', firewall: '', user: '', keys: '' }
-const web = { ...baseOf('linux'), name: 'web' }
+const sizes = { cpus: 2, memory_bytes: 2 ** 31 }
+const web = { ...baseOf('linux', sizes), name: 'web' }
 
 it('creates a VM from a cloud image, and omits defaults', () => {
   expect(plain(withSetup(web, nothing))).toEqual({ name: 'web', cpus: 2, memory_bytes: 2 ** 31 })
@@ -19,11 +21,11 @@ it('creates a VM from a cloud image, and omits defaults', () => {
 
 it('installs from a CD-ROM onto an empty disk that boots first', () => {
   const setup: Setup = { ...nothing, source: 'iso', image: 'debian', iso: 'win11', drivers: 'virtio', diskSize: '64 GiB', user: 'debian' }
-  const vm = withSetup({ ...baseOf('windows'), cloud_init: { user_data: 'hidden' } }, setup)
+  const vm = withSetup({ ...baseOf('windows', sizes), cloud_init: { user_data: 'hidden' } }, setup)
   expect(plain(vm)).toEqual({
-    ...baseOf('windows'),
+    ...baseOf('windows', sizes),
     disks: [{ name: 'root', size_bytes: 2 ** 36, boot_order: 1 }],
-    cdroms: [{ name: 'cd', image: 'win11', boot_order: 2 }, { name: 'drivers', image: 'virtio' }],
+    cdroms: [{ name: 'cd', image: 'win11', boot_order: 2 }, { name: 'cd2', image: 'virtio' }],
   })
   expect(withSetup(web, setup).cdroms).toHaveLength(1)
 })
@@ -53,4 +55,12 @@ it('warns about a VM that nobody could reach', () => {
 
 it('keeps typed values when the operating system changes the defaults', () => {
   expect(rebased({ cpus: '8', memory: '2 GiB' }, { cpus: '2', memory: '2 GiB' }, { cpus: '4', memory: '8 GiB' })).toEqual({ cpus: '8', memory: '8 GiB' })
+})
+
+// TestTheCLIAndThePanelCreateTheSameVM checks the other half: the server answers with these defaults, and the flags plan this VM.
+it.each(cases)('sends the VM of vm create $flags', ({ os, picked, path, defaults, vm }) => {
+  const { source = 'none', image = '', ...rest } = picked as Partial<Setup>
+  expect(defaultsPath('default', os, source, image)).toBe(path)
+  const setup = { ...setupOf(source, image, defaults), ...rest }
+  expect(plain(withSetup({ ...baseOf(os, defaults), name: 'web' }, setup, defaults.user))).toEqual(vm)
 })

@@ -6,6 +6,9 @@ import { keysOf } from './settings'
 
 type VM = Objects['VM']
 
+/** Defaults is empty until the server has answered. */
+export type Defaults = Partial<Objects['VMDefaults']>
+
 const GiB = 2 ** 30
 
 /** Setup holds what only the create form asks: the source of the system, the network and the first account. */
@@ -22,20 +25,23 @@ export interface Setup {
   keys: string
 }
 
-/** baseOf is a new VM for an operating system. */
-export function baseOf(os: unknown): VM {
-  return os === 'windows' ? { name: '', os, cpus: 4, memory_bytes: 8 * GiB, tpm: true } : { name: '', cpus: 2, memory_bytes: 2 * GiB }
+/** defaultsPath asks the server for the defaults of a new VM, which `debvisor vm create` also uses. */
+export function defaultsPath(tenant: string, os: string, source: Setup['source'], image: string): string {
+  const query = new URLSearchParams({ tenant, os })
+  if (source === 'image' && image) query.set('image', image)
+  if (source === 'iso') query.set('iso', 'true')
+  return `/v1/vm-defaults?${query}`
 }
 
-/** implied holds what the server fills in for an operating system, so that the form can show it. */
-export function implied(os: unknown): Partial<VM> {
-  return os === 'windows' ? { firmware: 'uefi', secure_boot: 'on', video: 'vga' } : {}
+/** baseOf is a new VM without devices. */
+export function baseOf(os: unknown, { cpus = 0, memory_bytes = 0, tpm }: Defaults): VM {
+  return { name: '', os: os === 'windows' ? os : undefined, cpus, memory_bytes, tpm }
 }
 
-/** diskSizeOf is the default size of the first disk. Empty means the size of the image, or no disk. */
-export function diskSizeOf(source: Setup['source'], os: unknown, catalogBytes = 0): string {
-  if (source !== 'iso') return source === 'image' && catalogBytes ? `${catalogBytes / GiB} GiB` : ''
-  return os === 'windows' ? '64 GiB' : '32 GiB'
+/** setupOf is the setup of a form in which only the source of the system has been chosen. */
+export function setupOf(source: Setup['source'], image: string, { disk_bytes, pool = 'local', network = '', user = '' }: Defaults): Setup {
+  const diskSize = disk_bytes ? `${disk_bytes / GiB} GiB` : ''
+  return { source, image, iso: '', drivers: '', diskSize, pool, network, firewall: '', user, keys: '' }
 }
 
 /** rebased moves a draft to other defaults, and keeps what the user changed. */
@@ -53,8 +59,8 @@ export function errorsOf({ source, image, iso, diskSize, user, keys }: Setup): P
   }
 }
 
-/** withSetup adds the devices and the account of a setup to a new VM. */
-export function withSetup(base: VM, setup: Setup): VM {
+/** withSetup adds the devices and the account of a setup to a new VM. The default user gets an account only with an SSH key. */
+export function withSetup(base: VM, setup: Setup, defaultUser = ''): VM {
   const vm = { ...base }
   const { source, network, firewall } = setup
   const root = { name: 'root', size_bytes: parseBytes(setup.diskSize), pool: setup.pool === 'local' ? undefined : setup.pool }
@@ -62,12 +68,14 @@ export function withSetup(base: VM, setup: Setup): VM {
     // The empty disk cannot boot, so the installer starts. After the installation, the disk boots.
     vm.disks = [{ ...root, boot_order: 1 }]
     vm.cdroms = [{ name: 'cd', image: setup.iso, boot_order: 2 }]
-    if (vm.os === 'windows' && setup.drivers) vm.cdroms.push({ name: 'drivers', image: setup.drivers })
+    if (vm.os === 'windows' && setup.drivers) vm.cdroms.push({ name: 'cd2', image: setup.drivers })
   } else if (source === 'image') vm.disks = [{ ...root, image: setup.image }]
   else if (root.size_bytes) vm.disks = [root]
   if (network) vm.nics = [{ network, firewalls: firewall ? [firewall] : undefined }]
+  const account = { name: setup.user.trim(), ssh_keys: keysOf(setup.keys), sudo: true }
+  const hasAccount = account.name && (account.ssh_keys.length > 0 || account.name !== defaultUser)
   if (source !== 'image') delete vm.cloud_init
-  else if (setup.user.trim()) vm.cloud_init = { ...vm.cloud_init, users: [{ name: setup.user.trim(), ssh_keys: keysOf(setup.keys), sudo: true }] }
+  else if (hasAccount) vm.cloud_init = { ...vm.cloud_init, users: [account] }
   return vm
 }
 

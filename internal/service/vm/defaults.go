@@ -1,0 +1,53 @@
+package vm
+
+import (
+	"net/http"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/authz"
+	"github.com/debvisor/debvisor/api/catalog"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
+	"github.com/debvisor/debvisor/internal/service/vm/vmdefaults"
+)
+
+type defaultsInput struct {
+	Tenant string `query:"tenant" maxLength:"63" doc:"tenant of the new VM; default: default"`
+	OS     string `query:"os" maxLength:"63" doc:"guest operating system; default: linux"`
+	Image  string `query:"image" maxLength:"63" doc:"image of the first disk"`
+	ISO    bool   `query:"iso" doc:"an installation ISO is inserted"`
+}
+
+func defaultsRoute() service.Route {
+	return service.Handle(service.Route{Method: http.MethodGet, Path: vmdefaults.Path, Answer: vmdefaults.VMDefaults{},
+		Right:       authz.Right{Verb: authz.List, Kind: api.KindVM, Scope: authz.ScopeTenant},
+		Summary:     "Show the defaults of a new VM",
+		Description: "The CLI and the panel use these values. They are not applied to API requests or HCL files."}, serveDefaults)
+}
+
+// serveDefaults ignores the image, pool and network that the caller may not see.
+func serveDefaults(r service.Request, in *defaultsInput) error {
+	view, err := r.Read()
+	if err != nil {
+		return err
+	}
+	name := catalog.Canonical(in.Image)
+	entry, _ := catalog.Find(name)
+	image := fsm.ImageFor(view, r.Tenant(), name)
+	if image != nil && r.Sees(api.KindImage, api.Key(r.Tenant(), name)) {
+		entry, _ = catalog.Of(image)
+	}
+	defaults := vmdefaults.For(vmdefaults.Guest{OS: in.OS, Image: name, Catalog: entry, ISO: in.ISO})
+	for pool := range fsm.Pools.All(view) {
+		if vmdefaults.IsDefault(&pool.Meta) && r.Decide(authz.List, api.KindPool, &pool.Meta).Allowed {
+			defaults.Pool = pool.Name
+			break
+		}
+	}
+	key := api.Key(r.Tenant(), vmdefaults.Network)
+	network := fsm.Networks.Get(view, key)
+	if network != nil && vmdefaults.IsDefault(&network.Meta) && r.Sees(api.KindNetwork, key) {
+		defaults.Network = network.Name
+	}
+	return r.Answer(defaults)
+}
