@@ -1,4 +1,5 @@
 import type { Component } from 'svelte'
+import type { Kinds } from '../api/kinds'
 import type { IconName } from '../parts/icons'
 
 /** Section orders pages in the navigation. The first three are always visible; the others are collapsible groups. */
@@ -14,6 +15,7 @@ export interface PageRoute {
 /** Command is something that the palette offers. */
 export interface Command {
   title: string
+  synonyms?: string // other words that find it in the search, separated by spaces
   icon?: IconName
   run: () => void
 }
@@ -38,6 +40,8 @@ export interface Area {
   icon: IconName
   href: string // of its first page
   kind?: string // without the right to list it, the area is not in the navigation
+  /** Other kinds that belong here, each with the page that lists it. */
+  lists?: Partial<Record<keyof Kinds, string>>
   unlisted?: boolean // not in the navigation: another page links to it
   pages: PageRoute[]
   commands?: Command[]
