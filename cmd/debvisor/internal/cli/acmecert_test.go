@@ -26,5 +26,7 @@ func TestAnACMECertificateFromAPrivateAddressNeedsOutboundAllow(t *testing.T) {
 	u.says("acme-cert list", "panel.test", "http-01")
 	u.must("acme-cert renew panel")
 	u.says("why acme_certificate/panel -o json", "the renewal failed", "a renewal was requested")
+	u.says("acme-cert set panel --email ops@panel.test --plan", `+ email = "ops@panel.test"`)
 	u.must("acme-cert delete panel --yes")
+	u.says("acme-cert create panel --names panel.test --accept-terms --plan --directory "+ca.URL, `names = ["panel.test"]`)
 }

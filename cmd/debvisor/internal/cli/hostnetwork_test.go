@@ -63,3 +63,19 @@ func TestASingleNodeKeepsItsNetworkOnlyWhenAUserConfirms(t *testing.T) {
 		}
 	}
 }
+
+func TestAHostNetworkFromFlagsAlsoWaitsForConfirmation(t *testing.T) {
+	t.Parallel()
+	u := userOfDev(t, t.TempDir(), "--host-commands")
+	u.must("secret put site/wifi --file " + writeIn(t, t.TempDir(), "passphrase", "password"))
+	create := []string{"host-network", "create", "node1", "--confirm-within", "10m",
+		"--interface", "name=wlan0 type=wifi ssid=IEEE passphrase_secret=site/wifi dhcp4=true"}
+	got := u.run(t, create...)
+	wantText(t, got.out+got.err, "host-network confirm node1")
+	u.must("host-network confirm node1")
+	if again := u.run(t, create...); again.status != statusConflict {
+		t.Errorf("a second create: %+v", again)
+	}
+	u.must("host-network set node1 --description Office --confirm-within 5m")
+	u.says("host-network show node1 --hcl", "Office", "IEEE", "5m")
+}

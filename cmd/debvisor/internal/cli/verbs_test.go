@@ -83,6 +83,10 @@ func TestStandardVerbsWork(t *testing.T) {
 	u.must("user create ada --role viewer")
 	u.must("alert receiver create ada --url https://127.0.0.1:1/hook")
 	u.must("oncall rotation create ops --users ada --start 2026-01-05")
+	dir := t.TempDir()
+	u.must("license keygen --out " + dir + "/key")
+	u.must("license issuer create own --public-key " + dir + "/key.pub")
+	u.must("license issue --tenant default --valid 1y --key " + dir + "/key --out " + dir + "/license")
 	end := " --end " + u.app().now().AddDate(0, 0, 2).Format("2006-01-02T15:04")
 	for _, c := range []struct{ noun, name, create, set, kept, changed string }{
 		{"cost config", "", "--provider acme", "--pue 1.4", "acme", "1.4"},
@@ -94,7 +98,8 @@ func TestStandardVerbsWork(t *testing.T) {
 		{"service-cert", "x", "--nodes a=none --names a.example.com --directory /etc/x/tls", "--group web", "/etc/x/tls", "web"},
 		{"alert silence", "x", "--match node=node1" + end, "--reason disks", "node1", "disks"},
 		{"oncall override", "x", "--rotation ops --user ada" + end, "--label a=blue", "ada", "blue"},
-		{"flag", "x", "--description Checkout", "--percent 12.5", "Checkout", "12.5"},
+		{"license", "x", "--token-file " + dir + "/license", "--label a=blue", "token", "blue"},
+		{"flag", "newCheckout", "--description Checkout", "--percent 12.5", "Checkout", "12.5"},
 	} {
 		line := func(verb, flags string) string { return strings.Join([]string{c.noun, verb, c.name, flags}, " ") }
 		u.says(line("create", c.create+" --plan"), "to create")
