@@ -191,12 +191,12 @@ async function administer() {
   await page.locator('pre', { hasText: 'starting VM' }).waitFor()
 
   await go(page, '/sso')
-  await button(page, 'New provider').click()
-  const provider = { Name: 'corp', 'Issuer URL': 'https://login.invalid', 'Client ID': 'debvisor', Group: 'Domain Admins', Roles: 'admin' }
-  for (const [label, text] of Object.entries(provider)) await dialog.getByLabel(label, { exact: true }).fill(text)
+  await page.getByRole('link', { name: 'New provider' }).click()
+  const provider = { Name: 'corp', 'Issuer URL': 'https://login.invalid', 'Client ID': 'debvisor', Group: 'Domain Admins' }
+  for (const [label, text] of Object.entries(provider)) await page.getByLabel(label, { exact: true }).fill(text)
+  await page.getByLabel('Roles', { exact: true }).selectOption('admin')
   await shot('sso-form')
-  await dialog.locator('button[type=submit]').click()
-  await confirm(page, 'Save')
+  await button(page, 'Create').click()
   await page.getByText('Group Domain Admins: admin').waitFor()
   await shot('sso')
 
