@@ -96,7 +96,7 @@ func TestTheCLIAndThePanelCreateTheSameVM(t *testing.T) {
 	}
 }
 
-// vmOfPlan omits the MAC addresses, which are random.
+// vmOfPlan omits the MAC and IP addresses, which can differ between two plans.
 func vmOfPlan(t *testing.T, plan api.Plan) json.RawMessage {
 	t.Helper()
 	var vm api.VM
@@ -104,13 +104,15 @@ func vmOfPlan(t *testing.T, plan api.Plan) json.RawMessage {
 	noError(t, json.Unmarshal(plan.Changes[at].After, &vm))
 	for i := range vm.NICs {
 		vm.NICs[i].MAC = ""
+		clear(vm.NICs[i].Addresses)
 	}
 	return mustJSON(t, vm)
 }
 
 func TestVMCreateTakesItsDefaultsFromTheServerUnlessThatIsOlder(t *testing.T) {
 	t.Parallel()
-	for want, answer := range map[int]any{3: map[string]int64{"cpus": 3, "memory_bytes": api.GiB}, 1: api.Errorf(api.CodeNotFound, "no route")} {
+	answers := map[int]any{3: map[string]int64{"cpus": 3, "memory_bytes": api.GiB}, 1: api.Errorf(api.CodeNotFound, "no route")}
+	for want, answer := range answers {
 		f := newFakeCluster(t, map[string]any{"GET /v1/vm-defaults": answer,
 			"PUT /v1/vms/web": func(body []byte) any { return json.RawMessage(body) }})
 		var vm api.VM
