@@ -78,10 +78,10 @@
     margin-left: var(--space-4);
   }
   div a {
-    height: calc(var(--control) - 7px);
+    height: calc(var(--control) - 8px);
   }
   hr {
-    margin: 6px var(--space-2);
+    margin: 3px var(--space-2);
     border: 0;
     border-top: 1px solid var(--line);
   }
