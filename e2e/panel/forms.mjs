@@ -181,6 +181,30 @@ async function editConcurrently() {
   assertContains(await read(path), { description: 'theirs', mtu: 1400, labels: { by: 'me' } }, 'network')
 }
 
+async function refuseReplacedObject() {
+  const create = () => ask(page, 'POST', '/v1/networks', { name: 'twice', driver: 'isolated' })
+  await create()
+  await visit('/edit/network/default/twice')
+  await label('Description').fill('of the first one')
+  await ask(page, 'DELETE', '/v1/networks/twice', undefined, { 'If-Match': '*' })
+  await create()
+  await page.getByText('created another one with its name').waitFor()
+  assert.equal(await page.getByRole('button', { name: /^Merge/ }).count(), 0)
+}
+
+async function confirmDiskDeletion() {
+  const disks = [{ name: 'root', size_bytes: 2 ** 24 }]
+  await ask(page, 'POST', '/v1/vms', { name: 'careful', cpus: 1, memory_bytes: 2 ** 27, power: 'off', disks })
+  await visit('/edit/vm/default/careful')
+  await button(page, 'Remove disk 1').click()
+  await button(page, 'Save').click()
+  await label('Delete these volumes when I save').check()
+  assert.equal((await read('/v1/vms/careful')).disks.length, 1)
+  await submit()
+  assert.equal((await read('/v1/vms/careful')).disks?.length ?? 0, 0)
+  await ask(page, 'DELETE', '/v1/vms/careful', undefined, { 'If-Match': '*' })
+}
+
 /** loseRace changes the object while the form's request is under way, and then deletes it. */
 async function loseRace() {
   const path = '/v1/networks/shared'
@@ -275,7 +299,7 @@ try {
   assert.deepEqual(Object.keys(samples).sort(), Object.keys(collections).sort(), 'formsamples.mjs needs one object of each writable kind')
   const objects = await Promise.all(Object.keys(samples).map((kind) => locate(kind, collections[kind])))
   const cases = [createSecretInForm, showErrors, revealPreset, editConcurrently, loseRace, mergeInDialog, workInTenant]
-  for (const run of cases) await step(run.name, run)
+  for (const run of [refuseReplacedObject, confirmDiskDeletion, ...cases]) await step(run.name, run)
   for (const object of objects) {
     await step(object.kind, async () => {
       await create(object)

@@ -114,7 +114,7 @@ func keyChangeNotes(view *fsm.View, store *api.BackupStore, wanted []string) (no
 	current := fsm.RecoveryKeysOf(view, store)
 	retired := api.KeysNotIn(current, wanted)
 	for _, key := range retired {
-		notes = append(notes, api.PlanWarning+"recovery key "+key+" is retired and no longer opens backup store "+store.Name)
+		notes = append(notes, api.PlanWarning+"after this change, recovery key "+key+" no longer opens backup store "+store.Name)
 	}
 	if added := api.KeysNotIn(wanted, current); len(added) > 0 {
 		notes = append(notes, api.PlanWarning+"backup store "+store.Name+" gets the recovery key "+strings.Join(added, " and ")+

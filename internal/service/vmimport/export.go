@@ -25,7 +25,7 @@ type exportInput struct {
 }
 
 func exportRoute() service.Route {
-	return service.Handle(service.Route{Method: http.MethodGet, Path: "/v1/vms/{name}/export", Answer: ExportStatus{},
+	return service.Handle(service.Route{Method: http.MethodGet, Path: "/v1/vms/{name}/export-manifest", Answer: ExportStatus{},
 		Right:       authz.Right{Verb: authz.Read, Kind: api.KindVM, Scope: authz.ScopeTenant},
 		Summary:     "Get the manifest for an export of a VM",
 		Description: "Create the missing images, download all images of the manifest, and then delete those that you created."}, export)

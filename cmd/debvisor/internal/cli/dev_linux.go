@@ -98,7 +98,7 @@ hypervisor, their hardware is simulated too.`,
 	f.StringVar(&o.region, "region", "dev", "region name of a new cluster")
 	f.BoolVar(&o.respawn, "respawn", false, "restart nodes that exit")
 	f.BoolVar(&o.hostCommands, "host-commands", false, "allow jobs and host configurations to run commands on this host")
-	f.BoolVar(&o.demoData, "demo-data", false, "create simulated VMs with a month of synthetic history, backups, jobs, prices and a second region")
+	f.BoolVar(&o.demoData, "demo-data", false, "create simulated VMs with synthetic history, backups, jobs, prices and a second region")
 	defaultNetworkFlag(cmd, &o.network, "none")
 	_ = cmd.MarkFlagRequired("dir")
 	_ = cmd.RegisterFlagCompletionFunc("hypervisor", cobra.FixedCompletions(

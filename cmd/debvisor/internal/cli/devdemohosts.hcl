@@ -6,14 +6,6 @@ host_config "demo" {
   }
 }
 
-host_network "node1" {
-  interface "eth1" {}
-  interface "br1" {
-    type  = "bridge"
-    ports = ["eth1"]
-  }
-}
-
 service_certificate "demo" {
   names     = ["{node}.metrics.example.com"]
   directory = "/etc/demo/tls"

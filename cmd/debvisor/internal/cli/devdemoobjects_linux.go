@@ -17,6 +17,17 @@ import (
 
 const demoRegion = "demo-standby"
 
+// demoHostNetwork needs three nodes: an only voter would wait for a person to confirm the change.
+const demoHostNetwork = `
+host_network "node1" {
+  interface "eth1" {}
+  interface "br1" {
+    type  = "bridge"
+    ports = ["eth1"]
+  }
+}
+`
+
 var (
 	//go:embed devdemo.hcl
 	demoObjects []byte
@@ -55,6 +66,9 @@ func (d *dev) provideDemoObjects(ctx context.Context) error {
 	objects := demoObjects
 	if d.options.hostCommands {
 		objects = slices.Concat(objects, []byte("\n"), demoHostObjects)
+	}
+	if d.options.hostCommands && len(d.nodes) >= 3 {
+		objects = append(objects, demoHostNetwork...)
 	}
 	if err := os.WriteFile(d.file("demo-data.hcl"), objects, 0o600); err != nil {
 		return err

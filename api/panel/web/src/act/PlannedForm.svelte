@@ -77,6 +77,19 @@
     else root?.querySelector('[role="alert"]')?.scrollIntoView({ block: 'center' })
   }
 
+  let deletion = $state({ text: '', volumes: [] as string[], accepted: false })
+
+  /** mayProceed asks before an edit deletes volumes. It plans again, because the plan on the screen may be older than the form. */
+  async function mayProceed(wanted: Change, wantedText: string): Promise<boolean> {
+    if (wanted.method !== 'PUT' || !wanted.path.startsWith('/v1/vms/')) return true
+    if (deletion.text !== wantedText) {
+      const { answer } = await send<Plan>(wanted, { plan: true })
+      const deleted = (answer.changes ?? []).filter(({ kind, after }) => kind === 'volume' && !after)
+      deletion = { text: wantedText, volumes: deleted.map(({ key }) => key), accepted: !deleted.length }
+    }
+    return deletion.accepted
+  }
+
   async function submit(event: SubmitEvent): Promise<void> {
     event.preventDefault()
     if (busy) return
@@ -84,7 +97,12 @@
     busy = true
     if (tried.text !== text) tried = { text, key: crypto.randomUUID() }
     try {
-      const { index, answer } = await send(change, { key: tried.key })
+      const wanted = change
+      if (!(await mayProceed(wanted, text))) {
+        busy = false
+        return await showError()
+      }
+      const { index, answer } = await send(wanted, { key: tried.key })
       done(index, answer)
     } catch (cause) {
       failure = { text: tried.text, problem: problemOf(cause) }
@@ -99,6 +117,12 @@
   <div class="sides" bind:this={root}>
     <form data-draft novalidate={!!validate} onsubmit={submit}>
       {@render children(problem)}
+      {#if deletion.text === text && deletion.volumes.length}
+        <Card>
+          <p role="alert">{t.deletes(deletion.volumes.join(', '))}</p>
+          <label><input type="checkbox" bind:checked={deletion.accepted} /> {t.acceptDeletion}</label>
+        </Card>
+      {/if}
       <div class="buttons">
         <Button type="submit" look="primary" {busy} reason={waits}>{verb}</Button>
         {#if back}<Button href={back}>{parts.cancel}</Button>{/if}

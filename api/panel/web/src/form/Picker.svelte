@@ -88,6 +88,7 @@
     {#if field.refers === 'secret'}<option value={newSecret}>{t.newSecret}</option>{/if}
     {#if !field.enum}<option value={other}>{t.other}</option>{/if}
   </select>
+  {#if field.refers && field.required && !options.length}<p class="soft">{t.noneVisible}</p>{/if}
 {/if}
 {#if field.list && picked.length}
   <ul>

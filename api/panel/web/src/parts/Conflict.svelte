@@ -16,16 +16,21 @@
 
   const t = form.conflict
   const { merged, conflicts } = $derived(merge(base, mine, theirs, 'mine'))
+  const replaced = $derived('id' in base && 'id' in theirs && base.id !== theirs.id)
 </script>
 
 <div class="conflict" role="alert">
   <strong>{t.title}</strong>
-  <Diff before={base} after={theirs} />
-  <p>{conflicts.length ? t.both(conflicts.map(wordsOf).join(', ')) : t.kept}</p>
-  <div class="choices">
-    <Button onclick={() => rebase(merged)}>{conflicts.length ? t.mine : t.merge}</Button>
-    {#if conflicts.length}<Button onclick={() => rebase(merge(base, mine, theirs, 'theirs').merged)}>{t.theirs}</Button>{/if}
-  </div>
+  {#if replaced}
+    <p>{t.replaced}</p>
+  {:else}
+    <Diff before={base} after={theirs} />
+    <p>{conflicts.length ? t.both(conflicts.map(wordsOf).join(', ')) : t.kept}</p>
+    <div class="choices">
+      <Button onclick={() => rebase(merged)}>{conflicts.length ? t.mine : t.merge}</Button>
+      {#if conflicts.length}<Button onclick={() => rebase(merge(base, mine, theirs, 'theirs').merged)}>{t.theirs}</Button>{/if}
+    </div>
+  {/if}
 </div>
 
 <style>

@@ -46,7 +46,7 @@
   )
   const snapshot = $derived(saved.snapshot || saved.temporary)
   const status = polled<Objects['ExportStatus']>(
-    () => (saved.begun ? `${path}/export?${new URLSearchParams(queryFor(snapshot))}` : undefined),
+    () => (saved.begun ? `${path}/export-manifest?${new URLSearchParams(queryFor(snapshot))}` : undefined),
     () => [copies, vm.modified],
     false,
   )
@@ -64,7 +64,7 @@
     saved.begun = true
     saved.fetched = []
     if (needsSnapshot && source) await complete({ method: 'POST', path: `${path}/snapshots`, query, body: { name: source } })
-    const { missing } = await data(api.GET('/v1/vms/{name}/export', { params: { path: { name }, query: queryFor(source) } }))
+    const { missing } = await data(api.GET('/v1/vms/{name}/export-manifest', { params: { path: { name }, query: queryFor(source) } }))
     for (const template of missing ?? []) {
       await complete({ method: 'POST', path: `${path}/template`, query, body: { ...template, labels: { [label]: id } } })
     }

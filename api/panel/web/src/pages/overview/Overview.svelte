@@ -64,13 +64,15 @@
   const changesMax = 12
   let changes = $state.raw<Objects['TaggedRecord'][]>([])
 
+  let unreadable = $state(false) // not everybody may read the audit log
+
   const add = (records: Objects['TaggedRecord'][]): void => {
     const known = new Set(changes.map((record) => record.index))
     changes = [...changes, ...records.filter((record) => byPeople(record) && !known.has(record.index))].sort((a, b) => b.index - a.index).slice(0, changesMax)
   }
   $effect(() => live.onRecord((record) => add([record])))
   $effect(() => {
-    recent(changesMax, (query) => data(api.GET('/v1/audit', { params: { query: { ...query, outcome: 'done' } } }))).then(add, () => {}) // not everybody may read the journal
+    recent(changesMax, (query) => data(api.GET('/v1/audit', { params: { query: { ...query, outcome: 'done' } } }))).then(add, () => (unreadable = true))
   })
 </script>
 
@@ -154,7 +156,7 @@
     </Card>
 
     <Card title={t.changes}>
-      {#if !changes.length}<p class="soft">{t.changesNone}</p>{/if}
+      {#if unreadable || !changes.length}<p class="soft">{unreadable ? t.changesHidden : t.changesNone}</p>{/if}
       <ul class="changes">
         {#each changes as record (record.index)}
           {@const change = sentenceOf(record)}

@@ -76,6 +76,7 @@ function describe(op: string, change: Change): Omit<Sentence, 'name'> {
   const { before, after } = change
   const kind = wordsOf(change.kind)
   const phrase = t.operations[op]
+  if (op === 'backup.restore' && before) return { did: t.restoredInPlace }
   if (phrase) return { did: phrase }
   if (op === 'trash.restore') return { did: t.untrashed(kind) }
   if (!after) return { did: t.deleted(kind) }

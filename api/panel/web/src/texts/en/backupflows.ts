@@ -42,7 +42,7 @@ export default {
   restore: {
     title: (vm: string) => `Restore ${vm} in place`,
     steps: { backup: 'Backup', review: 'Review', restore: 'Restore' },
-    about: 'This replaces the VM’s disks and hardware settings with those of a backup. The VM keeps its name and labels.',
+    about: 'This replaces the VM’s disks, hardware settings and description with those of a backup. The VM keeps its name and labels.',
     none: (vm: string) => `${vm} has no backup to restore.`,
     choose: 'Choose a backup.',
     summary: (vm: string, backup: string, time: string) => `${vm} returns to its state of ${time}, from backup ${backup}.`,

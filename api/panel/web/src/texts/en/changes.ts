@@ -6,6 +6,7 @@ export default {
   renamed: (kind: string, from: string) => `renamed ${kind} ${from} to`,
   cloned: (kind: string) => `created the ${kind} clone`,
   untrashed: (kind: string) => `restored the deleted ${kind}`,
+  restoredInPlace: 'restored a backup over VM',
   started: 'started VM',
   stopped: 'stopped VM',
   cordoned: 'cordoned node',

@@ -9,6 +9,7 @@ export default {
   deleteTitle: (name: string) => `Delete ${name}`,
   deleted: 'Deleted.',
   empty: (kinds: string) => `No ${kinds} yet.`,
+  noneVisible: 'None is visible to you. If an administrator gave you a name, enter it as another value.',
   gone: 'Someone else deleted this object, so your edits cannot be saved.',
   status: 'Status',
   settings: 'Settings',

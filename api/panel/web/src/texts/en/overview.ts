@@ -31,5 +31,6 @@ export default {
   tasks: 'Running tasks',
   tasksNone: 'No running tasks.',
   changes: 'Recent changes',
+  changesHidden: 'The audit log is not available to you. The History tab of an object lists its changes.',
   changesNone: 'No recent changes.',
 }
