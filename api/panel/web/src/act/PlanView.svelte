@@ -28,6 +28,9 @@
   const placements = $derived((plans ?? []).flatMap((plan) => plan.placements ?? []))
   const waiting = $derived((plans ?? []).flatMap((plan) => plan.effects ?? []).filter((effect) => effect.next_start?.length))
   const nothing = $derived(!gone.length && !kept.length && !notes.length && !placements.length && !plans?.some((plan) => plan.changes?.some((change) => hidden.has(change.kind))))
+  // Notes also describe an object that is saved as it is.
+  const rows = $derived((plans ?? []).flatMap((plan) => plan.changes ?? []))
+  const unchanged = $derived(rows.length > 0 && rows.length === changes.length && !gone.length && !kept.length && !placements.length)
 
   function short(key: string): string {
     return key.replace(/^default\//, '')
@@ -49,7 +52,7 @@
   {/if}
   {#if kept.length || notes.length || placements.length}
     <section>
-      <h3>{t.act.plan}</h3>
+      <h3>{unchanged ? t.act.nothing : t.act.plan}</h3>
       <ul class="changes">
         {#each kept.slice(0, shownMax) as change (change.kind + change.key)}
           <li>

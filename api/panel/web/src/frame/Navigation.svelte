@@ -75,7 +75,7 @@
     margin-left: auto;
   }
   div {
-    margin-left: var(--space-4);
+    margin-left: var(--space-2);
   }
   div a {
     height: calc(var(--control) - 8px);
