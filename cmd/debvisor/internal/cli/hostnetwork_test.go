@@ -77,5 +77,6 @@ func TestAHostNetworkFromFlagsAlsoWaitsForConfirmation(t *testing.T) {
 		t.Errorf("a second create: %+v", again)
 	}
 	u.must("host-network set node1 --description Office --confirm-within 5m")
+	u.says("host-network confirm node1", "is applied")
 	u.says("host-network show node1 --hcl", "Office", "IEEE", "5m")
 }
