@@ -20,7 +20,7 @@ func way(at netip.AddrPort, password, program string) *ipmi.Board {
 // TestThePasswordIsNoArgument: other users of the machine see the arguments of programs,
 // and some their environment.
 func TestThePasswordIsNoArgument(t *testing.T) {
-	t.Parallel()
+	// Not parallel: a process that another test forks would hold the new script open, so that it could not be executed.
 	dir := t.TempDir()
 	seen, program := filepath.Join(dir, "seen"), filepath.Join(dir, "ipmitool")
 	if err := os.WriteFile(program, []byte("#!/bin/sh\n{ echo \"$@\"; env; } >"+seen+"\necho ' 01 00 00'\n"), 0o700); err != nil {
