@@ -118,6 +118,7 @@ var descriptors = []descriptor{
 	describe[VM](Kind{Name: KindVM, Plural: "vms", UserEdits: true, TenantScope: true, Access: AccessWorkload}).
 		selects("placement.nodes", "placement.affinity", "placement.anti_affinity"),
 	forwardKind,
+	dnsZoneKind, dnsRecordKind,
 	flagKind,
 	secretHookKind,
 	trashKind,

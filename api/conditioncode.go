@@ -37,6 +37,9 @@ const (
 	EventForwardFailed       = "forward_failed"
 	EventAPIAddressFailed    = "api_address_failed"
 	EventOverlayBroken       = "overlay_broken"
+	EventDNSNotServed        = "dns_not_served"
+	EventDNSSecondaryLag     = "dns_secondary_lag"
+	EventDNSSECExpiring      = "dnssec_expiring"
 	EventSnapshotOverdue     = "snapshot_overdue"
 	EventJobOverdue          = "job_overdue"
 	EventHostConfigFailed    = "host_config_failed"
@@ -102,6 +105,9 @@ var conditionCodes = []ConditionCode{
 	{EventForwardFailed, SeverityWarning, time.Minute, 3, "", "A forward does not lead to its VM."},
 	{EventAPIAddressFailed, SeverityWarning, time.Minute, 3, "", "The cluster address is down, or a voter could not take it over."},
 	{EventOverlayBroken, SeverityWarning, time.Minute, 3, "", "Two nodes cannot exchange the packets of a network that spans the cluster."},
+	{EventDNSNotServed, SeverityCritical, time.Minute, 3, "", "No node serves a DNS zone, or one does not serve its current records."},
+	{EventDNSSecondaryLag, SeverityWarning, 5 * time.Minute, 3, "", "A secondary name server does not have the current serial of a zone."},
+	{EventDNSSECExpiring, SeverityCritical, time.Minute, 3, "", "The DNSSEC signatures of a zone expire within 14 days, or are not valid."},
 	{EventSnapshotOverdue, SeverityWarning, 0, 3, "", "A VM has missed its scheduled snapshots."},
 	{EventJobOverdue, SeverityWarning, 0, 3, NoticeJobMissed, "A scheduled job has not succeeded in its expected time."},
 	{EventHostConfigFailed, SeverityWarning, 0, 3, NoticeRolloutFailed, "A host configuration or network failed, or was rolled back."},

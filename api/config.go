@@ -80,6 +80,9 @@ type Config struct {
 	ForwardPorts string `json:"forward_ports,omitzero" since:"3"`
 	// cluster address for the API and the panel, which the leader holds, e.g. 192.0.2.10
 	APIAddress string `json:"api_address,omitzero" since:"3"`
+
+	// nodes that may hold the DNSSEC and TSIG keys of all zones, also while they are not voters
+	DNSNodes []string `json:"dns_nodes,omitzero" since:"3"`
 }
 
 // Validate implements Object.
@@ -136,6 +139,7 @@ func (c *Config) Validate() error {
 	c.checkAccess(&p)
 	c.checkMigration(&p)
 	c.checkForwarding(&p)
+	checkNames(&p, "dns_nodes", c.DNSNodes, DNSListMax)
 	return p.err()
 }
 

@@ -16,6 +16,8 @@ type Quota struct {
 	Snapshots   *int64 `json:"snapshots,omitzero"`
 	Keys        *int64 `json:"keys,omitzero"`      // API keys that are limited to this tenant
 	Addresses   *int64 `json:"addresses,omitzero"` // IP addresses of all VMs, running or not, and floating addresses
+
+	DNSRecords *int64 `json:"dns_records,omitzero" since:"3"` // values of all stored DNS record sets
 }
 
 // Usage is what is counted against quotas.
@@ -28,6 +30,8 @@ type Usage struct {
 	Snapshots   int64 `json:"snapshots"`
 	Keys        int64 `json:"keys"`
 	Addresses   int64 `json:"addresses"`
+
+	DNSRecords int64 `json:"dns_records,omitzero" since:"3"`
 }
 
 // Amount is one thing that is counted: how much of it there is, and the bound.
@@ -56,6 +60,7 @@ func (u *Usage) Amounts(q *Quota) []Amount {
 		{"vms", u.VMs, q.VMs, false}, {"cpus", u.CPUs, q.CPUs, false}, {"memory_bytes", u.MemoryBytes, q.MemoryBytes, true},
 		{"disk_bytes", u.DiskBytes, q.DiskBytes, true}, {"volumes", u.Volumes, q.Volumes, false}, {"snapshots", u.Snapshots, q.Snapshots, false},
 		{"keys", u.Keys, q.Keys, false}, {"addresses", u.Addresses, q.Addresses, false},
+		{"dns_records", u.DNSRecords, q.DNSRecords, false},
 	}
 }
 
@@ -69,6 +74,7 @@ func (u *Usage) Add(other Usage, by int64) {
 	u.Snapshots += by * other.Snapshots
 	u.Keys += by * other.Keys
 	u.Addresses += by * other.Addresses
+	u.DNSRecords += by * other.DNSRecords
 }
 
 // TenantUsage is what a tenant has, and what it may have.

@@ -10,6 +10,9 @@ type Tenant struct {
 
 	PriceBook       string `json:"price_book,omitzero" since:"2"`       // instead of price
 	LicenseRequired bool   `json:"license_required,omitzero" since:"2"` // its users need a license for new use, here and below
+
+	// domains at or below which it may create DNS zones; the most specific grant of all tenants counts
+	DNSDomains []string `json:"dns_domains,omitzero" since:"3"`
 }
 
 // Validate implements Object.
@@ -23,6 +26,7 @@ func (t *Tenant) Validate() error {
 			p.add("parent", "is the tenant itself").Allow("another tenant, or nothing")
 		}
 	}
+	checkDomains(&p, "dns_domains", t.DNSDomains, DNSZonesTenantMax)
 	t.Quota.check(&p)
 	t.Price.check(&p)
 	if t.PriceBook != "" {

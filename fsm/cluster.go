@@ -85,6 +85,7 @@ var RehomeCluster = effect("cluster.rehome", func(tx *Tx, in ClusterRehome) *api
 	suspendImports(tx)
 	distrustPlans(tx)
 	rewindFirmware(tx)
+	jumpDNSSerials(tx)
 	var tokens []string
 	for t := range JoinTokens.All(tx) {
 		tokens = append(tokens, t.Name)

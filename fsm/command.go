@@ -338,12 +338,16 @@ func (cmd *anyCommand) within(tx *Tx, body []byte) (out any, refusal *api.Error,
 		refusal = checkForwarding(tx)
 	}
 	if err == nil && refusal == nil {
+		refusal = checkDNS(tx)
+	}
+	if err == nil && refusal == nil {
 		refusal = checkChanges(tx)
 	}
 	if err == nil && refusal == nil {
 		followHardware(tx)
 		followVMs(tx)
 		followFirmware(tx)
+		followDNS(tx)
 		holdLicenses(tx)
 		meter(tx)
 	}

@@ -7,6 +7,7 @@ import "github.com/debvisor/debvisor/api"
 var (
 	Configs = table[api.Config](api.KindConfig)
 	Tenants = table[api.Tenant](api.KindTenant, refers("parent", api.KindTenant, func(t *api.Tenant) []string { return []string{t.Parent} }),
+		indexed("dns_domain", func(t *api.Tenant) []string { return t.DNSDomains }),
 		refers("price_book", api.KindPriceBook, func(t *api.Tenant) []string { return nameOrNone(t.PriceBook) }))
 	Regions  = table[api.Region](api.KindRegion)
 	Nodes    = table[api.Node](api.KindNode, indexed("id_of", func(n *api.Node) []string { return []string{n.ID} }))
@@ -142,6 +143,7 @@ func services() []service {
 		importService(),
 		overlayService(),
 		forwardService(),
+		dnsService(),
 	}
 }
 

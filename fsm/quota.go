@@ -26,6 +26,8 @@ func usageOf(counted anyRow) (tenant string, u api.Usage, ok bool) {
 		if r.value.Address != "" {
 			return r.value.Tenant, api.Usage{Addresses: 1}, true
 		}
+	case *row[api.DNSRecord]:
+		return r.value.Tenant, api.Usage{DNSRecords: int64(len(r.value.Values))}, true
 	case *row[api.APIKey]:
 		if len(r.value.Tenants) == 1 {
 			return r.value.Tenants[0], api.Usage{Keys: 1}, true

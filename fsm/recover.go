@@ -24,6 +24,7 @@ var RecoverCluster = effect("cluster.recover", func(tx *Tx, in ClusterRecover) *
 	Nodes.put(tx, n)
 	distrustPlans(tx)
 	rewindFirmware(tx)
+	jumpDNSSerials(tx)
 	var others []api.Node
 	for n := range Nodes.All(tx) {
 		if n.Name != in.Node && (n.Voter || n.Lease == api.NodeLive) {

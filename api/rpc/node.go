@@ -265,6 +265,8 @@ type SecretWanted struct {
 	ACMECertificate string `json:"acme_certificate,omitzero"` // whose chain and private key the caller serves
 
 	Firmware bool `json:"firmware,omitzero"` // Secret is the key of a chunk of the VM's firmware state
+
+	DNSDomain string `json:"dns_domain,omitzero"` // Secret is the key of a signing key or TSIG key of this zone
 }
 
 // SecretOpened is a value.

@@ -103,6 +103,7 @@ var kindBlocks = withDerived(map[string]*block{
 		attribute{name: "migration_connections", shape: integer},
 		attribute{name: "migration_compression"},
 		attribute{name: "migration_network"},
+		attribute{name: "dns_nodes", shape: texts},
 		attribute{name: "floating_ranges", shape: texts},
 		attribute{name: "forward_ports"},
 		attribute{name: "api_address"},
@@ -175,11 +176,11 @@ func kindBlock(kind string, attrs ...attribute) *block {
 
 func tenantBlock() *block {
 	b := kindBlock(api.KindTenant, attribute{name: "description"}, attribute{name: "parent"}, attribute{name: "price_book"},
-		attribute{name: "license_required", shape: boolean})
+		attribute{name: "license_required", shape: boolean}, attribute{name: "dns_domains", shape: texts})
 	b.blocks = []block{{name: "quota", field: "quota", attrs: []attribute{
 		{name: "vms", shape: integer}, {name: "cpus", shape: integer}, {name: "memory", field: "memory_bytes", shape: size},
 		{name: "disk", field: "disk_bytes", shape: size}, {name: "volumes", shape: integer}, {name: "snapshots", shape: integer}, {name: "keys", shape: integer},
-		{name: "addresses", shape: integer}}},
+		{name: "addresses", shape: integer}, {name: "dns_records", shape: integer}}},
 		{name: "price", field: "price", attrs: []attribute{{name: "currency"}, {name: "cpu_hour"}, {name: "memory_gib_hour"}, {name: "disk_gib_month"},
 			{name: "snapshot_month"}, {name: "vm_hour"}}}}
 	return b
