@@ -1,0 +1,128 @@
+package dns
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
+)
+
+// recordWarningsMax is how many warnings about records one plan shows.
+const recordWarningsMax = 100
+
+func planNotes(c service.Caller, plan *service.Plan) error {
+	var warnings []string
+	for i := range plan.Changes {
+		switch change := &plan.Changes[i]; change.Kind {
+		case api.KindDNSRecord:
+			warnings = append(warnings, plannedRecordWarnings(plan.After, change.Key)...)
+		case api.KindDNSZone:
+			noteZone(c, plan, change.Key)
+		case fsm.DNSStates.Kind():
+			delete(plan.Revisions, change.Kind+"/"+change.Key)
+			noteAutomaticRecords(c, plan, change.Key)
+		}
+	}
+	if more := len(warnings) - recordWarningsMax; more > 0 {
+		warnings = append(warnings[:recordWarningsMax], fmt.Sprintf("%s%d more warnings about DNS records", api.PlanWarning, more))
+	}
+	plan.Notes = append(plan.Notes, warnings...)
+	return nil
+}
+
+func plannedRecordWarnings(view *fsm.View, key string) (notes []string) {
+	record := fsm.DNSRecords.Get(view, key)
+	if record == nil {
+		return nil
+	}
+	for _, warning := range recordWarnings(view, fsm.DNSZones.Get(view, api.Key(record.Tenant, record.Zone)), record) {
+		notes = append(notes, fmt.Sprintf("%sdns_record %s: %s", api.PlanWarning, key, warning))
+	}
+	return notes
+}
+
+func noteZone(c service.Caller, plan *service.Plan, key string) {
+	note := func(prefix, text string) { plan.Notes = append(plan.Notes, prefix+"dns_zone "+key+": "+text) }
+	was := fsm.DNSZones.Get(plan.Before, key)
+	z := fsm.DNSZones.Get(plan.After, key)
+	if z == nil {
+		if was != nil && fsm.DNSZoneOf(plan.After, was.Domain) == nil {
+			note(api.PlanWarning, deletionWarning(plan, was))
+		}
+		return
+	}
+	for _, warning := range zoneWarnings(c, plan.After, z) {
+		note(api.PlanWarning, warning)
+	}
+	showDS := "debvisor dns zone ds " + z.Name + service.TenantFlag(z.Tenant)
+	switch status := dnssecStatus(plan.After, z); {
+	case status.KeyWanted && len(status.Keys) > 0:
+		note("", "a second key is added, and both sign until you confirm the new DS record; see: "+showDS)
+	case status.KeyWanted:
+		note("", "it gets a signing key; for its DS record, run: "+showDS)
+	case status.Unconfirmed:
+		note(api.PlanWarning, status.Advice+" Run: "+status.Next)
+	case !status.RetireAt.IsZero():
+		note(api.PlanWarning, status.Advice)
+	case was == nil && len(status.Keys) > 0:
+		note("", "it keeps the signing key that "+z.Domain+" had before")
+	}
+}
+
+func deletionWarning(plan *service.Plan, z *api.DNSZone) string {
+	text := "the cluster stops answering for " + z.Domain
+	if n := len(fsm.ChildDNSZones(plan.After, z)); n > 0 {
+		text += fmt.Sprintf("; its hosted subzones (%d) lose their delegation", n)
+	}
+	if len(z.Notify) > 0 {
+		text += "; its secondaries keep their copies until these expire"
+	}
+	switch {
+	case len(fsm.DNSStates.Get(plan.Before, z.Domain).Keys) == 0:
+	case fsm.DNSStates.Get(plan.After, z.Domain) == nil:
+		text += "; its signing keys are destroyed, so remove its DS records"
+	default:
+		text += fmt.Sprintf("; its signing keys are destroyed after %s, so remove its DS records", api.TimeSpan(api.DNSStateRetention))
+	}
+	return text
+}
+
+// noteAutomaticRecords names the records of VMs and forwards that a zone gains or loses.
+func noteAutomaticRecords(c service.Caller, plan *service.Plan, domain string) {
+	z := fsm.DNSZoneOf(plan.After, domain)
+	if z == nil || !c.Sees(api.KindDNSZone, api.Key(z.Tenant, z.Name)) {
+		return
+	}
+	before := automaticRecords(plan.Before, domain)
+	after := automaticRecords(plan.After, domain)
+	note := func(verb string, these, others map[string]api.DNSSet) {
+		var lines []string
+		for line, set := range these {
+			if _, both := others[line]; !both && c.Sees(set.Kind, api.Key(z.Tenant, set.Name)) {
+				lines = append(lines, line)
+			}
+		}
+		slices.Sort(lines)
+		if len(lines) > 0 {
+			plan.Notes = append(plan.Notes, fmt.Sprintf("%s %s automatic DNS records: %s", domain, verb, service.FirstOf(lines)))
+		}
+	}
+	note("loses", before, after)
+	note("gets", after, before)
+}
+
+// automaticRecords has the sets by their text.
+func automaticRecords(view *fsm.View, domain string) map[string]api.DNSSet {
+	z := fsm.DNSZoneOf(view, domain)
+	if z == nil {
+		return nil
+	}
+	sets := map[string]api.DNSSet{}
+	for _, set := range fsm.AutomaticDNSSets(view, z) {
+		sets[set.Host+" "+set.Type+" "+strings.Join(set.Values, " ")] = set
+	}
+	return sets
+}
