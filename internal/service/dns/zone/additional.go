@@ -1,0 +1,71 @@
+package zone
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/miekg/dns"
+
+	"github.com/debvisor/debvisor/internal/service/dns/wire"
+)
+
+// addAddresses adds the addresses of the hosts that a set names. Glue below a delegation comes first, and must fit (RFC 9471).
+func (r *Responder) addAddresses(s *set) {
+	offset, ok := targetOffset(s.recordType)
+	if !ok {
+		return
+	}
+	referral := s.recordType == dns.TypeNS && s.keyBytes > 0
+	owner := r.ownerOf(s)
+	for _, required := range [...]bool{true, false} {
+		for rest := r.table.data(s); len(rest) > 0 && !r.out.Full(); {
+			data, next, _ := wire.CutField(rest)
+			rest = next
+			target := data[min(offset, len(data)):]
+			target = target[:wire.NameLength(target)]
+			if wire.Within(target, r.table.apex) && required == (referral && wire.Within(target, owner)) {
+				r.addTarget(target, s.recordType == dns.TypeNS, required)
+			}
+		}
+	}
+}
+
+// targetOffset locates the host name in the data of the types whose answers come with addresses.
+func targetOffset(recordType uint16) (offset int, ok bool) {
+	switch recordType {
+	case dns.TypeNS:
+		return 0, true
+	case dns.TypeMX, dns.TypeSVCB, dns.TypeHTTPS:
+		return 2, true
+	case dns.TypeSRV:
+		return 6, true
+	}
+	return 0, false
+}
+
+func (r *Responder) addTarget(target []byte, glue, required bool) {
+	repeated := slices.ContainsFunc(r.targets, func(name []byte) bool { return bytes.Equal(name, target) })
+	if repeated || !required && len(r.targets) >= targetsMax {
+		return
+	}
+	r.targets = append(r.targets, target)
+	key := r.table.appendKey(r.key[:0], target)
+	m := r.search(key)
+	if m.cut != nil {
+		if !glue {
+			return
+		}
+		m.sets, _ = r.table.find(key)
+	}
+	for _, recordType := range [...]uint16{dns.TypeA, dns.TypeAAAA} {
+		addresses := m.sets.get(recordType)
+		if addresses == nil {
+			continue
+		}
+		before := r.out.Mark()
+		r.write(wire.Additional, target, addresses, addresses.ttl)
+		if r.out.Full() && !required {
+			r.out.Undo(before)
+		}
+	}
+}
