@@ -27,12 +27,16 @@ type exchange struct {
 	now       time.Time
 }
 
+func (e *exchange) bytesMax() int {
+	if e.transport == overTCP {
+		return wire.MessageBytesMax
+	}
+	return min(max(int(e.request.UDPBytes), dns.MinMsgSize), UDPBytesMax)
+}
+
 // start begins a response message, and reserves room for the records that finish adds.
 func (e *exchange) start() {
-	limit := wire.MessageBytesMax
-	if e.transport == overUDP {
-		limit = min(max(int(e.request.UDPBytes), dns.MinMsgSize), UDPBytesMax)
-	}
+	limit := e.bytesMax()
 	if e.request.EDNS {
 		limit -= 1 + wire.RecordBytes
 	}
@@ -69,7 +73,7 @@ type handler struct {
 type outcome struct {
 	response []byte  // valid until the next request
 	transfer *served // only over TCP
-	update   *pendingUpdate
+	pending  *pending
 }
 
 // handle computes the outcome of a request. It waits for a free worker, and never for the network.
@@ -145,8 +149,18 @@ func (h *handler) dispatch(z *served) outcome {
 	case !z.available(h.now):
 		return h.fail(z, dns.RcodeServerFailure)
 	}
+	return h.answer(z)
+}
+
+func (h *handler) answer(z *served) outcome {
 	h.start()
-	return h.respond(z, h.responder.Answer(z.Table, r, &h.out))
+	rcode := h.responder.Answer(z.Table, &h.request, &h.out)
+	if intercept := h.server.config.Intercept; intercept != nil && h.signer == nil {
+		if work := intercept(Answer{Domain: z.Domain, Request: &h.request, Response: &h.out, BytesMax: h.bytesMax()}); work != nil {
+			return h.postpone(z, work)
+		}
+	}
+	return h.respond(z, rcode)
 }
 
 // authenticate verifies a signed request against the keys of its own zone.

@@ -8,7 +8,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"log/slog"
 	"net"
 	"net/netip"
 	"runtime"
@@ -16,6 +15,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/hashicorp/go-hclog"
 
 	"github.com/debvisor/debvisor/api/rate"
 )
@@ -38,8 +39,11 @@ type Config struct {
 	// Update returns the response to an RFC 2136 message, or nil for SERVFAIL. The message names a key of a served zone, but the
 	// function must still Authenticate it. It is called concurrently, and must return when ctx ends.
 	Update func(ctx context.Context, message []byte, client netip.AddrPort) []byte
-	Now    func() time.Time
-	Log    *slog.Logger
+	// Intercept sees each answer to an unsigned query, and must not block. Unless it returns nil, its Work replaces the answer.
+	Intercept func(Answer) Work
+	Workers   int // responses that are computed at once; default: half of the processors, at most 8
+	Now       func() time.Time
+	Log       hclog.Logger
 }
 
 // Server answers queries over UDP and TCP. It is safe for concurrent use.
@@ -50,7 +54,7 @@ type Server struct {
 	running sync.WaitGroup
 	limiter *rate.Limiter
 	workers chan struct{} // holds a token for each response that is being computed
-	updates slots
+	pending slots
 
 	zonesMu sync.RWMutex
 	zones   map[string]*served // by domain in wire format
@@ -68,10 +72,10 @@ func New(config Config) *Server {
 	if config.Now == nil {
 		config.Now = time.Now
 	}
-	config.Log = cmp.Or(config.Log, slog.New(slog.DiscardHandler))
+	config.Log = cmp.Or(config.Log, hclog.NewNullLogger())
 	ctx, cancel := context.WithCancel(context.Background())
 	return &Server{config: config, ctx: ctx, cancel: cancel, limiter: rate.New(rate.AddressesMax),
-		workers: make(chan struct{}, min(max(runtime.GOMAXPROCS(0)/2, 1), workersMax)),
+		workers: make(chan struct{}, cmp.Or(config.Workers, min(max(runtime.GOMAXPROCS(0)/2, 1), workersMax))),
 		zones:   map[string]*served{}, connections: map[*connection]struct{}{}}
 }
 

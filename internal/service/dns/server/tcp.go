@@ -113,8 +113,8 @@ func (s *Server) serveConnection(c *connection) {
 		switch result := h.handle(message, c.client); {
 		case result.transfer != nil:
 			err = h.transfer(result.transfer, send)
-		case result.update != nil:
-			err = send(s.runUpdate(result.update))
+		case result.pending != nil:
+			err = send(s.complete(result.pending))
 		case result.response != nil:
 			err = send(result.response)
 		default:

@@ -66,8 +66,8 @@ func (s *Server) receive(socket *udpSocket, message []byte) {
 		}
 		source := sources.replyControl(control[:controlBytes])
 		result := h.handle(message[:n], client)
-		if update := result.update; update != nil {
-			s.running.Go(func() { socket.send(s.runUpdate(update), source, client) })
+		if p := result.pending; p != nil {
+			s.running.Go(func() { socket.send(s.complete(p), source, client) })
 		} else if result.response != nil {
 			socket.send(result.response, source, client)
 		}

@@ -3,19 +3,11 @@ package server
 import (
 	"bytes"
 	"context"
-	"net/netip"
 	"time"
 
 	"github.com/miekg/dns"
 
 	"github.com/debvisor/debvisor/internal/service/dns/wire"
-)
-
-// Limits of updates in progress. Further ones get SERVFAIL.
-const (
-	UpdatesMax     = 256
-	ZoneUpdatesMax = 64
-	UpdateTimeout  = 15 * time.Second
 )
 
 // Request is a request with a valid TSIG signature.
@@ -65,49 +57,15 @@ func (r *Request) Respond(rcode int) []byte {
 	return bytes.Clone(e.finish(rcode))
 }
 
-// pendingUpdate holds one update slot of the server and one of its zone, until runUpdate releases them.
-type pendingUpdate struct {
-	usage     *usage
-	message   []byte
-	client    netip.AddrPort
-	transport transport
-	failure   []byte // the SERVFAIL response
-}
-
 func (h *handler) admitUpdate(z *served) outcome {
-	s := h.server
+	update := h.server.config.Update
 	if h.request.Type != dns.TypeSOA {
 		return h.fail(z, dns.RcodeFormatError)
 	}
-	if !h.request.Signed() || s.config.Update == nil {
+	if !h.request.Signed() || update == nil {
 		return h.fail(z, dns.RcodeRefused)
 	}
-	if !z.updates.acquire(ZoneUpdatesMax) {
-		return h.fail(z, dns.RcodeServerFailure)
-	}
-	if !s.updates.acquire(UpdatesMax) {
-		z.updates.release()
-		return h.fail(z, dns.RcodeServerFailure)
-	}
-	h.start()
-	return outcome{update: &pendingUpdate{usage: z.usage, message: bytes.Clone(h.request.Message), client: h.client,
-		transport: h.transport, failure: bytes.Clone(h.finish(dns.RcodeServerFailure))}}
-}
-
-func (s *Server) runUpdate(u *pendingUpdate) []byte {
-	defer s.updates.release()
-	defer u.usage.updates.release()
-	response := s.callUpdate(u)
-	if len(response) < wire.HeaderBytes {
-		response = u.failure
-	}
-	u.usage.counters[u.transport][response[3]&0xf].Add(1)
-	return response
-}
-
-func (s *Server) callUpdate(u *pendingUpdate) []byte {
-	defer s.recoverPanic()
-	ctx, cancel := context.WithTimeout(s.ctx, UpdateTimeout)
-	defer cancel()
-	return s.config.Update(ctx, u.message, u.client)
+	message := bytes.Clone(h.request.Message)
+	client := h.client
+	return h.postpone(z, func(ctx context.Context) []byte { return update(ctx, message, client) })
 }

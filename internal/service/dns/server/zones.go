@@ -33,7 +33,7 @@ type served struct {
 // usage is shared by all versions of a zone.
 type usage struct {
 	counters           counters
-	transfers, updates slots
+	transfers, pending slots
 }
 
 // Set adds or replaces a zone. Transfers in progress finish with the old table.
