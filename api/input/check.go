@@ -92,6 +92,10 @@ func findProblems(o api.Object, c Cluster) findings {
 		f.zone("time_zone", o.TimeZone)
 	case *api.Job:
 		f.job(o, c.Now)
+	case *api.DNSZone:
+		f.dnsZone(o)
+	case *api.DNSRecord:
+		f.dnsRecord(o)
 	case *api.License:
 		f.add(CheckLicense(o.Token), "token", strings.Join(strings.Fields(o.Token), ""))
 	case *api.Role:

@@ -16,8 +16,8 @@ import (
 )
 
 // Normalize rewrites an object in place. It only rewrites values that Validate refuses, the line endings of
-// user-data and the defaults of a Windows VM, so a stored object passes through unchanged. What it does not recognize
-// is left for Validate.
+// user-data, DNS record data and the defaults of a Windows VM, so a stored object passes through unchanged. What it does
+// not recognize is left for Validate.
 func Normalize(o api.Object) {
 	if text := api.DescriptionOf(o); text != nil {
 		*text = api.UnixLines(*text)
@@ -49,14 +49,7 @@ func Normalize(o api.Object) {
 	case *api.HostNetwork:
 		normalizeHostNetwork(o)
 	case *api.Firewall:
-		for i := range o.Rules {
-			r := &o.Rules[i]
-			lower(&r.Direction, &r.Protocol)
-			each(r.Ports, func(s string) string { return trimRange(strings.Replace(s, ":", "-", 1)) }) // as iptables and Proxmox
-			each(r.ICMPTypes, strings.ToLower)
-			Networks(r.CIDRs)
-			each(r.CIDRs, canonicalPrefix)
-		}
+		normalizeFirewall(o)
 	case *api.Role:
 		for i := range o.Rules {
 			r := &o.Rules[i]
@@ -71,6 +64,12 @@ func Normalize(o api.Object) {
 		o.Address = canonicalAddress(o.Address)
 		normalizeForwardPorts(o.Ports)
 		Networks(o.From)
+	case *api.Tenant:
+		o.DNSDomains = distinct(o.DNSDomains, domainName)
+	case *api.DNSZone:
+		normalizeDNSZone(o)
+	case *api.DNSRecord:
+		normalizeDNSRecord(o)
 	case *api.BackupStore:
 		o.URL = api.NormalizeStoreURL(o.URL)
 	case *api.AlertRule, *api.Receiver, *api.Rotation, *api.Silence, *api.OnCallOverride, *api.MonitoringConfig:
@@ -86,6 +85,17 @@ func Normalize(o api.Object) {
 		o.CA = strings.TrimPrefix(o.CA, api.ByteOrderMark)
 	case *api.SecretStore:
 		o.CA = strings.TrimPrefix(o.CA, api.ByteOrderMark)
+	}
+}
+
+func normalizeFirewall(o *api.Firewall) {
+	for i := range o.Rules {
+		r := &o.Rules[i]
+		lower(&r.Direction, &r.Protocol)
+		each(r.Ports, func(s string) string { return trimRange(strings.Replace(s, ":", "-", 1)) }) // as iptables and Proxmox
+		each(r.ICMPTypes, strings.ToLower)
+		Networks(r.CIDRs)
+		each(r.CIDRs, canonicalPrefix)
 	}
 }
 

@@ -127,6 +127,10 @@ func (p *parser) object(b *hclsyntax.Block, of *each) {
 		d.invalid(b, key, refusal)
 		return
 	}
+	if refusal := p.resolveDNSHost(value); refusal != nil {
+		d.invalid(b, key, refusal)
+		return
+	}
 	if err := value.Validate(); err != nil {
 		d.invalid(b, key, api.AsError(err))
 		return
@@ -260,7 +264,7 @@ func (d *decoder) attribute(a *hclsyntax.Attribute, as *attribute, path string, 
 	if as.secrets {
 		v = splitSecrets(v, as.json(), t)
 	}
-	out, err := as.shape.decode(v)
+	out, err := as.shape.decode(withDNSSeconds(d.kind, as.shape, v))
 	if err != nil {
 		d.failed = true
 		d.problems.addf(a.Expr.Range(), "%s %s", a.Name, clean(err.Error()))

@@ -76,7 +76,7 @@ func settingsOf(b *block, prefix string, fields []string) (out []Setting) {
 // value removes the setting. Lists are separated by commas, maps are KEY=VALUE pairs, and a block is
 // "ATTRIBUTE=VALUE ATTRIBUTE=VALUE". The result is not validated.
 func (s Setting) Edit(kind string, o api.Object, values []string, add bool) (api.Object, error) {
-	value, err := s.parse(values)
+	value, err := s.parse(kind, values)
 	if err != nil {
 		return nil, err
 	}
@@ -119,7 +119,7 @@ func setField(t tree, fields []string, value any, add bool) {
 	}
 }
 
-func (s Setting) parse(values []string) (any, error) {
+func (s Setting) parse(kind string, values []string) (any, error) {
 	values = slices.DeleteFunc(slices.Clone(values), func(v string) bool { return v == "" })
 	if len(values) == 0 {
 		return nil, nil
@@ -127,7 +127,8 @@ func (s Setting) parse(values []string) (any, error) {
 	if s.secret {
 		return api.SecretName(values[0]), nil
 	} else if !s.Block {
-		return s.shape.fromText(strings.Join(values, ","))
+		joined := strings.Join(values, ",")
+		return s.shape.fromText(withDNSSeconds(kind, s.shape, cty.StringVal(joined)).AsString())
 	}
 	var list []any
 	for _, text := range values {

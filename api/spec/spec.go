@@ -46,6 +46,9 @@ type Options struct {
 	Vars   map[string]string // values of variables, as text; lists and maps in HCL syntax
 	Tenant string            // of objects that name none; empty: api.DefaultTenant
 	Set    string            // name of the set unless a file says otherwise; empty: objects are not marked
+
+	// DNSDomain returns the domain of a stored dns_zone, or "". It is asked for records with an absolute host, and may be nil.
+	DNSDomain func(tenant, zone string) string
 }
 
 // Position is a place in a file; lines and columns count from 1, columns in
@@ -91,7 +94,7 @@ func parse(files []File, o Options, stop <-chan struct{}) (*Set, error) {
 	if o.Tenant == "" {
 		o.Tenant = api.DefaultTenant
 	}
-	p := &parser{options: o, scope: newScope(), set: o.Set, seen: map[string]Position{}}
+	p := &parser{options: o, scope: newScope(), set: o.Set, seen: map[string]Position{}, domains: map[string]string{}}
 	p.scope.meter.stop = stop
 	if len(files) > FilesMax {
 		p.problems.limit(Position{File: files[FilesMax].Name}, "too many files: %d (FilesMax: %d)", len(files), FilesMax)
@@ -111,7 +114,7 @@ func parse(files []File, o Options, stop <-chan struct{}) (*Set, error) {
 		p.scope.local(name)
 	}
 	p.checkSet()
-	for _, b := range p.blocks {
+	for _, b := range dnsRecordsLast(p.blocks) {
 		p.expand(b)
 		if p.problems.tooMuch {
 			break
@@ -173,4 +176,5 @@ type parser struct {
 	setBy     *hclsyntax.Attribute
 	objects   []Object
 	seen      map[string]Position // kind/key of the objects so far
+	domains   map[string]string   // of DNS zones, by key
 }

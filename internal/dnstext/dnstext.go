@@ -130,8 +130,8 @@ func prepareFields(origin, recordType string, fields []string) error {
 		if _, ok := dns.IsDomainName(name + "."); !ok || !isASCII(name) || api.DNSNameBytes(name) > api.DNSNameBytesMax {
 			return fmt.Errorf("the name is malformed, or has more than %d characters with its domain", api.DNSNameBytesMax)
 		}
-		if strings.HasPrefix(fields[i], `"`) || strings.Contains(fields[i], "://") {
-			return errors.New("the name must not be a URL or in quotes")
+		if strings.ContainsAny(fields[i], `",:`) && !strings.Contains(fields[i], `\`) {
+			return errors.New("a name cannot be a URL or a list, or have a port or quotes")
 		}
 		fields[i] = name + "."
 	}

@@ -47,7 +47,7 @@ func Absolute(presentation, origin string) string {
 	switch {
 	case presentation == api.DNSApex:
 		return origin
-	case origin == "" || dns.IsFqdn(punycode(presentation)):
+	case origin == "" || isAbsolute(presentation):
 		return Name(presentation)
 	}
 	return Name(presentation) + "." + origin
@@ -77,12 +77,21 @@ func TypeCode(name string) (code uint16, ok bool) {
 func Unqualified(recordType, value string) (names []string) {
 	fields, _ := Fields(value)
 	for _, i := range nameFields(recordType, fields) {
-		if fields[i] != api.DNSApex && !dns.IsFqdn(fields[i]) {
+		if fields[i] != api.DNSApex && !isAbsolute(fields[i]) {
 			names = append(names, fields[i])
 		}
 	}
 	return names
 }
+
+// Mailbox converts the contact of an SOA record to an email address.
+func Mailbox(presentation string) string {
+	mailbox, domain, _ := strings.Cut(Name(presentation), ".")
+	mailbox = strings.NewReplacer(`\046`, ".", `\043`, "+", `\061`, "=").Replace(mailbox)
+	return strings.TrimSuffix(mailbox+"@"+domain, "@")
+}
+
+func isAbsolute(presentation string) bool { return dns.IsFqdn(punycode(presentation)) }
 
 // punycode converts label by label, because IDNA refuses labels such as _sip and *.
 func punycode(name string) string {
