@@ -200,7 +200,7 @@ func (a *app) plan(cmd *cobra.Command, c *client.Client, f *fileFlags, destroy b
 		_, err = c.Apply(cmd.Context(), &p.apply, client.AsPlan(&plan))
 	}
 	if err != nil {
-		return nil, err
+		return nil, p.locate(err, p.apply.Operations)
 	}
 	p.Placements, p.Effects, p.Costs, p.Networks = plan.Placements, plan.Effects, plan.Costs, plan.HostNetworks
 	for _, note := range plan.Notes {
@@ -224,9 +224,33 @@ func (a *app) plan(cmd *cobra.Command, c *client.Client, f *fileFlags, destroy b
 	return p, err
 }
 
+// locate puts the file and line of the refused object before the error of an apply of these operations.
+func (p *proposal) locate(err error, sent []api.Operation) error {
+	refusal, ok := errors.AsType[*api.Error](err)
+	if !ok {
+		return err
+	}
+	kind, key, field := refusal.Kind, refusal.Key, refusal.Field
+	var i uint
+	if _, err := fmt.Sscanf(field, "operations[%d]", &i); err == nil && i < uint(len(sent)) {
+		kind, _, _ = strings.Cut(sent[i].Op, ".")
+		k, _ := api.LookupKind(kind)
+		head := headOf(sent[i].Body)
+		key = k.Key(head.Tenant, head.Name)
+		_, field, _ = strings.Cut(field, ".")
+	}
+	for _, d := range p.Differences {
+		if d.Kind == kind && d.Key == key && d.At.Line > 0 {
+			refusal.Field = field
+			return fmt.Errorf("%s: %w", strings.TrimSuffix(d.At.String(), ":0"), err) // zone files have no columns
+		}
+	}
+	return err
+}
+
 // readFiles parses the files that belong together.
 func (a *app) readFiles(cmd *cobra.Command, f *fileFlags) (*spec.Set, error) {
-	o := spec.Options{Vars: map[string]string{}, Tenant: a.tenantName(), Set: f.set}
+	o := spec.Options{Vars: map[string]string{}, Tenant: a.tenantName(), Set: f.set, DNSDomain: a.dnsDomainLookup(cmd.Context())}
 	if checkKeys(cmd, f.vars) != nil { // scripts override their defaults in this way
 		a.notef("%s--var sets a variable more than once; the last value counts", api.PlanWarning)
 	}

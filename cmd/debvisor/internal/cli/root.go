@@ -78,7 +78,7 @@ func addCommands(a *app, root *cobra.Command) {
 	inGroup(root, "Virtual machines",
 		vmCommand(a), imageCommand(a), volumeCommand(a), hostDeviceCommand(a), devicePoolCommand(a), taskCommand(a))
 	inGroup(root, "Storage and networks",
-		poolCommand(a), networkCommand(a), firewallCommand(a), forwardCommand(a))
+		poolCommand(a), networkCommand(a), firewallCommand(a), forwardCommand(a), dnsCommand(a))
 	inGroup(root, "Backups and disaster recovery",
 		vmBackupCommand(a), backupPolicyCommand(a), backupStoreCommand(a), trashCommand(a), replicationCommand(a),
 		failoverCommand(a), regionCommand(a))

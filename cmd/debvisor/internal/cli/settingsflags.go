@@ -11,6 +11,9 @@ func settables() map[string]settable {
 		api.KindFirewall: {"firewall", "a firewall", "web --add-ingress tcp/22@10.0.0.0/8", "", "rule:-"},
 		api.KindForward: {"forward", "a forward", "web --vm web2",
 			"web --vm web --address 192.0.2.50 --port tcp/443", forwardSettings},
+		api.KindDNSZone: {"dns zone", "a DNS zone", "shop --dnssec",
+			"shop --domain shop.example.com \\\n    --nameservers ns1.example.com,ns2.example.com --networks lan", dnsZoneSettings},
+		api.KindDNSRecord: {noun: "dns record"},
 		api.KindPool: {"pool", "a storage pool", "local --reserve 20GiB", "",
 			"nodes:node\nrbd.monitors:monitor\nrbd.user:user\nrbd.keyring:keyring\n" +
 				"rbd.ceph_pool:-\nrbd.namespace:-\nlvm.volume_group:-\nlvm.thin_pool:-\nzfs.dataset:-"},
@@ -104,6 +107,7 @@ factor_roles:mfa-roles built-in roles whose users must use MFA
 floating_ranges addresses that forwards may use, e.g. 192.0.2.50-192.0.2.99
 forward_ports ports that forwards may open on every node, e.g. 20000-29999
 api_address cluster address for the API and the panel, which the leader holds
+dns_nodes non-voters that may hold DNSSEC and TSIG keys, to serve zones that use them
 nat_allow private networks that VMs on NAT networks may reach`
 
 const tenantSettings = `
@@ -115,6 +119,7 @@ quota.volumes maximum number of volumes
 quota.snapshots maximum number of snapshots
 quota.keys maximum number of API keys
 quota.addresses maximum number of IP addresses
+quota.dns_records maximum number of DNS records
 price.currency currency of the tenant's own prices, e.g. EUR
 price.cpu_hour price of a vCPU for an hour
 price.memory_gib_hour price of a GiB of memory for an hour

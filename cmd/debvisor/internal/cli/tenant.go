@@ -18,6 +18,7 @@ func tenants() *noun[api.Tenant] {
 		{title: "PARENT", value: func(_ *app, t *api.Tenant) string { return dash(t.Parent) }},
 		{title: "QUOTA", value: func(_ *app, t *api.Tenant) string { return quotaText(t.Quota) }},
 		{title: "PRICE BOOK", wide: true, value: func(_ *app, t *api.Tenant) string { return dash(t.PriceBook) }},
+		{title: "DNS DOMAINS", wide: true, value: func(_ *app, t *api.Tenant) string { return dash(strings.Join(t.DNSDomains, ",")) }},
 		{title: "LICENSE REQUIRED", wide: true, value: func(_ *app, t *api.Tenant) string { return yesNo(t.LicenseRequired) }},
 		{title: "DESCRIPTION", value: func(_ *app, t *api.Tenant) string { return dash(t.Description) }}}, metaColumns(n.head))
 	return n
@@ -36,6 +37,7 @@ func createTenantCommand(a *app) *cobra.Command {
 		kind: api.KindTenant, example: "  debvisor tenant create shop --description 'the web shop'",
 		flags: func(cmd *cobra.Command) {
 			cmd.Flags().StringVar(&t.Description, "description", "", "description of the tenant")
+			cmd.Flags().StringSliceVar(&t.DNSDomains, "dns-domains", nil, "domains at or below which the tenant may create DNS zones")
 			cmd.Flags().StringVar(&t.Parent, "parent", "", "parent tenant, whose quota also applies to this one")
 			cmd.Flags().BoolVar(&t.LicenseRequired, "license-required", false, "require a license to add VMs, volumes and features")
 			cmd.Flags().StringVar(&t.PriceBook, "price-book", "", "price book of the tenant (default: the parent's prices)")
