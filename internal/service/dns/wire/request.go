@@ -13,7 +13,6 @@ const (
 	FlagTC     = 1 << 9
 	FlagRD     = 1 << 8
 	FlagRA     = 1 << 7
-	FlagCD     = 1 << 4
 	opcodeMask = 0xf << 11
 )
 

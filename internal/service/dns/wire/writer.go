@@ -44,7 +44,7 @@ func (w *Writer) Start(r *Request, limit int) {
 	w.limit = limit
 	w.suffixes = w.suffixes[:0]
 	w.message = append(w.message[:0], r.Message[0], r.Message[1], 0, 0, 0, 0, 0, 0, 0, 0, 0, 0)
-	w.SetFlags(FlagQR | binary.BigEndian.Uint16(r.Message[2:])&(opcodeMask|FlagRD|FlagCD))
+	w.SetFlags(FlagQR | binary.BigEndian.Uint16(r.Message[2:])&(opcodeMask|FlagRD)) // CD is cleared (RFC 4035, section 3.1.6)
 	if r.Question != nil {
 		w.message[5] = 1
 		w.remember(r.Name, len(r.Name)-1)

@@ -24,7 +24,7 @@ func (r *Responder) addAddresses(s *set) {
 			target := data[min(offset, len(data)):]
 			target = target[:wire.NameLength(target)]
 			if wire.Within(target, r.table.apex) && required == (referral && wire.Within(target, owner)) {
-				r.addTarget(target, s.recordType == dns.TypeNS, required)
+				r.addTarget(target, s.recordType, required)
 			}
 		}
 	}
@@ -43,29 +43,37 @@ func targetOffset(recordType uint16) (offset int, ok bool) {
 	return 0, false
 }
 
-func (r *Responder) addTarget(target []byte, glue, required bool) {
+func (r *Responder) addTarget(target []byte, from uint16, required bool) {
 	repeated := slices.ContainsFunc(r.targets, func(name []byte) bool { return bytes.Equal(name, target) })
 	if repeated || !required && len(r.targets) >= targetsMax {
 		return
 	}
 	r.targets = append(r.targets, target)
-	key := r.table.appendKey(r.key[:0], target)
-	m := r.search(key)
-	if m.cut != nil {
-		if !glue {
-			return
-		}
-		m.sets, _ = r.table.find(key)
-	}
-	for _, recordType := range [...]uint16{dns.TypeA, dns.TypeAAAA} {
-		addresses := m.sets.get(recordType)
-		if addresses == nil {
+	sets := r.setsFor(r.table.appendKey(r.key[:0], target))
+	for i := range sets {
+		s := &sets[i]
+		binding := s.recordType == from && (from == dns.TypeSVCB || from == dns.TypeHTTPS) // RFC 9460, section 4.1
+		if s.recordType != dns.TypeA && s.recordType != dns.TypeAAAA && !binding {
 			continue
 		}
 		before := r.out.Mark()
-		r.write(wire.Additional, target, addresses, addresses.ttl)
+		r.write(wire.Additional, target, s, s.ttl)
 		if r.out.Full() && !required {
 			r.out.Undo(before)
 		}
 	}
+}
+
+// setsFor returns the sets of a name or of its wildcard, also below a delegation.
+func (r *Responder) setsFor(key []byte) node {
+	sets, exists := r.table.find(key)
+	if exists {
+		return sets
+	}
+	for !exists {
+		key = parentKey(key)
+		_, exists = r.table.find(key)
+	}
+	sets, _ = r.table.find(r.wildcardBelow(key))
+	return sets
 }

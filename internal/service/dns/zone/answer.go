@@ -110,7 +110,7 @@ func (r *Responder) search(key []byte) match {
 		next := depth + bytes.IndexByte(key[depth:], keySeparator) + 1
 		below, exists := r.table.find(key[:next])
 		if !exists {
-			wildcard := append(append(r.wildcard[:0], key[:depth]...), keyWildcard...)
+			wildcard := r.wildcardBelow(key[:depth])
 			sets, exists = r.table.find(wildcard)
 			return match{sets: sets, key: wildcard, exists: exists}
 		}
@@ -121,6 +121,10 @@ func (r *Responder) search(key []byte) match {
 		depth = next
 	}
 	return match{sets: sets, key: key, exists: true, exact: true}
+}
+
+func (r *Responder) wildcardBelow(key []byte) []byte {
+	return append(append(r.wildcard[:0], key...), keyWildcard...)
 }
 
 // alias returns the CNAME or DNAME set that redirects a query, or nil.
@@ -160,8 +164,10 @@ func (r *Responder) follow(name []byte, alias *set, step int) []byte {
 // conclude writes the requested set or its denial. ANY and RRSIG are answered from a single set (RFC 8482).
 func (r *Responder) conclude(name []byte, recordType uint16, m match) (rcode int, last *set) {
 	s := m.sets.get(recordType)
-	if recordType == dns.TypeANY || recordType == dns.TypeRRSIG {
+	if recordType == dns.TypeANY {
 		s = m.sets.representative()
+	} else if recordType == dns.TypeRRSIG && len(m.sets) > 0 {
+		s = &m.sets[0]
 	}
 	switch {
 	case s != nil && recordType != dns.TypeRRSIG:

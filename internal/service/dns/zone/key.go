@@ -37,10 +37,12 @@ func (t *Table) appendKey(key, name []byte) []byte {
 	return key
 }
 
+func parentKey(key []byte) []byte { return key[:bytes.LastIndexByte(key[:len(key)-1], keySeparator)+1] }
+
 // appendName is the reverse of appendKey.
 func (t *Table) appendName(name, key []byte) []byte {
 	for len(key) > 0 {
-		start := bytes.LastIndexByte(key[:len(key)-1], keySeparator) + 1
+		start := len(parentKey(key))
 		lengthAt := len(name)
 		name = append(name, 0)
 		for i := start; i < len(key)-1; i++ {

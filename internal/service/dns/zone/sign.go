@@ -2,6 +2,7 @@ package zone
 
 import (
 	"bytes"
+	"cmp"
 	"crypto"
 	"crypto/ecdsa"
 	"crypto/sha256"
@@ -48,6 +49,7 @@ func (t *Table) readSigners(dnskeys []byte) error {
 		t.signers = append(t.signers, signer{public: [api.DNSSigningKeyBytes]byte(public), tag: key.Tag()})
 		dnskeys = rest
 	}
+	slices.SortStableFunc(t.signers, func(a, b signer) int { return cmp.Compare(a.tag, b.tag) })
 	return nil
 }
 

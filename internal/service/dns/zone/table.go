@@ -27,7 +27,7 @@ type Table struct {
 	packed   []byte // for each set: its key, its records, and its signatures
 	soa      *set
 	chain    []uint32 // indexes of the NSEC sets
-	signers  []signer // in the order of the DNSKEY records; none: the zone is unsigned
+	signers  []signer // sorted by tag; none: the zone is unsigned
 	signedAt int64    // Unix seconds
 	seed     maphash.Seed
 	problems []string
