@@ -38,6 +38,7 @@ func makers() map[string]func(*Generator) fsm.Entry {
 	maps.Copy(m, recoveryPlanMakers())
 	maps.Copy(m, deviceMakers())
 	maps.Copy(m, forwardMakers())
+	maps.Copy(m, dnsMakers())
 	maps.Copy(m, pluginMakers())
 	return m
 }
@@ -112,6 +113,10 @@ func (g *Generator) config() api.Config {
 
 func (g *Generator) aTenant() api.Tenant {
 	t := api.Tenant{Meta: api.Meta{Name: g.name("t", 3)}, Parent: pick(g, "", "", g.name("t", 3))}
+	if g.view.ClusterVersion() >= fsm.DNSZones.Since() && g.chance(4) {
+		t.DNSDomains = []string{pick(g, "shop.example.com", "example.net")}
+		t.Quota = &api.Quota{DNSRecords: new(int64(2))}
+	}
 	if few := int64(2 + g.source.IntN(6)); g.chance(5) {
 		t.Quota = pick(g, &api.Quota{VMs: &few}, &api.Quota{DiskBytes: new(few * api.GiB), Snapshots: &few})
 	}

@@ -33,6 +33,7 @@ func (g *Generator) forwardPrerequisite() (api.Object, fsm.AnyTable) {
 		ranged.FloatingRanges = []string{"192.0.2.10-192.0.2.99", "2001:db8::50"}
 		ranged.ForwardPorts = "20000-29999"
 		ranged.APIAddress = pick(g, "", "192.0.2.9", "192.0.2.51")
+		ranged.DNSNodes = []string{"n1"}
 		return &ranged, fsm.Configs
 	case len(g.natVMs()) > 0:
 	case fsm.Networks.Get(g.view, api.Key(meta.Tenant, meta.Name)) == nil:
