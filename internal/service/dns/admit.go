@@ -7,6 +7,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/dnstext"
 	"github.com/debvisor/debvisor/internal/service"
 )
 
@@ -18,7 +19,57 @@ func admitZone(c service.Caller, view *fsm.View, before, after api.Object) error
 			return err
 		}
 	}
-	return checkPublished(c, view, cmp.Or(was, &api.DNSZone{}), z)
+	was = cmp.Or(was, &api.DNSZone{})
+	for i := range z.Keys {
+		if err := checkUpdateKey(c, view, z, was.Key(z.Keys[i].Name), &z.Keys[i]); err != nil {
+			return err
+		}
+	}
+	return checkPublished(c, view, was, z)
+}
+
+// checkUpdateKey keeps a user from giving a TSIG key more power over records than the user has.
+func checkUpdateKey(c service.Caller, view *fsm.View, z *api.DNSZone, was, key *api.TSIGKey) error {
+	if len(key.Update) == 0 || was != nil && was.Secret == key.Secret && slices.Equal(was.Update, key.Update) {
+		return nil
+	}
+	records := []*api.Meta{{Tenant: z.Tenant}}
+	for record := range fsm.DNSRecordsOf(view, z) {
+		if key.MayUpdate(record.Host) {
+			records = append(records, &record.Meta)
+		}
+	}
+	for _, record := range records {
+		for _, verb := range []authz.Verb{authz.Create, authz.Update, authz.Delete} {
+			if err := service.CheckTargets(c, service.Target{Verb: verb, Kind: api.KindDNSRecord, Object: record}); err != nil {
+				return api.AsError(err).On(api.KindDNSZone, api.Key(z.Tenant, z.Name)).At("keys")
+			}
+		}
+	}
+	return nil
+}
+
+// admitRecord asks for the permission that a declared reference to the zone would need.
+func admitRecord(c service.Caller, view *fsm.View, _, after api.Object) error {
+	record := after.(*api.DNSRecord)
+	need := api.RequiredPermission{Verb: string(authz.Read), Kind: api.KindDNSZone, Tenant: record.Tenant, Name: record.Zone}
+	if err := c.Require(need); err != nil {
+		return err
+	}
+	return checkValues(view, record)
+}
+
+// checkValues refuses a relative target that is too long together with the domain. If the same apply creates the zone, only its
+// plan can check that.
+func checkValues(view *fsm.View, record *api.DNSRecord) error {
+	z := fsm.DNSZones.Get(view, api.Key(record.Tenant, record.Zone))
+	if z == nil {
+		return nil
+	}
+	if _, err := dnstext.Parse(z.Domain, api.DNSSet{Host: api.DNSApex, Type: record.Type, Values: record.Values}); err != nil {
+		return api.Invalid("values", "is not valid in %s: %v", z.Domain, err).On(api.KindDNSRecord, api.Key(record.Tenant, record.Name))
+	}
+	return nil
 }
 
 // checkGrant exempts a caller who could grant the domain. Apply still refuses the domains of other tenants.

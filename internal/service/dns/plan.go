@@ -18,7 +18,14 @@ func planNotes(c service.Caller, plan *service.Plan) error {
 	for i := range plan.Changes {
 		switch change := &plan.Changes[i]; change.Kind {
 		case api.KindDNSRecord:
-			warnings = append(warnings, plannedRecordWarnings(plan.After, change.Key)...)
+			record := fsm.DNSRecords.Get(plan.After, change.Key)
+			if record == nil {
+				continue
+			}
+			if err := checkValues(plan.After, record); err != nil {
+				return err
+			}
+			warnings = append(warnings, plannedRecordWarnings(plan.After, record)...)
 		case api.KindDNSZone:
 			noteZone(c, plan, change.Key)
 		case fsm.DNSStates.Kind():
@@ -33,11 +40,8 @@ func planNotes(c service.Caller, plan *service.Plan) error {
 	return nil
 }
 
-func plannedRecordWarnings(view *fsm.View, key string) (notes []string) {
-	record := fsm.DNSRecords.Get(view, key)
-	if record == nil {
-		return nil
-	}
+func plannedRecordWarnings(view *fsm.View, record *api.DNSRecord) (notes []string) {
+	key := api.Key(record.Tenant, record.Name)
 	for _, warning := range recordWarnings(view, fsm.DNSZones.Get(view, api.Key(record.Tenant, record.Zone)), record) {
 		notes = append(notes, fmt.Sprintf("%sdns_record %s: %s", api.PlanWarning, key, warning))
 	}

@@ -8,7 +8,9 @@ import (
 // Service returns the service's part of the API.
 func Service() service.Service {
 	return service.Service{
-		Admit:     map[string]service.Admit{api.KindDNSZone: admitZone, api.KindTenant: admitGrants, api.KindConfig: admitKeyHolders},
+		Admit: map[string]service.Admit{
+			api.KindDNSZone: admitZone, api.KindDNSRecord: admitRecord, api.KindTenant: admitGrants, api.KindConfig: admitKeyHolders,
+		},
 		PlanNotes: planNotes,
 		Why: map[string]service.Why{
 			api.KindDNSZone:   {Summary: zoneSummary, Change: zoneChange},
