@@ -56,6 +56,7 @@ func restoreNotes(state *fsm.FSM, rehome fsm.ClusterRehome) ([]string, error) {
 	note("BMCs kept for the nodes that join under these names", kept)
 	note("BMCs removed, to be declared again after their nodes join", dropped)
 	note("snapshots that keep their disks but lose their saved memory", memory)
+	notes = append(notes, dnsRestoreNotes(before)...)
 	if before.ClusterVersion() < fsm.VersionReclaim {
 		note("volumes that stay lost until their nodes have joined and you run debvisor upgrade activate", lost)
 	} else {

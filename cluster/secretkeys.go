@@ -234,6 +234,9 @@ func (s *Server) openFor(node string, in *rpc.SecretWanted) (*rpc.SecretOpened, 
 	if in.Plugin != "" {
 		return s.openForPlugin(view, node, in.Plugin, in.Secret)
 	}
+	if in.DNSDomain != "" {
+		return s.openForDNS(view, node, in.DNSDomain, in.Secret)
+	}
 	if in.Firmware {
 		return s.openFirmware(view, node, in.VM, in.Secret)
 	}

@@ -39,6 +39,7 @@ type HostReport struct {
 	Integrations   []telemetry.Integration `json:"integrations,omitzero"`
 
 	Overlay *OverlayReport `json:"overlay,omitzero"` // nil: it has sent no probes
+	DNS     *DNSReport     `json:"dns,omitzero"`     // nil: it has no dns_listen
 }
 
 // OverlayReport is one round of a node's probes through the overlay. Sizes are in bytes, as a guest counts them.

@@ -16,6 +16,7 @@ func Service() service.Service {
 			api.KindDNSZone:   {Summary: zoneSummary, Change: zoneChange},
 			api.KindDNSRecord: {Summary: recordSummary},
 		},
-		Routes: zoneRoutes(),
+		Conditions: map[string]service.Judge{api.KindDNSZone: judgeZones},
+		Routes:     append(zoneRoutes(), statusRoute()),
 	}
 }

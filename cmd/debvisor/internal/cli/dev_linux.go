@@ -43,6 +43,7 @@ type devOptions struct {
 
 	hostCommands bool
 	demoData     bool
+	dns          bool
 }
 
 func devCommand(a *app) *cobra.Command {
@@ -54,7 +55,8 @@ loopback address and its files under DIR. When the cluster is ready, source
 DIR/env to point the other commands at it. Press Ctrl-C to stop the cluster; run
 the command with the same DIR to resume it.
 
-DIR/env          exports DEBVISOR_ADDR, DEBVISOR_CACERT and DEBVISOR_KEY
+DIR/env          exports DEBVISOR_ADDR, DEBVISOR_CACERT and DEBVISOR_KEY;
+                 with --dns also DEBVISOR_DNS, the HOST:PORT of a name server
 DIR/nodeN/pid    process ID of the node; a node that exits or is killed is
                  restarted only with --respawn
 DIR/nodeN/log    log of the node
@@ -99,6 +101,7 @@ hypervisor, their hardware is simulated too.`,
 	f.BoolVar(&o.respawn, "respawn", false, "restart nodes that exit")
 	f.BoolVar(&o.hostCommands, "host-commands", false, "allow jobs and host configurations to run commands on this host")
 	f.BoolVar(&o.demoData, "demo-data", false, "create simulated VMs with synthetic history, backups, jobs, prices and a second region")
+	f.BoolVar(&o.dns, "dns", false, "serve the hosted DNS zones on the loopback address of every node")
 	defaultNetworkFlag(cmd, &o.network, "none")
 	_ = cmd.MarkFlagRequired("dir")
 	_ = cmd.RegisterFlagCompletionFunc("hypervisor", cobra.FixedCompletions(
@@ -349,6 +352,9 @@ func (d *dev) writeEnv() error {
 	}
 	text := fmt.Sprintf("export DEBVISOR_ADDR=%s\nexport DEBVISOR_CACERT=%s\nexport DEBVISOR_KEY=%s\n",
 		strings.Join(d.addresses(), ","), shellQuote(d.caFile()), strings.TrimSpace(string(key)))
+	if d.state.DNSPort != "" {
+		text += "export DEBVISOR_DNS=" + d.dnsAddress(d.present()[0]) + "\n"
+	}
 	return writeSecret(d.file("env"), text)
 }
 

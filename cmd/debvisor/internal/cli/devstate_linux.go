@@ -36,6 +36,7 @@ type devState struct {
 	Hypervisor string   `json:"hypervisor"`
 	Sockets    []string `json:"sockets,omitzero"`
 	Overlays   []string `json:"overlay_addresses,omitzero"`
+	DNSPort    string   `json:"dns_port,omitzero"` // empty: the nodes do not serve DNS
 }
 
 // openDev takes the directory and decides what runs there.
@@ -145,6 +146,9 @@ func (d *dev) loadState() error {
 	if err := d.chooseHypervisor(); err != nil {
 		return err
 	}
+	if err := d.chooseDNSPort(); err != nil {
+		return err
+	}
 	text, err := json.MarshalIndent(d.state, "", "  ")
 	if err != nil {
 		return fmt.Errorf("encode state: %w", err)
@@ -247,6 +251,9 @@ func (d *dev) writeConfig(n *devNode) error {
 	fmt.Fprintf(&b, "plugin_dir = %s\n", hclString(d.file("plugins")))
 	if d.options.hostCommands {
 		fmt.Fprintf(&b, "host_commands = true\nhost_root = %s\n", hclString(filepath.Join(n.dir, "root")))
+	}
+	if d.state.DNSPort != "" {
+		fmt.Fprintf(&b, "dns_listen = %q\ndns_notify_allow = [\"127.0.0.0/8\", \"::1\"]\n", d.dnsAddress(n))
 	}
 	if n.overlay != "" {
 		fmt.Fprintf(&b, "overlay_address = %s\n", hclString(n.overlay))

@@ -26,6 +26,10 @@ const monitoredFile = `
 tenant "shop" {
   quota { vms = 10 }
 }
+dns_zone "shop" {
+  domain = "shop.test"
+  dnssec = true
+}
 backup_policy "all" {
   all_vms = true
   store   = "vault"
@@ -54,7 +58,7 @@ func TestEveryDashboardQueryReturnsDataFromARealPrometheus(t *testing.T) {
 	t.Parallel()
 	promtool(t, "--version")
 	dir := t.TempDir()
-	lines, _ := startDev(t, t.TempDir(), 3, "--host-commands")
+	lines, _ := startDev(t, t.TempDir(), 3, "--host-commands", "--dns")
 	u := &user{t: t, env: map[string]string{"XDG_CONFIG_HOME": dir}}
 	for _, line := range lines {
 		name, value, _ := strings.Cut(line, "=")

@@ -91,6 +91,13 @@ type Config struct {
 	HostCommands bool   `hcl:"host_commands,optional"` // jobs and host configurations may run commands on this host
 	HostRoot     string `hcl:"host_root,optional"`     // for development: host configurations write only below this directory
 
+	// one or more IP addresses on which to serve the hosted DNS zones, each with an optional port (default 53); default: none
+	DNSListen []string `hcl:"dns_listen,optional"`
+	// UDP responses per second to one client network; default 1000, and 0 turns the limit off
+	DNSRateLimit *int `hcl:"dns_rate_limit,optional"`
+	// private networks with secondary name servers that the node may notify, in addition to outbound_allow
+	DNSNotifyAllow []string `hcl:"dns_notify_allow,optional"`
+
 	PluginDir  string `hcl:"plugin_dir,optional"`  // directory with the programs of plugins; default /usr/lib/debvisor/plugins
 	PluginUser string `hcl:"plugin_user,optional"` // unprivileged account that runs plugins; default nobody
 
@@ -152,6 +159,7 @@ func LoadConfig(name string) (Config, error) {
 	}
 	file, diagnostics := spec.ParseSyntax(raw, name)
 	if !diagnostics.HasErrors() {
+		acceptStringAsList(file, "dns_listen")
 		diagnostics = gohcl.DecodeBody(file.Body, nil, &c)
 	}
 	if diagnostics.HasErrors() {
@@ -243,7 +251,7 @@ func (c *Config) Validate() error {
 	if _, err := outbound.ParseAllow(c.OutboundAllow); err != nil {
 		return err
 	}
-	if err := c.checkDownloads(); err != nil {
+	if err := errors.Join(c.checkDownloads(), c.checkDNS()); err != nil {
 		return err
 	}
 	if _, err := c.auditSinks("", hclog.NewNullLogger(), outbound.Config{}); err != nil {

@@ -18,6 +18,7 @@ import (
 	costdaemon "github.com/debvisor/debvisor/internal/service/cost/daemon"
 	"github.com/debvisor/debvisor/internal/service/daemon"
 	devicedaemon "github.com/debvisor/debvisor/internal/service/device/daemon"
+	dnsdaemon "github.com/debvisor/debvisor/internal/service/dns/daemon"
 	forwarddaemon "github.com/debvisor/debvisor/internal/service/forward/daemon"
 	healthdaemon "github.com/debvisor/debvisor/internal/service/health/daemon"
 	historydaemon "github.com/debvisor/debvisor/internal/service/history/daemon"
@@ -51,6 +52,8 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 	forwards := forwarddaemon.New(self, forwarddaemon.Config{Simulated: config.Hypervisor == HypervisorSim,
 		Namespace: sync.OnceValue(func() string { return namespaceOf(cmp.Or(config.LibvirtSocket, libvirt.DefaultSocket)) })})
 	networks := networkdaemon.New(self, config.OverlayAddress)
+	dnsConfig, _ := config.dns() // Validate has checked it
+	dns := dnsdaemon.New(self, dnsConfig)
 	secrets := secretdaemon.New(self, secretdaemon.Config{Credentials: config.Credentials, Vaults: n.vaults, Audit: n.noteSecret})
 	bmcs := bmcdaemon.New(self, bmcdaemon.Config{IsMember: n.isMember})
 	costs := costdaemon.New(self, costdaemon.Config{
@@ -69,6 +72,7 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 		images.Service(),
 		forwards.Service(),
 		networks.Service(),
+		dns.Service(),
 		secrets.Service(),
 		bmcs.Service(),
 		costs.Service(),
@@ -85,7 +89,7 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 		devicedaemon.New(self),
 		healthdaemon.New(self, healthdaemon.Config{Forwarding: forwards.Report,
 			Members: members, Integrations: telemetrydaemon.Integrations(self, telemetry), Simulated: config.Hypervisor == HypervisorSim,
-			Overlay: networks.Report}),
+			Overlay: networks.Report, DNS: dns.Report}),
 		hostconfigdaemon.New(self, n.hostAccess()),
 		hostnetworkdaemon.New(self, n.hostAccess()),
 		importdaemon.New(self),

@@ -58,9 +58,21 @@ func vms() dashboard {
 }
 
 func dns() dashboard {
+	const byZone = "{{tenant}}/{{zone}}"
 	return dashboard{"dns-dhcp", "DNS and DHCP", []panel{
+		{"Hosted zones", count, "", `sum(max by (job) (debvisor_dns_zones{state="served"}))`},
+		{"Failing zones", count, "", `sum(max by (job) (debvisor_dns_zones{state="failing"}))`},
 		{"DHCP leases", count, "", `sum(debvisor_dhcp_leases)`},
 		{"Failing DNS and DHCP servers", count, "", `sum(debvisor_dhcp_servers_failing)`},
+		{"DNS queries by node", perSecond, byTarget, `sum by (instance) (rate(debvisor_dns_queries_total[5m]))`},
+		{"DNS queries by response code", perSecond, "{{rcode}}", `sum by (rcode) (rate(debvisor_dns_queries_total[5m]))`},
+		{"DNS queries by zone, top 20", perSecond, byZone, `topk(20, sum by (tenant, zone) (rate(debvisor_dns_zone_queries_total[5m])))`},
+		{"Failed DNS queries", perSecond, byTarget, `sum by (instance) (rate(debvisor_dns_queries_total{rcode="SERVFAIL"}[5m]))`},
+		{"Dropped DNS queries", perSecond, "{{reason}}", `sum by (reason) (rate(debvisor_dns_dropped_total[5m]))`},
+		{"Name servers listening", count, byTarget, `debvisor_dns_listening`},
+		{"Lagging secondaries", count, byTarget, `debvisor_dns_secondaries_lagging`},
+		{"DNSSEC signatures expire in, first 20", seconds, byZone,
+			`bottomk(20, min by (tenant, zone) (debvisor_dns_signatures_end_timestamp_seconds) - time())`},
 		{"DHCP leases by node", count, byNode, `debvisor_dhcp_leases`},
 		{"IPv4 addresses assigned", ratio, byNetwork, `cluster:debvisor_network_ipv4_assigned / cluster:debvisor_network_ipv4_addresses`},
 		{"DNS names", count, byNetwork, `cluster:debvisor_network_dns_names`},

@@ -21,6 +21,9 @@ func (d *reporter) serveHost(context.Context, nodecall.Caller, nodecall.None) (s
 	if d.config.Forwarding != nil {
 		d.config.Forwarding(&report)
 	}
+	if d.config.DNS != nil {
+		report.DNS = d.config.DNS()
+	}
 	root := "/"
 	if d.config.Simulated {
 		root = d.node.DataDir
