@@ -68,6 +68,18 @@ func Value(rr dns.RR) string {
 	return text
 }
 
+// ReceivedValue is Value for a record from a message. The library unpacks two fields without the escapes that it otherwise expects.
+func ReceivedValue(rr dns.RR) string {
+	rr = dns.Copy(rr)
+	switch rr := rr.(type) {
+	case *dns.CAA:
+		rr.Value = strings.ReplaceAll(rr.Value, `\`, `\\`)
+	case *dns.URI:
+		rr.Target = strings.ReplaceAll(rr.Target, `\`, `\\`)
+	}
+	return Value(rr)
+}
+
 func parseValue(origin string, code uint16, value string) (dns.RR, error) {
 	if (code == dns.TypeA || code == dns.TypeAAAA) && !strings.HasPrefix(value, genericMark) {
 		return parseAddress(code, strings.Trim(value, " \t"))

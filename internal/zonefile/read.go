@@ -253,7 +253,7 @@ func (r *reader) review(e entry, recordType string, data []string) {
 		r.warn(e.line, "the TXT value has no quotes, so it is split at spaces and ends at a semicolon; put it in double quotes")
 	}
 	for _, name := range dnstext.Unqualified(recordType, strings.Join(data, " ")) {
-		if strings.Contains(name, ".") && r.origin != "" {
+		if strings.Contains(dnstext.Name(name), ".") && r.origin != "" {
 			r.targets = append(r.targets, relativeTarget{name, dnstext.Absolute(name, r.origin), e.line})
 		}
 	}

@@ -104,7 +104,7 @@ func (b *builder) transfer(ctx context.Context, key *Key) error {
 func (b *builder) addTransferred(records []dns.RR) {
 	for _, rr := range records {
 		h := rr.Header()
-		b.report(0, b.add(record{owner: dnstext.Name(h.Name), code: h.Rrtype, ttl: h.Ttl, value: dnstext.Value(rr)}))
+		b.report(0, b.add(record{owner: dnstext.Name(h.Name), code: h.Rrtype, ttl: h.Ttl, value: dnstext.ReceivedValue(rr)}))
 	}
 }
 
