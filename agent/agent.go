@@ -90,6 +90,8 @@ type Config struct {
 	Network    plugins.Network
 	// OverlayAddress returns this node's end of the tunnels between nodes; nil: it has none.
 	OverlayAddress func(context.Context) (netip.Addr, error)
+	// GuestDNS starts to answer a network's guests for their hosted zones, and returns where; nil: no zone is forwarded.
+	GuestDNS func(*fsm.View, *api.Network) plugins.DNSForwarding
 
 	Foreign    plugins.Foreign           // nil: guests of others are not listed
 	Adopter    plugins.Adopter           // nil: guests of others are not adopted

@@ -106,6 +106,8 @@ func (a *Agent) addChanges(changes []api.Change) {
 			a.addArriving(a.view())
 		case api.KindNetwork, api.KindFirewall, api.KindConfig: // which says what guests reach through their node
 			a.queue.add(keyNetworks)
+		case api.KindDNSZone:
+			a.queue.add(keyNetworks)
 		case api.KindPool:
 			a.stored.dropPool(c.Key) // it may lie elsewhere now
 			a.queue.add(keyPools)

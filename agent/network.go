@@ -43,13 +43,22 @@ func (a *Agent) ensureNetwork(ctx context.Context, view *fsm.View, key string) (
 	if network == nil {
 		return nil, &waitingError{fmt.Sprintf("network %s does not exist", key)}
 	}
-	if err := a.ensure(ctx, key, networkSpec(view, network)); err != nil {
+	if err := a.ensure(ctx, key, a.servedSpec(view, network)); err != nil {
 		if waiting, ok := errors.AsType[*waitingError](err); ok {
 			return nil, waiting
 		}
 		return nil, fmt.Errorf("network %s: %w", key, err)
 	}
 	return network, nil
+}
+
+// servedSpec is networkSpec with the hosted zones that the guests can resolve.
+func (a *Agent) servedSpec(view *fsm.View, n *api.Network) plugins.NetworkSpec {
+	spec := networkSpec(view, n)
+	if a.config.GuestDNS != nil {
+		spec.DNS = a.config.GuestDNS(view, n)
+	}
+	return spec
 }
 
 // networkSpec resolves a network for this machine.
@@ -391,7 +400,7 @@ func (a *Agent) protection(ctx context.Context, view *fsm.View) (plugins.Protect
 	for _, bridge := range owned {
 		for n := range fsm.Networks.By(view, "device", bridge) {
 			if n.Local() {
-				spec := networkSpec(view, n)
+				spec := a.servedSpec(view, n) // after a restart, this also resumes the answers to a running dnsmasq
 				spec.Hosts, spec.Revision = nil, 0
 				p.Networks = append(p.Networks, spec)
 			}
@@ -502,7 +511,7 @@ func (a *Agent) reconcileNetworks(ctx context.Context) error {
 // network is gone.
 func (a *Agent) ensureBridge(ctx context.Context, view *fsm.View, bridge string) error {
 	for n := range fsm.Networks.By(view, "device", bridge) {
-		return a.ensure(ctx, api.Key(n.Tenant, n.Name), networkSpec(view, n))
+		return a.ensure(ctx, api.Key(n.Tenant, n.Name), a.servedSpec(view, n))
 	}
 	return a.ensure(ctx, "", plugins.NetworkSpec{Bridge: bridge})
 }

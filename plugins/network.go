@@ -87,6 +87,14 @@ type NetworkSpec struct {
 
 	MAC        string `json:",omitzero"` // of a private bridge; empty: the kernel's
 	OverlayMTU int    `json:",omitzero"` // advertised to the guests of a network that spans the cluster; 0: it does not
+
+	DNS DNSForwarding `json:",omitzero"` // only on a private bridge with gateways
+}
+
+// DNSForwarding sends the guests' queries for some domains to a name server on this machine.
+type DNSForwarding struct {
+	Server  netip.AddrPort
+	Domains []string // of lower-case letters, digits, hyphens, underscores and dots; none: nothing is sent to Server
 }
 
 // Host is an interface that is given its addresses.

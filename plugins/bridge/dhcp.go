@@ -23,7 +23,7 @@ const (
 
 // serverConfig writes what dnsmasq(8) is told: to give each host its address
 // and nobody else any, and to answer questions about names where the network
-// reaches out or spans the cluster.
+// reaches out, spans the cluster or has hosted zones.
 func serverConfig(spec plugins.NetworkSpec, dir string) string {
 	var b strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
@@ -35,6 +35,9 @@ func serverConfig(spec plugins.NetworkSpec, dir string) string {
 		line("port=0")
 	} else if !spec.NAT {
 		line("no-resolv") // forwarded queries would be a way out of an isolated network
+	}
+	for _, domain := range spec.DNS.Domains {
+		line("server=/%s/%s#%d", domain, spec.DNS.Server.Addr(), spec.DNS.Server.Port())
 	}
 	routerMTU := ""
 	if spec.OverlayMTU != 0 {
@@ -69,7 +72,19 @@ func serverConfig(spec plugins.NetworkSpec, dir string) string {
 	return b.String()
 }
 
-func servesDNS(spec plugins.NetworkSpec) bool { return spec.NAT || spec.OverlayMTU != 0 }
+func servesDNS(spec plugins.NetworkSpec) bool {
+	return spec.NAT || spec.OverlayMTU != 0 || len(spec.DNS.Domains) > 0
+}
+
+// checkDomains keeps text that has a meaning to dnsmasq out of its configuration.
+func checkDomains(domains []string) error {
+	for _, domain := range domains {
+		if domain == "" || strings.Trim(domain, "abcdefghijklmnopqrstuvwxyz0123456789-_.") != "" {
+			return api.Invalid("domains", "%.80q cannot be forwarded", domain).Allow("lower-case letters, digits, hyphens, underscores and dots")
+		}
+	}
+	return nil
+}
 
 // writeHosts writes the files that dnsmasq reads again at a reload. It knows a DHCP host's name only while that host has a
 // lease on this node, so all names are also listed as in hosts(5).
@@ -132,6 +147,9 @@ func (n *Network) serve(spec plugins.NetworkSpec) error {
 		return n.stopServer(spec.Bridge)
 	}
 	if err := checkHosts(spec); err != nil {
+		return err
+	}
+	if err := checkDomains(spec.DNS.Domains); err != nil {
 		return err
 	}
 	config, hosts := serverConfig(spec, n.root.Name()), hostsFile(spec.Hosts)

@@ -114,6 +114,7 @@ func digestOf(spec plugins.NetworkSpec) string {
 	spec.Hosts, spec.Revision, spec.MTU = nil, 0, 0
 	spec.MAC = ""
 	spec.OverlayMTU = 0
+	spec.DNS = plugins.DNSForwarding{}
 	raw, err := json.Marshal(spec)
 	if err != nil {
 		panic(err) // a struct of texts and numbers

@@ -49,8 +49,8 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 	// Other services use these.
 	regions := region.New(region.Config{Cluster: n.server, Tunnels: n.tunnels, Logger: n.logger.Named("region")})
 	images := imagedaemon.New(self)
-	forwards := forwarddaemon.New(self, forwarddaemon.Config{Simulated: config.Hypervisor == HypervisorSim,
-		Namespace: sync.OnceValue(func() string { return namespaceOf(cmp.Or(config.LibvirtSocket, libvirt.DefaultSocket)) })})
+	namespace := sync.OnceValue(func() string { return namespaceOf(cmp.Or(config.LibvirtSocket, libvirt.DefaultSocket)) })
+	forwards := forwarddaemon.New(self, forwarddaemon.Config{Simulated: config.Hypervisor == HypervisorSim, Namespace: namespace})
 	networks := networkdaemon.New(self, config.OverlayAddress)
 	dnsConfig, _ := config.dns() // Validate has checked it
 	dns := dnsdaemon.New(self, dnsConfig)
@@ -73,6 +73,7 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 		forwards.Service(),
 		networks.Service(),
 		dns.Service(),
+		dnsdaemon.ForGuests(self, dnsdaemon.GuestConfig{Simulated: config.Hypervisor == HypervisorSim, Namespace: namespace}),
 		secrets.Service(),
 		bmcs.Service(),
 		costs.Service(),
