@@ -83,6 +83,8 @@ func (im *dnsImport) run(ctx context.Context, a *app, c *client.Client, name str
 	p := &dnsPlan{after: changes.Zone, records: changes.Changes, source: spec.Position{File: source.Source}}
 	if apex := cmp.Or(source.SOA, source.NS); apex != nil {
 		p.source.Line = apex.Line
+	} else {
+		p.source.Line = source.Sets[0].Line
 	}
 	if target.Content != nil {
 		p.before = &target.Zone
@@ -93,11 +95,7 @@ func (im *dnsImport) run(ctx context.Context, a *app, c *client.Client, name str
 	if changes.Kept > 0 {
 		a.notef("record sets that are not in the import: %d; they stay unless you add --prune", changes.Kept)
 	}
-	applied, err := p.run(ctx, a, c, &im.dnsPlanFlags, "apply these changes?")
-	if err != nil || !applied || len(p.Differences) == 0 && !a.structured() {
-		return err
-	}
-	return a.result(outcome{Changed: len(p.Differences), Warnings: p.Warnings}, "done: %d changed", len(p.Differences))
+	return p.runAndReport(ctx, a, c, &im.dnsPlanFlags)
 }
 
 func (im *dnsImport) readTarget(ctx context.Context, a *app, c *client.Client, name string) (*zonefile.Target, error) {

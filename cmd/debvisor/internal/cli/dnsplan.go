@@ -43,6 +43,7 @@ type dnsPlan struct {
 	source        spec.Position // of the zone in its file
 
 	batches [][]api.Operation
+	undoTo  uint64 // the index before the first applied batch; 0: none was applied
 }
 
 // run plans, shows, asks and applies. applied is false after a dry run, and if the user declines.
@@ -69,7 +70,19 @@ func (p *dnsPlan) run(ctx context.Context, a *app, c *client.Client, f *dnsPlanF
 			return false, err
 		}
 	}
-	return true, p.send(ctx, a, c, f.requestID)
+	err := p.send(ctx, a, c, f.requestID)
+	if p.undoTo != 0 && p.before != nil && !a.structured() {
+		a.noteDNSUndo(p.before, p.undoTo)
+	}
+	return true, err
+}
+
+func (p *dnsPlan) runAndReport(ctx context.Context, a *app, c *client.Client, f *dnsPlanFlags) error {
+	applied, err := p.run(ctx, a, c, f, "apply these changes?")
+	if err != nil || !applied || len(p.Differences) == 0 && !a.structured() {
+		return err
+	}
+	return a.result(outcome{Changed: len(p.Differences), Warnings: p.Warnings}, "done: %d changed", len(p.Differences))
 }
 
 // compare lists the differences. A zone is saved before its records, and deleted after them.
@@ -163,7 +176,7 @@ func (p *dnsPlan) check(ctx context.Context, a *app, c *client.Client) error {
 		if i > 0 && i == len(parts)-1 && p.after == nil { // the zone still has the records of the other parts
 			operations = operations[:len(operations)-1]
 		}
-		if err := p.checkPart(ctx, c, operations); err != nil {
+		if err := p.checkPart(ctx, c, operations, i > 0 && p.before == nil); err != nil {
 			return err
 		}
 	}
@@ -173,7 +186,7 @@ func (p *dnsPlan) check(ctx context.Context, a *app, c *client.Client) error {
 	return nil
 }
 
-func (p *dnsPlan) checkPart(ctx context.Context, c *client.Client, operations []api.Operation) error {
+func (p *dnsPlan) checkPart(ctx context.Context, c *client.Client, operations []api.Operation, zoneRepeated bool) error {
 	if len(operations) == 0 {
 		return nil
 	}
@@ -181,7 +194,12 @@ func (p *dnsPlan) checkPart(ctx context.Context, c *client.Client, operations []
 	if _, err := c.Apply(ctx, &api.Apply{Operations: operations}, client.AsPlan(&plan)); err != nil {
 		return p.locate(err, operations)
 	}
-	for _, note := range plan.Notes {
+	// A warning about a new zone counts only if every part gets it: another part may have the address of its name server.
+	repeated := func(note string) bool {
+		return zoneRepeated && strings.HasPrefix(note, api.PlanWarning+api.KindDNSZone+" ")
+	}
+	p.Warnings = slices.DeleteFunc(p.Warnings, func(note string) bool { return repeated(note) && !slices.Contains(plan.Notes, note) })
+	for _, note := range slices.DeleteFunc(plan.Notes, repeated) {
 		if len(p.Warnings) < dnsWarningsMax && !slices.Contains(p.Warnings, note) {
 			p.Warnings = append(p.Warnings, note)
 		}
@@ -217,7 +235,7 @@ func (p *dnsPlan) checkQuota(ctx context.Context, c *client.Client) error {
 			available = min(available, *used.Quota.DNSRecords-used.Total.DNSRecords)
 		}
 		if peak > available {
-			return api.Errorf(api.CodeLimit, "the import adds %d records, but tenant %s has room for %d", peak, name, max(available, 0)).
+			return api.Errorf(api.CodeLimit, "the change adds %d records, but tenant %s has room for %d", peak, name, max(available, 0)).
 				Do("delete records, or raise the dns_records quota; a tenant can have at most %d", api.DNSRecordsTenantMax)
 		}
 		name = tenant.Parent
@@ -255,6 +273,7 @@ func (p *dnsPlan) send(ctx context.Context, a *app, c *client.Client, requestID 
 			return p.locate(err, batch)
 		}
 		done += len(batch)
+		p.undoTo = cmp.Or(p.undoTo, applied.Index-1)
 	}
 	return nil
 }

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
@@ -107,12 +106,6 @@ func saveDNSRecordCommand(a *app, cmd *cobra.Command) *cobra.Command {
 	f.StringSliceVarP(&e.labels, "label", "l", nil, "set a label, as key=value, or remove it, as key=; may be repeated")
 	f.StringVar(&e.ttl, "ttl", "", "TTL in seconds, or e.g. 5m; an empty value restores the zone's TTL")
 	f.StringArrayVar(&e.values, "values", nil, "data of one record, e.g. 192.0.2.10; may be repeated")
-	f.SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
-		if name == "value" {
-			return "values"
-		}
-		return pflag.NormalizedName(name)
-	})
 	cmd.RunE = a.with(func(ctx context.Context, c *client.Client, args []string) error {
 		find := e.byAddress
 		if len(args) == 1 {
@@ -240,6 +233,9 @@ func (e *dnsRecordEdit) applyFlags(r *api.DNSRecord) error {
 		r.Values = dnsValues(r.Type, e.values)
 	} else if !slices.ContainsFunc(append([]string{"description", "label", "ttl"}, dnsAddressFlags...), e.cmd.Flags().Changed) {
 		return usage(e.cmd, "no value or setting was given")
+	}
+	if r.Type == "TXT" && len(e.values) > 1 && !e.cmd.Flags().Changed("values") && !strings.ContainsAny(strings.Join(e.values, ""), ` "`) {
+		e.a.notef("%seach argument is a separate TXT record; quote a text with spaces", api.PlanWarning)
 	}
 	if e.cmd.Flags().Changed("description") {
 		r.Description = e.description

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
@@ -27,7 +28,7 @@ dnssec sign the zone; "debvisor dns zone ds" shows the next step
 notify secondaries to notify and monitor, as ADDRESS or ADDRESS:PORT
 allow_transfer client networks that may transfer the zone without a key
 allow_query client networks that get answers (default: all)
-key a TSIG key and the name of its secret, e.g. 'name=ns2 secret=dns/ns2 transfer=true', or with update=HOST; may be repeated
+key:tsig-key a TSIG key with a secret's name, e.g. 'name=ns2 secret=dns/ns2 transfer=true', or with update=HOST; may be repeated
 soa.primary primary name server (default: the first name server)
 soa.contact email address of the administrator (default: hostmaster at the domain)
 soa.min_serial raise the serial to this value
@@ -47,10 +48,19 @@ tenant with "debvisor tenant set NAME --dns-domains DOMAIN".`,
 			"  debvisor dns status",
 	}
 	zone := dnsZones().command(a, deleteDNSZoneCommand(a), importDNSZoneCommand(a), exportDNSZoneCommand(a), dsCommand(a),
-		rotateDNSKeyCommand(a))
+		rotateDNSKeyCommand(a), revertDNSZoneCommand(a))
 	zone.Use = "zone"
 	cmd.AddCommand(zone, dnsRecordCommand(a), dnsStatusCommand(a))
+	cmd.SetGlobalNormalizationFunc(dnsFlagName)
 	return cmd
+}
+
+// dnsFlagName accepts the singular of the flags that people repeat.
+func dnsFlagName(_ *pflag.FlagSet, name string) pflag.NormalizedName {
+	if slices.Contains([]string{"guest-cidr", "nameserver", "network", "value"}, name) {
+		name += "s"
+	}
+	return pflag.NormalizedName(name)
 }
 
 func dnsZones() *noun[api.DNSZone] {
@@ -100,7 +110,10 @@ func dnsZoneDetails(ctx context.Context, a *app, c *client.Client, z *api.DNSZon
 		text = "\n" + a.dnssecAdvice(status) + "\n"
 	}
 	conditions, _ := tenantConditions(ctx, c, api.KindDNSZone, z.Tenant, z.Name, o)
-	return text + problemLines(conditions[api.Key(z.Tenant, z.Name)])
+	for line := range strings.Lines(problemLines(conditions[api.Key(z.Tenant, z.Name)])) {
+		text += wrap(strings.TrimSuffix(line, "\n"), a.limit(), 2, 0) + "\n"
+	}
+	return text
 }
 
 // getDNSZone finds a zone by its name or its domain. Names have no dots, so the two cannot be confused.
@@ -163,7 +176,7 @@ func deleteDNSZoneCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "delete NAME...", Aliases: []string{"rm"}, Short: "Delete DNS zones and their records",
 		Long: `Deletes DNS zones and their records. It shows the plan and, on a terminal, asks
-for confirmation. To keep a copy, run "debvisor dns zone export" first.`,
+for confirmation. "debvisor dns zone revert" restores a recently deleted zone.`,
 		Example: "  debvisor dns zone delete shop --plan\n  debvisor dns zone delete shop",
 		Args:    atLeastOne("NAME"), ValidArgsFunction: a.completeArgs(dnsZones()),
 	}
