@@ -12,7 +12,7 @@ import (
 )
 
 // limitNames are the JSON fields of api.Quota.
-var limitNames = []string{"vms", "cpus", "memory_bytes", "disk_bytes", "volumes", "snapshots", "keys", "addresses"}
+var limitNames = []string{"vms", "cpus", "memory_bytes", "disk_bytes", "volumes", "snapshots", "keys", "addresses", "dns_records"}
 
 // CheckLicense refuses a license with a restriction that api.ParseLicense ignores, so that it would grant more than its issuer
 // meant. Other unknown claims are accepted, as RFC 7519 requires. It does not check the signature.
