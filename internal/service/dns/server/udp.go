@@ -9,12 +9,12 @@ import (
 
 	"golang.org/x/net/ipv4"
 	"golang.org/x/net/ipv6"
-
-	"github.com/debvisor/debvisor/internal/service/dns/wire"
 )
 
 const (
 	receiveBufferBytes = 1 << 20 // the kernel drops queries beyond this, or beyond net.core.rmem_max
+	requestBytesMax    = 4096    // a longer datagram is cut off, and gets FORMERR
+	batchMax           = 32
 	controlBytesMax    = 128
 	yieldEvery         = 256 // requests, after which a busy worker lets other goroutines run
 )
@@ -43,42 +43,67 @@ func listenUDP(network string, address netip.AddrPort) (*udpSocket, error) {
 	return &udpSocket{conn: conn, address: address}, nil
 }
 
-func (s *Server) serveUDP(socket *udpSocket) {
-	message := make([]byte, wire.MessageBytesMax)
-	for s.ctx.Err() == nil {
-		s.receive(socket, message)
-	}
+// udpWorker receives and sends datagrams in batches, because system calls cost far more than answers.
+type udpWorker struct {
+	handler
+	socket              *udpSocket
+	batches             *ipv4.PacketConn // its batch calls also work on an IPv6 socket
+	sources             sourceCache
+	requests, responses [batchMax]ipv4.Message
 }
 
-// receive answers datagrams until the server closes. After a panic it returns, and its handler is discarded.
-func (s *Server) receive(socket *udpSocket, message []byte) {
-	defer s.recoverPanic()
-	h := &handler{server: s}
-	sources := sourceCache{is4: socket.address.Addr().Is4()}
-	control := make([]byte, controlBytesMax)
-	for count := 1; ; count++ {
-		n, controlBytes, _, client, err := socket.conn.ReadMsgUDPAddrPort(message, control)
+func (s *Server) serveUDP(socket *udpSocket) {
+	w := &udpWorker{handler: handler{server: s}, socket: socket, batches: ipv4.NewPacketConn(socket.conn),
+		sources: sourceCache{is4: socket.address.Addr().Is4()}}
+	for i := range batchMax {
+		w.requests[i] = ipv4.Message{Buffers: [][]byte{make([]byte, requestBytesMax)}, OOB: make([]byte, controlBytesMax)}
+		w.responses[i].Buffers = make([][]byte, 1)
+	}
+	for handled := 0; ; {
+		n, err := w.batches.ReadBatch(w.requests[:], 0)
 		if err != nil {
 			if !s.pause() {
 				return
 			}
 			continue
 		}
-		source := sources.replyControl(control[:controlBytes])
-		result := h.handle(message[:n], client)
-		if p := result.pending; p != nil {
-			s.running.Go(func() { socket.send(s.complete(p), source, client) })
-		} else if result.response != nil {
-			socket.send(result.response, source, client)
-		}
-		if count%yieldEvery == 0 {
+		w.serveBatch(w.requests[:n])
+		handled += n
+		if handled >= yieldEvery {
+			handled = 0
 			runtime.Gosched()
 		}
 	}
 }
 
-func (u *udpSocket) send(response, control []byte, client netip.AddrPort) {
-	_, _, _ = u.conn.WriteMsgUDPAddrPort(response, control, client) // the client retries, as after any lost datagram
+func (w *udpWorker) serveBatch(requests []ipv4.Message) {
+	ready := 0
+	for i := range requests {
+		if w.serveDatagram(&requests[i], &w.responses[ready]) {
+			ready++
+		}
+	}
+	for unsent := w.responses[:ready]; len(unsent) > 0; {
+		sent, _ := w.batches.WriteBatch(unsent, 0)
+		unsent = unsent[max(sent, 1):] // a response that cannot be sent is skipped, and its client retries
+	}
+}
+
+// serveDatagram reports whether it has filled in the response.
+func (w *udpWorker) serveDatagram(request, response *ipv4.Message) bool {
+	s := w.server
+	defer s.recoverPanic()
+	client, _ := request.Addr.(*net.UDPAddr)
+	source := w.sources.replyControl(request.OOB[:request.NN])
+	result := w.handle(request.Buffers[0][:request.N], client.AddrPort())
+	if p := result.pending; p != nil {
+		to := client.AddrPort()
+		s.running.Go(func() { _, _, _ = w.socket.conn.WriteMsgUDPAddrPort(s.complete(p), source, to) })
+	}
+	response.Buffers[0] = append(response.Buffers[0][:0], result.response...)
+	response.OOB = source
+	response.Addr = client
+	return result.response != nil
 }
 
 // sourceCache lets a wildcard socket respond from the address that was queried, because clients ignore any other source.

@@ -44,6 +44,7 @@ type match struct {
 // Answer adds the records and flags for a query to a started response, and returns the response code. The name must be within
 // the zone. No other zone is consulted, because it might belong to another tenant.
 func (r *Responder) Answer(t *Table, request *wire.Request, out *wire.Writer) (rcode int) {
+	defer r.release()
 	r.table = t
 	r.out = out
 	r.dnssec = request.DNSSEC && len(t.signers) > 0
@@ -57,7 +58,6 @@ func (r *Responder) Answer(t *Table, request *wire.Request, out *wire.Writer) (r
 	if out.Full() {
 		out.Truncate()
 	}
-	r.release()
 	return rcode
 }
 
