@@ -28,6 +28,7 @@ type dev struct {
 	dir       string
 	addresses []string
 	ca, key   string
+	dns       string // with --dns
 	client    *client.Client
 	started   time.Time
 }
@@ -88,6 +89,8 @@ func (d *dev) readEnv() error {
 			d.addresses = strings.Split(value, ",")
 		case "DEBVISOR_CACERT":
 			d.ca = value
+		case "DEBVISOR_DNS":
+			d.dns = value
 		case "DEBVISOR_KEY":
 			d.key = value
 		}

@@ -69,6 +69,8 @@ func sections() []section {
 		{"compliance", "writes with 100 enforcing rules next to none, and a report on 10,000 VMs", complianceCosts},
 		{"cost", "Apply with metering next to Apply without, and a month of 10,000 VMs", costs},
 		{"anomaly", "the Numenta Anomaly Benchmark through anomaly replay", anomalies},
+		{"dns", "CPU for a DNS query next to PowerDNS and Knot, and the delay of a change", dnsServing},
+		{"dnsmemory", "memory for 100,000 DNS records", dnsMemory},
 		{"large", "restart of a node that holds 100,000 VMs", large},
 	}
 }
