@@ -76,7 +76,7 @@ func (j *job) run(ctx context.Context) {
 	signed := len(j.spec.State.Keys) > 0
 	if !j.spec.HoldsKeys {
 		if signed || j.transfersWithKey() {
-			j.fail(errors.New("the node may not hold the zone's keys, because it is not a voter; add it with: debvisor cluster set --dns-nodes"))
+			j.fail(errors.New("this non-voter may not hold the zone's keys; allow it with: debvisor cluster set --dns-nodes NODE,..."))
 		}
 		if !signed {
 			j.compile(ctx, nil)

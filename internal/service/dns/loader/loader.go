@@ -146,6 +146,9 @@ func (l *Loader) dispatch(ctx context.Context, view *fsm.View) {
 		}
 		e := l.zones[z.Domain]
 		if wanted := specOf(view, z, l.config.Node); !wanted.equal(&e.spec) {
+			if e.table != nil && e.spec.Zone.Modified != z.Modified {
+				l.markUnsaved(z.Domain) // new access rules must survive a restart, however long the worker takes
+			}
 			e.spec = wanted
 			e.view = view
 			l.publish(e)

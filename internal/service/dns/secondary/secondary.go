@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	workersMax      = 32 // in each of two queues
+	workersMax      = 32 // in each of three queues
 	roundPause      = 100 * time.Millisecond
 	checkEvery      = 30 * time.Second
 	checksPerSecond = 50 // of secondaries that are current; with more of them, checkEvery grows
@@ -47,8 +47,8 @@ type Monitor struct {
 	mu      sync.Mutex
 	zones   map[string][]*target
 	targets int
-	// Secondaries that have failed have their own queue, so that their timeouts do not delay the others.
-	healthy, failing queue
+	// New secondaries and those that have failed have their own queues, so that their timeouts do not delay the others.
+	healthy, unchecked, failing queue
 }
 
 type queue struct {
@@ -150,7 +150,9 @@ func (m *Monitor) enqueue(t *target) {
 	}
 	t.busy = true
 	q := &m.healthy
-	if t.report.Problem != "" || t.report.Notify != "" {
+	if t.report.CheckedAt.IsZero() {
+		q = &m.unchecked
+	} else if t.report.Problem != "" || t.report.Notify != "" {
 		q = &m.failing
 	}
 	q.waiting = append(q.waiting, t)
