@@ -81,6 +81,7 @@ hypervisor, their hardware is simulated too.`,
 			if err := api.CheckName("--region", o.region); err != nil {
 				return err
 			}
+			o.dns = o.dns || o.demoData
 			d, err := openDev(a, o)
 			if err != nil {
 				return err
@@ -101,7 +102,7 @@ hypervisor, their hardware is simulated too.`,
 	f.BoolVar(&o.respawn, "respawn", false, "restart nodes that exit")
 	f.BoolVar(&o.hostCommands, "host-commands", false, "allow jobs and host configurations to run commands on this host")
 	f.BoolVar(&o.demoData, "demo-data", false, "create simulated VMs with synthetic history, backups, jobs, prices and a second region")
-	f.BoolVar(&o.dns, "dns", false, "serve the hosted DNS zones on the loopback address of every node")
+	f.BoolVar(&o.dns, "dns", false, "serve the hosted DNS zones on the loopback address of every node; implied by --demo-data")
 	defaultNetworkFlag(cmd, &o.network, "none")
 	_ = cmd.MarkFlagRequired("dir")
 	_ = cmd.RegisterFlagCompletionFunc("hypervisor", cobra.FixedCompletions(
@@ -193,6 +194,9 @@ func (d *dev) start(ctx context.Context) error {
 	}
 	if err := d.waitVoters(ctx, c); err != nil {
 		return err
+	}
+	if err := d.shareDNSKeys(ctx, c); err != nil {
+		return fmt.Errorf("set dns_nodes: %w", err)
 	}
 	if err := d.provideDemoData(ctx, c); err != nil {
 		return err

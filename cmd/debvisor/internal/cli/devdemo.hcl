@@ -109,6 +109,27 @@ vm "demo-shop" {
   }
 }
 
+dns_zone "demo" {
+  domain      = "example.test"
+  nameservers = ["ns1.example.net", "ns2.example.net"]
+  networks    = ["demo-nat"]
+  dnssec      = true
+}
+
+dns_record "demo-www" {
+  zone   = "demo"
+  host   = "www"
+  type   = "CNAME"
+  values = ["demo-shop.example.test."]
+}
+
+dns_record "demo-mail" {
+  zone   = "demo"
+  host   = "@"
+  type   = "MX"
+  values = ["10 mail.example.net."]
+}
+
 forward "demo-shop" {
   vm      = "demo-shop"
   address = "192.0.2.50"
