@@ -17,6 +17,7 @@ var withoutConditions = map[string]string{
 		"backup_store_state certificate_state config_version host_rollout host_state job_state job_run plugin_state replication " +
 		"failover device_inventory alert",
 	"a VM that cannot get one does not start, which vm_down reports":             "image firewall device_pool",
+	"it is served as part of its zone, which has the conditions":                 "dns_record",
 	"a rule that cannot be evaluated fires an alert itself":                      "alert_rule",
 	"they describe other objects, and promise nothing":                           "baseline compliance_rule compliance_report",
 	"it is kept only while there is space, and an early purge is a notification": "trash",

@@ -40,6 +40,7 @@ func promises() []promise {
 		networkPromises(),
 		jobPromises(),
 		forwardPromises(),
+		dnsPromises(),
 		recoveryPromises(), hostConfigPromises(),
 		backupPromises(),
 		importPromises(),

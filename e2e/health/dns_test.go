@@ -1,0 +1,109 @@
+package health_test
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"math"
+	"net/http"
+	"testing"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/httpd"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
+	"github.com/debvisor/debvisor/internal/service/dns"
+)
+
+const (
+	shopDomain    = "shop.test"
+	shopSecondary = "127.0.0.1:5301"
+)
+
+func (w *world) addDNSZone() {
+	w.must(fsm.DNSZones.Put(&api.DNSZone{Meta: owned("shop"), Domain: shopDomain, DNSSEC: true, Notify: []string{shopSecondary}}))
+	w.do(fsm.AddDNSKey.Entry(fsm.DNSKeyAddition{Domain: shopDomain, PublicKey: bytes.Repeat([]byte{1}, api.DNSSigningKeyBytes),
+		PrivateKey: fsm.Sealed{Ciphertext: []byte("c"), DataKey: []byte("d"), KeyID: "k"}}))
+	w.repairDNS()
+}
+
+func (w *world) repairDNS() {
+	w.hosts["node2"].DNS = &service.DNSReport{Index: math.MaxUint64, Zones: map[string]service.DNSZoneReport{}}
+}
+
+func (w *world) reportZone(z service.DNSZoneReport) { w.hosts["node2"].DNS.Zones[shopDomain] = z }
+
+func secondaryAt(offset int32, problem string) func(*world) {
+	return func(w *world) {
+		serial := fsm.DNSStates.Get(w.view(), shopDomain).Serial + uint32(offset)
+		w.reportZone(service.DNSZoneReport{Served: true, Secondaries: []service.DNSSecondaryReport{
+			{Address: shopSecondary, CheckedAt: w.now, Serial: &serial, Problem: problem, Overdue: true}}})
+	}
+}
+
+func signedAt(offset time.Duration) func(*world) {
+	return func(w *world) {
+		w.do(fsm.MaintainDNS.Entry(fsm.DNSMaintenance{Domain: shopDomain, Step: fsm.DNSStepResign, Now: w.now.Add(offset)}))
+	}
+}
+
+func dnsPromises() []promise {
+	repair := (*world).repairDNS
+	of := func(code string, faults []fault) promise {
+		return promise{kind: api.KindDNSZone, name: "shop", code: code, setUp: (*world).addDNSZone, faults: faults}
+	}
+	return []promise{
+		of(api.EventDNSNotServed, []fault{
+			{"no server", func(w *world) { w.hosts["node2"].DNS = nil }, repair},
+			{"port in use", func(w *world) { w.hosts["node2"].DNS.Problem = "address already in use" }, repair},
+			{"no key", func(w *world) { w.reportZone(service.DNSZoneReport{Problem: "cannot read signing key"}) }, repair},
+			{"old replica", func(w *world) { w.hosts["node2"].DNS.Index = 1 }, repair},
+		}),
+		of(api.EventDNSSecondaryLag, []fault{
+			{"behind", secondaryAt(-1, ""), repair},
+			{"ahead", secondaryAt(1000, ""), repair},
+			{"down", secondaryAt(0, "no response"), repair},
+		}),
+		of(api.EventDNSSECExpiring, []fault{
+			{"not renewed", signedAt(-15 * 24 * time.Hour), signedAt(0)},
+			{"from the future", signedAt(24 * time.Hour), signedAt(0)},
+			{"on one node", func(w *world) {
+				w.reportZone(service.DNSZoneReport{Served: true, SignaturesExpire: w.now.Add(time.Hour)})
+			}, repair},
+		}),
+	}
+}
+
+func TestFailingZonesOfOneTenantDoNotHideThoseOfAnother(t *testing.T) {
+	t.Parallel()
+	report := &service.DNSReport{Zones: map[string]service.DNSZoneReport{
+		"failing.test": {Tenant: "small", Problem: "no key"}, "healthy.test": {Tenant: "small", Served: true}}}
+	for i := range api.DNSZonesTenantMax {
+		report.Zones[fmt.Sprint(i, ".test")] = service.DNSZoneReport{Tenant: "large", Problem: fmt.Sprintf("%300d", i)}
+	}
+	dns.Summarize(report, time.Time{})
+	encoded, err := json.Marshal(report)
+	if err != nil || len(encoded) > 80<<10 {
+		t.Errorf("the report has %d bytes: %v", len(encoded), err)
+	}
+	if report.Zones["failing.test"].Problem == "" || report.Zones["healthy.test"].Served || fmt.Sprint(report.Truncated) != "[large]" {
+		t.Errorf("truncated %v; the small tenant has %+v", report.Truncated, report.Zones["failing.test"])
+	}
+}
+
+func TestDNSStatusOmitsTheZonesOfOtherTenants(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.addDNSZone()
+	w.must(fsm.Tenants.Put(&api.Tenant{Meta: named("other")}))
+	w.must(fsm.DNSZones.Put(&api.DNSZone{Meta: api.Meta{Tenant: "other", Name: "own"}, Domain: "own.test"}))
+	w.do(fsm.CreateKey.Entry(fsm.KeyCreate{Name: "other", Hash: httpd.HashSecret(rootSecret), Role: api.RoleAdmin,
+		Tenants: []string{"other"}}))
+	if zones := getAs[api.DNSStatus](w, "other", "/v1/dns/status?tenant=*").Zones; len(zones) != 1 || zones[0].Name != "own" {
+		t.Errorf("the tenant sees %+v", zones)
+	}
+	if code := w.request("other", http.MethodGet, "/v1/dns/status?tenant=default&zone=shop", "").Code; code != http.StatusNotFound {
+		t.Errorf("another tenant's zone has status %d", code)
+	}
+}
