@@ -121,11 +121,11 @@ type acmeCluster struct {
 	roots     *x509.CertPool
 }
 
-func startACMECluster(t *testing.T, port int, validity time.Duration) *acmeCluster {
+func startACMECluster(t *testing.T, port int, validity time.Duration, devArgs ...string) *acmeCluster {
 	if _, err := exec.LookPath("pebble"); err != nil {
 		t.Skip("requires pebble")
 	}
-	c := &acmeCluster{Cluster: harness.Start(t, harness.Options{}), t: t, port: port, roots: x509.NewCertPool()}
+	c := &acmeCluster{Cluster: harness.Start(t, harness.Options{Args: devArgs}), t: t, port: port, roots: x509.NewCertPool()}
 	limited := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Retry-After", "86400")
 		http.Error(w, `{"type": "urn:ietf:params:acme:error:rateLimited"}`, http.StatusTooManyRequests)
@@ -139,6 +139,9 @@ func startACMECluster(t *testing.T, port int, validity time.Duration) *acmeClust
 	cert := certificateTestFile(t, "cert.pem", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: limited.Certificate().Raw})))
 	listen, manage := fmt.Sprint("127.0.0.1:", unusedPort(t)), fmt.Sprint("127.0.0.1:", unusedPort(t))
 	c.zone, c.limited, c.directory = startZone(t, c.Nodes), limited.URL, "https://"+listen+"/dir"
+	if hosted := firstNameServer(c.Cluster); hosted != "" {
+		c.zone.address = hosted
+	}
 	config := certificateTestFile(t, "pebble.json", fmt.Sprintf(`{"pebble": {"listenAddress": %q, "managementListenAddress": %q,
 		"certificate": %q, "privateKey": %q, "httpPort": %d, "tlsPort": %d, "certificateValidityPeriod": %.0f}}`,
 		listen, manage, cert, key, port, port, validity.Seconds()))
