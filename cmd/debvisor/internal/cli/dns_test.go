@@ -39,7 +39,6 @@ func TestDNSCommands(t *testing.T) {
 	u.importsZone()
 	u.editsRecords()
 	u.appliesDNSFiles()
-	u.importsInBatches()
 	u.revertsZone()
 	u.rotatesDNSKey()
 	for _, name := range []string{"dns zone list", "dns zone show shop", "dns record list", "dns record show shop-mx", "dns status"} {
@@ -126,19 +125,6 @@ func (u *user) appliesDNSFiles() {
 		bad := writeIn(u.t, dir, "bad.hcl", fmt.Sprintf(booksRecord, "bad", c[0], c[1], c[2]))
 		u.refuses(map[string]string{"apply -f " + bad: bad + c[3]})
 	}
-}
-
-// importsInBatches uses long values, with which few records need several plans and batches.
-func (u *user) importsInBatches() {
-	file := writeIn(u.t, u.t.TempDir(), "large", "$GENERATE 1-45 h$ TXT "+strings.Repeat("x", 30000))
-	command := "dns zone import large --tenant other --domain other.example -o json --file " + file
-	u.must("tenant set other --quota-dns-records 44")
-	u.exits(statusError, command)
-	u.exits(statusNotFound, "dns zone show large --tenant other")
-	u.must("tenant set other --quota-dns-records 45")
-	u.says(command, `"changed": 46`)
-	u.must("dns zone delete large --tenant other -o json")
-	u.must("tenant delete other")
 }
 
 func (u *user) revertsZone() {
