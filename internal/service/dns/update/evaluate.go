@@ -122,7 +122,7 @@ func (d *draft) valueOf(rr dns.RR) (string, *refusal) {
 	if rr.Header().Rdlength == 0 || isMetaType(rr.Header().Rrtype) {
 		return "", refuse(dns.RcodeFormatError, "%s %s has no record data", at.host, at.recordType)
 	}
-	parsed, err := dnstext.ParseValue(d.zone.Domain, at.recordType, dnstext.Value(rr))
+	parsed, err := dnstext.ParseValue(d.zone.Domain, at.recordType, dnstext.ReceivedValue(rr))
 	if err != nil {
 		return "", refuse(dns.RcodeFormatError, "%s %s: %v", at.host, at.recordType, err)
 	}

@@ -129,6 +129,7 @@ func TestUpdatesFollowRFC2136(t *testing.T) {
 		{"clear a MX, add other.test. A 192.0.2.1", "NOTZONE", same},
 		{"add x.sub A 192.0.2.1", "NOTZONE", same},
 		{"clear a MX, add b A", "FORMERR", same},
+		{`clear a MX, add a CAA 0 issue "a\\b"`, "NOERROR", `a CAA[0 issue "a\\b"]`},
 		{"clear a AXFR", "FORMERR", same},
 		{"clear @ ANY, clear @ NS", "NOERROR", same},
 		{"clear a MX, add @ NS b.test.", "REFUSED", same},
