@@ -2,6 +2,7 @@ package wire
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"github.com/miekg/dns"
 )
@@ -162,5 +163,6 @@ func CutField(data []byte) (field, rest []byte, ok bool) {
 
 // AppendField is the reverse of CutField.
 func AppendField(data, field []byte) []byte {
+	data = slices.Grow(data, 2+len(field))
 	return append(binary.BigEndian.AppendUint16(data, uint16(len(field))), field...)
 }

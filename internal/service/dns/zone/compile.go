@@ -63,8 +63,9 @@ func newTable(domain string) (*Table, error) {
 
 func (t *Table) parseSets(sets []api.DNSSet, previous *Table) []draft {
 	drafts := make([]draft, 0, len(sets))
+	old := cursor{table: previous}
 	for _, s := range sets {
-		d, err := t.parseSet(s, previous)
+		d, err := t.parseSet(s, &old)
 		if err == nil {
 			drafts = append(drafts, d)
 		} else if len(t.problems) < ProblemsMax {
@@ -82,7 +83,46 @@ func compareDrafts(a, b draft) int {
 	return cmp.Compare(a.recordType, b.recordType)
 }
 
-func (t *Table) parseSet(s api.DNSSet, previous *Table) (draft, error) {
+// cursor finds unchanged sets in the previous table. Content is mostly in table order, so it rarely has to search.
+type cursor struct {
+	table *Table
+	rest  []set // after the last match
+}
+
+// next returns the set after the last match if it has this source, or nil.
+func (c *cursor) next(source uint64) *set {
+	if len(c.rest) > 0 && c.rest[0].recordType == dns.TypeNSEC {
+		c.rest = c.rest[1:]
+	}
+	if len(c.rest) == 0 || c.rest[0].source != source {
+		return nil
+	}
+	s := &c.rest[0]
+	c.rest = c.rest[1:]
+	return s
+}
+
+// seek returns the set of a name that has this source, or nil.
+func (c *cursor) seek(key []byte, source uint64) *set {
+	t := c.table
+	for at := t.position(key); at < len(t.sets) && bytes.Equal(t.key(&t.sets[at]), key); at++ {
+		if t.sets[at].source == source {
+			c.rest = t.sets[at+1:]
+			return &t.sets[at]
+		}
+	}
+	return nil
+}
+
+func (c *cursor) reuse(s *set, ttl uint32) draft {
+	return draft{set: set{source: s.source, ttl: ttl, recordType: s.recordType}, key: c.table.key(s), data: c.table.data(s)}
+}
+
+func (t *Table) parseSet(s api.DNSSet, previous *cursor) (draft, error) {
+	source := t.hashText(s)
+	if old := previous.next(source); old != nil {
+		return previous.reuse(old, s.TTL), nil
+	}
 	name, err := wire.Name(api.DNSName(s.Host, t.domain))
 	if err != nil {
 		return draft{}, err
@@ -90,14 +130,9 @@ func (t *Table) parseSet(s api.DNSSet, previous *Table) (draft, error) {
 	if !wire.Within(name, t.apex) {
 		return draft{}, errors.New("the name is outside the zone")
 	}
-	d := draft{set: set{ttl: s.TTL, source: t.hashText(s)}, key: t.appendKey(make([]byte, 0, len(name)-len(t.apex)), name)}
-	old, _ := previous.find(d.key)
-	for i := range old {
-		if old[i].source == d.source {
-			d.recordType = old[i].recordType
-			d.data = previous.data(&old[i])
-			return d, nil
-		}
+	d := draft{set: set{ttl: s.TTL, source: source}, key: t.appendKey(make([]byte, 0, len(name)-len(t.apex)), name)}
+	if old := previous.seek(d.key, source); old != nil {
+		return previous.reuse(old, s.TTL), nil
 	}
 	records, err := dnstext.Parse(t.domain, s)
 	if err != nil {
@@ -119,7 +154,7 @@ func (t *Table) hashText(s api.DNSSet) uint64 {
 		before uint64
 		value  string
 	}
-	sum := maphash.String(t.seed, s.Type)
+	sum := maphash.Comparable(t.seed, link{maphash.String(t.seed, s.Host), s.Type})
 	for _, value := range s.Values {
 		sum = maphash.Comparable(t.seed, link{sum, value})
 	}
@@ -200,7 +235,8 @@ func (t *Table) build(drafts []draft) error {
 func (t *Table) pack(drafts []draft) error {
 	t.sets = make([]set, len(drafts))
 	size := 0
-	for i, d := range drafts {
+	for i := range drafts {
+		d := &drafts[i]
 		d.offset = uint32(size)
 		d.keyBytes = uint16(len(d.key))
 		d.dataBytes = uint16(len(d.data))
@@ -211,7 +247,8 @@ func (t *Table) pack(drafts []draft) error {
 		}
 	}
 	t.packed = make([]byte, size)
-	for i, d := range drafts {
+	for i := range drafts {
+		d := &drafts[i]
 		s := &t.sets[i]
 		copy(t.key(s), d.key)
 		copy(t.data(s), d.data)

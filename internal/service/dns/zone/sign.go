@@ -90,12 +90,10 @@ func (t *Table) signWith(k int, key *ecdsa.PrivateKey, previous *Table) error {
 		if !s.signed {
 			continue
 		}
-		wanted := t.draft(s)
-		for len(old) > 0 && compareDrafts(previous.draft(&old[0]), wanted) < 0 {
-			old = old[1:]
-		}
-		if len(old) > 0 && sameSignature(previous.draft(&old[0]), wanted) {
-			copy(t.signature(s, k), previous.signature(&old[0], oldSigner))
+		var same *set
+		same, old = previous.cutEqual(old, t, s)
+		if same != nil {
+			copy(t.signature(s, k), previous.signature(same, oldSigner))
 		} else if err := signDigest(t.signature(s, k), key, t.digest(s, k)); err != nil {
 			return err
 		}
@@ -103,10 +101,23 @@ func (t *Table) signWith(k int, key *ecdsa.PrivateKey, previous *Table) error {
 	return nil
 }
 
-func (t *Table) draft(s *set) draft { return draft{set: *s, key: t.key(s), data: t.data(s)} }
-
-func sameSignature(a, b draft) bool {
-	return a.signed == b.signed && a.ttl == b.ttl && compareDrafts(a, b) == 0 && bytes.Equal(a.data, b.data)
+// cutEqual drops sets up to the position of another table's set s. It returns the one whose signatures are valid for s, or nil.
+func (t *Table) cutEqual(sets []set, other *Table, s *set) (same *set, rest []set) {
+	key := other.key(s)
+	for ; len(sets) > 0; sets = sets[1:] {
+		old := &sets[0]
+		order := bytes.Compare(t.key(old), key)
+		if order == 0 {
+			order = int(old.recordType) - int(s.recordType)
+		}
+		if order > 0 {
+			break
+		}
+		if order == 0 && old.signed && old.ttl == s.ttl && bytes.Equal(t.data(old), other.data(s)) {
+			return old, sets[1:]
+		}
+	}
+	return nil, sets
 }
 
 // digest hashes the input of a signature (RFC 4034, section 3.1.8.1).

@@ -35,7 +35,7 @@ type Table struct {
 
 // set is a record set. Its records are in canonical form and order, each after its length.
 type set struct {
-	source     uint64 // hash of the text that it was parsed from
+	source     uint64 // hash of its host, type and values as text
 	offset     uint32
 	ttl        uint32
 	keyBytes   uint16
@@ -169,9 +169,17 @@ func (t *Table) first(s *set) []byte {
 	return data
 }
 
+// position returns the index of the first set at or after a name.
+func (t *Table) position(key []byte) int {
+	if len(key) == 0 {
+		return 0
+	}
+	return sort.Search(len(t.sets), func(i int) bool { return bytes.Compare(t.key(&t.sets[i]), key) >= 0 })
+}
+
 // find returns the sets of a name. An empty non-terminal exists, and has none.
 func (t *Table) find(key []byte) (sets node, exists bool) {
-	start := sort.Search(len(t.sets), func(i int) bool { return bytes.Compare(t.key(&t.sets[i]), key) >= 0 })
+	start := t.position(key)
 	end := start
 	for end < len(t.sets) && bytes.Equal(t.key(&t.sets[end]), key) {
 		end++

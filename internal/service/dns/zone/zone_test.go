@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -63,7 +64,7 @@ func TestThePreviousTableAndTheOrderOfSetsDoNotChangeTheResult(t *testing.T) {
 		seeds := [][]string{{"one"}, {"one", "two"}, {"two"}, nil}[step/5%4]
 		signing := zonetest.Sign(t, content, signedAt.AddDate(0, 0, step/7), seeds...)
 		fresh := zonetest.Compile(t, content, signing, nil)
-		slices.Reverse(content.Sets)
+		slices.SortStableFunc(content.Sets, func(a, b api.DNSSet) int { return strings.Compare(a.Host, b.Host) })
 		previous = zonetest.Compile(t, content, signing, previous)
 		if !bytes.Equal(previous.Encode(), fresh.Encode()) {
 			t.Fatalf("step %d differs from a fresh table", step)
@@ -162,7 +163,7 @@ func FuzzDecode(f *testing.F) {
 func largeZone() *api.DNSContent {
 	var lines []string
 	for i := range 10_000 {
-		lines = append(lines, fmt.Sprintf("host%d A 192.0.2.1", i))
+		lines = append(lines, fmt.Sprintf("host%04d A 192.0.2.1", i))
 	}
 	return zonetest.Content(domain, lines...)
 }
