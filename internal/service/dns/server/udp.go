@@ -14,6 +14,7 @@ import (
 const (
 	receiveBufferBytes = 1 << 20 // the kernel drops queries beyond this, or beyond net.core.rmem_max
 	requestBytesMax    = 4096    // a longer datagram is cut off, and gets FORMERR
+	batchMin           = 4
 	batchMax           = 32
 	controlBytesMax    = 128
 	yieldEvery         = 256 // requests, after which a busy worker lets other goroutines run
@@ -59,8 +60,9 @@ func (s *Server) serveUDP(socket *udpSocket) {
 		w.requests[i] = ipv4.Message{Buffers: [][]byte{make([]byte, requestBytesMax)}, OOB: make([]byte, controlBytesMax)}
 		w.responses[i].Buffers = make([][]byte, 1)
 	}
+	size := batchMin // follows the load, because preparing an unused buffer costs time too
 	for handled := 0; ; {
-		n, err := w.batches.ReadBatch(w.requests[:], 0)
+		n, err := w.batches.ReadBatch(w.requests[:size], 0)
 		if err != nil {
 			if !s.pause() {
 				return
@@ -68,6 +70,7 @@ func (s *Server) serveUDP(socket *udpSocket) {
 			continue
 		}
 		w.serveBatch(w.requests[:n])
+		size = min(max(2*n, batchMin), batchMax)
 		handled += n
 		if handled >= yieldEvery {
 			handled = 0
