@@ -179,7 +179,7 @@ func ParseLicense(token string) (*LicenseToken, *Error) {
 		return refuse("is not a JWT")
 	case header.Alg != "EdDSA" || len(parts[2]) != ed25519.SignatureSize:
 		return refuse("is not signed with EdDSA")
-	case json.Unmarshal(parts[1], &out.LicenseClaims) != nil:
+	case decodeClaims(parts[1], &out.LicenseClaims) != nil:
 		return refuse("has claims of the wrong type")
 	}
 	if err := out.Validate(); err != nil {
@@ -187,6 +187,25 @@ func ParseLicense(token string) (*LicenseToken, *Error) {
 	}
 	out.KeyID, out.signed, out.signature = header.Kid, []byte(token[:strings.LastIndexByte(token, '.')]), parts[2]
 	return out, nil
+}
+
+// decodeClaims ignores the quota fields that cluster version 2 lacks, because Apply must read a token alike in every release.
+func decodeClaims(payload []byte, claims *LicenseClaims) error {
+	type limits struct {
+		Quota
+		DNSRecords json.RawMessage `json:"dns_records"`
+	}
+	decoded := struct {
+		*LicenseClaims
+		Limits *limits `json:"limits"`
+	}{LicenseClaims: claims}
+	if err := json.Unmarshal(payload, &decoded); err != nil {
+		return err
+	}
+	if decoded.Limits != nil {
+		claims.Limits = &decoded.Limits.Quota
+	}
+	return nil
 }
 
 // SignedBy reports whether the token is unaltered and was signed with the private half of key.

@@ -11,8 +11,8 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
-// limitNames are the JSON fields of api.Quota.
-var limitNames = []string{"vms", "cpus", "memory_bytes", "disk_bytes", "volumes", "snapshots", "keys", "addresses", "dns_records"}
+// limitNames are the JSON fields of api.Quota that a license can limit.
+var limitNames = []string{"vms", "cpus", "memory_bytes", "disk_bytes", "volumes", "snapshots", "keys", "addresses"}
 
 // CheckLicense refuses a license with a restriction that api.ParseLicense ignores, so that it would grant more than its issuer
 // meant. Other unknown claims are accepted, as RFC 7519 requires. It does not check the signature.

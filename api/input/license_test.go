@@ -15,6 +15,7 @@ func TestALicenseWithAnIgnoredRestrictionIsRefused(t *testing.T) {
 	for _, field := range reflect.ValueOf(&quota).Elem().Fields() {
 		field.Set(reflect.ValueOf(new(int64(1))))
 	}
+	quota.DNSRecords = nil
 	all, err := json.Marshal(quota)
 	if err != nil {
 		t.Fatal(err)
@@ -23,6 +24,7 @@ func TestALicenseWithAnIgnoredRestrictionIsRefused(t *testing.T) {
 	for claims, accepted := range map[string]bool{
 		`"limits":` + string(all):             true,
 		`"limits":null,"order":7,"credits":3`: true,
+		`"limits":{"dns_records":"many"}`:     false,
 		`"limits":{"memory":1}`:               false,
 		`"limits":{"vms":1,"cpu":1}`:          false,
 		`"limits":{"vms":null}`:               false,
