@@ -280,6 +280,27 @@ async function seePages() {
   await inspect('settings')
 }
 
+async function manageZone() {
+  await ask(page, 'PUT', '/v1/dns_zones/shop', { domain: 'shop.example.org', networks: ['sample'], dnssec: true })
+  await ask(page, 'PUT', '/v1/dns_records/shop-www', { zone: 'shop', host: 'www', type: 'CNAME', values: ['sample'] })
+  await visit('/networks/dns')
+  await page.locator('main').getByRole('link', { name: 'shop' }).click()
+  await button(page, 'Rotate key').click()
+  await confirm(page, 'Rotate key')
+  await button(page, 'Confirm DS change').click()
+  await confirm(page, 'Confirm')
+  assert.ok((await read('/v1/dns_zones/shop/dnssec')).retire_at)
+  await inspect('zone')
+  await page.locator('main').getByRole('link', { name: 'Records' }).click()
+  await page.getByText('VM sample').waitFor()
+  await inspect('zone-records')
+  await button(page, 'Delete').click()
+  await page.getByRole('dialog').getByRole('textbox').fill('shop')
+  await confirm(page, 'Delete')
+  await page.waitForURL('**/networks/dns')
+  assert.deepEqual((await read('/v1/dns_records')).items.map(({ name }) => name), ['sample'])
+}
+
 async function step(name, run) {
   try {
     await run()
@@ -308,6 +329,7 @@ try {
     })
   }
   await step('pages', seePages)
+  await step('DNS zone', manageZone)
   await step('merge in the VM form', () =>
     mergeInPage('/vms/default/sample/edit', '/v1/vms/sample', ['Description', 'mine'], { description: 'mine' }))
   await step('merge in the host network form', () =>

@@ -9,7 +9,7 @@ func clusterHints() map[string]kindHints {
 			sections: []section{
 				{"High availability", "voters failover_off"},
 				{"Migration", "migration_network migration_compression migration_connections moves_per_node"},
-				{"Networking", "floating_ranges forward_ports nat_allow"},
+				{"Networking", "floating_ranges forward_ports nat_allow dns_nodes"},
 				{"Storage and tasks", "pool_warn_percent pool_full_percent copies_per_node tasks_per_node"},
 				{"Retention", "trash_retention_ns task_retention_ns journal_retention_ns"},
 				{"API and security", "factor_roles trusted_proxies origins address_rate user_rate key_rate"},

@@ -28,6 +28,8 @@ export interface Kinds {
   volume: Objects['Volume']
   vm: Objects['VM']
   forward: Objects['Forward']
+  dns_zone: Objects['DNSZone']
+  dns_record: Objects['DNSRecord']
   flag: Objects['Flag']
   secret_hook: Objects['SecretHook']
   trash: Objects['TrashItem']
@@ -100,6 +102,8 @@ export const kinds: Record<keyof Kinds, { plural: string; tenantScope: boolean; 
   volume: { plural: 'volumes', tenantScope: true, hasOwner: false, writable: true },
   vm: { plural: 'vms', tenantScope: true, hasOwner: false, writable: true },
   forward: { plural: 'forwards', tenantScope: true, hasOwner: true, writable: true },
+  dns_zone: { plural: 'dns_zones', tenantScope: true, hasOwner: false, writable: true },
+  dns_record: { plural: 'dns_records', tenantScope: true, hasOwner: false, writable: true },
   flag: { plural: 'flags', tenantScope: true, hasOwner: false, writable: true },
   secret_hook: { plural: 'secret_hooks', tenantScope: true, hasOwner: true, writable: true },
   trash: { plural: 'trash', tenantScope: true, hasOwner: false, writable: false },

@@ -48,5 +48,6 @@ export const tabs = [
   { id: '', title: t.tabs.networks },
   { id: 'firewalls', title: t.tabs.firewalls },
   { id: 'forwards', title: t.tabs.forwards },
+  { id: 'dns', title: t.tabs.dns },
   { id: 'map', title: t.tabs.map },
 ]

@@ -26,6 +26,8 @@ export default {
     'backup_store.attach': 'attached backup store',
     'certificate.revoke': 'revoked certificate',
     'credential.password': 'set the password of',
+    'dns_zone.confirm_ds': 'confirmed the DS change of zone',
+    'dns_zone.rotate_key': 'rotated the key of zone',
     'factor.confirm': 'enabled MFA for',
     'factor.drop': 'disabled MFA for',
     'factor.reset': 'reset MFA for',

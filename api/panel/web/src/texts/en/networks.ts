@@ -8,7 +8,7 @@ export default {
   tenant: 'Tenant',
   delete: 'Delete',
   deleted: 'Deleted.',
-  tabs: { networks: 'Networks', firewalls: 'Firewalls', forwards: 'Forwards', map: 'Map', overview: 'Overview', history: 'History' },
+  tabs: { networks: 'Networks', firewalls: 'Firewalls', forwards: 'Forwards', dns: 'DNS', map: 'Map', overview: 'Overview', history: 'History' },
   network: {
     none: 'There are no networks yet. Create one on an existing bridge of your nodes, or create a NAT network, which needs no host setup.',
     deleteTitle: (name: string) => `Delete network ${name}`,

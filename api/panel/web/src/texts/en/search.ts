@@ -14,7 +14,7 @@ export default {
   '/import': 'from vmware esxi vsphere proxmox pve virtualbox ova ovf vmx vmdk vma appliance convert v2v',
   '/jobs': 'cron schedule automation',
   '/keys': 'token',
-  '/networks': 'vlan bridge nat subnet dhcp firewall sdn',
+  '/networks': 'vlan bridge nat subnet dhcp firewall sdn dns',
   '/nodes': 'host server hypervisor maintenance',
   '/recovery': 'disaster dr failover replication',
   '/roles': 'rbac permission acl',

@@ -22,6 +22,7 @@ export default {
     snapshots: 'Snapshots',
     addresses: 'Network interfaces',
     keys: 'API keys',
+    dns_records: 'DNS records',
   } as Record<string, string>,
   usage: 'Usage',
   details: 'Details',
