@@ -40,11 +40,6 @@ func DNSRecordTypes() []string {
 		"URI"}
 }
 
-// RequiredPermissions implements Actor.
-func (r *DNSRecord) RequiredPermissions() []RequiredPermission {
-	return []RequiredPermission{{Verb: "read", Kind: KindDNSZone, Tenant: r.Tenant, Name: r.Zone}}
-}
-
 // Validate implements Object. The syntax of the values is checked before an entry is proposed, by api/input.
 func (r *DNSRecord) Validate() error {
 	var p problems

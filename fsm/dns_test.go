@@ -199,7 +199,8 @@ func TestADynamicUpdateIsCheckedInApply(t *testing.T) {
 	managed := api.DNSRecord{Meta: api.Meta{Labels: map[string]string{api.ManagedLabel: "site"}},
 		Zone: "main", Host: "fixed.dyn", Type: "A", Values: []string{"192.0.2.9"}}
 	h.must(secret, h.save(fsm.DNSRecords, "default/fixed", &managed), h.record("default/main-pc-dyn-a", "main pc-dyn A 192.0.2.8"),
-		h.zone("default/main", api.DNSZone{Domain: "example.com", Keys: []api.TSIGKey{{Name: "dhcp", Secret: "tsig", Update: []string{"*.dyn"}}}}))
+		h.zone("default/main", api.DNSZone{Domain: "example.com",
+			Keys: []api.TSIGKey{{Name: "dhcp", Secret: "tsig", Update: []string{"*.dyn"}}}}))
 	update := func(hosts ...string) fsm.Entry {
 		in := fsm.DNSZoneUpdate{Domain: "example.com", Revision: h.state("example.com").Modified, Key: "dhcp", Secret: "tsig", SecretVersion: 1}
 		for _, host := range hosts {

@@ -108,7 +108,8 @@ func checkSameHost(tx *Tx, z *api.DNSZone, record *api.DNSRecord) *api.Error {
 // checkDNAME keeps the names below a DNAME empty, because secondaries refuse a zone that has them (RFC 6672).
 func checkDNAME(tx *Tx, z *api.DNSZone, record *api.DNSRecord) *api.Error {
 	refusal := func(dname, below *api.DNSRecord) *api.Error {
-		return api.Errorf(api.CodeConflict, "%s lies below the DNAME of %s", api.DNSName(below.Host, z.Domain), api.DNSName(dname.Host, z.Domain)).
+		name := api.DNSName(below.Host, z.Domain)
+		return api.Errorf(api.CodeConflict, "%s lies below the DNAME of %s", name, api.DNSName(dname.Host, z.Domain)).
 			At("host").Do("remove dns_record %s or %s", below.Name, dname.Name)
 	}
 	if dname := DNSRecordAbove(tx, z, record.Host, "DNAME"); dname != nil {

@@ -8,7 +8,9 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
-func dnsZonePath(name, verb string) string { return "/v1/dns_zones/" + url.PathEscape(name) + "/" + verb }
+func dnsZonePath(name, verb string) string {
+	return "/v1/dns_zones/" + url.PathEscape(name) + "/" + verb
+}
 
 // DNSContent returns the stored and generated records of a zone.
 func (c *Client) DNSContent(ctx context.Context, tenant, zone string) (*api.DNSContent, error) {

@@ -120,7 +120,8 @@ func admitKeyHolders(c service.Caller, view *fsm.View, _, after api.Object) erro
 		return nil
 	}
 	if c.TenantBound() || !c.Decide(authz.Reveal, api.KindSecret, &api.Meta{Tenant: api.DefaultTenant}).Allowed {
-		return api.Errorf(api.CodeForbidden, "gives nodes the keys of all zones, so it needs the permission to reveal all secrets").At("dns_nodes")
+		return api.Errorf(api.CodeForbidden, "gives nodes the keys of all zones, so it needs the permission to reveal all secrets").
+			At("dns_nodes")
 	}
 	return nil
 }
