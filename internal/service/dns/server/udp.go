@@ -13,11 +13,7 @@ import (
 
 const (
 	receiveBufferBytes = 1 << 20 // the kernel drops queries beyond this, or beyond net.core.rmem_max
-	requestBytesMax    = 4096    // a longer datagram is cut off, and gets FORMERR
-	batchMin           = 4
-	batchMax           = 32
-	controlBytesMax    = 128
-	yieldEvery         = 256 // requests, after which a busy worker lets other goroutines run
+	yieldEvery         = 256     // requests, after which a busy worker lets other goroutines run
 )
 
 type udpSocket struct {
@@ -47,30 +43,23 @@ func listenUDP(network string, address netip.AddrPort) (*udpSocket, error) {
 // udpWorker receives and sends datagrams in batches, because system calls cost far more than answers.
 type udpWorker struct {
 	handler
-	socket              *udpSocket
-	batches             *ipv4.PacketConn // its batch calls also work on an IPv6 socket
-	sources             sourceCache
-	requests, responses [batchMax]ipv4.Message
+	socket  *udpSocket
+	sources sourceCache
+	batch   batch
 }
 
 func (s *Server) serveUDP(socket *udpSocket) {
-	w := &udpWorker{handler: handler{server: s}, socket: socket, batches: ipv4.NewPacketConn(socket.conn),
-		sources: sourceCache{is4: socket.address.Addr().Is4()}}
-	for i := range batchMax {
-		w.requests[i] = ipv4.Message{Buffers: [][]byte{make([]byte, requestBytesMax)}, OOB: make([]byte, controlBytesMax)}
-		w.responses[i].Buffers = make([][]byte, 1)
-	}
-	size := batchMin // follows the load, because preparing an unused buffer costs time too
+	w := &udpWorker{handler: handler{server: s}, socket: socket, sources: sourceCache{is4: socket.address.Addr().Is4()}}
+	w.batch.conn, _ = socket.conn.SyscallConn() // fails only without a connection
 	for handled := 0; ; {
-		n, err := w.batches.ReadBatch(w.requests[:size], 0)
-		if err != nil {
-			if !s.pause() {
-				return
-			}
-			continue
+		n, err := w.batch.receive()
+		if err != nil && !s.pause() {
+			return
 		}
-		w.serveBatch(w.requests[:n])
-		size = min(max(2*n, batchMin), batchMax)
+		for i := range n {
+			w.serveDatagram(i)
+		}
+		w.batch.flush()
 		handled += n
 		if handled >= yieldEvery {
 			handled = 0
@@ -79,34 +68,17 @@ func (s *Server) serveUDP(socket *udpSocket) {
 	}
 }
 
-func (w *udpWorker) serveBatch(requests []ipv4.Message) {
-	ready := 0
-	for i := range requests {
-		if w.serveDatagram(&requests[i], &w.responses[ready]) {
-			ready++
-		}
-	}
-	for unsent := w.responses[:ready]; len(unsent) > 0; {
-		sent, _ := w.batches.WriteBatch(unsent, 0)
-		unsent = unsent[max(sent, 1):] // a response that cannot be sent is skipped, and its client retries
-	}
-}
-
-// serveDatagram reports whether it has filled in the response.
-func (w *udpWorker) serveDatagram(request, response *ipv4.Message) bool {
+func (w *udpWorker) serveDatagram(i int) {
 	s := w.server
 	defer s.recoverPanic()
-	client, _ := request.Addr.(*net.UDPAddr)
-	source := w.sources.replyControl(request.OOB[:request.NN])
-	result := w.handle(request.Buffers[0][:request.N], client.AddrPort())
+	message, control, client := w.batch.request(i)
+	source := w.sources.replyControl(control)
+	result := w.handle(message, client)
 	if p := result.pending; p != nil {
-		to := client.AddrPort()
-		s.running.Go(func() { _, _, _ = w.socket.conn.WriteMsgUDPAddrPort(s.complete(p), source, to) })
+		s.running.Go(func() { _, _, _ = w.socket.conn.WriteMsgUDPAddrPort(s.complete(p), source, client) })
+	} else if result.response != nil {
+		w.batch.respond(i, result.response, source)
 	}
-	response.Buffers[0] = append(response.Buffers[0][:0], result.response...)
-	response.OOB = source
-	response.Addr = client
-	return result.response != nil
 }
 
 // sourceCache lets a wildcard socket respond from the address that was queried, because clients ignore any other source.
