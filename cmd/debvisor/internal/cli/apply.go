@@ -332,6 +332,9 @@ func readExisting(ctx context.Context, c *client.Client, desired []spec.Object, 
 			if k.Since > 1 && !declared && api.CodeOf(err) == api.CodeNotFound {
 				break // a node of an older release does not know the kind
 			}
+			if !declared && api.CodeOf(err) == api.CodeForbidden {
+				break // as with hidden objects, users prune only what they may list
+			}
 			if err != nil {
 				return nil, fmt.Errorf("list %s: %w", k.Plural, err)
 			}

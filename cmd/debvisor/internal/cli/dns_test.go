@@ -4,6 +4,9 @@ package cli
 
 import (
 	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -41,6 +44,7 @@ func TestDNSCommands(t *testing.T) {
 	u.appliesDNSFiles()
 	u.revertsZone()
 	u.rotatesDNSKey()
+	u.prunesAsATenant()
 	for _, name := range []string{"dns zone list", "dns zone show shop", "dns record list", "dns record show shop-mx", "dns status"} {
 		u.speaks(t, name, "", "")
 	}
@@ -164,4 +168,20 @@ func (u *user) rotatesDNSKey() {
 	u.must("dns zone set shop --dnssec=false")
 	u.refuses(map[string]string{"dns zone rotate-key shop --confirm": ""})
 	confirms("ds", api.DNSSECDisabling)
+}
+
+func (u *user) prunesAsATenant() {
+	u.must("tenant create team --dns-domains team.test")
+	var key api.ShownSecret
+	decodeJSON(u.t, u.must("key create ada --role developer --tenant-only team -o json"), &key)
+	ada := &user{t: u.t, env: maps.Clone(u.env)}
+	ada.env["DEBVISOR_KEY"] = key.Key
+	file := filepath.Join(u.t.TempDir(), "team.hcl")
+	for _, name := range []string{"old", "new"} {
+		if err := os.WriteFile(file, fmt.Appendf(nil, `dns_zone %q { domain = "team.test" }`, name), 0o600); err != nil {
+			u.t.Fatal(err)
+		}
+		ada.must("apply --prune --yes --tenant team -f " + file)
+	}
+	ada.exits(statusNotFound, "dns zone show old --tenant team")
 }
