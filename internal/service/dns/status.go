@@ -42,6 +42,9 @@ func statusRoute() service.Route {
 func showStatus(r service.Request, in *statusInput) error {
 	view := r.ReadAvailable()
 	zones, err := in.zones(r, view)
+	if len(zones) == 0 && !mayReadZones(r, view) {
+		return api.Errorf(api.CodeForbidden, "needs the permission to read dns_zone").Do("ask an administrator for a role that allows it")
+	}
 	if err != nil {
 		return err
 	}
@@ -61,6 +64,15 @@ func showStatus(r service.Request, in *statusInput) error {
 		status.Zones = append(status.Zones, zoneStatus(z, fsm.DNSStates.Get(view, z.Domain), reports, r.Now()))
 	}
 	return r.Answer(status)
+}
+
+func mayReadZones(c service.Caller, view *fsm.View) bool {
+	for tenant := range fsm.Tenants.All(view) {
+		if c.Decide(authz.Read, api.KindDNSZone, &api.Meta{Tenant: tenant.Name}).Allowed {
+			return true
+		}
+	}
+	return false
 }
 
 // zones lists the selected zones, ordered by tenant.
