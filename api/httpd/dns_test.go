@@ -44,6 +44,11 @@ func TestAPlanExplainsItsEffectOnDNS(t *testing.T) {
 	s := newServer(t)
 	s.addNATGuests()
 	s.want(201, "PUT", "/v1/dns_zones/main", `{"domain":"example.com","networks":["inside"]}`)
+	s.want(201, "PUT", "/v1/dns_records/old", `{"zone":"main","host":"old.team","type":"A","values":["192.0.2.1"]}`)
+	grant := string(s.want(200, "PUT", "/v1/tenants/team?plan=true", `{"dns_domains":["team.example.com"]}`).body)
+	if !strings.Contains(grant, "old.team A") {
+		t.Error(grant)
+	}
 	for fields, want := range map[string]string{
 		`"host":"www","values":["cdn.example.org"]`:  "cdn.example.org.example.com",
 		`"host":"www.example.com","values":["dev"]`:  "www.example.com.example.com",

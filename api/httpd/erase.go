@@ -38,7 +38,12 @@ func (x *exchange) eraseTenant(in *namedInput) error {
 	}
 	e.add(fsm.Tenants.Delete("", tenant.Name, tenant.Modified))
 	if n := len(e.operations); n > fsm.OperationsMax {
-		return api.Errorf(api.CodeLimit, "has %d objects", n-1).On(api.KindTenant, in.Name).Allow("at most %d at once", fsm.OperationsMax-1).Do("delete some of them first")
+		next := "delete some of them first"
+		if fsm.OwnUsage(view, in.Name).DNSRecords > 0 {
+			next += ", such as its DNS records: debvisor dns zone delete ZONE --tenant " + in.Name
+		}
+		return api.Errorf(api.CodeLimit, "has %d objects", n-1).On(api.KindTenant, in.Name).
+			Allow("at most %d at once", fsm.OperationsMax-1).Do("%s", next)
 	}
 	return x.change(in.Plan, fsm.ApplyMany.Entry(fsm.Operations{Operations: e.operations}), x.nothing)
 }

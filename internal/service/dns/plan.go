@@ -28,6 +28,8 @@ func planNotes(c service.Caller, plan *service.Plan) error {
 			warnings = append(warnings, plannedRecordWarnings(plan.After, record)...)
 		case api.KindDNSZone:
 			noteZone(c, plan, change.Key)
+		case api.KindTenant:
+			noteGrants(c, plan, change)
 		case fsm.DNSStates.Kind():
 			delete(plan.Revisions, change.Kind+"/"+change.Key)
 			noteAutomaticRecords(c, plan, change.Key)
@@ -46,6 +48,19 @@ func plannedRecordWarnings(view *fsm.View, record *api.DNSRecord) (notes []strin
 		notes = append(notes, fmt.Sprintf("%sdns_record %s: %s", api.PlanWarning, key, warning))
 	}
 	return notes
+}
+
+// noteGrants warns the provider, because the tenant that later creates the subzone cannot see the records that it hides.
+func noteGrants(c service.Caller, plan *service.Plan, change *api.Change) {
+	was, is := service.Sides[api.Tenant](change)
+	for _, domain := range is.DNSDomains {
+		if slices.Contains(was.DNSDomains, domain) {
+			continue
+		}
+		if hidden := recordsOfParent(c, plan.After, domain); hidden != "" {
+			plan.Notes = append(plan.Notes, fmt.Sprintf("%sa zone for %s will hide %s", api.PlanWarning, domain, hidden))
+		}
+	}
 }
 
 func noteZone(c service.Caller, plan *service.Plan, key string) {
@@ -78,7 +93,7 @@ func noteZone(c service.Caller, plan *service.Plan, key string) {
 
 func deletionWarning(plan *service.Plan, z *api.DNSZone) string {
 	text := "the cluster stops answering for " + z.Domain
-	if n := len(fsm.ChildDNSZones(plan.After, z)); n > 0 {
+	if n := len(fsm.ChildDNSZones(plan.After, z)); n > 0 && fsm.ParentDNSZone(plan.After, z.Domain) == nil {
 		text += fmt.Sprintf("; its hosted subzones (%d) lose their delegation", n)
 	}
 	if len(z.Notify) > 0 {
@@ -104,14 +119,19 @@ func noteAutomaticRecords(c service.Caller, plan *service.Plan, domain string) {
 	after := automaticRecords(plan.After, domain)
 	note := func(verb string, these, others map[string]api.DNSSet) {
 		var lines []string
+		prefix := ""
 		for line, set := range these {
-			if _, both := others[line]; !both && c.Sees(set.Kind, api.Key(z.Tenant, set.Name)) {
-				lines = append(lines, line)
+			if _, both := others[line]; both || !c.Sees(set.Kind, api.Key(z.Tenant, set.Name)) {
+				continue
+			}
+			lines = append(lines, line)
+			if fsm.DNSRecordAt(plan.After, z, set.Host, "A", "AAAA", "CNAME", "NS") != nil { // a stored record takes the name
+				prefix = api.PlanWarning
 			}
 		}
 		slices.Sort(lines)
 		if len(lines) > 0 {
-			plan.Notes = append(plan.Notes, fmt.Sprintf("%s %s automatic DNS records: %s", domain, verb, service.FirstOf(lines)))
+			plan.Notes = append(plan.Notes, fmt.Sprintf("%s%s %s automatic DNS records: %s", prefix, domain, verb, service.FirstOf(lines)))
 		}
 	}
 	note("loses", before, after)

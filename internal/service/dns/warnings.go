@@ -26,7 +26,7 @@ func recordWarnings(view *fsm.View, z *api.DNSZone, record *api.DNSRecord) (warn
 		}
 	}
 	if subzone := fsm.EnclosingDNSZone(view, name); subzone != z {
-		return append(warnings, "it is not served, because the hosted zone "+subzone.Domain+" has that name")
+		return append(warnings, "it is not served, because it lies in the hosted subzone "+subzone.Domain)
 	}
 	cut := fsm.DNSRecordAbove(view, z, record.Host, "NS")
 	if cut == nil && record.Type != "NS" && record.Type != "DS" {
@@ -70,19 +70,27 @@ func zoneWarnings(c service.Caller, view *fsm.View, z *api.DNSZone) (warnings []
 	if len(z.Notify) > 0 && !transfers {
 		warnings = append(warnings, "its secondaries cannot transfer it; add a key with transfer = true, or set allow_transfer")
 	}
-	parent := fsm.ParentDNSZone(view, z.Domain)
+	if hidden := recordsOfParent(c, view, z.Domain); hidden != "" {
+		warnings = append(warnings, "it hides "+hidden)
+	}
+	return warnings
+}
+
+// recordsOfParent names the records that a hosted parent has within a domain; empty: the caller sees none.
+func recordsOfParent(c service.Caller, view *fsm.View, domain string) string {
+	parent := fsm.ParentDNSZone(view, domain)
 	if parent == nil {
-		return warnings
+		return ""
 	}
 	var hidden []string
-	host, _ := api.DNSHost(z.Domain, parent.Domain)
+	host, _ := api.DNSHost(domain, parent.Domain)
 	for record := range fsm.DNSRecordsWithin(view, parent, host) {
 		if c.Sees(api.KindDNSRecord, api.Key(record.Tenant, record.Name)) {
 			hidden = append(hidden, record.Host+" "+record.Type)
 		}
 	}
-	if len(hidden) > 0 {
-		warnings = append(warnings, fmt.Sprintf("it hides these records of %s: %s", parent.Domain, service.FirstOf(hidden)))
+	if len(hidden) == 0 {
+		return ""
 	}
-	return warnings
+	return fmt.Sprintf("these records of %s: %s", parent.Domain, service.FirstOf(hidden))
 }

@@ -335,6 +335,7 @@ type Usage struct {
 	Snapshots     int64 `protobuf:"varint,6,opt,name=snapshots,proto3" json:"snapshots,omitempty"`
 	Keys          int64 `protobuf:"varint,7,opt,name=keys,proto3" json:"keys,omitempty"`
 	Addresses     int64 `protobuf:"varint,8,opt,name=addresses,proto3" json:"addresses,omitempty"`
+	DnsRecords    int64 `protobuf:"varint,9,opt,name=dns_records,json=dnsRecords,proto3" json:"dns_records,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -421,6 +422,13 @@ func (x *Usage) GetKeys() int64 {
 func (x *Usage) GetAddresses() int64 {
 	if x != nil {
 		return x.Addresses
+	}
+	return 0
+}
+
+func (x *Usage) GetDnsRecords() int64 {
+	if x != nil {
+		return x.DnsRecords
 	}
 	return 0
 }
@@ -1647,7 +1655,7 @@ const file_debvisor_v1_task_proto_rawDesc = "" +
 	"\x05trace\x18\x1f \x01(\tR\x05trace\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd9\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xfa\x01\n" +
 	"\x05Usage\x12\x10\n" +
 	"\x03vms\x18\x01 \x01(\x03R\x03vms\x12\x12\n" +
 	"\x04cpus\x18\x02 \x01(\x03R\x04cpus\x12!\n" +
@@ -1657,7 +1665,9 @@ const file_debvisor_v1_task_proto_rawDesc = "" +
 	"\avolumes\x18\x05 \x01(\x03R\avolumes\x12\x1c\n" +
 	"\tsnapshots\x18\x06 \x01(\x03R\tsnapshots\x12\x12\n" +
 	"\x04keys\x18\a \x01(\x03R\x04keys\x12\x1c\n" +
-	"\taddresses\x18\b \x01(\x03R\taddresses\"\xb1\x01\n" +
+	"\taddresses\x18\b \x01(\x03R\taddresses\x12\x1f\n" +
+	"\vdns_records\x18\t \x01(\x03R\n" +
+	"dnsRecords\"\xb1\x01\n" +
 	"\vBoardAnswer\x12\x14\n" +
 	"\x05power\x18\x01 \x01(\tR\x05power\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x18\n" +

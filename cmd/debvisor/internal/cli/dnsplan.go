@@ -158,7 +158,7 @@ func (p *dnsPlan) split() {
 // check lets the server plan every change.
 func (p *dnsPlan) check(ctx context.Context, a *app, c *client.Client) error {
 	parts := slices.Collect(slices.Chunk(p.batches, dnsBatchesPerPlan))
-	if len(parts) > 1 {
+	if len(p.batches) > 1 {
 		if err := p.checkQuota(ctx, c); err != nil {
 			return err
 		}
@@ -267,7 +267,8 @@ func (p *dnsPlan) send(ctx context.Context, a *app, c *client.Client, requestID 
 			_, err = a.waitTask(ctx, c, applied.Task.Name)
 		}
 		if err != nil && done > 0 {
-			return fmt.Errorf("%w\n%d of %d changes were applied; run the command again to resume", p.locate(err, batch), done, len(p.Differences))
+			return fmt.Errorf("%w\nat least %d of %d changes were applied; run the command again to resume",
+				p.locate(err, batch), done, len(p.Differences))
 		}
 		if err != nil {
 			return p.locate(err, batch)

@@ -18,7 +18,7 @@ const (
 
 // dnssecFlags are the flags of "ds" and "rotate-key".
 type dnssecFlags struct {
-	change
+	dnsPlanFlags
 	waiting
 	confirm, dnskey bool
 	parentTTL       string
@@ -49,7 +49,7 @@ until you confirm that the new DS record is published, and its TTL has passed.`,
 func (f *dnssecFlags) complete(a *app, rotate bool, cmd *cobra.Command) *cobra.Command {
 	cmd.Args = exactly("NAME")
 	cmd.ValidArgsFunction = a.completeArgs(dnsZones())
-	f.change.flags(cmd)
+	f.dnsPlanFlags.flags(cmd)
 	f.flagsFor(cmd, dnsKeyWait)
 	cmd.Flags().BoolVar(&f.confirm, "confirm", false, "confirm that the DS records in the parent zone were changed")
 	cmd.Flags().BoolVar(&f.dnskey, "dnskey", false, "print DNSKEY records, for registrars that ask for the public key")
@@ -76,7 +76,7 @@ func (f *dnssecFlags) complete(a *app, rotate bool, cmd *cobra.Command) *cobra.C
 	return cmd
 }
 
-func (f *dnssecFlags) confirmDS(ctx context.Context, a *app, c *client.Client, z *api.DNSZone, rotate bool) (planned bool, _ error) {
+func (f *dnssecFlags) confirmDS(ctx context.Context, a *app, c *client.Client, z *api.DNSZone, rotate bool) (skipped bool, _ error) {
 	ttl, err := parseTTLFlag("ds-ttl", f.parentTTL)
 	if err != nil {
 		return false, err
@@ -92,6 +92,12 @@ func (f *dnssecFlags) confirmDS(ctx context.Context, a *app, c *client.Client, z
 	}
 	if ttl != nil {
 		confirmation.TTL = max(*ttl, time.Second) // 0 would select the default
+	}
+	if !f.yes && !f.plan && status.Unconfirmed {
+		ok, err := a.confirm("the domain stops resolving if its DS records were not changed; continue?", true)
+		if err != nil || !ok {
+			return true, err
+		}
 	}
 	return f.do(a, func(o ...client.Option) error {
 		_, err := c.ConfirmDS(ctx, z.Tenant, z.Name, confirmation, o...)

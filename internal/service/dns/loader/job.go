@@ -76,7 +76,7 @@ func (j *job) run(ctx context.Context) {
 	signed := len(j.spec.State.Keys) > 0
 	if !j.spec.HoldsKeys {
 		if signed || j.transfersWithKey() {
-			j.fail(errors.New("this non-voter may not hold the zone's keys; allow it with: debvisor cluster set --dns-nodes NODE,..."))
+			j.fail(errors.New("this non-voter may not hold the zone's keys; allow it with: debvisor cluster set --dns-nodes NODES"))
 		}
 		if !signed {
 			j.compile(ctx, nil)

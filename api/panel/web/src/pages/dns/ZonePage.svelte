@@ -39,7 +39,7 @@
     return () => clearTimeout(timer)
   })
 
-  const tones = { current: 'good', lagging: 'warn', failing: 'bad', unknown: 'idle' } as const
+  const tones: Record<string, Cell['tone']> = { current: 'good', lagging: 'warn', failing: 'bad', unknown: 'idle' }
 
   function cellsOf(server: Objects['DNSServerStatus']): Cell[] {
     return [

@@ -17,7 +17,7 @@ export default {
   state: 'State',
   problem: 'Problem',
   secondary: 'Secondary',
-  states: { current: 'Current', lagging: 'Lagging', failing: 'Failing', unknown: 'Unknown' },
+  states: { current: 'Current', lagging: 'Lagging', failing: 'Failing', unknown: 'Unknown' } as Record<string, string>,
   noServers: 'No node answers DNS queries. An administrator must set dns_listen in agent.hcl.',
   dnssec: 'DNSSEC',
   ds: (tag: number) => `DS record of key ${tag}`,
