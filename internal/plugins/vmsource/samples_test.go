@@ -149,7 +149,7 @@ func shell(t testing.TB, in []byte, script string) map[string][]byte {
 	must(t, os.WriteFile(filepath.Join(cmd.Dir, "in"), in, 0o600))
 	out, err := cmd.CombinedOutput()
 	if cmd.ProcessState.ExitCode() == 127 {
-		t.Skipf("%s", out)
+		t.Skipf("requires a program: %s", out)
 	} else if err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
