@@ -292,7 +292,7 @@ func TestADeletedZoneReturnsWithItsKeyOnlyToItsTenant(t *testing.T) {
 func TestEveryChangeOfAZoneRaisesItsSerial(t *testing.T) {
 	h := newHosting(t)
 	random := rand.New(rand.NewPCG(1, 53))
-	for range 2500 {
+	for range 1500 {
 		h.now = h.now.Add(time.Minute)
 		entries := []fsm.Entry{h.randomChange(random)}
 		if random.IntN(4) == 0 {

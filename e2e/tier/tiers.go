@@ -30,7 +30,7 @@ var (
 	smokePackages = []string{"./e2e/cluster", "./e2e/demo", "./e2e/lifecycle"}
 	// racePackages share memory between goroutines. ./ha/... is omitted: under the race detector it
 	// needs more than eight minutes on two cores.
-	racePackages = []string{"./fsm", "./cluster/...", "./agent/...", "./api/...", "./plugins/..."}
+	racePackages = []string{"./fsm", "./cluster/...", "./agent/...", "./api/...", "./plugins/...", "./internal/service/dns/..."}
 
 	serial = []string{"-p=1", "-parallel=1"}
 )

@@ -17,7 +17,7 @@ func TestEachDatagramOfABurstIsAnsweredToItsClient(t *testing.T) {
 			z.AllowQuery = []netip.Prefix{netip.MustParsePrefix(loopback)}
 			bound, err := serve(t, server.Config{}, z).Listen(netip.AddrPortFrom(z.AllowQuery[0].Addr(), 0))
 			if err != nil && z.AllowQuery[0].Addr().Is6() {
-				t.Skip("no IPv6 loopback:", err)
+				t.Skip("requires IPv6 on loopback:", err)
 			}
 			check(t, err)
 			sent := map[*dns.Conn]*dns.Msg{}
