@@ -130,6 +130,7 @@ var descriptors = []descriptor{
 	recoveryPlanKind, replicationKind, failoverKind,
 	complianceRuleKind, complianceReportKind,
 	monitoringConfigKind, receiverKind, rotationKind, onCallOverrideKind, alertRuleKind, alertRouteKind, silenceKind, alertKind, baselineKind,
+	runbookKind, proposalKind,
 	describe[Instance](Kind{Name: KindInstance, Plural: "instances", Access: AccessInfrastructure}),
 	describe[Replica](Kind{Name: KindReplica, Plural: "replicas", Access: AccessInfrastructure}),
 	describe[Task](Kind{Name: KindTask, Plural: "tasks", Access: AccessInfrastructure}),

@@ -50,6 +50,7 @@ const (
 	EventSecretHookFailed    = "secret_hook_failed"
 	EventIntegrationFailed   = "integration_failed"
 	EventOwnerMissing        = "owner_missing"
+	EventRunbookFailing      = "runbook_failing"
 )
 
 // Codes of safeguards that were never configured. They never fail, so they have no alert rule.
@@ -119,6 +120,7 @@ var conditionCodes = []ConditionCode{
 	{EventIntegrationFailed, SeverityWarning, 5 * time.Minute, 3, "",
 		"The last call to a secret store, identity provider, exporter or audit stream failed."},
 	{EventOwnerMissing, SeverityWarning, 0, 3, "", "An object has suspended work, because its owner is gone or was demoted."},
+	{EventRunbookFailing, SeverityWarning, time.Minute, 3, "", "A runbook was suspended after failures, or its rule or job does not exist."},
 }
 
 // LookupConditionCode returns the zero value for an unknown code.

@@ -112,6 +112,9 @@ type JobRun struct {
 	StartedAt time.Time `json:"started_at,omitzero"`
 	EndedAt   time.Time `json:"ended_at,omitzero"`
 	Trace     string    `json:"trace,omitzero"` // W3C traceparent of the request that created it
+
+	Only   string `json:"only,omitzero" since:"3"`    // name of the one VM or node to which the run is limited
+	OnlyID string `json:"only_id,omitzero" since:"3"` // ID of that VM or node
 }
 
 // Validate implements Object. Only transitions write the kind.
@@ -164,7 +167,8 @@ func (*JobHostNode) Validate() error { return nil }
 
 // JobExecuteArgs is the body of a request to run a job now.
 type JobExecuteArgs struct {
-	Force bool `json:"force,omitzero"` // do not wait for required jobs
+	Force  bool   `json:"force,omitzero"`  // do not wait for required jobs
+	Target string `json:"target,omitzero"` // run only on this VM or node, which the job must select
 }
 
 // JobRunArgs is the body of a request to cancel or retry.

@@ -32,6 +32,8 @@ type MonitoringConfig struct {
 	SlowRequest     time.Duration `json:"slow_request_ns,omitzero"`   // slower requests are logged and their traces kept; default 1s
 	TracePercent    *float64      `json:"trace_percent,omitzero"`     // share of other successful requests whose traces are kept; default 1
 	TracingOff      bool          `json:"tracing_off,omitzero"`
+
+	Assistant *Assistant `json:"assistant,omitzero" since:"3"` // language model for diagnoses; omitted: none
 }
 
 // WithDefaults returns a copy in which every setting has its effective value. c may be nil.
@@ -66,6 +68,9 @@ func (c *MonitoringConfig) Validate() error {
 	}
 	if v := *d.TracePercent; v != min(max(v, 0), PercentMax) {
 		_ = p.add("trace_percent", "is %v", v).Allow("0 to 100")
+	}
+	if c.Assistant != nil {
+		c.Assistant.check(&p)
 	}
 	return p.err()
 }

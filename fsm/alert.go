@@ -23,7 +23,8 @@ const (
 // The tables of alerting.
 var (
 	// MonitoringConfigs has at most one row: see Monitoring.
-	MonitoringConfigs = table[api.MonitoringConfig](api.KindMonitoringConfig)
+	MonitoringConfigs = table[api.MonitoringConfig](api.KindMonitoringConfig,
+		refers("assistant.secret", api.KindSecret, func(c *api.MonitoringConfig) []string { return c.Assistant.Secrets() }))
 	// Receivers is the table of api.Receiver.
 	Receivers = table[api.Receiver](api.KindReceiver, refers("secret", api.KindSecret, (*api.Receiver).Secrets),
 		refers("plugin", api.KindPlugin, func(r *api.Receiver) []string { return valueIf(r.Plugin != "", r.Plugin) }))

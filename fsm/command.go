@@ -343,11 +343,15 @@ func (cmd *anyCommand) within(tx *Tx, body []byte) (out any, refusal *api.Error,
 	if err == nil && refusal == nil {
 		refusal = checkChanges(tx)
 	}
+	if err == nil && refusal == nil && cmd.users {
+		refusal = recordStep(tx)
+	}
 	if err == nil && refusal == nil {
 		followHardware(tx)
 		followVMs(tx)
 		followFirmware(tx)
 		followDNS(tx)
+		followTenants(tx)
 		holdLicenses(tx)
 		meter(tx)
 	}

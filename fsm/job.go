@@ -209,6 +209,7 @@ type JobRequest struct {
 	Revision uint64 `json:"revision,omitzero"` // for which the caller's permissions were checked; not of job.cancel
 	Number   int    `json:"number,omitzero"`   // of a run
 	Force    bool   `json:"force,omitzero"`
+	Target   string `json:"target,omitzero" since:"3"` // of job.execute: name of the only VM or node to run on
 }
 
 func requestedJob(tx *Tx, in JobRequest) (*api.Job, *api.Error) {
@@ -228,8 +229,28 @@ var ExecuteJob = transition("job.execute", JobRuns, func(tx *Tx, in JobRequest) 
 		return nil, err
 	}
 	run := api.JobRun{Trigger: api.TriggerManual, Slot: tx.Time.Truncate(time.Second), By: tx.By, Force: in.Force}
+	if in.Target != "" {
+		run.Only = in.Target
+		run.OnlyID, err = selectedTarget(tx, job, in.Target)
+		if err != nil {
+			return nil, err
+		}
+	}
 	return createRun(tx, job, *JobStates.Get(tx, in.Job), run), nil
 }).forUsers().from(2)
+
+// selectedTarget returns the ID of the VM or node of that name, if the job selects it.
+func selectedTarget(r Reader, job *api.Job, name string) (string, *api.Error) {
+	work := job.Work()
+	if vm := VMs.Get(r, api.Key(job.Tenant, name)); vm != nil && work.VMs() != nil && api.MatchLabels(vm.Labels, work.VMs()) {
+		return vm.ID, nil
+	}
+	if node := Nodes.Get(r, name); node != nil && work.Host != nil && !node.Witness && api.MatchLabels(node.Labels, work.Host.Nodes) {
+		return node.ID, nil
+	}
+	return "", api.Invalid("target", "the job does not select %.64q", name).On(api.KindJob, Jobs.key(job)).
+		Allow("a VM or node with the labels that the job selects")
+}
 
 // RetryJob repeats a run for the same slot, on the targets that did not succeed.
 var RetryJob = transition("job.retry", JobRuns, func(tx *Tx, in JobRequest) (*api.JobRun, *api.Error) {
@@ -250,7 +271,8 @@ var RetryJob = transition("job.retry", JobRuns, func(tx *Tx, in JobRequest) (*ap
 				On(api.KindJob, in.Job).Do("repeat it anyway with --run %d", runs[at].Number)
 		}
 	}
-	run := api.JobRun{Trigger: api.TriggerRetry, Slot: runs[at].Slot, By: tx.By, Force: true, Except: slices.Clone(runs[at].Except)}
+	run := api.JobRun{Trigger: api.TriggerRetry, Slot: runs[at].Slot, By: tx.By, Force: true, Except: slices.Clone(runs[at].Except),
+		Only: runs[at].Only, OnlyID: runs[at].OnlyID}
 	for _, t := range TargetsOf(tx, runs[at]) {
 		if t.State == api.RunDone {
 			run.Except = append(run.Except, t.Target)

@@ -36,9 +36,9 @@ func createRun(tx *Tx, job *api.Job, state api.JobState, run api.JobRun) *api.Jo
 	case run.Reason != "" || len(active) == 0:
 	case len(active) >= api.JobRunsActiveMax:
 		run.Reason = fmt.Sprintf("%d runs are already active", len(active))
-	case overlap == api.OverlapSkip && run.Trigger == api.TriggerSchedule:
+	case overlap == api.OverlapSkip && run.Trigger == api.TriggerSchedule && slices.ContainsFunc(active, onAllTargets):
 		run.Reason = fmt.Sprintf("run %d was still %s, and overlap is skip", active[0].Number, active[0].State)
-	case overlap == api.OverlapReplace && run.Trigger != api.TriggerMissed:
+	case overlap == api.OverlapReplace && run.Trigger != api.TriggerMissed && run.Only == "":
 		for _, older := range active {
 			cancelRun(tx, older, fmt.Sprintf("replaced by run %d", run.Number))
 		}
@@ -49,18 +49,27 @@ func createRun(tx *Tx, job *api.Job, state api.JobState, run api.JobRun) *api.Jo
 	return JobRuns.put(tx, run)
 }
 
+func onAllTargets(run *api.JobRun) bool { return run.Only == "" }
+
 // endRun stores the result of a run, trims the job's history, and starts the jobs that waited for this success.
 func endRun(tx *Tx, run api.JobRun, result string) *api.JobRun {
 	key := api.Key(run.Tenant, run.Job)
 	run.State, run.EndedAt, run.Work, run.Reason = result, tx.Time, nil, api.CleanText(run.Reason, api.TextLengthMax)
 	stored, state := JobRuns.put(tx, run), *JobStates.Get(tx, key)
 	inconclusive := result == api.RunSkipped || result == api.RunCancelled && tx.ClusterVersion() >= 3
+	whole := run.Only == "" // success on one target says nothing about the others
+	if !whole && result == api.RunDone && !failedOnlyOn(tx, key, run.OnlyID) {
+		inconclusive = true
+	}
 	if !inconclusive || !api.RunWentWrong(state.LastResult) { // such a run does not hide a failure
 		state.LastResult, state.LastEndedAt = result, tx.Time
 	}
 	switch result {
 	case api.RunDone:
-		state.Done, state.LastSuccess = state.Done+1, tx.Index
+		state.Done++
+		if whole {
+			state.LastSuccess = tx.Index
+		}
 	case api.RunCancelled:
 		state.Cancelled++
 	case api.RunSkipped:
@@ -77,16 +86,29 @@ func endRun(tx *Tx, run api.JobRun, result string) *api.JobRun {
 			deleteRun(tx, old)
 		}
 	}
-	if result == api.RunDone {
+	if result == api.RunDone && whole {
 		startDependents(tx, key)
 	}
 	return stored
 }
 
+// failedOnlyOn reports whether the failures since a job's last success were all of runs that were limited to one target.
+func failedOnlyOn(r Reader, job, targetID string) (found bool) {
+	for run := range JobRuns.Prefix(r, job+".") {
+		if api.RunWentWrong(run.State) && run.Modified > JobStates.Get(r, job).LastSuccess {
+			if run.OnlyID != targetID {
+				return false
+			}
+			found = true
+		}
+	}
+	return found
+}
+
 func startDependents(tx *Tx, required string) {
 	for _, job := range slices.Collect(Jobs.By(tx, "requires", required)) {
 		key := Jobs.key(job)
-		waiting := slices.ContainsFunc(ActiveRuns(tx, key), func(r *api.JobRun) bool { return r.State == api.RunPending })
+		waiting := slices.ContainsFunc(ActiveRuns(tx, key), func(r *api.JobRun) bool { return r.State == api.RunPending && onAllTargets(r) })
 		if !job.Scheduled() && !job.Disabled && !waiting && UnmetRequirement(tx, job) == "" {
 			createRun(tx, job, *JobStates.Get(tx, key), api.JobRun{Trigger: api.TriggerRequires, Slot: tx.Time.Truncate(time.Second)})
 		}
@@ -250,7 +272,7 @@ func startRun(tx *Tx, in *RunStart) *api.Error {
 	run.State, run.StartedAt, run.Targets, run.Work = api.RunRunning, tx.Time, len(in.Targets), Jobs.Get(tx, key).Work()
 	run.OnHosts = run.Work.Host != nil
 	JobRuns.put(tx, run)
-	if state := *JobStates.Get(tx, key); len(Jobs.Get(tx, key).Requires) > 0 {
+	if state := *JobStates.Get(tx, key); len(Jobs.Get(tx, key).Requires) > 0 && run.Only == "" {
 		state.LastStart = tx.Index
 		JobStates.put(tx, state)
 	}

@@ -144,6 +144,7 @@ func services() []service {
 		overlayService(),
 		forwardService(),
 		dnsService(),
+		runbookService(),
 	}
 }
 

@@ -104,6 +104,9 @@ func badKey() *api.Error {
 // authenticate finds out who asks. The key is looked up by the hash of its
 // secret, which costs the same for every key and leaks nothing of others.
 func (x *exchange) authenticate() (err error) {
+	if x.inProcess {
+		return nil
+	}
 	if x.fromPeer() {
 		x.who, err = x.peerPrincipal(x.s.cfg.Cluster.State().Read())
 		return err

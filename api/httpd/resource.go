@@ -89,6 +89,8 @@ func resources() map[string]resourceOf {
 	stores.revive = backup.ReviveStore
 	forwards := of[*api.Forward](fsm.Forwards)
 	forwards.revive = reviveForward
+	proposals := of[*api.Proposal](fsm.Proposals)
+	proposals.hide = hideApproverAddress
 	all := map[string]resourceOf{}
 	for _, table := range fsm.Tables() {
 		if k, shown := api.LookupKind(table.Kind()); shown {
@@ -96,7 +98,7 @@ func resources() map[string]resourceOf {
 		}
 	}
 	for _, r := range []resourceOf{roles, users, sessions, images, volumes, vms, instances, replicas, tasks, keys, tokens, factors, trash,
-		stores, forwards} {
+		stores, forwards, proposals} {
 		all[r.kind().Name] = r
 	}
 	return all

@@ -124,6 +124,9 @@ func (x *exchange) judge(r *rules, q *authz.Request) authz.Decision {
 	if d, ok := x.ownSessions(q); ok {
 		return d
 	}
+	if q.Kind == api.KindProposal && q.Name != "" && !x.seesProposalObject(r, q.Name) {
+		return authz.Decision{Reason: "it does not exist, or is about an object that you may not read"}
+	}
 	o := x.who.owner
 	if o == nil {
 		return r.Allow(q)
@@ -139,7 +142,7 @@ func (x *exchange) judge(r *rules, q *authz.Request) authz.Decision {
 // a tenant, without a look at each of them.
 func (x *exchange) maySee(kind, tenant string) bool {
 	r, err := x.rules()
-	if err != nil || r.denies {
+	if err != nil || r.denies || kind == api.KindProposal {
 		return false
 	}
 	q := x.question(authz.Read, kind, tenant, "")

@@ -275,6 +275,9 @@ func (x *exchange) admit() error {
 			return err
 		}
 	}
+	if x.inProcess {
+		return x.permit()
+	}
 	if x.route.right.Scope == authz.ScopePublic {
 		return x.stranger(nil, x.class())
 	}

@@ -105,7 +105,7 @@ func (x *exchange) propose(entry fsm.Entry) (fsm.Outcome, error) {
 	}
 	auth := x.who.auth
 	entry.By, entry.Auth, entry.Origin, entry.Shown = x.who.by, &auth, x.origin(), x.who.shown
-	if x.who.region != nil { // there is no key for Apply to check, so only the leader can propose it
+	if x.who.region != nil || x.inProcess && auth == (fsm.Auth{}) { // there is no key for Apply to check, so only the leader can propose it
 		entry.Auth = nil
 	}
 	if entry.RequestID == "" {

@@ -13,6 +13,7 @@ import (
 // Caller is the user or API key on whose behalf something is checked. It need not have sent a request.
 type Caller interface {
 	Authority
+	Sender
 	Context() context.Context
 	// Now is the cluster's time.
 	Now() time.Time
