@@ -72,7 +72,7 @@ func (s *Server) registerJobs() error {
 				if err := x.decodeOptional(&body); err != nil {
 					return err
 				}
-				return x.requestRun(in, fsm.ExecuteJob, fsm.JobRequest{Force: body.Force})
+				return x.requestRun(in, fsm.ExecuteJob, fsm.JobRequest{Force: body.Force, Target: body.Target})
 			}),
 		handle(s, post("retry", authz.Execute, api.JobRunArgs{}, api.JobRun{}, "Retry a run on the targets that did not succeed"),
 			func(x *exchange, in *jobChangeInput) error {
@@ -105,6 +105,9 @@ func (x *exchange) requestRun(in *jobChangeInput, command fsm.Command[fsm.JobReq
 		return err
 	}
 	if err := jobs.MayRun(caller{x}, view, job); err != nil {
+		return err
+	}
+	if err := jobs.CheckOnlyTarget(caller{x}, view, job, request.Target); err != nil {
 		return err
 	}
 	request.Job, request.Revision = api.Key(x.tenant, in.Name), job.Modified

@@ -83,6 +83,9 @@ func (p *pass) start(run *api.JobRun) (started bool) {
 		start.State, start.Reason = api.RunFailed, api.CleanText(err.Error(), api.TextLengthMax)
 	} else if start.Targets = targets; len(targets) == 0 {
 		start.State, start.Reason = api.RunSkipped, "no node or VM matches the labels"
+		if run.OnlyID != "" {
+			start.Reason = "its target was deleted, or no longer matches the labels"
+		}
 	}
 	p.steps, p.bytes = append(p.steps, fsm.JobStep{Start: start}), p.bytes+100+len(start.Run)+len(start.Reason)+130*len(start.Targets)
 	var targets []*api.JobTarget
@@ -101,14 +104,17 @@ func (p *pass) targets(job *api.Job, run *api.JobRun) (targets []fsm.TargetName,
 	switch {
 	case work.VMs() != nil:
 		for vm := range fsm.VMs.Prefix(p.view, job.Tenant+"/") {
-			if api.MatchLabels(vm.Labels, work.VMs()) {
+			if api.MatchLabels(vm.Labels, work.VMs()) && includes(run, vm.ID) {
 				targets = append(targets, fsm.TargetName{Name: vm.Name, VMID: vm.ID})
 			}
 		}
-	case work.Host != nil && work.Host.On == api.JobOnEach:
+	case work.Host != nil && namesNodes(run, work.Host):
 		for _, node := range p.nodes(work.Host) {
-			targets = append(targets, fsm.TargetName{Name: node.Name})
+			if includes(run, node.ID) {
+				targets = append(targets, fsm.TargetName{Name: node.Name})
+			}
 		}
+	case run.OnlyID != "": // the job was edited, and no longer has targets
 	case work.Host == nil || len(p.nodes(work.Host)) > 0:
 		targets = []fsm.TargetName{{Name: api.JobTargetAny}}
 	}
@@ -124,6 +130,14 @@ func (p *pass) targets(job *api.Job, run *api.JobRun) (targets []fsm.TargetName,
 		return nil, api.Errorf(api.CodeLimit, "the labels select %d targets", len(targets)).Allow("at most %d", api.JobTargetsMax)
 	}
 	return targets, p.Authorize(p.view, job)
+}
+
+// includes goes by ID, so that a limited run follows a renamed VM, and never acts on a new one with the old name.
+func includes(run *api.JobRun, id string) bool { return run.OnlyID == "" || run.OnlyID == id }
+
+// namesNodes reports whether the targets of a host command are fixed nodes. Otherwise each attempt chooses one.
+func namesNodes(run *api.JobRun, host *api.JobHost) bool {
+	return host.On == api.JobOnEach || run.OnlyID != ""
 }
 
 func (p *pass) nodes(host *api.JobHost) (nodes []*api.Node) {
@@ -153,7 +167,7 @@ func (p *pass) advance(run *api.JobRun, work *api.JobWork, targets []*api.JobTar
 	for _, t := range targets {
 		if t.State == api.RunPending && free > 0 && !p.now.Before(t.NotBefore) && !run.Cancel {
 			free--
-			add(t, p.begin(work, t))
+			add(t, p.begin(run, work, t))
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package job
 
 import (
+	"slices"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
@@ -42,11 +43,15 @@ func newestSucceeded(runs []*api.JobRun, state *api.JobState, waiting *api.JobRu
 	result := ""
 	for _, run := range runs {
 		switch ended := api.RunEnded(run.State); {
+		case run.OnlyID != "": // one target says nothing about the job
 		case !ended && (!run.Slot.After(waiting.Slot) || state.LastSuccess < waiting.Created):
 			return false
 		case ended && result == "" && !Overlapped(run):
 			result = run.State
 		}
+	}
+	if result == "" && slices.ContainsFunc(runs, func(r *api.JobRun) bool { return r.OnlyID != "" }) {
+		result = state.LastResult // limited runs have pushed the others out of the history
 	}
 	return result == api.RunDone
 }

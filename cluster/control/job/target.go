@@ -30,7 +30,7 @@ func (p *pass) vm(t *api.JobTarget) *api.VM {
 }
 
 // begin decides how the next attempt of a pending target starts.
-func (p *pass) begin(work *api.JobWork, t *api.JobTarget) fsm.TargetUpdate {
+func (p *pass) begin(run *api.JobRun, work *api.JobWork, t *api.JobTarget) fsm.TargetUpdate {
 	node, vm := t.Target, p.vm(t)
 	switch {
 	case work.VMs() != nil && vm == nil:
@@ -51,7 +51,7 @@ func (p *pass) begin(work *api.JobWork, t *api.JobTarget) fsm.TargetUpdate {
 			return ends(api.RunFailed, "the VM is not running")
 		}
 		node = instance.Owner
-	case work.Host.On != api.JobOnEach:
+	case !namesNodes(run, work.Host):
 		if node = p.choose(work.Host); node == "" {
 			return ends(api.RunFailed, "no node that matches the labels is reachable")
 		}

@@ -103,6 +103,17 @@ func MayRun(c service.Caller, view *fsm.View, job *api.Job) error {
 	return nil
 }
 
+// CheckOnlyTarget checks the VM or node to which a run is limited, if there is one. A target that the caller may not read gets
+// the same error as one that does not exist.
+func CheckOnlyTarget(c service.Caller, view *fsm.View, job *api.Job, name string) error {
+	readable := func(vm *api.VM) bool { return vm.Name == name && c.Decide(authz.Read, api.KindVM, &vm.Meta).Allowed }
+	if name == "" || job.Host != nil || slices.ContainsFunc(selectedVMs(view, job), readable) {
+		return nil // Apply checks a node
+	}
+	return api.Invalid("target", "the job does not select %.64q", name).On(api.KindJob, api.Key(job.Tenant, job.Name)).
+		Allow("a VM or node with the labels that the job selects")
+}
+
 // Authorize returns an error unless the owner of a job may do its work now. A backup job always runs; see Omitted.
 func Authorize(authority service.Authority, view *fsm.View, job *api.Job) error {
 	owner := service.OwnerOf(authority, view, api.KindJob, job)

@@ -22,18 +22,24 @@ const (
 type history struct {
 	job     *api.Job
 	state   *api.JobState
-	active  []*api.JobRun // oldest first
+	queue   []*api.JobRun // the runs that have not ended, oldest first
+	active  []*api.JobRun // those of them that are not limited to one target
 	success *api.JobRun   // the last one, or nil
 	failure *api.JobRun   // the last one after that success, or nil
 	misses  []*api.JobRun // automatic runs that ended after that success, newest first
+	limited bool          // some of the runs are limited to one target
 }
 
 func historyOf(view *fsm.View, job *api.Job) *history {
 	h := &history{job: job, state: fsm.JobStates.Get(view, api.Key(job.Tenant, job.Name))}
+	repaired := map[string]bool{} // IDs of the targets on which a later limited run succeeded
 	for _, run := range fsm.RunsOf(view, job) {
+		h.limited = h.limited || run.OnlyID != ""
 		switch {
 		case !api.RunEnded(run.State):
-			h.active = append(h.active, run)
+			h.queue = append(h.queue, run)
+		case run.OnlyID != "" && (run.State == api.RunDone || repaired[run.OnlyID]):
+			repaired[run.OnlyID] = true
 		case run.State == api.RunDone && run.Modified == h.state.LastSuccess:
 			h.success = run
 		case run.Modified > h.state.LastSuccess && !control.Overlapped(run):
@@ -45,7 +51,8 @@ func historyOf(view *fsm.View, job *api.Job) *history {
 			}
 		}
 	}
-	slices.Reverse(h.active)
+	slices.Reverse(h.queue)
+	h.active = slices.DeleteFunc(slices.Clone(h.queue), func(run *api.JobRun) bool { return run.OnlyID != "" })
 	return h
 }
 
@@ -115,6 +122,8 @@ func (h *history) judgeSchedule(r *service.Report) {
 		c.Fail(overdueText, c.Key(), "it did not run at its only slot "+service.TimeText(h.job.At)).Do("job execute %s", h.job.Name)
 	case len(h.active) > 0 && r.Alerting(c): // overlapping slots have pushed the cause out of the history
 		c.Fail(overdueText, c.Key(), RunText(Explained(r.View, h.active[0], r.Now)))
+	case h.limited && h.success == nil && r.Alerting(c): // so have limited runs
+		c.Fail(overdueText, c.Key(), "it has no recent success on all its targets")
 	case len(h.active) > 0 && h.active[0].State == api.RunRunning && h.state.Done > 0 && !h.failed():
 		c.OK("job %s: run %d is within its time limit", c.Key(), h.active[0].Number)
 	default:
@@ -140,7 +149,7 @@ func (h *history) stuckRun(r *service.Report, schedule api.JobSchedule) *api.Job
 	if len(h.active) == 0 {
 		return nil
 	}
-	for _, run := range h.active {
+	for _, run := range h.queue {
 		if run.State != api.RunRunning {
 			continue
 		}

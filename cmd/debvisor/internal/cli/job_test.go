@@ -64,6 +64,13 @@ func TestJobsRunCommandsAndActions(t *testing.T) {
 	u.says("job graph", "dump", "requires", "prepare")
 	u.says("notifications list", "job default/dump: run 2")
 
+	u.must("job run prepare --target node1 --wait")
+	for _, target := range []string{"web", ""} {
+		if got := u.run(t, "job", "run", "prepare", "--target", target); got.status == statusDone {
+			t.Errorf("the job ran on the target %q", target)
+		}
+	}
+
 	u.must("job schedule nap -- sleep 600")
 	u.must("job execute nap")
 	u.must("job cancel nap")

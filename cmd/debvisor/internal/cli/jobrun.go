@@ -28,7 +28,11 @@ func jobStartCommand(a *app, verb string) *cobra.Command {
 	var number int
 	var args api.JobExecuteArgs
 	short := map[string]string{"execute": "Run a job now", "retry": "Retry a failed run on the targets that did not succeed"}
-	cmd := namedJobCommand(a, verb, short[verb], "--wait", func(ctx context.Context, c *client.Client, name string) error {
+	var cmd *cobra.Command
+	cmd = namedJobCommand(a, verb, short[verb], "--wait", func(ctx context.Context, c *client.Client, name string) error {
+		if cmd.Flags().Changed("target") && args.Target == "" { // e.g. an unset shell variable, which must not mean all targets
+			return api.Invalid("target", "is empty").Allow("the name of a VM or node")
+		}
 		var run *api.JobRun
 		planned, err := ch.do(a, func(o ...client.Option) (err error) {
 			if verb == "retry" {
@@ -56,6 +60,7 @@ func jobStartCommand(a *app, verb string) *cobra.Command {
 	} else {
 		cmd.Aliases = []string{"run"}
 		cmd.Flags().BoolVar(&args.Force, "force", false, "do not wait for required jobs")
+		cmd.Flags().StringVar(&args.Target, "target", "", "run only on this VM or node, which the job must select")
 	}
 	return cmd
 }
