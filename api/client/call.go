@@ -46,6 +46,7 @@ type call struct {
 	requestID string
 	wait      time.Duration // that the server may take on top
 	round     bool          // that a node is silent is an answer, once every address was tried
+	once      bool          // it is not sent again after it has reached a node
 	hurry     bool          // others may be asked: do not wait long for this one
 	reached   atomic.Bool   // the last try had a connection to its node
 }
@@ -108,6 +109,9 @@ func (c *Client) try(ctx context.Context, call *call, body []byte) (Answer, erro
 				err = final(err, call.requestID, true)
 			}
 			return answer, err
+		}
+		if call.once && call.reached.Load() {
+			return answer, final(err, call.requestID, false)
 		}
 		if call.method != http.MethodGet && call.plan == nil && call.reached.Load() && mayHaveHappened(err) {
 			uncertain = true
