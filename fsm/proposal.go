@@ -142,7 +142,7 @@ func newProposal(tx *Tx, draft *api.Proposal) (api.Proposal, *api.Error) {
 			return p, api.Invalid("steps", "only a runbook can run a job")
 		}
 		p.Steps = append(p.Steps, api.ProposalStep{Name: s.Name, Summary: s.Summary, Verb: s.Verb, Job: s.Job, JobRevision: s.JobRevision,
-			Changes: s.Changes, Warnings: s.Warnings, State: api.RunPending})
+			Store: s.Store, Policy: s.Policy, Changes: s.Changes, Warnings: s.Warnings, State: api.RunPending})
 	}
 	if err := p.Validate(); err != nil {
 		return p, api.AsError(err)
