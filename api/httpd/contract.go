@@ -107,7 +107,7 @@ func (c caller) TenantBound() bool { return c.x.bounded() }
 func (c caller) Peer() *api.Region { return c.x.who.region }
 
 func (c caller) Backends() []any {
-	return append([]any{c.x.s.cfg.Metrics, c.x.s.cfg.HostNetworks}, c.x.s.cfg.Backends...)
+	return append([]any{c.x.s.cfg.Metrics, c.x.s.cfg.HostNetworks, pastReader(c)}, c.x.s.cfg.Backends...)
 }
 
 // withoutRequest returns an exchange that only checks permissions, as a route about a VM would.

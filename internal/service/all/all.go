@@ -11,6 +11,7 @@ import (
 	"github.com/debvisor/debvisor/internal/service/cost"
 	"github.com/debvisor/debvisor/internal/service/dependents"
 	"github.com/debvisor/debvisor/internal/service/device"
+	"github.com/debvisor/debvisor/internal/service/diagnosis"
 	"github.com/debvisor/debvisor/internal/service/dns"
 	"github.com/debvisor/debvisor/internal/service/flag"
 	"github.com/debvisor/debvisor/internal/service/forward"
@@ -54,6 +55,7 @@ func Services() service.List {
 		alert.Service(),
 		certificate.Service(),
 		device.Service(),
+		diagnosis.Service(),
 		dns.Service(),
 		flag.Service(),
 		forward.Service(),

@@ -1,0 +1,327 @@
+package diagnosis
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/authz"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
+)
+
+// Limits of the changes in a diagnosis.
+const (
+	neighborRecordsMax = 10
+	fieldsMax          = 4 // in one sentence
+	valueBytesMax      = 80
+)
+
+// Past is the backend that reads this node's copy of the audit log. It checks no permission.
+type Past interface {
+	// Changes lists the last changes of an object, newest first.
+	Changes(ctx context.Context, kind, key string, limit int) ([]Change, error)
+	// Waits says, as the end of a sentence, what a pending task waits for.
+	Waits(view *fsm.View, t *api.Task) string
+}
+
+// Change is what one record did to an object.
+type Change struct {
+	*api.Record
+	Action string            // create, update or delete
+	Fields []api.FieldChange // of an update
+	Events []string          // what happened to a node or an instance, in words
+}
+
+func (q *inquiry) addChanges() {
+	past, ok := service.Backend[Past](q.caller)
+	if !ok {
+		return
+	}
+	ctx, cancel := context.WithTimeout(q.caller.Context(), historyTimeout)
+	defer cancel()
+	read := func(kind, key string, limit int) []Change {
+		if ctx.Err() == nil {
+			if changes, err := past.Changes(ctx, kind, key, limit); err == nil {
+				return changes
+			}
+		}
+		q.miss("history")
+		return nil
+	}
+	for _, s := range q.subjects {
+		if !q.worthReading(s) {
+			continue
+		}
+		limit := service.RecordsMax
+		if s.neighbor {
+			limit = neighborRecordsMax
+		}
+		q.addHistory(s, read(s.kind, s.key, limit))
+		if vm, ok := s.object.(*api.VM); ok && s == q.main {
+			q.addInstanceEvents(read(api.KindInstance, vm.ID, namedMax))
+		}
+	}
+}
+
+func (q *inquiry) worthReading(s *subject) bool {
+	switch {
+	case s.kind == authz.KindCluster, s.kind == api.KindAlert, s.kind == api.KindTask, s.kind == api.KindJobRun, s.kind == api.KindProposal:
+		return false
+	case s.neighbor && len(q.clues) == 0:
+		return false
+	case s != q.main && s.object != nil && !q.recent(s.object.Head().ModifiedAt):
+		return false
+	}
+	return sourceVisible(q.caller, q.view, s.source(authz.History))
+}
+
+func (q *inquiry) addInstanceEvents(changes []Change) {
+	for _, c := range changes {
+		if len(c.Events) == 0 || !q.recent(c.Time) {
+			continue
+		}
+		f := changeFact(q.main, c, ": "+strings.Join(c.Events, "; "))
+		if byPerson(c.By) {
+			q.add(q.scoreIf("paused", scoreLikely, scoreAffected), f)
+		} else if !strings.Contains(f.Text, " reports ") { // the present state is a fact already
+			f.Type = api.FactState
+			q.add(scoreBackground, f)
+		}
+	}
+}
+
+func (q *inquiry) addHistory(s *subject, changes []Change) {
+	changedAgain := map[string]bool{}
+	for _, c := range changes {
+		// An edit of a VM may have waited for its next start, so the object's own history has no age limit.
+		if s != q.main && !q.recent(c.Time) {
+			return
+		}
+		if c.Action != "update" {
+			q.addExistence(s, c)
+			return // earlier records belong to another object of that name
+		}
+		if len(c.Events) > 0 {
+			q.addEvents(s, c, changedAgain)
+		}
+		if len(c.Fields) > 0 {
+			q.addEdit(s, c, changedAgain)
+		}
+	}
+}
+
+func changeFact(s *subject, c Change, rest string) api.DiagnosisFact {
+	return api.DiagnosisFact{Type: api.FactChange, Fact: api.Fact{Time: c.Time, Index: c.Index, By: c.By, Text: s.String() + rest},
+		Sources: []api.FactSource{s.source(authz.History)}}
+}
+
+// author says who made a change, and how long before the problem.
+func (q *inquiry) author(c Change) string {
+	text := service.ByText(c.Record)
+	if proposal := fsm.ProposalOfRequest(c.RequestID); proposal != "" {
+		text += " through proposal " + proposal
+	}
+	switch before := q.onset.Sub(c.Time); {
+	case q.onset.IsZero():
+		return text
+	case before < 0:
+		return text + " after the problem began"
+	case before < time.Second:
+		return text + " just before the problem began"
+	case before < time.Hour:
+		return fmt.Sprintf("%s %s before the problem began", text, api.TimeSpan(before.Round(time.Second)))
+	default:
+		return fmt.Sprintf("%s %s before the problem began", text, api.TimeSpan(before.Round(time.Hour)))
+	}
+}
+
+func (q *inquiry) changeScore(s *subject, c Change, matches bool) int {
+	score := scoreChange - penaltyDistance*s.distance + q.timing(c.Time)
+	if matches {
+		score += bonusClue
+	}
+	if s != q.main && (s.cause || q.mentions(s.name())) {
+		score += bonusNamed
+	}
+	if s.neighbor && s.kind != api.KindConfig {
+		score -= penaltyDistance
+	}
+	if len(q.clues) == 0 { // nothing is known to be wrong, which comes first
+		score -= bonusJustBefore
+	}
+	return score
+}
+
+// competes reports whether an object uses the resource that the symptom is about.
+func (q *inquiry) competes(s *subject) bool {
+	if s.kind == api.KindVolume {
+		return q.mentions("full space")
+	}
+	vm, ok := s.object.(*api.VM)
+	if !ok || !q.mentions("memory cpu budget affinity device") {
+		return false
+	}
+	i := fsm.Instances.Get(q.view, vm.ID)
+	return len(q.nodes) == 0 || i != nil && slices.Contains(q.nodes, i.Owner)
+}
+
+func (q *inquiry) addExistence(s *subject, c Change) {
+	if c.Action == "delete" {
+		q.add(q.changeScore(s, c, q.mentions(s.name())), changeFact(s, c, " was deleted "+q.author(c)))
+		return
+	}
+	text := " was created "
+	if s.object != nil && s.object.Head().Created < c.Index {
+		text = " was renamed or restored "
+	}
+	f := changeFact(s, c, text+q.author(c))
+	switch {
+	case s.neighbor && q.competes(s):
+		q.add(q.changeScore(s, c, true)-penaltyRepeat, f)
+	case s == q.main || !s.neighbor && byPerson(c.By):
+		q.add(q.changeScore(s, c, false)-penaltyUnlikely, f)
+	}
+}
+
+// addEvents describes a node. Its reports repeat its conditions, so they rank below what a person did to it.
+func (q *inquiry) addEvents(s *subject, c Change, changedAgain map[string]bool) {
+	text := " " + strings.Join(c.Events, " and ")
+	cordon := strings.Contains(text, "cordoned")
+	if !cordon {
+		if !s.neighbor && !strings.Contains(text, "voter") && !strings.Contains(text, "is reachable") {
+			q.add(q.changeScore(s, c, false)-penaltyUnlikely, changeFact(s, c, text))
+		}
+		return
+	}
+	event, reason, _ := strings.Cut(text, ": ")
+	matches := q.mentions(event) && !changedAgain["unschedulable"]
+	changedAgain["unschedulable"] = true
+	if matches || !s.neighbor {
+		f := changeFact(s, c, event+" "+q.author(c))
+		f.Redacted = f.Text
+		f.Text += service.ReasonText(reason)
+		q.add(q.changeScore(s, c, matches), f)
+	}
+}
+
+// Degrees to which a changed field can explain the symptom.
+const (
+	fieldCosmetic = iota
+	fieldFunctional
+	fieldMatches
+)
+
+func (q *inquiry) relevance(s *subject, f api.FieldChange) int {
+	label, isLabel := strings.CutPrefix(f.Field, "labels.")
+	switch {
+	case isLabel && q.selected[label] && q.mentions("selector affinity"):
+		return fieldMatches
+	case isLabel && q.selected[label]:
+		return fieldFunctional
+	case pathThrough(f.Field, "labels", "description", "comment", "note", "protected") != "":
+		return fieldCosmetic
+	case s.neighbor && (s.kind == api.KindVM || s.kind == api.KindVolume):
+		if q.competes(s) && (q.mentions(f.Field) || f.Field == "power") {
+			return fieldMatches
+		}
+	case secretPart(f.Field) != "":
+		return q.scoreIf(secretPart(f.Field), fieldMatches, fieldFunctional)
+	case q.mentions(f.Field + " " + string(f.After)), pathThrough(f.Field, "vms", "nodes") != "" && q.mentions("selector"):
+		return fieldMatches
+	}
+	return fieldFunctional
+}
+
+func (q *inquiry) addEdit(s *subject, c Change, changedAgain map[string]bool) {
+	var byRelevance [fieldMatches + 1][]api.FieldChange
+	best := fieldCosmetic
+	for _, f := range c.Fields {
+		if s.kind == api.KindSecret && f.Field != "version" { // not even the size of a secret
+			continue
+		}
+		relevance := q.relevance(s, f)
+		byRelevance[relevance] = append(byRelevance[relevance], f)
+		best = max(best, relevance)
+	}
+	inEffect := slices.ContainsFunc(byRelevance[best], func(f api.FieldChange) bool { return !changedAgain[f.Field] })
+	if q.alert == nil || q.alert.State == api.AlertFiring || c.Time.Before(q.onset) { // not the edit that resolved the alert
+		for _, f := range c.Fields {
+			changedAgain[f.Field] = true
+		}
+	}
+	if best != fieldMatches && (s.neighbor || !q.recent(c.Time)) || best == fieldCosmetic && s != q.main || len(byRelevance[best]) == 0 {
+		return
+	}
+	score := q.changeScore(s, c, best == fieldMatches)
+	if !inEffect {
+		score -= penaltyUnlikely
+	}
+	if best == fieldCosmetic {
+		score = scoreCosmetic
+	}
+	fields := slices.Concat(byRelevance[fieldMatches], byRelevance[fieldFunctional], byRelevance[fieldCosmetic])
+	f := changeFact(s, c, " was changed "+q.author(c)+": ")
+	f.Redacted = f.Text + fieldsText(fields, func(field string) bool { return private(s.kind, field) })
+	f.Text += fieldsText(fields, func(string) bool { return false })
+	if kind, _ := api.LookupKind(s.kind); kind.UserEdits && best == fieldMatches && inEffect {
+		f.Next = fmt.Sprintf("%s --to %d --plan", s.command("revert"), c.Index-1)
+	}
+	q.add(score, f)
+}
+
+func fieldsText(fields []api.FieldChange, withoutValues func(field string) bool) string {
+	var parts []string
+	for _, f := range fields {
+		switch {
+		case secretPart(f.Field) != "":
+			parts = append(parts, secretPart(f.Field)+" (values not shown)")
+		case withoutValues(f.Field):
+			parts = append(parts, fieldName(f.Field)+" (values not shown)")
+		default:
+			parts = append(parts, fmt.Sprintf("%s from %s to %s", fieldName(f.Field), valueText(f.Field, f.Before), valueText(f.Field, f.After)))
+		}
+	}
+	parts = slices.Compact(parts)
+	if len(parts) > fieldsMax {
+		parts = append(parts[:fieldsMax], fmt.Sprintf("and %d more", len(parts)-fieldsMax))
+	}
+	return strings.Join(parts, ", ")
+}
+
+// fieldName omits the unit, as HCL does.
+func fieldName(field string) string {
+	return strings.TrimSuffix(strings.TrimSuffix(field, "_bytes"), "_ns")
+}
+
+func valueText(field string, raw json.RawMessage) string {
+	if len(raw) == 0 {
+		return "unset"
+	}
+	if raw[0] == '{' || raw[0] == '[' { // its fields were not checked for secrets
+		return "(...)"
+	}
+	if n, err := strconv.ParseInt(string(raw), 10, 64); err == nil {
+		return numberText(field, n)
+	}
+	var text string
+	if json.Unmarshal(raw, &text) != nil {
+		return string(raw)
+	}
+	return strconv.Quote(shorten(withoutCredentials(text), valueBytesMax))
+}
+
+func numberText(field string, n int64) string {
+	switch {
+	case strings.HasSuffix(field, "_ns"):
+		return api.TimeSpan(time.Duration(n))
+	case strings.HasSuffix(field, "_bytes"):
+		return api.FormatSize(n)
+	}
+	return strconv.FormatInt(n, 10)
+}

@@ -1,0 +1,139 @@
+package diagnosis
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/authz"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
+)
+
+// Limits of one diagnosis.
+const (
+	factsMax       = 15
+	textBytesMax   = 500
+	relatedMax     = 64 // objects
+	neighborsMax   = 5  // objects of one relation, such as the volumes of a pool
+	namedMax       = 3  // objects that one sentence lists
+	window         = 24 * time.Hour
+	historyTimeout = 400 * time.Millisecond
+	metricsTimeout = 300 * time.Millisecond
+)
+
+// inquiry is a diagnosis under way.
+type inquiry struct {
+	caller   service.Caller
+	view     *fsm.View
+	evidence *service.Evidence
+	alert    *api.Alert // nil: there is none
+	main     *subject
+	subjects []*subject // main is the first
+	nodes    []string   // on which main runs or could run; empty: any
+	judged   map[string][]*service.Condition
+
+	problem  string    // main's worst symptom; empty: it has none
+	onset    time.Time // when the problem began; zero: unknown
+	lastGood time.Time // when main last did what now fails; zero: unknown
+	clues    map[string]bool
+	selected map[string]bool // keys of the labels that selectors depend on
+
+	facts   []scored
+	missing []string
+}
+
+// Diagnose ranks the facts that the caller may read about an object. The kind alert stands for the object of that alert.
+func Diagnose(c service.Caller, view *fsm.View, kind, key string) (*api.Diagnosis, error) {
+	object := fsm.ObjectOf(view, kind, key)
+	if object == nil || !c.Sees(kind, key) {
+		return nil, api.Errorf(api.CodeNotFound, "does not exist").On(kind, key)
+	}
+	q := &inquiry{caller: c, view: view, evidence: c.Evidence(c.Context(), view), main: &subject{kind: kind, key: key, object: object},
+		judged: map[string][]*service.Condition{}, clues: map[string]bool{}, selected: map[string]bool{}}
+	q.findAlert()
+	q.findRelated()
+	q.addSymptoms()
+	q.addRelatedFailures()
+	q.addStates()
+	q.addChanges()
+	q.addMetrics()
+	q.addAffected()
+	return q.result(), nil
+}
+
+// findAlert replaces an alert by its object if the caller may read that, or finds the object's worst firing alert.
+func (q *inquiry) findAlert() {
+	if a, ok := q.main.object.(*api.Alert); ok {
+		q.alert = a
+		about := q.lookup(a.Kind, a.Object)
+		exists := a.Kind == authz.KindCluster || about.object != nil && about.object.Head().Created <= a.Created
+		if exists && q.sees(about) {
+			q.main = about
+		}
+		return
+	}
+	severities := []string{api.SeverityInfo, api.SeverityWarning, api.SeverityCritical}
+	for a := range fsm.Alerts.Ordered(q.view, "firing") {
+		if a.Kind != q.main.kind || a.Object != q.main.key || !q.sees(q.lookup(api.KindAlert, a.Name)) {
+			continue
+		}
+		if q.alert == nil || slices.Index(severities, a.Severity) > slices.Index(severities, q.alert.Severity) {
+			q.alert = a
+		}
+	}
+}
+
+func (q *inquiry) result() *api.Diagnosis {
+	d := &api.Diagnosis{Kind: q.main.kind, Key: q.main.key, Index: q.view.Index(), Stale: q.evidence.Status.Leader == "",
+		Summary: q.problem, Missing: q.missing, ModelAvailable: fsm.Monitoring(q.view).Assistant != nil}
+	if d.Summary == "" {
+		d.Summary = q.summaryWithoutSymptom()
+		q.add(scoreHealthy, about(api.FactState, q.main, "%s has no failing condition", q.main))
+	}
+	d.Facts = q.ranked()
+	if q.alert != nil {
+		d.Alert = q.alert.Name
+	}
+	if q.main.object != nil {
+		if p := fsm.ActiveProposal(q.view, q.main.object.Head().ID); p != nil && q.caller.Sees(api.KindProposal, p.Name) {
+			d.Proposal = p.Name
+		}
+	}
+	return d
+}
+
+func (q *inquiry) summaryWithoutSymptom() string {
+	if !q.sees(q.main) {
+		return fmt.Sprintf("the health of %s is not shown to the users of a tenant", q.main)
+	}
+	if slices.ContainsFunc(q.facts, func(f scored) bool { return f.Type == api.FactFailure && f.score > scoreHealthy }) {
+		return fmt.Sprintf("%s has no failing condition, but a related object has a problem", q.main)
+	}
+	return fmt.Sprintf("no problem was found with %s", q.main)
+}
+
+// about starts a fact about one object.
+func about(factType string, s *subject, format string, args ...any) api.DiagnosisFact {
+	return api.DiagnosisFact{Type: factType, Fact: api.Fact{Text: fmt.Sprintf(format, args...)}, Sources: []api.FactSource{s.source("")}}
+}
+
+// add keeps a fact if the caller may read it and it is new.
+func (q *inquiry) add(score int, f api.DiagnosisFact) bool {
+	f.Text = withoutCredentials(f.Text)
+	if !Visible(q.caller, q.view, &f) || slices.ContainsFunc(q.facts, func(known scored) bool { return known.Text == f.Text }) {
+		return false
+	}
+	if f.Time.IsZero() {
+		f.Time = q.evidence.Now
+	}
+	q.facts = append(q.facts, scored{f, score})
+	return true
+}
+
+func (q *inquiry) miss(source string) {
+	if !slices.Contains(q.missing, source) {
+		q.missing = append(q.missing, source)
+	}
+}
