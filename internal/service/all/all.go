@@ -27,6 +27,7 @@ import (
 	"github.com/debvisor/debvisor/internal/service/plugin"
 	"github.com/debvisor/debvisor/internal/service/recovery"
 	"github.com/debvisor/debvisor/internal/service/region"
+	"github.com/debvisor/debvisor/internal/service/runbook"
 	"github.com/debvisor/debvisor/internal/service/secret"
 	"github.com/debvisor/debvisor/internal/service/telemetry"
 	"github.com/debvisor/debvisor/internal/service/trash"
@@ -65,6 +66,7 @@ func Services() service.List {
 		license.Service(),
 		bmc.Service(),
 		telemetry.Service(),
+		runbook.Service(),
 		dependents.Service(),
 	}
 }

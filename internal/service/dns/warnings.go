@@ -26,7 +26,7 @@ func recordWarnings(view *fsm.View, z *api.DNSZone, record *api.DNSRecord) (warn
 		}
 	}
 	if subzone := fsm.EnclosingDNSZone(view, name); subzone != z {
-		return append(warnings, "it is not served, because it lies in the hosted subzone "+subzone.Domain)
+		return append(warnings, "it is not served, because it is in the hosted subzone "+subzone.Domain)
 	}
 	cut := fsm.DNSRecordAbove(view, z, record.Host, "NS")
 	if cut == nil && record.Type != "NS" && record.Type != "DS" {

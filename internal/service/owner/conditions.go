@@ -8,7 +8,7 @@ import (
 // judges covers the kinds that suspend work without an owner.
 func judges() map[string]service.Judge {
 	all := map[string]service.Judge{}
-	for _, kind := range []string{api.KindJob, api.KindBackupPolicy, api.KindRecoveryPlan, api.KindSecretHook} {
+	for _, kind := range []string{api.KindJob, api.KindBackupPolicy, api.KindRecoveryPlan, api.KindSecretHook, api.KindRunbook} {
 		all[kind] = func(r *service.Report) { judgeOwners(r, kind) }
 	}
 	return all

@@ -33,6 +33,7 @@ import (
 	plugindaemon "github.com/debvisor/debvisor/internal/service/plugin/daemon"
 	recoverydaemon "github.com/debvisor/debvisor/internal/service/recovery/daemon"
 	regiondaemon "github.com/debvisor/debvisor/internal/service/region/daemon"
+	runbookdaemon "github.com/debvisor/debvisor/internal/service/runbook/daemon"
 	secretdaemon "github.com/debvisor/debvisor/internal/service/secret/daemon"
 	telemetrydaemon "github.com/debvisor/debvisor/internal/service/telemetry/daemon"
 	trashdaemon "github.com/debvisor/debvisor/internal/service/trash/daemon"
@@ -83,6 +84,7 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 		backups.Service(),
 		alertdaemon.New(self, alertdaemon.Config{Metrics: metrics.Series, SendToPlugin: programs.SendAlert}),
 		alertdaemon.NewBaselines(metrics.Series),
+		runbookdaemon.New(self, metrics.Series),
 		auditdaemon.New(self, auditdaemon.Config{Sinks: auditSinks, Keeper: n.auditor.Load}),
 		certificatedaemon.New(self, n.hostAccess()),
 		certificatedaemon.NewACME(self),
