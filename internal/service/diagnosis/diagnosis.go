@@ -9,6 +9,7 @@ import (
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/service"
+	"github.com/debvisor/debvisor/internal/service/runbooklist"
 )
 
 // Limits of one diagnosis.
@@ -95,6 +96,10 @@ func (q *inquiry) result() *api.Diagnosis {
 	d.Facts = q.ranked()
 	if q.alert != nil {
 		d.Alert = q.alert.Name
+		if book := runbooklist.For(q.view, q.alert); book != nil && q.caller.Decide(authz.Read, api.KindRunbook, &book.Meta).Allowed {
+			d.Runbook = book.Name
+			d.Advice = book.Advice
+		}
 	}
 	if q.main.object != nil {
 		if p := fsm.ActiveProposal(q.view, q.main.object.Head().ID); p != nil && q.caller.Sees(api.KindProposal, p.Name) {

@@ -44,6 +44,7 @@ func showRows[R any](a *app, many string, rows []R, columns ...column[R]) error 
 
 func alerts() *noun[api.Alert] {
 	n := nounOf[api.Alert](api.KindAlert, "alerts")
+	n.details = alertDiagnosis
 	n.columns = []column[api.Alert]{
 		keptColumn("NAME", func(r *api.Alert) string { return r.Name }),
 		keptColumn("STATE", alertState),

@@ -12,7 +12,7 @@ import (
 var everydayCommands = []struct{ title, names string }{
 	{"Virtual machines", "vm image volume network"},
 	{"Backups", "backup backup-policy backup-store trash"},
-	{"Monitoring and troubleshooting", "health top alert why history"},
+	{"Monitoring and troubleshooting", "health top alert diagnose why history"},
 	{"Configuration files (HCL)", "plan apply"},
 	{"Cluster", "cluster node pool"},
 	{"Users and access", "login user key"},

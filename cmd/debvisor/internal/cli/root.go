@@ -86,7 +86,8 @@ func addCommands(a *app, root *cobra.Command) {
 		healthCommand(a), topCommand(a), alertCommand(a), onCallCommand(a), notificationsCommand(a), metricCommand(a),
 		baselineCommand(a), anomalyCommand(a), trendCommand(a), monitoringCommand(a), systemCommand(a), integrationCommand(a))
 	inGroup(root, "Troubleshooting and history",
-		whyCommand(a), eventsCommand(a), historyCommand(a), diffCommand(a), revertCommand(a), traceCommand(a))
+		diagnoseCommand(a), whyCommand(a), eventsCommand(a), historyCommand(a), diffCommand(a), revertCommand(a), traceCommand(a),
+		runbookCommand(a), proposalCommand(a))
 	inGroup(root, "Configuration files (HCL) and automation",
 		planCommand(a), applyCommand(a), destroyCommand(a), jobCommand(a), ownerCommand(a), pluginCommand(a), flagCommand(a))
 	inGroup(root, "Cluster and high availability (HA)",

@@ -44,6 +44,8 @@ func settables() map[string]settable {
 			"disabled stop evaluating the rule\nnodes watch only the nodes with these labels, as key=value"},
 		api.KindAlertRoute: {"alert route", "an alert route", "all --to ops", "",
 			"matchers:-\nescalate a further step for unacknowledged alerts, e.g. 'after=15m to=boss'; may be repeated"},
+		api.KindRunbook: {"runbook", "a runbook", "more-memory --add-step 'name=boot verb=restart'",
+			"more-memory --match rule=memory-high \\\n    --step 'name=grow increase=memory=1GiB up_to=memory=16GiB'", runbookSettings},
 		api.KindReceiver: {"alert receiver", "a receiver", "ops --url https://ntfy.sh/ops", "", "secret:credential\nurl_secret:url-secret"},
 		api.KindRotation: {"oncall rotation", "a rotation", "ops --shift 14d", "",
 			"receivers receiver of each user, as USER=RECEIVER (default: the one with the user's name)"},
