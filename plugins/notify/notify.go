@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"net/url"
@@ -33,6 +34,28 @@ type Message struct {
 	Route     string       `json:"route,omitzero"`
 	Escalated bool         `json:"escalated,omitzero"`
 	Alerts    []*api.Alert `json:"alerts,omitzero"`
+
+	Diagnoses map[string]Diagnosis `json:"diagnoses,omitempty"` // by the name of a firing alert
+}
+
+// Diagnosis is what was known about the cause of an alert when its message was sent.
+type Diagnosis struct {
+	Facts    []string `json:"facts,omitzero"`    // most relevant first
+	Proposal string   `json:"proposal,omitzero"` // that is active for the alert's object
+	Next     string   `json:"next"`              // command to run
+}
+
+// addTo adds the diagnosis to the annotations or details of an alert.
+func (d Diagnosis) addTo(fields map[string]string) map[string]string {
+	out := map[string]string{}
+	if len(d.Facts) > 0 {
+		out["diagnosis"] = strings.Join(d.Facts, "\n")
+	}
+	if d.Next != "" {
+		out["next"] = d.Next
+	}
+	maps.Copy(out, fields)
+	return out
 }
 
 // Status is firing if any alert fires, otherwise resolved or heartbeat.
@@ -64,7 +87,7 @@ func (m Message) Title() string {
 	return fmt.Sprintf("[%s] %s: %s", status, m.Region, about)
 }
 
-// Text lists the alerts.
+// Text lists the alerts, and the diagnosis of one of them.
 func (m Message) Text() string {
 	var b strings.Builder
 	for i, a := range m.Alerts {
@@ -79,7 +102,29 @@ func (m Message) Text() string {
 		}
 		b.WriteString(line)
 	}
-	return b.String()
+	return b.String() + m.diagnosisText(textBytesMax-b.Len())
+}
+
+// diagnosisText describes the alert that has the most facts, in the bytes that the list of alerts has left.
+func (m Message) diagnosisText(room int) string {
+	var name string
+	var best Diagnosis
+	for _, a := range m.Alerts {
+		if d, ok := m.Diagnoses[a.Name]; ok && (name == "" || len(d.Facts) > len(best.Facts)) {
+			name = a.Name
+			best = d
+		}
+	}
+	next := "Next: " + best.Next + "\n"
+	if name == "" || len(next) > room {
+		return ""
+	}
+	for facts := best.Facts; len(facts) > 0; facts = facts[:len(facts)-1] {
+		if text := "Diagnosis of " + name + ":\n- " + strings.Join(facts, "\n- ") + "\n" + next; len(text) <= room {
+			return text
+		}
+	}
+	return next
 }
 
 // Sender reaches the outside.

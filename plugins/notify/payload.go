@@ -59,7 +59,7 @@ func payloads(r *api.Receiver, to *url.URL, secret string, m Message) (out []pay
 			action := map[string]string{api.AlertFiring: "trigger", api.AlertResolved: "resolve"}[a.State]
 			out = append(out, jsonPayload(object{"routing_key": secret, "event_action": action, "dedup_key": m.Cluster + "/" + a.Name,
 				"payload": object{"summary": a.Summary, "source": "debvisor " + m.Region, "severity": a.Severity, "class": a.Rule,
-					"timestamp": a.StartedAt, "custom_details": a.Labels}}))
+					"timestamp": a.StartedAt, "custom_details": m.Diagnoses[a.Name].addTo(a.Labels)}}))
 		}
 		return out
 	case api.ReceiverAlertmanager:
@@ -88,7 +88,8 @@ func alertmanagerAlerts(m Message) (out []object) {
 		if a.State == api.AlertFiring {
 			end = time.Now().Add(alertmanagerLease)
 		}
-		out = append(out, object{"labels": labels, "annotations": annotations(a), "startsAt": a.StartedAt, "endsAt": end})
+		out = append(out, object{"labels": labels, "annotations": m.Diagnoses[a.Name].addTo(annotations(a)),
+			"startsAt": a.StartedAt, "endsAt": end})
 	}
 	return out
 }

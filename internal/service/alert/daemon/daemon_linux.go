@@ -16,6 +16,7 @@ import (
 	contract "github.com/debvisor/debvisor/internal/service"
 	rules "github.com/debvisor/debvisor/internal/service/alert"
 	"github.com/debvisor/debvisor/internal/service/daemon"
+	"github.com/debvisor/debvisor/internal/service/diagnosis"
 	"github.com/debvisor/debvisor/plugins/notify"
 	"github.com/debvisor/debvisor/plugins/outbound"
 )
@@ -35,13 +36,15 @@ type Config struct {
 type service struct {
 	node   daemon.Node
 	config Config
+
+	briefings diagnosis.Briefings
 }
 
 // New returns the alert service.
 func New(node daemon.Node, config Config) daemon.Service {
 	d := &service{node: node, config: config}
 	return daemon.Service{
-		Leader:     alert.New(d.alertConfig().QuietWhile(d.commitProblem)),
+		Leader:     d.withBriefings(alert.New(d.alertConfig().QuietWhile(d.commitProblem))),
 		Loops:      []daemon.Loop{d.watchQuorum, d.watchWrites},
 		Calls:      []nodecall.Handler{certificateEndCall.Handle(d.serveCertificateEnd)},
 		Collectors: []prometheus.Collector{daemon.GaugeFunc(d.collect)},
@@ -84,6 +87,7 @@ func (d *service) watchWrites(ctx context.Context) error {
 func (d *service) commitProblem() error { return d.node.Cluster.Journal().Healthy() }
 
 func (d *service) sendAlert(ctx context.Context, r *api.Receiver, m notify.Message) error {
+	m.Diagnoses = d.briefings.For(ctx, d.node.API(), d.node.Cluster.State().Read(), r.Name, m)
 	if r.Type == api.ReceiverPlugin {
 		return d.config.SendToPlugin(ctx, r, m)
 	}
