@@ -89,7 +89,8 @@ func addCommands(a *app, root *cobra.Command) {
 		diagnoseCommand(a), whyCommand(a), eventsCommand(a), historyCommand(a), diffCommand(a), revertCommand(a), traceCommand(a),
 		runbookCommand(a), proposalCommand(a))
 	inGroup(root, "Configuration files (HCL) and automation",
-		planCommand(a), applyCommand(a), destroyCommand(a), jobCommand(a), ownerCommand(a), pluginCommand(a), flagCommand(a))
+		planCommand(a), applyCommand(a), destroyCommand(a), jobCommand(a), ownerCommand(a), pluginCommand(a), flagCommand(a),
+		mcpCommand(a))
 	inGroup(root, "Cluster and high availability (HA)",
 		clusterCommand(a), nodeCommand(a), balanceCommand(a), simulateCommand(a), drillCommand(a), boardCommand(a),
 		upgradeCommand(a), hostConfigCommand(a), hostNetworkCommand(a))

@@ -1,0 +1,91 @@
+package mcpserver
+
+import (
+	"bytes"
+	"encoding/json"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+)
+
+const (
+	omitted      = "(omitted)"
+	textBytesMax = 2 << 10
+
+	// privateFields hold credentials, or free-form content into which people put them.
+	privateFields = "cloud_init|user_data|ovf_properties|ovf_property|definition|command|commands|args|content|validate|check|reload|" +
+		"settings|ifupdown_options|tail|token|password|password_hash|passphrase|hash|previous_hash|next_hash|ciphertext"
+)
+
+var (
+	// privateText matches the start of a private value in a sentence: that of a changed field, or the output of a failed command.
+	privateText = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`(?s)((?:^|[:,;] |\.|\b(?:change|changed|set|and) )(?:` + privateFields +
+			`|(?:host|guest)\.env)(?:[.\[]\S+)?) (?:from|to) .*` +
+			`|("(?:` + privateFields + `)":|"env":\{` +
+			`|(?:exit status|exited with status|exit code) -?\d+:|signal: [a-z ]+:|timed out after \S+:).+`)
+	})
+	// address matches a URL. All but its scheme and host can be a credential, as in a webhook or a signed download.
+	address = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`(?i)([a-z][a-z0-9+]*://)(?:[^\s/"]*@)?([^\s/?#"]*)(?:([/?#])[^\s"]+)?`)
+	})
+)
+
+// redact removes private values from a JSON document, at any depth, because backups, the trash and history embed other objects.
+func redact(raw []byte) ([]byte, error) {
+	decoder := json.NewDecoder(bytes.NewReader(raw))
+	decoder.UseNumber()
+	var value any
+	if err := decoder.Decode(&value); err != nil {
+		return nil, err
+	}
+	return json.Marshal(redactValue(value))
+}
+
+func redactValue(value any) any {
+	switch v := value.(type) {
+	case string:
+		return redactText(v)
+	case []any:
+		for i := range v {
+			v[i] = redactValue(v[i])
+		}
+	case map[string]any:
+		redactObject(v)
+	}
+	return value
+}
+
+func redactObject(object map[string]any) {
+	path, _ := object["path"].([]any) // of an api.StepChange
+	privateChange := slices.ContainsFunc(path, func(part any) bool {
+		name, _ := part.(string)
+		return isPrivate(name) || name == "env"
+	})
+	for name, value := range object {
+		_, nested := value.(map[string]any) // a job's environment, unlike the label env
+		if isPrivate(name) || name == "env" && nested || privateChange && (name == "before" || name == "after") {
+			object[name] = omitted
+		} else {
+			object[name] = redactValue(value)
+		}
+	}
+}
+
+func isPrivate(field string) bool { return strings.Contains("|"+privateFields+"|", "|"+field+"|") }
+
+func redactText(text string) string {
+	text = privateText().ReplaceAllString(text, "$1$2 "+omitted)
+	text = address().ReplaceAllStringFunc(text, func(url string) string {
+		parts := address().FindStringSubmatch(url)
+		if parts[3] == "" {
+			return parts[1] + parts[2]
+		}
+		return parts[1] + parts[2] + "/" + omitted
+	})
+	if len(text) > textBytesMax {
+		return strings.ToValidUTF8(text[:textBytesMax], "") + " " + omitted
+	}
+	return text
+}

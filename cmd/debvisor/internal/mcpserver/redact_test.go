@@ -1,0 +1,43 @@
+package mcpserver
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+)
+
+func TestPrivateValuesAreOmitted(t *testing.T) {
+	for _, document := range []string{
+		`{"items": [{"vm": {"cloud_init": {"hostname": "canary"}, "labels": {"env": "kept"}}}]}`,
+		`{"work": {"host": {"env": {"A": "canary"}, "command": ["canary"], "user": "kept"}}}`,
+		`{"path": ["cloud_init", "kept"], "before": "canary", "after": "canary"}`,
+		`{"url": "https://canary:canary@kept.invalid/canary?canary"}`,
+		`"was changed: labels.env from \"a\" to \"kept\", cloud_init.files[0].path from \"canary\" to nothing"`,
+		`"kept was changed: host from nothing to {\"command\":[\"canary..."`,
+		`"kept was changed: host.env.A from \"canary\" to nothing"`,
+		`"kept: exit status 1: canary\ncanary"`,
+		`"kept: timed out after 1m0s: canary"`,
+		`"the last check from node1 was kept"`,
+	} {
+		got, err := redact([]byte(document))
+		if err != nil || strings.Contains(string(got), "canary") || !strings.Contains(string(got), "kept") {
+			t.Errorf("%s: got %s, %v", document, got, err)
+		}
+	}
+}
+
+func TestAPageShrinksUntilItFits(t *testing.T) {
+	page, err := fitting(resultBytesMax, func(count int) (any, error) { return make([]int, count), nil })
+	if err != nil || len(page.([]int)) != resultBytesMax/4 {
+		t.Errorf("the page did not shrink to a quarter: %v", err)
+	}
+}
+
+func FuzzRedact(f *testing.F) {
+	f.Add([]byte(`{"path": [1, "env"], "after": {"url": "s3://a@b/c"}, "n": 18446744073709551615}`))
+	f.Fuzz(func(t *testing.T, document []byte) {
+		if got, err := redact(document); err == nil && !json.Valid(got) {
+			t.Errorf("got %s", got)
+		}
+	})
+}
