@@ -80,6 +80,16 @@ func (x *exchange) noteShown() {
 	x.keep(a)
 }
 
+func (r serviceRequest) Audit(reason string) {
+	if r.x.s.cfg.Audit == nil {
+		return
+	}
+	a := r.x.access()
+	a.Rule = r.x.decision.Rule
+	a.Reason = reason
+	r.x.keep(a)
+}
+
 // keep has the journal keep an access, with the node that asked in the caller's name.
 func (x *exchange) keep(a api.Access) {
 	if x.through != "" {

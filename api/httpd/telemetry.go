@@ -191,6 +191,9 @@ func (x *exchange) integrations(*noInput) error {
 		if i.Type == telemetry.TypeOTLP || i.Type == telemetry.TypeAuditStream {
 			return false
 		}
+		if i.Type == telemetry.TypeAssistant {
+			return !x.sees(api.KindMonitoringConfig, api.ConfigName)
+		}
 		decision, err := x.decide(authz.Read, i.Type, "", i.Name)
 		return err != nil || !decision.Allowed
 	})

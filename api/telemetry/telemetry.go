@@ -79,6 +79,7 @@ const (
 const (
 	TypeOTLP        = "otlp"
 	TypeAuditStream = "audit_stream"
+	TypeAssistant   = "assistant"
 )
 
 // Integration is the result of the last contact with an outside system.

@@ -57,6 +57,8 @@ type Request interface {
 	Answer(body any) error
 	// Accept upgrades the request to a WebSocket. An error of serve becomes the last message, {"error": PROBLEM}.
 	Accept(serve func(Socket) error) error
+	// Audit records the request in the audit log although it changes nothing, e.g. because it sends data out of the cluster.
+	Audit(reason string)
 	// Commit proposes an entry in the caller's name, and sends no answer. It checks no permission.
 	Commit(entry fsm.Entry) (fsm.Outcome, error)
 	// Change admits an entry, and then answers with its plan, or commits it and calls done.

@@ -10,6 +10,7 @@ package outbound
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"crypto/tls"
@@ -46,6 +47,9 @@ type Config struct {
 	AllowHTTP bool           // http:// as well as https://
 	Roots     *x509.CertPool // nil: the system's
 	Proxy     *Proxy         // nil: none
+
+	// HeaderTimeout is the time until the header of a response must have arrived; 0: 30 seconds.
+	HeaderTimeout time.Duration
 
 	// Only is the one address and port that is reachable, private or not: that of a
 	// management board, which an admin has registered for a node. The zero value: as above.
@@ -92,7 +96,7 @@ func New(config Config) *http.Client {
 		TLSClientConfig:        config.tls(),
 		ForceAttemptHTTP2:      true,
 		TLSHandshakeTimeout:    handshakeTimeout,
-		ResponseHeaderTimeout:  headerTimeout,
+		ResponseHeaderTimeout:  cmp.Or(config.HeaderTimeout, headerTimeout),
 		IdleConnTimeout:        idleTimeout,
 		MaxResponseHeaderBytes: HeaderBytesMax,
 		DisableCompression:     true, // a body is what it is long

@@ -4,6 +4,7 @@ package all
 import (
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/alert"
+	"github.com/debvisor/debvisor/internal/service/assistant"
 	"github.com/debvisor/debvisor/internal/service/backup"
 	"github.com/debvisor/debvisor/internal/service/bmc"
 	"github.com/debvisor/debvisor/internal/service/certificate"
@@ -64,6 +65,7 @@ func Services() service.List {
 		region.Service(),
 		secret.Service(),
 		license.Service(),
+		assistant.Service(),
 		bmc.Service(),
 		telemetry.Service(),
 		runbook.Service(),

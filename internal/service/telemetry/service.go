@@ -56,7 +56,8 @@ func judgeStreams(r *service.Report) {
 				Because(api.KindNode, node.Name)
 		}
 		for _, call := range host.Integrations {
-			if call.Type == api.KindSecretStore || call.Type == api.KindOIDC {
+			// The language model is called only on request, so an alert about it would not resolve when it is back.
+			if call.Type == api.KindSecretStore || call.Type == api.KindOIDC || call.Type == telemetry.TypeAssistant {
 				continue
 			}
 			name := strings.TrimSpace(call.Type + " " + call.Name + " " + call.Part)

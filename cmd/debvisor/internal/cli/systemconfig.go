@@ -15,6 +15,7 @@ import (
 func systemConfigCommand(a *app) *cobra.Command {
 	var ch change
 	var in api.MonitoringConfig
+	var assistant assistantFlags
 	var size string
 	var percent float64
 	var tracing bool
@@ -25,7 +26,9 @@ func systemConfigCommand(a *app) *cobra.Command {
 		if in.HistoryMax, err = sizeFlag("history-max", size); err != nil {
 			return err
 		}
-		m, err := a.editMonitoring(ctx, c, &ch, slices.ContainsFunc(names, cmd.Flags().Changed), func(m *api.MonitoringConfig) {
+		changed := slices.ContainsFunc(names, cmd.Flags().Changed) || assistant.changed(cmd)
+		m, err := a.editMonitoring(ctx, c, &ch, changed, func(m *api.MonitoringConfig) {
+			m.Assistant = assistant.edited(cmd, m.Assistant)
 			m.CustomSeries = *cmp.Or(given(cmd, "custom-series", in.CustomSeries), &m.CustomSeries)
 			m.Detector = *cmp.Or(given(cmd, "detector", in.Detector), &m.Detector)
 			m.EvaluateEvery = *cmp.Or(given(cmd, "evaluate-every", in.EvaluateEvery), &m.EvaluateEvery)
@@ -39,7 +42,7 @@ func systemConfigCommand(a *app) *cobra.Command {
 		} else if a.structured() {
 			return a.emit(m)
 		}
-		t := table{titles: []string{"SETTING", "VALUE"}, keep: []bool{true, true}}
+		t := table{titles: []string{"SETTING", "VALUE"}, keep: []bool{true, true}, rows: assistantRows(m.Assistant)}
 		for i, value := range []any{m.CustomSeries, m.Detector, api.TimeSpan(m.EvaluateEvery), api.FormatSize(m.HistoryMax),
 			api.TimeSpan(m.SlowRequest), *m.TracePercent, !m.TracingOff} {
 			t.rows = append(t.rows, []string{names[i], fmt.Sprint(value)})
@@ -48,6 +51,7 @@ func systemConfigCommand(a *app) *cobra.Command {
 		return nil
 	})
 	ch.flags(cmd)
+	assistant.add(cmd)
 	f := cmd.Flags()
 	f.IntVar(&in.CustomSeries, "custom-series", 0, "number of series that each tenant may push")
 	f.StringVar(&in.Detector, "detector", "", "default anomaly detector: envelope, zscore, iqr or ewma")

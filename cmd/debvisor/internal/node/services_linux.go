@@ -10,6 +10,7 @@ import (
 	"github.com/debvisor/debvisor/cluster/audit"
 	"github.com/debvisor/debvisor/cluster/region"
 	alertdaemon "github.com/debvisor/debvisor/internal/service/alert/daemon"
+	assistantdaemon "github.com/debvisor/debvisor/internal/service/assistant/daemon"
 	auditdaemon "github.com/debvisor/debvisor/internal/service/audit/daemon"
 	backupdaemon "github.com/debvisor/debvisor/internal/service/backup/daemon"
 	bmcdaemon "github.com/debvisor/debvisor/internal/service/bmc/daemon"
@@ -85,6 +86,7 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 		alertdaemon.New(self, alertdaemon.Config{Metrics: metrics.Series, SendToPlugin: programs.SendAlert}),
 		alertdaemon.NewBaselines(metrics.Series),
 		runbookdaemon.New(self, metrics.Series),
+		assistantdaemon.New(self, assistantdaemon.Config{Simulated: config.Hypervisor == HypervisorSim}),
 		auditdaemon.New(self, auditdaemon.Config{Sinks: auditSinks, Keeper: n.auditor.Load}),
 		certificatedaemon.New(self, n.hostAccess()),
 		certificatedaemon.NewACME(self),

@@ -27,9 +27,7 @@ func (d *service) localIntegrations() (out []telemetry.Integration) {
 		}
 	}
 	for c, row := range contacts {
-		store, provider := fsm.SecretStores.Get(view, c.Name), fsm.OIDCProviders.Get(view, c.Name)
-		deletable := c.Kind == api.KindSecretStore || c.Kind == api.KindOIDC
-		if !deletable || store != nil && store.ID == c.ID || provider != nil && provider.ID == c.ID {
+		if configured(view, c) {
 			out = append(out, row)
 		} else {
 			d.node.Contacts.Forget(c)
@@ -39,6 +37,21 @@ func (d *service) localIntegrations() (out []telemetry.Integration) {
 		out[i].Node = d.node.Name
 	}
 	return out
+}
+
+func configured(view *fsm.View, c daemon.Contact) bool {
+	switch c.Kind {
+	case api.KindSecretStore:
+		store := fsm.SecretStores.Get(view, c.Name)
+		return store != nil && store.ID == c.ID
+	case api.KindOIDC:
+		provider := fsm.OIDCProviders.Get(view, c.Name)
+		return provider != nil && provider.ID == c.ID
+	case telemetry.TypeAssistant:
+		assistant := fsm.Monitoring(view).Assistant
+		return assistant != nil && assistant.Model == c.Name && assistant.URL == c.ID
+	}
+	return true
 }
 
 func (d *service) Integrations(ctx context.Context) telemetry.IntegrationList {
@@ -58,6 +71,9 @@ func (d *service) Integrations(ctx context.Context) telemetry.IntegrationList {
 	}
 	for p := range fsm.OIDCProviders.All(view) {
 		unused(api.KindOIDC, p.Name)
+	}
+	if assistant := fsm.Monitoring(view).Assistant; assistant != nil {
+		unused(telemetry.TypeAssistant, assistant.Model)
 	}
 	items = append(items, storedIntegrations(view)...)
 	items = append(items, d.backupStores(ctx, view)...)
