@@ -162,10 +162,13 @@ func failureRecorded(view *fsm.View, p *api.Proposal) bool {
 	return failures >= api.ProposalsPendingMax // a storm must not push the real runs out of the list
 }
 
-// approvalReason adds the owner's permissions to fsm.ApprovalReason.
+// approvalReason adds the other nodes and the owner's permissions to fsm.ApprovalReason.
 func (e *Engine) approvalReason(ctx context.Context, view *fsm.View, book *api.Runbook, p *api.Proposal) string {
 	if reason := fsm.ApprovalReason(view, book, p, e.Now()); reason != "" {
 		return reason
+	}
+	if cordonsSecondNode(view, p) {
+		return "another node is already cordoned, or is about to be"
 	}
 	row := fsm.OwnerOf(view, api.KindRunbook, book.Name)
 	owner := e.API.ActAs(ctx, view, api.RunAs{Principal: row.Principal, PrincipalID: row.PrincipalID})
@@ -177,4 +180,20 @@ func (e *Engine) approvalReason(ctx context.Context, view *fsm.View, book *api.R
 		return "the runbook's owner " + row.Principal + " may not run its steps on this " + p.Kind
 	}
 	return ""
+}
+
+// cordonsSecondNode keeps an alert that fires for every node from taking the whole cluster out of service.
+func cordonsSecondNode(view *fsm.View, p *api.Proposal) bool {
+	cordons := func(s api.ProposalStep) bool { return s.Verb == api.VerbCordon || s.Verb == api.VerbDrain }
+	if !slices.ContainsFunc(p.Steps, cordons) {
+		return false
+	}
+	for node := range fsm.Nodes.All(view) {
+		other := fsm.ActiveProposal(view, node.ID)
+		soon := other != nil && other.State == api.ProposalRunning && slices.ContainsFunc(other.Steps, cordons)
+		if node.ID != p.ObjectID && !node.Witness && (node.Unschedulable || soon) {
+			return true
+		}
+	}
+	return false
 }

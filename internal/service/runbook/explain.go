@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/series"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/alert"
@@ -88,6 +89,10 @@ func runbookNotes(c service.Caller, view *fsm.View, name string) (notes []string
 	}
 	for _, problem := range problems(view, book) {
 		notes = append(notes, "warning: runbook "+name+": "+problem)
+	}
+	rule := fsm.AlertRules.Get(view, book.Match["rule"])
+	if rule != nil && rule.Metric != "" && !series.BuiltIn(rule.Metric) && len(book.Steps) > 0 {
+		notes = append(notes, "warning: runbook "+name+": an alert about a tenant's custom metric has no object, so it starts no step")
 	}
 	if !book.Automatic() {
 		return notes

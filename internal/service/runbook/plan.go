@@ -168,7 +168,7 @@ func (pl *planner) resolveBackup(step *api.ProposalStep) error {
 	return nil
 }
 
-// resolveRevert takes back the last edit of the object. It skips edits that only describe the object, or set its power.
+// resolveRevert takes back the last edit of the object. It skips edits that only describe or protect it, or set its power.
 func (pl *planner) resolveRevert(step *api.ProposalStep) (api.Object, error) {
 	head := pl.object.Head()
 	var history struct{ Items []api.HistoryItem }
@@ -181,12 +181,12 @@ func (pl *planner) resolveRevert(step *api.ProposalStep) (api.Object, error) {
 			break
 		}
 		changes := slices.DeleteFunc(changesBetween(pl.kind, item.After, item.Before), func(c api.StepChange) bool {
-			return slices.Contains([]string{"power", "description", "labels"}, c.Path[0])
+			return slices.Contains([]string{"power", "protected", "description", "labels"}, c.Path[0])
 		})
 		if len(changes) == 0 {
 			continue
 		}
-		if fsm.ProposalOfRequest(item.RequestID) != "" || item.Op != pl.kind+".put" && !strings.Contains(item.Op, "apply") {
+		if fsm.ProposalOfRequest(item.RequestID) != "" || item.Op != pl.kind+".put" && item.Op != "apply" {
 			return nil, api.Errorf(api.CodeConflict, "its last change, at index %d, was not a user's edit", item.Index).On(pl.kind, keyOf(pl.object))
 		}
 		step.Summary = fmt.Sprintf("revert the edit at index %d: ", item.Index)
@@ -222,6 +222,8 @@ func (pl *planner) describe(step *api.ProposalStep) error {
 		switch {
 		case slices.Contains(confidentialFields, c.Path[0]):
 			return api.Errorf(api.CodeConflict, "a step cannot change %s", c.Path[0]).Do("use: debvisor revert")
+		case c.Path[0] == disksField && (len(c.Path) == 1 || c.Path[2] == "volume"):
+			return api.Errorf(api.CodeConflict, "a step cannot attach, detach or replace a disk").Do("use: debvisor revert")
 		case step.Verb == api.VerbStart:
 			step.Changes[i].Permanent = true
 		case c.Permanent:

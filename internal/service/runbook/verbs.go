@@ -27,7 +27,7 @@ var verbs = map[string]verb{
 	api.VerbRestart:  {"restart", authz.Restart, "restart the VM", "a restart interrupts the guest, and cannot be undone", time.Hour},
 	api.VerbSnapshot: {"snapshots", authz.Snapshot, "take a disk snapshot", "the snapshot is kept until you delete it", time.Hour},
 	api.VerbBackup:   {"backup", authz.Backup, "back up the VM", "undo does not delete the backup", api.StepTimeout},
-	api.VerbMigrate:  {"migrate", authz.Migrate, "migrate the VM to another node", "undo does not migrate the VM back", api.StepTimeout},
+	api.VerbMigrate:  {"migrate", authz.Migrate, "migrate the VM, with any local disks", "undo does not migrate the VM back", api.StepTimeout},
 	api.VerbCordon:   {"schedule", authz.Update, "cordon the node", "", time.Hour},
 	api.VerbDrain:    {"drain", authz.Drain, "drain the node", "undo uncordons the node, but moves no VM back", api.StepTimeout},
 	api.VerbRetry:    {"retry", authz.Execute, "retry the job's last failed run", commandWarning, api.StepTimeout},
@@ -65,6 +65,8 @@ func stepCall(p *api.Proposal, at int, o api.Object) service.Call {
 		body = map[string]string{"name": fmt.Sprintf("proposal-%d-%d", p.Created, at+1)}
 	case step.Verb == api.VerbBackup:
 		body = api.BackupArgs{Store: step.Store, Policy: step.Policy}
+	case step.Verb == api.VerbMigrate:
+		body = api.MigrateArgs{CopyStorage: true} // as a drain does
 	case step.Verb == api.VerbDrain:
 		body = api.DrainArgs{Reason: o.(*api.Node).Maintenance}
 	}

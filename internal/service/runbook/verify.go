@@ -160,18 +160,13 @@ func (s subject) describedBy(labels map[string]string) bool {
 	return true
 }
 
-// hasFreshData looks for a reading from after the steps, because queries return an old one for five minutes. A step may itself
-// push a custom metric, so for those the start counts.
+// hasFreshData looks for a reading from after the steps, because queries return an old one for five minutes.
 func (e *Engine) hasFreshData(ctx context.Context, p *api.Proposal, s subject, rule *api.AlertRule) bool {
 	for _, metric := range analysis.QueryOf(rule).Metrics {
-		since := p.StartedAt
-		if series.BuiltIn(metric) {
-			since = p.StepsDoneAt
-		}
 		result, err := e.Metrics.Query(ctx, nil, "timestamp("+metric+")", e.Now())
 		if err == nil && slices.ContainsFunc(result.Series, func(found series.Series) bool {
 			kind, _ := analysis.ObjectOf(found.Labels)
-			return (kind != s.kind || s.describedBy(found.Labels)) && int64(found.Points[0].V) >= since.Unix()
+			return (kind != s.kind || s.describedBy(found.Labels)) && int64(found.Points[0].V) >= p.StepsDoneAt.Unix()
 		}) {
 			return true
 		}

@@ -41,6 +41,7 @@ func New(node daemon.Node, metrics series.Querier) daemon.Service {
 func repeat(ctx context.Context, l control.Leader, table fsm.AnyTable, every time.Duration, pass func(context.Context) (bool, error)) {
 	for {
 		changed := table.Watch(l.State().Read())
+		began := time.Now()
 		again, err := pass(ctx)
 		if err != nil && ctx.Err() == nil {
 			l.Log().Warn("cannot update proposals", "error", err)
@@ -49,7 +50,8 @@ func repeat(ctx context.Context, l control.Leader, table fsm.AnyTable, every tim
 		if again {
 			pause = every
 		}
-		if !l.Wait(ctx, pause, changed) {
+		rest := min(time.Since(began), answerEvery) // in a storm of alerts, the table changes all the time
+		if !l.Wait(ctx, rest, nil) || !l.Wait(ctx, pause, changed) {
 			return
 		}
 	}
