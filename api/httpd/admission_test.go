@@ -31,6 +31,7 @@ var selecting = map[string]string{
 	"node_cost nodes":            `"nodes":{"env":"VALUE"}`,
 	"plugin nodes":               `"enabled":true,"sha256":["` + strings.Repeat("a", 64) + `"],"nodes":{"env":"VALUE"}`,
 	"recovery_plan selector":     `"to":["west"],"selector":{"env":"VALUE"}`,
+	"runbook match":              `"approval":"none","steps":[{"name":"a","verb":"restart"}],"match":{"env":"VALUE"}`,
 	"service_certificate nodes":  `"names":["db.example.org"],"directory":"/etc/db/tls","nodes":{"env":"VALUE"}`,
 	"silence match":              `"start":"2090-01-01T00:00:00Z","end":"2090-01-02T00:00:00Z","match":{"env":"VALUE"}`,
 	"software_license nodes":     `"metric":"vm","owned":9,"vms":{"a":"b"},"nodes":{"env":"VALUE"}`,
@@ -55,7 +56,7 @@ var passive = []string{"compliance_rule except", "flag rules.attributes", "node_
 var notSelectors = []string{"compliance_rule default_labels", "host_config sysctl", "job host.env", "job host.env_secrets",
 	"job guest.env", "job guest.env_secrets", "job action.args", "plugin settings", "plugin settings_secrets", "price_book rates.pools",
 	"recovery_plan pools", "recovery_plan networks.subnets", "role rules.labels", "rotation receivers",
-	"host_network interfaces.bond_options"}
+	"host_network interfaces.bond_options", "runbook steps.set", "runbook steps.increase", "runbook steps.up_to"}
 
 // stringMaps lists the JSON paths of a type's maps of strings.
 func stringMaps(t reflect.Type, path string) (paths []string) {

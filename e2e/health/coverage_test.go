@@ -15,7 +15,7 @@ var withoutConditions = map[string]string{
 		"session api_key join_token secret price_book node_cost license_issuer flag rotation oncall_override silence",
 	"records of the work for another object, whose conditions read them": "instance replica task snapshot certificate backup " +
 		"backup_store_state certificate_state config_version host_rollout host_state job_state job_run plugin_state replication " +
-		"failover device_inventory alert",
+		"failover device_inventory alert proposal",
 	"a VM that cannot get one does not start, which vm_down reports":             "image firewall device_pool",
 	"it is served as part of its zone, which has the conditions":                 "dns_record",
 	"a rule that cannot be evaluated fires an alert itself":                      "alert_rule",

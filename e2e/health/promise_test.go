@@ -41,6 +41,7 @@ func promises() []promise {
 		jobPromises(),
 		forwardPromises(),
 		dnsPromises(),
+		runbookPromises(),
 		recoveryPromises(), hostConfigPromises(),
 		backupPromises(),
 		importPromises(),

@@ -39,6 +39,7 @@ func makers() map[string]func(*Generator) fsm.Entry {
 	maps.Copy(m, deviceMakers())
 	maps.Copy(m, forwardMakers())
 	maps.Copy(m, dnsMakers())
+	maps.Copy(m, runbookMakers())
 	maps.Copy(m, pluginMakers())
 	return m
 }

@@ -115,6 +115,9 @@ func (g *Generator) Next(view *fsm.View) fsm.Entry {
 	if next := nextOfHostNetwork(view); next != nil && g.chance(20) {
 		return g.make(view, next)
 	}
+	if hasActiveProposal(view) && g.chance(30) {
+		return g.make(view, (*Generator).continueProposal)
+	}
 	if g.chance(5) && migrates(view) {
 		// Before something else ends it, as most things would.
 		return g.make(view, pick(g, (*Generator).commitMigration, (*Generator).commitMigration, (*Generator).abortMigration))
@@ -141,6 +144,10 @@ func (g *Generator) make(view *fsm.View, maker func(*Generator) fsm.Entry) fsm.E
 		g.now = g.now.Add(time.Duration(g.source.IntN(30)) * time.Minute)
 	}
 	e := maker(g)
+	if e.By != "" { // the maker has chosen its author and its request ID
+		e.Time = g.now
+		return e
+	}
 	e.Time, e.By = g.now, pick(g, "", "root", "control", "n1")
 	if g.chance(30) {
 		e.Time = e.Time.Add(-time.Duration(g.source.IntN(12)) * time.Minute) // another proposer's clock
