@@ -36,7 +36,7 @@ backup_policy "demo-nightly" {
   keep_daily = 7
 }
 
-job "demo-snapshot" {
+job "demo-shrink" {
   cron = "30 2 * * *"
   retry { attempts = 3 }
   action {
@@ -64,6 +64,14 @@ alert_rule "demo-memory" {
   vms      = { synthetic = "true", app = "db" }
   above    = 1073741824
   severity = "info"
+}
+
+runbook "demo-snapshot" {
+  match  = { rule = "demo-memory" }
+  advice = "This sample takes a snapshot, and then shrinks the VM."
+  step "save" { verb = "snapshot" }
+  step "shrink" { set = { memory = "1GiB" } }
+  step "restart" { verb = "restart" }
 }
 
 silence "demo" {
