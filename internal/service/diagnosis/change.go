@@ -1,9 +1,11 @@
 package diagnosis
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -149,7 +151,7 @@ func (q *inquiry) changeScore(s *subject, c Change, matches bool) int {
 	if s != q.main && (s.cause || q.mentions(s.name())) {
 		score += bonusNamed
 	}
-	if s.neighbor && s.kind != api.KindConfig {
+	if s.neighbor && s.kind != api.KindConfig && s.kind != api.KindTenant {
 		score -= penaltyDistance
 	}
 	if len(q.clues) == 0 { // nothing is known to be wrong, which comes first
@@ -161,7 +163,7 @@ func (q *inquiry) changeScore(s *subject, c Change, matches bool) int {
 // competes reports whether an object uses the resource that the symptom is about.
 func (q *inquiry) competes(s *subject) bool {
 	if s.kind == api.KindVolume {
-		return q.mentions("full space")
+		return q.mentions("space")
 	}
 	vm, ok := s.object.(*api.VM)
 	if !ok || !q.mentions("memory cpu budget affinity device") {
@@ -169,6 +171,30 @@ func (q *inquiry) competes(s *subject) bool {
 	}
 	i := fsm.Instances.Get(q.view, vm.ID)
 	return len(q.nodes) == 0 || i != nil && slices.Contains(q.nodes, i.Owner)
+}
+
+// weight scores a competitor by its share of the scarce resource: a small neighbor explains no shortage.
+func (q *inquiry) weight(s *subject) int {
+	var used, total int64
+	switch o := s.object.(type) {
+	case *api.VM:
+		i := cmp.Or(fsm.Instances.Get(q.view, o.ID), &api.Instance{})
+		node := cmp.Or(fsm.Nodes.Get(q.view, i.Owner), &api.Node{})
+		if q.mentions("memory") {
+			used, total = o.MemoryBytes, node.Capacity.MemoryBytes
+		} else if q.mentions("cpu") {
+			used, total = int64(o.CPUs), int64(node.Capacity.CPUs)
+		}
+	case *api.Volume:
+		used = o.SizeBytes
+		for other := range fsm.Volumes.By(q.view, "pool", o.Pool) {
+			total += other.SizeBytes
+		}
+	}
+	if total <= 0 {
+		return -penaltyRepeat
+	}
+	return int((bonusShare+penaltyUnlikely)*math.Sqrt(min(float64(used)/float64(total), 1))) - penaltyUnlikely
 }
 
 func (q *inquiry) addExistence(s *subject, c Change) {
@@ -181,9 +207,12 @@ func (q *inquiry) addExistence(s *subject, c Change) {
 		text = " was renamed or restored "
 	}
 	f := changeFact(s, c, text+q.author(c))
+	if vm, ok := s.object.(*api.VM); ok && s.neighbor {
+		f.Text += fmt.Sprintf(" (vCPUs: %d, memory: %s)", vm.CPUs, api.FormatSize(vm.MemoryBytes))
+	}
 	switch {
 	case s.neighbor && q.competes(s):
-		q.add(q.changeScore(s, c, true)-penaltyRepeat, f)
+		q.add(q.changeScore(s, c, true)+q.weight(s), f)
 	case s == q.main || !s.neighbor && byPerson(c.By):
 		q.add(q.changeScore(s, c, false)-penaltyUnlikely, f)
 	}
@@ -206,7 +235,11 @@ func (q *inquiry) addEvents(s *subject, c Change, changedAgain map[string]bool) 
 		f := changeFact(s, c, event+" "+q.author(c))
 		f.Redacted = f.Text
 		f.Text += service.ReasonText(reason)
-		q.add(q.changeScore(s, c, matches), f)
+		score := q.changeScore(s, c, matches)
+		if !matches { // a cordon only affects placement, which would mention it
+			score -= penaltyUnlikely
+		}
+		q.add(score, f)
 	}
 }
 
@@ -259,6 +292,9 @@ func (q *inquiry) addEdit(s *subject, c Change, changedAgain map[string]bool) {
 		return
 	}
 	score := q.changeScore(s, c, best == fieldMatches)
+	if s.neighbor && q.competes(s) && !strings.HasPrefix(byRelevance[best][0].Field, "labels") {
+		score += q.weight(s)
+	}
 	if !inEffect {
 		score -= penaltyUnlikely
 	}

@@ -1,6 +1,7 @@
 package diagnosis
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -53,6 +54,9 @@ func Diagnose(c service.Caller, view *fsm.View, kind, key string) (*api.Diagnosi
 	}
 	q := &inquiry{caller: c, view: view, evidence: c.Evidence(c.Context(), view), main: &subject{kind: kind, key: key, object: object},
 		judged: map[string][]*service.Condition{}, clues: map[string]bool{}, selected: map[string]bool{}}
+	if cluster := q.lookup(authz.KindCluster, fsm.Settings(view).Region); kind == api.KindConfig && q.sees(cluster) {
+		q.main = cluster // the settings have no conditions of their own
+	}
 	q.findAlert()
 	q.findRelated()
 	q.addSymptoms()
@@ -75,15 +79,19 @@ func (q *inquiry) findAlert() {
 		}
 		return
 	}
-	severities := []string{api.SeverityInfo, api.SeverityWarning, api.SeverityCritical}
 	for a := range fsm.Alerts.Ordered(q.view, "firing") {
 		if a.Kind != q.main.kind || a.Object != q.main.key || !q.sees(q.lookup(api.KindAlert, a.Name)) {
 			continue
 		}
-		if q.alert == nil || slices.Index(severities, a.Severity) > slices.Index(severities, q.alert.Severity) {
+		if q.alert == nil || compareUrgency(a, q.alert) > 0 {
 			q.alert = a
 		}
 	}
+}
+
+func compareUrgency(a, b *api.Alert) int {
+	severities := []string{api.SeverityInfo, api.SeverityWarning, api.SeverityCritical}
+	return cmp.Or(slices.Index(severities, a.Severity)-slices.Index(severities, b.Severity), cmp.Compare(a.Created, b.Created))
 }
 
 func (q *inquiry) result() *api.Diagnosis {

@@ -72,6 +72,9 @@ func (q *inquiry) addBusiest(ctx context.Context, a analysis.Analyzer, s *subjec
 	if err != nil {
 		return err
 	}
+	if len(result.Missing) > 0 {
+		q.miss("metrics")
+	}
 	score := scoreBackground
 	if q.alert != nil && (q.alert.Metric != "" || s == q.main) {
 		score = q.scoreIf(metric, scoreDetail, scoreBackground)
@@ -108,7 +111,7 @@ func (q *inquiry) addTrend(ctx context.Context, a analysis.Analyzer, s *subject)
 	topic := "memory"
 	if s.kind == api.KindPool {
 		metric = "pool_used_bytes"
-		topic = "full pool"
+		topic = "space pool"
 	}
 	trends, err := a.Trends(ctx, metric, analysis.LabelsOf(s.kind, s.key))
 	for _, t := range trends {
@@ -122,18 +125,12 @@ func (q *inquiry) addTrend(ctx context.Context, a analysis.Analyzer, s *subject)
 }
 
 func (q *inquiry) addAnomalies(ctx context.Context, a analysis.Analyzer, s *subject) error {
-	history, err := a.History(ctx, s.kind, s.key, min(max(a.Now.Sub(q.anchor()), 0)+anomalyWindow, window))
-	if err != nil {
-		return err
-	}
-	if len(history.Missing) > 0 {
-		q.miss("metrics")
-	}
-	for _, n := range history.Anomalies[:min(len(history.Anomalies), namedMax)] {
+	found, err := a.Anomalies(ctx, s.kind, s.key, q.anchor().Add(-anomalyWindow))
+	for _, n := range found[:min(len(found), namedMax)] {
 		f := metricFact(s, "%s of %s reached %s; its usual range is %s to %s", n.Metric, s,
 			series.Format(n.Metric, n.Value), series.Format(n.Metric, n.Low), series.Format(n.Metric, n.High))
 		f.Time = n.Start
 		q.add(q.scoreIf(n.Metric, scoreDetail, scorePossible)-penaltyDistance*s.distance, f)
 	}
-	return nil
+	return err
 }

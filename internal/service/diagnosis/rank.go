@@ -24,6 +24,7 @@ const (
 
 	scoreChange     = 45 // of the object itself, before the adjustments below
 	bonusClue       = 35 // the symptom mentions the field or its value
+	bonusShare      = 25 // a neighbor uses all of what is scarce
 	bonusNamed      = 8  // the symptom mentions the object
 	bonusJustBefore = 20 // half of it remains after halfLife
 	penaltyDistance = 6  // for each step away from the object
@@ -76,8 +77,8 @@ func (q *inquiry) recent(at time.Time) bool {
 // implied lists, for a word of a symptom, the words of the settings that can cause it.
 func implied(word string) string {
 	switch word {
-	case "full", "space", "filling":
-		return "size reserve overcommit warn full"
+	case "space", "filling":
+		return "space size reserve overcommit warn full"
 	case "vcpu", "processor", "load":
 		return "cpu"
 	case "exit", "executable":
@@ -94,7 +95,7 @@ func implied(word string) string {
 		return "credential secret version"
 	case "overdue":
 		return "disabled cron every window rpo require"
-	case "maintenance", "unschedulable":
+	case "maintenance", "unschedulable", "drained":
 		return "cordoned"
 	case "owner":
 		return "role disabled"
@@ -117,7 +118,7 @@ func words(text string) (out []string) {
 
 func (q *inquiry) learn(text string) {
 	for _, word := range words(strings.ReplaceAll(text, q.main.String(), "")) {
-		q.clues[word] = true
+		q.clues[word] = strings.ContainsFunc(word, unicode.IsLetter) // equal numbers are mostly chance
 		for other := range strings.FieldsSeq(implied(word)) {
 			q.clues[other] = true
 		}

@@ -20,7 +20,7 @@ var (
 	webPath  = pattern(`(?i)(https?://[^\s"/?#]*)[/?#][^\s"]*[^\s":,;]`)
 	userInfo = pattern(`://[^\s"/]*@`)
 	// A name, with the word before it if that announces a person.
-	namePattern = pattern(`(?:\b(user:|key:|user |key |owner |by ))?(\w(?:[\w.@+-]*\w)?)`)
+	namePattern = pattern(`(?:\b((?:owner |by )?(?:user[: ]|key[: ])|owner |by ))?(\w(?:[\w.@+-]*\w)?)`)
 )
 
 func withoutCredentials(text string) string {

@@ -85,9 +85,9 @@ func (q *inquiry) needs(s *subject, kind string, names ...string) {
 func (q *inquiry) findRelated() {
 	q.subjects = []*subject{q.main}
 	q.relate(q.main, authz.KindCluster, fsm.Settings(q.view).Region, false)
-	q.relate(q.main, api.KindConfig, api.ConfigName, true)
+	q.relate(q.main, api.KindConfig, api.ConfigName, q.main.kind != authz.KindCluster)
 	for _, tenant := range fsm.Lineage(q.view, q.main.tenant()) {
-		q.relate(q.main, api.KindTenant, tenant.Name, tenant.Name != q.main.tenant())
+		q.relate(q.main, api.KindTenant, tenant.Name, true)
 	}
 	if q.alert != nil && fsm.AlertRules.Get(q.view, q.alert.Rule) != nil {
 		q.needs(q.main, api.KindAlertRule, q.alert.Rule)
@@ -97,7 +97,7 @@ func (q *inquiry) findRelated() {
 			q.relate(q.main, api.KindUser, name, true)
 		}
 	}
-	if q.main.kind == authz.KindCluster || q.main.kind == api.KindConfig || q.evidence.Status.Leader == "" {
+	if q.main.kind == authz.KindCluster || q.evidence.Status.Leader == "" {
 		q.needDownNodes()
 	}
 	for i := 0; i < len(q.subjects); i++ {
@@ -295,6 +295,7 @@ func (q *inquiry) findNeighbors() {
 		switch s.kind {
 		case api.KindNode:
 			addNeighbors(q, s, api.KindVM, q.vmsOn(s.key))
+			q.addLargestGuest(s)
 		case api.KindPool:
 			addNeighbors(q, s, api.KindVolume, fsm.Volumes.By(q.view, "pool", s.key))
 		}
@@ -304,6 +305,13 @@ func (q *inquiry) findNeighbors() {
 	}
 	if len(q.selected) > 0 || q.main.kind == api.KindVM {
 		addNeighbors(q, q.main, api.KindNode, fsm.Nodes.All(q.view))
+	}
+}
+
+func (q *inquiry) addLargestGuest(node *subject) {
+	if guests := slices.Collect(q.vmsOn(node.key)); len(guests) > 0 {
+		vm := slices.MaxFunc(guests, func(a, b *api.VM) int { return cmp.Compare(a.MemoryBytes, b.MemoryBytes) })
+		q.relate(node, api.KindVM, api.Key(vm.Tenant, vm.Name), true)
 	}
 }
 

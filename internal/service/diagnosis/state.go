@@ -120,7 +120,7 @@ func (q *inquiry) addNodeState(s *subject, node *api.Node) {
 }
 
 func (q *inquiry) addLargestVolumes(s *subject) {
-	if s != q.main && !q.mentions("full space") {
+	if s != q.main && !q.mentions("space") {
 		return
 	}
 	var sizes []measured
@@ -131,7 +131,7 @@ func (q *inquiry) addLargestVolumes(s *subject) {
 	}
 	f := about(api.FactMetric, s, "the largest volumes in %s are", s)
 	f.Next = "debvisor pool stats " + s.key
-	q.addTop(q.scoreIf("full space", scoreDetail, scoreBackground), f, api.KindVolume, sizes, sizeText)
+	q.addTop(q.scoreIf("space", scoreDetail, scoreBackground), f, api.KindVolume, sizes, sizeText)
 }
 
 func (q *inquiry) addQuota(s *subject, tenant *api.Tenant) {
