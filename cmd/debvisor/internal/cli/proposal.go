@@ -53,8 +53,8 @@ func proposalCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{Use: "proposal", Short: "Review, approve, reject and undo proposed remedies",
 		Example: "  debvisor proposal list\n  debvisor proposal approve NAME"}
 	show := proposalVerb(a, "show", "Show a proposal with its evidence, steps and plans")
-	show.RunE = a.with(func(ctx context.Context, c *client.Client, args []string) error {
-		detail, err := c.ProposalDetail(ctx, args[0])
+	show.RunE = a.with(func(_ context.Context, c *client.Client, args []string) error {
+		detail, err := findProposal(a, show, c, args[0])
 		if err != nil {
 			return err
 		}
@@ -65,8 +65,43 @@ func proposalCommand(a *app) *cobra.Command {
 }
 
 func proposalVerb(a *app, verb, short string) *cobra.Command {
-	return &cobra.Command{Use: verb + " NAME", Short: short, Example: "  debvisor proposal " + verb + " more-memory-1234",
-		Args: exactly("NAME"), ValidArgsFunction: a.completeArgs(proposals())}
+	return &cobra.Command{Use: verb + " NAME|KIND/NAME", Short: short,
+		Long:    short + ".\n\nKIND/NAME stands for the object's active proposal, or else its newest one.",
+		Example: "  debvisor proposal " + verb + " more-memory-1234\n  debvisor proposal " + verb + " vm/db",
+		Args:    exactly("NAME"), ValidArgsFunction: a.completeArgs(proposals())}
+}
+
+// findProposal reads a proposal by its name, or by the KIND/NAME of its object.
+func findProposal(a *app, cmd *cobra.Command, c *client.Client, typed string) (*api.ProposalDetail, error) {
+	ctx := cmd.Context()
+	if !strings.Contains(typed, "/") {
+		return c.ProposalDetail(ctx, typed)
+	}
+	r, err := a.reference(cmd, typed)
+	if err != nil {
+		return nil, err
+	}
+	object, _, err := client.Resource[anyObject](c, r.kind.Name).Get(ctx, r.tenant, r.name, client.ReadOptions{})
+	if err != nil {
+		return nil, err
+	}
+	list, err := proposals().list(ctx, c, client.ListOptions{})
+	if err != nil {
+		return nil, err
+	}
+	own := slices.DeleteFunc(list.Items, func(p api.Proposal) bool {
+		return p.ObjectID != object.ID && p.ID != object.ID && (r.kind.Name != api.KindAlert || p.Alert != r.name)
+	})
+	if len(own) == 0 {
+		return nil, api.Errorf(api.CodeNotFound, "has no proposal").On(r.kind.Name, r.kind.Key(r.tenant, r.name))
+	}
+	preferred := slices.IndexFunc(own, func(p api.Proposal) bool {
+		if cmd.Name() == "undo" {
+			return p.Undoable()
+		}
+		return p.Active()
+	})
+	return c.ProposalDetail(ctx, own[max(preferred, 0)].Name)
 }
 
 // showProposalDetail prints a proposal and the next command. A preview has no name.
@@ -195,6 +230,7 @@ type approval struct {
 
 func (p *approval) flags(cmd *cobra.Command) {
 	p.change.flags(cmd)
+	cmd.Flags().BoolVarP(&p.yes, "yes", "y", false, "do not ask for confirmation")
 	p.waiting.flagsFor(cmd, proposalWaitDefault)
 	cmd.Flags().StringVar(&p.decision.Comment, "comment", "", "comment to store with the approval")
 	cmd.Flags().BoolVar(&p.verify, "verify", false, "also wait until the alert's condition has cleared")
@@ -204,11 +240,14 @@ func approveProposalCommand(a *app) *cobra.Command {
 	p := approval{a: a}
 	cmd := proposalVerb(a, "approve", "Approve a proposal, and run its steps with your permissions")
 	cmd.RunE = a.with(func(ctx context.Context, c *client.Client, args []string) error {
-		detail, err := c.ProposalDetail(ctx, args[0])
+		detail, err := findProposal(a, cmd, c, args[0])
 		if err != nil {
 			return err
 		}
 		if !cmd.Flags().Changed("revision") {
+			if err := p.checkUnseen(ctx, c, args[0], detail); err != nil {
+				return err
+			}
 			p.decision.Revision = detail.Modified
 		}
 		if detail.State != api.ProposalPending || detail.Obstacle != "" || p.decision.Revision != detail.Modified {
@@ -217,18 +256,35 @@ func approveProposalCommand(a *app) *cobra.Command {
 		if p.change.plan {
 			return showProposalDetail(a, detail, firstFacts)
 		}
-		if !a.structured() || a.asking && !p.yes {
-			a.asText(func() { printProposal(a, detail, firstFacts) })
-		}
-		if ok, err := confirmProposal(a, p.yes, "run these steps?"); err != nil || !ok {
-			return err
-		}
-		return p.approve(ctx, c, detail.Name)
+		return p.review(ctx, c, detail)
 	})
 	p.flags(cmd)
-	cmd.Flags().BoolVarP(&p.yes, "yes", "y", false, "do not ask for confirmation")
 	cmd.Flags().Uint64Var(&p.decision.Revision, "revision", 0, "approve only this revision of the proposal (default: the one shown)")
 	return cmd
+}
+
+// checkUnseen refuses to approve, without a confirmation, whatever somebody else has last proposed for an object.
+func (p *approval) checkUnseen(ctx context.Context, c *client.Client, typed string, d *api.ProposalDetail) error {
+	if typed == d.Name || p.change.plan || p.a.asking && !p.yes {
+		return nil
+	}
+	me, err := c.WhoAmI(ctx)
+	if err != nil || me.Principal == d.By && d.Source == api.ProposedByRunbook { // a model or an MCP client may use the same key
+		return err
+	}
+	return api.Errorf(api.CodeConflict, "you did not choose its steps, so approve it by its name or with --revision").
+		On(api.KindProposal, d.Name).Do("review it first: debvisor proposal show %s", d.Name)
+}
+
+// review shows the plans, and approves them once they are confirmed.
+func (p *approval) review(ctx context.Context, c *client.Client, d *api.ProposalDetail) error {
+	if !p.a.structured() || p.a.asking && !p.yes {
+		p.a.asText(func() { printProposal(p.a, d, firstFacts) })
+	}
+	if ok, err := confirmProposal(p.a, p.yes, "run these steps?"); err != nil || !ok {
+		return err
+	}
+	return p.approve(ctx, c, d.Name)
 }
 
 func confirmProposal(a *app, yes bool, question string) (bool, error) {
@@ -310,16 +366,17 @@ func endProposalCommand(a *app, cmd *cobra.Command, question func(*api.Proposal)
 	var ch change
 	var yes bool
 	cmd.RunE = a.with(func(ctx context.Context, c *client.Client, args []string) error {
-		current, err := proposals().get(ctx, c, "", args[0], client.ReadOptions{})
+		detail, err := findProposal(a, cmd, c, args[0])
 		if err != nil {
 			return err
 		}
+		current := &detail.Proposal
 		text := question(current)
 		if ok, err := confirmProposal(a, yes || ch.plan || text == "", clean(text)); err != nil || !ok {
 			return err
 		}
 		planned, err := ch.do(a, func(o ...client.Option) (err error) {
-			current, err = send(c, ctx, args[0], o...)
+			current, err = send(c, ctx, detail.Name, o...)
 			return err
 		})
 		if err != nil || planned {
@@ -350,7 +407,7 @@ func rejectProposalCommand(a *app) *cobra.Command {
 
 func undoProposalCommand(a *app) *cobra.Command {
 	cmd := proposalVerb(a, "undo", "Restore the settings that a proposal changed")
-	cmd.Long = cmd.Short + ".\n\nSettings that were edited since stay as they are, and disks do not shrink."
+	cmd.Long += "\nSettings that were edited since stay as they are, and disks do not shrink."
 	question := func(p *api.Proposal) string {
 		if !p.Undoable() {
 			return ""

@@ -132,6 +132,7 @@ func showRunbookCommand(a *app) *cobra.Command {
 
 func runRunbookCommand(a *app) *cobra.Command {
 	p := approval{a: a}
+	var approve bool
 	cmd := &cobra.Command{Use: "run NAME [KIND/NAME]", Short: "Propose the steps of a runbook for an object or an alert",
 		Long: "Plans the steps of a runbook, and creates a proposal that waits for approval.\n" +
 			"Without KIND/NAME, it answers the only firing alert that the runbook matches.\n" +
@@ -158,14 +159,14 @@ func runRunbookCommand(a *app) *cobra.Command {
 			}
 			target = api.ProposalTarget{Kind: r.kind.Name, Tenant: r.tenant, Name: r.name}
 		}
-		return p.runRunbook(ctx, c, args[0], target)
+		return p.runRunbook(ctx, c, args[0], target, approve)
 	})
 	p.flags(cmd)
-	cmd.Flags().BoolVar(&p.yes, "approve", false, "approve the proposal without confirmation, and run its steps")
+	cmd.Flags().BoolVar(&approve, "approve", false, "also approve the proposal, and run its steps")
 	return cmd
 }
 
-func (p *approval) runRunbook(ctx context.Context, c *client.Client, name string, target api.ProposalTarget) error {
+func (p *approval) runRunbook(ctx context.Context, c *client.Client, name string, target api.ProposalTarget, approve bool) error {
 	book, err := runbooks().get(ctx, c, "", name, client.ReadOptions{})
 	if err != nil {
 		return err
@@ -190,13 +191,11 @@ func (p *approval) runRunbook(ctx context.Context, c *client.Client, name string
 	edits := slices.ContainsFunc(detail.Steps, func(s api.ProposalStep) bool { return len(s.Changes) > 0 })
 	managed := edits && detail.Labels[api.ManagedLabel] != ""
 	automatic := book.Automatic() && book.Suspended == "" && !managed && detail.Obstacle == ""
-	if detail.State != api.ProposalPending || !p.yes && !automatic {
+	if detail.State != api.ProposalPending || !approve && !automatic {
 		return showProposalDetail(p.a, detail, firstFacts)
 	}
-	if !p.a.structured() {
-		printProposal(p.a, detail, 0)
-	}
+	p.yes = p.yes || automatic
 	p.change.requestID = "" // it belongs to the creation
 	p.decision.Revision = detail.Modified
-	return p.approve(ctx, c, detail.Name)
+	return p.review(ctx, c, detail)
 }
