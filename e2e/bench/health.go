@@ -53,6 +53,29 @@ func healthTime(ctx context.Context, b *bench) error {
 	b.add(fmt.Sprintf("health on 10,000 VMs, with %d conditions that are not ok", len(conditions)),
 		fmt.Sprintf("%.2fs (slowest %.2fs; %.1f times a list of them)", median(seconds), slices.Max(seconds), median(ratios)),
 		"1s", median(seconds) <= 1)
+	return diagnosisTime(ctx, b, d)
+}
+
+// diagnosisTime measures a VM that runs, one that finds no room, and the node and the pool that all of them share.
+func diagnosisTime(ctx context.Context, b *bench, d *dev) error {
+	for _, o := range []struct{ kind, name string }{
+		{api.KindVM, "vm0"}, {api.KindVM, fmt.Sprint("vm", healthVMs-1)}, {api.KindNode, "node1"}, {api.KindPool, "local"},
+	} {
+		var seconds []float64
+		incomplete := 0
+		for range 5 {
+			begun := time.Now()
+			diagnosis, err := d.client.Diagnose(ctx, o.kind, "", o.name)
+			if err != nil {
+				return err
+			}
+			seconds = append(seconds, time.Since(begun).Seconds())
+			incomplete += min(len(diagnosis.Missing), 1)
+			settle(ctx, time.Second)
+		}
+		b.add(fmt.Sprintf("diagnose %s/%s among 10,000 VMs", o.kind, o.name),
+			fmt.Sprintf("%.2fs (slowest %.2fs; %d incomplete)", median(seconds), slices.Max(seconds), incomplete), "1s", median(seconds) <= 1)
+	}
 	return nil
 }
 

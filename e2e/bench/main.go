@@ -65,7 +65,7 @@ func sections() []section {
 		{"jobslots", "10,000 slots while the leader is killed every 20 s", withJobs("jobslots", jobSlots)},
 		{"regions", "replication and a forced failover between two regions", regions},
 		{"jobidle", "what 10,000 idle jobs cost", withJobs("jobidle", jobIdle)},
-		{"health", "debvisor health on 10,000 VMs", healthTime},
+		{"health", "debvisor health and diagnose on 10,000 VMs", healthTime},
 		{"compliance", "writes with 100 enforcing rules next to none, and a report on 10,000 VMs", complianceCosts},
 		{"cost", "Apply with metering next to Apply without, and a month of 10,000 VMs", costs},
 		{"anomaly", "the Numenta Anomaly Benchmark through anomaly replay", anomalies},

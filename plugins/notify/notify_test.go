@@ -68,3 +68,15 @@ func TestErrorsSayWhetherToRetryAndHideTheURL(t *testing.T) {
 		}
 	}
 }
+
+func TestADiagnosisNeverDisplacesAnAlert(t *testing.T) {
+	t.Parallel()
+	m := messageOf(30)
+	alerts := m.Text()
+	long := strings.Repeat("x", 900)
+	m.Diagnoses = map[string]notify.Diagnosis{"busy-1": {Facts: []string{"the cause", long, long}, Next: "the command"}}
+	got := m.Text()
+	if !strings.HasPrefix(got, alerts) || !strings.Contains(got, "the cause") || !strings.Contains(got, "the command") || len(got) > 3000 {
+		t.Errorf("got %s", got)
+	}
+}
