@@ -27,7 +27,7 @@ export function samplesOf(server, directory) {
   return {
     config: { forward_ports: '20000-20099', trash_retention_ns: 0, cpu_overcommit: 2.5 },
     cost_config: { kwh_price: '0.3', grams_per_kwh: 0 },
-    monitoring_config: { detector: 'iqr', history_max_bytes: 512 * MiB },
+    monitoring_config: { detector: 'iqr', history_max_bytes: 512 * MiB, assistant: { url, model: 'small', secret } },
     price_book: { currency: 'EUR', rates: [{ cpu_hour: '0.01', stopped_percent: 0 }] },
     node_cost: { month: '120', watts: [80, 300] },
     software_license: { metric: 'host_core', owned: 16, min_per_host: 8, vms },
@@ -89,6 +89,11 @@ export function samplesOf(server, directory) {
     oncall_override: { rotation: 'sample', user: 'ops', end: tomorrow },
     alert_rule: { metric: 'vm_cpu_percent', below: 0, for_ns: 5 * minute },
     alert_route: { to: ['sample'], match: { rule: 'sample' }, matchers: ['vm in (a, b)'], group_wait_ns: 0 },
+    runbook: {
+      match: { rule: 'sample' },
+      steps: [{ name: 'grow', increase: { memory: '1GiB' }, up_to: { memory: '4GiB' } }, { name: 'restart', verb: 'restart' }],
+      verify: { within_ns: 5 * minute, otherwise: 'undo' },
+    },
     silence: { match: { rule: 'sample' }, end: tomorrow },
   }
 }

@@ -79,8 +79,13 @@ func automationHints() map[string]kindHints {
 func alertHints() map[string]kindHints {
 	match := hint{label: "Alert labels", suggested: "rule severity vm node tenant", optional: true}
 	return map[string]kindHints{
-		"monitoring_config": {summary: "Settings of metrics, anomaly detection and tracing.",
-			fields: fieldHints{"history_max_bytes": {label: "Metric history size"}, "detector": {label: "Anomaly detector"}}},
+		"monitoring_config": {summary: "Settings of metrics, anomaly detection, tracing and the language model.", fields: fieldHints{
+			"history_max_bytes": {label: "Metric history size"},
+			"detector":          {label: "Anomaly detector"},
+			"assistant":         {help: "language model that receives the facts of a diagnosis when a user asks it; only admins can change it"},
+			"assistant.secret":  {label: "API key"},
+		}},
+		"runbook":  runbookHints(match),
 		"receiver": receiverHints(),
 		"alert_rule": {summary: "An alert rule fires when a metric crosses a limit, or an event occurs.",
 			common: "severity metric expr event above below full_within_ns anomaly absent for_ns", fields: fieldHints{
@@ -114,6 +119,24 @@ func alertHints() map[string]kindHints {
 			"end":   {help: "the rotation resumes at this time"},
 		}},
 	}
+}
+
+func runbookHints(match hint) kindHints {
+	const sizes = "cpus memory disk.root.size"
+	return kindHints{summary: "A runbook answers an alert with advice, or with steps on the alert's object.",
+		common: "match advice steps approval verify", fields: fieldHints{
+			"match":            match,
+			"matchers advice":  {multiline: true},
+			"steps":            {common: "name verb set increase job up_to"},
+			"steps.verb":       {label: "Action"},
+			"steps.up_to":      {when: "increase=*"},
+			"steps.job":        {refers: noKind}, // it can be in any tenant
+			"verify":           {label: "Verification"},
+			"verify.otherwise": {label: "After a failure"},
+
+			"steps.set steps.increase steps.up_to":          {suggested: sizes},
+			"steps.verb steps.set steps.increase steps.job": {oneOf: "Type", required: true},
+		}}
 }
 
 func receiverHints() kindHints {
