@@ -64,6 +64,8 @@ export interface Kinds {
   silence: Objects['Silence']
   alert: Objects['Alert']
   baseline: Objects['Baseline']
+  runbook: Objects['Runbook']
+  proposal: Objects['Proposal']
   instance: Objects['Instance']
   replica: Objects['Replica']
   task: Objects['Task']
@@ -138,6 +140,8 @@ export const kinds: Record<keyof Kinds, { plural: string; tenantScope: boolean; 
   silence: { plural: 'silences', tenantScope: false, hasOwner: true, writable: true },
   alert: { plural: 'alerts', tenantScope: false, hasOwner: false, writable: false },
   baseline: { plural: 'baselines', tenantScope: false, hasOwner: false, writable: false },
+  runbook: { plural: 'runbooks', tenantScope: false, hasOwner: true, writable: true },
+  proposal: { plural: 'proposals', tenantScope: false, hasOwner: false, writable: false },
   instance: { plural: 'instances', tenantScope: false, hasOwner: false, writable: false },
   replica: { plural: 'replicas', tenantScope: false, hasOwner: false, writable: false },
   task: { plural: 'tasks', tenantScope: false, hasOwner: false, writable: false },
