@@ -16,7 +16,7 @@
   let { plans, lost = [], more = 0 }: Props = $props()
 
   const shownMax = 30
-  const hidden = new Set(['instance', 'replica', 'task'])
+  const hidden = new Set(['instance', 'replica', 'task', 'proposal'])
 
   const changes = $derived(
     (plans ?? []).flatMap((plan) => plan.changes ?? []).filter((change) => !hidden.has(change.kind)),

@@ -3,6 +3,7 @@
   import type { Problem } from '$/api/client'
   import { type Kinds, kinds } from '$/api/kinds'
   import { hrefOf } from '$/pages/registry'
+  import Diagnosis from '$/pages/runbooks/Diagnosis.svelte'
   import t from '$/texts/en/parts'
   import Card from './Card.svelte'
   import History from './History.svelte'
@@ -34,11 +35,14 @@
   let { kind, name, tenant, tab, base, above, object, list, tabs = [], why, history = true, fixed, fill, state, about, actions, children }: Props =
     $props()
 
+  const diagnosed = ['vm', 'node', 'pool', 'job', 'backup_policy', 'backup_store']
+
   const all = $derived([
     { id: '', title: t.overview },
     ...tabs,
     ...(history ? [{ id: 'history', title: t.history.title }] : []),
     ...(why ? [{ id: 'why', title: t.why.title }] : []),
+    ...(diagnosed.includes(kind) ? [{ id: 'diagnose', title: t.diagnose }] : []),
   ])
 </script>
 
@@ -50,8 +54,9 @@
   {#if tab === 'history'}<Card><History {kind} {name} {tenant} {fixed} /></Card>
   {:else if !object}<Missing loaded={list.loaded} problem={list.problem} />
   {:else if tab === 'why'}<Card><Why {kind} {name} {tenant} /></Card>
+  {:else if tab === 'diagnose'}<Diagnosis {kind} {name} {tenant} />
   {:else}
-    {#if !tab && kinds[kind as keyof Kinds]?.hasOwner}<OwnerWarnings {kind} {name} {tenant} />{/if}
+    {#if !tab && history && kinds[kind as keyof Kinds]?.hasOwner}<OwnerWarnings {kind} {name} {tenant} />{/if}
     {@render children(object)}
   {/if}
 </Page>

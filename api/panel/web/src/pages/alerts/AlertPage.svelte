@@ -1,6 +1,7 @@
 <script lang="ts">
   import { moment } from '$/format'
   import { follow } from '$/live/store.svelte'
+  import Diagnosis from '$/pages/runbooks/Diagnosis.svelte'
   import Button from '$/parts/Button.svelte'
   import Card from '$/parts/Card.svelte'
   import Facts from '$/parts/Facts.svelte'
@@ -29,6 +30,7 @@
   {#snippet children(alert)}
     {@const object = objectCell(alert.kind, alert.object)}
     {#snippet link()}<a href={object.href}>{object.text}</a>{/snippet}
+    <Diagnosis kind="alert" {name} revision={alert.state} />
     <Card>
       <Facts
         facts={[

@@ -13,12 +13,14 @@
   import Time from '$/parts/Time.svelte'
   import { actorOf } from '$/parts/actor'
   import { hrefOf } from '$/pages/registry'
+  import ProposalCard from '$/pages/runbooks/ProposalCard.svelte'
   import TaskLines from '$/pages/tasks/TaskLines.svelte'
   import { ended } from '$/pages/tasks/task'
   import TenantUsage from '$/pages/tenants/TenantUsage.svelte'
   import { Guests, stateOf } from '$/pages/vms/guest'
   import { session } from '$/session/session.svelte'
   import t from '$/texts/en/overview'
+  import runbooks from '$/texts/en/runbooks'
   import Counts from './Counts.svelte'
   import Health from './Health.svelte'
   import Usage from './Usage.svelte'
@@ -80,6 +82,8 @@
   {#snippet about()}{status?.leader ? t.led(status.leader) : ''}{/snippet}
 
   <Health changes={counts.map(({ value }) => value).join()} />
+
+  <ProposalCard title={runbooks.pending} filter={(proposal) => proposal.state === 'pending'} />
 
   <Counts {counts} />
 

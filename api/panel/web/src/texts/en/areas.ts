@@ -8,6 +8,7 @@ export default {
     silence: 'New silence',
     silenceSynonyms: 'mute snooze',
   },
+  runbooks: { title: 'Runbooks', review: 'Review proposals', synonyms: 'approve approval pending remediation fix' },
   vms: {
     title: 'VMs',
     create: 'New VM',

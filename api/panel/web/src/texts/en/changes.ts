@@ -46,6 +46,8 @@ export default {
     'job.retry': 'retried job',
     'node.confirm_off': 'confirmed the power-off of node',
     'node.remove': 'removed node',
+    'proposal.approve': 'approved proposal',
+    'proposal.reject': 'rejected proposal',
     'region.add': 'added region',
     'region.remove': 'removed region',
     'trash.purge': 'permanently deleted',

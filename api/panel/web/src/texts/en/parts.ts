@@ -105,6 +105,7 @@ export default {
   warnings: 'Warnings',
   moreWarnings: (count: number) => `${count} more`,
   owner: { take: 'Take over', taken: 'You are now the owner' },
+  diagnose: 'Diagnose',
   why: {
     title: 'Why',
     nodes: 'Nodes considered',
