@@ -230,6 +230,14 @@ async function seeRollout() {
   await page.locator('main').getByText('Valid', { exact: true }).first().waitFor()
 }
 
+/** seeProposal proposes a step as an API client, and reads it. */
+async function seeProposal() {
+  await ask(page, 'POST', '/v1/proposals', { kind: 'node', name: 'node2', summary: 'A fan failed.', steps: [{ name: 'cordon', verb: 'cordon' }] })
+  await go('/runbooks/proposals')
+  await page.locator('main a[href^="/proposal/client-"]').click()
+  await page.getByText('A fan failed.').waitFor()
+}
+
 /** seePlugin enables a plugin whose file is missing, and reads why it failed. */
 async function seePlugin() {
   await ask(page, 'POST', '/v1/plugins', { name: 'logbook', sha256: ['a'.repeat(64)] })
@@ -418,8 +426,8 @@ async function keepView() {
 /** patterns are the paths of all pages that the panel declares, in its order. */
 function patterns() {
   const pages = join(web, 'src/pages')
-  const areas = readdirSync(pages, { withFileTypes: true }).filter((entry) => entry.isDirectory())
-  return areas.flatMap((area) => [...readFileSync(join(pages, area.name, 'area.ts'), 'utf8').matchAll(/\bpath: '([^']+)'/g)].map((found) => found[1]))
+  const areas = readdirSync(pages, { recursive: true }).filter((file) => file.endsWith('/area.ts'))
+  return areas.flatMap((area) => [...readFileSync(join(pages, area), 'utf8').matchAll(/\bpath: '([^']+)'/g)].map((found) => found[1]))
 }
 
 /** match is the tab that a path names on the page of a pattern, '' for the first; undefined: it is no path of that page. */
@@ -528,6 +536,7 @@ try {
   await step('deleted it, and took that back', deleteAndUndo)
   await step('saw a rollout to the hosts', seeRollout)
   await step('saw why a plugin failed', seePlugin)
+  await step('read a proposal', seeProposal)
   await step('changed the network of a host', editHostNetwork)
   await step('ran a job', useJobs)
   await step('backed a VM up, and restored a copy', useBackups)
