@@ -21,10 +21,13 @@ const (
 var (
 	// privateText matches the start of a private value in a sentence: that of a changed field, or the output of a failed command.
 	privateText = sync.OnceValue(func() *regexp.Regexp {
-		return regexp.MustCompile(`(?s)((?:^|[:,;] |\.|\b(?:change|changed|set|and) )(?:` + privateFields +
-			`|(?:host|guest)\.env)(?:[.\[]\S+)?) (?:from|to) .*` +
-			`|("(?:` + privateFields + `)":|"env":\{` +
-			`|(?:exit status|exited with status|exit code) -?\d+:|signal: [a-z ]+:|timed out after \S+:).+`)
+		const (
+			field  = `(?:` + privateFields + `|(?:host|guest)\.env)`
+			change = `(?:^|[:,;] |\.|\b(?:change|set|remove|and) )` + field + `(?:[.\[]\S+| "[^"]*"\S*)?`
+			inJSON = `[".]` + field + `(?:\.[^"]*)?":|"env":\{`
+			output = `(?:exit status|exited with status|exit code) -?\d+:|signal: [a-z ]+:|timed out after \S+:`
+		)
+		return regexp.MustCompile(`(?s)(` + change + `) (?:from|=) .*|(` + inJSON + `|` + output + `).+`)
 	})
 	// address matches a URL. All but its scheme and host can be a credential, as in a webhook or a signed download.
 	address = sync.OnceValue(func() *regexp.Regexp {
@@ -73,7 +76,15 @@ func redactObject(object map[string]any) {
 	}
 }
 
-func isPrivate(field string) bool { return strings.Contains("|"+privateFields+"|", "|"+field+"|") }
+// isPrivate also takes the path of a field, as in the set of a runbook's step.
+func isPrivate(field string) bool {
+	for part := range strings.SplitSeq(field, ".") {
+		if strings.Contains("|"+privateFields+"|", "|"+part+"|") || part == "env" && part != field {
+			return true
+		}
+	}
+	return false
+}
 
 func redactText(text string) string {
 	text = privateText().ReplaceAllString(text, "$1$2 "+omitted)

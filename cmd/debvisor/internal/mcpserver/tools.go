@@ -73,7 +73,10 @@ func (s *server) resolve(in *objectInput) error {
 	if err != nil {
 		return err
 	}
-	if first, rest, found := strings.Cut(in.Name, "/"); found && kind.TenantScope && kind.Name != api.KindSecret {
+	if kind.Name == api.KindSecret {
+		in.Name = api.SecretName(in.Name)
+	}
+	if first, rest, found := strings.Cut(in.Name, "/"); found && kind.TenantScope {
 		if in.Tenant != "" && in.Tenant != first {
 			return api.Invalid("name", "names another tenant than the argument tenant")
 		}
