@@ -1,7 +1,6 @@
 package assistant
 
 import (
-	"fmt"
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
@@ -37,9 +36,9 @@ func planNotes(_ service.Caller, plan *service.Plan) error {
 		return nil
 	}
 	endpoint := chat.Endpoint(after.URL)
-	plan.Notes = append(plan.Notes, fmt.Sprintf("when a user asks the model, the facts of that diagnosis are sent to %s: the names, "+
-		"labels, addresses, sizes, errors, changes and metrics of objects, but no secrets, cloud-init data, command output or user names",
-		endpoint))
+	plan.Notes = append(plan.Notes, api.PlanWarning+"when a user asks the model, the facts of that diagnosis are sent to "+endpoint+
+		": the names, labels, addresses, sizes, errors, changes and metrics of objects, "+
+		"but no secrets, cloud-init data, command output or user names")
 	if !strings.HasPrefix(strings.ToLower(endpoint), "https:") {
 		plan.Notes = append(plan.Notes, api.PlanWarning+"requests to the model are not encrypted, and need outbound_http on every voter")
 	}
