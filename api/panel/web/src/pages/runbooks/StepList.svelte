@@ -44,12 +44,11 @@
     border-top: 1px solid var(--line);
   }
   li,
-  .plan:has(:global(*)) {
+  .plan {
     display: grid;
     gap: var(--space-2);
   }
   .plan {
-    display: none; /* the plan of a restart has nothing to show */
     padding-left: var(--space-3);
     border-left: 2px solid var(--line);
   }
