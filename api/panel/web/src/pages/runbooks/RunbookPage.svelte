@@ -2,6 +2,7 @@
   import CreateButton from '$/form/CreateButton.svelte'
   import HCLView from '$/form/HCLView.svelte'
   import ObjectButtons from '$/form/ObjectButtons.svelte'
+  import ObjectStatus from '$/form/ObjectStatus.svelte'
   import Settings from '$/form/Settings.svelte'
   import WithSchema from '$/form/WithSchema.svelte'
   import { polled } from '$/live/polled.svelte'
@@ -44,6 +45,7 @@
   {#snippet children(runbook)}
     {@const object = definitionOf(runbook)}
     {#if runbook.suspended}<Warnings warnings={[t.suspended(runbook.suspended)]} />{/if}
+    {#if custom}<ObjectStatus {kind} {object} />{/if}
     <ProposalCard title={t.proposals} filter={(proposal) => proposal.runbook === name} />
     <WithSchema {kind}>
       {#snippet children(schema)}
