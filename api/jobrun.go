@@ -113,8 +113,7 @@ type JobRun struct {
 	EndedAt   time.Time `json:"ended_at,omitzero"`
 	Trace     string    `json:"trace,omitzero"` // W3C traceparent of the request that created it
 
-	Only   string `json:"only,omitzero" since:"3"`    // name of the one VM or node to which the run is limited
-	OnlyID string `json:"only_id,omitzero" since:"3"` // ID of that VM or node
+	OnlyID string `json:"only_id,omitzero" since:"3"` // ID of the one VM or node to which the run is limited
 }
 
 // Validate implements Object. Only transitions write the kind.

@@ -230,7 +230,6 @@ var ExecuteJob = transition("job.execute", JobRuns, func(tx *Tx, in JobRequest) 
 	}
 	run := api.JobRun{Trigger: api.TriggerManual, Slot: tx.Time.Truncate(time.Second), By: tx.By, Force: in.Force}
 	if in.Target != "" {
-		run.Only = in.Target
 		run.OnlyID, err = selectedTarget(tx, job, in.Target)
 		if err != nil {
 			return nil, err
@@ -272,7 +271,7 @@ var RetryJob = transition("job.retry", JobRuns, func(tx *Tx, in JobRequest) (*ap
 		}
 	}
 	run := api.JobRun{Trigger: api.TriggerRetry, Slot: runs[at].Slot, By: tx.By, Force: true, Except: slices.Clone(runs[at].Except),
-		Only: runs[at].Only, OnlyID: runs[at].OnlyID}
+		OnlyID: runs[at].OnlyID}
 	for _, t := range TargetsOf(tx, runs[at]) {
 		if t.State == api.RunDone {
 			run.Except = append(run.Except, t.Target)

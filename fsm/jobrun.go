@@ -38,7 +38,7 @@ func createRun(tx *Tx, job *api.Job, state api.JobState, run api.JobRun) *api.Jo
 		run.Reason = fmt.Sprintf("%d runs are already active", len(active))
 	case overlap == api.OverlapSkip && run.Trigger == api.TriggerSchedule && slices.ContainsFunc(active, onAllTargets):
 		run.Reason = fmt.Sprintf("run %d was still %s, and overlap is skip", active[0].Number, active[0].State)
-	case overlap == api.OverlapReplace && run.Trigger != api.TriggerMissed && run.Only == "":
+	case overlap == api.OverlapReplace && run.Trigger != api.TriggerMissed && run.OnlyID == "":
 		for _, older := range active {
 			cancelRun(tx, older, fmt.Sprintf("replaced by run %d", run.Number))
 		}
@@ -49,7 +49,7 @@ func createRun(tx *Tx, job *api.Job, state api.JobState, run api.JobRun) *api.Jo
 	return JobRuns.put(tx, run)
 }
 
-func onAllTargets(run *api.JobRun) bool { return run.Only == "" }
+func onAllTargets(run *api.JobRun) bool { return run.OnlyID == "" }
 
 // endRun stores the result of a run, trims the job's history, and starts the jobs that waited for this success.
 func endRun(tx *Tx, run api.JobRun, result string) *api.JobRun {
@@ -57,7 +57,7 @@ func endRun(tx *Tx, run api.JobRun, result string) *api.JobRun {
 	run.State, run.EndedAt, run.Work, run.Reason = result, tx.Time, nil, api.CleanText(run.Reason, api.TextLengthMax)
 	stored, state := JobRuns.put(tx, run), *JobStates.Get(tx, key)
 	inconclusive := result == api.RunSkipped || result == api.RunCancelled && tx.ClusterVersion() >= 3
-	whole := run.Only == "" // success on one target says nothing about the others
+	whole := run.OnlyID == "" // success on one target says nothing about the others
 	if !whole && result == api.RunDone && !failedOnlyOn(tx, key, run.OnlyID) {
 		inconclusive = true
 	}
@@ -272,7 +272,7 @@ func startRun(tx *Tx, in *RunStart) *api.Error {
 	run.State, run.StartedAt, run.Targets, run.Work = api.RunRunning, tx.Time, len(in.Targets), Jobs.Get(tx, key).Work()
 	run.OnHosts = run.Work.Host != nil
 	JobRuns.put(tx, run)
-	if state := *JobStates.Get(tx, key); len(Jobs.Get(tx, key).Requires) > 0 && run.Only == "" {
+	if state := *JobStates.Get(tx, key); len(Jobs.Get(tx, key).Requires) > 0 && run.OnlyID == "" {
 		state.LastStart = tx.Index
 		JobStates.put(tx, state)
 	}
