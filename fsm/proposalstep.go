@@ -144,12 +144,25 @@ func recordUndo(tx *Tx, p api.Proposal, object api.Object) *api.Error {
 	}
 	reasons := valueIf(p.State == api.ProposalUndoing || p.State == api.ProposalFailed, p.Reason)
 	reasons = append(reasons, valueIf(len(kept) > 0, "not restored: "+strings.Join(kept, ", "))...)
+	reasons = append(reasons, valueIf(bootedWithUndoneChange(&p), "the VM was not restarted; some values only take effect at a restart")...)
 	if p.State != api.ProposalUndoing {
 		p.EndedBy = tx.By
 	}
 	endProposal(tx, &p, api.ProposalUndone, strings.Join(reasons, "; "))
 	Proposals.put(tx, p)
 	return nil
+}
+
+// bootedWithUndoneChange reports whether a step booted the VM after a change that has now been undone.
+func bootedWithUndoneChange(p *api.Proposal) bool {
+	changed := false
+	for _, step := range p.Steps {
+		if changed && step.Index != 0 && (step.Verb == api.VerbRestart || step.Verb == api.VerbStart) {
+			return true
+		}
+		changed = changed || slices.ContainsFunc(step.Changes, func(c api.StepChange) bool { return c.Undone })
+	}
+	return false
 }
 
 // ProposalProgress is the body of proposal.advance: the result of what a proposal was doing.

@@ -56,7 +56,9 @@ func (c *Client) UndoProposal(ctx context.Context, name string, options ...Optio
 	return result[api.Proposal](ctx, c, &call{method: http.MethodPost, path: proposalPath(name, "undo")}, options)
 }
 
-func proposalPath(name, verb string) string { return objectPath("/v1/", "proposals", name) + "/" + verb }
+func proposalPath(name, verb string) string {
+	return objectPath("/v1/", "proposals", name) + "/" + verb
+}
 
 func postJSON[T any](ctx context.Context, c *Client, path string, body any, options []Option) (*T, error) {
 	return result[T](ctx, c, &call{method: http.MethodPost, path: path, in: body}, options)

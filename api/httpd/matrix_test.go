@@ -69,6 +69,12 @@ func TestRoutesRolesAndTenants(t *testing.T) {
 					want = want && role == api.RoleAdmin // no other role here may execute host_command
 				}
 				want = want && (right.Kind != api.KindRegion || method == http.MethodGet || role == api.RoleAdmin)
+				if strings.HasSuffix(path, "/model") {
+					want = want && mayAsk(policies, "/v1/proposals", authz.Right{Verb: authz.Create, Kind: api.KindProposal}, role, reach)
+				}
+				if strings.HasPrefix(path, "/v1/proposals/{name}") && strings.HasPrefix(role, "all-but-") {
+					want = false // the object of a proposal that is gone is unknown, so any deny rule might apply to it
+				}
 				got := s.matrixAsk(t, key, method, strings.ReplaceAll(path, "{name}", absent), right, want)
 				switch {
 				case want && got != http.StatusForbidden:

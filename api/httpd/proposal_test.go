@@ -47,6 +47,9 @@ func TestAProposalIsApprovedVerifiedAndUndone(t *testing.T) {
 	if !p.Steps[0].Changes[0].Undone || p.Steps[1].Changes[0].Undone || fsm.VMs.Get(r.f.Read(), p.Object).Disks[0].SizeBytes != 2<<30 {
 		t.Errorf("got %+v", p)
 	}
+	if !strings.Contains(p.Reason, "the VM was not restarted") {
+		t.Errorf("got the reason %q", p.Reason)
+	}
 	r.want(409, "POST", path+"/undo", "")
 	r.usage = 99
 	r.settle(2 * time.Hour)

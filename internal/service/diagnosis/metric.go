@@ -88,7 +88,7 @@ func (q *inquiry) addBusiest(ctx context.Context, a analysis.Analyzer, s *subjec
 			}
 		}
 	}
-	f := metricFact(s, "the VMs with the highest %s on %s are", metric, s)
+	f := metricFact(s, "highest %s on %s:", metric, s)
 	q.addTop(score, f, api.KindVM, usage, func(v float64) string { return series.Format(metric, v) })
 	return nil
 }

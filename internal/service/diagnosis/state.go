@@ -115,7 +115,7 @@ func (q *inquiry) addNodeState(s *subject, node *api.Node) {
 	for vm := range q.vmsOn(node.Name) {
 		sizes = append(sizes, measured{api.Key(vm.Tenant, vm.Name), float64(vm.MemoryBytes)})
 	}
-	f := about(api.FactMetric, s, "the VMs with the most memory on %s are", s)
+	f := about(api.FactMetric, s, "largest VMs by memory on %s:", s)
 	q.addTop(q.scoreIf("memory", scorePossible, scoreBackground), f, api.KindVM, sizes, sizeText)
 }
 
@@ -129,7 +129,7 @@ func (q *inquiry) addLargestVolumes(s *subject) {
 			sizes = append(sizes, measured{r.Of, float64(r.SizeBytes)})
 		}
 	}
-	f := about(api.FactMetric, s, "the largest volumes in %s are", s)
+	f := about(api.FactMetric, s, "largest volumes in %s:", s)
 	f.Next = "debvisor pool stats " + s.key
 	q.addTop(q.scoreIf("space", scoreDetail, scoreBackground), f, api.KindVolume, sizes, sizeText)
 }

@@ -138,6 +138,9 @@ func changesText(kind string, changes []api.StepChange) string {
 			return spec.RenderField(kind, spec.Update, api.FieldChange{Field: field, Before: c.Before, After: c.After})
 		})
 		sign, rest, _ := strings.Cut(line, " ")
+		if sign == "~" && strings.Count(rest, " = ") == 1 && strings.Count(rest, " -> ") == 1 { // so neither is within a value
+			rest = strings.NewReplacer(" = ", " from ", " -> ", " to ").Replace(rest)
+		}
 		parts = append(parts, words[sign]+rest)
 	}
 	return api.CleanText(service.FirstOf(parts), api.TextLengthMax)

@@ -113,7 +113,8 @@ func run(r service.Request, in *changeInput) error {
 		return api.Errorf(api.CodeConflict, "is disabled, or has no steps").On(api.KindRunbook, in.Name)
 	}
 	same := fsm.ActiveProposal(view, draft.Proposal.ObjectID)
-	if same != nil && same.Runbook == in.Name && same.State == api.ProposalPending && fsm.ProposalStale(view, same, r.Now()) == "" && !in.Plan {
+	pending := same != nil && same.Runbook == in.Name && same.State == api.ProposalPending
+	if pending && fsm.ProposalStale(view, same, r.Now()) == "" && !in.Plan {
 		return answerDetail(r, same.Name)
 	}
 	entry, err := newEntry(r, &draft.Proposal, draft.Evidence)

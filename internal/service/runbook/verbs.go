@@ -62,7 +62,7 @@ func stepCall(p *api.Proposal, at int, o api.Object) service.Call {
 	case isEdit(step) || step.Verb == api.VerbCordon:
 		return saveCall(p.Kind, o)
 	case step.Verb == api.VerbSnapshot:
-		body = map[string]string{"name": fmt.Sprintf("proposal-%d-%d", p.Created, at+1)}
+		body = map[string]string{"name": snapshotName(p, at)}
 	case step.Verb == api.VerbBackup:
 		body = api.BackupArgs{Store: step.Store, Policy: step.Policy}
 	case step.Verb == api.VerbMigrate:
@@ -71,4 +71,11 @@ func stepCall(p *api.Proposal, at int, o api.Object) service.Call {
 		body = api.DrainArgs{Reason: o.(*api.Node).Maintenance}
 	}
 	return objectCall(p.Kind, o, "/"+verbs[step.Verb].route, body)
+}
+
+func snapshotName(p *api.Proposal, at int) string {
+	if p.Created == 0 {
+		return fmt.Sprintf("proposal-preview-%d", at+1)
+	}
+	return fmt.Sprintf("proposal-%d-%d", p.Created, at+1)
 }

@@ -116,7 +116,8 @@ func observeCondition(c service.Caller, view *fsm.View, code string, s subject) 
 	return api.ConditionUnknown, "the condition is no longer checked"
 }
 
-func (e *Engine) observeMetric(c service.Caller, view *fsm.View, p *api.Proposal, s subject, ev *analysis.Evaluator) (state, reason string) {
+func (e *Engine) observeMetric(c service.Caller, view *fsm.View, p *api.Proposal, s subject,
+	ev *analysis.Evaluator) (state, reason string) {
 	analyzer := analysis.Analyzer{Metrics: e.Metrics, View: view, Now: e.Now(), Visible: alert.VisibleSeries(c, view, ev.Rule)}
 	if ev.Rule.Anomaly && s.kind == api.KindVM { // otherwise it would learn from the history of every VM
 		analyzer.Visible = func(labels map[string]string) bool { return labels["vm"] == "" || s.describedBy(labels) }

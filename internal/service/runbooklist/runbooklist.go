@@ -1,4 +1,3 @@
-// Package runbooklist has the built-in runbooks, and chooses the runbook that answers an alert.
 package runbooklist
 
 import (

@@ -113,7 +113,8 @@ func (s *server) list(ctx context.Context, in listInput) (any, error) {
 		return nil, err
 	}
 	return fitting(pageSize(in.Limit), func(count int) (any, error) {
-		return s.Client.Objects(ctx, kind, client.ListOptions{Tenant: tenant, Labels: in.Labels, Search: in.Search, Limit: count, After: in.After})
+		options := client.ListOptions{Tenant: tenant, Labels: in.Labels, Search: in.Search, Limit: count, After: in.After}
+		return s.Client.Objects(ctx, kind, options)
 	})
 }
 
