@@ -114,6 +114,50 @@ func TestDiagnosisDoesNotWaitForMetrics(t *testing.T) {
 	}
 }
 
+// leakingMetrics describes a VM whose memory fills steadily, and whose CPU usage jumped half an hour ago.
+type leakingMetrics struct{}
+
+func (m leakingMetrics) Query(ctx context.Context, _ series.Visible, expr string, at time.Time) (series.Result, error) {
+	return m.QueryRange(ctx, nil, expr, at, at, time.Second)
+}
+
+func (leakingMetrics) QueryRange(_ context.Context, _ series.Visible, expr string, start, end time.Time,
+	step time.Duration) (series.Result, error) {
+	one := series.Series{Labels: map[string]string{"tenant": "default", "vm": "web"}}
+	for at := start; !at.After(end); at = at.Add(step) {
+		value := 10.0
+		switch age := end.Sub(at); {
+		case strings.Contains(expr, "vm_memory_bytes"):
+			value = 128 << 20
+		case strings.Contains(expr, "vm_memory_used_bytes"):
+			value = (100 - age.Hours()/12) * (1 << 20)
+		case strings.Contains(expr, "vm_cpu_percent") && age < 30*time.Minute:
+			value = 97
+		}
+		one.Points = append(one.Points, series.Point{T: at.Unix(), V: value})
+	}
+	return series.Result{Series: []series.Series{one}}, nil
+}
+
+func TestDiagnosisNamesAnomaliesAndTrends(t *testing.T) {
+	t.Parallel()
+	s := newServer(t, func(c *httpd.Config) { c.Metrics = leakingMetrics{} })
+	s.want(201, "POST", "/v1/vms", vmBody("web"))
+	var d api.Diagnosis
+	for range 100 { // a busy machine can miss the time limit for metrics
+		d = api.Diagnosis{}
+		s.want(200, "GET", "/v1/diagnose/vm/web", "").into(t, &d)
+		if !slices.Contains(d.Missing, "metrics") {
+			break
+		}
+	}
+	for _, want := range []string{"vm_cpu_percent of vm default/web reached 97", "grows by 2"} {
+		if !strings.Contains(fmt.Sprint(d.Facts), want) {
+			t.Errorf("want %q, got %+v", want, d)
+		}
+	}
+}
+
 func TestDiagnosisForNotificationsIsBoundedAndStaysInTheTenant(t *testing.T) {
 	t.Parallel()
 	s := newServer(t)

@@ -22,6 +22,7 @@ func messageOf(n int) notify.Message {
 		m.Alerts = append(m.Alerts, &api.Alert{Meta: api.Meta{Name: fmt.Sprint("busy-", i), Labels: map[string]string{"app.io/x": "db"}},
 			Rule: "busy", Severity: api.SeverityCritical, State: api.AlertFiring, Summary: `grüß "<!channel>"`, StartedAt: time.Unix(1e9, 0)})
 	}
+	m.Diagnoses = map[string]notify.Diagnosis{"busy-0": {Facts: []string{"an edit"}, Next: "look"}}
 	return m
 }
 
@@ -32,8 +33,8 @@ func TestEachServiceGetsItsFormat(t *testing.T) {
 		api.ReceiverSlack:        {`"type":"plain_text"`, `\u0026lt;!channel`, "and 10 more"},
 		api.ReceiverTeams:        {"application/vnd.microsoft.card.adaptive", `"type":"TextRun"`},
 		api.ReceiverNtfy:         {"Bearer token", "Priority:[urgent]", "Title:[=?UTF-8?b?", `critical: grüß "<!channel>" (alert busy-0`},
-		api.ReceiverPagerDuty:    {`"routing_key":"token"`, `"dedup_key":"c/busy-29"`, `"event_action":"trigger"`},
-		api.ReceiverAlertmanager: {"/hook/api/v2/alerts", `"app_io_x":"db"`, `"alertname":"busy"`},
+		api.ReceiverPagerDuty:    {`"routing_key":"token"`, `"dedup_key":"c/busy-29"`, `"event_action":"trigger"`, `"next":"look"`},
+		api.ReceiverAlertmanager: {"/hook/api/v2/alerts", `"app_io_x":"db"`, `"alertname":"busy"`, `"diagnosis":"an edit"`},
 	} {
 		got := ""
 		server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
@@ -72,6 +73,7 @@ func TestErrorsSayWhetherToRetryAndHideTheURL(t *testing.T) {
 func TestADiagnosisNeverDisplacesAnAlert(t *testing.T) {
 	t.Parallel()
 	m := messageOf(30)
+	m.Diagnoses = nil
 	alerts := m.Text()
 	long := strings.Repeat("x", 900)
 	m.Diagnoses = map[string]notify.Diagnosis{"busy-1": {Facts: []string{"the cause", long, long}, Next: "the command"}}
