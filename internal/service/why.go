@@ -59,6 +59,8 @@ func ByText(r *api.Record) string {
 		return "by the cluster"
 	case kind == api.KindToken:
 		return "with a join token"
+	case fsm.ProposalOfRequest(r.RequestID) != "":
+		return "by " + name + " through proposal " + fsm.ProposalOfRequest(r.RequestID)
 	case found:
 		return "by " + name
 	}

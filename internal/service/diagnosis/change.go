@@ -125,21 +125,22 @@ func changeFact(s *subject, c Change, rest string) api.DiagnosisFact {
 
 // author says who made a change, and how long before the problem.
 func (q *inquiry) author(c Change) string {
-	text := service.ByText(c.Record)
-	if proposal := fsm.ProposalOfRequest(c.RequestID); proposal != "" {
-		text += " through proposal " + proposal
-	}
+	return service.ByText(c.Record) + q.when(c)
+}
+
+// when relates a change to the onset, as the end of a sentence.
+func (q *inquiry) when(c Change) string {
 	switch before := q.onset.Sub(c.Time); {
 	case q.onset.IsZero():
-		return text
+		return ""
 	case before < 0:
-		return text + " after the problem began"
+		return " after the problem began"
 	case before < time.Second:
-		return text + " just before the problem began"
+		return " just before the problem began"
 	case before < time.Hour:
-		return fmt.Sprintf("%s %s before the problem began", text, api.TimeSpan(before.Round(time.Second)))
+		return fmt.Sprintf(" %s before the problem began", api.TimeSpan(before.Round(time.Second)))
 	default:
-		return fmt.Sprintf("%s %s before the problem began", text, api.TimeSpan(before.Round(time.Hour)))
+		return fmt.Sprintf(" %s before the problem began", api.TimeSpan(before.Round(time.Hour)))
 	}
 }
 
@@ -162,6 +163,9 @@ func (q *inquiry) changeScore(s *subject, c Change, matches bool) int {
 
 // competes reports whether an object uses the resource that the symptom is about.
 func (q *inquiry) competes(s *subject) bool {
+	if len(q.nodes) == 1 && q.evidence.DownNodes()(q.nodes[0]) { // no shortage explains that
+		return false
+	}
 	if s.kind == api.KindVolume {
 		return q.mentions("space")
 	}
@@ -208,7 +212,7 @@ func (q *inquiry) addExistence(s *subject, c Change) {
 	}
 	f := changeFact(s, c, text+q.author(c))
 	if vm, ok := s.object.(*api.VM); ok && s.neighbor {
-		f.Text += fmt.Sprintf(" (vCPUs: %d, memory: %s)", vm.CPUs, api.FormatSize(vm.MemoryBytes))
+		f.Text += fmt.Sprintf(" (vCPUs now: %d, memory now: %s)", vm.CPUs, api.FormatSize(vm.MemoryBytes))
 	}
 	switch {
 	case s.neighbor && q.competes(s):
@@ -224,7 +228,7 @@ func (q *inquiry) addEvents(s *subject, c Change, changedAgain map[string]bool) 
 	cordon := strings.Contains(text, "cordoned")
 	if !cordon {
 		if !s.neighbor && !strings.Contains(text, "voter") && !strings.Contains(text, "is reachable") {
-			q.add(q.changeScore(s, c, false)-penaltyUnlikely, changeFact(s, c, text))
+			q.add(q.changeScore(s, c, false)-penaltyUnlikely, changeFact(s, c, q.pastEvent(s, c, text)))
 		}
 		return
 	}
@@ -241,6 +245,16 @@ func (q *inquiry) addEvents(s *subject, c Change, changedAgain map[string]bool) 
 		}
 		q.add(score, f)
 	}
+}
+
+// pastEvent rewords a line of a node's timeline, so that it does not read as the present state when it stands alone.
+func (q *inquiry) pastEvent(node *subject, c Change, text string) string {
+	text, _, _ = strings.Cut(text, ": it is ")
+	text = strings.Replace(text, "is unreachable from", "lost contact with", 1) + q.when(c)
+	if (strings.Contains(text, " lost") || strings.Contains(text, " offline")) && !q.evidence.DownNodes()(node.key) {
+		text += "; it is reachable again"
+	}
+	return text
 }
 
 // Degrees to which a changed field can explain the symptom.
@@ -306,7 +320,10 @@ func (q *inquiry) addEdit(s *subject, c Change, changedAgain map[string]bool) {
 	f.Redacted = f.Text + fieldsText(fields, func(field string) bool { return private(s.kind, field) })
 	f.Text += fieldsText(fields, func(string) bool { return false })
 	if kind, _ := api.LookupKind(s.kind); kind.UserEdits && best == fieldMatches && inEffect {
-		f.Next = fmt.Sprintf("%s --to %d --plan", s.command("revert"), c.Index-1)
+		f.Next = s.command("history")
+		if !s.neighbor && s.object != nil && s.object.Head().Modified == c.Index { // a revert takes back all later edits too
+			f.Next = fmt.Sprintf("%s --to %d --plan", s.command("revert"), c.Index-1)
+		}
 	}
 	q.add(score, f)
 }
@@ -336,6 +353,9 @@ func fieldName(field string) string {
 }
 
 func valueText(field string, raw json.RawMessage) string {
+	if len(raw) == 0 && field == "power" {
+		return strconv.Quote(api.PowerOn)
+	}
 	if len(raw) == 0 {
 		return "unset"
 	}

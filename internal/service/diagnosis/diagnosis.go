@@ -54,18 +54,39 @@ func Diagnose(c service.Caller, view *fsm.View, kind, key string) (*api.Diagnosi
 	}
 	q := &inquiry{caller: c, view: view, evidence: c.Evidence(c.Context(), view), main: &subject{kind: kind, key: key, object: object},
 		judged: map[string][]*service.Condition{}, clues: map[string]bool{}, selected: map[string]bool{}}
-	if cluster := q.lookup(authz.KindCluster, fsm.Settings(view).Region); kind == api.KindConfig && q.sees(cluster) {
-		q.main = cluster // the settings have no conditions of their own
+	if whole := q.judgedAs(); whole != nil && q.sees(whole) {
+		q.main = whole
 	}
 	q.findAlert()
 	q.findRelated()
 	q.addSymptoms()
+	q.addClusterFailures()
 	q.addRelatedFailures()
 	q.addStates()
 	q.addChanges()
 	q.addMetrics()
 	q.addAffected()
 	return q.result(), nil
+}
+
+// judgedAs returns the object that has the conditions of the diagnosed one; nil if that has its own.
+func (q *inquiry) judgedAs() *subject {
+	if q.main.kind == api.KindConfig {
+		return q.lookup(authz.KindCluster, fsm.Settings(q.view).Region)
+	}
+	var config string
+	switch o := q.main.object.(type) {
+	case *api.HostRollout:
+		config = o.Name
+	case *api.HostState:
+		config = o.Config
+	default:
+		return nil
+	}
+	if node, ok := api.HostNetworkNode(config); ok {
+		return q.lookup(api.KindHostNetwork, node)
+	}
+	return q.lookup(api.KindHostConfig, config)
 }
 
 // findAlert replaces an alert by its object if the caller may read that, or finds the object's worst firing alert.
@@ -79,7 +100,12 @@ func (q *inquiry) findAlert() {
 		}
 		return
 	}
+	conditions := q.conditions(q.main)
+	outage := slices.IndexFunc(conditions, isOutage)
 	for a := range fsm.Alerts.Ordered(q.view, "firing") {
+		if outage >= 0 && a.Labels["event"] != conditions[outage].Code { // the outage matters most, even before its alert fires
+			continue
+		}
 		if a.Kind != q.main.kind || a.Object != q.main.key || !q.sees(q.lookup(api.KindAlert, a.Name)) {
 			continue
 		}

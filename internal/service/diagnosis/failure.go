@@ -17,6 +17,9 @@ import (
 // taskWaitNormal is how long a task may be pending without being worth a fact.
 const taskWaitNormal = 10 * time.Second
 
+// exitNotFound is the exit code of a shell, and of an agent, for a missing program.
+const exitNotFound = 127
+
 // conditions lists those of an object that are not ok. Most judges visit their whole kind, so they are asked only once.
 func (q *inquiry) conditions(s *subject) (out []*service.Condition) {
 	only := ""
@@ -79,8 +82,40 @@ func (q *inquiry) symptom(f api.DiagnosisFact, since time.Time) {
 	}
 }
 
+// isOutage reports whether a condition says that a VM or a node is down.
+func isOutage(c *service.Condition) bool {
+	return (c.Code == api.EventVMDown || c.Code == api.EventNodeDown) && (c.State == api.ConditionFailing || c.CausedBy != "")
+}
+
+// addClusterFailures lists the worst failures of all objects, if the cluster is diagnosed.
+func (q *inquiry) addClusterFailures() {
+	if q.main.kind != authz.KindCluster {
+		return
+	}
+	score := scoreAffected
+	if q.problem == "" {
+		score = scoreDetail
+	}
+	count := 0
+	for _, c := range q.caller.Services().Conditions(q.evidence) {
+		if c.State != api.ConditionFailing || !c.VisibleTo(q.caller) {
+			continue
+		}
+		if count < factsMax {
+			q.add(score-count, conditionFact(q.lookup(c.Kind, c.Key()), c))
+		}
+		count++
+	}
+	if q.problem == "" && count > 0 {
+		q.problem = fmt.Sprintf("%s has failing conditions (%d); list them all with: debvisor health", q.main, count)
+	}
+}
+
 func (q *inquiry) addSymptoms() {
 	conditions := q.conditions(q.main)
+	if at := slices.IndexFunc(conditions, isOutage); at > 0 {
+		conditions = slices.Concat(conditions[at:at+1], conditions[:at], conditions[at+1:])
+	}
 	if q.alert != nil {
 		q.addAlert(conditions)
 	}
@@ -190,6 +225,9 @@ func (q *inquiry) addRuns(j *api.Job) {
 		return
 	}
 	q.symptom(runFact(q.main, last), last.EndedAt)
+	if last.Exit == exitNotFound {
+		q.add(scoreDetail, about(api.FactState, q.main, "exit code %d usually means that the command was not found", exitNotFound))
+	}
 	for _, run := range runs {
 		if run.State == api.RunDone {
 			q.lastGood = run.StartedAt
@@ -286,6 +324,8 @@ func (q *inquiry) failureScore(s *subject, c *service.Condition) int {
 		return scoreAffected
 	case s.cause:
 		return scoreCause
+	case s.kind == api.KindHostConfig && s.distance > 1: // a node reverts a version that fails
+		return scoreBackground
 	case s.kind == api.KindBackupPolicy && c.Code != api.EventBackupPolicyIdle: // it only sums up its VMs
 		return scoreAffected
 	case critical && (q.problem == "" || len(q.nodes) <= 1) || q.mentions(s.name()):

@@ -9,6 +9,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
 )
 
 func pattern(expr string) func() *regexp.Regexp {
@@ -30,7 +31,8 @@ func withoutCredentials(text string) string {
 // redact replaces the names of users and API keys, and mail addresses. An object may share its name with a user.
 func (q *inquiry) redact(f *api.DiagnosisFact) string {
 	_, author, _ := strings.Cut(f.By, ":")
-	return namePattern().ReplaceAllStringFunc(withoutCredentials(cmp.Or(f.Redacted, f.Text)), func(match string) string {
+	text := service.WithoutCommandOutput(withoutCredentials(cmp.Or(f.Redacted, f.Text)))
+	return namePattern().ReplaceAllStringFunc(text, func(match string) string {
 		parts := namePattern().FindStringSubmatch(match)
 		lead, name := parts[1], parts[2]
 		personal := name == author && byPerson(f.By) || fsm.Users.Get(q.view, name) != nil || fsm.APIKeys.Get(q.view, name) != nil
@@ -61,7 +63,7 @@ func secretPart(field string) string {
 // private reports whether the values of a field must stay in the cluster: they are free text, or name people.
 func private(kind, field string) bool {
 	return personalKind(kind) || kind == api.KindHostConfig || pathThrough(field, "command", "commands", "args", "description", "comment",
-		"note", "advice", "user", "users", "by", "acked_by", "resolved_by", "ended_by", "run_as") != ""
+		"note", "advice", "reason", "error", "user", "users", "by", "acked_by", "resolved_by", "ended_by", "run_as") != ""
 }
 
 func pathThrough(field string, names ...string) string {

@@ -238,7 +238,8 @@ func (q *inquiry) needImages(s *subject, names ...string) {
 
 func (q *inquiry) followNode(s *subject, node *api.Node) {
 	for config := range fsm.HostConfigs.All(q.view) {
-		if config.Selects(node) {
+		state := fsm.HostStates.Get(q.view, config.Name+"."+node.Name)
+		if config.Selects(node) && (s == q.main || state != nil && state.Version != 0) {
 			q.needs(s, api.KindHostConfig, config.Name)
 		}
 	}

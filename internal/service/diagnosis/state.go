@@ -143,8 +143,8 @@ func (q *inquiry) addQuota(s *subject, tenant *api.Tenant) {
 		if a.Bound == nil || a.Used < *a.Bound {
 			continue
 		}
-		f := about(api.FactState, s, "%s has reached its quota: %s is %s, and %s are used", s, fieldName(a.Name),
-			a.Text(*a.Bound), a.Text(a.Used))
+		f := about(api.FactState, s, "%s has reached its quota for %s: it uses %s of %s", s, fieldName(a.Name),
+			a.Text(a.Used), a.Text(*a.Bound))
 		if s == q.main {
 			q.symptom(f, q.onset)
 		} else {
