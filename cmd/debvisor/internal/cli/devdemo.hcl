@@ -36,7 +36,7 @@ backup_policy "demo-nightly" {
   keep_daily = 7
 }
 
-job "demo-shrink" {
+job "demo-snapshot" {
   cron = "30 2 * * *"
   retry { attempts = 3 }
   action {
@@ -66,7 +66,7 @@ alert_rule "demo-memory" {
   severity = "info"
 }
 
-runbook "demo-snapshot" {
+runbook "demo-shrink" {
   match  = { rule = "demo-memory" }
   advice = "This sample takes a snapshot, and then shrinks the VM."
   step "save" { verb = "snapshot" }
