@@ -90,8 +90,9 @@ type ProposalStep struct {
 	Verb        string       `json:"verb,omitzero"` // omitted for set, increase and job
 	Job         string       `json:"job,omitzero"`  // key
 	JobRevision uint64       `json:"job_revision,omitzero"`
-	Store       string       `json:"store,omitzero"`  // of a backup
-	Policy      string       `json:"policy,omitzero"` // for which that backup counts
+	Store       string       `json:"store,omitzero"`    // of a backup
+	Policy      string       `json:"policy,omitzero"`   // for which that backup counts
+	RetryOf     int          `json:"retry_of,omitzero"` // number of the job run that it retries
 	Changes     []StepChange `json:"changes,omitzero"`
 	Warnings    []string     `json:"warnings,omitzero"` // e.g. that the step cannot be previewed or undone
 

@@ -85,6 +85,29 @@ func ProposalStale(r Reader, p *api.Proposal, now time.Time) string {
 		if Jobs.revision(r, step.Job) != step.JobRevision {
 			return "job " + step.Job + " was changed or deleted"
 		}
+		if reason := RetryObstacle(r, p, &step); reason != "" {
+			return reason
+		}
+	}
+	return ""
+}
+
+// RetryObstacle says why a step must not retry its run; empty: it may, or it is no retry.
+func RetryObstacle(r Reader, p *api.Proposal, step *api.ProposalStep) string {
+	job := Jobs.Get(r, p.Object)
+	if step.RetryOf == 0 || job == nil {
+		return ""
+	}
+	runs := RunsOf(r, job)
+	at := slices.IndexFunc(runs, func(run *api.JobRun) bool { return run.Number == step.RetryOf })
+	if at < 0 {
+		return fmt.Sprintf("run %d is no longer kept", step.RetryOf)
+	}
+	for _, newer := range runs[:at] {
+		started := !api.RunEnded(newer.State) || !newer.StartedAt.IsZero()
+		if started && newer.Trigger == api.TriggerRetry && newer.Slot.Equal(runs[at].Slot) {
+			return fmt.Sprintf("run %d is already a retry of run %d", newer.Number, step.RetryOf)
+		}
 	}
 	return ""
 }
@@ -142,7 +165,7 @@ func newProposal(tx *Tx, draft *api.Proposal) (api.Proposal, *api.Error) {
 			return p, api.Invalid("steps", "only a runbook can run a job")
 		}
 		p.Steps = append(p.Steps, api.ProposalStep{Name: s.Name, Summary: s.Summary, Verb: s.Verb, Job: s.Job, JobRevision: s.JobRevision,
-			Store: s.Store, Policy: s.Policy, Changes: s.Changes, Warnings: s.Warnings, State: api.RunPending})
+			Store: s.Store, Policy: s.Policy, RetryOf: s.RetryOf, Changes: s.Changes, Warnings: s.Warnings, State: api.RunPending})
 	}
 	if err := p.Validate(); err != nil {
 		return p, api.AsError(err)
@@ -279,8 +302,7 @@ func endProposal(tx *Tx, p *api.Proposal, state, reason string) {
 		case api.RunPending:
 			step.State = api.RunSkipped
 		case api.RunRunning:
-			step.State = api.RunLost
-			step.Reason = "it had already started, and was left to finish"
+			abandonStep(tx, step)
 		}
 	}
 }
@@ -352,7 +374,11 @@ var RejectProposal = transition("proposal.reject", Proposals, func(tx *Tx, in Pr
 	if err != nil {
 		return nil, err
 	}
-	endProposal(tx, &p, api.ProposalRejected, "")
+	reason := ""
+	if p.Undoable() {
+		reason = "its changes stay until they are undone"
+	}
+	endProposal(tx, &p, api.ProposalRejected, reason)
 	p.EndedBy = tx.By
 	return Proposals.put(tx, p), nil
 }).forUsers().from(3)

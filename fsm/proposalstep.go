@@ -137,14 +137,15 @@ func recordUndo(tx *Tx, p api.Proposal, object api.Object) *api.Error {
 			field := strings.Join(c.Path, ".")
 			if _, seen := restored[field]; !seen {
 				restored[field] = bytes.Equal(c.ValueIn(now), c.Before)
-				kept = append(kept, valueIf(!restored[field], field)...)
+				kept = append(kept, valueIf(!restored[field], strings.TrimSuffix(strings.TrimSuffix(field, "_bytes"), "_ns"))...)
 			}
 			step.Changes[j].Undone = restored[field]
 		}
 	}
 	reasons := valueIf(p.State == api.ProposalUndoing || p.State == api.ProposalFailed, p.Reason)
-	reasons = append(reasons, valueIf(len(kept) > 0, "not restored: "+strings.Join(kept, ", "))...)
-	reasons = append(reasons, valueIf(bootedWithUndoneChange(&p), "the VM was not restarted; some values only take effect at a restart")...)
+	reasons = append(reasons, valueIf(len(kept) > 0, "not restored (permanent, or edited since): "+strings.Join(kept, ", "))...)
+	reasons = append(reasons, valueIf(bootedWithUndoneChange(&p),
+		"the VM was not restarted again; a value that cannot change while it runs is pending")...)
 	if p.State != api.ProposalUndoing {
 		p.EndedBy = tx.By
 	}
@@ -157,7 +158,7 @@ func recordUndo(tx *Tx, p api.Proposal, object api.Object) *api.Error {
 func bootedWithUndoneChange(p *api.Proposal) bool {
 	changed := false
 	for _, step := range p.Steps {
-		if changed && step.Index != 0 && (step.Verb == api.VerbRestart || step.Verb == api.VerbStart) {
+		if changed && step.Index != 0 && step.State != api.RunSkipped && (step.Verb == api.VerbRestart || step.Verb == api.VerbStart) {
 			return true
 		}
 		changed = changed || slices.ContainsFunc(step.Changes, func(c api.StepChange) bool { return c.Undone })
@@ -199,8 +200,42 @@ var AdvanceProposal = transition("proposal.advance", Proposals, func(tx *Tx, in 
 	return Proposals.put(tx, p), nil
 }).from(3)
 
+// abandonStep ends the running step of a proposal that is stopped.
+func abandonStep(tx *Tx, step *api.ProposalStep) {
+	switch {
+	case step.Run == "" && step.Task == "" && step.Verb != api.VerbStart: // an edit is complete once it is recorded
+		step.State = api.RunDone
+	case cancelQueuedWork(tx, step):
+		step.State = api.RunSkipped
+		step.Reason = "it was canceled before it started"
+	default:
+		step.State = api.RunLost
+		step.Reason = "it had already started, and was left to finish"
+	}
+}
+
+// cancelQueuedWork cancels the run or task of a step unless it has started, so that it cannot start when nobody expects it.
+func cancelQueuedWork(tx *Tx, step *api.ProposalStep) bool {
+	if run := JobRuns.Get(tx, step.Run); run != nil && run.Created == step.Index && run.State == api.RunPending {
+		cancelRun(tx, run, "its proposal has ended")
+		return true
+	}
+	task, err := taskIn(tx, step.Task, api.TaskPending)
+	if err != nil || !task.StartedAt.IsZero() {
+		return false
+	}
+	task.Cancel = true
+	endTask(tx, task, api.TaskCancelled)
+	Tasks.put(tx, *task)
+	return true
+}
+
 func endProposalStep(tx *Tx, p *api.Proposal, in ProposalProgress) {
 	step := &p.Steps[p.CurrentStep()]
+	if in.Result == api.RunLost && cancelQueuedWork(tx, step) {
+		in.Result = api.RunFailed
+		in.Reason = "it did not start in time, and was canceled"
+	}
 	step.State = in.Result
 	step.Reason = api.CleanText(in.Reason, api.TextLengthMax)
 	step.EndedAt = tx.Time

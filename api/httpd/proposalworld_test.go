@@ -3,6 +3,7 @@ package httpd_test
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -69,7 +70,9 @@ func (r *remedy) Query(_ context.Context, _ series.Visible, expr string, at time
 func (r *remedy) fire(vms ...string) {
 	var alerts []api.Alert
 	for _, vm := range vms {
-		alerts = append(alerts, api.Alert{Meta: api.Meta{Labels: map[string]string{"rule": "busy", "tenant": "default", "vm": vm}},
+		labels := map[string]string{"rule": "busy", "tenant": "default", "vm": vm}
+		maps.Copy(labels, fsm.VMs.Get(r.f.Read(), "default/"+vm).Labels)
+		alerts = append(alerts, api.Alert{Meta: api.Meta{Labels: labels},
 			Rule: "busy", Subject: "tenant=default,vm=" + vm, Kind: api.KindVM, Object: "default/" + vm, Severity: "warning"})
 	}
 	r.do(fsm.ChangeAlerts.Entry(fsm.AlertChanges{Fire: alerts}))

@@ -66,6 +66,11 @@ func Selects(view *fsm.View, r *api.AlertRule, labels map[string]string) bool {
 	return (len(r.VMs) == 0 || selectsVM(view, r, labels)) && (len(r.Nodes) == 0 || node != nil && api.MatchLabels(node.Labels, r.Nodes))
 }
 
+// ReservedLabels of an alert are never taken from a VM or node, whose owner could otherwise choose routes, silences and runbooks.
+func ReservedLabels() []string {
+	return []string{"rule", "severity", "event", "tenant", "vm", "node", "pool"}
+}
+
 func selectsVM(view *fsm.View, r *api.AlertRule, labels map[string]string) bool {
 	vm := fsm.VMs.Get(view, api.Key(labels["tenant"], labels["vm"]))
 	return vm != nil && api.MatchLabels(vm.Labels, r.VMs)

@@ -62,7 +62,7 @@ func assistedFile(t *testing.T, text string) string {
 
 func assistedCluster(t *testing.T, nodes int) *harness.Cluster {
 	c := harness.Start(t, harness.Options{Nodes: nodes, Args: []string{"--host-commands"}})
-	c.Must("secret", "put", "llm", "--file", assistedFile(t, modelKey+"\n"))
+	c.Must("secret", "put", "llm/key", "--file", assistedFile(t, modelKey+"\n"))
 	c.Must("apply", "-f", assistedFile(t, assistedObjects))
 	c.Must("apply", "-f", assistedFile(t, strings.ReplaceAll(assistedObjects, "sparrow", "sparrow2")))
 	return c
@@ -120,7 +120,7 @@ func TestAScriptedModelChangesNothingWithoutApproval(t *testing.T) {
 	endpoint := httptest.NewServer(model)
 	t.Cleanup(endpoint.Close)
 	c := assistedCluster(t, 2)
-	c.Must("system", "config", "--assistant-url", endpoint.URL+"/v1", "--assistant-model", "small", "--assistant-secret", "llm",
+	c.Must("system", "config", "--assistant-url", endpoint.URL+"/v1", "--assistant-model", "small", "--assistant-secret", "llm/key",
 		"--assistant-timeout", "3s")
 	ask := func(n *harness.Node, content string, request api.ModelRequest) *api.ModelAnswer {
 		model.content.Store(content)
@@ -168,7 +168,7 @@ func TestOnlyAnAdminChoosesTheModel(t *testing.T) {
   assistant {
     url    = "https://llm.invalid/v1"
     model  = "small"
-    secret = secret("llm")
+    secret = secret("llm/key")
   }
 }`)
 	env := withNewKey(t, c, "operator")

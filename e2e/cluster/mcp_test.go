@@ -41,7 +41,7 @@ func TestTheOfficialMCPClientCallsEveryTool(t *testing.T) {
 		{"query_metrics", `"query": "sum("`, ""},
 		{"get", hidden, ""},
 		{"diagnose", hidden, ""},
-		{"get", `"kind": "secret", "name": "llm/value"`, ""},
+		{"get", `"kind": "secret", "name": "llm/key/value"`, ""},
 		{"propose", hidden + `, "steps": [{"verb": "restart"}]`, ""},
 		{"propose", web + `, "steps": [{"job": "dump"}]`, ""},
 		{"propose", web + `, "steps": [{"set": {"ha": "lease"}}]`, ""},

@@ -144,3 +144,30 @@ func TestEveryVerbOfAProposalDoesItsWork(t *testing.T) {
 	c.Must("job", "execute", "second-try")
 	approve(awaitProposal(t, c, "is built in", (*api.Proposal).BuiltIn), api.ProposalVerified)
 }
+
+func TestAProposalRetriesTheRunThatItNames(t *testing.T) {
+	t.Parallel()
+	c := &faultCluster{Cluster: harness.Start(t, harness.Options{Args: []string{"--host-commands"}}), t: t}
+	c.do("job schedule broken -- false")
+	c.Run("job", "execute", "broken", "--target", "node1", "--wait")
+	var p api.Proposal
+	decode(t, c.Must("runbook", "run", "job-failed", "job/broken", "-o", "json"), &p)
+	c.Run("job", "execute", "broken", "--target", "node2", "--wait")
+	c.Run("proposal", "approve", p.Name, "--yes")
+	c.says("proposal show "+p.Name, "retry run 1 ")
+	c.says("job status broken --run 3 -o json", "node1", "!node2")
+
+	decode(t, c.Must("runbook", "run", "job-failed", "job/broken", "-o", "json"), &p)
+	c.Run("job", "retry", "broken", "--wait")
+	c.awaitText("proposal show "+p.Name+" -o json", "already a retry")
+}
+
+func TestAProposalGrowsADiskThatHasTheSizeOfItsImage(t *testing.T) {
+	t.Parallel()
+	c := &faultCluster{Cluster: harness.Start(t, harness.Options{}), t: t}
+	c.do("vm create web --memory 128MiB --image tiny")
+	c.Must("runbook", "create", "grow", "--match", "rule=vm-down", "--step", "name=disk increase=disk.root.size=7MiB")
+	c.do("runbook run grow vm/web", "proposal approve vm/web --yes")
+	c.says("volume list", "8 MiB")
+	c.says("why vm/web", "through proposal grow-")
+}

@@ -237,8 +237,7 @@ func subjectOf(labels map[string]string) string {
 
 var (
 	labelKey = regexp.MustCompile(`^[a-z0-9_./-]{1,63}$`)
-	// reserved labels are never taken from a VM or node, whose owner could otherwise choose routes and silences.
-	reserved = []string{"rule", "severity", "event", "tenant", "vm", "node", "pool"}
+	reserved = analysis.ReservedLabels()
 )
 
 func (p *pass) alertOf(rule *api.AlertRule, subject string, o analysis.Observation) api.Alert {

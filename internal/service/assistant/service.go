@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"slices"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
@@ -72,7 +73,7 @@ func consult(r service.Request, view *fsm.View, d *api.Diagnosis, request api.Mo
 	d.Model.Model = settings.Model
 	var vm *api.VM
 	if d.Kind == api.KindVM && r.Sees(api.KindVM, d.Key) {
-		vm = fsm.VMs.Get(view, d.Key)
+		vm = withDiskSizes(view, *fsm.VMs.Get(view, d.Key))
 	}
 	prompt := chat.NewPrompt(d, vm)
 	if request.ShowPrompt {
@@ -94,12 +95,25 @@ func consult(r service.Request, view *fsm.View, d *api.Diagnosis, request api.Mo
 	return accept(r, view, d, answer)
 }
 
+func withDiskSizes(view *fsm.View, vm api.VM) *api.VM {
+	vm.Disks = slices.Clone(vm.Disks)
+	for i, disk := range vm.Disks {
+		vm.Disks[i].SizeBytes = runbook.DiskSize(view, vm.Tenant, disk)
+	}
+	return &vm
+}
+
 // accept plans the steps on the state that the model was told about, so that Apply refuses them if the object has changed since.
 func accept(r service.Request, view *fsm.View, d *api.Diagnosis, answer *chat.Answer) error {
 	accepted := &api.ModelAnswer{Model: d.Model.Model, Summary: answer.Summary, Cites: answer.Cites, Steps: answer.Steps}
 	if len(answer.Steps) == 0 {
 		d.Model = accepted
 		return nil
+	}
+	if d.Stale {
+		accepted.Steps = nil
+		d.Model = accepted
+		return api.Errorf(api.CodeUnavailable, "its steps were omitted, because nothing can be planned without a leader")
 	}
 	suggestion := runbook.Suggestion{Model: accepted.Model, Summary: answer.Summary, Cites: answer.Cites, Steps: answer.Steps}
 	entry, err := runbook.Suggest(r, view, d, suggestion)

@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -92,6 +93,12 @@ func (e *Engine) advanceStep(ctx context.Context, view *fsm.View, p *api.Proposa
 		return progress{api.RunLost, "no start was recorded within " + api.TimeSpan(startWithin)}
 	case p.Automatic && (book == nil || book.Modified != p.RunbookRevision):
 		return progress{api.RunFailed, "the runbook was changed or deleted"}
+	case p.Automatic && relabeledAway(view, book, p, o):
+		return progress{api.RunFailed, "the " + p.Kind + "'s labels were changed, and the runbook no longer selects it"}
+	case step.Verb == api.VerbRestart && paused(view, p.ObjectID):
+		return progress{api.RunFailed, "somebody has paused the VM in the meantime"}
+	case fsm.RetryObstacle(view, p, step) != "":
+		return progress{api.RunFailed, fsm.RetryObstacle(view, p, step)}
 	case isEdit(step) && len(step.Changes) == 0:
 		return progress{api.RunSkipped, "the values were already set"}
 	}
@@ -105,6 +112,17 @@ func (e *Engine) advanceStep(ctx context.Context, view *fsm.View, p *api.Proposa
 	call := stepCall(p, at, o)
 	call.RequestID = fsm.StepRequestID(p, rand.Text())
 	return e.send(ctx, view, p, call)
+}
+
+// relabeledAway reports whether somebody other than the proposal has taken its object out of the runbook's selection.
+func relabeledAway(view *fsm.View, book *api.Runbook, p *api.Proposal, o api.Object) bool {
+	setsLabels := func(step api.ProposalStep) bool {
+		return step.Index != 0 && slices.ContainsFunc(step.Changes, func(c api.StepChange) bool { return c.Path[0] == "labels" })
+	}
+	if maps.Equal(p.Labels, o.Head().Labels) || slices.ContainsFunc(p.Steps, setsLabels) {
+		return false
+	}
+	return !subject{p.Kind, o, fsm.Alerts.Get(view, p.Alert)}.selectedBy(view, book)
 }
 
 func (e *Engine) undo(ctx context.Context, view *fsm.View, p *api.Proposal) progress {
@@ -170,6 +188,11 @@ func running(view *fsm.View, vmID string) bool {
 	return instance != nil && instance.State == api.InstanceRunning
 }
 
+func paused(view *fsm.View, vmID string) bool {
+	instance := fsm.Instances.Get(view, vmID)
+	return instance != nil && instance.Pause != nil
+}
+
 // runResult does not repeat the reason of the run, which the proposal's readers may not be allowed to see.
 func runResult(view *fsm.View, step *api.ProposalStep) progress {
 	run := fsm.JobRuns.Get(view, step.Run)
@@ -181,7 +204,7 @@ func runResult(view *fsm.View, step *api.ProposalStep) progress {
 	case !api.RunEnded(run.State):
 		return progress{}
 	}
-	reason := fmt.Sprintf("the job's run ended as %s; see: debvisor job status %s --run %d%s", run.State, run.Job, run.Number,
+	reason := fmt.Sprintf("the job's run did not succeed (%s); see: debvisor job status %s --run %d%s", run.State, run.Job, run.Number,
 		service.TenantFlag(run.Tenant))
 	if run.State == api.RunLost {
 		return progress{api.RunLost, reason}
@@ -199,7 +222,7 @@ func taskResult(view *fsm.View, step *api.ProposalStep) progress {
 	case !task.Ended():
 		return progress{}
 	case task.Error == nil || step.Verb == api.VerbDrain: // the error of a drain names VMs
-		return progress{api.RunFailed, "its task ended as " + task.State + "; see: debvisor task show " + task.Name}
+		return progress{api.RunFailed, "its task did not succeed (" + task.State + "); see: debvisor task show " + task.Name}
 	}
 	return progress{api.RunFailed, task.Error.Reworded().Error()}
 }

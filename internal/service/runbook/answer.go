@@ -10,6 +10,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
+	"github.com/debvisor/debvisor/cluster/analysis"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/alert"
@@ -106,7 +107,7 @@ func (e *Engine) open(ctx context.Context, view *fsm.View, book *api.Runbook, s 
 	if state, _ := e.observe(observer, view, p, &check{}); state != api.ConditionFailing { // a flapping alert outlasts its condition
 		return false, nil
 	}
-	if p.BuiltIn() && !builtInHelps(view, s) {
+	if !s.selectedBy(view, book) || p.BuiltIn() && !builtInHelps(view, s) {
 		return false, nil
 	}
 	if err := plan(observer, view, s, p, book.Steps); err != nil {
@@ -136,6 +137,15 @@ func (e *Engine) open(ctx context.Context, view *fsm.View, book *api.Runbook, s 
 		return false, nil
 	}
 	return err == nil, err
+}
+
+// selectedBy reports whether a runbook and the alert's rule select the object by its present labels.
+func (s subject) selectedBy(view *fsm.View, book *api.Runbook) bool {
+	if s.alert == nil {
+		return false
+	}
+	rule := fsm.AlertRules.Get(view, s.alert.Rule)
+	return book.Answers(runbooklist.Relabeled(view, s.alert, s.object)) && (rule == nil || analysis.Selects(view, rule, s.labels()))
 }
 
 // builtInHelps keeps the built-in runbook from proposing to start a VM that the cluster is already trying to start.

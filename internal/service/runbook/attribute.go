@@ -64,6 +64,11 @@ func (a attribute) value(text string) (json.RawMessage, error) {
 	if err != nil {
 		return nil, api.Errorf(api.CodeInvalid, "%s = %q: %v", a.name, text, err)
 	}
+	field := a.path[len(a.path)-1]
+	isSize := field == "size_bytes" || strings.HasPrefix(field, "memory") && strings.HasSuffix(field, "_bytes")
+	if n, _ := strconv.ParseInt(string(value), 10, 64); isSize && n > 0 && n < api.MiB {
+		return nil, api.Errorf(api.CodeInvalid, "%s = %q is only %d bytes", a.name, text, n).Allow("a size with a unit, e.g. 512MiB")
+	}
 	return value, nil
 }
 
@@ -149,8 +154,23 @@ func (a attribute) current(view *fsm.View, o api.Object) (int64, error) {
 	for _, disk := range vm.Disks {
 		volume := fsm.Volumes.Get(view, api.Key(vm.Tenant, disk.Volume))
 		if disk.Name == a.path[1] && volume != nil && volume.OwnerVM == vm.ID {
-			return max(n, volume.SizeBytes), nil
+			return DiskSize(view, vm.Tenant, disk), nil
 		}
 	}
 	return 0, api.Errorf(api.CodeInvalid, "has no disk %q with a volume of its own", a.path[1]).On(api.KindVM, keyOf(o))
+}
+
+// DiskSize also knows the size of a disk that took it from its image; 0 until a node has created that disk.
+func DiskSize(view *fsm.View, tenant string, disk api.Disk) int64 {
+	volume := fsm.Volumes.Get(view, api.Key(tenant, disk.Volume))
+	if volume == nil {
+		return disk.SizeBytes
+	}
+	size := volume.SizeBytes
+	if size == 0 {
+		for replica := range fsm.Replicas.By(view, "of_id", volume.ID) {
+			size = max(size, replica.SizeBytes)
+		}
+	}
+	return max(size, disk.SizeBytes)
 }

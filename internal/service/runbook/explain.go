@@ -135,6 +135,7 @@ func presentRunbook(s *service.Story, name string) string {
 func firingText(s *service.Story, book *api.Runbook) string {
 	var alerts []string
 	for a := range fsm.Alerts.Ordered(s.View, "firing") {
+		a = runbooklist.Relabeled(s.View, a, fsm.ObjectOf(s.View, a.Kind, a.Object))
 		if book.Answers(a) && s.Caller.Sees(api.KindAlert, a.Name) && (a.Object == "" || s.Caller.Sees(a.Kind, a.Object)) {
 			alerts = append(alerts, a.Name+" ("+standing(s, book, a)+")")
 		}
@@ -171,7 +172,27 @@ func relatedProposals(s *service.Story, name string) error {
 
 func presentProposal(s *service.Story, name string) string {
 	p := fsm.Proposals.Get(s.View, name)
-	return fmt.Sprintf("proposal %s for %s %s is %s%s", p.Name, p.Kind, p.Object, p.State, service.ReasonText(p.Reason))
+	state := "is " + p.State
+	if p.State == api.ProposalFailed || p.State == api.ProposalExpired {
+		state = "has " + p.State
+	}
+	reason := cmp.Or(p.Reason, waitReason(s.View, p))
+	return fmt.Sprintf("proposal %s for %s %s %s%s", p.Name, p.Kind, p.Object, state, service.ReasonText(reason))
+}
+
+// waitReason names the queued work of the current step; empty if there is none.
+func waitReason(view *fsm.View, p *api.Proposal) string {
+	if p.State != api.ProposalRunning {
+		return ""
+	}
+	step := p.Steps[p.CurrentStep()]
+	if run := fsm.JobRuns.Get(view, step.Run); run != nil && run.State == api.RunPending {
+		return "step " + step.Name + " waits for its job to start; see: debvisor job status " + run.Job + service.TenantFlag(run.Tenant)
+	}
+	if task := fsm.Tasks.Get(view, step.Task); task != nil && task.State == api.TaskPending {
+		return "step " + step.Name + " waits for its task to start; see: debvisor why task/" + task.Name
+	}
+	return ""
 }
 
 func proposalChange(s *service.Story, r *api.Record, c *api.Change) {

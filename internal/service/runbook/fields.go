@@ -129,7 +129,7 @@ func attributeName(kind string, c api.StepChange) string {
 	return inHCL(c, func(field string) string { return spec.AttributeName(kind, field) })
 }
 
-// changesText is e.g.: change memory = "1GiB" -> "2GiB".
+// changesText is e.g.: change memory from "1GiB" to "2GiB".
 func changesText(kind string, changes []api.StepChange) string {
 	words := map[string]string{"~": "change ", "+": "set ", "-": "remove "}
 	var parts []string

@@ -111,6 +111,10 @@ func (pl *planner) resolve(in api.RunbookStep, step *api.ProposalStep) (api.Obje
 		return pl.resolveRevert(step)
 	case in.Verb == api.VerbBackup:
 		return pl.object, pl.resolveBackup(step)
+	case in.Verb == api.VerbRetry:
+		return pl.object, pl.resolveRetry(step)
+	case in.Verb == api.VerbRestart && paused(pl.view, pl.proposal.ObjectID):
+		return nil, api.Errorf(api.CodeConflict, "was paused on request, and a restart would discard its memory").On(pl.kind, keyOf(pl.object))
 	case in.Verb == api.VerbStart && !pl.object.(*api.VM).On():
 		return withValue(pl.kind, pl.object, []string{"power"}, encode(api.PowerOn))
 	case pl.kind == api.KindNode:
@@ -141,6 +145,21 @@ func (pl *planner) resolveJob(name string, step *api.ProposalStep) error {
 	step.JobRevision = job.Modified
 	step.Summary = fmt.Sprintf("run job %s on this %s only", step.Job, pl.kind)
 	step.Warnings = []string{commandWarning}
+	return nil
+}
+
+// resolveRetry names the run, because a later one may fail on other targets than the approver has seen.
+func (pl *planner) resolveRetry(step *api.ProposalStep) error {
+	runs := fsm.RunsOf(pl.view, pl.object.(*api.Job))
+	at := slices.IndexFunc(runs, func(run *api.JobRun) bool { return api.RunWentWrong(run.State) })
+	if at < 0 {
+		return api.Errorf(api.CodeConflict, "has no failed run").On(pl.kind, keyOf(pl.object))
+	}
+	step.RetryOf = runs[at].Number
+	step.Summary = fmt.Sprintf("retry run %d on the targets that did not succeed", step.RetryOf)
+	if reason := fsm.RetryObstacle(pl.view, pl.proposal, step); reason != "" {
+		return api.Errorf(api.CodeConflict, "%s", reason).On(pl.kind, keyOf(pl.object))
+	}
 	return nil
 }
 
@@ -226,6 +245,8 @@ func (pl *planner) describe(step *api.ProposalStep) error {
 			return api.Errorf(api.CodeConflict, "a step cannot attach, detach or replace a disk").Do("use: debvisor revert")
 		case step.Verb == api.VerbStart:
 			step.Changes[i].Permanent = true
+		case c.Path[0] == "memory_bytes" && pl.proposal.Verify.Otherwise == api.OtherwiseUndo:
+			step.Warnings = append(step.Warnings, "an undo restores the old memory size at once, even if the guest uses more by then")
 		case c.Permanent:
 			step.Warnings = append(step.Warnings, "a disk cannot shrink, so "+attributeName(pl.kind, c)+" cannot be undone")
 		}

@@ -109,6 +109,7 @@ func targetOf(c service.Caller, view *fsm.View, t api.ProposalTarget) (subject, 
 func runbookTarget(c service.Caller, view *fsm.View, book *api.Runbook, t api.ProposalTarget) (subject, error) {
 	var alerts []*api.Alert
 	for a := range fsm.Alerts.Ordered(view, "firing") {
+		a = runbooklist.Relabeled(view, a, fsm.ObjectOf(view, a.Kind, a.Object))
 		if api.MatchAlert(a.Labels, book.Match, book.Matchers) && c.Sees(api.KindAlert, a.Name) {
 			alerts = append(alerts, a)
 		}
@@ -145,6 +146,9 @@ func shown(row *api.Proposal) api.Proposal {
 // detailOf adds the evidence that the caller may read, and plans with the caller's permissions. p may be a draft.
 func detailOf(c service.Caller, view *fsm.View, p *api.Proposal, evidence *api.ProposalEvidence) *api.ProposalDetail {
 	d := &api.ProposalDetail{Proposal: shown(p), Facts: []api.DiagnosisFact{}}
+	if d.Reason == "" {
+		d.Reason = waitReason(view, p)
+	}
 	for _, f := range evidence.Facts {
 		if diagnosis.Visible(c, view, &f) {
 			d.Facts = append(d.Facts, f)

@@ -30,7 +30,7 @@ var verbs = map[string]verb{
 	api.VerbMigrate:  {"migrate", authz.Migrate, "migrate the VM, with any local disks", "undo does not migrate the VM back", api.StepTimeout},
 	api.VerbCordon:   {"schedule", authz.Update, "cordon the node", "", time.Hour},
 	api.VerbDrain:    {"drain", authz.Drain, "drain the node", "undo uncordons the node, but moves no VM back", api.StepTimeout},
-	api.VerbRetry:    {"retry", authz.Execute, "retry the job's last failed run", commandWarning, api.StepTimeout},
+	api.VerbRetry:    {"retry", authz.Execute, "retry a failed run", commandWarning, api.StepTimeout},
 }
 
 func isEdit(step *api.ProposalStep) bool { return step.Job == "" && verbs[step.Verb].route == "" }
@@ -65,6 +65,8 @@ func stepCall(p *api.Proposal, at int, o api.Object) service.Call {
 		body = map[string]string{"name": snapshotName(p, at)}
 	case step.Verb == api.VerbBackup:
 		body = api.BackupArgs{Store: step.Store, Policy: step.Policy}
+	case step.Verb == api.VerbRetry:
+		body = api.JobRunArgs{Number: step.RetryOf}
 	case step.Verb == api.VerbMigrate:
 		body = api.MigrateArgs{CopyStorage: true} // as a drain does
 	case step.Verb == api.VerbDrain:

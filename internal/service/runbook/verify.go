@@ -52,8 +52,11 @@ func (e *Engine) verify(ctx context.Context, p *api.Proposal, c *check) progress
 	}
 	c.observedAt = now
 	rule := ruleOf(view, p)
-	if rule == nil || fsm.ProposalObject(view, p) == nil {
-		return progress{api.RunFailed, "the result cannot be verified, because the alert's rule was changed, or it or the object was deleted"}
+	if fsm.ProposalObject(view, p) == nil {
+		return progress{api.RunFailed, "the result cannot be verified, because the " + p.Kind + " was deleted"}
+	}
+	if rule == nil {
+		return progress{api.RunFailed, "the result cannot be verified, because the alert's rule was changed or deleted"}
 	}
 	ctx, cancel := context.WithTimeout(ctx, observeTimeout)
 	defer cancel()

@@ -49,6 +49,7 @@ func builtin(name string) *api.Runbook {
 // For returns the runbook that answers an alert; nil if none does. Among stored runbooks, one with steps wins over one without,
 // then the one with the most conditions, then the first by name. The built-in one comes last.
 func For(view *fsm.View, a *api.Alert) (chosen *api.Runbook) {
+	a = Relabeled(view, a, fsm.ObjectOf(view, a.Kind, a.Object))
 	for book := range fsm.Runbooks.All(view) {
 		if book.Answers(a) && (chosen == nil || precedence(book) > precedence(chosen)) {
 			chosen = book

@@ -45,7 +45,7 @@ func (f *assistantFlags) edited(cmd *cobra.Command, stored *api.Assistant) *api.
 	stored = cmp.Or(stored, &api.Assistant{})
 	return &api.Assistant{
 		Model:   *cmp.Or(given(cmd, "assistant-model", f.Model), &stored.Model),
-		Secret:  *cmp.Or(given(cmd, "assistant-secret", f.Secret), &stored.Secret),
+		Secret:  *cmp.Or(given(cmd, "assistant-secret", api.SecretName(f.Secret)), &stored.Secret),
 		Timeout: *cmp.Or(given(cmd, "assistant-timeout", f.Timeout), &stored.Timeout),
 		URL:     *cmp.Or(given(cmd, "assistant-url", f.URL), &stored.URL),
 	}
@@ -55,7 +55,8 @@ func assistantRows(m *api.Assistant) (rows [][]string) {
 	if m == nil {
 		return nil
 	}
-	for i, value := range []string{m.Model, dash(m.Secret), api.TimeSpan(cmp.Or(m.Timeout, api.AssistantTimeoutDefault)), m.URL} {
+	timeout := cmp.Or(m.Timeout, api.AssistantTimeoutDefault)
+	for i, value := range []string{m.Model, dash(api.WrittenSecret(m.Secret)), api.TimeSpan(timeout), m.URL} {
 		rows = append(rows, []string{assistantFlagNames()[i], clean(value)})
 	}
 	return rows

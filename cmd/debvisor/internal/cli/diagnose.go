@@ -57,7 +57,7 @@ func readDiagnosis(ctx context.Context, c *client.Client, r reference, model boo
 	}
 	answered, err := c.AskModel(ctx, r.kind.Name, r.tenant, r.name, api.ModelRequest{})
 	if err != nil && ctx.Err() == nil {
-		d.Model = &api.ModelAnswer{Error: describe(err)}
+		d.Model = &api.ModelAnswer{Error: strings.ReplaceAll(describe(err), "\n", "; ")}
 		return d, nil
 	}
 	return answered, err
@@ -155,7 +155,7 @@ func modelText(a *app, m *api.ModelAnswer) string {
 		text += wrappedLine(a, 4, "  Suggested step: "+runbookStepText(step))
 	}
 	if m.Proposal != "" {
-		text += "\nNothing was changed. To review and approve the steps:\n  debvisor proposal show " + clean(m.Proposal) + "\n"
+		text += "\nNo step has run. To review and approve the steps:\n  debvisor proposal show " + clean(m.Proposal) + "\n"
 	}
 	return text
 }

@@ -168,7 +168,11 @@ func printProposal(a *app, d *api.ProposalDetail, facts int) {
 
 func printProposalStep(a *app, d *api.ProposalDetail, i int) {
 	step := d.Steps[i]
-	a.printf("\n%s", wrappedLine(a, 2, fmt.Sprintf("Step %d, %s: %s", i+1, step.Name, step.Summary)))
+	title := fmt.Sprint("Step ", i+1)
+	if step.Name != fmt.Sprint("step-", i+1) {
+		title += ", " + step.Name
+	}
+	a.printf("\n%s", wrappedLine(a, 2, title+": "+step.Summary))
 	if !d.StartedAt.IsZero() {
 		a.say(4, "  "+proposalStepState(step))
 	}
@@ -272,7 +276,7 @@ func (p *approval) checkUnseen(ctx context.Context, c *client.Client, typed stri
 	if err != nil || me.Principal == d.By && d.Source == api.ProposedByRunbook { // a model or an MCP client may use the same key
 		return err
 	}
-	return api.Errorf(api.CodeConflict, "you did not choose its steps, so approve it by its name or with --revision").
+	return api.Errorf(api.CodeConflict, "may differ from the one that you reviewed; give its name or --revision").
 		On(api.KindProposal, d.Name).Do("review it first: debvisor proposal show %s", d.Name)
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/api/spec"
 	"github.com/debvisor/debvisor/cmd/debvisor/internal/phrase"
+	"github.com/debvisor/debvisor/fsm"
 )
 
 const timeLayout = "2006-01-02 15:04:05"
@@ -261,6 +262,9 @@ func historyText(kind string, h *api.HistoryItem) string {
 	var parts []string
 	for _, f := range fieldChanges(h.Before, h.After) {
 		parts = append(parts, strings.TrimPrefix(spec.RenderField(kind, spec.Update, f), "~ "))
+	}
+	if proposal := fsm.ProposalOfRequest(h.RequestID); proposal != "" {
+		parts = append(parts, "through proposal "+proposal)
 	}
 	return dash(strings.Join(parts, "; "))
 }

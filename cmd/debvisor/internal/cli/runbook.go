@@ -19,7 +19,7 @@ match answer the alerts with these labels, as key=value, e.g. rule=vm-down
 matchers further conditions on labels, e.g. 'env!=prod'
 advice instructions for people, shown with the diagnosis
 approval required (default), or none to run automatically with your permissions
-cooldown pause after a run, for each object (default 1h)
+cooldown pause after a run, for each object (default 1h, at least 1s)
 step a step, e.g. 'name=boot verb=restart', 'name=cpu set=cpus=4' or 'name=dump job=heap-dump'; may be repeated
 verify.within time in which the alert's condition must clear (default 10m)
 verify.otherwise keep (default) or undo the changes if it does not clear`
@@ -30,7 +30,7 @@ func runbooks() *noun[api.RunbookStatus] {
 	n := nounOf(api.KindRunbook, "runbooks",
 		keptColumn("NAME", func(r *row) string { return r.Name }),
 		keptColumn("STATE", runbookState),
-		keptColumn("APPROVAL", func(r *row) string { return cmp.Or(r.Approval, api.ApprovalRequired) }),
+		keptColumn("APPROVAL", runbookApproval),
 		textColumn("STEPS", runbookStepsText),
 		wideColumn("MATCH", func(r *row) string { return matchText(r.Match, r.Matchers) }),
 		wideColumn("DESCRIPTION", func(r *row) string { return r.Description }))
@@ -76,6 +76,13 @@ func runbookState(r *api.RunbookStatus) string {
 		return "built-in"
 	}
 	return "enabled"
+}
+
+func runbookApproval(r *api.RunbookStatus) string {
+	if len(r.Steps) == 0 {
+		return "-"
+	}
+	return cmp.Or(r.Approval, api.ApprovalRequired)
 }
 
 func runbookStepsText(r *api.RunbookStatus) string {

@@ -189,6 +189,7 @@ func unplanned() map[string]string {
 		"license keygen": "writes files here",
 		"license issue":  "writes a file here",
 
+		"mcp":                  "only proposes, and a proposal shows its plan before the approval",
 		"host-network confirm": "keeps a change whose plan was shown",
 		"host-network cancel":  "reverts a change whose plan was shown",
 		"local key create":     "acts for root alone, when nobody has a key to ask for a plan with",
@@ -201,7 +202,7 @@ func looking() []string {
 		"catalog", "ip", "ssh", "profile", "check-ssh",
 		"features", "findings", "fingerprint", "report",
 		"health", "eval", "logs", "next", "graph", "versions", "drift", "files", "extract", "replay", "who", "analyze",
-		"report", "energy", "export", "pricing",
+		"report", "energy", "export", "pricing", "diagnose",
 		"screenshot", "info", "get", "domains", "usage", "can-i", "why-denied", "test", "whoami", "agent", "supervisor", "dev", "init", "join", "help", "bash", "zsh", "fish", "powershell"}
 }
 

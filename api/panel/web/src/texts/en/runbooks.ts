@@ -13,7 +13,7 @@ export default {
   custom: 'Custom',
   mode: 'Mode',
   modes: { disabled: 'Disabled', advice: 'Advice only', required: 'With approval', automatic: 'Automatic', suspended: 'Suspended' },
-  suspended: (reason: string) => `This runbook needs approval for now: ${reason}`,
+  suspended: (reason: string) => `Automatic runs are suspended: ${reason}`,
   settings: 'Settings',
   override: 'Override',
   noProposals: 'There are no proposals.',
