@@ -56,10 +56,11 @@ func healthTime(ctx context.Context, b *bench) error {
 	return diagnosisTime(ctx, b, d)
 }
 
-// diagnosisTime measures a VM that runs, one that finds no room, and the node and the pool that all of them share.
+// diagnosisTime measures a VM that runs, one that finds no room, and the node, the pool and the cluster that all of them share.
 func diagnosisTime(ctx context.Context, b *bench, d *dev) error {
 	for _, o := range []struct{ kind, name string }{
 		{api.KindVM, "vm0"}, {api.KindVM, fmt.Sprint("vm", healthVMs-1)}, {api.KindNode, "node1"}, {api.KindPool, "local"},
+		{api.KindConfig, api.ConfigName},
 	} {
 		var seconds []float64
 		incomplete := 0
