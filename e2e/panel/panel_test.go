@@ -39,6 +39,7 @@ func TestPanelWorksInABrowser(t *testing.T) {
 	c := harness.Start(t, harness.Options{Args: []string{"--host-commands"}})
 	first := furnish(t, c)
 	addStandbyRegion(t, c)
+	c.Must("dns", "zone", "create", "site", "--domain", "example.org", "--nameservers", "ns1.example.com,ns2.example.com")
 	machine := fakeboard.NewMachine(nil)
 	board := fakeboard.StartRedfish(t, machine)
 	pids := map[string]int{}

@@ -12,7 +12,7 @@ import (
 
 const commandWarning = "a job's work cannot be previewed or undone"
 
-// verb is the route below an object that carries out a verb of a step.
+// verb describes the route that executes a step, relative to the path of its object.
 type verb struct {
 	route      string
 	permission authz.Verb
