@@ -9,7 +9,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/service"
+	"github.com/debvisor/debvisor/internal/commandoutput"
 )
 
 func pattern(expr string) func() *regexp.Regexp {
@@ -31,7 +31,7 @@ func withoutCredentials(text string) string {
 // redact replaces the names of users and API keys, and mail addresses. An object may share its name with a user.
 func (q *inquiry) redact(f *api.DiagnosisFact) string {
 	_, author, _ := strings.Cut(f.By, ":")
-	text := service.WithoutCommandOutput(withoutCredentials(cmp.Or(f.Redacted, f.Text)))
+	text := commandoutput.Cut(withoutCredentials(cmp.Or(f.Redacted, f.Text)))
 	return namePattern().ReplaceAllStringFunc(text, func(match string) string {
 		parts := namePattern().FindStringSubmatch(match)
 		lead, name := parts[1], parts[2]

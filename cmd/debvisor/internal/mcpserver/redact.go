@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/debvisor/debvisor/internal/commandoutput"
 )
 
 const (
@@ -19,15 +21,14 @@ const (
 )
 
 var (
-	// privateText matches the start of a private value in a sentence: that of a changed field, or the output of a failed command.
+	// privateText matches the start of the value of a private field in a sentence.
 	privateText = sync.OnceValue(func() *regexp.Regexp {
 		const (
 			field  = `(?:` + privateFields + `|(?:host|guest)\.env)`
 			change = `(?:^|[:,;] |\.|\b(?:change|set|remove|and) )` + field + `(?:[.\[]\S+| "[^"]*"\S*)?`
 			inJSON = `[".]` + field + `(?:\.[^"]*)?":|"env":\{`
-			output = `(?:exit status|exited with status|exit code) -?\d+:|signal: [a-z ]+:|timed out after \S+:`
 		)
-		return regexp.MustCompile(`(?s)(` + change + `) (?:from|=) .*|(` + inJSON + `|` + output + `).+`)
+		return regexp.MustCompile(`(?s)(` + change + `) (?:from|=) .*|(` + inJSON + `).+`)
 	})
 	// address matches a URL. All but its scheme and host can be a credential, as in a webhook or a signed download.
 	address = sync.OnceValue(func() *regexp.Regexp {
@@ -87,6 +88,9 @@ func isPrivate(field string) bool {
 }
 
 func redactText(text string) string {
+	if cut := commandoutput.Cut(text); cut != text {
+		text = cut + ": " + omitted
+	}
 	text = privateText().ReplaceAllString(text, "$1$2 "+omitted)
 	text = address().ReplaceAllStringFunc(text, func(url string) string {
 		parts := address().FindStringSubmatch(url)

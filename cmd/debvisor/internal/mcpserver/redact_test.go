@@ -44,3 +44,11 @@ func FuzzRedact(f *testing.F) {
 		}
 	})
 }
+
+func TestTheOutputOfACrashedCommandIsOmitted(t *testing.T) {
+	t.Parallel()
+	const result = "the check failed: sh: signal: aborted (core dumped):"
+	if got := redactText(result + " confidential"); got != result+" "+omitted {
+		t.Errorf("got %q", got)
+	}
+}
