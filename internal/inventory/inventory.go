@@ -110,9 +110,10 @@ func addRecord(inv *vuln.Inventory, line string) bool {
 		removed := f[6] == "config-files" || f[6] == "not-installed"
 		return removed || addPackage(inv, vuln.Package{Name: f[1], Version: f[2], Arch: f[3], Source: f[4], SourceVersion: f[5]})
 	case f[0] == "rpm" && len(f) == 6:
-		signingKey := f[1] == "gpg-pubkey"
-		return signingKey || addPackage(inv, vuln.Package{Name: f[1], Version: f[2], Arch: rpmTag(f[3]), Source: rpmSource(f[4]),
-			Module: rpmTag(f[5])})
+		p := vuln.Package{Name: f[1], Version: f[2], Arch: rpmTag(f[3]), Module: rpmTag(f[5])}
+		p.Source, p.SourceVersion = rpmSource(f[4])
+		signingKey := p.Name == "gpg-pubkey"
+		return signingKey || addPackage(inv, p)
 	case f[0] == "apk" && len(f) == 5:
 		return addPackage(inv, vuln.Package{Name: f[1], Version: f[2], Arch: f[3], Source: f[4]})
 	}
@@ -153,8 +154,12 @@ func rpmTag(value string) string {
 	return value
 }
 
-// rpmSource returns the name in NAME-VERSION-RELEASE.src.rpm.
-func rpmSource(file string) string {
-	parts := strings.Split(file, "-")
-	return strings.Join(parts[:max(0, len(parts)-2)], "-")
+// rpmSource splits NAME-VERSION-RELEASE.src.rpm after the name.
+func rpmSource(file string) (name, version string) {
+	parts := strings.Split(strings.TrimSuffix(file, ".src.rpm"), "-")
+	at := len(parts) - 2
+	if at < 1 {
+		return "", ""
+	}
+	return strings.Join(parts[:at], "-"), strings.Join(parts[at:], "-")
 }

@@ -32,7 +32,7 @@ func TestParseKeepsWhatMatchingNeeds(t *testing.T) {
 		{Name: "bsdutils", Version: "1:2.41-5", Arch: "amd64", Source: "util-linux", SourceVersion: "2.41-5"},
 		{Name: "curl", Version: "8.1-1", Arch: "amd64"},
 		{Name: "libssl3", Version: "3.3.2-r0", Arch: "x86_64", Source: "openssl"},
-		{Name: "npm", Version: "1:10.8.2-1.el9", Arch: "x86_64", Source: "node-js", Module: "nodejs:20:9:abc"},
+		{Name: "npm", Version: "1:10.8.2-1.el9", Arch: "x86_64", Source: "node-js", SourceVersion: "20.1-1.el9", Module: "nodejs:20:9:abc"},
 		{Name: "zlib", Version: "1.2-4", Arch: "i686"},
 	}}
 	if err != nil || !reflect.DeepEqual(got, want) {
