@@ -1,5 +1,6 @@
 // Package backupfiles reads single files from the disks of a backup. The host never parses a guest's file system: a
 // temporary VM without network mounts copy-on-write overlays of the disks, and nothing that it sends is trusted.
+// The same VM runs a script in an image.
 package backupfiles
 
 import (

@@ -3,6 +3,7 @@
 #
 # A request is one line: "stat", "list" or "read", and a clean absolute path in base64. The answer is the data, then
 # $end, an exit status and a message on one line. An entry of a listing is "MODE SIZE TIME ./NAME/DETAIL" and $next.
+# The request "run" has no path; see image.sh.
 /opt/busybox --install -s /bin
 export PATH=/bin LC_ALL=C
 mount -t proc proc /proc
@@ -26,6 +27,10 @@ fail() {
 }
 
 answer() {
+  if [ "$1" = run ]; then
+    . /etc/image.sh
+    exit
+  fi
   if [ "$2" = / ]; then
     printf '41ed 0 0 .//%s' "$next"
     exec cat /run/root
@@ -78,6 +83,10 @@ attach() {
   xfs) load xfs && set -- mount -t xfs -o ro,nouuid "$2" ;;
   vfat) load vfat nls_cp437 nls_ascii && set -- mount -t vfat -o ro,utf8 "$2" ;;
   exfat) load exfat nls_utf8 && set -- mount -t exfat -o ro "$2" ;;
+  btrfs)
+    [ -f /modules/btrfs.list ] || { report "$name" 0 "$type: not supported"; return; }
+    load btrfs && set -- mount -t btrfs -o ro "$2"
+    ;;
   ntfs)
     [ -x /opt/ntfs-3g ] || { report "$name" 0 "ntfs: install the package ntfs-3g on the node"; return; }
     load fuse && set -- /opt/ntfs-3g -o ro,locale=C.UTF-8 "$2"

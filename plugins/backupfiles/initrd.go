@@ -40,7 +40,7 @@ var (
 )
 
 func missing(what, debianPackage string) error {
-	return api.Errorf(api.CodeUnavailable, "reading files from a backup requires %s on this node", what).
+	return api.Errorf(api.CodeUnavailable, "reading files from a backup or an image requires %s on this node", what).
 		Do("run: apt install %s", debianPackage)
 }
 
@@ -117,7 +117,7 @@ func (a *initrd) addProgram(ctx context.Context, file string) error {
 }
 
 // addModules adds the modules, and for each a list of what to load in which order.
-func (a *initrd) addModules(dir string) error {
+func (a *initrd) addModules(dir, names string) error {
 	files := map[string]string{}
 	err := filepath.WalkDir(dir, func(file string, _ fs.DirEntry, err error) error {
 		if name, _, ok := strings.Cut(filepath.Base(file), ".ko"); ok {
@@ -143,7 +143,7 @@ func (a *initrd) addModules(dir string) error {
 		order[name] = append(order[name], name)
 		return order[name]
 	}
-	for name := range strings.FieldsSeq(modules) {
+	for name := range strings.FieldsSeq(names) {
 		a.add("modules/"+name+".list", modeRegular, []byte(strings.Join(visit(name), "\n")))
 	}
 	return err
@@ -178,7 +178,7 @@ func readModule(file string) (content []byte, needs []string, err error) {
 }
 
 // writeBootFiles writes "kernel" and "initrd" to dir. init.sh reads the settings as shell variables.
-func writeBootFiles(ctx context.Context, dir, settings string) error {
+func writeBootFiles(ctx context.Context, dir, settings, script string) error {
 	kernel, moduleDir, err := findKernel()
 	if err != nil {
 		return err
@@ -197,7 +197,13 @@ func writeBootFiles(ctx context.Context, dir, settings string) error {
 	if err != nil {
 		return err
 	}
-	if err := a.addModules(moduleDir); err != nil {
+	needed := modules
+	if script != "" {
+		needed += " btrfs"
+		a.add("etc/image.sh", modeRegular, imageScript)
+		a.add("etc/script", modeRegular, []byte(script))
+	}
+	if err := a.addModules(moduleDir, needed); err != nil {
 		return err
 	}
 	a.add("TRAILER!!!", 0, nil)

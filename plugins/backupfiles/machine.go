@@ -39,13 +39,15 @@ const firstUser, users = 65100, 400
 
 const qemu = "qemu-system-x86_64"
 
-// machine is the VM that reads one backup.
+// machine is the VM that reads one backup or image.
 type machine struct {
 	key       string
 	end, next string // random markers, which no file in the backup can contain
 	user      int
 	ports     chan *port // that are free
 	bytesMax  int64      // of a download
+	script    string     // to run in an image; empty for a backup
+	format    string     // of the disks; default: raw
 
 	ctx       context.Context
 	stop      context.CancelCauseFunc
@@ -114,11 +116,11 @@ func (m *machine) boot(disks []Disk, accelerator string, timeout time.Duration) 
 		console := &plugins.Beginning{Room: consoleMax}
 		err := plugins.StreamProgram(ctx, lifeMax, console, args[0], args[1:]...)
 		said := console.Bytes()
-		cancel(api.Errorf(api.CodeUnavailable, "the VM that reads the backup has stopped: %s",
+		cancel(api.Errorf(api.CodeUnavailable, "the VM that reads the disks has stopped: %s",
 			cmp.Or(plugins.Complaint(err), api.CleanText(string(said[max(0, len(said)-api.TextLengthMax):]), api.TextLengthMax))))
 	})
 	late := time.AfterFunc(timeout, func() {
-		cancel(api.Errorf(api.CodeUnavailable, "the VM that reads the backup did not start within %v", timeout).Do("try another node"))
+		cancel(api.Errorf(api.CodeUnavailable, "the VM that reads the disks did not start within %v", timeout).Do("try another node"))
 	})
 	defer late.Stop()
 	var ports []*port
@@ -157,7 +159,7 @@ func (m *machine) prepare(ctx context.Context, dir string, disks []Disk) ([]net.
 		views[strconv.Itoa(i)] = watchedDisk{d.View, m}
 		m.bytesMax += expansionMax * d.View.Size()
 	}
-	if err := writeBootFiles(ctx, dir, settings); err != nil {
+	if err := writeBootFiles(ctx, dir, settings, m.script); err != nil {
 		return nil, err
 	}
 	var listeners []net.Listener // the first is for NBD
@@ -210,6 +212,10 @@ func (m *machine) qemuArgs(dir string, disks int, accelerator string) []string {
 		"-no-reboot", "-serial", "stdio", "-kernel", filepath.Join(dir, "kernel"), "-initrd", filepath.Join(dir, "initrd"),
 		"-append", "console=ttyS0 quiet panic=-1 oops=panic no_timer_check norandmaps cryptomgr.notests",
 		"-device", "virtio-serial-pci,addr=2"}
+	if m.script != "" { // the programs of AlmaLinux and Rocky Linux 10 need x86-64-v3
+		args = append(args, "-cpu", "max,la57=off,vmx=off,svm=off")
+	}
+	format := cmp.Or(m.format, api.FormatRaw)
 	dir = strings.ReplaceAll(dir, ",", ",,")
 	for i := 1; i <= portsPerVM; i++ {
 		args = append(args, "-chardev", fmt.Sprintf("socket,id=p%d,path=%s/%[1]d", i, dir),
@@ -217,7 +223,7 @@ func (m *machine) qemuArgs(dir string, disks int, accelerator string) []string {
 	}
 	for i := range disks { // snapshot=on sends writes to a temporary overlay
 		args = append(args,
-			"-drive", fmt.Sprintf("if=none,id=d%d,format=raw,snapshot=on,werror=report,file=nbd:unix:%s/0:exportname=%[1]d", i, dir),
+			"-drive", fmt.Sprintf("if=none,id=d%d,format=%s,snapshot=on,werror=report,file=nbd:unix:%s/0:exportname=%[1]d", i, format, dir),
 			"-device", fmt.Sprintf("virtio-blk-pci,drive=d%d,serial=%[1]d,addr=%x.%d,multifunction=on", i, 3+i/8, i%8))
 	}
 	return args

@@ -41,6 +41,9 @@ const (
 // statusNotFound is the exit status of init.sh for a path that does not exist.
 const statusNotFound = "44"
 
+// verbRun asks the VM to run its script.
+const verbRun = "run"
+
 // port carries one request at a time. init.sh describes the protocol.
 type port struct {
 	net.Conn
@@ -66,7 +69,7 @@ func (p *port) ask(ctx context.Context, verb, file, end string, w io.Writer, lim
 	defer context.AfterFunc(ctx, func() { _ = p.Close() })()
 	lost := func(err error) error {
 		return cmp.Or[error](ctx.Err(),
-			api.Errorf(api.CodeUnavailable, "the VM that reads the backup did not answer: %v", err).Do("retry"))
+			api.Errorf(api.CodeUnavailable, "the VM that reads the disks did not answer: %v", err).Do("retry"))
 	}
 	_ = p.SetDeadline(time.Now().Add(silenceTimeout)) // the write reports a closed connection
 	if _, err := fmt.Fprintln(p, verb, base64.StdEncoding.EncodeToString([]byte(file))); err != nil {
@@ -81,7 +84,11 @@ func (p *port) ask(ctx context.Context, verb, file, end string, w io.Writer, lim
 		if data, _, found = bytes.Cut(data, []byte(end)); !found {
 			data = data[:len(data)-len(end)+1] // the rest may be the start of the marker
 		}
-		if limit -= int64(len(data)); limit < 0 {
+		limit -= int64(len(data))
+		if limit < 0 && verb == verbRun {
+			return api.Errorf(api.CodeConflict, "cannot read the image: its programs printed too much")
+		}
+		if limit < 0 {
 			return badAnswer("too much data")
 		}
 		if len(data) > 0 {
@@ -97,10 +104,14 @@ func (p *port) ask(ctx context.Context, verb, file, end string, w io.Writer, lim
 		return lost(err)
 	}
 	p.broken = ctx.Err() != nil
-	switch status, message, _ := strings.Cut(strings.TrimSpace(strings.TrimPrefix(string(line), end)), " "); status {
-	case "0":
+	status, message, _ := strings.Cut(strings.TrimSpace(strings.TrimPrefix(string(line), end)), " ")
+	switch {
+	case status == "0":
 		return nil
-	case statusNotFound:
+	case verb == verbRun:
+		return api.Errorf(api.CodeConflict, "cannot read the image: %s",
+			api.CleanText(cmp.Or(message, "exit status "+status), api.TextLengthMax))
+	case status == statusNotFound:
 		return api.Errorf(api.CodeNotFound, "the backup has no file %q", file).
 			Do("list its directory with: debvisor backup files NAME PATH")
 	default:
