@@ -30,10 +30,20 @@ type decoder struct {
 	each   *each
 	ranges map[string]hcl.Range // where each field of the tree was written, by its JSON path
 	failed bool
+
+	spentBefore int64 // scope.spent at the start of the object
 }
 
-// meta are the attributes of every object that are no fields of it.
-var meta = []string{"for_each", "name"}
+// meta lists the attributes of a block that are not in its schema: for_each, and the one that replaces its label.
+func (b *block) meta() []string {
+	switch {
+	case b.label != "":
+		return []string{"for_each", b.label}
+	case b.field != "":
+		return []string{"for_each"}
+	}
+	return nil // the top level of a file
+}
 
 // expand makes the objects of a block: one, or one an element of its for_each.
 func (p *parser) expand(b *hclsyntax.Block) {
@@ -43,17 +53,8 @@ func (p *parser) expand(b *hclsyntax.Block) {
 	}
 	list := []*each{nil}
 	if a := b.Body.Attributes["for_each"]; a != nil {
-		v, ok := p.scope.eval(a.Expr, nil)
+		elements, ok := p.forEach(a, nil, false)
 		if !ok {
-			return
-		}
-		elements, err := elementsOf(v)
-		if err != nil {
-			p.problems.addf(a.Expr.Range(), "for_each: %v", err)
-			return
-		}
-		if len(elements) > ForEachMax {
-			p.problems.limit(position(a.Expr.Range()), "for_each has %d elements, more than %d (ForEachMax)", len(elements), ForEachMax)
 			return
 		}
 		list = elements
@@ -70,43 +71,13 @@ func (p *parser) expand(b *hclsyntax.Block) {
 	}
 }
 
-// elementsOf reads a for_each: a map or object, or a list of distinct texts or
-// numbers.
-func elementsOf(v cty.Value) ([]*each, error) {
-	if !v.IsKnown() {
-		return nil, nil // the mistake is reported where it was made
-	}
-	if v.IsNull() || !v.CanIterateElements() {
-		return nil, errors.New("must be a map or a list of strings")
-	}
-	var out []*each
-	keyed := v.Type().IsMapType() || v.Type().IsObjectType()
-	seen := map[string]bool{}
-	for it := v.ElementIterator(); it.Next(); {
-		key, value := it.Element()
-		if !keyed {
-			key = value
-		}
-		if !key.IsKnown() {
-			return nil, nil
-		}
-		name, err := decodeText(key)
-		if err != nil {
-			return nil, fmt.Errorf("a list element is not a string; use a map for complex values")
-		}
-		if seen[name] {
-			return nil, fmt.Errorf("%q appears twice in the list", name)
-		}
-		seen[name] = true
-		out = append(out, &each{key: name, value: value})
-	}
-	return out, nil
-}
-
 func (p *parser) object(b *hclsyntax.Block, of *each) {
-	d := &decoder{parser: p, kind: b.Type, each: of, ranges: map[string]hcl.Range{}}
+	d := &decoder{parser: p, kind: b.Type, each: of, ranges: map[string]hcl.Range{}, spentBefore: p.scope.spent}
+	if !d.fits(b) {
+		return
+	}
 	schema := kindBlocks[b.Type]
-	t := tree{"name": d.name(b, of)}
+	t := tree{"name": d.label(b, "name", "name")}
 	kind, _ := api.LookupKind(b.Type)
 	if kind.TenantScope {
 		t["tenant"] = p.options.Tenant
@@ -159,29 +130,6 @@ func (d *decoder) warnOfEmptyFilters(b *hclsyntax.Block, o api.Object) {
 	}
 }
 
-// name is the name attribute, else the label, with the key of a for_each.
-func (d *decoder) name(b *hclsyntax.Block, of *each) string {
-	d.ranges["name"] = b.LabelRanges[0]
-	if a := b.Body.Attributes["name"]; a != nil {
-		d.ranges["name"] = a.Expr.Range()
-		v, ok := d.scope.eval(a.Expr, of)
-		if !ok || !v.IsKnown() {
-			d.failed = true
-			return ""
-		}
-		name, err := decodeText(v)
-		if err != nil {
-			d.failed = true
-			d.problems.addf(a.Expr.Range(), "name: %v", err)
-		}
-		return name
-	}
-	if of != nil {
-		return b.Labels[0] + "-" + of.key
-	}
-	return b.Labels[0]
-}
-
 // mark labels the object with the name of its set.
 func (p *parser) mark(head *api.Meta, at hcl.Range) bool {
 	if p.set == "" {
@@ -201,12 +149,10 @@ func (p *parser) mark(head *api.Meta, at hcl.Range) bool {
 
 // body reads attributes and blocks into t. The path ends in a dot or is empty.
 func (d *decoder) body(body *hclsyntax.Body, schema *block, path string, t tree) {
-	known := schema.names()
-	if path == "" {
-		known = append(known, meta...)
-	}
+	meta := schema.meta()
+	known := append(schema.names(), meta...)
 	for _, a := range ordered(body.Attributes) {
-		if path == "" && slices.Contains(meta, a.Name) {
+		if slices.Contains(meta, a.Name) {
 			continue
 		}
 		as := schema.attr(a.Name)
@@ -215,6 +161,10 @@ func (d *decoder) body(body *hclsyntax.Body, schema *block, path string, t tree)
 			err := d.problems.addf(a.NameRange, "unknown attribute %q of %s", a.Name, schema.name)
 			if schema.block(a.Name) != nil {
 				err.Message += fmt.Sprintf("; it is a block: write %s { ... } without \"=\"", a.Name)
+				continue
+			}
+			if a.Name == "count" {
+				err.Message += countAsForEach(a.Expr)
 				continue
 			}
 			suggest(err, a.Name, known)
@@ -236,10 +186,14 @@ func (d *decoder) body(body *hclsyntax.Body, schema *block, path string, t tree)
 				err.Message += fmt.Sprintf("; it is an attribute: write %s = { ... }", b.Type)
 				continue
 			}
+			if b.Type == "dynamic" && len(b.Labels) == 1 {
+				err.Message += fmt.Sprintf("; write for_each in the %s block itself", clean(b.Labels[0]))
+				continue
+			}
 			suggest(err, b.Type, known)
 			continue
 		}
-		d.block(b, as, path, t)
+		d.expandNested(b, as, path, t)
 	}
 }
 
@@ -279,6 +233,9 @@ func (d *decoder) attribute(a *hclsyntax.Attribute, as *attribute, path string, 
 }
 
 func (d *decoder) block(b *hclsyntax.Block, as *block, path string, t tree) {
+	if !d.fits(b) {
+		return
+	}
 	inner, at := tree{}, path+as.field
 	if as.many {
 		list, _ := t[as.field].([]any)
@@ -301,8 +258,7 @@ func (d *decoder) block(b *hclsyntax.Block, as *block, path string, t tree) {
 		d.failed = true
 		_ = d.problems.addf(b.TypeRange, "%s needs exactly one %s, e.g. %s %q", b.Type, as.label, b.Type, "root")
 	case as.label != "":
-		inner[as.label] = b.Labels[0]
-		d.ranges[at+"."+as.label] = b.LabelRanges[0]
+		inner[as.label] = d.label(b, as.label, at+"."+as.label)
 	}
 	d.body(b.Body, as, at+".", inner)
 }

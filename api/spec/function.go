@@ -4,9 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math/big"
 	"net/netip"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/zclconf/go-cty/cty"
 	"github.com/zclconf/go-cty/cty/function"
@@ -16,28 +18,34 @@ import (
 // functions are all that an expression may call. Each depends on its arguments
 // only.
 var functions = map[string]function.Function{
-	"ceil":     stdlib.CeilFunc,
-	"cidrhost": cidrHost,
-	"concat":   stdlib.ConcatFunc,
-	"contains": stdlib.ContainsFunc,
-	"floor":    stdlib.FloorFunc,
-	"format":   safeFormat,
-	"join":     stdlib.JoinFunc,
-	"keys":     stdlib.KeysFunc,
-	"length":   stdlib.LengthFunc,
-	"lookup":   stdlib.LookupFunc,
-	"lower":    stdlib.LowerFunc,
-	"max":      stdlib.MaxFunc,
-	"merge":    stdlib.MergeFunc,
-	"min":      stdlib.MinFunc,
-	"range":    stdlib.RangeFunc,
-	"secret":   secretFunc,
-	"split":    stdlib.SplitFunc,
-	"tonumber": stdlib.MakeToFunc(cty.Number),
-	"tostring": stdlib.MakeToFunc(cty.String),
-	"trim":     stdlib.TrimSpaceFunc,
-	"upper":    stdlib.UpperFunc,
-	"values":   stdlib.ValuesFunc,
+	"ceil":       stdlib.CeilFunc,
+	"cidrhost":   cidrHost,
+	"cidrsubnet": cidrSubnet,
+	"coalesce":   coalesce,
+	"concat":     stdlib.ConcatFunc,
+	"contains":   stdlib.ContainsFunc,
+	"flatten":    flattenLists,
+	"floor":      stdlib.FloorFunc,
+	"format":     safeFormat,
+	"join":       stdlib.JoinFunc,
+	"jsonencode": encodeFunc((*encoder).json, jsonGrowthMax),
+	"keys":       stdlib.KeysFunc,
+	"length":     lengthFunc,
+	"lookup":     stdlib.LookupFunc,
+	"lower":      stdlib.LowerFunc,
+	"max":        stdlib.MaxFunc,
+	"merge":      stdlib.MergeFunc,
+	"min":        stdlib.MinFunc,
+	"range":      stdlib.RangeFunc,
+	"replace":    safeReplace,
+	"secret":     secretFunc,
+	"split":      stdlib.SplitFunc,
+	"tonumber":   stdlib.MakeToFunc(cty.Number),
+	"tostring":   stdlib.MakeToFunc(cty.String),
+	"trim":       stdlib.TrimSpaceFunc,
+	"upper":      stdlib.UpperFunc,
+	"values":     stdlib.ValuesFunc,
+	"yamlencode": encodeFunc((*encoder).yaml, yamlGrowthMax),
 }
 
 // Functions lists the names of the functions that expressions may call.
@@ -102,3 +110,102 @@ func hostAddress(prefix netip.Prefix, n uint64) (netip.Addr, error) {
 	}
 	return out, nil
 }
+
+var cidrSubnet = function.New(&function.Spec{
+	Description: "cidrsubnet(prefix, bits, n) returns subnet number n of a network, with a prefix that is longer by bits",
+	Params:      []function.Parameter{{Name: "prefix", Type: cty.String}, {Name: "bits", Type: cty.Number}, {Name: "n", Type: cty.Number}},
+	Type:        function.StaticReturnType(cty.String),
+	Impl: func(args []cty.Value, _ cty.Type) (cty.Value, error) {
+		prefix, err := netip.ParsePrefix(args[0].AsString())
+		if err != nil {
+			return cty.NilVal, function.NewArgErrorf(0, "%.80q is not a network in CIDR notation, e.g. 10.0.0.0/16", args[0].AsString())
+		}
+		free := int64(prefix.Addr().BitLen() - prefix.Bits())
+		bits, _ := args[1].AsBigFloat().Int64()
+		if !args[1].AsBigFloat().IsInt() || bits < 0 || bits > free {
+			return cty.NilVal, function.NewArgErrorf(1, "must be a whole number from 0 to %d for %s", free, prefix)
+		}
+		n, _ := args[2].AsBigFloat().Int(nil)
+		if !args[2].AsBigFloat().IsInt() || n.Sign() < 0 || int64(n.BitLen()) > bits {
+			count := new(big.Int).Lsh(big.NewInt(1), uint(bits))
+			return cty.NilVal, function.NewArgErrorf(2, "must be a whole number of at least 0 and less than %s", count)
+		}
+		first := prefix.Masked().Addr().AsSlice()
+		n.Lsh(n, uint(free-bits))
+		n.Or(n, new(big.Int).SetBytes(first))
+		address, _ := netip.AddrFromSlice(n.FillBytes(first))
+		return cty.StringVal(netip.PrefixFrom(address, prefix.Bits()+int(bits)).String()), nil
+	},
+})
+
+var safeReplace = function.New(&function.Spec{
+	Description: "replace(text, old, new) replaces every occurrence of old",
+	Params:      []function.Parameter{{Name: "text", Type: cty.String}, {Name: "old", Type: cty.String}, {Name: "new", Type: cty.String}},
+	Type:        function.StaticReturnType(cty.String),
+	Impl: func(args []cty.Value, _ cty.Type) (cty.Value, error) {
+		text, old, replacement := args[0].AsString(), args[1].AsString(), args[2].AsString()
+		growth := int64(strings.Count(text, old)) * int64(len(replacement)-len(old))
+		if int64(len(text))+growth > ValueSizeMax {
+			return cty.NilVal, fmt.Errorf("the result has more than %d bytes (ValueSizeMax)", ValueSizeMax)
+		}
+		return cty.StringVal(strings.ReplaceAll(text, old, replacement)), nil
+	},
+})
+
+// coalesce also skips empty strings, as Terraform's does and the library's does not.
+var coalesce = function.New(&function.Spec{
+	Description: "coalesce(values...) returns the first value that is neither null nor an empty string",
+	VarParam:    &function.Parameter{Name: "values", Type: cty.DynamicPseudoType, AllowNull: true, AllowDynamicType: true},
+	Type:        function.StaticReturnType(cty.DynamicPseudoType),
+	Impl: func(args []cty.Value, _ cty.Type) (cty.Value, error) {
+		for _, v := range args {
+			if !v.IsNull() && !v.RawEquals(cty.StringVal("")) {
+				return v, nil
+			}
+		}
+		return cty.NilVal, errors.New("all arguments are null or empty")
+	},
+})
+
+// flattenLists keeps null elements, for which the library's function returns an unknown value.
+var flattenLists = function.New(&function.Spec{
+	Description: "flatten(list) replaces the lists in a list with their elements",
+	Params:      []function.Parameter{{Name: "list", Type: cty.DynamicPseudoType}},
+	Type:        function.StaticReturnType(cty.DynamicPseudoType),
+	Impl: func(args []cty.Value, _ cty.Type) (cty.Value, error) {
+		if !args[0].IsWhollyKnown() {
+			return cty.DynamicVal, nil
+		}
+		if !isList(args[0]) {
+			return cty.NilVal, function.NewArgErrorf(0, "must be a list")
+		}
+		return cty.TupleVal(appendFlat(nil, args[0])), nil
+	},
+})
+
+func appendFlat(out []cty.Value, v cty.Value) []cty.Value {
+	if !isList(v) {
+		return append(out, v)
+	}
+	for _, element := range v.AsValueSlice() {
+		out = appendFlat(out, element)
+	}
+	return out
+}
+
+func isList(v cty.Value) bool { return !v.IsNull() && v.CanIterateElements() && !isMap(v) }
+
+var lengthFunc = function.New(&function.Spec{
+	Description: "length(value) counts the elements of a list or map, or the characters of a string",
+	Params:      []function.Parameter{{Name: "value", Type: cty.DynamicPseudoType}},
+	Type:        function.StaticReturnType(cty.Number),
+	Impl: func(args []cty.Value, _ cty.Type) (cty.Value, error) {
+		switch v := args[0]; {
+		case v.Type() == cty.String:
+			return stdlib.Strlen(v)
+		case v.CanIterateElements():
+			return cty.NumberIntVal(int64(v.LengthInt())), nil
+		}
+		return cty.NilVal, function.NewArgErrorf(0, "must be a list, a map or a string")
+	},
+})

@@ -27,25 +27,30 @@ const numberDigitsMax = 2 * NumberBitsMax
 // ParseContext is Parse that returns when ctx ends or EvaluationTimeMax has passed. The HCL library cannot be
 // interrupted within a step, so the abandoned evaluation ends in the background at its next step.
 func ParseContext(ctx context.Context, files []File, o Options) (*Set, error) {
+	return inTime(ctx, func(stop <-chan struct{}) (*Set, error) { return parse(files, o, stop) })
+}
+
+// inTime waits for an evaluation until ctx ends or EvaluationTimeMax has passed, and then closes stop.
+func inTime[T any](ctx context.Context, evaluate func(stop <-chan struct{}) (T, error)) (T, error) {
 	tooSlow := api.Errorf(api.CodeLimit, "evaluating the files takes longer than %v (EvaluationTimeMax)", EvaluationTimeMax).
 		Do("split the files, or simplify their expressions")
 	ctx, cancel := context.WithTimeoutCause(ctx, EvaluationTimeMax, tooSlow)
 	defer cancel()
-	var set *Set
+	var result, none T
 	done := make(chan error, 1)
 	go func() {
 		var err error
-		set, err = parse(files, o, ctx.Done())
+		result, err = evaluate(ctx.Done())
 		done <- err
 	}()
 	select {
 	case err := <-done:
 		if ctx.Err() == nil {
-			return set, err
+			return result, err
 		}
 	case <-ctx.Done():
 	}
-	return nil, context.Cause(ctx)
+	return none, context.Cause(ctx)
 }
 
 // ParseSyntax parses an HCL file that declares no objects, such as a node's configuration. The file may be encoded
@@ -181,7 +186,7 @@ func (p *parser) guard(root hclsyntax.Node) bool {
 // takesNumber reports whether a function may convert its argument i to a number. format checks its own.
 func takesNumber(function string, i int) bool {
 	switch function {
-	case "ceil", "cidrhost", "floor", "max", "min", "range", "tonumber":
+	case "ceil", "cidrhost", "cidrsubnet", "floor", "max", "min", "range", "tonumber":
 		return true
 	case "lookup":
 		return i == 2 // the default takes the type of the map's elements

@@ -207,7 +207,7 @@ func structureMistakes() map[string]mistake {
 	return map[string]mistake{
 		"misspelt block": {`vmm "a" {}`, []string{`f.hcl:1:1: unknown block "vmm"; did you mean "vm"?`}},
 		"unknown block": {`resource "a" "b" {}`,
-			[]string{`f.hcl:1:1: unknown block "resource" (allowed: variable, locals, moved, config`}},
+			[]string{`f.hcl:1:1: unknown block "resource" (allowed: variable, locals, moved, output, config`}},
 		"misspelt attribute":   {"vm \"a\" {\n  memroy = 1\n}", []string{`f.hcl:2:3: unknown attribute "memroy" of vm; did you mean "memory"?`}},
 		"misspelt inner block": {"vm \"a\" {\n  disc \"x\" {}\n}", []string{`f.hcl:2:3: unknown block "disc" in vm; did you mean "disk"?`}},
 		"misspelt deep":        {"vm \"a\" {\n  cloud_init {\n    user \"u\" {\n      sduo = true\n    }\n  }\n}", []string{`f.hcl:4:7: unknown attribute "sduo" of user; did you mean "sudo"?`}},

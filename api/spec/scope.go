@@ -23,8 +23,11 @@ type scope struct {
 	vars     map[string]cty.Value
 	varBytes map[string]int64
 	locals   map[string]*local
-	order    []string // of locals, as written
-	path     []string // locals being evaluated, outermost first
+	order    []string             // of locals, as written
+	path     []string             // locals being evaluated, outermost first
+	assigned map[string]fileValue // by variable files
+	spent    int64                // bytes of all blocks and values so far
+	sizeMax  int64
 }
 
 type local struct {
@@ -40,72 +43,49 @@ const (
 	settled
 )
 
-// each is the element of a for_each that an object is made for.
-type each struct {
-	key   string
-	value cty.Value
-}
-
 func newScope() *scope {
-	return &scope{vars: map[string]cty.Value{}, varBytes: map[string]int64{}, locals: map[string]*local{}}
+	return &scope{vars: map[string]cty.Value{}, varBytes: map[string]int64{}, locals: map[string]*local{},
+		assigned: map[string]fileValue{}, sizeMax: SetSizeMax}
 }
 
-// setVariables reads the declarations and gives each its value.
+// setVariables reads the declarations, gives each its value, and validates it.
 func (s *scope) setVariables(blocks []*hclsyntax.Block, given map[string]string) {
-	if len(blocks) > LocalsMax {
-		s.problems.limit(position(blocks[LocalsMax].TypeRange), "more than %d variables (LocalsMax)", LocalsMax)
-		return
-	}
-	at := map[string]hcl.Range{}
+	blocks = s.named(blocks)
 	for _, b := range blocks {
-		if len(b.Labels) != 1 {
-			_ = s.problems.addf(b.TypeRange, `a variable needs exactly one name, e.g. variable "size"`)
-			continue
-		}
 		name := b.Labels[0]
-		if first, ok := at[name]; ok {
-			s.problems.addf(b.LabelRanges[0], "variable %q is declared twice; first at %s", name, position(first))
-			continue
-		}
-		at[name] = b.LabelRanges[0]
 		s.vars[name] = cty.DynamicVal
-		if v, ok := s.variable(b, given); ok {
+		if v, ok := s.variable(b, given); ok && s.spend(bytesOf(v), b.TypeRange) {
 			s.vars[name], s.varBytes[name] = v, bytesOf(v)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(given)) {
-		if _, ok := at[name]; !ok {
-			err := api.Errorf(api.CodeInvalid, "a value is given for the variable %q, which no file declares", clean(name))
-			suggest(err, name, slices.Sorted(maps.Keys(at)))
-			s.problems.add(Position{File: "variables"}, err)
-		}
+		s.checkDeclared(name, Position{File: "variables"})
+	}
+	for _, name := range slices.Sorted(maps.Keys(s.assigned)) {
+		s.checkDeclared(name, position(s.assigned[name].at))
+	}
+	for _, b := range blocks {
+		s.validate(b)
 	}
 }
 
+func (s *scope) checkDeclared(name string, at Position) {
+	if _, ok := s.vars[name]; ok || s.problems.tooMuch {
+		return
+	}
+	err := api.Errorf(api.CodeInvalid, "a value is given for the variable %q, which no file declares", clean(name))
+	if s.problems.omitted == 0 {
+		suggest(err, name, slices.Sorted(maps.Keys(s.vars)))
+	}
+	s.problems.add(at, err)
+}
+
 func (s *scope) variable(b *hclsyntax.Block, given map[string]string) (cty.Value, bool) {
-	known := []string{"type", "default", "description"}
-	bad := false
-	for _, inner := range b.Body.Blocks {
-		_ = s.problems.addf(inner.TypeRange, "a variable cannot contain blocks")
-		bad = true
-	}
-	for _, a := range ordered(b.Body.Attributes) {
-		if !slices.Contains(known, a.Name) {
-			suggest(s.problems.addf(a.NameRange, "unknown attribute %q of a variable", a.Name), a.Name, known)
-			bad = true
-		}
-	}
-	if bad {
+	want, ok := s.declaredType(b)
+	if !ok {
 		return cty.NilVal, false
 	}
-	name, want, at := b.Labels[0], cty.DynamicPseudoType, b.LabelRanges[0]
-	if a := b.Body.Attributes["type"]; a != nil {
-		t, diags := typeexpr.TypeConstraint(a.Expr)
-		if s.problems.diagnostics(diags) {
-			return cty.NilVal, false
-		}
-		want = t
-	}
+	name, at := b.Labels[0], b.LabelRanges[0]
 	var value cty.Value
 	if raw, ok := given[name]; ok {
 		v, err := fromText(raw, want)
@@ -114,6 +94,8 @@ func (s *scope) variable(b *hclsyntax.Block, given map[string]string) (cty.Value
 			return cty.NilVal, false
 		}
 		value = v
+	} else if a, ok := s.assigned[name]; ok && !a.value.IsNull() {
+		value, at = a.value, a.at
 	} else if a := b.Body.Attributes["default"]; a != nil {
 		v, ok := s.constant(a.Expr)
 		if !ok {
@@ -142,6 +124,9 @@ func (s *scope) variable(b *hclsyntax.Block, given map[string]string) (cty.Value
 func fromText(raw string, want cty.Type) (cty.Value, error) {
 	if len(raw) > ValueSizeMax {
 		return cty.NilVal, fmt.Errorf("it has %d bytes, more than %d (ValueSizeMax)", len(raw), ValueSizeMax)
+	}
+	if want == cty.Number || want == cty.Bool {
+		raw = strings.TrimSpace(raw) // a file ends with a newline
 	}
 	if want == cty.String || want == cty.DynamicPseudoType || want.IsPrimitiveType() {
 		return convert.Convert(cty.StringVal(raw), want)
@@ -201,6 +186,9 @@ func (s *scope) local(name string) cty.Value {
 // when there is none; the value may be unknown if it hangs on a value that was
 // wrong.
 func (s *scope) eval(e hclsyntax.Expression, of *each) (cty.Value, bool) {
+	if s.spent > s.sizeMax {
+		return cty.NilVal, false
+	}
 	vars, locals := map[string]cty.Value{}, map[string]cty.Value{}
 	w := weigher{scope: s, each: of}
 	for _, t := range e.Variables() {
@@ -219,7 +207,7 @@ func (s *scope) eval(e hclsyntax.Expression, of *each) (cty.Value, bool) {
 	}
 	ctx := &hcl.EvalContext{Functions: functions, Variables: map[string]cty.Value{"var": cty.ObjectVal(vars), "local": cty.ObjectVal(locals)}}
 	if of != nil {
-		ctx.Variables["each"] = cty.ObjectVal(map[string]cty.Value{"key": cty.StringVal(of.key), "value": of.value})
+		ctx.Variables["each"] = of.object()
 	}
 	if weight := w.of(e); weight > ExpressionWeight {
 		s.problems.limit(position(e.Range()), "the expression might grow beyond %d bytes (ExpressionWeight)", ExpressionWeight)
@@ -233,7 +221,21 @@ func (s *scope) eval(e hclsyntax.Expression, of *each) (cty.Value, bool) {
 	if s.problems.diagnostics(diags) {
 		return cty.NilVal, false
 	}
-	return v, s.measure(v, e.Range()) >= 0
+	if !v.IsWhollyKnown() && len(s.problems.list) == 0 { // its block would be dropped without an error
+		_ = s.problems.addf(e.Range(), "the expression has no value; check it for null arguments")
+		return cty.NilVal, false
+	}
+	size := s.measure(v, e.Range())
+	return v, size >= 0 && s.spend(size, e.Range())
+}
+
+// spend counts bytes towards the size of the set, and reports whether it is within its limit.
+func (s *scope) spend(bytes int64, at hcl.Range) bool {
+	s.spent += bytes
+	if s.spent > s.sizeMax && !s.problems.tooMuch {
+		s.problems.limit(position(at), "the blocks and values of the files have more than %d bytes in all (SetSizeMax)", s.sizeMax)
+	}
+	return s.spent <= s.sizeMax
 }
 
 // reference puts what var.name or local.name stands for into the maps.

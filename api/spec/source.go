@@ -14,18 +14,10 @@ var paddedHeredoc = regexp.MustCompile(`(?m)(= *<<-?\w+)[ \t]+$`)
 // read checks the size and nesting of a file and parses it. It returns nil
 // when the file cannot be used.
 func (p *parser) read(f File) *hclsyntax.Body {
-	if len(f.Data) > FileSizeMax {
-		p.problems.limit(Position{File: f.Name}, "the file has %d bytes, more than %d (FileSizeMax)", len(f.Data), FileSizeMax)
+	f, ok := p.decode(f)
+	if !ok {
 		return nil
 	}
-	decoded, err := api.DecodeText(f.Data)
-	if err != nil {
-		e := api.AsError(err)
-		e.Message = "the file " + e.Message
-		p.problems.add(Position{File: f.Name}, e)
-		return nil
-	}
-	f.Data = []byte(api.UnixLines(string(decoded))) // a heredoc would keep CRLF, and a comment does not end at CR
 	f.Data = paddedHeredoc.ReplaceAll(f.Data, []byte("$1"))
 	start := hcl.Pos{Line: 1, Column: 1}
 	if !p.scan(f, start) {
@@ -36,6 +28,23 @@ func (p *parser) read(f File) *hclsyntax.Body {
 		return nil
 	}
 	return file.Body.(*hclsyntax.Body)
+}
+
+// decode checks the size of a file, and converts it to UTF-8 with LF line endings.
+func (p *parser) decode(f File) (File, bool) {
+	if len(f.Data) > FileSizeMax {
+		p.problems.limit(Position{File: f.Name}, "the file has %d bytes, more than %d (FileSizeMax)", len(f.Data), FileSizeMax)
+		return f, false
+	}
+	decoded, err := api.DecodeText(f.Data)
+	if err != nil {
+		e := api.AsError(err)
+		e.Message = "the file " + e.Message
+		p.problems.add(Position{File: f.Name}, e)
+		return f, false
+	}
+	f.Data = []byte(api.UnixLines(string(decoded))) // a heredoc would keep CRLF, and a comment does not end at CR
+	return f, true
 }
 
 // scan looks at the tokens before the parser does: the parser calls itself for
@@ -107,6 +116,8 @@ func (p *parser) sort(body *hclsyntax.Body) {
 		switch {
 		case b.Type == "variable":
 			p.variables = append(p.variables, b)
+		case b.Type == "output":
+			p.outputs = append(p.outputs, b)
 		case b.Type == "locals":
 			p.addLocals(b)
 		case b.Type == "moved":
@@ -116,7 +127,7 @@ func (p *parser) sort(body *hclsyntax.Body) {
 		case kindBlocks[b.Type] != nil:
 			p.blocks = append(p.blocks, b)
 		default:
-			known := []string{"variable", "locals", "moved"}
+			known := []string{"variable", "locals", "moved", "output"}
 			for _, k := range api.Kinds() {
 				if k.UserEdits {
 					known = append(known, k.Name)

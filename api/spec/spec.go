@@ -7,7 +7,9 @@
 package spec
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
@@ -21,11 +23,13 @@ const (
 	ObjectsMax       = 20000    // objects after for_each
 	BlocksMax        = 20000    // blocks of one file, those inside others included
 	ForEachMax       = 10000    // elements of one for_each
-	LocalsMax        = 1000     // locals, and variables
+	LocalsMax        = 1000     // locals, variables, and outputs
 	DepthMax         = 64       // brackets and templates within one another
 	OperatorsMax     = 1000     // operators, dots and template directives in one statement
 	ValueSizeMax     = 1 << 20  // bytes of one value
 	ExpressionWeight = 16 << 20 // bytes that evaluating one expression might come to
+	ObjectSizeMax    = 16 << 20 // bytes of the nested blocks and values of one object
+	SetSizeMax       = 1 << 30  // bytes of all blocks and values
 	NumberBitsMax    = 1024     // binary exponent of a number
 	MovesMax         = 1000     // moved blocks
 	ProblemsMax      = 20       // problems that one error names
@@ -46,6 +50,9 @@ type Options struct {
 	Vars   map[string]string // values of variables, as text; lists and maps in HCL syntax
 	Tenant string            // of objects that name none; empty: api.DefaultTenant
 	Set    string            // name of the set unless a file says otherwise; empty: objects are not marked
+
+	VarFiles []File // as for ParseVarFile, but values keep their types; later files override earlier ones, and Vars overrides all
+	SizeMax  int64  // bytes of all blocks and values, for files that are not trusted; 0: SetSizeMax
 
 	// DNSDomain returns the domain of a stored dns_zone, or "". It is asked for records with an absolute host, and may be nil.
 	DNSDomain func(tenant, zone string) string
@@ -80,6 +87,7 @@ type Set struct {
 	Name    string   // value of ManagedLabel; empty: objects are not marked
 	Objects []Object // in the order in which they are applied: api.Kinds, then as written
 	Moves   []Move   // as written
+	Outputs []Output // as written
 
 	Warnings []string // about valid values that may not be what was meant; at most ProblemsMax
 }
@@ -91,24 +99,18 @@ func Parse(files []File, o Options) (*Set, error) { return parse(files, o, nil) 
 
 // parse is Parse whose expressions fail once stop is closed.
 func parse(files []File, o Options, stop <-chan struct{}) (*Set, error) {
-	if o.Tenant == "" {
-		o.Tenant = api.DefaultTenant
-	}
-	p := &parser{options: o, scope: newScope(), set: o.Set, seen: map[string]Position{}, domains: map[string]string{}}
+	p := newParser(o)
 	p.scope.meter.stop = stop
-	if len(files) > FilesMax {
-		p.problems.limit(Position{File: files[FilesMax].Name}, "too many files: %d (FilesMax: %d)", len(files), FilesMax)
-		return nil, p.problems.err()
+	for _, f := range o.VarFiles[:min(len(o.VarFiles), FilesMax)] {
+		p.readVarFile(f)
 	}
-	for _, f := range files {
-		if body := p.read(f); body != nil {
-			p.sort(body)
-		}
+	if err := p.problems.err(); err != nil {
+		return nil, err
 	}
+	p.readAll(files)
 	if p.problems.tooMuch {
 		return nil, p.problems.err()
 	}
-	p.scope.problems = &p.problems
 	p.scope.setVariables(p.variables, o.Vars)
 	for _, name := range p.scope.order {
 		p.scope.local(name)
@@ -120,10 +122,11 @@ func parse(files []File, o Options, stop <-chan struct{}) (*Set, error) {
 			break
 		}
 	}
+	outputs := p.evalOutputs()
 	if err := p.problems.err(); err != nil {
 		return nil, err
 	}
-	set := &Set{Name: p.set, Objects: sorted(p.objects), Moves: p.moves(), Warnings: p.warnings}
+	set := &Set{Name: p.set, Objects: sorted(p.objects), Moves: p.moves(), Outputs: outputs, Warnings: p.warnings}
 	if err := p.problems.err(); err != nil {
 		return nil, err
 	}
@@ -171,10 +174,35 @@ type parser struct {
 	scope     *scope
 	variables []*hclsyntax.Block
 	blocks    []*hclsyntax.Block // of objects
+	outputs   []*hclsyntax.Block
 	moved     []*hclsyntax.Block
 	set       string
 	setBy     *hclsyntax.Attribute
 	objects   []Object
 	seen      map[string]Position // kind/key of the objects so far
 	domains   map[string]string   // of DNS zones, by key
+}
+
+func newParser(o Options) *parser {
+	o.Tenant = cmp.Or(o.Tenant, api.DefaultTenant)
+	p := &parser{options: o, scope: newScope(), set: o.Set, seen: map[string]Position{}, domains: map[string]string{}}
+	p.scope.problems = &p.problems
+	p.scope.sizeMax = cmp.Or(o.SizeMax, SetSizeMax)
+	return p
+}
+
+// readAll parses the files and sorts their blocks. It returns the files that have no syntax errors.
+func (p *parser) readAll(files []File) []*hclsyntax.Body {
+	if all := slices.Concat(files, p.options.VarFiles); len(all) > FilesMax {
+		p.problems.limit(Position{File: all[FilesMax].Name}, "too many files: %d (FilesMax: %d)", len(all), FilesMax)
+		return nil
+	}
+	var bodies []*hclsyntax.Body
+	for _, f := range files {
+		if body := p.read(f); body != nil {
+			p.sort(body)
+			bodies = append(bodies, body)
+		}
+	}
+	return bodies
 }

@@ -2,6 +2,7 @@ package spec
 
 import (
 	"math/big"
+	"slices"
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
@@ -88,27 +89,39 @@ func (w *weigher) sum(list []hclsyntax.Expression) int64 {
 }
 
 func (w *weigher) call(e *hclsyntax.FunctionCallExpr) int64 {
-	total := plus(w.sum(e.Args), numberWeight)
+	// Each argument is weighed once, or nested calls would take exponential time.
+	var first, last int64
+	total := int64(1 + numberWeight)
+	for i, arg := range e.Args {
+		last = w.of(arg)
+		total = plus(total, last)
+		if i == 0 {
+			first = last
+		}
+	}
 	switch e.Name {
 	case "range":
 		return plus(total, 1024*8) // its own limit is 1,024 numbers
 	case "join":
-		// The first argument stands between all elements of the others.
-		if len(e.Args) > 0 {
-			return times(plus(w.of(e.Args[0]), 1), total)
-		}
+		return times(plus(first, 1), total) // the first argument stands between all elements of the others
 	case "format":
-		// "%99d" comes to 99 bytes: a format grows at most 25 times.
-		if len(e.Args) > 0 {
-			return plus(total, times(w.of(e.Args[0]), 25))
-		}
+		return plus(total, times(first, 25)) // "%99d" comes to 99 bytes
+	case "replace":
+		return plus(total, grown(first, last))
+	case "jsonencode":
+		return plus(total, grown(total, jsonGrowthMax))
+	case "yamlencode":
+		return plus(total, grown(total, yamlGrowthMax))
 	}
 	return total
 }
 
+// grown bounds the result of a function that refuses to return more than ValueSizeMax.
+func grown(size, factor int64) int64 { return min(times(size, factor), ValueSizeMax) }
+
 // loop weighs a for expression: its body once for each element.
 func (w *weigher) loop(e *hclsyntax.ForExpr) int64 {
-	n, largest := w.elements(e.CollExpr)
+	n, largest, all := w.elements(e.CollExpr)
 	before := len(w.names)
 	w.names = append(w.names, named{e.ValVar, largest})
 	if e.KeyVar != "" {
@@ -121,36 +134,38 @@ func (w *weigher) loop(e *hclsyntax.ForExpr) int64 {
 		}
 	}
 	w.names = w.names[:before]
-	return plus(w.of(e.CollExpr), times(n, body))
+	return plus(all, times(n, body))
 }
 
-// elements is how many elements a collection has and the weight of the
-// largest with its key. Where that is not known, no collection has more or
+// elements is how many elements a collection has, the weight of the largest with
+// its key, and its own. Where that is not known, no collection has more or
 // larger elements than it has bytes.
-func (w *weigher) elements(e hclsyntax.Expression) (n, largest int64) {
+func (w *weigher) elements(e hclsyntax.Expression) (n, largest, all int64) {
 	switch e := e.(type) {
 	case *hclsyntax.FunctionCallExpr:
 		if e.Name == "range" {
-			return 1024, 32
+			return 1024, 32, w.of(e)
 		}
 	case *hclsyntax.TupleConsExpr:
 		for _, one := range e.Exprs {
-			largest = max(largest, w.of(one), 32)
+			weight := w.of(one)
+			largest = max(largest, weight, 32)
+			all = plus(all, weight)
 		}
-		return int64(len(e.Exprs)), largest
+		return int64(len(e.Exprs)), largest, plus(all, 1)
 	case *hclsyntax.ScopeTraversalExpr:
-		v, ok := w.value(e.Traversal)
-		if !ok || len(e.Traversal) > 2 || v.IsNull() || !v.IsKnown() || !v.CanIterateElements() {
+		v, ok := w.part(e.Traversal)
+		if !ok || v.IsNull() || !v.IsKnown() || !v.CanIterateElements() {
 			break
 		}
 		for it := v.ElementIterator(); it.Next(); n++ {
 			key, element := it.Element()
 			largest = max(largest, bytesOf(key), bytesOf(element))
 		}
-		return n, largest
+		return n, largest, w.of(e)
 	}
-	all := w.of(e)
-	return all, all
+	all = w.of(e)
+	return all, all, all
 }
 
 func (w *weigher) reference(t hcl.Traversal) int64 {
@@ -172,7 +187,7 @@ func (w *weigher) reference(t hcl.Traversal) int64 {
 	return 1
 }
 
-// value is what a reference to a variable, a local or each begins with.
+// value is what a reference to a variable or a local begins with, or the part of each that it names.
 func (w *weigher) value(t hcl.Traversal) (cty.Value, bool) {
 	switch t.RootName() {
 	case "var":
@@ -186,12 +201,23 @@ func (w *weigher) value(t hcl.Traversal) (cty.Value, bool) {
 		if w.each == nil {
 			return cty.NilVal, false
 		}
-		if nameOf(t) == "key" {
-			return cty.StringVal(w.each.key), true
-		}
-		return w.each.value, true
+		v, diags := t[1:].TraverseRel(w.each.object())
+		return v, !diags.HasErrors()
 	}
 	return cty.NilVal, false
+}
+
+// part is the value of a whole reference, unless it begins with the variable of a for expression.
+func (w *weigher) part(t hcl.Traversal) (cty.Value, bool) {
+	if slices.ContainsFunc(w.names, func(n named) bool { return n.name == t.RootName() }) {
+		return cty.NilVal, false
+	}
+	v, ok := w.value(t)
+	if !ok || t.RootName() == "each" {
+		return v, ok
+	}
+	v, diags := t[2:].TraverseRel(v)
+	return v, !diags.HasErrors()
 }
 
 func nameOf(t hcl.Traversal) string {
