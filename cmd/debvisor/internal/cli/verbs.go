@@ -77,11 +77,13 @@ func addStandardVerbs(a *app, root *cobra.Command, texts map[string]settable) {
 			parent.AddCommand(cmd)
 		}
 		add("show", func() *cobra.Command { return showAsHCLCommand(a, n, s.what) })
+		offerHCL(a, n, subcommand(parent, "show"))
 		add("set", func() *cobra.Command { return s.command(a, n, "set", helpFrom) })
 		if kind.Name == api.KindConfig { // init creates the cluster, and no command deletes it
 			continue
 		}
 		add("list", func() *cobra.Command { return n.listCommand(a) })
+		offerHCL(a, n, subcommand(parent, "list"))
 		add("create", func() *cobra.Command { return s.command(a, n, "create", helpFrom) })
 		add("delete", func() *cobra.Command { return n.deleteCommand(a, "") })
 	}
