@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -16,12 +17,13 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/api/spec"
+	"github.com/debvisor/debvisor/internal/setplan"
 )
 
 // fileFlags are the flags of commands that read files.
 type fileFlags struct {
+	variableFlags
 	files []string
-	vars  []string
 	set   string
 	prune bool
 	purge bool
@@ -30,7 +32,7 @@ type fileFlags struct {
 func (f *fileFlags) flags(cmd *cobra.Command, prune bool) {
 	s := cmd.Flags()
 	s.StringArrayVarP(&f.files, "file", "f", nil, "HCL file, directory of HCL files, or - for standard input; may be repeated")
-	s.StringArrayVar(&f.vars, "var", nil, "set a variable, as NAME=VALUE; may be repeated")
+	f.variableFlags.flags(cmd)
 	s.StringVar(&f.set, "set", "", "name of the set that tracks the applied objects (default: the file name)")
 	if prune {
 		s.BoolVar(&f.prune, "prune", false, "delete objects of this set that the files no longer declare")
@@ -58,6 +60,7 @@ func planCommand(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			defer a.showOutputs(p.Outputs)
 			return a.showProposal(p)
 		},
 	}
@@ -134,6 +137,7 @@ type proposal struct {
 	Warnings    []string               `json:"warnings,omitzero"`
 	Schedules   []string               `json:"schedules,omitzero"` // the next slots of each changed job, and downloads
 	Backtests   []string               `json:"backtests,omitzero"` // how often each changed alert rule would have fired
+	Outputs     setOutputs             `json:"outputs,omitzero"`
 	apply       api.Apply
 	late        api.Apply // after it: pools whose volumes have to be gone before
 	desired     []spec.Object
@@ -174,6 +178,7 @@ func (a *app) plan(cmd *cobra.Command, c *client.Client, f *fileFlags, destroy b
 	if destroy {
 		p.desired, p.Differences = nil, spec.Destroy(set.Objects, have.current)
 	} else {
+		p.Outputs = set.Outputs
 		for _, warning := range set.Warnings {
 			a.notef("%s%s", api.PlanWarning, clean(warning))
 		}
@@ -250,25 +255,21 @@ func (p *proposal) locate(err error, sent []api.Operation) error {
 
 // readFiles parses the files that belong together.
 func (a *app) readFiles(cmd *cobra.Command, f *fileFlags) (*spec.Set, error) {
-	o := spec.Options{Vars: map[string]string{}, Tenant: a.tenantName(), Set: f.set, DNSDomain: a.dnsDomainLookup(cmd.Context())}
-	if checkKeys(cmd, f.vars) != nil { // scripts override their defaults in this way
-		a.notef("%s--var sets a variable more than once; the last value counts", api.PlanWarning)
+	o, err := f.read(a, cmd, f.files)
+	if err != nil {
+		return nil, err
 	}
-	for _, v := range f.vars {
-		name, value, ok := strings.Cut(v, "=")
-		if !ok {
-			return nil, usage(cmd, "--var %q is not NAME=VALUE", v)
-		}
-		o.Vars[name] = value
-	}
-	if o.Set == "" {
-		o.Set = spec.SetName(f.files[0])
-	}
+	o.Tenant = a.tenantName()
+	o.DNSDomain = a.dnsDomainLookup(cmd.Context())
+	o.Set = cmp.Or(f.set, spec.SetName(f.files[0]))
 	var files []spec.File
 	for _, name := range f.files {
 		more, err := a.readFile(name)
 		if err != nil {
 			return nil, err
+		}
+		if len(more) > 1 {
+			more = slices.DeleteFunc(more, f.isVarFile)
 		}
 		files = append(files, more...)
 	}
@@ -368,39 +369,17 @@ func (e *inventory) add(k api.Kind, raw json.RawMessage) error {
 // operations turns the differences into what is sent: each change with the
 // revision that the plan saw.
 func (p *proposal) operations(purge bool) error {
-	p.apply.Revisions = map[string]uint64{}
 	p.Changes, p.Placements = []plannedChange{}, []api.PlannedPlacement{}
-	for _, d := range p.Differences {
-		if d.Action == spec.None || d.Action == spec.Rename {
-			continue
-		}
-		var body any = d.After
-		op, revision := d.Kind+".put", uint64(0)
-		if d.Before != nil {
-			revision = d.Before.Head().Modified
-		}
-		if d.Action == spec.Delete {
-			head := d.Before.Head()
-			op, body = d.Kind+".delete", deletion{Tenant: head.Tenant, Name: head.Name, Modified: revision, Purge: purge}
-		}
-		raw, err := json.Marshal(body)
-		if err != nil {
-			return fmt.Errorf("encode %s %s: %w", d.Kind, d.Key, err)
-		}
-		p.apply.Operations = append(p.apply.Operations, api.Operation{Op: op, Body: raw})
-		if ref := d.Kind + "/" + d.Key; !slices.Contains(p.renamed, ref) {
-			p.apply.Revisions[ref] = revision
-		}
+	apply, err := setplan.Operations(p.Differences, purge)
+	if err != nil {
+		return err
 	}
+	for _, ref := range p.renamed {
+		delete(apply.Revisions, ref)
+	}
+	p.apply.Operations = append(p.apply.Operations, apply.Operations...)
+	p.apply.Revisions = apply.Revisions
 	return nil
-}
-
-// deletion is the body of "<kind>.delete".
-type deletion struct {
-	Tenant   string `json:"tenant,omitzero"`
-	Name     string `json:"name"`
-	Modified uint64 `json:"modified"`
-	Purge    bool   `json:"purge,omitzero"`
 }
 
 // showProposal writes the diff and the placements.
@@ -499,8 +478,9 @@ func (a *app) carryOut(cmd *cobra.Command, f *applyFlags, destroy bool) error {
 
 // showUnchanged ends an apply that has nothing to change.
 func (a *app) showUnchanged(p *proposal) error {
+	defer a.showOutputs(p.Outputs)
 	if a.structured() || len(p.Warnings) == 0 {
-		return a.result(outcome{Warnings: p.Warnings}, "nothing to do")
+		return a.result(outcome{Warnings: p.Warnings, Outputs: p.Outputs}, "nothing to do")
 	}
 	for _, warning := range p.Warnings {
 		a.say(2, warning)
@@ -511,14 +491,15 @@ func (a *app) showUnchanged(p *proposal) error {
 
 // outcome is what apply and destroy tell programs.
 type outcome struct {
-	Changed  int      `json:"changed"`
-	VMs      []vmRow  `json:"vms,omitzero"`
-	Warnings []string `json:"warnings,omitzero"` // of the plan
+	Changed  int        `json:"changed"`
+	VMs      []vmRow    `json:"vms,omitzero"`
+	Warnings []string   `json:"warnings,omitzero"` // of the plan
+	Outputs  setOutputs `json:"outputs,omitzero"`
 }
 
 // afterApply waits for the VMs that changed, and tells what became of them.
 func (a *app) afterApply(ctx context.Context, c *client.Client, p *proposal, wait bool) error {
-	done := outcome{Changed: len(p.apply.Operations) + len(p.late.Operations), Warnings: p.Warnings}
+	done := outcome{Changed: len(p.apply.Operations) + len(p.late.Operations), Warnings: p.Warnings, Outputs: p.Outputs}
 	for _, n := range p.Networks {
 		a.notef("the network of %s is changing; see: debvisor host-network show %[1]s", clean(n.Node))
 	}
@@ -547,6 +528,7 @@ func (a *app) afterApply(ctx context.Context, c *client.Client, p *proposal, wai
 		}
 	} else if len(problems) == 0 {
 		a.printf("done: %d changed\n", done.Changed)
+		a.showOutputs(p.Outputs)
 	}
 	return errors.Join(problems...)
 }

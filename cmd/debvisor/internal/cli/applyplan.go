@@ -10,6 +10,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/api/spec"
+	"github.com/debvisor/debvisor/internal/setplan"
 )
 
 // rename plans the renames that moved blocks ask for, and changes the inventory to what it is after them.
@@ -20,9 +21,9 @@ func (p *proposal) rename(ctx context.Context, c *client.Client, set *spec.Set, 
 	}
 	for _, r := range renamings {
 		body, err := json.Marshal(struct {
-			deletion
+			setplan.Deletion
 			api.RenameArgs
-		}{deletion{Tenant: r.VM.Tenant, Name: r.VM.Name, Modified: r.VM.Modified}, r.RenameArgs})
+		}{setplan.Deletion{Tenant: r.VM.Tenant, Name: r.VM.Name, Modified: r.VM.Modified}, r.RenameArgs})
 		if err != nil {
 			return err
 		}
@@ -64,38 +65,27 @@ func renameDifference(r *spec.Renaming) spec.Difference {
 	return d
 }
 
-// complete adds what only the cluster's plan knows: the data that is deleted along with a change, whether it
-// goes to the trash, and the MACs and addresses that the cluster chooses for existing VMs.
+// complete adds what only the cluster's plan knows, and finds the disks that would be lost with their block.
 func (p *proposal) complete(plan *api.Plan) error {
+	differences, err := setplan.Complete(p.Differences, plan)
+	if err != nil {
+		return err
+	}
+	p.Differences = differences
+	lost := map[string]bool{} // keys of volumes
+	for _, d := range differences {
+		if d.Kind == api.KindVolume && d.Before == nil && d.Note == setplan.NoteLost {
+			lost[d.Key] = true
+		}
+	}
 	dropped := map[string]bool{} // IDs of the VMs that are deleted
 	for _, c := range plan.Changes {
-		at := slices.IndexFunc(p.Differences, func(d spec.Difference) bool {
-			return d.Kind == c.Kind && d.Key == c.Key && d.Action != spec.Rename
-		})
-		if c.Kind == api.KindVM && at >= 0 && p.Differences[at].Action == spec.Update && len(c.After) > 0 {
-			var vm api.VM
-			if err := json.Unmarshal(c.After, &vm); err != nil {
-				return fmt.Errorf("decode the plan of vm %s: %w", c.Key, err)
-			}
-			p.Differences[at].WithNICs(vm.NICs)
-		}
-		holdsData := c.Kind == api.KindVM || c.Kind == api.KindVolume || c.Kind == api.KindSnapshot || c.Kind == api.KindTrash
-		if !holdsData || len(c.After) > 0 {
-			continue
-		}
-		if at < 0 || p.Differences[at].Action != spec.Delete {
-			at, p.Differences = len(p.Differences), append(p.Differences, spec.Difference{Action: spec.Delete, Kind: c.Kind, Key: c.Key})
-		}
-		switch d := &p.Differences[at]; {
-		case slices.Contains(plan.Trashed, c.Kind+"/"+c.Key):
-			d.Note = "goes to the trash"
-		case c.Kind == api.KindVM:
+		switch {
+		case len(c.After) > 0:
+		case c.Kind == api.KindVM && !slices.Contains(plan.Trashed, c.Kind+"/"+c.Key):
 			dropped[headOf(c.Before).ID] = true
-		case c.Kind != api.KindSnapshot:
-			d.Note = "its data is deleted permanently"
-			if c.Kind == api.KindVolume && d.Before == nil {
-				p.lostDisks = append(p.lostDisks, c)
-			}
+		case c.Kind == api.KindVolume && lost[c.Key]:
+			p.lostDisks = append(p.lostDisks, c)
 		}
 	}
 	if slices.ContainsFunc(p.Differences, func(d spec.Difference) bool { return d.Kind == api.KindVM && d.Action == spec.Create }) {

@@ -88,7 +88,7 @@ fails.`,
 		},
 	}
 	cmd.Flags().StringArrayVarP(&f.files, "file", "f", nil, "HCL file with roles to test instead of the cluster's; may be repeated")
-	cmd.Flags().StringArrayVar(&f.vars, "var", nil, "set a variable of the role files, as NAME=VALUE")
+	f.variableFlags.flags(cmd)
 	_ = cmd.MarkFlagFilename("file", "hcl")
 	return cmd
 }
