@@ -20,6 +20,9 @@ const (
 	yamlGrowthMax = 32 // every element is also indented
 )
 
+// yamlKeyMax keeps a key within the 1,024 characters that YAML readers look ahead for its colon.
+const yamlKeyMax = 1000
+
 // encoder writes a known value as text. Unlike the libraries' encoders, it stops at a size limit.
 type encoder struct {
 	out     strings.Builder
@@ -161,6 +164,8 @@ func (e *encoder) yamlBlock(v cty.Value, indent string) {
 			e.err = fmt.Errorf("is nested more than %d deep (DepthMax)", DepthMax)
 		case !isMap(v):
 			e.write("- ")
+		case len(strconv.Quote(key.AsString())) > yamlKeyMax:
+			e.err = fmt.Errorf("has a key of more than %d bytes", yamlKeyMax)
 		case hasElements(element):
 			e.write(strconv.Quote(key.AsString()) + ":\n" + inner)
 		default:
