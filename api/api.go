@@ -131,6 +131,7 @@ var descriptors = []descriptor{
 	complianceRuleKind, complianceReportKind,
 	monitoringConfigKind, receiverKind, rotationKind, onCallOverrideKind, alertRuleKind, alertRouteKind, silenceKind, alertKind, baselineKind,
 	runbookKind, proposalKind,
+	vulnConfigKind, catalogKind, appKind,
 	describe[Instance](Kind{Name: KindInstance, Plural: "instances", Access: AccessInfrastructure}),
 	describe[Replica](Kind{Name: KindReplica, Plural: "replicas", Access: AccessInfrastructure}),
 	describe[Task](Kind{Name: KindTask, Plural: "tasks", Access: AccessInfrastructure}),

@@ -35,6 +35,8 @@ const (
 	RequireFirewall     = "firewall"
 	RequireProtected    = "protected"
 	RequireSecureBoot   = "secure_boot"
+	RequireSignedImage  = "signed_image"
+	RequireMaxScore     = "max_score" // only in findings
 )
 
 // ComplianceRule states what the selected VMs must have.
@@ -46,12 +48,23 @@ type ComplianceRule struct {
 	Except      map[string]string `json:"except,omitzero"`  // VMs with all these labels are exempt
 	Tenants     []string          `json:"tenants,omitzero"` // only VMs of these tenants; default: all tenants
 
-	Require       []string `json:"require,omitzero"`        // any of backup_policy, ha, firewall, protected and secure_boot
+	Require       []string `json:"require,omitzero"`        // any of backup_policy, ha, firewall, protected, secure_boot and signed_image
 	RequireLabels []string `json:"require_labels,omitzero"` // keys of labels that must have a value
 	Enforce       string   `json:"enforce,omitzero"`        // report (default), warn or refuse
 
 	DefaultLabels map[string]string `json:"default_labels,omitzero"` // labels that a remedy may add to meet a requirement
 	AutoRemedy    bool              `json:"auto_remedy,omitzero"`    // apply safe remedies automatically
+
+	MaxScore *float64        `json:"max_score,omitzero" since:"3"` // highest allowed vulnerability score, 0 to 10; an unknown score fails
+	Accept   []VulnException `json:"accept,omitzero" since:"3"`    // vulnerabilities that do not count towards max_score
+}
+
+// NeedsVersion implements Versioned.
+func (r *ComplianceRule) NeedsVersion() (version uint32, feature string) {
+	if slices.Contains(r.Require, RequireSignedImage) {
+		return 3, "the requirement " + RequireSignedImage
+	}
+	return 0, ""
 }
 
 // ComplianceFinding is a VM that violates a rule.
@@ -62,6 +75,7 @@ type ComplianceFinding struct {
 	Missing   []string          `json:"missing"`             // unmet requirements, e.g. ha or "label owner"
 	Remedy    *ComplianceRemedy `json:"remedy,omitzero"`     // omitted if no safe change helps
 	ManagedBy string            `json:"managed_by,omitzero"` // set of HCL files that declares the VM; apply the remedy there
+	Reasons   []string          `json:"reasons,omitzero"`    // why signed_image or max_score is unmet
 }
 
 // ComplianceFindings lists the first findings, in the order of their VMs.
@@ -109,7 +123,8 @@ func (r *ComplianceRule) Covers(vm *VM) bool {
 		(len(r.Except) == 0 || !MatchLabels(vm.Labels, r.Except))
 }
 
-// Missing lists the requirements that a VM does not meet, whether or not the rule selects it.
+// Missing lists the requirements that a VM does not meet, whether or not the rule selects it. It does not judge
+// signed_image and max_score, which depend on other objects.
 func (r *ComplianceRule) Missing(vm *VM, hasBackupPolicy bool) (missing []string) {
 	for _, requirement := range r.Require {
 		met := false
@@ -124,6 +139,8 @@ func (r *ComplianceRule) Missing(vm *VM, hasBackupPolicy bool) (missing []string
 			met = vm.Protected
 		case RequireSecureBoot:
 			met = vm.SecureBoot == On
+		case RequireSignedImage:
+			continue
 		}
 		if !met {
 			missing = append(missing, requirement)
@@ -149,11 +166,18 @@ func (r *ComplianceRule) Validate() error {
 	checkDescription(&p, r.Description)
 	checkOneOf(&p, "enforce", r.Enforce, "", ComplianceReportOnly, ComplianceWarn, ComplianceRefuse)
 	r.checkSelection(&p)
-	if len(r.Require)+len(r.RequireLabels) == 0 {
+	checkScore(&p, "max_score", r.MaxScore)
+	checkExceptions(&p, r.Accept)
+	if len(r.Accept) > 0 && r.MaxScore == nil {
+		_ = p.add("accept", "has no effect without max_score").Do("set max_score")
+	}
+	if len(r.Require)+len(r.RequireLabels) == 0 && r.MaxScore == nil {
 		_ = p.add("require", "the rule requires nothing").Allow(`e.g. require = ["ha"] or require_labels = ["owner"]`)
 	}
 	checkDistinct(&p, "require", r.Require, LabelsMax, func(name string) {
-		checkOneOf(&p, "require", name, RequireBackupPolicy, RequireHA, RequireFirewall, RequireProtected, RequireSecureBoot)
+		if name != RequireSignedImage { // cluster version 2 stores this list in its refusals, so wording.txt completes it
+			checkOneOf(&p, "require", name, RequireBackupPolicy, RequireHA, RequireFirewall, RequireProtected, RequireSecureBoot)
+		}
 	})
 	checkDistinct(&p, "require_labels", r.RequireLabels, LabelsMax, func(key string) {
 		if checkLabels(&p, "require_labels", map[string]string{key: ""}); r.VMs[key] != "" {

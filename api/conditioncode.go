@@ -51,6 +51,11 @@ const (
 	EventIntegrationFailed   = "integration_failed"
 	EventOwnerMissing        = "owner_missing"
 	EventRunbookFailing      = "runbook_failing"
+	EventVulnerable          = "vulnerable"
+	EventVulnFeedFailing     = "vuln_feed_failing"
+	EventCatalogFailing      = "catalog_failing"
+	EventAppWithdrawn        = "app_withdrawn"
+	EventAppFailing          = "app_failing"
 )
 
 // Codes of safeguards that were never configured. They never fail, so they have no alert rule.
@@ -121,6 +126,11 @@ var conditionCodes = []ConditionCode{
 		"The last call to a secret store, identity provider, exporter or audit stream failed."},
 	{EventOwnerMissing, SeverityWarning, 0, 3, "", "An object has suspended work, because its owner is gone or was demoted."},
 	{EventRunbookFailing, SeverityWarning, time.Minute, 3, "", "A runbook was suspended after failures, or its rule or job does not exist."},
+	{EventVulnerable, SeverityWarning, 0, 3, "", "The vulnerability score of a VM or host is above its limit."},
+	{EventVulnFeedFailing, SeverityWarning, 5 * time.Minute, 3, "", "The vulnerability feed is out of date, or cannot be updated."},
+	{EventCatalogFailing, SeverityWarning, 5 * time.Minute, 3, "", "The index of a catalog is expired or untrusted, or cannot be updated."},
+	{EventAppWithdrawn, SeverityWarning, 0, 3, "", "The installed version of an app was withdrawn."},
+	{EventAppFailing, SeverityWarning, time.Minute, 3, "", "The upgrade of an app was aborted, or one of its VMs or volumes is missing."},
 }
 
 // LookupConditionCode returns the zero value for an unknown code.

@@ -13,6 +13,8 @@ type Tenant struct {
 
 	// domains at or below which it may create DNS zones; the most specific grant of all tenants counts
 	DNSDomains []string `json:"dns_domains,omitzero" since:"3"`
+	// list the packages of its running VMs daily through their guest agents, for vulnerability scores
+	ScanGuests bool `json:"scan_guests,omitzero" since:"3"`
 }
 
 // Validate implements Object.

@@ -49,6 +49,8 @@ type Volume struct {
 
 	// its import is incomplete, so it cannot be used yet; set by the cluster
 	Import *VolumeImport `json:"import,omitzero" since:"3"`
+	// SHA-256 of the image that it or its source was created from; set by the cluster
+	OriginSHA256 string `json:"origin_sha256,omitzero" since:"3"`
 }
 
 // VolumeImport is the state of an incomplete import.
@@ -65,6 +67,7 @@ func (v *Volume) Restored() bool { return v.RestoredFrom != "" }
 // KeepRestored copies what a restore or an import has recorded in the stored volume, and a declaration does not say.
 func (v *Volume) KeepRestored(stored *Volume) {
 	v.Import = stored.Import
+	v.OriginSHA256 = stored.OriginSHA256
 	v.RestoredFrom = stored.RestoredFrom
 	v.DeclaredPool = stored.DeclaredPool
 	v.DeclaredNode = stored.DeclaredNode

@@ -352,6 +352,7 @@ func (cmd *anyCommand) within(tx *Tx, body []byte) (out any, refusal *api.Error,
 		followFirmware(tx)
 		followDNS(tx)
 		followTenants(tx)
+		followScanned(tx)
 		holdLicenses(tx)
 		meter(tx)
 	}

@@ -108,9 +108,12 @@ func checkCompliance(tx *Tx, op string) *api.Error {
 	if op != opApply && !putsVM && op != api.KindBackupPolicy+".put" && op != api.KindBackupPolicy+".delete" {
 		return nil
 	}
-	for f := range newViolations(tx, api.ComplianceRefuse) {
-		return api.Errorf(api.CodeConflict, "%s", violationText(tx, f)).
-			Do("meet these requirements in the same change, or ask an admin to change the rule")
+	for f, images := range newViolations(tx, api.ComplianceRefuse) {
+		refusal := api.Errorf(api.CodeConflict, "%s", violationText(tx, f))
+		if len(images) > 0 {
+			return images[0].advise(tx, refusal)
+		}
+		return refusal.Do("meet these requirements in the same change, or ask an admin to change the rule")
 	}
 	return nil
 }
@@ -134,13 +137,17 @@ func violationText(tx *Tx, f api.ComplianceFinding) string {
 	if _, written := tx.changed(rowRef{api.KindVM, api.Key(f.Tenant, f.VM)}); written {
 		subject = "vm " + f.VM
 	}
-	return fmt.Sprintf("%s would violate compliance rule %s, which requires: %s", subject, f.Rule, strings.Join(f.Missing, ", "))
+	text := fmt.Sprintf("%s would violate compliance rule %s, which requires: %s", subject, f.Rule, strings.Join(f.Missing, ", "))
+	if len(f.Reasons) > 0 {
+		text += " (" + strings.Join(f.Reasons, "; ") + ")"
+	}
+	return text
 }
 
 // newViolations yields the requirements that tx breaks, of the rules with one of these modes. It omits those that were
 // already unmet, so that a VM can be repaired one step at a time.
-func newViolations(tx *Tx, modes ...string) iter.Seq[api.ComplianceFinding] {
-	return func(yield func(api.ComplianceFinding) bool) {
+func newViolations(tx *Tx, modes ...string) iter.Seq2[api.ComplianceFinding, []ImageViolation] {
+	return func(yield func(api.ComplianceFinding, []ImageViolation) bool) {
 		if ComplianceRules.Len(tx) == 0 {
 			return
 		}
@@ -162,7 +169,10 @@ func newViolations(tx *Tx, modes ...string) iter.Seq[api.ComplianceFinding] {
 					old := r.Missing(was, hadBackupPolicy(tx, was))
 					missing = slices.DeleteFunc(missing, func(m string) bool { return slices.Contains(old, m) })
 				}
-				if len(missing) > 0 && !yield(api.ComplianceFinding{Rule: r.Name, Tenant: vm.Tenant, VM: vm.Name, Missing: missing}) {
+				finding := api.ComplianceFinding{Rule: r.Name, Tenant: vm.Tenant, VM: vm.Name, Missing: missing}
+				images := newImageViolations(tx, r, was, vm)
+				AddViolations(&finding, images)
+				if len(finding.Missing) > 0 && !yield(finding, images) {
 					return
 				}
 			}

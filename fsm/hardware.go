@@ -33,7 +33,7 @@ func checkHardware(tx *Tx, after *api.VM) *api.Error {
 // booted from: the guest would lose its root under its feet. The volumes of after
 // are settled.
 func keepBootDisk(tx *Tx, before, after *api.VM) *api.Error {
-	if before == nil {
+	if before == nil || tx.assumeStopped {
 		return nil
 	}
 	boot := before.BootDisk()

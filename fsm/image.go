@@ -101,6 +101,7 @@ func dropImage(tx *Tx, image *api.Image) *api.Error {
 		Tasks.put(tx, ended)
 	}
 	markReplicas(tx, image.ID)
+	imageSources.delete(tx, image.ID)
 	return nil
 }
 

@@ -51,6 +51,7 @@ func importImage(tx *Tx, in ImageImport) (*api.Image, *api.Error) {
 	if err := image.Validate(); err != nil {
 		return nil, api.AsError(err).OnMissing(api.KindImage, key)
 	}
+	recordImport(tx, &image)
 	return Images.put(tx, image), nil
 }
 

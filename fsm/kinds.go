@@ -15,6 +15,7 @@ var (
 	Networks = table[api.Network](api.KindNetwork,
 		indexed("device", func(n *api.Network) []string { return []string{n.Device()} }))
 	Images = table[api.Image](api.KindImage, indexed("id_of", func(i *api.Image) []string { return []string{i.ID} }),
+		indexed("sha256", func(i *api.Image) []string { return nameOrNone(i.SHA256) }),
 		indexed("shared", sharedName))
 	Volumes = table[api.Volume](api.KindVolume,
 		indexed("id_of", func(v *api.Volume) []string { return []string{v.ID} }),
@@ -145,6 +146,8 @@ func services() []service {
 		forwardService(),
 		dnsService(),
 		runbookService(),
+		vulnService(),
+		appService(),
 	}
 }
 

@@ -30,7 +30,7 @@ func (f *FSM) Plan(entries []Entry) (*api.Plan, *View, error) {
 		if e.Time.After(b.sys.Time) {
 			b.sys.Time = e.Time.UTC()
 		}
-		tx := &Tx{Index: b.sys.Index, Time: b.sys.Time, By: e.By, RequestID: e.RequestID, b: b}
+		tx := &Tx{Index: b.sys.Index, Time: b.sys.Time, By: e.By, RequestID: e.RequestID, b: b, planning: true}
 		_, refusal, err := cmd.within(tx, e.Body)
 		if err != nil {
 			return nil, nil, fmt.Errorf("plan %s: %w", e.Op, err)
@@ -44,6 +44,7 @@ func (f *FSM) Plan(entries []Entry) (*api.Plan, *View, error) {
 	for _, c := range plan.Changes {
 		plan.Revisions[c.Kind+"/"+c.Key] = f.registry.byKind[c.Kind].revisionOf(before, c.Key)
 	}
+	merged.Time = b.sys.Time
 	plan.Notes = complianceWarnings(merged)
 	b.commit()
 	return plan, copied.view(), nil

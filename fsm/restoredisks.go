@@ -187,7 +187,9 @@ func (p *restorePlanner) claimName(vm *api.VM, d *plannedDisk) {
 // inherit gives a separate volume the current settings of the one with its name, and keeps the identity of its data.
 func (p *restorePlanner) inherit(d *plannedDisk) {
 	from := d.volume.RestoredFrom
+	origin := d.volume.OriginSHA256
 	d.volume = successor(*d.current, d.volume.SizeBytes, d.current.Pool)
+	d.volume.OriginSHA256 = origin
 	d.volume.RestoredFrom = from
 }
 

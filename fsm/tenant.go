@@ -14,6 +14,9 @@ func checkTenant(tx *Tx, before, after *api.Tenant) *api.Error {
 		return api.Errorf(api.CodeForbidden, "the default tenant cannot be deleted")
 	}
 	purge(tx, slices.Collect(Trash.Prefix(tx, before.Name+"/"))...)
+	for _, app := range slices.Collect(Apps.Prefix(tx, before.Name+"/")) { // their objects still keep the tenant
+		Apps.delete(tx, keyOf(&app.Meta))
+	}
 	return nil
 }
 

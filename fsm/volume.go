@@ -27,6 +27,7 @@ func checkVolume(tx *Tx, before, after *api.Volume) *api.Error {
 		return checkPoolSize(tx, pool, after.SizeBytes)
 	}
 	after.KeepRestored(&api.Volume{}) // a user may have copied the definition of a restored volume
+	recordOrigin(tx, after)
 	if after.Image != "" && ImageFor(tx, after.Tenant, after.Image) == nil {
 		return missing("image", api.KindImage, after.Image)
 	}

@@ -32,7 +32,8 @@ func (s *Server) registerServices() error {
 
 func (s *Server) addServiceRoute(declared service.Route) error {
 	r := &route{method: declared.Method, path: declared.Path, right: declared.Right, change: declared.Change,
-		summary: declared.Summary, about: declared.Description, body: declared.Body, bytes: VerbBytesMax, answer: declared.Answer}
+		summary: declared.Summary, about: declared.Description, body: declared.Body, bytes: max(VerbBytesMax, declared.BodyBytes),
+		answer: declared.Answer}
 	if declared.Socket {
 		r.status = http.StatusSwitchingProtocols
 		r.drafts = true
@@ -159,4 +160,20 @@ func (f facts) AddChange(r *api.Record, c *api.Change) { f.s.change(r, f.s.x.s.r
 func (f facts) EachChange(kind, key string, visit func(*service.Story, *api.Record, *api.Change)) error {
 	_, err := f.s.tell(kind, key, func(r *api.Record, c *api.Change) { visit(f.s.forService(), r, c) })
 	return err
+}
+
+func (r serviceRequest) AdmitApply(apply api.Apply) (fsm.Operations, error) {
+	own := r.x.decision
+	apply.Operations = slices.Clone(apply.Operations)
+	for i := range apply.Operations {
+		if err := r.x.checkOperation(&apply.Operations[i]); err != nil {
+			return fsm.Operations{}, err
+		}
+	}
+	r.x.decision = own
+	return operations(&apply), nil
+}
+
+func (r serviceRequest) PlanOf(entry fsm.Entry) (*api.Plan, error) {
+	return r.x.computePlan(&api.Plan{}, entry)
 }

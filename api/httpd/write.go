@@ -164,16 +164,24 @@ func (x *exchange) stamped(entries []fsm.Entry) []fsm.Entry {
 
 // planWith is plan, with placements and notes besides.
 func (x *exchange) planWith(more *api.Plan, entries ...fsm.Entry) error {
-	if _, err := x.barrier(ReadOptions{}); err != nil {
+	plan, err := x.computePlan(more, entries...)
+	if err != nil {
 		return err
+	}
+	return x.answer(http.StatusOK, plan)
+}
+
+func (x *exchange) computePlan(more *api.Plan, entries ...fsm.Entry) (*api.Plan, error) {
+	if _, err := x.barrier(ReadOptions{}); err != nil {
+		return nil, err
 	}
 	imports, err := x.catalogImports(entries)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	plan, after, err := x.s.cfg.Cluster.State().Plan(x.stamped(append(imports, entries...)))
 	if err != nil {
-		return x.suggestImage(x.unlessSeen(err))
+		return nil, x.suggestImage(x.unlessSeen(err))
 	}
 	var vms []*api.VM
 	for _, c := range plan.Changes {
@@ -195,11 +203,11 @@ func (x *exchange) planWith(more *api.Plan, entries ...fsm.Entry) error {
 	plan.Changes = byIdentity(plan.Changes)
 	noted := &service.Plan{Plan: plan, Before: before, After: after, Operations: operationsIn(entries), Applicable: x.barred == nil}
 	if err := x.s.services.PlanNotes(caller{x}, noted); err != nil {
-		return err
+		return nil, err
 	}
 	plan.Changes = x.s.showChanges(plan.Changes)
 	x.index(plan.Index)
-	return x.answer(http.StatusOK, plan)
+	return plan, nil
 }
 
 // settle completes and checks the Meta of a body: the path and the query name

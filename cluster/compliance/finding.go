@@ -27,7 +27,11 @@ func Violations(view *fsm.View, rules ...*api.ComplianceRule) iter.Seq2[*api.VM,
 			}
 			backedUp := len(policies.Covering(fsm.Selectable(view, vm))) > 0
 			for _, r := range rules {
-				if r.Covers(vm) && len(r.Missing(vm, backedUp)) > 0 && !yield(vm, r) {
+				if !r.Covers(vm) {
+					continue
+				}
+				violated := len(r.Missing(vm, backedUp)) > 0 || len(fsm.ImageViolations(view, r, vm, view.Time())) > 0
+				if violated && !yield(vm, r) {
 					return
 				}
 			}
@@ -39,6 +43,7 @@ func Violations(view *fsm.View, rules ...*api.ComplianceRule) iter.Seq2[*api.VM,
 func Finding(view *fsm.View, vm *api.VM, r *api.ComplianceRule) api.ComplianceFinding {
 	f := api.ComplianceFinding{Rule: r.Name, Tenant: vm.Tenant, VM: vm.Name, ManagedBy: vm.Labels[api.ManagedLabel],
 		Missing: r.Missing(vm, fsm.HasBackupPolicy(view, vm))}
+	fsm.AddViolations(&f, fsm.ImageViolations(view, r, vm, view.Time()))
 	var selector map[string]string // of a backup policy that the default labels reach
 	if len(r.DefaultLabels) > 0 && slices.Contains(f.Missing, api.RequireBackupPolicy) {
 		labeled := (&api.ComplianceRemedy{Labels: r.DefaultLabels}).Applied(*vm)

@@ -40,6 +40,7 @@ func makers() map[string]func(*Generator) fsm.Entry {
 	maps.Copy(m, forwardMakers())
 	maps.Copy(m, dnsMakers())
 	maps.Copy(m, runbookMakers())
+	maps.Copy(m, marketplaceMakers())
 	maps.Copy(m, pluginMakers())
 	return m
 }

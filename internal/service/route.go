@@ -5,6 +5,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
 )
@@ -16,9 +17,10 @@ type Route struct {
 	Right        authz.Right
 	Summary      string
 	Description  string
-	Change       bool // its parameters embed WriteOptions
-	Socket       bool // it calls Request.Accept, and creates an object of the kind of Right
-	Body, Answer any  // zero values of the JSON bodies; nil: none
+	Change       bool  // its parameters embed WriteOptions
+	Socket       bool  // it calls Request.Accept, and creates an object of the kind of Right
+	Body, Answer any   // zero values of the JSON bodies; nil: none
+	BodyBytes    int64 // limit of a body that may be larger than that of other verbs
 
 	// Register is set by Handle. It adds the operation to a router, and passes each request to run.
 	Register func(router huma.API, op huma.Operation, run func(huma.Context, func(Request) error))
@@ -61,6 +63,10 @@ type Request interface {
 	Audit(reason string)
 	// Commit proposes an entry in the caller's name, and sends no answer. It checks no permission.
 	Commit(entry fsm.Entry) (fsm.Outcome, error)
+	// AdmitApply checks the operations as POST /v1/apply does, and returns them in their stored form. It changes nothing.
+	AdmitApply(apply api.Apply) (fsm.Operations, error)
+	// PlanOf returns the plan of an admitted entry, and sends no answer.
+	PlanOf(entry fsm.Entry) (*api.Plan, error)
 	// Change admits an entry, and then answers with its plan, or commits it and calls done.
 	Change(options WriteOptions, entry fsm.Entry, done func(fsm.Outcome) error) error
 }

@@ -57,4 +57,9 @@ var builtins = []struct{ rule, command, advice string }{
 	{"integration-failed", "integration status", "Check the address and the credentials of the external service."},
 	{"owner-missing", "owner take KIND/NAME", "Become the object's owner, so that its work resumes."},
 	{"runbook-failing", "runbook show NAME", "Read why its proposals failed, then correct the runbook."},
+	{"vulnerable", "vuln show KIND/NAME", "Upgrade the listed packages and scan again, or accept the findings for a limited time."},
+	{"vuln-feed-failing", "vuln feed status", "Fix the error of the last update, or import current feeds."},
+	{"catalog-failing", "catalog update NAME", "Check the catalog's address and keys, or ask its publisher for a new index."},
+	{"app-withdrawn", "app upgrade NAME --plan", "Read why the version was withdrawn, then upgrade or remove the app."},
+	{"app-failing", "app show NAME", "Restore the missing object or remove the cause of the error, then run the upgrade again."},
 }

@@ -379,7 +379,9 @@ type Volume struct {
 	// The node that it was declared on before a restore or failover.
 	DeclaredNode string `protobuf:"bytes,22,opt,name=declared_node,json=declaredNode,proto3" json:"declared_node,omitempty"`
 	// Set while its import is incomplete.
-	Import        *VolumeImport `protobuf:"bytes,23,opt,name=import,proto3" json:"import,omitempty"`
+	Import *VolumeImport `protobuf:"bytes,23,opt,name=import,proto3" json:"import,omitempty"`
+	// SHA-256 of the image that it or its source was created from.
+	OriginSha256  string `protobuf:"bytes,24,opt,name=origin_sha256,json=originSha256,proto3" json:"origin_sha256,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -573,6 +575,13 @@ func (x *Volume) GetImport() *VolumeImport {
 		return x.Import
 	}
 	return nil
+}
+
+func (x *Volume) GetOriginSha256() string {
+	if x != nil {
+		return x.OriginSha256
+	}
+	return ""
 }
 
 // VolumeImport is the state of an incomplete import.
@@ -2915,7 +2924,7 @@ const file_debvisor_v1_storage_proto_rawDesc = "" +
 	"\x06volume\x18\x02 \x01(\tR\x06volume\x12\x1b\n" +
 	"\tvolume_id\x18\x03 \x01(\tR\bvolumeId\x12\x1d\n" +
 	"\n" +
-	"size_bytes\x18\x04 \x01(\x03R\tsizeBytes\"\x96\x06\n" +
+	"size_bytes\x18\x04 \x01(\x03R\tsizeBytes\"\xbb\x06\n" +
 	"\x06Volume\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -2943,7 +2952,8 @@ const file_debvisor_v1_storage_proto_rawDesc = "" +
 	"\rrestored_from\x18\x14 \x01(\tR\frestoredFrom\x12#\n" +
 	"\rdeclared_pool\x18\x15 \x01(\tR\fdeclaredPool\x12#\n" +
 	"\rdeclared_node\x18\x16 \x01(\tR\fdeclaredNode\x121\n" +
-	"\x06import\x18\x17 \x01(\v2\x19.debvisor.v1.VolumeImportR\x06import\x1a9\n" +
+	"\x06import\x18\x17 \x01(\v2\x19.debvisor.v1.VolumeImportR\x06import\x12#\n" +
+	"\rorigin_sha256\x18\x18 \x01(\tR\foriginSha256\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\\\n" +
