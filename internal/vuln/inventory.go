@@ -18,6 +18,6 @@ type Package struct {
 	Version       string `json:"version"` // [EPOCH:]VERSION[-RELEASE]
 	Arch          string `json:"arch,omitempty"`
 	Source        string `json:"source,omitempty"`         // name of the source package, or apk's origin; default: Name
-	SourceVersion string `json:"source_version,omitempty"` // dpkg only; default: Version
+	SourceVersion string `json:"source_version,omitempty"` // RPM: without an epoch; default: Version
 	Module        string `json:"module,omitempty"`         // RPM's modularity label, NAME:STREAM[:VERSION:CONTEXT]
 }
