@@ -31,7 +31,8 @@ type Image struct {
 // RunScript runs a shell script with chroot in the Linux system of an image, and returns at most bytesMax of its output. The
 // image does not change. Each call starts an isolated VM and waits for its end; the caller limits how many run at a time.
 //
-// An error has api.CodeConflict or api.CodeInvalid if the content of the image is its cause.
+// An error has api.CodeNotFound if the image holds only data, and api.CodeConflict or api.CodeInvalid if its content is the
+// cause in another way.
 func (p *Pool) RunScript(ctx context.Context, image Image, script string, bytesMax int64) ([]byte, error) {
 	if _, err := plugins.InspectHead(image.File, image.SizeBytes, image.Format); err != nil {
 		return nil, err

@@ -24,7 +24,9 @@ for top in /mnt/*; do
   done
 done
 if [ -z "$root" ]; then
-  why=$(cat /why/* 2>/dev/null | sort -u | head -n 3 | tr '\n' ';')
+  why=$(cat /why/* 2>/dev/null | grep -Ev '^(no file system|swap:|LVM physical)' | sort -u | head -n 3 | tr '\n' ';')
+  other=$(find /mnt -mindepth 2 -maxdepth 3 2>/dev/null | grep -Ei -m 1 '/(boot|efi|grub2?|ostree|sbin|usr|windows)$')
+  [ "$why$other" ] || exit 44
   fail 1 "no Linux root file system was found${why:+ (${why%;})}"
 fi
 
@@ -38,4 +40,4 @@ done
 mount -o bind /dev "$root/dev" 2>/dev/null
 mount -t proc proc "$root/proc" 2>/dev/null
 set -o pipefail
-chroot "$root" /bin/sh -c "$(cat /etc/script)" | dd bs=64k status=none
+chroot "$root" /bin/sh -c "$(cat /etc/script)" | dd bs=64k status=none || exit 1 # its own status could be 44

@@ -54,9 +54,12 @@ func TestScriptsRunInImages(t *testing.T) {
 			t.Errorf("%s: got %+v, %v", name, got, err)
 		}
 	}
-	for name, script := range map[string]string{"empty.raw": inventory.Script, "apk.qcow2": "busybox yes"} {
-		if _, err := run(name, script); api.CodeOf(err) != api.CodeConflict {
-			t.Errorf("%s: got %v", name, err)
+	if _, err := run("empty.raw", inventory.Script); api.CodeOf(err) != api.CodeNotFound {
+		t.Errorf("an empty image: got %v", err)
+	}
+	for _, script := range []string{"busybox yes", "exit 44"} {
+		if _, err := run("apk.qcow2", script); api.CodeOf(err) != api.CodeConflict {
+			t.Errorf("%s: got %v", script, err)
 		}
 	}
 }

@@ -108,6 +108,8 @@ func (p *port) ask(ctx context.Context, verb, file, end string, w io.Writer, lim
 	switch {
 	case status == "0":
 		return nil
+	case verb == verbRun && status == statusNotFound:
+		return api.Errorf(api.CodeNotFound, "the image has no operating system")
 	case verb == verbRun:
 		return api.Errorf(api.CodeConflict, "cannot read the image: %s",
 			api.CleanText(cmp.Or(message, "exit status "+status), api.TextLengthMax))
