@@ -36,6 +36,9 @@ func unplanned() map[string]string {
 		"POST /v1/runbooks/{name}/preview":       "asks",
 		"POST /v1/diagnose/{kind}/{name}/model":  "depends on the model's answer; show_prompt is its preview",
 
+		"POST /v1/vulnerabilities/{kind}/{name}/scan": "only reads packages; the node reports the result",
+		"POST /v1/vulnerabilities/refresh":            "waits",
+
 		"POST /v1/prometheus/api/v1/query":               "asks",
 		"POST /v1/prometheus/api/v1/query_range":         "asks",
 		"POST /v1/prometheus/api/v1/series":              "asks",

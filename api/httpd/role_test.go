@@ -267,6 +267,8 @@ func TestEveryRouteAsksTheRoles(t *testing.T) {
 	s.want(403, "GET", "/v1/conditions", "", "Authorization", "Bearer "+made.Key)
 	self = append(self, "GET /v1/dns/status") // the same
 	s.want(403, "GET", "/v1/dns/status", "", "Authorization", "Bearer "+made.Key)
+	self = append(self, "GET /v1/vulnerabilities") // the same
+	s.want(403, "GET", "/v1/vulnerabilities", "", "Authorization", "Bearer "+made.Key)
 	asked := 0
 	err := s.api.Walk(func(method, path string) {
 		right, _ := s.api.Right(method, path)

@@ -39,6 +39,7 @@ func promises() []promise {
 		nodePromises(),
 		networkPromises(),
 		jobPromises(),
+		scorePromises(),
 		forwardPromises(),
 		dnsPromises(),
 		runbookPromises(),

@@ -34,6 +34,7 @@ import (
 	"github.com/debvisor/debvisor/internal/service/trash"
 	"github.com/debvisor/debvisor/internal/service/vm"
 	"github.com/debvisor/debvisor/internal/service/vmimport"
+	"github.com/debvisor/debvisor/internal/service/vuln"
 )
 
 // Services returns every service that has a part in the API.
@@ -65,6 +66,7 @@ func Services() service.List {
 		region.Service(),
 		secret.Service(),
 		license.Service(),
+		vuln.Service(),
 		assistant.Service(),
 		bmc.Service(),
 		telemetry.Service(),

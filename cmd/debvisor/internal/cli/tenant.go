@@ -20,6 +20,7 @@ func tenants() *noun[api.Tenant] {
 		{title: "PRICE BOOK", wide: true, value: func(_ *app, t *api.Tenant) string { return dash(t.PriceBook) }},
 		{title: "DNS DOMAINS", wide: true, value: func(_ *app, t *api.Tenant) string { return dash(strings.Join(t.DNSDomains, ",")) }},
 		{title: "LICENSE REQUIRED", wide: true, value: func(_ *app, t *api.Tenant) string { return yesNo(t.LicenseRequired) }},
+		{title: "SCAN GUESTS", wide: true, value: func(_ *app, t *api.Tenant) string { return yesNo(t.ScanGuests) }},
 		{title: "DESCRIPTION", value: func(_ *app, t *api.Tenant) string { return dash(t.Description) }}}, metaColumns(n.head))
 	return n
 }
@@ -41,6 +42,7 @@ func createTenantCommand(a *app) *cobra.Command {
 			cmd.Flags().StringVar(&t.Parent, "parent", "", "parent tenant, whose quota also applies to this one")
 			cmd.Flags().BoolVar(&t.LicenseRequired, "license-required", false, "require a license to add VMs, volumes and features")
 			cmd.Flags().StringVar(&t.PriceBook, "price-book", "", "price book of the tenant (default: the parent's prices)")
+			cmd.Flags().BoolVar(&t.ScanGuests, "scan-guests", false, "scan the tenant's running VMs for vulnerabilities daily")
 		},
 		build: func(context.Context, *cobra.Command, *client.Client) (*api.Tenant, error) { return &t, nil },
 	})

@@ -1,0 +1,54 @@
+package health_test
+
+import (
+	"strings"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/vuln"
+)
+
+func scorePromises() []promise {
+	return []promise{
+		scorePromise(api.KindVM, "web", func(w *world) string { return fsm.VMs.Get(w.view(), "default/web").ID }),
+		scorePromise(api.KindNode, "node2", func(*world) string { return uuid(2) }),
+	}
+}
+
+func scorePromise(kind, name string, id func(*world) string) promise {
+	const cve = "CVE-2027-0001"
+	report := func(score float64) func(*world) {
+		return func(w *world) {
+			summary := api.VulnSummary{Kind: kind, ObjectID: id(w), OS: "debian:13", Packages: 1, ScannedAt: w.now,
+				ValidUntil: w.now.Add(api.VulnDataAgeMax), Top: []api.ScoredVuln{{ID: cve, Score: score}}}
+			w.do(fsm.ReportVulns.Entry(fsm.VulnResults{Node: "node2", Epoch: w.epoch("node2"), Summaries: []api.VulnSummary{summary}}))
+		}
+	}
+	limit := 7.0
+	lowerLimit := func(w *world) {
+		w.must(fsm.VulnConfigs.Put(&api.VulnConfig{Meta: api.Meta{Name: api.ConfigName, ID: uuid(56)}, AlertAbove: &limit}))
+	}
+	accept := func(w *world) {
+		config := *fsm.VulnConfigs.Get(w.view(), api.ConfigName)
+		config.Accept = []api.VulnException{{Name: cve, Until: w.now.Add(time.Hour).Format(time.RFC3339), Reason: "not in use"}}
+		w.must(fsm.VulnConfigs.Put(&config))
+	}
+	return promise{kind: kind, name: name, code: api.EventVulnerable,
+		setUp: func(w *world) {
+			w.enableScores()
+			report(8)(w)
+		},
+		faults: []fault{{"a finding is exploited", report(10), report(3)}, {"the limit is lowered", lowerLimit, accept}}}
+}
+
+func (w *world) enableScores() {
+	image := vuln.NewImage(strings.Repeat("5", 64), api.MiB)
+	image.ID = uuid(55)
+	w.must(fsm.Images.Put(image))
+	w.do(fsm.ReportReplica.Entry(fsm.ReplicaReport{Kind: api.KindImage, OfID: image.ID, Node: "node1", Epoch: w.epoch("node1"),
+		Pool: fsm.DefaultPool, State: api.ReplicaReady, SizeBytes: api.MiB}))
+	w.do(fsm.SetVulnFeed.Entry(fsm.VulnFeedChange{Image: image.Name, SHA256: image.SHA256, Sources: []api.VulnFeedSource{
+		{Name: "debian", Advisories: 1, FetchedAt: w.now, NewestAt: w.now},
+		{Name: api.VulnSourceKEV, Advisories: 1, FetchedAt: w.now, NewestAt: w.now}}}))
+}
