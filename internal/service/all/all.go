@@ -35,6 +35,7 @@ import (
 	"github.com/debvisor/debvisor/internal/service/vm"
 	"github.com/debvisor/debvisor/internal/service/vmimport"
 	"github.com/debvisor/debvisor/internal/service/vuln"
+	"github.com/debvisor/debvisor/internal/service/vulnfeed"
 )
 
 // Services returns every service that has a part in the API.
@@ -71,6 +72,7 @@ func Services() service.List {
 		bmc.Service(),
 		telemetry.Service(),
 		runbook.Service(),
+		vulnfeed.Service(),
 		dependents.Service(),
 	}
 }

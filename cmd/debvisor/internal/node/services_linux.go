@@ -40,6 +40,7 @@ import (
 	trashdaemon "github.com/debvisor/debvisor/internal/service/trash/daemon"
 	vmdaemon "github.com/debvisor/debvisor/internal/service/vm/daemon"
 	importdaemon "github.com/debvisor/debvisor/internal/service/vmimport/daemon"
+	vulnfeeddaemon "github.com/debvisor/debvisor/internal/service/vulnfeed/daemon"
 	"github.com/debvisor/debvisor/plugins/libvirt"
 )
 
@@ -51,6 +52,7 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 	// Other services use these.
 	regions := region.New(region.Config{Cluster: n.server, Tunnels: n.tunnels, Logger: n.logger.Named("region")})
 	images := imagedaemon.New(self)
+	feeds := vulnfeeddaemon.New(self, images)
 	namespace := sync.OnceValue(func() string { return namespaceOf(cmp.Or(config.LibvirtSocket, libvirt.DefaultSocket)) })
 	forwards := forwarddaemon.New(self, forwarddaemon.Config{Simulated: config.Hypervisor == HypervisorSim, Namespace: namespace})
 	networks := networkdaemon.New(self, config.OverlayAddress)
@@ -72,6 +74,7 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 
 	return daemon.Services{
 		images.Service(),
+		feeds.Service(),
 		forwards.Service(),
 		networks.Service(),
 		dns.Service(),

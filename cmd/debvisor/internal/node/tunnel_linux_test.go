@@ -39,6 +39,7 @@ var releasedCalls = map[string]string{
 	"status":            "any node",
 	"telemetry":         "voters",
 	"trace-keep":        "any node",
+	"vuln-feed-store":   "the leader",
 }
 
 func TestReleasedCallsKeepTheirNamesAndCallers(t *testing.T) {
