@@ -104,7 +104,7 @@ func addCommands(a *app, root *cobra.Command) {
 		serviceCertificateCommand(a))
 	inGroup(root, "Audit, cost and licenses",
 		auditCommand(a), securityCommand(a), complianceCommand(a), costCommand(a), budgetCommand(a), licenseCommand(a),
-		softwareLicenseCommand(a))
+		softwareLicenseCommand(a), vulnCommand(a))
 	inGroup(root, groupNode,
 		devCommand(a), initCommand(a), joinCommand(a), agentCommand(a), localCommand(a), recoverCommand(a), resetCommand(a),
 		supervisorCommand(a), doctorCommand(a))

@@ -74,6 +74,7 @@ func settables() map[string]settable {
 		api.KindServiceCertificate: {"service-cert", "a service certificate", "web --ttl 7d",
 			"web --names '{node}.example.com' \\\n    --directory /etc/nginx/tls", serviceCertificateSettings},
 		api.KindRecoveryPlan: {noun: "replication"},
+		api.KindVulnConfig:   {"vuln config", "the vulnerability settings", "--auto-update", "--auto-update", vulnConfigSettings},
 		api.KindOnCallOverride: {"oncall override", "an on-call override", "holiday --user ada",
 			"holiday --rotation ops --user bob \\\n    --end '2027-01-31 09:00'", overrideSettings + periodSettings},
 		api.KindSilence: {"alert silence", "a silence", "disks --end '2027-01-31 23:00'",
