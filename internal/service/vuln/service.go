@@ -1,8 +1,3 @@
-// Package vuln gives images, VMs and hosts their vulnerability scores.
-//
-// Each node runs a [Scanner]. It lists the packages of its host, its guests and its images, keeps these inventories on its
-// disk, and matches them against the feed. Only a changed summary enters the log. The routes read scores from the summaries,
-// and ask the node that holds an inventory for findings and SBOMs.
 package vuln
 
 import (

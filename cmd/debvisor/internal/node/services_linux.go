@@ -40,7 +40,9 @@ import (
 	trashdaemon "github.com/debvisor/debvisor/internal/service/trash/daemon"
 	vmdaemon "github.com/debvisor/debvisor/internal/service/vm/daemon"
 	importdaemon "github.com/debvisor/debvisor/internal/service/vmimport/daemon"
+	vulndaemon "github.com/debvisor/debvisor/internal/service/vuln/daemon"
 	vulnfeeddaemon "github.com/debvisor/debvisor/internal/service/vulnfeed/daemon"
+	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/libvirt"
 )
 
@@ -111,5 +113,7 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 		regiondaemon.New(self, regions, images),
 		telemetrydaemon.New(self, telemetry),
 		trashdaemon.New(self),
+		vulndaemon.New(self, vulndaemon.Config{OpenFeed: feeds.Open, Propose: replica{n.server}.Propose,
+			Guests: func() plugins.GuestAgent { return n.machine.guests }, Simulated: config.Hypervisor == HypervisorSim}),
 	}
 }

@@ -39,7 +39,12 @@ var releasedCalls = map[string]string{
 	"status":            "any node",
 	"telemetry":         "voters",
 	"trace-keep":        "any node",
+	"vuln-details":      "voters",
 	"vuln-feed-store":   "the leader",
+	"vuln-refresh":      "any node",
+	"vuln-sbom":         "voters",
+	"vuln-scan":         "voters",
+	"vuln-search":       "voters",
 }
 
 func TestReleasedCallsKeepTheirNamesAndCallers(t *testing.T) {
