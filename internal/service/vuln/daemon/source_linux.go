@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/backoff"
 	"github.com/debvisor/debvisor/internal/inventory"
 	"github.com/debvisor/debvisor/internal/service/daemon"
@@ -20,6 +21,7 @@ import (
 
 const (
 	scriptTimeout     = 2 * time.Minute // on a host or in a guest
+	bootTime          = time.Minute     // in which a silent guest agent is expected
 	simulatedBytesMax = 256 << 10       // of an inventory at the beginning of a simulated disk
 )
 
@@ -50,8 +52,23 @@ func (s *source) Host(ctx context.Context) ([]byte, error) {
 	return output.Bytes(), err
 }
 
-// Guest implements vuln.Source.
+// Guest implements vuln.Source. It waits for the agent of a guest that has just started.
 func (s *source) Guest(ctx context.Context, vm *api.VM) ([]byte, error) {
+	began := time.Now()
+	for tries := 1; ; tries++ {
+		output, err := s.askGuest(ctx, vm)
+		instance := fsm.Instances.Get(s.node.Cluster.State().Read(), vm.ID)
+		booting := instance != nil && max(time.Since(instance.StartedAt), time.Since(began)) < bootTime
+		if api.CodeOf(err) != api.CodeUnavailable || !booting {
+			return output, err
+		}
+		if err := guestPoll.Wait(ctx, tries); err != nil {
+			return nil, err
+		}
+	}
+}
+
+func (s *source) askGuest(ctx context.Context, vm *api.VM) ([]byte, error) {
 	switch guests := s.config.Guests().(type) {
 	case plugins.GuestCommands:
 		return runInGuest(ctx, guests, vm.ID)
