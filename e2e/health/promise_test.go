@@ -42,6 +42,7 @@ func promises() []promise {
 		scorePromises(),
 		forwardPromises(),
 		dnsPromises(),
+		vulnFeedPromises(),
 		runbookPromises(),
 		recoveryPromises(), hostConfigPromises(),
 		backupPromises(),
