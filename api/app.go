@@ -183,6 +183,7 @@ type AppPreview struct {
 type AppStatus struct {
 	Installation App      `json:"installation"`
 	State        string   `json:"state"`              // running, starting, stopped, degraded, upgrading or installed
+	Problem      string   `json:"problem,omitzero"`   // an aborted upgrade, or a missing object
 	Available    string   `json:"available,omitzero"` // a newer version that is approved
 	Withdrawn    string   `json:"withdrawn,omitzero"` // why the installed version was withdrawn
 	VMs          []AppVM  `json:"vms"`

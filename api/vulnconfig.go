@@ -205,7 +205,7 @@ type VulnFeedUpdate struct {
 	Force bool `json:"force,omitzero"` // accept a source that is older or much smaller than the stored one
 }
 
-// VulnFeedImport merges an uploaded compact file into the feed.
+// VulnFeedImport makes an uploaded compact file the feed.
 type VulnFeedImport struct {
 	Image string `json:"image"`          // raw image in the default tenant
 	Force bool   `json:"force,omitzero"` // accept a source that is older or much smaller than the stored one

@@ -16,7 +16,7 @@ func (c *Client) UpdateVulnFeed(ctx context.Context, request api.VulnFeedUpdate,
 	return postJSON[api.Task](ctx, c, "/v1/vuln-feed/update", request, options)
 }
 
-// ImportVulnFeed merges an uploaded compact file into the feed.
+// ImportVulnFeed makes an uploaded compact file the feed.
 func (c *Client) ImportVulnFeed(ctx context.Context, request api.VulnFeedImport, options ...Option) (*api.VulnFeedStatus, error) {
 	return postJSON[api.VulnFeedStatus](ctx, c, "/v1/vuln-feed/import", request, options)
 }

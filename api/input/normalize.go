@@ -66,6 +66,8 @@ func Normalize(o api.Object) {
 		Networks(o.From)
 	case *api.Tenant:
 		o.DNSDomains = distinct(o.DNSDomains, domainName)
+	case *api.AppCatalog:
+		o.Keys = distinct(o.Keys, publicKeyLine)
 	case *api.DNSZone:
 		normalizeDNSZone(o)
 	case *api.DNSRecord:
@@ -272,4 +274,13 @@ func each(list []string, rewrite func(string) string) {
 	for i, s := range list {
 		list[i] = rewrite(s)
 	}
+}
+
+// publicKeyLine accepts the whole file minisign.pub, whose key follows a comment.
+func publicKeyLine(text string) string {
+	text = strings.TrimSpace(strings.TrimPrefix(text, api.ByteOrderMark))
+	if _, key, ok := strings.Cut(text, "\n"); ok && strings.HasPrefix(text, "untrusted comment:") {
+		return strings.TrimSpace(key)
+	}
+	return text
 }

@@ -4,6 +4,7 @@ package all
 import (
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/alert"
+	"github.com/debvisor/debvisor/internal/service/app"
 	"github.com/debvisor/debvisor/internal/service/assistant"
 	"github.com/debvisor/debvisor/internal/service/backup"
 	"github.com/debvisor/debvisor/internal/service/bmc"
@@ -72,6 +73,7 @@ func Services() service.List {
 		bmc.Service(),
 		telemetry.Service(),
 		runbook.Service(),
+		app.Service(),
 		vulnfeed.Service(),
 		dependents.Service(),
 	}

@@ -1,6 +1,9 @@
 package compliance
 
 import (
+	"slices"
+	"time"
+
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cluster/compliance"
 	"github.com/debvisor/debvisor/fsm"
@@ -11,7 +14,11 @@ import (
 func planNotes(caller service.Caller, plan *service.Plan) error {
 	for _, c := range plan.Changes {
 		if c.Kind == api.KindComplianceRule && len(c.After) > 0 && !caller.TenantBound() {
-			plan.Notes = append(plan.Notes, compliance.Summary(plan.After, fsm.ComplianceRules.Get(plan.After, c.Key)))
+			rule := fsm.ComplianceRules.Get(plan.After, c.Key)
+			plan.Notes = append(plan.Notes, compliance.Summary(plan.After, rule))
+			for _, problem := range imageProblems(plan.After, rule, caller.Now()) {
+				plan.Notes = append(plan.Notes, api.PlanWarning+"compliance rule "+rule.Name+": "+problem)
+			}
 		}
 	}
 	return nil
@@ -22,4 +29,32 @@ func presentComplianceRule(s *service.Story, key string) string {
 		return "compliance rule " + key + " is active; see: debvisor compliance findings"
 	}
 	return compliance.Summary(s.View, fsm.ComplianceRules.Get(s.View, key))
+}
+
+// imageProblems lists what keeps max_score and signed_image from working as meant.
+func imageProblems(view *fsm.View, rule *api.ComplianceRule, now time.Time) (problems []string) {
+	if slices.Contains(rule.Require, api.RequireSignedImage) && fsm.CatalogContents.Len(view) == 0 {
+		problems = append(problems, "no catalog has an index yet, so no image is signed")
+	}
+	if rule.MaxScore == nil {
+		return problems
+	}
+	if fsm.VulnFeedOf(view).Image == "" {
+		problems = append(problems, "there is no vulnerability feed yet, so every VM fails max_score")
+	}
+	var unscanned []string
+	for tenant := range fsm.Tenants.All(view) {
+		if !tenant.ScanGuests && (len(rule.Tenants) == 0 || slices.Contains(rule.Tenants, tenant.Name)) {
+			unscanned = append(unscanned, tenant.Name)
+		}
+	}
+	if len(unscanned) > 0 {
+		problems = append(problems, "these tenants lack scan_guests, so the scores of their VMs stay unknown: "+service.FirstOf(unscanned))
+	}
+	for _, exception := range rule.Accept {
+		if !now.Before(exception.Expires()) {
+			problems = append(problems, "the exception for "+exception.Name+" has expired")
+		}
+	}
+	return problems
 }

@@ -163,6 +163,26 @@ func (a *app) plan(cmd *cobra.Command, c *client.Client, f *fileFlags, destroy b
 	if err != nil {
 		return nil, err
 	}
+	return a.planSet(cmd, c, f, set, destroy)
+}
+
+// planToApply is plan, but first imports and scans the images whose score a compliance rule needs.
+func (a *app) planToApply(cmd *cobra.Command, c *client.Client, f *applyFlags, destroy bool) (p *proposal, _ error) {
+	if f.plan || destroy {
+		return a.plan(cmd, c, &f.fileFlags, destroy)
+	}
+	set, err := a.readFiles(cmd, &f.fileFlags)
+	if err != nil {
+		return nil, err
+	}
+	err = a.scanningFirst(cmd.Context(), c, func() (_ []spec.Object, err error) {
+		p, err = a.planSet(cmd, c, &f.fileFlags, set, false)
+		return set.Objects, err
+	})
+	return p, err
+}
+
+func (a *app) planSet(cmd *cobra.Command, c *client.Client, f *fileFlags, set *spec.Set, destroy bool) (*proposal, error) {
 	have, err := readExisting(cmd.Context(), c, set.Objects, f.prune)
 	if err != nil {
 		return nil, err
@@ -417,7 +437,7 @@ func (a *app) carryOut(cmd *cobra.Command, f *applyFlags, destroy bool) error {
 	if err != nil {
 		return err
 	}
-	p, err := a.plan(cmd, c, &f.fileFlags, destroy)
+	p, err := a.planToApply(cmd, c, f, destroy)
 	if err != nil {
 		return err
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -17,7 +18,9 @@ vms select VMs by label, as key=value
 all_vms select every VM
 except exempt the VMs with these labels, as key=value
 tenants select only VMs of these tenants (default: all tenants)
-require requirements: backup_policy, ha, firewall, protected or secure_boot
+require requirements: backup_policy, ha, firewall, protected, secure_boot or signed_image
+max_score highest allowed vulnerability score, from 0 to 10
+accept an exception, e.g. 'name=CVE-2024-6387 until=2027-03-01 reason=unused'; may be repeated
 require_labels keys of labels that must have a value, e.g. owner
 enforce action on a violating change: report (default), warn or refuse
 default_labels labels that a remedy may add, as key=value
@@ -37,7 +40,13 @@ func complianceRuleCommand(a *app) *cobra.Command {
 			}
 			return labelText(r.VMs)
 		}),
-		textColumn("REQUIRE", func(r *row) string { return strings.Join(r.Require, ",") }),
+		textColumn("REQUIRE", func(r *row) string {
+			required := slices.Clone(r.Require)
+			if r.MaxScore != nil {
+				required = append(required, fmt.Sprintf("max_score=%v", *r.MaxScore))
+			}
+			return strings.Join(required, ",")
+		}),
 		textColumn("REQUIRE LABELS", func(r *row) string { return strings.Join(r.RequireLabels, ",") }),
 		keptColumn("ENFORCE", func(r *row) string { return cmp.Or(r.Enforce, api.ComplianceReportOnly) }),
 		wide("EXCEPT", func(r *row) string { return labelText(r.Except) }),
@@ -69,7 +78,12 @@ func complianceFindingsCommand(a *app) *cobra.Command {
 			type row = api.ComplianceFinding
 			return showRows(a, "findings", all, textColumn("VM", func(f *row) string { return api.Key(f.Tenant, f.VM) }),
 				textColumn("RULE", func(f *row) string { return f.Rule }),
-				textColumn("MISSING", func(f *row) string { return strings.Join(f.Missing, ", ") }),
+				textColumn("MISSING", func(f *row) string {
+					if len(f.Reasons) > 0 {
+						return strings.Join(f.Missing, ", ") + ": " + strings.Join(f.Reasons, "; ")
+					}
+					return strings.Join(f.Missing, ", ")
+				}),
 				textColumn("SAFE REMEDY", func(f *row) string {
 					if f.Remedy != nil && f.ManagedBy != "" {
 						return "in its HCL file: " + f.Remedy.String()

@@ -76,7 +76,8 @@ func rootCommand(a *app) *cobra.Command {
 // addCommands adds the commands in the groups of "help all".
 func addCommands(a *app, root *cobra.Command) {
 	inGroup(root, "Virtual machines",
-		vmCommand(a), imageCommand(a), volumeCommand(a), hostDeviceCommand(a), devicePoolCommand(a), taskCommand(a))
+		vmCommand(a), imageCommand(a), volumeCommand(a), appCommand(a), catalogCommand(a), hostDeviceCommand(a), devicePoolCommand(a),
+		taskCommand(a))
 	inGroup(root, "Storage and networks",
 		poolCommand(a), networkCommand(a), firewallCommand(a), forwardCommand(a), dnsCommand(a))
 	inGroup(root, "Backups and disaster recovery",

@@ -37,6 +37,8 @@ func settables() map[string]settable {
 			backupStoreSettings},
 		api.KindDevicePool: {"device-pool", "a device pool", "gpu --tenants default,shop",
 			"gpu --model 10de:27b8", devicePoolSettings},
+		api.KindCatalog: {"catalog", "a catalog", "corp --approved wiki@1.4.0",
+			"corp --url https://apps.example.com/index.json \\\n    --keys PUBLIC_KEY", catalogSettings},
 		api.KindBudget: {"budget", "a budget", "monthly --month 800", "", ""},
 		api.KindComplianceRule: {"compliance rule", "a compliance rule", "prod --enforce refuse",
 			"prod --vms env=prod \\\n    --require backup_policy,ha --require-labels owner", complianceRuleSettings},

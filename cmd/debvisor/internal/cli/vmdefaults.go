@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -16,6 +17,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/catalog"
 	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/api/spec"
 	"github.com/debvisor/debvisor/internal/plugins/vmsource"
 	"github.com/debvisor/debvisor/internal/service/vm/vmdefaults"
 )
@@ -188,7 +190,14 @@ func (f *vmFlags) addCDROMs(vm *api.VM) {
 // behind, so the same command can be run again.
 func (f *vmFlags) prepare(ctx context.Context, a *app, c *client.Client, vm *api.VM) error {
 	var plan api.Plan
-	if _, err := client.Resource[api.VM](c, api.KindVM).Put(ctx, vm, client.AsPlan(&plan)); err != nil {
+	err := a.scanningFirst(ctx, c, func() ([]spec.Object, error) {
+		_, err := client.Resource[api.VM](c, api.KindVM).Put(ctx, vm, client.AsPlan(&plan))
+		return nil, err
+	})
+	if failure, ok := errors.AsType[*scanImportError](err); ok {
+		return failure
+	}
+	if err != nil {
 		return nil //nolint:nilerr // the request itself reports what is wrong
 	}
 	for _, note := range plan.Notes {

@@ -10,6 +10,7 @@ import (
 	"github.com/debvisor/debvisor/cluster/audit"
 	"github.com/debvisor/debvisor/cluster/region"
 	alertdaemon "github.com/debvisor/debvisor/internal/service/alert/daemon"
+	appdaemon "github.com/debvisor/debvisor/internal/service/app/daemon"
 	assistantdaemon "github.com/debvisor/debvisor/internal/service/assistant/daemon"
 	auditdaemon "github.com/debvisor/debvisor/internal/service/audit/daemon"
 	backupdaemon "github.com/debvisor/debvisor/internal/service/backup/daemon"
@@ -91,6 +92,7 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 		alertdaemon.New(self, alertdaemon.Config{Metrics: metrics.Series, SendToPlugin: programs.SendAlert}),
 		alertdaemon.NewBaselines(metrics.Series),
 		runbookdaemon.New(self, metrics.Series),
+		appdaemon.New(self),
 		assistantdaemon.New(self, assistantdaemon.Config{Simulated: config.Hypervisor == HypervisorSim}),
 		auditdaemon.New(self, auditdaemon.Config{Sinks: auditSinks, Keeper: n.auditor.Load}),
 		certificatedaemon.New(self, n.hostAccess()),

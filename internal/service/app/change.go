@@ -1,0 +1,180 @@
+package app
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/authz"
+	"github.com/debvisor/debvisor/api/spec"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
+	"github.com/debvisor/debvisor/internal/setplan"
+)
+
+// newPlanner reads a request. An empty action stands for the one in its body.
+func newPlanner(r service.Request, action string) (*planner, error) {
+	view, err := r.Read()
+	if err != nil {
+		return nil, err
+	}
+	p := &planner{offers: offers{view, r.Tenant(), r.Now()}, caller: r}
+	if err := r.Decode(&p.request); err != nil {
+		return nil, err
+	}
+	if action != "" && cmp.Or(p.request.Action, action) != action {
+		return nil, api.Invalid("action", "differs from the path").Allow("%s, or omit it", action)
+	}
+	p.request.Action = cmp.Or(action, p.request.Action)
+	return p, nil
+}
+
+func operation(entry fsm.Entry) fsm.Operation { return fsm.Operation{Op: entry.Op, Body: entry.Body} }
+
+// entry returns the whole change, if the caller may make it. While VMs must still shut down, it can only be planned.
+func (p *planner) entry(r service.Request) (fsm.Entry, error) {
+	apply, err := setplan.Operations(p.differences, false)
+	if err != nil {
+		return fsm.Entry{}, err
+	}
+	many, err := r.AdmitApply(apply)
+	if err != nil {
+		return fsm.Entry{}, err
+	}
+	record := fsm.SaveApp.Entry(p.next)
+	if p.request.Action == api.AppActionRemove {
+		record = fsm.RemoveApp.Entry(fsm.Deletion{Tenant: p.tenant, Name: p.next.Name, Modified: p.next.Modified})
+	}
+	many.Operations = append(many.Operations, operation(record))
+	if len(p.stop) > 0 {
+		many.Operations = slices.Insert(many.Operations, 0, operation(fsm.BeginAppUpgrade.Entry(stepOf(p.installed))))
+	}
+	for _, vm := range p.stop {
+		if err := r.Require(api.RequiredPermission{Verb: string(authz.Stop), Kind: api.KindVM, Tenant: p.tenant, Name: vm.Name}); err != nil {
+			return fsm.Entry{}, err
+		}
+	}
+	return fsm.ApplyMany.Entry(many), nil
+}
+
+func stepOf(app *api.App) fsm.AppUpgradeStep {
+	return fsm.AppUpgradeStep{Tenant: app.Tenant, Name: app.Name, Modified: app.Modified}
+}
+
+func (p *planner) unchanged() bool {
+	return p.request.Action == api.AppActionUpgrade && p.digest() == digestOf(p.installed, nil) && p.installed.Upgrade == nil &&
+		problemOf(p.view, p.installed) == "" && !slices.ContainsFunc(p.differences, func(d spec.Difference) bool { return d.Action != spec.None })
+}
+
+func (p *planner) clusterPlan(r service.Request, entry fsm.Entry) (*api.Plan, error) {
+	plan, err := r.PlanOf(entry)
+	if err != nil {
+		return nil, err
+	}
+	plan.Notes = append(plan.Notes, p.notes...)
+	plan.Effects = slices.DeleteFunc(plan.Effects, func(e api.PlannedEffect) bool {
+		return slices.ContainsFunc(p.stop, func(vm *api.VM) bool { return e.VM == api.Key(vm.Tenant, vm.Name) })
+	})
+	return plan, nil
+}
+
+func preview(r service.Request, in *namedInput) error {
+	p, err := newPlanner(r, "")
+	if err != nil {
+		return err
+	}
+	if err := p.plan(in.Name); err != nil {
+		return err
+	}
+	entry, err := p.entry(r)
+	if err != nil {
+		return err
+	}
+	out := api.AppPreview{Catalog: p.next.Catalog, App: p.next.App, Version: p.next.Version, From: p.installed.Version, Digest: p.digest(),
+		Images: p.images, Outputs: p.next.Outputs, Unchanged: p.unchanged(), Plan: api.Plan{Changes: []api.Change{}, Notes: p.notes}}
+	if refusal := p.awaited(); refusal != nil {
+		out.Blocked = refusal.Message
+	}
+	plan, err := p.clusterPlan(r, entry)
+	switch {
+	case err == nil:
+		out.Plan = *plan
+	case api.AsError(err).Field == api.FieldImageScan:
+		out.Blocked = api.AsError(err).Message
+	default:
+		return err
+	}
+	shown, err := setplan.Complete(p.differences, &out.Plan)
+	if err != nil {
+		return err
+	}
+	out.Diff = spec.RenderDiff(shown, false)
+	return r.Answer(out)
+}
+
+func change(action string) func(service.Request, *changeInput) error {
+	return func(r service.Request, in *changeInput) error {
+		p, err := newPlanner(r, action)
+		if err != nil {
+			return err
+		}
+		installed := fsm.Apps.Get(p.view, api.Key(p.tenant, in.Name))
+		if action == api.AppActionInstall && !in.Plan && installed != nil && p.request.Digest == digestOf(installed, nil) {
+			return r.Answer(api.Applied{Index: installed.Modified}) // a retry
+		}
+		if err := p.plan(in.Name); err != nil {
+			return err
+		}
+		entry, err := p.entry(r)
+		if err != nil {
+			return err
+		}
+		plan, err := p.clusterPlan(r, entry)
+		if err != nil {
+			return err
+		}
+		if in.Plan {
+			return r.Answer(plan)
+		}
+		return p.commit(r, entry)
+	}
+}
+
+func (p *planner) commit(r service.Request, entry fsm.Entry) error {
+	key := api.Key(p.tenant, p.next.Name)
+	pending := p.installed.Upgrade
+	switch {
+	case p.unchanged():
+		return r.Answer(api.Applied{Index: p.installed.Modified})
+	case p.request.Digest != "" && p.request.Digest != p.digest():
+		return api.Errorf(api.CodeConflict, "its plan has changed since it was confirmed").On(api.KindApp, key).Do("run the command again")
+	case pending != nil && p.request.Action == api.AppActionUpgrade && pending.Request.Digest != p.digest():
+		return api.Errorf(api.CodeConflict, "is already being upgraded").On(api.KindApp, key).Do("wait until the upgrade has ended")
+	case p.awaited() != nil:
+		return p.awaited()
+	case len(p.stop) > 0 && pending != nil:
+		return r.Answer(api.Applied{Index: p.installed.Modified})
+	case len(p.stop) > 0 && r.Peer() != nil:
+		return api.Errorf(api.CodeConflict, "an upgrade through another region needs stopped VMs").Do("shut them down, or sign in to that region")
+	case len(p.stop) > 0:
+		entry = p.beginning()
+	}
+	return r.Change(service.WriteOptions{}, entry, func(out fsm.Outcome) error {
+		changed := slices.DeleteFunc(p.differences, func(d spec.Difference) bool { return d.Action == spec.None })
+		return r.Answer(api.Applied{Index: out.Index, Changed: len(changed)})
+	})
+}
+
+// beginning is the entry that shuts the VMs down, and stores the request for the leader.
+func (p *planner) beginning() fsm.Entry {
+	step := stepOf(p.installed)
+	step.Upgrade = &api.AppUpgrade{Request: p.request, RunAs: p.caller.RunAs(), Stopped: []string{}}
+	step.Upgrade.Request.Version = p.next.Version
+	step.Upgrade.Request.Digest = p.digest()
+	for _, vm := range p.stop {
+		if vm.On() {
+			step.Upgrade.Stopped = append(step.Upgrade.Stopped, vm.ID)
+		}
+	}
+	return fsm.BeginAppUpgrade.Entry(step)
+}
