@@ -15,6 +15,35 @@ type entry struct {
 	cves                            string // separated by spaces
 }
 
+// advisory is the entries of one advisory for one package.
+type advisory struct {
+	entries []entry
+	fixed   string // no version from this one on is affected; empty: there is no such version
+}
+
+// byNewestFix groups entries that are sorted by advisory. The advisories that may affect a version are a prefix of the result.
+func byNewestFix(format Format, entries []entry) (all []advisory) {
+	newestFirst := func(a, b string) int {
+		if a == "" || b == "" || a == b {
+			return strings.Compare(a, b)
+		}
+		return format.Compare(b, a)
+	}
+	for len(entries) > 0 {
+		fixed := entries[0].fixed
+		end := 1
+		for ; end < len(entries) && entries[end].advisory == entries[0].advisory; end++ {
+			if newestFirst(entries[end].fixed, fixed) < 0 {
+				fixed = entries[end].fixed
+			}
+		}
+		all = append(all, advisory{entries[:end], fixed})
+		entries = entries[end:]
+	}
+	slices.SortFunc(all, func(a, b advisory) int { return newestFirst(a.fixed, b.fixed) })
+	return all
+}
+
 // entryKey begins the lines of a package in a feed file.
 func entryKey(distribution, release, name string) string {
 	return distribution + " " + release + " " + name + "\t"

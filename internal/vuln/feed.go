@@ -30,8 +30,8 @@ const (
 	blockBytes      = 32 << 10 // a block ends with the line that reaches this size
 	blockBytesMax   = 1 << 20
 	packageBytesMax = 64 << 20 // memory for the entries of one package
-	cacheBytesMax   = 16 << 20
-	entryBytes      = 128 // memory of an entry besides its line
+	cacheBytesMax   = 32 << 20
+	entryBytes      = 160 // memory of an entry besides its line
 )
 
 var errDamaged = errors.New("the feed file is damaged")
@@ -70,8 +70,8 @@ type Feed struct {
 }
 
 type cachedEntries struct {
-	entries []entry
-	bytes   int
+	advisories []advisory
+	bytes      int
 }
 
 // Open opens a file that Build has written. The caller closes the Feed.
@@ -170,14 +170,14 @@ func (x *index) section(name string) *section {
 	return nil
 }
 
-// lookup returns the entries of a package, sorted by advisory. They are shared and must not be changed.
-func (f *Feed) lookup(s *section, key string) ([]entry, error) {
+// lookup returns the advisories of a package, in the order of byNewestFix. They are shared and must not be changed.
+func (f *Feed) lookup(s *section, key string, format Format) ([]advisory, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if cached, ok := f.cache[key]; ok {
-		return cached.entries, nil
+		return cached.advisories, nil
 	}
-	found, err := f.readEntries(s, key)
+	found, err := f.readEntries(s, key, format)
 	if err != nil {
 		return nil, err
 	}
@@ -190,11 +190,12 @@ func (f *Feed) lookup(s *section, key string) ([]entry, error) {
 		delete(f.cache, other)
 	}
 	f.cache[key] = found
-	return found.entries, nil
+	return found.advisories, nil
 }
 
-func (f *Feed) readEntries(s *section, key string) (cachedEntries, error) {
+func (f *Feed) readEntries(s *section, key string, format Format) (cachedEntries, error) {
 	found := cachedEntries{bytes: entryBytes + len(key)}
+	var entries []entry
 	prefix := []byte(key)
 	first, _ := slices.BinarySearchFunc(s.Blocks, key, func(b block, key string) int { return strings.Compare(b.LastKey, key) })
 	for _, b := range s.Blocks[first:] {
@@ -210,7 +211,7 @@ func (f *Feed) readEntries(s *section, key string) (cachedEntries, error) {
 			if !ok {
 				return found, errDamaged
 			}
-			found.entries = append(found.entries, e)
+			entries = append(entries, e)
 			found.bytes += entryBytes + len(rest)
 		}
 		if found.bytes > packageBytesMax {
@@ -220,6 +221,7 @@ func (f *Feed) readEntries(s *section, key string) (cachedEntries, error) {
 			break
 		}
 	}
+	found.advisories = byNewestFix(format, entries)
 	return found, nil
 }
 

@@ -164,22 +164,22 @@ type hit struct {
 }
 
 func (m *matcher) check(g *group) error {
-	entries, err := m.feed.lookup(m.section, entryKey(m.id, m.release, g.Name))
-	if err != nil || len(entries) == 0 {
+	advisories, err := m.feed.lookup(m.section, entryKey(m.id, m.release, g.Name), m.format)
+	if err != nil || len(advisories) == 0 {
 		return err
 	}
 	if !m.format.Valid(g.Version) {
 		m.result.Unknown = fmt.Sprintf("package %.100s has the invalid version %.60q", g.Name, g.Version)
 		return nil
 	}
-	m.comparisons += len(entries)
 	first := len(m.hits)
-	for len(entries) > 0 {
-		end := 1
-		for end < len(entries) && entries[end].advisory == entries[0].advisory {
-			end++
+	for _, a := range advisories {
+		m.comparisons += len(a.entries)
+		e := m.affecting(a.entries, g)
+		if e == nil && a.fixed != "" && !g.anyEpoch && m.format.Compare(g.Version, a.fixed) >= 0 {
+			break
 		}
-		if e := m.affecting(entries[:end], g); e != nil {
+		if e != nil {
 			for id := range strings.SplitSeq(cmp.Or(e.cves, e.advisory), " ") {
 				m.hits = append(m.hits, hit{id: id, entry: e, group: g, rating: e.tenths})
 			}
@@ -187,7 +187,6 @@ func (m *matcher) check(g *group) error {
 		if len(m.hits) > findingsMax || m.comparisons > comparisonsMax {
 			return fmt.Errorf("the packages have more than %d findings or %d advisories", findingsMax, comparisonsMax)
 		}
-		entries = entries[end:]
 	}
 	preferOwnRatings(m.hits[first:])
 	return nil

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	runBytesMax    = 3 * api.MiB // sorted in memory at a time
+	runBytesMax    = 2 * api.MiB // sorted in memory at a time
 	sortedBytesMax = 2 * api.GiB // of all lines
 )
 

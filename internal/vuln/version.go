@@ -57,10 +57,21 @@ func (f Format) Compare(a, b string) int {
 	if order := compareNumbers(epochA, epochB); order != 0 {
 		return order
 	}
-	if order := compare(upstreamA, upstreamB); order != 0 {
+	if order := compare(skipCommon(upstreamA, upstreamB)); order != 0 {
 		return order
 	}
-	return compare(releaseA, releaseB)
+	return compare(skipCommon(releaseA, releaseB))
+}
+
+// skipCommon removes the common beginning of two versions, up to its last dot.
+func skipCommon(a, b string) (string, string) {
+	from := 0
+	for i := 0; i < len(a) && i < len(b) && a[i] == b[i]; i++ {
+		if a[i] == '.' {
+			from = i + 1
+		}
+	}
+	return a[from:], b[from:]
 }
 
 func splitVersion(version string) (epoch, upstream, release string) {

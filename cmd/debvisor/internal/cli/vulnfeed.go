@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -182,7 +184,7 @@ func (a *app) mergeFeed(ctx context.Context, c *client.Client, o vuln.BuildOptio
 	}
 	o.Base = status.Feed.SHA256
 	if status.Feed.Image == "" {
-		return vuln.Build(ctx, o)
+		return buildFeed(ctx, o)
 	}
 	o.Previous, err = downloadFeed(ctx, c, status.Feed.Image, filepath.Join(o.Dir, "stored"))
 	switch {
@@ -193,6 +195,18 @@ func (a *app) mergeFeed(ctx context.Context, c *client.Client, o vuln.BuildOptio
 	default: // the cluster refuses a feed that lacks a stored source, unless it is forced
 		a.vulnWarnings("cannot read the stored feed, so the files must replace all of its sources: " + err.Error())
 	}
+	return buildFeed(ctx, o)
+}
+
+// buildingFeed guards the setting of the garbage collector.
+var buildingFeed sync.Mutex
+
+// buildFeed collects garbage more often, because the program itself takes half of the 100 MiB that an import may use.
+func buildFeed(ctx context.Context, o vuln.BuildOptions) (*vuln.Feed, error) {
+	const garbagePercent = 40
+	buildingFeed.Lock()
+	defer buildingFeed.Unlock()
+	defer debug.SetGCPercent(debug.SetGCPercent(garbagePercent))
 	return vuln.Build(ctx, o)
 }
 

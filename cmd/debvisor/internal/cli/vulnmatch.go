@@ -80,7 +80,7 @@ func (a *app) matchFiles(ctx context.Context, files []string, inventory vuln.Inv
 		return nil, err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
-	feed, err := vuln.Build(ctx, vuln.BuildOptions{Inputs: files, Dir: dir, Now: a.now()})
+	feed, err := buildFeed(ctx, vuln.BuildOptions{Inputs: files, Dir: dir, Now: a.now()})
 	if err != nil {
 		return nil, err
 	}
