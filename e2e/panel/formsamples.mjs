@@ -23,6 +23,7 @@ export function samplesOf(server, directory) {
   const nodes = { rack: 'none' } // selects no node, so no host is changed
   const vms = { app: 'none' }
   const secret = 'password'
+  const accept = [{ name: 'CVE-2024-6387', until: tomorrow, reason: 'sshd is disabled' }]
   const recoveryKey = 'age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p'
   return {
     config: { forward_ports: '20000-20099', trash_retention_ns: 0, cpu_overcommit: 2.5 },
@@ -83,7 +84,9 @@ export function samplesOf(server, directory) {
     backup_store: { url: directory, recovery_keys: [recoveryKey] },
     backup_policy: { store: 'sample', vms, every_ns: 24 * hour, keep_daily: 7, test: { every_ns: 168 * hour } },
     recovery_plan: { to: ['standby'], selector: vms, rpo_ns: 15 * minute },
-    compliance_rule: { all_vms: true, require: ['firewall'] },
+    compliance_rule: { all_vms: true, require: ['firewall', 'signed_image'], max_score: 0, accept },
+    vuln_config: { distributions: ['debian'], osv_url: url, kev_url: url, alert_above: 6.9, accept },
+    catalog: { keys: [btoa('Ed'.padEnd(42, 'k'))], approved: ['wiki@1.4.0'], approvals: [{ name: 'default', approved: ['wiki'] }] },
     receiver: { type: 'mail', url: `smtp://${server}`, from: 'a@example.net', to: ['b@example.net'], user: 'ops', secret },
     rotation: { users: ['ops'], start: '2027-01-04 09:00', receivers: { ops: 'sample' } },
     oncall_override: { rotation: 'sample', user: 'ops', end: tomorrow },

@@ -48,7 +48,7 @@ func allHints() map[string]kindHints {
 	all := map[string]kindHints{}
 	for _, area := range []map[string]kindHints{
 		accessHints(), secretHints(), clusterHints(), hostHints(), storageHints(), networkHints(), vmHints(),
-		backupHints(), automationHints(), alertHints(), costHints(), dnsHints(),
+		backupHints(), automationHints(), alertHints(), costHints(), dnsHints(), marketplaceHints(),
 	} {
 		maps.Copy(all, area)
 	}

@@ -36,15 +36,17 @@ func accessHints() map[string]kindHints {
 				"grants.roles": {suggested: builtInRoles},
 			}},
 		"compliance_rule": {summary: "A compliance rule reports or refuses VMs that lack a required setting.",
-			common: "enforce all_vms vms require require_labels", fields: fieldHints{
+			common: "enforce all_vms vms require require_labels max_score", fields: withExceptions(fieldHints{
 				"all_vms": {help: "otherwise, select VMs by their labels"},
 				"vms":     {when: "all_vms=", required: true},
 				"except":  {label: "Exempt VMs", selects: "vm"},
 				"enforce": {label: "Enforcement"},
 				"require": {label: "Requirements", help: "settings that each VM must have", titles: map[string]string{
-					"backup_policy": "Backup policy", "ha": "HA", "firewall": "Firewall", "protected": "Protected", "secure_boot": "Secure Boot"}},
+					"backup_policy": "Backup policy", "ha": "HA", "firewall": "Firewall", "protected": "Protected", "secure_boot": "Secure Boot",
+					"signed_image": "Signed image"}},
 				"require_labels": {label: "Required labels"},
-			}},
+				"max_score":      {label: "Highest allowed score", help: "vulnerability score, 0 to 10; an unknown score fails"},
+			})},
 	}
 }
 
