@@ -102,6 +102,9 @@ func (a *app) printHCL(kind api.Kind, objects []anyObject, listed bool) error {
 		if listed && !declarable(object) {
 			continue
 		}
+		if vm, ok := object.(*api.VM); ok {
+			omitOwnVolumes(vm)
+		}
 		text, err := spec.Format(kind.Name, object)
 		if err != nil {
 			return err
@@ -110,6 +113,15 @@ func (a *app) printHCL(kind api.Kind, objects []anyObject, listed bool) error {
 	}
 	a.printf("%s", strings.Join(blocks, "\n"))
 	return nil
+}
+
+// omitOwnVolumes removes the names of the volumes that were created for a VM's disks, so that its block can create them again.
+func omitOwnVolumes(vm *api.VM) {
+	for i, d := range vm.Disks {
+		if d.Volume == vm.Name+"-"+d.Name && (d.SizeBytes > 0 || d.Image != "" || d.Source != "") {
+			vm.Disks[i].Volume = ""
+		}
+	}
 }
 
 // declarable reports whether an object has a block of its own. The volume of a disk belongs to the block of its VM.

@@ -50,4 +50,5 @@ func TestFilesTakeVariablesAndObjectsReturnAsHCL(t *testing.T) {
 	u.says("vm list -o hcl -l "+api.ManagedLabel+"=shop", exported, `disk "d-b"`)
 	u.says("apply --prune -f "+writeIn(t, t.TempDir(), "shop.hcl", exported), "nothing to do")
 	u.must("destroy" + files)
+	u.says("apply -f "+writeIn(t, t.TempDir(), "shop.hcl", exported), "1 changed")
 }
