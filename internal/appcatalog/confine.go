@@ -26,6 +26,9 @@ func (in Installation) problemOf(set *spec.Set, o api.Object) string {
 	if o.Head().Tenant != in.Tenant {
 		return "cannot create objects in another tenant"
 	}
+	if _, managed := o.Head().Labels[api.ManagedLabel]; managed {
+		return "cannot set the label " + api.ManagedLabel + ", because apply --prune would then delete its objects"
+	}
 	switch o := o.(type) {
 	case *api.Network:
 		if !o.Local() || o.Bridge != "" {

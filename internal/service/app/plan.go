@@ -244,7 +244,6 @@ func (p *planner) put(o spec.Object) (err error) {
 	}
 	labels := map[string]string{}
 	maps.Copy(labels, head.Labels)
-	labels[api.ManagedLabel] = api.AppSet(p.next.Name)
 	labels[api.LabelApp] = labelOf(&p.next)
 	head.Labels = labels
 	p.next.Objects = append(p.next.Objects, record)

@@ -74,7 +74,7 @@ func appRoutes() []service.Route {
 	images.Change = false
 	statuses := get("/v1/app-status", authz.List, []api.AppStatus{}, "List the installed apps with their state")
 	statuses.Description = "Without a tenant, it lists the apps of every tenant that the caller may read."
-	statuses.Right.Scope = authz.ScopeSelf
+	statuses.Right = authz.Right{Verb: authz.Read, Kind: authz.KindCluster, Scope: authz.ScopeSelf} // the handler asks for each app
 	return []service.Route{
 		service.Handle(get("/v1/app-offers", authz.List, []api.AppOffer{}, "Search the catalogs of a tenant"), searchOffers),
 		service.Handle(get("/v1/app-offers/{catalog}/{app}", authz.List, api.AppOffer{}, "Show an app of a catalog"), showOffer),
