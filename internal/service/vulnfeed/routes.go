@@ -1,18 +1,14 @@
 package vulnfeed
 
 import (
-	"cmp"
 	"context"
-	"crypto/rand"
-	"crypto/sha256"
-	"encoding/json"
-	"fmt"
 	"net/http"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/service"
+	"github.com/debvisor/debvisor/internal/service/vulnfeed/update"
 	"github.com/debvisor/debvisor/internal/vuln"
 )
 
@@ -43,19 +39,12 @@ func routes() []service.Route {
 
 func answerStatus(r service.Request) error { return r.Answer(Status(r.ReadAvailable(), r.Now())) }
 
-// UpdateEntry submits an update. The task's name follows from the request ID, which may be empty, so that a retry is the same entry.
-func UpdateEntry(request api.VulnFeedUpdate, requestID string) fsm.Entry {
-	args, _ := json.Marshal(request) // it has only a boolean
-	name := fmt.Sprintf("vuln-feed-%.6x", sha256.Sum256([]byte(cmp.Or(requestID, rand.Text()))))
-	return fsm.SubmitTask.Entry(fsm.TaskSubmit{Name: name, Verb: api.TaskVulnFeedUpdate, Args: args})
-}
-
 func startUpdate(r service.Request, in *changeInput) error {
 	var request api.VulnFeedUpdate
 	if err := r.Decode(&request); err != nil {
 		return err
 	}
-	return r.Change(in.WriteOptions, UpdateEntry(request, in.IdempotencyKey), func(out fsm.Outcome) error {
+	return r.Change(in.WriteOptions, update.Entry(request, in.IdempotencyKey), func(out fsm.Outcome) error {
 		return r.Answer(fsm.Tasks.Get(r.ReadAvailable(), out.Key))
 	})
 }

@@ -18,7 +18,6 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cluster/control"
 	"github.com/debvisor/debvisor/fsm"
-	"github.com/debvisor/debvisor/internal/service/vulnfeed"
 	"github.com/debvisor/debvisor/internal/vuln"
 )
 
@@ -105,7 +104,7 @@ func (r *run) now() time.Time { return r.leader.Now(r.leader.State().Read()) }
 func (r *run) fetchAll(ctx context.Context, scheduled bool, report func(int, string)) error {
 	var reasons []string
 	failed := map[string][]string{} // sources by reason
-	wanted := vulnfeed.Wanted(r.settings)
+	wanted := Wanted(r.settings)
 	for i, name := range wanted {
 		if scheduled && r.isRecent(name) {
 			continue
