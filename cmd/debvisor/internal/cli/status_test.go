@@ -165,6 +165,9 @@ func unplanned() map[string]string {
 		"image upload":    "sends bytes; the image and its checksum are there already",
 		"cluster backup":  "changes nothing in the cluster",
 		"security scan":   "changes nothing",
+		"vuln match":      "needs no cluster",
+		"vuln sbom":       "changes nothing",
+		"vuln scan":       "only records what it finds",
 		"cluster restore": "makes a cluster that is not there yet",
 		"recover":         "acts on a node that is stopped; --look only looks",
 		"reset":           "acts on a node that is stopped, and deletes nothing",
@@ -222,6 +225,7 @@ func TestChangesCanBePlannedAndListsWatched(t *testing.T) {
 		}
 		computed = computed || name == "device list" // from scans on request
 		computed = computed || name == "owner list"  // also from the time: a key expires without an event
+		computed = computed || name == "vuln list"   // likewise: a score expires without an event
 		lists := cmd.Name() == "list" && name != "local vm list" && !computed || cmd.Name() == "top" || name == "cluster status"
 		if lists != (cmd.Flags().Lookup("watch") != nil) {
 			t.Errorf("%s: a list: %v, has --watch: %v", cmd.CommandPath(), lists, !lists)
