@@ -41,6 +41,15 @@ func (s *Server) addServiceRoute(declared service.Route) error {
 	r.mount = func(router huma.API) {
 		declared.Register(router, s.guarded(r), func(ctx huma.Context, serve func(service.Request) error) {
 			x := exchangeOf(ctx.Context())
+			if declared.Blocking {
+				x.leaveSlot()
+				leave, err := s.waits.enter()
+				if err != nil {
+					x.fail(err)
+					return
+				}
+				defer leave()
+			}
 			x.whileAllowed(func() error { return serve(serviceRequest{caller{x}}) })
 		})
 	}

@@ -19,6 +19,7 @@ type Route struct {
 	Description  string
 	Change       bool  // its parameters embed WriteOptions
 	Socket       bool  // it calls Request.Accept, and creates an object of the kind of Right
+	Blocking     bool  // it waits on purpose, so it counts as a blocking query and is never logged as slow
 	Body, Answer any   // zero values of the JSON bodies; nil: none
 	BodyBytes    int64 // limit of a body that may be larger than that of other verbs
 
