@@ -66,6 +66,9 @@ export interface Kinds {
   baseline: Objects['Baseline']
   runbook: Objects['Runbook']
   proposal: Objects['Proposal']
+  vuln_config: Objects['VulnConfig']
+  catalog: Objects['AppCatalog']
+  app: Objects['App']
   instance: Objects['Instance']
   replica: Objects['Replica']
   task: Objects['Task']
@@ -142,6 +145,9 @@ export const kinds: Record<keyof Kinds, { plural: string; tenantScope: boolean; 
   baseline: { plural: 'baselines', tenantScope: false, hasOwner: false, writable: false },
   runbook: { plural: 'runbooks', tenantScope: false, hasOwner: true, writable: true },
   proposal: { plural: 'proposals', tenantScope: false, hasOwner: false, writable: false },
+  vuln_config: { plural: 'vuln_config', tenantScope: false, hasOwner: false, writable: true },
+  catalog: { plural: 'catalogs', tenantScope: false, hasOwner: false, writable: true },
+  app: { plural: 'apps', tenantScope: true, hasOwner: false, writable: false },
   instance: { plural: 'instances', tenantScope: false, hasOwner: false, writable: false },
   replica: { plural: 'replicas', tenantScope: false, hasOwner: false, writable: false },
   task: { plural: 'tasks', tenantScope: false, hasOwner: false, writable: false },

@@ -87,7 +87,7 @@ export function preview<Q, T>(question: () => Q | undefined, ask: (question: Q, 
 }
 
 /** awaitTask throws unless the task succeeds. */
-async function awaitTask(task: Task): Promise<void> {
+export async function awaitTask(task: Task): Promise<void> {
   let index = task.modified
   while (!ended(task)) {
     const { data, response } = await api.GET('/v1/tasks/{name}', { params: { path: { name: task.name }, query: { index, wait: '30s' } } })

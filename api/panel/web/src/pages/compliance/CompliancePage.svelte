@@ -18,7 +18,7 @@
     rules.items.map((rule) => [
       { text: rule.name, href: `/compliance/rules/${rule.name}` },
       { text: pairs(rule.vms).join(', ') || t.allVMs },
-      { text: rule.require?.join(', ') },
+      { text: [...(rule.require ?? []), ...(typeof rule.max_score === 'number' ? [t.scoreUpTo(rule.max_score)] : [])].join(', ') },
       { text: rule.require_labels?.join(', ') },
       { text: rule.enforce ?? 'report' },
     ]),

@@ -25,7 +25,7 @@
     return [
       { text: `${tenant}/${vm}`, href: `/vms/${tenant}/${vm}` },
       { text: finding.rule },
-      { text: finding.missing?.join(', ') },
+      { text: [finding.missing?.join(', '), finding.reasons?.join('; ')].filter(Boolean).join(': ') },
       { text: [...pairs(remedy?.labels), ...(remedy?.protected ? [t.requirements.protected] : [])].join(', ') },
       { acts: remedy ? [{ icon: 'edit', label: t.fix, reason, run: () => fix(finding) }] : [] },
     ]

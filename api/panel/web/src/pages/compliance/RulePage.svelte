@@ -9,6 +9,7 @@
   import { route } from '$/route.svelte'
   import { refusal } from '$/session/can.svelte'
   import t from '$/texts/en/compliance'
+  import Exceptions from '../vulnerabilities/Exceptions.svelte'
   import Findings from './Findings.svelte'
   import { pairs } from './compliance'
 
@@ -45,12 +46,14 @@
           { name: t.tenants, value: rule.tenants?.join(', ') || t.allTenants },
           { name: t.require, value: rule.require?.join(', ') },
           { name: t.requireLabels, value: rule.require_labels?.join(', ') },
+          { name: t.maxScore, value: rule.max_score ?? undefined },
           { name: t.enforce, value: rule.enforce ?? 'report' },
           { name: t.defaultLabels, value: pairs(rule.default_labels).join(', ') },
           { name: t.autoRemedy, value: rule.auto_remedy ? t.yes : t.no },
         ]}
       />
     </Card>
+    <Exceptions exceptions={rule.accept} />
     <Findings rule={name} />
   {/snippet}
 </ObjectPage>

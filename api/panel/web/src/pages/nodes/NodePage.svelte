@@ -17,9 +17,11 @@
   import State from '$/parts/State.svelte'
   import { refusal } from '$/session/can.svelte'
   import boardTexts from '$/texts/en/boards'
+  import areas from '$/texts/en/areas'
   import t from '$/texts/en/nodes'
   import vmTexts from '$/texts/en/vms'
   import ConfirmOff from './ConfirmOff.svelte'
+  import Vulnerabilities from '../vulnerabilities/Report.svelte'
   import NodeForeign from './NodeForeign.svelte'
   import NodeGraphs from './NodeGraphs.svelte'
   import NodeHost from './NodeHost.svelte'
@@ -57,6 +59,7 @@
     { id: 'log', title: t.log.tab },
     ...(node?.witness ? [] : [{ id: 'loss', title: t.tabs.loss }]),
     { id: 'foreign', title: t.tabs.foreign },
+    { id: 'vulnerabilities', title: areas.vulnerabilities.title },
   ]}
 >
   {#snippet about(node)}{node.maintenance ?? ''}{/snippet}
@@ -117,6 +120,8 @@
       </Card>
     {:else if tab === 'devices'}
       <NodeHost {name} devices />
+    {:else if tab === 'vulnerabilities'}
+      <Vulnerabilities kind="node" {name} />
     {:else if tab === 'log'}
       <NodeLog {name} />
     {:else if tab === 'loss'}

@@ -55,6 +55,8 @@ function subjectsOf(op: string, changes: Change[]): Change[] {
   const kind = aboutVMs.test(op) ? 'vm' : op.split('.')[0]
   const named = changes.filter((change) => change.kind === kind)
   if (named.length) return named
+  const apps = changes.filter((change) => change.kind === 'app')
+  if (op === 'apply' && apps.length) return apps
   const vms = changes.filter((change) => change.kind === 'vm')
   const vmIDs = new Set(vms.map((vm) => rowOf(vm).id))
   const others = changes.filter((change) => change.kind !== 'vm' && !sideEffect.test(change.kind) && !vmIDs.has(rowOf(change).owner_vm))

@@ -5,12 +5,14 @@
   import ObjectPage from '$/parts/ObjectPage.svelte'
   import State from '$/parts/State.svelte'
   import { can } from '$/session/can.svelte'
+  import areas from '$/texts/en/areas'
   import t, { one } from '$/texts/en/vms'
   import VMConsole from './VMConsole.svelte'
   import VMDisks from './VMDisks.svelte'
   import VMNetworks from './VMNetworks.svelte'
   import VMOverview from './VMOverview.svelte'
   import VMBackups from '../backups/VMBackups.svelte'
+  import Vulnerabilities from '../vulnerabilities/Report.svelte'
   import VMSnapshots from './VMSnapshots.svelte'
   import VMMenu from './VMMenu.svelte'
   import { mainActions, moreActions } from './actions'
@@ -48,6 +50,7 @@
     { id: 'networks', title: one.tabs.networks, count: vm?.nics?.length },
     { id: 'snapshots', title: one.tabs.snapshots, count: taken },
     { id: 'backups', title: one.tabs.backups },
+    { id: 'vulnerabilities', title: areas.vulnerabilities.title },
   ]}
 >
   {#snippet state(guest)}<State tone={toneOf(guest)} text={t.states[stateOf(guest)] ?? stateOf(guest)} title={guest.instance?.reason} />{/snippet}
@@ -67,6 +70,7 @@
     {:else if tab === 'disks'}<VMDisks vm={guest.vm} />
     {:else if tab === 'networks'}<VMNetworks {guest} />
     {:else if tab === 'snapshots'}<VMSnapshots vm={guest.vm} />
+    {:else if tab === 'vulnerabilities'}<Vulnerabilities kind="vm" {tenant} {name} />
     {:else if tab === 'backups'}<VMBackups vm={guest.vm} />{/if}
   {/snippet}
 </ObjectPage>

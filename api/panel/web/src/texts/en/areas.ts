@@ -47,6 +47,8 @@ export default {
     open: 'Uncordon',
     synonyms: { drain: 'maintenance evacuate', close: 'maintenance', open: 'maintenance' },
   },
+  apps: { title: 'Apps', install: 'Install an app', synonyms: 'new marketplace deploy', createCatalog: 'New catalog' },
+  vulnerabilities: { title: 'Vulnerabilities' },
   boards: { title: 'BMCs', create: 'New BMC' },
   hostNetworks: { title: 'Host networks' },
   devices: { title: 'Devices', create: 'New device pool' },

@@ -15,6 +15,8 @@ export default {
   allTenants: 'All tenants',
   require: 'Requirements',
   requirements: { backup_policy: 'Backup policy', ha: 'HA', firewall: 'Firewall', protected: 'Protected', secure_boot: 'Secure Boot' },
+  maxScore: 'Highest allowed score',
+  scoreUpTo: (score: number) => `score up to ${score}`,
   requireLabels: 'Required labels',
   enforce: 'Enforcement',
   defaultLabels: 'Default labels',

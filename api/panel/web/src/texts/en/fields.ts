@@ -7,6 +7,8 @@ export default {
     cidrs: 'networks',
     config: 'cluster settings',
     cost_config: 'cost settings',
+    vuln_config: 'vulnerability settings',
+    vuln_feed: 'vulnerability feed',
     cpu_hour: 'price per vCPU-hour',
     cron: 'cron expression',
     disk_gib_month: 'price per GiB-month of disk',

@@ -3,6 +3,7 @@ export default {
   '/': 'dashboard summary datacenter home',
   '/account': '2fa mfa totp otp two-factor password profile',
   '/alerts': 'alarm warning silence webhook notification monitoring',
+  '/apps': 'marketplace applications publisher',
   '/audit': 'journal history log events',
   '/backups': 'restore vzdump retention',
   '/boards': 'ipmi redfish idrac ilo power',
@@ -26,4 +27,5 @@ export default {
   '/trash': 'deleted undelete recycle',
   '/users': 'account login',
   '/vms': 'virtual machine guest instance',
+  '/vulnerabilities': 'cve sbom kev osv scan score security advisory',
 } as Record<string, string>

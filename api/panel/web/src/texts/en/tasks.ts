@@ -36,6 +36,7 @@ export default {
     'vm.restart': 'Restart VM',
     'vm.shutdown': 'Shut down VM',
     'vm.stop': 'Stop VM',
+    'vuln_feed.update': 'Update vulnerability feed',
     apply: 'Apply configuration',
     'vm.migrate': 'Migrate VM',
     'node.drain': 'Drain node',

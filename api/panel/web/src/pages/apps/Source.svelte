@@ -1,0 +1,16 @@
+<script lang="ts">
+  let { title, text }: { title: string; text?: string } = $props()
+</script>
+
+{#if text}<details><summary class="soft">{title}</summary><pre>{text}</pre></details>{/if}
+
+<style>
+  summary {
+    cursor: pointer;
+  }
+  pre {
+    margin-top: var(--space-2);
+    white-space: pre-wrap;
+    overflow-wrap: anywhere;
+  }
+</style>

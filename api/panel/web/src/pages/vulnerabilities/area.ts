@@ -1,0 +1,12 @@
+import areas from '../../texts/en/areas'
+import type { Area } from '../area'
+
+export default {
+  section: 'operations',
+  order: 18,
+  title: areas.vulnerabilities.title,
+  icon: 'policy',
+  href: '/vulnerabilities',
+  lists: { vuln_config: '/vulnerabilities/feed' },
+  pages: [{ path: '/vulnerabilities/:tab?', load: () => import('./VulnerabilitiesPage.svelte') }],
+} satisfies Area
