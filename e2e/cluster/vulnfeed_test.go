@@ -107,3 +107,31 @@ func TestTheFeedSurvivesBadDownloadsAndTheLossOfTheLeader(t *testing.T) {
 	m.Leader().Kill()
 	m.awaitFeed(5, 6, 1, 3)
 }
+
+func TestAWitnessThatLeadsStoresTheFeedOnAHost(t *testing.T) {
+	t.Parallel()
+	m := &feedMirror{t: t}
+	server := httptest.NewServer(m)
+	t.Cleanup(server.Close)
+	m.serve("/kev", vulntest.KEV(time.Now()))
+	m.serve("/Debian/all.zip", feedArchive("Debian:13", "AB"))
+	c := harness.Start(t, harness.Options{Nodes: 2})
+	witness := c.Add("witness", harness.FreeAddress(t))
+	c.Must(append([]string{"join", token(t, c) + "@" + c.Nodes[0].Address}, place(witness)...)...)
+	witness.Append("outbound_allow = [\"127.0.0.1/32\"]\noutbound_http = true\n")
+	witness.Start("--witness")
+	witness.Ready(harness.ReadyTimeout)
+	c.Must("vuln", "config", "set", "--osv-url", server.URL, "--kev-url", server.URL+"/kev", "--distributions", "debian")
+	harness.Until(t, harness.ReadyTimeout, "the witness leads", func() (bool, string) {
+		leader := c.Leader()
+		if leader != witness {
+			leader.Kill()
+			harness.Pause(time.Second)
+			leader.Start()
+			leader.Ready(harness.ReadyTimeout)
+		}
+		return leader == witness, leader.Name
+	})
+	c.Must("vuln", "feed", "update")
+	contains(t, c.Must("vuln", "feed", "update"), "debian", "kev")
+}
