@@ -71,6 +71,7 @@ func sections() []section {
 		{"anomaly", "the Numenta Anomaly Benchmark through anomaly replay", anomalies},
 		{"dns", "CPU for a DNS query next to PowerDNS and Knot, and the delay of a change", dnsServing},
 		{"dnsmemory", "memory for 100,000 DNS records", dnsMemory},
+		{"vuln", "matching 1,000 inventories, and the memory for importing a feed of 1 GiB", vulnerabilities},
 		{"large", "restart of a node that holds 100,000 VMs", large},
 	}
 }
