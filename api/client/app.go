@@ -25,12 +25,13 @@ func (c *Client) UpdateCatalog(ctx context.Context, name string, options ...Opti
 
 // AppOffers lists the apps in a tenant's catalogs whose name or description has all words of the search.
 func (c *Client) AppOffers(ctx context.Context, tenant, search string) ([]api.AppOffer, error) {
-	return readArray[api.AppOffer](ctx, c, "/v1/app-offers", url.Values{"tenant": {tenant}, "search": {search}})
+	return readArray[api.AppOffer](ctx, c, "/v1/app-offers", queryOf(map[string]string{"tenant": tenant, "search": search}))
 }
 
 // AppOffer returns an app with its variables. An empty version means the newest approved one.
 func (c *Client) AppOffer(ctx context.Context, tenant, catalog, app, version string) (*api.AppOffer, error) {
-	return read[api.AppOffer](ctx, c, objectPath("/v1/app-offers/", catalog, app), url.Values{"tenant": {tenant}, "version": {version}})
+	query := queryOf(map[string]string{"tenant": tenant, "version": version})
+	return read[api.AppOffer](ctx, c, objectPath("/v1/app-offers/", catalog, app), query)
 }
 
 // AppStatuses lists the installations of a tenant. An empty tenant means all that the caller may read.
@@ -68,4 +69,15 @@ func readArray[T any](ctx context.Context, c *Client, path string, query url.Val
 		return nil, err
 	}
 	return *items, nil
+}
+
+// queryOf omits empty values, which the server refuses.
+func queryOf(values map[string]string) url.Values {
+	query := url.Values{}
+	for name, value := range values {
+		if value != "" {
+			query.Set(name, value)
+		}
+	}
+	return query
 }

@@ -33,6 +33,8 @@ func unplanned() map[string]string {
 
 		"POST /v1/recovery_plans/{name}/check":   "asks",
 		"POST /v1/recovery_plans/{name}/preview": "asks",
+		"POST /v1/apps/{name}/preview":           "asks",
+		"POST /v1/apps/{name}/images":            "imports the images that the preview lists",
 		"POST /v1/runbooks/{name}/preview":       "asks",
 		"POST /v1/diagnose/{kind}/{name}/model":  "depends on the model's answer; show_prompt is its preview",
 

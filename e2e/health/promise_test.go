@@ -44,6 +44,7 @@ func promises() []promise {
 		dnsPromises(),
 		vulnFeedPromises(),
 		runbookPromises(),
+		appPromises(),
 		recoveryPromises(), hostConfigPromises(),
 		backupPromises(),
 		importPromises(),

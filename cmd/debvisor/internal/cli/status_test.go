@@ -190,6 +190,8 @@ func unplanned() map[string]string {
 		"system import":     "merges history, which is no replicated state",
 
 		"license keygen": "writes files here",
+		"catalog build":  "writes a file here",
+		"app search":     "changes nothing",
 		"license issue":  "writes a file here",
 
 		"mcp":                  "only proposes, and a proposal shows its plan before the approval",
