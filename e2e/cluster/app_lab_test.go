@@ -44,6 +44,7 @@ func (s *realHosts) askApp(name, want string, client ...string) {
 	}
 }
 
+// TestRealAppsAnswerAndKeepTheirData omits the firewalls, which need Debian's kernel on the host.
 func TestRealAppsAnswerAndKeepTheirData(t *testing.T) {
 	lab.Require(t)
 	image := lab.DebianImage(t)
@@ -56,7 +57,7 @@ func TestRealAppsAnswerAndKeepTheirData(t *testing.T) {
 		}
 		s.Must("secret", "put", "db", "--file", password)
 		query := func(want, sql string) { s.askApp("db", want, "psql", "-X", "-U", "app", "-c", sql, "-h") }
-		install := strings.Fields("app install postgresql --name db --var password_secret=db --var data_size=1GiB")
+		install := strings.Fields("app install postgresql --name db --var password_secret=db --var data_size=1GiB --var firewall=false")
 
 		s.Must(install...)
 		query("INSERT", "CREATE TABLE kept (word text); INSERT INTO kept VALUES ('precious')")
@@ -70,7 +71,7 @@ func TestRealAppsAnswerAndKeepTheirData(t *testing.T) {
 		query("precious", "TABLE kept")
 		s.Must("app", "remove", "db")
 
-		s.Must("app", "install", "nginx", "--var", "data_size=1GiB")
+		s.Must("app", "install", "nginx", "--var", "data_size=1GiB", "--var", "firewall=false")
 		s.askApp("nginx", "/srv/data/www", "curl", "--silent", "--noproxy", "*", "--max-time", "10")
 	})
 }

@@ -35,6 +35,11 @@ variable "subnet" {
   default     = ""
   description = "Subnet of that new network; empty: a /24 in 10.91.0.0/16"
 }
+variable "firewall" {
+  type        = bool
+  default     = true
+  description = "Allow only the listed clients and ports; needs nf_conntrack_bridge on the hosts"
+}
 variable "image" {
   type        = string
   default     = "debian-13"
@@ -69,7 +74,8 @@ network "own" {
 }
 
 firewall "app" {
-  name = var.name
+  for_each = var.firewall ? [1] : []
+  name     = var.name
   rule {
     protocol = "tcp"
     ports    = concat(["22"], local.ports)
@@ -99,7 +105,7 @@ vm "app" {
   }
   nic {
     network   = coalesce(var.network, var.name)
-    firewalls = [var.name]
+    firewalls = var.firewall ? [var.name] : []
   }
   cloud_init {
     packages = concat(["qemu-guest-agent"], local.packages)

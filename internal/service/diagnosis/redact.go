@@ -57,7 +57,7 @@ func byPerson(by string) bool { return strings.HasPrefix(by, "user:") || strings
 // secretPart cuts the path of a field after the part whose content may be a secret; empty if there is none.
 func secretPart(field string) string {
 	return pathThrough(field, "cloud_init", "ovf_properties", "smbios", "env", "files", "content", "settings", "headers", "password",
-		"token", "hash", "key", "definition", "document", "tail", "result", "auth", "variants", "value")
+		"token", "hash", "key", "definition", "document", "tail", "result", "auth", "variants", "value", "hcl", "variables", "outputs")
 }
 
 // private reports whether the values of a field must stay in the cluster: they are free text, or name people.

@@ -17,7 +17,7 @@ const (
 
 	// privateFields hold credentials, or free-form content into which people put them.
 	privateFields = "cloud_init|user_data|ovf_properties|ovf_property|definition|command|commands|args|content|validate|check|reload|" +
-		"settings|ifupdown_options|tail|token|password|password_hash|passphrase|hash|previous_hash|next_hash|ciphertext"
+		"settings|ifupdown_options|tail|token|password|password_hash|passphrase|hash|previous_hash|next_hash|ciphertext|hcl|variables|outputs"
 )
 
 var (
