@@ -2,6 +2,7 @@ package health_test
 
 import (
 	"strings"
+	"testing"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
@@ -51,4 +52,27 @@ func (w *world) enableScores() {
 	w.do(fsm.SetVulnFeed.Entry(fsm.VulnFeedChange{Image: image.Name, SHA256: image.SHA256, Sources: []api.VulnFeedSource{
 		{Name: "debian", Advisories: 1, FetchedAt: w.now, NewestAt: w.now},
 		{Name: api.VulnSourceKEV, Advisories: 1, FetchedAt: w.now, NewestAt: w.now}}}))
+}
+
+func TestAnUnscannedVMIsJudgedByItsImage(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.enableScores()
+	image := &api.Image{Meta: owned("base"), Format: api.FormatRaw, SHA256: strings.Repeat("6", 64), SizeBytes: api.MiB}
+	image.ID = uuid(57)
+	w.must(fsm.Images.Put(image))
+	vm := api.VM{Meta: owned("shop"), Disks: []api.Disk{{Name: "root", Image: image.Name}}}
+	vm.Labels = map[string]string{"env": "prod"}
+	w.startVM(vm)
+	limit := 7.0
+	w.must(fsm.ComplianceRules.Put(&api.ComplianceRule{Meta: api.Meta{Name: "prod", ID: uuid(58)}, VMs: vm.Labels, MaxScore: &limit}))
+	p := promise{kind: api.KindVM, name: vm.Name, code: api.EventVulnerable}
+	for score, want := range map[float64]string{3: api.ConditionUnknown, 8: api.ConditionFailing} {
+		summary := api.VulnSummary{Kind: api.KindImage, ObjectID: image.ID, Basis: image.SHA256, ValidUntil: w.now.Add(time.Hour),
+			Top: []api.ScoredVuln{{ID: "CVE-2027-0001", Score: score}}}
+		w.do(fsm.ReportVulns.Entry(fsm.VulnResults{Node: "node2", Epoch: w.epoch("node2"), Summaries: []api.VulnSummary{summary}}))
+		if got := p.worstOf(get[[]api.Condition](w, "/v1/conditions?all=true")); got.State != want {
+			t.Errorf("image score %g: got %+v, want %s", score, got, want)
+		}
+	}
 }

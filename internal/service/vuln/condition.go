@@ -2,6 +2,7 @@ package vuln
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
@@ -21,19 +22,38 @@ func judgeVMs(r *service.Report) {
 	if !hasFeed(r.View) {
 		return
 	}
+	limits := slices.DeleteFunc(slices.Collect(fsm.ComplianceRules.All(r.View)), func(rule *api.ComplianceRule) bool {
+		return rule.MaxScore == nil
+	})
 	for vm := range r.VMs() {
-		judge(r, api.KindVM, &vm.Meta, vm.On() && scansGuests(r.View, vm.Tenant))
+		rules := slices.DeleteFunc(slices.Clone(limits), func(rule *api.ComplianceRule) bool { return !rule.Covers(vm) })
+		c := judge(r, api.KindVM, &vm.Meta, vm.On() && (len(rules) > 0 || scansGuests(r.View, vm.Tenant)))
+		if c != nil && c.State == api.ConditionUnknown {
+			judgeImages(r, c, vm, rules)
+		}
 	}
 }
 
-// judge omits an unknown score unless a daily scan is expected.
-func judge(r *service.Report, kind string, object *api.Meta, expected bool) {
+// judgeImages fails a VM without a score of its own if one of its images is above the limit of a rule.
+func judgeImages(r *service.Report, c *service.Condition, vm *api.VM, rules []*api.ComplianceRule) {
+	for _, rule := range rules {
+		for _, v := range fsm.ImageViolations(r.View, rule, vm, r.Now) {
+			if v.Requirement == api.RequireMaxScore && !v.Unknown {
+				c.Fail("vm %s has no current scan, and %s", c.Key(), v.Reason).At(r.Now).Do("vuln scan vm/%s", vm.Name)
+				return
+			}
+		}
+	}
+}
+
+// judge returns nil for an unknown score, unless a score is expected.
+func judge(r *service.Report, kind string, object *api.Meta, expected bool) *service.Condition {
 	if !expected && fsm.VulnSummaryOf(r.View, kind, object.ID) == nil {
-		return
+		return nil
 	}
 	verdict := fsm.VulnVerdictOf(r.View, kind, object.ID, r.Now)
 	if !expected && verdict.Score == nil {
-		return
+		return nil
 	}
 	c := r.Check(object, api.EventVulnerable).Do("vuln show %s/%s", kind, object.Name)
 	switch {
@@ -45,4 +65,5 @@ func judge(r *service.Report, kind string, object *api.Meta, expected bool) {
 	default:
 		c.OK("%s %s has vulnerability score %g; the limit is %g", kind, c.Key(), *verdict.Score, verdict.Limit)
 	}
+	return c
 }
