@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -87,15 +88,21 @@ func (f *variableFlags) isVarFile(file spec.File) bool {
 	})
 }
 
-// variableValue resolves @FILE and the escape @@. Values such as "@", "@daily" and "@every 1.5h" stay as they are, unless
-// such a file exists. A missing file is an error if its name looks like a path.
+// looksLikeFile matches paths, and names with a common extension.
+var looksLikeFile = regexp.MustCompile(`(?i)^(\.{0,2}|~|[a-z]:)[/\\]|\.(txt|pub|pem|crt|key|ya?ml|json|conf|cfg|sh|hcl)$`)
+
+// variableValue resolves @FILE. Scripts also pass text such as "@daily" and "@example.com", so a value that names no file
+// stays as it is, unless it looks like a mistyped file name.
 func (a *app) variableValue(name, given string) (string, error) {
 	path, marked := strings.CutPrefix(given, "@")
-	switch {
-	case !marked || path == "":
+	if !marked || path == "" {
 		return given, nil
-	case strings.HasPrefix(path, "@"):
-		return path, nil
+	}
+	stat, err := os.Stat(path)
+	missing := err != nil && !errors.Is(err, os.ErrPermission) || err == nil && stat.IsDir()
+	if missing && path != "-" && !looksLikeFile.MatchString(path) {
+		a.notef("%s--var %s names no file after @, so it is used as text", api.PlanWarning, clean(name))
+		return given, nil
 	}
 	if rest, ok := strings.CutPrefix(path, "~/"); ok { // the shell does not expand it after @
 		home, err := os.UserHomeDir()
@@ -105,13 +112,8 @@ func (a *app) variableValue(name, given string) (string, error) {
 		path = home + "/" + rest
 	}
 	file, err := a.readOneFile(path)
-	missing := errors.Is(err, os.ErrNotExist) || errors.Is(err, errDirectory)
-	if missing && (!strings.ContainsAny(path, `./\`) || strings.HasPrefix(path, "every ")) {
-		a.notef("%s--var %s names no file, so it is used as text; write @@ for a literal @", api.PlanWarning, clean(name))
-		return given, nil
-	}
 	if err != nil {
-		return "", fmt.Errorf("%w; write @@ for a value that starts with a literal @", err)
+		return "", fmt.Errorf("%w; use --var-file for text that starts with @", err)
 	}
 	if len(file.Data) > spec.FileSizeMax {
 		return "", fmt.Errorf("%s is larger than %s", path, api.FormatSize(spec.FileSizeMax))
@@ -123,12 +125,10 @@ func (a *app) variableValue(name, given string) (string, error) {
 	return api.UnixLines(text), nil
 }
 
-var errDirectory = errors.New("is a directory")
-
 // readOneFile is readFile for a name that must not be a directory.
 func (a *app) readOneFile(name string) (spec.File, error) {
 	if stat, err := os.Stat(name); err == nil && stat.IsDir() {
-		return spec.File{}, fmt.Errorf("%s %w", name, errDirectory)
+		return spec.File{}, fmt.Errorf("%s is a directory", name)
 	}
 	files, err := a.readFile(name)
 	if err != nil {

@@ -34,7 +34,7 @@ func TestFilesTakeVariablesAndObjectsReturnAsHCL(t *testing.T) {
 	u.says("plan"+files, "note = prod")
 	u.says("apply"+files, "note = prod")
 	for given, want := range map[string]string{
-		"@" + writeIn(t, dir, "note.txt", "\ufeffa\r\nb\r\n"): "a\nb\n", "@@a.b": "@a.b", "@daily": "@daily", "@": "@",
+		"@" + writeIn(t, dir, "note.txt", "\ufeffa\r\nb\r\n"): "a\nb\n", "@@a": "@@a", "@a.com/b": "@a.com/b", "@": "@",
 	} {
 		var got struct{ Outputs map[string]string }
 		err := json.Unmarshal([]byte(u.must("apply -o json --var note="+given+files).out), &got)

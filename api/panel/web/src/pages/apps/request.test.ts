@@ -8,5 +8,5 @@ it('sends edits, and resets a variable that is set back to its default', () => {
 })
 
 it('never shows a command that reads a file', () => {
-  expect(commandOf('upgrade', 'default', 'db', { variables: { a: '@/key' } })).toEqual(['app', 'upgrade', 'db', '--var', 'a=@@/key'])
+  expect(commandOf('upgrade', 'default', 'db', { variables: { a: '@/key' } })).toBeUndefined()
 })

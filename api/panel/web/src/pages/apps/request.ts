@@ -32,14 +32,15 @@ export function changesOf(declared: Variable[], edited: Values, stored: Values):
   return { variables, unset }
 }
 
-/** commandOf is the command line of a request. There, a value that starts with a single @ would name a file. */
-export function commandOf(action: Action, tenant: string, name: string, request: Request): string[] {
+/** commandOf is the command line of a request. There is none if a value starts with @, which could name a file. */
+export function commandOf(action: Action, tenant: string, name: string, request: Request): string[] | undefined {
+  if (Object.values(request.variables ?? {}).some((value) => value.startsWith('@'))) return undefined
   return [
     'app',
     action,
     ...(action === 'install' ? [`${request.catalog}/${request.app}`, '--name', name] : [name]),
     ...(request.version ? ['--version', request.version] : []),
-    ...Object.entries(request.variables ?? {}).flatMap(([key, value]) => ['--var', `${key}=${value.replace(/^@/, '@@')}`]),
+    ...Object.entries(request.variables ?? {}).flatMap(([key, value]) => ['--var', `${key}=${value}`]),
     ...(request.unset ?? []).flatMap((key) => ['--unset', key]),
     ...(tenant === 'default' ? [] : ['--tenant', tenant]),
   ]
