@@ -85,4 +85,13 @@
     border: 0;
     border-top: 1px solid var(--line);
   }
+  @media (max-height: 860px) {
+    a,
+    button {
+      height: calc(var(--control) - 7px);
+    }
+    hr {
+      margin-block: 1px;
+    }
+  }
 </style>

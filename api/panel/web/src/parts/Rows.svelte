@@ -47,6 +47,7 @@
 
 <style>
   .scroll {
+    position: relative; /* keeps the hidden texts of buttons from widening the page */
     overflow-x: auto;
   }
   table {

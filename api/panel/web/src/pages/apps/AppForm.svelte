@@ -75,6 +75,9 @@
     align-items: start;
     gap: var(--space-4);
   }
+  .sides > :global(section > * + *) {
+    margin-top: var(--space-3);
+  }
   @media (max-width: 1000px) {
     .sides {
       grid-template-columns: minmax(0, 1fr);

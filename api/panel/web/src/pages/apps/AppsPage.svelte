@@ -2,6 +2,7 @@
   import CreateButton from '$/form/CreateButton.svelte'
   import Button from '$/parts/Button.svelte'
   import Page from '$/parts/Page.svelte'
+  import { refusal } from '$/session/can.svelte'
   import t from '$/texts/en/apps'
   import Catalogs from './Catalogs.svelte'
   import Installed from './Installed.svelte'
@@ -9,11 +10,11 @@
 
   let { tab = '' }: { tab?: string } = $props()
 
-  const tabs = [
+  const tabs = $derived([
     { id: '', title: t.tabs.installed },
     { id: 'marketplace', title: t.tabs.browse },
-    { id: 'catalogs', title: t.tabs.catalogs },
-  ]
+    ...(refusal('list', 'catalog') ? [] : [{ id: 'catalogs', title: t.tabs.catalogs }]),
+  ])
 </script>
 
 <Page title={t.title} base="/apps" {tabs} fill={tab !== 'catalogs'}>

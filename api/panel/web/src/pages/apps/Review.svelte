@@ -117,5 +117,6 @@
     display: flex;
     flex-wrap: wrap;
     gap: var(--space-2);
+    margin-top: var(--space-4);
   }
 </style>

@@ -113,6 +113,9 @@
     display: flex;
     gap: var(--space-2);
   }
+  p {
+    margin-top: var(--space-3);
+  }
   input {
     width: 200px;
   }

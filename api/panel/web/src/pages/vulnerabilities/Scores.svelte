@@ -40,7 +40,7 @@
     { id: 'kind', title: t.kind, value: (row) => t.kinds[row.kind], width: 70 },
     { id: 'tenant', title: t.tenant, value: (row) => row.tenant, width: 100, minor: true },
     { id: 'score', title: t.score, value: (row) => rank(scoreOf(row)), cell: score, width: 130, measured: true },
-    { id: 'os', title: t.os, value: (row) => row.os, width: 150, minor: true },
+    { id: 'os', title: t.os, value: (row) => row.os, width: 150, minor: true, roomy: true },
     { id: 'fixable', title: t.fixable, value: (row) => row.counts?.fixable, width: 80, end: true, minor: true },
     { id: 'details', title: t.details, value: detailsOf, cell: details, minor: true },
   ]

@@ -12,7 +12,7 @@
 
   let { tab = '' }: { tab?: string } = $props()
 
-  const tabs = [{ id: '', title: t.scores }, { id: 'feed', title: t.feed.title }]
+  const tabs = $derived([{ id: '', title: t.scores }, ...(refusal('read', 'vuln_config') ? [] : [{ id: 'feed', title: t.feed.title }])])
   const tasks = follow('task')
   let refreshes = $state(0)
   const revision = $derived(refreshes + tasks.items.filter((task) => task.verb === 'vuln_feed.update').map((task) => task.state).join())

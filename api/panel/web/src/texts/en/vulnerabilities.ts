@@ -53,7 +53,7 @@ export default {
     update: 'Update feed',
     about: 'The leader downloads the advisories and the list of exploited vulnerabilities. A failed download keeps the previous data.',
     force: 'Accept data that is older or much smaller than the stored feed',
-    updated: 'Feed update started.',
+    updated: 'Feed updated.',
     running: 'An update is running',
     automatic: 'Automatic updates',
     on: 'On',
