@@ -149,6 +149,14 @@ async function useDevices() {
   await page.locator('main tr', { hasText: 'usb-1-2' }).first().getByText('Free').waitFor()
 }
 
+/** seeApp installs an app of the catalog that the test has added, so that the tour finds its pages. */
+async function seeApp() {
+  await ask(page, 'POST', '/v1/catalogs/corp/update')
+  await ask(page, 'POST', '/v1/apps/notes/install', { catalog: 'corp', app: 'wiki', variables: { password: 'db/root' } })
+  await go('/apps/default/notes')
+  await page.getByRole('heading', { name: 'Outputs' }).waitFor()
+}
+
 /** useCompliance creates a rule, applies its remedy and downloads a report. */
 async function useCompliance() {
   await ask(page, 'POST', '/v1/vms', { name: 'audited', cpus: 1, memory_bytes: 1 << 26, power: 'off', labels: { scope: 'audit' } })
@@ -567,6 +575,7 @@ try {
   await step('declared a management board, and had it reset the machine', () => declareBoard(page))
   await step('read in words what became of a node', () => seeWhy(page))
   await step('let a node join', () => letNodeJoin(page))
+  await step('installed an app', seeApp)
   await step('searched and verified the journal', () => audit(page))
   await step('worked in a tenant, and ended a session of their own', () => kimComes(browser))
   await step('came from a provider', () => comeFromProvider(browser))

@@ -38,3 +38,19 @@ export function watch(page) {
   const watcher = { all, add, settled, painted, deaf: false } // deaf while something fails on purpose
   return watcher
 }
+
+export const laptop = { width: 1280, height: 800 }
+const phone = { width: 390, height: 844 }
+
+/** inspect checks accessibility and width on a phone and a laptop, and saves screenshots under a path without extension. */
+export async function inspect(page, faults, name) {
+  for (const [viewport, colorScheme] of [[phone, 'dark'], [laptop, 'light']]) {
+    await page.setViewportSize(viewport)
+    await page.emulateMedia({ colorScheme })
+    await faults.settled()
+    const { violations } = await page.evaluate(() => window.axe.run({ runOnly: ['wcag2a', 'wcag2aa'], resultTypes: ['violations'] }))
+    for (const { id, nodes } of violations) faults.add(name, `${id}: ${nodes[0].html}`)
+    if (await page.evaluate(() => document.documentElement.scrollWidth > innerWidth)) faults.add(name, `${name} is wider than the window`)
+    await page.screenshot({ path: `${name}.${colorScheme}.png`, fullPage: true })
+  }
+}

@@ -39,6 +39,7 @@ func TestPanelWorksInABrowser(t *testing.T) {
 	c := harness.Start(t, harness.Options{Args: []string{"--host-commands"}})
 	first := furnish(t, c)
 	addStandbyRegion(t, c)
+	newPublisher(t).addCatalog(t, c)
 	c.Must("dns", "zone", "create", "site", "--domain", "example.org", "--nameservers", "ns1.example.com,ns2.example.com")
 	machine := fakeboard.NewMachine(nil)
 	board := fakeboard.StartRedfish(t, machine)
@@ -144,7 +145,8 @@ func furnish(t *testing.T, c *harness.Cluster) (first string) {
 	}
 	provider := issuer.Start(t)
 	for _, n := range c.Nodes {
-		n.Configure(fmt.Sprintf("outbound_allow = [\"127.0.0.0/8\"]\noutbound_ca = %q\n", write("provider.pem", string(provider.PEM))))
+		n.Configure(fmt.Sprintf("outbound_allow = [\"127.0.0.0/8\"]\noutbound_http = true\noutbound_ca = %q\n",
+			write("provider.pem", string(provider.PEM))))
 	}
 	c.Must("secret", "put", "ops/oidc", "--file", write("secret", issuer.Secret))
 	c.Must("apply", "--yes", "-f", write("corp.hcl", fmt.Sprintf("oidc_provider \"corp\" {\n  issuer = %q\n  client_id = %q\n  client_secret = secret(\"ops/oidc\")\n"+

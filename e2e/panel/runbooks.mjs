@@ -4,14 +4,12 @@ import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import { join } from 'node:path'
-import { watch } from './faults.mjs'
+import { inspect as inspectPage, laptop, watch } from './faults.mjs'
 import { fillForm } from './formsfill.mjs'
 import { ask, button, confirm, go, launch, open, require, shots, signInWithKey } from './parts.mjs'
 import { choose, enter } from './people.mjs'
 
 const GiB = 2 ** 30
-const laptop = { width: 1280, height: 800 }
-const phone = { width: 390, height: 844 }
 
 const answers = []
 const model = createServer((_, response) => {
@@ -31,17 +29,7 @@ const card = (name, on = page) => on.locator('main section', { has: on.getByRole
 const reaches = (state) => page.locator('main header').getByText(state, { exact: true }).waitFor()
 const vm = async (name) => (await ask(page, 'GET', `/v1/vms/${name}`)).json()
 
-async function inspect(name) {
-  for (const [viewport, colorScheme] of [[phone, 'dark'], [laptop, 'light']]) {
-    await page.setViewportSize(viewport)
-    await page.emulateMedia({ colorScheme })
-    await faults.settled()
-    const { violations } = await page.evaluate(() => window.axe.run({ runOnly: ['wcag2a', 'wcag2aa'], resultTypes: ['violations'] }))
-    for (const { id, nodes } of violations) faults.add(name, `${id}: ${nodes[0].html}`)
-    if (await page.evaluate(() => document.documentElement.scrollWidth > innerWidth)) faults.add(name, `${name} is wider than the window`)
-    await page.screenshot({ path: join(shots, `${name}.${colorScheme}.png`), fullPage: true })
-  }
-}
+const inspect = (name) => inspectPage(page, faults, join(shots, name))
 
 async function save() {
   await page.locator('form[data-draft] [type=submit]').press('Enter')
