@@ -24,9 +24,6 @@ const (
 // LabelApp marks the objects of an app with CATALOG/APP/NAME. A later installation finds the kept volumes by it.
 const LabelApp = "debvisor/app"
 
-// AppSet is the value of ManagedLabel for an installation. No file can have this set, so none can prune its objects.
-func AppSet(name string) string { return "app." + name }
-
 // App is an installation of an app from a catalog.
 type App struct {
 	Meta
@@ -55,7 +52,10 @@ type AppObject struct {
 	Name string `json:"name"` // as the app declares it; a VM may have been renamed since
 	ID   string `json:"id,omitzero"`
 	// of a VM: the volume that holds each declared disk, by the ID that it was created with
-	Disks map[string]string `json:"disks,omitzero"`
+	Disks   map[string]string `json:"disks,omitzero"`
+	Boot    string            `json:"boot,omitzero"`    // of a VM: the one of these disks that it boots from
+	Unused  []string          `json:"unused,omitzero"`  // of a VM: such IDs of the disks that only an earlier version declared
+	Volumes []string          `json:"volumes,omitzero"` // of a VM: the names of the separate volumes that it needs
 }
 
 // AppUpgrade is an upgrade that waits for VMs to shut down, so that their root disks can be replaced.

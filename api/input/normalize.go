@@ -42,10 +42,7 @@ func Normalize(o api.Object) {
 	case *api.Pool:
 		lower(&o.Driver)
 	case *api.Network:
-		lower(&o.Driver, &o.AntiSpoof, &o.Span)
-		each(o.Subnets, canonicalPrefix)
-		each(o.Ranges, trimRange)
-		o.VLANs = guestVLANs(o.VLANs)
+		normalizeNetwork(o)
 	case *api.HostNetwork:
 		normalizeHostNetwork(o)
 	case *api.Firewall:
@@ -274,6 +271,13 @@ func each(list []string, rewrite func(string) string) {
 	for i, s := range list {
 		list[i] = rewrite(s)
 	}
+}
+
+func normalizeNetwork(o *api.Network) {
+	lower(&o.Driver, &o.AntiSpoof, &o.Span)
+	each(o.Subnets, canonicalPrefix)
+	each(o.Ranges, trimRange)
+	o.VLANs = guestVLANs(o.VLANs)
 }
 
 // publicKeyLine accepts the whole file minisign.pub, whose key follows a comment.

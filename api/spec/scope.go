@@ -153,7 +153,7 @@ func fromText(raw string, want cty.Type) (cty.Value, error) {
 // constant evaluates an expression that may refer to nothing.
 func (s *scope) constant(e hclsyntax.Expression) (cty.Value, bool) {
 	if refs := e.Variables(); len(refs) > 0 {
-		s.problems.addf(refs[0].SourceRange(), "a variable's value must be constant: no var, local or each")
+		s.problems.addf(refs[0].SourceRange(), `a variable's value must be constant: no var, local or each; write a list as ["a", "b"]`)
 		return cty.NilVal, false
 	}
 	return s.eval(e, nil)

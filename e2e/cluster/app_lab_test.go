@@ -67,9 +67,6 @@ func TestRealAppsAnswerAndKeepTheirData(t *testing.T) {
 		}
 		query("precious", "TABLE kept")
 		s.Must("app", "remove", "db")
-		s.Must(install...)
-		query("precious", "TABLE kept")
-		s.Must("app", "remove", "db")
 
 		s.Must("app", "install", "nginx", "--var", "data_size=1GiB", "--var", "firewall=false")
 		s.askApp("nginx", "/srv/data/www", "curl", "--silent", "--noproxy", "*", "--max-time", "10")

@@ -199,3 +199,66 @@ func TestAnUpgradeSurvivesCrashesOrIsAborted(t *testing.T) {
 		t.Errorf("the undo left %+v", vm.Disks)
 	}
 }
+
+func (p *publisher) vm(name string) (vm api.VM) {
+	if err := json.Unmarshal([]byte(p.do("vm show "+name+" -o json")), &vm); err != nil {
+		p.t.Fatal(err)
+	}
+	return vm
+}
+
+func (p *publisher) hasDisks(want string) {
+	p.t.Helper()
+	var names []string
+	for _, d := range p.vm("wiki").Disks {
+		names = append(names, d.Name)
+	}
+	if got := strings.Join(names, " "); got != want {
+		p.t.Fatalf("the disks are %q, want %q", got, want)
+	}
+}
+
+func TestAnAppFollowsRestoresAndChangedDevices(t *testing.T) {
+	t.Parallel()
+	p := newPublisher(t)
+	p.release("1.0")
+	p.do("app install corp/wiki")
+	p.do("backup-store create vault --url " + t.TempDir() + " --recovery-key-out " + filepath.Join(t.TempDir(), "key"))
+	p.do("backup create wiki --store vault --name before")
+	p.do("vm snapshot create wiki early")
+	with := func(blocks string) string {
+		return strings.TrimSuffix(p.read("wiki@1.0.hcl"), "}\n") + strings.ReplaceAll(blocks, ";", "\n") + "\n}\n"
+	}
+	p.write("wiki@1.0.1.hcl", with(`nic { network = "a" };disk "x" { size = "1MiB" }`))
+	p.write("wiki@1.0.2.hcl", with(`nic { network = "b" };nic { network = "a" }`))
+	p.release("1.1")
+	if plan := p.do("app upgrade wiki"); !strings.Contains(plan, "wiki.early") {
+		t.Errorf("the plan does not name the snapshot: %s", plan)
+	}
+	p.do("vm stop wiki")
+	p.do("backup restore before --replace --start --yes")
+	p.await("app show wiki", "degraded")
+	p.do("app upgrade wiki --version 1.0")
+	p.hasDisks("root data")
+
+	p.do("vm disk detach wiki data")
+	p.await("app show wiki", "degraded")
+	p.do("network create a --driver nat --subnet 10.1.0.0/24")
+	p.do("network create b --driver nat --subnet 10.2.0.0/24")
+	p.do("app upgrade wiki --version 1.0.1")
+	before := p.vm("wiki")
+	p.do("app upgrade wiki --version 1.0.2")
+	if nic := p.vm("wiki").NICs[1]; nic.MAC != before.NICs[0].MAC || nic.Addresses[0] != before.NICs[0].Addresses[0] {
+		t.Errorf("%+v became %+v", before.NICs[0], nic)
+	}
+	p.do("app upgrade wiki --version 1.0.1")
+	p.hasDisks("root data x")
+
+	p.do("app remove wiki")
+	p.do("trash restore vm/wiki")
+	p.do("app install corp/wiki@1.0.1")
+	p.hasDisks("root data x")
+	if p.vm("wiki").ID != before.ID {
+		t.Error("the restored VM was not used again")
+	}
+}

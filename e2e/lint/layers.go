@@ -61,8 +61,8 @@ var layers = []layer{
 	{"GRPC", "api/grpcd", basics + "api/rpc/debvisor/...", anyLibrary, "gRPC reaches the cluster only through the HTTP handler"},
 	{"Client", "api/client/...", basics + "api/rpc/debvisor/...", anyLibrary, "a client brings no server with it"},
 	{"Server", "api/authn api/rpc", basics, anyLibrary, "passwords and messages between nodes are checked without a cluster"},
-	{"Vocabulary", "api/... internal/querylimit internal/schema internal/setplan internal/appcatalog", basics, anyLibrary,
-		"clients and nodes share it, so it needs no cluster"},
+	{"Vocabulary", "api/... internal/querylimit internal/schema internal/setplan internal/appcatalog internal/service/vm/vmdefaults",
+		basics, anyLibrary, "clients and nodes share it, so it needs no cluster"},
 
 	{"Contract", "internal/service", basics + "fsm", anyLibrary, "the contract knows none of its services"},
 	{"ServiceList", "internal/service/all", basics + "fsm Contract Service", "", "the HTTP API imports the list, so it has no wiring"},

@@ -48,7 +48,7 @@ func owned(view *fsm.View, app *api.App, record api.AppObject) api.Object {
 	if o == nil || o.Head().ID == record.ID {
 		return o
 	}
-	if o.Head().Labels[api.LabelApp] != labelOf(app) || record.Kind == api.KindVM && record.ID == "" {
+	if o.Head().Labels[api.LabelApp] != labelOf(app) {
 		return nil
 	}
 	return o
@@ -62,8 +62,17 @@ func volumeOf(view *fsm.View, vm *api.VM, d api.Disk) *api.Volume {
 func recordedDisk(view *fsm.View, vm *api.VM, record api.AppObject, declared string) int {
 	return slices.IndexFunc(vm.Disks, func(d api.Disk) bool {
 		v := volumeOf(view, vm, d)
-		return v.ID != "" && cmp.Or(v.RestoredFrom, v.ID) == record.Disks[declared]
+		return v.ID != "" && lineage(v) == record.Disks[declared]
 	})
+}
+
+// lineage identifies the content of a volume through restores.
+func lineage(v *api.Volume) string { return cmp.Or(v.RestoredFrom, v.ID) }
+
+// bootsAsRecorded is false after a revert or a restore has brought back the root disk of another version.
+func bootsAsRecorded(view *fsm.View, vm *api.VM, record api.AppObject) bool {
+	at := recordedDisk(view, vm, record, record.Boot)
+	return record.Boot == "" || at >= 0 && vm.BootDisk() == &vm.Disks[at]
 }
 
 // generation counts the replacements of a disk: root is 1, and root-2 is 2. It is 0 for any other name.

@@ -155,6 +155,10 @@ func (p *planner) deploy(app *api.CatalogApp) error {
 			return err
 		}
 	}
+	if len(p.stop) > 0 && p.request.Action == api.AppActionInstall {
+		return api.Errorf(api.CodeConflict, "vm %s is from an earlier installation with another root disk", p.stop[0].Name).
+			Do("install its version with the same variables, or shut it down to have the disk replaced")
+	}
 	p.createImages()
 	p.prune()
 	return p.next.Validate()
@@ -224,7 +228,7 @@ func (p *planner) put(o spec.Object) (err error) {
 	former := p.former[o.Kind+"/"+name]
 	switch wanted := o.Value.(type) {
 	case *api.VM:
-		o.Value, record.Disks, err = p.vm(as[api.VM](former), wanted, as[api.VM](current), recorded)
+		o.Value, err = p.vm(as[api.VM](former), wanted, as[api.VM](current), recorded, &record)
 	case *api.Volume:
 		o.Value, err = p.volume(as[api.Volume](former), wanted, as[api.Volume](current))
 	case *api.Network:
@@ -265,13 +269,15 @@ func (p *planner) volume(former, wanted, current *api.Volume) (*api.Volume, erro
 	}
 	if former == nil {
 		p.warn("volume %s has the data of an earlier installation, and is used again", current.Name)
-	} else if wanted.Pool != former.Pool && wanted.Pool != current.Pool {
+	} else {
+		p.note("volume %s is kept with its data", current.Name)
+	}
+	if former != nil && wanted.Pool != former.Pool && wanted.Pool != current.Pool {
 		p.warn("volume %s stays in pool %s; move it with: debvisor volume move %[1]s --pool %[3]s", current.Name, current.Pool, wanted.Pool)
 	}
 	if former != nil && wanted.SizeBytes < former.SizeBytes {
 		p.warn("volume %s cannot shrink, and keeps its size", current.Name)
 	}
-	p.note("volume %s is kept with its data", current.Name)
 	labels, err := merge(p, "volume "+current.Name, &cmp.Or(former, &api.Volume{}).Labels, &wanted.Labels, &current.Labels)
 	if err != nil {
 		return nil, err

@@ -21,10 +21,28 @@ func problemOf(view *fsm.View, app *api.App) string {
 		if o == nil && (record.Kind == api.KindVM || record.Kind == api.KindVolume) {
 			return fmt.Sprintf("its %s %s is missing", record.Kind, record.Name)
 		}
-		for _, disk := range slices.Sorted(maps.Keys(record.Disks)) {
-			if vm := as[api.VM](o); vm != nil && recordedDisk(view, vm, record, disk) < 0 {
-				return fmt.Sprintf("disk %s of its vm %s is not the one that version %s installed", disk, record.Name, app.Version)
-			}
+		if problem := diskProblem(view, as[api.VM](o), record); problem != "" {
+			return "its vm " + record.Name + " " + problem
+		}
+	}
+	return ""
+}
+
+func diskProblem(view *fsm.View, vm *api.VM, record api.AppObject) string {
+	if vm == nil {
+		return ""
+	}
+	if !bootsAsRecorded(view, vm, record) {
+		return "does not boot from the disk of the recorded version"
+	}
+	for _, disk := range slices.Sorted(maps.Keys(record.Disks)) {
+		if recordedDisk(view, vm, record, disk) < 0 {
+			return "lacks its disk " + disk
+		}
+	}
+	for _, name := range record.Volumes {
+		if !slices.ContainsFunc(vm.Disks, func(d api.Disk) bool { return d.Volume == name }) {
+			return "is not attached to volume " + name
 		}
 	}
 	return ""

@@ -15,7 +15,7 @@ func Service() service.Service {
 		Routes:     routes(),
 		PlanNotes:  planNotes,
 		Conditions: map[string]service.Judge{api.KindVulnConfig: judge},
-		Why:        map[string]service.Why{api.KindVulnConfig: {Summary: explain}},
+		Why:        map[string]service.Why{api.KindVulnConfig: {Summary: explain, Elsewhere: explainDefaults}},
 	}
 }
 
@@ -37,6 +37,14 @@ func judge(r *service.Report) {
 	default:
 		c.OK("the vulnerability feed was updated at %s", service.TimeText(feed.UpdatedAt))
 	}
+}
+
+// explainDefaults covers a cluster that has never saved its settings.
+func explainDefaults(s *service.Story, name string) string {
+	if name != api.ConfigName || fsm.VulnConfigs.Get(s.View, name) != nil {
+		return ""
+	}
+	return explain(s, name)
 }
 
 func explain(s *service.Story, _ string) string {

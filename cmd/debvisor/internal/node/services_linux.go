@@ -51,20 +51,20 @@ import (
 func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 	self := n.forServices()
 	config := n.config
+	simulated := config.Hypervisor == HypervisorSim
 
 	// Other services use these.
 	regions := region.New(region.Config{Cluster: n.server, Tunnels: n.tunnels, Logger: n.logger.Named("region")})
 	images := imagedaemon.New(self)
 	feeds := vulnfeeddaemon.New(self, images)
 	namespace := sync.OnceValue(func() string { return namespaceOf(cmp.Or(config.LibvirtSocket, libvirt.DefaultSocket)) })
-	forwards := forwarddaemon.New(self, forwarddaemon.Config{Simulated: config.Hypervisor == HypervisorSim, Namespace: namespace})
+	forwards := forwarddaemon.New(self, forwarddaemon.Config{Simulated: simulated, Namespace: namespace})
 	networks := networkdaemon.New(self, config.OverlayAddress)
 	dnsConfig, _ := config.dns() // Validate has checked it
 	dns := dnsdaemon.New(self, dnsConfig)
 	secrets := secretdaemon.New(self, secretdaemon.Config{Credentials: config.Credentials, Vaults: n.vaults, Audit: n.noteSecret})
 	bmcs := bmcdaemon.New(self, bmcdaemon.Config{IsMember: n.isMember})
-	costs := costdaemon.New(self, costdaemon.Config{
-		OpenBMC: bmcs.OpenOwn, Simulated: config.Hypervisor == HypervisorSim, Witness: config.Witness})
+	costs := costdaemon.New(self, costdaemon.Config{OpenBMC: bmcs.OpenOwn, Simulated: simulated, Witness: config.Witness})
 	metrics := historydaemon.New(self, historydaemon.Config{HostReadings: costs.Meter.Readings, Passive: disabled(config.MonitoringStack)})
 	programs := plugindaemon.New(self, plugindaemon.Config{Dir: config.PluginDir, User: config.PluginUser, History: metrics.Series})
 	vms := vmdaemon.New(self, vmdaemon.Config{CheckConsole: n.checkConsole, Power: costs.Meter.Current, Witness: config.Witness})
@@ -81,7 +81,7 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 		forwards.Service(),
 		networks.Service(),
 		dns.Service(),
-		dnsdaemon.ForGuests(self, dnsdaemon.GuestConfig{Simulated: config.Hypervisor == HypervisorSim, Namespace: namespace}),
+		dnsdaemon.ForGuests(self, dnsdaemon.GuestConfig{Simulated: simulated, Namespace: namespace}),
 		secrets.Service(),
 		bmcs.Service(),
 		costs.Service(),
@@ -93,15 +93,14 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 		alertdaemon.NewBaselines(metrics.Series),
 		runbookdaemon.New(self, metrics.Series),
 		appdaemon.New(self),
-		assistantdaemon.New(self, assistantdaemon.Config{Simulated: config.Hypervisor == HypervisorSim}),
+		assistantdaemon.New(self, assistantdaemon.Config{Simulated: simulated}),
 		auditdaemon.New(self, auditdaemon.Config{Sinks: auditSinks, Keeper: n.auditor.Load}),
 		certificatedaemon.New(self, n.hostAccess()),
 		certificatedaemon.NewACME(self),
 		compliancedaemon.New(self, history{n.server.Journal(), n.server}),
 		devicedaemon.New(self),
-		healthdaemon.New(self, healthdaemon.Config{Forwarding: forwards.Report,
-			Members: members, Integrations: telemetrydaemon.Integrations(self, telemetry), Simulated: config.Hypervisor == HypervisorSim,
-			Overlay: networks.Report, DNS: dns.Report}),
+		healthdaemon.New(self, healthdaemon.Config{Forwarding: forwards.Report, Overlay: networks.Report, DNS: dns.Report,
+			Members: members, Integrations: telemetrydaemon.Integrations(self, telemetry), Simulated: simulated}),
 		hostconfigdaemon.New(self, n.hostAccess()),
 		hostnetworkdaemon.New(self, n.hostAccess()),
 		importdaemon.New(self),
@@ -116,6 +115,6 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 		telemetrydaemon.New(self, telemetry),
 		trashdaemon.New(self),
 		vulndaemon.New(self, vulndaemon.Config{OpenFeed: feeds.Open, Propose: replica{n.server}.Propose,
-			Guests: func() plugins.GuestAgent { return n.machine.guests }, Simulated: config.Hypervisor == HypervisorSim}),
+			Guests: func() plugins.GuestAgent { return n.machine.guests }, Simulated: simulated}),
 	}
 }
