@@ -177,6 +177,8 @@ type AppPreview struct {
 	Unchanged bool `json:"unchanged,omitzero"`
 	// why the images must be imported and scanned first; the plan may be empty until then
 	Blocked string `json:"blocked,omitzero"`
+	// why the change is refused for the moment: the guest of a deleted VM is still shutting down
+	Waiting string `json:"waiting,omitzero"`
 }
 
 // AppStatus is an installation with the state of its VMs.

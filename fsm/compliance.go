@@ -111,7 +111,7 @@ func checkCompliance(tx *Tx, op string) *api.Error {
 	for f, images := range newViolations(tx, api.ComplianceRefuse) {
 		refusal := api.Errorf(api.CodeConflict, "%s", violationText(tx, f))
 		if len(images) > 0 {
-			return images[0].advise(tx, refusal)
+			return images[0].advise(tx, f.Tenant, refusal)
 		}
 		return refusal.Do("meet these requirements in the same change, or ask an admin to change the rule")
 	}

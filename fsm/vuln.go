@@ -259,8 +259,14 @@ func VulnVerdictOf(r Reader, kind, id string, now time.Time) VulnVerdict {
 }
 
 func scoreOf(r Reader, s *api.VulnSummary, exceptions []api.VulnException, now time.Time) api.VulnScore {
-	if s == nil && VulnFeedOf(r).Image == "" {
+	feed := VulnFeedOf(r)
+	if s == nil && feed.Image == "" {
 		return api.UnknownScore("the cluster has no vulnerability feed")
+	}
+	if s != nil && feed.UpdatedAt.After(s.ModifiedAt) {
+		if holder := Nodes.Get(r, s.Node); holder == nil || holder.Lease != api.NodeLive {
+			return api.UnknownScore("the feed has changed, and the node with its inventory is unreachable")
+		}
 	}
 	return s.Score(exceptions, now)
 }

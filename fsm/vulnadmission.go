@@ -164,8 +164,8 @@ func newImageViolations(tx *Tx, rule *api.ComplianceRule, was, vm *api.VM) (foun
 	}
 	if was != nil && !selected {
 		guest := guestViolation(tx, rule, vm, tx.Time)
-		if guest == nil {
-			judged = gained
+		if guest == nil { // its scan covers only what it has booted from
+			judged = slices.DeleteFunc(judged, func(m medium) bool { return m.boots && !slices.Contains(gained, m) })
 		} else if !guest.Unknown {
 			return append(found, *guest)
 		}
@@ -205,19 +205,23 @@ func currentVolumeName(tx *Tx, key string) string {
 }
 
 // advise adds the next step to the refusal of a VM.
-func (v ImageViolation) advise(tx *Tx, refusal *api.Error) *api.Error {
+func (v ImageViolation) advise(tx *Tx, tenant string, refusal *api.Error) *api.Error {
+	flag := ""
+	if tenant != api.DefaultTenant {
+		flag = " --tenant " + tenant
+	}
 	switch {
 	case v.Requirement == api.RequireSignedImage:
-		return refusal.Do("use an image of a signed catalog; see: debvisor catalog list")
+		return refusal.Do("use an image of a signed catalog; see: debvisor app search%s", flag)
 	case v.Unknown && VulnFeedOf(tx).Image == "":
 		return refusal.Do("ask an admin to run: debvisor vuln feed update")
 	case v.Image == nil || v.Image.Name == "":
 		return refusal.Do("use a scanned image, or update and scan the VM before the rule selects it")
 	case v.Unknown:
 		return refusal.On(api.KindImage, keyOf(&v.Image.Meta)).At(api.FieldImageScan).
-			Do("import the image, and then run: debvisor vuln scan image/%s", v.Image.Name)
+			Do("import the image, and then run: debvisor vuln scan image/%s%s", v.Image.Name, flag)
 	}
-	return refusal.Do("use a newer image, or ask an admin to accept the findings of: debvisor vuln show image/%s", v.Image.Name)
+	return refusal.Do("use a newer image, or ask an admin to accept the findings of: debvisor vuln show image/%s%s", v.Image.Name, flag)
 }
 
 // AddViolations completes a finding.

@@ -87,6 +87,9 @@ func TestMaxScoreAdmitsOnlyKnownAndLowScores(t *testing.T) {
 	g.refused(g.edit("a", func(v *api.VM) { v.Disks = []api.Disk{{Name: "other", Image: "base"}} }), "CVE-1")
 
 	g.scan(api.KindVM, g.vm("web").ID, time.Hour)
+	g.must(g.edit("web", func(v *api.VM) { v.Disks = append(v.Disks, api.Disk{Name: "more", Image: "base"}) }))
+	g.refused(g.edit("web", label), "CVE-1")
+	g.must(g.edit("web", func(v *api.VM) { v.Disks = v.Disks[:2] }))
 	g.must(g.edit("web", label))
 	g.scan(api.KindVM, g.vm("web").ID, time.Hour, high)
 	view := g.f.Read()
@@ -142,4 +145,17 @@ func TestACatalogOnlyMovesForward(t *testing.T) {
 		t.Error("the withdrawal was forgotten")
 	}
 	g.refused(g.publish(4, func(in *fsm.VerifiedIndex) { in.Index.Apps[0].HCL = "# other" }), "wiki@1.0")
+}
+
+func TestAScoreFromAnOlderFeedIsUnknownWhileItsNodeIsDown(t *testing.T) {
+	t.Parallel()
+	g := newGoverned(t, api.ComplianceRule{MaxScore: new(6.9)})
+	base := fsm.Images.Get(g.f.Read(), "default/base")
+	g.scan(api.KindImage, base.ID, time.Hour)
+	g.do(fsm.ReportReplica.Entry(fsm.ReplicaReport{Kind: api.KindImage, OfID: base.ID, Node: "node2", Epoch: g.epochs["node2"],
+		Pool: "local", State: api.ReplicaReady, SizeBytes: api.MiB}))
+	g.expire(1)
+	g.must(g.create("a", api.Disk{Name: "root", Image: "base"}))
+	g.do(fsm.SetVulnFeed.Entry(fsm.VulnFeedChange{Image: "base", SHA256: base.SHA256}))
+	g.refused(g.create("b", api.Disk{Name: "root", Image: "base"}), "unreachable")
 }

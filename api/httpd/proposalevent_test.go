@@ -73,3 +73,17 @@ func TestARunbookNeedsAUnitForASize(t *testing.T) {
 		s.want(400, "PUT", "/v1/runbooks/fix", runbookBody("", `{"name":"grow",`+step+`}`))
 	}
 }
+
+func TestADenyRuleHidesTheAlertsOfItsVM(t *testing.T) {
+	t.Parallel()
+	r := newRemedy(t)
+	for role, rules := range map[string]string{
+		"pager": `{"rules":[{"verbs":["*"],"kinds":["alert"]},{"effect":"deny","verbs":["*"],"kinds":["vm"],"names":["other"]}]}`,
+		"no-db": `{"inherits":["operator"],"rules":[{"effect":"deny","verbs":["*"],"kinds":["vm"],"labels":{"app":"db"}}]}`,
+	} {
+		body := r.asRole(role, rules)(200, "GET", "/v1/alerts", "").body
+		if strings.Contains(string(body), "default/db") != (role == "pager") {
+			t.Errorf("%s reads %s", role, body)
+		}
+	}
+}

@@ -67,6 +67,8 @@ func TestRealAppsAnswerAndKeepTheirData(t *testing.T) {
 		}
 		query("precious", "TABLE kept")
 		s.Must("app", "remove", "db")
+		s.Must(install...) // its VM can open the volume only after the old guest has closed it
+		s.Must("vm", "stop", "db", "--force")
 
 		s.Must("app", "install", "nginx", "--var", "data_size=1GiB", "--var", "firewall=false")
 		s.askApp("nginx", "/srv/data/www", "curl", "--silent", "--noproxy", "*", "--max-time", "10")

@@ -198,6 +198,12 @@ func TestAnUpgradeSurvivesCrashesOrIsAborted(t *testing.T) {
 	if vm.Disks[0].Name != "root" {
 		t.Errorf("the undo left %+v", vm.Disks)
 	}
+
+	host.Kill()
+	p.do("app remove wiki")
+	p.refuses("app install corp/wiki@1.0 --no-wait", "still shutting down")
+	host.Start()
+	p.do("app install corp/wiki@1.0")
 }
 
 func (p *publisher) vm(name string) (vm api.VM) {

@@ -70,7 +70,7 @@ func TestBuiltInAppsRenderAndKeepTheirContent(t *testing.T) {
 		}
 		all := map[string]string{"ssh_key": key, "network": "lan", "clients": `["192.0.2.0/24"]`}
 		if app.Name == "postgresql" {
-			all["password_secret"] = "db"
+			all["password_secret"] = "db/root"
 		}
 		for _, variables := range []map[string]string{nil, all} {
 			if _, err := appcatalog.Render(t.Context(), &app, appcatalog.Installation{Tenant: "shop", Name: "a", Variables: variables}); err != nil {

@@ -51,8 +51,8 @@ func (in Installation) problemOf(set *spec.Set, o api.Object) string {
 
 func (in Installation) vmProblem(set *spec.Set, vm *api.VM) string {
 	for _, ref := range vm.SecretRefs() {
-		if !in.Passes(ref.Secret) {
-			return "can use secret " + ref.Secret + " only if the user passes it as a variable"
+		if written := api.WrittenSecret(ref.Secret); !in.Passes(written) && !in.Passes(ref.Secret) {
+			return "can use secret " + written + " only if the user passes it as a variable"
 		}
 	}
 	for _, pool := range vm.Devices {

@@ -13,6 +13,7 @@ type entry struct {
 	variant                         string // an edition of Ubuntu, or module streams separated by spaces
 	tenths                          int    // the score; 0: unrated
 	cves                            string // separated by spaces
+	unknownFix                      string // "unknown" if the advisory announces a fix whose version is invalid
 }
 
 // advisory is the entries of one advisory for one package.
@@ -50,7 +51,7 @@ func entryKey(distribution, release, name string) string {
 }
 
 func (e *entry) line(key string) string {
-	fields := []string{e.advisory, e.introduced, e.fixed, e.lastAffected, e.variant, strconv.Itoa(e.tenths), e.cves}
+	fields := []string{e.advisory, e.introduced, e.fixed, e.lastAffected, e.variant, strconv.Itoa(e.tenths), e.cves, e.unknownFix}
 	return key + strings.Join(fields, "\t") + "\n"
 }
 
@@ -58,7 +59,7 @@ func (e *entry) line(key string) string {
 func parseEntry(line string) (e entry, ok bool) {
 	var score string
 	line = strings.TrimSuffix(line, "\n")
-	for _, field := range []*string{&e.advisory, &e.introduced, &e.fixed, &e.lastAffected, &e.variant, &score, &e.cves} {
+	for _, field := range []*string{&e.advisory, &e.introduced, &e.fixed, &e.lastAffected, &e.variant, &score, &e.cves, &e.unknownFix} {
 		*field, line, _ = strings.Cut(line, "\t")
 	}
 	var err error

@@ -263,7 +263,7 @@ func (m *matcher) findings() []api.VulnFinding {
 	for _, h := range m.hits {
 		g := h.group
 		all[next[h.score]] = api.VulnFinding{ID: h.id, Advisory: h.entry.advisory, Package: g.Name, Binaries: g.binaries, Version: g.Version,
-			FixedVersion: h.entry.fixed, Severity: severityOf(h.rating), Score: float64(h.score) / 10,
+			FixedVersion: cmp.Or(h.entry.fixed, h.entry.unknownFix), Severity: severityOf(h.rating), Score: float64(h.score) / 10,
 			Exploited:   h.score == scoreExploited && m.feed.exploited[h.id],
 			NeedsReboot: g.afterReboot != "" && h.entry.fixed != "" && m.format.Compare(g.afterReboot, h.entry.fixed) >= 0}
 		next[h.score]++

@@ -181,3 +181,11 @@ func FuzzPackageList(f *testing.F) {
 		feed.Match(inv, time.Time{})
 	})
 }
+
+func TestAMistypedFixOrNameHidesNothing(t *testing.T) {
+	t.Parallel()
+	feed := mustBuild(t, vuln.BuildOptions{}, advisory("DSA-1", "", affected("Debian:13", "openssl", "!!")))
+	if found := feed.Find(inventoryOf(t, "debian:13", "OpenSSL 3.5-1")).Findings; len(found) != 1 || !found[0].Scored() {
+		t.Errorf("got %+v", found)
+	}
+}

@@ -192,7 +192,11 @@ func intervalsOf(format Format, events []osvEvent) (all []entry) {
 	}
 	var starts []string
 	var ends []entry
+	var open entry
 	for _, event := range events {
+		if fixed := strings.TrimSpace(event.Fixed); fixed != "" && fixed[0] != '<' && bound(fixed) == "" { // Debian writes <unfixed>
+			open.unknownFix = "unknown"
+		}
 		if event.Introduced == "0" {
 			starts = append(starts, "")
 		} else if event.Introduced != "" {
@@ -217,7 +221,7 @@ func intervalsOf(format Format, events []osvEvent) (all []entry) {
 		for start != "" && len(ends) > 0 && !ends[0].contains(format, start) {
 			ends = ends[1:]
 		}
-		var interval entry
+		interval := open
 		if len(ends) > 0 {
 			interval = ends[0]
 		}

@@ -64,6 +64,10 @@ func parsePackage(format Format, fields []string) (p Package, ok bool) {
 		*columns[i] = field
 	}
 	p.Name, p.Arch, _ = strings.Cut(p.Name, ":")
+	if format == Deb { // dpkg ignores the case
+		p.Name = strings.ToLower(p.Name)
+		p.Source = strings.ToLower(p.Source)
+	}
 	p.SourceVersion = strings.Trim(p.SourceVersion, "()")
 	p.Version = strings.TrimPrefix(p.Version, "(none):")
 	for _, arch := range []string{"x86_64", "x86_64_v2", "aarch64", "noarch", "i686", "amd64", "arm64", "i386", "all"} {

@@ -101,9 +101,10 @@ func preview(r service.Request, in *namedInput) error {
 		out.Plan = *plan
 	case api.AsError(err).Field == api.FieldImageScan:
 		out.Blocked = api.AsError(err).Message
-	default:
+	case p.waiting == "":
 		return err
 	}
+	out.Waiting = p.waiting
 	shown, err := setplan.Complete(p.differences, &out.Plan)
 	if err != nil {
 		return err
@@ -150,6 +151,8 @@ func (p *planner) commit(r service.Request, entry fsm.Entry) error {
 		return api.Errorf(api.CodeConflict, "its plan has changed since it was confirmed").On(api.KindApp, key).Do("run the command again")
 	case pending != nil && p.request.Action == api.AppActionUpgrade && pending.Request.Digest != p.digest():
 		return api.Errorf(api.CodeConflict, "is already being upgraded").On(api.KindApp, key).Do("wait until the upgrade has ended")
+	case p.waiting != "":
+		return api.Errorf(api.CodeConflict, "%s", p.waiting).Do("try again when it has stopped")
 	case p.awaited() != nil:
 		return p.awaited()
 	case len(p.stop) > 0 && pending != nil:

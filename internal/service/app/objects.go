@@ -96,3 +96,24 @@ func running(view *fsm.View, vm *api.VM) bool {
 	}
 	return !slices.Contains([]string{api.InstanceStopped, api.InstanceAssigned, api.InstanceFailed}, i.State)
 }
+
+// lingering says which deleted VM may still have a volume of the app open; empty: none.
+func lingering(view *fsm.View, app *api.App) string {
+	names := map[string]bool{}
+	for _, record := range app.Objects {
+		if len(record.Volumes) > 0 {
+			names[api.Key(app.Tenant, record.Name)] = true
+		}
+	}
+	for item := range fsm.Trash.Prefix(view, app.Tenant+"/") {
+		if item.VM != nil && item.VM.Labels[api.LabelApp] == labelOf(app) { // it may have been renamed
+			names[api.Key(app.Tenant, item.VM.Name)] = true
+		}
+	}
+	for i := range fsm.Instances.All(view) {
+		if names[i.VM] && i.State == api.InstanceRunning && vmByID(view, i.Name) == nil {
+			return "the deleted vm " + i.VM + " is still shutting down, and may have the app's volumes open"
+		}
+	}
+	return ""
+}

@@ -35,6 +35,7 @@ type planner struct {
 	stop        []*api.VM             // must be off for the change
 	discarded   []string              // IDs of the VMs and volumes that it deletes
 	notes       []string
+	waiting     string // why it must wait
 }
 
 func (p *planner) note(format string, args ...any) {
@@ -158,6 +159,11 @@ func (p *planner) deploy(app *api.CatalogApp) error {
 	if len(p.stop) > 0 && p.request.Action == api.AppActionInstall {
 		return api.Errorf(api.CodeConflict, "vm %s is from an earlier installation with another root disk", p.stop[0].Name).
 			Do("install its version with the same variables, or shut it down to have the disk replaced")
+	}
+	keepsVolume := func(o api.AppObject) bool { return o.Kind == api.KindVolume && o.ID != "" }
+	createsVM := func(o api.AppObject) bool { return o.Kind == api.KindVM && o.ID == "" }
+	if slices.ContainsFunc(p.next.Objects, keepsVolume) && slices.ContainsFunc(p.next.Objects, createsVM) {
+		p.waiting = lingering(p.view, &p.next)
 	}
 	p.createImages()
 	p.prune()

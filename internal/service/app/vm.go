@@ -19,7 +19,7 @@ type vmUpgrade struct {
 // vm returns the VM to store, and describes its disks in next.
 func (p *planner) vm(former, wanted, current *api.VM, record api.AppObject, next *api.AppObject) (*api.VM, error) {
 	for _, ref := range wanted.SecretRefs() {
-		p.note("vm %s receives the value of secret %s", wanted.Name, ref.Secret)
+		p.note("vm %s receives the value of secret %s", wanted.Name, api.WrittenSecret(ref.Secret))
 	}
 	next.Disks = map[string]string{}
 	for _, d := range wanted.Disks {

@@ -170,7 +170,25 @@ func (ch *appChange) prepareImages(ctx context.Context, preview *api.AppPreview)
 			ch.a.scanImage(ctx, ch.c, ch.a.tenantName(), image.Name)
 		}
 	}
-	return ch.preview(ctx)
+	return ch.awaitOldGuests(ctx)
+}
+
+// awaitOldGuests returns the preview once no deleted VM uses the app's volumes.
+func (ch *appChange) awaitOldGuests(ctx context.Context) (*api.AppPreview, error) {
+	p := ch.a.progress()
+	defer p.end()
+	for {
+		preview, err := ch.preview(ctx)
+		if err != nil || preview.Waiting == "" {
+			return preview, err
+		}
+		p.step("waiting: %s", clean(preview.Waiting))
+		select {
+		case <-time.After(appPollEvery):
+		case <-ctx.Done():
+			return nil, api.Errorf(api.CodeUnavailable, "%s", preview.Waiting)
+		}
+	}
 }
 
 func (ch *appChange) show(p *api.AppPreview) {
@@ -197,6 +215,9 @@ func (ch *appChange) show(p *api.AppPreview) {
 			yesNo(image.Signed)))
 	}
 	a.showCosts(p.Plan.Costs)
+	if p.Waiting != "" {
+		a.say(2, api.PlanWarning+p.Waiting)
+	}
 	if p.Blocked != "" {
 		a.say(2, api.PlanWarning+p.Blocked+"; without --plan, the images are imported and scanned first")
 	}

@@ -201,7 +201,15 @@ func (a *app) printVulnScores(all []api.VulnStatus) {
 		if s.Score != nil {
 			fixable = strconv.Itoa(s.Counts.Fixable)
 		}
-		t.rows = append(t.rows, []string{vulnObject(s), vulnScoreText(s.VulnScore), dash(clean(s.OS)), fixable, vulnDetail(s.VulnScore)})
+		detail := vulnDetail(s.VulnScore)
+		switch {
+		case s.State != api.VulnClean:
+		case s.Counts.Fixable+s.Counts.Exploited > 0:
+			detail = "accepted"
+		case s.Counts.Unfixed > 0:
+			detail = fmt.Sprintf("%d without a fix", s.Counts.Unfixed)
+		}
+		t.rows = append(t.rows, []string{vulnObject(s), vulnScoreText(s.VulnScore), dash(clean(s.OS)), fixable, detail})
 	}
 	a.printf("%s", t.render(a.limit()))
 }
@@ -217,7 +225,7 @@ func (a *app) printVulnAffected(list *api.VulnList, id string) {
 	if len(t.rows) > 0 {
 		a.printf("%s", t.render(a.limit()))
 	} else {
-		a.say(2, id+" was not found in the objects that could be checked")
+		a.say(2, id+" was not found in the objects that could be checked; a CVE that the feed does not have yet gives the same result")
 	}
 	if len(list.Unknown) > 0 {
 		a.printf("\nThese could not be checked, and may be affected:\n")
