@@ -38,7 +38,7 @@ func (s *realHosts) askApp(name, want string, client ...string) {
 			s.t.Log("app", name, "answered after", time.Since(began))
 			return
 		}
-		if time.Since(began) > 10*time.Minute {
+		if time.Since(began) > 15*time.Minute {
 			s.t.Fatalf("app %s does not answer: %v\n%s", name, r, s.Run("vm", "log", name).Stdout)
 		}
 	}

@@ -124,10 +124,9 @@ func (s *source) page() ([]byte, error) {
 
 // typeOf finds the struct of a kind: api_key is APIKey, and trash is TrashItem.
 func (s *source) typeOf(kind api.Kind) (string, error) {
-	for name := range s.types {
-		if strings.EqualFold(strings.TrimSuffix(name, "Item"), strings.ReplaceAll(kind.Name, "_", "")) {
-			return name, nil
-		}
+	name := strings.TrimPrefix(fmt.Sprintf("%T", kind.New()), "*api.")
+	if _, known := s.types[name]; known {
+		return name, nil
 	}
 	return "", fmt.Errorf("no struct in api is named after kind %s", kind.Name)
 }

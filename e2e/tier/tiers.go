@@ -30,7 +30,8 @@ var (
 	smokePackages = []string{"./e2e/cluster", "./e2e/demo", "./e2e/lifecycle"}
 	// racePackages share memory between goroutines. ./ha/... is omitted: under the race detector it
 	// needs more than eight minutes on two cores.
-	racePackages = []string{"./fsm", "./cluster/...", "./agent/...", "./api/...", "./plugins/...", "./internal/service/dns/..."}
+	racePackages = []string{"./fsm", "./cluster/...", "./agent/...", "./api/...", "./plugins/...", "./internal/service/dns/...",
+		"./internal/service/vuln/...", "./internal/vuln"}
 
 	serial = []string{"-p=1", "-parallel=1"}
 )
@@ -45,6 +46,7 @@ var (
 	storageTests = "Ceph|StorageShuts|SingleFiles|IncrementsOnZFS"
 	hostTests    = "OnDebian|NetworkBackend|ThatCuts"
 	kvmTests     = "OnRealKVM"
+	appTests     = "RealApps|RealImageAndItsVM"
 	// concurrentTests call the libvirt adapter from several goroutines, so they run under the race detector.
 	concurrentTests = "AtOnce|HungDaemon|StreamDrops|(Hypervisor|Migrator)KeepsItsContract"
 
@@ -53,7 +55,7 @@ var (
 )
 
 // labParts are the tiers that the name "lab" stands for.
-var labParts = []string{"lab-libvirt", "lab-storage", "lab-guests", "lab-hosts", "lab-kvm"}
+var labParts = []string{"lab-libvirt", "lab-storage", "lab-guests", "lab-hosts", "lab-kvm", "lab-apps"}
 
 // tiers are named after their make targets.
 var tiers = map[string][]step{
@@ -83,7 +85,7 @@ var tiers = map[string][]step{
 	},
 	"lab-guests": {
 		{name: "clusters", tags: labTags, requires: "lab", except: assignedPackages,
-			skip: anyOf(storageTests, hostTests, kvmTests), flags: labSerial},
+			skip: anyOf(storageTests, hostTests, kvmTests, appTests), flags: labSerial},
 	},
 	"lab-hosts": {
 		{name: "kernel", tags: labTags, requires: "lab", packages: hostPackages, flags: labSerial},
@@ -93,6 +95,10 @@ var tiers = map[string][]step{
 	"lab-kvm": {
 		{name: "kvm", tags: labTags, requires: "lab", except: assignedPackages,
 			only: anyOf(kvmTests), skip: anyOf(storageTests, hostTests), flags: labSerial},
+	},
+	"lab-apps": {
+		{name: "debian", tags: labTags, requires: "lab", except: assignedPackages,
+			only: anyOf(appTests), skip: anyOf(storageTests, hostTests, kvmTests), flags: labSerial},
 	},
 	"soak": {
 		long("simulation", "./ha/hatest", "NoVMRunsTwice"),

@@ -68,7 +68,7 @@ func TestBadOutputIsRefused(t *testing.T) {
 
 func TestScriptListsThisHost(t *testing.T) {
 	if exec.Command("dpkg-query", "--status", "dpkg").Run() != nil {
-		t.Skip("dpkg does not manage this host")
+		t.Skip("requires a host that dpkg manages")
 	}
 	command := inventory.Command()
 	output, err := exec.Command(command[0], command[1:]...).CombinedOutput()

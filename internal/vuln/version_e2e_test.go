@@ -48,7 +48,7 @@ func TestVersionsAgreeWithThePackageManagers(t *testing.T) {
 	}{"dpkg": {vuln.Deb, 5000, exec.Command("sh", "-c", dpkg)}, "rpm": {vuln.RPM, 100_000, exec.Command("rpm", "--eval", rpm)}} {
 		t.Run(program, func(t *testing.T) {
 			if _, err := exec.LookPath(program); err != nil {
-				t.Skip(program, "is not installed")
+				t.Skip("requires", program)
 			}
 			pairs := similarVersions(c.format, c.count)
 			var input strings.Builder
