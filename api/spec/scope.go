@@ -6,12 +6,13 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/debvisor/debvisor/api"
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/ext/typeexpr"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/zclconf/go-cty/cty"
 	"github.com/zclconf/go-cty/cty/convert"
+
+	"github.com/debvisor/debvisor/api"
 )
 
 // scope is what expressions can refer to. A variable or local that is wrong
@@ -153,7 +154,7 @@ func fromText(raw string, want cty.Type) (cty.Value, error) {
 // constant evaluates an expression that may refer to nothing.
 func (s *scope) constant(e hclsyntax.Expression) (cty.Value, bool) {
 	if refs := e.Variables(); len(refs) > 0 {
-		s.problems.addf(refs[0].SourceRange(), `a variable's value must be constant: no var, local or each; write a list as ["a", "b"]`)
+		_ = s.problems.addf(refs[0].SourceRange(), `a variable's value must be constant: no var, local or each; write a list as ["a", "b"]`)
 		return cty.NilVal, false
 	}
 	return s.eval(e, nil)

@@ -138,7 +138,8 @@ func FuzzOnlyTheSignedIndexVerifies(f *testing.F) {
 
 func TestVersionsAreOrdered(t *testing.T) {
 	t.Parallel()
-	if order := []string{"1.2", "1.9.0", "1.10.0-rc.2", "1.10.0-rc.10", "1.10.0", "2"}; !slices.IsSortedFunc(order, appcatalog.CompareVersions) {
+	order := []string{"1.2", "1.9.0", "1.10.0-rc.2", "1.10.0-rc.10", "1.10.0", "2"}
+	if !slices.IsSortedFunc(order, appcatalog.CompareVersions) {
 		t.Errorf("%q is not sorted", order)
 	}
 }

@@ -79,7 +79,8 @@ func (b *builder) read(ctx context.Context) error {
 		case err != nil && b.Download != "":
 			return api.Errorf(api.CodeInvalid, "invalid download: %v", err)
 		case err != nil:
-			return api.Errorf(api.CodeInvalid, "cannot read %s: %v", name, err).Do("use OSV's all.zip for a distribution, or CISA's KEV list as JSON")
+			return api.Errorf(api.CodeInvalid, "cannot read %s: %v", name, err).
+				Do("use OSV's all.zip for a distribution, or CISA's KEV list as JSON")
 		}
 	}
 	for i := range b.index.Sections {

@@ -129,7 +129,8 @@ func TestUnknownIsNeverClean(t *testing.T) {
 		"week-old feed":      feed.Match(fixed, today.Add(api.VulnDataAgeMax)),
 		"other distribution": feed.Match(vuln.Inventory{OS: "arch", Packages: fixed.Packages}, today),
 		"unstable":           feed.Match(vuln.Inventory{OS: "debian", Packages: fixed.Packages}, today),
-		"invalid version":    feed.Match(vuln.Inventory{OS: "debian", Version: "13", Packages: []vuln.Package{{Name: "xz", Version: "z"}}}, today),
+		"invalid version": feed.Match(vuln.Inventory{OS: "debian", Version: "13",
+			Packages: []vuln.Package{{Name: "xz", Version: "z"}}}, today),
 		"possibly exploited": withoutKEV.Match(fixed, today),
 	} {
 		if result.Unknown == "" {
@@ -152,7 +153,8 @@ func TestAnUpgradeHasEveryFixThatCounts(t *testing.T) {
 		{ID: "b", Package: "linux", FixedVersion: "10", Score: 5},
 		{ID: "b", Package: "linux", FixedVersion: "10", Score: 5},
 	})
-	if len(got) != 1 || got[0].FixedVersion != "10" || got[0].Score != 8 || got[0].NeedsReboot || !slices.Equal(got[0].IDs, []string{"a", "b"}) {
+	if len(got) != 1 || got[0].FixedVersion != "10" || got[0].Score != 8 || got[0].NeedsReboot ||
+		!slices.Equal(got[0].IDs, []string{"a", "b"}) {
 		t.Errorf("got %+v", got)
 	}
 }

@@ -27,7 +27,8 @@ func TestVulnMatchPrintsEachPackageAndAdvisoryOnce(t *testing.T) {
 	if out := match("debian:99", "openssl 2"); out.status != 0 || strings.TrimSpace(out.out) != "[]" {
 		t.Errorf("a fixed package: got %+v", out)
 	}
-	for system, packages := range map[string]string{"debian:8": "openssl 2", "debian:98": "openssl 2", "arch:1": "openssl 2", "debian:99": ""} {
+	for system, packages := range map[string]string{"debian:8": "openssl 2", "debian:98": "openssl 2", "arch:1": "openssl 2",
+		"debian:99": ""} {
 		if out := match(system, packages); out.status == 0 || strings.Contains(out.out, "[]") {
 			t.Errorf("%s: got %+v, want an error", system, out)
 		}

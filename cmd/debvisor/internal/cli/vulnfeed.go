@@ -142,7 +142,8 @@ func (a *app) awaitFeed(ctx context.Context, c *client.Client, task string, time
 
 func vulnFeedImportCommand(a *app) *cobra.Command {
 	var force, plan bool
-	cmd := &cobra.Command{Use: "import FILE...", Short: "Import downloaded feeds, for clusters without internet access", Args: atLeastOne("FILE"),
+	cmd := &cobra.Command{Use: "import FILE...", Short: "Import downloaded feeds, for clusters without internet access",
+		Args: atLeastOne("FILE"),
 		Long: `Imports OSV's all.zip of a distribution, and CISA's list of known exploited
 vulnerabilities (KEV) as JSON. FILE may also be a tar archive or a directory.
 The files replace the distributions that they contain, and the others are kept.
