@@ -156,6 +156,7 @@ func TestAScoreFromAnOlderFeedIsUnknownWhileItsNodeIsDown(t *testing.T) {
 		Pool: "local", State: api.ReplicaReady, SizeBytes: api.MiB}))
 	g.expire(1)
 	g.must(g.create("a", api.Disk{Name: "root", Image: "base"}))
+	g.now = g.f.Read().Time().Add(time.Second)
 	g.do(fsm.SetVulnFeed.Entry(fsm.VulnFeedChange{Image: "base", SHA256: base.SHA256}))
 	g.refused(g.create("b", api.Disk{Name: "root", Image: "base"}), "unreachable")
 }

@@ -69,7 +69,8 @@ func (s *server) known(t *testing.T) []described {
 
 // target is the path with what the route demands.
 func (d *described) target() string {
-	out := strings.NewReplacer("{name}", "web", "{kind}", "vm", "{snapshot}", "one", "{id}", "REQUEST").Replace(d.path)
+	out := strings.NewReplacer("{name}", "web", "{kind}", "vm", "{snapshot}", "one", "{id}", "REQUEST",
+		"{catalog}", "debvisor", "{app}", "nginx").Replace(d.path)
 	for _, p := range d.Parameters {
 		if p.In == "query" && p.Required {
 			out += "?" + p.Name + "=1"

@@ -104,7 +104,8 @@ func (s *server) matrixAsk(t *testing.T, key, method, path string, right authz.R
 	if want {
 		cancel()
 	}
-	target := strings.NewReplacer("{kind}", "vm", "{snapshot}", "one", "{id}", "REQUEST").Replace(path)
+	target := strings.NewReplacer("{kind}", "vm", "{snapshot}", "one", "{id}", "REQUEST",
+		"{catalog}", "debvisor", "{app}", "nginx").Replace(path)
 	if right.Scope == authz.ScopeTenant {
 		target += "?tenant=default"
 	}

@@ -70,7 +70,8 @@ func TestAnotherTenantAnswersAsNone(t *testing.T) {
 		if right.Scope == authz.ScopePublic || right.Scope == authz.ScopeSelf {
 			return
 		}
-		target := strings.NewReplacer("{name}", "of-lab", "{snapshot}", "of-lab", "{kind}", "vm", "{id}", "of-lab").Replace(path)
+		target := strings.NewReplacer("{name}", "of-lab", "{snapshot}", "of-lab", "{kind}", "vm", "{id}", "of-lab",
+			"{catalog}", "debvisor", "{app}", "nginx").Replace(path)
 		if right.Kind == api.KindTenant {
 			target = strings.Replace(target, "of-lab", otherTenant, 1)
 		}

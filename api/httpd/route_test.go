@@ -41,7 +41,8 @@ func signsIn(method, path string) bool {
 }
 
 func concrete(path string) string {
-	return strings.NewReplacer("{name}", "web", "{kind}", "vm", "{snapshot}", "one", "{id}", "REQUEST").Replace(path)
+	return strings.NewReplacer("{name}", "web", "{kind}", "vm", "{snapshot}", "one", "{id}", "REQUEST",
+		"{catalog}", "debvisor", "{app}", "nginx").Replace(path)
 }
 
 func TestEveryRouteDemandsAKeyAndARight(t *testing.T) {

@@ -189,7 +189,7 @@ func TestEnumsAreTheValuesThatValidateAllows(t *testing.T) {
 					continue
 				}
 				enum = slices.DeleteFunc(slices.Sorted(slices.Values(enum)), func(value string) bool { return value == "" })
-				if compared++; !slices.Equal(enum, slices.Sorted(slices.Values(separator.Split(e.Allowed, -1)))) {
+				if compared++; !slices.Equal(enum, slices.Sorted(slices.Values(separator.Split(api.Reword(e.Allowed), -1)))) {
 					t.Errorf("%s %s: enums.txt has %q, but Validate allows %s", kind.Name, e.Field, enum, e.Allowed)
 				}
 			}

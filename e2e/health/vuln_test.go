@@ -39,6 +39,11 @@ func scorePromise(kind, name string, id func(*world) string) promise {
 		setUp: func(w *world) {
 			w.enableScores()
 			report(8)(w)
+			w.loops = append(w.loops, func() {
+				if w.now.Sub(fsm.VulnFeedOf(w.view()).UpdatedAt) > day {
+					w.storeFeedSources(w.now, "debian", api.VulnSourceKEV)
+				}
+			})
 		},
 		faults: []fault{{"a finding is exploited", report(10), report(3)}, {"the limit is lowered", lowerLimit, accept}}}
 }

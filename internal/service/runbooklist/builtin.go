@@ -60,6 +60,6 @@ var builtins = []struct{ rule, command, advice string }{
 	{"vulnerable", "vuln show KIND/NAME", "Upgrade the listed packages and scan again, or accept the findings for a limited time."},
 	{"vuln-feed-failing", "vuln feed status", "Fix the error of the last update, or import current feeds."},
 	{"catalog-failing", "catalog update NAME", "Check the catalog's address and keys, or ask its publisher for a new index."},
-	{"app-withdrawn", "app upgrade NAME --plan", "Read why the version was withdrawn, then upgrade or remove the app."},
+	{"app-withdrawn", "app show NAME", "Read why the version was withdrawn, then upgrade or remove the app."},
 	{"app-failing", "app show NAME", "Restore the missing object or remove the cause of the error, then run the upgrade again."},
 }

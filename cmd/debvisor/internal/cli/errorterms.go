@@ -149,8 +149,12 @@ func flagOf(cmd *cobra.Command, path string) *pflag.Flag {
 	flags := cmd.LocalNonPersistentFlags()
 	var names []string
 	flags.VisitAll(func(f *pflag.Flag) {
-		if slices.Contains(f.Annotations[attributeAnnotation], path) {
-			names = slices.Insert(names, 0, f.Name) // --rule before --add-rule
+		switch {
+		case !slices.Contains(f.Annotations[attributeAnnotation], path):
+		case strings.HasPrefix(f.Name, "add-"): // --rule before --add-rule
+			names = append(names, f.Name)
+		default:
+			names = slices.Insert(names, 0, f.Name)
 		}
 	})
 	noun, _, _ := strings.Cut(shortPath(cmd), " ")
