@@ -6,6 +6,7 @@
 
 <style>
   summary {
+    line-height: 24px;
     cursor: pointer;
   }
   pre {
