@@ -145,7 +145,7 @@ func (h *Hypervisor) Receive(ctx context.Context, in plugins.Arrival, control ne
 			h.forgetArrival(in.ID)
 		}
 	}()
-	own, err := dial(ctx, h.config.Socket) // its end ends what has not arrived
+	own, err := h.dialOwn(ctx) // its end ends what has not arrived
 	if err != nil {
 		return err
 	}

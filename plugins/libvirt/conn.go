@@ -64,13 +64,27 @@ func (w *watchedConn) Close() error {
 // Dial hands the connection to the library, once.
 func (w *watchedConn) Dial() (net.Conn, error) { return w, nil }
 
-// dial connects to the daemon behind socket and opens its system driver.
+// dial connects to the daemon behind socket and opens its QEMU driver.
 func dial(ctx context.Context, socket string) (*conn, error) {
-	return dialWith(ctx, socket, func(plain net.Conn) net.Conn { return plain })
+	return dialWith(ctx, socket, libvirt.QEMUSystem, unwrapped)
+}
+
+func unwrapped(plain net.Conn) net.Conn { return plain }
+
+// dialOwn opens a connection to this node's driver that the caller does not share.
+func (h *Hypervisor) dialOwn(ctx context.Context) (*conn, error) {
+	return h.dialOwnWith(ctx, unwrapped)
+}
+
+func (h *Hypervisor) dialOwnWith(ctx context.Context, wrap func(net.Conn) net.Conn) (*conn, error) {
+	if h.isXen() {
+		return dialXen(ctx, h.config.Socket, wrap)
+	}
+	return dialWith(ctx, h.config.Socket, libvirt.QEMUSystem, wrap)
 }
 
 // dialWith lets the caller see what goes over the connection.
-func dialWith(ctx context.Context, socket string, wrap func(net.Conn) net.Conn) (*conn, error) {
+func dialWith(ctx context.Context, socket string, uri libvirt.ConnectURI, wrap func(net.Conn) net.Conn) (*conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	plain, err := (&net.Dialer{}).DialContext(ctx, "unix", socket)
@@ -81,7 +95,7 @@ func dialWith(ctx context.Context, socket string, wrap func(net.Conn) net.Conn) 
 	c := &conn{netns: sync.OnceValues(func() (string, error) { return NetNS(socket) }), api: libvirt.NewWithDialer(raw), raw: raw, calls: make(chan struct{}, callsMax)}
 	// The library knows no context: closing the connection ends its wait.
 	stop := context.AfterFunc(ctx, func() { _ = raw.Close() })
-	err = c.api.Connect()
+	err = c.api.ConnectToURI(uri)
 	if !stop() && err == nil {
 		err = ctx.Err()
 	}

@@ -252,7 +252,7 @@ func (h *Hypervisor) takeLine(ctx context.Context, f *found) (*serialLine, error
 	if err != nil {
 		return nil, err
 	}
-	own, err := dialWith(ctx, h.config.Socket, forOneStream)
+	own, err := h.dialOwnWith(ctx, forOneStream)
 	if err != nil {
 		_ = output.Close()
 		return nil, err

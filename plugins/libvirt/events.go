@@ -19,7 +19,7 @@ func (h *Hypervisor) Events(ctx context.Context) (<-chan plugins.Event, error) {
 	if err != nil {
 		return nil, err
 	}
-	own, err := dial(ctx, h.config.Socket)
+	own, err := h.dialOwn(ctx)
 	if err != nil {
 		return nil, err
 	}

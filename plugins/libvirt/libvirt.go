@@ -1,4 +1,4 @@
-// Package libvirt runs guests with libvirt and QEMU. It implements
+// Package libvirt runs guests with libvirt, on QEMU or Xen. It implements
 // plugins.Hypervisor over libvirt's own protocol on a unix socket.
 //
 // Only domains whose metadata carries debvisor's mark with this cluster's ID
@@ -31,14 +31,15 @@ const (
 	AccelAuto = "auto" // kvm, or tcg on a node where kvm has never worked
 	AccelKVM  = "kvm"  // kvm or not at all
 	AccelTCG  = "tcg"  // software emulation
+	AccelXen  = "xen"  // Xen, through libvirt's libxl driver; AccelAuto never chooses it
 )
 
 // Config says which daemon to use and how. ClusterID and StateDir are needed.
 type Config struct {
-	Socket      string   // path of the daemon's unix socket; empty: DefaultSocket
+	Socket      string   // path of the daemon's unix socket; empty: SocketFor(Accel)
 	ClusterID   string   // the mark of our domains
 	StateDir    string   // absolute; made when missing; QEMU must be able to enter it
-	Accel       string   // AccelAuto (or empty), AccelKVM or AccelTCG
+	Accel       string   // AccelAuto (or empty), AccelKVM, AccelTCG or AccelXen
 	FirmwareDir string   // of UEFI; empty: where Debian's package ovmf puts it
 	Guard       []string // program and first arguments that run Guard; nil: guests are not frozen
 	LeaseDir    string   // in memory: where a supervisor finds guests under a lease; empty: none is started
@@ -93,7 +94,7 @@ var _ plugins.Hypervisor = (*Hypervisor)(nil)
 // now may come later, and Probe says what is wrong with it.
 func Open(config Config) (*Hypervisor, error) {
 	if config.Socket == "" {
-		config.Socket = DefaultSocket
+		config.Socket = SocketFor(config.Accel)
 	}
 	if config.Accel == "" {
 		config.Accel = AccelAuto
@@ -105,8 +106,8 @@ func Open(config Config) (*Hypervisor, error) {
 		config.Logger = hclog.NewNullLogger()
 	}
 	switch {
-	case config.Accel != AccelAuto && config.Accel != AccelKVM && config.Accel != AccelTCG:
-		return nil, api.Invalid("accel", "invalid value %q", config.Accel).Allow("auto, kvm, tcg")
+	case !slices.Contains([]string{AccelAuto, AccelKVM, AccelTCG, AccelXen}, config.Accel):
+		return nil, api.Invalid("accel", "invalid value %q", config.Accel).Allow("auto, kvm, tcg, xen")
 	case config.ClusterID == "":
 		return nil, api.Invalid("cluster_id", "is required").Allow("the cluster's UUID")
 	case !filepath.IsAbs(config.Socket):
@@ -193,7 +194,7 @@ func (h *Hypervisor) connectShared(ctx context.Context, s *sharedConn) (*conn, e
 }
 
 func (h *Hypervisor) dial(ctx context.Context, s *sharedConn) (*conn, error) {
-	c, err := dial(ctx, h.config.Socket)
+	c, err := h.dialOwn(ctx)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	close(s.dialed)

@@ -171,7 +171,7 @@ func (h *Hypervisor) Send(ctx context.Context, out plugins.Departure) error {
 	if answer.Accepted == nil {
 		return unexpected()
 	}
-	if s.own, err = dial(ctx, h.config.Socket); err != nil {
+	if s.own, err = h.dialOwn(ctx); err != nil {
 		return err
 	}
 	defer s.own.close()

@@ -116,7 +116,7 @@ func (h *Hypervisor) OpenDisplay(ctx context.Context, id string) (io.ReadWriteCl
 	// On a connection of its own: the descriptor follows the answer as a byte
 	// that belongs to no packet, after which the library could read no more.
 	receiver := &descriptorConn{got: make(chan int, 1)}
-	c, err := dialWith(ctx, h.config.Socket, func(plain net.Conn) net.Conn {
+	c, err := h.dialOwnWith(ctx, func(plain net.Conn) net.Conn {
 		receiver.UnixConn = plain.(*net.UnixConn)
 		return receiver
 	})
@@ -230,7 +230,7 @@ func (h *Hypervisor) Screenshot(ctx context.Context, id string) ([]byte, error) 
 // empty: the daemon now and then ends the stream before its first byte.
 func (h *Hypervisor) picture(ctx context.Context, domain libvirt.Domain) ([]byte, error) {
 	// On a connection of its own, as consoles are: a stream holds up all else.
-	c, err := dialWith(ctx, h.config.Socket, forOneStream)
+	c, err := h.dialOwnWith(ctx, forOneStream)
 	if err != nil {
 		return nil, err
 	}
