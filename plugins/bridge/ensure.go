@@ -373,7 +373,7 @@ func (n *Network) uplinks(bridge netlink.Link, all []netlink.Link) []netlink.Lin
 	var out []netlink.Link
 	for _, l := range all {
 		a := l.Attrs()
-		if a.MasterIndex == bridge.Attrs().Index && l.Type() != "tuntap" && a.Alias != n.alias && !strings.HasPrefix(a.Name, "vnet") {
+		if a.MasterIndex == bridge.Attrs().Index && !guestPort(l) && a.Alias != n.alias && !strings.HasPrefix(a.Name, "vnet") {
 			out = append(out, l)
 		}
 	}
@@ -506,7 +506,7 @@ func (n *Network) listeners() ([]string, error) {
 		for _, l := range all {
 			name := l.Attrs().Name
 			if value, err := readSetting("ipv6/conf/" + name + "/accept_ra"); err == nil && value == "1" && l.Attrs().Alias != n.alias &&
-				l.Type() != "tuntap" && name != "lo" && l.Attrs().Flags&unixUp != 0 {
+				!guestPort(l) && name != "lo" && l.Attrs().Flags&unixUp != 0 {
 				out = append(out, name)
 			}
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/xenport"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -126,7 +127,9 @@ func (n *Network) connectBridge(local netip.Addr, t plugins.Tunnel, entries []ne
 	peers := slices.DeleteFunc(slices.Clone(t.Peers), func(peer netip.Addr) bool { return peer.Is4() != local.Is4() })
 	err = n.setPeers(link, peers, entries)
 	for _, port := range t.Ports {
-		err = errors.Join(err, n.reattach(port, bridge))
+		for _, device := range xenport.Names(port) {
+			err = errors.Join(err, n.reattach(device, bridge))
+		}
 	}
 	return err
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/xenport"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -50,7 +51,9 @@ func (w *writer) guestVXLAN(ports []plugins.Port, nodes []netip.Addr) {
 	}
 	var names []string
 	for _, port := range ports {
-		names = append(names, fmt.Sprintf("%q", port.Device))
+		for _, device := range xenport.Names(port.Device) {
+			names = append(names, fmt.Sprintf("%q", device))
+		}
 	}
 	w.openHook("overlay-guests", "prerouting")
 	for _, set := range addressSets(nodes) {

@@ -11,6 +11,7 @@ import (
 	"github.com/vishvananda/netlink/nl"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/xenport"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -61,7 +62,12 @@ func (n *Network) setPortVLANs(ports []plugins.Port) {
 	v := &n.portVLANs
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.ports = slices.DeleteFunc(slices.Clone(ports), func(p plugins.Port) bool {
+	for _, p := range ports {
+		if err := n.storeVLANs(&p); err != nil {
+			n.logger.Warn("cannot store the VLANs of a guest's port for its next reboot", "port", p.Device, "error", err)
+		}
+	}
+	v.ports = slices.DeleteFunc(withEmulated(ports), func(p plugins.Port) bool {
 		wasLimited := slices.ContainsFunc(v.ports, func(was plugins.Port) bool { return was.Device == p.Device })
 		return !p.LimitVLANs && !wasLimited
 	})
@@ -71,6 +77,34 @@ func (n *Network) setPortVLANs(ports []plugins.Port) {
 		}
 	}
 	n.applyPortVLANs(v.ports)
+}
+
+// storeVLANs lets Xen's hotplug script set the memberships when a guest reboots while the agent is down.
+func (n *Network) storeVLANs(p *plugins.Port) error {
+	if len(p.VLANs) == 0 {
+		return xenport.Host.SetVLANs(p.Device, nil)
+	}
+	link, err := n.find(p.Bridge)
+	if err != nil {
+		return err
+	}
+	var tagged []int
+	if filtersVLANs(link) {
+		untagged := link.(*netlink.Bridge).VlanDefaultPVID
+		tagged = slices.DeleteFunc(api.VLANIDs(p.VLANs), func(id int) bool { return untagged != nil && id == int(*untagged) })
+	}
+	return xenport.Host.SetVLANs(p.Device, api.VLANRanges(tagged))
+}
+
+// withEmulated adds the second port that each NIC may have on Xen.
+func withEmulated(ports []plugins.Port) (all []plugins.Port) {
+	for _, p := range ports {
+		for _, device := range xenport.Names(p.Device) {
+			p.Device = device
+			all = append(all, p)
+		}
+	}
+	return all
 }
 
 // watchPorts starts the watcher. If the kernel ends its subscription, the next setPortVLANs starts another.

@@ -5,7 +5,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/vishvananda/netlink"
+
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/xenport"
 )
 
 // Probe implements plugins.Network.
@@ -31,7 +34,7 @@ func (n *Network) Probe(ctx context.Context) (api.NodeNetwork, error) {
 			}
 			slices.Sort(b.Uplinks)
 			out.Bridges = append(out.Bridges, b)
-		case l.Type() != "tuntap" && l.Attrs().Alias != n.alias && len(out.Devices) < api.NodeDevicesMax && !strings.HasPrefix(name, "vnet"):
+		case !guestPort(l) && l.Attrs().Alias != n.alias && len(out.Devices) < api.NodeDevicesMax && !strings.HasPrefix(name, "vnet"):
 			out.Devices = append(out.Devices, name)
 		}
 	}
@@ -45,4 +48,9 @@ func (n *Network) Probe(ctx context.Context) (api.NodeNetwork, error) {
 		out.Stateful = true
 	}
 	return out, nil
+}
+
+// guestPort reports whether a device is a tap or the PV port of a Xen guest.
+func guestPort(l netlink.Link) bool {
+	return l.Type() == "tuntap" || l.Type() == "device" && xenport.OfGuest(l.Attrs().Name)
 }

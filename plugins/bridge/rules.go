@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/xenport"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -98,7 +99,9 @@ func (w *writer) hook(name, match, prefix string, ports []plugins.Port) {
 	w.line("type filter hook %s priority 0; policy accept;", name)
 	var to []string
 	for _, p := range ports {
-		to = append(to, fmt.Sprintf("%q : jump %s%s", p.Device, prefix, p.Device))
+		for _, device := range xenport.Names(p.Device) {
+			to = append(to, fmt.Sprintf("%q : jump %s%s", device, prefix, p.Device))
+		}
 	}
 	w.line("%s vmap { %s }", match, strings.Join(to, ", "))
 	w.shut()

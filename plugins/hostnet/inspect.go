@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/xenport"
 )
 
 const (
@@ -105,7 +106,7 @@ func (in *ipLink) link() link {
 		}
 	}
 	l.Guest = strings.HasPrefix(l.Alias, aliasPrefix) || strings.HasPrefix(l.Name, "virbr") || l.Name == "docker0" ||
-		in.LinkType != "ether" || !l.Virtual() && l.Type != api.InterfaceEthernet
+		in.LinkType != "ether" || !l.Virtual() && l.Type != api.InterfaceEthernet || !l.Virtual() && xenport.OfGuest(l.Name)
 	for _, a := range in.Addresses {
 		switch address := fmt.Sprintf("%s/%d", a.Local, a.Prefixlen); {
 		case a.Scope == "link" || a.Local == "":

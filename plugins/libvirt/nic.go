@@ -21,6 +21,7 @@ type interfaceXML struct {
 	MTU    *mtuXML             `xml:"mtu"`
 	Link   *linkXML            `xml:"link"`
 	Boot   *bootOrderXML       `xml:"boot"`
+	Script *scriptXML          `xml:"script"`
 
 	Address *addressXML `xml:"address"`
 }

@@ -41,6 +41,9 @@ func (m *mark) hasNIC(mac string) bool {
 // changeNICs unplugs, plugs in and replugs the guest's interfaces, which are
 // told apart by their addresses.
 func (u *update) changeNICs(ctx context.Context) error {
+	if u.h.isXen() {
+		return u.changeXenNICs(ctx)
+	}
 	for i := range u.f.xml.Devices.Interfaces {
 		x := &u.f.xml.Devices.Interfaces[i]
 		if u.want.byMAC(x.mac()) != nil || !u.f.mark.hasNIC(x.mac()) {

@@ -17,7 +17,7 @@ import (
 var (
 	// Devices that belong to VMs, or have no hardware behind them.
 	virtualDisk = regexp.MustCompile(`^(loop|ram|zram|dm-|nbd|rbd|zd)\d`)
-	guestNIC    = regexp.MustCompile(`^(lo|dv[0-9a-f]{12}|vnet\d+)$`)
+	guestNIC    = regexp.MustCompile(`^(lo|dvE?[0-9a-f]{12}|vnet\d+|vif\d+\.\d+(-emu)?)$`)
 )
 
 // readSystem describes the host. root is its root file system. What cannot be read is omitted.
