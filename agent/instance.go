@@ -48,6 +48,7 @@ func (a *Agent) look(id string) (*sight, error) {
 	s.vm, s.ask = a.asked(s.row, vmByID(s.view, id))
 	var err error
 	s.domain, s.here, err = a.domains.find(id)
+	s.vm = s.runnable(s.view, s.vm)
 	return s, err
 }
 
@@ -125,7 +126,7 @@ func (a *Agent) reconcileInstance(ctx context.Context, j job, id string) verdict
 // settlePower starts, keeps or stops the guest.
 func (a *Agent) settlePower(ctx context.Context, j job, s *sight) verdict {
 	if !s.vm.On() {
-		return verdict{err: a.haltGuest(ctx, j, s)}
+		return verdict{err: a.haltGuest(ctx, j, s), after: misplacedAgain(s)}
 	}
 	if t := fsm.ActiveShutdown(s.view, s.vm); t != nil && s.ask == nil {
 		return verdict{err: a.runShutdown(ctx, j, s, t)}
@@ -301,6 +302,7 @@ func (a *Agent) haltGuest(ctx context.Context, j job, s *sight) error {
 		r.Reason = s.row.Reason // it has been off, and that is still why
 	}
 	r.Reason = importReason(s, r.Reason)
+	r.Reason = misplacedReason(s, r.Reason)
 	*s.guest = guest{ending: s.guest.ending}
 	if err := a.report(ctx, s.row, r); err != nil {
 		return err
@@ -355,6 +357,7 @@ func (a *Agent) still(s *sight) bool {
 		return vm == s.vm
 	}
 	vm, _ = a.asked(row, vm)
+	vm = s.runnable(view, vm)
 	return vm.Modified == s.vm.Modified && vm.On() == s.vm.On()
 }
 

@@ -258,6 +258,7 @@ func (a *Agent) nodeReport(ctx context.Context, row *api.Node, epoch uint64) (re
 			}
 		}
 	}
+	limitToVersion(&report, a.view())
 	report.Hypervisor.MachineUUID = a.config.MachineUUID
 	if a.isLeaving() {
 		report.Hypervisor.Healthy, report.Hypervisor.Reason = false, leaveText

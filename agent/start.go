@@ -336,6 +336,7 @@ func (a *Agent) resolve(ctx context.Context, s *sight) (plugins.DomainSpec, []st
 		KeepKeys: vm.SecureBoot == "", MachineVersion: vm.MachineVersion, SCSIController: vm.SCSIController, SMBIOS: vm.SMBIOS,
 	}
 	spec.Graphics, spec.Video = vm.Screen()
+	setHypervisor(&spec, vm)
 	spec.Tuned = s.view.ClusterVersion() >= versionTuned
 	a.setHardwareVersion(&spec, s)
 	if c := fsm.Configs.Get(s.view, api.ConfigName); c != nil {

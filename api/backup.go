@@ -235,6 +235,8 @@ type RestoreBackupArgs struct {
 
 	// take damaged blocks from a copy in another store, or else write zeros and list them
 	Salvage bool `json:"salvage,omitzero" since:"3"`
+	// kvm or xen; default: the VM's own, or kvm if no reachable node has that
+	Hypervisor string `json:"hypervisor,omitzero" since:"3"`
 }
 
 // KeepBackupArgs say why a backup is kept.

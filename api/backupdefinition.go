@@ -77,6 +77,9 @@ func (d *BackupDefinition) ForVersion(version uint32) *BackupDefinition {
 	old.VM.SCSIController = ""
 	old.VM.SMBIOS = SMBIOS{}
 	old.VM.OVFProperties = nil
+	old.VM.Hypervisor = ""
+	old.VM.XenMode = ""
+	old.VM.DefaultHypervisor = ""
 	old.VM.NICs = slices.Clone(d.VM.NICs)
 	for i := range old.VM.NICs {
 		old.VM.NICs[i].PCISlot = 0

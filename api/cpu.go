@@ -116,6 +116,9 @@ func CPUBaseline(config *Config, nodes []*Node) string {
 // GuestCPU is the model that a guest of the VM is given, with the cluster's
 // baseline. It is empty for whatever its node has.
 func (v *VM) GuestCPU(baseline string) string {
+	if !v.Supports(CapCPUModel) {
+		return ""
+	}
 	switch v.CPUModel {
 	case "":
 		if v.NestedVirtualization { // the levels of x86-64 lack nested paging

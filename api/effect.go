@@ -21,7 +21,8 @@ func (v *VM) EffectOn(after *VM, emulated bool) (online, nextStart []string) {
 			nextStart = append(nextStart, field)
 		}
 	}
-	add("cpus", v.CPUs != after.CPUs, after.CPUs <= v.MostCPUs() && (after.CPUs > v.CPUs || !emulated))
+	add("cpus", v.CPUs != after.CPUs, after.CPUs <= v.MostCPUs() && (after.CPUs > v.CPUs || !emulated) && v.Supports(CapHotplug))
+	add("xen_mode", cmp.Or(v.XenMode, XenHVM) != cmp.Or(after.XenMode, XenHVM), false)
 	add("cpus_max", v.MostCPUs() != after.MostCPUs(), false)
 	add("cpu_model", v.CPUModel != after.CPUModel, false)
 	add("nested_virtualization", v.NestedVirtualization != after.NestedVirtualization, false)
@@ -63,7 +64,9 @@ func equalPointers[T comparable](a, b *T) bool { return a == b || a != nil && b 
 
 func (v *VM) effectOnDisks(after *VM, add func(field string, changed, now bool)) {
 	virtioSCSI := cmp.Or(v.SCSIController, SCSIVirtio) == SCSIVirtio && cmp.Or(after.SCSIController, SCSIVirtio) == SCSIVirtio
-	online := func(d *Disk) bool { return d.Bus != "sata" && d.Bus != BusIDE && (d.Bus != "scsi" || virtioSCSI) }
+	online := func(d *Disk) bool {
+		return v.Supports(CapHotplug) && d.Bus != "sata" && d.Bus != BusIDE && (d.Bus != "scsi" || virtioSCSI)
+	}
 	for i := range after.Disks {
 		d := &after.Disks[i]
 		field := "disks." + d.Name
@@ -99,7 +102,7 @@ func (v *VM) effectOnDrives(after *VM, add func(field string, changed, now bool)
 	for _, c := range after.CDROMs {
 		was := find(v.CDROMs, c.Name)
 		add("cdroms."+c.Name, was == nil || cmp.Or(was.Bus, "sata") != cmp.Or(c.Bus, "sata") || was.BootOrder != c.BootOrder, false)
-		add("cdroms."+c.Name+".image", was != nil && was.Image != c.Image, true)
+		add("cdroms."+c.Name+".image", was != nil && was.Image != c.Image, !v.Paravirtual())
 	}
 	for _, c := range v.CDROMs {
 		add("cdroms."+c.Name, find(after.CDROMs, c.Name) == nil, false)
@@ -119,7 +122,7 @@ func (v *VM) effectOnNICs(after *VM, add func(field string, changed, now bool)) 
 		was := find(v.NICs, n.MAC)
 		if was == nil {
 			hasFixedSlots := slices.ContainsFunc(v.NICs, func(other NIC) bool { return other.PCISlot != 0 })
-			add("nics."+n.MAC, true, n.PCISlot == 0 || hasFixedSlots)
+			add("nics."+n.MAC, true, v.Supports(CapHotplug) && (n.PCISlot == 0 || hasFixedSlots))
 			continue
 		}
 		add("nics."+n.MAC+".boot_order", was.BootOrder != n.BootOrder, false)
@@ -127,9 +130,10 @@ func (v *VM) effectOnNICs(after *VM, add func(field string, changed, now bool)) 
 		now := n
 		now.PCISlot = was.PCISlot
 		now.BootOrder = was.BootOrder
-		add("nics."+n.MAC, !sameJSON(was, now), true)
+		sameDevice := was.Network == n.Network && was.Model == n.Model && was.MTU == n.MTU
+		add("nics."+n.MAC, !sameJSON(was, now), sameDevice || v.Supports(CapHotplug))
 	}
 	for _, n := range v.NICs {
-		add("nics."+n.MAC, find(after.NICs, n.MAC) == nil, true)
+		add("nics."+n.MAC, find(after.NICs, n.MAC) == nil, v.Supports(CapHotplug))
 	}
 }

@@ -39,7 +39,7 @@ type Instance struct {
 	StartedAt    time.Time `json:"started_at,omitzero"`
 	ReportedAt   time.Time `json:"reported_at,omitzero"`
 	Addresses    []string  `json:"addresses,omitzero"`
-	Acceleration string    `json:"acceleration,omitzero"` // kvm, tcg or none
+	Acceleration string    `json:"acceleration,omitzero"` // kvm, xen, tcg or none
 	CPUModel     string    `json:"cpu_model,omitzero"`    // CPU model that the VM was started with; its next start may use another
 	Simulated    bool      `json:"simulated,omitzero"`
 	SpecRevision uint64    `json:"spec_revision,omitzero"` // VM revision that the running guest was started from

@@ -55,7 +55,7 @@ type Node struct {
 type HypervisorInfo struct {
 	Driver       string `json:"driver,omitzero"`       // libvirt or sim
 	Version      string `json:"version,omitzero"`      // hypervisor version
-	Acceleration string `json:"acceleration,omitzero"` // kvm, tcg (software emulation) or none
+	Acceleration string `json:"acceleration,omitzero"` // kvm, xen, tcg (software emulation) or none
 	Architecture string `json:"architecture,omitzero"` // CPU architecture, as the hypervisor names it
 	CPUModel     string `json:"cpu_model,omitzero"`    // host CPU model, as the hypervisor names it
 	Simulated    bool   `json:"simulated,omitzero"`    // no real guest runs here
@@ -66,6 +66,8 @@ type HypervisorInfo struct {
 	Reason       string `json:"reason,omitzero"`       // why it is not healthy
 
 	SecureBoot bool `json:"secure_boot,omitzero" since:"2"` // UEFI firmware with Secure Boot keys is installed
+
+	PVOnly bool `json:"pv_only,omitzero" since:"3"` // Xen has no hardware virtualization, so it runs only PV guests
 }
 
 // NodeNetwork describes the network devices of a node.
@@ -124,6 +126,8 @@ func (n *NodeNetwork) Bridge(name string) (BridgeStatus, bool) {
 type Capacity struct {
 	CPUs        int   `json:"cpus,omitzero"`
 	MemoryBytes int64 `json:"memory_bytes,omitzero"`
+
+	ReservedBytes int64 `json:"reserved_bytes,omitzero" since:"3"` // part of the memory that no VM can get: that of Xen and dom0
 }
 
 // PoolStatus is a pool as one node sees it, in bytes.
@@ -201,10 +205,23 @@ const roomMax = float64(1 << 62)
 // Room is how many virtual CPUs, and bytes of guests' memory, the node may carry
 // by settings whose defaults are filled in. Reserved huge pages are not included.
 func (n *Node) Room(c Config) (cpus, memory int64) {
+	c = n.MemorySettings(c)
 	// The conversions keep the compiler from fusing operations, which would round
 	// differently on another architecture.
 	cpus = int64(min(roomMax, float64(float64(n.Capacity.CPUs)*c.CPUOvercommit)+1e-6))
 	ordinary := n.Capacity.MemoryBytes - n.Resources.HugeMemory()
 	memory = int64(min(roomMax, float64(float64(max(0, ordinary-c.MemoryReserve))*c.MemoryOvercommit)))
 	return cpus, memory
+}
+
+// MemorySettings adapts the cluster's memory reserve and overcommit ratio to a node whose hypervisor reserves memory itself.
+func (n *Node) MemorySettings(c Config) Config {
+	if n.Capacity.ReservedBytes == 0 {
+		return c
+	}
+	c.MemoryReserve = max(c.MemoryReserve, n.Capacity.ReservedBytes)
+	if !Supports(n.Hypervisor.Type(), CapMemoryOvercommit) {
+		c.MemoryOvercommit = min(c.MemoryOvercommit, 1)
+	}
+	return c
 }

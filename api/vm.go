@@ -99,6 +99,12 @@ type VM struct {
 	SMBIOS         SMBIOS `json:"smbios,omitzero" since:"3"` // system information that the guest sees
 	// settings of a virtual appliance, instead of cloud_init
 	OVFProperties []OVFProperty `json:"ovf_properties,omitzero" since:"3"`
+
+	// kvm (default) or xen; changing it moves the stopped VM to a node with that hypervisor
+	Hypervisor string `json:"hypervisor,omitzero" since:"3"`
+	XenMode    string `json:"xen_mode,omitzero" since:"3"` // virtualization mode on Xen: hvm (default), pvh or pv
+	// set by the cluster to xen for a VM that was created without hypervisor while all nodes ran Xen
+	DefaultHypervisor string `json:"default_hypervisor,omitzero" since:"3"`
 }
 
 // DirectBoot starts a kernel without a boot loader.
@@ -170,6 +176,7 @@ func (v *VM) Validate() error {
 	v.checkHugePages(&p)
 	v.checkGuestIdentity(&p)
 	v.checkOVFProperties(&p)
+	v.checkHypervisor(&p)
 	checkShutdownTime(&p, "shutdown_timeout_ns", v.ShutdownTimeout)
 	v.Snapshots.check(&p, "snapshots")
 	return p.err()

@@ -93,6 +93,9 @@ func adoptVM(tx *Tx, in VMAdopt) (*api.VM, *api.Error) {
 			return nil, err
 		}
 	}
+	if n := Nodes.Get(tx, in.Node); !NodeRuns(tx, n, &in.VM) {
+		in.VM.Hypervisor = n.Hypervisor.Type()
+	}
 	if _, err := VMs.applyPut(tx, in.VM); err != nil {
 		return nil, err
 	}

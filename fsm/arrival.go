@@ -28,6 +28,11 @@ func arriving(r Reader, plan *api.RecoveryPlan, vm api.VM, former *api.VM, note 
 		vm.Devices = former.Devices
 	}
 	vm.Devices = usableDevices(r, &vm, note)
+	regainHypervisor(&vm, former)
+	useAvailableHypervisor(r, &vm, note)
+	if n := Nodes.Get(r, vm.Placement.Node); lacksHypervisor(r, n, &vm) {
+		vm.Placement.Node = ""
+	}
 	regainResources(&vm, former)
 	dropUnavailable(r, &vm, "", note)
 	for i, c := range vm.CDROMs {

@@ -86,6 +86,9 @@ func submitBackup(tx *Tx, t *api.Task) *api.Error {
 	if Restoring(tx, vm) {
 		return api.Errorf(api.CodeConflict, "is still being restored").Do("wait until its disks are ready: debvisor volume list")
 	}
+	if err := CaptureRefusal(tx, vm); err != nil && args.Policy == "" { // a policy records its failure as a failed backup
+		return err
+	}
 	b := api.Backup{Meta: api.Meta{Tenant: vm.Tenant, Labels: vm.Labels}, VM: vm.Name, VMID: vm.ID, Policy: args.Policy,
 		Safety: args.Safety}
 	b.Time = tx.Time

@@ -208,6 +208,10 @@ func (d *backupDestination) age() BackupVerdict {
 func (d *backupDestination) lastRun() BackupVerdict {
 	v := d.verdict(api.EventBackupFailed)
 	v.At = d.now
+	if err := CaptureRefusal(d.r, d.vm); err != nil && d.check == api.CheckBackup {
+		d.reported = append(d.reported, d.last)
+		return v.failing("policy "+d.policy.Name+" cannot back it up: "+err.Message+"; "+err.Next, "volume move --help")
+	}
 	switch access := d.accessTo(d.store); {
 	case d.last != nil && d.last.State == api.BackupFailed:
 		d.reported = append(d.reported, d.last)

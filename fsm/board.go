@@ -151,7 +151,7 @@ func tiedTo(r Reader, vm *api.VM, node string) string {
 			len(vm.Placement.Nodes) > 0 && !api.MatchLabels(n.Labels, vm.Placement.Nodes) {
 			continue
 		}
-		if !slices.ContainsFunc(pools, func(p *api.Pool) bool { return !p.On(n.Name) }) {
+		if NodeRuns(r, n, vm) && !slices.ContainsFunc(pools, func(p *api.Pool) bool { return !p.On(n.Name) }) {
 			return ""
 		}
 	}

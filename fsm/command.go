@@ -340,6 +340,9 @@ func (cmd *anyCommand) within(tx *Tx, body []byte) (out any, refusal *api.Error,
 	if err == nil && refusal == nil {
 		refusal = checkDNS(tx)
 	}
+	if err == nil && refusal == nil && cmd.users {
+		refusal = relocateVMs(tx)
+	}
 	if err == nil && refusal == nil {
 		refusal = checkChanges(tx)
 	}

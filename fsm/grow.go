@@ -14,6 +14,9 @@ func growVolume(tx *Tx, before, after *api.Volume) *api.Error {
 			after.SizeBytes, api.FormatSize(after.SizeBytes)).Allow("%d (%s) or more", have, api.FormatSize(have)).
 			Do("make a smaller volume and copy the files in the guest")
 	}
+	if err := volumeLiveRefusal(tx, before, api.CapLiveResize); err != nil && after.SizeBytes > have {
+		return err.At("size_bytes")
+	}
 	for r := range Replicas.By(tx, "of_id", before.ID) {
 		if r.State == api.ReplicaLost || r.Delete {
 			continue

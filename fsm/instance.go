@@ -24,6 +24,9 @@ var AssignInstance = transition("instance.assign", Instances, func(tx *Tx, in As
 		if err := checkLicensedNode(tx, vm, "", in.Node); err != nil {
 			return nil, err
 		}
+		if n := Nodes.Get(tx, in.Node); lacksHypervisor(tx, n, vm) { // the VM was edited after the leader had decided
+			return nil, vmConflict(vm, "%s", wrongHypervisor(n, vm).Message)
+		}
 	}
 	return assignInstance(tx, in)
 })

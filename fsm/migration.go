@@ -17,7 +17,7 @@ func MigrationObstacles(r Reader, vm *api.VM) []*api.Error {
 	if err := disksComplete(r, vm, nil); err != nil {
 		return []*api.Error{err.On(api.KindVM, api.Key(vm.Tenant, vm.Name))}
 	}
-	if !vm.On() {
+	if !Runnable(r, vm).On() {
 		if why := notAtRest(r, vm); why != nil {
 			return []*api.Error{why}
 		}
@@ -45,7 +45,7 @@ func MigrationObstacles(r Reader, vm *api.VM) []*api.Error {
 	if i.Adopting || i.AsAdopted {
 		add("was adopted and runs as others started it: its disks have names that no other node has").Do(restartAdopted, vm.Name)
 	}
-	out = slices.Concat(out, boundSnapshots(r, vm), boundVolumes(r, vm))
+	out = slices.Concat(out, boundSnapshots(r, vm), boundVolumes(r, vm), liveMigrationObstacles(r, vm))
 	if n := Nodes.Get(r, i.Owner); n == nil || n.Lease != api.NodeLive {
 		add("its node %s is not live", i.Owner).Do("wait until the node is back; a VM of a lost node cannot be moved while it may run there")
 	}
@@ -177,6 +177,9 @@ func submitMigration(tx *Tx, t *api.Task) *api.Error {
 		return err
 	}
 	vm := VMs.Get(tx, t.Object)
+	if err := LiveRefusal(tx, vm, api.CapMigrationTuning); err != nil && (args.AutoConverge || args.DowntimeLimitMS != 0) {
+		return err.Do("migrate it without these options")
+	}
 	return oneRefusal(vm, append(MigrationObstacles(tx, vm), MigrationAsked(tx, vm, args.Node)...))
 }
 
@@ -220,7 +223,7 @@ func beginMigration(tx *Tx, in MigrationBegin) (*api.Instance, *api.Error) {
 	if vm == nil {
 		return nil, api.Errorf(api.CodeNotFound, "there is no such VM").On(api.KindInstance, in.VM)
 	}
-	if in.Off == vm.On() {
+	if in.Off == Runnable(tx, vm).On() {
 		return nil, api.Errorf(api.CodeConflict, "was started or stopped meanwhile").On(api.KindInstance, in.VM)
 	}
 	if err := oneRefusal(vm, MigrationObstacles(tx, vm)); err != nil {
@@ -230,7 +233,7 @@ func beginMigration(tx *Tx, in MigrationBegin) (*api.Instance, *api.Error) {
 	if err != nil {
 		return nil, err
 	}
-	if to.Name == in.Node || to.Witness || to.Unschedulable {
+	if to.Name == in.Node || to.Witness || to.Unschedulable || lacksHypervisor(tx, to, vm) {
 		return nil, api.Errorf(api.CodeConflict, "takes no VM from %s", in.Node).On(api.KindNode, in.To)
 	}
 	task, err := migrationTask(tx, in, vm)

@@ -190,6 +190,7 @@ var ReportNode = transition("node.report", Nodes, func(tx *Tx, in NodeReport) (*
 	h.MachineUUID = api.CleanText(h.MachineUUID, api.NameLengthMax)
 	h.Architecture, h.CPUModel = api.CleanText(h.Architecture, api.NameLengthMax), api.CleanText(h.CPUModel, api.NameLengthMax)
 	n.Hypervisor, n.Capacity, n.Pools, n.CPUModels = h, in.Capacity, slices.Clone(in.Pools), in.CPUModels
+	n.Capacity.ReservedBytes = min(max(in.Capacity.ReservedBytes, 0), in.Capacity.MemoryBytes)
 	n.CPUFeatures = in.CPUFeatures
 	n.Resources = in.Resources
 	n.Hardware = api.NodeHardware{Sockets: min(max(in.Hardware.Sockets, 0), NodeCPUsMax), Cores: min(max(in.Hardware.Cores, 0), NodeCPUsMax),

@@ -79,7 +79,7 @@ var YieldInstance = transition("instance.yield", Instances, func(tx *Tx, in Inst
 		return nil, err
 	}
 	vm := first(VMs.By(tx, "id_of", in.VM))
-	if vm != nil && !vm.On() && in.Revision == vm.Modified {
+	if vm != nil && !Runnable(tx, vm).On() && in.Revision == vm.Modified {
 		if err := StoppedObstacle(tx, vm); err != nil {
 			return nil, err.On(api.KindInstance, in.VM)
 		}

@@ -100,6 +100,9 @@ func (p *restorePlanner) vm() (*api.VM, *api.Error) {
 		return nil, err
 	}
 	p.placement(&vm)
+	if err := p.hypervisor(&vm); err != nil {
+		return nil, err
+	}
 	disks := p.declaredDisks
 	if p.form == nil {
 		disks = p.blankDisks
@@ -178,6 +181,7 @@ func (p *restorePlanner) replace(vm, have *api.VM) *api.Error {
 	vm.Snapshots = have.Snapshots
 	vm.Placement = have.Placement
 	keepBackupSettings(vm, have)
+	keepHypervisor(vm, have)
 	if have.On() && AwaitsRestore(p.r, have) {
 		vm.Power = api.PowerOn
 	}

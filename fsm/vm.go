@@ -29,6 +29,9 @@ func checkVM(tx *Tx, before, after *api.VM) *api.Error {
 			return api.Errorf(api.CodeConflict, "is being reverted to a snapshot, by task %s", t.Name).Do("wait for it, or cancel it")
 		}
 	}
+	if err := settleHypervisor(tx, before, after); err != nil {
+		return err
+	}
 	if err := settleDedicated(tx, before, after); err != nil {
 		return err
 	}
@@ -45,6 +48,9 @@ func checkVM(tx *Tx, before, after *api.VM) *api.Error {
 			return missing("placement.node", api.KindNode, n)
 		case node.Witness:
 			return api.Invalid("placement.node", "%s is a witness and runs no guests", n).Do("name another node, or leave it out")
+		}
+		if err := checkPinnedHypervisor(tx, node, before, after); err != nil {
+			return err
 		}
 	}
 	if err := checkVMBoot(tx, after); err != nil {
@@ -82,6 +88,9 @@ func settleStorage(tx *Tx, before, after *api.VM) *api.Error {
 		if err := leaveOpen(tx, before.ID, had, after); err != nil {
 			return err
 		}
+	}
+	if err := checkDiskPools(tx, after); err != nil {
+		return err
 	}
 	if err := keepBootDisk(tx, before, after); err != nil {
 		return err
@@ -129,6 +138,7 @@ func largestNode(tx *Tx) room {
 		if n.Witness || n.Capacity.CPUs == 0 {
 			continue
 		}
+		config := n.MemorySettings(config)
 		r.cpus = max(r.cpus, int(float64(n.Capacity.CPUs)*config.CPUOvercommit))
 		r.memory = max(r.memory, int64(float64(n.Capacity.MemoryBytes-config.MemoryReserve)*config.MemoryOvercommit))
 	}

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -44,10 +45,15 @@ func submitSnapshot(tx *Tx, t *api.Task) *api.Error {
 		return api.Invalid("quiesce", "does not go with memory: the guest would be restored with its file systems frozen").Allow("one of both")
 	case in.Memory && !vm.On():
 		return api.Invalid("memory", "the VM is off, so there is none").Do("leave memory out, or start the VM")
+	case in.Memory && !vm.Supports(api.CapMemorySnapshot):
+		return api.Unsupported(vm.HypervisorType(), api.CapMemorySnapshot).At("memory").Do("take the snapshot without memory")
 	case in.Memory && len(vm.Devices) > 0:
 		return deviceConflict(vm, "whose state cannot be saved").Do("take the snapshot without memory")
 	case in.Quiesce && !vm.On():
 		return api.Invalid("quiesce", "the VM is off, so its file systems are at rest").Do("leave quiesce out")
+	}
+	if err := CaptureRefusal(tx, vm); err != nil {
+		return err
 	}
 	if err := checkAdoptedMemory(tx, vm); err != nil && in.Memory {
 		if why == api.SnapshotByUser {
@@ -176,6 +182,9 @@ func submitRevert(tx *Tx, t *api.Task) *api.Error {
 	if s.Memory && len(vm.Devices) > 0 {
 		return deviceConflict(vm, "which the snapshot's saved memory lacks")
 	}
+	if err := api.Unsupported(vm.HypervisorType(), api.CapMemorySnapshot); err != nil && s.Memory {
+		return err.Do("set the VM's hypervisor back to %s first", s.Definition.HypervisorType())
+	}
 	after := Restored(vm, s)
 	if err := tx.trial(func(tx *Tx) *api.Error {
 		if err := checkVM(tx, vm, &after); err != nil {
@@ -202,6 +211,7 @@ func Restored(vm *api.VM, s *api.Snapshot) api.VM {
 	after.Labels, after.Power, after.Snapshots = s.Definition.Labels, vm.Power, vm.Snapshots
 	after.Protected, after.Devices = vm.Protected, vm.Devices
 	keepBackupSettings(&after, vm)
+	keepHypervisor(&after, vm)
 	after.ShutdownTimeout = vm.ShutdownTimeout
 	if s.Memory {
 		after.Power = api.PowerOn
@@ -287,6 +297,9 @@ func submitSnapshotDelete(tx *Tx, t *api.Task) *api.Error {
 		return err
 	}
 	if err := notCopied(tx, s); err != nil {
+		return err
+	}
+	if err := CaptureRefusal(tx, vm); err != nil {
 		return err
 	}
 	s.State, s.Task = api.SnapshotDeleting, t.Name
@@ -531,7 +544,7 @@ var DueSnapshot = transition("snapshot.due", Instances, func(tx *Tx, in Snapshot
 		return nil, api.AsError(err)
 	}
 	submit := TaskSubmit{Name: in.Task, Verb: api.TaskSnapshot, Kind: api.KindVM, Object: api.Key(vm.Tenant, vm.Name), Args: args}
-	if beyond := beyondQuota(tx, submit); beyond != nil {
+	if beyond := cmp.Or(CaptureRefusal(tx, vm), beyondQuota(tx, submit)); beyond != nil {
 		Tasks.put(tx, api.Task{Meta: api.Meta{Name: in.Task, Tenant: vm.Tenant}, Verb: submit.Verb, Kind: submit.Kind, Object: submit.Object, Args: args,
 			By: tx.By, Deadline: tx.Time, State: api.TaskFailed, EndedAt: tx.Time, Error: beyond})
 		return stored, nil

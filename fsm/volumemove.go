@@ -30,6 +30,12 @@ func submitMove(tx *Tx, t *api.Task) *api.Error {
 	if err := volumeComplete(tx, v); err != nil {
 		return err
 	}
+	if err := poolRefusal(first(VMs.By(tx, "volume", t.Object)), pool); err != nil {
+		return err
+	}
+	if err := volumeLiveRefusal(tx, v, api.CapLiveDiskCopy); err != nil {
+		return err
+	}
 	if err := notMigrating(tx, v); err != nil {
 		return err
 	}

@@ -46,6 +46,9 @@ type DomainSpec struct {
 	SCSIController string // as in api.VM
 	SMBIOS         api.SMBIOS
 	OVFProperties  []api.OVFProperty // with the values of their secrets; excludes Seed
+
+	Hypervisor string `json:",omitzero"` // api.HypervisorXen, or empty for KVM; an adapter starts only guests of its own
+	XenMode    string `json:",omitzero"` // as in api.VM
 }
 
 // Dedicated lists the resources of the host that a guest does not share. The guest cannot see them, so they may

@@ -132,7 +132,7 @@ func normalizeForwardPorts(ports []string) {
 
 func normalizeVM(vm *api.VM) {
 	lower(&vm.Power, &vm.MemoryGrowth, &vm.Machine, &vm.Firmware, &vm.RNG, &vm.Graphics, &vm.Video, &vm.HA, &vm.Placement.Strategy)
-	lower(&vm.SCSIController, &vm.SMBIOS.UUID)
+	lower(&vm.SCSIController, &vm.SMBIOS.UUID, &vm.Hypervisor, &vm.XenMode)
 	vm.HugePages = hugePageSize(vm.HugePages)
 	if vm.Restart != nil {
 		lower(&vm.Restart.Then)
@@ -179,7 +179,7 @@ func windowsDefaults(vm *api.VM) {
 	bus := "sata"
 	if vm.Machine == api.MachineI440FX {
 		bus = api.BusIDE
-	} else if vm.Firmware == "uefi" {
+	} else if vm.Firmware == "uefi" && vm.Supports(api.CapSecureBoot) {
 		vm.SecureBoot = cmp.Or(vm.SecureBoot, api.On)
 	}
 	vm.TPM = vm.TPM || vm.SecureBoot == api.On

@@ -43,6 +43,9 @@ func Merge(desired, current api.Object) api.Object {
 		if current, ok := current.(*api.VM); ok {
 			mergeDisks(out, current)
 			mergeNICs(out, current)
+			if out.Hypervisor == "" {
+				out.DefaultHypervisor = current.DefaultHypervisor
+			}
 		}
 	}
 	return out
@@ -126,6 +129,10 @@ func spellOut(o api.Object) api.Object {
 		}
 		or(&out.Power, api.PowerOn)
 		or(&out.Firmware, "bios")
+		unsaid(&out.XenMode, api.XenHVM)
+		out.Hypervisor = out.HypervisorType()
+		out.DefaultHypervisor = ""
+		unsaid(&out.Hypervisor, api.HypervisorKVM)
 		unsaid(&out.OS, api.OSLinux)
 		unsaid(&out.SecureBoot, api.Off)
 		unsaid(&out.Freeze, api.On)

@@ -225,6 +225,8 @@ func vmBlock() *block {
 		attribute{name: "description"},
 		attribute{name: "power"},
 		attribute{name: "protected", shape: boolean},
+		attribute{name: "hypervisor"},
+		attribute{name: "xen_mode"},
 		attribute{name: "cpus", shape: integer},
 		attribute{name: "cpus_max", shape: integer},
 		attribute{name: "cpu_model"},

@@ -156,6 +156,7 @@ func guestsOf(view *fsm.View, node string) (moving []*api.VM, leaving, off int) 
 	var running, resting []*api.VM
 	for i := range fsm.Instances.By(view, "owner", node) {
 		for vm := range fsm.VMs.By(view, "id_of", i.Name) {
+			vm = fsm.Runnable(view, vm)
 			switch {
 			case vm.On() && i.State != api.InstanceStopped, i.Migration != nil:
 				running = append(running, vm)

@@ -19,6 +19,9 @@ func (t *tasks) routeMigration(s *survey, task *api.Task) route {
 	if i.Migration != nil || vm.On() && i.State != api.InstanceRunning && i.State != api.InstanceStopped && i.State != api.InstanceFailed {
 		return route{wait: true} // a former try is being given up, or the guest starts
 	}
+	if fsm.Misplaced(s.view, vm) != "" && awaitsDisks(s.view, vm) {
+		return route{wait: true}
+	}
 	var args api.MigrateArgs
 	if len(task.Args) > 0 {
 		if err := json.Unmarshal(task.Args, &args); err != nil {
@@ -48,4 +51,16 @@ func (t *tasks) routeMigration(s *survey, task *api.Task) route {
 	}
 	out.decision = &d
 	return out
+}
+
+// awaitsDisks reports whether a volume of the VM is still being created, e.g. by the edit that changed its hypervisor.
+func awaitsDisks(view *fsm.View, vm *api.VM) bool {
+	for _, v := range fsm.LocalVolumes(view, vm) {
+		for r := range fsm.Replicas.By(view, "of_id", v.ID) {
+			if r.State == api.ReplicaPending {
+				return true
+			}
+		}
+	}
+	return fsm.Restoring(view, vm) && !fsm.RestoreFailed(view, vm)
 }

@@ -16,7 +16,7 @@ type filter struct {
 	many   string                       // for the summary, after a number
 }
 
-const filterCount = 25
+const filterCount = 26
 
 // filters come in the order in which a node's first reason is looked for: what
 // an operator must mend first, then what the VM asks, then room.
@@ -25,6 +25,7 @@ var filters = [filterCount]filter{
 	{passes: runsGuests, why: whyWitness, one: "is a witness", many: "are witnesses"},
 	{passes: isSchedulable, why: whyUnschedulable, one: "is cordoned", many: "are cordoned"},
 	{passes: isHealthy, why: whyUnhealthy, one: "has an unhealthy hypervisor", many: "have an unhealthy hypervisor"},
+	{passes: hasHypervisor, why: whyHypervisor, one: "runs another hypervisor", many: "run another hypervisor"},
 	{passes: notGivenUp, why: whyGivenUp, one: "reached the VM's restart limit", many: "reached the VM's restart limit"},
 	{passes: notDrilled, why: whyDrilled, one: "is excluded by a failover drill", many: "are excluded by a failover drill"},
 	{passes: isNamed, why: whyNotNamed, one: "is not the VM's pinned node", many: "are not the VM's pinned node"},
@@ -139,6 +140,10 @@ func whyUnhealthy(_ *request, h *host) string {
 	}
 	return "hypervisor is unhealthy: " + h.row.Hypervisor.Reason
 }
+
+func hasHypervisor(r *request, h *host) bool { return h.row.Hypervisor.Runs(r.vm) }
+
+func whyHypervisor(r *request, h *host) string { return "the node " + h.row.Hypervisor.Mismatch(r.vm) }
 
 func notGivenUp(r *request, h *host) bool { return !slices.Contains(r.c.givenUp[r.vm.ID], h.row.Name) }
 

@@ -110,14 +110,15 @@ func (r *request) moveReasons(from, h *host, m Move) []string {
 		}
 	}
 	differs("hypervisor", a.Driver, b.Driver)
-	if r.vm.On() {
+	if r.vm.On() && hasHypervisor(r, h) {
 		differs("acceleration", a.Acceleration, b.Acceleration)
 	}
 	differs("architecture", a.Architecture, b.Architecture)
 	switch {
 	case !r.vm.On(): // its next start takes the CPU that it finds
 	case m.CPUModel == api.CPUHost || m.CPUModel == "" && r.cpu == "":
-		if a.Acceleration == "kvm" && a.CPUModel != "" && b.CPUModel != "" { // the guest sees the machine's own CPU; nodes of older versions do not tell it
+		seesHostCPU := slices.Contains(api.Hypervisors(), a.Acceleration)
+		if seesHostCPU && a.CPUModel != "" && b.CPUModel != "" { // nodes of older versions do not report it
 			differs("CPU model", a.CPUModel, b.CPUModel)
 		}
 	case m.CPUModel != "" && m.CPUModel != r.cpu && len(h.row.CPUModels) > 0 && !slices.Contains(h.row.CPUModels, m.CPUModel): // r.cpu is a filter's

@@ -41,7 +41,7 @@ func (r *placementRound) Move(vm *api.VM, from string, args api.MigrateArgs, now
 		m.CPUModel = i.CPUModel
 		m.AddressBits = i.AddressBits
 	}
-	d := r.cluster.DecideMove(vm, m, now)
+	d := r.cluster.DecideMove(fsm.Runnable(r.view, vm), m, now)
 	if d.Node != "" {
 		r.cluster.Place(vm, d.Node)
 	}

@@ -1,0 +1,60 @@
+package agent
+
+import (
+	"strings"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/plugins"
+)
+
+const misplacedPrefix = "waiting to move: "
+
+// runnable is fsm.Runnable, but an outdated row of the node never stops a guest that runs on the right hypervisor.
+func (s *sight) runnable(view *fsm.View, vm *api.VM) *api.VM {
+	actual := api.HypervisorInfo{Acceleration: s.domain.Acceleration}
+	if vm == nil || s.executing() && actual.Runs(vm) {
+		return vm
+	}
+	return fsm.Runnable(view, vm)
+}
+
+// misplacedAgain is when to look at a stopped VM again, because the node may report its hypervisor; 0: there is no need.
+func misplacedAgain(s *sight) time.Duration {
+	if fsm.Misplaced(s.view, s.vm) == "" {
+		return 0
+	}
+	return waitingAgain
+}
+
+// misplacedReason says why a stopped VM cannot start here, or else returns the usual reason.
+func misplacedReason(s *sight, usual string) string {
+	if why := fsm.Misplaced(s.view, s.vm); why != "" {
+		return misplacedPrefix + why
+	}
+	if strings.HasPrefix(usual, misplacedPrefix) {
+		return ""
+	}
+	return usual
+}
+
+// setHypervisor leaves the spec of a KVM guest as older releases know it.
+func setHypervisor(spec *plugins.DomainSpec, vm *api.VM) {
+	if vm.HypervisorType() != api.HypervisorKVM {
+		spec.Hypervisor = vm.HypervisorType()
+		spec.XenMode = vm.XenMode
+	}
+}
+
+// limitToVersion keeps VMs off a node whose hypervisor the leader of an older release would take for KVM.
+func limitToVersion(report *fsm.NodeReport, view *fsm.View) {
+	info := &report.Hypervisor
+	if view.ClusterVersion() >= fsm.VersionHypervisors || info.Type() == api.HypervisorKVM {
+		return
+	}
+	info.Healthy = false
+	info.Reason = api.HypervisorTitle(info.Type()) + " requires cluster version 3; run: debvisor upgrade activate"
+	info.PVOnly = false
+	report.Capacity.ReservedBytes = 0
+}

@@ -1,0 +1,224 @@
+package fsm
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/debvisor/debvisor/api"
+)
+
+// VersionHypervisors is the cluster version from which placement knows other hypervisors than KVM.
+const VersionHypervisors = 3
+
+// NodeRuns reports whether a node has the hypervisor of a VM.
+func NodeRuns(r Reader, n *api.Node, vm *api.VM) bool {
+	return r.ClusterVersion() < VersionHypervisors || n.Hypervisor.Runs(vm)
+}
+
+// AnyNodeRuns reports whether a live node has the hypervisor of a VM.
+func AnyNodeRuns(r Reader, vm *api.VM) bool {
+	for n := range Nodes.All(r) {
+		if n.Lease == api.NodeLive && !n.Witness && n.Hypervisor.Driver != "" && NodeRuns(r, n, vm) {
+			return true
+		}
+	}
+	return false
+}
+
+// DefaultHypervisor is what a new VM without the setting gets: Xen if every node that runs VMs has it, else empty for KVM.
+func DefaultHypervisor(r Reader) (hypervisor string) {
+	if r.ClusterVersion() < VersionHypervisors {
+		return ""
+	}
+	for n := range Nodes.All(r) {
+		if n.Witness {
+			continue
+		}
+		if n.Hypervisor.Type() == api.HypervisorKVM {
+			return ""
+		}
+		hypervisor = n.Hypervisor.Type()
+	}
+	return hypervisor
+}
+
+// settleHypervisor records the default of a VM, and lets only a stopped VM change its hypervisor.
+func settleHypervisor(tx *Tx, before, vm *api.VM) *api.Error {
+	switch {
+	case vm.Hypervisor != "":
+		vm.DefaultHypervisor = ""
+	case before != nil && before.Hypervisor == "":
+		vm.DefaultHypervisor = before.DefaultHypervisor
+	default:
+		vm.DefaultHypervisor = cmp.Or(vm.DefaultHypervisor, DefaultHypervisor(tx))
+	}
+	if err := vm.CheckHypervisor(); err != nil {
+		return api.AsError(err)
+	}
+	if before == nil || before.HypervisorType() == vm.HypervisorType() {
+		return nil
+	}
+	if t := migrationOf(tx, before); t != nil {
+		return api.Errorf(api.CodeConflict, "cannot change while the VM is being migrated").At("hypervisor").
+			Do("wait, or run: debvisor task cancel %s", t.Name)
+	}
+	if i := Instances.Get(tx, vm.ID); i == nil || !i.KeepsDisks() || tx.assumeStopped || GuestOff(tx, Runnable(tx, before)) {
+		return nil
+	}
+	return api.Errorf(api.CodeConflict, "can change from %s to %s only while the VM is stopped", before.HypervisorType(),
+		vm.HypervisorType()).At("hypervisor").Do("run: debvisor vm stop %s", vm.Name)
+}
+
+// keepHypervisor gives a former definition of a VM the current hypervisor, on whose node the disks are.
+func keepHypervisor(former, current *api.VM) {
+	if former.HypervisorType() != current.HypervisorType() {
+		former.XenMode = current.XenMode
+		former.Placement = current.Placement
+	}
+	former.Hypervisor = current.Hypervisor
+	former.DefaultHypervisor = current.DefaultHypervisor
+}
+
+func setHypervisor(vm *api.VM, hypervisor string) {
+	if vm.HypervisorType() != hypervisor {
+		vm.XenMode = ""
+	}
+	vm.Hypervisor = hypervisor
+	vm.DefaultHypervisor = ""
+}
+
+// useAvailableHypervisor lets a recovered VM run on KVM if no live node has its own hypervisor.
+func useAvailableHypervisor(r Reader, vm *api.VM, note func(string, ...any)) {
+	if vm.HypervisorType() == api.HypervisorKVM || AnyNodeRuns(r, vm) || !AnyNodeRuns(r, &api.VM{}) {
+		return
+	}
+	note("vm %s runs on KVM, because no %s node is reachable; the guest sees other disk and network devices", vm.Name,
+		api.HypervisorTitle(vm.HypervisorType()))
+	setHypervisor(vm, api.HypervisorKVM)
+}
+
+// regainHypervisor gives a VM that returns from another region the hypervisor that it had here, if its settings still allow that.
+func regainHypervisor(vm, former *api.VM) {
+	back := *vm
+	keepHypervisor(&back, former)
+	back.Placement = vm.Placement
+	if former.ID != "" && back.CheckHypervisor() == nil {
+		*vm = back
+	}
+}
+
+// hypervisor chooses the hypervisor of a VM from a backup: the requested one, that of the requested node, or the VM's own.
+func (p *restorePlanner) hypervisor(vm *api.VM) *api.Error {
+	switch node := Nodes.Get(p.r, p.args.Node); {
+	case p.args.Hypervisor != "":
+		setHypervisor(vm, p.args.Hypervisor)
+	case node != nil && !NodeRuns(p.r, node, vm):
+		return wrongHypervisor(node, vm).At("node").Do("choose another node, or add --hypervisor %s", node.Hypervisor.Type())
+	default:
+		useAvailableHypervisor(p.r, vm, p.note)
+	}
+	if pinned := Nodes.Get(p.r, vm.Placement.Node); pinned != nil && p.args.Node == "" && !NodeRuns(p.r, pinned, vm) {
+		p.note("the VM is no longer pinned to node %s, which runs another hypervisor", pinned.Name)
+		vm.Placement.Node = ""
+	}
+	hypervisor := cmp.Or(vm.Hypervisor, vm.DefaultHypervisor, DefaultHypervisor(p.r))
+	if err := api.Unsupported(hypervisor, api.CapLiveRestore); err != nil && p.args.Live {
+		return err.At("live").Do("use --start instead, or add --hypervisor kvm")
+	}
+	return nil
+}
+
+func wrongHypervisor(n *api.Node, vm *api.VM) *api.Error {
+	return api.Errorf(api.CodeInvalid, "node %s %s", n.Name, n.Hypervisor.Mismatch(vm))
+}
+
+// checkPinnedHypervisor refuses a new combination of a pinned node and a hypervisor that could never run.
+func checkPinnedHypervisor(r Reader, n *api.Node, before, vm *api.VM) *api.Error {
+	unchanged := before != nil && before.Placement.Node == n.Name && before.HypervisorType() == vm.HypervisorType()
+	if unchanged || n.Hypervisor.Driver == "" || NodeRuns(r, n, vm) {
+		return nil
+	}
+	return wrongHypervisor(n, vm).At("placement.node").Do("choose another node, or change the VM's hypervisor")
+}
+
+// poolRefusal refuses a pool that the VM's hypervisor cannot use. Both may be nil.
+func poolRefusal(vm *api.VM, pool *api.Pool) *api.Error {
+	if vm == nil || pool == nil || pool.Driver != api.PoolRBD || vm.Supports(api.CapCeph) {
+		return nil
+	}
+	return api.Unsupported(vm.HypervisorType(), api.CapCeph).Do("use another pool than %s, or hypervisor kvm", pool.Name)
+}
+
+// checkDiskPools is poolRefusal for each disk of a VM whose volumes are settled.
+func checkDiskPools(r Reader, vm *api.VM) *api.Error {
+	if vm.Supports(api.CapCeph) {
+		return nil
+	}
+	for i, d := range vm.Disks {
+		v := Volumes.Get(r, api.Key(vm.Tenant, d.Volume))
+		if v == nil {
+			continue
+		}
+		if err := poolRefusal(vm, Pools.Get(r, v.Pool)); err != nil {
+			return err.At(fmt.Sprintf("disks[%d].pool", i))
+		}
+	}
+	return nil
+}
+
+// LiveRefusal refuses work on a running guest whose hypervisor lacks the capability; nil: the work is possible.
+func LiveRefusal(r Reader, vm *api.VM, c api.Capability) *api.Error {
+	if vm.Supports(c) || !Instances.Get(r, vm.ID).Executing() {
+		return nil
+	}
+	return api.Unsupported(vm.HypervisorType(), c).Do("stop the VM first: debvisor vm stop %s", vm.Name)
+}
+
+// volumeLiveRefusal is LiveRefusal for the VM that has a volume.
+func volumeLiveRefusal(r Reader, v *api.Volume, c api.Capability) *api.Error {
+	if vm := first(VMs.By(r, "volume", keyOf(&v.Meta))); vm != nil {
+		return LiveRefusal(r, vm, c)
+	}
+	return nil
+}
+
+// CaptureObstacle says why a VM cannot be snapshotted or backed up while it runs; nil: it can.
+func CaptureObstacle(r Reader, vm *api.VM) *api.Error {
+	if vm.Supports(api.CapLiveFileSnapshot) && vm.Supports(api.CapLivePoolSnapshot) {
+		return nil
+	}
+	for _, d := range vm.Disks {
+		v := Volumes.Get(r, api.Key(vm.Tenant, d.Volume))
+		if v == nil || d.ReadOnly {
+			continue
+		}
+		needed := api.CapLivePoolSnapshot
+		if pool := Pools.Get(r, v.Pool); pool != nil && pool.Files() {
+			needed = api.CapLiveFileSnapshot
+		}
+		if err := api.Unsupported(vm.HypervisorType(), needed); err != nil {
+			return err.Do("stop the VM first, or keep volume %s in an LVM-thin or ZFS pool", v.Name)
+		}
+	}
+	return nil
+}
+
+// CaptureRefusal is CaptureObstacle for a VM that is running now.
+func CaptureRefusal(r Reader, vm *api.VM) *api.Error {
+	if err := CaptureObstacle(r, vm); err != nil && Instances.Get(r, vm.ID).Executing() {
+		return err
+	}
+	return nil
+}
+
+// liveMigrationObstacles lists what the hypervisor has against the migration of a running VM.
+func liveMigrationObstacles(r Reader, vm *api.VM) []*api.Error {
+	err := api.Unsupported(vm.HypervisorType(), api.CapLiveMigration)
+	if err == nil && len(LocalVolumes(r, vm)) > 0 {
+		err = api.Unsupported(vm.HypervisorType(), api.CapLiveDiskCopy)
+	}
+	if err == nil {
+		return nil
+	}
+	return []*api.Error{vmConflict(vm, "%s", err.Message).Do("stop it to migrate it offline: debvisor vm stop %s", vm.Name)}
+}
