@@ -104,6 +104,8 @@ func (h *Hypervisor) endCheck(check *accelCheck) {
 		h.config.Logger.Error("VMs cannot start", "error", a.refusal)
 	case a.name == AccelTCG:
 		h.config.Logger.Warn("VMs run in software emulation, about ten times slower than with KVM", "reason", a.reason)
+	case a.name == AccelXen:
+		h.config.Logger.Info("VMs run with Xen", "hvm", !a.pvOnly)
 	default:
 		h.config.Logger.Info("VMs run with KVM", "emulator", a.emulator)
 	}
@@ -111,6 +113,9 @@ func (h *Hypervisor) endCheck(check *accelCheck) {
 }
 
 func (h *Hypervisor) chooseAcceleration(ctx context.Context, c *conn, check *accelCheck) (*acceleration, error) {
+	if h.isXen() {
+		return xenCapabilities(ctx, c)
+	}
 	if h.config.Accel == AccelTCG {
 		return emulation(ctx, c, "software emulation, as configured")
 	}

@@ -77,7 +77,7 @@ func (h *Hypervisor) findForeign(ctx context.Context, c *conn, domain string) (*
 	if err == nil {
 		err = h.read(ctx, c, f)
 	}
-	if api.CodeOf(err) == api.CodeNotFound {
+	if api.CodeOf(err) == api.CodeNotFound || err == nil && h.isDom0(f.handle) {
 		return nil, missing()
 	}
 	if err != nil {
@@ -109,7 +109,7 @@ func (k *foreignLook) state(ctx context.Context) error {
 	}
 	return k.c.call(ctx, func(l *libvirt.Libvirt) error {
 		snapshots, err := l.DomainSnapshotNum(k.f.handle, 0)
-		if err != nil {
+		if err != nil && !k.h.isXen() { // libxl has no snapshots
 			return err
 		}
 		if snapshots > 0 {
@@ -212,6 +212,12 @@ func (k *foreignLook) firmware(context.Context) error {
 	if k.g.VM.Firmware != "uefi" {
 		return nil
 	}
+	if k.h.isXen() {
+		if ours := filepath.Join(k.h.config.FirmwareDir, xenFirmware); !fileExists(ours) {
+			_ = k.refuse("os.loader", "this node has no UEFI firmware for Xen guests").Do("copy the domain's loader to %s", ours)
+		}
+		return nil
+	}
 	ours, err := findFirmware(k.h.config.FirmwareDir, "")
 	if err != nil {
 		k.g.Refusals = append(k.g.Refusals, api.AsError(err))
@@ -252,6 +258,9 @@ func (h *Hypervisor) Adopt(ctx context.Context, spec plugins.DomainSpec) error {
 	if err := checkSpec(spec, h.config.ClusterID); err != nil {
 		return err
 	}
+	if err := h.checkHypervisor(spec); err != nil {
+		return err
+	}
 	return h.exclusive(ctx, spec.ID, func(ctx context.Context) error {
 		c, err := h.connect(ctx)
 		if err != nil {
@@ -276,6 +285,9 @@ func (h *Hypervisor) Adopt(ctx context.Context, spec plugins.DomainSpec) error {
 }
 
 func (h *Hypervisor) adopt(ctx context.Context, c *conn, f *found, spec plugins.DomainSpec) error {
+	if f.inTransition {
+		return errInTransition(f)
+	}
 	g, err := h.ForeignGuest(ctx, spec.ID)
 	if err != nil {
 		return err
@@ -293,6 +305,9 @@ func (h *Hypervisor) adopt(ctx context.Context, c *conn, f *found, spec plugins.
 		return err
 	}
 	text, err := h.prepare(ctx, c, spec)
+	if err == nil && h.isXen() && f.executing() {
+		text, err = adoptedXenDefinition(ctx, c, f, body.Adopted)
+	}
 	if err != nil {
 		return err
 	}
@@ -311,7 +326,7 @@ func (h *Hypervisor) adopt(ctx context.Context, c *conn, f *found, spec plugins.
 			return err
 		}
 		return l.DomainSetMetadata(handle, int32(libvirt.DomainMetadataElement), libvirt.OptString{element},
-			libvirt.OptString{"debvisor"}, libvirt.OptString{markName().Space}, libvirt.DomainAffectLive)
+			libvirt.OptString{"debvisor"}, libvirt.OptString{markName().Space}, h.impact())
 	})
 	if err != nil {
 		return err
@@ -383,7 +398,8 @@ func (d *domainXML) rename(m *mark) {
 	for _, a := range m.Adopted {
 		for i := range d.Devices.Disks {
 			x := &d.Devices.Disks[i]
-			if x.Device == "disk" && x.Target.Dev == a.Dev && (x.path() == a.Was || a.Volume != "" && x.volume() == a.Volume) {
+			if x.Device == "disk" && x.Target.Dev == a.Dev && (x.path() == a.Was || d.isXen() && x.path() == a.Path ||
+				a.Volume != "" && x.volume() == a.Volume) {
 				if x.Alias != nil {
 					x.adoptedAlias = x.Alias.Name
 				}

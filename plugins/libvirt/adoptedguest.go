@@ -60,7 +60,11 @@ func (h *Hypervisor) adoptedPort(ctx context.Context, c *conn, f *found) error {
 	case port.Type != "pty":
 		return f.untilRestart("its serial port is connected to a %s, which cannot be opened twice", api.CleanText(port.Type, api.NameLengthMax))
 	}
-	log, err := os.OpenFile(h.consoleLog(f), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	return createLog(h.consoleLog(f))
+}
+
+func createLog(path string) error {
+	log, err := os.OpenFile(path, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return fmt.Errorf("open console log: %w", err)
 	}
@@ -72,10 +76,10 @@ func (h *Hypervisor) consoleLog(f *found) string {
 }
 
 // lineOutput is where what comes from a guest's port goes: nowhere, since QEMU
-// writes it to the log itself; or for an adopted guest, whose QEMU does not, to
-// that log.
+// writes it to the log itself; or for an adopted guest, whose QEMU does not, and
+// for a PV console, to that log.
 func (h *Hypervisor) lineOutput(f *found) (io.WriteCloser, error) {
-	if !f.adopted() {
+	if !f.adopted() && !f.hasPVConsole() {
 		return nowhere{}, nil
 	}
 	for _, s := range f.xml.Devices.Serials {

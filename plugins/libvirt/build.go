@@ -19,7 +19,7 @@ const (
 
 // machine is what the machine adds to a DomainSpec.
 type machine struct {
-	virtType string // kvm or qemu
+	virtType string // kvm, qemu or xen
 	emulator string
 	arch     string
 	dir      string // of this guest's files
@@ -99,7 +99,6 @@ func buildDomain(spec plugins.DomainSpec, m machine) *domainXML {
 		VCPU:          vcpuXML{Placement: "static", Value: spec.MostCPUs()},
 		OS:            osXML{Type: osTypeXML{Arch: m.arch, Machine: cmp.Or(m.versioned, machineType(spec)), Value: "hvm"}},
 		Features:      &featuresXML{ACPI: &struct{}{}, APIC: &struct{}{}},
-		CPU:           buildCPU(spec, m.virtType),
 		Clock:         &clockXML{Offset: "utc"},
 		OnPoweroff:    "destroy", OnReboot: "restart", OnCrash: "destroy",
 		Devices: devicesXML{Emulator: m.emulator},
@@ -107,15 +106,32 @@ func buildDomain(spec plugins.DomainSpec, m machine) *domainXML {
 	if spec.CPUs < spec.MostCPUs() {
 		d.VCPU.Current = spec.CPUs
 	}
+	if b := spec.Boot; b != nil {
+		d.OS.Kernel, d.OS.Initrd, d.OS.Cmdline = b.Kernel, b.Initrd, b.Args
+	}
+	if d.isXen() {
+		d.addXen(spec, m)
+	} else {
+		d.addQEMU(spec, m)
+	}
+	w := d.essentials()
+	d.Metadata = &metadataXML{Mark: &mark{XMLName: markName(), markBody: markBody{
+		Cluster: spec.ClusterID, ID: spec.ID, Gen: spec.Gen, Revision: spec.SpecRevision,
+		Started: m.started.UTC().Format(time.RFC3339Nano), Hash: w.hash(), Wanted: w, Fixed: fixedOf(spec), Guarded: spec.Guarded,
+		Tuned: spec.Tuned,
+	}}}
+	return d
+}
+
+// addQEMU adds the CPU, firmware and devices of a guest on KVM or in emulation.
+func (d *domainXML) addQEMU(spec plugins.DomainSpec, m machine) {
+	d.CPU = buildCPU(spec, m.virtType)
 	if f := m.firmware; f != nil {
 		d.OS.Loader = &loaderXML{ReadOnly: "yes", Type: "pflash", Path: f.code}
 		d.OS.NVRAM = &nvramXML{Template: f.vars, Path: filepath.Join(m.dir, nvramFile)}
 		if spec.SecureBoot { // only code in System Management Mode may then write the variables
 			d.OS.Loader.Secure, d.Features.SMM = "yes", &stateXML{State: "on"}
 		}
-	}
-	if b := spec.Boot; b != nil {
-		d.OS.Kernel, d.OS.Initrd, d.OS.Cmdline = b.Kernel, b.Initrd, b.Args
 	}
 	for _, add := range []func(plugins.DomainSpec, machine){
 		d.addHotplug, d.addBus, d.addDisks, d.addOVFEnvironment, d.addCDROMs, d.addSeed, d.addNICs, d.addFixedSlots,
@@ -124,14 +140,7 @@ func buildDomain(spec plugins.DomainSpec, m machine) *domainXML {
 	} {
 		add(spec, m)
 	}
-	w := d.essentials()
-	d.Metadata = &metadataXML{Mark: &mark{XMLName: markName(), markBody: markBody{
-		Cluster: spec.ClusterID, ID: spec.ID, Gen: spec.Gen, Revision: spec.SpecRevision,
-		Started: m.started.UTC().Format(time.RFC3339Nano), Hash: w.hash(), Wanted: w, Fixed: fixedOf(spec), Guarded: spec.Guarded,
-		Tuned: spec.Tuned,
-	}}}
 	d.Arguments = ownArguments(m.monitor, spec.SMBIOS.UUID)
-	return d
 }
 
 // inKiB is an amount of guest memory, rounded up to whole MiB as libvirt rounds the memory of a machine.

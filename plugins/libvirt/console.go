@@ -125,6 +125,9 @@ func (k *console) reopen(ended *serialLine) bool {
 		return false
 	case <-time.After(reopenPause):
 	}
+	if k.hypervisor.isXen() && !k.awaitTransition() {
+		return false
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), reopenTimeout)
 	defer cancel()
 	c, err := k.hypervisor.connect(ctx)
@@ -218,7 +221,7 @@ func (k *console) Close() error {
 // libvirt 9.0 keeps the stream of a client that is no more, and crashes as soon
 // as the next one takes the console over.
 type serialLine struct {
-	conn    *conn
+	port    serialPort
 	input   *io.PipeWriter
 	settled chan struct{} // closed settleTime after the stream was opened
 	done    chan struct{} // closed when the stream ended
@@ -231,7 +234,7 @@ type serialLine struct {
 // end has the stream ended, as soon as it is open. done tells when it is.
 func (l *serialLine) end() {
 	_ = l.input.Close() // the library then says so
-	hung := time.AfterFunc(farewellTimeout, l.conn.close)
+	hung := time.AfterFunc(farewellTimeout, l.port.close)
 	go func() {
 		<-l.done
 		hung.Stop()
@@ -252,18 +255,18 @@ func (h *Hypervisor) takeLine(ctx context.Context, f *found) (*serialLine, error
 	if err != nil {
 		return nil, err
 	}
-	own, err := h.dialOwnWith(ctx, forOneStream)
+	port, err := h.openPort(ctx, f)
 	if err != nil {
 		_ = output.Close()
 		return nil, err
 	}
 	in, input := io.Pipe()
-	l = &serialLine{conn: own, input: input, settled: make(chan struct{}), done: make(chan struct{}), users: 1}
+	l = &serialLine{port: port, input: input, settled: make(chan struct{}), done: make(chan struct{}), users: 1}
 	time.AfterFunc(settleTime, func() { close(l.settled) })
 	h.mu.Lock()
 	if h.closed {
 		h.mu.Unlock()
-		own.close()
+		port.close()
 		_ = output.Close()
 		return nil, errClosed()
 	}
@@ -271,14 +274,36 @@ func (h *Hypervisor) takeLine(ctx context.Context, f *found) (*serialLine, error
 	h.mu.Unlock()
 	go func() {
 		defer close(l.done)
-		// Forced: a viewer that another program left behind must not lock us out.
-		err := own.api.DomainOpenConsoleBidirectional(f.handle, nil, in, output, uint32(libvirt.DomainConsoleForce))
+		err := port.run(in, output)
 		_ = in.CloseWithError(io.ErrClosedPipe)
-		own.close()
+		port.close()
 		_ = output.Close()
 		h.lineEnded(f.xml.UUID, l, err)
 	}()
 	return l, nil
+}
+
+// serialPort is a connection to a guest's serial port.
+type serialPort struct {
+	run   func(in io.Reader, out io.Writer) error // copies both ways until either side ends
+	close func()
+}
+
+func (h *Hypervisor) openPort(ctx context.Context, f *found) (serialPort, error) {
+	if f.inTransition { // its pseudo-terminal may belong to another guest by now
+		return serialPort{}, errInTransition(f)
+	}
+	if f.hasXenSockets() && f.xml.hvm() {
+		return h.openXenSerial(ctx, f)
+	}
+	own, err := h.dialOwnWith(ctx, forOneStream)
+	if err != nil {
+		return serialPort{}, err
+	}
+	return serialPort{close: own.close, run: func(in io.Reader, out io.Writer) error {
+		// Forced: a viewer that another program left behind must not lock us out.
+		return own.api.DomainOpenConsoleBidirectional(f.handle, nil, in, out, uint32(libvirt.DomainConsoleForce))
+	}}, nil
 }
 
 // sharedLine is the guest's open line with one more user, or nil once there is

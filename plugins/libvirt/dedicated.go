@@ -176,6 +176,9 @@ func (h *Hypervisor) Confine(ctx context.Context, id string, shared []int) error
 	if err := plugins.CheckID(id); err != nil {
 		return err
 	}
+	if !api.Supports(h.hypervisor(), api.CapDedicated) {
+		return nil // no guest has CPUs that others must avoid
+	}
 	if err := checkHostCPUs(shared); err != nil {
 		return err
 	}

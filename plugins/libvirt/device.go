@@ -10,7 +10,13 @@ const agentChannel = "org.qemu.guest_agent.0"
 
 type channelXML struct {
 	Type   string            `xml:"type,attr"`
+	Source *channelSourceXML `xml:"source"`
 	Target *channelTargetXML `xml:"target"`
+}
+
+type channelSourceXML struct {
+	Mode string `xml:"mode,attr"`
+	Path string `xml:"path,attr"`
 }
 
 type channelTargetXML struct {

@@ -82,7 +82,7 @@ func (h *Hypervisor) describe(ctx context.Context, search addressing, c *conn, h
 	d := &plugins.Domain{
 		ID: f.xml.UUID, Name: f.xml.Name, Gen: f.mark.Gen, SpecRevision: f.mark.Revision,
 		State: state, Reason: reason, Acceleration: accelerationOf(f.xml.Type), Drift: f.xml.drift(f.mark, ""),
-		Stores: f.xml.Devices.TPM != nil || f.xml.OS.NVRAM != nil,
+		Stores: f.xml.Devices.TPM != nil || f.xml.OS.NVRAM != nil || h.isXen() && fileExists(h.guestFile(f.xml.UUID, nvramFile)),
 	}
 	if !f.executing() {
 		return d, nil
@@ -104,6 +104,7 @@ func (h *Hypervisor) describe(ctx context.Context, search addressing, c *conn, h
 	if d.Addresses = h.addresses(search.inTime, c, f); len(d.Addresses) == 0 {
 		d.Addresses = search.byARP(f)
 	}
+	h.recordPVConsole(ctx, f)
 	log := filepath.Join(h.config.StateDir, d.ID, consoleFile)
 	if err := errors.Join(trimLog(log), stampLog(log, time.Now())); err != nil {
 		h.config.Logger.Warn("cannot maintain console log", "id", d.ID, "error", err)
@@ -112,8 +113,8 @@ func (h *Hypervisor) describe(ctx context.Context, search addressing, c *conn, h
 }
 
 func accelerationOf(virtType string) string {
-	if virtType == "kvm" {
-		return "kvm"
+	if virtType == AccelKVM || virtType == AccelXen {
+		return virtType
 	}
 	return "tcg"
 }
@@ -133,6 +134,10 @@ func (h *Hypervisor) definitionDrift(ctx context.Context, c *conn, f *found) []s
 		return nil
 	}
 	m := inactive.markOf(h.config.ClusterID)
+	if h.isXen() { // it has the mark of the running guest
+		inactive.rename(m)
+		h.readXenPorts(inactive)
+	}
 	if m == nil {
 		return []string{"definition: debvisor's metadata is missing"}
 	}
@@ -191,7 +196,7 @@ func (h *Hypervisor) addresses(ctx context.Context, c *conn, f *found) []string 
 		return nil
 	}
 	sources := []libvirt.DomainInterfaceAddressesSource{libvirt.DomainInterfaceAddressesSrcLease}
-	if f.xml.agentConnected() && h.agentAnswers(f.xml.UUID) {
+	if h.agentAnswers(f.xml.UUID) && h.agentConnected(ctx, f) {
 		sources = slices.Insert(sources, 0, libvirt.DomainInterfaceAddressesSrcAgent)
 	}
 	for _, source := range sources {
@@ -203,7 +208,10 @@ func (h *Hypervisor) addresses(ctx context.Context, c *conn, f *found) []string 
 		}
 		var err error
 		if source == libvirt.DomainInterfaceAddressesSrcAgent {
-			err = h.callAgent(limited, f, agentResponseTimeout, list)
+			err = h.withAgent(limited, f, agentResponseTimeout, func(a agentCalls) (err error) {
+				interfaces, err = a.interfaces()
+				return err
+			})
 		} else {
 			err = c.call(limited, list)
 		}

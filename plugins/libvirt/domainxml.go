@@ -15,6 +15,7 @@ import (
 type domainXML struct {
 	XMLName       xml.Name      `xml:"domain"`
 	Type          string        `xml:"type,attr"`
+	ID            string        `xml:"id,attr,omitempty"` // the hypervisor's number of an active domain
 	Name          string        `xml:"name"`
 	UUID          string        `xml:"uuid"`
 	Metadata      *metadataXML  `xml:"metadata"`
@@ -39,6 +40,7 @@ type domainXML struct {
 	CPUTune       *cpuTuneXML       `xml:"cputune"`
 	NUMATune      *numaTuneXML      `xml:"numatune"`
 	Sysinfo       *sysinfoXML       `xml:"sysinfo"`
+	XenArguments  *xenArgumentsXML  `xml:"http://libvirt.org/schemas/domain/xen/1.0 commandline"`
 
 	drives drives // dealt out while the domain is built
 }
@@ -78,6 +80,8 @@ type osXML struct {
 	Initrd  string     `xml:"initrd,omitempty"`
 	Cmdline string     `xml:"cmdline,omitempty"`
 	SMBIOS  *smbiosXML `xml:"smbios"`
+
+	Boot []bootDeviceXML `xml:"boot"`
 }
 
 type osTypeXML struct {

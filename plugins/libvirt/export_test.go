@@ -92,7 +92,7 @@ func (h *Hypervisor) CutConsole(id string) {
 	l := h.lines[id]
 	h.mu.Unlock()
 	if l != nil {
-		l.conn.close()
+		l.port.close()
 		<-l.done
 	}
 }

@@ -50,6 +50,9 @@ func (h *Hypervisor) ForeignDomains(ctx context.Context) (api.ForeignDomains, er
 // foreign returns nil for a domain of ours or of another cluster, and for one
 // that went away.
 func (h *Hypervisor) foreign(ctx context.Context, c *conn, handle libvirt.Domain) (*api.ForeignDomain, error) {
+	if h.isDom0(handle) {
+		return nil, nil
+	}
 	f := &found{handle: handle}
 	if err := h.read(ctx, c, f); err != nil {
 		if api.CodeOf(err) == api.CodeNotFound {

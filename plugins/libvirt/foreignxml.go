@@ -72,6 +72,9 @@ func readForeign(text, arch, virtType string) (plugins.ForeignGuest, error) {
 	r := &foreignReader{typed: typed, arch: arch, virtType: virtType}
 	r.guest.ID, r.guest.Name = typed.UUID, typed.Name
 	r.guest.VM.ID = typed.UUID
+	if typed.isXen() {
+		r.translateXen(d)
+	}
 	r.sift("", d, domainFates())
 	r.readSystem(d)
 	r.readCPU(d)
@@ -122,10 +125,11 @@ func (r *foreignReader) readSystem(d *element) {
 	if is.Type != r.virtType {
 		_ = r.refuse("type", "is %q, but VMs on this node use type %q", is.Type, r.virtType)
 	}
-	if t := is.OS.Type; t.Value != "hvm" || t.Arch != "" && t.Arch != r.arch {
+	if t := is.OS.Type; t.Value != "hvm" && !is.isXen() || t.Arch != "" && t.Arch != r.arch {
 		r.refuse("os.type", "is %q for %q", t.Value, t.Arch).Allow("hvm for %s", r.arch)
 	}
 	switch kind := is.OS.Type.Machine; {
+	case is.isXen():
 	case strings.Contains(kind, "q35"):
 		vm.Machine = api.MachineQ35
 	case kind == "pc" || strings.HasPrefix(kind, "pc-i440fx"):
@@ -139,11 +143,14 @@ func (r *foreignReader) readSystem(d *element) {
 	}
 	vm.CPUs = is.VCPU.Value
 	if is.VCPU.Current > 0 && is.VCPU.Current < is.VCPU.Value {
-		vm.CPUs, vm.CPUsMax = is.VCPU.Current, is.VCPU.Value
+		vm.CPUs = is.VCPU.Current
+		if vm.Supports(api.CapHotplug) {
+			vm.CPUsMax = is.VCPU.Value
+		}
 	}
 	r.readBoot(d)
 	r.readOS(d)
-	if d.child("features", "acpi") == nil {
+	if d.child("features", "acpi") == nil && is.hvm() {
 		r.note("features.acpi: changes from off to on")
 	}
 	if f := d.child("features"); f != nil {
@@ -176,6 +183,12 @@ func (r *foreignReader) siftSystem(e *element) {
 func (r *foreignReader) readCPU(d *element) {
 	vm, c := &r.guest.VM, r.typed.CPU
 	e := d.child("cpu")
+	if r.typed.isXen() {
+		if e != nil && len(e.Children) > 0 {
+			r.note("cpu: its features and topology change to Xen's defaults")
+		}
+		return
+	}
 	if c == nil || e == nil {
 		r.note("cpu: changes from the hypervisor's default to the cluster baseline")
 		return

@@ -192,6 +192,9 @@ func (h *Hypervisor) settleGuarded(ctx context.Context, c *conn, f *found) error
 // destroy ends a guest by force. One that a supervisor has frozen is not asked to
 // quit: QEMU would write into images that are another host's by now.
 func (h *Hypervisor) destroy(ctx context.Context, c *conn, f *found) error {
+	if h.isXen() {
+		return h.destroyXen(ctx, c, f)
+	}
 	if f.mark.Guarded && f.state == libvirt.DomainPaused {
 		if err := (cgroup.Cells{}).Kill(h.Reach(f.xml.UUID, f.mark.Gen).Cell); err != nil {
 			return err

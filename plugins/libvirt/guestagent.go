@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -48,9 +49,10 @@ func (h *Hypervisor) onAgent(ctx context.Context, id string, ask func(c *conn, f
 		return err
 	case f == nil || !f.executing():
 		return api.Errorf(api.CodeConflict, "the VM is not running").Do("start it first")
-	case !f.xml.agentConnected():
-		return api.Errorf(api.CodeUnavailable, "the guest agent is not responding").
-			Do("install and start qemu-guest-agent in the guest, or wait until it has booted")
+	case h.isXen() && f.adopted():
+		return f.untilRestart("Xen gives no access to its guest agent")
+	case !h.agentConnected(ctx, f):
+		return errNoAgent()
 	}
 	return ask(c, f)
 }
@@ -58,21 +60,21 @@ func (h *Hypervisor) onAgent(ctx context.Context, id string, ask func(c *conn, f
 // GuestInfo implements plugins.GuestAgent.
 func (h *Hypervisor) GuestInfo(ctx context.Context, id string) (info api.GuestInfo, err error) {
 	err = h.onAgent(ctx, id, func(c *conn, f *found) error {
-		var params []libvirt.TypedParam
-		err := h.callAgent(ctx, f, agentResponseTimeout, func(l *libvirt.Libvirt) (err error) {
-			params, err = l.DomainGetGuestInfo(f.handle, 0, 0)
+		var reported api.GuestInfo
+		err := h.withAgent(ctx, f, agentResponseTimeout, func(a agentCalls) (err error) {
+			reported, err = a.info()
 			return err
 		})
 		if err != nil {
 			return err
 		}
-		info = guestInfo(params)
+		info = reported
 		info.Addresses = h.addresses(ctx, c, f)
 		info.Frozen = h.guards.has(id)
-		return h.callAgent(ctx, f, agentResponseTimeout, func(l *libvirt.Libvirt) error {
-			seconds, nanos, err := l.DomainGetTime(f.handle, 0)
+		return h.withAgent(ctx, f, agentResponseTimeout, func(a agentCalls) error {
+			now, err := a.time()
 			if err == nil {
-				info.Time = time.Unix(seconds, int64(nanos)).UTC()
+				info.Time = now.UTC()
 			}
 			return nil //nolint:nilerr // an agent may not know the time
 		})
@@ -115,13 +117,13 @@ func (h *Hypervisor) FreezeGuest(ctx context.Context, id string, limit time.Dura
 	}
 	err = h.onAgent(ctx, id, func(_ *conn, f *found) error {
 		var guardErr error
-		err := h.callAgent(context.WithoutCancel(ctx), f, freezeResponseTimeout, func(l *libvirt.Libvirt) error {
+		err := h.withAgent(context.WithoutCancel(ctx), f, freezeResponseTimeout, func(a agentCalls) error {
 			// The guard starts only now, so that its limit cannot expire while the freeze waits for its turn.
 			var g *guard
 			if g, guardErr = h.guards.add(id, func() (*guard, error) { return h.startGuard(ctx, id, limit) }); guardErr != nil {
 				return guardErr
 			}
-			n, err := l.DomainFsfreeze(f.handle, nil, 0)
+			n, err := a.freeze()
 			frozen = int(n)
 			if err != nil {
 				_ = g.input.Close() // it thaws what may be frozen all the same
@@ -137,8 +139,8 @@ func (h *Hypervisor) FreezeGuest(ctx context.Context, id string, limit time.Dura
 // ThawGuest implements plugins.GuestAgent.
 func (h *Hypervisor) ThawGuest(ctx context.Context, id string) (thawed int, err error) {
 	err = h.onAgent(ctx, id, func(_ *conn, f *found) error {
-		err := h.callAgent(ctx, f, freezeResponseTimeout, func(l *libvirt.Libvirt) error {
-			n, err := l.DomainFsthaw(f.handle, nil, 0)
+		err := h.withAgent(ctx, f, freezeResponseTimeout, func(a agentCalls) error {
+			n, err := a.thaw()
 			thawed = int(n)
 			return err
 		})
@@ -156,10 +158,10 @@ func (h *Hypervisor) SetGuestPassword(ctx context.Context, id string, set api.Gu
 		return err
 	}
 	return h.onAgent(ctx, id, func(_ *conn, f *found) error {
-		err := h.callAgent(ctx, f, agentResponseTimeout, func(l *libvirt.Libvirt) error {
-			return l.DomainSetUserPassword(f.handle, libvirt.OptString{set.Account}, libvirt.OptString{set.Password}, 0)
+		err := h.withAgent(ctx, f, agentResponseTimeout, func(a agentCalls) error {
+			return a.setPassword(set)
 		})
-		if err == nil || ctx.Err() != nil {
+		if err == nil || ctx.Err() != nil || errors.Is(err, errAgentSilent) {
 			return err
 		}
 		// What libvirt says may hold what it sent: it is not passed on.
@@ -171,9 +173,8 @@ func (h *Hypervisor) SetGuestPassword(ctx context.Context, id string, set api.Gu
 // SetGuestTime implements plugins.GuestAgent.
 func (h *Hypervisor) SetGuestTime(ctx context.Context, id string) error {
 	return h.onAgent(ctx, id, func(_ *conn, f *found) error {
-		return h.callAgent(ctx, f, agentResponseTimeout, func(l *libvirt.Libvirt) error {
-			now := time.Now()
-			return l.DomainSetTime(f.handle, now.Unix(), uint32(now.Nanosecond()), 0)
+		return h.withAgent(ctx, f, agentResponseTimeout, func(a agentCalls) error {
+			return a.setTime(time.Now())
 		})
 	})
 }
@@ -187,7 +188,11 @@ type guard struct {
 // startGuard starts the guard of a guest and waits until it is ready: a guest
 // is frozen only when there is somebody to thaw it.
 func (h *Hypervisor) startGuard(ctx context.Context, id string, limit time.Duration) (*guard, error) {
-	args := append(slices.Clone(h.config.Guard[1:]), h.config.Socket, id, limit.String())
+	socket := h.config.Socket
+	if h.isXen() {
+		socket = h.guestFile(id, xenAgentSocket)
+	}
+	args := append(slices.Clone(h.config.Guard[1:]), socket, id, limit.String())
 	cmd := exec.Command(h.config.Guard[0], args...) // #nosec G204 -- our own program
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	input, err := cmd.StdinPipe()
@@ -228,14 +233,19 @@ func (h *Hypervisor) startGuard(ctx context.Context, id string, limit time.Durat
 
 // Guard is the life of a guard: it says that it is ready, and thaws the guest
 // when the limit is over, or when input ends without the word that the guest was
-// thawed.
+// thawed. socket is libvirt's, or on Xen that of the guest's agent.
 func Guard(ctx context.Context, input io.Reader, output io.Writer, socket, id string, limit time.Duration) error {
 	if err := plugins.CheckID(id); err != nil {
 		return err
 	}
-	c, err := dial(ctx, socket)
-	if err != nil {
-		return err
+	thawGuest := func() error { return thawXen(socket) }
+	if filepath.Base(socket) != xenAgentSocket {
+		c, err := dial(ctx, socket)
+		if err != nil {
+			return err
+		}
+		defer c.close()
+		thawGuest = func() error { return thaw(c, socket, id) }
 	}
 	if _, err := fmt.Fprintln(output, guardReady); err != nil {
 		return fmt.Errorf("report to the agent: %w", err)
@@ -250,13 +260,12 @@ func Guard(ctx context.Context, input io.Reader, output io.Writer, socket, id st
 	select {
 	case said := <-word:
 		if said == guardDone {
-			c.close()
 			return nil
 		}
 	case <-timer.C:
 	case <-ctx.Done():
 	}
-	return thaw(c, socket, id)
+	return thawGuest()
 }
 
 // thaw goes on until the guest is thawed, or is gone.

@@ -6,9 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"time"
-
-	"github.com/digitalocean/go-libvirt"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/plugins"
@@ -21,25 +18,15 @@ const guestPath = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:
 
 // askAgent sends a command of the QEMU guest agent protocol. sent is false if it cannot have reached the guest.
 func (h *Hypervisor) askAgent(ctx context.Context, id, command string, arguments, result any) (sent bool, err error) {
-	request, err := json.Marshal(map[string]any{"execute": command, "arguments": arguments})
-	if err != nil {
-		return false, err
-	}
-	var answer libvirt.OptString
+	var answer json.RawMessage // the call may outlast ctx
 	err = h.onAgent(ctx, id, func(_ *conn, f *found) error {
 		sent = true
-		return h.callAgent(ctx, f, agentResponseTimeout, func(l *libvirt.Libvirt) (err error) {
-			answer, err = l.QEMUDomainAgentCommand(f.handle, string(request), int32(agentResponseTimeout/time.Second), 0)
-			return err
-		})
+		return h.withAgent(ctx, f, agentResponseTimeout, func(a agentCalls) error { return a.ask(command, arguments, &answer) })
 	})
 	if err != nil {
-		return sent, err
+		return sent && !errors.Is(err, errAgentSilent), err
 	}
-	envelope := struct {
-		Return any `json:"return"`
-	}{result}
-	if len(answer) != 1 || json.Unmarshal([]byte(answer[0]), &envelope) != nil {
+	if json.Unmarshal(answer, result) != nil {
 		return true, errors.New("the guest agent's answer is malformed")
 	}
 	return true, nil
@@ -47,6 +34,9 @@ func (h *Hypervisor) askAgent(ctx context.Context, id, command string, arguments
 
 // agentRefusal extracts the guest agent's own error from libvirt's message.
 func agentRefusal(err error, command string) (text string, ok bool) {
+	if refusal, ok := errors.AsType[*qmpRefusal](err); ok {
+		return refusal.Error(), true
+	}
 	_, text, ok = strings.Cut(err.Error(), "unable to execute QEMU agent command '"+command+"': ")
 	return api.CleanText(text, api.LabelValueLengthMax), ok
 }

@@ -135,7 +135,7 @@ func (h *Hypervisor) ReceiveHostState(ctx context.Context, spec plugins.DomainSp
 		return err
 	}
 	spec.TPM = slices.ContainsFunc(slices.Collect(maps.Keys(files)), ofTPM)
-	if variables, ok := files[nvramFile]; ok {
+	if variables, ok := files[nvramFile]; ok && !h.isXen() { // a Xen node only keeps them for a return to KVM
 		if err := h.checkVariables(len(variables)); err != nil {
 			return err
 		}
@@ -151,7 +151,7 @@ func (h *Hypervisor) ReceiveHostState(ctx context.Context, spec plugins.DomainSp
 		if f != nil && !spec.TPM && files[nvramFile] == nil {
 			return h.writeHostState(spec, files) // nothing takes the place of what that domain keeps
 		}
-		text, err := h.prepare(ctx, c, spec)
+		text, err := h.prepare(ctx, c, h.placeholder(spec))
 		if err != nil {
 			return err
 		}
@@ -172,6 +172,14 @@ func (h *Hypervisor) ReceiveHostState(ctx context.Context, spec plugins.DomainSp
 		return err
 	}
 	return h.receiveMemories(ctx, spec.ID, m.Memories, r)
+}
+
+// placeholder is a spec that this node can define to hold a guest's state. The next start replaces it.
+func (h *Hypervisor) placeholder(spec plugins.DomainSpec) plugins.DomainSpec {
+	if h.isXen() {
+		spec.Firmware = ""
+	}
+	return spec
 }
 
 // checkVariables refuses those of another build of UEFI than guests start with here.

@@ -22,6 +22,8 @@ type found struct {
 	mark   *mark
 	state  libvirt.DomainState
 	reason int32
+
+	inTransition bool // Xen is creating or destroying its domain, e.g. for a reboot; it counts as executing
 }
 
 func (f *found) executing() bool {
@@ -57,6 +59,14 @@ func (h *Hypervisor) look(ctx context.Context, c *conn, id string) (*found, erro
 
 // read fills in what the handle's domain is now.
 func (h *Hypervisor) read(ctx context.Context, c *conn, f *found) error {
+	if err := h.readReported(ctx, c, f); err != nil || !h.isXen() {
+		return err
+	}
+	return h.readXen(ctx, c, f)
+}
+
+// readReported fills in what libvirt reports.
+func (h *Hypervisor) readReported(ctx context.Context, c *conn, f *found) error {
 	var text string
 	err := c.call(ctx, func(l *libvirt.Libvirt) error {
 		state, reason, err := l.DomainGetState(f.handle, 0)
@@ -73,7 +83,9 @@ func (h *Hypervisor) read(ctx context.Context, c *conn, f *found) error {
 	if f.xml, err = decodeDomain(text); err != nil {
 		return err
 	}
-	f.mark = f.xml.markOf(h.config.ClusterID)
+	if !h.isDom0(f.handle) {
+		f.mark = f.xml.markOf(h.config.ClusterID)
+	}
 	f.xml.rename(f.mark)
 	return nil
 }
@@ -81,6 +93,9 @@ func (h *Hypervisor) read(ctx context.Context, c *conn, f *found) error {
 // Start implements plugins.Hypervisor.
 func (h *Hypervisor) Start(ctx context.Context, spec plugins.DomainSpec) error {
 	if err := checkSpec(spec, h.config.ClusterID); err != nil {
+		return err
+	}
+	if err := h.checkHypervisor(spec); err != nil {
 		return err
 	}
 	return h.exclusive(ctx, spec.ID, func(ctx context.Context) error {
@@ -102,6 +117,9 @@ func (h *Hypervisor) Start(ctx context.Context, spec plugins.DomainSpec) error {
 		text, err := h.prepare(ctx, c, spec)
 		if err != nil {
 			return err
+		}
+		if h.isXen() {
+			return h.startXen(ctx, c, spec, text, old)
 		}
 		if err := h.grantAccess(ctx, c, sourcesOf(spec)...); err != nil {
 			return err
@@ -170,6 +188,9 @@ func (h *Hypervisor) machine(ctx context.Context, c *conn, spec plugins.DomainSp
 	}
 	if m.backings, err = h.backings(spec); err != nil {
 		return machine{}, err
+	}
+	if h.isXen() {
+		return h.xenMachine(spec, m)
 	}
 	if spec.Tuned {
 		if m.ioThreads, err = safeIOThreads(ctx, c); err != nil {
@@ -251,6 +272,9 @@ func (h *Hypervisor) define(ctx context.Context, c *conn, spec plugins.DomainSpe
 	}
 	h.remember(spec.ID)
 	flags := libvirt.DomainStartForceBoot
+	if h.isXen() {
+		flags = 0
+	}
 	if spec.Guarded || spec.Paused {
 		flags |= libvirt.DomainStartPaused
 	}
@@ -300,10 +324,18 @@ func (h *Hypervisor) Remove(ctx context.Context, id string) error {
 		}
 		if f != nil {
 			err := c.call(context.WithoutCancel(ctx), func(l *libvirt.Libvirt) error {
+				if h.isXen() {
+					return l.DomainUndefineFlags(f.handle, libvirt.DomainUndefineManagedSave)
+				}
 				return l.DomainUndefineFlags(f.handle, libvirt.DomainUndefineManagedSave|libvirt.DomainUndefineSnapshotsMetadata|
 					libvirt.DomainUndefineCheckpointsMetadata|libvirt.DomainUndefineNvram)
 			})
 			if err != nil && api.CodeOf(err) != api.CodeNotFound {
+				return err
+			}
+		}
+		if h.isXen() {
+			if err := h.removeXenPorts(id); err != nil {
 				return err
 			}
 		}

@@ -7,6 +7,7 @@
 package libvirt
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -56,6 +57,7 @@ type Config struct {
 type Hypervisor struct {
 	config Config
 	guards guards
+	xen    xenState
 	// unplugsAll lets guests in software emulation give CPUs back, for tests of how.
 	unplugsAll bool
 	// offerKVM replaces offeredKVM in tests.
@@ -207,7 +209,8 @@ func (h *Hypervisor) dial(ctx context.Context, s *sharedConn) (*conn, error) {
 		return nil, errClosed()
 	}
 	h.config.Logger.Info("connected to libvirt", "socket", h.config.Socket)
-	c.patience, s.conn = s.timeout, c
+	c.patience = cmp.Or(s.timeout, c.patience)
+	s.conn = c
 	return c, nil
 }
 

@@ -58,7 +58,11 @@ func wholeDisk(files fs.FS) func(name string) bool {
 func realInterface(files fs.FS) func(name string) bool {
 	return func(name string) bool {
 		_, err := fs.Stat(files, "sys/class/net/"+name+"/device")
-		return err == nil
+		if err != nil {
+			return false
+		}
+		kind, _ := fs.ReadFile(files, "sys/class/net/"+name+"/device/modalias")
+		return !bytes.HasPrefix(kind, []byte("xen-backend:")) // the port of a Xen guest
 	}
 }
 

@@ -139,7 +139,7 @@ func (d *domainXML) essentials() wanted {
 		w.MemoryKiB = d.CurrentMemory.kib()
 	}
 	for _, disk := range d.Devices.Disks {
-		if disk.Device == "cdrom" { // a guest may open its drives
+		if disk.Device == "cdrom" || disk.Target.Dev == xenSeedDev { // a guest may open its drives
 			continue
 		}
 		item := wantedDisk{Dev: disk.Target.Dev, Path: disk.Source.path()}

@@ -34,6 +34,9 @@ type monitor struct {
 // monitor opens a connection of its own, so that a QEMU that answers nothing
 // for minutes holds up no other call. The caller closes it.
 func (h *Hypervisor) monitor(ctx context.Context, f *found) (*monitor, error) {
+	if h.isXen() {
+		return nil, api.Errorf(api.CodeConflict, "Xen does not support this operation on a running VM").Do("stop the VM first")
+	}
 	c, err := dial(ctx, h.config.Socket)
 	if err != nil {
 		return nil, err

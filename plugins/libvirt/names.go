@@ -37,7 +37,7 @@ func (h *Hypervisor) claimName(ctx context.Context, c *conn, name, id string, ol
 	if old == nil {
 		return nil
 	}
-	if err := rename(ctx, c, old.handle, name); err != nil {
+	if err := h.rename(ctx, c, old.handle, name); err != nil {
 		return err
 	}
 	old.handle.Name, old.xml.Name = name, name
@@ -61,7 +61,7 @@ func (h *Hypervisor) giveNameUp(ctx context.Context, c *conn, name, id string) e
 	case f.executing():
 		return taken.Do("stop that domain, or rename it")
 	}
-	if err := rename(ctx, c, f.handle, name+nameMark+id); err != nil {
+	if err := h.rename(ctx, c, f.handle, name+nameMark+id); err != nil {
 		return err
 	}
 	h.config.Logger.Info("freed the name of a stopped domain", "id", id, "name", name)
@@ -70,16 +70,23 @@ func (h *Hypervisor) giveNameUp(ctx context.Context, c *conn, name, id string) e
 
 // rename gives a domain that does not execute another name. What somebody saved of its
 // guest's memory keeps libvirt from that, and is of no use: Start begins anew.
-func rename(ctx context.Context, c *conn, domain libvirt.Domain, name string) error {
+func (h *Hypervisor) rename(ctx context.Context, c *conn, domain libvirt.Domain, name string) error {
 	return c.call(ctx, func(l *libvirt.Libvirt) error {
-		if saved, err := l.DomainHasManagedSaveImage(domain, 0); err != nil {
+		if err := dropManagedSave(l, domain); err != nil {
 			return err
-		} else if saved != 0 {
-			if err := l.DomainManagedSaveRemove(domain, 0); err != nil {
-				return err
-			}
+		}
+		if h.isXen() {
+			return renameXen(l, domain, name)
 		}
 		_, err := l.DomainRename(domain, libvirt.OptString{name}, 0)
 		return err
 	})
+}
+
+func dropManagedSave(l *libvirt.Libvirt, domain libvirt.Domain) error {
+	saved, err := l.DomainHasManagedSaveImage(domain, 0)
+	if err != nil || saved == 0 {
+		return err
+	}
+	return l.DomainManagedSaveRemove(domain, 0)
 }

@@ -16,11 +16,12 @@ import (
 
 // acceleration is how guests are executed here and by which program.
 type acceleration struct {
-	name     string // kvm, tcg, or none with a refusal
-	virtType string // libvirt's word: kvm or qemu
+	name     string // kvm, tcg, xen, or none with a refusal
+	virtType string // libvirt's word: kvm, qemu or xen
 	emulator string
 	arch     string
 	reason   string   // why it is not kvm
+	pvOnly   bool     // Xen without hardware virtualization
 	tpm      bool     // libvirt can emulate one
 	models   []string // of CPUs that guests can be given
 	features []string // of optionalFeatures that guests can be given
@@ -62,15 +63,23 @@ func (h *Hypervisor) Probe(ctx context.Context) (plugins.Probe, error) {
 	}
 	_, noUEFI := findFirmware(h.config.FirmwareDir, "")
 	_, noSecureBoot := firmwareFor(h.config.FirmwareDir, true)
-	return plugins.Probe{
+	product := "QEMU"
+	if h.isXen() {
+		product = "Xen"
+	}
+	p := plugins.Probe{
 		Info: api.HypervisorInfo{
-			Driver: "libvirt", Version: fmt.Sprintf("libvirt %s, QEMU %s", version(library), version(qemu)),
+			Driver: "libvirt", Version: fmt.Sprintf("libvirt %s, %s %s", version(library), product, version(qemu)),
 			Acceleration: accel.name, Healthy: accel.refusal == nil, Reason: accel.reason, Architecture: accel.arch, CPUModel: accel.cpu,
-			TPM: accel.tpm, UEFI: noUEFI == nil, SecureBoot: noSecureBoot == nil,
+			TPM: accel.tpm, UEFI: noUEFI == nil, SecureBoot: noSecureBoot == nil, PVOnly: accel.pvOnly,
 		},
 		Capacity:  api.Capacity{CPUs: int(cpus), MemoryBytes: int64(memoryKiB) * api.KiB},
 		CPUModels: accel.models, CPUFeatures: accel.features,
-	}, nil
+	}
+	if h.isXen() {
+		return h.probeXen(ctx, c, p)
+	}
+	return p, nil
 }
 
 // version writes libvirt's number, 1000000*major + 1000*minor + release.

@@ -38,6 +38,9 @@ type hostCellXML struct {
 
 // Resources implements plugins.ResourceProber.
 func (h *Hypervisor) Resources(ctx context.Context) (api.NodeResources, error) {
+	if h.isXen() {
+		return api.NodeResources{}, nil // no dedicated CPUs, huge pages or nesting
+	}
 	c, err := h.connect(ctx)
 	if err != nil {
 		return api.NodeResources{}, err

@@ -31,12 +31,14 @@ const (
 
 type graphicsXML struct {
 	Type        string     `xml:"type,attr"`
+	Port        int        `xml:"port,attr,omitempty"`
 	SharePolicy string     `xml:"sharePolicy,attr,omitempty"`
 	Listen      *listenXML `xml:"listen"`
 }
 
 type listenXML struct {
-	Type string `xml:"type,attr"`
+	Type    string `xml:"type,attr"`
+	Address string `xml:"address,attr,omitempty"`
 }
 
 type videoXML struct {
@@ -108,6 +110,9 @@ func (h *Hypervisor) OpenDisplay(ctx context.Context, id string) (io.ReadWriteCl
 	_, f, err := h.screenOf(ctx, id, func(d devicesXML) bool { return len(d.Graphics) > 0 })
 	if err != nil {
 		return nil, err
+	}
+	if h.isXen() {
+		return h.dialXenSocket(ctx, f, xenDisplaySocket)
 	}
 	display, err := f.display()
 	if err != nil {
@@ -216,7 +221,7 @@ func (h *Hypervisor) Screenshot(ctx context.Context, id string) ([]byte, error) 
 	defer cancel()
 	for range picturesMax {
 		var raw, out []byte
-		if raw, err = h.picture(ctx, f.handle); err != nil {
+		if raw, err = h.picture(ctx, f); err != nil {
 			return nil, err
 		}
 		if out, err = toPNG(raw); err == nil {
@@ -228,7 +233,10 @@ func (h *Hypervisor) Screenshot(ctx context.Context, id string) ([]byte, error) 
 
 // picture asks the daemon for a picture of a domain's display. It may come
 // empty: the daemon now and then ends the stream before its first byte.
-func (h *Hypervisor) picture(ctx context.Context, domain libvirt.Domain) ([]byte, error) {
+func (h *Hypervisor) picture(ctx context.Context, f *found) ([]byte, error) {
+	if h.isXen() {
+		return h.xenPicture(ctx, f)
+	}
 	// On a connection of its own, as consoles are: a stream holds up all else.
 	c, err := h.dialOwnWith(ctx, forOneStream)
 	if err != nil {
@@ -237,7 +245,7 @@ func (h *Hypervisor) picture(ctx context.Context, domain libvirt.Domain) ([]byte
 	defer c.retire()
 	picture := &boundedBuffer{}
 	err = c.call(ctx, func(l *libvirt.Libvirt) error {
-		_, err := l.DomainScreenshot(domain, picture, 0, 0)
+		_, err := l.DomainScreenshot(f.handle, picture, 0, 0)
 		return err
 	})
 	// The library takes the end of a complete stream for an error: it looks

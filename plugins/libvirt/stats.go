@@ -30,6 +30,9 @@ func (h *Hypervisor) Sample(ctx context.Context) (plugins.Sample, error) {
 	if err != nil {
 		return plugins.Sample{}, err
 	}
+	if h.isXen() {
+		return h.sampleXen(ctx, c)
+	}
 	var records []libvirt.DomainStatsRecord
 	err = c.call(ctx, func(l *libvirt.Libvirt) (err error) {
 		records, err = l.ConnectGetAllDomainStats(nil, uint32(statsWanted),

@@ -137,7 +137,7 @@ func (r *request) run(ctx context.Context) (ended bool, err error) {
 			asking.Go(func() { r.answer <- r.askAgent(waiting) })
 		}
 		if r.buttonDue() {
-			if err := r.press(waiting); api.CodeOf(err) == api.CodeUnavailable {
+			if err := r.press(waiting, seen); api.CodeOf(err) == api.CodeUnavailable {
 				return false, err
 			}
 		}
@@ -188,8 +188,11 @@ func (r *request) buttonDue() bool {
 	return time.Since(r.pressed) >= stopPressEvery
 }
 
-func (r *request) press(ctx context.Context) error {
+func (r *request) press(ctx context.Context, seen *found) error {
 	r.pressed, r.ending = time.Now(), plugins.EndedByACPI
+	if r.h.isXen() {
+		return requestXenShutdown(ctx, r.c, seen)
+	}
 	return r.c.call(ctx, func(l *libvirt.Libvirt) error {
 		return l.DomainShutdownFlags(r.f.handle, libvirt.DomainShutdownAcpiPowerBtn)
 	})

@@ -28,6 +28,9 @@ func (h *Hypervisor) Update(ctx context.Context, spec plugins.DomainSpec) error 
 	if err := checkSpec(spec, h.config.ClusterID); err != nil {
 		return err
 	}
+	if err := h.checkHypervisor(spec); err != nil {
+		return err
+	}
 	return h.exclusive(ctx, spec.ID, func(ctx context.Context) error {
 		c, err := h.connect(ctx)
 		if err != nil {
@@ -41,6 +44,8 @@ func (h *Hypervisor) Update(ctx context.Context, spec plugins.DomainSpec) error 
 			return api.Errorf(api.CodeNotFound, "no such domain").On(api.KindVM, spec.Name)
 		case !f.executing():
 			return api.Errorf(api.CodeConflict, "the VM is not running").On(api.KindVM, spec.Name).Do("start it")
+		case f.inTransition:
+			return errInTransition(f)
 		case f.mark.Gen != spec.Gen:
 			return api.Errorf(api.CodeConflict, "the domain is running with generation %d, not %d", f.mark.Gen, spec.Gen).On(api.KindVM, spec.Name)
 		}
@@ -85,7 +90,7 @@ type update struct {
 }
 
 func (u *update) run(ctx context.Context) error {
-	for _, step := range []func(context.Context) error{u.removeDisks, u.addDisks, u.limitDisks, u.changeDiscs, u.changeNICs, u.changeCPUs, u.changeMemory} {
+	for _, step := range u.steps() {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
@@ -109,11 +114,13 @@ func (u *update) run(ctx context.Context) error {
 		return err
 	}
 	err = u.c.call(context.WithoutCancel(ctx), func(l *libvirt.Libvirt) error {
-		if _, err := l.DomainDefineXMLFlags(text, 0); err != nil {
-			return err
+		if !u.h.isXen() {
+			if _, err := l.DomainDefineXMLFlags(text, 0); err != nil {
+				return err
+			}
 		}
 		return l.DomainSetMetadata(u.f.handle, int32(libvirt.DomainMetadataElement), libvirt.OptString{mark},
-			libvirt.OptString{"debvisor"}, libvirt.OptString{markName().Space}, libvirt.DomainAffectLive)
+			libvirt.OptString{"debvisor"}, libvirt.OptString{markName().Space}, u.h.impact())
 	})
 	if err != nil {
 		return err
@@ -218,7 +225,7 @@ func (u *update) changeMemory(ctx context.Context) error {
 		return nil
 	}
 	done, err := u.attempt(ctx, "memory_bytes", api.FormatSize(want*api.KiB), func(l *libvirt.Libvirt) error {
-		return l.DomainSetMemoryFlags(u.f.handle, uint64(want), uint32(libvirt.DomainMemLive))
+		return l.DomainSetMemoryFlags(u.f.handle, uint64(want), uint32(u.h.impact()))
 	})
 	if !done || err != nil {
 		return err

@@ -305,6 +305,9 @@ func (u *update) putDisc(ctx context.Context, drive, disc diskXML, name string) 
 		return fmt.Errorf("encode drive: %w", err)
 	}
 	_, err = u.attempt(ctx, "cdroms."+name, "changing the ISO", func(l *libvirt.Libvirt) error {
+		if u.h.isXen() {
+			return l.DomainUpdateDeviceFlags(u.f.handle, string(text), libvirt.DomainDeviceModifyFlags(u.h.impact()))
+		}
 		// By force: a guest that locked its drive cannot keep a disc.
 		return l.DomainUpdateDeviceFlags(u.f.handle, string(text), libvirt.DomainDeviceModifyLive|libvirt.DomainDeviceModifyForce)
 	})

@@ -165,8 +165,8 @@ func (s *hypervisorSuite) probe(t *testing.T) {
 	if !p.Info.Healthy || p.Info.Driver == "" || p.Info.Version == "" || p.Capacity.CPUs < 1 || p.Capacity.MemoryBytes < api.MiB {
 		t.Errorf("Probe is incomplete: %+v", p)
 	}
-	if !slices.Contains([]string{"kvm", "tcg", "none"}, p.Info.Acceleration) {
-		t.Errorf("acceleration %q is none of kvm, tcg, none", p.Info.Acceleration)
+	if !slices.Contains([]string{"kvm", "tcg", "xen", "none"}, p.Info.Acceleration) {
+		t.Errorf("acceleration %q is none of kvm, tcg, xen, none", p.Info.Acceleration)
 	}
 	if p.Info.Acceleration == "tcg" && p.Info.Reason == "" {
 		t.Error("software emulation is not explained")
