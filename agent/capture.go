@@ -197,6 +197,9 @@ func (a *Agent) describeDisks(ctx context.Context, s *sight) (c Captured, disks 
 
 // capture fixes the disks. A running guest's file systems are frozen meanwhile if its agent answers and the VM allows it.
 func (a *Agent) capture(ctx context.Context, s *sight, r *reader, disks []plugins.DiskSpec) (err error) {
+	if err := checkReleased(ctx, a, s.id, volumeIDs(s.view, s.vm)...); err != nil {
+		return err
+	}
 	r.spec.DomainID, r.spec.Disks = s.id, disks
 	take := func() (err error) {
 		within, cancel := context.WithTimeout(ctx, actTimeout)

@@ -83,6 +83,9 @@ func madeReplica(view *fsm.View, volume *api.Volume) *api.Replica {
 
 func (a *Agent) growOffline(ctx context.Context, view *fsm.View, volume *api.Volume, r *api.Replica) error {
 	_, pool, err := a.pool(view, volume.Pool)
+	if err == nil {
+		err = checkReleased(ctx, a, "", volume.ID)
+	}
 	var stored plugins.Stored
 	if err == nil {
 		if store := a.config.Volumes[a.driver(view, volume.Pool)]; store != nil {

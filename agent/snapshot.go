@@ -51,6 +51,9 @@ func (a *Agent) snapshotSpec(ctx context.Context, o *operation, s *api.Snapshot,
 		if err != nil {
 			return spec, err
 		}
+		if err := checkReleased(ctx, a, s.VMID, d.VolumeID); err != nil {
+			return spec, err
+		}
 		spec.Disks = append(spec.Disks, disk)
 	}
 	return spec, nil
@@ -437,6 +440,9 @@ func (a *Agent) pruneVolumes(ctx context.Context, s *sight) {
 	for _, id := range one.Volumes {
 		disk, err := a.snapshotDisk(ctx, s.view, s.id, api.SnapshotDisk{Name: id, VolumeID: id})
 		if err != nil || disk.Source.File() && disk.Source.Format != api.FormatQCOW2 {
+			continue
+		}
+		if checkReleased(ctx, a, s.id, id) != nil {
 			continue
 		}
 		within, cancel := context.WithTimeout(ctx, actTimeout)

@@ -46,6 +46,9 @@ func (a *Agent) makeTemplate(ctx context.Context, o *operation) error {
 	if !ok || volume == nil {
 		return api.Invalid("disk", "the VM no longer has disk %q", args.Disk).On(api.KindVM, o.task.Object)
 	}
+	if err := checkReleased(ctx, a, vm.ID, volume.ID); err != nil {
+		return err
+	}
 	of := plugins.VolumeAt{ID: volume.ID}
 	if args.Snapshot != "" {
 		s := fsm.Snapshots.Get(o.view, api.Key(vm.Tenant, api.SnapshotName(vm.Name, args.Snapshot)))

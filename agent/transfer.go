@@ -71,6 +71,9 @@ func (a *Agent) untilGivenUp(ctx context.Context, m *move) error {
 }
 
 func (a *Agent) sendAll(ctx context.Context, m *move, w io.Writer) error {
+	if err := checkReleased(ctx, a, m.o.id, m.offer.Transfers...); err != nil {
+		return err
+	}
 	if m.offer.HostState { // first: the destination may refuse it
 		if err := a.config.HostStates.SendHostState(ctx, m.o.id, w); err != nil {
 			return err

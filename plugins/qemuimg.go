@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/diskuse"
 )
 
 // Bounds of one run of qemu-img.
@@ -100,6 +101,11 @@ func atMoment(source Source, moment string) (flags []string, options string) {
 func (q QemuImg) runAt(ctx context.Context, limit time.Duration, progress func(int), source Source, moment string, args []string, last ...string) ([]byte, error) {
 	if strings.Trim(moment, "0123456789abcdef-") != "" {
 		return nil, api.Invalid("moment", "invalid value %q", moment).Allow("the ID of a snapshot")
+	}
+	if moment == "" {
+		if err := diskuse.Check(source.Path, diskuse.Read); err != nil {
+			return nil, err
+		}
 	}
 	flags, options := atMoment(source, moment)
 	out, err := q.Run(ctx, limit, progress, append(append(append(args, flags...), options), last...)...)

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/diskuse"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -96,6 +97,9 @@ func (f File) RemoveAll(ctx context.Context) error {
 }
 
 func (f File) change(ctx context.Context, name string, args ...string) error {
+	if err := diskuse.Check(f.Path, diskuse.Write); err != nil {
+		return err
+	}
 	args = slices.Concat([]string{"bitmap"}, args, []string{"--image-opts", f.options(), Prefix + name})
 	_, err := f.Img.Run(ctx, programTimeout, nil, args...)
 	return err

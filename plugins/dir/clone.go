@@ -16,6 +16,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/diskuse"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/bitmaps"
 )
@@ -41,6 +42,9 @@ func (s *Storage) GrowVolume(ctx context.Context, spec plugins.PoolSpec, id stri
 	have, err := p.find(api.KindVolume, id)
 	if err != nil || have.SizeBytes >= sizeBytes {
 		return have, err
+	}
+	if err := diskuse.Check(have.Source.Path, diskuse.Write); err != nil {
+		return none, err
 	}
 	if err := p.checkSpace(volumeHead); err != nil {
 		return none, err
@@ -125,6 +129,9 @@ func cloneSize(volume plugins.VolumeSpec, from plugins.Stored) (int64, error) {
 func (s *Storage) freeze(ctx context.Context, p *pool, volume plugins.Stored) (base string, err error) {
 	if volume.Source.Format != api.FormatQCOW2 {
 		return "", plugins.NoSharing(volume.ID)
+	}
+	if err := diskuse.Check(volume.Source.Path, diskuse.Read); err != nil {
+		return "", err
 	}
 	name := filepath.Join(volumesDir, filepath.Base(volume.Source.Path))
 	f, err := p.root.Open(name)

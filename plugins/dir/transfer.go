@@ -14,6 +14,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/diskuse"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/bitmaps"
 )
@@ -76,6 +77,11 @@ func (s *Storage) onVolume(ctx context.Context, spec plugins.PoolSpec, id string
 // SendVolume implements plugins.Transfers.
 func (s *Storage) SendVolume(ctx context.Context, spec plugins.PoolSpec, t plugins.Transfer, w io.Writer) error {
 	return s.onVolume(ctx, spec, t.ID, func(p *pool, name string) error {
+		if !t.InUse {
+			if err := diskuse.Check(filepath.Join(p.Path, name), diskuse.Read); err != nil {
+				return err
+			}
+		}
 		layers, total, err := p.layersOf(name)
 		if err != nil {
 			return fmt.Errorf("stat volume %s: %w", t.ID, err)

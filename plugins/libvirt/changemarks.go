@@ -49,9 +49,11 @@ type guestDisks struct {
 	h      *Hypervisor
 	id     string
 	f      *found            // nil: there is no domain
-	m      *monitor          // nil: the guest does not execute
+	m      *monitor          // nil: the guest does not execute, or runs on Xen
 	drives map[string]*drive // that the guest can write to, by the path of the source
 }
+
+func (g *guestDisks) executing() bool { return g.f != nil && g.f.executing() }
 
 // onDisks removes what a capture left behind, and does work on the disks while nothing else changes the guest. Once the
 // work has begun, it is not cancelled: a request that QEMU runs late could undo the cleanup.
@@ -86,7 +88,7 @@ func (h *Hypervisor) onDisks(ctx context.Context, id string, disks []plugins.Dis
 func (h *Hypervisor) withDisks(ctx context.Context, id string, f *found, disks []plugins.DiskSpec,
 	do func(context.Context, *guestDisks) error) (err error) {
 	g := &guestDisks{h: h, id: id, f: f}
-	if f != nil && f.executing() {
+	if g.executing() && !h.isXen() {
 		if g.m, err = h.monitor(ctx, f); err != nil {
 			return err
 		}
@@ -138,7 +140,7 @@ func (g *guestDisks) marksOf(disk plugins.DiskSpec) diskMarks {
 		return snapshotMarks{g.h.disks, disk}
 	case d != nil:
 		return liveBitmaps{g.m, d}
-	case disk.Source.Format == api.FormatQCOW2 && !disk.ReadOnly && (g.m == nil || !g.f.xml.uses(disk.Source)):
+	case disk.Source.Format == api.FormatQCOW2 && !disk.ReadOnly && (!g.executing() || !g.f.xml.uses(disk.Source)):
 		return fileBitmaps(disk.Source.Path)
 	}
 	return nil

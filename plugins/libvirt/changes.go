@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/diskuse"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/bitmaps"
 	"github.com/debvisor/debvisor/plugins/nbd"
@@ -25,6 +26,7 @@ const (
 	untrackedDamaged = "the dirty bitmap is inconsistent, because the VM was not shut down cleanly"
 	untrackedRaw     = "a raw disk tracks changes only while its VM keeps running"
 	untrackedLocked  = "a read-only disk does not track changes"
+	untrackedXen     = "Xen does not track the changes of disk files"
 )
 
 // capture implements plugins.Capture.
@@ -75,12 +77,21 @@ func (h *Hypervisor) CaptureDisks(ctx context.Context, spec plugins.CaptureSpec)
 
 // begin does all slow work first, so that the guest is paused only briefly.
 func (c *capture) begin(ctx context.Context, g *guestDisks) error {
+	onXen := g.executing() && c.h.isXen()
+	if onXen {
+		if err := c.h.checkPoolSnapshots(g.f, c.spec.Disks); err != nil {
+			return err
+		}
+	}
 	for _, disk := range c.spec.Disks {
 		d := &capturedDisk{DiskSpec: disk, diffs: c.h.diffsOf(disk), drive: g.drives[disk.Source.Path]}
 		c.disks = append(c.disks, d)
 		if err := c.prepare(ctx, g, d); err != nil {
 			return fmt.Errorf("prepare disk %s for a backup: %w", disk.Name, err)
 		}
+	}
+	if onXen {
+		return c.h.atOneInstant(ctx, g.f, c.spec.Disks, func() error { return c.fix(ctx, g) })
 	}
 	if g.m == nil {
 		return c.fix(ctx, g)
@@ -105,6 +116,10 @@ func (c *capture) begin(ctx context.Context, g *guestDisks) error {
 
 // prepare removes the marks of the series that are of no use, and finds out whether the disk's changes are known.
 func (c *capture) prepare(ctx context.Context, g *guestDisks, d *capturedDisk) error {
+	if !c.tracks(d) {
+		d.untracked = untrackedXen
+		return diskuse.Check(d.Source.Path, diskuse.Read)
+	}
 	marks, err := g.dropMarks(ctx, d.DiskSpec, func(name string, usable bool) bool {
 		return sameSeries(name, c.mark) && (name != c.since || !usable)
 	})
@@ -124,11 +139,14 @@ func (c *capture) prepare(ctx context.Context, g *guestDisks, d *capturedDisk) e
 	return err
 }
 
+// tracks is false for a file on Xen: a guest that is started with virsh would bypass prepareXenDisks.
+func (c *capture) tracks(d *capturedDisk) bool { return d.diffs != nil || !c.h.isXen() }
+
 // fix sets the marks and fixes the content of all disks, while the guest does not run.
 func (c *capture) fix(ctx context.Context, g *guestDisks) error {
 	for _, d := range c.disks {
 		var err error
-		if marks := g.marksOf(d.DiskSpec); marks != nil {
+		if marks := g.marksOf(d.DiskSpec); marks != nil && c.tracks(d) {
 			err = marks.Add(ctx, c.mark)
 		}
 		switch {
@@ -254,6 +272,9 @@ func (h *Hypervisor) ReleaseDisks(ctx context.Context, domainID string, disks []
 // OpenDisk implements plugins.Changes.
 func (h *Hypervisor) OpenDisk(ctx context.Context, source plugins.Source) (plugins.DiskWriter, error) {
 	if err := checkSource(source); err != nil {
+		return nil, err
+	}
+	if err := diskuse.Check(source.Path, diskuse.Write); err != nil {
 		return nil, err
 	}
 	p, err := nbd.Open(ctx, nbd.Image{Program: h.config.QemuNBD, Options: source.ImageOptions(), Writable: true})

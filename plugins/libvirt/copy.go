@@ -55,6 +55,9 @@ func (h *Hypervisor) withDisk(ctx context.Context, id string, do func(ctx contex
 // the guest of it.
 func (h *Hypervisor) GrowDisk(ctx context.Context, id string, disk plugins.Source, sizeBytes int64) error {
 	return h.withDisk(ctx, id, func(ctx context.Context, c *conn, f *found, d *diskXML) error {
+		if err := h.require(api.CapLiveResize); err != nil {
+			return err
+		}
 		var capacity uint64
 		err := c.call(ctx, func(l *libvirt.Libvirt) (err error) {
 			_, capacity, _, err = l.DomainGetBlockInfo(f.handle, d.Target.Dev, 0)
@@ -78,6 +81,9 @@ func (h *Hypervisor) GrowDisk(ctx context.Context, id string, disk plugins.Sourc
 // keep both equal once it is complete, so that losing either loses nothing.
 func (h *Hypervisor) CopyDisk(ctx context.Context, id string, from, to plugins.Source) error {
 	return h.withDisk(ctx, id, func(ctx context.Context, c *conn, f *found, d *diskXML) error {
+		if err := h.require(api.CapLiveDiskCopy); err != nil {
+			return err
+		}
 		if d.Mirror != nil {
 			if d.Mirror.Source.is(to) {
 				return nil

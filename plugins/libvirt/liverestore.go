@@ -97,6 +97,9 @@ func (h *Hypervisor) backings(spec plugins.DomainSpec) (map[string]backingXML, e
 
 // MarkUnfilled makes a blank disk read from its backing store until FillDisk succeeds.
 func (h *Hypervisor) MarkUnfilled(source plugins.Source) error {
+	if err := h.require(api.CapLiveRestore); err != nil {
+		return err
+	}
 	if !source.Sound() || !source.File() || source.Format != api.FormatQCOW2 || source.SharedDir != "" {
 		return api.Errorf(api.CodeInvalid, "a live restore needs a qcow2 file in a local directory pool")
 	}

@@ -5,10 +5,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/diskuse"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -37,6 +39,9 @@ func (i images) run(ctx context.Context, args ...string) ([]byte, error) {
 
 // change runs "qemu-img snapshot" and makes its outcome durable.
 func (i images) change(ctx context.Context, option string, disk plugins.DiskSpec, name string) error {
+	if err := diskuse.Check(disk.Source.Path, diskuse.Write); err != nil {
+		return err
+	}
 	if _, err := i.run(ctx, "snapshot", "-q", "--image-opts", option, name, imageOptions(disk.Source.Path)); err != nil {
 		return err
 	}
@@ -53,10 +58,14 @@ func (i images) change(ctx context.Context, option string, disk plugins.DiskSpec
 
 // SnapshotNames implements plugins.DiskSnapshots.
 func (i images) SnapshotNames(ctx context.Context, disk plugins.DiskSpec) ([]string, error) {
+	return i.names(ctx, disk)
+}
+
+func (i images) names(ctx context.Context, disk plugins.DiskSpec, flags ...string) ([]string, error) {
 	if _, err := os.Stat(disk.Source.Path); err != nil {
 		return nil, api.Errorf(api.CodeNotFound, "the file of disk %s is missing", disk.Name)
 	}
-	raw, err := i.run(ctx, "info", "--output=json", "--image-opts", imageOptions(disk.Source.Path))
+	raw, err := i.run(ctx, slices.Concat([]string{"info", "--output=json"}, flags, []string{"--image-opts", imageOptions(disk.Source.Path)})...)
 	if err != nil {
 		return nil, err
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/diskuse"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -24,7 +25,7 @@ var _ plugins.Snapshotter = (*Hypervisor)(nil)
 // ID of the snapshot, and libvirt keeps none of its own records of them: with those
 // it would refuse to migrate a guest. A guest that executes is asked through QEMU's monitor, the
 // files of one that does not through qemu-img; the lock that QEMU holds on its
-// files keeps the two apart.
+// files keeps the two apart, and on Xen package diskuse does.
 
 // onSnapshot finds the guest and does work on its snapshots while nothing else
 // changes it. f is nil when there is no domain.
@@ -52,6 +53,8 @@ func (h *Hypervisor) onSnapshot(ctx context.Context, spec plugins.SnapshotSpec, 
 func (h *Hypervisor) Snapshot(ctx context.Context, spec plugins.SnapshotSpec) (taken plugins.SnapshotTaken, err error) {
 	err = h.onSnapshot(ctx, spec, func(ctx context.Context, f *found) error {
 		switch {
+		case f != nil && f.executing() && h.isXen():
+			err = h.snapshotXen(ctx, f, spec)
 		case f != nil && f.executing():
 			if spec.Memory {
 				if err := f.keepsMemory(); err != nil {
@@ -216,6 +219,11 @@ func (h *Hypervisor) RevertSnapshot(ctx context.Context, spec plugins.SnapshotSp
 		if err := idle(f); err != nil {
 			return err
 		}
+		for _, d := range spec.Disks {
+			if err := diskuse.Check(d.Source.Path, diskuse.Write); err != nil {
+				return err
+			}
+		}
 		if err := h.hasMemory(spec); err != nil {
 			return err
 		}
@@ -251,6 +259,9 @@ func (h *Hypervisor) DeleteSnapshot(ctx context.Context, spec plugins.SnapshotSp
 		if f == nil || !f.executing() {
 			return plugins.DropDisks(ctx, h.disks, spec.Disks, spec.ID)
 		}
+		if h.isXen() {
+			return h.deleteXenSnapshot(ctx, f, spec)
+		}
 		m, err := h.monitor(ctx, f)
 		if err != nil {
 			return err
@@ -284,6 +295,9 @@ func (h *Hypervisor) PruneSnapshots(ctx context.Context, disks []plugins.DiskSpe
 // StartSnapshot implements plugins.Snapshotter: QEMU is started as it was, and
 // stands still until it has read the memory.
 func (h *Hypervisor) StartSnapshot(ctx context.Context, domain plugins.DomainSpec, spec plugins.SnapshotSpec) error {
+	if err := h.require(api.CapMemorySnapshot); err != nil {
+		return err
+	}
 	if err := checkSpec(domain, h.config.ClusterID); err != nil {
 		return err
 	}

@@ -135,8 +135,7 @@ func (h *Hypervisor) withXenPorts(text string) (string, error) {
 	return d.encode()
 }
 
-// changeXenNICs changes networks and link states, and disconnects removed interfaces. It also stores the settings of added
-// ones, because a reboot uses the new definition.
+// changeXenNICs changes networks and link states, and disconnects removed interfaces.
 func (u *update) changeXenNICs(ctx context.Context) error {
 	for _, have := range u.f.xml.Devices.Interfaces {
 		mac := have.mac()

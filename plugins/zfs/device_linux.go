@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/internal/diskuse"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -71,9 +72,12 @@ func (p *pool) explainWrite(ctx context.Context, err error) error {
 		Do("free space, or extend the zpool or the dataset's quota, and retry")
 }
 
-// checkUnused refuses a zvol that QEMU has open, which QEMU shows by locking bytes of the device. ZFS itself would rename
+// checkUnused refuses a zvol that a guest has open, which QEMU shows by locking bytes of the device. ZFS itself would rename
 // or roll back an open zvol, and destroy its snapshots.
 func (p *pool) checkUnused(name string) error {
+	if err := diskuse.Check(p.source(name).Path, diskuse.Write); err != nil {
+		return err
+	}
 	f, err := os.Open(p.source(name).Path)
 	if err != nil {
 		return nil // a device that is in use can be opened
