@@ -127,11 +127,6 @@ func (h *Hypervisor) Start(ctx context.Context, spec plugins.DomainSpec) error {
 		if err := h.switchVariables(spec); err != nil {
 			return err
 		}
-		if h.isXen() {
-			if err := h.prepareXenDisks(ctx, spec.Disks); err != nil {
-				return err
-			}
-		}
 		h.endOfflineFills(spec)
 		if err := h.claimName(context.WithoutCancel(ctx), c, spec.Name, spec.ID, old); err != nil {
 			return err

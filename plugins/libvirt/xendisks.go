@@ -85,6 +85,9 @@ func (h *Hypervisor) atOneInstant(ctx context.Context, f *found, disks []plugins
 	if len(written) <= 1 {
 		return flushAndTake(written, take)
 	}
+	if f.inTransition {
+		return errInTransition(f)
+	}
 	release, err := h.standStill(ctx, f)
 	if err != nil {
 		return err

@@ -127,6 +127,9 @@ func (h *Hypervisor) startXen(ctx context.Context, c *conn, spec plugins.DomainS
 			return err
 		}
 	}
+	if err := h.prepareXenDisks(ctx, spec.Disks); err != nil {
+		return err
+	}
 	if err := h.prepareXenHost(spec.ID, text); err != nil {
 		return err
 	}
