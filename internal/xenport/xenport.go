@@ -111,12 +111,16 @@ func parse(line string) (s Settings, err error) {
 	return s, err
 }
 
-// SetVLANs stores the tagged VLANs, as IDs and ranges, that a NIC's ports join. It does nothing if the directory is missing,
-// as on a KVM host.
+// SetVLANs stores the tagged VLANs, as IDs and ranges, that a NIC's ports join. It creates the directory only on a host with Xen.
 func (d Dir) SetVLANs(device string, vlans []string) error {
 	path := d.path(device + vlansSuffix)
 	if len(vlans) == 0 {
 		return ignoreMissing(os.Remove(path))
+	}
+	if _, err := os.Stat(filepath.Dir(Script)); err == nil {
+		if err := os.MkdirAll(string(d), 0o700); err != nil {
+			return err
+		}
 	}
 	return ignoreMissing(writeChanged(path, []byte(strings.Join(vlans, "\n")+"\n"), 0o600))
 }

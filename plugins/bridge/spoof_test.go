@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/debvisor/debvisor/internal/xenport"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -54,6 +55,26 @@ func TestWhereNoAddressesAreKnownTheMACCounts(t *testing.T) {
 	a.misses("a foreign MAC", "10.80.0.1", "10.80.0.2:80")
 	a.mac(a.port.MAC)
 	a.reaches("its own MAC again", "10.80.0.1", "10.80.0.2:80")
+}
+
+func TestTheRulesCoverTheEmulatedPortOfAXenGuest(t *testing.T) {
+	t.Parallel()
+	needPrograms(t)
+	w := newWorld(t)
+	n := w.open(t)
+	check(t, ensure(n, "lan"))
+	a := w.station(t, "lan", 1, "", "10.80.0.1/24")
+	w.station(t, "lan", 2, "", "10.80.0.2/24").listen(80)
+	a.address("10.80.0.99/24")
+	h := w.handle(t)
+	port, err := h.LinkByName(a.port.Device)
+	check(t, err)
+	check(t, h.LinkSetDown(port), h.LinkSetName(port, xenport.Names(a.port.Device)[1]), h.LinkSetUp(port))
+	a.reaches("a foreign address without rules", "10.80.0.99", "10.80.0.2:80")
+	a.port.AntiSpoof = true
+	protect(t, n, plugins.Protection{Ports: []plugins.Port{a.port}})
+	a.reaches("its own address", "10.80.0.1", "10.80.0.2:80")
+	a.misses("a foreign address", "10.80.0.99", "10.80.0.2:80")
 }
 
 // TestRulesOfOursComeBack: others may flush everything.
