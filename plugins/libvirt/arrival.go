@@ -175,6 +175,9 @@ func (h *Hypervisor) Receive(ctx context.Context, in plugins.Arrival, control ne
 	if answer.Prepare == nil {
 		return unexpected()
 	}
+	if h.isXen() {
+		return h.takeInXen(ctx, own, t, s, accepted.Live, answer.Prepare.Cookie)
+	}
 	return h.takeIn(ctx, own, in, t, s, offer.Offer, answer.Prepare)
 }
 
@@ -394,6 +397,9 @@ func (h *Hypervisor) forgetArrival(id string) {
 	}
 	if f, err := h.look(ctx, c, id); err == nil && f == nil {
 		_ = os.RemoveAll(h.guestDir(id)) // made anew by the next arrival or start
+		if h.isXen() {
+			_ = h.removeXenPorts(id)
+		}
 	}
 }
 
@@ -470,6 +476,9 @@ func (h *Hypervisor) Continue(ctx context.Context, id string, gen uint64) error 
 		}
 		if f.mark.Guarded {
 			return settled(ctx, c, f)
+		}
+		if h.isXen() && fileExists(h.guestFile(id, xenLeavingFile)) {
+			return h.resumeXenSource(context.WithoutCancel(ctx), c, f)
 		}
 		if f.state != libvirt.DomainPaused {
 			return nil

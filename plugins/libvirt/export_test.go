@@ -182,3 +182,6 @@ var ChownChain = chownChain
 
 // TPMDir is where libvirt keeps the state of TPMs.
 func (h *Hypervisor) TPMDir() (string, error) { return h.tpmDir() }
+
+// JoinStreams copies between two connections until one of them or the context ends.
+var JoinStreams = join

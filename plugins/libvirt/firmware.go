@@ -40,7 +40,7 @@ func findFirmware(dir, code string) (*firmware, error) {
 // runs with. The variables come along in its memory.
 func (h here) setFirmware(d *element) error {
 	loader, variables := d.child("os", "loader"), d.child("os", "nvram")
-	if loader == nil && variables == nil {
+	if loader == nil && variables == nil || h.virtType == AccelXen {
 		return nil
 	}
 	if loader == nil || variables == nil {

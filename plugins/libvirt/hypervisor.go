@@ -62,7 +62,11 @@ func (h *Hypervisor) read(ctx context.Context, c *conn, f *found) error {
 	if err := h.readReported(ctx, c, f); err != nil || !h.isXen() {
 		return err
 	}
-	return h.readXen(ctx, c, f)
+	err := h.readXen(ctx, c, f)
+	if err == nil && f.executing() && h.inXenMigration(f.xml.UUID) {
+		f.setState(libvirt.DomainPaused, int32(libvirt.DomainPausedMigration))
+	}
+	return err
 }
 
 // readReported fills in what libvirt reports.

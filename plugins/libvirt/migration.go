@@ -73,6 +73,9 @@ func (h *Hypervisor) Admit(ctx context.Context, use plugins.GuestUse) error {
 	if err != nil {
 		return err
 	}
+	if h.isXen() {
+		return h.admitXen(ctx, c, use.Machine)
+	}
 	if err := h.admitSockets(ctx, c); err != nil {
 		return err
 	}
@@ -109,10 +112,16 @@ func (h *Hypervisor) leaving(ctx context.Context, id string) (*conn, *found, str
 	if f == nil || f.state != libvirt.DomainRunning && f.state != libvirt.DomainBlocked {
 		return nil, nil, "", api.Errorf(api.CodeConflict, "the VM is stopped or paused").On(api.KindVM, id).Do("start or resume it first")
 	}
+	if f.inTransition {
+		return nil, nil, "", errInTransition(f)
+	}
 	if err := f.moves(); err != nil {
 		return nil, nil, "", err
 	}
 	text, err := definition(ctx, c, f.handle, libvirt.DomainXMLMigratable|libvirt.DomainXMLSecure)
+	if err == nil && h.isXen() {
+		text, err = h.withXenPorts(text)
+	}
 	return c, f, text, err
 }
 
@@ -150,7 +159,12 @@ func (h *Hypervisor) Send(ctx context.Context, out plugins.Departure) error {
 	if f.mark.Gen != out.Gen {
 		return api.Errorf(api.CodeConflict, "the VM is running with generation %d, not %d", f.mark.Gen, out.Gen).On(api.KindVM, f.xml.Name)
 	}
-	if err := h.exclusive(ctx, out.ID, func(ctx context.Context) error { return h.endTracking(ctx, f, everyDisk) }); err != nil {
+	if !h.isXen() {
+		err = h.exclusive(ctx, out.ID, func(ctx context.Context) error { return h.endTracking(ctx, f, everyDisk) })
+	} else if len(out.Copy) > 0 {
+		err = h.require(api.CapLiveDiskCopy)
+	}
+	if err != nil {
 		return err
 	}
 	lasting, err := definition(ctx, shared, f.handle, libvirt.DomainXMLInactive|libvirt.DomainXMLSecure)
@@ -175,6 +189,9 @@ func (h *Hypervisor) Send(ctx context.Context, out plugins.Departure) error {
 		return err
 	}
 	defer s.own.close()
+	if h.isXen() {
+		return s.sendXen(ctx, f, stop)
+	}
 	if s.sockets, err = h.listen(ctx, out, shared); err != nil {
 		return err
 	}

@@ -129,7 +129,7 @@ func immovable(d *element) []string {
 func filesOf(d *element, own string) []plugins.FileUse {
 	var out []plugins.FileUse
 	for _, name := range []string{"kernel", "initrd"} {
-		if e := d.child("os", name); e != nil {
+		if e := d.child("os", name); e != nil && !isXenGRUB(e.Text) {
 			out = append(out, plugins.FileUse{Path: e.Text, Drive: name})
 		}
 	}
@@ -268,7 +268,7 @@ func (h here) rewrite(text string) (string, error) {
 		return "", err
 	}
 	for _, name := range []string{"kernel", "initrd"} {
-		if e := d.child("os", name); e != nil {
+		if e := d.child("os", name); e != nil && !isXenGRUB(e.Text) {
 			source, ok := h.in.Files[e.Text]
 			if !ok {
 				return "", wrong("its %s was not announced", name)
@@ -341,6 +341,11 @@ func (h here) finish(d *element, m *mark) (string, error) {
 	}
 	if err := d.setDedicated(h.in.Dedicated); err != nil {
 		return "", err
+	}
+	if h.virtType == AccelXen {
+		if err := h.localizeXen(d); err != nil {
+			return "", err
+		}
 	}
 	d.drop("metadata")
 	d.Children = append(d.Children, &element{XMLName: xml.Name{Local: "metadata"}, Children: []*element{&marked}})

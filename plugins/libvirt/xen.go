@@ -48,6 +48,7 @@ func dialXen(ctx context.Context, socket string, wrap func(net.Conn) net.Conn) (
 // xenState is what the adapter remembers only on Xen.
 type xenState struct {
 	starting  sync.Map // IDs of the guests that Start is creating
+	copying   sync.Map // IDs of the guests that still run while Send copies them
 	recording sync.Map // IDs of the guests whose PV console is being copied to their log
 	cpu       xenCPUMeter
 }

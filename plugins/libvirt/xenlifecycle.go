@@ -113,6 +113,9 @@ func (h *Hypervisor) prepareXenHost(id, text string) error {
 	if err := createLog(h.guestFile(id, consoleFile)); err != nil {
 		return err
 	}
+	if err := h.forgetXenMigration(id); err != nil {
+		return err
+	}
 	return h.prepareXenPorts(text)
 }
 
@@ -164,6 +167,9 @@ func requestXenShutdown(ctx context.Context, c *conn, f *found) error {
 
 // destroyXen returns when nothing of the guest can write to its disks any more.
 func (h *Hypervisor) destroyXen(ctx context.Context, c *conn, f *found) error {
+	if err := h.endXenMigrationJob(ctx, c, f); err != nil {
+		return err
+	}
 	for busy := true; busy; { // libvirt waits only 30 seconds for a reboot
 		var err error
 		if busy, err = hasJob(ctx, c, f.handle); err != nil {

@@ -51,6 +51,8 @@ type Hypervisors struct {
 	// TakenUp waits until the machine below the adapter follows the guest again
 	// after Heal, as far as that is later than listing it; nil: it is not.
 	TakenUp func(t testing.TB, id string)
+	// Slow says that the host itself is emulated, so how soon a death is noticed is not checked.
+	Slow bool
 }
 
 // Hypervisor checks one adapter. It uses one or two guests at a time. The
@@ -440,7 +442,7 @@ func (s *hypervisorSuite) death(t *testing.T) {
 	spec := s.start(t, h)
 	awaitEvent(t, events, spec.ID)
 	best := time.Hour
-	for try := 0; try < deaths && best > noticedIn; try++ {
+	for try := 0; try == 0 || !s.Slow && try < deaths && best > noticedIn; try++ {
 		s.Kill(t, spec.ID)
 		killed := time.Now()
 		awaitEvent(t, events, spec.ID)
@@ -455,7 +457,7 @@ func (s *hypervisorSuite) death(t *testing.T) {
 		await(t, h, spec.ID, "running again", func(d *plugins.Domain) bool { return d != nil && d.State == api.InstanceRunning })
 		awaitEvent(t, events, spec.ID) // of the start, so that the next one is of the death
 	}
-	if best > noticedIn {
+	if best > noticedIn && !s.Slow {
 		t.Errorf("of %d deaths none was told and seen within %v, the best after %v", deaths, noticedIn, best)
 	}
 	cancel()
