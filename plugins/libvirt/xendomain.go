@@ -91,6 +91,9 @@ func checkXenSpec(spec plugins.DomainSpec) error {
 		if mode.hvm() && d.ReadOnly && needsIDE(spec, d) {
 			return wrongSpec(spec, "disks."+d.Name, "Xen cannot emulate a read-only disk").Do("make it writable")
 		}
+		if d.ReadOnly && d.Source.Format != api.FormatRaw {
+			return wrongSpec(spec, "disks."+d.Name, "a read-only disk must be raw on Xen").Do("use a raw volume, or make the disk writable")
+		}
 	}
 	for _, s := range sourcesOf(spec) {
 		if !s.Local() {

@@ -16,7 +16,7 @@ import (
 
 func xenTestSpec(mode string, disks ...plugins.DiskSpec) plugins.DomainSpec {
 	for i := range disks {
-		disks[i].Source = plugins.Source{Path: "/pool/" + disks[i].Name, Format: api.FormatQCOW2}
+		disks[i].Source = plugins.Source{Path: "/pool/" + disks[i].Name, Format: api.FormatRaw}
 	}
 	return plugins.DomainSpec{
 		ID: "00000000-0000-4000-8000-000000000001", Name: "default.web", ClusterID: "cluster", CPUs: 1, MemoryBytes: api.GiB,

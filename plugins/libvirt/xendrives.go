@@ -47,6 +47,7 @@ func (d *domainXML) addXenDrives(spec plugins.DomainSpec, m machine) {
 		drives = append(drives, seed)
 	} else if spec.Seed != nil || len(spec.OVFProperties) > 0 {
 		seed.Device = "disk"
+		seed.ReadOnly = nil // this spares a loop device; the file is the guest's own, and each start replaces it
 		seed.Target = diskTargetXML{Dev: xenSeedDev, Bus: "xen"}
 		d.Devices.Disks = append(d.Devices.Disks, seed)
 	}
@@ -109,13 +110,14 @@ func xenCDROMs(spec plugins.DomainSpec) (drives []diskXML) {
 }
 
 // xenDrive serves block devices from the kernel: QEMU would use dom0's page cache, which a pool's snapshots miss.
+// So it does read-only disks, which QEMU 10's PV backend fails to open.
 func xenDrive(device string, source plugins.Source, readOnly bool) diskXML {
 	x := diskXML{Type: "file", Device: device, Driver: &diskDriverXML{Name: "qemu", Type: source.Format}}
 	if source.Path != "" {
 		x.Type, x.Source = sourceXML(source)
 		x.Source.Labels = nil
 	}
-	if device == "disk" && source.Kind == plugins.SourceBlock && source.Format == api.FormatRaw {
+	if device == "disk" && (source.Kind == plugins.SourceBlock || readOnly) && source.Format == api.FormatRaw {
 		x.Driver.Name = "phy"
 	}
 	if readOnly {
