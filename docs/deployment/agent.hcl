@@ -4,7 +4,7 @@
 
 data_dir   = "/var/lib/debvisor" # created by debvisor init or debvisor join
 hypervisor = "auto"              # libvirt if it is installed, otherwise sim
-accel      = "auto"              # kvm: never emulate VMs; tcg: always emulate them
+accel      = "auto"              # kvm: never emulate VMs; tcg: always emulate them; xen: require Xen
 log_level  = "info"              # trace, debug, info, warn, error
 log_format = "text"              # or json
 

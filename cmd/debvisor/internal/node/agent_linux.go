@@ -98,6 +98,9 @@ func Run(ctx context.Context, process Process, config Config) (*cluster.Fatal, e
 		trimming.Go(func() { trimMemory(running) })
 	}
 	recoverHostConfig(ctx, process, &config)
+	if err := config.SettleAccel(); err != nil {
+		return nil, err
+	}
 	n, err := openNode(process, config)
 	if err != nil {
 		return nil, err

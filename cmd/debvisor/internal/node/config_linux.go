@@ -58,7 +58,7 @@ type Config struct {
 	LogFormat     string `hcl:"log_format,optional"`     // text (default) or json
 	// IP address of this host for the VXLAN traffic between nodes, e.g. on a private or WireGuard link; default: that of advertise
 	OverlayAddress string `hcl:"overlay_address,optional"`
-	// how libvirt runs VMs: kvm, tcg (software emulation), or auto (default: kvm, or tcg if KVM has never worked on this node)
+	// how libvirt runs VMs: kvm, xen, tcg (software emulation), or auto (default: xen in a dom0, else kvm, or tcg if KVM has never worked)
 	Accel string `hcl:"accel,optional"`
 	// leader failure detection, the same on all nodes: fast (default), or slow for slow disks and WAN links
 	Timing   string `hcl:"timing,optional"`
@@ -221,7 +221,7 @@ func (c *Config) Validate() error {
 		allowed      []string
 	}{
 		{"hypervisor", c.Hypervisor, []string{HypervisorAuto, HypervisorLibvirt, HypervisorSim}},
-		{"accel", cmp.Or(c.Accel, libvirt.AccelAuto), []string{libvirt.AccelAuto, libvirt.AccelKVM, libvirt.AccelTCG}},
+		{"accel", cmp.Or(c.Accel, libvirt.AccelAuto), []string{libvirt.AccelAuto, libvirt.AccelKVM, libvirt.AccelTCG, libvirt.AccelXen}},
 		{"log_level", c.LogLevel, []string{"trace", "debug", "info", "warn", "error"}},
 		{"log_format", c.LogFormat, []string{"text", "json"}},
 		{"on_stop", c.OnStop, []string{onStopAuto, onStopLeave, onStopStay}},

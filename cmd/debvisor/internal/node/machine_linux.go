@@ -93,6 +93,9 @@ func (n *node) openMachine() error {
 	if why := config.Times.Warning(); why != "" && n.config.supervised() {
 		n.logger.Warn("failover timings are safe, but a leader change will pause VMs", "reason", why)
 	}
+	if why := n.config.leaseRefusal(); why != nil && n.config.Watchdog != nil {
+		n.logger.Warn("the watchdog block is ignored", "reason", why.Message)
+	}
 	if !config.Witness {
 		config.MachineUUID = n.config.machineUUID()
 		m, err := n.chooseMachine()
@@ -145,6 +148,20 @@ func (n *node) openMachine() error {
 	return nil
 }
 
+// SettleAccel sets Accel to xen if this host is a dom0 whose VMs should run on Xen, and then fills in LibvirtSocket.
+func (c *Config) SettleAccel() error {
+	if c.Witness || c.Hypervisor == HypervisorSim {
+		return nil
+	}
+	accel, err := libvirt.ChooseAccel(os.DirFS("/"), c.Accel, filepath.Join(c.DataDir, DirDomains))
+	if err != nil {
+		return err
+	}
+	c.Accel = accel
+	c.LibvirtSocket = cmp.Or(c.LibvirtSocket, libvirt.SocketFor(accel))
+	return nil
+}
+
 // chooseMachine opens the adapters of the hypervisor that the configuration
 // names. "auto" keeps to libvirt once it was taken: a daemon that is down now
 // must not turn the guests of this host into simulated ones.
@@ -154,7 +171,7 @@ func (n *node) chooseMachine() (*machine, error) {
 	recorded := err == nil && string(raw) == HypervisorLibvirt
 	if driver == HypervisorAuto {
 		driver = HypervisorSim
-		if recorded || n.config.Accel == libvirt.AccelKVM || n.hasLibvirt() {
+		if recorded || n.config.Accel == libvirt.AccelKVM || n.config.Accel == libvirt.AccelXen || n.hasLibvirt() {
 			driver = HypervisorLibvirt
 		}
 	}

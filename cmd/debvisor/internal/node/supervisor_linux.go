@@ -22,7 +22,11 @@ const DirLease = "guests"
 
 // CheckSupervised refuses a node that has nothing to supervise.
 func (c *Config) CheckSupervised() error {
-	if !c.supervised() {
+	// If accel is refused, the guests that still run need their supervisor. The agent reports the error.
+	if err := c.SettleAccel(); err == nil && c.leaseRefusal() != nil {
+		return c.leaseRefusal().Do("systemctl disable debvisor-supervisor")
+	}
+	if !c.hasWatchdog() {
 		return api.Invalid("watchdog", "is not configured, so this node cannot run VMs with lease-based HA").
 			Allow(`a watchdog {} block; for simulated VMs, watchdog = "3s" in the sim block`)
 	}
@@ -30,7 +34,14 @@ func (c *Config) CheckSupervised() error {
 }
 
 // supervised reports whether guests of this node can run under its lease.
-func (c *Config) supervised() bool {
+func (c *Config) supervised() bool { return c.hasWatchdog() && c.leaseRefusal() == nil }
+
+// leaseRefusal says why the node's hypervisor cannot run guests under a lease; nil: it can.
+func (c *Config) leaseRefusal() *api.Error {
+	return api.Unsupported(api.HypervisorInfo{Acceleration: c.Accel}.Type(), api.CapLease)
+}
+
+func (c *Config) hasWatchdog() bool {
 	simulated := c.Hypervisor == HypervisorSim && c.Sim != nil && c.Sim.Watchdog != ""
 	return (simulated || c.Watchdog != nil) && !c.Witness
 }
