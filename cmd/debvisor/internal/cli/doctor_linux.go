@@ -74,9 +74,13 @@ func (e *examination) settle() (node.Config, []check) {
 		checks = append(checks, check{Name: "add-ons", State: checkFailed, Detail: err.Error(), Next: "fix the file, or the agent cannot start"})
 	}
 	c.DataDir = cmp.Or(e.dataDir, c.DataDir)
-	c.LibvirtSocket = cmp.Or(e.socket, c.LibvirtSocket, libvirt.DefaultSocket)
+	c.LibvirtSocket = cmp.Or(e.socket, c.LibvirtSocket)
 	c.Listen = cmp.Or(e.listen, c.Listen)
 	c.Witness = c.Witness || e.witness
+	if err := c.SettleAccel(); err != nil {
+		checks = append(checks, check{Name: "accel", State: checkFailed, Detail: api.AsError(err).Message, Next: api.AsError(err).Next})
+	}
+	c.LibvirtSocket = cmp.Or(c.LibvirtSocket, libvirt.DefaultSocket)
 	if err := c.SettlePlace(); err != nil {
 		checks = append(checks, check{Name: "place", State: checkFailed, Detail: err.Error(), Next: "fix the reported problem"})
 	}
@@ -85,19 +89,27 @@ func (e *examination) settle() (node.Config, []check) {
 
 // checkGuests looks at what running guests needs.
 func checkGuests(ctx context.Context, c *node.Config) []check {
-	checks := []check{
-		checkProgram("qemu-system-x86_64", "qemu-system-x86"), checkProgram("qemu-img", "qemu-utils"), checkLibvirt(ctx, c.LibvirtSocket),
-		checkAccel(c, checkKVM), checkProgram("nft", "nftables"),
-		checkOptional("swtpm", "swtpm swtpm-tools", "VMs cannot have a TPM; to enable that, run: "),
-		checkFirmware(filepath.Join(c.DataDir, node.DirDomains)),
+	checks := []check{checkProgram("qemu-img", "qemu-utils"), checkLibvirt(ctx, c.LibvirtSocket), checkProgram("nft", "nftables")}
+	if c.Accel == libvirt.AccelXen {
+		checks = append(checks, checkXen(ctx)...)
+	} else {
+		checks = append(checks, checkQEMU(c)...)
 	}
-	checks = append(append(checks, checkPools()...), checkFailover(c, watchdog.Find))
+	checks = append(checks, checkPools()...)
 	for _, m := range []struct{ name, module, use string }{
 		{"bridge", "bridge", "networks"}, {"vlan", "8021q", "VLANs on bridges"}, {"tun", "tun", "VM network interfaces"},
 	} {
 		checks = append(checks, checkModule(m.name, m.module, m.use))
 	}
 	return append(checks, checkHostSettings(ctx, c)...)
+}
+
+func checkQEMU(c *node.Config) []check {
+	return []check{
+		checkProgram("qemu-system-x86_64", "qemu-system-x86"), checkAccel(c, checkKVM),
+		checkOptional("swtpm", "swtpm swtpm-tools", "VMs cannot have a TPM; to enable that, run: "),
+		checkFirmware(filepath.Join(c.DataDir, node.DirDomains)), checkAppArmor(c.DataDir), checkFailover(c, watchdog.Find),
+	}
 }
 
 func checkProgram(name, debianPackage string) check {
@@ -175,6 +187,10 @@ func checkAccel(c *node.Config, kvm func() check) check {
 // checkKVM wants the device and the flag of the CPU: inside some virtual
 // machines the device opens and no guest ever boots.
 func checkKVM() check {
+	if libvirt.IsDom0(os.DirFS("/")) {
+		return check{Name: "kvm", State: checkWarning, Detail: "this node uses QEMU in a Xen dom0, which has no KVM",
+			Next: `boot the host without Xen, or stop its VMs and set accel = "xen"`}
+	}
 	c := check{Name: "kvm", State: checkWarning,
 		Next: "enable VT-x or AMD-V in the firmware, or nested virtualization on the parent host"}
 	cpuinfo, err := os.ReadFile("/proc/cpuinfo")
@@ -205,8 +221,13 @@ func checkMemory() check {
 	}
 	available = min(total, available+zfsarc.ReclaimableBytes(os.DirFS("/"))/api.KiB)
 	c.Detail = fmt.Sprintf("%s available of %s", api.FormatSize(available*api.KiB), api.FormatSize(total*api.KiB))
+	user := "VMs"
+	if libvirt.IsDom0(os.DirFS("/")) {
+		user = "dom0"
+		c.Detail += " in dom0"
+	}
 	if available*api.KiB < memoryWanted {
-		c.Next = fmt.Sprintf("free or add memory: less than %s is available for VMs", api.FormatSize(memoryWanted))
+		c.Next = fmt.Sprintf("free or add memory: less than %s is available for %s", api.FormatSize(memoryWanted), user)
 		return c
 	}
 	c.State = checkOK

@@ -17,7 +17,7 @@ import (
 
 // checkHostSettings looks for settings of the host that break networks, pools or migration.
 func checkHostSettings(ctx context.Context, c *node.Config) []check {
-	checks := []check{checkDHCP(c.DataDir), checkAppArmor(c.DataDir), checkForwarding(ctx), checkUnit(ctx)}
+	checks := []check{checkDHCP(c.DataDir), checkForwarding(ctx), checkUnit(ctx)}
 	if _, err := exec.LookPath("lvm"); err == nil {
 		checks = append(checks, checkLVMModules())
 	}
