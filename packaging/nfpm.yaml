@@ -10,15 +10,16 @@ homepage: https://github.com/debvisor/debvisor
 description: |-
   hypervisor cluster for Debian hosts
   debvisor joins Debian machines into one cloud. It runs virtual machines
-  through libvirt and QEMU, migrates them live, and restarts them on another
-  host when theirs fails. It is managed through a command line, HCL files,
-  an HTTP and gRPC API and a web panel.
+  through libvirt on KVM or Xen, migrates them live, and restarts them on
+  another host when theirs fails. It is managed through a command line, HCL
+  files, an HTTP and gRPC API and a web panel.
 depends:
   - libvirt-daemon-system
   - qemu-system-x86
   - qemu-utils
   - nftables
   - dnsmasq-base
+  - iproute2
 recommends:
   - lvm2
   - thin-provisioning-tools
@@ -31,16 +32,23 @@ recommends:
 suggests:
   - bridge-utils
   - ceph-common
+  - grub-xen-host
   - ifenslave
   - ipmitool
+  - libvirt-daemon-driver-xen
   - linux-image-amd64 | linux-image-cloud-amd64 # not recommended: that would add a kernel to hosts that run another
   - nfs-common
   - qemu-block-extra
+  - qemu-system-xen
+  - xen-system-amd64
 umask: 0o022
 contents:
   - { src: build/package/usr, dst: /usr, type: tree }
   - { src: docs/deployment/debvisor.service, dst: /usr/lib/systemd/system/debvisor.service }
   - { src: docs/deployment/debvisor-supervisor.service, dst: /usr/lib/systemd/system/debvisor-supervisor.service }
+  - { src: docs/deployment/xen/libvirtd.conf, dst: /usr/lib/systemd/system/libvirtd.service.d/debvisor.conf }
+  - { src: docs/deployment/xen/libvirt-guests.conf, dst: /usr/lib/systemd/system/libvirt-guests.service.d/debvisor.conf }
+  - { src: docs/deployment/xen/xendomains.conf, dst: /usr/lib/systemd/system/xendomains.service.d/debvisor.conf }
   - { src: docs/deployment/modules.conf, dst: /usr/lib/modules-load.d/debvisor.conf }
   - { src: docs/deployment/tmpfiles.conf, dst: /usr/lib/tmpfiles.d/debvisor.conf }
   - { src: docs/deployment/apparmor, dst: /etc/apparmor.d/abstractions/libvirt-qemu.d/debvisor, type: config }
@@ -50,6 +58,7 @@ contents:
   - { src: docs/deployment/agent.hcl, dst: /usr/share/doc/debvisor/examples/agent.hcl }
   - { src: plugins/sdk/example/main.go, dst: /usr/share/doc/debvisor/examples/plugin/main.go }
   - { src: packaging/guests-may-fail-over, dst: /usr/libexec/debvisor/guests-may-fail-over }
+  - { src: packaging/guests-skip-at-boot, dst: /usr/libexec/debvisor/guests-skip-at-boot }
   - { src: packaging/copyright, dst: /usr/share/doc/debvisor/copyright }
   - { src: packaging/lintian-overrides, dst: /usr/share/lintian/overrides/debvisor }
 scripts:
