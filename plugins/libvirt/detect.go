@@ -2,7 +2,9 @@ package libvirt
 
 import (
 	"bytes"
+	"context"
 	"io/fs"
+	"net"
 	"path"
 	"strconv"
 	"strings"
@@ -26,6 +28,16 @@ func IsDom0(root fs.FS) bool {
 	}
 	features, err := strconv.ParseUint(strings.TrimSpace(string(raw)), 16, 64)
 	return err == nil && features&featureDom0 != 0
+}
+
+// CheckXenDriver returns an error unless the daemon at socket has loaded its Xen driver.
+func CheckXenDriver(ctx context.Context, socket string) error {
+	c, err := dialXen(ctx, socket, func(plain net.Conn) net.Conn { return plain })
+	if err != nil {
+		return err
+	}
+	c.close()
+	return nil
 }
 
 // ChooseAccel returns the Config.Accel for a host: AccelXen instead of AccelAuto in a dom0, unless the node uses QEMU there.

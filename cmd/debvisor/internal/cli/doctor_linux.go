@@ -91,11 +91,11 @@ func (e *examination) settle() (node.Config, []check) {
 func checkGuests(ctx context.Context, c *node.Config) []check {
 	checks := []check{checkProgram("qemu-img", "qemu-utils"), checkLibvirt(ctx, c.LibvirtSocket), checkProgram("nft", "nftables")}
 	if c.Accel == libvirt.AccelXen {
-		checks = append(checks, checkXen(ctx)...)
+		checks = append(checks, checkXen(ctx, c.LibvirtSocket)...)
 	} else {
 		checks = append(checks, checkQEMU(c)...)
 	}
-	checks = append(checks, checkPools()...)
+	checks = append(checks, checkPools(api.HypervisorInfo{Acceleration: c.Accel}.Type())...)
 	for _, m := range []struct{ name, module, use string }{
 		{"bridge", "bridge", "networks"}, {"vlan", "8021q", "VLANs on bridges"}, {"tun", "tun", "VM network interfaces"},
 	} {

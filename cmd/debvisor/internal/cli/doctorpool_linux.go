@@ -4,14 +4,20 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+
+	"github.com/debvisor/debvisor/api"
 )
 
 // checkPools says for each driver of pools that needs more than every node has
 // whether this machine has it. Where it does not, pools of that driver leave this
 // node out; nothing else is missing.
-func checkPools() []check {
+func checkPools(hypervisor string) []check {
+	ceph := checkPoolDriver("rbd pools", []string{"rbd", "ceph"}, "/usr/lib/*/qemu/block-rbd.so", "apt install ceph-common qemu-block-extra")
+	if why := api.Unsupported(hypervisor, api.CapCeph); why != nil {
+		ceph = check{Name: ceph.Name, State: checkSkipped, Detail: why.Message}
+	}
 	return []check{
-		checkPoolDriver("rbd pools", []string{"rbd", "ceph"}, "/usr/lib/*/qemu/block-rbd.so", "apt install ceph-common qemu-block-extra"),
+		ceph,
 		checkPoolDriver("lvm-thin pools", []string{"lvm", "thin_check"}, "", "apt install lvm2 thin-provisioning-tools"),
 		checkPoolDriver("zfs pools", []string{"zfs", "udevadm"}, "", "apt install zfs-dkms zfsutils-linux udev (with contrib enabled)"),
 	}

@@ -16,14 +16,23 @@ const xenEmulator = "/usr/libexec/xen-qemu-system-i386"
 
 // xenHost is a host that is configured or detected as a Xen node.
 type xenHost struct {
-	root fs.FS
-	run  func(program string, args ...string) ([]byte, error)
+	root        fs.FS
+	commandLine string // Xen's; empty: unknown
+	driverErr   error  // from connecting to libvirt's Xen driver
 }
 
-func checkXen(ctx context.Context) []check {
-	return xenHost{os.DirFS("/"), func(program string, args ...string) ([]byte, error) {
-		return plugins.RunProgram(ctx, probeTimeout, nil, program, args...)
-	}}.checks()
+func checkXen(ctx context.Context, socket string) []check {
+	h := xenHost{root: os.DirFS("/")}
+	if !libvirt.IsDom0(h.root) {
+		return h.checks()
+	}
+	if out, err := plugins.RunProgram(ctx, probeTimeout, nil, "xl", "info"); err == nil {
+		h.commandLine = string(regexp.MustCompile(`xen_commandline.*`).Find(out))
+	}
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	h.driverErr = libvirt.CheckXenDriver(ctx, socket)
+	return h.checks()
 }
 
 func (h xenHost) checks() []check {
@@ -33,8 +42,7 @@ func (h xenHost) checks() []check {
 	}
 	return []check{
 		h.checkHypervisor(),
-		h.checkFile("xen driver", "/usr/lib/*/libvirt/connection-driver/libvirt_driver_libxl.so", checkFailed,
-			"apt install libvirt-daemon-driver-xen, then: systemctl restart libvirtd"),
+		h.checkDriver(),
 		h.checkFile("qemu-system-xen", xenEmulator, checkFailed, "apt install qemu-system-xen"),
 		h.checkFile("grub-xen", "/usr/lib/grub-xen/grub-x86_64-xen.bin", checkWarning,
 			"PV and PVH guests cannot boot from a disk without it: apt install grub-xen-host"),
@@ -97,19 +105,26 @@ func (h xenHost) checkHypervisor() check {
 	return check{Name: "xen", State: checkOK, Detail: dom0 + " with hardware virtualization"}
 }
 
+func (h xenHost) checkDriver() check {
+	if h.driverErr != nil {
+		return check{Name: "xen driver", State: checkFailed, Detail: api.AsError(h.driverErr).Message,
+			Next: "apt install libvirt-daemon-driver-xen, then: systemctl restart libvirtd"}
+	}
+	return check{Name: "xen driver", State: checkOK, Detail: "libvirt answers at xen:///system"}
+}
+
 // checkMemory wants a dom0 of a fixed size, because placement offers VMs only the memory that dom0 does not have.
 func (h xenHost) checkMemory() check {
 	c := check{Name: "dom0 memory", State: checkWarning}
-	commandLine, err := h.run("xl", "info", "xen_commandline")
-	limit := regexp.MustCompile(`\bdom0[_-]mem=\S+`).Find(commandLine)
+	limit := regexp.MustCompile(`\bdom0[_-]mem=\S+`).FindString(h.commandLine)
 	// libvirt disables autoballooning only for this form of the option; see libxlGetAutoballoonConf.
-	recognized := regexp.MustCompile(`^dom0_mem=((min:|max:)?\d+[bBkKmMgG]?,?)+$`).Match(limit)
+	recognized := regexp.MustCompile(`^dom0_mem=((min:|max:)?\d+[bBkKmMgG]?,?)+$`).MatchString(limit)
 	autoballoon := h.setting("/etc/libvirt/libxl.conf", "autoballoon")
 	switch {
-	case err != nil:
+	case h.commandLine == "":
 		c.State = checkSkipped
 		c.Detail = "Xen's command line cannot be read; this needs root and xl"
-	case limit == nil:
+	case limit == "":
 		c.Detail = "not limited, so dom0 holds the memory that VMs need"
 		c.Next = `set e.g. GRUB_CMDLINE_XEN_DEFAULT="dom0_mem=4G,max:4G" in /etc/default/grub.d/xen.cfg, run update-grub, and reboot`
 	case autoballoon == "1" || autoballoon == "" && !recognized:
@@ -117,7 +132,7 @@ func (h xenHost) checkMemory() check {
 		c.Next = "set autoballoon = 0 in /etc/libvirt/libxl.conf, then: systemctl restart libvirtd"
 	default:
 		c.State = checkOK
-		c.Detail = string(limit)
+		c.Detail = limit
 	}
 	return c
 }

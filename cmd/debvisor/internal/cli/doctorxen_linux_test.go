@@ -11,7 +11,7 @@ func TestDoctorFindsEachFaultOfADom0(t *testing.T) {
 	type files = map[string]string // an empty file is absent
 	const (
 		commandLine = "command-line"
-		driver      = "usr/lib/x86_64-linux-gnu/libvirt/connection-driver/libvirt_driver_libxl.so"
+		driver      = "driver"
 		xendomains  = "usr/lib/systemd/system/xendomains.service.d/debvisor.conf"
 		guests      = "usr/lib/systemd/system/libvirt-guests.service.d/debvisor.conf"
 	)
@@ -57,9 +57,9 @@ func TestDoctorFindsEachFaultOfADom0(t *testing.T) {
 				root[name] = &fstest.MapFile{Data: []byte(text)}
 			}
 		}
-		xl := func(string, ...string) ([]byte, error) { return root.ReadFile(commandLine) }
+		_, driverErr := root.Stat(driver)
 		var faults []string
-		for _, result := range (xenHost{root, xl}).checks() {
+		for _, result := range (xenHost{root, host[commandLine], driverErr}).checks() {
 			if result.State == checkFailed || result.State == checkWarning {
 				faults = append(faults, result.Name+" "+result.State)
 			}
