@@ -90,7 +90,7 @@ func processUser(root string, disk identity, access Access) (string, error) {
 	processes, err := os.ReadDir(filepath.Join(root, "proc"))
 	for _, process := range processes {
 		dir := filepath.Join(root, "proc", process.Name())
-		if !strings.HasPrefix(readLine(dir, "comm"), "qemu-system") {
+		if !strings.Contains(readLine(dir, "comm"), "qemu-system") { // Debian's is xen-qemu-system-i386
 			continue
 		}
 		files, err := os.ReadDir(filepath.Join(dir, "fd"))

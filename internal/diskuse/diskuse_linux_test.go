@@ -47,7 +47,7 @@ func TestADiskIsInUseUnderAllItsNames(t *testing.T) {
 	write(t, root, backendsDir+"/vbd-3-51712/mode", "r")
 	conflicts(t, "a read-only loop device", try, false, true)
 
-	write(t, root, "proc/9/comm", "qemu-system-i38")
+	write(t, root, "proc/9/comm", "xen-qemu-system")
 	must(t, os.Remove(loop), os.Symlink("/proc/self/fd", filepath.Join(root, "proc/9/fd")))
 	conflicts(t, "guests with other disks", try, false, false)
 	for _, flag := range []int{os.O_RDONLY, os.O_RDWR} {
