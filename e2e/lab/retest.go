@@ -35,6 +35,13 @@ func (h Host) Retest(t *testing.T, pattern string) HostResult {
 		t.Fatalf("%v\nand its tests printed:\n%s", err, result.Printed)
 	}
 	t.Logf("the tests ran on Debian's kernel for %v", time.Since(begun).Round(time.Second))
+	result.report(t)
+	return result
+}
+
+// report turns the output of a verbose test binary into subtests of t.
+func (result HostResult) report(t *testing.T) {
+	t.Helper()
 	passed, bad := 0, false
 	for _, one := range outcomes(result.Printed) {
 		t.Run(one.test, func(t *testing.T) {
@@ -54,7 +61,6 @@ func (h Host) Retest(t *testing.T, pattern string) HostResult {
 	if result.Status != 0 || bad || passed == 0 {
 		t.Errorf("%d tests passed on the host and its test binary ended with status %d:\n%s", passed, result.Status, result.Printed)
 	}
-	return result
 }
 
 // OnHost reports whether this process was started by Run, and is on a Host.

@@ -129,7 +129,7 @@ func bootStockHosts(t testing.TB, boot, roots, work string) int {
 		if err := errors.Join(input.Close(), cmd.Wait()); err != nil {
 			t.Errorf("the hosts ended with %v: %s", err, &output)
 		}
-		for _, name := range []string{"host1.log", "host2.log"} {
+		for _, name := range []string{"host1.log", "host2.log", "host3.log"} {
 			if raw, err := os.ReadFile(filepath.Join(work, name)); err == nil && t.Failed() {
 				t.Logf("%s ends with:\n%s", name, raw[max(0, len(raw)-stockLogBytes):])
 			}

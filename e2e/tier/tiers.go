@@ -46,6 +46,7 @@ var (
 	storageTests = "Ceph|StorageShuts|SingleFiles|IncrementsOnZFS"
 	hostTests    = "OnDebian|NetworkBackend|ThatCuts"
 	kvmTests     = "OnRealKVM"
+	xenTests     = "OnRealXen"
 	appTests     = "RealApps|RealImageAndItsVM"
 	// concurrentTests call the libvirt adapter from several goroutines, so they run under the race detector.
 	concurrentTests = "AtOnce|HungDaemon|StreamDrops|(Hypervisor|Migrator)KeepsItsContract"
@@ -55,7 +56,7 @@ var (
 )
 
 // labParts are the tiers that the name "lab" stands for.
-var labParts = []string{"lab-libvirt", "lab-storage", "lab-guests", "lab-hosts", "lab-kvm", "lab-apps"}
+var labParts = []string{"lab-libvirt", "lab-storage", "lab-guests", "lab-hosts", "lab-kvm", "lab-xen", "lab-apps"}
 
 // tiers are named after their make targets.
 var tiers = map[string][]step{
@@ -85,7 +86,7 @@ var tiers = map[string][]step{
 	},
 	"lab-guests": {
 		{name: "clusters", tags: labTags, requires: "lab", except: assignedPackages,
-			skip: anyOf(storageTests, hostTests, kvmTests, appTests), flags: labSerial},
+			skip: anyOf(storageTests, hostTests, kvmTests, xenTests, appTests), flags: labSerial},
 	},
 	"lab-hosts": {
 		{name: "kernel", tags: labTags, requires: "lab", packages: hostPackages, flags: labSerial},
@@ -95,6 +96,10 @@ var tiers = map[string][]step{
 	"lab-kvm": {
 		{name: "kvm", tags: labTags, requires: "lab", except: assignedPackages,
 			only: anyOf(kvmTests), skip: anyOf(storageTests, hostTests), flags: labSerial},
+	},
+	"lab-xen": {
+		{name: "xen", tags: labTags, requires: "lab", except: assignedPackages,
+			only: anyOf(xenTests), skip: anyOf(storageTests, hostTests, kvmTests, appTests), flags: labPairs},
 	},
 	"lab-apps": {
 		{name: "debian", tags: labTags, requires: "lab", except: assignedPackages,
