@@ -23,7 +23,6 @@ func TestDoctorFindsEachFaultOfADom0(t *testing.T) {
 		"sys/kernel/security/apparmor/profiles":  "libvirtd (enforce)",
 		"proc/xen/capabilities":                  "control_d",
 		"usr/lib/grub-xen/grub-x86_64-xen.bin":   "x",
-		"usr/share/ovmf/OVMF.fd":                 "x",
 		"etc/apparmor.d/local/usr.sbin.libvirtd": xenEmulator + " PUx,",
 		"etc/libvirt/libxl.conf":                 "#autoballoon = 1",
 		"etc/default/libvirt-guests":             "ON_BOOT=ignore\nON_BOOT=\"start\"",
