@@ -65,7 +65,8 @@ func (i images) names(ctx context.Context, disk plugins.DiskSpec, flags ...strin
 	if _, err := os.Stat(disk.Source.Path); err != nil {
 		return nil, api.Errorf(api.CodeNotFound, "the file of disk %s is missing", disk.Name)
 	}
-	raw, err := i.run(ctx, slices.Concat([]string{"info", "--output=json"}, flags, []string{"--image-opts", imageOptions(disk.Source.Path)})...)
+	args := slices.Concat([]string{"info", "--output=json"}, flags, []string{"--image-opts", imageOptions(disk.Source.Path)})
+	raw, err := i.run(ctx, args...)
 	if err != nil {
 		return nil, err
 	}
