@@ -60,6 +60,9 @@ func (h *Hypervisor) Describe(ctx context.Context, id string) (plugins.GuestUse,
 			On(api.KindVM, f.xml.Name).
 			Do("detach them first")
 	}
+	if h.isXen() && f.xml.xenMode() == api.XenPV {
+		return use, checkShadowPaging(ctx)
+	}
 	return use, nil
 }
 

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/digitalocean/go-libvirt"
 	"github.com/digitalocean/go-libvirt/socket"
@@ -81,6 +82,7 @@ func (h *Hypervisor) makeXenRoom(ctx context.Context, c *conn, d *domainXML, tex
 	if err != nil {
 		return err
 	}
+	h.removeXenOrphan(ctx, d.UUID, d.Name)
 	if err := h.prepareXenHost(d.UUID, text); err != nil {
 		return err
 	}
@@ -97,7 +99,16 @@ func (h *Hypervisor) takeInXen(ctx context.Context, own *conn, t *talk, s *socke
 	if err := h.makeXenRoom(ctx, own, d, text); err != nil {
 		return err
 	}
-	endTunnel, err := h.openXenTunnel(ctx, s.memory, text, cookie)
+	upload := &uploadConn{}
+	c, err := h.dialOwnWith(ctx, func(plain net.Conn) net.Conn {
+		upload.Conn = plain
+		return upload
+	})
+	if err != nil {
+		return err
+	}
+	defer c.close() // only after the migration has finished
+	endTunnel, err := openXenTunnel(ctx, c, upload, s.memory, text, cookie)
 	if err != nil {
 		return err
 	}
@@ -111,9 +122,11 @@ func (h *Hypervisor) takeInXen(ctx context.Context, own *conn, t *talk, s *socke
 	if err != nil {
 		endTunnel()
 		_ = finishXen(held, own, d.Name, true) // it reports the cancellation as an error
+		h.removeXenOrphan(held, d.UUID, d.Name)
 		return cutShort(ctx, err)
 	}
 	if err := finishXen(held, own, d.Name, false); err != nil {
+		h.removeXenOrphan(held, d.UUID, d.Name)
 		return err
 	}
 	if err := h.forgetXenMigration(d.UUID); err != nil {
@@ -136,18 +149,10 @@ func finishXen(ctx context.Context, c *conn, name string, cancel bool) error {
 }
 
 // openXenTunnel makes libvirt restore a guest from the first connection to a new socket at path, until end is called.
-func (h *Hypervisor) openXenTunnel(ctx context.Context, path, text string, cookie []byte) (end func(), err error) {
+func openXenTunnel(ctx context.Context, c *conn, upload *uploadConn, path, text string, cookie []byte) (end func(), err error) {
 	l, err := net.Listen("unix", path)
 	if err != nil {
 		return nil, fmt.Errorf("listen for the migration stream: %w", err)
-	}
-	upload := &uploadConn{}
-	c, err := h.dialOwnWith(ctx, func(plain net.Conn) net.Conn {
-		upload.Conn = plain
-		return upload
-	})
-	if err != nil {
-		return nil, errors.Join(err, l.Close())
 	}
 	err = c.call(context.WithoutCancel(ctx), func(l *libvirt.Libvirt) error {
 		flags := uint32(xenMigrationFlags | libvirt.MigrateTunnelled)
@@ -155,16 +160,16 @@ func (h *Hypervisor) openXenTunnel(ctx context.Context, path, text string, cooki
 		return err
 	})
 	if err != nil {
-		c.close()
 		return nil, errors.Join(err, l.Close())
 	}
 	upload.streaming.Store(true)
 	ctx, cancel := context.WithCancel(ctx)
-	context.AfterFunc(ctx, c.close)
+	context.AfterFunc(ctx, func() { _ = upload.SetWriteDeadline(time.Now().Add(abortWait)) })
 	context.AfterFunc(ctx, func() { _ = l.Close() })
 	var pump sync.WaitGroup
 	pump.Go(func() {
 		defer cancel()
+		defer upload.finish()
 		if in, err := l.Accept(); err == nil {
 			context.AfterFunc(ctx, func() { _ = in.Close() })
 			carryAll(upload, in)
@@ -180,6 +185,7 @@ func (h *Hypervisor) openXenTunnel(ctx context.Context, path, text string, cooki
 type uploadConn struct {
 	net.Conn
 	streaming atomic.Bool // set after that call; the library writes no more
+	ended     atomic.Bool // by libvirt
 	head      []byte      // of the last call
 	unwritten int         // bytes of that call
 }
@@ -194,9 +200,23 @@ func (u *uploadConn) Write(p []byte) (int, error) {
 		u.unwritten -= len(p)
 		return u.Conn.Write(p)
 	}
+	return u.send(socket.StatusContinue, p)
+}
+
+// finish ends the stream in order. libvirtd may crash when a client leaves with an open stream.
+func (u *uploadConn) finish() {
+	if _, err := u.send(socket.StatusOK, nil); err != nil && !u.ended.Load() {
+		_ = u.Close()
+	}
+}
+
+func (u *uploadConn) send(status uint32, p []byte) (int, error) {
+	if u.ended.Load() {
+		return 0, net.ErrClosed
+	}
 	binary.BigEndian.PutUint32(u.head, uint32(headBytes+len(p)))
 	binary.BigEndian.PutUint32(u.head[headTypeAt:], socket.Stream)
-	binary.BigEndian.PutUint32(u.head[headStatusAt:], socket.StatusContinue)
+	binary.BigEndian.PutUint32(u.head[headStatusAt:], status)
 	n, err := (&net.Buffers{u.head, p}).WriteTo(u.Conn)
 	return max(0, int(n)-headBytes), err
 }
@@ -205,7 +225,7 @@ func (u *uploadConn) Write(p []byte) (int, error) {
 func (u *uploadConn) Read(p []byte) (int, error) {
 	n, err := u.Conn.Read(p)
 	if u.streaming.Load() {
-		_ = u.Close()
+		u.ended.Store(true)
 	}
 	return n, err
 }

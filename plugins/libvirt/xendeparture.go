@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -43,6 +44,16 @@ func (h *Hypervisor) inXenMigration(id string) bool {
 
 func (h *Hypervisor) forgetXenMigration(id string) error {
 	return errors.Join(os.RemoveAll(h.guestFile(id, xenLeavingFile)), os.RemoveAll(h.guestFile(id, xenArrivingFile)))
+}
+
+// checkShadowPaging refuses if Xen cannot track the pages that a PV guest changes. Debian's build cannot.
+func checkShadowPaging(ctx context.Context) error {
+	features, err := plugins.RunProgram(ctx, xenToolTimeout, nil, "xl", "info", "virt_caps")
+	if err != nil || slices.Contains(strings.Fields(string(features)), "shadow") {
+		return err
+	}
+	return api.Errorf(api.CodeConflict, "a PV guest cannot migrate live, because this node's Xen was built without shadow paging").
+		Do("stop the VM and migrate it offline, or set xen_mode to pvh")
 }
 
 // sendXen is the rest of Send, once the target has accepted the guest. keep stops the end of ctx from cutting the control stream.

@@ -144,15 +144,19 @@ func FuzzXenAgent(f *testing.F) {
 		_ = agent().synchronize(1)
 		info, _ := agent().info()
 		interfaces, _ := agent().interfaces()
-		if strings.Contains(info.Hostname, "\x1b") || len(info.Filesystems) > api.GuestFilesystemsMax || len(usable(interfaces)) > api.AddressesMax {
+		if strings.Contains(info.Hostname, "\x1b") || len(info.Filesystems) > api.GuestFilesystemsMax ||
+			len(usable(interfaces)) > api.AddressesMax {
 			t.Errorf("got %+v and %+v", info, interfaces)
 		}
 	})
 }
 
-func FuzzXenShutdownCode(f *testing.F) {
+func FuzzXenDomainList(f *testing.F) {
 	f.Add("Name ID Mem VCPUs State Time(s)\nweb 3 256 1 ---ss- 4.5\n")
 	f.Fuzz(func(t *testing.T, listing string) {
+		if unstartedDomain(listing, "uuid") != "" && !strings.Contains(listing, "uuid") {
+			t.Error("found another guest's domain")
+		}
 		if code := shutdownCode(listing); len(code) != 2 || strings.HasSuffix(listing, " ---ss- 4.5\n") && code != "ss" {
 			t.Errorf("got %q", code)
 		}

@@ -140,9 +140,40 @@ func (h *Hypervisor) startXen(ctx context.Context, c *conn, spec plugins.DomainS
 	defer h.xen.starting.Delete(spec.ID)
 	err := h.define(ctx, c, spec, text)
 	if e, ok := errors.AsType[*api.Error](err); ok && e.Next == "" {
+		h.removeXenOrphan(held, spec.ID, spec.Name)
 		return e.Do("check the free memory with xl info, /var/log/libvirt/libxl/libxl-driver.log and /var/log/xen/qemu-dm-%s.log", spec.Name)
 	}
 	return err
+}
+
+// removeXenOrphan destroys a half-built domain that a crash of libvirtd has left. libvirt does not know it, but it keeps its
+// name and memory. Only a domain with the guest's UUID that has never run is destroyed.
+func (h *Hypervisor) removeXenOrphan(ctx context.Context, id, name string) {
+	listing, err := plugins.RunProgram(ctx, xenToolTimeout, nil, "xl", "list", "-v", name)
+	number := unstartedDomain(string(listing), id)
+	if err != nil || number == "" {
+		return
+	}
+	c, err := h.connect(ctx)
+	if err != nil {
+		return
+	}
+	if f, err := h.look(ctx, c, id); err != nil || f != nil && f.executing() {
+		return
+	}
+	_, err = plugins.RunProgram(ctx, xenToolTimeout, nil, "xl", "destroy", number)
+	h.config.Logger.Warn("destroying an incomplete Xen domain", "id", id, "domain", number, "error", err)
+}
+
+// unstartedDomain finds a paused domain without CPU time in the output of xl list -v, and returns its number.
+func unstartedDomain(listing, id string) string {
+	for line := range strings.Lines(listing) {
+		fields := strings.Fields(line) // name, number, memory, vCPUs, state, seconds, UUID
+		if len(fields) > 6 && fields[4] == "--p---" && fields[5] == "0.0" && fields[6] == id {
+			return fields[1]
+		}
+	}
+	return ""
 }
 
 // requestXenShutdown asks the guest's PV drivers, and presses an HVM guest's power button. libvirt's own PV request would
