@@ -293,7 +293,7 @@ func (h *Hypervisor) openPort(ctx context.Context, f *found) (serialPort, error)
 	if f.inTransition { // its pseudo-terminal may belong to another guest by now
 		return serialPort{}, errInTransition(f)
 	}
-	if f.hasXenSockets() && f.xml.hvm() {
+	if f.hasXenSockets() {
 		return h.openXenSerial(ctx, f)
 	}
 	own, err := h.dialOwnWith(ctx, forOneStream)

@@ -196,6 +196,9 @@ func (h *Hypervisor) addresses(ctx context.Context, c *conn, f *found) []string 
 		return nil
 	}
 	sources := []libvirt.DomainInterfaceAddressesSource{libvirt.DomainInterfaceAddressesSrcLease}
+	if h.isXen() && !f.adopted() {
+		sources = nil // libxl knows leases only on libvirt's own networks
+	}
 	if h.agentAnswers(f.xml.UUID) && h.agentConnected(ctx, f) {
 		sources = slices.Insert(sources, 0, libvirt.DomainInterfaceAddressesSrcAgent)
 	}

@@ -121,6 +121,7 @@ type devicesXML struct {
 	Controllers []controllerXML `xml:"controller"`
 	Interfaces  []interfaceXML  `xml:"interface"`
 	Serials     []serialXML     `xml:"serial"`
+	Consoles    []consoleXML    `xml:"console"` // libvirt adds them
 	Channels    []channelXML    `xml:"channel"`
 	MemBalloon  *balloonXML     `xml:"memballoon"`
 	TPM         *tpmXML         `xml:"tpm"`

@@ -35,7 +35,8 @@ type failingReader struct{ err error }
 func (r failingReader) Read([]byte) (int, error) { return 0, r.err }
 
 func newQMPSession(in io.Reader, out io.Writer) *qmpSession {
-	limited := io.MultiReader(io.LimitReader(io.MultiReader(in, failingReader{io.ErrUnexpectedEOF}), monitorMax), failingReader{errQMPTooLarge})
+	in = io.MultiReader(in, failingReader{io.ErrUnexpectedEOF})
+	limited := io.MultiReader(io.LimitReader(in, monitorMax), failingReader{errQMPTooLarge})
 	return &qmpSession{out: out, in: bufio.NewReader(limited)}
 }
 

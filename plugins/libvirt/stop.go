@@ -132,7 +132,7 @@ func (r *request) run(ctx context.Context) (ended bool, err error) {
 	check := time.NewTicker(stopCheckEvery)
 	defer check.Stop()
 	for seen := r.f; ; {
-		if r.asked.IsZero() && seen.xml.agentConnected() {
+		if r.asked.IsZero() && r.hasAgent(waiting, seen) {
 			r.asked, r.ending = time.Now(), plugins.EndedByAgent
 			asking.Go(func() { r.answer <- r.askAgent(waiting) })
 		}
@@ -162,9 +162,21 @@ func (r *request) run(ctx context.Context) (ended bool, err error) {
 	}
 }
 
+func (r *request) hasAgent(ctx context.Context, seen *found) bool {
+	if seen.hasPVConsole() && !r.h.agentAnswers(seen.xml.UUID) { // a Xen channel does not show whether an agent listens
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, stopCheckEvery)
+	defer cancel()
+	return r.h.agentConnected(ctx, seen)
+}
+
 // askAgent returns when the guest has ended, or when its agent does not answer,
 // or refuses, as it does while file systems are frozen.
 func (r *request) askAgent(ctx context.Context) error {
+	if r.h.isXen() {
+		return r.h.shutDownByXenAgent(ctx, r.f)
+	}
 	c, err := dial(ctx, r.h.config.Socket) // the call lasts until the guest is off, so it would block a shared connection
 	if err != nil {
 		return err

@@ -85,6 +85,16 @@ func callXenAgent(ctx context.Context, path string, timeout time.Duration, use f
 	})
 }
 
+// shutDownByXenAgent treats silence after the request as consent: guest-shutdown responds only with errors.
+func (h *Hypervisor) shutDownByXenAgent(ctx context.Context, f *found) error {
+	return h.withXenAgent(ctx, f, agentResponseTimeout, func(a agentCalls) error {
+		if refusal, ok := errors.AsType[*qmpRefusal](a.ask("guest-shutdown", nil, nil)); ok {
+			return refusal
+		}
+		return nil
+	})
+}
+
 // thawXen retries until the guest behind an agent socket is thawed or gone.
 func thawXen(path string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), guardTries)

@@ -1,14 +1,19 @@
 package libvirt
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"net"
 	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/plugins"
 )
 
 const xenScreenshotFile = "screen.ppm"
@@ -33,9 +38,46 @@ func (h *Hypervisor) dialXenSocket(ctx context.Context, f *found, name string) (
 	return socket, nil
 }
 
-// openXenSerial connects to the serial port of an HVM guest.
+type consoleXML struct {
+	TTY string `xml:"tty,attr,omitempty"`
+}
+
+// openPVConsole opens xenconsoled's pseudo-terminal. A stream would need a lasting connection to libvirt for each guest.
+func (h *Hypervisor) openPVConsole(ctx context.Context, f *found) (io.ReadWriteCloser, error) {
+	consoles := f.xml.Devices.Consoles
+	if len(consoles) == 0 || filepath.Dir(consoles[0].TTY) != "/dev/pts" {
+		return nil, api.Errorf(api.CodeUnavailable, "the VM has no console").Do("check that xenconsoled is running, then restart the VM")
+	}
+	c, err := h.connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	tty, err := os.OpenFile(consoles[0].TTY, os.O_RDWR|syscall.O_NOCTTY, 0)
+	if err != nil {
+		return nil, api.Errorf(api.CodeUnavailable, "cannot open the VM's console: %v", err).Do("retry")
+	}
+	// The numbers of terminals are reused, and libvirt keeps the old one when a domain ends or xenconsoled restarts.
+	current, err := plugins.RunProgram(ctx, xenToolTimeout, nil, "xenstore-read", "/local/domain/"+f.xml.ID+"/console/tty")
+	var now *found
+	if err == nil {
+		now, err = h.look(ctx, c, f.xml.UUID)
+	}
+	if now == nil || now.inTransition || now.xml.ID != f.xml.ID || strings.TrimSpace(string(current)) != tty.Name() {
+		_ = tty.Close()
+		return nil, cmp.Or(err, errInTransition(f))
+	}
+	return tty, nil
+}
+
+// openXenSerial connects to the serial port of an HVM guest, or to a PV console.
 func (h *Hypervisor) openXenSerial(ctx context.Context, f *found) (serialPort, error) {
-	socket, err := h.dialXenSocket(ctx, f, xenSerialSocket)
+	var socket io.ReadWriteCloser
+	var err error
+	if f.hasPVConsole() {
+		socket, err = h.openPVConsole(ctx, f)
+	} else {
+		socket, err = h.dialXenSocket(ctx, f, xenSerialSocket)
+	}
 	if err != nil {
 		return serialPort{}, err
 	}
