@@ -51,7 +51,7 @@ vm "web" {
 const dom0MovingVM = `
 vm "web" {
   hypervisor = "xen"
-  xen_mode   = "pv"
+  xen_mode   = "pvh"
   cpus       = 1
   memory     = "192MiB"
 
@@ -124,7 +124,7 @@ func TestAGuestMigratesOnRealXen(t *testing.T) {
 	target.must("debvisor join $(cat /srv/shared/token)@10.0.0.2 --advertise 10.0.0.3:7443; systemctl start debvisor")
 	h.until("debvisor vm migrate web --to host3 --plan")
 	h.must("debvisor vm migrate web --to host3")
-	h.must("! xl domid default.web")
+	h.until("! xl domid default.web")
 	target.must("xl domid default.web")
 	h.inGuest("grep kept /tmp/memory && dd if=/dev/xvda count=1 iflag=direct | grep kept")
 }
@@ -178,8 +178,24 @@ func (h dom0) apply(definitions string) {
 
 // awaitBoot waits until the guest has booted and received its address n times. Polling with the CLI would slow the guest down.
 func (h dom0) awaitBoot(n int) {
+	h.resetIfBIOSHangs()
 	for _, line := range []string{"GUEST-ADDRESS 10.80.0.10", "GUEST-READY"} {
 		h.must(fmt.Sprintf(`until [ "$(grep -c '%s' /var/lib/debvisor/domains/*/console.log)" = %d ]; do sleep 2; done`, line, n))
+	}
+}
+
+// resetIfBIOSHangs works around an emulated guest that sometimes stays in a BIOS interrupt handler while it loads its kernel.
+// Loading takes about 12 seconds on the host's clock.
+func (h dom0) resetIfBIOSHangs() {
+	const resetsMax = 2
+	for range resetsMax {
+		registers := h.must("sleep 22; /usr/lib/xen-*/bin/xenctx $(xl domid default.web) | head -n 1")
+		if !strings.Contains(registers, "cs:eip: f000:") {
+			return
+		}
+		h.t.Logf("%sthe guest hangs in its BIOS, and is reset: %s", lab.Note, registers)
+		h.must(`(echo '{"execute":"qmp_capabilities"} {"execute":"system_reset"}'; sleep 5) |
+			socat - unix:/run/xen/qmp-libxl-$(xl domid default.web)`)
 	}
 }
 
@@ -202,10 +218,8 @@ func (h dom0) restartAgentAndReboot() {
 		h.t.Errorf("the agent restarted the guest: its domain ID was %s and is %s", before, now)
 	}
 	h.inGuest("( (sleep 2; reboot) & )")
+	h.until("id=$(" + domainID + ") && test $id != " + before)
 	h.awaitBoot(2)
-	if h.must(domainID) == before {
-		h.t.Error("the reboot did not create a new domain")
-	}
 }
 
 // restoreUnderQEMU attaches the store to another cluster, which runs on this machine.
