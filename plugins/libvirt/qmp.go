@@ -50,6 +50,13 @@ func dialQEMU(ctx context.Context, path string) (net.Conn, error) {
 	}
 }
 
+// qmpTriesMax bounds the attempts to begin a session. QEMU may drop a client that closely follows another.
+const qmpTriesMax = 5
+
+func droppedByQEMU(err error) bool {
+	return errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
+}
+
 // withQMP runs a session until ctx ends, and closes the socket.
 func withQMP(ctx context.Context, socket net.Conn, use func(*qmpSession) error) error {
 	defer func() { _ = socket.Close() }()
@@ -118,24 +125,28 @@ func (s *qmpSession) synchronize(token int64) error {
 	}
 }
 
-// withXenQEMU runs a session on the monitor of a Xen guest's QEMU.
+// withXenQEMU runs a session on the monitor of a Xen guest's QEMU. use must be safe to repeat.
 func (h *Hypervisor) withXenQEMU(ctx context.Context, f *found, use func(*qmpSession) error) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	socket, err := h.dialXenSocket(ctx, f, xenMonitorSocket)
-	if err != nil {
-		return err
-	}
-	err = withQMP(ctx, socket, func(s *qmpSession) error {
-		if err := s.ask("qmp_capabilities", nil, nil); err != nil {
+	for try := 1; ; try++ {
+		socket, err := h.dialXenSocket(ctx, f, xenMonitorSocket)
+		if err != nil {
 			return err
 		}
-		return use(s)
-	})
-	if err != nil {
-		return api.Errorf(api.CodeUnavailable, "QEMU: %v", err).On(api.KindVM, f.xml.Name)
+		err = withQMP(ctx, socket, func(s *qmpSession) error {
+			if err := s.ask("qmp_capabilities", nil, nil); err != nil {
+				return err
+			}
+			return use(s)
+		})
+		if err == nil {
+			return nil
+		}
+		if !droppedByQEMU(err) || try == qmpTriesMax || pauseFor(ctx, xenPollEvery) != nil {
+			return api.Errorf(api.CodeUnavailable, "QEMU: %v", err).On(api.KindVM, f.xml.Name)
+		}
 	}
-	return nil
 }
 
 func (h *Hypervisor) askXenQEMU(ctx context.Context, f *found, command string, arguments, result any) error {

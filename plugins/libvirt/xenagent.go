@@ -68,7 +68,17 @@ type causedError struct {
 
 func (e causedError) Unwrap() []error { return []error{e.error, e.cause} }
 
+// callXenAgent retries only while no request has been sent.
 func callXenAgent(ctx context.Context, path string, timeout time.Duration, use func(agentCalls) error) error {
+	for try := 1; ; try++ {
+		err := tryXenAgent(ctx, path, timeout, use)
+		if !errors.Is(err, errAgentSilent) || !droppedByQEMU(err) || try == qmpTriesMax || pauseFor(ctx, xenPollEvery) != nil {
+			return err
+		}
+	}
+}
+
+func tryXenAgent(ctx context.Context, path string, timeout time.Duration, use func(agentCalls) error) error {
 	dialing, cancel := context.WithTimeout(ctx, agentResponseTimeout)
 	defer cancel()
 	socket, err := dialQEMU(dialing, path)
