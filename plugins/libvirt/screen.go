@@ -98,6 +98,9 @@ func (h *Hypervisor) screenOf(ctx context.Context, id string, shows func(devices
 	case !f.executing():
 		return nil, nil, api.Errorf(api.CodeConflict, "the VM is not running").On(api.KindVM, f.xml.Name).
 			Do("start the VM, then open its console")
+	case f.hasPVConsole():
+		return nil, nil, api.Errorf(api.CodeConflict, "PV and PVH guests have no display").On(api.KindVM, f.xml.Name).
+			Do("use the serial console, or set xen_mode to hvm")
 	case !shows(f.xml.Devices):
 		return nil, nil, api.Errorf(api.CodeConflict, "the VM is running without a display").On(api.KindVM, f.xml.Name).
 			Do(`set graphics = "vnc", then stop and start the VM; or use the serial console`)

@@ -68,13 +68,13 @@ func TestGuestLifeInDom0(t *testing.T) {
 			spec.MemoryMaxBytes = spec.MemoryBytes
 			g := x.guest(t, spec)
 			g.boot()
-			g.run("mount /dev/xvda1 /disk; grep -a instance-id /dev/xvdzz", "seed-42")
+			g.run("mount /dev/xvda1 /disk; cat /mnt/meta-data", "seed-42")
 			g.checkAgent()
 			sample, err := g.h.Sample(t.Context())
 			if err != nil || len(sample.Domains) != 1 || len(sample.Domains[0].Disks) != 1 || sample.Domains[0].Disks[0].ReadBytes == 0 {
 				t.Errorf("got sample %+v and %v, want reads of one disk", sample, err)
 			}
-			if _, err := g.h.Screenshot(t.Context(), spec.ID); err != nil {
+			if _, err := g.h.Screenshot(t.Context(), spec.ID); (err == nil) != (mode == api.XenHVM) {
 				t.Errorf("screenshot: %v", err)
 			}
 			g.checkUpdateAndReboot(x)

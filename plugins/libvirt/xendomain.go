@@ -150,7 +150,7 @@ func (d *domainXML) addXen(spec plugins.DomainSpec, m machine) {
 			Target: &channelTargetXML{Type: "xen", Name: agentChannel},
 		}}
 	}
-	if spec.Graphics == api.GraphicsVNC {
+	if spec.Graphics == api.GraphicsVNC && mode.hvm() {
 		d.Devices.Graphics = []graphicsXML{xenGraphics(m.dir)}
 	}
 	d.addXenDrives(spec, m)

@@ -79,7 +79,7 @@ func TestXenDefinitionsMigrateWithoutPathsOfTheSource(t *testing.T) {
 		}
 		in := plugins.Arrival{ID: spec.ID, ClusterID: spec.ClusterID, Files: map[string]plugins.Source{"/pool/root": {Path: "/mnt/root"}}}
 		text, err = here{in: in, theirDir: "/source/vm", dir: "/target/vm", virtType: AccelXen}.rewrite(text)
-		if err != nil || strings.Contains(text, "/source/") || !strings.Contains(text, "unix:/target/vm/vnc.sock") {
+		if err != nil || strings.Contains(text, "/source/") || strings.Contains(text, "unix:/target/vm/vnc.sock") != mode.hvm() {
 			t.Fatalf("%s: got %v and %s", name, err, text)
 		}
 		d, err := decodeDomain(text)
