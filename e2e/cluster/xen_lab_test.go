@@ -178,24 +178,8 @@ func (h dom0) apply(definitions string) {
 
 // awaitBoot waits until the guest has booted and received its address n times. Polling with the CLI would slow the guest down.
 func (h dom0) awaitBoot(n int) {
-	h.resetIfBIOSHangs()
 	for _, line := range []string{"GUEST-ADDRESS 10.80.0.10", "GUEST-READY"} {
 		h.must(fmt.Sprintf(`until [ "$(grep -c '%s' /var/lib/debvisor/domains/*/console.log)" = %d ]; do sleep 2; done`, line, n))
-	}
-}
-
-// resetIfBIOSHangs works around an emulated guest that sometimes stays in a BIOS interrupt handler while it loads its kernel.
-// Loading takes about 12 seconds on the host's clock.
-func (h dom0) resetIfBIOSHangs() {
-	const resetsMax = 2
-	for range resetsMax {
-		registers := h.must("sleep 22; /usr/lib/xen-*/bin/xenctx $(xl domid default.web) | head -n 1")
-		if !strings.Contains(registers, "cs:eip: f000:") {
-			return
-		}
-		h.t.Logf("%sthe guest hangs in its BIOS, and is reset: %s", lab.Note, registers)
-		h.must(`(echo '{"execute":"qmp_capabilities"} {"execute":"system_reset"}'; sleep 5) |
-			socat - unix:/run/xen/qmp-libxl-$(xl domid default.web)`)
 	}
 }
 
