@@ -182,6 +182,7 @@ generate: check-go $(WEB)/node_modules/.package-lock.json ## write the reference
 	e2e/setup/node.sh $(WEB)/node_modules/.bin/openapi-typescript build/openapi.json -o build/schema.d.ts >/dev/null
 	(build/openapi -header; cat build/schema.d.ts) >$(WEB)/src/api/schema.d.ts
 	build/openapi -kinds >$(WEB)/src/api/kinds.ts
+	build/openapi -hypervisors >$(WEB)/src/api/hypervisors.ts
 
 guest: bin/guest/tiny.qcow2 ## build the tiny guest of the demo and the tests in bin/guest
 

@@ -9,7 +9,7 @@ import (
 	"github.com/debvisor/debvisor/plugins"
 )
 
-const misplacedPrefix = "waiting to move: "
+const relocatingPrefix = "waiting to migrate: "
 
 // runnable is fsm.Runnable, but an outdated row of the node never stops a guest that runs on the right hypervisor.
 func (s *sight) runnable(view *fsm.View, vm *api.VM) *api.VM {
@@ -30,13 +30,18 @@ func misplacedAgain(s *sight) time.Duration {
 
 // misplacedReason says why a stopped VM cannot start here, or else returns the usual reason.
 func misplacedReason(s *sight, usual string) string {
-	if why := fsm.Misplaced(s.view, s.vm); why != "" {
-		return misplacedPrefix + why
-	}
-	if strings.HasPrefix(usual, misplacedPrefix) {
+	why := fsm.Misplaced(s.view, s.vm)
+	switch last := fsm.Tasks.Get(s.view, s.vm.RelocationTask()); {
+	case why == "" && (strings.HasPrefix(usual, relocatingPrefix) || strings.HasPrefix(usual, api.ReasonStranded)):
 		return ""
+	case why == "":
+		return usual
+	case fsm.Relocation(s.view, s.vm) != nil:
+		return relocatingPrefix + why
+	case last != nil && last.Error != nil:
+		why += "; its migration failed: " + last.Error.Message
 	}
-	return usual
+	return printable(api.ReasonStranded + why + "; change the setting, or run: debvisor vm migrate " + s.vm.Name + " --copy-storage")
 }
 
 // setHypervisor leaves the spec of a KVM guest as older releases know it.

@@ -130,7 +130,7 @@ func (v *VM) effectOnNICs(after *VM, add func(field string, changed, now bool)) 
 		now := n
 		now.PCISlot = was.PCISlot
 		now.BootOrder = was.BootOrder
-		sameDevice := was.Network == n.Network && was.Model == n.Model && was.MTU == n.MTU
+		sameDevice := was.Model == n.Model && was.MTU == n.MTU
 		add("nics."+n.MAC, !sameJSON(was, now), sameDevice || v.Supports(CapHotplug))
 	}
 	for _, n := range v.NICs {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 )
 
 // The hypervisors that a VM can run on. HypervisorKVM includes QEMU's software emulation.
@@ -175,6 +176,17 @@ func (v *VM) Supports(c Capability) bool { return Supports(v.HypervisorType(), c
 
 // Paravirtual reports whether the guest has neither firmware nor emulated devices.
 func (v *VM) Paravirtual() bool { return v.XenMode == XenPV || v.XenMode == XenPVH }
+
+// RelocationTask names the migration that this revision of the VM has started, if it needed a node with another hypervisor.
+func (v *VM) RelocationTask() string { return fmt.Sprintf("move-%s-%d", v.ID, v.Modified) }
+
+// ReasonStranded begins the reason of an instance whose node lacks the VM's hypervisor, unless a migration is under way.
+const ReasonStranded = "cannot start here: "
+
+// Stranded reports whether the instance has that reason.
+func (i *Instance) Stranded() bool {
+	return i.Migration == nil && strings.HasPrefix(i.Reason, ReasonStranded)
+}
 
 // CheckHypervisor is the part of Validate that depends on the hypervisor.
 func (v *VM) CheckHypervisor() error {

@@ -1,8 +1,6 @@
 package fsm
 
 import (
-	"fmt"
-
 	"github.com/debvisor/debvisor/api"
 )
 
@@ -126,8 +124,7 @@ func submitRelocation(tx *Tx, vm *api.VM, from *api.Node) *api.Error {
 		stopped.State = api.InstanceStopped
 		Instances.put(tx, stopped)
 	}
-	name := fmt.Sprintf("move-to-%s-%d-%.8s", vm.HypervisorType(), tx.Index, tx.NewID(api.KindTask, vm.ID))
-	_, err := submitTask(tx, TaskSubmit{Name: name, Verb: api.TaskMigrate, Kind: api.KindVM, Object: keyOf(&vm.Meta),
+	_, err := submitTask(tx, TaskSubmit{Name: vm.RelocationTask(), Verb: api.TaskMigrate, Kind: api.KindVM, Object: keyOf(&vm.Meta),
 		Args: encodeArgs(api.MigrateArgs{CopyStorage: true})})
 	return err
 }

@@ -28,3 +28,24 @@ func effects(before, after *fsm.View, changes []api.Change) []api.PlannedEffect 
 	}
 	return out
 }
+
+// placements predicts the nodes of the VMs that a plan starts or moves to another hypervisor.
+func (x *exchange) placements(after *fsm.View, changes []api.Change) (out []api.PlannedPlacement) {
+	var vms []*api.VM
+	for _, c := range changes {
+		if c.Kind != api.KindVM || len(c.After) == 0 {
+			continue
+		}
+		switch vm := fsm.VMs.Get(after, c.Key); {
+		case vm == nil:
+		case fsm.Misplaced(after, vm) != "" && x.s.cfg.Moves != nil:
+			out = append(out, api.PlannedPlacement{VM: c.Key, Decision: x.s.cfg.Moves(after, vm, api.MigrateArgs{CopyStorage: true})})
+		case vm.On():
+			vms = append(vms, vm)
+		}
+	}
+	if len(vms) > 0 {
+		out = append(out, x.s.cfg.Placements(after, vms)...)
+	}
+	return out
+}

@@ -183,17 +183,7 @@ func (x *exchange) computePlan(more *api.Plan, entries ...fsm.Entry) (*api.Plan,
 	if err != nil {
 		return nil, x.suggestImage(x.unlessSeen(err))
 	}
-	var vms []*api.VM
-	for _, c := range plan.Changes {
-		if c.Kind == api.KindVM && len(c.After) > 0 {
-			if vm := fsm.VMs.Get(after, c.Key); vm != nil && vm.On() {
-				vms = append(vms, vm)
-			}
-		}
-	}
-	if len(vms) > 0 {
-		plan.Placements = x.s.cfg.Placements(after, vms)
-	}
+	plan.Placements = x.placements(after, plan.Changes)
 	plan.Placements, plan.Notes = append(plan.Placements, more.Placements...), append(plan.Notes, more.Notes...)
 	if x.barred != nil {
 		plan.Notes = append(plan.Notes, "You do not have permission to apply this plan: "+api.AsError(x.barred).Error())

@@ -29,12 +29,12 @@ export const kinds: Record<keyof Kinds, { plural: string; tenantScope: boolean; 
 ` + values + "}\n"
 }
 
-func compareKinds(name string) error {
+func compareContent(name, want string) error {
 	root, err := lint.Root(".")
 	if err != nil {
 		return err
 	}
-	if content, err := os.ReadFile(filepath.Join(root, name)); err != nil || string(content) != panelKinds() {
+	if content, err := os.ReadFile(filepath.Join(root, name)); err != nil || string(content) != want {
 		return fmt.Errorf("%s is out of date; run make generate and commit it", name)
 	}
 	return nil

@@ -31,7 +31,12 @@ func main() {
 	check := flag.String("check", "", "file with types that are to be those of the document, relative to the checkout")
 	header := flag.Bool("header", false, "write only the line that begins the file with the types")
 	kinds := flag.Bool("kinds", false, "write only the panel's list of kinds")
+	hypervisors := flag.Bool("hypervisors", false, "write only the panel's list of capabilities")
 	flag.Parse()
+	if *hypervisors {
+		fmt.Print(panelHypervisors())
+		return
+	}
 	if *kinds {
 		fmt.Print(panelKinds())
 		return
@@ -51,7 +56,8 @@ func run(out io.Writer, check string, header bool) error {
 	line := mark + hex.EncodeToString(sum[:8]) + ". DO NOT EDIT."
 	switch {
 	case check != "":
-		return errors.Join(compare(check, line), compareKinds(filepath.Join(filepath.Dir(check), "kinds.ts")))
+		return errors.Join(compare(check, line), compareContent(filepath.Join(filepath.Dir(check), "kinds.ts"), panelKinds()),
+			compareContent(filepath.Join(filepath.Dir(check), "hypervisors.ts"), panelHypervisors()))
 	case header:
 		_, err = fmt.Fprintln(out, line)
 	default:

@@ -184,6 +184,7 @@ func (g *Generator) vm() api.VM {
 		Power: pick(g, "", api.PowerOn, api.PowerOff), Priority: g.source.IntN(3), HA: pick(g, "", api.HANone, api.HALease, api.HAStorage)}
 	vm.Protected = g.view.ClusterVersion() > fsm.VersionMin && g.chance(12)
 	g.dedicate(&vm)
+	vm.Hypervisor = g.hypervisor("")
 	if g.chance(6) {
 		vm.ID = g.uuid(200 + g.source.IntN(4))
 	}

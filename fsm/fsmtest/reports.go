@@ -169,7 +169,7 @@ func (g *Generator) register() fsm.Entry {
 func (g *Generator) reportNode() fsm.Entry {
 	name, epoch := g.liveNode()
 	return fsm.ReportNode.Entry(fsm.NodeReport{Node: name, Epoch: epoch,
-		Hypervisor: api.HypervisorInfo{Driver: "sim", Simulated: true, Healthy: true, Reason: g.text()},
+		Hypervisor: api.HypervisorInfo{Driver: "sim", Simulated: true, Healthy: true, Reason: g.text(), Acceleration: g.hypervisor("none")},
 		Resources:  g.resources(),
 		CPUModels:  pick(g, nil, []string{api.CPULevel1, api.CPULevel2}, []string{"no model"}),
 		Capacity:   api.Capacity{CPUs: g.source.IntN(64), MemoryBytes: int64(g.source.IntN(64)) * api.GiB},

@@ -143,6 +143,7 @@ func vmHints() map[string]kindHints {
 	return map[string]kindHints{"vm": {summary: "All settings of a virtual machine.",
 		common: "cpus memory_bytes os description disks nics",
 		sections: []section{
+			{"Hypervisor", "hypervisor xen_mode"},
 			{"CPU and memory", "cpu_model cpus_max memory_max_bytes memory_growth huge_pages dedicated_cpus nested_virtualization cpu_topology"},
 			{"Hardware", "firmware secure_boot machine machine_version hardware_version scsi_controller graphics video rng devices tpm smbios"},
 			{"Boot and CD-ROM", "power shutdown_timeout_ns cdroms boot"},
@@ -151,6 +152,7 @@ func vmHints() map[string]kindHints {
 			{"Protection", "freeze exclude_from_backup protected snapshots"},
 		}, fields: fieldHints{
 			"cpus":                       {label: "vCPUs", initial: 1},
+			"xen_mode":                   {when: "hypervisor=xen"},
 			"cpus_max":                   {label: "Maximum vCPUs"},
 			"memory_bytes":               {initial: int64(api.GiB)},
 			"memory_max_bytes":           {label: "Maximum memory"},

@@ -47,6 +47,9 @@ func (h *Hypervisor) CaptureDisks(ctx context.Context, spec plugins.CaptureSpec)
 	}
 	c := &capture{spec: spec}
 	err := h.withDomain(ctx, plugins.SnapshotSpec{ID: spec.Mark, DomainID: spec.DomainID}, func(_ *domain, r *record) error {
+		if err := h.checkLiveSnapshot(r, spec.Disks); err != nil {
+			return err
+		}
 		if r != nil && r.stores() {
 			c.state = hostState{TPM: r.Spec.TPM, Firmware: r.Spec.Firmware, Content: r.Firmware}
 		}

@@ -97,6 +97,7 @@ func (s *Storage) duplicate(ctx context.Context, pool plugins.PoolSpec, volume p
 		return none, err
 	}
 	record := volumeRecord{Note: volumeNote, ID: volume.ID, Format: volume.Format, SizeBytes: size, Source: from.ID, Linked: linked}
+	record.Block = playsBlockPool(pool)
 	held, file, err := contentAt(from.Source.Path, volume.Moment)
 	if err == nil {
 		record.content, err = adoptContent(filepath.Join(pool.Path, volumesDir, volume.ID+"."+volume.Format), held, file)

@@ -45,11 +45,17 @@ func (h *Hypervisor) GrowDisk(ctx context.Context, id string, disk plugins.Sourc
 		return err
 	}
 	defer h.release(d)
+	if err := h.need(api.CapLiveResize); err != nil {
+		return err
+	}
 	return growFile(disk.Path, sizeBytes)
 }
 
 // CopyDisk implements plugins.Disks. The copy is complete after Config.CopyTime.
 func (h *Hypervisor) CopyDisk(ctx context.Context, id string, from, to plugins.Source) error {
+	if err := h.need(api.CapLiveDiskCopy); err != nil {
+		return err
+	}
 	d, _, err := h.withDisk(ctx, id, from)
 	if err != nil {
 		return err

@@ -45,7 +45,12 @@ func (h *Hypervisor) Reach(id string, gen uint64) plugins.Reach {
 }
 
 // Unguarded implements plugins.Guarding.
-func (h *Hypervisor) Unguarded() string { return "" }
+func (h *Hypervisor) Unguarded() string {
+	if err := h.need(api.CapLease); err != nil {
+		return err.Error()
+	}
+	return ""
+}
 
 func (h *Hypervisor) cell(id string, gen uint64) string {
 	return filepath.Join(h.config.HostDir, guestsDir, fmt.Sprintf("%s.%d", id, gen))

@@ -93,12 +93,12 @@ func (h *Hypervisor) Probe(ctx context.Context) (plugins.Probe, error) {
 	if err := h.usable(ctx); err != nil {
 		return plugins.Probe{}, err
 	}
-	return plugins.Probe{
+	return h.playHypervisor(plugins.Probe{
 		Info: api.HypervisorInfo{Driver: driver, Version: "simulated", Acceleration: "none", Simulated: true, Healthy: true,
 			TPM: true, UEFI: true, SecureBoot: true},
 		Capacity:  api.Capacity{CPUs: h.config.CPUs, MemoryBytes: h.config.MemoryBytes},
 		CPUModels: api.CPULevels(),
-	}, nil
+	}), nil
 }
 
 // Domains implements plugins.Hypervisor.
@@ -297,6 +297,9 @@ func (h *Hypervisor) check(spec plugins.DomainSpec) error {
 	}
 	if spec.ClusterID != h.config.ClusterID {
 		return api.Invalid("cluster_id", "invalid value %q", spec.ClusterID).Allow("%s", h.config.ClusterID)
+	}
+	if err := h.checkHypervisor(spec); err != nil {
+		return err
 	}
 	if spec.Name == "" {
 		return api.Invalid("name", "is required").Allow("a name that is unique on the host")

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"slices"
@@ -68,7 +69,7 @@ func (r *record) booted(bootTime time.Duration) bool {
 func (r *record) domain(bootTime time.Duration) plugins.Domain {
 	d := plugins.Domain{
 		ID: r.Spec.ID, Name: r.Spec.Name, Gen: r.Spec.Gen, SpecRevision: r.Spec.SpecRevision,
-		State: r.State, Reason: r.Reason, StartedAt: r.StartedAt, Acceleration: "none",
+		State: r.State, Reason: r.Reason, StartedAt: r.StartedAt, Acceleration: cmp.Or(r.Spec.Hypervisor, "none"),
 		Drift: slices.Clone(r.Drift), Pending: slices.Clone(r.Pending), Unsettled: r.Retry, Holding: len(r.Held) > 0, AsAdopted: r.AsAdopted,
 		Guarded: r.Spec.Guarded, Stores: r.stores(),
 	}

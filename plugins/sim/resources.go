@@ -12,6 +12,9 @@ func (h *Hypervisor) Resources(ctx context.Context) (api.NodeResources, error) {
 	if err := h.usable(ctx); err != nil {
 		return api.NodeResources{}, err
 	}
+	if !api.Supports(h.config.Hypervisor, api.CapDedicated) {
+		return api.NodeResources{}, nil
+	}
 	const describedCoresMax = 64 // tests of scale simulate thousands of CPUs
 	cores := min(h.config.CPUs/2, describedCoresMax)
 	out := api.NodeResources{Nested: "vmx", AddressBits: 46}

@@ -44,6 +44,8 @@ type Config struct {
 	HostDir      string   // in memory; absolute: what a host that was reset has forgotten
 	GuestProgram []string // starts RunGuest, with the arguments cell, beats and gen added
 	Beats        string   // directory that all hosts share, where guests that run write: empty: they write nowhere
+
+	Hypervisor string // api.HypervisorXen plays a Xen node, with its capabilities; empty: KVM
 }
 
 func (c Config) withDefaults() (Config, error) {

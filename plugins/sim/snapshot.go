@@ -163,7 +163,13 @@ func (h *Hypervisor) Snapshot(ctx context.Context, spec plugins.SnapshotSpec) (t
 		if spec.Memory && (r == nil || !r.executing()) {
 			return api.Errorf(api.CodeConflict, "the VM is not running, so it has no memory to save").On(api.KindVM, spec.DomainID)
 		}
+		if err := h.checkLiveSnapshot(r, spec.Disks); err != nil {
+			return err
+		}
 		if spec.Memory {
+			if err := h.need(api.CapMemorySnapshot); err != nil {
+				return err
+			}
 			raw, err := json.Marshal(machineState{r.Spec, r.Memory})
 			if err != nil {
 				return fmt.Errorf("encode guest: %w", err)
@@ -251,7 +257,10 @@ func (h *Hypervisor) StartSnapshot(ctx context.Context, spec plugins.DomainSpec,
 
 // DeleteSnapshot implements plugins.Snapshotter.
 func (h *Hypervisor) DeleteSnapshot(ctx context.Context, spec plugins.SnapshotSpec) error {
-	return h.withDomain(ctx, spec, func(*domain, *record) error {
+	return h.withDomain(ctx, spec, func(_ *domain, r *record) error {
+		if err := h.checkLiveSnapshot(r, spec.Disks); err != nil {
+			return err
+		}
 		return plugins.DropDisks(ctx, diskFiles{}, spec.Disks, spec.ID)
 	})
 }

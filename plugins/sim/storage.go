@@ -47,6 +47,7 @@ type volumeRecord struct {
 	Image     string `json:"image,omitzero"`
 	Source    string `json:"source,omitzero"` // ID of the volume that it was cloned or copied from
 	Linked    bool   `json:"linked,omitzero"`
+	Block     bool   `json:"block,omitzero"` // it plays a block device, whose pool takes the snapshots
 
 	content
 	Marks     []volumeMark     `json:"marks,omitzero"`
@@ -116,6 +117,7 @@ func (s *Storage) CreateVolume(ctx context.Context, pool plugins.PoolSpec, volum
 		return none, err
 	}
 	record := volumeRecord{Note: volumeNote, ID: volume.ID, Format: volume.Format, SizeBytes: size, Image: volume.Image}
+	record.Block = playsBlockPool(pool)
 	if image.Source.Format == api.FormatQCOW2 {
 		record.content, err = imageContent(ctx, filepath.Join(pool.Path, volumesDir, volume.ID+"."+volume.Format), image.Source.Path)
 		if errors.Is(err, errors.ErrUnsupported) {

@@ -51,7 +51,11 @@ func (r *record) updated(spec plugins.DomainSpec, booted bool) *record {
 	}
 	now := spec
 	now.Name = have.Name
-	out.keepDisks(&now, r, booted, wait)
+	if api.Supports(have.Hypervisor, api.CapHotplug) {
+		out.keepDisks(&now, r, booted, wait)
+	} else {
+		out.keepHardware(&now, r, wait)
+	}
 	out.keepSize(&now, &have, booted, wait)
 	// What lasts is that of the start, and so stays in the record's spec.
 	was := plugins.LastingOf(have)

@@ -114,6 +114,11 @@ func (l *look) fitStandbys(rep *api.Replication, arrivals fsm.Arrivals) api.Fail
 	if store := fsm.BackupStoreStates.Get(view, arrivals.VMs[0].Backup.Store); store != nil && store.Node != "" {
 		others = append(others, &api.VM{Meta: api.Meta{ID: store.StoreID}, Placement: api.Placement{Node: store.Node}})
 	}
+	for _, vm := range others {
+		if n := fsm.Nodes.Get(view, vm.Placement.Node); n != nil {
+			vm.Hypervisor = n.Hypervisor.Type()
+		}
+	}
 	spread := l.fitBeside(rep.OwnerRegion, arrivals, others)
 	if spread.Problem == "" {
 		return spread
@@ -128,7 +133,12 @@ func (l *look) chooseNode(plan *api.RecoveryPlan, b *api.Backup, fit api.Failove
 	if i := slices.IndexFunc(fit.VMs, func(p api.PreviewedVM) bool { return p.Name == b.VM && p.Node != "" }); i >= 0 {
 		return fit.VMs[i].Node
 	}
+	vm := &fsm.BackupDefinitions.Get(l.view, b.Definition).VM
+	hasOwnHypervisor := fsm.AnyNodeRuns(l.view, vm)
 	for n := range fsm.Nodes.All(l.view) {
+		if hasOwnHypervisor && !fsm.NodeRuns(l.view, n, vm) {
+			continue
+		}
 		if n.Lease == api.NodeLive && !n.Witness && !slices.ContainsFunc(b.Disks, func(d api.BackupDisk) bool {
 			pool := fsm.Pools.Get(l.view, fsm.TargetPool(l.view, plan, d.Pool))
 			return pool != nil && !pool.On(n.Name)

@@ -49,7 +49,7 @@ func judgeRunning(r *service.Report, vm *api.VM, i *api.Instance) {
 		c.OK("vm %s is running on %s", i.VM, i.Owner)
 	case i.Pause != nil:
 		c.OK("vm %s was paused by a user", i.VM)
-	case starting(vm, i, r.Now) && !r.Alerting(c):
+	case starting(vm, i, r.Now) && !r.Alerting(c) && !i.Stranded():
 		c.Unknown("vm %s should be running but is still %s", i.VM, i.State)
 		c.Waiting = true
 	default:
@@ -171,6 +171,10 @@ func judgeUnsaved(r *service.Report, c *service.Condition, vm *api.VM, i *api.In
 // judgeSnapshots expects a snapshot of the last slot that has had time to finish. A schedule starts when its VM was saved or placed.
 func judgeSnapshots(r *service.Report, vm *api.VM, i *api.Instance) {
 	c := r.Check(&vm.Meta, api.EventSnapshotOverdue)
+	if err := fsm.CaptureRefusal(r.View, vm); err != nil {
+		c.Fail("vm %s gets no scheduled snapshots: %s; %s", i.VM, err.Message, err.Next)
+		return
+	}
 	var newest time.Time
 	for s := range fsm.Snapshots.By(r.View, "vm_id", vm.ID) {
 		if s.Why == api.SnapshotBySchedule && s.State == api.SnapshotReady && s.Slot.After(newest) {

@@ -1,6 +1,7 @@
 package vm
 
 import (
+	"cmp"
 	"net/http"
 
 	"github.com/debvisor/debvisor/api"
@@ -16,6 +17,8 @@ type defaultsInput struct {
 	OS     string `query:"os" maxLength:"63" doc:"guest operating system; default: linux"`
 	Image  string `query:"image" maxLength:"63" doc:"image of the first disk"`
 	ISO    bool   `query:"iso" doc:"an installation ISO is inserted"`
+
+	Hypervisor string `query:"hypervisor" maxLength:"63" doc:"hypervisor of the new VM; default: the cluster's"`
 }
 
 func defaultsRoute() service.Route {
@@ -37,7 +40,9 @@ func serveDefaults(r service.Request, in *defaultsInput) error {
 	if image != nil && r.Sees(api.KindImage, api.Key(r.Tenant(), name)) {
 		entry, _ = catalog.Of(image)
 	}
-	defaults := vmdefaults.For(vmdefaults.Guest{OS: in.OS, Image: name, Catalog: entry, ISO: in.ISO})
+	defaults := vmdefaults.For(vmdefaults.Guest{OS: in.OS, Image: name, Catalog: entry, ISO: in.ISO,
+		Hypervisor: cmp.Or(in.Hypervisor, fsm.DefaultHypervisor(view))})
+	defaults.DefaultHypervisor = fsm.DefaultHypervisor(view)
 	for pool := range fsm.Pools.All(view) {
 		if vmdefaults.IsDefault(&pool.Meta) && r.Decide(authz.List, api.KindPool, &pool.Meta).Allowed {
 			defaults.Pool = pool.Name

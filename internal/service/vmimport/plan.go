@@ -212,8 +212,12 @@ func (s *session) chooseTarget(view *fsm.View) error {
 	}
 	pool := fsm.Pools.Get(view, s.plan.Pool)
 	most := int64(-1)
+	imported := &api.VM{DefaultHypervisor: fsm.DefaultHypervisor(view)}
 	for n := range fsm.Nodes.All(view) {
 		if n.Name != wanted && (wanted != "" || n.Unschedulable) || n.Lease != api.NodeLive || n.Witness || !pool.On(n.Name) {
+			continue
+		}
+		if wanted == "" && !fsm.NodeRuns(view, n, imported) {
 			continue
 		}
 		var status api.PoolStatus // of a new pool, none is known yet

@@ -57,6 +57,7 @@ volumes with "debvisor volume move".`,
 	r.flags(cmd)
 	f := cmd.Flags()
 	f.StringVar(&r.args.Disk, "disk", "", "restore only this disk, to a new volume")
+	f.StringVar(&r.args.Hypervisor, "hypervisor", "", "run the VM on kvm or xen (default: its former hypervisor, if a node has it)")
 	f.BoolVar(&r.args.Live, "live", false, "start the VM immediately, and restore its disks while it runs")
 	f.StringVar(&r.args.Name, "name", "", "name of the VM or volume (default: the VM's former name)")
 	f.StringVar(&r.args.Network, "network", "", "connect all interfaces to this network")

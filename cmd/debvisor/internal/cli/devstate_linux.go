@@ -37,6 +37,7 @@ type devState struct {
 	Sockets    []string `json:"sockets,omitzero"`
 	Overlays   []string `json:"overlay_addresses,omitzero"`
 	DNSPort    string   `json:"dns_port,omitzero"` // empty: the nodes do not serve DNS
+	XenNodes   []string `json:"xen_nodes,omitzero"`
 }
 
 // openDev takes the directory and decides what runs there.
@@ -142,8 +143,12 @@ func (d *dev) loadState() error {
 	if d.state.Nodes > d.options.nodes {
 		d.a.notef("this cluster has %d nodes; starting all of them", d.state.Nodes)
 	}
+	existing := d.state.Nodes
 	d.state.Nodes = max(d.state.Nodes, d.options.nodes)
 	if err := d.chooseHypervisor(); err != nil {
+		return err
+	}
+	if err := d.chooseXenNodes(existing); err != nil {
 		return err
 	}
 	if err := d.chooseDNSPort(); err != nil {
@@ -188,6 +193,21 @@ func (d *dev) chooseHypervisor() error {
 		}
 	}
 	return d.keepOverlayAddresses()
+}
+
+// chooseXenNodes applies --xen-nodes to the new nodes. The existing ones keep their hypervisor.
+func (d *dev) chooseXenNodes(existing int) error {
+	wanted := d.options.xenNodes
+	if wanted < 0 || wanted > d.state.Nodes {
+		return api.Invalid("xen-nodes", "is %d", wanted).Allow("0 to %d", d.state.Nodes)
+	}
+	if wanted > 0 && d.state.Hypervisor != node.HypervisorSim {
+		return api.Invalid("xen-nodes", "requires --hypervisor sim")
+	}
+	for i := max(existing, d.state.Nodes-wanted); i < d.state.Nodes; i++ {
+		d.state.XenNodes = append(d.state.XenNodes, fmt.Sprintf("node%d", i+1))
+	}
+	return nil
 }
 
 func (d *dev) keepOverlayAddresses() error {
@@ -254,6 +274,9 @@ func (d *dev) writeConfig(n *devNode) error {
 	}
 	if d.state.DNSPort != "" {
 		fmt.Fprintf(&b, "dns_listen = %q\ndns_notify_allow = [\"127.0.0.0/8\", \"::1\"]\n", d.dnsAddress(n))
+	}
+	if slices.Contains(d.state.XenNodes, n.name) {
+		fmt.Fprintf(&b, "accel = %q\n", api.HypervisorXen)
 	}
 	if n.overlay != "" {
 		fmt.Fprintf(&b, "overlay_address = %s\n", hclString(n.overlay))

@@ -26,6 +26,7 @@ func nodes() *noun[api.Node] {
 		{title: "SOCKETS", wide: true, value: func(_ *app, v *api.Node) string { return countOrDash(v.Hardware.Sockets) }},
 		{title: "CORES", wide: true, value: func(_ *app, v *api.Node) string { return countOrDash(v.Hardware.Cores) }},
 		wideColumn("NUMA NODES", func(v *api.Node) string { return countOrDash(len(v.Resources.NUMANodes)) }),
+		wideColumn("DOM0 MEMORY", reservedMemoryText),
 		wideColumn("HUGE PAGES", hugePagesText),
 		wideColumn("NESTED", func(v *api.Node) string { return dash(v.Resources.Nested) }),
 		wideColumn("ADDRESS BITS", func(v *api.Node) string { return countOrDash(v.Resources.AddressBits) }),
@@ -109,6 +110,8 @@ func hypervisorText(v *api.Node) string {
 		return "none"
 	case h.Driver == "":
 		return "-"
+	case h.Simulated && h.Type() != api.HypervisorKVM:
+		return "simulated " + h.Type()
 	case h.Simulated:
 		return "simulated"
 	}

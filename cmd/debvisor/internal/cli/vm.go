@@ -104,6 +104,7 @@ func vms() *noun[vmRow] {
 		wideColumn("DEVICES", devicesText),
 		wideColumn("HARDWARE", hardwareText),
 		wideColumn("SHUTDOWN TIMEOUT", func(r *vmRow) string { return api.TimeSpan(api.ShutdownOptions{}.Timeout(&r.VM, r.Instance)) }),
+		wideColumn("HYPERVISOR", vmHypervisorText),
 		{title: "ACCELERATION", wide: true, value: of(func(i *api.Instance) string { return i.Acceleration })},
 		{title: "CPU MODEL", wide: true, value: of(func(i *api.Instance) string { return i.CPUModel })},
 		{title: "RESTARTS", wide: true, value: of(func(i *api.Instance) string { return strconv.FormatUint(i.Restarts, 10) })},

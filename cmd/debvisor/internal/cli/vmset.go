@@ -68,6 +68,11 @@ func (e *vmEdit) command(a *app) *cobra.Command {
 			if err != nil || planned {
 				return err
 			}
+			if w.wait && cmd.Flags().Changed("hypervisor") {
+				if err := a.awaitRelocation(ctx, c, &w, vm); err != nil {
+					return err
+				}
+			}
 			return a.afterEdit(ctx, c, &w, vm)
 		},
 	}
@@ -222,6 +227,8 @@ func copySettings(given func(flag string) bool, set, vm *api.VM) error {
 		{"nested-virtualization", func() { vm.NestedVirtualization = set.NestedVirtualization }},
 		{"machine-version", func() { vm.MachineVersion = set.MachineVersion }},
 		{"scsi-controller", func() { vm.SCSIController = set.SCSIController }},
+		{"hypervisor", func() { changeHypervisor(vm, set.Hypervisor) }},
+		{"xen-mode", func() { vm.XenMode = set.XenMode }},
 		{"smbios-uuid", func() { vm.SMBIOS.UUID = set.SMBIOS.UUID }},
 	} {
 		if given(f.flag) {

@@ -22,6 +22,11 @@ func tuningFlags(cmd *cobra.Command, vm *api.VM) {
 	s.StringVar(&vm.MachineVersion, "machine-version", "", "QEMU machine version, e.g. 7.2 (default: the node's newest)")
 	s.StringVar(&vm.SCSIController, "scsi-controller", "", "controller of the SCSI disks: virtio (default), lsi, megasas or pvscsi")
 	s.StringVar(&vm.SMBIOS.UUID, "smbios-uuid", "", "system UUID shown to the guest (default: the VM's ID)")
+	s.StringVar(&vm.Hypervisor, "hypervisor", "", "hypervisor: kvm (default) or xen; a change moves the stopped VM to such a node")
+	s.StringVar(&vm.XenMode, "xen-mode", "", "virtualization mode on Xen: hvm (default), pvh or pv")
+	_ = cmd.RegisterFlagCompletionFunc("hypervisor", cobra.FixedCompletions(api.Hypervisors(), cobra.ShellCompDirectiveNoFileComp))
+	modes := []string{api.XenHVM, api.XenPVH, api.XenPV}
+	_ = cmd.RegisterFlagCompletionFunc("xen-mode", cobra.FixedCompletions(modes, cobra.ShellCompDirectiveNoFileComp))
 	sizes := []string{api.HugePages2MiB, api.HugePages1GiB, api.Off}
 	_ = cmd.RegisterFlagCompletionFunc("huge-pages", cobra.FixedCompletions(sizes, cobra.ShellCompDirectiveNoFileComp))
 }
@@ -51,4 +56,11 @@ func hugePagesText(n *api.Node) string {
 		}
 	}
 	return dash(strings.Join(parts, ", "))
+}
+
+func reservedMemoryText(n *api.Node) string {
+	if n.Capacity.ReservedBytes == 0 {
+		return "-"
+	}
+	return api.FormatSize(n.Capacity.ReservedBytes)
 }

@@ -64,7 +64,8 @@ func (a *app) waitVM(ctx context.Context, c *client.Client, tenant, name, state 
 		if row.state() == api.InstancePaused && row.Instance.Pause != nil && state == api.InstanceRunning {
 			return row, nil // a user wants it so
 		}
-		if row.state() == state || state == api.InstanceRunning && row.state() == stateMigrating || state == api.InstanceStopped && row.node() == "" {
+		migratesLive := row.state() == stateMigrating && row.Instance.State != api.InstanceStopped
+		if row.state() == state || state == api.InstanceRunning && migratesLive || state == api.InstanceStopped && row.node() == "" {
 			return row, nil
 		}
 		reason := row.reason()
@@ -121,7 +122,7 @@ func patienceOf(row *vmRow) time.Duration {
 	switch {
 	case row.Instance == nil:
 		return 0
-	case row.Instance.State == api.InstancePending && row.Instance.Decision != nil && row.Instance.Decision.Node == "":
+	case row.Instance.State == api.InstancePending && row.Instance.Decision != nil && row.Instance.Decision.Node == "", row.Instance.Stranded():
 		return noPlaceWait
 	case row.Instance.State == api.InstanceFailed, row.State == api.StateUnknown && row.Instance.Guard == "":
 		return failedWait

@@ -202,6 +202,9 @@ func (n *node) openSimulator() (*machine, error) {
 		Dir: filepath.Join(n.config.DataDir, dirSimulator), ClusterID: n.server.ClusterID(),
 		CPUs: s.cpus, MemoryBytes: s.memoryBytes, BootTime: s.bootTime, CopyTime: s.copyTime, Logger: n.logger.Named("sim"),
 	}
+	if n.config.Accel == api.HypervisorXen {
+		config.Hypervisor = api.HypervisorXen
+	}
 	supervisor, err := n.supervise(&config)
 	if err != nil {
 		return nil, err

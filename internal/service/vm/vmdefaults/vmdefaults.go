@@ -45,6 +45,8 @@ type VMDefaults struct {
 	SecureBoot  string `json:"secure_boot,omitzero" doc:"Secure Boot setting that the operating system implies"`
 	Video       string `json:"video,omitzero" doc:"video adapter that the operating system implies"`
 	TPM         bool   `json:"tpm,omitzero" doc:"the operating system requires a TPM"`
+
+	DefaultHypervisor string `json:"default_hypervisor,omitzero" doc:"hypervisor of a VM that names none; omitted: kvm"`
 }
 
 // Guest describes the system of a new VM.
@@ -53,11 +55,13 @@ type Guest struct {
 	Image   string        // image of the first disk
 	Catalog catalog.Entry // zero unless that image is from the catalog
 	ISO     bool          // an ISO is inserted
+
+	Hypervisor string
 }
 
 // For returns the defaults of a guest, without the pool and the network.
 func For(guest Guest) VMDefaults {
-	vm := api.VM{OS: guest.OS}
+	vm := api.VM{OS: guest.OS, Hypervisor: guest.Hypervisor}
 	input.Normalize(&vm)
 	d := VMDefaults{CPUs: 1, MemoryBytes: cmp.Or(guest.Catalog.MemoryBytes, plainMemoryBytes), User: cmp.Or(guest.Catalog.User, User),
 		Firmware: vm.Firmware, SecureBoot: vm.SecureBoot, Video: vm.Video, TPM: vm.TPM}

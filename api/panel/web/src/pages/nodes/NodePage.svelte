@@ -1,4 +1,5 @@
 <script lang="ts">
+  import { lacks } from '$/api/hypervisors'
   import { bytes, duration, moment } from '$/format'
   import { follow } from '$/live/store.svelte'
   import Ref from '$/pages/Ref.svelte'
@@ -38,6 +39,7 @@
   const joined = new Guests()
   const guests = $derived(joined.join(vms.items, (id) => instances.get(id)).filter(({ instance }) => instance?.owner === name))
   const worries = $derived([node?.network?.reason, ...(node?.network?.problems ?? []).map((one) => `${one.network}: ${one.reason}`), node?.hypervisor?.reason, node?.host_class === 'D' ? '' : node?.failover?.warning].filter(Boolean))
+  const unsupported = $derived(lacks[node?.hypervisor?.acceleration ?? ''] ?? [])
   const may = (verb: string): string | undefined => refusal(verb, 'node', '', name)
   let asking = $state(false)
 </script>
@@ -145,7 +147,9 @@
               { name: t.zone, value: node.zone, hidden: !node.zone },
               { name: t.cpu, value: node.capacity?.cpus },
               { name: t.memory, value: bytes(node.capacity?.memory_bytes) },
+              { name: t.reserved, value: bytes(node.capacity?.reserved_bytes), hidden: !node.capacity?.reserved_bytes },
               { name: t.hypervisor, value: hypervisorOf(node) },
+              { name: t.unsupported, value: unsupported.map(({ description }) => description).join('; '), hidden: !unsupported.length },
               { name: t.models, value: node.cpu_models?.join(', '), hidden: !node.cpu_models?.length },
               { name: t.bridges, value: node.network?.bridges?.map((bridge) => (bridge.uplinks?.length ? `${bridge.name} (${bridge.uplinks.join(', ')})` : bridge.name)).join(', '), hidden: !node.network?.bridges?.length },
               { name: t.board, show: board, hidden: !node.board?.at },

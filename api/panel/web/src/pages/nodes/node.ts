@@ -29,6 +29,7 @@ export function failoverOf(node: Node): string {
 }
 
 export function hypervisorOf({ hypervisor }: Node): string {
+  if (hypervisor?.simulated && hypervisor.acceleration === 'xen') return `${t.simulated}, xen`
   return hypervisor?.simulated ? t.simulated : [hypervisor?.driver, hypervisor?.version, hypervisor?.acceleration].filter(Boolean).join(', ')
 }
 

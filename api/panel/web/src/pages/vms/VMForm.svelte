@@ -50,7 +50,7 @@
   })
   const source = $derived(picked.source ?? (draft.os === 'windows' ? 'iso' : 'image'))
   const image = $derived(picked.image ?? preselected(offers.all, 'disk'))
-  const path = $derived(offers.loaded ? defaultsPath(tenant, String(draft.os), source, image) : undefined)
+  const path = $derived(offers.loaded ? defaultsPath(tenant, String(draft.os), source, image, String(draft.hypervisor)) : undefined)
   const answer = polled<Defaults>(() => path, () => [pools.items, networks.items])
   const setup = $derived<Setup>({ ...setupOf(source, image, defaults), ...picked })
 
@@ -174,7 +174,7 @@
         </div>
       </Card>
     {/if}
-    <VMSections {sections} bind:draft errors={made.errors} {problem} />
+    <VMSections defaultHypervisor={defaults.default_hypervisor} {sections} bind:draft errors={made.errors} {problem} />
   {/snippet}
   {#snippet side()}
     {@const warnings = loaded ? warningsOf(vm) : []}

@@ -14,6 +14,7 @@
   import VMGraphs from './VMGraphs.svelte'
   import VMProtection from './VMProtection.svelte'
   import { type Guest, addressesOf, labelsOf } from './guest'
+  import { hypervisorText } from './hypervisor'
 
   let { guest }: { guest: Guest } = $props()
 
@@ -77,6 +78,7 @@
         { name: one.whyThere, value: instance?.decision?.summary, hidden: !instance?.decision },
         { name: t.since, show: since, hidden: instance?.state !== 'running' },
         { name: t.addresses, value: addressesOf(guest) },
+        { name: one.hypervisor, value: hypervisorText(vm), hidden: !vm.hypervisor && !vm.default_hypervisor },
         { name: one.acceleration, value: instance?.simulated ? one.simulated : instance?.acceleration, hidden: !instance },
         { name: one.restarts, value: instance?.restarts, hidden: !instance?.restarts },
       ]}

@@ -3,6 +3,7 @@
   import Inputs from '$/parts/Inputs.svelte'
   import type { Draft } from '$/parts/form'
   import Advanced from './Advanced.svelte'
+  import { withLimits } from './hypervisor'
   import type { Section } from './settings'
 
   interface Props {
@@ -10,12 +11,14 @@
     draft: Draft
     errors: Record<string, string>
     problem: Problem | undefined
+    defaultHypervisor?: string
   }
-  let { sections, draft = $bindable(), errors, problem }: Props = $props()
+  let { sections, draft = $bindable(), errors, problem, defaultHypervisor = 'kvm' }: Props = $props()
+  const hypervisor = $derived(String(draft.hypervisor || defaultHypervisor))
 </script>
 
 {#each sections as { title, inputs } (title)}
   <Advanced {title} wrong={inputs.some(({ field }) => errors[field] ?? problem?.fields[field])}>
-    <div class="fields"><Inputs {inputs} bind:draft {errors} {problem} /></div>
+    <div class="fields"><Inputs inputs={withLimits(inputs, hypervisor)} bind:draft {errors} {problem} /></div>
   </Advanced>
 {/each}

@@ -112,7 +112,7 @@
       <div class="fields"><Inputs inputs={settings.cloudInit} bind:draft errors={made.errors} {problem} /></div>
       {@render list('files', files, settings.file, problem)}
     </Advanced>
-    <VMSections {sections} bind:draft errors={made.errors} {problem} />
+    <VMSections defaultHypervisor={before.default_hypervisor} {sections} bind:draft errors={made.errors} {problem} />
   {/snippet}
   {#snippet side()}<VMFile vm={waits ? undefined : vm} {tenant} />{/snippet}
 </PlannedForm>

@@ -10,6 +10,7 @@
   import { snapshots as words } from '$/texts/en/vms'
   import { branches } from './tree'
   import { shutdownChoices, shutdownFlags, shutdownOf } from './shutdown'
+  import { supports } from './hypervisor'
 
   let { vm }: { vm: Objects['VM'] } = $props()
 
@@ -42,7 +43,7 @@
       done: words.taken,
       choices: [
         { name: 'name', label: words.name, value: proposed() },
-        { name: 'memory', label: words.memory, hint: words.memoryHint },
+        ...(supports(vm, 'memory_snapshot') ? [{ name: 'memory', label: words.memory, hint: words.memoryHint }] : []),
         { name: 'quiesce', label: words.quiesce, hint: words.quiesceHint },
       ],
       steps: [{ name: vm.name, change: (chosen) => ({ method: 'POST', path, query, body: { name: chosen.name, memory: !!chosen.memory, quiesce: !!chosen.quiesce } }) }],

@@ -26,16 +26,17 @@ export interface Setup {
 }
 
 /** defaultsPath asks the server for the defaults of a new VM, which `debvisor vm create` also uses. */
-export function defaultsPath(tenant: string, os: string, source: Setup['source'], image: string): string {
+export function defaultsPath(tenant: string, os: string, source: Setup['source'], image: string, hypervisor = ''): string {
   const query = new URLSearchParams({ tenant, os })
   if (source === 'image' && image) query.set('image', image)
   if (source === 'iso') query.set('iso', 'true')
+  if (hypervisor) query.set('hypervisor', hypervisor)
   return `/v1/vm-defaults?${query}`
 }
 
 /** baseOf is a new VM without devices. */
-export function baseOf(os: unknown, { cpus = 0, memory_bytes = 0, tpm }: Defaults): VM {
-  return { name: '', os: os === 'windows' ? os : undefined, cpus, memory_bytes, tpm }
+export function baseOf(os: unknown, { cpus = 0, memory_bytes = 0, tpm, default_hypervisor }: Defaults): VM {
+  return { name: '', os: os === 'windows' ? os : undefined, cpus, memory_bytes, tpm, default_hypervisor }
 }
 
 /** setupOf is the setup of a form in which only the source of the system has been chosen. */

@@ -1,6 +1,7 @@
 import type { Objects } from '../../api/client'
 import { type Body, type Draft, type Input, bodyOf, changedIn, draftOf, mapOf } from '../../parts/form'
 import t, { settings as s } from '../../texts/en/vms'
+import { hypervisorOf } from './hypervisor'
 
 type VM = Objects['VM']
 type Codec = NonNullable<Input['codec']>
@@ -108,6 +109,7 @@ export interface Section {
 /** sectionsOf returns the advanced settings, which both the create and the edit form have. */
 export function sectionsOf(nodes: readonly string[]): Section[] {
   const sections = {
+    hypervisor: [choice('hypervisor', ['', 'kvm', 'xen']), choice('xen_mode', ['hvm', 'pvh', 'pv'], { shown: ({ hypervisor }) => hypervisor === 'xen' })],
     firmware: [
       choice('machine', ['q35', 'i440fx']),
       choice('firmware', ['bios', 'uefi']),
@@ -170,7 +172,8 @@ export function edited<T extends object>(inputs: readonly Input[], draft: Draft,
 export function withoutHidden(vm: VM, draft: Draft, before?: VM): VM {
   const secure_boot = vm.secure_boot === 'on' && !allowsSecureBoot(draft) ? 'off' : vm.secure_boot
   const hidden = draft.graphics === 'none' && before?.graphics !== 'none'
-  return { ...vm, secure_boot, video: hidden && vm.video !== 'none' ? undefined : vm.video }
+  const xen_mode = hypervisorOf(vm) === 'xen' ? vm.xen_mode : undefined
+  return { ...vm, xen_mode, secure_boot, video: hidden && vm.video !== 'none' ? undefined : vm.video }
 }
 
 /** pinned states the hardware of an existing Windows VM. The server would fill omitted settings with other devices. */

@@ -62,6 +62,8 @@ export default {
   },
   role: 'Role',
   roles: { voter: 'Voter', witness: 'Witness', member: 'Non-voter' },
+  reserved: 'Reserved for dom0',
+  unsupported: 'Not supported',
   hypervisor: 'Hypervisor',
   simulated: 'simulated (no real VMs run)',
   models: 'Guest CPU models',

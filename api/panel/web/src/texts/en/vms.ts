@@ -108,6 +108,7 @@ export const one = {
   firmware: 'Firmware',
   created: 'Created',
   id: 'ID',
+  hypervisor: 'Hypervisor',
   acceleration: 'Acceleration',
   simulated: 'simulated',
   restarts: 'Automatic restarts',
@@ -270,6 +271,7 @@ export const form = {
 /** The settings of a VM and its devices. */
 export const settings = {
   sections: {
+    hypervisor: 'Hypervisor',
     shutdown: 'Shutdown',
     firmware: 'Firmware and devices',
     cpu: 'CPU model, topology and hot-plug',
@@ -280,6 +282,7 @@ export const settings = {
     kernel: 'Direct kernel boot',
     cloudInit: 'Cloud-init',
   },
+  unsupported: (hypervisor: string, reason: string) => `Not available on ${hypervisor}: ${reason}`,
   cloudInitHint: 'Cloud-init applies most settings only at the first boot of a guest.',
   notACommand: 'Enter a JSON array, e.g. ["apt-get", "update"], or a shell command.',
   anywhere: 'Automatic',
@@ -295,6 +298,11 @@ export const settings = {
   },
   values: {
     '': 'Default',
+    kvm: 'KVM',
+    xen: 'Xen',
+    hvm: 'HVM',
+    pvh: 'PVH',
+    pv: 'PV',
     linux: 'Linux or other',
     windows: 'Windows',
     bios: 'BIOS',
@@ -319,6 +327,8 @@ export const settings = {
     firmware: ['Firmware', 'An installed system may not boot after a change'],
     secure_boot: ['Secure Boot'],
     tpm: ['TPM 2.0', 'Always on for Windows with Secure Boot'],
+    hypervisor: ['Hypervisor', 'Default: KVM, or Xen if all nodes run it. A change moves the stopped VM to another node'],
+    xen_mode: ['Xen mode', 'HVM boots ordinary images. PVH and PV need a Linux guest with GRUB, or direct kernel boot'],
     graphics: ['Display'],
     video: ['Video card'],
     rng: ['Random number generator'],
