@@ -93,6 +93,9 @@ func (a *Agent) tryStart(ctx context.Context, s *sight, start func(context.Conte
 		return &waitingError{"a volume is in use: " + holder}
 	}
 	defer release()
+	if err := checkReleased(ctx, a, s.id, volumes...); err != nil {
+		return &waitingError{err.Error()}
+	}
 	one, _ := a.records.find(s.id)
 	next, err := a.startRecord(ctx, s, one, volumes)
 	if err != nil {

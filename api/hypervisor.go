@@ -20,12 +20,16 @@ const (
 	XenPV  = "pv"  // paravirtualization, which needs no CPU support
 )
 
+// xenCPUsMax is how many vCPUs Xen gives to an HVM or PVH guest.
+const xenCPUsMax = 128
+
 // Capability names a feature that not every hypervisor has.
 type Capability string
 
 // The capabilities. The table capabilities describes them.
 const (
 	CapCeph             Capability = "ceph"
+	CapReadOnlyQCOW2    Capability = "read_only_qcow2"
 	CapLiveMigration    Capability = "live_migration"
 	CapLivePoolSnapshot Capability = "live_pool_snapshot"
 	CapLiveFileSnapshot Capability = "live_file_snapshot"
@@ -61,6 +65,7 @@ type HypervisorFeature struct {
 // capabilities describes each capability, in the order of the guide's table.
 var capabilities = []HypervisorFeature{
 	{Name: CapCeph, Description: "disks in Ceph pools"},
+	{Name: CapReadOnlyQCOW2, Description: "read-only disks in format qcow2"},
 	{Name: CapLiveMigration, Description: "live migration on a shared pool"},
 	{Name: CapLivePoolSnapshot, Description: "snapshots and backups of a running VM in a block pool"},
 	{Name: CapLiveFileSnapshot, Description: "snapshots and backups of a running VM in a directory pool"},
@@ -91,6 +96,7 @@ var lacks = map[string]map[Capability]string{
 	HypervisorKVM: {},
 	HypervisorXen: {
 		CapCeph:             "Xen would write the Ceph key to a command line and a log",
+		CapReadOnlyQCOW2:    "Xen's QEMU opens only raw disks read-only",
 		CapLiveFileSnapshot: "libvirt's Xen driver cannot snapshot a disk file that is in use",
 		CapMemorySnapshot:   "libvirt's Xen driver has no snapshots",
 		CapLiveDiskCopy:     "libvirt's Xen driver cannot mirror a disk",
@@ -215,6 +221,9 @@ func (v *VM) checkHypervisor(p *problems) {
 		}
 		p.addErr(err)
 	})
+	if v.CPUs > xenCPUsMax && v.XenMode != XenPV {
+		_ = p.add("cpus", "is %d", v.CPUs).Allow("at most %d on Xen", xenCPUsMax)
+	}
 	if v.Paravirtual() {
 		v.checkParavirtual(p)
 	} else {

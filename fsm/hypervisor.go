@@ -55,6 +55,9 @@ func settleHypervisor(tx *Tx, before, vm *api.VM) *api.Error {
 	if err := vm.CheckHypervisor(); err != nil {
 		return api.AsError(err)
 	}
+	if err := checkXenFirmware(tx, before, vm); err != nil {
+		return err
+	}
 	if before == nil || before.HypervisorType() == vm.HypervisorType() {
 		return nil
 	}
@@ -67,6 +70,22 @@ func settleHypervisor(tx *Tx, before, vm *api.VM) *api.Error {
 	}
 	return api.Errorf(api.CodeConflict, "can change from %s to %s only while the VM is stopped", before.HypervisorType(),
 		vm.HypervisorType()).At("hypervisor").Do("run: debvisor vm stop %s", vm.Name)
+}
+
+// checkXenFirmware refuses a VM that newly asks for UEFI on Xen if the Xen nodes lack that firmware, which Debian does not ship.
+func checkXenFirmware(r Reader, before, vm *api.VM) *api.Error {
+	asks := func(vm *api.VM) bool {
+		return vm != nil && vm.Firmware == "uefi" && vm.HypervisorType() == api.HypervisorXen
+	}
+	if !asks(vm) || asks(before) || !AnyNodeRuns(r, vm) {
+		return nil
+	}
+	for n := range Nodes.All(r) {
+		if NodeRuns(r, n, vm) && n.Hypervisor.UEFI {
+			return nil
+		}
+	}
+	return api.Invalid("firmware", "is uefi, but no Xen node has UEFI firmware").Do("use firmware bios, or hypervisor kvm")
 }
 
 // keepHypervisor gives a former definition of a VM the current hypervisor, on whose node the disks are.
@@ -149,9 +168,9 @@ func poolRefusal(vm *api.VM, pool *api.Pool) *api.Error {
 	return api.Unsupported(vm.HypervisorType(), api.CapCeph).Do("use another pool than %s, or hypervisor kvm", pool.Name)
 }
 
-// checkDiskPools is poolRefusal for each disk of a VM whose volumes are settled.
+// checkDiskPools refuses the volumes that the hypervisor of a VM cannot use. Its disks must be settled.
 func checkDiskPools(r Reader, vm *api.VM) *api.Error {
-	if vm.Supports(api.CapCeph) {
+	if vm.Supports(api.CapCeph) && vm.Supports(api.CapReadOnlyQCOW2) {
 		return nil
 	}
 	for i, d := range vm.Disks {
@@ -159,8 +178,13 @@ func checkDiskPools(r Reader, vm *api.VM) *api.Error {
 		if v == nil {
 			continue
 		}
-		if err := poolRefusal(vm, Pools.Get(r, v.Pool)); err != nil {
+		pool := Pools.Get(r, v.Pool)
+		if err := poolRefusal(vm, pool); err != nil {
 			return err.At(fmt.Sprintf("disks[%d].pool", i))
+		}
+		qcow2 := pool != nil && pool.Files() && v.Format != api.FormatRaw
+		if err := api.Unsupported(vm.HypervisorType(), api.CapReadOnlyQCOW2); err != nil && d.ReadOnly && qcow2 {
+			return err.At(fmt.Sprintf("disks[%d].read_only", i)).Do("use a raw volume, or let the VM write to it")
 		}
 	}
 	return nil

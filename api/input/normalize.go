@@ -175,7 +175,10 @@ func hugePageSize(text string) string {
 
 // windowsDefaults fills omitted settings with what Windows 11 requires, and with devices that its installer has drivers for.
 func windowsDefaults(vm *api.VM) {
-	vm.Firmware = cmp.Or(vm.Firmware, "uefi")
+	if vm.Supports(api.CapSecureBoot) {
+		vm.Firmware = cmp.Or(vm.Firmware, "uefi")
+	}
+	vm.Firmware = cmp.Or(vm.Firmware, "bios")
 	bus := "sata"
 	if vm.Machine == api.MachineI440FX {
 		bus = api.BusIDE

@@ -283,7 +283,10 @@ func whyTPM(*request, *host) string {
 
 func givesUEFI(r *request, h *host) bool { return r.vm.Firmware != "uefi" || h.row.Hypervisor.UEFI }
 
-func whyUEFI(*request, *host) string {
+func whyUEFI(_ *request, h *host) string {
+	if h.row.Hypervisor.Type() == api.HypervisorXen {
+		return "UEFI: the VM requires it, but the node has no build of OVMF for Xen"
+	}
 	return "UEFI: the VM requires it, but the Debian package ovmf is not installed on the node"
 }
 

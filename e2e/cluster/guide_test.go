@@ -38,7 +38,11 @@ func TestGuideCommandsWork(t *testing.T) {
 			if len(commands) == 0 {
 				t.Fatalf("%s shows no command", page)
 			}
-			c, folder := harness.Start(t, harness.Options{Args: []string{"--host-commands"}}), guideFolder(t)
+			args := []string{"--host-commands"}
+			if filepath.Base(page) == "xen.md" {
+				args = append(args, "--xen-nodes", "2")
+			}
+			c, folder := harness.Start(t, harness.Options{Args: args}), guideFolder(t)
 			if filepath.Base(page) == "adopt.md" {
 				haveGuestsOfOthers(t, c.Nodes[0])
 			}

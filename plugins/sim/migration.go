@@ -320,6 +320,9 @@ func (h *Hypervisor) arrive(ctx context.Context, in plugins.Arrival, guest *reco
 
 // house stores a guest that comes from another machine, in the place of what was left of it here.
 func (h *Hypervisor) house(ctx context.Context, r *record) error {
+	if !r.executing() { // it only holds firmware state, which any hypervisor keeps
+		r.Spec.Hypervisor = h.config.Hypervisor
+	}
 	if err := h.check(r.Spec); err != nil {
 		return err
 	}

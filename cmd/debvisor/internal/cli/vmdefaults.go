@@ -86,6 +86,7 @@ func poolWithoutDisk(pool string) error {
 
 func (f *vmFlags) useDefaults(cmd *cobra.Command, defaults vmdefaults.VMDefaults) {
 	f.seed.defaultUser = defaults.User
+	f.vm.DefaultHypervisor = defaults.DefaultHypervisor
 	if !cmd.Flags().Changed("cpus") {
 		f.vm.CPUs = defaults.CPUs
 	}
