@@ -31,6 +31,7 @@ const (
 	CapCeph             Capability = "ceph"
 	CapReadOnlyQCOW2    Capability = "read_only_qcow2"
 	CapLiveMigration    Capability = "live_migration"
+	CapPVLiveMigration  Capability = "pv_live_migration"
 	CapLivePoolSnapshot Capability = "live_pool_snapshot"
 	CapLiveFileSnapshot Capability = "live_file_snapshot"
 	CapMemorySnapshot   Capability = "memory_snapshot"
@@ -67,6 +68,7 @@ var capabilities = []HypervisorFeature{
 	{Name: CapCeph, Description: "disks in Ceph pools"},
 	{Name: CapReadOnlyQCOW2, Description: "read-only disks in format qcow2"},
 	{Name: CapLiveMigration, Description: "live migration on a shared pool"},
+	{Name: CapPVLiveMigration, Description: "live migration of guests without hardware virtualization"},
 	{Name: CapLivePoolSnapshot, Description: "snapshots and backups of a running VM in a block pool"},
 	{Name: CapLiveFileSnapshot, Description: "snapshots and backups of a running VM in a directory pool"},
 	{Name: CapMemorySnapshot, Description: "snapshots with memory", Settings: []string{"snapshots.memory"}},
@@ -97,6 +99,7 @@ var lacks = map[string]map[Capability]string{
 	HypervisorXen: {
 		CapCeph:             "Xen would write the Ceph key to a command line and a log",
 		CapReadOnlyQCOW2:    "Xen's QEMU opens only raw disks read-only",
+		CapPVLiveMigration:  "Debian's Xen cannot track the memory that a PV guest changes",
 		CapLiveFileSnapshot: "libvirt's Xen driver cannot snapshot a disk file that is in use",
 		CapMemorySnapshot:   "libvirt's Xen driver has no snapshots",
 		CapLiveDiskCopy:     "libvirt's Xen driver cannot mirror a disk",
@@ -270,6 +273,7 @@ func (v *VM) checkParavirtual(p *problems) {
 	}
 	needsHVM("os", "Windows", v.OS == OSWindows)
 	needsHVM("firmware", "UEFI", v.Firmware == "uefi")
+	needsHVM("graphics", "a VNC display", v.Graphics == GraphicsVNC)
 	for i, n := range v.NICs[:min(len(v.NICs), NICsMax)] {
 		needsHVM(fmt.Sprintf("nics[%d].boot_order", i), "network boot", n.BootOrder > 0)
 	}

@@ -238,6 +238,9 @@ func CaptureRefusal(r Reader, vm *api.VM) *api.Error {
 // liveMigrationObstacles lists what the hypervisor has against the migration of a running VM.
 func liveMigrationObstacles(r Reader, vm *api.VM) []*api.Error {
 	err := api.Unsupported(vm.HypervisorType(), api.CapLiveMigration)
+	if err == nil && vm.XenMode == api.XenPV {
+		err = api.Unsupported(vm.HypervisorType(), api.CapPVLiveMigration)
+	}
 	if err == nil && len(LocalVolumes(r, vm)) > 0 {
 		err = api.Unsupported(vm.HypervisorType(), api.CapLiveDiskCopy)
 	}

@@ -105,3 +105,14 @@ func TestNoBMCSwitchesOffTheOnlyXenHost(t *testing.T) {
 		t.Errorf("with a second Xen node: %v", err)
 	}
 }
+
+func TestAPVGuestHasNeitherADisplayNorLiveMigration(t *testing.T) {
+	b := newMixed(t)
+	b.reportHypervisor("node1", api.HypervisorXen)
+	b.putDB(api.HypervisorXen)
+	b.must(b.edit("db", func(vm *api.VM) { vm.XenMode = api.XenPV }))
+	b.refused(b.edit("db", func(vm *api.VM) { vm.Graphics = api.GraphicsVNC }), "requires xen_mode hvm")
+	b.must(b.assignTo("db", "node2", nil, ""))
+	b.reportState("db", api.InstanceRunning)
+	b.refused(b.propose(taskOnDB("a", api.TaskMigrate, `{}`)), "PV guest")
+}

@@ -64,9 +64,9 @@ func devicesOf(vm *api.VM) (devices []device) {
 	add("the chipset", cmp.Or(vm.Machine, api.MachineQ35), "Xen's i440fx", "none")
 	add("the CPU model", cmp.Or(vm.CPUModel, "the cluster's baseline"), api.CPUHost, api.CPUHost)
 	add("the serial console", "ttyS0", "ttyS0", "hvc0")
-	add("the guest agent's channel", "virtio-serial", "a Xen console", "a Xen console")
+	add("the guest agent's channel", "virtio-serial", "virtio-serial", "the Xen console /dev/hvc1")
 	if _, video := vm.Screen(); video != api.VideoNone {
-		add("the display adapter", video, api.VideoVGA, "a Xen framebuffer")
+		add("the display adapter", video, api.VideoVGA, "none")
 	}
 	if vm.RNG != api.Off {
 		add("the random source", "virtio", "none", "none")

@@ -3,10 +3,11 @@
   import { route } from '$/route.svelte'
   import { consoles as t } from '$/texts/en/vms'
   import type { Guest } from './guest'
+  import { hasDisplay } from './hypervisor'
 
   let { guest }: { guest: Guest } = $props()
 
-  const screen = $derived(guest.vm.graphics !== 'none')
+  const screen = $derived(hasDisplay(guest.vm))
   const kind = $derived(route.query.get('kind') ?? (screen && !guest.instance?.simulated ? 'vnc' : 'serial'))
   const runs = $derived(['running', 'paused'].includes(guest.instance?.state ?? ''))
 </script>

@@ -15,6 +15,11 @@ export function hypervisorText(vm: VM): string {
   return names.map((name) => s.values[name] ?? name).join(', ')
 }
 
+/** hasDisplay is false for PV and PVH guests, which have only a serial console. */
+export function hasDisplay(vm: VM): boolean {
+  return vm.graphics !== 'none' && vm.xen_mode !== 'pv' && vm.xen_mode !== 'pvh'
+}
+
 export function supports(vm: VM, capability: string): boolean {
   return !lacks[hypervisorOf(vm)]?.some(({ name }) => name === capability)
 }
