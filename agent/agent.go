@@ -147,6 +147,8 @@ type Config struct {
 	// tells it where they are. nil: none are run, and the host is of class D.
 	Supervisor Supervisor
 	Guarding   plugins.Guarding
+	// NoLease says why the hypervisor cannot have a supervisor; empty: it can.
+	NoLease string
 	// Cell is where the supervisor finds this process, and Lock what the programs inherit
 	// that it runs: it ends both when they change disks that other nodes see, and the lease
 	// is over.

@@ -26,6 +26,9 @@ func (a *Agent) standing(status supervisor.Status) standing {
 	}
 	out := standing{}
 	out.Class, out.why = times.Class(host)
+	if a.config.NoLease != "" {
+		out.why = a.config.NoLease
+	}
 	times.Watchdog = status.Watchdog.Timeout
 	out.Times = times
 	out.row = api.FailoverTimes{Profile: a.config.Profile, Renew: times.Renew, Lease: times.Lease, Watchdog: times.Watchdog, Expiry: times.Expiry, Warning: times.Warning()}

@@ -93,9 +93,7 @@ func (n *node) openMachine() error {
 	if why := config.Times.Warning(); why != "" && n.config.supervised() {
 		n.logger.Warn("failover timings are safe, but a leader change will pause VMs", "reason", why)
 	}
-	if why := n.config.leaseRefusal(); why != nil && n.config.Watchdog != nil {
-		n.logger.Warn("the watchdog block is ignored", "reason", why.Message)
-	}
+	config.NoLease = n.noLease()
 	if !config.Witness {
 		config.MachineUUID = n.config.machineUUID()
 		m, err := n.chooseMachine()

@@ -41,6 +41,18 @@ func (c *Config) leaseRefusal() *api.Error {
 	return api.Unsupported(api.HypervisorInfo{Acceleration: c.Accel}.Type(), api.CapLease)
 }
 
+// noLease is the reason for the fencing class of a node whose hypervisor has no leases; empty: it has them.
+func (n *node) noLease() string {
+	why := n.config.leaseRefusal()
+	if why == nil {
+		return ""
+	}
+	if n.config.Watchdog != nil {
+		n.logger.Warn("the watchdog block is ignored", "reason", why.Message)
+	}
+	return "its hypervisor has no watchdog fencing; use a BMC"
+}
+
 func (c *Config) hasWatchdog() bool {
 	simulated := c.Hypervisor == HypervisorSim && c.Sim != nil && c.Sim.Watchdog != ""
 	return (simulated || c.Watchdog != nil) && !c.Witness
