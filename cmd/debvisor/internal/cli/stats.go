@@ -129,8 +129,8 @@ func vmStatsText(s *api.VMStats) string {
 		{"memory", usedOf(n.MemoryRSSBytes, n.MemoryBytes), of(func(u api.VMUsage) float64 { return float64(u.MemoryRSSBytes) }), float64(n.MemoryBytes)},
 		{"disk read", perSecond(n.DiskReadRate), of(func(u api.VMUsage) float64 { return u.DiskReadRate }), 1},
 		{"disk write", perSecond(n.DiskWriteRate), of(func(u api.VMUsage) float64 { return u.DiskWriteRate }), 1},
-		{"disk reads", fmt.Sprintf("%.0f/s, %.1f ms", n.DiskReadsRate, n.DiskReadLatency), of(func(u api.VMUsage) float64 { return u.DiskReadsRate }), 1},
-		{"disk writes", fmt.Sprintf("%.0f/s, %.1f ms", n.DiskWritesRate, n.DiskWriteLatency), of(func(u api.VMUsage) float64 { return u.DiskWritesRate }), 1},
+		{"disk reads", operationsText(n.DiskReadsRate, n.DiskReadLatency), of(func(u api.VMUsage) float64 { return u.DiskReadsRate }), 1},
+		{"disk writes", operationsText(n.DiskWritesRate, n.DiskWriteLatency), of(func(u api.VMUsage) float64 { return u.DiskWritesRate }), 1},
 		{"net receive", perSecond(n.NetReceiveRate), of(func(u api.VMUsage) float64 { return u.NetReceiveRate }), 1},
 		{"net send", perSecond(n.NetSendRate), of(func(u api.VMUsage) float64 { return u.NetSendRate }), 1},
 		{"net drops", fmt.Sprintf("%.1f/s", n.NetDropsRate), of(func(u api.VMUsage) float64 { return u.NetDropsRate }), 1},
@@ -141,12 +141,27 @@ func vmStatsText(s *api.VMStats) string {
 	t := table{titles: []string{"DEVICE", "READ/RECEIVE", "WRITE/SEND", "OPERATIONS", "LATENCY"}, keep: make([]bool, 5)}
 	for _, d := range s.Disks {
 		t.rows = append(t.rows, []string{d.Name, perSecond(d.ReadRate), perSecond(d.WriteRate), fmt.Sprintf("%.0f + %.0f/s", d.ReadsRate, d.WritesRate),
-			fmt.Sprintf("%.1f, %.1f ms", d.ReadLatency, d.WriteLatency)})
+			latencyText(d)})
 	}
 	for _, n := range s.NICs {
 		t.rows = append(t.rows, []string{n.Name, perSecond(n.ReceiveRate), perSecond(n.SendRate), fmt.Sprintf("%.0f + %.0f/s", n.ReceivePacketsRate, n.SendPacketsRate), "-"})
 	}
 	return out + "\n" + t.render(widthDefault)
+}
+
+// operationsText omits a latency of 0: there was no operation, or the hypervisor does not time them.
+func operationsText(rate, latency float64) string {
+	if latency == 0 {
+		return fmt.Sprintf("%.0f/s", rate)
+	}
+	return fmt.Sprintf("%.0f/s, %.1f ms", rate, latency)
+}
+
+func latencyText(d api.DiskUsage) string {
+	if d.ReadLatency == 0 && d.WriteLatency == 0 {
+		return "-"
+	}
+	return fmt.Sprintf("%.1f, %.1f ms", d.ReadLatency, d.WriteLatency)
 }
 
 // spanText says what the drawn course covers.
