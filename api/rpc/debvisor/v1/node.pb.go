@@ -698,6 +698,7 @@ type Hypervisor struct {
 	Uefi        bool   `protobuf:"varint,11,opt,name=uefi,proto3" json:"uefi,omitempty"`
 	// UEFI firmware with Secure Boot keys is installed.
 	SecureBoot    bool `protobuf:"varint,12,opt,name=secure_boot,json=secureBoot,proto3" json:"secure_boot,omitempty"`
+	PvOnly        bool `protobuf:"varint,13,opt,name=pv_only,json=pvOnly,proto3" json:"pv_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -816,11 +817,19 @@ func (x *Hypervisor) GetSecureBoot() bool {
 	return false
 }
 
+func (x *Hypervisor) GetPvOnly() bool {
+	if x != nil {
+		return x.PvOnly
+	}
+	return false
+}
+
 // Capacity is the total capacity of a host.
 type Capacity struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Cpus          int32                  `protobuf:"varint,1,opt,name=cpus,proto3" json:"cpus,omitempty"`
 	MemoryBytes   int64                  `protobuf:"varint,2,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"`
+	ReservedBytes int64                  `protobuf:"varint,3,opt,name=reserved_bytes,json=reservedBytes,proto3" json:"reserved_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -865,6 +874,13 @@ func (x *Capacity) GetCpus() int32 {
 func (x *Capacity) GetMemoryBytes() int64 {
 	if x != nil {
 		return x.MemoryBytes
+	}
+	return 0
+}
+
+func (x *Capacity) GetReservedBytes() int64 {
+	if x != nil {
+		return x.ReservedBytes
 	}
 	return 0
 }
@@ -1963,7 +1979,7 @@ const file_debvisor_v1_node_proto_rawDesc = "" +
 	"\vwatchdog_ns\x18\x04 \x01(\x03R\n" +
 	"watchdogNs\x12\x1b\n" +
 	"\texpiry_ns\x18\x05 \x01(\x03R\bexpiryNs\x12\x18\n" +
-	"\awarning\x18\x06 \x01(\tR\awarning\"\xdd\x02\n" +
+	"\awarning\x18\x06 \x01(\tR\awarning\"\xf6\x02\n" +
 	"\n" +
 	"Hypervisor\x12\x16\n" +
 	"\x06driver\x18\x01 \x01(\tR\x06driver\x12\x18\n" +
@@ -1979,10 +1995,12 @@ const file_debvisor_v1_node_proto_rawDesc = "" +
 	" \x01(\tR\vmachineUuid\x12\x12\n" +
 	"\x04uefi\x18\v \x01(\bR\x04uefi\x12\x1f\n" +
 	"\vsecure_boot\x18\f \x01(\bR\n" +
-	"secureBoot\"A\n" +
+	"secureBoot\x12\x17\n" +
+	"\apv_only\x18\r \x01(\bR\x06pvOnly\"h\n" +
 	"\bCapacity\x12\x12\n" +
 	"\x04cpus\x18\x01 \x01(\x05R\x04cpus\x12!\n" +
-	"\fmemory_bytes\x18\x02 \x01(\x03R\vmemoryBytes\"\xcf\x01\n" +
+	"\fmemory_bytes\x18\x02 \x01(\x03R\vmemoryBytes\x12%\n" +
+	"\x0ereserved_bytes\x18\x03 \x01(\x03R\rreservedBytes\"\xcf\x01\n" +
 	"\n" +
 	"PoolStatus\x12\x12\n" +
 	"\x04pool\x18\x01 \x01(\tR\x04pool\x12\x1f\n" +

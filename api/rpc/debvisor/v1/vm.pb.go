@@ -77,6 +77,9 @@ type VM struct {
 	ScsiController       string                 `protobuf:"bytes,47,opt,name=scsi_controller,json=scsiController,proto3" json:"scsi_controller,omitempty"`
 	Smbios               *SMBIOS                `protobuf:"bytes,48,opt,name=smbios,proto3" json:"smbios,omitempty"`
 	OvfProperties        []*OVFProperty         `protobuf:"bytes,49,rep,name=ovf_properties,json=ovfProperties,proto3" json:"ovf_properties,omitempty"`
+	Hypervisor           string                 `protobuf:"bytes,50,opt,name=hypervisor,proto3" json:"hypervisor,omitempty"`
+	XenMode              string                 `protobuf:"bytes,51,opt,name=xen_mode,json=xenMode,proto3" json:"xen_mode,omitempty"`
+	DefaultHypervisor    string                 `protobuf:"bytes,52,opt,name=default_hypervisor,json=defaultHypervisor,proto3" json:"default_hypervisor,omitempty"`
 	unknownFields        protoimpl.UnknownFields
 	sizeCache            protoimpl.SizeCache
 }
@@ -452,6 +455,27 @@ func (x *VM) GetOvfProperties() []*OVFProperty {
 		return x.OvfProperties
 	}
 	return nil
+}
+
+func (x *VM) GetHypervisor() string {
+	if x != nil {
+		return x.Hypervisor
+	}
+	return ""
+}
+
+func (x *VM) GetXenMode() string {
+	if x != nil {
+		return x.XenMode
+	}
+	return ""
+}
+
+func (x *VM) GetDefaultHypervisor() string {
+	if x != nil {
+		return x.DefaultHypervisor
+	}
+	return ""
 }
 
 type CPUTopology struct {
@@ -2389,7 +2413,7 @@ var File_debvisor_v1_vm_proto protoreflect.FileDescriptor
 
 const file_debvisor_v1_vm_proto_rawDesc = "" +
 	"\n" +
-	"\x14debvisor/v1/vm.proto\x12\vdebvisor.v1\x1a\x18debvisor/v1/method.proto\x1a\x16debvisor/v1/task.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa8\x0e\n" +
+	"\x14debvisor/v1/vm.proto\x12\vdebvisor.v1\x1a\x18debvisor/v1/method.proto\x1a\x16debvisor/v1/task.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x92\x0f\n" +
 	"\x02VM\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -2445,7 +2469,12 @@ const file_debvisor_v1_vm_proto_rawDesc = "" +
 	"\x0fmachine_version\x18. \x01(\tR\x0emachineVersion\x12'\n" +
 	"\x0fscsi_controller\x18/ \x01(\tR\x0escsiController\x12+\n" +
 	"\x06smbios\x180 \x01(\v2\x13.debvisor.v1.SMBIOSR\x06smbios\x12?\n" +
-	"\x0eovf_properties\x181 \x03(\v2\x18.debvisor.v1.OVFPropertyR\rovfProperties\x1a9\n" +
+	"\x0eovf_properties\x181 \x03(\v2\x18.debvisor.v1.OVFPropertyR\rovfProperties\x12\x1e\n" +
+	"\n" +
+	"hypervisor\x182 \x01(\tR\n" +
+	"hypervisor\x12\x19\n" +
+	"\bxen_mode\x183 \x01(\tR\axenMode\x12-\n" +
+	"\x12default_hypervisor\x184 \x01(\tR\x11defaultHypervisor\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"W\n" +
