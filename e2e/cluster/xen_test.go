@@ -57,17 +57,17 @@ func TestXenAndKVMExchangeAVMWithItsData(t *testing.T) {
 	t.Parallel()
 	r := startWithXen(t, 3, 2)
 	const web = "vm \"web\" {\n%s\ncpus = 1\nmemory = \"64MiB\"\nfirmware = \"uefi\"\ndisk \"root\" { size = \"8MiB\" }\n}\n"
-	r.do("apply --yes " + r.writeHCL(fmt.Sprintf(web, "")))
+	r.do("apply --yes -f " + r.writeHCL(fmt.Sprintf(web, "")))
 	r.runsOn("web", api.HypervisorKVM)
 	r.write("web-root", "from KVM")
 	r.do("vm snapshot create web before")
 	file := r.writeHCL(fmt.Sprintf(web, `hypervisor = "xen"`))
-	r.fails("apply --yes " + file)
+	r.fails("apply --yes -f " + file)
 	r.do("vm stop web")
-	if plan := r.Run("plan", file); !strings.Contains(plan.String(), "/dev/xvd") {
+	if plan := r.Run("plan", "-f", file); !strings.Contains(plan.String(), "/dev/xvd") {
 		t.Errorf("the plan does not name the disk's new device: %v", plan)
 	}
-	r.do("apply --yes " + file)
+	r.do("apply --yes -f " + file)
 	r.runsOn("web", api.HypervisorXen)
 	r.holds("web-root", "from KVM")
 
@@ -96,7 +96,7 @@ func TestXenCloneOfAKVMDiskLeavesItsSource(t *testing.T) {
 	r := startWithXen(t, 2, 1)
 	r.createVM("web")
 	r.do("vm stop web")
-	r.do("apply --yes " + r.writeHCL(`vm "twin" {
+	r.do("apply --yes -f " + r.writeHCL(`vm "twin" {
 		hypervisor = "xen"
 		cpus       = 1
 		memory     = "64MiB"
@@ -142,7 +142,7 @@ func TestXenVMThatAPolicyCannotBackUpIsFailing(t *testing.T) {
 	r.do("pool create thin --driver lvm-thin --volume-group vg0 --thin-pool thin")
 	r.do("vm create db --memory 64MiB --disk 8MiB")
 	r.do("vm stop db")
-	r.do("apply --yes " + r.writeHCL("backup_policy \"all\" {\nall_vms = true\nstore = \"vault\"\nevery = \"24h\"\nkeep_last = 2\n}"))
+	r.do("apply --yes -f " + r.writeHCL("backup_policy \"all\" {\nall_vms = true\nstore = \"vault\"\nevery = \"24h\"\nkeep_last = 2\n}"))
 	r.do("backup create db --store vault")
 	failing := func() bool { return strings.Contains(r.Run("health", "-o", "json").Stdout, "cannot back it up") }
 	r.do("vm start db")
