@@ -147,13 +147,22 @@ func (s *departure) streamXen(ctx context.Context, f *found, remote io.Writer) e
 	}
 	s.began = time.Now()
 	s.h.xen.copying.Delete(s.out.ID)
-	if !f.xml.hvm() { // libxl stops, and so flushes, only the QEMU of an HVM guest
-		if err := s.h.askXenQEMU(ctx, f, "stop", nil, nil); err != nil {
+	if !f.xml.hvm() { // libxl does this only for an HVM guest
+		if err := s.h.withXenQEMU(ctx, f, releaseDisks); err != nil {
 			return err
 		}
 	}
 	_, err = remote.Write(tail)
 	return err
+}
+
+// releaseDisks makes QEMU write its last byte to the disks until "cont". A flush is not enough: QEMU would write the lazy
+// refcounts of a qcow2 file when it ends, over those of the target.
+func releaseDisks(s *qmpSession) error {
+	if err := s.ask("stop", nil, nil); err != nil {
+		return err
+	}
+	return s.ask("blockdev-set-active", map[string]bool{"active": false}, nil)
 }
 
 // acceptRoot returns the first connection from root, and closes the listener. Other local users must not supply a guest's memory.

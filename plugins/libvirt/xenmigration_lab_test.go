@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"sync"
 	"testing"
@@ -25,6 +26,8 @@ func TestMigrationInDom0(t *testing.T) {
 			x := newXenHost(t)
 			spec := x.spec(mode)
 			spec.Disks = []plugins.DiskSpec{x.disk(t, "root")}
+			disk := spec.Disks[0].Source.Path
+			xenOK(t, exec.Command("qemu-img", "amend", "-o", "lazy_refcounts=on", disk).Run())
 			spec.Graphics = api.GraphicsVNC
 			g := x.guest(t, spec)
 			g.boot()
@@ -33,6 +36,9 @@ func TestMigrationInDom0(t *testing.T) {
 			r := &recordedMigration{g: g, file: filepath.Join(x.config.StateDir, "stream")}
 			if err := r.send(plugins.ErrUndecided); !errors.Is(err, plugins.ErrUndecided) || g.domain().State != api.InstancePaused {
 				t.Fatalf("got %v and %+v, want a paused guest", err, g.domain())
+			}
+			if out, err := exec.Command("qemu-img", "check", disk).CombinedOutput(); err != nil {
+				t.Errorf("the source has not released its disk: %v\n%s", err, out)
 			}
 			xenOK(t, x.open(t).Continue(t.Context(), spec.ID, spec.Gen))
 			g.awaitAgent()
