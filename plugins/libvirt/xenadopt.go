@@ -17,6 +17,7 @@ func (r *foreignReader) translateXen(d *element) {
 	vm.Hypervisor = api.HypervisorXen
 	if !is.hvm() {
 		vm.XenMode = is.xenMode()
+		r.dropXenDisplay()
 	}
 	r.translateXenBoot(d)
 	for i := range is.Devices.Disks {
@@ -49,6 +50,15 @@ func (r *foreignReader) translateXen(d *element) {
 		e.drop("script")
 		e.Children = slices.DeleteFunc(e.Children, func(c *element) bool { return c.value("type") == "xenbus" })
 	})
+}
+
+func (r *foreignReader) dropXenDisplay() {
+	devices := &r.typed.Devices
+	if len(devices.Graphics) > 0 {
+		r.note("graphics: removed, because a PV or PVH guest has only a serial console")
+	}
+	devices.Graphics = nil
+	devices.Videos = nil
 }
 
 func (r *foreignReader) translateXenBoot(d *element) {
