@@ -24,6 +24,8 @@ install -D -m 0600 "$out/key.pub" "$tree/root/.ssh/authorized_keys"
 mkdir "$out/seabios"
 tar -xf "$tree"/usr/src/seabios_*.orig.tar.?z -C "$out/seabios" --strip-components=1
 printf 'CONFIG_%s\n' QEMU=y ROM_SIZE=256 ATA_DMA=y DEBUG_LEVEL=0 BOOTMENU=n USB=n TCGBIOS=n >"$out/seabios/.config"
+# QEMU's AMD-V emulation can deliver an injected interrupt again inside its handler. On the caller's stack, handlers are reentrant.
+sed -i 's/jmp irqentry_extrastack/jmp irqentry_arg/' "$out/seabios/src/romlayout.S"
 for target in olddefconfig all; do MAKEFLAGS='' make -C "$out/seabios" PYTHON=python3 $target; done
 cp "$out/seabios/out/bios.bin" "$tree/usr/share/seabios/bios-256k.bin"
 rm -r "$out/seabios"
