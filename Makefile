@@ -102,7 +102,7 @@ lifecycle: build ## play random administrator scenarios for TIME (20m); SEED=N o
 	DEBVISOR_BINARY=$(CURDIR)/bin/debvisor go test -vet=off -count=1 -timeout=0 -v ./e2e/lifecycle \
 	  -lifecycle.time=$(TIME) -lifecycle.seed=$(or $(SEED),0) -lifecycle.steps='$(STEPS)'
 
-LAB_PARTS := lab-libvirt lab-storage lab-guests lab-hosts lab-kvm lab-xen lab-apps
+LAB_PARTS := lab-libvirt lab-storage lab-guests lab-hosts lab-kvm lab-xen lab-xen-adapter lab-apps
 .PHONY: $(LAB_PARTS)
 lab: setup-race setup-zfs setup-browser ## run all parts of the lab
 lab-libvirt: setup-race ## test the libvirt adapter on real libvirt and QEMU
@@ -111,7 +111,8 @@ lab-guests: setup-browser ## test clusters with real guests
 lab-hosts: ## test the package, networks and watchdogs on stock Debian hosts
 lab-apps: ## test the built-in apps and vulnerability scans in Debian guests
 lab-kvm: ## test the README, a backup and a lease on KVM, inside an emulated Debian host
-lab-xen: ## test the package, the adapter and live migration on Xen, inside emulated Debian hosts
+lab-xen: ## test the package and live migration on Xen, inside emulated Debian hosts
+lab-xen-adapter: ## test the libvirt adapter on Xen, inside emulated Debian hosts
 lab $(LAB_PARTS): setup-lab build guest build/tier
 	@$(TIER) $@
 

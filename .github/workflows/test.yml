@@ -9,7 +9,7 @@ on:
       target:
         description: Make target
         type: choice
-        options: [test, race, e2e, lab-libvirt, lab-storage, lab-guests, lab-hosts, lab-kvm, lab-xen, lab-apps, coverage, bench-compare, mutation, prove, soak, fuzz]
+        options: [test, race, e2e, lab-libvirt, lab-storage, lab-guests, lab-hosts, lab-kvm, lab-xen, lab-xen-adapter, lab-apps, coverage, bench-compare, mutation, prove, soak, fuzz]
 permissions: { contents: read }
 jobs:
   make:
@@ -19,7 +19,7 @@ jobs:
         target: >-
           ${{ fromJSON(inputs.target && format('["{0}"]', inputs.target)
           || github.event_name == 'schedule'
-          && '["race", "e2e", "lab-libvirt", "lab-storage", "lab-guests", "lab-hosts", "lab-kvm", "lab-xen", "lab-apps", "coverage", "bench-compare"]' || '["test"]') }}
+          && '["race", "e2e", "lab-libvirt", "lab-storage", "lab-guests", "lab-hosts", "lab-kvm", "lab-xen", "lab-xen-adapter", "lab-apps", "coverage", "bench-compare"]' || '["test"]') }}
     runs-on: ubuntu-24.04
     # The tests need Debian, and root for namespaces and guests.
     container: { image: "buildpack-deps:bookworm", options: --privileged --init }

@@ -77,7 +77,6 @@ type dom0 struct{ stockHost }
 
 // TestAGuestRunsOnRealXen installs the package in a dom0, and takes an HVM guest from its HCL file to a restore under QEMU.
 func TestAGuestRunsOnRealXen(t *testing.T) {
-	t.Parallel()
 	h := startDom0s(t, 1)[0]
 	h.createCluster()
 	h.checkSetup()
@@ -101,11 +100,19 @@ func TestAGuestRunsOnRealXen(t *testing.T) {
 	h.compareStartWithVirsh()
 }
 
-// TestTheAdapterWorksOnRealXen runs the adapter's tests that need a dom0, among them the hypervisor contract.
-func TestTheAdapterWorksOnRealXen(t *testing.T) {
+func TestContractsOfTheXenAdapter(t *testing.T) {
+	retestAdapter(t, "-test.run=ContractInDom0$")
+}
+
+func TestFeaturesOfTheXenAdapter(t *testing.T) {
+	retestAdapter(t, "-test.run=InDom0$", "-test.skip=ContractInDom0$")
+}
+
+// retestAdapter runs tests of plugins/libvirt in a dom0 of their own.
+func retestAdapter(t *testing.T, flags ...string) {
 	t.Parallel()
 	h := startDom0s(t, 1)[0]
-	h.RetestInDom0(t, filepath.Join(harness.Root(t), "plugins/libvirt"), "InDom0$", time.Hour)
+	h.RetestInDom0(t, filepath.Join(harness.Root(t), "plugins/libvirt"), time.Hour, flags...)
 }
 
 // TestAGuestMigratesOnRealXen moves a running guest between two dom0s that share a directory.

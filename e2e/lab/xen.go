@@ -38,9 +38,9 @@ func StartXenHosts(t testing.TB, n int) (hosts []*StockHost) {
 // SharedDir is the directory of this machine that Xen hosts mount at /srv/shared.
 func (h *StockHost) SharedDir() string { return filepath.Join(filepath.Dir(h.control), "shared") }
 
-// RetestInDom0 compiles the lab tests of the package in dir, and runs those that match pattern on a Xen host that has booted.
+// RetestInDom0 compiles the lab tests of the package in dir, and runs them with the flags on a Xen host that has booted.
 // It reports them as subtests of t, like Host.Retest.
-func (h *StockHost) RetestInDom0(t *testing.T, dir, pattern string, timeout time.Duration) {
+func (h *StockHost) RetestInDom0(t *testing.T, dir string, timeout time.Duration, flags ...string) {
 	t.Helper()
 	binary := filepath.Join(h.SharedDir(), "tests")
 	err := run(t.Context(), dir, "env", "CGO_ENABLED=0", "go", "test", "-c", "-vet=off", "-tags=e2e,lab", "-ldflags=-s -w", "-o", binary)
@@ -49,9 +49,9 @@ func (h *StockHost) RetestInDom0(t *testing.T, dir, pattern string, timeout time
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
-	const script = `cp /srv/shared/tests . && DEBVISOR_DOM0=1 ./tests -test.v -test.parallel=1 -test.run="$(cat)" >/srv/shared/tests.log 2>&1`
+	const script = `cp /srv/shared/tests . && DEBVISOR_DOM0=1 xargs -0 ./tests -test.v -test.parallel=1 >/srv/shared/tests.log 2>&1`
 	var result HostResult
-	if out, err := h.Run(ctx, script, strings.NewReader(pattern)); err != nil {
+	if out, err := h.Run(ctx, script, strings.NewReader(strings.Join(flags, "\x00"))); err != nil {
 		t.Errorf("run the tests in the dom0: %v\n%s", err, out)
 		result.Status = 1
 	}

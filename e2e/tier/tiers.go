@@ -47,6 +47,7 @@ var (
 	hostTests    = "OnDebian|NetworkBackend|ThatCuts"
 	kvmTests     = "OnRealKVM"
 	xenTests     = "OnRealXen"
+	dom0Tests    = "OfTheXenAdapter"
 	appTests     = "RealApps|RealImageAndItsVM"
 	// concurrentTests call the libvirt adapter from several goroutines, so they run under the race detector.
 	concurrentTests = "AtOnce|HungDaemon|StreamDrops|(Hypervisor|Migrator)KeepsItsContract"
@@ -56,7 +57,7 @@ var (
 )
 
 // labParts are the tiers that the name "lab" stands for.
-var labParts = []string{"lab-libvirt", "lab-storage", "lab-guests", "lab-hosts", "lab-kvm", "lab-xen", "lab-apps"}
+var labParts = []string{"lab-libvirt", "lab-storage", "lab-guests", "lab-hosts", "lab-kvm", "lab-xen", "lab-xen-adapter", "lab-apps"}
 
 // tiers are named after their make targets.
 var tiers = map[string][]step{
@@ -86,7 +87,7 @@ var tiers = map[string][]step{
 	},
 	"lab-guests": {
 		{name: "clusters", tags: labTags, requires: "lab", except: assignedPackages,
-			skip: anyOf(storageTests, hostTests, kvmTests, xenTests, appTests), flags: labSerial},
+			skip: anyOf(storageTests, hostTests, kvmTests, xenTests, dom0Tests, appTests), flags: labSerial},
 	},
 	"lab-hosts": {
 		{name: "kernel", tags: labTags, requires: "lab", packages: hostPackages, flags: labSerial},
@@ -99,7 +100,11 @@ var tiers = map[string][]step{
 	},
 	"lab-xen": {
 		{name: "xen", tags: labTags, requires: "lab", except: assignedPackages,
-			only: anyOf(xenTests), skip: anyOf(storageTests, hostTests, kvmTests, appTests), flags: labPairs},
+			only: anyOf(xenTests), skip: anyOf(storageTests, hostTests, kvmTests, appTests), flags: labSerial},
+	},
+	"lab-xen-adapter": {
+		{name: "dom0", tags: labTags, requires: "lab", except: assignedPackages,
+			only: anyOf(dom0Tests), skip: anyOf(storageTests, hostTests, kvmTests, xenTests, appTests), flags: labPairs},
 	},
 	"lab-apps": {
 		{name: "debian", tags: labTags, requires: "lab", except: assignedPackages,

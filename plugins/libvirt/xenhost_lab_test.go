@@ -27,7 +27,7 @@ import (
 
 const xenPatience = 10 * time.Minute
 
-// xenHost is the dom0 that make lab-xen runs this test in. Adapters reach its libvirt through a proxy that a test can cut.
+// xenHost is the dom0 that make lab-xen-adapter runs this test in. Adapters reach its libvirt through a proxy that a test can cut.
 type xenHost struct {
 	config libvirt.Config
 	client *golibvirt.Libvirt
@@ -36,7 +36,7 @@ type xenHost struct {
 
 func newXenHost(t *testing.T) *xenHost {
 	if os.Getenv("DEBVISOR_DOM0") != "1" {
-		t.Skip("requires the dom0 of make lab-xen")
+		t.Skip("requires the dom0 of make lab-xen-adapter")
 	}
 	dir, err := os.MkdirTemp("/var/tmp", "xen") //nolint:usetesting // socket paths must be short
 	xenOK(t, err)
@@ -100,7 +100,7 @@ func (x *xenHost) open(t testing.TB) *libvirt.Hypervisor {
 
 func (x *xenHost) spec(mode string) plugins.DomainSpec {
 	id := uuid.NewString()
-	const quiet = " quiet mitigations=off cryptomgr.notests nokaslr init_on_alloc=0 no_timer_check"
+	const quiet = " quiet mitigations=off cryptomgr.notests nokaslr init_on_alloc=0 no_timer_check sysrq_always_enabled"
 	boot := &plugins.BootSpec{Kernel: "/srv/guest/vmlinux", Initrd: "/srv/guest/initrd", Args: "console=hvc0" + quiet}
 	if mode == api.XenHVM {
 		boot.Kernel = "/srv/guest/vmlinuz"
