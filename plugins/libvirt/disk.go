@@ -37,6 +37,8 @@ type diskXML struct {
 	Alias    *aliasXML      `xml:"alias"`
 	Address  *addressXML    `xml:"address"`
 
+	Backend *backendDomainXML `xml:"backenddomain"` // only on Xen
+
 	adoptedAlias string // under which QEMU knows an adopted disk, whose Alias was replaced
 }
 

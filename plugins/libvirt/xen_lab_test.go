@@ -5,6 +5,7 @@ package libvirt_test
 import (
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -132,6 +133,32 @@ func (g *xenGuest) checkUpdateAndReboot(x *xenHost) {
 	})
 	g.await("GUEST-READY")
 	g.run("echo disks: /dev/xvd? end", "disks: /dev/xvda end")
+}
+
+// The guest keeps its IDE disk, so that it can play a boot loader that writes before the PV driver does.
+func TestIDEAndPVWritesShareAQCOW2FileInDom0(t *testing.T) {
+	x := newXenHost(t)
+	spec := x.spec(api.XenHVM)
+	spec.Boot.Args += " xen_emul_unplug=unnecessary"
+	spec.Disks = []plugins.DiskSpec{x.disk(t, "root")}
+	g := x.guest(t, spec)
+	g.boot()
+	g.run("until [ -e /dev/sda ]; do sleep 1; done; echo found-$?", "found-0")
+	path := spec.Disks[0].Source.Path
+	checks := [][]string{{"qemu-img", "check", path}}
+	for i, device := range []string{"sda", "xvda", "sda", "xvda"} {
+		const write = `tr '\0' %c </dev/zero | dd of=/dev/%s bs=512 count=1 seek=%d oflag=direct conv=fsync; echo written-$?`
+		offset := int64(i+1) * api.MiB
+		g.run(fmt.Sprintf(write, 'a'+i, device, offset/512), "written-0")
+		checks = append(checks, []string{"qemu-io", "-r", "-c", fmt.Sprintf("read -P %d %d 512", 'a'+i, offset), path})
+	}
+	_, err := g.h.Stop(t.Context(), spec.ID, 0)
+	xenOK(t, err)
+	for _, check := range checks {
+		if out, err := exec.Command(check[0], check[1:]...).CombinedOutput(); err != nil {
+			t.Errorf("%v: %v\n%s", check, err, out)
+		}
+	}
 }
 
 func TestAdoptionInDom0(t *testing.T) {

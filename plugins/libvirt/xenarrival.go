@@ -39,8 +39,15 @@ func (h here) localizeXen(d *element) error {
 	if devices == nil {
 		return unexpected()
 	}
-	system := d.child("os", "type")
-	arguments, err := elementOf("commandline", xenArguments(h.dir, system != nil && system.Text == "hvm"))
+	text, err := d.encode()
+	if err != nil {
+		return err
+	}
+	typed, err := decodeDomain(text)
+	if err != nil {
+		return err
+	}
+	arguments, err := elementOf("commandline", typed.xenArguments(h.dir))
 	if err != nil {
 		return err
 	}

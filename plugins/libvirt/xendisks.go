@@ -21,8 +21,8 @@ func (h *Hypervisor) require(c api.Capability) error {
 	return nil
 }
 
-// prepareXenDisks refuses disks that are in use or incomplete, and removes the dirty bitmaps that a KVM host has left. The QEMU
-// of an HVM guest opens a file twice, for the emulated disk and the PV disk, so a bitmap could miss writes and still look valid.
+// prepareXenDisks refuses disks that are in use or incomplete, and removes the dirty bitmaps that a KVM host has left. Nothing
+// on a Xen host maintains them, and a bitmap that has missed writes can still look valid.
 func (h *Hypervisor) prepareXenDisks(ctx context.Context, disks []plugins.DiskSpec) error {
 	for _, d := range disks {
 		unfilled, err := h.Unfilled(d.Source)

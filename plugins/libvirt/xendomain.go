@@ -155,7 +155,7 @@ func (d *domainXML) addXen(spec plugins.DomainSpec, m machine) {
 	}
 	d.addXenDrives(spec, m)
 	d.addXenNICs(spec.NICs, mode.hvm())
-	d.XenArguments = xenArguments(m.dir, mode.hvm())
+	d.XenArguments = d.xenArguments(m.dir)
 }
 
 // addXenPC adds the settings of an HVM guest.
@@ -184,12 +184,13 @@ func xenGraphics(dir string) graphicsXML {
 
 // xenArguments gives QEMU a monitor. An HVM guest also gets a serial port with a log, and the virtio port on which
 // ordinary images start their guest agent.
-func xenArguments(dir string, hvm bool) *xenArgumentsXML {
+func (d *domainXML) xenArguments(dir string) *xenArgumentsXML {
 	socket := func(id, name string) string {
 		return "socket,id=" + id + ",server=on,wait=off,path=" + filepath.Join(dir, name)
 	}
 	values := []string{"-chardev", socket("debvisor-qmp", xenMonitorSocket), "-mon", "chardev=debvisor-qmp,mode=control"}
-	if hvm {
+	if d.hvm() {
+		values = append(values, d.xenDiskArguments()...)
 		values = append(values,
 			"-chardev", socket("debvisor-tty", xenSerialSocket)+",logappend=on,logfile="+filepath.Join(dir, consoleFile),
 			"-serial", "chardev:debvisor-tty",

@@ -89,6 +89,30 @@ func TestXenDefinitionsMigrateWithoutPathsOfTheSource(t *testing.T) {
 	}
 }
 
+func TestXenOpensAnEmulatedQCOW2FileOnceAlsoAfterAMigration(t *testing.T) {
+	for name, mode := range xenModes {
+		spec := xenTestSpec(name, plugins.DiskSpec{Name: "raw"}, plugins.DiskSpec{Name: "data"})
+		spec.Disks[1].Source.Format = api.FormatQCOW2
+		source, err := xenTestDomain(spec).encode()
+		if err != nil {
+			t.Fatal(err)
+		}
+		files := map[string]plugins.Source{"/pool/raw": {Path: "/mnt/raw"}, "/pool/data": {Path: "/mnt/a,b"}}
+		in := plugins.Arrival{ID: spec.ID, ClusterID: spec.ClusterID, Files: files}
+		target, err := here{in: in, theirDir: "/source/vm", dir: "/target/vm", virtType: AccelXen}.rewrite(source)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for path, text := range map[string]string{"/pool/data": source, "/mnt/a,,b": target} {
+			for _, part := range []string{"<backenddomain", `"-drive"`, "if=ide,index=1,", ",file=" + path, "vdev=xvdb,"} {
+				if n := strings.Count(text, part); n > 1 || (n == 1) != mode.hvm() {
+					t.Errorf("%s: %s occurs %d times in %s", name, part, n, text)
+				}
+			}
+		}
+	}
+}
+
 func TestXenDomainsAreReadForAdoption(t *testing.T) {
 	const text = `<domain type="xen"><name>old</name><memory>262144</memory><vcpu current="1">2</vcpu>
 		<os><type machine="xenfv">hvm</type><loader type="rom">/usr/lib/xen/boot/hvmloader</loader></os><devices>
@@ -97,6 +121,11 @@ func TestXenDomainsAreReadForAdoption(t *testing.T) {
 	g, err := readForeign(text, "x86_64", AccelXen)
 	if err != nil || len(g.Refusals) > 0 || g.VM.Hypervisor != api.HypervisorXen || g.VM.Firmware != "" || g.VM.CheckHypervisor() != nil {
 		t.Errorf("got %+v and %v", g, err)
+	}
+	pv := strings.NewReplacer(`"xenfv">hvm`, `"xenpv">xen`, "</devices>", `<graphics type="vnc"/></devices>`)
+	g, err = readForeign(pv.Replace(text), "x86_64", AccelXen)
+	if err != nil || g.VM.Graphics != api.GraphicsNone || g.VM.CheckHypervisor() != nil {
+		t.Errorf("got %+v and %v, want a PV guest without its display", g, err)
 	}
 	g, err = readForeign(strings.NewReplacer("hda", "xvda2", "vif-bridge", "vif-route").Replace(text), "x86_64", AccelXen)
 	if err != nil || len(g.Refusals) != 2 {

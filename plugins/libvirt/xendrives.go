@@ -89,6 +89,9 @@ func (d *domainXML) addXenDisks(spec plugins.DomainSpec) (next int) {
 		if !disk.ReadOnly {
 			x.Driver.Discard = cmp.Or(disk.Discard, "unmap")
 		}
+		if position == &nextEmulated {
+			x.openOnce()
+		}
 		*position++
 		d.Devices.Disks = append(d.Devices.Disks, x)
 	}

@@ -146,7 +146,7 @@ func deviceCounters(path string) (plugins.DiskCounters, bool) {
 	return n.Disk, err == nil
 }
 
-// xenFileCounters returns QEMU's counters by path. An HVM guest's file may be open twice, as an IDE disk and as a PV disk.
+// xenFileCounters returns QEMU's counters by path. An HVM guest's file may serve both an IDE disk and a PV disk.
 func (h *Hypervisor) xenFileCounters(ctx context.Context, f *found) map[string]plugins.DiskCounters {
 	ctx, cancel := context.WithTimeout(ctx, xenStatsTimeout)
 	defer cancel()
