@@ -20,6 +20,8 @@ linux='root=/dev/vda rw console=hvc0 quiet net.ifnames=0 init=/lab-init systemd.
 # These only save time under emulation.
 xen+=' spec-ctrl=no xpti=no pv-l1tf=no bootscrub=off'
 linux+=' mitigations=off norandmaps nokaslr cryptomgr.notests init_on_alloc=0 fsck.mode=skip'
+# With lazy FPU switching on the emulated CPU, domains get each other's vector registers, and their programs crash.
+xen+=' spec-ctrl=eager-fpu'
 
 for n in ${XEN_HOSTS:-2}; do
   ip tuntap add "host$n" mode tap
