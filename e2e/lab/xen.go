@@ -5,6 +5,7 @@ import (
 	_ "embed"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -43,9 +44,11 @@ func (h *StockHost) SharedDir() string { return filepath.Join(filepath.Dir(h.con
 func (h *StockHost) RetestInDom0(t *testing.T, dir string, timeout time.Duration, flags ...string) {
 	t.Helper()
 	binary := filepath.Join(h.SharedDir(), "tests")
-	err := run(t.Context(), dir, "env", "CGO_ENABLED=0", "go", "test", "-c", "-vet=off", "-tags=e2e,lab", "-ldflags=-s -w", "-o", binary)
-	if err != nil {
-		t.Fatal(err)
+	compile := exec.CommandContext(t.Context(), "go", "test", "-c", "-vet=off", "-tags=e2e,lab", "-ldflags=-s -w", "-o", binary)
+	compile.Dir = dir
+	compile.Env = append(compile.Environ(), "CGO_ENABLED=0")
+	if out, err := compile.CombinedOutput(); err != nil {
+		t.Fatalf("compile the tests: %v\n%s", err, out)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
