@@ -105,7 +105,11 @@ func TestContractsOfTheXenAdapter(t *testing.T) {
 }
 
 func TestFeaturesOfTheXenAdapter(t *testing.T) {
-	retestAdapter(t, "-test.run=InDom0$", "-test.skip=ContractInDom0$")
+	retestAdapter(t, "-test.run=InDom0$", "-test.skip=(Contract|Migration)InDom0$")
+}
+
+func TestMigrationOfTheXenAdapter(t *testing.T) {
+	retestAdapter(t, "-test.run=MigrationInDom0$")
 }
 
 // retestAdapter runs tests of plugins/libvirt in a dom0 of their own.
