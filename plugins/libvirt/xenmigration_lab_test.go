@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -56,6 +57,9 @@ func TestMigrationInDom0(t *testing.T) {
 			}
 			xenOK(t, g.h.Continue(t.Context(), spec.ID, spec.Gen+1))
 			g.openConsole()
+			if mode == api.XenPVH {
+				g.restartAgent(x)
+			}
 			g.awaitAgent()
 			g.run(check, "kept")
 		})
@@ -128,6 +132,17 @@ func (r *recordedMigration) receive(bytesMax int64) error {
 	_ = control.Close()
 	source.Wait()
 	return errors.Join(err, file.Close())
+}
+
+// restartAgent reopens the guest's channel, which Linux 6.12 does not reconnect for a program that has it open during a migration.
+func (g *xenGuest) restartAgent(x *xenHost) {
+	xenEventually(g.t, "the guest's shell", func() bool {
+		_, err := io.WriteString(g.console, "echo resumed-$((6*7))\n")
+		xenOK(g.t, err)
+		log, err := os.ReadFile(filepath.Join(x.config.StateDir, g.spec.ID, "console.log"))
+		return err == nil && strings.Contains(string(log), "resumed-42")
+	})
+	g.run("killall -9 qemu-ga; sleep 1; /usr/sbin/qemu-ga -m isa-serial -p /dev/hvc1 -t /run -f /run/p -d; echo started-$?", "started-0")
 }
 
 // awaitAgent waits until the guest has resumed its devices. Its serial port drops input before that.
