@@ -88,7 +88,7 @@ var capabilities = []HypervisorFeature{
 	{Name: CapNested, Description: "nested virtualization", Settings: []string{"nested_virtualization"}},
 	{Name: CapCPUModel, Description: "a chosen CPU model or topology", Settings: []string{"cpu_model", "cpu_topology"}},
 	{Name: CapIOLimits, Description: "disk I/O limits and write-through caching"},
-	{Name: CapDeviceIdentity, Description: "chosen serial numbers, SMBIOS data, PCI slots and chipset details",
+	{Name: CapDeviceIdentity, Description: "chosen serial numbers, SMBIOS data, PCI slots, SCSI controllers and machine versions",
 		Settings: []string{"smbios", "machine_version", "scsi_controller"}},
 }
 

@@ -30,6 +30,7 @@ func arriving(r Reader, plan *api.RecoveryPlan, vm api.VM, former *api.VM, note 
 	vm.Devices = usableDevices(r, &vm, note)
 	regainHypervisor(&vm, former)
 	useAvailableHypervisor(r, &vm, note)
+	noteDefaultHypervisor(r, &vm, note)
 	if n := Nodes.Get(r, vm.Placement.Node); lacksHypervisor(r, n, &vm) {
 		vm.Placement.Node = ""
 	}
@@ -342,6 +343,7 @@ func cloneVMForTest(tx *Tx, rep *api.Replication, plan *api.RecoveryPlan, b *api
 	s := cmp.Or(Standbys.Get(tx, b.VMID), &api.Standby{})
 	def := BackupDefinitions.Get(tx, b.Definition)
 	vm := arriving(tx, plan, def.VM, nil, note)
+	node = testNodeFor(tx, &vm, node, note)
 	vm.Meta = api.Meta{Tenant: vm.Tenant, Name: cloneName(tx, vm.Name), Labels: map[string]string{api.LabelFailoverTest: b.VMID}}
 	vm.Description = "Temporary clone of vm " + b.VM + " for failover test " + rep.Clones.Failover
 	vm.HA, vm.Group, vm.Snapshots, vm.Protected, vm.Placement = "", "", nil, false, api.Placement{Node: node}

@@ -80,8 +80,12 @@ func (j *vmJudgment) judgeManualWork() {
 	last := j.newest(func(b *api.Backup) bool { return b.State == api.BackupReady || b.State == api.BackupFailed })
 	if last != nil && last.State == api.BackupFailed && !slices.Contains(j.reported, last) {
 		v := BackupVerdict{Code: api.EventBackupFailed, Check: api.CheckBackup, At: last.ModifiedAt}
+		reason := last.Reason
+		if err := CaptureRefusal(j.r, j.vm); err != nil {
+			reason += "; " + err.Next
+		}
 		j.verdicts = append(j.verdicts,
-			v.failing("backup "+last.Name+" failed: "+last.Reason, "backup create "+j.vm.Name+" --store "+last.Store))
+			v.failing("backup "+last.Name+" failed: "+reason, "backup create "+j.vm.Name+" --store "+last.Store))
 	}
 	if tested := j.lastTested(""); tested != nil && !tested.Test.Passed && !slices.Contains(j.reported, tested) {
 		v := BackupVerdict{Code: api.EventBackupFailed, Check: api.CheckRestoreTest, At: tested.Test.Time}

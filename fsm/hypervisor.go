@@ -65,6 +65,10 @@ func settleHypervisor(tx *Tx, before, vm *api.VM) *api.Error {
 		return api.Errorf(api.CodeConflict, "cannot change while the VM is being migrated").At("hypervisor").
 			Do("wait, or run: debvisor task cancel %s", t.Name)
 	}
+	if !AnyNodeRuns(tx, vm) && AnyNodeRuns(tx, before) {
+		return api.Errorf(api.CodeConflict, "cannot change to %s, because no reachable node can run the VM there", vm.HypervisorType()).
+			At("hypervisor").Do("keep hypervisor %s, or add such a node first", before.HypervisorType())
+	}
 	if i := Instances.Get(tx, vm.ID); i == nil || !i.KeepsDisks() || tx.assumeStopped || GuestOff(tx, Runnable(tx, before)) {
 		return nil
 	}
@@ -111,9 +115,50 @@ func useAvailableHypervisor(r Reader, vm *api.VM, note func(string, ...any)) {
 	if vm.HypervisorType() == api.HypervisorKVM || AnyNodeRuns(r, vm) || !AnyNodeRuns(r, &api.VM{}) {
 		return
 	}
-	note("vm %s runs on KVM, because no %s node is reachable; the guest sees other disk and network devices", vm.Name,
+	note("vm %s is recovered on KVM, because the target has no reachable %s node; its guest sees other devices", vm.Name,
 		api.HypervisorTitle(vm.HypervisorType()))
 	setHypervisor(vm, api.HypervisorKVM)
+}
+
+// noteDefaultHypervisor tells of a KVM guest that arrives in a region without KVM.
+func noteDefaultHypervisor(r Reader, vm *api.VM, note func(string, ...any)) {
+	if vm.Hypervisor == "" && vm.DefaultHypervisor == "" && DefaultHypervisor(r) == api.HypervisorXen {
+		note("vm %s is recovered on Xen, because the target has no KVM node; its guest sees other devices, and it is replicated and "+
+			"backed up while it runs only in an LVM-thin or ZFS pool", vm.Name)
+	}
+}
+
+// testNodeFor is the node of a failover test, or for a VM with another hypervisor the first node that can run it.
+func testNodeFor(r Reader, vm *api.VM, node string, note func(string, ...any)) string {
+	if DefaultHypervisor(r) != "" || !lacksHypervisor(r, Nodes.Get(r, node), vm) {
+		return node
+	}
+	for n := range Nodes.All(r) {
+		if n.Lease == api.NodeLive && !n.Witness && !n.Unschedulable && NodeRuns(r, n, vm) {
+			note("the clone of vm %s runs on %s, and reaches those on %s only over a network that spans nodes", vm.Name, n.Name, node)
+			return n.Name
+		}
+	}
+	return node
+}
+
+// checkAllocatedMemory refuses a VM that is larger than every node of a hypervisor without overcommit.
+func checkAllocatedMemory(r Reader, vm *api.VM) *api.Error {
+	refusal := api.Unsupported(vm.HypervisorType(), api.CapMemoryOvercommit)
+	if refusal == nil {
+		return nil
+	}
+	var most int64
+	for n := range Nodes.All(r) {
+		if NodeRuns(r, n, vm) {
+			most = max(most, n.Capacity.MemoryBytes-n.Capacity.ReservedBytes)
+		}
+	}
+	if most == 0 || vm.OrdinaryMemory() <= most {
+		return nil
+	}
+	return api.Errorf(api.CodeLimit, "%s fits on no node; %s", api.FormatSize(vm.OrdinaryMemory()), refusal.Message).
+		Allow("at most %s", api.FormatSize(most)).At("memory_bytes")
 }
 
 // regainHypervisor gives a VM that returns from another region the hypervisor that it had here, if its settings still allow that.
@@ -157,7 +202,7 @@ func checkPinnedHypervisor(r Reader, n *api.Node, before, vm *api.VM) *api.Error
 	if unchanged || n.Hypervisor.Driver == "" || NodeRuns(r, n, vm) {
 		return nil
 	}
-	return wrongHypervisor(n, vm).At("placement.node").Do("choose another node, or change the VM's hypervisor")
+	return wrongHypervisor(n, vm).At("placement.node").Do("pin the VM to a node with its hypervisor, or remove the pin")
 }
 
 // poolRefusal refuses a pool that the VM's hypervisor cannot use. Both may be nil.
@@ -165,7 +210,7 @@ func poolRefusal(vm *api.VM, pool *api.Pool) *api.Error {
 	if vm == nil || pool == nil || pool.Driver != api.PoolRBD || vm.Supports(api.CapCeph) {
 		return nil
 	}
-	return api.Unsupported(vm.HypervisorType(), api.CapCeph).Do("use another pool than %s, or hypervisor kvm", pool.Name)
+	return api.Unsupported(vm.HypervisorType(), api.CapCeph).Do("use a pool other than %s, or hypervisor kvm", pool.Name)
 }
 
 // checkDiskPools refuses the volumes that the hypervisor of a VM cannot use. Its disks must be settled.
@@ -217,10 +262,14 @@ func CaptureObstacle(r Reader, vm *api.VM) *api.Error {
 			continue
 		}
 		needed := api.CapLivePoolSnapshot
-		if pool := Pools.Get(r, v.Pool); pool != nil && pool.Files() {
+		pool := Pools.Get(r, v.Pool)
+		if pool != nil && pool.Files() {
 			needed = api.CapLiveFileSnapshot
 		}
-		if err := api.Unsupported(vm.HypervisorType(), needed); err != nil {
+		switch err := api.Unsupported(vm.HypervisorType(), needed); {
+		case err != nil && pool != nil && pool.Shared:
+			return err.Do("stop the VM first, use hypervisor kvm, or give up failover and keep volume %s in an LVM-thin or ZFS pool", v.Name)
+		case err != nil:
 			return err.Do("stop the VM first, or keep volume %s in an LVM-thin or ZFS pool", v.Name)
 		}
 	}

@@ -116,3 +116,12 @@ func TestAPVGuestHasNeitherADisplayNorLiveMigration(t *testing.T) {
 	b.reportState("db", api.InstanceRunning)
 	b.refused(b.propose(taskOnDB("a", api.TaskMigrate, `{}`)), "PV guest")
 }
+
+func TestAVMKeepsItsHypervisorIfNoNodeCouldRunItOnTheOther(t *testing.T) {
+	b := newMixed(t)
+	b.putDB(api.HypervisorXen)
+	b.refused(b.edit("db", func(vm *api.VM) { vm.MemoryBytes = 17 * api.GiB }), "memory overcommit")
+	b.reportHypervisor("node2", api.HypervisorKVM)
+	b.refused(b.edit("web", toXen), "no reachable node")
+	b.must(b.edit("db", func(vm *api.VM) { vm.Hypervisor = api.HypervisorKVM }))
+}

@@ -110,6 +110,10 @@ func nodeOfDisks(r Reader, vm *api.VM) *api.Node {
 
 // submitRelocation first gives a VM without a node to the node of its disks, because only an owner can send them.
 func submitRelocation(tx *Tx, vm *api.VM, from *api.Node) *api.Error {
+	if from.Lease != api.NodeLive {
+		return vmConflict(vm, "cannot move to another hypervisor while its node %s is unreachable", from.Name).
+			Do("wait for the node, or restore a backup with --hypervisor %s", vm.HypervisorType())
+	}
 	var have api.Instance
 	if i := Instances.Get(tx, vm.ID); i != nil {
 		have = *i

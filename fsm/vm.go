@@ -100,6 +100,9 @@ func settleStorage(tx *Tx, before, after *api.VM) *api.Error {
 
 // checkVMSize refuses a VM that no node could hold even if it were empty.
 func checkVMSize(tx *Tx, vm *api.VM) *api.Error {
+	if err := checkAllocatedMemory(tx, vm); err != nil {
+		return err
+	}
 	most := largestNode(tx)
 	cpus, memory := most.cpus, most.memory
 	if cpus == 0 {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"strings"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/authz"
@@ -117,6 +118,7 @@ func (x *exchange) backUpVM(in *vmInput) error {
 
 // planRestore also checks that the caller may read the VM in the backup, and create what the restore creates.
 func (x *exchange) planRestore(name string, args api.RestoreBackupArgs) (plan fsm.BackupRestore, notes []string, _ error) {
+	args.Hypervisor = strings.ToLower(args.Hypervisor)
 	view, err := x.barrier(ReadOptions{})
 	if err != nil {
 		return plan, nil, err

@@ -251,6 +251,8 @@ func (s *story) instance(r *api.Record, c *api.Change) {
 	switch {
 	case len(c.After) == 0:
 		s.add(r, "the VM was removed from %s", cmp.Or(was.Owner, "no node"))
+	case was.Migration != nil && was.Migration.Off && is.Owner == was.Migration.To && is.Gen != was.Gen:
+		s.add(r, "migrated offline from %s to %s", was.Owner, is.Owner)
 	case was.Migration != nil && is.Owner == was.Migration.To && is.Gen != was.Gen:
 		s.add(r, "live-migrated from %s to %s", was.Owner, is.Owner)
 	case is.Owner != "" && is.Gen != was.Gen:

@@ -131,7 +131,11 @@ func (r *request) moveReasons(from, h *host, m Move) []string {
 		differs("nested virtualization", from.row.Resources.Nested, h.row.Resources.Nested)
 	}
 	if !m.CopyStorage && !hasVolumes(r, h) {
-		out = append(out, "the VM has local disks; add --copy-storage to copy them")
+		advice := "add --copy-storage to copy them"
+		if r.vm.On() && !r.vm.Supports(api.CapLiveDiskCopy) {
+			advice = "stop it, and " + advice
+		}
+		out = append(out, "the VM has local disks; "+advice)
 	}
 	return out
 }

@@ -53,11 +53,14 @@ func lacksVM(view *fsm.View, rep *api.Replication, t *api.ReplicationTarget) boo
 	})
 }
 
-// handoverObstacle refuses a graceful failover while the node of a VM is unreachable; empty: none is.
+// handoverObstacle refuses a graceful failover while a VM cannot be sent; empty: all can.
 func handoverObstacle(view *fsm.View, rep *api.Replication, to string) string {
 	for _, vm := range fsm.PlanVMs(view, rep) {
 		if i := fsm.Instances.Get(view, vm.ID); i != nil && i.Owner != "" && liveInstance(view, vm) == nil {
 			return "vm " + vm.Name + " cannot be sent, because node " + i.Owner + " is unreachable" + handoverHint(view, rep, to)
+		}
+		if err := fsm.CaptureRefusal(view, vm); err != nil {
+			return "vm " + vm.Name + " cannot be sent while it runs: " + err.Message + handoverHint(view, rep, to)
 		}
 	}
 	return ""
@@ -65,6 +68,11 @@ func handoverObstacle(view *fsm.View, rep *api.Replication, to string) string {
 
 // handoverHint continues the error of a graceful failover that could not send all VMs.
 func handoverHint(view *fsm.View, rep *api.Replication, to string) string {
+	for _, vm := range fsm.PlanVMs(view, rep) {
+		if liveInstance(view, vm) != nil && fsm.CaptureRefusal(view, vm) != nil {
+			return "; run debvisor vm stop " + vm.Name + ", repeat the failover, and start the VM in region " + to
+		}
+	}
 	hint := "; fix that, or remove a failing VM from the plan with: debvisor replication setup " + rep.Name
 	plan := fsm.RecoveryPlans.Get(view, keyOf(rep))
 	if len(plan.VMs) > 0 {

@@ -23,7 +23,8 @@ func hypervisorNotes(caller service.Caller, plan *service.Plan) {
 		case api.KindBackupPolicy, api.KindRecoveryPlan:
 			tenant, _ := api.SplitKey(c.Key)
 			for vm := range fsm.VMs.Prefix(plan.After, tenant+"/") {
-				if fsm.CaptureObstacle(plan.After, vm) != nil && caller.Sees(api.KindVM, api.Key(tenant, vm.Name)) {
+				added := len(failingSchedules(plan.After, vm)) > len(failingSchedules(plan.Before, vm))
+				if added && caller.Sees(api.KindVM, api.Key(tenant, vm.Name)) {
 					noteUnprotected(plan, vm)
 				}
 			}
@@ -44,12 +45,17 @@ func noteHypervisor(plan *service.Plan, was, vm *api.VM) {
 		addNote(plan, "vm %s runs on %s, and stays there until you set its hypervisor", vm.Name, title)
 	}
 	if changed && !fsm.AnyNodeRuns(plan.After, vm) {
-		addNote(plan, api.PlanWarning+"vm %s cannot start, because no reachable node can run it on %s", vm.Name, title)
+		addNote(plan, api.PlanWarning+"vm %s cannot start, because no reachable node can run it on %s; add one, or change the "+
+			"VM's hypervisor", vm.Name, title)
 	}
 	if changed && vm.Firmware == "uefi" && !vm.Supports(api.CapUEFIVariables) {
 		addNote(plan, api.PlanWarning+"vm %s has no UEFI boot entries on %s, so its disk needs the loader EFI/BOOT/BOOTX64.EFI", vm.Name, title)
 	}
-	if fsm.Relocation(plan.After, vm) != nil {
+	unplaced := func(p api.PlannedPlacement) bool { return p.VM == api.Key(vm.Tenant, vm.Name) && p.Decision.Node == "" }
+	switch moves := fsm.Relocation(plan.After, vm) != nil; {
+	case moves && slices.ContainsFunc(plan.Placements, unplaced):
+		addNote(plan, api.PlanWarning+"vm %s cannot move or start until a %s node can take it", vm.Name, title)
+	case moves:
 		addNote(plan, "vm %s migrates offline to a %s node; local disks to copy: %d", vm.Name, title, len(fsm.LocalVolumes(plan.After, vm)))
 	}
 	if was == nil || !changed && was.Paravirtual() == vm.Paravirtual() {
@@ -64,22 +70,25 @@ func noteHypervisor(plan *service.Plan, was, vm *api.VM) {
 
 // noteUnprotected warns of schedules that fail while the VM runs.
 func noteUnprotected(plan *service.Plan, vm *api.VM) {
-	obstacle := fsm.CaptureObstacle(plan.After, vm)
-	if obstacle == nil || !vm.On() {
-		return
+	if failing := failingSchedules(plan.After, vm); len(failing) > 0 {
+		obstacle := fsm.CaptureObstacle(plan.After, vm)
+		addNote(plan, api.PlanWarning+"vm %s gets no scheduled %s while it runs: %s; %s", vm.Name, strings.Join(failing, " or "),
+			obstacle.Message, obstacle.Next)
 	}
-	var failing []string
-	if len(fsm.NewPolicyIndex(plan.After).Covering(fsm.Selectable(plan.After, vm))) > 0 {
+}
+
+func failingSchedules(view *fsm.View, vm *api.VM) (failing []string) {
+	if !vm.On() || fsm.CaptureObstacle(view, vm) == nil {
+		return nil
+	}
+	if len(fsm.NewPolicyIndex(view).Covering(fsm.Selectable(view, vm))) > 0 {
 		failing = append(failing, "backups")
 	}
 	if vm.Snapshots != nil {
 		failing = append(failing, "snapshots")
 	}
-	if fsm.ReplicationOf(plan.After, vm.ID) != nil {
+	if fsm.ReplicationOf(view, vm.ID) != nil {
 		failing = append(failing, "recovery points")
 	}
-	if len(failing) > 0 {
-		addNote(plan, api.PlanWarning+"vm %s gets no scheduled %s while it runs: %s; %s", vm.Name, strings.Join(failing, " or "),
-			obstacle.Message, obstacle.Next)
-	}
+	return failing
 }
