@@ -16,8 +16,12 @@ import (
 
 // startWithXen starts a region whose last nodes play Xen hosts.
 func startWithXen(t *testing.T, nodes, xen int) *dcRegion {
-	c := harness.Start(t, harness.Options{Nodes: nodes, Args: []string{"--region", "east", "--xen-nodes", fmt.Sprint(xen)}})
-	return &dcRegion{c, t, "east", c.Client(20 * time.Second)}
+	return startXenRegion(t, "east", nodes, xen)
+}
+
+func startXenRegion(t *testing.T, name string, nodes, xen int) *dcRegion {
+	c := harness.Start(t, harness.Options{Nodes: nodes, Args: []string{"--region", name, "--xen-nodes", fmt.Sprint(xen)}})
+	return &dcRegion{c, t, name, c.Client(20 * time.Second)}
 }
 
 func (r *dcRegion) instanceOf(vm string) api.Instance {
@@ -173,4 +177,75 @@ func TestXenVMFailsOverToARegionWithKVMAndBack(t *testing.T) {
 	west.do("failover back shop --yes")
 	east.runsOn("db", api.HypervisorXen)
 	east.holds("db-root", "west")
+}
+
+func TestXenMoveWithoutATargetFailsAndIsRetried(t *testing.T) {
+	t.Parallel()
+	r := startWithXen(t, 2, 1)
+	const web = "vm \"web\" {\n%s\ncpus = 1\nmemory = \"64MiB\"\ndisk \"root\" { size = \"8MiB\" }\n}\n"
+	r.do("apply --yes -f " + r.writeHCL(fmt.Sprintf(web, "")))
+	r.write("web-root", "from KVM")
+	r.do("vm stop web")
+	r.do("node cordon node2")
+	applied := r.Run("apply", "--yes", "-f", r.writeHCL(fmt.Sprintf(web, "hypervisor = \"xen\"\npower = \"off\"")))
+	contains(t, applied, "cannot move or start", "has not moved", "vm migrate web")
+	harness.Until(t, time.Minute, "the VM says why it cannot start", func() (bool, string) {
+		i := r.instanceOf("web")
+		return i.Stranded(), i.Reason
+	})
+	r.fails("vm set web --hypervisor xen")
+	r.do("node uncordon node2")
+	r.do("vm start web")
+	r.runsOn("web", api.HypervisorXen)
+	contains(t, r.Must("why", "vm/web"), "migrated offline")
+
+	r.do("vm stop web")
+	r.do("vm set web --node node2")
+	r.fails("vm set web --hypervisor kvm")
+	r.do("vm set web --hypervisor kvm --node node1")
+	r.do("vm start web")
+	r.runsOn("web", api.HypervisorKVM)
+	r.holds("web-root", "from KVM")
+}
+
+func TestXenRegionTakesAKVMGuestAndGivesItBack(t *testing.T) {
+	t.Parallel()
+	east := startWithXen(t, 1, 1)
+	west := startDC(t, "west", 1)
+	pairDCs(t, east.Cluster, west.Cluster)
+	west.createVM("db")
+	west.do("replication setup shop --to east --rpo 1h --vms db")
+	west.do("replication sync shop")
+	contains(t, west.Run("failover", "execute", "shop", "--plan"), "recovered on Xen")
+	west.do("failover execute shop --yes")
+	east.runsOn("db", api.HypervisorXen)
+	east.write("db-root", "east")
+	refusal := strings.Join(strings.Fields(east.Run("failover", "back", "shop", "--yes").String()), " ")
+	if !strings.Contains(refusal, "vm stop db") || strings.Contains(refusal, "--force") {
+		t.Errorf("the refusal does not lead to a failback without loss: %s", refusal)
+	}
+	east.do("vm stop db")
+	east.do("failover back shop --yes")
+	west.do("vm start db")
+	west.runsOn("db", api.HypervisorKVM)
+	west.holds("db-root", "east")
+}
+
+func TestXenAndKVMGuestsShareARecoveryPlan(t *testing.T) {
+	t.Parallel()
+	east := startWithXen(t, 2, 1)
+	west := startXenRegion(t, "west", 2, 1)
+	pairDCs(t, east.Cluster, west.Cluster)
+	for _, r := range []*dcRegion{east, west} {
+		r.do("pool create thin --driver lvm-thin --volume-group vg0 --thin-pool thin")
+	}
+	east.createVM("web")
+	east.do("vm create db --hypervisor xen --memory 64MiB --disk 8MiB --pool thin")
+	east.do("replication setup shop --to west --rpo 1h --vms db,web")
+	east.do("replication sync shop")
+	east.do("failover test shop")
+	east.do("failover execute shop --yes")
+	west.runsOn("db", api.HypervisorXen)
+	west.runsOn("web", api.HypervisorKVM)
+	west.holds("web-root", "web")
 }

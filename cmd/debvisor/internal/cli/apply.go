@@ -529,7 +529,13 @@ func (a *app) afterApply(ctx context.Context, c *client.Client, p *proposal, wai
 			a.notef("host_config %s rolls out in the background; see: debvisor host-config status %[1]s --wait", clean(d.Key))
 		}
 		vm, ok := d.After.(*api.VM)
-		if !ok || !wait || d.Action == spec.None || !vm.On() {
+		if !ok || !wait || d.Action == spec.None {
+			continue
+		}
+		if err := a.awaitAppliedHypervisor(ctx, c, d); err != nil {
+			problems = append(problems, err)
+		}
+		if !vm.On() {
 			continue
 		}
 		row, err := a.waitVM(ctx, c, vm.Tenant, vm.Name, api.InstanceRunning)

@@ -95,7 +95,7 @@ hypervisor, their hardware is simulated too.`,
 	f.StringVar(&o.dir, "dir", "", "directory for the cluster's files; created if missing")
 	f.IntVar(&o.nodes, "nodes", 3, "number of nodes")
 	f.StringVar(&o.hypervisor, "hypervisor", node.HypervisorAuto, "hypervisor driver: auto, libvirt or sim")
-	f.IntVar(&o.xenNodes, "xen-nodes", 0, "let the last N nodes of a new simulated cluster play Xen hosts")
+	f.IntVar(&o.xenNodes, "xen-nodes", 0, "simulate Xen on the last N nodes of a new simulated cluster")
 	f.StringArrayVar(&o.overlays, "overlay-address", nil, "IP address in the network namespace of a node's libvirtd; give one per node")
 	f.StringArrayVar(&o.sockets, "libvirt-socket", nil, "path of a libvirtd socket; give one for all nodes, or one per node")
 	f.StringArrayVar(&o.images, "image", nil, "image to upload if it is missing, as NAME=FILE; may be repeated")

@@ -19,7 +19,7 @@ var everydayCommands = []struct{ title, names string }{
 	{"Setting up a host", "init join agent doctor dev"},
 }
 
-const shortHelpHead = `debvisor manages a cluster of Debian hosts that run KVM virtual machines.
+const shortHelpHead = `debvisor manages a cluster of Debian hosts that run VMs on KVM or Xen.
 
 Usage:
   debvisor [command]

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-const rootLong = `debvisor manages a cluster of Debian hosts that run KVM virtual machines, with
+const rootLong = `debvisor manages a cluster of Debian hosts that run VMs on KVM or Xen, with
 live migration, high availability (HA), backups and disaster recovery.
 
 Getting started:
@@ -37,7 +37,7 @@ const groupNode = "This host"
 func rootCommand(a *app) *cobra.Command {
 	root := &cobra.Command{
 		Use:           "debvisor",
-		Short:         "Manage a cluster of Debian hosts that run KVM virtual machines",
+		Short:         "Manage a cluster of Debian hosts that run VMs on KVM or Xen",
 		Long:          rootLong,
 		Example:       "  debvisor plan -f shop.hcl\n  debvisor apply -f shop.hcl\n  debvisor vm list --watch",
 		Version:       version,

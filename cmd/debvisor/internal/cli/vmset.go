@@ -46,6 +46,7 @@ func (e *vmEdit) command(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			former := vm.HypervisorType()
 			if err := e.edit(ctx, cmd, c, vm, args); err != nil {
 				return err
 			}
@@ -69,7 +70,7 @@ func (e *vmEdit) command(a *app) *cobra.Command {
 				return err
 			}
 			if w.wait && cmd.Flags().Changed("hypervisor") {
-				if err := a.awaitRelocation(ctx, c, &w, vm); err != nil {
+				if err := a.awaitHypervisor(ctx, c, &w, vm, former); err != nil {
 					return err
 				}
 			}
@@ -169,6 +170,7 @@ func setVMCommand(a *app) *cobra.Command {
 			s.StringVar(&set.RNG, "rng", "", "virtual random number generator: on (default) or off")
 			s.StringVar(&set.Description, "description", "", "description of the VM")
 			s.IntVar(&set.Priority, "priority", 0, "priority from -1000 to 1000; higher goes first when capacity is short")
+			s.StringVar(&set.Placement.Node, "node", "", "node that future placements and migrations must choose; '' removes the pin")
 			tuningFlags(cmd, &set)
 			schedule.flags(cmd)
 			ha.flags(cmd)
@@ -228,6 +230,7 @@ func copySettings(given func(flag string) bool, set, vm *api.VM) error {
 		{"machine-version", func() { vm.MachineVersion = set.MachineVersion }},
 		{"scsi-controller", func() { vm.SCSIController = set.SCSIController }},
 		{"hypervisor", func() { changeHypervisor(vm, set.Hypervisor) }},
+		{"node", func() { vm.Placement.Node = set.Placement.Node }},
 		{"xen-mode", func() { vm.XenMode = set.XenMode }},
 		{"smbios-uuid", func() { vm.SMBIOS.UUID = set.SMBIOS.UUID }},
 	} {

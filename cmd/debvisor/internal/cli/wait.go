@@ -122,7 +122,9 @@ func patienceOf(row *vmRow) time.Duration {
 	switch {
 	case row.Instance == nil:
 		return 0
-	case row.Instance.State == api.InstancePending && row.Instance.Decision != nil && row.Instance.Decision.Node == "", row.Instance.Stranded():
+	case row.Instance.State == api.InstancePending && row.Instance.Decision != nil && row.Instance.Decision.Node == "":
+		return noPlaceWait
+	case row.Instance.Stranded():
 		return noPlaceWait
 	case row.Instance.State == api.InstanceFailed, row.State == api.StateUnknown && row.Instance.Guard == "":
 		return failedWait
