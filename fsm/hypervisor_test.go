@@ -78,10 +78,11 @@ func TestAVMOfAClusterWithoutKVMStaysOnXen(t *testing.T) {
 
 func TestARunningXenVMRefusesWorkOnItsFiles(t *testing.T) {
 	b := newMixed(t)
-	b.putDB(api.HypervisorXen, api.Disk{Name: "root", SizeBytes: api.GiB})
+	b.must(put(b.cluster, fsm.Pools.Put, api.Pool{Meta: api.Meta{Name: "own"}, Driver: api.PoolDir, Path: "/srv/own"}))
+	b.putDB(api.HypervisorXen, api.Disk{Name: "root", Pool: "own", SizeBytes: api.GiB})
 	b.must(b.assignTo("db", "node2", nil, ""))
 	b.reportState("db", api.InstanceRunning)
-	grow := func(vm *api.VM) { vm.Disks = []api.Disk{{Name: "root", SizeBytes: 2 * api.GiB}} }
+	grow := func(vm *api.VM) { vm.Disks = []api.Disk{{Name: "root", Pool: "own", SizeBytes: 2 * api.GiB}} }
 	b.refused(b.edit("db", grow), "growing the disk")
 	b.refused(b.edit("db", func(vm *api.VM) { vm.Firmware = "uefi" }), "no Xen node has UEFI")
 	b.refused(b.propose(taskOnDB("a", api.TaskSnapshot, `{"name":"one"}`)), "directory pool")

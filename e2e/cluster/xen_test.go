@@ -12,6 +12,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/e2e/cluster/harness"
+	"github.com/debvisor/debvisor/e2e/fakeboard"
 )
 
 // startWithXen starts a region whose last nodes play Xen hosts.
@@ -45,7 +46,7 @@ func (r *dcRegion) runsOn(vm, hypervisor string) (node string) {
 	return node
 }
 
-func (r *dcRegion) writeHCL(text string) string {
+func (r *dcRegion) inputFile(text string) string {
 	name := filepath.Join(r.Dir, "set.hcl")
 	if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
 		r.t.Fatal(err)
@@ -61,11 +62,11 @@ func TestXenAndKVMExchangeAVMWithItsData(t *testing.T) {
 	t.Parallel()
 	r := startWithXen(t, 3, 2)
 	const web = "vm \"web\" {\n%s\ncpus = 1\nmemory = \"64MiB\"\nfirmware = \"uefi\"\ndisk \"root\" { size = \"8MiB\" }\n}\n"
-	r.do("apply --yes -f " + r.writeHCL(fmt.Sprintf(web, "")))
+	r.do("apply --yes -f " + r.inputFile(fmt.Sprintf(web, "")))
 	r.runsOn("web", api.HypervisorKVM)
 	r.write("web-root", "from KVM")
 	r.do("vm snapshot create web before")
-	file := r.writeHCL(fmt.Sprintf(web, `hypervisor = "xen"`))
+	file := r.inputFile(fmt.Sprintf(web, `hypervisor = "xen"`))
 	r.fails("apply --yes -f " + file)
 	r.do("vm stop web")
 	if plan := r.Run("plan", "-f", file); !strings.Contains(plan.String(), "/dev/xvd") {
@@ -100,7 +101,7 @@ func TestXenCloneOfAKVMDiskLeavesItsSource(t *testing.T) {
 	r := startWithXen(t, 2, 1)
 	r.createVM("web")
 	r.do("vm stop web")
-	r.do("apply --yes -f " + r.writeHCL(`vm "twin" {
+	r.do("apply --yes -f " + r.inputFile(`vm "twin" {
 		hypervisor = "xen"
 		cpus       = 1
 		memory     = "64MiB"
@@ -111,15 +112,45 @@ func TestXenCloneOfAKVMDiskLeavesItsSource(t *testing.T) {
 	r.holds("web-root", "web")
 }
 
-func TestXenVMFailsOverOnlyOnceItsHostIsConfirmedOff(t *testing.T) {
-	t.Parallel()
-	r := startWithXen(t, 3, 2)
-	shared := t.TempDir()
+// createSharedXenVM creates the VM db in a new shared pool.
+func (r *dcRegion) createSharedXenVM() {
+	shared := r.t.TempDir()
 	if err := os.WriteFile(filepath.Join(shared, ".debvisor-shared"), nil, 0o600); err != nil {
-		t.Fatal(err)
+		r.t.Fatal(err)
 	}
 	r.do("pool create nfs --shared --path " + shared)
 	r.do("vm create db --hypervisor xen --memory 64MiB --disk 8MiB --pool nfs")
+}
+
+func TestXenVMFailsOverOnceABMCHasSwitchedItsHostOff(t *testing.T) {
+	t.Parallel()
+	r := startWithXen(t, 3, 2)
+	r.createSharedXenVM()
+	host := r.Node(r.runsOn("db", api.HypervisorXen))
+	bmc := fakeboard.StartRedfish(t, fakeboard.NewMachine(func(string) {}))
+	r.do("secret put bmc --file " + r.inputFile(fakeboard.Password))
+	r.do("apply --yes -f " + r.inputFile(fmt.Sprintf(`board %q {
+		driver      = "redfish"
+		address     = %q
+		user        = %q
+		secret      = secret("bmc")
+		fingerprint = %q
+	}`, host.Name, bmc.At(), fakeboard.User, bmc.Fingerprint())))
+	r.do("node power " + host.Name)
+	host.Kill()
+	harness.Until(t, 2*time.Minute, "the VM leaves its host", func() (bool, string) {
+		shown := r.Run("vm", "show", "db", "-o", "json")
+		return shown.Status == 0 && !strings.Contains(shown.Stdout, `"owner": "`+host.Name), shown.String()
+	})
+	if asked := bmc.Machine.Asked(); asked == 0 || r.runsOn("db", api.HypervisorXen) == host.Name {
+		t.Errorf("the BMC was asked %d times, and the VM is on %s", asked, r.instanceOf("db").Owner)
+	}
+}
+
+func TestXenVMFailsOverOnlyOnceItsHostIsConfirmedOff(t *testing.T) {
+	t.Parallel()
+	r := startWithXen(t, 3, 2)
+	r.createSharedXenVM()
 	r.fails("vm set db --ha lease --plan")
 	r.fails("vm migrate db --to node1")
 	first := r.runsOn("db", api.HypervisorXen)
@@ -146,7 +177,7 @@ func TestXenVMThatAPolicyCannotBackUpIsFailing(t *testing.T) {
 	r.do("pool create thin --driver lvm-thin --volume-group vg0 --thin-pool thin")
 	r.do("vm create db --memory 64MiB --disk 8MiB")
 	r.do("vm stop db")
-	r.do("apply --yes -f " + r.writeHCL("backup_policy \"all\" {\nall_vms = true\nstore = \"vault\"\nevery = \"24h\"\nkeep_last = 2\n}"))
+	r.do("apply --yes -f " + r.inputFile("backup_policy \"all\" {\nall_vms = true\nstore = \"vault\"\nevery = \"24h\"\nkeep_last = 2\n}"))
 	r.do("backup create db --store vault")
 	failing := func() bool { return strings.Contains(r.Run("health", "-o", "json").Stdout, "cannot back it up") }
 	r.do("vm start db")
@@ -183,11 +214,11 @@ func TestXenMoveWithoutATargetFailsAndIsRetried(t *testing.T) {
 	t.Parallel()
 	r := startWithXen(t, 2, 1)
 	const web = "vm \"web\" {\n%s\ncpus = 1\nmemory = \"64MiB\"\ndisk \"root\" { size = \"8MiB\" }\n}\n"
-	r.do("apply --yes -f " + r.writeHCL(fmt.Sprintf(web, "")))
+	r.do("apply --yes -f " + r.inputFile(fmt.Sprintf(web, "")))
 	r.write("web-root", "from KVM")
 	r.do("vm stop web")
 	r.do("node cordon node2")
-	applied := r.Run("apply", "--yes", "-f", r.writeHCL(fmt.Sprintf(web, "hypervisor = \"xen\"\npower = \"off\"")))
+	applied := r.Run("apply", "--yes", "-f", r.inputFile(fmt.Sprintf(web, "hypervisor = \"xen\"\npower = \"off\"")))
 	contains(t, applied, "cannot move or start", "has not moved", "vm migrate web")
 	harness.Until(t, time.Minute, "the VM says why it cannot start", func() (bool, string) {
 		i := r.instanceOf("web")
