@@ -149,7 +149,6 @@
               { name: t.memory, value: bytes(node.capacity?.memory_bytes) },
               { name: t.reserved, value: bytes(node.capacity?.reserved_bytes), hidden: !node.capacity?.reserved_bytes },
               { name: t.hypervisor, value: hypervisorOf(node) },
-              { name: t.unsupported, value: unsupported.map(({ description }) => description).join('; '), hidden: !unsupported.length },
               { name: t.models, value: node.cpu_models?.join(', '), hidden: !node.cpu_models?.length },
               { name: t.bridges, value: node.network?.bridges?.map((bridge) => (bridge.uplinks?.length ? `${bridge.name} (${bridge.uplinks.join(', ')})` : bridge.name)).join(', '), hidden: !node.network?.bridges?.length },
               { name: t.board, show: board, hidden: !node.board?.at },
@@ -168,6 +167,13 @@
             {/each}
           </ul>
         </Card>
+        {#if unsupported.length}
+          <Card title={t.unsupported}>
+            <ul class="unsupported">
+              {#each unsupported as feature (feature.name)}<li title={feature.reason}>{feature.description}</li>{/each}
+            </ul>
+          </Card>
+        {/if}
       </div>
     {/if}
   {/snippet}
@@ -180,6 +186,10 @@
     grid-template-columns: repeat(auto-fit, minmax(min(100%, 400px), 1fr));
     align-items: start;
     gap: var(--space-4);
+  }
+  .unsupported {
+    padding-left: var(--space-4);
+    list-style: disc;
   }
   .pools {
     display: grid;

@@ -63,7 +63,7 @@ export default {
   role: 'Role',
   roles: { voter: 'Voter', witness: 'Witness', member: 'Non-voter' },
   reserved: 'Reserved for dom0',
-  unsupported: 'Not supported',
+  unsupported: 'Not supported by this hypervisor',
   hypervisor: 'Hypervisor',
   simulated: 'simulated (no real VMs run)',
   models: 'Guest CPU models',
