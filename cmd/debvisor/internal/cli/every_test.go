@@ -163,6 +163,7 @@ func (u *user) run(t *testing.T, args ...string) outputOf {
 	a := newApp(strings.NewReader(""), &out, &errOut, func(name string) string { return u.env[name] })
 	a.fit = true // as on a terminal of 80 columns
 	status := run(t.Context(), a, args)
+	releaseCommands(a)
 	return outputOf{status, out.String(), errOut.String()}
 }
 
