@@ -153,7 +153,10 @@ func randomLog(t *testing.T, seed uint64) (*fsmtest.Machine, ledger) {
 func TestRandomLogsAreMeteredToTheSecond(t *testing.T) {
 	t.Parallel()
 	closed, running := 0, 0
-	for seed := range uint64(9) {
+	covered := func() bool { return closed >= 6 && running >= 20 }
+	// Few logs run a priced VM, and every change to the generator makes them other ones.
+	const seedsMin, seedsMax = 9, 60
+	for seed := uint64(0); seed < seedsMin || !covered() && seed < seedsMax; seed++ {
 		m, want := randomLog(t, seed)
 		replica := fsm.New()
 		_, _, err := replica.ApplyBatch(m.Log)
@@ -181,7 +184,7 @@ func TestRandomLogsAreMeteredToTheSecond(t *testing.T) {
 			}
 		}
 	}
-	if closed < 6 || running < 20 {
+	if !covered() {
 		t.Errorf("the logs closed %d months and had %d sums of priced VMs that ran", closed, running)
 	}
 }
