@@ -36,7 +36,7 @@ type domU struct {
 
 func newDomU(t *testing.T) *domU {
 	if os.Getenv("DEBVISOR_DOM0") != "1" {
-		t.Skip("make lab-xen-adapter runs this test in a dom0")
+		t.Skip("requires the dom0 of make lab-xen-adapter")
 	}
 	g := &domU{t: t}
 	dir, err := os.MkdirTemp("", "domu") // short, because of the sockets in it
