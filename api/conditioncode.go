@@ -44,6 +44,7 @@ const (
 	EventJobOverdue          = "job_overdue"
 	EventHostConfigFailed    = "host_config_failed"
 	EventHostConfigDrifted   = "host_config_drifted"
+	EventUpdateFailed        = "update_failed"
 	EventReceiverFailed      = "receiver_failed"
 	EventRouteMisconfigured  = "route_misconfigured"
 	EventPluginFailed        = "plugin_failed"
@@ -118,6 +119,7 @@ var conditionCodes = []ConditionCode{
 	{EventJobOverdue, SeverityWarning, 0, 3, NoticeJobMissed, "A scheduled job has not succeeded in its expected time."},
 	{EventHostConfigFailed, SeverityWarning, 0, 3, NoticeRolloutFailed, "A host configuration or network failed, or was rolled back."},
 	{EventHostConfigDrifted, SeverityWarning, 5 * time.Minute, 3, "", "A host differs from its configuration."},
+	{EventUpdateFailed, SeverityWarning, 0, 3, "", "A rolling update stopped at a node."},
 	{EventReceiverFailed, SeverityWarning, time.Minute, 3, "", "The last message to a receiver failed."},
 	{EventRouteMisconfigured, SeverityWarning, 5 * time.Minute, 3, "", "An alert route names a severity, rule or event that no alert has."},
 	{EventPluginFailed, SeverityWarning, time.Minute, 3, "", "A plugin does not work on a node."},

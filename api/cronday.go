@@ -81,7 +81,12 @@ func cronNeedsVersion(text string) (uint32, string) {
 }
 
 // NeedsVersion implements Versioned.
-func (j *Job) NeedsVersion() (uint32, string) { return cronNeedsVersion(j.Cron) }
+func (j *Job) NeedsVersion() (uint32, string) {
+	if j.Action.Update() != nil {
+		return updateVerb.Since, "the action " + TaskUpdate
+	}
+	return cronNeedsVersion(j.Cron)
+}
 
 // NeedsVersion implements Versioned.
 func (b *BackupPolicy) NeedsVersion() (uint32, string) { return cronNeedsVersion(b.Cron) }

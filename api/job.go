@@ -117,7 +117,11 @@ type JobWork struct {
 
 // Work returns what a run of the job does.
 func (j *Job) Work() *JobWork {
-	return &JobWork{Timeout: cmp.Or(j.Timeout, JobTimeoutDefault), Retry: j.Retry, Host: j.Host, Guest: j.Guest, Action: j.Action}
+	timeout := JobTimeoutDefault
+	if j.Action.Update() != nil {
+		timeout = UpdateDeadline
+	}
+	return &JobWork{Timeout: cmp.Or(j.Timeout, timeout), Retry: j.Retry, Host: j.Host, Guest: j.Guest, Action: j.Action}
 }
 
 // Command returns the arguments, the plain variables and the secret variables; all nil for an action.

@@ -72,7 +72,7 @@ func (a *JobAction) FullVerb() string {
 	if a.Plugin != "" {
 		return a.Plugin + "/" + a.Verb // never a built-in verb
 	}
-	if _, known := actionVerbs[a.Verb]; known {
+	if _, known := actionVerbs[a.Verb]; known || a.Verb == TaskUpdate {
 		return a.Verb
 	}
 	return "vm." + a.Verb
@@ -97,6 +97,9 @@ func (a *JobAction) permissions(tenant string) (needs []RequiredPermission) {
 	if a.Plugin != "" {
 		return a.pluginPermissions(tenant)
 	}
+	if update := a.Update(); update != nil {
+		return update.Permissions()
+	}
 	if len(a.VMs) > 0 {
 		needs = append(needs, RequiredPermission{Verb: actionVerbs[a.FullVerb()].permission, Kind: KindVM, Tenant: tenant})
 	}
@@ -112,6 +115,10 @@ func (a *JobAction) permissions(tenant string) (needs []RequiredPermission) {
 func (a *JobAction) check(p *problems) {
 	if a.Plugin != "" {
 		a.checkPlugin(p)
+		return
+	}
+	if a.Verb == TaskUpdate { // not in actionVerbs, whose names are in a stored refusal of cluster version 2
+		a.checkUpdate(p)
 		return
 	}
 	verb, known := actionVerbs[a.FullVerb()]

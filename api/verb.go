@@ -67,6 +67,7 @@ var taskVerbs = func() []TaskVerb {
 		{Name: TaskAdopt, Text: "the adoption", Kind: KindNode, At: TaskAtNode, Args: (*AdoptArgs)(nil)},
 		{Name: TaskRenew, Text: "the certificate renewal", Kind: KindNode, At: TaskAtNode, Args: (*RenewArgs)(nil)},
 		{Name: TaskShutdown, Text: "the shutdown", Kind: KindVM, At: TaskAtOwner, Since: 3, Args: (*ShutdownOptions)(nil)},
+		updateVerb,
 	}
 	for _, d := range descriptors {
 		verbs = append(verbs, d.verbs...)

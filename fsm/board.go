@@ -51,6 +51,9 @@ func checkPower(tx *Tx, t *api.Task) *api.Error {
 	if Boards.Get(tx, t.Object) == nil {
 		return api.Errorf(api.CodeConflict, "has no management board").On(api.KindNode, t.Object).Do("declare it in a file: board %q { … }", t.Object)
 	}
+	if args.OfLoss() && RebootExpected(tx, t.Object, tx.Time) {
+		return api.Errorf(api.CodeConflict, "is rebooting for an update, so BMC fencing is suspended").On(api.KindNode, t.Object)
+	}
 	switch args.Action {
 	case api.BoardWatch:
 		return watchObstacle(tx, t.Object, args)

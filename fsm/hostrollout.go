@@ -261,6 +261,8 @@ func (r *rollout) spareVoters(in Reader) int {
 		}
 		voters++
 		switch {
+		case disruptedByUpdate(in, n.Name):
+			changing++
 		case slices.ContainsFunc(slices.Collect(HostStates.By(in, "node", n.Name)), func(s *api.HostState) bool {
 			return s.Config != r.Name && s.Busy()
 		}):

@@ -90,6 +90,8 @@ func startAction(tx *Tx, run *api.JobRun, t *api.JobTarget) *api.Error {
 		return err
 	case api.TaskComplianceReport:
 		task.Kind, task.Object, task.Args = api.KindJob, api.Key(run.Tenant, run.Job), action.TaskArgs("")
+	case api.TaskUpdate:
+		task.Args = encodeArgs(action.Update())
 	case api.ActionWebhook:
 		args := api.JobWebhookArgs{Event: "job.run", Tenant: run.Tenant, Job: run.Job, Run: run.Name, Slot: run.Slot, Attempt: t.Attempt}
 		if vm != nil {

@@ -148,6 +148,7 @@ func services() []service {
 		runbookService(),
 		vulnService(),
 		appService(),
+		updateService(),
 	}
 }
 

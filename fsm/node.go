@@ -546,6 +546,7 @@ func removeNode(tx *Tx, name, reason string, keepBoard bool) *api.Error {
 		Boards.delete(tx, name)
 	}
 	deleteHostNetwork(tx, name)
+	forgetUpdates(tx, name)
 	deletePluginStates(tx, "", name)
 	return nil
 }

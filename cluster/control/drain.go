@@ -82,6 +82,10 @@ func (d *drain) step(ctx context.Context, view *fsm.View, report func(int, strin
 		return false, api.Errorf(api.CodeConflict, "was uncordoned during the drain").On(api.KindNode, d.node).Do("drain it again")
 	}
 	moving, leaving, off := guestsOf(view, d.node)
+	if u := fsm.ActiveUpdate(view, d.node); u != nil && fsm.UpdateDrainTask(u) == d.task.Name {
+		// The host returns soon, so the disks of stopped VMs are not worth copying.
+		moving = slices.DeleteFunc(moving, func(vm *api.VM) bool { return !vm.On() || slices.Contains(u.Unmovable, vm.ID) })
+	}
 	d.most = max(d.most, len(moving))
 	left, flying, busy := len(moving), 0, busyMoves(view)[d.node]
 	var stay []*api.Error

@@ -138,7 +138,7 @@ func CheckState(view *fsm.View) error {
 		checkPools, checkVolumes, checkInstances, checkLeftOpen,
 		checkReplicas, checkTasks, checkKeys, checkTrash, checkJobs, checkHostConfigs, checkBackups, checkRecoveryPlans, checkDevices,
 		checkForwards, checkDNS, checkProposals,
-		checkCertificateStates, checkDedicated, checkFirmware, checkImports} {
+		checkCertificateStates, checkDedicated, checkFirmware, checkUpdates, checkImports} {
 		if err := check(view); err != nil {
 			return err
 		}

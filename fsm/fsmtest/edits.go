@@ -29,6 +29,7 @@ func makers() map[string]func(*Generator) fsm.Entry {
 	maps.Copy(m, jobMakers())
 	maps.Copy(m, hostConfigMakers())
 	maps.Copy(m, hostNetworkMakers())
+	maps.Copy(m, updateMakers())
 	maps.Copy(m, certificateStateMakers())
 	maps.Copy(m, backupMakers())
 	maps.Copy(m, damageMakers())

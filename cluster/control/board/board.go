@@ -69,6 +69,9 @@ func (c loop) askSilent(ctx context.Context, view *fsm.View, silent func([]*api.
 		if n == nil || l == nil || l.Epoch != n.Epoch || b.Manual || !concernsVMs(view, b.Name) || fsm.BoardDoubt(view, b.Name) != nil {
 			continue
 		}
+		if fsm.RebootExpected(view, b.Name, c.Now(view)) {
+			continue
+		}
 		if n.Lease == api.NodeLive {
 			live = append(live, l)
 		}

@@ -48,6 +48,7 @@ var builtins = []struct{ rule, command, advice string }{
 	{"dnssec-expiring", "dns status NAME", "Check the clocks, and that the serving nodes can read the zone's keys."},
 	{"snapshot-overdue", "vm snapshot list NAME", "Check the free space of the VM's pools, and its last snapshot task."},
 	{"host-config-failed", "why KIND/NAME", "Correct the configuration, or roll it back."},
+	{"update-failed", "why KIND/NAME", "Fix the cause, then repeat the update to resume it."},
 	{"host-config-drifted", "host-config drift NAME",
 		"Compare the host with its configuration, then repair the host or change the configuration."},
 	{"receiver-failed", "alert test NAME", "Correct the receiver's address or secret, then send a test message."},
