@@ -197,6 +197,8 @@ type BackupMetadata struct {
 	// Only in recovery points.
 	SecretVersions map[string]uint64 `json:"secret_versions,omitzero"`
 	Firewalls      []Firewall        `json:"firewalls,omitzero"` // that the VM uses
+
+	StandbyRound uint64 `json:"standby_round,omitzero"` // number of the round that wrote it for a standby on another node
 }
 
 // BackupArgs are the arguments of TaskBackup and TaskCopyBackup.
@@ -295,6 +297,8 @@ type VolumeRestore struct {
 	Update    bool   `json:"update,omitzero"`     // the volume exists
 
 	Salvage bool `json:"salvage,omitzero" since:"3"` // damaged blocks do not fail the restore
+
+	Point *StandbyPoint `json:"point,omitzero" since:"3"` // instead of a backup: the volume holds it, and only its host state is restored
 }
 
 // Validate implements Object.

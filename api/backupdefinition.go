@@ -78,6 +78,7 @@ func (d *BackupDefinition) ForVersion(version uint32) *BackupDefinition {
 	old.VM.SMBIOS = SMBIOS{}
 	old.VM.OVFProperties = nil
 	old.VM.Hypervisor = ""
+	old.VM.Standby = nil
 	old.VM.XenMode = ""
 	old.VM.DefaultHypervisor = ""
 	old.VM.NICs = slices.Clone(d.VM.NICs)

@@ -56,6 +56,9 @@ const (
 	EventVulnFeedFailing     = "vuln_feed_failing"
 	EventCatalogFailing      = "catalog_failing"
 	EventAppWithdrawn        = "app_withdrawn"
+	EventStandbyFailing      = "standby_failing"
+	EventStandbyBlocked      = "standby_blocked"
+	EventWritesLeftBehind    = "writes_left_behind"
 	EventAppFailing          = "app_failing"
 )
 
@@ -106,6 +109,9 @@ var conditionCodes = []ConditionCode{
 		"The clock of a host differs from the other clocks, or from the cluster's time."},
 	{EventFailoverDisabled, SeverityWarning, 15 * time.Minute, 3, "", "HA failover is disabled."},
 	{EventHANotReady, SeverityWarning, 5 * time.Minute, 3, "", "A VM with HA would not restart elsewhere if its node failed."},
+	{EventStandbyFailing, SeverityWarning, time.Minute, 3, "", "The standby of a VM is further behind than its RPO, or cannot be written."},
+	{EventStandbyBlocked, SeverityCritical, 0, 3, "", "A VM is down, and does not fail over to its standby without an operator."},
+	{EventWritesLeftBehind, SeverityWarning, 0, 3, "", "A failover to a standby has left writes behind, which are in no backup yet."},
 	{EventBMCFailed, SeverityWarning, time.Minute, 3, "", "The BMC of a node does not answer."},
 	{EventVolumeLost, SeverityCritical, 0, 3, "", "The data of a volume is lost."},
 	{EventImportIncomplete, SeverityWarning, 15 * time.Minute, 3, "", "The import of a VM or volume was interrupted."},

@@ -12,10 +12,15 @@ type Fate struct {
 	Order    int           `json:"order,omitzero"`     // in which those that survive are started, from 1
 	After    time.Duration `json:"after_ns,omitzero"`  // from the loss until it is estimated to run
 	Notice   time.Duration `json:"notice_ns,omitzero"` // of that, until the loss is known
+
+	Loss *time.Duration `json:"loss_ns,omitzero"` // span of the writes that a start from its standby could lose
 }
 
 // Text is the fate in a few words, for a table.
 func (f *Fate) Text() string {
+	if f.Survives && f.Loss != nil {
+		return "yes, on " + f.To + ", losing up to " + TimeSpan(*f.Loss) + " of writes"
+	}
 	if f.Survives {
 		return "yes, on " + f.To
 	}

@@ -3,6 +3,7 @@ package api
 import (
 	"fmt"
 	"strings"
+	"time"
 )
 
 // StateUnknown is shown in place of an instance's state while its node is unreachable. It is never stored:
@@ -29,6 +30,9 @@ type Protection struct {
 	Protected  int `json:"protected"`   // of these, restarted on another node automatically if quorum and capacity allow
 	LocalDisks int `json:"local_disks"` // of these, bound to their node by a local disk
 	Restricted int `json:"restricted"`  // of these, without local disks, but no other node meets their requirements
+
+	Standbys int           `json:"standbys,omitzero"` // of the protected VMs, those that would start from a standby
+	Loss     time.Duration `json:"loss_ns,omitzero"`  // the longest span of writes that one of those could lose
 }
 
 // Text is the protection in one line, e.g. "1 of 3 VMs; 2 on local disks".
@@ -37,6 +41,9 @@ func (p *Protection) Text() string {
 		return "no VM is powered on"
 	}
 	text := fmt.Sprintf("%d of %s", p.Protected, vmCount(p.VMs))
+	if p.Standbys > 0 {
+		text += fmt.Sprintf("; %d by a standby, losing up to %s", p.Standbys, TimeSpan(p.Loss))
+	}
 	if p.LocalDisks > 0 {
 		text += fmt.Sprintf("; %d on local disks", p.LocalDisks)
 	}

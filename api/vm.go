@@ -105,6 +105,8 @@ type VM struct {
 	XenMode    string `json:"xen_mode,omitzero" since:"3"` // virtualization mode on Xen: hvm (default), pvh or pv
 	// set by the cluster to xen for a VM that was created without hypervisor while all nodes ran Xen
 	DefaultHypervisor string `json:"default_hypervisor,omitzero" since:"3"`
+
+	Standby *StandbyPolicy `json:"standby,omitzero" since:"3"` // copy of the local disks on another node, for failover
 }
 
 // DirectBoot starts a kernel without a boot loader.
@@ -177,6 +179,7 @@ func (v *VM) Validate() error {
 	v.checkGuestIdentity(&p)
 	v.checkOVFProperties(&p)
 	v.checkHypervisor(&p)
+	v.checkStandby(&p)
 	checkShutdownTime(&p, "shutdown_timeout_ns", v.ShutdownTimeout)
 	v.Snapshots.check(&p, "snapshots")
 	return p.err()

@@ -51,6 +51,10 @@ type Volume struct {
 	Import *VolumeImport `json:"import,omitzero" since:"3"`
 	// SHA-256 of the image that it or its source was created from; set by the cluster
 	OriginSHA256 string `json:"origin_sha256,omitzero" since:"3"`
+	// ID of the VM whose standby or former disk this is; set by the cluster
+	StandbyOf string `json:"standby_of,omitzero" since:"3"`
+	// space-separated IDs of the last volumes whose place it has taken when a standby was promoted; set by the cluster
+	Continues string `json:"continues,omitzero" since:"3"`
 }
 
 // VolumeImport is the state of an incomplete import.
@@ -67,6 +71,8 @@ func (v *Volume) Restored() bool { return v.RestoredFrom != "" }
 // KeepRestored copies what a restore or an import has recorded in the stored volume, and a declaration does not say.
 func (v *Volume) KeepRestored(stored *Volume) {
 	v.Import = stored.Import
+	v.Continues = stored.Continues
+	v.StandbyOf = stored.StandbyOf
 	v.OriginSHA256 = stored.OriginSHA256
 	v.RestoredFrom = stored.RestoredFrom
 	v.DeclaredPool = stored.DeclaredPool

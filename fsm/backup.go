@@ -21,6 +21,7 @@ var (
 		indexed("manifest", func(b *api.Backup) []string { return valueIf(b.Manifest != "", b.Store+"/"+b.Manifest) }),
 		indexed("definition", func(b *api.Backup) []string { return nameOrNone(b.Definition) }),
 		indexed("point", func(b *api.Backup) []string { return valueIf(b.Point != 0, pointKey(b.Tenant, b.Plan, b.Point)) }),
+		indexed("diverged", func(b *api.Backup) []string { return valueIf(b.Diverged, b.VMID) }),
 		indexed("task", func(b *api.Backup) []string { return nameOrNone(b.Task) }),
 		indexed("unsaved_hold", func(b *api.Backup) []string { return valueIf(hasUnsavedHold(b), b.Store) }),
 		indexed("deleting", func(b *api.Backup) []string { return valueIf(b.State == api.BackupDeleting, b.Store) }))
@@ -123,6 +124,9 @@ func submitCopy(tx *Tx, t *api.Task) *api.Error {
 // beginBackup adds the row that a task is to complete. It takes the place of earlier failures of the same kind.
 func beginBackup(tx *Tx, t *api.Task, b api.Backup, args api.BackupArgs, name, suffix string) *api.Error {
 	if err := WritableStore(tx, args.Store); err != nil {
+		return err
+	}
+	if err := checkNotForStandbys(tx, args.Store); err != nil {
 		return err
 	}
 	for _, old := range BackupsOf(tx, b.Tenant, b.VMID) {

@@ -49,9 +49,9 @@ func ReplacedVolume(r Reader, v *api.Volume) (newest *api.TrashItem) {
 	return newest
 }
 
-// NeedsNode reports whether a VM has to be placed: to run, for a backup, restore or import of its disks, or for its snapshots.
+// NeedsNode reports whether a VM has to be placed: to run, for a backup, restore, import or standby of its disks, or for its snapshots.
 func NeedsNode(r Reader, vm *api.VM) bool {
-	if vm.On() || Restoring(r, vm) || Importing(r, vm) || first(Transfers.By(r, "open", vm.ID)) != nil {
+	if vm.On() || vm.Standby != nil || Restoring(r, vm) || Importing(r, vm) || first(Transfers.By(r, "open", vm.ID)) != nil {
 		return true
 	}
 	for b := range Backups.By(r, "vm_id", vm.ID) {

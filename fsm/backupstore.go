@@ -14,6 +14,7 @@ import (
 var (
 	// BackupStores is the table of api.BackupStore.
 	BackupStores = table[api.BackupStore](api.KindBackupStore,
+		indexed("standby_node", func(s *api.BackupStore) []string { return valueIf(s.ForStandbys(), s.Node) }),
 		refers("credential", api.KindSecret, func(s *api.BackupStore) []string {
 			return slices.Concat(keyIn(api.DefaultTenant, s.Credential), keyIn(api.DefaultTenant, s.PruneCredential))
 		}))
@@ -63,8 +64,8 @@ func checkBackupStore(tx *Tx, before, after *api.BackupStore) *api.Error {
 	state := api.BackupStoreState{Meta: api.Meta{Name: after.Name}, StoreID: tx.NewID(api.KindBackupStore, after.Name)}
 	if before != nil {
 		state = *BackupStoreStates.Get(tx, after.Name)
-	} else if BackupStores.Len(tx) >= api.BackupStoresMax {
-		return api.Errorf(api.CodeLimit, "the cluster has %d backup stores", api.BackupStoresMax).Allow("at most %d", api.BackupStoresMax)
+	} else if err := checkStoreCount(tx, after); err != nil {
+		return err
 	}
 	for other := range BackupStores.All(tx) {
 		if other.Name != after.Name && (strings.HasPrefix(other.URL+"/", after.URL+"/") || strings.HasPrefix(after.URL, other.URL+"/")) {
@@ -87,6 +88,9 @@ func checkBackupStore(tx *Tx, before, after *api.BackupStore) *api.Error {
 func checkBackupPolicy(tx *Tx, before, after *api.BackupPolicy) *api.Error {
 	if before == nil && after != nil && BackupPolicies.Len(tx) >= api.BackupPoliciesMax {
 		return api.Errorf(api.CodeLimit, "the cluster has %d backup policies", api.BackupPoliciesMax).Allow("at most %d", api.BackupPoliciesMax)
+	}
+	if after != nil {
+		return checkNotForStandbys(tx, after.Store, after.CopyTo)
 	}
 	return nil
 }
@@ -326,6 +330,12 @@ func BackupNode(r Reader, t *api.Task) *api.Node {
 	if b := Backups.Get(r, t.Object); b != nil {
 		store = b.Store
 	}
+	if row := BackupStores.Get(r, store); row != nil && row.ForStandbys() && Nodes.Get(r, row.Node) != nil { // no other node has it
+		if !nodeIsLive(r, row.Node) {
+			return nil
+		}
+		return Nodes.Get(r, row.Node)
+	}
 	var nodes []*api.Node
 	state := BackupStoreStates.Get(r, store)
 	for n := range Nodes.All(r) {
@@ -384,5 +394,5 @@ func BackupAccess(r Reader, node, store, tenant string) (allowed bool, maintenan
 	for _, b := range StandbyReads(r, node) {
 		uses(b)
 	}
-	return allowed, maintenance
+	return allowed || standbyAccess(r, node, store, tenant), maintenance
 }

@@ -84,6 +84,7 @@ var RehomeCluster = effect("cluster.rehome", func(tx *Tx, in ClusterRehome) *api
 	suspendBackups(tx)
 	suspendImports(tx)
 	distrustPlans(tx)
+	distrustLocalStandbys(tx)
 	rewindFirmware(tx)
 	jumpDNSSerials(tx)
 	var tokens []string

@@ -329,6 +329,9 @@ func (cmd *anyCommand) within(tx *Tx, body []byte) (out any, refusal *api.Error,
 		refusal = checkJobRelations(tx)
 	}
 	if err == nil && refusal == nil && cmd.users {
+		refusal = checkStandbyVolumes(tx)
+	}
+	if err == nil && refusal == nil && cmd.users {
 		refusal = checkNewUse(tx, cmd.op)
 	}
 	if err == nil && refusal == nil {
@@ -352,6 +355,7 @@ func (cmd *anyCommand) within(tx *Tx, body []byte) (out any, refusal *api.Error,
 	if err == nil && refusal == nil {
 		followHardware(tx)
 		followVMs(tx)
+		followLocalStandbys(tx)
 		followFirmware(tx)
 		followDNS(tx)
 		followTenants(tx)

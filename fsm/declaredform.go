@@ -26,6 +26,7 @@ func DefinitionOf(r Reader, vm *api.VM, hardwareVersion int) api.BackupDefinitio
 			recorded := *v
 			recorded.Meta = declaredMeta(v.Meta)
 			recorded.ID = v.ID
+			recorded.Continues = ""
 			def.Volumes = append(def.Volumes, recorded)
 		}
 	}

@@ -9,7 +9,15 @@ import (
 
 // checkDrill is the rule of a vm.drill task.
 func checkDrill(tx *Tx, t *api.Task) *api.Error {
-	return DrillObstacle(tx, VMs.Get(tx, t.Object))
+	vm := VMs.Get(tx, t.Object)
+	if err := DrillObstacle(tx, vm); err != nil || !drillsStandby(tx, vm) {
+		return err
+	}
+	return drillStandby(tx, t)
+}
+
+func drillsStandby(r Reader, vm *api.VM) bool {
+	return LocalStandbys.Get(r, vm.ID) != nil && StandbyUnfit(r, vm) == nil
 }
 
 // DrillObstacle says why the loss of a VM's host cannot be rehearsed; nil: it can.
@@ -24,6 +32,8 @@ func DrillObstacle(r Reader, vm *api.VM) *api.Error {
 		return api.Errorf(api.CodeConflict, "migrates to %s", i.Migration.To).Do("wait for it")
 	case i.Drill != nil:
 		return api.Errorf(api.CodeConflict, "is being rehearsed already").Do("follow it: debvisor task show %s", i.Drill.Task)
+	case drillsStandby(r, vm):
+		return nil
 	}
 	return FailoverObstacle(r, vm)
 }

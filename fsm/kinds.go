@@ -149,6 +149,7 @@ func services() []service {
 		vulnService(),
 		appService(),
 		updateService(),
+		localStandbyService(),
 	}
 }
 

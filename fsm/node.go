@@ -330,6 +330,8 @@ var ConfirmOffNode = transition("node.confirm_off", Nodes, func(tx *Tx, in NodeC
 			return nil, err.On(api.KindNode, in.Node)
 		}
 		reason += said
+	} else {
+		forgetShutdown(tx, in.Node)
 	}
 	n := *have
 	n.Lease, n.Lost = api.NodeFenced, false
@@ -449,6 +451,9 @@ var RemoveNode = effect("node.remove", func(tx *Tx, in NodeRemove) *api.Error {
 	if err := canDecideWithout(tx, n); err != nil {
 		return err
 	}
+	if err := evacuateStandbys(tx, in.Node, in.Force); err != nil {
+		return err
+	}
 	if !in.Force {
 		for i := range Instances.By(tx, "arriving", in.Node) {
 			return api.Errorf(api.CodeConflict, "vm %s migrates to it", i.VM).On(api.KindNode, in.Node).Do("wait until the migration has ended, or cancel it")
@@ -549,53 +554,4 @@ func removeNode(tx *Tx, name, reason string, keepBoard bool) *api.Error {
 	forgetUpdates(tx, name)
 	deletePluginStates(tx, "", name)
 	return nil
-}
-
-// heir is the node that has a volume in the place of the one that made it, because its pool
-// is seen by all: whose VM uses it, or else any that has the pool. Empty: none does.
-func heir(tx *Tx, r *api.Replica) string {
-	pool := Pools.Get(tx, r.Pool)
-	if r.Kind != api.KindVolume || r.Delete || pool == nil || !pool.SeenByAll() {
-		return ""
-	}
-	for vm := range VMs.By(tx, "volume", r.Of) {
-		if i := Instances.Get(tx, vm.ID); i != nil && i.Owner != "" && i.Owner != r.Node {
-			return i.Owner
-		}
-	}
-	for n := range Nodes.All(tx) {
-		if n.Name != r.Node && n.Lease == api.NodeLive && slices.ContainsFunc(n.Pools, func(p api.PoolStatus) bool { return p.Pool == r.Pool && p.Reason == "" }) {
-			return n.Name
-		}
-	}
-	return ""
-}
-
-// loseReplicas ends the copies that a removed node had. A volume that lay
-// nowhere else is lost: its row stays and says so, and keeps an empty disk from
-// being made in its place. It goes with the volume.
-func loseReplicas(tx *Tx, node string) {
-	var had []api.Replica
-	for r := range Replicas.By(tx, "node", node) {
-		had = append(had, *r)
-	}
-	for _, r := range had {
-		pool := Pools.Get(tx, r.Pool)
-		if to := heir(tx, &r); to != "" && r.State == api.ReplicaReady {
-			Replicas.delete(tx, r.Name)
-			if r.Name, r.Node = api.ReplicaName(r.OfID, to), to; Replicas.Get(tx, r.Name) == nil {
-				Replicas.put(tx, r)
-			}
-			continue
-		}
-		// Without its row, a shared volume is looked up by the next node that needs it, and created empty if it is not found.
-		forget := pool != nil && pool.SeenByAll() && (tx.ClusterVersion() < VersionReclaim || r.State == api.ReplicaFailed)
-		forget = forget || r.State == api.ReplicaFailed && VolumeRestores.Get(tx, r.OfID) != nil // its file is incomplete
-		if r.Kind != api.KindVolume || r.Delete || r.State == api.ReplicaPending || r.From != "" || forget {
-			Replicas.delete(tx, r.Name)
-			continue
-		}
-		r.State, r.Reason, r.Missing = api.ReplicaLost, lostReason(tx, node), false
-		Replicas.put(tx, r)
-	}
 }

@@ -6,8 +6,16 @@ import (
 	"github.com/debvisor/debvisor/api"
 )
 
-// StartRefusal says why this region may not start a VM of a recovery plan; nil: it may, or the VM belongs to no plan.
+// StartRefusal says why a VM may not start, because another region or its standby may have newer disks; nil: it may.
 func StartRefusal(r Reader, vm *api.VM) *api.Error {
+	if err := planStartRefusal(r, vm); err != nil {
+		return err
+	}
+	return unconfirmedCopy(r, vm)
+}
+
+// planStartRefusal says why this region may not start a VM of a recovery plan; nil: it may, or the VM belongs to no plan.
+func planStartRefusal(r Reader, vm *api.VM) *api.Error {
 	rep := ReplicationOf(r, vm.ID)
 	if rep == nil {
 		return nil

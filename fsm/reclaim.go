@@ -1,6 +1,10 @@
 package fsm
 
-import "github.com/debvisor/debvisor/api"
+import (
+	"slices"
+
+	"github.com/debvisor/debvisor/api"
+)
 
 // VersionReclaim is the cluster version from which a volume's state follows its file: it is lost while
 // the file is missing, and ready again once a node has it.
@@ -107,4 +111,53 @@ func witnessAdvice(tx *Tx) string {
 		return "start its agent without --witness; or remove the node, empty its data directory, and join it again with --witness"
 	}
 	return "start its agent without --witness; or " + api.AdviceReplace + " with --witness"
+}
+
+// heir is the node that has a volume in the place of the one that made it, because its pool
+// is seen by all: whose VM uses it, or else any that has the pool. Empty: none does.
+func heir(tx *Tx, r *api.Replica) string {
+	pool := Pools.Get(tx, r.Pool)
+	if r.Kind != api.KindVolume || r.Delete || pool == nil || !pool.SeenByAll() {
+		return ""
+	}
+	for vm := range VMs.By(tx, "volume", r.Of) {
+		if i := Instances.Get(tx, vm.ID); i != nil && i.Owner != "" && i.Owner != r.Node {
+			return i.Owner
+		}
+	}
+	for n := range Nodes.All(tx) {
+		if n.Name != r.Node && n.Lease == api.NodeLive && slices.ContainsFunc(n.Pools, func(p api.PoolStatus) bool { return p.Pool == r.Pool && p.Reason == "" }) {
+			return n.Name
+		}
+	}
+	return ""
+}
+
+// loseReplicas ends the copies that a removed node had. A volume that lay
+// nowhere else is lost: its row stays and says so, and keeps an empty disk from
+// being made in its place. It goes with the volume.
+func loseReplicas(tx *Tx, node string) {
+	var had []api.Replica
+	for r := range Replicas.By(tx, "node", node) {
+		had = append(had, *r)
+	}
+	for _, r := range had {
+		pool := Pools.Get(tx, r.Pool)
+		if to := heir(tx, &r); to != "" && r.State == api.ReplicaReady {
+			Replicas.delete(tx, r.Name)
+			if r.Name, r.Node = api.ReplicaName(r.OfID, to), to; Replicas.Get(tx, r.Name) == nil {
+				Replicas.put(tx, r)
+			}
+			continue
+		}
+		// Without its row, a shared volume is looked up by the next node that needs it, and created empty if it is not found.
+		forget := pool != nil && pool.SeenByAll() && (tx.ClusterVersion() < VersionReclaim || r.State == api.ReplicaFailed)
+		forget = forget || r.State == api.ReplicaFailed && VolumeRestores.Get(tx, r.OfID) != nil // its file is incomplete
+		if r.Kind != api.KindVolume || r.Delete || r.State == api.ReplicaPending || r.From != "" || forget {
+			Replicas.delete(tx, r.Name)
+			continue
+		}
+		r.State, r.Reason, r.Missing = api.ReplicaLost, lostReason(tx, node), false
+		Replicas.put(tx, r)
+	}
 }

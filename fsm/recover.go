@@ -23,6 +23,7 @@ var RecoverCluster = effect("cluster.recover", func(tx *Tx, in ClusterRecover) *
 	}
 	Nodes.put(tx, n)
 	distrustPlans(tx)
+	distrustLocalStandbys(tx)
 	rewindFirmware(tx)
 	jumpDNSSerials(tx)
 	var others []api.Node

@@ -115,6 +115,7 @@ var ReleaseNode = transition("node.release", Nodes, func(tx *Tx, in NodeRelease)
 	}
 	n := *have
 	n.Lease = api.NodeFenced
+	noteShutdown(tx, &n)
 	recoverFrom(tx, &n, "its host "+n.Name+" was shut down", nil, in.Ended...)
 	return Nodes.put(tx, n), nil
 }).forAgents()

@@ -178,6 +178,7 @@ func (p *restorePlanner) replace(vm, have *api.VM) *api.Error {
 	vm.Labels = have.Labels
 	vm.Protected = have.Protected
 	vm.HA = have.HA
+	vm.Standby = have.Standby
 	vm.Snapshots = have.Snapshots
 	vm.Placement = have.Placement
 	keepBackupSettings(vm, have)

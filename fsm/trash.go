@@ -50,6 +50,10 @@ func trashVolume(tx *Tx, v *api.Volume) *api.Error {
 	if err != nil {
 		return err
 	}
+	if v.StandbyOf != "" { // it would return as an ordinary volume
+		v = new(*v)
+		v.StandbyOf = ""
+	}
 	item.Volume, item.BasisID, item.With, item.Empty = v, basisID(tx, v), tx.trashedWith, true
 	for _, r := range slices.Collect(Replicas.By(tx, "of_id", v.ID)) {
 		if r.Delete || r.From != "" || r.SizeBytes == 0 && r.State != api.ReplicaReady && r.State != api.ReplicaLost {

@@ -97,6 +97,7 @@ func restoreVM(tx *Tx, in VMRevert) *api.Error {
 		return VMs.conflict(key, now, vm.Modified)
 	}
 	if have != nil {
+		in.VolumeIDs = promotedIDs(tx, have, in.VolumeIDs)
 		if err := makeWay(tx, have, in); err != nil {
 			return err
 		}

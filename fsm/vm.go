@@ -95,6 +95,9 @@ func settleStorage(tx *Tx, before, after *api.VM) *api.Error {
 	if err := keepBootDisk(tx, before, after); err != nil {
 		return err
 	}
+	if err := checkStandbyPolicy(tx, before, after); err != nil {
+		return err
+	}
 	return placeDisks(tx, after)
 }
 
@@ -496,6 +499,7 @@ func dropVM(tx *Tx, vm *api.VM) (err *api.Error) {
 	if err := dropMadeVolumes(tx, vm, nil); err != nil { // with what is copied for the VM itself
 		return err
 	}
+	dropLocalStandby(tx, vm.ID)
 	if err := dropSnapshots(tx, vm.ID); err != nil {
 		return err
 	}

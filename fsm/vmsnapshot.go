@@ -212,6 +212,7 @@ func Restored(vm *api.VM, s *api.Snapshot) api.VM {
 	after.Protected, after.Devices = vm.Protected, vm.Devices
 	keepBackupSettings(&after, vm)
 	keepHypervisor(&after, vm)
+	after.Standby = vm.Standby
 	after.ShutdownTimeout = vm.ShutdownTimeout
 	if s.Memory {
 		after.Power = api.PowerOn

@@ -23,6 +23,8 @@ func checkVolume(tx *Tx, before, after *api.Volume) *api.Error {
 	if pool == nil {
 		return missing("pool", api.KindPool, after.Pool)
 	}
+	after.StandbyOf = ""
+	after.Continues = ""
 	if after.Restored() && tx.making {
 		return checkPoolSize(tx, pool, after.SizeBytes)
 	}

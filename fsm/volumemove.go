@@ -70,7 +70,7 @@ func submitMove(tx *Tx, t *api.Task) *api.Error {
 }
 
 // movedBy is the task that moves the volume of that key; nil: there is none.
-func movedBy(tx *Tx, volume string) *api.Task {
+func movedBy(tx Reader, volume string) *api.Task {
 	for t := range Tasks.By(tx, "object", api.KindVolume+"/"+volume) {
 		if t.Verb == api.TaskMoveVolume && !t.Ended() {
 			return t
