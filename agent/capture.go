@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -50,8 +51,8 @@ func (n Node) ReadVM(ctx context.Context, vmID string, spec plugins.CaptureSpec,
 	ctx, interrupt := context.WithCancelCause(ctx)
 	defer interrupt(nil)
 	r := &reader{spec: spec, interrupt: interrupt, ready: make(chan struct{}), closed: make(chan struct{}), release: func() {}}
-	if _, busy := a.readers.LoadOrStore(vmID, r); busy {
-		return api.Errorf(api.CodeUnavailable, "an earlier backup is still reading its disks")
+	if err := n.addReader(ctx, vmID, r); err != nil {
+		return err
 	}
 	defer func() {
 		r.release()
@@ -78,6 +79,42 @@ func (n Node) ReadVM(ctx context.Context, vmID string, spec plugins.CaptureSpec,
 		a.log.Warn("cannot release disks after backup", "id", vmID, "error", failed)
 	}
 	return err
+}
+
+// waitsFor reports whether a capture in a series waits for another reader instead of failing. Rounds are too frequent for retries.
+func waitsFor(series string, other *reader) bool {
+	return series == StandbySeries || other.spec.Series == StandbySeries
+}
+
+func (n Node) addReader(ctx context.Context, vmID string, r *reader) error {
+	for ctx.Err() == nil {
+		other, busy := n.a.readers.LoadOrStore(vmID, r)
+		if !busy {
+			return nil
+		}
+		if !waitsFor(r.spec.Series, other.(*reader)) {
+			return api.Errorf(api.CodeUnavailable, "an earlier backup is still reading its disks")
+		}
+		n.AwaitReader(ctx, vmID, r.spec.Series)
+	}
+	return context.Cause(ctx)
+}
+
+// AwaitReader blocks while a VM has a reader that ReadVM would wait for in that series, or until ctx ends.
+func (n Node) AwaitReader(ctx context.Context, vmID, series string) {
+	found, _ := n.a.readers.Load(vmID)
+	if other, busy := found.(*reader); busy && waitsFor(series, other) {
+		select {
+		case <-other.closed:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// Interrupted reports whether ReadVM has failed because the VM was started, stopped, migrated or changed.
+func Interrupted(err error) bool {
+	known, _ := errors.AsType[*api.Error](err) // errors.Is would compare only the code
+	return known == errInterrupted
 }
 
 // openReader is the reader that has the VM's disks; nil: there is none.
@@ -232,7 +269,7 @@ func (a *Agent) capture(ctx context.Context, s *sight, r *reader, disks []plugin
 	if err := a.records.put(s.id, one); err != nil {
 		return err
 	}
-	if a.config.Guests != nil && s.vm.Freezes() {
+	if a.config.Guests != nil && s.vm.Freezes() && r.spec.Series != StandbySeries {
 		var frozen int
 		if a.apart(func() { frozen, err = a.freeze(ctx, s.id) }); err == nil {
 			defer func() {

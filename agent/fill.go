@@ -34,7 +34,7 @@ type RestoreSource interface {
 // before its replica is ready. For a live restore it only prepares the volume.
 func (a *Agent) fillVolume(ctx context.Context, r *api.Replica, volume *api.Volume, pool plugins.PoolSpec, stored plugins.Stored) (
 	plugins.Stored, error) {
-	if row := fsm.VolumeRestores.Get(a.view(), volume.ID); a.liveFiller(row) == nil && (row == nil || row.Since == "") {
+	if row := fsm.VolumeRestores.Get(a.view(), volume.ID); a.liveFiller(row) == nil && (row == nil || row.Since == "" && row.Point == nil) {
 		release, err := a.takeCopy(ctx, r, volume)
 		if err != nil {
 			return stored, err
@@ -90,6 +90,9 @@ func (a *Agent) untilRestoreEnds(ctx context.Context, id string, cancel context.
 }
 
 func (a *Agent) copyBackup(ctx context.Context, r *api.Replica, row *api.VolumeRestore, volume *api.Volume, to plugins.Source) error {
+	if row.Stale && row.Point != nil { // the volume is complete, and a guest may have changed its firmware state since
+		return nil
+	}
 	if row.Stale {
 		return api.Errorf(api.CodeConflict, "the cluster was restored while the volume was being filled").
 			Do("restore the backup again; if a guest has used this volume since, copy its file out of the pool before you delete it")

@@ -173,6 +173,9 @@ func (a *Agent) addVolume(key string) {
 	if volume == nil {
 		return
 	}
+	if volume.StandbyOf != "" {
+		a.addSpares(view, vmByID(view, volume.StandbyOf))
+	}
 	for r := range fsm.Replicas.By(view, "of_id", volume.ID) {
 		if r.State != api.ReplicaReady || a.mustGrow(volume, r) {
 			a.addReplica(r.Name)

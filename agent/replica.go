@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/debvisor/debvisor/agent/internal/standbyfile"
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/plugins"
@@ -225,7 +226,10 @@ func (a *Agent) deleteVolume(ctx context.Context, view *fsm.View, r *api.Replica
 	}
 	a.stored.drop(r.OfID)
 	a.removeCheckpoint(r.OfID)
-	return storage.DeleteVolume(ctx, pool, r.OfID)
+	if err := storage.DeleteVolume(ctx, pool, r.OfID); err != nil {
+		return err
+	}
+	return standbyfile.Written(a.config.DataDir).Remove(r.OfID)
 }
 
 // deleteImage removes the copies in every pool: one row stands for all.

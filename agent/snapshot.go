@@ -458,10 +458,19 @@ func (a *Agent) pruneVolumes(ctx context.Context, s *sight) {
 func keptIn(view *fsm.View, volumeID string) []string {
 	var out []string
 	all := slices.Collect(fsm.Snapshots.All(view))
-	for standby := range fsm.Standbys.All(view) {
-		for i := range standby.Snapshots {
-			all = append(all, &standby.Snapshots[i])
+	add := func(snapshots []api.Snapshot) {
+		for i := range snapshots {
+			all = append(all, &snapshots[i])
 		}
+	}
+	for standby := range fsm.Standbys.All(view) {
+		add(standby.Snapshots)
+	}
+	for standby := range fsm.LocalStandbys.All(view) {
+		add(standby.Snapshots)
+	}
+	for former := range fsm.FormerCopies.All(view) {
+		add(former.Snapshots)
 	}
 	for _, s := range all {
 		for _, d := range s.Disks {

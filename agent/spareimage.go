@@ -26,7 +26,20 @@ func (a *Agent) addAllSpares(view *fsm.View) {
 	}
 }
 
-// keepSpare copies an image from a peer if this node is one of its holders.
+// standbyNeeds reports whether a VM with a standby on the node cannot start without the image.
+func standbyNeeds(view *fsm.View, node string, image *api.Image) bool {
+	for s := range fsm.LocalStandbys.By(view, "node", node) {
+		vm := fsm.VMOfStandby(view, s)
+		for _, name := range spareimage.Needed(vm) {
+			if needed := fsm.ImageFor(view, vm.Tenant, name); needed != nil && needed.ID == image.ID {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// keepSpare copies an image from a peer if this node is one of its holders, or needs it for a standby.
 func (a *Agent) keepSpare(ctx context.Context, key string) error {
 	view := a.view()
 	image := fsm.Images.Get(view, key)
@@ -35,7 +48,7 @@ func (a *Agent) keepSpare(ctx context.Context, key string) error {
 	}
 	holders := spareimage.Holders(image.ID, slices.Collect(fsm.Nodes.All(view)))
 	onPeer := len(a.imageSources(image.ID)) > 1
-	if !onPeer || !slices.Contains(holders, a.config.Name) {
+	if !onPeer || !slices.Contains(holders, a.config.Name) && !standbyNeeds(view, a.config.Name, image) {
 		return nil
 	}
 	_, err := a.ensureImage(ctx, image, fsm.DefaultPool)

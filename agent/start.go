@@ -176,6 +176,9 @@ func (a *Agent) mayStart(ctx context.Context, s *sight) error {
 	if err := a.planWait(s); err != nil {
 		return err
 	}
+	if err := standbyWait(a.view(), s.vm); err != nil {
+		return err
+	}
 	if guardedRow(s.row) {
 		one, _ := a.records.find(s.id)
 		return a.mayRun(s.row, one.Gen)
@@ -212,6 +215,9 @@ func (a *Agent) mayStart(ctx context.Context, s *sight) error {
 func (a *Agent) mayHaveLeft(s *sight) string {
 	if why := mayBeElsewhere(s.view, s.vm); why != "" {
 		return why
+	}
+	if hasStandby(a.config.DataDir, s.vm) {
+		return mayHaveFailedOver
 	}
 	if one, known := a.records.find(s.id); !a.isSynced() && (one.Moving || !known && !s.executing()) {
 		return "this node has no record that the VM last ran here, so another node may be running it"
@@ -429,6 +435,9 @@ func (a *Agent) diskSource(ctx context.Context, s *sight, d api.Disk) (plugins.S
 		a.guests.wait(s.id, clone.ID)
 		return plugins.Source{}, "", &waitingError{fmt.Sprintf("volume %s is being cloned as %s", key, clone.Name)}
 	}
+	if err := checkComplete(a.config.DataDir, volume); err != nil {
+		return plugins.Source{}, "", err
+	}
 	source, err := a.volumeSource(ctx, s.view, volume)
 	return source, volume.ID, err
 }
@@ -478,6 +487,9 @@ func (a *Agent) baseline(view *fsm.View) string {
 // clearToStart makes the last checks before a guest runs.
 func (a *Agent) clearToStart(ctx context.Context, s *sight) error {
 	if err := a.protect(ctx); err != nil {
+		return err
+	}
+	if err := confirmNotPromoted(ctx, a, s); err != nil {
 		return err
 	}
 	return a.confirmPlan(ctx, s)

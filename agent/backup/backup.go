@@ -271,13 +271,14 @@ func (w *writer) writeDisks(ctx context.Context, vm *agent.Captured) error {
 		}
 		source, parent := &watchedView{DiskView: view}, w.parents[d.VolumeID]
 		disk, stats, err := w.repo.WriteDisk(ctx, d.Name, source, backupstore.WriteOptions{Parent: parent, Full: full,
-			DistantStore: b.Plan != "",
+			DistantStore: b.Plan != "" || w.meta.StandbyRound != 0,
 			Progress: func(done int64) {
 				seldom.Do(func() {
 					w.step(ctx, (100*i+int(100*done/max(1, view.Size())))/len(b.Disks),
 						fmt.Sprintf("disk %s: %s of %s", d.Name, api.FormatSize(done), api.FormatSize(view.Size())))
 				})
 			}})
+		b.AddedBytes += stats.AddedBytes        // after a failure, they count as garbage
 		if err != nil && source.failed.Load() { // e.g. the guest has stopped
 			return api.Errorf(api.CodeUnavailable, "disk %s could not be read: %v", d.Name, err)
 		} else if err != nil {
@@ -285,7 +286,7 @@ func (w *writer) writeDisks(ctx context.Context, vm *agent.Captured) error {
 		}
 		w.manifest.Disks, d.SizeBytes = append(w.manifest.Disks, disk), disk.SizeBytes
 		b.DataBytes, b.ReadBytes = b.DataBytes+stats.DataBytes, b.ReadBytes+stats.ReadBytes
-		b.NewBytes, b.AddedBytes = b.NewBytes+stats.NewBytes, b.AddedBytes+stats.AddedBytes
+		b.NewBytes += stats.NewBytes
 		if why := w.whyFull(parent, view, full, stats); why != "" {
 			b.FullRead = cmp.Or(b.FullRead, api.CleanText("disk "+d.Name+": "+why, api.TextLengthMax))
 		}

@@ -104,6 +104,7 @@ func (m *maintenance) run(ctx context.Context) error {
 	writer, a := m.state.Writable(), m.args
 	collect := writer && (a.Daily || a.GC || a.Rewrite)
 	done := fsm.StoreUpdate{Collected: collect, Scrubbed: a.Scrub || a.Daily && writer}
+	clusterBackupDue := !m.store.ForStandbys() && m.task.ClusterTime().Sub(m.state.ClusterBackupAt) > clusterBackupGap
 	var failed error // does not stop later steps: a full store still needs its garbage collected
 	for i, step := range []struct {
 		wanted bool
@@ -111,9 +112,10 @@ func (m *maintenance) run(ctx context.Context) error {
 		run    func(context.Context) error
 	}{
 		{writer && m.hasExpired(), "deleting expired backups", m.deleteBackups},
+		{collect && m.store.ForStandbys(), "deleting replaced points", m.eachTenant(m.deletePoints)},
 		{a.Daily || a.Attach || a.GC || a.Scrub, "listing backups", m.eachTenant(m.scan)},
 		{writer && len(fsm.UnsavedHolds(m.task.View(), m.store.Name)) > 0, "marking kept backups", m.eachTenant(m.saveHolds)},
-		{a.Daily && writer && m.task.ClusterTime().Sub(m.state.ClusterBackupAt) > clusterBackupGap, "backing up the cluster", m.backUpCluster},
+		{a.Daily && writer && clusterBackupDue, "backing up the cluster", m.backUpCluster},
 		{writer && m.isCheck(), "checking backups", m.eachTenant(m.checkBackups)},
 		{done.Scrubbed, "reading packs", m.eachTenant(m.scrub)},
 		{collect, "collecting garbage", m.collect},
@@ -121,7 +123,7 @@ func (m *maintenance) run(ctx context.Context) error {
 		if !step.wanted {
 			continue
 		}
-		m.task.Step(ctx, 12*i, step.text)
+		m.task.Step(ctx, 11*i, step.text)
 		failed = cmp.Or(failed, step.run(ctx))
 	}
 	if failed != nil || a == (api.MaintainArgs{}) && m.state.UsedBytes > 0 {
@@ -314,6 +316,9 @@ func (m *maintenance) importBackup(ctx context.Context, tenant string, repo *bac
 		return none, nil
 	}
 	manifest, meta, err := readManifest(ctx, repo, id)
+	if err == nil && m.skipsPoint(&meta) {
+		return none, nil
+	}
 	if t := fsm.Tasks.Get(m.task.State().Read(), meta.Backup.Task); err == nil && m.wasWritable && t != nil && !t.Ended() {
 		return none, nil
 	}
@@ -390,6 +395,9 @@ func (m *maintenance) scrub(ctx context.Context, tenant string, repo *backupstor
 // collect deletes unused blocks without locking backups out. The log orders it: writers that start after the commit
 // below see the condemned packs, and the sweep waits for all others.
 func (m *maintenance) collect(ctx context.Context) error {
+	if !m.awaitRounds(ctx, true) { // the packs of a long copy look unused, and would be sent again
+		return ctx.Err()
+	}
 	add := func(stats backupstore.GCStats, err error) error {
 		m.gc.FreedBytes, m.gc.RepackedBytes = m.gc.FreedBytes+stats.FreedBytes, m.gc.RepackedBytes+stats.RepackedBytes
 		m.gc.LockedBytes += stats.LockedBytes
@@ -405,7 +413,7 @@ func (m *maintenance) collect(ctx context.Context) error {
 	if err := m.awaitWriters(ctx); err != nil {
 		return err
 	}
-	if !m.awaitPeers(ctx) {
+	if !m.awaitPeers(ctx) || !m.awaitRounds(ctx, false) {
 		return cmp.Or(condemned, ctx.Err()) // the next run deletes the packs
 	}
 	if err := m.task.Commit(ctx, 90, "deleting unused packs"); err != nil {

@@ -170,5 +170,9 @@ func (m *maintenance) checkLocation() (problem string, unsafe bool) {
 	case m.state.Node != "" && m.state.Node != m.task.Name():
 		return m.state.Warning, false
 	}
-	return m.CheckDirectory(m.store.URL)
+	problem, unsafe = m.CheckDirectory(m.store.URL)
+	if m.store.ForStandbys() && !unsafe { // it belongs in a pool
+		return "", false
+	}
+	return problem, unsafe
 }

@@ -151,6 +151,7 @@ func (c Config) send(ctx context.Context, n agent.Node, x *api.Transfer) (result
 // their point only once this one is sent or has failed.
 func readInTime(ctx context.Context, n agent.Node, vmID string, spec plugins.CaptureSpec, limit time.Duration,
 	read func(context.Context, *agent.Captured) error) error {
+	n.AwaitReader(ctx, vmID, spec.Series)
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	late := time.AfterFunc(limit, func() {

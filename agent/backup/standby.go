@@ -24,11 +24,12 @@ const (
 
 var fetchRetry = backoff.Policy{First: time.Second, Max: 30 * time.Second}
 
-// runRecovery does this node's work for recovery plans, as their owner and as their standby.
+// runRecovery does this node's work for recovery plans, as their owner and as their standby, and for standbys on other nodes.
 func (c Config) runRecovery(ctx context.Context, n agent.Node) error {
 	var standbys sync.WaitGroup
 	defer standbys.Wait()
 	standbys.Go(func() { c.prepareStandbys(ctx, n) })
+	standbys.Go(func() { c.runRounds(ctx, n) })
 	return c.replicate(ctx, n)
 }
 
@@ -180,6 +181,9 @@ func (c Config) fetchState(ctx context.Context, view *fsm.View, b *api.Backup) e
 
 // openSource is openDisk, but does without the store if this node has fetched all that the volume lacks.
 func (c Config) openSource(ctx context.Context, view *fsm.View, row *api.VolumeRestore) (agent.RestoreSource, error) {
+	if row.Point != nil {
+		return c.openPoint(ctx, view, row)
+	}
 	b := fsm.Backups.Get(view, row.Backup)
 	held := fsm.Backups.Get(view, row.Since)
 	if b == nil || held == nil || row.HostState && c.spool().lacksState(b) {

@@ -12,9 +12,10 @@ import (
 // Copies is the number of nodes that keep an image for failovers. Any other node can fetch it from them.
 const Copies = 3
 
-// Needed lists the images without which a VM with HA cannot start on another node. The images of its disks are in their pool.
+// Needed lists the images without which a VM with HA or a standby cannot start on another node. The images of its disks are in
+// their pool.
 func Needed(vm *api.VM) (names []string) {
-	if vm == nil || vm.HA == "" || vm.HA == api.HANone {
+	if vm == nil || vm.Standby == nil && (vm.HA == "" || vm.HA == api.HANone) {
 		return nil
 	}
 	if vm.Boot != nil {

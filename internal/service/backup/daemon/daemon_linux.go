@@ -122,11 +122,16 @@ func (d *Daemon) connectBackupStore(ctx context.Context, store *api.BackupStore,
 		client = outbound.New(config)
 	}
 	local, err := backupstore.Connect(backupstore.Location{URL: store.URL, Region: store.Region, Credential: credential, Client: client})
-	if err != nil || !store.Directory() || state.Node == "" || state.Node == d.node.Name {
+	if err != nil || !store.Directory() {
 		return local, err
 	}
-	if info, err := backupstore.Stat(ctx, local); err == nil && info.ID == state.StoreID {
-		return local, nil
+	if state.Node == "" || state.Node == d.node.Name {
+		return d.keepReserve(local, store, true), nil
+	}
+	if !store.ForStandbys() { // that is never on a share
+		if info, err := backupstore.Stat(ctx, local); err == nil && info.ID == state.StoreID {
+			return local, nil
+		}
 	}
 	return backupstore.Remote(func(ctx context.Context) (net.Conn, error) {
 		return storeCall.Dial(ctx, d.node.Calls, state.Node, store.Name)
@@ -149,7 +154,7 @@ func (d *Daemon) serveBackupStore(_ context.Context, from nodecall.Caller, name 
 		return (uses || d.node.Votes(peer)) && (!deletes || maintenance != nil)
 	}
 	return func(ctx context.Context, conn net.Conn) {
-		backupstore.Serve(ctx, conn, directory, func(ctx context.Context, deletes bool) error {
+		backupstore.Serve(ctx, conn, d.keepReserve(directory, store, false), func(ctx context.Context, deletes bool) error {
 			if !allowed(deletes) { // this node may be behind
 				if err := d.node.CatchUp(ctx); err != nil || !allowed(deletes) {
 					return api.Errorf(api.CodeUnavailable, "node %s has no work that needs this access", peer).On(api.KindBackupStore, name)

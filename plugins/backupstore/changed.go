@@ -1,0 +1,35 @@
+package backupstore
+
+import (
+	"context"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/plugins"
+)
+
+// ChangedSince lists the ranges in which the disk differs from another one of the same size and Repo. It reads no data, and only
+// those leaves of the two trees that differ.
+func (d *Reader) ChangedSince(ctx context.Context, since *Reader) (changed []plugins.Range, err error) {
+	if since.Size() != d.Size() {
+		return nil, api.Errorf(api.CodeInvalid, "cannot compare disks of different sizes")
+	}
+	now, _, err := d.r.readTree(ctx, d.disk)
+	if err != nil {
+		return nil, err
+	}
+	before, _, err := d.r.readTree(ctx, since.disk)
+	if err != nil {
+		return nil, err
+	}
+	for i := range now {
+		if now[i] == before[i] {
+			continue
+		}
+		ranges, err := difference{d, since}.Changed(ctx, plugins.Range{Offset: int64(i) * leafBytes, Length: leafBytes})
+		if err != nil {
+			return nil, err
+		}
+		changed = append(changed, ranges...)
+	}
+	return changed, nil
+}
