@@ -41,6 +41,7 @@ func (s *Server) registerVMs() error {
 		})
 	}
 	return errors.Join(
+		registerStandbys(s),
 		pause("pause", authz.Stop, "Pause a VM", "Stops the vCPUs and keeps the memory. The instance's state becomes paused.", fsm.PauseInstance),
 		pause("resume", authz.Start, "Resume a paused VM", "A VM that its lease froze stays frozen until the lease is renewed.",
 			fsm.ResumeInstance),
@@ -49,7 +50,8 @@ func (s *Server) registerVMs() error {
 		handle(s, verb("restart", authz.Restart, "Restart a VM"), (*exchange).restart),
 		handle(s, route{method: http.MethodPost, path: "/v1/vms/{name}/drill", right: authz.Right{Verb: authz.Restart, Kind: api.KindVM, Scope: authz.ScopeTenant},
 			change: true, answer: api.Action{}, summary: "Run a failover drill for a VM",
-			about: "Force-stops the VM and restarts it on another node, as if its node had failed. Rejected if the VM would not be restarted."},
+			about: "Force-stops the VM and restarts it on another node, as if its node had failed. Rejected if the VM would not be restarted. " +
+				"A VM with a standby is shut down and promoted instead, without losing writes."},
 			(*exchange).drill))
 }
 
@@ -76,6 +78,9 @@ func (x *exchange) drill(in *vmInput) error {
 	key := api.Key(x.tenant, in.Name)
 	if err := fsm.DrillObstacle(view, vm); err != nil {
 		return err.OnMissing(api.KindVM, key)
+	}
+	if fsm.LocalStandbys.Get(view, vm.ID) != nil && fsm.StandbyUnfit(view, vm) == nil { // a promotion needs no fencing
+		return x.vmTask(in, api.TaskDrill, api.DrillArgs{})
 	}
 	fates, err := x.s.cfg.Fates(view, FateQuery{VM: key, Now: true})
 	if err != nil {

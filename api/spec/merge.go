@@ -138,6 +138,7 @@ func spellOut(o api.Object) api.Object {
 		unsaid(&out.Freeze, api.On)
 		unsaid(&out.HugePages, api.Off)
 		or(&out.HA, api.HANone)
+		out.Standby = spellOutStandby(out.Standby)
 		for i := range out.Disks {
 			or(&out.Disks[i].Bus, "virtio")
 			or(&out.Disks[i].Cache, "none")

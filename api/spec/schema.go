@@ -288,6 +288,7 @@ func vmBlock() *block {
 			{name: "strategy"}, {name: "node"}, {name: "nodes", shape: labels},
 			{name: "affinity", shape: labels}, {name: "anti_affinity", shape: labels}}},
 		snapshotsBlock(),
+		standbyBlock(),
 	}
 	return b
 }

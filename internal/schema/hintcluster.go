@@ -148,7 +148,7 @@ func vmHints() map[string]kindHints {
 			{"Hardware", "firmware secure_boot machine machine_version hardware_version scsi_controller graphics video rng devices tpm smbios"},
 			{"Boot and CD-ROM", "power shutdown_timeout_ns cdroms boot"},
 			{"Guest setup", "cloud_init ovf_properties"},
-			{"Availability and placement", "ha priority group restart placement"},
+			{"Availability and placement", "ha priority group restart placement standby"},
 			{"Protection", "freeze exclude_from_backup protected snapshots"},
 		}, fields: fieldHints{
 			"cpus":                       {label: "vCPUs", initial: 1},
@@ -166,6 +166,9 @@ func vmHints() map[string]kindHints {
 			"nics":                       {common: "network firewalls"},
 			"restart":                    {label: "Restart policy"},
 			"snapshots":                  {label: "Snapshot schedule"},
+			"standby":                    {label: "Standby on another node"},
+			"standby.rpo_ns":             {label: "RPO"},
+			"standby.max_loss_ns":        {label: "Maximum loss"},
 			"cloud_init":                 {label: "Cloud-init", common: "hostname packages users"},
 			"cloud_init.network":         {refers: noKind, multiline: true},
 

@@ -25,6 +25,8 @@ failed, and compares the time taken with the estimate of "debvisor simulate".
 Data not yet written to disk is lost, as in a real failure. Without a VM, it
 lists past drills.
 
+A VM with a standby is shut down and promoted instead, and loses no writes.
+
 DURATION is the measured restart time. DOWNTIME adds the time that the cluster
 would need to detect a real failure. ESTIMATE is the simulated downtime.`,
 		Example: "  debvisor drill web db\n  debvisor drill",
@@ -34,7 +36,7 @@ would need to detect a real failure. ESTIMATE is the simulated downtime.`,
 				return a.listDrills(ctx, c)
 			}
 			if !yes && !ch.plan {
-				if ok, err := a.confirm("force stop "+clean(strings.Join(names, ", "))+" for a failover drill?", true); err != nil || !ok {
+				if ok, err := a.confirm(drillQuestion(ctx, c, a.tenantName(), names), true); err != nil || !ok {
 					return err
 				}
 			}
@@ -45,6 +47,18 @@ would need to detect a real failure. ESTIMATE is the simulated downtime.`,
 	w.flagsFor(cmd, api.TaskDefaultDeadline)
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	return cmd
+}
+
+func drillQuestion(ctx context.Context, c *client.Client, tenant string, names []string) string {
+	forced := func(name string) bool {
+		_, err := c.Standby(ctx, tenant, name)
+		return err != nil
+	}
+	verb := "shut down "
+	if slices.ContainsFunc(names, forced) {
+		verb = "force stop "
+	}
+	return verb + clean(strings.Join(names, ", ")) + " for a failover drill?"
 }
 
 // drill begins all drills, so that the VMs come back beside each other, and waits.
@@ -87,7 +101,7 @@ func (a *app) listDrills(ctx context.Context, c *client.Client) error {
 	if err != nil {
 		return err
 	}
-	drills := slices.DeleteFunc(all.Items, func(t api.Task) bool { return t.Verb != api.TaskDrill })
+	drills := slices.DeleteFunc(all.Items, func(t api.Task) bool { return t.Verb != api.TaskDrill && t.Drill == nil })
 	slices.SortFunc(drills, func(x, y api.Task) int { return y.CreatedAt.Compare(x.CreatedAt) })
 	return a.showDrills(drills)
 }

@@ -17,9 +17,10 @@ var habitAliases = map[string][]string{
 
 // topics are words that people try as commands, with the commands that they are looking for.
 var topics = map[string]string{
-	"ha":   "vm set --ha, cluster status, simulate and drill",
+	"ha":   "vm set --ha, cluster status, standby, simulate and drill",
 	"rbac": "role, user and can-i", "sso": "oidc and login", "2fa": "mfa", "ipmi": "bmc",
-	"qm": "vm", "pvecm": "cluster and node", "pvesm": "pool", "vzdump": "backup create", "host": "node", "status": "cluster status",
+	"qm": "vm", "pvecm": "cluster and node", "pvesm": "pool", "pvesr": "standby",
+	"vzdump": "backup create", "host": "node", "status": "cluster status",
 	"launch": "vm create", "list": "vm list", "start": "vm start", "stop": "vm stop", "ssh": "vm ssh", "console": "vm console",
 	"snapshot": "vm snapshot", "disk": "vm disk and volume", "iso": "image create --file and vm create --cdrom", "import": "vm import",
 	"migrate": "vm migrate", "quota": "tenant set and tenant usage", "project": "tenant", "template": "image create --from-vm",

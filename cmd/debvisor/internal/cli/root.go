@@ -93,7 +93,7 @@ func addCommands(a *app, root *cobra.Command) {
 		planCommand(a), applyCommand(a), destroyCommand(a), jobCommand(a), ownerCommand(a), pluginCommand(a), flagCommand(a),
 		mcpCommand(a))
 	inGroup(root, "Cluster and high availability (HA)",
-		clusterCommand(a), nodeCommand(a), balanceCommand(a), simulateCommand(a), drillCommand(a), boardCommand(a),
+		clusterCommand(a), nodeCommand(a), balanceCommand(a), simulateCommand(a), drillCommand(a), standbyCommand(a), boardCommand(a),
 		upgradeCommand(a), hostConfigCommand(a), hostNetworkCommand(a))
 	inGroup(root, "Your account",
 		loginCommand(a), logoutCommand(a), whoAmICommand(a), passwordCommand(a), factorCommand(a), preferencesCommand(a),

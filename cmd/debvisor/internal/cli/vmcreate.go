@@ -21,6 +21,7 @@ type vmFlags struct {
 	networks  []string
 	firewalls []string
 	seed      seedFlags
+	standby   standbyFlags
 	off       bool
 	wait      waiting
 
@@ -43,6 +44,9 @@ func createVMCommand(a *app) *cobra.Command {
   debvisor vm create idle --cpus 1 --memory 256MiB --off`,
 		flags: func(cmd *cobra.Command) { f.flags(a, cmd) },
 		build: func(ctx context.Context, cmd *cobra.Command, c *client.Client) (*api.VM, error) {
+			if err := f.standby.edit(cmd, &f.vm); err != nil {
+				return nil, err
+			}
 			if err := f.fillDefaults(ctx, cmd, c, a.tenantName()); err != nil {
 				return nil, err
 			}
@@ -73,6 +77,10 @@ func createVMCommand(a *app) *cobra.Command {
 // warnOfFate says why a VM that is to survive its host would not.
 func (a *app) warnOfFate(ctx context.Context, c *client.Client, row *vmRow) {
 	if row.HA == "" || row.HA == api.HANone {
+		return
+	}
+	if row.Standby != nil {
+		a.notef("this VM cannot fail over until its standby is ready; see: debvisor standby list")
 		return
 	}
 	rows := []vmRow{*row}
@@ -114,6 +122,7 @@ func (f *vmFlags) flags(a *app, cmd *cobra.Command) {
 	s.BoolVar(&f.off, "off", false, "create the VM without starting it")
 	tuningFlags(cmd, &f.vm)
 	f.seed.flags(cmd)
+	f.standby.flags(a, cmd)
 	f.wait.flags(cmd)
 	_ = cmd.RegisterFlagCompletionFunc("image", a.completeNames(diskImages{}))
 	_ = cmd.RegisterFlagCompletionFunc("cdrom", a.completeNames(images()))

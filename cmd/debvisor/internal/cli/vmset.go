@@ -143,6 +143,7 @@ func setVMCommand(a *app) *cobra.Command {
 	var memory, memoryMax, topology string
 	var schedule scheduleFlags
 	var ha haFlags
+	var standby standbyFlags
 	e := vmEdit{
 		use: "set NAME", short: "Change a VM's CPUs, memory, HA and other settings",
 		example: "  debvisor vm set web --cpus 4 --memory 2GiB\n  debvisor vm set web --cpus-max 8 --memory-max 8GiB --plan\n" +
@@ -174,19 +175,13 @@ func setVMCommand(a *app) *cobra.Command {
 			tuningFlags(cmd, &set)
 			schedule.flags(cmd)
 			ha.flags(cmd)
-			fixed := func(values ...string) cobra.CompletionFunc {
-				return cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp)
-			}
-			_ = cmd.RegisterFlagCompletionFunc("memory-growth", fixed(api.GrowthBalloon, api.GrowthHotplug))
-			_ = cmd.RegisterFlagCompletionFunc("machine", fixed(api.MachineQ35, api.MachineI440FX))
-			_ = cmd.RegisterFlagCompletionFunc("firmware", fixed("bios", "uefi"))
-			_ = cmd.RegisterFlagCompletionFunc("freeze", fixed(api.On, api.Off))
-			_ = cmd.RegisterFlagCompletionFunc("rng", fixed(api.On, api.Off))
+			standby.flags(a, cmd)
+			completeVMSettings(cmd)
 		},
 	}
 	e.edit = func(_ context.Context, cmd *cobra.Command, _ *client.Client, vm *api.VM, _ []string) error {
 		given := func(flag string) bool { return cmd.Flags().Changed(flag) }
-		var errs [5]error
+		var errs [6]error
 		errs[3] = schedule.edit(cmd, vm)
 		ha.edit(cmd, vm)
 		if given("memory") {
@@ -199,9 +194,21 @@ func setVMCommand(a *app) *cobra.Command {
 			vm.CPUTopology, errs[2] = parseTopology(topology)
 		}
 		errs[4] = copySettings(given, &set, vm)
+		errs[5] = standby.edit(cmd, vm)
 		return errors.Join(errs[:]...)
 	}
 	return e.command(a)
+}
+
+func completeVMSettings(cmd *cobra.Command) {
+	fixed := func(values ...string) cobra.CompletionFunc {
+		return cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp)
+	}
+	_ = cmd.RegisterFlagCompletionFunc("memory-growth", fixed(api.GrowthBalloon, api.GrowthHotplug))
+	_ = cmd.RegisterFlagCompletionFunc("machine", fixed(api.MachineQ35, api.MachineI440FX))
+	_ = cmd.RegisterFlagCompletionFunc("firmware", fixed("bios", "uefi"))
+	_ = cmd.RegisterFlagCompletionFunc("freeze", fixed(api.On, api.Off))
+	_ = cmd.RegisterFlagCompletionFunc("rng", fixed(api.On, api.Off))
 }
 
 // copySettings copies the fields whose flags were given.
