@@ -341,6 +341,11 @@ func (p *placement) entry(view *fsm.View, round Round, pace *recovery.Pace, vm *
 		decision.Summary, decision.Node = text, ""
 		p.shifted = true // show how far that is
 	}
+	standby := fsm.StandbyFailover(view, vm, now)
+	if standby.Reason != "" {
+		decision = api.Decision{Summary: standby.Reason}
+		p.shifted = true // neither the end of the wait nor that of a round leaves a record
+	}
 	if first := behind(view, vm, have.Recovery, now); decision.Node != "" && first != "" {
 		decision.Summary = fmt.Sprintf("%s is eligible; waiting for vm %s to start first, which has a higher priority in group %s", decision.Node,
 			first, vm.Group)
@@ -353,7 +358,11 @@ func (p *placement) entry(view *fsm.View, round Round, pace *recovery.Pace, vm *
 		p.shifted = true
 	}
 	if n := fsm.Nodes.Get(view, decision.Node); n != nil && p.refused[vm.ID].count < refusalsMax {
-		e := fsm.AssignInstance.Entry(fsm.Assignment{VM: vm.ID, Gen: have.Gen, Node: n.Name, Epoch: n.Epoch, Decision: decision})
+		assignment := fsm.Assignment{VM: vm.ID, Gen: have.Gen, Node: n.Name, Epoch: n.Epoch, Decision: decision}
+		e := fsm.AssignInstance.Entry(assignment)
+		if standby.Due {
+			e = fsm.PromoteStandby.Entry(fsm.Promotion{Assignment: assignment})
+		}
 		return &e, true
 	}
 	if decision.Node != "" {

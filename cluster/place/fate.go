@@ -42,6 +42,7 @@ func (c *Cluster) Fates(lost []string, confirmed bool, pace Pace) []api.Fate {
 		if why != "" {
 			f := fate(g)
 			f.Reason = why
+			f.Loss = cmp.Or(c.neededStandby(g.vm), &api.StandbyStatus{}).Loss
 			down = append(down, f)
 		}
 		return why == ""
@@ -50,15 +51,24 @@ func (c *Cluster) Fates(lost []string, confirmed bool, pace Pace) []api.Fate {
 	c.imagine(hosts, leaves, func(g *guest, to *host) {
 		f := fate(g)
 		f.Reason = c.decide(g.vm, time.Time{}).Summary
+		standby := c.neededStandby(g.vm)
+		if standby != nil {
+			f.Reason = cmp.Or(standby.Obstacle, c.decidePromotion(g.vm, time.Time{}).Summary)
+			f.Loss = standby.Loss
+		}
 		if to == nil {
 			down = append(down, f)
 			return
 		}
-		if kept := api.Reword(g.vm.HostState()); kept != "" && !c.firmware[g.vm.ID] {
+		if kept := api.Reword(g.vm.HostState()); kept != "" && !c.firmware[g.vm.ID] && standby == nil {
 			f.Reason += "; it starts there without " + kept + " (stored on " + f.From + ")"
 		}
 		notice := pace.notice(c.byName[f.From])
-		f.To, f.Survives, f.Order, f.After, f.Notice = to.row.Name, true, len(out)+1, starts.add(g.vm, to, notice), notice
+		begin := notice
+		if standby != nil {
+			begin += standby.Wait
+		}
+		f.To, f.Survives, f.Order, f.After, f.Notice = to.row.Name, true, len(out)+1, starts.add(g.vm, to, begin), notice
 		out = append(out, f)
 	})
 	return append(out, down...)

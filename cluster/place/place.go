@@ -55,6 +55,8 @@ type Input struct {
 	Witnessed  map[string]bool // IDs of the VMs whose recovery plan has a witness
 
 	Dedicated map[string]map[string]*api.DedicatedClaim // by node and ID of the VM, which may be deleted or migrating there
+
+	Standbys map[string]*api.StandbyStatus // by ID of the VM
 }
 
 // Cluster is the picture that decisions are made on. It is not safe for use by
@@ -85,6 +87,7 @@ type Cluster struct {
 	licenses   []*licenseUse
 	recovering map[string]bool
 	witnessed  map[string]bool
+	standbys   map[string]*api.StandbyStatus
 }
 
 // host is one node with what it has left.
@@ -146,6 +149,7 @@ func New(in Input) *Cluster {
 	c.locate(in.Replicas)
 	c.recovering, c.witnessed, c.devices = in.Recovering, in.Witnessed, in.Devices
 	c.dedicated = in.Dedicated
+	c.standbys = in.Standbys
 	c.addLicenses(in.Licenses)
 	for _, p := range in.VMs {
 		c.Place(p.VM, p.Node)

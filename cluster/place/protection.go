@@ -5,7 +5,8 @@ import "github.com/debvisor/debvisor/api"
 // capacityFilters is how many of the last filters are about free capacity: dedicated resources, memory, CPU and pool space.
 const capacityFilters = 4
 
-// Protection counts the VMs that would restart elsewhere automatically, whatever capacity is free.
+// Protection counts the VMs that would restart elsewhere automatically, whatever capacity is free. A standby counts only
+// if its node has room.
 func (c *Cluster) Protection() api.Protection {
 	var p api.Protection
 	for _, h := range c.nodes {
@@ -15,6 +16,10 @@ func (c *Cluster) Protection() api.Protection {
 			}
 			p.VMs++
 			switch r := c.newRequest(g.vm); {
+			case c.protectedByStandby(g):
+				p.Protected++
+				p.Standbys++
+				p.Loss = max(p.Loss, *c.standbys[g.vm.ID].Loss)
 			case len(r.pins) > 0:
 				p.LocalDisks++
 			case !r.eligibleBesides(h):
@@ -44,6 +49,9 @@ func (r *request) eligibleBesides(home *host) bool {
 // either a node would take it if it had room, or no node is left that takes VMs.
 func (c *Cluster) lacksRoom(vm *api.VM) bool {
 	r := c.newRequest(vm)
+	if c.neededStandby(vm) != nil {
+		return r.eligibleBesides(nil)
+	}
 	if len(r.pins) > 0 || r.broken != "" {
 		return false
 	}

@@ -39,6 +39,9 @@ type poolNeed struct {
 }
 
 func (c *Cluster) newRequest(vm *api.VM) *request {
+	if s := c.neededStandby(vm); s != nil {
+		return c.failoverRequest(vm, s)
+	}
 	r := &request{c: c, vm: vm, strategy: vm.Placement.Strategy, cpus: int64(vm.CPUs), memory: vm.OrdinaryMemory(),
 		cpu: vm.GuestCPU(c.baseline)}
 	if r.strategy == "" {
@@ -123,6 +126,9 @@ func (r *request) needPool(pool *api.Pool, bytes int64) {
 // of VMs, and among equals the share that is left: with k VMs the score lies
 // between 1/(k+2) and 1/(k+1).
 func (r *request) strategyScore(h *host) float64 {
+	if r.keepsStandby(h) {
+		return 0
+	}
 	used := max(share(h.cpus+r.cpuLoad(h), h.cpuLimit), share(h.memory+r.memory, h.memoryLimit))
 	if r.strategy == api.StrategyPack {
 		return used
@@ -154,6 +160,8 @@ func (r *request) whyBest(h *host, fitting int) string {
 		return fmt.Sprintf("%s is the only eligible node out of %s", name, count(len(r.c.nodes), "node", "nodes"))
 	case len(r.licenses) > 0 && r.licenseRank(h) == alreadyLicensed:
 		return fmt.Sprintf("%s is already licensed for the VM's software; %d nodes are eligible", name, fitting)
+	case r.vm.Standby != nil && !r.keepsStandby(h) && slices.ContainsFunc(r.c.nodes, r.keepsStandby):
+		return fmt.Sprintf("%s is the best of %d eligible nodes, apart from that of the standby", name, fitting)
 	case r.strategy == api.StrategyPack:
 		return fmt.Sprintf("%s is the fullest of %d eligible nodes", name, fitting)
 	}

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -27,7 +28,11 @@ type placementRound struct {
 
 // Decide implements control.Round.
 func (r *placementRound) Decide(vm *api.VM, now time.Time) api.Decision {
-	d := r.cluster.Decide(vm, now)
+	decide := r.cluster.Decide
+	if fsm.StandbyFailover(r.view, vm, now).Due {
+		decide = r.cluster.DecidePromotion
+	}
+	d := decide(vm, now)
 	if d.Node != "" {
 		r.cluster.Place(vm, d.Node)
 	}
@@ -64,6 +69,7 @@ func pictureOf(view *fsm.View) place.Input {
 		Recovering: map[string]bool{},
 		Witnessed:  map[string]bool{},
 		Dedicated:  dedicatedIn(view),
+		Standbys:   standbysIn(view),
 	}
 	for rep := range fsm.Replications.All(view) {
 		for _, id := range rep.VMs {
@@ -73,9 +79,7 @@ func pictureOf(view *fsm.View) place.Input {
 	for l := range fsm.SoftwareLicenses.All(view) {
 		in.Licenses = append(in.Licenses, place.License{SoftwareLicense: l, Held: fsm.HeldNodes(view, l, licensedaemon.Time(view))})
 	}
-	for n := range fsm.Nodes.All(view) {
-		in.Nodes = append(in.Nodes, n)
-	}
+	in.Nodes = slices.Collect(fsm.Nodes.All(view))
 	for p := range fsm.Pools.All(view) {
 		in.Pools[p.Name] = p
 	}
@@ -116,6 +120,15 @@ func pictureOf(view *fsm.View) place.Input {
 	}
 	in.Arriving, in.Devices = arrivingIn(view), devicesIn(view)
 	return in
+}
+
+// standbysIn is place.Input.Standbys. Lease renewals keep the time of the view current.
+func standbysIn(view *fsm.View) map[string]*api.StandbyStatus {
+	all := map[string]*api.StandbyStatus{}
+	for s := range fsm.LocalStandbys.All(view) {
+		all[s.Name] = new(fsm.StandbyStatusOf(view, s, view.Time()))
+	}
+	return all
 }
 
 // savedFirmware is place.Input.Firmware.
@@ -198,6 +211,9 @@ func (m *memo) take(view *fsm.View) {
 	m.changed = []<-chan struct{}{fsm.Nodes.Watch(view), fsm.VMs.Watch(view), fsm.Instances.Watch(view), fsm.Replicas.Watch(view),
 		fsm.Volumes.Watch(view), fsm.Pools.Watch(view), fsm.Configs.Watch(view), fsm.SoftwareLicenses.Watch(view),
 		fsm.DevicePools.Watch(view), fsm.DeviceInventories.Watch(view)}
+	if fsm.LocalStandbys.Len(view) > 0 { // their possible loss grows with every renewal
+		m.changed = append(m.changed, fsm.Leases.Watch(view), fsm.LocalStandbys.Watch(view))
+	}
 }
 
 func (m *memo) fresh() bool {

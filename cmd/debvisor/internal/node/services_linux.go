@@ -37,6 +37,7 @@ import (
 	regiondaemon "github.com/debvisor/debvisor/internal/service/region/daemon"
 	runbookdaemon "github.com/debvisor/debvisor/internal/service/runbook/daemon"
 	secretdaemon "github.com/debvisor/debvisor/internal/service/secret/daemon"
+	standbydaemon "github.com/debvisor/debvisor/internal/service/standby/daemon"
 	telemetrydaemon "github.com/debvisor/debvisor/internal/service/telemetry/daemon"
 	trashdaemon "github.com/debvisor/debvisor/internal/service/trash/daemon"
 	vmdaemon "github.com/debvisor/debvisor/internal/service/vm/daemon"
@@ -112,6 +113,7 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 			Secrets: secrets, CacheDir: backups.CacheDir(), OpenStore: backups.OpenStoreForPeer}),
 		recoverydaemon.NewTakeover(self, regions, replica{n.server}.Propose),
 		regiondaemon.New(self, regions, images),
+		standbydaemon.New(self, pictureOf),
 		telemetrydaemon.New(self, telemetry),
 		trashdaemon.New(self),
 		vulndaemon.New(self, vulndaemon.Config{OpenFeed: feeds.Open, Propose: replica{n.server}.Propose,

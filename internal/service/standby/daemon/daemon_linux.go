@@ -1,0 +1,14 @@
+// Package daemon runs the leader's part of standbys, and serves their metrics.
+package daemon
+
+import (
+	"github.com/debvisor/debvisor/cluster/place"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service/daemon"
+	"github.com/debvisor/debvisor/internal/service/standby/rounds"
+)
+
+// New returns the standby service. picture describes the cluster for placement.
+func New(node daemon.Node, picture func(*fsm.View) place.Input) daemon.Service {
+	return daemon.Service{Leader: rounds.New(rounds.Config{State: node.Cluster.State(), Picture: picture})}
+}
