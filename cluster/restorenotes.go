@@ -53,6 +53,8 @@ func restoreNotes(state *fsm.FSM, rehome fsm.ClusterRehome) ([]string, error) {
 	note("join tokens revoked", tokens)
 	note("backup stores that get no backups until you run debvisor backup-store attach NAME --recovery-key FILE --take-over",
 		storeNames(before))
+	note("VMs that do not start until you confirm whether their own disks or their standby is current; see debvisor standby list -A",
+		standbyVMs(before))
 	note("BMCs kept for the nodes that join under these names", kept)
 	note("BMCs removed, to be declared again after their nodes join", dropped)
 	note("snapshots that keep their disks but lose their saved memory", memory)
@@ -65,9 +67,19 @@ func restoreNotes(state *fsm.FSM, rehome fsm.ClusterRehome) ([]string, error) {
 	return notes, nil
 }
 
+func standbyVMs(view *fsm.View) (keys []string) {
+	for s := range fsm.LocalStandbys.All(view) {
+		vm := fsm.VMOfStandby(view, s)
+		keys = append(keys, api.Key(vm.Tenant, vm.Name))
+	}
+	return keys
+}
+
 func storeNames(view *fsm.View) (names []string) {
 	for s := range fsm.BackupStores.All(view) {
-		names = append(names, s.Name)
+		if !s.ForStandbys() || len(slices.Collect(fsm.Backups.By(view, "store", s.Name))) > 0 {
+			names = append(names, s.Name)
+		}
 	}
 	return names
 }

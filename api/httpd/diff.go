@@ -100,6 +100,9 @@ func flatten(into map[string]json.RawMessage, path string, raw json.RawMessage, 
 		if err := json.Unmarshal(raw, &fields); err != nil {
 			return fmt.Errorf("field %s: %w", path, err)
 		}
+		if path == "standby" { // even an empty block differs from none
+			into[path] = json.RawMessage("{}")
+		}
 		for name, inner := range fields {
 			if err := flatten(into, strings.TrimPrefix(path+"."+name, "."), inner, depth+1); err != nil {
 				return err

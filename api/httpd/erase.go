@@ -130,6 +130,13 @@ func (e *erasure) vm(vm *api.VM) error {
 			return err
 		}
 	}
+	if s := fsm.LocalStandbys.Get(e.view, vm.ID); s != nil { // first, because deleting the VM would keep and rename some
+		for _, d := range s.Disks {
+			if err := e.volume(fsm.StandbyVolumeOf(e.view, d)); err != nil {
+				return err
+			}
+		}
+	}
 	e.gone[vm.ID] = true
 	return e.object(api.KindVM, vm.Name)
 }

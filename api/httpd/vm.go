@@ -77,6 +77,10 @@ func (x *exchange) drill(in *vmInput) error {
 	}
 	key := api.Key(x.tenant, in.Name)
 	if err := fsm.DrillObstacle(view, vm); err != nil {
+		i := fsm.Instances.Get(view, vm.ID)
+		if i != nil && i.State == api.InstanceRunning && vm.Standby == nil && fsm.StandbyUnfit(view, vm) == nil {
+			err = err.Do("move its disks to a shared pool, or add a standby: debvisor vm set %s --standby-rpo 1m", vm.Name)
+		}
 		return err.OnMissing(api.KindVM, key)
 	}
 	if fsm.LocalStandbys.Get(view, vm.ID) != nil && fsm.StandbyUnfit(view, vm) == nil { // a promotion needs no fencing

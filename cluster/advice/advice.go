@@ -129,7 +129,7 @@ func (a Advisor) volumes() (out []cost.Finding) {
 	for v := range fsm.Volumes.All(a.View) {
 		key, days := api.Key(v.Tenant, v.Name), a.daysSince(v.ModifiedAt)
 		standby := len(slices.Collect(fsm.Standbys.By(a.View, "volume", key))) > 0
-		if v.OwnerVM != "" || standby ||
+		if v.OwnerVM != "" || v.StandbyOf != "" || standby ||
 			v.Protected || days < unattachedDays || len(slices.Collect(fsm.VMs.By(a.View, "volume", key))) > 0 ||
 			len(slices.Collect(fsm.Volumes.By(a.View, "source", key))) > 0 || !a.considers(api.KindVolume, &v.Meta) {
 			continue

@@ -38,6 +38,7 @@ func promises() []promise {
 		vmPromises(), storagePromises(), certificatePromises(), alertingPromises(), outsidePromises(), accountingPromises(),
 		nodePromises(),
 		networkPromises(),
+		standbyPromises(),
 		jobPromises(),
 		scorePromises(),
 		forwardPromises(),

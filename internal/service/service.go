@@ -49,12 +49,22 @@ func (l List) PlanNotes(c Caller, plan *Plan) error {
 	return nil
 }
 
-// Why is how a kind is explained; zero if no service explains it.
-func (l List) Why(kind string) Why {
+// Why is how a kind is explained; zero if no service explains it. Several services may each set other fields.
+func (l List) Why(kind string) (why Why) {
 	for _, s := range l {
-		if why, ok := s.Why[kind]; ok {
-			return why
+		part := s.Why[kind]
+		if why.Summary == nil {
+			why.Summary = part.Summary
+		}
+		if why.Related == nil {
+			why.Related = part.Related
+		}
+		if why.Change == nil {
+			why.Change = part.Change
+		}
+		if why.Elsewhere == nil {
+			why.Elsewhere = part.Elsewhere
 		}
 	}
-	return Why{}
+	return why
 }

@@ -19,6 +19,11 @@ func Portable(vm *api.VM) api.VM {
 	out.Meta = api.Meta{Name: vm.Name, Labels: vm.Labels}
 	out.Power = api.PowerOff
 	out.Placement.Node = ""
+	if vm.Standby != nil {
+		out.Standby = new(*vm.Standby)
+		out.Standby.Node = ""
+		out.Standby.Pool = ""
+	}
 	out.Disks = slices.Clone(vm.Disks)
 	out.Unmanage()
 	return out

@@ -31,6 +31,7 @@ import (
 	"github.com/debvisor/debvisor/internal/service/region"
 	"github.com/debvisor/debvisor/internal/service/runbook"
 	"github.com/debvisor/debvisor/internal/service/secret"
+	"github.com/debvisor/debvisor/internal/service/standby"
 	"github.com/debvisor/debvisor/internal/service/telemetry"
 	"github.com/debvisor/debvisor/internal/service/trash"
 	"github.com/debvisor/debvisor/internal/service/vm"
@@ -56,6 +57,7 @@ func Services() service.List {
 		vm.Service(),
 		vmimport.Service(),
 		ha.Service(),
+		standby.Service(),
 		network.Service(),
 		alert.Service(),
 		certificate.Service(),

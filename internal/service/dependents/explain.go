@@ -146,6 +146,9 @@ func noteNode(c service.Caller, plan *service.Plan, node string) {
 			continue
 		}
 		for vm := range fsm.VMs.By(plan.After, "volume", stored.Of) {
+			if s := fsm.LocalStandbys.Get(plan.After, vm.ID); s != nil && len(fsm.UncopiedDisks(plan.After, vm, s)) == 0 {
+				continue // it needs no backup
+			}
 			if key := api.Key(vm.Tenant, vm.Name); fsm.UnreachableDisk(plan.After, vm) != "" && c.Sees(api.KindVM, key) {
 				lost[vm.Tenant] = append(lost[vm.Tenant], key)
 			}
@@ -158,7 +161,7 @@ func noteNode(c service.Caller, plan *service.Plan, node string) {
 			"debvisor backup restore --lost --replace --tenant %s", node, List(slices.Compact(vms)), tenant)
 	}
 	for state := range fsm.BackupStoreStates.All(plan.Before) {
-		if state.Node == node && c.Sees(api.KindBackupStore, state.Name) {
+		if state.Node == node && fsm.BackupStores.Get(plan.After, state.Name) != nil && c.Sees(api.KindBackupStore, state.Name) {
 			warn(plan, "backup store %s is on node %s; its backups are unavailable unless other nodes have its directory mounted", state.Name, node)
 		}
 	}

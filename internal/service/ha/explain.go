@@ -70,9 +70,9 @@ func obstacles(view *fsm.View, vm *api.VM) (texts []string) {
 	}
 	const cannot = "cannot fail over: "
 	for _, d := range vm.Disks {
-		if pool := poolOf(view, vm, d); pool != nil && !pool.SeenByAll() {
+		if pool := poolOf(view, vm, d); pool != nil && !pool.SeenByAll() && vm.Standby == nil {
 			texts = append(texts, cannot+"its disk "+d.Name+" is in the local pool "+pool.Name+
-				"; use a shared pool, or move the disk with: debvisor volume move")
+				"; use a shared pool (debvisor volume move), or add a standby: "+command(vm, "set")+" --standby-rpo 1m")
 		}
 	}
 	if vm.Placement.Node != "" {

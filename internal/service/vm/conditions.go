@@ -119,6 +119,8 @@ func (f *failover) judge(r *service.Report, vm *api.VM, i *api.Instance) {
 		c.Fail(text, i.VM, "the cluster has no leader").Because(authz.KindCluster, r.Cluster().Name)
 	case fsm.FailoverOff(r.View) != "":
 		c.Fail(text, i.VM, "failover is disabled").Because(authz.KindCluster, r.Cluster().Name)
+	case simulated && !fate.Survives && vm.Standby == nil && fsm.StandbyUnfit(r.View, vm) == nil:
+		c.Fail(text, i.VM, fate.Reason).Do("vm set %s --standby-rpo 1m --plan", vm.Name)
 	case simulated && !fate.Survives:
 		c.Fail(text, i.VM, fate.Reason)
 	case f.needed[i.Owner]:
@@ -127,6 +129,8 @@ func (f *failover) judge(r *service.Report, vm *api.VM, i *api.Instance) {
 		c.Unknown("vm %s cannot fail over until another node has copied its image %s", i.VM, image)
 	case image != "":
 		c.Fail(text, i.VM, "no other reachable node has its image "+image+"; check their free space in the pool local")
+	case fate.Loss != nil: // the standby has the firmware state too
+		c.OK("vm %s would fail over to its standby on %s, losing up to %s of writes", i.VM, fate.To, api.TimeSpan(*fate.Loss))
 	case unsaved != "":
 		judgeUnsaved(r, c, vm, i, unsaved)
 	case simulated:

@@ -92,6 +92,10 @@ func (s *session) admit(view *fsm.View) (err error) {
 	if err != nil {
 		return err
 	}
+	if pool := fsm.Pools.Get(view, s.plan.Pool); pool != nil && pool.SeenByAll() && s.plan.VM.Standby != nil {
+		s.plan.VM.Standby = nil
+		s.plan.Notes = append(s.plan.Notes, "The VM gets no standby, because pool "+pool.Name+" is shared.")
+	}
 	s.key = api.Key(s.tenant, s.plan.VM.Name)
 	return s.AdmitNew(s.plan.VM)
 }

@@ -93,7 +93,7 @@ func (p *proposal) complete(plan *api.Plan) error {
 	}
 	p.lostDisks = slices.DeleteFunc(p.lostDisks, func(c api.Change) bool {
 		var v api.Volume
-		return json.Unmarshal(c.Before, &v) == nil && dropped[v.OwnerVM]
+		return json.Unmarshal(c.Before, &v) == nil && (dropped[v.OwnerVM] || v.StandbyOf != "")
 	})
 	return nil
 }

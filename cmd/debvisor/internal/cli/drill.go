@@ -140,5 +140,8 @@ func drillRow(now time.Time, t *api.Task) []string {
 			took, lost = d.Took.Round(100*time.Millisecond).String(), (d.Took + args.Notice).Round(100*time.Millisecond).String()
 		}
 	}
+	if t.Verb == api.TaskStandbyPromote { // it does not show the detection and the wait of a real failure
+		lost = ""
+	}
 	return []string{clean(t.Object), dash(clean(from)), dash(clean(to)), dash(took), dash(lost), dash(foretold), clean(t.State), age(now, t.CreatedAt)}
 }

@@ -125,7 +125,13 @@ func omitOwnVolumes(vm *api.VM) {
 }
 
 // declarable reports whether an object has a block of its own. The volume of a disk belongs to the block of its VM.
+// The cluster creates the volumes and stores of standbys.
 func declarable(o api.Object) bool {
-	volume, ok := o.(*api.Volume)
-	return !ok || volume.OwnerVM == ""
+	switch o := o.(type) {
+	case *api.Volume:
+		return o.OwnerVM == "" && o.StandbyOf == ""
+	case *api.BackupStore:
+		return !o.ForStandbys()
+	}
+	return true
 }

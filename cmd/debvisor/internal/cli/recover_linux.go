@@ -54,7 +54,7 @@ lost host, run "debvisor node confirm-off" and then "debvisor node remove".`,
 			}
 			if !a.structured() {
 				a.notef("next:\n  systemctl start debvisor         here, then on the other survivors\n  debvisor node confirm-off NAME   " +
-					"for each lost host\n  debvisor node remove NAME")
+					"for each lost host\n  debvisor node remove NAME\n  debvisor standby list -A         and confirm each current copy")
 			}
 			return a.result(found, "node %s will be the only voter when its agent starts", found.Node)
 		},

@@ -54,6 +54,9 @@ func (a *app) showFates(fates []api.Fate) error {
 			runs, last = runs+1, max(last, f.After)
 			after = f.After.Round(time.Second).String()
 		}
+		if f.Survives && f.Loss != nil {
+			f.Reason += "; loses up to " + api.TimeSpan(*f.Loss) + " of writes"
+		}
 		t.rows = append(t.rows, []string{clean(f.VM), clean(f.From), dash(clean(f.To)), after, clean(f.Reason)})
 	}
 	if len(fates) == 0 {

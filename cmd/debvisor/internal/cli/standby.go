@@ -59,6 +59,11 @@ func showStandbys(a *app, list []api.StandbyStatus) error {
 		a.printf("no standbys; add one with: debvisor vm set VM --standby-rpo 1m\n")
 		return nil
 	}
+	a.printf("%s", standbyTable(a, list))
+	return nil
+}
+
+func standbyTable(a *app, list []api.StandbyStatus) string {
 	t := table{titles: []string{"VM", "NODE", "STANDBY", "STATE", "LOSS", "RPO", "MAX-LOSS"},
 		keep: []bool{false, false, false, true, true, true, true}}
 	var notes []string
@@ -77,14 +82,11 @@ func showStandbys(a *app, list []api.StandbyStatus) error {
 			notes = append(notes, name+": "+note)
 		}
 	}
-	a.printf("%s", t.render(a.limit()))
-	if len(notes) > 0 {
-		a.printf("\n")
-	}
+	parts := []string{t.render(a.limit())}
 	for _, note := range notes {
-		a.say(2, note)
+		parts = append(parts, wrap(clean(note), a.limit(), 2, 0)+"\n")
 	}
-	return nil
+	return strings.Join(parts, "\n")
 }
 
 // standbyNotes lists what needs attention.
@@ -198,7 +200,7 @@ func confirmPromotion(a *app, vm string, start standbyCall) error {
 		return err
 	}
 	for _, note := range plan.Notes {
-		a.notef("%s", clean(note))
+		a.notef("%s", wrap(clean(note), a.limit(), 2, 0))
 	}
 	ok, err := a.confirm("move vm "+clean(vm)+" to its standby?", true)
 	if err == nil && !ok {

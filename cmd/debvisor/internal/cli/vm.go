@@ -72,7 +72,7 @@ func vms() *noun[vmRow] {
 	n.watches = []string{api.KindVM, api.KindInstance, api.KindNode}
 	n.head = func(row *vmRow) *api.Meta { return &row.Meta }
 	n.list, n.get = listVMs, getVM
-	n.more, n.details = fatesOf, vmDevices
+	n.more, n.details = fatesOf, vmDetails
 	n.remove = func(ctx context.Context, c *client.Client, tenant, name string, o ...client.Option) error {
 		return client.Resource[api.VM](c, api.KindVM).Delete(ctx, tenant, name, 0, o...)
 	}

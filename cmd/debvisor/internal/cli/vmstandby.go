@@ -2,11 +2,13 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/client"
 )
 
 // standbyFlags add, change or remove the standby of a VM.
@@ -57,4 +59,17 @@ func (f *standbyFlags) edit(cmd *cobra.Command, vm *api.VM) error {
 		vm.Standby = &next
 	}
 	return nil
+}
+
+// vmDetails is the end of "vm show": the devices, and the present state of the standby.
+func vmDetails(ctx context.Context, a *app, c *client.Client, row *vmRow, o client.ReadOptions) string {
+	text := vmDevices(ctx, a, c, row, o)
+	if row.Standby == nil || o.At != 0 || o.Stale {
+		return text
+	}
+	status, err := c.Standby(ctx, row.Tenant, row.Name)
+	if err != nil {
+		return text + "\n" + wrap("the state of its standby is unknown: "+clean(err.Error()), a.limit(), 2, 0) + "\n"
+	}
+	return text + "\n" + standbyTable(a, []api.StandbyStatus{*status})
 }

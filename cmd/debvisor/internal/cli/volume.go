@@ -54,6 +54,9 @@ func (r *volumeRow) state() string {
 }
 
 func (r *volumeRow) note() string {
+	if r.StandbyOf != "" && (r.Replica == nil || r.Replica.Reason == "") {
+		return "standby"
+	}
 	if r.Import != nil && r.Replica == nil {
 		return "its import has not finished"
 	}

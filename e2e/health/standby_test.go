@@ -1,0 +1,206 @@
+package health_test
+
+import (
+	"encoding/json"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/httpd"
+	"github.com/debvisor/debvisor/fsm"
+)
+
+func (w *world) standby() *api.LocalStandby {
+	return fsm.LocalStandbys.Get(w.view(), fsm.VMs.Get(w.view(), web).ID)
+}
+
+// prepareStandby gives web a blank standby on node3.
+func (w *world) prepareStandby() {
+	w.addDiskToWeb()
+	w.editWeb(func(vm *api.VM) { vm.Standby = &api.StandbyPolicy{RPO: 4 * time.Hour, Wait: new(time.Duration(0))} })
+	w.do(fsm.PrepareStandby.Entry(fsm.StandbyPlacement{VM: w.standby().Name, Node: "node3"}))
+	w.do(fsm.ReportReplica.Entry(fsm.ReplicaReport{Kind: api.KindVolume, OfID: w.standby().Disks[0].Volume, Node: "node3",
+		Epoch: w.epoch("node3"), State: api.ReplicaReady, SizeBytes: api.GiB}))
+}
+
+func (w *world) addStandbyStore(node string) {
+	store := api.BackupStore{Meta: named("standby-" + node), URL: "/" + node, Node: node}
+	store.Labels = map[string]string{api.LabelStandbyStore: "true"}
+	w.must(fsm.BackupStores.Put(&store))
+	w.runBackups()
+	w.runBackups()
+}
+
+func (w *world) addStandby() {
+	w.prepareStandby()
+	w.addStandbyStore("node3")
+	w.keepStandbyCurrent()
+}
+
+func (w *world) keepStandbyCurrent() {
+	w.standbyRound("")
+	w.loops = []func(){func() {
+		if fsm.StandbyLoss(w.view(), w.standby(), w.now) > 3*time.Hour {
+			w.standbyRound("")
+		}
+	}}
+}
+
+func (w *world) pointOf(volume string) api.BackupContent {
+	return api.BackupContent{Manifest: uuid(int(w.view().Index())), Time: w.now,
+		Disks: []api.BackupDisk{{Name: "root", VolumeID: volume, Pool: fsm.DefaultPool, SizeBytes: api.GiB}}}
+}
+
+// standbyRound plays the leader and both nodes.
+func (w *world) standbyRound(failure string) {
+	s := w.standby()
+	w.do(fsm.OpenStandbyRound.Entry(fsm.StandbyStep{Name: s.Name, Revision: s.Modified}))
+	round := w.standby().Round
+	w.do(fsm.ReportStandbyPoint.Entry(fsm.PointReport{Name: s.Name, Round: round.Number, Node: fsm.StandbySender(w.view(), w.standby()),
+		Epoch: round.Epoch, Content: w.pointOf(s.Disks[0].Source), Error: failure}))
+	if failure != "" {
+		return
+	}
+	for _, step := range []string{fsm.WriteBegin, fsm.WriteDone} {
+		w.do(fsm.ReportStandbyWrite.Entry(fsm.WriteReport{VM: s.Name, Round: round.Number, Node: s.Node, Epoch: w.epoch(s.Node), Step: step}))
+	}
+}
+
+func (w *world) loseNode2() {
+	w.loops = nil
+	w.do(fsm.ConfirmOffNode.Entry(fsm.NodeConfirmOff{Node: "node2", Epoch: w.epoch("node2")}))
+}
+
+func (w *world) webOn(node string) fsm.Assignment {
+	i := fsm.Instances.Get(w.view(), w.standby().Name)
+	return fsm.Assignment{VM: i.Name, Gen: i.Gen, Node: node, Epoch: w.epoch(node)}
+}
+
+func (w *world) restartOnNode2() {
+	w.register("node2")
+	w.do(fsm.AssignInstance.Entry(w.webOn("node2")))
+	w.reportVM(web, api.InstanceRunning, "")
+	w.keepStandbyCurrent()
+}
+
+func (w *world) failOverToStandby() {
+	w.loseNode2()
+	w.do(fsm.PromoteStandby.Entry(fsm.Promotion{Assignment: w.webOn("node3")}))
+	w.reportVM(web, api.InstanceRunning, "")
+}
+
+// openFormerCopy lets node2 return, and prepares its report.
+func (w *world) openFormerCopy() fsm.PointReport {
+	w.register("node2")
+	if fsm.StandbyStore(w.view(), "node2") == nil {
+		w.addStandbyStore("node2")
+	}
+	f := slices.Collect(fsm.FormerCopies.All(w.view()))[0]
+	w.do(fsm.OpenFormerCopy.Entry(fsm.StandbyStep{Name: f.Name, Revision: f.Modified}))
+	return fsm.PointReport{Name: f.Name, Round: w.view().Index(), Node: "node2", Epoch: w.epoch("node2"),
+		Content: w.pointOf(f.Disks[0].Volume)}
+}
+
+func standbyPromises() []promise {
+	ready := func(w *world) bool { return get[api.StandbyStatus](w, "/v1/vms/web/standby").State == api.StandbyReady }
+	lag := func(w *world) {
+		w.loops = nil
+		w.pass(day, time.Hour)
+	}
+	save := func(w *world) {
+		w.do(fsm.SaveFormerCopy.Entry(w.openFormerCopy()))
+		w.keepStandbyCurrent()
+	}
+	return []promise{
+		{kind: api.KindVM, name: "web", code: api.EventStandbyFailing, setUp: (*world).addStandby, ownStatus: ready, faults: []fault{
+			{"no rounds", lag, (*world).keepStandbyCurrent},
+			{"no space", func(w *world) { w.standbyRound("no space") }, (*world).keepStandbyCurrent}}},
+		{kind: api.KindVM, name: "web", code: api.EventStandbyBlocked, setUp: (*world).addStandby, lossOnly: true, faults: []fault{
+			{"beyond max_loss", func(w *world) {
+				lag(w)
+				w.loseNode2()
+			}, (*world).restartOnNode2},
+			{"no room", func(w *world) {
+				w.loseNode2()
+				full := api.Decision{Summary: "not enough memory", Candidates: []api.Candidate{{Node: "node3"}}}
+				w.do(fsm.HoldInstance.Entry(fsm.Hold{VM: w.standby().Name, Gen: w.webOn("node3").Gen, Decision: full}))
+			}, (*world).restartOnNode2}}},
+		{kind: api.KindVM, name: "web", code: api.EventWritesLeftBehind, setUp: (*world).addStandby, lossOnly: true, faults: []fault{
+			{"the node stays away", (*world).failOverToStandby, save},
+			{"saving fails", func(w *world) {
+				w.failOverToStandby()
+				report := w.openFormerCopy()
+				report.Error = "no space"
+				w.do(fsm.FailFormerCopy.Entry(report))
+			}, save}}},
+	}
+}
+
+func TestAFirstCopyFailsOnlyIfItCannotBegin(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	expect := func(state string) {
+		w.settle()
+		p := promise{kind: api.KindVM, name: "web", code: api.EventStandbyFailing}
+		if c := p.worstOf(get[[]api.Condition](w, "/v1/conditions?all=true")); c.State != state {
+			t.Errorf("got %+v, want %s", c, state)
+		}
+	}
+	w.prepareStandby()
+	expect(api.ConditionFailing)
+	w.addStandbyStore("node3")
+	w.do(fsm.OpenStandbyRound.Entry(fsm.StandbyStep{Name: w.standby().Name, Revision: w.standby().Modified}))
+	expect(api.ConditionUnknown)
+}
+
+func TestPlansWarnOfWhatAStandbyWouldLose(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	expect := func(method, path, body string, warns bool) {
+		t.Helper()
+		var plan api.Plan
+		if err := json.Unmarshal(w.call("root", method, "/v1/"+path+"?plan=true", body), &plan); err != nil {
+			t.Fatal(err)
+		}
+		if strings.Contains(strings.Join(plan.Notes, "\n"), api.PlanWarning+"vm web ") != warns {
+			t.Errorf("%s %s: %q; want a warning: %t", path, body, plan.Notes, warns)
+		}
+	}
+	w.addStandby()
+	expect(http.MethodPost, "vms/web/standby/promote", "", false)
+	expect(http.MethodPost, "vms/web/standby/promote", `{"accept_loss":true}`, true)
+	expect(http.MethodDelete, "backup_stores/standby-node3", "", true)
+	expect(http.MethodPost, "nodes/node2/confirm-off", `{"epoch":1}`, true)
+	expect(http.MethodPost, "nodes/node3/confirm-off", `{"epoch":1}`, true)
+	w.failOverToStandby()
+	expect(http.MethodDelete, "volumes/web-root-standby", "", true)
+}
+
+func TestEachUseOfAStandbyNeedsAllItsPermissions(t *testing.T) {
+	t.Parallel()
+	for _, use := range []struct{ method, path, body, needs string }{
+		{http.MethodGet, "", "", "read"},
+		{http.MethodPost, "/sync", "", "migrate"},
+		{http.MethodPost, "/sync", `{"confirm":true}`, "migrate revert"},
+		{http.MethodPost, "/promote", "", "migrate stop"},
+		{http.MethodPost, "/promote", `{"accept_loss":true}`, "migrate stop revert"},
+	} {
+		for _, denied := range []string{"read", "migrate", "stop", "revert"} {
+			w := newWorld(t)
+			w.prepareStandby()
+			w.call("root", http.MethodPost, "/v1/roles",
+				`{"name":"limited","inherits":["operator"],"rules":[{"effect":"deny","kinds":["vm"],"names":["web"],"verbs":["`+denied+`"]}]}`)
+			w.do(fsm.CreateKey.Entry(fsm.KeyCreate{Name: "limited", Hash: httpd.HashSecret(rootSecret), Role: "limited"}))
+			got := w.request("limited", use.method, "/v1/vms/web/standby"+use.path, use.body)
+			if (got.Code != http.StatusOK) != strings.Contains(use.needs, denied) {
+				t.Errorf("%+v without %s: %d %s", use, denied, got.Code, got.Body)
+			}
+			if listed := getAs[api.StandbyList](w, "limited", "/v1/standbys").Items; (len(listed) == 0) != (denied == "read") {
+				t.Errorf("without %s, the list is %+v", denied, listed)
+			}
+		}
+	}
+}

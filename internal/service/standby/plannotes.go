@@ -1,0 +1,223 @@
+package standby
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
+)
+
+// notes writes the notes of one plan.
+type notes struct {
+	*service.Plan
+	caller service.Caller
+}
+
+func planNotes(caller service.Caller, plan *service.Plan) error {
+	if fsm.LocalStandbys.Len(plan.Before)+fsm.LocalStandbys.Len(plan.After)+fsm.FormerCopies.Len(plan.Before) == 0 {
+		return nil
+	}
+	n := notes{plan, caller}
+	for _, c := range plan.Changes {
+		deleted := len(c.After) == 0
+		switch {
+		case c.Kind == api.KindVM && !deleted:
+			n.edit(fsm.VMs.Get(plan.After, c.Key))
+		case c.Kind == api.KindTask && len(c.Before) == 0:
+			n.task(fsm.Tasks.Get(plan.After, c.Key))
+		case c.Kind == api.KindBackupStore && deleted:
+			n.deletedStore(c.Key)
+		case c.Kind == api.KindNode:
+			n.node(c.Key)
+		}
+	}
+	for f := range fsm.FormerCopies.All(plan.Before) {
+		removed := fsm.Nodes.Get(plan.Before, f.Node) != nil && fsm.Nodes.Get(plan.After, f.Node) == nil
+		if f.Diverged && (removed || fsm.FormerCopies.Get(plan.After, f.Name) == nil) && caller.Sees(api.KindVM, keyOf(&f.Definition.VM)) {
+			n.warn(&f.Definition.VM, "may have writes on node %s that were not replicated; they will not be saved as a backup", f.Node)
+		}
+	}
+	return nil
+}
+
+func (n notes) say(vm *api.VM, format string, args ...any) {
+	n.Notes = append(n.Notes, "vm "+vm.Name+" "+fmt.Sprintf(format, args...))
+}
+
+func (n notes) warn(vm *api.VM, format string, args ...any) {
+	n.Notes = append(n.Notes, api.PlanWarning+"vm "+vm.Name+" "+fmt.Sprintf(format, args...))
+}
+
+func (n notes) edit(vm *api.VM) {
+	before := cmp.Or(vmByID(n.Before, vm.ID), &api.VM{})
+	s := fsm.LocalStandbys.Get(n.Before, vm.ID)
+	switch {
+	case vm.Standby == nil && s != nil:
+		n.warn(vm, "loses its standby%s", service.OnNode(s.Node))
+	case vm.Standby != nil && before.Standby == nil:
+		n.say(vm, "gets a standby, which stores each disk twice (once compressed)")
+	case s != nil && n.moves(before, vm, s):
+		n.warn(vm, "gets a new standby instead of the one on node %s, and cannot fail over until all disks are copied", s.Node)
+	}
+	known := weaknesses(n.Before, before)
+	for _, text := range weaknesses(n.After, vm) {
+		if !slices.Contains(known, text) {
+			n.warn(vm, "%s", text)
+		}
+	}
+}
+
+// moves reports whether an edit names another node or pool than a standby has.
+func (n notes) moves(before, after *api.VM, s *api.LocalStandby) bool {
+	if s.Node == "" || before.Standby == nil {
+		return false
+	}
+	if !slices.Contains([]string{"", before.Standby.Node, s.Node, fsm.DiskNode(n.After, after)}, after.Standby.Node) {
+		return true
+	}
+	pool := after.Standby.Pool
+	elsewhere := func(d api.StandbyDisk) bool { return fsm.StandbyVolumeOf(n.Before, d).Pool != pool }
+	return pool != "" && pool != before.Standby.Pool && slices.ContainsFunc(s.Disks, elsewhere)
+}
+
+// weaknesses lists the settings with which a standby does less than its user may expect.
+func weaknesses(view *fsm.View, vm *api.VM) (texts []string) {
+	policy := vm.Standby
+	if policy == nil {
+		return nil
+	}
+	hosts := slices.DeleteFunc(slices.Collect(fsm.Nodes.All(view)), func(n *api.Node) bool {
+		return n.Witness || !api.MatchLabels(n.Labels, vm.Placement.Nodes)
+	})
+	if len(hosts) < 2 {
+		texts = append(texts, "has no second node for its standby")
+	}
+	if cmp.Or(vm.HA, api.HANone) == api.HANone {
+		texts = append(texts, "has HA off, so it fails over only after its node is confirmed to be powered off; to enable HA, run: "+
+			"debvisor vm set "+vm.Name+" --ha lease"+service.TenantFlag(vm.Tenant))
+	}
+	if policy.LossLimit() <= policy.RPOLimit() {
+		texts = append(texts, fmt.Sprintf("may need an operator for every failover, because max_loss (%s) is not above the RPO (%s)",
+			api.TimeSpan(policy.LossLimit()), api.TimeSpan(policy.RPOLimit())))
+	}
+	if policy.Node != "" && policy.Node == fsm.DiskNode(view, vm) {
+		texts = append(texts, "has its own disks on node "+policy.Node+", so its standby uses another node until the VM moves")
+	}
+	return texts
+}
+
+func (n notes) task(t *api.Task) {
+	if t.Verb != api.TaskStandbySync && t.Verb != api.TaskStandbyPromote {
+		return
+	}
+	vm := fsm.VMs.Get(n.After, t.Object)
+	if t.Verb == api.TaskStandbyPromote {
+		var args api.StandbyPromoteArgs
+		_ = json.Unmarshal(t.Args, &args) // they are valid or absent
+		n.promotion(vm, fsm.LocalStandbys.Get(n.After, vm.ID), args.AcceptLoss)
+	} else if s := fsm.LocalStandbys.Get(n.Before, vm.ID); s != nil && s.Unconfirmed {
+		n.warn(vm, "continues from its own disks; the content of its standby is saved, and then replaced")
+	}
+}
+
+func (n notes) promotion(vm *api.VM, s *api.LocalStandby, acceptLoss bool) {
+	from := fsm.DiskNode(n.After, vm)
+	target := "its standby"
+	if s.Node != from {
+		target += service.OnNode(s.Node)
+	}
+	switch i := fsm.Instances.Get(n.After, vm.ID); {
+	case !vm.On():
+		n.say(vm, "moves to %s, and stays stopped", target)
+	case i != nil && i.Owner != "":
+		n.say(vm, "shuts down on %s, and starts from %s", i.Owner, target)
+	default:
+		n.say(vm, "starts from %s", target)
+	}
+	switch replicates := fsm.LastRoundPossible(n.After, vm); {
+	case s.Unconfirmed:
+		n.warn(vm, "gets disks of unknown age, because the cluster was restored; node %s saves its present disks as a backup", from)
+	case fsm.StandbyCurrent(n.After, vm, s) || replicates && !acceptLoss:
+		n.say(vm, "loses no writes")
+	case replicates:
+		n.loss(vm, s, " if its last writes cannot be replicated")
+	default:
+		n.loss(vm, s, "")
+	}
+	n.snapshots(vm)
+}
+
+func (n notes) snapshots(vm *api.VM) {
+	from := fsm.DiskNode(n.After, vm)
+	for snapshot := range fsm.Snapshots.By(n.After, "vm_id", vm.ID) {
+		memory := ""
+		if snapshot.Memory {
+			memory = ", without its saved memory"
+		}
+		n.warn(vm, "leaves snapshot %s on %s; it returns with a promotion back%s", snapshot.OwnName(), from, memory)
+	}
+}
+
+// loss describes a start from the point that a standby holds now.
+func (n notes) loss(vm *api.VM, s *api.LocalStandby, condition string) {
+	blank := fsm.UncopiedDisks(n.After, vm, s)
+	if len(blank) == len(vm.Disks) {
+		n.say(vm, "first waits for a complete copy")
+		return
+	}
+	n.warn(vm, "loses %s%s; node %s saves its former disks as a backup once it can read them",
+		lossText(fsm.StandbyLoss(n.After, s, n.caller.Now())), condition, fsm.DiskNode(n.After, vm))
+	for _, disk := range blank {
+		n.warn(vm, "gets a blank disk %s%s: the standby has no copy of it", disk, condition)
+	}
+}
+
+func (n notes) deletedStore(name string) {
+	store := fsm.BackupStores.Get(n.Before, name)
+	if store == nil || store != fsm.StandbyStore(n.Before, store.Node) || fsm.Nodes.Get(n.After, store.Node) == nil {
+		return
+	}
+	for s := range fsm.LocalStandbys.By(n.After, "node", store.Node) {
+		if vm := fsm.VMOfStandby(n.After, s); n.caller.Sees(api.KindVM, keyOf(vm)) {
+			n.warn(vm, "replicates through store %s; node %s creates a new store, and all disks are sent again", name, store.Node)
+		}
+	}
+}
+
+// node describes what the removal of a node, or the confirmation that it is off, does to standbys.
+func (n notes) node(name string) {
+	removed := fsm.Nodes.Get(n.After, name) == nil
+	if !removed && !slices.ContainsFunc(n.Operations, func(o fsm.Operation) bool { return o.Op == fsm.ConfirmOffNode.Op() }) {
+		return
+	}
+	for before := range fsm.LocalStandbys.All(n.Before) {
+		vm := vmByID(n.After, before.Name)
+		s := fsm.LocalStandbys.Get(n.After, before.Name)
+		switch {
+		case s == nil || !n.caller.Sees(api.KindVM, keyOf(vm)):
+		case before.Node == name:
+			n.warn(vm, "has its standby on node %s, and cannot fail over until a reachable node has a complete copy", name)
+		case fsm.DiskNode(n.After, vm) == name:
+			n.failover(vm, s)
+		}
+	}
+}
+
+func (n notes) failover(vm *api.VM, s *api.LocalStandby) {
+	status := fsm.StandbyStatusOf(n.After, s, n.caller.Now())
+	if status.State != api.StandbyFailingOver || status.Loss == nil {
+		n.warn(vm, "does not fail over now: %s", status.Reason)
+		return
+	}
+	// Placement knows only the VM's own disks until the wait is over.
+	n.Placements = slices.DeleteFunc(n.Placements, func(p api.PlannedPlacement) bool { return p.VM == keyOf(vm) })
+	n.warn(vm, "fails over to its standby on %s after its wait of %s, if that node has room, and loses %s", status.Node,
+		api.TimeSpan(status.Wait), lossText(*status.Loss))
+	if fsm.Nodes.Get(n.After, status.From) != nil {
+		n.snapshots(vm)
+	}
+}
