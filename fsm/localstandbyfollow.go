@@ -25,6 +25,9 @@ func followLocalStandbys(tx *Tx) {
 					followStandbyVM(tx, vm.ID)
 				}
 			}
+			if before != nil && after != nil && after.Standby != nil && !slices.Equal(volumesOf(before), volumesOf(after)) {
+				expectWrites(tx, after.ID) // another VM may write to a detached volume
+			}
 		case api.KindTask:
 			if _, t := sides[api.Task](c); t != nil && t.Verb == api.TaskSnapshotRevert && VMs.Get(tx, t.Object) != nil {
 				expectWrites(tx, VMs.Get(tx, t.Object).ID)

@@ -229,6 +229,7 @@ var ReportStandbyWrite = effect("standby.write", func(tx *Tx, in WriteReport) *a
 	switch in.Step {
 	case WriteBegin:
 		s.Writing = true
+		s.Error = ""
 	case WriteDone:
 		for i, d := range s.Disks {
 			s.Disks[i].Holds = s.Next.Content.DiskOfVolume(d.Source).Name

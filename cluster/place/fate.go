@@ -56,6 +56,9 @@ func (c *Cluster) Fates(lost []string, confirmed bool, pace Pace) []api.Fate {
 			f.Reason = cmp.Or(standby.Obstacle, c.decidePromotion(g.vm, time.Time{}).Summary)
 			f.Loss = standby.Loss
 		}
+		if standby == nil && to == nil && len(c.newRequest(g.vm).pins) > 0 {
+			f.Reason += "; local disks need a standby: debvisor vm set " + g.vm.Name + " --standby-rpo 1m"
+		}
 		if to == nil {
 			down = append(down, f)
 			return

@@ -23,8 +23,9 @@ const (
 	restShare  = 10                    // the loop rests this many times as long as it computes
 	flightsMax = 16                    // proposals at a time
 
-	retryPause  = 15 * time.Second // after a failure
-	replaceWait = 5 * time.Minute  // for a node to return, before another one gets a full copy
+	retryPause   = 15 * time.Second // after a failure
+	saveRetryMax = 15 * time.Minute // each attempt at a former copy reads whole disks, so the pause grows to this
+	replaceWait  = 5 * time.Minute  // for a node to return, before another one gets a full copy
 )
 
 // Config connects the service to the cluster.
@@ -173,7 +174,7 @@ func (l *look) save(f *api.FormerCopy) {
 	case fsm.CopyLost(l.view, f.Disks) || fsm.Nodes.Get(l.view, f.Node) == nil:
 		l.due = append(l.due, fsm.KeepFormerCopy.Entry(step))
 	case problem != "" || !l.live(f.Node) || fsm.FormerCopyOpen(l.view, f):
-	case f.Error == "" || l.now.Sub(f.ModifiedAt) >= retryPause:
+	case f.Error == "" || l.now.Sub(f.ModifiedAt) >= min(retryPause+f.ModifiedAt.Sub(f.CreatedAt)/10, saveRetryMax):
 		l.due = append(l.due, fsm.OpenFormerCopy.Entry(step))
 	}
 }
