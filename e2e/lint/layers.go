@@ -39,7 +39,8 @@ const (
 // above and below its own directory.
 var layers = []layer{
 	{"Test", "e2e/...", "*/...", anyLibrary, "tests see everything, and nothing that ships depends on them"},
-	{"Simulation", "fsm/fsmtest ha/hatest", "api fsm Helper Failover", anyLibrary, "a simulation drives production rules without a machine"},
+	{"Simulation", "fsm/fsmtest ha/hatest internal/standbytest", "api fsm Helper Failover internal/standbytest", anyLibrary,
+		"a simulation drives production rules without a machine"},
 
 	{"Domain", "api", "", "", "everything may import the domain, and Apply runs it"},
 	{"State", "fsm", "api ha/ownership ha/timing internal/dedicated", "github.com/hashicorp/go-memdb",

@@ -121,6 +121,9 @@ func checkBackups(view *fsm.View) error {
 		}
 	}
 	for v := range fsm.VolumeRestores.All(view) {
+		if v.Point != nil {
+			continue
+		}
 		b := fsm.Backups.Get(view, v.Backup)
 		if volumes := slices.Collect(fsm.Volumes.By(view, "id_of", v.Name)); len(volumes) != 1 || b == nil ||
 			b.State != api.BackupReady || b.Tenant != volumes[0].Tenant {

@@ -43,6 +43,7 @@ func makers() map[string]func(*Generator) fsm.Entry {
 	maps.Copy(m, runbookMakers())
 	maps.Copy(m, marketplaceMakers())
 	maps.Copy(m, pluginMakers())
+	maps.Copy(m, standbyMakers())
 	return m
 }
 

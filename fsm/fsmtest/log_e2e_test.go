@@ -4,6 +4,7 @@ package fsmtest_test
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/debvisor/debvisor/fsm"
@@ -20,6 +21,12 @@ func TestRandomLogsKeepEveryPromise(t *testing.T) {
 		"accepted " + fsm.ActivateVersion.Op():       true, // a new cluster has the newest version
 		"accepted " + fsm.Configs.Kind() + ".delete": true,
 		"refused " + fsm.RenewNodes.Op():             true, // what does not hold is passed over
+	}
+	for _, op := range fsm.Ops() {
+		if strings.HasPrefix(op, "standby.") { // TestRandomLogsWithStandbysKeepEveryPromise reaches these
+			never["accepted "+op] = true
+			never["refused "+op] = true
+		}
 	}
 	unseen := func(op string) bool {
 		return accepted[op] == 0 && !never["accepted "+op] || refused[op] == 0 && !never["refused "+op]

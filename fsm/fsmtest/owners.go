@@ -28,6 +28,9 @@ func CheckOwners(before, after *fsm.View, op string) error {
 		if i == nil && was.Migration != nil && was.Migration.Unfenced && !confirms(op) {
 			return fmt.Errorf("%s forgot %s, and the storage has not shut %s out", op, was.Name, was.Owner)
 		}
+		if op == fsm.PromoteStandby.Op() && !fsm.VMOfStandby(before, fsm.LocalStandbys.Get(before, was.Name)).On() {
+			continue // its owner has stopped it
+		}
 		if !mayLose(was, op) {
 			return fmt.Errorf("%s took %s from %s at gen %d: guard %q, migration %+v", op, was.Name, was.Owner, was.Gen, was.Guard, was.Migration)
 		}

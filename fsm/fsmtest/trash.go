@@ -111,7 +111,7 @@ func returned(before *fsm.View, old map[string]Row, r Row) bool {
 			return was.Key != r.Key && was.Meta.Created == r.Meta.Created
 		}
 	}
-	return slices.ContainsFunc(list(fsm.Trash, before), func(item *api.TrashItem) bool {
+	return leftInCopy(before, r.Meta.ID) || slices.ContainsFunc(list(fsm.Trash, before), func(item *api.TrashItem) bool {
 		return item.OfID == r.Meta.ID || slices.ContainsFunc(item.Snapshots, func(s api.Snapshot) bool { return s.ID == r.Meta.ID })
 	})
 }

@@ -121,6 +121,9 @@ func (w *world) processOn(h *host) {
 		w.agentStep(h, lease.GuestsGone{})
 	}
 	w.reconcile(h)
+	if w.plan.Standbys {
+		w.serveStandbys(h)
+	}
 	if w.plan.Boards {
 		w.operateBoards(h)
 	}

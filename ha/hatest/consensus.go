@@ -269,6 +269,9 @@ func (w *world) applyEntry(e fsm.Entry) fsm.Outcome {
 	w.trace("committed %s %s: %s", e.Op, e.Body, outcome(out))
 	w.count("committed " + e.Op)
 	w.judgeCalm(e, out)
+	if e.Op == fsm.PromoteStandby.Op() {
+		w.judgePromoted(last.rows, next.rows)
+	}
 	w.judgeAssigned(proposed, out, last)
 	if out.Err != nil {
 		w.count("refused " + e.Op)
@@ -332,6 +335,9 @@ func (w *world) build() {
 		row := api.VM{Meta: api.Meta{ID: vmID(n), Tenant: api.DefaultTenant, Name: vm.Name}, CPUs: 1, MemoryBytes: api.GiB, HA: vm.HA, Priority: vm.Priority}
 		if vm.HA == api.HAStorage {
 			row.Disks = []api.Disk{{Name: "root", Pool: sharedPool, SizeBytes: api.GiB}}
+		}
+		if w.plan.Standbys {
+			w.addStandby(&row)
 		}
 		body, err := json.Marshal(row)
 		if err != nil {

@@ -15,6 +15,8 @@ import (
 type shape struct {
 	hosts  int
 	boards bool
+
+	standbys bool
 }
 
 // founded holds a world by shape that has a cluster and nothing else. Thousands of runs begin with
@@ -23,7 +25,7 @@ var founded sync.Map
 
 // found gives the world a cluster that has no VM yet.
 func (w *world) found() {
-	of := shape{w.plan.Hosts, w.plan.Boards}
+	of := shape{w.plan.Hosts, w.plan.Boards, w.plan.Standbys}
 	kept, ok := founded.Load(of)
 	if !ok {
 		kept, _ = founded.LoadOrStore(of, of.found())
@@ -45,8 +47,12 @@ func (of shape) found() *world {
 	w := &world{plan: Plan{Hosts: of.hosts, Boards: of.boards, Trace: true}, hosts: make([]*host, of.hosts), result: Result{Counts: map[string]int{}}}
 	w.machine = fsm.New()
 	w.log, w.touched = []*state{{}}, touched{nodes: true, instances: true}
+	version := fsm.VersionMin
+	if of.standbys {
+		version = fsm.VersionLocalStandby
+	}
 	w.setup(fsm.InitCluster.Entry(fsm.ClusterInit{
-		ClusterID: "11111111-1111-4111-8111-111111111111", Region: "here", Version: fsm.VersionMin,
+		ClusterID: "11111111-1111-4111-8111-111111111111", Region: "here", Version: version,
 		Node: fsm.NodeJoin{ID: nodeID(0), Name: nodeName(0), Address: "127.0.0.1:7443"},
 		Key:  fsm.KeyCreate{Name: "root", Hash: fmt.Sprintf("%064d", 1), Role: api.RoleAdmin},
 	}))

@@ -63,6 +63,9 @@ func (w *world) leadOn(h *host, l *leadership) {
 	s.commitRenewals(l)
 	w.expire(h, s)
 	w.recover(h, s)
+	if w.plan.Standbys {
+		w.leadStandbys(h)
+	}
 	if w.plan.Boards {
 		w.askBoards(h, s)
 	}
@@ -178,6 +181,9 @@ func (w *world) recover(h *host, s *leaderShell) {
 			if row.live && (best < 0 || load[n] < load[best]) {
 				best = n
 			}
+		}
+		if w.plan.Standbys {
+			best = w.home(view, vm, best)
 		}
 		if best < 0 || !pace.Admit(nodeName(best)) {
 			continue

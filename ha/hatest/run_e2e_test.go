@@ -36,3 +36,8 @@ func TestConditionsThatAreDroppedAreMissed(t *testing.T) {
 	}
 	t.Logf("%d of %d conditions are missed when they are dropped, with the run that broke a promise: %s", len(missed), len(hatest.Mutants()), strings.Join(missed, "; "))
 }
+
+func TestManyRunsWithStandbysKeepEveryPromise(t *testing.T) {
+	t.Parallel()
+	playStandbys(t, 60)
+}

@@ -80,6 +80,9 @@ func (w *world) look(before *state) *state {
 		w.lookAtBoards(view, next)
 		w.dropViews()
 	}
+	if w.plan.Standbys {
+		next.rows = view
+	}
 	w.touched = touched{}
 	return next
 }
@@ -269,6 +272,9 @@ func (w *world) active(g *guest) {
 		}
 	}
 	d.writers = []writer{{guest: g}}
+	if w.plan.Standbys {
+		w.noteWrites(g)
+	}
 }
 
 // passive says that a guest neither executes nor can write, after a while in
@@ -278,6 +284,9 @@ func (w *world) passive(g *guest, landing time.Duration) {
 	for i := range d.writers {
 		if d.writers[i].guest == g && d.writers[i].until == 0 {
 			d.writers[i].until = w.now + landing
+			if w.plan.Standbys {
+				w.noteWrites(g)
+			}
 			if landing == 0 {
 				d.writers = slices.Delete(d.writers, i, i+1)
 			}

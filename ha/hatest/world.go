@@ -36,6 +36,8 @@ type Plan struct {
 	Clock  float64       // rate of the first host's clock, which is worse than is assumed; 0: it is not
 	Mutant string        // condition that is dropped; empty: none
 	Trace  bool          // keep the lines of the trace, and their hash
+
+	Standbys bool // the VMs have local disks and standbys
 }
 
 // VM is one VM of a plan.
@@ -84,6 +86,8 @@ type world struct {
 	calm    time.Duration // until when failover is to be off
 	calming bool          // somebody sees to it
 	calmed  bool          // it is off, as the operator was told
+
+	standbys standbys
 
 	result Result
 	digest uint64
