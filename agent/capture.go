@@ -9,6 +9,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/ha/supervisor"
 	"github.com/debvisor/debvisor/plugins"
 )
 
@@ -287,6 +288,9 @@ func (a *Agent) capture(ctx context.Context, s *sight, r *reader, disks []plugin
 	}()
 	if err := a.holdGuarded(ctx, s); err != nil {
 		return err
+	}
+	if s.domain.Guarded {
+		r.spec.Fixed = func() { a.config.Supervisor.Tell(supervisor.Stay{VM: s.id, Gen: s.row.Gen}) }
 	}
 	return take()
 }

@@ -28,6 +28,10 @@ type CaptureSpec struct {
 	Series   string // UUID; a disk keeps one mark for each series
 	Mark     string // UUID of the mark to set at this instant
 	Since    string // UUID of the mark to compare with; empty: none
+
+	// Fixed may be called as soon as the content is fixed, so that the supervisor of a guarded guest can resume it before
+	// CaptureDisks returns. It must not call the hypervisor, and may be nil.
+	Fixed func() `json:"-"`
 }
 
 // Capture is the disks of a guest at one instant.

@@ -111,6 +111,9 @@ func (c *capture) begin(ctx context.Context, g *guestDisks) error {
 	if err := errors.Join(c.fix(ctx, g), release()); err != nil {
 		return err
 	}
+	if c.spec.Fixed != nil {
+		c.spec.Fixed()
+	}
 	return c.export(ctx, g.m, sockets.disks)
 }
 
