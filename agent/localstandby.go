@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"slices"
 
@@ -107,8 +108,7 @@ func (v *IdleVolumes) Read(ctx context.Context, read func(plugins.Capture) error
 
 // HostState returns the UEFI variables and TPM state that the VM has left on this node; nil: none, or the VM is here again.
 func (v *IdleVolumes) HostState(ctx context.Context) (state []byte, err error) {
-	i := fsm.Instances.Get(v.a.view(), v.vmID)
-	if i != nil && (i.Owner == v.a.config.Name || movesTo(i, v.a.config.Name)) {
+	if v.vmIsBack() {
 		return nil, nil
 	}
 	err = v.capture(ctx, v.vmID, nil, func(c plugins.Capture) (err error) {
@@ -184,4 +184,65 @@ func confirmNotPromoted(ctx context.Context, a *Agent, s *sight) (err error) {
 		return errAgain
 	}
 	return standbyWait(a.view(), s.vm)
+}
+
+// UndoRollback undoes a rollback that a promotion has interrupted, if there is one. After a promotion back, that would replace
+// the VM's data with old data.
+func (v *IdleVolumes) UndoRollback(ctx context.Context, f *api.FormerCopy) error {
+	snapshots := v.a.config.Snapshots
+	if leased, ok := snapshots.(leasedSnapshots); ok { // no other node sees these volumes
+		snapshots = leased.Snapshotter
+	}
+	s := lastRollback(v.a.view(), f)
+	if snapshots == nil || s == nil {
+		return nil
+	}
+	spec := v.snapshotSpec(s)
+	if len(spec.Disks) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, revertTimeout)
+	defer cancel()
+	return snapshots.AbortRevert(ctx, spec)
+}
+
+// lastRollback is the snapshot of a former copy's last rollback. If the cluster has forgotten that task, it is the newest one.
+func lastRollback(view *fsm.View, f *api.FormerCopy) (found *api.Snapshot) {
+	vm := &f.Definition.VM
+	last := &api.Task{}
+	for t := range fsm.Tasks.By(view, "object", api.KindVM+"/"+api.Key(vm.Tenant, vm.Name)) {
+		if t.Verb == api.TaskSnapshotRevert && !t.StartedAt.IsZero() && t.Created > last.Created && t.Created < f.Created {
+			last = t
+		}
+	}
+	var args api.SnapshotRevertArgs
+	_ = json.Unmarshal(last.Args, &args) // without a task, the name stays empty
+	for i, s := range f.Snapshots {
+		if s.Name == api.SnapshotName(vm.Name, args.Name) {
+			return &f.Snapshots[i]
+		}
+		if s.State == api.SnapshotReady && (found == nil || s.Created > found.Created) {
+			found = &f.Snapshots[i]
+		}
+	}
+	return found
+}
+
+func (v *IdleVolumes) snapshotSpec(s *api.Snapshot) plugins.SnapshotSpec {
+	spec := plugins.SnapshotSpec{ID: s.ID, DomainID: v.vmID}
+	if v.vmIsBack() {
+		spec.DomainID = v.Rows[0].ID
+	}
+	for _, d := range s.Disks {
+		if i := slices.IndexFunc(v.Rows, func(row *api.Volume) bool { return row.ID == d.VolumeID }); i >= 0 {
+			spec.Disks = append(spec.Disks, v.disks[i])
+		}
+	}
+	return spec
+}
+
+// vmIsBack reports whether the domain of the VM on this node belongs to other volumes by now.
+func (v *IdleVolumes) vmIsBack() bool {
+	i := fsm.Instances.Get(v.a.view(), v.vmID)
+	return i != nil && (i.Owner == v.a.config.Name || movesTo(i, v.a.config.Name))
 }

@@ -331,6 +331,9 @@ func (m *maintenance) importBackup(ctx context.Context, tenant string, repo *bac
 	if err == nil {
 		err = m.report(ctx, fsm.BackupWork{Found: &meta.Backup, Definition: meta.Definition})
 	}
+	if err == nil && meta.StandbyRound != 0 && m.task.View().ClusterVersion() >= fsm.VersionStoreReports {
+		err = m.report(ctx, fsm.BackupWork{Hold: &fsm.HoldReport{Manifest: id, BackupHold: api.BackupHold{Diverged: true}, Found: true}})
+	}
 	if err == nil {
 		m.found++
 		m.noteTenant(&meta.Backup)

@@ -151,6 +151,9 @@ func (r *rounds) saveOnce(ctx context.Context, f *api.FormerCopy) (none api.Back
 		return none, err
 	}
 	defer volumes.Release()
+	if err := volumes.UndoRollback(ctx, f); err != nil {
+		return none, err
+	}
 	state, err := volumes.HostState(ctx)
 	if err != nil {
 		return none, err

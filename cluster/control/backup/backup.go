@@ -148,7 +148,10 @@ func (c Config) Due(view *fsm.View, now time.Time, skip func(about string) bool)
 		}
 	}
 	for state := range fsm.BackupStoreStates.All(view) {
-		r.maintain(state)
+		if !r.unattended(fsm.BackupStores.Get(view, state.Name)) {
+			r.maintain(state)
+			r.collectPoints(state)
+		}
 	}
 	policies, covered := fsm.NewPolicyIndex(view), map[*api.BackupPolicy][]*api.VM{}
 	for vm := range fsm.VMs.All(view) {
@@ -211,6 +214,9 @@ func (r *round) maintain(state *api.BackupStoreState) {
 	daily := state.Generation > 0 && r.now.Sub(state.MaintainedAt) >= day
 	if fsm.BackupStores.Get(r.view, state.Name).Labels[api.LabelFromRegion] != "" && r.now.Sub(state.CreatedAt) < day {
 		daily = false // a peer is about to fill it, and packs that are collected meanwhile would be sent again
+	}
+	if fsm.BackupStores.Get(r.view, state.Name).ForStandbys() && state.Writable() && r.now.Sub(state.CreatedAt) < day {
+		daily = false // it would only wait for the first copies
 	}
 	holds := len(fsm.UnsavedHolds(r.view, state.Name)) > 0
 	writes := state.Writable() && (deleting || holds || len(keys) > 0 && !slices.Equal(keys, state.Recipients))

@@ -170,6 +170,9 @@ func (t *tally) rollUp(c *service.Condition, problem string) {
 func judgeStores(r *service.Report) {
 	protection := Protection(r.Evidence)
 	for state := range fsm.BackupStoreStates.All(r.View) {
+		if !Judged(r.Evidence, state) {
+			continue
+		}
 		_, verdict := protection.Store(state)
 		report(r, &state.Meta, verdict, api.KindNode)
 		if state.Generation == 0 || !fsm.BackupStores.Get(r.View, state.Name).Directory() ||
@@ -188,10 +191,30 @@ func judgeStores(r *service.Report) {
 	}
 }
 
-// hasStore ignores the stores that hold the recovery points of other regions.
+// Judged is false for a store for standbys whose problems the conditions of those standbys or of its node report.
+func Judged(e *service.Evidence, state *api.BackupStoreState) bool {
+	if !fsm.BackupStores.Get(e.View, state.Name).ForStandbys() {
+		return true
+	}
+	return !onlyForRounds(e.View, state.Name) && !e.DownNodes()(state.Node)
+}
+
+// onlyForRounds reports whether a store for standbys has no backups, and no maintenance failure that would let it grow.
+func onlyForRounds(view *fsm.View, store string) bool {
+	if !fsm.BackupStores.Get(view, store).ForStandbys() {
+		return false
+	}
+	for range fsm.Backups.By(view, "store", store) {
+		return false
+	}
+	state := fsm.BackupStoreStates.Get(view, store)
+	return state.Error == "" || state.Outage != "" || !state.Writable()
+}
+
+// hasStore ignores the stores that hold the points of standbys and of other regions.
 func hasStore(view *fsm.View) bool {
 	for store := range fsm.BackupStores.All(view) {
-		if store.Labels[api.LabelFromRegion] == "" {
+		if store.Labels[api.LabelFromRegion] == "" && !store.ForStandbys() {
 			return true
 		}
 	}

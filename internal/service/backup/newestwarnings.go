@@ -17,6 +17,9 @@ func timeText(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 // readOnlyStoreNotes names the stores whose list of backups may be outdated, e.g. after a cluster restore.
 func readOnlyStoreNotes(c service.Caller, view *fsm.View) (notes []string) {
 	for store := range fsm.BackupStores.All(view) {
+		if store.ForStandbys() {
+			continue
+		}
 		state := fsm.BackupStoreStates.Get(view, store.Name)
 		if state.Writable() || state.Generation == 0 || store.Labels[api.LabelFromRegion] != "" || !c.Sees(api.KindBackupStore, store.Name) {
 			continue

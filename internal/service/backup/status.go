@@ -30,6 +30,9 @@ func Status(c service.Caller, view *fsm.View, includes func(tenant string) bool)
 		}
 	}
 	for state := range fsm.BackupStoreStates.All(view) {
+		if onlyForRounds(view, state.Name) {
+			continue
+		}
 		if !c.TenantBound() && c.Sees(api.KindBackupStoreState, state.Name) { // the sums include all tenants
 			store, _ := protection.Store(state)
 			status.Stores = append(status.Stores, store)

@@ -177,7 +177,8 @@ func (pl *planner) resolveBackup(step *api.ProposalStep) error {
 			step.Warnings = []string{"the keep rules of backup policy " + policy.Name + " then apply"}
 		}
 	}
-	if stores := slices.Collect(fsm.BackupStores.All(pl.view)); len(stores) == 1 {
+	stores := slices.DeleteFunc(slices.Collect(fsm.BackupStores.All(pl.view)), (*api.BackupStore).ForStandbys)
+	if len(stores) == 1 {
 		step.Store = stores[0].Name
 	}
 	if step.Store == "" {

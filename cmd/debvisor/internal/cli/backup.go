@@ -197,6 +197,9 @@ func onlyStore(ctx context.Context, c *client.Client, name string) (string, erro
 		return name, nil
 	}
 	all, err := client.Resource[api.BackupStore](c, api.KindBackupStore).All(ctx, client.ListOptions{})
+	if err == nil {
+		all.Items = slices.DeleteFunc(all.Items, func(s api.BackupStore) bool { return s.ForStandbys() })
+	}
 	if peers, failed := client.Resource[api.Region](c, api.KindRegion).All(ctx, client.ListOptions{}); err == nil && failed == nil {
 		for _, peer := range peers.Items { // a peer can read the store that was created for its recovery points
 			all.Items = slices.DeleteFunc(all.Items, func(s api.BackupStore) bool {

@@ -63,7 +63,7 @@ func (m *backupMetrics) Collect(out chan<- prometheus.Metric) {
 		emit("store_used_bytes", float64(s.UsedBytes), s.Store)
 		emit("store_data_bytes", float64(s.DataBytes), s.Store)
 		emit("store_damaged_backups", float64(s.Damaged), s.Store)
-		emit("store_failed", one[s.Error != ""], s.Store)
+		emit("store_failed", one[s.Error != "" && rules.Judged(evidence, state)], s.Store)
 	}
 	for vm := range fsm.VMs.All(view) {
 		if fsm.IsTestVM(view, vm) {

@@ -89,6 +89,9 @@ func (d *service) backupStores(ctx context.Context, view *fsm.View) (out []telem
 	}
 	protection := backup.Protection(d.node.API().Evidence(ctx, view))
 	for state := range fsm.BackupStoreStates.All(view) {
+		if fsm.BackupStores.Get(view, state.Name).ForStandbys() { // it is no outside system
+			continue
+		}
 		_, v := protection.Store(state)
 		row := telemetry.Integration{Type: api.KindBackupStore, Name: state.Name, Node: state.Node, State: v.State, At: v.At}
 		if v.State != api.ConditionOK {

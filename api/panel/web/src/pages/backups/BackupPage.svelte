@@ -10,7 +10,7 @@
   import areas from '$/texts/en/areas'
   import t from '$/texts/en/backups'
   import BackupFiles from './BackupFiles.svelte'
-  import { copy, keep, look, perform, restore, span, stateOf, takenNameOf, testOf, typeOf, verificationOf } from './backup'
+  import { copy, keep, look, perform, restore, span, stateOf, takenNameOf, takesBackups, testOf, typeOf, verificationOf } from './backup'
   import { restoreInPlace } from './restore'
 
   let { tenant, name, tab = '' }: { tenant: string; name: string; tab?: string } = $props()
@@ -29,7 +29,7 @@
     {#if vm}<Button href={restoreInPlace({ tenant, name: vm }, name)} reason={reason('restore')}>{areas.backups.restore}</Button>{/if}
     <Button icon="play" reason={reason('restore')} onclick={() => perform('test', b)}>{t.verbs.test}</Button>
     <Button icon="check" reason={reason('verify')} onclick={() => perform('verify', b)}>{t.verbs.verify}</Button>
-    <Button reason={reason('restore')} onclick={() => copy(b, stores.items.map((store) => store.name))}>{t.copy}</Button>
+    <Button reason={reason('restore')} onclick={() => copy(b, stores.items.filter(takesBackups).map((store) => store.name))}>{t.copy}</Button>
     <Button reason={reason('delete')} onclick={() => (b.kept ? perform('release', b) : keep(b))}>{b.kept ? t.verbs.release : t.keep}</Button>
     <Button icon="delete" reason={refusal('delete', 'backup', tenant, name)} onclick={() => perform('delete', b)}>{t.verbs.delete}</Button>
   {/snippet}

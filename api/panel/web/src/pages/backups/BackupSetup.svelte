@@ -17,7 +17,7 @@
   import texts from '$/texts/en/backups'
   import KeyStep from './KeyStep.svelte'
   import StoreStep from './StoreStep.svelte'
-  import { keyOf, look, newestFirst, stateOf } from './backup'
+  import { keyOf, look, newestFirst, stateOf, takesBackups } from './backup'
   import { followStatus } from './status.svelte'
 
   const tenant = session.tenant
@@ -68,7 +68,7 @@
 >
   <Warnings warnings={warning ? [warning] : []} />
   {#if step === 'key'}
-    <Existing label={t.store.existing} objects={stores.items} choose={(name) => (saved.store = name)} />
+    <Existing label={t.store.existing} objects={stores.items.filter(takesBackups)} choose={(name) => (saved.store = name)} />
     <KeyStep done={(publicKey) => (saved.publicKey = publicKey)} />
   {:else if step === 'store'}
     <StoreStep publicKey={saved.publicKey} {store} {verdict} created={(name) => (saved.store = name)} />

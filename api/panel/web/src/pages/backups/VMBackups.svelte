@@ -10,14 +10,14 @@
   import { refusal } from '$/session/can.svelte'
   import areas from '$/texts/en/areas'
   import t from '$/texts/en/backups'
-  import { backUp, backupsOf, keyOf, look, restore, restoreNewest, stateOf, typeOf } from './backup'
+  import { backUp, backupsOf, keyOf, look, restore, restoreNewest, stateOf, takesBackups, typeOf } from './backup'
   import { restoreInPlace } from './restore'
   import { followStatus } from './status.svelte'
 
   let { vm }: { vm: Objects['VM'] } = $props()
 
   const [backups, stores] = [follow('backup'), follow('backup_store')]
-  const names = $derived(stores.items.map((store) => store.name))
+  const names = $derived(stores.items.filter(takesBackups).map((store) => store.name))
   const reason = $derived(refusal('backup', 'vm', vm.tenant, vm.name) ?? (names.length || stores.problem || !stores.loaded ? undefined : t.noStores))
   const mayNotRestore = $derived(refusal('restore', 'backup', vm.tenant))
 

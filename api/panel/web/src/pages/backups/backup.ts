@@ -198,3 +198,8 @@ export function maintain(verb: 'scrub' | 'gc', name: string): void {
     command: () => ['backup-store', verb, name],
   })
 }
+
+/** takesBackups is false for a store that is reserved for the standbys on its node. */
+export function takesBackups(store: Objects['BackupStore']): boolean {
+  return store.labels?.['debvisor/standby'] !== 'true' || !store.node
+}
