@@ -14,6 +14,7 @@ import (
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/service"
 	"github.com/debvisor/debvisor/internal/service/trash"
+	"github.com/debvisor/debvisor/internal/service/update"
 )
 
 // Bounds of an explanation.
@@ -349,7 +350,8 @@ func (s *story) present(res resourceOf, key, id string, own []api.Record) (strin
 		return fmt.Sprintf("vm %s is %s%s%s", i.VM, i.State, service.OnNode(i.Owner), service.ReasonText(i.Reason)), i.Decision
 	case api.KindNode:
 		n := fsm.Nodes.Get(s.view, key)
-		return fmt.Sprintf("%s is %s at epoch %d%s", key, either(n.Lost, "unreachable", n.Lease), n.Epoch, nodeText(n)), nil
+		return fmt.Sprintf("%s is %s at epoch %d%s", key, either(n.Lost, "unreachable", n.Lease), n.Epoch, nodeText(n)) +
+			update.NodeText(s.view, key), nil
 	case api.KindTask:
 		t := fsm.Tasks.Get(s.view, key)
 		return fmt.Sprintf("task %s (%s) is %s%s%s", key, t.Verb, t.State, service.OnNode(t.Node), errorText(t.Error)) + s.waits(t), nil

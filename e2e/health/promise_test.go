@@ -37,6 +37,7 @@ func promises() []promise {
 	return slices.Concat(
 		vmPromises(), storagePromises(), certificatePromises(), alertingPromises(), outsidePromises(), accountingPromises(),
 		nodePromises(),
+		updatePromises(),
 		networkPromises(),
 		standbyPromises(),
 		jobPromises(),

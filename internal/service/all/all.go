@@ -34,6 +34,7 @@ import (
 	"github.com/debvisor/debvisor/internal/service/standby"
 	"github.com/debvisor/debvisor/internal/service/telemetry"
 	"github.com/debvisor/debvisor/internal/service/trash"
+	"github.com/debvisor/debvisor/internal/service/update"
 	"github.com/debvisor/debvisor/internal/service/vm"
 	"github.com/debvisor/debvisor/internal/service/vmimport"
 	"github.com/debvisor/debvisor/internal/service/vuln"
@@ -50,6 +51,7 @@ func Services() service.List {
 		job.Service(),
 		hostconfig.Service(),
 		hostnetwork.Service(),
+		update.Service(),
 		backup.Service(),
 		recovery.Service(),
 		compliance.Service(),

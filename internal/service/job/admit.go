@@ -7,6 +7,7 @@ import (
 	"github.com/debvisor/debvisor/api/authz"
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/service"
+	"github.com/debvisor/debvisor/internal/service/update"
 )
 
 // scheduledTargets is empty for a disabled job, so that its targets never keep a user from disabling it. Every run is checked.
@@ -18,6 +19,9 @@ func scheduledTargets(view *fsm.View, o api.Object) []service.Target {
 }
 
 func targets(view *fsm.View, job *api.Job) (all []service.Target) {
+	if args := job.Action.Update(); args != nil {
+		return update.Targets(view, args)
+	}
 	protected := protectedVMs(view, job)
 	for _, vm := range selectedVMs(view, job) {
 		all = append(all, vmTargets(job, vm, protected[vm.ID])...)

@@ -136,9 +136,9 @@ func nodeCommand(a *app) *cobra.Command {
 	cmd := n.command(a, tokenCommand(a), removeNodeCommand(a), nodeDomainsCommand(a),
 		scheduleCommand(a, "cordon", nil, "Stop placing new VMs on a node", true),
 		scheduleCommand(a, "uncordon", []string{"undrain"}, "Allow new VMs on a node again, and end its maintenance", false), drainCommand(a),
-		renewNodeCommand(a), nodeInfoCommand(a), nodeLogCommand(a),
+		renewNodeCommand(a), nodeInfoCommand(a), nodeLogCommand(a), updateNodesCommand(a), nodeUpdatesCommand(a),
 		labelNodeCommand(a), confirmOffCommand(a), powerNodeCommand(a), nodeStatsCommand(a), logLevelCommand(a))
-	cmd.Short = "Manage nodes: join tokens, drain, maintenance, power"
+	cmd.Short = "Manage nodes: join tokens, drain, updates, power"
 	return cmd
 }
 

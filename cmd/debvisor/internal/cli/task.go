@@ -59,13 +59,13 @@ func taskState(t *api.Task) string {
 	return t.State
 }
 
-// retries reports whether an attempt of the task has failed and the task goes on.
-func retries(t *api.Task) bool { return t.Error != nil && !t.Ended() }
+// retries reports whether an attempt of the task has failed and the task goes on. An update changes the leader on purpose.
+func retries(t *api.Task) bool { return t.Error != nil && !t.Ended() && t.Verb != api.TaskUpdate }
 
 // taskNote is the error of the task or of its last failed attempt, or else its current step.
 func taskNote(t *api.Task) string {
 	switch {
-	case t.Error == nil:
+	case t.Error == nil, !t.Ended() && !retries(t):
 		return t.Step
 	case t.State == api.TaskRunning:
 		return fmt.Sprintf("attempt %d failed: %v", t.Attempt-1, t.Error)

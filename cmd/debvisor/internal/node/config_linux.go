@@ -88,7 +88,7 @@ type Config struct {
 
 	OTLP []otlpConfig `hcl:"otlp,block"` // sends traces, logs and metrics to an OpenTelemetry collector; repeatable
 
-	HostCommands bool   `hcl:"host_commands,optional"` // jobs and host configurations may run commands on this host
+	HostCommands bool   `hcl:"host_commands,optional"` // jobs, updates and host configurations may run commands on this host
 	HostRoot     string `hcl:"host_root,optional"`     // for development: host configurations write only below this directory
 
 	// one or more IP addresses on which to serve the hosted DNS zones, each with an optional port (default 53); default: none

@@ -40,6 +40,7 @@ import (
 	standbydaemon "github.com/debvisor/debvisor/internal/service/standby/daemon"
 	telemetrydaemon "github.com/debvisor/debvisor/internal/service/telemetry/daemon"
 	trashdaemon "github.com/debvisor/debvisor/internal/service/trash/daemon"
+	updatedaemon "github.com/debvisor/debvisor/internal/service/update/daemon"
 	vmdaemon "github.com/debvisor/debvisor/internal/service/vm/daemon"
 	importdaemon "github.com/debvisor/debvisor/internal/service/vmimport/daemon"
 	vulndaemon "github.com/debvisor/debvisor/internal/service/vuln/daemon"
@@ -116,6 +117,8 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 		standbydaemon.New(self, pictureOf),
 		telemetrydaemon.New(self, telemetry),
 		trashdaemon.New(self),
+		updatedaemon.New(self, updatedaemon.Config{Placer: placer{}, Runner: n.hostRunner(), Propose: replica{n.server}.Propose,
+			Simulated: simulated || config.HostRoot != ""}),
 		vulndaemon.New(self, vulndaemon.Config{OpenFeed: feeds.Open, Propose: replica{n.server}.Propose,
 			Guests: func() plugins.GuestAgent { return n.machine.guests }, Simulated: simulated}),
 	}

@@ -1,0 +1,36 @@
+package health_test
+
+import (
+	"encoding/json"
+	"fmt"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+)
+
+// updateNode3 starts an update, and takes the node through these phases.
+func (w *world) updateNode3(phases ...string) *api.NodeUpdate {
+	w.do(fsm.SubmitTask.Entry(fsm.TaskSubmit{Name: fmt.Sprint("update-", w.view().Index()), Verb: api.TaskUpdate,
+		Args: json.RawMessage(`{"nodes":["node3"]}`)}))
+	for _, phase := range phases {
+		w.do(fsm.AdvanceUpdate.Entry(fsm.UpdateAdvance{Node: "node3", Step: fsm.NodeUpdates.Get(w.view(), "node3").Step, Phase: phase}))
+	}
+	return fsm.NodeUpdates.Get(w.view(), "node3")
+}
+
+func updatePromises() []promise {
+	succeed := func(w *world) {
+		task := w.updateNode3(api.UpdateRefill, api.UpdateDone).Task
+		w.do(fsm.DispatchTask.Entry(fsm.TaskDispatch{Name: task}))
+		w.do(fsm.FinishTask.Entry(fsm.TaskReport{Name: task, Attempt: 1, State: api.TaskDone}))
+	}
+	fail := func(w *world) {
+		w.do(fsm.ReportUpdate.Entry(fsm.UpdateReport{Node: "node3", Step: w.updateNode3(api.UpdateDownload).Step, Error: "HTTP 404"}))
+	}
+	cancel := func(w *world) { w.do(fsm.CancelTask.Entry(fsm.TaskName{Name: w.updateNode3(api.UpdateDrain).Task})) }
+	uncordon := func(w *world) { w.do(fsm.ScheduleNode.Entry(fsm.NodeSchedule{Node: "node3"})) }
+	return []promise{{kind: api.KindNode, name: "node3", code: api.EventUpdateFailed, setUp: succeed, faults: []fault{
+		{"the download fails", fail, succeed},
+		{"it is cancelled during the drain", cancel, uncordon},
+	}}}
+}

@@ -1,0 +1,200 @@
+// Package host is each node's part of a rolling update. It reports pending updates, and does what the node's row asks for.
+package host
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
+)
+
+const (
+	statusEvery    = 30 * time.Second
+	reportEvery    = 6 * time.Hour // although nothing has changed
+	retryPause     = 500 * time.Millisecond
+	proposeTimeout = 10 * time.Second
+)
+
+// System is the operating system of a host. It is used by one goroutine.
+type System interface {
+	// Status is cheap while nothing has changed.
+	Status(ctx context.Context) api.PackageStatus
+	// Do does the work of a phase. It may be called again after the agent has restarted.
+	Do(ctx context.Context, work Work) error
+}
+
+// Work is the host's part of one phase.
+type Work struct {
+	Phase  string
+	Step   uint64
+	Args   api.UpdateArgs
+	Wanted func() bool // false once the update has ended
+}
+
+// Config holds the dependencies of Run.
+type Config struct {
+	Node    string
+	State   *fsm.FSM
+	System  System
+	Log     hclog.Logger
+	Propose func(context.Context, fsm.Entry) (fsm.Outcome, error)
+	// CatchUp returns once State has everything that was committed before the call.
+	CatchUp func(context.Context) error
+	// Unmanaged lists the running VMs that the cluster does not manage.
+	Unmanaged func(context.Context) []string
+}
+
+type loop struct {
+	Config
+	reported   string // the last status, as JSON
+	reportedAt time.Time
+	finished   uint64            // the last step that this process has worked on
+	result     *fsm.UpdateReport // that has yet to be committed
+}
+
+// Run returns nil when ctx ends.
+func (c Config) Run(ctx context.Context) error {
+	l := loop{Config: c}
+	for ctx.Err() == nil {
+		view := c.State.Read()
+		pause := statusEvery
+		if err := l.pass(ctx); err != nil {
+			c.Log.Debug("cannot report on host updates", "error", err)
+			pause = retryPause
+		}
+		select {
+		case <-ctx.Done():
+		case <-fsm.NodeUpdates.WatchKey(view, c.Node):
+		case <-fsm.Nodes.WatchKey(view, c.Node):
+		case <-time.After(pause):
+		}
+	}
+	return nil
+}
+
+func (l *loop) pass(ctx context.Context) error {
+	if err := l.report(ctx); err != nil || l.due() == nil {
+		return err
+	}
+	// A node that has just started replays old phases.
+	if err := l.CatchUp(ctx); err != nil {
+		return err
+	}
+	u := l.due()
+	if u == nil {
+		return nil
+	}
+	done := fsm.UpdateReport{Node: l.Node, Step: u.Step}
+	if u.Phase == api.UpdateReboot {
+		if l.System.Status(ctx).BootID != u.BootID {
+			return nil
+		}
+		if _, err := l.propose(ctx, fsm.ReportUpdate.Entry(done)); err != nil || !l.wanted(u) {
+			return err
+		}
+	}
+	err := l.work(ctx, u)
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	l.finished = u.Step
+	if err != nil {
+		done.Error = api.CleanText(err.Error(), api.TextLengthMax)
+	}
+	if err != nil || u.Phase != api.UpdateReboot {
+		l.result = &done
+	}
+	return l.report(ctx)
+}
+
+// due is this node's row if it asks for work.
+func (l *loop) due() *api.NodeUpdate {
+	u := fsm.ActiveUpdate(l.State.Read(), l.Node)
+	if u == nil || u.Step == l.finished {
+		return nil
+	}
+	command := u.Phase == api.UpdateDownload || u.Phase == api.UpdateUpgrade || u.Phase == api.UpdateCheck
+	if command && !u.HostDone || u.Phase == api.UpdateReboot {
+		return u
+	}
+	return nil
+}
+
+func (l *loop) wanted(u *api.NodeUpdate) bool {
+	current := fsm.ActiveUpdate(l.State.Read(), l.Node)
+	return current != nil && current.Step == u.Step
+}
+
+func (l *loop) work(ctx context.Context, u *api.NodeUpdate) error {
+	args := fsm.LastUpdate(l.State.Read()).Args
+	if reason := l.System.Status(ctx).Unsupported; reason != "" {
+		return errors.New(reason)
+	}
+	l.Log.Info("updating this host", "phase", u.Phase, "task", u.Task)
+	beforeReboot := u.Phase == api.UpdateReboot || u.Phase == api.UpdateDownload && args.Reboot != api.RebootNever
+	if beforeReboot && args.Unmovable != api.UnmovableShutdown {
+		if names := l.Unmanaged(ctx); len(names) > 0 {
+			return fmt.Errorf("a reboot would stop unmanaged VMs: %s; adopt or stop them, or use --unmovable shutdown", service.FirstOf(names))
+		}
+	}
+	if err := l.System.Do(ctx, Work{Phase: u.Phase, Step: u.Step, Args: args, Wanted: func() bool { return l.wanted(u) }}); err != nil {
+		return err
+	}
+	if reason := l.System.Status(ctx).Error; reason != "" && u.Phase != api.UpdateReboot {
+		return errors.New(reason)
+	}
+	return nil
+}
+
+// report sends the status before the result of a phase, because the leader chooses the next phase by it.
+func (l *loop) report(ctx context.Context) error {
+	view := l.State.Read()
+	node := fsm.Nodes.Get(view, l.Node)
+	if node == nil || node.Epoch == 0 || view.ClusterVersion() < fsm.VersionUpdates {
+		return nil
+	}
+	status := l.System.Status(ctx)
+	encoded, err := json.Marshal(status)
+	if err != nil {
+		return err
+	}
+	if string(encoded) != l.reported || time.Since(l.reportedAt) > reportEvery {
+		if _, err := l.propose(ctx, fsm.ReportPackages.Entry(fsm.PackageReport{Node: l.Node, Epoch: node.Epoch, Status: status})); err != nil {
+			return err
+		}
+		l.reported = string(encoded)
+		l.reportedAt = time.Now()
+	}
+	if l.result == nil {
+		return nil
+	}
+	out, err := l.propose(ctx, fsm.ReportUpdate.Entry(*l.result))
+	if err == nil || out.Err != nil && out.Err.Code == api.CodeConflict {
+		l.result = nil
+	}
+	return err
+}
+
+func (l *loop) propose(ctx context.Context, e fsm.Entry) (fsm.Outcome, error) {
+	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
+	defer cancel()
+	e.By = "node:" + l.Node
+	return l.Propose(ctx, e)
+}
+
+// pause reports whether ctx lasted for d.
+func pause(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(d):
+		return true
+	}
+}

@@ -1,0 +1,228 @@
+package rolling
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
+)
+
+// Limits of the waits. UpdateArgs.MaxWait replaces the first three.
+const (
+	quorumTimeout  = 2 * time.Minute
+	healthTimeout  = 10 * time.Minute
+	standbyTimeout = 2 * time.Hour
+
+	hostTimeout   = api.UpdateWaitMax + time.Hour // a reachable host ends its own commands before that
+	stopTimeout   = api.ShutdownTimeoutMax + 10*time.Minute
+	takeoverGrace = time.Minute // for nodes to report to a new leader
+	// settleTime lets a real host replace the reports from before its upgrade, and its services restart.
+	settleTime = 15 * time.Second
+)
+
+// turn is one look at the node whose turn it is.
+type turn struct {
+	Config
+	view    *fsm.View
+	args    *api.UpdateArgs
+	node    *api.Node
+	u       *api.NodeUpdate
+	now     time.Time
+	since   time.Time // when the current wait began
+	resumed time.Time
+}
+
+func (t *turn) decide(ctx context.Context) Step {
+	switch t.u.Phase {
+	case api.UpdatePending:
+		return t.begin(ctx)
+	case api.UpdateDownload:
+		return t.download(ctx)
+	case api.UpdateDrain:
+		return t.drain()
+	case api.UpdateShutdown:
+		return t.shutdown(ctx)
+	case api.UpdateUpgrade:
+		return t.upgrade(ctx)
+	case api.UpdateReboot:
+		return t.reboot()
+	case api.UpdateVerify:
+		return t.verify(ctx)
+	case api.UpdateCheck:
+		return t.check()
+	case api.UpdateRefill:
+		return t.refill()
+	}
+	return t.sync()
+}
+
+func (t *turn) advance(in fsm.UpdateAdvance) Step {
+	in.Node = t.u.Name
+	in.Step = t.u.Step
+	entry := fsm.AdvanceUpdate.Entry(in)
+	return Step{Entry: &entry}
+}
+
+func (t *turn) enter(phase string) Step { return t.advance(fsm.UpdateAdvance{Phase: phase}) }
+
+func (t *turn) limit(usual time.Duration) time.Duration { return cmp.Or(t.args.MaxWait, usual) }
+
+// wait fails once the limit has passed.
+func (t *turn) wait(limit time.Duration, text string) Step {
+	if t.now.Sub(t.since) > limit && t.now.Sub(t.resumed) > min(limit, takeoverGrace) {
+		return Step{Failure: fmt.Sprintf("timed out after %s %s", api.TimeSpan(limit), text)}
+	}
+	return Step{Text: text}
+}
+
+// notBefore restarts the current wait at a later event.
+func (t *turn) notBefore(event time.Time) {
+	if event.After(t.since) {
+		t.since = event
+	}
+}
+
+func (t *turn) waitForHost(text string) Step {
+	if unreachable(t.node, nil) {
+		t.notBefore(t.node.ModifiedAt)
+		return t.wait(t.limit(healthTimeout), "waiting for the node, which is unreachable")
+	}
+	return t.wait(hostTimeout, text)
+}
+
+// ifSafe takes a step once the other voters have just proven that they form a quorum.
+func (t *turn) ifSafe(ctx context.Context, step Step) Step {
+	if reason := unavailable(t.view, t.node, t.args, t.Silent(ctx, t.view, t.node.Name)...); reason != "" {
+		t.notBefore(t.u.ModifiedAt)
+		return t.wait(t.limit(quorumTimeout), "waiting to continue: "+reason)
+	}
+	return step
+}
+
+func (t *turn) begin(ctx context.Context) Step {
+	known := slices.Sorted(maps.Keys(t.problems(ctx)))
+	for _, key := range failingStandbys(t.view, t.now) {
+		known = append(known, standbyProblem+key)
+	}
+	return t.ifSafe(ctx, t.advance(fsm.UpdateAdvance{Phase: api.UpdateDownload, Problems: known[:min(len(known), api.UpdateProblemsMax)]}))
+}
+
+func (t *turn) download(ctx context.Context) Step {
+	if !t.u.HostDone {
+		return t.waitForHost("downloading packages")
+	}
+	if statusOf(t.view, t.node.Name).Pending == 0 && !needsReboot(t.view, t.args, t.node.Name) {
+		return t.enter(api.UpdateVerify)
+	}
+	g := t.survey(t.view, t.node.Name, t.now)
+	if g.unsettled != "" {
+		t.notBefore(t.u.ModifiedAt)
+		return t.wait(t.limit(healthTimeout), "waiting for vm "+g.unsettled+" to finish starting or migrating")
+	}
+	if problem := unmovableProblem(t.args, g.reasons); problem != "" {
+		return Step{Failure: problem}
+	}
+	return t.ifSafe(ctx, t.advance(fsm.UpdateAdvance{Phase: api.UpdateDrain, Moved: g.movable, Unmovable: g.unmovable}))
+}
+
+func (t *turn) drain() Step {
+	switch task := fsm.Tasks.Get(t.view, fsm.UpdateDrainTask(t.u)); {
+	case task == nil || task.State == api.TaskDone: // a witness has no drain
+		return t.enter(api.UpdateShutdown)
+	case task.Ended():
+		return Step{Failure: "the drain failed: " + failureText(task)}
+	default:
+		return Step{Text: "draining" + service.ReasonText(task.Step)}
+	}
+}
+
+func (t *turn) shutdown(ctx context.Context) Step {
+	for i := range fsm.Instances.By(t.view, "owner", t.node.Name) {
+		t.notBefore(i.ModifiedAt)
+		if !i.Executing() {
+			continue
+		}
+		if vm := vmByID(t.view, i.Name); vm != nil && vm.On() {
+			return Step{Failure: "vm " + i.VM + " was started during the update"}
+		}
+		return t.wait(stopTimeout, "waiting for vm "+i.VM+" to shut down")
+	}
+	return t.ifSafe(ctx, t.enter(api.UpdateUpgrade))
+}
+
+func (t *turn) upgrade(ctx context.Context) Step {
+	switch {
+	case !t.u.HostDone:
+		return t.waitForHost("installing packages")
+	case needsReboot(t.view, t.args, t.node.Name):
+		return t.ifSafe(ctx, t.enter(api.UpdateReboot))
+	}
+	return t.enter(api.UpdateVerify)
+}
+
+func (t *turn) reboot() Step {
+	if statusOf(t.view, t.node.Name).BootID == t.u.BootID {
+		return t.wait(t.limit(api.UpdateRebootTimeout), "waiting for the host to reboot")
+	}
+	return t.enter(api.UpdateVerify)
+}
+
+// problems describes what does not work on the node, by keys that outlast a reboot.
+func (t *turn) problems(ctx context.Context) map[string]string {
+	found := map[string]string{}
+	if t.node.Witness {
+		return found
+	}
+	maps.Copy(found, t.NetworkProblems(ctx, t.view))
+	if !t.node.Hypervisor.Healthy {
+		found["hypervisor"] = "the hypervisor is unavailable" + service.ReasonText(t.node.Hypervisor.Reason)
+	}
+	for pool := range fsm.Pools.All(t.view) {
+		if pool.On(t.node.Name) {
+			found["pool "+pool.Name] = "pool " + pool.Name + " has not been measured"
+		}
+	}
+	for _, pool := range t.node.Pools {
+		delete(found, "pool "+pool.Pool)
+		if pool.Reason != "" {
+			found["pool "+pool.Pool] = "pool " + pool.Pool + " is unavailable: " + pool.Reason
+		}
+	}
+	for _, p := range t.node.Network.Problems {
+		found["network "+p.Network] = "network " + p.Network + " is unavailable: " + p.Reason
+	}
+	return found
+}
+
+func (t *turn) verify(ctx context.Context) Step {
+	if unreachable(t.node, t.Silent(ctx, t.view, t.node.Name)) {
+		return t.wait(t.limit(healthTimeout), "waiting for the node to rejoin")
+	}
+	problems := t.problems(ctx)
+	for _, key := range slices.Sorted(maps.Keys(problems)) {
+		if !slices.Contains(t.u.Problems, key) {
+			return t.wait(t.limit(healthTimeout), "waiting for the node to be healthy: "+problems[key])
+		}
+	}
+	settling := t.now.Sub(t.u.PhaseAt) < settleTime || t.now.Sub(t.node.RegisteredAt) < settleTime
+	switch {
+	case settling && t.u.Cordoned && !statusOf(t.view, t.node.Name).Simulated:
+		return t.wait(t.limit(healthTimeout)+settleTime, "waiting for the node to stay healthy")
+	case t.args.Check != "":
+		return t.enter(api.UpdateCheck)
+	}
+	return t.enter(api.UpdateRefill)
+}
+
+func (t *turn) check() Step {
+	if !t.u.HostDone {
+		return t.waitForHost("running the check")
+	}
+	return t.enter(api.UpdateRefill)
+}

@@ -1,0 +1,203 @@
+package rolling
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/cluster/control"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
+)
+
+// Plan predicts an update. It names only the VMs whose keys are visible.
+func (c Config) Plan(view *fsm.View, args *api.UpdateArgs, now time.Time, visible func(vm string) bool) api.UpdatePlan {
+	plan := api.UpdatePlan{Nodes: []api.NodeUpdatePlan{}}
+	var finished []string
+	simulated := false
+	for _, node := range c.ordered(view) {
+		if !args.Selects(node.Name) {
+			continue
+		}
+		if fsm.AlreadyUpdated(view, args, node.Name, now) {
+			finished = append(finished, node.Name)
+			continue
+		}
+		status := statusOf(view, node.Name)
+		simulated = simulated || status.Simulated
+		entry := api.NodeUpdatePlan{Node: node.Name, Leader: node.Name == c.Leader(), Pending: status.Pending,
+			Reboot: plannedReboot(view, args, node.Name)}
+		guests := c.survey(view, node.Name, now)
+		entry.Migrations = len(guests.movable)
+		for _, vm := range guests.reasons {
+			if !visible(vm.VM) {
+				vm = api.UnmovableVM{VM: "(hidden)", Reason: "you may not read this VM"}
+			}
+			entry.Unmovable = append(entry.Unmovable, vm)
+		}
+		plan.Nodes = append(plan.Nodes, entry)
+		for _, problem := range []string{status.Unsupported, unavailable(view, node, args), unmovableProblem(args, entry.Unmovable)} {
+			if problem != "" {
+				plan.Problems = append(plan.Problems, node.Name+": "+problem)
+			}
+		}
+		if u := fsm.NodeUpdates.Get(view, node.Name); node.Unschedulable && (u == nil || !u.Cordoned || u.WasCordoned) {
+			plan.Notes = append(plan.Notes, node.Name+" stays cordoned, so no VM migrates back to it")
+		}
+	}
+	if len(finished) > 0 {
+		plan.Notes = append(plan.Notes, "this resumes the last update, which has finished "+service.FirstOf(finished))
+	}
+	if failing := slices.DeleteFunc(failingStandbys(view, now), func(vm string) bool { return !visible(vm) }); len(failing) > 0 {
+		plan.Notes = append(plan.Notes, "these standbys are already failing, and are not waited for: "+service.FirstOf(failing))
+	}
+	if fsm.Nodes.Len(view) == 1 && args.Reboot != api.RebootNever {
+		plan.Notes = append(plan.Notes, "the API is unavailable while the only node reboots")
+	}
+	if simulated {
+		plan.Notes = append(plan.Notes, "simulated hosts only pretend to upgrade, reboot and run the check")
+	}
+	return plan
+}
+
+// ordered lists the nodes in the order of an update. One at which an update has stopped comes first, so that a faulty package
+// reaches no second host. The leader comes last, so that it changes only once.
+func (c Config) ordered(view *fsm.View) []*api.Node {
+	leader := c.Leader()
+	rank := func(node *api.Node) int {
+		switch u := fsm.NodeUpdates.Get(view, node.Name); {
+		case u != nil && u.Phase != api.UpdatePending && fsm.ActiveUpdate(view, node.Name) != nil:
+			return 0
+		case u != nil && u.Phase != api.UpdateDone && !u.StartedAt.IsZero():
+			return 1
+		case node.Name != leader:
+			return 2
+		}
+		return 3
+	}
+	return slices.SortedStableFunc(fsm.Nodes.All(view), func(a, b *api.Node) int { return rank(a) - rank(b) })
+}
+
+func statusOf(view *fsm.View, node string) api.PackageStatus {
+	return cmp.Or(fsm.HostPackages.Get(view, node), &api.HostPackages{}).Status
+}
+
+func needsReboot(view *fsm.View, args *api.UpdateArgs, node string) bool {
+	status, u := statusOf(view, node), fsm.NodeUpdates.Get(view, node)
+	rebooted := u != nil && u.Phase != api.UpdateDone && u.BootID != "" && u.BootID != status.BootID
+	return args.Reboot != api.RebootNever && (status.RebootReason != "" || args.Reboot == api.RebootAlways && !rebooted)
+}
+
+func plannedReboot(view *fsm.View, args *api.UpdateArgs, node string) string {
+	switch {
+	case args.Reboot == api.RebootNever:
+		return "no"
+	case needsReboot(view, args, node):
+		return "yes"
+	}
+	return api.RebootIfNeeded
+}
+
+// unavailable says why a node cannot be taken out of service now; empty: it can.
+func unavailable(view *fsm.View, node *api.Node, args *api.UpdateArgs, silent ...string) string {
+	if unreachable(node, silent) {
+		return "the node is unreachable"
+	}
+	if slices.ContainsFunc(slices.Collect(fsm.HostStates.By(view, "node", node.Name)), (*api.HostState).Busy) {
+		return "a host configuration is being applied"
+	}
+	if err := fsm.UpdateQuorumObstacle(view, node.Name, args.Reboot != api.RebootNever, silent...); err != nil {
+		return err.Message + "; " + err.Next
+	}
+	return ""
+}
+
+func unreachable(node *api.Node, silent []string) bool {
+	return node.Unheard || !node.Witness && node.Lease != api.NodeLive || slices.Contains(silent, node.Name)
+}
+
+func unmovableProblem(args *api.UpdateArgs, vms []api.UnmovableVM) string {
+	if len(vms) == 0 || args.Unmovable == api.UnmovableShutdown {
+		return ""
+	}
+	var names []string
+	for _, vm := range vms {
+		names = append(names, vm.VM)
+	}
+	return fmt.Sprintf("VMs cannot migrate: %s; stop them, or use --unmovable shutdown", service.FirstOf(names))
+}
+
+// guests are the VMs that keep a node from being empty.
+type guests struct {
+	movable, unmovable []string // IDs
+	reasons            []api.UnmovableVM
+	unsettled          string // key of a VM that starts or migrates, so that it cannot be judged yet
+}
+
+func (c Config) survey(view *fsm.View, node string, now time.Time) (g guests) {
+	var running []*api.VM
+	for i := range fsm.Instances.By(view, "arriving", node) {
+		g.unsettled = i.VM
+	}
+	for i := range fsm.Instances.By(view, "owner", node) {
+		switch vm := vmByID(view, i.Name); {
+		case vm == nil || !fsm.Runnable(view, vm).On() || i.State == api.InstanceStopped:
+		case i.Migration != nil || i.State == api.InstanceAssigned || i.State == api.InstanceStarting:
+			g.unsettled = i.VM
+			g.movable = append(g.movable, vm.ID)
+		default:
+			running = append(running, vm)
+		}
+	}
+	if len(running) == 0 {
+		return g
+	}
+	// As in a drain, the most important VMs get the free capacity.
+	slices.SortStableFunc(running, func(a, b *api.VM) int {
+		return cmp.Or(cmp.Compare(b.Priority, a.Priority), cmp.Compare(a.Created, b.Created))
+	})
+	round := c.Placer.Begin(view)
+	for _, vm := range running {
+		if reason := moveObstacle(view, round, vm, "", now); reason != "" {
+			g.unmovable = append(g.unmovable, vm.ID)
+			g.reasons = append(g.reasons, api.UnmovableVM{VM: api.Key(vm.Tenant, vm.Name), Reason: reason})
+		} else {
+			g.movable = append(g.movable, vm.ID)
+		}
+	}
+	return g
+}
+
+// moveObstacle says why a VM cannot migrate to a node, or with an empty name to any; empty: it can.
+func moveObstacle(view *fsm.View, round control.Round, vm *api.VM, to string, now time.Time) string {
+	if reasons := fsm.MigrationObstacles(view, vm); len(reasons) > 0 {
+		return reasons[0].Reworded().Message
+	}
+	decision := round.Move(vm, fsm.Instances.Get(view, vm.ID).Owner, api.MigrateArgs{Node: to, CopyStorage: true}, now)
+	if decision.Node != "" {
+		return ""
+	}
+	return cmp.Or(decision.Summary, "no eligible target node")
+}
+
+func vmByID(view *fsm.View, id string) *api.VM {
+	for vm := range fsm.VMs.By(view, "id_of", id) {
+		return vm
+	}
+	return nil
+}
+
+// failureText is why a task did not succeed, with the objects that it names.
+func failureText(t *api.Task) string {
+	if t.Error == nil {
+		return "task " + t.Name + " is " + t.State
+	}
+	parts := []string{t.Error.Reworded().Message}
+	for _, detail := range t.Error.Details {
+		parts = append(parts, detail.Key+": "+detail.Message)
+	}
+	return strings.Join(parts, "; ")
+}

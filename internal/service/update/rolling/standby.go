@@ -1,0 +1,48 @@
+package rolling
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
+)
+
+// standbyProblem begins the key of a failing standby in NodeUpdate.Problems.
+const standbyProblem = "standby "
+
+// failingStandbys lists the keys of the VMs whose standbys would not catch up without help.
+func failingStandbys(view *fsm.View, now time.Time) (keys []string) {
+	for s := range fsm.LocalStandbys.All(view) {
+		if status := fsm.StandbyStatusOf(view, s, now); status.State == api.StandbyFailing || status.State == api.StandbyBlocked {
+			keys = append(keys, api.Key(status.Tenant, status.VM))
+		}
+	}
+	slices.Sort(keys)
+	return keys
+}
+
+// sync waits for the standbys that the node's absence has delayed. It asks for one round at a time, because the next regular
+// one may be a day away.
+func (t *turn) sync() Step {
+	behind := slices.DeleteFunc(fsm.StandbysCatchingUp(t.view, t.node.Name, t.u.PhaseAt), func(key string) bool {
+		return slices.Contains(t.u.Problems, standbyProblem+key)
+	})
+	if len(behind) == 0 {
+		return t.enter(api.UpdateDone)
+	}
+	vm := fsm.VMs.Get(t.view, behind[0])
+	name := fmt.Sprintf("update-sync-%d-%.13s", t.u.Step, vm.ID)
+	status := fsm.StandbyStatusOf(t.view, fsm.LocalStandbys.Get(t.view, vm.ID), t.now)
+	if fsm.Tasks.Get(t.view, name) == nil && status.State == api.StandbyReady {
+		entry := fsm.SubmitTask.Entry(fsm.TaskSubmit{Name: name, Verb: api.TaskStandbySync, Kind: api.KindVM, Object: behind[0]})
+		return Step{Entry: &entry}
+	}
+	text := "waiting for the standbys of " + service.FirstOf(behind)
+	if status.State == api.StandbyFailing || status.State == api.StandbyBlocked {
+		text += service.ReasonText(status.Reason)
+	}
+	return t.wait(t.limit(standbyTimeout), text)
+}

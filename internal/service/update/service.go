@@ -1,0 +1,102 @@
+package update
+
+import (
+	"fmt"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/authz"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
+)
+
+// Service returns the API's part of rolling updates.
+func Service() service.Service {
+	return service.Service{
+		Routes:     routes(),
+		Conditions: map[string]service.Judge{api.KindNode: judge},
+		Why:        map[string]service.Why{api.KindNode: {Related: explainPhases}},
+	}
+}
+
+// Targets lists what an update would do to nodes and VMs. Any VM of a node may have become unmovable when the node's turn comes.
+func Targets(view *fsm.View, args *api.UpdateArgs) (all []service.Target) {
+	for node := range fsm.Nodes.All(view) {
+		if !args.Selects(node.Name) {
+			continue
+		}
+		all = append(all, service.HostTargets(authz.Execute, node, service.Unattended)...)
+		all = append(all, service.Target{Verb: authz.Drain, Kind: api.KindNode, Object: &node.Meta})
+		if args.Unmovable != api.UnmovableShutdown {
+			continue
+		}
+		for i := range fsm.Instances.By(view, "owner", node.Name) {
+			for vm := range fsm.VMs.By(view, "id_of", i.Name) {
+				all = append(all, service.Target{Verb: authz.Stop, Kind: api.KindVM, Object: &vm.Meta},
+					service.Target{Verb: authz.Start, Kind: api.KindVM, Object: &vm.Meta})
+			}
+		}
+	}
+	return all
+}
+
+func judge(r *service.Report) {
+	for u := range fsm.NodeUpdates.All(r.View) {
+		node := fsm.Nodes.Get(r.View, u.Name)
+		c := r.Check(&node.Meta, api.EventUpdateFailed)
+		switch off := stillOff(r.View, u); {
+		case u.Error == "":
+			c.OK("the last update of node %s has not failed", u.Name)
+		case off > 0:
+			c.Fail("the update of node %s stopped in the phase %s, and %d of its VMs are still shut down: %s", u.Name, u.Phase, off, u.Error)
+		case u.Cordoned && !node.Unschedulable:
+			c.OK("node %s was uncordoned after its update stopped", u.Name)
+		default:
+			c.Fail("the update of node %s stopped in the phase %s: %s", u.Name, u.Phase, u.Error)
+		}
+	}
+}
+
+func stillOff(view *fsm.View, u *api.NodeUpdate) (count int) {
+	for _, id := range u.Stopped {
+		for vm := range fsm.VMs.By(view, "id_of", id) {
+			if !vm.On() {
+				count++
+			}
+		}
+	}
+	return count
+}
+
+func explainPhases(s *service.Story, node string) error {
+	return s.EachChange(fsm.NodeUpdates.Kind(), node, func(s *service.Story, r *api.Record, c *api.Change) {
+		switch before, after := service.Sides[api.NodeUpdate](c); {
+		case after.Error != "" && before.Error == "":
+			s.Add(r, "the update of %s stopped in the phase %s: %s", node, after.Phase, after.Error)
+		case after.Step == before.Step || after.Phase == "":
+		case after.Phase == api.UpdatePending:
+			s.Add(r, "an update of %s was requested %s", node, service.ByText(r))
+		case after.Phase == api.UpdateDone:
+			s.Add(r, "the update of %s finished%s", node, service.ReasonText(after.Note))
+		default:
+			s.Add(r, "the update of %s began the phase %s", node, after.Phase)
+		}
+	})
+}
+
+// NodeText continues the summary of a node; it is empty for a node that is up to date.
+func NodeText(view *fsm.View, node string) (text string) {
+	if u := fsm.ActiveUpdate(view, node); u != nil {
+		return "; its update is in the phase " + u.Phase
+	}
+	host := fsm.HostPackages.Get(view, node)
+	if host == nil {
+		return ""
+	}
+	if s := host.Status; s.Pending > 0 {
+		text = fmt.Sprintf("; pending updates: %d (%d security), as of %s", s.Pending, s.Security, service.TimeText(s.ListsAt))
+	}
+	if reason := host.Status.RebootReason; reason != "" {
+		text += "; it needs a reboot: " + reason
+	}
+	return text
+}
