@@ -12,17 +12,21 @@
   import type { Column } from '$/parts/table'
   import { refusal } from '$/session/can.svelte'
   import t from '$/texts/en/nodes'
+  import u from '$/texts/en/updates'
   import AddNode from './AddNode.svelte'
   import { stateOf } from './node'
+  import { pendingOf, readUpdates } from './updates'
 
   const nodes = follow('node')
   const instances = follow('instance')
   const load = figures<{ items: Objects['NodeStats'][] }>(() => '/v1/stats/nodes')
+  const updates = readUpdates()
   let adding = $state(false)
 
   interface Row {
     node: (typeof nodes.items)[number]
     guests: number
+    updates?: string
     cpu?: number
     memory?: number
   }
@@ -30,7 +34,8 @@
     const guests = new Map<string, number>()
     for (const { owner = '', state } of instances.items) if (state !== 'stopped') guests.set(owner, (guests.get(owner) ?? 0) + 1)
     const stats = new Map(load.now?.items?.map((one) => [one.node, one.now]))
-    return nodes.items.map((node): Row => ({ node, guests: guests.get(node.name) ?? 0, cpu: stats.get(node.name)?.cpu_percent, memory: stats.get(node.name)?.memory_used_bytes }))
+    const pending = new Map(updates.now?.hosts?.map((host) => [host.node, host.status?.reboot_reason ? u.rebootNeeded : pendingOf(host).text]))
+    return nodes.items.map((node): Row => ({ node, updates: pending.get(node.name), guests: guests.get(node.name) ?? 0, cpu: stats.get(node.name)?.cpu_percent, memory: stats.get(node.name)?.memory_used_bytes }))
   })
 
   const columns: Column<Row>[] = [
@@ -41,7 +46,8 @@
     { id: 'memory', title: t.memory, value: (row) => row.memory, cell: memory, width: 150, minor: true },
     { id: 'class', title: t.hostClass, value: ({ node }) => node.host_class, cell: hostClass, width: 100, minor: true },
     { id: 'version', title: t.version, value: ({ node }) => node.version, width: 100, minor: true },
-    { id: 'address', title: t.address, value: ({ node }) => node.address, minor: true },
+    { id: 'updates', title: u.column, value: (row) => row.updates, width: 130, minor: true },
+    { id: 'address', title: t.address, value: ({ node }) => node.address, minor: true, roomy: true },
     { id: 'zone', title: t.zone, value: ({ node }) => node.zone, width: 100, minor: true, hidden: true },
     { id: 'labels', title: t.labels, value: ({ node }) => Object.entries(node.labels ?? {}).map((pair) => pair.join('=')).join(' '), minor: true, hidden: true },
   ]
@@ -60,6 +66,7 @@
 
 <Page title={t.title} fill>
   {#snippet actions()}
+    <Button icon="restart" href="/updates">{u.column}</Button>
     <Button icon="move" href="/balance" reason={refusal('read', 'cluster')}>{t.balance.title}</Button>
     <Button icon="plus" look="primary" reason={refusal('create', 'join_token')} onclick={() => (adding = true)}>{t.add.title}</Button>
   {/snippet}

@@ -28,6 +28,7 @@
   import NodeHost from './NodeHost.svelte'
   import NodeLog from './NodeLog.svelte'
   import NodeLoss from './NodeLoss.svelte'
+  import NodePackages from './NodePackages.svelte'
   import { close, drain, failoverOf, hypervisorOf, open, remove, roleOf, stateOf } from './node'
 
   let { name, tab = '' }: { name: string; tab?: string } = $props()
@@ -61,6 +62,7 @@
     { id: 'log', title: t.log.tab },
     ...(node?.witness ? [] : [{ id: 'loss', title: t.tabs.loss }]),
     { id: 'foreign', title: t.tabs.foreign },
+    { id: 'updates', title: areas.nodes.updates },
     { id: 'vulnerabilities', title: areas.vulnerabilities.title },
   ]}
 >
@@ -124,6 +126,8 @@
       <NodeHost {name} devices />
     {:else if tab === 'vulnerabilities'}
       <Vulnerabilities kind="node" {name} />
+    {:else if tab === 'updates'}
+      <NodePackages {name} />
     {:else if tab === 'log'}
       <NodeLog {name} />
     {:else if tab === 'loss'}

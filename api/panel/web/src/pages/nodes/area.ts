@@ -32,7 +32,11 @@ export default {
     { path: '/nodes', load: () => import('./NodeList.svelte') },
     { path: '/nodes/:name/:tab?', load: () => import('./NodePage.svelte') },
     { path: '/balance', load: () => import('./NodeBalance.svelte') },
+    { path: '/updates', load: () => import('./NodeUpdates.svelte') },
   ],
-  commands: [{ title: t.balance, icon: 'move', run: () => route.go('/balance') }],
+  commands: [
+    { title: t.balance, icon: 'move', run: () => route.go('/balance') },
+    { title: t.updates, icon: 'restart', run: () => route.go('/updates') },
+  ],
   objects: [{ kind: 'node', href: (name) => `/nodes/${name}`, deeds, addresses: (name) => [nodeOf(name)?.address?.replace(/^\[|\]?:\d+$/g, '')] }],
 } satisfies Area

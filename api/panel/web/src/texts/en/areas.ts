@@ -42,6 +42,7 @@ export default {
   nodes: {
     title: 'Nodes',
     balance: 'Rebalance',
+    updates: 'Updates',
     drain: 'Drain',
     close: 'Cordon',
     open: 'Uncordon',

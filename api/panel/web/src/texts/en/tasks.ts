@@ -40,6 +40,7 @@ export default {
     apply: 'Apply configuration',
     'vm.migrate': 'Migrate VM',
     'node.drain': 'Drain node',
+    'node.update': 'Update hosts',
     balance: 'Rebalance nodes',
     'vm.snapshot': 'Take snapshot',
     'vm.snapshot.revert': 'Roll back to snapshot',
