@@ -8,7 +8,7 @@ import (
 )
 
 // ChangedSince lists the ranges in which the disk differs from another one of the same size and Repo. It reads no data, and only
-// those leaves of the two trees that differ.
+// those leaves of the two trees that differ. Damage in either tree is a *DamageError.
 func (d *Reader) ChangedSince(ctx context.Context, since *Reader) (changed []plugins.Range, err error) {
 	if since.Size() != d.Size() {
 		return nil, api.Errorf(api.CodeInvalid, "cannot compare disks of different sizes")
@@ -25,7 +25,14 @@ func (d *Reader) ChangedSince(ctx context.Context, since *Reader) (changed []plu
 		if now[i] == before[i] {
 			continue
 		}
-		ranges, err := difference{d, since}.Changed(ctx, plugins.Range{Offset: int64(i) * leafBytes, Length: leafBytes})
+		earlier, err := since.leaf(ctx, int64(i))
+		if err != nil {
+			return nil, err
+		}
+		ranges, err := d.ranges(plugins.Range{Offset: int64(i) * leafBytes, Length: leafBytes}, func(block int64) (bool, error) {
+			name, err := d.name(ctx, block)
+			return name != earlier[block%fanout], err
+		})
 		if err != nil {
 			return nil, err
 		}
