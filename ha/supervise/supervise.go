@@ -375,7 +375,11 @@ func (p *Process) step(ctx context.Context, e supervisor.Event) error {
 	if err != nil {
 		return err
 	}
+	_, routine := e.(supervisor.Stay) // it follows every round of a standby
 	for _, effect := range effects {
+		if resume, ok := effect.(supervisor.Resume); ok && !routine {
+			p.config.Log.Info("resuming VM", "vm", resume.VM, "gen", resume.Gen)
+		}
 		if err := p.carryOut(ctx, now, effect); err != nil {
 			return err
 		}
@@ -458,7 +462,6 @@ func (p *Process) carryOut(ctx context.Context, decided time.Duration, effect su
 	case supervisor.Settle:
 		p.monitor(ctx, key{e.VM, e.Gen}).do(order{want: settle, try: e.Try})
 	case supervisor.Resume:
-		p.config.Log.Info("resuming VM", "vm", e.VM, "gen", e.Gen)
 		p.monitor(ctx, key{e.VM, e.Gen}).do(order{})
 	case supervisor.Kill:
 		p.kill(ctx, key{e.VM, e.Gen})
