@@ -66,7 +66,7 @@ func (c *Cluster) decidePromotion(vm *api.VM, now time.Time) api.Decision {
 		return d
 	}
 	d.Node = s.Node
-	d.Summary = s.Node + " has the VM's standby"
+	d.Summary = "the standby on " + s.Node + " takes over"
 	return d
 }
 

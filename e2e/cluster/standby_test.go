@@ -155,7 +155,7 @@ func TestAStandbyReplacesAFailedDisk(t *testing.T) {
 func TestAStandbyFollowsItsVM(t *testing.T) {
 	t.Parallel()
 	r := startDC(t, "east", 2)
-	r.do("pool create other --path " + t.TempDir())
+	r.do("pool create other")
 	file, first := r.applyStandby(`pool = "other"`)
 	r.createVault()
 	r.do("backup create db --store vault --name monday")
@@ -165,11 +165,8 @@ func TestAStandbyFollowsItsVM(t *testing.T) {
 		{"vm delete db --yes", "trash restore db", "vm start db"},
 		{"vm stop db", "backup restore monday --replace --start --yes"},
 		{"vm disk resize db root --size 16MiB"},
-		{"vm disk add db --name extra --size 4MiB"},
+		{"vm disk attach db extra --size 4MiB"},
 	} {
-		if event[0] == "vm disk resize db root --size 16MiB" {
-			r.plansNothing(file)
-		}
 		for _, command := range event {
 			r.do(command)
 		}
@@ -178,6 +175,9 @@ func TestAStandbyFollowsItsVM(t *testing.T) {
 		r.do("standby promote db --yes")
 		r.bothHold(event[0])
 		r.standbyIs("db", api.StandbyReady)
+		if !strings.HasPrefix(event[0], "vm disk") {
+			r.plansNothing(file)
+		}
 	}
 	r.do("vm set db --no-standby --yes")
 	if volumes := r.do("volume list").Stdout; strings.Contains(volumes, "standby") {

@@ -77,7 +77,7 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 		AuditStreams: slices.Sorted(maps.Keys(auditSinks)), SimulatedHost: config.HostRoot != ""}
 	members := func() []api.Member { return n.localStatus().Members }
 
-	return daemon.Services{
+	return append(daemon.Services{
 		images.Service(),
 		feeds.Service(),
 		forwards.Service(),
@@ -103,8 +103,6 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 		devicedaemon.New(self),
 		healthdaemon.New(self, healthdaemon.Config{Forwarding: forwards.Report, Overlay: networks.Report, DNS: dns.Report,
 			Members: members, Integrations: telemetrydaemon.Integrations(self, telemetry), Simulated: simulated}),
-		hostconfigdaemon.New(self, n.hostAccess()),
-		hostnetworkdaemon.New(self, n.hostAccess()),
 		importdaemon.New(self),
 		jobdaemon.New(self, jobdaemon.Config{Runner: n.hostRunner(), Guests: n.guestCommands, Plugins: programs.Host}),
 		licensedaemon.New(self),
@@ -117,9 +115,17 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 		standbydaemon.New(self, pictureOf),
 		telemetrydaemon.New(self, telemetry),
 		trashdaemon.New(self),
-		updatedaemon.New(self, updatedaemon.Config{Placer: placer{}, Runner: n.hostRunner(), Propose: replica{n.server}.Propose,
-			Simulated: simulated || config.HostRoot != ""}),
 		vulndaemon.New(self, vulndaemon.Config{OpenFeed: feeds.Open, Propose: replica{n.server}.Propose,
 			Guests: func() plugins.GuestAgent { return n.machine.guests }, Simulated: simulated}),
+	}, n.hostServices(self, simulated)...)
+}
+
+// hostServices are those that configure and update the host itself.
+func (n *node) hostServices(self daemon.Node, simulated bool) daemon.Services {
+	return daemon.Services{
+		hostconfigdaemon.New(self, n.hostAccess()),
+		hostnetworkdaemon.New(self, n.hostAccess()),
+		updatedaemon.New(self, updatedaemon.Config{Placer: placer{}, Runner: n.hostRunner(), Propose: replica{n.server}.Propose,
+			Simulated: simulated || n.config.HostRoot != ""}),
 	}
 }

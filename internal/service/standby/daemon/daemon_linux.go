@@ -10,5 +10,6 @@ import (
 
 // New returns the standby service. picture describes the cluster for placement.
 func New(node daemon.Node, picture func(*fsm.View) place.Input) daemon.Service {
-	return daemon.Service{Leader: rounds.New(rounds.Config{State: node.Cluster.State(), Picture: picture}), Collectors: collectors(node)}
+	placement := func(view *fsm.View) rounds.Placement { return place.New(picture(view)) }
+	return daemon.Service{Leader: rounds.New(rounds.Config{State: node.Cluster.State(), Picture: placement}), Collectors: collectors(node)}
 }

@@ -13,7 +13,6 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cluster/control"
-	"github.com/debvisor/debvisor/cluster/place"
 	"github.com/debvisor/debvisor/fsm"
 )
 
@@ -28,11 +27,16 @@ const (
 	replaceWait  = 5 * time.Minute  // for a node to return, before another one gets a full copy
 )
 
+// Placement is a picture of the cluster. place.Cluster implements it.
+type Placement interface {
+	StandbyNodes(vm *api.VM, from string) (nodes []string, why string)
+	DecidePromotion(vm *api.VM, now time.Time) api.Decision
+}
+
 // Config connects the service to the cluster.
 type Config struct {
-	State *fsm.FSM
-	// Picture describes the cluster for placement.
-	Picture func(*fsm.View) place.Input
+	State   *fsm.FSM
+	Picture func(*fsm.View) Placement
 }
 
 // New returns the service.
@@ -75,7 +79,7 @@ type look struct {
 	Config
 	view    *fsm.View
 	now     time.Time
-	cluster func() *place.Cluster
+	cluster func() Placement
 	due     []fsm.Entry
 	placed  bool // a standby has got a node, so the picture is out of date
 }
@@ -83,7 +87,7 @@ type look struct {
 // Due lists the entries to propose now.
 func (c Config) Due(view *fsm.View, now time.Time) []fsm.Entry {
 	l := &look{Config: c, view: view, now: now}
-	l.cluster = sync.OnceValue(func() *place.Cluster { return place.New(c.Picture(view)) })
+	l.cluster = sync.OnceValue(func() Placement { return c.Picture(view) })
 	for f := range fsm.FormerCopies.All(view) {
 		l.save(f)
 	}

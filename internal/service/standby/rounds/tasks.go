@@ -9,7 +9,6 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cluster/control"
-	"github.com/debvisor/debvisor/cluster/place"
 	"github.com/debvisor/debvisor/fsm"
 )
 
@@ -172,7 +171,7 @@ func (a *attempt) withAdvice(step Step, hasCopy bool) Step {
 }
 
 func (a *attempt) decide() api.Decision {
-	return place.New(a.Picture(a.view)).DecidePromotion(a.vm, a.now)
+	return a.Picture(a.view).DecidePromotion(a.vm, a.now)
 }
 
 // confirmStop has the VM's node confirm that no guest runs, because its last report may be older than a start.

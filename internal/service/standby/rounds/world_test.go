@@ -129,7 +129,9 @@ func (w *world) picture(view *fsm.View) place.Input {
 	return in
 }
 
-func (w *world) leader() rounds.Config { return rounds.Config{State: w.FSM, Picture: w.picture} }
+func (w *world) leader() rounds.Config {
+	return rounds.Config{State: w.FSM, Picture: func(view *fsm.View) rounds.Placement { return place.New(w.picture(view)) }}
+}
 
 // guestWork is what placement and the VM's node do.
 func (w *world) guestWork(vm *api.VM) *fsm.Entry {
