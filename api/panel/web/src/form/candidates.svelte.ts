@@ -15,6 +15,8 @@ export function candidates(kindOf: () => string | undefined, tenantOf: () => str
     return live.hold(kind)
   })
 
-  const usable = $derived(list?.items.filter((one) => !tenant || !one.tenant || one.tenant === tenant || one.shared) ?? [])
+  // The volumes and stores of standbys belong to the cluster.
+  const offered = $derived(list?.items.filter((one) => !('standby_of' in one) && one.labels?.['debvisor/standby'] !== 'true') ?? [])
+  const usable = $derived(offered.filter((one) => !tenant || !one.tenant || one.tenant === tenant || one.shared))
   return () => usable
 }

@@ -26,7 +26,8 @@ export function factsOf(status: Status | undefined): Fact[] {
   const ha = status.protection
   if (!ha) return facts
   const room = (of: Objects['Survival']): string => t.ifFail(!of.known ? t.unknown : of.no_room ? t.noRoom(of.no_room) : t.enough, of.nodes)
-  const bound = [ha.local_disks && t.localDisks(ha.local_disks), ha.restricted && t.restricted(ha.restricted)].filter(Boolean).join(', ')
+  const standbys = ha.standbys && t.standbys(ha.standbys, (ha.loss_ns ?? 0) / 1e9)
+  const bound = [standbys, ha.local_disks && t.localDisks(ha.local_disks), ha.restricted && t.restricted(ha.restricted)].filter(Boolean).join(', ')
   return [
     ...facts,
     { name: t.protection, tone: !ha.protected ? 'idle' : ha.protected < ha.vms ? 'warn' : 'good', text: t.protected(ha.protected, ha.vms), more: bound },

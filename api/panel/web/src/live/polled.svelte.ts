@@ -5,8 +5,8 @@ import type { Figures } from './figures.svelte'
 
 const againAfter = 60_000 // ms
 
-/** polled reads a path whenever what revision reads has changed, and with repeat once a minute. An undefined path has no answer. */
-export function polled<T>(path: () => string | undefined, revision?: () => unknown, repeat = true): Figures<T> {
+/** polled reads a path whenever what revision reads has changed, and with repeat at each interval. An undefined path has no answer. */
+export function polled<T>(path: () => string | undefined, revision?: () => unknown, repeat = true, interval = againAfter): Figures<T> {
   let last = $state.raw<{ from: string; now?: T; problem?: Problem }>()
   const current = $derived(last?.from === path() ? last : undefined)
   $effect(() => {
@@ -25,7 +25,7 @@ export function polled<T>(path: () => string | undefined, revision?: () => unkno
       }
     }
     void ask()
-    const timer = setInterval(() => void (document.hidden || !repeat || ask()), againAfter)
+    const timer = setInterval(() => void (document.hidden || !repeat || ask()), interval)
     return () => {
       over.abort()
       clearInterval(timer)

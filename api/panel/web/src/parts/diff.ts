@@ -20,6 +20,7 @@ export function diff(before: unknown, after: unknown): FieldDiff[] {
 
 function leaves(value: unknown, path = '', into = new Map<string, unknown>()): Map<string, unknown> {
   if (value === undefined || value === null) return into
+  if (path === 'standby') into.set(path, 'on') // even an empty block differs from none
   if (Array.isArray(value)) value.forEach((one, i) => leaves(one, `${path}[${i}]`, into))
   else if (typeof value === 'object') for (const [name, one] of Object.entries(value)) leaves(one, path ? `${path}.${name}` : name, into)
   else into.set(path, value)

@@ -10,6 +10,7 @@
   import State from '$/parts/State.svelte'
   import { route } from '$/route.svelte'
   import { refusal } from '$/session/can.svelte'
+  import standbyTexts from '$/texts/en/standby'
   import t from '$/texts/en/storage'
   import trashTexts from '$/texts/en/trash'
   import { toggleProtection } from '../trash/trash'
@@ -35,14 +36,16 @@
 
 <ObjectPage kind="volume" {name} {tenant} {tab} above={{ title: t.volumes, href: '/storage/volumes' }} object={volume} list={volumes} why>
   {#snippet actions(volume)}
-    <Button icon="plus" reason={vm ? v.inUse(vm) : takers.length ? refusal('update', 'vm', tenant) : v.attachNone} onclick={() => attachVolume(volume, takers)}>{v.attach}</Button>
-    <Button icon="up" reason={may('update')} onclick={() => growVolume(volume, size ?? 0)}>{v.grow}</Button>
-    <Button icon="copy" reason={places.length ? refusal('create', 'volume', tenant) : v.placeNone} onclick={() => cloneVolume(volume)}>{v.copy}</Button>
-    <Button icon="move" reason={elsewhere.length ? may('update') : v.moveNone} onclick={() => moveVolume(volume, elsewhere)}>{v.move}</Button>
-    <Button icon="secret" reason={may('update')} onclick={() => toggleProtection('volume', volume)}>
-      {volume.protected ? trashTexts.unprotect : trashTexts.protect}
-    </Button>
-    <EditButton kind="volume" object={volume} />
+    {#if !volume.standby_of}
+      <Button icon="plus" reason={vm ? v.inUse(vm) : takers.length ? refusal('update', 'vm', tenant) : v.attachNone} onclick={() => attachVolume(volume, takers)}>{v.attach}</Button>
+      <Button icon="up" reason={may('update')} onclick={() => growVolume(volume, size ?? 0)}>{v.grow}</Button>
+      <Button icon="copy" reason={places.length ? refusal('create', 'volume', tenant) : v.placeNone} onclick={() => cloneVolume(volume)}>{v.copy}</Button>
+      <Button icon="move" reason={elsewhere.length ? may('update') : v.moveNone} onclick={() => moveVolume(volume, elsewhere)}>{v.move}</Button>
+      <Button icon="secret" reason={may('update')} onclick={() => toggleProtection('volume', volume)}>
+        {volume.protected ? trashTexts.unprotect : trashTexts.protect}
+      </Button>
+      <EditButton kind="volume" object={volume} />
+    {/if}
     <Button icon="delete" reason={volume.protected ? trashTexts.protected : vm ? v.inUse(vm) : may('delete')} onclick={() => deleteVolumes([volume], () => route.go('/storage/volumes'))}>{t.delete}</Button>
   {/snippet}
   {#snippet children(volume)}
@@ -64,6 +67,7 @@
             { name: t.labels, value: Object.entries(volume.labels ?? {}).map((pair) => pair.join('=')).join(', '), hidden: !volume.labels },
           ]}
         />
+        {#if volume.standby_of}<p class="soft note">{standbyTexts.reserved}</p>{/if}
         {#if volume.owner_vm}<p class="soft note">{v.made}</p>{/if}
       </Card>
       <Card title={v.place}>

@@ -8,6 +8,7 @@
   import Table from '$/parts/Table.svelte'
   import type { Column } from '$/parts/table'
   import { refusal } from '$/session/can.svelte'
+  import standbyTexts from '$/texts/en/standby'
   import t from '$/texts/en/storage'
   import { Copies, deleteVolumes } from './volume'
 
@@ -36,7 +37,7 @@
   ]
 </script>
 
-{#snippet user(volume: Volume)}{@const vm = copies.userOf(volume)}{#if vm}<Ref kind="vm" key="{volume.tenant}/{vm}" />{:else}<span class="faint">{v.nobody}</span>{/if}{/snippet}
+{#snippet user(volume: Volume)}{@const vm = copies.userOf(volume)}{#if vm && volume.standby_of}<a href="/vms/{volume.tenant}/{vm}">{vm} {standbyTexts.mark}</a>{:else if vm}<Ref kind="vm" key="{volume.tenant}/{vm}" />{:else}<span class="faint">{v.nobody}</span>{/if}{/snippet}
 {#snippet size(volume: Volume)}{bytes(copies.sizeOf(volume))}{/snippet}
 {#snippet pool(volume: Volume)}<Ref kind="pool" key={volume.pool} />{/snippet}
 

@@ -13,11 +13,12 @@ const v = t.volume
 
 /** Copies finds who uses a volume, and where it lies. */
 export class Copies {
-  private users = new Map<string, string>()
+  private users = new Map<string, string>() // by the key of a volume, or the ID of the VM
   private replicas = new Map<string, Replica[]>()
 
   constructor(vms: readonly VM[], replicas: readonly Replica[]) {
     for (const vm of vms) for (const disk of vm.disks ?? []) if (disk.volume) this.users.set(`${vm.tenant}/${disk.volume}`, vm.name)
+    for (const vm of vms) this.users.set(vm.id ?? '', vm.name)
     for (const replica of replicas) {
       const known = this.replicas.get(replica.of_id ?? '')
       if (known) known.push(replica)
@@ -26,7 +27,7 @@ export class Copies {
   }
 
   userOf(volume: Volume): string | undefined {
-    return this.users.get(`${volume.tenant}/${volume.name}`)
+    return this.users.get(volume.standby_of ?? `${volume.tenant}/${volume.name}`)
   }
 
   of(volume: Volume): Replica[] {

@@ -26,7 +26,7 @@
 
   function add(): void {
     const used = new Set(vms.items.flatMap((one) => (one.disks ?? []).map((disk) => `${one.tenant}/${disk.volume}`)))
-    const free = volumes.items.filter((volume) => volume.tenant === vm.tenant && !used.has(`${volume.tenant}/${volume.name}`))
+    const free = volumes.items.filter((volume) => volume.tenant === vm.tenant && !volume.standby_of && !used.has(`${volume.tenant}/${volume.name}`))
     addDisk(vm, pools.items.map((pool) => pool.name), free.map((volume) => volume.name))
   }
 

@@ -2,6 +2,7 @@
   import type { Problem } from '$/api/client'
   import { localTimes } from '$/format'
   import { verdicts } from '$/live/conditions.svelte'
+  import { polled } from '$/live/polled.svelte'
   import { follow } from '$/live/store.svelte'
   import { look as backupLook } from '$/pages/backups/backup'
   import { followStatus } from '$/pages/backups/status.svelte'
@@ -12,19 +13,26 @@
   import Time from '$/parts/Time.svelte'
   import t from '$/texts/en/protection'
   import vmTexts, { one } from '$/texts/en/vms'
+  import VMStandby from './VMStandby.svelte'
   import { type Fate, fateOf, fates } from './fate'
   import type { Guest } from './guest'
+  import type { Standby } from './standby'
 
   let { guest }: { guest: Guest } = $props()
 
   const vm = $derived(guest.vm)
   const tenant = $derived(vm.tenant ?? 'default')
 
+  // Rounds send no events, and the possible loss grows between them.
+  const standbyInterval = 5_000 // ms
+  const standby = polled<Standby>(() => vm.standby && `/v1/vms/${vm.name}/standby?tenant=${tenant}`, () => host, true, standbyInterval)
+
   // The HA setting alone does not say whether this host can be fenced.
   const host = $derived(guest.instance?.owner)
   let fate = $state.raw<Fate | undefined>()
   $effect(() => {
     let current = true
+    void standby.now // the simulation depends on it
     const show = (found: Fate[]): void => void (current && (fate = found[0]))
     if (host) fates({ tenant, vm: vm.name }).then(show, () => show([]))
     return () => (current = false)
@@ -71,7 +79,7 @@
   {:else if replications.problem}
     {unavailable(replications.problem)}
   {:else if replications.loaded}
-    {t.notReplicated}
+    {vm.standby ? t.notInOtherRegion : t.notReplicated}
   {/if}
 {/snippet}
 
@@ -87,3 +95,4 @@
     ]}
   />
 </Card>
+{#if vm.standby}<VMStandby status={standby} />{/if}

@@ -1,6 +1,7 @@
 import { type Objects, api, data } from '../../api/client'
 import { duration } from '../../format'
 import type { Tone } from '../../parts/tone'
+import standbyTexts from '../../texts/en/standby'
 import { one } from '../../texts/en/vms'
 
 export type Fate = Objects['Fate']
@@ -11,6 +12,7 @@ export async function fates(query: { tenant: string; vm: string } | { tenant: '*
 }
 
 /** fateOf says it in a few words. */
-export function fateOf({ survives, to = '', after_ns = 0 }: Fate): { tone: Tone; text: string } {
-  return survives ? { tone: 'good', text: one.starts(to, duration(after_ns / 1e9)) } : { tone: 'warn', text: one.staysDown }
+export function fateOf({ survives, to = '', after_ns = 0, loss_ns }: Fate): { tone: Tone; text: string } {
+  const loss = loss_ns ? standbyTexts.losing(duration(loss_ns / 1e9)) : ''
+  return survives ? { tone: 'good', text: one.starts(to, duration(after_ns / 1e9)) + loss } : { tone: 'warn', text: one.staysDown }
 }

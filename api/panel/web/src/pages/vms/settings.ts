@@ -100,6 +100,17 @@ export const nic = (networks: readonly string[]): Input[] => [
   choice('anti_spoof', ['', 'on', 'off']),
 ]
 
+function standbyInputs(nodes: readonly string[]): Input[] {
+  const shown = ({ standby }: Draft): boolean => !!standby
+  const options = [{ value: '', label: s.values.off }, { value: 'on', label: s.values.on }]
+  return [
+    input('standby', 'choice', { options, codec: { format: () => 'on', parse: () => ({}) } }),
+    ...(['standby.rpo_ns', 'standby.max_loss_ns', 'standby.wait_ns'] as const).map((field) => input(field, 'span', { shown })),
+    input('standby.node', 'text', { shown, suggest: nodes }),
+    input('standby.pool', 'text', { shown }),
+  ]
+}
+
 /** Section is a collapsible part of the VM form. */
 export interface Section {
   title: string
@@ -139,6 +150,7 @@ export function sectionsOf(nodes: readonly string[]): Section[] {
       input('group'),
       ...(['placement.nodes', 'placement.affinity', 'placement.anti_affinity'] as const).map((field) => long(field, pairs)),
     ],
+    standby: standbyInputs(nodes),
     restart: [input('restart.attempts', 'number'), choice('restart.then', ['stop', 'move']), input('restart.delay_ns', 'span'), input('restart.within_ns', 'span')],
     shutdown: [input('shutdown_timeout_ns', 'span')],
     snapshots: [
@@ -173,7 +185,8 @@ export function withoutHidden(vm: VM, draft: Draft, before?: VM): VM {
   const secure_boot = vm.secure_boot === 'on' && !allowsSecureBoot(draft) ? 'off' : vm.secure_boot
   const hidden = draft.graphics === 'none' && before?.graphics !== 'none'
   const xen_mode = hypervisorOf(vm) === 'xen' ? vm.xen_mode : undefined
-  return { ...vm, xen_mode, secure_boot, video: hidden && vm.video !== 'none' ? undefined : vm.video }
+  const standby = vm.standby ?? (draft.standby ? {} : undefined) // clearing its last setting does not remove it
+  return { ...vm, standby, xen_mode, secure_boot, video: hidden && vm.video !== 'none' ? undefined : vm.video }
 }
 
 /** pinned states the hardware of an existing Windows VM. The server would fill omitted settings with other devices. */

@@ -5,6 +5,7 @@ export default {
   never: 'No usable backup',
   plan: (name: string) => `Recovery plan ${name}`,
   replication: 'Replication',
+  notInOtherRegion: 'Not replicated to another region',
   notReplicated: 'Not replicated',
   lag: (age: string) => `newest recovery point: ${age} ago`,
   incomplete: 'The newest recovery point lacks some VMs of the plan',

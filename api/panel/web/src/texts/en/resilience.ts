@@ -1,4 +1,4 @@
-import { plural } from '../../format'
+import { duration, plural } from '../../format'
 
 export default {
   quorum: 'Quorum',
@@ -12,6 +12,7 @@ export default {
   unknown: 'unknown',
   noRoom: (n: number) => `no room for ${plural(n, 'VM')}`,
   protected: (n: number, all: number) => `${n} of ${plural(all, 'VM')}`,
+  standbys: (n: number, loss: number) => `${n} by a standby (losing up to ${duration(loss)})`,
   localDisks: (n: number) => `${n} on local disks`,
   restricted: (n: number) => `${n} with no other eligible node`,
 }

@@ -48,6 +48,8 @@ export default {
     'image.fetch': 'Download image',
     'vm.template': 'Create image from VM',
     'vm.drill': 'Failover drill',
+    'vm.standby_sync': 'Sync standby',
+    'vm.standby_promote': 'Promote standby',
     'vm.fence': 'Fence host from storage',
     'node.power': 'BMC power command',
     'vm.adopt': 'Adopt VM',
