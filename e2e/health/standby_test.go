@@ -42,7 +42,7 @@ func (w *world) addStandby() {
 
 func (w *world) keepStandbyCurrent() {
 	w.standbyRound("")
-	w.loops = []func(){func() {
+	w.loops = []func(){w.runBackups, func() {
 		if fsm.StandbyLoss(w.view(), w.standby(), w.now) > 3*time.Hour {
 			w.standbyRound("")
 		}

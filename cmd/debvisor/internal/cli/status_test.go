@@ -225,9 +225,10 @@ func TestChangesCanBePlannedAndListsWatched(t *testing.T) {
 		if planned == (shows || unplanned()[name] != "") {
 			t.Errorf("%s: has --plan: %v", cmd.CommandPath(), planned)
 		}
-		computed = computed || name == "device list" // from scans on request
-		computed = computed || name == "owner list"  // also from the time: a key expires without an event
-		computed = computed || name == "vuln list"   // likewise: a score expires without an event
+		computed = computed || name == "device list"  // from scans on request
+		computed = computed || name == "owner list"   // also from the time: a key expires without an event
+		computed = computed || name == "standby list" // likewise: the possible loss grows without an event
+		computed = computed || name == "vuln list"    // likewise: a score expires without an event
 		lists := cmd.Name() == "list" && name != "local vm list" && !computed || cmd.Name() == "top" || name == "cluster status"
 		if lists != (cmd.Flags().Lookup("watch") != nil) {
 			t.Errorf("%s: a list: %v, has --watch: %v", cmd.CommandPath(), lists, !lists)
