@@ -156,6 +156,7 @@ var dataField = regexp.MustCompile(`^(disks\[\d+\]\.(name|volume|pool|image|sour
 func (w *world) checkPlan(r *region, file string) {
 	type change struct {
 		Action string
+		Key    string
 		Fields []struct {
 			Field string
 			After any
@@ -166,6 +167,9 @@ func (w *world) checkPlan(r *region, file string) {
 		fail("the unchanged file is refused", "in %s: %v", r.name, result)
 	}
 	for _, c := range decode[struct{ Changes []change }](result.Stdout).Changes {
+		if strings.Contains(c.Key, "-standby") { // a failover to an earlier point may bring back a standby that the file has dropped
+			continue
+		}
 		harmful := c.Action == "create" || c.Action == "delete"
 		for _, f := range c.Fields {
 			leftToServer := strings.HasSuffix(f.Field, ".volume") && f.After == nil // as in every disk block with a new size

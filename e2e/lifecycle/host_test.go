@@ -38,6 +38,10 @@ func (w *world) loseHost() {
 		return // they have no backups
 	}
 	for _, g := range victims {
+		if hasStandby(g) { // it would fail over instead
+			g.standby = false
+			w.run(r, "vm set %s --no-standby", g.name)
+		}
 		w.backUpGuest(g)
 	}
 	w.note("# %s in %s is destroyed, and confirmed to be off", host.Name, r.name)

@@ -28,6 +28,7 @@ type guest struct {
 	running    bool
 	gold       bool // it has the label that the policy selects
 	replicated bool
+	standby    bool // its file declares one
 	snapshots  []snapshot
 	history    []moment
 	stranded   disks // in the other region, because no point had them at a forced failover
@@ -72,6 +73,9 @@ func (g *guest) hcl() string {
 	text := fmt.Sprintf("vm %q {\n  cpus = 1\n  memory = \"64MiB\"\n", g.name)
 	if g.gold {
 		text += "  labels = { tier = \"gold\" }\n"
+	}
+	if g.standby {
+		text += "  standby {\n    rpo = \"24h\"\n    wait = \"0s\"\n  }\n"
 	}
 	volumes := ""
 	for _, name := range g.disks.names() {

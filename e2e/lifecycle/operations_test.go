@@ -44,6 +44,12 @@ var operations = map[string]operation{
 	"test-failover":   {run: (*world).testFailover, weight: 1},
 	"delete-plan":     {run: (*world).deletePlan, weight: 1},
 
+	"standby-add":      {run: (*world).addStandby, weight: 4},
+	"standby-sync":     {run: (*world).syncStandby, weight: 4},
+	"standby-promote":  {run: (*world).promoteStandby, weight: 4},
+	"standby-remove":   {run: (*world).removeStandby, weight: 1},
+	"standby-failover": {run: (*world).failOverToStandby, weight: 2, slow: true},
+
 	"drain":     {run: (*world).drain, weight: 1},
 	"crash":     {run: (*world).crashAgent, weight: 1, slow: true},
 	"lose-host": {run: (*world).loseHost, weight: 1, slow: true},
