@@ -19,6 +19,9 @@ func AlertMutedByPermitted(r Reader, a *api.Alert, now time.Time, permitted func
 			return api.KindSilence + "/" + s.Name
 		}
 	}
+	if a.Labels["event"] == api.EventUpdateFailed && r.ClusterVersion() >= VersionUpdates {
+		return "" // the update has itself put the node into maintenance
+	}
 	node := nodeOfAlert(r, a)
 	if node != nil && (a.Kind != api.KindVM && outOfService(r, node) || AlertOutage(r, a, now) != nil) {
 		return api.KindNode + "/" + node.Name
