@@ -14,6 +14,7 @@ import (
 func unplanned() map[string]string {
 	return map[string]string{
 		"POST /v1/cluster/backup":              "reads the state",
+		"POST /v1/updates/plan":                "is a plan",
 		"PUT /v1/images/{name}/content":        "sends the bytes of an image that is in the catalogue",
 		"POST /v1/vms/{name}/console-ticket":   "opens a console",
 		"POST /v1/sessions":                    "signs in",

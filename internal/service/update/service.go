@@ -13,6 +13,7 @@ import (
 func Service() service.Service {
 	return service.Service{
 		Routes:     routes(),
+		Admit:      map[string]service.Admit{api.KindJob: admitJob},
 		Conditions: map[string]service.Judge{api.KindNode: judge},
 		Why:        map[string]service.Why{api.KindNode: {Related: explainPhases}},
 	}
@@ -37,6 +38,15 @@ func Targets(view *fsm.View, args *api.UpdateArgs) (all []service.Target) {
 		}
 	}
 	return all
+}
+
+// admitJob checks the VMs of all tenants, which a job's required permissions cannot name.
+func admitJob(c service.Caller, view *fsm.View, _, after api.Object) error {
+	job := after.(*api.Job)
+	if args := job.Action.Update(); args != nil && !job.Disabled {
+		return service.CheckTargets(c, Targets(view, args)...)
+	}
+	return nil
 }
 
 func judge(r *service.Report) {
