@@ -176,9 +176,15 @@ func moveObstacle(view *fsm.View, round control.Round, vm *api.VM, to string, no
 	if reasons := fsm.MigrationObstacles(view, vm); len(reasons) > 0 {
 		return reasons[0].Reworded().Message
 	}
-	decision := round.Move(vm, fsm.Instances.Get(view, vm.ID).Owner, api.MigrateArgs{Node: to, CopyStorage: true}, now)
+	from := fsm.Instances.Get(view, vm.ID).Owner
+	decision := round.Move(vm, from, api.MigrateArgs{Node: to, CopyStorage: true}, now)
 	if decision.Node != "" {
 		return ""
+	}
+	for _, candidate := range decision.Candidates {
+		if candidate.Node != from && len(candidate.Reasons) > 0 {
+			return fmt.Sprintf("no eligible target node (%s: %s)", candidate.Node, candidate.Reasons[0])
+		}
 	}
 	return cmp.Or(decision.Summary, "no eligible target node")
 }

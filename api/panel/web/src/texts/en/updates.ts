@@ -45,7 +45,7 @@ export default {
   blocked: (problem: string) => `Blocked: ${problem}`,
   allMove: 'All running VMs can migrate.',
   start: 'Start update',
-  started: 'started',
+  started: 'Update started',
   stops: (vms: string[]) => `These VMs will be shut down and restarted: ${vms.join(', ')}.`,
   none: 'No nodes.',
   packages: 'Pending updates',
