@@ -16,7 +16,6 @@ func newUpdated(t *testing.T) updated {
 	t.Parallel()
 	u := updated{withBoard(t)}
 	u.addMember(3, "node3")
-	u.register(3, api.HostClassB)
 	for _, node := range []string{"node1", "node2", "node3"} {
 		u.do(fsm.SetVoter.Entry(fsm.NodeVoter{Node: node, Voter: true}))
 	}

@@ -223,3 +223,26 @@ func TestAJobResumesACancelledUpdateAndKeepsACordon(t *testing.T) {
 	c.Must("node", "uncordon", "node2")
 	c.finished(c.running())
 }
+
+func TestTwoHostsAndAWitnessAreUpdatedWithTheirStandby(t *testing.T) {
+	t.Parallel()
+	c := updating{harness.Start(t, harness.Options{Nodes: 2}), t}
+	if r := c.Run("node", "update", "--all"); r.Status == 0 || !strings.Contains(r.Stderr, "witness") {
+		t.Fatal(r)
+	}
+	witness := c.Add("witness", harness.FreeAddress(t))
+	c.Must(append([]string{"join", token(t, c.Cluster) + "@" + c.Nodes[0].Address}, place(witness)...)...)
+	witness.Start("--witness")
+	c.Must("vm", "create", "db", "--memory", "64MiB", "--disk", "16MiB")
+	c.Must("vm", "set", "db", "--standby-rpo", "12h")
+	c.Must("standby", "sync", "db")
+	harness.Until(t, time.Minute, "three nodes vote", func() (bool, string) {
+		problems := c.order().Problems
+		return len(problems) == 0, fmt.Sprint(problems)
+	})
+	before := c.running()
+	c.Must("node", "update", "--all", "--max-wait", "45s")
+	hasText(t, c.Must("why", "node/node1").Stdout, "began the phase reboot")
+	c.finished(before)
+	hasText(t, c.Must("standby", "list", "-o", "json").Stdout, `"state": "ready"`)
+}

@@ -35,7 +35,7 @@ try {
   await field('VMs that cannot migrate').selectOption('shutdown')
   await field('Check command').fill('false')
   await button(page, 'Plan update').click()
-  await main.getByText('default/pinned', { exact: true }).scrollIntoViewIfNeeded()
+  await main.getByText('default/pinned', { exact: true }).waitFor()
   await inspect('plan')
   await start()
   await main.getByText('the simulated check failed').waitFor()
