@@ -79,7 +79,8 @@ func (c Config) open(ctx context.Context, view *fsm.View, name, tenant string, b
 func (c Config) repoConfig(store *api.BackupStore, state *api.BackupStoreState, backend backupstore.Backend, tenant string,
 	keys api.BackupKeyring) backupstore.Config {
 	return backupstore.Config{Backend: backend, StoreID: state.StoreID, Tenant: tenant, Keys: keys, Epoch: state.Epoch,
-		CacheDir: filepath.Join(c.CacheDir, state.StoreID), Level: store.Compression, Lock: store.Lock, StoreName: store.Name}
+		CacheDir: filepath.Join(c.CacheDir, state.StoreID), Level: store.Compression, Lock: store.Lock, StoreName: store.Name,
+		CacheTrees: store.ForStandbys()}
 }
 
 // final makes an error of a store fail the task with its reason. A full or missing store is not worth ten more attempts.

@@ -19,7 +19,7 @@ const lockCacheAgeMax = 40 * day // since a file was last used
 
 // openLockCache creates the directory of these caches, and removes the files that are no longer used.
 func (r *Repo) openLockCache() {
-	if r.cfg.Lock <= 0 || r.cfg.CacheDir == "" {
+	if r.cfg.Lock <= 0 && !r.cfg.CacheTrees || r.cfg.CacheDir == "" {
 		return
 	}
 	dir := r.index.dir + "-locked"

@@ -42,6 +42,7 @@ type Config struct {
 	Now             func() time.Time  // nil: time.Now
 	RecordDamage    bool              // try to write records of damage even without an Epoch
 	StoreName       string            // for the commands that errors advise
+	CacheTrees      bool              // keep the trees of disks in CacheDir, for frequent writers; implied by Lock
 }
 
 // Repo is one tenant's part of a store, opened for one task. Its methods may be called concurrently, except for
