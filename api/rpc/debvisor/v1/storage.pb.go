@@ -381,7 +381,11 @@ type Volume struct {
 	// Set while its import is incomplete.
 	Import *VolumeImport `protobuf:"bytes,23,opt,name=import,proto3" json:"import,omitempty"`
 	// SHA-256 of the image that it or its source was created from.
-	OriginSha256  string `protobuf:"bytes,24,opt,name=origin_sha256,json=originSha256,proto3" json:"origin_sha256,omitempty"`
+	OriginSha256 string `protobuf:"bytes,24,opt,name=origin_sha256,json=originSha256,proto3" json:"origin_sha256,omitempty"`
+	// ID of the VM whose standby or former disk this is.
+	StandbyOf string `protobuf:"bytes,25,opt,name=standby_of,json=standbyOf,proto3" json:"standby_of,omitempty"`
+	// Space-separated IDs of the volumes that it replaced when a standby was promoted.
+	Continues     string `protobuf:"bytes,26,opt,name=continues,proto3" json:"continues,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -580,6 +584,20 @@ func (x *Volume) GetImport() *VolumeImport {
 func (x *Volume) GetOriginSha256() string {
 	if x != nil {
 		return x.OriginSha256
+	}
+	return ""
+}
+
+func (x *Volume) GetStandbyOf() string {
+	if x != nil {
+		return x.StandbyOf
+	}
+	return ""
+}
+
+func (x *Volume) GetContinues() string {
+	if x != nil {
+		return x.Continues
 	}
 	return ""
 }
@@ -2924,7 +2942,7 @@ const file_debvisor_v1_storage_proto_rawDesc = "" +
 	"\x06volume\x18\x02 \x01(\tR\x06volume\x12\x1b\n" +
 	"\tvolume_id\x18\x03 \x01(\tR\bvolumeId\x12\x1d\n" +
 	"\n" +
-	"size_bytes\x18\x04 \x01(\x03R\tsizeBytes\"\xbb\x06\n" +
+	"size_bytes\x18\x04 \x01(\x03R\tsizeBytes\"\xf8\x06\n" +
 	"\x06Volume\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -2953,7 +2971,10 @@ const file_debvisor_v1_storage_proto_rawDesc = "" +
 	"\rdeclared_pool\x18\x15 \x01(\tR\fdeclaredPool\x12#\n" +
 	"\rdeclared_node\x18\x16 \x01(\tR\fdeclaredNode\x121\n" +
 	"\x06import\x18\x17 \x01(\v2\x19.debvisor.v1.VolumeImportR\x06import\x12#\n" +
-	"\rorigin_sha256\x18\x18 \x01(\tR\foriginSha256\x1a9\n" +
+	"\rorigin_sha256\x18\x18 \x01(\tR\foriginSha256\x12\x1d\n" +
+	"\n" +
+	"standby_of\x18\x19 \x01(\tR\tstandbyOf\x12\x1c\n" +
+	"\tcontinues\x18\x1a \x01(\tR\tcontinues\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\\\n" +

@@ -80,6 +80,7 @@ type VM struct {
 	Hypervisor           string                 `protobuf:"bytes,50,opt,name=hypervisor,proto3" json:"hypervisor,omitempty"`
 	XenMode              string                 `protobuf:"bytes,51,opt,name=xen_mode,json=xenMode,proto3" json:"xen_mode,omitempty"`
 	DefaultHypervisor    string                 `protobuf:"bytes,52,opt,name=default_hypervisor,json=defaultHypervisor,proto3" json:"default_hypervisor,omitempty"`
+	Standby              *StandbyPolicy         `protobuf:"bytes,53,opt,name=standby,proto3" json:"standby,omitempty"`
 	unknownFields        protoimpl.UnknownFields
 	sizeCache            protoimpl.SizeCache
 }
@@ -478,6 +479,90 @@ func (x *VM) GetDefaultHypervisor() string {
 	return ""
 }
 
+func (x *VM) GetStandby() *StandbyPolicy {
+	if x != nil {
+		return x.Standby
+	}
+	return nil
+}
+
+// A copy of a VM's local disks on another node.
+type StandbyPolicy struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	RpoNs         int64                  `protobuf:"varint,1,opt,name=rpo_ns,json=rpoNs,proto3" json:"rpo_ns,omitempty"`
+	MaxLossNs     *int64                 `protobuf:"varint,2,opt,name=max_loss_ns,json=maxLossNs,proto3,oneof" json:"max_loss_ns,omitempty"`
+	WaitNs        *int64                 `protobuf:"varint,3,opt,name=wait_ns,json=waitNs,proto3,oneof" json:"wait_ns,omitempty"`
+	Node          string                 `protobuf:"bytes,4,opt,name=node,proto3" json:"node,omitempty"`
+	Pool          string                 `protobuf:"bytes,5,opt,name=pool,proto3" json:"pool,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StandbyPolicy) Reset() {
+	*x = StandbyPolicy{}
+	mi := &file_debvisor_v1_vm_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StandbyPolicy) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StandbyPolicy) ProtoMessage() {}
+
+func (x *StandbyPolicy) ProtoReflect() protoreflect.Message {
+	mi := &file_debvisor_v1_vm_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StandbyPolicy.ProtoReflect.Descriptor instead.
+func (*StandbyPolicy) Descriptor() ([]byte, []int) {
+	return file_debvisor_v1_vm_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *StandbyPolicy) GetRpoNs() int64 {
+	if x != nil {
+		return x.RpoNs
+	}
+	return 0
+}
+
+func (x *StandbyPolicy) GetMaxLossNs() int64 {
+	if x != nil && x.MaxLossNs != nil {
+		return *x.MaxLossNs
+	}
+	return 0
+}
+
+func (x *StandbyPolicy) GetWaitNs() int64 {
+	if x != nil && x.WaitNs != nil {
+		return *x.WaitNs
+	}
+	return 0
+}
+
+func (x *StandbyPolicy) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *StandbyPolicy) GetPool() string {
+	if x != nil {
+		return x.Pool
+	}
+	return ""
+}
+
 type CPUTopology struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Sockets       int32                  `protobuf:"varint,1,opt,name=sockets,proto3" json:"sockets,omitempty"`
@@ -489,7 +574,7 @@ type CPUTopology struct {
 
 func (x *CPUTopology) Reset() {
 	*x = CPUTopology{}
-	mi := &file_debvisor_v1_vm_proto_msgTypes[1]
+	mi := &file_debvisor_v1_vm_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -501,7 +586,7 @@ func (x *CPUTopology) String() string {
 func (*CPUTopology) ProtoMessage() {}
 
 func (x *CPUTopology) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_vm_proto_msgTypes[1]
+	mi := &file_debvisor_v1_vm_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -514,7 +599,7 @@ func (x *CPUTopology) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CPUTopology.ProtoReflect.Descriptor instead.
 func (*CPUTopology) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_vm_proto_rawDescGZIP(), []int{1}
+	return file_debvisor_v1_vm_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *CPUTopology) GetSockets() int32 {
@@ -549,7 +634,7 @@ type DirectBoot struct {
 
 func (x *DirectBoot) Reset() {
 	*x = DirectBoot{}
-	mi := &file_debvisor_v1_vm_proto_msgTypes[2]
+	mi := &file_debvisor_v1_vm_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -561,7 +646,7 @@ func (x *DirectBoot) String() string {
 func (*DirectBoot) ProtoMessage() {}
 
 func (x *DirectBoot) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_vm_proto_msgTypes[2]
+	mi := &file_debvisor_v1_vm_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -574,7 +659,7 @@ func (x *DirectBoot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DirectBoot.ProtoReflect.Descriptor instead.
 func (*DirectBoot) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_vm_proto_rawDescGZIP(), []int{2}
+	return file_debvisor_v1_vm_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *DirectBoot) GetKernel() string {
@@ -626,7 +711,7 @@ type Disk struct {
 
 func (x *Disk) Reset() {
 	*x = Disk{}
-	mi := &file_debvisor_v1_vm_proto_msgTypes[3]
+	mi := &file_debvisor_v1_vm_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -638,7 +723,7 @@ func (x *Disk) String() string {
 func (*Disk) ProtoMessage() {}
 
 func (x *Disk) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_vm_proto_msgTypes[3]
+	mi := &file_debvisor_v1_vm_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -651,7 +736,7 @@ func (x *Disk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Disk.ProtoReflect.Descriptor instead.
 func (*Disk) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_vm_proto_rawDescGZIP(), []int{3}
+	return file_debvisor_v1_vm_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Disk) GetName() string {
@@ -806,7 +891,7 @@ type CDROM struct {
 
 func (x *CDROM) Reset() {
 	*x = CDROM{}
-	mi := &file_debvisor_v1_vm_proto_msgTypes[4]
+	mi := &file_debvisor_v1_vm_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -818,7 +903,7 @@ func (x *CDROM) String() string {
 func (*CDROM) ProtoMessage() {}
 
 func (x *CDROM) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_vm_proto_msgTypes[4]
+	mi := &file_debvisor_v1_vm_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -831,7 +916,7 @@ func (x *CDROM) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CDROM.ProtoReflect.Descriptor instead.
 func (*CDROM) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_vm_proto_rawDescGZIP(), []int{4}
+	return file_debvisor_v1_vm_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *CDROM) GetName() string {
@@ -881,7 +966,7 @@ type NIC struct {
 
 func (x *NIC) Reset() {
 	*x = NIC{}
-	mi := &file_debvisor_v1_vm_proto_msgTypes[5]
+	mi := &file_debvisor_v1_vm_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -893,7 +978,7 @@ func (x *NIC) String() string {
 func (*NIC) ProtoMessage() {}
 
 func (x *NIC) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_vm_proto_msgTypes[5]
+	mi := &file_debvisor_v1_vm_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -906,7 +991,7 @@ func (x *NIC) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NIC.ProtoReflect.Descriptor instead.
 func (*NIC) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_vm_proto_rawDescGZIP(), []int{5}
+	return file_debvisor_v1_vm_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *NIC) GetNetwork() string {
@@ -1002,7 +1087,7 @@ type CloudInit struct {
 
 func (x *CloudInit) Reset() {
 	*x = CloudInit{}
-	mi := &file_debvisor_v1_vm_proto_msgTypes[6]
+	mi := &file_debvisor_v1_vm_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1014,7 +1099,7 @@ func (x *CloudInit) String() string {
 func (*CloudInit) ProtoMessage() {}
 
 func (x *CloudInit) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_vm_proto_msgTypes[6]
+	mi := &file_debvisor_v1_vm_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1027,7 +1112,7 @@ func (x *CloudInit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloudInit.ProtoReflect.Descriptor instead.
 func (*CloudInit) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_vm_proto_rawDescGZIP(), []int{6}
+	return file_debvisor_v1_vm_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *CloudInit) GetHostname() string {
@@ -1099,7 +1184,7 @@ type Placement struct {
 
 func (x *Placement) Reset() {
 	*x = Placement{}
-	mi := &file_debvisor_v1_vm_proto_msgTypes[7]
+	mi := &file_debvisor_v1_vm_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1111,7 +1196,7 @@ func (x *Placement) String() string {
 func (*Placement) ProtoMessage() {}
 
 func (x *Placement) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_vm_proto_msgTypes[7]
+	mi := &file_debvisor_v1_vm_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1124,7 +1209,7 @@ func (x *Placement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Placement.ProtoReflect.Descriptor instead.
 func (*Placement) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_vm_proto_rawDescGZIP(), []int{7}
+	return file_debvisor_v1_vm_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Placement) GetStrategy() string {
@@ -1174,7 +1259,7 @@ type Restart struct {
 
 func (x *Restart) Reset() {
 	*x = Restart{}
-	mi := &file_debvisor_v1_vm_proto_msgTypes[8]
+	mi := &file_debvisor_v1_vm_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1186,7 +1271,7 @@ func (x *Restart) String() string {
 func (*Restart) ProtoMessage() {}
 
 func (x *Restart) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_vm_proto_msgTypes[8]
+	mi := &file_debvisor_v1_vm_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1199,7 +1284,7 @@ func (x *Restart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restart.ProtoReflect.Descriptor instead.
 func (*Restart) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_vm_proto_rawDescGZIP(), []int{8}
+	return file_debvisor_v1_vm_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Restart) GetAttempts() int32 {
@@ -1248,7 +1333,7 @@ type SnapshotSchedule struct {
 
 func (x *SnapshotSchedule) Reset() {
 	*x = SnapshotSchedule{}
-	mi := &file_debvisor_v1_vm_proto_msgTypes[9]
+	mi := &file_debvisor_v1_vm_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1260,7 +1345,7 @@ func (x *SnapshotSchedule) String() string {
 func (*SnapshotSchedule) ProtoMessage() {}
 
 func (x *SnapshotSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_vm_proto_msgTypes[9]
+	mi := &file_debvisor_v1_vm_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1273,7 +1358,7 @@ func (x *SnapshotSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotSchedule.ProtoReflect.Descriptor instead.
 func (*SnapshotSchedule) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_vm_proto_rawDescGZIP(), []int{9}
+	return file_debvisor_v1_vm_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *SnapshotSchedule) GetEveryNs() int64 {
@@ -1359,7 +1444,7 @@ type CloudInitUser struct {
 
 func (x *CloudInitUser) Reset() {
 	*x = CloudInitUser{}
-	mi := &file_debvisor_v1_vm_proto_msgTypes[10]
+	mi := &file_debvisor_v1_vm_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1371,7 +1456,7 @@ func (x *CloudInitUser) String() string {
 func (*CloudInitUser) ProtoMessage() {}
 
 func (x *CloudInitUser) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_vm_proto_msgTypes[10]
+	mi := &file_debvisor_v1_vm_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1384,7 +1469,7 @@ func (x *CloudInitUser) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloudInitUser.ProtoReflect.Descriptor instead.
 func (*CloudInitUser) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_vm_proto_rawDescGZIP(), []int{10}
+	return file_debvisor_v1_vm_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *CloudInitUser) GetName() string {
@@ -1434,7 +1519,7 @@ type CloudInitFile struct {
 
 func (x *CloudInitFile) Reset() {
 	*x = CloudInitFile{}
-	mi := &file_debvisor_v1_vm_proto_msgTypes[11]
+	mi := &file_debvisor_v1_vm_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1446,7 +1531,7 @@ func (x *CloudInitFile) String() string {
 func (*CloudInitFile) ProtoMessage() {}
 
 func (x *CloudInitFile) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_vm_proto_msgTypes[11]
+	mi := &file_debvisor_v1_vm_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1459,7 +1544,7 @@ func (x *CloudInitFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloudInitFile.ProtoReflect.Descriptor instead.
 func (*CloudInitFile) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_vm_proto_rawDescGZIP(), []int{11}
+	return file_debvisor_v1_vm_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *CloudInitFile) GetPath() string {
@@ -1505,7 +1590,7 @@ type ListVMsRequest struct {
 
 func (x *ListVMsRequest) Reset() {
 	*x = ListVMsRequest{}
-	mi := &file_debvisor_v1_vm_proto_msgTypes[12]
+	mi := &file_debvisor_v1_vm_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1517,7 +1602,7 @@ func (x *ListVMsRequest) String() string {
 func (*ListVMsRequest) ProtoMessage() {}
 
 func (x *ListVMsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_vm_proto_msgTypes[12]
+	mi := &file_debvisor_v1_vm_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1530,7 +1615,7 @@ func (x *ListVMsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVMsRequest.ProtoReflect.Descriptor instead.
 func (*ListVMsRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_vm_proto_rawDescGZIP(), []int{12}
+	return file_debvisor_v1_vm_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ListVMsRequest) GetTenant() string {
@@ -1588,7 +1673,7 @@ type ListVMsResponse struct {
 
 func (x *ListVMsResponse) Reset() {
 	*x = ListVMsResponse{}
-	mi := &file_debvisor_v1_vm_proto_msgTypes[13]
+	mi := &file_debvisor_v1_vm_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1600,7 +1685,7 @@ func (x *ListVMsResponse) String() string {
 func (*ListVMsResponse) ProtoMessage() {}
 
 func (x *ListVMsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_vm_proto_msgTypes[13]
+	mi := &file_debvisor_v1_vm_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1613,7 +1698,7 @@ func (x *ListVMsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVMsResponse.ProtoReflect.Descriptor instead.
 func (*ListVMsResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_vm_proto_rawDescGZIP(), []int{13}
+	return file_debvisor_v1_vm_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ListVMsResponse) GetItems() []*VM {
@@ -1663,7 +1748,7 @@ type GetVMRequest struct {
 
 func (x *GetVMRequest) Reset() {
 	*x = GetVMRequest{}
-	mi := &file_debvisor_v1_vm_proto_msgTypes[14]
+	mi := &file_debvisor_v1_vm_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1675,7 +1760,7 @@ func (x *GetVMRequest) String() string {
 func (*GetVMRequest) ProtoMessage() {}
 
 func (x *GetVMRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_vm_proto_msgTypes[14]
+	mi := &file_debvisor_v1_vm_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1688,7 +1773,7 @@ func (x *GetVMRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVMRequest.ProtoReflect.Descriptor instead.
 func (*GetVMRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_vm_proto_rawDescGZIP(), []int{14}
+	return file_debvisor_v1_vm_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *GetVMRequest) GetName() string {
@@ -1728,7 +1813,7 @@ type GetVMResponse struct {
 
 func (x *GetVMResponse) Reset() {
 	*x = GetVMResponse{}
-	mi := &file_debvisor_v1_vm_proto_msgTypes[15]
+	mi := &file_debvisor_v1_vm_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1740,7 +1825,7 @@ func (x *GetVMResponse) String() string {
 func (*GetVMResponse) ProtoMessage() {}
 
 func (x *GetVMResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_vm_proto_msgTypes[15]
+	mi := &file_debvisor_v1_vm_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1753,7 +1838,7 @@ func (x *GetVMResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVMResponse.ProtoReflect.Descriptor instead.
 func (*GetVMResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_vm_proto_rawDescGZIP(), []int{15}
+	return file_debvisor_v1_vm_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *GetVMResponse) GetVm() *VM {
@@ -1774,7 +1859,7 @@ type CreateVMRequest struct {
 
 func (x *CreateVMRequest) Reset() {
 	*x = CreateVMRequest{}
-	mi := &file_debvisor_v1_vm_proto_msgTypes[16]
+	mi := &file_debvisor_v1_vm_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1786,7 +1871,7 @@ func (x *CreateVMRequest) String() string {
 func (*CreateVMRequest) ProtoMessage() {}
 
 func (x *CreateVMRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_vm_proto_msgTypes[16]
+	mi := &file_debvisor_v1_vm_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1799,7 +1884,7 @@ func (x *CreateVMRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVMRequest.ProtoReflect.Descriptor instead.
 func (*CreateVMRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_vm_proto_rawDescGZIP(), []int{16}
+	return file_debvisor_v1_vm_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *CreateVMRequest) GetTenant() string {
@@ -1833,7 +1918,7 @@ type CreateVMResponse struct {
 
 func (x *CreateVMResponse) Reset() {
 	*x = CreateVMResponse{}
-	mi := &file_debvisor_v1_vm_proto_msgTypes[17]
+	mi := &file_debvisor_v1_vm_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1845,7 +1930,7 @@ func (x *CreateVMResponse) String() string {
 func (*CreateVMResponse) ProtoMessage() {}
 
 func (x *CreateVMResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_vm_proto_msgTypes[17]
+	mi := &file_debvisor_v1_vm_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1858,7 +1943,7 @@ func (x *CreateVMResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVMResponse.ProtoReflect.Descriptor instead.
 func (*CreateVMResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_vm_proto_rawDescGZIP(), []int{17}
+	return file_debvisor_v1_vm_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *CreateVMResponse) GetVm() *VM {
@@ -1886,7 +1971,7 @@ type StartVMRequest struct {
 
 func (x *StartVMRequest) Reset() {
 	*x = StartVMRequest{}
-	mi := &file_debvisor_v1_vm_proto_msgTypes[18]
+	mi := &file_debvisor_v1_vm_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1898,7 +1983,7 @@ func (x *StartVMRequest) String() string {
 func (*StartVMRequest) ProtoMessage() {}
 
 func (x *StartVMRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_vm_proto_msgTypes[18]
+	mi := &file_debvisor_v1_vm_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1911,7 +1996,7 @@ func (x *StartVMRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartVMRequest.ProtoReflect.Descriptor instead.
 func (*StartVMRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_vm_proto_rawDescGZIP(), []int{18}
+	return file_debvisor_v1_vm_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *StartVMRequest) GetName() string {
@@ -1945,7 +2030,7 @@ type StartVMResponse struct {
 
 func (x *StartVMResponse) Reset() {
 	*x = StartVMResponse{}
-	mi := &file_debvisor_v1_vm_proto_msgTypes[19]
+	mi := &file_debvisor_v1_vm_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1957,7 +2042,7 @@ func (x *StartVMResponse) String() string {
 func (*StartVMResponse) ProtoMessage() {}
 
 func (x *StartVMResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_vm_proto_msgTypes[19]
+	mi := &file_debvisor_v1_vm_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1970,7 +2055,7 @@ func (x *StartVMResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartVMResponse.ProtoReflect.Descriptor instead.
 func (*StartVMResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_vm_proto_rawDescGZIP(), []int{19}
+	return file_debvisor_v1_vm_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *StartVMResponse) GetVm() *VM {
@@ -2004,7 +2089,7 @@ type StopVMRequest struct {
 
 func (x *StopVMRequest) Reset() {
 	*x = StopVMRequest{}
-	mi := &file_debvisor_v1_vm_proto_msgTypes[20]
+	mi := &file_debvisor_v1_vm_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2016,7 +2101,7 @@ func (x *StopVMRequest) String() string {
 func (*StopVMRequest) ProtoMessage() {}
 
 func (x *StopVMRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_vm_proto_msgTypes[20]
+	mi := &file_debvisor_v1_vm_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2029,7 +2114,7 @@ func (x *StopVMRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopVMRequest.ProtoReflect.Descriptor instead.
 func (*StopVMRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_vm_proto_rawDescGZIP(), []int{20}
+	return file_debvisor_v1_vm_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *StopVMRequest) GetName() string {
@@ -2086,7 +2171,7 @@ type StopVMResponse struct {
 
 func (x *StopVMResponse) Reset() {
 	*x = StopVMResponse{}
-	mi := &file_debvisor_v1_vm_proto_msgTypes[21]
+	mi := &file_debvisor_v1_vm_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2098,7 +2183,7 @@ func (x *StopVMResponse) String() string {
 func (*StopVMResponse) ProtoMessage() {}
 
 func (x *StopVMResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_vm_proto_msgTypes[21]
+	mi := &file_debvisor_v1_vm_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2111,7 +2196,7 @@ func (x *StopVMResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopVMResponse.ProtoReflect.Descriptor instead.
 func (*StopVMResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_vm_proto_rawDescGZIP(), []int{21}
+	return file_debvisor_v1_vm_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *StopVMResponse) GetVm() *VM {
@@ -2150,7 +2235,7 @@ type DeleteVMRequest struct {
 
 func (x *DeleteVMRequest) Reset() {
 	*x = DeleteVMRequest{}
-	mi := &file_debvisor_v1_vm_proto_msgTypes[22]
+	mi := &file_debvisor_v1_vm_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2162,7 +2247,7 @@ func (x *DeleteVMRequest) String() string {
 func (*DeleteVMRequest) ProtoMessage() {}
 
 func (x *DeleteVMRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_vm_proto_msgTypes[22]
+	mi := &file_debvisor_v1_vm_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2175,7 +2260,7 @@ func (x *DeleteVMRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteVMRequest.ProtoReflect.Descriptor instead.
 func (*DeleteVMRequest) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_vm_proto_rawDescGZIP(), []int{22}
+	return file_debvisor_v1_vm_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *DeleteVMRequest) GetName() string {
@@ -2222,7 +2307,7 @@ type DeleteVMResponse struct {
 
 func (x *DeleteVMResponse) Reset() {
 	*x = DeleteVMResponse{}
-	mi := &file_debvisor_v1_vm_proto_msgTypes[23]
+	mi := &file_debvisor_v1_vm_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2234,7 +2319,7 @@ func (x *DeleteVMResponse) String() string {
 func (*DeleteVMResponse) ProtoMessage() {}
 
 func (x *DeleteVMResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_vm_proto_msgTypes[23]
+	mi := &file_debvisor_v1_vm_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2247,7 +2332,7 @@ func (x *DeleteVMResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteVMResponse.ProtoReflect.Descriptor instead.
 func (*DeleteVMResponse) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_vm_proto_rawDescGZIP(), []int{23}
+	return file_debvisor_v1_vm_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *DeleteVMResponse) GetPlan() *Plan {
@@ -2272,7 +2357,7 @@ type SMBIOS struct {
 
 func (x *SMBIOS) Reset() {
 	*x = SMBIOS{}
-	mi := &file_debvisor_v1_vm_proto_msgTypes[24]
+	mi := &file_debvisor_v1_vm_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2284,7 +2369,7 @@ func (x *SMBIOS) String() string {
 func (*SMBIOS) ProtoMessage() {}
 
 func (x *SMBIOS) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_vm_proto_msgTypes[24]
+	mi := &file_debvisor_v1_vm_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2297,7 +2382,7 @@ func (x *SMBIOS) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SMBIOS.ProtoReflect.Descriptor instead.
 func (*SMBIOS) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_vm_proto_rawDescGZIP(), []int{24}
+	return file_debvisor_v1_vm_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *SMBIOS) GetUuid() string {
@@ -2360,7 +2445,7 @@ type OVFProperty struct {
 
 func (x *OVFProperty) Reset() {
 	*x = OVFProperty{}
-	mi := &file_debvisor_v1_vm_proto_msgTypes[25]
+	mi := &file_debvisor_v1_vm_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2372,7 +2457,7 @@ func (x *OVFProperty) String() string {
 func (*OVFProperty) ProtoMessage() {}
 
 func (x *OVFProperty) ProtoReflect() protoreflect.Message {
-	mi := &file_debvisor_v1_vm_proto_msgTypes[25]
+	mi := &file_debvisor_v1_vm_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2385,7 +2470,7 @@ func (x *OVFProperty) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OVFProperty.ProtoReflect.Descriptor instead.
 func (*OVFProperty) Descriptor() ([]byte, []int) {
-	return file_debvisor_v1_vm_proto_rawDescGZIP(), []int{25}
+	return file_debvisor_v1_vm_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *OVFProperty) GetKey() string {
@@ -2413,7 +2498,7 @@ var File_debvisor_v1_vm_proto protoreflect.FileDescriptor
 
 const file_debvisor_v1_vm_proto_rawDesc = "" +
 	"\n" +
-	"\x14debvisor/v1/vm.proto\x12\vdebvisor.v1\x1a\x18debvisor/v1/method.proto\x1a\x16debvisor/v1/task.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x92\x0f\n" +
+	"\x14debvisor/v1/vm.proto\x12\vdebvisor.v1\x1a\x18debvisor/v1/method.proto\x1a\x16debvisor/v1/task.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc8\x0f\n" +
 	"\x02VM\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -2474,10 +2559,20 @@ const file_debvisor_v1_vm_proto_rawDesc = "" +
 	"hypervisor\x182 \x01(\tR\n" +
 	"hypervisor\x12\x19\n" +
 	"\bxen_mode\x183 \x01(\tR\axenMode\x12-\n" +
-	"\x12default_hypervisor\x184 \x01(\tR\x11defaultHypervisor\x1a9\n" +
+	"\x12default_hypervisor\x184 \x01(\tR\x11defaultHypervisor\x124\n" +
+	"\astandby\x185 \x01(\v2\x1a.debvisor.v1.StandbyPolicyR\astandby\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"W\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xad\x01\n" +
+	"\rStandbyPolicy\x12\x15\n" +
+	"\x06rpo_ns\x18\x01 \x01(\x03R\x05rpoNs\x12#\n" +
+	"\vmax_loss_ns\x18\x02 \x01(\x03H\x00R\tmaxLossNs\x88\x01\x01\x12\x1c\n" +
+	"\await_ns\x18\x03 \x01(\x03H\x01R\x06waitNs\x88\x01\x01\x12\x12\n" +
+	"\x04node\x18\x04 \x01(\tR\x04node\x12\x12\n" +
+	"\x04pool\x18\x05 \x01(\tR\x04poolB\x0e\n" +
+	"\f_max_loss_nsB\n" +
+	"\n" +
+	"\b_wait_ns\"W\n" +
 	"\vCPUTopology\x12\x18\n" +
 	"\asockets\x18\x01 \x01(\x05R\asockets\x12\x14\n" +
 	"\x05cores\x18\x02 \x01(\x05R\x05cores\x12\x18\n" +
@@ -2679,92 +2774,94 @@ func file_debvisor_v1_vm_proto_rawDescGZIP() []byte {
 	return file_debvisor_v1_vm_proto_rawDescData
 }
 
-var file_debvisor_v1_vm_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
+var file_debvisor_v1_vm_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
 var file_debvisor_v1_vm_proto_goTypes = []any{
 	(*VM)(nil),                    // 0: debvisor.v1.VM
-	(*CPUTopology)(nil),           // 1: debvisor.v1.CPUTopology
-	(*DirectBoot)(nil),            // 2: debvisor.v1.DirectBoot
-	(*Disk)(nil),                  // 3: debvisor.v1.Disk
-	(*CDROM)(nil),                 // 4: debvisor.v1.CDROM
-	(*NIC)(nil),                   // 5: debvisor.v1.NIC
-	(*CloudInit)(nil),             // 6: debvisor.v1.CloudInit
-	(*Placement)(nil),             // 7: debvisor.v1.Placement
-	(*Restart)(nil),               // 8: debvisor.v1.Restart
-	(*SnapshotSchedule)(nil),      // 9: debvisor.v1.SnapshotSchedule
-	(*CloudInitUser)(nil),         // 10: debvisor.v1.CloudInitUser
-	(*CloudInitFile)(nil),         // 11: debvisor.v1.CloudInitFile
-	(*ListVMsRequest)(nil),        // 12: debvisor.v1.ListVMsRequest
-	(*ListVMsResponse)(nil),       // 13: debvisor.v1.ListVMsResponse
-	(*GetVMRequest)(nil),          // 14: debvisor.v1.GetVMRequest
-	(*GetVMResponse)(nil),         // 15: debvisor.v1.GetVMResponse
-	(*CreateVMRequest)(nil),       // 16: debvisor.v1.CreateVMRequest
-	(*CreateVMResponse)(nil),      // 17: debvisor.v1.CreateVMResponse
-	(*StartVMRequest)(nil),        // 18: debvisor.v1.StartVMRequest
-	(*StartVMResponse)(nil),       // 19: debvisor.v1.StartVMResponse
-	(*StopVMRequest)(nil),         // 20: debvisor.v1.StopVMRequest
-	(*StopVMResponse)(nil),        // 21: debvisor.v1.StopVMResponse
-	(*DeleteVMRequest)(nil),       // 22: debvisor.v1.DeleteVMRequest
-	(*DeleteVMResponse)(nil),      // 23: debvisor.v1.DeleteVMResponse
-	(*SMBIOS)(nil),                // 24: debvisor.v1.SMBIOS
-	(*OVFProperty)(nil),           // 25: debvisor.v1.OVFProperty
-	nil,                           // 26: debvisor.v1.VM.LabelsEntry
-	nil,                           // 27: debvisor.v1.Placement.NodesEntry
-	nil,                           // 28: debvisor.v1.Placement.AffinityEntry
-	nil,                           // 29: debvisor.v1.Placement.AntiAffinityEntry
-	(*timestamppb.Timestamp)(nil), // 30: google.protobuf.Timestamp
-	(*structpb.ListValue)(nil),    // 31: google.protobuf.ListValue
-	(*Plan)(nil),                  // 32: debvisor.v1.Plan
-	(*Task)(nil),                  // 33: debvisor.v1.Task
+	(*StandbyPolicy)(nil),         // 1: debvisor.v1.StandbyPolicy
+	(*CPUTopology)(nil),           // 2: debvisor.v1.CPUTopology
+	(*DirectBoot)(nil),            // 3: debvisor.v1.DirectBoot
+	(*Disk)(nil),                  // 4: debvisor.v1.Disk
+	(*CDROM)(nil),                 // 5: debvisor.v1.CDROM
+	(*NIC)(nil),                   // 6: debvisor.v1.NIC
+	(*CloudInit)(nil),             // 7: debvisor.v1.CloudInit
+	(*Placement)(nil),             // 8: debvisor.v1.Placement
+	(*Restart)(nil),               // 9: debvisor.v1.Restart
+	(*SnapshotSchedule)(nil),      // 10: debvisor.v1.SnapshotSchedule
+	(*CloudInitUser)(nil),         // 11: debvisor.v1.CloudInitUser
+	(*CloudInitFile)(nil),         // 12: debvisor.v1.CloudInitFile
+	(*ListVMsRequest)(nil),        // 13: debvisor.v1.ListVMsRequest
+	(*ListVMsResponse)(nil),       // 14: debvisor.v1.ListVMsResponse
+	(*GetVMRequest)(nil),          // 15: debvisor.v1.GetVMRequest
+	(*GetVMResponse)(nil),         // 16: debvisor.v1.GetVMResponse
+	(*CreateVMRequest)(nil),       // 17: debvisor.v1.CreateVMRequest
+	(*CreateVMResponse)(nil),      // 18: debvisor.v1.CreateVMResponse
+	(*StartVMRequest)(nil),        // 19: debvisor.v1.StartVMRequest
+	(*StartVMResponse)(nil),       // 20: debvisor.v1.StartVMResponse
+	(*StopVMRequest)(nil),         // 21: debvisor.v1.StopVMRequest
+	(*StopVMResponse)(nil),        // 22: debvisor.v1.StopVMResponse
+	(*DeleteVMRequest)(nil),       // 23: debvisor.v1.DeleteVMRequest
+	(*DeleteVMResponse)(nil),      // 24: debvisor.v1.DeleteVMResponse
+	(*SMBIOS)(nil),                // 25: debvisor.v1.SMBIOS
+	(*OVFProperty)(nil),           // 26: debvisor.v1.OVFProperty
+	nil,                           // 27: debvisor.v1.VM.LabelsEntry
+	nil,                           // 28: debvisor.v1.Placement.NodesEntry
+	nil,                           // 29: debvisor.v1.Placement.AffinityEntry
+	nil,                           // 30: debvisor.v1.Placement.AntiAffinityEntry
+	(*timestamppb.Timestamp)(nil), // 31: google.protobuf.Timestamp
+	(*structpb.ListValue)(nil),    // 32: google.protobuf.ListValue
+	(*Plan)(nil),                  // 33: debvisor.v1.Plan
+	(*Task)(nil),                  // 34: debvisor.v1.Task
 }
 var file_debvisor_v1_vm_proto_depIdxs = []int32{
-	26, // 0: debvisor.v1.VM.labels:type_name -> debvisor.v1.VM.LabelsEntry
-	30, // 1: debvisor.v1.VM.created_at:type_name -> google.protobuf.Timestamp
-	30, // 2: debvisor.v1.VM.modified_at:type_name -> google.protobuf.Timestamp
-	1,  // 3: debvisor.v1.VM.cpu_topology:type_name -> debvisor.v1.CPUTopology
-	2,  // 4: debvisor.v1.VM.boot:type_name -> debvisor.v1.DirectBoot
-	3,  // 5: debvisor.v1.VM.disks:type_name -> debvisor.v1.Disk
-	4,  // 6: debvisor.v1.VM.cdroms:type_name -> debvisor.v1.CDROM
-	5,  // 7: debvisor.v1.VM.nics:type_name -> debvisor.v1.NIC
-	6,  // 8: debvisor.v1.VM.cloud_init:type_name -> debvisor.v1.CloudInit
-	7,  // 9: debvisor.v1.VM.placement:type_name -> debvisor.v1.Placement
-	8,  // 10: debvisor.v1.VM.restart:type_name -> debvisor.v1.Restart
-	9,  // 11: debvisor.v1.VM.snapshots:type_name -> debvisor.v1.SnapshotSchedule
-	24, // 12: debvisor.v1.VM.smbios:type_name -> debvisor.v1.SMBIOS
-	25, // 13: debvisor.v1.VM.ovf_properties:type_name -> debvisor.v1.OVFProperty
-	10, // 14: debvisor.v1.CloudInit.users:type_name -> debvisor.v1.CloudInitUser
-	11, // 15: debvisor.v1.CloudInit.files:type_name -> debvisor.v1.CloudInitFile
-	31, // 16: debvisor.v1.CloudInit.commands:type_name -> google.protobuf.ListValue
-	27, // 17: debvisor.v1.Placement.nodes:type_name -> debvisor.v1.Placement.NodesEntry
-	28, // 18: debvisor.v1.Placement.affinity:type_name -> debvisor.v1.Placement.AffinityEntry
-	29, // 19: debvisor.v1.Placement.anti_affinity:type_name -> debvisor.v1.Placement.AntiAffinityEntry
-	0,  // 20: debvisor.v1.ListVMsResponse.items:type_name -> debvisor.v1.VM
-	0,  // 21: debvisor.v1.GetVMResponse.vm:type_name -> debvisor.v1.VM
-	0,  // 22: debvisor.v1.CreateVMRequest.vm:type_name -> debvisor.v1.VM
-	0,  // 23: debvisor.v1.CreateVMResponse.vm:type_name -> debvisor.v1.VM
-	32, // 24: debvisor.v1.CreateVMResponse.plan:type_name -> debvisor.v1.Plan
-	0,  // 25: debvisor.v1.StartVMResponse.vm:type_name -> debvisor.v1.VM
-	32, // 26: debvisor.v1.StartVMResponse.plan:type_name -> debvisor.v1.Plan
-	0,  // 27: debvisor.v1.StopVMResponse.vm:type_name -> debvisor.v1.VM
-	33, // 28: debvisor.v1.StopVMResponse.task:type_name -> debvisor.v1.Task
-	32, // 29: debvisor.v1.StopVMResponse.plan:type_name -> debvisor.v1.Plan
-	32, // 30: debvisor.v1.DeleteVMResponse.plan:type_name -> debvisor.v1.Plan
-	12, // 31: debvisor.v1.VMService.ListVMs:input_type -> debvisor.v1.ListVMsRequest
-	14, // 32: debvisor.v1.VMService.GetVM:input_type -> debvisor.v1.GetVMRequest
-	16, // 33: debvisor.v1.VMService.CreateVM:input_type -> debvisor.v1.CreateVMRequest
-	18, // 34: debvisor.v1.VMService.StartVM:input_type -> debvisor.v1.StartVMRequest
-	20, // 35: debvisor.v1.VMService.StopVM:input_type -> debvisor.v1.StopVMRequest
-	22, // 36: debvisor.v1.VMService.DeleteVM:input_type -> debvisor.v1.DeleteVMRequest
-	13, // 37: debvisor.v1.VMService.ListVMs:output_type -> debvisor.v1.ListVMsResponse
-	15, // 38: debvisor.v1.VMService.GetVM:output_type -> debvisor.v1.GetVMResponse
-	17, // 39: debvisor.v1.VMService.CreateVM:output_type -> debvisor.v1.CreateVMResponse
-	19, // 40: debvisor.v1.VMService.StartVM:output_type -> debvisor.v1.StartVMResponse
-	21, // 41: debvisor.v1.VMService.StopVM:output_type -> debvisor.v1.StopVMResponse
-	23, // 42: debvisor.v1.VMService.DeleteVM:output_type -> debvisor.v1.DeleteVMResponse
-	37, // [37:43] is the sub-list for method output_type
-	31, // [31:37] is the sub-list for method input_type
-	31, // [31:31] is the sub-list for extension type_name
-	31, // [31:31] is the sub-list for extension extendee
-	0,  // [0:31] is the sub-list for field type_name
+	27, // 0: debvisor.v1.VM.labels:type_name -> debvisor.v1.VM.LabelsEntry
+	31, // 1: debvisor.v1.VM.created_at:type_name -> google.protobuf.Timestamp
+	31, // 2: debvisor.v1.VM.modified_at:type_name -> google.protobuf.Timestamp
+	2,  // 3: debvisor.v1.VM.cpu_topology:type_name -> debvisor.v1.CPUTopology
+	3,  // 4: debvisor.v1.VM.boot:type_name -> debvisor.v1.DirectBoot
+	4,  // 5: debvisor.v1.VM.disks:type_name -> debvisor.v1.Disk
+	5,  // 6: debvisor.v1.VM.cdroms:type_name -> debvisor.v1.CDROM
+	6,  // 7: debvisor.v1.VM.nics:type_name -> debvisor.v1.NIC
+	7,  // 8: debvisor.v1.VM.cloud_init:type_name -> debvisor.v1.CloudInit
+	8,  // 9: debvisor.v1.VM.placement:type_name -> debvisor.v1.Placement
+	9,  // 10: debvisor.v1.VM.restart:type_name -> debvisor.v1.Restart
+	10, // 11: debvisor.v1.VM.snapshots:type_name -> debvisor.v1.SnapshotSchedule
+	25, // 12: debvisor.v1.VM.smbios:type_name -> debvisor.v1.SMBIOS
+	26, // 13: debvisor.v1.VM.ovf_properties:type_name -> debvisor.v1.OVFProperty
+	1,  // 14: debvisor.v1.VM.standby:type_name -> debvisor.v1.StandbyPolicy
+	11, // 15: debvisor.v1.CloudInit.users:type_name -> debvisor.v1.CloudInitUser
+	12, // 16: debvisor.v1.CloudInit.files:type_name -> debvisor.v1.CloudInitFile
+	32, // 17: debvisor.v1.CloudInit.commands:type_name -> google.protobuf.ListValue
+	28, // 18: debvisor.v1.Placement.nodes:type_name -> debvisor.v1.Placement.NodesEntry
+	29, // 19: debvisor.v1.Placement.affinity:type_name -> debvisor.v1.Placement.AffinityEntry
+	30, // 20: debvisor.v1.Placement.anti_affinity:type_name -> debvisor.v1.Placement.AntiAffinityEntry
+	0,  // 21: debvisor.v1.ListVMsResponse.items:type_name -> debvisor.v1.VM
+	0,  // 22: debvisor.v1.GetVMResponse.vm:type_name -> debvisor.v1.VM
+	0,  // 23: debvisor.v1.CreateVMRequest.vm:type_name -> debvisor.v1.VM
+	0,  // 24: debvisor.v1.CreateVMResponse.vm:type_name -> debvisor.v1.VM
+	33, // 25: debvisor.v1.CreateVMResponse.plan:type_name -> debvisor.v1.Plan
+	0,  // 26: debvisor.v1.StartVMResponse.vm:type_name -> debvisor.v1.VM
+	33, // 27: debvisor.v1.StartVMResponse.plan:type_name -> debvisor.v1.Plan
+	0,  // 28: debvisor.v1.StopVMResponse.vm:type_name -> debvisor.v1.VM
+	34, // 29: debvisor.v1.StopVMResponse.task:type_name -> debvisor.v1.Task
+	33, // 30: debvisor.v1.StopVMResponse.plan:type_name -> debvisor.v1.Plan
+	33, // 31: debvisor.v1.DeleteVMResponse.plan:type_name -> debvisor.v1.Plan
+	13, // 32: debvisor.v1.VMService.ListVMs:input_type -> debvisor.v1.ListVMsRequest
+	15, // 33: debvisor.v1.VMService.GetVM:input_type -> debvisor.v1.GetVMRequest
+	17, // 34: debvisor.v1.VMService.CreateVM:input_type -> debvisor.v1.CreateVMRequest
+	19, // 35: debvisor.v1.VMService.StartVM:input_type -> debvisor.v1.StartVMRequest
+	21, // 36: debvisor.v1.VMService.StopVM:input_type -> debvisor.v1.StopVMRequest
+	23, // 37: debvisor.v1.VMService.DeleteVM:input_type -> debvisor.v1.DeleteVMRequest
+	14, // 38: debvisor.v1.VMService.ListVMs:output_type -> debvisor.v1.ListVMsResponse
+	16, // 39: debvisor.v1.VMService.GetVM:output_type -> debvisor.v1.GetVMResponse
+	18, // 40: debvisor.v1.VMService.CreateVM:output_type -> debvisor.v1.CreateVMResponse
+	20, // 41: debvisor.v1.VMService.StartVM:output_type -> debvisor.v1.StartVMResponse
+	22, // 42: debvisor.v1.VMService.StopVM:output_type -> debvisor.v1.StopVMResponse
+	24, // 43: debvisor.v1.VMService.DeleteVM:output_type -> debvisor.v1.DeleteVMResponse
+	38, // [38:44] is the sub-list for method output_type
+	32, // [32:38] is the sub-list for method input_type
+	32, // [32:32] is the sub-list for extension type_name
+	32, // [32:32] is the sub-list for extension extendee
+	0,  // [0:32] is the sub-list for field type_name
 }
 
 func init() { file_debvisor_v1_vm_proto_init() }
@@ -2774,13 +2871,14 @@ func file_debvisor_v1_vm_proto_init() {
 	}
 	file_debvisor_v1_method_proto_init()
 	file_debvisor_v1_task_proto_init()
+	file_debvisor_v1_vm_proto_msgTypes[1].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_debvisor_v1_vm_proto_rawDesc), len(file_debvisor_v1_vm_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   30,
+			NumMessages:   31,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
