@@ -185,6 +185,15 @@ func (n *node) chooseMachine() (*machine, error) {
 	return n.openLibvirt()
 }
 
+// simulated is also true if "auto" has found no libvirt. The machine of a witness is nil.
+func (m *machine) simulated() bool {
+	if m == nil {
+		return false
+	}
+	_, is := m.hypervisor.(*sim.Hypervisor)
+	return is
+}
+
 // hasLibvirt reports whether this machine is meant to run guests with libvirt.
 func (n *node) hasLibvirt() bool {
 	_, err := exec.LookPath("libvirtd")

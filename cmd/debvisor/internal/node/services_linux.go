@@ -126,6 +126,6 @@ func (n *node) hostServices(self daemon.Node, simulated bool) daemon.Services {
 		hostconfigdaemon.New(self, n.hostAccess()),
 		hostnetworkdaemon.New(self, n.hostAccess()),
 		updatedaemon.New(self, updatedaemon.Config{Placer: placer{}, Runner: n.hostRunner(), Propose: replica{n.server}.Propose,
-			Simulated: simulated || n.config.HostRoot != ""}),
+			Simulated: func() bool { return simulated || n.config.HostRoot != "" || n.machine.simulated() }}),
 	}
 }

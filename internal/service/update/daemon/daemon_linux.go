@@ -35,7 +35,7 @@ type Config struct {
 	Placer    control.Placer
 	Runner    plugins.Runner // nil: host commands are off
 	Propose   func(context.Context, fsm.Entry) (fsm.Outcome, error)
-	Simulated bool // the real host is never touched
+	Simulated func() bool // if so, the real host is never touched; known once the node has chosen its hypervisor
 }
 
 type updates struct {
@@ -47,11 +47,13 @@ type updates struct {
 func New(node daemon.Node, config Config) daemon.Service {
 	d := &updates{node: node}
 	d.leader = rolling.Config{Placer: config.Placer, Leader: d.leaderName, Silent: d.silent, NetworkProblems: d.networkProblems}
-	loop := host.Config{Node: node.Name, State: node.Cluster.State(), System: system(node, config), Log: node.Logger.Named("update"),
-		Propose: config.Propose, CatchUp: node.CatchUp, Unmanaged: d.unmanaged}
+	loop := func(ctx context.Context) error {
+		return host.Config{Node: node.Name, State: node.Cluster.State(), System: system(node, config), Log: node.Logger.Named("update"),
+			Propose: config.Propose, CatchUp: node.CatchUp, Unmanaged: d.unmanaged}.Run(ctx)
+	}
 	return daemon.Service{
 		Leader:     control.Service{Tasks: map[string]control.Doer{api.TaskUpdate: d.leader.Run}},
-		Loops:      []daemon.Loop{loop.Run},
+		Loops:      []daemon.Loop{loop},
 		Calls:      []nodecall.Handler{readyCall.Handle(d.serveReady)},
 		Collectors: []prometheus.Collector{daemon.GaugeFunc(d.collect)},
 		Backend:    d,
@@ -59,7 +61,7 @@ func New(node daemon.Node, config Config) daemon.Service {
 }
 
 func system(node daemon.Node, config Config) host.System {
-	if config.Simulated {
+	if config.Simulated() {
 		return host.Simulated{Dir: filepath.Join(node.DataDir, "simulated-host"), Started: time.Now()}
 	}
 	return &host.Debian{Root: "/", LogDir: node.DataDir, Runner: config.Runner, Systemd: runner.HasSystemd(), BootedAt: host.BootTime,
