@@ -14,8 +14,23 @@ type updated struct{ *guarded }
 
 func newUpdated(t *testing.T) updated {
 	t.Parallel()
-	u := updated{withBoard(t)}
+	u := updated{&guarded{cluster: newCluster(t), epochs: map[string]uint64{"node1": 1}}}
+	u.upgradable()
+	u.addMember(2, "node2")
 	u.addMember(3, "node3")
+	u.do(fsm.ActivateVersion.Entry(fsm.VersionActivate{Version: fsm.VersionUpdates}))
+	u.do(fsm.StoreSecret.Entry(fsm.SecretStore{Tenant: api.DefaultTenant, Name: "board", SizeBytes: 1, Ciphertext: []byte("c"),
+		DataKey: []byte("d"), KeyID: "k"}))
+	web := vm("web")
+	web.Disks = nil
+	for _, out := range []fsm.Outcome{put(u.cluster, fsm.Boards.Put, boardOf("node1", "192.0.2.1")), put(u.cluster, fsm.VMs.Put, web)} {
+		if out.Err != nil {
+			t.Fatal(out.Err)
+		}
+	}
+	u.id = fsm.VMs.Get(u.f.Read(), "default/web").ID
+	u.mustAssign(1)
+	u.looked("registered", api.PowerOn)
 	for _, node := range []string{"node1", "node2", "node3"} {
 		u.do(fsm.SetVoter.Entry(fsm.NodeVoter{Node: node, Voter: true}))
 	}

@@ -32,16 +32,16 @@ sh publish debvisor 1; sh publish demo 1; dpkg -i /srv/repo/*.deb; echo edited >
 	publishSecondVersions = `echo 2 >demo/etc/demo.conf; touch demo/boot/vmlinuz-demo
 cat >demo/DEBIAN/postinst <<END
 #!/bin/sh
-while test -e /proc/$(systemctl show -P MainPID debvisor) || ! systemctl -q is-active debvisor; do sleep 2; done
+while test -e /proc/$(systemctl show -P MainPID debvisor) || ! systemctl -q is-active debvisor; do sleep 10; done
 echo installed >>/usr/demo-runs
 END
 sh publish debvisor 2; sh publish demo 2; apt-get update`
 
-	// holdLock holds the lock of dpkg until apt waits for it.
+	// holdLock holds the lock of dpkg until apt has waited for it.
 	holdLock = `import fcntl, os, time
 lock = open("/var/lib/dpkg/lock-frontend", "w")
 fcntl.lockf(lock, fcntl.LOCK_EX)
-while os.system("grep -qs Waiting.for.cache.lock /var/lib/debvisor/update-upgrade.log"): time.sleep(2)`
+while os.system("pgrep --older 20 -f '^apt-get dist-upgrade'"): time.sleep(5)`
 )
 
 // The only node, and thus the leader, upgrades its own package under the shipped unit, and reboots.
@@ -61,6 +61,8 @@ func TestAHostUpdatesItselfOnDebian(t *testing.T) {
 	h.write("publish", strings.NewReader(publishScript))
 	h.write("lock.py", strings.NewReader(holdLock))
 	h.must(installFirstVersions)
+	// Without libvirt, "auto" would simulate the host. The missing hypervisor is an earlier problem, which the update ignores.
+	h.must(`echo 'hypervisor = "libvirt"' >/etc/debvisor/agent.hcl; ln -s /bin/false /usr/bin/qemu-img`)
 	h.must("debvisor init --advertise 10.0.0.2:7443 --key-file /root/key >/dev/null; systemctl enable --now debvisor")
 	h.write("session", strings.NewReader(
 		"export DEBVISOR_ADDR=10.0.0.2:7443 DEBVISOR_CACERT=/var/lib/debvisor/ca.pem DEBVISOR_KEY_FILE=/root/key\n"))
@@ -72,8 +74,8 @@ func TestAHostUpdatesItselfOnDebian(t *testing.T) {
 	boot := strings.TrimSpace(h.must("cat /proc/sys/kernel/random/boot_id"))
 	h.must("systemd-run python3 /root/lock.py")
 	h.must("debvisor node update --all --no-wait --check 'echo >>/root/checks; test $(wc -l </root/checks) = 2'")
-	h.until("grep -v " + boot + " /proc/sys/kernel/random/boot_id || debvisor node updates | grep failed")
-	status := h.until(`debvisor node updates -o json | grep -z ended_at`)
+	h.until("sleep 10; grep -v " + boot + " /proc/sys/kernel/random/boot_id")
+	status := h.until(`sleep 10; debvisor node updates -o json | grep -z ended_at`)
 	hasText(t, status, `"state": "done"`, `"rebooted": true`, `"pending": 0`)
 	if strings.Contains(status, "reboot_reason") {
 		t.Errorf("the host still needs a reboot: %s", status)
