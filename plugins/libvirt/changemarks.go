@@ -8,6 +8,8 @@ import (
 	"io/fs"
 	"strings"
 
+	"github.com/digitalocean/go-libvirt"
+
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/bitmaps"
@@ -93,6 +95,11 @@ func (h *Hypervisor) withDisks(ctx context.Context, id string, f *found, disks [
 			return err
 		}
 		defer g.m.close()
+		defer func() {
+			if err == nil { // libvirt logs an error for each connection that just ends
+				_ = g.m.conn.call(ctx, func(l *libvirt.Libvirt) error { return l.ConnectClose() })
+			}
+		}()
 		g.m.conn.patience = captureCallTimeout
 	}
 	if err := g.removeFilters(ctx, disks); err != nil {

@@ -104,7 +104,7 @@ func (c *capture) begin(ctx context.Context, g *guestDisks) error {
 	if err := c.addFilters(ctx, g, sockets); err != nil {
 		return err
 	}
-	release, err := c.h.standStill(ctx, g.f)
+	release, err := c.pause(ctx, g)
 	if err != nil {
 		return err
 	}
@@ -145,23 +145,44 @@ func (c *capture) prepare(ctx context.Context, g *guestDisks, d *capturedDisk) e
 // tracks is false for a file on Xen: a guest that is started with virsh would bypass prepareXenDisks.
 func (c *capture) tracks(d *capturedDisk) bool { return d.diffs != nil || !c.h.isXen() }
 
-// fix sets the marks and fixes the content of all disks, while the guest does not run.
+// pause stops the guest. It first marks the filtered disks, because a bitmap that begins early only reports more changes.
+func (c *capture) pause(ctx context.Context, g *guestDisks) (release func() error, _ error) {
+	for _, d := range c.disks {
+		if !d.filtered() {
+			continue
+		}
+		if err := c.addMark(ctx, g, d); err != nil {
+			return nil, err
+		}
+	}
+	if g.f.mark.Guarded { // as stopGuarded, without another connection
+		return func() error { return nil }, g.m.ask(context.WithoutCancel(ctx), "stop", nil, nil)
+	}
+	return c.h.standStill(ctx, g.f)
+}
+
+func (c *capture) addMark(ctx context.Context, g *guestDisks, d *capturedDisk) (err error) {
+	if marks := g.marksOf(d.DiskSpec); marks != nil && c.tracks(d) {
+		err = marks.Add(ctx, c.mark)
+	}
+	switch {
+	case err != nil && d.diffs == nil: // e.g. an old version of qcow2; the disk can be read all the same
+		c.h.config.Logger.Warn("cannot track the changes of a disk", "id", c.spec.DomainID, "disk", d.Name, "error", err)
+	case err != nil:
+		return fmt.Errorf("snapshot disk %s: %w", d.Name, err)
+	}
+	return nil
+}
+
+// fix sets the other marks and fixes the content of all disks, while the guest does not run.
 func (c *capture) fix(ctx context.Context, g *guestDisks) error {
 	for _, d := range c.disks {
-		var err error
-		if marks := g.marksOf(d.DiskSpec); marks != nil && c.tracks(d) {
-			err = marks.Add(ctx, c.mark)
-		}
-		switch {
-		case err != nil && d.diffs == nil: // e.g. an old version of qcow2; the disk can be read all the same
-			c.h.config.Logger.Warn("cannot track the changes of a disk", "id", c.spec.DomainID, "disk", d.Name, "error", err)
-		case err != nil:
-			return fmt.Errorf("snapshot disk %s: %w", d.Name, err)
-		}
 		if d.filtered() {
 			if err := g.m.attach(ctx, d.drive, filterPrefix+d.drive.node); err != nil {
 				return fmt.Errorf("capture disk %s: %w", d.Name, err)
 			}
+		} else if err := c.addMark(ctx, g, d); err != nil {
+			return err
 		}
 	}
 	c.state, c.stateErr = c.h.presentHostState(c.spec.DomainID)
