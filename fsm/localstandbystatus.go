@@ -121,11 +121,17 @@ func judgeStandby(r Reader, vm *api.VM, s *api.LocalStandby, loss *time.Duration
 	source, sourcePasses := StandbySourceProblem(r, vm)
 	target, targetPasses := StandbyTargetProblem(r, vm, s)
 	former := first(FormerCopies.By(r, "vm_id", vm.ID))
+	owner := Nodes.Get(r, cmp.Or(Instances.Get(r, vm.ID), &api.Instance{}).Owner)
 	switch {
 	case hold.Blocked || s.Unconfirmed:
 		return api.StandbyBlocked, cmp.Or(hold.Reason, source)
 	case hold != StandbyHold{}:
 		return api.StandbyFailingOver, cmp.Or(hold.Reason, Instances.Get(r, vm.ID).Reason)
+	case owner != nil && owner.Lost && vm.On():
+		return api.StandbyBlocked, fmt.Sprintf("node %[1]s is unreachable, and may still be running the VM; if it is powered off, run: "+
+			"debvisor node confirm-off %[1]s", owner.Name)
+	case owner != nil && owner.Lease != api.NodeLive:
+		return api.StandbyFailing, source
 	case UnreachableDisk(r, vm) != "" && loss != nil:
 		return api.StandbyFailing, source + "; to start from the standby, run: debvisor standby promote " + vm.Name
 	case source != "" && !sourcePasses:

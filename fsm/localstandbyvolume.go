@@ -29,6 +29,7 @@ var PrepareStandby = effect("standby.prepare", func(tx *Tx, in StandbyPlacement)
 		return vmConflict(vm, "cannot have its standby on node %.64q", in.Node)
 	}
 	if in.Node != s.Node || needsRebuild(tx, vm, s) {
+		trashCopies(tx, s)
 		emptyStandby(tx, s)
 	}
 	if s.Next != nil {
@@ -51,7 +52,20 @@ func needsRebuild(r Reader, vm *api.VM, s *api.LocalStandby) bool {
 	if vm.Standby.Pool != "" && vm.Standby.Pool != s.Pool && slices.ContainsFunc(s.Disks, wrongPool) {
 		return true
 	}
+	if vm.Standby.Pool == "" && slices.ContainsFunc(s.Disks, func(d api.StandbyDisk) bool { return sourceHasMoved(r, d, s.Node) }) {
+		return true
+	}
 	return s.Writing && s.Next == nil || CopyLost(r, s.Disks)
+}
+
+// sourceHasMoved reports whether a copy should follow its source to another pool. After a promotion between unlike pools, the
+// former disk stays in the pool that was declared.
+func sourceHasMoved(r Reader, d api.StandbyDisk, node string) bool {
+	source := first(Volumes.By(r, "id_of", d.Source))
+	if source == nil || source.Pool == StandbyVolumeOf(r, d).Pool || !localVolume(r, source) || !Pools.Get(r, source.Pool).On(node) {
+		return false
+	}
+	return source.DeclaredPool == "" || !strings.Contains(source.Continues, d.Volume)
 }
 
 // CopyLost reports whether the data of one of these volumes is lost.
@@ -193,14 +207,7 @@ func releaseCopy(tx *Tx, d api.StandbyDisk, snapshots []api.Snapshot, keep bool)
 	if have == nil {
 		return
 	}
-	for _, s := range snapshots {
-		keep = keep || slices.ContainsFunc(s.Disks, func(held api.SnapshotDisk) bool { return held.VolumeID == d.Volume })
-	}
-	for source := range Replicas.By(tx, "of_id", d.Source) {
-		unreachable := source.State == api.ReplicaLost || !nodeIsLive(tx, source.Node)
-		keep = keep || d.Holds != "" && unreachable && !source.Delete && source.From == ""
-	}
-	if !keep && dependent(tx, have) == nil {
+	if !keep && !uniqueCopy(tx, d, snapshots) {
 		VolumeRestores.delete(tx, have.ID)
 		markReplicas(tx, have.ID)
 		Volumes.delete(tx, keyOf(&have.Meta))
@@ -209,6 +216,34 @@ func releaseCopy(tx *Tx, d api.StandbyDisk, snapshots []api.Snapshot, keep bool)
 	v := *have
 	v.StandbyOf = ""
 	keepSeparately(tx, Volumes.put(tx, v))
+}
+
+// uniqueCopy reports whether a copy holds snapshots or the base of a clone, or its source is unreachable.
+func uniqueCopy(r Reader, d api.StandbyDisk, snapshots []api.Snapshot) bool {
+	for _, s := range snapshots {
+		if slices.ContainsFunc(s.Disks, func(held api.SnapshotDisk) bool { return held.VolumeID == d.Volume }) {
+			return true
+		}
+	}
+	for source := range Replicas.By(r, "of_id", d.Source) {
+		unreachable := source.State == api.ReplicaLost || !nodeIsLive(r, source.Node)
+		if d.Holds != "" && unreachable && !source.Delete && source.From == "" {
+			return true
+		}
+	}
+	return dependent(r, StandbyVolumeOf(r, d)) != nil
+}
+
+// trashCopies moves a complete standby to the trash, because the VM's own disks may fail before the next one is complete.
+func trashCopies(tx *Tx, s *api.LocalStandby) {
+	if s.Writing || CopyLost(tx, s.Disks) {
+		return
+	}
+	for _, d := range s.Disks {
+		if d.Holds != "" && !uniqueCopy(tx, d, s.Snapshots) {
+			discardVolume(tx, StandbyVolumeOf(tx, d), false)
+		}
+	}
 }
 
 // emptyStandby releases all volumes of a standby.

@@ -163,7 +163,7 @@ func (u *update) plan(ctx context.Context) (err error) {
 
 // differences compares with the held point. If that is gone, damaged or of another size, it reads the volume instead.
 func (u *update) differences(ctx context.Context, i int, source *backupstore.Reader) (ranges []plugins.Range, err error) {
-	if held := u.heldDisk(ctx, i); held != nil {
+	if held := u.heldDisk(ctx, i); held != nil && !u.precedesPromotion() {
 		ranges, err = source.ChangedSince(ctx, u.repo.ReadDisk(ctx, *held))
 		if err == nil {
 			return ranges, nil
@@ -177,6 +177,22 @@ func (u *update) differences(ctx context.Context, i int, source *backupstore.Rea
 		return err
 	})
 	return ranges, err
+}
+
+// precedesPromotion is true for the first round of a planned promotion. It repairs silent damage in the volumes, because the VM's
+// own disks are overwritten afterwards without a backup.
+func (u *update) precedesPromotion() bool {
+	view := u.view()
+	vm := fsm.VMOfStandby(view, u.standby)
+	if vm == nil {
+		return false
+	}
+	for t := range fsm.Tasks.By(view, "object", api.KindVM+"/"+api.Key(vm.Tenant, vm.Name)) {
+		if t.Verb == api.TaskStandbyPromote && !t.Ended() && u.standby.Held.Number < t.Created && t.Created < u.standby.Next.Number {
+			return true
+		}
+	}
+	return false
 }
 
 func (u *update) heldDisk(ctx context.Context, i int) *backupstore.Disk {

@@ -42,7 +42,7 @@ func (c *Cluster) Fates(lost []string, confirmed bool, pace Pace) []api.Fate {
 		if why != "" {
 			f := fate(g)
 			f.Reason = why
-			f.Loss = cmp.Or(c.neededStandby(g.vm), &api.StandbyStatus{}).Loss
+			c.noteStandby(g.vm, &f)
 			down = append(down, f)
 		}
 		return why == ""

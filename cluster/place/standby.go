@@ -135,3 +135,11 @@ func (c *Cluster) protectedByStandby(g *guest) bool {
 	defer func() { g.host.lost = false }()
 	return c.failoverRequest(g.vm, s).fits(c.byName[s.Node])
 }
+
+// noteStandby adds what an operator's confirmation would lead to, for a VM that does not leave its host automatically.
+func (c *Cluster) noteStandby(vm *api.VM, f *api.Fate) {
+	if s := c.neededStandby(vm); s != nil && s.Loss != nil {
+		f.Loss = s.Loss
+		f.Reason += fmt.Sprintf("; its standby on %s is up to %s behind", s.Node, api.TimeSpan(*s.Loss))
+	}
+}

@@ -227,3 +227,22 @@ func TestAPromotionContinuesUnderAnotherLeader(t *testing.T) {
 	r.runsOn("db", api.HypervisorKVM)
 	r.bothHold("last")
 }
+
+func TestAPromotionRepairsTheStandbyAndKeepsAMovedDiskInItsPool(t *testing.T) {
+	t.Parallel()
+	r := startDC(t, "east", 2)
+	r.applyStandby("")
+	r.write("db-root-standby", "rotten")
+	r.do("standby promote db --yes")
+	r.bothHold("first")
+	r.do("pool create fast")
+	r.standbyIs("db", api.StandbyReady)
+	r.do("volume move logs --pool fast")
+	r.do("standby promote db --yes")
+	var logs api.Volume
+	decode(t, r.do("volume show logs -o json"), &logs)
+	if logs.Pool != "fast" {
+		t.Errorf("the disk is in pool %s", logs.Pool)
+	}
+	r.bothHold("first")
+}

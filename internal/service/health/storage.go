@@ -89,8 +89,11 @@ func judgeVolumes(r *service.Report) {
 			continue
 		}
 		if v := fsm.Volumes.Get(r.View, replica.Of); v != nil && v.ID == replica.OfID && v.StandbyOf == "" {
-			r.Check(&v.Meta, api.EventVolumeLost).Fail("volume %s is lost: %s", replica.Of, replica.Reason).At(replica.ModifiedAt).
-				Do("backup restore --lost --replace --plan")
+			c := r.Check(&v.Meta, api.EventVolumeLost).Fail("volume %s is lost: %s", replica.Of, replica.Reason).At(replica.ModifiedAt).
+				Do("volume delete %s --plan", v.Name)
+			for range fsm.VMs.By(r.View, "volume", replica.Of) {
+				c.Do("backup restore --lost --replace --plan")
+			}
 		}
 	}
 }

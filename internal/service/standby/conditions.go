@@ -79,7 +79,7 @@ func movedByUpdate(view *fsm.View, vm *api.VM) bool {
 
 // judgeFailover reports only a blocked failover. Whether a future one would work is the condition ha_not_ready.
 func judgeFailover(r *service.Report, vm *api.VM, s *api.LocalStandby, status *api.StandbyStatus) {
-	rebooting := s.ShutDown != nil && updating(r.View, status.From)
+	rebooting := s.ShutDown != nil && updating(r.View, status.From) || fsm.RebootExpected(r.View, status.From, r.Now)
 	if status.State == api.StandbyBlocked && !rebooting {
 		r.Check(&vm.Meta, api.EventStandbyBlocked).Fail("vm %s needs an operator: %s", keyOf(vm), status.Reason).Do("standby list %s", vm.Name)
 	}

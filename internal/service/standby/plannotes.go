@@ -63,6 +63,11 @@ func (n notes) edit(vm *api.VM) {
 	case s != nil && n.moves(before, vm, s):
 		n.warn(vm, "gets a new standby instead of the one on node %s, and cannot fail over until all disks are copied", s.Node)
 	}
+	if s != nil && (vm.Standby == nil || n.moves(before, vm, s)) {
+		for _, snapshot := range s.Snapshots {
+			n.warn(vm, "can no longer return to snapshot %s; the volumes that hold it are kept", snapshot.OwnName())
+		}
+	}
 	known := weaknesses(n.Before, before)
 	for _, text := range weaknesses(n.After, vm) {
 		if !slices.Contains(known, text) {

@@ -57,7 +57,7 @@ func judge(r *service.Report) {
 		case u.Error == "":
 			c.OK("the last update of node %s has not failed", u.Name)
 		case off > 0:
-			c.Fail("the update of node %s stopped in the phase %s, and %d of its VMs are still shut down: %s", u.Name, u.Phase, off, u.Error)
+			c.Fail("the update of node %s stopped in the phase %s, and has left %d of its VMs shut down: %s", u.Name, u.Phase, off, u.Error)
 		case u.Cordoned && !node.Unschedulable:
 			c.OK("node %s was uncordoned after its update stopped", u.Name)
 		default:

@@ -84,7 +84,11 @@ func (l *look) prepare(s *api.LocalStandby, nodes []string) (why string) {
 			l.due = append(l.due, entry)
 			return ""
 		}
-		why = cmp.Or(why, "node "+node+" cannot hold the standby: "+api.AsError(err).Message)
+		refusal := api.AsError(err)
+		if refusal.Kind == api.KindTenant {
+			return "the standby exceeds the quota of tenant " + refusal.Key + "; see: debvisor tenant usage " + refusal.Key
+		}
+		why = cmp.Or(why, "node "+node+" cannot hold the standby: "+refusal.Message)
 	}
 	return why
 }

@@ -149,7 +149,7 @@ func (a *attempt) promotion() Step {
 	if instance.Owner != "" && !fsm.GuestOff(a.view, a.vm) {
 		return Step{Percent: 40, Text: "shutting down on node " + instance.Owner}
 	}
-	if !fsm.StandbyCurrent(a.view, a.vm, s) {
+	if !fsm.StandbyCurrent(a.view, a.vm, s) || replicates && !a.hasRoundAfter(a.task.Created) { // that round verifies the copy
 		step := a.awaitRound(max(a.task.Created, a.vm.Modified), 60)
 		since := slices.MaxFunc([]time.Time{a.task.CreatedAt, instance.ReportedAt}, time.Time.Compare)
 		givesUp := args.AcceptLoss && (step.Err != nil || a.now.Sub(since) > lastRoundMax)
@@ -209,9 +209,21 @@ func (a *attempt) awaitGuest() Step {
 		if moved.Loss > 0 {
 			loss = "up to " + api.TimeSpan(moved.Loss) + " of writes stayed on node " + moved.From
 		}
+		if a.leftSnapshots() {
+			loss += "; its snapshots stay on node " + moved.From + ", and return with a promotion back"
+		}
 		return Step{Percent: done, Text: i.State + " on node " + i.Owner + "; " + loss}
 	case i.State == api.InstanceFailed || i.Owner == "" || a.now.Sub(moved.At) > startMax:
 		return a.failure("has moved to node %s, but has not started: %s", moved.To, cmp.Or(i.Reason, i.State))
 	}
 	return Step{Percent: 80, Text: "moving to node " + moved.To}
+}
+
+func (a *attempt) leftSnapshots() bool {
+	for f := range fsm.FormerCopies.By(a.view, "vm_id", a.vm.ID) {
+		if f.CreatedAt.Equal(a.standby.Promoted.At) {
+			return len(f.Snapshots) > 0
+		}
+	}
+	return len(a.standby.Snapshots) > 0
 }
