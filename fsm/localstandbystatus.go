@@ -89,7 +89,7 @@ func StandbyStatusOf(r Reader, s *api.LocalStandby, now time.Time) api.StandbySt
 	status := api.StandbyStatus{Tenant: vm.Tenant, VM: vm.Name, From: DiskNode(r, vm), Node: cmp.Or(copyNode(r, s.Disks), s.Node),
 		RPO: vm.Standby.RPOLimit(), MaxLoss: vm.Standby.LossLimit(), Wait: vm.Standby.WaitTime(), Promoted: s.Promoted}
 	partial := s.Writing && !StandbyBeingWritten(s)
-	if s.Held != nil && len(UncopiedDisks(r, vm, s)) == 0 && !partial && !s.Unconfirmed && !CopyLost(r, s.Disks) {
+	if s.Held != nil && len(UncopiedDisks(r, vm, s)) == 0 && !partial && !s.Unconfirmed && standbyNodeProblem(r, vm, s) == "" {
 		status.SyncedAt = s.Held.Time
 		status.Loss = new(StandbyLoss(r, s, now))
 		status.SentBytes = s.Held.Content.AddedBytes

@@ -280,12 +280,13 @@ func evacuateStandbys(tx *Tx, node string, force bool) *api.Error {
 		LocalStandbys.put(tx, s)
 	}
 	for _, store := range slices.Collect(BackupStores.By(tx, "standby_node", node)) {
-		b := first(Backups.By(tx, "store", store.Name))
-		if b != nil && !force {
-			return api.Errorf(api.CodeConflict, "holds backup %s, with writes that a failover left behind", keyOf(&b.Meta)).
+		held := slices.Collect(Backups.By(tx, "store", store.Name))
+		held = slices.DeleteFunc(held, func(b *api.Backup) bool { return b.State == api.BackupDeleting }) // a dead node never finishes that
+		if len(held) > 0 && !force {
+			return api.Errorf(api.CodeConflict, "holds backup %s, with writes that a failover left behind", keyOf(&held[0].Meta)).
 				On(api.KindNode, node).Do("copy the backup to another store if you need it, and then delete it")
 		}
-		if b != nil {
+		if len(held) > 0 {
 			continue
 		}
 		if _, err := BackupStores.applyDelete(tx, Deletion{Name: store.Name, Modified: store.Modified}); err != nil {

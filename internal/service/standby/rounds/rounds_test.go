@@ -188,7 +188,7 @@ func TestAStandbyLeavesANodeThatStaysAway(t *testing.T) {
 	w := newWorld(t, 3)
 	w.lose("n2")
 	w.pass(4 * time.Minute)
-	w.is(api.StandbyFailing, "n1", "n2")
+	w.expect(w.is(api.StandbyFailing, "n1", "n2").Loss == nil, "an unreachable copy promises nothing")
 	w.pass(time.Minute)
 	w.is(api.StandbyReady, "n1", "n3")
 	w.expect(fsm.Trash.Len(w.view()) == 1, "the former standby is in the trash")
@@ -210,12 +210,15 @@ func TestUnsentWritesOutliveTheirVM(t *testing.T) {
 	w := newWorld(t, 2)
 	w.lose("n1")
 	w.pass(time.Hour)
+	w.must(fsm.SetVoter.Entry(fsm.NodeVoter{Node: "n1"}))
 	w.refused(fsm.RemoveNode.Entry(fsm.NodeRemove{Node: "n1"}))
 	w.must(fsm.VMs.Delete("default", "db", w.vm().Modified))
 	w.boot("n1")
 	w.pass(0)
 	w.expect(fsm.Backups.Len(w.view()) == 1 && fsm.Volumes.Len(w.view()) == 0, "they are a backup")
 	w.refused(fsm.RemoveNode.Entry(fsm.NodeRemove{Node: "n1"}))
+	w.must(fsm.DropBackups.Entry(fsm.BackupDrop{Backups: []string{"default/" + slices.Collect(fsm.Backups.All(w.view()))[0].Name}}))
+	w.must(fsm.RemoveNode.Entry(fsm.NodeRemove{Node: "n1"}))
 }
 
 func TestAnOperatorChoosesTheCopyAfterARecovery(t *testing.T) {
