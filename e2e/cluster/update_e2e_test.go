@@ -241,6 +241,12 @@ func TestTwoHostsAndAWitnessAreUpdatedWithTheirStandby(t *testing.T) {
 		return len(problems) == 0, fmt.Sprint(problems)
 	})
 	before := c.running()
+	hosts := slices.DeleteFunc(c.order().Nodes, func(n api.NodeUpdatePlan) bool { return n.Node == witness.Name })
+	repair := c.inject(hosts[0].Node, "fail-upgrade") // it stays cordoned, so the VM has no target until the update resumes
+	if r := c.Run("node", "update", "--all"); r.Status == 0 {
+		t.Fatal(r)
+	}
+	repair()
 	c.Must("node", "update", "--all", "--max-wait", "45s")
 	hasText(t, c.Must("why", "node/node1").Stdout, "began the phase reboot")
 	c.finished(before)

@@ -18,6 +18,7 @@ func (c Config) Plan(view *fsm.View, args *api.UpdateArgs, now time.Time, visibl
 	plan := api.UpdatePlan{Nodes: []api.NodeUpdatePlan{}}
 	var finished []string
 	simulated := false
+	var resumed string // a node that the last update has left cordoned, and that takes VMs again before the later ones are drained
 	for _, node := range c.ordered(view) {
 		if !args.Selects(node.Name) {
 			continue
@@ -31,6 +32,9 @@ func (c Config) Plan(view *fsm.View, args *api.UpdateArgs, now time.Time, visibl
 		entry := api.NodeUpdatePlan{Node: node.Name, Leader: node.Name == c.Leader(), Pending: status.Pending,
 			Reboot: plannedReboot(view, args, node.Name)}
 		guests := c.survey(view, node.Name, now)
+		if resumed != "" {
+			guests.ignorePlacement(view)
+		}
 		entry.Migrations = len(guests.movable)
 		for _, vm := range guests.reasons {
 			if !visible(vm.VM) {
@@ -46,6 +50,9 @@ func (c Config) Plan(view *fsm.View, args *api.UpdateArgs, now time.Time, visibl
 		}
 		if u := fsm.NodeUpdates.Get(view, node.Name); node.Unschedulable && (u == nil || !u.Cordoned || u.WasCordoned) {
 			plan.Notes = append(plan.Notes, node.Name+" stays cordoned, so no VM migrates back to it")
+		} else if node.Unschedulable {
+			resumed = node.Name
+			plan.Notes = append(plan.Notes, "the VMs of later nodes get their targets once "+resumed+" is back in service")
 		}
 	}
 	if len(finished) > 0 {
@@ -53,6 +60,10 @@ func (c Config) Plan(view *fsm.View, args *api.UpdateArgs, now time.Time, visibl
 	}
 	if failing := slices.DeleteFunc(failingStandbys(view, now), func(vm string) bool { return !visible(vm) }); len(failing) > 0 {
 		plan.Notes = append(plan.Notes, "these standbys are already failing, and are not waited for: "+service.FirstOf(failing))
+	}
+	if exposed := slices.DeleteFunc(affectedStandbys(view, args), func(vm string) bool { return !visible(vm) }); len(exposed) > 0 {
+		plan.Notes = append(plan.Notes, "these VMs cannot fail over while their standby's node is updated, or runs them: "+
+			service.FirstOf(exposed))
 	}
 	if fsm.Nodes.Len(view) == 1 && args.Reboot != api.RebootNever {
 		plan.Notes = append(plan.Notes, "the API is unavailable while the only node reboots")
@@ -135,6 +146,21 @@ type guests struct {
 	movable, unmovable []string // IDs
 	reasons            []api.UnmovableVM
 	unsettled          string // key of a VM that starts or migrates, so that it cannot be judged yet
+}
+
+// ignorePlacement counts the VMs as movable that lack only a target.
+func (g *guests) ignorePlacement(view *fsm.View) {
+	all := *g
+	g.unmovable = nil
+	g.reasons = nil
+	for i, id := range all.unmovable {
+		if vm := vmByID(view, id); vm.Placement.Node == "" && len(fsm.MigrationObstacles(view, vm)) == 0 {
+			g.movable = append(g.movable, id)
+			continue
+		}
+		g.unmovable = append(g.unmovable, id)
+		g.reasons = append(g.reasons, all.reasons[i])
+	}
 }
 
 func (c Config) survey(view *fsm.View, node string, now time.Time) (g guests) {

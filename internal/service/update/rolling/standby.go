@@ -24,6 +24,17 @@ func failingStandbys(view *fsm.View, now time.Time) (keys []string) {
 	return keys
 }
 
+// affectedStandbys lists the keys of the VMs that have their disks or their standby on a node of an update.
+func affectedStandbys(view *fsm.View, args *api.UpdateArgs) (keys []string) {
+	for s := range fsm.LocalStandbys.All(view) {
+		if vm := fsm.VMOfStandby(view, s); args.Selects(s.Node) || args.Selects(fsm.DiskNode(view, vm)) {
+			keys = append(keys, api.Key(vm.Tenant, vm.Name))
+		}
+	}
+	slices.Sort(keys)
+	return keys
+}
+
 // sync waits for the standbys that the node's absence has delayed. It asks for one round at a time, because the next regular
 // one may be a day away.
 func (t *turn) sync() Step {
