@@ -114,7 +114,7 @@ func (l *look) requested(vm *api.VM, s *api.LocalStandby) (index uint64) {
 		switch {
 		case s.HaltedBy == t.Name:
 			index = max(index, vm.Modified)
-		case !promotedBy(s, t):
+		case !promotedSince(s, t):
 			index = max(index, t.Created)
 		}
 	}

@@ -258,3 +258,11 @@ func TestEditsThatWouldBreakAStandbyAreRefused(t *testing.T) {
 		Args: []byte(`{"pool":"nfs"}`)}))
 	w.refused(w.submit(api.TaskBackup, `{"store":"standby-n2"}`))
 }
+
+func TestASyncThatAFailoverOvertakesFails(t *testing.T) {
+	w := newWorld(t, 3)
+	w.must(w.submit(api.TaskStandbySync, ""))
+	w.lose("n1")
+	w.pass(3 * time.Minute)
+	w.is(api.StandbyFailing, "n2", "") // it still waits for n1
+}

@@ -51,6 +51,9 @@ func (c Config) Next(view *fsm.View, task *api.Task, now time.Time) Step {
 	if task.Verb == api.TaskStandbyPromote {
 		return a.promotion()
 	}
+	if promotedSince(a.standby, task) {
+		return a.failure("has moved to its standby in the meantime")
+	}
 	if a.hasRoundAfter(task.Created) {
 		return Step{Percent: done, Text: "the standby on node " + a.standby.Node + " is up to date"}
 	}
@@ -117,15 +120,16 @@ func (a *attempt) awaitRound(index uint64, percent int) Step {
 	return Step{Percent: percent, Text: cmp.Or(source, "replicating to node "+s.Node)}
 }
 
-func promotedBy(s *api.LocalStandby, t *api.Task) bool {
-	return s.Promoted != nil && s.Promoted.Task == t.Name
+// promotedSince reports whether a task has promoted the standby, or a failover came first.
+func promotedSince(s *api.LocalStandby, t *api.Task) bool {
+	return s.Promoted != nil && (s.Promoted.Task == t.Name || s.Promoted.At.After(t.CreatedAt))
 }
 
 // promotion replicates the running VM, which proves the path and shortens the downtime. It then stops the VM, sends the rest,
 // and swaps the copies.
 func (a *attempt) promotion() Step {
 	s := a.standby
-	if promotedBy(s, a.task) || s.Promoted != nil && s.Promoted.At.After(a.task.CreatedAt) { // or a failover came first
+	if promotedSince(s, a.task) {
 		return a.awaitGuest()
 	}
 	var args api.StandbyPromoteArgs
