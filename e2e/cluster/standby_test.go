@@ -179,7 +179,7 @@ func TestAStandbyFollowsItsVM(t *testing.T) {
 			r.plansNothing(file)
 		}
 	}
-	r.do("vm set db --no-standby --yes")
+	r.do("vm set db --no-standby")
 	if volumes := r.do("volume list").Stdout; strings.Contains(volumes, "standby") {
 		t.Errorf("volumes are left over:\n%s", volumes)
 	}
