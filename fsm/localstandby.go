@@ -79,7 +79,8 @@ func StandbyUnfit(r Reader, vm *api.VM) *api.Error {
 	}
 	for i, v := range diskVolumes(r, vm) {
 		if v != nil && !localVolume(r, v) {
-			return api.Invalid("standby", "disk %s is in the shared pool %s, and a standby needs all disks in local pools", vm.Disks[i].Name, v.Pool).
+			return api.Invalid("standby", "disk %s is in the shared pool %s, and a standby needs all disks in local pools",
+				vm.Disks[i].Name, v.Pool).
 				Do("move the disk to a local pool; a VM with only shared disks fails over without a standby")
 		}
 	}

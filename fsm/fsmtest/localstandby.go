@@ -145,7 +145,8 @@ func checkLocalStandbys(view *fsm.View) error {
 			return fmt.Errorf("the copy %s is gone, unmarked or attached", d.Volume)
 		}
 	}
-	if marked := slices.DeleteFunc(list(fsm.Volumes, view), func(v *api.Volume) bool { return v.StandbyOf == "" }); len(marked) != len(copies) {
+	marked := slices.DeleteFunc(list(fsm.Volumes, view), func(v *api.Volume) bool { return v.StandbyOf == "" })
+	if len(marked) != len(copies) {
 		return fmt.Errorf("%d volumes are marked, for %d copies", len(marked), len(copies))
 	}
 	for vm := range fsm.VMs.All(view) {

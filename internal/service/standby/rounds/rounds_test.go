@@ -246,7 +246,7 @@ func TestEditsThatWouldBreakAStandbyAreRefused(t *testing.T) {
 	w.must(w.put(fsm.Pools.Put(&api.Pool{Meta: api.Meta{Name: "nfs"}, Driver: api.PoolDir, Path: "/nfs", Shared: true})))
 	for field, policy := range map[string]api.StandbyPolicy{"rpo_ns": {RPO: 29 * time.Second}, "wait_ns": {Wait: new(-time.Second)},
 		"max_loss_ns": {MaxLoss: new(api.StandbyLossMax + time.Second)}, "node": {Node: "n9"}, "pool": {Pool: "nfs"}} {
-		w.expect(w.refused(w.edit(func(vm *api.VM) { vm.Standby = &policy })).Field == "standby."+field, "the error names "+field)
+		w.expect(w.refused(w.edit(func(vm *api.VM) { vm.Standby = &policy })) == "standby."+field, "the error names "+field)
 	}
 	copied := w.volume("db-root-standby")
 	for _, disk := range []api.Disk{{Pool: "nfs", SizeBytes: api.GiB}, {Volume: copied.Name}, {Source: copied.Name}} {

@@ -91,13 +91,14 @@ func (w *world) must(e fsm.Entry) {
 	}
 }
 
-func (w *world) refused(e fsm.Entry) *api.Error {
+func (w *world) refused(e fsm.Entry) (field string) {
 	w.Helper()
 	err := w.try(e)
 	if err == nil {
 		w.Fatalf("%s %s was accepted", e.Op, e.Body)
+		return ""
 	}
-	return err
+	return err.Field
 }
 
 func (w *world) boot(name string) {
