@@ -3,14 +3,17 @@
 package cluster_test
 
 import (
+	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/e2e/cluster/harness"
+	"github.com/debvisor/debvisor/plugins/sim"
 )
 
 // standbyFile has a round only every 30 minutes, so that the tests decide which writes are replicated.
@@ -245,4 +248,48 @@ func TestAPromotionRepairsTheStandbyAndKeepsAMovedDiskInItsPool(t *testing.T) {
 		t.Errorf("the disk is in pool %s", logs.Pool)
 	}
 	r.bothHold("first")
+}
+
+func TestAVMWithAStandbyDoesNotStartWithoutALeader(t *testing.T) {
+	t.Parallel()
+	r := startDC(t, "east", 3)
+	_, first := r.applyStandby("")
+	r.do("vm stop db")
+	host := r.Node(first.From)
+	for _, other := range r.Others(host) {
+		other.Kill()
+	}
+	harness.Until(t, time.Minute, "the start is refused because of the standby", func() (bool, string) {
+		start := harness.Run(t, nil, "local", "vm", "start", "db", "--config", host.ConfigFile())
+		if start.Status == 0 {
+			t.Fatal(start)
+		}
+		return strings.Contains(start.Stderr, "standby"), start.String()
+	})
+}
+
+func TestAPromotionBringsTheUEFIVariables(t *testing.T) {
+	t.Parallel()
+	r := startDC(t, "east", 3)
+	_, first := r.applyStandby("")
+	id := r.instanceOf("db").Name
+	status, err := r.Leader().Status(time.Minute)
+	r.check(err)
+	takeOver := func(node string) *sim.Hypervisor {
+		r.Node(node).Kill()
+		h, err := sim.OpenHypervisor(sim.Config{Dir: filepath.Join(r.Node(node).DataDir(), "sim"), ClusterID: status.ClusterID})
+		r.check(err)
+		return h
+	}
+	source := takeOver(first.From)
+	r.check(source.SetFirmware(id, api.FirmwareVariables, []byte("boot entry")))
+	r.check(source.Close())
+	r.switchOn(first.From)
+	r.do("standby promote db --yes")
+	target := takeOver(first.Node)
+	state, err := target.ReadFirmware(t.Context(), id, "")
+	r.check(errors.Join(err, target.Close()))
+	if got := string(state[api.FirmwareVariables].Content); got != "boot entry" {
+		t.Errorf("the variables are %q", got)
+	}
 }

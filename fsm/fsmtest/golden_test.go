@@ -99,7 +99,7 @@ func writeGolden(t *testing.T) {
 	})
 	g := newGenerator(t, seeded(8))
 	for _, op := range fsm.Ops() { // whatever chance left out
-		const tries = 100 // a maker may first take steps towards its operation
+		const tries = 400 // a maker may first take steps towards its operation
 		for try := 0; !ops[op] && try < tries; try++ {
 			e := g.Make(m.FSM.Read(), op)
 			if _, _, err := m.Append(e); err != nil {

@@ -32,7 +32,7 @@ func reading() map[string]string {
 		"tenant show": "default", "tenant usage": "default", "top": "", "user list": "", "user show": "ada", "whoami": "", "version": "--server", "vm disk list": "web", "vm nic list": "web", "vm guest info": "web",
 		"vm list": "-A", "vm log": "web", "vm show": "web", "vm snapshot list": "web", "vm snapshot show": "web one", "vm stats": "web",
 		"volume list": "", "volume show": "data", "why": "vm/web", "upgrade status": "", "upgrade activate": "",
-		"node log-level": "node1", "node info": "node2", "cluster show": "", "integration status": "",
+		"node log-level": "node1", "node info": "node2", "node updates": "", "cluster show": "", "integration status": "",
 		"cost optimize": "", "cost power": "",
 		"image catalog": "", "vm ip": "web", "security scan": "--fail-on none",
 		"trash list": "", "trash show": "volume/gone",
@@ -83,7 +83,7 @@ func elsewhere() []string {
 		"cluster restore", "dev", "image export", "image upload", "init", "join", "local key create", "local vm console", "local vm list",
 		"local vm start", "local vm stop", "login", "logout", "password", "recover", "supervisor",
 		"vm ssh", "device list", "device scan",
-		"node log", "oidc create", "reset", "vm adopt", "vm replicate", "vm console", "vm export", "vm screenshot"}
+		"node log", "node update", "oidc create", "reset", "vm adopt", "vm replicate", "vm console", "vm export", "vm screenshot"}
 }
 
 // TestEveryCommandSpeaksEveryFormat runs every command against a real cluster:
