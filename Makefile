@@ -200,7 +200,7 @@ setup-race: check-go
 	e2e/setup/install.sh e2e/setup/race-packages.txt
 
 setup-e2e: check-go
-	e2e/setup/install.sh e2e/setup/e2e-packages.txt
+	e2e/setup/install.sh e2e/setup/e2e-packages.txt e2e/setup/ldap-packages.txt
 	e2e/setup/sshd.sh
 
 setup-lab: setup setup-e2e
