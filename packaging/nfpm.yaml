@@ -59,6 +59,7 @@ contents:
   - { src: plugins/sdk/example/main.go, dst: /usr/share/doc/debvisor/examples/plugin/main.go }
   - { src: packaging/guests-may-fail-over, dst: /usr/libexec/debvisor/guests-may-fail-over }
   - { src: packaging/guests-skip-at-boot, dst: /usr/libexec/debvisor/guests-skip-at-boot }
+  - { src: packaging/ansible-inventory, dst: /usr/share/debvisor/ansible-inventory }
   - { src: packaging/copyright, dst: /usr/share/doc/debvisor/copyright }
   - { src: packaging/lintian-overrides, dst: /usr/share/lintian/overrides/debvisor }
 scripts:

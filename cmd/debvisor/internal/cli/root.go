@@ -91,7 +91,7 @@ func addCommands(a *app, root *cobra.Command) {
 		runbookCommand(a), proposalCommand(a))
 	inGroup(root, "Configuration files (HCL) and automation",
 		planCommand(a), applyCommand(a), destroyCommand(a), jobCommand(a), ownerCommand(a), pluginCommand(a), flagCommand(a),
-		mcpCommand(a))
+		inventoryCommand(a), mcpCommand(a))
 	inGroup(root, "Cluster and high availability (HA)",
 		clusterCommand(a), nodeCommand(a), balanceCommand(a), simulateCommand(a), drillCommand(a), standbyCommand(a), boardCommand(a),
 		upgradeCommand(a), hostConfigCommand(a), hostNetworkCommand(a))

@@ -39,6 +39,9 @@ type guestAddress struct {
 	Network string     `json:"network,omitzero"` // empty: only the guest reported the address
 }
 
+// networkIn names the network through which the address is reached. The VM must have a NIC.
+func (g guestAddress) networkIn(row *vmRow) string { return cmp.Or(g.Network, row.NICs[0].Network) }
+
 // addressesOf lists the addresses of a running VM, IPv4 first: those that the cluster assigned, or else those that the guest reports.
 // Shortly after a start, assigned addresses count only once the guest uses one.
 func addressesOf(row *vmRow, now time.Time) (out []guestAddress) {
@@ -181,8 +184,8 @@ func (f *sshFlags) arguments(ctx context.Context, a *app, c *client.Client, targ
 	for _, option := range f.options { // ssh uses the first value of each option
 		argv = append(argv, "-o", option)
 	}
-	if api.IsUUID(row.ID) { // addresses are reused, so known_hosts lists the VM instead
-		argv = append(argv, "-o", "HostKeyAlias=debvisor-"+row.ID)
+	if api.IsUUID(row.ID) {
+		argv = append(argv, "-o", hostKeyOption(row.ID))
 	}
 	if a.now().Sub(row.Instance.StartedAt) < bootPeriod {
 		argv = append(argv, "-o", fmt.Sprint("ConnectionAttempts=", sshAttempts))
@@ -211,6 +214,9 @@ func (f *sshFlags) arguments(ctx context.Context, a *app, c *client.Client, targ
 	}
 	return append(argv, "--", addresses[0].Address.String()), nil
 }
+
+// hostKeyOption makes known_hosts list a VM by its ID, because addresses are reused.
+func hostKeyOption(id string) string { return "HostKeyAlias=debvisor-" + id }
 
 // awaitSSH waits until the jump host can connect to the guest's sshd; ConnectionAttempts applies only to direct connections.
 // Any other failure is left to the session itself.
@@ -245,7 +251,7 @@ func loginOf(vm *api.VM) string {
 // jumpHost returns the host of the VM's node if only that node reaches the address, and this is another machine.
 func jumpHost(ctx context.Context, c *client.Client, row *vmRow, to guestAddress) (string, error) {
 	network, _, err := client.Resource[api.Network](c, api.KindNetwork).
-		Get(ctx, row.Tenant, cmp.Or(to.Network, row.NICs[0].Network), client.ReadOptions{})
+		Get(ctx, row.Tenant, to.networkIn(row), client.ReadOptions{})
 	if err == nil && !network.Local() {
 		return "", nil
 	}
@@ -256,6 +262,11 @@ func jumpHost(ctx context.Context, c *client.Client, row *vmRow, to guestAddress
 	if err != nil {
 		return "", fmt.Errorf("find the route to the VM on node %s: %w; use --jump HOST or --jump none", row.node(), err)
 	}
+	return jumpThrough(ctx, node)
+}
+
+// jumpThrough returns a node's address as a jump host, or nothing if the node is this machine.
+func jumpThrough(ctx context.Context, node *api.Node) (string, error) {
 	host, _, err := net.SplitHostPort(node.Address)
 	switch {
 	case err != nil || isThisMachine(ctx, host):
