@@ -66,6 +66,7 @@ func sections() []section {
 		{"regions", "replication and a forced failover between two regions", regions},
 		{"jobidle", "what 10,000 idle jobs cost", withJobs("jobidle", jobIdle)},
 		{"health", "debvisor health and diagnose on 10,000 VMs", healthTime},
+		{"inventory", "the Ansible inventory of 2,000 running VMs", inventoryTime},
 		{"compliance", "writes with 100 enforcing rules next to none, and a report on 10,000 VMs", complianceCosts},
 		{"cost", "Apply with metering next to Apply without, and a month of 10,000 VMs", costs},
 		{"anomaly", "the Numenta Anomaly Benchmark through anomaly replay", anomalies},

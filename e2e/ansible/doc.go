@@ -1,0 +1,2 @@
+// Package ansible tests debvisor inventory with Debian's ansible-core and OpenSSH client.
+package ansible
