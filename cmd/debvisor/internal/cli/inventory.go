@@ -110,7 +110,8 @@ func (f *inventoryFlags) run(a *app, cmd *cobra.Command) error {
 	}
 	host, found := inventory.hosts[f.host]
 	if !found {
-		return api.Errorf(api.CodeNotFound, "the inventory has no host %q", f.host).Do("hosts are named VM.TENANT; run: debvisor inventory --list")
+		return api.Errorf(api.CodeNotFound, "the inventory has no host %q", f.host).
+			Do("hosts are named VM.TENANT; run: debvisor inventory --list")
 	}
 	return a.emit(host)
 }
