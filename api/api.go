@@ -104,6 +104,7 @@ var descriptors = []descriptor{
 		filtersBy("rules.names", "rules.labels", "rules.addresses"),
 	describe[User](Kind{Name: KindUser, Plural: "users", UserEdits: true, Access: AuditorsRead}),
 	describe[OIDCProvider](Kind{Name: KindOIDC, Plural: "oidc_providers", UserEdits: true, Access: AccessPublic &^ OperatorsRead}),
+	ldapKind,
 	describe[SecretStore](Kind{Name: KindSecretStore, Plural: "secret_stores", UserEdits: true, Access: AccessPublic}),
 	describe[Region](Kind{Name: KindRegion, Plural: "regions", Access: AccessInfrastructure}),
 	describe[Node](Kind{Name: KindNode, Plural: "nodes", Access: AccessInfrastructure}),

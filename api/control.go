@@ -84,7 +84,7 @@ func subjectOf(kind, verb string) string {
 		return "account"
 	case "credential", KindFactor, KindCertificate:
 		return "credential"
-	case KindRole, KindOIDC:
+	case KindRole, KindOIDC, KindLDAP:
 		return "right"
 	case KindSession:
 		if strings.HasPrefix(verb, "end") || verb == "trim" {

@@ -162,4 +162,6 @@ type DeviceSignIn struct {
 type SignInWays struct {
 	Passwords bool     `json:"passwords"` // with a name and a password
 	Providers []string `json:"providers"` // of OpenID Connect, by name
+
+	LDAP []string `json:"ldap,omitzero"` // names of the LDAP providers
 }

@@ -35,7 +35,7 @@ type User struct {
 
 	FactorRequired bool `json:"factor_required,omitzero"` // the user must use MFA, and can only enroll until it is enabled
 
-	// OIDC provider that sets the user's roles at each sign-in; empty: a local user with a password
+	// OIDC provider, or ldap:NAME, that sets the user's roles at each sign-in; empty: a local user with a password
 	Provider string `json:"provider,omitzero"`
 	Subject  string `json:"subject,omitzero"` // permanent ID of the user at the provider
 }
@@ -163,6 +163,8 @@ type Identity struct {
 	Enrol     bool      `json:"enrol,omitzero"`   // the user has to turn a second factor on before anything else
 
 	SecondFactor bool `json:"second_factor,omitzero"` // the session was begun with a second factor
+
+	LDAP string `json:"ldap,omitzero"` // LDAP provider that has the password of the session's user
 
 	Nodes []string `json:"nodes,omitzero"` // https://ADDRESS of every node, where a page goes on with a token when its own node is gone
 }

@@ -150,6 +150,7 @@ func services() []service {
 		appService(),
 		updateService(),
 		localStandbyService(),
+		ldapService(),
 	}
 }
 

@@ -144,5 +144,5 @@ func dropRole(tx *Tx, role, after *api.Role) *api.Error {
 			return api.Errorf(api.CodeConflict, "role %s inherits it", r.Name).Do("change that role first")
 		}
 	}
-	return nil
+	return checkLDAPGrants(tx, role.Name, loses)
 }

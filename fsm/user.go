@@ -10,6 +10,7 @@ import (
 // checkUser is the rule of users. Who is gone or disabled has no session, and
 // who is gone no password and no keys either, for the next user of that name.
 func checkUser(tx *Tx, before, after *api.User) *api.Error {
+	followUserEdit(tx, before, after)
 	if after == nil {
 		endSessions(tx, before.Name, "")
 		revokeCertificates(tx, before.Name, "the user was deleted")

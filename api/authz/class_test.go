@@ -47,7 +47,7 @@ func TestTheFirstKindsKeepTheirPermissions(t *testing.T) {
 		"r-rr!": "role",
 		"-rrr!": "oidc_provider",
 		"r--r!": "board",
-		"---r!": "user factor",
+		"---r!": "user factor ldap_provider",
 		"---r ": "session certificate api_key join_token journal",
 	} {
 		for kind := range strings.FieldsSeq(kinds) {

@@ -167,8 +167,11 @@ func retryable(err error) bool {
 		return true
 	}
 	switch api.CodeOf(err) {
-	case api.CodeNoLeader, api.CodeUnavailable, api.CodeUnknown:
+	case api.CodeNoLeader, api.CodeUnknown:
 		return true
+	case api.CodeUnavailable:
+		// The leader has tried every server of a directory. Retries would use up the rate limit that local users share.
+		return api.AsError(err).Kind != api.KindLDAP
 	}
 	return false
 }

@@ -14,7 +14,7 @@ func (s *Server) registerErase() error {
 	return handle(s, route{method: http.MethodPost, path: "/v1/tenants/{name}/erase", right: authz.Right{Verb: authz.Delete, Kind: api.KindTenant, Scope: authz.ScopeCluster},
 		change: true, status: http.StatusNoContent, summary: "Delete a tenant and all its objects",
 		about: "The deletion is atomic, and fails if an object changes during the request. The plan lists the objects. Child tenants, " +
-			"OIDC providers, and users, keys, roles and compliance rules that are shared with other tenants must be removed from " +
+			"OIDC and LDAP providers, and users, keys, roles and compliance rules that are shared with other tenants must be removed from " +
 			"the tenant first."},
 		(*exchange).eraseTenant)
 }

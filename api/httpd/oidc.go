@@ -120,6 +120,9 @@ func (x *exchange) signInWays(*noInput) error {
 	for p := range fsm.OIDCProviders.All(x.s.cfg.Cluster.State().Read()) {
 		out.Providers = append(out.Providers, p.Name)
 	}
+	for p := range fsm.LDAPProviders.All(x.s.cfg.Cluster.State().Read()) {
+		out.LDAP = append(out.LDAP, p.Name)
+	}
 	return x.answer(http.StatusOK, out)
 }
 

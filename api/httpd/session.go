@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/netip"
+	"strings"
 	"time"
 
 	"github.com/debvisor/debvisor/api"
@@ -37,6 +38,7 @@ type SignIn struct {
 	Agent     string     // what the client calls itself
 	Code      string     // of the second factor; may be empty
 	RequestID string
+	LDAP      string // name of the LDAP provider; empty: a local user
 }
 
 // NewSession is a session that was begun. The secret is kept nowhere.
@@ -48,10 +50,13 @@ type NewSession struct {
 	Enrol   bool // the user has to turn a second factor on before anything else
 
 	SecondFactor bool // a code was shown as well
+
+	User string // name of an LDAP user in the cluster
 }
 
 type signInBody struct {
-	User     string `json:"user" maxLength:"63"`
+	User     string `json:"user" maxLength:"256"`
+	LDAP     string `json:"ldap,omitempty" maxLength:"63" doc:"name of the LDAP provider that has the user; default: a local user"`
 	Password string `json:"password" maxLength:"128"`
 	Code     string `json:"code,omitempty" maxLength:"64" doc:"six-digit TOTP code or a recovery code, if the user has MFA enabled"`
 	Cookie   bool   `json:"cookie,omitempty" doc:"for browsers: return the session as a cookie instead of in the body"`
@@ -198,11 +203,9 @@ func (x *exchange) signIn(_ *struct{}) error {
 	if err := x.decode(&body); err != nil {
 		return err
 	}
-	body.User = api.NameOfAlias(api.KindUser, body.User) // first, so that all spellings share one count of failures
-	if err := api.CheckName("user", body.User); err != nil {
+	if err := x.checkSignInName(&body); err != nil {
 		return err
 	}
-	x.visitor = body.User
 	if body.Password == "" || len(body.Password) > api.PasswordLengthMax {
 		return api.Invalid("password", "has %d bytes", len(body.Password)).Allow("1 to %d", api.PasswordLengthMax)
 	}
@@ -214,7 +217,8 @@ func (x *exchange) signIn(_ *struct{}) error {
 	}
 	ctx, cancel := context.WithTimeout(x.ctx(), signInTimeout)
 	defer cancel()
-	made, err := x.s.cfg.SignIn(ctx, SignIn{User: body.User, Password: body.Password, From: x.peer(), Agent: agentName(x.r), Code: body.Code, RequestID: x.requestID})
+	made, err := x.s.cfg.SignIn(ctx, SignIn{User: body.User, Password: body.Password, From: x.peer(), Agent: agentName(x.r), Code: body.Code,
+		RequestID: x.requestID, LDAP: body.LDAP})
 	if err != nil {
 		return tooMany(err)
 	}
@@ -222,6 +226,9 @@ func (x *exchange) signIn(_ *struct{}) error {
 		return err
 	}
 	out := api.SignedIn{User: body.User, Session: made.Name, Expires: made.Expires, First: made.First, Enrol: made.Enrol, SecondFactor: made.SecondFactor}
+	if body.LDAP != "" {
+		out.User = made.User
+	}
 	x.endFormer(x.shown(), made)
 	if body.Cookie {
 		x.setSession(made)
@@ -229,6 +236,31 @@ func (x *exchange) signIn(_ *struct{}) error {
 		out.Token = FormatSession(made.Name, made.Secret)
 	}
 	return x.answer(http.StatusCreated, out)
+}
+
+// checkSignInName also finds the user under which the audit log records a refusal.
+func (x *exchange) checkSignInName(body *signInBody) error {
+	if body.LDAP == "" {
+		body.User = api.NameOfAlias(api.KindUser, body.User) // first, so that all spellings share one count of failures
+		if err := api.CheckName("user", body.User); err != nil {
+			return err
+		}
+		x.visitor = body.User
+		return nil
+	}
+	if err := api.CheckName("ldap", body.LDAP); err != nil {
+		return err
+	}
+	view := x.s.cfg.Cluster.State().Read()
+	if view.ClusterVersion() < fsm.LDAPProviders.Since() { // an older leader would take it for a local user
+		return api.Errorf(api.CodeNotFound, "does not exist").On(api.KindLDAP, body.LDAP)
+	}
+	for u := range fsm.LDAPUsers(view, body.LDAP) {
+		if strings.EqualFold(fsm.LDAPAccounts.Get(view, u.Name).Entry.Login, body.User) && (x.visitor == "" || !u.Disabled) {
+			x.visitor = u.Name
+		}
+	}
+	return api.CheckLDAPLogin(body.User)
 }
 
 // former is a session whose place another one takes. The proof, which does not lead back
@@ -322,8 +354,17 @@ func (x *exchange) whoAmI(_ *struct{}) error {
 	out.Nodes = NodeOrigins(x.s.cfg.Cluster.State().Read())
 	if s := fsm.Sessions.Get(x.s.cfg.Cluster.State().Read(), x.who.auth.Session); s != nil {
 		out.Expires = s.Expires
+		out.LDAP = x.ownLDAPProvider()
 	}
 	return x.answer(http.StatusOK, out)
+}
+
+// ownLDAPProvider is the LDAP provider of a caller with a session; empty for other users.
+func (x *exchange) ownLDAPProvider() string {
+	if user := fsm.Users.Get(x.s.cfg.Cluster.State().Read(), x.who.name); user != nil {
+		return user.LDAPProvider()
+	}
+	return ""
 }
 
 // keepKey puts the caller's API key where no script of a page can read it.
@@ -412,6 +453,9 @@ func (x *exchange) changePassword(in *WriteOptions) error {
 	if x.who.auth.Session == "" {
 		return api.Errorf(api.CodeInvalid, "the request used an API key, which has no password").
 			Do("sign in as the user, or set it as an administrator")
+	}
+	if provider := x.ownLDAPProvider(); provider != "" {
+		return api.Errorf(api.CodeConflict, "your password is stored in the directory of LDAP provider %s", provider).Do("change it there")
 	}
 	var body passwordBody
 	if err := x.decode(&body); err != nil {

@@ -199,6 +199,8 @@ type SigningIn struct {
 	Agent     string `json:"agent,omitzero"`
 	Code      string `json:"code,omitzero"` // of the second factor
 	RequestID string `json:"request_id,omitzero"`
+
+	LDAP string `json:"ldap,omitzero"` // name of the LDAP provider; empty: a local user
 }
 
 // SignedIn is a session that was begun.
@@ -210,6 +212,8 @@ type SignedIn struct {
 	Enrol   bool      `json:"enrol,omitzero"` // the user has to turn a second factor on before anything else
 
 	SecondFactor bool `json:"second_factor,omitzero"` // a code was shown as well
+
+	User string `json:"user,omitzero"` // name of an LDAP user in the cluster
 }
 
 // Proving is what a user who is signed in shows once more, and what for.

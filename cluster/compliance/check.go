@@ -115,7 +115,7 @@ func (t *tally) result(id, objects, claim, remedy string) api.ComplianceCheck {
 func (e *evidence) mfa() api.ComplianceCheck {
 	var t tally
 	for u := range fsm.Users.All(e.view) {
-		if !u.Service && !u.Disabled && u.Provider == "" {
+		if !u.Service && !u.Disabled && (u.Provider == "" || u.LDAPProvider() != "") {
 			t.add(fsm.FactorOf(e.view, u.Name) != nil, api.KindUser, &u.Meta, "has not enrolled")
 		}
 	}

@@ -19,16 +19,17 @@ import (
 
 // ownFields lists the fields that are exported of a person's own objects. It is an allowlist, so no new secret field can leak.
 var ownFields = map[string]string{
-	api.KindUser:           "full_name roles tenants addresses disabled service factor_required provider subject",
-	fsm.Credentials.Kind(): "changed_at first",
-	api.KindFactor:         "confirmed confirmed_at used_at codes_left",
-	api.KindSession:        "user expires from agent first second_factor",
-	api.KindAPIKey:         "owner role tenants addresses expires previous_expires rate into life_ns delivered",
-	fsm.KeyUses.Kind():     "at from",
-	api.KindCertificate:    "subject not_after revoked_at reason",
-	api.KindPreferences:    "document read",
-	api.KindOnCallOverride: "rotation user start end",
-	api.KindReceiver:       "description type to",
+	api.KindUser:            "full_name roles tenants addresses disabled service factor_required provider subject",
+	fsm.Credentials.Kind():  "changed_at first",
+	fsm.LDAPAccounts.Kind(): "entry disabled_reason",
+	api.KindFactor:          "confirmed confirmed_at used_at codes_left",
+	api.KindSession:         "user expires from agent first second_factor",
+	api.KindAPIKey:          "owner role tenants addresses expires previous_expires rate into life_ns delivered",
+	fsm.KeyUses.Kind():      "at from",
+	api.KindCertificate:     "subject not_after revoked_at reason",
+	api.KindPreferences:     "document read",
+	api.KindOnCallOverride:  "rotation user start end",
+	api.KindReceiver:        "description type to",
 }
 
 // Subject identifies a person by user name. The account need not exist. A Subject serves one request.
@@ -45,6 +46,9 @@ func NewSubject(view *fsm.View, name string, terms []string) *Subject {
 	terms = append([]string{name}, terms...)
 	if u := fsm.Users.Get(view, name); u != nil {
 		terms = append(terms, u.FullName, u.Subject)
+	}
+	if account := fsm.LDAPAccounts.Get(view, name); account != nil {
+		terms = append(terms, account.Entry.Login)
 	}
 	for _, term := range terms {
 		if term = strings.ToLower(strings.TrimSpace(term)); term != "" {
@@ -97,7 +101,7 @@ func (s *Subject) inspect(kind, key string, raw json.RawMessage) (data json.RawM
 
 func (s *Subject) owns(kind, key string, row map[string]any) bool {
 	switch kind {
-	case api.KindUser, api.KindFactor, fsm.Credentials.Kind():
+	case api.KindUser, api.KindFactor, fsm.Credentials.Kind(), fsm.LDAPAccounts.Kind():
 		return key == s.name
 	case api.KindSession, api.KindOnCallOverride:
 		return row["user"] == s.name

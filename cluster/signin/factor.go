@@ -73,6 +73,9 @@ func (d *Desk) Prove(ctx context.Context, p Proof) (*Proven, error) {
 
 // checkPassword checks the password of a user who is signed in.
 func (d *Desk) checkPassword(ctx context.Context, a *Attempt) error {
+	if user := fsm.Users.Get(d.cfg.Cluster.State().Read(), a.User); user != nil && user.LDAPProvider() != "" {
+		return d.checkLDAPPassword(ctx, user, a)
+	}
 	leave, err := d.enter(ctx)
 	if err != nil {
 		return err

@@ -68,6 +68,7 @@ type Config struct {
 	Cost    authn.Cost       // of the hash that stands for users who do not exist; zero: authn.DefaultCost
 	Now     func() time.Time // by which those wait who guess; nil: time.Now
 	Logger  hclog.Logger     // nil: no log
+	LDAP    Directories      // nil: no LDAP user can sign in
 }
 
 // Desk is where a cluster's users sign in. It is used on the leader. It is safe
@@ -80,6 +81,9 @@ type Desk struct {
 	nobody    string // a hash that no password has, for users who do not exist
 	waiting   chan struct{}
 	checking  chan struct{}
+
+	ldapAttempts inFlight // by provider
+	ldapAccounts inFlight // by provider and subject
 }
 
 // New makes a Desk.

@@ -18,6 +18,7 @@ func (w *world) storeSecret(name string) {
 
 func outsidePromises() []promise {
 	return []promise{pluginPromise(), bmcPromise(), hookPromise(), ownerPromise(), regionPromise(),
+		ldapPromise(),
 		integrationPromise(api.KindNode, "node3", telemetry.TypeAuditStream, func(*world) {}),
 		integrationPromise(api.KindSecretStore, "vault", api.KindSecretStore, func(w *world) {
 			w.must(fsm.SecretStores.Put(&api.SecretStore{Meta: named("vault"), Address: "https://vault.example",
@@ -128,4 +129,25 @@ func integrationPromise(kind, name, system string, create func(*world)) promise 
 			call(telemetry.StateOK)(w)
 		},
 		faults: []fault{{"the call fails", call(telemetry.StateFailing), call(telemetry.StateOK)}}}
+}
+
+func ldapPromise() promise {
+	report := func(check, signIn string) func(w *world) {
+		return func(w *world) {
+			w.hosts["node1"].Integrations = []telemetry.Integration{
+				{Type: api.KindLDAP, Name: "corp", Part: "check", State: check, At: w.now},
+				{Type: api.KindLDAP, Name: "corp", Part: "sign-in", State: signIn, At: w.now}}
+		}
+	}
+	healthy := report(telemetry.StateOK, telemetry.StateOK)
+	return promise{kind: api.KindLDAP, name: "corp", code: api.EventIntegrationFailed,
+		setUp: func(w *world) {
+			w.do(fsm.StoreSecret.Entry(fsm.SecretStore{Tenant: api.DefaultTenant, Name: "ldap", SizeBytes: 1, Ciphertext: []byte("x"),
+				DataKey: []byte("y"), KeyID: "k"}))
+			w.call("root", "PUT", "/v1/ldap_providers/corp", `{"urls":["ldaps://dc.invalid"],"schema":"openldap","base":"dc=corp",`+
+				`"bind_dn":"cn=reader","bind_secret":"ldap","grants":[{"group":"*","roles":["viewer"]}]}`)
+			healthy(w)
+		},
+		faults: []fault{{"the check fails", report(telemetry.StateFailing, telemetry.StateOK), healthy},
+			{"a sign-in finds no server", report(telemetry.StateOK, telemetry.StateFailing), healthy}}}
 }

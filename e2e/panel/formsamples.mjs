@@ -1,5 +1,6 @@
 // An object of each writable kind, as the API stores it. forms.mjs enters them in this order, and deletes them in reverse.
 import { createHash, generateKeyPairSync, sign } from 'node:crypto'
+import { home } from './parts.mjs'
 
 const minute = 60e9 // ns
 const hour = 60 * minute
@@ -39,6 +40,10 @@ export function samplesOf(server, directory) {
     role: { inherits: ['viewer'], rules: [{ verbs: ['start', 'stop'], kinds: ['vm'], windows: ['Mon-Fri 08:00-18:00'] }] },
     user: { roles: ['sample'], service: true },
     oidc_provider: { issuer: url, client_id: 'panel', client_secret: secret, grants: [{ group: 'Domain Admins', roles: ['viewer'] }] },
+    ldap_provider: {
+      urls: [home.replace('https', 'ldaps')], schema: 'openldap', base: 'dc=corp', bind_dn: 'cn=reader,dc=corp',
+      bind_secret: secret, grants: [{ group: 'cn=Domain Admins,dc=corp', roles: ['viewer'] }],
+    },
     secret_store: { address: url, auth: { method: 'approle', role: 'cluster', secret } },
     board: { name: 'node1', address: server, user: 'operator', secret, manual: true },
     device_pool: { models: ['10de:27b8'], tenants: ['*'] },

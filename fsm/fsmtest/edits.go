@@ -44,6 +44,7 @@ func makers() map[string]func(*Generator) fsm.Entry {
 	maps.Copy(m, marketplaceMakers())
 	maps.Copy(m, pluginMakers())
 	maps.Copy(m, standbyMakers())
+	maps.Copy(m, ldapMakers())
 	return m
 }
 

@@ -35,6 +35,16 @@ func accessHints() map[string]kindHints {
 				"grants":       {help: "roles for the members of each group"},
 				"grants.roles": {suggested: builtInRoles},
 			}},
+		"ldap_provider": {summary: "An LDAP provider lets users sign in with their Active Directory or OpenLDAP account.",
+			common: "urls schema base bind_dn bind_secret ca grants", fields: fieldHints{
+				"urls":         {label: "Server URLs"},
+				"schema":       {titles: map[string]string{"active_directory": "Active Directory", "openldap": "OpenLDAP"}},
+				"base":         {label: "Base DN"},
+				"bind_dn":      {label: "Bind DN"},
+				"ca":           {multiline: true},
+				"group_base":   {label: "Group base DN"},
+				"grants.roles": {suggested: builtInRoles},
+			}},
 		"compliance_rule": {summary: "A compliance rule reports or refuses VMs that lack a required setting.",
 			common: "enforce all_vms vms require require_labels max_score", fields: withExceptions(fieldHints{
 				"all_vms": {help: "otherwise, select VMs by their labels"},

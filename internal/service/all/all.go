@@ -23,6 +23,7 @@ import (
 	"github.com/debvisor/debvisor/internal/service/hostnetwork"
 	"github.com/debvisor/debvisor/internal/service/image"
 	"github.com/debvisor/debvisor/internal/service/job"
+	"github.com/debvisor/debvisor/internal/service/ldap"
 	"github.com/debvisor/debvisor/internal/service/license"
 	"github.com/debvisor/debvisor/internal/service/network"
 	"github.com/debvisor/debvisor/internal/service/owner"
@@ -75,6 +76,7 @@ func Services() service.List {
 		vuln.Service(),
 		assistant.Service(),
 		bmc.Service(),
+		ldap.Service(),
 		telemetry.Service(),
 		runbook.Service(),
 		app.Service(),

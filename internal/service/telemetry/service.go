@@ -57,7 +57,7 @@ func judgeStreams(r *service.Report) {
 		}
 		for _, call := range host.Integrations {
 			// The language model is called only on request, so an alert about it would not resolve when it is back.
-			if call.Type == api.KindSecretStore || call.Type == api.KindOIDC || call.Type == telemetry.TypeAssistant {
+			if call.Type == api.KindSecretStore || call.Type == api.KindOIDC || call.Type == api.KindLDAP || call.Type == telemetry.TypeAssistant {
 				continue
 			}
 			name := strings.TrimSpace(call.Type + " " + call.Name + " " + call.Part)

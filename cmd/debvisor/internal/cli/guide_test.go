@@ -139,7 +139,7 @@ func (u *user) plansExamples(t *testing.T) {
 	u.must("apply --tenant examples -f " + writeIn(t, dir, "granted.hcl", takenForGranted))
 	value := writeIn(t, dir, "value", "canary linden quarry")
 	for secret, tenant := range map[string]string{"ops/oidc": "examples", "hooks/key": "examples", "ops/vault": "ops", "boards/ops": "infra",
-		"db/dump": "examples", "dns/tsig": "infra", "llm/key": "default"} {
+		"db/dump": "examples", "dns/tsig": "infra", "llm/key": "default", "ldap": "default"} {
 		u.must("secret put " + secret + " --tenant " + tenant + " --file " + value)
 	}
 	planned := 0

@@ -16,7 +16,7 @@ func integrationCommand(a *app) *cobra.Command {
 	cmd.AddCommand(&cobra.Command{
 		Use: "status", Short: "Show the health of each external system", Args: exactly(),
 		Long: `Shows the result of the last contact with OTLP collectors, audit streams, secret
-stores, OIDC providers, backup stores, BMCs and alert receivers. It sends
+stores, sign-in providers, backup stores, BMCs and alert receivers. It sends
 nothing to these systems.`,
 		Example: "  debvisor integration status\n  debvisor integration status -o json",
 		RunE: a.with(func(ctx context.Context, c *client.Client, _ []string) error {

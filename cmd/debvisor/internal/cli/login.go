@@ -19,19 +19,20 @@ import (
 )
 
 func loginCommand(a *app) *cobra.Command {
-	var file, codeFile, provider string
+	var file, codeFile, provider, ldap string
 	cmd := &cobra.Command{
-		Use: "login [USER]", Short: "Sign in with a password or single sign-on (SSO)",
+		Use: "login [USER]", Short: "Sign in with a password, LDAP or single sign-on (SSO)",
 		Long: `Signs in and saves the session for 12 hours in a private file in your
 configuration directory. The session is used unless DEBVISOR_KEY or
 DEBVISOR_KEY_FILE is set. The password and MFA code are read from a prompt or
 from files (- for standard input), never from arguments. With --oidc, you sign
-in through an SSO provider, using a browser on any device.`,
-		Example: "  debvisor login ada\n  debvisor login --oidc corp\n  debvisor vm list\n  debvisor logout",
+in through an SSO provider, using a browser on any device. With --ldap, USER is
+your name in an LDAP directory or Active Directory.`,
+		Example: "  debvisor login ada\n  debvisor login --ldap corp ada\n  debvisor login --oidc corp\n  debvisor vm list\n  debvisor logout",
 		Args:    between(0, 1, "USER"), ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
-			case (provider == "") == (len(args) == 0):
+			case ldap == "" && (provider == "") == (len(args) == 0):
 				return usage(cmd, "specify either USER or --oidc")
 			case provider != "":
 				return a.loginWithDevice(cmd.Context(), provider)
@@ -40,11 +41,15 @@ in through an SSO provider, using a browser on any device.`,
 			if err != nil {
 				return err
 			}
+			user, err := a.loginName(cmd, args)
+			if err != nil {
+				return err
+			}
 			password, err := a.secret("password", file, false)
 			if err != nil {
 				return err
 			}
-			in, err := a.signIn(cmd.Context(), c, args[0], password, codeFile)
+			in, err := a.signIn(cmd.Context(), c, ldap, user, password, codeFile)
 			if err != nil {
 				return err
 			}
@@ -55,6 +60,9 @@ in through an SSO provider, using a browser on any device.`,
 	_ = cmd.RegisterFlagCompletionFunc("oidc", cobra.NoFileCompletions)
 	cmd.Flags().StringVar(&file, "password-file", "", "file with the password")
 	cmd.Flags().StringVar(&codeFile, "code-file", "", "file with an MFA code")
+	cmd.Flags().StringVar(&ldap, "ldap", "", "name of the LDAP or Active Directory provider to sign in with")
+	_ = cmd.RegisterFlagCompletionFunc("ldap", cobra.NoFileCompletions)
+	cmd.MarkFlagsMutuallyExclusive("oidc", "ldap")
 	cmd.MarkFlagsMutuallyExclusive("oidc", "code-file")
 	cmd.MarkFlagsMutuallyExclusive("oidc", "password-file")
 	return cmd
@@ -89,7 +97,7 @@ func (a *app) signedIn(ctx context.Context, in *api.SignedIn) error {
 }
 
 // signIn signs in, and asks for a code if the user has a second factor.
-func (a *app) signIn(ctx context.Context, c *client.Client, user, password, codeFile string) (*api.SignedIn, error) {
+func (a *app) signIn(ctx context.Context, c *client.Client, ldap, user, password, codeFile string) (*api.SignedIn, error) {
 	code, undecoded := "", a.undecoded
 	if codeFile != "" {
 		var err error
@@ -97,10 +105,15 @@ func (a *app) signIn(ctx context.Context, c *client.Client, user, password, code
 			return nil, err
 		}
 	}
-	in, err := c.SignIn(ctx, user, password, code)
+	send := func() (*api.SignedIn, error) { return c.SignIn(ctx, user, password, code) }
+	if ldap != "" {
+		undecoded = ""
+		send = func() (*api.SignedIn, error) { return c.SignInLDAP(ctx, ldap, user, password, code) }
+	}
+	in, err := send()
 	if api.CodeOf(err) == api.CodeUnauthenticated && api.AsError(err).Field != "code" && undecoded != "" && undecoded != password {
 		password = undecoded // earlier releases set the password with the byte order mark of its file
-		in, err = c.SignIn(ctx, user, password, code)
+		in, err = send()
 	}
 	if err == nil || code != "" || !a.asking || api.CodeOf(err) != api.CodeUnauthenticated || api.AsError(err).Field != "code" {
 		return in, err
@@ -108,7 +121,7 @@ func (a *app) signIn(ctx context.Context, c *client.Client, user, password, code
 	if code, err = a.secret("MFA code", "", false); err != nil {
 		return nil, err
 	}
-	return c.SignIn(ctx, user, password, code)
+	return send()
 }
 
 func logoutCommand(a *app) *cobra.Command {

@@ -99,7 +99,7 @@ func addCommands(a *app, root *cobra.Command) {
 		loginCommand(a), logoutCommand(a), whoAmICommand(a), passwordCommand(a), factorCommand(a), preferencesCommand(a),
 		canCommand(a), whyDeniedCommand(a))
 	inGroup(root, "Users and access",
-		tenantCommand(a), userCommand(a), roleCommand(a), policyCommand(a), keyCommand(a), sessionCommand(a), oidcCommand(a))
+		tenantCommand(a), userCommand(a), roleCommand(a), policyCommand(a), keyCommand(a), sessionCommand(a), oidcCommand(a), ldapCommand(a))
 	inGroup(root, "Secrets and certificates",
 		secretCommand(a), secretStoreCommand(a), secretHookCommand(a), certificateCommand(a), acmeCertificateCommand(a),
 		serviceCertificateCommand(a))

@@ -128,12 +128,17 @@ func describe(err error) string {
 	text = strings.NewReplacer("empty its data directory and join again", api.AdviceRejoin,
 		"empty its data directory, and join it again", api.AdviceRejoin).Replace(strings.Join(lines, "\n"))
 	// A node cannot know where a command takes its key from.
-	if e, ok := errors.AsType[*api.Error](err); ok && (e.Next == "" || e.Code == api.CodeUnauthenticated && e.Field != "code") {
+	if e, ok := errors.AsType[*api.Error](err); ok && (e.Next == "" || needsCredential(e)) {
 		if next := nextStep(e.Code); next != "" {
 			text = strings.TrimSuffix(text, "; "+clean(api.Reword(e.Next))) + "; " + next
 		}
 	}
 	return text + requestNote(err)
+}
+
+// needsCredential is false for the refusals of a sign-in that have their own advice.
+func needsCredential(e *api.Error) bool {
+	return e.Code == api.CodeUnauthenticated && e.Field != "code" && e.Kind != api.KindLDAP
 }
 
 // nextStep is what to do about an error that does not say it itself.

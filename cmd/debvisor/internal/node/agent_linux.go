@@ -32,6 +32,7 @@ import (
 	"github.com/debvisor/debvisor/internal/nodecall"
 	auditdaemon "github.com/debvisor/debvisor/internal/service/audit/daemon"
 	"github.com/debvisor/debvisor/internal/service/daemon"
+	ldapdaemon "github.com/debvisor/debvisor/internal/service/ldap/daemon"
 	"github.com/debvisor/debvisor/plugins"
 	"github.com/debvisor/debvisor/plugins/vault"
 )
@@ -65,6 +66,7 @@ type node struct {
 	auditor  atomic.Pointer[audit.Keeper] // the same, for calls of other nodes
 	desk     atomic.Pointer[signin.Desk]  // nil while the node starts
 	oidc     plugins.OIDC
+	ldap     *ldapdaemon.Daemon
 	hold     func(context.Context) // renews the lease of a former process; nil: there is none
 	caughtUp atomic.Bool           // once since the start the state was the leader's
 	stopping chan struct{}         // closed when streams and waits must end
@@ -168,7 +170,8 @@ func (n *node) assemble() error {
 	if n.oidc, err = n.newOIDC(); err != nil {
 		return err
 	}
-	desk, err := signin.New(signin.Config{Cluster: replica{n.server}, Sealer: n.server, OIDC: n.oidc, Logger: n.logger})
+	n.ldap = ldapdaemon.New(n.forServices(), n.noteSecret)
+	desk, err := signin.New(signin.Config{Cluster: replica{n.server}, Sealer: n.server, OIDC: n.oidc, LDAP: n.ldap, Logger: n.logger})
 	if err != nil {
 		return err
 	}

@@ -104,7 +104,7 @@ func (g gauges) access(view *fsm.View, now time.Time) {
 	for u := range fsm.Users.All(view) {
 		switch f := fsm.Factors.Get(view, u.Name); {
 		case u.Service || u.Disabled:
-		case u.Provider != "":
+		case u.Provider != "" && u.LDAPProvider() == "":
 			users["sso"]++
 		default:
 			users[onOff(f != nil && f.Confirmed)]++

@@ -91,6 +91,7 @@ func (n *node) listServices(auditSinks map[string]audit.Sink) daemon.Services {
 		programs.Service(),
 		vms.Service(),
 		backups.Service(),
+		n.ldap.Service(),
 		alertdaemon.New(self, alertdaemon.Config{Metrics: metrics.Series, SendToPlugin: programs.SendAlert}),
 		alertdaemon.NewBaselines(metrics.Series),
 		runbookdaemon.New(self, metrics.Series),

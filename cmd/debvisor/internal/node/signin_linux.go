@@ -13,11 +13,13 @@ import (
 
 // signIn asks the leader to let a person in.
 func (n *node) signIn(ctx context.Context, in httpd.SignIn) (*httpd.NewSession, error) {
-	out, err := n.server.SignIn(ctx, &rpc.SigningIn{User: in.User, Password: in.Password, From: in.From.String(), Agent: in.Agent, Code: in.Code, RequestID: in.RequestID})
+	out, err := n.server.SignIn(ctx, &rpc.SigningIn{User: in.User, Password: in.Password, From: in.From.String(), Agent: in.Agent,
+		Code: in.Code, RequestID: in.RequestID, LDAP: in.LDAP})
 	if err != nil {
 		return nil, err
 	}
-	return &httpd.NewSession{Name: out.Session, Secret: out.Secret, Expires: out.Expires, First: out.First, Enrol: out.Enrol, SecondFactor: out.SecondFactor}, nil
+	return &httpd.NewSession{Name: out.Session, Secret: out.Secret, Expires: out.Expires, First: out.First, Enrol: out.Enrol,
+		SecondFactor: out.SecondFactor, User: out.User}, nil
 }
 
 // prove asks the leader to check what a user shows once more.
@@ -72,11 +74,19 @@ func (n *node) letIn(ctx context.Context, in *rpc.SigningIn) (*rpc.SignedIn, err
 	if err != nil {
 		return nil, err
 	}
-	s, err := desk.SignIn(ctx, signin.Attempt{User: in.User, Password: in.Password, From: from, Agent: in.Agent, Code: in.Code, RequestID: in.RequestID})
+	attempt := signin.Attempt{User: in.User, Password: in.Password, From: from, Agent: in.Agent, Code: in.Code, RequestID: in.RequestID}
+	var s *signin.Session
+	var user string
+	if in.LDAP == "" {
+		s, err = desk.SignIn(ctx, attempt)
+	} else {
+		s, user, err = desk.SignInLDAP(ctx, in.LDAP, attempt)
+	}
 	if err != nil {
 		return nil, err
 	}
-	return &rpc.SignedIn{Session: s.Name, Secret: s.Secret, Expires: s.Expires, First: s.First, Enrol: s.Enrol, SecondFactor: s.SecondFactor}, nil
+	return &rpc.SignedIn{Session: s.Name, Secret: s.Secret, Expires: s.Expires, First: s.First, Enrol: s.Enrol,
+		SecondFactor: s.SecondFactor, User: user}, nil
 }
 
 // signCertificate has the CA sign a certificate of a user.

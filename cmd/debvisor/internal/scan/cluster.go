@@ -147,7 +147,7 @@ func (s *scanner) mfa(ctx context.Context, r *Result) {
 	for _, u := range users {
 		has := inherited(roles, u.Roles)
 		privileged := slices.Contains(has, api.RoleAdmin) || slices.Contains(has, api.RoleOperator)
-		if privileged && !enrolled[u.Name] && !u.Disabled && !u.Service && u.Provider == "" {
+		if privileged && !enrolled[u.Name] && !u.Disabled && !u.Service && (u.Provider == "" || u.LDAPProvider() != "") {
 			r.fail(api.KindUser+"/"+u.Name, "the user has no MFA, and has the roles "+strings.Join(u.Roles, ","),
 				"Disable the account, or have the user run: debvisor mfa enable")
 		}

@@ -47,6 +47,9 @@ func configured(view *fsm.View, c daemon.Contact) bool {
 	case api.KindOIDC:
 		provider := fsm.OIDCProviders.Get(view, c.Name)
 		return provider != nil && provider.ID == c.ID
+	case api.KindLDAP:
+		provider := fsm.LDAPProviders.Get(view, c.Name)
+		return provider != nil && provider.ID == c.ID
 	case telemetry.TypeAssistant:
 		assistant := fsm.Monitoring(view).Assistant
 		return assistant != nil && assistant.Model == c.Name && assistant.URL == c.ID
@@ -71,6 +74,9 @@ func (d *service) Integrations(ctx context.Context) telemetry.IntegrationList {
 	}
 	for p := range fsm.OIDCProviders.All(view) {
 		unused(api.KindOIDC, p.Name)
+	}
+	for p := range fsm.LDAPProviders.All(view) {
+		unused(api.KindLDAP, p.Name)
 	}
 	if assistant := fsm.Monitoring(view).Assistant; assistant != nil {
 		unused(telemetry.TypeAssistant, assistant.Model)

@@ -15,6 +15,7 @@ export interface Kinds {
   role: Objects['Role']
   user: Objects['User']
   oidc_provider: Objects['OIDCProvider']
+  ldap_provider: Objects['LDAPProvider']
   secret_store: Objects['SecretStore']
   region: Objects['Region']
   node: Objects['Node']
@@ -94,6 +95,7 @@ export const kinds: Record<keyof Kinds, { plural: string; tenantScope: boolean; 
   role: { plural: 'roles', tenantScope: false, hasOwner: false, writable: true },
   user: { plural: 'users', tenantScope: false, hasOwner: false, writable: true },
   oidc_provider: { plural: 'oidc_providers', tenantScope: false, hasOwner: false, writable: true },
+  ldap_provider: { plural: 'ldap_providers', tenantScope: false, hasOwner: false, writable: true },
   secret_store: { plural: 'secret_stores', tenantScope: false, hasOwner: false, writable: true },
   region: { plural: 'regions', tenantScope: false, hasOwner: false, writable: false },
   node: { plural: 'nodes', tenantScope: false, hasOwner: false, writable: false },

@@ -6,9 +6,12 @@
   import t from '$/texts/en/session'
   import { session } from './session.svelte'
 
+  const lastProvider = 'debvisor.ldap'
+
   let ways = $state.raw<Objects['SignInWays'] | undefined>()
   let withKey = $state(false)
   let wantsCode = $state(false)
+  let ldap = $state('')
   let user = $state('')
   let password = $state('')
   let code = $state('')
@@ -17,7 +20,11 @@
   let problem = $state.raw<Problem | undefined>()
 
   data(api.GET('/v1/oidc')).then(
-    (answer) => (ways = answer),
+    (answer) => {
+      ways = answer
+      // A local password goes to a directory only if the user has chosen one.
+      ldap = answer.ldap?.find((name) => name === localStorage.getItem(lastProvider)) ?? ''
+    },
     () => {}, // signing in will say what is wrong
   )
 
@@ -35,7 +42,8 @@
     busy = true
     problem = undefined
     try {
-      await (withKey ? session.signInWithKey(key) : session.signIn(user, password, code))
+      await (withKey ? session.signInWithKey(key) : session.signIn(user, password, code, ldap))
+      if (!withKey && ways?.ldap) localStorage.setItem(lastProvider, ldap)
     } catch (cause) {
       problem = problemOf(cause)
       if (problem.body.field === 'code') {
@@ -57,6 +65,16 @@
       {#snippet children(attributes)}<input {...attributes} {@attach focus} type="password" required autocomplete="off" bind:value={key} />{/snippet}
     </Field>
   {:else}
+    {#if ways?.ldap}
+      <Field label={t.provider}>
+        {#snippet children(attributes)}
+          <select {...attributes} bind:value={ldap}>
+            <option value="">{t.local}</option>
+            {#each ways?.ldap ?? [] as name (name)}<option value={name}>{t.directory(name)}</option>{/each}
+          </select>
+        {/snippet}
+      </Field>
+    {/if}
     <Field label={t.user}>
       {#snippet children(attributes)}<input {...attributes} {@attach focus} name="username" required autocomplete="username" autocapitalize="none" spellcheck="false" bind:value={user} />{/snippet}
     </Field>

@@ -116,8 +116,8 @@ class Session {
     }
   }
 
-  async signIn(user: string, password: string, code: string): Promise<void> {
-    await api.POST('/v1/sessions', { body: { user, password, code: code || undefined, cookie: true } })
+  async signIn(user: string, password: string, code: string, ldap = ''): Promise<void> {
+    await api.POST('/v1/sessions', { body: { user, password, code: code || undefined, ldap: ldap || undefined, cookie: true } })
     await this.check()
   }
 

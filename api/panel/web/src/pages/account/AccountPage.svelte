@@ -58,8 +58,8 @@
     </Card>
     {#if person}
       <Card title={t.password}>
-        <p class="soft">{t.passwordHint}</p>
-        <Button icon="key" onclick={() => (open = 'password')}>{t.change}</Button>
+        <p class="soft">{who?.ldap ? t.passwordInDirectory(who.ldap) : t.passwordHint}</p>
+        {#if !who?.ldap}<Button icon="key" onclick={() => (open = 'password')}>{t.change}</Button>{/if}
       </Card>
       <Card title={t.factor}>
         {#snippet more()}<State tone={on ? 'good' : 'idle'} text={on ? t.on : t.off} />{/snippet}

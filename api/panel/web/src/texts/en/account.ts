@@ -12,6 +12,7 @@ export default {
   ends: 'Session expires',
   keyEnds: 'Key expires',
   password: 'Password',
+  passwordInDirectory: (provider: string) => `Change your password in the directory ${provider}.`,
   passwordHint: 'Changing your password signs out your other sessions.',
   change: 'Change password',
   changed: 'Password changed.',

@@ -46,6 +46,7 @@ export default {
     iops: 'IOPS',
     journal: 'audit log',
     kwh: 'kWh',
+    ldap: 'LDAP',
     lvm: 'LVM',
     mac: 'MAC address',
     mtu: 'MTU',

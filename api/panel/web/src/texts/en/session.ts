@@ -2,6 +2,9 @@
 export default {
   title: 'Sign in',
   ended: 'Your session has ended. Sign in again to continue.',
+  provider: 'Sign in with',
+  local: 'Local account',
+  directory: (name: string) => `${name} (LDAP)`,
   user: 'Username',
   password: 'Password',
   code: 'MFA code',

@@ -1,0 +1,71 @@
+<script lang="ts">
+  import { type Objects, type Problem, api, data, problemOf } from '$/api/client'
+  import Button from '$/parts/Button.svelte'
+  import Dialog from '$/parts/Dialog.svelte'
+  import Field from '$/parts/Field.svelte'
+  import ProblemView from '$/parts/ProblemView.svelte'
+  import State from '$/parts/State.svelte'
+  import type { Tone } from '$/parts/tone'
+  import t from '$/texts/en/ldap'
+
+  let { name, close }: { name: string; close: () => void } = $props()
+
+  const tones: Record<string, Tone> = { ok: 'good', warning: 'warn', failed: 'bad' }
+  let user = $state('')
+  let password = $state('')
+  let busy = $state(false)
+  let result = $state.raw<Objects['LDAPTest'] | undefined>()
+  let problem = $state.raw<Problem | undefined>()
+
+  async function submit(event: SubmitEvent): Promise<void> {
+    event.preventDefault()
+    busy = true
+    result = undefined
+    problem = undefined
+    try {
+      result = await data(api.POST('/v1/ldap_providers/{name}/test', { params: { path: { name } }, body: { user, password } }))
+    } catch (cause) {
+      problem = problemOf(cause)
+    } finally {
+      busy = false
+    }
+  }
+</script>
+
+<Dialog title={t.testTitle(name)} {close} wide>
+  <form onsubmit={submit}>
+    <Field label={t.user}>
+      {#snippet children(attributes)}<input {...attributes} required autocomplete="off" spellcheck="false" bind:value={user} />{/snippet}
+    </Field>
+    <Field label={t.password} hint={t.passwordHint}>
+      {#snippet children(attributes)}<input {...attributes} type="password" autocomplete="new-password" bind:value={password} />{/snippet}
+    </Field>
+    <div><Button type="submit" look="primary" {busy}>{t.run}</Button></div>
+    {#if problem}<ProblemView {problem} />{/if}
+    {#if result}
+      <p role="status"><strong>{result.ok ? t.passed : t.failed}</strong></p>
+      <ol>
+        {#each result.steps ?? [] as step, i (i)}
+          <li>
+            <State tone={tones[step.result] ?? 'idle'} text={t.step(step.name, step.result)} />
+            <div>{step.detail}{#if step.next}<p class="soft">{step.next}</p>{/if}</div>
+          </li>
+        {/each}
+      </ol>
+    {/if}
+  </form>
+</Dialog>
+
+<style>
+  form,
+  ol {
+    display: grid;
+    gap: var(--space-3);
+  }
+  li {
+    display: grid;
+    grid-template-columns: 150px minmax(0, 1fr);
+    align-items: start;
+    overflow-wrap: anywhere;
+  }
+</style>

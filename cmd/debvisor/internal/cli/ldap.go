@@ -1,0 +1,120 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/client"
+)
+
+const ldapSettings = `
+urls:url server: ldaps://HOST, or ldap://HOST for StartTLS; may be repeated
+schema type of the directory: active_directory or openldap
+base DN below which users are searched
+bind_dn service account that reads users and groups
+bind_secret name of the secret that holds the password of the service account
+secret_tenant tenant of the bind secret (default "default")
+ca:ca-file file with the directory's CA certificates (default: the node's trust store)
+group_base DN below which groups are searched (default: --base)
+user_attribute attribute with the sign-in name (default: uid, or sAMAccountName and userPrincipalName)
+check_interval time between checks of the known users (default 15m)
+grant roles of a group, e.g. 'group=cn=dev,dc=corp roles=developer tenants=shop'; may be repeated`
+
+func ldapCommand(a *app) *cobra.Command {
+	n := nounOf[api.LDAPProvider](api.KindLDAP, "LDAP providers")
+	n.word = "ldap"
+	n.aliases = []string{"ldap-provider", "ldap_provider"}
+	n.columns = slices.Concat([]column[api.LDAPProvider]{nameColumn(n.head),
+		{title: "SCHEMA", value: func(_ *app, p *api.LDAPProvider) string { return p.Schema }},
+		{title: "URLS", value: func(_ *app, p *api.LDAPProvider) string { return strings.Join(p.URLs, ",") }},
+		{title: "BASE", value: func(_ *app, p *api.LDAPProvider) string { return p.Base }},
+		{title: "BIND DN", wide: true, value: func(_ *app, p *api.LDAPProvider) string { return p.BindDN }},
+		{title: "GRANTS", wide: true, value: ldapGrantText},
+	}, metaColumns(n.head))
+	cmd := n.command(a, n.deleteCommand(a, " (their users are disabled)"), ldapTestCommand(a))
+	cmd.Short = "Manage LDAP and Active Directory providers"
+	cmd.Long = `Manages the LDAP directories and Active Directory domains whose users can sign
+in. In HCL, a provider is an ldap_provider block. To sign in, run
+"debvisor login --ldap NAME USER".`
+	return cmd
+}
+
+func ldapGrantText(_ *app, p *api.LDAPProvider) string {
+	var parts []string
+	for _, g := range p.Grants {
+		text := g.Group + ": " + strings.Join(g.Roles, ", ")
+		if len(g.Tenants) > 0 {
+			text += " in " + strings.Join(g.Tenants, ", ")
+		}
+		parts = append(parts, text)
+	}
+	return strings.Join(parts, "; ")
+}
+
+func ldapTestCommand(a *app) *cobra.Command {
+	var file string
+	var ask bool
+	cmd := &cobra.Command{
+		Use: "test NAME USER", Short: "Explain each step of a user's sign-in",
+		Long: `Connects to the directory from the leader, finds the user and the user's groups,
+and shows the roles that a sign-in would give. It checks the password only if
+you supply one, and creates no user or session. It exits with 1 if the sign-in
+would fail. Only admins can run it.`,
+		Example: "  debvisor ldap test corp ada\n  debvisor ldap test corp ada --ask-password",
+		Args:    exactly("NAME", "USER"), ValidArgsFunction: cobra.NoFileCompletions,
+	}
+	cmd.RunE = a.with(func(ctx context.Context, c *client.Client, args []string) (err error) {
+		in := api.LDAPTestRequest{User: args[1]}
+		if ask || file != "" {
+			in.Password, err = a.secret("password", file, false)
+			if err != nil {
+				return err
+			}
+			if in.Password == "" {
+				return api.Invalid("password", "is empty, and a sign-in with an empty password always fails")
+			}
+		}
+		result, err := c.TestLDAP(ctx, args[0], in)
+		if err != nil {
+			return err
+		}
+		return a.showLDAPTest(result)
+	})
+	cmd.Flags().BoolVar(&ask, "ask-password", false, "prompt for the user's password, and check it")
+	cmd.Flags().StringVar(&file, "password-file", "", "file with the user's password (- for standard input)")
+	cmd.MarkFlagsMutuallyExclusive("ask-password", "password-file")
+	return cmd
+}
+
+func (a *app) showLDAPTest(result *api.LDAPTest) error {
+	t := table{titles: []string{"STEP", "RESULT", "DETAIL"}, keep: []bool{true, true}, wrap: true}
+	var last api.LDAPStep
+	for _, last = range result.Steps {
+		t.rows = append(t.rows, []string{last.Name, last.Result, last.Detail})
+	}
+	if err := a.printTable(result, t); err != nil || result.OK {
+		return err
+	}
+	return fmt.Errorf("the sign-in fails at step %q on %s; %s", last.Name, clean(result.Node), clean(last.Next))
+}
+
+// loginName returns the USER argument. Without one, it prompts for the name.
+func (a *app) loginName(cmd *cobra.Command, args []string) (string, error) {
+	if len(args) > 0 {
+		return args[0], nil
+	}
+	if !a.asking {
+		return "", usage(cmd, "specify USER, e.g. debvisor login --ldap corp ada")
+	}
+	fmt.Fprint(a.errOut, "username: ")
+	name, err := a.answer(func() (string, error) { return readLine(a.in) })
+	if err != nil {
+		return "", fmt.Errorf("read the username: %w", err)
+	}
+	return strings.TrimSpace(name), nil
+}

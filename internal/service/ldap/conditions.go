@@ -1,0 +1,43 @@
+package ldap
+
+import (
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/telemetry"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/service"
+)
+
+// The parts of a provider in the list of integrations.
+const (
+	PartCheck  = "check"
+	PartSignIn = "sign-in"
+)
+
+func judge(r *service.Report) {
+	for p := range fsm.LDAPProviders.All(r.View) {
+		c := r.Check(&p.Meta, api.EventIntegrationFailed).Do("ldap test %s USER", p.Name)
+		check := newestCall(r, p.Name, PartCheck)
+		signIn := newestCall(r, p.Name, PartSignIn)
+		switch {
+		case check.State == telemetry.StateFailing:
+			c.Fail("the last check of ldap_provider %s failed: %s", p.Name, check.Detail).At(check.At)
+		case signIn.State == telemetry.StateFailing:
+			c.Fail("the last sign-in through ldap_provider %s failed: %s", p.Name, signIn.Detail).At(signIn.At)
+		case check.State == telemetry.StateOK:
+			c.OK("the users of ldap_provider %s match the directory", p.Name).At(check.At)
+		default:
+			c.Unknown("ldap_provider %s has not been checked by the current leader yet", p.Name)
+		}
+	}
+}
+
+func newestCall(r *service.Report, provider, part string) (newest telemetry.Integration) {
+	for _, host := range r.Hosts {
+		for _, call := range host.Integrations {
+			if call.Type == api.KindLDAP && call.Name == provider && call.Part == part && call.At.After(newest.At) {
+				newest = call
+			}
+		}
+	}
+	return newest
+}
