@@ -39,6 +39,17 @@ func TestOnlyClusterAdminsSaveAndTestLDAPProviders(t *testing.T) {
 	}
 }
 
+func TestAnAdminSendsNoDeniedSecretToADirectory(t *testing.T) {
+	t.Parallel()
+	s := withBindSecret(t)
+	s.want(201, "PUT", "/v1/roles/blind", `{"rules":[{"effect":"deny","verbs":["reveal"],"kinds":["secret"]}]}`)
+	s.account("robot", `"roles":["admin","blind"]`)
+	robot := s.as("robot", `"role":"admin","owner":"robot"`)
+	robot(403, "PUT", ldapPath, ldapBody)
+	s.account("robot", `"roles":["admin"]`)
+	robot(201, "PUT", ldapPath, ldapBody)
+}
+
 func TestBadLDAPProvidersAreRefused(t *testing.T) {
 	t.Parallel()
 	s := withBindSecret(t)
@@ -74,6 +85,6 @@ func TestAnLDAPProviderKeepsItsReferences(t *testing.T) {
 	s.want(201, "PUT", "/v1/roles/night", `{"inherits":["viewer"]}`)
 	s.want(201, "PUT", ldapPath, strings.Replace(ldapBody, `["viewer"]`, `["night"],"tenants":["shop"]`, 1))
 	for _, path := range []string{"/v1/tenants/shop", "/v1/roles/night", "/v1/secrets/ldap"} {
-		s.want(409, "DELETE", path, "")
+		s.want(409, "DELETE", path, "", "If-Match", s.tag(path))
 	}
 }

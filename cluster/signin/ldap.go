@@ -23,13 +23,13 @@ type Directories interface {
 	Use(ctx context.Context, p *api.LDAPProvider, use func(*directory.Conn) error) error
 }
 
-// SignInLDAP is SignIn for a user of an LDAP provider; a.User is the name in the directory. It also returns the user's name in
-// the cluster. Failures count against the directory entry, however its name was spelled. An outage counts against nobody.
-func (d *Desk) SignInLDAP(ctx context.Context, provider string, a Attempt) (*Session, string, error) {
+// signInLDAP counts failures against the directory entry, however its name was spelled. An outage counts against nobody.
+func (d *Desk) signInLDAP(ctx context.Context, a Attempt) (*Session, error) {
+	provider := a.LDAP
 	login := a.User
 	a.User = ""
 	if err := d.hear(&a, network(a.From)); err != nil {
-		return nil, "", err
+		return nil, err
 	}
 	in := fsm.LDAPSessionBegin{Provider: provider, From: a.From.String(), Agent: a.Agent}
 	err := d.useDirectory(ctx, provider, &a, func(p *api.LDAPProvider, c *directory.Conn) error {
@@ -41,7 +41,7 @@ func (d *Desk) SignInLDAP(ctx context.Context, provider string, a Attempt) (*Ses
 			Do("check both, or ask an administrator to run: debvisor ldap test %s USER", provider)
 	}
 	if err != nil {
-		return nil, "", err
+		return nil, err
 	}
 	s := d.newSession()
 	s.SecondFactor = in.Factor != nil
@@ -49,12 +49,13 @@ func (d *Desk) SignInLDAP(ctx context.Context, provider string, a Attempt) (*Ses
 	in.Hash = hashOf(s)
 	in.Expires = s.Expires
 	if _, err := d.open(ctx, s, visit{in.User, a.From, a.RequestID}, fsm.BeginLDAPSession.Entry(in)); err != nil {
-		return nil, "", err
+		return nil, err
 	}
 	view := d.cfg.Cluster.State().Read()
 	user := fsm.Users.Get(view, in.User)
 	s.Enrol = !s.SecondFactor && user != nil && fsm.FactorRequired(view, user)
-	return s, in.User, nil
+	s.User = in.User
+	return s, nil
 }
 
 // authenticate checks the password, the groups and the MFA code, and fills in the user of the entry.

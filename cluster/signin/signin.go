@@ -47,6 +47,7 @@ type Attempt struct {
 	Agent     string     // what the client calls itself
 	Code      string     // of the second factor, where the user has one; may be empty
 	RequestID string     // of the request; may be empty
+	LDAP      string     // name of the LDAP provider that has the user; empty: a local user
 }
 
 // Session is what a user gets who was let in. The secret is kept nowhere.
@@ -58,6 +59,8 @@ type Session struct {
 	Enrol   bool // the user has to turn a second factor on before anything else
 
 	SecondFactor bool // a code was shown as well
+
+	User string // name of an LDAP user in the cluster
 }
 
 // Config is what a Desk is made of. Only Cluster is required.
@@ -113,6 +116,9 @@ func New(c Config) (*Desk, error) {
 // way; a wrong code counts as a wrong password. It blocks for the check, which
 // takes about a tenth of a second and its turn.
 func (d *Desk) SignIn(ctx context.Context, a Attempt) (*Session, error) {
+	if a.LDAP != "" {
+		return d.signInLDAP(ctx, a)
+	}
 	from := network(a.From)
 	if err := d.hear(&a, from); err != nil {
 		return nil, err

@@ -94,6 +94,7 @@ func TestAUserJoinsAndLeavesARealCluster(t *testing.T) {
 		out := harness.Run(t, admin.env, "user", "show", "ada-king", "-o", "json").Stdout
 		return json.Unmarshal([]byte(out), &user) == nil && user.Disabled, out
 	})
+	ada.run(false, login...)
 	ada.run(false, "vm", "list")
 	script.run(false, "vm", "list")
 	awaitCondition(t, c, api.ConditionOK)

@@ -145,6 +145,13 @@ func nestedGroups(t *testing.T, s *ldap.Server) {
 	s.Set(outer, "member", ldap.Reader)
 	w.check()
 	w.is("nested", api.RoleViewer)
+	w.edit(func(p *api.LDAPProvider) {
+		p.Grants = []api.LDAPGrant{{Group: inner, Roles: []string{api.RoleViewer}, Tenants: []string{api.DefaultTenant}}}
+	})
+	w.check()
+	if tenants := fsm.Users.Get(w.state.Read(), "nested").Tenants; len(tenants) != 1 {
+		t.Errorf("the user has the tenants %v", tenants)
+	}
 
 	top := s.AddUser("deep")
 	w.failsAt("grant", api.CodeForbidden, "deep", ldap.Password)

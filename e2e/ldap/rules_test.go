@@ -136,7 +136,7 @@ func TestAHangingDirectoryDelaysNoLocalUser(t *testing.T) {
 		var waiting sync.WaitGroup
 		for range 100 {
 			waiting.Go(func() {
-				_, _, err := w.desk.SignInLDAP(t.Context(), "corp", attempt)
+				_, err := w.desk.SignIn(t.Context(), signin.Attempt{LDAP: "corp", User: "local", Password: "x", From: attempt.From})
 				if code := api.CodeOf(err); code != api.CodeUnavailable && code != api.CodeLimit {
 					t.Errorf("got %v", err)
 				}

@@ -136,8 +136,11 @@ func (w *world) edit(change func(*api.LDAPProvider)) {
 // attempt signs in with a new client address each time, so that only the account's backoff applies.
 func (w *world) attempt(name, password string) (string, error) {
 	from := netip.AddrFrom4([4]byte{192, 0, 2, byte(w.clients.Add(1))})
-	_, user, err := w.desk.SignInLDAP(w.t.Context(), "corp", signin.Attempt{User: name, Password: password, From: from})
-	return user, err
+	session, err := w.desk.SignIn(w.t.Context(), signin.Attempt{LDAP: "corp", User: name, Password: password, From: from})
+	if err != nil {
+		return "", err
+	}
+	return session.User, nil
 }
 
 func (w *world) refuses(code api.Code, name, password string) {

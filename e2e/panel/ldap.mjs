@@ -22,7 +22,7 @@ async function visit(enter, steps) {
 }
 
 async function chooseProvider(page) {
-  await page.goto('/')
+  await page.goto('/account')
   await page.getByLabel('Sign in with').selectOption('corp')
 }
 
@@ -32,7 +32,6 @@ await visit(chooseProvider, async (page, inspect) => {
   await inspect('sign-in')
   await button(page, 'Sign in').click()
   await page.locator('#page h1').waitFor()
-  await go(page, '/account')
   await page.getByText('Change your password in the directory corp.').waitFor()
   await page.locator('main').getByText('operator', { exact: true }).waitFor()
   await inspect('account')

@@ -16,6 +16,7 @@ const (
 func judge(r *service.Report) {
 	for p := range fsm.LDAPProviders.All(r.View) {
 		c := r.Check(&p.Meta, api.EventIntegrationFailed).Do("ldap test %s USER", p.Name)
+		c.Reveals = api.KindUser
 		check := newestCall(r, p.Name, PartCheck)
 		signIn := newestCall(r, p.Name, PartSignIn)
 		switch {

@@ -3,11 +3,23 @@
 package cli
 
 import (
+	"fmt"
 	"net"
 	"testing"
 
 	"github.com/debvisor/debvisor/api"
 )
+
+const ldapFile = `ldap_provider "lab" {
+  urls        = ["ldaps://%s"]
+  schema      = "active_directory"
+  base        = "dc=lab"
+  bind_dn     = "reader@lab"
+  bind_secret = secret("ldap")
+  grant %q { roles = ["viewer"] }
+  grant %q { roles = ["viewer"] }
+}
+`
 
 func TestLDAPProviders(t *testing.T) {
 	t.Parallel()
@@ -36,5 +48,13 @@ func TestLDAPProviders(t *testing.T) {
 		"login --ldap other ada --password-file " + password: "does not exist",
 	})
 	u.conditionIs(api.EventIntegrationFailed, api.ConditionFailing)
+	for _, order := range [][2]string{{"cn=a", "cn=b"}, {"cn=b", "cn=a"}} { // the first match applies, so the order is a change
+		u.must("apply --yes -f " + writeIn(t, t.TempDir(), "lab.hcl", fmt.Sprintf(ldapFile, silent.Addr(), order[0], order[1])))
+		var stored api.LDAPProvider
+		decodeJSON(t, u.must("ldap show lab -o json"), &stored)
+		if stored.Grants[0].Group != order[0] {
+			t.Errorf("the grants are %v, want the order %v", stored.Grants, order)
+		}
+	}
 	u.must("ldap delete corp --yes")
 }

@@ -74,19 +74,13 @@ func (n *node) letIn(ctx context.Context, in *rpc.SigningIn) (*rpc.SignedIn, err
 	if err != nil {
 		return nil, err
 	}
-	attempt := signin.Attempt{User: in.User, Password: in.Password, From: from, Agent: in.Agent, Code: in.Code, RequestID: in.RequestID}
-	var s *signin.Session
-	var user string
-	if in.LDAP == "" {
-		s, err = desk.SignIn(ctx, attempt)
-	} else {
-		s, user, err = desk.SignInLDAP(ctx, in.LDAP, attempt)
-	}
+	s, err := desk.SignIn(ctx, signin.Attempt{User: in.User, Password: in.Password, From: from, Agent: in.Agent, Code: in.Code,
+		RequestID: in.RequestID, LDAP: in.LDAP})
 	if err != nil {
 		return nil, err
 	}
 	return &rpc.SignedIn{Session: s.Name, Secret: s.Secret, Expires: s.Expires, First: s.First, Enrol: s.Enrol,
-		SecondFactor: s.SecondFactor, User: user}, nil
+		SecondFactor: s.SecondFactor, User: s.User}, nil
 }
 
 // signCertificate has the CA sign a certificate of a user.
