@@ -31,10 +31,15 @@ func TestLDAPProviders(t *testing.T) {
 	u := userOfDev(t, t.TempDir())
 	password := writeIn(t, t.TempDir(), "password", "canary linden quarry")
 	u.must("secret put ldap --file " + password)
-	u.run(t, "ldap", "create", "corp", "--url", "ldaps://"+silent.Addr().String(), "--schema", "openldap", "--base", "dc=corp",
-		"--bind-dn", "cn=reader,dc=corp", "--bind-secret", "ldap", "--grant", "group=cn=Domain Admins,dc=corp roles=operator")
+	must := func(args ...string) {
+		if got := u.run(t, args...); got.status != statusDone {
+			t.Fatalf("%v: %s", args, got.err)
+		}
+	}
+	must("ldap", "create", "corp", "--url", "ldaps://"+silent.Addr().String(), "--schema", "openldap", "--base", "dc=corp",
+		"--bind-dn", "cn=reader,dc=corp", "--bind-secret-name", "ldap", "--grant", "group=cn=Domain Admins,dc=corp roles=operator")
 	u.says("ldap show corp", "cn=Domain Admins,dc=corp: operator")
-	u.run(t, "ldap", "set", "corp", "--add-grant", `group="CN=Dev, DC=corp" roles=developer tenants=default`)
+	must("ldap", "set", "corp", "--add-grant", "group=CN=Dev, DC=corp roles=developer tenants=default")
 	u.says("ldap show corp -o json", `"CN=Dev, DC=corp"`)
 	u.speaks(t, "ldap list", "", "")
 	u.speaks(t, "ldap show", "corp", "")

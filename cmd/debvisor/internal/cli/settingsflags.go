@@ -27,7 +27,8 @@ func settables() map[string]settable {
 			"corp --issuer https://login.example.com \\\n    --client-id debvisor --grant 'group=ops roles=operator'", oidcSettings},
 		api.KindLDAP: {"ldap", "an LDAP provider", "corp --add-grant 'group=cn=dev,dc=corp roles=developer'",
 			"corp --url ldaps://dc1.example.com \\\n    --schema active_directory --base dc=example,dc=com \\\n" +
-				"    --bind-dn debvisor@example.com --bind-secret ldap \\\n    --grant 'group=cn=ops,dc=example,dc=com roles=operator'", ldapSettings},
+				"    --bind-dn debvisor@example.com --bind-secret-name ldap \\\n" +
+				"    --grant 'group=cn=ops,dc=example,dc=com roles=operator'", ldapSettings},
 		api.KindSecretStore: {"secret-store", "an external secret store", "vault --mount kv",
 			"vault --address https://vault.example.com \\\n    --auth-method token --auth-file vault", secretStoreSettings},
 		api.KindSecretHook: {"secret-hook", "a secret hook", "db --restart-vms=false",
