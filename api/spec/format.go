@@ -4,10 +4,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"math/big"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
@@ -75,18 +73,7 @@ func writeBody(body *hclwrite.Body, schema *block, t tree) {
 func (s shape) tokens(v any) hclwrite.Tokens {
 	switch v := v.(type) {
 	case json.Number:
-		n, err := v.Int64()
-		switch {
-		case err == nil && s == size:
-			return hclwrite.TokensForValue(cty.StringVal(formatSize(n)))
-		case err == nil && s == duration:
-			return hclwrite.TokensForValue(cty.StringVal(api.TimeSpan(time.Duration(n))))
-		}
-		f, _, err := big.ParseFloat(v.String(), 10, 512, big.ToNearestEven)
-		if err != nil {
-			return hclwrite.TokensForValue(cty.StringVal(v.String()))
-		}
-		return hclwrite.TokensForValue(cty.NumberVal(f))
+		return hclwrite.TokensForValue(s.numberValue(v))
 	case verbatim:
 		return s.tokens(v.value)
 	case tree:
@@ -125,6 +112,8 @@ func toCty(v any) cty.Value {
 	switch v := v.(type) {
 	case string:
 		return cty.StringVal(v)
+	case json.Number:
+		return integer.numberValue(v)
 	case bool:
 		return cty.BoolVal(v)
 	case []any:
