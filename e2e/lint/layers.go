@@ -53,6 +53,7 @@ var layers = []layer{
 	{"Standalone", "plugins/sdk/... api/rpc/debvisor/... api/panel", "", anyLibrary, "it needs nothing else of this module"},
 
 	{"CLI", "cmd/debvisor cmd/debvisor/internal/cli/...", belowDaemon + "Node Tool", anyLibrary, "nothing that ships depends on tests"},
+	{"Provider", "cmd/terraform-provider-debvisor internal/terraform", basics + "Client Provider", anyLibrary, "it is a client of the API"},
 	{"Node", "cmd/debvisor/internal/node/...", belowDaemon + "Tool", anyLibrary, "the daemon knows nothing of the command line"},
 	{"Tool", "cmd/debvisor/internal/...", basics + "Client Library plugins", anyLibrary, "these tools work without a server"},
 	{"Wiring", "internal/service/daemon/... internal/service/*/daemon/...", belowDaemon, anyLibrary, "the node imports its services"},
@@ -60,7 +61,8 @@ var layers = []layer{
 	{"HTTP", "api/httpd", basics + "fsm api/authn Engine Contract Service internal/service/all", anyLibrary,
 		"the HTTP API reaches the cluster through interfaces"},
 	{"GRPC", "api/grpcd", basics + "api/rpc/debvisor/...", anyLibrary, "gRPC reaches the cluster only through the HTTP handler"},
-	{"Client", "api/client/...", basics + "api/rpc/debvisor/...", anyLibrary, "a client brings no server with it"},
+	{"Client", "api/client/... internal/awayplan", basics + "api/client api/rpc/debvisor/...", anyLibrary,
+		"a client brings no server with it"},
 	{"Server", "api/authn api/rpc", basics, anyLibrary, "passwords and messages between nodes are checked without a cluster"},
 	{"Vocabulary", "api/... internal/querylimit internal/schema internal/setplan internal/appcatalog internal/service/vm/vmdefaults",
 		basics, anyLibrary, "clients and nodes share it, so it needs no cluster"},

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -14,6 +15,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/cmd/debvisor/internal/node"
+	"github.com/debvisor/debvisor/internal/clientenv"
 )
 
 // Widths of output, in columns.
@@ -24,15 +26,13 @@ const (
 
 // Limits of a command that talks to a cluster.
 const (
-	requestTimeout    = 15 * time.Second // tries on every address included, unless DEBVISOR_TIMEOUT says otherwise
-	requestTimeoutMax = 10 * time.Minute
-	completionTimeout = 2 * time.Second // a shell waits for it
-	keyFileMax        = 4096            // bytes
+	requestTimeout    = clientenv.TimeoutDefault // tries on every address included, unless DEBVISOR_TIMEOUT says otherwise
+	completionTimeout = 2 * time.Second          // a shell waits for it
 )
 
 // What a command takes where neither a flag nor the environment says.
 const (
-	addressDefault = "127.0.0.1:7443"
+	addressDefault = clientenv.AddressDefault
 	dataDirDefault = node.DataDirDefault
 )
 
@@ -137,70 +137,32 @@ func (a *app) clientAs(key string, timeout time.Duration) (*client.Client, error
 // timeout is DEBVISOR_TIMEOUT in the place of requestTimeout; other times are not
 // for the environment to say.
 func (a *app) timeout(given time.Duration) (time.Duration, error) {
-	text := a.env("DEBVISOR_TIMEOUT")
-	if given != requestTimeout || text == "" {
+	if given != requestTimeout {
 		return given, nil
 	}
-	d, err := time.ParseDuration(text)
-	if err != nil || d < time.Second || d > requestTimeoutMax {
-		return 0, api.Invalid("DEBVISOR_TIMEOUT", "invalid value %.40q", text).Allow("1s to %v, e.g. 30s or 2m", requestTimeoutMax)
-	}
-	return d, nil
+	return clientenv.Env(a.env).Timeout()
 }
 
 // addresses is --addr, else DEBVISOR_ADDR, else this machine.
 func (a *app) addresses() []string {
-	for _, list := range []string{a.addr, a.env("DEBVISOR_ADDR")} {
-		var out []string
-		for _, s := range strings.Split(list, ",") {
-			if s = strings.TrimSpace(s); s != "" {
-				out = append(out, s)
-			}
-		}
-		if len(out) > 0 {
-			return out
-		}
-	}
-	return []string{addressDefault}
+	return clientenv.Env(a.env).Addresses(a.addr)
 }
 
 // caFile is DEBVISOR_CACERT, else the CA of the node on this machine, if there
 // is one.
 func (a *app) caFile() string {
-	if f := a.env("DEBVISOR_CACERT"); f != "" {
-		return f
-	}
-	if f := dataDirDefault + "/ca.pem"; fileExists(f) {
-		return f
-	}
-	return ""
+	return clientenv.Env(a.env).CAFile()
 }
 
 // key is DEBVISOR_KEY, else what the file DEBVISOR_KEY_FILE holds, else nothing
 // where DEBVISOR_CERT names a certificate, else the session that login began. It is never an argument: other users of a machine
 // can see those.
 func (a *app) key() (string, error) {
-	if key := strings.TrimSpace(a.env("DEBVISOR_KEY")); key != "" {
-		return key, nil
+	key, err := clientenv.Env(a.env).Key()
+	if errors.Is(err, clientenv.ErrKeyFile) {
+		return "", &usageError{err: err}
 	}
-	name := a.env("DEBVISOR_KEY_FILE")
-	switch {
-	case name == "" && a.env("DEBVISOR_CERT") != "":
-		return "", nil // the certificate says who asks
-	case name == "":
-		return a.keptSession()
-	}
-	f, err := os.Open(name)
-	if err != nil {
-		return "", fmt.Errorf("open DEBVISOR_KEY_FILE: %w", err)
-	}
-	defer f.Close()
-	raw, err := io.ReadAll(io.LimitReader(f, keyFileMax))
-	if err != nil {
-		return "", fmt.Errorf("read DEBVISOR_KEY_FILE: %w", err)
-	}
-	key, err := secretLine("API key", raw)
-	if key = strings.TrimSpace(key); err == nil && key == "" && a.env("DEBVISOR_CERT") == "" {
+	if err == nil && key == "" && a.env("DEBVISOR_KEY_FILE") != "" && a.env("DEBVISOR_CERT") == "" {
 		a.notef("the file in DEBVISOR_KEY_FILE is empty")
 	}
 	return key, err

@@ -17,6 +17,7 @@ import (
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
 	"github.com/debvisor/debvisor/api/spec"
+	"github.com/debvisor/debvisor/internal/awayplan"
 	"github.com/debvisor/debvisor/internal/setplan"
 )
 
@@ -187,7 +188,7 @@ func (a *app) planSet(cmd *cobra.Command, c *client.Client, f *fileFlags, set *s
 	if err != nil {
 		return nil, err
 	}
-	away, err := readAwayPlans(cmd.Context(), c, slices.Concat(set.Objects, have.list))
+	away, err := awayplan.Read(cmd.Context(), c, slices.Concat(set.Objects, have.list))
 	if err != nil {
 		return nil, err
 	}

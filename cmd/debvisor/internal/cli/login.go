@@ -2,8 +2,6 @@ package cli
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -16,6 +14,7 @@ import (
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/internal/clientenv"
 )
 
 func loginCommand(a *app) *cobra.Command {
@@ -242,55 +241,14 @@ func (a *app) secret(what, file string, twice bool) (string, error) {
 	return first, err
 }
 
-// sessionFile is where the session with this cluster is kept. Clusters are told
-// apart by their CA, so that a session goes to no other.
-func (a *app) sessionFile() (string, error) {
-	dir := a.env("XDG_CONFIG_HOME")
-	if dir == "" {
-		var err error
-		if dir, err = os.UserConfigDir(); err != nil {
-			return "", nil //nolint:nilerr // without a home nobody has signed in
-		}
-	}
-	cluster := []byte("system")
-	if file := a.caFile(); file != "" {
-		ca, err := os.ReadFile(file)
-		if err != nil {
-			return "", nil //nolint:nilerr // connecting tells, and says which setting is wrong
-		}
-		cluster = ca
-	}
-	sum := sha256.Sum256(cluster)
-	return filepath.Join(dir, "debvisor", "session-"+hex.EncodeToString(sum[:8])), nil
-}
-
 // keptSession is the token of the session with this cluster, or "".
 func (a *app) keptSession() (string, error) {
-	name, err := a.sessionFile()
-	if err != nil || name == "" {
-		return "", err
-	}
-	f, err := os.Open(name)
-	if errors.Is(err, fs.ErrNotExist) {
-		return "", nil
-	}
-	if err != nil {
-		return "", fmt.Errorf("read the session: %w", err)
-	}
-	defer f.Close()
-	raw, err := io.ReadAll(io.LimitReader(f, keyFileMax))
-	if err != nil {
-		return "", fmt.Errorf("read the session: %w", err)
-	}
-	return strings.TrimSpace(string(raw)), nil
+	return clientenv.Env(a.env).Session()
 }
 
 // keepSession stores the token, or removes what was stored.
 func (a *app) keepSession(token string) error {
-	name, err := a.sessionFile()
-	if err != nil {
-		return err
-	}
+	name := clientenv.Env(a.env).SessionFile()
 	if name == "" {
 		return errors.New("save the session: there is no configuration directory; set XDG_CONFIG_HOME or HOME")
 	}
