@@ -69,4 +69,6 @@ type Version struct {
 	API            string `json:"api"`             // v1
 	ClusterVersion uint32 `json:"cluster_version"` // active in the cluster
 	Node           string `json:"node"`
+
+	ClusterID string `json:"cluster_id,omitzero"` // ID of the cluster that answers
 }

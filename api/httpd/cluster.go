@@ -59,8 +59,12 @@ func (s *Server) registerCluster() error {
 		handle(s, route{method: http.MethodGet, path: "/v1/version", right: authz.Right{Verb: authz.Read, Kind: authz.KindCluster, Scope: authz.ScopeSelf},
 			answer: api.Version{}, summary: "Show this node's version"},
 			func(x *exchange, _ *noInput) error {
-				return x.answer(http.StatusOK, api.Version{Version: s.cfg.Version, API: apiVersion, Node: s.cfg.Node,
-					ClusterVersion: s.cfg.Cluster.State().Read().ClusterVersion()})
+				view := s.cfg.Cluster.State().Read()
+				out := api.Version{Version: s.cfg.Version, API: apiVersion, Node: s.cfg.Node, ClusterVersion: view.ClusterVersion()}
+				if config := fsm.Configs.Get(view, api.ConfigName); config != nil {
+					out.ClusterID = config.ClusterID
+				}
+				return x.answer(http.StatusOK, out)
 			}),
 		handle(s, route{method: http.MethodGet, path: "/v1/openapi.json", right: authz.Right{Verb: authz.Read, Kind: authz.KindSchema, Scope: authz.ScopeSelf},
 			media: "application/json", summary: "Get the OpenAPI 3.1 description of this API"},
