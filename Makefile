@@ -33,6 +33,9 @@ VAULT := 1.21.4
 # The S3 server of the tests, where the machine has none of its own.
 SEAWEEDFS := 4.18
 
+# The OpenTofu that tests the provider.
+OPENTOFU := 1.11.5
+
 # How long each fuzz target runs, and each of the three parts of the soak that have real processes, as
 # Go writes durations; how many hours the simulation of failover lasts; how many seeds run in virtual time.
 FUZZTIME ?= 1m
@@ -56,6 +59,10 @@ build: check-go panel ## build bin/debvisor with the panel in it, static and str
 	$(BUILD) -o build/supervisor ./cmd/supervisor
 	gzip -9nc build/supervisor >cmd/debvisor/internal/cli/embedded/supervisor.gz
 	$(BUILD) -o bin/debvisor ./cmd/debvisor
+
+.PHONY: provider setup-tofu
+provider: check-go ## build bin/terraform-provider-debvisor, for Terraform and OpenTofu
+	$(BUILD) -o bin/terraform-provider-debvisor ./cmd/terraform-provider-debvisor
 
 # The panel is built where its sources are newer than what the binary would take in.
 WEB := api/panel/web
@@ -88,13 +95,13 @@ demo: setup build guest ## start three nodes here and boot a real guest from an 
 test test-all: export RAPID_SEED ?= 1
 
 test: build ## run the gate: linters, quick tests and one real guest; RUN=pattern and PKG=path select tests
-	@$(MAKE) -j2 guest build/tier $(if $(value RUN)$(PKG),,lint)
+	@$(MAKE) -j2 guest setup-tofu build/tier $(if $(value RUN)$(PKG),,lint)
 	@$(TIER) test
 
 race: setup-race setup-e2e setup-vault setup-s3 build/tier $(if $(value RUN)$(PKG),,build-clients) ## run tests under the race detector
 	@$(TIER) race
 
-e2e: setup-e2e setup-browser setup-vault setup-s3 build build/tier ## run slow tests, real processes, the browser, Vault and S3
+e2e: setup-e2e setup-browser setup-vault setup-s3 setup-tofu build build/tier ## run slow tests, real processes, the browser, Vault and S3
 	@$(TIER) e2e
 
 TIME := 20m
@@ -116,7 +123,7 @@ lab-xen-adapter: ## test the libvirt adapter on Xen, inside emulated Debian host
 lab $(LAB_PARTS): setup-lab build guest build/tier
 	@$(TIER) $@
 
-test-all: setup-lab setup-zfs setup-race setup-browser setup-vault setup-s3 build ## run test, race, e2e and lab
+test-all: setup-lab setup-zfs setup-race setup-browser setup-vault setup-s3 setup-tofu build ## run test, race, e2e and lab
 	@$(MAKE) guest build/tier $(if $(value RUN)$(PKG),,lint build-clients)
 	@$(TIER) test race e2e lab
 
@@ -136,7 +143,7 @@ check-panel: $(WEB)/node_modules/.package-lock.json # types, and the tests of wh
 
 .PHONY: scripts
 scripts: setup-test
-	if command -v shellcheck >/dev/null; then shellcheck .ci/run e2e/setup/*.sh e2e/lab/stock-*.sh packaging/{*.sh,postinst,prerm,postrm,guests-*}; fi
+	if command -v shellcheck >/dev/null; then shellcheck .ci/run e2e/setup/*.sh e2e/lab/stock-*.sh packaging/{*.sh,postinst,prerm,postrm,guests-*,ansible-inventory}; fi
 
 # Left out, since each names dozens of places that are right, see docs/security/scanners.md:
 # G115, whole numbers that may not fit: they are bounded before.
@@ -156,7 +163,7 @@ holes: check-go $(WEB)/node_modules/.package-lock.json ## check the dependencies
 fmt: ## format the Go files
 	gofmt -w $$(git ls-files --cached --others --exclude-standard '*.go')
 
-bench: setup setup-bench setup-browser build guest ## measure, side by side with bare Raft and with etcd; BENCH takes flags
+bench: setup setup-bench setup-browser setup-tofu build guest ## measure, side by side with bare Raft and with etcd; BENCH takes flags
 	go build -o build/bench ./e2e/bench
 	build/bench $(BENCH)
 
@@ -184,6 +191,7 @@ generate: check-go $(WEB)/node_modules/.package-lock.json ## write the reference
 	(build/openapi -header; cat build/schema.d.ts) >$(WEB)/src/api/schema.d.ts
 	build/openapi -kinds >$(WEB)/src/api/kinds.ts
 	build/openapi -hypervisors >$(WEB)/src/api/hypervisors.ts
+	build/openapi -terraform >docs/reference/terraform.md
 
 guest: bin/guest/tiny.qcow2 ## build the tiny guest of the demo and the tests in bin/guest
 
@@ -218,6 +226,9 @@ setup-vault:
 
 setup-s3:
 	e2e/setup/seaweedfs.sh $(SEAWEEDFS)
+
+setup-tofu:
+	e2e/setup/opentofu.sh $(OPENTOFU)
 
 setup-bench: check-go
 	e2e/setup/install.sh e2e/setup/bench-packages.txt

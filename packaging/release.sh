@@ -45,6 +45,8 @@ for platform in "${@:2}"; do
   else
     GOOS=$os GOARCH=$arch go build -ldflags "-s -w -X main.version=$version" -o "$binary" ./cmd/debvisor
   fi
+  provider=$out/terraform-provider-${binary##*/}
+  GOOS=$os GOARCH=$arch go build -ldflags "-s -w -X main.version=$version" -o "$provider" ./cmd/terraform-provider-debvisor
 done
 
 (cd "$out" && sha256sum -- *) >"$work/SHA256SUMS"

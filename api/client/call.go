@@ -34,6 +34,11 @@ func AsPlan(into *api.Plan) Option {
 // by a later call.
 func WithRequestID(id string) Option { return func(c *call) { c.requestID = id } }
 
+// IfRevision refuses a change with CodeConflict unless the object is at that revision.
+func IfRevision(modified uint64) Option {
+	return func(c *call) { c.header.Set("If-Match", etag(modified)) }
+}
+
 // call is one request of the API, over all of its tries.
 type call struct {
 	method    string

@@ -65,6 +65,7 @@ func sections() []section {
 		{"jobslots", "10,000 slots while the leader is killed every 20 s", withJobs("jobslots", jobSlots)},
 		{"regions", "replication and a forced failover between two regions", regions},
 		{"jobidle", "what 10,000 idle jobs cost", withJobs("jobidle", jobIdle)},
+		{"terraform", "tofu plan of 500 unchanged VMs", terraformTime},
 		{"health", "debvisor health and diagnose on 10,000 VMs", healthTime},
 		{"inventory", "the Ansible inventory of 2,000 running VMs", inventoryTime},
 		{"compliance", "writes with 100 enforcing rules next to none, and a report on 10,000 VMs", complianceCosts},

@@ -32,6 +32,7 @@ func main() {
 	header := flag.Bool("header", false, "write only the line that begins the file with the types")
 	kinds := flag.Bool("kinds", false, "write only the panel's list of kinds")
 	hypervisors := flag.Bool("hypervisors", false, "write only the panel's list of capabilities")
+	terraform := flag.Bool("terraform", false, "write only the reference of the Terraform provider")
 	flag.Parse()
 	if *hypervisors {
 		fmt.Print(panelHypervisors())
@@ -41,7 +42,13 @@ func main() {
 		fmt.Print(panelKinds())
 		return
 	}
-	if err := run(os.Stdout, *check, *header); err != nil {
+	var err error
+	if *terraform {
+		err = printTerraformReference()
+	} else {
+		err = run(os.Stdout, *check, *header)
+	}
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "openapi:", err)
 		os.Exit(1)
 	}
@@ -56,8 +63,12 @@ func run(out io.Writer, check string, header bool) error {
 	line := mark + hex.EncodeToString(sum[:8]) + ". DO NOT EDIT."
 	switch {
 	case check != "":
+		reference, err := terraformReference(document)
+		if err != nil {
+			return err
+		}
 		return errors.Join(compare(check, line), compareContent(filepath.Join(filepath.Dir(check), "kinds.ts"), panelKinds()),
-			compareContent(filepath.Join(filepath.Dir(check), "hypervisors.ts"), panelHypervisors()))
+			compareContent(filepath.Join(filepath.Dir(check), "hypervisors.ts"), panelHypervisors()), compareContent(terraformPage, reference))
 	case header:
 		_, err = fmt.Fprintln(out, line)
 	default:

@@ -1,0 +1,127 @@
+package terraform
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/zclconf/go-cty/cty"
+
+	"github.com/debvisor/debvisor/api"
+	"github.com/debvisor/debvisor/api/client"
+	"github.com/debvisor/debvisor/api/spec"
+)
+
+// Files cannot declare a secret, so its attributes are not derived.
+var (
+	secretFields = []spec.ValueField{
+		{Name: "name", Type: cty.String, Label: true},
+		{Name: "tenant", Type: cty.String},
+		{Name: "labels", Type: cty.Map(cty.String)},
+		{Name: "description", Type: cty.String},
+	}
+	secretExtras = []spec.ValueField{
+		{Name: "value", Type: cty.String, Sensitive: true},
+		{Name: "value_version", Type: cty.String},
+	}
+)
+
+func parseSecret(v values) *api.Secret {
+	s := &api.Secret{Meta: api.Meta{Tenant: v.text("tenant"), Name: api.SecretName(v.text("name"))}}
+	s.Description = api.UnixLines(v.text("description"))
+	s.Labels = map[string]string{}
+	labels := valuesOf(v.get("labels"))
+	for key := range labels {
+		s.Labels[key] = labels.text(key)
+	}
+	return s
+}
+
+func formatSecret(s *api.Secret) values {
+	v := values{"tenant": cty.StringVal(s.Tenant), "name": cty.StringVal(api.WrittenSecret(s.Name))}
+	if s.Description != "" {
+		v["description"] = cty.StringVal(s.Description)
+	}
+	labels := values{}
+	for key, value := range s.Labels {
+		labels[key] = cty.StringVal(value)
+	}
+	if len(labels) > 0 {
+		v["labels"] = cty.ObjectVal(labels)
+	}
+	return v
+}
+
+// keepSecret copies what the cluster keeps of a secret when a request omits it.
+func keepSecret(declared, stored *api.Secret) {
+	declared.Version = stored.Version
+	declared.SizeBytes = stored.SizeBytes
+	declared.By = stored.By
+	declared.Description = cmp.Or(declared.Description, stored.Description)
+	if len(declared.Labels) == 0 {
+		declared.Labels = stored.Labels
+	}
+}
+
+// changesSecret reports whether a secret must be stored again. The state has neither its value nor a hash, which would
+// expose a weak one. So value_version decides, or else a comparison with the cluster's value.
+func (r *request) changesSecret(ctx context.Context, prior, config values, stored api.Object) (bool, error) {
+	if version := config.get("value_version"); !version.IsNull() {
+		if !same(version, prior.get("value_version")) {
+			return true, nil
+		}
+		if config.with("value", null).known() && !r.means(ctx, config, stored) {
+			return false, api.Invalid("value_version", "must change too, because labels and a description are stored together with the value")
+		}
+		return false, nil
+	}
+	if !config.known() || !r.means(ctx, config, stored) {
+		return true, nil
+	}
+	if config.get("value").IsNull() {
+		return false, nil
+	}
+	current, err := withinRate(ctx, func() (*api.SecretValue, error) {
+		return r.cluster.client.RevealSecret(ctx, stored.Head().Tenant, stored.Head().Name)
+	})
+	if api.CodeOf(err) == api.CodeForbidden {
+		return false, fmt.Errorf("compare the value: %w; or set value_version, and change it with each new value", err)
+	}
+	if err != nil {
+		return false, err
+	}
+	return string(current.Value) != config.text("value"), nil
+}
+
+func checkSecret(config values) error {
+	if refusal := api.CheckSecretName("name", parseSecret(config).Name); refusal != nil {
+		return refusal
+	}
+	if size := len(config.text("value")); config.get("value").IsKnown() && (size == 0 || size > api.SecretValueMax) {
+		return api.Invalid("value", "has %d bytes", size).Allow("1 to %d", api.SecretValueMax)
+	}
+	return nil
+}
+
+func (r *request) previewSecret(config values, stored api.Object) error {
+	if err := checkSecret(config); err != nil {
+		return err
+	}
+	if stored != nil {
+		r.diagnostics.warn("Changing "+r.title(config), "The configured value replaces the stored one.")
+	}
+	return nil
+}
+
+func (r *request) writeSecret(ctx context.Context, planned values, stored api.Object) error {
+	s := parseSecret(planned)
+	body := api.SecretPut{Value: []byte(planned.text("value")), Description: s.Description, Labels: s.Labels}
+	var options []client.Option
+	if stored != nil {
+		options = append(options, client.IfRevision(stored.Head().Modified))
+	}
+	_, err := withinRate(ctx, func() (*api.Secret, error) {
+		return r.cluster.client.PutSecret(context.WithoutCancel(ctx), s.Tenant, s.Name, body, stored == nil, options...)
+	})
+	return err
+}
