@@ -202,7 +202,7 @@ func TestTerraformKeepsItsStateWhenItCannotSee(t *testing.T) {
 	keepsState(w)
 	keepsState(w.with("DEBVISOR_KEY=wrong"))
 	r.do("vm delete db --yes")
-	w.wants(2, "plan -detailed-exitcode", "1 to add")
+	w.wants(2, "plan -detailed-exitcode", "1 to add", "trash list")
 	r.Nodes[0].Kill()
 	keepsState(w.with("DEBVISOR_TIMEOUT=2s"))
 }
@@ -290,4 +290,45 @@ func TestTerraformKeepsSecretsOutOfPlansAndStates(t *testing.T) {
 	w.edit("value_version = 1", "value_version = 2")
 	w.apply()
 	stores("unshown3")
+}
+
+func TestTerraformReplacesNothingBecauseOfAnUnknownValue(t *testing.T) {
+	t.Parallel()
+	r := startDC(t, "east", 1)
+	w := newTofuDir(t, r.Cluster, tofuShop+`
+	resource "terraform_data" "settings" { input = { tenant = "default", name = "db", note = "first" } }
+	resource "terraform_data" "follower" { triggers_replace = [debvisor_vm.db.status.macs, debvisor_vm.db.status.addresses] }
+	resource "debvisor_secret" "db" {
+	  tenant        = terraform_data.settings.output.tenant
+	  name          = terraform_data.settings.output.name
+	  description   = terraform_data.settings.output.note
+	  value         = "initial"
+	  value_version = 1
+	}`)
+	w.edit("# more", "description = terraform_data.settings.output.note")
+	w.apply()
+	_, err := r.conn.PutSecret(t.Context(), "", "db", api.SecretPut{Value: []byte("rotated")}, false)
+	r.check(err)
+	w.edit(`"first"`, `"second"`)
+	w.apply("0 added, 3 changed, 0 destroyed")
+	secret, err := r.conn.RevealSecret(t.Context(), "", "db")
+	if err != nil || string(secret.Value) != "rotated" {
+		t.Fatalf("the rotated value is lost: %v", err)
+	}
+}
+
+func TestTerraformSaysHowToRemoveAnObjectThatAVMUses(t *testing.T) {
+	t.Parallel()
+	r := startDC(t, "east", 1)
+	w := r.applyTofuShop()
+	w.write("firewall.tf", `resource "debvisor_firewall" "web" { name = "web" }`)
+	w.edit("{ network = ", "{ firewalls = [debvisor_firewall.web.name], network = ")
+	w.apply()
+	w.write("firewall.tf", "")
+	w.declare(tofuShop)
+	w.wants(1, "apply -auto-approve", "-target")
+	w.wants(0, "apply -auto-approve -target=debvisor_vm.db")
+	w.apply()
+	r.fails("firewall show web")
+	r.bothHold("first")
 }

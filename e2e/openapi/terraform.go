@@ -89,13 +89,13 @@ func writeAttribute(b *strings.Builder, path string, f spec.ValueField, siblings
 	if described.List || f.Repeated {
 		kind = "list of " + kind
 	}
-	if described.Required && described.When == nil && described.Enum == nil {
+	if described.Required && described.When == nil && described.OneOf == "" && described.Enum == nil {
 		kind += ", required"
 	}
 	if f.Sensitive {
 		kind += ", write-only"
 	}
-	help := described.Help
+	help := terraform.WithoutUnitSuffixes(described.Help)
 	if slices.ContainsFunc(described.Enum, func(value string) bool { return !strings.Contains(help, value) }) {
 		help = strings.TrimPrefix(help+"; one of: "+strings.Join(described.Enum, ", "), "; ")
 	}

@@ -15,6 +15,9 @@ import (
 // releaseWait is how long a deletion waits for nodes to remove the guests and volumes that the same run has deleted.
 const releaseWait = 30 * time.Second
 
+const detachFirst = "Terraform deletes before it updates. " +
+	"If a resource that stays uses this one, first run: tofu apply -target=THAT_RESOURCE"
+
 var (
 	errStale = errors.New("it was changed or deleted after the state was refreshed, and was left as it is; plan again")
 	errNewer = errors.New("it has settings that this provider does not know and would remove; upgrade the provider")
@@ -49,9 +52,9 @@ func (r *request) create(ctx context.Context, planned values) (values, error) {
 			return nil, err
 		}
 	}
-	err = r.write(ctx, planned, existing)
-	if api.CodeOf(err) == api.CodeUnknown {
-		return nil, fmt.Errorf("%w; if it exists, import it with the ID %q", err, r.key(planned))
+	err = r.write(ctx, nil, planned, existing)
+	if code := api.CodeOf(err); code == api.CodeUnknown || code == api.CodeConflict {
+		return nil, fmt.Errorf("%w\nif it exists, you can import it with the ID %q", err, r.key(planned))
 	}
 	if err != nil {
 		return nil, err
@@ -69,8 +72,8 @@ func (r *request) update(ctx context.Context, prior, planned values) (values, er
 	case f.object == nil:
 		return nil, errStale
 	}
-	planned = planned.with("status", null)
-	changes, err := r.changes(ctx, prior, planned, f.object)
+	wanted := planned.with("status", null)
+	changes, err := r.changes(ctx, prior, wanted, f.object)
 	if err != nil {
 		return nil, err
 	}
@@ -78,12 +81,12 @@ func (r *request) update(ctx context.Context, prior, planned values) (values, er
 		if err := r.checkUnchanged(ctx, prior, f.object); err != nil {
 			return nil, err
 		}
-		if err := r.write(ctx, planned, f); err != nil {
+		if err := r.write(ctx, prior, wanted, f); err != nil {
 			return nil, err
 		}
 	}
-	state, err := r.finish(ctx, planned)
-	return state.with("id", prior.get("id")), err // as planned, even if a restore has just changed it
+	state, err := r.finish(ctx, wanted)
+	return asPlanned(state, planned), err
 }
 
 // checkUnchanged refuses to overwrite an edit that the plan did not show. It compares values and not revisions, which other
@@ -97,13 +100,13 @@ func (r *request) checkUnchanged(ctx context.Context, prior values, stored api.O
 }
 
 // write stores the object. An interrupt does not cancel the request, so that the state records its outcome.
-func (r *request) write(ctx context.Context, planned values, stored found) error {
+func (r *request) write(ctx context.Context, prior, planned values, stored found) error {
 	if stored.newer {
 		return errNewer
 	}
 	r.cluster.planned.remove(r.kind.Name, r.key(planned))
 	if r.kind.Name == api.KindSecret {
-		return r.writeSecret(ctx, planned, stored.object)
+		return r.writeSecret(ctx, prior, planned, stored.object)
 	}
 	operations, err := r.operations(ctx, planned, stored.object)
 	if err != nil || len(operations) == 0 {
@@ -160,8 +163,11 @@ func (r *request) delete(ctx context.Context, prior values) error {
 		if err == nil {
 			r.cluster.deleted.Store(true)
 		}
-		if api.CodeOf(err) != api.CodeConflict || !r.cluster.deleted.Load() || time.Now().After(deadline) || !pause(ctx, pollMax) {
+		if api.CodeOf(err) != api.CodeConflict {
 			return err
+		}
+		if !r.cluster.deleted.Load() || time.Now().After(deadline) || !pause(ctx, pollMax) {
+			return fmt.Errorf("%w\n%s", err, detachFirst)
 		}
 	}
 }

@@ -23,7 +23,7 @@ func describePlan(first, whole *api.Plan) []string {
 				change.Sub(change, amount(earlier.Change))
 			}
 		}
-		if change.Sign() == 0 {
+		if cost.Round(change.RatString()) == "0.00" {
 			continue
 		}
 		lines = append(lines, fmt.Sprintf("Cost: %s %s a month for tenant %s", cost.Signed(change.RatString()), c.Currency, c.Tenant))
@@ -62,8 +62,9 @@ func planLines(plan *api.Plan) []string {
 		}
 		list("Takes effect at the next start of vm "+effect.VM, names)
 	}
+	newPool := slices.ContainsFunc(plan.Changes, func(c api.Change) bool { return c.Kind == api.KindPool }) // no node has reported it yet
 	for _, p := range plan.Placements {
-		if p.Decision.Node == "" {
+		if p.Decision.Node == "" && !newPool {
 			lines = append(lines, fmt.Sprintf("No node can run vm %s now: %s", p.VM, p.Decision.Summary))
 		}
 	}

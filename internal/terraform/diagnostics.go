@@ -2,6 +2,7 @@ package terraform
 
 import (
 	"errors"
+	"regexp"
 	"strings"
 
 	"github.com/hashicorp/terraform-plugin-go/tfprotov6"
@@ -58,11 +59,21 @@ func explain(kind string, err error) []string {
 			if strings.HasPrefix(e.Field, "operations[") {
 				_, e.Field, _ = strings.Cut(e.Field, ".")
 			}
+			e.Message = WithoutUnitSuffixes(e.Message)
+			e.Allowed = WithoutUnitSuffixes(e.Allowed)
+			if e.Code == api.CodeUnauthenticated {
+				e.Next = "set DEBVISOR_KEY to a valid API key, or run: debvisor login"
+			}
 			if kind != "" && e.Field != "" {
-				e.Field = spec.AttributeName(kind, e.Field)
+				e.Field = WithoutUnitSuffixes(spec.AttributeName(kind, e.Field))
 			}
 		}
 		text = strings.Replace(text, refusal.Error(), shown.Error(), 1)
 	}
 	return strings.Split(text, "\n")
 }
+
+var unitSuffix = regexp.MustCompile(`_(bytes|ns)\b`)
+
+// WithoutUnitSuffixes turns the JSON fields that a text names, such as memory_bytes, into attributes.
+func WithoutUnitSuffixes(text string) string { return unitSuffix.ReplaceAllString(text, "") }

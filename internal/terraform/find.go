@@ -34,7 +34,7 @@ func (c *cluster) get(ctx context.Context, kindName, key string) (found, error) 
 	query := url.Values{}
 	tenant, name := api.SplitKey(key)
 	if name == "" || kind.TenantScope == (tenant == "") {
-		return found{}, api.Invalid("name", "invalid value %.80q", key).Allow("%s", kind.Key("TENANT", "NAME"))
+		return found{}, api.Errorf(api.CodeInvalid, "invalid name or tenant in %.80q", key).Allow("%s", kind.Key("TENANT", "NAME"))
 	}
 	if kind.TenantScope {
 		query.Set("tenant", tenant)

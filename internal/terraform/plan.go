@@ -13,9 +13,10 @@ import (
 	"github.com/debvisor/debvisor/internal/emptyfilter"
 )
 
-// replacedBy lists the attributes whose change needs a new object. It is nil for VMs and volumes.
+// replacedBy lists the attributes whose change needs a new object. It is nil for VMs and volumes, and for a name that is
+// not known yet, which usually turns out to be the same. If it does not, Terraform stops the apply.
 func (r *resource) replacedBy(prior, config values) []*tftypes.AttributePath {
-	if prior == nil || config == nil || r.holdsData() || r.key(prior) == r.key(config) {
+	if prior == nil || config == nil || r.holdsData() || !config.named() || r.key(prior) == r.key(config) {
 		return nil
 	}
 	paths := []*tftypes.AttributePath{tftypes.NewAttributePath().WithAttributeName("name")}
@@ -35,8 +36,8 @@ func (r *request) planCreate(ctx context.Context, config values) (values, error)
 	}
 	planned := config.with("id", cty.UnknownVal(cty.String))
 	planned["status"] = cty.UnknownVal(r.status)
-	if r.cluster == nil || !config.get("name").IsKnown() || !config.get("tenant").IsKnown() {
-		r.warnUnchecked(config)
+	if r.cluster == nil || !config.named() {
+		r.warnUnchecked(r.title(config))
 		return planned, nil
 	}
 	existing, err := r.cluster.get(ctx, r.kind.Name, r.key(config))
@@ -87,12 +88,19 @@ func (r *request) planUpdate(ctx context.Context, prior, config values) (values,
 	if !changes && planned.within(prior) {
 		return prior, nil
 	}
-	planned["status"] = cty.UnknownVal(r.status)
+	planned["status"] = r.plannedStatus(prior, planned)
+	if !config.named() {
+		r.diagnostics.warn("The name or tenant of an object is not known yet",
+			r.title(prior)+" is kept. If it would have to be replaced, the apply stops before that; then plan again.")
+	}
 	if !changes { // only the state is updated
 		return planned, nil
 	}
 	if f.newer {
 		return nil, errNewer
+	}
+	if r.kind.Name == api.KindSecret {
+		return planned, r.previewSecretUpdate(prior, config)
 	}
 	return planned, r.previewChange(ctx, config, f.object)
 }

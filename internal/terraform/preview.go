@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/api/client"
@@ -16,19 +17,21 @@ func (r *request) previewChange(ctx context.Context, config values, stored api.O
 	change.needs = r.cluster.planned.neededBy(change)
 	defer r.cluster.planned.add(change)
 	if r.kind.Name == api.KindSecret {
-		return r.previewSecret(config, stored)
+		return checkSecret(config)
 	}
 	dropped, err := droppedDisks(config, stored)
 	if err != nil {
 		return err
 	}
-	summary := "Changing " + r.title(config)
-	if stored == nil {
-		summary = "Creating " + r.title(config)
+	title := r.title(config)
+	summary := "Creating " + title
+	if stored != nil {
+		title = r.title(r.format(stored))
+		summary = "Changing " + title
 	}
 	if !config.known() {
 		r.diagnostics.warn(summary, dropped...)
-		r.warnUnchecked(config)
+		r.warnUnchecked(title)
 		return nil
 	}
 	operations, err := r.operations(ctx, config, stored)
@@ -44,9 +47,11 @@ func (r *request) previewChange(ctx context.Context, config values, stored api.O
 		return err
 	case !complete:
 		r.diagnostics.warn(summary, dropped...)
-		r.warnUnchecked(config)
+		r.warnUnchecked(title)
 	case api.CodeOf(err) == api.CodeForbidden || api.CodeOf(err) == api.CodeInvalid && stored != nil:
-		return err
+		return r.withAdvice(api.AsError(err))
+	case api.CodeOf(err) == api.CodeNotFound && stored == nil && api.AsError(err).Kind == r.kind.Name && api.AsError(err).Key == change.key:
+		return api.Errorf(api.CodeForbidden, "you may not create it").Do("check its tenant, and your permissions with: debvisor whoami")
 	default: // Terraform does not tell a provider about the rest of a run, which may create or free what is needed
 		lines = slices.Concat(explain(r.kind.Name, err), []string{"The apply fails unless another change of this run resolves that."}, dropped)
 		r.diagnostics.warn("The cluster would refuse "+r.title(config), lines...)
@@ -54,9 +59,20 @@ func (r *request) previewChange(ctx context.Context, config values, stored api.O
 	return nil
 }
 
-func (r *request) warnUnchecked(config values) {
-	r.diagnostics.warn("The cluster checks a change only when it is applied",
-		r.title(config)+" depends on values or secrets that do not exist yet, so its warnings and cost are not shown.")
+func (r *request) warnUnchecked(title string) {
+	r.diagnostics.warn("The cluster checks "+title+" only during the apply",
+		"It depends on values or objects that do not exist yet, so its warnings and cost are not shown.")
+}
+
+// withAdvice replaces next steps that do not fit a configuration.
+func (r *resource) withAdvice(refusal *api.Error) error {
+	switch {
+	case r.holdsData() && strings.HasSuffix(refusal.Field, "size_bytes"):
+		return refusal.Do("set size to at least the volume's current size")
+	case refusal.Code == api.CodeInvalid && r.kind.Name == api.KindImage:
+		return refusal.Do("to store other content, give the image a new name")
+	}
+	return refusal
 }
 
 // isRefusal reports whether the cluster has judged a change, as opposed to being unreachable.
@@ -142,6 +158,9 @@ func (r *request) previewReplacement(ctx context.Context, config values, existin
 
 // previewDeletion describes what a deletion takes along.
 func (r *request) previewDeletion(ctx context.Context, stored api.Object) ([]string, error) {
+	if r.kind.Name == api.KindSecret {
+		r.diagnostics.warn("The value of "+r.title(r.format(stored))+" cannot be restored", "Deleting a secret is permanent.")
+	}
 	var plan api.Plan
 	err := r.sendDeletion(ctx, stored, client.AsPlan(&plan))
 	if err == nil {
@@ -152,7 +171,7 @@ func (r *request) previewDeletion(ctx context.Context, stored api.Object) ([]str
 	}
 	// Terraform deletes the objects that use it first, but a provider does not learn whether the run has all of them.
 	r.diagnostics.warn("An object cannot be deleted yet",
-		append(explain(r.kind.Name, err), "This is expected if the same run removes the objects that use it.")...)
+		append(explain(r.kind.Name, err), "This is expected if the run also deletes the objects that use it.", detachFirst)...)
 	switch r.kind.Name {
 	case api.KindVolume:
 		return []string{"Its data is deleted. It goes to the trash, unless that is turned off."}, nil

@@ -2,6 +2,7 @@ package terraform
 
 import (
 	"context"
+	"fmt"
 	"maps"
 
 	"github.com/zclconf/go-cty/cty"
@@ -21,6 +22,11 @@ func (r *request) read(ctx context.Context, prior values) (values, error) {
 		return r.keepAbsent(prior, f.elsewhere), nil
 	}
 	if f.object == nil {
+		if r.holdsData() {
+			r.diagnostics.warn(r.title(prior)+" was deleted outside Terraform",
+				"Creating it again does not bring back its data. To keep the data, restore it before you apply.",
+				fmt.Sprintf("See: debvisor trash list --tenant %s; debvisor backup list --tenant %[1]s", prior.text("tenant")))
+		}
 		return nil, nil
 	}
 	state, drifted, err := r.refreshed(ctx, prior, f.object)

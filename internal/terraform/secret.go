@@ -66,24 +66,13 @@ func keepSecret(declared, stored *api.Secret) {
 // changesSecret reports whether a secret must be stored again. The state has neither its value nor a hash, which would
 // expose a weak one. So value_version decides, or else a comparison with the cluster's value.
 func (r *request) changesSecret(ctx context.Context, prior, config values, stored api.Object) (bool, error) {
-	if version := config.get("value_version"); !version.IsNull() {
-		if !same(version, prior.get("value_version")) {
-			return true, nil
-		}
-		if config.with("value", null).known() && !r.means(ctx, config, stored) {
-			return false, api.Invalid("value_version", "must change too, because labels and a description are stored together with the value")
-		}
-		return false, nil
+	if keepsValue(prior, config) {
+		return !config.with("value", null).known() || !r.means(ctx, config, stored), nil
 	}
-	if !config.known() || !r.means(ctx, config, stored) {
+	if !config.get("value_version").IsNull() || !config.known() || !r.means(ctx, config, stored) {
 		return true, nil
 	}
-	if config.get("value").IsNull() {
-		return false, nil
-	}
-	current, err := withinRate(ctx, func() (*api.SecretValue, error) {
-		return r.cluster.client.RevealSecret(ctx, stored.Head().Tenant, stored.Head().Name)
-	})
+	current, err := r.reveal(ctx, stored)
 	if api.CodeOf(err) == api.CodeForbidden {
 		return false, fmt.Errorf("compare the value: %w; or set value_version, and change it with each new value", err)
 	}
@@ -93,8 +82,23 @@ func (r *request) changesSecret(ctx context.Context, prior, config values, store
 	return string(current.Value) != config.text("value"), nil
 }
 
+// keepsValue reports whether an update leaves the stored value as it is.
+func keepsValue(prior, config values) bool {
+	version := config.get("value_version")
+	if version.IsNull() {
+		return config.get("value").IsNull()
+	}
+	return same(version, prior.get("value_version"))
+}
+
+func (r *request) reveal(ctx context.Context, stored api.Object) (*api.SecretValue, error) {
+	return withinRate(ctx, func() (*api.SecretValue, error) {
+		return r.cluster.client.RevealSecret(ctx, stored.Head().Tenant, stored.Head().Name)
+	})
+}
+
 func checkSecret(config values) error {
-	if refusal := api.CheckSecretName("name", parseSecret(config).Name); refusal != nil {
+	if refusal := api.CheckSecretName("name", parseSecret(config).Name); refusal != nil && config.named() {
 		return refusal
 	}
 	if size := len(config.text("value")); config.get("value").IsKnown() && (size == 0 || size > api.SecretValueMax) {
@@ -103,19 +107,24 @@ func checkSecret(config values) error {
 	return nil
 }
 
-func (r *request) previewSecret(config values, stored api.Object) error {
-	if err := checkSecret(config); err != nil {
-		return err
+func (r *request) previewSecretUpdate(prior, config values) error {
+	if keepsValue(prior, config) {
+		return nil
 	}
-	if stored != nil {
-		r.diagnostics.warn("Changing "+r.title(config), "The configured value replaces the stored one.")
-	}
-	return nil
+	r.diagnostics.warn("Changing "+r.title(prior), "The configured value replaces the stored one.")
+	return checkSecret(config)
 }
 
-func (r *request) writeSecret(ctx context.Context, planned values, stored api.Object) error {
+func (r *request) writeSecret(ctx context.Context, prior, planned values, stored api.Object) error {
 	s := parseSecret(planned)
 	body := api.SecretPut{Value: []byte(planned.text("value")), Description: s.Description, Labels: s.Labels}
+	if stored != nil && keepsValue(prior, planned) { // labels and a description can only be stored with a value
+		current, err := r.reveal(ctx, stored)
+		if err != nil {
+			return fmt.Errorf("read the value to store it with the new labels or description: %w", err)
+		}
+		body.Value = current.Value
+	}
 	var options []client.Option
 	if stored != nil {
 		options = append(options, client.IfRevision(stored.Head().Modified))

@@ -3,6 +3,7 @@ package terraform
 import (
 	"context"
 	"maps"
+	"slices"
 
 	"github.com/zclconf/go-cty/cty"
 
@@ -54,4 +55,39 @@ func (r *request) completeStatus(ctx context.Context, status values, stored api.
 		status["version"] = cty.NumberUIntVal(o.Version)
 	}
 	return nil
+}
+
+// statusSources names the attributes from which a value of the status follows. The others can change with any update.
+var statusSources = map[string][]string{
+	"cluster_id": {},
+	"lineage":    {"disk"},
+	"volumes":    {"disk", "name"},
+	"addresses":  {"nic"},
+	"macs":       {"nic"},
+}
+
+// plannedStatus keeps the values that an update does not change, so that the resources that use them do not change either.
+func (r *resource) plannedStatus(prior, planned values) cty.Value {
+	changes := func(name string) bool { return !same(prior.get(name), planned.get(name)) }
+	status := values{}
+	for name, t := range r.status.AttributeTypes() {
+		sources, stable := statusSources[name]
+		status[name] = prior.status().get(name)
+		if !stable || status[name].IsNull() || slices.ContainsFunc(sources, changes) {
+			status[name] = cty.UnknownVal(t)
+		}
+	}
+	return cty.ObjectVal(status)
+}
+
+// asPlanned gives a state the computed values that its plan has promised. The next refresh corrects any that have changed.
+func asPlanned(state, planned values) values {
+	status := values{}
+	for name, promised := range planned.status() {
+		status[name] = promised
+		if !promised.IsKnown() {
+			status[name] = state.status().get(name)
+		}
+	}
+	return state.with("id", planned.get("id")).with("status", cty.ObjectVal(status))
 }

@@ -57,6 +57,8 @@ func (v values) with(name string, value cty.Value) values {
 
 func (v values) known() bool { return cty.ObjectVal(v).IsWhollyKnown() }
 
+func (v values) named() bool { return v.get("name").IsKnown() && v.get("tenant").IsKnown() }
+
 func (v values) status() values { return valuesOf(v.get("status")) }
 
 // same compares two values. The types of collections and nulls do not count, because a saved state does not keep them all.
