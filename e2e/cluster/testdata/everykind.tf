@@ -111,6 +111,17 @@ resource "debvisor_oidc_provider" "sample" {
   grant         = [{ group = "Domain Admins", roles = ["viewer"] }]
 }
 
+resource "debvisor_ldap_provider" "sample" {
+  name        = "sample"
+  labels      = local.labels
+  urls        = ["ldaps://${var.server}"]
+  schema      = "openldap"
+  base        = "dc=example,dc=com"
+  bind_dn     = "cn=debvisor,dc=example,dc=com"
+  bind_secret = debvisor_secret.sample.name
+  grant       = [{ group = "cn=ops,dc=example,dc=com", roles = ["viewer"] }]
+}
+
 resource "debvisor_secret_store" "sample" {
   name    = "sample"
   labels  = local.labels
