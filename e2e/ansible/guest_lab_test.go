@@ -28,7 +28,7 @@ func dialGuest(node *lab.Node) (conn net.Conn, err error) {
 	if err != nil {
 		return nil, err
 	}
-	defer ns.Close()
+	defer func() { _ = ns.Close() }()
 	var dialing sync.WaitGroup
 	dialing.Go(func() {
 		runtime.LockOSThread()
@@ -37,7 +37,7 @@ func dialGuest(node *lab.Node) (conn net.Conn, err error) {
 		if err != nil {
 			return
 		}
-		defer home.Close()
+		defer func() { _ = home.Close() }()
 		err = netns.Set(ns)
 		if err == nil {
 			conn, err = net.DialTimeout("tcp", guestSSH, 10*time.Second)

@@ -71,7 +71,7 @@ func startJumpHost(t *testing.T, dial func() (net.Conn, error)) int {
 			_ = request.Reject(ssh.ConnectionFailed, err.Error())
 			return
 		}
-		defer guest.Close()
+		defer func() { _ = guest.Close() }()
 		channel, requests, err := request.Accept()
 		if err != nil {
 			return
