@@ -12,6 +12,7 @@ var (
 	// LDAPProviders is the table of api.LDAPProvider.
 	LDAPProviders = table[api.LDAPProvider](api.KindLDAP,
 		refers("grants.tenants", api.KindTenant, ldapTenants),
+		inUseText[api.LDAPProvider]("is granted by LDAP provider %[1]s", func(string) string { return "remove it from the grants first" }),
 		refers("bind_secret", api.KindSecret, func(p *api.LDAPProvider) []string { return []string{p.Credential()} }))
 	// LDAPAccounts is the table of api.LDAPAccount. Every LDAP user has a row.
 	LDAPAccounts = table[api.LDAPAccount]("ldap_account", since[api.LDAPAccount](3))

@@ -23,6 +23,8 @@ func statusFields(kind string) []string {
 		return []string{"measured"}
 	case api.KindUser:
 		return []string{"factor"}
+	case api.KindLDAP:
+		return []string{"conditions"}
 	case api.KindJob:
 		return []string{"state", "conditions"}
 	}

@@ -36,7 +36,6 @@ func (u terminal) run(succeeds bool, args ...string) []byte {
 	if (result.Status == 0) != succeeds {
 		u.t.Fatal(result)
 	}
-	u.t.Log(result)
 	return []byte(result.Stdout)
 }
 
@@ -100,6 +99,14 @@ func TestAUserJoinsAndLeavesARealCluster(t *testing.T) {
 	awaitCondition(t, c, api.ConditionOK)
 	if why := admin.run(true, "why", "user/ada-king"); !strings.Contains(string(why), "removed") {
 		t.Error("why does not give the reason")
+	}
+	var shown struct{ Conditions []api.Condition }
+	s.Must(json.Unmarshal(admin.run(true, "ldap", "show", "corp", "-o", "json"), &shown))
+	if len(shown.Conditions) != 1 {
+		t.Errorf("the provider shows the conditions %+v", shown.Conditions)
+	}
+	if r := harness.Run(t, admin.env, "user", "set", "ada-king", "--disabled=false"); !strings.Contains(r.Stderr, api.PlanWarning) {
+		t.Errorf("enabling a removed user does not warn: %v", r)
 	}
 	noPasswordIsStored(s, c)
 }

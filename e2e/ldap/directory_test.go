@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -124,6 +125,12 @@ func verifiedTLS(t *testing.T, s *ldap.Server) {
 		w.signIn("tls")
 		if dials != 3 {
 			t.Errorf("%d connections; want one to the bad server, and two to the good one", dials)
+		}
+		warns := func(s api.LDAPStep) bool {
+			return s.Result == api.LDAPStepWarning && strings.Contains(s.Detail, misnamed)
+		}
+		if result := w.explain("tls", ""); !result.OK || !slices.ContainsFunc(result.Steps, warns) {
+			t.Errorf("the test does not warn of the bad server: %+v", result)
 		}
 		w.edit(func(p *api.LDAPProvider) { p.CA = "" })
 		w.failsAt("connect", api.CodeUnavailable, "tls", ldap.Password)

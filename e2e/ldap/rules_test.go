@@ -194,3 +194,24 @@ func TestLimitsOfProviders(t *testing.T) {
 	p.Grants = append(p.Grants, p.Grants[0])
 	w.want(api.CodeInvalid, p.Validate())
 }
+
+func TestAChangedGrantAppliesDuringAnOutage(t *testing.T) {
+	w := offline(t)
+	grant := func(group, role string) {
+		w.edit(func(p *api.LDAPProvider) { p.Grants = []api.LDAPGrant{{Group: group, Roles: []string{role}}} })
+		if check.Once(t.Context(), w, w, w.provider()) == nil {
+			t.Fatal("the check hides the outage")
+		}
+	}
+	grant("cn=ops", api.RoleAdmin)
+	w.do(w.begin("ada", "1"))
+	inOps := member()
+	inOps.Entry.Chain = []string{"cn=team", "CN=Ops"}
+	w.do(fsm.SyncLDAPUser.Entry(fsm.LDAPUserSync{User: "ada", Index: w.state.Index(), Member: inOps}))
+	grant("cn=ops", api.RoleViewer)
+	w.is("ada", api.RoleViewer)
+	grant("cn=others", api.RoleViewer)
+	w.is("ada", api.LDAPNoGrant)
+	grant("cn=ops", api.RoleViewer)
+	w.is("ada", api.LDAPNoGrant) // only the directory enables a user
+}

@@ -34,7 +34,7 @@ func (c *Conn) Verify(id string, last api.LDAPEntry) (Verdict, error) {
 	if err != nil {
 		return Verdict{}, err
 	}
-	if former := c.grantOf(last); former >= 0 && (m.Grant < 0 || m.Grant > former) {
+	if former := GrantOf(c.provider, last); former >= 0 && (m.Grant < 0 || m.Grant > former) {
 		if err := c.confirmDeparture(m, last); err != nil {
 			return Verdict{}, err
 		}
@@ -45,13 +45,13 @@ func (c *Conn) Verify(id string, last api.LDAPEntry) (Verdict, error) {
 	return Verdict{User: u, Membership: m}, nil
 }
 
-// grantOf is the index of the grant for the group at the end of the chain; -1 if there is none any more.
-func (c *Conn) grantOf(e api.LDAPEntry) int {
+// GrantOf is the index of the grant for the group at the end of the chain; -1 if there is none any more.
+func GrantOf(p *api.LDAPProvider, e api.LDAPEntry) int {
 	if len(e.Chain) == 0 {
 		return -1
 	}
 	group := CanonicalDN(e.Chain[len(e.Chain)-1])
-	return slices.IndexFunc(c.provider.Grants, func(g api.LDAPGrant) bool { return CanonicalDN(g.Group) == group })
+	return slices.IndexFunc(p.Grants, func(g api.LDAPGrant) bool { return CanonicalDN(g.Group) == group })
 }
 
 // confirmDeparture succeeds if a user who still exists has demonstrably left the granted group.

@@ -53,7 +53,8 @@ func noteProvider(c service.Caller, plan *service.Plan, name string) {
 	switch {
 	case len(losers) == 0:
 	case after == nil:
-		warn(plan, "the users of ldap_provider %s are disabled, and their API keys stop working: %s", name, service.FirstOf(losers))
+		warn(plan, "the users of ldap_provider %s are disabled, and even a revert does not bring back their API keys: %s", name,
+			service.FirstOf(losers))
 	default:
 		warn(plan, "these users of ldap_provider %s lose their grant, and are disabled unless another one matches: %s", name,
 			service.FirstOf(losers))
@@ -63,8 +64,16 @@ func noteProvider(c service.Caller, plan *service.Plan, name string) {
 func noteUser(plan *service.Plan, change *api.Change) {
 	was, is := service.Sides[api.User](change)
 	provider := was.LDAPProvider()
+	if provider == "" {
+		return
+	}
+	lostAccess := len(change.After) > 0 && was.Disabled && !fsm.DisabledByAdmin(plan.Before, &was)
 	switch {
-	case provider == "" || fsm.LDAPProviders.Get(plan.After, provider) == nil:
+	case lostAccess && !is.Disabled:
+		warn(plan, "user %s has lost its access through LDAP; its API keys work again until the next check disables it", was.Name)
+	case fsm.LDAPProviders.Get(plan.After, provider) == nil:
+	case lostAccess:
+		warn(plan, "user %s now stays disabled even if the directory restores its access, until an admin enables it", was.Name)
 	case len(change.After) == 0:
 		warn(plan, "a sign-in through ldap_provider %s creates user %s again; to block the user, disable it instead", provider, was.Name)
 	case !slices.Equal(was.Roles, is.Roles) || !slices.Equal(was.Tenants, is.Tenants):
@@ -103,7 +112,7 @@ func accountHistory(s *service.Story, user string) error {
 		return nil
 	}
 	reasons := map[string]string{
-		api.LDAPRemoved:         "it was removed from the directory",
+		api.LDAPRemoved:         "it was removed from the directory, or moved out of the provider's base",
 		api.LDAPDisabled:        "its directory account is disabled or has expired",
 		api.LDAPNoGrant:         "none of its groups has a grant",
 		api.LDAPProviderDeleted: "its LDAP provider was deleted",

@@ -19,7 +19,7 @@ func withArticle(one string) string {
 	switch {
 	case one == api.KindVM:
 		return "a VM"
-	case strings.IndexAny(one, "aeioAEIO") == 0, strings.HasPrefix(one, "MFA"):
+	case strings.IndexAny(one, "aeioAEIO") == 0, strings.HasPrefix(one, "MFA"), strings.HasPrefix(one, "LDAP"):
 		return "an " + one
 	}
 	return "a " + one

@@ -25,15 +25,49 @@ user_attribute attribute with the sign-in name (default: uid, or sAMAccountName 
 check_interval time between checks of the known users (default 15m)
 grant roles of a group, e.g. 'group=cn=dev,dc=corp roles=developer tenants=shop'; may be repeated`
 
+// ldapRow is a provider with its conditions, worst first.
+type ldapRow struct {
+	api.LDAPProvider
+	Conditions []api.Condition `json:"conditions,omitzero"`
+}
+
+func listLDAPProviders(ctx context.Context, c *client.Client, o client.ListOptions) (*client.List[ldapRow], error) {
+	all, err := client.Resource[api.LDAPProvider](c, api.KindLDAP).All(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	conditions, err := tenantConditions(ctx, c, api.KindLDAP, "", "", o.ReadOptions)
+	list := &client.List[ldapRow]{Index: all.Index}
+	for _, p := range all.Items {
+		list.Items = append(list.Items, ldapRow{p, conditions[p.Name]})
+	}
+	return list, err
+}
+
+func getLDAPProvider(ctx context.Context, c *client.Client, _, name string, o client.ReadOptions) (*ldapRow, error) {
+	p, _, err := client.Resource[api.LDAPProvider](c, api.KindLDAP).Get(ctx, "", name, o)
+	if err != nil {
+		return nil, err
+	}
+	conditions, err := tenantConditions(ctx, c, api.KindLDAP, "", name, o)
+	return &ldapRow{*p, conditions[name]}, err
+}
+
 func ldapCommand(a *app) *cobra.Command {
-	n := nounOf[api.LDAPProvider](api.KindLDAP, "LDAP providers")
-	n.word = "ldap"
+	plain := nounOf[api.LDAPProvider](api.KindLDAP, "LDAP providers")
+	n := &noun[ldapRow]{kind: plain.kind, word: "ldap", many: plain.many, remove: plain.remove, list: listLDAPProviders, get: getLDAPProvider,
+		head: func(p *ldapRow) *api.Meta { return &p.Meta }}
+	n.details = func(_ context.Context, _ *app, _ *client.Client, p *ldapRow, _ client.ReadOptions) string {
+		return problemLines(p.Conditions)
+	}
 	n.aliases = []string{"ldap-provider", "ldap_provider"}
-	n.columns = slices.Concat([]column[api.LDAPProvider]{nameColumn(n.head),
-		{title: "SCHEMA", value: func(_ *app, p *api.LDAPProvider) string { return p.Schema }},
-		{title: "URLS", value: func(_ *app, p *api.LDAPProvider) string { return strings.Join(p.URLs, ",") }},
-		{title: "BASE", value: func(_ *app, p *api.LDAPProvider) string { return p.Base }},
-		{title: "BIND DN", wide: true, value: func(_ *app, p *api.LDAPProvider) string { return p.BindDN }},
+	n.columns = slices.Concat([]column[ldapRow]{nameColumn(n.head),
+		{title: "HEALTH", keep: true, value: func(_ *app, p *ldapRow) string { return dash(worstState(p.Conditions)) }},
+		{title: "SCHEMA", value: func(_ *app, p *ldapRow) string { return p.Schema }},
+		{title: "URLS", value: func(_ *app, p *ldapRow) string { return strings.Join(p.URLs, ",") }},
+		{title: "BASE", value: func(_ *app, p *ldapRow) string { return p.Base }},
+		{title: "BIND DN", wide: true, value: func(_ *app, p *ldapRow) string { return p.BindDN }},
+		{title: "BIND SECRET", wide: true, value: func(_ *app, p *ldapRow) string { return api.WrittenSecret(p.BindSecret) }},
 		{title: "GRANTS", wide: true, value: ldapGrantText},
 	}, metaColumns(n.head))
 	cmd := n.command(a, n.deleteCommand(a, " (their users are disabled)"), ldapTestCommand(a))
@@ -44,7 +78,7 @@ in. In HCL, a provider is an ldap_provider block. To sign in, run
 	return cmd
 }
 
-func ldapGrantText(_ *app, p *api.LDAPProvider) string {
+func ldapGrantText(_ *app, p *ldapRow) string {
 	var parts []string
 	for _, g := range p.Grants {
 		text := g.Group + ": " + strings.Join(g.Roles, ", ")

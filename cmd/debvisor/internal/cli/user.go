@@ -41,6 +41,7 @@ func users() *noun[userRow] {
 		{title: "ALLOWED FROM", wide: true, value: func(_ *app, u *userRow) string {
 			return cmp.Or(strings.Join(u.Addresses, ","), "everywhere")
 		}},
+		{title: "PROVIDER", wide: true, value: func(_ *app, u *userRow) string { return cmp.Or(u.Provider, "local") }},
 		{title: "SERVICE", wide: true, value: func(_ *app, u *userRow) string { return yesNo(u.Service) }},
 		{title: "STATE", keep: true, value: func(_ *app, u *userRow) string {
 			if u.Disabled {
@@ -158,11 +159,15 @@ func setUserCommand(a *app) *cobra.Command {
 			if err := u.Validate(); err != nil {
 				return api.AsError(err).OnMissing(api.KindUser, u.Name)
 			}
-			planned, err := ch.edit(a, func(o ...client.Option) error {
+			save := func(o ...client.Option) error {
 				changed, err := all.Put(cmd.Context(), u, o...)
 				u = cmp.Or(changed, u)
 				return err
-			})
+			}
+			if u.LDAPProvider() != "" {
+				ch.warn(a, save)
+			}
+			planned, err := ch.edit(a, save)
 			if err != nil || planned {
 				return err
 			}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -14,11 +15,13 @@ import (
 	"github.com/debvisor/debvisor/fsm"
 	"github.com/debvisor/debvisor/internal/backoff"
 	"github.com/debvisor/debvisor/internal/directory"
-	"github.com/debvisor/debvisor/internal/service"
 )
 
 // retryFirst is the wait after a failed check. It doubles up to the provider's interval.
 const retryFirst = 30 * time.Second
+
+// unverifiedShownMax is the number of users that a failed check names.
+const unverifiedShownMax = 30
 
 // Leader is the part of control.Leader that checks need.
 type Leader interface {
@@ -103,8 +106,46 @@ func keepChecking(ctx context.Context, l Leader, d Directories, p *api.LDAPProvi
 	}
 }
 
-// Once checks the known users of a provider. It leaves a user unchanged whom it cannot verify, and names that user in its error.
+// Once checks the known users of a provider. A user whom it cannot verify keeps the group of the last check.
 func Once(ctx context.Context, l Leader, d Directories, p *api.LDAPProvider) error {
+	err := compare(ctx, l, d, p)
+	if err == nil {
+		return nil
+	}
+	return errors.Join(err, followGrants(ctx, l, p))
+}
+
+// followGrants applies changed and removed grants without the directory, so that an outage cannot preserve a permission
+// that an admin has taken away.
+func followGrants(ctx context.Context, l Leader, p *api.LDAPProvider) error {
+	view := l.State().Read()
+	if current := fsm.LDAPProviders.Get(view, p.Name); current == nil || current.Modified != p.Modified {
+		return nil
+	}
+	var first error
+	for u := range fsm.LDAPUsers(view, p.Name) {
+		entry := fsm.LDAPAccounts.Get(view, u.Name).Entry
+		grant := directory.GrantOf(p, entry)
+		if grant < 0 {
+			grant = slices.IndexFunc(p.Grants, func(g api.LDAPGrant) bool { return g.Group == api.LDAPEveryone })
+		}
+		in := fsm.LDAPUserSync{User: u.Name, Index: view.Index()}
+		if grant < 0 {
+			in.Disable = api.LDAPNoGrant
+		} else {
+			in.Member = &fsm.LDAPMember{FullName: u.FullName, Grant: grant, Entry: entry}
+		}
+		if u.Disabled || in.Member != nil && in.Member.Current(view, p, u) {
+			continue
+		}
+		_, err := l.Propose(ctx, fsm.SyncLDAPUser.Entry(in))
+		first = cmp.Or(first, err)
+	}
+	return first
+}
+
+// compare asks the directory about each user. Its error names those whom a reachable directory does not show.
+func compare(ctx context.Context, l Leader, d Directories, p *api.LDAPProvider) error {
 	c, err := d.Open(ctx, p, nil)
 	if err != nil {
 		return err
@@ -127,8 +168,12 @@ func Once(ctx context.Context, l Leader, d Directories, p *api.LDAPProvider) err
 		}
 	}
 	if first != nil {
-		problems = append([]string{fmt.Sprintf("users that keep their access unverified: %s (%s: %v)", service.FirstOf(unverified),
-			unverified[0], first)}, problems...)
+		names := strings.Join(unverified[:min(len(unverified), unverifiedShownMax)], ", ")
+		if len(unverified) > unverifiedShownMax {
+			names += fmt.Sprintf(" and %d more", len(unverified)-unverifiedShownMax)
+		}
+		problem := fmt.Sprintf("users that keep their access unverified: %s (%s: %v)", names, unverified[0], first)
+		problems = append([]string{problem}, problems...)
 	}
 	if len(problems) > 0 {
 		return errors.New(strings.Join(problems, "; "))

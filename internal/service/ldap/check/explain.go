@@ -5,7 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
+	"sync"
 
 	"github.com/debvisor/debvisor/api"
 	"github.com/debvisor/debvisor/cluster/signin"
@@ -31,6 +33,7 @@ func Explain(ctx context.Context, view *fsm.View, d Directories, p *api.LDAPProv
 			out.Steps[i].Result = api.LDAPStepWarning
 		}
 	}
+	out.Steps = append(out.Steps, probeOtherServers(ctx, d, p, out.Steps)...)
 	u, err := c.Find(in.User)
 	if err != nil {
 		trace.Fail("search", err, "check the name, base, schema and user_attribute, and the read permissions of the service account")
@@ -45,6 +48,37 @@ func Explain(ctx context.Context, view *fsm.View, d Directories, p *api.LDAPProv
 		out.OK = explainAccount(trace, view, signin.LDAPUserName(view, p.Name, u.ID, u.Login), grant)
 	}
 	return out
+}
+
+// probeOtherServers warns of the servers that the steps have not tried, and that could not take over.
+func probeOtherServers(ctx context.Context, d Directories, p *api.LDAPProvider, steps []api.LDAPStep) (warnings []api.LDAPStep) {
+	failures := make([]error, len(p.URLs))
+	var probes sync.WaitGroup
+	for i, server := range p.URLs {
+		tried := func(s api.LDAPStep) bool {
+			return strings.HasPrefix(s.Detail, server+" ") || strings.HasPrefix(s.Detail, server+": ")
+		}
+		if slices.ContainsFunc(steps, tried) {
+			continue
+		}
+		single := *p
+		single.URLs = []string{server}
+		probes.Go(func() {
+			c, err := d.Open(ctx, &single, nil)
+			failures[i] = err
+			if err == nil {
+				c.Close()
+			}
+		})
+	}
+	probes.Wait()
+	for _, err := range failures {
+		if err != nil {
+			detail := api.CleanText(err.Error(), api.TextLengthMax)
+			warnings = append(warnings, api.LDAPStep{Name: "connect", Result: api.LDAPStepWarning, Detail: detail})
+		}
+	}
+	return warnings
 }
 
 func explainPassword(trace directory.Trace, c *directory.Conn, u *directory.User, password string) bool {
@@ -103,7 +137,7 @@ func explainAccount(trace directory.Trace, view *fsm.View, name string, grant *a
 		return false
 	}
 	if fsm.DisabledByAdmin(view, &user) {
-		trace.Fail("account", fmt.Errorf("an admin has disabled user %s", name), "debvisor user set "+name+" --disabled=false")
+		trace.Fail("account", fmt.Errorf("an admin has disabled user %s", name), "run: debvisor user set "+name+" --disabled=false")
 		return false
 	}
 	if len(user.Addresses) > 0 {

@@ -5,10 +5,12 @@
   import Copy from './Copy.svelte'
 
   let { problem, retry }: { problem: Problem; retry?: () => void } = $props()
+
+  const directoryIsDown = $derived(problem.code === 'unavailable' && problem.body.kind === 'ldap_provider')
 </script>
 
 <div class="problem" role="alert">
-  <strong>{t.problem[problem.code] ?? t.problem.title}</strong>
+  <strong>{t.problem[directoryIsDown ? 'directory' : problem.code] ?? t.problem.title}</strong>
   <p>{problem.message}</p>
   {#if problem.body.next && !problem.message.includes(problem.body.next)}<p class="soft">{problem.body.next}</p>{/if}
   <footer>

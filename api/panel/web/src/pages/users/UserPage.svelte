@@ -59,7 +59,7 @@
           facts={[
             { name: t.roles, value: user.roles?.join(', ') || parts.none },
             { name: t.where, value: where(user.tenants, user.addresses) },
-            { name: t.kind, value: user.service ? t.service : t.person },
+            { name: t.kind, value: user.service ? t.service : user.provider ? t.external(user.provider) : t.person },
             { name: t.provider, value: user.provider || t.ownPassword, hidden: user.service },
             { name: t.factor, show: factorState, hidden: user.service },
           ]}

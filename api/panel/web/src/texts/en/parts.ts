@@ -15,6 +15,7 @@ export default {
     title: 'Request failed',
     forbidden: 'Permission denied',
     not_found: 'Not found',
+    directory: 'Directory unavailable',
     unavailable: 'Cluster unavailable',
   } as Record<string, string>,
   table: {

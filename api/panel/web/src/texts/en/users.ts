@@ -12,6 +12,7 @@ export default {
   sessionsNone: 'No active sessions.',
   kind: 'Type',
   person: 'Person',
+  external: (provider: string) => `Person (${provider})`,
   service: 'Service account',
   provider: 'Sign-in method',
   ownPassword: 'Password',
