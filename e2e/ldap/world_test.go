@@ -24,7 +24,7 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
-// world is a leader without Raft, with the provider corp and the local user "local". Its clock stands still.
+// world is a leader without Raft, with the provider corp and the local user "local". Its clock is fixed.
 type world struct {
 	t       *testing.T
 	mu      sync.Mutex // orders entries
