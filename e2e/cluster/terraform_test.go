@@ -2,6 +2,7 @@ package cluster_test
 
 import (
 	"context"
+	"encoding/json"
 	"os"
 	"path/filepath"
 	"slices"
@@ -118,9 +119,9 @@ func TestTheTerraformGuideManagesAVM(t *testing.T) {
 	c.Must("vm", "set", "web", "--cpus", "1")
 	w.wants(0, "apply -auto-approve", "1 -> 2", "0 added, 1 changed, 0 destroyed")
 	var vm api.VM
-	decode(t, c.Must("vm", "show", "web", "-o", "json"), &vm)
-	if vm.CPUs != 2 {
-		t.Errorf("the VM has %d CPUs", vm.CPUs)
+	err = json.Unmarshal([]byte(c.Must("vm", "show", "web", "-o", "json").Stdout), &vm)
+	if err != nil || vm.CPUs != 2 {
+		t.Errorf("the VM has %d CPUs: %v", vm.CPUs, err)
 	}
 
 	w.edit(`size = `, `sise = `)
@@ -128,5 +129,5 @@ func TestTheTerraformGuideManagesAVM(t *testing.T) {
 	w.edit(`sise = `, `size = `)
 	w.wants(0, "destroy -auto-approve", "default/web-root")
 	c.Wants(3, "vm", "show", "web")
-	contains(t, c.Must("trash", "list"), "web")
+	c.Must("trash", "restore", "volume/web-root")
 }

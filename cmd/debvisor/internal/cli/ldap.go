@@ -57,8 +57,11 @@ func ldapCommand(a *app) *cobra.Command {
 	plain := nounOf[api.LDAPProvider](api.KindLDAP, "LDAP providers")
 	n := &noun[ldapRow]{kind: plain.kind, word: "ldap", many: plain.many, remove: plain.remove, list: listLDAPProviders, get: getLDAPProvider,
 		head: func(p *ldapRow) *api.Meta { return &p.Meta }}
-	n.details = func(_ context.Context, _ *app, _ *client.Client, p *ldapRow, _ client.ReadOptions) string {
-		return problemLines(p.Conditions)
+	n.details = func(_ context.Context, a *app, _ *client.Client, p *ldapRow, _ client.ReadOptions) (text string) {
+		for line := range strings.Lines(problemLines(p.Conditions)) {
+			text += wrappedLine(a, 2, strings.TrimSpace(line))
+		}
+		return text
 	}
 	n.aliases = []string{"ldap-provider", "ldap_provider"}
 	n.columns = slices.Concat([]column[ldapRow]{nameColumn(n.head),

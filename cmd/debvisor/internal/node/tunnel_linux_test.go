@@ -7,6 +7,7 @@ import (
 
 	"github.com/debvisor/debvisor/cluster/tunnel"
 	"github.com/debvisor/debvisor/internal/service/daemon/daemontest"
+	ldapdaemon "github.com/debvisor/debvisor/internal/service/ldap/daemon"
 )
 
 // Nodes of earlier releases make these calls. A new call needs no entry.
@@ -53,6 +54,7 @@ func TestReleasedCallsKeepTheirNamesAndCallers(t *testing.T) {
 	n := &node{config: Config{DataDir: t.TempDir(), Hypervisor: HypervisorSim}, server: server, logger: hclog.NewNullLogger(),
 		tunnels: tunnel.New(tunnel.Config{Cluster: server})}
 	n.process.Env = func(string) string { return "" }
+	n.ldap = ldapdaemon.New(n.forServices(), n.noteSecret)
 	n.services = n.listServices(nil)
 	got := map[string]string{}
 	for _, h := range n.callHandlers() {
