@@ -62,6 +62,21 @@ func (s *Server) Backup(ctx context.Context, w io.Writer, passphrase string) err
 	if len(passphrase) < passphraseMin {
 		return api.Invalid("passphrase", "has %d characters", len(passphrase)).Allow("at least %d", passphraseMin)
 	}
+	return s.backup(ctx, func() (io.WriteCloser, error) { return encrypt(w, passphrase) })
+}
+
+// BackupUnencrypted writes the content of a Backup file, including the CA key. The caller must encrypt it.
+func (s *Server) BackupUnencrypted(ctx context.Context, w io.Writer) error {
+	return s.backup(ctx, func() (io.WriteCloser, error) { return unclosed{w}, nil })
+}
+
+type unclosed struct{ io.Writer }
+
+// Close implements io.Closer.
+func (unclosed) Close() error { return nil }
+
+// backup calls open only once this node can write a backup, so that a refusal comes before any output.
+func (s *Server) backup(ctx context.Context, open func() (io.WriteCloser, error)) error {
 	if _, err := s.ReadIndex(ctx); err != nil {
 		return err
 	}
@@ -73,7 +88,7 @@ func (s *Server) Backup(ctx context.Context, w io.Writer, passphrase string) err
 	if err != nil {
 		return err
 	}
-	sealed, err := encrypt(w, passphrase)
+	sealed, err := open()
 	if err != nil {
 		return err
 	}

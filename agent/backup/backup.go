@@ -42,6 +42,8 @@ type Config struct {
 	Seal func(ctx context.Context, key string, value []byte) (fsm.Sealed, error)
 	// BackUpCluster writes a backup of the cluster's state. It works on voters.
 	BackUpCluster func(ctx context.Context, w io.Writer, passphrase string) error
+	// ClusterContent writes the same without encryption, so that a store can deduplicate it. It may be nil.
+	ClusterContent func(ctx context.Context, w io.Writer) error
 	// Marks receives the damage that reads find; nil: only the store records it.
 	Marks Marks
 	// CheckDirectory says what is wrong with a path of this node as a store, and whether that rules out a new one. It may be nil.

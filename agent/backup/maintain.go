@@ -3,17 +3,12 @@ package backup
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/google/uuid"
 
 	"github.com/debvisor/debvisor/agent"
 	"github.com/debvisor/debvisor/api"
@@ -47,6 +42,7 @@ type maintenance struct {
 	badPacks       []string
 	checked        int
 	damagedKeys    []string // of the damaged backups that the cluster lists
+	clusterWarning string   // about damage in the backups of the cluster itself
 }
 
 func (c Config) maintain(ctx context.Context, t agent.Task) (err error) {
@@ -160,6 +156,9 @@ func (m *maintenance) summary() string {
 	}
 	if len(m.damagedKeys) > 0 {
 		parts = append(parts, api.PlanWarning+m.damagedText()+"; "+damageRemedy)
+	}
+	if m.clusterWarning != "" {
+		parts = append(parts, api.PlanWarning+m.clusterWarning)
 	}
 	if m.state.Warning != "" {
 		parts = append(parts, api.PlanWarning+m.state.Warning)
@@ -472,60 +471,4 @@ func (m *maintenance) awaitPeers(ctx context.Context) bool {
 		}
 	}
 	return true
-}
-
-// backUpCluster writes a backup of the cluster's state with a random passphrase, which its encrypted manifest holds.
-func (m *maintenance) backUpCluster(ctx context.Context) error {
-	return m.inTenant(ctx, api.BackupScopeCluster, func(ctx context.Context, _ string, repo *backupstore.Repo) error {
-		now, meta := m.task.ClusterTime().UTC(), api.BackupMetadata{Passphrase: rand.Text()}
-		r, w := io.Pipe()
-		written := make(chan struct{})
-		go func() {
-			defer close(written)
-			w.CloseWithError(m.BackUpCluster(ctx, w, meta.Passphrase))
-		}()
-		disk, _, err := repo.WriteStream(ctx, "cluster", r)
-		_ = r.Close() // ends the writer after a failure
-		<-written
-		manifest := backupstore.Manifest{ID: uuid.NewString(), Name: now.Format("cluster-20060102-150405"), Time: now, State: &disk}
-		if config := fsm.Configs.Get(m.task.View(), api.ConfigName); config != nil {
-			manifest.ClusterID = config.ClusterID
-			manifest.Region = config.Region
-		}
-		if err == nil {
-			manifest.Metadata, err = json.Marshal(meta) // #nosec G117 -- the manifest is encrypted
-		}
-		if err == nil {
-			err = repo.Commit(ctx, &manifest)
-		}
-		if err == nil {
-			err = m.report(ctx, fsm.BackupWork{Store: &fsm.StoreUpdate{ClusterBackup: true}})
-		}
-		if err != nil {
-			return err
-		}
-		return pruneClusterBackups(ctx, repo, manifest.ClusterID, m.state.Epoch, now)
-	})
-}
-
-// pruneClusterBackups deletes only this cluster's backups. One without an ID is its own if the store was never taken over.
-func pruneClusterBackups(ctx context.Context, repo *backupstore.Repo, clusterID string, epoch uint64, now time.Time) error {
-	ids, err := repo.Manifests(ctx)
-	var all []*backupstore.Manifest
-	for _, id := range ids {
-		m, err := repo.Manifest(ctx, id) // scrub reports those that are unreadable
-		if err == nil && (m.ClusterID == clusterID || m.ClusterID == "" && epoch == 1) {
-			all = append(all, m)
-		}
-	}
-	slices.SortFunc(all, func(a, b *backupstore.Manifest) int { return b.Time.Compare(a.Time) })
-	for _, old := range all[min(len(all), api.ClusterBackupsKept):] {
-		if old.LockedUntil.After(now) {
-			continue
-		}
-		if failed := repo.Delete(ctx, old.ID); !isLocked(failed) {
-			err = cmp.Or(err, failed)
-		}
-	}
-	return err
 }

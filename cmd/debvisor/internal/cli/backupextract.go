@@ -50,7 +50,7 @@ with --cluster.
 
 --salvage extracts a damaged backup. Damaged blocks come from the store at
 --copy-url if it has a copy. The others become zeros, and are listed in
-DIR/salvage.json.
+DIR/salvage.json. A cluster backup loses its audit log up to the damage instead.
 
 For S3, set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. A second bucket uses
 COPY_AWS_ACCESS_KEY_ID and COPY_AWS_SECRET_ACCESS_KEY if they are set.`,

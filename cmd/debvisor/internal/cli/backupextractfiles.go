@@ -31,6 +31,8 @@ type extractWriter struct {
 	step     func(format string, args ...any)
 	written  []string
 	salvaged map[string]api.Salvage // by file
+
+	omittedThrough uint64 // index of the last audit record that a salvaged cluster backup lacks
 }
 
 func (w *extractWriter) run(ctx context.Context, a *app) error {
@@ -46,10 +48,17 @@ func (w *extractWriter) run(ctx context.Context, a *app) error {
 		search, cancel := context.WithTimeout(ctx, damageSearchTimeout)
 		defer cancel()
 		_ = b.repo.Verify(search, b.manifest.ID, true) // records further bad packs, so that the next backup avoids them too
+		if w.salvage && b.Tenant == api.BackupScopeCluster {
+			return api.Errorf(api.CodeInvalid, "%v", err).Do("extract an earlier cluster backup; omit the name to list them")
+		}
 		return api.Errorf(api.CodeInvalid, "%v", err).Do("to get the intact blocks, repeat the command with --salvage and a new --out")
 	}
 	if err != nil {
 		return err
+	}
+	if w.omittedThrough > 0 {
+		a.notef("%sthe state is complete, but the audit log is damaged; its records up to index %d are omitted", api.PlanWarning,
+			w.omittedThrough)
 	}
 	of := b.Time
 	if b.Cluster != "" {
@@ -65,6 +74,9 @@ func (w *extractWriter) writeAll(ctx context.Context) (err error) {
 	}
 	if err := os.MkdirAll(w.dir, 0o700); err != nil {
 		return err
+	}
+	if w.backup.Tenant == api.BackupScopeCluster && w.backup.manifest.State == nil {
+		return w.writeCluster(ctx)
 	}
 	for _, d := range w.backup.manifest.Disks { // a damaged disk does not keep the others from being written
 		err = errors.Join(err, w.writeDisk(ctx, d.Name+".raw", func(m *backupstore.Manifest) *backupstore.Disk { return m.Disk(d.Name) }))

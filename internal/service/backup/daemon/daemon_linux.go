@@ -61,7 +61,7 @@ func (d *Daemon) Service() daemon.Service {
 			Permissions: d.permissions})),
 		Agent: backup.New(backup.Config{CacheDir: d.CacheDir(), Grant: d.node.Cluster.BackupGrant, Connect: d.connectBackupStore,
 			BackUpCluster: d.node.Cluster.Backup, Peer: d.config.PeerStore, VMSecret: d.vmSecret, Seal: d.seal, Marks: marks{d.node},
-			CheckDirectory: d.checkDirectory, Probe: d.askForProbe}),
+			CheckDirectory: d.checkDirectory, Probe: d.askForProbe, ClusterContent: d.node.Cluster.BackupUnencrypted}),
 		Calls:        []nodecall.Handler{storeCall.Handle(d.serveBackupStore), probeCall.Handle(d.serveProbe)},
 		Collectors:   []prometheus.Collector{newBackupMetrics(d.node)},
 		ConfigureAPI: func(c *httpd.Config) { c.BackupFiles = d.newBackupFiles() },

@@ -1,0 +1,91 @@
+package cluster_test
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"testing"
+
+	"github.com/google/uuid"
+
+	"github.com/debvisor/debvisor/cluster"
+	"github.com/debvisor/debvisor/fsm"
+	"github.com/debvisor/debvisor/internal/plugins/clusterbackup"
+	"github.com/debvisor/debvisor/plugins/backupstore"
+)
+
+func TestABackupInAStoreIsRestoredEvenWithoutItsSharedBlocks(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	backend, err := backupstore.Connect(backupstore.Location{URL: t.TempDir()})
+	must(err)
+	keys := backupstore.NewKeyring()
+	_, public := backupstore.NewRecoveryKey()
+	must(backupstore.Init(ctx, backend, "id", keys, []string{public}, 0))
+	repo, err := backupstore.Open(ctx, backupstore.Config{Backend: backend, StoreID: "id", Tenant: "t", Keys: keys.For("t"), Epoch: 1})
+	must(err)
+	defer func() { must(repo.Close()) }()
+
+	c := start(t, 3, nil)
+	for i := range 30 {
+		c.must(c.nodes[i%3], tenant(fmt.Sprint("t", i)))
+	}
+	write := func(n *node) *backupstore.Manifest {
+		m := &backupstore.Manifest{ID: uuid.NewString()}
+		must(clusterbackup.Write(ctx, repo, m, func(w io.Writer) error { return n.BackupUnencrypted(ctx, w) }))
+		must(repo.Commit(ctx, m))
+		return m
+	}
+	var m *backupstore.Manifest
+	var shared []backupstore.Object
+	c.eventually("two nodes store the same blocks, once no record comes between them", func() bool {
+		first := write(c.waitLeader())
+		shared, err = backend.List(ctx, "data/t/packs/")
+		must(err)
+		m = write(c.follower())
+		return m.Disk("audit-log").Root == first.Disk("audit-log").Root
+	})
+	for _, n := range c.nodes {
+		n.kill()
+	}
+	for _, lost := range [][]backupstore.Object{nil, shared} {
+		for _, pack := range lost {
+			must(backend.Delete(ctx, pack.Name))
+		}
+		stored, err := clusterbackup.Open(ctx, repo, m)
+		must(err)
+		_, err = stored.Salvage()
+		must(err)
+		var file bytes.Buffer
+		must(stored.Extract(&file, passphrase))
+		if records := restoreTenants(t, &file); (records == 0) != (lost != nil) {
+			t.Errorf("after the loss of %d packs, the backup has %d records", len(lost), records)
+		}
+	}
+}
+
+func restoreTenants(t *testing.T, file io.Reader) (records uint64) {
+	n := newNode(t, "new1", nil)
+	info, err := cluster.RestoreBackup(t.Context(), n.cfg, file, passphrase, cluster.RestoreOptions{Name: "new1"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	n.open()
+	restored := &testCluster{t: t, nodes: []*node{n}}
+	restored.ready(n)
+	restored.must(n, tenant("after"))
+	if fsm.Tenants.Get(n.State().Read(), "t29") == nil {
+		t.Error("a tenant is gone")
+	}
+	restored.eventually("the audit log verifies", func() bool {
+		v, err := n.VerifyJournal(t.Context(), nil)
+		return err == nil && v.Records > info.Records
+	})
+	return info.Records
+}
