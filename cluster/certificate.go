@@ -27,8 +27,12 @@ func (s *Server) admitCertificate(serial string) error {
 
 // record has the cluster remember a node's certificate.
 func (s *Server) record(ctx context.Context, cert *x509.Certificate, p Peer) error {
-	e := fsm.RecordCertificate.Entry(api.Certificate{Meta: api.Meta{Name: serialOf(cert)}, Role: roleNode, Subject: p.ID, Node: p.Name,
-		KeyHash: keyHashOf(cert), NotAfter: cert.NotAfter.UTC(), By: "node:" + s.identity.Name})
+	row := api.Certificate{Meta: api.Meta{Name: serialOf(cert)}, Role: roleNode, Subject: p.ID, Node: p.Name,
+		KeyHash: keyHashOf(cert), NotAfter: cert.NotAfter.UTC(), By: "node:" + s.identity.Name}
+	if s.logsCertificates() {
+		row.Names = namesIn(cert)
+	}
+	e := fsm.RecordCertificate.Entry(row)
 	e.By = "node:" + s.identity.Name
 	outcome, err := s.Propose(ctx, e)
 	if err == nil && outcome.Err != nil {
@@ -41,11 +45,17 @@ func (s *Server) record(ctx context.Context, cert *x509.Certificate, p Peer) err
 // did: init made the first, and a voter signs its own.
 func (s *Server) recordCertificate(ctx context.Context) {
 	for waitFor(ctx, recordPoll) {
-		view, cert := s.state.Read(), s.cert.Load().Leaf
-		if nodeRow(view, s.identity.NodeID) == nil || fsm.Certificates.Get(view, serialOf(cert)) != nil {
+		if nodeRow(s.state.Read(), s.identity.NodeID) == nil {
 			continue
 		}
 		if _, ok := s.Leader(); !ok {
+			continue
+		}
+		if err := s.logWaitingCertificates(ctx); err != nil && ctx.Err() == nil {
+			s.logger.Warn("cannot record a certificate yet", "error", err)
+		}
+		cert := s.cert.Load().Leaf
+		if fsm.Certificates.Get(s.state.Read(), serialOf(cert)) != nil {
 			continue
 		}
 		call, cancel := context.WithTimeout(ctx, renewTimeout)

@@ -169,8 +169,11 @@ type Server struct {
 	self     string   // advertised address
 	bound    net.Addr // that the port listens at
 
-	trust  *trust
-	cert   atomic.Pointer[tls.Certificate]
+	trust *trust
+	cert  atomic.Pointer[tls.Certificate]
+
+	unlogged unloggedCertificates
+
 	own    *ownCertificate // nil: none
 	mux    *mux
 	dialer *dialer

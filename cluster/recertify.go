@@ -65,7 +65,7 @@ func (s *Server) recertify(ctx context.Context) error {
 	if err := s.dir.writeKeyPair(key, out.Certificate); err != nil {
 		return err
 	}
-	s.cert.Store(cert)
+	s.replaceCertificate(cert)
 	return nil
 }
 

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -169,12 +170,21 @@ func (s *Server) SignRegion(ctx context.Context, requestDER []byte, plan string)
 		holder, life, usage = holderVoter+s.identity.NodeID, s.cfg.CertificateLife, append(usage, x509.ExtKeyUsageServerAuth)
 	}
 	now := s.now()
-	return a.complete(ctx, requestDER, &x509.Certificate{
+	der, err := a.complete(ctx, requestDER, &x509.Certificate{
 		Subject:   pkix.Name{CommonName: roleRegion, OrganizationalUnit: []string{roleRegion}},
 		NotBefore: now.Add(-certificateBackdate), NotAfter: now.Add(life),
 		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: usage,
 		URIs: []*url.URL{holderURI(s.identity.ClusterID, roleRegion, holder)},
 	})
+	if err != nil {
+		return nil, err
+	}
+	cert, err := x509.ParseCertificate(der)
+	if err != nil {
+		return nil, err
+	}
+	s.logCertificateLater(certificateRow(cert, api.CertificateRegion, cmp.Or(plan, s.identity.Name)))
+	return der, nil
 }
 
 // NewCertificate creates a key that stays in memory, and has sign issue a certificate of this cluster's CA for it.

@@ -69,5 +69,12 @@ func (s *Server) signService(ctx context.Context, node string, in *rpc.SignServi
 	if err != nil {
 		return nil, err
 	}
+	cert, err := x509.ParseCertificate(der)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.logCertificate(ctx, certificateRow(cert, api.CertificateService, c.Name+"/"+node)); err != nil {
+		return nil, err
+	}
 	return &rpc.Signed{Certificate: der}, nil
 }

@@ -38,6 +38,7 @@ func (s *Server) openTrust() error {
 	defer cancel()
 	s.openSeals(within) // a node does without for a while
 	s.cert.Store(cert)
+	s.loadUnlogged()
 	now := time.Now()
 	if now.Before(ca.NotBefore) {
 		return api.Errorf(api.CodeUnavailable, "this host's clock shows %s, which is before the cluster was created", now.UTC().
@@ -130,7 +131,7 @@ func (s *Server) renewWith(sign func(request []byte) ([]byte, error)) error {
 	if err := s.dir.writeKeyPair(key, der); err != nil {
 		return err
 	}
-	s.cert.Store(cert)
+	s.replaceCertificate(cert)
 	return nil
 }
 
@@ -244,6 +245,7 @@ func (s *Server) followCA(ca *x509.Certificate) error {
 	if err := s.dir.write(fileCA, encodeCertificate(ca.Raw)); err != nil {
 		return err
 	}
+	s.logCertificateLater(certificateRow(s.trust.ca(), api.CertificateCA, "cluster")) // unless it is recorded
 	s.trust.follow(ca)
 	s.logger.Info("the CA certificate was renewed; clients can keep using the old one until it expires", "until", ca.NotAfter)
 	return nil

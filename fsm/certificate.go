@@ -11,6 +11,9 @@ import (
 // certificatesTrimMax is how many expired certificates one entry forgets.
 const certificatesTrimMax = 100
 
+// VersionCertificateLog is the cluster version from which certificates of all roles are recorded, with their names.
+const VersionCertificateLog = 3
+
 // RecordCertificate notes a certificate of a node that the CA issued, once, and
 // forgets up to 100 that have expired.
 var RecordCertificate = transition("certificate.record", Certificates, func(tx *Tx, c api.Certificate) (*api.Certificate, *api.Error) {
@@ -26,6 +29,22 @@ var RecordCertificate = transition("certificate.record", Certificates, func(tx *
 	c.RevokedAt, c.Reason = time.Time{}, ""
 	return addCertificate(tx, c)
 }).forAgents()
+
+// LogCertificate records a certificate of any other role than node and user, once. The form of its subject keeps it apart
+// from theirs, so the record grants nothing.
+var LogCertificate = transition("certificate.log", Certificates, func(tx *Tx, c api.Certificate) (*api.Certificate, *api.Error) {
+	if c.Authenticates() {
+		return nil, api.Invalid("role", "is %q", c.Role).Allow("any role except node and user").On(api.KindCertificate, c.Name)
+	}
+	if !strings.HasPrefix(c.Subject, c.Role+"/") {
+		return nil, api.Invalid("subject", "does not begin with the role").Allow("ROLE/NAME").On(api.KindCertificate, c.Name)
+	}
+	if have := Certificates.Get(tx, c.Name); have != nil {
+		return have, nil
+	}
+	return addCertificate(tx, api.Certificate{Meta: api.Meta{Name: c.Name}, Role: c.Role, Subject: c.Subject, Node: c.Node,
+		KeyHash: c.KeyHash, NotAfter: c.NotAfter, By: tx.By, Names: c.Names})
+}).forAgents().from(VersionCertificateLog)
 
 func addCertificate(tx *Tx, c api.Certificate) (*api.Certificate, *api.Error) {
 	if err := c.Validate(); err != nil {
@@ -105,6 +124,9 @@ var RevokeCertificate = transition("certificate.revoke", Certificates, func(tx *
 		return nil, api.Errorf(api.CodeNotFound, "does not exist").On(api.KindCertificate, in.Name)
 	case !have.RevokedAt.IsZero():
 		return have, nil
+	case !have.Authenticates() && have.Role != api.CertificateReplaced:
+		return nil, api.Errorf(api.CodeConflict, "has the role %s, and its verifiers do not check for revocation", have.Role).
+			On(api.KindCertificate, in.Name).Allow("certificates of nodes and users")
 	case have.Role == api.CertificateNode && newestOfNode(tx, have):
 		return nil, api.Errorf(api.CodeConflict, "is the one that node %s has now", have.Node).On(api.KindCertificate, in.Name).
 			Do("renew it first: debvisor node renew %s", have.Node)

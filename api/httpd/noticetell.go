@@ -278,7 +278,7 @@ func endingKeys(view *fsm.View) (out []*told) {
 func endingCertificates(view *fsm.View) (out []*told) {
 	newest := map[string]*api.Certificate{}
 	for c := range fsm.Certificates.All(view) {
-		if c.Role == api.CertificateNode && !isMember(view, c.Subject) {
+		if !c.Authenticates() || c.Role == api.CertificateNode && !isMember(view, c.Subject) {
 			continue
 		}
 		of := c.Role + "/" + c.Subject

@@ -257,6 +257,10 @@ func TestACMEWithEachChallengeType(t *testing.T) {
 	if err != nil || own == serial {
 		t.Errorf("a client of the cluster's CA did not get the node's certificate: %v", err)
 	}
+	harness.Until(t, time.Minute, "the audit log has the certificate", func() (bool, string) {
+		records := c.Must("audit", "list", "--verb", "certificate.log", "-o", "json")
+		return strings.Contains(records, serial) && strings.Contains(records, "*.dns.test"), records
+	})
 	c.survivesARateLimit(serial)
 }
 

@@ -12,6 +12,11 @@ import (
 func certificateStateMakers() map[string]func(*Generator) fsm.Entry {
 	sealed := fsm.Sealed{Ciphertext: []byte("sealed"), DataKey: []byte("key"), KeyID: "k1"}
 	m := map[string]func(*Generator) fsm.Entry{
+		fsm.LogCertificate.Op(): func(g *Generator) fsm.Entry {
+			role := pick(g, api.CertificateCA, api.CertificateService, api.CertificateReplaced, api.CertificateUser)
+			return fsm.LogCertificate.Entry(api.Certificate{Meta: api.Meta{Name: serial(g.source.IntN(60))}, Role: role,
+				Subject: role + "/a", NotAfter: g.now.Add(time.Hour), Names: []string{"a.test"}})
+		},
 		fsm.PrepareACMEOrder.Op(): func(g *Generator) fsm.Entry {
 			s := g.certificateState(api.KindACMECertificate)
 			return fsm.PrepareACMEOrder.Entry(fsm.ACMEPreparation{Name: s.Certificate, Request: g.revision(s.Request),

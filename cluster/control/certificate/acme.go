@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"crypto/x509"
 	"fmt"
 	"net"
 	"net/http"
@@ -44,6 +45,8 @@ type Config struct {
 	Network func() (Network, error)
 	// Ready waits until the nodes answer the challenges that were stored at index, and reports one that does not.
 	Ready func(ctx context.Context, index uint64) error
+	// Record gets every certificate that a CA has issued, even if its order is then discarded. It may be nil.
+	Record func(name string, cert *x509.Certificate)
 }
 
 // NewACME returns the service that orders certificates, one at a time.
@@ -140,6 +143,9 @@ func (o *order) obtain(ctx context.Context, result *fsm.ACMEResult) error {
 	}
 	if err != nil {
 		return err
+	}
+	if o.Record != nil {
+		o.Record(result.Name, leaf)
 	}
 	if result.Pair, err = o.seal(ctx, fsm.ACMEPairSecret(result.Name), pair); err != nil {
 		return fmt.Errorf("seal the certificate: %w", err)

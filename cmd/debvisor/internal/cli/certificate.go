@@ -14,6 +14,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -25,7 +26,12 @@ import (
 func certificates() *noun[api.Certificate] {
 	n := nounOf[api.Certificate](api.KindCertificate, "certificates")
 	n.columns = slices.Concat([]column[api.Certificate]{nameColumn(n.head),
-		{title: "SUBJECT", value: func(_ *app, c *api.Certificate) string { return c.Role + " " + cmp.Or(c.Node, c.Subject) }},
+		{title: "SUBJECT", value: func(_ *app, c *api.Certificate) string {
+			if !c.Authenticates() {
+				return strings.Replace(c.Subject, "/", " ", 1)
+			}
+			return c.Role + " " + cmp.Or(c.Node, c.Subject)
+		}},
 		{title: "STATE", keep: true, value: func(a *app, c *api.Certificate) string {
 			switch {
 			case !c.RevokedAt.IsZero():
@@ -38,6 +44,7 @@ func certificates() *noun[api.Certificate] {
 		{title: "EXPIRES", keep: true, value: func(a *app, c *api.Certificate) string { return until(a.now(), c.NotAfter) }},
 		{title: "REQUESTED BY", wide: true, value: func(_ *app, c *api.Certificate) string { return dash(c.By) }},
 		{title: "REASON", wide: true, value: func(_ *app, c *api.Certificate) string { return dash(c.Reason) }},
+		{title: "NAMES", wide: true, value: func(_ *app, c *api.Certificate) string { return dash(strings.Join(c.Names, ",")) }},
 		{title: "KEY", wide: true, value: func(_ *app, c *api.Certificate) string { return dash(c.KeyHash) }},
 	}, metaColumns(n.head))
 	return n

@@ -42,9 +42,10 @@ func NewACME(node daemon.Node) daemon.Service {
 		Logger: node.Logger.Named("acme")})
 	node.Cluster.ServeACME(d.acme)
 	return daemon.Service{
-		Leader: certificate.NewACME(certificate.Config{Secrets: node.Cluster, Network: d.acmeNetwork, Ready: d.acmeReady}),
-		Loops:  []daemon.Loop{d.acme.Run},
-		Calls:  []nodecall.Handler{acmeReadyCall.Handle(d.serveACMEReady)},
+		Leader: certificate.NewACME(certificate.Config{Secrets: node.Cluster, Network: d.acmeNetwork, Ready: d.acmeReady,
+			Record: node.Cluster.LogACMECertificate}),
+		Loops: []daemon.Loop{d.acme.Run},
+		Calls: []nodecall.Handler{acmeReadyCall.Handle(d.serveACMEReady)},
 	}
 }
 

@@ -21,6 +21,8 @@
   function stateOf(one: Certificate): { tone: Tone; text: string } {
     if (one.revoked_at) return { tone: 'idle', text: t.revoked }
     const end = ending(one.not_after)
+    // The other roles are replaced automatically, some of them every hour.
+    if (end !== 'ended' && one.role !== 'node' && one.role !== 'user') return { tone: 'good', text: t.good }
     return end ? { tone: end === 'ended' ? 'idle' : 'warn', text: end === 'ended' ? access.ended : access.endsSoon } : { tone: 'good', text: t.good }
   }
 
@@ -39,7 +41,7 @@
   }
 
   const columns: Column<Certificate>[] = [
-    { id: 'subject', title: t.subject, value: (one) => one.node || one.subject },
+    { id: 'subject', title: t.subject, value: (one) => (one.role === 'node' && one.node) || one.subject },
     { id: 'role', title: t.role, value: (one) => t.roles[one.role] ?? one.role, width: 100, minor: true },
     { id: 'state', title: t.state, value: (one) => stateOf(one).text, cell: state, width: 130 },
     { id: 'expires', title: t.expires, value: (one) => one.not_after, cell: expires, width: 130 },
